@@ -76,13 +76,14 @@ void serve_fsck_store(void *role, struct rpc_call *call, const void *request)
 	struct worker *w = role;
 
 	if (w->fsck && w->fsck->call)
-		rpc_fail(call, -EBUSY, "another check is under way");
+		rpc_fail(call, -EBUSY,
+			 "another fsck is already running on this worker");
 	else if (req->start)
 		start(w, call);
 	else if (w->fsck)
 		reply_page(w->fsck, call, (size_t)req->at);
 	else
-		rpc_fail(call, -EINVAL, "no check was made");
+		rpc_fail(call, -EINVAL, "no fsck has been run on this worker");
 }
 
 void fsck_close(struct worker *w)

@@ -1,9 +1,10 @@
 /*
- * Answers the call `heed`: what people say of files has changed.
+ * Serves the `heed` call, which applies changed pin, quota and replication
+ * policies to cached files.
  *
- * Rules come with the info of a file, and are kept with what is cached of it;
- * so both are told.  The master names only files that are cached here; the
- * rules of others are asked for again before their next fetch.
+ * A policy is stored both in a file's metadata entry and with its cached bytes,
+ * so both are updated.  The master lists only the files that are cached here.
+ * The policies of other files are looked up again before their next fetch.
  */
 
 #include "worker/state.h"
@@ -20,7 +21,8 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 	if (req->others)
 		files_note_policy_change(&w->fetcher);
 	for (i = 0; i < req->ids.n && i < req->rules.n; i++) {
-		copies_ruled(&w->replicator, req->ids.at[i], &req->rules.at[i]);
+		hot_replicas_apply_policy(&w->replicas, req->ids.at[i],
+					  &req->rules.at[i]);
 		rules = file_rules(&req->rules.at[i]);
 		f = file_find(&w->fetcher, req->ids.at[i]);
 		if (f)
@@ -29,7 +31,7 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 			continue;
 		reply.files++;
 		if (rules.pinned)
-			pins_look_at(&w->replicator, req->ids.at[i]);
+			pins_check(&w->replicas, req->ids.at[i]);
 	}
 	rpc_reply(call, &reply);
 }

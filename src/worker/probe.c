@@ -1,8 +1,9 @@
 /*
- * Answers the call `worker_probe`: lists one name of a mount's under-storage.
+ * Serves the `worker_probe` call, which checks that this worker can reach a
+ * mount's storage by listing one entry.
  *
- * What can fail: opening the mount on this host, and the storage; either error
- * is the answer.  The caller may cancel at any time.
+ * An error in opening or listing the storage becomes the reply.  The caller may
+ * cancel at any time.
  */
 
 #include <stdlib.h>
@@ -10,12 +11,12 @@
 #include "base/mem.h"
 #include "worker/state.h"
 
-enum { PROBE_ATTEMPTS = 4 }; /* Somebody waits at a terminal. */
+enum { PROBE_ATTEMPTS = 4 }; /* few, since a user is waiting at a terminal */
 
 struct probe {
 	struct rpc_call *call;
 	struct mount_wait wait;
-	struct mount *mount; /* NULL until the listing has begun */
+	struct open_mount *mount; /* NULL until the listing has begun */
 	struct ufs_req list;
 };
 
@@ -33,7 +34,8 @@ static void on_probe_listed(struct ufs_req *list, ssize_t rv)
 	const struct worker_probe_reply reply = { !list->n_entries &&
 						  !list->more };
 
-	mount_put(p->mount); /* The last answer may end a worker that stops. */
+	/* First, since the last reply may complete a shutdown. */
+	mount_put(p->mount);
 	if (rv < 0)
 		rpc_fail_err(p->call, (int)rv, &list->err);
 	else
@@ -42,8 +44,8 @@ static void on_probe_listed(struct ufs_req *list, ssize_t rv)
 	free(p);
 }
 
-static void on_probe_mount(struct mount_wait *wait, struct mount *m, int code,
-			   const struct err *err)
+static void on_probe_mount(struct mount_wait *wait, struct open_mount *m,
+			   int code, const struct err *err)
 {
 	struct probe *p = container_of(wait, struct probe, wait);
 

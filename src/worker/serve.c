@@ -1,4 +1,7 @@
-/* The calls that are not about bytes. */
+/*
+ * The worker's table of call handlers, and the handlers of the administrative
+ * calls `drop`, `explain`, `worker_report` and `scrub`.
+ */
 
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +13,7 @@
 
 /* ---- drop, explain, report ---- */
 
-#define COPIES_REPORTED 100
+#define REPLICAS_REPORTED 100
 
 static void serve_drop(void *role, struct rpc_call *call, const void *request)
 {
@@ -22,7 +25,7 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 
 	for (i = 0; i < req->ids.n; i++) {
 		if (req->stale) {
-			in_use_stale(&w->fetcher, req->ids.at[i], true);
+			in_use_mark_stale(&w->fetcher, req->ids.at[i], true);
 			continue;
 		}
 		freed = store_drop(w->env.store, req->ids.at[i]);
@@ -74,7 +77,7 @@ static schema_str str_of(const char *s)
 void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 {
 	const struct history_entry *r = history_get(&w->fetcher.history, id);
-	char open[HISTORY_TEXT], why[HISTORY_TEXT], copies[COPIES_TEXT];
+	char open[HISTORY_TEXT], why[HISTORY_TEXT], copies[HOT_REPLICAS_TEXT];
 	struct store_file_state st = { .dir = "" };
 	struct explain_reply reply = { 0 };
 
@@ -96,7 +99,7 @@ void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 	history_state(&w->fetcher, id, why);
 	if (!st.complete)
 		reply.why = str_of(why);
-	copies_explain(&w->replicator, id, copies);
+	hot_replicas_explain(&w->replicas, id, copies);
 	reply.copies = str_of(copies);
 	rpc_reply(call, &reply);
 	free((uint64_t *)(uintptr_t)reply.blocks.at);
@@ -114,17 +117,17 @@ static void serve_explain(void *role, struct rpc_call *call,
 }
 
 /* The caller frees them, and `texts`. */
-static schema_str_array list_copies(const struct worker *w, char **texts)
+static schema_str_array list_replicas(const struct worker *w, char **texts)
 {
-	schema_str *all = mem_array(COPIES_REPORTED, sizeof(*all));
-	const struct planned *at = NULL;
+	schema_str *all = mem_array(REPLICAS_REPORTED, sizeof(*all));
+	const struct replica_plan *at = NULL;
 	char *text;
 	size_t n = 0;
 
-	*texts = mem_array(COPIES_REPORTED, COPIES_TEXT);
-	for (; n < COPIES_REPORTED; n++) {
-		text = *texts + n * COPIES_TEXT;
-		if (!copies_next(&w->replicator, &at, text))
+	*texts = mem_array(REPLICAS_REPORTED, HOT_REPLICAS_TEXT);
+	for (; n < REPLICAS_REPORTED; n++) {
+		text = *texts + n * HOT_REPLICAS_TEXT;
+		if (!hot_replicas_describe_next(&w->replicas, &at, text))
 			break;
 		all[n] = str_of(text);
 	}
@@ -157,16 +160,16 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 		  w->fetcher.fetches.shares.bytes },
 		{ str_of("directories out of service"), t.dirs_failed },
 		{ str_of("memory of cached files"), t.memory_used },
-		{ str_of("copies made elsewhere"), w->replicator.made },
-		{ str_of("bytes of them"), w->replicator.made_bytes },
-		{ str_of("copies that have cooled"), w->replicator.cooled },
-		{ str_of("copies kept for others"), w->replicator.kept.used },
+		{ str_of("copies made elsewhere"), w->replicas.made },
+		{ str_of("bytes of them"), w->replicas.made_bytes },
+		{ str_of("copies that have cooled"), w->replicas.released },
+		{ str_of("copies kept for others"), w->replicas.kept.used },
 		{ str_of("drafts"), drafts.drafts },
 		{ str_of("bytes of drafts"), drafts.bytes },
 	};
 	struct named_number numbers[ARRAY_SIZE(own) + ARRAY_SIZE(tiers.at)];
-	const schema_str warning =
-		str_of("a directory is full or out of service: see the log");
+	const schema_str warning = str_of("a cache directory is full or out of "
+					  "service: see the worker's log");
 	struct worker_report_reply reply = {
 		.numbers = { numbers, ARRAY_SIZE(own) + tiers.n },
 	};
@@ -178,7 +181,7 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 		reply.warnings.at = &warning;
 		reply.warnings.n = 1;
 	}
-	reply.copies = list_copies(w, &texts);
+	reply.copies = list_replicas(w, &texts);
 	rpc_reply(call, &reply);
 	free((schema_str *)(uintptr_t)reply.copies.at);
 	free(texts);
@@ -220,8 +223,8 @@ FORWARD(release, reads)
 FORWARD(busiest, reads)
 FORWARD(load, loads)
 FORWARD(known_set, heartbeat)
-FORWARD(copy, replicator)
-FORWARD(busy, replicator)
+FORWARD(copy, replicas)
+FORWARD(busy, replicas)
 FORWARD(fetch_ahead, fetcher)
 FORWARD(stale, fetcher)
 FORWARD(readers, fetcher)

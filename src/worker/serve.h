@@ -1,6 +1,7 @@
 /*
- * The calls that a worker serves.  Each handler stands in the file of its name,
- * or in serve.c, and answers on the worker's loop.
+ * The table that dispatches calls to a worker's modules, and the administrative
+ * calls that the top level serves itself.  All handlers run on the worker's
+ * loop.
  */
 #pragma once
 
@@ -13,20 +14,20 @@ void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);
 
-/* By WORKER_CALL_... */
+/* Indexed by WORKER_CALL_*. */
 extern const rpc_handler worker_handlers[];
 extern const unsigned worker_n_handlers;
 
-/* Answers a call of explain. */
+/* Replies to an `explain` call. */
 void explain(struct worker *w, struct rpc_call *call, uint64_t id);
-/* The same, after what is on disk of the file was read again: verify.c. */
+/* The same, after verifying the file's cached bytes against their checksums. */
 void verify(struct worker *w, struct rpc_call *call, uint64_t id);
 
-/* Calls of explain that wait for that. */
+/* `explain` calls that are verifying, or queued for it. */
 struct verifies {
 	struct list waiting;
 	unsigned running;
 };
 
-/* Forgets what the last fsck found; none is under way. */
+/* Frees the result of the last fsck.  No fsck may be running. */
 void fsck_close(struct worker *w);

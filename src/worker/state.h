@@ -32,11 +32,11 @@ struct worker {
 
 	struct worker_env env;
 	struct budget budget;
-	struct mounts mounts;
+	struct open_mounts mounts;
 	struct heartbeat heartbeat;
 	struct fetcher fetcher;
 	struct loads loads;
-	struct replicator replicator;
+	struct hot_replicas replicas;
 	struct reads reads;
 	struct drafts drafts;
 	struct executor executor;

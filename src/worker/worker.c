@@ -17,9 +17,9 @@
 
 /* What calls in flight get to end when the worker stops, then to tell that they
  * have failed, then what was cancelled to end. */
-#define PATIENCE_MS 5000
-#define LAST_MS     1000
-#define GIVE_UP_MS  2000
+#define DRAIN_MS   5000
+#define LAST_MS    1000
+#define GIVE_UP_MS 2000
 
 /* For a master that is missing, and for its answer: who asks us goes on
  * waiting, or asks another. */
@@ -42,23 +42,23 @@ static void on_workers_learned(void *owner, const struct workers_reply *reply)
 	struct worker *w = owner;
 
 	if (known_set_update(&w->heartbeat, reply))
-		pins_set_changed(&w->replicator);
-	copies_set_changed(&w->replicator);
+		pins_workers_changed(&w->replicas);
+	hot_replicas_workers_changed(&w->replicas);
 }
 
 static void on_new_leader(void *owner)
 {
-	control_led(&((struct worker *)owner)->heartbeat);
+	heartbeat_note_new_leader(&((struct worker *)owner)->heartbeat);
 }
 
 static void on_peer_unreachable(void *owner, uint32_t peer)
 {
-	sources_peer_away(&((struct worker *)owner)->fetcher, peer);
+	sources_peer_unreachable(&((struct worker *)owner)->fetcher, peer);
 }
 
 static void on_session_lost(void *role, struct rpc_session *s)
 {
-	grants_lost(&((struct worker *)role)->reads, s);
+	grants_session_ended(&((struct worker *)role)->reads, s);
 }
 
 /* ---- events of the heartbeat module ---- */
@@ -69,15 +69,16 @@ static void bind_cluster(struct worker *w, const uint8_t *cluster)
 	const bool was_foreign = store_bind(w->env.store, cluster);
 
 	if (!same)
-		drafting_bound(&w->drafts);
+		drafts_reload(&w->drafts);
 	/* Disconnects the old cluster's clients, whose ids mean other files. */
 	rpc_server_joined(w->server, cluster);
 	if (!was_foreign)
 		return;
-	log_warn("the cache was another cluster's", "effect=%s", "emptied");
-	copies_forget(&w->replicator);
+	log_warn("the cache belonged to another cluster", "effect=%s",
+		 "emptied");
+	hot_replicas_forget(&w->replicas);
 	fetcher_forget_files(&w->fetcher);
-	mounts_forget_all(&w->mounts);
+	open_mounts_forget(&w->mounts);
 }
 
 static void on_registered(void *owner, const uint8_t *cluster)
@@ -88,7 +89,7 @@ static void on_registered(void *owner, const uint8_t *cluster)
 		bind_cluster(w, cluster);
 	if (w->o.registered)
 		w->o.registered(w->o.owner);
-	keeping_registered(&w->drafts);
+	draft_retention_registered(&w->drafts);
 }
 
 static void on_unheard(void *owner, int code, const struct err *err)
@@ -105,19 +106,19 @@ static void on_store_changed(void *owner, uint64_t file, enum store_change what)
 
 	history_note_store_change(&w->fetcher, file, what);
 	if (what == STORE_REMOVED)
-		copies_removed(&w->replicator, file);
+		hot_replicas_note_removed(&w->replicas, file);
 }
 
 static void on_heartbeat_sending(void *owner)
 {
-	drafting_count(&((struct worker *)owner)->drafts);
+	drafts_update_metrics(&((struct worker *)owner)->drafts);
 }
 
 static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 {
 	struct worker *w = owner;
 
-	mounts_note_changes(&w->mounts, reply->mounts);
+	open_mounts_note_changes(&w->mounts, reply->mounts);
 	drafts_heartbeat(&w->drafts);
 }
 
@@ -125,18 +126,19 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 
 static void on_cache_changed(void *owner)
 {
-	control_news(&((struct worker *)owner)->heartbeat);
+	heartbeat_note_change(&((struct worker *)owner)->heartbeat);
 }
 
 static void on_policy_changed(void *owner, uint64_t file,
 			      const struct rules *rules)
 {
-	copies_ruled(&((struct worker *)owner)->replicator, file, rules);
+	hot_replicas_apply_policy(&((struct worker *)owner)->replicas, file,
+				  rules);
 }
 
 static void on_draft_damaged(void *owner, uint64_t draft)
 {
-	keeping_note(&((struct worker *)owner)->drafts, draft);
+	draft_retention_queue(&((struct worker *)owner)->drafts, draft);
 }
 
 static bool get_draft_touched(void *owner, uint64_t draft, uint64_t *ms)
@@ -152,7 +154,7 @@ static bool get_draft_touched(void *owner, uint64_t draft, uint64_t *ms)
 
 static void on_pinned(void *owner, uint64_t file)
 {
-	pins_look_at(&((struct worker *)owner)->replicator, file);
+	pins_check(&((struct worker *)owner)->replicas, file);
 }
 
 /* ---- startup ---- */
@@ -187,7 +189,7 @@ static void init_common(struct worker *w)
 		.max_filling = w->o.max_filling,
 		.max_ahead = w->o.max_ahead,
 	};
-	const struct mounts_options mounts = {
+	const struct open_mounts_options mounts = {
 		.key = w->identity.key,
 		.pool = w->o.pool,
 		.mount_pool = w->o.mount_pool,
@@ -223,13 +225,13 @@ static void init_read_path(struct worker *w)
 		.budget = &w->budget,
 		.fetcher = &w->fetcher,
 		.loads = &w->loads,
-		.replicator = &w->replicator,
+		.replicas = &w->replicas,
 	};
 
 	fetcher_init(&w->fetcher, &w->env, &fetcher);
 	loads_init(&w->loads, &w->env, &w->fetcher,
 		   w->budget.limits.max_fetching);
-	copies_start(&w->replicator, &w->env, &w->fetcher, &w->loads);
+	hot_replicas_init(&w->replicas, &w->env, &w->fetcher, &w->loads);
 	reads_init(&w->reads, &w->env, &reads);
 }
 
@@ -251,8 +253,8 @@ static void init_write_path(struct worker *w)
 		.drafts = &w->drafts,
 	};
 
-	drafting_open(&w->drafts, &w->env, &drafts);
-	persisting_open(&w->executor, &w->env, &executor);
+	drafts_init(&w->drafts, &w->env, &drafts);
+	executor_init(&w->executor, &w->env, &executor);
 }
 
 static int listen_all(struct worker *w, struct err *err)
@@ -301,7 +303,7 @@ static void start_heartbeat(struct worker *w)
 		.replied = on_heartbeat_reply,
 	};
 
-	control_start(&w->heartbeat, &w->env, &o);
+	heartbeat_start(&w->heartbeat, &w->env, &o);
 }
 
 int worker_start(struct worker **out, const struct worker_options *o,
@@ -326,7 +328,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 		worker_free(w);
 		return rv;
 	}
-	store_on_let_go(w->env.store, grants_let_go, &w->reads);
+	store_on_let_go(w->env.store, grants_recall, &w->reads);
 	start_heartbeat(w);
 	*out = w;
 	return 0;
@@ -364,7 +366,8 @@ static void on_given_up(struct timer *t)
 	if (!w->env.busy)
 		return;
 	w->given_up = true;
-	log_warn("worker stops without what hangs", "left=%u", w->env.busy);
+	log_warn("worker is stopping without waiting for hung operations",
+		 "left=%u", w->env.busy);
 	w->stopped(w->stopped_owner, false);
 }
 
@@ -379,8 +382,8 @@ static void on_drained(void *owner)
 	reads_stop(&w->reads);
 	env_hold(&w->env);
 	fetches_stop(&w->fetcher);
-	control_stop(&w->heartbeat);
-	copies_stop(&w->replicator);
+	heartbeat_stop(&w->heartbeat);
+	hot_replicas_stop(&w->replicas);
 	cluster_stop(&w->cluster);
 	w->env.drained = true;
 	in_use_forget(&w->fetcher);
@@ -418,11 +421,11 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 	w->stopped = stopped;
 	w->stopped_owner = owner;
 	fetcher_stop_readahead(&w->fetcher);
-	drafting_stop(&w->drafts);
-	persisting_stop(&w->executor);
-	loop_timer_start(w->env.loop, &w->stop_timeout, PATIENCE_MS,
+	drafts_stop(&w->drafts);
+	executor_stop(&w->executor);
+	loop_timer_start(w->env.loop, &w->stop_timeout, DRAIN_MS,
 			 on_stop_timeout);
-	control_leave(&w->heartbeat, on_left);
+	heartbeat_leave(&w->heartbeat, on_left);
 }
 
 void worker_free(struct worker *w)
@@ -430,14 +433,14 @@ void worker_free(struct worker *w)
 	char **a;
 
 	fsck_close(w);
-	drafting_close(&w->drafts);
-	copies_close(&w->replicator);
-	mounts_close(&w->mounts);
+	drafts_close(&w->drafts);
+	hot_replicas_close(&w->replicas);
+	open_mounts_close(&w->mounts);
 	fetcher_close(&w->fetcher);
-	persisting_close(&w->executor);
+	executor_close(&w->executor);
 	reads_close(&w->reads);
 	budget_close(&w->budget);
-	control_close(&w->heartbeat);
+	heartbeat_close(&w->heartbeat);
 	cluster_close(&w->cluster);
 	for (a = w->addresses; *a; a++)
 		free(*a);

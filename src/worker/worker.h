@@ -1,10 +1,11 @@
 /*
- * A worker: holds cached blocks and fills them, from a peer that has them or
- * from under-storage, and serves both to clients and peers.
+ * A worker caches blocks of files on its local disks and serves them to clients
+ * and to other workers.  It fetches missing blocks from a peer or from the
+ * storage, and holds written data until it is persisted.
  *
- * All of it lives on one loop, real or simulated; the store's disk threads do
- * what blocks, and senders may check and send (rpc/senders.h).  What is cached
- * is served without a master and without under-storage.
+ * Everything runs on one event loop, real or simulated.  The store's disk
+ * threads do the blocking I/O, and sender threads may verify and send replies
+ * (rpc/senders.h).  Cached data is served even without a master or the storage.
  */
 #pragma once
 
@@ -29,7 +30,7 @@ struct worker_options {
 	 * `pool`. */
 	struct workpool *(*mount_pool)(void *owner, uint32_t mount);
 	const char *const *own; /* as ufs_env has it */
-	/* A folder for notes of uploads (spill.h); NULL: no draft spills. */
+	/* Directory for the notes of write/spill_note.h; NULL: never spill. */
 	const char *spill_dir;
 	/* How under-storage is opened; NULL: ufs_open(). */
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
@@ -42,8 +43,8 @@ struct worker_options {
 	uint64_t max_kept;     /* bytes not cached, kept a while */
 	uint64_t max_filling;  /* bytes that wait for disks */
 	uint64_t max_ahead;    /* bytes kept for who reads soon */
-	uint64_t scan_rate;    /* bytes a second, see scans.h; 0: no limit */
-	unsigned lanes;        /* connections that one client may use; 0: one */
+	uint64_t scan_rate; /* bytes per second (fetch/scans.h); 0: no limit */
+	unsigned lanes;     /* connections that one client may use; 0: one */
 	/* May be NULL: the master knows us, from now on or again. */
 	void (*registered)(void *owner);
 	/* May be NULL: each master failed so, with nobody answering; it is

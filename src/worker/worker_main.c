@@ -48,7 +48,7 @@
 /* How long `ready` waits for a master to know us. */
 #define READY_MS 3000
 
-struct process {
+struct worker_process {
 	const struct role_env *env;
 	struct loop *loop;
 	unsigned loops; /* that may send */
@@ -85,7 +85,7 @@ struct process {
 
 static void on_stopped(void *owner, bool all)
 {
-	struct process *p = owner;
+	struct worker_process *p = owner;
 
 	p->all_stopped = all;
 	loop_uv_stop(p->loop);
@@ -93,7 +93,7 @@ static void on_stopped(void *owner, bool all)
 
 static void on_flush_status(void *owner, const struct stop_status *status)
 {
-	const struct process *p = owner;
+	const struct worker_process *p = owner;
 
 	stop_status_write(p->env->state_dir, status);
 	role_delay_stop(p->env);
@@ -101,13 +101,13 @@ static void on_flush_status(void *owner, const struct stop_status *status)
 
 static void on_flushed(void *owner)
 {
-	struct process *p = owner;
+	struct worker_process *p = owner;
 
 	p->flush = NULL;
 	worker_stop(p->worker, on_stopped, p);
 }
 
-static void begin_to_stop(struct process *p)
+static void begin_to_stop(struct worker_process *p)
 {
 	struct flush_options o = {
 		.limit_ms = p->env->config->worker_stop_timeout,
@@ -129,7 +129,7 @@ static void begin_to_stop(struct process *p)
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
 	struct signalfd_siginfo info;
-	struct process *p = owner;
+	struct worker_process *p = owner;
 
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
@@ -137,7 +137,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 		flush_cancel(p->flush);
 	if (p->stopping)
 		return;
-	log_info("worker stops", "signal=%" PRIu32, info.ssi_signo);
+	log_info("worker is stopping", "signal=%" PRIu32, info.ssi_signo);
 	begin_to_stop(p);
 }
 
@@ -145,18 +145,19 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 
 static int health(void *owner, struct err *err)
 {
-	struct process *p = owner;
+	struct worker_process *p = owner;
 	struct store_totals t;
 
 	if (p->stopping)
-		return err_set(err, -ESHUTDOWN, "the worker stops");
+		return err_set(err, -ESHUTDOWN, "the worker is shutting down");
 	store_totals(p->store, &t);
 	if (t.dirs_failed == p->n_dirs)
-		return err_set(err, -EIO, "no directory is in service");
+		return err_set(err, -EIO,
+			       "all cache directories are out of service");
 	return 0;
 }
 
-static int open_signals(struct process *p, struct err *err)
+static int open_signals(struct worker_process *p, struct err *err)
 {
 	sigset_t set;
 
@@ -184,7 +185,7 @@ static void raise_limits(void)
 	}
 }
 
-static int open_loop(struct process *p, struct err *err)
+static int open_loop(struct worker_process *p, struct err *err)
 {
 	int rv;
 
@@ -206,7 +207,7 @@ static int open_loop(struct process *p, struct err *err)
 	return rv ? err_set(err, rv, "threads: %s", err_text(rv)) : 0;
 }
 
-static int write_uuid(struct process *p, const char *path)
+static int write_uuid(struct worker_process *p, const char *path)
 {
 	char *fresh = mem_printf("%s.new", path);
 	int fd, rv = 0;
@@ -223,7 +224,7 @@ static int write_uuid(struct process *p, const char *path)
 }
 
 /* Who we are, for the master: as at the last start. */
-static int load_uuid(struct process *p, struct err *err)
+static int load_uuid(struct worker_process *p, struct err *err)
 {
 	char *path = mem_printf("%s/uuid", p->env->dir);
 	int fd = open(path, O_RDONLY | O_CLOEXEC), rv = 0;
@@ -239,7 +240,7 @@ static int load_uuid(struct process *p, struct err *err)
 	return rv;
 }
 
-static void list_dirs(struct process *p)
+static void list_dirs(struct worker_process *p)
 {
 	const struct config *c = p->env->config;
 	const struct config_dir *dir;
@@ -266,7 +267,7 @@ static void list_dirs(struct process *p)
 
 /* More than its disks have is no reason not to start: the cache ends where they
  * are full. */
-static void check_room(const struct process *p)
+static void check_room(const struct worker_process *p)
 {
 	const struct config *c = p->env->config;
 	struct config_dir own = { .path = (char *)(uintptr_t)p->dirs[0].path,
@@ -276,12 +277,13 @@ static void check_room(const struct process *p)
 
 	if (cache_space_check(c->worker_dirs.n ? &c->worker_dirs : &one,
 			      &err) == -ENOSPC) {
-		log_warn("more cache than disk", "error=\"%s\"", err.msg);
+		log_warn("the configured cache is larger than the disk",
+			 "error=\"%s\"", err.msg);
 		role_warn(p->env, err.msg);
 	}
 }
 
-static int open_store(struct process *p, struct err *err)
+static int open_store(struct worker_process *p, struct err *err)
 {
 	struct store_options o = {
 		.evictor = p->env->config->worker_evictor,
@@ -300,7 +302,7 @@ static int open_store(struct process *p, struct err *err)
 }
 
 /* Its socket, then what is configured, or a loopback port of the kernel's. */
-static void list_addresses(struct process *p)
+static void list_addresses(struct worker_process *p)
 {
 	char **configured = p->env->config->worker_listen;
 	unsigned n = 0;
@@ -314,7 +316,7 @@ static void list_addresses(struct process *p)
 	p->listen[n] = NULL;
 }
 
-static void say_ready(struct process *p)
+static void say_ready(struct worker_process *p)
 {
 	char *line, *longer;
 	const char *a;
@@ -343,10 +345,11 @@ static void say_ready(struct process *p)
 /* What is cached is served without a master too. */
 static void on_no_master(struct timer *t)
 {
-	struct process *p = container_of(t, struct process, patience);
-	char *what = mem_printf("no master answers yet, the worker goes on "
-				"trying: %s",
-				p->unheard.msg);
+	struct worker_process *p =
+		container_of(t, struct worker_process, patience);
+	char *what = mem_printf(
+		"no master answers yet, the worker keeps retrying: %s",
+		p->unheard.msg);
 
 	role_warn(p->env, what);
 	free(what);
@@ -357,14 +360,15 @@ static void on_no_master(struct timer *t)
  * finds the reason in the log. */
 static void on_unheard(void *owner, int code, const struct err *err)
 {
-	struct process *p = owner;
+	struct worker_process *p = owner;
 
 	p->unheard = *err;
 	if (p->refused || p->stopping ||
 	    !role_is_refused(p->env, code, &p->unheard))
 		return;
 	p->refused = true;
-	log_error("no master takes this worker", "why=\"%s\"", p->unheard.msg);
+	log_error("the masters refuse to register this worker", "why=\"%s\"",
+		  p->unheard.msg);
 	if (p->ready)
 		return;
 	p->stopping = true;
@@ -375,7 +379,7 @@ static void on_unheard(void *owner, int code, const struct err *err)
 
 static void on_registered(void *owner)
 {
-	struct process *p = owner;
+	struct worker_process *p = owner;
 
 	p->refused = false;
 	say_ready(p);
@@ -384,7 +388,7 @@ static void on_registered(void *owner)
 /* A pool stays until the end, since closing it waits for its threads. */
 static struct workpool *mount_pool(void *owner, uint32_t mount)
 {
-	struct process *p = owner;
+	struct worker_process *p = owner;
 	unsigned i;
 
 	for (i = 0; i < p->n_mount_pools; i++)
@@ -397,7 +401,7 @@ static struct workpool *mount_pool(void *owner, uint32_t mount)
 	return p->mount_pools[i].pool;
 }
 
-static int start(struct process *p, struct err *err)
+static int start(struct worker_process *p, struct err *err)
 {
 	struct worker_options o = {
 		.loop = p->loop,
@@ -434,7 +438,7 @@ static int start(struct process *p, struct err *err)
 	return rv ? rv : worker_start(&p->worker, &o, err);
 }
 
-static void close_all(struct process *p)
+static void close_all(struct worker_process *p)
 {
 	loop_timer_stop(&p->patience);
 	http_admin_stop(&p->http);
@@ -454,7 +458,7 @@ static void close_all(struct process *p)
 
 int worker_main(const struct role_env *env)
 {
-	struct process *p = mem_alloc(sizeof(*p));
+	struct worker_process *p = mem_alloc(sizeof(*p));
 	struct err err;
 	int rv;
 
@@ -471,7 +475,7 @@ int worker_main(const struct role_env *env)
 	if (!rv)
 		rv = start(p, &err);
 	if (rv) {
-		log_error("worker not started", "error=\"%s\"", err.msg);
+		log_error("cannot start the worker", "error=\"%s\"", err.msg);
 		return EXIT_FAILURE;
 	}
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_master);

@@ -1,3 +1,5 @@
+/* Implements budget.h: the memory limits, and the buffers of reads. */
+
 #include "worker/common/budget.h"
 
 #include "runtime/buffer.h"
@@ -6,7 +8,7 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-#define READS_LEAST (16 * MIB) /* the longest read */
+#define READS_LEAST (16 * MIB) /* the size of the largest read */
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -21,7 +23,7 @@ void budget_open(struct budget *budget, uint64_t memory,
 	const uint64_t all = memory ? memory : usual;
 	const uint64_t reads = all / 8 > READS_LEAST ? all / 8 : READS_LEAST;
 	const uint64_t fetches = all - reads;
-	/* A MiB, and more in proportion where more than the usual is given. */
+	/* One MiB, scaled up if there is more memory than the default. */
 	const uint64_t unit = all > usual ? all / (usual / MIB) : MIB;
 
 	budget->limits = *limits;
@@ -46,7 +48,7 @@ bool read_buffer_take(struct budget *budget, struct read_buffer *b,
 		      uint64_t party, size_t len)
 {
 	b->len = len;
-	if (!shares_begin(&budget->reads, &b->turn, party, buffer_cost(len))) {
+	if (!shares_begin(&budget->reads, &b->share, party, buffer_cost(len))) {
 		metric_add(METRIC_read_waits, 1);
 		return false;
 	}
@@ -57,21 +59,21 @@ bool read_buffer_take(struct budget *budget, struct read_buffer *b,
 void read_buffer_close(struct budget *budget, struct read_buffer *b)
 {
 	struct shares *reads = &budget->reads;
-	struct share_wait *turn;
+	struct share_wait *share;
 	struct read_buffer *next;
 
 	if (!b->len)
 		return;
 	if (b->at)
-		shares_done(reads, &b->turn);
+		shares_done(reads, &b->share);
 	else
-		shares_cancel(reads, &b->turn);
+		shares_cancel(reads, &b->share);
 	buffer_put(b->at, b->len);
 	if (budget->granting)
 		return;
 	budget->granting = true;
-	while ((turn = shares_next(reads))) {
-		next = container_of(turn, struct read_buffer, turn);
+	while ((share = shares_next(reads))) {
+		next = container_of(share, struct read_buffer, share);
 		next->at = buffer_get(next->len);
 		next->granted(next);
 	}

@@ -1,21 +1,23 @@
 /*
- * How a worker spends its part of memory.limit, and who waits for a buffer.
+ * Divides the worker's share of memory.limit among its buffers, and makes reads
+ * wait when their part is used up.
  *
- * An eighth, 16 MiB at least, is for the buffers of reads.  The rest is for
- * those of fetches, from their turn until their last user has let go.  A fetch
- * never needs a buffer of a read, so neither kind waits for the other in a
- * circle.  Whatever may hold buffers of fetches for long gets only some:
+ * One eighth, and at least 16 MiB, is for the buffers of reads.  The rest is
+ * for the buffers of fetches, counted from the start of a fetch until its last
+ * reference is dropped.  A fetch never needs a read buffer, so the two kinds
+ * cannot deadlock.  Each user that may hold fetch buffers for a long time is
+ * limited to a fraction of them:
  *
- *	sources, which may hang     a half, and one mount half of that: shares.h
- *	clients that take no bytes  a quarter; then answers are copied
- *	puts into under-storage     a half, and one mount half of that
- *	calls of fetch_ahead        a fifth
- *	disks                       no fetch begins while three eighths wait for
- *				    them; if they hang, no more is cached
- *	ranges that are kept        are forgotten when a fetch needs the room;
- *				    those being read up to a second later
+ *	sources, which may hang   1/2, and one mount half of that (shares.h)
+ *	replies to slow clients   1/4; beyond that, replies are copied
+ *	uploads to a storage      1/2, and one mount half of that
+ *	prefetch requests         1/5
+ *	writes to the disks       no fetch starts while 3/8 wait for a disk;
+ *	                          if the disks hang, caching stops
+ *	uncached ranges           discarded when a fetch needs the memory, up
+ *	                          to a second later if they are being read
  *
- * Sizes are in bytes.  On the worker's loop.
+ * Sizes are in bytes.  Runs on the worker's loop.
  */
 #pragma once
 
@@ -35,14 +37,14 @@ struct budget {
 	uint64_t held, max_held;
 
 	struct shares reads;
-	bool granting; /* A caller further up is waking the reads that wait. */
+	bool granting; /* A caller up the stack is waking the waiting reads. */
 };
 
-/* The buffer of one read.  Embed it, zeroed. */
+/* The buffer of one read.  Embed it and zero it. */
 struct read_buffer {
-	char *at; /* NULL until it is granted */
+	char *at; /* NULL until the memory is granted */
 	size_t len;
-	struct share_wait turn;
+	struct share_wait share;
 	void (*granted)(struct read_buffer *b);
 };
 
@@ -52,9 +54,11 @@ void budget_open(struct budget *budget, uint64_t memory,
 		 const struct fetch_limits *limits);
 void budget_close(struct budget *budget);
 
-/* Returns true if `b` has its `len` bytes now; else `granted` is called when it
- * has.  Reads that the same thing may hold up name the same `party`. */
+/* Returns true if `b` has its `len` bytes now.  Otherwise `granted` is called
+ * when it has them.  Reads that can stall for the same reason pass the same
+ * `party` (see shares.h). */
 bool read_buffer_take(struct budget *budget, struct read_buffer *b,
 		      uint64_t party, size_t len);
-/* Gives it back, or ends the wait, or does nothing if it was never taken. */
+/* Frees the buffer or cancels the wait.  Does nothing if read_buffer_take() was
+ * never called. */
 void read_buffer_close(struct budget *budget, struct read_buffer *b);

@@ -68,5 +68,5 @@ int env_master_error(struct cluster_call *call, int code)
 	if (!code || call->heard || code == -ECANCELED)
 		return code;
 	return err_set(&call->err, -ESHUTDOWN,
-		       "the worker reaches no master: %s", call->err.msg);
+		       "the worker cannot reach any master: %s", call->err.msg);
 }

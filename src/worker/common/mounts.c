@@ -1,11 +1,12 @@
 /*
- * Under-storages by mount.
+ * Opens the storage of each mount on this worker.
  *
- * When all goes well: who needs a mount for the first time has the master asked
- * for all of them, with their options, and they are opened.  They are asked for
- * again when the master has others, and when under-storage refuses the keys.
+ * The first use of a mount requests all mounts and their options from the
+ * master, and opens them.  They are requested again when the master reports a
+ * change, and when a storage rejects the credentials.
  *
- * What can fail: the master, or opening a mount; who waits for it is told.
+ * Failures: an error of the master, or in opening a storage, goes to the
+ * waiters.
  */
 
 #include "worker/common/mounts.h"
@@ -64,7 +65,7 @@ static void free_options(struct ufs_option *options, unsigned n)
 }
 
 /* The value in clear, the caller's. */
-static int unseal(struct mounts *mounts, const struct mount_option *o,
+static int unseal(struct open_mounts *mounts, const struct mount_option *o,
 		  const char *key, char **out, struct err *err)
 {
 	uint8_t purpose[SECRET_KEY_LEN];
@@ -72,7 +73,9 @@ static int unseal(struct mounts *mounts, const struct mount_option *o,
 
 	if (o->sealed.len < SECRET_OVERHEAD || !mounts->o.key)
 		return err_set(err, -EACCES,
-			       "option %s: no cluster key opens it", key);
+			       "cannot decrypt mount option %s: the worker has "
+			       "no cluster key, or the value is truncated",
+			       key);
 	*out = mem_alloc(o->sealed.len - SECRET_OVERHEAD + 1);
 	secret_derive(mounts->o.key, "options", purpose);
 	rv = secret_open(purpose, key, o->sealed.ptr, o->sealed.len, *out);
@@ -80,11 +83,12 @@ static int unseal(struct mounts *mounts, const struct mount_option *o,
 	if (!rv)
 		return 0;
 	free(*out);
-	return err_set(err, rv, "option %s is sealed with another cluster key",
+	return err_set(err, rv,
+		       "mount option %s was encrypted with another cluster key",
 		       key);
 }
 
-static int clear_options(struct mounts *mounts, const struct mount_info *m,
+static int clear_options(struct open_mounts *mounts, const struct mount_info *m,
 			 struct ufs_option *options, unsigned *n,
 			 struct err *err)
 {
@@ -109,7 +113,7 @@ static int clear_options(struct mounts *mounts, const struct mount_info *m,
 	return 0;
 }
 
-static struct workpool *pool_for(struct mounts *mounts,
+static struct workpool *pool_for(struct open_mounts *mounts,
 				 const struct mount_info *m)
 {
 	static const char scheme[] = "file:";
@@ -121,7 +125,7 @@ static struct workpool *pool_for(struct mounts *mounts,
 	return pool ? pool : mounts->o.pool;
 }
 
-static int open_ufs(struct mounts *mounts, const struct mount_info *m,
+static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 		    struct ufs **out, struct err *err)
 {
 	struct ufs_env env = {
@@ -157,13 +161,13 @@ static bool is_writable(const struct mount_info *m)
 	return false;
 }
 
-static void mount_free(struct mount *m)
+static void mount_free(struct open_mount *m)
 {
 	m->ufs->ops->close(m->ufs);
 	free(m);
 }
 
-static void mount_retire(struct mount *m)
+static void mount_retire(struct open_mount *m)
 {
 	m->gone = true;
 	if (m->users == 0)
@@ -173,10 +177,10 @@ static void mount_retire(struct mount *m)
 /* Opens a mount as the master has it now, unless it is that already.  Who uses
  * the one before goes on with it.  `refusals` gets, by its id, the sentence why
  * it cannot be opened. */
-static void mount_learn(struct mounts *mounts, const struct mount_info *info,
-			struct map *refusals)
+static void mount_learn(struct open_mounts *mounts,
+			const struct mount_info *info, struct map *refusals)
 {
-	struct mount *old = map_get(&mounts->by_id, info->id), *m;
+	struct open_mount *old = map_get(&mounts->by_id, info->id), *m;
 	uint64_t d = digest_mount(info);
 	struct err err = { 0 };
 	struct ufs *ufs;
@@ -184,23 +188,24 @@ static void mount_learn(struct mounts *mounts, const struct mount_info *info,
 	if (old && old->digest == d)
 		return;
 	if (open_ufs(mounts, info, &ufs, &err)) {
-		log_warn("mount not usable", "path=%.*s error=\"%s\"",
-			 (int)info->path.len, info->path.ptr, err.msg);
+		log_warn("cannot open the storage of a mount",
+			 "path=%.*s error=\"%s\"", (int)info->path.len,
+			 info->path.ptr, err.msg);
 		map_put(refusals, info->id, mem_str(err.msg));
 		return;
 	}
 	m = mem_alloc(sizeof(*m));
-	*m = (struct mount){ .id = info->id, .ufs = ufs, .digest = d };
+	*m = (struct open_mount){ .id = info->id, .ufs = ufs, .digest = d };
 	m->writable = is_writable(info);
 	map_put(&mounts->by_id, m->id, m);
 	if (old)
 		mount_retire(old);
 }
 
-static void mount_answer(struct mounts *mounts, struct mount_wait *wait,
+static void mount_answer(struct open_mounts *mounts, struct mount_wait *wait,
 			 int code, const struct err *err, const char *refusal)
 {
-	struct mount *m = map_get(&mounts->by_id, wait->id);
+	struct open_mount *m = map_get(&mounts->by_id, wait->id);
 	struct err none = { 0 };
 
 	if (m) {
@@ -211,18 +216,20 @@ static void mount_answer(struct mounts *mounts, struct mount_wait *wait,
 	if (!code) {
 		code = refusal ? err_set(&none, -ENODEV, "%s", refusal)
 			       : err_set(&none, -ENODEV,
-					 "mount %u is gone or not usable here",
+					 "mount %u no longer exists, or this "
+					 "worker cannot open it",
 					 wait->id);
 		err = &none;
 	}
 	wait->done(wait, NULL, code, err);
 }
 
-static void mounts_ask(struct mounts *mounts);
+static void mounts_ask(struct open_mounts *mounts);
 
 static void on_mounts(struct cluster_call *call, int code, const void *reply)
 {
-	struct mounts *mounts = container_of(call, struct mounts, call);
+	struct open_mounts *mounts =
+		container_of(call, struct open_mounts, call);
 	const struct mounts_reply *r = reply;
 	struct list waiting, *link;
 	struct map refusals = { 0 };
@@ -249,7 +256,7 @@ static void on_mounts(struct cluster_call *call, int code, const void *reply)
 		mounts_ask(mounts);
 }
 
-static void mounts_ask(struct mounts *mounts)
+static void mounts_ask(struct open_mounts *mounts)
 {
 	const struct mounts_request req = { .keys = true };
 
@@ -262,13 +269,13 @@ static void mounts_ask(struct mounts *mounts)
 		    RPC_MASTER_METHOD(mounts), &req, on_mounts);
 }
 
-static void mount_await(struct mounts *mounts, struct mount_wait *wait)
+static void mount_await(struct open_mounts *mounts, struct mount_wait *wait)
 {
 	list_push_back(&mounts->waiting, &wait->link);
 	mounts_ask(mounts);
 }
 
-void mounts_note_changes(struct mounts *mounts, uint64_t changes)
+void open_mounts_note_changes(struct open_mounts *mounts, uint64_t changes)
 {
 	if (mounts->changes == changes)
 		return;
@@ -279,7 +286,7 @@ void mounts_note_changes(struct mounts *mounts, uint64_t changes)
 	mounts_ask(mounts);
 }
 
-void mount_get(struct mounts *mounts, struct mount_wait *wait, uint32_t id)
+void mount_get(struct open_mounts *mounts, struct mount_wait *wait, uint32_t id)
 {
 	wait->id = id;
 	if (map_get(&mounts->by_id, id))
@@ -288,15 +295,15 @@ void mount_get(struct mounts *mounts, struct mount_wait *wait, uint32_t id)
 		mount_await(mounts, wait);
 }
 
-void mount_get_current(struct mounts *mounts, struct mount_wait *wait,
+void mount_get_current(struct open_mounts *mounts, struct mount_wait *wait,
 		       uint32_t id)
 {
 	wait->id = id;
 	mount_await(mounts, wait);
 }
 
-bool mount_refresh(struct mounts *mounts, struct mount_wait *wait,
-		   struct mount *refused)
+bool mount_refresh(struct open_mounts *mounts, struct mount_wait *wait,
+		   struct open_mount *refused)
 {
 	const uint64_t now_ms = loop_now_ms(mounts->loop);
 	/* For this mount, and the answer is still to come. */
@@ -315,13 +322,13 @@ bool mount_refresh(struct mounts *mounts, struct mount_wait *wait,
 	return true;
 }
 
-void mount_put(struct mount *m)
+void mount_put(struct open_mount *m)
 {
 	if (--m->users == 0 && m->gone)
 		mount_free(m);
 }
 
-void mounts_forget_all(struct mounts *mounts)
+void open_mounts_forget(struct open_mounts *mounts)
 {
 	struct map_slot *slot;
 	size_t at = 0;
@@ -338,8 +345,8 @@ bool mount_path_is_missing(int code)
 	       code == -EILSEQ;
 }
 
-void open_mounts_init(struct mounts *mounts, struct worker_env *env,
-		      const struct mounts_options *o)
+void open_mounts_init(struct open_mounts *mounts, struct worker_env *env,
+		      const struct open_mounts_options *o)
 {
 	mounts->env = env;
 	mounts->loop = env->loop;
@@ -348,7 +355,7 @@ void open_mounts_init(struct mounts *mounts, struct worker_env *env,
 	list_init(&mounts->waiting);
 }
 
-void mounts_close(struct mounts *mounts)
+void open_mounts_close(struct open_mounts *mounts)
 {
 	struct map_slot *slot;
 	size_t at = 0;

@@ -1,3 +1,5 @@
+/* Implements shares.h: a fair queue that limits the bytes in flight. */
+
 #include "worker/common/shares.h"
 
 #include <stdbool.h>
@@ -17,7 +19,7 @@ void shares_open(struct shares *s, uint64_t max)
 {
 	*s = (struct shares){ .max = max };
 	map_init(&s->by_party);
-	list_init(&s->hungry);
+	list_init(&s->backlogged);
 }
 
 void shares_close(struct shares *s)
@@ -69,7 +71,7 @@ void shares_wait(struct shares *s, struct share_wait *w, uint64_t party,
 	w->len = len;
 	w->overtaken = 0;
 	if (list_empty(&h->waiting))
-		list_push_back(&s->hungry, &h->link);
+		list_push_back(&s->backlogged, &h->link);
 	while (before->prev != &h->waiting && share_overtake(w, before->prev))
 		before = before->prev;
 	list_push_back(before, &w->link);
@@ -112,7 +114,7 @@ struct share_wait *shares_next(struct shares *s)
 	struct share *h;
 	struct list *l;
 
-	for (l = s->hungry.next; l != &s->hungry; l = l->next) {
+	for (l = s->backlogged.next; l != &s->backlogged; l = l->next) {
 		h = list_entry(l, struct share, link);
 		w = list_entry(h->waiting.next, struct share_wait, link);
 		if (!share_fits(s, h, w))
@@ -122,7 +124,7 @@ struct share_wait *shares_next(struct shares *s)
 		s->bytes += w->len;
 		list_remove(&h->link);
 		if (!list_empty(&h->waiting))
-			list_push_back(&s->hungry, &h->link);
+			list_push_back(&s->backlogged, &h->link);
 		return w;
 	}
 	return NULL;
@@ -142,9 +144,9 @@ struct share_wait *shares_drop(struct shares *s)
 	struct share_wait *w;
 	struct share *h;
 
-	if (list_empty(&s->hungry))
+	if (list_empty(&s->backlogged))
 		return NULL;
-	h = list_entry(s->hungry.next, struct share, link);
+	h = list_entry(s->backlogged.next, struct share, link);
 	w = list_entry(h->waiting.next, struct share_wait, link);
 	list_remove(&w->link);
 	settle(s, h);

@@ -1,13 +1,14 @@
 /*
- * Whose turn it is: the bytes that are under way at once are bounded, and no
- * party takes them all.  A party is what may hang as a whole, such as a mount.
+ * A fair queue that limits the bytes in flight, so that no party takes them
+ * all.  A party is anything that can hang as a whole, such as a mount.
  *
- * A party may have as many as are free besides, so one alone has at most half,
- * two have a third each, and there is something left for a party that has none
- * under way: if it is quick it does not wait for those that hang.  Parties take
- * turns.  Each has a FIFO queue, except that background work is overtaken.
+ * A party may hold as many bytes as remain free.  So a single party gets at
+ * most half, two get a third each, and some bytes are always left for a party
+ * with nothing in flight: a fast one does not wait for those that hang.
+ * Parties are served round-robin.  Each has a FIFO queue, except that
+ * background work is overtaken.
  *
- * Decides only; on the worker's loop.
+ * It only decides, and runs no callbacks.  Runs on the worker's loop.
  */
 #pragma once
 
@@ -19,9 +20,9 @@
 #include "base/map.h"
 
 struct shares {
-	struct map by_party; /* struct share */
-	struct list hungry;  /* those for which something waits */
-	uint64_t bytes, max; /* under way, and at most */
+	struct map by_party;    /* struct share */
+	struct list backlogged; /* those for which something waits */
+	uint64_t bytes, max;    /* under way, and at most */
 };
 
 /* Embedded in what waits. */

@@ -8,18 +8,20 @@
 #include "worker/fetch/fetcher.h"
 #include "worker/fetch/sources.h"
 
-/* Of one range that is asked for at a time: small, since who is last in line
- * waits for one from each before him. */
+/* Bytes per request.  It is small because each hop of the chain adds the
+ * transfer time of one part. */
 #define PART (UINT64_C(128) << 10)
 
-#define FOLLOW_MS 10000 /* for a part from a worker that may wait itself */
-#define HOME_MS   30000
+#define PEER_TIMEOUT_MS \
+	10000 /* timeout for a worker that may itself be waiting */
+#define HOME_TIMEOUT_MS 30000
 
 static void on_part(struct rpc_pending *p, int code, const void *reply);
 
-/* The next bytes of the range; false: that worker is not there. */
-static bool ask_part(struct fetch *fetch, uint32_t worker,
-		     enum passing_step step)
+/* Requests the next part of the range.  Returns false if the worker is
+ * unavailable. */
+static bool request_part(struct fetch *fetch, uint32_t worker,
+			 enum broadcast_state state)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	struct peer *peer = peer_set_get_live(&fetcher->cluster->set, worker);
@@ -30,20 +32,21 @@ static bool ask_part(struct fetch *fetch, uint32_t worker,
 		.len = (uint32_t)(left < PART ? left : PART),
 		.epoch = fetcher->cluster->set.live.epoch,
 		.peer = true,
-		.asker = step == PASSING_ASKS ? fetcher->env->id : 0,
+		.asker = state == BROADCAST_LOCATING ? fetcher->env->id : 0,
 		.range = (uint32_t)left,
-		.sent = step != PASSING_ASKS,
+		.sent = state != BROADCAST_LOCATING,
 	};
 
 	if (!peer || peer->away || !peer_has_address(peer) || fetch->cancelled)
 		return false;
-	fetch->passing = step;
+	fetch->broadcast = state;
 	fetch->asking = worker;
 	fetch->state = FETCH_FROM_PEER;
 	fetch->source = SOURCE_PEER;
 	fetch->peer = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(fetcher->loop) +
-			       (step == PASSING_FOLLOWS ? FOLLOW_MS : HOME_MS),
+			       (state == BROADCAST_FROM_PEER ? PEER_TIMEOUT_MS
+							     : HOME_TIMEOUT_MS),
 		.data = fetch->buf + fetch->got,
 		.data_len = req.len,
 	};
@@ -52,24 +55,25 @@ static bool ask_part(struct fetch *fetch, uint32_t worker,
 	return true;
 }
 
-bool passing_ask(struct fetch *fetch)
+bool broadcast_fetch_start(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	const uint32_t home =
 		placement_home(&fetcher->cluster->set.live, fetch_block(fetch));
 
-	if (fetch->passing != PASSING_NOT_ASKED || fetch->is_home ||
+	if (fetch->broadcast != BROADCAST_NOT_TRIED || fetch->is_home ||
 	    fetch->instead_of || !fetcher->env->id ||
-	    home == fetcher->env->id || fetch->file->length < PASSING_LEAST)
+	    home == fetcher->env->id ||
+	    fetch->file->length < BROADCAST_MIN_BYTES)
 		return false;
-	return ask_part(fetch, home, PASSING_ASKS);
+	return request_part(fetch, home, BROADCAST_LOCATING);
 }
 
 static void on_part(struct rpc_pending *p, int code, const void *reply)
 {
 	struct fetch *fetch = container_of(p, struct fetch, peer);
 	const struct fetcher *fetcher = fetch->file->fetcher;
-	const enum passing_step step = fetch->passing;
+	const enum broadcast_state state = fetch->broadcast;
 	const struct read_reply *r = reply;
 	const uint32_t home =
 		placement_home(&fetcher->cluster->set.live, fetch_block(fetch));
@@ -82,18 +86,20 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 			return;
 		}
 		fetch_progress(fetch, fetch->got + p->data_got);
-		if (ask_part(fetch, fetch->asking,
-			     step == PASSING_ASKS ? PASSING_FROM_HOME : step))
+		if (request_part(fetch, fetch->asking,
+				 state == BROADCAST_LOCATING
+					 ? BROADCAST_FROM_HOME
+					 : state))
 			return;
 	}
-	if (!code && step == PASSING_ASKS && r->ask) {
-		if (ask_part(fetch, r->ask, PASSING_FOLLOWS) ||
-		    ask_part(fetch, home, PASSING_FROM_HOME))
+	if (!code && state == BROADCAST_LOCATING && r->ask) {
+		if (request_part(fetch, r->ask, BROADCAST_FROM_PEER) ||
+		    request_part(fetch, home, BROADCAST_FROM_HOME))
 			return;
-	} else if (step == PASSING_FOLLOWS &&
-		   ask_part(fetch, home, PASSING_FROM_HOME)) {
+	} else if (state == BROADCAST_FROM_PEER &&
+		   request_part(fetch, home, BROADCAST_FROM_HOME)) {
 		return;
 	}
-	fetch->passing = PASSING_OVER;
-	source_go_on(fetch);
+	fetch->broadcast = BROADCAST_OVER;
+	source_continue(fetch);
 }

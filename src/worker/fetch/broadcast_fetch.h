@@ -16,17 +16,17 @@
 
 struct fetch;
 
-/* What is shorter is sent to each. */
-#define PASSING_LEAST (UINT64_C(8) << 20)
+/* Smaller files are sent to each host directly. */
+#define BROADCAST_MIN_BYTES (UINT64_C(8) << 20)
 
-enum passing_step {
-	PASSING_NOT_ASKED,
-	PASSING_ASKS,      /* the home, whom to ask */
-	PASSING_FOLLOWS,   /* the worker that the home has named */
-	PASSING_FROM_HOME, /* it had to be the home */
-	PASSING_OVER,      /* others are asked, as for any range */
+enum broadcast_state {
+	BROADCAST_NOT_TRIED,
+	BROADCAST_LOCATING,  /* asking the home for a source */
+	BROADCAST_FROM_PEER, /* reading from the worker that the home named */
+	BROADCAST_FROM_HOME, /* reading from the home */
+	BROADCAST_OVER,      /* using the ordinary sources */
 };
 
-/* Whether the fetch gets its bytes this way; source_go_on() comes if that
- * fails. */
-bool passing_ask(struct fetch *fetch);
+/* Returns whether the fetch joins a broadcast.  If the broadcast fails later,
+ * source_continue() is called. */
+bool broadcast_fetch_start(struct fetch *fetch);

@@ -19,22 +19,22 @@
 
 #define ANSWER_MS 15000
 
-struct staged_reader {
+struct draft_reader {
 	struct fetcher *fetcher;
-	struct staged_read *read;
+	struct draft_range_read *read;
 	size_t got;
-	int code; /* if no other worker has it */
+	int code; /* the result if no later worker has the draft */
 	struct store_draft_req local;
 	struct cluster_call call;
 	size_t next, n_workers;
 	uint32_t workers[];
 };
 
-static void ask_worker(struct staged_reader *r);
+static void read_from_peer(struct draft_reader *r);
 
-static void reader_end(struct staged_reader *r, int code)
+static void reader_end(struct draft_reader *r, int code)
 {
-	struct staged_read *read = r->read;
+	struct draft_range_read *read = r->read;
 	struct fetcher *fetcher = r->fetcher;
 
 	free(r);
@@ -42,7 +42,7 @@ static void reader_end(struct staged_reader *r, int code)
 	env_release(fetcher->env);
 }
 
-static void note_failure(struct staged_reader *r, int code,
+static void note_failure(struct draft_reader *r, int code,
 			 const struct err *err, uint32_t worker)
 {
 	if (code != -ENODATA && code != -EIO)
@@ -54,11 +54,11 @@ static void note_failure(struct staged_reader *r, int code,
 		err->msg);
 }
 
-/* The content is to have all that is asked for. */
-static int check_length(struct staged_reader *r, uint64_t length,
+/* Fails unless the draft covers the whole requested range. */
+static int check_length(struct draft_reader *r, uint64_t length,
 			struct err *err)
 {
-	const struct staged_read *read = r->read;
+	const struct draft_range_read *read = r->read;
 
 	r->read->length = length;
 	if (read->offset + read->len <= length)
@@ -71,30 +71,30 @@ static int check_length(struct staged_reader *r, uint64_t length,
 
 static void on_worker(struct cluster_call *call, int code, const void *reply)
 {
-	struct staged_reader *r =
-		container_of(call, struct staged_reader, call);
+	struct draft_reader *r = container_of(call, struct draft_reader, call);
 	const struct draft_read_reply *answer = reply;
 
 	if (!code)
 		code = check_length(r, answer->length, &call->err);
 	if (!code && call->pending.data_got != call->pending.data_len)
-		code = err_set(&call->err, -EIO, "draft_read: a short answer");
+		code = err_set(&call->err, -EIO,
+			       "draft_read: the reply is too short");
 	if (code) {
 		note_failure(r, code, &call->err, r->workers[r->next++]);
-		ask_worker(r);
+		read_from_peer(r);
 		return;
 	}
 	r->got += call->pending.data_got;
 	r->read->hole = answer->hole;
 	if (r->got < r->read->len)
-		ask_worker(r);
+		read_from_peer(r);
 	else
 		reader_end(r, 0);
 }
 
-static void ask_worker(struct staged_reader *r)
+static void read_from_peer(struct draft_reader *r)
 {
-	const struct staged_read *read = r->read;
+	const struct draft_range_read *read = r->read;
 	const size_t left = read->len - r->got;
 	const struct draft_read_request req = {
 		.draft = read->from.draft,
@@ -124,8 +124,7 @@ static void ask_worker(struct staged_reader *r)
 
 static void on_local(struct store_draft_req *req, int code)
 {
-	struct staged_reader *r =
-		container_of(req, struct staged_reader, local);
+	struct draft_reader *r = container_of(req, struct draft_reader, local);
 
 	if (!code)
 		code = check_length(r, req->length, &req->err);
@@ -137,13 +136,13 @@ static void on_local(struct store_draft_req *req, int code)
 	if (code == -EIO)
 		r->fetcher->o.draft_damaged(r->fetcher->o.owner, req->draft);
 	note_failure(r, code, &req->err, r->fetcher->env->id);
-	ask_worker(r);
+	read_from_peer(r);
 }
 
-void staged_fetch(struct fetcher *fetcher, struct staged_read *read)
+void draft_reader_start(struct fetcher *fetcher, struct draft_range_read *read)
 {
 	const size_t n = read->from.workers.n;
-	struct staged_reader *r =
+	struct draft_reader *r =
 		mem_alloc(sizeof(*r) + n * sizeof(r->workers[0]));
 
 	r->fetcher = fetcher;

@@ -13,23 +13,23 @@
 
 struct fetcher;
 
-/* The caller's memory until `done`, which never comes before the call returns.
- */
-struct staged_read {
-	struct staged from; /* its workers are copied at once */
+/* The caller keeps this valid until `done`, which is always called
+ * asynchronously. */
+struct draft_range_read {
+	struct staged from; /* The array of workers is copied. */
 	uint64_t offset;
 	void *buf;
-	size_t len; /* any, within the content */
-	/* -ENODATA: each worker has said that it lacks it.  -EHOSTUNREACH: one
-	 * that may have it does not answer.  -EIO: what there is, is damaged.
-	 */
-	void (*done)(struct staged_read *read, int code);
+	size_t len; /* no limit, but within the draft's length */
+	/* -ENODATA: every worker reports that it lacks the draft.
+	 * -EHOSTUNREACH: a worker that may have it does not reply.  -EIO: all
+	 * replicas found are damaged. */
+	void (*done)(struct draft_range_read *read, int code);
 	struct err err;
-	/* Answers: how long the content is, and that so many zeros at least
+	/* Results: the draft's length, and the minimum number of zeros that
 	 * follow the range. */
 	uint64_t length, hole;
 };
 
-/* Checked bytes from this worker's disk, else from the other workers in turn.
- * It ends soon when the worker stops. */
-void staged_fetch(struct fetcher *fetcher, struct staged_read *read);
+/* Reads checksummed bytes from the local disk, or else from the other workers
+ * in turn.  Ends promptly at shutdown. */
+void draft_reader_start(struct fetcher *fetcher, struct draft_range_read *read);

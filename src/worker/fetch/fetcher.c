@@ -14,7 +14,7 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 	fetcher->o = *o;
 	list_init(&fetcher->files.idle);
 	list_init(&fetcher->streams.all);
-	in_use_start(fetcher);
+	in_use_init(fetcher);
 	fetches_open(fetcher);
 	prefetch_open(fetcher);
 }

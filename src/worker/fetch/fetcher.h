@@ -33,7 +33,7 @@
 
 struct fetcher_options {
 	struct budget *budget;
-	struct mounts *mounts;
+	struct open_mounts *mounts;
 	uint64_t scan_rate; /* bytes per second, see scans.h; 0: no limit */
 
 	void *owner;
@@ -55,14 +55,14 @@ struct fetcher {
 	struct store *store;
 	struct cluster *cluster;
 	struct budget *budget;
-	struct mounts *mounts;
+	struct open_mounts *mounts;
 	struct fetcher_options o;
 
-	struct files files;
+	struct file_table files;
 	struct fetches fetches;
 	struct read_end read_ends[READ_ENDS]; /* hashed by file and offset */
 	struct streams streams;
-	struct prefetch prefetch;
+	struct prefetch_queue prefetch;
 	struct scans scans;
 	struct in_use in_use;
 	struct history history;

@@ -1,19 +1,18 @@
 /*
- * Fetches: ranges of files on their way here.  One fetch brings a range once,
- * for all who want it, and the store is filled from the same buffer.
+ * Runs fetches: transfers of byte ranges to this worker.  One fetch serves all
+ * readers of its range, and the store is written from the same buffer.
  *
- * When all goes well: who finds that a byte is neither in the store nor being
- * fetched starts a fetch, which waits for its turn (shares.h) and for memory
- * (budget.h).  Its bytes come from a source (sources.c); who waits is told as
- * soon as his have come, before the end of the range.  When all of it is here
- * it is written to the store, and the fetch ends.
+ * A reader that finds a byte neither cached nor in flight starts a fetch.  The
+ * fetch waits for its share of the bytes in flight (common/shares.h) and for
+ * memory (memory.h), and then reads from a source (sources.c).  Each waiter is
+ * woken as soon as its bytes have arrived.  The complete range is written to
+ * the store, which ends the fetch.  Cancelling a wait does not cancel the
+ * fetch.
  *
- * Who stops waiting does not stop the fetch.
- *
- * What can fail: the sources, whose error is told to who waits; and the store.
- * What it does not take is kept for some seconds, since a reader that takes
- * small pieces would fetch the range for each of them; so is what is not to be
- * cached.
+ * Failures: an error of the sources goes to all waiters.  A range that the
+ * store rejects, or that must not be cached, is kept in memory for some
+ * seconds.  Otherwise a reader of small pieces would fetch it again for each
+ * piece.
  */
 
 #include <assert.h>
@@ -27,18 +26,20 @@
 #include "worker/fetch/sources.h"
 
 #define KEEP_MS 10000
-/* A draft that is not persisted so long after its last edit may stay long. */
+/* A draft that is not persisted this long after its last edit may stay
+ * unpersisted for a long time. */
 #define PERSISTED_MS 30000
-/* A pinned file has a right to room that others hold, who let it go soon. */
+/* Writes of a pinned file are retried: the files that occupy its space will be
+ * released soon. */
 #define FILL_MS   250
 #define FILLS_MAX 20
-#define RETRY_MS  100 /* Disks may have turned out to hang meanwhile. */
+#define RETRY_MS  100 /* By then the disks may count as hung. */
 
 static void begin_queued(struct fetcher *fetcher);
 static void retry_queued(struct fetcher *fetcher, uint64_t delay_ms);
 static void on_filled(struct store_req *req, ssize_t result);
 
-/* ---- who waits for it ---- */
+/* ---- waiters ---- */
 
 struct fetch *fetch_find(const struct file *f, uint64_t at)
 {
@@ -104,11 +105,11 @@ bool fetch_is_background(const struct fetch *fetch)
 	return fetch->background;
 }
 
-/* Tells those whose bytes have come; with `all`, the others too. */
+/* Wakes the waiters whose bytes have arrived, or with `all` every waiter. */
 static void fetch_wake(struct fetch *fetch, bool all, int code,
 		       const struct err *err)
 {
-	uint64_t come = fetch->offset + fetch->got;
+	uint64_t arrived = fetch->offset + fetch->got;
 	struct list *l, *next, ready;
 	struct fetch_wait *wait;
 
@@ -116,7 +117,7 @@ static void fetch_wake(struct fetch *fetch, bool all, int code,
 	for (l = fetch->waiting.next; l != &fetch->waiting; l = next) {
 		next = l->next;
 		wait = list_entry(l, struct fetch_wait, link);
-		if (!all && wait->until > come)
+		if (!all && wait->until > arrived)
 			continue;
 		list_remove(l);
 		list_push_back(&ready, l);
@@ -129,9 +130,9 @@ static void fetch_wake(struct fetch *fetch, bool all, int code,
 	fetch_put(fetch);
 }
 
-/* ---- its end ---- */
+/* ---- ending a fetch ---- */
 
-/* Of what is not kept. */
+/* Ends a fetch without keeping its range in memory. */
 static void fetch_end(struct fetch *fetch, int code, const struct err *err)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
@@ -156,13 +157,13 @@ void fetch_forget(struct fetch *fetch)
 	fetch_put(fetch);
 }
 
-static void on_kept_long(struct timer *t)
+static void on_kept_expired(struct timer *t)
 {
 	struct fetch *fetch = container_of(t, struct fetch, forget);
 
 	if (fetch->file->ahead)
 		loop_timer_start(fetch->file->fetcher->loop, t, KEEP_MS,
-				 on_kept_long);
+				 on_kept_expired);
 	else
 		fetch_forget(fetch);
 }
@@ -170,11 +171,11 @@ static void on_kept_long(struct timer *t)
 void fetches_trim(struct fetcher *fetcher)
 {
 	struct fetches *all = &fetcher->fetches;
-	const uint64_t room = all->max_kept + fetcher->prefetch.bytes;
+	const uint64_t limit = all->max_kept + fetcher->prefetch.bytes;
 	struct list *l, *next;
 	struct fetch *fetch;
 
-	for (l = all->kept.next; l != &all->kept && all->kept_bytes > room;
+	for (l = all->kept.next; l != &all->kept && all->kept_bytes > limit;
 	     l = next) {
 		next = l->next;
 		fetch = list_entry(l, struct fetch, queue);
@@ -183,8 +184,8 @@ void fetches_trim(struct fetcher *fetcher)
 	}
 }
 
-/* The range is not cached: it is kept for who reads it next, in the place of
- * what was kept for longest.  Who waits for the end of the fetch goes on. */
+/* The range is not cached: keeps it in memory for the next read, displacing the
+ * oldest such range.  Wakes the remaining waiters. */
 static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
@@ -201,14 +202,15 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	list_remove(&fetch->queue);
 	list_push_back(&all->kept, &fetch->queue);
 	all->kept_bytes += fetch->len;
-	loop_timer_start(fetcher->loop, &fetch->forget, KEEP_MS, on_kept_long);
+	loop_timer_start(fetcher->loop, &fetch->forget, KEEP_MS,
+			 on_kept_expired);
 	fetches_trim(fetcher);
 	env_release(fetcher->env);
 	fetch_wake(fetch, true, 0, NULL);
 	fetch_put(fetch);
 }
 
-/* ---- the beginning ---- */
+/* ---- starting a fetch ---- */
 
 static bool is_here(const struct file *f, uint64_t at)
 {
@@ -221,8 +223,8 @@ static uint64_t least(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* Pages, of a small file all of them; never what is there or under way, nor
- * across blocks. */
+/* Chooses whole pages, and for a small file all of them.  The range never
+ * overlaps cached or in-flight bytes, and never crosses a block boundary. */
 static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 			 uint64_t *from, uint64_t *to)
 {
@@ -245,17 +247,17 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 	*to = least(*to, f->length);
 }
 
-/* What is relayed waits for a fetch at its home.  It has a share of its own and
- * leaves room for one of ours, or two workers could fill up with fetches that
- * wait for each other. */
+/* A relayed fetch waits for another fetch at the block's home.  It has its own
+ * share, and leaves space for one fetch of our own.  Otherwise two workers
+ * could fill up with fetches that wait for each other. */
 static void fetch_queue(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
 	fetch->started_ms = loop_now_ms(fetcher->loop);
-	fetch->turn.background = fetch_is_background(fetch);
-	fetch->turn.leaves = fetch->relayed ? FETCH_UNIT : 0;
-	shares_wait(&fetcher->fetches.shares, &fetch->turn,
+	fetch->share.background = fetch_is_background(fetch);
+	fetch->share.leaves = fetch->relayed ? FETCH_UNIT : 0;
+	shares_wait(&fetcher->fetches.shares, &fetch->share,
 		    (uint64_t)fetch->relayed << 32 | fetch->file->mount,
 		    buffer_cost(fetch->len));
 	begin_queued(fetcher);
@@ -347,33 +349,35 @@ struct block_id fetch_block(const struct fetch *fetch)
 	};
 }
 
-/* Begins those whose turn it is; returns whether others wait for memory. */
+/* Starts the queued fetches that fit.  Returns whether others wait for
+ * memory. */
 static bool begin_admitted(struct fetcher *fetcher)
 {
-	struct share_wait *turn;
+	struct share_wait *share;
 	struct fetch *fetch;
 
-	while (!list_empty(&fetcher->fetches.shares.hungry)) {
-		/* After a stop they only begin in order to fail. */
-		if (!fetcher->fetches.stopped && !budget_admits_fetch(fetcher))
+	while (!list_empty(&fetcher->fetches.shares.backlogged)) {
+		/* After shutdown, fetches start only in order to fail. */
+		if (!fetcher->fetches.stopped && !fetch_memory_admits(fetcher))
 			return true;
-		turn = shares_next(&fetcher->fetches.shares);
-		if (!turn)
+		share = shares_next(&fetcher->fetches.shares);
+		if (!share)
 			break;
-		fetch = container_of(turn, struct fetch, turn);
+		fetch = container_of(share, struct fetch, share);
 		fetch->state = FETCH_LOCATING;
 		fetch->buf = buffer_get(fetch->len);
 		fetcher->budget->held += buffer_cost(fetch->len);
 		list_push_back(&fetcher->fetches.active, &fetch->queue);
-		/* Or it is wanted here all the same: a copy is made. */
+		/* It may be set already, for a replica or a load. */
 		fetch->is_home |= env_is_home(fetcher->env, fetch_block(fetch),
 					      fetch->instead_of);
-		source_ask(fetch);
+		source_start(fetch);
 	}
 	return false;
 }
 
-/* Kept ranges are forgotten from a timer only, when nobody points to them. */
+/* Uncached ranges are discarded only from this timer, when no caller has a
+ * pointer to one. */
 static void on_retry(struct timer *t)
 {
 	struct fetcher *fetcher =
@@ -381,8 +385,8 @@ static void on_retry(struct timer *t)
 
 	fetcher->fetches.short_of_memory = false;
 	while (begin_admitted(fetcher)) {
-		budget_make_room(fetcher);
-		if (!budget_admits_fetch(fetcher)) {
+		fetch_memory_reclaim(fetcher);
+		if (!fetch_memory_admits(fetcher)) {
 			retry_queued(fetcher, RETRY_MS);
 			return;
 		}
@@ -403,7 +407,7 @@ static void begin_queued(struct fetcher *fetcher)
 		retry_queued(fetcher, 0);
 }
 
-/* ---- what its source says ---- */
+/* ---- results from the source ---- */
 
 void fetch_progress(struct fetch *fetch, size_t got)
 {
@@ -416,13 +420,13 @@ void fetch_failed(struct fetch *fetch, int code, const struct err *err)
 	struct fetcher *fetcher = fetch->file->fetcher;
 
 	fetch->state = FETCH_ENDED;
-	shares_done(&fetcher->fetches.shares, &fetch->turn);
+	shares_done(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
 	fetch_end(fetch, code, err);
 }
 
-/* Whether it has come from a draft of ours that will soon be the cached file:
- * until then a copy would only take the disk's time and room. */
+/* Returns whether the range came from a local draft that will soon become the
+ * cached file.  Caching it now would waste disk time and space. */
 static bool is_cached_soon(const struct fetch *fetch)
 {
 	const struct file *f = fetch->file;
@@ -436,14 +440,15 @@ static bool is_cached_soon(const struct fetch *fetch)
 	       loop_now_ms(fetcher->loop) < touched_ms + PERSISTED_MS;
 }
 
-/* OUTCOME_CACHED: the range goes into the store; else why it does not. */
+/* Returns OUTCOME_CACHED if the range should be written to the store, or else
+ * the reason why not. */
 static enum outcome fetch_outcome(const struct fetch *fetch)
 {
 	const struct fetcher *fetcher = fetch->file->fetcher;
 
 	if (fetch->file->dropped)
 		return OUTCOME_FREED;
-	/* The storage is about to lose a replaced version. */
+	/* Cache a replaced version anyway: the storage is about to lose it. */
 	if (fetch->unsettled && !fetch->file->replaced)
 		return OUTCOME_UNSETTLED;
 	if (!fetch->is_home)
@@ -451,20 +456,20 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 	if (fetch->file->rules.never)
 		return OUTCOME_NEVER;
 	if (is_cached_soon(fetch))
-		return OUTCOME_STAGED;
+		return OUTCOME_UNPERSISTED;
 	if (fetcher->env->stopping)
 		return OUTCOME_NEW;
-	/* What waits for a disk is in memory, and readers do not wait for it:
-	 * where it takes less than comes, the rest is not cached, and what is
-	 * pinned only if there is twice as much of it.  A load waits, unless
-	 * the disks hang. */
+	/* Pending writes occupy memory, and readers do not wait for them.  If
+	 * the disk is slower than the source, the excess is not cached; pinned
+	 * files get twice the allowance.  A load waits for the disk, unless the
+	 * disks hang. */
 	if (!fetch->load && fetcher->fetches.filling + fetch->len >
 				    fetcher->fetches.max_filling *
 					    (fetch->file->rules.pinned + 1))
-		return OUTCOME_BEHIND;
-	if (budget_disks_hang(fetcher,
-			      fetch->load || fetch->file->rules.pinned))
-		return OUTCOME_BEHIND;
+		return OUTCOME_DISK_SLOW;
+	if (fetch_memory_disks_hang(fetcher,
+				    fetch->load || fetch->file->rules.pinned))
+		return OUTCOME_DISK_SLOW;
 	return OUTCOME_CACHED;
 }
 
@@ -480,7 +485,7 @@ void fetch_arrived(struct fetch *fetch)
 	metric_observe_us(METRIC_fill_us,
 			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
 				  1000);
-	shares_done(&fetcher->fetches.shares, &fetch->turn);
+	shares_done(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
 	fetch_wake(fetch, false, 0, NULL);
 	outcome = fetch_outcome(fetch);
@@ -504,7 +509,7 @@ void fetch_arrived(struct fetch *fetch)
 	store_fill(fetcher->store, &fetch->fill, on_filled);
 }
 
-static void on_fill_again(struct timer *t)
+static void on_fill_retry(struct timer *t)
 {
 	struct fetch *fetch = container_of(t, struct fetch, again);
 
@@ -521,7 +526,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 	if (result == -ENOSPC && f->rules.pinned && !fetcher->env->stopping &&
 	    fetch->fills++ < FILLS_MAX) {
 		loop_timer_start(fetcher->loop, &fetch->again, FILL_MS,
-				 on_fill_again);
+				 on_fill_retry);
 		return;
 	}
 	fetcher->fetches.filling -= fetch->len;
@@ -533,7 +538,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 	if (result < 0) {
 		store_totals(fetcher->store, &t);
 		fetch_keep(fetch, result == -ENOSPC && !t.dirs_failed
-					  ? OUTCOME_NO_ROOM
+					  ? OUTCOME_NO_SPACE
 					  : OUTCOME_DISK);
 		return;
 	}
@@ -545,7 +550,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 	fetch_end(fetch, 0, NULL);
 }
 
-/* ---- all of a worker's ---- */
+/* ---- setup and shutdown ---- */
 
 void fetches_forget_never_cached(struct fetcher *fetcher)
 {
@@ -577,7 +582,7 @@ void fetches_open(struct fetcher *fetcher)
 void fetches_stop(struct fetcher *fetcher)
 {
 	struct fetches *all = &fetcher->fetches;
-	struct share_wait *turn;
+	struct share_wait *share;
 	struct list *l, *next;
 	struct err err = { 0 };
 	struct fetch *fetch;
@@ -585,7 +590,7 @@ void fetches_stop(struct fetcher *fetcher)
 	all->stopped = true;
 	all->short_of_memory = false;
 	loop_timer_stop(&all->retry);
-	err_set(&err, -ECANCELED, "the worker stops");
+	err_set(&err, -ECANCELED, "the worker is shutting down");
 	while (!list_empty(&all->kept))
 		fetch_forget(list_entry(all->kept.next, struct fetch, queue));
 	while ((l = list_pop_front(&all->delayed))) {
@@ -593,8 +598,8 @@ void fetches_stop(struct fetcher *fetcher)
 		loop_timer_stop(&fetch->again);
 		fetch_end(fetch, -ECANCELED, &err);
 	}
-	while ((turn = shares_drop(&all->shares)))
-		fetch_end(container_of(turn, struct fetch, turn), -ECANCELED,
+	while ((share = shares_drop(&all->shares)))
+		fetch_end(container_of(share, struct fetch, share), -ECANCELED,
 			  &err);
 	for (l = all->active.next; l != &all->active; l = next) {
 		next = l->next;

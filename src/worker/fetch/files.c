@@ -1,15 +1,14 @@
 /*
- * What must be known of a file to fetch it.
+ * Looks up and caches the metadata that is needed to fetch a file.
  *
- * When all goes well: the first who needs the info of a file has the master
- * asked, for all who need it meanwhile; the answer also tells who has some of
- * the file.  That is asked again when the set of workers or a rule has changed.
- * So it is when the bytes are not found, which may lie elsewhere by now.
- * The info stays for as long as somebody uses the file, and as one of the last
- * MAX_IDLE.
+ * The first user of a file triggers one lookup at the master, which later users
+ * share.  The reply also lists the workers that cache part of the file.  The
+ * lookup is repeated when the set of workers or a policy has changed, and when
+ * the bytes are not found, as they may have moved.  An entry stays while it is
+ * in use, and afterwards as one of the latest MAX_IDLE.
  *
- * What can fail: the master, whose error is told to who waits; but where only
- * the holders are asked for, under-storage will do.
+ * Failures: an error of the master goes to the waiters.  If only the list of
+ * workers was needed, they read from the storage instead.
  */
 
 #include <errno.h>
@@ -29,15 +28,15 @@
 /* How long a failure is told to who asks again. */
 #define FAILED_MS 250
 
-struct store_rules file_rules(const struct rules *said)
+struct store_rules file_rules(const struct rules *policy)
 {
-	if (said->never && !said->pinned)
+	if (policy->never && !policy->pinned)
 		return (struct store_rules){ .never = true };
 	return (struct store_rules){
-		.pinned = said->pinned,
-		.tiers = said->pinned ? (uint8_t)said->tiers : 0,
-		.group = said->quota ? said->quota_dir : 0,
-		.quota = said->quota,
+		.pinned = policy->pinned,
+		.tiers = policy->pinned ? (uint8_t)policy->tiers : 0,
+		.group = policy->quota ? policy->quota_dir : 0,
+		.quota = policy->quota,
 	};
 }
 
@@ -74,7 +73,7 @@ static void forget(struct file *f)
 
 void file_put(struct file *f)
 {
-	struct files *files = &f->fetcher->files;
+	struct file_table *files = &f->fetcher->files;
 
 	if (--f->users)
 		return;
@@ -89,7 +88,7 @@ void file_put(struct file *f)
 	forget(list_entry(list_pop_front(&files->idle), struct file, link));
 }
 
-unsigned file_max_copies(const struct rules *rules)
+unsigned file_max_replicas(const struct rules *rules)
 {
 	return rules->never ? 1 : rules->max;
 }
@@ -139,10 +138,11 @@ static void learn_place(struct file *f, const struct file_info *info)
 static int learn(struct file *f, const struct file_info *info, struct err *err)
 {
 	if (info->version.len > sizeof(f->version.bytes))
-		return err_set(err, -EOVERFLOW, "version too long");
+		return err_set(err, -EOVERFLOW,
+			       "the file's version in the storage is too long");
 	f->mount = info->mount;
 	f->length = info->length;
-	f->max_copies = file_max_copies(&info->rules);
+	f->max_replicas = file_max_replicas(&info->rules);
 	f->must_cache = info->rules.write_type == WRITE_MUST_CACHE;
 	learn_place(f, info);
 	f->rules = file_rules(&info->rules);
@@ -252,7 +252,8 @@ static void on_holders(struct cluster_call *call, int code, const void *reply)
 	struct file *f = ask->file;
 	const struct file_reply *r = reply;
 
-	/* A call of heed that came meanwhile may be newer than the answer. */
+	/* A policy update that arrived meanwhile may be newer than this
+	 * reply. */
 	if (!code && ask->rule_changes == f->fetcher->files.rule_changes) {
 		f->rules = file_rules(&r->file.rules);
 		f->fetcher->o.policy_changed(f->fetcher->o.owner, f->id,
@@ -295,14 +296,14 @@ static void ask_again(struct file *f)
 	ask_master(f, &req, &how, on_holders);
 }
 
-void file_ask_again(struct file *f, struct file_wait *wait)
+void file_refresh_info(struct file *f, struct file_wait *wait)
 {
 	wait->fresh = f->asks + 1;
 	list_push_back(&f->waiting, &wait->link);
 	ask_again(f);
 }
 
-bool file_ask_holders(struct file *f, struct file_wait *wait)
+bool file_await_holders(struct file *f, struct file_wait *wait)
 {
 	const struct cluster *c = f->fetcher->cluster;
 
@@ -330,7 +331,7 @@ void file_take_info(struct file *f, const struct file_info *info,
 	f->rule_changes = fetcher->files.rule_changes;
 }
 
-bool file_ask_info(struct file *f, struct file_wait *wait)
+bool file_await_info(struct file *f, struct file_wait *wait)
 {
 	const struct cluster_how how = { 0 };
 	const struct file_request req = {

@@ -1,8 +1,9 @@
 /*
- * What must be known of a file to fetch it: its info, which the master tells,
- * and who of the workers has some of it.
+ * Caches the metadata that is needed to fetch a file: its length, location and
+ * policy ("info"), and the workers that cache part of it ("holders").  Both
+ * come from the master.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -18,71 +19,79 @@ struct fetcher;
 
 struct file {
 	struct fetcher *fetcher;
-	struct list link; /* in files.idle, when nobody uses it */
+	struct list link; /* in files.idle while there are no users */
 	uint64_t id;
 	unsigned users;
-	unsigned ahead; /* calls of fetch_ahead that keep what has come */
-	bool asking;    /* the master, for what follows */
-	bool dropped;   /* what is under way for it is not cached */
-	/* Its info.  The id is that of one version, so the bytes stay the same;
-	 * where they lie changes when they are persisted or renamed. */
+	unsigned ahead; /* prefetch calls that keep its ranges in memory */
+	bool asking;    /* A lookup at the master is in flight. */
+	bool dropped;   /* Ranges still in flight are not cached. */
+	/* The info.  The id names one version, so the content never changes.
+	 * Its location changes when the file is persisted or renamed. */
 	bool has_info;
 	uint32_t mount;
 	uint64_t length;
-	unsigned max_copies; /* as its rules say; 0: any number */
-	bool must_cache;     /* They say that it is not persisted. */
+	unsigned max_replicas; /* limit on replicas, from its policy; 0: none */
+	/* Its write type is must_cache: it is not persisted. */
+	bool must_cache;
 	char *path;
 	struct ufs_version version;
 	struct {
-		uint64_t draft, mark; /* the draft 0: the storage has them */
+		/* Where unpersisted bytes are; `draft` is 0 once persisted. */
+		uint64_t draft, mark;
 		uint32_t workers[FILE_STAGED];
 		unsigned n_workers;
 	} staged;
-	bool changing;   /* as file_info has it */
-	bool replaced;   /* The master does not follow it to other places. */
-	char *next_path; /* NULL: it stays at `path` */
-	unsigned moves;  /* times that any of these was found to be another */
-	unsigned asks;   /* questions that the master has been put */
-	/* Those that hold now: the master says when they become others. */
+	bool changing; /* as in file_info */
+	/* An old version, whose moves the master does not track. */
+	bool replaced;
+	char *next_path; /* target of a pending rename, or NULL */
+	unsigned moves;  /* counts the changes of location */
+	unsigned asks;   /* counts the lookups sent to the master */
+	/* The current policy.  The master notifies us of changes. */
 	struct store_rules rules;
-	uint64_t rule_changes; /* that of `files` when they were asked for */
-	/* Who the master says has some of it, in the set of that epoch. */
+	uint64_t rule_changes; /* files.rule_changes at the last lookup */
+	/* The holders, according to the master at `epoch`. */
 	struct file_holder {
 		uint32_t worker;
-		uint32_t lacks; /* not this block, counted from 1; 0: none */
+		/* 1 + index of a block that it lacks; 0: none. */
+		uint32_t lacks;
 	} holders[FILE_HOLDERS];
 	unsigned n_holders;
 	uint64_t epoch;
-	uint32_t copy_from; /* who is asked first, while a copy is made; or 0 */
+	/* First source to try while making a replica; or 0. */
+	uint32_t replicate_from;
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
-	/* For reading ahead: see streams.h and weights.h. */
+	/* For read-ahead: see streams.h and weights.h. */
 	struct list streams;
 	uint64_t quickest_ms, quickest_until_ms;
 	struct weights weights;
-	/* What under-storage answered last, in words, and when: see
-	 * file_failed().  0: it did not fail. */
+	/* The last error from the storage (0: none), its message and its time.
+	 * See file_failed(). */
 	int failed;
 	char *why;
 	uint64_t failed_ms;
 };
 
 struct file_wait {
-	struct list link; /* list_remove() ends the wait at any time */
-	unsigned fresh;   /* of file_ask_again(): the question that it is for */
+	struct list link; /* list_remove() cancels the wait at any time */
+	/* For file_refresh_info(): the number of the lookup to wait for. */
+	unsigned fresh;
 	void (*done)(struct file_wait *wait, int code, const struct err *err);
 };
 
-struct files {
+struct file_table {
 	struct map by_id;
-	struct list idle; /* longest first */
+	struct list idle; /* files without users, oldest first */
 	size_t n_idle;
-	uint64_t rule_changes; /* times that the master has told of some */
+	/* Counts the master's notices of policy changes. */
+	uint64_t rule_changes;
 };
 
-/* What the store has to know of what people say. */
-struct store_rules file_rules(const struct rules *said);
-/* Stays until file_put(). */
+/* Converts a path policy into the part that the store needs. */
+struct store_rules file_rules(const struct rules *policy);
+/* Returns the file's entry, creating it if necessary.  It stays valid until
+ * file_put(). */
 struct file *file_get(struct fetcher *fetcher, uint64_t id);
 void file_put(struct file *f);
 /* Returns the file without taking a reference, or NULL if it is unknown. */
@@ -90,33 +99,34 @@ struct file *file_find(const struct fetcher *fetcher, uint64_t id);
 /* Some policy has changed: each file's is looked up again before its next
  * fetch. */
 void files_note_policy_change(struct fetcher *fetcher);
-/* The master has sent this info unasked, and knew of no holders in the set of
- * `epoch`.  It is passed over unless that is our set, and this file. */
+/* Takes info that the master has sent along with a request, when it knew of no
+ * holders at `epoch`.  Ignored unless the epoch is ours and the id matches. */
 void file_take_info(struct file *f, const struct file_info *info,
 		    uint64_t epoch);
-/* Whether its info is here; else `wait` is told when it is, or why not. */
-bool file_ask_info(struct file *f, struct file_wait *wait);
-/* Whether its holders are those of the worker set that we know, and no rule has
- * changed since it was asked for; else `wait` is told when the master has
- * answered, or does not. */
-bool file_ask_holders(struct file *f, struct file_wait *wait);
-/* Its bytes were not where its info says: `wait` is told when the master has
- * answered a question that is put from now on, or has not. */
-void file_ask_again(struct file *f, struct file_wait *wait);
-/* How many copies rules let there be; 0: any number. */
-unsigned file_max_copies(const struct rules *rules);
-/* Under-storage could not be read, after all attempts: who asks again at once,
- * as kernels do for the page that read-ahead did not bring, is told the same.
- * Not of what nobody has waited for: it was fetched ahead. */
+/* Returns true if the info is known.  Otherwise `wait` completes when the
+ * lookup succeeds or fails. */
+bool file_await_info(struct file *f, struct file_wait *wait);
+/* Returns true if the holders are current for our set of workers, and no policy
+ * has changed since the last lookup.  Otherwise `wait` completes when a new
+ * lookup succeeds or fails. */
+bool file_await_holders(struct file *f, struct file_wait *wait);
+/* For bytes that were not found at the recorded location.  `wait` completes
+ * when a lookup that is sent after this call succeeds or fails. */
+void file_refresh_info(struct file *f, struct file_wait *wait);
+/* Returns the policy's limit on replicas, or 0 for none. */
+unsigned file_max_replicas(const struct rules *rules);
+/* Records that the storage could not be read despite all retries.  An immediate
+ * new read gets the same error; the kernel sends one for each page whose
+ * read-ahead failed.  Do not call it for a fetch that no reader waited for. */
 void file_failed(struct file *f, int code, const struct err *err);
-/* 0: it has not failed just now. */
+/* Returns the error that file_failed() has just recorded, or 0. */
 int file_failure(const struct file *f, struct err *err);
-/* Whether anybody has asked for it, lately at least. */
+/* Returns whether the file is in use here, or has been recently. */
 bool file_is_known(const struct fetcher *fetcher, uint64_t id);
-/* Its info is here, and says that it has no bytes. */
+/* Returns whether the info is known and the length is 0. */
 bool file_is_empty(const struct fetcher *fetcher, uint64_t id);
-/* Its version is no more, or it was dropped. */
+/* Invalidates the entry, because the version is outdated or was freed. */
 void file_drop(struct fetcher *fetcher, uint64_t id);
-/* All ids mean other files from now on. */
+/* Invalidates all entries, because the worker has joined another cluster. */
 void files_forget(struct fetcher *fetcher);
 void files_close(struct fetcher *fetcher);

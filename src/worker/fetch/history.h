@@ -1,8 +1,8 @@
 /*
- * Why the last opens of files were hits or misses, for `acached admin explain`:
- * what became of a file's bytes here, as fetches and the store tell it.
+ * Remembers why recent opens were cache hits or misses, for `acached admin
+ * explain`.  Fetches and the store report what happened to each file's bytes.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -18,38 +18,38 @@ struct fetcher;
 
 #define HISTORY_MAX 65536
 
-/* What became of a file's bytes here, or why an open found none. */
+/* What last happened to a file's bytes on this worker. */
 enum outcome {
-	OUTCOME_NEW, /* never here */
+	OUTCOME_NEW, /* never cached */
 	OUTCOME_CACHED,
-	OUTCOME_NOT_ADMITTED, /* the policy kept others */
-	OUTCOME_NO_ROOM,
+	OUTCOME_NOT_ADMITTED, /* The eviction policy preferred other files. */
+	OUTCOME_NO_SPACE,
 	OUTCOME_DISK,
-	OUTCOME_BEHIND,    /* the disk took less than came */
-	OUTCOME_UNSETTLED, /* changed too lately to be cached */
+	OUTCOME_DISK_SLOW, /* The disk was slower than the fetches. */
+	OUTCOME_UNSETTLED, /* changed too recently to be cached */
 	OUTCOME_NOT_HOME,
-	OUTCOME_STAGED, /* its draft is here, and is about to become it */
-	OUTCOME_NEVER,  /* people have said so */
+	OUTCOME_UNPERSISTED, /* Its local draft will become the cached file. */
+	OUTCOME_NEVER,       /* A policy forbids caching it. */
 	OUTCOME_EVICTED,
 	OUTCOME_DAMAGED,
 	OUTCOME_FREED,
-	OUTCOME_CHANGED, /* in under-storage */
+	OUTCOME_CHANGED, /* changed in the storage */
 	OUTCOME_FAILED
 };
 
 struct history_entry {
 	uint64_t file;
-	uint64_t open_ms;      /* 0: not opened */
-	uint64_t open_loop_ms; /* the same moment by the loop's clock */
+	uint64_t open_ms;      /* wall-clock time; 0: not opened */
+	uint64_t open_loop_ms; /* the same time on the loop's clock */
 	bool hit;
 	enum outcome outcome, outcome_at_open;
-	int error, error_at_open; /* of OUTCOME_FAILED */
-	uint32_t path;            /* a checksum; 0: not known */
-	uint32_t earlier;         /* of what had its slot before; 0: nothing */
+	int error, error_at_open; /* for OUTCOME_FAILED */
+	uint32_t path;            /* checksum of the path; 0: unknown */
+	uint32_t earlier; /* the same for the slot's previous entry, or 0 */
 };
 
 struct history {
-	struct map by_slot; /* index + 1 in ring */
+	struct map by_slot; /* maps a file's slot to 1 + its index in `ring` */
 	struct history_entry *ring;
 	size_t next;
 };
@@ -59,15 +59,15 @@ enum { HISTORY_TEXT = 160 };
 void history_note_open(struct fetcher *fetcher, uint64_t file, bool complete,
 		       bool partly);
 void history_note(struct fetcher *fetcher, uint64_t file, enum outcome outcome);
-/* Of a file whose info is here; `error` of OUTCOME_FAILED, else 0. */
+/* The file's info must be known.  `error` is 0 except with OUTCOME_FAILED. */
 void history_note_file(const struct file *f, enum outcome outcome, int error);
 void history_note_store_change(struct fetcher *fetcher, uint64_t file,
 			       enum store_change what);
 const struct history_entry *history_get(const struct history *h, uint64_t file);
-/* "hit", "miss: " and why, or "" if no open is remembered. */
+/* Writes "hit", or "miss: " and the reason, or "" if no open is recorded. */
 void history_last_open(const struct fetcher *fetcher, uint64_t file,
 		       char out[HISTORY_TEXT]);
-/* Why a file that is not complete is not. */
+/* Writes the reason why the file is not completely cached. */
 void history_state(const struct fetcher *fetcher, uint64_t file,
 		   char out[HISTORY_TEXT]);
 void history_close(struct history *h);

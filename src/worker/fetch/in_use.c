@@ -1,15 +1,15 @@
 /*
- * Which versions mountpoints have open, so that one that is no more in
- * under-storage can be read to its end.
+ * Tracks the file versions that clients have open, so that a version which is
+ * no longer in the storage can be read to its end.
  *
- * Clients name the files that they have open every few seconds; that holds for
- * KEEP_MS.  A version that is no more, as the master says or a fetch has found,
- * stays for as long as that: at first so that who has it open can say so, then
- * for as long as he does.  What is known to be open and cannot be fetched again
- * is not evicted either; if nobody has it open, it is the first to go.
+ * Clients report their open files every few seconds, and each report is valid
+ * for KEEP_MS.  When the master or a fetch finds a version outdated, it stays
+ * cached for that long, so that clients can report it, and then for as long as
+ * they do.  An outdated version cannot be fetched again, so it is never evicted
+ * while open.  If no client has it open, it is evicted first.
  *
- * Nothing of this outlives the process: after a restart the master says again
- * what is no more, and the clients what they have open.
+ * This state exists only in memory.  After a restart the master reports the
+ * outdated versions again, and clients report their open files.
  */
 
 #include <stdlib.h>
@@ -18,54 +18,55 @@
 #include "runtime/metrics.h"
 #include "worker/fetch/fetcher.h"
 
-/* Ten times as long as clients take to say it again (CLIENT_IN_USE_MS). */
+/* Ten times the interval of the clients' reports (CLIENT_IN_USE_MS). */
 #define KEEP_MS 30000
 
-/* From an open until its client has named it, also on a busy host. */
-#define UNNAMED_MS 6000
+/* Maximum time from an open to the client's first report, even on a busy
+ * host. */
+#define UNREPORTED_MS 6000
 
-/* Versions that end in one turn of the loop. */
-#define ENDS_A_TURN 1000
+/* Versions expired per loop iteration. */
+#define EXPIRE_BATCH 1000
 
-/* Versions that one call of stale looks at. */
+/* Versions examined per `stale` call. */
 #define STALE_PAGE 4096
 
-struct version {
+struct used_version {
 	struct list link; /* in in_use.all */
 	uint64_t file;
 	uint64_t until_ms;
-	bool open;  /* a client has said so */
-	bool stale; /* it cannot be fetched again */
-	bool sure;  /* the master says so, too */
+	bool open;  /* A client has reported it as open. */
+	bool stale; /* It is outdated, and cannot be fetched again. */
+	bool sure;  /* The master has confirmed that. */
 };
 
-static void on_end(struct timer *t);
+static void on_expiry(struct timer *t);
 
-static void end_later(struct fetcher *fetcher)
+static void schedule_expiry(struct fetcher *fetcher)
 {
 	struct in_use *u = &fetcher->in_use;
-	const struct version *v;
+	const struct used_version *v;
 	uint64_t now_ms = loop_now_ms(fetcher->loop);
 
 	if (list_empty(&u->all) || u->waiting || fetcher->env->drained)
 		return;
 	u->waiting = true;
-	v = list_entry(u->all.next, struct version, link);
+	v = list_entry(u->all.next, struct used_version, link);
 	loop_timer_start(fetcher->loop, &u->timer,
 			 v->until_ms > now_ms ? v->until_ms - now_ms : 0,
-			 on_end);
+			 on_expiry);
 }
 
-static void on_end(struct timer *t)
+static void on_expiry(struct timer *t)
 {
 	struct fetcher *fetcher = container_of(t, struct fetcher, in_use.timer);
 	struct in_use *u = &fetcher->in_use;
-	struct version *v;
+	struct used_version *v;
 	unsigned i;
 
 	u->waiting = false;
-	for (i = 0; i < ENDS_A_TURN && !list_empty(&u->all); i++) {
-		v = list_entry(u->all.next, struct version, link);
+	for (i = 0; i < EXPIRE_BATCH && !list_empty(&u->all); i++) {
+		v = list_entry(u->all.next, struct used_version, link);
 		if (v->until_ms > loop_now_ms(fetcher->loop))
 			break;
 		list_remove(&v->link);
@@ -74,14 +75,14 @@ static void on_end(struct timer *t)
 			store_drop(fetcher->store, v->file);
 		free(v);
 	}
-	end_later(fetcher);
+	schedule_expiry(fetcher);
 }
 
-/* What is known of it, from now on for KEEP_MS. */
-static struct version *renew(struct fetcher *fetcher, uint64_t file)
+/* Finds or creates the version's entry, and extends it by KEEP_MS. */
+static struct used_version *renew(struct fetcher *fetcher, uint64_t file)
 {
 	struct in_use *u = &fetcher->in_use;
-	struct version *v = map_get(&u->by_file, file);
+	struct used_version *v = map_get(&u->by_file, file);
 
 	if (v) {
 		list_remove(&v->link);
@@ -92,11 +93,11 @@ static struct version *renew(struct fetcher *fetcher, uint64_t file)
 	}
 	v->until_ms = loop_now_ms(fetcher->loop) + KEEP_MS;
 	list_push_back(&u->all, &v->link);
-	end_later(fetcher);
+	schedule_expiry(fetcher);
 	return v;
 }
 
-static void set_eviction(struct fetcher *fetcher, const struct version *v)
+static void set_eviction(struct fetcher *fetcher, const struct used_version *v)
 {
 	store_set_eviction(fetcher->store, v->file,
 			   !v->stale ? STORE_EVICTS_BY_POLICY
@@ -104,9 +105,9 @@ static void set_eviction(struct fetcher *fetcher, const struct version *v)
 				     : STORE_EVICTS_FIRST);
 }
 
-void in_use_open(struct fetcher *fetcher, uint64_t file)
+void in_use_renew(struct fetcher *fetcher, uint64_t file)
 {
-	struct version *v = renew(fetcher, file);
+	struct used_version *v = renew(fetcher, file);
 
 	metric_add(METRIC_old_versions_kept, v->stale && !v->open);
 	v->open = true;
@@ -114,16 +115,16 @@ void in_use_open(struct fetcher *fetcher, uint64_t file)
 		set_eviction(fetcher, v);
 }
 
-void in_use_stale(struct fetcher *fetcher, uint64_t file, bool sure)
+void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure)
 {
 	struct store_file_state st;
-	struct version *v = map_get(&fetcher->in_use.by_file, file);
+	struct used_version *v = map_get(&fetcher->in_use.by_file, file);
 
 	file_drop(fetcher, file);
 	if (v)
 		v->sure |= sure;
 	if ((v && v->stale) || store_file_state(fetcher->store, file, &st))
-		return; /* it was said before, or nothing of it is here */
+		return; /* already known, or not cached here */
 	if (!v)
 		v = renew(fetcher, file);
 	metric_add(METRIC_old_versions_kept, v->open);
@@ -132,7 +133,8 @@ void in_use_stale(struct fetcher *fetcher, uint64_t file, bool sure)
 	set_eviction(fetcher, v);
 }
 
-/* What somebody has named a short while ago is left out. */
+/* Lists outdated versions, except those that a client has recently reported as
+ * open. */
 void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
 		 const struct stale_request *req)
 {
@@ -140,11 +142,11 @@ void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
 	uint64_t ids[STALE_PAGE];
 	struct stale_reply reply = { .ids.at = ids };
 	const struct map_slot *slot;
-	const struct version *v;
+	const struct used_version *v;
 	size_t i, at = (size_t)req->from;
 
 	for (i = 0; i < req->in_use.n; i++)
-		in_use_open(fetcher, req->in_use.at[i]);
+		in_use_renew(fetcher, req->in_use.at[i]);
 	for (i = 0; i < STALE_PAGE; i++) {
 		slot = map_next(&fetcher->in_use.by_file, &at);
 		if (!slot)
@@ -163,24 +165,26 @@ static size_t open_slot(uint64_t file)
 	return (file * UINT64_C(0x9e3779b97f4a7c15) >> 40) % IN_USE_OPENS;
 }
 
-void in_use_opened(struct fetcher *fetcher, uint64_t file)
+void in_use_note_open(struct fetcher *fetcher, uint64_t file)
 {
 	fetcher->in_use.opens[open_slot(file)] =
-		(struct in_use_open){ file, loop_now_ms(fetcher->loop) };
+		(struct in_use_recent_open){ file, loop_now_ms(fetcher->loop) };
 }
 
-/* Whether a client may not have had its turn yet to name it. */
+/* Returns whether a client may have it open without having reported that
+ * yet. */
 static bool was_just_opened(const struct fetcher *fetcher, uint64_t file)
 {
 	const struct history_entry *h = history_get(&fetcher->history, file);
-	const struct in_use_open *o = &fetcher->in_use.opens[open_slot(file)];
+	const struct in_use_recent_open *o =
+		&fetcher->in_use.opens[open_slot(file)];
 	const uint64_t now_ms = loop_now_ms(fetcher->loop);
 
-	return (o->file == file && o->at_ms + UNNAMED_MS > now_ms) ||
-	       (h && h->open_ms && h->open_loop_ms + UNNAMED_MS > now_ms);
+	return (o->file == file && o->at_ms + UNREPORTED_MS > now_ms) ||
+	       (h && h->open_ms && h->open_loop_ms + UNREPORTED_MS > now_ms);
 }
 
-/* The master asks only about versions that have ended, and loads them next. */
+/* The master asks only about replaced versions, and loads them next. */
 static void note_replaced(struct fetcher *fetcher, const uint64_t *ids,
 			  size_t n)
 {
@@ -199,7 +203,7 @@ void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
 {
 	uint64_t *ids = mem_array(req->ids.n + 1, sizeof(*ids)), ago_ms;
 	uint32_t *named_ms = mem_array(req->ids.n + 1, sizeof(*named_ms));
-	const struct version *v;
+	const struct used_version *v;
 	size_t i, n = 0;
 
 	for (i = 0; i < req->ids.n; i++) {
@@ -219,22 +223,23 @@ void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
 	free(named_ms);
 }
 
-struct suspicion {
+struct suspect_call {
 	struct cluster_call call;
 	struct fetcher *fetcher;
 	uint64_t file;
 };
 
-/* If it is not confirmed, the next fetch that finds the same asks again. */
+/* If the master does not confirm the change, the next fetch that sees it asks
+ * again. */
 static void on_suspected(struct cluster_call *call, int code, const void *reply)
 {
-	struct suspicion *s = container_of(call, struct suspicion, call);
+	struct suspect_call *s = container_of(call, struct suspect_call, call);
 	const struct suspect_reply *r = reply;
 	struct fetcher *fetcher = s->fetcher;
-	struct version *v = map_get(&fetcher->in_use.by_file, s->file);
+	struct used_version *v = map_get(&fetcher->in_use.by_file, s->file);
 
 	if (!code && r->changed) {
-		in_use_stale(fetcher, s->file, true);
+		in_use_mark_stale(fetcher, s->file, true);
 	} else if (v && v->stale && !v->sure) {
 		v->stale = false;
 		set_eviction(fetcher, v);
@@ -245,23 +250,23 @@ static void on_suspected(struct cluster_call *call, int code, const void *reply)
 void in_use_suspect(struct fetcher *fetcher, uint64_t file)
 {
 	const struct suspect_request req = { .id = file };
-	struct suspicion *s = mem_alloc(sizeof(*s));
+	struct suspect_call *s = mem_alloc(sizeof(*s));
 
 	s->fetcher = fetcher;
 	s->file = file;
 	cluster_ask(fetcher->cluster, &s->call, &(struct cluster_how){ 0 },
 		    RPC_MASTER_METHOD(suspect), &req, on_suspected);
-	in_use_stale(fetcher, file, false);
+	in_use_mark_stale(fetcher, file, false);
 }
 
 bool in_use_is_stale(const struct fetcher *fetcher, uint64_t file)
 {
-	const struct version *v = map_get(&fetcher->in_use.by_file, file);
+	const struct used_version *v = map_get(&fetcher->in_use.by_file, file);
 
 	return v && v->stale;
 }
 
-void in_use_start(struct fetcher *fetcher)
+void in_use_init(struct fetcher *fetcher)
 {
 	map_init(&fetcher->in_use.by_file);
 	list_init(&fetcher->in_use.all);
@@ -275,7 +280,7 @@ void in_use_forget(struct fetcher *fetcher)
 	loop_timer_stop(&fetcher->in_use.timer);
 	fetcher->in_use.waiting = false;
 	while ((link = list_pop_front(&fetcher->in_use.all)))
-		free(list_entry(link, struct version, link));
+		free(list_entry(link, struct used_version, link));
 	map_close(&fetcher->in_use.by_file);
 	map_init(&fetcher->in_use.by_file);
 }

@@ -1,8 +1,8 @@
 /*
- * Versions of files that somebody has open: one that is no more in
- * under-storage stays here for them.
+ * Tracks the file versions that clients have open.  If the storage replaces or
+ * removes such a version, it stays cached so that they can finish reading.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -21,30 +21,31 @@ enum { IN_USE_OPENS = 1 << 13 };
 
 struct in_use {
 	struct map by_file;
-	struct list all; /* the one that ends first is the first */
+	struct list all; /* ordered by expiry time */
 	struct timer timer;
-	bool waiting; /* `timer` runs */
-	/* The latest opens, by a hash of the version.  The history has more,
+	bool waiting; /* `timer` is running */
+	/* The latest opens, hashed by version.  The history holds more opens,
 	 * but only one version of each file. */
-	struct in_use_open {
+	struct in_use_recent_open {
 		uint64_t file, at_ms;
 	} opens[IN_USE_OPENS];
 };
 
-void in_use_start(struct fetcher *fetcher);
-/* A client has opened it, and may not name it for a few seconds yet. */
-void in_use_opened(struct fetcher *fetcher, uint64_t file);
-/* A client has it open; it says so again every few seconds. */
-void in_use_open(struct fetcher *fetcher, uint64_t file);
-/* That version is no more, as the master says if it is `sure`: what is here of
- * it goes once nobody has it open. */
-void in_use_stale(struct fetcher *fetcher, uint64_t file, bool sure);
-/* Under-storage has other bytes than that version, or none, as a fetch finds:
- * it is stale unless the master, who looks again, says otherwise. */
+void in_use_init(struct fetcher *fetcher);
+/* A client has opened the version, and may take a few seconds to report it as
+ * open. */
+void in_use_note_open(struct fetcher *fetcher, uint64_t file);
+/* A client reports the version as open.  It repeats this every few seconds. */
+void in_use_renew(struct fetcher *fetcher, uint64_t file);
+/* The version is outdated; `sure` means that the master has confirmed this.
+ * Its cached bytes are removed once no client has it open. */
+void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure);
+/* A fetch has found different bytes in the storage, or none.  The version
+ * counts as outdated unless the master checks and disagrees. */
 void in_use_suspect(struct fetcher *fetcher, uint64_t file);
-/* Whether it is one that waits for that. */
+/* Returns whether the version is outdated and awaits removal. */
 bool in_use_is_stale(const struct fetcher *fetcher, uint64_t file);
-/* All ids mean other files from now on; or the worker ends. */
+/* Forgets all versions, at shutdown or after joining another cluster. */
 void in_use_forget(struct fetcher *fetcher);
 
 void serve_stale(struct fetcher *fetcher, struct rpc_call *call,

@@ -5,40 +5,40 @@
 #include "runtime/buffer.h"
 #include "worker/fetch/fetcher.h"
 
-#define HANG_MS 1000 /* Disks that end no fill for so long hang. */
+#define HANG_MS 1000 /* Disks count as hung if no write ends for this long. */
 
-/* A kept range is being read for so long after a read, and fetches wait for it
- * for SPARE_MS at most. */
+/* An uncached range counts as being read for READING_MS after a read.  Fetches
+ * that need its memory wait for at most GRACE_MS. */
 #define READING_MS 100
-#define SPARE_MS   1000
+#define GRACE_MS   1000
 
-static bool has_room(const struct budget *b)
+static bool has_memory(const struct budget *b)
 {
 	return b->held + FETCH_UNIT <= b->max_held;
 }
 
-static uint64_t for_disks(const struct budget *b)
+static uint64_t disk_write_limit(const struct budget *b)
 {
 	return b->max_held / 8 * 3;
 }
 
-bool budget_disks_hang(const struct fetcher *fetcher, bool ordered)
+bool fetch_memory_disks_hang(const struct fetcher *fetcher, bool ordered)
 {
 	return fetcher->fetches.filling >
-		       for_disks(fetcher->budget) * (ordered + 1) &&
+		       disk_write_limit(fetcher->budget) * (ordered + 1) &&
 	       loop_now_ms(fetcher->loop) >= fetcher->fetches.disk_ms + HANG_MS;
 }
 
-bool budget_admits_fetch(const struct fetcher *fetcher)
+bool fetch_memory_admits(const struct fetcher *fetcher)
 {
-	return has_room(fetcher->budget) &&
-	       (fetcher->fetches.filling <= for_disks(fetcher->budget) ||
-		budget_disks_hang(fetcher, false));
+	return has_memory(fetcher->budget) &&
+	       (fetcher->fetches.filling <= disk_write_limit(fetcher->budget) ||
+		fetch_memory_disks_hang(fetcher, false));
 }
 
-/* Whether a range stays although its room is wanted, since its reader would
- * have it fetched again for his next piece. */
-static bool spare_kept(struct fetch *fetch)
+/* Returns whether to keep a range although its memory is needed, because its
+ * reader would fetch it again for the next read. */
+static bool is_spared(struct fetch *fetch)
 {
 	const uint64_t now_ms = loop_now_ms(fetch->file->fetcher->loop);
 
@@ -46,25 +46,26 @@ static bool spare_kept(struct fetch *fetch)
 	    now_ms >= fetch->use.read_ms + READING_MS)
 		return false;
 	if (!fetch->use.due_ms)
-		fetch->use.due_ms = now_ms + SPARE_MS;
+		fetch->use.due_ms = now_ms + GRACE_MS;
 	return now_ms < fetch->use.due_ms;
 }
 
-/* The oldest go first.  To forget one that somebody uses would free nothing.
- * Returns whether one was spared, so that there will be room soon. */
-static bool forget_kept(struct fetcher *fetcher, bool prefetched_too)
+/* Discards uncached ranges, oldest first, except those that are still
+ * referenced, which would free nothing.  Returns whether a range was spared for
+ * its reader, so that memory will be free soon. */
+static bool discard_uncached(struct fetcher *fetcher, bool prefetched_too)
 {
 	struct list *kept = &fetcher->fetches.kept, *l, *next;
 	struct fetch *fetch;
 	bool spared = false;
 
-	for (l = kept->next; l != kept && !has_room(fetcher->budget);
+	for (l = kept->next; l != kept && !has_memory(fetcher->budget);
 	     l = next) {
 		next = l->next;
 		fetch = list_entry(l, struct fetch, queue);
 		if (fetch->refs > 1 || (fetch->file->ahead && !prefetched_too))
 			continue;
-		if (spare_kept(fetch))
+		if (is_spared(fetch))
 			spared = true;
 		else
 			fetch_forget(fetch);
@@ -72,13 +73,13 @@ static bool forget_kept(struct fetcher *fetcher, bool prefetched_too)
 	return spared;
 }
 
-void budget_make_room(struct fetcher *fetcher)
+void fetch_memory_reclaim(struct fetcher *fetcher)
 {
-	if (!forget_kept(fetcher, false))
-		forget_kept(fetcher, true);
+	if (!discard_uncached(fetcher, false))
+		discard_uncached(fetcher, true);
 }
 
-bool budget_send(struct fetch *fetch)
+bool fetch_send_begin(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	const size_t more = fetch->senders ? 0 : buffer_cost(fetch->len);
@@ -91,7 +92,7 @@ bool budget_send(struct fetch *fetch)
 	return true;
 }
 
-void budget_sent(struct fetch *fetch)
+void fetch_send_end(struct fetch *fetch)
 {
 	if (--fetch->senders == 0)
 		fetch->file->fetcher->fetches.sending -=

@@ -11,15 +11,17 @@
 struct fetch;
 struct fetcher;
 
-/* Whether there is memory for another fetch, and disks keep up or hang. */
-bool budget_admits_fetch(const struct fetcher *fetcher);
-/* Forgets kept ranges until there is memory for another fetch, if it can. */
-void budget_make_room(struct fetcher *fetcher);
-/* Whether disks hang with all the memory that fills may have; those that
- * somebody has `ordered`, by a pin or a load, may have twice as much. */
-bool budget_disks_hang(const struct fetcher *fetcher, bool ordered);
+/* Returns whether there is memory for another fetch, and the disks either keep
+ * up or hang. */
+bool fetch_memory_admits(const struct fetcher *fetcher);
+/* Discards uncached ranges, as far as possible, until another fetch fits. */
+void fetch_memory_reclaim(struct fetcher *fetcher);
+/* Returns whether the disks hang while holding all the memory allowed for
+ * pending writes.  Writes that a pin or a load has `ordered` may use twice as
+ * much. */
+bool fetch_memory_disks_hang(const struct fetcher *fetcher, bool ordered);
 
-/* Whether an answer may be sent from the buffer of `fetch`, which then stays
- * until budget_sent(). */
-bool budget_send(struct fetch *fetch);
-void budget_sent(struct fetch *fetch);
+/* Returns whether a reply may be sent directly from the buffer of `fetch`.  If
+ * so, the buffer stays valid until fetch_send_end(). */
+bool fetch_send_begin(struct fetch *fetch);
+void fetch_send_end(struct fetch *fetch);

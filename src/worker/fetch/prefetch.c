@@ -1,17 +1,15 @@
 /*
- * Answers the call `fetch_ahead`: bytes that somebody will read soon are here
- * when he does.
+ * Serves the `fetch_ahead` call, which prefetches bytes that a client will read
+ * soon.
  *
- * When all goes well: calls begin in the order in which they came, as far as
- * there is room for their bytes.  The ranges that are missing are fetched like
- * those of a read.  If they are in the store then, the call is answered.  What
- * the store does not take stays in memory, with the fetches that brought it,
- * for as long as the caller does not cancel the call: it is not pushed out by
- * what others read (fetches.c).  So whoever goes, and however he goes, leaves
- * nothing behind.
+ * Calls start in FIFO order, within a limit on their total bytes.  Missing
+ * ranges are fetched as for a read, and the reply is sent when all are cached.
+ * If the store rejects a range, the call stays open and keeps the range in
+ * memory, where other reads do not displace it (fetches.c).  The caller cancels
+ * the call to release it, so a caller that disconnects leaks nothing.
  *
- * What can fail: the master or under-storage, whose error is told to nobody but
- * the caller, who may ignore it: the read that comes tries for itself.
+ * Failures: an error of the master or the storage goes only to the caller.  It
+ * may ignore the error, since the actual read tries again.
  */
 
 #include "worker/fetch/prefetch.h"
@@ -22,24 +20,26 @@
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
-#define MAX_ONE (UINT64_C(16) << 20) /* then reading in order fetches more */
+#define MAX_CALL_BYTES                                                \
+	(UINT64_C(16) << 20) /* per call; read-ahead fetches the rest \
+			      */
 
 enum { MAX_FETCHING = 128 }; /* calls */
 
-/* One call of fetch_ahead. */
-struct ahead {
+/* One `fetch_ahead` call. */
+struct prefetch_call {
 	struct fetcher *fetcher;
 	struct rpc_call *call;
 	uint64_t id, len, epoch;
-	uint64_t stream_at, window; /* as the request has them */
+	uint64_t stream_at, window; /* from the request */
 	struct list link;           /* in prefetch.waiting or prefetch.begun */
-	struct file *file;          /* NULL: its turn has not come */
-	bool fetching;              /* it counts in prefetch.fetching */
-	uint64_t at;                /* what is before this has come */
-	bool uncached;              /* some of that is not in the store */
-	bool fetched_some;          /* some of it was not there */
+	struct file *file;          /* NULL until the call starts */
+	bool fetching;              /* counted in prefetch.fetching */
+	uint64_t at;       /* All bytes before this offset have arrived. */
+	bool uncached;     /* Some of them are not in the store. */
+	bool fetched_some; /* Some bytes had to be fetched. */
 
-	/* One for each thing that it waits for. */
+	/* One member for each thing that the call can wait for. */
 	struct file_wait info;
 	struct peer_set_wait set;
 	struct fetch_wait fetched;
@@ -47,20 +47,20 @@ struct ahead {
 
 static void begin_waiting(struct fetcher *fetcher);
 
-static void fetching_over(struct ahead *a)
+static void prefetch_call_fetched(struct prefetch_call *a)
 {
 	if (a->fetching)
 		a->fetcher->prefetch.fetching--;
 	a->fetching = false;
 }
 
-/* After its answer. */
-static void ahead_end(struct ahead *a)
+/* Frees the call after its reply. */
+static void prefetch_call_end(struct prefetch_call *a)
 {
 	struct fetcher *fetcher = a->fetcher;
 
 	list_remove(&a->link);
-	fetching_over(a);
+	prefetch_call_fetched(a);
 	if (a->file) {
 		fetcher->prefetch.bytes -= a->len;
 		a->file->ahead--;
@@ -72,16 +72,17 @@ static void ahead_end(struct ahead *a)
 	env_release(fetcher->env);
 }
 
-static void ahead_fail(struct ahead *a, int code, const struct err *err)
+static void prefetch_call_fail(struct prefetch_call *a, int code,
+			       const struct err *err)
 {
 	if (err && err->msg[0])
 		rpc_fail_err(a->call, code, err);
 	else
-		rpc_fail(a->call, code, "fetch ahead: %s", err_text(code));
-	ahead_end(a);
+		rpc_fail(a->call, code, "prefetch: %s", err_text(code));
+	prefetch_call_end(a);
 }
 
-static void ahead_answer(struct ahead *a, bool cached)
+static void prefetch_call_answer(struct prefetch_call *a, bool cached)
 {
 	const struct fetch_ahead_reply reply = {
 		.cached = cached,
@@ -89,23 +90,24 @@ static void ahead_answer(struct ahead *a, bool cached)
 	};
 
 	rpc_reply(a->call, &reply);
-	ahead_end(a);
+	prefetch_call_end(a);
 }
 
-static void ahead_step(struct ahead *a);
+static void prefetch_call_step(struct prefetch_call *a);
 
 static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 {
-	struct ahead *a = container_of(wait, struct ahead, fetched);
+	struct prefetch_call *a =
+		container_of(wait, struct prefetch_call, fetched);
 
 	if (code)
-		ahead_fail(a, code, err);
+		prefetch_call_fail(a, code, err);
 	else
-		ahead_step(a);
+		prefetch_call_step(a);
 }
 
-/* Goes over what was asked for, up to what has not come yet. */
-static void ahead_step(struct ahead *a)
+/* Advances over the bytes that have arrived, and waits for the next. */
+static void prefetch_call_step(struct prefetch_call *a)
 {
 	struct file *f = a->file;
 	struct fetch *fetch;
@@ -116,8 +118,8 @@ static void ahead_step(struct ahead *a)
 		if (a->at >= a->len)
 			break;
 		fetch = fetch_find(f, a->at);
-		if (!fetch) { /* it was dropped, or evicted again */
-			ahead_answer(a, false);
+		if (!fetch) { /* dropped, or already evicted */
+			prefetch_call_answer(a, false);
 			return;
 		}
 		if (fetch->state != FETCH_KEPT) {
@@ -130,15 +132,15 @@ static void ahead_step(struct ahead *a)
 		a->at = fetch->end;
 	}
 	if (!a->uncached) {
-		ahead_answer(a, true);
+		prefetch_call_answer(a, true);
 		return;
 	}
-	fetching_over(a);
+	prefetch_call_fetched(a);
 	begin_waiting(a->fetcher);
 }
 
-/* The file and the workers are known. */
-static void ahead_fetch(struct ahead *a)
+/* Runs once the file's info and the set of workers are known. */
+static void prefetch_call_fetch(struct prefetch_call *a)
 {
 	const struct file *f = a->file;
 
@@ -151,31 +153,32 @@ static void ahead_fetch(struct ahead *a)
 	a->fetched_some =
 		store_present(a->fetcher->store, f->id, 0, a->len) < a->len;
 	fetch_missing(a->file, 0, a->len, 0, false);
-	ahead_step(a);
+	prefetch_call_step(a);
 }
 
 static void on_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
 		   const struct err *err ATTR_UNUSED)
 {
-	ahead_fetch(container_of(wait, struct ahead, set));
+	prefetch_call_fetch(container_of(wait, struct prefetch_call, set));
 }
 
 static void on_info(struct file_wait *wait, int code, const struct err *err)
 {
-	struct ahead *a = container_of(wait, struct ahead, info);
+	struct prefetch_call *a =
+		container_of(wait, struct prefetch_call, info);
 
 	if (code) {
-		ahead_fail(a, code, err);
+		prefetch_call_fail(a, code, err);
 		return;
 	}
 	a->set.done = on_set;
 	if (env_wait_for_epoch(a->fetcher->env, &a->set, a->epoch))
-		ahead_fetch(a);
+		prefetch_call_fetch(a);
 }
 
-static void ahead_begin(struct ahead *a)
+static void prefetch_call_begin(struct prefetch_call *a)
 {
-	struct prefetch *p = &a->fetcher->prefetch;
+	struct prefetch_queue *p = &a->fetcher->prefetch;
 
 	list_remove(&a->link);
 	list_push_back(&p->begun, &a->link);
@@ -185,43 +188,43 @@ static void ahead_begin(struct ahead *a)
 	a->file = file_get(a->fetcher, a->id);
 	a->file->ahead++;
 	a->info.done = on_info;
-	if (file_ask_info(a->file, &a->info))
+	if (file_await_info(a->file, &a->info))
 		on_info(&a->info, 0, NULL);
 }
 
-/* In the order in which they came, as far as there is room. */
+/* Starts waiting calls in FIFO order, within the limits. */
 static void begin_waiting(struct fetcher *fetcher)
 {
-	struct prefetch *p = &fetcher->prefetch;
-	struct ahead *a;
+	struct prefetch_queue *p = &fetcher->prefetch;
+	struct prefetch_call *a;
 
 	if (p->starting)
 		return;
 	p->starting = true;
 	while (!list_empty(&p->waiting) && p->fetching < MAX_FETCHING) {
-		a = list_entry(p->waiting.next, struct ahead, link);
+		a = list_entry(p->waiting.next, struct prefetch_call, link);
 		if (p->bytes && p->bytes + a->len > p->max_bytes)
 			break;
-		ahead_begin(a);
+		prefetch_call_begin(a);
 	}
 	p->starting = false;
 }
 
 static void on_cancel(void *owner)
 {
-	struct ahead *a = owner;
+	struct prefetch_call *a = owner;
 
 	list_remove(&a->info.link);
 	list_remove(&a->set.link);
 	list_remove(&a->fetched.link);
-	ahead_fail(a, -ECANCELED, NULL);
+	prefetch_call_fail(a, -ECANCELED, NULL);
 }
 
 void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
 		       const struct fetch_ahead_request *req)
 {
 	const struct fetch_ahead_reply none = { 0 };
-	struct ahead *a;
+	struct prefetch_call *a;
 
 	if (fetcher->env->stopping) {
 		rpc_reply(call, &none);
@@ -231,7 +234,7 @@ void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
 	a->fetcher = fetcher;
 	a->call = call;
 	a->id = req->id;
-	a->len = req->len < MAX_ONE ? req->len : MAX_ONE;
+	a->len = req->len < MAX_CALL_BYTES ? req->len : MAX_CALL_BYTES;
 	if (a->len > fetcher->prefetch.max_bytes)
 		a->len = fetcher->prefetch.max_bytes;
 	a->epoch = req->epoch;
@@ -253,23 +256,23 @@ void prefetch_open(struct fetcher *fetcher)
 	fetcher->prefetch.max_bytes = fetcher->budget->limits.max_ahead;
 }
 
-/* The calls end as if they had been cancelled, but with an answer. */
+/* Ends the calls as a cancellation would, but with a normal reply. */
 static void stop_all(struct list *calls)
 {
-	struct ahead *a;
+	struct prefetch_call *a;
 
 	while (!list_empty(calls)) {
-		a = list_entry(calls->next, struct ahead, link);
+		a = list_entry(calls->next, struct prefetch_call, link);
 		list_remove(&a->info.link);
 		list_remove(&a->set.link);
 		list_remove(&a->fetched.link);
-		ahead_answer(a, false);
+		prefetch_call_answer(a, false);
 	}
 }
 
 void prefetch_stop(struct fetcher *fetcher)
 {
-	fetcher->prefetch.starting = true; /* none begins any more */
+	fetcher->prefetch.starting = true; /* prevents further starts */
 	stop_all(&fetcher->prefetch.waiting);
 	stop_all(&fetcher->prefetch.begun);
 }

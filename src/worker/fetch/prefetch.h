@@ -1,7 +1,8 @@
 /*
- * What will be read soon: calls of fetch_ahead.
+ * Prefetches the beginning of files that a client will read soon (the
+ * `fetch_ahead` call).
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -14,17 +15,17 @@
 
 struct fetcher;
 
-struct prefetch {
-	struct list waiting; /* calls whose turn has not come */
-	struct list begun;   /* the others, until they are answered */
-	uint64_t bytes;      /* that those have asked for */
-	uint64_t max_bytes;  /* when there are more, calls wait */
-	unsigned fetching;   /* of those begun: not all has come yet */
-	bool starting;       /* by who has called us */
+struct prefetch_queue {
+	struct list waiting; /* calls that have not started */
+	struct list begun;   /* started calls, until their reply */
+	uint64_t bytes;      /* requested by the started calls */
+	uint64_t max_bytes;  /* limit on `bytes`; further calls wait */
+	unsigned fetching;   /* started calls with fetches in flight */
+	bool starting;       /* A caller up the stack is starting calls. */
 };
 
 void prefetch_open(struct fetcher *fetcher);
-/* Answers all calls; those that come from now on are answered at once. */
+/* Replies to all calls.  Later calls get an immediate reply. */
 void prefetch_stop(struct fetcher *fetcher);
 
 void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,

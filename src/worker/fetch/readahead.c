@@ -1,13 +1,14 @@
 /*
- * Reading ahead, of a large file that is read in order.
+ * Read-ahead for large files that are read sequentially.
  *
- * Who begins at the start and goes on gets the first unit whole.  Who begins
- * elsewhere gets as much again as he has read in order so far, and who jumps
- * about what he asks for.  A reader who has come far enough in order becomes a
- * stream (streams.h); the weights of a model are fetched whole (weights.h).
+ * A reader that begins at the start of the file and continues gets the whole
+ * first FETCH_UNIT.  One that begins elsewhere gets as much again as it has
+ * read sequentially so far.  Random reads get only what they request.  A long
+ * enough sequential run becomes a stream (streams.h), and model weights are
+ * fetched whole (weights.h).
  *
- * What is there of a file does not tell how it is being read, since after many
- * jumps much is; so the ends of the last reads are remembered.
+ * The cached ranges do not reveal the access pattern, since many random reads
+ * also fill a file.  So the ends of recent reads are remembered.
  */
 
 #include "worker/fetch/fetcher.h"
@@ -26,8 +27,8 @@ static struct read_end *read_end_slot(struct fetcher *fetcher, uint64_t file,
 	return &fetcher->read_ends[hash >> 52];
 }
 
-uint64_t read_follows(struct fetcher *fetcher, uint64_t file, uint64_t offset,
-		      size_t len)
+uint64_t readahead_note_read(struct fetcher *fetcher, uint64_t file,
+			     uint64_t offset, size_t len)
 {
 	const struct read_end *last = read_end_slot(fetcher, file, offset);
 	uint64_t run =
@@ -38,21 +39,22 @@ uint64_t read_follows(struct fetcher *fetcher, uint64_t file, uint64_t offset,
 	return run;
 }
 
-uint64_t ahead_part_size(const struct file *f)
+uint64_t readahead_part_size(const struct file *f)
 {
 	const uint64_t block = f->fetcher->env->block_size;
 
 	return block && block < FETCH_UNIT ? block : FETCH_UNIT;
 }
 
-uint64_t ahead_part_end(const struct file *f, uint64_t at)
+uint64_t readahead_part_end(const struct file *f, uint64_t at)
 {
-	const uint64_t end = (at / ahead_part_size(f) + 1) * ahead_part_size(f);
+	const uint64_t end =
+		(at / readahead_part_size(f) + 1) * readahead_part_size(f);
 
 	return end < f->length ? end : f->length;
 }
 
-struct block_id ahead_block(const struct file *f, uint64_t at)
+struct block_id readahead_block(const struct file *f, uint64_t at)
 {
 	const uint64_t size = f->fetcher->env->block_size;
 
@@ -62,26 +64,26 @@ struct block_id ahead_block(const struct file *f, uint64_t at)
 	};
 }
 
-uint64_t ahead_budget(const struct fetcher *fetcher)
+uint64_t readahead_budget(const struct fetcher *fetcher)
 {
 	return fetcher->fetches.shares.max / 2;
 }
 
-bool ahead_has_room(const struct file *f)
+bool readahead_may_start(const struct file *f)
 {
 	const struct fetcher *fetcher = f->fetcher;
 
 	return fetcher->fetches.shares.bytes + FETCH_UNIT <=
-		       ahead_budget(fetcher) &&
+		       readahead_budget(fetcher) &&
 	       !scans_is_slowed(fetcher, &f->rules);
 }
 
-uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
-		    uint64_t run)
+uint64_t readahead_end(const struct file *f, uint64_t offset, size_t len,
+		       uint64_t run)
 {
 	const uint64_t end = offset + len, block = f->fetcher->env->block_size;
 	const uint64_t begun = offset - run, read = run + len;
-	const uint64_t part_end = ahead_part_end(f, end - 1);
+	const uint64_t part_end = readahead_part_end(f, end - 1);
 
 	if (weights_is_tensor_read(f, len) && (run || f->weights.sweep))
 		return part_end;
@@ -103,8 +105,8 @@ static bool is_stream(const struct file *f, uint64_t begun, uint64_t run,
 							   : STREAM_ELSEWHERE);
 }
 
-void read_ahead(struct fetcher *fetcher, uint64_t file, uint64_t offset,
-		size_t len, uint64_t run, bool first)
+void readahead_continue(struct fetcher *fetcher, uint64_t file, uint64_t offset,
+			size_t len, uint64_t run, bool first)
 {
 	struct file *f = map_get(&fetcher->files.by_id, file);
 	const uint64_t begun = offset - run;
@@ -116,7 +118,7 @@ void read_ahead(struct fetcher *fetcher, uint64_t file, uint64_t offset,
 	file_get(fetcher, file);
 	if (first)
 		weights_note_read(f, offset, len);
-	if (!f->weights.sweep && !streams_follow(f, offset, len) &&
+	if (!f->weights.sweep && !streams_advance(f, offset, len) &&
 	    is_stream(f, begun, run, len))
 		streams_start(f, begun, offset, len);
 	file_put(f);

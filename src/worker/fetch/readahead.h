@@ -1,8 +1,8 @@
 /*
- * How much to fetch for a read: of a large file that is read in order more than
- * is asked for.
+ * Read-ahead: decides how much to fetch for a read.  When a large file is read
+ * sequentially, more is fetched than was requested.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -17,31 +17,32 @@ struct fetcher;
 
 enum { READ_ENDS = 1 << 12 };
 
-/* Where a read ended, and how much was read in order until there. */
+/* Where a read ended, and how many bytes were read sequentially up to there. */
 struct read_end {
 	uint64_t file, offset, run;
 };
 
-/* Notes a read; the bytes that were read in order just before it, 0: it is the
- * first of its kind. */
-uint64_t read_follows(struct fetcher *fetcher, uint64_t file, uint64_t offset,
-		      size_t len);
-/* Where to stop fetching for a read that follows `run` others. */
-uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
-		    uint64_t run);
-/* These bytes are being read here: starts the units that come next, perhaps.
- * A read may be told of again; then `first` is false. */
-void read_ahead(struct fetcher *fetcher, uint64_t file, uint64_t offset,
-		size_t len, uint64_t run, bool first);
+/* Records a read.  Returns the number of bytes that were read sequentially just
+ * before it, or 0 if it continues no earlier read. */
+uint64_t readahead_note_read(struct fetcher *fetcher, uint64_t file,
+			     uint64_t offset, size_t len);
+/* Returns the offset up to which to fetch for a read that follows `run`
+ * sequential bytes. */
+uint64_t readahead_end(const struct file *f, uint64_t offset, size_t len,
+		       uint64_t run);
+/* Reports a read in progress, and may start fetching the ranges after it.  The
+ * same read may be reported again, with `first` false. */
+void readahead_continue(struct fetcher *fetcher, uint64_t file, uint64_t offset,
+			size_t len, uint64_t run, bool first);
 
 /* The rest is for streams.c and weights.c. */
 
-/* A part is what lies within one unit and one block. */
-uint64_t ahead_part_size(const struct file *f);
-uint64_t ahead_part_end(const struct file *f, uint64_t at);
-struct block_id ahead_block(const struct file *f, uint64_t at);
-/* Returns the bytes that reading ahead may take in all. */
-uint64_t ahead_budget(const struct fetcher *fetcher);
-/* Returns whether another unit would begin at once.  One that has to wait would
- * hold up what readers ask for after it. */
-bool ahead_has_room(const struct file *f);
+/* A part is a range that crosses no boundary of a FETCH_UNIT or a block. */
+uint64_t readahead_part_size(const struct file *f);
+uint64_t readahead_part_end(const struct file *f, uint64_t at);
+struct block_id readahead_block(const struct file *f, uint64_t at);
+/* Returns the total number of bytes that read-ahead may use. */
+uint64_t readahead_budget(const struct fetcher *fetcher);
+/* Returns whether another fetch would start at once.  A queued read-ahead would
+ * delay the fetches that readers need. */
+bool readahead_may_start(const struct file *f);

@@ -1,3 +1,5 @@
+/* Implements scans.h: the rate limit for data sets over their quota. */
+
 #include "worker/fetch/fetcher.h"
 
 /* How long a data set counts as in use after a sign of a reader.  Clients

@@ -1,35 +1,37 @@
 /*
- * A data set that has used up its quota yields to its neighbours.
+ * Slows the fetches of a data set that has used up its quota, in favour of
+ * other data sets.
  *
- * A quota keeps a scan from taking others' room, but its misses still take
- * processors, the link and the storage's requests.  With `worker.scan-rate`
- * they are fetched at that rate, those of all such data sets together, while
- * somebody uses cached files of another quota that has room left.
+ * A quota keeps a large scan from evicting other files, but its misses still
+ * use CPU, network and storage requests.  With `worker.scan-rate`, the misses
+ * of all such data sets together are limited to that rate.  The limit applies
+ * only while a client uses cached files under another quota that is not full.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
 #include "base/rate_limiter.h"
 #include "store/store.h"
 
-/* No fetch is delayed for longer, so that no read runs into its deadline. */
+/* Maximum delay of a fetch, so that reads do not time out. */
 #define SCANS_DELAY_MAX_MS 5000
 
 struct fetcher;
 
 struct scans {
-	uint64_t neighbour;          /* This group was used last, */
-	uint64_t until_ms;           /* and counts as present until then. */
+	/* The quota group with free space that was used last. */
+	uint64_t neighbour;
+	uint64_t until_ms;           /* It counts as active until then. */
 	struct rate_limiter limiter; /* in bytes */
 };
 
-/* Somebody has opened the file, or still has it open. */
+/* A client has opened the file, or reports it as still open. */
 void scans_note_use(struct fetcher *fetcher, uint64_t file);
-/* Returns whether the rate applies to a file with these rules now. */
+/* Returns whether the limit currently applies to files with this policy. */
 bool scans_is_slowed(const struct fetcher *fetcher,
 		     const struct store_rules *rules);
-/* How long a fetch of `len` bytes of a file with these rules has to wait.  The
- * bytes count as fetched. */
+/* Returns the delay for a fetch of `len` bytes under this policy, and charges
+ * the bytes to the limiter. */
 uint64_t scans_delay_ms(struct fetcher *fetcher,
 			const struct store_rules *rules, uint64_t len);

@@ -1,22 +1,21 @@
 /*
- * Where the bytes of a fetch come from.
+ * Finds the bytes of a range that this worker is fetching.
  *
- * When all goes well: it is learned which workers may have the range; they are
- * asked, one after the other, and then under-storage is read.  Its bytes are
- * told of as they come, a peer's when all are here.  What several hosts read at
- * the same time goes another way first: passing.h.  For what is not persisted
- * its draft stands in for under-storage, and comes first if it is here.
+ * The workers that may cache the range are tried one after another, and then
+ * the storage.  Bytes from the storage reach readers as they arrive, and a
+ * peer's only when complete.  A file that several hosts read at once tries a
+ * chain broadcast first (broadcast_fetch.h).  For an unpersisted file, its
+ * draft replaces the storage, and is tried first if it is on this worker.
  *
- * What can fail:
- *	a peer          the next one is asked, then under-storage
- *	the keys        the master is asked for newer ones, and under-storage
- *			again
- *	the place       a draft is gone or away, or under-storage has nothing
- *			or another content there: the master is asked whether
- *			the bytes lie elsewhere by now, or are being moved
- *	the content     else it is another than that of the version: ESTALE, for
- *			all fetches of the file, and the master looks again
- *	under-storage   its error is that of the fetch
+ * Failures:
+ *	a peer       the next peer is tried, and then the storage
+ *	credentials  newer ones are requested from the master, for a retry
+ *	not found    the draft is gone or unreachable, or the storage has no
+ *	             file or another version: the master is asked whether
+ *	             the bytes have moved or are being moved
+ *	changed      if they have not, all fetches of the file fail with
+ *	             ESTALE, and the master revalidates the file
+ *	the storage  any other error fails the fetch
  */
 
 #include "worker/fetch/sources.h"
@@ -35,35 +34,35 @@
 
 #define PEER_MS 5000
 
-/* After so many misses of one fetch its readers begin again. */
+/* After this many misses the fetch fails, and its readers retry. */
 #define MISSES_MAX 8
 
-/* The way to the bytes, in this order. */
+/* The steps of a fetch, in order. */
 static void on_holders(struct file_wait *wait, int code, const struct err *err);
 static void source_next(struct fetch *fetch);
 static void on_peer(struct rpc_pending *p, int code, const void *reply);
-static void on_mount(struct mount_wait *wait, struct mount *m, int code,
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err);
 static void on_ufs_progress(struct ufs_req *req, size_t n);
 static void on_ufs(struct ufs_req *req, ssize_t n);
 static void source_read_draft(struct fetch *fetch);
 static void source_missed(struct fetch *fetch, const struct err *err);
 
-void source_ask(struct fetch *fetch)
+void source_start(struct fetch *fetch)
 {
 	fetch->holders.done = on_holders;
-	if (file_ask_holders(fetch->file, &fetch->holders))
+	if (file_await_holders(fetch->file, &fetch->holders))
 		source_next(fetch);
 }
 
-/* Or the master cannot say who they are now: what was known suffices. */
+/* If the lookup has failed, the holders already known are used. */
 static void on_holders(struct file_wait *wait, int code ATTR_UNUSED,
 		       const struct err *err ATTR_UNUSED)
 {
 	source_next(container_of(wait, struct fetch, holders));
 }
 
-/* The worker, if it can be asked for that. */
+/* Returns the peer if this fetch may try it, or else NULL. */
 static struct peer *usable_peer(const struct fetcher *fetcher,
 				const struct fetch *fetch, uint32_t id)
 {
@@ -79,9 +78,9 @@ static struct peer *usable_peer(const struct fetcher *fetcher,
 	return p;
 }
 
-/* The next worker that may have the range: who is to be asked for a copy, its
- * home, who the master says holds
- * some of the file, the home before.  NULL: nobody else. */
+/* Returns the next worker that may have the range, or NULL.  The order is: the
+ * source named for a replica, the block's home, the holders that the master
+ * lists, the previous home. */
 static struct peer *next_peer(const struct fetcher *fetcher,
 			      struct fetch *fetch)
 {
@@ -93,7 +92,7 @@ static struct peer *next_peer(const struct fetcher *fetcher,
 
 	if (!fetcher->env->id || fetch->n_asked == PEERS_ASKED)
 		return NULL;
-	p = usable_peer(fetcher, fetch, f->copy_from);
+	p = usable_peer(fetcher, fetch, f->replicate_from);
 	if (!p)
 		p = usable_peer(fetcher, fetch,
 				placement_home(&set->live, block));
@@ -108,8 +107,8 @@ static struct peer *next_peer(const struct fetcher *fetcher,
 	return p;
 }
 
-/* Asks the next worker that may have the range; if there is none, the mount of
- * the file is awaited, to read under-storage. */
+/* Tries the next worker that may have the range.  If there is none, reads the
+ * draft or the storage. */
 static void source_next(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
@@ -129,7 +128,7 @@ static void source_next(struct fetch *fetch)
 		!st.damaged;
 	struct peer *peer;
 
-	if (!is_here && passing_ask(fetch))
+	if (!is_here && broadcast_fetch_start(fetch))
 		return;
 	fetch->kept = fetch->got;
 	peer = fetch->cancelled || is_here ? NULL : next_peer(fetcher, fetch);
@@ -158,7 +157,7 @@ static void source_next(struct fetch *fetch)
 		 on_peer);
 }
 
-void source_go_on(struct fetch *fetch)
+void source_continue(struct fetch *fetch)
 {
 	source_next(fetch);
 }
@@ -178,7 +177,7 @@ static void on_peer(struct rpc_pending *p, int code,
 		return;
 	}
 	if (p->answered) {
-		/* A file's blocks are not all where some of them are. */
+		/* A holder may have only some blocks of the file. */
 		for (i = 0; i < f->n_holders; i++)
 			if (f->holders[i].worker == worker)
 				f->holders[i].lacks =
@@ -189,7 +188,7 @@ static void on_peer(struct rpc_pending *p, int code,
 	source_next(fetch);
 }
 
-void sources_peer_away(struct fetcher *fetcher, uint32_t peer)
+void sources_peer_unreachable(struct fetcher *fetcher, uint32_t peer)
 {
 	struct fetch *fetch;
 	struct list *l;
@@ -202,7 +201,7 @@ void sources_peer_away(struct fetcher *fetcher, uint32_t peer)
 	}
 }
 
-static void on_mount(struct mount_wait *wait, struct mount *m, int code,
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err)
 {
 	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
@@ -237,8 +236,9 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 		m->ufs->ops->cancel(m->ufs, &fetch->ufs);
 }
 
-/* As far as it is told, the file has the length that the master knows. */
-static bool is_as_long(const struct fetch *fetch, const struct ufs_req *req)
+/* Returns false if the storage reports a length other than the master's. */
+static bool has_expected_length(const struct fetch *fetch,
+				const struct ufs_req *req)
 {
 	return !req->stat.version.len || req->stat.size == fetch->file->length;
 }
@@ -248,8 +248,8 @@ static void on_ufs_progress(struct ufs_req *req, size_t n)
 	struct fetch *fetch = container_of(req, struct fetch, ufs);
 
 	fetch->unsettled |= req->stat.unsettled;
-	/* Else on_ufs() tells. */
-	if (is_as_long(fetch, req))
+	/* Otherwise on_ufs() reports the error. */
+	if (has_expected_length(fetch, req))
 		fetch_progress(fetch, fetch->kept + n);
 }
 
@@ -262,10 +262,9 @@ void source_cancel(struct fetch *fetch)
 		rpc_cancel(&fetch->peer);
 }
 
-/* The content is another than that of the version, or gone: what we have of it
- * is for who has it open.  What else is being read of it is cancelled: who
- * waits for that asks the master first, and would fetch it again beside this.
- */
+/* The storage no longer has this version.  Its cached bytes stay for clients
+ * that have it open.  Other storage reads of the file are cancelled: their
+ * readers ask the master first, and would then start a duplicate fetch. */
 static void source_changed(struct fetch *changed)
 {
 	struct file *f = changed->file;
@@ -289,7 +288,7 @@ static bool is_miss(int code)
 	return code == ERR_CHANGED || code == -ENOENT || code == -ENOTDIR;
 }
 
-/* Tells the failure, after what it means for the file. */
+/* Records the failure in the file's state, and fails the fetch. */
 static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 {
 	struct file *f = fetch->file;
@@ -298,7 +297,7 @@ static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 		source_changed(fetch);
 		code = -ESTALE;
 	} else if (code == -ECANCELED && !f->fetcher->env->stopping) {
-		code = -ESTALE; /* by source_changed() */
+		code = -ESTALE; /* cancelled by source_changed() */
 	}
 	if (code != -ESTALE)
 		history_note_file(f, OUTCOME_FAILED, code);
@@ -315,7 +314,7 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 {
 	struct fetch *fetch = container_of(req, struct fetch, ufs);
 	const struct file *f = fetch->file;
-	struct mount *mount = fetch->mount;
+	struct open_mount *mount = fetch->mount;
 	struct err err = req->err;
 	int code = n < 0 ? (int)n : 0;
 	bool again;
@@ -325,16 +324,18 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 	fetch->state = FETCH_LOCATING;
 	fetch->mount = NULL;
 	if (n >= 0 && (size_t)n < fetch->len - fetch->kept)
-		code = err_set(&err, ERR_CHANGED,
-			       "%s: ends at %" PRIu64 ", not %" PRIu64, f->path,
-			       fetch->offset + fetch->kept + (uint64_t)n,
-			       f->length);
-	else if (n >= 0 && !is_as_long(fetch, req))
+		code = err_set(
+			&err, ERR_CHANGED,
+			"%s: the file in the storage ends at byte %" PRIu64
+			", not %" PRIu64,
+			f->path, fetch->offset + fetch->kept + (uint64_t)n,
+			f->length);
+	else if (n >= 0 && !has_expected_length(fetch, req))
 		code = err_set(&err, ERR_CHANGED,
 			       "%s: has %" PRIu64 " bytes, not %" PRIu64,
 			       f->path, req->stat.size, f->length);
-	/* Refused: on_mount() comes again, with the keys that the master has
-	 * now, unless these are they. */
+	/* If access was denied, on_mount() runs again with the master's current
+	 * credentials, unless that was just tried. */
 	again = (code == -EACCES || code == -EPERM) && !fetch->cancelled &&
 		mount_refresh(f->fetcher->mounts, &fetch->mount_wait, mount);
 	mount_put(mount);
@@ -352,11 +353,11 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 /* ---- drafts ---- */
 
 struct draft_source {
-	struct staged_read read;
+	struct draft_range_read read;
 	struct fetch *fetch;
 };
 
-static void on_draft(struct staged_read *read, int code)
+static void on_draft(struct draft_range_read *read, int code)
 {
 	struct draft_source *s = container_of(read, struct draft_source, read);
 
@@ -374,7 +375,7 @@ static void source_read_draft(struct fetch *fetch)
 	const struct file *f = fetch->file;
 
 	s->fetch = fetch;
-	s->read = (struct staged_read){
+	s->read = (struct draft_range_read){
 		.from = { f->staged.draft,
 			  f->staged.mark,
 			  { f->staged.workers, f->staged.n_workers } },
@@ -386,12 +387,13 @@ static void source_read_draft(struct fetch *fetch)
 	fetch->state = FETCH_FROM_DRAFT;
 	fetch->tried.moves = f->moves;
 	fetch->tried.staged = true;
-	staged_fetch(f->fetcher, &s->read);
+	draft_reader_start(f->fetcher, &s->read);
 }
 
-/* ---- bytes that were not where they should be ---- */
+/* ---- bytes that were not at the expected location ---- */
 
-/* With this code readers ask again, for as long as they wait for a worker. */
+/* Fails with -ESHUTDOWN, which makes clients retry for as long as they would
+ * wait for a worker. */
 static void source_defer(struct fetch *fetch, const char *why)
 {
 	struct err err;
@@ -412,8 +414,9 @@ static void on_own_store(struct store_req *req, ssize_t n)
 		source_next(fetch);
 }
 
-/* A draft that was here may have become the cached file meanwhile. */
-static void source_again(struct fetch *fetch)
+/* Retries at the new location.  A local draft may have become the cached file
+ * meanwhile. */
+static void source_retry(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
@@ -436,16 +439,16 @@ static void source_again(struct fetch *fetch)
 	store_read(fetcher->store, &fetch->fill, on_own_store);
 }
 
-/* The master names the place that was tried. */
-static void source_believe(struct fetch *fetch)
+/* The master has confirmed the location that was tried, so the miss is real. */
+static void source_accept_miss(struct fetch *fetch)
 {
 	struct err *err = fetch->tried.missed;
 
 	if (!fetch->tried.staged) {
 		ufs_failed(fetch, err->code, err);
 	} else if (err->code == -EHOSTUNREACH) {
-		source_defer(fetch, "it is not persisted yet, and no worker "
-				    "that has it answers");
+		source_defer(fetch, "the file is not persisted yet, and no "
+				    "worker that holds it is reachable");
 	} else if (fetch->file->replaced) {
 		ufs_failed(fetch, -ESTALE, err);
 	} else {
@@ -455,38 +458,40 @@ static void source_believe(struct fetch *fetch)
 	}
 }
 
-/* Bytes of the attempt that failed may be on their way to readers: then the
- * buffer is not filled again. */
-static void on_asked_again(struct file_wait *wait, int code,
-			   const struct err *err)
+/* If the failed attempt delivered bytes, they may be being sent to readers.
+ * The buffer cannot be refilled then. */
+static void on_info_refreshed(struct file_wait *wait, int code,
+			      const struct err *err)
 {
 	struct fetch *fetch = container_of(wait, struct fetch, holders);
-	const bool may_go_on = fetch->got == fetch->kept && !fetch->cancelled &&
-			       fetch->tried.misses < MISSES_MAX;
+	const bool may_continue = fetch->got == fetch->kept &&
+				  !fetch->cancelled &&
+				  fetch->tried.misses < MISSES_MAX;
 	const struct file *f = fetch->file;
 
 	if (code && !fetch->tried.staged &&
 	    (code == -ESTALE || !fetch->tried.writable)) {
-		source_believe(fetch);
+		source_accept_miss(fetch);
 	} else if (code) {
 		fetch_failed(fetch, code, err);
 	} else if (f->moves != fetch->tried.moves) {
-		if (may_go_on)
-			source_again(fetch);
+		if (may_continue)
+			source_retry(fetch);
 		else
-			source_defer(fetch, "it has just been moved");
+			source_defer(fetch, "the file has just been moved");
 	} else if (fetch->tried.staged ||
 		   (!f->changing && !fetch->tried.at_next)) {
-		source_believe(fetch);
-	} else if (may_go_on && f->next_path && f->version.len &&
+		source_accept_miss(fetch);
+	} else if (may_continue && f->next_path && f->version.len &&
 		   !fetch->tried.at_next) {
 		fetch->tried.at_next = true;
 		mount_get(f->fetcher->mounts, &fetch->mount_wait, f->mount);
-	} else if (f->replaced && may_go_on) {
-		source_believe(fetch);
+	} else if (f->replaced && may_continue) {
+		source_accept_miss(fetch);
 	} else {
-		source_defer(fetch,
-			     "it is being moved or changed in its storage");
+		source_defer(
+			fetch,
+			"the file is being moved or changed in its storage");
 	}
 }
 
@@ -495,6 +500,6 @@ static void source_missed(struct fetch *fetch, const struct err *err)
 	free(fetch->tried.missed);
 	fetch->tried.missed = mem_copy(err, sizeof(*err));
 	fetch->tried.misses++;
-	fetch->holders.done = on_asked_again;
-	file_ask_again(fetch->file, &fetch->holders);
+	fetch->holders.done = on_info_refreshed;
+	file_refresh_info(fetch->file, &fetch->holders);
 }

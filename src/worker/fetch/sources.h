@@ -1,8 +1,9 @@
 /*
- * Where the bytes of a fetch come from: another worker, or under-storage.
+ * Chooses and reads the source of a fetch: another worker, a draft, or the
+ * storage.
  *
- * A source tells by fetch_progress(), and once by fetch_arrived() or
- * fetch_failed().  On the worker's loop.
+ * A source calls fetch_progress() as bytes arrive, and then either
+ * fetch_arrived() or fetch_failed(), once.  Runs on the worker's loop.
  */
 #pragma once
 
@@ -11,11 +12,12 @@
 struct fetch;
 struct fetcher;
 
-/* It is the fetch's turn: from now on its buffer is filled. */
-void source_ask(struct fetch *fetch);
-/* Who was asked first has not all of it. */
-void source_go_on(struct fetch *fetch);
-/* The fetch fails soon, if it has not all its bytes by then. */
+/* Starts filling the fetch's buffer. */
+void source_start(struct fetch *fetch);
+/* Continues with the next source, after one has failed to deliver the whole
+ * range. */
+void source_continue(struct fetch *fetch);
+/* Makes the fetch fail soon, unless it completes first. */
 void source_cancel(struct fetch *fetch);
-/* That worker is away: what it is asked for is got elsewhere. */
-void sources_peer_away(struct fetcher *fetcher, uint32_t peer);
+/* The peer is unreachable: moves its fetches to other sources. */
+void sources_peer_unreachable(struct fetcher *fetcher, uint32_t peer);

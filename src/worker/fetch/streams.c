@@ -1,15 +1,19 @@
 /*
- * The window of a stream is how far ahead of the reader it fetches.  Each time
- * he has read as much, it is set to what he reads in GAIN times the time of the
- * quickest fetch.  While the window is what holds him back, that is more than
- * before.  When the link, the storage or he himself is, it settles at GAIN
- * times the product of latency and bandwidth; more would only cost memory.
+ * Fetches ahead of sequential readers, with a window that adapts to their
+ * speed.
  *
- * Where the window reaches the block of another worker, that one is told to
- * begin a stream of its own.
+ * The window is the distance by which a stream fetches ahead.  Each time the
+ * reader has consumed one window, it is set to the bytes that the reader
+ * consumes in GAIN times the duration of the quickest fetch.  The window grows
+ * while it is the bottleneck.  Once the network, the storage or the reader is,
+ * it settles at GAIN times the bandwidth-delay product; more would only cost
+ * memory.
  *
- * Failures are ignored here: the reader finds the range missing and has it
- * fetched again.
+ * When the window reaches a block of another worker, that worker is asked to
+ * start its own stream.
+ *
+ * Failures are ignored here: the reader finds the range missing and fetches it
+ * again.
  */
 
 #include "worker/fetch/streams.h"
@@ -20,40 +24,42 @@
 #include "worker/fetch/fetcher.h"
 
 #define FIRST_WINDOW (4 * FETCH_UNIT)
-#define GAIN         3 /* Some fetches take so much longer than the quickest. */
+/* Some fetches take this many times as long as the quickest. */
+#define GAIN 3
 
-/* The quickest fetch counts for so long: the next may have another source. */
+/* How long the quickest duration stays valid.  Later fetches may use another
+ * source. */
 #define QUICKEST_MS 2000
 
-/* Reads come out of order.  One still belongs to a stream if it has overtaken
- * so many of its size, or lags by so many bytes. */
+/* Reads arrive out of order.  A read belongs to a stream if it is at most
+ * OVERTAKES times its size ahead, or at most LAG bytes behind. */
 #define OVERTAKES 8
 #define LAG       (4 * FETCH_UNIT)
 
-/* A stream without reads ends after this time: the longer one if it holds bytes
+/* Idle timeouts of a stream.  The longer one applies if the stream holds bytes
  * that would have to be fetched again. */
 #define IDLE_MS          1000
 #define IDLE_UNCACHED_MS 10000
 
-struct stream {
+struct readahead_stream {
 	struct file *file;
 	struct list link;    /* in streams.all */
 	struct list of_file; /* in file->streams */
 
-	/* Offsets: the reader has come from `begun` to `reached`, and what is
-	 * missing before `asked` has been asked for. */
+	/* Offsets.  The reader has advanced from `begun` to `reached`.  All
+	 * missing bytes before `asked` have been requested. */
 	uint64_t begun, reached, asked;
-	bool trusted; /* It may use its whole window from the beginning. */
+	bool trusted; /* The stream may use its whole window from the start. */
 
 	uint64_t window;
-	uint64_t sized_at, sized_ms; /* where and when it was set last */
+	uint64_t sized_at, sized_ms; /* offset and time of the last resize */
 
-	struct list holds; /* in the order of their offsets */
+	struct list holds; /* ordered by offset */
 	uint64_t read_ms;
 	struct timer idle;
 };
 
-struct hold {
+struct stream_hold {
 	struct list link;
 	struct fetch *fetch;
 };
@@ -63,16 +69,16 @@ static uint64_t least(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* ---- the buffers ---- */
+/* ---- held buffers ---- */
 
 static struct fetch *held_fetch(const struct list *link)
 {
-	return list_entry(link, struct hold, link)->fetch;
+	return list_entry(link, struct stream_hold, link)->fetch;
 }
 
-static void stream_hold(struct stream *s, struct fetch *fetch)
+static void stream_hold(struct readahead_stream *s, struct fetch *fetch)
 {
-	struct hold *h = mem_alloc(sizeof(*h));
+	struct stream_hold *h = mem_alloc(sizeof(*h));
 
 	fetch_get(fetch);
 	h->fetch = fetch;
@@ -80,7 +86,7 @@ static void stream_hold(struct stream *s, struct fetch *fetch)
 	s->file->fetcher->streams.held_bytes += fetch->len;
 }
 
-static void stream_release_before(struct stream *s, uint64_t offset)
+static void stream_release_before(struct readahead_stream *s, uint64_t offset)
 {
 	struct fetch *fetch;
 
@@ -88,7 +94,8 @@ static void stream_release_before(struct stream *s, uint64_t offset)
 		fetch = held_fetch(s->holds.next);
 		if (fetch->end > offset)
 			break;
-		free(list_entry(list_pop_front(&s->holds), struct hold, link));
+		free(list_entry(list_pop_front(&s->holds), struct stream_hold,
+				link));
 		s->file->fetcher->streams.held_bytes -= fetch->len;
 		fetch_put(fetch);
 	}
@@ -106,7 +113,7 @@ struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 	if (!f)
 		return NULL;
 	for (l = f->streams.next; l != &f->streams; l = l->next) {
-		holds = &list_entry(l, struct stream, of_file)->holds;
+		holds = &list_entry(l, struct readahead_stream, of_file)->holds;
 		for (h = holds->next; h != holds; h = h->next) {
 			fetch = held_fetch(h);
 			if (fetch->complete && at >= fetch->offset &&
@@ -117,9 +124,9 @@ struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 	return NULL;
 }
 
-/* ---- beginning and end ---- */
+/* ---- starting and ending ---- */
 
-static void stream_end(struct stream *s)
+static void stream_end(struct readahead_stream *s)
 {
 	loop_timer_stop(&s->idle);
 	list_remove(&s->link);
@@ -130,7 +137,7 @@ static void stream_end(struct stream *s)
 	free(s);
 }
 
-static bool stream_holds_uncached(const struct stream *s)
+static bool stream_holds_uncached(const struct readahead_stream *s)
 {
 	const struct file *f = s->file;
 	const struct list *h;
@@ -144,7 +151,8 @@ static bool stream_holds_uncached(const struct stream *s)
 
 static void on_idle(struct timer *t)
 {
-	struct stream *s = container_of(t, struct stream, idle);
+	struct readahead_stream *s =
+		container_of(t, struct readahead_stream, idle);
 	struct loop *loop = s->file->fetcher->loop;
 
 	if (s->file->dropped ||
@@ -155,9 +163,10 @@ static void on_idle(struct timer *t)
 		loop_timer_start(loop, t, IDLE_MS, on_idle);
 }
 
-static struct stream *stream_new(struct file *f, uint64_t begun, uint64_t at)
+static struct readahead_stream *stream_new(struct file *f, uint64_t begun,
+					   uint64_t at)
 {
-	struct stream *s = mem_alloc(sizeof(*s));
+	struct readahead_stream *s = mem_alloc(sizeof(*s));
 	struct fetcher *fetcher = f->fetcher;
 
 	s->file = file_get(fetcher, f->id);
@@ -178,24 +187,24 @@ void streams_stop(struct fetcher *fetcher)
 	struct list *l;
 
 	while ((l = list_pop_front(&fetcher->streams.all)))
-		stream_end(list_entry(l, struct stream, link));
+		stream_end(list_entry(l, struct readahead_stream, link));
 }
 
 /* ---- fetching ---- */
 
-static void on_home_told(struct cluster_call *call, int code ATTR_UNUSED,
-			 const void *reply ATTR_UNUSED)
+static void on_home_notified(struct cluster_call *call, int code ATTR_UNUSED,
+			     const void *reply ATTR_UNUSED)
 {
 	free(call);
 }
 
-static void stream_tell_home(const struct stream *s)
+static void stream_notify_home(const struct readahead_stream *s)
 {
 	struct cluster *cluster = s->file->fetcher->cluster;
 	const struct cluster_how how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = placement_home(&cluster->set.live,
-					 ahead_block(s->file, s->asked)),
+					 readahead_block(s->file, s->asked)),
 		.once = true,
 		.answer_ms = IDLE_UNCACHED_MS,
 	};
@@ -207,27 +216,28 @@ static void stream_tell_home(const struct stream *s)
 	};
 
 	cluster_ask(cluster, mem_alloc(sizeof(struct cluster_call)), &how,
-		    RPC_WORKER_METHOD(fetch_ahead), &req, on_home_told);
+		    RPC_WORKER_METHOD(fetch_ahead), &req, on_home_notified);
 }
 
-/* Asks for the next range, and returns false if there is no room for it. */
-static bool stream_fetch_next(struct stream *s)
+/* Requests the next range.  Returns false if the memory limit forbids it. */
+static bool stream_fetch_next(struct readahead_stream *s)
 {
 	struct file *f = s->file;
 	struct fetcher *fetcher = f->fetcher;
-	const uint64_t end = ahead_part_end(f, s->asked);
+	const uint64_t end = readahead_part_end(f, s->asked);
 	struct fetch *fetch;
 
 	s->asked +=
 		store_present(fetcher->store, f->id, s->asked, end - s->asked);
 	if (s->asked >= end)
 		return true;
-	if (fetcher->streams.held_bytes + FETCH_UNIT > ahead_budget(fetcher))
+	if (fetcher->streams.held_bytes + FETCH_UNIT >
+	    readahead_budget(fetcher))
 		return false;
 	fetch = fetch_find(f, s->asked);
 	if (!fetch)
 		fetch = streams_find_fetch(fetcher, f->id, s->asked);
-	if (!fetch && !ahead_has_room(f))
+	if (!fetch && !readahead_may_start(f))
 		return false;
 	if (!fetch)
 		fetch = fetch_start(f, s->asked, end, 0);
@@ -236,23 +246,24 @@ static bool stream_fetch_next(struct stream *s)
 	return true;
 }
 
-/* Asks for the parts that begin before `until`, for a reader at `offset`. */
-static void stream_fetch(struct stream *s, uint64_t offset, uint64_t until)
+/* Requests the parts that begin before `until`, for a reader at `offset`. */
+static void stream_fetch(struct readahead_stream *s, uint64_t offset,
+			 uint64_t until)
 {
 	const struct file *f = s->file;
-	const struct block_id here = ahead_block(f, offset);
+	const struct block_id here = readahead_block(f, offset);
 	struct block_id block;
-	bool passed_on;
+	bool is_broadcast;
 
 	while (s->asked < least(until, f->length)) {
-		block = ahead_block(f, s->asked);
-		passed_on =
-			block.index == here.index && f->length >= PASSING_LEAST;
-		if (passed_on || env_is_home(f->fetcher->env, block, 0)) {
+		block = readahead_block(f, s->asked);
+		is_broadcast = block.index == here.index &&
+			       f->length >= BROADCAST_MIN_BYTES;
+		if (is_broadcast || env_is_home(f->fetcher->env, block, 0)) {
 			if (!stream_fetch_next(s))
 				return;
 		} else if (env_is_home(f->fetcher->env, here, 0)) {
-			stream_tell_home(s);
+			stream_notify_home(s);
 			s->asked = (block.index + UINT64_C(1)) *
 				   f->fetcher->env->block_size;
 		} else {
@@ -261,17 +272,19 @@ static void stream_fetch(struct stream *s, uint64_t offset, uint64_t until)
 	}
 }
 
-/* Returns how much of its window a stream may use now.  The reader may stop at
- * any time, so that is in proportion to what he has read; one who began at the
- * start of the file is more likely to go on.  What is passed from host to host
- * starts slowly all the same, since each range delays the first at every hop.
+/*
+ * Returns how much of its window a stream may use now.  The reader may stop at
+ * any time, so this is proportional to what it has read.  A reader that began
+ * at the start of the file is more likely to continue.  A chain broadcast still
+ * starts slowly, since each further range delays the first at every hop.
  */
-static uint64_t stream_reach(const struct stream *s)
+static uint64_t stream_reach(const struct readahead_stream *s)
 {
 	const struct fetcher *fetcher = s->file->fetcher;
-	const uint64_t share = ahead_budget(fetcher) / fetcher->streams.n;
-	const bool eager = !s->begun && env_is_home(fetcher->env,
-						    ahead_block(s->file, 0), 0);
+	const uint64_t share = readahead_budget(fetcher) / fetcher->streams.n;
+	const bool eager =
+		!s->begun &&
+		env_is_home(fetcher->env, readahead_block(s->file, 0), 0);
 	const uint64_t earned = (s->reached - s->begun) * (eager ? 4 : 1);
 	const uint64_t reach =
 		least(s->window, share - least(share, FETCH_UNIT));
@@ -285,29 +298,31 @@ void streams_note_arrival(const struct fetch *fetch)
 	const uint64_t now_ms = loop_now_ms(f->fetcher->loop);
 	const uint64_t took_ms = now_ms - fetch->started_ms + 1;
 
-	if (fetch->len < ahead_part_size(f) / 2 ||
+	if (fetch->len < readahead_part_size(f) / 2 ||
 	    (now_ms < f->quickest_until_ms && took_ms > f->quickest_ms))
 		return;
 	f->quickest_ms = took_ms;
 	f->quickest_until_ms = now_ms + QUICKEST_MS;
 }
 
-static void stream_size_window(struct stream *s)
+static void stream_size_window(struct readahead_stream *s)
 {
 	const uint64_t bytes = s->reached - s->sized_at;
 	const uint64_t ms = s->read_ms - s->sized_ms + 1;
 
 	if (bytes < s->window)
 		return;
-	s->window = least(GAIN * s->file->quickest_ms * (bytes / ms),
-			  least(2 * s->window, ahead_budget(s->file->fetcher)));
+	s->window =
+		least(GAIN * s->file->quickest_ms * (bytes / ms),
+		      least(2 * s->window, readahead_budget(s->file->fetcher)));
 	if (s->window < FIRST_WINDOW)
 		s->window = FIRST_WINDOW;
 	s->sized_at = s->reached;
 	s->sized_ms = s->read_ms;
 }
 
-static void stream_advance(struct stream *s, uint64_t offset, size_t len)
+static void stream_advance(struct readahead_stream *s, uint64_t offset,
+			   size_t len)
 {
 	s->read_ms = loop_now_ms(s->file->fetcher->loop);
 	if (s->reached < offset + len)
@@ -321,15 +336,15 @@ static void stream_advance(struct stream *s, uint64_t offset, size_t len)
 		stream_end(s);
 }
 
-static struct stream *stream_find(const struct file *f, uint64_t offset,
-				  size_t len)
+static struct readahead_stream *stream_find(const struct file *f,
+					    uint64_t offset, size_t len)
 {
 	const uint64_t lead = least(OVERTAKES * len, LAG);
-	struct stream *s, *found = NULL;
+	struct readahead_stream *s, *found = NULL;
 	struct list *l;
 
 	for (l = f->streams.next; l != &f->streams; l = l->next) {
-		s = list_entry(l, struct stream, of_file);
+		s = list_entry(l, struct readahead_stream, of_file);
 		if (offset < s->begun || offset > s->reached + lead ||
 		    offset + LAG < s->reached)
 			continue;
@@ -339,9 +354,9 @@ static struct stream *stream_find(const struct file *f, uint64_t offset,
 	return found;
 }
 
-bool streams_follow(struct file *f, uint64_t offset, size_t len)
+bool streams_advance(struct file *f, uint64_t offset, size_t len)
 {
-	struct stream *s = stream_find(f, offset, len);
+	struct readahead_stream *s = stream_find(f, offset, len);
 
 	if (!s)
 		return false;
@@ -358,9 +373,9 @@ static bool is_cached_ahead(const struct file *f, uint64_t offset)
 
 void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
 {
-	struct stream *s;
+	struct readahead_stream *s;
 
-	if (ahead_part_end(f, offset) == f->length ||
+	if (readahead_part_end(f, offset) == f->length ||
 	    is_cached_ahead(f, offset))
 		return;
 	s = stream_new(f, begun, offset);
@@ -371,15 +386,15 @@ void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
 void streams_expect(struct file *f, uint64_t offset, uint64_t window)
 {
 	struct fetcher *fetcher = f->fetcher;
-	struct stream *s;
+	struct readahead_stream *s;
 
 	if (fetcher->env->stopping || f->dropped || offset >= f->length ||
-	    !env_is_home(fetcher->env, ahead_block(f, offset), 0) ||
+	    !env_is_home(fetcher->env, readahead_block(f, offset), 0) ||
 	    stream_find(f, offset, 0) || is_cached_ahead(f, offset))
 		return;
 	s = stream_new(f, offset, offset);
 	s->trusted = true;
-	s->window = least(window, ahead_budget(fetcher));
+	s->window = least(window, readahead_budget(fetcher));
 	stream_fetch(s, offset,
 		     offset + least(stream_reach(s), fetcher->env->block_size));
 }

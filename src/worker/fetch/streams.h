@@ -1,13 +1,14 @@
 /*
- * Streams: places at which a large file is being read in order.  A file may
- * have any number of them, whoever reads and through whichever descriptor.
+ * Read-ahead streams.  A stream is a position at which a large file is being
+ * read sequentially.  A file can have any number of them, independent of
+ * clients and descriptors.
  *
- * A stream has the ranges ahead of its reader fetched side by side, and holds
- * their buffers until he has passed them.  So he is answered from memory,
- * whether the store has taken the bytes or not.  All streams together hold at
- * most half of what may be fetched at once, in equal shares.
+ * A stream fetches the ranges ahead of its reader in parallel, and holds their
+ * buffers until the reader has passed them.  So reads are served from memory,
+ * whether or not the store has accepted the bytes.  The streams share equally
+ * at most half of the limit on bytes in flight.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -27,20 +28,20 @@ struct streams {
 	uint64_t held_bytes;
 };
 
-/* Moves on the stream that a read belongs to, and returns whether there is one.
- * The same read may be told of more than once. */
-bool streams_follow(struct file *f, uint64_t offset, size_t len);
-/* Starts a stream with a read that ends the bytes read in order from `begun`,
- * unless all that it would fetch is cached. */
+/* Advances the stream that the read belongs to, and returns whether there is
+ * one.  The same read may be reported more than once. */
+bool streams_advance(struct file *f, uint64_t offset, size_t len);
+/* Starts a stream at a read that continues a sequential run from `begun`.  Does
+ * nothing if its first window is already cached. */
 void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len);
-/* A stream of another worker is about to enter our block at `offset`, and needs
- * `window` bytes ahead of it. */
+/* A stream on another worker is about to reach our block at `offset`: starts
+ * fetching `window` bytes there. */
 void streams_expect(struct file *f, uint64_t offset, uint64_t window);
-/* Returns a complete fetch with the byte at `at` that a stream holds, or NULL.
- */
+/* Returns a complete fetch that covers `at` and is held by a stream, or
+ * NULL. */
 struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 				 uint64_t at);
-/* Learns from a fetch that has just become complete how long one takes. */
+/* Records the duration of a fetch that has just completed. */
 void streams_note_arrival(const struct fetch *fetch);
-/* Ends all streams.  Their fetches go on. */
+/* Ends all streams.  Their fetches continue. */
 void streams_stop(struct fetcher *fetcher);

@@ -1,3 +1,8 @@
+/*
+ * Implements weights.h: detects the loading of model weights, and fetches the
+ * whole file in parallel.
+ */
+
 #include "worker/fetch/weights.h"
 
 #include <stdlib.h>
@@ -6,32 +11,35 @@
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
-/* A sweep begins after so many jumps, when one part in SHARE has been read.  To
- * copy one tensor takes up to three: memcpy() looks at both ends first. */
+/* A sweep starts after JUMPS seeks, once 1/SHARE of the file has been read.
+ * Copying one tensor causes up to three seeks, as memcpy() touches both ends
+ * first. */
 #define JUMPS 4
 #define SHARE 64
 
-#define TENSOR_PARTS 4 /* are fetched from where the reader is */
+#define TENSOR_PARTS 4 /* parts fetched at once at the reader's position */
 
-#define PAUSE_MS 2000 /* without reads, after which all is forgotten */
+#define PAUSE_MS 2000 /* This long without a read resets the pattern. */
 
-/* Ranges under way.  There are fewer while they take SLOW times as long as the
- * quickest, since the range that the reader waits for would too. */
-#define LANES_LEAST 4
+/* Number of fetches in flight.  It shrinks while fetches take SLOW times as
+ * long as the quickest, since the fetch that the reader waits for would be as
+ * slow. */
+#define LANES_MIN   4
 #define LANES_FIRST 8
 #define LANES       32
 #define SLOW        2
 
-/* Fetches what is missing of a file, from where it was read, and round. */
-struct sweep {
+/* Fetches the missing ranges of a file, starting at the last read and wrapping
+ * around. */
+struct weights_sweep {
 	struct file *file;
 	uint64_t at;
-	uint64_t left;        /* bytes to look at until it has been all round */
-	unsigned busy, width; /* lanes that are in use, and that may be */
+	uint64_t left;        /* bytes still to examine */
+	unsigned busy, width; /* lanes in use, and their limit */
 
-	/* Each waits until one fetch has been written to the store. */
-	struct lane {
-		struct sweep *sweep;
+	/* Each lane waits until one fetch has been written to the store. */
+	struct sweep_lane {
+		struct weights_sweep *sweep;
 		struct fetch *fetch; /* NULL: the lane is free */
 		struct fetch_wait wait;
 	} lanes[LANES];
@@ -59,17 +67,17 @@ static bool has_paused(const struct file *f)
 	return loop_now_ms(f->fetcher->loop) >= f->weights.end_ms + PAUSE_MS;
 }
 
-/* Starts the next range that is missing; NULL if there is none. */
-static struct fetch *sweep_next(struct sweep *s)
+/* Starts fetching the next missing range.  Returns NULL if there is none. */
+static struct fetch *sweep_next(struct weights_sweep *s)
 {
 	struct file *f = s->file;
 	struct fetch *fetch, *started = NULL;
 	uint64_t end, n;
 
 	while (s->left && !started) {
-		end = ahead_part_end(f, s->at);
+		end = readahead_part_end(f, s->at);
 		n = end - s->at;
-		if (env_is_home(f->fetcher->env, ahead_block(f, s->at), 0))
+		if (env_is_home(f->fetcher->env, readahead_block(f, s->at), 0))
 			n = store_present(f->fetcher->store, f->id, s->at, n);
 		if (!n) {
 			fetch = fetch_find(f, s->at);
@@ -79,18 +87,18 @@ static struct fetch *sweep_next(struct sweep *s)
 		}
 		s->at = (s->at + n) % f->length;
 		s->left -= n < s->left ? n : s->left;
-		/* What is missing after a whole round was evicted, and would be
-		 * again. */
+		/* Whatever is missing after a full pass was evicted, and would
+		 * be again. */
 		f->weights.refused |= !s->left;
 	}
 	return started;
 }
 
 /* Fills the free lanes, and ends the sweep if all stay free. */
-static void sweep_step(struct sweep *s)
+static void sweep_step(struct weights_sweep *s)
 {
 	struct file *f = s->file;
-	struct lane *lane;
+	struct sweep_lane *lane;
 
 	if (f->weights.refused || f->dropped || f->fetcher->env->stopping ||
 	    has_paused(f))
@@ -99,9 +107,10 @@ static void sweep_step(struct sweep *s)
 	     lane++) {
 		if (lane->fetch)
 			continue;
-		/* The rest of the budget is for what readers wait for. */
-		if (s->busy * FETCH_UNIT >= ahead_budget(f->fetcher) / 2 ||
-		    !ahead_has_room(f))
+		/* Leave the rest of the budget to the fetches that readers wait
+		 * for. */
+		if (s->busy * FETCH_UNIT >= readahead_budget(f->fetcher) / 2 ||
+		    !readahead_may_start(f))
 			break;
 		lane->fetch = sweep_next(s);
 		if (!lane->fetch)
@@ -123,8 +132,8 @@ static void sweep_step(struct sweep *s)
 static void on_fetched(struct fetch_wait *wait, int code,
 		       const struct err *err ATTR_UNUSED)
 {
-	struct lane *lane = container_of(wait, struct lane, wait);
-	struct sweep *s = lane->sweep;
+	struct sweep_lane *lane = container_of(wait, struct sweep_lane, wait);
+	struct weights_sweep *s = lane->sweep;
 	struct file *f = s->file;
 
 	if (code ||
@@ -132,7 +141,7 @@ static void on_fetched(struct fetch_wait *wait, int code,
 		f->weights.refused = true;
 	if (loop_now_ms(f->fetcher->loop) - lane->fetch->started_ms >
 	    SLOW * f->quickest_ms)
-		s->width -= s->width > LANES_LEAST;
+		s->width -= s->width > LANES_MIN;
 	else
 		s->width += s->width < LANES;
 	lane->fetch = NULL;
@@ -140,7 +149,7 @@ static void on_fetched(struct fetch_wait *wait, int code,
 	sweep_step(s);
 }
 
-/* A file that the cache cannot hold would push out its own first parts. */
+/* A file that is too large for the cache would evict its own first parts. */
 static bool may_fit(const struct file *f)
 {
 	const uint64_t workers = f->fetcher->cluster->set.live.n;
@@ -152,16 +161,16 @@ static bool may_fit(const struct file *f)
 	       f->length / (workers ? workers : 1) < totals.capacity;
 }
 
-/* The tensor that is being read does not wait for lanes. */
+/* Fetches the tensor that is being read, without waiting for a lane. */
 static void fetch_tensor(struct file *f, uint64_t offset)
 {
-	const uint64_t part = ahead_part_size(f);
+	const uint64_t part = readahead_part_size(f);
 	uint64_t at = offset / part * part;
 	unsigned i;
 
 	for (i = 0; i < TENSOR_PARTS && at < f->length; i++) {
-		if (!ahead_has_room(f) ||
-		    !env_is_home(f->fetcher->env, ahead_block(f, at), 0))
+		if (!readahead_may_start(f) ||
+		    !env_is_home(f->fetcher->env, readahead_block(f, at), 0))
 			return;
 		fetch_missing(f, at, at + part, 0, false);
 		if (f->weights.backwards && !at)
@@ -172,7 +181,7 @@ static void fetch_tensor(struct file *f, uint64_t offset)
 
 static void sweep_start(struct file *f, uint64_t offset)
 {
-	struct sweep *s = mem_alloc(sizeof(*s));
+	struct weights_sweep *s = mem_alloc(sizeof(*s));
 
 	s->file = file_get(f->fetcher, f->id);
 	s->at = offset / STORE_PAGE * STORE_PAGE;
@@ -188,7 +197,7 @@ void weights_note_read(struct file *f, uint64_t offset, size_t len)
 	bool jumped, backwards, moved;
 
 	if (!weights_is_tensor_read(f, len) ||
-	    !env_is_home(f->fetcher->env, ahead_block(f, offset), 0))
+	    !env_is_home(f->fetcher->env, readahead_block(f, offset), 0))
 		return;
 	if (has_paused(f))
 		*seen = (struct weights){ .sweep = seen->sweep };
@@ -196,7 +205,8 @@ void weights_note_read(struct file *f, uint64_t offset, size_t len)
 		 offset + len + FETCH_UNIT < seen->start;
 	backwards = offset + len == seen->start;
 	moved = backwards != seen->backwards ||
-		ahead_part_end(f, offset) != ahead_part_end(f, seen->start);
+		readahead_part_end(f, offset) !=
+			readahead_part_end(f, seen->start);
 	seen->jumps += jumped && seen->jumps < JUMPS;
 	seen->bytes += len;
 	seen->backwards = backwards;

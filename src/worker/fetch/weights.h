@@ -1,18 +1,20 @@
 /*
- * The weights of a model are read whole, but tensor by tensor in any order, and
- * mostly through a mapping, which waits for one range at a time.  So once a
- * file with such a name has had large reads at several places, all of its
- * blocks that belong here are fetched, side by side.  A header, a single tensor
- * or small reads do not start that.
+ * Read-ahead for files of model weights.
  *
- * It stops soon after the reads do, and at the first range that fails or that
- * the store does not take.  It goes round a file once, and again only after the
- * reads have paused.
+ * Such a file is read completely, but tensor by tensor in any order, and mostly
+ * through mmap(), which waits for one range at a time.  So once a file with a
+ * typical name has had large reads at several offsets, a "sweep" fetches in
+ * parallel all of its blocks whose home is here.  Reading a header, a single
+ * tensor or small pieces does not start one.
  *
- * memcpy() copies many tensors from their end.  Neither the kernel nor a stream
- * reads ahead in that direction, so that is done here.
+ * A sweep stops soon after the reads do, and at the first range that fails or
+ * is not cached.  It covers the file once, and repeats only after a pause in
+ * the reads.
  *
- * On the worker's loop.
+ * memcpy() copies many tensors backwards.  Neither the kernel nor a stream
+ * reads ahead in that direction, so this file does.
+ *
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -22,20 +24,21 @@
 
 struct file;
 
-/* What is known of the reads of one file. */
+/* The observed access pattern of one file. */
 struct weights {
-	uint64_t bytes; /* of large reads, since the last pause */
-	/* The last one, and whether it ended where the one before began. */
+	uint64_t bytes; /* of large reads since the last pause */
+	/* The last read, and whether it ended where the previous one began. */
 	uint64_t start, end, end_ms;
 	bool backwards;
 	uint16_t jumps;
-	/* A range has failed or was not cached, or a sweep has been all round.
-	 */
+	/* No new sweep: a range has failed or was not cached, or a sweep has
+	 * finished. */
 	bool refused;
-	struct sweep *sweep; /* NULL unless the file is being fetched whole */
+	struct weights_sweep *sweep; /* the running sweep, or NULL */
 };
 
-/* Returns whether this is a large read of a file named like weights. */
+/* Returns whether this is a large read of a file whose name suggests
+ * weights. */
 bool weights_is_tensor_read(const struct file *f, size_t len);
-/* Notes a read as it comes in. */
+/* Records a read when it arrives. */
 void weights_note_read(struct file *f, uint64_t offset, size_t len);

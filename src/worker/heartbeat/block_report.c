@@ -1,14 +1,16 @@
+/* Implements block_report.h: the queue of cache changes for one master. */
+
 #include "worker/heartbeat/block_report.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 
-#define MAX_IDS     20000   /* of a report */
-#define CHANGES_MAX 1000000 /* more are as much as all */
+#define MAX_IDS     20000   /* per report */
+#define CHANGES_MAX 1000000 /* Beyond this, a full list is sent instead. */
 
-/* What is to be reported of a file: the last change of it, and whether a report
- * with that is on its way. */
+/* A value in `changes` encodes the file's last change, and whether a report of
+ * it is in flight. */
 enum { IS_REPORTED = 1, CHANGE_SHIFT = 1 };
 
 static void *value_of(enum store_change what, unsigned flags)
@@ -22,94 +24,97 @@ static enum store_change change_of(const void *value)
 	return (enum store_change)(((uintptr_t)value >> CHANGE_SHIFT) - 1);
 }
 
-void news_init(struct news *n)
+void block_report_init(struct block_report *n)
 {
-	*n = (struct news){ .all_due = true };
+	*n = (struct block_report){ .full_list_due = true };
 	map_init(&n->changes);
 }
 
-static void forget_list(struct news *n)
+static void forget_list(struct block_report *n)
 {
 	free(n->list);
 	n->list = NULL;
-	n->n_list = n->room = n->n_told = n->n_telling = 0;
+	n->n_list = n->capacity = n->n_acked = n->n_in_flight = 0;
 }
 
-static void forget_changes(struct news *n)
+static void forget_changes(struct block_report *n)
 {
-	map_close(&n->changes); /* it was large, perhaps */
+	map_close(&n->changes); /* releases the memory of a large table */
 	map_init(&n->changes);
 }
 
-void news_close(struct news *n)
+void block_report_close(struct block_report *n)
 {
 	forget_list(n);
 	forget_changes(n);
 	free(n->reported);
 }
 
-static void begin_anew(struct news *n)
+static void restart_with_full_list(struct block_report *n)
 {
 	forget_list(n);
 	forget_changes(n);
-	n->all_due = true;
-	n->full = false; /* until all is listed */
+	n->full_list_due = true;
+	n->full = false; /* until the list is built */
 }
 
-void news_add(struct news *n, uint64_t file, enum store_change what)
+void block_report_add(struct block_report *n, uint64_t file,
+		      enum store_change what)
 {
-	if (n->all_due || what == STORE_DAMAGED) /* no news for a master */
+	/* Masters are not informed of damage. */
+	if (n->full_list_due || what == STORE_DAMAGED)
 		return;
 	map_put(&n->changes, file, value_of(what, 0));
 	if (n->changes.used > CHANGES_MAX)
-		begin_anew(n);
+		restart_with_full_list(n);
 }
 
 static void on_file(void *owner, uint64_t file, enum store_change what)
 {
-	struct news *n = owner;
+	struct block_report *n = owner;
 
-	if (n->n_list == n->room) {
-		n->room = n->room ? 2 * n->room : 64;
-		n->list = mem_resize(n->list, n->room, sizeof(*n->list));
+	if (n->n_list == n->capacity) {
+		n->capacity = n->capacity ? 2 * n->capacity : 64;
+		n->list = mem_resize(n->list, n->capacity, sizeof(*n->list));
 	}
 	n->list[n->n_list++] =
 		(struct held_file){ file, what == STORE_COMPLETE };
 }
 
-void news_list_all(struct news *n, struct store *s)
+void block_report_build_full_list(struct block_report *n, struct store *s)
 {
-	if (!n->all_due)
+	if (!n->full_list_due)
 		return;
-	n->all_due = false;
+	n->full_list_due = false;
 	n->full = true;
 	store_list_files(s, on_file, n);
 }
 
-bool news_lists(const struct news *n)
+bool block_report_has_full_list(const struct block_report *n)
 {
 	return n->list != NULL;
 }
 
-size_t news_count(const struct news *n)
+size_t block_report_count(const struct block_report *n)
 {
-	return n->n_list - n->n_told + n->changes.used;
+	return n->n_list - n->n_acked + n->changes.used;
 }
 
-static void report_list(struct news *n, struct holds_request *req,
+static void report_list(struct block_report *n, struct holds_request *req,
 			uint64_t *added, uint64_t *complete)
 {
-	const struct held_file *f = &n->list[n->n_told];
+	const struct held_file *f = &n->list[n->n_acked];
 
-	for (; n->n_telling < MAX_IDS && n->n_told + n->n_telling < n->n_list;
-	     n->n_telling++, f++)
+	for (; n->n_in_flight < MAX_IDS &&
+	       n->n_acked + n->n_in_flight < n->n_list;
+	     n->n_in_flight++, f++)
 		if (f->complete)
 			complete[req->complete.n++] = f->file;
 		else
 			added[req->added.n++] = f->file;
 }
 
-static void report_changes(struct news *n, struct holds_request *req,
+static void report_changes(struct block_report *n, struct holds_request *req,
 			   uint64_t *added, uint64_t *complete,
 			   uint64_t *removed)
 {
@@ -137,13 +142,13 @@ static void report_changes(struct news *n, struct holds_request *req,
 	}
 }
 
-uint64_t *news_report(struct news *n, struct holds_request *req)
+uint64_t *block_report_next(struct block_report *n, struct holds_request *req)
 {
 	uint64_t *added, *complete, *removed;
 
 	req->number = n->last + 1;
 	req->full = n->full;
-	if (!news_count(n))
+	if (!block_report_count(n))
 		return NULL;
 	added = mem_array((size_t)3 * MAX_IDS, sizeof(*added));
 	complete = added + MAX_IDS;
@@ -158,8 +163,8 @@ uint64_t *news_report(struct news *n, struct holds_request *req)
 	return added;
 }
 
-/* What has changed since it was reported is news all the same. */
-static void changes_answered(struct news *n, bool taken)
+/* A file that has changed again since the report stays queued. */
+static void changes_answered(struct block_report *n, bool taken)
 {
 	void *value;
 	uint64_t id;
@@ -181,22 +186,22 @@ static void changes_answered(struct news *n, bool taken)
 	n->reported = NULL;
 }
 
-void news_answered(struct news *n, bool taken)
+void block_report_answered(struct block_report *n, bool taken)
 {
 	if (taken) {
 		n->last++;
 		n->full = false;
-		n->n_told += n->n_telling;
+		n->n_acked += n->n_in_flight;
 	}
-	n->n_telling = 0;
-	if (n->n_told == n->n_list)
+	n->n_in_flight = 0;
+	if (n->n_acked == n->n_list)
 		forget_list(n);
 	changes_answered(n, taken);
 }
 
-void news_go_on(struct news *n, uint64_t heard)
+void block_report_resume(struct block_report *n, uint64_t heard)
 {
 	if (!heard || (heard != n->last && heard != n->last + 1))
-		begin_anew(n);
+		restart_with_full_list(n);
 	n->last = heard;
 }

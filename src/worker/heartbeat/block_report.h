@@ -1,10 +1,12 @@
 /*
- * What one master has not heard yet of what is cached here.
+ * An incremental block report: the changes to this worker's cache that one
+ * master has not acknowledged yet.
  *
- * It is told in reports, by the last state of each file.  What was reported is
- * forgotten when that was answered, else it is reported again by the same
- * number: so a master that was away is told the difference.  All is told when
- * we are new to it, or it asks.
+ * Reports are numbered, and carry the latest state of each changed file.  A
+ * change is forgotten once its report is acknowledged.  Otherwise it is sent
+ * again under the same number, so a master that was unreachable gets only the
+ * difference.  A full list is sent if the master does not know this worker, or
+ * requests one.
  */
 #pragma once
 
@@ -17,37 +19,43 @@ struct held_file {
 	bool complete;
 };
 
-struct news {
-	uint64_t last; /* the number of the last report that was answered */
-	bool all_due;  /* all that is there is to be reported */
-	bool full;     /* the next report says that it begins with that */
+struct block_report {
+	uint64_t last;      /* number of the last acknowledged report */
+	bool full_list_due; /* A full list must be built. */
+	bool full;          /* The next report is the start of a full list. */
 
-	/* All that there was, until it is told; changes are told behind it. */
+	/* The full list, until it is acknowledged.  Changes are sent after
+	 * it. */
 	struct held_file *list;
-	size_t n_list, room;
-	size_t n_told, n_telling; /* the first of them, and those behind */
+	size_t n_list, capacity;
+	/* Entries acknowledged, and entries in flight. */
+	size_t n_acked, n_in_flight;
 
-	struct map changes; /* file -> what to report of it: see news.c */
-	uint64_t *reported; /* files whose changes are on their way */
+	/* Maps a file to its last change: see block_report.c. */
+	struct map changes;
+	uint64_t *reported; /* files whose changes are in flight */
 	size_t n_reported;
 };
 
-/* All is due. */
-void news_init(struct news *n);
-void news_close(struct news *n);
+/* The first report will be a full list. */
+void block_report_init(struct block_report *n);
+void block_report_close(struct block_report *n);
 
-void news_add(struct news *n, uint64_t file, enum store_change what);
-/* Replaces the news by all that there is, if that is due. */
-void news_list_all(struct news *n, struct store *s);
-/* Not all of that is told yet: it takes memory. */
-bool news_lists(const struct news *n);
-/* How many files there are to report. */
-size_t news_count(const struct news *n);
+void block_report_add(struct block_report *n, uint64_t file,
+		      enum store_change what);
+/* Builds the full list, if one is due. */
+void block_report_build_full_list(struct block_report *n, struct store *s);
+/* Returns whether a full list is still held in memory. */
+bool block_report_has_full_list(const struct block_report *n);
+/* Returns the number of files left to report. */
+size_t block_report_count(const struct block_report *n);
 
-/* The next report; its arrays lie in what is returned, to be freed when it is
- * encoded.  news_answered() comes before another one. */
-uint64_t *news_report(struct news *n, struct holds_request *req);
-/* The master has taken the report, or it is to be told again. */
-void news_answered(struct news *n, bool taken);
-/* The master has heard all up to that report; 0: nothing. */
-void news_go_on(struct news *n, uint64_t heard);
+/* Fills in the next report.  Returns the memory of its arrays, which the caller
+ * frees after encoding it.  Call block_report_answered() before building
+ * another. */
+uint64_t *block_report_next(struct block_report *n, struct holds_request *req);
+/* If the master has not `taken` the report, its content is sent again. */
+void block_report_answered(struct block_report *n, bool taken);
+/* Resumes after report number `heard`, the last one that the master has.  With
+ * 0, or an unexpected number, starts over with a full list. */
+void block_report_resume(struct block_report *n, uint64_t heard);

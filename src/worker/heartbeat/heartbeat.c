@@ -1,8 +1,9 @@
 /*
- * The worker and its cluster: registration, and reports of what is cached.
+ * Registers the worker with the leading master and sends heartbeats.
  *
- * What changed is told with each heartbeat, and the masters that do not lead
- * are told of it too (listeners.h).
+ * Each heartbeat carries an incremental block report: the files that were
+ * cached or removed since the last one.  Followers get the same reports
+ * (report_targets.h).
  */
 
 #include <errno.h>
@@ -20,14 +21,14 @@
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
 
-#define RETRY_MS     1000
-#define SOON_MS      50 /* the first tries: roles start together */
-#define SOON_TRIES   40
-#define HEARTBEAT_MS 1000 /* until the master says otherwise */
-#define NEWS_MS      100  /* from a change to the heartbeat that tells it */
-#define LEAVE_MS     500  /* for the master to take note that we leave */
+#define RETRY_MS        1000
+#define SOON_MS         50 /* the first tries: roles start together */
+#define SOON_TRIES      40
+#define HEARTBEAT_MS    1000 /* until the master says otherwise */
+#define CHANGE_DELAY_MS 100  /* from a change to the heartbeat that tells it */
+#define LEAVE_MS        500  /* for the master to take note that we leave */
 
-static void control_beat_after(struct heartbeat *hb, uint64_t ms);
+static void heartbeat_schedule(struct heartbeat *hb, uint64_t ms);
 
 static schema_str str_of(const char *s)
 {
@@ -42,7 +43,7 @@ static void on_change(void *owner, uint64_t file, enum store_change what)
 
 	hb->o.store_changed(hb->o.owner, file, what);
 	if (what != STORE_DAMAGED)
-		listeners_add(&hb->listeners, file, what);
+		report_targets_add_change(&hb->targets, file, what);
 }
 
 /* The counters of the store, as far as they are not counted yet. */
@@ -60,7 +61,7 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 	metric_add(METRIC_scrubbed_bytes,
 		   t->scrubbed_bytes - hb->scrubbed_bytes);
 	metric_set(METRIC_unverified_files, t->unverified);
-	tiers_count(hb, t);
+	tiers_update_metrics(hb, t);
 	hb->o.sending(hb->o.owner);
 	hb->evictions = t->evictions;
 	hb->evicted_bytes = t->evicted_bytes;
@@ -84,7 +85,7 @@ static void ask_master_once(struct heartbeat *hb,
 static void on_reported(struct cluster_call *call, int code, const void *reply);
 
 /* The master knows that we leave, or does not listen. */
-static void control_leave_end(struct heartbeat *hb)
+static void heartbeat_leave_end(struct heartbeat *hb)
 {
 	void (*left)(void *owner) = hb->left;
 
@@ -107,23 +108,23 @@ static schema_named_number_array draft_numbers(struct heartbeat *hb,
 	return (schema_named_number_array){ out, 2 };
 }
 
-static void control_report(struct heartbeat *hb)
+static void heartbeat_send(struct heartbeat *hb)
 {
 	struct heartbeat_request req = { .worker = hb->env->id };
-	struct listener *master = hb->listeners.leader;
-	struct holds_request news = { 0 };
+	struct report_target *master = hb->targets.leader;
+	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
 	struct named_number numbers[2];
 	struct store_totals t;
 	uint64_t *ids;
 
 	if (master->asked) { /* before it began to lead */
-		control_beat_after(hb, SOON_MS);
+		heartbeat_schedule(hb, SOON_MS);
 		return;
 	}
-	hb->news_waits = false;
+	hb->changes_pending = false;
 	store_take_changes(hb->store, on_change, hb);
-	news_list_all(&master->news, hb->store);
+	block_report_build_full_list(&master->changes, hb->store);
 	store_totals(hb->store, &t);
 	count_store(hb, &t);
 	req.epoch = hb->cluster->set.live.epoch;
@@ -134,12 +135,12 @@ static void control_report(struct heartbeat *hb)
 	req.life = hb->life;
 	req.leaving = hb->leaving;
 	hb->leave_reported = hb->leaving;
-	ids = news_report(&master->news, &news);
-	req.number = news.number;
-	req.full = news.full;
-	req.added = news.added;
-	req.complete = news.complete;
-	req.removed = news.removed;
+	ids = block_report_next(&master->changes, &changes);
+	req.number = changes.number;
+	req.full = changes.full;
+	req.added = changes.added;
+	req.complete = changes.complete;
+	req.removed = changes.removed;
 	ask_master_once(hb, RPC_MASTER_METHOD(heartbeat), &req, on_reported);
 	free(ids);
 }
@@ -147,8 +148,8 @@ static void control_report(struct heartbeat *hb)
 static void warn_no_master(struct heartbeat *hb, const struct err *err)
 {
 	if (!hb->no_master_logged && !hb->env->stopping)
-		log_warn("no master, serving what is cached", "error=\"%s\"",
-			 err->msg);
+		log_warn("no master is reachable, serving cached data only",
+			 "error=\"%s\"", err->msg);
 	hb->no_master_logged = true;
 }
 
@@ -156,35 +157,35 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 {
 	struct heartbeat *hb = container_of(call, struct heartbeat, call);
 	const struct heartbeat_reply *r = reply;
-	struct news *news = &hb->listeners.leader->news;
+	struct block_report *changes = &hb->targets.leader->changes;
 	bool taken = !code && !r->report && !r->register_again;
 
 	hb->calling = false;
-	news_answered(news, taken);
+	block_report_answered(changes, taken);
 	if (hb->leaving) {
 		if (hb->leave_reported || code)
-			control_leave_end(hb);
+			heartbeat_leave_end(hb);
 		else
-			control_report(hb); /* that one did not say so */
+			heartbeat_send(hb); /* that one did not say so */
 		return;
 	}
 	if (code) {
 		warn_no_master(hb, &call->err);
-		control_beat_after(hb, RETRY_MS);
+		heartbeat_schedule(hb, RETRY_MS);
 		return;
 	}
 	hb->no_master_logged = false;
 	env_note_epoch(hb->env, r->epoch);
 	if (r->report)
-		news_go_on(news, 0);
+		block_report_resume(changes, 0);
 	if (r->register_again)
 		hb->env->id = 0;
 	else
-		listeners_tell(hb);
+		report_targets_send(hb);
 	hb->o.replied(hb->o.owner, r);
-	control_beat_after(hb, news_count(news) || !taken ? 0
-			       : hb->news_waits           ? NEWS_MS
-							  : hb->heartbeat_ms);
+	heartbeat_schedule(hb, block_report_count(changes) || !taken ? 0
+			       : hb->changes_pending ? CHANGE_DELAY_MS
+						     : hb->heartbeat_ms);
 }
 
 /* ---- registration ---- */
@@ -201,12 +202,12 @@ static void on_registered(struct cluster_call *call, int code,
 	    hb->unheard % hb->cluster->masters.n == 0)
 		hb->o.unheard(hb->o.owner, code, &call->err);
 	if (code && hb->tries++ < SOON_TRIES) {
-		control_beat_after(hb, SOON_MS);
+		heartbeat_schedule(hb, SOON_MS);
 		return;
 	}
 	if (code) {
 		warn_no_master(hb, &call->err);
-		control_beat_after(hb, RETRY_MS);
+		heartbeat_schedule(hb, RETRY_MS);
 		return;
 	}
 	log_info("registered", "id=%" PRIu32 " epoch=%" PRIu64, r->id,
@@ -215,12 +216,12 @@ static void on_registered(struct cluster_call *call, int code,
 	hb->o.registered(hb->o.owner,
 			 r->cluster.len == 16 ? r->cluster.ptr : NULL);
 	hb->env->id = hb->cluster->self = r->id;
-	listeners_lead(hb, r->master, r->heard);
+	report_targets_set_leader(hb, r->master, r->heard);
 	hb->env->block_size = r->block_size;
 	hb->heartbeat_ms = r->heartbeat_ms ? r->heartbeat_ms : HEARTBEAT_MS;
 	/* However it is numbered: a master without its state has begun anew. */
 	cluster_refresh(hb->cluster);
-	control_beat_after(hb, 0);
+	heartbeat_schedule(hb, 0);
 }
 
 static void register_self(struct heartbeat *hb)
@@ -259,44 +260,44 @@ static void on_beat(struct timer *t)
 	if (hb->calling)
 		return;
 	if (hb->env->id)
-		control_report(hb);
+		heartbeat_send(hb);
 	else
 		register_self(hb);
 }
 
-static void control_beat_after(struct heartbeat *hb, uint64_t ms)
+static void heartbeat_schedule(struct heartbeat *hb, uint64_t ms)
 {
 	if (!hb->stopped && !hb->leaving)
-		loop_timer_start(hb->loop, &hb->next_beat, hb->led ? 0 : ms,
-				 on_beat);
-	hb->led = false;
+		loop_timer_start(hb->loop, &hb->next_beat,
+				 hb->leader_changed ? 0 : ms, on_beat);
+	hb->leader_changed = false;
 }
 
-void control_led(struct heartbeat *hb)
+void heartbeat_note_new_leader(struct heartbeat *hb)
 {
-	hb->led = true;
+	hb->leader_changed = true;
 	if (hb->calling || hb->stopped || hb->leaving)
 		return;
 	loop_timer_stop(&hb->next_beat);
-	control_beat_after(hb, 0);
+	heartbeat_schedule(hb, 0);
 }
 
-void control_news(struct heartbeat *hb)
+void heartbeat_note_change(struct heartbeat *hb)
 {
-	hb->news_waits = true;
+	hb->changes_pending = true;
 	if (hb->calling || hb->stopped || hb->leaving || !hb->env->id ||
-	    hb->next_beat.at_ms <= loop_now_ms(hb->loop) + NEWS_MS)
+	    hb->next_beat.at_ms <= loop_now_ms(hb->loop) + CHANGE_DELAY_MS)
 		return;
 	loop_timer_stop(&hb->next_beat);
-	control_beat_after(hb, NEWS_MS);
+	heartbeat_schedule(hb, CHANGE_DELAY_MS);
 }
 
 static void on_leave_late(struct timer *t)
 {
-	control_leave_end(container_of(t, struct heartbeat, next_beat));
+	heartbeat_leave_end(container_of(t, struct heartbeat, next_beat));
 }
 
-void control_leave(struct heartbeat *hb, void (*left)(void *owner))
+void heartbeat_leave(struct heartbeat *hb, void (*left)(void *owner))
 {
 	hb->leaving = true;
 	hb->left = left;
@@ -304,35 +305,35 @@ void control_leave(struct heartbeat *hb, void (*left)(void *owner))
 	loop_timer_start(hb->loop, &hb->next_beat, hb->env->id ? LEAVE_MS : 0,
 			 on_leave_late);
 	if (hb->env->id && !hb->calling)
-		control_report(hb);
+		heartbeat_send(hb);
 }
 
-void control_start(struct heartbeat *hb, struct worker_env *env,
-		   const struct heartbeat_options *o)
+void heartbeat_start(struct heartbeat *hb, struct worker_env *env,
+		     const struct heartbeat_options *o)
 {
 	hb->env = env;
 	hb->loop = env->loop;
 	hb->store = env->store;
 	hb->cluster = env->cluster;
 	hb->o = *o;
-	listeners_init(&hb->listeners);
+	report_targets_init(&hb->targets);
 	while (!hb->life)
 		secret_random(&hb->life, sizeof(hb->life));
 	hb->heartbeat_ms = HEARTBEAT_MS;
 	list_init(&hb->next_beat.link);
-	control_beat_after(hb, 0);
+	heartbeat_schedule(hb, 0);
 }
 
-void control_stop(struct heartbeat *hb)
+void heartbeat_stop(struct heartbeat *hb)
 {
 	hb->stopped = true;
 	loop_timer_stop(&hb->next_beat);
 }
 
-void control_close(struct heartbeat *hb)
+void heartbeat_close(struct heartbeat *hb)
 {
 	if (!hb->env) /* never started */
 		return;
 	known_set_free(&hb->known_set);
-	listeners_close(&hb->listeners);
+	report_targets_close(&hb->targets);
 }

@@ -1,8 +1,14 @@
 /*
- * The worker and its cluster: what it tells the master, which blocks are its
- * own, and what it tells clients of the other workers (known_set.c).
+ * The heartbeat module registers the worker with the leading master, sends
+ * heartbeats, and reports which files are cached here.
  *
- * On the worker's loop.
+ *	heartbeat.c       registration, heartbeats, leaving the cluster
+ *	block_report.h    the changes that one master has not acknowledged
+ *	report_targets.h  block reports to all masters, followers included
+ *	known_set.c       the list of workers, for clients without a master
+ *	tiers.h           statistics of the cache tiers
+ *
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -40,27 +46,29 @@ struct heartbeat {
 
 	uint64_t heartbeat_ms; /* the interval, as set by the master */
 
-	/* Registrations and heartbeats: one call at a time. */
+	/* One registration or heartbeat is in flight at a time. */
 	struct cluster_call call;
 	bool calling;
 	struct timer next_beat;
 	bool stopped;
-	bool led; /* by another master, since the call under way was made */
-	unsigned tries;        /* registrations that have failed */
-	unsigned unheard;      /* the last of them that no master answered */
-	bool no_master_logged; /* once, until one answers */
+	/* The leader has changed since the call in flight was sent. */
+	bool leader_changed;
+	unsigned tries;        /* failed registrations */
+	unsigned unheard;      /* consecutive ones that got no reply */
+	bool no_master_logged; /* logged once, until a master replies */
 
-	uint64_t life;   /* the number of this run of the worker */
-	bool news_waits; /* something has changed since the last report */
-	struct listeners listeners;
+	uint64_t life;        /* random id of this run of the worker */
+	bool changes_pending; /* Unreported changes exist. */
+	struct report_targets targets;
 
-	bool leaving;        /* no report comes after the one that says so */
-	bool leave_reported; /* by the report that was sent last */
-	void (*left)(void *owner); /* see control_leave() */
+	bool leaving; /* No heartbeat follows the one that announces this. */
+	bool leave_reported;       /* The latest heartbeat has announced it. */
+	void (*left)(void *owner); /* see heartbeat_leave() */
 
-	struct known_set_reply known_set; /* its memory is ours */
+	struct known_set_reply known_set; /* owns its arrays and strings */
 
-	/* Totals of the store that the metrics have already. */
+	/* The store's counters, as far as they have been added to the
+	 * metrics. */
 	uint64_t evictions, evicted_bytes, not_admitted;
 	uint64_t damaged, scrubbed_files, scrubbed_bytes;
 	struct store_tier counted[N_TIERS];
@@ -68,17 +76,18 @@ struct heartbeat {
 
 /* Begins to register.  `hb` must be zeroed.  The options are copied, and what
  * they point to must stay valid. */
-void control_start(struct heartbeat *hb, struct worker_env *env,
-		   const struct heartbeat_options *o);
-/* Has the master take us out of the set, so that readers go to others before we
- * refuse them.  `left` comes when it has, or does not answer soon. */
-void control_leave(struct heartbeat *hb, void (*left)(void *owner));
-void control_stop(struct heartbeat *hb);
-void control_close(struct heartbeat *hb);
-/* Something is cached or gone that the master should know of soon. */
-void control_news(struct heartbeat *hb);
-/* Another master leads: it is to know of us at once. */
-void control_led(struct heartbeat *hb);
+void heartbeat_start(struct heartbeat *hb, struct worker_env *env,
+		     const struct heartbeat_options *o);
+/* Asks the master to remove this worker from the set, so that readers move to
+ * other workers before we refuse them.  `left` is called when the master
+ * confirms, or after a short timeout. */
+void heartbeat_leave(struct heartbeat *hb, void (*left)(void *owner));
+void heartbeat_stop(struct heartbeat *hb);
+void heartbeat_close(struct heartbeat *hb);
+/* The cache has changed: sends the next heartbeat early. */
+void heartbeat_note_change(struct heartbeat *hb);
+/* Another master has become the leader: contacts it at once. */
+void heartbeat_note_new_leader(struct heartbeat *hb);
 /* Saves the set of workers that the master has sent, for the `known_set` call.
  * Returns whether its epoch is new. */
 bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply);

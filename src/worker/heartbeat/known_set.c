@@ -1,5 +1,7 @@
-/* The set of workers, as clients are told it by any worker that they reach: so
- * they find the others while there is no master. */
+/*
+ * Serves the `known_set` call: the list of workers as this worker last learned
+ * it.  With it, clients find the other workers while no master is available.
+ */
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -88,5 +90,7 @@ void serve_known_set(struct heartbeat *hb, struct rpc_call *call,
 	if (hb->known_set.epoch)
 		rpc_reply(call, &hb->known_set);
 	else
-		rpc_fail(call, ERR_NO_WORKER, "the workers are not known yet");
+		rpc_fail(
+			call, ERR_NO_WORKER,
+			"this worker has not received the list of workers yet");
 }

@@ -1,3 +1,5 @@
+/* Implements report_targets.h: block reports to the follower masters. */
+
 #include "worker/heartbeat/report_targets.h"
 
 #include <stdlib.h>
@@ -5,107 +7,114 @@
 #include "base/mem.h"
 #include "worker/heartbeat/heartbeat.h"
 
-#define SILENCE_MS 3000 /* then it is told that there is nothing new */
-#define ANSWER_MS  5000
+#define IDLE_REPORT_MS 3000 /* interval of empty reports */
+#define ANSWER_MS      5000
 
-void listeners_init(struct listeners *l)
+void report_targets_init(struct report_targets *l)
 {
-	*l = (struct listeners){ 0 };
+	*l = (struct report_targets){ 0 };
 	list_init(&l->all);
 }
 
-static void forget(struct listener *l)
+static void forget(struct report_target *l)
 {
 	list_remove(&l->link);
-	news_close(&l->news);
+	block_report_close(&l->changes);
 	free(l);
 }
 
-void listeners_close(struct listeners *l)
+void report_targets_close(struct report_targets *l)
 {
 	while (!list_empty(&l->all))
-		forget(list_entry(l->all.next, struct listener, link));
+		forget(list_entry(l->all.next, struct report_target, link));
 }
 
-static struct listener *get(struct heartbeat *hb, uint64_t master)
+static struct report_target *get(struct heartbeat *hb, uint64_t master)
 {
-	struct listeners *all = &hb->listeners;
-	struct listener *l;
+	struct report_targets *all = &hb->targets;
+	struct report_target *l;
 	struct list *at;
 
 	for (at = all->all.next; at != &all->all; at = at->next) {
-		l = list_entry(at, struct listener, link);
+		l = list_entry(at, struct report_target, link);
 		if (l->master == master)
 			return l;
 	}
 	l = mem_alloc(sizeof(*l));
 	l->master = master;
-	l->away = true;
+	l->unreachable = true;
 	l->hb = hb;
-	news_init(&l->news);
+	block_report_init(&l->changes);
 	list_push_back(&all->all, &l->link);
 	return l;
 }
 
-void listeners_lead(struct heartbeat *hb, uint64_t master, uint64_t heard)
+void report_targets_set_leader(struct heartbeat *hb, uint64_t master,
+			       uint64_t heard)
 {
-	struct listener *l = get(hb, master);
+	struct report_target *l = get(hb, master);
 
 	if (l->asked)
 		rpc_cancel(&l->call);
-	news_go_on(&l->news, heard);
-	hb->listeners.leader = l;
+	block_report_resume(&l->changes, heard);
+	hb->targets.leader = l;
 }
 
-void listeners_add(struct listeners *l, uint64_t file, enum store_change what)
+void report_targets_add_change(struct report_targets *l, uint64_t file,
+			       enum store_change what)
 {
 	struct list *at;
 
 	for (at = l->all.next; at != &l->all; at = at->next)
-		news_add(&list_entry(at, struct listener, link)->news, file,
-			 what);
+		block_report_add(
+			&list_entry(at, struct report_target, link)->changes,
+			file, what);
 }
 
-/* ---- who does not lead ---- */
+/* ---- followers ---- */
 
-static void tell(struct listener *l);
+static void send_report(struct report_target *l);
 
-static void on_told(struct rpc_pending *p, int code, const void *reply)
+static void on_report_reply(struct rpc_pending *p, int code, const void *reply)
 {
-	struct listener *l = container_of(p, struct listener, call);
+	struct report_target *l = container_of(p, struct report_target, call);
 	const struct holds_reply *r = reply;
 	struct heartbeat *hb = l->hb;
 
 	l->asked = false;
-	l->away = code != 0;
-	news_answered(&l->news, !code && !r->report);
+	l->unreachable = code != 0;
+	block_report_answered(&l->changes, !code && !r->report);
 	if (code) {
-		/* That would be in memory for long, unless it leads now. */
-		if (news_lists(&l->news) && l != hb->listeners.leader)
-			news_go_on(&l->news, 0);
+		/* Do not keep a full list in memory for an unreachable
+		 * follower. */
+		if (block_report_has_full_list(&l->changes) &&
+		    l != hb->targets.leader)
+			block_report_resume(&l->changes, 0);
 	} else if (r->report) {
-		news_go_on(&l->news, 0);
+		block_report_resume(&l->changes, 0);
 		l->next_ms = 0;
-	} else if (news_count(&l->news) && !hb->stopped &&
-		   l != hb->listeners.leader) {
-		tell(l); /* it did not fit in one report */
+	} else if (block_report_count(&l->changes) && !hb->stopped &&
+		   l != hb->targets.leader) {
+		send_report(l); /* The changes did not fit into one report. */
 	}
 	env_release(hb->env);
 }
 
-/* A list of all takes memory: one master after the other gets it. */
-static bool may_list(const struct listeners *all)
+/* A full list takes much memory, so only one master gets one at a time. */
+static bool may_build_full_list(const struct report_targets *all)
 {
 	const struct list *at;
 
 	for (at = all->all.next; at != &all->all; at = at->next)
-		if (news_lists(&list_entry(at, struct listener, link)->news))
+		if (block_report_has_full_list(
+			    &list_entry(at, struct report_target, link)
+				     ->changes))
 			return false;
 	return true;
 }
 
-/* One that is away is asked whether it is back before all is listed for it. */
-static void tell(struct listener *l)
+/* An unreachable follower is probed before a full list is built for it. */
+static void send_report(struct report_target *l)
 {
 	struct heartbeat *hb = l->hb;
 	struct rpc_client *rpc =
@@ -114,52 +123,55 @@ static void tell(struct listener *l)
 	uint64_t *ids;
 
 	if (!rpc || !hb->env->id ||
-	    (l->news.all_due && !l->away && !may_list(&hb->listeners)))
+	    (l->changes.full_list_due && !l->unreachable &&
+	     !may_build_full_list(&hb->targets)))
 		return;
-	if (!l->away)
-		news_list_all(&l->news, hb->store);
-	ids = news_report(&l->news, &req);
+	if (!l->unreachable)
+		block_report_build_full_list(&l->changes, hb->store);
+	ids = block_report_next(&l->changes, &req);
 	l->asked = true;
-	l->next_ms = loop_now_ms(hb->loop) + SILENCE_MS;
+	l->next_ms = loop_now_ms(hb->loop) + IDLE_REPORT_MS;
 	l->call = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(hb->loop) + ANSWER_MS, .fd = -1
 	};
 	env_hold(hb->env);
-	rpc_call(rpc, RPC_MASTER_METHOD(holds), &l->call, &req, on_told);
+	rpc_call(rpc, RPC_MASTER_METHOD(holds), &l->call, &req,
+		 on_report_reply);
 	free(ids);
 }
 
-/* One that is a master no more is forgotten. */
-static void forget_past(struct heartbeat *hb)
+/* Forgets masters that have left the quorum. */
+static void forget_removed(struct heartbeat *hb)
 {
-	struct listeners *all = &hb->listeners;
-	struct listener *l;
+	struct report_targets *all = &hb->targets;
+	struct report_target *l;
 	struct list *at, *next;
 
 	for (at = all->all.next; at != &all->all; at = next) {
 		next = at->next;
-		l = list_entry(at, struct listener, link);
+		l = list_entry(at, struct report_target, link);
 		if (!l->asked && l != all->leader &&
 		    !masters_member(&hb->cluster->masters, l->master))
 			forget(l);
 	}
 }
 
-void listeners_tell(struct heartbeat *hb)
+void report_targets_send(struct heartbeat *hb)
 {
 	const struct masters *m = &hb->cluster->masters;
 	uint64_t now_ms = loop_now_ms(hb->loop);
-	struct listener *l;
+	struct report_target *l;
 	unsigned i;
 
-	forget_past(hb);
+	forget_removed(hb);
 	for (i = 0; i < m->n; i++) {
 		if (!m->at[i]->id)
 			continue;
 		l = get(hb, m->at[i]->id);
-		if (l == hb->listeners.leader || l->asked ||
-		    ((l->away || !news_count(&l->news)) && l->next_ms > now_ms))
+		if (l == hb->targets.leader || l->asked ||
+		    ((l->unreachable || !block_report_count(&l->changes)) &&
+		     l->next_ms > now_ms))
 			continue;
-		tell(l);
+		send_report(l);
 	}
 }

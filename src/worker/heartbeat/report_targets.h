@@ -1,8 +1,9 @@
 /*
- * The masters, as they hear what is cached here.
+ * Sends block reports (which files are cached here) to every master.
  *
- * The one that leads hears it by heartbeats (control.c), the others by calls
- * `holds`: so whichever leads next knows it, and is told the difference.
+ * The leader gets them in heartbeats (heartbeat.c), and the followers in
+ * `holds` calls.  So a newly elected leader already knows our cache, and needs
+ * only the latest changes.
  */
 #pragma once
 
@@ -11,30 +12,36 @@
 
 struct heartbeat;
 
-struct listener {
+struct report_target {
 	struct list link;
-	uint64_t master; /* its id; 0: not known */
-	struct news news;
+	uint64_t master; /* the master's id; 0: unknown */
+	struct block_report changes;
 
-	/* Of one that does not lead; one that did not may still be asked. */
+	/* For a follower.  A call may still be in flight when it becomes the
+	 * leader. */
 	struct rpc_pending call;
-	bool asked;       /* by `call`, which is not answered yet */
-	bool away;        /* it did not answer the last call, or had none */
-	uint64_t next_ms; /* when it is told again, if nothing changes */
+	bool asked; /* `call` is in flight. */
+	/* It has not replied to the last call, or was never called. */
+	bool unreachable;
+	uint64_t next_ms; /* time of the next report, even without changes */
 	struct heartbeat *hb;
 };
 
-struct listeners {
+struct report_targets {
 	struct list all;
-	struct listener *leader; /* with which we are registered last */
+	struct report_target
+		*leader; /* the master that we last registered with */
 };
 
-void listeners_init(struct listeners *l);
-void listeners_close(struct listeners *l);
+void report_targets_init(struct report_targets *l);
+void report_targets_close(struct report_targets *l);
 
-/* We are registered with this master. */
-void listeners_lead(struct heartbeat *hb, uint64_t master, uint64_t heard);
-/* For each of them. */
-void listeners_add(struct listeners *l, uint64_t file, enum store_change what);
-/* Tells those that do not lead, if it is time. */
-void listeners_tell(struct heartbeat *hb);
+/* We have registered with this master, which has received our reports up to
+ * number `heard`. */
+void report_targets_set_leader(struct heartbeat *hb, uint64_t master,
+			       uint64_t heard);
+/* Queues a change for every master. */
+void report_targets_add_change(struct report_targets *l, uint64_t file,
+			       enum store_change what);
+/* Sends a report to each follower for which one is due. */
+void report_targets_send(struct heartbeat *hb);

@@ -1,4 +1,4 @@
-/* What the store says of its tiers, as metrics and for reports. */
+/* Implements tiers.h: statistics of the cache tiers. */
 
 #include <stdio.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/heartbeat/tiers.h"
 
-/* The row of a tier. */
+/* The metric of one tier, given the name of its family. */
 #define ROW(first, t) ((enum metric)(METRIC_##first##_memory + (t)-TIER_MEMORY))
 
 static void count_tier(enum tier t, const struct store_tier *now,
@@ -25,7 +25,7 @@ static void count_tier(enum tier t, const struct store_tier *now,
 		   now->demoted_bytes - was->demoted_bytes);
 }
 
-void tiers_count(struct heartbeat *hb, const struct store_totals *t)
+void tiers_update_metrics(struct heartbeat *hb, const struct store_totals *t)
 {
 	enum tier i;
 

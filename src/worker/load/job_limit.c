@@ -1,3 +1,5 @@
+/* Implements job_limit.h: a rate limiter with a queue of waiting loads. */
+
 #include "worker/load/job_limit.h"
 
 #include <stdlib.h>
@@ -8,10 +10,10 @@
  * each. */
 #define BURST_MS 10
 
-struct pace *pace_get(struct pace **all, struct loop *loop, uint64_t job,
-		      uint64_t bandwidth)
+struct job_limit *job_limit_get(struct job_limit **all, struct loop *loop,
+				uint64_t job, uint64_t bandwidth)
 {
-	struct pace *p;
+	struct job_limit *p;
 
 	for (p = *all; p && p->job != job; p = p->next)
 		;
@@ -21,7 +23,7 @@ struct pace *pace_get(struct pace **all, struct loop *loop, uint64_t job,
 		p->job = job;
 		p->limiter.burst_ms = BURST_MS;
 		list_init(&p->waiting);
-		list_init(&p->turn.link);
+		list_init(&p->timer.link);
 		p->next = *all;
 		*all = p;
 	}
@@ -30,50 +32,52 @@ struct pace *pace_get(struct pace **all, struct loop *loop, uint64_t job,
 	return p;
 }
 
-void pace_put(struct pace **all, struct pace *p)
+void job_limit_put(struct job_limit **all, struct job_limit *p)
 {
 	if (--p->users)
 		return;
 	while (*all != p)
 		all = &(*all)->next;
 	*all = p->next;
-	loop_timer_stop(&p->turn);
+	loop_timer_stop(&p->timer);
 	free(p);
 }
 
-static uint64_t delay_ms(const struct pace *p)
+static uint64_t delay_ms(const struct job_limit *p)
 {
 	return rate_limiter_delay_ms(&p->limiter, loop_now_ms(p->loop));
 }
 
-static void on_turn(struct timer *t);
+static void on_delay_over(struct timer *t);
 
-static void start_timer(struct pace *p)
+static void start_timer(struct job_limit *p)
 {
-	loop_timer_stop(&p->turn);
-	loop_timer_start(p->loop, &p->turn, delay_ms(p), on_turn);
+	loop_timer_stop(&p->timer);
+	loop_timer_start(p->loop, &p->timer, delay_ms(p), on_delay_over);
 }
 
-/* One after the other, as long as nothing is owed. */
-static void on_turn(struct timer *t)
+/* Wakes the waiters in order, while the rate allows. */
+static void on_delay_over(struct timer *t)
 {
-	struct pace *p = container_of(t, struct pace, turn);
-	struct pace_wait *wait;
+	struct job_limit *p = container_of(t, struct job_limit, timer);
+	struct job_limit_wait *wait;
 	struct list *l;
 	bool last;
 
 	while (!delay_ms(p) && (l = list_pop_front(&p->waiting))) {
-		wait = container_of(l, struct pace_wait, link);
+		wait = container_of(l, struct job_limit_wait, link);
 		last = list_empty(&p->waiting);
 		wait->done(wait);
-		if (last) /* he may have left, and the pace with him */
+		/* The callback may have dropped the last reference and freed
+		 * p. */
+		if (last)
 			return;
 	}
 	if (!list_empty(&p->waiting))
 		start_timer(p);
 }
 
-bool pace_ready(struct pace *p, struct pace_wait *wait)
+bool job_limit_ready(struct job_limit *p, struct job_limit_wait *wait)
 {
 	const bool first = list_empty(&p->waiting);
 
@@ -85,7 +89,7 @@ bool pace_ready(struct pace *p, struct pace_wait *wait)
 	return false;
 }
 
-void pace_fetched(struct pace *p, uint64_t bytes)
+void job_limit_charge(struct job_limit *p, uint64_t bytes)
 {
 	rate_limiter_charge(&p->limiter, loop_now_ms(p->loop), bytes);
 }

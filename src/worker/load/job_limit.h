@@ -1,11 +1,12 @@
 /*
- * How fast the loads of one job may fetch here, if it has a limit.
+ * Enforces the bandwidth limit of a load job on this worker.
  *
- * Each says what it fetches, and then all of them wait, in turn, until that is
- * paid for.  A job's pace is there as long as any of its loads is: the last one
- * stays until nothing is owed.
+ * All `load` calls of a job share one limiter.  Each charges the bytes that it
+ * fetches, and all wait in FIFO order until those bytes are within the rate.
+ * The limiter exists while the job has a call here, so the last call waits
+ * until no delay is left.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -13,26 +14,28 @@
 #include "base/rate_limiter.h"
 #include "runtime/loop.h"
 
-struct pace {
-	struct pace *next;
+struct job_limit {
+	struct job_limit *next;
 	struct loop *loop;
 	uint64_t job;
 	struct rate_limiter limiter; /* in bytes */
 	unsigned users;
 	struct list waiting;
-	struct timer turn;
+	struct timer timer;
 };
 
-struct pace_wait {
-	struct list link; /* list_remove() ends the wait */
-	void (*done)(struct pace_wait *wait);
+struct job_limit_wait {
+	struct list link; /* list_remove() cancels the wait */
+	void (*done)(struct job_limit_wait *wait);
 };
 
-/* That of the job, among `all`; made if there is none. */
-struct pace *pace_get(struct pace **all, struct loop *loop, uint64_t job,
-		      uint64_t bandwidth);
-void pace_put(struct pace **all, struct pace *p);
+/* Finds the job's limiter in the list `all`, or creates it.  `bandwidth` is in
+ * bytes per second. */
+struct job_limit *job_limit_get(struct job_limit **all, struct loop *loop,
+				uint64_t job, uint64_t bandwidth);
+void job_limit_put(struct job_limit **all, struct job_limit *p);
 
-/* Whether nothing is owed; else `wait` is done when it is its turn. */
-bool pace_ready(struct pace *p, struct pace_wait *wait);
-void pace_fetched(struct pace *p, uint64_t bytes);
+/* Returns true if the caller may fetch now.  Otherwise `wait` completes when it
+ * may. */
+bool job_limit_ready(struct job_limit *p, struct job_limit_wait *wait);
+void job_limit_charge(struct job_limit *p, uint64_t bytes);

@@ -1,15 +1,15 @@
 /*
- * Answers the call `load`: all blocks of a file whose home is here are cached,
- * or of which a copy belongs here.
+ * Serves the `load` call: caches all blocks of a file that have their home or a
+ * requested replica on this worker.
  *
- * When all goes well: it is learned what the file is, and who the workers are.
- * Then the loader goes through the file: it has a few units fetched ahead, and
- * waits for each until it is in the store.  With a limit it waits for its turn
- * before that (pace.h), and has as much under way as comes in a moment.  A
- * job's load without a limit yields to readers instead (throttle.h).
+ * After looking up the file and the set of workers, the loader goes through the
+ * file.  It keeps a few fetches in flight, and waits until each is in the
+ * store.  With a bandwidth limit it waits for the limiter first (job_limit.h),
+ * and keeps only a fraction of a second's bytes in flight.  A job without a
+ * limit yields to readers instead (throttle.h).
  *
- * What can fail: a fetch, whose error is told.  What is fetched and not cached
- * ends the load: it is not complete.
+ * Failures: a fetch error becomes the reply.  If a fetched range is not cached,
+ * the load ends and is reported as incomplete.
  */
 
 #include <errno.h>
@@ -20,7 +20,7 @@
 #include "worker/load/loads.h"
 
 /* One call of load. */
-struct loader {
+struct file_load {
 	struct loads *loads;
 	struct rpc_call *call;
 	struct file *file;
@@ -34,11 +34,11 @@ struct loader {
 	size_t n_ids;
 	struct placement_worker *chosen;
 	unsigned n_chosen;
-	struct pace *pace; /* NULL: no limit */
-	struct pace_wait turn;
+	struct job_limit *limit; /* NULL: no limit */
+	struct job_limit_wait turn;
 	bool yields;
 	bool background; /* It belongs to a load job. */
-	struct throttle_turn yielding;
+	struct throttle_slot yielding;
 	struct file_wait info;
 	struct peer_set_wait set;
 	struct fetch_wait cached;
@@ -51,8 +51,8 @@ enum { LOAD_AHEAD = 4 }; /* units under way at once */
 /* Calls that come less than this after each other are one load. */
 #define LOAD_GAP_MS 10000
 
-static void load_step(struct loader *l);
-static void load_go_on(struct loader *l);
+static void load_step(struct file_load *l);
+static void load_go_on(struct file_load *l);
 
 void load_begin(struct loads *loads)
 {
@@ -69,16 +69,16 @@ void load_end(struct loads *loads)
 	loads->ended_ms = loop_now_ms(loads->loop);
 }
 
-static void loader_end(struct loader *l)
+static void loader_end(struct file_load *l)
 {
 	struct loads *loads = l->loads;
 
 	load_end(loads);
-	throttle_leave(loads, &l->yielding);
-	if (l->pace)
-		pace_put(&loads->paces, l->pace);
+	throttle_release(loads, &l->yielding);
+	if (l->limit)
+		job_limit_put(&loads->limits, l->limit);
 	if (l->file) {
-		l->file->copy_from = 0;
+		l->file->replicate_from = 0;
 		file_put(l->file);
 	}
 	free(l->ids);
@@ -87,7 +87,7 @@ static void loader_end(struct loader *l)
 	env_release(loads->env);
 }
 
-static void load_fail(struct loader *l, int code, const struct err *err)
+static void load_fail(struct file_load *l, int code, const struct err *err)
 {
 	if (err && err->msg[0])
 		rpc_fail_err(l->call, code, err);
@@ -97,16 +97,16 @@ static void load_fail(struct loader *l, int code, const struct err *err)
 }
 
 /* What came last was not cached for want of room. */
-static bool load_is_full(const struct loader *l)
+static bool load_is_full(const struct file_load *l)
 {
 	const struct fetch *fetch = fetch_find(l->file, l->at);
 
 	return fetch && fetch->state == FETCH_KEPT &&
 	       (fetch->outcome == OUTCOME_NOT_ADMITTED ||
-		fetch->outcome == OUTCOME_NO_ROOM);
+		fetch->outcome == OUTCOME_NO_SPACE);
 }
 
-static void load_answer(struct loader *l)
+static void load_answer(struct file_load *l)
 {
 	const struct load_reply reply = {
 		.bytes = l->file->length,
@@ -121,7 +121,7 @@ static void load_answer(struct loader *l)
 
 static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 {
-	struct loader *l = container_of(wait, struct loader, cached);
+	struct file_load *l = container_of(wait, struct file_load, cached);
 
 	if (code) {
 		load_fail(l, code, err);
@@ -137,7 +137,7 @@ static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 
 /* Whether we are to have the block.  If so, *first is who has it before us, or
  * 0. */
-static bool is_ours(const struct loader *l, struct block_id block,
+static bool is_ours(const struct file_load *l, struct block_id block,
 		    uint32_t *first)
 {
 	const struct worker_set *live = &l->loads->cluster->set.live;
@@ -161,7 +161,7 @@ static bool is_ours(const struct loader *l, struct block_id block,
 }
 
 /* The next byte from `at` on that is ours to cache and not there. */
-static uint64_t load_next(const struct loader *l, uint64_t at)
+static uint64_t load_next(const struct file_load *l, uint64_t at)
 {
 	const uint64_t size = l->file->length,
 		       block = l->loads->env->block_size;
@@ -186,18 +186,18 @@ static uint64_t load_next(const struct loader *l, uint64_t at)
 }
 
 /* Units that may be under way. */
-static unsigned load_units(const struct loader *l)
+static unsigned load_units(const struct file_load *l)
 {
 	const uint64_t n =
-		l->pace ? l->pace->limiter.rate / MOMENTS / FETCH_UNIT
-			: LOAD_AHEAD;
+		l->limit ? l->limit->limiter.rate / MOMENTS / FETCH_UNIT
+			 : LOAD_AHEAD;
 
 	if (l->yields && throttle_has_readers(l->loads))
 		return 1;
 	return n < 1 ? 1 : n < LOAD_AHEAD ? (unsigned)n : LOAD_AHEAD;
 }
 
-static struct fetch *load_fetch(struct loader *l, uint64_t at)
+static struct fetch *load_fetch(struct file_load *l, uint64_t at)
 {
 	const uint64_t block = l->loads->env->block_size;
 	const struct block_id id = {
@@ -206,17 +206,17 @@ static struct fetch *load_fetch(struct loader *l, uint64_t at)
 	};
 	struct fetch *fetch;
 
-	is_ours(l, id, &l->file->copy_from);
+	is_ours(l, id, &l->file->replicate_from);
 	fetch = l->background
 			? fetch_start_background(l->file, at, at + FETCH_UNIT)
 			: fetch_start(l->file, at, at + FETCH_UNIT, 0);
 	l->fetched += fetch->len;
-	if (l->pace)
-		pace_fetched(l->pace, fetch->len);
+	if (l->limit)
+		job_limit_charge(l->limit, fetch->len);
 	return fetch;
 }
 
-static void load_ahead(struct loader *l)
+static void load_ahead(struct file_load *l)
 {
 	uint64_t at = l->at, size = l->file->length;
 	const unsigned units = load_units(l);
@@ -229,8 +229,8 @@ static void load_ahead(struct loader *l)
 			break;
 		fetch = fetch_find(l->file, at);
 		if (fetch && fetch->state == FETCH_KEPT &&
-		    (fetch->unsettled || fetch->outcome == OUTCOME_BEHIND ||
-		     fetch->outcome == OUTCOME_STAGED ||
+		    (fetch->unsettled || fetch->outcome == OUTCOME_DISK_SLOW ||
+		     fetch->outcome == OUTCOME_UNPERSISTED ||
 		     fetch->outcome == OUTCOME_NOT_HOME)) {
 			fetch_forget(fetch); /* it may be otherwise by now */
 			fetch = NULL;
@@ -244,27 +244,27 @@ static void load_ahead(struct loader *l)
 }
 
 /* A reader may have fetched meanwhile what was missing. */
-static void load_after_wait(struct loader *l)
+static void load_after_wait(struct file_load *l)
 {
 	l->at = load_next(l, l->at);
 	load_go_on(l);
 }
 
-static void on_load_turn(struct pace_wait *wait)
+static void on_load_turn(struct job_limit_wait *wait)
 {
-	load_after_wait(container_of(wait, struct loader, turn));
+	load_after_wait(container_of(wait, struct file_load, turn));
 }
 
-static void on_yielded(struct throttle_turn *turn)
+static void on_yielded(struct throttle_slot *turn)
 {
-	load_after_wait(container_of(turn, struct loader, yielding));
+	load_after_wait(container_of(turn, struct file_load, yielding));
 }
 
-static void load_step(struct loader *l)
+static void load_step(struct file_load *l)
 {
 	l->at = load_next(l, l->at);
 	if (l->yields && l->at < l->file->length) {
-		throttle_leave(l->loads, &l->yielding);
+		throttle_release(l->loads, &l->yielding);
 		l->yielding.mount = l->file->mount;
 		l->yielding.bytes = l->file->length - l->at < FETCH_UNIT
 					    ? l->file->length - l->at
@@ -274,13 +274,13 @@ static void load_step(struct loader *l)
 	}
 	/* Who is through need not wait, unless nobody else knows what is owed.
 	 */
-	if (l->pace && (l->at < l->file->length || l->pace->users == 1) &&
-	    !pace_ready(l->pace, &l->turn))
+	if (l->limit && (l->at < l->file->length || l->limit->users == 1) &&
+	    !job_limit_ready(l->limit, &l->turn))
 		return;
 	load_go_on(l);
 }
 
-static void load_go_on(struct loader *l)
+static void load_go_on(struct file_load *l)
 {
 	struct fetch *fetch;
 
@@ -303,7 +303,7 @@ static void load_go_on(struct loader *l)
 }
 
 /* Those of the ids that there are. */
-static void load_choose(struct loader *l)
+static void load_choose(struct file_load *l)
 {
 	const struct worker_set *live = &l->loads->cluster->set.live;
 	unsigned i;
@@ -319,7 +319,7 @@ static void load_choose(struct loader *l)
 }
 
 /* The file and the set are known: we know what is ours. */
-static void load_start(struct loader *l)
+static void load_start(struct file_load *l)
 {
 	const uint64_t ours = l->loads->cluster->set.live.epoch;
 	struct err err;
@@ -327,8 +327,8 @@ static void load_start(struct loader *l)
 	if (l->epoch && l->epoch < ours)
 		load_fail(l,
 			  err_set(&err, ERR_WRONG_EPOCH,
-				  "the workers are those of epoch %" PRIu64
-				  " by now, not %" PRIu64,
+				  "the set of workers has changed: its epoch "
+				  "is %" PRIu64 ", not %" PRIu64,
 				  ours, l->epoch),
 			  &err);
 	else {
@@ -340,13 +340,13 @@ static void load_start(struct loader *l)
 static void on_load_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
 			const struct err *err ATTR_UNUSED)
 {
-	load_start(container_of(wait, struct loader, set));
+	load_start(container_of(wait, struct file_load, set));
 }
 
 static void on_load_info(struct file_wait *wait, int code,
 			 const struct err *err)
 {
-	struct loader *l = container_of(wait, struct loader, info);
+	struct file_load *l = container_of(wait, struct file_load, info);
 
 	if (code)
 		load_fail(l, code, err);
@@ -356,7 +356,7 @@ static void on_load_info(struct file_wait *wait, int code,
 
 static void on_load_cancel(void *owner)
 {
-	struct loader *l = owner;
+	struct file_load *l = owner;
 
 	list_remove(&l->info.link);
 	list_remove(&l->set.link);
@@ -368,7 +368,7 @@ static void on_load_cancel(void *owner)
 void serve_load(struct loads *loads, struct rpc_call *call,
 		const struct load_request *req)
 {
-	struct loader *l = mem_alloc(sizeof(*l));
+	struct file_load *l = mem_alloc(sizeof(*l));
 
 	l->loads = loads;
 	l->call = call;
@@ -377,8 +377,8 @@ void serve_load(struct loads *loads, struct rpc_call *call,
 	l->n_ids = req->workers.n;
 	l->ids = mem_copy(req->workers.at, l->n_ids * sizeof(*l->ids));
 	if (req->bandwidth)
-		l->pace = pace_get(&loads->paces, loads->loop, req->job,
-				   req->bandwidth);
+		l->limit = job_limit_get(&loads->limits, loads->loop, req->job,
+					 req->bandwidth);
 	l->background = l->cached.background = req->job != 0;
 	l->yields = req->job && !req->bandwidth;
 	l->yielding.begin = on_yielded;
@@ -398,7 +398,7 @@ void serve_load(struct loads *loads, struct rpc_call *call,
 	env_hold(loads->env);
 	load_begin(loads);
 	rpc_call_on_cancel(call, on_load_cancel, l);
-	if (file_ask_info(l->file, &l->info))
+	if (file_await_info(l->file, &l->info))
 		on_load_info(&l->info, 0, NULL);
 }
 

@@ -26,7 +26,7 @@ struct loads {
 	uint64_t number;   /* of the latest load */
 	unsigned calls;    /* in flight */
 	uint64_t ended_ms; /* when the last call ended */
-	struct pace *paces;
+	struct job_limit *limits;
 	struct throttle throttle;
 };
 

@@ -1,3 +1,5 @@
+/* Implements throttle.h: limits the fetches of load jobs while clients read. */
+
 #include "runtime/metrics.h"
 #include "worker/load/loads.h"
 
@@ -8,7 +10,7 @@ void throttle_open(struct loads *loads)
 {
 	list_init(&loads->throttle.taken);
 	list_init(&loads->throttle.waiting);
-	list_init(&loads->throttle.next_turn.link);
+	list_init(&loads->throttle.recheck.link);
 }
 
 void throttle_note_reader(struct loads *loads, uint64_t ms)
@@ -26,7 +28,7 @@ bool throttle_has_readers(const struct loads *loads)
 }
 
 /* A mount may use half of max_fetching, and its loads get half of that. */
-static bool throttle_has_room(const struct loads *loads, uint32_t mount)
+static bool throttle_has_slot(const struct loads *loads, uint32_t mount)
 {
 	const struct list *all = &loads->throttle.taken;
 	uint64_t bytes = 0;
@@ -35,33 +37,33 @@ static bool throttle_has_room(const struct loads *loads, uint32_t mount)
 	if (!throttle_has_readers(loads))
 		return true;
 	for (const struct list *l = all->next; l != all; l = l->next) {
-		const struct throttle_turn *turn =
-			list_entry(l, struct throttle_turn, link);
+		const struct throttle_slot *slot =
+			list_entry(l, struct throttle_slot, link);
 
-		if (turn->mount != mount)
+		if (slot->mount != mount)
 			continue;
-		bytes += turn->bytes;
-		if (++n >= THROTTLE_TURNS || bytes >= loads->max_fetching / 4)
+		bytes += slot->bytes;
+		if (++n >= THROTTLE_SLOTS || bytes >= loads->max_fetching / 4)
 			return false;
 	}
 	return true;
 }
 
-/* Returns the first waiting turn whose mount has room, or NULL. */
-static struct throttle_turn *throttle_first(const struct loads *loads)
+/* Returns the first waiter whose mount has a free slot, or NULL. */
+static struct throttle_slot *throttle_first(const struct loads *loads)
 {
 	const struct list *all = &loads->throttle.waiting;
-	const struct throttle_turn *refused = NULL;
+	const struct throttle_slot *refused = NULL;
 
 	for (struct list *l = all->next; l != all; l = l->next) {
-		struct throttle_turn *turn =
-			list_entry(l, struct throttle_turn, link);
+		struct throttle_slot *slot =
+			list_entry(l, struct throttle_slot, link);
 
-		if (refused && refused->mount == turn->mount)
+		if (refused && refused->mount == slot->mount)
 			continue;
-		if (throttle_has_room(loads, turn->mount))
-			return turn;
-		refused = turn;
+		if (throttle_has_slot(loads, slot->mount))
+			return slot;
+		refused = slot;
 	}
 	return NULL;
 }
@@ -72,42 +74,42 @@ static void throttle_schedule(struct loads *loads)
 {
 	struct throttle *th = &loads->throttle;
 
-	loop_timer_stop(&th->next_turn);
+	loop_timer_stop(&th->recheck);
 	if (!list_empty(&th->waiting))
-		loop_timer_start(loads->loop, &th->next_turn,
+		loop_timer_start(loads->loop, &th->recheck,
 				 throttle_first(loads) ? 0 : RECHECK_MS,
 				 throttle_on_timer);
 }
 
 static void throttle_on_timer(struct timer *t)
 {
-	struct loads *loads = container_of(t, struct loads, throttle.next_turn);
-	struct throttle_turn *turn;
+	struct loads *loads = container_of(t, struct loads, throttle.recheck);
+	struct throttle_slot *slot;
 
-	while ((turn = throttle_first(loads))) {
-		list_remove(&turn->link);
-		list_push_back(&loads->throttle.taken, &turn->link);
-		turn->begin(turn);
+	while ((slot = throttle_first(loads))) {
+		list_remove(&slot->link);
+		list_push_back(&loads->throttle.taken, &slot->link);
+		slot->begin(slot);
 	}
 	throttle_schedule(loads);
 }
 
-bool throttle_take(struct loads *loads, struct throttle_turn *turn)
+bool throttle_take(struct loads *loads, struct throttle_slot *slot)
 {
 	struct throttle *th = &loads->throttle;
 
-	if (list_empty(&th->waiting) && throttle_has_room(loads, turn->mount)) {
-		list_push_back(&th->taken, &turn->link);
+	if (list_empty(&th->waiting) && throttle_has_slot(loads, slot->mount)) {
+		list_push_back(&th->taken, &slot->link);
 		return true;
 	}
 	metric_add(METRIC_load_yields, 1);
-	list_push_back(&th->waiting, &turn->link);
+	list_push_back(&th->waiting, &slot->link);
 	throttle_schedule(loads);
 	return false;
 }
 
-void throttle_leave(struct loads *loads, struct throttle_turn *turn)
+void throttle_release(struct loads *loads, struct throttle_slot *slot)
 {
-	list_remove(&turn->link);
+	list_remove(&slot->link);
 	throttle_schedule(loads);
 }

@@ -1,10 +1,10 @@
 /*
  * Keeps load jobs from crowding out the fetches of readers.
  *
- * A load takes a turn for each fetch.  While clients read from this worker,
- * the turns of a mount are limited in number and in bytes, so that a reader's
- * fetch finds both a connection to the storage and memory (shares.h).  The
- * kernel's scheduler, not this module, shares the CPU between a load and a job.
+ * A load takes a slot for each fetch.  While clients read from this worker, the
+ * slots of each mount are limited in number and in bytes, so that a reader's
+ * fetch finds both a connection to the storage and memory (common/shares.h).
+ * CPU time is left to the kernel's scheduler.
  *
  * Runs on the worker's loop.
  */
@@ -12,13 +12,14 @@
 
 #include "runtime/loop.h"
 
-/* Turns that a mount has beside readers.  More would queue up in the storage,
- * ahead of the readers' requests.  A storage that hangs holds up no other
- * mount. */
-#define THROTTLE_TURNS 16
+/* Slots per mount while there are readers.  More requests would queue in the
+ * storage, ahead of the readers'.  The limit is per mount, so that a hung
+ * storage blocks no other. */
+#define THROTTLE_SLOTS 16
 
-/* Readers count as present for so long after a sign of them.  Clients tell of
- * granted files each second, and of files that stay open every 3 s. */
+/* How long readers count as present after a read, and after a report of open
+ * files.  Clients report short-circuit opens every second, and files that stay
+ * open every 3 s. */
 #define THROTTLE_READ_MS   2000
 #define THROTTLE_IN_USE_MS 4000
 
@@ -26,25 +27,27 @@ struct loads;
 
 struct throttle {
 	uint64_t readers_until_ms;
-	struct list taken; /* Turns are taken without readers too. */
+	struct list taken; /* Slots are tracked even without readers. */
 	struct list waiting;
-	struct timer next_turn; /* Runs while a load waits. */
+	struct timer recheck; /* runs while a load waits */
 };
 
-/* Embedded in a load, which initializes `link` and sets the rest. */
-struct throttle_turn {
+/* Embedded in a load, which initializes `link` and sets the other members. */
+struct throttle_slot {
 	struct list link;
 	uint32_t mount;
-	uint64_t bytes; /* The most that the turn fetches. */
-	void (*begin)(struct throttle_turn *turn);
+	uint64_t bytes; /* the most that the slot fetches */
+	void (*begin)(struct throttle_slot *slot);
 };
 
 void throttle_open(struct loads *loads);
-/* A client reads, and is assumed to go on for `ms`. */
+/* A client is reading, and is assumed to continue for `ms`. */
 void throttle_note_reader(struct loads *loads, uint64_t ms);
 bool throttle_has_readers(const struct loads *loads);
 
-/* Returns true if the turn is taken at once; else `begin` comes when it is. */
-bool throttle_take(struct loads *loads, struct throttle_turn *turn);
-/* Ends the turn or the wait for it, if there is one.  Calls back nobody. */
-void throttle_leave(struct loads *loads, struct throttle_turn *turn);
+/* Returns true if the slot is granted at once.  Otherwise `begin` is called
+ * when it is. */
+bool throttle_take(struct loads *loads, struct throttle_slot *slot);
+/* Releases the slot or cancels the wait, if there is either.  Runs no
+ * callback. */
+void throttle_release(struct loads *loads, struct throttle_slot *slot);

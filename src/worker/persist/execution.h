@@ -9,100 +9,110 @@
 #include "ufs/ufs_write.h"
 #include "worker/persist/executor.h"
 
-enum carry_state {
-	CARRY_MOUNTING,
-	CARRY_ASKING,  /* for its permit */
-	CARRY_WAITING, /* for memory */
-	CARRY_RUNNING,
+enum execution_state {
+	EXECUTION_OPENING_MOUNT,
+	EXECUTION_AWAITING_LEASE,
+	EXECUTION_AWAITING_MEMORY,
+	EXECUTION_RUNNING,
 };
 
-/* One call `carry_out`. */
-struct carry {
+/* One `carry_out` call. */
+struct execution {
 	struct executor *executor;
 	const struct carry_out_request *req;
 	char *path, *to;
 	struct ufs *ufs;
 	struct ufs_condition condition;
 	bool condition_unsure; /* as in struct persist_op_condition */
-	/* The storage's threads read it too; 0: it was cancelled. */
-	_Atomic uint64_t permitted_until_us;
-	struct err cancelled; /* why, if its code is not 0 */
-	struct list ops;      /* requests to the storage that are under way */
-	struct cluster_call *telling; /* the call `moved` under way, or NULL */
+	/* Expiry of the fencing lease, or 0 after cancellation.  The storage's
+	 * threads read it too. */
+	_Atomic uint64_t lease_until_us;
+	/* The reason for cancellation, if its code is not 0. */
+	struct err cancelled;
+	struct list ops; /* storage requests in flight */
+			 /* The `moved` call in flight, or NULL. */
+	struct cluster_call *reporting;
 
-	/* What the answer tells. */
+	/* Results, for the reply. */
 	enum persist_op_result result;
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
-	struct ufs_stat theirs; /* what has the name: struct persist_op_end */
+	/* The conflicting file: see struct persist_op_end. */
+	struct ufs_stat theirs;
 
-	/* persist.c's */
+	/* private to executor.c */
 	struct rpc_call *call;
 	struct list link;
-	enum carry_state state;
+	enum execution_state state;
 	struct mount_wait mount_wait;
-	struct mount *mount;
-	uint64_t asks; /* as struct executor had it when the wait began */
-	struct share_wait turn;
+	struct open_mount *mount;
+	uint64_t asks; /* executor.asks when the wait began */
+	struct share_wait share;
 	bool holds_draft;
-	bool advanced; /* since the leader was told last */
+	bool advanced; /* It has made progress since the last renewal. */
 	struct task task;
 };
 
-/* One request to the storage at a time. */
-struct carry_op {
-	struct carry *carry;
+/* Runs storage requests for an operation, one at a time. */
+struct storage_call {
+	struct execution *exec;
 	struct ufs_write write;
-	struct ufs_req look;   /* stat and list */
-	const struct err *err; /* of the last one, if that has failed */
+	struct ufs_req query;  /* for stat and list */
+	const struct err *err; /* the error of the last request, if it failed */
 
 	/* private */
 	struct list link;
 	bool writes;
-	void (*done)(struct carry_op *op, int code);
+	void (*done)(struct storage_call *op, int code);
 	struct task task;
 };
 
-typedef void (*carry_op_fn)(struct carry_op *op, int code);
+typedef void (*storage_call_fn)(struct storage_call *op, int code);
 
-/* Has `fn` do what op->write, or op->look, says.  If the step is cancelled,
- * before or meanwhile, `done` comes with -ECANCELED. */
-void carry_write(struct carry_op *op, ufs_write_fn fn, carry_op_fn done);
-void carry_look(struct carry_op *op,
-		void (*fn)(struct ufs *u, struct ufs_req *req,
-			   ufs_done_fn done),
-		carry_op_fn done);
+/* Call `fn` with op->write or op->query, which the caller has filled in.  If
+ * the operation is cancelled, before or during the request, `done` gets
+ * -ECANCELED. */
+void storage_call_write(struct storage_call *op, ufs_write_fn fn,
+			storage_call_fn done);
+void storage_call_query(struct storage_call *op,
+			void (*fn)(struct ufs *u, struct ufs_req *req,
+				   ufs_done_fn done),
+			storage_call_fn done);
 
-/* In the place of carry_write() for the prepared put of a request that has a
- * `source`. */
-void carry_link(struct carry_op *step, carry_op_fn done);
+/* Replaces storage_call_write() for a prepared put whose request has a
+ * `source`, that is, for a hard link. */
+void execute_hard_link(struct storage_call *parent, storage_call_fn done);
 
-bool carry_condition_ok(const struct persist_op_condition *c);
-/* Sets c->condition from the request. */
-void carry_take_condition(struct carry *c);
-/* The path that the condition is about. */
-const char *carry_target(const struct carry *c);
+bool execution_condition_is_valid(const struct persist_op_condition *c);
+/* Sets exec->condition from the request. */
+void execution_set_condition(struct execution *exec);
+/* Returns the path that the condition applies to. */
+const char *execution_target(const struct execution *exec);
 
-/* Whether `found` is the file to which a step has given this length and time.
- * Always false in a storage that does not keep such times. */
-bool carry_is_own_file(const struct carry *c, const struct ufs_stat *found,
-		       uint64_t length, uint64_t mtime_ns);
+/* Returns whether `found` is the file to which one of our operations gave this
+ * length and mtime.  Always false for a storage that does not preserve
+ * mtimes. */
+bool execution_is_own_file(const struct execution *exec,
+			   const struct ufs_stat *found, uint64_t length,
+			   uint64_t mtime_ns);
 
 enum conflict_verdict {
-	CONFLICT_REAL, /* the step's result is set */
-	CONFLICT_GONE, /* the condition holds by now */
-	/* It is our own file in an unknown version: c->condition has that. */
+	CONFLICT_REAL, /* The operation's result has been set. */
+	CONFLICT_GONE, /* The condition holds again. */
+	/* The file is ours, in a version that was unknown.  The condition now
+	 * requires that version. */
 	CONFLICT_OWN_VERSION,
 };
 
-/* The storage has refused the condition.  `found` has the name now; NULL:
- * nothing has. */
-enum conflict_verdict carry_judge_conflict(struct carry *c,
-					   const struct ufs_stat *found);
+/* Call it when the storage has rejected the condition.  `found` is the file now
+ * at the target path, or NULL. */
+enum conflict_verdict execution_check_conflict(struct execution *exec,
+					       const struct ufs_stat *found);
 
-/* Each ends with carry_end(), in a later turn. */
-void carry_step(struct carry *c);
-void carry_tree(struct carry *c);
-void carry_aside(struct carry *c);
-/* No request of it is under way.  `err` has the sentence unless `code` is 0. */
-void carry_end(struct carry *c, int code, const struct err *err);
+/* Each of these calls execution_end() in a later loop iteration. */
+void execute_operation(struct execution *exec);
+void execute_tree(struct execution *exec);
+void execute_set_aside(struct execution *exec);
+/* Replies and frees the execution.  No storage request may be in flight.  `err`
+ * holds the message unless `code` is 0. */
+void execution_end(struct execution *exec, int code, const struct err *err);

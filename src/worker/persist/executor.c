@@ -1,15 +1,17 @@
 /*
- * Answers the call `carry_out`.
+ * Serves the `carry_out` call, with which the leading master has this worker
+ * execute one persist operation (a change to be written back to the storage).
  *
- * When all goes well: the step gets its mount, the permit that it names, and
- * memory if it puts a file; it runs (persist_step.c), and the answer is its
- * end. While there are steps the permit is renewed, so only the first after a
- * pause waits for the leader.
+ * The operation acquires its mount, the fencing lease that it names, and memory
+ * if it uploads a file.  Then it runs (operations.c), and the reply reports the
+ * result.  The fencing lease keeps a worker that has lost contact with the
+ * leader from changing the storage.  It is renewed while any operation exists,
+ * so only the first one after an idle period waits for the leader.
  *
- * A step is cancelled when the permit runs out or gets another number, when the
- * leader no longer wants it or is gone, and when the worker stops.  From that
- * moment it publishes nothing.  It is answered when the storage has let go of
- * it, like one that has failed: the leader tries again.
+ * An operation is cancelled if the lease expires or changes its number, if the
+ * leader withdraws the operation or disconnects, and at shutdown.  From then on
+ * it makes no change visible in the storage.  Once its storage requests have
+ * ended it is reported as failed, and the leader retries it.
  */
 
 #include <errno.h>
@@ -25,152 +27,160 @@
 
 enum {
 	RENEW_MS = FENCING_LEASE_MS / 8,
-	ANSWER_MS = FENCING_LEASE_MS / 2, /* then the leader is asked again */
-	PUT_BYTES = 64 << 20,             /* that one put takes, as a rule */
-	PARTS = 9000,          /* that a file may have in each storage */
-	SMALL_BYTES = 1 << 20, /* Such puts do not wait for larger ones. */
+	/* Timeout, after which the lease request is retried. */
+	ANSWER_MS = FENCING_LEASE_MS / 2,
+	PUT_BYTES = 64 << 20, /* typical memory of one upload */
+	PARTS = 9000,         /* parts per file that every storage allows */
+	/* Uploads up to this size do not wait for larger ones. */
+	SMALL_BYTES = 1 << 20,
 };
 
-static void permit_ask(struct executor *executor);
+static void lease_request(struct executor *executor);
 static void grant_memory(struct executor *executor);
 
 /* ---- requests to the storage ---- */
 
-static void op_end(struct carry_op *op, int code, const struct err *err)
+static void op_end(struct storage_call *op, int code, const struct err *err)
 {
 	list_remove(&op->link);
-	op->carry->advanced |= !code;
+	op->exec->advanced |= !code;
 	op->err = err;
 	op->done(op, code);
 }
 
 static void on_op_cancelled(struct task *t)
 {
-	struct carry_op *op = container_of(t, struct carry_op, task);
+	struct storage_call *op = container_of(t, struct storage_call, task);
 
-	op_end(op, -ECANCELED, &op->carry->cancelled);
+	op_end(op, -ECANCELED, &op->exec->cancelled);
 }
 
-/* False: it is not to be made. */
-static bool op_begin(struct carry_op *op, bool writes, carry_op_fn done)
+/* Returns false if the operation is cancelled, and the request must not be
+ * sent. */
+static bool op_begin(struct storage_call *op, bool writes, storage_call_fn done)
 {
-	struct carry *c = op->carry;
+	struct execution *exec = op->exec;
 
 	op->writes = writes;
 	op->done = done;
 	list_init(&op->link);
-	if (c->cancelled.code)
-		loop_post(c->executor->loop, &op->task, on_op_cancelled);
+	if (exec->cancelled.code)
+		loop_post(exec->executor->loop, &op->task, on_op_cancelled);
 	else
-		list_push_back(&c->ops, &op->link);
-	return !c->cancelled.code;
+		list_push_back(&exec->ops, &op->link);
+	return !exec->cancelled.code;
 }
 
 static bool may_publish(struct ufs_write *write)
 {
-	struct carry *c = container_of(write, struct carry_op, write)->carry;
+	struct execution *exec =
+		container_of(write, struct storage_call, write)->exec;
 
-	return loop_clock_us(c->executor->loop) <
-	       atomic_load(&c->permitted_until_us);
+	return loop_clock_us(exec->executor->loop) <
+	       atomic_load(&exec->lease_until_us);
 }
 
 static void on_written(struct ufs_write *write, int code)
 {
-	struct carry_op *op = container_of(write, struct carry_op, write);
+	struct storage_call *op =
+		container_of(write, struct storage_call, write);
 
-	op->carry->unsure |= write->unsure;
+	op->exec->unsure |= write->unsure;
 	op_end(op, code, &write->err);
 }
 
-void carry_write(struct carry_op *op, ufs_write_fn fn, carry_op_fn done)
+void storage_call_write(struct storage_call *op, ufs_write_fn fn,
+			storage_call_fn done)
 {
 	op->write.may_publish = may_publish;
 	if (op_begin(op, true, done))
-		fn(op->carry->ufs, &op->write, on_written);
+		fn(op->exec->ufs, &op->write, on_written);
 }
 
-static void on_looked(struct ufs_req *look, ssize_t result)
+static void on_queried(struct ufs_req *query, ssize_t result)
 {
-	op_end(container_of(look, struct carry_op, look),
-	       result < 0 ? (int)result : 0, &look->err);
+	op_end(container_of(query, struct storage_call, query),
+	       result < 0 ? (int)result : 0, &query->err);
 }
 
-static void on_impossible(struct task *t)
+static void on_invalid_path(struct task *t)
 {
-	struct carry_op *op = container_of(t, struct carry_op, task);
+	struct storage_call *op = container_of(t, struct storage_call, task);
 
-	op_end(op, -ENOENT, &op->look.err);
+	op_end(op, -ENOENT, &op->query.err);
 }
 
-/* Asked for a path that it cannot have, a storage may fail for ever. */
-void carry_look(struct carry_op *op,
-		void (*fn)(struct ufs *u, struct ufs_req *req,
-			   ufs_done_fn done),
-		carry_op_fn done)
+/* A path that is invalid for the storage counts as missing.  A request for it
+ * might fail forever. */
+void storage_call_query(struct storage_call *op,
+			void (*fn)(struct ufs *u, struct ufs_req *req,
+				   ufs_done_fn done),
+			storage_call_fn done)
 {
-	struct ufs *ufs = op->carry->ufs;
+	struct ufs *ufs = op->exec->ufs;
 
 	if (!op_begin(op, false, done))
 		return;
-	if (ufs->ops->write->check_path(ufs, op->look.path, NULL)) {
+	if (ufs->ops->write->check_path(ufs, op->query.path, NULL)) {
 		list_remove(&op->link);
-		loop_post(op->carry->executor->loop, &op->task, on_impossible);
+		loop_post(op->exec->executor->loop, &op->task, on_invalid_path);
 		return;
 	}
-	fn(ufs, &op->look, on_looked);
+	fn(ufs, &op->query, on_queried);
 }
 
-/* ---- the end of a step ---- */
+/* ---- ending an operation ---- */
 
-static void reply_end(struct carry *c, int code, const struct err *err)
+static void reply_end(struct execution *exec, int code, const struct err *err)
 {
 	struct carry_out_reply reply = {
 		.end = {
-			.step = c->req->step,
-			.result = c->result,
-			.version = { c->version.bytes, c->version.len },
-			.was = { c->was.bytes, c->was.len },
-			.has_attrs = c->has_attrs,
-			.mode = c->theirs.mode,
-			.uid = c->theirs.uid,
-			.gid = c->theirs.gid,
-			.length = c->theirs.size,
-			.mtime_ns = c->theirs.mtime_ns,
+			.step = exec->req->step,
+			.result = exec->result,
+			.version = { exec->version.bytes, exec->version.len },
+			.was = { exec->was.bytes, exec->was.len },
+			.has_attrs = exec->has_attrs,
+			.mode = exec->theirs.mode,
+			.uid = exec->theirs.uid,
+			.gid = exec->theirs.gid,
+			.length = exec->theirs.size,
+			.mtime_ns = exec->theirs.mtime_ns,
 		},
-		.unsure = c->unsure,
+		.unsure = exec->unsure,
 	};
-	struct err told;
+	struct err message;
 
-	if (code == -ECANCELED && c->cancelled.code)
-		err = &c->cancelled;
+	if (code == -ECANCELED && exec->cancelled.code)
+		err = &exec->cancelled;
 	if (code) {
-		err_set(&told, code, "worker %u: %s", c->executor->env->id,
+		err_set(&message, code, "worker %u: %s",
+			exec->executor->env->id,
 			err->code ? err->msg : err_text(code));
 		reply.trouble = (uint32_t)err_errno(code);
-		reply.why = (schema_str){ told.msg, strlen(told.msg) };
+		reply.why = (schema_str){ message.msg, strlen(message.msg) };
 	}
-	rpc_reply(c->call, &reply);
+	rpc_reply(exec->call, &reply);
 }
 
-void carry_end(struct carry *c, int code, const struct err *err)
+void execution_end(struct execution *exec, int code, const struct err *err)
 {
-	struct executor *executor = c->executor;
+	struct executor *executor = exec->executor;
 
-	list_remove(&c->link);
+	list_remove(&exec->link);
 	executor->advanced |= !code;
-	if (c->state == CARRY_RUNNING && c->turn.len) {
-		executor->budget->held -= c->turn.len;
-		shares_done(&executor->memory, &c->turn);
+	if (exec->state == EXECUTION_RUNNING && exec->share.len) {
+		executor->budget->held -= exec->share.len;
+		shares_done(&executor->memory, &exec->share);
 	}
-	if (c->holds_draft)
-		drafts_let_go(executor->drafts, c->req->staged.draft);
-	if (c->mount)
-		mount_put(c->mount);
-	reply_end(c, code, err);
-	free(c->path);
-	free(c->to);
-	free(c);
-	if (list_empty(&executor->carries)) {
+	if (exec->holds_draft)
+		drafts_release(executor->drafts, exec->req->staged.draft);
+	if (exec->mount)
+		mount_put(exec->mount);
+	reply_end(exec, code, err);
+	free(exec->path);
+	free(exec->to);
+	free(exec);
+	if (list_empty(&executor->executions)) {
 		loop_timer_stop(&executor->renewal);
 		loop_timer_stop(&executor->expiry);
 	}
@@ -178,61 +188,63 @@ void carry_end(struct carry *c, int code, const struct err *err)
 	env_release(executor->env);
 }
 
-static void on_carry_dropped(struct task *t)
+static void on_execution_cancelled(struct task *t)
 {
-	struct carry *c = container_of(t, struct carry, task);
+	struct execution *exec = container_of(t, struct execution, task);
 
-	carry_end(c, -ECANCELED, &c->cancelled);
+	execution_end(exec, -ECANCELED, &exec->cancelled);
 }
 
-/* The step ends in a later turn. */
-static void carry_cancel(struct carry *c, const char *why)
+/* The operation ends in a later loop iteration. */
+static void execution_cancel(struct execution *exec, const char *why)
 {
 	struct list *l, *next;
-	struct carry_op *op;
+	struct storage_call *op;
 
-	if (c->cancelled.code)
+	if (exec->cancelled.code)
 		return;
-	err_set(&c->cancelled, -ECANCELED, "%s", why);
-	atomic_store(&c->permitted_until_us, 0);
-	if (c->state == CARRY_WAITING)
-		shares_cancel(&c->executor->memory, &c->turn);
-	if (c->state == CARRY_WAITING || c->state == CARRY_ASKING)
-		loop_post(c->executor->loop, &c->task, on_carry_dropped);
-	if (c->telling)
-		cluster_cancel(c->telling);
-	for (l = c->ops.next; l != &c->ops; l = next) {
+	err_set(&exec->cancelled, -ECANCELED, "%s", why);
+	atomic_store(&exec->lease_until_us, 0);
+	if (exec->state == EXECUTION_AWAITING_MEMORY)
+		shares_cancel(&exec->executor->memory, &exec->share);
+	if (exec->state == EXECUTION_AWAITING_MEMORY ||
+	    exec->state == EXECUTION_AWAITING_LEASE)
+		loop_post(exec->executor->loop, &exec->task,
+			  on_execution_cancelled);
+	if (exec->reporting)
+		cluster_cancel(exec->reporting);
+	for (l = exec->ops.next; l != &exec->ops; l = next) {
 		next = l->next;
-		op = list_entry(l, struct carry_op, link);
+		op = list_entry(l, struct storage_call, link);
 		if (op->writes)
-			c->ufs->ops->write->cancel(c->ufs, &op->write);
+			exec->ufs->ops->write->cancel(exec->ufs, &op->write);
 		else
-			c->ufs->ops->cancel(c->ufs, &op->look);
+			exec->ufs->ops->cancel(exec->ufs, &op->query);
 	}
 }
 
 /* ---- memory ---- */
 
-static void carry_run(struct carry *c)
+static void execution_run(struct execution *exec)
 {
-	c->state = CARRY_RUNNING;
-	c->executor->budget->held += c->turn.len;
-	carry_step(c);
+	exec->state = EXECUTION_RUNNING;
+	exec->executor->budget->held += exec->share.len;
+	execute_operation(exec);
 }
 
-/* Readers do not keep puts from going on, one at a time at least. */
+/* One upload may always run, even if readers have taken all the memory. */
 static void grant_memory(struct executor *executor)
 {
 	struct shares *memory = &executor->memory;
-	struct share_wait *turn;
+	struct share_wait *share;
 
 	while ((!memory->bytes ||
 		executor->budget->held < executor->budget->max_held) &&
-	       (turn = shares_next(memory)))
-		carry_run(container_of(turn, struct carry, turn));
+	       (share = shares_next(memory)))
+		execution_run(container_of(share, struct execution, share));
 }
 
-/* The longest files have parts that are larger than usual. */
+/* Very large files need larger parts than usual. */
 static size_t put_bytes(uint64_t length)
 {
 	if (length / PARTS > PUT_BYTES)
@@ -240,48 +252,50 @@ static size_t put_bytes(uint64_t length)
 	return length < PUT_BYTES ? length : PUT_BYTES;
 }
 
-static void carry_permitted(struct carry *c)
+static void execution_lease_acquired(struct execution *exec)
 {
-	const struct carry_out_request *req = c->req;
+	const struct carry_out_request *req = exec->req;
 	const uint64_t party = (uint64_t)req->mount << 2 | req->urgent << 1 |
 			       (req->length <= SMALL_BYTES);
 
-	atomic_store(&c->permitted_until_us, c->executor->until_us);
+	atomic_store(&exec->lease_until_us, exec->executor->until_us);
 	if ((!req->staged.draft && !req->source.id) || !req->length) {
-		carry_run(c);
+		execution_run(exec);
 		return;
 	}
-	c->state = CARRY_WAITING;
-	shares_wait(&c->executor->memory, &c->turn, party,
+	exec->state = EXECUTION_AWAITING_MEMORY;
+	shares_wait(&exec->executor->memory, &exec->share, party,
 		    put_bytes(req->length));
-	grant_memory(c->executor);
+	grant_memory(exec->executor);
 }
 
-/* ---- permits ---- */
+/* ---- the fencing lease ---- */
 
 static void on_renewal(struct timer *t)
 {
 	struct executor *executor = container_of(t, struct executor, renewal);
 
-	permit_ask(executor);
+	lease_request(executor);
 	grant_memory(executor);
 }
 
 static void on_expiry(struct timer *t)
 {
 	struct executor *p = container_of(t, struct executor, expiry);
-	struct carry *c;
+	struct execution *exec;
 	struct list *l;
 
-	for (l = p->carries.next; l != &p->carries; l = l->next) {
-		c = list_entry(l, struct carry, link);
-		if (c->state == CARRY_WAITING || c->state == CARRY_RUNNING)
-			carry_cancel(c,
-				     "the leader has not renewed its permit");
+	for (l = p->executions.next; l != &p->executions; l = l->next) {
+		exec = list_entry(l, struct execution, link);
+		if (exec->state == EXECUTION_AWAITING_MEMORY ||
+		    exec->state == EXECUTION_RUNNING)
+			execution_cancel(exec,
+					 "the leader did not renew the fencing "
+					 "lease in time");
 	}
 }
 
-static uint64_t permit_left_ms(const struct executor *executor)
+static uint64_t lease_left_ms(const struct executor *executor)
 {
 	const uint64_t now_us = loop_clock_us(executor->loop);
 	const uint64_t until_us = executor->until_us;
@@ -289,12 +303,12 @@ static uint64_t permit_left_ms(const struct executor *executor)
 	return until_us > now_us ? (until_us - now_us) / 1000 : 0;
 }
 
-/* Starts the timers that do not run. */
-static void permit_watch(struct executor *executor)
+/* Starts the lease's timers, unless they are running. */
+static void lease_start_timers(struct executor *executor)
 {
-	const uint64_t left_ms = permit_left_ms(executor);
+	const uint64_t left_ms = lease_left_ms(executor);
 
-	if (list_empty(&executor->carries) || executor->env->stopping)
+	if (list_empty(&executor->executions) || executor->env->stopping)
 		return;
 	if (list_empty(&executor->renewal.link) && !executor->asking)
 		loop_timer_start(executor->loop, &executor->renewal, RENEW_MS,
@@ -304,45 +318,51 @@ static void permit_watch(struct executor *executor)
 				 on_expiry);
 }
 
-static bool is_unwanted(const struct carry *c, const struct permit_reply *r)
+static bool is_unwanted(const struct execution *exec,
+			const struct permit_reply *r)
 {
 	size_t i;
 
 	for (i = 0; i < r->unwanted.n; i++)
-		if (r->unwanted.at[i] == c->req->step)
+		if (r->unwanted.at[i] == exec->req->step)
 			return true;
 	return false;
 }
 
-/* Returns whether the step needs a later answer: this one was asked for before
- * it came. */
-static bool heed_permit(struct carry *c, const struct permit_reply *r)
+/* Applies a lease reply to one operation.  Returns whether the operation needs
+ * a newer reply, because this one was requested before the operation
+ * arrived. */
+static bool apply_lease_reply(struct execution *exec,
+			      const struct permit_reply *r)
 {
-	const struct executor *p = c->executor;
+	const struct executor *p = exec->executor;
 	const bool good =
-		r->permit == c->req->permit && permit_left_ms(c->executor);
+		r->permit == exec->req->permit && lease_left_ms(exec->executor);
 
-	if (c->cancelled.code || c->state == CARRY_MOUNTING)
+	if (exec->cancelled.code || exec->state == EXECUTION_OPENING_MOUNT)
 		return false;
-	if (!good && c->state == CARRY_ASKING && c->asks == p->asks)
+	if (!good && exec->state == EXECUTION_AWAITING_LEASE &&
+	    exec->asks == p->asks)
 		return true;
 	if (!good)
-		carry_cancel(c, "the leader has taken its permit back");
-	else if (is_unwanted(c, r) && !c->req->give_up)
-		carry_cancel(c, "it is of no use any more");
-	else if (c->state == CARRY_ASKING)
-		carry_permitted(c);
+		execution_cancel(exec, "the leader revoked the fencing lease");
+	else if (is_unwanted(exec, r) && !exec->req->give_up)
+		execution_cancel(exec,
+				 "the leader no longer needs the operation");
+	else if (exec->state == EXECUTION_AWAITING_LEASE)
+		execution_lease_acquired(exec);
 	else
-		atomic_store(&c->permitted_until_us, p->until_us);
+		atomic_store(&exec->lease_until_us, p->until_us);
 	return false;
 }
 
-static void on_permit(struct cluster_call *call, int code, const void *reply)
+static void on_lease_reply(struct cluster_call *call, int code,
+			   const void *reply)
 {
 	struct executor *executor = container_of(call, struct executor, ask);
 	const struct permit_reply *r = reply;
 	bool again = false;
-	struct carry *c;
+	struct execution *exec;
 	struct list *l;
 
 	executor->asking = false;
@@ -352,64 +372,68 @@ static void on_permit(struct cluster_call *call, int code, const void *reply)
 			executor->asked_us + FENCING_LEASE_MS * UINT64_C(1000);
 		loop_timer_stop(&executor->expiry);
 	}
-	for (l = executor->carries.next; l != &executor->carries; l = l->next) {
-		c = list_entry(l, struct carry, link);
+	for (l = executor->executions.next; l != &executor->executions;
+	     l = l->next) {
+		exec = list_entry(l, struct execution, link);
 		if (!code)
-			again |= heed_permit(c, r);
-		else if (c->state == CARRY_ASKING)
-			carry_cancel(c, call->err.msg);
+			again |= apply_lease_reply(exec, r);
+		else if (exec->state == EXECUTION_AWAITING_LEASE)
+			execution_cancel(exec, call->err.msg);
 	}
 	if (again)
-		permit_ask(executor);
-	permit_watch(executor);
+		lease_request(executor);
+	lease_start_timers(executor);
 }
 
-static bool take_progress(struct carry *c)
+static bool take_progress(struct execution *exec)
 {
-	bool advanced = c->advanced;
-	struct carry_op *op;
+	bool advanced = exec->advanced;
+	struct storage_call *op;
 	struct list *l;
 
-	c->advanced = false;
-	for (l = c->ops.next; l != &c->ops; l = l->next) {
-		op = list_entry(l, struct carry_op, link);
+	exec->advanced = false;
+	for (l = exec->ops.next; l != &exec->ops; l = l->next) {
+		op = list_entry(l, struct storage_call, link);
 		advanced |= op->write.advanced;
 		op->write.advanced = false;
 	}
 	return advanced;
 }
 
-/* The steps that have advanced since the last time, for the caller to free.  A
- * step that waits for memory advances with those that have it. */
+/* Lists the operations that have advanced since the last renewal; the caller
+ * frees the array.  One that waits for memory counts as advancing while others
+ * do. */
 static uint64_t *list_advanced(struct executor *p, size_t *n)
 {
-	uint64_t *steps;
-	struct carry *c;
+	uint64_t *ids;
+	struct execution *exec;
 	struct list *l;
 	size_t all = 0;
 
-	for (l = p->carries.next; l != &p->carries; l = l->next)
+	for (l = p->executions.next; l != &p->executions; l = l->next)
 		all++;
-	steps = mem_array(all + 1, sizeof(*steps));
+	ids = mem_array(all + 1, sizeof(*ids));
 	*n = 0;
-	for (l = p->carries.next; l != &p->carries; l = l->next) {
-		c = list_entry(l, struct carry, link);
-		if (c->state != CARRY_WAITING && take_progress(c))
-			steps[(*n)++] = c->req->step;
+	for (l = p->executions.next; l != &p->executions; l = l->next) {
+		exec = list_entry(l, struct execution, link);
+		if (exec->state != EXECUTION_AWAITING_MEMORY &&
+		    take_progress(exec))
+			ids[(*n)++] = exec->req->step;
 	}
 	p->advanced |= *n > 0;
-	for (l = p->carries.next; p->advanced && l != &p->carries;
+	for (l = p->executions.next; p->advanced && l != &p->executions;
 	     l = l->next) {
-		c = list_entry(l, struct carry, link);
-		if (c->state == CARRY_WAITING)
-			steps[(*n)++] = c->req->step;
+		exec = list_entry(l, struct execution, link);
+		if (exec->state == EXECUTION_AWAITING_MEMORY)
+			ids[(*n)++] = exec->req->step;
 	}
 	p->advanced = false;
-	return steps;
+	return ids;
 }
 
-/* A permit counts from the attempt that is answered. */
-static void prepare_ask(struct cluster_call *call)
+/* Runs before each attempt.  The lease counts from when the successful attempt
+ * was sent. */
+static void prepare_lease_request(struct cluster_call *call)
 {
 	struct executor *executor = container_of(call, struct executor, ask);
 	struct permit_request req = { .worker = executor->env->id,
@@ -423,55 +447,59 @@ static void prepare_ask(struct cluster_call *call)
 	free(advanced);
 }
 
-static void permit_ask(struct executor *executor)
+static void lease_request(struct executor *executor)
 {
 	const struct cluster_how how = { .target = CLUSTER_MASTER,
 					 .answer_ms = ANSWER_MS,
-					 .prepare = prepare_ask };
+					 .prepare = prepare_lease_request };
 
 	if (executor->asking || executor->env->stopping)
 		return;
 	executor->asking = true;
 	loop_timer_stop(&executor->renewal);
 	cluster_ask(executor->cluster, &executor->ask, &how,
-		    RPC_MASTER_METHOD(permit), NULL, on_permit);
+		    RPC_MASTER_METHOD(permit), NULL, on_lease_reply);
 }
 
 /* ---- the call ---- */
 
-static void on_mount(struct mount_wait *wait, struct mount *m, int code,
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err)
 {
-	struct carry *c = container_of(wait, struct carry, mount_wait);
-	struct executor *executor = c->executor;
+	struct execution *exec =
+		container_of(wait, struct execution, mount_wait);
+	struct executor *executor = exec->executor;
 	struct err refusal;
 
-	c->mount = m;
-	if (!m || c->cancelled.code) {
-		carry_end(c, m ? -ECANCELED : code, m ? &c->cancelled : err);
+	exec->mount = m;
+	if (!m || exec->cancelled.code) {
+		execution_end(exec, m ? -ECANCELED : code,
+			      m ? &exec->cancelled : err);
 		return;
 	}
-	c->ufs = m->ufs;
-	if (!c->ufs->ops->write) {
-		code = err_set(&refusal, -EROFS, "%s:// takes no writes",
-			       c->ufs->ops->scheme);
-		carry_end(c, code, &refusal);
+	exec->ufs = m->ufs;
+	if (!exec->ufs->ops->write) {
+		code = err_set(&refusal, -EROFS,
+			       "%s:// storage does not support writes",
+			       exec->ufs->ops->scheme);
+		execution_end(exec, code, &refusal);
 		return;
 	}
-	if (c->req->permit == executor->permit &&
-	    permit_left_ms(executor) > FENCING_LEASE_MS / 2) {
-		permit_watch(executor);
-		carry_permitted(c);
+	if (exec->req->permit == executor->permit &&
+	    lease_left_ms(executor) > FENCING_LEASE_MS / 2) {
+		lease_start_timers(executor);
+		execution_lease_acquired(exec);
 		return;
 	}
-	c->state = CARRY_ASKING;
-	c->asks = executor->asks;
-	permit_ask(executor);
+	exec->state = EXECUTION_AWAITING_LEASE;
+	exec->asks = executor->asks;
+	lease_request(executor);
 }
 
 static void on_caller_gone(void *owner)
 {
-	carry_cancel(owner, "the leader waits for it no longer");
+	execution_cancel(owner,
+			 "the leader cancelled the operation or disconnected");
 }
 
 static char *path_copy(schema_bytes path)
@@ -491,8 +519,9 @@ static bool is_path_below(schema_bytes path)
 	return path.len && *(const char *)path.ptr != '/';
 }
 
-/* Only its attributes are a step of the root. */
-static bool is_step(const struct carry_out_request *req)
+/* Validates a request.  The only valid operations on the root directory set its
+ * attributes. */
+static bool is_valid_operation(const struct carry_out_request *req)
 {
 	size_t i;
 
@@ -513,37 +542,41 @@ void serve_carry_out(struct executor *executor, struct rpc_call *call,
 		     const struct carry_out_request *req)
 {
 	const struct rpc_peer *peer = rpc_call_peer(call);
-	struct carry *c;
+	struct execution *exec;
 
 	if (!peer->has_key || peer->role != RPC_MASTER) {
-		rpc_fail(call, -EACCES, "only masters have storages changed");
+		rpc_fail(call, -EACCES,
+			 "only a master may send persist operations");
 		return;
 	}
-	if (!is_step(req) || !carry_condition_ok(&req->condition)) {
-		rpc_fail(call, -EINVAL, "this worker knows no such step");
+	if (!is_valid_operation(req) ||
+	    !execution_condition_is_valid(&req->condition)) {
+		rpc_fail(call, -EINVAL,
+			 "the persist operation is invalid, or this worker "
+			 "does not support it");
 		return;
 	}
-	c = mem_alloc(sizeof(*c));
-	c->executor = executor;
-	c->call = call;
-	c->req = req;
-	c->path = path_copy(req->path);
-	c->to = path_copy(req->to);
-	carry_take_condition(c);
-	c->holds_draft = req->staged.draft &&
-			 drafts_hold(executor->drafts, req->staged.draft);
-	c->mount_wait.done = on_mount;
-	list_init(&c->ops);
-	list_push_back(&executor->carries, &c->link);
+	exec = mem_alloc(sizeof(*exec));
+	exec->executor = executor;
+	exec->call = call;
+	exec->req = req;
+	exec->path = path_copy(req->path);
+	exec->to = path_copy(req->to);
+	execution_set_condition(exec);
+	exec->holds_draft = req->staged.draft &&
+			    drafts_hold(executor->drafts, req->staged.draft);
+	exec->mount_wait.done = on_mount;
+	list_init(&exec->ops);
+	list_push_back(&executor->executions, &exec->link);
 	env_hold(executor->env);
-	rpc_call_on_cancel(call, on_caller_gone, c);
+	rpc_call_on_cancel(call, on_caller_gone, exec);
 	if (executor->env->stopping)
-		carry_cancel(c, "it stops");
-	mount_get(executor->mounts, &c->mount_wait, req->mount);
+		execution_cancel(exec, "the worker is shutting down");
+	mount_get(executor->mounts, &exec->mount_wait, req->mount);
 }
 
-void persisting_open(struct executor *executor, struct worker_env *env,
-		     const struct executor_options *o)
+void executor_init(struct executor *executor, struct worker_env *env,
+		   const struct executor_options *o)
 {
 	executor->env = env;
 	executor->loop = env->loop;
@@ -551,23 +584,25 @@ void persisting_open(struct executor *executor, struct worker_env *env,
 	executor->budget = o->budget;
 	executor->mounts = o->mounts;
 	executor->drafts = o->drafts;
-	list_init(&executor->carries);
+	list_init(&executor->executions);
 	list_init(&executor->renewal.link);
 	list_init(&executor->expiry.link);
 	shares_open(&executor->memory, executor->budget->max_held / 2);
 }
 
-void persisting_stop(struct executor *executor)
+void executor_stop(struct executor *executor)
 {
 	struct list *l;
 
 	loop_timer_stop(&executor->renewal);
 	loop_timer_stop(&executor->expiry);
-	for (l = executor->carries.next; l != &executor->carries; l = l->next)
-		carry_cancel(list_entry(l, struct carry, link), "it stops");
+	for (l = executor->executions.next; l != &executor->executions;
+	     l = l->next)
+		execution_cancel(list_entry(l, struct execution, link),
+				 "the worker is shutting down");
 }
 
-void persisting_close(struct executor *executor)
+void executor_close(struct executor *executor)
 {
 	shares_close(&executor->memory);
 }

@@ -1,14 +1,17 @@
 /*
- * Carrying out the steps that the leader hands over (wire/persist.h).
+ * The persist module writes changes back to the storage.  The leading master
+ * sends one persist operation per call, such as uploading, renaming or deleting
+ * a file (wire/persist.h), and this module executes it.
  *
- *	persist.c       the call, its permit and its memory
- *	persist_step.c  what each kind of step asks of a storage
- *	persist_conflict.c  its condition, and conflicts
- *	persist_link.c  putting a hard link, by a copy where that is possible
- *	persist_tree.c  moving and removing a directory file by file
- *	persist_aside.c renaming objects that would be replaced unseen
+ *	executor.c    the call, its fencing lease and its memory
+ *	operations.c  the storage requests for each kind of operation
+ *	conflict.c    preconditions, and conflicts with other writers
+ *	hard_link.c   uploading or copying a hard link
+ *	tree.c        moving or deleting a directory file by file
+ *	set_aside.c   renaming objects that would be silently overwritten
+ *	flush.h       waiting for unpersisted data at shutdown
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -16,7 +19,7 @@
 
 struct executor_options {
 	struct budget *budget;
-	struct mounts *mounts;
+	struct open_mounts *mounts;
 	struct drafts *drafts; /* supply the bytes to upload */
 };
 
@@ -25,27 +28,29 @@ struct executor {
 	struct loop *loop;
 	struct cluster *cluster;
 	struct budget *budget;
-	struct mounts *mounts;
+	struct open_mounts *mounts;
 	struct drafts *drafts;
 
-	struct list carries;
+	struct list executions;
 	struct shares memory;
 
-	uint64_t permit, until_us; /* by loop_clock_us() */
+	/* The fencing lease: its number, and its expiry on loop_clock_us(). */
+	uint64_t permit, until_us;
 	struct timer renewal, expiry;
 	struct cluster_call ask;
 	bool asking;
-	bool advanced;     /* any step has, or has ended, since the last ask */
-	uint64_t asks;     /* for a permit, that were sent */
-	uint64_t asked_us; /* when the last one was */
+	/* Some operation has advanced or ended since the last renewal. */
+	bool advanced;
+	uint64_t asks;     /* number of lease requests sent */
+	uint64_t asked_us; /* when the last one was sent */
 };
 
 /* `executor` must be zeroed. */
-void persisting_open(struct executor *executor, struct worker_env *env,
-		     const struct executor_options *o);
-/* What is under way ends soon, and nothing more is begun. */
-void persisting_stop(struct executor *executor);
-void persisting_close(struct executor *executor);
+void executor_init(struct executor *executor, struct worker_env *env,
+		   const struct executor_options *o);
+/* Cancels the operations in progress, and starts no more. */
+void executor_stop(struct executor *executor);
+void executor_close(struct executor *executor);
 
 void serve_carry_out(struct executor *executor, struct rpc_call *call,
 		     const struct carry_out_request *req);

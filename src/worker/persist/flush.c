@@ -1,10 +1,14 @@
 /*
- * Calls `flush_worker` until nothing is pending.  A second pass takes what was
- * committed during the first; what comes later still is reported as left.
+ * Waits at shutdown until the data that only this worker has is persisted.
  *
- * It gives up early, after a fraction of its limit, if all attempts fail, if no
- * master answers, or if nothing makes progress.  The last wait grows with the
- * bytes that are left, as a storage is silent while it completes a large file.
+ * It repeats the `flush_worker` call until nothing is pending.  A second pass
+ * covers the files committed during the first; later ones are reported as
+ * remaining.
+ *
+ * It gives up after a fraction of its time limit if all attempts fail, if no
+ * master replies, or if there is no progress.  The last timeout grows with the
+ * remaining bytes, as a storage reports no progress while it completes a large
+ * file.
  */
 
 #include "worker/persist/flush.h"
@@ -25,14 +29,16 @@ enum {
 	RETRY_MS = 100,
 	PASSES = 2,
 
-	/* Fractions of the limit; with the default 3 s, 5 s and 10 s. */
+	/* Divisors of the time limit.  By default they give 3 s, 5 s and 10
+	 * s. */
 	FAILING_PART = 20,
 	MASTERLESS_PART = 12,
 	IDLE_PART = 6,
-	UNLIMITED_MS = 300000, /* what they are fractions of without a limit */
-	SILENT_BYTES_A_MS = 8 << 10,
+	UNLIMITED_MS = 300000, /* divided instead if there is no limit */
+	SILENT_BYTES_PER_MS = 8 << 10,
 
-	/* A worker without drafts loses little by not waiting for an answer. */
+	/* Timeout for a worker without drafts, which loses little by not
+	 * waiting. */
 	BRIEF_ANSWER_MS = 1500,
 };
 
@@ -44,13 +50,14 @@ struct flush {
 	bool calling;
 	struct timer tick, retry;
 	uint64_t begun_ms, since;
-	uint64_t answered_ms, hopeful_ms; /* when that was so last */
+	/* Time of the last reply, and of the last one without failures. */
+	uint64_t answered_ms, not_failing_ms;
 	unsigned passes;
-	bool waited;           /* for anything */
-	const char *cut_short; /* why it is to end now; or NULL */
+	bool waited;           /* Some reply has reported pending work. */
+	const char *cut_short; /* the reason to end now, or NULL */
 };
 
-static void flush_ask(struct flush *f);
+static void flush_send(struct flush *f);
 
 static uint64_t part_ms(const struct flush *f, unsigned part)
 {
@@ -71,23 +78,23 @@ static void flush_log(const struct flush *f)
 	const struct stop_status *s = &f->status;
 
 	if (!s->known && count_drafts(f))
-		log_warn("worker stops, and may have unpersisted data",
+		log_warn("worker is stopping and may have unpersisted data",
 			 "drafts=%" PRIu64 " why=\"%s\" fix=\"keep its "
 			 "directories and start it again\"",
 			 count_drafts(f), s->why);
 	else if (s->files || s->pending)
-		log_warn("worker stops with unpersisted data",
+		log_warn("worker is stopping with unpersisted data",
 			 "files=%" PRIu64 " bytes=%" PRIu64 " changes=%" PRIu64
 			 " why=\"%s\" fix=\"keep its directories and start it "
 			 "again\"",
 			 s->files, s->bytes, s->pending, s->why);
 	else if (s->known && count_drafts(f))
-		log_info("all that only this worker has is persisted",
+		log_info("all files held only by this worker are persisted",
 			 "ms=%" PRIu64,
 			 loop_now_ms(f->env->loop) - f->begun_ms);
 }
 
-/* `why` is used unless a master has told a better cause. */
+/* `why` is used unless the master has given a better reason. */
 static void flush_end(struct flush *f, const char *why)
 {
 	const struct flush_options o = f->o;
@@ -104,7 +111,7 @@ static void flush_end(struct flush *f, const char *why)
 
 static void on_retry(struct timer *t)
 {
-	flush_ask(container_of(t, struct flush, retry));
+	flush_send(container_of(t, struct flush, retry));
 }
 
 static void flush_unanswered(struct flush *f, int code)
@@ -117,11 +124,13 @@ static void flush_unanswered(struct flush *f, int code)
 		return;
 	}
 	snprintf(f->status.why, sizeof(f->status.why),
-		 "no master helps to persist: %.300s", f->call.err.msg);
+		 "no master is available to persist the files: %.300s",
+		 f->call.err.msg);
 	flush_end(f, "");
 }
 
-static void flush_take(struct flush *f, const struct flush_worker_reply *r)
+static void flush_apply_reply(struct flush *f,
+			      const struct flush_worker_reply *r)
 {
 	f->status = (struct stop_status){
 		.known = true,
@@ -136,9 +145,9 @@ static void flush_take(struct flush *f, const struct flush_worker_reply *r)
 	f->since = r->since;
 	f->answered_ms = loop_now_ms(f->env->loop);
 	if (!r->failing)
-		f->hopeful_ms = f->answered_ms;
+		f->not_failing_ms = f->answered_ms;
 	if (r->pending && !f->waited)
-		log_info("persisting before the stop",
+		log_info("persisting files before shutdown",
 			 "files=%" PRIu64 " bytes=%" PRIu64 " changes=%" PRIu64,
 			 r->files, r->bytes, r->pending);
 	f->waited |= r->pending != 0;
@@ -151,30 +160,32 @@ static void on_flushed(struct cluster_call *call, int code, const void *reply)
 
 	f->calling = false;
 	if (!code)
-		flush_take(f, r);
+		flush_apply_reply(f, r);
 	if (f->cut_short) {
 		flush_end(f, f->cut_short);
 	} else if (code) {
 		flush_unanswered(f, code);
 	} else if (!r->pending && r->files && ++f->passes < PASSES) {
 		f->since = 0;
-		flush_ask(f);
+		flush_send(f);
 	} else if (!r->pending) {
-		flush_end(f, !r->files ? ""
-				       : "the files are must_cache, lie in no "
-					 "mount, or are still being written");
+		flush_end(f, !r->files
+				     ? ""
+				     : "the files are must_cache, are outside "
+				       "any mount, or are still being written");
 	} else if (r->failing &&
-		   f->answered_ms >= f->hopeful_ms + part_ms(f, FAILING_PART)) {
-		flush_end(f, "each attempt fails");
+		   f->answered_ms >=
+			   f->not_failing_ms + part_ms(f, FAILING_PART)) {
+		flush_end(f, "every attempt to persist has failed");
 	} else if (r->idle_ms >=
-		   part_ms(f, IDLE_PART) + r->bytes / SILENT_BYTES_A_MS) {
+		   part_ms(f, IDLE_PART) + r->bytes / SILENT_BYTES_PER_MS) {
 		flush_end(f, "persisting makes no progress");
 	} else {
-		flush_ask(f);
+		flush_send(f);
 	}
 }
 
-static void flush_ask(struct flush *f)
+static void flush_send(struct flush *f)
 {
 	const struct flush_worker_request req = { f->env->id, f->o.all,
 						  f->since };
@@ -207,11 +218,11 @@ static void on_tick(struct timer *t)
 
 	loop_timer_start(f->env->loop, &f->tick, TICK_MS, on_tick);
 	f->o.status(f->o.owner, &f->status);
-	/* The first answer is due now, and says what is left. */
+	/* Wait briefly for the first reply, which reports what remains. */
 	if (loop_now_ms(f->env->loop) - f->begun_ms >= f->o.limit_ms &&
 	    (f->status.known ||
 	     loop_now_ms(f->env->loop) - f->begun_ms > BRIEF_ANSWER_MS))
-		cut_short(f, "the time for persisting is up");
+		cut_short(f, "the time limit for persisting has expired");
 }
 
 struct flush *flush_start(struct worker_env *env, const struct flush_options *o)
@@ -220,7 +231,8 @@ struct flush *flush_start(struct worker_env *env, const struct flush_options *o)
 
 	f->env = env;
 	f->o = *o;
-	f->begun_ms = f->answered_ms = f->hopeful_ms = loop_now_ms(env->loop);
+	f->begun_ms = f->answered_ms = f->not_failing_ms =
+		loop_now_ms(env->loop);
 	if (!o->limit_ms)
 		f->cut_short = "worker.stop-timeout is 0";
 	loop_timer_start(env->loop, &f->tick, TICK_MS, on_tick);
@@ -230,5 +242,5 @@ struct flush *flush_start(struct worker_env *env, const struct flush_options *o)
 
 void flush_cancel(struct flush *f)
 {
-	cut_short(f, "a second signal has ended the wait");
+	cut_short(f, "a second signal interrupted the wait");
 }

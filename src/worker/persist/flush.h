@@ -1,9 +1,9 @@
 /*
- * Before a worker stops, it waits until the storages have the files that no
- * other worker has.  The leader does the work (master/persist/flush.c), and the
- * worker serves as usual meanwhile.
+ * Delays the shutdown of a worker until the files that exist only on this
+ * worker have been persisted to their storage.  The leader schedules that work
+ * (master/persist/flush.c), and the worker serves as usual meanwhile.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -13,18 +13,19 @@
 struct flush;
 
 struct flush_options {
-	uint64_t limit_ms; /* UINT64_MAX: none */
-	bool all;          /* must_cache files too */
+	uint64_t limit_ms; /* UINT64_MAX: no limit */
+	bool all;          /* Persist must_cache files too. */
 	void *owner;
-	/* Every second, and at the end. */
+	/* Called every second, and at the end. */
 	void (*status)(void *owner, const struct stop_status *status);
-	/* Once, never before flush_start() returns.  The flush is freed. */
+	/* Called once, never before flush_start() returns.  The flush is
+	 * already freed. */
 	void (*done)(void *owner);
 };
 
-/* Ends when nothing is left, at the limit, or earlier if nothing can make
- * progress.  It logs what is left. */
+/* The flush ends when nothing is left, at the time limit, or earlier if no
+ * progress is possible.  It logs what remains unpersisted. */
 struct flush *flush_start(struct worker_env *env,
 			  const struct flush_options *o);
-/* Ends it within a second. */
+/* Ends the flush within a second. */
 void flush_cancel(struct flush *f);

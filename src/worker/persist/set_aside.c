@@ -1,11 +1,12 @@
 /*
- * Carries out PERSIST_OP_SET_ASIDE: gives objects that are about to be replaced
- * unseen the name NAME.conflict-ID.
+ * Renames objects in the storage to NAME.conflict-ID before they would be
+ * overwritten without ever having been seen in the namespace
+ * (PERSIST_OP_SET_ASIDE).
  *
- * Usually nothing is at the path, and one stat ends the step.  A file there is
- * moved.  If it is a directory, the source directory that is to be merged into
- * it is listed, and each of its names is treated in the same way.  That is
- * rare, so one request is made at a time.
+ * Usually the path does not exist, and one stat ends the operation.  A file at
+ * the path is renamed.  For a directory, the source directory that will be
+ * merged into it is listed, and each of its names is treated in the same way.
+ * That is rare, so requests are sent one at a time.
  */
 
 #include <errno.h>
@@ -19,33 +20,33 @@
 
 enum { PAGE = 1000, STEM_MAX = 255 - sizeof(".conflict-01234567") + 1 };
 
-/* A path that is to be replaced, and the directory that replaces it or NULL. */
+/* A path that will be replaced, and the directory that replaces it or NULL. */
 struct aside_pair {
 	struct list link;
 	char *target, *source;
-	char *token; /* where the listing of `source` goes on, or NULL */
+	char *token; /* continues the listing of `source`, or NULL */
 };
 
-struct aside {
-	struct carry_op op;
-	struct list pairs; /* the first is being worked on */
+struct set_aside {
+	struct storage_call op;
+	struct list pairs; /* a stack; the first is in progress */
 	char *new_path;
 	const char *paths[1];
 };
 
-static void aside_next(struct aside *a);
+static void aside_next(struct set_aside *a);
 
-static struct aside *aside_of(struct carry_op *op)
+static struct set_aside *aside_of(struct storage_call *op)
 {
-	return container_of(op, struct aside, op);
+	return container_of(op, struct set_aside, op);
 }
 
-static struct aside_pair *first_pair(const struct aside *a)
+static struct aside_pair *first_pair(const struct set_aside *a)
 {
 	return list_entry(a->pairs.next, struct aside_pair, link);
 }
 
-static void pair_push(struct aside *a, char *target, char *source)
+static void pair_push(struct set_aside *a, char *target, char *source)
 {
 	struct aside_pair *p = mem_alloc(sizeof(*p));
 
@@ -63,19 +64,19 @@ static void pair_free(struct aside_pair *p)
 	free(p);
 }
 
-static void aside_end(struct aside *a, int code)
+static void aside_end(struct set_aside *a, int code)
 {
-	carry_end(a->op.carry, code, a->op.err);
+	execution_end(a->op.exec, code, a->op.err);
 	while (!list_empty(&a->pairs))
 		pair_free(first_pair(a));
-	ufs_req_close(&a->op.look);
+	ufs_req_close(&a->op.query);
 	free(a->new_path);
 	free(a);
 }
 
-static void on_pair_done(struct carry_op *op, int code)
+static void on_pair_done(struct storage_call *op, int code)
 {
-	struct aside *a = aside_of(op);
+	struct set_aside *a = aside_of(op);
 
 	if (code && !mount_path_is_missing(code)) {
 		aside_end(a, code);
@@ -85,9 +86,9 @@ static void on_pair_done(struct carry_op *op, int code)
 	aside_next(a);
 }
 
-static void on_copied(struct carry_op *op, int code)
+static void on_copied(struct storage_call *op, int code)
 {
-	struct aside *a = aside_of(op);
+	struct set_aside *a = aside_of(op);
 
 	if (code) {
 		on_pair_done(op, code);
@@ -97,10 +98,10 @@ static void on_copied(struct carry_op *op, int code)
 	op->write = (struct ufs_write){ .paths = a->paths,
 					.n_paths = 1,
 					.stat.mode = S_IFREG };
-	carry_write(op, op->carry->ufs->ops->write->remove, on_pair_done);
+	storage_call_write(op, op->exec->ufs->ops->write->remove, on_pair_done);
 }
 
-/* A long name is cut at a character boundary to make room for the suffix. */
+/* A long name is truncated at a UTF-8 character boundary to fit the suffix. */
 static char *conflict_path(const char *path, uint64_t tag)
 {
 	const char *slash = strrchr(path, '/');
@@ -109,7 +110,8 @@ static char *conflict_path(const char *path, uint64_t tag)
 
 	while (len && (name[len] & 0xc0) == 0x80)
 		len--;
-	if (name[len]) /* names that differ only in the rest stay apart */
+	/* Keep names distinct that differ only in the truncated part. */
+	if (name[len])
 		for (const char *c = name + len; *c; c++)
 			tag = tag * 31 + (unsigned char)*c;
 	return mem_printf("%.*s.conflict-%08" PRIx32,
@@ -117,28 +119,28 @@ static char *conflict_path(const char *path, uint64_t tag)
 			  (uint32_t)tag);
 }
 
-static void move_file(struct aside *a)
+static void move_file(struct set_aside *a)
 {
-	const struct carry *c = a->op.carry;
-	const struct ufs_write_ops *ops = c->ufs->ops->write;
+	const struct execution *exec = a->op.exec;
+	const struct ufs_write_ops *ops = exec->ufs->ops->write;
 
 	free(a->new_path);
-	a->new_path = conflict_path(first_pair(a)->target, c->req->tag);
+	a->new_path = conflict_path(first_pair(a)->target, exec->req->tag);
 	a->op.write = (struct ufs_write){ .path = first_pair(a)->target,
 					  .to = a->new_path,
-					  .stat = a->op.look.stat,
-					  .tag = c->req->tag };
+					  .stat = a->op.query.stat,
+					  .tag = exec->req->tag };
 	a->op.write.stat.target = NULL;
 	if (ops->rename)
-		carry_write(&a->op, ops->rename, on_pair_done);
+		storage_call_write(&a->op, ops->rename, on_pair_done);
 	else
-		carry_write(&a->op, ops->copy, on_copied);
+		storage_call_write(&a->op, ops->copy, on_copied);
 }
 
-/* The entries of a page go before the rest of the listing. */
-static void on_listed(struct carry_op *op, int code)
+/* The entries of this page are processed before the listing continues. */
+static void on_listed(struct storage_call *op, int code)
 {
-	struct aside *a = aside_of(op);
+	struct set_aside *a = aside_of(op);
 	struct aside_pair *dir = first_pair(a);
 	const struct ufs_entry *e;
 
@@ -146,39 +148,39 @@ static void on_listed(struct carry_op *op, int code)
 		on_pair_done(op, code);
 		return;
 	}
-	for (size_t i = 0; i < op->look.n_entries; i++) {
-		e = &op->look.entries[i];
+	for (size_t i = 0; i < op->query.n_entries; i++) {
+		e = &op->query.entries[i];
 		pair_push(a, mem_printf("%s/%s", dir->target, e->name),
 			  S_ISDIR(e->stat.mode)
 				  ? mem_printf("%s/%s", dir->source, e->name)
 				  : NULL);
 	}
-	if (op->look.more) {
-		dir->token = op->look.token;
-		op->look.token = NULL;
+	if (op->query.more) {
+		dir->token = op->query.token;
+		op->query.token = NULL;
 	} else {
 		pair_free(dir);
 	}
 	aside_next(a);
 }
 
-static void list_source(struct aside *a)
+static void list_source(struct set_aside *a)
 {
 	struct aside_pair *p = first_pair(a);
 
-	ufs_req_close(&a->op.look);
-	a->op.look = (struct ufs_req){ .path = p->source,
-				       .token = p->token,
-				       .limit = PAGE };
+	ufs_req_close(&a->op.query);
+	a->op.query = (struct ufs_req){ .path = p->source,
+					.token = p->token,
+					.limit = PAGE };
 	p->token = NULL;
-	carry_look(&a->op, a->op.carry->ufs->ops->list, on_listed);
+	storage_call_query(&a->op, a->op.exec->ufs->ops->list, on_listed);
 }
 
-static void on_target(struct carry_op *op, int code)
+static void on_target(struct storage_call *op, int code)
 {
-	struct aside *a = aside_of(op);
+	struct set_aside *a = aside_of(op);
 
-	if (!code && !S_ISDIR(op->look.stat.mode))
+	if (!code && !S_ISDIR(op->query.stat.mode))
 		move_file(a);
 	else if (!code && first_pair(a)->source)
 		list_source(a);
@@ -186,25 +188,26 @@ static void on_target(struct carry_op *op, int code)
 		on_pair_done(op, code);
 }
 
-static void aside_next(struct aside *a)
+static void aside_next(struct set_aside *a)
 {
 	if (list_empty(&a->pairs)) {
 		aside_end(a, 0);
 	} else if (first_pair(a)->token) {
 		list_source(a);
 	} else {
-		ufs_req_close(&a->op.look);
-		a->op.look = (struct ufs_req){ .path = first_pair(a)->target };
-		carry_look(&a->op, a->op.carry->ufs->ops->stat, on_target);
+		ufs_req_close(&a->op.query);
+		a->op.query = (struct ufs_req){ .path = first_pair(a)->target };
+		storage_call_query(&a->op, a->op.exec->ufs->ops->stat,
+				   on_target);
 	}
 }
 
-void carry_aside(struct carry *c)
+void execute_set_aside(struct execution *exec)
 {
-	struct aside *a = mem_alloc(sizeof(*a));
+	struct set_aside *a = mem_alloc(sizeof(*a));
 
-	a->op.carry = c;
+	a->op.exec = exec;
 	list_init(&a->pairs);
-	pair_push(a, mem_str(c->path), *c->to ? mem_str(c->to) : NULL);
+	pair_push(a, mem_str(exec->path), *exec->to ? mem_str(exec->to) : NULL);
 	aside_next(a);
 }

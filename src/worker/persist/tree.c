@@ -1,15 +1,17 @@
 /*
- * Moves or removes a directory file by file.
+ * Moves or deletes a directory in the storage file by file, as object stores
+ * require.
  *
  * A pass lists the tree, several directories at a time, until it has a page of
- * files.  For a move these are copied side by side, and the leader journals the
- * versions of the copies; only then are those that were copied removed, in one
- * request.  So an attempt that ends anywhere leaves each file in one place at
- * least, and the next goes on with what is left.
+ * files.  For a move these are copied in parallel, and the leader journals the
+ * versions of the copies.  Only then are the copied originals deleted, in one
+ * request.  So an interrupted attempt leaves each file in at least one place,
+ * and the retry continues with the rest.
  *
- * Passes follow each other until one finds no file, since a file that changes
- * is not copied, and a listing may miss some while others go.  Last the
- * directories go, the deepest first; for a move the empty ones are made anew.
+ * Passes repeat until one finds no file, since a file that changes is not
+ * copied, and a listing may miss files while others are being deleted.  Finally
+ * the directories are deleted, deepest first.  A move recreates the empty ones
+ * at the target.
  */
 
 #include <errno.h>
@@ -26,22 +28,22 @@
 #include "worker/persist/execution.h"
 
 enum {
-	LISTS = 8,   /* requests at a time */
-	COPIES = 32, /* the same */
-	PAGE = 1000, /* paths of one request, and of one record */
+	LISTS = 8,   /* list requests in flight */
+	COPIES = 32, /* copy requests in flight */
+	PAGE = 1000, /* paths per request, and per journal record */
 	PAGE_BYTES = 256 << 10,
-	PASSES = 4, /* Then the step fails, and is tried again. */
-	/* The copy of a shorter file leaves nothing if its process dies. */
+	PASSES = 4, /* Then the operation fails, and is retried. */
+	/* Copying a smaller file leaves no parts behind if the process dies. */
 	PARTS_BYTES = 5 << 20,
 };
 
-/* A file or a directory that was found. */
+/* A file or directory found by a listing. */
 struct found_entry {
 	struct list link;
 	struct ufs_stat stat;
 	char *from, *to;
 	unsigned depth;
-	char *token; /* where the listing of a directory goes on, or NULL */
+	char *token; /* continues the listing of a directory, or NULL */
 	bool has_entries;
 	bool copied;
 	struct ufs_version was, version;
@@ -50,43 +52,43 @@ struct found_entry {
 enum tree_phase {
 	TREE_LISTS,
 	TREE_COPIES,
-	TREE_TELLS,
+	TREE_REPORTS,
 	TREE_REMOVES,
 	TREE_MAKES_DIRS,
 	TREE_REMOVES_DIRS,
 };
 
-struct tree {
-	struct carry *carry;
+struct tree_operation {
+	struct execution *exec;
 	bool moves;
 	enum tree_phase phase;
 	unsigned passes;
 	bool found_files; /* in this pass */
 
-	struct list unlisted; /* directories */
-	struct list dirs;     /* that were listed, by ascending depth */
-	struct list files;    /* that are in no page yet */
+	struct list unlisted; /* directories still to list */
+	struct list dirs;     /* listed directories, by ascending depth */
+	struct list files;    /* files that are not in a page yet */
 	size_t n_files;
 	struct found_entry *page[PAGE];
 	const char *paths[PAGE];
 	size_t n_page, begun;
 
-	unsigned requests; /* under way */
-	struct cluster_call tell;
+	unsigned requests; /* in flight */
+	struct cluster_call report;
 	struct err err; /* the first failure */
 };
 
-struct tree_op {
-	struct carry_op op;
-	struct tree *tree;
+struct tree_request {
+	struct storage_call op;
+	struct tree_operation *tree;
 	struct found_entry *entry;
 };
 
-static void tree_go_on(struct tree *t);
+static void tree_advance(struct tree_operation *t);
 
-static const struct ufs_write_ops *writing(const struct tree *t)
+static const struct ufs_write_ops *write_ops(const struct tree_operation *t)
 {
-	return t->carry->ufs->ops->write;
+	return t->exec->ufs->ops->write;
 }
 
 /* ---- entries and requests ---- */
@@ -114,46 +116,47 @@ static void entries_free(struct list *entries)
 		entry_free(e);
 }
 
-static void page_free(struct tree *t)
+static void page_free(struct tree_operation *t)
 {
 	while (t->n_page)
 		entry_free(t->page[--t->n_page]);
 	t->begun = 0;
 }
 
-static struct tree_op *request_new(struct tree *t, struct found_entry *e)
+static struct tree_request *request_new(struct tree_operation *t,
+					struct found_entry *e)
 {
-	struct tree_op *r = mem_alloc(sizeof(*r));
+	struct tree_request *r = mem_alloc(sizeof(*r));
 
-	r->op.carry = t->carry;
+	r->op.exec = t->exec;
 	r->tree = t;
 	r->entry = e;
 	t->requests++;
 	return r;
 }
 
-static void tree_fail(struct tree *t, int code, const struct err *err)
+static void tree_fail(struct tree_operation *t, int code, const struct err *err)
 {
 	if (code && !t->err.code)
 		err_set(&t->err, code, "%s",
 			err->code ? err->msg : err_text(code));
 }
 
-static void request_end(struct carry_op *op, int code)
+static void request_end(struct storage_call *op, int code)
 {
-	struct tree_op *r = container_of(op, struct tree_op, op);
-	struct tree *t = r->tree;
+	struct tree_request *r = container_of(op, struct tree_request, op);
+	struct tree_operation *t = r->tree;
 
 	tree_fail(t, code, op->err);
-	ufs_req_close(&op->look);
+	ufs_req_close(&op->query);
 	free(r);
 	t->requests--;
-	tree_go_on(t);
+	tree_advance(t);
 }
 
 /* ---- listing ---- */
 
-static void take_entry(struct tree *t, struct found_entry *dir,
+static void take_entry(struct tree_operation *t, struct found_entry *dir,
 		       const struct ufs_entry *found)
 {
 	struct found_entry *e = mem_alloc(sizeof(*e));
@@ -173,8 +176,8 @@ static void take_entry(struct tree *t, struct found_entry *dir,
 	t->found_files = true;
 }
 
-/* Directories are listed nearly by depth, so its place is near the end. */
-static void keep_dir(struct tree *t, struct found_entry *dir)
+/* Directories are listed roughly in order of depth, so search from the end. */
+static void keep_dir(struct tree_operation *t, struct found_entry *dir)
 {
 	struct list *before = t->dirs.prev;
 
@@ -184,27 +187,27 @@ static void keep_dir(struct tree *t, struct found_entry *dir)
 	list_push_front(before, &dir->link);
 }
 
-/* In a storage of keys the object of a spill stays where it was uploaded, until
- * its own step or its worker takes it away. */
-static bool is_spill_of_another(const struct carry_op *op, const char *name)
+/* In a storage without rename, a spilled object stays where it was uploaded
+ * until its own operation or its worker removes it. */
+static bool is_spill_of_another(const struct storage_call *op, const char *name)
 {
-	return !op->carry->ufs->ops->write->rename && ufs_is_spill(name);
+	return !op->exec->ufs->ops->write->rename && ufs_is_spill(name);
 }
 
-static void on_listed(struct carry_op *op, int code)
+static void on_listed(struct storage_call *op, int code)
 {
-	struct tree_op *r = container_of(op, struct tree_op, op);
+	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct found_entry *dir = r->entry;
 	size_t i;
 
-	for (i = 0; !code && i < op->look.n_entries; i++)
-		if (!is_spill_of_another(op, op->look.entries[i].name))
-			take_entry(r->tree, dir, &op->look.entries[i]);
+	for (i = 0; !code && i < op->query.n_entries; i++)
+		if (!is_spill_of_another(op, op->query.entries[i].name))
+			take_entry(r->tree, dir, &op->query.entries[i]);
 	if (code) {
 		entry_free(dir);
-	} else if (op->look.more) {
-		dir->token = op->look.token;
-		op->look.token = NULL;
+	} else if (op->query.more) {
+		dir->token = op->query.token;
+		op->query.token = NULL;
 		list_push_front(&r->tree->unlisted, &dir->link);
 	} else {
 		keep_dir(r->tree, dir);
@@ -212,34 +215,34 @@ static void on_listed(struct carry_op *op, int code)
 	request_end(op, mount_path_is_missing(code) ? 0 : code);
 }
 
-static void list_some(struct tree *t)
+static void list_some(struct tree_operation *t)
 {
 	struct found_entry *dir;
-	struct tree_op *r;
+	struct tree_request *r;
 
 	while (t->requests < LISTS && t->n_files < PAGE &&
 	       (dir = entry_pop(&t->unlisted))) {
 		r = request_new(t, dir);
-		r->op.look = (struct ufs_req){ .path = dir->from,
-					       .token = dir->token,
-					       .limit = PAGE };
+		r->op.query = (struct ufs_req){ .path = dir->from,
+						.token = dir->token,
+						.limit = PAGE };
 		dir->token = NULL;
-		carry_look(&r->op, t->carry->ufs->ops->list, on_listed);
+		storage_call_query(&r->op, t->exec->ufs->ops->list, on_listed);
 	}
 }
 
-static void begin_pass(struct tree *t)
+static void begin_pass(struct tree_operation *t)
 {
-	const struct carry *c = t->carry;
+	const struct execution *exec = t->exec;
 	struct found_entry *root = mem_alloc(sizeof(*root));
 
 	entries_free(&t->dirs);
-	root->from = mem_str(c->path);
-	root->to = mem_str(c->to);
-	root->stat = (struct ufs_stat){ .mode = c->req->mode,
-					.uid = c->req->uid,
-					.gid = c->req->gid,
-					.mtime_ns = c->req->mtime_ns };
+	root->from = mem_str(exec->path);
+	root->to = mem_str(exec->to);
+	root->stat = (struct ufs_stat){ .mode = exec->req->mode,
+					.uid = exec->req->uid,
+					.gid = exec->req->gid,
+					.mtime_ns = exec->req->mtime_ns };
 	list_push_back(&t->unlisted, &root->link);
 	t->passes++;
 	t->found_files = false;
@@ -248,7 +251,7 @@ static void begin_pass(struct tree *t)
 
 /* ---- a page of files ---- */
 
-static void page_of_files(struct tree *t)
+static void page_of_files(struct tree_operation *t)
 {
 	struct found_entry *e;
 	size_t bytes = 0;
@@ -261,8 +264,9 @@ static void page_of_files(struct tree *t)
 	}
 }
 
-/* Each file has temporary names of its own, the same in each attempt. */
-static void prepare_copy(struct tree_op *r)
+/* Each file gets its own temporary names, which are the same in every
+ * attempt. */
+static void prepare_copy(struct tree_request *r)
 {
 	const struct found_entry *e = r->entry;
 
@@ -271,73 +275,75 @@ static void prepare_copy(struct tree_op *r)
 		.to = e->to,
 		.stat = e->stat,
 		.tag = XXH3_64bits_withSeed(e->from, strlen(e->from),
-					    r->op.carry->req->tag),
+					    r->op.exec->req->tag),
 	};
 }
 
-/* One that has changed since it was listed is found by the next pass. */
-static void on_copied(struct carry_op *op, int code)
+/* A file that has changed since it was listed is found by the next pass. */
+static void on_copied(struct storage_call *op, int code)
 {
-	struct tree_op *r = container_of(op, struct tree_op, op);
+	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct found_entry *e = r->entry;
 
 	e->copied = !code;
 	e->version = op->write.version;
-	e->was = writing(r->tree)->rename ? op->write.was : e->stat.version;
+	e->was = write_ops(r->tree)->rename ? op->write.was : e->stat.version;
 	request_end(op, code == ERR_CHANGED || code == -ENOENT ? 0 : code);
 }
 
-static void copy_file(struct tree_op *r)
+static void copy_file(struct tree_request *r)
 {
-	const struct ufs_write_ops *ops = writing(r->tree);
+	const struct ufs_write_ops *ops = write_ops(r->tree);
 
 	prepare_copy(r);
-	carry_write(&r->op, ops->rename ? ops->rename : ops->copy, on_copied);
+	storage_call_write(&r->op, ops->rename ? ops->rename : ops->copy,
+			   on_copied);
 }
 
-static void on_discarded(struct carry_op *op, int code)
+static void on_discarded(struct storage_call *op, int code)
 {
 	if (code && persist_error_is_transient((uint32_t)err_errno(code)))
 		request_end(op, code);
 	else
-		copy_file(container_of(op, struct tree_op, op));
+		copy_file(container_of(op, struct tree_request, op));
 }
 
-static void copy_some(struct tree *t)
+static void copy_some(struct tree_operation *t)
 {
-	struct tree_op *r;
+	struct tree_request *r;
 
 	while (t->requests < COPIES && t->begun < t->n_page) {
 		r = request_new(t, t->page[t->begun++]);
-		if (!t->carry->req->again || writing(t)->rename ||
+		if (!t->exec->req->again || write_ops(t)->rename ||
 		    r->entry->stat.size < PARTS_BYTES) {
 			copy_file(r);
 			continue;
 		}
 		prepare_copy(r);
 		r->op.write.path = r->entry->to;
-		carry_write(&r->op, writing(t)->discard, on_discarded);
+		storage_call_write(&r->op, write_ops(t)->discard, on_discarded);
 	}
 }
 
-static void on_told(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_reported(struct cluster_call *call, int code,
+			const void *reply ATTR_UNUSED)
 {
-	struct tree *t = container_of(call, struct tree, tell);
+	struct tree_operation *t =
+		container_of(call, struct tree_operation, report);
 
-	t->carry->telling = NULL;
+	t->exec->reporting = NULL;
 	t->requests--;
 	tree_fail(t, code, &call->err);
-	tree_go_on(t);
+	tree_advance(t);
 }
 
-static void tell_copies(struct tree *t)
+static void report_copies(struct tree_operation *t)
 {
 	const struct cluster_how how = { .target = CLUSTER_MASTER };
 	schema_bytes *paths = mem_array((size_t)3 * PAGE, sizeof(*paths));
 	schema_bytes *were = paths + PAGE, *versions = were + PAGE;
-	struct carry *c = t->carry;
-	const size_t above = strlen(c->path) + 1;
+	struct execution *exec = t->exec;
+	const size_t above = strlen(exec->path) + 1;
 	const struct found_entry *e;
 	size_t i, n = 0;
 
@@ -352,28 +358,28 @@ static void tell_copies(struct tree *t)
 			(schema_bytes){ e->version.bytes, e->version.len };
 	}
 	const struct moved_request req = {
-		.worker = c->executor->env->id,
-		.permit = c->req->permit,
-		.step = c->req->step,
+		.worker = exec->executor->env->id,
+		.permit = exec->req->permit,
+		.step = exec->req->step,
 		.paths = { paths, n },
 		.were = { were, n },
 		.versions = { versions, n },
 	};
 	t->requests++;
-	c->telling = &t->tell;
-	cluster_ask(c->executor->cluster, &t->tell, &how,
-		    RPC_MASTER_METHOD(moved), &req, on_told);
+	exec->reporting = &t->report;
+	cluster_ask(exec->executor->cluster, &t->report, &how,
+		    RPC_MASTER_METHOD(moved), &req, on_reported);
 	free(paths);
 }
 
-static void remove_page(struct tree *t, uint32_t type)
+static void remove_page(struct tree_operation *t, uint32_t type)
 {
 	const bool all = !t->moves || S_ISDIR(type);
-	struct tree_op *r;
+	struct tree_request *r;
 	size_t i, n = 0;
 
 	for (i = 0; i < t->n_page; i++)
-		if (all || (t->page[i]->copied && !writing(t)->rename))
+		if (all || (t->page[i]->copied && !write_ops(t)->rename))
 			t->paths[n++] = t->page[i]->from;
 	if (!n)
 		return;
@@ -381,13 +387,14 @@ static void remove_page(struct tree *t, uint32_t type)
 	r->op.write = (struct ufs_write){ .paths = t->paths,
 					  .n_paths = n,
 					  .stat.mode = type };
-	carry_write(&r->op, writing(t)->remove, request_end);
+	storage_call_write(&r->op, write_ops(t)->remove, request_end);
 }
 
 /* ---- directories ---- */
 
-/* The deepest that are left, all of one depth. */
-static void page_of_dirs(struct tree *t)
+/* Fills the page with the deepest remaining directories, all of the same
+ * depth. */
+static void page_of_dirs(struct tree_operation *t)
 {
 	struct found_entry *e;
 
@@ -400,15 +407,15 @@ static void page_of_dirs(struct tree *t)
 	}
 }
 
-static void on_dir_made(struct carry_op *op, int code)
+static void on_dir_made(struct storage_call *op, int code)
 {
 	request_end(op, code == -EOPNOTSUPP ? 0 : code);
 }
 
-static void make_some(struct tree *t)
+static void make_some(struct tree_operation *t)
 {
 	struct found_entry *dir;
-	struct tree_op *r;
+	struct tree_request *r;
 
 	while (t->moves && t->requests < COPIES && t->begun < t->n_page) {
 		dir = t->page[t->begun++];
@@ -417,41 +424,42 @@ static void make_some(struct tree *t)
 		r = request_new(t, dir);
 		r->op.write = (struct ufs_write){ .path = dir->to,
 						  .stat = dir->stat };
-		carry_write(&r->op, writing(t)->make, on_dir_made);
+		storage_call_write(&r->op, write_ops(t)->make, on_dir_made);
 	}
 }
 
 /* ---- phases ---- */
 
-static void after_listing(struct tree *t)
+static void after_listing(struct tree_operation *t)
 {
 	if (t->n_files) {
 		page_of_files(t);
-		t->phase = t->moves ? TREE_COPIES : TREE_TELLS;
+		t->phase = t->moves ? TREE_COPIES : TREE_REPORTS;
 	} else if (!t->found_files) {
 		t->phase = TREE_REMOVES_DIRS;
 	} else if (t->passes < PASSES) {
 		begin_pass(t);
 	} else {
 		err_set(&t->err, -EAGAIN,
-			"files keep coming or changing below %s: end what "
-			"writes there",
-			t->carry->path);
+			"files keep appearing or changing under %s: stop the "
+			"programs that write there",
+			t->exec->path);
 	}
 }
 
-/* All that the phase wanted is done.  False: so is the step. */
-static bool next_phase(struct tree *t)
+/* The phase is complete: enters the next.  Returns false if the operation is
+ * complete. */
+static bool next_phase(struct tree_operation *t)
 {
 	switch (t->phase) {
 	case TREE_LISTS:
 		after_listing(t);
 		break;
 	case TREE_COPIES:
-		t->phase = TREE_TELLS;
-		tell_copies(t);
+		t->phase = TREE_REPORTS;
+		report_copies(t);
 		break;
-	case TREE_TELLS:
+	case TREE_REPORTS:
 		t->phase = TREE_REMOVES;
 		remove_page(t, S_IFREG);
 		break;
@@ -472,17 +480,17 @@ static bool next_phase(struct tree *t)
 	return true;
 }
 
-static void tree_end(struct tree *t)
+static void tree_end(struct tree_operation *t)
 {
 	page_free(t);
 	entries_free(&t->unlisted);
 	entries_free(&t->dirs);
 	entries_free(&t->files);
-	carry_end(t->carry, t->err.code, &t->err);
+	execution_end(t->exec, t->err.code, &t->err);
 	free(t);
 }
 
-static void tree_go_on(struct tree *t)
+static void tree_advance(struct tree_operation *t)
 {
 	while (!t->err.code) {
 		if (t->phase == TREE_LISTS)
@@ -498,15 +506,15 @@ static void tree_go_on(struct tree *t)
 		tree_end(t);
 }
 
-void carry_tree(struct carry *c)
+void execute_tree(struct execution *exec)
 {
-	struct tree *t = mem_alloc(sizeof(*t));
+	struct tree_operation *t = mem_alloc(sizeof(*t));
 
-	t->carry = c;
-	t->moves = c->req->kind == PERSIST_OP_MOVE;
+	t->exec = exec;
+	t->moves = exec->req->kind == PERSIST_OP_MOVE;
 	list_init(&t->unlisted);
 	list_init(&t->dirs);
 	list_init(&t->files);
 	begin_pass(t);
-	tree_go_on(t);
+	tree_advance(t);
 }

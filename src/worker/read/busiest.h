@@ -1,7 +1,8 @@
 /*
- * Which files are opened most.
+ * Records recent opens, so that the `busiest` call can list the most opened
+ * files.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -10,10 +11,10 @@
 
 struct reads;
 
-/* The last opens. */
+/* A ring buffer of the latest opens. */
 struct busiest {
-	struct recent_open *ring; /* NULL: none yet */
-	size_t next;              /* ever noted */
+	struct recent_open *ring; /* NULL before the first open */
+	size_t next;              /* number of opens ever recorded */
 };
 
 void busiest_note(struct reads *reads, uint64_t file);

@@ -70,7 +70,7 @@ static void free_held(struct reads *reads, struct held *h)
 	free(h);
 }
 
-void grants_lost(struct reads *reads, struct rpc_session *s)
+void grants_session_ended(struct reads *reads, struct rpc_session *s)
 {
 	struct held *h = map_remove(&reads->grants.sessions, key_of(s));
 
@@ -134,7 +134,7 @@ static void on_let_go(struct task *t)
 	free(l);
 }
 
-void grants_let_go(void *owner, const uint64_t *files, size_t n)
+void grants_recall(void *owner, const uint64_t *files, size_t n)
 {
 	struct reads *reads = owner;
 	struct let_go *l = mem_alloc(sizeof(*l) + n * sizeof(*files));

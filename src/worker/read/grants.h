@@ -1,8 +1,9 @@
 /*
- * Descriptors of cached files that clients hold.  A session holds a file or
- * not, however often it opened it, until it releases it or ends.
+ * Tracks grants: descriptors of cached files that were passed to local clients
+ * for short-circuit reads.  A session holds at most one grant per file, however
+ * often it opens the file, until it releases the grant or disconnects.
  *
- * On the worker's loop, but grants_let_go().
+ * Runs on the worker's loop, except grants_recall().
  */
 #pragma once
 
@@ -15,17 +16,18 @@
 struct rpc_session;
 struct reads;
 
-struct grants {
-	struct map sessions; /* of rpc_session: struct held */
+struct grant_table {
+	struct map sessions; /* maps an rpc_session to its struct held */
 };
 
-/* A descriptor for this session, the caller's, or a negative code; `check`: of
- * store_grant(), else of store_try_grant(). */
+/* Returns a descriptor, which the caller closes, or a negative error code.
+ * Uses store_grant() with `check`, and store_try_grant() otherwise. */
 int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 	       bool check);
-/* Whether the session held it. */
+/* Returns whether the session held a grant for the file. */
 bool grant_release(struct reads *reads, struct rpc_session *s, uint64_t file);
-void grants_lost(struct reads *reads, struct rpc_session *s);
-/* The store's: any thread. */
-void grants_let_go(void *owner, const uint64_t *files, size_t n);
+void grants_session_ended(struct reads *reads, struct rpc_session *s);
+/* Asks the clients to return these grants.  The store calls it from any
+ * thread. */
+void grants_recall(void *owner, const uint64_t *files, size_t n);
 void grants_close(struct reads *reads);

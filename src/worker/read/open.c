@@ -1,14 +1,15 @@
 /*
- * Answers the call `open`: the length of a file, and its descriptor where all
- * of it is here and the caller can have one.
+ * Serves the `open` call, which returns the length of a file, and its
+ * descriptor if the file is fully cached and the client is local.  Also serves
+ * `release`, with which clients return descriptors and report their open files.
  *
- * Of a file of which nothing is here the master tells the length, and with it
- * what the read that follows needs to know.  One that is here is answered at
- * once, but that a small one is compared with its checksums first, if that was
- * not done since the start.
+ * If nothing of the file is cached, the master supplies the length, along with
+ * the metadata that the following read needs.  A cached file is answered at
+ * once, except that a small one is verified against its checksums first, once
+ * per run of the worker.
  *
- * What can fail: the master, whose error is told; the comparison, and then the
- * file is opened without a descriptor.
+ * Failures: an error of the master becomes the reply.  If verification fails,
+ * the file is opened without a descriptor.
  */
 
 #include <errno.h>
@@ -26,23 +27,24 @@
 /* ---- a file of which nothing is here ---- */
 
 /* A call of open that waits for what the master knows of the file. */
-struct opener {
+struct open_call {
 	struct reads *reads;
 	struct rpc_call *call;
 	struct file *file;
 	struct file_wait info;
 };
 
-static void answer_unknown(struct opener *o, int code, const struct err *err)
+static void answer_unknown(struct open_call *o, int code, const struct err *err)
 {
 	const struct block_id first = { .file = o->file->id };
 	struct reads *reads = o->reads;
-	uint32_t copies[COPIES_MAX];
+	uint32_t copies[PLAN_REPLICAS_MAX];
 	const struct open_reply reply = {
 		.length = o->file->length,
 		.complete = o->file->length == 0,
-		.copies = { copies, passing_copies(reads->replicator, first,
-						   o->call, copies) },
+		.copies = { copies,
+			    broadcast_recommend_workers(reads->replicas, first,
+							o->call, copies) },
 	};
 
 	/* An empty file lacks nothing, which is how clients count it too. */
@@ -64,12 +66,12 @@ static void answer_unknown(struct opener *o, int code, const struct err *err)
 
 static void on_info(struct file_wait *wait, int code, const struct err *err)
 {
-	answer_unknown(container_of(wait, struct opener, info), code, err);
+	answer_unknown(container_of(wait, struct open_call, info), code, err);
 }
 
 static void on_open_cancel(void *owner)
 {
-	struct opener *o = owner;
+	struct open_call *o = owner;
 	struct err err = { 0 };
 
 	list_remove(&o->info.link);
@@ -81,7 +83,7 @@ static void on_open_cancel(void *owner)
 static void open_unknown(struct reads *reads, struct rpc_call *call,
 			 uint64_t id)
 {
-	struct opener *o = mem_alloc(sizeof(*o));
+	struct open_call *o = mem_alloc(sizeof(*o));
 
 	o->reads = reads;
 	o->call = call;
@@ -89,7 +91,7 @@ static void open_unknown(struct reads *reads, struct rpc_call *call,
 	o->info.done = on_info;
 	list_init(&o->info.link);
 	env_hold(reads->env);
-	if (file_ask_info(o->file, &o->info))
+	if (file_await_info(o->file, &o->info))
 		answer_unknown(o, 0, NULL);
 	else
 		rpc_call_on_cancel(call, on_open_cancel, o);
@@ -177,12 +179,13 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 {
 	const bool small = st->size <= CHECK_MAX;
 	const struct block_id first = { .file = req->id };
-	uint32_t copies[COPIES_MAX];
+	uint32_t copies[PLAN_REPLICAS_MAX];
 	struct open_reply reply = {
 		.length = st->size,
 		.complete = st->complete,
-		.copies = { copies, passing_copies(reads->replicator, first,
-						   call, copies) },
+		.copies = { copies,
+			    broadcast_recommend_workers(reads->replicas, first,
+							call, copies) },
 	};
 	int fd = -1;
 
@@ -222,12 +225,12 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		return;
 	}
 	store_touch(reads->store, req->id);
-	in_use_opened(reads->fetcher, req->id);
+	in_use_note_open(reads->fetcher, req->id);
 	history_note_open(reads->fetcher, req->id, st.complete, st.present > 0);
 	throttle_note_reader(reads->loads, THROTTLE_READ_MS);
 	busiest_note(reads, req->id);
 	scans_note_use(reads->fetcher, req->id);
-	copies_note_open(reads->replicator, req->id);
+	hot_replicas_note_open(reads->replicas, req->id);
 	if (rv == 0) {
 		open_here(reads, call, req, &st);
 		return;
@@ -253,15 +256,15 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
 		store_touch(reads->store, req->opened.at[i]);
-		in_use_opened(reads->fetcher, req->opened.at[i]);
+		in_use_note_open(reads->fetcher, req->opened.at[i]);
 		busiest_note(reads, req->opened.at[i]);
 		scans_note_use(reads->fetcher, req->opened.at[i]);
-		copies_note_open(reads->replicator, req->opened.at[i]);
+		hot_replicas_note_open(reads->replicas, req->opened.at[i]);
 	}
 	for (i = 0; i < req->in_use.n; i++) {
-		in_use_open(reads->fetcher, req->in_use.at[i]);
+		in_use_renew(reads->fetcher, req->in_use.at[i]);
 		scans_note_use(reads->fetcher, req->in_use.at[i]);
-		copies_note_open(reads->replicator, req->in_use.at[i]);
+		hot_replicas_note_open(reads->replicas, req->in_use.at[i]);
 	}
 	rpc_reply(call, &reply);
 }

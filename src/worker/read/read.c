@@ -1,23 +1,21 @@
 /*
- * Answers the call `read`: bytes of one version of a file.
+ * Serves the `read` call: a byte range of one version of a file.
  *
- * When all goes well: what the store has is offered to the connection, and
- * whoever sends for that checks it and sends it from its file.  What is short,
- * or not in the page cache, is read or borrowed from the store first.
- * For the rest it is learned what the file is, and who the workers are; then
- * all missing ranges are fetched side by side (fetches.c), and the reader waits
- * for each in order.  He is answered out of the buffer that a fetch fills,
- * before the fetch has ended; what comes from several places is put together in
- * a buffer of his own.
+ * A cached range is offered to the connection, whose sending thread verifies it
+ * and sends it from the store's file.  A range that is short, or not in the
+ * page cache, is first read or borrowed from the store.  Otherwise the file's
+ * metadata and the set of workers are looked up, and all missing ranges are
+ * fetched in parallel (fetch/fetches.c).  The reply is sent from the fetch's
+ * buffer before the fetch ends.  Bytes from several places are assembled in a
+ * buffer of the call's own.
  *
- * What can fail:
- *	the store       damaged bytes are gone from it, and fetched like others;
- *			what it has and cannot read is fetched beside it
- *	the master      does not know the file, or is away: its error is told
- *	the fetch       its error is told
- *	the epoch       the caller knows other workers than we do: he is told to
- *			ask the one that is the home now
- *	the caller      may cancel at any time; fetches go on
+ * Failures:
+ *	the store   damaged or unreadable bytes are fetched again
+ *	the master  is unreachable or does not know the file: error reply
+ *	a fetch     its error becomes the reply
+ *	the epoch   the caller's set of workers is outdated: it is told to
+ *	            retry at the current home
+ *	the caller  may cancel at any time; fetches continue
  */
 
 #include <errno.h>
@@ -42,7 +40,8 @@
 
 #define MAX_SUMS 32 /* with one answer */
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
-_Static_assert(READ_SUM_BYTES == STORE_PAGE, "checksums travel as they are");
+_Static_assert(READ_SUM_BYTES == STORE_PAGE,
+	       "the store's checksums are sent unchanged");
 
 enum reader_state {
 	READER_WAITS,     /* for room, a file, the workers or a fetch */
@@ -51,7 +50,7 @@ enum reader_state {
 };
 
 /* One call of read, until its bytes have left. */
-struct reader {
+struct read_call {
 	struct reads *reads;
 	struct rpc_call *call;
 	uint64_t caller; /* the same for all connections of a client */
@@ -75,7 +74,7 @@ struct reader {
 	bool skip_store;   /* it has bytes that it cannot read now */
 	bool offered;      /* That is tried once. */
 	bool skip_loan;    /* it could not lend its file */
-	bool looked_ahead; /* read_ahead() has been told of it. */
+	bool looked_ahead; /* readahead_continue() has been told of it. */
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
 
@@ -101,21 +100,21 @@ struct reader {
 /* The way of a call, in this order. */
 static void on_admitted(struct yield_wait *wait);
 static void begin_readers(struct reads *reads);
-static void reader_step(struct reader *r);
-static bool reader_offer(struct reader *r);
+static void reader_step(struct read_call *r);
+static bool reader_offer(struct read_call *r);
 static void on_lent(struct store_req *req, ssize_t n);
 static void on_read(struct store_req *req, ssize_t n);
 static void on_info(struct file_wait *wait, int code, const struct err *err);
 static void on_set(struct peer_set_wait *wait, int code, const struct err *err);
 static void on_fetched(struct fetch_wait *wait, int code,
 		       const struct err *err);
-static void reader_answer(struct reader *r, const char *bytes);
-static void reader_fail(struct reader *r, int code, const struct err *err);
+static void reader_answer(struct read_call *r, const char *bytes);
+static void reader_fail(struct read_call *r, int code, const struct err *err);
 static void reader_end(void *owner);
 
 static void on_cancel(void *owner)
 {
-	struct reader *r = owner;
+	struct read_call *r = owner;
 
 	if (r->state != READER_WAITS) {
 		r->state = READER_CANCELLED;
@@ -129,7 +128,7 @@ static void on_cancel(void *owner)
 	reader_fail(r, -ECANCELED, NULL);
 }
 
-static struct block_id reader_block(const struct reader *r)
+static struct block_id reader_block(const struct read_call *r)
 {
 	const uint64_t size = r->reads->env->block_size;
 
@@ -143,16 +142,18 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 		const struct read_request *req)
 {
 	struct read_reply reply = { 0 };
-	struct reader *r;
+	struct read_call *r;
 
 	if (req->len > MAX_READ || req->offset > INT64_MAX) {
-		rpc_fail(call, -EINVAL, "read of %" PRIu32 " bytes at %" PRIu64,
+		rpc_fail(call, -EINVAL,
+			 "invalid read of %" PRIu32 " bytes at %" PRIu64,
 			 req->len, req->offset);
 		return;
 	}
 	if (req->asker) {
-		reply.ask = passing_last(reads->replicator, req->id,
-					 req->offset, req->range, req->asker);
+		reply.ask = broadcast_join_chain(reads->replicas, req->id,
+						 req->offset, req->range,
+						 req->asker);
 		if (reply.ask) {
 			rpc_reply(call, &reply);
 			return;
@@ -172,7 +173,8 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->instead_of = req->instead_of;
 	r->ahead = !req->peer && !req->instead_of;
 	if (!r->peer)
-		r->run = read_follows(reads->fetcher, r->id, r->offset, r->len);
+		r->run = readahead_note_read(reads->fetcher, r->id, r->offset,
+					     r->len);
 	list_init(&r->link);
 	list_init(&r->admitted.link);
 	list_init(&r->info.link);
@@ -182,7 +184,7 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	rpc_call_on_cancel(call, on_cancel, r);
 	if (!r->peer) {
 		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
-		copies_note_read(reads->replicator, reader_block(r), call);
+		hot_replicas_note_read(reads->replicas, reader_block(r), call);
 		r->yields = !rpc_call_peer(call)->local;
 	} else if (rpc_call_peer(call)->role == RPC_WORKER) {
 		r->ends_yield = req->range <= req->len;
@@ -195,7 +197,7 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 
 static void on_admitted(struct yield_wait *wait)
 {
-	struct reader *r = container_of(wait, struct reader, admitted);
+	struct read_call *r = container_of(wait, struct read_call, admitted);
 
 	list_push_back(&r->reads->waiting, &r->link);
 	begin_readers(r->reads);
@@ -205,13 +207,13 @@ static void on_admitted(struct yield_wait *wait)
  * that needs more than there is waits until nothing else is read. */
 static void begin_readers(struct reads *reads)
 {
-	struct reader *r;
+	struct read_call *r;
 
 	if (reads->starting) /* by who has called us */
 		return;
 	reads->starting = true;
 	while (!list_empty(&reads->waiting)) {
-		r = list_entry(reads->waiting.next, struct reader, link);
+		r = list_entry(reads->waiting.next, struct read_call, link);
 		if (reads->bytes && reads->bytes + r->len > MAX_READING)
 			break;
 		list_remove(&r->link);
@@ -223,7 +225,7 @@ static void begin_readers(struct reads *reads)
 }
 
 /* He may have to wait for long, so others begin.  He may be gone afterwards. */
-static void reader_stand_aside(struct reader *r)
+static void reader_stand_aside(struct read_call *r)
 {
 	r->reads->bytes -= r->bytes;
 	r->bytes = 0;
@@ -240,7 +242,7 @@ enum party {
 			   */
 };
 
-static bool is_stored(const struct reader *r)
+static bool is_stored(const struct read_call *r)
 {
 	struct store_file_state st;
 
@@ -252,11 +254,11 @@ static bool is_stored(const struct reader *r)
 
 static void on_buffer(struct read_buffer *b)
 {
-	reader_step(container_of(b, struct reader, buf));
+	reader_step(container_of(b, struct read_call, buf));
 }
 
 /* Whether he has it now; else he waits for it. */
-static bool reader_take_buffer(struct reader *r, bool all_here)
+static bool reader_take_buffer(struct read_call *r, bool all_here)
 {
 	enum party party = PARTY_CALLER;
 	const struct file *f;
@@ -281,7 +283,7 @@ static bool reader_take_buffer(struct reader *r, bool all_here)
 /* ---- from the store ---- */
 
 /* Whether there is more to do at once. */
-static bool read_stored(struct reader *r)
+static bool read_stored(struct read_call *r)
 {
 	struct store *s = r->reads->store;
 	ssize_t n;
@@ -316,7 +318,7 @@ static bool read_stored(struct reader *r)
 
 static void on_lent(struct store_req *req, ssize_t n)
 {
-	struct reader *r = container_of(req, struct reader, store);
+	struct read_call *r = container_of(req, struct read_call, store);
 
 	if (n >= 0) {
 		/* Of a call that was cancelled nothing is sent. */
@@ -333,7 +335,7 @@ static void on_lent(struct store_req *req, ssize_t n)
 
 static void on_read(struct store_req *req, ssize_t n)
 {
-	struct reader *r = container_of(req, struct reader, store);
+	struct read_call *r = container_of(req, struct read_call, store);
 
 	if (r->state == READER_CANCELLED) {
 		reader_fail(r, -ECANCELED, NULL);
@@ -351,7 +353,7 @@ static void on_read(struct store_req *req, ssize_t n)
 /* ---- from fetches ---- */
 
 /* Whether we may fetch for this call; else it waits or has failed. */
-static bool may_fetch(struct reader *r)
+static bool may_fetch(struct read_call *r)
 {
 	const uint64_t ours = r->reads->cluster->set.live.epoch;
 	struct err err;
@@ -373,8 +375,8 @@ static bool may_fetch(struct reader *r)
 	}
 	if (r->epoch && r->epoch < ours) {
 		err_set(&err, ERR_WRONG_EPOCH,
-			"the workers are those of epoch %" PRIu64
-			" by now, not %" PRIu64,
+			"the set of workers has changed: its epoch is %" PRIu64
+			", not %" PRIu64,
 			ours, r->epoch);
 		reader_fail(r, err.code, &err);
 		return false;
@@ -383,7 +385,7 @@ static bool may_fetch(struct reader *r)
 }
 
 /* Takes what has come, or waits for it; whether there is more to do at once. */
-static bool read_fetch(struct reader *r, struct fetch *fetch)
+static bool read_fetch(struct read_call *r, struct fetch *fetch)
 {
 	const uint64_t at = r->offset + r->done, all = r->offset + r->len;
 	const uint64_t end = all < fetch->end ? all : fetch->end;
@@ -405,7 +407,7 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 	r->unsettled |= fetch->unsettled;
 	if (fetch->source > r->source)
 		r->source = fetch->source;
-	if (r->done == 0 && end == all && budget_send(fetch)) {
+	if (r->done == 0 && end == all && fetch_send_begin(fetch)) {
 		fetch->use.bytes += end - at;
 		r->sending = fetch;
 		reader_answer(r, bytes);
@@ -419,16 +421,16 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 	return true;
 }
 
-static void reader_look_ahead(struct reader *r)
+static void reader_look_ahead(struct read_call *r)
 {
 	if (r->ahead)
-		read_ahead(r->reads->fetcher, r->id, r->offset, r->len, r->run,
-			   !r->looked_ahead);
+		readahead_continue(r->reads->fetcher, r->id, r->offset, r->len,
+				   r->run, !r->looked_ahead);
 	r->looked_ahead = true;
 }
 
 /* What the store does not have; whether there is more to do at once. */
-static bool read_missing(struct reader *r)
+static bool read_missing(struct read_call *r)
 {
 	struct file *f = r->file;
 	struct fetch *fetch;
@@ -443,7 +445,7 @@ static bool read_missing(struct reader *r)
 	if (!f) {
 		f = r->file = file_get(r->reads->fetcher, r->id);
 		r->info.done = on_info;
-		if (!file_ask_info(f, &r->info))
+		if (!file_await_info(f, &r->info))
 			return false;
 	}
 	/* The file may end before what was asked for. */
@@ -466,7 +468,7 @@ static bool read_missing(struct reader *r)
 			return false;
 		end = r->skip_store ? r->offset + r->len
 		      : r->passes   ? (r->offset / FETCH_UNIT + 1) * FETCH_UNIT
-				    : read_until(f, r->offset, r->len, r->run);
+				  : readahead_end(f, r->offset, r->len, r->run);
 		fetch_missing(f, r->offset + r->done, end, r->instead_of,
 			      r->skip_store);
 	}
@@ -478,7 +480,7 @@ static bool read_missing(struct reader *r)
 
 static void on_info(struct file_wait *wait, int code, const struct err *err)
 {
-	struct reader *r = container_of(wait, struct reader, info);
+	struct read_call *r = container_of(wait, struct read_call, info);
 
 	if (code)
 		reader_fail(r, code, err);
@@ -489,12 +491,12 @@ static void on_info(struct file_wait *wait, int code, const struct err *err)
 static void on_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
 		   const struct err *err ATTR_UNUSED)
 {
-	reader_step(container_of(wait, struct reader, set));
+	reader_step(container_of(wait, struct read_call, set));
 }
 
 static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 {
-	struct reader *r = container_of(wait, struct reader, fetched);
+	struct read_call *r = container_of(wait, struct read_call, fetched);
 
 	if (code)
 		reader_fail(r, code, err);
@@ -505,7 +507,7 @@ static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 /* ---- the answer ---- */
 
 /* Goes on until the call is answered, or has to wait. */
-static void reader_step(struct reader *r)
+static void reader_step(struct read_call *r)
 {
 	struct fetch *held;
 	bool more = true;
@@ -528,7 +530,7 @@ static void reader_step(struct reader *r)
 	}
 }
 
-static void count_answer(const struct reader *r)
+static void count_answer(const struct read_call *r)
 {
 	static const enum metric counts[][2] = {
 		[SOURCE_LOCAL] = { METRIC_reads_local, METRIC_bytes_local },
@@ -540,7 +542,7 @@ static void count_answer(const struct reader *r)
 	metric_add(counts[r->source][1], r->len);
 }
 
-static bool is_rest_cached(const struct reader *r)
+static bool is_rest_cached(const struct read_call *r)
 {
 	const uint64_t block = r->reads->env->block_size;
 	struct store_file_state st;
@@ -555,17 +557,17 @@ static bool is_rest_cached(const struct reader *r)
 }
 
 /* What goes with the bytes, which are about to leave. */
-static struct read_reply begin_answer(struct reader *r,
-				      uint32_t copies[COPIES_MAX])
+static struct read_reply begin_answer(struct read_call *r,
+				      uint32_t copies[PLAN_REPLICAS_MAX])
 {
 	const struct read_reply reply = {
 		.source = r->source,
-		.copies = { copies,
-			    r->peer ? 0
-				    : passing_copies(r->reads->replicator,
-						     reader_block(r), r->call,
-						     copies) },
-		.waits = r->reads->replicator->reads,
+		.copies = { copies, r->peer ? 0
+					    : broadcast_recommend_workers(
+						      r->reads->replicas,
+						      reader_block(r), r->call,
+						      copies) },
+		.waits = r->reads->replicas->reads,
 		.unsettled = r->unsettled,
 		.rest_cached = is_rest_cached(r),
 	};
@@ -578,7 +580,7 @@ static struct read_reply begin_answer(struct reader *r,
 /* On the thread that sends. */
 static int on_offer_taken(struct rpc_offer *offer)
 {
-	struct reader *r = container_of(offer, struct reader, offer);
+	struct read_call *r = container_of(offer, struct read_call, offer);
 
 	if (store_try_lend(r->reads->store, &r->store, &r->loan) < 0)
 		return -1;
@@ -589,7 +591,7 @@ static int on_offer_taken(struct rpc_offer *offer)
 
 static void on_offer_done(struct rpc_offer *offer, int code)
 {
-	struct reader *r = container_of(offer, struct reader, offer);
+	struct read_call *r = container_of(offer, struct read_call, offer);
 
 	if (code != -EAGAIN) {
 		if (code && r->lent && code != -ECONNRESET)
@@ -605,9 +607,9 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 }
 
 /* Whether the bytes of `store` were offered. */
-static bool reader_offer(struct reader *r)
+static bool reader_offer(struct read_call *r)
 {
-	uint32_t copies[COPIES_MAX], sums[MAX_SUMS];
+	uint32_t copies[PLAN_REPLICAS_MAX], sums[MAX_SUMS];
 	struct read_reply reply;
 
 	if (r->offered || r->done || r->len < OFFER_LEAST ||
@@ -632,9 +634,9 @@ static bool reader_offer(struct reader *r)
 	return true;
 }
 
-static void reader_answer(struct reader *r, const char *bytes)
+static void reader_answer(struct read_call *r, const char *bytes)
 {
-	uint32_t copies[COPIES_MAX];
+	uint32_t copies[PLAN_REPLICAS_MAX];
 	const struct read_reply reply = begin_answer(r, copies);
 
 	count_answer(r);
@@ -645,7 +647,7 @@ static void reader_answer(struct reader *r, const char *bytes)
 		rpc_reply_data(r->call, &reply, bytes, r->len, reader_end, r);
 }
 
-static void reader_fail(struct reader *r, int code, const struct err *err)
+static void reader_fail(struct read_call *r, int code, const struct err *err)
 {
 	if (err && err->msg[0])
 		rpc_fail_err(r->call, code, err);
@@ -657,21 +659,21 @@ static void reader_fail(struct reader *r, int code, const struct err *err)
 /* The bytes have left, or none will be sent. */
 static void reader_end(void *owner)
 {
-	struct reader *r = owner;
+	struct read_call *r = owner;
 	struct reads *reads = r->reads;
 
 	reads->bytes -= r->bytes;
 	if (!r->peer)
-		copies_note_read_end(reads->replicator);
+		hot_replicas_note_read_end(reads->replicas);
 	if (r->yields && r->answered_ms)
-		yield_note_answer(&reads->yield, r->id,
-				  loop_now_ms(reads->loop) - r->answered_ms);
+		yield_note_reply(&reads->yield, r->id,
+				 loop_now_ms(reads->loop) - r->answered_ms);
 	if (r->ends_yield)
 		yield_end(&reads->yield, r->id);
 	if (r->lent)
 		store_return(&r->loan);
 	if (r->sending)
-		budget_sent(r->sending);
+		fetch_send_end(r->sending);
 	if (r->file)
 		file_put(r->file);
 	read_buffer_close(reads->budget, &r->buf);

@@ -12,7 +12,7 @@ void reads_init(struct reads *reads, struct worker_env *env,
 	reads->budget = o->budget;
 	reads->fetcher = o->fetcher;
 	reads->loads = o->loads;
-	reads->replicator = o->replicator;
+	reads->replicas = o->replicas;
 	list_init(&reads->waiting);
 	yield_init(&reads->yield, reads->loop);
 }

@@ -17,13 +17,13 @@
 #include "worker/read/busiest.h"
 #include "worker/read/grants.h"
 #include "worker/read/yield.h"
-#include "worker/replicas/replicator.h"
+#include "worker/replicas/hot_replicas.h"
 
 struct reads_options {
 	struct budget *budget;
 	struct fetcher *fetcher;
 	struct loads *loads;           /* slowed down while clients read */
-	struct replicator *replicator; /* counts the uses of each block */
+	struct hot_replicas *replicas; /* counts the uses of each block */
 };
 
 struct reads {
@@ -34,12 +34,12 @@ struct reads {
 	struct budget *budget;
 	struct fetcher *fetcher;
 	struct loads *loads;
-	struct replicator *replicator;
+	struct hot_replicas *replicas;
 
 	uint64_t bytes;      /* requested by the `read` calls in progress */
 	struct list waiting; /* calls that would exceed the limit on `bytes` */
 	bool starting;       /* A caller up the stack is starting them. */
-	struct grants grants;
+	struct grant_table grants;
 	struct busiest busiest;
 	struct yield yield;
 };

@@ -1,6 +1,11 @@
+/*
+ * Implements yield.h: pauses readers so that a replica can cross a saturated
+ * link.
+ */
+
 #include "worker/read/yield.h"
 
-#define RECENT_MS 10000 /* for which a slow answer counts */
+#define RECENT_MS 10000 /* how long a slow reply is remembered */
 
 void yield_init(struct yield *y, struct loop *loop)
 {
@@ -14,22 +19,22 @@ void yield_stop(struct yield *y)
 	loop_timer_stop(&y->end);
 }
 
-/* 0: no answer for the file has been slow lately. */
+/* Returns 0 if no reply for the file has been slow recently. */
 static uint64_t slowest_ms(const struct yield *y, uint64_t file)
 {
-	const struct slow_answer *s = &y->slow[file % YIELD_SLOTS];
+	const struct slow_reply *s = &y->slow[file % YIELD_SLOTS];
 
 	if (s->file != file || loop_now_ms(y->loop) >= s->at_ms + RECENT_MS)
 		return 0;
 	return s->took_ms;
 }
 
-void yield_note_answer(struct yield *y, uint64_t file, uint64_t took_ms)
+void yield_note_reply(struct yield *y, uint64_t file, uint64_t took_ms)
 {
-	if (took_ms > YIELD_MOST_MS / YIELD_ANSWERS)
-		took_ms = YIELD_MOST_MS / YIELD_ANSWERS;
-	if (took_ms >= YIELD_LEAST_MS && took_ms >= slowest_ms(y, file))
-		y->slow[file % YIELD_SLOTS] = (struct slow_answer){
+	if (took_ms > YIELD_MAX_MS / YIELD_REPLIES)
+		took_ms = YIELD_MAX_MS / YIELD_REPLIES;
+	if (took_ms >= YIELD_MIN_MS && took_ms >= slowest_ms(y, file))
+		y->slow[file % YIELD_SLOTS] = (struct slow_reply){
 			.file = file,
 			.took_ms = took_ms,
 			.at_ms = loop_now_ms(y->loop),
@@ -59,7 +64,7 @@ void yield_begin(struct yield *y, uint64_t file)
 		return;
 	y->file = file;
 	y->begun_ms = now_ms;
-	loop_timer_start(y->loop, &y->end, YIELD_ANSWERS * ms, on_pause_over);
+	loop_timer_start(y->loop, &y->end, YIELD_REPLIES * ms, on_pause_over);
 }
 
 void yield_end(struct yield *y, uint64_t file)

@@ -1,56 +1,59 @@
 /*
- * On a full link, clients that read a file yield to a worker that copies it.
+ * Pauses clients' reads of a file while another worker replicates it over a
+ * saturated network link.
  *
- * A copy is made because the link of its holder is full, and has to cross that
- * link.  TCP gives a connection that joins a full queue far less than an equal
- * share, a fortieth beside eight readers.  So when a worker asks for a file
- * whose answers are slow to leave, new reads of it by other hosts pause, and
- * the queue drains.
+ * A replica is made because the holder's link is saturated, but must cross that
+ * same link.  TCP gives a connection that joins a full queue far less than a
+ * fair share: about 1/40 next to eight readers.  So when a worker requests a
+ * file whose replies are slow to send, new reads of that file from other hosts
+ * pause, and the queue drains.
  *
- * A pause ends when the worker has been sent its range.  It is no longer than
- * a few answers have lately taken, and readers then get as much time as it
- * took.  Other files, and readers on this host, never pause.
+ * The pause ends when the worker has received its range, and lasts at most a
+ * few recent reply times.  Readers then run for at least as long as the pause
+ * took.  Reads of other files, and from this host, never pause.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
 #include "runtime/loop.h"
 
-#define YIELD_LEAST_MS                                        \
-	50 /* an answer that leaves sooner shows no full link \
-	    */
-#define YIELD_MOST_MS 4000
-/* The queue takes as long as one answer to drain; the rest is the copy's. */
-#define YIELD_ANSWERS 4
+/* Faster replies do not indicate a saturated link. */
+#define YIELD_MIN_MS 50
+#define YIELD_MAX_MS 4000
+/* Length of a pause, in reply times.  One drains the queue, and the rest is for
+ * the replica. */
+#define YIELD_REPLIES 4
 #define YIELD_SLOTS   64
 
 struct yield {
 	struct loop *loop;
-	/* The slowest recent answer for a file, in a slot by its id. */
-	struct slow_answer {
+	/* The slowest recent reply for each file, hashed by id. */
+	struct slow_reply {
 		uint64_t file, took_ms, at_ms;
 	} slow[YIELD_SLOTS];
-	uint64_t file;                    /* whose readers pause; 0: none do */
-	uint64_t begun_ms, not_before_ms; /* of this pause, and the next one */
-	struct list waiting;              /* struct yield_wait */
+	uint64_t file; /* the file whose reads are paused, or 0 */
+	/* Start of this pause, and earliest start of the next. */
+	uint64_t begun_ms, not_before_ms;
+	struct list waiting; /* struct yield_wait */
 	struct timer end;
 };
 
 struct yield_wait {
-	struct list link; /* list_remove() ends the wait at any time */
+	struct list link; /* list_remove() cancels the wait at any time */
 	void (*done)(struct yield_wait *wait);
 };
 
 void yield_init(struct yield *y, struct loop *loop);
-/* Nobody waits any more. */
+/* No reader may still be waiting. */
 void yield_stop(struct yield *y);
 
-/* An answer to a client on another host has taken so long to leave. */
-void yield_note_answer(struct yield *y, uint64_t file, uint64_t took_ms);
-/* A worker asks for bytes of the file. */
+/* Records how long it took to send a reply to a client on another host. */
+void yield_note_reply(struct yield *y, uint64_t file, uint64_t took_ms);
+/* A worker has requested bytes of the file. */
 void yield_begin(struct yield *y, uint64_t file);
-/* It has been sent the last ones of its range. */
+/* That worker has been sent the end of its range. */
 void yield_end(struct yield *y, uint64_t file);
-/* Whether a client may read the file now; else `wait` is told when. */
+/* Returns true if a client may read the file now.  Otherwise `wait` completes
+ * when it may. */
 bool yield_admits(struct yield *y, uint64_t file, struct yield_wait *wait);

@@ -1,3 +1,5 @@
+/* Implements broadcast.h: the home worker's side of a chain broadcast. */
+
 #include "worker/replicas/broadcast.h"
 
 #include <stdlib.h>
@@ -5,18 +7,19 @@
 
 #include "base/mem.h"
 #include "worker/fetch/broadcast_fetch.h"
-#include "worker/replicas/replicator.h"
+#include "worker/replicas/hot_replicas.h"
 
 #define SLOTS       1024  /* a power of two */
-#define TOGETHER_MS 2000  /* readers that come so soon after each other */
-#define SHARED_MS   10000 /* since they did */
-#define SENT_MS     20000 /* since a range was: the worker still has it */
+#define TOGETHER_MS 2000  /* Readers this close in time are concurrent. */
+#define SHARED_MS   10000 /* A block then counts as shared for this long. */
+#define SENT_MS     20000 /* A worker can forward a range for this long. */
 
-/* Who was sent some of a unit, the last one first.  Each waits for one who was
- * sent all that he wants before, so nobody waits for himself. */
-struct passed_unit {
+/* The workers that received parts of one FETCH_UNIT, latest first.  A worker
+ * waits only for one that requested its whole range earlier, so there is no
+ * cycle. */
+struct broadcast_unit {
 	uint64_t file, index;
-	struct passed_range {
+	struct broadcast_range {
 		uint64_t from, to, at_ms;
 		uint32_t worker;
 	} sent[4];
@@ -24,8 +27,8 @@ struct passed_unit {
 
 struct shared_block {
 	struct block_id block;
-	uint64_t reader, at_ms; /* the last one */
-	uint64_t until_ms;      /* it is read by several */
+	uint64_t reader, at_ms; /* the last reader, and when it read */
+	uint64_t until_ms;      /* The block is shared until then. */
 };
 
 static unsigned slot_of(uint64_t file, uint64_t part)
@@ -35,35 +38,33 @@ static unsigned slot_of(uint64_t file, uint64_t part)
 	       SLOTS;
 }
 
-void passing_close(struct replicator *replicator)
+void broadcasts_close(struct hot_replicas *replicas)
 {
-	free(replicator->passing.units);
-	free(replicator->passing.blocks);
+	free(replicas->broadcast.units);
+	free(replicas->broadcast.blocks);
 }
 
-/* ---- the home ---- */
-
-static bool is_long(const struct replicator *replicator, uint64_t file)
+static bool is_large(const struct hot_replicas *replicas, uint64_t file)
 {
-	const struct file *f = file_find(replicator->fetcher, file);
+	const struct file *f = file_find(replicas->fetcher, file);
 	struct store_file_state st = { 0 };
 
 	if (f && f->has_info)
-		return f->length >= PASSING_LEAST;
-	return !store_file_state(replicator->store, file, &st) &&
-	       st.size >= PASSING_LEAST;
+		return f->length >= BROADCAST_MIN_BYTES;
+	return !store_file_state(replicas->store, file, &st) &&
+	       st.size >= BROADCAST_MIN_BYTES;
 }
 
-/* Whether several read the block now. */
-static bool is_shared(struct replicator *replicator, struct block_id block,
+/* Records a read, and returns whether several clients are reading the block. */
+static bool is_shared(struct hot_replicas *replicas, struct block_id block,
 		      uint64_t reader)
 {
-	const uint64_t now_ms = loop_now_ms(replicator->loop);
+	const uint64_t now_ms = loop_now_ms(replicas->loop);
 	struct shared_block *s;
 
-	if (!replicator->passing.blocks)
-		replicator->passing.blocks = mem_array(SLOTS, sizeof(*s));
-	s = &replicator->passing.blocks[slot_of(block.file, block.index)];
+	if (!replicas->broadcast.blocks)
+		replicas->broadcast.blocks = mem_array(SLOTS, sizeof(*s));
+	s = &replicas->broadcast.blocks[slot_of(block.file, block.index)];
 	if (s->block.file != block.file || s->block.index != block.index)
 		*s = (struct shared_block){ .block = block, .reader = reader };
 	if (s->reader != reader && now_ms < s->at_ms + TOGETHER_MS)
@@ -73,61 +74,62 @@ static bool is_shared(struct replicator *replicator, struct block_id block,
 	return now_ms < s->until_ms;
 }
 
-unsigned passing_copies(struct replicator *replicator, struct block_id block,
-			const struct rpc_call *call, uint32_t *out)
+unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
+				     struct block_id block,
+				     const struct rpc_call *call, uint32_t *out)
 {
-	const struct peer_set *set = &replicator->cluster->set;
+	const struct peer_set *set = &replicas->cluster->set;
 	const struct rpc_peer *peer = rpc_call_peer(call);
 	const uint64_t reader = rpc_call_caller(call);
-	const uint32_t self = replicator->env->id;
-	unsigned n = copies_list(replicator, block, out);
+	const uint32_t self = replicas->env->id;
+	unsigned n = hot_replicas_list_replicas(replicas, block, out);
 
 	if (n || !self || set->live.n < 2)
 		return n;
 	if (placement_home(&set->live, block) != self)
-		out[0] = peer->local && is_long(replicator, block.file) ? self
-									: 0;
-	else if (is_shared(replicator, block, reader) && !peer->local &&
-		 is_long(replicator, block.file))
+		out[0] = peer->local && is_large(replicas, block.file) ? self
+								       : 0;
+	else if (is_shared(replicas, block, reader) && !peer->local &&
+		 is_large(replicas, block.file))
 		out[0] = peer_set_beside(set, peer->address);
 	else
 		return 0;
 	return out[0] != 0;
 }
 
-static bool is_sent(const struct replicator *replicator,
-		    const struct passed_range *r,
-		    const struct passed_range *wanted)
+static bool is_sent(const struct hot_replicas *replicas,
+		    const struct broadcast_range *r,
+		    const struct broadcast_range *wanted)
 {
 	const struct peer *peer =
-		peer_set_get_live(&replicator->cluster->set, r->worker);
+		peer_set_get_live(&replicas->cluster->set, r->worker);
 
 	return peer && !peer->away && r->worker != wanted->worker &&
 	       r->from <= wanted->from && r->to >= wanted->to &&
 	       wanted->at_ms < r->at_ms + SENT_MS;
 }
 
-uint32_t passing_last(struct replicator *replicator, uint64_t file,
-		      uint64_t offset, uint32_t len, uint32_t asker)
+uint32_t broadcast_join_chain(struct hot_replicas *replicas, uint64_t file,
+			      uint64_t offset, uint32_t len, uint32_t asker)
 {
-	const struct passed_range wanted = {
+	const struct broadcast_range wanted = {
 		.from = offset,
 		.to = offset + len,
-		.at_ms = loop_now_ms(replicator->loop),
+		.at_ms = loop_now_ms(replicas->loop),
 		.worker = asker,
 	};
 	const uint64_t index = offset / FETCH_UNIT;
-	struct passed_unit *u;
+	struct broadcast_unit *u;
 	uint32_t last = 0;
 	unsigned i;
 
-	if (!replicator->passing.units)
-		replicator->passing.units = mem_array(SLOTS, sizeof(*u));
-	u = &replicator->passing.units[slot_of(file, index)];
+	if (!replicas->broadcast.units)
+		replicas->broadcast.units = mem_array(SLOTS, sizeof(*u));
+	u = &replicas->broadcast.units[slot_of(file, index)];
 	if (u->file != file || u->index != index)
-		*u = (struct passed_unit){ .file = file, .index = index };
+		*u = (struct broadcast_unit){ .file = file, .index = index };
 	for (i = 0; i < ARRAY_SIZE(u->sent) && !last; i++)
-		if (is_sent(replicator, &u->sent[i], &wanted))
+		if (is_sent(replicas, &u->sent[i], &wanted))
 			last = u->sent[i].worker;
 	memmove(&u->sent[1], &u->sent[0], sizeof(u->sent) - sizeof(wanted));
 	u->sent[0] = wanted;

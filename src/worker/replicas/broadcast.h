@@ -1,14 +1,16 @@
 /*
- * A long file that several hosts read at the same time goes from one to the
- * next: its home could send it to one after the other only.
+ * Coordinates a chain broadcast.  When several hosts read a large file at the
+ * same time, it is forwarded from worker to worker, because the link of its
+ * home worker could serve only one host at a time.
  *
- * The home tells readers of the worker on their own host (passing_copies()).
- * That worker asks the home for each range, and is told who was sent it before
- * (passing_last()).  It asks that one, which passes on what it has while the
- * rest is still coming (passing_ask()).  So each host gets a range once and
- * sends it once, and the last has the file little later than one alone would.
+ * The home redirects each reader to the worker on the reader's own host
+ * (broadcast_recommend_workers()).  That worker asks the home for each range,
+ * and is redirected to the worker that received the range last
+ * (broadcast_join_chain()).  The latter forwards the bytes as they arrive
+ * (fetch/broadcast_fetch.h).  So each host receives a range once and sends it
+ * once, and the last host finishes little later than a single reader would.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -17,22 +19,24 @@
 #include "core/policy/placement.h"
 
 struct rpc_call;
-struct replicator;
+struct hot_replicas;
 
-/* All zero at first. */
-struct passing {
-	struct passed_unit *units;   /* or NULL */
-	struct shared_block *blocks; /* or NULL */
+/* Zero it to initialize it. */
+struct broadcasts {
+	struct broadcast_unit *units; /* allocated on first use */
+	struct shared_block *blocks;  /* likewise */
 };
 
-void passing_close(struct replicator *replicator);
+void broadcasts_close(struct hot_replicas *replicas);
 
-/* A client opens or reads the block: the workers that he is told of.  Those
- * that have copies (copies_list()); else the one on his host, if he is to read
- * through that.  How many. */
-unsigned passing_copies(struct replicator *replicator, struct block_id block,
-			const struct rpc_call *call, uint32_t *out);
-/* The worker `asker` wants `len` bytes from there on, and passes them on from
- * now on.  Whom it is to ask for them; 0: us. */
-uint32_t passing_last(struct replicator *replicator, uint64_t file,
-		      uint64_t offset, uint32_t len, uint32_t asker);
+/* Lists the workers to recommend to a client that opens or reads the block, and
+ * returns their number.  These are the workers with a replica, or else the
+ * worker on the client's host if the client should join a broadcast. */
+unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
+				     struct block_id block,
+				     const struct rpc_call *call,
+				     uint32_t *out);
+/* The worker `asker` requests a range, and becomes the end of its chain.
+ * Returns the worker to read it from, or 0 for this one. */
+uint32_t broadcast_join_chain(struct hot_replicas *replicas, uint64_t file,
+			      uint64_t offset, uint32_t len, uint32_t asker);

@@ -1,3 +1,5 @@
+/* Implements heat.h: a hash table of use counts that evicts cold blocks. */
+
 #include "worker/replicas/heat.h"
 
 #include <stdlib.h>
@@ -5,7 +7,7 @@
 #include "base/mem.h"
 #include "rpc/server.h"
 
-/* A block has two places, and takes the colder one. */
+/* A block hashes to two slots, and replaces the colder entry. */
 static struct warm_block *place_of(const struct heat_table *t,
 				   struct block_id block, unsigned which)
 {

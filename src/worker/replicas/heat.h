@@ -1,7 +1,9 @@
 /*
- * How much each block is used here: core/policy/replicas.h says what a use is.
+ * Counts the recent uses ("heat") of blocks on this worker, to find those that
+ * need more replicas.  core/policy/replicas.h defines a use.
  *
- * Of many blocks the warmest are remembered.  On the worker's loop.
+ * The table has a fixed size and keeps the hottest blocks.  Runs on the
+ * worker's loop.
  */
 #pragma once
 
@@ -16,15 +18,15 @@ struct warm_block {
 };
 
 struct heat_table {
-	struct warm_block *at; /* HEAT_BLOCKS, or NULL */
+	struct warm_block *at; /* HEAT_BLOCKS entries, or NULL */
 };
 
 #define HEAT_BLOCKS 4096
 
-/* Somebody opened the file, or says that he has it open.  Of a file of several
- * blocks that counts for the first. */
+/* A client has opened the file, or reports it as still open.  This counts as a
+ * use of the first block. */
 void heat_opened(struct heat_table *t, uint64_t file, uint64_t now_ms);
-/* By the client that has made the call. */
+/* Counts a read by the client that made `call`. */
 void heat_read(struct heat_table *t, struct block_id block,
 	       const struct rpc_call *call, uint64_t now_ms);
 unsigned heat_uses(const struct heat_table *t, struct block_id block,

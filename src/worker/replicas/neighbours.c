@@ -1,58 +1,60 @@
-/* Asks other workers how busy they are, for those who plan copies. */
+/*
+ * Polls other workers for their load, so that replicas of hot blocks can be
+ * placed on the least busy ones.
+ */
 
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "worker/replicas/hot_replicas.h"
 #include "worker/replicas/plans.h"
-#include "worker/replicas/replicator.h"
 
-#define OTHERS 8 /* that have no copy and are asked each time */
-#define ASK_MS 2000
+#define OTHERS          8 /* workers without a replica that each round polls */
+#define POLL_TIMEOUT_MS 2000
 
-struct neighbour *neighbour_get(struct replicator *replicator, uint32_t id)
+struct neighbour *neighbour_get(struct hot_replicas *replicas, uint32_t id)
 {
-	struct neighbour *n = map_get(&replicator->neighbours, id);
+	struct neighbour *n = map_get(&replicas->neighbours, id);
 
 	if (!n) {
 		n = mem_alloc(sizeof(*n));
 		n->id = id;
-		map_put(&replicator->neighbours, id, n);
+		map_put(&replicas->neighbours, id, n);
 	}
 	return n;
 }
 
-struct busy_ask {
+struct load_poll {
 	struct cluster_call call;
-	struct replicator *replicator;
+	struct hot_replicas *replicas;
 	uint64_t *ids;
 	uint32_t *blocks;
-	size_t n, room;
+	size_t n, capacity;
 };
 
 static void on_busy(struct cluster_call *call, int code, const void *reply)
 {
-	struct busy_ask *ask = container_of(call, struct busy_ask, call);
-	struct replicator *replicator = ask->replicator;
+	struct load_poll *ask = container_of(call, struct load_poll, call);
+	struct hot_replicas *replicas = ask->replicas;
 	const struct busy_reply *r = reply;
 	struct neighbour *n;
-	struct copy_at *at;
-	struct planned *p;
+	struct planned_replica *at;
+	struct replica_plan *p;
 	size_t i;
 
 	if (!code) {
-		n = neighbour_get(replicator, call->worker);
+		n = neighbour_get(replicas, call->worker);
 		n->waits = r->waits;
-		n->heard_ms = loop_now_ms(replicator->loop);
+		n->heard_ms = loop_now_ms(replicas->loop);
 	}
 	for (i = 0; !code && i < ask->n && i < r->uses.n; i++) {
-		p = planned_find(
-			replicator,
-			(struct block_id){ ask->ids[i], ask->blocks[i] });
-		at = p ? copy_find(p, call->worker) : NULL;
+		p = plan_find(replicas,
+			      (struct block_id){ ask->ids[i], ask->blocks[i] });
+		at = p ? plan_find_replica(p, call->worker) : NULL;
 		if (!at || !at->here)
 			continue;
 		if (r->uses.at[i] == LOST_COPY)
-			copy_remove(p, at);
+			plan_remove_replica(p, at);
 		else
 			at->uses = r->uses.at[i];
 	}
@@ -61,73 +63,74 @@ static void on_busy(struct cluster_call *call, int code, const void *reply)
 	free(ask);
 }
 
-/* The question for a worker, to which blocks are added until it is sent. */
-static struct busy_ask *ask_for(struct replicator *replicator,
-				struct neighbour *n)
+/* Returns the request for a worker.  Blocks are added to it until it is
+ * sent. */
+static struct load_poll *poll_for(struct hot_replicas *replicas,
+				  struct neighbour *n)
 {
 	if (!n->ask) {
 		n->ask = mem_alloc(sizeof(*n->ask));
-		n->ask->replicator = replicator;
+		n->ask->replicas = replicas;
 	}
 	return n->ask;
 }
 
-static void ask_of_block(struct busy_ask *ask, struct block_id block)
+static void poll_add_block(struct load_poll *ask, struct block_id block)
 {
-	if (ask->n == ask->room) {
-		ask->room = ask->room ? 2 * ask->room : 16;
-		ask->ids = mem_resize(ask->ids, ask->room, sizeof(*ask->ids));
-		ask->blocks = mem_resize(ask->blocks, ask->room,
+	if (ask->n == ask->capacity) {
+		ask->capacity = ask->capacity ? 2 * ask->capacity : 16;
+		ask->ids =
+			mem_resize(ask->ids, ask->capacity, sizeof(*ask->ids));
+		ask->blocks = mem_resize(ask->blocks, ask->capacity,
 					 sizeof(*ask->blocks));
 	}
 	ask->ids[ask->n] = block.file;
 	ask->blocks[ask->n++] = block.index;
 }
 
-static void send_ask(struct replicator *replicator, struct neighbour *n)
+static void poll_send(struct hot_replicas *replicas, struct neighbour *n)
 {
 	const struct cluster_how how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = n->id,
 		.once = true,
-		.answer_ms = ASK_MS,
+		.answer_ms = POLL_TIMEOUT_MS,
 	};
-	struct busy_ask *ask = n->ask;
+	struct load_poll *ask = n->ask;
 	const struct busy_request req = { { ask->ids, ask->n },
 					  { ask->blocks, ask->n } };
 
 	n->ask = NULL;
-	cluster_ask(replicator->cluster, &ask->call, &how,
+	cluster_ask(replicas->cluster, &ask->call, &how,
 		    RPC_WORKER_METHOD(busy), &req, on_busy);
 }
 
-/* Those that have copies, and some others.  Each worker begins with others than
- * the rest do, or all would have the same few make their copies. */
-void neighbours_ask(struct replicator *replicator)
+/* Each worker starts at a different position in the set.  Otherwise all would
+ * place their replicas on the same few workers. */
+void neighbours_poll(struct hot_replicas *replicas)
 {
-	const struct worker_set *live = &replicator->cluster->set.live;
+	const struct worker_set *live = &replicas->cluster->set.live;
 	const unsigned first =
-		replicator->next_asked + replicator->env->id * OTHERS;
-	const struct planned *p;
+		replicas->next_asked + replicas->env->id * OTHERS;
+	const struct replica_plan *p;
 	struct neighbour *n;
 	struct list *l;
 	unsigned i;
 
-	for (l = replicator->planned.next; l != &replicator->planned;
-	     l = l->next) {
-		p = list_entry(l, struct planned, link);
+	for (l = replicas->plans.next; l != &replicas->plans; l = l->next) {
+		p = list_entry(l, struct replica_plan, link);
 		for (i = 0; i < p->n; i++) {
-			n = neighbour_get(replicator, p->at[i].worker);
-			ask_of_block(ask_for(replicator, n), p->block);
+			n = neighbour_get(replicas, p->at[i].worker);
+			poll_add_block(poll_for(replicas, n), p->block);
 		}
 	}
 	for (i = 0; i < live->n; i++) {
-		n = neighbour_get(replicator,
+		n = neighbour_get(replicas,
 				  live->workers[(first + i) % live->n].id);
-		if (i < OTHERS && n->id != replicator->env->id)
-			ask_for(replicator, n);
+		if (i < OTHERS && n->id != replicas->env->id)
+			poll_for(replicas, n);
 		if (n->ask)
-			send_ask(replicator, n);
+			poll_send(replicas, n);
 	}
-	replicator->next_asked += OTHERS;
+	replicas->next_asked += OTHERS;
 }

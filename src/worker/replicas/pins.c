@@ -1,60 +1,60 @@
 /*
- * A pin holds where a file has its place.
+ * Keeps pinned files pinned only on their home workers.
  *
- * Else each change of the set of workers, a restart too, would leave pinned
- * files on workers that are no longer their homes, until nothing else fits.
- * Such a file stays for as long as the policy has it, from which its new home
- * gets it at the next read.
+ * Otherwise each change to the set of workers, including a restart, would leave
+ * pinned files on former homes until nothing else fits.  Such a file stays
+ * until it is evicted normally, and the new home can fetch it from here at the
+ * next read.
  */
 
 #include <stdlib.h>
 
-#include "worker/replicas/replicator.h"
+#include "worker/replicas/hot_replicas.h"
 
-#define A_TURN 1000
+#define BATCH 1000
 
-void pins_look_at(struct replicator *replicator, uint64_t file)
+void pins_check(struct hot_replicas *replicas, uint64_t file)
 {
-	if (in_use_is_stale(replicator->fetcher, file) ||
-	    map_get(&replicator->kept, file))
-		return; /* others say what becomes of it */
-	store_set_eviction(replicator->store, file,
-			   copies_has_own_block(replicator, file)
+	if (in_use_is_stale(replicas->fetcher, file) ||
+	    map_get(&replicas->kept, file))
+		return; /* Its eviction is controlled elsewhere. */
+	store_set_eviction(replicas->store, file,
+			   hot_replicas_has_home_block(replicas, file)
 				   ? STORE_EVICTS_BY_POLICY
 				   : STORE_EVICTS_UNPINNED);
 }
 
-static void on_turn(struct task *turn)
+static void on_check_batch(struct task *task)
 {
-	struct replicator *replicator =
-		container_of(turn, struct replicator, pins.turn);
-	struct pins *p = &replicator->pins;
+	struct hot_replicas *replicas =
+		container_of(task, struct hot_replicas, pins.task);
+	struct pins *p = &replicas->pins;
 	unsigned i;
 
-	for (i = 0; i < A_TURN && p->n > 0 && !replicator->env->stopping; i++)
-		pins_look_at(replicator, p->files[--p->n]);
-	if (p->n > 0 && !replicator->env->stopping) {
-		loop_post(replicator->loop, &p->turn, on_turn);
+	for (i = 0; i < BATCH && p->n > 0 && !replicas->env->stopping; i++)
+		pins_check(replicas, p->files[--p->n]);
+	if (p->n > 0 && !replicas->env->stopping) {
+		loop_post(replicas->loop, &p->task, on_check_batch);
 		return;
 	}
 	p->posted = false;
-	env_release(replicator->env);
+	env_release(replicas->env);
 }
 
-void pins_set_changed(struct replicator *replicator)
+void pins_workers_changed(struct hot_replicas *replicas)
 {
-	struct pins *p = &replicator->pins;
+	struct pins *p = &replicas->pins;
 
 	free(p->files);
-	p->n = store_list_pinned(replicator->store, &p->files);
-	if (!p->n || p->posted || replicator->env->stopping)
+	p->n = store_list_pinned(replicas->store, &p->files);
+	if (!p->n || p->posted || replicas->env->stopping)
 		return;
 	p->posted = true;
-	env_hold(replicator->env);
-	loop_post(replicator->loop, &p->turn, on_turn);
+	env_hold(replicas->env);
+	loop_post(replicas->loop, &p->task, on_check_batch);
 }
 
-void pins_close(struct replicator *replicator)
+void pins_close(struct hot_replicas *replicas)
 {
-	free(replicator->pins.files);
+	free(replicas->pins.files);
 }

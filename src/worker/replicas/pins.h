@@ -1,7 +1,8 @@
 /*
- * Which pinned files are pinned here: those that have their home here.
+ * Applies a pin only on the home workers of the pinned file's blocks.  On any
+ * other worker the file can be evicted.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -11,17 +12,18 @@
 
 #include "runtime/loop.h"
 
-struct replicator;
+struct hot_replicas;
 
 struct pins {
-	uint64_t *files; /* still to be looked at */
+	uint64_t *files; /* pinned files still to be checked */
 	size_t n;
-	struct task turn;
+	struct task task;
 	bool posted;
 };
 
-/* A file that is here is pinned, or no longer. */
-void pins_look_at(struct replicator *replicator, uint64_t file);
-/* There are other workers: blocks have other homes. */
-void pins_set_changed(struct replicator *replicator);
-void pins_close(struct replicator *replicator);
+/* Decides whether the pin of a cached file applies on this worker. */
+void pins_check(struct hot_replicas *replicas, uint64_t file);
+/* The set of workers has changed, and with it the homes of blocks: checks all
+ * pinned files again. */
+void pins_workers_changed(struct hot_replicas *replicas);
+void pins_close(struct hot_replicas *replicas);

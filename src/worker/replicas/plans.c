@@ -1,3 +1,8 @@
+/*
+ * Implements plans.h: the table of replicated blocks, and its description for
+ * reports.
+ */
+
 #include "worker/replicas/plans.h"
 
 #include <inttypes.h>
@@ -5,26 +10,26 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/replicas/replicator.h"
+#include "worker/replicas/hot_replicas.h"
 
 static uint64_t key_of(struct block_id block)
 {
 	return block.file + block.index * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-struct planned *planned_find(const struct replicator *replicator,
-			     struct block_id block)
+struct replica_plan *plan_find(const struct hot_replicas *replicas,
+			       struct block_id block)
 {
-	struct planned *p = map_get(&replicator->by_block, key_of(block));
+	struct replica_plan *p = map_get(&replicas->by_block, key_of(block));
 
 	return p && p->block.file == block.file && p->block.index == block.index
 		       ? p
 		       : NULL;
 }
 
-void planned_forget(struct replicator *replicator, struct planned *p)
+void plan_remove(struct hot_replicas *replicas, struct replica_plan *p)
 {
-	map_remove(&replicator->by_block, key_of(p->block));
+	map_remove(&replicas->by_block, key_of(p->block));
 	list_remove(&p->link);
 	list_remove(&p->info.link);
 	file_put(p->file);
@@ -34,48 +39,49 @@ void planned_forget(struct replicator *replicator, struct planned *p)
 static void on_info(struct file_wait *wait, int code,
 		    const struct err *err ATTR_UNUSED)
 {
-	struct planned *p = container_of(wait, struct planned, info);
+	struct replica_plan *p = container_of(wait, struct replica_plan, info);
 
 	if (!code)
-		p->state.max = p->file->max_copies;
+		p->state.max = p->file->max_replicas;
 }
 
-void planned_add(struct replicator *replicator, struct block_id block,
-		 unsigned uses)
+void plan_add(struct hot_replicas *replicas, struct block_id block,
+	      unsigned uses)
 {
-	struct planned *p;
+	struct replica_plan *p;
 
-	if (map_get(&replicator->by_block, key_of(block)))
-		return; /* another has its place */
+	if (map_get(&replicas->by_block, key_of(block)))
+		return; /* hash collision with another block */
 	p = mem_alloc(sizeof(*p));
 	p->block = block;
 	p->state.before = uses;
-	list_push_back(&replicator->planned, &p->link);
-	map_put(&replicator->by_block, key_of(block), p);
-	p->file = file_get(replicator->fetcher, block.file);
+	list_push_back(&replicas->plans, &p->link);
+	map_put(&replicas->by_block, key_of(block), p);
+	p->file = file_get(replicas->fetcher, block.file);
 	p->info.done = on_info;
 	list_init(&p->info.link);
-	if (file_ask_info(p->file, &p->info))
+	if (file_await_info(p->file, &p->info))
 		on_info(&p->info, 0, NULL);
 }
 
-void copies_ruled(struct replicator *replicator, uint64_t file,
-		  const struct rules *rules)
+void hot_replicas_apply_policy(struct hot_replicas *replicas, uint64_t file,
+			       const struct rules *rules)
 {
-	struct list *l = replicator->planned.next;
-	struct file *f = file_find(replicator->fetcher, file);
-	struct planned *p;
+	struct list *l = replicas->plans.next;
+	struct file *f = file_find(replicas->fetcher, file);
+	struct replica_plan *p;
 
 	if (f)
-		f->max_copies = file_max_copies(rules);
-	for (; f && l != &replicator->planned; l = l->next) {
-		p = list_entry(l, struct planned, link);
+		f->max_replicas = file_max_replicas(rules);
+	for (; f && l != &replicas->plans; l = l->next) {
+		p = list_entry(l, struct replica_plan, link);
 		if (p->file == f)
-			p->state.max = f->max_copies;
+			p->state.max = f->max_replicas;
 	}
 }
 
-struct copy_at *copy_find(struct planned *p, uint32_t worker)
+struct planned_replica *plan_find_replica(struct replica_plan *p,
+					  uint32_t worker)
 {
 	unsigned i;
 
@@ -85,94 +91,98 @@ struct copy_at *copy_find(struct planned *p, uint32_t worker)
 	return NULL;
 }
 
-void copy_remove(struct planned *p, struct copy_at *at)
+void plan_remove_replica(struct replica_plan *p, struct planned_replica *at)
 {
-	p->coming -= !at->here;
+	p->n_pending -= !at->here;
 	*at = p->at[--p->n];
 }
 
-unsigned copies_list(struct replicator *replicator, struct block_id block,
-		     uint32_t out[COPIES_MAX])
+unsigned hot_replicas_list_replicas(struct hot_replicas *replicas,
+				    struct block_id block,
+				    uint32_t out[PLAN_REPLICAS_MAX])
 {
-	const struct planned *p = planned_find(replicator, block);
+	const struct replica_plan *p = plan_find(replicas, block);
 	unsigned i, n = 0, turn;
 
 	if (!p || !p->n)
 		return 0;
-	/* Who is told of more than he remembers shall not know the same ones as
-	 * everybody. */
-	turn = replicator->told++ % p->n;
+	/* Rotate the list, so that clients that keep only its start use
+	 * different replicas. */
+	turn = replicas->rotation++ % p->n;
 	for (i = 0; i < p->n; i++)
 		if (p->at[(i + turn) % p->n].here)
 			out[n++] = p->at[(i + turn) % p->n].worker;
 	return n;
 }
 
-/* ---- in words ---- */
+/* ---- descriptions ---- */
 
 static const char *const reasons[] = {
-	[REPLICAS_ENOUGH] = "it is used here only",
-	[REPLICAS_RULE] = "a rule says so",
-	[REPLICAS_WAITS] = "readers waited for those that there were",
-	[REPLICAS_HEAT] = "many read it",
-	[REPLICAS_COOLED] = "fewer read it than before",
+	[REPLICAS_ENOUGH] = "it is read only at its home worker",
+	[REPLICAS_RULE] = "a policy sets the number of replicas",
+	[REPLICAS_WAITS] = "reads were queuing at the existing replicas",
+	[REPLICAS_HEAT] = "many clients read it",
+	[REPLICAS_COOLED] = "fewer clients read it than before",
 };
 
-const char *copies_reason(enum replicas_why why)
+const char *plan_reason_text(enum replicas_why why)
 {
 	return reasons[why];
 }
 
-/* Behind the first `len` bytes of `out`. */
-static void describe(const struct replicator *replicator,
-		     const struct planned *p, char out[COPIES_TEXT], size_t len)
+/* Appends to the first `len` bytes of `out`. */
+static void describe(const struct hot_replicas *replicas,
+		     const struct replica_plan *p, char out[HOT_REPLICAS_TEXT],
+		     size_t len)
 {
 	unsigned i;
 
-	len += (size_t)snprintf(out + len, COPIES_TEXT - len,
+	len += (size_t)snprintf(out + len, HOT_REPLICAS_TEXT - len,
 				"%u %s, on worker%s %" PRIu32, p->n + 1,
-				p->n ? "copies" : "copy", p->n ? "s" : "",
-				replicator->env->id);
-	for (i = 0; i < p->n && len + 100 < COPIES_TEXT; i++)
-		len += (size_t)snprintf(out + len, COPIES_TEXT - len,
+				p->n ? "replicas" : "replica", p->n ? "s" : "",
+				replicas->env->id);
+	for (i = 0; i < p->n && len + 100 < HOT_REPLICAS_TEXT; i++)
+		len += (size_t)snprintf(out + len, HOT_REPLICAS_TEXT - len,
 					", %" PRIu32 "%s", p->at[i].worker,
-					p->at[i].here ? "" : " (coming)");
-	snprintf(out + len, COPIES_TEXT - len, "%s: %s (%u uses)",
+					p->at[i].here ? "" : " (pending)");
+	snprintf(out + len, HOT_REPLICAS_TEXT - len, "%s: %s (%u uses)",
 		 i < p->n ? " and others" : "", reasons[p->why], p->state.heat);
 }
 
-void copies_explain(const struct replicator *replicator, uint64_t file,
-		    char out[COPIES_TEXT])
+void hot_replicas_explain(const struct hot_replicas *replicas, uint64_t file,
+			  char out[HOT_REPLICAS_TEXT])
 {
 	const struct block_id first = { .file = file };
-	const struct planned *p = planned_find(replicator, first);
-	const uintptr_t kept = (uintptr_t)map_get(&replicator->kept, file);
+	const struct replica_plan *p = plan_find(replicas, first);
+	const uintptr_t kept = (uintptr_t)map_get(&replicas->kept, file);
 
 	out[0] = '\0';
 	if (p)
-		describe(replicator, p, out, 0);
-	else if (kept == COPY_KEPT)
-		snprintf(out, COPIES_TEXT, "a copy, as many read it");
-	else if (kept == COPY_SPARE)
-		snprintf(out, COPIES_TEXT,
-			 "a spare copy: the first to go when room is needed");
+		describe(replicas, p, out, 0);
+	else if (kept == REPLICA_IN_USE)
+		snprintf(out, HOT_REPLICAS_TEXT,
+			 "an extra replica, because many clients read it");
+	else if (kept == REPLICA_RECLAIMABLE)
+		snprintf(out, HOT_REPLICAS_TEXT,
+			 "a reclaimable replica: evicted first when space is "
+			 "needed");
 }
 
-bool copies_next(const struct replicator *replicator, const struct planned **at,
-		 char out[COPIES_TEXT])
+bool hot_replicas_describe_next(const struct hot_replicas *replicas,
+				const struct replica_plan **at,
+				char out[HOT_REPLICAS_TEXT])
 {
-	const struct list *l =
-		*at ? (*at)->link.next : replicator->planned.next;
+	const struct list *l = *at ? (*at)->link.next : replicas->plans.next;
 	int len;
 
-	for (; l != &replicator->planned; l = l->next) {
-		*at = list_entry(l, const struct planned, link);
+	for (; l != &replicas->plans; l = l->next) {
+		*at = list_entry(l, const struct replica_plan, link);
 		if (!(*at)->n)
 			continue;
-		len = snprintf(out, COPIES_TEXT,
+		len = snprintf(out, HOT_REPLICAS_TEXT,
 			       "file %" PRIu64 ", block %" PRIu32 ": ",
 			       (*at)->block.file, (*at)->block.index);
-		describe(replicator, *at, out, (size_t)len);
+		describe(replicas, *at, out, (size_t)len);
 		return true;
 	}
 	return false;

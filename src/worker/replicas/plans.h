@@ -1,56 +1,59 @@
 /*
- * Blocks of ours whose copies on other workers are planned: the hot ones, and
- * those that have some.  For copies.c and neighbours.c.
+ * Replica plans.  A block's home worker has a plan for each block that is hot
+ * or has extra replicas, which lists those replicas.  Private to the replicas
+ * module.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
 #include "worker/fetch/files.h"
-#include "worker/replicas/replicator.h"
+#include "worker/replicas/hot_replicas.h"
 
-/* A copy, there or on its way. */
-struct copy_at {
+/* A replica on another worker; complete if `here`, and otherwise being made. */
+struct planned_replica {
 	uint32_t worker;
 	unsigned uses;
 	bool here;
 };
 
-struct planned {
+struct replica_plan {
 	struct list link;
 	struct block_id block;
-	struct file *file; /* its info says how many copies there may be */
+	struct file *file; /* Its policy limits the number of replicas. */
 	struct file_wait info;
 	struct replicas_block state;
-	enum replicas_why why; /* it has as many as it has */
-	struct copy_at at[COPIES_MAX];
-	unsigned n, coming;
+	/* The reason for the last change in their number. */
+	enum replicas_why why;
+	struct planned_replica at[PLAN_REPLICAS_MAX];
+	unsigned n, n_pending;
 };
 
-/* NULL: it is not planned. */
-struct planned *planned_find(const struct replicator *replicator,
-			     struct block_id block);
-void planned_add(struct replicator *replicator, struct block_id block,
-		 unsigned uses);
-void planned_forget(struct replicator *replicator, struct planned *p);
-/* NULL: that worker has none. */
-struct copy_at *copy_find(struct planned *p, uint32_t worker);
-void copy_remove(struct planned *p, struct copy_at *at);
-/* Why a block has as many copies as it has. */
-const char *copies_reason(enum replicas_why why);
+/* Returns the block's plan, or NULL. */
+struct replica_plan *plan_find(const struct hot_replicas *replicas,
+			       struct block_id block);
+void plan_add(struct hot_replicas *replicas, struct block_id block,
+	      unsigned uses);
+void plan_remove(struct hot_replicas *replicas, struct replica_plan *p);
+/* Returns the worker's replica, or NULL. */
+struct planned_replica *plan_find_replica(struct replica_plan *p,
+					  uint32_t worker);
+void plan_remove_replica(struct replica_plan *p, struct planned_replica *at);
+/* Returns the reason as text. */
+const char *plan_reason_text(enum replicas_why why);
 
 /* ---- neighbours.c ---- */
 
 struct neighbour {
 	uint32_t id;
 	unsigned waits;
-	uint64_t heard_ms;    /* 0: never */
-	uint64_t no_room_ms;  /* until then it is not asked to keep any */
-	struct busy_ask *ask; /* that is being put together; or NULL */
+	uint64_t heard_ms;      /* time of its last reply; 0: never */
+	uint64_t full_until_ms; /* It gets no new replica until then. */
+	struct load_poll *ask;  /* the request being built, or NULL */
 };
 
-/* One that was not heard of yet too. */
-struct neighbour *neighbour_get(struct replicator *replicator, uint32_t id);
-/* How busy they are, and how much the copies that they have are used: those
- * that have some, and a few others in turn. */
-void neighbours_ask(struct replicator *replicator);
+/* Finds or creates the worker's entry. */
+struct neighbour *neighbour_get(struct hot_replicas *replicas, uint32_t id);
+/* Polls the load and the use counts of all workers that have replicas of our
+ * blocks, and of a few others in rotation. */
+void neighbours_poll(struct hot_replicas *replicas);

@@ -1,130 +1,136 @@
 /*
- * Answers the call `copy`: one block is kept here though its home is another
- * worker.
+ * Serves the `copy` call, with which a block's home worker asks this worker to
+ * hold an extra replica, and the `busy` call, which reports our load.
  *
- * When all goes well: it is learned what the file is; then the block is fetched
- * in order, a few units at once, from the worker that the caller has named, and
- * the call is answered when all of it is in the store.
+ * After looking up the file, the block is fetched in order, a few ranges at a
+ * time, from the worker that the caller names.  The reply is sent when the
+ * whole block is in the store.
  *
- * What can fail: a fetch, whose error is told.  What is fetched and not cached
- * ends it: the copy is not complete.
+ * Failures: a fetch error becomes the reply.  If a fetched range is not cached,
+ * the call ends and reports the replica as incomplete.
  */
 
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/replicas/replicator.h"
+#include "worker/replicas/hot_replicas.h"
 
-enum { COPY_AHEAD = 4 }; /* units under way at once */
+enum { COPY_AHEAD = 4 }; /* fetches in flight per call */
 
-/* One call of copy. */
-struct copier {
-	struct replicator *replicator;
+/* One `copy` call. */
+struct replica_fill {
+	struct hot_replicas *replicas;
 	struct rpc_call *call;
 	struct file *file;
 	uint32_t block, from;
-	uint64_t at, end; /* what is left of the block */
+	uint64_t at, end; /* the rest of the block */
 	uint64_t fetched;
 	struct file_wait info;
 	struct fetch_wait cached;
 };
 
-static void copier_step(struct copier *c);
+static void replica_fill_step(struct replica_fill *c);
 
-/* Where the block lies in a file of that length; false: nowhere.  Until the
- * master has said how large blocks are, there is only the first. */
-static bool block_range(const struct replicator *replicator, uint32_t index,
+/* Gets the block's byte range in a file of `length` bytes.  Returns false if
+ * there is no such block.  Only block 0 exists until the master has sent the
+ * block size. */
+static bool block_range(const struct hot_replicas *replicas, uint32_t index,
 			uint64_t length, uint64_t *at, uint64_t *end)
 {
-	const uint64_t size = replicator->env->block_size;
+	const uint64_t size = replicas->env->block_size;
 
 	*at = size * index;
 	*end = size && length - *at > size ? *at + size : length;
 	return *at < length && (size || !index);
 }
 
-bool copy_is_here(const struct replicator *replicator, struct block_id block)
+bool hot_replicas_has_block(const struct hot_replicas *replicas,
+			    struct block_id block)
 {
 	struct store_file_state st;
 	uint64_t at, end;
 
-	return !store_file_state(replicator->store, block.file, &st) &&
-	       block_range(replicator, block.index, st.size, &at, &end) &&
-	       store_present(replicator->store, block.file, at, end - at) ==
+	return !store_file_state(replicas->store, block.file, &st) &&
+	       block_range(replicas, block.index, st.size, &at, &end) &&
+	       store_present(replicas->store, block.file, at, end - at) ==
 		       end - at;
 }
 
-/* ---- what is kept for others ---- */
+/* ---- replicas held for other workers ---- */
 
-bool copies_has_own_block(const struct replicator *replicator, uint64_t file)
+bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
+				 uint64_t file)
 {
 	struct block_id block = { .file = file };
 	struct store_file_state st;
 	uint64_t at, end;
 
-	if (store_file_state(replicator->store, file, &st))
+	if (store_file_state(replicas->store, file, &st))
 		return false;
-	for (; block_range(replicator, block.index, st.size, &at, &end);
+	for (; block_range(replicas, block.index, st.size, &at, &end);
 	     block.index++)
-		if (env_is_home(replicator->env, block, 0) &&
-		    store_has_any(replicator->store, file, at, end - at))
+		if (env_is_home(replicas->env, block, 0) &&
+		    store_has_any(replicas->store, file, at, end - at))
 			return true;
 	return false;
 }
 
-/* Whether another block of the file is used here: they go together only. */
-static bool has_used_block(const struct replicator *replicator,
+/* Returns whether another block of the file is in use here.  The store evicts
+ * whole files only. */
+static bool has_used_block(const struct hot_replicas *replicas,
 			   struct block_id but)
 {
-	const uint64_t now_ms = loop_now_ms(replicator->loop);
+	const uint64_t now_ms = loop_now_ms(replicas->loop);
 	struct block_id block = { .file = but.file };
 	struct store_file_state st;
 	uint64_t at, end;
 
-	if (store_file_state(replicator->store, but.file, &st))
+	if (store_file_state(replicas->store, but.file, &st))
 		return false;
-	for (; block_range(replicator, block.index, st.size, &at, &end);
+	for (; block_range(replicas, block.index, st.size, &at, &end);
 	     block.index++)
 		if (block.index != but.index &&
-		    heat_uses(&replicator->heat, block, now_ms) >=
+		    heat_uses(&replicas->heat, block, now_ms) >=
 			    REPLICAS_HOT / 4)
 			return true;
 	return false;
 }
 
-/* Of what is pinned only the home's is: who made this copy may forget it. */
-static void keep_as(struct replicator *replicator, uint64_t file,
-		    enum kept_copy as)
+/* A replica is never pinned, only the home's file is: the home may forget this
+ * replica, which would then stay forever. */
+static void hold_replica(struct hot_replicas *replicas, uint64_t file,
+			 enum held_replica as)
 {
-	if (copies_has_own_block(replicator, file))
+	if (hot_replicas_has_home_block(replicas, file))
 		return;
-	map_put(&replicator->kept, file, (void *)(uintptr_t)as);
-	if (!in_use_is_stale(replicator->fetcher, file))
-		store_set_eviction(replicator->store, file,
-				   as == COPY_SPARE ? STORE_EVICTS_SPARE
-						    : STORE_EVICTS_UNPINNED);
+	map_put(&replicas->kept, file, (void *)(uintptr_t)as);
+	if (!in_use_is_stale(replicas->fetcher, file))
+		store_set_eviction(replicas->store, file,
+				   as == REPLICA_RECLAIMABLE
+					   ? STORE_EVICTS_SPARE
+					   : STORE_EVICTS_UNPINNED);
 }
 
-void copies_removed(struct replicator *replicator, uint64_t file)
+void hot_replicas_note_removed(struct hot_replicas *replicas, uint64_t file)
 {
-	map_remove(&replicator->kept, file);
+	map_remove(&replicas->kept, file);
 }
 
-void copies_set_changed(struct replicator *replicator)
+void hot_replicas_workers_changed(struct hot_replicas *replicas)
 {
-	struct map *kept = &replicator->kept;
+	struct map *kept = &replicas->kept;
 	uint64_t *own = mem_array(kept->used + 1, sizeof(*own));
 	struct map_slot *slot;
 	size_t at = 0, n = 0;
 
 	while ((slot = map_next(kept, &at)))
-		if (copies_has_own_block(replicator, slot->key))
+		if (hot_replicas_has_home_block(replicas, slot->key))
 			own[n++] = slot->key;
 	while (n > 0) {
 		map_remove(kept, own[--n]);
-		if (!in_use_is_stale(replicator->fetcher, own[n]))
-			store_set_eviction(replicator->store, own[n],
+		if (!in_use_is_stale(replicas->fetcher, own[n]))
+			store_set_eviction(replicas->store, own[n],
 					   STORE_EVICTS_BY_POLICY);
 	}
 	free(own);
@@ -132,19 +138,20 @@ void copies_set_changed(struct replicator *replicator)
 
 /* ---- the call ---- */
 
-static void copier_end(struct copier *c, int code, const struct err *err)
+static void replica_fill_end(struct replica_fill *c, int code,
+			     const struct err *err)
 {
-	struct replicator *replicator = c->replicator;
+	struct hot_replicas *replicas = c->replicas;
 	const struct block_id block = { c->file->id, c->block };
 	const struct copy_reply reply = {
 		.fetched = c->fetched,
-		.complete = !code && copy_is_here(replicator, block),
+		.complete = !code && hot_replicas_has_block(replicas, block),
 	};
 
-	load_end(replicator->loads);
-	c->file->copy_from = 0;
-	if (reply.complete && !env_is_home(replicator->env, block, 0))
-		keep_as(replicator, block.file, COPY_KEPT);
+	load_end(replicas->loads);
+	c->file->replicate_from = 0;
+	if (reply.complete && !env_is_home(replicas->env, block, 0))
+		hold_replica(replicas, block.file, REPLICA_IN_USE);
 	if (!code)
 		rpc_reply(c->call, &reply);
 	else if (err && err->msg[0])
@@ -153,59 +160,61 @@ static void copier_end(struct copier *c, int code, const struct err *err)
 		rpc_fail(c->call, code, "copy: %s", err_text(code));
 	file_put(c->file);
 	free(c);
-	env_release(replicator->env);
+	env_release(replicas->env);
 }
 
 static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 {
-	struct copier *c = container_of(wait, struct copier, cached);
+	struct replica_fill *c =
+		container_of(wait, struct replica_fill, cached);
 
 	if (code)
-		copier_end(c, code, err);
-	else if (!store_present(c->replicator->store, c->file->id, c->at, 1))
-		copier_end(c, 0, NULL); /* it will not be */
+		replica_fill_end(c, code, err);
+	else if (!store_present(c->replicas->store, c->file->id, c->at, 1))
+		replica_fill_end(c, 0,
+				 NULL); /* The store has refused the range. */
 	else
-		copier_step(c);
+		replica_fill_step(c);
 }
 
-static void fetch_ahead(struct copier *c)
+static void fetch_ahead(struct replica_fill *c)
 {
-	struct replicator *replicator = c->replicator;
+	struct hot_replicas *replicas = c->replicas;
 	uint64_t at = c->at;
 	struct fetch *fetch;
 	unsigned n;
 
-	c->file->copy_from = c->from;
+	c->file->replicate_from = c->from;
 	for (n = 0; n < COPY_AHEAD; n++) {
-		at += store_present(replicator->store, c->file->id, at,
+		at += store_present(replicas->store, c->file->id, at,
 				    c->end - at);
 		if (at >= c->end)
 			break;
 		fetch = fetch_find(c->file, at);
 		if (fetch && fetch->state == FETCH_KEPT) {
-			fetch_forget(fetch); /* it came for a reader */
+			/* It was fetched for a reader, and not cached. */
+			fetch_forget(fetch);
 			fetch = NULL;
 		}
 		if (!fetch) {
 			fetch = fetch_start(c->file, at, c->end, 0);
 			c->fetched += fetch->len;
 		}
-		/* It goes into the store, and in place of what is not wanted.
-		 */
+		/* Cache the range, in place of unused files as a load does. */
 		fetch->is_home = true;
-		fetch->load = replicator->loads->number;
+		fetch->load = replicas->loads->number;
 		at = fetch->end;
 	}
 }
 
-static void copier_step(struct copier *c)
+static void replica_fill_step(struct replica_fill *c)
 {
 	struct fetch *fetch;
 
-	c->at += store_present(c->replicator->store, c->file->id, c->at,
+	c->at += store_present(c->replicas->store, c->file->id, c->at,
 			       c->end - c->at);
 	if (c->at >= c->end) {
-		copier_end(c, 0, NULL);
+		replica_fill_end(c, 0, NULL);
 		return;
 	}
 	fetch_ahead(c);
@@ -216,69 +225,69 @@ static void copier_step(struct copier *c)
 
 static void on_info(struct file_wait *wait, int code, const struct err *err)
 {
-	struct copier *c = container_of(wait, struct copier, info);
+	struct replica_fill *c = container_of(wait, struct replica_fill, info);
 
-	if (!code && !block_range(c->replicator, c->block, c->file->length,
+	if (!code && !block_range(c->replicas, c->block, c->file->length,
 				  &c->at, &c->end))
 		code = -EINVAL;
 	if (code)
-		copier_end(c, code, err);
+		replica_fill_end(c, code, err);
 	else
-		copier_step(c);
+		replica_fill_step(c);
 }
 
 static void on_cancel(void *owner)
 {
-	struct copier *c = owner;
+	struct replica_fill *c = owner;
 
 	list_remove(&c->info.link);
 	list_remove(&c->cached.link);
-	copier_end(c, -ECANCELED, NULL);
+	replica_fill_end(c, -ECANCELED, NULL);
 }
 
-void serve_copy(struct replicator *replicator, struct rpc_call *call,
+void serve_copy(struct hot_replicas *replicas, struct rpc_call *call,
 		const struct copy_request *req)
 {
 	const struct copy_reply none = { 0 };
-	struct copier *c;
+	struct replica_fill *c;
 
 	if (req->spare) {
-		if (map_get(&replicator->kept, req->id) &&
-		    !has_used_block(replicator,
+		if (map_get(&replicas->kept, req->id) &&
+		    !has_used_block(replicas,
 				    (struct block_id){ req->id, req->block }))
-			keep_as(replicator, req->id, COPY_SPARE);
+			hold_replica(replicas, req->id, REPLICA_RECLAIMABLE);
 		rpc_reply(call, &none);
 		return;
 	}
 	c = mem_alloc(sizeof(*c));
-	c->replicator = replicator;
+	c->replicas = replicas;
 	c->call = call;
 	c->block = req->block;
 	c->from = req->from;
-	c->file = file_get(replicator->fetcher, req->id);
+	c->file = file_get(replicas->fetcher, req->id);
 	c->info.done = on_info;
 	list_init(&c->info.link);
 	list_init(&c->cached.link);
-	env_hold(replicator->env);
-	load_begin(replicator->loads);
+	env_hold(replicas->env);
+	load_begin(replicas->loads);
 	rpc_call_on_cancel(call, on_cancel, c);
-	if (file_ask_info(c->file, &c->info))
+	if (file_await_info(c->file, &c->info))
 		on_info(&c->info, 0, NULL);
 }
 
-void serve_busy(struct replicator *replicator, struct rpc_call *call,
+void serve_busy(struct hot_replicas *replicas, struct rpc_call *call,
 		const struct busy_request *req)
 {
-	const uint64_t now_ms = loop_now_ms(replicator->loop);
+	const uint64_t now_ms = loop_now_ms(replicas->loop);
 	uint32_t *uses = mem_array(req->ids.n + 1, sizeof(*uses));
-	struct busy_reply reply = { .waits = replicator->reads };
+	struct busy_reply reply = { .waits = replicas->reads };
 	struct block_id block;
 	size_t i;
 
 	for (i = 0; i < req->ids.n && i < req->blocks.n; i++) {
 		block = (struct block_id){ req->ids.at[i], req->blocks.at[i] };
-		uses[i] = copy_is_here(replicator, block)
-				  ? heat_uses(&replicator->heat, block, now_ms)
+		uses[i] = hot_replicas_has_block(replicas, block)
+				  ? heat_uses(&replicas->heat, block, now_ms)
 				  : LOST_COPY;
 	}
 	reply.uses = (schema_u32_array){ uses, i };

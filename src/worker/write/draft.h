@@ -8,53 +8,54 @@
 #include "store/drafts.h"
 #include "worker/write/drafts.h"
 
-/* Parties of read_buffer_take() that no reader is. */
+/* Values of `party` for read_buffer_take() that no reader uses. */
 #define PARTY_BASES   UINT64_C(0)
 #define PARTY_CACHING (UINT64_MAX << 2)
 
-/* One thing at a time changes it in the store: a call, the note that it is
- * closed, or its end. */
+/* Changes to a draft in the store are serialized.  A change is a call, an
+ * update of its closed flag, or its removal. */
 struct worker_draft {
 	struct drafts *drafts;
 	uint64_t id;
-	struct list calls; /* struct draft_change; the first may have begun */
+	struct list calls; /* struct draft_change; the first may be running */
 	bool busy;
 	unsigned holds;
 
 	bool open;
-	struct list heard; /* in drafting.open while it is */
-	uint64_t heard_ms, touched_ms;
-	/* The store is to note whether it is open.  That is not so after
-	 * silence, which a start forgets. */
-	bool note_due;
-	uint64_t persisted_to; /* The persister has read up to here. */
+	struct list renewed; /* in drafts.open while the draft is open */
+	uint64_t renewed_ms, touched_ms;
+	/* The store's closed flag must be updated.  A timeout does not set
+	 * this, because it should not survive a restart. */
+	bool flag_dirty;
+	uint64_t persisted_to; /* Uploads have read up to this offset. */
 
-	/* Of drafts_drop(); a call that comes before its end begins undoes it.
-	 */
+	/* Set by drafts_drop().  A call that arrives before the removal begins
+	 * clears it. */
 	bool dropped;
 	bool ending;         /* The store is removing it. */
-	struct list leaving; /* in drafting.leaving */
+	struct list leaving; /* in drafts.leaving */
 	struct {
-		uint64_t file, mark; /* the file 0: nothing stays */
+		/* The cached file that it becomes, unless `file` is 0. */
+		uint64_t file, mark;
 		struct store_rules rules;
 	} as;
 };
 
 /* drafts.c */
-/* Whether it is known whose drafts the store is to have; else the call has
- * failed. */
-bool drafting_is_bound(struct drafts *drafts, struct rpc_call *call);
-/* A call for it has come; it is known from now on. */
-struct worker_draft *drafting_called(struct drafts *drafts, uint64_t id,
+/* Returns whether the store is bound to a cluster.  If not, fails the call. */
+bool drafts_check_bound(struct drafts *drafts, struct rpc_call *call);
+/* Returns the draft that a call is for, and creates it if necessary. */
+struct worker_draft *draft_note_call(struct drafts *drafts, uint64_t id,
 				     bool by_writer);
-/* The draft spills, so its writer will not commit what the store has of it. */
-void drafting_release(struct drafts *drafts, uint64_t id);
-/* Begins what is next for it, unless it is busy; it may be gone afterwards. */
-void drafting_go_on(struct worker_draft *d);
+/* Closes the draft: its writer has closed it, or it spills and so the part in
+ * the store will not be committed. */
+void draft_mark_closed(struct drafts *drafts, uint64_t id);
+/* Starts the draft's next change, unless one is running.  May free `d`. */
+void draft_run_next(struct worker_draft *d);
 
 /* draft_write.c */
 void draft_change_begin(struct list *link);
-/* The calls that wait for space try again. */
+/* Retries the calls that wait for free space. */
 void draft_changes_retry(struct drafts *drafts);
-/* Persisting gets on; with `freed` it has made room. */
+/* Persisting has made progress.  With `freed`, it has also freed space. */
 void draft_changes_progress(struct drafts *drafts, bool freed);

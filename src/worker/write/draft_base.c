@@ -1,12 +1,14 @@
 /*
- * Reads what a draft begins as: another draft, or any version of any file.
+ * Reads the existing content that a writer starts from when it modifies a file.
+ * This base is another draft, or a version of any file.
  *
- * When all goes well: a draft is read as such, here or at another worker.  A
- * version is read as for a client: from the store, else by fetches, of which
- * the next ones are started ahead.  It counts as open meanwhile.
+ * A draft is read from this worker or from another.  A version is read as for a
+ * client: from the store, or else by fetching with read-ahead.  It counts as
+ * open meanwhile.
  *
- * What can fail: the draft, which may have been persisted and dropped, and then
- * the version is read; the master or a fetch, whose error is told.
+ * Failures: if the draft cannot be read, perhaps because it was persisted and
+ * dropped, the version is read instead.  Errors of the master or of a fetch go
+ * to the caller.
  */
 
 #include <errno.h>
@@ -25,18 +27,18 @@ void draft_base_open(struct draft_base *base)
 	base->holds = base->staged.draft &&
 		      drafts_hold(base->drafts, base->staged.draft);
 	if (base->version)
-		in_use_open(base->drafts->fetcher, base->version);
+		in_use_renew(base->drafts->fetcher, base->version);
 }
 
 void draft_base_close(struct draft_base *base)
 {
 	if (base->holds)
-		drafts_let_go(base->drafts, base->staged.draft);
+		drafts_release(base->drafts, base->staged.draft);
 	if (base->file)
 		file_put(base->file);
 }
 
-static void on_staged(struct staged_read *read, int code)
+static void on_staged(struct draft_range_read *read, int code)
 {
 	struct draft_base *base = container_of(read, struct draft_base, read);
 
@@ -45,7 +47,7 @@ static void on_staged(struct staged_read *read, int code)
 		read_version(base);
 		return;
 	}
-	/* To a writer -ENODATA would mean that his own edits are lost. */
+	/* A writer would take -ENODATA to mean that its own edits are lost. */
 	if (code == -ENODATA && !base->is_copy)
 		code = read->err.code = -ESTALE;
 	base->hole = read->hole;
@@ -58,19 +60,19 @@ void draft_base_read(struct draft_base *base)
 	base->got = 0;
 	base->hole = 0;
 	if (base->version)
-		in_use_open(base->drafts->fetcher, base->version);
+		in_use_renew(base->drafts->fetcher, base->version);
 	if (!base->staged.draft || base->staged_failed) {
 		read_version(base);
 		return;
 	}
-	base->read = (struct staged_read){
+	base->read = (struct draft_range_read){
 		.from = base->staged,
 		.offset = base->offset,
 		.buf = base->buf,
 		.len = base->len,
 		.done = on_staged,
 	};
-	staged_fetch(base->drafts->fetcher, &base->read);
+	draft_reader_start(base->drafts->fetcher, &base->read);
 }
 
 static void on_read(struct store_req *req, ssize_t n)
@@ -84,7 +86,8 @@ static void on_read(struct store_req *req, ssize_t n)
 	read_version(base);
 }
 
-static void base_go_on(struct draft_base *base, int code, const struct err *err)
+static void base_continue(struct draft_base *base, int code,
+			  const struct err *err)
 {
 	if (code)
 		base->done(base, code, err);
@@ -94,15 +97,16 @@ static void base_go_on(struct draft_base *base, int code, const struct err *err)
 
 static void on_info(struct file_wait *wait, int code, const struct err *err)
 {
-	base_go_on(container_of(wait, struct draft_base, info), code, err);
+	base_continue(container_of(wait, struct draft_base, info), code, err);
 }
 
 static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 {
-	base_go_on(container_of(wait, struct draft_base, fetched), code, err);
+	base_continue(container_of(wait, struct draft_base, fetched), code,
+		      err);
 }
 
-/* Whether there is more to do at once. */
+/* Returns whether the caller can continue without waiting. */
 static bool read_missing(struct draft_base *base)
 {
 	const uint64_t at = base->offset + base->got;
@@ -113,12 +117,12 @@ static bool read_missing(struct draft_base *base)
 	if (!base->file && base->version)
 		base->file = file_get(base->drafts->fetcher, base->version);
 	base->info.done = on_info;
-	if (base->file && !file_ask_info(base->file, &base->info))
+	if (base->file && !file_await_info(base->file, &base->info))
 		return false;
 	if (!base->file || base->file->length < base->length) {
 		err_set(&err, -ESTALE,
-			"version %" PRIu64 " has not the %" PRIu64
-			" bytes that a draft is to begin as",
+			"version %" PRIu64 " is shorter than the %" PRIu64
+			" bytes that the write was based on",
 			base->version, base->length);
 		base->done(base, err.code, &err);
 		return false;
@@ -127,7 +131,7 @@ static bool read_missing(struct draft_base *base)
 		      at + AHEAD < base->length ? at + AHEAD : base->length, 0,
 		      base->skip_store);
 	fetch = fetch_find(base->file, at);
-	if (!fetch) /* It has come to the store meanwhile. */
+	if (!fetch) /* The range has reached the store meanwhile. */
 		return true;
 	end = end < fetch->end ? end : fetch->end;
 	if (fetch->offset + fetch->got < end) {

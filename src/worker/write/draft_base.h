@@ -11,33 +11,35 @@
 
 struct draft_base {
 	struct drafts *drafts;
-	struct staged staged; /* tried first, if it names a draft */
-	uint64_t version;     /* 0: there is only that */
-	bool is_copy;         /* The draft is the same, at another worker. */
+	struct staged staged; /* read first, if it names a draft */
+	uint64_t version;     /* the fallback; 0: none */
+	bool is_copy; /* The source is the same draft at another worker. */
 	void *owner;
-	uint64_t length; /* of all that will be read */
+	uint64_t length; /* total bytes that will be read */
 
-	/* Of one read. */
+	/* For each read: */
 	uint64_t offset;
 	char *buf;
 	size_t len;
-	uint64_t hole;          /* answer: so many zeros follow */
-	uint64_t staged_length; /* answer, if `staged` was read */
+	uint64_t hole; /* result: this many zeros follow the range */
+	/* Result: the length of the draft, if one was read. */
+	uint64_t staged_length;
 	void (*done)(struct draft_base *base, int code, const struct err *err);
 
 	/* private */
 	bool holds, staged_failed, skip_store;
 	size_t got;
 	struct file *file;
-	struct staged_read read;
+	struct draft_range_read read;
 	struct store_req store;
 	struct file_wait info;
 	struct fetch_wait fetched;
 };
 
-/* Takes hold of it, as far as it is here. */
+/* Keeps the base from being removed from this worker. */
 void draft_base_open(struct draft_base *base);
-/* `done` may come before this returns.  -ESTALE: the version is no more. */
+/* `done` may be called before this returns.  -ESTALE means that the version no
+ * longer exists. */
 void draft_base_read(struct draft_base *base);
-/* No read is under way. */
+/* No read may be in flight. */
 void draft_base_close(struct draft_base *base);

@@ -1,12 +1,7 @@
 /*
- * Reads drafts: for this worker wherever they are, and for who calls
- * `draft_read` or `draft_edits` those that are here.
- *
- * When all goes well: the store has the draft; else the first of its workers
- * is asked, for one range after the other.
- *
- * What can fail: each of them, and then the next goes on where it has ended.
- * After the last the error is that which leaves most hope.
+ * Serves the `draft_read` and `draft_edits` calls, which return the content and
+ * the list of edits of a draft (the unpersisted bytes of a file) that is stored
+ * on this worker.
  */
 
 #include <errno.h>
@@ -18,10 +13,12 @@
 #include "worker/write/draft.h"
 #include "worker/write/retention.h"
 
-#define EDITS_MAX 1024 /* in one answer */
+#define EDITS_MAX 1024 /* per reply */
 
-/* An upload that gets further than any before will make room. */
-void staged_read(struct drafts *drafts, struct staged_read *read)
+/* An upload that gets further than any earlier attempt will eventually free
+ * space. */
+void drafts_read_for_upload(struct drafts *drafts,
+			    struct draft_range_read *read)
 {
 	struct worker_draft *d = map_get(&drafts->by_id, read->from.draft);
 
@@ -30,11 +27,11 @@ void staged_read(struct drafts *drafts, struct staged_read *read)
 		draft_changes_progress(drafts, false);
 		draft_shares_progress(drafts, d->id);
 	}
-	staged_fetch(drafts->fetcher, read);
+	draft_reader_start(drafts->fetcher, read);
 }
 
-/* One call of draft_read, until its bytes have left. */
-struct draft_reader {
+/* One `draft_read` call, until its bytes have been sent. */
+struct draft_read_call {
 	struct drafts *drafts;
 	struct rpc_call *call;
 	struct read_buffer buf;
@@ -43,7 +40,7 @@ struct draft_reader {
 
 static void on_sent(void *owner)
 {
-	struct draft_reader *r = owner;
+	struct draft_read_call *r = owner;
 	struct drafts *drafts = r->drafts;
 
 	read_buffer_close(drafts->budget, &r->buf);
@@ -53,7 +50,8 @@ static void on_sent(void *owner)
 
 static void on_read(struct store_draft_req *req, int code)
 {
-	struct draft_reader *r = container_of(req, struct draft_reader, req);
+	struct draft_read_call *r =
+		container_of(req, struct draft_read_call, req);
 	const struct draft_read_reply reply = { req->length, req->hole };
 
 	if (!code) {
@@ -61,14 +59,15 @@ static void on_read(struct store_draft_req *req, int code)
 		return;
 	}
 	if (code == -EIO)
-		keeping_note(r->drafts, req->draft);
+		draft_retention_queue(r->drafts, req->draft);
 	rpc_fail_err(r->call, code, &req->err);
 	on_sent(r);
 }
 
 static void on_buffer(struct read_buffer *b)
 {
-	struct draft_reader *r = container_of(b, struct draft_reader, buf);
+	struct draft_read_call *r =
+		container_of(b, struct draft_read_call, buf);
 
 	r->req.buf = b->at;
 	store_draft_read(r->drafts->store, &r->req, on_read);
@@ -77,15 +76,15 @@ static void on_buffer(struct read_buffer *b)
 void serve_draft_read(struct drafts *drafts, struct rpc_call *call,
 		      const struct draft_read_request *req)
 {
-	struct draft_reader *r;
+	struct draft_read_call *r;
 
 	if (req->len > DRAFT_READ_MAX || req->offset > INT64_MAX) {
 		rpc_fail(call, -EINVAL,
-			 "draft_read of %" PRIu32 " bytes at %" PRIu64,
+			 "invalid draft_read of %" PRIu32 " bytes at %" PRIu64,
 			 req->len, req->offset);
 		return;
 	}
-	if (!drafting_is_bound(drafts, call) ||
+	if (!drafts_check_bound(drafts, call) ||
 	    spill_refuse_read(drafts, call, req->draft, req->mark))
 		return;
 	r = mem_alloc(sizeof(*r));
@@ -117,15 +116,15 @@ void serve_draft_edits(struct drafts *drafts, struct rpc_call *call,
 	struct edit edits[EDITS_MAX];
 	ssize_t n, i;
 
-	if (!drafting_is_bound(drafts, call) ||
+	if (!drafts_check_bound(drafts, call) ||
 	    spill_refuse_read(drafts, call, req->draft, UINT64_MAX))
 		return;
 	n = store_draft_edits(drafts->store, req->draft, req->after, found,
 			      EDITS_MAX);
 	if (n < 0) {
 		rpc_fail(call, (int)n,
-			 "the edits of draft %016" PRIx64 " behind %" PRIu64
-			 " are not at this worker",
+			 "the edits of draft %016" PRIx64
+			 " after number %" PRIu64 " are not on this worker",
 			 req->draft, req->after);
 		return;
 	}

@@ -1,3 +1,8 @@
+/*
+ * Implements draft_shares.h: accounts unpersisted bytes per mount, and admits
+ * writes within the mount's share.
+ */
+
 #include "worker/write/draft_shares.h"
 
 #include <stdlib.h>
@@ -6,25 +11,26 @@
 #include "worker/write/draft.h"
 
 enum {
-	ASK_PERCENT = 50, /* of the space; limits begin at 75 */
+	/* Usage at which mounts are looked up; limits apply from 75. */
+	ASK_PERCENT = 50,
 	ANSWER_MS = 2000,
 	FAILED_MS = 5000,
-	FORGET_MS =
-		20000, /* without a refusal; then a mount is stuck no more */
+	/* A mount is no longer stuck after this long without a refusal. */
+	FORGET_MS = 20000,
 };
 
 struct mount_share {
 	uint32_t mount;
 	uint64_t drafts, bytes;
 	bool stalled;
-	/* Since when writers are over the share without progress, and when one
-	 * was last; or 0. */
+	/* When writers began to exceed the share without progress, and when one
+	 * was last refused; or 0. */
 	uint64_t stuck_ms, refused_ms;
 };
 
 struct shared_draft {
 	uint64_t id, ino, bytes;
-	struct mount_share *share; /* NULL: it is in `unknown` */
+	struct mount_share *share; /* NULL while the draft is in `unknown` */
 	struct list link;
 };
 
@@ -104,11 +110,11 @@ void draft_shares_progress(struct drafts *drafts, uint64_t draft)
 		d->share->stuck_ms = 0;
 }
 
-/* ---- asking the leader ---- */
+/* ---- looking up mounts at the leader ---- */
 
-static void shares_ask(struct drafts *drafts);
+static void lookup_mounts(struct drafts *drafts);
 
-static void take_answer(struct draft_shares *all,
+static void apply_reply(struct draft_shares *all,
 			const struct draft_mounts_reply *r)
 {
 	struct mount_share *share;
@@ -142,16 +148,16 @@ static void on_mounts(struct cluster_call *call, int code, const void *reply)
 	if (code)
 		all->failed_until_ms = loop_now_ms(drafts->loop) + FAILED_MS;
 	else
-		take_answer(all, reply);
+		apply_reply(all, reply);
 	free(all->asked);
 	all->asked = NULL;
 	if (!code && !list_empty(&all->unknown))
-		shares_ask(drafts);
+		lookup_mounts(drafts);
 	draft_changes_retry(drafts);
 }
 
-/* The newest drafts first, as their writers may be waiting. */
-static void shares_ask(struct drafts *drafts)
+/* Looks up the newest drafts first, as their writers may be waiting. */
+static void lookup_mounts(struct drafts *drafts)
 {
 	const struct cluster_how how = { .once = true, .answer_ms = ANSWER_MS };
 	struct draft_shares *all = shares_of(drafts);
@@ -175,7 +181,7 @@ static void shares_ask(struct drafts *drafts)
 		    &(struct draft_mounts_request){ { inos, n } }, on_mounts);
 }
 
-void draft_shares_beat(struct drafts *drafts)
+void draft_shares_heartbeat(struct drafts *drafts)
 {
 	struct store_draft_totals t;
 
@@ -183,12 +189,12 @@ void draft_shares_beat(struct drafts *drafts)
 	if (t.bytes &&
 	    (t.bytes * 100 >= (t.bytes + t.free) * ASK_PERCENT ||
 	     t.drafts * 100 >= (t.drafts + t.free_drafts) * ASK_PERCENT))
-		shares_ask(drafts);
+		lookup_mounts(drafts);
 }
 
 /* ---- admission ---- */
 
-/* Returns for how long the mount has been stuck. */
+/* Returns how long the mount has exceeded its share without progress. */
 static uint64_t note_refusal(struct mount_share *share, uint64_t now_ms)
 {
 	if (!share->stuck_ms || now_ms > share->refused_ms + FORGET_MS)
@@ -218,10 +224,10 @@ static bool may_grow(struct drafts *drafts, uint64_t draft, uint64_t ino,
 	if (!d->share && (drafts->stopped || now_ms < all->failed_until_ms))
 		return true;
 	if (!d->share) {
-		shares_ask(drafts);
+		lookup_mounts(drafts);
 		return false;
 	}
-	/* A draft that has bytes has its tables already. */
+	/* A draft that is not empty has already allocated its tables. */
 	if (d->share->bytes + bytes <= limit &&
 	    (d->bytes || d->share->drafts <= most_drafts))
 		return true;

@@ -1,19 +1,22 @@
 /*
- * Answers the calls `draft_write` and `draft_copy`.
+ * Serves the `draft_write` call, which applies a client's writes to a draft
+ * (the unpersisted bytes of a file), and `draft_copy`, which replicates a draft
+ * from another worker.
  *
- * When all goes well: the calls for one draft take turns.  One that begins the
- * draft has the store prepare it; if the store lacks the base, that is read and
- * filled in, a range at a time.  Then the edits are written, straight from the
- * request.  A copy is a beginning with no edits and a seal.
+ * Calls for one draft run one at a time.  The first call creates the draft in
+ * the store.  If the store lacks the draft's base (the content that it starts
+ * from), the base is read and filled in range by range.  Then the edits are
+ * written directly from the request.  A copy is a creation without edits,
+ * followed by a sync.
  *
- * What can fail:
- *	the base    its error is told, and nothing of the draft stays
- *	room        the call waits for as long as persisting gets on.  A draft
- *		    that outgrows its directory is copied to a larger one.
- *		    If neither helps it may spill to its storage (spill.h)
- *	the disk    its error is told; what was answered before stays
- *	the caller  may cancel at any time.  A base is read to its end all the
- *		    same, for his next attempt, unless he closes the draft
+ * Failures:
+ *	the base    the error is the reply, and the draft is discarded
+ *	no space    the call waits while persisting makes progress.  A draft
+ *	            that outgrows its directory is copied to a larger one.
+ *	            If neither helps, it may spill to its storage (spill.h).
+ *	the disk    the error is the reply; acknowledged edits are kept
+ *	the caller  may cancel at any time.  The base is still read to its
+ *	            end, for the retry, unless the writer closes the draft.
  */
 
 #include <errno.h>
@@ -26,50 +29,56 @@
 #include "worker/write/draft_base.h"
 #include "worker/write/retention.h"
 
-#define ROOM_RETRY_MS 250 /* Files that were in use may be evicted by now. */
-/* Without progress of persisting: for the first who waits, and for each. */
-#define ROOM_STUCK_MS 20000
-#define ROOM_LEAST_MS 2000
-/* With more files waiting, those of a stalled mount fail early: their calls
- * would fill the connections that the writes to other mounts need. */
+#define SPACE_RETRY_MS                                          \
+	250 /* Files that were in use may be evictable by then. \
+	     */
+/* A write fails when persisting has freed no space for SPACE_STUCK_MS, and the
+ * write itself has waited for SPACE_LEAST_MS. */
+#define SPACE_STUCK_MS 20000
+#define SPACE_LEAST_MS 2000
+/* If more files than this are waiting, those of a stalled mount fail early.
+ * Their calls would fill the connections that writes to other mounts need. */
 #define STALLED_WAITING 10
-/* A draft with this share of the bytes of all spills in place of failing.  No
- * sooner: its writer may want to seek back, or go on after an fsync. */
+/* A draft that holds at least 1/SPILL_SHARE of all draft bytes spills instead
+ * of failing.  It does not spill earlier, since its writer may seek back or
+ * continue after an fsync. */
 #define SPILL_SHARE 64
 
-/* So many zeros of a base in one piece stay a hole. */
+/* A run of this many zeros in a base is stored as a hole. */
 #define HOLE_BYTES ((size_t)1 << 20)
 
-#define EDITS_MAX 65536 /* of one call */
+#define EDITS_MAX 65536 /* per call */
 
-/* One call. */
+/* One call that changes a draft. */
 struct draft_change {
 	struct list link; /* in its draft's calls */
 	struct worker_draft *draft;
 	struct rpc_call *call;
-	const struct draft_write_request *write; /* one of these two */
+	/* Exactly one of these two is set. */
+	const struct draft_write_request *write;
 	const struct draft_copy_request *copy;
-	struct task turn;
+	struct task task;
 	bool cancelled, by_writer;
-	bool preparing; /* The store has a beginning, to be abandoned. */
-	bool filling;   /* `req` has bytes of the base. */
+	/* The store is creating the draft; abandon that on failure. */
+	bool preparing;
+	bool filling; /* `req` holds bytes of the base. */
 
 	struct store_draft_start start;
 	struct store_draft_req req;
 	struct store_edit *edits;
-	struct draft_base *base; /* while it is read */
+	struct draft_base *base; /* while the base is being read */
 	struct read_buffer buf;
 	struct store_edit fills[FETCH_UNIT / HOLE_BYTES];
 
-	uint64_t admitted; /* bytes of `req`, see draft_shares.h */
+	uint64_t admitted; /* bytes of `req` counted by draft_shares.h */
 	struct share_refusal refusal;
-	struct list roomless;
-	uint64_t roomless_ms; /* since when; or 0 */
+	struct list awaiting_space;
+	uint64_t awaiting_space_ms; /* when it began to wait for space; or 0 */
 	int code;
 	struct err err;
 };
 
-/* The way of a call, in this order. */
+/* The steps of a call, in order. */
 static void change_prepare(struct draft_change *c);
 static void change_take_base(struct draft_change *c);
 static void change_read_base(struct draft_change *c);
@@ -90,19 +99,19 @@ static struct draft_change *change_new(struct rpc_call *call)
 	struct draft_change *c = mem_alloc(sizeof(*c));
 
 	c->call = call;
-	list_init(&c->roomless);
+	list_init(&c->awaiting_space);
 	return c;
 }
 
 static void change_queue(struct drafts *drafts, struct draft_change *c,
 			 uint64_t id)
 {
-	c->draft = drafting_called(drafts, id, c->by_writer);
+	c->draft = draft_note_call(drafts, id, c->by_writer);
 	c->req.draft = id;
 	env_hold(drafts->env);
 	rpc_call_on_cancel(c->call, on_cancel, c);
 	list_push_back(&c->draft->calls, &c->link);
-	drafting_go_on(c->draft);
+	draft_run_next(c->draft);
 }
 
 static int check_write(const struct draft_write_request *req, struct err *err)
@@ -112,23 +121,24 @@ static int check_write(const struct draft_write_request *req, struct err *err)
 	size_t i;
 
 	if (!req->draft || !req->first || req->edits.n > EDITS_MAX)
-		return err_set(err, -EINVAL, "draft_write: malformed");
+		return err_set(err, -EINVAL, "draft_write: malformed request");
 	for (i = 0; i < req->edits.n; i++) {
 		e = &req->edits.at[i];
 		len = e->kind == EDIT_WRITE  ? e->bytes.len
 		      : e->kind == EDIT_ZERO ? e->len
 					     : 0;
 		if (e->kind > EDIT_ZERO)
-			return err_set(err, -EINVAL,
-				       "draft_write: an edit of kind %" PRIu32,
-				       e->kind);
+			return err_set(
+				err, -EINVAL,
+				"draft_write: unknown kind of edit: %" PRIu32,
+				e->kind);
 		if (e->offset > FILE_BYTES_MAX ||
 		    len > FILE_BYTES_MAX - e->offset)
 			break;
 	}
 	if (i < req->edits.n || req->base_length > FILE_BYTES_MAX)
 		return err_set(err, -EFBIG,
-			       "a file has %" PRIu64 " TiB at most",
+			       "the maximum file size is %" PRIu64 " TiB",
 			       FILE_BYTES_MAX >> 40);
 	return 0;
 }
@@ -144,7 +154,7 @@ void serve_draft_write(struct drafts *drafts, struct rpc_call *call,
 		rpc_fail_err(call, err.code, &err);
 		return;
 	}
-	if (!drafting_is_bound(drafts, call))
+	if (!drafts_check_bound(drafts, call))
 		return;
 	for (i = 0; i < req->edits.n; i++)
 		bytes += req->edits.at[i].bytes.len;
@@ -163,10 +173,10 @@ void serve_draft_copy(struct drafts *drafts, struct rpc_call *call,
 	struct draft_change *c;
 
 	if (!req->from.draft) {
-		rpc_fail(call, -EINVAL, "draft_copy: malformed");
+		rpc_fail(call, -EINVAL, "draft_copy: malformed request");
 		return;
 	}
-	if (!drafting_is_bound(drafts, call))
+	if (!drafts_check_bound(drafts, call))
 		return;
 	c = change_new(call);
 	c->copy = req;
@@ -174,7 +184,7 @@ void serve_draft_copy(struct drafts *drafts, struct rpc_call *call,
 	change_queue(drafts, c, req->from.draft);
 }
 
-/* ---- the beginning ---- */
+/* ---- creating the draft ---- */
 
 static void change_open_base(struct draft_change *c)
 {
@@ -218,7 +228,8 @@ static void begin_write(struct draft_change *c)
 	change_prepare(c);
 }
 
-/* It can never fit where it lies: whether it begins again elsewhere. */
+/* The draft can never fit into its directory.  Returns whether it is being
+ * moved to another. */
 static bool begin_outgrown(struct draft_change *c)
 {
 	struct store_draft_state st;
@@ -239,7 +250,7 @@ static bool begin_outgrown(struct draft_change *c)
 	return true;
 }
 
-/* The first read of a copy is of no bytes, and tells the length. */
+/* A copy begins with a read of zero bytes, which returns the length. */
 static void begin_copy(struct draft_change *c)
 {
 	const struct staged *from = &c->copy->from;
@@ -263,9 +274,9 @@ static void begin_copy(struct draft_change *c)
 	}
 }
 
-static void on_turn(struct task *t)
+static void on_change_start(struct task *t)
 {
-	struct draft_change *c = container_of(t, struct draft_change, turn);
+	struct draft_change *c = container_of(t, struct draft_change, task);
 
 	if (c->cancelled)
 		change_end(c, -ECANCELED, NULL);
@@ -275,12 +286,12 @@ static void on_turn(struct task *t)
 		begin_copy(c);
 }
 
-/* From the loop, so that calls which fail at once do not nest. */
+/* Starts from the loop, so that calls which fail at once do not recurse. */
 void draft_change_begin(struct list *link)
 {
 	struct draft_change *c = list_entry(link, struct draft_change, link);
 
-	loop_post(c->draft->drafts->loop, &c->turn, on_turn);
+	loop_post(c->draft->drafts->loop, &c->task, on_change_start);
 }
 
 static void change_prepare(struct draft_change *c)
@@ -318,7 +329,7 @@ static void on_buffer(struct read_buffer *b)
 
 static void on_next_range(struct task *t)
 {
-	change_read_base(container_of(t, struct draft_change, turn));
+	change_read_base(container_of(t, struct draft_change, task));
 }
 
 static void change_read_base(struct draft_change *c)
@@ -332,7 +343,9 @@ static void change_read_base(struct draft_change *c)
 		return;
 	}
 	if (drafts->stopped) {
-		change_end(c, err_set(&c->err, -ESHUTDOWN, "the worker stops"),
+		change_end(c,
+			   err_set(&c->err, -ESHUTDOWN,
+				   "the worker is shutting down"),
 			   NULL);
 		return;
 	}
@@ -348,7 +361,7 @@ static void change_read_base(struct draft_change *c)
 		on_buffer(&c->buf);
 }
 
-/* The range that was read is in the draft. */
+/* The range that was read has been written to the draft. */
 static void change_filled(struct draft_change *c)
 {
 	struct draft_base *base = c->base;
@@ -358,7 +371,7 @@ static void change_filled(struct draft_change *c)
 	c->filling = false;
 	read_buffer_close(base->drafts->budget, &c->buf);
 	c->buf.len = 0;
-	loop_post(base->drafts->loop, &c->turn, on_next_range);
+	loop_post(base->drafts->loop, &c->task, on_next_range);
 }
 
 static void on_base(struct draft_base *base, int code, const struct err *err)
@@ -443,27 +456,28 @@ static bool change_admit(struct draft_change *c)
 static void change_store(struct draft_change *c)
 {
 	if (!change_admit(c))
-		loop_post(c->draft->drafts->loop, &c->turn, on_over_share);
+		loop_post(c->draft->drafts->loop, &c->task, on_over_share);
 	else if (c->filling)
 		store_draft_fill(c->draft->drafts->store, &c->req, on_stored);
 	else
 		store_draft_write(c->draft->drafts->store, &c->req, on_stored);
 }
 
-/* In the order in which they came to wait. */
-static void on_room(struct timer *t)
+/* Retries the waiting calls in FIFO order. */
+static void on_space_retry(struct timer *t)
 {
-	struct drafts *all = container_of(t, struct drafts, room);
+	struct drafts *all = container_of(t, struct drafts, space_retry);
 	struct list *l;
 
-	while ((l = list_pop_front(&all->roomless)))
-		change_store(list_entry(l, struct draft_change, roomless));
+	while ((l = list_pop_front(&all->awaiting_space)))
+		change_store(
+			list_entry(l, struct draft_change, awaiting_space));
 }
 
 void draft_changes_retry(struct drafts *drafts)
 {
-	loop_timer_stop(&drafts->room);
-	on_room(&drafts->room);
+	loop_timer_stop(&drafts->space_retry);
+	on_space_retry(&drafts->space_retry);
 }
 
 void draft_changes_progress(struct drafts *drafts, bool freed)
@@ -475,12 +489,12 @@ void draft_changes_progress(struct drafts *drafts, bool freed)
 
 static void change_stop_waiting(struct draft_change *c)
 {
-	c->draft->drafts->n_roomless -= c->roomless_ms != 0;
-	c->roomless_ms = 0;
+	c->draft->drafts->n_awaiting_space -= c->awaiting_space_ms != 0;
+	c->awaiting_space_ms = 0;
 }
 
-/* Whether the draft spills from now on.  Then this call is gone, and so are the
- * writer's that wait behind it. */
+/* Returns whether the draft spills from now on.  If so, this call and the
+ * writer's queued calls have been passed to the spill, and `c` is freed. */
 static bool change_spill(struct draft_change *c)
 {
 	struct worker_draft *d = c->draft;
@@ -504,12 +518,13 @@ static bool change_spill(struct draft_change *c)
 		env_release(drafts->env);
 	}
 	d->busy = false;
-	drafting_go_on(d);
+	draft_run_next(d);
 	return true;
 }
 
-/* Open drafts that together fill the store would wait for each other. */
-static bool change_is_in_the_way(const struct draft_change *c)
+/* Returns whether this draft should spill to free space.  Open drafts that
+ * together fill the store would otherwise deadlock. */
+static bool change_blocks_others(const struct draft_change *c)
 {
 	struct drafts *drafts = c->draft->drafts;
 	struct store_draft_totals totals;
@@ -522,46 +537,51 @@ static bool change_is_in_the_way(const struct draft_change *c)
 	return st.bytes >= totals.bytes / SPILL_SHARE;
 }
 
-/* `stuck_ms`: for how long persisting has made no room for it. */
-static void change_await_room(struct draft_change *c, uint64_t stuck_ms)
+/* `stuck_ms` is the time for which persisting has freed no space for this
+ * call. */
+static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 {
 	struct drafts *drafts = c->draft->drafts;
 	const uint64_t now_ms = loop_now_ms(drafts->loop) + 1;
-	const bool in_vain = stuck_ms >= ROOM_STUCK_MS && c->roomless_ms &&
-			     now_ms >= c->roomless_ms + ROOM_LEAST_MS;
+	const bool timed_out = stuck_ms >= SPACE_STUCK_MS &&
+			       c->awaiting_space_ms &&
+			       now_ms >= c->awaiting_space_ms + SPACE_LEAST_MS;
 
 	c->err = c->req.err;
-	if (!c->roomless_ms) {
-		c->roomless_ms = now_ms;
-		drafts->n_roomless++;
+	if (!c->awaiting_space_ms) {
+		c->awaiting_space_ms = now_ms;
+		drafts->n_awaiting_space++;
 	}
 	if (drafts->stopped) {
-		change_end(c, err_set(&c->err, -ESHUTDOWN, "the worker stops"),
+		change_end(c,
+			   err_set(&c->err, -ESHUTDOWN,
+				   "the worker is shutting down"),
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
-	} else if (in_vain && change_is_in_the_way(c) && change_spill(c)) {
+	} else if (timed_out && change_blocks_others(c) && change_spill(c)) {
 		return;
-	} else if (in_vain && !spills_are_beginning(drafts)) {
+	} else if (timed_out && !spills_are_starting(drafts)) {
 		err_set(&c->err, -ENOSPC,
-			"%s, and persisting has made no room for %" PRIu64
+			"%s, and persisting has freed no space for %" PRIu64
 			" s: see `acached fs persist`",
 			c->req.err.msg, stuck_ms / 1000);
 		change_end(c, -ENOSPC, NULL);
 	} else {
-		list_push_back(&drafts->roomless, &c->roomless);
-		if (list_empty(&drafts->room.link))
-			loop_timer_start(drafts->loop, &drafts->room,
-					 ROOM_RETRY_MS, on_room);
+		list_push_back(&drafts->awaiting_space, &c->awaiting_space);
+		if (list_empty(&drafts->space_retry.link))
+			loop_timer_start(drafts->loop, &drafts->space_retry,
+					 SPACE_RETRY_MS, on_space_retry);
 	}
 }
 
 static void on_over_share(struct task *t)
 {
-	struct draft_change *c = container_of(t, struct draft_change, turn);
+	struct draft_change *c = container_of(t, struct draft_change, task);
 	const struct share_refusal *why = &c->refusal;
-	const bool crowds = why->stalled && why->stuck_ms >= ROOM_LEAST_MS &&
-			    c->draft->drafts->n_roomless > STALLED_WAITING;
+	const bool blocks_connections =
+		why->stalled && why->stuck_ms >= SPACE_LEAST_MS &&
+		c->draft->drafts->n_awaiting_space > STALLED_WAITING;
 
 	err_set(&c->req.err, -ENOSPC,
 		why->hopeless
@@ -569,8 +589,8 @@ static void on_over_share(struct task *t)
 			  "cache: see worker.dirs"
 			: "unpersisted files of this mount fill its share of "
 			  "the cache");
-	if (!why->hopeless && !crowds) {
-		change_await_room(c, why->stuck_ms);
+	if (!why->hopeless && !blocks_connections) {
+		change_await_space(c, why->stuck_ms);
 		return;
 	}
 	change_stop_waiting(c);
@@ -578,12 +598,12 @@ static void on_over_share(struct task *t)
 		change_end(c, -ENOSPC, &c->req.err);
 }
 
-/* The store is full: returns for how long it has been without progress. */
+/* Records that the store is full.  Returns the time since the last progress. */
 static uint64_t note_store_full(struct drafts *drafts)
 {
 	const uint64_t now_ms = loop_now_ms(drafts->loop) + 1;
 
-	if (!drafts->stuck_ms || now_ms > drafts->lacked_ms + ROOM_STUCK_MS)
+	if (!drafts->stuck_ms || now_ms > drafts->lacked_ms + SPACE_STUCK_MS)
 		drafts->stuck_ms = now_ms;
 	drafts->lacked_ms = now_ms;
 	return now_ms - drafts->stuck_ms;
@@ -595,7 +615,7 @@ static void on_stored(struct store_draft_req *req, int code)
 
 	draft_shares_written(c->draft->drafts, c->admitted);
 	if (code == -ENOSPC && !req->hopeless) {
-		change_await_room(c, note_store_full(c->draft->drafts));
+		change_await_space(c, note_store_full(c->draft->drafts));
 		return;
 	}
 	change_stop_waiting(c);
@@ -609,9 +629,9 @@ static void on_stored(struct store_draft_req *req, int code)
 	change_end(c, code, &req->err);
 }
 
-/* ---- the answer ---- */
+/* ---- the reply ---- */
 
-static void change_answer(struct draft_change *c)
+static void change_reply(struct draft_change *c)
 {
 	const struct draft_write_reply written = { .mark = c->req.mark,
 						   .length = c->req.length };
@@ -620,7 +640,7 @@ static void change_answer(struct draft_change *c)
 
 	d->touched_ms = loop_now_ms(drafts->loop);
 	if (c->copy || !d->open)
-		keeping_note(drafts, d->id);
+		draft_retention_queue(drafts, d->id);
 	if (c->code)
 		rpc_fail_err(c->call, c->code, &c->err);
 	else if (c->write)
@@ -631,16 +651,16 @@ static void change_answer(struct draft_change *c)
 	free(c->edits);
 	free(c);
 	d->busy = false;
-	drafting_go_on(d);
+	draft_run_next(d);
 	env_release(drafts->env);
 }
 
 static void on_abandoned(struct store_draft_req *req, int code ATTR_UNUSED)
 {
-	change_answer(container_of(req, struct draft_change, req));
+	change_reply(container_of(req, struct draft_change, req));
 }
 
-/* Without `err` the sentence is the call's own, if it has one. */
+/* If `err` is NULL, the call's own error message is used, if it has one. */
 static void change_end(struct draft_change *c, int code, const struct err *err)
 {
 	struct drafts *drafts = c->draft->drafts;
@@ -658,5 +678,5 @@ static void change_end(struct draft_change *c, int code, const struct err *err)
 	if (c->preparing)
 		store_draft_abandon(drafts->store, &c->req, on_abandoned);
 	else
-		change_answer(c);
+		change_reply(c);
 }

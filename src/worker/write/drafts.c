@@ -1,14 +1,14 @@
 /*
- * Which drafts a worker has, whether their writers are still there, and their
- * end.
+ * Tracks the drafts (files being written) on this worker: whether their writers
+ * are still active, and their removal.
  *
- * When all goes well: a draft is open from its first call until its writer says
- * that it is closed.  Later it is dropped.  When nobody holds it and it is its
- * turn, the store removes it; what was written in order stays as a cached file
- * by that, and all else is copied into the cache before.
+ * A draft is open from its first call until its writer closes it.  It is
+ * dropped later, once it is no longer needed, and the store removes it when the
+ * last hold is released.  A draft that was written sequentially becomes a
+ * cached file in place.  Any other is copied into the cache first.
  *
- * What can fail: the writer, and then its silence closes the draft; the copy,
- * and then the file is fetched like any other.
+ * Failures: if the writer disappears, a timeout closes the draft.  If the copy
+ * fails, the file is later fetched like any other.
  */
 
 #include <errno.h>
@@ -19,18 +19,19 @@
 #include "worker/write/draft.h"
 #include "worker/write/retention.h"
 
-#define ENDING_MAX      4 /* at a time, so that seals do not queue behind them */
-#define CROWDED_PERCENT 50
+/* Concurrent removals; few, so that syncs do not queue behind them. */
+#define ENDING_MAX        4
+#define LOW_SPACE_PERCENT 50
 
-/* The note that a draft is closed, or its end. */
-struct draft_chore {
+/* Background work on a draft: updating its closed flag, or removing it. */
+struct draft_task {
 	struct worker_draft *draft;
 	struct store_draft_req req;
 	struct store_req fill;
 	struct read_buffer buf;
 };
 
-static void on_silence(struct timer *t);
+static void on_writer_timeout(struct timer *t);
 static void end_next(struct drafts *drafts);
 
 static struct worker_draft *find(const struct drafts *drafts, uint64_t id)
@@ -40,64 +41,65 @@ static struct worker_draft *find(const struct drafts *drafts, uint64_t id)
 
 /* ---- open and closed ---- */
 
-static void await_silence(struct drafts *drafts)
+static void arm_writer_timeout(struct drafts *drafts)
 {
 	const uint64_t now_ms = loop_now_ms(drafts->loop);
 	uint64_t due_ms;
 
 	if (drafts->stopped || list_empty(&drafts->open) ||
-	    !list_empty(&drafts->silence.link))
+	    !list_empty(&drafts->writer_timeout.link))
 		return;
-	due_ms = list_entry(drafts->open.next, struct worker_draft, heard)
-			 ->heard_ms +
+	due_ms = list_entry(drafts->open.next, struct worker_draft, renewed)
+			 ->renewed_ms +
 		 DRAFT_SILENT_MS;
-	loop_timer_start(drafts->loop, &drafts->silence,
-			 due_ms > now_ms ? due_ms - now_ms : 0, on_silence);
+	loop_timer_start(drafts->loop, &drafts->writer_timeout,
+			 due_ms > now_ms ? due_ms - now_ms : 0,
+			 on_writer_timeout);
 }
 
 static void set_open(struct worker_draft *d)
 {
-	d->note_due |= !d->open;
+	d->flag_dirty |= !d->open;
 	d->open = true;
 	d->dropped = false;
 	list_remove(&d->leaving);
-	d->heard_ms = loop_now_ms(d->drafts->loop);
-	list_remove(&d->heard);
-	list_push_back(&d->drafts->open, &d->heard);
-	await_silence(d->drafts);
+	d->renewed_ms = loop_now_ms(d->drafts->loop);
+	list_remove(&d->renewed);
+	list_push_back(&d->drafts->open, &d->renewed);
+	arm_writer_timeout(d->drafts);
 }
 
 static void set_closed(struct worker_draft *d)
 {
 	d->open = false;
 	d->touched_ms = loop_now_ms(d->drafts->loop);
-	list_remove(&d->heard);
-	keeping_note(d->drafts, d->id);
+	list_remove(&d->renewed);
+	draft_retention_queue(d->drafts, d->id);
 }
 
-static void on_silence(struct timer *t)
+static void on_writer_timeout(struct timer *t)
 {
-	struct drafts *drafts = container_of(t, struct drafts, silence);
+	struct drafts *drafts = container_of(t, struct drafts, writer_timeout);
 	struct worker_draft *d;
 
 	while (!list_empty(&drafts->open)) {
-		d = list_entry(drafts->open.next, struct worker_draft, heard);
-		if (d->heard_ms + DRAFT_SILENT_MS > loop_now_ms(drafts->loop))
+		d = list_entry(drafts->open.next, struct worker_draft, renewed);
+		if (d->renewed_ms + DRAFT_SILENT_MS > loop_now_ms(drafts->loop))
 			break;
 		set_closed(d);
 	}
-	await_silence(drafts);
+	arm_writer_timeout(drafts);
 }
 
-void drafting_release(struct drafts *drafts, uint64_t id)
+void draft_mark_closed(struct drafts *drafts, uint64_t id)
 {
 	struct worker_draft *d = find(drafts, id);
 
 	if (!d)
 		return;
 	set_closed(d);
-	d->note_due = true;
-	drafting_go_on(d);
+	d->flag_dirty = true;
+	draft_run_next(d);
 }
 
 void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
@@ -108,14 +110,14 @@ void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
 
 	for (i = 0; i < req->open.n; i++) {
 		d = find(drafts, req->open.at[i]);
-		if (spill_heard(drafts, req->open.at[i]) || !d)
+		if (spill_renew(drafts, req->open.at[i]) || !d)
 			continue;
 		set_open(d);
-		drafting_go_on(d);
+		draft_run_next(d);
 	}
 	for (i = 0; i < req->closed.n; i++) {
 		spill_closed(drafts, req->closed.at[i]);
-		drafting_release(drafts, req->closed.at[i]);
+		draft_mark_closed(drafts, req->closed.at[i]);
 	}
 	rpc_reply(call, &(struct draft_use_reply){ true });
 }
@@ -128,20 +130,21 @@ static struct worker_draft *draft_new(struct drafts *drafts, uint64_t id)
 	d->id = id;
 	d->touched_ms = loop_now_ms(drafts->loop);
 	list_init(&d->calls);
-	list_init(&d->heard);
+	list_init(&d->renewed);
 	list_init(&d->leaving);
 	map_put(&drafts->by_id, id, d);
 	return d;
 }
 
-bool drafting_is_bound(struct drafts *drafts, struct rpc_call *call)
+bool drafts_check_bound(struct drafts *drafts, struct rpc_call *call)
 {
 	if (!store_is_bound(drafts->store))
-		rpc_fail(call, -ESHUTDOWN, "the worker has met no master yet");
+		rpc_fail(call, -ESHUTDOWN,
+			 "the worker has not registered with a master yet");
 	return store_is_bound(drafts->store);
 }
 
-struct worker_draft *drafting_called(struct drafts *drafts, uint64_t id,
+struct worker_draft *draft_note_call(struct drafts *drafts, uint64_t id,
 				     bool by_writer)
 {
 	struct worker_draft *d = find(drafts, id);
@@ -154,15 +157,15 @@ struct worker_draft *drafting_called(struct drafts *drafts, uint64_t id,
 	if (by_writer)
 		set_open(d);
 	else
-		d->note_due |= !d->open;
+		d->flag_dirty |= !d->open;
 	return d;
 }
 
-/* ---- what is done for a draft between calls ---- */
+/* ---- background work between calls ---- */
 
-static struct draft_chore *chore_new(struct worker_draft *d)
+static struct draft_task *task_new(struct worker_draft *d)
 {
-	struct draft_chore *c = mem_alloc(sizeof(*c));
+	struct draft_task *c = mem_alloc(sizeof(*c));
 
 	c->draft = d;
 	c->req.draft = d->id;
@@ -171,31 +174,32 @@ static struct draft_chore *chore_new(struct worker_draft *d)
 	return c;
 }
 
-static void on_chore_done(struct store_draft_req *req, int code ATTR_UNUSED)
+static void on_task_done(struct store_draft_req *req, int code ATTR_UNUSED)
 {
-	struct draft_chore *c = container_of(req, struct draft_chore, req);
+	struct draft_task *c = container_of(req, struct draft_task, req);
 	struct worker_draft *d = c->draft;
 	struct drafts *drafts = d->drafts;
 
 	free(c);
 	d->busy = d->ending = false;
-	drafting_go_on(d);
+	draft_run_next(d);
 	env_release(drafts->env);
 }
 
-/* A write without edits opens it again. */
-static void note_openness(struct worker_draft *d)
+/* Saves in the store whether the draft is open.  A write without edits reopens
+ * it. */
+static void save_open_flag(struct worker_draft *d)
 {
-	struct draft_chore *c = chore_new(d);
+	struct draft_task *c = task_new(d);
 
 	c->req.first = 1;
 	if (d->open)
-		store_draft_write(d->drafts->store, &c->req, on_chore_done);
+		store_draft_write(d->drafts->store, &c->req, on_task_done);
 	else
-		store_draft_close(d->drafts->store, &c->req, on_chore_done);
+		store_draft_close(d->drafts->store, &c->req, on_task_done);
 }
 
-void drafting_go_on(struct worker_draft *d)
+void draft_run_next(struct worker_draft *d)
 {
 	struct drafts *drafts = d->drafts;
 	struct store_draft_state st;
@@ -207,7 +211,7 @@ void drafting_go_on(struct worker_draft *d)
 		d->busy = true;
 		draft_change_begin(d->calls.next);
 	} else if (!store_draft_state(drafts->store, d->id, &st)) {
-		list_remove(&d->heard);
+		list_remove(&d->renewed);
 		list_remove(&d->leaving);
 		if (!d->holds)
 			free(map_remove(&drafts->by_id, d->id));
@@ -216,19 +220,19 @@ void drafting_go_on(struct worker_draft *d)
 	} else if (d->dropped && !d->holds && list_empty(&d->leaving)) {
 		list_push_back(&drafts->leaving, &d->leaving);
 		end_next(drafts);
-	} else if (d->note_due && !d->dropped) {
-		d->note_due = false;
+	} else if (d->flag_dirty && !d->dropped) {
+		d->flag_dirty = false;
 		if (st.closed == d->open)
-			note_openness(d);
+			save_open_flag(d);
 	}
 }
 
-/* ---- the end ---- */
+/* ---- removal ---- */
 
 static void on_ended(struct store_draft_req *req, int code)
 {
 	struct drafts *drafts =
-		container_of(req, struct draft_chore, req)->draft->drafts;
+		container_of(req, struct draft_task, req)->draft->drafts;
 
 	drafts->ending--;
 	draft_shares_update(drafts, req->draft);
@@ -237,10 +241,10 @@ static void on_ended(struct store_draft_req *req, int code)
 	draft_changes_progress(drafts, true);
 	drafts->o.removed(drafts->o.owner);
 	end_next(drafts);
-	on_chore_done(req, code);
+	on_task_done(req, code);
 }
 
-static void end_in_store(struct draft_chore *c)
+static void end_in_store(struct draft_task *c)
 {
 	struct worker_draft *d = c->draft;
 
@@ -248,7 +252,7 @@ static void end_in_store(struct draft_chore *c)
 	if (!d->dropped || d->holds) {
 		d->drafts->ending--;
 		end_next(d->drafts);
-		on_chore_done(&c->req, 0);
+		on_task_done(&c->req, 0);
 		return;
 	}
 	d->dropped = false;
@@ -259,11 +263,11 @@ static void end_in_store(struct draft_chore *c)
 	store_draft_drop(d->drafts->store, &c->req, on_ended);
 }
 
-static void cache_next(struct draft_chore *c);
+static void cache_next(struct draft_task *c);
 
 static void on_cached(struct store_req *req, ssize_t result)
 {
-	struct draft_chore *c = container_of(req, struct draft_chore, fill);
+	struct draft_task *c = container_of(req, struct draft_task, fill);
 
 	c->req.offset += req->len;
 	if (result < 0)
@@ -274,7 +278,7 @@ static void on_cached(struct store_req *req, ssize_t result)
 
 static void on_cache_read(struct store_draft_req *req, int code)
 {
-	struct draft_chore *c = container_of(req, struct draft_chore, req);
+	struct draft_task *c = container_of(req, struct draft_task, req);
 	const struct worker_draft *d = c->draft;
 
 	if (code || !d->dropped || !d->as.file || d->as.mark != req->mark) {
@@ -293,8 +297,8 @@ static void on_cache_read(struct store_draft_req *req, int code)
 	store_fill(d->drafts->store, &c->fill, on_cached);
 }
 
-/* Writers that wait for room come before a copy. */
-static void cache_next(struct draft_chore *c)
+/* Copies the next range into the cache.  Gives up if writers wait for space. */
+static void cache_next(struct draft_task *c)
 {
 	struct store_draft_req *req = &c->req;
 	struct drafts *drafts = c->draft->drafts;
@@ -302,7 +306,7 @@ static void cache_next(struct draft_chore *c)
 	req->offset += store_present(drafts->store, c->draft->as.file,
 				     req->offset, UINT64_MAX);
 	if (req->offset >= req->length || drafts->stopped ||
-	    drafts->n_roomless) {
+	    drafts->n_awaiting_space) {
 		end_in_store(c);
 		return;
 	}
@@ -313,13 +317,14 @@ static void cache_next(struct draft_chore *c)
 
 static void on_cache_buffer(struct read_buffer *b)
 {
-	cache_next(container_of(b, struct draft_chore, buf));
+	cache_next(container_of(b, struct draft_task, buf));
 }
 
-/* What is mostly holes is not worth a copy, in which they would be bytes. */
+/* A draft that is mostly holes is not copied, since the copy would store the
+ * holes as bytes. */
 static void end_draft(struct worker_draft *d)
 {
-	struct draft_chore *c = chore_new(d);
+	struct draft_task *c = task_new(d);
 	struct store *s = d->drafts->store;
 	struct store_draft_state st;
 
@@ -366,10 +371,10 @@ void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		d->as.rules = file_rules(&as->rules);
 		d->as.file = d->as.rules.never ? 0 : as->id;
 	}
-	drafting_go_on(d);
+	draft_run_next(d);
 }
 
-/* ---- for the rest of the worker ---- */
+/* ---- queries and holds ---- */
 
 bool drafts_hold(struct drafts *drafts, uint64_t draft)
 {
@@ -383,12 +388,12 @@ bool drafts_hold(struct drafts *drafts, uint64_t draft)
 	return true;
 }
 
-void drafts_let_go(struct drafts *drafts, uint64_t draft)
+void drafts_release(struct drafts *drafts, uint64_t draft)
 {
 	struct worker_draft *d = find(drafts, draft);
 
 	d->holds--;
-	drafting_go_on(d);
+	draft_run_next(d);
 }
 
 bool drafts_get(const struct drafts *drafts, uint64_t draft,
@@ -425,27 +430,27 @@ struct draft_state *drafts_list(const struct drafts *drafts, size_t *n)
 	return states;
 }
 
-bool drafts_are_crowded(const struct drafts *drafts)
+bool drafts_are_low_on_space(const struct drafts *drafts)
 {
 	struct store_draft_totals t;
 
 	store_draft_totals(drafts->store, &t);
-	return t.percent >= CROWDED_PERCENT || drafts->n_roomless;
+	return t.percent >= LOW_SPACE_PERCENT || drafts->n_awaiting_space;
 }
 
-/* ---- all of a worker's ---- */
+/* ---- the module ---- */
 
-void drafting_count(const struct drafts *drafts)
+void drafts_update_metrics(const struct drafts *drafts)
 {
 	struct store_draft_totals t;
 
 	store_draft_totals(drafts->store, &t);
 	metric_set(METRIC_drafts, t.drafts);
 	metric_set(METRIC_draft_bytes, t.bytes);
-	metric_set(METRIC_writes_roomless, drafts->n_roomless);
+	metric_set(METRIC_writes_roomless, drafts->n_awaiting_space);
 }
 
-void drafting_bound(struct drafts *drafts)
+void drafts_reload(struct drafts *drafts)
 {
 	const struct map *all = &drafts->by_id;
 	uint64_t *ids = mem_array(all->used + 1, sizeof(*ids));
@@ -458,7 +463,7 @@ void drafting_bound(struct drafts *drafts)
 		ids[n++] = slot->key;
 	while (n > 0)
 		if ((d = find(drafts, ids[--n])))
-			drafting_go_on(d);
+			draft_run_next(d);
 	free(ids);
 	for (n = store_list_drafts(drafts->store, &ids); n > 0;) {
 		if (find(drafts, ids[--n]))
@@ -473,12 +478,12 @@ void drafting_bound(struct drafts *drafts)
 
 void drafts_heartbeat(struct drafts *drafts)
 {
-	keeping_beat(drafts);
-	draft_shares_beat(drafts);
+	draft_retention_heartbeat(drafts);
+	draft_shares_heartbeat(drafts);
 }
 
-void drafting_open(struct drafts *drafts, struct worker_env *env,
-		   const struct drafts_options *o)
+void drafts_init(struct drafts *drafts, struct worker_env *env,
+		 const struct drafts_options *o)
 {
 	drafts->env = env;
 	drafts->loop = env->loop;
@@ -488,36 +493,36 @@ void drafting_open(struct drafts *drafts, struct worker_env *env,
 	drafts->mounts = o->mounts;
 	drafts->fetcher = o->fetcher;
 	drafts->o = *o;
-	keeping_start(drafts);
+	draft_retention_init(drafts);
 	list_init(&drafts->open);
-	list_init(&drafts->silence.link);
+	list_init(&drafts->writer_timeout.link);
 	list_init(&drafts->leaving);
-	list_init(&drafts->roomless);
-	list_init(&drafts->room.link);
+	list_init(&drafts->awaiting_space);
+	list_init(&drafts->space_retry.link);
 	draft_shares_open(drafts);
-	drafting_bound(drafts);
+	drafts_reload(drafts);
 	spills_open(drafts);
 }
 
-void drafting_stop(struct drafts *drafts)
+void drafts_stop(struct drafts *drafts)
 {
-	keeping_stop(drafts);
+	draft_retention_stop(drafts);
 	drafts->stopped = true;
-	loop_timer_stop(&drafts->silence);
+	loop_timer_stop(&drafts->writer_timeout);
 	draft_changes_progress(drafts, true);
 	spills_stop(drafts);
 }
 
-void drafting_close(struct drafts *drafts)
+void drafts_close(struct drafts *drafts)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
-	loop_timer_stop(&drafts->silence);
+	loop_timer_stop(&drafts->writer_timeout);
 	while ((slot = map_next(&drafts->by_id, &at)))
 		free(slot->value);
 	map_close(&drafts->by_id);
 	draft_shares_close(drafts);
 	spills_close(drafts);
-	keeping_close(drafts);
+	draft_retention_close(drafts);
 }

@@ -2,7 +2,7 @@
  * The write module holds drafts: the bytes of files being written, from the
  * first write until they are persisted to the storage (wire/drafts.h).
  *
- *	drafts.c        which drafts exist, whether they are open, their removal
+ *	drafts.c        the table of drafts, their closing and removal
  *	draft_write.c   the `draft_write` and `draft_copy` calls
  *	draft_read.c    the `draft_read` and `draft_edits` calls
  *	draft_base.h    reading the content that a draft starts from
@@ -22,7 +22,7 @@
 
 struct drafts_options {
 	struct budget *budget;
-	struct mounts *mounts;
+	struct open_mounts *mounts;
 	struct fetcher *fetcher; /* reads the bases of drafts */
 	const char *spill_dir;   /* for spill_note.h; NULL: never spill */
 	struct workpool *pool;   /* does the file I/O in `spill_dir` */
@@ -40,70 +40,74 @@ struct drafts {
 	struct store *store;
 	struct cluster *cluster;
 	struct budget *budget;
-	struct mounts *mounts;
+	struct open_mounts *mounts;
 	struct fetcher *fetcher;
 	struct drafts_options o;
 
 	struct map by_id;
-	struct list open; /* The one that is silent for longest is the first. */
-	struct timer silence;
+	struct list open; /* open drafts, least recently renewed first */
+	struct timer writer_timeout;
 
-	struct list leaving; /* Those that wait for their turn to end. */
+	struct list leaving; /* dropped drafts, queued for removal */
 	unsigned ending;
 
-	struct list roomless; /* struct draft_change: they wait for room */
-	struct timer room;
-	unsigned n_roomless; /* with those that are trying again */
-	uint64_t stuck_ms;   /* since when persisting has made none; or 0 */
-	uint64_t lacked_ms;  /* when there was none last */
+	/* Writes that wait for free space. */
+	struct list awaiting_space; /* struct draft_change */
+	struct timer space_retry;
+	unsigned n_awaiting_space; /* also counts those being retried */
+	uint64_t stuck_ms;  /* since when persisting has freed no space; or 0 */
+	uint64_t lacked_ms; /* when a write last found no space */
 	struct draft_shares shares;
 	struct spills spills;
-	struct keeping keeping;
+	struct draft_retention retention;
 	bool stopped;
 };
 
 /* `drafts` must be zeroed.  Takes over the drafts that the store has. */
-void drafting_open(struct drafts *drafts, struct worker_env *env,
-		   const struct drafts_options *o);
-/* The store has another cluster, and so other drafts. */
-void drafting_bound(struct drafts *drafts);
-/* Sets the metrics. */
-void drafting_count(const struct drafts *drafts);
-/* What waits for room fails, and nothing is begun by itself. */
-void drafting_stop(struct drafts *drafts);
-void drafting_close(struct drafts *drafts);
+void drafts_init(struct drafts *drafts, struct worker_env *env,
+		 const struct drafts_options *o);
+/* The store now belongs to another cluster: reloads the list of drafts. */
+void drafts_reload(struct drafts *drafts);
+/* Updates the metrics. */
+void drafts_update_metrics(const struct drafts *drafts);
+/* Fails the writes that wait for space, and starts no more background work. */
+void drafts_stop(struct drafts *drafts);
+void drafts_close(struct drafts *drafts);
 /* Runs the periodic work.  Call it after each successful heartbeat. */
 void drafts_heartbeat(struct drafts *drafts);
 
-/* Like staged_fetch(), for an upload to the storage: the read counts as
+/* Like draft_reader_start(), for an upload to the storage: the read counts as
  * progress, so writers that wait for free space keep waiting. */
-void staged_read(struct drafts *drafts, struct staged_read *read);
+void drafts_read_for_upload(struct drafts *drafts,
+			    struct draft_range_read *read);
 
-/* The draft stays from the one to the other, though it is dropped meanwhile.
- * False: it is not here, and not to be let go. */
+/* Keeps the draft in the store until drafts_release(), even if it is dropped.
+ * If this returns false, the draft is not here and must not be released. */
 bool drafts_hold(struct drafts *drafts, uint64_t draft);
-void drafts_let_go(struct drafts *drafts, uint64_t draft);
+void drafts_release(struct drafts *drafts, uint64_t draft);
 
 struct draft_state {
 	uint64_t draft, ino;
 	uint64_t bytes;  /* on disk */
-	uint64_t sealed; /* the last mark that was; 0: none */
-	/* A writer may yet commit it.  After a start all are so, for
-	 * DRAFT_SILENT_MS, that were not closed before. */
+	uint64_t sealed; /* number of the last synced edit; 0: none */
+	/* A writer may still commit the draft.  After a restart, every draft
+	 * that was not closed counts as open for DRAFT_SILENT_MS. */
 	bool open;
 	bool damaged;
-	uint64_t touched_ms; /* loop time of its last edit, copy or closing */
+	/* Loop time of the last edit, replication or close. */
+	uint64_t touched_ms;
 };
 
 bool drafts_get(const struct drafts *drafts, uint64_t draft,
 		struct draft_state *out);
-/* All of them, for the caller to free. */
+/* Returns an array of all drafts, which the caller frees. */
 struct draft_state *drafts_list(const struct drafts *drafts, size_t *n);
-/* Whether writers wait for room, or soon will. */
-bool drafts_are_crowded(const struct drafts *drafts);
-/* Nobody needs it any more.  One that is open stays.  Unless `as` is NULL, its
- * content after edit `mark` is that persisted version, and stays as a cached
- * file, by the rules in `as` and if there is room. */
+/* Returns whether writers are waiting for free space, or soon will be. */
+bool drafts_are_low_on_space(const struct drafts *drafts);
+/* Removes a draft that is no longer needed, unless it is open.  If `as` is not
+ * NULL, the content after edit number `mark` has been persisted as that
+ * version.  It then stays as a cached file, if the policy in `as` and the free
+ * space allow. */
 void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		 const struct file_info *as);
 

@@ -1,15 +1,15 @@
 /*
- * Drops the drafts that nobody needs.
+ * Drops the drafts (the bytes of written files) that are no longer needed.
  *
- * When all goes well: a draft is noted when its writer closes it, and again
- * when the master says that it may be spare.  What is noted is asked about, one
- * call at a time.  A draft goes if the answer says so, and if it was closed
- * before the question and has not been touched since: then no commit of it can
- * have come after the master looked.
+ * A draft is queued when its writer closes it, and again when the master hints
+ * that it may be reclaimable.  Queued drafts are sent to the master, one call
+ * at a time.  A draft is dropped if the reply allows it, and if it was closed
+ * before the call and has not changed since.  This ensures that no commit of it
+ * can have arrived after the master's check.
  *
- * What can fail: the call, which is made again after the next heartbeat; and
- * the master's word that a draft is spare.  So all drafts are noted now and
- * then, the more seldom the more there are.
+ * Failures: a failed call is retried after the next heartbeat.  A hint from the
+ * master can be lost, so a periodic sweep queues all drafts.  Its interval
+ * grows with their number.
  */
 
 #include <stdlib.h>
@@ -18,59 +18,60 @@
 #include "worker/write/draft.h"
 #include "worker/write/drafts.h"
 
-#define GATHER_MS  20 /* for more drafts to ask about with the first */
+#define BATCH_MS   20 /* delay that batches drafts into one call */
 #define CROWDED_MS 500
 
-/* Between two sweeps: at least, and for each draft. */
+/* Interval between sweeps: a minimum, plus a time per draft. */
 #define SWEEP_MS      10000
 #define SWEEP_EACH_MS 3
-/* A master that asks for sweeps gets so many drafts a millisecond. */
-#define SWEPT_A_MS 20
+/* Limit, in drafts per millisecond, on sweeps that the master requests. */
+#define SWEPT_PER_MS 20
 
-struct noted {
+struct queued_draft {
 	struct list link;
 	uint64_t draft;
 };
 
-static void keeping_ask(struct drafts *drafts, bool crowded);
+static void retention_send_batch(struct drafts *drafts, bool crowded);
 
-static void note(struct keeping *k, uint64_t draft)
+static void enqueue(struct draft_retention *k, uint64_t draft)
 {
-	struct noted *n;
+	struct queued_draft *n;
 
-	if (map_get(&k->noted, draft))
+	if (map_get(&k->queued, draft))
 		return;
 	n = mem_alloc(sizeof(*n));
 	n->draft = draft;
-	map_put(&k->noted, draft, n);
+	map_put(&k->queued, draft, n);
 	list_push_back(&k->queue, &n->link);
 }
 
-static void on_soon(struct timer *t)
+static void on_batch_due(struct timer *t)
 {
-	keeping_ask(container_of(t, struct drafts, keeping.soon), false);
+	retention_send_batch(
+		container_of(t, struct drafts, retention.batch_timer), false);
 }
 
-static void ask_soon(struct drafts *drafts)
+static void schedule_batch(struct drafts *drafts)
 {
-	struct keeping *k = &drafts->keeping;
+	struct draft_retention *k = &drafts->retention;
 
 	if (!k->stopped && !k->asked && !list_empty(&k->queue) &&
-	    list_empty(&k->soon.link))
-		loop_timer_start(drafts->loop, &k->soon,
-				 k->noted.used < KEEP_DRAFTS_MAX ? GATHER_MS
-								 : 0,
-				 on_soon);
+	    list_empty(&k->batch_timer.link))
+		loop_timer_start(drafts->loop, &k->batch_timer,
+				 k->queued.used < KEEP_DRAFTS_MAX ? BATCH_MS
+								  : 0,
+				 on_batch_due);
 }
 
-void keeping_note(struct drafts *drafts, uint64_t draft)
+void draft_retention_queue(struct drafts *drafts, uint64_t draft)
 {
-	note(&drafts->keeping, draft);
-	ask_soon(drafts);
+	enqueue(&drafts->retention, draft);
+	schedule_batch(drafts);
 }
 
-static bool is_as_asked(const struct drafts *drafts,
-			const struct draft_state *then)
+static bool is_unchanged(const struct drafts *drafts,
+			 const struct draft_state *then)
 {
 	struct draft_state now;
 
@@ -79,10 +80,10 @@ static bool is_as_asked(const struct drafts *drafts,
 	       now.sealed == then->sealed;
 }
 
-/* The answer has them in the order of the question. */
+/* The reply lists drafts in the order of the request. */
 static void drop_unneeded(struct drafts *drafts, const struct keep_reply *r)
 {
-	const struct keeping *k = &drafts->keeping;
+	const struct draft_retention *k = &drafts->retention;
 	const struct file_info *as;
 	const struct draft_info *d;
 	size_t i, next = 0, cached = 0;
@@ -94,43 +95,46 @@ static void drop_unneeded(struct drafts *drafts, const struct keep_reply *r)
 		next++;
 		as = d->id && cached < r->cached.n ? &r->cached.at[cached++]
 						   : NULL;
-		if (is_as_asked(drafts, &k->asked[i]))
+		if (is_unchanged(drafts, &k->asked[i]))
 			drafts_drop(drafts, d->draft, d->mark, as);
 	}
 }
 
-static void on_kept(struct cluster_call *call, int code, const void *reply)
+static void on_keep_reply(struct cluster_call *call, int code,
+			  const void *reply)
 {
-	struct drafts *drafts = container_of(call, struct drafts, keeping.call);
-	struct keeping *k = &drafts->keeping;
+	struct drafts *drafts =
+		container_of(call, struct drafts, retention.call);
+	struct draft_retention *k = &drafts->retention;
 	size_t i;
 
 	if (!code && !k->stopped)
 		drop_unneeded(drafts, reply);
 	for (i = 0; code && i < k->n_asked; i++)
-		note(k, k->asked[i].draft);
+		enqueue(k, k->asked[i].draft);
 	free(k->asked);
 	k->asked = NULL;
 	if (!code)
-		ask_soon(drafts);
+		schedule_batch(drafts);
 }
 
-/* Takes the first of those that are noted; the caller frees the result. */
-static struct draft_info *take_noted(struct drafts *drafts)
+/* Dequeues one batch of drafts.  The caller frees the result. */
+static struct draft_info *dequeue_batch(struct drafts *drafts)
 {
-	struct keeping *k = &drafts->keeping;
-	const size_t max = k->noted.used < KEEP_DRAFTS_MAX ? k->noted.used
-							   : KEEP_DRAFTS_MAX;
+	struct draft_retention *k = &drafts->retention;
+	const size_t max = k->queued.used < KEEP_DRAFTS_MAX ? k->queued.used
+							    : KEEP_DRAFTS_MAX;
 	struct draft_info *infos = mem_array(max + 1, sizeof(*infos));
 	struct draft_state *st;
-	struct noted *n;
+	struct queued_draft *n;
 	size_t i;
 
 	k->asked = mem_array(max + 1, sizeof(*k->asked));
 	k->n_asked = 0;
 	for (i = 0; i < max; i++) {
-		n = list_entry(list_pop_front(&k->queue), struct noted, link);
-		map_remove(&k->noted, n->draft);
+		n = list_entry(list_pop_front(&k->queue), struct queued_draft,
+			       link);
+		map_remove(&k->queued, n->draft);
 		st = &k->asked[k->n_asked];
 		if (drafts_get(drafts, n->draft, st))
 			infos[k->n_asked++] = (struct draft_info){
@@ -145,9 +149,9 @@ static struct draft_info *take_noted(struct drafts *drafts)
 	return infos;
 }
 
-static void keeping_ask(struct drafts *drafts, bool crowded)
+static void retention_send_batch(struct drafts *drafts, bool crowded)
 {
-	struct keeping *k = &drafts->keeping;
+	struct draft_retention *k = &drafts->retention;
 	struct keep_request req = {
 		.cluster = { store_cluster(drafts->store), 16 },
 		.worker = drafts->env->id,
@@ -158,19 +162,19 @@ static void keeping_ask(struct drafts *drafts, bool crowded)
 	if (k->stopped || k->asked || !req.worker ||
 	    (!crowded && list_empty(&k->queue)))
 		return;
-	infos = take_noted(drafts);
+	infos = dequeue_batch(drafts);
 	req.drafts = (schema_draft_info_array){ infos, k->n_asked };
 	if (crowded)
 		k->crowded_ms = loop_now_ms(drafts->loop);
 	cluster_ask(drafts->cluster, &k->call,
 		    &(struct cluster_how){ .once = true },
-		    RPC_MASTER_METHOD(keep), &req, on_kept);
+		    RPC_MASTER_METHOD(keep), &req, on_keep_reply);
 	free(infos);
 }
 
 static void sweep_if_due(struct drafts *drafts)
 {
-	struct keeping *k = &drafts->keeping;
+	struct draft_retention *k = &drafts->retention;
 	struct draft_state *all;
 	size_t i;
 
@@ -179,46 +183,48 @@ static void sweep_if_due(struct drafts *drafts)
 	all = drafts_list(drafts, &k->n_swept);
 	for (i = 0; i < k->n_swept; i++)
 		if (!all[i].open || all[i].damaged || k->sweeps_open)
-			note(k, all[i].draft);
+			enqueue(k, all[i].draft);
 	free(all);
 	k->sweeps_open = false;
 	k->swept_ms = loop_now_ms(drafts->loop);
 	k->sweep_ms = k->swept_ms + SWEEP_MS + k->n_swept * SWEEP_EACH_MS;
 }
 
-void keeping_beat(struct drafts *drafts)
+void draft_retention_heartbeat(struct drafts *drafts)
 {
-	const struct keeping *k = &drafts->keeping;
+	const struct draft_retention *k = &drafts->retention;
 
 	sweep_if_due(drafts);
-	keeping_ask(drafts, drafts_are_crowded(drafts) &&
-				    loop_now_ms(drafts->loop) >=
-					    k->crowded_ms + CROWDED_MS);
+	retention_send_batch(drafts,
+			     drafts_are_low_on_space(drafts) &&
+				     loop_now_ms(drafts->loop) >=
+					     k->crowded_ms + CROWDED_MS);
 }
 
-/* An open draft may be the only copy of a file that counts as lost. */
-void keeping_registered(struct drafts *drafts)
+/* An open draft may be the only replica of a file that the master considers
+ * lost. */
+void draft_retention_registered(struct drafts *drafts)
 {
-	drafts->keeping.sweep_ms = 0;
-	drafts->keeping.sweeps_open = true;
+	drafts->retention.sweep_ms = 0;
+	drafts->retention.sweeps_open = true;
 }
 
 void serve_drafts_spare(struct drafts *drafts, struct rpc_call *call,
 			const struct drafts_spare_request *req)
 {
-	struct keeping *k = &drafts->keeping;
-	const uint64_t soonest_ms = k->swept_ms + k->n_swept / SWEPT_A_MS;
+	struct draft_retention *k = &drafts->retention;
+	const uint64_t soonest_ms = k->swept_ms + k->n_swept / SWEPT_PER_MS;
 	struct draft_state st;
 	size_t i;
 
 	for (i = 0; i < req->drafts.n; i++)
 		if (drafts_get(drafts, req->drafts.at[i], &st) && !st.open)
-			note(k, st.draft);
+			enqueue(k, st.draft);
 	if (req->all && soonest_ms < k->sweep_ms) {
 		k->sweep_ms = soonest_ms;
 		sweep_if_due(drafts);
 	}
-	ask_soon(drafts);
+	schedule_batch(drafts);
 	rpc_reply(call, &(struct drafts_spare_reply){ true });
 }
 
@@ -256,25 +262,25 @@ void serve_drafts_lacking(struct drafts *drafts, struct rpc_call *call,
 	free(lacking);
 }
 
-void keeping_start(struct drafts *drafts)
+void draft_retention_init(struct drafts *drafts)
 {
-	map_init(&drafts->keeping.noted);
-	list_init(&drafts->keeping.queue);
-	list_init(&drafts->keeping.soon.link);
+	map_init(&drafts->retention.queued);
+	list_init(&drafts->retention.queue);
+	list_init(&drafts->retention.batch_timer.link);
 }
 
-void keeping_stop(struct drafts *drafts)
+void draft_retention_stop(struct drafts *drafts)
 {
-	drafts->keeping.stopped = true;
-	loop_timer_stop(&drafts->keeping.soon);
+	drafts->retention.stopped = true;
+	loop_timer_stop(&drafts->retention.batch_timer);
 }
 
-void keeping_close(struct drafts *drafts)
+void draft_retention_close(struct drafts *drafts)
 {
 	struct list *link;
 
-	keeping_stop(drafts);
-	while ((link = list_pop_front(&drafts->keeping.queue)))
-		free(list_entry(link, struct noted, link));
-	map_close(&drafts->keeping.noted);
+	draft_retention_stop(drafts);
+	while ((link = list_pop_front(&drafts->retention.queue)))
+		free(list_entry(link, struct queued_draft, link));
+	map_close(&drafts->retention.queued);
 }

@@ -1,8 +1,9 @@
 /*
- * Asks the master that leads which drafts are needed no more, and drops these
- * (wire/retention.h).
+ * Garbage collection of drafts (the bytes of written files): asks the leading
+ * master which drafts are no longer needed, and drops them.  wire/retention.h
+ * defines the calls.
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -12,33 +13,35 @@
 
 struct drafts;
 
-struct keeping {
-	/* The drafts to ask about: each once, in the order of their coming. */
-	struct map noted;
+struct draft_retention {
+	/* The drafts to check, in FIFO order and without duplicates. */
+	struct map queued;
 	struct list queue;
-	struct timer soon;
+	struct timer batch_timer;
 
 	struct cluster_call call;
-	struct draft_state *asked; /* as they were then; NULL: no call */
+	/* Their states when the call was sent; NULL if no call is in flight. */
+	struct draft_state *asked;
 	size_t n_asked;
 
-	uint64_t swept_ms, sweep_ms; /* when all were noted last, and next */
+	/* Times of the last and the next sweep, which queues all drafts. */
+	uint64_t swept_ms, sweep_ms;
 	size_t n_swept;
-	bool sweeps_open;    /* The next sweep takes open drafts too. */
-	uint64_t crowded_ms; /* when the master was told so last */
+	bool sweeps_open;    /* The next sweep includes open drafts. */
+	uint64_t crowded_ms; /* when we last reported a shortage of space */
 	bool stopped;
 };
 
-void keeping_start(struct drafts *drafts);
-/* The master is asked about this draft soon: it was closed, is damaged, or has
- * come as a copy. */
-void keeping_note(struct drafts *drafts, uint64_t draft);
-/* The worker has registered, and may have missed what a master had to say. */
-void keeping_registered(struct drafts *drafts);
-/* A master that leads has answered a heartbeat. */
-void keeping_beat(struct drafts *drafts);
-void keeping_stop(struct drafts *drafts);
-void keeping_close(struct drafts *drafts);
+void draft_retention_init(struct drafts *drafts);
+/* Queues the draft for a check, because it was closed, is damaged, or has
+ * arrived as a replica. */
+void draft_retention_queue(struct drafts *drafts, uint64_t draft);
+/* The worker has registered, and may have missed notices from the master. */
+void draft_retention_registered(struct drafts *drafts);
+/* The leader has replied to a heartbeat. */
+void draft_retention_heartbeat(struct drafts *drafts);
+void draft_retention_stop(struct drafts *drafts);
+void draft_retention_close(struct drafts *drafts);
 
 void serve_drafts_spare(struct drafts *drafts, struct rpc_call *call,
 			const struct drafts_spare_request *req);

@@ -1,15 +1,15 @@
 /*
- * Uploads a draft that does not fit into the store while it is being written.
+ * Manages the life cycle of spills: uploads of files that do not fit into the
+ * cache, which run while the file is still being written.
  *
- * The master names a directory, a note of the upload is saved, and a put of
- * unknown size begins under a hidden name.  It first gets what the store has,
- * which is released then.  Later edits are copied from their calls straight
- * into the parts that the put pulls, and a call waits while there is no part
- * to fill.  A seal ends the put, and is answered with the object.
+ * A spill begins when a sequential write finds no space.  From then on it takes
+ * all writes to that draft (spill_edits.c) and sends them to the storage
+ * (spill_upload.c).  It is freed when the writer closes the draft or times out.
  *
- * Failures: before the put has begun the calls fail with -ENOSPC, and the draft
- * is as it was.  After that a failure of the storage, an edit of released bytes
- * or a stop ends the upload, and all calls for the draft fail from then on.
+ * Failures: before the upload has begun, the waiting calls fail with -ENOSPC
+ * and the draft is unchanged.  Later, a storage error, an edit of uploaded
+ * bytes or a shutdown aborts the upload, and all further calls for the draft
+ * fail.
  */
 #include "worker/write/spill.h"
 
@@ -34,12 +34,12 @@ static struct spill *spill_find(const struct drafts *drafts, uint64_t draft)
 	return NULL;
 }
 
-/* ---- the end ---- */
+/* ---- ending a spill ---- */
 
-void spill_let_go_of_store(struct spill *s)
+void spill_release_draft(struct spill *s)
 {
 	if (s->holds)
-		drafts_let_go(s->drafts, s->draft);
+		drafts_release(s->drafts, s->draft);
 	s->holds = false;
 }
 
@@ -47,7 +47,7 @@ void spill_settle(struct spill *s)
 {
 	if (s->busy || (s->state != SPILL_FAILED && !s->closed))
 		return;
-	spill_let_go_of_store(s);
+	spill_release_draft(s);
 	if (s->note)
 		spill_note_clean_up(s->note);
 	s->note = NULL;
@@ -55,12 +55,12 @@ void spill_settle(struct spill *s)
 		return;
 	assert(list_empty(&s->calls));
 	list_remove(&s->link);
-	loop_timer_stop(&s->silence);
+	loop_timer_stop(&s->writer_timeout);
 	free(s->tail);
 	free(s);
 }
 
-/* Other errnos would mislead the writer, as ESTALE and ENODATA. */
+/* Other errors, such as ESTALE and ENODATA, would mislead the writer. */
 static int code_for_writer(int code)
 {
 	switch (code) {
@@ -86,31 +86,34 @@ void spill_fail(struct spill *s, int code, const char *why)
 	if (s->state == SPILL_PREPARING) {
 		err_set(&s->err,
 			s->drafts->env->stopping ? -ESHUTDOWN : -ENOSPC,
-			"%s, and it cannot go to its storage meanwhile: %s",
+			"%s, and the file cannot be uploaded to its storage "
+			"while it is written: %s",
 			full.msg, why);
-		spill_let_go_of_store(s);
+		spill_release_draft(s);
 		s->closed = true;
 		s->draft = 0;
 	} else {
 		err_set(&s->err, code_for_writer(code),
 			"the upload of a file that is larger than the cache "
-			"has failed, and the file is as it was: %s",
+			"has failed, and the file keeps its previous content: "
+			"%s",
 			why);
-		log_warn("upload of a large file given up",
+		log_warn("aborted the upload of a file that is larger than the "
+			 "cache",
 			 "path=%s bytes=%" PRIu64 " error=\"%s\"",
-			 s->note->path, s->given, why);
+			 s->note->path, s->copied, why);
 	}
 	s->state = SPILL_FAILED;
 	if (s->note)
 		s->note->given_up = true;
 	if (s->putting)
 		s->mount->ufs->ops->write->cancel(s->mount->ufs, &s->put);
-	spill_go_on(s);
+	spill_advance(s);
 }
 
 /* ---- the writer ---- */
 
-/* A complete upload stays so: a commit may have taken it. */
+/* A complete upload is not aborted, since a commit may refer to it. */
 static void spill_close(struct spill *s, const char *why)
 {
 	if (s->state != SPILL_COMPLETE)
@@ -119,18 +122,18 @@ static void spill_close(struct spill *s, const char *why)
 	spill_settle(s);
 }
 
-static void on_silence(struct timer *t)
+static void on_writer_timeout(struct timer *t)
 {
-	spill_close(container_of(t, struct spill, silence),
-		    "its writer is gone");
+	spill_close(container_of(t, struct spill, writer_timeout),
+		    "the writer stopped responding");
 }
 
-static void spill_await_silence(struct spill *s)
+static void spill_arm_writer_timeout(struct spill *s)
 {
-	loop_timer_stop(&s->silence);
+	loop_timer_stop(&s->writer_timeout);
 	if (!s->drafts->spills.stopped)
-		loop_timer_start(s->drafts->loop, &s->silence, DRAFT_SILENT_MS,
-				 on_silence);
+		loop_timer_start(s->drafts->loop, &s->writer_timeout,
+				 DRAFT_SILENT_MS, on_writer_timeout);
 }
 
 bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
@@ -157,7 +160,7 @@ bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
 	s->stored = end;
 	s->holds = true;
 	list_init(&s->calls);
-	list_init(&s->silence.link);
+	list_init(&s->writer_timeout.link);
 	list_push_back(&drafts->spills.all, &s->link);
 	spill_upload_start(s, st.ino);
 	return true;
@@ -175,8 +178,8 @@ bool spill_write(struct drafts *drafts, struct rpc_call *call,
 	c->call = call;
 	c->req = req;
 	list_push_back(&s->calls, &c->link);
-	spill_await_silence(s);
-	spill_go_on(s);
+	spill_arm_writer_timeout(s);
+	spill_advance(s);
 	return true;
 }
 
@@ -188,18 +191,18 @@ bool spill_refuse_read(struct drafts *drafts, struct rpc_call *call,
 	if (!s || mark <= s->stored_mark)
 		return false;
 	rpc_fail(call, -ESPIPE,
-		 "the file is larger than the cache, and its bytes have gone "
-		 "to the storage: they can be neither read nor merged with "
-		 "another writer's before the file is closed");
+		 "the file is larger than the cache, and its data has already "
+		 "been sent to the storage: it cannot be read, or merged with "
+		 "another writer's changes, until the file is closed");
 	return true;
 }
 
-bool spill_heard(struct drafts *drafts, uint64_t draft)
+bool spill_renew(struct drafts *drafts, uint64_t draft)
 {
 	struct spill *s = draft ? spill_find(drafts, draft) : NULL;
 
 	if (s)
-		spill_await_silence(s);
+		spill_arm_writer_timeout(s);
 	return s && s->state != SPILL_PREPARING;
 }
 
@@ -208,11 +211,11 @@ void spill_closed(struct drafts *drafts, uint64_t draft)
 	struct spill *s = draft ? spill_find(drafts, draft) : NULL;
 
 	if (s)
-		spill_close(s, "its writer has given it up");
+		spill_close(s, "the writer abandoned the file");
 	spill_notes_closed(drafts, draft);
 }
 
-/* ---- all of a worker's ---- */
+/* ---- all spills ---- */
 
 bool spills_have_memory(const struct drafts *drafts)
 {
@@ -220,7 +223,7 @@ bool spills_have_memory(const struct drafts *drafts)
 	       drafts->budget->max_held / 2;
 }
 
-bool spills_are_beginning(const struct drafts *drafts)
+bool spills_are_starting(const struct drafts *drafts)
 {
 	const struct spill *s;
 	const struct list *l;
@@ -228,7 +231,7 @@ bool spills_are_beginning(const struct drafts *drafts)
 	for (l = drafts->spills.all.next; l != &drafts->spills.all;
 	     l = l->next) {
 		s = list_entry(l, struct spill, link);
-		if (s->holds && !s->given && s->state != SPILL_FAILED)
+		if (s->holds && !s->copied && s->state != SPILL_FAILED)
 			return true;
 	}
 	return false;
@@ -260,9 +263,9 @@ void spills_stop(struct drafts *drafts)
 	for (l = drafts->spills.all.next; l != &drafts->spills.all;
 	     l = l->next) {
 		s = list_entry(l, struct spill, link);
-		loop_timer_stop(&s->silence);
+		loop_timer_stop(&s->writer_timeout);
 		if (s->state != SPILL_COMPLETE)
-			spill_fail(s, -EIO, "its worker stops");
+			spill_fail(s, -EIO, "the worker is shutting down");
 	}
 	spill_notes_stop(drafts);
 }
@@ -274,7 +277,7 @@ void spills_close(struct drafts *drafts)
 
 	while ((l = list_pop_front(&drafts->spills.all))) {
 		s = list_entry(l, struct spill, link);
-		loop_timer_stop(&s->silence);
+		loop_timer_stop(&s->writer_timeout);
 		if (s->note)
 			spill_note_free(s->note);
 		free(s->tail);

@@ -1,11 +1,13 @@
 /*
- * Drafts that spill to their storage (wire/drafts.h), for the rest of the
- * worker.
+ * Spilling: when a file being written does not fit into the cache, the worker
+ * streams it to the storage while the writes arrive (wire/drafts.h).
  *
- *	spill.c       the upload, which takes the writer's edits
- *	spill_note.c  the note of it on disk, and the removal of what it leaves
+ *	spill.c         the life cycle of a spill, and its writer
+ *	spill_upload.c  preparing, running and completing the upload
+ *	spill_edits.c   copying the writer's edits into the upload
+ *	spill_note.h    crash recovery, and removal of abandoned objects
  *
- * On the worker's loop.
+ * Runs on the worker's loop.
  */
 #pragma once
 
@@ -17,38 +19,37 @@ struct drafts;
 
 struct spills {
 	struct list all;   /* struct spill; there are few */
-	struct list notes; /* struct spill_note that no upload owns */
+	struct list notes; /* struct spill_note that await clean-up */
 	unsigned uploading;
 	bool stopped;
 };
 
 void spills_open(struct drafts *drafts);
-/* Uploads fail, and what they leave is removed after the next start. */
+/* Fails all uploads.  Their leftovers are removed after the next start. */
 void spills_stop(struct drafts *drafts);
 void spills_close(struct drafts *drafts);
 
-/* Whether the memory of one more upload is within the budget. */
+/* Returns whether the memory budget allows one more upload. */
 bool spills_have_memory(const struct drafts *drafts);
-/* Whether an upload is about to make room in the store. */
-bool spills_are_beginning(const struct drafts *drafts);
-/* So many writers have a draft open that spills. */
+/* Returns whether an upload is about to free space in the store. */
+bool spills_are_starting(const struct drafts *drafts);
+/* Returns the number of spills that their writers have not closed. */
 size_t spills_count(const struct drafts *drafts);
 
-/*
- * Begins to spill the draft, for which the store has no room for `req`; `full`
- * says why.  False: the writer does not allow it, or does not write in order.
- * Else that call and all later ones have to go to spill_write().
- */
+/* Starts to spill the draft, because the store has no space for `req`; `full`
+ * holds that error.  Returns false if the writer does not allow spilling or
+ * does not write sequentially.  Otherwise, pass this call and all later ones to
+ * spill_write(). */
 bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
 		 const struct err *full);
-/* Answers the call if its draft spills; else false. */
+/* Takes over the call if its draft spills.  Returns false otherwise. */
 bool spill_write(struct drafts *drafts, struct rpc_call *call,
 		 const struct draft_write_request *req);
-/* Fails the call, which reads the content after edit `mark`, if that has gone
- * to the storage; else false. */
+/* Fails a call that reads the content after edit number `mark`, if that content
+ * has been sent to the storage.  Returns false otherwise. */
 bool spill_refuse_read(struct drafts *drafts, struct rpc_call *call,
 		       uint64_t draft, uint64_t mark);
-/* The writer has the draft open.  True: it spills, and the writer no longer
- * needs what the store has of it. */
-bool spill_heard(struct drafts *drafts, uint64_t draft);
+/* The writer reports the draft as open.  Returns true if it spills, so that the
+ * writer no longer needs the part in the store. */
+bool spill_renew(struct drafts *drafts, uint64_t draft);
 void spill_closed(struct drafts *drafts, uint64_t draft);

@@ -23,13 +23,13 @@ static uint64_t least(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* Bytes before this offset cannot be changed any more. */
+/* Returns the offset before which bytes can no longer be changed. */
 static uint64_t spill_released(const struct spill *s)
 {
-	return s->given > s->stored ? s->given : s->stored;
+	return s->copied > s->stored ? s->copied : s->stored;
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static struct rpc_call *spill_pop_call(struct spill *s)
 {
@@ -41,7 +41,7 @@ static struct rpc_call *spill_pop_call(struct spill *s)
 	return call;
 }
 
-static void spill_answer(struct spill *s)
+static void spill_reply(struct spill *s)
 {
 	const struct spill_note *n = s->note;
 	struct draft_write_reply reply = {
@@ -72,7 +72,7 @@ static struct ufs_pull *spill_pop_pull(struct spill *s)
 	return pull;
 }
 
-/* Ends the open pulls, at the end of the file or after a failure. */
+/* Completes the open parts, at the end of the file or after a failure. */
 static void spill_end_pulls(struct spill *s)
 {
 	struct ufs_pull *pull;
@@ -88,31 +88,29 @@ static void spill_end_pulls(struct spill *s)
 
 /* ---- from edits to parts ---- */
 
-/* These bytes are in a part now. */
+/* Records that these bytes have been copied into a part. */
 static void spill_count(struct spill *s, const char *bytes, uint64_t len)
 {
-	const uint64_t end = s->given + len;
+	const uint64_t end = s->copied + len;
 	uint64_t at, n;
 
 	for (at = end - least(len, TAIL_BYTES); at < end; at += n) {
 		n = least(end - at, TAIL_BYTES - at % TAIL_BYTES);
-		memcpy(s->tail + at % TAIL_BYTES, bytes + (at - s->given), n);
+		memcpy(s->tail + at % TAIL_BYTES, bytes + (at - s->copied), n);
 	}
-	s->given = end;
+	s->copied = end;
 }
 
-/*
- * How many bytes at the start of an edit only repeat what was given; 0 if it
- * would change any.  After a crash of a mountpoint's process the kernel sends
- * the write again that had no answer.
- */
+/* Returns how many bytes at the start of an edit merely repeat uploaded bytes,
+ * or 0 if it would change any.  After a fuse process crashes, the kernel
+ * resends the write that got no reply. */
 static uint64_t spill_repeated(const struct spill *s, const struct edit *e)
 {
-	const uint64_t end = least(e->offset + e->bytes.len, s->given);
+	const uint64_t end = least(e->offset + e->bytes.len, s->copied);
 	const char *bytes = e->bytes.ptr;
 	uint64_t at, n;
 
-	if (e->kind != EDIT_WRITE || s->given - e->offset > TAIL_BYTES)
+	if (e->kind != EDIT_WRITE || s->copied - e->offset > TAIL_BYTES)
 		return 0;
 	for (at = e->offset; at < end; at += n) {
 		n = least(end - at, TAIL_BYTES - at % TAIL_BYTES);
@@ -123,7 +121,7 @@ static uint64_t spill_repeated(const struct spill *s, const struct edit *e)
 	return end - e->offset;
 }
 
-static void on_store_read(struct staged_read *read, int code)
+static void on_store_read(struct draft_range_read *read, int code)
 {
 	struct spill *s = container_of(read, struct spill, read);
 
@@ -132,60 +130,59 @@ static void on_store_read(struct staged_read *read, int code)
 		spill_fail(s, -EIO, read->err.msg);
 	else
 		spill_count(s, read->buf, read->len);
-	if (s->given == s->stored)
-		spill_let_go_of_store(s);
-	spill_go_on(s);
+	if (s->copied == s->stored)
+		spill_release_draft(s);
+	spill_advance(s);
 }
 
-/*
- * Where the next bytes go, and in *len how many of that many; NULL: the put
- * pulls none now.  A full part leaves only here, when more bytes follow, so the
- * put knows of its last part that it is the last.
- */
-static char *spill_room(struct spill *s, uint64_t *len)
+/* Returns where to copy the next bytes, and reduces *len to what fits.  Returns
+ * NULL if no part is open.  A full part is submitted only here, when more bytes
+ * follow, so that the upload can recognize its last part. */
+static char *spill_next_buffer(struct spill *s, uint64_t *len)
 {
 	struct ufs_pull *pull;
 
-	if (s->n_pulls && s->pulls[0]->offset + s->pulls[0]->len == s->given) {
+	if (s->n_pulls && s->pulls[0]->offset + s->pulls[0]->len == s->copied) {
 		pull = spill_pop_pull(s);
 		pull->done(pull, 0);
 	}
 	if (!s->n_pulls)
 		return NULL;
 	pull = s->pulls[0];
-	assert(pull->offset <= s->given && s->given < pull->offset + pull->len);
-	*len = least(*len, pull->offset + pull->len - s->given);
-	return (char *)pull->buf + (s->given - pull->offset);
+	assert(pull->offset <= s->copied &&
+	       s->copied < pull->offset + pull->len);
+	*len = least(*len, pull->offset + pull->len - s->copied);
+	return (char *)pull->buf + (s->copied - pull->offset);
 }
 
 static void spill_read_store(struct spill *s)
 {
-	uint64_t len = least(s->stored - s->given, FETCH_UNIT);
-	char *to = spill_room(s, &len);
+	uint64_t len = least(s->stored - s->copied, FETCH_UNIT);
+	char *to = spill_next_buffer(s, &len);
 
 	if (!to)
 		return;
-	s->read = (struct staged_read){
+	s->read = (struct draft_range_read){
 		.from = { .draft = s->draft, .mark = s->stored_mark },
-		.offset = s->given,
+		.offset = s->copied,
 		.buf = to,
 		.len = len,
 		.done = on_store_read,
 	};
 	s->reading = true;
-	staged_read(s->drafts, &s->read);
+	drafts_read_for_upload(s->drafts, &s->read);
 }
 
-/* Gives `bytes`, or zeros for NULL, up to the offset `end`; whether all went.
- */
-static bool spill_give(struct spill *s, const char *bytes, uint64_t end)
+/* Copies `bytes`, or zeros if that is NULL, up to the offset `end`.  Returns
+ * whether all of them fit. */
+static bool spill_copy_bytes(struct spill *s, const char *bytes, uint64_t end)
 {
 	uint64_t len;
 	char *to;
 
-	while (s->given < end) {
-		len = end - s->given;
-		to = spill_room(s, &len);
+	while (s->copied < end) {
+		len = end - s->copied;
+		to = spill_next_buffer(s, &len);
 		if (!to)
 			return false;
 		if (bytes) {
@@ -210,24 +207,25 @@ static bool edit_changes_before(const struct edit *e, uint64_t offset)
 	return e->offset < offset && (e->kind == EDIT_RESIZE || edit_len(e));
 }
 
-/* Takes the edit behind `mark`; whether that is done. */
+/* Applies edit number `mark` + 1.  Returns whether it is complete. */
 static bool spill_take_edit(struct spill *s, const struct edit *e)
 {
 	const uint64_t end = e->offset + edit_len(e);
 
-	if (!s->in_edit && edit_changes_before(e, s->given) &&
+	if (!s->in_edit && edit_changes_before(e, s->copied) &&
 	    !(s->in_edit = spill_repeated(s, e))) {
-		spill_fail(s, -ESPIPE,
-			   "it was not written in order; write it from start "
-			   "to end, or give the worker more room");
+		spill_fail(
+			s, -ESPIPE,
+			"the file was not written sequentially; write it from "
+			"start to end, or give the worker more cache space");
 		return false;
 	}
 	if (e->kind == EDIT_RESIZE) {
 		s->length = e->offset;
 	} else if (e->kind == EDIT_WRITE && e->bytes.len) {
-		if (!spill_give(s, NULL, e->offset) ||
-		    !spill_give(s, (const char *)e->bytes.ptr + s->in_edit,
-				end))
+		if (!spill_copy_bytes(s, NULL, e->offset) ||
+		    !spill_copy_bytes(
+			    s, (const char *)e->bytes.ptr + s->in_edit, end))
 			return false;
 		s->length = end > s->length ? end : s->length;
 	}
@@ -236,7 +234,7 @@ static bool spill_take_edit(struct spill *s, const struct edit *e)
 	return true;
 }
 
-/* Works on the first call; whether it is answered. */
+/* Processes the first waiting call.  Returns whether it has been answered. */
 static bool spill_serve(struct spill *s, const struct draft_write_request *req)
 {
 	const uint64_t behind = req->first + req->edits.n;
@@ -251,19 +249,19 @@ static bool spill_serve(struct spill *s, const struct draft_write_request *req)
 	if (s->state == SPILL_COMPLETE && s->mark + 1 < behind) {
 		rpc_fail(spill_pop_call(s), -EFBIG,
 			 "the file is larger than the cache, and its upload is "
-			 "complete: it takes no more writes");
+			 "complete: it accepts no more writes");
 		return true;
 	}
 	while (s->mark + 1 < behind)
 		if (!spill_take_edit(s,
 				     &req->edits.at[s->mark + 1 - req->first]))
 			return false;
-	/* A seal that was sent again may be older than the last edit. */
+	/* A retransmitted sync may be older than the last edit. */
 	if (!req->seal || s->mark + 1 > behind || s->state == SPILL_COMPLETE) {
-		spill_answer(s);
+		spill_reply(s);
 		return true;
 	}
-	if (!spill_give(s, NULL, s->length))
+	if (!spill_copy_bytes(s, NULL, s->length))
 		return false;
 	s->state = SPILL_ENDING;
 	s->put.stat.size = s->length;
@@ -271,7 +269,7 @@ static bool spill_serve(struct spill *s, const struct draft_write_request *req)
 	return false;
 }
 
-void spill_go_on(struct spill *s)
+void spill_advance(struct spill *s)
 {
 	if (s->state == SPILL_FAILED) {
 		spill_end_pulls(s);
@@ -281,7 +279,7 @@ void spill_go_on(struct spill *s)
 		spill_end_pulls(s);
 	} else if (s->state == SPILL_PREPARING || s->reading) {
 		return;
-	} else if (s->given < s->stored) {
+	} else if (s->copied < s->stored) {
 		spill_read_store(s);
 	} else {
 		while (!list_empty(&s->calls) &&

@@ -1,20 +1,19 @@
 /*
- * Notes of uploads, and the removal of what an upload leaves in its storage.
+ * Records each spill (the upload of a file that is larger than the cache) in a
+ * note on disk, and removes abandoned uploads from the storage.
  *
- * A note is the file DRAFT-TAG.begun in the worker's folder for them, and is
- * renamed to DRAFT-TAG.complete.  It holds "MOUNT DIR PATH".
+ * A note is the file DRAFT-TAG.begun in the spill directory, later renamed to
+ * DRAFT-TAG.complete.  It contains "MOUNT DIR PATH".
  *
- * A clean-up asks the master whether a commit has made a step of the object,
- * and waits until that has ended.  Then it discards the unfinished upload and
- * removes the object; usually there is neither.
+ * A clean-up asks the master whether a commit has created a persist operation
+ * for the object, and waits until that has ended.  Then it aborts the
+ * unfinished upload and deletes the object; usually neither exists.  An
+ * unfinished upload stays behind when its directory is merged into another, so
+ * both the path last written and the directory's current path are cleaned.
  *
- * An unfinished upload stays behind when its directory is merged into another,
- * so the object is looked for both where it was written and where the directory
- * is now.
- *
- * Failures: a clean-up begins again after a pause, unless the mount is gone or
- * the storage refuses.  After a restart a commit of a complete upload may still
- * be on its way, so its clean-up waits for as long as a silent draft is kept.
+ * Failures: a clean-up is retried with backoff, unless the mount is gone or the
+ * storage fails permanently.  After a restart, the commit of a complete upload
+ * may still be in flight, so its clean-up waits for DRAFT_SILENT_MS.
  */
 #include "worker/write/spill_note.h"
 
@@ -44,7 +43,7 @@ enum {
 	NO_MOUNT_TRIES = 20,
 	NOTE_BYTES = 8192,
 	LOCATE_PAUSE_MS = 200,
-	MISSES = 3, /* Each may be due to one more rename. */
+	MISSES = 3, /* Each miss may be due to one more rename. */
 };
 
 static void clean_up_begin(struct spill_note *n);
@@ -69,7 +68,7 @@ void spill_note_free(struct spill_note *n)
 	free(n);
 }
 
-/* ---- files, on a thread of the pool ---- */
+/* ---- note files; the I/O runs on the thread pool ---- */
 
 static char *note_file(const struct spill_note *n, bool complete)
 {
@@ -144,7 +143,7 @@ void spill_note_complete(struct spill_note *n, spill_note_fn done, void *owner)
 			complete_work, on_saved);
 }
 
-/* ---- following the directory ---- */
+/* ---- following renames of the directory ---- */
 
 static const char *written_path(const struct spill_note *n)
 {
@@ -188,7 +187,7 @@ static void on_locate_due(struct timer *t)
 	ask_state(container_of(t, struct spill_note, pause), on_locate_state);
 }
 
-/* Sets `present_path`, once no step moves the directory. */
+/* Sets `present_path`, once no persist operation is moving the directory. */
 static void locate(struct spill_note *n,
 		   void (*then)(struct spill_note *n, int code))
 {
@@ -231,14 +230,15 @@ static void on_followed(struct ufs_write *write, int code)
 		locate(n, on_follow_located);
 }
 
-static void on_looked(struct ufs_req *look, ssize_t result)
+static void on_stat(struct ufs_req *stat_req, ssize_t result)
 {
-	struct spill_note *n = container_of(look, struct spill_note, look);
+	struct spill_note *n =
+		container_of(stat_req, struct spill_note, stat_req);
 	const int code = result < 0 ? (int)result : 0;
 
 	if (!code)
-		*n->version = look->stat.version;
-	ufs_req_close(look);
+		*n->version = stat_req->stat.version;
+	ufs_req_close(stat_req);
 	if (!mount_path_is_missing(code) || n->given_up ||
 	    n->misses++ == MISSES) {
 		n->saved(n->owner, code);
@@ -258,8 +258,8 @@ static void on_follow_located(struct spill_note *n, int code)
 		n->saved(n->owner, code);
 		return;
 	}
-	n->look = (struct ufs_req){ .path = n->present_path };
-	n->ufs->ops->stat(n->ufs, &n->look, on_looked);
+	n->stat_req = (struct ufs_req){ .path = n->present_path };
+	n->ufs->ops->stat(n->ufs, &n->stat_req, on_stat);
 }
 
 void spill_note_follow(struct spill_note *n, struct ufs *ufs,
@@ -273,7 +273,7 @@ void spill_note_follow(struct spill_note *n, struct ufs *ufs,
 	locate(n, on_follow_located);
 }
 
-/* ---- the clean-up, from its end ---- */
+/* ---- the clean-up; its steps appear in reverse order ---- */
 
 static void on_pause_over(struct timer *t)
 {
@@ -295,7 +295,7 @@ static void on_note_removed(struct task *t)
 	env_release(drafts->env);
 }
 
-/* `again`: another attempt may do better. */
+/* With `again`, the clean-up is retried later. */
 static void clean_up_end(struct spill_note *n, bool again,
 			 const struct err *err)
 {
@@ -320,7 +320,7 @@ static void clean_up_end(struct spill_note *n, bool again,
 			on_note_removed);
 }
 
-static bool may_pass(int code)
+static bool is_transient(int code)
 {
 	return code && persist_error_is_transient((uint32_t)err_errno(code));
 }
@@ -334,7 +334,7 @@ static void on_object_removed(struct ufs_write *write, int code)
 	if (mount_path_is_missing(code))
 		code = 0;
 	if (code || strcmp(n->present_path, written_path(n)) == 0) {
-		clean_up_end(n, may_pass(code), code ? &write->err : NULL);
+		clean_up_end(n, is_transient(code), code ? &write->err : NULL);
 		return;
 	}
 	free(n->present_path);
@@ -347,7 +347,7 @@ static void on_discarded(struct ufs_write *write, int code)
 	struct spill_note *n = container_of(write, struct spill_note, write);
 	struct ufs *ufs = n->storage->ufs;
 
-	if (may_pass(code) || n->drafts->spills.stopped) {
+	if (is_transient(code) || n->drafts->spills.stopped) {
 		clean_up_end(n, true, NULL);
 		return;
 	}
@@ -368,7 +368,7 @@ static void discard(struct spill_note *n)
 	ufs->ops->write->discard(ufs, &n->write, on_discarded);
 }
 
-static void on_clean_up_mount(struct mount_wait *wait, struct mount *m,
+static void on_clean_up_mount(struct mount_wait *wait, struct open_mount *m,
 			      int code, const struct err *err)
 {
 	struct spill_note *n =
@@ -414,9 +414,9 @@ void spill_note_clean_up(struct spill_note *n)
 	clean_up_later(n, 0);
 }
 
-/* ---- the notes of the last process ---- */
+/* ---- notes of the previous process ---- */
 
-/* One that is cut short was being saved: its upload has not begun. */
+/* A truncated note was still being saved, so its upload has not begun. */
 static void note_load(struct drafts *drafts, const char *file, const char *name)
 {
 	struct spill_note *n = spill_note_new(drafts);

@@ -1,6 +1,7 @@
 /*
- * A note on the worker's disk for each upload of a spill, so that nothing stays
- * in the storage whenever the worker is killed.  For spill.c.
+ * Crash recovery for spills (uploads of files that are larger than the cache).
+ * Each upload has a note on the worker's disk, so that its leftovers can be
+ * removed from the storage even if the worker is killed.
  */
 #pragma once
 
@@ -16,28 +17,28 @@ struct spill_note {
 	uint64_t draft, tag;
 	uint32_t mount;
 	uint64_t dir; /* as in struct spilled */
-	char *path;   /* of the object, at the start; the note's */
-	/* Where the upload went last, if that is not `path`; the note's. */
+	char *path;   /* the object's initial path; owned by the note */
+	/* The upload's latest path, if it has moved; owned by the note. */
 	char *last_path;
-	bool given_up; /* Ends spill_note_locate() and _follow() soon. */
+	bool given_up; /* Makes spill_note_locate() and _follow() end soon. */
 
 	/* private */
 	struct list link;
-	bool complete; /* The writer may have been told of the object. */
+	bool complete; /* The writer may know the object, and commit it. */
 	spill_note_fn saved;
 	void *owner;
 	struct task task;
 	struct timer pause;
 	struct cluster_call call;
 	struct mount_wait mount_wait;
-	struct mount *storage;
+	struct open_mount *storage;
 	struct ufs_write write;
 	char *present_path;
 	unsigned failures;
 	uint64_t until_ms;
 	void (*located)(struct spill_note *n, int code);
 	struct ufs *ufs;
-	struct ufs_req look;
+	struct ufs_req stat_req;
 	struct ufs_version *version;
 	unsigned misses;
 };
@@ -46,25 +47,28 @@ struct spill_note {
 struct spill_note *spill_note_new(struct drafts *drafts);
 void spill_note_free(struct spill_note *n);
 
-/* Makes the note durable, before the upload begins. */
+/* Writes and syncs the note.  Call it before the upload begins. */
 void spill_note_save(struct spill_note *n, spill_note_fn done, void *owner);
-/* The same before the writer learns that the upload is complete. */
+/* Durably marks the upload as complete.  Call it before replying to the
+ * writer. */
 void spill_note_complete(struct spill_note *n, spill_note_fn done, void *owner);
-/* Waits until no step moves the directory, and sets `last_path` to the path of
- * the object in it. */
+/* Waits until no persist operation is moving the object's directory, and then
+ * sets `last_path` to the object's path in it. */
 void spill_note_locate(struct spill_note *n, spill_note_fn done, void *owner);
-/* Brings the complete object to where a commit expects it, and sets *version.
- * From there it moves with its directory.  -ENOENT: it was not found. */
+/* Moves the complete object to the path at which a commit expects it, and sets
+ * *version.  From there it moves along with its directory.  Fails with -ENOENT
+ * if the object is not found. */
 void spill_note_follow(struct spill_note *n, struct ufs *ufs,
 		       struct ufs_version *version, spill_note_fn done,
 		       void *owner);
-/* Takes the note.  No upload runs and no commit can come any more: the object
- * is removed, unless a step moves it, and then the note. */
+/* Takes ownership of the note, once the upload has ended and no commit can
+ * arrive.  Removes the object, unless a persist operation moves it, and then
+ * the note. */
 void spill_note_clean_up(struct spill_note *n);
 
-/* Takes over the notes of the last process. */
+/* Loads the notes of the previous process, and schedules their clean-up. */
 void spill_notes_load(struct drafts *drafts);
-/* The writer of the draft will send no commit. */
+/* The draft's writer will not send a commit. */
 void spill_notes_closed(struct drafts *drafts, uint64_t draft);
 void spill_notes_stop(struct drafts *drafts);
 void spill_notes_close(struct drafts *drafts);

@@ -8,18 +8,18 @@
 #include "worker/write/draft.h"
 #include "worker/write/spill_note.h"
 
-#define UPLOAD_BYTES (UINT64_C(64) << 20) /* of memory, as a rule */
-#define TAIL_BYTES   (UINT64_C(1) << 20)  /* the longest write of a client */
+#define UPLOAD_BYTES (UINT64_C(64) << 20) /* typical memory of one upload */
+#define TAIL_BYTES   (UINT64_C(1) << 20)  /* the largest write of a client */
 
 enum spill_state {
-	SPILL_PREPARING, /* the master, the mount, the note */
+	SPILL_PREPARING, /* waiting for the master, the mount or the note */
 	SPILL_SENDING,
-	SPILL_ENDING, /* The put has all bytes. */
+	SPILL_ENDING, /* The upload has received all bytes. */
 	SPILL_COMPLETE,
 	SPILL_FAILED,
 };
 
-/* A call of draft_write that waits. */
+/* A waiting `draft_write` call. */
 struct spill_call {
 	struct list link;
 	struct rpc_call *call;
@@ -31,29 +31,32 @@ struct spill {
 	struct drafts *drafts;
 	uint64_t draft;
 	enum spill_state state;
-	bool busy; /* A callback of the preparation or of the put will come. */
-	bool closed; /* by the writer, or by its silence */
-	struct timer silence;
+	bool busy;   /* The preparation or the upload has a callback pending. */
+	bool closed; /* by the writer, or by its timeout */
+	struct timer writer_timeout;
 	struct list calls;
-	struct err err; /* why there was no room; later why it has failed */
+	/* Why there was no space; later, why the spill failed. */
+	struct err err;
 
-	uint64_t mark, length; /* of the last edit that was taken */
-	/* The store has the bytes before `stored`, at this mark. */
+	/* Number of the last applied edit, and the length after it. */
+	uint64_t mark, length;
+	/* The store has the bytes before `stored`, as of edit `stored_mark`. */
 	uint64_t stored, stored_mark;
 	bool holds, reading;
-	struct staged_read read;
-	uint64_t given;   /* bytes that are in parts */
-	uint64_t in_edit; /* of them, those of the edit behind `mark` */
-	char *tail; /* the last of them, each at its offset modulo TAIL_BYTES */
+	struct draft_range_read read;
+	uint64_t copied;  /* bytes copied into parts */
+	uint64_t in_edit; /* those of them that belong to edit `mark` + 1 */
+	char *tail; /* the last bytes copied: a ring buffer of TAIL_BYTES */
 
 	struct cluster_call place;
 	struct mount_wait mount_wait;
-	struct mount *mount;
+	struct open_mount *mount;
 	struct spill_note *note;
 	struct ufs_write put;
 	bool putting;
 	void (*located)(struct ufs_write *put);
-	struct ufs_pull *pulls[UFS_PARTS_WIDTH]; /* open, in their order */
+	/* Parts being filled, in order. */
+	struct ufs_pull *pulls[UFS_PARTS_WIDTH];
 	unsigned n_pulls;
 };
 
@@ -63,7 +66,7 @@ struct spill {
  * draft stays as it was and no longer counts as spilling. */
 void spill_fail(struct spill *s, int code, const char *why);
 /* Drops the hold on the part of the draft that is in the store. */
-void spill_let_go_of_store(struct spill *s);
+void spill_release_draft(struct spill *s);
 /* Releases what the spill no longer needs.  May free `s`. */
 void spill_settle(struct spill *s);
 
@@ -75,7 +78,7 @@ void spill_upload_start(struct spill *s, uint64_t ino);
 /* spill_edits.c */
 
 /* Feeds the upload and answers waiting calls, as far as the state allows. */
-void spill_go_on(struct spill *s);
+void spill_advance(struct spill *s);
 /* Returns the end of the draft's written bytes.  The rest is a hole, for
  * example if the writer set the length first. */
 uint64_t spill_written_end(struct store *store, uint64_t draft,

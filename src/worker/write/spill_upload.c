@@ -36,15 +36,16 @@ static void spill_done_with_storage(struct spill *s)
 	env_release(drafts->env);
 }
 
-static void on_noted_complete(void *owner, int code)
+static void on_note_completed(void *owner, int code)
 {
 	struct spill *s = owner;
 
 	if (code)
-		spill_fail(s, -EIO, "the worker cannot write to its directory");
+		spill_fail(s, -EIO,
+			   "the worker cannot write to its state directory");
 	if (s->state == SPILL_ENDING)
 		s->state = SPILL_COMPLETE;
-	spill_go_on(s);
+	spill_advance(s);
 	spill_done_with_storage(s);
 }
 
@@ -55,11 +56,13 @@ static void on_followed(void *owner, int code)
 	if (code)
 		spill_fail(s, -EIO,
 			   code == -ETIMEDOUT
-				   ? "the storage has not renamed its directory"
-				   : "it is not found in its directory, which "
+				   ? "timed out waiting for the rename of its "
+				     "directory in the storage"
+				   : "the uploaded object is missing from its "
+				     "directory, which "
 				     "may have been moved in the storage");
 	if (s->state == SPILL_ENDING)
-		spill_note_complete(s->note, on_noted_complete, s);
+		spill_note_complete(s->note, on_note_completed, s);
 	else
 		spill_done_with_storage(s);
 }
@@ -102,25 +105,27 @@ static void on_pull(struct ufs_write *put, struct ufs_pull *pull)
 
 	assert(s->n_pulls < ARRAY_SIZE(s->pulls));
 	s->pulls[s->n_pulls++] = pull;
-	spill_go_on(s);
+	spill_advance(s);
 }
 
-static void on_noted(void *owner, int code)
+static void on_note_saved(void *owner, int code)
 {
 	struct spill *s = owner;
 
 	if (code)
-		spill_fail(s, code, "the worker cannot write to its directory");
+		spill_fail(s, code,
+			   "the worker cannot write to its state directory");
 	if (s->state == SPILL_FAILED) {
 		spill_done_with_storage(s);
 		return;
 	}
-	log_info("a file that does not fit into the cache goes to its storage",
+	log_info("uploading a file that does not fit into the cache to its "
+		 "storage",
 		 "path=%s bytes=%" PRIu64, s->note->path, s->stored);
 	s->state = SPILL_SENDING;
-	drafting_release(s->drafts, s->draft);
+	draft_mark_closed(s->drafts, s->draft);
 	if (!s->stored)
-		spill_let_go_of_store(s);
+		spill_release_draft(s);
 	s->put.path = s->note->path;
 	s->put.tag = s->note->tag;
 	s->put.pull = on_pull;
@@ -131,7 +136,7 @@ static void on_noted(void *owner, int code)
 	s->mount->ufs->ops->write->put(s->mount->ufs, &s->put, on_put);
 }
 
-static void on_mount(struct mount_wait *wait, struct mount *m, int code,
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err)
 {
 	struct spill *s = container_of(wait, struct spill, mount_wait);
@@ -139,7 +144,8 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 	s->mount = m;
 	if (!m || !m->ufs->ops->write)
 		spill_fail(s, code,
-			   m ? "the storage takes no writes" : err->msg);
+			   m ? "the storage does not support writes"
+			     : err->msg);
 	if (!m || s->state == SPILL_FAILED) {
 		spill_note_free(s->note);
 		s->note = NULL;
@@ -148,7 +154,7 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 	}
 	if (!m->ufs->ops->write->rename)
 		s->note->dir = 0;
-	spill_note_save(s->note, on_noted, s);
+	spill_note_save(s->note, on_note_saved, s);
 }
 
 static void on_place(struct cluster_call *call, int code, const void *reply)

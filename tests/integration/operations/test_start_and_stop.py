@@ -316,4 +316,4 @@ def test_a_cache_larger_than_its_disk_is_a_warning(cluster):
                     "--set", "worker.capacity=1000T", "--background")
     assert re.match(r"acached: warning: \S+: \d+ MiB of cache configured on a "
                     r"disk of \d+ MiB\n", p.stderr), p.stderr
-    assert "more cache than disk" in cluster.log_text()
+    assert "the configured cache is larger than the disk" in cluster.log_text()

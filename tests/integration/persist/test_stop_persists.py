@@ -67,7 +67,7 @@ def test_sigterm_persists_files_renames_and_open_files(cluster):
     assert stored(cluster, "new") == stored(cluster, "renamed") == DATA
     assert stored(cluster, "open") == b"not closed"
     assert stored(cluster, "kept/scratch") is None
-    assert re.search(r"stops with unpersisted data.* files=1 bytes=1048576 "
+    assert re.search(r"stopping with unpersisted data.* files=1 bytes=1048576 "
                      ".*must_cache", cluster.log_text())
 
 
@@ -97,7 +97,7 @@ def test_a_supervised_master_waits_despite_two_signals(cluster, bucket):
     master = cluster.child("master")
     cluster.started[0].process.terminate()
     wait_for("the worker persists",
-             lambda: "persisting before" in cluster.log_text(), 30)
+             lambda: "persisting files before" in cluster.log_text(), 30)
     for n in 1, 2:
         os.kill(master, signal.SIGTERM)
         wait_for("the master has the signal",
@@ -138,7 +138,7 @@ def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
     assert p.returncode == 1 and "not stopped" in p.stderr
     p = cluster.run("stop", "--json", cluster.state)
     assert json.loads(p.stdout)["unpersisted_bytes"] == len(DATA)
-    assert re.search(r"stops with unpersisted data.* files=1 .*403",
+    assert re.search(r"stopping with unpersisted data.* files=1 .*403",
                      cluster.log_text()), cluster.log_text()
     p = cluster.run("stop", "--persist", cluster.state, check=False)
     assert p.returncode == 1 and "1 file of 1" in p.stderr
@@ -156,7 +156,7 @@ def test_a_stop_ends_at_its_time_limit(cluster, bucket):
     bucket.proxy.inject({"fault": "stall", "kind": "put"})
     copy_in(cluster, "/m/f")
     cluster.stop(40)
-    assert re.search(r"stops with unpersisted data.* files=1 ",
+    assert re.search(r"stopping with unpersisted data.* files=1 ",
                      cluster.log_text())
 
 

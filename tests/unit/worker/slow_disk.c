@@ -1,3 +1,5 @@
+/* Implements slow_disk.h by wrapping store_fill(). */
+
 #include "slow_disk.h"
 
 #include "worker_fixture.h"

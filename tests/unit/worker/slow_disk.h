@@ -1,14 +1,14 @@
 /*
- * A disk that takes a fill only when it is told to.  The program is linked with
- * -Wl,--wrap=store_fill.
+ * Simulates a slow cache disk: writes to the store complete only when the test
+ * releases them.  Link the program with -Wl,--wrap=store_fill.
  */
 #pragma once
 
 #include <stdint.h>
 
-/* Fills wait from now on. */
+/* Holds back all further writes. */
 void slow_disk_hold(void);
-/* Returns the bytes of the fills that wait. */
+/* Returns the bytes of the writes that are held back. */
 uint64_t slow_disk_bytes(void);
-/* Takes one fill every `ms` until none waits, and from then on all at once. */
+/* Releases one held write every `ms`, and then stops holding writes back. */
 void slow_disk_release(uint64_t ms);

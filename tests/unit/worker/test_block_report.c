@@ -1,4 +1,8 @@
-/* What a master has in the end is what there is. */
+/*
+ * Tests incremental block reports: despite lost reports and overflows, a master
+ * ends up with the worker's true list of cached files.
+ */
+
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -9,7 +13,7 @@
 #define FILES 50000 /* three reports of all */
 
 static struct {
-	struct news news;
+	struct block_report news;
 	enum store_change there[FILES + 1]; /* by file, from 1 */
 	enum store_change heard[FILES + 1];
 	unsigned fulls;
@@ -35,7 +39,7 @@ void __wrap_store_list_files(struct store *s ATTR_UNUSED,
 static void change(uint64_t file, enum store_change what)
 {
 	f.there[file] = what;
-	news_add(&f.news, file, what);
+	block_report_add(&f.news, file, what);
 }
 
 static void hear(const schema_u64_array *files, enum store_change what)
@@ -52,8 +56,8 @@ static void tell(bool lost, bool answered)
 	struct holds_request req = { 0 };
 	uint64_t *ids, i;
 
-	news_list_all(&f.news, NULL);
-	ids = news_report(&f.news, &req);
+	block_report_build_full_list(&f.news, NULL);
+	ids = block_report_next(&f.news, &req);
 	assert_int_equal(req.number, f.news.last + 1);
 	if (!lost) {
 		f.fulls += req.full;
@@ -64,12 +68,12 @@ static void tell(bool lost, bool answered)
 		hear(&req.removed, STORE_REMOVED);
 	}
 	free(ids);
-	news_answered(&f.news, answered);
+	block_report_answered(&f.news, answered);
 }
 
 static void tell_the_rest(unsigned reports)
 {
-	while (news_count(&f.news)) {
+	while (block_report_count(&f.news)) {
 		assert_true(reports-- > 0);
 		tell(false, true);
 	}
@@ -83,18 +87,17 @@ static int setup(void **state ATTR_UNUSED)
 	memset(&f, 0, sizeof(f));
 	for (i = 1; i <= FILES; i++)
 		f.there[i] = i % 3 ? STORE_COMPLETE : STORE_ADDED;
-	news_init(&f.news);
+	block_report_init(&f.news);
 	return 0;
 }
 
 static int teardown(void **state ATTR_UNUSED)
 {
-	news_close(&f.news);
+	block_report_close(&f.news);
 	return 0;
 }
 
-static void what_changes_during_a_list_is_told_behind_it(
-	void **state ATTR_UNUSED)
+static void changes_during_a_full_list_follow_it(void **state ATTR_UNUSED)
 {
 	tell(false, true);
 	change(1, STORE_REMOVED);
@@ -107,7 +110,7 @@ static void what_changes_during_a_list_is_told_behind_it(
 	tell_the_rest(1);
 }
 
-static void what_is_lost_is_told_again(void **state ATTR_UNUSED)
+static void a_lost_report_is_sent_again(void **state ATTR_UNUSED)
 {
 	tell(true, false);
 	tell(false, false);
@@ -123,20 +126,19 @@ static void what_is_lost_is_told_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.fulls, 2);
 }
 
-static void more_changes_than_are_kept_are_as_much_as_all(
-	void **state ATTR_UNUSED)
+static void too_many_changes_cause_a_full_list(void **state ATTR_UNUSED)
 {
 	uint64_t i;
 
 	tell(false, true);
 	for (i = 0; i <= 1000000; i++)
-		news_add(&f.news, FILES + 1 + i, STORE_REMOVED);
-	assert_int_equal(news_count(&f.news), 0);
+		block_report_add(&f.news, FILES + 1 + i, STORE_REMOVED);
+	assert_int_equal(block_report_count(&f.news), 0);
 	tell(false, true);
 	assert_int_equal(f.fulls, 2);
 	tell_the_rest(2);
 }
 
-TEST_MAIN(TEST_WITH(what_changes_during_a_list_is_told_behind_it),
-	  TEST_WITH(what_is_lost_is_told_again),
-	  TEST_WITH(more_changes_than_are_kept_are_as_much_as_all))
+TEST_MAIN(TEST_WITH(changes_during_a_full_list_follow_it),
+	  TEST_WITH(a_lost_report_is_sent_again),
+	  TEST_WITH(too_many_changes_cause_a_full_list))

@@ -1,4 +1,7 @@
-/* Two workers: a long file that both read goes from one to the other. */
+/*
+ * Tests chain broadcast: a large file that two workers read at the same time is
+ * forwarded from one to the other.
+ */
 
 #include "worker_fixture.h"
 
@@ -62,7 +65,8 @@ static unsigned find_home(void)
 	return a.code ? 1 : 0;
 }
 
-static void the_home_says_who_was_sent_a_range_last(void **state ATTR_UNUSED)
+static void the_home_names_the_last_receiver_of_a_range(
+	void **state ATTR_UNUSED)
 {
 	static struct asking a;
 	unsigned home, other;
@@ -87,7 +91,7 @@ static void the_home_says_who_was_sent_a_range_last(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void a_part_is_handed_on_while_the_rest_is_coming(
+static void a_part_is_forwarded_before_the_rest_arrives(
 	void **state ATTR_UNUSED)
 {
 	static struct asking a;
@@ -113,7 +117,7 @@ static void a_part_is_handed_on_while_the_rest_is_coming(
 	assert_int_equal(r.n, 4 * MIB);
 }
 
-static void what_both_read_is_fetched_once(void **state ATTR_UNUSED)
+static void a_file_that_both_read_is_fetched_once(void **state ATTR_UNUSED)
 {
 	struct reading r[2];
 	uint64_t id, at;
@@ -139,7 +143,7 @@ static void what_both_read_is_fetched_once(void **state ATTR_UNUSED)
 	}
 }
 
-static void without_the_home_it_is_read_all_the_same(void **state ATTR_UNUSED)
+static void a_read_succeeds_without_the_home(void **state ATTR_UNUSED)
 {
 	struct reading r;
 	uint64_t at;
@@ -160,7 +164,7 @@ static void without_the_home_it_is_read_all_the_same(void **state ATTR_UNUSED)
 	sim_net_part(f.net, f.nodes[0].loop, f.nodes[1].loop, false);
 }
 
-TEST_MAIN(TEST_WITH(the_home_says_who_was_sent_a_range_last),
-	  TEST_WITH(a_part_is_handed_on_while_the_rest_is_coming),
-	  TEST_WITH(what_both_read_is_fetched_once),
-	  TEST_WITH(without_the_home_it_is_read_all_the_same))
+TEST_MAIN(TEST_WITH(the_home_names_the_last_receiver_of_a_range),
+	  TEST_WITH(a_part_is_forwarded_before_the_rest_arrives),
+	  TEST_WITH(a_file_that_both_read_is_fetched_once),
+	  TEST_WITH(a_read_succeeds_without_the_home))

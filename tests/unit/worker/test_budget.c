@@ -1,4 +1,8 @@
-/* Workers with the least memory that they can be given. */
+/*
+ * Tests the worker's memory budget, with workers that have the minimum of
+ * memory: slow disks, hung storages and stalled clients must not block other
+ * reads.
+ */
 
 #include "worker_fixture.h"
 
@@ -52,7 +56,7 @@ static void end(unsigned reads, unsigned workers)
 	assert_int_equal(metric_value(METRIC_buffers_used), 0);
 }
 
-static void kept_ranges_make_way(void **state ATTR_UNUSED)
+static void uncached_ranges_are_discarded_for_fetches(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, false);
 	read_each_file(0, 1000);
@@ -87,20 +91,20 @@ static void read_side_by_side(size_t len, size_t step, unsigned times,
 	end(FILES, 1);
 }
 
-static void but_not_while_they_are_read(void **state ATTR_UNUSED)
+static void a_range_being_read_is_not_discarded(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, false);
 	read_side_by_side(MIB / 4, MIB / 4, 16, 1000);
 	assert_int_equal(numbers()->reads, FILES);
 }
 
-static void unless_that_never_ends(void **state ATTR_UNUSED)
+static void a_range_being_read_is_discarded_eventually(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, false);
 	read_side_by_side(100, 0, 1, 1500);
 }
 
-static void what_was_read_whole_makes_way_at_once(void **state ATTR_UNUSED)
+static void a_fully_read_range_is_discarded_at_once(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, false);
 	read_side_by_side(2 * MIB, 2 * MIB, 2, 100);
@@ -120,7 +124,7 @@ static void fetches_wait_for_a_slow_disk(void **state ATTR_UNUSED)
 		assert_int_equal(in_store(id), 4 * MIB);
 }
 
-static void but_not_for_one_that_hangs(void **state ATTR_UNUSED)
+static void fetches_do_not_wait_for_a_hung_disk(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, true);
 	slow_disk_hold();
@@ -137,7 +141,8 @@ static void on_loaded(struct rpc_pending *p ATTR_UNUSED, int code,
 	assert_int_equal(code, 0);
 }
 
-static void nor_for_a_load_that_it_holds_up(void **state ATTR_UNUSED)
+static void fetches_do_not_wait_for_a_load_on_a_hung_disk(
+	void **state ATTR_UNUSED)
 {
 	static struct rpc_pending loads[FILES];
 	struct load_request req = { 0 };
@@ -176,7 +181,7 @@ static void reads_that_hang_leave_buffers_to_others(void **state ATTR_UNUSED)
 	end(FILES - 1, 1);
 }
 
-static void a_client_that_takes_nothing_stops_no_fetch(void **state ATTR_UNUSED)
+static void a_stalled_client_blocks_no_fetch(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, true);
 	fake_ufs_hold(f.ufs, true);
@@ -193,7 +198,7 @@ static void a_client_that_takes_nothing_stops_no_fetch(void **state ATTR_UNUSED)
 }
 
 /* They all name one session, as the further connections of a client do. */
-static void nor_do_its_connections_take_all_buffers(void **state ATTR_UNUSED)
+static void a_stalled_client_cannot_take_all_buffers(void **state ATTR_UNUSED)
 {
 	struct rpc_client *own, *lanes[FILES];
 	struct rpc_identity identity = f.identity;
@@ -241,14 +246,14 @@ static void two_workers_do_not_wait_for_each_other(void **state ATTR_UNUSED)
 	end(2 * FILES, 2);
 }
 
-TEST_MAIN(TEST_WITH(kept_ranges_make_way),
-	  TEST_WITH(but_not_while_they_are_read),
-	  TEST_WITH(unless_that_never_ends),
-	  TEST_WITH(what_was_read_whole_makes_way_at_once),
+TEST_MAIN(TEST_WITH(uncached_ranges_are_discarded_for_fetches),
+	  TEST_WITH(a_range_being_read_is_not_discarded),
+	  TEST_WITH(a_range_being_read_is_discarded_eventually),
+	  TEST_WITH(a_fully_read_range_is_discarded_at_once),
 	  TEST_WITH(fetches_wait_for_a_slow_disk),
-	  TEST_WITH(but_not_for_one_that_hangs),
-	  TEST_WITH(nor_for_a_load_that_it_holds_up),
+	  TEST_WITH(fetches_do_not_wait_for_a_hung_disk),
+	  TEST_WITH(fetches_do_not_wait_for_a_load_on_a_hung_disk),
 	  TEST_WITH(reads_that_hang_leave_buffers_to_others),
-	  TEST_WITH(a_client_that_takes_nothing_stops_no_fetch),
-	  TEST_WITH(nor_do_its_connections_take_all_buffers),
+	  TEST_WITH(a_stalled_client_blocks_no_fetch),
+	  TEST_WITH(a_stalled_client_cannot_take_all_buffers),
 	  TEST_WITH(two_workers_do_not_wait_for_each_other))

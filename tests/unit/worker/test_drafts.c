@@ -1,5 +1,8 @@
-/* The calls about drafts, their end, and reads of files that are staged or are
- * being moved. */
+/*
+ * Tests a worker's drafts (the bytes of files being written): writing,
+ * replicating and removing them, running out of space, and reading files that
+ * are unpersisted or being moved.
+ */
 
 #include "worker_fixture.h"
 
@@ -179,7 +182,7 @@ static void restart(unsigned node)
 
 /* ---- writing ---- */
 
-static void each_mark_is_read_as_it_was(void **state ATTR_UNUSED)
+static void the_content_after_each_edit_can_be_read(void **state ATTR_UNUSED)
 {
 	stage(0, 1, 3 * CALL + 5, false);
 	restart(0);
@@ -213,7 +216,7 @@ static void edits_are_applied_once_and_without_a_gap(void **state ATTR_UNUSED)
 	assert_int_equal(state_of(0, 1).sealed, 0);
 }
 
-static void what_no_file_can_be_is_refused(void **state ATTR_UNUSED)
+static void invalid_edits_are_refused(void **state ATTR_UNUSED)
 {
 	struct edit edit = { EDIT_RESIZE, FILE_BYTES_MAX + 1, 0, { 0 } };
 	struct draft_write_request req = { .draft = 1,
@@ -244,7 +247,7 @@ static void on_edits(struct rpc_pending *p, int code, const void *reply)
 	assert_int_equal(r->edits.at[1].len, 5);
 }
 
-static void edits_are_told_without_their_bytes(void **state ATTR_UNUSED)
+static void edits_are_listed_without_their_bytes(void **state ATTR_UNUSED)
 {
 	const struct draft_edits_request req = { .draft = 1, .after = 1 };
 	struct asking a = { 0 };
@@ -294,7 +297,7 @@ static void a_draft_begins_as_a_version_in_the_storage(void **s ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 9 * MIB);
 }
 
-static void a_base_that_is_no_more_leaves_nothing(void **state ATTR_UNUSED)
+static void a_stale_base_leaves_no_draft(void **state ATTR_UNUSED)
 {
 	struct draft_write_request req = {
 		.draft = 9, .base = 1, .base_length = 9 * MIB, .first = 1
@@ -345,7 +348,7 @@ static int copy(unsigned node, uint64_t draft, uint64_t mark)
 			   sizeof(reply));
 }
 
-static void copies_of_several_marks_lie_side_by_side(void **state ATTR_UNUSED)
+static void replicas_at_several_edit_numbers_coexist(void **state ATTR_UNUSED)
 {
 	const struct draft_write_request req = { .draft = 1, .first = 11 };
 
@@ -386,7 +389,7 @@ static void holes_are_not_copied(void **state ATTR_UNUSED)
 
 /* ---- the end ---- */
 
-static void what_was_written_stays_cached(void **state ATTR_UNUSED)
+static void a_persisted_draft_stays_cached(void **state ATTR_UNUSED)
 {
 	static const uint64_t sizes[] = { 100000, 5 * MIB + 3, 5 * MIB + 3 };
 	struct store_file_state st;
@@ -409,7 +412,7 @@ static void what_was_written_stays_cached(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 0);
 }
 
-static void what_is_written_through_does_not(void **state ATTR_UNUSED)
+static void a_write_through_draft_is_not_cached(void **state ATTR_UNUSED)
 {
 	stage(0, 1, MIB, false);
 	stage(0, 2, MIB, false);
@@ -430,7 +433,7 @@ static void a_draft_that_is_held_stays(void **state ATTR_UNUSED)
 	assert_false(drafts_hold(&f.nodes[0].worker->drafts, 2));
 	persist(0, 1);
 	assert_int_equal(read_draft(0, 1, 1, 1, 0, 10), 10);
-	drafts_let_go(&f.nodes[0].worker->drafts, 1);
+	drafts_release(&f.nodes[0].worker->drafts, 1);
 	run(10);
 	assert_int_equal(read_draft(0, 1, 1, 1, 0, 10), -ENODATA);
 	assert_int_equal(in_store(1), 10);
@@ -455,11 +458,11 @@ static void fill_with_drafts(void)
 {
 	f.capacity = 6 * MIB + 400 * KIB;
 	restart(0);
-	assert_false(drafts_are_crowded(&f.nodes[0].worker->drafts));
+	assert_false(drafts_are_low_on_space(&f.nodes[0].worker->drafts));
 	stage(0, 1, 2 * MIB, false);
 	stage(0, 2, 2 * MIB, false);
 	stage(0, 3, 2 * MIB, false);
-	assert_true(drafts_are_crowded(&f.nodes[0].worker->drafts));
+	assert_true(drafts_are_low_on_space(&f.nodes[0].worker->drafts));
 	put_file(4, MIB);
 }
 
@@ -506,7 +509,7 @@ static void writes_that_wait_hold_up_no_other_call(void **state ATTR_UNUSED)
 	free(a);
 }
 
-static void on_uploaded(struct staged_read *read ATTR_UNUSED, int code)
+static void on_uploaded(struct draft_range_read *read ATTR_UNUSED, int code)
 {
 	assert_int_equal(code, 0);
 }
@@ -515,9 +518,9 @@ static void a_writer_is_refused_when_persisting_stands(void **s ATTR_UNUSED)
 {
 	const struct draft_write_request req = { .draft = 4, .first = 1 };
 	char byte;
-	struct staged_read read = { .buf = &byte,
-				    .len = 1,
-				    .done = on_uploaded };
+	struct draft_range_read read = { .buf = &byte,
+					 .len = 1,
+					 .done = on_uploaded };
 	struct asking a;
 	unsigned i;
 
@@ -527,12 +530,12 @@ static void a_writer_is_refused_when_persisting_stands(void **s ATTR_UNUSED)
 	for (i = 0; i < 10; i++) {
 		assert_int_equal(a.calls, i > 8);
 		read.offset = i < 6 ? i : 0;
-		staged_read(&f.nodes[0].worker->drafts, &read);
+		drafts_read_for_upload(&f.nodes[0].worker->drafts, &read);
 		run(i < 6 ? 10000 : 4000);
 	}
 	assert_int_equal(a.code, -ENOSPC);
 	assert_non_null(
-		strstr(a.pending.err.msg, "persisting has made no room"));
+		strstr(a.pending.err.msg, "persisting has freed no space"));
 	write_part_begin(&a, 0, req, 4, 0, CALL);
 	run(3000);
 	assert_int_equal(a.code, -ENOSPC);
@@ -543,7 +546,7 @@ static void a_writer_is_refused_when_persisting_stands(void **s ATTR_UNUSED)
 	assert_int_equal(a.calls, 1);
 }
 
-static void what_can_never_fit_is_refused_at_once(void **state ATTR_UNUSED)
+static void a_write_that_can_never_fit_fails_at_once(void **state ATTR_UNUSED)
 {
 	const struct draft_write_request req = { .draft = 1, .first = 13 };
 
@@ -572,7 +575,7 @@ static void on_first_edits(struct rpc_pending *p, int code, const void *reply)
 	assert_true(((const struct draft_edits_reply *)reply)->edits.n > 0);
 }
 
-static void a_draft_goes_on_in_a_larger_directory(void **state ATTR_UNUSED)
+static void a_draft_moves_to_a_larger_directory(void **state ATTR_UNUSED)
 {
 	struct draft_edits_request req = { .draft = 1 };
 	struct asking a = { 0 };
@@ -601,7 +604,8 @@ static void a_draft_goes_on_in_a_larger_directory(void **state ATTR_UNUSED)
 
 /* ---- reading ---- */
 
-static void a_staged_file_is_read_at_every_worker(void **state ATTR_UNUSED)
+static void an_unpersisted_file_is_read_at_every_worker(
+	void **state ATTR_UNUSED)
 {
 	const struct load_request load = { .id = 2 };
 	struct load_reply loaded;
@@ -634,7 +638,7 @@ static void a_draft_is_copied_for_readers_only_if_it_stays(void **s ATTR_UNUSED)
 	assert_int_equal(in_store(1), MIB);
 }
 
-static void a_draft_that_is_gone_has_the_master_asked(void **state ATTR_UNUSED)
+static void a_missing_draft_causes_a_new_lookup(void **state ATTR_UNUSED)
 {
 	node_start(1);
 	stage(1, 1, MIB, false);
@@ -650,7 +654,8 @@ static void a_draft_that_is_gone_has_the_master_asked(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void readers_are_to_wait_for_who_has_the_draft(void **state ATTR_UNUSED)
+static void readers_retry_while_the_draft_is_unreachable(
+	void **state ATTR_UNUSED)
 {
 	struct err err;
 
@@ -659,7 +664,8 @@ static void readers_are_to_wait_for_who_has_the_draft(void **state ATTR_UNUSED)
 	node_stop(1);
 	f.epoch++;
 	assert_int_equal(read_at(0, 1, &err), -ESHUTDOWN);
-	assert_non_null(strstr(err.msg, "dir/file-1: it is not persisted yet"));
+	assert_non_null(
+		strstr(err.msg, "dir/file-1: the file is not persisted yet"));
 	node_start(1);
 	assert_int_equal(read_at(0, 1, NULL), MIB);
 
@@ -701,29 +707,29 @@ static void a_file_that_is_being_moved_is_not_stale(void **state ATTR_UNUSED)
 	assert_int_equal(f.suspected[1], 0);
 }
 
-TEST_MAIN(TEST_WITH(each_mark_is_read_as_it_was),
+TEST_MAIN(TEST_WITH(the_content_after_each_edit_can_be_read),
 	  TEST_WITH(edits_are_applied_once_and_without_a_gap),
-	  TEST_WITH(what_no_file_can_be_is_refused),
-	  TEST_WITH(edits_are_told_without_their_bytes),
+	  TEST_WITH(invalid_edits_are_refused),
+	  TEST_WITH(edits_are_listed_without_their_bytes),
 	  TEST_WITH(a_draft_is_open_until_it_is_closed_or_silent),
 	  TEST_WITH(a_draft_begins_as_a_version_in_the_storage),
-	  TEST_WITH(a_base_that_is_no_more_leaves_nothing),
+	  TEST_WITH(a_stale_base_leaves_no_draft),
 	  TEST_WITH(a_draft_begins_as_another_wherever_that_is),
-	  TEST_WITH(copies_of_several_marks_lie_side_by_side),
+	  TEST_WITH(replicas_at_several_edit_numbers_coexist),
 	  TEST_WITH(holes_are_not_copied),
-	  TEST_WITH(what_was_written_stays_cached),
-	  TEST_WITH(what_is_written_through_does_not),
+	  TEST_WITH(a_persisted_draft_stays_cached),
+	  TEST_WITH(a_write_through_draft_is_not_cached),
 	  TEST_WITH(a_draft_that_is_held_stays),
 	  TEST_WITH(another_clusters_drafts_are_set_aside),
 	  TEST_WITH(a_writer_waits_until_persisting_makes_room),
 	  TEST_WITH(writes_that_wait_hold_up_no_other_call),
 	  TEST_WITH(a_writer_is_refused_when_persisting_stands),
-	  TEST_WITH(what_can_never_fit_is_refused_at_once),
+	  TEST_WITH(a_write_that_can_never_fit_fails_at_once),
 	  TEST_WITH(a_base_that_cannot_fit_is_not_read),
-	  TEST_WITH(a_draft_goes_on_in_a_larger_directory),
-	  TEST_WITH(a_staged_file_is_read_at_every_worker),
+	  TEST_WITH(a_draft_moves_to_a_larger_directory),
+	  TEST_WITH(an_unpersisted_file_is_read_at_every_worker),
 	  TEST_WITH(a_draft_is_copied_for_readers_only_if_it_stays),
-	  TEST_WITH(a_draft_that_is_gone_has_the_master_asked),
-	  TEST_WITH(readers_are_to_wait_for_who_has_the_draft),
+	  TEST_WITH(a_missing_draft_causes_a_new_lookup),
+	  TEST_WITH(readers_retry_while_the_draft_is_unreachable),
 	  TEST_WITH(a_renamed_file_is_found_at_its_new_path),
 	  TEST_WITH(a_file_that_is_being_moved_is_not_stale))

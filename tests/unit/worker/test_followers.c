@@ -1,4 +1,8 @@
-/* Masters that do not lead hear what a worker has. */
+/*
+ * Tests the block reports (lists of cached files) that a worker sends to
+ * follower masters.
+ */
+
 #include "worker_fixture.h"
 
 #include <errno.h>
@@ -108,7 +112,7 @@ static int teardown_with_follower(void **state)
 	cmocka_unit_test_setup_teardown(name, setup_with_follower, \
 					teardown_with_follower)
 
-static void all_is_told_once_and_then_what_changes(void **state ATTR_UNUSED)
+static void a_full_list_is_followed_by_changes_only(void **state ATTR_UNUSED)
 {
 	run(2000);
 	assert_int_equal(follower.fulls, 1);
@@ -125,7 +129,7 @@ static void all_is_told_once_and_then_what_changes(void **state ATTR_UNUSED)
 }
 
 /* It must notice that it has missed something. */
-static void a_word_comes_though_nothing_changes(void **state ATTR_UNUSED)
+static void empty_reports_are_sent_periodically(void **state ATTR_UNUSED)
 {
 	unsigned before;
 
@@ -140,7 +144,7 @@ static void a_word_comes_though_nothing_changes(void **state ATTR_UNUSED)
 	assert_int_equal(follower.complete[1], 2);
 }
 
-static void one_that_was_away_is_told_the_difference(void **state ATTR_UNUSED)
+static void a_returning_follower_gets_the_difference(void **state ATTR_UNUSED)
 {
 	run(2000);
 	follower_end();
@@ -155,8 +159,7 @@ static void one_that_was_away_is_told_the_difference(void **state ATTR_UNUSED)
 }
 
 /* That would be a list of millions, every three seconds. */
-static void all_is_not_listed_for_one_that_does_not_listen(
-	void **state ATTR_UNUSED)
+static void an_unreachable_follower_gets_no_full_list(void **state ATTR_UNUSED)
 {
 	read_file(1);
 	node_stop(0);
@@ -174,7 +177,8 @@ static void all_is_not_listed_for_one_that_does_not_listen(
 
 /* A master that is away may be another one when it is back, but most are not.
  */
-static void a_search_for_the_leader_forgets_nobody(void **state ATTR_UNUSED)
+static void a_search_for_the_leader_keeps_the_followers(
+	void **state ATTR_UNUSED)
 {
 	run(2000);
 	follower_end();
@@ -190,8 +194,7 @@ static void a_search_for_the_leader_forgets_nobody(void **state ATTR_UNUSED)
 }
 
 /* The leader has forgotten us when the answer to a report comes. */
-static void nothing_is_told_while_we_are_not_registered(
-	void **state ATTR_UNUSED)
+static void no_report_is_sent_before_registration(void **state ATTR_UNUSED)
 {
 	const struct sim_net_faults slow = { .min_ms = 20, .max_ms = 20 };
 	const struct holds_reply reply = { 0 };
@@ -213,9 +216,9 @@ static void nothing_is_told_while_we_are_not_registered(
 	assert_int_equal(follower.complete[2], 1);
 }
 
-TEST_MAIN(TEST_HERE(all_is_told_once_and_then_what_changes),
-	  TEST_HERE(all_is_not_listed_for_one_that_does_not_listen),
-	  TEST_HERE(a_search_for_the_leader_forgets_nobody),
-	  TEST_HERE(nothing_is_told_while_we_are_not_registered),
-	  TEST_HERE(a_word_comes_though_nothing_changes),
-	  TEST_HERE(one_that_was_away_is_told_the_difference))
+TEST_MAIN(TEST_HERE(a_full_list_is_followed_by_changes_only),
+	  TEST_HERE(an_unreachable_follower_gets_no_full_list),
+	  TEST_HERE(a_search_for_the_leader_keeps_the_followers),
+	  TEST_HERE(no_report_is_sent_before_registration),
+	  TEST_HERE(empty_reports_are_sent_periodically),
+	  TEST_HERE(a_returning_follower_gets_the_difference))

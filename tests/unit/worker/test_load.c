@@ -214,7 +214,7 @@ static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
 {
 	const uint64_t yields = metric_value(METRIC_load_yields);
 
-	assert_int_equal(most_requests(7, 0), THROTTLE_TURNS);
+	assert_int_equal(most_requests(7, 0), THROTTLE_SLOTS);
 	assert_true(metric_value(METRIC_load_yields) > yields);
 }
 

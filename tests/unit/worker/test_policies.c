@@ -1,4 +1,7 @@
-/* A worker keeps to what people say of files, as the master tells it. */
+/*
+ * Tests that a worker applies the path policies (pin, quota, never cache) that
+ * the master sends.
+ */
 
 #include "worker_fixture.h"
 
@@ -26,7 +29,7 @@ static uint64_t heed(const uint64_t *ids, const struct rules *rules, size_t n)
 	return reply.files;
 }
 
-static void rules_come_with_the_info_of_a_file(void **state ATTR_UNUSED)
+static void a_policy_arrives_with_the_info_of_a_file(void **state ATTR_UNUSED)
 {
 	put_file(1, 100 * KIB);
 	put_file(2, 100 * KIB);
@@ -49,7 +52,7 @@ static void rules_come_with_the_info_of_a_file(void **state ATTR_UNUSED)
 	assert_int_equal(rules_of(3).group, 0);
 }
 
-static void what_is_never_cached_is_fetched_each_time(void **state ATTR_UNUSED)
+static void a_never_cached_file_is_fetched_each_time(void **state ATTR_UNUSED)
 {
 	put_file(1, 100 * KIB);
 	f.files[1].rules.never = true;
@@ -60,7 +63,7 @@ static void what_is_never_cached_is_fetched_each_time(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 2);
 }
 
-static void new_rules_hold_for_what_is_here_and_what_comes(
+static void a_new_policy_applies_to_cached_and_new_bytes(
 	void **state ATTR_UNUSED)
 {
 	const uint64_t ids[] = { 1, 2, 9 };
@@ -92,7 +95,7 @@ static unsigned that_stay(uint64_t from, uint64_t to)
 }
 
 /* Else changes of the set would fill the workers with what is pinned. */
-static void a_pin_holds_at_the_home_of_a_file(void **state ATTR_UNUSED)
+static void a_pin_applies_only_at_the_home_of_a_file(void **state ATTR_UNUSED)
 {
 	uint64_t i;
 
@@ -112,7 +115,8 @@ static void a_pin_holds_at_the_home_of_a_file(void **state ATTR_UNUSED)
 }
 
 /* It waits for room that is held by who has a descriptor. */
-static void what_is_pinned_comes_when_others_let_go(void **state ATTR_UNUSED)
+static void a_pinned_file_is_cached_once_space_is_released(
+	void **state ATTR_UNUSED)
 {
 	const struct open_request open = { .id = 1, .grant = true };
 	const uint64_t granted = 1;
@@ -147,7 +151,7 @@ static void what_is_pinned_comes_when_others_let_go(void **state ATTR_UNUSED)
 }
 
 /* The master's call may be faster than its answer to the registration. */
-static void a_worker_heeds_before_it_has_registered(void **state ATTR_UNUSED)
+static void policies_are_applied_before_registration(void **state ATTR_UNUSED)
 {
 	const struct rules pinned = { .pinned = true };
 	const uint64_t id = 1;
@@ -166,7 +170,7 @@ static void a_worker_heeds_before_it_has_registered(void **state ATTR_UNUSED)
 }
 
 /* The master names only files of which the worker has something. */
-static void rules_of_what_is_not_cached_are_asked_for_again(
+static void policies_of_uncached_files_are_looked_up_again(
 	void **state ATTR_UNUSED)
 {
 	put_file(1, 100 * KIB);
@@ -185,10 +189,10 @@ static void rules_of_what_is_not_cached_are_asked_for_again(
 	assert_int_equal(rules_of(2).group, 0);
 }
 
-TEST_MAIN(TEST_WITH(rules_come_with_the_info_of_a_file),
-	  TEST_WITH(what_is_never_cached_is_fetched_each_time),
-	  TEST_WITH(new_rules_hold_for_what_is_here_and_what_comes),
-	  TEST_WITH(a_pin_holds_at_the_home_of_a_file),
-	  TEST_WITH(what_is_pinned_comes_when_others_let_go),
-	  TEST_WITH(a_worker_heeds_before_it_has_registered),
-	  TEST_WITH(rules_of_what_is_not_cached_are_asked_for_again))
+TEST_MAIN(TEST_WITH(a_policy_arrives_with_the_info_of_a_file),
+	  TEST_WITH(a_never_cached_file_is_fetched_each_time),
+	  TEST_WITH(a_new_policy_applies_to_cached_and_new_bytes),
+	  TEST_WITH(a_pin_applies_only_at_the_home_of_a_file),
+	  TEST_WITH(a_pinned_file_is_cached_once_space_is_released),
+	  TEST_WITH(policies_are_applied_before_registration),
+	  TEST_WITH(policies_of_uncached_files_are_looked_up_again))

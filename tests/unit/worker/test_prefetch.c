@@ -1,4 +1,6 @@
-/* Files that are fetched before they are read. */
+/*
+ * Tests the `fetch_ahead` call, which prefetches files that will be read soon.
+ */
 
 #include "worker_fixture.h"
 
@@ -58,7 +60,7 @@ static void fill_cache(void)
 	}
 }
 
-static void what_is_fetched_ahead_is_cached(void **state ATTR_UNUSED)
+static void a_prefetched_file_is_cached(void **state ATTR_UNUSED)
 {
 	struct asked a;
 
@@ -77,7 +79,7 @@ static void what_is_fetched_ahead_is_cached(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 3);
 }
 
-static void what_cannot_be_cached_waits_for_its_reader(void **state ATTR_UNUSED)
+static void an_uncached_prefetch_stays_in_memory(void **state ATTR_UNUSED)
 {
 	struct asked a[5];
 	uint64_t id, reads;
@@ -107,7 +109,7 @@ static void what_cannot_be_cached_waits_for_its_reader(void **state ATTR_UNUSED)
 	assert_true(numbers()->reads > reads);
 }
 
-static void there_is_room_for_so_much(void **state ATTR_UNUSED)
+static void prefetched_bytes_are_limited(void **state ATTR_UNUSED)
 {
 	struct asked a[10];
 	uint64_t id, reads;
@@ -139,7 +141,7 @@ static void there_is_room_for_so_much(void **state ATTR_UNUSED)
 		cancel(&a[id - 1]);
 }
 
-static void a_read_tries_what_could_not_be_fetched(void **state ATTR_UNUSED)
+static void a_read_retries_a_failed_prefetch(void **state ATTR_UNUSED)
 {
 	struct asked a;
 
@@ -156,7 +158,7 @@ static void a_read_tries_what_could_not_be_fetched(void **state ATTR_UNUSED)
 	assert_true(a.code < 0);
 }
 
-static void a_worker_that_stops_answers(void **state ATTR_UNUSED)
+static void prefetch_calls_are_answered_at_shutdown(void **state ATTR_UNUSED)
 {
 	struct asked a[10];
 	uint64_t id;
@@ -172,8 +174,8 @@ static void a_worker_that_stops_answers(void **state ATTR_UNUSED)
 		assert_int_equal(a[id - 1].calls, 1);
 }
 
-TEST_MAIN(TEST_WITH(what_is_fetched_ahead_is_cached),
-	  TEST_WITH(what_cannot_be_cached_waits_for_its_reader),
-	  TEST_WITH(there_is_room_for_so_much),
-	  TEST_WITH(a_read_tries_what_could_not_be_fetched),
-	  TEST_WITH(a_worker_that_stops_answers))
+TEST_MAIN(TEST_WITH(a_prefetched_file_is_cached),
+	  TEST_WITH(an_uncached_prefetch_stays_in_memory),
+	  TEST_WITH(prefetched_bytes_are_limited),
+	  TEST_WITH(a_read_retries_a_failed_prefetch),
+	  TEST_WITH(prefetch_calls_are_answered_at_shutdown))

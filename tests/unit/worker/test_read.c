@@ -306,8 +306,8 @@ static void keys_that_were_just_asked_for_are_not_awaited(
 	run(100);
 	assert_int_equal(slow.reads, reads + 1);
 	/* As if a heartbeat had reported a change to the mounts. */
-	mounts_note_changes(&f.nodes[0].worker->mounts,
-			    f.nodes[0].worker->mounts.changes++);
+	open_mounts_note_changes(&f.nodes[0].worker->mounts,
+				 f.nodes[0].worker->mounts.changes++);
 	slow.req->done(slow.req, -EACCES);
 	run(100);
 	assert_int_equal(slow.reads, reads + 1);

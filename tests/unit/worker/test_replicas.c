@@ -1,4 +1,7 @@
-/* Hot blocks of the first worker are copied to others. */
+/*
+ * Tests that heavily read blocks of the first worker are replicated to other
+ * workers, and that unused replicas are reclaimed.
+ */
 
 #include "worker_fixture.h"
 
@@ -52,7 +55,7 @@ static void open_for_long(uint64_t id)
 		open_often(0, id, 60);
 }
 
-static void what_many_open_is_copied_and_told(void **state ATTR_UNUSED)
+static void a_hot_file_is_replicated_and_announced(void **state ATTR_UNUSED)
 {
 	uint64_t id, reads;
 
@@ -74,7 +77,7 @@ static void what_many_open_is_copied_and_told(void **state ATTR_UNUSED)
 }
 
 /* The home hears of readers that do not come to it any more. */
-static void a_copy_stays_while_it_is_used_elsewhere(void **state ATTR_UNUSED)
+static void a_replica_stays_while_it_is_used_elsewhere(void **state ATTR_UNUSED)
 {
 	unsigned i;
 	uint64_t id;
@@ -89,7 +92,7 @@ static void a_copy_stays_while_it_is_used_elsewhere(void **state ATTR_UNUSED)
 	assert_int_equal(open_file(id).copies.n, 1);
 }
 
-static void a_copy_that_has_cooled_goes_first(void **state ATTR_UNUSED)
+static void an_unused_replica_is_evicted_first(void **state ATTR_UNUSED)
 {
 	uint64_t id, other, own = 0;
 
@@ -117,7 +120,7 @@ static void a_copy_that_has_cooled_goes_first(void **state ATTR_UNUSED)
 	assert_int_equal(copied(own), SIZE);
 }
 
-static void a_copy_that_is_lost_is_told_no_more(void **state ATTR_UNUSED)
+static void a_lost_replica_is_no_longer_announced(void **state ATTR_UNUSED)
 {
 	uint64_t id;
 
@@ -135,7 +138,7 @@ static void a_copy_that_is_lost_is_told_no_more(void **state ATTR_UNUSED)
 	assert_int_equal(open_file(id).copies.n, 1);
 }
 
-static void a_rule_bounds_the_copies(void **state ATTR_UNUSED)
+static void a_policy_limits_the_replicas(void **state ATTR_UNUSED)
 {
 	struct rules rules = { 0 };
 	struct heed_request req = { .rules = { &rules, 1 } };
@@ -163,7 +166,7 @@ static void a_rule_bounds_the_copies(void **state ATTR_UNUSED)
 }
 
 /* All that may be fetched at once is being fetched when the copy begins. */
-static void what_waits_for_its_turn_is_kept_too(void **state ATTR_UNUSED)
+static void queued_fetches_of_a_replica_are_cached_too(void **state ATTR_UNUSED)
 {
 	struct reading r;
 	uint64_t id, sent;
@@ -198,8 +201,7 @@ static void fill_for_good(unsigned node, uint64_t id)
 	}
 }
 
-static void who_has_no_room_is_not_asked_again_and_again(
-	void **state ATTR_UNUSED)
+static void a_full_worker_is_not_asked_repeatedly(void **state ATTR_UNUSED)
 {
 	uint64_t id, sent;
 
@@ -215,7 +217,7 @@ static void who_has_no_room_is_not_asked_again_and_again(
 	assert_in_range(metric_value(METRIC_bytes_local) - sent, 1, 2 * SIZE);
 }
 
-static void what_was_freed_is_not_copied(void **state ATTR_UNUSED)
+static void a_freed_file_is_not_replicated(void **state ATTR_UNUSED)
 {
 	uint64_t id, reads;
 
@@ -239,7 +241,7 @@ static void on_peer_read(struct rpc_pending *p ATTR_UNUSED, int code,
 }
 
 /* Copies are made by reads: those would be a reason for more copies. */
-static void workers_that_read_are_no_readers_that_wait(void **state ATTR_UNUSED)
+static void reads_by_workers_do_not_count_as_load(void **state ATTR_UNUSED)
 {
 	const struct read_request req = {
 		.id = N_FILES - 1, .len = KIB, .epoch = f.epoch, .peer = true
@@ -270,7 +272,8 @@ static void workers_that_read_are_no_readers_that_wait(void **state ATTR_UNUSED)
 	assert_int_equal(copied(id), 0);
 }
 
-static void a_block_that_is_hot_again_is_copied_again(void **state ATTR_UNUSED)
+static void a_block_that_is_hot_again_is_replicated_again(
+	void **state ATTR_UNUSED)
 {
 	uint64_t id;
 
@@ -294,7 +297,7 @@ static bool stays(unsigned node, uint64_t id)
 }
 
 /* Else copies would fill the workers whose home has forgotten them. */
-static void a_copy_of_what_is_pinned_is_not_pinned(void **state ATTR_UNUSED)
+static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
 {
 	uint64_t id;
 
@@ -344,8 +347,7 @@ static void ask_copy(uint64_t id, uint32_t block, bool spare)
 	assert_int_equal(reply.complete, !spare);
 }
 
-static void a_block_that_has_cooled_takes_no_hot_one_along(
-	void **state ATTR_UNUSED)
+static void a_cold_block_does_not_evict_a_hot_one(void **state ATTR_UNUSED)
 {
 	uint64_t cold, hot, other;
 	struct reading r;
@@ -376,7 +378,7 @@ static void a_block_that_has_cooled_takes_no_hot_one_along(
 			 2 * BLOCK);
 }
 
-static void one_worker_alone_makes_no_copy(void **state ATTR_UNUSED)
+static void a_single_worker_makes_no_replica(void **state ATTR_UNUSED)
 {
 	uint64_t id = file_at_home();
 
@@ -385,16 +387,16 @@ static void one_worker_alone_makes_no_copy(void **state ATTR_UNUSED)
 	assert_int_equal(open_file(id).copies.n, 0);
 }
 
-TEST_MAIN(TEST_WITH(what_many_open_is_copied_and_told),
-	  TEST_WITH(a_copy_stays_while_it_is_used_elsewhere),
-	  TEST_WITH(a_copy_that_has_cooled_goes_first),
-	  TEST_WITH(a_copy_that_is_lost_is_told_no_more),
-	  TEST_WITH(a_rule_bounds_the_copies),
-	  TEST_WITH(what_waits_for_its_turn_is_kept_too),
-	  TEST_WITH(who_has_no_room_is_not_asked_again_and_again),
-	  TEST_WITH(what_was_freed_is_not_copied),
-	  TEST_WITH(workers_that_read_are_no_readers_that_wait),
-	  TEST_WITH(a_block_that_is_hot_again_is_copied_again),
-	  TEST_WITH(a_copy_of_what_is_pinned_is_not_pinned),
-	  TEST_WITH(a_block_that_has_cooled_takes_no_hot_one_along),
-	  TEST_WITH(one_worker_alone_makes_no_copy))
+TEST_MAIN(TEST_WITH(a_hot_file_is_replicated_and_announced),
+	  TEST_WITH(a_replica_stays_while_it_is_used_elsewhere),
+	  TEST_WITH(an_unused_replica_is_evicted_first),
+	  TEST_WITH(a_lost_replica_is_no_longer_announced),
+	  TEST_WITH(a_policy_limits_the_replicas),
+	  TEST_WITH(queued_fetches_of_a_replica_are_cached_too),
+	  TEST_WITH(a_full_worker_is_not_asked_repeatedly),
+	  TEST_WITH(a_freed_file_is_not_replicated),
+	  TEST_WITH(reads_by_workers_do_not_count_as_load),
+	  TEST_WITH(a_block_that_is_hot_again_is_replicated_again),
+	  TEST_WITH(a_replica_of_a_pinned_file_is_not_pinned),
+	  TEST_WITH(a_cold_block_does_not_evict_a_hot_one),
+	  TEST_WITH(a_single_worker_makes_no_replica))

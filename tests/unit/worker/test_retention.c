@@ -1,4 +1,7 @@
-/* A worker that asks about its drafts, and a master that answers as told. */
+/*
+ * Tests the garbage collection of a worker's drafts (the bytes of written
+ * files), against a master with scripted replies.
+ */
 
 #include "worker_fixture.h"
 
@@ -93,7 +96,7 @@ static bool is_here(uint64_t draft)
 	return drafts_get(&f.nodes[0].worker->drafts, draft, &st);
 }
 
-static void without_drafts_nothing_is_asked(void **state ATTR_UNUSED)
+static void no_call_is_made_without_drafts(void **state ATTR_UNUSED)
 {
 	run(60000);
 	assert_int_equal(master.calls, 0);
@@ -118,7 +121,7 @@ static void a_hint_drops_nothing_by_itself(void **state ATTR_UNUSED)
 	assert_false(is_here(DRAFT));
 }
 
-static void an_answer_is_void_after_further_edits(void **state ATTR_UNUSED)
+static void a_reply_is_ignored_after_further_edits(void **state ATTR_UNUSED)
 {
 	master.holds = true;
 	seal(DRAFT, 1);
@@ -130,7 +133,7 @@ static void an_answer_is_void_after_further_edits(void **state ATTR_UNUSED)
 	assert_true(is_here(DRAFT));
 }
 
-static void and_if_the_draft_was_open_when_asked(void **state ATTR_UNUSED)
+static void a_reply_is_ignored_if_the_draft_was_open(void **state ATTR_UNUSED)
 {
 	master.holds = true;
 	seal(DRAFT, 1);
@@ -171,7 +174,7 @@ static void on_sealed(struct rpc_pending *p ATTR_UNUSED, int code,
 	assert_int_equal(code, 0);
 }
 
-static void many_drafts_are_asked_about_seldom(void **state ATTR_UNUSED)
+static void many_drafts_are_swept_less_often(void **state ATTR_UNUSED)
 {
 	enum { n = 5000 };
 	static struct rpc_pending calls[n];
@@ -201,9 +204,9 @@ static void many_drafts_are_asked_about_seldom(void **state ATTR_UNUSED)
 
 #define TEST_ASKING(fn) cmocka_unit_test_setup_teardown(fn, begin, teardown)
 
-TEST_MAIN(TEST_ASKING(without_drafts_nothing_is_asked),
+TEST_MAIN(TEST_ASKING(no_call_is_made_without_drafts),
 	  TEST_ASKING(a_hint_drops_nothing_by_itself),
-	  TEST_ASKING(an_answer_is_void_after_further_edits),
-	  TEST_ASKING(and_if_the_draft_was_open_when_asked),
+	  TEST_ASKING(a_reply_is_ignored_after_further_edits),
+	  TEST_ASKING(a_reply_is_ignored_if_the_draft_was_open),
 	  TEST_ASKING(drafts_outlast_another_cluster),
-	  TEST_ASKING(many_drafts_are_asked_about_seldom))
+	  TEST_ASKING(many_drafts_are_swept_less_often))

@@ -1,4 +1,7 @@
-/* A data set over its quota yields to one that is within its own. */
+/*
+ * Tests worker.scan-rate: fetches of a data set that has used up its quota are
+ * slowed while another data set, its neighbour, is being read.
+ */
 
 #include "worker_fixture.h"
 
@@ -47,14 +50,14 @@ static unsigned read_within(uint64_t first, uint64_t ms)
 	return n;
 }
 
-static void a_scan_keeps_its_rate_beside_a_neighbour(void **state ATTR_UNUSED)
+static void a_scan_is_limited_while_a_neighbour_reads(void **state ATTR_UNUSED)
 {
 	start_with(4 * SIZE);
 	open_file(OURS);
 	assert_int_equal(read_within(UNREAD, 900), 4);
 }
 
-static void reading_ahead_keeps_the_rate_too(void **state ATTR_UNUSED)
+static void read_ahead_is_limited_too(void **state ATTR_UNUSED)
 {
 	uint64_t before;
 	unsigned i;
@@ -80,7 +83,8 @@ static void the_neighbours_misses_do_not_wait(void **state ATTR_UNUSED)
 	assert_int_equal(read_within(OURS + 1, 200), AT_ONCE);
 }
 
-static void a_scan_is_free_when_the_neighbour_has_gone(void **state ATTR_UNUSED)
+static void a_scan_is_unlimited_once_the_neighbour_is_idle(
+	void **state ATTR_UNUSED)
 {
 	start_with(SIZE);
 	open_file(OURS);
@@ -89,21 +93,21 @@ static void a_scan_is_free_when_the_neighbour_has_gone(void **state ATTR_UNUSED)
 	assert_int_equal(read_within(UNREAD, 200), AT_ONCE);
 }
 
-static void without_a_rate_nobody_waits(void **state ATTR_UNUSED)
+static void without_a_rate_no_fetch_is_delayed(void **state ATTR_UNUSED)
 {
 	start_with(0);
 	open_file(OURS);
 	assert_int_equal(read_within(UNREAD, 200), AT_ONCE);
 }
 
-static void no_read_waits_until_it_fails(void **state ATTR_UNUSED)
+static void delays_do_not_make_reads_time_out(void **state ATTR_UNUSED)
 {
 	start_with(1);
 	open_file(OURS);
 	assert_int_equal(read_within(UNREAD, 200), 1);
 }
 
-static void a_stop_ends_what_is_delayed(void **state ATTR_UNUSED)
+static void shutdown_cancels_delayed_fetches(void **state ATTR_UNUSED)
 {
 	start_with(1);
 	open_file(OURS);
@@ -118,10 +122,10 @@ static void a_stop_ends_what_is_delayed(void **state ATTR_UNUSED)
 	assert_int_not_equal(readings[1].code, 0);
 }
 
-TEST_MAIN(TEST_WITH(a_scan_keeps_its_rate_beside_a_neighbour),
-	  TEST_WITH(reading_ahead_keeps_the_rate_too),
+TEST_MAIN(TEST_WITH(a_scan_is_limited_while_a_neighbour_reads),
+	  TEST_WITH(read_ahead_is_limited_too),
 	  TEST_WITH(the_neighbours_misses_do_not_wait),
-	  TEST_WITH(a_scan_is_free_when_the_neighbour_has_gone),
-	  TEST_WITH(without_a_rate_nobody_waits),
-	  TEST_WITH(no_read_waits_until_it_fails),
-	  TEST_WITH(a_stop_ends_what_is_delayed))
+	  TEST_WITH(a_scan_is_unlimited_once_the_neighbour_is_idle),
+	  TEST_WITH(without_a_rate_no_fetch_is_delayed),
+	  TEST_WITH(delays_do_not_make_reads_time_out),
+	  TEST_WITH(shutdown_cancels_delayed_fetches))

@@ -534,7 +534,8 @@ static void explain_tells_of_eviction(void **state ATTR_UNUSED)
 	}
 	run(2000);
 	open_file(1);
-	assert_string_equal(explain(1).last_open, "miss: evicted to make room");
+	assert_string_equal(explain(1).last_open,
+			    "miss: evicted to free space");
 }
 
 static void explain_tells_of_the_policy(void **state ATTR_UNUSED)
@@ -547,9 +548,9 @@ static void explain_tells_of_the_policy(void **state ATTR_UNUSED)
 		read_file(id);
 	}
 	open_file(10);
-	assert_string_equal(
-		explain(10).last_open,
-		"miss: not admitted, what is kept is read as often");
+	assert_string_equal(explain(10).last_open,
+			    "miss: not admitted, the cached files are read at "
+			    "least as often");
 	open_file(1);
 	assert_string_equal(explain(1).last_open, "hit");
 }

@@ -1,4 +1,7 @@
-/* When readers pause for a copy, and for how long. */
+/*
+ * Tests when and for how long readers pause so that a new replica can cross a
+ * saturated network link.
+ */
 
 #include "lib/test.h"
 
@@ -46,11 +49,12 @@ static unsigned pause_ms(uint64_t file)
 	return ms;
 }
 
-static void nobody_pauses_unless_the_link_is_full(void **state ATTR_UNUSED)
+static void no_read_pauses_unless_the_link_is_saturated(
+	void **state ATTR_UNUSED)
 {
-	yield_note_answer(&y, HOT, YIELD_LEAST_MS - 1);
+	yield_note_reply(&y, HOT, YIELD_MIN_MS - 1);
 	assert_int_equal(pause_ms(HOT), 0);
-	yield_note_answer(&y, HOT, 1000);
+	yield_note_reply(&y, HOT, 1000);
 	sim_run(loop, 60000);
 	assert_int_equal(pause_ms(HOT), 0);
 }
@@ -58,19 +62,19 @@ static void nobody_pauses_unless_the_link_is_full(void **state ATTR_UNUSED)
 static void a_slow_worker_leaves_readers_half_of_the_time(
 	void **state ATTR_UNUSED)
 {
-	yield_note_answer(&y, HOT, 100);
+	yield_note_reply(&y, HOT, 100);
 	assert_int_equal(pause_ms(OTHER), 0);
-	assert_int_equal(pause_ms(HOT), 100 * YIELD_ANSWERS);
-	sim_run(loop, 100 * YIELD_ANSWERS - 1);
+	assert_int_equal(pause_ms(HOT), 100 * YIELD_REPLIES);
+	sim_run(loop, 100 * YIELD_REPLIES - 1);
 	assert_int_equal(pause_ms(HOT), 0);
 	sim_run(loop, 1);
-	yield_note_answer(&y, HOT, 30000);
-	assert_int_equal(pause_ms(HOT), YIELD_MOST_MS);
+	yield_note_reply(&y, HOT, 30000);
+	assert_int_equal(pause_ms(HOT), YIELD_MAX_MS);
 }
 
-static void readers_go_on_when_the_range_is_sent(void **state ATTR_UNUSED)
+static void readers_resume_when_the_range_is_sent(void **state ATTR_UNUSED)
 {
-	yield_note_answer(&y, HOT, 1000);
+	yield_note_reply(&y, HOT, 1000);
 	yield_begin(&y, HOT);
 	paused = !yield_admits(&y, HOT, &reader);
 	yield_end(&y, OTHER);
@@ -81,6 +85,6 @@ static void readers_go_on_when_the_range_is_sent(void **state ATTR_UNUSED)
 	assert_false(paused);
 }
 
-TEST_MAIN(TEST_WITH(nobody_pauses_unless_the_link_is_full),
+TEST_MAIN(TEST_WITH(no_read_pauses_unless_the_link_is_saturated),
 	  TEST_WITH(a_slow_worker_leaves_readers_half_of_the_time),
-	  TEST_WITH(readers_go_on_when_the_range_is_sent))
+	  TEST_WITH(readers_resume_when_the_range_is_sent))

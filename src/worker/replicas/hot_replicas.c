@@ -1,0 +1,385 @@
+/*
+ * Decides how many replicas each heavily read block needs, and where to put
+ * them.  This runs on the block's home worker.
+ *
+ * Once per second, while any block is in use, each hot block gets a plan.  For
+ * each plan, core/policy/replicas.h computes the number of replicas from the
+ * uses and the load at all workers that hold the block.  Those workers are
+ * polled every time, along with a few others, to find the least busy.  A chosen
+ * worker fetches the block from an existing replica, and is announced to
+ * readers once it has all of it.
+ *
+ * Failures: if a worker fails to make a replica or loses it, the next decision
+ * starts from one replica fewer.  Plans exist only in memory.  After a restart,
+ * existing replicas are found again when they are needed.
+ */
+
+#include "worker/replicas/hot_replicas.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/metrics.h"
+#include "worker/replicas/plans.h"
+
+#define LOG_MODULE "worker"
+#include "runtime/log.h"
+
+#define TICK_MS  1000
+#define FRESH_MS 3500 /* how long a polled load stays valid */
+
+/* A worker that had no free space gets no replica for this long. */
+#define FULL_MS 60000
+
+static void start_tick(struct hot_replicas *replicas);
+
+/* ---- plans ---- */
+
+/* Returns whether we plan the block's replicas.  An outdated version needs
+ * none. */
+static bool is_ours(const struct hot_replicas *replicas, struct block_id block)
+{
+	const struct worker_set *live = &replicas->cluster->set.live;
+
+	return replicas->env->id && live->n > 1 &&
+	       !in_use_is_stale(replicas->fetcher, block.file) &&
+	       placement_home(live, block) == replicas->env->id;
+}
+
+/* Creates plans for our blocks that are used enough.  Returns whether any block
+ * has been used recently. */
+static bool plan_hot(struct hot_replicas *replicas, uint64_t now_ms)
+{
+	const struct warm_block *at = replicas->heat.at;
+	const struct warm_block *end = at + (at ? HEAT_BLOCKS : 0);
+	bool warm = false;
+	unsigned uses;
+
+	for (; at < end; at++) {
+		uses = replicas_heat_now(&at->heat, now_ms);
+		warm |= uses > 0;
+		if (uses < REPLICAS_HOT / 2 || !is_ours(replicas, at->block) ||
+		    plan_find(replicas, at->block) ||
+		    !hot_replicas_has_block(replicas, at->block))
+			continue;
+		plan_add(replicas, at->block, uses);
+	}
+	return warm;
+}
+
+/* ---- making replicas ---- */
+
+struct copy_request_call {
+	struct cluster_call call;
+	struct hot_replicas *replicas;
+	struct block_id block;
+	bool spare; /* The call only marks a replica as reclaimable. */
+};
+
+static void on_copy_reply(struct cluster_call *call, int code,
+			  const void *reply)
+{
+	struct copy_request_call *m =
+		container_of(call, struct copy_request_call, call);
+	const struct copy_reply *r = reply;
+	struct hot_replicas *replicas = m->replicas;
+	struct replica_plan *p = plan_find(replicas, m->block);
+	struct planned_replica *at =
+		p ? plan_find_replica(p, call->worker) : NULL;
+
+	if (m->spare) {
+		free(m);
+		return;
+	}
+	if (!code && r->complete) {
+		replicas->made++;
+		metric_add(METRIC_copies_made, 1);
+		replicas->made_bytes += r->fetched;
+	} else if (!code) {
+		neighbour_get(replicas, call->worker)->full_until_ms =
+			loop_now_ms(replicas->loop) + FULL_MS;
+	}
+	if (at && !at->here) {
+		if (!code && r->complete) {
+			at->here = true;
+			p->n_pending--;
+		} else {
+			plan_remove_replica(p, at);
+		}
+	}
+	free(m);
+}
+
+static void send_copy(struct hot_replicas *replicas,
+		      const struct replica_plan *p, uint32_t worker,
+		      uint32_t from, bool spare)
+{
+	const struct cluster_how how = {
+		.target = CLUSTER_WORKER_NOW,
+		.worker = worker,
+		.once = true,
+	};
+	const struct copy_request req = {
+		.id = p->block.file,
+		.block = p->block.index,
+		.from = from,
+		.spare = spare,
+	};
+	struct copy_request_call *m = mem_alloc(sizeof(*m));
+
+	m->replicas = replicas;
+	m->block = p->block;
+	m->spare = spare;
+	cluster_ask(replicas->cluster, &m->call, &how, RPC_WORKER_METHOD(copy),
+		    &req, on_copy_reply);
+}
+
+/* Returns whether the master lists the worker as caching part of the file.  A
+ * replica there may need no transfer. */
+static bool has_some(const struct file *f, uint32_t worker)
+{
+	unsigned i;
+
+	for (i = 0; i < f->n_holders; i++)
+		if (f->holders[i].worker == worker)
+			return true;
+	return false;
+}
+
+/* Lists the workers that have a replica or could take one, and returns their
+ * number.  Each block starts at a different worker, which spreads the replicas
+ * when all workers are idle. */
+static unsigned list_workers(struct hot_replicas *replicas,
+			     struct replica_plan *p,
+			     struct replicas_worker *out)
+{
+	const uint64_t now_ms = loop_now_ms(replicas->loop);
+	const struct worker_set *live = &replicas->cluster->set.live;
+	const unsigned first =
+		(unsigned)((p->block.file + p->block.index) % live->n);
+	const struct placement_worker *other;
+	const struct neighbour *n;
+	const struct planned_replica *at;
+	unsigned i, k = 0;
+
+	for (i = 0; i < live->n; i++) {
+		other = &live->workers[(first + i) % live->n];
+		if (other->id == replicas->env->id || !other->weight)
+			continue;
+		n = neighbour_get(replicas, other->id);
+		at = plan_find_replica(p, n->id);
+		if (at || (n->heard_ms && now_ms < n->heard_ms + FRESH_MS &&
+			   now_ms >= n->full_until_ms))
+			out[k++] = (struct replicas_worker){
+				.id = n->id,
+				.waits = !at && has_some(p->file, n->id)
+						 ? 0
+						 : n->waits,
+				.heat = at ? at->uses : 0,
+				.holds = at != NULL,
+			};
+	}
+	return k;
+}
+
+static void add_replicas(struct hot_replicas *replicas, struct replica_plan *p,
+			 unsigned more, const struct replicas_worker *all,
+			 unsigned n_all)
+{
+	const unsigned had = p->n;
+	uint32_t ids[PLAN_REPLICAS_MAX], from;
+	unsigned i, n;
+
+	if (more > PLAN_REPLICAS_MAX - had)
+		more = PLAN_REPLICAS_MAX - had;
+	n = replicas_place(all, n_all, ids, more);
+	for (i = 0; i < n; i++) {
+		/* Spread the transfers over all existing replicas. */
+		from = i % (had + 1) ? p->at[i % (had + 1) - 1].worker
+				     : replicas->env->id;
+		p->at[p->n++] = (struct planned_replica){ .worker = ids[i] };
+		p->n_pending++;
+		send_copy(replicas, p, ids[i], from, false);
+	}
+}
+
+static void release_replicas(struct hot_replicas *replicas,
+			     struct replica_plan *p, unsigned fewer,
+			     struct replicas_worker *all, unsigned n_all)
+{
+	uint32_t id;
+	unsigned i;
+
+	while (fewer-- && (id = replicas_reclaimable(all, n_all))) {
+		for (i = 0; i < n_all; i++)
+			all[i].holds &= all[i].id != id;
+		plan_remove_replica(p, plan_find_replica(p, id));
+		send_copy(replicas, p, id, 0, true);
+		replicas->released++;
+		metric_add(METRIC_copies_spared, 1);
+	}
+}
+
+/* Removes the replicas of workers that have left or failed. */
+static void forget_lost(const struct hot_replicas *replicas,
+			struct replica_plan *p)
+{
+	unsigned i;
+
+	for (i = p->n; i-- > 0;)
+		if (!peer_set_get_live(&replicas->cluster->set,
+				       p->at[i].worker))
+			plan_remove_replica(p, &p->at[i]);
+}
+
+static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
+			 uint64_t now_ms)
+{
+	struct replicas_worker *all;
+	enum replicas_why why;
+	unsigned i, n, wanted;
+
+	all = mem_array(replicas->cluster->set.live.n + 1, sizeof(*all));
+	n = list_workers(replicas, p, all);
+	p->state.copies = p->n + 1;
+	p->state.live = n < PLAN_REPLICAS_MAX ? n + 1 : PLAN_REPLICAS_MAX + 1;
+	p->state.heat = heat_uses(&replicas->heat, p->block, now_ms);
+	p->state.waits = replicas->reads;
+	for (i = 0; i < n; i++) {
+		p->state.heat += all[i].heat;
+		p->state.waits += all[i].holds ? all[i].waits : 0;
+	}
+	wanted = replicas_wanted(&p->state, &why);
+	if (wanted != p->state.copies) {
+		p->why = why;
+		log_info("changing the number of replicas",
+			 "file=%" PRIu64 " block=%" PRIu32
+			 " from=%u to=%u uses=%u waits=%u why=\"%s\"",
+			 p->block.file, p->block.index, p->state.copies, wanted,
+			 p->state.heat, p->state.waits, plan_reason_text(why));
+	}
+	if (wanted > p->state.copies)
+		add_replicas(replicas, p, wanted - p->state.copies, all, n);
+	else
+		release_replicas(replicas, p, p->state.copies - wanted, all, n);
+	free(all);
+	if (!p->n && p->state.heat < REPLICAS_HOT / 2)
+		plan_remove(replicas, p);
+}
+
+static void decide(struct hot_replicas *replicas, struct replica_plan *p,
+		   uint64_t now_ms)
+{
+	forget_lost(replicas, p);
+	if (!hot_replicas_has_block(replicas, p->block))
+		plan_remove(replicas, p); /* The block has been dropped. */
+	else if (!p->file->has_info && list_empty(&p->info.link))
+		plan_remove(replicas,
+			    /* The lookup has failed; a new plan retries it. */
+			    p);
+	else if (!p->n_pending && p->file->has_info)
+		decide_known(replicas, p, now_ms);
+}
+
+/* ---- the timer ---- */
+
+static void on_tick(struct timer *t)
+{
+	struct hot_replicas *replicas =
+		container_of(t, struct hot_replicas, tick);
+	const uint64_t now_ms = loop_now_ms(replicas->loop);
+	struct list *l, *next;
+	struct replica_plan *p;
+	bool warm;
+
+	replicas->ticking = false;
+	if (replicas->env->stopping)
+		return;
+	for (l = replicas->plans.next; l != &replicas->plans; l = next) {
+		next = l->next;
+		p = list_entry(l, struct replica_plan, link);
+		if (is_ours(replicas, p->block))
+			decide(replicas, p, now_ms);
+		else if (!p->n_pending)
+			/* The block has another home now. */
+			plan_remove(replicas, p);
+	}
+	warm = plan_hot(replicas, now_ms);
+	if (!list_empty(&replicas->plans))
+		neighbours_poll(replicas);
+	if (warm || !list_empty(&replicas->plans))
+		start_tick(replicas);
+}
+
+static void start_tick(struct hot_replicas *replicas)
+{
+	if (replicas->ticking || replicas->env->stopping)
+		return;
+	replicas->ticking = true;
+	loop_timer_start(replicas->loop, &replicas->tick, TICK_MS, on_tick);
+}
+
+void hot_replicas_note_open(struct hot_replicas *replicas, uint64_t file)
+{
+	heat_opened(&replicas->heat, file, loop_now_ms(replicas->loop));
+	start_tick(replicas);
+}
+
+void hot_replicas_note_read(struct hot_replicas *replicas,
+			    struct block_id block, const struct rpc_call *call)
+{
+	replicas->reads++;
+	heat_read(&replicas->heat, block, call, loop_now_ms(replicas->loop));
+	start_tick(replicas);
+}
+
+void hot_replicas_note_read_end(struct hot_replicas *replicas)
+{
+	replicas->reads--;
+}
+
+void hot_replicas_init(struct hot_replicas *replicas, struct worker_env *env,
+		       struct fetcher *fetcher, struct loads *loads)
+{
+	replicas->env = env;
+	replicas->loop = env->loop;
+	replicas->store = env->store;
+	replicas->cluster = env->cluster;
+	replicas->fetcher = fetcher;
+	replicas->loads = loads;
+	list_init(&replicas->plans);
+	list_init(&replicas->tick.link);
+	map_init(&replicas->by_block);
+	map_init(&replicas->kept);
+	map_init(&replicas->neighbours);
+}
+
+void hot_replicas_stop(struct hot_replicas *replicas)
+{
+	loop_timer_stop(&replicas->tick);
+}
+
+void hot_replicas_forget(struct hot_replicas *replicas)
+{
+	while (!list_empty(&replicas->plans))
+		plan_remove(replicas, list_entry(replicas->plans.next,
+						 struct replica_plan, link));
+	map_close(&replicas->kept);
+	map_init(&replicas->kept);
+	heat_close(&replicas->heat);
+}
+
+void hot_replicas_close(struct hot_replicas *replicas)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	hot_replicas_forget(replicas);
+	map_close(&replicas->by_block);
+	while ((slot = map_next(&replicas->neighbours, &at)))
+		free(slot->value);
+	map_close(&replicas->neighbours);
+	pins_close(replicas);
+	broadcasts_close(replicas);
+}
