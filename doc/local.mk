@@ -21,6 +21,7 @@ dist_doc_DATA += %D%/development/protocol.md
 dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/s3-gateway.md
 dist_doc_DATA += %D%/training.md
+dist_doc_DATA += %D%/troubleshooting.md
 dist_doc_DATA += %D%/under-storage.md
 dist_doc_DATA += %D%/monitoring.md
 dist_doc_DATA += %D%/webhdfs-gateway.md

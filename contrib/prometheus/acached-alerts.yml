@@ -18,7 +18,7 @@ groups:
           description: >-
             Start the masters that are down. `acached admin quorum` shows who
             is missing.
-          runbook: operations.md#most-masters-are-lost
+          runbook: operations.md#a-majority-of-the-masters-is-lost
 
       - alert: AcachedMasterDown
         expr: up{job="acached",role="master"} == 0
@@ -29,7 +29,7 @@ groups:
             The master {{ $labels.instance }} does not answer.
           description: >-
             Start it again as it was, before another one fails.
-          runbook: operations.md#a-master-is-gone
+          runbook: operations.md#a-master-is-down
 
       - alert: AcachedMastersDiffer
         expr: acached_masters_differ{job="acached"} > 0
@@ -41,7 +41,7 @@ groups:
           description: >-
             `acached admin fsck` names it. Replace it as if its disk had been
             lost.
-          runbook: operations.md#do-all-masters-know-the-same
+          runbook: operations.md#check-that-the-masters-agree
 
       - alert: AcachedCheckpointsFail
         expr: |
@@ -57,7 +57,7 @@ groups:
           description: >-
             Make room on the disk of its state directory. Its log has the
             cause.
-          runbook: operations.md#find-out-what-a-process-does
+          runbook: operations.md#get-debug-logs-and-metrics
 
       - alert: AcachedWorkerDown
         expr: up{job="acached",role="worker"} == 0
@@ -69,7 +69,7 @@ groups:
           description: >-
             Start it again with its directories: files that only it has are
             LOST until then.
-          runbook: operations.md#a-worker-is-gone
+          runbook: operations.md#a-worker-is-down
 
       - alert: AcachedNoWorker
         expr: |
@@ -84,7 +84,7 @@ groups:
           description: >-
             Start the workers. If they run, their logs say why the master is
             not reached.
-          runbook: operations.md#a-worker-is-gone
+          runbook: operations.md#a-worker-is-down
 
       - alert: AcachedMountpointDown
         expr: up{job="acached",role="fuse"} == 0
@@ -95,7 +95,7 @@ groups:
             Nobody serves the mountpoint of {{ $labels.instance }}.
           description: >-
             Start acached on it again.
-          runbook: operations.md#a-mountpoint-says-transport-endpoint-is-not-connected
+          runbook: operations.md#remove-a-dead-mountpoint
 
       - alert: AcachedFacesDown
         expr: up{job="acached",role="api"} == 0
@@ -108,7 +108,7 @@ groups:
           description: >-
             `acached status` there. Start the master or the worker beside which
             they run.
-          runbook: operations.md#is-it-well
+          runbook: operations.md#check-the-health-of-a-cluster
 
       - alert: AcachedFacesFail
         expr: |
@@ -123,7 +123,7 @@ groups:
           description: >-
             `acached admin doctor` and `acached admin logs` tell what is
             missing.
-          runbook: operations.md#is-it-well
+          runbook: operations.md#check-the-health-of-a-cluster
 
       - alert: AcachedStorageFails
         expr: |
@@ -137,7 +137,7 @@ groups:
             storages fail.
           description: >-
             `acached admin doctor` names the mount and the cause.
-          runbook: operations.md#is-it-well
+          runbook: operations.md#check-the-health-of-a-cluster
 
       - alert: AcachedPersistingFails
         expr: |
@@ -154,7 +154,7 @@ groups:
           description: >-
             `acached admin report` names the mount and the cause. Repair it,
             and keep the disks of the workers.
-          runbook: operations.md#the-storage-is-away-while-files-are-written
+          runbook: operations.md#the-storage-does-not-accept-writes
 
       - alert: AcachedWriteConflicts
         expr: increase(acached_persist_conflicts_total{job="acached"}[10m]) > 0
@@ -179,7 +179,7 @@ groups:
             persisted, and writers wait.
           description: >-
             Persist these files, or remove them.
-          runbook: operations.md#the-cache-is-full-of-what-is-not-persisted
+          runbook: operations.md#the-cache-is-full-of-unpersisted-files
 
       - alert: AcachedAuditLinesLost
         expr: increase(acached_audit_lines_total{job="acached",result="lost"}[10m]) > 0
@@ -191,4 +191,4 @@ groups:
           description: >-
             Make room in audit.dir, or choose a faster disk. `acached admin
             logs` has the cause.
-          runbook: operations.md#find-out-what-a-process-does
+          runbook: operations.md#get-debug-logs-and-metrics

@@ -188,7 +188,7 @@ def a_second_worker(site):
 
 def three_masters(site):
     site.start()
-    site.run("From one master to three")
+    site.run("Grow from one master to three")
     acached.wait_for("one leads and two follow", lambda: sorted(
         m["role"] for m in site.cluster.admin_json("quorum", env=site.env())[
             "masters"]) == ["follower", "follower", "leader"], 30)
@@ -317,44 +317,43 @@ def a_lost_file(site):
 
 GIVEN = {
     "Start a node": nothing,
-    "Start it with the machine": a_key,
-    "Mount a bucket": a_node,
-    "Mount by /etc/fstab": a_served_bucket,
-    "Is it well?": a_served_bucket,
+    "Start a node at boot with systemd": a_key,
+    "Add a mountpoint to /etc/fstab": a_served_bucket,
     "Stop a node": a_served_bucket,
     "Upgrade": a_served_bucket,
-    "Add a worker": a_served_bucket,
-    "Take a worker out": a_second_worker,
-    "A worker is gone": a_second_worker_that_dies,
-    "From one master to three": a_served_bucket,
-    "From three masters to five": three_masters,
-    "The disk of a master is replaced": three_masters,
-    "A master is gone": a_master_that_died,
-    "Do all masters know the same?": three_masters,
-    "Fewer masters": three_masters,
-    "Most masters are lost": one_master_of_three,
+    "Check the health of a cluster": a_served_bucket,
+    "Get debug logs and metrics": a_served_bucket,
+    "Find out why a file is not cached": a_file_that_was_freed,
+    "Mount a bucket": a_node,
+    "Replace the credentials of a mount": changed_keys,
+    "Refresh metadata after the storage has changed": changed_data,
+    "Refresh metadata automatically": a_served_bucket,
+    "Compare the namespace with the storage": changed_data,
     "Fill the cache before a job": a_served_bucket,
-    "Keep one data set, whatever else is read": a_served_bucket,
-    "The data in S3 has changed": changed_data,
-    "Changes are to be seen by themselves": a_served_bucket,
-    "Is what acached shows what S3 has?": changed_data,
-    "Why is this file slow?": a_file_that_was_freed,
-    "Make room": a_served_bucket,
-    "Keep, forget, limit": a_served_bucket,
-    "Keys were changed": changed_keys,
-    "Copy data in": a_served_bucket,
-    "The storage is away while files are written": a_bucket_that_takes_nothing,
+    "Protect a data set from other jobs": a_served_bucket,
+    "Set pins, TTLs, replicas and quotas": a_served_bucket,
+    "Free cache space": a_served_bucket,
+    "Discard the whole cache": a_served_bucket,
+    "Copy data into the namespace": a_served_bucket,
+    "The storage does not accept writes": a_bucket_that_takes_nothing,
     "Files are LOST": a_lost_file,
     "A file has a conflict name": a_conflict,
-    "The cache is full of what is not persisted": a_file_that_must_be_cached,
-    "Everything was killed": a_crash,
-    "A mountpoint says \"Transport endpoint is not connected\"":
-        a_dead_mountpoint,
-    "A disk of the cache is full or fails": a_full_disk,
-    "The cache is to be thrown away": a_served_bucket,
-    "Find out what a process does": a_served_bucket,
-    "Save what the masters know": a_served_bucket,
-    "Begin again from a backup": a_lost_master,
+    "The cache is full of unpersisted files": a_file_that_must_be_cached,
+    "Add a worker": a_served_bucket,
+    "Remove a worker": a_second_worker,
+    "A worker is down": a_second_worker_that_dies,
+    "A cache disk is full or has failed": a_full_disk,
+    "Grow from one master to three": a_served_bucket,
+    "Grow from three masters to five": three_masters,
+    "Remove a master": three_masters,
+    "A master is down": a_master_that_died,
+    "Replace the disk of a master": three_masters,
+    "Check that the masters agree": three_masters,
+    "A majority of the masters is lost": one_master_of_three,
+    "Restart after a crash or a power cut": a_crash,
+    "Remove a dead mountpoint": a_dead_mountpoint,
+    "Back up the metadata": a_served_bucket,
+    "Restore from a backup": a_lost_master,
 }
 
 
@@ -371,8 +370,8 @@ def test_runbook(site, title):
             site.run(title)
     else:
         site.run(title)
-    if title == "Everything was killed":
+    if title == "Restart after a crash or a power cut":
         site.wait_cached()
-    if title != "Stop a node" and "not connected" not in title and \
+    if title not in ("Stop a node", "Remove a dead mountpoint") and \
             not title.startswith("Start "):
         site.read()
