@@ -1,3 +1,6 @@
+/*
+ * Base64 encoding and decoding (RFC 4648).
+ */
 #include "codec/base64.h"
 
 #include <stdint.h>

@@ -1,13 +1,15 @@
 /*
- * Base64 (RFC 4648), as header fields and URLs have it.
+ * Base64 encoding and decoding (RFC 4648), for HTTP headers and URLs.
  */
 #pragma once
 
 #include "codec/text.h"
 
-/* With `url` in the alphabet for URLs, and without padding. */
+/* Appends the encoding of `bytes` to `t`.  With `url`, uses the URL-safe
+ * alphabet and no padding. */
 void base64_add(struct text *t, const void *bytes, size_t len, bool url);
 
-/* Adds the bytes that `s` stands for, in either alphabet, padded or not; `t`
- * then ends in a NUL even if they are none.  False: it is no base64. */
+/* Appends the decoded bytes of `s` to `t`.  Accepts both alphabets, with or
+ * without padding.  `t` is NUL-terminated even if nothing was added.  Returns
+ * false if `s` is not valid base64. */
 bool base64_decode(struct text *t, const char *s, size_t len);

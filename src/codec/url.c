@@ -1,3 +1,6 @@
+/*
+ * Inspects the scheme, origin and path of absolute URLs.
+ */
 #include "codec/url.h"
 
 #include <arpa/inet.h>
@@ -26,7 +29,7 @@ const char *url_path(const char *url)
 	return at + 3 + strcspn(at + 3, "/?#");
 }
 
-/* The port that its scheme has anyway does not count. */
+/* Returns the length of "scheme://host:port", without a default port. */
 static size_t origin_length(const char *url)
 {
 	const char *port = url_is_https(url) ? ":443" : ":80";

@@ -1,19 +1,22 @@
 /*
- * The parts of an absolute URL.  Nothing is decoded.
+ * Inspects the scheme, origin and path of absolute URLs.  Percent-encoding is
+ * not decoded.
  */
 #pragma once
 
 #include <stdbool.h>
 
 bool url_is_https(const char *url);
-/* Whether it begins with http:// or https://. */
+/* Returns whether the URL begins with http:// or https://. */
 bool url_is_web(const char *url);
 
-/* Where it goes on behind host and port; all of one that has no scheme. */
+/* Returns the part after the host and port, or all of `url` if it has no
+ * scheme. */
 const char *url_path(const char *url);
 
-/* Whether scheme, host and port are the same.  In doubt they are not. */
+/* Returns whether scheme, host and port are equal; false when in doubt. */
 bool url_same_origin(const char *a, const char *b);
 
-/* Whether what is sent there is hidden by TLS, or stays on this machine. */
+/* Returns whether it is safe to send a secret to the URL: it uses TLS, or its
+ * host is a loopback address. */
 bool url_is_private(const char *url);

@@ -1,3 +1,7 @@
+/*
+ * Parses an in-memory XML document with expat, and calls back at the end of
+ * each element.
+ */
 #include "codec/xml.h"
 
 #include <errno.h>
@@ -14,18 +18,19 @@ struct xml_reader {
 	XML_Parser parser;
 	xml_element_fn on_element;
 	void *owner;
-	const char *refusal; /* why we have stopped the parser */
+	const char *refusal; /* why we stopped the parser */
 
 	struct text path, text;
-	/* Of each open element: names and values, each with its NUL, and then
-	 * an empty name. */
+	/* For each open element: its NUL-terminated attribute names and values,
+	 * followed by an empty name. */
 	struct text attributes;
-	/* How long these texts were before each open element began. */
+	/* The lengths of `path` and `attributes` before each open element
+	 * began. */
 	struct {
 		size_t path, attributes;
 	} before[MAX_DEPTH];
 	unsigned depth;
-	bool leaf; /* the innermost open element has none inside so far */
+	bool leaf; /* the innermost open element has no child so far */
 };
 
 static void xml_refuse(struct xml_reader *r, const char *why)
@@ -88,7 +93,7 @@ static void on_doctype(void *reader, const char *name ATTR_UNUSED,
 		       const char *public_id ATTR_UNUSED, int declares)
 {
 	if (declares)
-		xml_refuse(reader, "its DOCTYPE has declarations");
+		xml_refuse(reader, "declarations in a DOCTYPE are not allowed");
 }
 
 int xml_read(const void *document, size_t len, xml_element_fn on_element,
@@ -98,7 +103,7 @@ int xml_read(const void *document, size_t len, xml_element_fn on_element,
 	int rv = 0;
 
 	if (len > INT_MAX)
-		return err_set(err, -EBADMSG, "it is too long");
+		return err_set(err, -EBADMSG, "the document is too long");
 	r.parser = XML_ParserCreate(NULL);
 	if (!r.parser)
 		abort();

@@ -1,10 +1,10 @@
 /*
- * Reads an XML document that is in memory, and tells of each element where it
- * ends.  It suits documents whose facts are the texts of elements; attributes
- * are looked at only by who asks for them.
+ * Parses an in-memory XML document and calls back at the end of each element.
+ * It is designed for documents that keep their data in element text; attributes
+ * can be looked up with xml_attribute().
  *
- * A document that declares entities is refused, and nothing that a document
- * points to is fetched.
+ * Documents that declare entities are rejected, and external references are
+ * never fetched.
  */
 #pragma once
 
@@ -12,13 +12,13 @@
 
 #include "base/err.h"
 
-/* All of it is valid in the callback only. */
+/* An element and its strings are valid only during the callback. */
 struct xml_element {
-	/* The names from the root down to it, without the prefixes of their
-	 * namespaces: "multistatus/response/href". */
+	/* The element names from the root down to this element, without
+	 * namespace prefixes: "multistatus/response/href". */
 	const char *path;
-	/* Its text, with all white space, and with a NUL behind it.  It is ""
-	 * for an element that has others inside. */
+	/* The NUL-terminated text, with all white space preserved.  It is ""
+	 * for an element that has child elements. */
 	const char *text;
 	size_t len;
 
@@ -26,13 +26,13 @@ struct xml_element {
 	const char *attributes;
 };
 
-/* Inner elements come before the one that they are in. */
+/* Children are reported before their parent. */
 typedef void (*xml_element_fn)(void *owner, const struct xml_element *e);
 
-/* 0, or -EBADMSG with the line and what is wrong there; the elements before
- * that place have been told by then. */
+/* Returns 0, or -EBADMSG with the line number and the cause in `err`.  Elements
+ * before the error have already been reported. */
 int xml_read(const void *document, size_t len, xml_element_fn on_element,
 	     void *owner, struct err *err) MUST_CHECK;
 
-/* The value of one of its attributes, or NULL. */
+/* Returns the value of the attribute `name`, or NULL. */
 const char *xml_attribute(const struct xml_element *e, const char *name);

@@ -1,9 +1,12 @@
-/* What each driver does with a struct ufs_write. */
+/*
+ * Helpers that every storage driver uses to begin, check and complete a write
+ * operation (struct ufs_write).
+ */
 #pragma once
 
 #include "ufs/ufs_write.h"
 
-/* Also clears the answer that `w` has of an earlier use. */
+/* Begins an operation, and clears the results of any earlier use of `w`. */
 static inline void ufs_write_begin(struct ufs_write *w, ufs_written_fn done,
 				   void *state)
 {

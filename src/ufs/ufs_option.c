@@ -1,3 +1,6 @@
+/*
+ * Looks up mount options by name or alias, and parses their values.
+ */
 #include "ufs/ufs_option.h"
 
 #include <errno.h>
@@ -8,7 +11,8 @@
 #define LOG_MODULE "ufs"
 #include "runtime/log.h"
 
-/* Whether `key` is `pattern`, with `scope` (NULL: anything) for its `*`. */
+/* Returns whether `key` matches `pattern`.  A `*` in the pattern matches
+ * `scope`, or any text if `scope` is NULL. */
 static bool matches(const char *pattern, const char *key, const char *scope)
 {
 	const size_t head = strcspn(pattern, "*"), len = strlen(key);
@@ -46,8 +50,9 @@ bool ufs_option_is_known(const struct ufs_ops *ops, const char *key)
 	return alias_of(ops->aliases, key, NULL) != NULL;
 }
 
-/* Returns our name for `key`, or NULL if it has no effect on this mount. */
-static const char *meaning(const struct ufs_options *o, const char *key)
+/* Returns the acached name of `key`, or NULL if it does not affect this
+ * mount. */
+static const char *canonical_name(const struct ufs_options *o, const char *key)
 {
 	const struct ufs_alias *a = alias_of(o->aliases, key, o->scope);
 
@@ -67,12 +72,12 @@ const struct ufs_option *ufs_option_find(const struct ufs_options *o,
 					 const char *name)
 {
 	const struct ufs_option *found = NULL;
-	const char *means;
+	const char *canonical;
 	unsigned i;
 
 	for (i = 0; i < o->n; i++) {
-		means = meaning(o, o->at[i].key);
-		if (!means || strcmp(means, name) != 0)
+		canonical = canonical_name(o, o->at[i].key);
+		if (!canonical || strcmp(canonical, name) != 0)
 			continue;
 		if (is_scoped(o, o->at[i].key))
 			return &o->at[i];
@@ -85,20 +90,21 @@ const struct ufs_option *ufs_option_find(const struct ufs_options *o,
 int ufs_options_check(const struct ufs_options *o, struct err *err)
 {
 	const struct ufs_option *given, *used;
-	const char *means;
+	const char *canonical;
 	unsigned i;
 
 	for (i = 0; i < o->n; i++) {
 		given = &o->at[i];
-		means = meaning(o, given->key);
-		used = means ? ufs_option_find(o, means) : NULL;
+		canonical = canonical_name(o, given->key);
+		used = canonical ? ufs_option_find(o, canonical) : NULL;
 		if (!used)
-			log_info("option of the mount has no effect",
-				 "option=%s", given->key);
+			log_info("mount option has no effect", "option=%s",
+				 given->key);
 		else if (is_scoped(o, used->key) == is_scoped(o, given->key) &&
 			 strcmp(used->value, given->value) != 0)
 			return err_set(err, -EINVAL,
-				       "%s and %s mean the same, and are not",
+				       "%s and %s are the same option but have "
+				       "different values; remove one",
 				       used->key, given->key);
 	}
 	return 0;
@@ -126,8 +132,7 @@ int ufs_option_bool(const struct ufs_option *given, bool *out, struct err *err)
 		   strcmp(given->value, "0") == 0) {
 		*out = false;
 	} else {
-		return err_set(err, -EINVAL,
-			       "%s=%s: either true or false is wanted",
+		return err_set(err, -EINVAL, "%s=%s: expected true or false",
 			       given->key, given->value);
 	}
 	return 0;
@@ -145,7 +150,7 @@ int ufs_option_number(const struct ufs_option *given, unsigned max,
 	n = v[0] >= '0' && v[0] <= '9' ? strtoul(v, &end, 10) : 0;
 	if (n < 1 || n > max || (end[0] && strcmp(end, unit) != 0))
 		return err_set(err, -EINVAL,
-			       "%s=%s: a number from 1%s to %u%s is wanted",
+			       "%s=%s: expected a number from 1%s to %u%s",
 			       given->key, v, unit, max, unit);
 	*out = (unsigned)n;
 	return 0;

@@ -1,3 +1,7 @@
+/*
+ * Splits a file into parts, and keeps a bounded number of them in flight to the
+ * storage driver.
+ */
 #include "ufs/ufs_parts.h"
 
 #include <errno.h>
@@ -16,8 +20,9 @@ uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts)
 	return least <= usual ? usual : (least + MIB - 1) / MIB * MIB;
 }
 
-/* Growing parts: so many are so many times `part_size`.  From 8 MiB on they
- * make 4 TiB, and the first 40 GiB take no more than the usual memory. */
+/* Part sizes for a file of unknown size: `parts` parts of `times` * `part_size`
+ * bytes each.  With a `part_size` of 8 MiB they cover 4 TiB, and the first 40
+ * GiB stay within the usual memory limit. */
 static const struct {
 	unsigned parts, times;
 } growth[] = { { 1000, 1 }, { 1000, 4 }, { 2000, 16 }, { 6000, 82 } };
@@ -61,7 +66,7 @@ uint64_t ufs_parts_count(const struct ufs_parts *p)
 static void on_filled(struct task *t)
 {
 	struct ufs_part *part = container_of(t, struct ufs_part, task);
-	const uint64_t behind_hole =
+	const uint64_t hole_end =
 		part->bytes.offset + part->bytes.len + part->bytes.hole;
 	struct ufs_parts *p = part->parts;
 
@@ -69,20 +74,22 @@ static void on_filled(struct task *t)
 		p->size = p->w->stat.size;
 	if (part->code && !p->code)
 		err_set(&p->w->err, part->code,
-			"get the %zu bytes at %" PRIu64 " to write them: %s",
+			"read %zu bytes at offset %" PRIu64 " for upload: %s",
 			part->bytes.len, part->bytes.offset,
 			err_text(part->code));
-	/* All parts that are still to come lie behind this one. */
-	if (p->sparse && !part->code && p->next < behind_hole / p->part_size)
-		p->next = behind_hole / p->part_size;
-	/* It may have been pulled before the file was known to end sooner. */
+	/* Skip the hole.  All parts that have not started lie after this
+	 * one. */
+	if (p->sparse && !part->code && p->next < hole_end / p->part_size)
+		p->next = hole_end / p->part_size;
+	/* The part may lie past the end, if it was pulled before the size was
+	 * known. */
 	if (part->code || p->code || part->index >= ufs_parts_count(p))
 		ufs_part_done(part, part->code);
 	else
 		p->send(part);
 }
 
-/* It may come inside pull(). */
+/* May be called from inside pull(). */
 static void on_pulled(struct ufs_pull *pull, int code)
 {
 	struct ufs_part *part = container_of(pull, struct ufs_part, bytes);
@@ -106,10 +113,10 @@ static void fill_with_next(struct ufs_part *part)
 		on_pulled(pull, 0);
 		return;
 	}
-	if (pull->len > part->room) {
+	if (pull->len > part->capacity) {
 		free(pull->buf);
 		pull->buf = malloc(pull->len);
-		part->room = pull->buf ? pull->len : 0;
+		part->capacity = pull->buf ? pull->len : 0;
 	}
 	if (pull->buf)
 		p->w->pull(p->w, pull);
@@ -133,7 +140,8 @@ void ufs_parts_start(struct ufs_parts *p)
 	} while (p->busy < width);
 }
 
-/* As parts grow fewer go side by side; two, so that one fills as one leaves. */
+/* As parts grow, fewer fit in memory.  Two are always allowed, so that one can
+ * be filled while the other is sent. */
 static bool is_too_wide(const struct ufs_parts *p)
 {
 	const uint64_t len =

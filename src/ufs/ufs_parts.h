@@ -1,9 +1,11 @@
 /*
- * A file on its way to a storage, in parts that go side by side within bounded
- * memory.  Each part is pulled (ufs_write.h) and handed to the driver, and when
- * the driver is through with it, its buffer takes the next.
+ * Splits a file into parts and uploads them in parallel, in bounded memory.
  *
- * All on the storage's loop.
+ * The data of each part is requested from the caller (a "pull", ufs_write.h)
+ * and passed to the storage driver.  When the driver has finished with a part,
+ * its buffer is reused for the next one.
+ *
+ * All functions and callbacks run on the storage's loop.
  */
 #pragma once
 
@@ -14,56 +16,61 @@ enum { UFS_PARTS_WIDTH = 16, UFS_OPEN_PARTS = 10000 };
 struct ufs_parts;
 
 struct ufs_part {
-	struct ufs_pull bytes; /* Its `buf` is NULL in a copy. */
+	struct ufs_pull bytes; /* `buf` is NULL if `copy` is set */
 	uint64_t index;        /* from 0 */
 	struct ufs_parts *parts;
-	/* These two are the driver's, from send() to ufs_part_done(). */
+	/* The driver may use these two from send() until ufs_part_done(). */
 	struct task task;
 	void *state;
 
 	/* private */
 	int code;
-	size_t room; /* of its buffer */
+	size_t capacity; /* size of the buffer */
 };
 
 struct ufs_parts {
-	/* the caller's */
+	/* set by the caller */
 	struct ufs_write *w;
 	struct loop *loop;
-	/* A size of UFS_SIZE_OPEN becomes the real one before the last part is
-	 * sent. */
+	/* A size of UFS_SIZE_OPEN is replaced by the real size before the last
+	 * part is sent. */
 	uint64_t size, part_size;
-	/* While the size is open, later parts are longer than `part_size`, so
-	 * that the longest file has UFS_OPEN_PARTS at most. */
+	/* If the size is unknown at the start, make later parts longer than
+	 * `part_size`, so that the largest file needs at most
+	 * UFS_OPEN_PARTS. */
 	bool grows;
-	unsigned width; /* parts at a time, at most; 0: UFS_PARTS_WIDTH */
-	bool copy;      /* Nothing is pulled: the parts are only numbers. */
-	bool sparse;    /* Parts that are known to be zeros are left out. */
-	/* The driver ends each with ufs_part_done(), after this has returned.
-	 * Parts come in any order unless `width` is 1.  An empty file has one.
-	 */
+	unsigned width; /* maximum parts in flight; 0 means UFS_PARTS_WIDTH */
+	bool copy;      /* no data is pulled; parts are only ranges */
+	bool sparse;    /* skip parts that are known to be all zeros */
+	/* Sends one part.  The driver calls ufs_part_done() after this has
+	 * returned.  Parts arrive in any order unless `width` is 1.  An empty
+	 * file has one part. */
 	void (*send)(struct ufs_part *part);
-	/* No part is under way any more; 0, or the first failure.  Never before
-	 * ufs_parts_start() returns. */
+	/* Called when no part is in flight any more, with 0 or the first error.
+	 * Never called before ufs_parts_start() returns. */
 	void (*ended)(struct ufs_parts *parts, int code);
 
 	/* private */
 	struct ufs_part slots[UFS_PARTS_WIDTH];
 	uint64_t next;
-	bool was_open; /* the size, at the start */
+	bool was_open; /* the size was unknown at the start */
 	unsigned busy;
 	int code;
 };
 
-/* The least number of MiB, from `usual` bytes on, in which `size` bytes are
- * `max_parts` parts at most; in bytes.  `usual` for UFS_SIZE_OPEN. */
+/* Returns the part size, in bytes, that splits `size` bytes into at most
+ * `max_parts` parts.  This is `usual` if that is enough or the size is
+ * UFS_SIZE_OPEN, and otherwise the smallest sufficient multiple of 1 MiB. */
 uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts);
-/* UFS_OPEN_PARTS while the size of growing parts is open. */
+/* Returns the number of parts.  With `grows`, it is UFS_OPEN_PARTS while the
+ * size is unknown. */
 uint64_t ufs_parts_count(const struct ufs_parts *p);
 
 void ufs_parts_start(struct ufs_parts *p);
-/* A failure has its sentence in w->err by now, unless ufs_parts_failed(). */
+/* Completes a part.  For an error, the driver must first set the message in
+ * w->err, unless ufs_parts_failed() is already true. */
 void ufs_part_done(struct ufs_part *part, int code);
-/* No more parts are sent.  It may come before the start, or after the end. */
+/* Stops sending parts.  May also be called before the start or after the
+ * end. */
 void ufs_parts_cancel(struct ufs_parts *p);
 bool ufs_parts_failed(const struct ufs_parts *p);

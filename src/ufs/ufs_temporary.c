@@ -1,3 +1,7 @@
+/*
+ * Builds and recognizes the names of the temporary files that acached creates
+ * in a storage.
+ */
 #include "ufs/ufs_temporary.h"
 
 #include <errno.h>
@@ -55,6 +59,6 @@ int ufs_refuse_temporary(const char *path, struct err *err)
 	if (!ufs_is_temporary(path))
 		return 0;
 	return err_set(err, -EINVAL,
-		       "names of this form are kept for files that are being "
-		       "written; rename it");
+		       "names of this form are reserved for acached's "
+		       "temporary files; rename the file");
 }

@@ -1,6 +1,8 @@
 /*
- * The name under which a file is written before it gets its own, in storages
- * that can rename: ".acached-TAG.tmp", in the file's directory.
+ * Names of the temporary files that acached creates in a storage.
+ *
+ * On a storage that supports rename, a file is written as ".acached-TAG.tmp" in
+ * its destination directory, and then renamed.
  */
 #pragma once
 
@@ -9,18 +11,22 @@
 
 #include "base/err.h"
 
-/* The path of that name beside `path`; the caller's. */
+/* Returns the temporary path in the directory of `path`.  The caller frees
+ * it. */
 char *ufs_temporary_path(const char *path, uint64_t tag) MUST_CHECK;
 
-/* Whether the last name of `path` is such a one. */
+/* Returns whether the last component of `path` is a temporary name. */
 bool ufs_is_temporary(const char *path);
 
-/* ".acached-TAG.spill" in the directory `dir`, which is "" for the root; the
- * caller's.  A file that is larger than the cache is uploaded to such a name.
- * Drivers treat it as any other; those who list a storage leave it out. */
+/*
+ * Returns ".acached-TAG.spill" in the directory `dir` ("" for the root).  The
+ * caller frees it.  A file that is larger than the cache is uploaded under this
+ * name while it is being written.  Drivers treat it as an ordinary file, so
+ * callers that list a storage must filter it out.
+ */
 char *ufs_spill_path(const char *dir, uint64_t tag) MUST_CHECK;
 bool ufs_is_spill(const char *path);
 
-/* -EINVAL with a sentence if it is: a file of that name would never be shown.
- */
+/* Returns -EINVAL with a message if `path` has a temporary name, because such a
+ * file would be hidden from stat and list. */
 int ufs_refuse_temporary(const char *path, struct err *err) MUST_CHECK;

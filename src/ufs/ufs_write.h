@@ -1,10 +1,11 @@
 /*
- * Writing to under-storage.  Loops, paths, retries and callbacks are as ufs.h
- * has them.
+ * The interface for writing to a storage: put, copy, rename, remove and so on.
+ * The rules of ufs.h for loops, paths, retries and callbacks apply here too.
  *
- * Each operation is durable when it ends, and may be done twice.  Directories
- * that lack above what it makes are made, where a storage has any. -EOPNOTSUPP:
- * the storage holds no such thing, and nothing was changed.
+ * Each operation is durable when it completes, and is safe to repeat.  Missing
+ * parent directories are created if the storage has directories.  -EOPNOTSUPP
+ * means that the storage cannot represent the object or attribute, and that
+ * nothing was changed.
  */
 
 #pragma once
@@ -12,35 +13,41 @@
 #include "ufs/ufs.h"
 
 /*
- * As stat.size of a put without a condition: the file is still being written.
- * Each range is then pulled once, in ascending order, and a pull may stay open
- * for any time.  The caller sets the real size, which is not 0, before it ends
- * the pull that has the last byte, and cuts `len` of that one and of later ones
- * to the end of the file.
+ * The stat.size of a put whose file is still being written.  Such a put must be
+ * unconditional.
+ *
+ * Each range is then pulled once, in ascending order, and a pull may stay
+ * pending for any time.  The caller sets the real size, which must not be 0,
+ * before it completes the pull that contains the last byte.  It shortens `len`
+ * of that pull and of later ones to the end of the file.
  */
 #define UFS_SIZE_OPEN UINT64_MAX
 
-/* Bytes that a put wants.  Several may be asked for at a time, and again. */
+/* A pull is the driver's request to the caller for a range of the file being
+ * put.  Several may be pending at once, and a range may be pulled again. */
 struct ufs_pull {
 	uint64_t offset;
 	void *buf;
 	size_t len;
-	/* Who fills it may set this: so many zeros follow these bytes. */
+	/* The caller may set this to the number of zero bytes after the
+	 * range. */
 	uint64_t hole;
-	/* All `len` bytes are there, or the put fails with `code`. */
+	/* The caller calls this with 0 when all `len` bytes are in `buf`, or
+	 * with an error that fails the put. */
 	void (*done)(struct ufs_pull *pull, int code);
 };
 
 /*
- * What the target of a put, copy or rename must be for the write to happen.
- * Otherwise the operation ends with ERR_CONFLICT and leaves the target alone.
+ * The precondition on the target of a put, copy or rename.  If it does not
+ * hold, the operation fails with ERR_CONFLICT and leaves the target unchanged.
  *
  * The check is atomic where the storage has conditional writes.  Elsewhere it
  * is made just before the request that publishes the file.
  *
- * If an earlier attempt with the same `tag` has already made the target, in any
- * process, a put or copy succeeds and returns that version.  So one tag must
- * stand for one content.  A repeated rename finds no source: -ENOENT.
+ * If an earlier attempt with the same `tag`, in any process, has already
+ * created the target, a put or copy succeeds and returns that version.  A tag
+ * must therefore never be reused for different content.  A repeated rename
+ * finds no source and fails with -ENOENT.
  */
 struct ufs_condition {
 	enum ufs_condition_kind {
@@ -54,44 +61,51 @@ struct ufs_condition {
 struct ufs_write;
 typedef void (*ufs_written_fn)(struct ufs_write *w, int code);
 
-/* The caller zeroes it, sets what the operation wants, and leaves it and what
- * it points to alone until the callback, which comes when no pull is open. */
+/* A write request.  The caller zeroes it and sets the fields that the operation
+ * needs.  The request and the memory that it points to must stay unchanged
+ * until the callback, which runs only when no pull is pending. */
 struct ufs_write {
 	const char *path;
 	const char *to;           /* rename, copy */
 	const char *const *paths; /* remove: 1,000 at most */
 	size_t n_paths;
-	/* What is there, or is to be: mode, owner, time, size, target.  For a
-	 * copy the version too. */
+	/* The existing or desired mode, owner, time, size and link target.  A
+	 * copy also needs the version of the source. */
 	struct ufs_stat stat;
-	/* put, copy, discard: unique among all who write to the storage, and
-	 * the same in each attempt.  Temporary names are made of it, and stat
-	 * and list never show those. */
+	/* For put, copy and discard: identifies the write.  It must be unique
+	 * among all writers of the storage, and the same in each attempt.
+	 * Temporary names are derived from it; stat and list hide them. */
 	uint64_t tag;
-	/* put: on `path`.  copy, rename of a file: on `to`. */
+	/* Applies to `path` for a put, and to `to` for a copy or a file
+	 * rename. */
 	struct ufs_condition condition;
 	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
-	/* For a put of open size; may be NULL.  Its directory may have been
-	 * renamed: the caller sets `path` anew, and calls `then` later. */
+	/* Optional, for a put of unknown size, whose directory may have been
+	 * renamed meanwhile.  The caller updates `path` and later calls
+	 * `then`. */
 	void (*locate)(struct ufs_write *w, void (*then)(struct ufs_write *w));
-	/* Is asked before each attempt at a request that changes what others
-	 * see; false ends the operation with -ECANCELED.  On any thread; may be
-	 * NULL. */
+	/* Optional fencing check, called before each attempt at a request that
+	 * makes a change visible to others.  False ends the operation with
+	 * -ECANCELED.  May run on any thread. */
 	bool (*may_publish)(struct ufs_write *w);
 
-	/* The answer.  `version`: what stat and list say of these very bytes
-	 * from now on.  `was`: rename and set_attrs of a file: what they said
-	 * before. `has_attrs`: they show owner and mode as given.  `unsure`: a
-	 * request that changes what others see got no answer, and may take
-	 * effect yet. */
+	/*
+	 * Results:
+	 *
+	 *	version		what stat and list report for this content from
+	 *now on was		the previous version (rename and set_attrs of a
+	 *file) has_attrs	stat and list report the requested owner and
+	 *mode unsure		a request that makes a visible change got no
+	 *response, and may still take effect
+	 */
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
 	/* With ERR_CONFLICT: the target does not exist. */
 	bool target_missing;
 	struct err err;
 
-	/* Set whenever the storage has taken a part; the caller may clear it.
-	 */
+	/* Set whenever the storage has accepted a part.  The caller may clear
+	 * it, to detect progress. */
 	bool advanced;
 
 	/* private */
@@ -104,33 +118,41 @@ typedef void (*ufs_write_fn)(struct ufs *u, struct ufs_write *w,
 			     ufs_written_fn done);
 
 struct ufs_write_ops {
-	/* 0, or why the storage can have nothing at this path.  It is not
-	 * asked. */
+	/* Returns 0, or an error if `path` is not a valid name in this storage.
+	 * Sends no request. */
 	int (*check_path)(struct ufs *u, const char *path, struct err *err);
-	/* A file, in place of any other: others see the old one or the new one,
-	 * whole.  Parts go side by side, in 64 MiB of memory where the
-	 * storage's limits allow.  One that fails or is cancelled tidies up. */
-	ufs_write_fn put;
-	/* Removes what a put or a copy to `path` has left whose process died.
+	/*
+	 * Creates or replaces a file atomically: readers see either the old or
+	 * the new file.  Parts are sent in parallel, in 64 MiB of memory if the
+	 * storage's limits allow.  A failed or cancelled put cleans up after
+	 * itself.
 	 */
+	ufs_write_fn put;
+	/* Removes the leftovers of a put or copy to `path` whose process
+	 * died. */
 	ufs_write_fn discard;
-	/* Sets `version` if a conditional put or copy with this tag and size
-	 * has made what is at `path`; changes nothing.  NULL where a file keeps
-	 * the time that its put gave it, which tells the same. */
+	/*
+	 * Sets `version` if a conditional put or copy with this tag and size
+	 * created the file at `path`.  Changes nothing.  NULL if the storage
+	 * keeps the mtime given by the put, which identifies the write as well.
+	 */
 	ufs_write_fn recognize;
-	/* A directory, which may be there, or a link, by stat.mode. */
+	/* Creates a directory or a symbolic link, depending on stat.mode.  An
+	 * existing directory is not an error. */
 	ufs_write_fn make;
 	ufs_write_fn set_attrs;
-	/* A file, over any other, or a directory, at once; -ENOENT.  NULL where
-	 * there are only keys: such a storage has copy. */
+	/* Atomically renames a directory, or a file (replacing any other).
+	 * Returns -ENOENT if the source is missing.  NULL for object stores,
+	 * which have `copy` instead. */
 	ufs_write_fn rename;
-	/* A file of any size, inside the storage; -ENOENT.  After ERR_CHANGED
-	 * `to` may be a copy of what `path` is by now. */
+	/* Copies a file of any size on the server.  Returns -ENOENT if the
+	 * source is missing.  After ERR_CHANGED, `to` may be a copy of a newer
+	 * version of `path`. */
 	ufs_write_fn copy;
-	/* Files and links, or by stat.mode directories (their markers).  What
-	 * is missing is no error, nor is a directory that stays as it is not
-	 * empty. */
+	/* Removes files and links, or directories (or their markers) if
+	 * stat.mode is a directory.  A missing path is not an error, and
+	 * neither is a directory that remains because it is not empty. */
 	ufs_write_fn remove;
-	/* As that of struct ufs_ops. */
+	/* Works like `cancel` in struct ufs_ops. */
 	void (*cancel)(struct ufs *u, struct ufs_write *w);
 };

@@ -4,11 +4,11 @@ import os
 
 import pytest
 
-EMPTY = "an empty component"
-DOTS = "the component . or .."
-LONG = "a component of more than 255 bytes"
-TWICE = "a directory of the name of a file"
-MARKER = "bytes of the marker of a directory"
+EMPTY = "empty path component"
+DOTS = "path component is . or .."
+LONG = "path component is longer than 255 bytes"
+TWICE = "directory has the same name as a file"
+MARKER = "directory marker contains data"
 
 # (example keys, description, outcome).  For keys that are not simply shown, the
 # description is the reason that the master logs.

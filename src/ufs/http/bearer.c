@@ -1,11 +1,13 @@
 /*
- * When all goes well: the first call finds no token and waits; the timer has
- * the driver make a question; its answer has the token, and all calls that
- * waited are sent.  A call that finds the token old starts the same, but does
- * not wait.
+ * Fetches and renews the OAuth access token of a mount.
  *
- * If no token comes, each call that waited has lost an attempt, and its next
- * one asks again.  A token that has not expired stays in use meanwhile.
+ * The first call finds no token and is queued.  A timer then has the driver
+ * build a token request.  When the token arrives, all queued calls are sent.  A
+ * call that finds the token close to expiry triggers the same fetch, but does
+ * not wait for it.
+ *
+ * If the fetch fails, each queued call loses one attempt, and its retry
+ * triggers another fetch.  A token that has not expired stays in use meanwhile.
  */
 #include "ufs/http/bearer.h"
 
@@ -25,19 +27,20 @@ enum {
 	CONNECT_TIMEOUT_MS = 2000,
 	STALL_S = 10,
 	MAX_ANSWER = 64 << 10,
-	MAX_CODE = 48, /* characters of a refusal's code */
+	MAX_CODE = 48, /* characters of an error code */
 	DEFAULT_LIFE_S = 300,
 	MAX_LIFE_S = 24 * 3600,
-	EARLY_MS = 200000, /* metadata servers have a new token by then */
-	PAUSE_MS = 250,    /* between an answer and the next question */
+	/* Renew this early; metadata servers have a new token by then. */
+	EARLY_MS = 200000,
+	PAUSE_MS = 250, /* between a response and the next request */
 	RENEW_AGAIN_MS = 5000,
 };
 
 enum bearer_state {
 	BEARER_IDLE,
-	BEARER_DUE,    /* the timer runs until the question is made */
-	BEARER_ASKING, /* the client has the request */
-	BEARER_FREED,  /* and that has been cancelled */
+	BEARER_DUE,       /* the timer for the next request is running */
+	BEARER_IN_FLIGHT, /* the request is in flight */
+	BEARER_FREED,     /* freed; waiting for the request's cancellation */
 };
 
 struct bearer {
@@ -46,13 +49,13 @@ struct bearer {
 	struct list waiting; /* of bearer_use */
 
 	struct text authorization; /* "Bearer ..." */
-	unsigned number;           /* how many tokens have come */
+	unsigned number;           /* number of tokens received */
 	uint64_t renew_ms, expires_ms, pause_until_ms;
 
 	struct timer due;
 	struct http_client *http;
 	struct http_req req;
-	struct bearer_request question;
+	struct bearer_request request;
 	const char **headers;
 	struct text answer;
 };
@@ -65,7 +68,7 @@ static void wipe_text(struct text *t)
 	*t = (struct text){ 0 };
 }
 
-/* ---- questions ---- */
+/* ---- token requests ---- */
 
 void bearer_add_param(struct bearer_request *q, const char *name,
 		      const char *value)
@@ -91,7 +94,7 @@ static const char *member_text(const json_t *object, const char *name)
 	return json_string_value(json_object_get(object, name));
 }
 
-/* Cuts off blanks and the end of the line. */
+/* Truncates `text` to its first line and trims white space. */
 static char *first_line(char *text)
 {
 	text[strcspn(text, "\r\n")] = '\0';
@@ -113,26 +116,27 @@ int bearer_add_file(struct bearer_request *q, const char *name,
 	if (token && token[0])
 		bearer_add_param(q, name, token);
 	else
-		rv = err_set(err, -EAGAIN, "%s has no token", path);
+		rv = err_set(err, -EAGAIN, "%s contains no token", path);
 	json_decref(json);
 	textfile_close(&f);
 	return rv;
 }
 
-static void question_close(struct bearer *b)
+static void request_close(struct bearer *b)
 {
-	wipe_text(&b->question.url);
-	wipe_text(&b->question.body);
-	wipe_text(&b->question.fields);
-	b->question = (struct bearer_request){ 0 };
+	wipe_text(&b->request.url);
+	wipe_text(&b->request.body);
+	wipe_text(&b->request.fields);
+	b->request = (struct bearer_request){ 0 };
 	wipe_text(&b->answer);
 	free(b->headers);
 	b->headers = NULL;
 }
 
-/* ---- answers ---- */
+/* ---- token responses ---- */
 
-/* Microsoft's services send numbers as strings.  0: there is none. */
+/* Returns 0 if the member is missing.  Microsoft's services send numbers as
+ * strings. */
 static long long member_number(const json_t *object, const char *name)
 {
 	const json_t *value = json_object_get(object, name);
@@ -142,7 +146,7 @@ static long long member_number(const json_t *object, const char *name)
 	return json_integer_value(value);
 }
 
-static uint64_t life_ms(const json_t *answer, unsigned untold_s)
+static uint64_t life_ms(const json_t *answer, unsigned default_s)
 {
 	const long long end = member_number(answer, "expires_on");
 	long long s = member_number(answer, "expires_in");
@@ -150,11 +154,11 @@ static uint64_t life_ms(const json_t *answer, unsigned untold_s)
 	if (s <= 0 && end > 0)
 		s = end - time(NULL);
 	if (s <= 0)
-		s = untold_s ? untold_s : DEFAULT_LIFE_S;
+		s = default_s ? default_s : DEFAULT_LIFE_S;
 	return (uint64_t)(s < MAX_LIFE_S ? s : MAX_LIFE_S) * 1000;
 }
 
-/* Whether it can stand in a header field. */
+/* Returns whether `s` is safe to send in an HTTP header. */
 static bool is_token(const char *s)
 {
 	if (!s || !*s)
@@ -164,18 +168,20 @@ static bool is_token(const char *s)
 	return !*s;
 }
 
-/* The description in a refusal may quote the secret that was sent, so only its
- * codes are shown. */
-static int explain_refusal(int status, const json_t *answer, struct err *err)
+/* The description in an error response may quote the secret that was sent, so
+ * only the error codes are shown. */
+static int describe_error_response(int status, const json_t *answer,
+				   struct err *err)
 {
 	const json_t *error = json_object_get(answer, "error");
 	const json_t *number =
 		json_array_get(json_object_get(answer, "error_codes"), 0);
 	const char *code = json_is_object(error) ? member_text(error, "status")
 						 : json_string_value(error);
-	/* Azure's metadata service says 410 while it is being updated. */
-	const bool passes = http_status_is_transient(status) || status == 410;
-	const int rv = passes ? -EAGAIN : -EACCES;
+	/* Azure's metadata service returns 410 while it is being updated. */
+	const bool transient =
+		http_status_is_transient(status) || status == 410;
+	const int rv = transient ? -EAGAIN : -EACCES;
 
 	if (!is_token(code) || strlen(code) > MAX_CODE)
 		return err_set(err, rv, "%d", status);
@@ -185,25 +191,25 @@ static int explain_refusal(int status, const json_t *answer, struct err *err)
 		       (long long)json_integer_value(number));
 }
 
-/* Takes the token out of the answer that has come whole. */
+/* Extracts the token and its lifetime from the complete response. */
 static int read_answer(struct bearer *b, struct text *token, uint64_t *life,
 		       struct err *err)
 {
-	const struct bearer_request *q = &b->question;
+	const struct bearer_request *q = &b->request;
 	const int status = b->req.answer.status;
 	const char *found;
 	json_t *json;
 	int rv = 0;
 
-	text_add(&b->answer, "\n"); /* it may have been empty */
+	text_add(&b->answer, "\n"); /* the body may be empty */
 	json = json_loadb(b->answer.at, b->answer.len, 0, NULL);
 	found = q->plain ? first_line(b->answer.at)
 			 : member_text(json,
 				       q->member ? q->member : "access_token");
 	if (status < 200 || status >= 300)
-		rv = explain_refusal(status, json, err);
+		rv = describe_error_response(status, json, err);
 	else if (!is_token(found))
-		rv = err_set(err, -EACCES, "its answer has none");
+		rv = err_set(err, -EACCES, "the response contains no token");
 	else
 		text_add(token, found);
 	*life = life_ms(json, q->life_s);
@@ -211,8 +217,8 @@ static int read_answer(struct bearer *b, struct text *token, uint64_t *life,
 	return rv;
 }
 
-/* Puts who was asked in front of the cause, and the mend behind it. */
-static void explain_failure(const struct bearer_request *q, struct err *err)
+/* Adds the token endpoint before the cause, and the advice after it. */
+static void add_error_context(const struct bearer_request *q, struct err *err)
 {
 	const char *host = q->url.len ? strstr(q->url.at, "://") : NULL;
 	const char *user_end;
@@ -221,10 +227,10 @@ static void explain_failure(const struct bearer_request *q, struct err *err)
 		host += strlen("://");
 		user_end = memrchr(host, '@', strcspn(host, "/?"));
 		host = user_end ? user_end + 1 : host;
-		err_wrap(err, err->code, "no token from %.*s",
+		err_wrap(err, err->code, "cannot get a token from %.*s",
 			 (int)strcspn(host, "?"), host);
 	} else {
-		err_wrap(err, err->code, "no token");
+		err_wrap(err, err->code, "cannot get a token");
 	}
 	if (q->advice)
 		err_set(err, err->code, "%s; %s", err->msg, q->advice);
@@ -240,15 +246,15 @@ static void send_with_token(struct bearer *b, struct bearer_use *u,
 	http_call_send(c);
 }
 
-/* Lets the calls go on; `err` is NULL if a token came.  The last of them may
- * free `b`. */
+/* Resumes the queued calls.  `err` is NULL if a token was received.  The
+ * callback of the last call may free `b`. */
 static void fetch_end(struct bearer *b, const struct err *err)
 {
 	struct list waited, *link;
 	struct bearer_use *u;
 	struct http_call *c;
 
-	question_close(b);
+	request_close(b);
 	b->state = BEARER_IDLE;
 	b->pause_until_ms = loop_now_ms(b->config.loop) + PAUSE_MS;
 	list_take(&waited, &b->waiting);
@@ -270,20 +276,21 @@ static void fetch_end(struct bearer *b, const struct err *err)
 
 static void fetch_fail(struct bearer *b, struct err *err)
 {
-	explain_failure(&b->question, err);
-	if (list_empty(&b->waiting)) /* else the calls tell */
-		log_warn("storage token not renewed", "error=\"%s\"", err->msg);
+	add_error_context(&b->request, err);
+	if (list_empty(&b->waiting)) /* otherwise the calls report it */
+		log_warn("cannot renew the storage token", "error=\"%s\"",
+			 err->msg);
 	b->renew_ms = loop_now_ms(b->config.loop) + RENEW_AGAIN_MS;
 	fetch_end(b, err);
 }
 
 static void fetch_step(struct bearer *b, unsigned step, const char *previous)
 {
-	struct bearer_request *q = &b->question;
+	struct bearer_request *q = &b->request;
 	struct err err = { 0 };
 	size_t i, at = 0;
 
-	question_close(b);
+	request_close(b);
 	q->step = step;
 	q->previous = previous;
 	err.code = b->config.make(b->config.owner, q, &err);
@@ -302,7 +309,7 @@ static void fetch_step(struct bearer *b, unsigned step, const char *previous)
 	b->req.headers = b->headers;
 	b->req.body = q->body.at;
 	b->req.body_len = q->body.len;
-	b->state = BEARER_ASKING;
+	b->state = BEARER_IN_FLIGHT;
 	http_submit(b->http, &b->req);
 }
 
@@ -343,8 +350,8 @@ static void on_answered(struct http_req *r, int rv)
 		fetch_fail(b, &err);
 	} else if (read_answer(b, &token, &life, &err)) {
 		fetch_fail(b, &err);
-	} else if (b->question.more) {
-		fetch_step(b, b->question.step + 1, token.at);
+	} else if (b->request.more) {
+		fetch_step(b, b->request.step + 1, token.at);
 	} else {
 		keep_token(b, token.at, life);
 		fetch_end(b, NULL);
@@ -377,14 +384,15 @@ void bearer_free(struct bearer *b)
 {
 	if (!b)
 		return;
-	if (b->state == BEARER_ASKING) {
+	if (b->state == BEARER_IN_FLIGHT) {
 		b->state = BEARER_FREED;
-		http_cancel(&b->req); /* on_answered() comes here again */
+		/* on_answered() calls bearer_free() again. */
+		http_cancel(&b->req);
 		return;
 	}
 	loop_timer_stop(&b->due);
 	http_client_free(b->http);
-	question_close(b);
+	request_close(b);
 	wipe_text(&b->authorization);
 	free(b);
 }

@@ -1,15 +1,18 @@
 /*
- * The OAuth access token of one mount: fetched when the first call needs it, by
- * requests that the driver makes up; renewed before it expires, while calls go
- * on with the old one; and renewed when the storage refuses it.
+ * Manages the OAuth access token of one mount.
  *
- * A driver has a `struct bearer_use` beside each http_call, and three lines:
+ * The token is fetched when the first call needs it, with requests that the
+ * driver builds.  It is renewed before it expires, while calls continue with
+ * the old token, and also when the storage rejects it.
  *
- *	make()		bearer_send() in the place of http_call_send()
- *	judge()		bearer_refused() for a 401
- *	cancelling	bearer_cancel_wait() before http_call_cancel()
+ * A driver keeps a `struct bearer_use` with each http_call, and calls:
  *
- * All on the storage's loop.  Source: RFC 6749, section 5, and RFC 6750.
+ *	in make()	bearer_send() instead of http_call_send()
+ *	in on_error()	bearer_refused() for a 401
+ *	to cancel	bearer_cancel_wait() before http_call_cancel()
+ *
+ * Everything runs on the storage's loop.  See RFC 6749, section 5, and RFC
+ * 6750.
  */
 #pragma once
 
@@ -17,69 +20,78 @@
 
 struct bearer;
 
-/* One request for a token.  Some take several, each of which trades the token
- * of the one before for another. */
+/* One request for a token.  Some flows have several steps, each of which
+ * exchanges the previous step's token for another. */
 struct bearer_request {
 	unsigned step;        /* from 0 */
-	const char *previous; /* the token of the step before, or NULL */
+	const char *previous; /* the previous step's token, or NULL */
 
-	/* The driver sets these, which are empty at first. */
-	struct text url;    /* errors show it without its query */
-	struct text body;   /* with one it is a POST, by default of a form */
-	const char *member; /* of the answer's JSON; NULL: "access_token" */
-	bool plain;         /* the answer is the token itself, and no JSON */
-	bool more;          /* another step follows */
-	unsigned life_s;    /* if the answer does not tell; 0: five minutes */
-	const char *advice; /* what to do if it fails: "check azure.tenant" */
+	/* The driver sets these fields, which start out empty. */
+	struct text url; /* shown in errors without its query */
+	/* If set, the request is a POST (of a form by default). */
+	struct text body;
+	/* JSON member that holds the token; NULL means "access_token". */
+	const char *member;
+	bool plain; /* the response is the bare token, not JSON */
+	bool more;  /* another step follows */
+	/* Lifetime if the response gives none; 0 means five minutes. */
+	unsigned life_s;
+	/* Appended to errors, such as "check azure.tenant". */
+	const char *advice;
 
 	/* private */
-	struct text fields; /* each ends in a NUL */
+	struct text fields; /* NUL-terminated header lines */
 	size_t n_fields;
 };
 
-/* Adds name=value to the form in the body; nothing if the value is NULL. */
+/* Adds name=value to the form in the body, unless `value` is NULL. */
 void bearer_add_param(struct bearer_request *q, const char *name,
 		      const char *value);
-/* Adds a header field. */
+/* Adds an HTTP header. */
 void bearer_add_field(struct bearer_request *q, const char *name,
 		      const char *value);
-/* Adds to the form the token that a file has now: all of its text, or that
- * `member` of its JSON.  -EAGAIN, since somebody may be about to write it. */
+/* Reads a token from the file `path` and adds it to the form.  The token is the
+ * first line of the file, or its JSON member `member`.  Failures return
+ * -EAGAIN, since another process may be about to write the file. */
 int bearer_add_file(struct bearer_request *q, const char *name,
 		    const char *path, const char *member,
 		    struct err *err) MUST_CHECK;
 
 struct bearer_config {
 	struct loop *loop;
-	const char *ca_file; /* NULL: the system's */
-	/* Fills the question.  0, or a code: -EAGAIN if it may pass. */
+	const char *ca_file; /* NULL for the system's CAs */
+	/* Fills in the token request.  Returns 0 or an error code, which is
+	 * -EAGAIN if the error is transient. */
 	int (*make)(void *owner, struct bearer_request *q, struct err *err);
 	void *owner;
 };
 
-/* Asks nobody yet. */
+/* Sends no request yet. */
 struct bearer *bearer_new(const struct bearer_config *c);
-/* No call may wait; inside the last one's done() too.  NULL is allowed. */
+/* No call may be waiting for a token.  May be called from the last call's
+ * done().  `b` may be NULL. */
 void bearer_free(struct bearer *b);
 
-/* Private; zeroed once, and good for any number of calls in a row. */
+/* Private per-call state.  Zero it once; it can serve consecutive calls. */
 struct bearer_use {
 	struct list link;
 	struct http_call *waiting; /* the call, while it waits for a token */
-	unsigned number;           /* of the token that it was last sent with */
-	bool refused;              /* it is being made again after a 401 */
-	bool resent;               /* its last request came of that */
+	unsigned number;           /* serial number of the token last sent */
+	bool refused;              /* the call is being rebuilt after a 401 */
+	bool resent;               /* the last request was such a resend */
 };
 
-/* Sends the call, which has its URL, with the field Authorization, as soon as
- * there is a token.  If none can be had, the call is tried again later, or ends
- * with -EACCES. */
+/* Sends the call, whose URL must be set, with an Authorization header as soon
+ * as there is a token.  If no token can be obtained, the call is retried later
+ * or fails with -EACCES. */
 void bearer_send(struct bearer *b, struct bearer_use *u, struct http_call *c);
 
-/* The storage refused the token, as the call's `err` says.  The call is made
- * again with a new one; it ends with that error if that has just been tried. */
+/* Reports that the storage rejected the token; the call's `err` must be set.
+ * The call is resent with a new token.  If it has just been resent for this
+ * reason, it fails with that error. */
 void bearer_refused(struct bearer *b, struct bearer_use *u,
 		    struct http_call *c);
 
-/* The call waits no longer, if it did. */
+/* Removes the call from the queue of calls that wait for a token, if it is in
+ * it. */
 void bearer_cancel_wait(struct bearer_use *u);

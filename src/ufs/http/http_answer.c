@@ -1,3 +1,6 @@
+/*
+ * Parses the standard headers of an HTTP response, and classifies status codes.
+ */
 #include "ufs/http/http_answer.h"
 
 #include <curl/curl.h>
@@ -23,8 +26,8 @@ void http_answer_clear(struct http_answer *a)
 	};
 }
 
-/* 501 and 505 say that it never will be served; what proxies in front of
- * storages have of their own (520 to 530) passes as theirs do. */
+/* 501 and 505 are permanent errors.  The nonstandard codes of proxies (520 to
+ * 530) are transient, like any other 5xx. */
 bool http_status_is_transient(int status)
 {
 	return status == 408 || status == 429 ||
@@ -68,7 +71,7 @@ static void set_etag(struct http_answer *a, const char *value)
 			 (int)sizeof(a->etag) - 4, value);
 }
 
-/* Seconds, or a date. */
+/* The value is a number of seconds or a date. */
 static void set_retry_after(struct http_answer *a, const char *value)
 {
 	char *end;
@@ -95,8 +98,8 @@ bool http_answer_take(struct http_answer *a, const char *name,
 	else if (strcasecmp(name, "Retry-After") == 0)
 		set_retry_after(a, value);
 	else if (a->status >= 300 && strcasecmp(name, "Date") == 0)
-		a->date_s =
-			curl_getdate(value, NULL); /* too dear for all 200s */
+		a->date_s = curl_getdate(value,
+					 NULL); /* too costly for every 200 */
 	else
 		return false;
 	return true;

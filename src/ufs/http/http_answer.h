@@ -1,32 +1,35 @@
 /*
- * What the head of an HTTP answer tells that is the same with every storage.
- * Fields that one storage alone has are handed to who asked (http_client.h).
+ * The status and standard headers of an HTTP response, in parsed form.  Headers
+ * specific to one storage go to the request's on_field() callback instead
+ * (http_client.h).
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* -1 and "" where nothing was told. */
+/* Fields are -1 or "" if the header was absent. */
 struct http_answer {
-	int status;                               /* 0: none came */
+	int status;                               /* 0 if no response arrived */
 	int64_t length;                           /* of this body, in bytes */
 	int64_t range_from, range_to, range_size; /* Content-Range */
 	int64_t mtime_s;                          /* Last-Modified */
-	int64_t date_s;        /* of its clock, if `status` is no success */
-	int64_t retry_after_s; /* a date: from the server's own on */
-	char etag[256];        /* as it came; longer ones: ends in "..." */
+	/* The server's clock; only if `status` is 300 or more. */
+	int64_t date_s;
+	/* A date is converted using the server's clock. */
+	int64_t retry_after_s;
+	char etag[256]; /* verbatim; ends in "..." if truncated */
 };
 
-/* Nothing came yet. */
+/* Resets `a` to "no response yet". */
 void http_answer_clear(struct http_answer *a);
 
-/* Whether the same request may succeed a little later. */
+/* Returns whether the same request may succeed if it is retried later. */
 bool http_status_is_transient(int status);
-/* What a refusal is to who asked for a file: -EACCES, -ENOENT, ERR_CHANGED,
- * else -EIO. */
+/* Maps an error status to -EACCES, -ENOENT, ERR_CHANGED or, by default,
+ * -EIO. */
 int http_status_code(int status);
 
-/* Takes a field of the head; false: it is none of those above. */
+/* Parses one header.  Returns false if struct http_answer does not store it. */
 bool http_answer_take(struct http_answer *a, const char *name,
 		      const char *value);

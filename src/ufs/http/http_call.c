@@ -1,17 +1,17 @@
 /*
- * When all goes well: make() sends the request, the head of the answer is of
- * the version and the range that are wanted, on_data() gets the bytes, whole()
- * finds them right, done(0).
+ * Runs one HTTP call to a storage: validates each response, and retries.
  *
- * What can fail, and what comes of it:
+ * In the normal case make() sends the request, the response headers match the
+ * requested version and range, on_data() receives the body, whole() verifies
+ * it, and done(0) is called.  Failures are handled as follows:
  *
- *	no answer, half a one	later, from the first missing byte on
- *	a refusal		as judge() says
- *	another version		ERR_CHANGED
- *	another range, length	as adapt() says, else -EIO
- *	a range behind the end	no bytes, if a HEAD says the same
- *	wrong bytes		later, all of them
- *	nothing for a minute	the end, as after the last attempt
+ *	no or partial response	retry from the first missing byte
+ *	error status		on_error() decides
+ *	different version	ERR_CHANGED
+ *	wrong range or length	resend if adapt() returns true, else -EIO
+ *	range past the end	success with no data, if a HEAD confirms it
+ *	corrupt data		retry the whole range
+ *	no data for a minute	fail, as after the last attempt
  */
 #include "ufs/http/http_call.h"
 
@@ -29,10 +29,10 @@
 #include "ufs/http/http_backoff.h"
 
 enum {
-	MAX_REFUSAL = 64 << 10,
+	MAX_ERROR_BODY = 64 << 10,
 	MAX_REDIRECTS = 10,
 	WARN_EVERY_MS = 10000,
-	MAX_TOTAL_MS = 60000, /* without a byte, whatever is left to try */
+	IDLE_TIMEOUT_MS = 60000, /* without data, even if attempts remain */
 };
 
 void http_storage_open(struct http_storage *s, const struct http_config *c,
@@ -43,7 +43,7 @@ void http_storage_open(struct http_storage *s, const struct http_config *c,
 		.client = http_client_new(c),
 		.scheme = scheme,
 		.attempts = attempts,
-		.idle_timeout_ms = MAX_TOTAL_MS,
+		.idle_timeout_ms = IDLE_TIMEOUT_MS,
 	};
 	secret_random(&s->random, sizeof(s->random));
 	s->random |= 1;
@@ -92,12 +92,13 @@ int http_call_stat(struct http_call *c, struct ufs_stat *st)
 	int rv;
 
 	if (size < 0)
-		return err_set(&c->err, -EIO, "its size is not told");
+		return err_set(&c->err, -EIO,
+			       "the response does not give the object's size");
 	ufs_stat_file(st, (uint64_t)size, a->mtime_s);
 	rv = http_version(&st->version, a->etag);
 	if (rv == -EOVERFLOW)
-		return err_set(&c->err, rv, "its ETag is too long");
-	return rv ? err_set(&c->err, -EIO, "it has no ETag") : 0;
+		return err_set(&c->err, rv, "the object's ETag is too long");
+	return rv ? err_set(&c->err, -EIO, "the response has no ETag") : 0;
 }
 
 /* ---- the request ---- */
@@ -133,11 +134,11 @@ static void http_call_first(struct http_call *c)
 	http_call_attempt(c);
 }
 
-/* Nothing of the range lies in the object, if that is still the same version: a
- * HEAD tells. */
-static void http_call_ask_end(struct http_call *c)
+/* The range is empty or past the end of the object.  Sends a HEAD to confirm
+ * that, and that the version is unchanged. */
+static void http_call_check_eof(struct http_call *c)
 {
-	c->behind_end = c->head = true;
+	c->checking_eof = c->head = true;
 	c->ranged = false;
 	c->from = c->first;
 	http_call_first(c);
@@ -146,10 +147,10 @@ static void http_call_ask_end(struct http_call *c)
 void http_call_start(struct http_call *c)
 {
 	c->first = c->from;
-	c->sent = c->cancelled = c->behind_end = false;
+	c->sent = c->cancelled = c->checking_eof = false;
 	c->err = (struct err){ 0 };
 	if (c->ranged && c->to + 1 == c->from)
-		http_call_ask_end(c);
+		http_call_check_eof(c);
 	else
 		http_call_first(c);
 }
@@ -194,7 +195,7 @@ void http_call_add_conditions(struct http_call *c)
 	}
 	if (!v)
 		return;
-	/* A weak one has kept its quotes, and none may be added. */
+	/* A weak ETag is stored with its quotes, so none are added. */
 	quote = v->bytes[0] == 'W' && v->bytes[1] == '/' ? "" : "\"";
 	snprintf(value, sizeof(value), "%s%.*s%s", quote, (int)v->len, v->bytes,
 		 quote);
@@ -202,7 +203,7 @@ void http_call_add_conditions(struct http_call *c)
 }
 
 static bool on_body(struct http_req *r, const void *data, size_t len);
-static enum metric priced_kind(const struct http_call *c)
+static enum metric billing_metric(const struct http_call *c)
 {
 	const char *method = c->req.method;
 
@@ -237,22 +238,22 @@ void http_call_send(struct http_call *c)
 	http_submit(c->storage->client, &c->req);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-static bool is_good(const struct http_answer *a)
+static bool is_success(const struct http_answer *a)
 {
 	return a->status >= 200 && a->status < 300;
 }
 
-/* Its Content-Length and its Content-Range contradict each other. */
-static bool is_miscounted(const struct http_answer *a)
+/* Returns whether Content-Length and Content-Range contradict each other. */
+static bool has_inconsistent_length(const struct http_answer *a)
 {
 	return a->status == 206 && a->length >= 0 && a->range_from >= 0 &&
 	       a->length != a->range_to - a->range_from + 1;
 }
 
-/* Whether a good answer is of the version and the range that were asked for;
- * 0 or what is wrong with it. */
+/* Checks that a successful response has the requested version and range.
+ * Returns 0 or an error code. */
 static int check_answer(struct http_call *c)
 {
 	const struct http_answer *a = &c->req.answer;
@@ -263,7 +264,8 @@ static int check_answer(struct http_call *c)
 	if (rv)
 		return rv;
 	if (!c->listing && !c->unsized && a->status == 200 && a->length < 0)
-		return err_set(&c->err, -EIO, "its size is not told");
+		return err_set(&c->err, -EIO,
+			       "the response does not give the object's size");
 	if (c->version && !c->ops->check &&
 	    (http_version(&v, a->etag) || !ufs_version_equal(&v, c->version)))
 		return err_set(&c->err, ERR_CHANGED, "%s",
@@ -274,20 +276,21 @@ static int check_answer(struct http_call *c)
 		return a->length == (int64_t)wanted
 			       ? 0
 			       : err_set(&c->err, -EIO,
-					 "has %" PRIi64 " bytes, not %" PRIu64,
+					 "the response has %" PRIi64
+					 " bytes, expected %" PRIu64,
 					 a->length, wanted);
 	if (a->status == 200 && c->from == 0 && a->length >= 0 &&
 	    (uint64_t)a->length <= wanted)
-		return 0; /* all of it, and no more */
-	if (is_miscounted(a))
+		return 0; /* the whole object, and it fits the range */
+	if (has_inconsistent_length(a))
 		return err_set(&c->err, -EIO,
-			       "its Content-Length and its Content-Range "
-			       "contradict each other");
+			       "the response's Content-Length and "
+			       "Content-Range contradict each other");
 	if (a->status != 206 || a->range_from != (int64_t)c->from ||
 	    a->range_to < a->range_from || a->range_to > (int64_t)c->to ||
 	    (a->range_to < (int64_t)c->to && a->range_to + 1 != a->range_size))
 		return err_set(&c->err, -EIO,
-			       "asked for bytes %" PRIu64 "-%" PRIu64
+			       "requested bytes %" PRIu64 "-%" PRIu64
 			       ", got status %d and bytes %" PRIi64 "-%" PRIi64,
 			       c->from, c->to, a->status, a->range_from,
 			       a->range_to);
@@ -298,8 +301,8 @@ static bool on_body(struct http_req *r, const void *data, size_t len)
 {
 	struct http_call *c = container_of(r, struct http_call, req);
 
-	if (!is_good(&r->answer)) {
-		if (c->refusal.len + len <= MAX_REFUSAL)
+	if (!is_success(&r->answer)) {
+		if (c->refusal.len + len <= MAX_ERROR_BODY)
 			text_addn(&c->refusal, data, len);
 		return true;
 	}
@@ -311,14 +314,16 @@ static bool on_body(struct http_req *r, const void *data, size_t len)
 	}
 	if (c->ranged && len > c->to - c->from + 1 - c->received)
 		c->refused =
-			err_set(&c->err, -EIO, "sent more than was asked for");
+			err_set(&c->err, -EIO,
+				"the server sent more data than requested");
 	else if (!c->on_data(c, data, len))
-		c->refused = -EIO; /* its sentence is set */
+		c->refused = -EIO; /* on_data() has set the message */
 	c->received += len;
 	return !c->refused;
 }
 
-/* Takes what this attempt brought off what is wanted; whether that was all. */
+/* Removes the bytes received in this attempt from the remaining range.  Returns
+ * whether the range is complete. */
 static bool advance(struct http_call *c)
 {
 	if (c->ranged && c->received)
@@ -336,11 +341,11 @@ static void http_call_whole(struct http_call *c)
 		http_call_end(c, 0);
 }
 
-/* It broke off; a range is gone on with if anything is missing.  Without a
- * version the rest could be another's: then all is fetched again. */
-static void http_call_broken(struct http_call *c)
+/* Handles an interrupted transfer by resuming the range.  Without a version the
+ * rest could belong to a different object, so the transfer starts over. */
+static void http_call_interrupted(struct http_call *c)
 {
-	if (advance(c)) { /* after the last byte */
+	if (advance(c)) { /* interrupted after the last byte */
 		http_call_whole(c);
 		return;
 	}
@@ -349,7 +354,7 @@ static void http_call_broken(struct http_call *c)
 	http_call_retry(c);
 }
 
-/* A whole and good answer; short of what it announced in its range? */
+/* Returns whether a successful response has fewer bytes than it announced. */
 static bool is_short(const struct http_call *c)
 {
 	const struct http_answer *a = &c->req.answer;
@@ -364,7 +369,7 @@ static bool adapts(struct http_call *c)
 	return c->ops->adapt && c->ops->adapt(c);
 }
 
-static void on_end_told(struct http_call *c)
+static void on_eof_checked(struct http_call *c)
 {
 	const bool empty = c->to + 1 == c->first;
 
@@ -372,23 +377,23 @@ static void on_end_told(struct http_call *c)
 		http_call_end(c, 0);
 	else
 		http_call_end(c, err_set(&c->err, -EIO,
-					 "the storage refuses a range that "
-					 "exists"));
+					 "the storage rejected a byte range "
+					 "that lies within the object"));
 }
 
-static void on_good(struct http_call *c)
+static void on_success(struct http_call *c)
 {
 	int rv = c->checked ? 0 : check_answer(c);
 
 	if (!rv && is_short(c)) {
-		err_set(&c->err, -EIO, "the body ended early");
-		http_call_broken(c);
+		err_set(&c->err, -EIO, "the response body ended early");
+		http_call_interrupted(c);
 	} else if (rv && adapts(c)) {
 		http_call_resend(c);
 	} else if (rv) {
 		http_call_end(c, rv);
-	} else if (c->behind_end) {
-		on_end_told(c);
+	} else if (c->checking_eof) {
+		on_eof_checked(c);
 	} else {
 		http_call_whole(c);
 	}
@@ -401,12 +406,12 @@ static void on_no_answer(struct http_call *c, int rv)
 	else
 		rv = err_set(&c->err, -EIO, "%s", c->req.error);
 	if (c->req.retry)
-		http_call_broken(c);
+		http_call_interrupted(c);
 	else
 		http_call_end(c, rv);
 }
 
-static void on_refusal(struct http_call *c)
+static void on_error_response(struct http_call *c)
 {
 	const int status = c->req.answer.status;
 
@@ -436,14 +441,14 @@ static void on_done(struct http_req *r, int rv)
 
 	c->sent = false;
 	count_status(c->refused || !rv ? r->answer.status : 0);
-	metric_add(priced_kind(c), 1);
+	metric_add(billing_metric(c), 1);
 	metric_add(METRIC_ufs_written, r->uploaded);
 	metric_add(METRIC_ufs_bytes, c->received);
-	if (r->uploaded) /* However long that took, it was no silence. */
+	if (r->uploaded) /* A long upload does not count as idle time. */
 		c->since_ms = loop_now_ms(c->storage->loop);
 	if (c->cancelled || rv == -ECANCELED)
 		c->done(c, err_set(&c->err, -ECANCELED, "cancelled"));
-	else if (c->refused && is_miscounted(&r->answer))
+	else if (c->refused && has_inconsistent_length(&r->answer))
 		http_call_retry(c);
 	else if (c->refused && adapts(c))
 		http_call_resend(c);
@@ -451,19 +456,19 @@ static void on_done(struct http_req *r, int rv)
 		http_call_end(c, c->refused);
 	else if (rv)
 		on_no_answer(c, rv);
-	else if (is_good(&r->answer))
-		on_good(c);
+	else if (is_success(&r->answer))
+		on_success(c);
 	else if (r->answer.status == 416 && c->ranged)
-		http_call_ask_end(c);
+		http_call_check_eof(c);
 	else
-		on_refusal(c);
+		on_error_response(c);
 }
 
-/* ---- what comes next ---- */
+/* ---- completing and retrying ---- */
 
 void http_call_end(struct http_call *c, int rv)
 {
-	if (!c->cancelled) /* else on_delay_over() does it */
+	if (!c->cancelled) /* otherwise on_delay_over() calls done() */
 		c->done(c, rv);
 }
 
@@ -488,11 +493,11 @@ bool http_call_follow(struct http_call *c)
 	if (!to)
 		return false;
 	if (c->redirects == MAX_REDIRECTS)
-		why = "without end";
+		why = "too many times";
 	else if (!url_is_web(to))
-		why = "to what is no http:// or https:// URL";
+		why = "to a URL that is not http:// or https://";
 	else if (url_is_https(c->req.url) && !url_is_https(to))
-		why = "from https to http, which is not followed";
+		why = "from https to http, which is not allowed";
 	if (why) {
 		http_call_end(c, err_set(&c->err, -EIO,
 					 "the server redirects %s", why));
@@ -528,7 +533,7 @@ static void warn_retry(struct http_call *c, unsigned delay_ms)
 	s->warned_ms = now;
 	if (log_enabled(LOG_LEVEL_WARN))
 		log_write(LOG_LEVEL_WARN, s->scheme,
-			  "request to storage failed, it is sent again",
+			  "storage request failed, retrying",
 			  "path=%.*s reason=\"%s\" attempt=%u delay_ms=%u",
 			  (int)strcspn(path, "?"), path, c->err.msg, c->attempt,
 			  delay_ms);

@@ -1,21 +1,23 @@
 /*
- * One call to a storage over HTTP, as often as it takes (within bounds): made
- * anew for each attempt, sent again with back-off and jitter (the server's
- * Retry-After is honoured) after timeouts, resets, short and wrong bodies, and
- * whatever the storage says may pass; a GET of a range goes on where it broke
- * off, for the same version.
+ * An HTTP call to a storage: one logical request, with its retries.
  *
- * What only the storage knows it says in `struct http_call_ops`: how a request
- * is made and signed, and what a refusal means.
+ * The request is rebuilt for each attempt.  It is retried a bounded number of
+ * times, with backoff and jitter, after timeouts, connection resets, short or
+ * corrupt bodies, and errors that the driver considers transient.  Retry-After
+ * is honoured.  An interrupted range GET resumes where it stopped, for the same
+ * version of the object.
  *
- * Who adds a storage begins here: http_storage_open() for each mount, with the
- * http_config of http_client.h; http_call_init() with the ops; then for each
- * use the caller's fields, http_call_start(), and done(), when `req.answer` has
- * what http_answer.h says.  Of this folder's other headers only text.h is for
- * storages, too.
+ * The driver supplies the storage-specific parts in `struct http_call_ops`: how
+ * to build and sign a request, and what an error response means.
  *
- * All on the storage's loop.  Memory of a call (its header fields) is kept for
- * its next use: http_call_init() once, then any number of http_call_start().
+ * To add a storage, start here.  Call http_storage_open() for each mount, with
+ * an http_config (http_client.h), and http_call_init() with your ops.  For each
+ * use, set the caller's fields and call http_call_start().  When done() runs,
+ * `req.answer` holds the response (http_answer.h).  http_op.h and http_write.h
+ * implement the common parts of reads and writes on top of this.
+ *
+ * Everything runs on the storage's loop.  A call keeps its header buffers for
+ * reuse: one http_call_init() serves any number of http_call_start().
  */
 #pragma once
 
@@ -24,14 +26,15 @@
 #include "ufs/http/http_client.h"
 #include "ufs/ufs.h"
 
-/* What calls to one storage share. */
+/* State shared by all calls to one storage. */
 struct http_storage {
 	struct loop *loop;
 	struct http_client *client;
-	const char *scheme; /* "s3": the module that logs */
-	unsigned attempts;  /* of a call, at most */
+	const char *scheme; /* log module, such as "s3" */
+	unsigned attempts;  /* maximum per call */
 	const char *uri;    /* of the mount, for http_op.h */
-	/* A call without a byte for so long ends; a driver may raise it. */
+	/* A call is not retried after this long without data.  A driver may
+	 * raise it. */
 	unsigned idle_timeout_ms;
 
 	/* private */
@@ -39,106 +42,117 @@ struct http_storage {
 	uint64_t warned_ms; /* when retries were last logged */
 };
 
-/* `scheme` stays the caller's. */
+/* `scheme` is not copied. */
 void http_storage_open(struct http_storage *s, const struct http_config *c,
 		       const char *scheme, unsigned attempts);
-/* No call may be under way; inside the last one's done() too. */
+/* No call may be in flight.  May be called from the last call's done(). */
 void http_storage_close(struct http_storage *s);
 
 struct http_call;
 
 /*
- * make(), judge() and whole() each end with one of the verbs below, at once or
- * later; one that waits for something until then gives that up before
- * http_call_cancel().
+ * make(), on_error() and whole() must each continue the call with one of the
+ * functions below (http_call_send(), http_call_end(), http_call_retry(), ...),
+ * immediately or later.  A driver that defers this must cancel its own wait
+ * before it calls http_call_cancel().
  */
 struct http_call_ops {
-	/* Makes the request for the next attempt, as things are now: sets
-	 * `req.url`, and `req.on_field` if it wants to see more of the answer's
-	 * head; `req.method` and `req.body` if it is no GET or HEAD; adds
-	 * header fields, http_call_send().  `head` may be true where the caller
-	 * did not say so: a HEAD tells whether a range that is empty, or
-	 * refused with 416, lies behind the end. */
+	/*
+	 * Builds the request for the next attempt.  It sets `req.url`.  For
+	 * methods other than GET and HEAD it sets `req.method` and `req.body`.
+	 * It may set `req.on_field` to see more response headers.  It then adds
+	 * headers and calls http_call_send().
+	 *
+	 * `head` may be true although the caller did not set it: a HEAD checks
+	 * whether a range that is empty, or was rejected with 416, lies past
+	 * the end.
+	 */
 	void (*make)(struct http_call *c);
-	/* NULL: by the status alone.  Or: the answer is no success,
-	 * `req.answer` and `refusal` have it; says in `err` what is wrong.
-	 * Redirects come here, too: see http_call_follow(). */
+	/* Optional; by default the status alone decides.  Handles a response
+	 * that is not 2xx, found in `req.answer` and `refusal`, and sets `err`.
+	 * This includes redirects: see http_call_follow(). */
 	void (*on_error)(struct http_call *c);
-	/* NULL: the ETag must be `version`.  Or, for a storage that tells
-	 * versions in another way: looks at the head of each success before any
-	 * byte is taken.  Returns 0, or a code (ERR_CHANGED) that `err` has. */
+	/*
+	 * Optional; by default the ETag must equal `version`.  For storages
+	 * that report versions differently: checks the headers of each
+	 * successful response before any data is accepted.  Returns 0, or a
+	 * code such as ERR_CHANGED with `err` set.
+	 */
 	int (*check)(struct http_call *c);
-	/* NULL, or: a success that is not what was asked for, `err` says why.
-	 * True: it is worth asking at once in another way, which make() knows
-	 * by now. */
+	/* Optional.  Called when a successful response does not match the
+	 * request; `err` has the reason.  Returns true to resend immediately,
+	 * after arranging for make() to build the request differently. */
 	bool (*adapt)(struct http_call *c);
-	/* NULL: http_call_end(c, 0).  All has come, from the first byte that
-	 * was wanted. */
+	/* Optional; the default is http_call_end(c, 0).  Called when all
+	 * requested data has arrived. */
 	void (*whole)(struct http_call *c);
-	/* NULL, or: says in `err` that no answer came, or not a whole one; `rv`
-	 * and `req.error` are http_req's.  Returns the code. */
+	/* Optional.  Sets `err` when the response is missing or incomplete, and
+	 * returns the error code.  `rv` and `req.error` come from the
+	 * http_req. */
 	int (*explain)(struct http_call *c, int rv);
 };
 
 enum { HTTP_CALL_MAX_FIELDS = 60 };
 
 struct http_call {
-	/* the caller's, for each start */
+	/* set by the caller before each start */
 	bool head; /* HEAD, not GET */
-	/* The ETag that the answer must have.  NULL: any, as for storages that
-	 * have none, which compare versions by themselves, before and after. */
+	/* The ETag that the response must have, or NULL to accept any.  Drivers
+	 * for storages without ETags compare versions themselves, before and
+	 * after the read. */
 	const struct ufs_version *version;
 	bool ranged;
-	/* The bytes still wanted, both inclusive; `to` is from - 1 if there are
-	 * none.  Of a range behind the end of the object none come. */
+	/* The remaining byte range, inclusive; empty if `to` + 1 == `from`.  A
+	 * range past the end of the object yields no data. */
 	uint64_t from, to;
-	/* The answer is made when it is asked for: it may come without a
-	 * length, and how long it takes says nothing of how busy the storage
-	 * is. */
+	/* The server generates the response on demand.  It may have no
+	 * Content-Length, and its latency does not indicate server load. */
 	bool listing;
-	bool single_object; /* That listing is of one object, and priced as a
-			     * GET.
-			     */
-	bool unsized; /* It may come without a length, but is no listing. */
-	unsigned max_attempts; /* 0: as the storage says, and never more */
-	/* Bytes of a good answer, the first of which is that at `from` +
-	 * `received`, what this attempt had before.  After a break those of a
-	 * range without a version, and all that is no range, come again from
-	 * the first.  False ends the call with -EIO, `err` says why. */
+	/* The listing describes one object, and is billed as a GET. */
+	bool single_object;
+	bool unsized; /* not a listing, but may lack a Content-Length */
+	unsigned max_attempts; /* lowers the storage's limit; 0 keeps it */
+	/*
+	 * Receives data of a successful response, starting at offset `from` +
+	 * `received`.  After an interruption, delivery restarts at the first
+	 * byte unless the call has both a range and a version.  Return false,
+	 * with `err` set, to fail the call with -EIO.
+	 */
 	bool (*on_data)(struct http_call *c, const void *data, size_t len);
-	/* Exactly once, never before http_call_start() returns.  The bytes that
-	 * came end before `from` + `received`. */
+	/* Called exactly once, never before http_call_start() returns.  The
+	 * data received ends just before offset `from` + `received`. */
 	void (*done)(struct http_call *c, int rv);
 
-	/* Set by make(), for this attempt: the range is asked for without a
-	 * Range field, by the URL or since it is all of the object.  The answer
-	 * is as long as the range, or wrong: `to` lies in the object. */
+	/* make() sets this if the attempt has no Range header, because the
+	 * range is in the URL or covers the whole object.  `to` must lie within
+	 * the object, and the response must be exactly as long as the range. */
 	bool unranged;
 
-	/* For make() and later: so many redirects have led to this request, and
-	 * one of them has left the scheme, host or port of the first. */
+	/* For make() and later callbacks: the number of redirects that led to
+	 * this request, and whether any of them changed the scheme, host or
+	 * port. */
 	unsigned redirects;
 	bool foreign;
 
-	/* the answer */
+	/* results */
 	struct http_req req;
-	struct text refusal; /* the body of an answer that is no success */
+	struct text refusal; /* the body of an error response */
 	uint64_t received;
-	struct err err; /* without the name of the object */
+	struct err err; /* does not name the object */
 
 	/* private */
 	struct http_storage *storage;
 	const struct http_call_ops *ops;
 	struct timer timer;   /* until the next attempt */
-	bool sent, cancelled; /* `sent`: the client has the request */
-	bool checked;         /* its answer is what was asked for */
-	int refused;          /* why on_body() ended an attempt */
-	bool behind_end;      /* a HEAD is asked whether the range is */
+	bool sent, cancelled; /* `sent`: the request is in flight */
+	bool checked;         /* the response headers have been validated */
+	int refused; /* the error with which on_body() ended the attempt */
+	bool checking_eof; /* a HEAD checks if the range is past the end */
 	unsigned attempt;
-	uint64_t first;       /* `from` in the beginning */
-	uint64_t since_ms;    /* it began, or last got on */
-	struct text text;     /* of the header fields, one behind the other */
-	struct text location; /* where the last redirect leads */
+	uint64_t first;       /* the initial value of `from` */
+	uint64_t since_ms;    /* time of the start or the last progress */
+	struct text text;     /* the request headers, concatenated */
+	struct text location; /* target of the last redirect */
 	size_t fields[HTTP_CALL_MAX_FIELDS], n_fields;
 	const char *headers[HTTP_CALL_MAX_FIELDS + 1];
 };
@@ -148,42 +162,49 @@ void http_call_init(struct http_call *c, struct http_storage *s,
 void http_call_close(struct http_call *c);
 
 void http_call_start(struct http_call *c);
-/* done() comes with -ECANCELED, or its result if that was too late. */
+/* done() is called with -ECANCELED, or with the result if it was too late. */
 void http_call_cancel(struct http_call *c);
 
 /* For make(). */
 void http_call_add(struct http_call *c, const char *name, const char *value);
-/* Range, unless `unranged`, and If-Match: those of the bytes still wanted. */
+/* Adds If-Match and, unless `unranged`, a Range header for the remaining
+ * bytes. */
 void http_call_add_conditions(struct http_call *c);
-/* The value of a field that has been added, valid until the next is; or NULL.
- */
+/* Returns the value of a header that was added, or NULL.  It is valid until the
+ * next header is added. */
 const char *http_call_field(const struct http_call *c, const char *name);
 void http_call_send(struct http_call *c);
 
-/* The call is over: 0, or the code that `err` has. */
+/* Completes the call with 0, or with the code in `err`. */
 void http_call_end(struct http_call *c, int rv);
-/* What `err` says may pass: once more a little later, or the end. */
+/* Retries after a backoff, because `err` is transient.  Fails the call if no
+ * attempts remain. */
 void http_call_retry(struct http_call *c);
-/* Once more at once, which is no attempt more: it was our mistake, and make()
- * knows better by now. */
+/* Resends immediately without using up an attempt.  Use it when the request was
+ * wrong and make() will now build a better one. */
 void http_call_resend(struct http_call *c);
-/* For judge() and whole(), at once: the same, but nothing has gone wrong. */
+/* Like http_call_resend(), but does not count as a retry in the metrics.  Call
+ * it directly from on_error() or whole(). */
 void http_call_next(struct http_call *c);
 /*
- * For judge(), at once.  False: the answer is no redirect, and nothing is done.
- * Else make() is called again, and its request goes to the new place whatever
- * `req.url` it sets; if that is `foreign`, without Authorization and Cookie.
- * Each retry, and http_call_resend(), begins at the URL of make().  A circle,
- * or a step from https to http, ends the call.
+ * Follows a redirect.  Call it directly from on_error().  Returns false, and
+ * does nothing, if the response is not a redirect.
+ *
+ * Otherwise make() is called again, and its request goes to the new location
+ * regardless of the `req.url` that it sets.  If the location is `foreign`,
+ * Authorization and Cookie are dropped.  Retries and http_call_resend() start
+ * from make()'s URL again.  A redirect loop, or a redirect from https to http,
+ * fails the call.
  */
 bool http_call_follow(struct http_call *c);
-/* The bytes that came are wrong, `err` says how: all of them once more, a
- * little later. */
+/* Fetches all data again after a backoff, because it was corrupt.  `err` must
+ * be set. */
 void http_call_refetch(struct http_call *c);
 
-/* What the answer tells of the object, to HEAD or GET.  0, or -EIO, -EOVERFLOW
- * with the sentence in `err`. */
+/* Fills `st` from the response to a HEAD or GET.  Returns 0, or -EIO or
+ * -EOVERFLOW with a message in `err`. */
 int http_call_stat(struct http_call *c, struct ufs_stat *st) MUST_CHECK;
 
-/* A version from an ETag, without its quotes; -EOVERFLOW, -EBADMSG: none. */
+/* Converts an ETag to a version, dropping its quotes.  Returns -EOVERFLOW if it
+ * is too long, or -EBADMSG if it is empty. */
 int http_version(struct ufs_version *v, const char *etag) MUST_CHECK;

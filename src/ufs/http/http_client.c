@@ -110,7 +110,7 @@ static void release_slot(struct http_client *c, const struct http_req *r,
 {
 	const int status = r->answer.status;
 	struct http_outcome o = {
-		.what = HTTP_SAYS_NOTHING,
+		.what = HTTP_INCONCLUSIVE,
 		.answered = status != 0,
 		.sent_ms = r->sent_ms,
 		.held = !list_empty(&c->queue),
@@ -146,11 +146,11 @@ static int to_result(const struct http_client *c, struct http_req *r,
 		code = CURLE_OPERATION_TIMEDOUT;
 		if (r->connecting)
 			snprintf(h->error, sizeof(h->error),
-				 "no connection for %u ms",
+				 "connection timed out after %u ms",
 				 c->connect_timeout_ms);
 		else
 			snprintf(h->error, sizeof(h->error),
-				 "nothing came for %u seconds",
+				 "no data received for %u seconds",
 				 (unsigned)(silence_limit_ms(c, r) / 1000));
 	}
 	if (code == CURLE_OK && !r->head_ended)

@@ -1,3 +1,7 @@
+/*
+ * Streams a file as the body of one HTTP request, through a small ring of
+ * read-ahead buffers.
+ */
 #include "ufs/http/http_feed.h"
 
 #include <errno.h>
@@ -18,7 +22,7 @@ static void on_filled(struct task *t)
 	f->changed(f);
 }
 
-/* It may come inside pull(), and so inside of curl. */
+/* May be called from inside pull(), and therefore from inside curl. */
 static void on_pulled(struct ufs_pull *pull, int code)
 {
 	struct http_feed_piece *p =
@@ -28,9 +32,9 @@ static void on_pulled(struct ufs_pull *pull, int code)
 	loop_post(p->feed->loop, &p->task, on_filled);
 }
 
-/* Returns the piece of this number if it is there; else it is pulled, as soon
- * as its buffer is free. */
-static const struct ufs_pull *want(struct http_feed *f, uint64_t index)
+/* Returns piece number `index` if it is buffered.  Otherwise returns NULL, and
+ * starts to pull the piece if its buffer is free. */
+static const struct ufs_pull *get_piece(struct http_feed *f, uint64_t index)
 {
 	struct http_feed_piece *p = &f->pieces[index % ARRAY_SIZE(f->pieces)];
 	const uint64_t offset = index * PIECE_BYTES, size = f->w->stat.size;
@@ -58,12 +62,12 @@ static const struct ufs_pull *want(struct http_feed *f, uint64_t index)
 size_t http_feed_fill(struct http_feed *f, uint64_t offset, void *buf,
 		      size_t len)
 {
-	const struct ufs_pull *piece = want(f, offset / PIECE_BYTES);
+	const struct ufs_pull *piece = get_piece(f, offset / PIECE_BYTES);
 	const size_t at = offset % PIECE_BYTES;
 	size_t i;
 
 	for (i = 1; i < ARRAY_SIZE(f->pieces); i++)
-		want(f, offset / PIECE_BYTES + i);
+		get_piece(f, offset / PIECE_BYTES + i);
 	if (!piece)
 		return 0;
 	if (len > piece->len - at)

@@ -1,8 +1,9 @@
 /*
- * A whole file as the body of one request, pulled a little ahead of what is
- * sent.  An attempt that begins again pulls it again.
+ * Streams a whole file as the body of one HTTP request.
  *
- * All on the storage's loop.
+ * The data is requested from the caller of the write (a "pull", ufs_write.h)
+ * slightly ahead of the upload.  A retry pulls it again.  Everything runs on
+ * the storage's loop.
  */
 #pragma once
 
@@ -20,22 +21,22 @@ struct http_feed_piece {
 };
 
 struct http_feed {
-	/* the caller's */
+	/* set by the caller */
 	struct ufs_write *w;
 	struct loop *loop;
-	/* A pull has ended: who waits for bytes can go on, unless `code` is
-	 * set. The feed may be closed inside if it is idle. */
+	/* Called when a pull has completed.  A paused upload can resume, unless
+	 * `code` is set.  The callback may close the feed if it is idle. */
 	void (*changed)(struct http_feed *f);
 
-	int code; /* of the first pull that failed */
+	int code; /* error of the first failed pull */
 
 	/* private */
 	struct http_feed_piece pieces[3];
 };
 
-/* As the fill() of struct http_upload. */
+/* Implements fill() of struct http_upload. */
 size_t http_feed_fill(struct http_feed *f, uint64_t offset, void *buf,
 		      size_t len);
-/* Whether no pull is open. */
+/* Returns whether no pull is pending. */
 bool http_feed_is_idle(const struct http_feed *f);
 void http_feed_close(struct http_feed *f);

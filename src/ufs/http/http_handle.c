@@ -1,3 +1,7 @@
+/*
+ * Configures a libcurl easy handle for a request, and implements curl's
+ * transfer callbacks.
+ */
 #include "ufs/http/http_handle.h"
 
 #include <errno.h>
@@ -7,10 +11,11 @@
 #include "base/mem.h"
 
 enum {
-	MAX_IDLE_S = 20, /* the server may close it later (S3: some 20 s) */
+	/* Servers close idle connections (S3 after about 20 s). */
+	MAX_IDLE_S = 20,
 	RECEIVE_BUFFER = 128 << 10,
 	SEND_BUFFER = 256 << 10,
-	MAX_LINE = 64 << 10, /* of the head of an answer */
+	MAX_LINE = 64 << 10, /* of a response header */
 	HAPPY_EYEBALLS_MS = 25,
 };
 
@@ -67,7 +72,7 @@ static size_t on_body(char *data, size_t size, size_t n, void *owner)
 	return r->cancelled ? 0 : size * n;
 }
 
-/* It comes again if curl finds that a kept connection has been closed. */
+/* Called again if curl finds that a reused connection was closed. */
 static int on_connected(void *owner, char *to ATTR_UNUSED,
 			char *from ATTR_UNUSED, int to_port ATTR_UNUSED,
 			int from_port ATTR_UNUSED)
@@ -129,10 +134,10 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	h->loop = loop;
 	set_ptr(e, CURLOPT_ERRORBUFFER, h->error);
 	set_long(e, CURLOPT_NOSIGNAL, 1);
-	/* Who gives up a name that is being resolved does not wait for it. */
+	/* Do not wait for a pending name lookup when a request is aborted. */
 	set_long(e, CURLOPT_QUICK_EXIT, 1);
 	set_ptr(e, CURLOPT_PROTOCOLS_STR, "http,https");
-	set_ptr(e, CURLOPT_PROXY, ""); /* those of the environment neither */
+	set_ptr(e, CURLOPT_PROXY, ""); /* ignore proxy variables too */
 	set_long(e, CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1);
 	set_long(e, CURLOPT_PATH_AS_IS, 1);
 	set_long(e, CURLOPT_BUFFERSIZE, RECEIVE_BUFFER);
@@ -146,7 +151,8 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_ptr(e, CURLOPT_USERAGENT, PACKAGE_NAME "/" PACKAGE_VERSION);
 	if (ca_file) {
 		set_ptr(e, CURLOPT_CAINFO, ca_file);
-		set_ptr(e, CURLOPT_CAPATH, NULL); /* else the system's too */
+		/* Do not trust the system's CAs as well. */
+		set_ptr(e, CURLOPT_CAPATH, NULL);
 	}
 	http_sockets_serve(s, e);
 	if (curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header) ||
@@ -246,14 +252,14 @@ int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry)
 	case CURLE_SEND_ERROR:
 	case CURLE_PARTIAL_FILE:
 	case CURLE_SSL_CONNECT_ERROR:
-	/* what came is no answer: the rest of another, it may be */
+	/* Not a valid response; it may be the remainder of an earlier one. */
 	case CURLE_WEIRD_SERVER_REPLY:
 	case CURLE_UNSUPPORTED_PROTOCOL:
 		return -ECONNRESET;
-	case CURLE_ABORTED_BY_CALLBACK: /* It may not publish. */
+	case CURLE_ABORTED_BY_CALLBACK: /* may_publish() returned false */
 		*retry = false;
 		return -ECANCELED;
-	default: /* verification, a bad URL, what on_body() refused */
+	default: /* TLS verification, a bad URL, or on_body() returned false */
 		*retry = false;
 		return -EPROTO;
 	}

@@ -1,7 +1,9 @@
 /*
- * curl's easy handles: one serves one request at a time and is kept for the
- * next, since making one costs more than a request.  What a request is to curl,
- * and what curl's answer is to us.
+ * Wraps a libcurl easy handle: translates an http_req into curl options, and
+ * curl's results into error codes.
+ *
+ * A handle serves one request at a time.  It is reused, because creating one
+ * costs more than a request.
  */
 #pragma once
 
@@ -13,16 +15,16 @@
 #include "ufs/http/http_sockets.h"
 
 struct http_handle {
-	struct list link; /* the owner's */
+	struct list link; /* for the owner's use */
 	CURL *easy;
-	char error[CURL_ERROR_SIZE]; /* curl's sentence, or "" */
+	char error[CURL_ERROR_SIZE]; /* curl's error message, or "" */
 
 	/* private */
 	struct loop *loop;
-	struct http_req *req; /* that it serves */
+	struct http_req *req; /* the current request */
 	struct curl_slist *fields;
-	struct text line; /* of the head of the answer, as it is taken apart */
-	bool custom;      /* curl was told the last request's method by name */
+	struct text line; /* the response header being parsed */
+	bool custom;      /* the last request set CURLOPT_CUSTOMREQUEST */
 };
 
 /* `ca_file` as in http_config. */
@@ -30,24 +32,28 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 				    const char *ca_file);
 void http_handle_free(struct http_handle *h);
 
-/* Makes it ready for `r`, whose `answer` and callbacks it will serve. */
+/* Prepares the handle for `r`.  It will fill r->answer and call r's
+ * callbacks. */
 void http_handle_set(struct http_handle *h, struct http_req *r,
 		     unsigned connect_timeout_ms);
-/* After its request. */
+/* Releases per-request state after the request has ended. */
 void http_handle_clear(struct http_handle *h);
 
-/* The request that it serves. */
+/* Returns the request that `easy` is serving. */
 struct http_req *http_handle_req(CURL *easy);
 
-/* What curl's `code` is to us, a code of http_req's done(); whether it may
- * pass. */
+/* Translates curl's `code` into an error code for http_req's done().  Sets
+ * *retry if the error is transient. */
 int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry);
 
-/* Where its answer redirects to, or NULL; valid until its next request. */
+/* Returns the redirect target of the response, or NULL.  It is valid until the
+ * handle's next request. */
 const char *http_handle_location(const struct http_handle *h);
 
-/* Whether curl has come to this point of the request: CURLINFO_..._TIME_T. */
+/* Returns whether the transfer has reached the phase `point`, which is a
+ * CURLINFO_..._TIME_T constant. */
 bool http_handle_has_passed(const struct http_handle *h, CURLINFO point);
 
-/* Microseconds from the end of the request to the first byte of the answer. */
+/* Returns the microseconds from sending the request to the first byte of the
+ * response. */
 uint32_t http_handle_wait_us(const struct http_handle *h);

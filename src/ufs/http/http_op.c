@@ -1,3 +1,7 @@
+/*
+ * The common part of stat, list and read for HTTP-based storages, and the mount
+ * options that those storages share.
+ */
 #include "ufs/http/http_op.h"
 
 #include <errno.h>
@@ -17,9 +21,9 @@ enum {
 	CONNECT_TIMEOUT_MS = 5000,
 	TIMEOUT_S = 20,
 	MAX_TIMEOUT_S = 600,
-	ATTEMPTS = 10, /* some 15 s of waiting in all */
+	ATTEMPTS = 10, /* about 15 s of backoff in total */
 	MAX_ATTEMPTS = 100,
-	MAX_REQUESTS = 512, /* at once */
+	MAX_REQUESTS = 512, /* in flight */
 };
 
 /* ---- the storage ---- */
@@ -120,10 +124,10 @@ static bool on_bytes(struct http_call *c, const void *data, size_t len)
 	if (op->stat_code)
 		return false;
 	memcpy((char *)req->buf + at, data, len);
-	/* After a break the first bytes may come again. */
-	if (req->progress && !op->hold_bytes && at + len > op->told) {
-		op->told = at + len;
-		req->progress(req, op->told);
+	/* After an interruption the first bytes may arrive again. */
+	if (req->progress && !op->hold_bytes && at + len > op->reported) {
+		op->reported = at + len;
+		req->progress(req, op->reported);
 	}
 	return true;
 }
@@ -167,7 +171,7 @@ static bool on_document(struct http_call *c, const void *data, size_t len)
 	if (!c->received)
 		text_clear(document);
 	if (document->len + len > HTTP_DOCUMENT_MAX) {
-		err_set(&c->err, -EIO, "its answer is longer than %u MiB",
+		err_set(&c->err, -EIO, "the response is longer than %u MiB",
 			HTTP_DOCUMENT_MAX >> 20);
 		return false;
 	}
@@ -175,16 +179,16 @@ static bool on_document(struct http_call *c, const void *data, size_t len)
 	return true;
 }
 
-static void on_asked(struct http_call *c, int rv)
+static void on_fetched(struct http_call *c, int rv)
 {
 	struct http_op *op = http_op_of(c);
 
-	if (!c->received) /* What is there is of an attempt that broke off. */
+	if (!c->received) /* Drop data left by an interrupted attempt. */
 		text_clear(&op->document);
 	op->then(op, rv);
 }
 
-static void http_op_ask(struct http_op *op, bool head, http_op_fn then)
+static void http_op_fetch(struct http_op *op, bool head, http_op_fn then)
 {
 	struct http_call *c = &op->call;
 
@@ -197,18 +201,18 @@ static void http_op_ask(struct http_op *op, bool head, http_op_fn then)
 	c->version = NULL;
 	c->from = 0;
 	c->on_data = on_document;
-	c->done = on_asked;
+	c->done = on_fetched;
 	http_call_start(c);
 }
 
 void http_op_document(struct http_op *op, http_op_fn then)
 {
-	http_op_ask(op, false, then);
+	http_op_fetch(op, false, then);
 }
 
 void http_op_head(struct http_op *op, http_op_fn then)
 {
-	http_op_ask(op, true, then);
+	http_op_fetch(op, true, then);
 }
 
 void http_op_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
@@ -222,7 +226,7 @@ void http_op_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
 	http_call_cancel(&op->call);
 }
 
-/* ---- the answer ---- */
+/* ---- results ---- */
 
 static bool is_file_name(const char *name, size_t len)
 {
@@ -241,14 +245,14 @@ void http_op_add_entry(struct http_op *op, const char *name, size_t len,
 		text_encode(&shown, op->req->path, strlen(op->req->path), true);
 		text_add(&shown, "/");
 		text_encode(&shown, name, len, false);
-		log_warn("name skipped", "storage=%s path=%s",
-			 op->call.storage->uri, shown.at);
+		log_warn("skipping entry with an invalid file name",
+			 "storage=%s path=%s", op->call.storage->uri, shown.at);
 		text_close(&shown);
 		return;
 	}
-	if (op->n_entries == op->room) {
-		op->room = op->room ? 2 * op->room : 64;
-		op->entries = mem_resize(op->entries, op->room, sizeof(*e));
+	if (op->n_entries == op->capacity) {
+		op->capacity = op->capacity ? 2 * op->capacity : 64;
+		op->entries = mem_resize(op->entries, op->capacity, sizeof(*e));
 	}
 	e = &op->entries[op->n_entries++];
 	*e = (struct ufs_entry){ mem_strn(name, len), *st };
@@ -293,7 +297,7 @@ void http_op_answer(struct http_op *op, ssize_t rv)
 	} else if (op->n_entries) {
 		req->entries = op->entries;
 		req->n_entries = op->n_entries;
-	} else if (req->progress && (size_t)rv > op->told) {
+	} else if (req->progress && (size_t)rv > op->reported) {
 		req->progress(req, (size_t)rv);
 	}
 	req->done(req, rv);

@@ -1,51 +1,56 @@
 /*
- * One request of ufs.h, served by one HTTP call after the other.
+ * Serves one stat, list or read request (ufs.h) with a sequence of HTTP calls.
  *
- * A driver puts a `struct http_op` into a struct of its own for each request.
- * It calls http_op_init(), starts a call by http_op_read(), http_op_document()
- * or http_op_head(), goes on in `then`, and ends with http_op_answer().  URLs,
- * signatures and refusals are its http_call_ops' (http_call.h).
+ * A driver embeds a `struct http_op` in its own per-request struct.  It calls
+ * http_op_init(), starts a call with http_op_read(), http_op_document() or
+ * http_op_head(), continues in the `then` callback, and finishes with
+ * http_op_answer().  Its http_call_ops (http_call.h) provide URLs, signatures
+ * and error handling.
  *
- * All on the storage's loop.
+ * Everything runs on the storage's loop.
  */
 #pragma once
 
 #include "ufs/http/http_call.h"
 #include "ufs/ufs_option.h"
 
-/* Every storage over HTTP has these options. */
+/* The mount options that every HTTP-based storage has. */
 #define HTTP_OPTION_NAMES(prefix)                                      \
 	prefix ".timeout", prefix ".attempts", prefix ".min-requests", \
 		prefix ".max-requests", prefix ".ca-file"
 
-/* Reads those that are numbers; -EINVAL.  Loop, name and ca_file stay unset. */
+/* Parses the numeric options into `c` and `attempts`.  Returns 0 or -EINVAL.
+ * Leaves loop, name and ca_file unset. */
 int http_config_read(struct http_config *c, unsigned *attempts,
 		     const struct ufs_options *o, const char *prefix,
 		     struct err *err) MUST_CHECK;
 
-/* http_storage_open() by those options; -EINVAL.  `prefix` ("gs") is also the
- * module that logs.  `uri` is the mount's without any secret, for errors and
- * logs.  Both stay the caller's. */
+/* Calls http_storage_open() with those options.  Returns 0 or -EINVAL.
+ * `prefix` (such as "gs") is also the log module.  `uri` is the mount's URI
+ * without secrets, for errors and logs.  Neither string is copied. */
 int http_storage_open_with(struct http_storage *s, struct loop *loop,
 			   const struct ufs_options *o, const char *prefix,
 			   const char *uri, struct err *err) MUST_CHECK;
 
 struct http_op;
 
-/* A call has ended: with 0, or with a code and its sentence in `call.err`. */
+/* Called when a call has ended, with 0 or an error described in `call.err`. */
 typedef void (*http_op_fn)(struct http_op *op, int rv);
 
 struct http_op_ops {
 	struct http_call_ops call;
-	/* Frees the driver's struct.  The storage may be closed by then. */
+	/* Frees the driver's struct.  The storage may already be closed. */
 	void (*free)(struct http_op *op);
-	/* NULL: the version is the ETag, which http_call.h sends and compares.
-	 * Or: fills req->stat from the head of a read's answer, before its
-	 * first byte is taken; 0, or a code (ERR_CHANGED) with `call.err`.
-	 * A read that breaks off then begins again, unless `call.check`
-	 * compares the versions. */
+	/*
+	 * Optional; by default the version is the ETag, which http_call.h sends
+	 * and compares.  Fills req->stat from the response headers of a read,
+	 * before any data is accepted.  Returns 0, or a code such as
+	 * ERR_CHANGED with `call.err` set.  With this callback, an interrupted
+	 * read starts over unless `call.check` compares the versions.
+	 */
 	int (*read_stat)(struct http_op *op);
-	/* NULL, or: gives up what make() waits for, before a cancel. */
+	/* Optional.  Cancels whatever make() is waiting for, before the call is
+	 * cancelled. */
 	void (*cancel_wait)(struct http_op *op);
 };
 
@@ -53,18 +58,18 @@ struct http_op {
 	struct http_call call;
 	struct ufs_req *req;
 	struct text url;      /* for make() to use */
-	struct text document; /* what http_op_document() has brought */
-	/* The driver sets this where bytes are not final as they come, since it
-	 * checks them afterwards.  They are then told with the answer. */
+	struct text document; /* the body fetched by http_op_document() */
+	/* The driver sets this if it verifies the data after the transfer.
+	 * Progress is then reported only when the read completes. */
 	bool hold_bytes;
 
 	/* private */
 	const struct http_op_ops *ops;
 	http_op_fn then;
-	int stat_code; /* why read_stat() has ended the call */
-	size_t told;   /* bytes of which progress() has heard */
+	int stat_code;   /* the error from read_stat(), if any */
+	size_t reported; /* bytes reported to progress() */
 	struct ufs_entry *entries;
-	size_t n_entries, room;
+	size_t n_entries, capacity;
 };
 
 static inline struct http_op *http_op_of(struct http_call *c)
@@ -72,35 +77,37 @@ static inline struct http_op *http_op_of(struct http_call *c)
 	return container_of(c, struct http_op, call);
 }
 
-/* Also clears the answer that `req` has of an earlier use. */
+/* Also clears the results of any earlier use of `req`. */
 void http_op_init(struct http_op *op, struct http_storage *s,
 		  const struct http_op_ops *ops, struct ufs_req *req,
 		  ufs_done_fn done);
 
-/* Gets the request's range into its buffer, and fills req->stat.  With `then`
- * NULL the request is answered. */
+/* Reads the request's range into its buffer and fills req->stat.  If `then` is
+ * NULL, completes the request afterwards. */
 void http_op_read(struct http_op *op, http_op_fn then);
-/* How many bytes that has brought; valid until the next call starts. */
+/* Returns the number of bytes read.  Valid until the next call starts. */
 size_t http_op_read_length(const struct http_op *op);
 
-/* Gets a body of up to HTTP_DOCUMENT_MAX into `document`, ending in a NUL. */
+/* Fetches a body of up to HTTP_DOCUMENT_MAX bytes into `document`, and
+ * NUL-terminates it. */
 #define HTTP_DOCUMENT_MAX (256u << 20)
 void http_op_document(struct http_op *op, http_op_fn then);
 void http_op_head(struct http_op *op, http_op_fn then);
 
-/* Adds copies of a name and its attributes to the page that answers a listing.
- * A name that no file can have is left out, logged and counted. */
+/* Adds a copy of a name and its attributes to the listing page.  An invalid
+ * file name is skipped, logged and counted. */
 void http_op_add_entry(struct http_op *op, const char *name, size_t len,
 		       const struct ufs_stat *st);
-/* Says where the next page begins; NULL or "": this is the last. */
+/* Sets the continuation token.  NULL or "" marks the last page. */
 void http_op_set_token(struct http_op *op, const char *token);
 
-/* Calls the request's callback, and frees the op.  An error gets the sentence
- * of `call.err`, behind the URI of the file. */
+/* Calls the request's callback and frees the op.  An error message consists of
+ * the file's URI and the message in `call.err`. */
 void http_op_answer(struct http_op *op, ssize_t rv);
 
-/* For an op whose call was used for something else than its request. */
+/* Frees an op without completing its request, for an op whose call served
+ * another purpose. */
 void http_op_free(struct http_op *op);
 
-/* The `cancel` of ufs_ops. */
+/* Implements `cancel` of ufs_ops. */
 void http_op_cancel(struct ufs *u, struct ufs_req *req);

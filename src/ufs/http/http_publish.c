@@ -1,3 +1,7 @@
+/*
+ * Makes a conditional write visible in an HTTP-based storage, and distinguishes
+ * a conflict from an earlier attempt of the same write.
+ */
 #include "ufs/http/http_publish.h"
 
 #include <errno.h>
@@ -52,7 +56,8 @@ void http_publish_sent(struct http_write *x, int code, bool refused)
 	x->publish.inspect(x);
 }
 
-/* Tools such as s3fs keep the metadata of an object that they append to. */
+/* The size is compared too, because tools such as s3fs keep the metadata of an
+ * object that they append to. */
 static bool is_own_attempt(const struct ufs_write *w, const struct ufs_stat *st,
 			   const char *tag)
 {

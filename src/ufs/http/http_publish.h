@@ -1,13 +1,14 @@
 /*
- * Sends the request that publishes an object, under the write's condition
- * (struct ufs_condition).
+ * Sends the request that publishes an object (makes it visible), subject to the
+ * write's precondition (struct ufs_condition).
  *
- * A conditional write stores its tag in the object's metadata.  When the server
- * refuses the request, the target is inspected: if it has our tag, an earlier
- * attempt has made it and the write succeeds.  A server that may ignore the
- * condition gets the same inspection just before each attempt.
+ * A conditional write stores its unique tag in the object's metadata.  If the
+ * server rejects the request, the target is inspected: if it has our tag, an
+ * earlier attempt created it and the write succeeds.  If the server might
+ * ignore the precondition, the target is also inspected just before each
+ * attempt.
  *
- * A write without a condition is sent once, and nothing is inspected.
+ * An unconditional write is sent once, without any inspection.
  */
 #pragma once
 
@@ -24,7 +25,8 @@ struct http_publish {
 	void (*send)(struct http_write *x);
 	/* Fetches the target's attributes for http_publish_seen(). */
 	void (*inspect)(struct http_write *x);
-	/* NULL: `part` is ended if there is one, else the write. */
+	/* Optional.  By default `part` is completed if it is set, and otherwise
+	 * the write. */
 	void (*ended)(struct http_write *x, int code);
 	struct ufs_part *part;
 	bool enforced; /* The server is known to honour the condition. */
@@ -33,24 +35,28 @@ struct http_publish {
 	unsigned attempt;
 
 	/* private */
-	struct err refusal; /* of the last attempt */
+	struct err refusal; /* error of the last attempt */
 };
 
 enum { HTTP_PUBLISH_ATTEMPTS = 3 };
 
 void http_publish_start(struct http_write *x);
-/* Whether the write has a condition that the server may ignore. */
+/* Returns whether the write has a condition that the server may ignore. */
 bool http_publish_is_checked_before(const struct http_write *x);
-/* On success the driver has set w->version.  `refused`: the failure may be due
- * to the condition.  If the condition turns out to hold, the request is sent
- * again, and after the last attempt the write fails with `code`. */
+/*
+ * Reports the result of send().  On success the driver must have set
+ * w->version.  `refused` means that the condition may have caused the failure.
+ * If the condition turns out to hold, the request is resent; after the last
+ * attempt the write fails with `code`.
+ */
 void http_publish_sent(struct http_write *x, int code, bool refused);
-/* `code` is -ENOENT if there is no target.  `tag` is from its metadata, and may
- * be NULL.  Only size and version of `st` are used. */
+/* Reports the result of inspect().  `code` is -ENOENT if there is no target.
+ * `tag` comes from the target's metadata and may be NULL.  Only the size and
+ * version of `st` are used. */
 void http_publish_seen(struct http_write *x, int code,
 		       const struct ufs_stat *st, const char *tag);
 
-/* The `recognize` of ufs_write_ops; it ends the write. */
+/* Implements `recognize` of ufs_write_ops, and completes the write. */
 void http_publish_recognize(struct http_write *x,
 			    void (*inspect)(struct http_write *x));
 

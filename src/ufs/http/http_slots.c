@@ -1,3 +1,7 @@
+/*
+ * Counts the HTTP requests in flight to a storage, and enforces the adaptive
+ * concurrency limit.
+ */
 #include "ufs/http/http_slots.h"
 
 #include <assert.h>
@@ -12,7 +16,7 @@
 
 enum {
 	START_IN_FLIGHT = 64,
-	TELL_EVERY_MS = 10000,
+	LOG_EVERY_MS = 10000,
 };
 
 static bool adapts(const struct limit *l)
@@ -52,16 +56,16 @@ bool http_slots_take(struct http_slots *s, bool by_name)
 	return true;
 }
 
-static void tell_lowered(struct http_slots *s, uint64_t now_ms,
-			 enum limit_change why)
+static void report_lowered(struct http_slots *s, uint64_t now_ms,
+			   enum limit_change why)
 {
 	metric_add(why == LIMIT_SLOW ? METRIC_ufs_lowered_slow
 				     : METRIC_ufs_lowered_refused,
 		   1);
-	if (s->told_ms && now_ms - s->told_ms < TELL_EVERY_MS)
+	if (s->logged_ms && now_ms - s->logged_ms < LOG_EVERY_MS)
 		return;
-	s->told_ms = now_ms;
-	log_info("storage is sent fewer requests at once",
+	s->logged_ms = now_ms;
+	log_info("reducing concurrent requests to the storage",
 		 "storage=%s reason=%s limit=%u", s->name,
 		 why == LIMIT_SLOW ? "slow" : "refused", s->limit.now);
 }
@@ -74,7 +78,7 @@ void http_slots_release(struct http_slots *s, uint64_t now_ms,
 
 	s->taken--;
 	s->answered |= o->answered;
-	if (!adapts(&s->limit) || o->what == HTTP_SAYS_NOTHING)
+	if (!adapts(&s->limit) || o->what == HTTP_INCONCLUSIVE)
 		return;
 	if (o->what == HTTP_REFUSED)
 		change = limit_refused(&s->limit, now_ms, o->sent_ms);
@@ -87,5 +91,5 @@ void http_slots_release(struct http_slots *s, uint64_t now_ms,
 		return;
 	metric_add(METRIC_ufs_limit, (uint64_t)s->limit.now - before);
 	if (change != LIMIT_MORE)
-		tell_lowered(s, now_ms, change);
+		report_lowered(s, now_ms, change);
 }

@@ -1,3 +1,6 @@
+/*
+ * Connects libcurl's multi-socket interface to the event loop.
+ */
 #include "ufs/http/http_sockets.h"
 
 #include <stdlib.h>
@@ -9,19 +12,21 @@
 #include "runtime/watch.h"
 
 /*
- * A socket of curl's and its watch.  Curl wants it watched for each request
- * anew; we go on watching in between, so that a request on a connection that is
- * kept needs no epoll_ctl(2).  Only those of which curl will tell us that it
- * closes them: what open_socket() made and what was connected (7.88 closes what
- * is still connecting by itself, and its resolver's sockets).
+ * A curl socket and its watch.
+ *
+ * Curl asks to watch a socket again for each request.  We keep watching between
+ * requests, so that a request on a reused connection needs no epoll_ctl(2).
+ * This is safe only if curl will report closing the socket, which it does for
+ * connected sockets created by open_socket().  Curl 7.88 closes sockets that
+ * are still connecting, and its resolver's sockets, without notice.
  */
 struct http_socket {
 	struct http_sockets *all;
-	struct watch *watch; /* NULL: none */
+	struct watch *watch; /* NULL if not watched */
 	bool made;           /* by open_socket() */
 	bool connected;
-	bool wanted;  /* by curl */
-	bool sending; /* It wants to both write and read. */
+	bool wanted;  /* curl is interested in events */
+	bool sending; /* curl waits to both write and read */
 };
 
 void http_must(CURLMcode code)
@@ -52,7 +57,7 @@ static struct http_socket *add_socket(struct http_sockets *all,
 {
 	struct http_socket *s = mem_alloc(sizeof(*s));
 
-	drop_socket(all, fd); /* of another that had the number */
+	drop_socket(all, fd); /* a stale entry for a reused descriptor number */
 	s->all = all;
 	map_put(&all->by_fd, (uint64_t)fd, s);
 	return s;
@@ -87,7 +92,8 @@ static void on_ready(void *owner, int fd, unsigned events)
 	struct http_socket *s = owner;
 	int what = 0;
 
-	if (!s->wanted) { /* the server hung up; curl will see it in time */
+	/* The server closed an idle connection; curl will notice later. */
+	if (!s->wanted) {
 		watch_set(s->watch, 0);
 		return;
 	}
@@ -97,8 +103,8 @@ static void on_ready(void *owner, int fd, unsigned events)
 		what |= CURL_CSELECT_OUT;
 	if (events & WATCH_ERROR)
 		what |= CURL_CSELECT_ERR;
-	/* A server may refuse a body before its end, and reset the connection.
-	 * What it has said is to be read before curl finds that out. */
+	/* A server may reject a request before the end of its body, and reset
+	 * the connection.  Make curl read the response before a write fails. */
 	if (s->sending && has_unread(fd)) {
 		what = CURL_CSELECT_IN;
 		watch_set(s->watch, WATCH_READ | WATCH_WRITE);
@@ -114,7 +120,7 @@ static void on_timer(struct timer *t)
 	all->wake(all, CURL_SOCKET_TIMEOUT, 0);
 }
 
-/* curl wants to be woken after `ms`. */
+/* CURLMOPT_TIMERFUNCTION: wake curl after `ms`. */
 static int set_timer(CURLM *multi ATTR_UNUSED, long ms, void *owner)
 {
 	struct http_sockets *all = owner;
@@ -126,7 +132,7 @@ static int set_timer(CURLM *multi ATTR_UNUSED, long ms, void *owner)
 	return 0;
 }
 
-/* curl wants a socket watched. */
+/* CURLMOPT_SOCKETFUNCTION: start, change or stop watching a socket. */
 static int set_socket(CURL *easy ATTR_UNUSED, curl_socket_t fd, int what,
 		      void *owner, void *unused ATTR_UNUSED)
 {

@@ -1,6 +1,6 @@
 /*
- * curl_multi on a loop: its sockets are watched and its timer runs there.  Who
- * owns it is told when curl has something to do, and lets it.
+ * Runs a libcurl multi handle on an event loop, which watches its sockets and
+ * runs its timer.  The owner gets a callback whenever curl has work to do.
  */
 #pragma once
 
@@ -19,19 +19,20 @@ struct http_sockets {
 	void (*wake)(struct http_sockets *s, int fd, int what);
 };
 
-/* `wake` calls http_sockets_act() with what it is given.  As many connections
- * as `max_connections` are kept for the next requests. */
+/* `wake` must pass its arguments to http_sockets_act().  Up to
+ * `max_connections` connections are kept for reuse. */
 void http_sockets_init(struct http_sockets *s, struct loop *loop,
 		       unsigned max_connections,
 		       void (*wake)(struct http_sockets *s, int fd, int what));
-/* No request may be in flight, and no handle left. */
+/* No request may be in flight, and all easy handles must have been freed. */
 void http_sockets_close(struct http_sockets *s);
 
-/* curl_multi's calls that fail for want of memory or by our own mistake. */
+/* Aborts unless `code` is CURLM_OK.  For curl_multi calls that can fail only
+ * from lack of memory or a bug. */
 void http_must(CURLMcode code);
 
-/* Its connections are these. */
+/* Makes `easy` open and close its sockets through `s`. */
 void http_sockets_serve(struct http_sockets *s, CURL *easy);
 
-/* Curl goes on, and may call whatever its requests have for that. */
+/* Lets curl handle an event.  It may invoke the callbacks of any request. */
 void http_sockets_act(struct http_sockets *s, int fd, int what);

@@ -1,3 +1,7 @@
+/*
+ * The common part of write operations on HTTP-based storages: it runs their
+ * steps (HTTP calls), and handles checksums, cancellation and errors.
+ */
 #include "ufs/http/http_write.h"
 
 #include <assert.h>
@@ -15,7 +19,8 @@
 #include "ufs/ufs_temporary.h"
 
 enum {
-	DIGEST_ON_LOOP = 32 << 10, /* bytes; more go to the pool */
+	/* Bytes; larger bodies are hashed in the pool. */
+	DIGEST_ON_LOOP = 32 << 10,
 	MAX_ANSWER = 16 << 20,
 };
 
@@ -126,14 +131,14 @@ void http_write_each_path(struct http_write *x,
 	ufs_parts_start(&x->parts);
 }
 
-static void on_passed_over(struct task *t)
+static void on_part_skipped(struct task *t)
 {
 	ufs_part_done(container_of(t, struct ufs_part, task), 0);
 }
 
 void http_write_skip_part(struct ufs_part *part)
 {
-	loop_post(part->parts->loop, &part->task, on_passed_over);
+	loop_post(part->parts->loop, &part->task, on_part_skipped);
 }
 
 int http_check_key(const char *key, size_t max_bytes, struct err *err)
@@ -145,13 +150,13 @@ int http_check_key(const char *key, size_t max_bytes, struct err *err)
 		n = utf8_length(key + at, len - at);
 		if (!n)
 			return err_set(err, -EILSEQ,
-				       "the storage takes only names that are "
-				       "UTF-8; rename it");
+				       "the storage accepts only UTF-8 names; "
+				       "rename the file");
 	}
 	if (len > max_bytes)
 		return err_set(err, -ENAMETOOLONG,
-			       "the storage takes paths of %zu bytes at most, "
-			       "and this has %zu; rename it",
+			       "the storage limits paths to %zu bytes, and "
+			       "this one has %zu; rename the file",
 			       max_bytes, len);
 	return 0;
 }
@@ -273,7 +278,7 @@ void http_step_start(struct http_step *s, http_step_fn then)
 	bool digests;
 
 	s->then = then;
-	/* As one of the step's fields it is signed, which Ceph demands. */
+	/* Adding it to the step gets it signed, which Ceph requires. */
 	if (has_body(s) && !http_step_field(s, "Content-Type"))
 		http_step_add(s, "Content-Type", "application/octet-stream");
 	if (s->body.len) {
@@ -302,7 +307,8 @@ void http_step_make(struct http_step *s, struct http_call *c)
 
 	c->req.method = s->method;
 	c->req.upload = &s->upload;
-	/* It is repeated only after another check, by http_publish_sent(). */
+	/* Only http_publish_sent() may retry it, after checking the condition
+	 * again. */
 	if (s->upload.may_publish == step_may_publish &&
 	    http_publish_is_checked_before(s->write))
 		c->max_attempts = 1;
@@ -312,7 +318,8 @@ void http_step_make(struct http_step *s, struct http_call *c)
 	if (!has_body(s))
 		return;
 	c->req.body = "";
-	/* Else curl waits a round trip, or a second, before a long body. */
+	/* Disable "Expect: 100-continue", with which curl waits for a round
+	 * trip, or for one second, before it sends a long body. */
 	http_call_add(c, "Expect", "");
 }
 
@@ -320,7 +327,7 @@ bool http_step_take(struct http_step *s, struct http_call *c, const void *data,
 		    size_t len)
 {
 	if (s->answer.len + len > MAX_ANSWER) {
-		err_set(&c->err, -EIO, "its answer is longer than %u MiB",
+		err_set(&c->err, -EIO, "the response is longer than %u MiB",
 			MAX_ANSWER >> 20);
 		return false;
 	}

@@ -1,12 +1,14 @@
 /*
- * One operation of ufs_write.h on a storage over HTTP, served in steps: each is
- * one call (http_call.h), and several may be under way.
+ * Runs one write operation (ufs_write.h) on an HTTP-based storage as a series
+ * of steps.  A step is one HTTP call (http_call.h), and several may be in
+ * flight.
  *
- * A driver's structs begin with these two.  It makes a step, fills it, starts
- * it, and goes on in `then`; the last one ends the write.  What is sent where,
- * and how it is signed, is in its http_write_ops.
+ * The driver's own structs begin with struct http_write and struct http_step.
+ * The driver creates a step, fills it in, starts it, and continues in the
+ * `then` callback.  The last callback completes the write.  Its http_write_ops
+ * address and sign the requests.
  *
- * All on the storage's loop, but for digest().
+ * Everything except digest() runs on the storage's loop.
  */
 #pragma once
 
@@ -22,20 +24,22 @@ enum {
 struct http_step;
 struct http_write;
 
-/* `code` has its sentence in w->err, unless an earlier failure has.  The step
- * is freed afterwards. */
+/* Called when a step has ended.  w->err describes `code`, unless it already
+ * holds an earlier error.  The step is freed afterwards. */
 typedef void (*http_step_fn)(struct http_step *s, int code);
 
 struct http_write_ops {
 	size_t write_size, step_size; /* of the driver's structs */
-	/* NULL, or adds checksums of a body to its step; on any thread. */
+	/* Optional.  Adds checksums of the body to the step.  May run on any
+	 * thread. */
 	void (*digest)(struct http_step *s);
-	/* Starts the call.  Its make() uses http_step_make(), its bytes go to
-	 * http_step_take(), and its end is http_step_end(). */
+	/* Starts the call.  The call must use http_step_make() in make(), pass
+	 * its data to http_step_take(), and finish with http_step_end(). */
 	void (*start)(struct http_step *s);
 	void (*cancel)(struct http_step *s);
-	/* These free what is in the driver's structs.  The storage may be
-	 * closed by then.  The first comes only for steps that were started. */
+	/* These free the contents of the driver's structs.  The storage may
+	 * already be closed.  close_step() is called only for steps that were
+	 * started. */
 	void (*close_step)(struct http_step *s);
 	void (*close)(struct http_write *x); /* may be NULL */
 };
@@ -43,11 +47,12 @@ struct http_write_ops {
 struct http_write {
 	struct ufs *ufs;
 	struct ufs_write *w;
-	/* The driver sets size, part_size, send and ended, and width and copy
-	 * if it likes, before ufs_parts_start(). */
+	/* Before ufs_parts_start(), the driver sets size, part_size, send and
+	 * ended, and optionally width and copy. */
 	struct ufs_parts parts;
 	struct http_publish publish;
-	/* From http_write_begin_cleanup() on: what the write is to end with. */
+	/* Set by http_write_begin_cleanup(); `result` is the write's final
+	 * code. */
 	bool cleaning_up;
 	int result;
 
@@ -66,16 +71,16 @@ struct http_field {
 struct http_step {
 	struct http_write *write;
 	const char *method;
-	const char
-		*path; /* below the mount's root; lives as long as the write */
+	/* Relative to the mount's root; must live as long as the write. */
+	const char *path;
 	struct text query;
 	struct http_field fields[HTTP_STEP_MAX_FIELDS];
 	size_t n_fields;
-	struct text body;      /* It is sent unless `upload` has another. */
-	struct ufs_part *part; /* NULL, or what the step is for */
+	struct text body;      /* if not empty, replaces the body in `upload` */
+	struct ufs_part *part; /* the part that the step sends, or NULL */
 	struct http_upload upload;
 
-	struct text answer; /* the body of a success */
+	struct text answer; /* the body of a successful response */
 
 	/* private */
 	http_step_fn then;
@@ -84,18 +89,20 @@ struct http_step {
 	bool started;
 };
 
-/* Returns the driver's struct, zeroed.  `uri` is the mount's, for errors. */
+/* Allocates the driver's write struct, zeroed.  `uri` is the mount's URI, for
+ * error messages. */
 void *http_write_new(const struct http_write_ops *ops, struct ufs *u,
 		     struct ufs_write *w, ufs_written_fn done, const char *uri);
-/* Calls the callback and frees the write; no step may be under way.  An error
- * gets the URI before the sentence in w->err. */
+/* Calls the write's callback and frees the write.  No step may be in flight.
+ * An error message in w->err is prefixed with the URI. */
 void http_write_end(struct http_write *x, int code);
-/* The same where the operation has only just been called. */
+/* Like http_write_end(), but deferred, for use before the function that started
+ * the operation has returned. */
 void http_write_end_soon(struct http_write *x, int code);
-/* The write will end with `result`, and its sentence.  The steps from now on
- * only remove what it has left: they are not cancelled. */
+/* Records that the write will end with `result` and the current error message.
+ * Later steps only remove its leftovers, and cannot be cancelled. */
 void http_write_begin_cleanup(struct http_write *x, int result);
-/* The `cancel` of ufs_write_ops. */
+/* Implements `cancel` of ufs_write_ops. */
 void http_write_cancel(struct ufs *u, struct ufs_write *w);
 
 static inline struct http_write *http_write_of(struct ufs_parts *parts)
@@ -103,43 +110,46 @@ static inline struct http_write *http_write_of(struct ufs_parts *parts)
 	return container_of(parts, struct http_write, parts);
 }
 
-/* Calls `send` for each of w->paths, some at a time: part->index says which.
- * Then it ends the write. */
+/* Calls `send` for each of w->paths, several in parallel, and then completes
+ * the write.  part->index is the index of the path. */
 void http_write_each_path(struct http_write *x,
 			  void (*send)(struct ufs_part *part));
-/* For such a `send`: there is nothing to do for this path. */
+/* For such a `send`: completes a path that needs no request. */
 void http_write_skip_part(struct ufs_part *part);
-/* Ends a part.  A failure cancels the others. */
+/* Completes a part.  An error cancels the other parts. */
 void http_write_end_part(struct ufs_part *part, int code);
-/* An `ended` of ufs_parts that ends the write. */
+/* An `ended` callback for ufs_parts that completes the write. */
 void http_write_on_parts_ended(struct ufs_parts *parts, int code);
 
-/* -EILSEQ unless `key` is UTF-8, -ENAMETOOLONG; with a sentence. */
+/* Returns -EILSEQ if `key` is not UTF-8, or -ENAMETOOLONG, with a message. */
 int http_check_key(const char *key, size_t max_bytes,
 		   struct err *err) MUST_CHECK;
 
-/* Returns the driver's struct, zeroed. */
+/* Allocates the driver's step struct, zeroed. */
 void *http_step_new(struct http_write *x, const char *method, const char *path);
-/* The same for a part, whose bytes are the body. */
+/* Like http_step_new(), with the data of `part` as the request body. */
 void *http_step_for(struct ufs_part *part, const char *method,
 		    const char *path);
 void http_step_add(struct http_step *s, const char *name, const char *fmt, ...)
 	ATTR_PRINTF(3, 4);
-/* Returns the value of a field that was added, or NULL. */
+/* Returns the value of a header that was added, or NULL. */
 const char *http_step_field(const struct http_step *s, const char *name);
-/* Adds Content-MD5; false: this machine forbids MD5.  On any thread. */
+/* Adds Content-MD5.  Returns false if MD5 is disabled on this host.  May run on
+ * any thread. */
 bool http_step_add_md5(struct http_step *s);
-/* It changes what others see: may_publish() is asked, and `unsure` told. */
+/* Marks a step that makes a change visible to others.  The write's
+ * may_publish() is checked first, and a lost response sets its `unsure`. */
 void http_step_publishes(struct http_step *s);
-/* The same for a step whose effect only has to be tidied up: `upload.unsure`
- * tells of it, and the write does not. */
+/* Marks a step whose effect would only need cleaning up.  A lost response sets
+ * `upload.unsure`, but not the write's `unsure`. */
 void http_step_needs_cleanup(struct http_step *s);
-/* `then` never comes before this returns. */
+/* `then` is never called before this returns. */
 void http_step_start(struct http_step *s, http_step_fn then);
-/* A `then` for a part, or the end of one.  A failure cancels the others. */
+/* Completes the step's part; usable as a `then` callback.  An error cancels the
+ * other parts. */
 void http_step_end_part(struct http_step *s, int code);
 
-/* For the driver's call. */
+/* Called by the driver's HTTP call: see `start` in struct http_write_ops. */
 void http_step_make(struct http_step *s, struct http_call *c);
 bool http_step_take(struct http_step *s, struct http_call *c, const void *data,
 		    size_t len);

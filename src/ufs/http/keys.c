@@ -1,3 +1,7 @@
+/*
+ * Converts pages of an object store's flat key listing into directory entries,
+ * and builds the continuation token.
+ */
 #include "ufs/http/keys.h"
 
 #include <errno.h>
@@ -18,8 +22,8 @@ enum { MAX_ITEMS = 100000, FIRST_ITEMS = 64 };
 
 /* Listings. */
 
-/* Makes room for one more behind `n` items: arrays are full at powers of two.
- */
+/* Grows an array of `n` items to hold one more.  The capacity is implicit: an
+ * array is full when `n` is a power of two. */
 static void *grow(void *array, size_t n, size_t size)
 {
 	if (n == 0)
@@ -86,8 +90,8 @@ void keys_listing_close(struct keys_listing *l)
 	*l = (struct keys_listing){ 0 };
 }
 
-/* Places: "PAGES EARLIER m|t LENGTH:TOKEN" and the names that are carried, each
- * behind the letter of its `enum taken`. */
+/* Cursors.  The text form is "PAGES EARLIER m|t LENGTH:TOKEN", followed by the
+ * carried names, each preceded by its `enum taken` letter. */
 
 void keys_cursor_read(struct keys_cursor *p, const char *text)
 {
@@ -116,8 +120,9 @@ static uint64_t hash(uint64_t h, const char *s)
 	return h;
 }
 
-/* A circle of any length is found in a few times its length: each page is
- * compared with that of the last power of two. */
+/* Detects a listing that loops, with Brent's algorithm: each page is compared
+ * with the last page whose number was a power of two.  A cycle is found within
+ * a few times its length. */
 int keys_cursor_next(struct text *next, const struct keys_cursor *p,
 		     const struct keys_listing *l, struct err *err)
 {
@@ -128,7 +133,7 @@ int keys_cursor_next(struct text *next, const struct keys_cursor *p,
 
 	if (p->pages && this == p->earlier)
 		return err_set(err, -EIO,
-			       "its listing has no end: the storage repeats a "
+			       "the listing never ends: the storage repeats a "
 			       "page and its continuation token");
 	text_clear(next);
 	text_addf(next, "%u %" PRIx64 " %c %zu:%s", pages, earlier,
@@ -138,7 +143,7 @@ int keys_cursor_next(struct text *next, const struct keys_cursor *p,
 
 /* Names. */
 
-/* A component, of `len` bytes up to its slash or its end. */
+/* A path component: `len` bytes, up to a slash or the end of the string. */
 struct name {
 	const char *at;
 	size_t len;
@@ -154,15 +159,15 @@ static bool is_same(struct name a, struct name b)
 	return a.len == b.len && memcmp(a.at, b.at, a.len) == 0;
 }
 
-/* Why it cannot be shown; NULL: it can. */
+/* Returns why `n` is not a valid file name, or NULL if it is valid. */
 static const char *bad_name(struct name n)
 {
 	if (n.len == 0)
-		return "an empty component";
+		return "empty path component";
 	if (n.at[0] == '.' && (n.len == 1 || (n.len == 2 && n.at[1] == '.')))
-		return "the component . or ..";
+		return "path component is . or ..";
 	if (n.len > NAME_MAX)
-		return "a component of more than 255 bytes";
+		return "path component is longer than 255 bytes";
 	return NULL;
 }
 
@@ -176,7 +181,7 @@ static void skip_encoded(struct keys_page *page, const char *key,
 
 static void skip(struct keys_page *page, const char *key, const char *reason)
 {
-	struct text shown = { 0 }; /* a key may have line ends */
+	struct text shown = { 0 }; /* a key may contain newlines */
 
 	text_encode(&shown, key, strlen(key), true);
 	skip_encoded(page, shown.at ? shown.at : "", reason);
@@ -196,7 +201,7 @@ static bool is_below(const struct keys_page *page, const char *key)
 	return strncmp(key, page->prefix, strlen(page->prefix)) == 0;
 }
 
-/* Which object has a name already. */
+/* The kind of object that already uses a name. */
 enum taken { BY_NONE = 0, BY_FILE = 'f', BY_DIRECTORY = 'd' };
 
 static enum taken taken_by(const struct keys_object *o)
@@ -216,7 +221,7 @@ static enum taken taken_earlier(const char *carried, struct name name)
 	return BY_NONE;
 }
 
-/* `key` is a name that ends what stands in front of it. */
+/* For bsearch().  `key` is a struct name that spans a whole object key. */
 static int compare_key(const void *key, const void *object)
 {
 	const struct name *k = key;
@@ -238,7 +243,8 @@ static enum taken taken_here(const struct keys_listing *l, const char *key,
 	return o ? taken_by(o) : BY_NONE;
 }
 
-/* The one that `key` lies in or is; its name gets its end in cut_names(). */
+/* Adds the directory that `key` names or lies in.  cut_names() terminates the
+ * name later. */
 static void add_directory(struct keys_page *page, const struct keys_listing *l,
 			  const char *key, const char *carried)
 {
@@ -249,13 +255,13 @@ static void add_directory(struct keys_page *page, const struct keys_listing *l,
 	if (page->n_entries &&
 	    S_ISDIR(page->entries[page->n_entries - 1].stat.mode) &&
 	    is_same(name, name_at(page->entries[page->n_entries - 1].name)))
-		return; /* by the key before */
+		return; /* already added for the previous key */
 	if (!taken)
 		taken = taken_here(l, key, name);
 	if (name.len && taken == BY_DIRECTORY)
 		return;
 	if (!reason && taken)
-		reason = "a directory of the name of a file";
+		reason = "directory has the same name as a file";
 	if (reason)
 		skip(page, key, reason);
 	else
@@ -280,9 +286,9 @@ static void add_prefix(struct keys_page *page, const struct keys_listing *l,
 	size_t len = strlen(prefix);
 
 	if (!is_below(page, prefix))
-		skip(page, prefix, "it was not asked for");
+		skip(page, prefix, "outside the requested prefix");
 	else if (len <= strlen(page->prefix) || prefix[len - 1] != '/')
-		skip(page, prefix, "a prefix that is none");
+		skip(page, prefix, "malformed prefix");
 	else
 		add_directory(page, l, prefix, carried);
 }
@@ -291,9 +297,9 @@ static const char *bad_object(const struct keys_page *page,
 			      const struct keys_object *o, const char *name)
 {
 	if (name[0] == '\0' && page->prefix[0])
-		return "bytes of the marker of a directory";
+		return "directory marker contains data";
 	return o->sized || o->directory ? bad_name(name_at(name))
-					: "it has no size";
+					: "listed without a size";
 }
 
 static void add_object(struct keys_page *page, const struct keys_listing *l,
@@ -304,10 +310,10 @@ static void add_object(struct keys_page *page, const struct keys_listing *l,
 	struct ufs_entry *e;
 
 	if (!is_below(page, o->key)) {
-		skip(page, o->key, "it was not asked for");
+		skip(page, o->key, "outside the requested prefix");
 		return;
 	}
-	if (strchr(name, '/')) { /* the storage knows no delimiter */
+	if (strchr(name, '/')) { /* the storage ignores the delimiter */
 		add_directory(page, l, o->key, carried);
 		return;
 	}
@@ -326,14 +332,15 @@ static void add_object(struct keys_page *page, const struct keys_listing *l,
 	ufs_stat_file(&e->stat, o->size, o->mtime_s);
 	if (http_version(&e->stat.version, o->etag)) {
 		page->n_entries--;
-		skip(page, o->key, "an ETag that is empty or too long");
+		skip(page, o->key, "ETag is empty or too long");
 	}
 }
 
 /* The next page. */
 
-/* Adds `name` if a later page may have a directory of it: keys sort, so all
- * between "a" and "a/" begin with an a. */
+/* Carries `name` to the next page if a later page may list a directory with
+ * that name.  Keys are sorted, so all keys between "a" and "a/" begin with
+ * "a". */
 static void carry(struct text *next, enum taken taken, struct name name,
 		  const char *last)
 {
@@ -349,7 +356,7 @@ static void carry_all(struct keys_page *page, const struct keys_listing *l,
 	struct name n;
 	size_t i;
 
-	if (strlen(last) <= top) { /* An empty page has passed no name. */
+	if (strlen(last) <= top) { /* An empty page keeps all carried names. */
 		text_add(&page->next, carried);
 		return;
 	}
@@ -366,16 +373,17 @@ static void carry_all(struct keys_page *page, const struct keys_listing *l,
 			carry(&page->next, taken_by(&l->objects[i]),
 			      name_at(name), last + top);
 	}
-	/* Azure may begin a page with the prefix that ended the one before. */
+	/* Azure may begin a page with the prefix that ended the previous
+	 * page. */
 	n = name_at(last + top);
 	if (is_below(page, last) && n.at[n.len] && !taken_earlier(carried, n))
 		carry(&page->next, BY_DIRECTORY, n, n.at);
 }
 
-/* Whether it is of what was asked for: a storage that knows no prefixes would
- * be misunderstood. */
-static bool is_answer(const struct keys_page *page,
-		      const struct keys_listing *l)
+/* Returns whether the page matches the requested prefix.  This detects a
+ * storage that ignores prefixes, whose listing would be misinterpreted. */
+static bool matches_prefix(const struct keys_page *page,
+			   const struct keys_listing *l)
 {
 	size_t i;
 
@@ -392,29 +400,30 @@ static bool is_answer(const struct keys_page *page,
 int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 		   struct ufs_req *req, struct err *err)
 {
-	struct keys_cursor place;
+	struct keys_cursor cursor;
 	size_t i;
 
-	keys_cursor_read(&place, req->token);
-	if (!place.pages && req->path[0] && keys_listing_is_empty(l) &&
+	keys_cursor_read(&cursor, req->token);
+	if (!cursor.pages && req->path[0] && keys_listing_is_empty(l) &&
 	    !l->truncated)
 		return err_set(err, -ENOENT, "%s", err_text(-ENOENT));
-	if (!is_answer(page, l))
+	if (!matches_prefix(page, l))
 		return err_set(err, -EIO,
-			       "listed keys that were not asked for");
+			       "the storage listed only keys outside the "
+			       "requested prefix");
 	if (l->truncated) {
-		if (keys_cursor_next(&page->next, &place, l, err))
+		if (keys_cursor_next(&page->next, &cursor, l, err))
 			return -EIO;
-		carry_all(page, l, place.carried);
+		carry_all(page, l, cursor.carried);
 	}
 	page->entries = mem_array(l->n_objects + l->n_prefixes,
 				  sizeof(page->entries[0]));
 	for (i = 0; i < l->n_objects; i++)
-		add_object(page, l, &l->objects[i], place.carried);
+		add_object(page, l, &l->objects[i], cursor.carried);
 	for (i = 0; i < l->n_prefixes; i++)
-		add_prefix(page, l, l->prefixes[i], place.carried);
+		add_prefix(page, l, l->prefixes[i], cursor.carried);
 	for (i = 0; i < l->n_nuls; i++)
-		skip_encoded(page, l->nuls[i], "a NUL byte");
+		skip_encoded(page, l->nuls[i], "contains a NUL byte");
 	cut_names(page);
 	req->entries = page->entries;
 	req->n_entries = page->n_entries;

@@ -1,15 +1,16 @@
 /*
- * A directory out of the listing of a store of flat keys: which keys are names
- * in it, and where the next page begins.
+ * Presents the flat key listing of an object store as a directory, one page at
+ * a time.
  *
- * A driver reads the request's token by keys_cursor_read(), asks its storage
- * for that page with the delimiter "/", parses the answer into a keys_listing,
- * and has keys_page_take() answer the request from it.
+ * A driver decodes the request's token with keys_cursor_read(), requests that
+ * page with the delimiter "/", parses the response into a keys_listing, and
+ * calls keys_page_take() to fill in the request's results.
  *
- * A common prefix is a directory, and so is the first component of a key that
- * has more of them.  "dir/", by which some tools mark a directory, is not
- * shown. Where there are an object "a" and keys below "a/", a is the file. What
- * cannot be shown is left out, logged and counted, and costs nothing else.
+ * A common prefix becomes a directory, and so does the first component of a key
+ * that has several.  The directory marker "dir/" that some tools create is
+ * hidden.  If both an object "a" and keys below "a/" exist, "a" is the file.
+ * Keys that cannot be shown as files are skipped, logged and counted; they do
+ * not fail the listing.
  */
 #pragma once
 
@@ -18,84 +19,91 @@
 #include "ufs/ufs.h"
 
 struct keys_object {
-	char *key; /* whole and decoded; "" if it has none */
-	/* Its version, in quotes or not: an ETag, a generation; "" if it has
-	 * none. */
+	char *key; /* the full key, decoded; "" if missing */
+	/* The version, such as an ETag or a generation, with or without quotes;
+	 * "" if missing. */
 	char *etag;
 	uint64_t size;
 	bool sized;
 	int64_t mtime_s; /* since the epoch */
-	/* The object stands for a directory of its name, which may be listed as
-	 * a prefix too: Azure's hdi_isfolder. */
+	/* The object represents a directory (Azure's hdi_isfolder).  The same
+	 * directory may also be listed as a prefix. */
 	bool directory;
 };
 
-/* A page as the storage gave it, objects and prefixes each in the order of
- * their bytes.  Zeroed it is empty.  It owns all of its strings. */
+/* One page as the storage returned it.  Objects and prefixes are each sorted
+ * bytewise.  A zeroed struct is an empty page.  It owns all its strings. */
 struct keys_listing {
 	struct keys_object *objects;
 	size_t n_objects;
-	char **prefixes; /* whole, each with its slash */
+	char **prefixes; /* full prefixes, with the trailing slash */
 	size_t n_prefixes;
-	char **nuls; /* keys and prefixes that have a NUL, encoded */
+	char **nuls; /* encoded keys and prefixes that contain a NUL */
 	size_t n_nuls;
 	bool truncated;
-	/* Where the next page begins, if `truncated`: the storage's token or,
-	 * with `by_marker`, a key. */
+	/* If `truncated`, the start of the next page: the storage's
+	 * continuation token or, with `by_marker`, a key. */
 	char *next;
 	bool by_marker;
 };
 
-/* One more object, zeroed, which moves with the next one; its key and etag are
- * to be set.  NULL, false: no sane page has so many. */
+/* Appends a zeroed object, whose key and etag the caller must set.  The pointer
+ * is valid until the next object is added.  Returns NULL if the page is
+ * implausibly large. */
 struct keys_object *keys_listing_add_object(struct keys_listing *l);
-/* These two copy the text. */
+/* These two copy the string.  False means that the page is too large. */
 bool keys_listing_add_prefix(struct keys_listing *l, const char *prefix);
 void keys_listing_add_nul(struct keys_listing *l, const char *encoded);
 bool keys_listing_is_empty(const struct keys_listing *l);
-/* Of its keys and prefixes the last; "" if it has none. */
+/* Returns the greatest key or prefix of the page, or "" if it is empty. */
 const char *keys_listing_last(const struct keys_listing *l);
-/* Leaves it empty. */
+/* Frees the contents and leaves an empty page. */
 void keys_listing_close(struct keys_listing *l);
 
-/* Where a page begins.  Between two pages it is a text, which has all of it. */
+/* The position at which a page begins.  Between pages, all of it is encoded in
+ * the request's token. */
 struct keys_cursor {
-	/* The `next` of the page before, without a NUL at its end. */
+	/* The `next` of the previous page; not NUL-terminated. */
 	const char *at;
-	size_t len; /* 0: the first page */
+	size_t len; /* 0 for the first page */
 	bool by_marker;
-	/* Names that have come, and that a later page may have as a prefix. */
+	/* Names already listed that a later page may repeat as a prefix. */
 	const char *carried;
-	unsigned pages;   /* before this one */
-	uint64_t earlier; /* what one of them was, to find out a circle */
+	unsigned pages;   /* number of earlier pages */
+	uint64_t earlier; /* hash of an earlier page, to detect a loop */
 };
 
-/* Points into `text`; NULL or "" is the first page. */
+/* Decodes a cursor, which then points into `text`.  NULL or "" is the first
+ * page. */
 void keys_cursor_read(struct keys_cursor *p, const char *text);
-/* The place behind `l`, a page at `p` that is not the last.  -EIO with a
- * sentence: the storage has given that page before. */
+/* Encodes into `next` the cursor that follows `l`, a truncated page fetched at
+ * `p`.  Returns -EIO with a message if the storage has returned this page
+ * before. */
 int keys_cursor_next(struct text *next, const struct keys_cursor *p,
 		     const struct keys_listing *l, struct err *err) MUST_CHECK;
 
-/* Zeroed for each page. */
+/* Zero it for each page. */
 struct keys_page {
-	/* the caller's */
-	const char *module; /* that logs what is left out: "s3" */
+	/* set by the caller */
+	const char *module; /* log module for skipped keys, such as "s3" */
 	const char *bucket;
-	const char *prefix; /* of all its keys: "" or ends in a slash */
+	const char *prefix; /* of all keys; "" or ending in a slash */
 
 	/* private */
 	struct ufs_entry *entries;
 	size_t n_entries;
 	unsigned skipped;
-	struct text next; /* the place of the next page */
+	struct text next; /* the cursor of the next page */
 };
 
 /*
- * Sets entries, skipped, more and token of `req` from `l`, the page at
- * req->token.  The entries live as long as `page` and `l`, whose keys are cut.
- * -ENOENT: nothing is below a path that is not the root.  -EIO: it is no answer
- * to what was asked, or the same page as before.
+ * Sets entries, skipped, more and token of `req` from `l`, the page fetched for
+ * req->token.  The entries point into `page` and `l`, whose keys are truncated
+ * in place.
+ *
+ * Returns -ENOENT if there are no keys below a path other than the root, and
+ * -EIO if the page does not match the requested prefix or repeats an earlier
+ * page.
  */
 int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 		   struct ufs_req *req, struct err *err) MUST_CHECK;

@@ -1,4 +1,7 @@
-/* What reading and writing a local directory share. */
+/*
+ * Declarations shared by the read and write sides of the file:// storage
+ * driver.
+ */
 #pragma once
 
 #include <sys/stat.h>
@@ -10,14 +13,14 @@
 
 struct local {
 	struct ufs ufs;
-	char *root; /* without a slash at the end */
+	char *root; /* without a trailing slash */
 	struct own_dirs *own;
 };
 
 void local_fill_stat(struct ufs_stat *st, const struct stat *sb);
 
-/* fstat(), by what the server of a network file system says now: its client
- * would answer from what it has heard up to a minute ago. */
+/* Like fstat(), but bypasses the attribute cache of a network file system,
+ * which can be up to a minute old. */
 int local_fstat(int fd, struct stat *sb);
 
 extern const struct ufs_write_ops local_writes;

@@ -1,3 +1,7 @@
+/*
+ * The blocking system calls behind writes to a file:// storage.  Files are
+ * written under a temporary name, synced, and renamed into place.
+ */
 #include "ufs/local/local_change.h"
 
 #include <errno.h>
@@ -14,15 +18,16 @@
 
 enum { HOLE = 4096, WRITE_BEHIND = 1 << 20, COMPARE_BYTES = 256 << 10 };
 
-/* Says that `call` has failed with errno. */
+/* Records that `call` failed with errno, and returns the error code. */
 static int failed(struct ufs_write *w, const char *call)
 {
-	/* EOPNOTSUPP would mean that no such thing can be stored. */
+	/* To the caller, EOPNOTSUPP would mean that the storage cannot
+	 * represent the object. */
 	return err_set(&w->err, errno == EOPNOTSUPP ? -EIO : -errno, "%s: %m",
 		       call);
 }
 
-/* To be asked right before each call that changes what others see. */
+/* Call this right before each system call that makes a change visible. */
 static int check_may_publish(struct ufs_write *w)
 {
 	return ufs_write_may_publish(w)
@@ -30,7 +35,7 @@ static int check_may_publish(struct ufs_write *w)
 		       : err_set(&w->err, -ECANCELED, "cancelled");
 }
 
-/* Some network file systems cannot sync a directory, and need not. */
+/* Some network file systems cannot sync a directory, and do not need to. */
 static int sync_fd(struct ufs_write *w, int fd)
 {
 	return fsync(fd) < 0 && errno != EINVAL ? failed(w, "fsync") : 0;
@@ -42,7 +47,7 @@ static int sync_directory(struct ufs_write *w, int dir)
 	int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), rv;
 
 	if (fd < 0)
-		return failed(w, "open its directory");
+		return failed(w, "open the parent directory");
 	rv = sync_fd(w, fd);
 	close(fd);
 	return rv;
@@ -53,27 +58,28 @@ static int open_name(int dir, const char *name, int flags)
 	return openat(dir, name, flags | O_NOFOLLOW | O_CLOEXEC);
 }
 
-/* Returns a descriptor of the directory `name`, or a code. */
+/* Returns a descriptor of the subdirectory `name`, or an error code. */
 static int enter(struct ufs_write *w, int dir, const char *name, bool make)
 {
 	int fd, rv;
 
 	if (strcmp(name, "..") == 0)
-		return err_set(&w->err, -EACCES, "the path leads out");
+		return err_set(&w->err, -EACCES,
+			       "the path leads outside the storage's root");
 	fd = open_name(dir, name, O_PATH | O_DIRECTORY);
 	if (fd < 0 && errno == ENOENT && make) {
 		if (mkdirat(dir, name, 0777) < 0 && errno != EEXIST)
-			return failed(w, "make a directory above it");
+			return failed(w, "create a parent directory");
 		rv = sync_directory(w, dir);
 		if (rv)
 			return rv;
 		fd = open_name(dir, name, O_PATH | O_DIRECTORY);
 	}
-	return fd < 0 ? failed(w, "open a directory above it") : fd;
+	return fd < 0 ? failed(w, "open a parent directory") : fd;
 }
 
-/* With `make` the directories that lack are made.  The root is "." in itself.
- */
+/* Opens the parent directory of `path`.  With `make`, creates missing
+ * directories.  The root is represented as "." within itself. */
 static int place_open(const struct local *l, struct ufs_write *w,
 		      const char *path, bool make, struct local_place *at)
 {
@@ -88,7 +94,7 @@ static int place_open(const struct local *l, struct ufs_write *w,
 		if (dir < 0)
 			dir = failed(w, "open the root");
 	}
-	/* A root that is away must not look like a file that is gone. */
+	/* An unavailable root must not be mistaken for a deleted file. */
 	if (dir < 0)
 		return dir == -ENOENT || dir == -ENOTDIR ? -ENODEV : dir;
 	for (; (slash = strchr(path, '/')); path = slash + 1, dir = next) {
@@ -101,7 +107,8 @@ static int place_open(const struct local *l, struct ufs_write *w,
 	}
 	if (strcmp(path, "..") == 0) {
 		close(dir);
-		return err_set(&w->err, -EACCES, "the path leads out");
+		return err_set(&w->err, -EACCES,
+			       "the path leads outside the storage's root");
 	}
 	*at = (struct local_place){ .dir = dir, .name = *path ? path : "." };
 	return 0;
@@ -116,8 +123,9 @@ static void place_close(struct local_place *at)
 
 /* Attributes. */
 
-/* Whether errno says that we may not set this attribute, or nobody can. */
-static bool is_not_for_us(void)
+/* Returns whether errno means that we are not permitted to set the attribute,
+ * or that the file system does not support it. */
+static bool is_unsupported_or_denied(void)
 {
 	return errno == EPERM || errno == EACCES || errno == EINVAL ||
 	       errno == EOPNOTSUPP || errno == ENOSYS;
@@ -127,8 +135,9 @@ static uint32_t permissions_for(const struct ufs_write *w, bool owned)
 {
 	uint32_t mode = w->stat.mode & 07777;
 
-	/* A program must not run as us because its owner wanted it to run as
-	 * himself; and we have to read and fill what we have written. */
+	/* If chown failed, setuid and setgid would make the program run as our
+	 * user instead of its owner.  We must also keep access to the files and
+	 * directories that we write. */
 	if (!owned && !S_ISDIR(w->stat.mode))
 		mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 	if (!owned || geteuid() != 0)
@@ -136,8 +145,9 @@ static uint32_t permissions_for(const struct ufs_write *w, bool owned)
 	return mode;
 }
 
-/* Gives what it may to `fd`, or to the link `link` in the directory `fd`. */
-static int give_attrs(struct ufs_write *w, int fd, const char *link)
+/* Sets owner, mode and mtime, as far as permitted, on `fd` or on the symbolic
+ * link `link` in the directory `fd`. */
+static int apply_attrs(struct ufs_write *w, int fd, const char *link)
 {
 	const struct ufs_stat *st = &w->stat;
 	const struct timespec times[2] = {
@@ -151,20 +161,22 @@ static int give_attrs(struct ufs_write *w, int fd, const char *link)
 		rv = link ? fchownat(fd, link, st->uid, st->gid,
 				     AT_SYMLINK_NOFOLLOW)
 			  : fchown(fd, st->uid, st->gid);
-		if (rv < 0 && !is_not_for_us())
+		if (rv < 0 && !is_unsupported_or_denied())
 			return failed(w, "chown");
 		if (!link && fchmod(fd, permissions_for(w, rv == 0)) < 0 &&
-		    !is_not_for_us())
+		    !is_unsupported_or_denied())
 			return failed(w, "chmod");
 	} else if (!st->mtime_ns) {
 		return 0;
 	}
 	rv = link ? utimensat(fd, link, times, AT_SYMLINK_NOFOLLOW)
 		  : futimens(fd, times);
-	return rv < 0 && !is_not_for_us() ? failed(w, "set its time") : 0;
+	return rv < 0 && !is_unsupported_or_denied()
+		       ? failed(w, "set the modification time")
+		       : 0;
 }
 
-static int look(struct ufs_write *w, int fd, struct ufs_stat *st)
+static int stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st)
 {
 	struct stat sb;
 
@@ -175,7 +187,7 @@ static int look(struct ufs_write *w, int fd, struct ufs_stat *st)
 	return 0;
 }
 
-static void answer_with(struct ufs_write *w, const struct ufs_stat *st)
+static void set_results(struct ufs_write *w, const struct ufs_stat *st)
 {
 	w->version = st->version;
 	w->has_attrs = st->uid == w->stat.uid && st->gid == w->stat.gid &&
@@ -183,7 +195,7 @@ static void answer_with(struct ufs_write *w, const struct ufs_stat *st)
 			(st->mode & 07777) == (w->stat.mode & 07777));
 }
 
-/* Checks the write's condition against what has the name `to` now. */
+/* Checks the write's condition against the current file at `to`. */
 static int check_target(struct ufs_write *w, const struct local_place *to)
 {
 	struct ufs_stat st;
@@ -195,13 +207,13 @@ static int check_target(struct ufs_write *w, const struct local_place *to)
 	if (fd < 0)
 		return errno == ENOENT ? ufs_write_check(w, NULL)
 				       : failed(w, "open");
-	rv = look(w, fd, &st);
+	rv = stat_fd(w, fd, &st);
 	close(fd);
 	return rv ? rv : ufs_write_check(w, &st.version);
 }
 
-/* As renameat(), but fails with EEXIST rather than replace a file.  NFS has no
- * RENAME_NOREPLACE, but an exclusive link(). */
+/* Like renameat(), but fails with EEXIST instead of replacing a file.  NFS
+ * lacks RENAME_NOREPLACE, but its link() is exclusive. */
 static int rename_exclusive(const struct local_place *from,
 			    const struct local_place *to)
 {
@@ -247,30 +259,32 @@ static int rename_checked(struct ufs_write *w, int fd,
 	return rv < 0 ? failed(w, "rename") : 0;
 }
 
-/* Renames what `fd` is open to, and makes that durable. */
+/* Renames the file open as `fd`, and makes the rename durable. */
 static int move(struct ufs_write *w, int fd, const struct local_place *from,
 		const struct local_place *to)
 {
 	struct ufs_stat before, after;
-	int rv = look(w, fd, &before);
+	int rv = stat_fd(w, fd, &before);
 
 	if (!rv)
 		rv = rename_checked(w, fd, from, to);
 	if (!rv)
-		rv = look(w, fd, &after);
+		rv = stat_fd(w, fd, &after);
 	if (rv)
 		return rv;
-	/* If somebody has written to it meanwhile, it is to look replaced. */
+	/* If another process wrote to the file meanwhile, report the old
+	 * version, so that the next check sees a change. */
 	if (after.size != before.size || after.mtime_ns != before.mtime_ns)
 		after.version = before.version;
 	w->was = before.version;
-	answer_with(w, &after);
+	set_results(w, &after);
 	return sync_directory(w, to->dir);
 }
 
 /* Files. */
 
-/* Leaves the temporary name free, and in directories that are there. */
+/* Creates the parent directories, and removes any file with the temporary
+ * name. */
 static int file_prepare(const struct local *l, struct ufs_write *w,
 			struct local_file *f)
 {
@@ -283,7 +297,8 @@ static int file_prepare(const struct local *l, struct ufs_write *w,
 		return rv;
 	f->temporary = ufs_temporary_path("", w->tag);
 	if (unlinkat(f->place.dir, f->temporary, 0) < 0 && errno != ENOENT)
-		return failed(w, "remove an earlier attempt");
+		return failed(
+			w, "remove the temporary file of an earlier attempt");
 	return 0;
 }
 
@@ -300,7 +315,8 @@ int local_file_create(const struct local *l, struct ufs_write *w,
 	return f->fd < 0 ? failed(w, "create") : 0;
 }
 
-/* How many bytes at the start are in blocks that are all zeros, or are not. */
+/* Returns the length of the leading run of blocks that are all zeros (if
+ * `zeros`) or are not. */
 static size_t run_length(const char *at, size_t len, bool zeros)
 {
 	size_t i, n;
@@ -330,28 +346,29 @@ int local_file_write(const struct local_file *f, const struct ufs_pull *bytes)
 			at += n > 0 ? (size_t)n : 0;
 		}
 	}
-	/* The disk works while the next parts come; fsync() tells failures. */
+	/* Start write-back while the next parts arrive.  fsync() reports
+	 * errors. */
 	if (bytes->len >= WRITE_BEHIND)
 		sync_file_range(f->fd, (off_t)bytes->offset, (off_t)bytes->len,
 				SYNC_FILE_RANGE_WRITE);
 	return 0;
 }
 
-int local_file_seal(struct ufs_write *w, const struct local_file *f)
+int local_file_sync(struct ufs_write *w, const struct local_file *f)
 {
 	int rv;
 
 	if (lseek(f->fd, 0, SEEK_END) != (off_t)w->stat.size &&
 	    ftruncate(f->fd, (off_t)w->stat.size) < 0)
-		return failed(w, "set its length");
-	rv = give_attrs(w, f->fd, NULL);
+		return failed(w, "set the file size");
+	rv = apply_attrs(w, f->fd, NULL);
 	if (rv)
 		return rv;
 	return fsync(f->fd) < 0 ? failed(w, "fsync") : 0;
 }
 
-/* Another attempt with the same tag may have taken the name. */
-static bool has_its_name(const struct local_file *f)
+/* Another attempt with the same tag may have taken over the temporary name. */
+static bool owns_temporary_name(const struct local_file *f)
 {
 	const struct local_place at = { f->place.dir, f->temporary };
 
@@ -374,8 +391,8 @@ static bool have_same_bytes(int a, int b, uint64_t size)
 	return at >= size;
 }
 
-/* A target with the length, time and bytes of the temporary file is from an
- * earlier attempt at the same put.  Then it is the answer. */
+/* If the target has the same size, mtime and content as the temporary file, an
+ * earlier attempt of this put created it.  It then becomes the result. */
 static bool adopt_own_attempt(struct ufs_write *w, const struct local_file *f)
 {
 	const int fd = open_name(f->place.dir, f->place.name,
@@ -385,13 +402,13 @@ static bool adopt_own_attempt(struct ufs_write *w, const struct local_file *f)
 
 	if (fd < 0)
 		return false;
-	same = w->stat.mtime_ns && !look(w, f->fd, &ours) &&
-	       !look(w, fd, &target) && S_ISREG(target.mode) &&
+	same = w->stat.mtime_ns && !stat_fd(w, f->fd, &ours) &&
+	       !stat_fd(w, fd, &target) && S_ISREG(target.mode) &&
 	       target.size == ours.size && target.mtime_ns == ours.mtime_ns &&
 	       have_same_bytes(f->fd, fd, ours.size) && fsync(fd) == 0;
 	close(fd);
 	if (same)
-		answer_with(w, &target);
+		set_results(w, &target);
 	return same;
 }
 
@@ -400,9 +417,9 @@ int local_file_publish(struct ufs_write *w, struct local_file *f)
 	const struct local_place from = { f->place.dir, f->temporary };
 	int rv;
 
-	if (!has_its_name(f))
+	if (!owns_temporary_name(f))
 		return err_set(&w->err, -EAGAIN,
-			       "%s was removed while it was written",
+			       "%s was removed while it was being written",
 			       f->temporary);
 	rv = move(w, f->fd, &from, &f->place);
 	if (rv == ERR_CONFLICT && adopt_own_attempt(w, f))
@@ -413,7 +430,7 @@ int local_file_publish(struct ufs_write *w, struct local_file *f)
 
 void local_file_close(struct local_file *f)
 {
-	if (has_its_name(f))
+	if (owns_temporary_name(f))
 		unlinkat(f->place.dir, f->temporary, 0);
 	if (f->fd >= 0)
 		close(f->fd);
@@ -444,24 +461,25 @@ static int change_attrs(struct ufs_write *w, const struct local_place *at)
 	const bool link = S_ISLNK(w->stat.mode);
 	int fd, rv;
 
-	/* A pipe that took the file's place must not hold us up. */
+	/* O_NONBLOCK, in case a FIFO has replaced the file. */
 	fd = open_name(at->dir, at->name,
 		       link ? O_PATH : O_RDONLY | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0 && errno != ELOOP)
 		return failed(w, "open");
-	rv = fd < 0 ? 0 : look(w, fd, &before);
+	rv = fd < 0 ? 0 : stat_fd(w, fd, &before);
 	if (!rv && (fd < 0 || (before.mode ^ w->stat.mode) & S_IFMT))
 		rv = err_set(&w->err, -ENOENT,
-			     "something of another kind has its name");
+			     "the path now names a different type of file");
 	if (!rv)
 		rv = check_may_publish(w);
 	if (!rv)
-		rv = give_attrs(w, link ? at->dir : fd, link ? at->name : NULL);
+		rv = apply_attrs(w, link ? at->dir : fd,
+				 link ? at->name : NULL);
 	if (!rv)
-		rv = look(w, fd, &after);
+		rv = stat_fd(w, fd, &after);
 	if (!rv) {
 		w->was = before.version;
-		answer_with(w, &after);
+		set_results(w, &after);
 		rv = link ? sync_directory(w, at->dir) : sync_fd(w, fd);
 	}
 	if (fd >= 0)
@@ -495,14 +513,15 @@ static int make_link(const struct local *l, struct ufs_write *w)
 	int rv = file_prepare(l, w, &f);
 
 	if (!rv && symlinkat(w->stat.target, f.place.dir, f.temporary) < 0)
-		/* That is how a file system says that it has no links. */
+		/* These errors mean that the file system has no symbolic
+		 * links. */
 		rv = errno == EPERM || errno == EOPNOTSUPP
 			     ? err_set(&w->err, -EOPNOTSUPP, "symlink: %m")
 			     : failed(w, "symlink");
 	if (!rv) {
 		f.fd = open_name(f.place.dir, f.temporary, O_PATH);
 		rv = f.fd < 0 ? failed(w, "open")
-			      : give_attrs(w, f.place.dir, f.temporary);
+			      : apply_attrs(w, f.place.dir, f.temporary);
 	}
 	if (!rv)
 		rv = local_file_publish(w, &f);
@@ -516,8 +535,9 @@ int local_make(const struct local *l, struct ufs_write *w)
 		return make_directory(l, w);
 	if (S_ISLNK(w->stat.mode))
 		return make_link(l, w);
-	return err_set(&w->err, -EOPNOTSUPP,
-		       "only files, directories and links are stored");
+	return err_set(
+		&w->err, -EOPNOTSUPP,
+		"only files, directories and symbolic links can be stored");
 }
 
 int local_set_attrs(const struct local *l, struct ufs_write *w)
@@ -540,16 +560,17 @@ static bool are_siblings(const char *a, const char *b)
 	return end_a - a == end_b - b && !memcmp(a, b, (size_t)(end_a - a));
 }
 
-/* rename() leaves both names if they are hard links of one file. */
-static int remove_twin(struct ufs_write *w, int fd,
-		       const struct local_place *from)
+/* rename() keeps both names if they are hard links to the same file, so remove
+ * the old name. */
+static int remove_old_link(struct ufs_write *w, int fd,
+			   const struct local_place *from)
 {
 	struct stat named, moved;
 	struct ufs_stat st;
 	int rv;
 
-	/* With one link, the two names differ only in what the file system
-	 * ignores, such as case. */
+	/* With one link, the two names differ only in a way that the file
+	 * system ignores, such as case. */
 	if (fstatat(from->dir, from->name, &named, AT_SYMLINK_NOFOLLOW) < 0 ||
 	    fstat(fd, &moved) < 0 || named.st_ino != moved.st_ino ||
 	    S_ISDIR(named.st_mode) || named.st_nlink < 2 ||
@@ -557,7 +578,7 @@ static int remove_twin(struct ufs_write *w, int fd,
 		return 0;
 	if (unlinkat(from->dir, from->name, 0) < 0)
 		return failed(w, "remove");
-	rv = look(w, fd, &st);
+	rv = stat_fd(w, fd, &st);
 	w->version = st.version;
 	return rv ? rv : sync_directory(w, from->dir);
 }
@@ -577,7 +598,7 @@ int local_rename(const struct local *l, struct ufs_write *w)
 	if (!rv)
 		rv = move(w, fd, &from, &to);
 	if (!rv)
-		rv = remove_twin(w, fd, &from);
+		rv = remove_old_link(w, fd, &from);
 	if (!rv && !are_siblings(w->path, w->to))
 		rv = sync_directory(w, from.dir);
 	if (fd >= 0)
@@ -594,14 +615,15 @@ static int remove_name(struct ufs_write *w, const struct local_place *at)
 	if (unlinkat(at->dir, at->name,
 		     S_ISDIR(w->stat.mode) ? AT_REMOVEDIR : 0) == 0)
 		return 0;
-	/* What has the name now, if anything, is not what was meant. */
+	/* The path is gone, or is no longer the object that was to be
+	 * removed. */
 	if (errno == ENOENT || errno == ENOTEMPTY || errno == EEXIST ||
 	    errno == EISDIR || errno == ENOTDIR || errno == ENAMETOOLONG)
 		return 0;
 	return failed(w, "remove");
 }
 
-/* Names of one directory that follow each other share its sync. */
+/* Consecutive paths in the same directory share one sync. */
 int local_remove(const struct local *l, struct ufs_write *w)
 {
 	struct local_place at;

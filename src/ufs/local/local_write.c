@@ -1,10 +1,11 @@
 /*
- * Writes to a local directory: which of local_change.h runs on the pool when.
+ * Implements the write operations of a file:// storage by running the blocking
+ * functions of local_change.h on the thread pool.
  *
- * A put creates its file under a temporary name, writes parts as they are
- * pulled, syncs, asks whether it may publish, and renames.  After a failure at
- * any of these the temporary file is removed.  Every other operation is one
- * task of the pool.
+ * A put creates a file under a temporary name, writes the parts as their data
+ * arrives, syncs, checks may_publish(), and renames the file into place.  If
+ * any stage fails, the temporary file is removed.  Every other operation is a
+ * single pool task.
  */
 
 #include <errno.h>
@@ -18,27 +19,27 @@
 
 enum { PART_BYTES = 4 << 20, PARTS_AT_ONCE = 4 };
 
-struct write {
+struct local_write {
 	struct local *local;
 	struct ufs_write *w;
 	int (*change)(const struct local *l, struct ufs_write *w);
 	bool cancelled;
 
-	/* of a put */
+	/* for a put */
 	struct local_file file;
 	struct ufs_parts parts;
 	int code;
 };
 
-static struct write *write_of(struct task *t)
+static struct local_write *write_of(struct task *t)
 {
 	return container_of(t, struct ufs_write, task)->state;
 }
 
-static struct write *write_new(struct ufs *u, struct ufs_write *w,
-			       ufs_written_fn done)
+static struct local_write *write_new(struct ufs *u, struct ufs_write *w,
+				     ufs_written_fn done)
 {
-	struct write *x = mem_alloc(sizeof(*x));
+	struct local_write *x = mem_alloc(sizeof(*x));
 
 	x->local = container_of(u, struct local, ufs);
 	x->w = w;
@@ -47,19 +48,19 @@ static struct write *write_new(struct ufs *u, struct ufs_write *w,
 	return x;
 }
 
-static void run(struct write *x, task_work_fn work, task_fn then)
+static void run(struct local_write *x, task_work_fn work, task_fn then)
 {
 	const struct ufs_env *env = &x->local->ufs.env;
 
 	workpool_submit(env->pool, env->loop, &x->w->task, work, then);
 }
 
-static bool may_publish(const struct write *x)
+static bool may_publish(const struct local_write *x)
 {
 	return !x->cancelled && ufs_write_may_publish(x->w);
 }
 
-static void answer(struct write *x, int rv)
+static void write_complete(struct local_write *x, int rv)
 {
 	struct ufs_write *w = x->w;
 
@@ -71,14 +72,14 @@ static void answer(struct write *x, int rv)
 
 static void on_worked(struct task *t)
 {
-	answer(write_of(t), (int)t->status);
+	write_complete(write_of(t), (int)t->status);
 }
 
 /* Puts. */
 
 static ssize_t put_end_work(struct task *t)
 {
-	struct write *x = write_of(t);
+	struct local_write *x = write_of(t);
 
 	if (!x->code)
 		x->code = local_file_publish(x->w, &x->file);
@@ -86,38 +87,39 @@ static ssize_t put_end_work(struct task *t)
 	return x->code;
 }
 
-static void put_end(struct write *x, int code)
+static void put_end(struct local_write *x, int code)
 {
 	x->code = code || may_publish(x) ? code : -ECANCELED;
 	run(x, put_end_work, on_worked);
 }
 
-static void on_sealed(struct task *t)
+static void on_synced(struct task *t)
 {
 	put_end(write_of(t), (int)t->status);
 }
 
-static ssize_t seal_work(struct task *t)
+static ssize_t sync_work(struct task *t)
 {
-	struct write *x = write_of(t);
+	struct local_write *x = write_of(t);
 
-	return local_file_seal(x->w, &x->file);
+	return local_file_sync(x->w, &x->file);
 }
 
 static void on_parts_ended(struct ufs_parts *parts, int code)
 {
-	struct write *x = container_of(parts, struct write, parts);
+	struct local_write *x = container_of(parts, struct local_write, parts);
 
 	if (code)
 		put_end(x, code);
 	else
-		run(x, seal_work, on_sealed);
+		run(x, sync_work, on_synced);
 }
 
 static ssize_t part_work(struct task *t)
 {
 	const struct ufs_part *part = container_of(t, struct ufs_part, task);
-	const struct write *x = container_of(part->parts, struct write, parts);
+	const struct local_write *x =
+		container_of(part->parts, struct local_write, parts);
 
 	return local_file_write(&x->file, &part->bytes);
 }
@@ -134,7 +136,8 @@ static void on_part_written(struct task *t)
 
 static void send_part(struct ufs_part *part)
 {
-	const struct write *x = container_of(part->parts, struct write, parts);
+	const struct local_write *x =
+		container_of(part->parts, struct local_write, parts);
 
 	workpool_submit(x->local->ufs.env.pool, x->parts.loop, &part->task,
 			part_work, on_part_written);
@@ -142,7 +145,7 @@ static void send_part(struct ufs_part *part)
 
 static void on_created(struct task *t)
 {
-	struct write *x = write_of(t);
+	struct local_write *x = write_of(t);
 
 	if (t->status)
 		put_end(x, (int)t->status);
@@ -152,14 +155,14 @@ static void on_created(struct task *t)
 
 static ssize_t create_work(struct task *t)
 {
-	struct write *x = write_of(t);
+	struct local_write *x = write_of(t);
 
 	return local_file_create(x->local, x->w, &x->file);
 }
 
 static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct local_write *x = write_new(u, w, done);
 
 	x->parts = (struct ufs_parts){
 		.w = w,
@@ -178,19 +181,19 @@ static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 static ssize_t change_work(struct task *t)
 {
-	struct write *x = write_of(t);
+	struct local_write *x = write_of(t);
 
 	return x->change(x->local, x->w);
 }
 
 static void on_change_due(struct task *t)
 {
-	struct write *x = write_of(t);
+	struct local_write *x = write_of(t);
 
 	if (x->change == local_discard || may_publish(x))
 		run(x, change_work, on_worked);
 	else
-		answer(x, -ECANCELED);
+		write_complete(x, -ECANCELED);
 }
 
 static void change(struct ufs *u, struct ufs_write *w, ufs_written_fn done,
@@ -231,7 +234,7 @@ static void write_remove(struct ufs *u, struct ufs_write *w,
 
 static void write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
 {
-	struct write *x = w->state;
+	struct local_write *x = w->state;
 
 	if (!x)
 		return;

@@ -82,7 +82,9 @@ static int refuse(const char *root, const char *dir, const char *what,
 	if (!contains(root, dir) && !contains(dir, root))
 		return 0;
 	return err_set(err, -EINVAL,
-		       "it contains acached's %s %s, or lies in it", what, dir);
+		       "the directory contains, or is inside, acached's %s %s; "
+		       "mount a different directory",
+		       what, dir);
 }
 
 int own_dirs_check_names(const struct own_dirs *o, struct err *err)

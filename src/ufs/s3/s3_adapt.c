@@ -27,9 +27,9 @@ static bool adapt_clock(struct s3_call *call)
 	call->clock_tried = true;
 	ahead = a->date_s - time(NULL);
 	if (llabs(ahead - s3->clock_ahead_s) > MAX_SKEW_S)
-		log_warn("clock of the storage is another, requests follow it",
-			 "bucket=%s ahead_s=%" PRIi64, s3->config.bucket,
-			 ahead);
+		log_warn(
+			"storage clock differs, signing requests with its time",
+			"bucket=%s ahead_s=%" PRIi64, s3->config.bucket, ahead);
 	s3->clock_ahead_s = ahead;
 	return true;
 }
@@ -54,7 +54,7 @@ static bool adapt_region(struct s3_call *call, const struct s3_error *e)
 		return region != NULL;
 	if (!can_move(s3, region))
 		return false;
-	log_warn("bucket is in another region, requests go there",
+	log_warn("bucket is in another region, sending requests there",
 		 "bucket=%s region=%s s3.region=%s", s3->config.bucket, region,
 		 s3->config.region);
 	s3_config_move(&s3->config, region);
@@ -72,7 +72,7 @@ static bool may_refuse_field(const struct s3_call *call,
 	if (strcmp(e->code, "SignatureDoesNotMatch") == 0)
 		return true;
 	return (status == 400 || status == 501) &&
-	       !s3_error_passes(status, e) &&
+	       !s3_error_is_transient(status, e) &&
 	       !(e->code[0] && s3_error_is_of_keys(status, &call->answer, e,
 						   call->s3->config.region));
 }
@@ -125,6 +125,6 @@ void s3_adapt_worked(struct s3_call *call)
 	if (!call->plain || s3->plain || call->keys_number != call->plain_keys)
 		return;
 	s3->plain = true;
-	log_info("storage is not asked for checksums, it refuses that",
+	log_info("storage rejects checksum requests, disabling them",
 		 "bucket=%s", s3->config.bucket);
 }

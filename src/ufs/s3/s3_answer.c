@@ -1,3 +1,6 @@
+/*
+ * Parses the S3-specific headers of an HTTP response.
+ */
 #include "ufs/s3/s3_answer.h"
 
 #include <stdio.h>
@@ -10,7 +13,8 @@ static void set_checksum(char out[16], const char *value, size_t len)
 		snprintf(out, 16, "%.*s", (int)len, value);
 }
 
-/* "crc32c=n03x6A==,md5=Ojk9c3dhfxgoKVVHYwFbHQ==", or a field for each. */
+/* Parses "crc32c=n03x6A==,md5=Ojk9c3dhfxgoKVVHYwFbHQ==".  Each hash may also
+ * have its own header. */
 static void take_google_hash(struct s3_answer *a, const char *value)
 {
 	static const char name[] = "crc32c=";
@@ -24,7 +28,7 @@ static void take_google_hash(struct s3_answer *a, const char *value)
 
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value)
 {
-	if ((name[0] | 0x20) != 'x') /* most are not */
+	if ((name[0] | 0x20) != 'x') /* fast path for standard headers */
 		return;
 	if (strcasecmp(name, "x-amz-bucket-region") == 0)
 		snprintf(a->bucket_region, sizeof(a->bucket_region), "%s",

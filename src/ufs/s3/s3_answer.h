@@ -1,25 +1,26 @@
 /*
- * What an S3 server tells in header fields of its own: Amazon's x-amz-...,
- * which others have too, Google's x-goog-..., and the checksum of Aliyun and
- * Tencent.
+ * The S3-specific headers of an HTTP response, in parsed form: Amazon's x-amz-*
+ * (which other vendors send too), Google's x-goog-*, and the checksum headers
+ * of Aliyun and Tencent.
  *
- * Source: GetObject and HeadObject of the S3 API reference; "HTTP headers" of
+ * See GetObject and HeadObject in the S3 API reference, and "HTTP headers" in
  * Google Cloud Storage's XML API.
  */
 #pragma once
 
 #include <stdbool.h>
 
-/* "" where nothing was told. */
+/* Strings are "" if the header was absent. */
 struct s3_answer {
 	char bucket_region[32];
-	/* Checksums of the object, in base64; longer ones: "". */
+	/* Checksums of the object, in base64; "" if too long. */
 	char crc32c[16], crc32[16], crc64nvme[16];
-	char crc64ecma[24]; /* of all its bytes, in decimal */
-	bool of_parts;      /* they are checksums of its parts' checksums */
-	bool packed;        /* Google has the object compressed */
-	bool etag_no_md5;   /* it is encrypted so that the ETag cannot be */
+	char crc64ecma[24]; /* of the whole object, in decimal */
+	/* The checksums are composite (of the parts' checksums). */
+	bool of_parts;
+	bool packed;      /* Google stores the object gzip-compressed */
+	bool etag_no_md5; /* because of encryption, the ETag is not an MD5 */
 };
 
-/* Takes a field of the head; those that are none of these are let go. */
+/* Parses one response header.  Ignores unknown headers. */
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value);

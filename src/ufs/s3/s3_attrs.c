@@ -1,8 +1,10 @@
 /*
- * When all goes well: the plain storage answers a stat or a page, which is
- * copied; its files are asked for by HEAD, some at a time; the copy is the
- * answer.  A file that has changed or gone meanwhile, or may not be read, stays
- * as it was listed.  Any other failure is the answer.
+ * Reads and writes owner, mode and mtime in S3 object metadata (s3.metadata).
+ *
+ * A stat or list first goes to the plain S3 driver.  Its result is copied, and
+ * a HEAD is sent for each file, several in parallel, to fill in the attributes.
+ * A file that has changed, has been deleted or is not readable keeps its listed
+ * attributes.  Any other error fails the request.
  */
 #include "ufs/s3/s3_attrs.h"
 
@@ -20,52 +22,52 @@
 
 enum { HEADS_AT_ONCE = 32 };
 
-bool s3_attrs_add(struct http_step *s, enum s3_metadata whose,
+bool s3_attrs_add(struct http_step *s, enum s3_metadata format,
 		  const struct ufs_stat *st)
 {
 	char fraction[16] = "";
 	size_t len = 0;
 
-	if (!whose || st->uid == UINT32_MAX)
+	if (!format || st->uid == UINT32_MAX)
 		return false;
 	if (st->mtime_ns % TIME_NS_S)
 		len = (size_t)snprintf(fraction, sizeof(fraction), ".%09u",
 				       (unsigned)(st->mtime_ns % TIME_NS_S));
-	while (whose == S3_METADATA_RCLONE && len && fraction[len - 1] == '0')
+	while (format == S3_METADATA_RCLONE && len && fraction[len - 1] == '0')
 		fraction[--len] = '\0';
 	http_step_add(s, S3_METADATA "mtime", "%" PRIu64 "%s",
 		      st->mtime_ns / TIME_NS_S, fraction);
 	http_step_add(s, S3_METADATA "uid", "%" PRIu32, st->uid);
 	http_step_add(s, S3_METADATA "gid", "%" PRIu32, st->gid);
 	http_step_add(s, S3_METADATA "mode",
-		      whose == S3_METADATA_RCLONE ? "%" PRIo32 : "%" PRIu32,
+		      format == S3_METADATA_RCLONE ? "%" PRIo32 : "%" PRIu32,
 		      st->mode);
 	return true;
 }
 
-/* ---- reading them ---- */
+/* ---- reading attributes ---- */
 
-/* -1 where the object has none that makes sense. */
-struct attrs {
+/* A field is -1 if the metadata is missing or invalid. */
+struct object_attrs {
 	int64_t uid, gid, mode, mtime_ns;
 };
 
-struct head {
+struct attrs_head {
 	struct s3_call call;
-	struct lookup *lookup;
-	struct ufs_stat *stat; /* NULL: it is idle */
-	struct attrs attrs;
+	struct attrs_lookup *lookup;
+	struct ufs_stat *stat; /* NULL while idle */
+	struct object_attrs attrs;
 	char *key;
 };
 
-struct lookup {
+struct attrs_lookup {
 	struct s3 *s3;
 	struct ufs_req *req;
 	struct ufs_req plain;
 	bool listing;
-	struct ufs_entry *entries; /* The one of a stat has no name. */
+	struct ufs_entry *entries; /* a stat has one entry, without a name */
 	size_t n_entries, next;
-	struct head *heads;
+	struct attrs_head *heads;
 	size_t n_heads, busy;
 	int code;
 };
@@ -92,8 +94,8 @@ static int64_t time_of(const char *text)
 	return *end ? -1 : ns;
 }
 
-/* That of a file has five digits in decimal and six in octal, so a bucket that
- * both programs have written to is understood. */
+/* A regular file's mode has five digits in decimal (s3fs) and six in octal
+ * (rclone), so both formats can be read from the same bucket. */
 static int64_t mode_of(const char *text)
 {
 	const int64_t mode =
@@ -105,7 +107,8 @@ static int64_t mode_of(const char *text)
 static void take_field(struct s3_call *call, const char *name,
 		       const char *value)
 {
-	struct attrs *a = &container_of(call, struct head, call)->attrs;
+	struct object_attrs *a =
+		&container_of(call, struct attrs_head, call)->attrs;
 
 	if (strcasecmp(name, S3_METADATA "uid") == 0)
 		a->uid = number_of(value, 10, UINT32_MAX - 1);
@@ -117,7 +120,7 @@ static void take_field(struct s3_call *call, const char *name,
 		a->mtime_ns = time_of(value);
 }
 
-static void apply(const struct attrs *a, struct ufs_stat *st)
+static void apply(const struct object_attrs *a, struct ufs_stat *st)
 {
 	if (a->mtime_ns >= 0)
 		st->mtime_ns = (uint64_t)a->mtime_ns;
@@ -128,7 +131,7 @@ static void apply(const struct attrs *a, struct ufs_stat *st)
 	st->mode = (uint32_t)a->mode;
 }
 
-static void answer(struct lookup *l)
+static void lookup_complete(struct attrs_lookup *l)
 {
 	struct ufs_req *req = l->req;
 	size_t i;
@@ -160,9 +163,9 @@ static void answer(struct lookup *l)
 	free(l);
 }
 
-static void ask_next(struct head *h)
+static void start_next_head(struct attrs_head *h)
 {
-	struct lookup *l = h->lookup;
+	struct attrs_lookup *l = h->lookup;
 	const char *path = l->req->path;
 	struct ufs_entry *e;
 
@@ -177,14 +180,14 @@ static void ask_next(struct head *h)
 			    e->name && path[0] ? "/" : "",
 			    e->name ? e->name : "");
 	h->stat = &e->stat;
-	h->attrs = (struct attrs){ -1, -1, -1, -1 };
+	h->attrs = (struct object_attrs){ -1, -1, -1, -1 };
 	h->call.key = h->key;
 	h->call.http.version = &e->stat.version;
 	l->busy++;
 	s3_call_start(&h->call);
 }
 
-static void fail(struct lookup *l, int code)
+static void lookup_fail(struct attrs_lookup *l, int code)
 {
 	size_t i;
 
@@ -198,8 +201,8 @@ static void fail(struct lookup *l, int code)
 
 static void on_head(struct s3_call *call, int rv)
 {
-	struct head *h = container_of(call, struct head, call);
-	struct lookup *l = h->lookup;
+	struct attrs_head *h = container_of(call, struct attrs_head, call);
+	struct attrs_lookup *l = h->lookup;
 	const int status = call->http.req.answer.status;
 
 	if (!rv)
@@ -208,18 +211,20 @@ static void on_head(struct s3_call *call, int rv)
 	l->busy--;
 	if (rv && rv != ERR_CHANGED && !l->code &&
 	    (status / 100 != 4 || http_status_is_transient(status)))
-		fail(l, err_set(&l->req->err, rv, "%s://%s/%s: %s",
-				l->s3->config.scheme, l->s3->config.bucket,
-				h->key, call->http.err.msg));
-	ask_next(h);
+		lookup_fail(l,
+			    err_set(&l->req->err, rv, "%s://%s/%s: %s",
+				    l->s3->config.scheme, l->s3->config.bucket,
+				    h->key, call->http.err.msg));
+	start_next_head(h);
 	if (!l->busy)
-		answer(l);
+		lookup_complete(l);
 }
 
 static void on_plain(struct ufs_req *plain, ssize_t rv)
 {
-	struct lookup *l = container_of(plain, struct lookup, plain);
-	struct head *h;
+	struct attrs_lookup *l =
+		container_of(plain, struct attrs_lookup, plain);
+	struct attrs_head *h;
 	size_t i;
 
 	if (rv) {
@@ -245,16 +250,16 @@ static void on_plain(struct ufs_req *plain, ssize_t rv)
 		h->call.query = "";
 		h->call.on_field = take_field;
 		h->call.done = on_head;
-		ask_next(h);
+		start_next_head(h);
 	}
 	if (!l->busy)
-		answer(l);
+		lookup_complete(l);
 }
 
-static struct lookup *lookup_new(struct ufs *u, struct ufs_req *req,
-				 ufs_done_fn done)
+static struct attrs_lookup *lookup_new(struct ufs *u, struct ufs_req *req,
+				       ufs_done_fn done)
 {
-	struct lookup *l = mem_alloc(sizeof(*l));
+	struct attrs_lookup *l = mem_alloc(sizeof(*l));
 
 	l->s3 = container_of(u, struct s3, ufs);
 	l->req = req;
@@ -275,7 +280,7 @@ static void attrs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 static void attrs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct lookup *l = lookup_new(u, req, done);
+	struct attrs_lookup *l = lookup_new(u, req, done);
 
 	l->listing = true;
 	l->plain.limit = req->limit;
@@ -291,13 +296,13 @@ static void attrs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 static void attrs_cancel(struct ufs *u, struct ufs_req *req)
 {
-	struct lookup *l = req->driver;
+	struct attrs_lookup *l = req->driver;
 
 	if (!req->state)
 		return;
 	ufs_s3.cancel(u, l ? &l->plain : req);
 	if (l)
-		fail(l, -ECANCELED);
+		lookup_fail(l, -ECANCELED);
 }
 
 static void attrs_close(struct ufs *u)

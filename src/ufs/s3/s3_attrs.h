@@ -1,12 +1,12 @@
 /*
- * Owner, mode and time in the metadata of objects, as s3fs and rclone keep
- * them: x-amz-meta-uid, -gid, -mode and -mtime.  The time is in seconds with a
- * fraction.  The mode has its type bits, and is decimal for s3fs, octal for
- * rclone.
+ * Stores owner, mode and mtime in S3 object metadata, compatibly with s3fs and
+ * rclone: x-amz-meta-uid, -gid, -mode and -mtime.  The time is in seconds, with
+ * a fraction.  The mode includes the type bits, and is decimal for s3fs and
+ * octal for rclone.
  *
- * Listings do not have them.  So that stat and list agree, a mount with
- * s3.metadata is a storage around the plain one, which follows each answer with
- * a HEAD of each file in it.
+ * Listings do not include metadata.  To make stat and list agree, a mount with
+ * s3.metadata wraps the plain driver, and follows each result with a HEAD of
+ * every file in it.
  */
 #pragma once
 
@@ -14,9 +14,9 @@
 
 #define S3_METADATA "x-amz-meta-"
 
-/* Returns whether it has added owner and mode. */
-bool s3_attrs_add(struct http_step *s, enum s3_metadata whose,
+/* Adds the metadata headers for `st` to a request.  Returns whether it did. */
+bool s3_attrs_add(struct http_step *s, enum s3_metadata format,
 		  const struct ufs_stat *st);
 
-/* The operations of a mount with s3.metadata, which ufs_s3 has opened. */
+/* The operations for a mount with s3.metadata.  ufs_s3 opens the mount. */
 extern const struct ufs_ops s3_with_attrs;

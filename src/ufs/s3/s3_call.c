@@ -121,7 +121,7 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 	s3_error_answer(&call->http.err, &s3->config, status, &call->answer, e);
 	of_keys = s3_error_is_of_keys(status, &call->answer, e,
 				      s3->config.region);
-	passes = s3_error_passes(status, e);
+	passes = s3_error_is_transient(status, e);
 	if (s3_adapt(call, e))
 		http_call_resend(&call->http);
 	else if (passes)
@@ -156,13 +156,13 @@ static void s3_call_whole(struct http_call *http)
 	struct s3_call *call = to_call(http);
 
 	s3_adapt_worked(call);
-	call->told = NULL;
+	call->body_error = NULL;
 	if (!call->on_whole || call->on_whole(call)) {
 		http_call_end(http, 0);
 		return;
 	}
-	if (call->told) {
-		s3_call_refused(call, call->told);
+	if (call->body_error) {
+		s3_call_refused(call, call->body_error);
 		return;
 	}
 	call->digest.kind = S3_VERIFY_NONE;

@@ -65,9 +65,10 @@ struct s3_call {
 	bool (*on_data)(struct s3_call *call, const void *data, size_t len);
 	/* NULL: nothing to do.  All of it has come, from the first byte that
 	 * was wanted.  False: wrong bytes, http.err says so; they are fetched
-	 * again.  Or an error that came as a good answer: `told` says which. */
+	 * again.  Or an error that came as a good answer: `body_error` says
+	 * which. */
 	bool (*on_whole)(struct s3_call *call);
-	const struct s3_error *told;
+	const struct s3_error *body_error;
 	/* Exactly once, never before s3_call_start() returns. */
 	void (*done)(struct s3_call *call, int rv);
 

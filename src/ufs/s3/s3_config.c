@@ -30,7 +30,7 @@ static int set_verify(struct s3_config *c, const struct ufs_options *o,
 	c->verify = S3_VERIFY_CRC32C;
 	return v && !s3_verify_parse(v, &c->verify)
 		       ? err_set(err, -EINVAL,
-				 "s3.verify=%s: none, crc32c or md5 is wanted",
+				 "s3.verify=%s: expected none, crc32c or md5",
 				 v)
 		       : 0;
 }
@@ -81,13 +81,14 @@ static int set_encryption(struct s3_config *c, const struct ufs_options *o,
 	else if (strcmp(how, "AES256") == 0 && !key)
 		c->encryption = "AES256";
 	else
-		return err_set(err, -EINVAL,
-			       "s3.encryption=%s: %saws:kms is wanted", how,
-			       key ? "with s3.kms-key " : "AES256 or ");
+		return err_set(err, -EINVAL, "s3.encryption=%s: expected %s",
+			       how,
+			       key ? "aws:kms, because s3.kms-key is set"
+				   : "AES256 or aws:kms");
 	if (key && strpbrk(key, " \r\n"))
 		return err_set(
 			err, -EINVAL,
-			"s3.kms-key: an id, an alias or an ARN is wanted");
+			"s3.kms-key: expected a key ID, an alias or an ARN");
 	c->kms_key = key ? mem_str(key) : NULL;
 	return 0;
 }
@@ -104,7 +105,7 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 		c->metadata = S3_METADATA_RCLONE;
 	else if (whose && strcmp(whose, "none") != 0)
 		return err_set(err, -EINVAL,
-			       "s3.metadata=%s: none, s3fs or rclone is wanted",
+			       "s3.metadata=%s: expected none, s3fs or rclone",
 			       whose);
 	if (read_bool(o, "s3.directory-markers", &c->directory_markers, err) ||
 	    ufs_option_number(ufs_option_find(o, "s3.copy-cutoff"),
@@ -112,7 +113,8 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 		return -EINVAL;
 	if (mib < MIN_PART_MIB)
 		return err_set(err, -EINVAL,
-			       "s3.copy-cutoff=%u: a part has 5M at least",
+			       "s3.copy-cutoff=%u: must be at least 5M, the "
+			       "minimum part size",
 			       mib);
 	c->copy_cutoff =
 		c->dialect->copies_whole ? UINT64_MAX : (uint64_t)mib << 20;
@@ -129,7 +131,7 @@ static int set_dialect(struct s3_config *c, const struct ufs_options *o,
 	c->dialect = s3_dialect_named(name);
 	if (!c->dialect)
 		return err_set(err, -EINVAL,
-			       "s3.dialect=%s: " S3_DIALECT_NAMES " is wanted",
+			       "s3.dialect=%s: expected " S3_DIALECT_NAMES,
 			       name);
 	if (c->dialect->variables.id)
 		c->variables = &c->dialect->variables;
@@ -157,8 +159,9 @@ static int set_bucket(struct s3_config *c, const char *root, struct err *err)
 	size_t end = strlen(rest);
 
 	if (!is_bucket(root, len))
-		return err_set(err, -EINVAL, "\"%.*s\" is no name of a bucket",
-			       (int)len, root);
+		return err_set(err, -EINVAL,
+			       "\"%.*s\" is not a valid bucket name", (int)len,
+			       root);
 	while (end && rest[end - 1] == '/')
 		end--;
 	c->bucket = mem_strn(root, len);
@@ -178,7 +181,7 @@ static int add_app_id(struct s3_config *c, const struct ufs_options *o,
 		return 0;
 	if (id[strspn(id, "0123456789")])
 		return err_set(err, -EINVAL,
-			       S3_OPTION_APP_ID "=%s: a number is wanted", id);
+			       S3_OPTION_APP_ID "=%s: expected a number", id);
 	c->bucket = mem_printf("%s-%s", name, id);
 	free(name);
 	return 0;
@@ -242,8 +245,8 @@ static char *default_host(const struct s3_config *c, const char *region,
 	host = s3_dialect_host(c->dialect, region);
 	if (!host)
 		err_set(err, -EINVAL,
-			"it is not known where the bucket is: give an option "
-			"like %s",
+			"the bucket's endpoint is unknown: set an option such "
+			"as %s",
 			c->dialect->example);
 	return host;
 }
@@ -268,8 +271,8 @@ static char *endpoint_host(struct s3_config *c, const char *endpoint,
 	if (is_host(at, len))
 		return mem_strn(at, len);
 	err_set(err, -EINVAL,
-		"s3.endpoint=%s: http://HOST[:PORT] or "
-		"https://HOST[:PORT] is wanted",
+		"s3.endpoint=%s: expected http://HOST[:PORT] or "
+		"https://HOST[:PORT]",
 		endpoint);
 	return NULL;
 }
@@ -341,9 +344,9 @@ static int set_place(struct s3_config *c, const struct ufs_options *o,
 	    read_bool(o, "s3.custom-domain", &c->custom_domain, err))
 		return -EINVAL;
 	if (c->custom_domain && !endpoint)
-		return err_set(
-			err, -EINVAL,
-			"s3.custom-domain: give the domain as s3.endpoint");
+		return err_set(err, -EINVAL,
+			       "s3.custom-domain requires s3.endpoint: set it "
+			       "to the domain");
 	host = endpoint ? endpoint_host(c, endpoint, err)
 			: default_host(c, region, err);
 	if (!host)
@@ -397,14 +400,15 @@ static int check_ca(const char *path, struct err *err)
 	if (rv)
 		return rv;
 	if (!strstr(f.text, "-----BEGIN "))
-		rv = err_set(err, -EINVAL, "%s: it has no certificate in PEM",
-			     path);
+		rv = err_set(err, -EINVAL,
+			     "%s: the file contains no PEM certificate", path);
 	else if (stat(path, &st) == 0 && S_ISREG(st.st_mode) &&
 		 (size_t)st.st_size != f.len)
-		rv = err_set(err, -EINVAL,
-			     "%s: it has a byte-order mark or is in UTF-16; "
-			     "save it as UTF-8 without one",
-			     path);
+		rv = err_set(
+			err, -EINVAL,
+			"%s: the file has a byte-order mark or is in UTF-16; "
+			"save it as UTF-8 without a byte-order mark",
+			path);
 	textfile_close(&f);
 	return rv;
 }
@@ -424,7 +428,7 @@ static int set_ca_file(struct s3_config *c, const struct ufs_options *o,
 	path = s3_profile_path(file);
 	if (path[0] != '/')
 		rv = err_set(err, -EINVAL,
-			     "s3.ca-file=%s: an absolute path is wanted", file);
+			     "s3.ca-file=%s: expected an absolute path", file);
 	else if ((rv = check_ca(path, err)))
 		err_wrap(err, rv, "s3.ca-file");
 	if (rv) {

@@ -77,7 +77,8 @@ static void on_tell(struct timer *t)
 		err = &c->err;
 		code = w->refused || is_unsigned(c) ? 0 : c->err.code;
 		if (w->refused && w->number == c->number) {
-			code = err_set(&refused, -EACCES, "no other keys");
+			code = err_set(&refused, -EACCES,
+				       "no other credentials are available");
 			err = &refused;
 		}
 		w->done(w, code, err);
@@ -115,14 +116,16 @@ static void set_keys(struct s3_credentials *c, struct s3_keys *from)
 	if (!c->keys.expires)
 		return;
 	if (c->keys.expires <= now) { /* by our clock: not at once again */
-		log_warn("storage keys came expired, check the clock",
+		log_warn("new storage credentials have already expired, check "
+			 "the clock",
 			 "late_s=%lld", (long long)(now - c->keys.expires));
 		c->keys.expires = now + MIN_LIFE_S;
 	}
 	life = c->keys.expires - now;
 	early = (life + EARLY_PART - 1) / EARLY_PART;
 	c->renew_at = c->keys.expires - (early < EARLY_S ? early : EARLY_S);
-	log_info("storage keys renewed", "valid_s=%lld", (long long)life);
+	log_info("storage credentials renewed", "valid_s=%lld",
+		 (long long)life);
 }
 
 /* What gives out keys. */
@@ -152,11 +155,12 @@ static void on_issued(void *owner, int code, struct s3_keys *keys,
 		c->pause_until_ms = now + pause_ms(c);
 		c->failures++;
 		if (c->guessed && !has_keys(c))
-			log_info("no keys found, requests are not signed",
+			log_info("no credentials found, sending unsigned "
+				 "requests",
 				 "metadata=\"%s\"", err->msg);
 		else
-			log_warn("storage keys not renewed", "error=\"%s\"",
-				 err->msg);
+			log_warn("cannot renew storage credentials",
+				 "error=\"%s\"", err->msg);
 		c->err = *err;
 	}
 	end_waiting(c);
@@ -288,7 +292,7 @@ static void take_changed(struct s3_credentials *c, struct s3_source *s)
 {
 	const struct s3_source_config where = source_config(c);
 	struct err err = { 0 };
-	int rv = s3_source_look(s, &where, &err);
+	int rv = s3_source_read_profile(s, &where, &err);
 
 	if (!rv && s->keys.access_key)
 		rv = s3_keys_check(&s->keys, &err);
@@ -300,14 +304,15 @@ static void take_changed(struct s3_credentials *c, struct s3_source *s)
 		set_issuer(c, s->issuer);
 		ask(c);
 	} else if (has_keys(c) || rv) {
-		log_warn("profile has no keys any more, the old ones are kept",
+		log_warn("profile no longer has credentials, keeping the old "
+			 "ones",
 			 "file=%s profile=%s error=\"%s\"",
 			 c->profile.credentials, c->profile.name, err.msg);
 		return;
 	} else {
 		return;
 	}
-	log_info("storage keys read again", "file=%s profile=%s",
+	log_info("storage credentials reloaded", "file=%s profile=%s",
 		 c->profile.credentials, c->profile.name);
 }
 

@@ -1,3 +1,6 @@
+/*
+ * The table of S3-compatible services, and its lookup by name or host.
+ */
 #include "ufs/s3/s3_dialect.h"
 
 #include <string.h>
@@ -83,7 +86,8 @@ const struct s3_dialect *s3_dialect_named(const char *name)
 	return NULL;
 }
 
-/* Where the vendor's domain begins in `host`; NULL: it has another. */
+/* Returns where the vendor's domain begins in `host`, or NULL if the host is in
+ * another domain. */
 static const char *find_domain(const struct s3_dialect *d, const char *host)
 {
 	const size_t len = strcspn(host, ":");
@@ -107,7 +111,7 @@ const struct s3_dialect *s3_dialect_of_host(const char *host)
 	return s3_dialect_default;
 }
 
-/* Aliyun writes its regions with this in front, and without. */
+/* Aliyun writes its regions both with and without the prefix "oss-". */
 static const char *without_oss(const char *region)
 {
 	return strncmp(region, "oss-", 4) == 0 ? region + 4 : region;
@@ -136,6 +140,6 @@ char *s3_dialect_region(const struct s3_dialect *d, const char *host)
 	if (internal)
 		end = internal;
 	if (!memchr(label, '-', (size_t)(end - label)))
-		return NULL; /* It is for all regions, as "accelerate" is. */
+		return NULL; /* not a region: "accelerate", for example */
 	return mem_strn(label, (size_t)(end - label));
 }

@@ -1,55 +1,60 @@
 /*
- * The storages that speak S3, and in what each differs from Amazon's.
+ * Describes the S3-compatible services ("dialects"), and how each differs from
+ * Amazon S3.
  *
- * A dialect only gives defaults: options of the mount go before it, and what a
- * storage shows in its answers is still learned (s3_adapt.h).  Asks nobody.
+ * A dialect only provides defaults.  Mount options override them, and the
+ * driver still adapts to the server's responses (s3_adapt.h).  No function here
+ * sends a request.
  *
- * doc/under-storage.md has the same table, and says what was tested how.
+ * The manual has the same table, and states how each service was tested.
  */
 #pragma once
 
 #include <stdbool.h>
 
-/* The names of environment variables. */
+/* The names of the environment variables that hold credentials. */
 struct s3_key_variables {
 	const char *id, *secret, *token;
 };
 
 struct s3_dialect {
-	const char *name;   /* the value of s3.dialect, and mostly a scheme */
-	const char *domain; /* of the vendor's hosts; NULL: anybody runs it */
-	/* The vendor's host is this, the region, a dot and the domain. */
+	const char *name;   /* the value of s3.dialect; usually also a scheme */
+	const char *domain; /* of the vendor's hosts; NULL if self-hosted */
+	/* The vendor's host name is this prefix, the region, a dot and the
+	 * domain. */
 	const char *before_region;
-	const char *host;    /* the vendor's only one */
-	const char *region;  /* the only one that there is */
-	const char *example; /* the option that says where a bucket is */
-	/* With these the vendor has keys of its own, and is shown none that
-	 * lie in Amazon's places. */
+	const char *host;    /* set if the vendor has only one host */
+	const char *region;  /* set if the vendor has only one region */
+	const char *example; /* example of the option that locates a bucket */
+	/* If set, the vendor has its own credential variables, and credentials
+	 * from the default AWS locations are never sent to it. */
 	struct s3_key_variables variables;
-	bool bucket_in_host;   /* it refuses the bucket in the path */
-	bool list_v1;          /* not all of its buckets know ListObjectsV2 */
-	bool list_unencoded;   /* with encoding-type its markers do not work */
-	bool no_checksum_mode; /* it tells its checksums unasked, or has none */
-	/* It decompresses what it stores with Content-Encoding: gzip, unless a
-	 * request accepts that. */
+	bool bucket_in_host;   /* rejects path-style requests */
+	bool list_v1;          /* some buckets do not support ListObjectsV2 */
+	bool list_unencoded;   /* markers do not work with encoding-type */
+	bool no_checksum_mode; /* sends checksums by default, or has none */
+	/* The service decompresses objects stored with Content-Encoding: gzip,
+	 * unless the request accepts gzip. */
 	bool decompresses;
-	bool copies_whole; /* It copies no parts, but objects of any size. */
+	/* No UploadPartCopy, but copies objects of any size. */
+	bool copies_whole;
 	bool no_part_conditions; /* UploadPartCopy takes no source condition. */
 };
 
-/* Amazon's, which is also that of all servers that are not known. */
+/* Amazon's dialect, which is also used for unknown servers. */
 extern const struct s3_dialect *const s3_dialect_default;
 
-/* The schemes beside "s3", NULL-terminated. */
+/* The URI schemes other than "s3", NULL-terminated. */
 extern const char *const s3_dialect_schemes[];
 #define S3_DIALECT_NAMES "s3, oss, cos, obs, r2, gcs, minio or rgw"
 
-/* By its name or one of its schemes; NULL: there is none. */
+/* Returns the dialect with this name or scheme, or NULL. */
 const struct s3_dialect *s3_dialect_named(const char *name);
-/* By the domain of "HOST[:PORT]"; else the default. */
+/* Returns the dialect for the domain of "HOST[:PORT]", or the default. */
 const struct s3_dialect *s3_dialect_of_host(const char *host);
 
-/* The vendor's host of `region`, which may be NULL, and the region of a host.
- * Each is the caller's, or NULL if it cannot be told. */
+/* Return the vendor's host for `region` (which may be NULL), and the region of
+ * a host.  The caller frees the result, which is NULL if it cannot be
+ * derived. */
 char *s3_dialect_host(const struct s3_dialect *d, const char *region);
 char *s3_dialect_region(const struct s3_dialect *d, const char *host);

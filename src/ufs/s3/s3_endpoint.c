@@ -1,3 +1,6 @@
+/*
+ * Selects the S3 and STS endpoints, from the configuration or from the region.
+ */
 #include "ufs/s3/s3_endpoint.h"
 
 #include <string.h>
@@ -7,11 +10,12 @@
 #include "ufs/s3/s3_options.h"
 #include "ufs/s3/s3_profile.h"
 
-/* Partitions by the beginning of their regions' names; the last is for all
- * others. */
+/* AWS partitions, by the prefix of their region names.  The last row is the
+ * default. */
 static const struct partition {
 	const char *region, *domain;
-	const char *dualstack; /* of all but S3, which has it in the name */
+	/* dual-stack domain for services other than S3. */
+	const char *dualstack;
 } partitions[] = {
 	{ "cn-", "amazonaws.com.cn", "api.amazonwebservices.com.cn" },
 	{ "eusc-", "amazonaws.eu", "api.amazonwebservices.eu" },
@@ -40,7 +44,7 @@ char *s3_endpoint_host(enum s3_service service, struct s3_amazon wanted,
 		return mem_printf("s3%s%s.%s.%s", wanted.fips ? "-fips" : "",
 				  wanted.dualstack ? ".dualstack" : "", region,
 				  p->domain);
-	/* In the regions of the US government all hosts are validated. */
+	/* In the GovCloud regions the standard hosts are FIPS-validated. */
 	if (!wanted.dualstack && strncmp(region, "us-gov-", 7) == 0)
 		wanted.fips = false;
 	return mem_printf("sts%s.%s.%s", wanted.fips ? "-fips" : "", region,
@@ -79,8 +83,8 @@ struct s3_amazon s3_endpoint_wanted(const struct s3_profile *p)
 	};
 }
 
-/* An endpoint that is for all services; Amazon's hosts of S3 give out no keys.
- */
+/* Filters an endpoint that is configured for all services.  An Amazon S3 host
+ * is ignored for STS, since it cannot issue credentials. */
 static const char *general(bool s3, const char *endpoint)
 {
 	const char *host = endpoint ? strstr(endpoint, "://") : NULL;

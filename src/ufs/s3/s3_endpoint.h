@@ -1,12 +1,12 @@
 /*
- * Whom to ask for a service of Amazon's or of those who speak like it: the
- * endpoint that somebody configured, else the name of Amazon's host.
+ * Selects the endpoint for S3 or for the Security Token Service (STS): the
+ * configured endpoint if there is one, and otherwise Amazon's host.
  *
- * Asks nobody; a name is made of the region alone, since each partition of
- * Amazon's (China, the European sovereign cloud, ...) has domains of its own.
+ * Amazon's host name is derived from the region, without any request.  Each AWS
+ * partition (China, the European Sovereign Cloud, ...) has its own domains.
  *
- * Source: "Service-specific endpoints" and "Dual-stack and FIPS endpoints" of
- * the SDKs' reference guide, and the partitions that botocore knows.
+ * See "Service-specific endpoints" and "Dual-stack and FIPS endpoints" in the
+ * AWS SDK reference guide, and the partitions in botocore.
  */
 #pragma once
 
@@ -17,24 +17,25 @@
 struct ufs_options;
 struct s3_profile;
 
-enum s3_service { S3_STORAGE, S3_TOKENS /* the security token service */ };
+enum s3_service { S3_STORAGE, S3_TOKENS /* STS */ };
 
-/* Which of Amazon's hosts is wanted. */
+/* Selects a variant of Amazon's hosts. */
 struct s3_amazon {
-	bool fips;      /* validated cryptography */
-	bool dualstack; /* with addresses of version 6 too */
+	bool fips;      /* FIPS-validated cryptography */
+	bool dualstack; /* IPv6 as well as IPv4 */
 };
 
-/* From AWS_USE_FIPS_ENDPOINT, AWS_USE_DUALSTACK_ENDPOINT or the profile. */
+/* Reads AWS_USE_FIPS_ENDPOINT and AWS_USE_DUALSTACK_ENDPOINT, or the
+ * profile. */
 struct s3_amazon s3_endpoint_wanted(const struct s3_profile *p);
 
-/* "s3.eu-west-1.amazonaws.com"; the caller's. */
+/* Returns a name such as "s3.eu-west-1.amazonaws.com".  The caller frees it. */
 char *s3_endpoint_host(enum s3_service service, struct s3_amazon wanted,
 		       const char *region) MUST_CHECK;
 bool s3_endpoint_is_amazon(const char *host);
 
-/* What an option of the mount says, else the environment, else the profile;
- * NULL: Amazon's.  Theirs. */
+/* Returns the endpoint from the mount options, the environment or the profile,
+ * in that order, or NULL to use Amazon's.  The string is not a copy. */
 const char *s3_endpoint_configured(enum s3_service service,
 				   const struct ufs_options *o,
 				   const struct s3_profile *p);

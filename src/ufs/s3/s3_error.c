@@ -19,45 +19,45 @@ static const struct meaning {
 	const char *advice;
 } meanings[] = {
 	{ NULL, "Server Side Encryption", 0, FINAL,
-	  "the object is encrypted with a customer's key (SSE-C), which "
-	  "acached "
-	  "does not have" },
+	  "the object is encrypted with a customer-provided key (SSE-C), which "
+	  "acached does not have" },
 	{ "ResourceIsEncryptedWithCustomerEncryptionKey", NULL, 0, FINAL,
-	  "the object is encrypted with a customer's key (CSEK), which acached "
-	  "does not have" },
+	  "the object is encrypted with a customer-provided key (CSEK), which "
+	  "acached does not have" },
 	{ NULL, "kms:Decrypt", -EACCES, OF_KEYS,
-	  "allow kms:Decrypt of the object's KMS key to these keys" },
+	  "grant these credentials kms:Decrypt on the object's KMS key" },
 	{ "KMS.DisabledException", NULL, 0, FINAL,
 	  "enable the KMS key that the object is encrypted with" },
 	{ "InvalidObjectState", NULL, 0, FINAL,
 	  "the object is archived: restore it first" },
 	{ "SecondLevelDomainForbidden", NULL, 0, FINAL,
-	  "give s3.path-style=false" }, /* Aliyun */
+	  "set s3.path-style=false" }, /* Aliyun */
 	{ "PathStyleDomainForbidden", NULL, 0, FINAL,
-	  "give s3.path-style=false" }, /* Tencent */
+	  "set s3.path-style=false" }, /* Tencent */
 	{ "VirtualHostDomainRequired", NULL, 0, FINAL,
-	  "give s3.path-style=false" }, /* Huawei */
+	  "set s3.path-style=false" }, /* Huawei */
 	{ "PublicEndpointForbidden", NULL, 0, FINAL,
-	  "give the internal s3.endpoint, or the bucket's own domain and "
-	  "s3.custom-domain=true" },
+	  "set s3.endpoint to the internal endpoint, or to the bucket's own "
+	  "domain with s3.custom-domain=true" },
 	{ NULL, "must be addressed using the specified endpoint", 0, FINAL,
 	  "the bucket is in another region: check s3.region and s3.endpoint" },
-	{ "InvalidRegionName", NULL, 0, FINAL, "give s3.region=auto" }, /* R2 */
+	{ "InvalidRegionName", NULL, 0, FINAL, "set s3.region=auto" }, /* R2 */
 	{ NULL, "must be made to API port", 0, FINAL,
-	  "s3.endpoint is MinIO's console: give the port of its API" },
+	  "s3.endpoint is MinIO's console: use the port of its API" },
 	{ "SecurityTokenExpired", NULL, -EACCES, OF_KEYS,
-	  "get a new aws.sessionToken with its keys" }, /* Aliyun */
+	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" }, /* Aliyun
+									  */
 	{ "AccessDenied", NULL, -EACCES, OF_KEYS,
-	  "check that these keys may list and read this bucket" },
+	  "check that these credentials may list and read this bucket" },
 	{ "InvalidAccessKeyId", NULL, -EACCES, OF_KEYS,
-	  "check aws.accessKeyId, and that s3.endpoint is the server which "
-	  "gave it out" },
+	  "check aws.accessKeyId, and that s3.endpoint is the server that "
+	  "issued it" },
 	{ "SignatureDoesNotMatch", NULL, -EACCES, OF_KEYS,
 	  "check aws.secretKey" },
 	{ "ExpiredToken", NULL, -EACCES, OF_KEYS,
-	  "get a new aws.sessionToken with its keys" },
+	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" },
 	{ "TokenRefreshRequired", NULL, -EACCES, OF_KEYS,
-	  "get a new aws.sessionToken with its keys" },
+	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" },
 	{ "InvalidToken", NULL, -EACCES, OF_KEYS, "check aws.sessionToken" },
 	/* Gone with all that is cached of it, or only away: some storages
 	 * say so while their disks are. */
@@ -68,15 +68,15 @@ static const struct meaning {
 	{ "InvalidBucketName", NULL, 0, FINAL,
 	  "check the bucket's name and s3.path-style" },
 	{ "RequestTimeTooSkewed", NULL, 0, FINAL,
-	  "the clocks of this machine and of the storage differ: set the "
-	  "clock" },
+	  "the clocks of this host and the storage differ: synchronize this "
+	  "host's clock" },
 	{ "InvalidRequest", NULL, 0, FINAL, "check s3.endpoint and s3.region" },
 	{ "SlowDown", NULL, -EIO, PASSES,
-	  "the storage asks for fewer requests" },
+	  "the storage is throttling requests" },
 	{ "RequestLimitExceeded", NULL, -EIO, PASSES,
-	  "the storage asks for fewer requests" },
+	  "the storage is throttling requests" },
 	{ "BandwidthLimitExceeded", NULL, -EIO, PASSES,
-	  "the storage asks for fewer requests" },
+	  "the storage is throttling requests" },
 	{ "InternalError", NULL, -EIO, PASSES, NULL },
 	{ "ServiceUnavailable", NULL, -EIO, PASSES, NULL },
 	{ "RequestTimeout", NULL, -EIO, PASSES, NULL },
@@ -115,7 +115,7 @@ static bool is_of_proxy(int status, const struct s3_error *e)
 	return status == 404 && !e->code[0] && !e->silent;
 }
 
-bool s3_error_passes(int status, const struct s3_error *e)
+bool s3_error_is_transient(int status, const struct s3_error *e)
 {
 	const struct meaning *m = find_meaning(e);
 
@@ -172,18 +172,19 @@ static const char *find_advice(const struct s3_config *c, int status,
 {
 	if (c->no_keys && (status == 403 || status == 401) &&
 	    (!m || m->kind == OF_KEYS))
-		return c->variables
-			       ? "no keys were found: give aws.accessKeyId and "
-				 "aws.secretKey; those in AWS_... and ~/.aws "
-				 "are not shown to this vendor"
-			       : "no keys were found: give aws.accessKeyId and "
-				 "aws.secretKey, or put them in the "
-				 "environment or in "
-				 "~/.aws/credentials of acached";
+		return c->variables ? "no credentials were found: set "
+				      "aws.accessKeyId and aws.secretKey; "
+				      "credentials in AWS_* variables and "
+				      "~/.aws are not sent to this vendor"
+				    : "no credentials were found: set "
+				      "aws.accessKeyId and aws.secretKey, or "
+				      "put them in acached's environment or "
+				      "its ~/.aws/credentials";
 	if (m || e->code[0])
 		return m ? m->advice : NULL;
 	if (status == 403 || status == 401)
-		return "check that these keys may list and read this bucket";
+		return "check that these credentials may list and read this "
+		       "bucket";
 	return http_status_is_transient(status) ||
 			       (status == 404 && e->silent) || status == 412
 		       ? NULL
@@ -202,11 +203,12 @@ int s3_error_answer(struct err *err, const struct s3_config *c, int status,
 
 	if (region && region[0])
 		return err_set(err, code,
-			       "%d%s%s%s%s; the bucket is in region %s: give "
+			       "%d%s%s%s%s; the bucket is in region %s: set "
 			       "s3.region=%s%s",
 			       status, space, e->code, colon, e->message,
 			       region, region,
-			       c->amazon ? "" : " and its s3.endpoint");
+			       c->amazon ? ""
+					 : " and that region's s3.endpoint");
 	if (region)
 		advice = "check s3.region and s3.endpoint";
 	return err_set(err, code, "%d%s%s%s%s%s%s", status, space, e->code,
@@ -222,18 +224,19 @@ int s3_error_transport(struct err *err, const struct s3_config *c, int rv,
 	switch (rv) {
 	case -ETIMEDOUT:
 		return err_set(err, code,
-			       "%s: %s; check s3.endpoint if it stays so",
+			       "%s: %s; check s3.endpoint if this persists",
 			       c->origin, sentence);
 	case -ECONNRESET: /* in the middle of something */
 		return err_set(err, code,
-			       "%s: %s; check http:// or https:// "
-			       "in s3.endpoint if it stays so",
+			       "%s: %s; check http:// or https:// in "
+			       "s3.endpoint if this persists",
 			       c->origin, sentence);
 	case -EPROTO:
 		/* cli/fs/cmd_mount.c matches "give s3.ca-file". */
 		return err_set(err, code,
-			       "%s: %s; if its certificate is not of a "
-			       "public authority, give s3.ca-file",
+			       "%s: %s; if the server's certificate is signed "
+			       "by a private CA, give s3.ca-file the path of "
+			       "the CA certificate",
 			       c->origin, sentence);
 	case -EHOSTUNREACH:
 		return err_set(

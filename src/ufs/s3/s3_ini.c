@@ -1,3 +1,6 @@
+/*
+ * Parses the INI files of the AWS CLI: ~/.aws/credentials and ~/.aws/config.
+ */
 #include "ufs/s3/s3_ini.h"
 
 #include <ctype.h>
@@ -39,7 +42,7 @@ static void set_section(struct s3_ini *i, char *line)
 	i->name = i->value = NULL;
 }
 
-/* Ends a value before a blank and the sign of a comment. */
+/* Removes a trailing comment: '#' or ';' preceded by white space. */
 static void cut_comment(char *value)
 {
 	char *at = value;
@@ -59,8 +62,8 @@ static void lower(char *s)
 		*s = (char)tolower((unsigned char)*s);
 }
 
-/* People may have chosen a secret with any characters: without quotes it is all
- * of the line, as to Amazon's tools. */
+/* A user-chosen secret may contain any character.  As in Amazon's tools, an
+ * unquoted secret extends to the end of the line. */
 static bool is_bare_secret(const char *name, const char *value)
 {
 	value += strspn(value, " \t");
@@ -68,7 +71,7 @@ static bool is_bare_secret(const char *name, const char *value)
 	       *value != '"' && *value != '\'';
 }
 
-/* "name = value" or "name: value"; false: neither. */
+/* Parses "name = value" or "name: value".  Returns false for anything else. */
 static bool set_setting(struct s3_ini *i, char *line, size_t indent)
 {
 	char *equals = line + strcspn(line, "=:"), *name;
@@ -109,7 +112,7 @@ bool s3_ini_next(struct s3_ini *i)
 			continue;
 		if (set_setting(i, at, (size_t)(at - line)))
 			return true;
-		log_warn("line means nothing, name = value is wanted",
+		log_warn("ignoring malformed line, expected name = value",
 			 "file=%s line=%u", i->path, i->file.line);
 	}
 	return false;

@@ -1,13 +1,13 @@
 /*
- * The files of Amazon's command line, setting by setting: ~/.aws/credentials
- * and ~/.aws/config.
+ * Iterates over the settings in the INI files of the AWS CLI:
+ * ~/.aws/credentials and ~/.aws/config.
  *
- * A setting without a value may have others below it, indented, which are named
- * "s3.endpoint_url".  Names are in lower case; values have no quotes and no
- * comment behind them.
+ * A setting without a value may be followed by indented settings, which get
+ * names such as "s3.endpoint_url".  Names are converted to lower case.  Quotes
+ * and trailing comments are removed from values.
  *
- * Source: "Configuration and credential file settings" of the AWS CLI's guide,
- * and what botocore does.
+ * Follows "Configuration and credential file settings" in the AWS CLI guide,
+ * and the behaviour of botocore.
  */
 #pragma once
 
@@ -16,26 +16,27 @@
 #include "runtime/textfile.h"
 
 struct s3_ini {
-	/* The last head: "profile a b" of [profile a b]; NULL: none yet. */
+	/* The current section, such as "profile a b" for [profile a b].  NULL
+	 * before the first section. */
 	char *section;
-	/* The setting; NULL: this is the head of a section. */
+	/* The current setting, or NULL at a section header. */
 	const char *name, *value;
 
 	/* private */
 	struct textfile file;
 	const char *path;
-	char *parent;  /* the setting that those below belong to; or NULL */
-	size_t indent; /* of the last setting that is no such */
+	char *parent;  /* the setting that indented ones belong to, or NULL */
+	size_t indent; /* of the last setting that was not nested */
 	char *joined;
 };
 
-/* `path` lives as long as this. */
+/* `path` must stay valid until s3_ini_close(). */
 int s3_ini_open(struct s3_ini *i, const char *path, struct err *err) MUST_CHECK;
 void s3_ini_close(struct s3_ini *i);
 
-/* Goes on to the next head or setting; false: there is none. */
+/* Advances to the next section header or setting.  Returns false at the end. */
 bool s3_ini_next(struct s3_ini *i);
 
-/* Whether the last head is [KIND NAME], NAME in quotes or not; without a kind
- * it is [NAME]. */
+/* Returns whether the current section is [KIND NAME], with NAME quoted or not.
+ * If `kind` is NULL, the section must be [NAME]. */
 bool s3_ini_is(const struct s3_ini *i, const char *kind, const char *name);

@@ -152,7 +152,8 @@ static void tell(struct s3_issuer *i, int code, struct s3_keys *keys)
 {
 	forget(i);
 	if (code)
-		err_wrap(&i->err, code, "no keys from %s", i->url);
+		err_wrap(&i->err, code, "cannot get credentials from %s",
+			 i->url);
 	i->issued(i->owner, code, keys, &i->err);
 }
 
@@ -184,7 +185,8 @@ static char *read_token(struct s3_issuer *i)
 	if (line && line[0])
 		token = mem_str(line);
 	else
-		err_set(&i->err, -EAGAIN, "%s: empty", i->token_file);
+		err_set(&i->err, -EAGAIN, "%s: the token file is empty",
+			i->token_file);
 	textfile_close(&f);
 	return token;
 }
@@ -453,7 +455,8 @@ static int take_keys(struct s3_issuer *i, struct s3_keys *keys)
 			 : s3_keys_from_json(keys, i->answer.at);
 
 	if (rv)
-		return err_set(&i->err, -EACCES, "its answer has no keys");
+		return err_set(&i->err, -EACCES,
+			       "the response contains no credentials");
 	return 0;
 }
 

@@ -61,8 +61,8 @@ int s3_keys_check(const struct s3_keys *k, struct err *err)
 							: NULL;
 
 	return what ? err_set(err, -EINVAL,
-			      "the %s has a blank, a line end or a letter that "
-			      "no key has in it",
+			      "the %s contains a space, a newline or another "
+			      "invalid character",
 			      what)
 		    : 0;
 }

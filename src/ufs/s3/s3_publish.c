@@ -65,7 +65,7 @@ void s3_step_add_tag(struct http_step *s)
 	http_step_add(s, S3_TAG_FIELD, "%s", tag);
 }
 
-/* The second attempt tries the other way to write an ETag. */
+/* The second attempt switches between a quoted and an unquoted ETag. */
 static bool sends_bare_etag(const struct s3_write *x)
 {
 	return x->s3->bare_etags != (x->http.publish.attempt == 1);
@@ -99,7 +99,7 @@ void s3_publish_sent(struct http_step *s, int code)
 	if (!code && if_match)
 		x->s3->bare_etags = if_match[0] != '"';
 	x->s3->no_conditions[x->publisher] |= unknown;
-	/* A slow request is answered with 200, and refused in the body. */
+	/* A slow request gets status 200, with the error in the body. */
 	http_publish_sent(
 		&x->http, code,
 		unknown || status == 404 || status == 409 || status == 412 ||

@@ -1,7 +1,9 @@
 /*
- * Removes objects: many by one DeleteObjects, whose answer names those that
- * stay.  They go one by one if a key is nothing that XML can hold, or if the
- * server does not know that operation.
+ * Deletes S3 objects, in a batch if possible.
+ *
+ * A batch is one DeleteObjects request, whose response lists the objects that
+ * could not be deleted.  Objects are deleted one by one if a key cannot be
+ * represented in XML, or if the server does not support DeleteObjects.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -32,7 +34,7 @@ static void remove_one(struct ufs_part *part)
 	http_step_start(&s->http, on_removed);
 }
 
-/* An object that is missing is no error, but some servers name it. */
+/* A missing object is not an error, although some servers report it as one. */
 static void count_error(void *owner, const struct xml_element *e)
 {
 	if (strcmp(e->path, "DeleteResult/Error/Code") == 0 &&
@@ -40,8 +42,8 @@ static void count_error(void *owner, const struct xml_element *e)
 		++*(unsigned *)owner;
 }
 
-/* What stays is asked for one by one, which tries again what may pass and gives
- * the rest its sentence. */
+/* If some objects remain, delete the paths one by one.  That retries transient
+ * errors and produces a message for permanent ones. */
 static void on_batch_removed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
@@ -60,7 +62,7 @@ static void on_batch_removed(struct http_step *s, int code)
 		http_write_end(&x->http, code == -ENOENT ? -EIO : code);
 }
 
-/* False: XML cannot hold it, or parsers would change it. */
+/* Returns false if XML cannot represent the key, or parsers would alter it. */
 static bool add_escaped(struct text *t, const char *key)
 {
 	if (strstr(key, "\xef\xbf\xbe") || strstr(key, "\xef\xbf\xbf"))

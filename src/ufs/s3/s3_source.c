@@ -1,3 +1,7 @@
+/*
+ * Implements the AWS credential provider chain: finds static credentials for a
+ * mount, or the service that issues temporary ones.
+ */
 #include "ufs/s3/s3_source.h"
 
 #include <arpa/inet.h>
@@ -30,13 +34,13 @@ void s3_source_close(struct s3_source *s)
 	*s = (struct s3_source){ 0 };
 }
 
-/* `string` is the source's from here on. */
+/* Passes ownership of `string` to the source. */
 static char *keep(struct s3_source *s, char *string)
 {
 	return s->strings[s->n_strings++] = string;
 }
 
-/* An address without the slashes at its end. */
+/* Returns a copy of `url` without trailing slashes. */
 static char *trim_url(const char *url)
 {
 	size_t len = strlen(url);
@@ -83,7 +87,8 @@ static void set_web_identity(struct s3_source *s, struct s3_issuer_config *to,
 	};
 }
 
-/* Places, each: 1 if it is the one, 0 if not, or a code. */
+/* Providers.  Each returns 1 if it supplies the credentials, 0 if it does not
+ * apply, or an error code. */
 
 static int from_options(struct s3_source *s, const struct s3_source_config *c,
 			struct err *err)
@@ -95,11 +100,13 @@ static int from_options(struct s3_source *s, const struct s3_source_config *c,
 	const char *file = ufs_option_text(o, "aws.identityTokenFile", NULL);
 
 	if (!id != !secret)
-		return err_set(err, -EINVAL, "%s is missing: it belongs to %s",
+		return err_set(err, -EINVAL,
+			       "%s is missing: it is required with %s",
 			       id ? "aws.secretKey" : "aws.accessKeyId",
 			       id ? "aws.accessKeyId" : "aws.secretKey");
 	if (!role != !file)
-		return err_set(err, -EINVAL, "%s is missing: it belongs to %s",
+		return err_set(err, -EINVAL,
+			       "%s is missing: it is required with %s",
 			       role ? "aws.identityTokenFile" : "aws.roleArn",
 			       role ? "aws.roleArn" : "aws.identityTokenFile");
 	if (id) {
@@ -115,13 +122,13 @@ static int from_options(struct s3_source *s, const struct s3_source_config *c,
 	return 1;
 }
 
-static const struct s3_key_variables of_amazon = {
+static const struct s3_key_variables aws_variables = {
 	"AWS_ACCESS_KEY_ID",
 	"AWS_SECRET_ACCESS_KEY",
 	"AWS_SESSION_TOKEN",
 };
 
-/* False: these variables have no keys. */
+/* Returns false if the variables hold no credentials. */
 static bool take_environment(struct s3_keys *k,
 			     const struct s3_key_variables *v)
 {
@@ -138,7 +145,7 @@ static int from_environment(struct s3_source *s,
 	const char *role = s3_variable("AWS_ROLE_ARN");
 	const char *file = s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE");
 
-	if (take_environment(&s->keys, &of_amazon))
+	if (take_environment(&s->keys, &aws_variables))
 		return 1;
 	if (!role || !file)
 		return 0;
@@ -148,9 +155,9 @@ static int from_environment(struct s3_source *s,
 	return 1;
 }
 
-/* Others than the machine itself and its container host may not be told the
- * container's token in the clear. */
-static bool is_near(const char *url)
+/* Returns whether the container's token may be sent to `url`: over HTTPS, or in
+ * clear text only to this host or to the container agent. */
+static bool is_safe_for_token(const char *url)
 {
 	static const char *const hosts[] = { "localhost", "169.254.170.2",
 					     "169.254.170.23", "[::1]",
@@ -185,10 +192,10 @@ static int from_container(struct s3_source *s, struct s3_issuer_config *to,
 
 	if (!path && !full)
 		return 0;
-	if (!path && !is_near(full))
+	if (!path && !is_safe_for_token(full))
 		return err_set(err, -EINVAL,
-			       "AWS_CONTAINER_CREDENTIALS_FULL_URI=%s: neither "
-			       "https nor on this machine",
+			       "AWS_CONTAINER_CREDENTIALS_FULL_URI=%s: the URL "
+			       "must use https or point to this host",
 			       full);
 	*to = (struct s3_issuer_config){
 		.kind = S3_CONTAINER,
@@ -222,8 +229,9 @@ static int from_instance(struct s3_source *s, struct s3_issuer_config *to,
 }
 
 /*
- * Profiles.  One with a role takes it with the keys of its source, which may be
- * a profile with a role itself: profile n + 1 and issuer n + 1.
+ * Profiles.  A profile with a role assumes it with the credentials of its
+ * source.  The source of profile n may itself be a profile with a role; it is
+ * stored as profile n + 1, with issuer n + 1.
  */
 
 enum found { NOTHING, KEYS /* in the profile */, ISSUER };
@@ -231,19 +239,21 @@ enum found { NOTHING, KEYS /* in the profile */, ISSUER };
 static int from_chain(struct s3_source *s, unsigned n, const char *name,
 		      const struct s3_source_config *c, struct err *err);
 
-/* The role of profile `n` is asked for with the keys of a place. */
-static int set_source_place(struct s3_source *s, unsigned n,
-			    const struct s3_source_config *c, struct err *err)
+/* Sets up the role of profile `n` to be assumed with its credential_source. */
+static int set_credential_source(struct s3_source *s, unsigned n,
+				 const struct s3_source_config *c,
+				 struct err *err)
 {
 	struct s3_issuer_config *to = &s->issuers[n], *next = to + 1;
 	const char *place = s->profiles[n].source_kind;
 	int rv = 0;
 
 	if (strcmp(place, "Environment") == 0) {
-		rv = take_environment(&to->keys, &of_amazon);
+		rv = take_environment(&to->keys, &aws_variables);
 		return rv ? ISSUER
 			  : err_set(err, -EINVAL,
-				    "there are no keys in the environment");
+				    "there are no credentials in the "
+				    "environment");
 	}
 	if (strcmp(place, "EcsContainer") == 0)
 		rv = from_container(s, next, c, err);
@@ -251,16 +261,19 @@ static int set_source_place(struct s3_source *s, unsigned n,
 		rv = from_instance(s, next, c);
 	else
 		return err_set(err, -EINVAL,
-			       "Environment, EcsContainer or "
-			       "Ec2InstanceMetadata is wanted");
+			       "expected Environment, EcsContainer or "
+			       "Ec2InstanceMetadata");
 	s->guessed = false;
 	to->source = next;
 	return rv < 0 ? rv
 	       : rv   ? ISSUER
-		      : err_set(err, -EINVAL, "nobody there gives out keys");
+		      : err_set(err, -EINVAL,
+				"this source is disabled or not configured on "
+				  "this host");
 }
 
-/* ... or with those of a profile: the same, or another. */
+/* Sets up the role of profile `n` to be assumed with its source_profile, which
+ * may be the same profile. */
 static int set_source_profile(struct s3_source *s, unsigned n, const char *name,
 			      const struct s3_source_config *c, struct err *err)
 {
@@ -272,7 +285,8 @@ static int set_source_profile(struct s3_source *s, unsigned n, const char *name,
 	if (strcmp(p->source, name) != 0) {
 		if (n + 2 >= S3_MAX_ROLES)
 			return err_set(err, -ELOOP,
-				       "it leads through too many profiles");
+				       "the chain of source profiles is too "
+				       "long or circular");
 		from = p + 1;
 		place.name = p->source;
 		rv = s3_profile_load(from, &place, err);
@@ -282,7 +296,7 @@ static int set_source_profile(struct s3_source *s, unsigned n, const char *name,
 			rv = from_chain(s, n + 1, p->source, c, err);
 	}
 	if (rv == NOTHING || (rv == KEYS && !s3_profile_has_keys(from)))
-		return err_set(err, -EINVAL, "that profile has no keys");
+		return err_set(err, -EINVAL, "that profile has no credentials");
 	if (rv == KEYS)
 		set_keys(&to->keys, from->access_key, from->secret_key,
 			 from->session_token);
@@ -299,10 +313,11 @@ static int set_role(struct s3_source *s, unsigned n, const char *name,
 
 	if (p->mfa)
 		return err_set(err, -EINVAL,
-			       "mfa_serial: nobody is here to type its code");
+			       "mfa_serial: roles that require an MFA code are "
+			       "not supported");
 	if (!p->source == !p->source_kind)
 		return err_set(err, -EINVAL,
-			       "role_arn wants either source_profile or "
+			       "role_arn requires either source_profile or "
 			       "credential_source%s",
 			       p->source ? ", not both" : "");
 	s->issuers[n] = (struct s3_issuer_config){
@@ -321,15 +336,15 @@ static int set_role(struct s3_source *s, unsigned n, const char *name,
 					 p->source)
 			      : rv;
 	}
-	rv = set_source_place(s, n, c, err);
+	rv = set_credential_source(s, n, c, err);
 	return rv < 0 ? err_wrap(err, rv, "credential_source=%s",
 				 p->source_kind)
 		      : rv;
 }
 
-/* Earlier versions took a profile's own keys, whatever role it names, and such
- * mounts go on: only where there are none is a role refused that cannot be
- * taken. */
+/* Earlier releases ignored a profile's role and used its static keys.  To keep
+ * such mounts working, an unusable role is an error only if the profile has no
+ * keys. */
 static int set_role_or_keys(struct s3_source *s, unsigned n, const char *name,
 			    const struct s3_source_config *c, struct err *err)
 {
@@ -340,13 +355,14 @@ static int set_role_or_keys(struct s3_source *s, unsigned n, const char *name,
 		return rv;
 	if (!s3_profile_has_keys(&s->profiles[n]))
 		return err_set(err, rv, "%s", why.msg);
-	log_warn("role not taken, the profile's own keys are used",
+	log_warn("cannot assume role, using the profile's own credentials",
 		 "profile=%s role=%s error=\"%s\"", name,
 		 s->profiles[n].role_arn, why.msg);
 	return KEYS;
 }
 
-/* What profile `n` has, which is loaded and called `name`. */
+/* Resolves the credentials of profile `n`, which is loaded and called
+ * `name`. */
 static int from_chain(struct s3_source *s, unsigned n, const char *name,
 		      const struct s3_source_config *c, struct err *err)
 {
@@ -357,7 +373,7 @@ static int from_chain(struct s3_source *s, unsigned n, const char *name,
 				 p->token_file, p->role_session_name);
 		return ISSUER;
 	}
-	/* Only the first role may be taken by its own profile's keys. */
+	/* Only the first profile's role takes precedence over its own keys. */
 	if (p->role_arn && (n == 0 || !s3_profile_has_keys(p)))
 		return set_role_or_keys(s, n, name, c, err);
 	if (s3_profile_has_keys(p))
@@ -367,8 +383,8 @@ static int from_chain(struct s3_source *s, unsigned n, const char *name,
 			       "credential_process and SSO are not supported");
 	if (p->source || p->source_kind)
 		return err_set(err, -EINVAL,
-			       "a source of keys belongs to role_arn, which is "
-			       "missing");
+			       "source_profile and credential_source require "
+			       "role_arn, which is missing");
 	return NOTHING;
 }
 
@@ -389,7 +405,9 @@ static int from_profile(struct s3_source *s, const struct s3_source_config *c,
 			       : 0;
 	rv = from_chain(s, 0, at->name, c, err);
 	if (rv < 0)
-		return err_wrap(err, rv, "profile %s has no keys", at->name);
+		return err_wrap(err, rv,
+				"cannot get credentials from profile %s",
+				at->name);
 	if (rv == KEYS)
 		set_keys(&s->keys, p->access_key, p->secret_key,
 			 p->session_token);
@@ -398,8 +416,8 @@ static int from_profile(struct s3_source *s, const struct s3_source_config *c,
 	return rv != NOTHING;
 }
 
-int s3_source_look(struct s3_source *s, const struct s3_source_config *c,
-		   struct err *err)
+int s3_source_read_profile(struct s3_source *s,
+			   const struct s3_source_config *c, struct err *err)
 {
 	int rv = s3_profile_load(&s->profiles[0], c->place, err);
 

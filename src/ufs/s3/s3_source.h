@@ -1,14 +1,18 @@
 /*
- * Where the keys of a mount are, from the first place that has any:
+ * Finds the AWS credentials ("keys") of a mount.  The first of these sources
+ * that has any is used:
  *
- *	options of the mount; the environment; a profile of ~/.aws; the metadata
- *	of a container, then of the machine
+ *	1. the mount options
+ *	2. the environment
+ *	3. a profile in ~/.aws
+ *	4. the container credentials endpoint
+ *	5. the instance metadata service
  *
- * A profile may take a role: with its own keys, those of another profile or of
- * another place.  Reads small files and asks nobody.
+ * A profile may assume a role, using its own credentials or those of another
+ * profile or source.  The search reads small files, but sends no requests.
  *
- * Source: "Standardized credential providers" of the SDKs' reference guide, and
- * what botocore does.
+ * Follows "Standardized credential providers" in the AWS SDK reference guide,
+ * and the behaviour of botocore.
  */
 #pragma once
 
@@ -17,27 +21,32 @@
 #include "ufs/s3/s3_options.h"
 #include "ufs/s3/s3_profile.h"
 
-enum { S3_MAX_ROLES = 8 }; /* each taken with the keys of the next */
+enum { S3_MAX_ROLES = 8 }; /* longest chain of assumed roles */
 
 struct s3_source_config {
 	const struct ufs_options *options;
 	const struct s3_profile_place *place;
 	const char *region;
-	const char *ca_file; /* NULL: the system's */
-	/* The storage is Amazon's, so that the role of the machine may be what
-	 * it takes; other servers are not shown such keys. */
+	const char *ca_file; /* NULL for the system's CAs */
+	/* The storage is Amazon S3, so the instance's role may apply.  By
+	 * default its credentials are not sent to other servers. */
 	bool amazon;
-	/* NULL, or these stand for all places that no option names. */
+	/* If not NULL, these variables replace all sources that are not named
+	 * by a mount option. */
 	const struct s3_key_variables *variables;
 };
 
-/* Zeroed at first. */
+/* Zero it before use. */
 struct s3_source {
-	struct s3_keys keys; /* which lie there; the callee may take them */
-	/* Who gives them out; NULL: nobody.  Without its loop. */
+	/* Static credentials; the caller may take ownership. */
+	struct s3_keys keys;
+	/* The service that issues temporary credentials, or NULL.  Its `loop`
+	 * is not set. */
 	const struct s3_issuer_config *issuer;
-	bool guessed; /* perhaps nobody does */
-	bool watched; /* files have the keys, or would before others */
+	bool guessed; /* the issuer is a default, and may not exist */
+	/* Profile files supply the credentials, or would take precedence if
+	 * they had any. */
+	bool watched;
 
 	/* private */
 	struct s3_issuer_config issuers[S3_MAX_ROLES];
@@ -48,8 +57,9 @@ struct s3_source {
 
 int s3_source_find(struct s3_source *s, const struct s3_source_config *c,
 		   struct err *err) MUST_CHECK;
-/* What the profile alone has, to see what became of it; with neither keys nor
- * issuer if it has nothing. */
-int s3_source_look(struct s3_source *s, const struct s3_source_config *c,
-		   struct err *err) MUST_CHECK;
+/* Like s3_source_find(), but reads only the profile, to detect changes to it.
+ * If the profile is empty, neither keys nor issuer are set. */
+int s3_source_read_profile(struct s3_source *s,
+			   const struct s3_source_config *c,
+			   struct err *err) MUST_CHECK;
 void s3_source_close(struct s3_source *s);

@@ -1,3 +1,7 @@
+/*
+ * Sends one request of an S3 write operation: computes its checksums, parses
+ * the response and maps errors.
+ */
 #include "ufs/s3/s3_step.h"
 
 #include <errno.h>
@@ -10,11 +14,11 @@
 
 enum { MAX_KEY = 1024 };
 
-/* Refusals that only writes meet, and that have an errno of their own. */
+/* S3 errors that occur only on writes and have a specific errno. */
 static const struct {
 	const char *code;
 	int rv;
-} write_refusals[] = {
+} write_errors[] = {
 	{ "QuotaExceeded", -EDQUOT },
 	{ "XMinioAdminBucketQuotaExceeded", -EDQUOT },
 	{ "XMinioStorageFull", -ENOSPC },
@@ -24,12 +28,12 @@ static const struct {
 	{ "InvalidObjectName", -EILSEQ },
 	{ "XMinioInvalidObjectName", -EILSEQ },
 	{ "NoSuchUpload", -EIO },
-	{ "PreconditionFailed", ERR_CHANGED }, /* inside a 200 too */
+	{ "PreconditionFailed", ERR_CHANGED }, /* may also arrive in a 200 */
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-struct search {
+struct child_search {
 	const char *name;
 	char *text;
 };
@@ -37,13 +41,14 @@ struct search {
 static void find_child(void *owner, const struct xml_element *e)
 {
 	const char *slash = strchr(e->path, '/');
-	struct search *search = owner;
+	struct child_search *search = owner;
 
 	if (!search->text && slash && strcmp(slash + 1, search->name) == 0)
 		search->text = mem_str(e->text);
 }
 
-/* While it works, S3 sends spaces, which no document may begin with. */
+/* S3 sends white space to keep a slow request alive.  Skip it, because an XML
+ * document must not begin with white space. */
 int s3_step_read(const struct http_step *s, xml_element_fn fn, void *arg)
 {
 	const size_t skip = strspn(s->answer.at, " \t\r\n");
@@ -54,7 +59,7 @@ int s3_step_read(const struct http_step *s, xml_element_fn fn, void *arg)
 
 char *s3_step_text(const struct http_step *s, const char *name)
 {
-	struct search search = { name, NULL };
+	struct child_search search = { name, NULL };
 
 	if (s3_step_read(s, find_child, &search)) {
 		free(search.text);
@@ -73,33 +78,34 @@ static void take_error(void *owner, const struct xml_element *e)
 	struct s3_step *s = owner;
 
 	if (strcmp(e->path, "Error/Code") == 0)
-		snprintf(s->told.code, sizeof(s->told.code), "%s", e->text);
+		snprintf(s->error.code, sizeof(s->error.code), "%s", e->text);
 	else if (strcmp(e->path, "Error/Message") == 0)
-		snprintf(s->told.message, sizeof(s->told.message), "%s",
+		snprintf(s->error.message, sizeof(s->error.message), "%s",
 			 e->text);
 	else if (s->root && strcmp(e->path, s->root) == 0)
 		s->has_root = true;
 }
 
-/* What takes long is answered with 200 at once, and fails in the body. */
+/* A slow request gets status 200 immediately, and any error in the body. */
 static bool on_whole(struct s3_call *call)
 {
 	struct s3_step *s = container_of(call, struct s3_step, call);
 	int rv;
 
-	s->told = (struct s3_error){ 0 };
+	s->error = (struct s3_error){ 0 };
 	s->has_root = false;
 	rv = s3_step_read(&s->http, take_error, s);
-	if (!s->told.code[0] && (!s->root || (!rv && s->has_root)))
+	if (!s->error.code[0] && (!s->root || (!rv && s->has_root)))
 		return true;
-	if (!s->told.code[0])
-		s->told =
-			(struct s3_error){ .code = "InternalError",
-					   .message = "its answer is damaged" };
+	if (!s->error.code[0])
+		s->error = (struct s3_error){
+			.code = "InternalError",
+			.message = "the response is malformed"
+		};
 	if (s->http.upload.may_publish &&
-	    !strcmp(s->told.code, "InternalError"))
+	    !strcmp(s->error.code, "InternalError"))
 		s->http.upload.unsure = true;
-	call->told = &s->told;
+	call->body_error = &s->error;
 	return false;
 }
 
@@ -115,10 +121,9 @@ static void on_done(struct s3_call *call, int rv)
 	struct err *err = &call->http.err;
 	size_t i;
 
-	for (i = 0; rv && rv != -ECANCELED && i < ARRAY_SIZE(write_refusals);
-	     i++)
-		if (strcmp(call->refused, write_refusals[i].code) == 0)
-			rv = write_refusals[i].rv;
+	for (i = 0; rv && rv != -ECANCELED && i < ARRAY_SIZE(write_errors); i++)
+		if (strcmp(call->refused, write_errors[i].code) == 0)
+			rv = write_errors[i].rv;
 	if (rv == -EACCES && s3_step_refused(&s->http, "AccessDenied"))
 		err_set(err, rv,
 			"%s, and write to it: s3:PutObject, s3:DeleteObject, "
@@ -134,8 +139,9 @@ static void on_done(struct s3_call *call, int rv)
 /* ---- requests ---- */
 
 /*
- * Every server checks Content-MD5, some operations demand it, and it is signed.
- * So the bytes of a file are not hashed a second time for the signature.
+ * Every server verifies Content-MD5, some operations require it, and the
+ * signature covers it.  File data is therefore not hashed again with SHA-256
+ * for the signature.
  */
 static void step_digest(struct http_step *http)
 {
@@ -243,8 +249,9 @@ int s3_check_path(struct ufs *u, const char *path, struct err *err)
 	const size_t used =
 		strlen(container_of(u, struct s3, ufs)->config.prefix);
 
-	/* A request without a key would be about the bucket itself. */
+	/* A request without a key would address the bucket itself. */
 	if (!path[0])
-		return err_set(err, -EISDIR, "the root is no object");
+		return err_set(err, -EISDIR,
+			       "the root of the mount is not an object");
 	return http_check_key(path, used < MAX_KEY ? MAX_KEY - used : 0, err);
 }

@@ -1,13 +1,14 @@
 /*
- * Aborts uploads in parts that will not be completed.
+ * Aborts S3 multipart uploads that will never be completed.
  *
- * One whose id is known is aborted by that.  Those of a process that died, or
- * whose beginning got no answer, are found in the list of the uploads of their
- * key.  That list tells only who began each.  So if it has any, one more is
- * begun, and those are aborted that have the same initiator as that one.
+ * An upload with a known ID is aborted directly.  The ID is unknown if the
+ * process died or the response to CreateMultipartUpload was lost.  Such uploads
+ * are found by listing the uploads of the key.  The list identifies only the
+ * initiator of each, so if it is not empty we start a probe upload to learn our
+ * own identity, and abort the uploads that have the same initiator.
  *
- * What can fail: keys may lack the permissions, and servers the operations.
- * That is logged, and holds nothing up.
+ * The credentials may lack the permissions, or the server may lack the
+ * operations.  Such a failure is logged and does not block the write.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -21,18 +22,19 @@
 
 #define UPLOAD "ListMultipartUploadsResult/Upload"
 
-struct upload {
+struct listed_upload {
 	char *id, *initiator;
 };
 
 struct s3_sweep {
 	char *key;
-	struct upload *found; /* of that key; the next one is being read */
+	struct listed_upload
+		*found; /* uploads of the key; found[n] is being parsed */
 	size_t n;
-	bool is_of_key;  /* the one that is being read */
-	bool encoded;    /* XML cannot hold the key as it is. */
-	char *probe;     /* the id of the upload that shows who we are */
-	char *initiator; /* of that one */
+	bool is_of_key;  /* the upload being parsed has this key */
+	bool encoded;    /* XML cannot represent the key unencoded */
+	char *probe;     /* ID of the upload that reveals our identity */
+	char *initiator; /* of the probe */
 };
 
 static void forget_found(struct s3_sweep *sweep)
@@ -48,7 +50,7 @@ static void forget_found(struct s3_sweep *sweep)
 	sweep->n = 0;
 }
 
-/* A discard fails where another attempt may do better. */
+/* Completes the write.  A discard fails only if a retry might succeed. */
 static void finish(struct s3_write *x, struct http_step *failed, int code)
 {
 	const struct http_call *c =
@@ -56,7 +58,7 @@ static void finish(struct s3_write *x, struct http_step *failed, int code)
 	const int status = c ? c->req.answer.status : 0;
 
 	if (c && code != -ECANCELED)
-		log_warn("upload may be left in the bucket",
+		log_warn("incomplete multipart upload may remain in the bucket",
 			 "bucket=%s key=%s%s error=\"%s\"",
 			 x->s3->config.bucket, x->s3->config.prefix, x->target,
 			 c->err.msg);
@@ -80,7 +82,7 @@ static bool is_gone(struct http_step *s, int code)
 	return !code || code == -ENOENT || s3_step_refused(s, "NoSuchUpload");
 }
 
-/* ---- by their list ---- */
+/* ---- uploads found by listing ---- */
 
 static void abort_next(struct s3_write *x);
 
@@ -101,11 +103,11 @@ static void abort_by_id(struct s3_write *x, const char *id)
 	http_step_start(s, on_found_aborted);
 }
 
-/* The probe goes last, whether the list had it or not. */
+/* The probe is aborted last, whether or not it was listed. */
 static void abort_next(struct s3_write *x)
 {
 	struct s3_sweep *sweep = x->sweep;
-	struct upload *u;
+	struct listed_upload *u;
 
 	for (u = sweep->found; u && u < sweep->found + sweep->n; u++) {
 		if (!u->id || strcmp(u->id, sweep->probe) == 0 ||
@@ -127,7 +129,8 @@ static void abort_next(struct s3_write *x)
 	sweep->probe = NULL;
 }
 
-/* Each process that takes a role has a session of its own name. */
+/* Strips the session name, which differs for each process that assumes a
+ * role. */
 static char *without_session(const char *initiator)
 {
 	if (strstr(initiator, ":assumed-role/"))
@@ -138,9 +141,9 @@ static char *without_session(const char *initiator)
 		strcspn(initiator, strncmp(initiator, "AROA", 4) ? "" : ":"));
 }
 
-static bool is_key(const struct s3_sweep *sweep, const char *told)
+static bool is_key(const struct s3_sweep *sweep, const char *listed)
 {
-	char *key = mem_str(told);
+	char *key = mem_str(listed);
 	bool same;
 
 	if (sweep->encoded)
@@ -153,7 +156,7 @@ static bool is_key(const struct s3_sweep *sweep, const char *told)
 static void take_element(void *owner, const struct xml_element *e)
 {
 	struct s3_sweep *sweep = owner;
-	struct upload *u = &sweep->found[sweep->n];
+	struct listed_upload *u = &sweep->found[sweep->n];
 
 	if (strcmp(e->path, UPLOAD "/Key") == 0) {
 		sweep->is_of_key = is_key(sweep, e->text);
@@ -170,7 +173,7 @@ static void take_element(void *owner, const struct xml_element *e)
 			free(u->id);
 			free(u->initiator);
 		}
-		sweep->found[sweep->n] = (struct upload){ 0 };
+		sweep->found[sweep->n] = (struct listed_upload){ 0 };
 		sweep->is_of_key = false;
 	}
 }
@@ -224,7 +227,8 @@ static bool has_control(const char *key)
 	return *key;
 }
 
-/* The uploads of a key come before those of longer ones: a page is enough. */
+/* One page is enough, because the uploads of a key sort before those of longer
+ * keys. */
 static void list_uploads(struct s3_write *x)
 {
 	struct s3_step *s = http_step_new(&x->http, "GET", NULL);
@@ -254,7 +258,7 @@ void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		list_uploads(x);
 }
 
-/* ---- by its id ---- */
+/* ---- an upload with a known ID ---- */
 
 static void on_own_aborted(struct http_step *s, int code)
 {
@@ -268,7 +272,7 @@ static void on_own_aborted(struct http_step *s, int code)
 		finish(x, NULL, 0);
 }
 
-void s3_tidy_and_end(struct s3_write *x, int code)
+void s3_cleanup_and_end(struct s3_write *x, int code)
 {
 	struct http_step *s;
 

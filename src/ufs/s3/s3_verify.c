@@ -117,10 +117,11 @@ static int check_crc(const struct s3_digest *d, uint64_t crc, size_t n,
 		wanted = wanted << 8 | d->bytes[i];
 	if (wanted == crc)
 		return 0;
-	return err_set(err, -EIO,
-		       "wrong bytes came: their %s is not the object's; if it "
-		       "never is, give s3.verify=none",
-		       name);
+	return err_set(
+		err, -EIO,
+		"checksum mismatch: the %s of the received data differs from "
+		"the object's; if this always happens, set s3.verify=none",
+		name);
 }
 
 static int check_md5(const uint8_t wanted[MD5_LEN], const void *bytes,
@@ -129,14 +130,15 @@ static int check_md5(const uint8_t wanted[MD5_LEN], const void *bytes,
 	unsigned char got[EVP_MAX_MD_SIZE];
 
 	if (EVP_Digest(bytes, len, got, NULL, EVP_md5(), NULL) != 1)
-		return err_set(err, -EIO,
-			       "this machine forbids MD5: give "
-			       "s3.verify=crc32c");
+		return err_set(
+			err, -EIO,
+			"MD5 is disabled on this host: set s3.verify=crc32c");
 	if (memcmp(got, wanted, MD5_LEN) == 0)
 		return 0;
-	return err_set(err, -EIO,
-		       "wrong bytes came: their MD5 is not the ETag; if it "
-		       "never is, give s3.verify=crc32c");
+	return err_set(
+		err, -EIO,
+		"checksum mismatch: the MD5 of the received data differs from "
+		"the ETag; if this always happens, set s3.verify=crc32c");
 }
 
 int s3_digest_check(const struct s3_digest *d, const void *bytes, size_t len,

@@ -1,14 +1,14 @@
 /*
- * Makes objects in a bucket: of pulled bytes, or of another object.
+ * Creates S3 objects, by uploading data or by copying another object.
  *
- * When all goes well: what fits into one part is one PUT.  Else an upload is
- * begun, its parts go side by side, and it is completed.  New attributes are a
- * copy of an object onto itself.  A copy asks for its source's metadata first,
- * since S3 would give it the default storage class and encryption.
+ * A file that fits in one part is sent with a single PUT.  A larger file uses a
+ * multipart upload, with parts sent in parallel.  Attributes are changed by
+ * copying an object onto itself.  A copy first reads the source's metadata,
+ * since S3 would otherwise apply the default storage class and encryption.
  *
- * What can fail: any request, after its attempts; then the upload is aborted
- * (s3_uploads.c).  A completion that is sent again may find its upload gone:
- * then the ETag of the object tells whether the first one has made it.
+ * If any request fails after its retries, the upload is aborted (s3_uploads.c).
+ * A retried CompleteMultipartUpload may find that the upload no longer exists.
+ * The object's ETag then shows whether the first attempt succeeded.
  */
 #include "ufs/s3/s3_write.h"
 
@@ -34,7 +34,7 @@ enum {
 	COPY_PART_BYTES = 256 << 20,
 	MAX_PARTS = 10000,
 	MD5_LEN = 16,
-	/* The rest of a step's fields are ours. */
+	/* The remaining headers of a step are reserved for our own use. */
 	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 12,
 	/* Joining parts takes a server far less time than copying them. */
 	JOIN_SPEEDUP = 16,
@@ -47,11 +47,11 @@ static int take_version(struct s3_write *x, const char *etag)
 	if (http_version(&w->version, etag ? etag : ""))
 		return err_set(
 			&w->err, -EIO,
-			"its answer has no ETag, or one that is too long");
+			"the ETag in the response is missing or too long");
 	return 0;
 }
 
-/* Only the source of a copy can be missing, or have changed. */
+/* -ENOENT and ERR_CHANGED make sense only for the source of a copy. */
 static int code_of(const struct s3_write *x, int code)
 {
 	return !x->source.len && (code == -ENOENT || code == ERR_CHANGED)
@@ -59,7 +59,7 @@ static int code_of(const struct s3_write *x, int code)
 		       : code;
 }
 
-/* ---- what a new object is given ---- */
+/* ---- metadata of a new object ---- */
 
 static const char *kept_value(const struct s3_write *x, const char *name)
 {
@@ -133,7 +133,8 @@ static void add_source(const struct s3_write *x, struct http_step *s)
 	text_close(&source);
 }
 
-/* The result of a HEAD of the source: ERR_CHANGED if it is another version. */
+/* Checks the HEAD of the source.  Returns ERR_CHANGED if its version
+ * differs. */
 static int check_source(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
@@ -147,9 +148,10 @@ static int check_source(struct http_step *s, int code)
 	return code;
 }
 
-/* ---- uploads in parts ---- */
+/* ---- multipart uploads ---- */
 
-/* The ETag that Amazon and most others give an object of these parts. */
+/* Computes the ETag that Amazon and most other servers give an object made of
+ * these parts. */
 static bool predict_etag(const struct s3_write *x, char etag[64])
 {
 	unsigned char *all = mem_array(x->n_etags, MD5_LEN),
@@ -186,14 +188,14 @@ static void on_completion_checked(struct http_step *s, int code)
 		x->upload_id = NULL;
 	} else if (code != -ECANCELED) {
 		w->version.len = 0;
-		code = err_set(
-			&w->err, -EIO,
-			"its upload is gone, and the object is not made of it");
+		code = err_set(&w->err, -EIO,
+			       "the multipart upload no longer exists, and it "
+			       "did not create the object");
 	}
-	s3_tidy_and_end(x, code);
+	s3_cleanup_and_end(x, code);
 }
 
-/* Servers differ in how they refuse to complete what is complete. */
+/* Servers return different errors for an upload that is already complete. */
 static bool may_be_complete(struct http_step *s, int code)
 {
 	const int status = s3_step_of(s)->call.http.req.answer.status;
@@ -209,7 +211,8 @@ static void on_completed(struct http_step *s, int code)
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 
 	if (code && conditional && may_be_complete(s, code)) {
-		http_publish_sent(&x->http, -EIO, true); /* The tag tells. */
+		/* Check the object's tag. */
+		http_publish_sent(&x->http, -EIO, true);
 	} else if (code ? may_be_complete(s, code) : !etag || !etag[0]) {
 		http_step_start(http_step_new(&x->http, "HEAD", x->target),
 				on_completion_checked);
@@ -244,8 +247,8 @@ static void send_completion(struct http_write *http)
 	http_step_start(&s->http, on_completed);
 }
 
-/* If a completion without an answer has made the object, the server may still
- * be at it, and an abort could remove the parts. */
+/* If a completion whose response was lost created the object, the server may
+ * still be assembling it.  An abort could then delete the parts. */
 static void on_upload_ended(struct http_write *http, int code)
 {
 	struct s3_write *x = s3_write_of(http);
@@ -254,14 +257,14 @@ static void on_upload_ended(struct http_write *http, int code)
 		free(x->upload_id);
 		x->upload_id = NULL;
 	}
-	s3_tidy_and_end(x, code);
+	s3_cleanup_and_end(x, code);
 }
 
 static void complete_upload(struct s3_write *x, int code)
 {
 	x->http.publish.ended = on_upload_ended;
 	if (code)
-		s3_tidy_and_end(x, code);
+		s3_cleanup_and_end(x, code);
 	else
 		s3_publish_start(x, S3_BY_COMPLETION, send_completion);
 }
@@ -271,13 +274,13 @@ static void on_part_source_checked(struct http_step *s, int code)
 	complete_upload(s3_write_of(s->write), check_source(s, code));
 }
 
-/* R2 has no condition on the copy of a part, and Ceph 16 ignores it.  The parts
- * could then be of different versions. */
+/* R2 has no source condition for UploadPartCopy, and Ceph 16 ignores it.  Check
+ * the source again, since the parts could be from different versions. */
 static void on_parts_ended(struct ufs_parts *parts, int code)
 {
 	struct s3_write *x = s3_write_of(http_write_of(parts));
 
-	/* The size may have been open. */
+	/* The size may have been unknown at the start. */
 	x->n_etags = (size_t)ufs_parts_count(parts);
 	if (code || !x->source.len || s3_config_is_amazon(&x->s3->config))
 		complete_upload(x, code);
@@ -290,19 +293,20 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 static void on_part_sent(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
-	char *told = code || !x->source.len ? NULL : s3_step_text(s, "ETag");
+	char *xml_etag =
+		code || !x->source.len ? NULL : s3_step_text(s, "ETag");
 	struct ufs_version etag;
 
 	if (!code &&
 	    http_version(&etag,
-			 told ? told
-			      : s3_step_of(s)->call.http.req.answer.etag))
+			 xml_etag ? xml_etag
+				  : s3_step_of(s)->call.http.req.answer.etag))
 		code = err_set(&x->http.w->err, -EIO,
-			       "the answer to a part has no ETag");
+			       "the response to a part upload has no ETag");
 	if (!code)
 		x->etags[s->part->index] = mem_strn(etag.bytes, etag.len);
-	free(told);
-	/* Some servers say NoSuchKey of an upload that is gone. */
+	free(xml_etag);
+	/* Some servers return NoSuchKey for an upload that no longer exists. */
 	http_step_end_part(s, code == -ENOENT ? -EIO : code_of(x, code));
 }
 
@@ -332,12 +336,12 @@ static void on_begun(struct http_step *s, int code)
 	x->stray = s->upload.unsure;
 	if (!code && (!id || !id[0]))
 		code = err_set(&x->http.w->err, -EIO,
-			       "its answer has no UploadId");
+			       "the response has no UploadId");
 	if (!code)
 		text_encode(&encoded, id, strlen(id), false);
 	free(id);
 	if (code) {
-		s3_tidy_and_end(x, code == -ENOENT ? -EIO : code);
+		s3_cleanup_and_end(x, code == -ENOENT ? -EIO : code);
 		return;
 	}
 	x->upload_id = encoded.at;
@@ -411,7 +415,9 @@ static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 	x->new_attrs = true;
 	if (!rv && w->stat.size > MAX_OBJECT && w->stat.size != UFS_SIZE_OPEN)
-		rv = err_set(&w->err, -EFBIG, "an object has 5 TiB at most");
+		rv = err_set(
+			&w->err, -EFBIG,
+			"the file exceeds the maximum object size of 5 TiB");
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
 	} else if (w->stat.size > PART_BYTES) {
@@ -439,7 +445,7 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (!S_ISDIR(w->stat.mode) || !x->s3->config.directory_markers ||
 	    !w->path[0])
 		rv = err_set(&w->err, -EOPNOTSUPP,
-			     "the storage holds only files");
+			     "the storage can store only regular files");
 	if (!rv)
 		rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 	if (rv) {
@@ -462,8 +468,9 @@ static void on_source_checked(struct http_step *s, int code)
 	http_write_end(s->write, check_source(s, code));
 }
 
-/* Some servers, as Ceph 16, ignore the condition of a copy.  If the ETag does
- * not show that the right version was copied, the source has to. */
+/* Some servers, such as Ceph 16, ignore the source condition of a copy.  Unless
+ * the new ETag proves that the right version was copied, check the source
+ * again. */
 static void on_copy_ended(struct http_write *http, int code)
 {
 	struct s3_write *x = s3_write_of(http);
@@ -490,9 +497,10 @@ static void send_copy(struct http_write *http)
 {
 	struct s3_write *x = s3_write_of(http);
 	struct s3_step *s = http_step_new(http, "PUT", x->target);
-	/* The tag is left out rather than any of the user's metadata. */
+	/* If not all metadata is available, omit our tag rather than lose
+	 * any. */
 	const bool tagged =
-		http->w->condition.kind != UFS_ALWAYS && !x->kept_too_few;
+		http->w->condition.kind != UFS_ALWAYS && !x->kept_incomplete;
 
 	s->root = "CopyObjectResult";
 	add_source(x, &s->http);
@@ -539,7 +547,7 @@ static void keep_field(struct s3_call *call, const char *name,
 	    !is_metadata(name) || kept_value(x, name))
 		return;
 	if (x->n_kept == MAX_KEPT)
-		x->kept_too_few = true;
+		x->kept_incomplete = true;
 	else
 		x->kept[x->n_kept++] =
 			(struct http_field){ mem_str(name), mem_str(value) };
@@ -553,10 +561,10 @@ static void on_source_seen(struct http_step *s, int code)
 	struct ufs_write *w = x->http.w;
 	struct ufs_stat st = { 0 };
 
-	/* A HEAD does not tell a missing key from a missing bucket; a copy
-	 * does. */
+	/* A HEAD cannot distinguish a missing key from a missing bucket, but a
+	 * copy can. */
 	if (code == -ENOENT && !x->new_attrs) {
-		x->kept_too_few = true;
+		x->kept_incomplete = true;
 		copy_whole(x);
 		return;
 	}
@@ -582,7 +590,7 @@ static void on_source_seen(struct http_step *s, int code)
 		copy_whole(x);
 }
 
-static void look_at_source(struct s3_write *x)
+static void head_source(struct s3_write *x)
 {
 	struct s3_step *s = http_step_new(&x->http, "HEAD", x->http.w->path);
 
@@ -601,11 +609,12 @@ static void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (!rv && s3_check_path(&x->s3->ufs, w->path, &w->err))
 		rv = -ENOENT;
 	if (!rv && !x->source.len)
-		rv = err_set(&w->err, ERR_CHANGED, "its version is not known");
+		rv = err_set(&w->err, ERR_CHANGED,
+			     "the version of the source is unknown");
 	if (rv)
 		http_write_end_soon(&x->http, rv);
 	else
-		look_at_source(x);
+		head_source(x);
 }
 
 static void s3_set_attrs(struct ufs *u, struct ufs_write *w,
@@ -616,13 +625,13 @@ static void s3_set_attrs(struct ufs *u, struct ufs_write *w,
 	x->new_attrs = true;
 	if (!x->s3->config.metadata || !S_ISREG(w->stat.mode))
 		http_write_end_soon(
-			&x->http,
-			err_set(&w->err, -EOPNOTSUPP,
-				"the storage holds no owner, mode or time"));
+			&x->http, err_set(&w->err, -EOPNOTSUPP,
+					  "the storage cannot store an owner, "
+					  "mode or modification time"));
 	else if (s3_check_path(&x->s3->ufs, w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
 	else
-		look_at_source(x);
+		head_source(x);
 }
 
 const struct ufs_write_ops s3_writes = {

@@ -1,4 +1,4 @@
-/* The write operations of S3. */
+/* The write operations (ufs_write.h) of the S3 storage driver. */
 #pragma once
 
 #include "ufs/ufs_write.h"

@@ -226,7 +226,7 @@ static bool on_xml(struct s3_call *call, const void *data, size_t len)
 	    s3_xml_is_listing(op->xml)) /* then on_whole_xml() tells */
 		return true;
 	err_set(&call->http.err, -EIO,
-		"its answer is no listing; check s3.endpoint");
+		"the response is not a bucket listing; check s3.endpoint");
 	return false;
 }
 
@@ -236,13 +236,13 @@ static bool on_whole_xml(struct s3_call *call)
 
 	op->root = op->xml ? s3_xml_finish(op->xml) : S3_ROOT_NONE;
 	if (op->root == S3_ROOT_ERROR) {
-		call->told = s3_xml_error(op->xml);
+		call->body_error = s3_xml_error(op->xml);
 		return false;
 	}
 	if (op->root == S3_ROOT_LISTING || !op->xml ||
 	    !s3_xml_is_listing(op->xml))
 		return true;
-	err_set(&call->http.err, -EIO, "its listing is damaged");
+	err_set(&call->http.err, -EIO, "the bucket listing is malformed");
 	return false;
 }
 
@@ -252,7 +252,7 @@ static const struct keys_listing *take_listing(struct op *op)
 	if (op->root == S3_ROOT_LISTING)
 		return s3_xml_listing(op->xml);
 	err_set(&op->call.http.err, -EIO,
-		"its answer is no listing; check s3.endpoint");
+		"the response is not a bucket listing; check s3.endpoint");
 	return NULL;
 }
 
@@ -360,7 +360,8 @@ static void on_sought(struct s3_call *call, int result)
 
 	if (l && l->n_objects && strcmp(l->objects[0].key, op->key.at) == 0)
 		rv = err_set(&call->http.err, -EACCES,
-			     "403; check that these keys may read it");
+			     "403; check that these credentials may read the "
+			     "object");
 	else if (l)
 		rv = no_such_path(call);
 	answer(op, rv);
@@ -405,7 +406,8 @@ static void on_root_head(struct s3_call *call, int result)
 
 	if (!result)
 		rv = err_set(&call->http.err, -ENOTDIR,
-			     "is one object: give the prefix that it is below");
+			     "is an object, not a directory: mount the prefix "
+			     "that contains it");
 	else
 		ufs_stat_directory(&op->req->stat);
 	answer(op, rv);

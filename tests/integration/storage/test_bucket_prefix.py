@@ -86,7 +86,7 @@ def test_a_trailing_slash_is_the_same_prefix(cluster, bucket, tree, up):
 def test_an_object_cannot_be_mounted_as_a_prefix(bucket, tree, up):
     uri = bucket.uri + "/train/" + tree[1][0]
     output = up(uri, check=False)
-    assert uri in output and "is one object" in output
+    assert uri in output and "is an object, not a directory" in output
 
 
 def test_a_file_cannot_be_mounted_as_a_directory(cluster, tree):

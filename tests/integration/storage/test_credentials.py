@@ -104,17 +104,19 @@ def test_what_gives_no_keys_is_said_without_them(bucket, workdir, issuer):
                  "aws.identityTokenFile=" + token,
                  "aws.stsEndpoint=" + issuer.url)
     text = list_error(d)
-    assert "no keys from %s: 403 InvalidIdentityToken" % issuer.url in text
+    assert "cannot get credentials from %s: 403 InvalidIdentityToken" % \
+        issuer.url in text
     assert "another" not in text
     write(token, issuer.token)
     issuer.down = True
     d.options.append("s3.attempts=2")
-    assert "no keys from %s: 500 (2 attempts)" % issuer.url in list_error(d)
+    assert "cannot get credentials from %s: 500 (2 attempts)" % \
+        issuer.url in list_error(d)
     d = S3Driver(bucket, workdir, "aws.profile=gone")
     assert "profile gone is neither in" in d.list().refused
     d = S3Driver(bucket, workdir, "s3.endpoint=" + bucket.proxy.endpoint,
                  "alluxio.underfs.s3.endpoint=http://127.0.0.1:1")
-    assert "mean the same" in d.list().refused
+    assert "are the same option" in d.list().refused
 
 
 def test_who_asks_pays_if_the_bucket_says_so(rgw, bucket, workdir):
@@ -174,7 +176,7 @@ def test_keys_in_a_file_are_changed_without_a_new_mount(cluster, bucket, tree,
     read_some(cluster, top, second)
     bucket.put("later", b"seen by the master, too")
     assert "later" in cluster.fs("ls", "-f", "/s3").stdout
-    assert "storage keys read again" in cluster.log_text()
+    assert "storage credentials reloaded" in cluster.log_text()
     nowhere(cluster, a.secret, b.secret)
 
 
@@ -221,8 +223,8 @@ def test_keys_that_expire_are_renewed_in_use(cluster, bucket, tree, key,
     write(token, issuer.token)
 
     def renewed(role):
-        return re.search(r'role=%s .*"storage keys renewed" valid_s=3\d{3}' %
-                         role, cluster.log_text())
+        return re.search(r'role=%s .*"storage credentials renewed" '
+                         r'valid_s=3\d{3}' % role, cluster.log_text())
 
     def one_more():
         read_some(cluster, top, [second.pop()])

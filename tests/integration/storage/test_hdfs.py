@@ -539,7 +539,7 @@ def test_a_name_node_killed_in_mid_epoch_costs_no_error(lake, cluster):
         assert killed.wait(WAIT_S)
         # cluster.log_text() would walk into the mountpoint and block there.
         wait_for("a pause", lambda: any(
-            "it is sent again" in started.tail(1 << 20)
+            "storage request failed, retrying" in started.tail(1 << 20)
             for started in cluster.started), WAIT_S, 0.1)
         lake.activate("nn1")
         assert all(epoch)

@@ -160,8 +160,8 @@ def test_a_vendor_gets_its_own_variables_and_not_amazons(fake, cluster):
             "s3.region=" + server.traits.region, check=False)
 
     assert mount("oss").returncode == 0
-    assert "obs://%s/: 403 AccessDenied; no keys were found" % BUCKET in \
-        mount("obs").stderr
+    assert "obs://%s/: 403 AccessDenied; no credentials were found" % \
+        BUCKET in mount("obs").stderr
 
 
 def test_a_secret_in_a_visible_place_is_refused(cluster):

@@ -306,7 +306,7 @@ def test_retries_end_with_what_the_storage_said(driver):
     n, _, a = driver.read("k", v, 0, 1)
     assert n == EIO
     assert a.error() == (
-        "s3://%s/k: 503 SlowDown: injected; the storage asks for fewer "
+        "s3://%s/k: 503 SlowDown: injected; the storage is throttling "
         "requests (3 attempts)" % driver.bucket.name)
     assert a.retries == 2
     driver.bucket.proxy.inject({"fault": "reset"})
@@ -465,7 +465,7 @@ def test_wrong_keys_and_names_get_the_right_sentence(bucket, workdir):
     assert "check the bucket's name" in missing
     anonymous = of("s3.anonymous=true")
     assert "403 AccessDenied" in anonymous
-    assert "no keys were found" in of("s3.region=us-east-1")
+    assert "no credentials were found" in of("s3.region=us-east-1")
     dead = of(endpoint="http://127.0.0.1:9")
     assert "could not connect to http://127.0.0.1:9: Connection refused; " \
         "check s3.endpoint" in dead

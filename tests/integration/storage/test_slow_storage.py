@@ -109,4 +109,4 @@ def test_a_storage_that_refuses_is_asked_less_at_once(serve):
           "lowered %d times" % (now, lowered))
     assert 1 <= lowered <= 10
     assert now < 128
-    assert "storage is sent fewer requests at once" in c.log_text()
+    assert "reducing concurrent requests to the storage" in c.log_text()

@@ -1,3 +1,6 @@
+/*
+ * Tests base64 encoding and decoding in both alphabets.
+ */
 #include "lib/test.h"
 
 #include <string.h>
@@ -26,7 +29,7 @@ static void both_alphabets_are_written_and_read(void **state ATTR_UNUSED)
 	is_written_as("\xfb\xff\xfe\xff", true, "-__-_w");
 }
 
-static void what_is_no_base64_is_refused(void **state ATTR_UNUSED)
+static void invalid_base64_is_rejected(void **state ATTR_UNUSED)
 {
 	static const char *const wrong[] = { "Z",    "Zm9vY", "Zg===",
 					     "Z=g=", "Zm 9",  "Zm9\xff" };
@@ -39,4 +42,4 @@ static void what_is_no_base64_is_refused(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(both_alphabets_are_written_and_read),
-	  TEST(what_is_no_base64_is_refused))
+	  TEST(invalid_base64_is_rejected))

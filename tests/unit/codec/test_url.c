@@ -1,8 +1,12 @@
+/*
+ * Tests how the path and origin of a URL are found, and which URLs may carry
+ * secrets.
+ */
 #include "lib/test.h"
 
 #include "codec/url.h"
 
-static void the_path_is_behind_the_port(void **state ATTR_UNUSED)
+static void the_path_follows_the_port(void **state ATTR_UNUSED)
 {
 	assert_string_equal(url_path("http://h:1/a?b"), "/a?b");
 	assert_string_equal(url_path("http://h?a/b"), "?a/b");
@@ -30,5 +34,5 @@ static void only_tls_and_this_machine_are_private(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(only_tls_and_this_machine_are_private),
-	  TEST(the_path_is_behind_the_port),
+	  TEST(the_path_follows_the_port),
 	  TEST(an_origin_is_scheme_host_and_port))

@@ -1,3 +1,6 @@
+/*
+ * Tests the XML reader: element callbacks, and rejection of invalid documents.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -14,7 +17,7 @@ static void note(void *owner, const struct xml_element *e)
 	text_addf(owner, "%s[%s]=%s;", e->path, id ? id : "-", e->text);
 }
 
-static void elements_are_told_where_they_end(void **state ATTR_UNUSED)
+static void elements_are_reported_at_their_end(void **state ATTR_UNUSED)
 {
 	static const char doc[] = "<D:a x='' id='1'> <b> x&amp;y </b>\n"
 				  "<c id='2'/> </D:a>";
@@ -50,5 +53,5 @@ static void bad_documents_are_refused(void **state ATTR_UNUSED)
 	assert_null(seen.at);
 }
 
-TEST_MAIN(TEST(elements_are_told_where_they_end),
+TEST_MAIN(TEST(elements_are_reported_at_their_end),
 	  TEST(bad_documents_are_refused))

@@ -1,4 +1,4 @@
-/* Options by the names that other systems have for them. */
+/* Tests the lookup of mount options by the aliases that other systems use. */
 
 #include "lib/test.h"
 
@@ -14,7 +14,8 @@ static const struct ufs_alias aliases[] = {
 	{ NULL, NULL },
 };
 
-/* Returns the key of the account "ours", given these two with "1" and "2". */
+/* Sets these two options to "1" and "2", and returns the key that applies to
+ * the account "ours". */
 static const char *key_of(const char *first, const char *second)
 {
 	const struct ufs_option given[] = { { first, "1" }, { second, "2" } };
@@ -40,7 +41,7 @@ static void the_option_for_this_account_wins(void **state ATTR_UNUSED)
 			    "refused");
 }
 
-static void that_for_another_is_not_used(void **state ATTR_UNUSED)
+static void the_option_for_another_account_is_ignored(void **state ATTR_UNUSED)
 {
 	assert_null(key_of("fs.key.ours2", "fs.bucket.ours.too.key"));
 	assert_string_equal(key_of("fs.key.theirs", "fs.key"), "2");
@@ -58,4 +59,5 @@ static void other_names_are_unknown(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(an_alias_means_our_name), TEST(the_option_for_this_account_wins),
-	  TEST(that_for_another_is_not_used), TEST(other_names_are_unknown))
+	  TEST(the_option_for_another_account_is_ignored),
+	  TEST(other_names_are_unknown))

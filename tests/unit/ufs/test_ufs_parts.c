@@ -1,4 +1,7 @@
-/* Parts of a file whose size is open when its put begins. */
+/*
+ * Tests how a file is split into parts when its size is unknown at the start of
+ * the upload.
+ */
 
 #include "lib/test.h"
 
@@ -11,10 +14,10 @@
 static struct fixture {
 	struct ufs_write write;
 	struct ufs_parts parts;
-	uint64_t length;   /* that the file turns out to have */
-	uint64_t pulled;   /* up to here */
+	uint64_t length;   /* the file's final size */
+	uint64_t pulled;   /* end of the data pulled */
 	uint64_t sent, n;  /* bytes, parts */
-	uint64_t last_len; /* of the part before */
+	uint64_t last_len; /* of the previous part */
 	bool ended;
 } f;
 
@@ -65,7 +68,7 @@ static void on_ended(struct ufs_parts *parts ATTR_UNUSED, int code)
 	f.ended = true;
 }
 
-/* Returns the number of parts, of which the first has one byte. */
+/* Returns the number of parts.  The first part is one byte long. */
 static uint64_t put_open(uint64_t length, bool grows)
 {
 	struct loop *loop = sim_new();

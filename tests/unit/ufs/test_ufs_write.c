@@ -1,4 +1,8 @@
-/* What servers say to writes that ours (test_storages_write.py) do not. */
+/*
+ * Tests the write operations of the HTTP-based storage drivers against scripted
+ * responses.  It covers errors and races that the servers of the integration
+ * tests (test_storages_write.py) do not produce.
+ */
 
 #include "lib/test.h"
 
@@ -48,7 +52,7 @@ static struct fixture {
 	const struct ufs_write_ops *ops;
 	struct ufs_write w;
 	int code;
-	unsigned may; /* so many times it may publish */
+	unsigned may; /* how many times may_publish() succeeds */
 } f;
 
 static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
@@ -152,7 +156,7 @@ static void answer(int status, const char *fields, const char *body)
 	free(raw);
 }
 
-/* The answer to a HEAD. */
+/* Queues the response to a HEAD. */
 static void describe(uint64_t size, const char *etag, const char *fields)
 {
 	char *raw = mem_printf("HTTP/1.1 200 X\r\nContent-Length: %" PRIu64
@@ -163,7 +167,7 @@ static void describe(uint64_t size, const char *etag, const char *fields)
 	free(raw);
 }
 
-/* The request arrives, and its answer breaks off. */
+/* The request reaches the server, but its response is cut off. */
 static void lose_answer(void)
 {
 	http_fake_answer(f.server,
@@ -227,7 +231,7 @@ static void a_put_has_a_checksum_and_its_options(void **state ATTR_UNUSED)
 	assert_true(was_sent("\r\n\r\nxxxxx"));
 }
 
-static void refusals_keep_their_errno(void **state ATTR_UNUSED)
+static void write_errors_keep_their_errno(void **state ATTR_UNUSED)
 {
 	open_s3(NULL, NULL);
 	answer(403, "", ERROR("QuotaExceeded"));
@@ -252,7 +256,7 @@ static void the_last_bytes_wait_for_permission(void **state ATTR_UNUSED)
 	assert_false(f.w.unsure);
 }
 
-static void a_lost_answer_leaves_it_unsure(void **state ATTR_UNUSED)
+static void a_lost_response_makes_the_result_unsure(void **state ATTR_UNUSED)
 {
 	open_s3(NULL, NULL);
 	lose_answer();
@@ -314,7 +318,7 @@ static void only_our_etag_proves_a_completion(void **state ATTR_UNUSED)
 	assert_true(f.w.unsure);
 }
 
-static void uploads_of_strangers_stay(void **state ATTR_UNUSED)
+static void uploads_of_other_users_are_not_aborted(void **state ATTR_UNUSED)
 {
 	open_s3(NULL, NULL);
 	answer(200, "", UPLOADS(UPLOAD("theirs", "other")));
@@ -336,7 +340,7 @@ static void uploads_of_strangers_stay(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->discard), 0);
 }
 
-static void a_key_that_stays_fails_its_batch(void **state ATTR_UNUSED)
+static void an_undeleted_key_fails_its_batch(void **state ATTR_UNUSED)
 {
 	open_s3("s3.max-requests", "1");
 	answer(200, "",
@@ -424,7 +428,7 @@ static void a_copy_keeps_class_and_key(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.w.err.msg, "s3:PutObjectTagging"));
 }
 
-static void the_key_of_the_mount_goes_first(void **state ATTR_UNUSED)
+static void the_kms_key_of_the_mount_wins(void **state ATTR_UNUSED)
 {
 	open_s3("s3.kms-key", "alias/k2");
 	describe(5, "7", CLASS_AND_KEY);
@@ -482,7 +486,7 @@ static void a_lost_answer_is_no_conflict(void **state ATTR_UNUSED)
 	assert_version("e");
 	assert_true(was_sent("If-None-Match: *\r\n") && was_sent(OUR_TAG));
 
-	/* Somebody has appended to our object, and kept its metadata. */
+	/* Another writer has appended to our object and kept its metadata. */
 	describe(6, "e2", OUR_TAG);
 	assert_int_equal(run(f.ops->put), ERR_CONFLICT);
 }
@@ -502,7 +506,8 @@ static void a_completion_may_meet_another_writer(void **state ATTR_UNUSED)
 	assert_true(was_sent("DELETE /bucket/k?uploadId="));
 }
 
-static void a_server_without_conditions_is_asked_first(void **state ATTR_UNUSED)
+static void the_target_is_checked_if_conditions_are_ignored(
+	void **state ATTR_UNUSED)
 {
 	open_s3(NULL, NULL);
 	f.w.condition.kind = UFS_IF_ABSENT;
@@ -539,7 +544,7 @@ static void a_retry_checks_its_condition_again(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 8);
 }
 
-/* ---- the others ---- */
+/* ---- other storages ---- */
 
 static void hdfs_sends_a_checked_rename_once(void **state ATTR_UNUSED)
 {
@@ -622,7 +627,7 @@ static void google_gets_the_checksum(void **state ATTR_UNUSED)
 	assert_true(was_sent("X-Goog-Hash: crc32c=97N5Rg==\r\n"));
 }
 
-static void a_rewrite_goes_on_until_it_is_done(void **state ATTR_UNUSED)
+static void a_rewrite_continues_until_it_is_done(void **state ATTR_UNUSED)
 {
 	open_gcs();
 	answer(200, "", "{\"done\":false,\"rewriteToken\":\"a+\"}");
@@ -670,7 +675,7 @@ static int rename_twice(const char *target)
 	return run(f.ops->rename);
 }
 
-static void the_target_tells_of_a_lost_rename(void **state ATTR_UNUSED)
+static void the_target_confirms_a_lost_rename(void **state ATTR_UNUSED)
 {
 	open_hdfs();
 	assert_int_equal(rename_twice(STATUS("3")), 0);
@@ -678,7 +683,7 @@ static void the_target_tells_of_a_lost_rename(void **state ATTR_UNUSED)
 	assert_int_equal(rename_twice(STATUS("4")), -EIO);
 }
 
-static void a_rename_that_says_false_has_failed(void **state ATTR_UNUSED)
+static void a_rename_that_returns_false_has_failed(void **state ATTR_UNUSED)
 {
 	open_hdfs();
 	answer(200, "", STATUS("3"));
@@ -691,23 +696,23 @@ static void a_rename_that_says_false_has_failed(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
 	  TEST_WITH(a_put_has_a_checksum_and_its_options),
-	  TEST_WITH(refusals_keep_their_errno),
+	  TEST_WITH(write_errors_keep_their_errno),
 	  TEST_WITH(the_last_bytes_wait_for_permission),
-	  TEST_WITH(a_lost_answer_leaves_it_unsure),
+	  TEST_WITH(a_lost_response_makes_the_result_unsure),
 	  TEST_WITH(a_completion_may_fail_inside_a_200),
 	  TEST_WITH(only_our_etag_proves_a_completion),
-	  TEST_WITH(uploads_of_strangers_stay),
-	  TEST_WITH(a_key_that_stays_fails_its_batch),
+	  TEST_WITH(uploads_of_other_users_are_not_aborted),
+	  TEST_WITH(an_undeleted_key_fails_its_batch),
 	  TEST_WITH(a_server_without_batches_is_asked_once),
 	  TEST_WITH(a_copy_over_5_gib_goes_in_parts),
 	  TEST_WITH(an_empty_object_has_a_checksum),
 	  TEST_WITH(a_copy_keeps_class_and_key),
-	  TEST_WITH(the_key_of_the_mount_goes_first),
+	  TEST_WITH(the_kms_key_of_the_mount_wins),
 	  TEST_WITH(a_long_copy_may_be_silent),
 	  TEST_WITH(parts_of_a_changed_source_are_dropped),
 	  TEST_WITH(a_lost_answer_is_no_conflict),
 	  TEST_WITH(a_completion_may_meet_another_writer),
-	  TEST_WITH(a_server_without_conditions_is_asked_first),
+	  TEST_WITH(the_target_is_checked_if_conditions_are_ignored),
 	  TEST_WITH(a_retry_checks_its_condition_again),
 	  TEST_WITH(hdfs_sends_a_checked_rename_once),
 	  TEST_WITH(google_refuses_the_last_chunk),
@@ -715,8 +720,8 @@ TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
 	  TEST_WITH(hdfs_refuses_a_target_that_has_appeared),
 	  TEST_WITH(a_chunk_that_was_cut_is_sent_again),
 	  TEST_WITH(google_gets_the_checksum),
-	  TEST_WITH(a_rewrite_goes_on_until_it_is_done),
+	  TEST_WITH(a_rewrite_continues_until_it_is_done),
 	  TEST_WITH(a_pending_copy_is_waited_for),
 	  TEST_WITH(a_hierarchical_directory_may_stay),
-	  TEST_WITH(the_target_tells_of_a_lost_rename),
-	  TEST_WITH(a_rename_that_says_false_has_failed))
+	  TEST_WITH(the_target_confirms_a_lost_rename),
+	  TEST_WITH(a_rename_that_returns_false_has_failed))

@@ -1,3 +1,6 @@
+/*
+ * Tests how OAuth access tokens are fetched, shared between calls and renewed.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -113,7 +116,7 @@ static void say(struct http_fake *who, int status, const char *body)
 	http_fake_answer(who, raw, false);
 }
 
-/* Makes `n` calls at once; the result of the first. */
+/* Makes `n` concurrent calls and returns the result of the first. */
 static int call(unsigned n)
 {
 	for (f.running = 0; f.running < n; f.running++)
@@ -158,7 +161,7 @@ static void a_refused_token_is_renewed_once(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 4);
 }
 
-static void an_old_token_is_renewed_unrefused(void **state ATTR_UNUSED)
+static void a_token_is_renewed_before_it_expires(void **state ATTR_UNUSED)
 {
 	const uint64_t limit_ms = loop_now_ms(f.loop) + 60000;
 
@@ -171,7 +174,7 @@ static void an_old_token_is_renewed_unrefused(void **state ATTR_UNUSED)
 	} while (!got(f.server, "Bearer second"));
 }
 
-static void tokens_are_traded_after_a_hiccup(void **state ATTR_UNUSED)
+static void token_exchange_survives_a_transient_error(void **state ATTR_UNUSED)
 {
 	f.steps = 2;
 	say(f.issuer, 503, "");
@@ -195,7 +198,7 @@ static void a_refusal_shows_no_secret(void **state ATTR_UNUSED)
 	assert_null(strstr(why, "hush"));
 }
 
-static void what_is_no_token_is_not_sent(void **state ATTR_UNUSED)
+static void an_invalid_token_is_not_sent(void **state ATTR_UNUSED)
 {
 	static const char *const bad[] = {
 		"",
@@ -225,8 +228,8 @@ static void a_waiting_call_can_be_cancelled(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(calls_share_one_token),
 	  TEST_WITH(a_refused_token_is_renewed_once),
-	  TEST_WITH(an_old_token_is_renewed_unrefused),
-	  TEST_WITH(tokens_are_traded_after_a_hiccup),
+	  TEST_WITH(a_token_is_renewed_before_it_expires),
+	  TEST_WITH(token_exchange_survives_a_transient_error),
 	  TEST_WITH(a_refusal_shows_no_secret),
-	  TEST_WITH(what_is_no_token_is_not_sent),
+	  TEST_WITH(an_invalid_token_is_not_sent),
 	  TEST_WITH(a_waiting_call_can_be_cancelled))

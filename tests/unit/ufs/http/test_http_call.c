@@ -1,3 +1,7 @@
+/*
+ * Tests the retries, resumed ranges, redirects and cancellation of an HTTP call
+ * to a storage, against a scripted server.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -9,7 +13,7 @@
 #include "runtime/loop_uv.h"
 #include "ufs/http/http_call.h"
 
-/* A storage that has nothing of its own, unless a test says so. */
+/* A minimal storage driver, whose optional hooks each test may set. */
 
 static struct fixture {
 	struct loop *loop;
@@ -168,7 +172,7 @@ static void answer(const char *raw)
 	"Content-Range: bytes 5-9/100\r\nETag: " etag "\r\n\r\n" \
 	"56789"
 
-static void a_range_goes_on_where_it_broke_off(void **state ATTR_UNUSED)
+static void an_interrupted_range_is_resumed(void **state ATTR_UNUSED)
 {
 	answer(HALF);
 	answer(REST("\"v\""));
@@ -179,7 +183,8 @@ static void a_range_goes_on_where_it_broke_off(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "If-Match: \"v\""));
 }
 
-static void not_with_another_version(void **state ATTR_UNUSED)
+static void a_range_is_not_resumed_with_another_version(
+	void **state ATTR_UNUSED)
 {
 	answer(HALF);
 	answer(REST("\"w\""));
@@ -199,7 +204,7 @@ static void without_a_version_all_is_fetched_again(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Range: bytes=0-9"));
 }
 
-static void what_is_no_range_is_fetched_again(void **state ATTR_UNUSED)
+static void an_unranged_body_is_fetched_again(void **state ATTR_UNUSED)
 {
 	static const char head[] = "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n"
 				   "ETag: \"v\"\r\n\r\n";
@@ -215,7 +220,7 @@ static void what_is_no_range_is_fetched_again(void **state ATTR_UNUSED)
 	assert_string_equal(f.bytes, "0123456789");
 }
 
-static void a_status_has_its_code_and_may_pass(void **state ATTR_UNUSED)
+static void statuses_map_to_codes_and_retries(void **state ATTR_UNUSED)
 {
 	static const struct {
 		const char *answer;
@@ -243,7 +248,7 @@ static void a_status_has_its_code_and_may_pass(void **state ATTR_UNUSED)
 	}
 }
 
-static void what_does_not_pass_ends(void **state ATTR_UNUSED)
+static void a_permanent_error_is_not_retried(void **state ATTR_UNUSED)
 {
 	int i;
 
@@ -254,7 +259,7 @@ static void what_does_not_pass_ends(void **state ATTR_UNUSED)
 	assert_string_equal(f.call.err.msg, "500 (3 attempts)");
 }
 
-static void a_storage_may_ask_in_another_way(void **state ATTR_UNUSED)
+static void a_driver_may_adapt_its_request(void **state ATTR_UNUSED)
 {
 	static const char other[] = "HTTP/1.1 200 OK\r\nContent-Length: 20\r\n"
 				    "ETag: \"v\"\r\n\r\n01234567890123456789";
@@ -265,7 +270,7 @@ static void a_storage_may_ask_in_another_way(void **state ATTR_UNUSED)
 	start();
 	run(0);
 	assert_int_equal(f.made, 2);
-	answer(other); /* it knows no third one */
+	answer(other); /* there is no third way to ask */
 	start();
 	run(-EIO);
 }
@@ -295,7 +300,8 @@ static void a_storage_may_follow_redirects(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Authorization"));
 }
 
-static void credentials_stay_and_a_retry_begins_anew(void **state ATTR_UNUSED)
+static void redirects_drop_credentials_and_retries_restart(
+	void **state ATTR_UNUSED)
 {
 	struct http_fake *other = http_fake_new(f.loop);
 	char url[64];
@@ -323,11 +329,11 @@ static void bad_redirects_end_the_call(void **state ATTR_UNUSED)
 		redirect("/file");
 	start();
 	run(-EIO);
-	assert_non_null(strstr(f.call.err.msg, "without end"));
+	assert_non_null(strstr(f.call.err.msg, "too many times"));
 	redirect("other://127.0.0.1/");
 	start();
 	run(-EIO);
-	assert_non_null(strstr(f.call.err.msg, "no http://"));
+	assert_non_null(strstr(f.call.err.msg, "not http://"));
 }
 
 static void keep_length(struct http_req *r ATTR_UNUSED,
@@ -438,12 +444,13 @@ static void a_range_may_be_in_the_url(void **state ATTR_UNUSED)
 	       "012345678");
 	start();
 	run(-EIO);
-	assert_string_equal(f.call.err.msg, "has 9 bytes, not 10");
+	assert_string_equal(f.call.err.msg,
+			    "the response has 9 bytes, expected 10");
 }
 
 static void a_call_ends_once_when_it_is_cancelled(void **state ATTR_UNUSED)
 {
-	start(); /* no answer is queued */
+	start(); /* no response is queued */
 	http_call_cancel(&f.call);
 	http_call_cancel(&f.call);
 	run(-ECANCELED);
@@ -464,15 +471,15 @@ static void a_call_ends_once_when_it_is_cancelled(void **state ATTR_UNUSED)
 	run(-ECANCELED);
 }
 
-TEST_MAIN(TEST_WITH(a_range_goes_on_where_it_broke_off),
-	  TEST_WITH(not_with_another_version),
+TEST_MAIN(TEST_WITH(an_interrupted_range_is_resumed),
+	  TEST_WITH(a_range_is_not_resumed_with_another_version),
 	  TEST_WITH(without_a_version_all_is_fetched_again),
-	  TEST_WITH(what_is_no_range_is_fetched_again),
-	  TEST_WITH(a_status_has_its_code_and_may_pass),
-	  TEST_WITH(what_does_not_pass_ends),
-	  TEST_WITH(a_storage_may_ask_in_another_way),
+	  TEST_WITH(an_unranged_body_is_fetched_again),
+	  TEST_WITH(statuses_map_to_codes_and_retries),
+	  TEST_WITH(a_permanent_error_is_not_retried),
+	  TEST_WITH(a_driver_may_adapt_its_request),
 	  TEST_WITH(a_storage_may_follow_redirects),
-	  TEST_WITH(credentials_stay_and_a_retry_begins_anew),
+	  TEST_WITH(redirects_drop_credentials_and_retries_restart),
 	  TEST_WITH(bad_redirects_end_the_call),
 	  TEST_WITH(other_methods_and_long_fields_pass),
 	  TEST_WITH(behind_the_end_is_nothing_if_a_head_says_so),

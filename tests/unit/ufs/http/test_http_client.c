@@ -420,7 +420,7 @@ static void silence_in_a_body_is_a_timeout(void **state ATTR_UNUSED)
 	loop_timer_stop(&t);
 	assert_int_equal(g.rv, -ETIMEDOUT);
 	assert_true(g.http.retry);
-	assert_string_equal(g.http.error, "nothing came for 1 seconds");
+	assert_string_equal(g.http.error, "no data received for 1 seconds");
 	assert_true(loop_now_ms(f.loop) - before >= 1000);
 	assert_in_range(tenths, 0, 30);
 }

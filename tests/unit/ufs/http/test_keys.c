@@ -1,4 +1,7 @@
-/* What only other stores than S3 have; s3/test_ufs_s3.c has the rest. */
+/*
+ * Tests how key listings become directories, for cases that occur only in
+ * object stores other than S3.  s3/test_ufs_s3.c covers the rest.
+ */
 #include "lib/test.h"
 
 #include <sys/stat.h>
@@ -16,7 +19,7 @@ static void add(struct keys_listing *l, const char *key, bool directory)
 	};
 }
 
-/* `names` has a slash behind each directory, a blank behind each file. */
+/* In `names`, a slash follows each directory and a space follows each file. */
 static void expect(struct keys_listing *l, struct ufs_req *req,
 		   const char *names, unsigned skipped)
 {

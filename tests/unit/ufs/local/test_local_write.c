@@ -1,4 +1,7 @@
-/* Writing to a directory; and that fake_ufs answers alike. */
+/*
+ * Tests writes to a file:// storage, and that the test double fake_ufs behaves
+ * the same way.
+ */
 
 #include "lib/test.h"
 
@@ -30,13 +33,13 @@ static struct fixture {
 	struct ufs_req req;
 	int code, calls;
 	bool zeros, forbidden;
-	uint64_t fail_at;      /* The pull that has this offset fails. */
-	struct ufs_pull *held; /* With `hold`, the pull that waits. */
+	uint64_t fail_at;      /* the pull at this offset fails */
+	struct ufs_pull *held; /* with `hold`, the pending pull */
 	bool hold;
-	uint64_t data_at; /* A hole is told of that ends here. */
+	uint64_t data_at; /* report a hole that ends here */
 	unsigned pulls;
-	bool as_nfs; /* There is no RENAME_NOREPLACE. */
-	bool rival;  /* Another writer makes the target at the last moment. */
+	bool as_nfs; /* RENAME_NOREPLACE is unsupported */
+	bool rival;  /* another writer creates the target at the last moment */
 } f;
 
 int __real_renameat2(int from_dir, const char *from, int to_dir, const char *to,
@@ -256,7 +259,8 @@ static void a_cancelled_put_waits_for_its_pull(void **state ATTR_UNUSED)
 	assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
 }
 
-static void renames_and_attributes_tell_both_versions(void **state ATTR_UNUSED)
+static void renames_and_attributes_return_both_versions(
+	void **state ATTR_UNUSED)
 {
 	struct ufs_version before;
 
@@ -280,7 +284,7 @@ static void renames_and_attributes_tell_both_versions(void **state ATTR_UNUSED)
 	assert_int_equal(do_to(f.ops->set_attrs, "a", S_IFREG), -ENOENT);
 }
 
-static void directories_and_links_are_made_twice(void **state ATTR_UNUSED)
+static void making_directories_and_links_is_idempotent(void **state ATTR_UNUSED)
 {
 	int i;
 
@@ -300,7 +304,8 @@ static void directories_and_links_are_made_twice(void **state ATTR_UNUSED)
 	assert_int_equal(do_to(f.ops->make, "a/l", S_IFDIR), -ENOTDIR);
 }
 
-static void what_is_missing_or_not_empty_is_no_error(void **state ATTR_UNUSED)
+static void removing_a_missing_or_nonempty_path_succeeds(
+	void **state ATTR_UNUSED)
 {
 	static const char *const paths[] = { "none/x", "d/none", "d/a", "d" };
 
@@ -427,7 +432,7 @@ static void an_exclusive_put_is_atomic_on_nfs_too(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_root_that_is_away_is_no_missing_file(void **state ATTR_UNUSED)
+static void an_unavailable_root_is_not_a_missing_file(void **state ATTR_UNUSED)
 {
 	assert_int_equal(rmdir(f.dir), 0);
 	assert_int_equal(do_to(f.ops->remove, "a", S_IFREG), -ENODEV);
@@ -450,9 +455,9 @@ int main(void)
 		BOTH(a_put_has_its_bytes_and_attributes),
 		BOTH(a_put_that_fails_leaves_the_old_file),
 		BOTH(a_cancelled_put_waits_for_its_pull),
-		BOTH(renames_and_attributes_tell_both_versions),
-		BOTH(directories_and_links_are_made_twice),
-		BOTH(what_is_missing_or_not_empty_is_no_error),
+		BOTH(renames_and_attributes_return_both_versions),
+		BOTH(making_directories_and_links_is_idempotent),
+		BOTH(removing_a_missing_or_nonempty_path_succeeds),
 		REAL(zeros_become_holes),
 		REAL(a_hole_that_is_known_is_not_pulled),
 		REAL(a_temporary_file_is_hidden_and_discarded),
@@ -460,7 +465,7 @@ int main(void)
 		REAL(no_link_is_followed),
 		REAL(a_rename_over_a_hard_link_leaves_one),
 		REAL(an_exclusive_put_is_atomic_on_nfs_too),
-		REAL(a_root_that_is_away_is_no_missing_file),
+		REAL(an_unavailable_root_is_not_a_missing_file),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

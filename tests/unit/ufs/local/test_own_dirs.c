@@ -83,8 +83,8 @@ static void own_mountpoints_are_refused(void **state ATTR_UNUSED)
 	mounts("data/in/mnt", "fuse.acached");
 	assert_int_equal(check("data", "state"), -EINVAL);
 	snprintf(message, sizeof(message),
-		 "it contains acached's mountpoint %s/data/in/mnt, or lies in "
-		 "it",
+		 "the directory contains, or is inside, acached's mountpoint "
+		 "%s/data/in/mnt; mount a different directory",
 		 dir);
 	assert_string_equal(err.msg, message);
 	mounts("data", "fuse.acached");

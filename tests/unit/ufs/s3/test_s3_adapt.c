@@ -189,7 +189,7 @@ static void a_clock_that_is_never_right_is_an_error(void **state ATTR_UNUSED)
 	read_it();
 	assert_int_equal(f.result, -EACCES);
 	assert_non_null(strstr(f.req.err.msg, "403 RequestTimeTooSkewed"));
-	assert_non_null(strstr(f.req.err.msg, "set the clock"));
+	assert_non_null(strstr(f.req.err.msg, "synchronize this host's clock"));
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
@@ -241,10 +241,10 @@ static void a_second_move_is_an_error(void **state ATTR_UNUSED)
 	refuse("301 Moved", "x-amz-bucket-region: us-east-1\r\n", "");
 	read_it();
 	assert_int_equal(f.result, -EIO);
-	assert_string_equal(f.req.err.msg,
-			    "s3://bucket/k: 301; the bucket is in region "
-			    "us-east-1: give s3.region=us-east-1 and its "
-			    "s3.endpoint");
+	assert_string_equal(
+		f.req.err.msg,
+		"s3://bucket/k: 301; the bucket is in region us-east-1: set "
+		"s3.region=us-east-1 and that region's s3.endpoint");
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 

@@ -1,3 +1,6 @@
+/*
+ * Tests the parsing of S3-specific response headers.
+ */
 #include "lib/test.h"
 
 #include "ufs/s3/s3_answer.h"
@@ -29,7 +32,7 @@ static void checksums_are_read(void **state ATTR_UNUSED)
 	assert_false(take("x-amz-checksum-type", "FULL_OBJECT").of_parts);
 }
 
-static void an_etag_may_be_no_md5(void **state ATTR_UNUSED)
+static void an_etag_may_not_be_an_md5(void **state ATTR_UNUSED)
 {
 	static const char name[] = "x-amz-server-side-encryption";
 
@@ -51,5 +54,5 @@ static void region_and_compression_are_read(void **state ATTR_UNUSED)
 	assert_false(take("content-encoding", "gzip").packed);
 }
 
-TEST_MAIN(TEST(checksums_are_read), TEST(an_etag_may_be_no_md5),
+TEST_MAIN(TEST(checksums_are_read), TEST(an_etag_may_not_be_an_md5),
 	  TEST(region_and_compression_are_read))

@@ -93,8 +93,8 @@ static void other_servers_have_the_bucket_in_the_path(void **state ATTR_UNUSED)
 static void bad_values_are_refused_by_name(void **state ATTR_UNUSED)
 {
 	assert_int_equal(LOAD("bucket", { "s3.path-style", "maybe" }), -EINVAL);
-	assert_string_equal(err.msg, "s3.path-style=maybe: either true or "
-				     "false is wanted");
+	assert_string_equal(err.msg,
+			    "s3.path-style=maybe: expected true or false");
 	assert_int_equal(LOAD("bucket", { "s3.endpoint", "http://a/b" }),
 			 -EINVAL);
 	assert_non_null(strstr(err.msg, "s3.endpoint=http://a/b: "));
@@ -110,22 +110,23 @@ static void bad_values_are_refused_by_name(void **state ATTR_UNUSED)
 			      { "s3.endpoint", "http://h" }),
 			 0); /* which it needs not */
 	assert_int_equal(LOAD("bucket", { "s3.timeout", "0" }), -EINVAL);
-	assert_string_equal(err.msg, "s3.timeout=0: a number from 1s to 600s "
-				     "is wanted");
+	assert_string_equal(err.msg,
+			    "s3.timeout=0: expected a number from 1s to 600s");
 	assert_int_equal(LOAD("bucket", { "s3.timeout", "5m" }), -EINVAL);
 	assert_int_equal(LOAD("bucket", { "s3.timeout", "601" }), -EINVAL);
 	assert_int_equal(LOAD("bucket", { "s3.timeout", "-1" }), -EINVAL);
 	assert_int_equal(LOAD("bucket", { "s3.attempts", "101" }), -EINVAL);
-	assert_string_equal(err.msg, "s3.attempts=101: a number from 1 to 100 "
-				     "is wanted");
+	assert_string_equal(err.msg,
+			    "s3.attempts=101: expected a number from 1 to 100");
 	assert_int_equal(LOAD("bucket", { "s3.attempts", "" }), -EINVAL);
 	assert_int_equal(LOAD("bucket", { "s3.verify", "sha1" }), -EINVAL);
-	assert_string_equal(err.msg, "s3.verify=sha1: none, crc32c or md5 is "
-				     "wanted");
+	assert_string_equal(err.msg,
+			    "s3.verify=sha1: expected none, crc32c or md5");
 	assert_int_equal(load("", NULL, 0), -EINVAL);
 	assert_int_equal(load("ab", NULL, 0), -EINVAL);
 	assert_int_equal(load("my bucket", NULL, 0), -EINVAL);
-	assert_string_equal(err.msg, "\"my bucket\" is no name of a bucket");
+	assert_string_equal(err.msg,
+			    "\"my bucket\" is not a valid bucket name");
 }
 
 static int load_ca(const char *text)
@@ -144,10 +145,12 @@ static void authorities_that_nobody_could_read_are_refused(
 {
 	assert_int_equal(load_ca("mine\r\n-----BEGIN CERTIFICATE-----\r\n"), 0);
 	assert_int_equal(load_ca("0\x82\x05"), -EINVAL);
-	assert_non_null(strstr(err.msg, "ca.pem: it has no certificate"));
+	assert_non_null(strstr(err.msg,
+			       "ca.pem: the file contains no PEM certificate"));
 	assert_int_equal(load_ca("\xef\xbb\xbf-----BEGIN CERTIFICATE-----\n"),
 			 -EINVAL);
-	assert_non_null(strstr(err.msg, "ca.pem: it has a byte-order mark"));
+	assert_non_null(
+		strstr(err.msg, "ca.pem: the file has a byte-order mark"));
 }
 
 static void patience_and_checks_are_options(void **state ATTR_UNUSED)
@@ -249,14 +252,15 @@ static void requests_at_once_have_a_bound(void **state ATTR_UNUSED)
 	assert_int_equal(c.http.max_in_flight, 512);
 	assert_true(c.requester_pays);
 	assert_int_equal(LOAD("bucket", { "s3.max-requests", "513" }), -EINVAL);
-	assert_string_equal(err.msg, "s3.max-requests=513: a number from 1 to "
-				     "512 is wanted");
+	assert_string_equal(
+		err.msg,
+		"s3.max-requests=513: expected a number from 1 to 512");
 	assert_int_equal(LOAD("bucket", { "s3.max-requests", "-1" }), -EINVAL);
 	assert_int_equal(LOAD("bucket", { "s3.max-requests", "9" },
 			      { "s3.min-requests", "10" }),
 			 -EINVAL);
-	assert_string_equal(err.msg, "s3.min-requests=10: a number from 1 to 9 "
-				     "is wanted");
+	assert_string_equal(
+		err.msg, "s3.min-requests=10: expected a number from 1 to 9");
 }
 
 static void each_relative_has_its_place(void **state ATTR_UNUSED)
@@ -369,7 +373,7 @@ static void no_relative_is_looked_for_at_amazon(void **state ATTR_UNUSED)
 		if (s3_dialect_named(scheme) == s3_dialect_default)
 			continue;
 		assert_int_equal(load("bucket", NULL, 0), -EINVAL);
-		assert_non_null(strstr(err.msg, "give an option like s3."));
+		assert_non_null(strstr(err.msg, "set an option such as s3."));
 	}
 	scheme = "oss";
 	setenv("AWS_ENDPOINT_URL", "http://another", 1);

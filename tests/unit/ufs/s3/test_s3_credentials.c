@@ -188,11 +188,11 @@ static int refused(unsigned number)
 static void half_a_key_is_refused(void **state ATTR_UNUSED)
 {
 	assert_int_equal(LOAD({ "aws.accessKeyId", "a" }), -EINVAL);
-	assert_string_equal(f.err.msg, "aws.secretKey is missing: it belongs "
-				       "to aws.accessKeyId");
+	assert_string_equal(f.err.msg, "aws.secretKey is missing: it is "
+				       "required with aws.accessKeyId");
 	assert_int_equal(LOAD({ "s3a.secretKey", "topsecret" }), -EINVAL);
-	assert_string_equal(f.err.msg, "aws.accessKeyId is missing: it belongs "
-				       "to aws.secretKey");
+	assert_string_equal(f.err.msg, "aws.accessKeyId is missing: it is "
+				       "required with aws.secretKey");
 	assert_int_equal(LOAD({ "aws.roleArn", "arn" }), -EINVAL);
 }
 
@@ -233,7 +233,8 @@ static void a_profile_that_is_not_there_is_named(void **state ATTR_UNUSED)
 	assert_int_equal(load(NULL, 0, false), -ENOENT);
 	tempdir_file(f.aws, "config", "[profile none]\nsource_profile=x\n");
 	assert_int_equal(load(NULL, 0, false), -EINVAL);
-	assert_non_null(strstr(f.err.msg, "profile none has no keys: "));
+	assert_non_null(strstr(f.err.msg,
+			       "cannot get credentials from profile none: "));
 	tempdir_file(f.aws, "config", "[profile none]\nregion=x\n");
 	assert_int_equal(load(NULL, 0, false), 0);
 	check_none();
@@ -417,7 +418,8 @@ static void a_refusal_of_the_issuer_is_the_requests(void **state ATTR_UNUSED)
 	load_container();
 	answer("403 No", "<Code>AccessDenied</Code>");
 	assert_int_equal(wait_for_keys(), -EACCES);
-	assert_non_null(strstr(f.err.msg, "no keys from http://127.0.0.1:"));
+	assert_non_null(strstr(
+		f.err.msg, "cannot get credentials from http://127.0.0.1:"));
 	/* who asks again at once is answered, the issuer is left alone */
 	assert_int_equal(wait_for_keys(), -EACCES);
 	assert_int_equal(http_fake_requests(f.server), 1);
@@ -545,19 +547,21 @@ static void refuses_profile(const char *config, const char *why)
 static void roles_without_keys_are_refused_by_name(void **state ATTR_UNUSED)
 {
 	refuses_profile("[default]\nrole_arn=a\n",
-			"profile default has no keys: role_arn wants either");
+			"cannot get credentials from profile default: role_arn "
+			"requires either");
 	refuses_profile("[default]\nrole_arn=a\nsource_profile=none\n",
 			"source_profile=none: there is no such profile");
-	refuses_profile("[default]\nrole_arn=a\nsource_profile=default\n",
-			"source_profile=default: that profile has no keys");
+	refuses_profile(
+		"[default]\nrole_arn=a\nsource_profile=default\n",
+		"source_profile=default: that profile has no credentials");
 	refuses_profile("[default]\nrole_arn=a\nsource_profile=b\n"
 			"[profile b]\nrole_arn=a\nsource_profile=default\n",
-			"it leads through too many profiles");
+			"the chain of source profiles is too long");
 	refuses_profile("[default]\nrole_arn=a\nmfa_serial=m\n"
 			"source_profile=default\n",
-			"mfa_serial: nobody is here");
+			"mfa_serial: roles that require an MFA code");
 	refuses_profile("[default]\nrole_arn=a\ncredential_source=Else\n",
-			"credential_source=Else: Environment, ");
+			"credential_source=Else: expected Environment, ");
 	refuses_profile("[default]\ncredential_process=a\n",
 			"credential_process and SSO are not supported");
 }
@@ -586,9 +590,9 @@ static void keys_are_used_whose_role_cannot_be_taken(void **state ATTR_UNUSED)
 		assert_int_equal(load(NULL, 0, false), 0);
 		check_keys("self");
 		assert_int_equal(textfile_open(&file, log, 1 << 16, NULL), 0);
-		told = strstr(file.text, "role not taken");
+		told = strstr(file.text, "cannot assume role");
 		assert_non_null(told);
-		assert_null(strstr(told + 1, "role not taken"));
+		assert_null(strstr(told + 1, "cannot assume role"));
 		textfile_close(&file);
 	}
 	free(log);
@@ -599,7 +603,7 @@ static void keys_of_several_words_are_refused(void **state ATTR_UNUSED)
 	setenv("AWS_ACCESS_KEY_ID", "AKIA AKIA", 1);
 	setenv("AWS_SECRET_ACCESS_KEY", "swordfish", 1);
 	assert_int_equal(load(NULL, 0, false), -EINVAL);
-	assert_non_null(strstr(f.err.msg, "the access key has a blank"));
+	assert_non_null(strstr(f.err.msg, "the access key contains a space"));
 	assert_null(strstr(f.err.msg, "AKIA"));
 }
 

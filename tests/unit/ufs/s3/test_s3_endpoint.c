@@ -1,3 +1,6 @@
+/*
+ * Tests how the S3 and STS endpoints are selected.
+ */
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -38,7 +41,7 @@ static void is_host(enum s3_service service, bool fips, bool dualstack,
 	free(host);
 }
 
-/* As botocore makes them. */
+/* The expected names match botocore's. */
 static void each_partition_has_its_domains(void **state ATTR_UNUSED)
 {
 	is_host(S3_STORAGE, false, false, "eu-west-1",
@@ -88,7 +91,7 @@ static void is_configured(enum s3_service service, const struct s3_profile *p,
 		assert_null(e);
 }
 
-static void the_nearest_word_counts(void **state ATTR_UNUSED)
+static void the_most_specific_setting_wins(void **state ATTR_UNUSED)
 {
 	struct ufs_option given = { "aws.stsEndpoint", "http://option" };
 	const struct ufs_options o = { .at = &given,
@@ -118,7 +121,7 @@ static void the_nearest_word_counts(void **state ATTR_UNUSED)
 	is_configured(S3_STORAGE, &p, NULL);
 }
 
-static void amazons_storage_gives_out_no_keys(void **state ATTR_UNUSED)
+static void an_s3_host_is_not_used_for_sts(void **state ATTR_UNUSED)
 {
 	struct s3_profile p = { 0 };
 	char vpc[] = "https://bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com/x";
@@ -132,7 +135,7 @@ static void amazons_storage_gives_out_no_keys(void **state ATTR_UNUSED)
 	is_configured(S3_TOKENS, &p, NULL);
 }
 
-static void wishes_come_from_the_environment_first(void **state ATTR_UNUSED)
+static void the_environment_overrides_the_profile(void **state ATTR_UNUSED)
 {
 	char yes[] = "true";
 	const struct s3_profile p = { .fips = yes };
@@ -147,6 +150,6 @@ static void wishes_come_from_the_environment_first(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(each_partition_has_its_domains),
 	  TEST_WITH(amazons_hosts_are_known_by_their_domain),
-	  TEST_WITH(the_nearest_word_counts),
-	  TEST_WITH(amazons_storage_gives_out_no_keys),
-	  TEST_WITH(wishes_come_from_the_environment_first))
+	  TEST_WITH(the_most_specific_setting_wins),
+	  TEST_WITH(an_s3_host_is_not_used_for_sts),
+	  TEST_WITH(the_environment_overrides_the_profile))

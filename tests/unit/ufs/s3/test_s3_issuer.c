@@ -242,7 +242,8 @@ static void a_server_that_is_gone_may_come_back(void **state ATTR_UNUSED)
 	http_fake_answer(f.server, "", true);
 	ask();
 	assert_int_equal(f.code, -EAGAIN);
-	assert_non_null(strstr(f.err.msg, "no keys from http://127.0.0.1:"));
+	assert_non_null(strstr(
+		f.err.msg, "cannot get credentials from http://127.0.0.1:"));
 }
 
 static void stop(struct timer *t ATTR_UNUSED)

@@ -56,8 +56,9 @@ static void two_names_of_one_thing_must_agree(void **state ATTR_UNUSED)
 
 	assert_int_equal(ufs_options_check(&same, &err), 0);
 	assert_int_equal(ufs_options_check(&other, &err), -EINVAL);
-	assert_string_equal(err.msg, "aws.secretKey and s3a.secretKey mean the "
-				     "same, and are not");
+	assert_string_equal(err.msg,
+			    "aws.secretKey and s3a.secretKey are the same "
+			    "option but have different values; remove one");
 }
 
 static void what_has_no_effect_is_taken(void **state ATTR_UNUSED)
@@ -81,8 +82,8 @@ static void values_that_are_none_are_named(void **state ATTR_UNUSED)
 		ufs_option_number(ufs_option_find(&o, "s3.max-requests"), 9, "",
 				  &n, &err),
 		-EINVAL);
-	assert_string_equal(err.msg, "alluxio.underfs.s3.threads.max=many: a "
-				     "number from 1 to 9 is wanted");
+	assert_string_equal(err.msg, "alluxio.underfs.s3.threads.max=many: "
+				     "expected a number from 1 to 9");
 	assert_int_equal(
 		ufs_option_bool(ufs_option_find(&o, "s3.path-style"), &b, &err),
 		-EINVAL);

@@ -1,3 +1,7 @@
+/*
+ * Tests the S3 driver against responses in which S3-compatible services differ
+ * from Amazon S3, or from what one would expect.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -13,7 +17,7 @@
 #include "runtime/metrics.h"
 #include "ufs/ufs.h"
 
-/* What services answer otherwise than Amazon, or otherwise than one thinks. */
+/* Fixture. */
 
 static struct fixture {
 	struct ufs_env env;
@@ -97,7 +101,7 @@ static void answer(const char *status, const char *fields, const char *body)
 	free(raw);
 }
 
-/* The answer to a HEAD: it has no body. */
+/* Queues the response to a HEAD, which has no body. */
 static void answer_head(const char *status, const char *fields)
 {
 	answer(status, fields, "");
@@ -158,7 +162,7 @@ static void whole_objects_are_asked_for_without_a_range(
 	assert_int_equal(metric_value(METRIC_ufs_unchecked), unchecked + 10);
 }
 
-/* As boto3 uploads, as Amazon does by itself, as Google tells. */
+/* The checksums that boto3 uploads, that Amazon adds, and that Google sends. */
 static void every_service_has_its_own_checksum(void **state ATTR_UNUSED)
 {
 	static const char *const fields[] = {
@@ -181,7 +185,7 @@ static void every_service_has_its_own_checksum(void **state ATTR_UNUSED)
 	}
 }
 
-/* The object is longer than the master knows, or its length is damaged. */
+/* The object is longer than the master believes, or its length is corrupt. */
 static void another_length_is_asked_for_in_a_range(void **state ATTR_UNUSED)
 {
 	answer("200 OK", ETAG, "0123456789a");
@@ -194,7 +198,8 @@ static void another_length_is_asked_for_in_a_range(void **state ATTR_UNUSED)
 	read_whole(ERR_CHANGED);
 }
 
-static void who_tells_no_length_is_asked_in_ranges(void **state ATTR_UNUSED)
+static void a_server_without_lengths_gets_range_requests(
+	void **state ATTR_UNUSED)
 {
 	int i;
 
@@ -216,8 +221,9 @@ static void who_tells_no_length_is_asked_in_ranges(void **state ATTR_UNUSED)
 	"HTTP/1.1 200 OK\r\nConnection: close\r\nETag: W/\"v\"\r\n" \
 	"x-goog-stored-content-encoding: gzip\r\n\r\n"
 
-/* Google decompresses what has Content-Encoding: gzip, and tells no length. */
-static void what_is_compressed_comes_as_it_is_stored(void **state ATTR_UNUSED)
+/* Google decompresses objects with Content-Encoding: gzip, and sends no
+ * length. */
+static void compressed_objects_are_read_as_stored(void **state ATTR_UNUSED)
 {
 	http_fake_answer(f.server, UNPACKED "long and decompressed", true);
 	answer("200 OK", ETAG "Content-Encoding: gzip\r\n", "0123456789");
@@ -229,7 +235,7 @@ static void what_is_compressed_comes_as_it_is_stored(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 3);
 }
 
-static void what_is_compressed_has_a_size(void **state ATTR_UNUSED)
+static void compressed_objects_have_a_size(void **state ATTR_UNUSED)
 {
 	http_fake_answer(f.server, UNPACKED, true);
 	http_fake_answer(
@@ -240,7 +246,7 @@ static void what_is_compressed_has_a_size(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.stat.size, 77);
 }
 
-static void a_head_without_a_length_is_no_end(void **state ATTR_UNUSED)
+static void a_head_without_a_length_is_not_fatal(void **state ATTR_UNUSED)
 {
 	http_fake_answer(f.server,
 			 "HTTP/1.1 200 OK\r\nConnection: close\r\n" ETAG "\r\n",
@@ -261,32 +267,32 @@ static void a_code_counts_more_than_its_status(void **state ATTR_UNUSED)
 		const char *advice;
 	} table[] = {
 		{ "400 Bad", ERROR("ExpiredToken", "The token has expired."),
-		  -EACCES, "get a new aws.sessionToken" },
+		  -EACCES, "renew aws.sessionToken" },
 		{ "400 Bad", ERROR("InvalidToken", ""), -EACCES,
 		  "check aws.sessionToken" },
 		{ "403 No", ERROR("SecondLevelDomainForbidden", ""), -EACCES,
-		  "give s3.path-style=false" },
+		  "set s3.path-style=false" },
 		{ "403 No", ERROR("PathStyleDomainForbidden", ""), -EACCES,
-		  "give s3.path-style=false" },
+		  "set s3.path-style=false" },
 		{ "403 No", ERROR("VirtualHostDomainRequired", ""), -EACCES,
-		  "give s3.path-style=false" },
+		  "set s3.path-style=false" },
 		{ "403 No", ERROR("InvalidObjectState", "Not valid."), -EACCES,
 		  "the object is archived: restore it first" },
 		{ "400 Bad",
 		  ERROR("InvalidRequest",
 			"It was stored using Server Side Encryption."),
-		  -EIO, "encrypted with a customer's key (SSE-C)" },
+		  -EIO, "encrypted with a customer-provided key (SSE-C)" },
 		{ "400 Bad",
 		  ERROR("ResourceIsEncryptedWithCustomerEncryptionKey", ""),
-		  -EIO, "encrypted with a customer's key (CSEK)" },
+		  -EIO, "encrypted with a customer-provided key (CSEK)" },
 		{ "403 No", ERROR("AccessDenied", "You may not kms:Decrypt."),
-		  -EACCES, "allow kms:Decrypt" },
+		  -EACCES, "grant these credentials kms:Decrypt" },
 		{ "400 Bad", ERROR("KMS.DisabledException", ""), -EIO,
 		  "enable the KMS key" },
 	};
 	size_t i;
 
-	f.req.offset = 1; /* no checksum is asked for, which may be refused */
+	f.req.offset = 1; /* request no checksum, which might be rejected */
 	for (i = 0; i < ARRAY_SIZE(table); i++) {
 		answer(table[i].status, "", table[i].xml);
 		run(f.ufs->ops->read);
@@ -310,7 +316,7 @@ static void directory_buckets_are_refused(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, "directory buckets"));
 }
 
-/* A field that the storage does not know is not the reason. */
+/* The driver must not blame an unsupported header and retry without it. */
 static void expired_keys_cost_one_request(void **state ATTR_UNUSED)
 {
 	answer("400 Bad", "", ERROR("ExpiredToken", ""));
@@ -339,11 +345,11 @@ static void an_error_may_come_as_a_listing(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, -EACCES);
 	assert_string_equal(f.req.err.msg,
 			    "s3://bucket/: 200 AccessDenied; check that these "
-			    "keys may list and read this bucket");
+			    "credentials may list and read this bucket");
 }
 
-/* What is cached would be given up for what is gone. */
-static void only_a_storage_says_that_something_is_gone(void **state ATTR_UNUSED)
+/* A false "not found" would discard cached data. */
+static void a_404_from_a_proxy_is_not_a_missing_object(void **state ATTR_UNUSED)
 {
 	static const char page[] = "404 page not found";
 
@@ -375,8 +381,8 @@ static void proxies_have_statuses_of_their_own(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, 0);
 }
 
-/* Ceph, where keys may list some prefixes only. */
-static void a_head_is_refused_for_what_is_not_there(void **state ATTR_UNUSED)
+/* Ceph does this when the credentials may list only some prefixes. */
+static void a_head_of_a_missing_key_may_be_forbidden(void **state ATTR_UNUSED)
 {
 	answer_head("403 No", "");
 	answer("200 OK", "", LISTING(OBJECT("k/a")));
@@ -405,7 +411,7 @@ static void a_head_is_refused_for_what_is_not_there(void **state ATTR_UNUSED)
 
 /* Listings. */
 
-static void what_lacks_an_element_is_left_out(void **state ATTR_UNUSED)
+static void incomplete_entries_are_skipped(void **state ATTR_UNUSED)
 {
 	f.req.path = "";
 	list(LISTING("<Contents><Key>x</Key><Size>1</Size></Contents>"
@@ -417,7 +423,7 @@ static void what_lacks_an_element_is_left_out(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.skipped, 3);
 }
 
-static void what_was_not_asked_for_is_left_out(void **state ATTR_UNUSED)
+static void keys_outside_the_prefix_are_skipped(void **state ATTR_UNUSED)
 {
 	f.req.path = "dir";
 	list(LISTING(OBJECT("dir/a") OBJECT("else")));
@@ -426,7 +432,7 @@ static void what_was_not_asked_for_is_left_out(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.skipped, 1);
 }
 
-static void keys_come_although_a_delimiter_was_given(void **state ATTR_UNUSED)
+static void a_server_may_ignore_the_delimiter(void **state ATTR_UNUSED)
 {
 	f.req.path = "dir";
 	list(LISTING(OBJECT("dir/") OBJECT("dir/a") OBJECT("dir/b/") OBJECT(
@@ -436,7 +442,7 @@ static void keys_come_although_a_delimiter_was_given(void **state ATTR_UNUSED)
 	list(LISTING(MORE("t") OBJECT("dir/a/b")));
 	assert_string_equal(f.names, "a/ ");
 	list(LISTING(OBJECT("dir/a/c") OBJECT("dir/b/d")));
-	assert_string_equal(f.names, "b/ "); /* The page before had a/. */
+	assert_string_equal(f.names, "b/ "); /* The previous page had a/. */
 	assert_int_equal(f.req.skipped, 0);
 }
 
@@ -448,8 +454,7 @@ static void a_file_hides_a_directory_with_a_warning(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.skipped, 1);
 }
 
-/* Huawei's OBS knows the first version of ListObjects only, Ceph did so once.
- */
+/* Huawei's OBS supports only version 1 of ListObjects, as Ceph once did. */
 static void a_page_without_a_token_is_followed(void **state ATTR_UNUSED)
 {
 	f.req.path = "";
@@ -468,7 +473,7 @@ static void a_page_without_a_token_is_followed(void **state ATTR_UNUSED)
 	assert_false(f.req.more);
 }
 
-static void a_token_says_that_there_is_more(void **state ATTR_UNUSED)
+static void a_token_implies_more_pages(void **state ATTR_UNUSED)
 {
 	f.req.path = "";
 	list(LISTING("<NextContinuationToken>t</NextContinuationToken>" OBJECT(
@@ -479,7 +484,7 @@ static void a_token_says_that_there_is_more(void **state ATTR_UNUSED)
 	assert_false(f.req.more);
 }
 
-static void circles_end(void **state ATTR_UNUSED)
+static void a_looping_listing_fails(void **state ATTR_UNUSED)
 {
 	static const char *const tokens[] = { "t", "u", "v" };
 	char *xml;
@@ -495,13 +500,13 @@ static void circles_end(void **state ATTR_UNUSED)
 			free(xml);
 		}
 		assert_int_equal(f.result, -EIO);
-		assert_non_null(strstr(f.req.err.msg, "has no end"));
+		assert_non_null(strstr(f.req.err.msg, "never ends"));
 		ufs_req_close(&f.req);
 		f.req.token = NULL;
 	}
 }
 
-/* A cursor that the storage moves by itself. */
+/* The storage advances the cursor on its side, so the token stays the same. */
 static void one_token_may_lead_through_all_pages(void **state ATTR_UNUSED)
 {
 	char *xml;
@@ -537,23 +542,24 @@ static void an_empty_page_is_not_the_last(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(whole_objects_are_asked_for_without_a_range),
 	  TEST_WITH(every_service_has_its_own_checksum),
 	  TEST_WITH(another_length_is_asked_for_in_a_range),
-	  TEST_WITH(who_tells_no_length_is_asked_in_ranges),
-	  TEST_WITH(what_is_compressed_comes_as_it_is_stored),
-	  TEST_WITH(what_is_compressed_has_a_size),
-	  TEST_WITH(a_head_without_a_length_is_no_end),
+	  TEST_WITH(a_server_without_lengths_gets_range_requests),
+	  TEST_WITH(compressed_objects_are_read_as_stored),
+	  TEST_WITH(compressed_objects_have_a_size),
+	  TEST_WITH(a_head_without_a_length_is_not_fatal),
 	  TEST_WITH(a_code_counts_more_than_its_status),
 	  TEST_WITH(directory_buckets_are_refused),
 	  TEST_WITH(expired_keys_cost_one_request),
 	  TEST_WITH(a_400_to_a_head_is_explained_by_a_get),
 	  TEST_WITH(an_error_may_come_as_a_listing),
-	  TEST_WITH(only_a_storage_says_that_something_is_gone),
+	  TEST_WITH(a_404_from_a_proxy_is_not_a_missing_object),
 	  TEST_WITH(proxies_have_statuses_of_their_own),
-	  TEST_WITH(a_head_is_refused_for_what_is_not_there),
-	  TEST_WITH(what_lacks_an_element_is_left_out),
-	  TEST_WITH(what_was_not_asked_for_is_left_out),
-	  TEST_WITH(keys_come_although_a_delimiter_was_given),
+	  TEST_WITH(a_head_of_a_missing_key_may_be_forbidden),
+	  TEST_WITH(incomplete_entries_are_skipped),
+	  TEST_WITH(keys_outside_the_prefix_are_skipped),
+	  TEST_WITH(a_server_may_ignore_the_delimiter),
 	  TEST_WITH(a_file_hides_a_directory_with_a_warning),
 	  TEST_WITH(a_page_without_a_token_is_followed),
-	  TEST_WITH(a_token_says_that_there_is_more), TEST_WITH(circles_end),
+	  TEST_WITH(a_token_implies_more_pages),
+	  TEST_WITH(a_looping_listing_fails),
 	  TEST_WITH(one_token_may_lead_through_all_pages),
 	  TEST_WITH(an_empty_page_is_not_the_last))

@@ -39,9 +39,10 @@ static void crc32c_is_checked(void **state ATTR_UNUSED)
 			 S3_VERIFY_CRC32C);
 	check("123456789", 0);
 	check("123456788", -EIO);
-	assert_string_equal(err.msg, "wrong bytes came: their CRC32C is not "
-				     "the object's; if it never is, give "
-				     "s3.verify=none");
+	assert_string_equal(err.msg,
+			    "checksum mismatch: the CRC32C of the received "
+			    "data differs from the object's; if this always "
+			    "happens, set s3.verify=none");
 	check("", -EIO);
 }
 
@@ -77,7 +78,8 @@ static void md5_is_checked_where_the_etag_is_one(void **state ATTR_UNUSED)
 			 S3_VERIFY_MD5);
 	check("123456789", 0);
 	check("123456780", -EIO);
-	assert_non_null(strstr(err.msg, "MD5 is not the ETag"));
+	assert_non_null(strstr(
+		err.msg, "MD5 of the received data differs from the ETag"));
 	assert_int_equal(take(S3_VERIFY_MD5, "", MD5_OF_123456789, true),
 			 S3_VERIFY_NONE);
 	assert_int_equal(take(S3_VERIFY_MD5, "", MD5_OF_123456789 "-2", false),

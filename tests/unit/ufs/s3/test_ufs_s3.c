@@ -279,8 +279,8 @@ static void what_is_no_s3_server_gets_a_hint(void **state ATTR_UNUSED)
 	run(f.ufs->ops->list);
 	assert_int_equal(f.result, -EIO);
 	assert_string_equal(f.req.err.msg,
-			    "s3://bucket/: its answer is no listing; check "
-			    "s3.endpoint");
+			    "s3://bucket/: the response is not a bucket "
+			    "listing; check s3.endpoint");
 	answer("405 No", "");
 	run(f.ufs->ops->list);
 	assert_string_equal(f.req.err.msg,
@@ -328,8 +328,9 @@ static void a_damaged_listing_is_asked_for_again(void **state ATTR_UNUSED)
 	queue_listing(damaged[0]);
 	listed(damaged[0]);
 	assert_int_equal(f.result, -EIO);
-	assert_string_equal(f.req.err.msg, "s3://bucket/: its listing is "
-					   "damaged (2 attempts)");
+	assert_string_equal(
+		f.req.err.msg,
+		"s3://bucket/: the bucket listing is malformed (2 attempts)");
 }
 
 static void keys_that_were_not_asked_for_are_refused(void **state ATTR_UNUSED)
@@ -373,17 +374,17 @@ static void the_regions_name_is_passed_on(void **state ATTR_UNUSED)
 			 false);
 	run(f.ufs->ops->list);
 	assert_int_equal(f.result, -EIO);
-	assert_string_equal(f.req.err.msg,
-			    "s3://bucket/: 301; the bucket is in region "
-			    "eu-north-1: give s3.region=eu-north-1 and its "
-			    "s3.endpoint");
+	assert_string_equal(
+		f.req.err.msg,
+		"s3://bucket/: 301; the bucket is in region eu-north-1: set "
+		"s3.region=eu-north-1 and that region's s3.endpoint");
 	f.req.path = "k";
 	http_fake_answer(f.server,
 			 "HTTP/1.1 400 Bad\r\nConnection: close\r\n"
 			 "x-amz-bucket-region: eu-west-1\r\n\r\n",
 			 true);
 	run(f.ufs->ops->stat);
-	assert_non_null(strstr(f.req.err.msg, "give s3.region=eu-west-1"));
+	assert_non_null(strstr(f.req.err.msg, "set s3.region=eu-west-1"));
 }
 
 static void what_asks_for_patience_is_asked_again(void **state ATTR_UNUSED)
@@ -457,10 +458,11 @@ static void bytes_that_stay_wrong_are_an_error(void **state ATTR_UNUSED)
 	run(f.ufs->ops->read);
 	assert_int_equal(f.result, -EIO);
 	assert_int_equal(f.progress, 0); /* nobody has seen them */
-	assert_string_equal(f.req.err.msg,
-			    "s3://bucket/k: wrong bytes came: their CRC32C is "
-			    "not the object's; if it never is, give "
-			    "s3.verify=none (2 attempts)");
+	assert_string_equal(
+		f.req.err.msg,
+		"s3://bucket/k: checksum mismatch: the CRC32C of the received "
+		"data differs from the object's; if this always happens, set "
+		"s3.verify=none (2 attempts)");
 }
 
 /* The second half has no checksum of its own. */
