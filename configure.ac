@@ -21,11 +21,11 @@ m4_ifndef([PKG_PROG_PKG_CONFIG],
   [m4_fatal([pkg.m4 was not found: install the Debian package pkg-config])])
 PKG_PROG_PKG_CONFIG
 AS_IF([test -z "$PKG_CONFIG"],
-  [AC_MSG_ERROR([pkg-config was not found: install the Debian package pkg-config (contrib/install-deps --build installs all that is needed)])])
+  [AC_MSG_ERROR([pkg-config was not found: install the Debian package pkg-config (contrib/install-deps --build installs all build dependencies)])])
 
 dnl ACACHED_NEED(VARIABLE, MODULE, DEBIAN-PACKAGE): a library that must be here.
 AC_DEFUN([ACACHED_NEED], [PKG_CHECK_MODULES([$1], [$2], [],
-  [AC_MSG_ERROR([$2 was not found: install the Debian package $3 (contrib/install-deps --build installs all that is needed)])])])
+  [AC_MSG_ERROR([$2 was not found: install the Debian package $3 (contrib/install-deps --build installs all build dependencies)])])])
 
 ACACHED_NEED([UV], [libuv >= 1.44], [libuv1-dev])
 PKG_CHECK_MODULES([MSGPACK], [msgpack-c >= 4.0], [], dnl its name from Debian 13 on
@@ -43,7 +43,7 @@ ACACHED_NEED([LZ4], [liblz4], [liblz4-dev])
 ACACHED_NEED([ISAL], [libisal], [libisal-dev])
 ACACHED_NEED([XXHASH], [libxxhash], [libxxhash-dev])
 AC_ARG_WITH([cmocka],
-  [AS_HELP_STRING([--without-cmocka], [build no unit tests, even if cmocka is installed])])
+  [AS_HELP_STRING([--without-cmocka], [do not build the unit tests, even if cmocka is installed])])
 AS_IF([test "$with_cmocka" != no],
   [PKG_CHECK_MODULES([CMOCKA], [cmocka >= 1.1.5], [have_cmocka=yes], [have_cmocka=no])])
 AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
@@ -57,13 +57,13 @@ ACACHED_SANITIZERS
 dnl mount(8) looks for mount.fuse.acached in /sbin alone; a build for a prefix of
 dnl one's own leaves /sbin alone.
 AC_ARG_WITH([mount-helper-dir],
-  [AS_HELP_STRING([--with-mount-helper-dir=DIR], [where mount.fuse.acached goes (/sbin, or PREFIX/sbin if PREFIX is not /usr or /usr/local)])],
+  [AS_HELP_STRING([--with-mount-helper-dir=DIR], [directory for mount.fuse.acached (default: /sbin, or PREFIX/sbin if PREFIX is not /usr or /usr/local)])],
   [mounthelperdir=$withval],
   [AS_CASE([$prefix], [NONE|/usr|/usr/local], [mounthelperdir=/sbin],
     [mounthelperdir='${exec_prefix}/sbin'])])
 AC_SUBST([mounthelperdir])
 AC_ARG_WITH([systemd-unit-dir],
-  [AS_HELP_STRING([--with-systemd-unit-dir=DIR], [where systemd's units go (PREFIX/lib/systemd/system)])],
+  [AS_HELP_STRING([--with-systemd-unit-dir=DIR], [directory for the systemd units (default: PREFIX/lib/systemd/system)])],
   [systemdunitdir=$withval], [systemdunitdir='${prefix}/lib/systemd/system'])
 AC_SUBST([systemdunitdir])
 

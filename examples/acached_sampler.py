@@ -1,9 +1,9 @@
-"""Tells acached which files an epoch will read, and in which order.
+"""A PyTorch sampler that makes acached prefetch the files of an epoch.
 
-PyTorch knows the order of an epoch before it reads the first file.  This
-sampler wraps the one that makes that order and tells it to the mountpoint,
-which has each file fetched from its storage shortly before a loader's worker
-opens it:
+PyTorch knows the order of an epoch before it reads the first file.
+PrefetchSampler wraps your sampler and sends that order to the acached
+mountpoint.  acached then fetches each file from the storage shortly before a
+DataLoader worker opens it:
 
     from torch.utils.data import DataLoader, RandomSampler
     from torchvision import transforms
@@ -20,10 +20,10 @@ opens it:
         for images, labels in loader:
             ...
 
-The order, and what the loader gets, are those of the wrapped sampler, whichever
-that is.  Where no mountpoint of acached is, nothing else happens.
+The wrapped sampler can be of any kind, and its order is unchanged.  If the
+files are not on an acached mountpoint, the wrapper has no effect.
 
-Copy this file to where your program is; it needs nothing but PyTorch.
+Copy this file into your project.  It depends only on PyTorch.
 """
 
 from __future__ import annotations
@@ -38,19 +38,22 @@ from typing import Any
 
 from torch.utils.data import Dataset, Sampler, Subset
 
-# Files that are told of before the loader is given their index: more than the
-# mountpoint fetches ahead.
+# How many paths are sent before the loader gets their indices.  This is more
+# than the mountpoint prefetches.
 AHEAD = 4096
-CHUNK = 64  # indices given to the loader before it is told more
-# What the mountpoint has not taken yet.  When there is more it does not follow,
-# and is told no more in this epoch.
+CHUNK = 64  # indices yielded to the loader before more paths are sent
+# Limit, in bytes, on paths that the mountpoint has not accepted yet.  Beyond
+# it, the mountpoint is not keeping up, and prefetching stops for this epoch.
 MAX_PENDING = 4 << 20
 
 
 def path_in(dataset: Any) -> Callable[[int], str]:
-    """What gives the path of an item: of torchvision's ImageFolder and others
-    that have a list `samples` of paths, or of tuples that begin with one; of
-    subsets of such; and a function that does so is taken as it is."""
+    """Returns a function that maps an index of `dataset` to a file path.
+
+    Supports data sets with a `samples` list of paths or of tuples that start
+    with a path, such as torchvision's ImageFolder, and Subsets of them.  If
+    `dataset` is itself such a function, it is returned unchanged.
+    """
     if isinstance(dataset, Subset):
         inner, indices = path_in(dataset.dataset), dataset.indices
         return lambda index: inner(indices[index])
@@ -58,7 +61,7 @@ def path_in(dataset: Any) -> Callable[[int], str]:
     if samples is None and callable(dataset):
         return dataset  # type: ignore[no-any-return]
     if samples is None:
-        raise TypeError("%s has no list `samples` of paths: give a function "
+        raise TypeError("%s has no list `samples` of paths; pass a function "
                         "from index to path" % type(dataset).__name__)
 
     def path(index: int) -> str:
@@ -69,13 +72,13 @@ def path_in(dataset: Any) -> Callable[[int], str]:
 
 
 class Order:
-    """A list of files that a mountpoint is being told.  It forgets the list
-    when this is closed, or the process ends."""
+    """A prefetch list that is being sent to a mountpoint.  The mountpoint
+    discards the list when this object is closed or the process exits."""
 
     open_ones: weakref.WeakSet[Order] = weakref.WeakSet()
 
     def __init__(self, path: str) -> None:
-        """`path` is that of any file in the mountpoint."""
+        """`path` is any file on the mountpoint."""
         self.top = os.path.dirname(os.path.realpath(path))
         while not os.path.ismount(self.top):
             self.top = os.path.dirname(self.top)
@@ -83,7 +86,7 @@ class Order:
         self.pending = bytearray()
         self.fd = -1
         try:
-            # To write only would wait for somebody who reads.
+            # Opening a FIFO write-only would wait for a reader.
             fd = os.open(self.prefix + ".acached/prefetch",
                          os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError:
@@ -95,14 +98,14 @@ class Order:
             os.close(fd)
 
     def tell(self, path: str) -> None:
-        """That this file comes next.  Never waits."""
+        """Appends a file to the list.  Never blocks."""
         if not path.startswith(self.prefix):
             path = os.path.realpath(path)
         if path.startswith(self.prefix) and "\n" not in path:
             self.pending += os.fsencode(path[len(self.prefix):]) + b"\n"
 
     def flush(self) -> None:
-        """Writes as much as the mountpoint takes now."""
+        """Writes as much of the list as possible without blocking."""
         try:
             while self.fd >= 0 and self.pending:
                 del self.pending[:os.write(self.fd, self.pending[:65536])]
@@ -126,17 +129,17 @@ class Order:
             order.close()
 
 
-# A loader's workers would keep the lists of their parent open.
+# Otherwise forked DataLoader workers would keep their parent's lists open.
 os.register_at_fork(after_in_child=Order.close_all)
 
 
 class PrefetchSampler(Sampler[int]):
-    """Gives what `sampler` gives, and has acached fetch the files in time."""
+    """Yields the indices of `sampler`, while acached prefetches their files."""
 
     def __init__(self, sampler: Sampler[int],
                  dataset: Dataset[Any] | Callable[[int], str]) -> None:
-        """`dataset`: one that path_in() knows, or else a function that gives
-        the path of the item with an index."""
+        """`dataset` is a data set that path_in() supports, or a function that
+        maps an index to a file path."""
         self.sampler = sampler
         self.path = path_in(dataset)
         self.order: Order | None = None
@@ -145,7 +148,7 @@ class PrefetchSampler(Sampler[int]):
         return len(self.sampler)
 
     def __iter__(self) -> Iterator[int]:
-        self.order = None  # that of the last epoch
+        self.order = None  # Discards the previous epoch's list.
         source = iter(self.sampler)
         for first in source:
             self.order = Order(self.path(first))
@@ -154,26 +157,26 @@ class PrefetchSampler(Sampler[int]):
         if self.order is None or self.order.fd < 0:
             yield from source
             return
-        told: collections.deque[int] = collections.deque()
+        queued: collections.deque[int] = collections.deque()
         while True:
-            for index in itertools.islice(source, AHEAD - len(told)):
+            for index in itertools.islice(source, AHEAD - len(queued)):
                 self.order.tell(self.path(index))
-                told.append(index)
-            if not told:
+                queued.append(index)
+            if not queued:
                 return
             self.order.flush()
-            for _ in range(min(CHUNK, len(told))):
+            for _ in range(min(CHUNK, len(queued))):
                 try:
-                    yield told.popleft()
+                    yield queued.popleft()
                 except GeneratorExit:  # the loader stops before the end
                     self.order.close()
                     raise
 
     def set_epoch(self, epoch: int) -> None:
-        """For a DistributedSampler, which orders each epoch by its number."""
+        """Forwards the epoch to a sampler that uses it (DistributedSampler)."""
         if hasattr(self.sampler, "set_epoch"):
             self.sampler.set_epoch(epoch)
 
     def __getstate__(self) -> dict[str, Any]:
-        """Copies tell lists of their own."""
+        """A pickled copy opens its own prefetch list."""
         return {**self.__dict__, "order": None}

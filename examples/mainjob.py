@@ -1,8 +1,8 @@
-"""What examples/quickstart does once everything is built.
+"""Runs the quickstart example, after examples/quickstart has built everything.
 
-An S3 server (Ceph's gateway), a proxy that counts, and acached with all roles,
-each in a process of its own below one directory.  Every process started here
-carries a mark in its environment, by which it is found and ended.
+It starts an S3 server (Ceph's gateway), a proxy that counts requests, and
+acached with all roles.  They keep their files in one directory.  Each process
+has a marker in its environment, by which the cleanup finds and stops it.
 """
 
 import argparse
@@ -30,18 +30,18 @@ import s3proxy  # noqa: E402
 from process import die_with_parent  # noqa: E402
 from readtree import compare_all, files_of  # noqa: E402
 
-NAME = "quickstart"  # Another example that stands on this one says its own.
+NAME = "quickstart"  # An example that reuses this module sets its own name.
 PICTURES = "/usr/share/openclipart/png"  # of the package openclipart-png
 BUCKET = "pictures"
 SPACE = 1 << 30
-LATENCY_MS = 20  # of each answer of S3, as one that is not on this machine has
+LATENCY_MS = 20  # added to each S3 response, to imitate a remote server
 LARGEST = 4000000  # pixels; a few pictures would take gigabytes to decode
 
 Epoch = dict[str, Any]  # a line of JSON that train.py prints
 
 
 class Problem(Exception):
-    """What the user must know, in one sentence."""
+    """An error with a one-sentence message for the user."""
 
 
 def say(text: str) -> None:
@@ -55,8 +55,8 @@ def default_dir() -> str:
 
 
 def progress(what: str, total: int) -> Callable[[int, int], None]:
-    """A function that shows how far `what` is; lines are rewritten only on a
-    terminal."""
+    """Returns a function that prints the progress of `what`.  On a terminal it
+    overwrites its previous line."""
     terminal = sys.stdout.isatty()
     shown = [time.monotonic()]
 
@@ -74,8 +74,8 @@ def progress(what: str, total: int) -> Callable[[int, int], None]:
 
 
 def is_usable(path: str) -> bool:
-    """Whether it is a file of its own, and no picture that is too large for
-    an ordinary program: a PNG says its size in its first bytes."""
+    """Rejects symbolic links, and pictures that are too large to decode.  The
+    dimensions of a PNG are in its header."""
     if os.path.islink(path):
         return False
     with open(path, "rb") as f:
@@ -93,12 +93,12 @@ def try_lock(file: TextIO) -> bool:
 
 
 class MainJob:
-    """S3, proxy, acached, and the data set in all places it is read from."""
+    """The S3 server, the proxy, acached, and the copies of the data set."""
 
     def __init__(self, path: str, keep: bool = False,
                  program: str | None = None) -> None:
         self.dir = os.path.abspath(path)
-        self.keep = keep  # after this program has ended
+        self.keep = keep  # Leave the servers running after this program exits.
         self.program = program or \
             os.environ.get("ACACHED") or os.path.join(TOP, "acached")
         self.state = os.path.join(self.dir, "state")
@@ -110,7 +110,7 @@ class MainJob:
         self.proxy: Any = None  # an S3Proxy, once started
         self.lock: TextIO | None = None
 
-    # one at a time
+    # locking
 
     def take_lock(self) -> None:
         os.makedirs(self.dir, exist_ok=True)
@@ -119,18 +119,18 @@ class MainJob:
             lock.seek(0)
             pid = lock.read().strip()
             lock.close()
-            raise Problem("another one runs in %s (pid %s)" % (self.dir, pid))
+            raise Problem("already running in %s (pid %s)" % (self.dir, pid))
         lock.truncate(0)
         lock.write(str(os.getpid()))
         lock.flush()
         self.lock = lock
 
     def interrupt_other(self) -> None:
-        """Takes the lock from one that runs in the foreground, if there is
-        one: that ends, and cleans up after itself."""
+        """Interrupts another run in this directory, if there is one, waits for
+        it to clean up, and takes the lock."""
         end = time.monotonic() + 60
         asked = ""
-        # The other one removes the file and the directory before it lets go.
+        # The other run removes the file and the directory before it unlocks.
         with contextlib.suppress(FileNotFoundError), \
                 open(os.path.join(self.dir, "lock")) as lock:
             while not try_lock(lock) and time.monotonic() < end:
@@ -161,10 +161,11 @@ class MainJob:
     def check(self) -> None:
         missing = rgw.missing_programs()
         if missing or not os.path.isdir(PICTURES):
-            raise Problem("%s: not installed (contrib/install-deps --example "
-                          "as root)" % ", ".join(missing or [PICTURES]))
+            raise Problem("%s: not installed (run contrib/install-deps "
+                          "--example as root)" %
+                          ", ".join(missing or [PICTURES]))
         if not os.path.exists(self.program):
-            raise Problem("%s: not built (make)" % self.program)
+            raise Problem("%s: not built (run make)" % self.program)
         os.makedirs(self.mountpoint, exist_ok=True)
         free = shutil.disk_usage(self.dir).free
         if free < SPACE:
@@ -173,7 +174,7 @@ class MainJob:
                           (self.dir, free >> 20, SPACE >> 20))
 
     def make_copy(self) -> None:
-        """The plain local copy; it also says which files there are."""
+        """Selects the files of the data set, and makes a plain local copy."""
         self.names = [n for n in files_of(PICTURES)
                       if is_usable(os.path.join(PICTURES, n))]
         for name in self.names:
@@ -200,10 +201,9 @@ class MainJob:
                  "--background", self.mountpoint)
 
     def remount(self) -> None:
-        """Stops acached and starts it again: nothing is left in the
-        kernel."""
+        """Restarts acached, which empties the kernel's caches."""
         if not self.stop_acached():
-            raise Problem("acached did not end within 20 s of SIGTERM")
+            raise Problem("acached did not exit within 20 s of SIGTERM")
         self.serve()
 
     def run(self, *argv: str) -> str:
@@ -218,10 +218,10 @@ class MainJob:
                 " ".join(argv[:2]), (p.stderr or p.stdout).strip()))
         return p.stdout
 
-    # ending
+    # stopping
 
     def stop_acached(self) -> bool:
-        """As an administrator would; True if it ended by itself."""
+        """Sends SIGTERM, and returns whether acached exited within 20 s."""
         try:
             with open(os.path.join(self.state, "acached.pid")) as f:
                 pid = int(f.read())
@@ -238,8 +238,8 @@ class MainJob:
         return False
 
     def clean(self) -> None:
-        """Ends all processes, unmounts, removes what was made in the
-        directory, which may have other things in it."""
+        """Stops all processes, unmounts, and removes the example's files.
+        Other files in the directory are left alone."""
         ended = self.stop_acached()
         for again in range(3):
             acached.clear_mounts(self.dir)
@@ -253,7 +253,7 @@ class MainJob:
                 break
             time.sleep(0.1)
         if not ended:
-            say("acached did not end within 20 s of SIGTERM and was killed")
+            say("acached did not exit within 20 s of SIGTERM and was killed")
         if acached.mounts_below(self.dir):
             raise Problem("%s cannot be unmounted" % self.mountpoint)
         for name in ("mnt", "state", "ceph", "copy"):
@@ -263,8 +263,8 @@ class MainJob:
                 os.unlink(os.path.join(self.dir, name))
 
     def close(self) -> None:
-        """After clean(): gives up the lock, and the directory if it is
-        empty."""
+        """Releases the lock, and removes the directory if it is empty.  Call it
+        after clean()."""
         assert self.lock
         os.unlink(os.path.join(self.dir, "lock"))
         with contextlib.suppress(OSError):
@@ -274,7 +274,7 @@ class MainJob:
     # the job itself
 
     def train(self, epochs: int) -> list[Epoch]:
-        """Runs train.py; its lines of JSON, as dicts."""
+        """Runs train.py, and returns its lines of JSON as dicts."""
         argv = [sys.executable, os.path.join(HERE, "train.py"), self.data,
                 "--epochs", str(epochs), "--compare", self.copy, "--counts",
                 "http://127.0.0.1:%d" % self.proxy.control_port]
@@ -305,7 +305,7 @@ class MainJob:
 
 
 def from_s3(result: Epoch) -> tuple[int, int, float]:
-    """(GETs, bytes, hit ratio) of an epoch, by the proxy."""
+    """Returns an epoch's (GETs, bytes, hit ratio), as counted by the proxy."""
     counts = result["s3"]
     return (counts["requests"].get("get", 0), counts["bytes"].get("get", 0),
             1 - counts["objects"] / result["samples"])
@@ -335,13 +335,13 @@ def judge(results: list[Epoch]) -> None:
 
 
 def show_commands(job: MainJob, path: str | None) -> None:
-    """What to try at the mountpoint, as it can be typed."""
+    """Prints commands that the user can try on the mountpoint."""
     program, data, state = map(shlex.quote, (job.program, job.data, job.state))
     say("S3 is mounted; to try:\n"
         "  ls %s\n"
         "  %s fs load --state %s /s3\n"
         "  %s admin report --state %s\n"
-        "It ends with examples/quickstart --stop%s" % (
+        "To stop it, run examples/quickstart --stop%s" % (
             data, program, state, program, state,
             " --dir " + shlex.quote(path) if path else ""))
 
@@ -358,7 +358,7 @@ def run(job: MainJob, args: argparse.Namespace) -> None:
     job.verify()
     judge([results[0], {"epoch": "the comparison", "samples": len(job.names),
                         "s3": job.proxy.counts()}])
-    say("epochs 2 and 3 took nothing from S3, and every byte was right")
+    say("epochs 2 and 3 read nothing from S3, and every byte was right")
 
 
 def interrupted(*_: object) -> NoReturn:
@@ -366,10 +366,11 @@ def interrupted(*_: object) -> NoReturn:
 
 
 def conduct(job: MainJob, work: Callable[[], None] | None) -> int:
-    """Does the work with the job's directory locked, or ends what runs there if
-    there is none; cleans up unless the job is to be kept.  The exit status."""
+    """Runs `work` with the job's directory locked; without `work`, stops the
+    run in that directory.  Cleans up unless job.keep is set, and returns the
+    exit status."""
     signal.signal(signal.SIGTERM, interrupted)
-    # A shell that starts it in the background has it ignored.
+    # A shell ignores SIGINT in the programs that it starts in the background.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     leave = False
     status = 0
@@ -378,7 +379,7 @@ def conduct(job: MainJob, work: Callable[[], None] | None) -> int:
             job.interrupt_other()
         else:
             job.take_lock()
-            job.clean()  # what an earlier one left
+            job.clean()  # leftovers of an earlier run
             work()
             leave = job.keep
     except (Problem, RuntimeError, AssertionError, OSError,

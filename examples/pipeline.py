@@ -1,7 +1,7 @@
-"""What examples/spark does once everything is built.
+"""Runs the Spark example, after examples/spark has built everything.
 
-It stands on mainjob.py: the same S3 server with the same pictures, and acached
-with WebHDFS besides.  A second bucket gets what Spark writes.
+It reuses the S3 server and the pictures of mainjob.py, and also enables the
+WebHDFS gateway of acached.  Spark's output goes to a second bucket.
 """
 
 import argparse
@@ -24,7 +24,7 @@ from process import die_with_parent  # noqa: E402
 from readtree import files_of  # noqa: E402
 
 mainjob.NAME = "spark"
-PACKAGES = "/opt/acached-servers"  # of contrib/install-deps --spark
+PACKAGES = "/opt/acached-servers"  # filled by contrib/install-deps --spark
 BUCKET = "features"
 TABLE = "/features/table"
 USER = "spark"
@@ -36,7 +36,7 @@ SPARK_OPTIONS = """--master local[*] --conf spark.ui.enabled=false
 
 
 class Pipeline(mainjob.MainJob):
-    s3: Any = None  # a client of the S3 server that passes no proxy
+    s3: Any = None  # an S3 client that bypasses the counting proxy
     webhdfs = ""
 
     def check(self) -> None:
@@ -44,7 +44,7 @@ class Pipeline(mainjob.MainJob):
         if not shutil.which("java") or not all(
                 os.path.exists("%s/%s/versions" % (PACKAGES, name))
                 for name in ("pyspark", "pyarrow")):
-            raise Problem("Spark is not installed (contrib/install-deps "
+            raise Problem("Spark is not installed (run contrib/install-deps "
                           "--spark as root)")
 
     def upload(self, server: rgw.Rgw) -> None:
@@ -61,16 +61,17 @@ class Pipeline(mainjob.MainJob):
 
     def start_acached(self) -> None:
         super().start_acached()
-        self.ask("fs", "mount", "--writable", "/" + BUCKET, "s3://" + BUCKET,
-                 *acached.s3_options(self.proxy.endpoint))
-        self.ask("admin", "user", "add", USER, "--uid", str(os.getuid()),
-                 "--rights", "read,write")
+        self.command("fs", "mount", "--writable", "/" + BUCKET,
+                     "s3://" + BUCKET,
+                     *acached.s3_options(self.proxy.endpoint))
+        self.command("admin", "user", "add", USER, "--uid", str(os.getuid()),
+                     "--rights", "read,write")
 
-    def ask(self, *argv: str) -> str:
+    def command(self, *argv: str) -> str:
         return self.run(*argv, "--state", self.state)
 
     def script(self, name: str, *argv: str) -> None:
-        """Runs one of the two steps; what it logs is shown if it fails."""
+        """Runs one stage of the pipeline, and shows its log if it fails."""
         scratch = os.path.join(self.state, "scratch")
         os.makedirs(scratch, exist_ok=True)
         p = subprocess.run(
@@ -84,8 +85,8 @@ class Pipeline(mainjob.MainJob):
             cwd=scratch, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE,
             errors="replace", check=False, preexec_fn=die_with_parent)
         if p.returncode:
-            raise Problem("%s ended with %d:\n%s" % (name, p.returncode,
-                                                     p.stderr[-3000:]))
+            raise Problem("%s exited with status %d:\n%s" % (
+                name, p.returncode, p.stderr[-3000:]))
 
     def written(self) -> list[str]:
         top = self.mountpoint + TABLE
@@ -106,12 +107,12 @@ class Pipeline(mainjob.MainJob):
 
     def verify(self) -> None:
         if self.stored() != set(self.written()):
-            raise Problem("s3://%s has other files than the table" % BUCKET)
+            raise Problem("s3://%s does not list the table's files" % BUCKET)
         for name in self.written():
             with open(os.path.join(self.mountpoint, BUCKET, name), "rb") as f:
                 if f.read() != self.s3.get_object(
                         Bucket=BUCKET, Key=name)["Body"].read():
-                    raise Problem("s3://%s/%s has other bytes" % (BUCKET, name))
+                    raise Problem("s3://%s/%s has wrong data" % (BUCKET, name))
 
 
 def run(job: Pipeline) -> None:
@@ -127,7 +128,7 @@ def run(job: Pipeline) -> None:
     job.script("pipeline_train.py", job.mountpoint + TABLE)
     job.show_persisted("training has ended, with %d GETs" % (job.gets() - gets))
 
-    job.ask("fs", "persist", "/" + BUCKET)
+    job.command("fs", "persist", "/" + BUCKET)
     job.show_persisted("acached fs persist has returned")
     job.verify()
     say("every byte in S3 is what Spark wrote")

@@ -1,9 +1,9 @@
-"""A Spark job that makes a table of small, labelled pictures out of PNG files.
+"""A Spark job that turns PNG files into a table of small, labelled pictures.
 
     pipeline_spark.py webhdfs://HOST:PORT/pictures webhdfs://HOST:PORT/table
 
-A picture's label is the first directory of its path.  Nothing here is
-particular to acached.
+A picture's label is the first directory of its path.  Nothing in this job is
+specific to acached.
 """
 
 import io
@@ -17,7 +17,7 @@ SIDE = 32
 
 
 def pixels_of(png: bytes) -> bytes | None:
-    """RGB on white; None for what is no picture."""
+    """Returns RGB pixels on a white background, or None for an invalid PNG."""
     try:
         small = Image.open(io.BytesIO(png)).convert("RGBA").resize((SIDE, SIDE))
     except (OSError, ValueError):

@@ -2,7 +2,7 @@
 
     pipeline_train.py DIRECTORY
 
-It reads ordinary files, and does so anew in each epoch.
+It reads the table as ordinary files, and reads it again in each epoch.
 """
 
 import sys
@@ -18,7 +18,7 @@ BATCH = 64
 
 
 def read(directory: str) -> tuple[torch.Tensor, torch.Tensor, int]:
-    """Pictures, the numbers of their labels, and how many labels there are."""
+    """Returns the pictures, their label indices, and the number of labels."""
     table = pyarrow.parquet.read_table(directory)
     names, labels = numpy.unique(table["label"].to_pylist(),
                                  return_inverse=True)

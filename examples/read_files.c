@@ -1,5 +1,5 @@
 /*
- * Reads all files of a directory, 64 at a time.
+ * Reads all files of a directory with libacached, in batches of 64.
  *
  *	cc -o read_files read_files.c $(pkg-config --cflags --libs acached)
  *	./read_files /images
@@ -19,7 +19,7 @@ static void read_batch(int n)
 	for (; n > 0; n--) {
 		files += !items[n - 1].error;
 		bytes += items[n - 1].error ? 0 : items[n - 1].length;
-		acached_free(items[n - 1].buf); /* here were the bytes */
+		acached_free(items[n - 1].buf); /* the file's contents */
 	}
 }
 

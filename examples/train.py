@@ -1,14 +1,14 @@
 #!/usr/bin/python3
-"""Trains a small image classifier on a folder of pictures, a folder a class.
+"""Trains a small image classifier on pictures, with one folder per class.
 
     train.py DIRECTORY [--epochs 3] [--compare DIRECTORY]
 
 An ordinary PyTorch job: ImageFolder, a shuffling DataLoader with two workers, a
-small convolutional net.  DIRECTORY may lie anywhere; below a mountpoint of
-acached it is in S3.  With --compare one more epoch is read from another copy.
+small convolutional net.  DIRECTORY can be local or on an acached mountpoint.
+With --compare, one more epoch is read from another copy of the data.
 
-Progress goes to stderr; one line of JSON an epoch goes to stdout, with what a
-counting proxy saw of that epoch if --counts tells where to ask.
+Progress goes to stderr, and one line of JSON per epoch goes to stdout.  With
+--counts, that line includes the S3 requests that a counting proxy saw.
 """
 
 import argparse
@@ -77,7 +77,7 @@ def one_epoch(model: nn.Module, optimizer: torch.optim.Optimizer,
 
 
 class Progress:
-    """A line that is rewritten on a terminal, else a new one now and then."""
+    """Shows progress: in place on a terminal, otherwise as periodic lines."""
 
     def __init__(self, label: str, total: int) -> None:
         self.label = label
@@ -116,8 +116,10 @@ def main() -> None:
     p.add_argument("--compare", metavar="DIRECTORY")
     p.add_argument("--batch", type=int, default=64)
     p.add_argument("--workers", type=int, default=2)
-    p.add_argument("--size", type=int, default=64, help="of a picture's side")
-    p.add_argument("--counts", metavar="URL", help="of a counting proxy")
+    p.add_argument("--size", type=int, default=64,
+                   help="width and height to scale pictures to")
+    p.add_argument("--counts", metavar="URL",
+                   help="control URL of a proxy that counts S3 requests")
     args = p.parse_args()
 
     torch.manual_seed(1)

@@ -1,6 +1,6 @@
-# What somebody should be woken for.  Targets have the job and the labels of
-# prometheus.yml beside this file.  Runbooks are sections of acached's
-# operations.md.
+# Prometheus alerts for acached conditions that need an operator.  They expect
+# the job name and the labels of the sample prometheus.yml in this directory.
+# Each runbook annotation points to a section of the acached manual.
 
 groups:
   - name: acached
@@ -13,11 +13,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            No master of {{ $labels.cluster }} leads: only what is cached can
+            Cluster {{ $labels.cluster }} has no leader. Only cached data can
             be read.
           description: >-
-            Start the masters that are down. `acached admin quorum` shows who
-            is missing.
+            Start the masters that are down. `acached admin quorum` shows which
+            ones are missing.
           runbook: operations.md#a-majority-of-the-masters-is-lost
 
       - alert: AcachedMasterDown
@@ -26,9 +26,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            The master {{ $labels.instance }} does not answer.
+            Master {{ $labels.instance }} is not responding.
           description: >-
-            Start it again as it was, before another one fails.
+            Restart it with the same state directory and options before another
+            master fails.
           runbook: operations.md#a-master-is-down
 
       - alert: AcachedMastersDiffer
@@ -37,10 +38,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            A master of {{ $labels.cluster }} has another tree than most.
+            A master of cluster {{ $labels.cluster }} has a namespace that
+            differs from that of the majority.
           description: >-
-            `acached admin fsck` names it. Replace it as if its disk had been
-            lost.
+            Run `acached admin fsck` to identify the master. Replace it as if
+            its disk had been lost.
           runbook: operations.md#check-that-the-masters-agree
 
       - alert: AcachedCheckpointsFail
@@ -52,11 +54,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            The master {{ $labels.instance }} writes no checkpoint, so its
-            journal grows.
+            Master {{ $labels.instance }} cannot write checkpoints, so its
+            journal keeps growing.
           description: >-
-            Make room on the disk of its state directory. Its log has the
-            cause.
+            Check the master's log for the cause, and free space on the disk
+            that holds its state directory.
           runbook: operations.md#get-debug-logs-and-metrics
 
       - alert: AcachedWorkerDown
@@ -65,10 +67,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            The worker {{ $labels.instance }} does not answer.
+            Worker {{ $labels.instance }} is not responding.
           description: >-
-            Start it again with its directories: files that only it has are
-            LOST until then.
+            Restart it with the same cache directories. Until then, unpersisted
+            files that only this worker holds are LOST and cannot be read.
           runbook: operations.md#a-worker-is-down
 
       - alert: AcachedNoWorker
@@ -79,11 +81,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            No worker of {{ $labels.cluster }} reaches the master: no file can
-            be read or written.
+            Cluster {{ $labels.cluster }} has no live worker. Files cannot be
+            read or written.
           description: >-
-            Start the workers. If they run, their logs say why the master is
-            not reached.
+            Start the workers. If they are running, check their logs to see why
+            they cannot reach the master.
           runbook: operations.md#a-worker-is-down
 
       - alert: AcachedMountpointDown
@@ -92,9 +94,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            Nobody serves the mountpoint of {{ $labels.instance }}.
+            The fuse process of mountpoint {{ $labels.instance }} is not
+            responding.
           description: >-
-            Start acached on it again.
+            Start acached on that mountpoint again.
           runbook: operations.md#remove-a-dead-mountpoint
 
       - alert: AcachedFacesDown
@@ -103,11 +106,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            {{ $labels.instance }} serves neither S3 nor WebHDFS nor the web
-            UI.
+            The S3 and WebHDFS gateways and the web UI on {{ $labels.instance }}
+            are not responding.
           description: >-
-            `acached status` there. Start the master or the worker beside which
-            they run.
+            Run `acached status` on that host, and start the master or worker
+            that the gateways run with.
           runbook: operations.md#check-the-health-of-a-cluster
 
       - alert: AcachedFacesFail
@@ -118,11 +121,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            Over a tenth of the requests over HTTP to {{ $labels.cluster }}
-            fail by its fault.
+            More than 10% of the requests to the gateways and the web UI of
+            cluster {{ $labels.cluster }} fail with a server error (5xx).
           description: >-
-            `acached admin doctor` and `acached admin logs` tell what is
-            missing.
+            Run `acached admin doctor` and `acached admin logs` to find the
+            cause.
           runbook: operations.md#check-the-health-of-a-cluster
 
       - alert: AcachedStorageFails
@@ -133,10 +136,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            Over a fifth of the requests of {{ $labels.cluster }} to its
-            storages fail.
+            More than 20% of the requests from cluster {{ $labels.cluster }} to
+            its storages fail.
           description: >-
-            `acached admin doctor` names the mount and the cause.
+            Run `acached admin doctor` to find the mount and the cause.
           runbook: operations.md#check-the-health-of-a-cluster
 
       - alert: AcachedPersistingFails
@@ -149,11 +152,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            What was written to {{ $labels.cluster }} does not reach its
+            Cluster {{ $labels.cluster }} cannot persist written files to the
             storage: {{ or $labels.cause "storage_error" }}.
           description: >-
-            `acached admin report` names the mount and the cause. Repair it,
-            and keep the disks of the workers.
+            Run `acached admin report` to find the mount and the cause, and fix
+            it. Keep the workers' disks, which hold the unpersisted data.
           runbook: operations.md#the-storage-does-not-accept-writes
 
       - alert: AcachedWriteConflicts
@@ -162,11 +165,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            Another writer has changed files in the storage that
-            {{ $labels.cluster }} was writing too.
+            Files written through cluster {{ $labels.cluster }} conflict with
+            changes that another writer made in the storage.
           description: >-
-            Our versions are named NAME.conflict-ID. `acached fs persist /`
-            lists them; merge or remove them.
+            The versions written through acached were renamed to
+            NAME.conflict-ID. List them with `acached fs persist /`, then merge
+            or remove them.
           runbook: operations.md#a-file-has-a-conflict-name
 
       - alert: AcachedWritersWait
@@ -175,10 +179,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            The cache of {{ $labels.instance }} is full of what is not
-            persisted, and writers wait.
+            Writes are blocked because the cache of {{ $labels.instance }} is
+            full of unpersisted data.
           description: >-
-            Persist these files, or remove them.
+            Persist or remove the unpersisted files.
           runbook: operations.md#the-cache-is-full-of-unpersisted-files
 
       - alert: AcachedAuditLinesLost
@@ -187,8 +191,8 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            {{ $labels.instance }} loses lines of its audit log.
+            {{ $labels.instance }} is dropping audit log lines.
           description: >-
-            Make room in audit.dir, or choose a faster disk. `acached admin
-            logs` has the cause.
+            Run `acached admin logs` to find the cause. Free space in audit.dir,
+            or move it to a faster disk.
           runbook: operations.md#get-debug-logs-and-metrics

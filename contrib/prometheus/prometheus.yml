@@ -1,7 +1,7 @@
-# A sample of what Prometheus needs to watch acached.  Each process is scraped
-# where its key says: master.http, worker.http, fuse.http, api.http.
+# A sample Prometheus configuration for monitoring acached.  Scrape each process
+# at the address set by its key: master.http, worker.http, fuse.http or api.http.
 #
-# The alerts and the dashboard go by the job's name and by the labels `cluster`
+# The alerts and the dashboard depend on the job name and on the labels `cluster`
 # and `role`.
 
 global:

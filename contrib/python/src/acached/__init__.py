@@ -3,8 +3,8 @@
     cluster = acached.Cluster()
     pictures = cluster.read_many(["/images/1.png", "/images/2.png"])
 
-`acached.torch` has data sets, and `acached.fsspec` the file system behind
-acached:// URLs.  Only these two need other packages.
+`acached.torch` provides PyTorch data sets, and `acached.fsspec` provides the
+file system for acached:// URLs.  Only these two modules need other packages.
 """
 
 from ._cluster import Cluster

@@ -1,4 +1,4 @@
-"""A cluster, and all that is asked of it by paths."""
+"""The Cluster class: a connection that reads and lists files by path."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ FOR_EVER_MS = 2**64 - 1
 
 
 class Cluster:
-    """Reaches the cluster that is named, or the one that `acached fs` finds.
+    """A connection to an acached cluster.
 
-    `masters` is "HOST:PORT[,HOST:PORT...]" or "unix:/PATH".  `wait` is how many
-    seconds a call waits for a master or a worker that is away; it may be
-    math.inf.  Nothing is connected before the first call.
+    `masters` is "HOST:PORT[,HOST:PORT...]" or "unix:/PATH".  Without it, the
+    cluster is found in the same way as by `acached fs`.  `wait` is the number
+    of seconds that a call waits for an unreachable master or worker; it may be
+    math.inf.  The connection is opened by the first call.
 
-    Threads may share it.  A forked child and an unpickled copy make connections
-    of their own.  Failures are OSErrors with the errno of the cause.
+    A Cluster is thread-safe.  A forked child or an unpickled copy opens its own
+    connections.  Failures raise OSError with the errno of the cause.
     """
 
     def __init__(self, masters: str | None = None,
@@ -50,7 +51,7 @@ class Cluster:
         self.close()
 
     def close(self) -> None:
-        """Disconnects as soon as its calls are done and its files closed."""
+        """Disconnects once running calls finish and open files are closed."""
         self._handle = None
 
     def stat(self, path: Path) -> Stat:
@@ -61,8 +62,8 @@ class Cluster:
         return found.to_stat()
 
     def listdir(self, path: Path) -> dict[str, Stat]:
-        """Returns the names in a directory, sorted, with their attributes.
-        Those of a symbolic link are the link's own."""
+        """Returns a directory's entries as a dict from name to attributes,
+        sorted by name.  Symbolic links among the entries are not followed."""
         cluster = alive(self._handle, "cluster")
         listing = Handle(library().acached_list_close, cluster)
         call(library().acached_list, cluster, encode(path), c.byref(listing),
@@ -74,7 +75,7 @@ class Cluster:
         return dict(sorted(entries))
 
     def open(self, path: Path) -> File:
-        """Opens a file for reading bytes; io.TextIOWrapper makes text of it."""
+        """Opens a file in binary mode.  For text, use io.TextIOWrapper."""
         return File(RawFile(alive(self._handle, "cluster"), path))
 
     def read(self, path: Path) -> bytes:
@@ -91,10 +92,10 @@ class Cluster:
 
     def read_many(self, paths: Iterable[Path], *, return_errors: bool = False
                   ) -> list[bytes] | list[bytes | OSError]:
-        """Reads whole files side by side, and returns them in the given order.
+        """Reads whole files in parallel, and returns them in the given order.
 
-        The first failure is raised.  With `return_errors`, each takes the place
-        of its file instead.
+        Raises the first error.  With `return_errors`, each error is returned in
+        place of that file's contents instead.
         """
         if not return_errors:
             return [bytes(view) for view in self.view_many(paths)]
@@ -104,8 +105,8 @@ class Cluster:
         return results
 
     def view_many(self, paths: Iterable[Path]) -> list[memoryview]:
-        """Is read_many() without the copy into bytes.  The memory is the
-        caller's, and serves another batch when its last view is gone."""
+        """Like read_many(), but returns memoryviews and avoids a copy.  A
+        buffer is reused only after its last view has been released."""
         views = []
         for result in self._fetch(paths):
             if isinstance(result, OSError):
@@ -114,9 +115,9 @@ class Cluster:
         return views
 
     def _fetch(self, paths: Iterable[Path]) -> list[memoryview | OSError]:
-        """Asks again for the files that a signal has interrupted."""
+        """Reads a batch, and retries the files that a signal interrupted."""
         if isinstance(paths, (str, bytes)):
-            raise TypeError("a batch is a list of paths, not one path")
+            raise TypeError("expected a list of paths, not a single path")
         names = [encode(path) for path in paths]
         results = self._fetch_once(names)
         while again := [i for i, result in enumerate(results)
@@ -132,7 +133,7 @@ class Cluster:
         for item, name in zip(items, names):
             item.path = name
         results: list[memoryview | OSError] = []
-        explained = False  # The library has a sentence for the first failure.
+        explained = False  # The library has a message for the first error only.
         try:
             call(library().acached_read_many, alive(self._handle, "cluster"),
                  array, c.sizeof(CItem), len(items))

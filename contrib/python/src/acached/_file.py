@@ -1,4 +1,4 @@
-"""File objects.  Each reads the version of its file that was opened."""
+"""Read-only file objects.  Each reads the file version that was opened."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class RawFile(io.RawIOBase):
-    """Keeps the position, and has the library fill the caller's memory."""
+    """An unbuffered file that reads directly into the caller's buffer."""
 
     mode = "rb"
 
@@ -64,7 +64,7 @@ class RawFile(io.RawIOBase):
 
     def readinto(self, buffer: WriteableBuffer) -> int:
         size = memoryview(buffer).nbytes
-        # An empty array lends the address without a new type for each size.
+        # An empty array gives the address without a ctypes type for each size.
         memory = (c.c_char * 0).from_buffer(buffer)
         n = self._fill(memory, size, self._position)
         self._position += n
@@ -90,6 +90,6 @@ class File(io.BufferedReader):
         return self.raw.stat
 
     def pread(self, size: int, offset: int) -> bytes:
-        """Reads at an offset and leaves the position alone, so that threads
-        can share the file.  The result is short only at the file's end."""
+        """Reads at `offset` without moving the file position, so threads can
+        share the file.  Returns fewer bytes only at the end of the file."""
         return self.raw.pread(size, offset)

@@ -1,6 +1,6 @@
-"""Declares acached/acached.h for ctypes, and owns what its functions make.
+"""ctypes bindings for libacached, and ownership of the objects it allocates.
 
-A call releases the interpreter's lock, so other threads go on while it waits.
+Library calls release the GIL, so other threads run while a call waits.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class Stat(NamedTuple):
 
     size: int
     mtime_ns: int
-    version: int  # Each content that a file ever has gets another number.
+    version: int  # Changes whenever the file's contents change; never reused.
     mode: int
     uid: int
     gid: int
@@ -63,7 +63,7 @@ class CItem(c.Structure):
 
 POINTER, SIZE = c.c_void_p, c.c_size_t
 
-# The type of each function's result comes before those of its arguments.
+# Each entry is the result type followed by the argument types.
 PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "acached_connect": (c.c_int, POINTER, SIZE, POINTER),
     "acached_disconnect": (None, POINTER),
@@ -80,7 +80,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "acached_error": (c.c_char_p,),
 }
 
-# With None, this makes bytes that the caller fills before anybody sees them.
+# Called with None, this allocates an uninitialized bytes object to be filled.
 new_bytes: Callable[[None, int], bytes] = c.PYFUNCTYPE(
     c.py_object, POINTER, c.c_ssize_t)(
         ("PyBytes_FromStringAndSize", c.pythonapi))
@@ -88,7 +88,7 @@ new_bytes: Callable[[None, int], bytes] = c.PYFUNCTYPE(
 
 @functools.cache
 def library() -> c.CDLL:
-    """Loads libacached when it is needed first."""
+    """Loads libacached on first use."""
     try:
         loaded = c.CDLL(os.environ.get("LIBACACHED") or SONAME)
     except OSError as e:
@@ -102,24 +102,24 @@ def library() -> c.CDLL:
 
 def encode(path: Path) -> bytes:
     encoded = os.fsencode(path)
-    if 0 in encoded:  # C would end the path there, and read another file.
+    if 0 in encoded:  # C would truncate the path there and read another file.
         raise ValueError("embedded null byte")
     return encoded
 
 
 def last_error(code: int, path: Path | None) -> OSError:
-    """Makes the exception for this thread's last failure."""
-    sentence = os.fsdecode(library().acached_error())
+    """Returns an OSError for this thread's last failed library call."""
+    message = os.fsdecode(library().acached_error())
     if path is None:
-        return OSError(-code, sentence)
+        return OSError(-code, message)
     name = os.fsdecode(path)
-    return OSError(-code, sentence.removeprefix(name + ": "), name)
+    return OSError(-code, message.removeprefix(name + ": "), name)
 
 
 def call(function: Callable[..., int], *arguments: object,
          path: Path | None = None) -> int:
-    """Returns the function's result, or raises its error.  Like Python's own
-    calls, it goes on after a signal whose handler raises nothing."""
+    """Calls a library function, and returns its result or raises its error.
+    Like Python's own calls, it retries after a signal whose handler returns."""
     while (result := function(*arguments)) == -errno.EINTR:
         pass
     if result < 0:
@@ -128,10 +128,10 @@ def call(function: Callable[..., int], *arguments: object,
 
 
 class Handle(c.c_void_p):
-    """Points to an object of the library, and frees it with the last reference.
+    """A pointer to a library object, which is freed with the last reference.
 
-    A call has a reference to its arguments.  So one thread may close a file
-    while another reads it, which the library itself does not allow.
+    A running call holds references to its arguments.  So one thread may close a
+    file while another reads it, which the C library itself does not allow.
     """
 
     # A cluster must outlive its files.  An attribute would not ensure that,
@@ -153,10 +153,10 @@ class Handle(c.c_void_p):
 
 
 class Block(c.Array):  # type: ignore[type-arg]
-    """Owns the memory that the library has made for a file of a batch.
+    """Owns the buffer that the library allocated for one file of a batch.
 
-    Only views of the right length are handed out.  A ctypes type for each
-    length would cost more than reading the file.
+    The type has the maximum length, and callers get views of the real length.
+    Creating a ctypes type for each length would cost more than the read.
     """
 
     _type_ = c.c_ubyte

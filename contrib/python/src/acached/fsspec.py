@@ -1,7 +1,7 @@
-"""The read-only file system behind acached:// URLs.
+"""A read-only fsspec file system for acached:// URLs.
 
-A URL has no host: acached://images/1.png and acached:///images/1.png are both
-/images/1.png of the namespace.  Nothing is cached here, not even listings.
+A URL has no host: acached://images/1.png and acached:///images/1.png both mean
+/images/1.png in the namespace.  This module caches nothing, not even listings.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from ._cluster import Cluster
 from ._file import File
 from ._library import Path, Stat
 
-# With this prefix the library does not look for mountpoints in a path.
+# This prefix stops the library from resolving a path through local mountpoints.
 NAMESPACE = "acached:"
-# These errors say that a path leads to nothing.
+# These errors mean that the path does not exist.
 ABSENT = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EXDEV)
 
 
@@ -33,7 +33,7 @@ def _describe(path: str, stat: Stat) -> dict[str, Any]:
 
 
 class AcachedFileSystem(AbstractFileSystem):
-    """Its storage options are the arguments of acached.Cluster."""
+    """An acached cluster.  Storage options are passed to acached.Cluster."""
 
     protocol = "acached"
     root_marker = "/"
@@ -51,7 +51,8 @@ class AcachedFileSystem(AbstractFileSystem):
         return "/" + super()._strip_protocol(path).lstrip("/")
 
     def _find_stat(self, path: str) -> Stat | None:
-        """Unlike fsspec's own, it takes no outage for a missing file."""
+        """Returns None if the path does not exist.  Unlike fsspec's default, it
+        raises other errors, so an outage does not look like a missing file."""
         try:
             return self.cluster.stat(NAMESPACE + self._strip_protocol(path))
         except OSError as e:
@@ -79,7 +80,7 @@ class AcachedFileSystem(AbstractFileSystem):
                                                datetime.timezone.utc)
 
     def _describe_entry(self, path: str, stat: Stat) -> dict[str, Any]:
-        # A link to a directory stays a link, so that every walk ends.
+        # Links to directories are not followed, so that a walk cannot loop.
         target = self._find_stat(path) if stat.is_symlink() else None
         return _describe(path, target if target and target.is_file() else stat)
 
@@ -107,7 +108,7 @@ class AcachedFileSystem(AbstractFileSystem):
     def cat(self, path: str | list[str], recursive: bool = False,
             on_error: str = "raise", **options: Any) -> Any:
         """Reads the files of a list or a pattern as one batch."""
-        if options:  # A batch has whole files only, and these name a range.
+        if options:  # These select a range, but a batch reads only whole files.
             return super().cat(path, recursive, on_error, **options)
         paths = self.expand_path(path, recursive=recursive)
         if paths == [self._strip_protocol(path)]:

@@ -1,7 +1,7 @@
 """Data sets for PyTorch that read all files of a batch at once.
 
-A DataLoader gives the indices of a batch to __getitems__().  So a cold batch
-waits for the storage once, and not once for each file.
+A DataLoader passes all indices of a batch to __getitems__().  So an uncached
+batch waits for the storage once, instead of once per file.
 """
 
 from __future__ import annotations
@@ -18,10 +18,12 @@ from ._library import Path, Stat
 
 
 class FileDataset(torch.utils.data.Dataset[Any]):
-    """Has a sample for each path: the file's bytes, or what `transform` makes
-    of them.  With `targets` an item is the pair of sample and target.
+    """A data set with one sample per path.
 
-    Loaders may fork or spawn their workers.  Spawning pickles `transform`.
+    A sample is the file's bytes, or the result of `transform` on them.  With
+    `targets`, each item is a (sample, target) pair.
+
+    A DataLoader may fork or spawn its workers.  Spawning pickles `transform`.
     """
 
     def __init__(self, paths: Iterable[Path],
@@ -46,21 +48,21 @@ class FileDataset(torch.utils.data.Dataset[Any]):
         return self.make_item(index, self.cluster.read(self.paths[index]))
 
     def __getitems__(self, indices: Sequence[int]) -> list[Any]:
-        # A batch must not bypass what a subclass does to each item.
+        # If a subclass overrides __getitem__(), a batch must not bypass it.
         if type(self).__getitem__ is not FileDataset.__getitem__:
             return [self[i] for i in indices]
         views = self.cluster.view_many([self.paths[i] for i in indices])
-        # Each copy is made when it is needed, in the memory of the last one.
+        # Copy one file at a time, so each copy can reuse the last one's memory.
         return [self.make_item(i, bytes(v)) for i, v in zip(indices, views)]
 
     def make_item(self, index: int, data: bytes) -> Any:
-        """Makes an item of its file's bytes.  Subclasses override this."""
+        """Builds an item from its file's bytes.  Subclasses may override it."""
         sample = data if self.transform is None else self.transform(data)
         return sample if self.targets is None else (sample, self.targets[index])
 
 
 class Subset(torch.utils.data.Subset[Any]):
-    """Passes batches on, which the Subset of PyTorch 1.13 does not."""
+    """A Subset that forwards batched reads, unlike that of PyTorch 1.13."""
 
     def __getitems__(self, indices: Sequence[int]) -> list[Any]:
         whole: Any = self.dataset
@@ -68,7 +70,7 @@ class Subset(torch.utils.data.Subset[Any]):
 
 
 def _entries(cluster: Cluster, directory: str) -> Iterator[tuple[str, Stat]]:
-    """Gives the paths in a directory, with symbolic links followed."""
+    """Yields each entry's path and attributes, following symbolic links."""
     for name, stat in cluster.listdir(directory).items():
         path = posixpath.join(directory, name)
         yield path, cluster.stat(path) if stat.is_symlink() else stat
@@ -83,10 +85,10 @@ def _files_below(cluster: Cluster, directory: str) -> Iterator[str]:
 
 
 class FolderDataset(FileDataset):
-    """Has the files below ROOT/CLASS/, as torchvision's ImageFolder has.
+    """A data set of the files below ROOT/CLASS/, like torchvision ImageFolder.
 
     A target is an index into `classes`, the sorted names of the directories.
-    With `extensions`, only files whose names end so in any case are taken.
+    `extensions` selects files by the end of their names, ignoring case.
     """
 
     def __init__(self, root: Path,
