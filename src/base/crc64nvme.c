@@ -1,3 +1,5 @@
+/* The CRC64NVME checksum: a table-driven and a PCLMULQDQ implementation. */
+
 #include "base/crc64nvme.h"
 
 #include <string.h>
@@ -6,8 +8,8 @@
 #include <immintrin.h>
 #endif
 
-/* What four bits that are shifted out add; the last bit of a number is that of
- * the highest power. */
+/* The CRC of each 4-bit value.  Bits are reflected: the least significant bit
+ * is the coefficient of the highest power. */
 static const uint64_t table[16] = {
 	UINT64_C(0x0000000000000000), UINT64_C(0x78e0ff3b88be6f81),
 	UINT64_C(0xf1c1fe77117cdf02), UINT64_C(0x8921014c99c2b083),
@@ -19,7 +21,7 @@ static const uint64_t table[16] = {
 	UINT64_C(0xbcf7b7e3c7593bd8), UINT64_C(0xc41748d84fe75459),
 };
 
-static uint64_t step(uint64_t crc, const uint8_t *at, size_t len)
+static uint64_t crc_by_table(uint64_t crc, const uint8_t *at, size_t len)
 {
 	for (; len; at++, len--) {
 		crc ^= *at;
@@ -31,10 +33,11 @@ static uint64_t step(uint64_t crc, const uint8_t *at, size_t len)
 
 #ifdef __x86_64__
 
-/* Sixteen bytes have the same remainder as all before them: the state is moved
- * by 128 bits, each half of it by a multiplication with x^191 or x^127 modulo
- * the polynomial (a product is one bit short), and the next sixteen are added.
- */
+/* Folds the input into 16 bytes that have the same remainder.  Each round
+ * shifts the state by 128 bits and adds the next 16 bytes.  The shift
+ * multiplies the two halves by x^191 and x^127 modulo the polynomial; the
+ * exponents are one less than 192 and 128 because a reflected product is one
+ * bit short. */
 __attribute__((target("pclmul"))) static uint64_t fold(uint64_t crc,
 						       const uint8_t *at,
 						       size_t len)
@@ -51,7 +54,7 @@ __attribute__((target("pclmul"))) static uint64_t fold(uint64_t crc,
 				      _mm_clmulepi64_si128(state, by, 0x11)),
 			_mm_loadu_si128((const __m128i *)at));
 	_mm_storeu_si128((__m128i *)rest, state);
-	return step(step(0, rest, sizeof(rest)), at, len);
+	return crc_by_table(crc_by_table(0, rest, sizeof(rest)), at, len);
 }
 
 static int can_fold(void)
@@ -63,7 +66,7 @@ static int can_fold(void)
 
 static uint64_t fold(uint64_t crc, const uint8_t *at, size_t len)
 {
-	return step(crc, at, len);
+	return crc_by_table(crc, at, len);
 }
 
 static int can_fold(void)
@@ -76,5 +79,5 @@ static int can_fold(void)
 uint64_t crc64nvme(uint64_t crc, const void *buf, size_t len)
 {
 	return ~(len >= 32 && can_fold() ? fold(~crc, buf, len)
-					 : step(~crc, buf, len));
+					 : crc_by_table(~crc, buf, len));
 }

@@ -1,9 +1,9 @@
 /*
- * CRC64NVME, the checksum that Amazon's storage keeps of objects which were
- * uploaded without another.
+ * CRC64NVME, the checksum that Amazon S3 stores for objects that were uploaded
+ * without another checksum.
  *
- * By carry-less multiplication where the machine has it (some 5 GB/s), else by
- * tables at a twentieth of that.  Pure; any thread.
+ * Uses carry-less multiplication if the CPU supports it (about 5 GB/s), and
+ * otherwise a lookup table (about 20 times slower).  Pure and thread-safe.
  *
  * Source: the polynomial of the NVM Express specification; the method of
  * Intel's "Fast CRC Computation Using PCLMULQDQ Instruction".
@@ -13,5 +13,5 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Of `len` bytes that follow those whose checksum is `crc`; 0 to begin. */
+/* Extends the checksum `crc` by `len` more bytes.  Start with a `crc` of 0. */
 uint64_t crc64nvme(uint64_t crc, const void *buf, size_t len);

@@ -1,3 +1,5 @@
+/* Levenshtein distance between two strings, computed one row at a time. */
+
 #include "base/distance.h"
 
 #include <string.h>

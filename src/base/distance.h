@@ -1,7 +1,7 @@
-/* How far apart words are, for "did you mean". */
+/* Edit distance between words, for "did you mean" suggestions. */
 
 #pragma once
 
-/* How many letters must change, come or go to make `a` of `b`; at most 64 of
- * each are looked at. */
+/* The number of characters that must be replaced, inserted or deleted to turn
+ * `a` into `b`.  Only the first 64 characters of each are compared. */
 unsigned edit_distance(const char *a, const char *b);

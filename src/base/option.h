@@ -20,9 +20,9 @@ bool option_is_secret(const char *key, size_t len);
  * such a one is refused, by a sentence that ends like this and does not repeat
  * it. */
 bool option_uri_has_secret(const char *text, size_t len);
-#define OPTION_URI_HAS_SECRET                                                  \
-	"has a password or token in it, which all would see: give that as an " \
-	"option of its own, see UNDER-STORAGES in acached(1)"
+#define OPTION_URI_HAS_SECRET                                                 \
+	"contains a password or token, which other users could see; pass it " \
+	"as a separate option (see STORAGES in acached(1))"
 
 /* Whether the option names a file or a directory, judged by its name, that is
  * the same for all.  Those of "aws." are not: each role finds a relative one

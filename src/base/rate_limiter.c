@@ -1,4 +1,4 @@
-/* The rate limiter; see rate_limiter.h. */
+/* A leaky-bucket rate limiter; rate_limiter.h describes its use. */
 
 #include "base/rate_limiter.h"
 

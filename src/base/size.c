@@ -1,3 +1,5 @@
+/* Formats byte counts in human-readable units. */
+
 #include "base/size.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /*
- * Times as they travel and are kept: nanoseconds since 1970 in 64 bits, those
- * before it as negative numbers.
+ * Conversions for timestamps as they appear in messages and on disk: 64-bit
+ * nanoseconds since 1970.  Earlier times are negative in two's complement.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 #define TIME_NS_MS INT64_C(1000000)
 #define TIME_NS_S  INT64_C(1000000000)
 
-/* Whole units since 1970, rounded down. */
+/* The number of whole `unit`s since 1970, rounded toward minus infinity. */
 static inline int64_t time_ns_in(uint64_t ns, int64_t unit)
 {
 	const int64_t n = (int64_t)ns;
@@ -17,7 +17,7 @@ static inline int64_t time_ns_in(uint64_t ns, int64_t unit)
 	return n / unit - (n % unit < 0);
 }
 
-/* What is left of the last of them. */
+/* The remainder of time_ns_in(), in nanoseconds; never negative. */
 static inline int64_t time_ns_rest(uint64_t ns, int64_t unit)
 {
 	return (int64_t)ns - time_ns_in(ns, unit) * unit;

@@ -1,3 +1,5 @@
+/* Validates UTF-8, and escapes arbitrary bytes for terminals and for JSON. */
+
 #include "base/utf8.h"
 
 #include <stdbool.h>
@@ -25,7 +27,7 @@ size_t utf8_length(const void *s, size_t left)
 	for (i = 1; i < n; i++)
 		if ((c[i] & 0xc0) != 0x80)
 			return 0;
-	/* Longer than need be, a surrogate, or beyond U+10FFFF. */
+	/* Reject overlong encodings, surrogates and values above U+10FFFF. */
 	if ((c[0] == 0xe0 && c[1] < 0xa0) || (c[0] == 0xed && c[1] > 0x9f) ||
 	    (c[0] == 0xf0 && c[1] < 0x90) || (c[0] == 0xf4 && c[1] > 0x8f))
 		return 0;
@@ -47,11 +49,12 @@ uint32_t utf8_harm(const void *character, size_t len)
 	const uint32_t code = code_point(character, len);
 	const bool controls = code < 0x20 || (code >= 0x7f && code < 0xa0);
 	const bool ends_line = code == 0x2028 || code == 0x2029;
-	const bool turns = code == 0x061c || code == 0x200e || code == 0x200f ||
-			   (code >= 0x202a && code <= 0x202e) ||
-			   (code >= 0x2066 && code <= 0x2069);
+	const bool changes_direction = code == 0x061c || code == 0x200e ||
+				       code == 0x200f ||
+				       (code >= 0x202a && code <= 0x202e) ||
+				       (code >= 0x2066 && code <= 0x2069);
 
-	return controls || ends_line || turns ? code : 0;
+	return controls || ends_line || changes_direction ? code : 0;
 }
 
 char *utf8_for_people(const void *s, size_t len)
@@ -67,7 +70,7 @@ char *utf8_for_people(const void *s, size_t len)
 			to += n;
 			continue;
 		}
-		n = 1; /* what is left of a character is none */
+		n = 1; /* Its remaining bytes get escaped as invalid. */
 		to += snprintf(to, 5, "\\%03o", *c);
 	}
 	return text;
@@ -78,7 +81,7 @@ static bool is_digit(unsigned char c)
 	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
 }
 
-/* Whether there is what a byte that is no UTF-8 would have become. */
+/* Whether `c` starts with the escape sequence for an invalid byte. */
 static bool looks_replaced(const unsigned char *c, size_t left)
 {
 	return left >= 5 && memcmp(c, REPLACEMENT, 3) == 0 && is_digit(c[3]) &&

@@ -1,7 +1,8 @@
 /*
- * Names are bytes (an S3 key, a file of Linux) that are mostly UTF-8.  Here is
- * what becomes of the others, and of characters that do something to whoever
- * looks at them.
+ * Makes file names safe to print and to put into JSON.
+ *
+ * A name (an S3 key, a Linux file name) is an arbitrary byte string.  It is
+ * usually UTF-8, but may contain invalid bytes or terminal control characters.
  */
 
 #pragma once
@@ -11,30 +12,31 @@
 
 #include "base/defs.h"
 
-/* The length of the character at `s` (RFC 3629); 0: it is none, or not all of
- * it is among the `left` bytes. */
+/* The length in bytes of the UTF-8 character at `s` (RFC 3629).  Returns 0 if
+ * it is invalid or does not fit into the `left` bytes. */
 size_t utf8_length(const void *s, size_t left);
 
 /*
- * The code point of a character of `len` bytes if it does something to a
- * terminal: controls it, begins a line, or turns the direction in which what
- * follows is shown.  0: it is only shown.
+ * Returns the code point of the `len`-byte character if it is unsafe to print:
+ * a control character, a line separator or a bidirectional override.  Returns 0
+ * for an ordinary character.
  */
 uint32_t utf8_harm(const void *character, size_t len);
 
 /*
- * A name, or a sentence with names in it, for people: one line that does
- * nothing to a terminal.  Each byte of a character that would (utf8_harm()),
- * and each that is no UTF-8, becomes \ooo.  To be freed.
+ * Escapes a name, or a message that contains names, as one line that is safe to
+ * print on a terminal.  Invalid bytes and the bytes of unsafe characters become
+ * octal escapes (\ooo).  The caller frees the result.
  */
 char *utf8_for_people(const void *s, size_t len) MUST_CHECK;
 
 /*
- * The same bytes as a valid string, for JSON; different names stay different.
- * A byte that is no UTF-8 becomes U+FFFD and its two hexadecimal digits.  (So
- * does each byte of a real U+FFFD that two such digits follow.)  To be freed.
+ * Encodes bytes reversibly as valid UTF-8, for JSON.  An invalid byte becomes
+ * U+FFFD followed by the byte's two hexadecimal digits.  To keep this
+ * unambiguous, the bytes of a real U+FFFD that is followed by two such digits
+ * are escaped too.  The caller frees the result.
  */
 char *utf8_for_json(const void *s, size_t len) MUST_CHECK;
-/* The bytes that such a string stands for, with a NUL behind them; `len`, if it
- * is not NULL, gets their number.  To be freed. */
+/* Reverses utf8_for_json().  The result is NUL-terminated, and its length is
+ * stored in `len` unless that is NULL.  The caller frees the result. */
 char *utf8_from_json(const char *s, size_t *len) MUST_CHECK;

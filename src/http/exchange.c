@@ -1,21 +1,24 @@
 /*
- * A request, from its first line to the end of its answer.
+ * Handles one HTTP exchange: a request and its response.
  *
- * When all goes well: libmicrohttpd tells the first line (http_on_line), and
- * then calls http_on_request() for the head, upon which the handler is called;
- * for the body, of which the handler takes what it can; and when the request is
- * complete, which is when an answer may be queued.  Then it asks for the bytes
- * of the answer if that is a stream (on_room), and in the end says that it has
- * done with the request (http_on_end).
+ * libmicrohttpd (MHD) calls, in this order:
  *
- * Where it is the handler's turn the connection is suspended, and costs nothing
- * until http_more(), http_give() or an answer resumes it.
+ * 1. http_on_line() with the request line.
+ * 2. http_on_request() for the headers, which calls the route's handler; then
+ *    for each part of the body; then once more when the request is complete,
+ *    which is when a response may be queued.
+ * 3. on_response_buffer() for each part of a streamed response.
+ * 4. http_on_end() when it has finished with the request.
  *
- * What can fail: the handler refuses before the body (then the answer goes out
- * first if the client has asked, or has much to send; else the body is read and
- * dropped, since who still writes would not see an answer); the answer's stream
- * (the connection is reset); the client, who may go away at any time, which
- * patience.c sees where libmicrohttpd does not.
+ * While the server waits for the handler, the connection is suspended.
+ * http_more(), http_give() or a response resumes it.
+ *
+ * Failures: if the handler rejects a request before its body, the response is
+ * sent at once when the client expects "100 Continue" or the body is large.
+ * Otherwise the body is read and discarded first, because a client that is
+ * still writing would miss the response.  If a response stream fails, the
+ * connection is reset.  The client may disconnect at any time; timeouts.c
+ * detects the cases that MHD misses.
  */
 #include <assert.h>
 #include <errno.h>
@@ -32,20 +35,20 @@
 #include "http/strict.h"
 
 enum {
-	/* Bytes of a body that are read for nothing: by pages, which have none,
-	 * and where uploads are usual. */
+	/* Maximum bytes of an unwanted body that are read and discarded: on
+	 * GET-only routes, and on routes that accept uploads. */
 	DROP_PAGE = 64 << 10,
 	DROP_UPLOAD = 16 << 20,
 
-	CHUNK = 32 << 10, /* that `fill` is asked for without a length */
+	CHUNK = 32 << 10, /* size of a part of a response of unknown length */
 
-	/* Bytes for the header fields of an answer, and for one value, that are
-	 * enough for most. */
-	FIELDS_ROOM = 512,
+	/* Initial sizes for all response headers and for one value; enough for
+	 * most responses. */
+	FIELDS_GROWTH = 512,
 	USUAL_VALUE = 128,
 };
 
-/* ---- Turns. ---- */
+/* ---- Suspending, resuming and closing. ---- */
 
 static void exchange_resume(struct http_exchange *ex)
 {
@@ -53,7 +56,7 @@ static void exchange_resume(struct http_exchange *ex)
 		return;
 	ex->suspended = false;
 	MHD_resume_connection(ex->conn);
-	http_wake(ex->http); /* that alone wakes nobody */
+	http_wake(ex->http); /* Resuming alone does not make MHD run. */
 }
 
 static void exchange_suspend(struct http_exchange *ex)
@@ -65,18 +68,18 @@ static void exchange_suspend(struct http_exchange *ex)
 void http_exchange_cut(struct http_exchange *ex)
 {
 	ex->gone = true;
-	shutdown(http_socket(ex->conn), SHUT_RDWR); /* MHD notices */
+	shutdown(http_socket(ex->conn), SHUT_RDWR); /* MHD then closes it. */
 	exchange_resume(ex);
 }
 
-/* Ends the connection so that the client sees an error.  A mere close would be
- * the end of an answer to HTTP/1.0, which may have no length. */
+/* Resets the connection, so that the client sees an error.  With HTTP/1.0, a
+ * normal close would look like the end of a response of unknown length. */
 static void reset(struct MHD_Connection *conn)
 {
-	const struct sockaddr nobody = { .sa_family = AF_UNSPEC };
+	const struct sockaddr unspecified = { .sa_family = AF_UNSPEC };
 
-	/* Fails if it is closed already. */
-	connect(http_socket(conn), &nobody, sizeof(nobody));
+	/* Fails harmlessly if the connection is already closed. */
+	connect(http_socket(conn), &unspecified, sizeof(unspecified));
 }
 
 static void exchange_free_if_over(struct http_exchange *ex)
@@ -111,11 +114,11 @@ void *http_on_line(void *http, const char *target, struct MHD_Connection *conn)
 	ex->request.raw_path = raw;
 	ex->request.query = query ? query : raw + strlen(raw);
 	list_push_back(&h->exchanges, &ex->link);
-	http_patience_line(h, conn);
+	http_timeout_line(h, conn);
 	return ex;
 }
 
-/* After a request that was refused nothing on the connection is trusted. */
+/* Also closes the connection: data after a rejected request is not trusted. */
 static void refuse(struct http_exchange *ex, unsigned status, const char *why)
 {
 	http_field(ex, "Connection", "close");
@@ -138,7 +141,7 @@ static const struct http_route *find_route(const struct http *h,
 	return NULL;
 }
 
-/* `methods` as in Allow, up to a path. */
+/* `methods` is a list as in the Allow header, optionally followed by a path. */
 static bool is_allowed(const char *methods, const char *method)
 {
 	size_t len;
@@ -152,7 +155,7 @@ static bool is_allowed(const char *methods, const char *method)
 	return false;
 }
 
-/* The handler is called, or the request refused. */
+/* Calls the route's handler, or rejects the request. */
 static void exchange_serve(struct http_exchange *ex, const char *path,
 			   const char *method)
 {
@@ -173,7 +176,7 @@ static void exchange_serve(struct http_exchange *ex, const char *path,
 	} else if (!is_allowed(methods, method)) {
 		http_field(ex, "Allow", "%.*s", methods_len, methods);
 		refuse(ex, MHD_HTTP_METHOD_NOT_ALLOWED,
-		       uploads ? "not by this method\n"
+		       uploads ? "method not allowed\n"
 			       : "only GET and HEAD\n");
 	} else if (!route) {
 		refuse(ex, MHD_HTTP_NOT_FOUND, "no such page\n");
@@ -182,8 +185,8 @@ static void exchange_serve(struct http_exchange *ex, const char *path,
 	}
 }
 
-/* A body that nobody takes is read and dropped, so that the answer is not lost
- * to a reset; but not an endless one: closes. */
+/* An unwanted body is read and discarded, so that a reset does not destroy the
+ * response.  Beyond this limit the connection is closed. */
 static uint64_t drop_max(const struct http_exchange *ex)
 {
 	return ex->uploads ? DROP_UPLOAD : DROP_PAGE;
@@ -220,8 +223,9 @@ static enum MHD_Result send_answer(struct http_exchange *ex)
 		       : MHD_NO;
 }
 
-/* Whether the client waits to be told to send the body; or sends more than is
- * read for nothing, and sees the answer if it looks before it has sent all. */
+/* Whether to respond without reading the body: the client waits for "100
+ * Continue", or the body is too large to discard.  In the second case the
+ * client sees the response only if it reads while it is still sending. */
 static bool answers_before_body(const struct http_exchange *ex)
 {
 	const char *expect = http_header(ex, "Expect");
@@ -240,21 +244,21 @@ enum MHD_Result http_on_request(void *http ATTR_UNUSED,
 {
 	struct http_exchange *ex = *state;
 
-	ex->unread_looks = 0;
+	ex->unread_checks = 0;
 	if (ex->gone)
 		return MHD_NO;
-	if (ex->suspended) /* called all the same: take nothing */
+	if (ex->suspended) /* MHD may still call us; consume nothing. */
 		return MHD_YES;
 	if (ex->phase == LINE) {
 		ex->phase = HEAD;
 		ex->moved_ms = loop_now_ms(ex->http->loop);
-		http_patience_served(conn);
+		http_timeout_served(conn);
 		exchange_serve(ex, path, method);
 	}
 	if (*len)
 		return take_body(ex, data, len);
 	if (ex->phase == HEAD && (ex->answered || ex->ready)) {
-		/* MHD ends the connection after an answer from here. */
+		/* MHD closes the connection after a response at this stage. */
 		if (ex->malformed || (ex->answered && answers_before_body(ex)))
 			return send_answer(ex);
 		ex->phase = BODY;
@@ -279,13 +283,13 @@ void http_on_end(void *http, struct MHD_Connection *conn, void **state,
 
 	*state = NULL;
 	if (ex->phase != LINE)
-		http_patience_idle(http, conn);
+		http_timeout_idle(http, conn);
 	if (ex->queued && !complete)
 		reset(conn);
 	if (!complete) {
-		/* MHD 0.9.75 forgets to close a connection whose stream failed
-		 * after it was suspended.  At those with a timeout of their own
-		 * it looks in each run. */
+		/* MHD 0.9.75 fails to close a connection whose stream failed
+		 * after a suspension.  But each run checks the connections that
+		 * have a timeout of their own. */
 		MHD_set_connection_option(conn, MHD_CONNECTION_OPTION_TIMEOUT,
 					  1u);
 		http_wake(http);
@@ -314,7 +318,7 @@ void http_exchanges_stop(struct http *h)
 	}
 }
 
-/* ---- What handlers call. ---- */
+/* ---- Functions for handlers. ---- */
 
 const struct http_request *http_request(const struct http_exchange *ex)
 {
@@ -357,12 +361,12 @@ void http_more(struct http_exchange *ex)
 	exchange_resume(ex);
 }
 
-/* Where `len` more bytes of fields go. */
+/* Makes space for `len` more bytes of headers, and returns where they go. */
 static char *fields_end(struct http_exchange *ex, size_t len)
 {
-	if (ex->fields_len + len > ex->fields_room) {
-		ex->fields_room = ex->fields_len + len + FIELDS_ROOM;
-		ex->fields = mem_resize(ex->fields, ex->fields_room, 1);
+	if (ex->fields_len + len > ex->fields_capacity) {
+		ex->fields_capacity = ex->fields_len + len + FIELDS_GROWTH;
+		ex->fields = mem_resize(ex->fields, ex->fields_capacity, 1);
 	}
 	return ex->fields + ex->fields_len;
 }
@@ -371,18 +375,19 @@ bool http_field(struct http_exchange *ex, const char *name, const char *fmt,
 		...)
 {
 	const size_t name_size = strlen(name) + 1;
-	size_t size = USUAL_VALUE, room;
+	size_t size = USUAL_VALUE, capacity;
 	char *value;
 	va_list ap;
 
 	do {
-		room = size;
-		value = mempcpy(fields_end(ex, name_size + room), name,
+		capacity = size;
+		value = mempcpy(fields_end(ex, name_size + capacity), name,
 				name_size);
 		va_start(ap, fmt);
-		size = (unsigned)vsnprintf(value, room, fmt, ap) + (size_t)1;
+		size = (unsigned)vsnprintf(value, capacity, fmt, ap) +
+		       (size_t)1;
 		va_end(ap);
-	} while (size > room);
+	} while (size > capacity);
 	if (!http_strict_field(name, value))
 		return false;
 	ex->fields_len += name_size + size;
@@ -391,7 +396,7 @@ bool http_field(struct http_exchange *ex, const char *name, const char *fmt,
 
 static void add_fields(const struct http_exchange *ex, const char *type)
 {
-	bool sniffing_said = false, caching_said = false;
+	bool sniffing_set = false, caching_set = false;
 	const char *name, *value;
 
 	if (type)
@@ -400,20 +405,20 @@ static void add_fields(const struct http_exchange *ex, const char *type)
 		name = ex->fields + at;
 		value = name + strlen(name) + 1;
 		at = (size_t)(value - ex->fields) + strlen(value) + 1;
-		sniffing_said |= !strcasecmp(name, "X-Content-Type-Options");
-		caching_said |= !strcasecmp(name, "Cache-Control");
+		sniffing_set |= !strcasecmp(name, "X-Content-Type-Options");
+		caching_set |= !strcasecmp(name, "Cache-Control");
 		if (value[0])
 			MHD_add_response_header(ex->response, name, value);
 	}
-	if (!sniffing_said)
+	if (!sniffing_set)
 		MHD_add_response_header(ex->response, "X-Content-Type-Options",
 					"nosniff");
-	if (!caching_said)
+	if (!caching_set)
 		MHD_add_response_header(ex->response, "Cache-Control",
 					"no-store");
 }
 
-/* `response`: NULL if MHD could not make it; then the connection is closed. */
+/* `response` is NULL if MHD could not create it; the connection then closes. */
 static void answer(struct http_exchange *ex, unsigned status, const char *type,
 		   struct MHD_Response *response)
 {
@@ -448,9 +453,10 @@ void http_answer_file(struct http_exchange *ex, unsigned status,
 	answer(ex, status, type, response);
 }
 
-/* MHD has room for up to `max` bytes at `to`, the same until it got some. */
-static ssize_t on_room(void *owner, uint64_t at ATTR_UNUSED, char *to,
-		       size_t max)
+/* MHD requests up to `max` bytes of the response at `to`.  It passes the same
+ * buffer until we return some data. */
+static ssize_t on_response_buffer(void *owner, uint64_t at ATTR_UNUSED,
+				  char *to, size_t max)
 {
 	struct http_exchange *ex = owner;
 
@@ -485,18 +491,19 @@ void http_answer_stream(struct http_exchange *ex, unsigned status,
 	const bool has_body = strcmp(ex->request.method, "HEAD") != 0 &&
 			      status != MHD_HTTP_NOT_MODIFIED;
 	struct MHD_Response *response;
-	size_t room = HTTP_PIECE;
+	size_t capacity = HTTP_PIECE;
 
 	if (!has_body || !len)
-		room = 1; /* it will not be used, but 0 is refused */
+		capacity = 1; /* Unused, but MHD rejects a size of 0. */
 	else if (!known)
-		ex->chunk = mem_alloc(room = CHUNK);
+		ex->chunk = mem_alloc(capacity = CHUNK);
 	else if (len < HTTP_PIECE)
-		room = (size_t)len;
+		capacity = (size_t)len;
 	response = MHD_create_response_from_callback(
-		known ? len : MHD_SIZE_UNKNOWN, room, on_room, ex, NULL);
-	/* Else MHD 0.9.75 sends the last chunk of a body that there is not, and
-	 * the client takes it for the next answer. */
+		known ? len : MHD_SIZE_UNKNOWN, capacity, on_response_buffer,
+		ex, NULL);
+	/* Otherwise MHD 0.9.75 sends a final chunk although there is no body,
+	 * and the client reads it as the start of the next response. */
 	if (response && !known && !has_body)
 		MHD_set_response_options(response,
 					 MHD_RF_HTTP_1_0_COMPATIBLE_STRICT,

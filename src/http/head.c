@@ -1,6 +1,9 @@
 /*
- * Copies the head of a request out of libmicrohttpd, into one block: the pairs
- * first, then all strings.
+ * Copies a request's method, URL, headers and query arguments out of
+ * libmicrohttpd, so that they can outlive the connection.
+ *
+ * The copy is one allocation: the name-value pairs, followed by all strings.  A
+ * first pass measures it, and a second pass fills it.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -8,14 +11,14 @@
 #include "base/mem.h"
 #include "http/internal.h"
 
-/* With `pair` NULL it only counts. */
-struct copying {
+/* While `pair` is NULL, the functions below only count pairs and bytes. */
+struct head_copy {
 	struct http_pair *pair;
 	char *text;
 	size_t pairs, bytes;
 };
 
-static const char *copy_string(struct copying *c, const char *s, size_t len)
+static const char *copy_string(struct head_copy *c, const char *s, size_t len)
 {
 	char *to = c->text;
 
@@ -28,12 +31,12 @@ static const char *copy_string(struct copying *c, const char *s, size_t len)
 	return to;
 }
 
-static const char *copy_whole(struct copying *c, const char *s)
+static const char *copy_whole(struct head_copy *c, const char *s)
 {
 	return copy_string(c, s, strlen(s));
 }
 
-static void add_pair(struct copying *c, struct http_pair pair)
+static void add_pair(struct head_copy *c, struct http_pair pair)
 {
 	c->pairs++;
 	if (c->pair)
@@ -52,7 +55,7 @@ static enum MHD_Result on_pair(void *owner, enum MHD_ValueKind kind ATTR_UNUSED,
 	return MHD_YES;
 }
 
-static const struct http_pair *copy_pairs(struct copying *c,
+static const struct http_pair *copy_pairs(struct head_copy *c,
 					  struct MHD_Connection *conn,
 					  enum MHD_ValueKind kind)
 {
@@ -63,7 +66,7 @@ static const struct http_pair *copy_pairs(struct copying *c,
 	return first;
 }
 
-static void copy_all(struct copying *c, struct http_head *h,
+static void copy_all(struct head_copy *c, struct http_head *h,
 		     struct MHD_Connection *conn, const struct http_request *r)
 {
 	h->fields = copy_pairs(c, conn, MHD_HEADER_KIND);
@@ -78,7 +81,7 @@ static void copy_all(struct copying *c, struct http_head *h,
 void http_head_fill(struct http_head *h, struct MHD_Connection *conn,
 		    const struct http_request *r)
 {
-	struct copying c = { 0 };
+	struct head_copy c = { 0 };
 
 	copy_all(&c, h, conn, r);
 	c.pair = mem_resize(NULL, c.pairs * sizeof(*c.pair) + c.bytes, 1);

@@ -22,7 +22,7 @@ enum {
 		60, /* then the kernel asks whether a silent host is there */
 };
 
-struct connection *http_connection(struct MHD_Connection *conn)
+struct http_connection *http_connection(struct MHD_Connection *conn)
 {
 	return MHD_get_connection_info(conn, MHD_CONNECTION_INFO_SOCKET_CONTEXT)
 		->socket_context;
@@ -35,7 +35,7 @@ int http_socket(struct MHD_Connection *conn)
 
 const char *http_peer(struct MHD_Connection *conn)
 {
-	struct connection *c = http_connection(conn);
+	struct http_connection *c = http_connection(conn);
 
 	if (c->host[0] == '\0')
 		getnameinfo(MHD_get_connection_info(
@@ -49,7 +49,7 @@ const char *http_peer(struct MHD_Connection *conn)
 static void on_connection(void *owner, struct MHD_Connection *conn,
 			  void **context, enum MHD_ConnectionNotificationCode e)
 {
-	struct connection *c = *context;
+	struct http_connection *c = *context;
 
 	if (e == MHD_CONNECTION_NOTIFY_STARTED) {
 		*context = c = mem_alloc(sizeof(*c));
@@ -57,9 +57,9 @@ static void on_connection(void *owner, struct MHD_Connection *conn,
 				conn, MHD_CONNECTION_INFO_CONNECTION_FD)
 				->connect_fd;
 		list_init(&c->link);
-		http_patience_idle(owner, conn);
+		http_timeout_idle(owner, conn);
 	} else {
-		http_patience_served(conn);
+		http_timeout_served(conn);
 		free(c);
 	}
 }
@@ -196,10 +196,10 @@ int http_start_with(const struct http_limits *limits, struct http **out,
 	h->loop = loop;
 	h->idle_max = limit / 2;
 	list_init(&h->exchanges);
-	list_init(&h->silent.all);
-	list_init(&h->kept.all);
+	list_init(&h->idle_new.all);
+	list_init(&h->idle_keep_alive.all);
 	list_init(&h->timer.link);
-	list_init(&h->look.link);
+	list_init(&h->check_timer.link);
 	note_address(h, fd);
 	copy_routes(h, routes);
 	h->daemon = MHD_start_daemon(
@@ -252,7 +252,7 @@ void http_stop(struct http *h)
 	watch_free(h->watch);
 	MHD_stop_daemon(h->daemon); /* closes the socket too */
 	loop_timer_stop(&h->timer);
-	loop_timer_stop(&h->look);
+	loop_timer_stop(&h->check_timer);
 	free(h->routes);
 	free(h);
 }

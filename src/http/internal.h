@@ -1,7 +1,9 @@
 /*
- * What the files of this folder share: http.c has the server and its
- * connections, exchange.c a request from its head to the end of its answer, and
- * patience.c says how long a client is waited for.
+ * Private declarations of the HTTP server, which is built on libmicrohttpd
+ * (MHD).
+ *
+ * http.c manages the server and its connections.  exchange.c handles one
+ * request and its response.  timeouts.c disconnects idle and slow clients.
  */
 #pragma once
 
@@ -11,19 +13,19 @@
 #include "base/list.h"
 #include "http/http.h"
 
-/* Connections of which no request is being served; who waits longest first. */
-struct idlers {
+/* Connections that are waiting for a request, the longest-waiting first. */
+struct http_idle_list {
 	struct list all;
 	unsigned n;
 };
 
-struct connection {
+struct http_connection {
 	struct list link;
-	struct idlers *among; /* NULL: it is served, or about to be closed */
-	uint64_t since_ms;    /* among them */
+	struct http_idle_list *idle_list; /* NULL if it is not idle */
+	uint64_t since_ms;                /* when it joined that list */
 	int fd;
-	bool served;                 /* ever */
-	char host[INET6_ADDRSTRLEN]; /* "" until somebody asks */
+	bool served;                 /* It has sent at least one request. */
+	char host[INET6_ADDRSTRLEN]; /* "" until http_peer() fills it in */
 };
 
 struct http {
@@ -31,92 +33,95 @@ struct http {
 	struct MHD_Daemon *daemon;
 	struct watch *watch;
 	struct timer timer;
-	struct list exchanges;      /* whose connection is there */
-	struct idlers silent, kept; /* before and after their first request */
-	unsigned idle_max;          /* of both together */
+	struct list exchanges; /* those that still have a connection */
+	/* Idle connections, before and after their first request. */
+	struct http_idle_list idle_new, idle_keep_alive;
+	unsigned idle_max; /* limit for both lists together */
 	struct http_route *routes;
 	char address[80];
 	bool running; /* inside MHD_run() */
-	bool woken;   /* MHD_run() is wanted, whatever MHD_get_timeout() says */
+	bool woken;   /* Call MHD_run() again, regardless of its timeout. */
 
-	struct timer look; /* for clients that have gone, or take too long */
-	bool looking;      /* `look` runs */
+	struct timer check_timer; /* checks for disconnected and slow clients */
+	bool check_scheduled;     /* That timer is running. */
 };
 
-enum phase {
-	LINE,  /* the first line has been read */
-	HEAD,  /* the handler was called, and has said nothing yet */
-	BODY,  /* comes piece by piece */
-	WHOLE, /* the request is complete: an answer may be queued */
+enum http_phase {
+	LINE,  /* The request line has been read. */
+	HEAD,  /* The handler has not yet responded or requested the body. */
+	BODY,  /* The body is arriving. */
+	WHOLE, /* The request is complete, so a response may be queued. */
 };
 
-/* The next bytes of a streamed answer. */
-enum piece {
+/* The state of the next part of a streamed response. */
+enum http_piece_state {
 	NONE,
-	ASKED, /* `fill` was called */
-	GIVEN,
+	ASKED, /* `fill` was called. */
+	GIVEN, /* http_give() was called. */
 };
 
-/* Lives until libmicrohttpd has done with it and nothing is owed: the answer of
- * a page, or a piece. */
+/* A request and its response.  It is freed when MHD has finished with it and
+ * the handler owes neither a non-streamed response nor a call of http_give().
+ */
 struct http_exchange {
 	struct http *http;
-	struct MHD_Connection *conn; /* NULL: MHD has done with it */
+	struct MHD_Connection *conn; /* NULL once MHD has finished with it */
 	struct list link;            /* in http->exchanges until then */
 	struct http_request request;
-	enum phase phase;
-	bool suspended; /* ours: suspending twice corrupts MHD's lists */
-	bool gone;      /* the client, or it was given up */
+	enum http_phase phase;
+	bool suspended; /* Suspending twice would corrupt MHD's lists. */
+	bool gone;      /* The client disconnected or timed out. */
 	bool malformed;
-	bool uploads; /* its route has other methods than GET and HEAD */
-	bool ready;   /* for more of the body */
-	uint64_t dropped;
-	/* The bytes that the connection had carried when it was looked at last,
-	 * and since when the client has been waited for. */
+	bool uploads;     /* The route lists its own methods, such as PUT. */
+	bool ready;       /* The handler can take more of the body. */
+	uint64_t dropped; /* bytes of the body that were discarded */
+	/* Bytes transferred as of the last check, and the time from which the
+	 * client's timeout is counted. */
 	uint64_t moved, moved_ms;
-	/* Looks in a row that found bytes waiting, and none taken between. */
-	unsigned unread_looks;
+	/* Consecutive checks that found unread bytes while MHD made no
+	 * progress. */
+	unsigned unread_checks;
 
 	const struct http_stream *stream;
 	void *owner; /* of `stream` */
 
 	bool answered;
-	char *fields; /* names and values in turn, each with its NUL */
-	size_t fields_len, fields_room;
+	char *fields; /* alternating NUL-terminated names and values */
+	size_t fields_len, fields_capacity;
 	unsigned status;
-	/* Ours until the exchange ends: `fill` may be writing to the buffer of
-	 * one whose connection is closed. */
+	/* Referenced until the exchange is freed, because `fill` may still be
+	 * writing to its buffer after the connection has closed. */
 	struct MHD_Response *response;
 	bool queued;
 
-	enum piece piece;
+	enum http_piece_state piece;
 	ssize_t given;
-	/* For an answer without a length: MHD's own room for that goes with the
-	 * connection, perhaps while `fill` writes to it.  CHUNK bytes. */
+	/* A buffer of CHUNK bytes for a response of unknown length.  MHD frees
+	 * its own with the connection, possibly while `fill` writes to it. */
 	char *chunk;
 };
 
-/* Lets libmicrohttpd go on soon, for what it cannot notice itself. */
+/* Schedules a run of MHD, for events that it cannot detect by itself. */
 void http_wake(struct http *h);
 
-/* A connection waits for a request, has its first line, and has all of its head
- * or is closed. */
-void http_patience_idle(struct http *h, struct MHD_Connection *conn);
-void http_patience_line(struct http *h, struct MHD_Connection *conn);
-void http_patience_served(struct MHD_Connection *conn);
+/* Update a connection's timeout when it starts to wait for a request, when the
+ * request line arrives, and when the headers are complete or it is closed. */
+void http_timeout_idle(struct http *h, struct MHD_Connection *conn);
+void http_timeout_line(struct http *h, struct MHD_Connection *conn);
+void http_timeout_served(struct MHD_Connection *conn);
 
-/* Ends its connection. */
+/* Shuts down the exchange's connection. */
 void http_exchange_cut(struct http_exchange *ex);
 
-struct connection *http_connection(struct MHD_Connection *conn);
+struct http_connection *http_connection(struct MHD_Connection *conn);
 int http_socket(struct MHD_Connection *conn);
 const char *http_peer(struct MHD_Connection *conn);
 
 void http_head_fill(struct http_head *h, struct MHD_Connection *conn,
 		    const struct http_request *r);
 
-/* Callbacks of libmicrohttpd, in the order in which they come: the first line
- * of a request, its head, body and end (several times), and that it is over. */
+/* MHD callbacks, in the order of their calls: the request line; the headers,
+ * body and end of the request (several calls); the end of the exchange. */
 void *http_on_line(void *http, const char *target, struct MHD_Connection *conn);
 enum MHD_Result http_on_request(void *http, struct MHD_Connection *conn,
 				const char *path, const char *method,
@@ -125,5 +130,5 @@ enum MHD_Result http_on_request(void *http, struct MHD_Connection *conn,
 void http_on_end(void *http, struct MHD_Connection *conn, void **ex,
 		 enum MHD_RequestTerminationCode code);
 
-/* Before the daemon stops. */
+/* Resumes all suspended connections.  Call it before MHD_stop_daemon(). */
 void http_exchanges_stop(struct http *h);

@@ -56,9 +56,9 @@ static bool same_token(const char *key, size_t len, const char *name)
 	return len == strlen(name) && strncasecmp(key, name, len) == 0;
 }
 
-static enum MHD_Result look(void *owner, enum MHD_ValueKind kind,
-			    const char *key, size_t key_len, const char *value,
-			    size_t value_len)
+static enum MHD_Result check_header(void *owner, enum MHD_ValueKind kind,
+				    const char *key, size_t key_len,
+				    const char *value, size_t value_len)
 {
 	struct seen *s = owner;
 
@@ -76,10 +76,11 @@ static enum MHD_Result look(void *owner, enum MHD_ValueKind kind,
 			return refuse(s, 501, "unknown Transfer-Encoding\n");
 	} else if (same_token(key, key_len, "Host")) {
 		if (s->hosts++)
-			return refuse(s, 400, "two Hosts\n");
+			return refuse(s, 400, "more than one Host header\n");
 	}
 	if (s->lengths && s->codings)
-		return refuse(s, 400, "a length and a transfer coding\n");
+		return refuse(s, 400,
+			      "both Content-Length and Transfer-Encoding\n");
 	return MHD_YES;
 }
 
@@ -89,11 +90,11 @@ unsigned http_strict_refusal(struct MHD_Connection *conn,
 {
 	struct seen s = { 0 };
 
-	MHD_get_connection_values_n(conn, MHD_HEADER_KIND, look, &s);
+	MHD_get_connection_values_n(conn, MHD_HEADER_KIND, check_header, &s);
 	/* Decoded, it would end the path or a value of the query early. */
 	if (!s.status &&
 	    (strstr(request->raw_path, "%00") || strstr(request->query, "%00")))
-		refuse(&s, 400, "a NUL in the target\n");
+		refuse(&s, 400, "NUL byte in the URL\n");
 	*why = s.why;
 	return s.status;
 }

@@ -1,11 +1,12 @@
 /*
- * How long a client is waited for, as http.h states it.
+ * Disconnects HTTP clients that are idle or too slow.  http.h defines the
+ * limits.
  *
- * libmicrohttpd knows only of a time without any byte, which a client that
- * trickles never reaches, and which is too short for one that writes a file as
- * it computes it.  So it has no timeout, and all connections are looked at once
- * a second while there are any.  The time in which it is the handler's turn
- * does not count.
+ * libmicrohttpd (MHD) has only an inactivity timeout.  A client that trickles
+ * bytes never reaches it, and it is too short for a client that uploads a file
+ * while computing it.  So that timeout is off, and a timer checks all
+ * connections once per second.  Time spent waiting for the handler does not
+ * count against the client.
  */
 #include <errno.h>
 #include <linux/tcp.h>
@@ -13,87 +14,88 @@
 
 #include "http/internal.h"
 
-enum { LOOK_MS = 1000, CHOKED_LOOKS = 3 };
+enum { CHECK_MS = 1000, STUCK_CHECKS = 3 };
 
-static void on_look(struct timer *t);
+static void on_check_timer(struct timer *t);
 
-static void look_soon(struct http *h)
+static void schedule_check(struct http *h)
 {
-	if (!h->looking)
-		loop_timer_start(h->loop, &h->look, LOOK_MS, on_look);
-	h->looking = true;
+	if (!h->check_scheduled)
+		loop_timer_start(h->loop, &h->check_timer, CHECK_MS,
+				 on_check_timer);
+	h->check_scheduled = true;
 }
 
 /* ---- Between requests. ---- */
 
-static void idler_remove(struct connection *c)
+static void idler_remove(struct http_connection *c)
 {
-	if (c->among)
-		c->among->n--;
-	c->among = NULL;
+	if (c->idle_list)
+		c->idle_list->n--;
+	c->idle_list = NULL;
 	list_remove(&c->link);
 }
 
-static void idler_add(struct http *h, struct connection *c)
+static void idler_add(struct http *h, struct http_connection *c)
 {
 	idler_remove(c);
-	c->among = c->served ? &h->kept : &h->silent;
-	c->among->n++;
+	c->idle_list = c->served ? &h->idle_keep_alive : &h->idle_new;
+	c->idle_list->n++;
 	c->since_ms = loop_now_ms(h->loop);
-	list_push_back(&c->among->all, &c->link);
-	look_soon(h);
+	list_push_back(&c->idle_list->all, &c->link);
+	schedule_check(h);
 }
 
-static struct connection *idler_first(const struct idlers *i)
+static struct http_connection *idler_first(const struct http_idle_list *i)
 {
-	return list_entry(i->all.next, struct connection, link);
+	return list_entry(i->all.next, struct http_connection, link);
 }
 
-static void idler_cut(struct connection *c)
+static void idler_cut(struct http_connection *c)
 {
 	idler_remove(c);
-	shutdown(c->fd, SHUT_RDWR); /* MHD notices and closes it */
+	shutdown(c->fd, SHUT_RDWR); /* MHD then closes it. */
 }
 
-/* Who connects and says nothing, however often, keeps nobody out and takes no
- * connection from who uses it. */
-void http_patience_idle(struct http *h, struct MHD_Connection *conn)
+/* Evicts from the longer idle list.  So a flood of connections that send
+ * nothing can neither block new clients nor displace keep-alive connections. */
+void http_timeout_idle(struct http *h, struct MHD_Connection *conn)
 {
 	idler_add(h, http_connection(conn));
-	if (h->silent.n + h->kept.n > h->idle_max)
-		idler_cut(idler_first(h->silent.n > h->kept.n ? &h->silent
-							      : &h->kept));
+	if (h->idle_new.n + h->idle_keep_alive.n > h->idle_max)
+		idler_cut(idler_first(h->idle_new.n > h->idle_keep_alive.n
+					      ? &h->idle_new
+					      : &h->idle_keep_alive));
 }
 
-void http_patience_line(struct http *h, struct MHD_Connection *conn)
+void http_timeout_line(struct http *h, struct MHD_Connection *conn)
 {
-	struct connection *c = http_connection(conn);
+	struct http_connection *c = http_connection(conn);
 
-	if (c->among)
+	if (c->idle_list)
 		idler_add(h, c);
 }
 
-void http_patience_served(struct MHD_Connection *conn)
+void http_timeout_served(struct MHD_Connection *conn)
 {
-	struct connection *c = http_connection(conn);
+	struct http_connection *c = http_connection(conn);
 
 	c->served = true;
 	idler_remove(c);
 }
 
-static void idlers_look(const struct idlers *i, uint64_t now_ms)
+static void idlers_expire(const struct http_idle_list *i, uint64_t now_ms)
 {
 	while (i->n && now_ms - idler_first(i)->since_ms > HTTP_HEAD_MS)
 		idler_cut(idler_first(i));
 }
 
-/* ---- In an exchange. ---- */
+/* ---- During a request. ---- */
 
 /*
- * Whether the client has hung up and MHD does not see it: while it is
- * suspended, or when its last bytes and the end came at once, since MHD waits
- * for another event then.  One that has only ended its side is taken for gone
- * as well, as MHD does while it reads.
+ * Detects a disconnect that MHD misses: while the connection is suspended, or
+ * when the last bytes and the EOF arrive together, after which MHD waits for
+ * another event.  A half-close counts as a disconnect, as it does in MHD.
  */
 static bool exchange_lost_client(const struct http_exchange *ex)
 {
@@ -106,22 +108,22 @@ static bool exchange_lost_client(const struct http_exchange *ex)
 	return n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
 }
 
-/* MHD 0.9.75 neither reads on nor gives up when the line that begins a chunk
- * has filled its memory. */
-static bool exchange_is_choked(struct http_exchange *ex)
+/* MHD 0.9.75 stops reading, without closing the connection, when a chunk header
+ * fills its buffer. */
+static bool exchange_is_stuck(struct http_exchange *ex)
 {
 	char c;
 
 	if (ex->phase != BODY || ex->suspended ||
 	    recv(http_socket(ex->conn), &c, 1, MSG_PEEK | MSG_DONTWAIT) <= 0)
-		ex->unread_looks = 0;
+		ex->unread_checks = 0;
 	else
-		ex->unread_looks++;
-	return ex->unread_looks >= CHOKED_LOOKS;
+		ex->unread_checks++;
+	return ex->unread_checks >= STUCK_CHECKS;
 }
 
-/* Whether the client has sent or taken a byte since the last look. */
-static bool exchange_has_moved(struct http_exchange *ex)
+/* Whether the client has sent or received any bytes since the last check. */
+static bool exchange_made_progress(struct http_exchange *ex)
 {
 	const uint64_t before = ex->moved;
 	struct tcp_info info = { 0 };
@@ -139,7 +141,7 @@ static bool exchange_is_overdue(struct http_exchange *ex, uint64_t now_ms)
 
 	if (!ex->queued && drops && !ex->suspended)
 		return now_ms - ex->moved_ms > HTTP_HEAD_MS;
-	if (ex->suspended || exchange_has_moved(ex))
+	if (ex->suspended || exchange_made_progress(ex))
 		ex->moved_ms = now_ms;
 	if (!ex->queued)
 		limit_ms = http_header(ex, "Transfer-Encoding")
@@ -148,23 +150,23 @@ static bool exchange_is_overdue(struct http_exchange *ex, uint64_t now_ms)
 	return now_ms - ex->moved_ms > limit_ms;
 }
 
-static void on_look(struct timer *t)
+static void on_check_timer(struct timer *t)
 {
-	struct http *h = container_of(t, struct http, look);
+	struct http *h = container_of(t, struct http, check_timer);
 	const uint64_t now_ms = loop_now_ms(h->loop);
 	struct http_exchange *ex;
 	struct list *at;
 
-	idlers_look(&h->silent, now_ms);
-	idlers_look(&h->kept, now_ms);
+	idlers_expire(&h->idle_new, now_ms);
+	idlers_expire(&h->idle_keep_alive, now_ms);
 	for (at = h->exchanges.next; at != &h->exchanges; at = at->next) {
 		ex = list_entry(at, struct http_exchange, link);
 		if (ex->phase != LINE &&
-		    (exchange_lost_client(ex) || exchange_is_choked(ex) ||
+		    (exchange_lost_client(ex) || exchange_is_stuck(ex) ||
 		     exchange_is_overdue(ex, now_ms)))
 			http_exchange_cut(ex);
 	}
-	h->looking = false;
-	if (h->silent.n || h->kept.n || !list_empty(&h->exchanges))
-		look_soon(h);
+	h->check_scheduled = false;
+	if (h->idle_new.n || h->idle_keep_alive.n || !list_empty(&h->exchanges))
+		schedule_check(h);
 }

@@ -39,25 +39,32 @@ static const struct {
 	const char *arg;  /* NULL: takes none */
 	const char *help; /* NULL: not for people */
 } rows[] = {
-	{ "role", OPT_ROLE, "LIST", "of master, worker, fuse" },
-	{ "config", OPT_CONFIG, "FILE", "YAML; see acached.conf(5)" },
-	{ "set", OPT_SET, "KEY=VALUE", "one key, over file and environment" },
-	{ "state", OPT_STATE, "DIR", "the state directory" },
-	{ "master", OPT_MASTER, "ADDR[,ADDR...]", "where masters are" },
-	{ "ufs", OPT_UFS, "URI", "mount this under-storage at /" },
-	{ "option", OPT_OPTION, "KEY=VALUE", "of that under-storage" },
-	{ "option-file", OPT_OPTION_FILE, "FILE", "such options, one a line" },
+	{ "role", OPT_ROLE, "LIST",
+	  "roles to run: any of master, worker, fuse" },
+	{ "config", OPT_CONFIG, "FILE",
+	  "configuration file; see acached.conf(5)" },
+	{ "set", OPT_SET, "KEY=VALUE",
+	  "set a key; overrides the file and the environment" },
+	{ "state", OPT_STATE, "DIR",
+	  "directory for the journal, cache and logs" },
+	{ "master", OPT_MASTER, "ADDR[,ADDR...]", "addresses of the masters" },
+	{ "ufs", OPT_UFS, "URI", "mount this storage at / of the namespace" },
+	{ "option", OPT_OPTION, "KEY=VALUE",
+	  "an option for the --ufs storage" },
+	{ "option-file", OPT_OPTION_FILE, "FILE",
+	  "read options for --ufs from FILE, one per line" },
 	{ "replace", OPT_REPLACE, NULL,
-	  "instead of what else is mounted at /" },
-	{ "bootstrap", OPT_BOOTSTRAP, NULL, "a new cluster begins here" },
+	  "let --ufs replace another storage mounted at /" },
+	{ "bootstrap", OPT_BOOTSTRAP, NULL,
+	  "create a new cluster with this master" },
 	{ "join", OPT_JOIN, "ADDR[,ADDR...]",
-	  "a new master of the cluster of those masters" },
+	  "add this master to the cluster of those masters" },
 	{ "alone", OPT_ALONE, NULL,
-	  "the other masters are gone for good: go on without them" },
+	  "recover when all other masters are lost for good" },
 	{ "restore", OPT_RESTORE, "FILE",
-	  "begin a cluster with the tree of a backup" },
+	  "create a new cluster from a metadata backup" },
 	{ "background", OPT_BACKGROUND, NULL,
-	  "return when it serves, or has failed" },
+	  "run as a daemon; return when it is ready or fails" },
 	{ "child", OPT_CHILD, "ROLE", NULL },
 	{ "starts", OPT_STARTS, "N", NULL },
 	{ "log", OPT_LOG, "FILE", NULL },
@@ -77,9 +84,10 @@ void command_help(FILE *out)
 		fprintf(out, "  %-26s %s\n", left, rows[i].help);
 	}
 	fprintf(out, "  %-26s %s\n", "-o WORD[,WORD...]",
-		"mount options: dataset, xattr, nonempty, noexec, noatime,");
+		"mount options: dataset, writable, write_type=TYPE,");
 	fprintf(out, "  %-26s %s\n", "",
-		"writable, write_type=TYPE, root_squash, acl, noxattr");
+		"root_squash, acl, xattr, noxattr, nonempty, noexec,");
+	fprintf(out, "  %-26s %s\n", "", "noatime; see acached(1)");
 }
 
 /* Prints `before``name``after` if it begins with `word`. */
@@ -282,16 +290,17 @@ static int check_positions(struct command *c, int argc, char **argv,
 	const bool fuse = command_has_role(c, "fuse");
 
 	if (fuse && argc == 0)
-		return err_set(err, -EINVAL, "which MOUNTPOINT?");
+		return err_set(err, -EINVAL,
+			       "the fuse role requires a MOUNTPOINT");
 	if (argc > (fuse ? 2 : 0))
-		return err_set(err, -EINVAL, "%s: what is this for?%s",
+		return err_set(err, -EINVAL, "%s: unexpected argument%s",
 			       argv[fuse ? 2 : 0],
 			       fuse ? ""
-				    : " (a mountpoint needs the role fuse)");
+				    : " (a mountpoint requires the fuse role)");
 	c->mountpoint = argc > 0 ? argv[0] : NULL;
 	c->path = argc > 1 ? argv[1] : "/";
 	if (c->path[0] != '/')
-		return err_set(err, -EINVAL, "PATH \"%s\" does not start at /",
+		return err_set(err, -EINVAL, "PATH \"%s\" must start with /",
 			       c->path);
 	return 0;
 }
@@ -328,10 +337,11 @@ static int check_ufs(const struct command *c, struct err *err)
 		option = c->ufs_options[i];
 		if (!strchr(option, '='))
 			return err_set(err, -EINVAL,
-				       "--option wants KEY=VALUE");
+				       "--option requires KEY=VALUE");
 		if (!goes_on_with_options(option))
 			return err_set(err, -EINVAL,
-				       "--option %.*s: one line is wanted",
+				       "--option %.*s: the value must fit on "
+				       "one line",
 				       (int)strcspn(option, "=\n"), option);
 	}
 	return 0;
@@ -340,30 +350,30 @@ static int check_ufs(const struct command *c, struct err *err)
 static int check(const struct command *c, struct err *err)
 {
 	if (c->n_roles == 0)
-		return err_set(err, -EINVAL, "which --role?");
+		return err_set(err, -EINVAL, "--role is required");
 	if (c->ufs && !command_has_role(c, "master"))
-		return err_set(err, -EINVAL,
-			       "--ufs needs the role master; mount elsewhere "
-			       "by acached fs mount");
+		return err_set(
+			err, -EINVAL,
+			"--ufs requires the master role; to add a "
+			"storage to a running cluster, use acached fs mount");
 	if (!c->ufs && (c->n_ufs_options > 0 || c->option_file))
-		return err_set(err, -EINVAL, "--option is for --ufs");
+		return err_set(err, -EINVAL, "--option requires --ufs");
 	if (c->bootstrap + c->join + c->alone + !!c->restore > 1)
 		return err_set(
 			err, -EINVAL,
-			"a master begins a cluster, joins one or goes on "
-			"alone: one of --bootstrap, --restore, --join "
+			"give only one of --bootstrap, --restore, --join "
 			"and --alone");
 	if ((c->bootstrap || c->join || c->alone || c->restore) &&
 	    !command_has_role(c, "master"))
-		return err_set(err, -EINVAL, "%s is for the role master",
+		return err_set(err, -EINVAL, "%s requires the master role",
 			       c->join      ? "--join"
 			       : c->alone   ? "--alone"
 			       : c->restore ? "--restore"
 					    : "--bootstrap");
 	if (!c->ufs && c->replace)
-		return err_set(err, -EINVAL, "--replace is for --ufs");
+		return err_set(err, -EINVAL, "--replace requires --ufs");
 	if (c->mount_options[0] != '\0' && !command_has_role(c, "fuse"))
-		return err_set(err, -EINVAL, "-o is for the role fuse");
+		return err_set(err, -EINVAL, "-o requires the fuse role");
 	return c->ufs ? check_ufs(c, err) : 0;
 }
 
@@ -383,7 +393,7 @@ static int parse_all(struct command *c, const struct command_roles *roles,
 	while (rv == 0 &&
 	       (id = getopt_long(argc, argv, ":o:", longs, NULL)) != -1) {
 		if (id == ':')
-			return err_set(err, -EINVAL, "%s wants a value",
+			return err_set(err, -EINVAL, "%s requires a value",
 				       argv[optind - 1]);
 		if (id == '?' && optopt && optopt < 256)
 			return err_set(err, -EINVAL, "no such option: -%c",

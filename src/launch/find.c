@@ -1,3 +1,6 @@
+/* Locates a cluster's masters and key from options, the environment and local
+ * files, and maps local paths to paths of the namespace. */
+
 #include "launch/find.h"
 
 #include <errno.h>
@@ -10,7 +13,7 @@
 
 /* ---- masters and key ---- */
 
-/* The key in `dir`, or, if it has none, the one that is configured. */
+/* Returns the key file in `dir`, or the configured one if `dir` has none. */
 static char *key_in(const char *dir, const char *config_file)
 {
 	char *file = mem_printf("%s/cluster.key", dir);
@@ -25,7 +28,8 @@ static char *key_in(const char *dir, const char *config_file)
 	return file;
 }
 
-/* The key of masters that are known: beside their socket, or as configured. */
+/* Returns the key file for `masters`: the one in the state directory of their
+ * Unix socket, else the configured one, else the one in hints->state_dir. */
 static char *key_for(const char *masters, const struct find_hints *hints)
 {
 	const char *end = strstr(masters, "/master/sock");
@@ -48,8 +52,8 @@ static char *key_for(const char *masters, const struct find_hints *hints)
 	return file;
 }
 
-/* The master whose state directory is `dir`. */
-static int look_in(const char *dir, const char *config_file,
+/* Finds the master whose state directory is `dir`. */
+static int find_in(const char *dir, const char *config_file,
 		   struct found_cluster *out, struct err *err)
 {
 	char *path = mem_printf("%s/master/sock", dir);
@@ -66,12 +70,12 @@ static int look_in(const char *dir, const char *config_file,
 	if (code == EACCES)
 		return err_set(err, -EACCES,
 			       "%s: Permission denied: run this as the user "
-			       "that runs the cluster (or by sudo)",
+			       "that runs the cluster, or with sudo",
 			       dir);
 	return err_set(err, -ENOENT,
 		       "no cluster runs in %s: start one (acached "
-		       "--role=master,worker,fuse ...) or name it by --master "
-		       "or --state",
+		       "--role=master,worker,fuse ...) or select another with "
+		       "--master or --state",
 		       dir);
 }
 
@@ -87,7 +91,7 @@ static char *join(config_list list)
 	return all;
 }
 
-static int look_in_config(const char *config_file, struct found_cluster *out,
+static int find_in_config(const char *config_file, struct found_cluster *out,
 			  struct err *err)
 {
 	struct config config;
@@ -102,15 +106,15 @@ static int look_in_config(const char *config_file, struct found_cluster *out,
 		out->masters = join(config.master_addresses);
 	} else {
 		dir = process_state_dir(&config);
-		rv = look_in(dir, config_file, out, err);
+		rv = find_in(dir, config_file, out, err);
 		free(dir);
 	}
 	config_close(&config);
 	return rv;
 }
 
-/* The key of masters that were named comes from the state directory that was
- * named with them, else it is the one that fits them. */
+/* If both masters and a state directory are given, the key comes from that
+ * directory.  Otherwise key_for() chooses it. */
 int find_cluster(const struct find_hints *hints, struct found_cluster *out,
 		 struct err *err)
 {
@@ -126,9 +130,9 @@ int find_cluster(const struct find_hints *hints, struct found_cluster *out,
 	} else if (env && env[0]) {
 		out->masters = mem_str(env);
 	} else if (hints->state_dir) {
-		rv = look_in(hints->state_dir, hints->config_file, out, err);
+		rv = find_in(hints->state_dir, hints->config_file, out, err);
 	} else {
-		rv = look_in_config(hints->config_file, out, err);
+		rv = find_in_config(hints->config_file, out, err);
 	}
 	if (!rv && !out->key_file)
 		out->key_file = key_for(out->masters, hints);
@@ -146,7 +150,8 @@ void found_cluster_close(struct found_cluster *c)
 
 /* ---- paths ---- */
 
-/* The path of `path` seen from /, without ".", ".." and "//"; links stay. */
+/* Makes `path` absolute and removes ".", ".." and "//".  Does not resolve
+ * symbolic links. */
 static char *absolute(const char *path)
 {
 	char *cwd = path[0] == '/' ? NULL : getcwd(NULL, 0), *joined, *out;
@@ -173,8 +178,8 @@ static char *absolute(const char *path)
 	return out;
 }
 
-/* A path below mountpoint `m`, as the namespace has it. */
-static char *through(const struct mountpoint *m, const char *path)
+/* Converts a local path below the mountpoint `m` to a path of the namespace. */
+static char *namespace_path(const struct mountpoint *m, const char *path)
 {
 	const char *rest =
 		strcmp(m->point, "/") == 0 ? path : path + strlen(m->point);
@@ -196,14 +201,15 @@ int find_path(const struct mountpoints *mountpoints, const char *path,
 		path += sizeof(scheme) - 1;
 		if (path[0] != '/')
 			return err_set(err, -EINVAL,
-				       "acached:%s: want acached:/PATH", path);
+				       "acached:%s: expected acached:/PATH",
+				       path);
 		*out = absolute(path);
 		return 0;
 	}
 	whole = absolute(path);
 	*at = mountpoints_find(mountpoints, whole);
 	if (*at || path[0] == '/') {
-		*out = *at ? through(*at, whole) : whole;
+		*out = *at ? namespace_path(*at, whole) : whole;
 		if (*at)
 			free(whole);
 		return 0;

@@ -1,43 +1,44 @@
 /*
- * Finds a cluster from a command or a program on this host: who its masters
- * are, where its key lies, and what a path of this host is in its namespace.
+ * Locates a cluster for a command or a program on this host: the addresses of
+ * its masters, its key file, and the namespace path of a local path.
  *
- * Only files are looked at.  Nobody is asked, so what is found may be away.
- * Any thread.
+ * Only local files are read.  No process is contacted, so the cluster that is
+ * found may be unreachable.  Thread-safe.
  */
 #pragma once
 
 #include "base/err.h"
 #include "runtime/mountpoint.h"
 
-/* What the user has said about the cluster; each may be NULL. */
+/* What the user has specified.  Each field may be NULL. */
 struct find_hints {
-	const char *masters;     /* addresses, with commas between */
+	const char *masters;     /* comma-separated addresses */
 	const char *state_dir;   /* of a master on this host */
-	const char *config_file; /* NULL: the usual one */
+	const char *config_file; /* NULL for the default file */
 };
 
 struct found_cluster {
-	char *masters;  /* addresses, with commas between */
-	char *key_file; /* it need not be there; NULL: nothing names one */
+	char *masters;  /* comma-separated addresses */
+	char *key_file; /* may not exist; NULL if none is configured */
 };
 
 /*
- * The masters that are named, else those of ACACHED_MASTER, else the socket in
- * the state directory that is named, else what the configuration says.  -ENOENT
- * and -EACCES come with a sentence that says what to do.  On success
- * found_cluster_close() frees what *out has.
+ * Takes the masters from the first of: hints->masters, ACACHED_MASTER, the
+ * socket in hints->state_dir, the configuration.  On -ENOENT and -EACCES, `err`
+ * says how to fix the problem.  After success, free *out with
+ * found_cluster_close().
  */
 int find_cluster(const struct find_hints *hints, struct found_cluster *out,
 		 struct err *err) MUST_CHECK;
 void found_cluster_close(struct found_cluster *c);
 
 /*
- * What `path` is in the namespace: a path below one of `mountpoints` is what is
- * seen there, and *at is that mountpoint, the table's; of others, which get
- * NULL, those are taken that begin with "/" or "acached:/".  "." and ".." are
- * gone from *out, which the caller frees.  -EINVAL: it is no path of a
- * namespace.
+ * Converts `path` to a normalized path of the namespace, which the caller
+ * frees.
+ *
+ * A path below one of `mountpoints` refers to the file shown there, and *at is
+ * set to that entry of the table.  Any other path must start with "/" or
+ * "acached:/", and *at is set to NULL.  Returns -EINVAL otherwise.
  */
 int find_path(const struct mountpoints *mountpoints, const char *path,
 	      char **out, const struct mountpoint **at,

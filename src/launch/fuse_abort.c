@@ -1,3 +1,6 @@
+/* Aborts a FUSE connection through its abort file in the fusectl file system.
+ */
+
 #include "launch/fuse_abort.h"
 
 #include <errno.h>
@@ -11,10 +14,10 @@
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
 
-/* Of linux/mount.h, which clashes with the headers of some C libraries. */
+/* From linux/mount.h, which conflicts with the headers of some C libraries. */
 enum { MOUNT_API_CLOEXEC = 1, MOUNT_API_CREATE = 6 };
 
-/* Containers seldom have fusectl mounted.  This mount is attached nowhere. */
+/* Containers rarely have fusectl mounted, so create a detached mount of it. */
 static int fusectl_mount(void)
 {
 	const int context =
@@ -43,7 +46,8 @@ int fuse_abort_open(unsigned minor)
 		close(root);
 	}
 	if (fd < 0)
-		log_info("a stop cannot abort the FUSE connection",
+		log_info("fusectl is unavailable, so stopping cannot abort the "
+			 "FUSE connection",
 			 "fix=\"mount -t fusectl fusectl %s\"", CONNECTIONS);
 	return fd;
 }

@@ -1,3 +1,6 @@
+/* Saves a mountpoint's descriptors in systemd's file descriptor store, and
+ * takes them back after a restart. */
+
 #include "launch/fuse_fdstore.h"
 
 #include <stdio.h>
@@ -13,15 +16,16 @@
 #define LOG_MODULE "start"
 #include "runtime/log.h"
 
-/* Names of what is kept; the number of the mount's device follows, which no
- * other mount has as long as this one is there. */
+/* Prefixes of the names of stored descriptors.  The mount's minor device number
+ * follows, which is unique for as long as the mount exists. */
 #define PREFIX  "acached-"
 #define DEVICE  PREFIX "fuse-"
 #define MEMORY  PREFIX "memory-"
 #define DATASET PREFIX "dataset-"
 
-/* The kernel is told once what the mountpoint is, so a start that wants another
- * kind must not find its memory, and mounts anew. */
+/* The memfd's name encodes the mount options that are negotiated with the
+ * kernel only once.  A restart with other options finds no memfd, and mounts
+ * again. */
 static const char *memory_kind(const struct fuse_mount *m)
 {
 	const bool acl = strstr(m->words, "acl");
@@ -33,8 +37,8 @@ static const char *memory_kind(const struct fuse_mount *m)
 	return acl ? PREFIX "acl-" : MEMORY;
 }
 
-/* The device number and the source of the mountpoint of ours on top at `point`;
- * false: there is none. */
+/* Gets the minor device number and the source of the topmost mount at `point`.
+ * Returns false if there is none, or if it is not an acached mountpoint. */
 static bool find_mount(const char *point, unsigned *minor, char **source)
 {
 	FILE *f = fopen("/proc/self/mountinfo", "re");
@@ -77,7 +81,7 @@ static void keep(const char *kind, unsigned minor, int fd)
 	free(name);
 }
 
-void fuse_keep(const struct fuse_mount *m, int memory_fd)
+void fuse_fdstore_save(const struct fuse_mount *m, int memory_fd)
 {
 	unsigned minor;
 	char *source;
@@ -89,15 +93,15 @@ void fuse_keep(const struct fuse_mount *m, int memory_fd)
 	free(source);
 }
 
-/* `m` is what was kept of the mountpoint at m->point. */
-static bool goes_on(const struct fuse_mount *m, int memory_fd,
-		    const char *source)
+/* Whether the descriptors taken from the store can continue to be served. */
+static bool can_resume(const struct fuse_mount *m, int memory_fd,
+		       const char *source)
 {
 	return memory_fd >= 0 && !fuse_mount_is_gone(m) &&
 	       strcmp(source, m->source) == 0;
 }
 
-bool fuse_keep_take(struct fuse_mount *m, int *memory_fd)
+bool fuse_fdstore_take(struct fuse_mount *m, int *memory_fd)
 {
 	unsigned minor;
 	char *source;
@@ -107,7 +111,7 @@ bool fuse_keep_take(struct fuse_mount *m, int *memory_fd)
 		m->fd = take(DEVICE, minor);
 		*memory_fd = take(memory_kind(m), minor);
 	}
-	taken = m->fd >= 0 && goes_on(m, *memory_fd, source);
+	taken = m->fd >= 0 && can_resume(m, *memory_fd, source);
 	free(source);
 	if (taken) {
 		log_info("mountpoint taken over", "mountpoint=%s", m->point);
@@ -120,16 +124,16 @@ bool fuse_keep_take(struct fuse_mount *m, int *memory_fd)
 	if (*memory_fd >= 0)
 		close(*memory_fd);
 	m->fd = *memory_fd = -1;
-	fuse_keep_end();
+	fuse_fdstore_clear();
 	return false;
 }
 
-void fuse_keep_end(void)
+void fuse_fdstore_clear(void)
 {
 	service_drop_fds(PREFIX);
 }
 
-int fuse_keep_abort_file(const struct fuse_mount *m)
+int fuse_open_abort_file(const struct fuse_mount *m)
 {
 	unsigned minor;
 	char *source;

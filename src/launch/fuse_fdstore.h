@@ -1,11 +1,13 @@
 /*
- * A mountpoint that outlives its supervisor.
+ * Keeps a FUSE mountpoint alive while systemd restarts acached.
  *
- * The kernel ends a mountpoint when the last descriptor of its /dev/fuse is
- * closed.  Where a service manager keeps descriptors (service.h) it gets that
- * one and the memory file of the fuse role; the next start takes both back and
- * goes on, while programs wait with their files open.  Elsewhere the mountpoint
- * is dead when the supervisor is, and the next start mounts again.
+ * The kernel disconnects a mountpoint when its last /dev/fuse descriptor is
+ * closed.  So that descriptor and the memfd with the fuse process's state are
+ * saved in systemd's file descriptor store (service.h).  The next start takes
+ * both back and resumes, while applications wait with their files still open.
+ *
+ * Without such a store, the mountpoint dies with the supervisor process, and
+ * the next start mounts it again.
  */
 #pragma once
 
@@ -13,18 +15,19 @@
 
 #include "launch/fuse_mount.h"
 
-/* After fuse_mount_attach(). */
-void fuse_keep(const struct fuse_mount *m, int memory_fd);
+/* Stores m->fd and `memory_fd`.  Call it after fuse_mount_attach(). */
+void fuse_fdstore_save(const struct fuse_mount *m, int memory_fd);
 
 /*
- * Whether what is mounted at m->point from m->source, with the same profile,
- * was kept and lives: then m->fd and *memory_fd are set and it is to be served.
- * If not, nothing is kept any more, and what was is unmounted.
+ * Returns true, and sets m->fd and *memory_fd, if the store holds a live mount
+ * at m->point with the same source and compatible options.  Otherwise empties
+ * the store and unmounts the mountpoint that it held.
  */
-bool fuse_keep_take(struct fuse_mount *m, int *memory_fd);
+bool fuse_fdstore_take(struct fuse_mount *m, int *memory_fd);
 
-/* Before the mountpoint ends on purpose. */
-void fuse_keep_end(void);
+/* Empties the store.  Call it before an intentional unmount. */
+void fuse_fdstore_clear(void);
 
-/* fuse_abort_open() for the mountpoint, which must be attached; or -1. */
-int fuse_keep_abort_file(const struct fuse_mount *m);
+/* fuse_abort_open() for a mountpoint that is attached.  Returns -1 on failure.
+ */
+int fuse_open_abort_file(const struct fuse_mount *m);

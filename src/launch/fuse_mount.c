@@ -95,10 +95,11 @@ static int take_write_type(struct fuse_mount *m, const char *word,
 
 	m->write_type = write_type_named(name, strlen(name));
 	if (m->write_type == WRITE_INHERITED)
-		return err_set(err, -EINVAL,
-			       "-o %s: not known; give async_through, "
-			       "cache_through, through or must_cache",
-			       word);
+		return err_set(
+			err, -EINVAL,
+			"-o %s: unknown write type; expected async_through, "
+			"cache_through, through or must_cache",
+			word);
 	return 0;
 }
 
@@ -115,12 +116,13 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 		if (strcmp(w->name, word) == 0)
 			break;
 	if (w == words + ARRAY_SIZE(words))
-		return err_set(err, -EINVAL,
-			       "-o %s: not known; give nonempty, xattr, "
-			       "dataset, general, writable, write_type=TYPE, "
-			       "root_squash, acl, noxattr, noexec, noatime, or "
-			       "what mount(8) takes",
-			       word);
+		return err_set(
+			err, -EINVAL,
+			"-o %s: unknown mount option; expected "
+			"nonempty, xattr, dataset, general, writable, "
+			"write_type=TYPE, root_squash, acl, noxattr, noexec, "
+			"noatime, or a generic option of mount(8)",
+			word);
 	m->flags = (m->flags & ~w->clears) | w->flag;
 	m->nonempty |= w->nonempty;
 	m->read_only |= w->read_only;
@@ -150,7 +152,7 @@ static int check_words(const struct fuse_mount *m, struct err *err)
 	if (m->write_type != WRITE_INHERITED && !strstr(m->words, "writable"))
 		return err_set(err, -EINVAL,
 			       "-o write_type: the mountpoint is read-only; "
-			       "give -o writable too");
+			       "add -o writable");
 	return 0;
 }
 
@@ -277,11 +279,12 @@ static int clear_dead(struct fuse_mount *m, const char *type, struct err *err)
 {
 	if (strcmp(type, MOUNTPOINT_TYPE) != 0)
 		return err_set(err, -EBUSY,
-			       "%s: something else (%s) is mounted there",
+			       "%s: another file system (%s) is mounted there",
 			       m->point, type);
 	if (!is_dead(m->point))
 		return err_set(err, -EBUSY,
-			       "%s: another acached serves it; umount it first",
+			       "%s: another acached process serves this "
+			       "mountpoint; unmount it first",
 			       m->point);
 	fuse_mount_detach(m);
 	return 0;
@@ -302,8 +305,8 @@ static int check_dir(const struct fuse_mount *m, struct err *err)
 	closedir(d);
 	if (rv && !m->nonempty)
 		return err_set(err, rv,
-			       "%s: is not empty; -o nonempty mounts over "
-			       "what is there",
+			       "%s: directory is not empty; use -o nonempty to "
+			       "mount over its contents",
 			       m->point);
 	return 0;
 }

@@ -1,3 +1,8 @@
+/*
+ * Lists and stops the acached processes that run in a state directory, for
+ * `acached status` and `acached stop`.  Works from lock files and /proc, so it
+ * needs no reply from those processes.
+ */
 #include "launch/node.h"
 
 #include <dirent.h>
@@ -20,7 +25,7 @@
 #include "runtime/mountpoint.h"
 
 #define END_MS     60000 /* longer than all roles take to drain */
-#define UNMOUNT_MS 5000  /* longer than a mountpoint takes to notice its end */
+#define UNMOUNT_MS 5000  /* for a fuse process to exit after an unmount */
 #define STEP_MS    20
 
 static const char *const servers[] = { "master", "worker", ROLE_API };
@@ -32,7 +37,7 @@ static void sleep_step(void)
 	nanosleep(&step, NULL);
 }
 
-/* The number at the start of a file that process.c wrote; 0: there is none. */
+/* Returns the process ID in a lock or PID file, or 0 if there is none. */
 static pid_t read_pid(const char *file)
 {
 	FILE *f = fopen(file, "re");
@@ -45,8 +50,8 @@ static pid_t read_pid(const char *file)
 	return (pid_t)pid;
 }
 
-/* Whether somebody holds the lock.  Ours lasts for a moment only, and a start
- * that meets it tries again. */
+/* Tests whether a process holds the role's lock.  The test takes the lock for a
+ * moment; a starting process that collides with it retries. */
 static int read_lock(struct node_role *r)
 {
 	char *file = mem_printf("%s/lock", r->folder);
@@ -66,7 +71,8 @@ static int read_lock(struct node_role *r)
 	return rv == -ENOENT ? 0 : rv;
 }
 
-/* Keeps a role that runs, or a mountpoint that is left.  Takes `folder`. */
+/* Adds the role if it is running or its mountpoint is still mounted.  Takes
+ * ownership of `folder`. */
 static int add_role(struct node *n, const char *name, char *folder,
 		    const char *mountpoint)
 {
@@ -83,7 +89,8 @@ static int add_role(struct node *n, const char *name, char *folder,
 	return 0;
 }
 
-/* The mountpoint whose folder this is; to be freed, NULL: it is not mounted. */
+/* Returns the mountpoint that belongs to the role directory `folder`, or NULL
+ * if it is not mounted.  The caller frees the result. */
 static char *mountpoint_of_folder(const char *dir, const char *folder)
 {
 	FILE *f = fopen("/proc/self/mountinfo", "re");
@@ -161,7 +168,7 @@ int node_read(struct node *out, const char *dir, struct err *err)
 	*out = (struct node){ .dir = mem_str(dir) };
 	if (!is_state_dir(dir))
 		return err_set(err, -ENOENT,
-			       "%s: is no state directory of acached", dir);
+			       "%s: not an acached state directory", dir);
 	for (i = 0; i < ARRAY_SIZE(servers) && rv == 0; i++)
 		rv = add_role(out, servers[i],
 			      process_role_dir(dir, servers[i], NULL), NULL);
@@ -228,9 +235,10 @@ int node_lock(const char *dir, const char *folder, int *fd, struct err *err)
 		sleep_step();
 	}
 	if (rv == -EBUSY)
-		err_set(err, rv, "%s; acached stop %s ends that%s", why.msg,
+		err_set(err, rv, "%s; stop it with acached stop %s%s", why.msg,
 			point ? point : dir,
-			fuse ? "" : ", --role=fuse adds a mountpoint to it");
+			fuse ? ""
+			     : ", or add a mountpoint to it with --role=fuse");
 	else if (rv)
 		err_set(err, rv, "%s", why.msg);
 	free(point);
@@ -254,9 +262,9 @@ bool node_is_named(const char *dir)
 	return found;
 }
 
-/* The state directory that "DIR/master/lock" or "DIR/fuse/HASH/lock" lies in,
- * cut off in place; false: the path is another one. */
-static bool cut_lock(char *path)
+/* Truncates "DIR/master/lock" or "DIR/fuse/HASH/lock" in place to the state
+ * directory DIR.  Returns false if `path` is not a role's lock file. */
+static bool lock_to_state_dir(char *path)
 {
 	char *slash = strrchr(path, '/');
 	unsigned i;
@@ -291,7 +299,7 @@ static void add_dir(char ***dirs, size_t *n, const char *dir)
 	(*dirs)[*n] = NULL;
 }
 
-/* Whether process `pid` is one that runs a role. */
+/* Whether process `pid` runs a role; with `own`, only as our effective user. */
 static bool is_role(const char *pid, bool own)
 {
 	char *file = mem_printf("/proc/%s/comm", pid), name[32] = "";
@@ -308,7 +316,7 @@ static bool is_role(const char *pid, bool own)
 	return is;
 }
 
-/* The state directory of a process, by the lock that it has open. */
+/* Adds the state directory of process `pid`, found from its open lock file. */
 static void add_dir_of(char ***dirs, size_t *n, const char *pid)
 {
 	char *fds = mem_printf("/proc/%s/fd", pid), path[4096], *link;
@@ -323,7 +331,7 @@ static void add_dir_of(char ***dirs, size_t *n, const char *pid)
 		if (len <= 0)
 			continue;
 		path[len] = '\0';
-		if (cut_lock(path)) {
+		if (lock_to_state_dir(path)) {
 			add_dir(dirs, n, path);
 			break;
 		}
@@ -351,8 +359,8 @@ char **node_find(const char *first, bool own)
 	return dirs;
 }
 
-/* Whether the process has the lock of this role open: a number in a file could
- * be that of another by now, or mean one of another PID namespace. */
+/* Whether the process has this role's lock file open.  The recorded process ID
+ * may have been reused, or may belong to another PID namespace. */
 static bool has_lock(const struct node_role *r)
 {
 	char *fds = mem_printf("/proc/%d/fd", (int)r->pid);
@@ -377,14 +385,14 @@ static bool has_lock(const struct node_role *r)
 	return has;
 }
 
-/* A command that was asked to end. */
-struct ending {
-	const struct node_role *role; /* one of it */
-	int pid_fd;                   /* -1: it is dead, its children follow */
+/* A command that has been sent SIGTERM. */
+struct stopping_command {
+	const struct node_role *role; /* any one of its roles */
+	int pid_fd; /* -1 if it has exited; its children will exit soon */
 };
 
-static int ask_to_end(const struct node_role *r, struct ending *e,
-		      struct err *err)
+static int send_sigterm(const struct node_role *r, struct stopping_command *e,
+			struct err *err)
 {
 	e->role = r;
 	e->pid_fd = (int)syscall(SYS_pidfd_open, r->pid, 0);
@@ -392,10 +400,11 @@ static int ask_to_end(const struct node_role *r, struct ending *e,
 		return 0;
 	if (syscall(SYS_pidfd_send_signal, e->pid_fd, 0, NULL, 0) < 0 &&
 	    errno == EPERM)
-		return err_set(err, -EPERM,
-			       "process %d is another user's: stop it as that "
-			       "user or as root",
-			       (int)r->pid);
+		return err_set(
+			err, -EPERM,
+			"process %d belongs to another user; stop it as that "
+			"user or as root",
+			(int)r->pid);
 	if (has_lock(r) &&
 	    syscall(SYS_pidfd_send_signal, e->pid_fd, SIGTERM, NULL, 0) < 0 &&
 	    errno != ESRCH)
@@ -403,11 +412,11 @@ static int ask_to_end(const struct node_role *r, struct ending *e,
 	return 0;
 }
 
-/* Waits for the end of the command, and of the children that hold its locks;
- * *left_ms is for all commands together.  The time in which the worker of `dir`
- * persists does not count. */
-static int wait_for_end(const char *dir, const struct ending *e, int *left_ms,
-			struct err *err)
+/* Waits until the command and the children that hold its locks have exited.
+ * *left_ms is a timeout shared by all commands.  It is reset while the worker
+ * of `dir` is still persisting files. */
+static int wait_for_end(const char *dir, const struct stopping_command *e,
+			int *left_ms, struct err *err)
 {
 	struct pollfd p = { .fd = e->pid_fd, .events = POLLIN };
 	struct node_role now;
@@ -423,11 +432,11 @@ static int wait_for_end(const char *dir, const struct ending *e, int *left_ms,
 		sleep_step();
 	}
 	return err_set(err, -ETIMEDOUT,
-		       "process %d has not ended within %d s of SIGTERM",
+		       "process %d did not exit within %d s of SIGTERM",
 		       (int)e->role->pid, END_MS / 1000);
 }
 
-/* Whether a role is the first of its command in the list. */
+/* Whether `r` is the first role in the list that has its process ID. */
 static bool is_first(const struct node *n, const struct node_role *r)
 {
 	const struct node_role *before = n->roles;
@@ -437,15 +446,16 @@ static bool is_first(const struct node *n, const struct node_role *r)
 	return before == r;
 }
 
-/* Ends the command `only`, or, if that is 0, all of this rank.  Each is asked
- * once: the second time it would have no patience with readers. */
+/* Stops the command `only`, or all commands of this rank if `only` is 0.  Each
+ * gets one SIGTERM, because a second one would make it stop without draining.
+ */
 static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 			struct err *err)
 {
 	const struct node_role *r;
 	int left_ms = END_MS, rv;
 	size_t n_ending = 0, i;
-	struct ending *ending;
+	struct stopping_command *ending;
 	struct node n;
 
 	rv = node_read(&n, dir, err);
@@ -453,7 +463,7 @@ static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 	for (r = n.roles; r < n.roles + n.n && rv == 0; r++)
 		if (r->runs && r->pid != getpid() && is_first(&n, r) &&
 		    (only ? r->pid == only : node_rank(&n, r->pid) == rank))
-			rv = ask_to_end(r, &ending[n_ending++], err);
+			rv = send_sigterm(r, &ending[n_ending++], err);
 	for (i = 0; i < n_ending; i++) {
 		if (rv == 0)
 			rv = wait_for_end(dir, &ending[i], &left_ms, err);

@@ -1,10 +1,12 @@
 /*
- * What runs in a state directory, and how it is ended.
+ * Finds and stops the acached processes on this host.
  *
- * The locks of the folders of roles say it (process_lock()): who holds one
- * runs, and the file names the command whose end is the end of the role.  One
+ * A node is everything that runs in one state directory.  Each role (master,
+ * worker, api, or one fuse mountpoint) locks its own subdirectory while it runs
+ * (process_lock()).  The lock file holds the process ID of the command, that
+ * is, of the `acached --role=...` invocation that started the role.  One
  * command may run several roles, and several commands may share a state
- * directory, as a node does whose further mountpoints were started one by one.
+ * directory, as when mountpoints are added one by one.
  */
 #pragma once
 
@@ -17,9 +19,9 @@
 struct node_role {
 	const char *name; /* "master", "worker", "api", "fuse" */
 	char *folder;
-	char *mountpoint; /* fuse: as the kernel has it; NULL: not mounted */
-	bool runs;        /* false: a mountpoint that nobody serves any more */
-	pid_t pid;        /* of the command */
+	char *mountpoint; /* fuse: path in the mount table; NULL if unmounted */
+	bool runs; /* false for a dead mountpoint that is still mounted */
+	pid_t pid; /* of the command */
 	time_t since;
 };
 
@@ -29,42 +31,43 @@ struct node {
 	size_t n;
 };
 
-/* Reads what runs in the state directory `dir`; nothing is no error.  -ENOENT:
- * it is no state directory, -EACCES: it is somebody else's.  node_close() frees
- * what *out has, after an error too. */
+/* Lists the roles in the state directory `dir`; an empty list is not an error.
+ * Returns -ENOENT if `dir` is not a state directory, and -EACCES if it belongs
+ * to another user.  Call node_close() even after an error. */
 int node_read(struct node *out, const char *dir, struct err *err) MUST_CHECK;
 void node_close(struct node *n);
 
-/* The role that serves the mountpoint `point`; NULL: none here. */
+/* Returns the role that serves the mountpoint `point`, or NULL. */
 const struct node_role *node_mountpoint(const struct node *n,
 					const char *point);
-/* What a command runs, the most that others need it for. */
+/* The most important role that a command runs.  Lower ranks stop first. */
 enum node_rank { NODE_MOUNTPOINT, NODE_WORKER, NODE_MASTER };
 enum node_rank node_rank(const struct node *n, pid_t pid);
 
 /*
- * Locks `folder`, a role's in the state directory `dir`, as process_lock()
- * does. A mountpoint that was unmounted a moment ago is waited for.  -EBUSY:
- * the sentence says how to end who has it.
+ * Locks the role directory `folder` of the state directory `dir`, like
+ * process_lock().  Waits for a fuse process whose mountpoint was just
+ * unmounted. On -EBUSY, `err` explains how to stop the lock's holder.
  */
 int node_lock(const char *dir, const char *folder, int *fd,
 	      struct err *err) MUST_CHECK;
 
-/* Whether acached.pid in `dir` names a command that runs there. */
+/* Whether acached.pid in `dir` names a command that is running there. */
 bool node_is_named(const char *dir);
 
 /*
- * The state directories, besides `first`, in which processes of this machine
- * run that we may look at; of our own user only if `own`.  A NULL-terminated
- * array that starts with `first`, to be freed with what it has.
+ * Returns `first`, followed by the state directories of all acached processes
+ * on this host that we may inspect.  With `own`, only our user's processes
+ * count. The array is NULL-terminated; the caller frees it and its strings.
  */
 char **node_find(const char *first, bool own);
 
 /*
- * Ends the commands that run in `dir` and are of no higher rank than `top`, as
- * SIGTERM does: mountpoints first, the master last.  Blocks until they have
- * ended.  -ETIMEDOUT: one goes on after a minute; -EPERM: it is another user's.
+ * Sends SIGTERM to the commands in `dir` whose rank is at most `top`,
+ * mountpoints first and the master last, and blocks until they exit.  Returns
+ * -ETIMEDOUT if one is still running after a minute, and -EPERM if it belongs
+ * to another user.
  */
 int node_end(const char *dir, enum node_rank top, struct err *err) MUST_CHECK;
-/* The same of one command. */
+/* Like node_end(), for a single command. */
 int node_end_command(const char *dir, pid_t pid, struct err *err) MUST_CHECK;

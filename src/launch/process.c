@@ -95,7 +95,8 @@ int process_make_dir(const char *dir, int mode, struct err *err)
 	if (mkdir(path, (mode_t)mode) < 0 && errno != EEXIST) {
 		/* Of a missing one above it that one's reason tells more. */
 		rv = errno == ENOENT && above ? above : -errno;
-		err_set(err, rv, "%s: cannot be made: %s", dir, err_text(rv));
+		err_set(err, rv, "%s: cannot create directory: %s", dir,
+			err_text(rv));
 	}
 	free(path);
 	return rv;
@@ -250,7 +251,9 @@ static void wait_for_word(int fd, pid_t pid)
 			_exit(1);
 		}
 	}
-	fputs("acached: the process ended without a word\n", stderr);
+	fputs("acached: the background process exited without reporting an "
+	      "error\n",
+	      stderr);
 	_exit(1);
 }
 

@@ -34,8 +34,8 @@ static void keep_addresses(const char *dir, const char *addresses)
 	if (f)
 		fputc('\n', f);
 	if (!f || fclose(f) != 0 || rename(fresh, file) < 0)
-		log_warn("address not kept", "file=%s why=%s", file,
-			 err_text(-errno));
+		log_warn("cannot write the address file", "file=%s why=%s",
+			 file, err_text(-errno));
 	free(fresh);
 	free(file);
 }
@@ -50,7 +50,8 @@ void role_warn(const struct role_env *env, const char *what)
 	}
 	packet = mem_printf("W%s", what);
 	if (send(env->ctl_fd, packet, strlen(packet), MSG_NOSIGNAL) < 0)
-		log_warn("supervisor not told", "why=%s", err_text(-errno));
+		log_warn("cannot notify the supervisor", "why=%s",
+			 err_text(-errno));
 	free(packet);
 }
 
@@ -101,7 +102,8 @@ void role_ready(const struct role_env *env, const char *addresses)
 	}
 	packet = mem_printf("R%s", addresses);
 	if (send(env->ctl_fd, packet, strlen(packet), MSG_NOSIGNAL) < 0)
-		log_warn("supervisor not told", "why=%s", err_text(-errno));
+		log_warn("cannot notify the supervisor", "why=%s",
+			 err_text(-errno));
 	free(packet);
 }
 

@@ -71,6 +71,6 @@ int worker_main(const struct role_env *env);
 int fuse_main(const struct role_env *env);
 
 /* No role of the command line: the child that a master or a worker gets beside
- * it if a face over HTTP is configured. */
+ * it if a gateway or the web UI is configured. */
 #define ROLE_API "api"
 int api_main(const struct role_env *env);

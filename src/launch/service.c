@@ -1,3 +1,6 @@
+/* Implements systemd's notification and descriptor-passing protocols, without
+ * libsystemd. */
+
 #include "launch/service.h"
 
 #include <fcntl.h>
@@ -13,19 +16,19 @@
 
 enum { FIRST_FD = 3, MAX_FDS = 64 };
 
-/* A descriptor that the manager keeps, or has given to this process. */
-struct kept {
+/* A descriptor that systemd stores for us, or has passed to this process. */
+struct stored_fd {
 	char *name;
-	int fd; /* given and not taken yet; else -1 */
+	int fd; /* -1 unless it was passed to us and not taken yet */
 };
 
-static struct kept kept[MAX_FDS];
+static struct stored_fd kept[MAX_FDS];
 static unsigned n_kept;
 
 static void add(const char *name, size_t len, int fd)
 {
 	if (n_kept < MAX_FDS)
-		kept[n_kept++] = (struct kept){ mem_strn(name, len), fd };
+		kept[n_kept++] = (struct stored_fd){ mem_strn(name, len), fd };
 }
 
 void service_inherit(void)
@@ -49,8 +52,8 @@ void service_inherit(void)
 	unsetenv("LISTEN_FDNAMES");
 }
 
-/* A datagram to the manager, with a descriptor unless that is -1. */
-static void tell(const char *state, int fd)
+/* Sends a datagram to systemd, with `fd` attached unless it is -1. */
+static void send_notification(const char *state, int fd)
 {
 	const char *path = getenv("NOTIFY_SOCKET");
 	struct sockaddr_un to = { .sun_family = AF_UNIX };
@@ -89,21 +92,21 @@ static void tell(const char *state, int fd)
 
 void service_notify(const char *state)
 {
-	tell(state, -1);
+	send_notification(state, -1);
 }
 
 void service_extend_timeout(void)
 {
-	tell("EXTEND_TIMEOUT_USEC=60000000", -1);
+	send_notification("EXTEND_TIMEOUT_USEC=60000000", -1);
 }
 
 void service_keep_fd(const char *name, int fd)
 {
-	/* Else the manager polls it, and is woken by each request that comes
-	 * through a /dev/fuse. */
+	/* Without FDPOLL=0, systemd would poll /dev/fuse and wake up for every
+	 * FUSE request. */
 	char *state = mem_printf("FDSTORE=1\nFDNAME=%s\nFDPOLL=0", name);
 
-	tell(state, fd);
+	send_notification(state, fd);
 	free(state);
 	add(name, strlen(name), -1);
 }
@@ -134,7 +137,7 @@ void service_drop_fds(const char *prefix)
 			continue;
 		}
 		state = mem_printf("FDSTOREREMOVE=1\nFDNAME=%s", kept[i].name);
-		tell(state, -1);
+		send_notification(state, -1);
 		free(state);
 		if (kept[i].fd >= 0)
 			close(kept[i].fd);

@@ -1,34 +1,35 @@
 /*
- * What a service manager and its service tell and give each other, as
- * sd_notify(3) and sd_listen_fds(3) say; nothing happens where there is none.
+ * Integration with systemd: readiness notification and the file descriptor
+ * store, as in sd_notify(3) and sd_listen_fds(3).  Without a service manager,
+ * nothing is sent.
  *
- * The manager can keep descriptors for us: they come back when it starts us
- * again, whatever ended us (FileDescriptorStoreMax= of systemd).
+ * systemd passes stored descriptors back when it restarts the service, however
+ * the service ended (see FileDescriptorStoreMax=).
  *
- * For a process of one thread.
+ * Not thread-safe.
  */
 #pragma once
 
 /*
- * Closes all descriptors above 2 that were inherited, but for those that the
- * manager gives: a lock or a pipe of whoever started us is none of ours to
- * hold.  Before we have opened any of our own; LISTEN_... is taken out of the
- * environment.
+ * Closes all inherited descriptors above 2 except those that systemd passed, so
+ * that we do not hold a lock or pipe of the parent process.  Also removes
+ * LISTEN_* from the environment.  Call it before opening any descriptor.
  */
 void service_inherit(void);
 
-/* "READY=1", "STOPPING=1" */
+/* Sends a state such as "READY=1" or "STOPPING=1". */
 void service_notify(const char *state);
 
-/* Asks for at least another minute before the manager kills us. */
+/* Extends systemd's timeout to at least one minute from now. */
 void service_extend_timeout(void);
 
-/* Has a copy of `fd` kept under this name (no ":", no blanks). */
+/* Stores a copy of `fd` under `name`, which must not contain ":" or spaces. */
 void service_keep_fd(const char *name, int fd);
 
-/* The descriptor that was kept under this name: the caller's, or -1. */
+/* Returns the descriptor stored under `name`, which the caller then owns, or
+ * -1. */
 int service_take_fd(const char *name);
 
-/* Has those whose names begin so kept no longer, and closes them if they were
- * given and not taken. */
+/* Removes the descriptors whose names start with `prefix` from the store, and
+ * closes those that were passed to us but not taken. */
 void service_drop_fds(const char *prefix);

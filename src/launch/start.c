@@ -50,7 +50,7 @@ struct start {
 	char *state_dir, *key_file;
 	config_list masters;
 	int locks[COMMAND_MAX_ROLES];
-	int api_lock; /* -1: this command serves no face over HTTP */
+	int api_lock; /* -1: this command runs no gateway or web UI */
 	struct fuse_mount mount;
 	bool detached;   /* No later start can take the mountpoint over. */
 	bool taken_over; /* the mountpoint is that of a supervisor before */
@@ -138,8 +138,8 @@ static int check_key(const struct start *s, struct err *err)
 	secret_wipe(key, sizeof(key));
 	if (rv == -ENOENT)
 		err_set(err, rv,
-			"there is no cluster key in %s: copy the master's "
-			"cluster.key there, or name one by --set "
+			"the cluster key %s does not exist: copy the master's "
+			"cluster.key there, or select a key with --set "
 			"cluster.key-file=FILE",
 			s->key_file);
 	return rv;
@@ -154,7 +154,7 @@ static bool wants_api(const struct start *s)
 }
 
 /* Of a master and a worker that share a state directory, and so a configuration
- * as a rule, the one that comes first serves the faces. */
+ * as a rule, the one that comes first runs the gateways. */
 static int lock_api(struct start *s, struct err *err)
 {
 	char *dir = role_dir(s, ROLE_API);
@@ -163,7 +163,8 @@ static int lock_api(struct start *s, struct err *err)
 	free(dir);
 	if (rv != -EBUSY)
 		return rv;
-	log_info("another command serves the faces", "why=\"%s\"", err->msg);
+	log_info("another process already runs the gateways", "why=\"%s\"",
+		 err->msg);
 	return 0;
 }
 
@@ -211,7 +212,7 @@ static int take_mountpoint(struct start *s, struct err *err)
 	int rv;
 
 	s->mount.source = source_of(s);
-	s->taken_over = fuse_keep_take(&s->mount, &s->memory_fd);
+	s->taken_over = fuse_fdstore_take(&s->mount, &s->memory_fd);
 	if (s->taken_over)
 		return 0;
 	rv = fuse_mount_prepare(&s->mount, err);
@@ -222,7 +223,7 @@ static int take_mountpoint(struct start *s, struct err *err)
 		return err_set(err, -errno, "memfd_create: %m");
 	rv = fuse_mount_attach(&s->mount, err);
 	if (rv == 0)
-		fuse_keep(&s->mount, s->memory_fd);
+		fuse_fdstore_save(&s->mount, s->memory_fd);
 	return rv;
 }
 
@@ -299,7 +300,7 @@ static void end_mount(void *owner)
 	int *lock = &s->locks[s->c->n_roles - 1]; /* fuse is the last role */
 	const bool unmounted = fuse_mount_is_gone(&s->mount);
 
-	fuse_keep_end();
+	fuse_fdstore_clear();
 	fuse_mount_detach(&s->mount);
 	s->detached = true;
 	/* It may be served again, while our other roles go on. */
@@ -418,7 +419,7 @@ static int start_supervised(struct start *s, struct err *err)
 	if (rv)
 		return rv;
 	if (s->c->mountpoint)
-		abort_fd = fuse_keep_abort_file(&s->mount);
+		abort_fd = fuse_open_abort_file(&s->mount);
 	rv = supervise(s, err);
 	if (s->detached)
 		fuse_abort(abort_fd);
@@ -575,7 +576,7 @@ int start_child(const struct command *c, start_role_fn run)
 	int status = EXIT_FAILED;
 
 	if (c->log && log_to_file(c->log) < 0)
-		log_warn("log not opened", "file=%s", c->log);
+		log_warn("cannot open the log file", "file=%s", c->log);
 	log_copy_errors(SUPERVISOR_CTL_FD);
 	if (load(&s, c, &err) == 0) {
 		log_configure(s.config.log_level, s.config.log_format,

@@ -1,3 +1,6 @@
+/* Reads and writes the request and status files through which `acached stop`
+ * communicates with a stopping worker. */
+
 #include "launch/stop_files.h"
 
 #include <errno.h>
@@ -19,7 +22,7 @@ static char *path_of(const char *dir, const char *name)
 	return mem_printf("%s/worker/%s", dir, name);
 }
 
-/* Readers see all of `text`, or no file. */
+/* Replaces the file atomically.  On failure, removes the old file too. */
 static int replace_file(const char *dir, const char *name, const char *text)
 {
 	char *path = path_of(dir, name), *fresh = mem_printf("%s.new", path);

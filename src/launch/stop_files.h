@@ -1,7 +1,9 @@
 /*
- * The two files in a worker's folder by which `acached stop` and the stopping
- * worker talk, since a signal carries no arguments and no answer.  Neither
- * needs to survive a crash.  `dir` is the state directory.
+ * Communication between `acached stop` and a stopping worker.
+ *
+ * A signal carries no arguments and has no reply, so they exchange a request
+ * file and a status file in the worker's directory.  Neither file has to
+ * survive a crash.  `dir` is always the state directory.
  */
 #pragma once
 
@@ -10,29 +12,30 @@
 
 #include "base/err.h"
 
-/* Asks that the next stop persists all that only this worker has, must_cache
- * files too, for up to `limit_ms`; 0: without a limit. */
+/* Requests that the next stop persist all files that only this worker holds,
+ * including must_cache files, for up to `limit_ms` (0 means no limit). */
 int stop_request_write(const char *dir, uint64_t limit_ms,
 		       struct err *err) MUST_CHECK;
-/* Whether there is such a request; it is removed. */
+/* Reads and removes the request.  Returns false if there is none. */
 bool stop_request_take(const char *dir, uint64_t *limit_ms);
 
-/* How far a stopping worker has got. */
+/* The progress of a stopping worker. */
 struct stop_status {
-	bool known;            /* A master has told the numbers. */
-	uint64_t pending;      /* changes that it waits for */
+	bool known;            /* A master has reported the numbers below. */
+	uint64_t pending;      /* changes that the worker is waiting for */
 	uint64_t files, bytes; /* unpersisted, and on no other worker */
-	uint64_t cluster_files, cluster_bytes; /* unpersisted */
-	char why[400];                         /* some are left; or "" */
+	uint64_t cluster_files, cluster_bytes; /* unpersisted, cluster-wide */
+	char why[400];                         /* why files remain, or "" */
 };
 
-/* A status that cannot be written is missing, which means unknown. */
+/* If the write fails, the file is removed, which readers treat as unknown. */
 void stop_status_write(const char *dir, const struct stop_status *status);
-/* -ENODEV: no worker ever ran in `dir`.  -ENOENT: it runs, or has crashed.  On
- * failure *out is zeroed. */
+/* Returns -ENODEV if no worker ever ran in `dir`, and -ENOENT if there is no
+ * status because the worker is running or has crashed.  On failure, *out is
+ * zeroed. */
 int stop_status_read(const char *dir, struct stop_status *out);
-/* Whether it was written within the last seconds. */
+/* Whether the status was written within the last 5 seconds. */
 bool stop_status_is_fresh(const char *dir);
 
-/* Removes both files, when the worker starts. */
+/* Removes both files.  The worker calls this when it starts. */
 void stop_files_clear(const char *dir);

@@ -104,7 +104,8 @@ static void give_up(struct supervisor *s, struct child *c, const char *how)
 	if (s->rv == 0) {
 		s->rv = err_set(s->err, -ECHILD, "%s %s%s%s", c->spec->name,
 				how, c->reason[0] ? ": " : "", c->reason);
-		log_error("gave up", "child=%s how=%s", c->spec->name, how);
+		log_error("giving up on a child process", "child=%s how=%s",
+			  c->spec->name, how);
 	}
 	stop(s);
 }
@@ -330,7 +331,7 @@ static void describe(const struct child *c, int status, char *out, size_t size)
 		snprintf(out, size, "was killed by signal %d",
 			 WTERMSIG(status));
 	else
-		snprintf(out, size, "ended with status %d",
+		snprintf(out, size, "exited with status %d",
 			 WEXITSTATUS(status));
 }
 
@@ -379,7 +380,7 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 	c->state = WAITING;
 	c->start_ms = now_ms() + next_pause(c, settled);
 	if (was_ready && too_many_deaths(c))
-		give_up(s, c, "dies too often");
+		give_up(s, c, "crashes too often");
 	else if (!was_ready && failed_enough(c, status))
 		give_up(s, c, how);
 }
@@ -457,11 +458,11 @@ static void on_signals(struct supervisor *s)
 		if (info.ssi_signo == SIGCHLD)
 			continue;
 		if (!s->stopping) {
-			log_info("ending", "signal=%u", info.ssi_signo);
+			log_info("shutting down", "signal=%u", info.ssi_signo);
 			stop(s);
 			continue;
 		}
-		/* Asked again: no more patience. */
+		/* A second signal stops everything immediately. */
 		for (c = s->children; c < end_of(s); c++)
 			kill_child(c, SIGKILL);
 	}
@@ -524,11 +525,10 @@ static void tell_slow(struct supervisor *s)
 		if (c->state != STARTING || c->slow || now < slow_at(s, c))
 			continue;
 		c->slow = true;
-		what = mem_printf("%s is not ready after %u s and is waited "
-				  "for%s%s",
-				  c->spec->name,
-				  (unsigned)((now - c->started_ms) / 1000),
-				  c->reason[0] ? ": " : "", c->reason);
+		what = mem_printf(
+			"%s is not ready after %u s; still waiting%s%s",
+			c->spec->name, (unsigned)((now - c->started_ms) / 1000),
+			c->reason[0] ? ": " : "", c->reason);
 		log_warn("slow start", "child=%s last_error=\"%s\"",
 			 c->spec->name, c->reason);
 		if (!s->announced)
@@ -545,9 +545,9 @@ static void kill_due(struct supervisor *s)
 	for (c = s->children; c < end_of(s); c++) {
 		if (c->pid <= 0 || !c->kill_ms || now < c->kill_ms)
 			continue;
-		log_warn("child killed", "child=%s pid=%d state=%s",
-			 c->spec->name, (int)c->pid,
-			 c->state == STARTING ? "starting" : "ending");
+		log_warn("child killed after a timeout",
+			 "child=%s pid=%d state=%s", c->spec->name, (int)c->pid,
+			 c->state == STARTING ? "starting" : "stopping");
 		c->killed = c->state == STARTING;
 		c->kill_ms = 0;
 		kill_child(c, SIGKILL);

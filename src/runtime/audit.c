@@ -1,10 +1,12 @@
 /*
- * Lines are made on the caller's thread and gather in one buffer, while the
- * writer's thread brings the other to the disk.  The writer is woken by the
- * first line only, and again if the buffer is half full.
+ * Writes the audit log: one line of JSON per event, with rotation by size.
  *
- * The file is opened for each batch, so somebody may move or remove it at any
- * time.  It holds whole lines only: what a failed write has left is cut off.
+ * Callers format lines into one buffer while the writer thread writes the other
+ * buffer to disk.  The writer is woken by the first line of a batch, and again
+ * when the buffer is half full.
+ *
+ * The file is reopened for each batch, so it may be moved or removed at any
+ * time.  A failed write is truncated away, so the file has whole lines only.
  */
 #include "runtime/audit.h"
 
@@ -27,12 +29,12 @@
 #include "runtime/log.h"
 
 enum {
-	GATHER_MS = 100,
+	BATCH_MS = 100,
 	BUFFER = 4 << 20,
 	MAX_STRING = 4096,
-	/* Nine strings of which each byte takes six, and the rest. */
+	/* Nine strings at up to six bytes per escaped byte, plus the rest. */
 	MAX_LINE = 9 * 6 * MAX_STRING + 1024,
-	/* The access keys that we make are no longer, and our secrets are. */
+	/* Our access keys fit into this length, and our secrets do not. */
 	MAX_CLAIMED = 20,
 	DEFAULT_FILES = 8,
 };
@@ -52,14 +54,14 @@ struct audit {
 	struct mutex mutex;
 	pthread_cond_t changed;
 	/* Protected by the mutex. */
-	struct lines gathered;
-	uint64_t dropped; /* lines for which `gathered` had no room */
+	struct lines pending;
+	uint64_t dropped; /* lines that did not fit into `pending` */
 	bool closing;
 
-	/* The writer's. */
+	/* Used only by the writer thread. */
 	struct lines batch;
-	uint64_t unmarked; /* lost lines of which the file does not tell yet */
-	bool failing;      /* that has been logged */
+	uint64_t unmarked; /* lost lines not yet reported in the file */
+	bool failing;      /* The write failure has already been logged. */
 };
 
 /* ---- lines ---- */
@@ -82,8 +84,8 @@ static void put_number(struct lines *l, const char *key, uint64_t n)
 	l->len += (size_t)sprintf(l->at + l->len, "%" PRIu64, n);
 }
 
-/* As in the JSON of commands; and nothing in it does something to a terminal.
- */
+/* Escapes as the commands' JSON output does, and also escapes characters that
+ * are unsafe on a terminal. */
 static void put_escaped(struct lines *l, const char *bytes, size_t n)
 {
 	char *valid = utf8_for_json(bytes, n);
@@ -125,7 +127,7 @@ static void put_string(struct lines *l, const char *key, const char *s)
 	put(l, s[n] ? "...\"" : "\"");
 }
 
-/* People type secrets where a name belongs. */
+/* Truncates long names: users sometimes type a secret in place of a name. */
 static void put_claimed(struct lines *l, const char *name)
 {
 	char part[8];
@@ -187,15 +189,15 @@ void audit_write(struct audit *a, const struct audit_event *e)
 	size_t before;
 
 	mutex_lock(&a->mutex);
-	before = a->gathered.len;
+	before = a->pending.len;
 	if (before > BUFFER - MAX_LINE) {
 		a->dropped++;
 		metric_add(METRIC_audit_lost, 1);
 	} else {
-		put_event(&a->gathered, e);
+		put_event(&a->pending, e);
 	}
 	if (before == 0 ||
-	    (before < BUFFER / 2 && a->gathered.len >= BUFFER / 2))
+	    (before < BUFFER / 2 && a->pending.len >= BUFFER / 2))
 		pthread_cond_signal(&a->changed);
 	mutex_unlock(&a->mutex);
 }
@@ -212,7 +214,7 @@ static uint64_t count_lines(const char *at, size_t len)
 	return n;
 }
 
-/* A descriptor, or -errno. */
+/* Returns a descriptor, or -errno. */
 static int open_file(const struct audit *a, uint64_t *size)
 {
 	const int flags = O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW;
@@ -234,7 +236,7 @@ static int open_file(const struct audit *a, uint64_t *size)
 	return fd;
 }
 
-/* FILE becomes FILE.1, that FILE.2, and so on; the last is dropped. */
+/* Renames FILE to FILE.1, FILE.1 to FILE.2, and so on.  Drops the oldest. */
 static int rotate(const struct audit *a)
 {
 	char *to = mem_printf("%s.%u", a->path, a->files), *from;
@@ -253,11 +255,11 @@ static int rotate(const struct audit *a)
 	return rv;
 }
 
-/* Writes whole lines to as many files as they need; `l` keeps those that were
- * not written. */
+/* Writes whole lines, rotating the file as needed.  On return, `l` holds the
+ * lines that were not written. */
 static int append(const struct audit *a, struct lines *l)
 {
-	uint64_t size = 0, room;
+	uint64_t size = 0, space;
 	const char *end;
 	int fd, rv = 0;
 	size_t n;
@@ -266,15 +268,15 @@ static int append(const struct audit *a, struct lines *l)
 		fd = open_file(a, &size);
 		if (fd < 0)
 			return fd;
-		room = size < a->file_size ? a->file_size - size : 0;
-		end = memrchr(l->at, '\n', room < l->len ? room : l->len);
+		space = size < a->file_size ? a->file_size - size : 0;
+		end = memrchr(l->at, '\n', space < l->len ? space : l->len);
 		n = end ? (size_t)(end + 1 - l->at) : 0;
 		rv = n ? io_write(fd, l->at, n) : rotate(a);
 		if (!rv) {
 			l->at += n;
 			l->len -= n;
 		} else if (n && ftruncate(fd, (off_t)size) < 0) {
-			/* open_file() ends the line that is left. */
+			/* open_file() will terminate the partial line. */
 		}
 		close(fd);
 	}
@@ -297,8 +299,8 @@ static int mark_loss(struct audit *a)
 	put(&l, "}\n");
 	rv = append(a, &l);
 	if (!rv) {
-		log_warn("lines of the audit log were lost",
-			 "file=%s lines=%" PRIu64, a->path, a->unmarked);
+		log_warn("audit log lines were lost", "file=%s lines=%" PRIu64,
+			 a->path, a->unmarked);
 		a->unmarked = 0;
 	}
 	return rv;
@@ -348,13 +350,13 @@ static void *writer_main(void *arg)
 
 	while (!last) {
 		mutex_lock(&a->mutex);
-		while (!a->gathered.len && !a->closing)
+		while (!a->pending.len && !a->closing)
 			pthread_cond_wait(&a->changed, &a->mutex.os);
-		due = time_in(CLOCK_MONOTONIC, GATHER_MS);
-		if (!a->closing && a->gathered.len < BUFFER / 2)
+		due = time_in(CLOCK_MONOTONIC, BATCH_MS);
+		if (!a->closing && a->pending.len < BUFFER / 2)
 			pthread_cond_timedwait(&a->changed, &a->mutex.os, &due);
-		full = a->gathered;
-		a->gathered = a->batch;
+		full = a->pending;
+		a->pending = a->batch;
 		a->batch = full;
 		dropped = a->dropped;
 		a->dropped = 0;
@@ -365,13 +367,13 @@ static void *writer_main(void *arg)
 	return NULL;
 }
 
-/* ---- its life ---- */
+/* ---- opening and closing ---- */
 
 static void audit_free(struct audit *a)
 {
 	lock_must(pthread_cond_destroy(&a->changed));
 	mutex_close(&a->mutex);
-	free(a->gathered.at);
+	free(a->pending.at);
 	free(a->batch.at);
 	free(a->path);
 	free(a->dir);
@@ -408,7 +410,7 @@ struct audit *audit_open(const struct config *c, const char *state_dir,
 	a->file_size = c->audit_file_size.bytes;
 	a->files = c->audit_files ? c->audit_files : DEFAULT_FILES;
 	a->all = strcmp(c->audit_level, "all") == 0;
-	a->gathered.at = mem_resize(NULL, BUFFER, 1);
+	a->pending.at = mem_resize(NULL, BUFFER, 1);
 	a->batch.at = mem_resize(NULL, BUFFER, 1);
 	mutex_init(&a->mutex);
 	lock_must(pthread_condattr_init(&monotonic));
@@ -419,7 +421,8 @@ struct audit *audit_open(const struct config *c, const char *state_dir,
 		try_file(a, warning);
 	rv = -pthread_create(&a->thread, NULL, writer_main, a);
 	if (rv) {
-		err_set(warning, rv, "nothing is audited: no thread for it: %s",
+		err_set(warning, rv,
+			"auditing is disabled: cannot start its thread: %s",
 			err_text(rv));
 		audit_free(a);
 		return NULL;
@@ -442,7 +445,8 @@ void audit_close(struct audit *a, unsigned wait_ms)
 		audit_free(a);
 	else
 		log_warn("the end of the audit log may be lost",
-			 "file=%s why=%s", a->path, "its disk is slow");
+			 "file=%s why=%s", a->path,
+			 "timed out waiting for the disk");
 }
 
 bool audit_takes_all(const struct audit *a)

@@ -1,13 +1,13 @@
 /*
- * An audit log: who did what, from where, and what came of it.  One line of
- * JSON an event; doc/monitoring.md has the fields.
+ * The audit log records which user did what, from where, and with what result.
+ * Each event is one line of JSON; doc/monitoring.md describes the fields.
  *
- * audit_write() only copies a line to memory.  A thread of the log's own writes
- * what has gathered a tenth of a second later, and does not sync.  What the
- * disk refuses, or is too slow for, is counted, told in the log of the process,
- * and marked by a line "lost" as soon as one can be written.
+ * audit_write() only copies the line to memory.  A dedicated thread writes the
+ * buffered lines 100 ms later, without syncing.  If the disk fails or is too
+ * slow, lines are dropped.  They are counted in a metric, reported in the
+ * process log, and marked by a "lost" line as soon as writing works again.
  *
- * Any thread.
+ * Thread-safe.
  */
 #pragma once
 
@@ -16,16 +16,18 @@
 struct audit;
 
 /*
- * The log `name` ("master") as the keys audit.* have it; NULL if there shall be
- * none.  Signals that the process reads from a descriptor must be blocked by
- * now.  A log that cannot be written stops nothing: if that is in a directory
- * which somebody has configured, `warning` says so, else it stays as it is.
+ * Opens the log `name` (such as "master") as configured by the audit.* keys.
+ * Returns NULL if auditing is off.  This starts a thread, so signals that the
+ * process reads from a signalfd must already be blocked.
+ *
+ * An unwritable log is not an error.  `warning` is set if the user configured
+ * audit.dir and it is unwritable, or if the thread cannot be started.
  */
 struct audit *audit_open(const struct config *c, const char *state_dir,
 			 const char *name, struct err *warning);
 
-/* Writes what is left.  A disk that takes longer than `wait_ms` for it is left
- * to the end of the process.  `a` may be NULL. */
+/* Flushes and frees the log.  If flushing takes longer than `wait_ms`, the
+ * writer thread is left running until the process exits.  `a` may be NULL. */
 void audit_close(struct audit *a, unsigned wait_ms);
 
 /* Whether audit.level is "all". */
@@ -33,20 +35,21 @@ bool audit_takes_all(const struct audit *a);
 
 enum audit_result { AUDIT_OK, AUDIT_REFUSED, AUDIT_FAILED };
 
-/* Strings are any bytes, and cut behind 4,096.  Empty fields are left out. */
+/* Strings may contain any bytes and are truncated after 4,096 bytes.  Empty
+ * fields are omitted. */
 struct audit_event {
-	const char *via;     /* the face, or the role of a master's peer */
-	const char *user;    /* who it is known to be */
-	const char *claimed; /* else the name that it gave */
-	const char *agent;   /* the user who acts, or tries to, for that one */
+	const char *via;  /* the gateway, or the role of the master's caller */
+	const char *user; /* the authenticated user */
+	const char *claimed; /* the name given, if it was not authenticated */
+	const char *agent;   /* the proxy user that acts on behalf of `user` */
 	const char *from;
 	const char *operation;
 	const char *path, *to;
 	const char *detail;
 	enum audit_result result;
-	int code;        /* why it failed; its sentence might quote a secret */
-	unsigned status; /* of HTTP */
-	bool cut;        /* who asked has not got all of the answer */
+	int code; /* error code; the full message could contain a secret */
+	unsigned status; /* HTTP status */
+	bool cut;        /* The client did not receive the whole response. */
 	uint64_t bytes_in, bytes_out, took_us;
 };
 

@@ -1,6 +1,8 @@
 /*
+ * Submits low-priority work to a thread pool.
+ *
  * Background work, such as the fetches of a load job, waits behind other work
- * in every queue.  But a client may begin to wait for work that is already
+ * in every queue.  But a client may start to wait for work that is already
  * queued, so each queue limits how often background work is overtaken.
  */
 #pragma once

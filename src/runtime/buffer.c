@@ -1,3 +1,10 @@
+/*
+ * The process-wide pool of buffers for file data.
+ *
+ * Lengths are rounded up to size classes, each with a list of free buffers.  A
+ * second list orders all free buffers by age, so that a periodic sweep can
+ * unmap those that have been idle longest.
+ */
 #include "runtime/buffer.h"
 
 #include <malloc.h>
@@ -16,17 +23,17 @@
 #define HUGE_PAGE ((size_t)2 << 20)
 
 enum {
-	STEPS = 4, /* sizes between one power of two and the next */
+	STEPS = 4, /* size classes per power of two */
 	SIZES = 64 * STEPS,
 	SWEEP_MS = 2000,
-	IDLE_SWEEPS = 3, /* a spare buffer goes with the third that finds it */
+	IDLE_SWEEPS = 3, /* A free buffer is unmapped by the third sweep. */
 };
 
-/* Lies at the start of a buffer that nobody uses. */
+/* The header of a free buffer, stored in the buffer itself. */
 struct spare {
 	struct list by_size, by_age;
 	size_t size;
-	uint64_t sweep; /* pool.sweeps when it was put */
+	uint64_t sweep; /* value of pool.sweeps when the buffer was freed */
 };
 
 static struct {
@@ -66,7 +73,7 @@ static bool is_from_heap(size_t len)
 	return WITH_ASAN || len < BUFFER_PAGED;
 }
 
-/* ---- the system ---- */
+/* ---- allocation from the system ---- */
 
 static void out_of_memory(size_t size)
 {
@@ -85,9 +92,9 @@ static void *heap_get(size_t len)
 	return buf;
 }
 
-/* Large buffers lie on huge pages, which takes an aligned address.  Small ones
- * must not: the kernel joins their mappings, and a write to one would then give
- * memory to its neighbours. */
+/* Large buffers use huge pages, which need an aligned address.  Small buffers
+ * must not: the kernel merges adjacent mappings, so a write to one buffer would
+ * also allocate memory for its neighbours. */
 static void *pages_map(size_t size)
 {
 	const size_t slack = size >= HUGE_PAGE ? HUGE_PAGE : 0;
@@ -128,7 +135,8 @@ static void spare_remove(struct spare *s)
 	pool.spare -= s->size;
 }
 
-/* Unlocks, and then gives back what is idle or beyond the limit. */
+/* Unlocks the pool, then unmaps free buffers that are idle or over the limit.
+ */
 static void pool_unlock(void)
 {
 	struct list gone, *l;
@@ -202,7 +210,7 @@ void buffer_put(void *buf, size_t len)
 
 /* ---- the pool ---- */
 
-/* With the last buffer goes what the heap has kept of the same work. */
+/* When the pool becomes idle, also returns free heap memory to the system. */
 static void on_sweep(struct timer *t)
 {
 	bool fell_idle;

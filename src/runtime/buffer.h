@@ -1,17 +1,17 @@
 /*
- * Buffers for the bytes of files, taken from the system once and used again:
- * the first touch of a page costs many times what a copy into it does.
+ * A pool of reusable buffers for file data.  Reuse matters because faulting in
+ * a new page costs many times more than copying data into it.
  *
- * A process has one pool, for any thread.  The buffer that was put last is got
- * first, since the CPU's cache may still have it.  Spare buffers go back to the
- * system when nobody has wanted them for some seconds, and whenever the pool
- * has more than its limit.
+ * There is one thread-safe pool per process.  Buffers are reused in LIFO order,
+ * since the most recent one may still be in the CPU cache.  Free buffers are
+ * returned to the system after a few idle seconds, and whenever the pool
+ * exceeds its limit.
  *
- * The pool refuses nobody; who may take how much is for its users to decide.  A
- * buffer beyond the limit is only addresses until it is written to, and goes
- * back to the system when it is put.
+ * The pool never refuses an allocation; its users enforce their own budgets.  A
+ * buffer beyond the limit takes only address space until it is written to, and
+ * is unmapped by buffer_put().
  *
- * With AddressSanitizer all buffers come from the heap, so that it sees
+ * With AddressSanitizer, all buffers come from the heap, so that it can detect
  * overruns, leaks and use after buffer_put().
  */
 #pragma once
@@ -21,11 +21,12 @@
 
 #include "base/defs.h"
 
-/* Buffers of this length and more begin at the boundary of a page.  Shorter
- * ones come from the heap. */
+/* Buffers of at least this length are page-aligned.  Shorter ones come from the
+ * heap. */
 #define BUFFER_PAGED (16u << 10)
 
-/* Whether this is built with AddressSanitizer, as gcc or clang says it. */
+/* Whether this is an AddressSanitizer build; gcc and clang report it
+ * differently. */
 #if defined(__SANITIZE_ADDRESS__)
 #define WITH_ASAN 1
 #elif defined(__has_feature)
@@ -36,15 +37,15 @@
 
 struct loop;
 
-/* `len` bytes, not zeroed.  Ends the process if the system has none. */
+/* Returns `len` uninitialized bytes.  Aborts if the system is out of memory. */
 void *buffer_get(size_t len) MUST_CHECK;
-/* `len` is what it was got with; `buf` may be NULL. */
+/* `len` must be the length passed to buffer_get().  `buf` may be NULL. */
 void buffer_put(void *buf, size_t len);
-/* The memory that a buffer of `len` bytes takes: at most a quarter more. */
+/* The memory that a buffer of `len` bytes occupies: at most 25% more. */
 size_t buffer_cost(size_t len);
 
-/* Sets the limit, in bytes, and has `loop` give back what is idle until
- * buffer_pool_stop().  Without that the limit is 64 MiB.  On that loop. */
+/* Sets the pool's limit in bytes (64 MiB by default), and starts a timer on
+ * `loop` that releases idle buffers.  Call it on that loop's thread. */
 void buffer_pool_start(struct loop *loop, uint64_t limit);
-/* Gives back all that is spare. */
+/* Stops the timer and releases all free buffers. */
 void buffer_pool_stop(void);

@@ -1,3 +1,5 @@
+/* Compares the configured cache capacities with the sizes of their disks. */
+
 #include "runtime/cache_space.h"
 
 #include <errno.h>
@@ -10,11 +12,11 @@
 
 struct disk {
 	dev_t device;
-	uint64_t size; /* bytes; 0: it does not say */
+	uint64_t size; /* bytes; 0 if the file system does not report a size */
 };
 
-/* The disk that `path` lies on, or would: that of the nearest directory above
- * that exists. */
+/* Finds the disk that holds `path`.  If the path does not exist yet, uses its
+ * nearest existing ancestor. */
 static int disk_of(const char *path, struct disk *out)
 {
 	char *dir = mem_str(path), *slash;
@@ -34,10 +36,12 @@ static int disk_of(const char *path, struct disk *out)
 	return rv;
 }
 
-/* What the first `n` may take on this disk, and how many of them lie there. */
-static uint64_t wanted_on(const struct disk *disk, const struct disk *disks,
-			  const struct config_dirs *dirs, unsigned n,
-			  unsigned *together)
+/* Returns the total capacity of those of the first `n` directories that are on
+ * `disk`, and stores their number in *together. */
+static uint64_t capacity_on_disk(const struct disk *disk,
+				 const struct disk *disks,
+				 const struct config_dirs *dirs, unsigned n,
+				 unsigned *together)
 {
 	const struct config_size *c;
 	uint64_t wanted = 0;
@@ -67,7 +71,8 @@ int cache_space_check(const struct config_dirs *dirs, struct err *err)
 				err_text(rv));
 			break;
 		}
-		wanted = wanted_on(&disks[i], disks, dirs, i + 1, &together);
+		wanted = capacity_on_disk(&disks[i], disks, dirs, i + 1,
+					  &together);
 		if (disks[i].size && wanted > disks[i].size)
 			rv = err_set(err, -ENOSPC,
 				     "%s%s: %llu MiB of cache configured on a "

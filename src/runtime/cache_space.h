@@ -1,13 +1,13 @@
-/* Whether disks have the room for a cache that is configured on them. */
+/* Checks that the configured cache directories fit on their disks. */
 
 #pragma once
 
 #include "runtime/config.h"
 
 /*
- * Looks at directories that may not be there yet.  -ENOSPC: those on one disk
- * may take more than all of it; another code: one cannot be looked at.  `err`
- * has the sentence.
+ * The directories need not exist yet.  Returns -ENOSPC if the capacities on one
+ * disk add up to more than its size, or another code if a directory cannot be
+ * examined.  Sets `err` in both cases.
  */
 int cache_space_check(const struct config_dirs *dirs,
 		      struct err *err) MUST_CHECK;

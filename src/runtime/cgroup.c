@@ -1,3 +1,5 @@
+/* Reads resource limits from the cgroup file system, version 1 or 2. */
+
 #include "runtime/cgroup.h"
 
 #include <stdio.h>
@@ -6,8 +8,8 @@
 
 #include "base/mem.h"
 
-/* Our group for a controller of version 1, or for "" that of version 2, as
- * "/a/b"; NULL: there is none. */
+/* Returns this process's cgroup, such as "/a/b", or NULL if it has none.
+ * `controller` is a cgroup v1 controller, or "" for cgroup v2. */
 static char *own_group(const char *root, const char *controller)
 {
 	char *path = mem_printf("%s/proc/self/cgroup", root), *group = NULL;
@@ -28,7 +30,7 @@ static char *own_group(const char *root, const char *controller)
 	return group;
 }
 
-/* A group has what all groups around it leave to it. */
+/* A cgroup is also bound by the limits of all its ancestors. */
 uint64_t cgroup_limit(const char *root, const char *controller,
 		      const char *name, uint64_t (*limit_in)(const char *path))
 {

@@ -1,10 +1,11 @@
-/* Limits of this process's control group.  Any thread. */
+/* Reads the resource limits of this process's cgroup.  Thread-safe. */
 #pragma once
 
 #include <stdint.h>
 
-/* The least that `limit_in` finds in the file `name` of the group and of those
- * around it; UINT64_MAX: none.  `root` is "", or where a test has its proc/ and
- * sys/.  `controller` is one of version 1, or "" for version 2. */
+/* Calls `limit_in` on the file `name` of the cgroup and of each ancestor, and
+ * returns the lowest result, or UINT64_MAX if there is no limit.  `root` is "",
+ * or a directory in which a test keeps fake proc/ and sys/ trees.  `controller`
+ * is a cgroup v1 controller, or "" for cgroup v2. */
 uint64_t cgroup_limit(const char *root, const char *controller,
 		      const char *name, uint64_t (*limit_in)(const char *path));

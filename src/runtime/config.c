@@ -60,12 +60,12 @@ static int refuse_key(const char *where, const char *key, struct err *err)
 			best = d;
 	if (edit_distance(key, best->name) <= 3)
 		return err_set(err, -EINVAL,
-			       "%s: %s is not a key; %s is one (all: acached "
-			       "admin config --explain)",
+			       "%s: unknown key %s; did you mean %s? (acached "
+			       "admin config --explain lists all keys)",
 			       where, key, best->name);
 	return err_set(err, -EINVAL,
-		       "%s: %s is not a key; acached admin config --explain "
-		       "lists them",
+		       "%s: unknown key %s; acached admin config --explain "
+		       "lists all keys",
 		       where, key);
 }
 
@@ -79,8 +79,8 @@ static int assign(struct config *c, int key, const char *text,
 	rv = slots[key].kind->parse(text, d->accepts,
 				    (char *)c + slots[key].offset, &why);
 	if (rv)
-		return err_set(err, rv, "%s: %s: \"%s\" %s; give %s", where,
-			       d->name, text, why ? why : "is not accepted",
+		return err_set(err, rv, "%s: %s: \"%s\" %s; expected %s", where,
+			       d->name, text, why ? why : "is not valid",
 			       d->accepts);
 	free(c->sources[key].text);
 	free(c->sources[key].where);
@@ -105,7 +105,7 @@ static int set_from_file(void *owner, const char *name, const char *value,
 	if (key < 0)
 		rv = refuse_key(where, name, err);
 	else if (r->seen[key])
-		rv = err_set(err, -EINVAL, "%s: %s is given twice (also %s)",
+		rv = err_set(err, -EINVAL, "%s: %s is set twice (also at %s)",
 			     where, name, r->c->sources[key].where);
 	else
 		rv = assign(r->c, key, value, where, err);
@@ -176,10 +176,11 @@ static int load_variable(struct config *c, const char *variable,
 	if (key < CONFIG_N_KEYS)
 		rv = assign(c, key, variable + len + 1, name, err);
 	else if (looks_like_key(name + sizeof(ENV_PREFIX) - 1))
-		rv = err_set(err, -EINVAL,
-			     "%s in the environment is no key's; acached admin "
-			     "config --explain lists them",
-			     name);
+		rv = err_set(
+			err, -EINVAL,
+			"environment variable %s matches no configuration "
+			"key; acached admin config --explain lists all keys",
+			name);
 	free(name);
 	return rv;
 }
@@ -202,7 +203,8 @@ static int load_set(struct config *c, const char *set, struct err *err)
 
 	if (!equals)
 		return err_set(err, -EINVAL,
-			       "--set: \"%s\" has no =; give KEY=VALUE", set);
+			       "--set: \"%s\" has no =; expected KEY=VALUE",
+			       set);
 	name = mem_strn(set, (size_t)(equals - set));
 	key = find_key(name);
 	rv = key < 0 ? refuse_key("--set", name, err)
@@ -249,10 +251,11 @@ static int check_reach(const struct config *c, struct err *err)
 		for (j = 0; all[i].list && all[i].list[j] && near; j++)
 			near = config_is_loopback(all[i].list[j]);
 		if (!near)
-			return conflict(c, all[i].key, err,
-					"an address beyond loopback needs "
-					"cluster.key-file, the key that its "
-					"clients hold too");
+			return conflict(
+				c, all[i].key, err,
+				"a non-loopback address requires "
+				"cluster.key-file; set it to a key file "
+				"that all hosts share");
 	}
 	return 0;
 }
@@ -285,8 +288,8 @@ static int check_twice(const struct config *c, struct err *err)
 		for (j = 0; j < i; j++)
 			if (strcmp(text, address_of(c, keys[j])) == 0)
 				return conflict(c, keys[i], err,
-						"this address has another use "
-						"already");
+						"another key already uses this "
+						"address");
 	}
 	return 0;
 }
@@ -296,9 +299,10 @@ static int check(const struct config *c, struct err *err)
 	int rv;
 
 	if (c->worker_dirs.n > 0 && !is_default(c, CONFIG_AT_worker_capacity))
-		return conflict(c, CONFIG_AT_worker_capacity, err,
-				"with worker.dirs each directory has its own "
-				"capacity; leave this out");
+		return conflict(
+			c, CONFIG_AT_worker_capacity, err,
+			"cannot be combined with worker.dirs, which "
+			"sets a capacity for each directory; remove this key");
 	rv = check_reach(c, err);
 	return rv ? rv : check_twice(c, err);
 }

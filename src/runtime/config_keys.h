@@ -1,161 +1,199 @@
 /*
- * name, kind, field of struct config, default, what is accepted, help.
- * Everything that tells of keys is made from this table.  Values are shown to
- * people, so none is a secret: a key names the file that has it.
+ * The table of configuration keys.  The parser, --help, the sample file and
+ * acached.conf(5) are all generated from it.
+ *
+ * Columns: name, kind of value, field of struct config, default, accepted
+ * values, help text.  Values are shown to users, so a key never holds a secret;
+ * it names a file that does.
  */
 #pragma once
 
 #define CONFIG_KEYS(K)                                                         \
-	K("state.dir", path, state_dir, "", "a path that starts with /",       \
-	  "where all that must survive a restart lies; empty: "                \
-	  "/var/lib/acached, without root $XDG_STATE_HOME/acached")            \
-	K("cluster.key-file", path, cluster_key_file, "",                      \
-	  "a path that starts with /",                                         \
-	  "the key that all processes of a cluster share; empty: cluster.key " \
-	  "in the state directory, made by the first start")                   \
+	K("state.dir", path, state_dir, "", "an absolute path",                \
+	  "Directory for all state that must survive a restart. If empty, "    \
+	  "/var/lib/acached for root and $XDG_STATE_HOME/acached for other "   \
+	  "users.")                                                            \
+	K("cluster.key-file", path, cluster_key_file, "", "an absolute path",  \
+	  "File with the secret key that all processes of a cluster use to "   \
+	  "authenticate each other. If empty, cluster.key in the state "       \
+	  "directory, which the first start creates.")                         \
 	K("master.listen", endpoints, master_listen, "", "HOST:PORT, ...",     \
-	  "where a master serves, besides its socket; empty: a port of the "   \
-	  "loopback address that the kernel chooses")                          \
+	  "TCP addresses on which the master listens, in addition to its "     \
+	  "Unix socket. If empty, a free port on the loopback address.")       \
 	K("master.addresses", addresses, master_addresses, "",                 \
 	  "HOST:PORT or unix:/PATH, ...",                                      \
-	  "addresses of masters, any of them will do; empty: the socket of "   \
-	  "the master in the state directory")                                 \
+	  "Addresses of the masters to connect to. One reachable master is "   \
+	  "enough. If empty, the Unix socket of the master in the state "      \
+	  "directory.")                                                        \
 	K("master.join", addresses, master_join, "",                           \
 	  "HOST:PORT or unix:/PATH, ...",                                      \
-	  "addresses of masters whose cluster a new master joins, any of "     \
-	  "them "                                                              \
-	  "will do; empty: a new master begins a cluster")                     \
+	  "Addresses of the masters of an existing cluster that a new "        \
+	  "master should join. One reachable master is enough. If empty, a "   \
+	  "new master creates a new cluster.")                                 \
 	K("master.http", endpoint, master_http, "", "HOST:PORT",               \
-	  "metrics and health of the master over HTTP; empty: none")           \
+	  "Address on which the master serves /metrics and /healthz over "     \
+	  "HTTP. Disabled if empty.")                                          \
 	K("master.events-key-file", path, master_events_key_file, "",          \
-	  "a path that starts with /",                                         \
-	  "a file with a word of 16 characters or more, which who tells "      \
-	  "master.http of changed objects has to know; empty: nobody can")     \
+	  "an absolute path",                                                  \
+	  "File with a secret of at least 16 characters. A client that "       \
+	  "posts notifications of changed objects to master.http must "        \
+	  "present this secret. If empty, notifications are not accepted.")    \
 	K("master.negative-ttl", duration, master_negative_ttl, "5s",          \
-	  "a time such as 500ms, 5s, 2m or 1h",                                \
-	  "how long an unknown name is not asked of under-storage again")      \
+	  "a duration such as 500ms, 5s, 2m or 1h",                            \
+	  "How long the master remembers that a name does not exist in the "   \
+	  "storage before it looks the name up again.")                        \
 	K("worker.listen", endpoints, worker_listen, "", "HOST:PORT, ...",     \
-	  "where a worker serves, besides its socket; empty: a port of the "   \
-	  "loopback address that the kernel chooses")                          \
+	  "TCP addresses on which the worker listens, in addition to its "     \
+	  "Unix socket. If empty, a free port on the loopback address.")       \
 	K("worker.dirs", dirs, worker_dirs, "",                                \
-	  "/PATH=SIZE[:TIER], ... (SIZE in K, M, G, T or % of the disk; TIER " \
-	  "memory, ssd or hdd)",                                               \
-	  "directories for cached blocks, each with its room and its tier: "   \
-	  "by default memory for a tmpfs, hdd for a disk that turns, else "    \
-	  "ssd; what is wanted often comes up to the fastest, what is not "    \
-	  "goes down; empty: one in the state directory")                      \
+	  "/PATH=SIZE[:TIER], ... (SIZE in K, M, G, T or % of the disk; "      \
+	  "TIER memory, ssd or hdd)",                                          \
+	  "Cache directories, each with its capacity and an optional tier. "   \
+	  "The default tier is memory for a tmpfs, hdd for a rotating disk, "  \
+	  "and ssd otherwise. Frequently read data is promoted to the "        \
+	  "fastest tier, and rarely read data is demoted. If empty, the "      \
+	  "worker uses one directory inside the state directory.")             \
 	K("worker.capacity", size, worker_capacity, "50%",                     \
 	  "a size in K, M, G, T, or % of the disk",                            \
-	  "room for cached blocks in the default directory")                   \
+	  "Capacity of the default cache directory. Cannot be combined with "  \
+	  "worker.dirs.")                                                      \
 	K("worker.evictor", choice, worker_evictor, "retain", "retain, lru",   \
-	  "which blocks to keep: retain withstands scans and shuffled epochs") \
+	  "Eviction policy. retain keeps a useful part of the cache during "   \
+	  "large scans and shuffled training epochs. lru evicts the least "    \
+	  "recently used data.")                                               \
 	K("worker.move-rate", rate, worker_move_rate, "200M",                  \
-	  "bytes a second, in K, M or G",                                      \
-	  "how fast blocks may move between tiers, for each directory that "   \
-	  "is not of the slowest tier")                                        \
+	  "bytes per second, in K, M or G",                                    \
+	  "Maximum rate at which blocks move between tiers. The limit "        \
+	  "applies to each cache directory that is not in the slowest tier.")  \
 	K("worker.scan-rate", rate, worker_scan_rate, "unlimited",             \
-	  "bytes a second, in K, M or G, or unlimited",                        \
-	  "how fast data sets that have used up their quota are fetched "      \
-	  "while one within its quota is being read")                          \
+	  "bytes per second, in K, M or G, or unlimited",                      \
+	  "Maximum rate at which the worker fetches data sets that have "      \
+	  "used up their quota. The limit applies only while a data set "      \
+	  "that fits its quota is being read.")                                \
 	K("worker.scrub-rate", rate, worker_scrub_rate, "16M",                 \
-	  "bytes a second, in K, M or G",                                      \
-	  "how fast each directory is read by the scrubber, which looks for "  \
-	  "cached bytes that are not what they were")                          \
+	  "bytes per second, in K, M or G",                                    \
+	  "Maximum rate at which the scrubber reads each cache directory. "    \
+	  "The scrubber verifies checksums to find corrupt cached data.")      \
 	K("worker.scrub-interval", duration, worker_scrub_interval, "7d",      \
-	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
-	  "how often the scrubber begins; 0: only by acached admin scrub")     \
+	  "a duration such as 500ms, 5s, 2m, 1h or 7d",                        \
+	  "How often a scrub starts. If 0, the scrubber runs only when you "   \
+	  "start it with acached admin scrub.")                                \
 	K("worker.stop-timeout", duration, worker_stop_timeout, "1m",          \
-	  "a time such as 500ms, 5s, 2m or 1h",                                \
-	  "how long a stopping worker persists the files that no other "       \
-	  "worker has; 0: it stops at once")                                   \
+	  "a duration such as 500ms, 5s, 2m or 1h",                            \
+	  "Maximum time that a stopping worker spends persisting files that "  \
+	  "no other worker holds. If 0, the worker stops immediately.")        \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
-	  "how many loops may check and send cached bytes; auto: one for "     \
-	  "each core that affinity and control group leave to the worker")     \
+	  "Maximum number of event loops (threads) that verify and send "      \
+	  "cached data. auto means one for each CPU core that the worker's "   \
+	  "affinity and cgroup quota allow.")                                  \
 	K("worker.http", endpoint, worker_http, "", "HOST:PORT",               \
-	  "metrics and health of the worker over HTTP; empty: none")           \
+	  "Address on which the worker serves /metrics and /healthz over "     \
+	  "HTTP. Disabled if empty.")                                          \
 	K("fuse.http", endpoint, fuse_http, "", "HOST:PORT",                   \
-	  "metrics and health of the mountpoint over HTTP; empty: none")       \
+	  "Address on which the fuse process serves /metrics and /healthz "    \
+	  "over HTTP. Disabled if empty.")                                     \
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
-	  "a time such as 500ms, 5s, 2m or 1h",                                \
-	  "how long the kernel keeps names; over 5s they may be that old")     \
+	  "a duration such as 500ms, 5s, 2m or 1h",                            \
+	  "How long the kernel may cache names and attributes. With a value "  \
+	  "above 5s, a change can take that long to become visible.")          \
 	K("fuse.commit-interval", duration, fuse_commit_interval, "20s",       \
-	  "a time such as 500ms, 5s, 2m or 1h",                                \
-	  "how soon appends and new files that stay open are committed; "      \
-	  "0: only by close and fsync")                                        \
+	  "a duration such as 500ms, 5s, 2m or 1h",                            \
+	  "How soon new files and appended data are committed, and so "        \
+	  "become visible to other hosts, while the file stays open. If 0, "   \
+	  "only close and fsync commit.")                                      \
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
-	  "how many loops bring bytes from workers; auto: as many as the "     \
-	  "load needs, up to one a core")                                      \
+	  "Number of event loops (threads) with which the fuse process "       \
+	  "reads from workers. auto adds loops as the load requires, up to "   \
+	  "one per CPU core.")                                                 \
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \
-	  "from this size on the kernel reads cached files by itself")         \
+	  "Minimum file size for FUSE passthrough, with which the kernel "     \
+	  "reads a locally cached file directly and bypasses the fuse "        \
+	  "process.")                                                          \
 	K("api.s3", door, api_s3, "", "PORT, or HOST:PORT",                    \
-	  "where the namespace is served as S3, beside a master or a worker; " \
-	  "a port alone is one of the loopback address; empty: nowhere")       \
+	  "Address of the S3 gateway, which runs alongside a master or a "     \
+	  "worker. A port without a host listens on the loopback address. "    \
+	  "Disabled if empty.")                                                \
 	K("api.upload-expiry", duration, api_upload_expiry, "24h",             \
-	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
-	  "a multipart upload of S3 that has got no part for so long is "      \
-	  "aborted; 0: never")                                                 \
+	  "a duration such as 500ms, 5s, 2m, 1h or 7d",                        \
+	  "The S3 gateway aborts a multipart upload that has received no "     \
+	  "part for this long. If 0, uploads never expire.")                   \
 	K("api.s3-domain", domain, api_s3_domain, "",                          \
 	  "a name such as s3.example.org",                                     \
-	  "requests to BUCKET.DOMAIN mean that bucket; empty: buckets are "    \
-	  "named in the path only")                                            \
+	  "Domain for virtual-hosted-style S3 requests: a request to "         \
+	  "BUCKET.DOMAIN addresses that bucket. If empty, only path-style "    \
+	  "requests are supported.")                                           \
 	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT",          \
-	  "the same for WebHDFS and HttpFS")                                   \
+	  "Address of the WebHDFS and HttpFS gateway, which runs alongside "   \
+	  "a master or a worker. A port without a host listens on the "        \
+	  "loopback address. Disabled if empty.")                              \
 	K("api.webhdfs-redirect", choice, api_webhdfs_redirect, "on",          \
 	  "on, off",                                                           \
-	  "whether clients of WebHDFS are sent to the hosts of workers for "   \
-	  "their bytes; off: they stay, as they must behind a proxy")          \
+	  "Whether the WebHDFS gateway redirects clients to the workers' "     \
+	  "hosts for file data. Set it to off if the gateway is behind a "     \
+	  "proxy.")                                                            \
 	K("api.webhdfs-auth", choice, api_webhdfs_auth, "simple",              \
 	  "simple, secret, kerberos",                                          \
-	  "who is admitted there; secret: a user's name and secret, or a "     \
-	  "delegation token; kerberos: also SPNEGO; simple: also a bare name") \
+	  "How WebHDFS clients authenticate. secret requires a user name "     \
+	  "with its secret, or a delegation token. kerberos also accepts "     \
+	  "SPNEGO. simple also accepts a user name without any proof.")        \
 	K("api.webhdfs-keytab", path, api_webhdfs_keytab, "",                  \
-	  "a path that starts with /",                                         \
-	  "for kerberos: the keys of the principal HTTP/HOST")                 \
+	  "an absolute path",                                                  \
+	  "Kerberos keytab with the keys of the principal HTTP/HOST. Used "    \
+	  "if api.webhdfs-auth is kerberos.")                                  \
 	K("api.webhdfs-token-life", duration, api_webhdfs_token_life, "24h",   \
-	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
-	  "how long a delegation token lasts unless it is renewed; renewals "  \
-	  "lead to seven times that")                                          \
+	  "a duration such as 500ms, 5s, 2m, 1h or 7d",                        \
+	  "How long a WebHDFS delegation token is valid unless it is "         \
+	  "renewed. Renewals extend its life to at most seven times this "     \
+	  "value.")                                                            \
 	K("api.web", door, api_web, "", "PORT, or HOST:PORT",                  \
-	  "where the web UI and its JSON are served, as api.s3")               \
+	  "Address of the web UI and its JSON API, which run alongside a "     \
+	  "master or a worker. A port without a host listens on the "          \
+	  "loopback address. Disabled if empty.")                              \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
-	  "metrics and health of these three over HTTP; empty: none")          \
+	  "Address on which the process that runs the gateways and the web "   \
+	  "UI serves /metrics and /healthz over HTTP. Disabled if empty.")     \
 	K("api.price-read", price, api_price_read, "0.0004",                   \
-	  "dollars, such as 0.0004",                                           \
-	  "what the web UI takes 1,000 GETs or HEADs to a storage to cost")    \
+	  "a price in dollars, such as 0.0004",                                \
+	  "Price of 1,000 GET or HEAD requests to a storage, for the cost "    \
+	  "estimate in the web UI.")                                           \
 	K("api.price-write", price, api_price_write, "0.005",                  \
-	  "dollars, such as 0.005",                                            \
-	  "the same for PUTs, POSTs, copies and listings; deletes are free")   \
+	  "a price in dollars, such as 0.005",                                 \
+	  "Price of 1,000 PUT, POST, copy or list requests to a storage, "     \
+	  "for the cost estimate in the web UI. Deletes count as free.")       \
 	K("api.price-transfer", price, api_price_transfer, "0",                \
-	  "dollars, such as 0.09",                                             \
-	  "the same for a GB that is read from a storage; S3 takes nothing "   \
-	  "within its region")                                                 \
+	  "a price in dollars, such as 0.09",                                  \
+	  "Price of reading one GB from a storage, for the cost estimate in "  \
+	  "the web UI. S3 does not charge for transfers within a region.")     \
 	K("audit.level", choice, audit_level, "changes", "none, changes, all", \
-	  "what goes into the audit logs; changes: what is changed or "        \
-	  "refused "                                                           \
-	  "over HTTP, and what administers the cluster; all: also what is "    \
-	  "read "                                                              \
-	  "over HTTP, and each change of the namespace")                       \
-	K("audit.dir", path, audit_dir, "", "a path that starts with /",       \
-	  "where the audit logs of this command lie; empty: audit in the "     \
-	  "state directory")                                                   \
+	  "Which events the audit logs record. changes records "               \
+	  "administrative operations, and HTTP requests that change "          \
+	  "something or are refused. all also records reads over HTTP and "    \
+	  "every change of the namespace.")                                    \
+	K("audit.dir", path, audit_dir, "", "an absolute path",                \
+	  "Directory for the audit logs of this node. If empty, the "          \
+	  "subdirectory audit of the state directory.")                        \
 	K("audit.file-size", block, audit_file_size, "64M",                    \
 	  "1M to 4G, a power of two",                                          \
-	  "an audit log is begun anew before it is larger")                    \
+	  "An audit log is rotated before it exceeds this size.")              \
 	K("audit.files", count, audit_files, "8", "auto, or 1 to 1024",        \
-	  "how many full files of each audit log are kept; auto: 8")           \
+	  "Number of rotated files to keep for each audit log. auto means "    \
+	  "8.")                                                                \
 	K("replication.durable", choice, replication_durable, "1",             \
 	  "1, 2, 3, 4, 5",                                                     \
-	  "of masters: on the disks of how many workers a written file lies "  \
-	  "before close returns; with fewer workers it waits for the storage") \
+	  "Number of workers that must have a written file on disk before "    \
+	  "close returns. If the cluster has fewer workers, close waits "      \
+	  "until the file is persisted to the storage. Set this key on the "   \
+	  "masters.")                                                          \
 	K("memory.limit", memory, memory_limit, "auto",                        \
 	  "auto, or a size of 64M or more",                                    \
-	  "memory for the bytes of files on their way, 7/8 of it for the "     \
-	  "worker and 1/8 for the mountpoint; auto: a quarter of what the "    \
-	  "machine or the control group has, from 64M to 2G")                  \
+	  "Memory for buffers of file data in transit. The worker gets 7/8 "   \
+	  "of it and the fuse process 1/8. auto means a quarter of the "       \
+	  "memory of the machine or cgroup, at least 64M and at most 2G.")     \
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
-	  "of a new cluster; fixed in its journal from then on")               \
+	  "Block size of a new cluster. It is recorded in the journal and "    \
+	  "cannot be changed later.")                                          \
 	K("log.level", choice, log_level, "info", "error, warn, info, debug",  \
-	  "what is logged")                                                    \
+	  "Lowest severity of the messages that are logged.")                  \
 	K("log.format", choice, log_format, "logfmt", "logfmt, json",          \
-	  "how it is logged")
+	  "Format of log lines.")

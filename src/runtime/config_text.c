@@ -63,9 +63,10 @@ void config_sample(FILE *out)
 {
 	const struct config_doc *d;
 
-	fputs("# acached.conf: every key with its default.  acached reads\n"
-	      "# " CONFIG_FILE " or the file given by --config; a single\n"
-	      "# machine needs none.  Keys may also be nested:\n"
+	fputs("# Sample acached.conf: all keys and their defaults.  acached "
+	      "reads\n"
+	      "# " CONFIG_FILE ", or the file given with --config.  A setup\n"
+	      "# on a single host needs no file.  Keys may also be nested:\n"
 	      "#\n"
 	      "#     worker:\n"
 	      "#       dirs:\n"
@@ -103,11 +104,11 @@ void config_man(FILE *out)
 		roff(out, d->name);
 		fputc('\n', out);
 		roff(out, d->help);
-		fputs(".\nAccepts ", out);
+		fputs("\n.br\nAccepts: ", out);
 		roff(out, d->accepts);
-		fputs(".\nDefault: ", out);
+		fputs("\n.br\nDefault: ", out);
 		roff(out, *d->dflt ? d->dflt : "empty");
-		fprintf(out, ".\nEnvironment: %s.\n", env);
+		fprintf(out, "\n.br\nEnvironment: %s\n", env);
 		free(env);
 	}
 }

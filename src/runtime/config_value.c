@@ -124,12 +124,12 @@ static int size_from(const char *text, struct config_size *size,
 	if (!split_number(text, &n, &unit))
 		return -EINVAL;
 	if (n == 0) {
-		*why = "is no room at all";
+		*why = "must be greater than zero";
 		return -EINVAL;
 	}
 	if (strcmp(unit, "%") == 0) {
 		if (n > 100) {
-			*why = "is more than the disk";
+			*why = "is more than the whole disk";
 			return -EINVAL;
 		}
 		*size = (struct config_size){ .percent = (unsigned)n };
@@ -237,7 +237,7 @@ static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
 	if (size.percent)
 		return -EINVAL;
 	if (size.bytes && size.bytes < MEMORY_LEAST) {
-		*why = "is too little to fetch and read with";
+		*why = "is too small for the fetch and read buffers";
 		return -EINVAL;
 	}
 	*(uint64_t *)field = size.bytes;

@@ -96,7 +96,7 @@ static int set_list(struct walk *w, const char *key, yaml_node_t *n)
 		if (!item || strchr(item, ','))
 			rv = refuse(
 				w, node, key,
-				"a list here has plain words without "
+				"list items must be plain values without "
 				"commas, or maps of path, capacity and tier");
 		else
 			fprintf(all, "%s%s",
@@ -122,7 +122,8 @@ static int walk_pair(struct walk *w, const char *key, yaml_node_t *key_node,
 	if (value->type == YAML_SEQUENCE_NODE && w->r->is_key(key))
 		return set_list(w, key, value);
 	if (value->type == YAML_MAPPING_NODE)
-		return refuse(w, value, key, "this is no map but one value");
+		return refuse(w, value, key,
+			      "expected a single value, not a map");
 	/* A list under an unknown name is refused for the name. */
 	return w->r->set(w->r->owner, key,
 			 value->type == YAML_SCALAR_NODE ? scalar(value) : "",
@@ -138,15 +139,16 @@ static int walk_map(struct walk *w, const char *prefix, yaml_node_t *map,
 	int rv = 0;
 
 	if (map->type != YAML_MAPPING_NODE)
-		return refuse(w, map, prefix, "a map of keys is wanted here");
+		return refuse(w, map, prefix, "expected a map of keys");
 	if (depth > MAX_DEPTH)
-		return refuse(w, map, "", "too many maps inside each other");
+		return refuse(w, map, "", "maps are nested too deeply");
 	for (p = map->data.mapping.pairs.start;
 	     p < map->data.mapping.pairs.top && rv == 0; p++) {
 		key_node = yaml_document_get_node(&w->doc, p->key);
 		value = yaml_document_get_node(&w->doc, p->value);
 		if (key_node->type != YAML_SCALAR_NODE)
-			return refuse(w, key_node, prefix, "a key is a word");
+			return refuse(w, key_node, prefix,
+				      "a key must be a plain string");
 		if (++w->keys > MAX_KEYS)
 			return refuse(w, key_node, prefix, "too many keys");
 		key = mem_printf("%s%s%s", prefix, *prefix ? "." : "",
@@ -181,15 +183,16 @@ static int refuse_text(struct walk *w, const struct textfile *f,
 			       p->problem);
 	rv = err_set(w->err, -EINVAL, "%s:%zu: %s%s", w->file,
 		     p->problem_mark.line + 1,
-		     p->problem ? p->problem : "not YAML",
+		     p->problem ? p->problem : "invalid YAML",
 		     at < f->len && f->text[at] == '\t'
 			     ? ": indent with spaces, not with a tab"
 			     : "");
 	if (no_break)
-		rv = err_set(w->err, rv,
-			     "%s:%u: a no-break space is here, which YAML "
-			     "takes for a letter",
-			     w->file, line_at(f, (size_t)(no_break - f->text)));
+		rv = err_set(
+			w->err, rv,
+			"%s:%u: this line contains a no-break space (U+00A0); "
+			"replace it with an ordinary space",
+			w->file, line_at(f, (size_t)(no_break - f->text)));
 	return rv;
 }
 
@@ -215,8 +218,8 @@ static int check_depth(struct walk *w, const struct textfile *f,
 			depth--;
 		if (depth > MAX_DEPTH + 1) {
 			err_set(w->err, -EINVAL,
-				"%s:%zu: too many maps inside each other",
-				w->file, e.start_mark.line + 1);
+				"%s:%zu: maps are nested too deeply", w->file,
+				e.start_mark.line + 1);
 			yaml_event_delete(&e);
 			return -EINVAL;
 		}

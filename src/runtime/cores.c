@@ -1,3 +1,5 @@
+/* Counts the usable CPU cores from the affinity mask and the cgroup quota. */
+
 #include "runtime/cores.h"
 
 #include <sched.h>
@@ -6,7 +8,7 @@
 
 #include "runtime/cgroup.h"
 
-/* The file has "QUOTA PERIOD", or "max PERIOD". */
+/* Parses cpu.max, which contains "QUOTA PERIOD" or "max PERIOD". */
 static uint64_t cores_in(const char *path)
 {
 	FILE *file = fopen(path, "re");

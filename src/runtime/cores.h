@@ -1,6 +1,7 @@
-/* How many cores this process may keep busy.  Reads files: for the start. */
+/* Counts the CPU cores that this process may use.  This reads files, so call it
+ * at start-up and not from an event loop. */
 #pragma once
 
-/* Those of its affinity, or its control group's quota rounded up if that is
- * less; 1 at least.  `root` is as cgroup_limit() has it. */
+/* The number of cores in the affinity mask, or the cgroup's CPU quota rounded
+ * up if that is lower; at least 1.  For `root`, see cgroup_limit(). */
 unsigned cores_usable(const char *root);

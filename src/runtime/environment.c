@@ -1,3 +1,6 @@
+/* Strips stray whitespace and quotes from the environment variables that
+ * acached reads. */
+
 #include "runtime/environment.h"
 
 #include <stdbool.h>
@@ -38,6 +41,6 @@ void environment_clean(void)
 			continue;
 		}
 		memmove(value, clean, strlen(clean) + 1);
-		*e = copy; /* the environment's from here on */
+		*e = copy; /* The environment now owns the copy. */
 	}
 }

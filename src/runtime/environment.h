@@ -1,9 +1,12 @@
 /*
- * Values in the environment come out of files too: a Kubernetes secret made by
- * echo ends in a newline, docker --env-file keeps quotes and a carriage return.
+ * Removes stray characters from the values of environment variables.
+ *
+ * Such values often come from files.  A Kubernetes secret created with echo
+ * ends in a newline, and docker --env-file keeps quotes and carriage returns.
  */
 #pragma once
 
-/* Rewrites ACACHED_... and the storages' variables (AWS_...) without blanks,
- * line ends and quotes around their values.  Once, before there are threads. */
+/* Strips surrounding whitespace and quotes from ACACHED_* and from the
+ * storages' variables, such as AWS_*.  Call it once, before any thread is
+ * started. */
 void environment_clean(void);

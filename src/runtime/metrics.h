@@ -15,7 +15,7 @@
 	M(kind, field##_ssd, name, "tier=\"ssd\"", "")         \
 	M(kind, field##_hdd, name, "tier=\"hdd\"", "")
 
-/* Rows for each face over HTTP; `ROWS` makes those of one. */
+/* Rows for each gateway and the web UI; `ROWS` generates the rows of one. */
 #define METRIC_FACES(M, ROWS, help) \
 	ROWS(M, s3, help)           \
 	ROWS(M, web, "")            \
@@ -46,23 +46,30 @@
 /* kind, field, name, labels (or ""), help.  Rows of one name stand together. */
 #define METRICS(M)                                                             \
 	M(COUNTER, opens_local, "acached_opens_total", "mode=\"local\"",       \
-	  "opens by how they will be read")                                    \
+	  "Files opened through mountpoints and gateways. local: read "        \
+	  "directly from this host's cache; remote: cached, and read "         \
+	  "through a worker; miss: not fully cached.")                         \
 	M(COUNTER, opens_remote, "acached_opens_total", "mode=\"remote\"", "") \
 	M(COUNTER, opens_miss, "acached_opens_total", "mode=\"miss\"", "")     \
 	M(COUNTER, opens_told, "acached_opens_told_total", "",                 \
-	  "opens of cached files that clients told a worker of afterwards")    \
+	  "Opens of cached files that clients served without contacting the "  \
+	  "worker, and reported to it afterwards.")                            \
 	M(COUNTER, reads_local, "acached_reads_total", "source=\"local\"",     \
-	  "reads that reach us by where the bytes were")                       \
+	  "Reads by the source of the data: the local cache, another "         \
+	  "worker, or the storage (ufs). Excludes reads that the kernel "      \
+	  "serves by passthrough or from its page cache.")                     \
 	M(COUNTER, reads_peer, "acached_reads_total", "source=\"peer\"", "")   \
 	M(COUNTER, reads_ufs, "acached_reads_total", "source=\"ufs\"", "")     \
 	M(COUNTER, bytes_local, "acached_read_bytes_total",                    \
-	  "source=\"local\"", "bytes of these reads")                          \
+	  "source=\"local\"",                                                  \
+	  "Bytes read, by the source of the data; see acached_reads_total.")   \
 	M(COUNTER, bytes_peer, "acached_read_bytes_total", "source=\"peer\"",  \
 	  "")                                                                  \
 	M(COUNTER, bytes_ufs, "acached_read_bytes_total", "source=\"ufs\"",    \
 	  "")                                                                  \
 	M(COUNTER, ufs_ok, "acached_ufs_requests_total", "status=\"2xx\"",     \
-	  "requests to under-storage by status")                               \
+	  "HTTP requests to storages, by response status. error: no "          \
+	  "response.")                                                         \
 	M(COUNTER, ufs_4xx, "acached_ufs_requests_total", "status=\"4xx\"",    \
 	  "")                                                                  \
 	M(COUNTER, ufs_5xx, "acached_ufs_requests_total", "status=\"5xx\"",    \
@@ -70,8 +77,8 @@
 	M(COUNTER, ufs_error, "acached_ufs_requests_total",                    \
 	  "status=\"error\"", "")                                              \
 	M(COUNTER, ufs_get, "acached_ufs_calls_total", "kind=\"get\"",         \
-	  "the same by the kinds that storages price; a copy is a put or a "   \
-	  "post")                                                              \
+	  "HTTP requests to storages, by the request types that providers "    \
+	  "bill. A copy counts as a put or a post.")                           \
 	M(COUNTER, ufs_head, "acached_ufs_calls_total", "kind=\"head\"", "")   \
 	M(COUNTER, ufs_list, "acached_ufs_calls_total", "kind=\"list\"", "")   \
 	M(COUNTER, ufs_put, "acached_ufs_calls_total", "kind=\"put\"", "")     \
@@ -79,141 +86,172 @@
 	M(COUNTER, ufs_delete, "acached_ufs_calls_total", "kind=\"delete\"",   \
 	  "")                                                                  \
 	M(COUNTER, ufs_written, "acached_ufs_written_bytes_total", "",         \
-	  "bytes sent to under-storage")                                       \
+	  "Bytes sent to storages.")                                           \
 	M(COUNTER, ufs_bytes, "acached_ufs_read_bytes_total", "",              \
-	  "bytes received from under-storage")                                 \
+	  "Bytes received from storages.")                                     \
 	M(COUNTER, ufs_retries, "acached_ufs_retries_total", "",               \
-	  "requests to under-storage sent again")                              \
+	  "Requests to storages that were retried.")                           \
 	M(COUNTER, ufs_wrong_bytes, "acached_ufs_wrong_bytes_total", "",       \
-	  "objects that came with other bytes than their checksum's")          \
+	  "Downloads from a storage whose data did not match the object's "    \
+	  "checksum.")                                                         \
 	M(COUNTER, ufs_checked, "acached_ufs_object_bytes_total",              \
 	  "checksum=\"compared\"",                                             \
-	  "bytes of objects by whether S3 told a checksum of them")            \
+	  "Bytes of downloaded objects, by whether they were compared with "   \
+	  "a checksum from the storage.")                                      \
 	M(COUNTER, ufs_unchecked, "acached_ufs_object_bytes_total",            \
 	  "checksum=\"none\"", "")                                             \
 	M(GAUGE, ufs_limit, "acached_ufs_requests_limit", "",                  \
-	  "requests to under-storage that may be under way at once, of all "   \
-	  "mounts together")                                                   \
+	  "Current limit on concurrent requests to storages, summed over "     \
+	  "all mounts.")                                                       \
 	M(COUNTER, ufs_lowered_slow, "acached_ufs_limit_lowered_total",        \
-	  "reason=\"slow\"", "times that this limit was lowered")              \
+	  "reason=\"slow\"",                                                   \
+	  "Times that the limit on concurrent requests was lowered because "   \
+	  "a storage was slow or refused requests.")                           \
 	M(COUNTER, ufs_lowered_refused, "acached_ufs_limit_lowered_total",     \
 	  "reason=\"refused\"", "")                                            \
 	M(COUNTER, copies_made, "acached_copies_total", "change=\"made\"",     \
-	  "copies of hot blocks of which this worker is the home")             \
+	  "Extra replicas of hot blocks whose home is this worker. made: "     \
+	  "created; spared: marked as reclaimable after demand fell.")         \
 	M(COUNTER, copies_spared, "acached_copies_total", "change=\"spared\"", \
 	  "")                                                                  \
-	M(COUNTER, evictions, "acached_evictions_total", "", "files evicted")  \
+	M(COUNTER, evictions, "acached_evictions_total", "",                   \
+	  "Files evicted from the cache.")                                     \
 	M(COUNTER, evicted_bytes, "acached_evicted_bytes_total", "",           \
-	  "bytes evicted")                                                     \
+	  "Bytes evicted from the cache.")                                     \
 	M(COUNTER, old_versions_kept, "acached_old_versions_kept_total", "",   \
-	  "replaced or deleted files that were kept for who still uses them")  \
+	  "Versions of replaced or deleted files that were kept because a "    \
+	  "client still used them.")                                           \
 	M(COUNTER, not_admitted, "acached_not_admitted_total", "",             \
-	  "fills that the policy did not cache")                               \
+	  "Fetches whose data the eviction policy declined to cache.")         \
 	M(COUNTER, load_yields, "acached_load_yields_total", "",               \
-	  "fetches of loads that waited for the sake of readers")              \
+	  "Fetches of load jobs that were delayed to give priority to "        \
+	  "readers.")                                                          \
 	M(COUNTER, damaged_files, "acached_damaged_files_total", "",           \
-	  "cached files dropped since their bytes were wrong or unreadable")   \
+	  "Cached files dropped because their data was corrupt or "            \
+	  "unreadable.")                                                       \
 	M(COUNTER, scrubbed_files, "acached_scrubbed_files_total", "",         \
-	  "files that the scrubber has compared with their checksums")         \
+	  "Cached files whose checksums the scrubber has verified.")           \
 	M(COUNTER, scrubbed_bytes, "acached_scrubbed_bytes_total", "",         \
-	  "bytes of these files")                                              \
+	  "Bytes whose checksums the scrubber has verified.")                  \
 	M(GAUGE, unverified_files, "acached_unverified_files", "",             \
-	  "files still to be checked after an unclean stop")                   \
+	  "Cached files that still have to be verified after an unclean "      \
+	  "shutdown.")                                                         \
 	M(COUNTER, hops, "acached_reads_elsewhere_total", "",                  \
-	  "reads asked of another worker, since the home was away")            \
+	  "Reads sent to another worker because the block's home worker was "  \
+	  "unreachable.")                                                      \
 	M(COUNTER, second_reads, "acached_second_reads_total", "",             \
-	  "reads asked of a second worker, since the first took too long")     \
+	  "Hedged reads: reads also sent to a second worker because the "      \
+	  "first was slow.")                                                   \
 	M(COUNTER, second_bytes, "acached_second_read_bytes_total", "",        \
-	  "bytes that came from both")                                         \
+	  "Bytes received twice because both workers answered a hedged "       \
+	  "read.")                                                             \
 	M(GAUGE, cache_capacity, "acached_cache_capacity_bytes", "",           \
-	  "room for cached blocks")                                            \
+	  "Capacity of this worker's cache.")                                  \
 	M(GAUGE, cache_used, "acached_cache_used_bytes", "",                   \
-	  "bytes on disk of cached blocks")                                    \
+	  "Disk space used in this worker's cache.")                           \
 	M(GAUGE, cache_pinned, "acached_cache_pinned_bytes", "",               \
-	  "of these, of files that are pinned")                                \
+	  "Cache space used by pinned files.")                                 \
 	M(GAUGE, drafts, "acached_drafts", "",                                 \
-	  "files that are being written or wait to be persisted, here")        \
+	  "Drafts on this worker: files that are being written or are "        \
+	  "waiting to be persisted.")                                          \
 	M(GAUGE, draft_bytes, "acached_draft_bytes", "",                       \
-	  "what they take of the used bytes")                                  \
+	  "Cache space used by drafts; included in "                           \
+	  "acached_cache_used_bytes.")                                         \
 	M(GAUGE, writes_roomless, "acached_writes_waiting", "",                \
-	  "writes that wait until persisting makes room")                      \
+	  "Writes that are blocked until persisting frees cache space.")       \
 	METRIC_TIERS(M, GAUGE, tier_capacity, "acached_tier_capacity_bytes",   \
-		     "room for cached blocks by tier")                         \
+		     "Cache capacity, by tier.")                               \
 	METRIC_TIERS(M, GAUGE, tier_used, "acached_tier_used_bytes",           \
-		     "bytes of cached blocks by tier")                         \
+		     "Cache space used, by tier.")                             \
 	METRIC_TIERS(M, GAUGE, tier_files, "acached_tier_files",               \
-		     "cached files by tier")                                   \
+		     "Cached files, by tier.")                                 \
 	METRIC_TIERS(M, COUNTER, tier_hits, "acached_tier_hits_total",         \
-		     "wanted files that were cached, by the tier they lay in") \
+		     "Cache hits, by the tier that held the file.")            \
 	METRIC_TIERS(M, COUNTER, promotions, "acached_promotions_total",       \
-		     "files that came up to a tier")                           \
+		     "Files promoted to a faster tier, by destination "        \
+		     "tier.")                                                  \
 	METRIC_TIERS(M, COUNTER, promoted_bytes,                               \
-		     "acached_promoted_bytes_total", "bytes of these")         \
+		     "acached_promoted_bytes_total",                           \
+		     "Bytes promoted to a faster tier, by destination "        \
+		     "tier.")                                                  \
 	METRIC_TIERS(M, COUNTER, demotions, "acached_demotions_total",         \
-		     "files that went down from a tier")                       \
+		     "Files demoted to a slower tier, by source tier.")        \
 	METRIC_TIERS(M, COUNTER, demoted_bytes, "acached_demoted_bytes_total", \
-		     "bytes of these")                                         \
+		     "Bytes demoted to a slower tier, by source tier.")        \
 	M(GAUGE, memory_capacity, "acached_cache_memory_capacity_bytes", "",   \
-	  "memory that cached blocks may take: room in a tmpfs")               \
+	  "Capacity of the cache directories that are in memory (on a "        \
+	  "tmpfs).")                                                           \
 	M(GAUGE, memory_used, "acached_cache_memory_used_bytes", "",           \
-	  "memory that cached blocks take: used in a tmpfs")                   \
+	  "Memory used by the cache directories that are on a tmpfs.")         \
 	M(GAUGE, buffers_limit, "acached_buffer_limit_bytes", "",              \
-	  "this process's part of memory.limit")                               \
+	  "This process's share of memory.limit.")                             \
 	M(GAUGE, buffers_used, "acached_buffer_bytes", "state=\"used\"",       \
-	  "buffers for the bytes of files")                                    \
+	  "Memory in buffers for file data. used: in use; spare: kept in "     \
+	  "the pool for reuse.")                                               \
 	M(GAUGE, buffers_spare, "acached_buffer_bytes", "state=\"spare\"", "") \
 	M(GAUGE, buffers_peak, "acached_buffer_peak_bytes", "",                \
-	  "the most that were used at once")                                   \
+	  "Highest amount of buffer memory that was in use at one time.")      \
 	M(COUNTER, buffers_reused, "acached_buffer_taken_bytes_total",         \
-	  "from=\"pool\"", "buffers of 16 KiB and more by their origin")       \
+	  "from=\"pool\"",                                                     \
+	  "Bytes allocated in buffers of 16 KiB or more. pool: reused; "       \
+	  "system: newly mapped.")                                             \
 	M(COUNTER, buffers_new, "acached_buffer_taken_bytes_total",            \
 	  "from=\"system\"", "")                                               \
 	M(COUNTER, fetch_waits, "acached_buffer_waits_total", "by=\"fetch\"",  \
-	  "times that a buffer had to be waited for")                          \
+	  "Times that a fetch or a read had to wait for buffer memory.")       \
 	M(COUNTER, read_waits, "acached_buffer_waits_total", "by=\"read\"",    \
 	  "")                                                                  \
-	M(COUNTER, rpcs, "acached_rpcs_total", "", "calls served")             \
+	M(COUNTER, rpcs, "acached_rpcs_total", "", "RPC calls served.")        \
 	M(COUNTER, rpc_errors, "acached_rpc_errors_total", "",                 \
-	  "calls answered with an error")                                      \
+	  "RPC calls that returned an error.")                                 \
 	M(COUNTER, rpc_bundles, "acached_rpc_bundles_total", "",               \
-	  "requests that carried several calls")                               \
+	  "RPC requests that carried a batch of several calls.")               \
 	M(COUNTER, rpc_lanes, "acached_rpc_lanes_total", "",                   \
-	  "connections that clients opened beside their first")                \
+	  "Additional parallel connections that clients opened to this "       \
+	  "process.")                                                          \
 	M(GAUGE, senders, "acached_send_loops", "",                            \
-	  "loops that were started to check and send cached bytes")            \
+	  "Event loops (threads) started to verify and send cached data.")     \
 	M(COUNTER, bad_frames, "acached_bad_frames_total", "",                 \
-	  "connections closed for a bad frame")                                \
+	  "Connections closed because of a malformed RPC frame.")              \
 	M(GAUGE, inodes, "acached_inodes", "",                                 \
-	  "files and directories that the master knows")                       \
+	  "Files and directories in the master's namespace.")                  \
 	M(COUNTER, sync_rounds, "acached_sync_rounds_total", "",               \
-	  "rounds in which a mount was compared with its under-storage")       \
+	  "Completed metadata sync rounds. A round compares a mount with "     \
+	  "its storage.")                                                      \
 	M(COUNTER, sync_requests, "acached_sync_requests_total", "",           \
-	  "requests for pages of listings in these rounds")                    \
+	  "Listing pages requested by metadata sync rounds.")                  \
 	M(COUNTER, sync_new, "acached_sync_found_total", "kind=\"new\"",       \
-	  "names that such a round found to be other than known")              \
+	  "Entries that metadata sync found to be new, changed or deleted "    \
+	  "in the storage.")                                                   \
 	M(COUNTER, sync_changed, "acached_sync_found_total",                   \
 	  "kind=\"changed\"", "")                                              \
 	M(COUNTER, sync_gone, "acached_sync_found_total", "kind=\"gone\"", "") \
 	M(COUNTER, events, "acached_events_total", "",                         \
-	  "posts that told of changed objects, and were handed to the leader") \
+	  "Notifications of changed objects that were received over HTTP "     \
+	  "and forwarded to the leader.")                                      \
 	M(HISTOGRAM, turn_us, "acached_master_turn_seconds", "",               \
-	  "turns of the master's loop of half a millisecond and more")         \
+	  "Duration of those iterations of the master's event loop that "      \
+	  "took at least 0.5 ms.")                                             \
 	M(GAUGE, longest_turn_us, "acached_master_longest_turn_microseconds",  \
-	  "clock=\"wall\"", "the longest turn of the master's loop")           \
+	  "clock=\"wall\"",                                                    \
+	  "Longest iteration of the master's event loop, in wall-clock time "  \
+	  "and in CPU time.")                                                  \
 	M(GAUGE, longest_cpu_us, "acached_master_longest_turn_microseconds",   \
 	  "clock=\"cpu\"", "")                                                 \
-	M(GAUGE, workers_live, "acached_workers", "", "workers that are live") \
+	M(GAUGE, workers_live, "acached_workers", "",                          \
+	  "Live workers known to this master.")                                \
 	M(GAUGE, held_files, "acached_held_files", "",                         \
-	  "files of which this master has heard that a worker has them")       \
+	  "Files that workers have reported to this master as cached.")        \
 	M(GAUGE, unpersisted_files, "acached_unpersisted_files", "",           \
-	  "files whose bytes only workers have")                               \
+	  "Files whose data is only on workers and not yet in the storage.")   \
 	M(GAUGE, unpersisted_bytes, "acached_unpersisted_bytes", "",           \
-	  "bytes of these files")                                              \
+	  "Total size of the unpersisted files.")                              \
 	M(GAUGE, unpersisted_age, "acached_unpersisted_age_seconds", "",       \
-	  "age of the oldest of these bytes, must_cache included")             \
+	  "Age of the oldest unpersisted data, including must_cache files.")   \
 	M(GAUGE, stalled_error, "acached_persist_stalled",                     \
 	  "cause=\"storage_error\"",                                           \
-	  "1 while persisting makes no progress for this cause")               \
+	  "1 while persisting makes no progress for this cause, otherwise "    \
+	  "0.")                                                                \
 	M(GAUGE, stalled_silent, "acached_persist_stalled",                    \
 	  "cause=\"no_answer\"", "")                                           \
 	M(GAUGE, stalled_lost, "acached_persist_stalled", "cause=\"lost\"",    \
@@ -225,54 +263,65 @@
 	M(GAUGE, stalled_journal, "acached_persist_stalled",                   \
 	  "cause=\"journal\"", "")                                             \
 	M(GAUGE, persist_steps, "acached_persist_steps", "",                   \
-	  "puts, moves and deletes that are on their way to under-storage")    \
+	  "Pending persist operations: uploads, renames and deletes that "     \
+	  "the storage has not completed yet.")                                \
 	M(GAUGE, persist_failing, "acached_persist_steps_failing", "",         \
-	  "those of them whose last attempt has failed")                       \
+	  "Pending persist operations whose last attempt failed.")             \
 	M(COUNTER, persist_failures, "acached_persist_failures_total", "",     \
-	  "attempts at them that have failed")                                 \
+	  "Failed attempts of persist operations.")                            \
 	M(COUNTER, persist_conflicts, "acached_persist_conflicts_total", "",   \
-	  "files renamed to NAME.conflict-ID because of another writer")       \
+	  "Files renamed to NAME.conflict-ID because another writer changed "  \
+	  "the same path in the storage.")                                     \
 	M(COUNTER, persisted_bytes, "acached_persisted_bytes_total", "",       \
-	  "bytes of files that were put into under-storage")                   \
+	  "Bytes of files persisted to storages.")                             \
 	M(COUNTER, journal_records, "acached_journal_records_total", "",       \
-	  "commands applied to the namespace")                                 \
+	  "Journal records applied to the namespace.")                         \
 	M(COUNTER, journal_entries, "acached_journal_entries_total", "",       \
-	  "entries of the journal that held them")                             \
+	  "Journal entries applied. With group commit, one entry holds "       \
+	  "several records.")                                                  \
 	M(HISTOGRAM, journal_write_us, "acached_journal_write_seconds", "",    \
-	  "from an entry to the time when it is on this master's disk")        \
+	  "Time to write a journal entry to this master's disk.")              \
 	M(GAUGE, journal_index, "acached_journal_index", "",                   \
-	  "the last entry that is applied; masters that lag have less")        \
+	  "Index of the last applied journal entry. A master that lags "       \
+	  "behind has a lower value.")                                         \
 	M(GAUGE, journal_bytes, "acached_journal_bytes", "",                   \
-	  "of the journal since the last checkpoint")                          \
+	  "Size of the journal since the last checkpoint.")                    \
 	M(GAUGE, leads, "acached_master_leads", "",                            \
-	  "1: this master leads; the sum over all is 1 but for moments")       \
+	  "1 if this master is the leader, otherwise 0. The sum over all "     \
+	  "masters is 1, except briefly when the leader changes.")             \
 	M(COUNTER, terms, "acached_master_terms_total", "",                    \
-	  "how often this master began to lead")                               \
+	  "Times that this master became the leader.")                         \
 	M(GAUGE, masters_differ, "acached_masters_differ", "",                 \
-	  "masters whose tree is not that of most, as the leader has found")   \
+	  "Masters whose namespace differs from that of the majority, as "     \
+	  "found by the leader.")                                              \
 	M(COUNTER, checkpoints, "acached_checkpoints_total",                   \
-	  "result=\"done\"", "checkpoints of the namespace")                   \
+	  "result=\"done\"", "Checkpoints of the namespace, by result.")       \
 	M(COUNTER, checkpoints_failed, "acached_checkpoints_total",            \
 	  "result=\"failed\"", "")                                             \
 	M(HISTOGRAM, fill_us, "acached_fill_seconds", "",                      \
-	  "from a miss to its bytes")                                          \
+	  "Time that a worker takes to fetch a range of data after a cache "   \
+	  "miss.")                                                             \
 	METRIC_FACES(M, METRIC_ANSWERS,                                        \
-		     "requests to the faces over HTTP by status; none: the "   \
-		     "client left before the whole answer")                    \
+		     "HTTP requests to the gateways and the web UI, by "       \
+		     "response status. none: the client disconnected "         \
+		     "before the response was complete.")                      \
 	METRIC_FACES(M, METRIC_REFUSALS,                                       \
-		     "those that were refused with 401 or 403")                \
+		     "HTTP requests to the gateways and the web UI that "      \
+		     "were refused with 401 or 403.")                          \
 	METRIC_FACES(M, METRIC_BODIES,                                         \
-		     "bytes of the bodies of requests and of answers")         \
+		     "Bytes in the request bodies (in) and response bodies "   \
+		     "(out) of the gateways and the web UI.")                  \
 	METRIC_FACES(M, METRIC_DURATIONS,                                      \
-		     "from the head of a request to the end of its answer")    \
+		     "Time from receiving the headers of an HTTP request "     \
+		     "to the end of its response.")                            \
 	M(COUNTER, audit_written, "acached_audit_lines_total",                 \
 	  "result=\"written\"",                                                \
-	  "lines for the audit log; lost: its disk was full, broken or too "   \
-	  "slow")                                                              \
+	  "Audit log lines. lost: dropped because the disk was full, "         \
+	  "failing or too slow.")                                              \
 	M(COUNTER, audit_lost, "acached_audit_lines_total", "result=\"lost\"", \
 	  "")                                                                  \
 	M(COUNTER, upcalls_lookup, "acached_fuse_upcalls_total",               \
-	  "kind=\"lookup\"", "requests of the kernel by kind")                 \
+	  "kind=\"lookup\"", "FUSE requests from the kernel, by operation.")   \
 	M(COUNTER, upcalls_getattr, "acached_fuse_upcalls_total",              \
 	  "kind=\"getattr\"", "")                                              \
 	M(COUNTER, upcalls_readlink, "acached_fuse_upcalls_total",             \
@@ -312,13 +361,16 @@
 	M(COUNTER, upcalls_other, "acached_fuse_upcalls_total",                \
 	  "kind=\"other\"", "")                                                \
 	M(COUNTER, upcall_errors, "acached_fuse_errors_total", "",             \
-	  "requests of the kernel answered with an error other than ENOENT "   \
-	  "and ENOSYS")                                                        \
+	  "FUSE requests that failed with an error other than ENOENT or "      \
+	  "ENOSYS.")                                                           \
 	M(COUNTER, upcalls_resent, "acached_fuse_resent_total", "",            \
-	  "requests that a child before this one had left unanswered")         \
+	  "FUSE requests that the kernel resent because the previous fuse "    \
+	  "process died before it replied.")                                   \
 	M(COUNTER, passthrough_used, "acached_fuse_passthrough_total",         \
 	  "outcome=\"used\"",                                                  \
-	  "opens of large files that the kernel reads by itself, or why not")  \
+	  "Opens of files that are large enough for FUSE passthrough. used: "  \
+	  "the kernel reads the cached file directly; other values give the "  \
+	  "reason why it cannot.")                                             \
 	M(COUNTER, passthrough_not_local, "acached_fuse_passthrough_total",    \
 	  "outcome=\"not_local\"", "")                                         \
 	M(COUNTER, passthrough_busy, "acached_fuse_passthrough_total",         \
@@ -330,11 +382,11 @@
 	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
 	  "outcome=\"file_system\"", "")                                       \
 	M(COUNTER, fuse_handed, "acached_fuse_handed_total", "",               \
-	  "reads that the first loop has handed to another")                   \
+	  "FUSE reads that the main event loop passed to another loop.")       \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
-	  "requests of the kernel not answered yet")                           \
+	  "FUSE requests that have not been answered yet.")                    \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \
-	  "from a read's request to its answer")
+	  "Latency of FUSE read requests.")
 
 enum metric {
 #define METRIC_ENUM(kind, field, name, labels, help) METRIC_##field,

@@ -1,3 +1,6 @@
+/* Copies files that can be read only once, such as pipes, into memfds, so that
+ * they can be reopened by path. */
+
 #include "runtime/once.h"
 
 #include <fcntl.h>
@@ -15,16 +18,16 @@
 enum { MAX_FILES = 4 };
 
 static struct once {
-	char *path; /* as it was given */
-	char *text; /* until the first once_path() */
+	char *path; /* as the user gave it */
+	char *text; /* the contents, until once_path() creates the memfd */
 	size_t len;
 	mode_t mode;
-	int fd; /* of the copy; -1: not made yet */
+	int fd; /* the memfd; -1 until it is created */
 	char copy[40];
 } files[MAX_FILES];
 static unsigned n_files;
 
-static bool is_such(const char *path)
+static bool is_read_once(const char *path)
 {
 	struct stat st;
 
@@ -41,12 +44,12 @@ void once_read(const char *path)
 	ssize_t n;
 	int fd;
 
-	if (!path || n_files == MAX_FILES || !is_such(path))
+	if (!path || n_files == MAX_FILES || !is_read_once(path))
 		return;
 	fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO)
 				    : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
-		return; /* whoever opens it next says why */
+		return; /* The next open of this path reports the error. */
 	fstat(fd, &st);
 	*o = (struct once){ .path = mem_str(path),
 			    .mode = st.st_mode & 0777,

@@ -1,16 +1,20 @@
 /*
- * Files that can be read once, by this process alone: <(...) of a shell, a
- * pipe, standard input.  They are read at the start and lie in memory from then
- * on, where children find them too, with the mode that the file had.
+ * Lets a configuration, option or key file be a pipe, standard input or a
+ * shell's process substitution, <(...).
  *
- * For a process of one thread.
+ * Such a file can be read only once, and only by this process.  So it is read
+ * at start-up and kept in memory with its original mode, where child processes
+ * can open it too.
+ *
+ * Not thread-safe.
  */
 #pragma once
 
-/* Reads `path` if it is such a file; "-" is standard input, and NULL none.
- * Before service_inherit() closes it. */
+/* Reads `path` into memory if it is such a file.  "-" means standard input, and
+ * NULL is ignored.  Call it before service_inherit() closes the descriptor. */
 void once_read(const char *path);
 
-/* Where the file can be read, as long as this process lives: `path` itself if
- * it is a file like others.  To be asked again after a fork. */
+/* Returns a path at which the contents can be read while this process lives;
+ * for an ordinary file, `path` itself.  The path contains the process ID, so
+ * call this again after a fork. */
 const char *once_path(const char *path);

@@ -1,3 +1,6 @@
+/* Queries the kernel's page cache with cachestat(2), or with mincore(2) on
+ * older kernels. */
+
 #include "runtime/page_cache.h"
 
 #include <sys/mman.h>
@@ -10,8 +13,8 @@
 #define SYS_cachestat (-1) /* It fails with ENOSYS. */
 #endif
 
-/* 1 or 0; -1: the kernel does not tell. */
-static int ask_cachestat(int fd, uint64_t offset, uint64_t len)
+/* Returns 1 if the range is cached, 0 if not, and -1 if cachestat(2) fails. */
+static int query_cachestat(int fd, uint64_t offset, uint64_t len)
 {
 	const uint64_t page = (uint64_t)getpagesize();
 	const uint64_t range[] = { offset, len };
@@ -26,26 +29,27 @@ static int ask_cachestat(int fd, uint64_t offset, uint64_t len)
 
 bool page_cache_has(int fd, uint64_t offset, uint64_t len)
 {
-	return ask_cachestat(fd, offset, len) == 1;
+	return query_cachestat(fd, offset, len) == 1;
 }
 
-static bool ask_mincore(int fd, uint64_t offset, uint64_t len)
+static bool query_mincore(int fd, uint64_t offset, uint64_t len)
 {
 	const uint64_t page = (uint64_t)getpagesize(), end = offset + len;
-	unsigned char there[4096];
+	unsigned char resident[4096];
 	bool all = true;
 	uint64_t at, n;
 	void *map;
 
 	for (at = offset - offset % page; all && at < end; at += n) {
-		n = end - at < sizeof(there) * page ? end - at
-						    : sizeof(there) * page;
+		n = end - at < sizeof(resident) * page
+			    ? end - at
+			    : sizeof(resident) * page;
 		map = mmap(NULL, n, PROT_READ, MAP_SHARED, fd, (off_t)at);
 		if (map == MAP_FAILED)
 			return false;
-		all = mincore(map, n, there) == 0;
+		all = mincore(map, n, resident) == 0;
 		for (size_t i = 0; all && i * page < n; i++)
-			all = there[i] & 1;
+			all = resident[i] & 1;
 		munmap(map, n);
 	}
 	return all;
@@ -53,7 +57,7 @@ static bool ask_mincore(int fd, uint64_t offset, uint64_t len)
 
 bool page_cache_seems_to_have(int fd, uint64_t offset, uint64_t len)
 {
-	const int has = ask_cachestat(fd, offset, len);
+	const int has = query_cachestat(fd, offset, len);
 
-	return has < 0 ? ask_mincore(fd, offset, len) : has;
+	return has < 0 ? query_mincore(fd, offset, len) : has;
 }

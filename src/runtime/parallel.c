@@ -1,3 +1,6 @@
+/* Runs one function on several short-lived threads and waits for all of them.
+ */
+
 #include "runtime/parallel.h"
 
 #include <pthread.h>
@@ -5,22 +8,22 @@
 
 #include "runtime/lock.h"
 
-#define THREADS_MAX 4 /* more only wait for memory */
+#define THREADS_MAX 4 /* More threads would only wait for memory. */
 
-struct work {
+struct parallel_job {
 	void (*fn)(void *arg);
 	void *arg;
 };
 
 static void *run(void *arg)
 {
-	const struct work *w = arg;
+	const struct parallel_job *w = arg;
 
 	w->fn(w->arg);
 	return NULL;
 }
 
-/* Those that this process may use. */
+/* The number of CPUs in this process's affinity mask. */
 static unsigned processors(void)
 {
 	cpu_set_t set;
@@ -32,7 +35,7 @@ static unsigned processors(void)
 
 void parallel_run(void (*work)(void *arg), void *arg)
 {
-	struct work w = { work, arg };
+	struct parallel_job w = { work, arg };
 	pthread_t threads[THREADS_MAX - 1];
 	unsigned want = processors(), n = 0;
 

@@ -39,15 +39,15 @@ static int parse_key(uint8_t key[SECRET_KEY_LEN], char *text, struct err *err)
 	text = textfile_trim(text);
 	len = strlen(text);
 	if (len != 2 * SECRET_KEY_LEN)
-		return err_set(err, -EINVAL,
-			       "a key is 64 hexadecimal digits, not %zu bytes",
-			       len);
+		return err_set(
+			err, -EINVAL,
+			"expected 64 hexadecimal digits, found %zu bytes", len);
 	for (i = 0; i < SECRET_KEY_LEN; i++) {
 		high = hex_digit(text[2 * i]);
 		low = hex_digit(text[2 * i + 1]);
 		if (high < 0 || low < 0)
 			return err_set(err, -EINVAL,
-				       "a key is 64 hexadecimal digits");
+				       "expected 64 hexadecimal digits");
 		key[i] = (uint8_t)(high << 4 | low);
 	}
 	return 0;
@@ -76,7 +76,8 @@ static int read_key(uint8_t key[SECRET_KEY_LEN], int fd, struct err *err)
 		return err_set(err, -errno, "stat: %m");
 	if (st.st_mode & (S_IRWXO | S_IWGRP))
 		return err_set(err, -EACCES,
-			       "mode %03o lets others at it: chmod 600",
+			       "mode %03o gives other users access; run chmod "
+			       "600 on it",
 			       (unsigned)(st.st_mode & 0777));
 	rv = textfile_read(&f, fd, MAX_KEY_FILE, err);
 	if (!rv)

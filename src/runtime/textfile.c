@@ -1,6 +1,9 @@
 /*
- * When all goes well: the file is read whole, a byte-order mark or the NULs of
- * UTF-16 tell its encoding, and lines are cut out of the text in place.
+ * Reads a text file that a user wrote, in UTF-8 or UTF-16.
+ *
+ * The whole file is read into memory.  UTF-16 is recognized by a byte-order
+ * mark or by its NUL bytes, and converted to UTF-8.  Lines are then split in
+ * place.
  */
 #include "runtime/textfile.h"
 
@@ -38,7 +41,7 @@ static void grow(struct textfile *f)
 	replace_text(f, text, size);
 }
 
-/* All that `fd` has, and a NUL. */
+/* Reads `fd` to its end and appends a NUL. */
 static int read_all(struct textfile *f, int fd, size_t max, struct err *err)
 {
 	ssize_t n;
@@ -51,14 +54,15 @@ static int read_all(struct textfile *f, int fd, size_t max, struct err *err)
 			return err_set(err, -errno, "%m");
 		f->len += n > 0 ? (size_t)n : 0;
 		if (f->len > max)
-			return err_set(err, -EFBIG, "more than %zu KiB",
+			return err_set(err, -EFBIG,
+				       "file is larger than %zu KiB",
 				       max >> 10);
 	} while (n);
 	f->text[f->len] = '\0';
 	return 0;
 }
 
-/* Adds a character in UTF-8. */
+/* Appends the UTF-8 encoding of `c`. */
 static char *put_char(char *to, uint32_t c)
 {
 	if (c < 0x80) {
@@ -80,7 +84,8 @@ static char *put_char(char *to, uint32_t c)
 	return to;
 }
 
-/* From UTF-16.  Half a pair, or half a unit at the end, becomes U+FFFD. */
+/* Converts UTF-16 to UTF-8.  An unpaired surrogate or a trailing odd byte
+ * becomes U+FFFD. */
 static void decode_utf16(struct textfile *f, bool big)
 {
 	const uint8_t *from = (const uint8_t *)f->text;
@@ -112,7 +117,8 @@ static void decode_utf16(struct textfile *f, bool big)
 	replace_text(f, text, size);
 }
 
-/* A text begins with a character below U+0100, whose other half is 0. */
+/* Without a byte-order mark, assumes that the first character is below U+0100,
+ * so that one of its two bytes is 0 in UTF-16. */
 static void decode(struct textfile *f)
 {
 	const char *t = f->text;
@@ -135,12 +141,11 @@ static int check_text(const struct textfile *f, struct err *err)
 	for (at = f->text; at < nul; at++)
 		line += *at == '\n';
 	return err_set(err, -EINVAL,
-		       "a NUL byte is in line %u, so this is no text file",
-		       line);
+		       "not a text file: line %u contains a NUL byte", line);
 }
 
-/* Old files for the Mac have no other line end. */
-static void mend_line_ends(struct textfile *f)
+/* Converts CR to LF in a file that has no LF, as classic Mac OS wrote them. */
+static void fix_line_ends(struct textfile *f)
 {
 	char *at;
 
@@ -164,7 +169,7 @@ int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
 		textfile_close(f);
 		return rv;
 	}
-	mend_line_ends(f);
+	fix_line_ends(f);
 	if (strncmp(f->text, BOM, strlen(BOM)) == 0) {
 		f->len -= strlen(BOM);
 		memmove(f->text, f->text + strlen(BOM), f->len + 1);
@@ -211,11 +216,11 @@ char *textfile_line(struct textfile *f)
 	return line;
 }
 
-/* Spaces of word processors, and marks that were copied along. */
+/* Invisible characters that are pasted from word processors and web pages. */
 static const char *const wide_blanks[] = { "\xc2\xa0", "\xe3\x80\x80",
 					   "\xe2\x80\x8b", BOM };
 
-/* The length of the blank that `s` begins with; 0: none. */
+/* The length of the whitespace character at the start of `s`, or 0. */
 static size_t blank_at(const char *s)
 {
 	size_t i;

@@ -1,12 +1,12 @@
 /*
- * Text files that people write: the configuration, profiles of Amazon's tools,
- * options, lists, keys.
+ * Reads text files that users write: the configuration, AWS profiles, option
+ * files, lists of paths and keys.
  *
- * They come as editors and Windows save them: with or without a byte-order
- * mark, in UTF-8 or UTF-16, with any kind of line end, also none at the last
- * line.  What is neither is taken byte by byte, for paths need no encoding; a
- * NUL is refused, with its line.  A file is read whole and wiped when it is
- * closed, as it may have secrets.
+ * Accepts whatever editors on Linux and Windows produce: UTF-8 or UTF-16, with
+ * or without a byte-order mark, any line ending, and a last line without one.
+ * Other bytes pass through unchanged, since paths have no encoding.  A NUL is
+ * an error that names its line.  The file is read whole, and the memory is
+ * wiped on close because it may contain secrets.
  */
 #pragma once
 
@@ -15,30 +15,32 @@
 #include "base/err.h"
 
 struct textfile {
-	char *text; /* ends in a NUL; the file's */
+	char *text; /* NUL-terminated; freed by textfile_close() */
 	size_t len;
-	unsigned line; /* the number of the last textfile_line(), from 1 */
+	unsigned line; /* number of the line last returned, starting at 1 */
 
 	/* private */
 	char *next;
 	size_t size;
 };
 
-/* "-" is the standard input.  -EFBIG: more than `max` bytes. */
+/* "-" means standard input.  Returns -EFBIG if the file exceeds `max` bytes. */
 int textfile_open(struct textfile *f, const char *path, size_t max,
 		  struct err *err) MUST_CHECK;
-/* The same of an open file, which errors do not name. */
+/* Like textfile_open(), for an open descriptor.  Errors do not name the file.
+ */
 int textfile_read(struct textfile *f, int fd, size_t max,
 		  struct err *err) MUST_CHECK;
-/* Also of a zeroed one. */
+/* Also accepts a zeroed struct. */
 void textfile_close(struct textfile *f);
 
-/* The next line without its end, which the caller may change; NULL: no more. */
+/* Returns the next line without its line ending, or NULL at the end of the
+ * file. The caller may modify the line. */
 char *textfile_line(struct textfile *f);
 
-/* Cuts blanks off both ends, those of word processors too. */
+/* Trims whitespace from both ends in place, including Unicode spaces. */
 char *textfile_trim(char *s);
-/* The same, and quotes around the whole. */
+/* Like textfile_trim(), and also removes a pair of enclosing quotes. */
 char *textfile_unquote(char *s);
-/* Returns a copy without those blanks, which is the caller's. */
+/* Returns a trimmed copy, which the caller frees. */
 char *textfile_trimmed(const char *s);

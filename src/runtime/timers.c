@@ -1,3 +1,5 @@
+/* A hierarchical timer wheel; timers.h describes its layout. */
+
 #include "runtime/timers.h"
 
 #include <stddef.h>
@@ -35,7 +37,8 @@ void timers_add(struct timers *ts, struct timer *t)
 	list_push_back(&slot->timers, &t->link);
 }
 
-/* The slot whose timers are due first, and its level; NULL: there are none. */
+/* Returns the non-empty slot that is due first and stores its level, or returns
+ * NULL if there are no timers. */
 static struct timer_slot *first_slot(struct timers *ts, unsigned *level)
 {
 	struct timer_slot *slot;
@@ -59,7 +62,7 @@ uint64_t timers_next_ms(struct timers *ts)
 	return slot ? slot->soonest_ms : UINT64_MAX;
 }
 
-/* When time gets to a slot: its digit, and zeros below. */
+/* The start of the slot's time range: its digit, with all lower digits zero. */
 static uint64_t slot_begins_ms(const struct timer_slot *slot, unsigned level)
 {
 	const unsigned shift = level * TIMER_DIGIT_BITS;

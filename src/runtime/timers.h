@@ -1,14 +1,16 @@
 /*
- * The timers of a loop: starting and stopping one costs the same however many
- * there are.
+ * The timers of an event loop, kept in a hierarchical timer wheel.  Starting
+ * and stopping a timer take constant time.
  *
- * A wheel of eleven levels with 64 slots each: a timer waits at the level of
- * the highest of its time's digits, of six bits, that differs from now, and
- * goes down when that digit is reached.  So what waits at one level is always
- * due before what waits above, and timers of one moment stay in the order in
- * which they were started.
+ * A time in milliseconds is read as 11 digits of 6 bits, and the wheel has one
+ * level of 64 slots per digit.  A timer is stored at the level of the highest
+ * digit in which its deadline differs from the current time.  It moves to a
+ * lower level when the clock reaches that digit.  So timers at a lower level
+ * are always due earlier, and timers with the same deadline fire in the order
+ * in which they were started.
  *
- * For runtime/loop.h and the simulated clock; everybody else uses loop_timer_*.
+ * Only runtime/loop.h and the simulated clock use this directly.  Other code
+ * uses loop_timer_*().
  */
 
 #pragma once
@@ -21,7 +23,7 @@
 #define TIMER_SLOTS      (1 << TIMER_DIGIT_BITS)
 #define TIMER_LEVELS     11
 
-/* Embed it in what the time is for. */
+/* Embed this in the object that the timer belongs to. */
 struct timer {
 	struct list link;
 	uint64_t at_ms;
@@ -30,25 +32,25 @@ struct timer {
 
 struct timer_slot {
 	struct list timers;
-	/* None here is due before; of what was stopped meanwhile, too. */
+	/* Lower bound of the deadlines here; not updated when a timer stops. */
 	uint64_t soonest_ms;
 };
 
 struct timers {
 	uint64_t now_ms;
-	uint64_t used[TIMER_LEVELS]; /* a bit a slot that may hold timers */
+	uint64_t used[TIMER_LEVELS]; /* bitmap of slots that may hold timers */
 	struct timer_slot slots[TIMER_LEVELS][TIMER_SLOTS];
 };
 
 void timers_init(struct timers *ts);
 
-/* Due at t->at_ms, or at once if that is over. */
+/* Schedules `t` for t->at_ms, or for now if that time has passed. */
 void timers_add(struct timers *ts, struct timer *t);
 
-/* No timer is due before; exact unless one was stopped.  UINT64_MAX: there are
- * none. */
+/* A lower bound of the next deadline, which is exact unless a timer was
+ * stopped. UINT64_MAX if there are no timers. */
 uint64_t timers_next_ms(struct timers *ts);
 
-/* It is `now_ms`, which never goes back: what is due moves to `due`, in order.
- */
+/* Advances the clock to `now_ms`, which must not decrease, and moves the
+ * expired timers to `due` in the order of their deadlines. */
 void timers_take_due(struct timers *ts, uint64_t now_ms, struct list *due);

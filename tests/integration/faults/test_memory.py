@@ -136,4 +136,4 @@ def test_too_small_a_limit_is_refused_with_one_message(cluster):
                     "--set", "memory.limit=63M", check=False)
     print(p.stderr)
     assert p.returncode == 2
-    assert re.fullmatch(r".*memory\.limit.*too little.*64M.*\n", p.stderr)
+    assert re.fullmatch(r".*memory\.limit.*too small.*64M.*\n", p.stderr)

@@ -116,7 +116,7 @@ def test_a_failed_restore_changes_nothing(clusters, cluster, saved, workdir):
     new.key = None  # No key is generated; it could not be the right one.
     p = new.run("--role=master", "--state", new.state, "--restore", saved,
                 check=False)
-    assert p.returncode == 1 and "there is no cluster key" in p.stderr
+    assert p.returncode == 1 and "cluster.key does not exist" in p.stderr
 
     cluster.stop()
     before = refuse(cluster, saved, "a master already")

@@ -1,3 +1,6 @@
+/* Tests CRC64NVME against known values and a bitwise reference implementation.
+ */
+
 #include "lib/test.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* The rate limiter and the backoff helper. */
+/* Tests the rate limiter and the exponential backoff helper. */
 
 #include "lib/test.h"
 

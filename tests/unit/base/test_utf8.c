@@ -1,3 +1,5 @@
+/* Tests UTF-8 validation, and the escaping of names for terminals and JSON. */
+
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -38,7 +40,7 @@ static void characters_have_their_length(void **state ATTR_UNUSED)
 	assert_int_equal(utf8_length("", 0), 0);
 }
 
-static void what_people_write_stays(void **state ATTR_UNUSED)
+static void printable_names_are_unchanged(void **state ATTR_UNUSED)
 {
 	static const char *const names[] = {
 		"",
@@ -57,7 +59,7 @@ static void what_people_write_stays(void **state ATTR_UNUSED)
 	}
 }
 
-static void nothing_reaches_a_terminal_but_text(void **state ATTR_UNUSED)
+static void control_characters_are_escaped(void **state ATTR_UNUSED)
 {
 	for_people("a\nb\033[31m\x7f", "a\\012b\\033[31m\\177");
 	for_people("a\302\23331m", "a\\302\\23331m");
@@ -76,11 +78,12 @@ static void different_names_are_different_in_json(void **state ATTR_UNUSED)
 		 "b",
 		 "a\ufffdfeb");
 	for_json("\xe2\x82", "\ufffde2\ufffd82");
-	/* As the first would be. */
+	/* This input equals the first case's output, so it must be escaped. */
 	for_json("a\ufffdffb", "a\ufffdef\ufffdbf\ufffdbdffb");
 	for_json("a\ufffdFF", "a\ufffdFF");
 }
 
-TEST_MAIN(TEST(characters_have_their_length), TEST(what_people_write_stays),
-	  TEST(nothing_reaches_a_terminal_but_text),
+TEST_MAIN(TEST(characters_have_their_length),
+	  TEST(printable_names_are_unchanged),
+	  TEST(control_characters_are_escaped),
 	  TEST(different_names_are_different_in_json))

@@ -1,3 +1,5 @@
+/* A minimal blocking HTTP client for the server's tests; see raw_client.h. */
+
 #include "raw_client.h"
 
 #include <arpa/inet.h>
@@ -8,31 +10,31 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static char pattern[2 * TALK_PERIOD];
+static char pattern[2 * RAW_PERIOD];
 static uint16_t port;
 
-void talk_begin(const char *address)
+void raw_init(const char *address)
 {
 	unsigned i, x = 1;
 
 	port = (uint16_t)atoi(strrchr(address, ':') + 1);
-	for (i = 0; i < TALK_PERIOD; i++) {
+	for (i = 0; i < RAW_PERIOD; i++) {
 		x = x * 1103515245 + 12345;
-		pattern[i] = pattern[i + TALK_PERIOD] = (char)(x >> 16);
+		pattern[i] = pattern[i + RAW_PERIOD] = (char)(x >> 16);
 	}
 }
 
-const char *talk_byte(uint64_t at)
+const char *raw_pattern(uint64_t at)
 {
-	return pattern + at % TALK_PERIOD;
+	return pattern + at % RAW_PERIOD;
 }
 
-bool talk_is_right(uint64_t at, const char *data, size_t len)
+bool raw_matches_pattern(uint64_t at, const char *data, size_t len)
 {
 	while (len) {
-		size_t n = len < TALK_PERIOD ? len : TALK_PERIOD;
+		size_t n = len < RAW_PERIOD ? len : RAW_PERIOD;
 
-		if (memcmp(data, talk_byte(at), n) != 0)
+		if (memcmp(data, raw_pattern(at), n) != 0)
 			return false;
 		at += n;
 		data += n;
@@ -43,7 +45,7 @@ bool talk_is_right(uint64_t at, const char *data, size_t len)
 
 static int dial(void)
 {
-	const struct timeval patience = { .tv_sec = 60 };
+	const struct timeval timeout = { .tv_sec = 60 };
 	struct sockaddr_in sa = { .sin_family = AF_INET };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
@@ -51,12 +53,12 @@ static int dial(void)
 	sa.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
 	if (fd < 0 || connect(fd, (struct sockaddr *)&sa, sizeof(sa)))
 		abort();
-	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
-	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
+	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
 	return fd;
 }
 
-void talk_say(FILE *c, const char *data, size_t len)
+void raw_send(FILE *c, const char *data, size_t len)
 {
 	ssize_t n;
 
@@ -66,22 +68,22 @@ void talk_say(FILE *c, const char *data, size_t len)
 	}
 }
 
-void talk_say_text(FILE *c, const char *text)
+void raw_send_text(FILE *c, const char *text)
 {
-	talk_say(c, text, strlen(text));
+	raw_send(c, text, strlen(text));
 }
 
-FILE *talk_ask(const char *request)
+FILE *raw_request(const char *request)
 {
 	FILE *c = fdopen(dial(), "r+e");
 
 	if (!c)
 		abort();
-	talk_say_text(c, request);
+	raw_send_text(c, request);
 	return c;
 }
 
-bool talk_hear_some(FILE *c, struct talk_reply *r, uint64_t from, uint64_t len)
+bool raw_read_body(FILE *c, struct raw_reply *r, uint64_t from, uint64_t len)
 {
 	char buf[32 << 10];
 
@@ -92,7 +94,8 @@ bool talk_hear_some(FILE *c, struct talk_reply *r, uint64_t from, uint64_t len)
 		if (!r->len)
 			memcpy(r->start, buf,
 			       n < sizeof(r->start) ? n : sizeof(r->start) - 1);
-		r->right = r->right && talk_is_right(from + r->len, buf, n);
+		r->right =
+			r->right && raw_matches_pattern(from + r->len, buf, n);
 		r->len += n;
 		len -= n;
 		if (n < want)
@@ -101,9 +104,9 @@ bool talk_hear_some(FILE *c, struct talk_reply *r, uint64_t from, uint64_t len)
 	return true;
 }
 
-struct talk_reply talk_hear(FILE *c, uint64_t from, bool has_body)
+struct raw_reply raw_read_reply(FILE *c, uint64_t from, bool has_body)
 {
-	struct talk_reply r = { .right = true };
+	struct raw_reply r = { .right = true };
 	uint64_t len = UINT64_MAX;
 	bool chunked = false;
 	char line[256];
@@ -121,14 +124,14 @@ struct talk_reply talk_hear(FILE *c, uint64_t from, bool has_body)
 	if (!has_body || r.status == 204)
 		return r;
 	if (!chunked) {
-		r.whole = talk_hear_some(c, &r, from, len);
+		r.whole = raw_read_body(c, &r, from, len);
 		if (len == UINT64_MAX)
 			r.whole = !ferror(c);
 		return r;
 	}
 	while (fgets(line, sizeof(line), c)) {
 		len = strtoull(line, NULL, 16);
-		if (!talk_hear_some(c, &r, from, len) ||
+		if (!raw_read_body(c, &r, from, len) ||
 		    !fgets(line, sizeof(line), c))
 			break;
 		if (!len) {
@@ -139,10 +142,10 @@ struct talk_reply talk_hear(FILE *c, uint64_t from, bool has_body)
 	return r;
 }
 
-struct talk_reply talk_get(const char *request, uint64_t from)
+struct raw_reply raw_get(const char *request, uint64_t from)
 {
-	FILE *c = talk_ask(request);
-	struct talk_reply r = talk_hear(c, from, true);
+	FILE *c = raw_request(request);
+	struct raw_reply r = raw_read_reply(c, from, true);
 
 	fclose(c);
 	return r;

@@ -1,8 +1,8 @@
 /*
- * The client's side of a conversation in HTTP, by hand, for tests of the
- * server: on a thread of its own, and with calls that block.
+ * A minimal HTTP client for testing the server.  It sends raw request text and
+ * blocks, so tests run it on a separate thread.
  *
- * Every byte of a body says where it belongs: see talk_byte().
+ * All bodies follow one pseudo-random pattern, so a misplaced byte is detected.
  */
 #pragma once
 
@@ -11,34 +11,34 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define TALK_PERIOD 65521 /* of the bytes; a prime: no buffer fits it */
+#define RAW_PERIOD 65521 /* pattern length; prime, to match no buffer size */
 
-struct talk_reply {
+struct raw_reply {
 	int status;
 	char head[1024];
-	bool whole; /* the body ended as it should */
-	bool right; /* its bytes, as far as they came */
+	bool whole; /* The body ended properly. */
+	bool right; /* All bytes received match the pattern. */
 	uint64_t len;
 	char start[64]; /* of the body */
 };
 
-/* Before all others: where the server listens, as http_address() has it. */
-void talk_begin(const char *address);
+/* Call this first, with the server's http_address(). */
+void raw_init(const char *address);
 
-/* The byte at `at` of every body, with TALK_PERIOD - 1 that follow it. */
-const char *talk_byte(uint64_t at);
+/* The pattern at offset `at`; RAW_PERIOD bytes can be read from there. */
+const char *raw_pattern(uint64_t at);
 
-/* Whether bytes of a body are those that belong at `at`. */
-bool talk_is_right(uint64_t at, const char *data, size_t len);
+/* Whether `data` matches the pattern at offset `at`. */
+bool raw_matches_pattern(uint64_t at, const char *data, size_t len);
 
-/* A connection on which `request` was sent. */
-FILE *talk_ask(const char *request);
-/* What cannot be sent is missed in the answer. */
-void talk_say(FILE *c, const char *data, size_t len);
-void talk_say_text(FILE *c, const char *text);
-/* An answer, whose body begins with the byte at `from`. */
-struct talk_reply talk_hear(FILE *c, uint64_t from, bool has_body);
-/* Up to `len` bytes of a body; whether all of them came. */
-bool talk_hear_some(FILE *c, struct talk_reply *r, uint64_t from, uint64_t len);
-/* A request, and its whole answer. */
-struct talk_reply talk_get(const char *request, uint64_t from);
+/* Opens a connection and sends `request` on it. */
+FILE *raw_request(const char *request);
+/* Send errors are ignored; they show up as a wrong or missing response. */
+void raw_send(FILE *c, const char *data, size_t len);
+void raw_send_text(FILE *c, const char *text);
+/* Reads a response whose body should match the pattern from offset `from`. */
+struct raw_reply raw_read_reply(FILE *c, uint64_t from, bool has_body);
+/* Reads `len` bytes of a body.  Returns false if it ends early. */
+bool raw_read_body(FILE *c, struct raw_reply *r, uint64_t from, uint64_t len);
+/* Sends a request on a new connection and reads the whole response. */
+struct raw_reply raw_get(const char *request, uint64_t from);

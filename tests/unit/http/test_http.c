@@ -30,7 +30,7 @@ static struct fixture {
 	bool closed;
 
 	struct http_exchange *later;
-	struct timer timer, patience;
+	struct timer timer, watchdog;
 	bool stop_now;
 	int sick;
 	int served;
@@ -90,7 +90,7 @@ static int setup(void **state ATTR_UNUSED)
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .fd = -1 };
 	list_init(&f.timer.link);
-	list_init(&f.patience.link);
+	list_init(&f.watchdog.link);
 	f.loop = loop_uv_new();
 	return http_start(&f.http, f.loop, "127.0.0.1:0", routes, NULL);
 }
@@ -107,7 +107,7 @@ static void hang_up(void)
 static int teardown(void **state ATTR_UNUSED)
 {
 	hang_up();
-	loop_timer_stop(&f.patience);
+	loop_timer_stop(&f.watchdog);
 	if (f.http)
 		http_stop(f.http);
 	loop_uv_free(f.loop);
@@ -131,7 +131,7 @@ static void on_readable(void *owner ATTR_UNUSED, int fd,
 	}
 }
 
-static void lose_patience(struct timer *t ATTR_UNUSED)
+static void on_watchdog(struct timer *t ATTR_UNUSED)
 {
 	loop_uv_stop(f.loop);
 }
@@ -159,15 +159,15 @@ static void say_bytes(const char *bytes, size_t len)
 }
 
 /* Runs the loop until the answer has `until` in it, or ends. */
-static void hear(const char *until)
+static void read_status(const char *until)
 {
 	f.until = until;
 	f.len = 0;
 	f.closed = false;
 	watch_set(f.watch, WATCH_READ);
-	loop_timer_start(f.loop, &f.patience, 10000, lose_patience);
+	loop_timer_start(f.loop, &f.watchdog, 10000, on_watchdog);
 	loop_uv_run(f.loop);
-	loop_timer_stop(&f.patience);
+	loop_timer_stop(&f.watchdog);
 	f.got[f.len] = '\0';
 }
 
@@ -176,7 +176,7 @@ static void ask(const char *request, const char *until)
 	if (f.fd < 0)
 		dial(http_address(f.http));
 	say_bytes(request, strlen(request));
-	hear(until);
+	read_status(until);
 }
 
 static void starts_with(const char *status)
@@ -248,7 +248,7 @@ static void a_refused_upload_is_answered_after_its_end(void **state ATTR_UNUSED)
 		  "Content-Length: 61440\r\n\r\n",
 		  53);
 	say_bytes(body, sizeof(body));
-	hear("GET and HEAD");
+	read_status("GET and HEAD");
 	starts_with("HTTP/1.1 405 ");
 	assert_non_null(strstr(f.got, "Allow: GET, HEAD\r\n"));
 	assert_int_equal(f.served, 0);
@@ -264,7 +264,7 @@ static void an_endless_upload_is_cut(void **state ATTR_UNUSED)
 		  "Content-Length: 99999999\r\n\r\n",
 		  56);
 	say_bytes(body, sizeof(body));
-	hear("nothing of the kind");
+	read_status("nothing of the kind");
 	assert_true(f.closed);
 	assert_int_equal(f.served, 0);
 }
@@ -309,7 +309,7 @@ static void what_is_malformed_is_refused(void **state ATTR_UNUSED)
 	for (i = 0; i < ARRAY_SIZE(bad); i++) {
 		dial(http_address(f.http));
 		say_bytes(bad[i].request, bad[i].len);
-		hear("nothing of the kind");
+		read_status("nothing of the kind");
 		assert_true(f.closed);
 		if (f.len)
 			assert_memory_equal(f.got + 9, bad[i].status, 3);
@@ -352,19 +352,19 @@ static int dial_only(void)
 
 static void who_says_nothing_keeps_nobody_out(void **state ATTR_UNUSED)
 {
-	int silent[300];
+	int idle_new[300];
 	unsigned i;
 
-	for (i = 0; i < ARRAY_SIZE(silent); i++) {
-		silent[i] = dial_only();
+	for (i = 0; i < ARRAY_SIZE(idle_new); i++) {
+		idle_new[i] = dial_only();
 		if (i % 50 == 49) { /* a monitor looks now and then */
 			ask("GET /now HTTP/1.1\r\nHost: x\r\n\r\n", "now");
 			starts_with("HTTP/1.1 200 ");
 			hang_up();
 		}
 	}
-	for (i = 0; i < ARRAY_SIZE(silent); i++)
-		close(silent[i]);
+	for (i = 0; i < ARRAY_SIZE(idle_new); i++)
+		close(idle_new[i]);
 	ask("GET /now HTTP/1.1\r\nHost: x\r\n\r\n", "now");
 	starts_with("HTTP/1.1 200 ");
 }

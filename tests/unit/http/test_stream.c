@@ -1,7 +1,7 @@
 /*
- * Bodies piece by piece, over real sockets: a thread is the client, and the
- * main thread runs the server's loop.  Every byte of a body says where it
- * belongs, and is compared.
+ * Tests streamed request and response bodies of the HTTP server over real
+ * sockets. One thread is the client, and the main thread runs the server's
+ * loop.  Every byte of a body is compared with a known pattern.
  */
 #include "lib/test.h"
 
@@ -25,18 +25,18 @@ enum {
 	MEMORY = 24 << 20,
 };
 
-/* An exchange of the handler of /data/ that is not over yet. */
+/* The state of one unfinished request to /data/. */
 struct transfer {
 	struct http_exchange *ex;
 	struct timer timer;
 	uint64_t at, end, fail_at;
-	bool later; /* answers `fill` and `take` after a while, now and then */
-	bool never; /* answers neither before it is over */
+	bool later; /* Sometimes complete `fill` and `take` after a delay. */
+	bool never; /* Complete neither until the exchange has ended. */
 	bool filling;
 	char *room;
 	size_t len;
 	unsigned turns;
-	bool right; /* the upload, so far */
+	bool right; /* The upload has matched the pattern so far. */
 };
 
 static struct fixture {
@@ -47,11 +47,11 @@ static struct fixture {
 	void (*client)(void);
 	struct task client_done;
 	bool client_runs;
-	struct timer patience, stop;
+	struct timer watchdog, stop;
 	int stop_at; /* exchanges that are live */
 
 	int live, over, complete;
-	uint64_t filled, filled_first; /* bytes; when the first was over */
+	uint64_t filled, filled_first; /* bytes: now, and at the first end */
 	long resident, peak;           /* bytes of the process */
 	char seen[512];                /* what a handler saw of a request */
 } f;
@@ -88,9 +88,9 @@ static void give(struct transfer *t)
 		http_give(t->ex, -EIO);
 		return;
 	}
-	for (done = 0; done < n; done += TALK_PERIOD)
-		memcpy(t->room + done, talk_byte(t->at + done),
-		       n - done < TALK_PERIOD ? n - done : TALK_PERIOD);
+	for (done = 0; done < n; done += RAW_PERIOD)
+		memcpy(t->room + done, raw_pattern(t->at + done),
+		       n - done < RAW_PERIOD ? n - done : RAW_PERIOD);
 	t->at += n;
 	f.filled += n;
 	http_give(t->ex, (ssize_t)n);
@@ -149,12 +149,12 @@ static size_t take(void *owner, struct http_exchange *ex, const char *data,
 		n = len / 3;
 		http_more(ex);
 	}
-	t->right = t->right && talk_is_right(t->at, data, n);
+	t->right = t->right && raw_matches_pattern(t->at, data, n);
 	t->at += n;
 	return n;
 }
 
-/* What is read into `room` may be so even after the exchange. */
+/* A handler may still write to its buffer after the exchange has ended. */
 static void give_too_late(struct timer *timer)
 {
 	struct transfer *t = container_of(timer, struct transfer, timer);
@@ -194,8 +194,8 @@ static uint64_t number(struct http_exchange *ex, const char *name,
 	return text && *text ? strtoull(text, NULL, 10) : none;
 }
 
-/* The object has the length that the query says: ?size=N.  `later`, `never`,
- * `fail=N`, `nolength` and `status=N` say how the handler behaves. */
+/* ?size=N sets the length of the response.  The arguments `later`, `never`,
+ * `fail=N`, `nolength` and `status=N` control the handler's behaviour. */
 static void serve_data(void *owner ATTR_UNUSED, struct http_exchange *ex)
 {
 	struct transfer *t = mem_alloc(sizeof(*t));
@@ -243,14 +243,14 @@ static void serve_file(void *owner ATTR_UNUSED, struct http_exchange *ex)
 
 	assert_non_null(file);
 	for (at = 0; at < 4 * SMALL; at += 4096)
-		assert_int_equal(fwrite(talk_byte(at), 4096, 1, file), 1);
+		assert_int_equal(fwrite(raw_pattern(at), 4096, 1, file), 1);
 	assert_int_equal(fflush(file), 0);
 	http_answer_file(ex, 200, NULL, dup(fileno(file)),
 			 number(ex, "from", 0), number(ex, "size", 0));
 	fclose(file);
 }
 
-static void serve_sight(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_recording(void *owner ATTR_UNUSED, struct http_exchange *ex)
 {
 	const struct http_request *r = http_request(ex);
 	const char *none = http_argument(ex, "none");
@@ -272,7 +272,7 @@ static const struct http_route routes[] = {
 	{ "GET, HEAD, PUT /data/", serve_data, NULL },
 	{ "PUT /refused", serve_refusal, NULL },
 	{ "/file", serve_file, NULL },
-	{ "DELETE, POST /see/", serve_sight, NULL },
+	{ "DELETE, POST /see/", serve_recording, NULL },
 	{ NULL, NULL, NULL },
 };
 
@@ -291,7 +291,7 @@ static void *client_main(void *arg ATTR_UNUSED)
 	return NULL;
 }
 
-static void lose_patience(struct timer *t ATTR_UNUSED)
+static void on_watchdog(struct timer *t ATTR_UNUSED)
 {
 	fail_msg("waited too long");
 }
@@ -308,8 +308,7 @@ static int descriptors(void)
 	return n;
 }
 
-/* Until the client has done, every exchange is over and its connection closed.
- */
+/* Runs until the client has finished and all its connections are closed. */
 static void run(void (*client)(void))
 {
 	const int before = descriptors();
@@ -317,16 +316,16 @@ static void run(void (*client)(void))
 	f.client = client;
 	f.client_runs = true;
 	f.resident = f.peak = resident_bytes();
-	loop_timer_start(f.loop, &f.patience, 120000, lose_patience);
+	loop_timer_start(f.loop, &f.watchdog, 120000, on_watchdog);
 	assert_int_equal(pthread_create(&f.thread, NULL, client_main, NULL), 0);
 	while (f.client_runs)
 		loop_uv_run(f.loop);
 	assert_int_equal(pthread_join(f.thread, NULL), 0);
-	loop_timer_stop(&f.patience);
-	loop_timer_start(f.loop, &f.patience, 10000, lose_patience);
+	loop_timer_stop(&f.watchdog);
+	loop_timer_start(f.loop, &f.watchdog, 10000, on_watchdog);
 	while (f.live || descriptors() > before)
 		loop_uv_run_once(f.loop);
-	loop_timer_stop(&f.patience);
+	loop_timer_stop(&f.watchdog);
 }
 
 static int setup(void **state ATTR_UNUSED)
@@ -335,12 +334,12 @@ static int setup(void **state ATTR_UNUSED)
 
 	signal(SIGPIPE, SIG_IGN);
 	memset(&f, 0, sizeof(f));
-	list_init(&f.patience.link);
+	list_init(&f.watchdog.link);
 	list_init(&f.stop.link);
 	f.loop = loop_uv_new();
 	rv = http_start_for(1000, &f.http, f.loop, "127.0.0.1:0", routes, NULL);
 	if (!rv)
-		talk_begin(http_address(f.http));
+		raw_init(http_address(f.http));
 	return rv;
 }
 
@@ -353,9 +352,9 @@ static int teardown(void **state ATTR_UNUSED)
 	return f.live;
 }
 
-static struct talk_reply reply[4];
+static struct raw_reply reply[4];
 
-static void was_whole(const struct talk_reply *r, int status, uint64_t len)
+static void was_whole(const struct raw_reply *r, int status, uint64_t len)
 {
 	assert_int_equal(r->status, status);
 	assert_true(r->right);
@@ -367,17 +366,16 @@ static void was_whole(const struct talk_reply *r, int status, uint64_t len)
 
 static void get_large(void)
 {
-	reply[0] = talk_get("GET /data/a?size=67108864&later HTTP/1.1\r\n"
-			    "Host: a\r\n\r\n",
-			    0);
+	reply[0] = raw_get("GET /data/a?size=67108864&later HTTP/1.1\r\n"
+			   "Host: a\r\n\r\n",
+			   0);
 	reply[1] =
-		talk_get("GET /data/a?size=67108864&later&nolength HTTP/1.1\r\n"
-			 "Host: a\r\n\r\n",
-			 0);
-	reply[2] = talk_get(
-		"GET /data/a?size=1048576&nolength HTTP/1.0\r\n\r\n", 0);
-	reply[3] =
-		talk_get("GET /data/a?size=0 HTTP/1.1\r\nHost: a\r\n\r\n", 0);
+		raw_get("GET /data/a?size=67108864&later&nolength HTTP/1.1\r\n"
+			"Host: a\r\n\r\n",
+			0);
+	reply[2] = raw_get("GET /data/a?size=1048576&nolength HTTP/1.0\r\n\r\n",
+			   0);
+	reply[3] = raw_get("GET /data/a?size=0 HTTP/1.1\r\nHost: a\r\n\r\n", 0);
 }
 
 static void a_large_answer_needs_little_memory(void **state ATTR_UNUSED)
@@ -395,22 +393,22 @@ static void a_large_answer_needs_little_memory(void **state ATTR_UNUSED)
 
 static void get_ranges(void)
 {
-	FILE *c = talk_ask("GET /data/a HTTP/1.1\r\nHost: a\r\n"
-			   "Range: bytes=1000-1000999\r\n\r\n"
-			   "GET /data/a HTTP/1.1\r\nHost: a\r\n"
-			   "Range: bytes=67108863-67108863\r\n\r\n"
-			   "HEAD /data/a HTTP/1.1\r\nHost: a\r\n\r\n"
-			   "GET /file?from=4096&size=3000000 HTTP/1.1\r\n"
-			   "Host: a\r\n\r\n");
+	FILE *c = raw_request("GET /data/a HTTP/1.1\r\nHost: a\r\n"
+			      "Range: bytes=1000-1000999\r\n\r\n"
+			      "GET /data/a HTTP/1.1\r\nHost: a\r\n"
+			      "Range: bytes=67108863-67108863\r\n\r\n"
+			      "HEAD /data/a HTTP/1.1\r\nHost: a\r\n\r\n"
+			      "GET /file?from=4096&size=3000000 HTTP/1.1\r\n"
+			      "Host: a\r\n\r\n");
 
-	reply[0] = talk_hear(c, 1000, true);
-	reply[1] = talk_hear(c, LARGE - 1, true);
-	reply[2] = talk_hear(c, 0, false);
-	reply[3] = talk_hear(c, 4096, true);
+	reply[0] = raw_read_reply(c, 1000, true);
+	reply[1] = raw_read_reply(c, LARGE - 1, true);
+	reply[2] = raw_read_reply(c, 0, false);
+	reply[3] = raw_read_reply(c, 4096, true);
 	fclose(c);
 }
 
-/* On one connection: what follows a body is in its place. */
+/* Pipelined on one connection, so each body must end at the right byte. */
 static void ranges_and_heads_come_from_a_handler(void **state ATTR_UNUSED)
 {
 	run(get_ranges);
@@ -435,16 +433,16 @@ static void get_heads(void)
 	unsigned i;
 
 	for (i = 0; i < ARRAY_SIZE(requests); i++) {
-		FILE *c = talk_ask(requests[i]);
+		FILE *c = raw_request(requests[i]);
 
-		reply[i] = talk_hear(c, 0, false);
+		reply[i] = raw_read_reply(c, 0, false);
 		reply[i].whole = fgetc(c) == EOF;
 		fclose(c);
 	}
 }
 
-/* Whatever came behind it would be taken for the next answer. */
-static void a_head_without_a_length_is_all(void **state ATTR_UNUSED)
+/* The client would read any further bytes as the next response. */
+static void a_bodiless_response_has_no_final_chunk(void **state ATTR_UNUSED)
 {
 	int i;
 
@@ -460,17 +458,17 @@ static void a_head_without_a_length_is_all(void **state ATTR_UNUSED)
 
 static void get_failing(void)
 {
-	reply[0] = talk_get(
+	reply[0] = raw_get(
 		"GET /data/a?fail=1000000 HTTP/1.1\r\nHost: a\r\n\r\n", 0);
 	reply[1] =
-		talk_get("GET /data/a?fail=1000000&nolength&later HTTP/1.1\r\n"
-			 "Host: a\r\n\r\n",
-			 0);
-	reply[2] = talk_get(
-		"GET /data/a?fail=1000000&nolength HTTP/1.0\r\n\r\n", 0);
+		raw_get("GET /data/a?fail=1000000&nolength&later HTTP/1.1\r\n"
+			"Host: a\r\n\r\n",
+			0);
+	reply[2] = raw_get("GET /data/a?fail=1000000&nolength HTTP/1.0\r\n\r\n",
+			   0);
 }
 
-static void nobody_takes_a_part_for_the_whole(void **state ATTR_UNUSED)
+static void a_failed_stream_never_looks_complete(void **state ATTR_UNUSED)
 {
 	int i;
 
@@ -486,26 +484,26 @@ static void nobody_takes_a_part_for_the_whole(void **state ATTR_UNUSED)
 /* One reads a little and waits until the other has read all. */
 static void get_slowly(void)
 {
-	FILE *slow = talk_ask("GET /data/a HTTP/1.1\r\nHost: a\r\n\r\n");
+	FILE *slow = raw_request("GET /data/a HTTP/1.1\r\nHost: a\r\n\r\n");
 	char line[256];
 
 	if (!fgets(line, sizeof(line), slow))
 		abort();
-	reply[0] = talk_get(
+	reply[0] = raw_get(
 		"GET /data/a?size=1048576 HTTP/1.1\r\nHost: a\r\n\r\n", 0);
 	while (fgets(line, sizeof(line), slow) && strcmp(line, "\r\n") != 0)
 		;
-	reply[1] = (struct talk_reply){ .status = 200, .right = true };
-	reply[1].whole = talk_hear_some(slow, &reply[1], 0, LARGE);
+	reply[1] = (struct raw_reply){ .status = 200, .right = true };
+	reply[1].whole = raw_read_body(slow, &reply[1], 0, LARGE);
 	fclose(slow);
 }
 
-static void a_slow_client_holds_up_nobody(void **state ATTR_UNUSED)
+static void a_slow_client_does_not_block_others(void **state ATTR_UNUSED)
 {
 	run(get_slowly);
 	was_whole(&reply[0], 200, SMALL);
 	was_whole(&reply[1], 200, LARGE);
-	/* What the sockets hold, and no more, was made for the slow one. */
+	/* The slow client got only as much as the sockets can buffer. */
 	assert_true(f.filled_first < LARGE / 2);
 }
 
@@ -514,12 +512,12 @@ static void get_many(void)
 	static FILE *c[400];
 	unsigned i;
 
-	reply[0] = (struct talk_reply){ .right = true };
+	reply[0] = (struct raw_reply){ .right = true };
 	for (i = 0; i < ARRAY_SIZE(c); i++)
-		c[i] = talk_ask("GET /data/a?size=300000&later HTTP/1.1\r\n"
-				"Host: a\r\n\r\n");
+		c[i] = raw_request("GET /data/a?size=300000&later HTTP/1.1\r\n"
+				   "Host: a\r\n\r\n");
 	for (i = 0; i < ARRAY_SIZE(c); i++) {
-		struct talk_reply r = talk_hear(c[i], 0, true);
+		struct raw_reply r = raw_read_reply(c[i], 0, true);
 
 		reply[0].len += r.len;
 		reply[0].right &= r.right && r.whole;
@@ -537,17 +535,17 @@ static void hundreds_are_served_at_once(void **state ATTR_UNUSED)
 
 /* ---- Uploads. ---- */
 
-static void say_body(FILE *c, uint64_t len)
+static void send_body(FILE *c, uint64_t len)
 {
 	uint64_t at, n;
 
 	for (at = 0; at < len; at += n) {
-		n = len - at < TALK_PERIOD ? len - at : TALK_PERIOD;
-		talk_say(c, talk_byte(at), n);
+		n = len - at < RAW_PERIOD ? len - at : RAW_PERIOD;
+		raw_send(c, raw_pattern(at), n);
 	}
 }
 
-static void say_chunks(FILE *c, uint64_t len)
+static void send_chunks(FILE *c, uint64_t len)
 {
 	char line[32];
 	uint64_t at, n;
@@ -556,28 +554,28 @@ static void say_chunks(FILE *c, uint64_t len)
 		n = at % 7 ? 50021 : 13;
 		n = len - at < n ? len - at : n;
 		snprintf(line, sizeof(line), "%llx\r\n", (unsigned long long)n);
-		talk_say_text(c, line);
-		talk_say(c, talk_byte(at), n);
-		talk_say_text(c, "\r\n");
+		raw_send_text(c, line);
+		raw_send(c, raw_pattern(at), n);
+		raw_send_text(c, "\r\n");
 	}
-	talk_say_text(c, "0\r\n\r\n");
+	raw_send_text(c, "0\r\n\r\n");
 }
 
 /* All on one connection. */
 static void put_large(void)
 {
-	FILE *c = talk_ask("PUT /data/a?later HTTP/1.1\r\nHost: a\r\n"
-			   "Content-Length: 67108864\r\n\r\n");
+	FILE *c = raw_request("PUT /data/a?later HTTP/1.1\r\nHost: a\r\n"
+			      "Content-Length: 67108864\r\n\r\n");
 
-	say_body(c, LARGE);
-	reply[0] = talk_hear(c, 0, true);
-	talk_say_text(c, "PUT /data/a?later HTTP/1.1\r\nHost: a\r\n"
+	send_body(c, LARGE);
+	reply[0] = raw_read_reply(c, 0, true);
+	raw_send_text(c, "PUT /data/a?later HTTP/1.1\r\nHost: a\r\n"
 			 "Transfer-Encoding: chunked\r\n\r\n");
-	say_chunks(c, LARGE);
-	reply[1] = talk_hear(c, 0, true);
-	talk_say_text(c, "PUT /data/a HTTP/1.1\r\nHost: a\r\n"
+	send_chunks(c, LARGE);
+	reply[1] = raw_read_reply(c, 0, true);
+	raw_send_text(c, "PUT /data/a HTTP/1.1\r\nHost: a\r\n"
 			 "Content-Length: 0\r\n\r\n");
-	reply[2] = talk_hear(c, 0, true);
+	reply[2] = raw_read_reply(c, 0, true);
 	fclose(c);
 }
 
@@ -591,32 +589,33 @@ static void a_large_upload_needs_little_memory(void **state ATTR_UNUSED)
 	assert_true(f.peak - f.resident < MEMORY);
 }
 
-static void put_with_questions(void)
+static void put_with_expect(void)
 {
-	FILE *c = talk_ask("PUT /refused HTTP/1.1\r\nHost: a\r\n"
-			   "Expect: 100-continue\r\n"
-			   "Content-Length: 67108864\r\n\r\n");
+	FILE *c = raw_request("PUT /refused HTTP/1.1\r\nHost: a\r\n"
+			      "Expect: 100-continue\r\n"
+			      "Content-Length: 67108864\r\n\r\n");
 
-	reply[0] = talk_hear(c, 0, true);
+	reply[0] = raw_read_reply(c, 0, true);
 	fclose(c);
-	c = talk_ask(
+	c = raw_request(
 		"PUT /data/a HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\n"
 		"Content-Length: 1048576\r\n\r\n");
-	reply[1] = talk_hear(c, 0, false);
-	say_body(c, SMALL);
-	reply[2] = talk_hear(c, 0, true);
+	reply[1] = raw_read_reply(c, 0, false);
+	send_body(c, SMALL);
+	reply[2] = raw_read_reply(c, 0, true);
 	fclose(c);
-	/* One that does not ask sees the answer after its body. */
-	c = talk_ask("PUT /refused HTTP/1.1\r\nHost: a\r\n"
-		     "Content-Length: 1048576\r\n\r\n");
-	say_body(c, SMALL);
-	reply[3] = talk_hear(c, 0, true);
+	/* Without Expect, the client gets the response after its body. */
+	c = raw_request("PUT /refused HTTP/1.1\r\nHost: a\r\n"
+			"Content-Length: 1048576\r\n\r\n");
+	send_body(c, SMALL);
+	reply[3] = raw_read_reply(c, 0, true);
 	fclose(c);
 }
 
-static void who_asks_is_answered_before_the_body(void **state ATTR_UNUSED)
+static void expect_continue_is_answered_before_the_body(
+	void **state ATTR_UNUSED)
 {
-	run(put_with_questions);
+	run(put_with_expect);
 	assert_int_equal(reply[0].status, 403);
 	assert_string_equal(reply[0].start, "not you");
 	assert_int_equal(reply[1].status, 100);
@@ -625,11 +624,11 @@ static void who_asks_is_answered_before_the_body(void **state ATTR_UNUSED)
 	assert_string_equal(reply[3].start, "not you");
 }
 
-/* ---- Ends. ---- */
+/* ---- Disconnects and shutdown. ---- */
 
-/* In turn: while it gets, while the handler has nothing for it, while it puts,
- * and while the handler takes nothing. */
-static void go_away(void)
+/* Disconnects during a download, a stalled download, an upload and a stalled
+ * upload. */
+static void disconnect_early(void)
 {
 	static const char *const requests[] = {
 		"GET /data/a HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -643,7 +642,7 @@ static void go_away(void)
 	unsigned i;
 
 	for (i = 0; i < ARRAY_SIZE(requests); i++) {
-		FILE *c = talk_ask(requests[i]);
+		FILE *c = raw_request(requests[i]);
 
 		if (i < 2 && !fgets(line, sizeof(line), c))
 			abort();
@@ -651,9 +650,9 @@ static void go_away(void)
 	}
 }
 
-static void who_goes_away_is_told_once(void **state ATTR_UNUSED)
+static void a_disconnect_is_reported_once(void **state ATTR_UNUSED)
 {
-	run(go_away);
+	run(disconnect_early);
 	assert_int_equal(f.over, 4);
 	assert_int_equal(f.complete, 0);
 }
@@ -683,11 +682,11 @@ static void be_stopped(void)
 	FILE *c[ARRAY_SIZE(requests)];
 	unsigned i;
 
-	reply[0] = (struct talk_reply){ .right = true };
+	reply[0] = (struct raw_reply){ .right = true };
 	for (i = 0; i < ARRAY_SIZE(c); i++)
-		c[i] = talk_ask(requests[i]);
+		c[i] = raw_request(requests[i]);
 	for (i = 0; i < ARRAY_SIZE(c); i++) {
-		struct talk_reply r = talk_hear(c[i], 0, true);
+		struct raw_reply r = raw_read_reply(c[i], 0, true);
 
 		reply[0].right &= r.right;
 		reply[0].whole |= r.whole;
@@ -707,20 +706,20 @@ static void a_stop_ends_all_streams(void **state ATTR_UNUSED)
 
 /* ---- Requests. ---- */
 
-static void ask_oddly(void)
+static void send_unusual_requests(void)
 {
-	reply[0] = talk_get(
-		"DELETE /see/a%20b%2Fc+d?prefix=x%26+y&uploads HTTP/1.1"
-		"\r\nHost: a\r\nX-Amz-Date: now\r\n\r\n",
-		0);
-	reply[1] = talk_get("PUT /see/a HTTP/1.1\r\nHost: a\r\n\r\n", 0);
-	reply[2] = talk_get("DELETE /see HTTP/1.1\r\nHost: a\r\n\r\n", 0);
-	reply[3] = talk_get("PUT /data/a%00b HTTP/1.1\r\nHost: a\r\n\r\n", 0);
+	reply[0] =
+		raw_get("DELETE /see/a%20b%2Fc+d?prefix=x%26+y&uploads HTTP/1.1"
+			"\r\nHost: a\r\nX-Amz-Date: now\r\n\r\n",
+			0);
+	reply[1] = raw_get("PUT /see/a HTTP/1.1\r\nHost: a\r\n\r\n", 0);
+	reply[2] = raw_get("DELETE /see HTTP/1.1\r\nHost: a\r\n\r\n", 0);
+	reply[3] = raw_get("PUT /data/a%00b HTTP/1.1\r\nHost: a\r\n\r\n", 0);
 }
 
 static void a_handler_sees_the_request(void **state ATTR_UNUSED)
 {
-	run(ask_oddly);
+	run(send_unusual_requests);
 	assert_string_equal(f.seen, "DELETE|/see/a b/c+d|/see/a%20b%2Fc+d|"
 				    "prefix=x%26+y&uploads|x& y||NULL|now");
 	assert_int_equal(reply[0].status, 204);
@@ -739,16 +738,16 @@ static void a_handler_sees_the_request(void **state ATTR_UNUSED)
 
 static void smuggle(void)
 {
-	reply[0] = talk_get(
+	reply[0] = raw_get(
 		"PUT /data/a HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n"
 		"Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
 		0);
-	reply[1] = talk_get("PUT /data/a HTTP/1.1\r\nHost: a\r\n"
-			    "Transfer-Encoding: chunked\r\n\r\n3\r\nabcd\r\n",
-			    0);
+	reply[1] = raw_get("PUT /data/a HTTP/1.1\r\nHost: a\r\n"
+			   "Transfer-Encoding: chunked\r\n\r\n3\r\nabcd\r\n",
+			   0);
 }
 
-/* The second is seen only when its body has begun. */
+/* The second request turns out to be malformed only within its body. */
 static void a_malformed_upload_is_refused(void **state ATTR_UNUSED)
 {
 	run(smuggle);
@@ -760,13 +759,13 @@ static void a_malformed_upload_is_refused(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_large_answer_needs_little_memory),
 	  TEST_WITH(ranges_and_heads_come_from_a_handler),
-	  TEST_WITH(a_head_without_a_length_is_all),
-	  TEST_WITH(nobody_takes_a_part_for_the_whole),
-	  TEST_WITH(a_slow_client_holds_up_nobody),
+	  TEST_WITH(a_bodiless_response_has_no_final_chunk),
+	  TEST_WITH(a_failed_stream_never_looks_complete),
+	  TEST_WITH(a_slow_client_does_not_block_others),
 	  TEST_WITH(hundreds_are_served_at_once),
 	  TEST_WITH(a_large_upload_needs_little_memory),
-	  TEST_WITH(who_asks_is_answered_before_the_body),
-	  TEST_WITH(who_goes_away_is_told_once),
+	  TEST_WITH(expect_continue_is_answered_before_the_body),
+	  TEST_WITH(a_disconnect_is_reported_once),
 	  TEST_WITH(a_stop_ends_all_streams),
 	  TEST_WITH(a_handler_sees_the_request),
 	  TEST_WITH(a_malformed_upload_is_refused))

@@ -1,6 +1,6 @@
 /*
- * How long clients are waited for, and how much they may send: real sockets in
- * one thread, and a clock that moves only when the test says so.
+ * Tests the HTTP server's timeouts and request size limits.  Uses real sockets
+ * in one thread, and a fake clock that the test advances.
  */
 #include "lib/test.h"
 
@@ -87,13 +87,13 @@ static void serve(void *owner ATTR_UNUSED, struct http_exchange *ex)
 
 /* ---- Its clients. ---- */
 
-/* It may fire before the loop waits, which then needs another. */
+/* The timer may fire before the loop blocks, so it must be restarted. */
 static void on_tick(struct timer *t)
 {
 	loop_timer_start(f.loop, t, 1, on_tick);
 }
 
-static void turn(void)
+static void run_loop_once(void)
 {
 	assert_true(time(NULL) < f.began + WAIT_S);
 	loop_timer_start(f.loop, &f.tick, 1, on_tick);
@@ -103,20 +103,20 @@ static void turn(void)
 
 #define UNTIL(condition)     \
 	while (!(condition)) \
-	turn()
+	run_loop_once()
 
-/* The server looks at its connections, so much later. */
+/* Advances the clock and makes the server check its connections. */
 static void pass(uint64_t ms)
 {
 	f.now_ms += ms;
-	if (f.http->looking) {
-		loop_timer_stop(&f.http->look);
-		f.http->look.fire(&f.http->look);
+	if (f.http->check_scheduled) {
+		loop_timer_stop(&f.http->check_timer);
+		f.http->check_timer.fire(&f.http->check_timer);
 	}
-	turn();
+	run_loop_once();
 }
 
-static void say(int fd, const char *text)
+static void send_text(int fd, const char *text)
 {
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
 }
@@ -130,7 +130,7 @@ static int dial(const char *text)
 		htons((uint16_t)atoi(strrchr(http_address(f.http), ':') + 1));
 	sa.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
 	assert_int_equal(connect(fd, (struct sockaddr *)&sa, sizeof(sa)), 0);
-	say(fd, text);
+	send_text(fd, text);
 	assert_true(f.n_fds < ARRAY_SIZE(f.fds));
 	return f.fds[f.n_fds++] = fd;
 }
@@ -147,8 +147,8 @@ static bool is_cut(int fd)
 	return has(fd, POLLRDHUP);
 }
 
-/* The status of an answer without a body. */
-static int hear(int fd)
+/* Reads a response that has no body, and returns its status. */
+static int read_status(int fd)
 {
 	char got[1024] = "";
 
@@ -178,16 +178,16 @@ static int teardown(void **state ATTR_UNUSED)
 	return f.served - f.over;
 }
 
-static void who_says_nothing_is_ended(void **state ATTR_UNUSED)
+static void idle_connections_time_out(void **state ATTR_UNUSED)
 {
-	const int silent = dial(""), kept = dial(GET("/"));
+	const int idle_new = dial(""), idle_keep_alive = dial(GET("/"));
 
-	assert_int_equal(hear(kept), 200);
-	UNTIL(f.http->silent.n == 1 && f.http->kept.n == 1);
+	assert_int_equal(read_status(idle_keep_alive), 200);
+	UNTIL(f.http->idle_new.n == 1 && f.http->idle_keep_alive.n == 1);
 	pass(HTTP_HEAD_MS);
-	assert_false(is_cut(silent) || is_cut(kept));
+	assert_false(is_cut(idle_new) || is_cut(idle_keep_alive));
 	pass(1);
-	UNTIL(is_cut(silent) && is_cut(kept));
+	UNTIL(is_cut(idle_new) && is_cut(idle_keep_alive));
 }
 
 static void a_head_that_trickles_is_ended(void **state ATTR_UNUSED)
@@ -196,7 +196,7 @@ static void a_head_that_trickles_is_ended(void **state ATTR_UNUSED)
 
 	UNTIL(!list_empty(&f.http->exchanges));
 	for (int i = 0; i < 10; i++) {
-		say(fd, "A: b\r\n");
+		send_text(fd, "A: b\r\n");
 		pass(HTTP_HEAD_MS / 10);
 	}
 	assert_false(is_cut(fd));
@@ -211,7 +211,7 @@ static void a_refused_body_that_trickles_is_ended(void **state ATTR_UNUSED)
 
 	UNTIL(f.served);
 	for (int i = 0; i < 10; i++) {
-		say(fd, "x");
+		send_text(fd, "x");
 		pass(HTTP_HEAD_MS / 10);
 	}
 	assert_false(is_cut(fd));
@@ -222,7 +222,7 @@ static void a_refused_body_that_trickles_is_ended(void **state ATTR_UNUSED)
 static void body_goes_on_and_stops(int fd, const char *byte, uint64_t limit_ms)
 {
 	for (size_t i = 1; i <= 3; i++) {
-		say(fd, byte);
+		send_text(fd, byte);
 		UNTIL(f.taken == i);
 		pass(0);
 		pass(limit_ms);
@@ -244,7 +244,7 @@ static void a_body_without_a_length_may_pause_long(void **state ATTR_UNUSED)
 			       "1\r\nx\r\n", HTTP_OPEN_BODY_MS);
 }
 
-static void who_stops_reading_is_ended(void **state ATTR_UNUSED)
+static void a_client_that_stops_reading_times_out(void **state ATTR_UNUSED)
 {
 	static char sink[1 << 20];
 	const int fd = dial(GET("/long"));
@@ -275,23 +275,23 @@ static void a_handler_may_take_any_time(void **state ATTR_UNUSED)
 	for (int i = 0; i < 3; i++)
 		pass(HTTP_OPEN_BODY_MS);
 	http_answer(f.held, 200, NULL, NULL, 0);
-	assert_int_equal(hear(fd), 200);
+	assert_int_equal(read_status(fd), 200);
 }
 
-static void the_silent_take_no_connection_that_is_used(void **state ATTR_UNUSED)
+static void idle_floods_do_not_displace_keep_alive(void **state ATTR_UNUSED)
 {
-	const int kept = dial(GET("/"));
+	const int idle_keep_alive = dial(GET("/"));
 
-	assert_int_equal(hear(kept), 200);
+	assert_int_equal(read_status(idle_keep_alive), 200);
 	for (int i = 0; i < 5 * CONNECTIONS; i++)
 		dial("");
-	assert_int_equal(hear(dial(GET("/"))), 200);
-	say(kept, GET("/"));
-	assert_int_equal(hear(kept), 200);
+	assert_int_equal(read_status(dial(GET("/"))), 200);
+	send_text(idle_keep_alive, GET("/"));
+	assert_int_equal(read_status(idle_keep_alive), 200);
 }
 
-/* How many bytes the client got rid of before its connection was ended. */
-static size_t say_endlessly(const char *first, const char *again)
+/* Returns how many bytes the client sent before it was disconnected. */
+static size_t send_endlessly(const char *first, const char *again)
 {
 	const size_t len = strlen(again), many = 4096 / len * len;
 	const int fd = dial(first);
@@ -311,8 +311,8 @@ static size_t say_endlessly(const char *first, const char *again)
 	return said;
 }
 
-/* The clock stands still, and the sockets hold some megabytes. */
-static void what_is_endless_is_refused_early(void **state ATTR_UNUSED)
+/* The clock does not advance.  The bounds allow for the sockets' buffers. */
+static void endless_requests_are_refused_early(void **state ATTR_UNUSED)
 {
 	static const char *const heads[][2] = {
 		{ "", "G" },
@@ -334,21 +334,21 @@ static void what_is_endless_is_refused_early(void **state ATTR_UNUSED)
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(heads); i++)
-		assert_in_range(say_endlessly(heads[i][0], heads[i][1]), 1,
+		assert_in_range(send_endlessly(heads[i][0], heads[i][1]), 1,
 				16 << 20);
 	assert_int_equal(f.served, 0);
 	for (i = 0; i < ARRAY_SIZE(bodies); i++)
-		assert_in_range(say_endlessly(bodies[i][0], bodies[i][1]), 1,
+		assert_in_range(send_endlessly(bodies[i][0], bodies[i][1]), 1,
 				64 << 20);
-	assert_int_equal(hear(dial(GET("/"))), 200);
+	assert_int_equal(read_status(dial(GET("/"))), 200);
 }
 
-TEST_MAIN(TEST_WITH(who_says_nothing_is_ended),
+TEST_MAIN(TEST_WITH(idle_connections_time_out),
 	  TEST_WITH(a_head_that_trickles_is_ended),
 	  TEST_WITH(a_refused_body_that_trickles_is_ended),
 	  TEST_WITH(a_body_may_be_slow_but_not_stop),
 	  TEST_WITH(a_body_without_a_length_may_pause_long),
-	  TEST_WITH(who_stops_reading_is_ended),
+	  TEST_WITH(a_client_that_stops_reading_times_out),
 	  TEST_WITH(a_handler_may_take_any_time),
-	  TEST_WITH(the_silent_take_no_connection_that_is_used),
-	  TEST_WITH(what_is_endless_is_refused_early))
+	  TEST_WITH(idle_floods_do_not_displace_keep_alive),
+	  TEST_WITH(endless_requests_are_refused_early))

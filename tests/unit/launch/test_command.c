@@ -90,13 +90,13 @@ static void masters_come_from_options_or_environment(void **state ATTR_UNUSED)
 
 static void misuse_is_refused(void **state ATTR_UNUSED)
 {
-	refuses("", "which --role");
-	refuses("--role=fuse", "which MOUNTPOINT");
+	refuses("", "--role is required");
+	refuses("--role=fuse", "requires a MOUNTPOINT");
 	refuses("--role=worker,cook", "no such role: \"cook\"");
-	refuses("--role=worker --ufs file:///a", "needs the role master");
+	refuses("--role=worker --ufs file:///a", "requires the master role");
 	refuses("--role=master --ufs file:///a --option a", "KEY=VALUE");
 	refuses("--role=master -x", "no such option: -x");
-	refuses("--role=master --config", "--config wants a value");
+	refuses("--role=master --config", "--config requires a value");
 }
 
 static void a_child_gets_what_it_needs_and_no_secret(void **state ATTR_UNUSED)

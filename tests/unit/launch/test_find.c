@@ -1,3 +1,5 @@
+/* Tests how commands locate a cluster and map local paths to the namespace. */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -57,7 +59,7 @@ static int find(const char *masters, const char *state_dir)
 	return find_cluster(&hints, &f.found, &f.err);
 }
 
-/* As a master leaves it. */
+/* Creates the files that a running master has in its state directory. */
 static void start_master(void)
 {
 	char path[8192];
@@ -78,7 +80,7 @@ static void is_in_state_dir(const char *path, const char *name)
 	assert_string_equal(path + len, name);
 }
 
-static void who_is_named_comes_first(void **state ATTR_UNUSED)
+static void explicit_masters_take_precedence(void **state ATTR_UNUSED)
 {
 	start_master();
 	setenv("ACACHED_MASTER", "env:1", 1);
@@ -113,7 +115,7 @@ static void configured_masters_come_with_their_key(void **state ATTR_UNUSED)
 	assert_string_equal(f.found.key_file, "/k");
 }
 
-static void no_cluster_is_a_sentence(void **state ATTR_UNUSED)
+static void a_missing_cluster_is_explained(void **state ATTR_UNUSED)
 {
 	assert_int_equal(find(NULL, NULL), -ENOENT);
 	assert_non_null(strstr(f.err.msg, "no cluster runs in "));
@@ -133,7 +135,7 @@ static void is_path(const char *path, const char *want, bool mounted)
 	free(out);
 }
 
-static void a_path_below_a_mountpoint_is_what_is_seen_there(
+static void a_path_below_a_mountpoint_maps_to_the_namespace(
 	void **state ATTR_UNUSED)
 {
 	is_path("/mnt/data/a/../b.png", "/sets/b.png", true);
@@ -143,7 +145,7 @@ static void a_path_below_a_mountpoint_is_what_is_seen_there(
 	is_path("/a//./b/../c/", "/a/c", false);
 }
 
-static void other_paths_are_none_of_the_namespace(void **state ATTR_UNUSED)
+static void other_relative_paths_are_refused(void **state ATTR_UNUSED)
 {
 	const struct mountpoint *at;
 	char *out;
@@ -156,9 +158,9 @@ static void other_paths_are_none_of_the_namespace(void **state ATTR_UNUSED)
 		-EINVAL);
 }
 
-TEST_MAIN(TEST_WITH(who_is_named_comes_first),
+TEST_MAIN(TEST_WITH(explicit_masters_take_precedence),
 	  TEST_WITH(a_master_of_this_host_is_found_by_its_socket),
 	  TEST_WITH(configured_masters_come_with_their_key),
-	  TEST_WITH(no_cluster_is_a_sentence),
-	  TEST_WITH(a_path_below_a_mountpoint_is_what_is_seen_there),
-	  TEST_WITH(other_paths_are_none_of_the_namespace))
+	  TEST_WITH(a_missing_cluster_is_explained),
+	  TEST_WITH(a_path_below_a_mountpoint_maps_to_the_namespace),
+	  TEST_WITH(other_relative_paths_are_refused))

@@ -58,7 +58,7 @@ static void words_are_flags_or_the_roles(void **state ATTR_UNUSED)
 	assert_true(f.m.nonempty);
 	assert_int_equal(fuse_mount_options(&f.m, "xattr,turbo", &f.err),
 			 -EINVAL);
-	says("-o turbo: not known; give nonempty");
+	says("-o turbo: unknown mount option; expected nonempty");
 	assert_int_equal(fuse_mount_options(&f.m, "dataset,general", &f.err),
 			 -EINVAL);
 	says("give only one");
@@ -96,9 +96,9 @@ static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
 	says("-o dataset, -o writable: give only one");
 	assert_int_equal(parse("acl,noxattr"), -EINVAL);
 	assert_int_equal(parse("write_type=through"), -EINVAL);
-	says("give -o writable too");
+	says("add -o writable");
 	assert_int_equal(parse("writable,write_type=fast"), -EINVAL);
-	says("-o write_type=fast: not known; give async_through");
+	says("-o write_type=fast: unknown write type; expected async_through");
 }
 
 static void a_mountpoint_is_seen_from_the_root(void **state ATTR_UNUSED)
@@ -147,7 +147,7 @@ static void a_full_directory_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), 0);
 	tempdir_file(f.dir, "file", "x");
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), -ENOTEMPTY);
-	says("is not empty; -o nonempty");
+	says("is not empty; use -o nonempty");
 	f.m.nonempty = true;
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), 0);
 }
@@ -156,7 +156,7 @@ static void what_others_mounted_is_refused(void **state ATTR_UNUSED)
 {
 	assert_int_equal(fuse_mount_resolve(&f.m, "/proc", &f.err), 0);
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), -EBUSY);
-	says("/proc: something else (proc) is mounted there");
+	says("/proc: another file system (proc) is mounted there");
 }
 
 TEST_MAIN(TEST_WITH(words_are_flags_or_the_roles),

@@ -165,7 +165,8 @@ static void a_folder_that_cannot_be_made_is_named(void **state ATTR_UNUSED)
 
 	snprintf(path, sizeof(path), "%s/below", file);
 	assert_int_equal(process_make_dir(path, 0700, &f.err), -ENOTDIR);
-	assert_non_null(strstr(f.err.msg, "file/below: cannot be made"));
+	assert_non_null(
+		strstr(f.err.msg, "file/below: cannot create directory"));
 }
 
 /* Runs `act` in the background; what the process that was started printed, and
@@ -232,7 +233,8 @@ static void the_background_tells_its_starter(void **state ATTR_UNUSED)
 	assert_string_equal(out, "acached: warning: one\n"
 				 "acached: warning: two\nready worker=here\n");
 	assert_int_equal(in_background(crash, out, sizeof(out)), 1);
-	assert_string_equal(out, "acached: the process ended without a word\n");
+	assert_string_equal(out, "acached: the background process exited "
+				 "without reporting an error\n");
 }
 
 TEST_MAIN(TEST_WITH(a_folder_is_used_by_one_process),

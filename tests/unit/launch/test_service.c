@@ -1,3 +1,6 @@
+/* Tests systemd notifications and the descriptor store against a fake socket.
+ */
+
 #include "lib/test.h"
 
 #include <fcntl.h>
@@ -13,7 +16,7 @@
 #include "launch/service.h"
 #include "lib/tempdir.h"
 
-/* What a service manager hears. */
+/* The socket on which the fake service manager receives notifications. */
 static struct fixture {
 	char *dir;
 	int manager;
@@ -39,7 +42,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* The next datagram; the descriptor that came with it, or -1. */
+/* Receives the next datagram.  Returns its attached descriptor, or -1. */
 static int hear(char *text, size_t size)
 {
 	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
@@ -57,7 +60,7 @@ static int hear(char *text, size_t size)
 	return fd;
 }
 
-static void the_manager_is_told(void **state ATTR_UNUSED)
+static void notifications_reach_the_manager(void **state ATTR_UNUSED)
 {
 	char text[64];
 
@@ -96,8 +99,9 @@ static bool is_open(int fd)
 	return fcntl(fd, F_GETFD) >= 0;
 }
 
-/* In a process of its own, which inherits 3 to 6 and is given 3 and 4; the
- * number of the first check that fails, or 0. */
+/* Runs in a child that inherits descriptors 3 to 6, of which systemd passed 3
+ * and
+ * 4.  Returns the number of the first check that fails, or 0. */
 static int inherit(bool ours)
 {
 	char pid[16];
@@ -123,7 +127,7 @@ static int inherit(bool ours)
 	return is_open(3) ? 5 : is_open(4) != ours ? 6 : 0;
 }
 
-static void only_what_is_given_on_purpose_stays_open(void **state ATTR_UNUSED)
+static void only_passed_descriptors_stay_open(void **state ATTR_UNUSED)
 {
 	int ours, status;
 	pid_t pid;
@@ -137,6 +141,6 @@ static void only_what_is_given_on_purpose_stays_open(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(the_manager_is_told),
+TEST_MAIN(TEST_WITH(notifications_reach_the_manager),
 	  TEST_WITH(a_descriptor_is_kept_until_it_is_dropped),
-	  TEST_WITH(only_what_is_given_on_purpose_stays_open))
+	  TEST_WITH(only_passed_descriptors_stay_open))

@@ -169,7 +169,7 @@ static void a_first_start_that_fails_says_why(void **state ATTR_UNUSED)
 	add("b", "refuse");
 	assert_int_equal(supervisor_run(&f.o, &f.err), -ECHILD);
 	assert_string_equal(f.err.msg,
-			    "b ended with status 7: no room: dir=/ssd0");
+			    "b exited with status 7: no room: dir=/ssd0");
 	assert_string_equal(f.ready, "");
 }
 
@@ -178,7 +178,7 @@ static void a_program_that_is_not_there_says_so(void **state ATTR_UNUSED)
 	add("a", "serve");
 	f.o.program = "/no/such/program";
 	assert_int_equal(supervisor_run(&f.o, &f.err), -ECHILD);
-	assert_string_equal(f.err.msg, "a ended with status 127");
+	assert_string_equal(f.err.msg, "a exited with status 127");
 }
 
 static void it_gives_up_in_the_end(void **state ATTR_UNUSED)
@@ -219,7 +219,8 @@ static void a_command_that_fails_ends_all(void **state ATTR_UNUSED)
 	add("a", "serve");
 	add_command("c", "say-and-fail");
 	assert_int_equal(supervisor_run(&f.o, &f.err), -ECHILD);
-	assert_string_equal(f.err.msg, "c ended with status 1: no such bucket");
+	assert_string_equal(f.err.msg,
+			    "c exited with status 1: no such bucket");
 	notes_are("a serves 0\na ends 0\n");
 }
 

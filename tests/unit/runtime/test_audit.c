@@ -1,4 +1,4 @@
-/* The audit log, with its own thread and real files. */
+/* Tests the audit log with its real writer thread and real files. */
 
 #include "lib/test.h"
 
@@ -81,7 +81,7 @@ static const char *text_of(const char *name)
 	return f.text;
 }
 
-/* The one line that an event makes, without its time. */
+/* Returns the line written for an event, without its timestamp. */
 static const char *line_of(struct audit_event e)
 {
 	unlink(at("audit/x.jsonl"));
@@ -94,7 +94,7 @@ static const char *line_of(struct audit_event e)
 	return f.text + 35;
 }
 
-/* Events of about a KiB, whose `took_us` counts them. */
+/* Writes events of about 1 KiB each, numbered by their `took_us`. */
 static void write_events(unsigned n)
 {
 	char path[1000] = "";
@@ -126,7 +126,7 @@ static void wait_for_writer(void)
 	}
 }
 
-static void a_line_has_what_was_said(void **state ATTR_UNUSED)
+static void a_line_has_the_fields_of_its_event(void **state ATTR_UNUSED)
 {
 	const struct audit_event e = {
 		.via = "s3",
@@ -189,8 +189,7 @@ static void a_secret_in_place_of_a_name_is_not_kept(void **state ATTR_UNUSED)
 		"\"claimed\":\"0123...\""));
 }
 
-static void lines_are_written_unasked_and_for_the_owner_only(
-	void **state ATTR_UNUSED)
+static void lines_are_flushed_to_a_private_file(void **state ATTR_UNUSED)
 {
 	struct stat st;
 
@@ -204,8 +203,7 @@ static void lines_are_written_unasked_and_for_the_owner_only(
 	assert_true(st.st_size > 1000);
 }
 
-static void full_files_are_kept_by_number_and_no_line_is_missing(
-	void **state ATTR_UNUSED)
+static void rotation_loses_no_line(void **state ATTR_UNUSED)
 {
 	static const char *const names[] = { "audit/x.jsonl.2",
 					     "audit/x.jsonl.1",
@@ -239,7 +237,7 @@ static void full_files_are_kept_by_number_and_no_line_is_missing(
 	assert_int_equal(next, f.events);
 }
 
-static void a_file_that_is_taken_away_is_begun_anew(void **state ATTR_UNUSED)
+static void a_removed_file_is_recreated(void **state ATTR_UNUSED)
 {
 	open_log(NULL, NULL);
 	write_events(1);
@@ -251,7 +249,7 @@ static void a_file_that_is_taken_away_is_begun_anew(void **state ATTR_UNUSED)
 	assert_non_null(strstr(text_of("audit/x.jsonl"), "\"took_us\":1}\n"));
 }
 
-static void half_a_line_of_before_is_ended(void **state ATTR_UNUSED)
+static void a_partial_last_line_is_terminated(void **state ATTR_UNUSED)
 {
 	assert_int_equal(mkdir(at("audit"), 0700), 0);
 	tempdir_file(f.dir, "audit/x.jsonl", "{\"ti");
@@ -261,8 +259,7 @@ static void half_a_line_of_before_is_ended(void **state ATTR_UNUSED)
 	assert_memory_equal(text_of("audit/x.jsonl"), "{\"ti\n{\"time\"", 12);
 }
 
-static void what_a_full_disk_refuses_is_counted_and_marked(
-	void **state ATTR_UNUSED)
+static void lines_lost_to_a_full_disk_are_reported(void **state ATTR_UNUSED)
 {
 	struct rlimit before, small;
 	struct stat st;
@@ -286,8 +283,8 @@ static void what_a_full_disk_refuses_is_counted_and_marked(
 		       "\"operation\":\"lost\",\"lines\":1}\n{\"time\""));
 }
 
-/* A pipe that nobody reads is a disk that hangs. */
-static void a_disk_that_hangs_holds_nobody_up(void **state ATTR_UNUSED)
+/* A pipe without a reader simulates a disk that hangs. */
+static void a_hung_disk_does_not_block_callers(void **state ATTR_UNUSED)
 {
 	static char bytes[1 << 16];
 	unsigned ms = 0;
@@ -327,15 +324,15 @@ static void the_level_none_has_no_log(void **state ATTR_UNUSED)
 	assert_null(f.audit);
 }
 
-TEST_MAIN(TEST_WITH(a_line_has_what_was_said),
+TEST_MAIN(TEST_WITH(a_line_has_the_fields_of_its_event),
 	  TEST_WITH(names_are_text_whatever_they_contain),
 	  TEST_WITH(endless_names_are_cut),
 	  TEST_WITH(a_secret_in_place_of_a_name_is_not_kept),
-	  TEST_WITH(lines_are_written_unasked_and_for_the_owner_only),
-	  TEST_WITH(full_files_are_kept_by_number_and_no_line_is_missing),
-	  TEST_WITH(a_file_that_is_taken_away_is_begun_anew),
-	  TEST_WITH(half_a_line_of_before_is_ended),
-	  TEST_WITH(what_a_full_disk_refuses_is_counted_and_marked),
-	  TEST_WITH(a_disk_that_hangs_holds_nobody_up),
+	  TEST_WITH(lines_are_flushed_to_a_private_file),
+	  TEST_WITH(rotation_loses_no_line),
+	  TEST_WITH(a_removed_file_is_recreated),
+	  TEST_WITH(a_partial_last_line_is_terminated),
+	  TEST_WITH(lines_lost_to_a_full_disk_are_reported),
+	  TEST_WITH(a_hung_disk_does_not_block_callers),
 	  TEST_WITH(a_directory_that_cannot_be_written_is_warned_of),
 	  TEST_WITH(the_level_none_has_no_log))

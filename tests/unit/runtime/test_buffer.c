@@ -1,3 +1,5 @@
+/* Tests the buffer pool: reuse, its limit, idle release and thread safety. */
+
 #include "lib/test.h"
 
 #include <stdatomic.h>
@@ -30,14 +32,14 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* With AddressSanitizer nothing is kept. */
+/* With AddressSanitizer the pool does not reuse buffers. */
 static void assert_spare(size_t bytes)
 {
 	assert_int_equal(metric_value(METRIC_buffers_spare),
 			 WITH_ASAN ? 0 : bytes);
 }
 
-static void any_length_can_be_had(void **state ATTR_UNUSED)
+static void any_length_can_be_allocated(void **state ATTR_UNUSED)
 {
 	size_t len;
 	char *buf;
@@ -51,7 +53,7 @@ static void any_length_can_be_had(void **state ATTR_UNUSED)
 	assert_int_equal(buffer_cost(4 * MIB), 4 * MIB);
 }
 
-static void the_last_one_put_is_got_first(void **state ATTR_UNUSED)
+static void buffers_are_reused_in_lifo_order(void **state ATTR_UNUSED)
 {
 	void *a = buffer_get(MIB), *b = buffer_get(MIB), *again;
 
@@ -62,7 +64,7 @@ static void the_last_one_put_is_got_first(void **state ATTR_UNUSED)
 	buffer_put(again, MIB - 1000);
 }
 
-static void spare_ones_make_way_for_another_size(void **state ATTR_UNUSED)
+static void free_buffers_are_released_at_the_limit(void **state ATTR_UNUSED)
 {
 	void *all[12];
 	size_t i;
@@ -77,7 +79,7 @@ static void spare_ones_make_way_for_another_size(void **state ATTR_UNUSED)
 	buffer_put(all[0], 3 * MIB);
 }
 
-static void what_nobody_wants_goes_back(void **state ATTR_UNUSED)
+static void idle_buffers_are_released(void **state ATTR_UNUSED)
 {
 	void *idle = buffer_get(MIB);
 	unsigned char present;
@@ -119,8 +121,8 @@ static void threads_never_share_one(void **state ATTR_UNUSED)
 	assert_int_equal(wrong, 0);
 }
 
-TEST_MAIN(TEST_WITH(any_length_can_be_had),
-	  TEST_WITH(the_last_one_put_is_got_first),
-	  TEST_WITH(spare_ones_make_way_for_another_size),
-	  TEST_WITH(what_nobody_wants_goes_back),
+TEST_MAIN(TEST_WITH(any_length_can_be_allocated),
+	  TEST_WITH(buffers_are_reused_in_lifo_order),
+	  TEST_WITH(free_buffers_are_released_at_the_limit),
+	  TEST_WITH(idle_buffers_are_released),
 	  TEST_WITH(threads_never_share_one))

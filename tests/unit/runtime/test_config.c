@@ -143,15 +143,15 @@ static void sizes_are_binary(void **state ATTR_UNUSED)
 		assert_int_equal(f.c.worker_capacity.bytes, good[i].bytes);
 		assert_int_equal(f.c.worker_capacity.percent, good[i].percent);
 	}
-	refuses_set("worker.capacity=12X", "\"12X\" is not accepted; give a "
+	refuses_set("worker.capacity=12X", "\"12X\" is not valid; expected a "
 					   "size in K, M, G, T, or %");
-	refuses_set("worker.capacity=", "give a size");
-	refuses_set("worker.capacity=-1G", "give a size");
-	refuses_set("worker.capacity=1GB", "give a size");
-	refuses_set("worker.capacity=0", "no room at all");
-	refuses_set("worker.capacity=101%", "more than the disk");
+	refuses_set("worker.capacity=", "expected a size");
+	refuses_set("worker.capacity=-1G", "expected a size");
+	refuses_set("worker.capacity=1GB", "expected a size");
+	refuses_set("worker.capacity=0", "must be greater than zero");
+	refuses_set("worker.capacity=101%", "more than the whole disk");
 	refuses_set("worker.capacity=99999999T", "too large");
-	refuses_set("worker.capacity=99999999999999999999", "give a size");
+	refuses_set("worker.capacity=99999999999999999999", "expected a size");
 }
 
 static void times_have_a_unit(void **state ATTR_UNUSED)
@@ -162,17 +162,17 @@ static void times_have_a_unit(void **state ATTR_UNUSED)
 	assert_int_equal(f.c.fuse_attr_ttl, 3600000);
 	assert_int_equal(load("fuse.attr-ttl=0", NULL), 0);
 	assert_int_equal(f.c.fuse_attr_ttl, 0);
-	refuses_set("fuse.attr-ttl=5", "has no unit; give a time");
-	refuses_set("fuse.attr-ttl=5 s", "give a time");
-	refuses_set("fuse.attr-ttl=soon", "give a time");
-	refuses_set("fuse.attr-ttl=99999999999999999d", "give a time");
+	refuses_set("fuse.attr-ttl=5", "has no unit; expected a duration");
+	refuses_set("fuse.attr-ttl=5 s", "expected a duration");
+	refuses_set("fuse.attr-ttl=soon", "expected a duration");
+	refuses_set("fuse.attr-ttl=99999999999999999d", "expected a duration");
 }
 
 static void blocks_are_powers_of_two(void **state ATTR_UNUSED)
 {
 	assert_int_equal(load("block.size=4G", NULL), 0);
 	assert_int_equal(f.c.block_size.bytes, 1ULL << 32);
-	refuses_set("block.size=100M", "not a power of two; give 1M to 4G");
+	refuses_set("block.size=100M", "not a power of two; expected 1M to 4G");
 	refuses_set("block.size=512K", "1M to 4G");
 	refuses_set("block.size=8G", "1M to 4G");
 	refuses_set("block.size=50%", "1M to 4G");
@@ -210,7 +210,7 @@ static void addresses_have_a_host_and_a_port(void **state ATTR_UNUSED)
 
 	for (i = 0; i < ARRAY_SIZE(bad); i++) {
 		snprintf(set, sizeof(set), "master.listen=%s", bad[i]);
-		refuses_set(set, "give HOST:PORT");
+		refuses_set(set, "expected HOST:PORT");
 	}
 	refuses_set("master.addresses=unix:relative", "unix:/PATH");
 }
@@ -230,11 +230,11 @@ static void each_directory_has_its_room(void **state ATTR_UNUSED)
 	assert_string_equal(f.c.worker_dirs.at[1].path, "/b");
 	assert_null(f.c.worker_dirs.at[0].tier);
 	refuses_set("worker.dirs=/a", "has no size");
-	refuses_set("worker.dirs=a=1G", "give /PATH=SIZE");
+	refuses_set("worker.dirs=a=1G", "expected /PATH=SIZE");
 	refuses_set("worker.dirs=/a=1G,/a/b=1G", "one inside another");
 	refuses_set("worker.dirs=/a=1G,/a/=1G", "a directory twice");
 	refuses("worker.dirs:\n  - path: /a\n    size: 1G\n",
-		"acached.conf:2: worker.dirs: a list here");
+		"acached.conf:2: worker.dirs: list items must be");
 	refuses("worker.dirs:\n  - '/a,b=1G'\n", "without commas");
 }
 
@@ -254,32 +254,32 @@ static void a_directory_may_say_its_tier(void **state ATTR_UNUSED)
 	assert_string_equal(f.c.worker_dirs.at[1].tier, "ssd");
 	refuses_set("worker.dirs=/a=1G:tape", "not memory, ssd or hdd");
 	refuses_set("worker.dirs=/a=1G:", "not memory, ssd or hdd");
-	refuses_set("worker.dirs=/a=:ssd", "give /PATH=SIZE");
+	refuses_set("worker.dirs=/a=:ssd", "expected /PATH=SIZE");
 }
 
 static void a_rate_is_in_bytes(void **state ATTR_UNUSED)
 {
 	assert_int_equal(load("worker.move-rate=3M", NULL), 0);
 	assert_int_equal(f.c.worker_move_rate, 3ULL << 20);
-	refuses_set("worker.move-rate=50%", "bytes a second");
-	refuses_set("worker.move-rate=0", "no room");
+	refuses_set("worker.move-rate=50%", "bytes per second");
+	refuses_set("worker.move-rate=0", "greater than zero");
 }
 
 static void an_unknown_key_is_refused_with_its_line(void **state ATTR_UNUSED)
 {
 	refuses("\nworker:\n  capacty: 1G\n",
-		"acached.conf:3: worker.capacty is not a key; worker.capacity "
-		"is one");
-	refuses("turbo: on\n", "acached.conf:1: turbo is not a key; acached "
+		"acached.conf:3: unknown key worker.capacty; did you mean "
+		"worker.capacity?");
+	refuses("turbo: on\n", "acached.conf:1: unknown key turbo; acached "
 			       "admin config --explain");
-	refuses("worker:\n  many:\n    - 1\n", "worker.many is not a key");
+	refuses("worker:\n  many:\n    - 1\n", "unknown key worker.many");
 	write_file("");
-	refuses_set("log.levle=info", "--set: log.levle is not a key; "
-				      "log.level is one");
-	refuses_set("log.level", "give KEY=VALUE");
+	refuses_set("log.levle=info",
+		    "--set: unknown key log.levle; did you mean log.level?");
+	refuses_set("log.level", "expected KEY=VALUE");
 	setenv("ACACHED_WORKER_CAPACTY", "1G", 1);
 	assert_int_equal(load(NULL, NULL), -EINVAL);
-	says("ACACHED_WORKER_CAPACTY in the environment");
+	says("environment variable ACACHED_WORKER_CAPACTY matches no");
 }
 
 static void other_variables_are_left_alone(void **state ATTR_UNUSED)
@@ -291,19 +291,19 @@ static void other_variables_are_left_alone(void **state ATTR_UNUSED)
 static void a_bad_value_is_refused_with_its_line(void **state ATTR_UNUSED)
 {
 	refuses("log:\n  level: loud\n",
-		"acached.conf:2: log.level: \"loud\" is not accepted; give "
+		"acached.conf:2: log.level: \"loud\" is not valid; expected "
 		"error, warn, info, debug");
-	refuses("state.dir: here\n", "give a path that starts with /");
-	refuses("log.level:\n  a: b\n", "log.level: this is no map");
+	refuses("state.dir: here\n", "expected an absolute path");
+	refuses("log.level:\n  a: b\n", "log.level: expected a single value");
 	refuses("log.level: info\nlog:\n  level: info\n",
-		"acached.conf:3: log.level is given twice (also ");
+		"acached.conf:3: log.level is set twice (also at ");
 }
 
 static void what_is_not_yaml_is_refused_with_its_line(void **state ATTR_UNUSED)
 {
 	refuses("a: 1\n]\n", "acached.conf:2: ");
-	refuses("- a\n", "acached.conf:1: a map of keys is wanted here");
-	refuses("a: &x\n  b: *x\n", "too many maps");
+	refuses("- a\n", "acached.conf:1: expected a map of keys");
+	refuses("a: &x\n  b: *x\n", "nested too deeply");
 	f.file = "/no/such/file";
 	assert_int_equal(load(NULL, NULL), -ENOENT);
 	says("/no/such/file: No such file");
@@ -343,7 +343,7 @@ static void a_file_may_be_saved_in_any_form(void **state ATTR_UNUSED)
 		"acached.conf:2: found character that cannot start any token: "
 		"indent with spaces");
 	refuses("log.level:\xc2\xa0info\nstate.dir: /a\n",
-		"acached.conf:1: a no-break space is here");
+		"acached.conf:1: this line contains a no-break space");
 }
 
 /* `n` times `text` between `head` and `tail`, in less than a second. */
@@ -365,8 +365,8 @@ static void refuses_at_once(const char *head, const char *text, size_t n,
 
 static void what_is_too_much_is_refused_at_once(void **state ATTR_UNUSED)
 {
-	refuses_at_once("log: ", "[", 500000, "", "too many maps");
-	refuses_at_once("log: ", "{a: ", 200000, "", "too many maps");
+	refuses_at_once("log: ", "[", 500000, "", "nested too deeply");
+	refuses_at_once("log: ", "{a: ", 200000, "", "nested too deeply");
 	refuses_at_once("a: &a {", "k: {}, ", 100,
 			"}\nb: &b {x: *a, y: *a}\n"
 			"c: &c {x: *b, y: *b, z: *b, u: *b}\n"
@@ -392,23 +392,24 @@ static void beyond_loopback_a_key_is_needed(void **state ATTR_UNUSED)
 	}
 	for (i = 0; i < ARRAY_SIZE(far); i++) {
 		snprintf(set, sizeof(set), "worker.listen=%s", far[i]);
-		refuses_set(set, "--set: worker.listen: an address beyond "
-				 "loopback needs cluster.key-file");
+		refuses_set(set, "--set: worker.listen: a non-loopback address "
+				 "requires cluster.key-file");
 		assert_int_equal(load(set, "cluster.key-file=/etc/k"), 0);
 	}
-	refuses_set("master.http=0.0.0.0:9000", "beyond loopback");
-	refuses_set("master.listen=127.0.0.1:1,0.0.0.0:1", "beyond loopback");
+	refuses_set("master.http=0.0.0.0:9000", "non-loopback address");
+	refuses_set("master.listen=127.0.0.1:1,0.0.0.0:1",
+		    "non-loopback address");
 }
 
 static void impossible_combinations_are_refused(void **state ATTR_UNUSED)
 {
 	assert_int_equal(load("worker.dirs=/a=1G", "worker.capacity=1G"),
 			 -EINVAL);
-	says("--set: worker.capacity: with worker.dirs each directory has");
+	says("--set: worker.capacity: cannot be combined with worker.dirs");
 	assert_int_equal(
 		load("master.http=127.0.0.1:90", "worker.http=127.0.0.1:90"),
 		-EINVAL);
-	says("worker.http: this address has another use");
+	says("worker.http: another key already uses this address");
 	assert_int_equal(
 		load("master.http=127.0.0.1:0", "worker.http=127.0.0.1:0"), 0);
 }
@@ -433,10 +434,10 @@ static void a_port_alone_is_one_of_the_loopback_address(
 static void a_port_has_one_use_however_it_is_written(void **state ATTR_UNUSED)
 {
 	assert_int_equal(load("api.s3=9000", "api.web=9000"), -EINVAL);
-	says("api.web: this address has another use");
+	says("api.web: another key already uses this address");
 	assert_int_equal(load("master.http=127.0.0.1:9000", "api.s3=:9000"),
 			 -EINVAL);
-	says("api.s3: this address has another use");
+	says("api.s3: another key already uses this address");
 	assert_int_equal(load("api.s3=0", "api.web=0"), 0);
 }
 

@@ -1,10 +1,12 @@
+/* Tests that whitespace and quotes are stripped from environment variables. */
+
 #include "lib/test.h"
 
 #include <stdlib.h>
 
 #include "runtime/environment.h"
 
-static void values_lose_what_files_put_around_them(void **state ATTR_UNUSED)
+static void whitespace_and_quotes_are_stripped(void **state ATTR_UNUSED)
 {
 	setenv("AWS_ACCESS_KEY_ID", "AKIA\n", 1);
 	setenv("AWS_SECRET_ACCESS_KEY", "\"a+/b=\"\r", 1);
@@ -21,4 +23,4 @@ static void values_lose_what_files_put_around_them(void **state ATTR_UNUSED)
 	assert_string_equal(getenv("OTHER"), "kept \n");
 }
 
-TEST_MAIN(TEST(values_lose_what_files_put_around_them))
+TEST_MAIN(TEST(whitespace_and_quotes_are_stripped))

@@ -1,4 +1,5 @@
-/* A kernel without cachestat(2), and a file in memory with a hole. */
+/* Tests the mincore(2) fallback for kernels without cachestat(2), on an
+ * in-memory file with a hole. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -17,7 +18,7 @@ long __wrap_syscall(long number ATTR_UNUSED, ...)
 	return -1;
 }
 
-static void an_old_kernel_tells_by_mincore(void **state ATTR_UNUSED)
+static void an_old_kernel_falls_back_to_mincore(void **state ATTR_UNUSED)
 {
 	static const char block[MIB] = "x";
 	const int fd = memfd_create("file", MFD_CLOEXEC);
@@ -34,4 +35,4 @@ static void an_old_kernel_tells_by_mincore(void **state ATTR_UNUSED)
 	assert_false(page_cache_seems_to_have(fd, 0, 1));
 }
 
-TEST_MAIN(TEST(an_old_kernel_tells_by_mincore))
+TEST_MAIN(TEST(an_old_kernel_falls_back_to_mincore))

@@ -1,3 +1,5 @@
+/* Tests parallel_run(), including when threads cannot be created. */
+
 #include "lib/test.h"
 
 #include <errno.h>

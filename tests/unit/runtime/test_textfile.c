@@ -1,3 +1,5 @@
+/* Tests the text file reader: line endings, encodings, errors and trimming. */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -94,12 +96,13 @@ static void encodings_are_told_apart(void **state ATTR_UNUSED)
 	is_line("\xfc");
 }
 
-static void what_is_no_text_is_refused_with_its_line(void **state ATTR_UNUSED)
+static void a_nul_is_refused_with_its_line(void **state ATTR_UNUSED)
 {
 	assert_int_equal(LOAD("one\ntwo\0\n"), -EINVAL);
-	assert_non_null(strstr(err.msg, "/f: a NUL byte is in line 2"));
+	assert_non_null(strstr(
+		err.msg, "/f: not a text file: line 2 contains a NUL byte"));
 	assert_int_equal(textfile_open(&f, "/dev/zero", 100000, &err), -EFBIG);
-	assert_string_equal(err.msg, "/dev/zero: more than 97 KiB");
+	assert_string_equal(err.msg, "/dev/zero: file is larger than 97 KiB");
 	assert_int_equal(textfile_open(&f, "/no/file", 1, &err), -ENOENT);
 	assert_string_equal(err.msg, "/no/file: No such file or directory");
 	assert_int_equal(textfile_open(&f, dir, 1, &err), -EISDIR);
@@ -119,5 +122,5 @@ static void blanks_and_quotes_are_cut_off(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(lines_end_in_any_way), TEST_WITH(encodings_are_told_apart),
-	  TEST_WITH(what_is_no_text_is_refused_with_its_line),
+	  TEST_WITH(a_nul_is_refused_with_its_line),
 	  TEST_WITH(blanks_and_quotes_are_cut_off))

@@ -1,3 +1,5 @@
+/* Tests the timer wheel: firing order, stopping, and cost with many timers. */
+
 #include "lib/test.h"
 
 #include <string.h>
@@ -9,7 +11,7 @@
 
 struct numbered {
 	struct timer timer;
-	unsigned started; /* the how many-th */
+	unsigned started; /* position in the order of starts */
 };
 
 static struct timers wheel;
@@ -46,8 +48,9 @@ static uint32_t random_of(uint32_t *seed)
 	return *seed >> 8;
 }
 
-/* Delays of all sizes, of which many meet, started while time goes on. */
-static void each_fires_in_its_turn(void **state ATTR_UNUSED)
+/* Starts timers with delays of all sizes and many equal deadlines, while the
+ * clock advances. */
+static void timers_fire_in_order(void **state ATTR_UNUSED)
 {
 	uint64_t now = 0, last_ms = 0, next_ms;
 	unsigned i = 0, fired = 0, last = 0;
@@ -94,9 +97,10 @@ static void a_stopped_one_does_not_fire(void **state ATTR_UNUSED)
 	assert_true(timers_next_ms(&wheel) == UINT64_MAX);
 }
 
-/* What is due at once among many that are due later, as the calls of a job are
- * among the deadlines of others: by a sorted list this takes minutes. */
-static void many_cost_no_more_each(void **state ATTR_UNUSED)
+/* Many immediate timers among many later ones, like a job's calls among other
+ * calls' deadlines.  With a sorted list this would take minutes. */
+static void cost_does_not_grow_with_the_number_of_timers(
+	void **state ATTR_UNUSED)
 {
 	const clock_t start = clock();
 	unsigned i, fired = 0;
@@ -111,6 +115,6 @@ static void many_cost_no_more_each(void **state ATTR_UNUSED)
 	assert_true(clock() - start < CLOCKS_PER_SEC);
 }
 
-TEST_MAIN(TEST_WITH(each_fires_in_its_turn),
+TEST_MAIN(TEST_WITH(timers_fire_in_order),
 	  TEST_WITH(a_stopped_one_does_not_fire),
-	  TEST_WITH(many_cost_no_more_each))
+	  TEST_WITH(cost_does_not_grow_with_the_number_of_timers))

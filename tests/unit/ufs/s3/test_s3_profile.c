@@ -99,7 +99,9 @@ static void what_is_no_text_is_refused_by_name(void **state ATTR_UNUSED)
 	assert_int_equal(truncate(path, 20), 0);
 	at.config = path;
 	assert_int_equal(s3_profile_load(&p, &at, &err), -EINVAL);
-	assert_non_null(strstr(err.msg, "/config: a NUL byte is in line 2"));
+	assert_non_null(
+		strstr(err.msg,
+		       "/config: not a text file: line 2 contains a NUL byte"));
 	free(path);
 }
 
