@@ -1,3 +1,7 @@
+/*
+ * Builds, authorizes and retries the HTTP requests to the Azure Blob service,
+ * and extracts Azure's own headers from the responses.
+ */
 #include "ufs/azure/azure_call.h"
 
 #include <errno.h>
@@ -17,7 +21,7 @@
 #define METADATA "x-ms-meta-"
 
 enum {
-	MAX_MD5_RANGE = 4 << 20, /* Azure computes none of a longer range */
+	MAX_MD5_RANGE = 4 << 20, /* Azure returns no MD5 for longer ranges. */
 	MAX_SKEW_S = 240,
 };
 
@@ -96,8 +100,7 @@ static void azure_make(struct http_call *c)
 	http_call_add(c, "x-ms-version", AZURE_API_VERSION);
 	http_call_add_conditions(c);
 
-	/* A read that goes on after a break keeps the MD5 of its first answer.
-	 */
+	/* A resumed read keeps the MD5 from its first response. */
 	request.range_md5 = a->config.verify && c->ranged &&
 			    c->from == req->offset && req->len <= MAX_MD5_RANGE;
 	if (request.range_md5) {
@@ -120,8 +123,8 @@ static void azure_make(struct http_call *c)
 		http_call_send(c);
 }
 
-/* Azure refuses a signature whose date is far from its own, which is then taken
- * for all requests. */
+/* Azure rejects a signature whose date is far from its own clock.  In that case
+ * all later requests of the mount are dated by the server's clock. */
 static bool adopt_clock(struct azure_op *op)
 {
 	const int64_t theirs = op->http.call.req.answer.date_s;
@@ -172,7 +175,8 @@ static void azure_whole(struct http_call *c)
 					     c->received, &c->err)) {
 		http_call_retry(c);
 	} else if (c->ranged && !has_right_bytes(op)) {
-		err_set(&c->err, -EIO, "its bytes do not have their MD5");
+		err_set(&c->err, -EIO,
+			"the received data does not match its MD5");
 		http_call_refetch(c);
 	} else {
 		http_call_end(c, 0);
@@ -184,9 +188,9 @@ static int azure_explain(struct http_call *c, int rv ATTR_UNUSED)
 	return err_set(&c->err, -EIO, "%s%s", c->req.error,
 		       c->req.answer.status
 			       ? ""
-			       : "; check the account's name, azure.endpoint "
-				 "and azure.ca-file; a private endpoint is "
-				 "needed for blob, not for dfs");
+			       : "; check the account name, azure.endpoint "
+				 "and azure.ca-file; a private endpoint must "
+				 "serve the blob service, not only dfs");
 }
 
 static void azure_give_up(struct http_op *http)
@@ -231,7 +235,7 @@ struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 	return op;
 }
 
-/* The parameters are in the order of their names, for the signature. */
+/* The query parameters are sorted by name, as azure_sign() requires. */
 void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
 		   http_op_fn then)
 {

@@ -1,8 +1,9 @@
 /*
- * The calls to the Blob service that a mount makes, each authorised in
- * the mount's way and tried again as http_call.h does: Get Blob by
- * http_op_read(), Get Blob Properties by http_op_head(), and List Blobs.  With
- * a `step` it is one of those that write.
+ * The state of an Azure mount, and one request to the Azure Blob service.
+ *
+ * Requests carry the mount's credentials, and are retried by http_call.h.
+ * http_op_read() sends Get Blob, http_op_head() sends Get Blob Properties, and
+ * azure_op_list() sends List Blobs.  An op with a `step` sends a write request.
  */
 #pragma once
 
@@ -16,41 +17,41 @@ struct azure {
 	struct ufs ufs;
 	struct azure_config config;
 	struct http_storage http;
-	struct azure_signer *signer; /* with a key */
-	struct bearer *bearer;       /* with an identity */
-	int64_t skew_s;              /* the storage's clock less ours */
+	struct azure_signer *signer; /* NULL without an account key */
+	struct bearer *bearer;       /* NULL without OAuth tokens */
+	int64_t skew_s;              /* the server's clock minus ours */
 };
 
 struct azure_op {
 	struct http_op http;
 	struct azure *azure;
-	/* The name of the blob that is asked for: at first the request's path
-	 * behind the mount's prefix.  It has no slash at its end. */
+	/* The name of the requested blob, without a trailing slash.  Initially
+	 * it is the mount's prefix followed by the request's path. */
 	struct text key;
-	struct http_step *step; /* NULL, or what is sent to that blob */
-	/* NULL, or gets the metadata in a success: header name and value. */
+	struct http_step *step; /* the write request to send, or NULL */
+	/* Optional; called for each metadata header of a 200 response. */
 	void (*on_metadata)(struct azure_op *op, const char *name,
 			    const char *value);
 
-	/* the last answer */
+	/* From the last response. */
 	char reason[64];      /* x-ms-error-code, or "" */
 	char copy_status[16]; /* x-ms-copy-status, or "" */
 	struct keys_listing listing;
 
-	/* These are the driver's, and are freed with the op. */
+	/* Used by ufs_azure.c, and freed with the op. */
 	struct keys_page page;
 	struct text prefix; /* of the last listing */
-	struct text place;  /* where a search goes on behind an empty page */
-	char *refusal;      /* the sentence of a listing that was refused */
+	struct text place;  /* cursor of a search that got an empty page */
+	char *refusal;      /* error message of a rejected listing */
 
 	/* private */
 	struct text query; /* of a listing */
 	struct bearer_use token;
-	int64_t signed_s;   /* the date that the last request had */
-	bool clock_adopted; /* it has been sent again for its date */
-	bool directory;     /* the account says that the blob is one */
-	bool marked;        /* the blob's metadata says so */
-	char md5[32];       /* of all the bytes of a read, in base64, or "" */
+	int64_t signed_s;   /* date of the last request */
+	bool clock_adopted; /* already resent once because of clock skew */
+	bool directory;     /* x-ms-resource-type is "directory" */
+	bool marked;        /* the metadata marks the blob as a directory */
+	char md5[32];       /* of the whole read, in base64, or "" */
 };
 
 static inline struct azure_op *azure_op_of(struct http_op *http)
@@ -63,13 +64,14 @@ struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 			      ufs_done_fn done);
 
 /* Fills `listing` with a page of up to `limit` names that begin with `prefix`.
- * `place` is a text of keys.h, or NULL for the first page. */
+ * `place` is a cursor (keys.h), or NULL for the first page. */
 void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
 		   http_op_fn then);
 
-/* Whether the blob that a HEAD has found stands for a directory. */
+/* After a successful HEAD: whether the blob represents a directory. */
 bool azure_op_found_directory(const struct azure_op *op);
 
-/* In the path of a URL Azure takes a backslash for a slash, and drops dots at
- * the end of a component: a request would find the blob of another name. */
+/* Whether Azure would normalize this path in a URL, and so address a different
+ * blob.  It turns backslashes into slashes, and drops the trailing dots of
+ * each component. */
 bool azure_is_rewritten(const char *path);

@@ -1,3 +1,7 @@
+/*
+ * Parses the URI and the options of an Azure mount, including the option names
+ * of Hadoop's ABFS and WASB connectors.
+ */
 #include "ufs/azure/azure_config.h"
 
 #include <errno.h>
@@ -32,13 +36,13 @@ const char *const azure_option_names[] = {
 	NULL,
 };
 
-/* Hadoop has each of these for all accounts and for one. */
+/* Each Hadoop property has a global form and a per-account form. */
 /* clang-format off */
 #define HADOOP(name, ours) \
 	{ "fs.azure." name, ours }, { "fs.azure." name ".*", ours }
 /* clang-format on */
 
-/* Alluxio hands Hadoop's names on, and has none of its own. */
+/* Alluxio uses Hadoop's property names, and defines none of its own. */
 const struct ufs_alias azure_aliases[] = {
 	HADOOP("account.key", "azure.key"),
 	HADOOP("sas.fixed.token", "azure.sas"),
@@ -115,11 +119,11 @@ static int read_prefix(struct azure_config *c, const char *path,
 		text_addf(&prefix, "%.*s/", (int)len, path);
 	}
 	c->prefix = prefix.at;
-	return dots ? err_set(err, -EINVAL, "its path has . or ..") : 0;
+	return dots ? err_set(err, -EINVAL, "the path must not contain . or ..")
+		    : 0;
 }
 
-/* Reads CONTAINER[@HOST][/PATH].  *host is the caller's to free, in any case.
- */
+/* Parses CONTAINER[@HOST][/PATH].  The caller frees *host, even on failure. */
 static int read_root(struct azure_config *c, const struct ufs_options *o,
 		     const char *root, char **host, struct err *err)
 {
@@ -134,17 +138,18 @@ static int read_root(struct azure_config *c, const struct ufs_options *o,
 			     : mem_strn(*host, strcspn(*host, ".:"));
 	if (strstr(root, "?sig=") || strstr(root, "&sig="))
 		return err_set(err, -EINVAL,
-			       "a URI is no secret; give the SAS as azure.sas");
+			       "the URI is visible to all users and must not "
+			       "contain a SAS; pass the SAS as azure.sas");
 	if (!consists_of(c->container, NAME_LETTERS "$") ||
 	    !consists_of(c->account, NAME_LETTERS) ||
 	    !consists_of(*host, NAME_LETTERS ".:"))
 		return err_set(err, -EINVAL,
-			       "wants CONTAINER@ACCOUNT.dfs.core.windows.net"
-			       "[/PATH], with the names in small letters");
+			       "expected CONTAINER@ACCOUNT.dfs.core.windows.net"
+			       "[/PATH], with the names in lowercase");
 	return read_prefix(c, root + end, err);
 }
 
-/* Accounts of both kinds are read at their Blob service. */
+/* Both flat and hierarchical accounts are accessed through the Blob service. */
 static char *container_url(const char *endpoint, const char *container)
 {
 	const char *dfs = strstr(endpoint, ".dfs.");
@@ -173,17 +178,18 @@ static int read_endpoint(struct azure_config *c, const struct ufs_options *o,
 		return -EINVAL;
 	if (given && (!url_is_web(given) || strpbrk(given, "?#@ ")))
 		return err_set(err, -EINVAL,
-			       "azure.endpoint wants http[s]://HOST[:PORT]"
-			       "[/ACCOUNT] and no more");
+			       "azure.endpoint: expected http[s]://HOST[:PORT]"
+			       "[/ACCOUNT], without a user or a query");
 	usual = mem_printf("%s://%s%s", secure || tls ? "https" : "http", host,
 			   strpbrk(host, ".:") ? "" : ".blob.core.windows.net");
 	c->url = container_url(given ? given : usual, c->container);
 	free(usual);
 	c->authority = authority_of(c->url);
 	if (secure && !url_is_private(c->url))
-		return err_set(err, -EINVAL,
-			       "%s:// promises TLS, which azure.endpoint lacks",
-			       scheme);
+		return err_set(
+			err, -EINVAL,
+			"%s:// requires TLS; use https:// in azure.endpoint",
+			scheme);
 	return 0;
 }
 
@@ -194,12 +200,13 @@ static int read_switches(struct azure_config *c, const struct ufs_options *o,
 
 	c->verify = word && strcmp(word, "md5") == 0;
 	if (word && !c->verify && strcmp(word, "none") != 0)
-		return err_set(err, -EINVAL, "azure.verify wants md5 or none");
+		return err_set(err, -EINVAL,
+			       "azure.verify: expected md5 or none");
 	return ufs_option_bool(ufs_option_find(o, "azure.directory-markers"),
 			       &c->directory_markers, err);
 }
 
-/* A SAS for this very container takes the place of every other. */
+/* A SAS that is configured for this specific container overrides any other. */
 static int read_identity(struct azure_config *c, const struct ufs_options *o,
 			 struct err *err)
 {

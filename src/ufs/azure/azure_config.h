@@ -1,7 +1,7 @@
 /*
- * What the URI, the options and the environment say of a mount of Azure's
- * storage: where its container is, and how requests are authorised.  Nobody is
- * asked anything here.
+ * The configuration of an Azure mount: the URL of its container and its
+ * credentials, taken from the URI, the mount options and the environment.
+ * Loading it makes no network request.
  */
 #pragma once
 
@@ -11,37 +11,38 @@ enum azure_auth {
 	AZURE_ANONYMOUS,
 	AZURE_KEY,
 	AZURE_SAS,
-	/* These three fetch tokens. */
+	/* These three use OAuth tokens. */
 	AZURE_CLIENT_SECRET,
 	AZURE_WORKLOAD_IDENTITY,
 	AZURE_MANAGED_IDENTITY,
 };
 
-/* It owns all of its strings.  Those that do not apply are NULL. */
+/* Owns its strings.  Strings that do not apply are NULL. */
 struct azure_config {
 	char *uri; /* the mount's */
 	char *account, *container;
 	char *prefix; /* of all keys: "" or ends in a slash */
 	char *url;    /* of the container, at the Blob service */
-	/* This issues the tokens of the cloud that `url` is in.  It is NULL for
-	 * a server that is not Microsoft's. */
+	/* The token issuer of the Azure cloud that `url` belongs to, or NULL
+	 * if the server is not Microsoft's. */
 	const char *authority;
-	bool verify;            /* ranges are compared with their MD5 */
-	bool directory_markers; /* A directory that is made gets a blob. */
+	bool verify;            /* check each range against its MD5 */
+	bool directory_markers; /* create a marker blob for each directory */
 
-	/* azure_identity.h fills the rest. */
+	/* The remaining fields are set by azure_identity_load(). */
 	enum azure_auth auth;
 	/* The key in base64, the SAS as a query, the client's secret, or the
 	 * value of `identity_field`. */
 	char *secret;
 	char *token_url, *client_id, *token_file;
-	const char *identity_field; /* the metadata service wants this one */
+	const char *identity_field; /* header for the metadata service */
 };
 
 extern const char *const azure_option_names[];
 extern const struct ufs_alias azure_aliases[];
 
-/* `root` is what follows "SCHEME://".  0, or -EINVAL and nothing to close. */
+/* `root` is the URI after "SCHEME://".  Returns 0 or -EINVAL.  After a failure
+ * `c` need not be closed. */
 int azure_config_load(struct azure_config *c, const struct ufs_env *env,
 		      const char *root, struct err *err) MUST_CHECK;
 void azure_config_close(struct azure_config *c);

@@ -1,3 +1,7 @@
+/*
+ * The tables that map Azure's error codes to errno values and to advice for
+ * the user.
+ */
 #include "ufs/azure/azure_error.h"
 
 #include <errno.h>
@@ -5,16 +9,16 @@
 
 #include "ufs/http/http_answer.h"
 
-#define GIVE_CREDENTIALS                                                \
-	"the container is not public: give azure.key, azure.sas or an " \
-	"identity"
+#define GIVE_CREDENTIALS                                               \
+	"the container is not public: set azure.key or azure.sas, or " \
+	"configure an identity"
 #define CHECK_ENDPOINT \
-	"check azure.endpoint: that of an emulator ends in /ACCOUNT"
+	"check azure.endpoint; for an emulator it must end in /ACCOUNT"
 
 static const struct known_reason {
 	const char *reason;
 	int code;
-	const char *mend; /* NULL: there is nothing to mend */
+	const char *mend; /* or NULL */
 } known[] = {
 	{ "BlobNotFound", -ENOENT, NULL },
 	{ "PathNotFound", -ENOENT, NULL },
@@ -22,18 +26,19 @@ static const struct known_reason {
 	{ "ContainerNotFound", -EIO, "check the container's name" },
 	{ "FilesystemNotFound", -EIO, "check the container's name" },
 	{ "InvalidResourceName", -EIO, "check the container's name" },
-	{ "BlobArchived", -EACCES, "it is archived: rehydrate it first" },
-	{ "BlobBeingRehydrated", -EACCES, "it is still archived" },
+	{ "BlobArchived", -EACCES, "the blob is archived: rehydrate it first" },
+	{ "BlobBeingRehydrated", -EACCES,
+	  "the blob is still being rehydrated" },
 	{ "BlobUsesCustomerSpecifiedEncryption", -EACCES,
-	  "blobs that want a customer's key with each request cannot be read" },
+	  "blobs encrypted with a customer-provided key are not supported" },
 	{ "AccountIsDisabled", -EACCES, "check the account's subscription" },
 	{ "AccountRequiresHttps", -EIO, "use abfss:// or wasbs://" },
 	{ "AuthorizationProtocolMismatch", -EACCES,
-	  "the SAS wants TLS: use abfss:// or wasbs://" },
+	  "the SAS requires TLS: use abfss:// or wasbs://" },
 	{ "AuthorizationSourceIPMismatch", -EACCES,
 	  "the SAS must allow the address of every master and worker" },
 	{ "KeyBasedAuthenticationNotPermitted", -EACCES,
-	  "the account takes no keys: use an identity" },
+	  "the account does not allow shared keys: use an identity" },
 	{ "PublicAccessNotPermitted", -EACCES, GIVE_CREDENTIALS },
 };
 
@@ -43,12 +48,12 @@ static const char *mend_of_access(enum azure_auth auth, int status)
 	case AZURE_ANONYMOUS:
 		return GIVE_CREDENTIALS;
 	case AZURE_KEY:
-		return "check azure.key and the account's name";
+		return "check azure.key and the account name";
 	case AZURE_SAS:
 		return "check azure.sas: it must not have expired, and must "
-		       "allow to read and list (sp=rl) this container";
+		       "allow reading and listing (sp=rl) this container";
 	default:
-		return status == 401 ? "check that the identity is of the "
+		return status == 401 ? "check that the identity belongs to the "
 				       "account's tenant"
 				     : "check that the identity has the role "
 				       "Storage Blob Data Reader";
@@ -64,7 +69,7 @@ static struct known_reason meaning_of(enum azure_auth auth, int status,
 	for (i = 0; i < ARRAY_SIZE(known); i++)
 		if (strcmp(reason, known[i].reason) == 0)
 			return known[i];
-	/* A stranger is not told that a private container exists. */
+	/* Azure hides private containers from anonymous requests. */
 	if (auth == AZURE_ANONYMOUS && strcmp(reason, "ResourceNotFound") == 0)
 		m.code = -EACCES;
 	if (m.code == -EACCES) {
@@ -94,18 +99,22 @@ int azure_write_error(enum azure_auth auth, const char *reason, int code,
 		      struct err *err)
 {
 	static const struct known_reason of_writes[] = {
-		{ "DirectoryIsNotEmpty", -ENOTEMPTY, "it is not empty" },
+		{ "DirectoryIsNotEmpty", -ENOTEMPTY,
+		  "the directory is not empty" },
 		{ "PathConflict", -ENOTDIR,
-		  "a file and a directory have one name" },
-		{ "SnapshotsPresent", -EBUSY, "delete its snapshots first" },
-		{ "LeaseIdMissing", -EBUSY, "another program has leased it" },
-		{ "PendingCopyOperation", -EBUSY, "a copy to it is under way" },
-		{ "InvalidBlobType", -EIO, "only block blobs are replaced" },
+		  "a file and a directory would have the same name" },
+		{ "SnapshotsPresent", -EBUSY,
+		  "delete the blob's snapshots first" },
+		{ "LeaseIdMissing", -EBUSY,
+		  "another program holds a lease on the blob" },
+		{ "PendingCopyOperation", -EBUSY,
+		  "a copy to the blob is in progress" },
+		{ "InvalidBlobType", -EIO, "only block blobs can be replaced" },
 		{ "InvalidBlobOrBlock", -EIO,
 		  "another program is uploading to this name; let it finish, "
-		  "or "
-		  "delete the blob" },
-		{ "BlobImmutableDueToPolicy", -EPERM, "a policy protects it" },
+		  "or delete the blob" },
+		{ "BlobImmutableDueToPolicy", -EPERM,
+		  "an immutability policy protects the blob" },
 	};
 	size_t i;
 
@@ -117,6 +126,6 @@ int azure_write_error(enum azure_auth auth, const char *reason, int code,
 		return code;
 	return err_set(err, code, "%s; writing needs %s", err->msg,
 		       auth == AZURE_SAS
-			       ? "sp=rcwdl"
+			       ? "a SAS with sp=rcwdl"
 			       : "the role Storage Blob Data Contributor");
 }

@@ -1,18 +1,19 @@
 /*
- * What a refusal by Azure's storage means, and what mends it.
+ * Converts error responses from Azure Blob Storage into an errno value and a
+ * message that tells the user how to fix the problem.
  */
 #pragma once
 
 #include "ufs/azure/azure_config.h"
 
 /*
- * Sets `err` and returns its code.  `reason` is x-ms-error-code, or "".  Only a
- * blob that Azure itself calls missing is -ENOENT.  The body of a refusal is
- * never shown, since it quotes signatures.
+ * Sets `err` and returns its code.  `reason` is x-ms-error-code, or "".  The
+ * code is -ENOENT only if Azure itself reports the blob as missing.  The
+ * response body is never included, because it can contain signatures.
  */
 int azure_error(enum azure_auth auth, int status, const char *reason,
 		struct err *err);
 
-/* What that becomes if it was a write; `code` is what the call ended with. */
+/* Refines the error for a write request.  `code` is the result of the call. */
 int azure_write_error(enum azure_auth auth, const char *reason, int code,
 		      struct err *err);

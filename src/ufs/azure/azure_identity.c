@@ -1,3 +1,7 @@
+/*
+ * Selects how an Azure mount authenticates (account key, SAS, client secret,
+ * workload identity or managed identity), and builds its OAuth token requests.
+ */
 #include "ufs/azure/azure_identity.h"
 
 #include <errno.h>
@@ -15,10 +19,10 @@
 #define METADATA_PATH "/metadata/identity/oauth2/token"
 
 static const struct way {
-	const char *word;     /* of azure.auth */
-	const char *hadoop;   /* its type of authentication, or its class */
-	const char *option;   /* has what this way needs, and chooses it */
-	const char *variable; /* stands in for the option */
+	const char *word;     /* value of azure.auth */
+	const char *hadoop;   /* Hadoop's auth type or provider class */
+	const char *option;   /* holds the credential, and selects the method */
+	const char *variable; /* environment variable to fall back on */
 } ways[] = {
 	[AZURE_ANONYMOUS] = { "none", "none", NULL, NULL },
 	[AZURE_KEY] = { "key", "SharedKey", "azure.key", "AZURE_STORAGE_KEY" },
@@ -34,9 +38,9 @@ static const struct way {
 				     "azure.metadata-endpoint", NULL },
 };
 
-/* These give out the tokens of managed identities.  The first is that of
- * virtual machines; App Service and Container Apps, and Machine Learning, name
- * theirs in the environment. */
+/* The services that issue tokens for managed identities.  The first is used on
+ * virtual machines.  App Service and Container Apps (second) and Machine
+ * Learning (third) publish their endpoints in environment variables. */
 static const struct metadata_service {
 	const char *url_variable, *secret_variable;
 	const char *field, *api_version, *client_param;
@@ -47,8 +51,8 @@ static const struct metadata_service {
 	{ "MSI_ENDPOINT", "MSI_SECRET", "secret", "2017-09-01", "clientid" },
 };
 
-/* Returns what a way needs, or NULL.  A key or a SAS in the environment is that
- * of the account which is named there. */
+/* Returns the credential for a method, or NULL.  A key or SAS in the
+ * environment applies only to the account in AZURE_STORAGE_ACCOUNT. */
 static const char *value_for(const struct azure_config *c,
 			     const struct ufs_options *o, unsigned way)
 {
@@ -60,7 +64,7 @@ static const char *value_for(const struct azure_config *c,
 			       ours ? ways[way].variable : NULL);
 }
 
-/* `oauth`: a token is asked for, but not of which kind. */
+/* `oauth`: the options require OAuth, but name no token provider. */
 static enum azure_auth guess_way(const struct azure_config *c,
 				 const struct ufs_options *o, bool oauth)
 {
@@ -96,7 +100,7 @@ static int choose_way(struct azure_config *c, const struct ufs_options *o,
 		c->auth = guess_way(c, o, oauth);
 		return 0;
 	}
-	word = strrchr(given->value, '.'); /* behind the package of a class */
+	word = strrchr(given->value, '.'); /* skip a Java package name */
 	word = word ? word + 1 : given->value;
 	for (way = 0; way < ARRAY_SIZE(ways); way++) {
 		c->auth = way;
@@ -105,13 +109,14 @@ static int choose_way(struct azure_config *c, const struct ufs_options *o,
 			return 0;
 	}
 	return err_set(err, -EINVAL,
-		       "%s is none of key, sas, client-secret, "
-		       "workload-identity, managed-identity and none",
+		       "%s: expected key, sas, client-secret, "
+		       "workload-identity, managed-identity or none",
 		       given->key);
 }
 
-/* People have a SAS with its question mark, with a whole URL, and decoded, when
- * the plus signs of its signature would be taken for spaces. */
+/* Accepts a SAS with a leading question mark, as a complete URL, or already
+ * percent-decoded.  The last form must be encoded again, or the server would
+ * read the plus signs in the signature as spaces. */
 static int load_sas(struct azure_config *c, const char *given, struct err *err)
 {
 	char *sas = textfile_trimmed(given);
@@ -130,12 +135,13 @@ static int load_sas(struct azure_config *c, const char *given, struct err *err)
 	c->secret = query.at;
 	if (strncmp(query.at, "sig=", 4) != 0 && !strstr(query.at, "&sig="))
 		return err_set(err, -EINVAL,
-			       "azure.sas has no sig=; give all of it, in "
-			       "quotes for the shell");
+			       "azure.sas has no sig= parameter; pass the "
+			       "complete SAS, and "
+			       "quote it in the shell");
 	return 0;
 }
 
-/* An application is known to Microsoft Entra ID by its tenant and its id. */
+/* Microsoft Entra ID identifies an application by tenant and client ID. */
 static int load_application(struct azure_config *c, const struct ufs_options *o,
 			    struct err *err)
 {
@@ -149,7 +155,7 @@ static int load_application(struct azure_config *c, const struct ufs_options *o,
 		authority = c->authority;
 	if (!c->client_id || (!url && !tenant))
 		return err_set(
-			err, -EINVAL, "%s needs %s too", ways[c->auth].option,
+			err, -EINVAL, "%s also needs %s", ways[c->auth].option,
 			c->client_id ? "azure.tenant" : "azure.client-id");
 	if (url)
 		c->token_url = mem_str(url);
@@ -160,17 +166,18 @@ static int load_application(struct azure_config *c, const struct ufs_options *o,
 			authority[strlen(authority) - 1] == '/' ? "" : "/",
 			tenant);
 	else
-		return err_set(err, -EINVAL,
-			       "the storage is not Microsoft's; say by "
-			       "azure.authority who issues its tokens");
+		return err_set(
+			err, -EINVAL,
+			"the storage endpoint is not Microsoft's; set "
+			"azure.authority to the server that issues its tokens");
 	if (!url_is_private(c->token_url))
-		return err_set(err, -EINVAL, "%s wants https://",
+		return err_set(err, -EINVAL, "%s must use https://",
 			       url ? "azure.oauth-endpoint"
 				   : "azure.authority");
 	return 0;
 }
 
-/* `endpoint` is that of the options, or NULL. */
+/* `endpoint` is the value of azure.metadata-endpoint, or NULL. */
 static int load_managed_identity(struct azure_config *c, const char *endpoint,
 				 struct err *err)
 {
@@ -188,16 +195,16 @@ static int load_managed_identity(struct azure_config *c, const char *endpoint,
 		}
 	}
 	if (!endpoint && !c->authority)
-		return err_set(
-			err, -EINVAL,
-			"a storage that is not Microsoft's is not shown "
-			"the machine's identity; give azure.client-secret"
-			", azure.token-file or azure.metadata-endpoint");
+		return err_set(err, -EINVAL,
+			       "the storage endpoint is not Microsoft's, so "
+			       "this host's managed identity is not sent to "
+			       "it; set azure.client-secret, "
+			       "azure.token-file or azure.metadata-endpoint");
 	if (!endpoint)
 		endpoint = METADATA_HOST;
 	if (!url_is_web(endpoint) || strchr(endpoint, '?'))
 		return err_set(err, -EINVAL,
-			       "azure.metadata-endpoint wants "
+			       "azure.metadata-endpoint: expected "
 			       "http[s]://HOST[:PORT][/PATH]");
 	path = url_path(endpoint);
 	text_addf(&url,
@@ -228,7 +235,7 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 		return 0;
 	if (c->auth >= AZURE_CLIENT_SECRET && !url_is_private(c->url))
 		return err_set(err, -EINVAL,
-			       "tokens are sent by TLS only; check "
+			       "tokens are sent only over TLS; check "
 			       "azure.endpoint and azure.tls");
 	c->client_id = client ? mem_str(client) : NULL;
 	value = value_for(c, o, c->auth);
@@ -254,22 +261,23 @@ int azure_identity_ask(void *config, struct bearer_request *q, struct err *err)
 	if (c->auth == AZURE_MANAGED_IDENTITY) {
 		q->advice =
 			"check that this machine has a managed identity, and "
-			"azure.client-id; or give azure.key, azure.sas or, "
+			"check azure.client-id; or set azure.key, azure.sas "
+			"or, "
 			"for a public container, azure.auth=none";
 		bearer_add_field(q, c->identity_field, c->secret);
 		return 0;
 	}
 	bearer_add_param(q, "grant_type", "client_credentials");
 	bearer_add_param(q, "client_id", c->client_id);
-	/* Files of Hadoop mostly name the first version of the endpoint. */
+	/* Hadoop configurations usually name version 1 of the endpoint. */
 	if (strstr(c->token_url, "/v2.0/"))
 		bearer_add_param(q, "scope", RESOURCE ".default");
 	else
 		bearer_add_param(q, "resource", RESOURCE);
 	if (c->auth == AZURE_CLIENT_SECRET) {
-		q->advice =
-			"check azure.client-secret (its value, not its id), "
-			"azure.client-id and azure.tenant";
+		q->advice = "check azure.client-secret (the secret's value, "
+			    "not its ID), "
+			    "azure.client-id and azure.tenant";
 		bearer_add_param(q, "client_secret", c->secret);
 		return 0;
 	}

@@ -1,3 +1,6 @@
+/*
+ * The XML parser for one page of an Azure container listing.
+ */
 #include "ufs/azure/azure_listing.h"
 
 #include <curl/curl.h>
@@ -13,10 +16,10 @@ enum { MAX_SIZE_DIGITS = 18 };
 
 struct reader {
 	struct keys_listing *listing;
-	/* The blob or prefix whose element has not ended yet. */
+	/* The blob or prefix that is being parsed. */
 	struct keys_object item;
-	bool has_nul; /* its name has one, and is kept encoded */
-	bool marked;  /* its metadata calls it a directory */
+	bool has_nul; /* its name contains a NUL, and stays encoded */
+	bool marked;  /* its metadata marks it as a directory */
 
 	bool has_blobs; /* the element Blobs has ended */
 	bool damaged;
@@ -160,9 +163,9 @@ int azure_listing_read(struct keys_listing *l, const char *document, size_t len,
 	drop_item(&r);
 	if (r.damaged || !r.has_blobs)
 		return err_set(err, -EIO,
-			       "its answer is no listing of blobs, or a "
-			       "damaged one; check azure.endpoint");
-	/* Azure's order is not always that of the bytes. */
+			       "the response is not a valid blob listing; "
+			       "check azure.endpoint");
+	/* Azure does not always sort names in byte order. */
 	if (l->n_objects)
 		qsort(l->objects, l->n_objects, sizeof(l->objects[0]),
 		      compare_objects);

@@ -1,3 +1,7 @@
+/*
+ * Implements Azure's Shared Key authorization: builds the canonical string of a
+ * request and signs it with HMAC-SHA256.
+ */
 #include "ufs/azure/azure_sign.h"
 
 #include <ctype.h>
@@ -16,11 +20,11 @@ enum { MAX_KEY = 256 }; /* in base64; Azure's have 88 characters */
 
 struct azure_signer {
 	char *account;
-	EVP_MAC_CTX *mac; /* has the key */
+	EVP_MAC_CTX *mac; /* initialized with the account key */
 	struct text text;
 };
 
-/* Returns how many bytes it has; 0 or less: it is no base64. */
+/* Returns the decoded length, or 0 or less if `key` is not base64. */
 static int decode_key(unsigned char bytes[MAX_KEY], const char *key)
 {
 	const size_t len = strcspn(key, " \r\n"),
@@ -49,13 +53,13 @@ struct azure_signer *azure_signer_new(const char *account, const char *key)
 	if (len <= 0)
 		return NULL;
 	s = mem_alloc(sizeof(*s));
-	/* The copy in a second region is signed for by the account's name. */
+	/* Requests to a secondary region are signed with the primary's name. */
 	s->account = secondary
 			     ? mem_strn(account, (size_t)(secondary - account))
 			     : mem_str(account);
 	hmac = EVP_MAC_fetch(NULL, "HMAC", NULL);
 	s->mac = hmac ? EVP_MAC_CTX_new(hmac) : NULL;
-	/* The library fails for want of memory or of its providers alone. */
+	/* OpenSSL fails here only if it lacks memory or its providers. */
 	if (!s->mac || !EVP_MAC_init(s->mac, bytes, (size_t)len, params))
 		abort();
 	EVP_MAC_free(hmac);
@@ -73,7 +77,8 @@ void azure_signer_free(struct azure_signer *s)
 	free(s);
 }
 
-/* The path is signed as it is sent, and each parameter decoded, in a line. */
+/* The path is signed as sent.  Each query parameter is signed decoded, on a
+ * line of its own. */
 static void add_resource(struct text *t, const char *account, const char *url)
 {
 	const char *at = url_path(url);
@@ -113,7 +118,8 @@ static int compare_names(const char *a, const char *b)
 	return rank_of(*a) - rank_of(*b);
 }
 
-/* Adds the fields of a write whose names lie between these two, in order. */
+/* Adds, in sorted order, the step's headers whose names sort between `from` and
+ * `to`, both exclusive. */
 static void add_between(struct text *t, const struct http_step *step,
 			const char *from, const char *to)
 {
@@ -141,7 +147,7 @@ const char *azure_sign(struct azure_signer *s, const struct azure_signed *r)
 	struct text *t = &s->text;
 	size_t len;
 
-	/* The empty lines are those of standard fields that we never send. */
+	/* The empty lines stand for standard headers that we never send. */
 	text_clear(t);
 	text_addf(t, "%s\n\n\n", r->method);
 	if (r->step && r->step->upload.len)

@@ -1,6 +1,6 @@
 /*
- * Signs requests by the key of their account ("Shared Key"), and
- * compares bytes with the MD5 that came with them.
+ * Signs Azure Blob requests with an account key ("Shared Key" authorization),
+ * and verifies downloaded data against its Content-MD5 header.
  */
 #pragma once
 
@@ -11,21 +11,21 @@ struct http_step;
 
 #define AZURE_API_VERSION "2021-08-06"
 
-/* The values of header fields are NULL where the request has none. */
+/* The parts of a request that are signed.  Absent headers are NULL. */
 struct azure_signed {
 	const char *method;
-	const char *url; /* its parameters are in the order of their names */
+	const char *url; /* with its query parameters sorted by name */
 	const char *date, *if_match, *range;
 	bool range_md5; /* it has x-ms-range-get-content-md5: true */
-	/* NULL, or of a write: its length and further fields, of which those of
-	 * x-ms- are in the order of their names. */
+	/* For a write, supplies the body length and further headers; else NULL.
+	 */
 	const struct http_step *step;
 	const char *type; /* Content-Type */
 };
 
 struct azure_signer;
 
-/* NULL: the key is no base64.  `account` stays the caller's. */
+/* Returns NULL if the key is not base64.  `account` is copied. */
 struct azure_signer *azure_signer_new(const char *account, const char *key);
 void azure_signer_free(struct azure_signer *s); /* NULL is allowed */
 

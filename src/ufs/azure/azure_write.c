@@ -1,14 +1,15 @@
 /*
- * Writes to a container at the Blob service, flat or hierarchical.
+ * Uploads, copies and deletes blobs in an Azure container, and creates
+ * directory markers.  It works for both flat and hierarchical accounts.
  *
- * When all goes well: what fits into one block is one Put Blob.  Else blocks go
- * side by side, and their list makes the blob.  A copy is Copy Blob, which
- * inside one account is over when it is answered, as a rule; else it is asked
- * after until it is.
+ * A file that fits into one block is uploaded with one Put Blob.  A larger file
+ * is uploaded as parallel blocks, which Put Block List then commits.  A copy
+ * uses Copy Blob.  Within one account it has usually finished when the response
+ * arrives; otherwise its status is polled.
  *
- * Blocks that no list has named cannot be deleted.  Nobody sees them, and they
- * go with the next write of that name, or after a week.  Until then Azure takes
- * only blocks whose ids are as long as theirs, so an upload adopts that length.
+ * Uncommitted blocks cannot be deleted.  They are invisible, and Azure discards
+ * them at the next write to that name, or after a week.  Until then it accepts
+ * only block IDs of the same length as theirs, so an upload adopts that length.
  */
 #include "ufs/azure/azure_write.h"
 
@@ -33,7 +34,7 @@ enum {
 	MAX_NAME = 1024,
 	POLL_MS = 250,
 	MAX_ID_BYTES = 64,
-	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 5, /* The other fields are ours. */
+	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 5, /* The driver needs 5 headers. */
 };
 
 struct write {
@@ -41,8 +42,8 @@ struct write {
 	struct azure *azure;
 	struct timer poll;
 	const char *target;
-	size_t id_bytes; /* of another program's block ids; 0: there are none */
-	/* The source's metadata, which a copy that adds any has to repeat. */
+	size_t id_bytes; /* length of another program's block IDs, or 0 */
+	/* The source's metadata.  A copy that adds metadata must resend it. */
 	struct http_field kept[MAX_KEPT];
 	size_t n_kept;
 	bool kept_too_few;
@@ -50,11 +51,11 @@ struct write {
 
 struct step {
 	struct http_step http;
-	struct ufs_req req; /* It only gives the op its path. */
+	struct ufs_req req; /* only supplies the path to `op` */
 	struct azure_op *op;
-	bool slash;      /* It is about the blob "PATH/". */
-	bool keeps;      /* The metadata in its answer goes to `kept`. */
-	size_t id_bytes; /* the write's, when the block was sent */
+	bool slash;      /* address the blob "PATH/" */
+	bool keeps;      /* save the response's metadata in `kept` */
+	size_t id_bytes; /* the write's value when the block was sent */
 	char tag[HTTP_TAG_TEXT];
 };
 
@@ -73,7 +74,7 @@ static struct azure_op *op_of(struct http_step *s)
 	return step_of(s)->op;
 }
 
-/* 0 if no answer came. */
+/* Returns the HTTP status, or 0 if there was no response. */
 static int status_of(struct http_step *s, int code)
 {
 	return code == -ECANCELED ? 0 : op_of(s)->http.call.req.answer.status;
@@ -122,7 +123,7 @@ static void on_metadata(struct azure_op *op, const char *name,
 		return;
 	for (i = 0; i < x->n_kept; i++)
 		if (strcasecmp(x->kept[i].name, name) == 0)
-			return; /* from an answer that broke off */
+			return; /* saved from an interrupted response */
 	if (x->n_kept == MAX_KEPT)
 		x->kept_too_few = true;
 	else
@@ -197,7 +198,9 @@ static int check_path(struct ufs *u, const char *path, struct err *err)
 	const char *at;
 
 	if (!path[0])
-		return err_set(err, -EISDIR, "the root is no blob");
+		return err_set(
+			err, -EISDIR,
+			"the root of the mount is a directory, not a blob");
 	for (at = path; (unsigned char)*at >= ' ' && *at != 0x7f; at++)
 		units += (*at & 0xc0) == 0x80   ? 0
 			 : (*at & 0xf8) == 0xf0 ? 2
@@ -205,13 +208,12 @@ static int check_path(struct ufs *u, const char *path, struct err *err)
 	if (*at || azure_is_rewritten(path))
 		return err_set(
 			err, -EILSEQ,
-			"Azure takes no name with a backslash, a control "
-			"character, or a dot at its end; rename it");
+			"Azure does not allow a backslash, a control "
+			"character or a trailing dot in a name; rename it");
 	if (units > MAX_NAME)
-		return err_set(
-			err, -ENAMETOOLONG,
-			"Azure takes paths of %d characters at most; rename it",
-			MAX_NAME);
+		return err_set(err, -ENAMETOOLONG,
+			       "Azure limits paths to %d characters; rename it",
+			       MAX_NAME);
 	return http_check_key(path, SIZE_MAX, err);
 }
 
@@ -221,11 +223,11 @@ static int take_version(struct http_step *s, int code)
 
 	if (!code &&
 	    http_version(&w->version, op_of(s)->http.call.req.answer.etag))
-		return err_set(&w->err, -EIO, "its answer has no ETag");
+		return err_set(&w->err, -EIO, "the response has no ETag");
 	return code;
 }
 
-/* Only the source of a copy can be missing, or have changed. */
+/* -ENOENT and ERR_CHANGED are reserved for the source of a copy. */
 static int code_of_put(int code)
 {
 	return code == -ENOENT || code == ERR_CHANGED ? -EIO : code;
@@ -281,7 +283,7 @@ static void step_publishes(struct http_step *s)
 	else if (c->kind == UFS_IF_VERSION)
 		http_step_add(s, "If-Match", "\"%.*s\"", (int)c->version.len,
 			      c->version.bytes);
-	/* The tag is left out rather than any of the user's metadata. */
+	/* If the headers cannot hold both, omit the tag, not user metadata. */
 	if (c->kind == UFS_ALWAYS || x->kept_too_few)
 		return;
 	http_publish_tag(x->http.w, tag);
@@ -290,7 +292,7 @@ static void step_publishes(struct http_step *s)
 		http_step_add(s, x->kept[i].name, "%s", x->kept[i].value);
 }
 
-/* A repeated list of blocks may find them gone, which is a 400. */
+/* A resent Put Block List may find its blocks gone, which gives status 400. */
 static void publish_sent(struct http_step *s, int code)
 {
 	const int status = status_of(s, code);
@@ -302,8 +304,8 @@ static void publish_sent(struct http_step *s, int code)
 
 /* ---- put ---- */
 
-/* By the tag, blocks that another writer has sent to this name are never taken
- * for ours.  Hexadecimal digits are base64 too. */
+/* The ID contains the write's tag, so it cannot collide with blocks that
+ * another writer uploads to this name.  Hexadecimal digits are valid base64. */
 static void add_block_id(struct text *t, const struct write *x, uint64_t index)
 {
 	unsigned char id[MAX_ID_BYTES], base64[2 * MAX_ID_BYTES];
@@ -354,8 +356,8 @@ static void on_blocks_ended(struct ufs_parts *parts, int code)
 		publish_by(http_write_of(parts), send_block_list);
 }
 
-/* The length of the ids in a list of blocks; 0 if it has none, or if they are
- * too short to number `count` blocks. */
+/* Returns the ID length in a Get Block List response.  Returns 0 if there are
+ * no blocks, or if IDs of that length cannot number `count` blocks. */
 static size_t id_bytes_of(const char *list, uint64_t count)
 {
 	const char *uncommitted = strstr(list, "<UncommittedBlocks>");
@@ -484,7 +486,7 @@ static void on_copy_state(struct http_step *s, int code)
 	const bool polled = strcmp(s->method, "HEAD") == 0;
 
 	if (code) {
-		w->unsure |= polled; /* The storage goes on with it. */
+		w->unsure |= polled; /* Azure continues the copy. */
 		http_write_end(&x->http, polled ? code_of_put(code) : code);
 	} else if (strcmp(op_of(s)->copy_status, "pending") == 0) {
 		loop_timer_start(x->http.ufs->env.loop, &x->poll, POLL_MS,
@@ -492,10 +494,10 @@ static void on_copy_state(struct http_step *s, int code)
 	} else if (strcmp(op_of(s)->copy_status, "success") == 0) {
 		http_write_end(&x->http, take_version(s, 0));
 	} else {
-		http_write_end(&x->http,
-			       err_set(&w->err, -EIO,
-				       "the state of its copy is \"%s\"",
-				       op_of(s)->copy_status));
+		http_write_end(&x->http, err_set(&w->err, -EIO,
+						 "the copy did not succeed: "
+						 "its status is \"%s\"",
+						 op_of(s)->copy_status));
 	}
 }
 
@@ -505,7 +507,7 @@ static void on_copy_begun(struct http_step *s, int code)
 	    op_of(s)->http.call.req.answer.status == 404)
 		code = err_set(&s->write->w->err, -ENOENT, "%s",
 			       err_text(-ENOENT));
-	/* Other conditions, as a lease, are the target's. */
+	/* A lease error refers to the target, not to a changed source. */
 	if (code == ERR_CHANGED && strncmp(op_of(s)->reason, "Lease", 5) == 0)
 		code = -EIO;
 	if (code)
@@ -568,7 +570,7 @@ static void on_directory_seen(struct http_step *s, int code)
 {
 	if (!code && !azure_op_found_directory(op_of(s)))
 		code = err_set(&s->write->w->err, -ENOTDIR,
-			       "a file has its name");
+			       "a file with this name exists");
 	http_write_end(s->write, code_of_put(code));
 }
 
@@ -585,7 +587,8 @@ static void on_marked(struct http_step *s, int code)
 		http_write_end(s->write, code_of_put(code));
 }
 
-/* A hierarchical account makes a directory of such a blob. */
+/* Creates a marker blob, which a hierarchical account turns into a directory.
+ */
 static void azure_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct write *x = write_new(u, w, done);
@@ -595,7 +598,7 @@ static void azure_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (!S_ISDIR(w->stat.mode) || !x->azure->config.directory_markers ||
 	    !w->path[0])
 		rv = err_set(&w->err, -EOPNOTSUPP,
-			     "the storage holds only files");
+			     "the storage can store only regular files");
 	if (!rv)
 		rv = check_path(&x->azure->ufs, w->path, &w->err);
 	if (rv) {
@@ -616,8 +619,9 @@ static void azure_set_attrs(struct ufs *u, struct ufs_write *w,
 	struct write *x = write_new(u, w, done);
 
 	http_write_end_soon(
-		&x->http, err_set(&w->err, -EOPNOTSUPP,
-				  "the storage holds no owner, mode or time"));
+		&x->http,
+		err_set(&w->err, -EOPNOTSUPP,
+			"the storage cannot store an owner, mode or time"));
 }
 
 /* ---- remove ---- */
@@ -639,13 +643,13 @@ static void send_delete(struct ufs_part *part, const char *path, bool slash,
 	http_step_start(&s->http, then);
 }
 
-/* A hierarchical account refuses such a name. */
+/* A hierarchical account rejects a trailing slash with status 400. */
 static void on_slash_removed(struct http_step *s, int code)
 {
 	on_removed(s, status_of(s, code) == 400 ? 0 : code);
 }
 
-/* Other programs mark a directory of a flat account by the blob "PATH/". */
+/* In a flat account, other programs mark a directory with the blob "PATH/". */
 static void on_marker_removed(struct http_step *s, int code)
 {
 	if (code && code != -ENOENT)

@@ -1,4 +1,4 @@
-/* The write operations of Azure's storage. */
+/* The write operations (ufs_write.h) of the Azure Blob Storage driver. */
 #pragma once
 
 #include "ufs/ufs_write.h"

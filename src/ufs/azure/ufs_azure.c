@@ -1,17 +1,18 @@
 /*
- * Under-storage in a container of Azure Blob Storage or Data Lake Storage Gen2.
+ * The storage driver for Azure Blob Storage and Data Lake Storage Gen2: opens a
+ * mount, and implements stat, list and read.
  *
- * Flat and hierarchical accounts are both read at the Blob service, so nobody
- * has to say which kind one is.  A blob's version is its ETag.  A directory is
- * a path below which there are blobs, or a blob that stands for one, as all
- * directories of a hierarchical account and those that Hadoop makes do.
+ * Flat and hierarchical accounts are both accessed through the Blob service, so
+ * the user need not configure the account type.  A blob's version is its ETag.
+ * A directory is either a prefix of other blobs or a marker blob.  Hierarchical
+ * accounts and Hadoop create a marker for every directory.
  *
- * A read is one GET.  A stat is a HEAD and, if there is no such blob, a search
- * for one name below it.  A listing that has nothing is followed by a HEAD,
- * which tells an empty directory from none.
+ * A read is one GET.  A stat is a HEAD; if the blob does not exist, a listing
+ * of one name checks whether the path is a directory.  An empty listing is
+ * followed by a HEAD, to distinguish an empty directory from a missing one.
  *
- * A hierarchical account refuses to list what would lie below a file.  Such a
- * refusal is believed to mean "not there" only when that file has been found.
+ * A hierarchical account rejects a listing of a path below a file.  The driver
+ * reports that as -ENOENT only after it has found the file.
  */
 
 #include <errno.h>
@@ -51,8 +52,8 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 		a->signer = azure_signer_new(c->account, c->secret);
 		if (!a->signer)
 			rv = err_set(err, -EINVAL,
-				     "azure.key is no base64; give all of one "
-				     "of the account's access keys");
+				     "azure.key is not valid base64; copy one "
+				     "of the account's access keys in full");
 	}
 	if (!rv)
 		rv = http_storage_open_with(&a->http, env->loop, &o, "azure",
@@ -81,7 +82,7 @@ static void azure_close(struct ufs *u)
 	azure_free(a);
 }
 
-/* ---- what is not there ---- */
+/* ---- missing paths ---- */
 
 static void answer_missing(struct http_op *http)
 {
@@ -92,11 +93,11 @@ static void answer_missing(struct http_op *http)
 static void answer_root_is_file(struct http_op *http)
 {
 	http_op_answer(http, err_set(&http->call.err, -ENOTDIR,
-				     "is one blob: give the directory that it "
-				     "is in"));
+				     "is a blob, not a directory; mount its "
+				     "parent directory"));
 }
 
-/* Whether the call was refused for a name that no blob can have. */
+/* Whether the request failed because the name is not a valid blob name. */
 static bool is_impossible(const struct azure_op *op)
 {
 	const unsigned char *key = (const unsigned char *)op->key.at;
@@ -195,7 +196,7 @@ static void azure_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	azure_op_list(op, req->token, fewer ? req->limit : MAX_PAGE, on_listed);
 }
 
-/* ---- what a path is ---- */
+/* ---- stat ---- */
 
 static void answer_directory(struct http_op *http)
 {
@@ -203,7 +204,7 @@ static void answer_directory(struct http_op *http)
 	http_op_answer(http, 0);
 }
 
-/* Asks for the first name that begins with the key and `end`. */
+/* Lists the first name that begins with the key followed by `end`. */
 static void search_start(struct azure_op *op, const char *end, http_op_fn then)
 {
 	set_prefix(op, end);
@@ -211,8 +212,9 @@ static void search_start(struct azure_op *op, const char *end, http_op_fn then)
 	azure_op_list(op, NULL, 1, then);
 }
 
-/* Whether `listing` has the result of the search.  If not, the request has
- * failed, or the page was empty and `then` will come with the next one. */
+/* Returns true if `listing` holds the result of the search.  Otherwise either
+ * the request has failed, or the page was empty and `then` will be called with
+ * the next page. */
 static bool search_has_ended(struct azure_op *op, int rv, http_op_fn then)
 {
 	struct keys_cursor place;
@@ -232,8 +234,8 @@ static bool search_has_ended(struct azure_op *op, int rv, http_op_fn then)
 	return false;
 }
 
-/* Nothing is below the root.  What cannot be found out does not speak against
- * an empty directory. */
+/* The mount's root has no entries.  Treat it as an empty directory unless the
+ * HEAD proves that it is a file. */
 static void on_root_head(struct http_op *http, int rv)
 {
 	if (!rv && !azure_op_found_directory(azure_op_of(http)))
@@ -288,7 +290,7 @@ static void on_searched_itself(struct http_op *http, int rv)
 			answer_directory(http);
 		else if (!l->objects[0].sized ||
 			 http_version(&st->version, l->objects[0].etag))
-			answer_missing(http); /* as listings leave it out */
+			answer_missing(http); /* Listings omit it too. */
 		else
 			http_op_answer(http, 0);
 	} else if (l->n_prefixes &&

@@ -1,3 +1,7 @@
+/*
+ * Parses the URI and the options of a Google Cloud Storage mount, including the
+ * option names of Hadoop's connector and of Alluxio.
+ */
 #include "ufs/gcs/gcs_config.h"
 
 #include <errno.h>
@@ -34,7 +38,7 @@ const char *const gcs_option_names[] = {
 	NULL,
 };
 
-/* Hadoop's connector takes what is about identities with either prefix. */
+/* Hadoop's connector accepts its authentication options with either prefix. */
 #define HADOOP(name, ours)                 \
 	{ "fs.gs." name, ours },           \
 	{                                  \
@@ -107,8 +111,8 @@ int gcs_option_url(const struct ufs_options *o, const char *name,
 		return 0;
 	free(*url);
 	*url = NULL;
-	return err_set(err, -EINVAL, "%s: give http[s]://HOST[:PORT][/PATH]",
-		       name);
+	return err_set(err, -EINVAL,
+		       "%s: expected http[s]://HOST[:PORT][/PATH]", name);
 }
 
 static bool ends_with(const char *s, size_t len, const char *end)
@@ -132,7 +136,7 @@ static int load_endpoint(struct gcs_config *c, const struct ufs_options *o,
 	if (!c->endpoint)
 		c->endpoint = mem_str("https://storage.googleapis.com");
 	len = strlen(url_path(c->endpoint));
-	if (ends_with(url_path(c->endpoint), len, api)) /* as gcloud has it */
+	if (ends_with(url_path(c->endpoint), len, api)) /* gcloud's format */
 		c->endpoint[strlen(c->endpoint) - strlen(api)] = '\0';
 	host = strstr(c->endpoint, "://") + strlen("://");
 	c->google = url_is_https(c->endpoint) &&
@@ -149,8 +153,9 @@ static int load_root(struct gcs_config *c, const char *root, struct err *err)
 	if (!len || root[0] == '.' ||
 	    strspn(root, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != len)
 		return err_set(err, -EINVAL,
-			       "give gs://BUCKET[/PREFIX]; a bucket's name has "
-			       "small letters, digits and - _ .");
+			       "expected gs://BUCKET[/PREFIX]; a bucket name "
+			       "may contain only "
+			       "lowercase letters, digits and - _ .");
 	c->bucket = mem_strn(root, len);
 	c->prefix =
 		mem_printf("%.*s%s", below_len, below, below_len ? "/" : "");
@@ -183,7 +188,7 @@ int gcs_config_load(struct gcs_config *c, const char *root,
 	};
 	if (verify && !c->verify && strcmp(verify, "none") != 0)
 		return err_set(err, -EINVAL,
-			       "gs.verify=%s: give crc32c or none", verify);
+			       "gs.verify=%s: expected crc32c or none", verify);
 	if (ufs_options_check(o, err) || load_root(c, root, err) ||
 	    ufs_option_bool(ufs_option_find(o, "gs.directory-markers"),
 			    &c->directory_markers, err))

@@ -1,11 +1,13 @@
 /*
- * Where a gs:// mount leads, and the names of its options.  Nobody is asked.
+ * The configuration of a Google Cloud Storage (gs://) mount: its bucket, prefix
+ * and endpoint, and the names of its options.  Loading it makes no network
+ * request.
  */
 #pragma once
 
 #include "ufs/ufs_option.h"
 
-/* By this Hadoop goes without credentials, unless its options have some. */
+/* Hadoop's option for anonymous access when no option supplies credentials. */
 #define GCS_NULL_OPTION "fs.gs.auth.null.enable"
 
 extern const char *const gcs_option_names[];
@@ -15,23 +17,24 @@ struct gcs_config {
 	char *uri; /* for errors and logs */
 	char *bucket;
 	char *prefix;   /* of all keys: "", or it ends in a slash */
-	char *endpoint; /* with its scheme, without a slash at its end */
-	/* The endpoint is Google's own, so that it may be shown the identity
-	 * which the process or the machine happens to have. */
+	char *endpoint; /* with a scheme, without a trailing slash */
+	/* The endpoint is Google's own, so the default credentials of the
+	 * process or the host may be sent to it. */
 	bool google;
-	char *user_project; /* pays for the requests; NULL: the bucket's does */
-	bool verify;        /* whole objects are compared with their CRC32C */
-	bool directory_markers; /* A directory that is made gets an object. */
+	char *user_project;     /* the project to bill; NULL: the bucket's */
+	bool verify;            /* check whole objects against their CRC32C */
+	bool directory_markers; /* create a marker object for each directory */
 };
 
-/* `root` is BUCKET[/PREFIX].  -EINVAL.  To be closed after a failure too. */
+/* `root` is BUCKET[/PREFIX].  Returns 0 or -EINVAL.  Close `c` in both cases.
+ */
 int gcs_config_load(struct gcs_config *c, const char *root,
 		    const struct ufs_options *o, struct err *err) MUST_CHECK;
 void gcs_config_close(struct gcs_config *c);
 
-/* Sets *url to a server's URL, which is the caller's to free, or to NULL if
- * neither the option nor the variable is there.  A bare host gets `scheme`.
- * -EINVAL. */
+/* Reads a server's URL from the option `name` or the environment `variable`.
+ * The caller frees *url, which is NULL if neither is set.  `scheme` is added to
+ * a bare host name.  Returns 0 or -EINVAL. */
 int gcs_option_url(const struct ufs_options *o, const char *name,
 		   const char *variable, const char *scheme, char **url,
 		   struct err *err) MUST_CHECK;

@@ -1,3 +1,7 @@
+/*
+ * Builds the OAuth token requests for each type of Google credentials: service
+ * accounts, users, workload identity federation and impersonation.
+ */
 #include "ufs/gcs/gcs_grant.h"
 
 #include <errno.h>
@@ -15,7 +19,7 @@
 #define OAUTH_URN      "urn:ietf:params:oauth:"
 #define IMPERSONATION  "service_account_impersonation_url"
 
-enum { LIFE_S = 3600 }; /* of an assertion and of an impersonation */
+enum { LIFE_S = 3600 }; /* lifetime of assertions and impersonated tokens */
 
 struct grant {
 	const json_t *json;
@@ -38,7 +42,8 @@ static char *sign_assertion(const struct grant *g, struct err *err)
 
 	json_decref(claims);
 	if (!jwt)
-		err_set(err, -EINVAL, "the private key is no RSA key in PEM");
+		err_set(err, -EINVAL,
+			"the private key is not an RSA key in PEM format");
 	return jwt;
 }
 
@@ -62,7 +67,7 @@ static int ask_as_account(const struct grant *g, struct bearer_request *q,
 	bearer_add_param(q, "grant_type", OAUTH_URN "grant-type:jwt-bearer");
 	bearer_add_param(q, "assertion", jwt);
 	q->advice = "check that the service account still has this key, and "
-		    "this host's clock";
+		    "that this host's clock is correct";
 	free(jwt);
 	return 0;
 }
@@ -87,9 +92,9 @@ static int ask_as_user(const struct grant *g, struct bearer_request *q,
 	return 0;
 }
 
-/* ---- workloads ---- */
+/* ---- workload identity federation ---- */
 
-/* Whether the other provider's token takes a request of its own. */
+/* Whether the external provider's token must first be fetched from a URL. */
 static bool fetches_subject(const json_t *json)
 {
 	const json_t *source = json_object_get(json, "credential_source");
@@ -156,7 +161,7 @@ static int ask_as_workload(const struct grant *g, struct bearer_request *q,
 	return 0;
 }
 
-/* ---- all of them ---- */
+/* ---- dispatch by credential type ---- */
 
 static const struct grant_type {
 	const char *name;
@@ -183,7 +188,7 @@ static const struct grant_type {
 	  ask_as_workload },
 };
 
-/* The credentials that get the first token. */
+/* Returns the credentials that obtain the first token, before impersonation. */
 static const json_t *source_of(const json_t *credentials)
 {
 	const json_t *source =
@@ -203,8 +208,8 @@ static const struct grant_type *type_of(const json_t *json, struct err *err)
 		if (strcmp(grant_types[i].name, name) == 0)
 			return &grant_types[i];
 	err_set(err, -EINVAL,
-		"the type is not service_account, authorized_user, "
-		"external_account or an impersonation by one of them");
+		"the type must be service_account, authorized_user, "
+		"external_account, or an impersonation based on one of them");
 	return NULL;
 }
 
@@ -239,7 +244,8 @@ static void ask_to_impersonate(const json_t *credentials, const char *scope,
 		  scope, LIFE_S, delegates ? delegates : "[]");
 	q->member = "accessToken";
 	q->life_s = LIFE_S;
-	q->advice = "grant iam.serviceAccounts.getAccessToken on that account";
+	q->advice = "grant iam.serviceAccounts.getAccessToken on the "
+		    "impersonated service account";
 	text_close(&authorization);
 	free(delegates);
 }

@@ -1,16 +1,16 @@
 /*
- * Google's credentials in JSON, and the requests that make a token of each
- *type:
+ * Validates Google's JSON credentials, and builds the OAuth requests that
+ * exchange them for an access token.  The request depends on their type:
  *
- *	service_account		a signed assertion (RFC 7523)
- *	authorized_user		its refresh token (RFC 6749)
- *	external_account	another provider's token, from a file or a URL,
- *				is exchanged (RFC 8693)
+ *	service_account		sends a signed assertion (RFC 7523)
+ *	authorized_user		sends a refresh token (RFC 6749)
+ *	external_account	exchanges another provider's token, which is
+ *				read from a file or a URL (RFC 8693)
  *	impersonated_service_account
- *				as its source_credentials
+ *				uses its source_credentials
  *
- * Where the credentials name a service account to impersonate, one more request
- * trades that token for the account's.
+ * If the credentials name a service account to impersonate, one more request
+ * exchanges the resulting token for a token of that account.
  */
 #pragma once
 
@@ -18,10 +18,11 @@
 
 #include "ufs/http/bearer.h"
 
-/* -EINVAL with a sentence that quotes nothing of them: they cannot be used. */
+/* Returns -EINVAL if the credentials are unusable.  The error message never
+ * quotes them. */
 int gcs_grant_check(const json_t *credentials, struct err *err) MUST_CHECK;
 
-/* The make() of bearer.h for credentials that were checked.  `endpoint`, unless
- * it is NULL, replaces the token server that they name. */
+/* Implements make() of bearer.h for credentials that passed the check above.
+ * A non-NULL `endpoint` overrides the token server named in the credentials. */
 int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
 		  struct bearer_request *q, struct err *err) MUST_CHECK;

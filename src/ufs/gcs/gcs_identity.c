@@ -1,3 +1,7 @@
+/*
+ * Searches the mount options, the environment and gcloud's files for Google
+ * credentials, and falls back on the metadata server.
+ */
 #include "ufs/gcs/gcs_identity.h"
 
 #include <errno.h>
@@ -19,7 +23,7 @@
 
 enum { MAX_FILE = 64 << 10 };
 
-/* What gs.auth says. */
+/* The meaning of the option gs.auth. */
 enum auth { AUTH_ANY, AUTH_OPTIONS, AUTH_DEFAULT, AUTH_METADATA, AUTH_NONE };
 
 static int read_auth(const struct ufs_options *o, enum auth *auth,
@@ -57,19 +61,20 @@ static int read_auth(const struct ufs_options *o, enum auth *auth,
 		}
 	}
 	return err_set(err, -EINVAL,
-		       "gs.auth=%s: give application-default or metadata",
+		       "gs.auth=%s: expected application-default or metadata",
 		       given);
 }
 
-/* Takes `json` over, and keeps it if it can be used.  What a parser says of a
- * mistake is not shown, since it quotes the text. */
+/* Takes ownership of `json`, and keeps it if it is valid.  The JSON parser's
+ * error message is not reported, because it quotes the secret text. */
 static int take_credentials(struct gcs_identity *id, json_t *json,
 			    const char *place, struct err *err)
 {
 	if (!json)
-		return err_set(err, -EINVAL,
-			       "%s is no JSON; P12 keys are not supported",
-			       place);
+		return err_set(
+			err, -EINVAL,
+			"%s is not valid JSON; P12 keys are not supported",
+			place);
 	if (gcs_grant_check(json, err)) {
 		json_decref(json);
 		return err_wrap(err, -EINVAL, "%s", place);
@@ -106,13 +111,14 @@ static int find_in_options(struct gcs_identity *id, const struct ufs_options *o,
 	const char *client = ufs_option_text(o, "gs.client-id", NULL);
 	json_t *json;
 
-	if (text) /* A byte-order mark may have come along from its file. */
+	if (text) /* Skip a byte order mark copied from the key file. */
 		return take_credentials(
 			id, json_loads(strchrnul(text, '{'), 0, NULL),
 			"gs.credentials", err);
 	if (file && file[0] != '/')
-		return err_set(err, -EINVAL,
-			       "gs.credentials-file: give an absolute path");
+		return err_set(
+			err, -EINVAL,
+			"gs.credentials-file: expected an absolute path");
 	if (file) {
 		id->file = mem_str(file);
 		return read_credentials(id, err);
@@ -129,7 +135,8 @@ static int find_in_options(struct gcs_identity *id, const struct ufs_options *o,
 				 ufs_option_text(o, "gs.client-secret", NULL));
 	else
 		return 0;
-	return take_credentials(id, json, "the identity in the options", err);
+	return take_credentials(id, json,
+				"the credentials in the mount options", err);
 }
 
 static int find_default_file(struct gcs_identity *id, struct err *err)
@@ -138,9 +145,10 @@ static int find_default_file(struct gcs_identity *id, struct err *err)
 	const char *gcloud = getenv("CLOUDSDK_CONFIG"), *home = getenv("HOME");
 
 	if (named && strpbrk(named, "{\n"))
-		return err_set(err, -EINVAL,
-			       "GOOGLE_APPLICATION_CREDENTIALS must name a "
-			       "file, not hold its text");
+		return err_set(
+			err, -EINVAL,
+			"GOOGLE_APPLICATION_CREDENTIALS must be the path of a "
+			"file, not its contents");
 	if (named && named[0]) {
 		id->file = mem_str(named);
 		return read_credentials(id, err);
@@ -187,7 +195,7 @@ int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 		return -EINVAL;
 	if (id->oauth_url && !url_is_private(id->oauth_url))
 		return err_set(err, -EINVAL,
-			       "gs.oauth-endpoint wants https://");
+			       "gs.oauth-endpoint must use https://");
 	if (auth == AUTH_ANY || auth == AUTH_OPTIONS)
 		rv = find_in_options(id, o, err);
 	if (rv || id->credentials || auth == AUTH_NONE ||
@@ -200,10 +208,11 @@ int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 				   err);
 	if (rv || id->credentials || id->metadata_url || auth == AUTH_ANY)
 		return rv;
-	return err_set(err, -EINVAL,
-		       "gs.auth=%s finds no identity; give gs.credentials-file "
-		       "or gs.metadata-endpoint",
-		       ufs_option_text(o, "gs.auth", NULL));
+	return err_set(
+		err, -EINVAL,
+		"gs.auth=%s: no credentials found; set gs.credentials-file "
+		"or gs.metadata-endpoint",
+		ufs_option_text(o, "gs.auth", NULL));
 }
 
 void gcs_identity_close(struct gcs_identity *id)
@@ -220,7 +229,7 @@ static int ask(struct gcs_identity *id, bool writes, struct bearer_request *q,
 	struct err unread = { 0 };
 
 	if (id->file && !q->step && read_credentials(id, &unread))
-		log_warn("credentials not read again, the old ones are kept",
+		log_warn("cannot reload credentials, keeping the old ones",
 			 "error=\"%s\"", unread.msg);
 	if (id->credentials)
 		return gcs_grant_ask(id->credentials, id->oauth_url, writes, q,
@@ -230,9 +239,9 @@ static int ask(struct gcs_identity *id, bool writes, struct bearer_request *q,
 		"%s/computeMetadata/v1/instance/service-accounts/default/token",
 		id->metadata_url);
 	bearer_add_field(q, "Metadata-Flavor", "Google");
-	q->advice =
-		"give this machine or pod a service account, or give "
-		"gs.credentials-file, or gs.anonymous=true for a public bucket";
+	q->advice = "attach a service account to this machine or pod, set "
+		    "gs.credentials-file, or set gs.anonymous=true for a "
+		    "public bucket";
 	return 0;
 }
 

@@ -1,12 +1,15 @@
 /*
- * Who a mount is to Google Cloud, from the first place that tells:
+ * Finds the credentials of a Google Cloud Storage mount.  The first of these
+ * sources that has credentials wins; without any, access is anonymous:
  *
- *	options of the mount; GOOGLE_APPLICATION_CREDENTIALS; gcloud's
- *	application default credentials; the metadata server; nobody
+ *	1. the mount options
+ *	2. GOOGLE_APPLICATION_CREDENTIALS
+ *	3. gcloud's application default credentials
+ *	4. the metadata server
  *
- * A token is good to whoever gets it.  So a storage that is not Google's is
- *shown the identity of the process only if gs.auth asks for that, and the
- *default metadata server is never asked for it.
+ * Any server that receives a token can reuse it.  Therefore, if the endpoint is
+ * not Google's, the credentials of the process are used only when gs.auth
+ * requests them, and the default metadata server is never contacted.
  */
 #pragma once
 
@@ -15,21 +18,22 @@
 #include "ufs/http/bearer.h"
 #include "ufs/ufs_option.h"
 
-/* With neither credentials nor a metadata server it is nobody. */
+/* Access is anonymous if both `credentials` and `metadata_url` are NULL. */
 struct gcs_identity {
 	json_t *credentials;
-	char *file; /* has them, and is read again for each token; or NULL */
-	char *oauth_url; /* replaces the token server that they name; or NULL */
+	char *file; /* credentials file, reloaded for each token; or NULL */
+	char *oauth_url; /* overrides the credentials' token server; or NULL */
 	char *metadata_url;
 };
 
-/* Reads files, but asks nobody.  To be closed after a failure too. */
+/* Reads files, but makes no network request.  Close `id` even on failure. */
 int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 		      bool google, struct err *err) MUST_CHECK;
 void gcs_identity_close(struct gcs_identity *id);
 
-/* The make() of bearer.h, for a `struct gcs_identity` that is somebody. */
+/* The make() callback of bearer.h, for a read-only token.  `identity` is a
+ * struct gcs_identity that is not anonymous. */
 int gcs_identity_ask(void *identity, struct bearer_request *q, struct err *err);
-/* The same, of a token that may write too. */
+/* The same for a read-write token. */
 int gcs_identity_ask_to_write(void *identity, struct bearer_request *q,
 			      struct err *err);

@@ -1,3 +1,7 @@
+/*
+ * Parses object metadata, listing pages and errors from the JSON API of Google
+ * Cloud Storage, and chooses the advice that accompanies each error.
+ */
 #include "ufs/gcs/gcs_json.h"
 
 #include <errno.h>
@@ -11,7 +15,7 @@
 
 enum {
 	MAX_KEY = 1024,    /* bytes in the name of an object */
-	MAX_MESSAGE = 240, /* bytes that are quoted of a refusal */
+	MAX_MESSAGE = 240, /* bytes of a server's error message to quote */
 };
 
 const char *gcs_json_text(const json_t *object, const char *name)
@@ -34,7 +38,7 @@ int64_t gcs_number(const char *text)
 
 /* ---- objects ---- */
 
-/* The strings of `o` are the caller's if it returns true. */
+/* On success, the caller owns the strings in `o`. */
 static bool read_object(const json_t *item, struct keys_object *o)
 {
 	const int64_t size = gcs_number(gcs_json_text(item, "size"));
@@ -72,7 +76,7 @@ bool gcs_json_object(const char *text, const char *key, struct ufs_stat *st)
 
 /* ---- pages ---- */
 
-/* Returns whether the name has a NUL, and notes it as left out if so. */
+/* If the name contains a NUL, records it as skipped and returns true. */
 static bool take_nul(const json_t *name, struct keys_listing *l)
 {
 	const char *text = json_string_value(name);
@@ -124,7 +128,7 @@ bool gcs_json_page(const char *text, struct keys_listing *l)
 	json_t *json = json_loads(text, JSON_ALLOW_NUL, NULL);
 	const char *next = gcs_json_text(json, "nextPageToken");
 	const char *kind = gcs_json_text(json, "kind");
-	/* Only the kind tells an empty page from any other JSON. */
+	/* Only `kind` distinguishes an empty page from unrelated JSON. */
 	const bool good =
 		kind && strcmp(kind, "storage#objects") == 0 &&
 		is_absent_or(json_object_get(json, "nextPageToken"),
@@ -138,9 +142,9 @@ bool gcs_json_page(const char *text, struct keys_listing *l)
 	return good;
 }
 
-/* ---- refusals ---- */
+/* ---- errors ---- */
 
-/* Copies the first line of a message, without what would upset a log. */
+/* Copies the first line of a message, replacing characters unsafe in a log. */
 static void quote(char to[MAX_MESSAGE], const char *message)
 {
 	const size_t len = strcspn(message, "\r\n");
@@ -157,24 +161,24 @@ static const char *mend_of(int status, const char *message, bool anonymous)
 	if (status == 404)
 		return "; check the bucket's name and gs.endpoint";
 	if (status == 400 && strcasestr(message, "requester pays"))
-		return "; give gs.user-project";
+		return "; set gs.user-project";
 	if (status == 400 && strcasestr(message, "customer-supplied"))
-		return "; such objects cannot be read";
+		return "; objects with a customer-supplied key cannot be read";
 	if (status < 400)
 		return "; redirects are not followed, check gs.endpoint";
 	if (status != 401 && status != 403)
 		return "";
 	if (anonymous)
-		return "; no credentials were sent, give gs.credentials-file";
+		return "; no credentials were sent, set gs.credentials-file";
 	if (status == 401)
-		return "; a new token is refused too, check the credentials";
+		return "; a new token was also rejected, check the credentials";
 	if (strcasestr(message, "scope"))
 		return "; give the machine the access scope "
 		       "devstorage.read_only";
 	return "; check that this identity has roles/storage.objectViewer";
 }
 
-/* Whether no object can have this name, so that asking for it is refused. */
+/* Whether this is an invalid object name, which the server rejects. */
 static bool is_impossible(const char *key)
 {
 	json_t *utf8 = json_string(key);
@@ -195,7 +199,7 @@ bool gcs_json_refusal(int status, const char *body,
 	bool passes = http_status_is_transient(status), missing;
 	char quoted[MAX_MESSAGE];
 
-	if (!message) /* Downloads are refused in plain text. */
+	if (!message) /* Download errors are plain text. */
 		message = json || body[0] == '<' ? "" : body;
 	missing = status == 404 &&
 		  strncmp(message, no_object, strlen(no_object)) == 0;
@@ -203,7 +207,7 @@ bool gcs_json_refusal(int status, const char *body,
 	    (missing || (status == 400 && is_impossible(asked->key)))) {
 		err_set(err, -ENOENT, "%s", err_text(-ENOENT));
 	} else {
-		/* Any other 404 is that of a proxy which has lost its way. */
+		/* Any other 404 is assumed to come from a misrouting proxy. */
 		passes |= status == 404 &&
 			  !strstr(message, "bucket does not exist");
 		quote(quoted, message);

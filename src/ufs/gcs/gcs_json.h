@@ -1,5 +1,6 @@
 /*
- * What the JSON API of Cloud Storage answers: objects, pages of them, refusals.
+ * Parses responses from the JSON API of Google Cloud Storage: object metadata,
+ * listing pages and errors.
  */
 #pragma once
 
@@ -7,31 +8,32 @@
 
 #include "ufs/http/keys.h"
 
-/* These members are read, and no others need to be asked for. */
+/* The fields that the parser uses.  Requests need not select any others. */
 #define GCS_OBJECT_FIELDS "name,size,generation,updated"
 #define GCS_PAGE_FIELDS \
 	"kind,nextPageToken,prefixes,items(" GCS_OBJECT_FIELDS ")"
 
-/* Returns a member that is a string and not empty, else NULL.  `object` may be
- * anything, NULL too. */
+/* Returns the member `name` if it is a non-empty string, else NULL.  `object`
+ * may be any JSON value, or NULL. */
 const char *gcs_json_text(const json_t *object, const char *name);
 
-/* Returns the number that `text` is in decimal digits, else -1. */
+/* Parses a non-negative decimal number.  Returns -1 if `text` is not one. */
 int64_t gcs_number(const char *text);
 
-/* False: `text` does not describe the object `key`. */
+/* Fills `st`.  Returns false unless `text` is the metadata of object `key`. */
 bool gcs_json_object(const char *text, const char *key, struct ufs_stat *st);
 
-/* Adds to an empty listing.  False: `text` is no page, or a damaged one. */
+/* Fills the empty listing `l`.  Returns false if `text` is not a valid page. */
 bool gcs_json_page(const char *text, struct keys_listing *l);
 
-/* What was asked, as far as the meaning of a refusal depends on it. */
+/* The properties of a request that affect the meaning of an error response. */
 struct gcs_asked {
 	const char *key; /* of the object; NULL: it was a listing */
 	bool anonymous;
 };
 
-/* Sets `err` to the code, the cause and the mend of a refusal.  It is -ENOENT
- * only if the storage itself misses the object.  True: it may pass. */
+/* Sets `err` to the code, cause and fix for an error response.  The code is
+ * -ENOENT only if the storage itself reports the object as missing.  Returns
+ * true if the error is transient. */
 bool gcs_json_refusal(int status, const char *body,
 		      const struct gcs_asked *asked, struct err *err);

@@ -1,3 +1,6 @@
+/*
+ * Encodes a JSON Web Token and signs it with an RSA key, using OpenSSL.
+ */
 #include "ufs/gcs/gcs_jwt.h"
 
 #include <openssl/err.h>
@@ -9,7 +12,7 @@
 #include "base/mem.h"
 #include "codec/text.h"
 
-enum { MAX_SIGNATURE = 1024 }; /* bytes, as many as the key has */
+enum { MAX_SIGNATURE = 1024 }; /* bytes; a signature is as long as its key */
 
 static void add_base64url(struct text *t, const void *bytes, size_t len)
 {
@@ -33,10 +36,10 @@ static bool add_json(struct text *t, const json_t *json)
 	return true;
 }
 
-/* A key that was copied out of its JSON file has "\n" for its line ends. */
+/* A key copied from a JSON key file has a literal "\n" for each line break. */
 static EVP_PKEY *read_key(const char *pem)
 {
-	char password[] = ""; /* Without one the terminal would be asked. */
+	char password[] = ""; /* keeps OpenSSL from prompting on the terminal */
 	BIO *bio = BIO_new(BIO_s_secmem());
 	const char *end;
 	EVP_PKEY *key;
@@ -72,7 +75,7 @@ static bool add_signature(struct text *t, const char *pem)
 	}
 	EVP_PKEY_free(key);
 	EVP_MD_CTX_free(context);
-	ERR_clear_error(); /* TLS on this thread would take them for its own. */
+	ERR_clear_error(); /* Stale errors would confuse TLS on this thread. */
 	return good;
 }
 

@@ -1,6 +1,6 @@
 /*
- * JSON Web Tokens signed by RS256 (RFC 7515, 7519), with which a service
- * account proves that it has its private key.
+ * Creates JSON Web Tokens signed with RS256 (RFC 7515, 7519).  A Google service
+ * account authenticates with such a token.
  */
 #pragma once
 
@@ -8,7 +8,7 @@
 
 #include "base/defs.h"
 
-/* Returns the token, which the caller frees, or NULL if `pem` is no private RSA
- * key without a password.  `key_id` may be NULL. */
+/* Returns the token, which the caller frees, or NULL if `pem` is not an
+ * unencrypted RSA private key.  `key_id` may be NULL. */
 char *gcs_jwt_sign(const char *pem, const char *key_id,
 		   const json_t *claims) MUST_CHECK;

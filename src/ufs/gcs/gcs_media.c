@@ -1,3 +1,7 @@
+/*
+ * Parses and checks the x-goog-* response headers of a download from Google
+ * Cloud Storage.
+ */
 #include "ufs/gcs/gcs_media.h"
 
 #include <errno.h>
@@ -16,7 +20,7 @@ void gcs_media_clear(struct gcs_media *m)
 				 .crc32c = -1 };
 }
 
-/* "crc32c=n03x6A==,md5=...", or one field for each. */
+/* The value is "crc32c=n03x6A==,md5=...", or each hash has its own header. */
 static void take_hashes(struct gcs_media *m, const char *value)
 {
 	const char *text = strstr(value, "crc32c=");
@@ -50,14 +54,15 @@ int gcs_media_complete(const struct gcs_media *m, struct http_answer *a,
 		       struct err *err)
 {
 	if (m->generation < 0)
+		return err_set(err, -EIO,
+			       "the response has no object generation; check "
+			       "gs.endpoint");
+	if (m->encoding_told && m->stored_gzip != m->sent_gzip)
 		return err_set(
 			err, -EIO,
-			"its answer names no generation; check gs.endpoint");
-	if (m->encoding_told && m->stored_gzip != m->sent_gzip)
-		return err_set(err, -EIO,
-			       "it was %s on its way; check the proxies in "
-			       "front of the storage",
-			       m->sent_gzip ? "compressed" : "decompressed");
+			"the object was %s in transit; check the proxies in "
+			"front of the storage",
+			m->sent_gzip ? "compressed" : "decompressed");
 	snprintf(a->etag, sizeof(a->etag), "%" PRIi64, m->generation);
 	if (a->status == 200 && a->length < 0)
 		a->length = m->stored_length;

@@ -1,10 +1,11 @@
 /*
- * Answers stat and list.
+ * Implements stat and list for Google Cloud Storage.
  *
- * A listing is one objects.list a page.  A stat is an objects.get; if there is
- * no such object, or it may not be read, a listing of one key below it tells
- * whether it is a directory.  The root is listed first, which proves the bucket
- * and the permission, and is an empty directory unless it names an object.
+ * Each page of a listing is one objects.list request.  A stat is an
+ * objects.get; if the object is missing or access is denied, a listing of one
+ * key checks whether the path is a directory.  A stat of the mount's root
+ * starts with the listing, which verifies the bucket and the permission.  A
+ * root without entries is an empty directory, unless it names an object.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -13,14 +14,14 @@
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_op.h"
 
-enum { MAX_RESULTS = 1000 }; /* in a page; the storage gives no more */
+enum { MAX_RESULTS = 1000 }; /* the server's limit for one page */
 
 struct lookup {
 	struct gcs_op op;
 	struct keys_listing listing;
 	struct keys_page page;
-	struct text place;  /* where a stat goes on after an empty page */
-	struct err no_file; /* ends a stat that finds no directory either */
+	struct text place;  /* cursor of a stat that got an empty page */
+	struct err no_file; /* result of a stat if no directory exists either */
 };
 
 static struct lookup *lookup_of(struct http_op *http)
@@ -68,7 +69,7 @@ static struct lookup *lookup_new(struct ufs *u, struct ufs_req *req,
 	return l;
 }
 
-/* Asks for a page of the directory that the key names with its slash. */
+/* Requests one page of the directory `key`, which includes its slash. */
 static void lookup_page(struct lookup *l, const char *token, unsigned max,
 			http_op_fn then)
 {
@@ -118,12 +119,13 @@ static void answer_directory(struct http_op *http)
 	http_op_answer(http, 0);
 }
 
-/* What cannot be found out does not speak against an empty directory. */
+/* The root has no entries.  It is a directory unless proven to be an object. */
 static void on_root_described(struct http_op *http, int rv)
 {
 	if (!rv)
 		rv = err_set(&http->call.err, -ENOTDIR,
-			     "is one object: give the prefix that it is below");
+			     "is an object, not a directory; mount its parent "
+			     "prefix");
 	if (rv == -ENOTDIR || rv == -ECANCELED)
 		http_op_answer(http, rv);
 	else
@@ -160,7 +162,7 @@ static void on_described(struct http_op *http, int rv)
 	const int status = http->call.req.answer.status;
 	struct lookup *l = lookup_of(http);
 
-	/* After a 400 the name is impossible for a directory as well. */
+	/* After a 400 the name is invalid for a directory too. */
 	if ((rv == -ENOENT && status == 404) ||
 	    (rv == -EACCES && status == 403)) {
 		l->no_file = http->call.err;

@@ -1,3 +1,7 @@
+/*
+ * Builds the URLs of Google Cloud Storage requests, attaches OAuth tokens, and
+ * decides whether to retry after an error.
+ */
 #include "ufs/gcs/gcs_op.h"
 
 #include <errno.h>
@@ -110,7 +114,7 @@ void gcs_op_end_document(struct http_call *c, bool understood)
 		return;
 	}
 	err_set(&c->err, -EIO,
-		"its answer is damaged or not the JSON API's; check "
+		"the response is not a valid JSON API response; check "
 		"gs.endpoint");
 	http_call_retry(c);
 }

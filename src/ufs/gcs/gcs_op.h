@@ -1,6 +1,7 @@
 /*
- * What the files of the driver share: a mount, and how any of its requests is
- * addressed, authorized and judged.
+ * Internal interface of the Google Cloud Storage driver: the state of a mount,
+ * and the URL building, authorization and error handling that all of its
+ * requests share.
  */
 #pragma once
 
@@ -14,7 +15,7 @@ struct gcs {
 	struct gcs_config config;
 	struct gcs_identity identity;
 	struct bearer *bearer;       /* NULL: requests are anonymous */
-	struct bearer *write_bearer; /* Only its tokens are good for writing. */
+	struct bearer *write_bearer; /* supplies tokens with write scope */
 	struct http_storage http;
 };
 
@@ -32,21 +33,21 @@ void gcs_op_init(struct gcs_op *op, struct ufs *u,
 		 ufs_done_fn done);
 void gcs_op_close(struct gcs_op *op);
 
-/* Begins the URL anew, with a query that more parameters may be added to. */
+/* Resets the URL.  gcs_op_add_param() can append to `query` afterwards. */
 void gcs_op_address(struct gcs_op *op, bool listing, const char *query);
 void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 		      size_t len);
-/* Asks for the object's attributes, as http_op_document() does. */
+/* Requests the object's metadata with http_op_document(). */
 void gcs_op_describe(struct gcs_op *op, http_op_fn then);
-/* Returns the document that has come whole. */
+/* Returns the body of the completed response. */
 const char *gcs_op_document(const struct gcs_op *op);
 
-/* For the tables of http_op_ops. */
+/* Callbacks for struct http_op_ops. */
 void gcs_op_send(struct http_call *c);
 void gcs_op_judge(struct http_call *c);
 int gcs_op_explain(struct http_call *c, int rv);
 void gcs_op_give_up(struct http_op *http);
-/* Ends the call if its document was `understood`, else tries it again. */
+/* Ends the call if the response was parsed (`understood`), else retries it. */
 void gcs_op_end_document(struct http_call *c, bool understood);
 
 /* The operations of ufs_ops, in gcs_names.c and gcs_read.c. */

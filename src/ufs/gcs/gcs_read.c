@@ -1,14 +1,16 @@
 /*
- * Answers read: bytes of one generation of an object, as they are stored.
+ * Reads a byte range of one generation (version) of an object in Google Cloud
+ * Storage.
  *
- * When all goes well it is one GET with ifGenerationMatch, whose answer names
- * the same generation.  It accepts gzip, since the storage would decompress
- * such objects otherwise.  A whole object is asked for without a range, and
- * nobody gets its bytes before they match its CRC32C.
+ * A read is normally one GET with ifGenerationMatch, and the response must
+ * report the same generation.  The request accepts gzip, because the server
+ * would otherwise decompress objects that are stored compressed.  A whole
+ * object is requested without a range, and its data is withheld from the caller
+ * until the CRC32C has been verified.
  *
- * A GET that breaks off goes on where it broke.  Whether a range lies behind
- * the end is told by the object's attributes, since the JSON API promises no
- * HEAD.
+ * An interrupted GET resumes at the first missing byte.  The JSON API does not
+ * guarantee HEAD, so a metadata request checks whether a range starts beyond
+ * the end of the object.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -25,17 +27,17 @@
 enum download_way {
 	DOWNLOAD_WHOLE,
 	DOWNLOAD_RANGE,
-	DOWNLOAD_NOTHING,    /* the range seems to lie behind the end */
-	DOWNLOAD_DESCRIBING, /* the attributes are asked for, to be sure */
+	DOWNLOAD_NOTHING,    /* the range seems to start beyond the end */
+	DOWNLOAD_DESCRIBING, /* fetching the metadata to confirm that */
 };
 
 struct download {
 	struct gcs_op op;
 	enum download_way way;
-	struct gcs_media media; /* of the last answer */
-	/* The request's, else that of the first answer; empty until then. */
+	struct gcs_media media; /* of the last response */
+	/* From the request, or else from the first response; empty before. */
 	struct ufs_version generation;
-	uint32_t crc32c; /* what the bytes must have while they are held */
+	uint32_t crc32c; /* expected checksum of the withheld data */
 };
 
 static struct download *download_of(struct http_call *c)
@@ -43,7 +45,7 @@ static struct download *download_of(struct http_call *c)
 	return container_of(c, struct download, op.http.call);
 }
 
-/* A mount that had HMAC keys before still knows versions that are ETags. */
+/* A mount that used HMAC keys earlier may still have ETags as versions. */
 static bool is_generation(const struct ufs_version *v)
 {
 	char text[sizeof(v->bytes) + 1];
@@ -71,7 +73,8 @@ static void on_end_described(struct http_op *http, int rv)
 					&req->stat.version);
 	if (!rv && req->len && req->offset < req->stat.size)
 		rv = err_set(&http->call.err, -EIO,
-			     "the storage refuses a range that exists");
+			     "the storage rejected a range that lies within "
+			     "the file");
 	http_op_answer(http, rv);
 }
 
@@ -132,7 +135,7 @@ static int download_check(struct http_call *c)
 	return 0;
 }
 
-/* The answer has another length than was expected. */
+/* Changes the download mode after a response with an unexpected length. */
 static bool download_adapt(struct http_call *c)
 {
 	const struct http_answer *a = &c->req.answer;
@@ -144,7 +147,7 @@ static bool download_adapt(struct http_call *c)
 		d->way = DOWNLOAD_RANGE;
 	else if (a->status == 200 && a->length >= 0 &&
 		 c->from >= (uint64_t)a->length)
-		d->way = DOWNLOAD_NOTHING; /* Emulators know no 416. */
+		d->way = DOWNLOAD_NOTHING; /* Emulators do not send 416. */
 	else
 		return false;
 	return true;
@@ -166,8 +169,8 @@ static void download_whole(struct http_call *c)
 	len = http_op_read_length(&d->op.http);
 	if (checked && crc32c(0, req->buf, len) != d->crc32c) {
 		err_set(&c->err, -EIO,
-			"wrong bytes came: their CRC32C is not the object's; "
-			"if it never is, give gs.verify=none");
+			"the received data does not match the object's CRC32C; "
+			"if this happens on every read, set gs.verify=none");
 		http_call_refetch(c);
 		return;
 	}

@@ -1,15 +1,17 @@
 /*
- * Writes to a bucket by the JSON API.
+ * Uploads, copies and deletes objects in Google Cloud Storage, using the JSON
+ * API.
  *
- * When all goes well: a small file is one request.  Another goes through a
- * resumable session, chunk after chunk, and the last makes the object.  That
- * request has the CRC32C of all bytes, which the storage checks first.  A copy
- * is a rewrite, sent until the storage says that it is done.  A conditional put
- * always has a session, since only that can give the object metadata: its tag.
+ * A small file is uploaded in one request.  A larger file is sent as sequential
+ * chunks of a resumable upload session.  The last request creates the object;
+ * it carries the CRC32C of the whole file, which the server verifies first.  A
+ * conditional put always uses a session, because it must store the write's tag
+ * (ufs_write.h) in the object's metadata.  A copy repeats the rewrite request
+ * until the server reports that it is done.
  *
- * What can fail: a chunk is sent again, and the storage passes over what it
- * has.  After a failure the session is cancelled.  That of a process that died
- * cannot be found; nobody sees it, and it goes after a week.
+ * Failures: a failed chunk is resent, and the server skips the bytes that it
+ * already has.  A failed upload cancels its session.  The session of a crashed
+ * process cannot be found again; it is invisible, and expires after a week.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -43,20 +45,20 @@ enum {
 struct write {
 	struct http_write http;
 	struct gcs *gcs;
-	char *key;          /* of the object that is made */
-	char *session;      /* its path and query */
+	char *key;          /* name of the object being created */
+	char *session;      /* path and query of the upload session */
 	uint32_t crc;       /* of the chunks so far */
-	const char *target; /* its path */
-	char *resource;     /* NULL, or its metadata with the tag, in JSON */
+	const char *target; /* the object's path below the mount */
+	char *resource;     /* JSON metadata that includes the tag, or NULL */
 };
 
-/* Its `query` is all of the URL behind the endpoint. */
+/* `http.query` holds the whole URL after the endpoint, including the path. */
 struct step {
 	struct http_step http;
 	struct gcs_op op;
-	struct ufs_req req; /* It only gives the op its path. */
+	struct ufs_req req; /* only supplies the path to `op` */
 	char *location;
-	uint64_t taken; /* bytes that the session has */
+	uint64_t taken; /* bytes that the upload session has stored */
 };
 
 static struct write *write_of(const struct http_step *s)
@@ -76,7 +78,7 @@ static bool is_last(const struct ufs_part *part)
 
 /* ---- steps ---- */
 
-/* Chunks come one after the other. */
+/* A running CRC works because chunks are sent sequentially. */
 static void step_digest(struct http_step *s)
 {
 	struct write *x = write_of(s);
@@ -125,7 +127,8 @@ static void step_judge(struct http_call *c)
 		http_call_end(c, 0);
 	} else {
 		err_set(&c->err, -EIO,
-			"the storage has taken only %" PRIu64 " bytes",
+			"the storage has accepted only %" PRIu64
+			" bytes of the upload",
 			s->taken);
 		http_call_retry(c);
 	}
@@ -175,7 +178,7 @@ static void step_start(struct http_step *http)
 		gcs_op_add_param(&s->op, "userProject", g->config.user_project,
 				 strlen(g->config.user_project));
 	c->unsized = true;
-	/* A session that is gone looks like a proxy that has lost its way. */
+	/* The 404 for a deleted session looks transient, so limit retries. */
 	c->max_attempts = http->write->cleaning_up ? 2 : 0;
 	c->on_data = on_data;
 	c->done = on_done;
@@ -226,11 +229,14 @@ static int check_path(struct ufs *u, const char *path, struct err *err)
 		strlen(container_of(u, struct gcs, ufs)->config.prefix);
 
 	if (!path[0])
-		return err_set(err, -EISDIR, "the root is no object");
+		return err_set(
+			err, -EISDIR,
+			"the root of the mount is a directory, not an object");
 	if (strpbrk(path, "\r\n"))
-		return err_set(err, -EILSEQ,
-			       "the storage takes no name with a line break; "
-			       "rename it");
+		return err_set(
+			err, -EILSEQ,
+			"the storage does not allow a line break in a name; "
+			"rename it");
 	return http_check_key(path, used < MAX_KEY ? MAX_KEY - used : 0, err);
 }
 
@@ -265,7 +271,7 @@ static void address_upload(struct http_step *s, const char *type)
 	text_encode(&s->query, x->key, strlen(x->key), false);
 }
 
-/* `size` is what the object must have. */
+/* Takes the new version from `object`, whose size must be `size`. */
 static int take_version(struct write *x, const char *object, uint64_t size)
 {
 	struct ufs_write *w = x->http.w;
@@ -273,7 +279,8 @@ static int take_version(struct write *x, const char *object, uint64_t size)
 
 	if (!gcs_json_object(object, x->key, &st) || st.size != size)
 		return err_set(&w->err, -EIO,
-			       "its answer does not describe what was written");
+			       "the response does not match the object that "
+			       "was written");
 	w->version = st.version;
 	return 0;
 }
@@ -299,7 +306,7 @@ static void on_target_seen(struct http_step *s, int code)
 
 	if (!code && !gcs_json_object(s->answer.at, write_of(s)->key, &st))
 		code = err_set(&s->write->w->err, -EIO,
-			       "its answer does not describe the object");
+			       "the response has no valid object metadata");
 	http_publish_seen(s->write, code, &st,
 			  gcs_json_text(metadata, TAG_KEY));
 	json_decref(object);
@@ -312,7 +319,7 @@ static void inspect_target(struct http_write *http)
 	describe(x, x->target, GCS_OBJECT_FIELDS ",metadata", on_target_seen);
 }
 
-/* Emulators ignore conditions. */
+/* Emulators ignore preconditions, so only Google is trusted to enforce them. */
 static void publish_by(struct write *x, void (*send)(struct http_write *x))
 {
 	x->http.publish.send = send;
@@ -321,7 +328,7 @@ static void publish_by(struct write *x, void (*send)(struct http_write *x))
 	http_publish_start(&x->http);
 }
 
-/* Sets `resource` to this object, which it frees, with the write's tag. */
+/* Adds the write's tag to `object`, stores it in `resource`, and frees it. */
 static void set_resource(struct write *x, json_t *object)
 {
 	char tag[HTTP_TAG_TEXT];
@@ -352,7 +359,7 @@ static void add_condition(struct http_step *s)
 
 /* ---- put ---- */
 
-/* Only the source of a copy can be missing, or have changed. */
+/* -ENOENT and ERR_CHANGED are reserved for the source of a copy. */
 static int code_of_put(int code)
 {
 	return code == -ENOENT || code == ERR_CHANGED ? -EIO : code;
@@ -367,9 +374,10 @@ static void on_chunk_sent(struct http_step *s, int code)
 		code = take_version(write_of(s), s->answer.at,
 				    s->part->parts->size);
 	else if (!code && c->req.answer.status != CHUNK_TAKEN)
-		code = err_set(&s->write->w->err, -EIO,
-			       "the server has made the object of its first "
-			       "chunk alone");
+		code = err_set(
+			&s->write->w->err, -EIO,
+			"the server completed the object before the last "
+			"chunk was sent");
 	s->write->publish.part = s->part;
 	http_publish_sent(s->write, code_of_put(code), code == ERR_CHANGED);
 }
@@ -437,7 +445,7 @@ static void send_chunks(struct write *x, uint64_t size)
 	ufs_parts_start(parts);
 }
 
-/* Whatever host it names, tokens and bytes go to the mount's endpoint. */
+/* Ignores the host in Location: tokens and data go only to the endpoint. */
 static void on_session_begun(struct http_step *s, int code)
 {
 	const char *location = container_of(s, struct step, http)->location;
@@ -448,7 +456,7 @@ static void on_session_begun(struct http_step *s, int code)
 
 	if (!code && (!path || !strchr(path, '?')))
 		code = err_set(&x->http.w->err, -EIO,
-			       "its answer names no session");
+			       "the response has no upload session URL");
 	if (code || !path) {
 		http_publish_sent(&x->http, code_of_put(code),
 				  code == ERR_CHANGED);
@@ -508,9 +516,10 @@ static void gcs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 	if (!S_ISDIR(w->stat.mode) || !x->gcs->config.directory_markers ||
 	    !w->path[0])
-		http_write_end_soon(&x->http,
-				    err_set(&w->err, -EOPNOTSUPP,
-					    "the storage holds only files"));
+		http_write_end_soon(
+			&x->http,
+			err_set(&w->err, -EOPNOTSUPP,
+				"the storage can store only regular files"));
 	else if (set_key(x, w->path, "/"))
 		send_chunks(x, 0);
 }
@@ -521,8 +530,9 @@ static void gcs_set_attrs(struct ufs *u, struct ufs_write *w,
 	struct write *x = write_new(u, w, done);
 
 	http_write_end_soon(
-		&x->http, err_set(&w->err, -EOPNOTSUPP,
-				  "the storage holds no owner, mode or time"));
+		&x->http,
+		err_set(&w->err, -EOPNOTSUPP,
+			"the storage cannot store an owner, mode or time"));
 }
 
 /* ---- copy ---- */
@@ -561,7 +571,7 @@ static void send_rewrite(struct write *x, const char *token)
 	text_encode(&s->query, w->stat.version.bytes, w->stat.version.len,
 		    false);
 	add_condition(s);
-	/* Without a limit one call may take longer than we wait for it. */
+	/* Without a limit, one call could exceed the request timeout. */
 	s->upload.copies = w->stat.size;
 	if (w->stat.size > REWRITE_BYTES) {
 		s->upload.copies = REWRITE_BYTES;
@@ -588,7 +598,7 @@ static void on_source_seen(struct http_step *s, int code)
 
 	if (!code && !json_is_object(object))
 		code = err_set(&s->write->w->err, -EIO,
-			       "its answer does not describe the object");
+			       "the response has no valid object metadata");
 	if (code) {
 		json_decref(object);
 		http_write_end(s->write, code);

@@ -1,9 +1,9 @@
 /*
- * Under-storage in a bucket of Google Cloud Storage, by its JSON API.
+ * The storage driver for Google Cloud Storage: opens and closes a gs:// mount.
  *
- * A key is a path, and an object's version is its generation.  HMAC keys are
- * good for the XML API alone, which is a dialect of S3: a mount that has them
- * is opened by that driver.
+ * The driver uses the JSON API.  Object names are paths, and an object's
+ * version is its generation.  HMAC keys work only with the S3-compatible XML
+ * API, so a mount that has HMAC keys is handed to the S3 driver.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -41,11 +41,11 @@ static int open_by_s3(struct ufs **out, const struct ufs_env *env,
 	if (!ufs_option_text(&o, "gs.access-key", NULL) ||
 	    !ufs_option_text(&o, "gs.secret-key", NULL))
 		return err_set(err, -EINVAL,
-			       "give both gs.access-key and gs.secret-key");
+			       "set both gs.access-key and gs.secret-key");
 	if (c->user_project)
 		return err_set(err, -EINVAL,
 			       "gs.user-project does not work with HMAC keys; "
-			       "give gs.credentials-file in their place");
+			       "use gs.credentials-file instead of the keys");
 	its.options = options;
 	its.n_options = 2;
 	for (i = 0; i < ARRAY_SIZE(names); i++) {
@@ -74,8 +74,8 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 	if (tokens && !url_is_private(g->config.endpoint))
 		return err_set(
 			err, -EINVAL,
-			"tokens are sent by TLS only; check gs.endpoint and "
-			"STORAGE_EMULATOR_HOST, or give gs.anonymous=true");
+			"tokens are sent only over TLS; check gs.endpoint and "
+			"STORAGE_EMULATOR_HOST, or set gs.anonymous=true");
 	if (http_storage_open_with(&g->http, env->loop, o, "gs", g->config.uri,
 				   err))
 		return -EINVAL;

@@ -1,3 +1,7 @@
+/*
+ * Parses the JSON responses of WebHDFS, and classifies the Java exceptions that
+ * HDFS reports.
+ */
 #include "ufs/hdfs/hdfs_answer.h"
 
 #include <errno.h>
@@ -10,7 +14,7 @@
 #include "ufs/http/http_answer.h"
 
 enum {
-	MAX_CHECKSUM = 64, /* digits, which fit behind three numbers */
+	MAX_CHECKSUM = 64, /* digits that fit into a version after 3 numbers */
 	MAX_MESSAGE = 240,
 };
 
@@ -21,7 +25,7 @@ static const char *text_in(const json_t *object, const char *key)
 	return text ? text : "";
 }
 
-/* Returns -1 if there is none. */
+/* Returns -1 if the member is missing or is not an integer. */
 static int64_t number_in(const json_t *object, const char *key)
 {
 	const json_t *number = json_object_get(object, key);
@@ -118,16 +122,16 @@ json_t *hdfs_page_of(const json_t *answer, bool *more)
 	return page;
 }
 
-/* ---- refusals ---- */
+/* ---- errors ---- */
 
-/* The first row counts whose exception is that, and whose words are in the
- * message.  Nearly all of them come with the status 403. */
+/* The first row wins whose exception matches and whose `words` occur in the
+ * message.  Nearly all of these exceptions arrive with status 403. */
 static const struct {
 	const char *exception, *words;
 	enum hdfs_refusal refusal;
 } exceptions[] = {
 	{ "FileNotFoundException", "does not exist", HDFS_MISSING },
-	/* So Java speaks of the server's own files, such as a key store. */
+	/* These refer to the server's local files, such as a key store. */
 	{ "FileNotFoundException", "(No such file or directory)",
 	  HDFS_PASSING },
 	{ "FileNotFoundException", "(Permission denied)", HDFS_PASSING },
@@ -139,7 +143,7 @@ static const struct {
 	{ "AuthorizationException", "", HDFS_DENIED },
 	{ "StandbyException", "", HDFS_STANDBY },
 	{ "ObserverRetryOnActiveException", "", HDFS_STANDBY },
-	/* One that is still starting may be the standby to be. */
+	/* A name node that is still starting may become the standby. */
 	{ "RetriableException", "", HDFS_STANDBY },
 	{ "SafeModeException", "", HDFS_STANDBY },
 	{ "SecurityException", "StandbyException", HDFS_STANDBY },
@@ -170,10 +174,10 @@ static enum hdfs_refusal refusal_of(int status, const char *exception,
 			return exceptions[i].refusal;
 	if (status == 401)
 		return HDFS_UNKNOWN_USER;
-	/* Any trouble between the servers is an IOException of some kind. */
+	/* Failures between HDFS servers arrive as various IOExceptions. */
 	if (status == 403)
 		return exception[0] ? HDFS_PASSING : HDFS_DENIED;
-	/* Such a 404 is a proxy's, and says nothing of the file. */
+	/* This 404 comes from a proxy, so the file may well exist. */
 	return status == 404 || http_status_is_transient(status) ? HDFS_PASSING
 								 : HDFS_FINAL;
 }
@@ -193,20 +197,21 @@ static int code_of(enum hdfs_refusal refusal)
 static const char *advice_on(enum hdfs_refusal refusal)
 {
 	if (refusal == HDFS_STANDBY)
-		return "; no name node that is known is ready: name them all, "
-		       "by hdfs.conf-dir or hdfs.endpoint";
+		return "; none of the configured name nodes is active: list "
+		       "all of them "
+		       "in hdfs.conf-dir or hdfs.endpoint";
 	if (refusal == HDFS_DENIED)
-		return "; check hdfs.user, or whose ticket or token is used";
+		return "; check hdfs.user, or the owner of the ticket or token";
 	if (refusal == HDFS_BAD_TOKEN)
 		return "; the delegation token has expired or was cancelled: "
-		       "give a new one, by hdfs.token or hdfs.token-file";
+		       "set a new one in hdfs.token or hdfs.token-file";
 	if (refusal == HDFS_UNKNOWN_USER)
-		return "; the server does not accept who asks: check "
+		return "; authentication failed: check "
 		       "hdfs.principal or hdfs.token, and the clocks";
 	return "";
 }
 
-/* A message ends before its stack trace, and before a URL's token. */
+/* Cuts a message off before its stack trace, or before a token in a URL. */
 static int shown_length(const char *message)
 {
 	const char *token = strstr(message, "delegation=");
@@ -233,16 +238,18 @@ enum hdfs_refusal hdfs_refusal_parse(int status, const char *body,
 			shown_length(message), message, advice_on(refusal));
 	} else if (status == 405 && strstr(body, "not Active")) {
 		refusal = HDFS_STANDBY;
-		err_set(err, -EIO, "it is a standby or an observer%s",
+		err_set(err, -EIO,
+			"the name node is a standby or an observer%s",
 			advice_on(refusal));
 	} else if (strstr(body, "Hadoop IPC port")) {
 		refusal = HDFS_FINAL;
 		err_set(err, -EIO,
-			"this is the port of Hadoop's RPC; WebHDFS is at "
-			"dfs.namenode.http-address, as a rule on port 9870");
+			"this is Hadoop's RPC port; WebHDFS listens at "
+			"dfs.namenode.http-address, usually on port 9870");
 	} else {
 		err_set(err, code_of(refusal), "status %d%s", status,
-			status == 404 ? ", and not from WebHDFS; check the "
+			status == 404 ? " from a server that is not WebHDFS; "
+					"check the "
 					"address and dfs.webhdfs.enabled"
 				      : advice_on(refusal));
 	}

@@ -1,19 +1,24 @@
 /*
- * When all goes well the active name node answers, or for bytes and checksums
- * redirects to a data node.  A small read goes to a known data node at once.
+ * Routes one WebHDFS operation to the right HDFS server, and handles
+ * authentication, redirects, failover and retries.
  *
- * What can fail, and what comes of it:
+ * Normally the active name node replies.  For file data and checksums it
+ * redirects to a data node.  A small read takes a shortcut: it goes directly to
+ * a data node that is known from an earlier redirect.
  *
- *	a standby		the next name node, and a pause after each round
- *	an observer		the same; it would answer, but from the past
- *	no proof that it takes	the next name node, unless all are so
- *	the bad data node again	a detour to any other
- *	no answer		after a pause the next name node, or data node
- *	a node that is silent	all other calls leave it too
- *	401 Negotiate		once more, with a ticket
- *	a bad token		once more, if there is another by now
- *	a shortcut		once more, by the name node
- *	an unsound answer	once more, after a pause
+ * Failures, and the reaction to each:
+ *
+ *	standby name node	try the next one; back off after each round
+ *	observer name node	the same, because its replies may be stale
+ *	authentication fails	try the next name node, unless all have failed
+ *	redirect to a data node	take a detour: get a redirect to a random
+ *	  that has just failed	  data node
+ *	no response		back off, then try the next name or data node
+ *	timeout			also move all other calls off that node
+ *	401 Negotiate		resend with a Kerberos ticket
+ *	invalid token		resend if a newer token is available
+ *	failed shortcut		resend through the name node
+ *	malformed response	back off and retry
  */
 #include "ufs/hdfs/hdfs_call.h"
 
@@ -27,8 +32,8 @@
 #define COOKIE "hadoop.auth="
 
 enum {
-	/* A data node gets what it does not have from another.  Up to so many
-	 * bytes that costs less than a round trip to the name node. */
+	/* A data node fetches blocks that it lacks from other data nodes.  Up
+	 * to this size that is cheaper than a round trip to the name node. */
 	SHORTCUT_BYTES = 256 << 10,
 	PROBE_EVERY_MS = 10000,
 	MAX_DETOURS = 3,
@@ -44,7 +49,8 @@ static const char *call_name_node(const struct hdfs_call *c)
 	return c->session->config.name_nodes[c->name_node];
 }
 
-/* A gateway redirects to itself.  No other host sees a cookie or a ticket. */
+/* Cookies and tickets go only to the name node.  An HttpFS gateway redirects to
+ * itself, so it counts as the name node even after a redirect. */
 static bool call_is_at_name_node(const struct hdfs_call *c)
 {
 	return url_same_origin(c->url.at, call_name_node(c));
@@ -62,7 +68,7 @@ static bool call_is_for_data_node(const struct hdfs_call *c)
 	       c->question.verb == HDFS_CHECKSUM || call_sends_bytes(c);
 }
 
-/* Only the wait for an active name node may go on for minutes. */
+/* Limits ordinary failures.  Only waiting for a failover may take minutes. */
 static void call_count_failure(struct hdfs_call *c)
 {
 	if (++c->failures >= c->session->max_failures)
@@ -77,7 +83,7 @@ static void call_pause(struct hdfs_call *c)
 	http_call_retry(&c->http);
 }
 
-/* Sees to it that the next request goes to another node than the last. */
+/* Makes the next request go to a different node than the last one. */
 static void call_leave_node(struct hdfs_call *c)
 {
 	const char *host = strstr(c->url.at, "://") + 3;
@@ -93,15 +99,15 @@ static void call_leave_node(struct hdfs_call *c)
 	}
 }
 
-/* Notes that the name node cannot be talked to.  Returns whether another may.
- */
+/* Marks the current name node as unusable.  Returns whether another is left. */
 static bool call_has_other_name_node(struct hdfs_call *c)
 {
 	c->unusable |= 1U << c->name_node;
 	return c->unusable != (1U << c->session->config.n_name_nodes) - 1;
 }
 
-/* A standby with a bad keytab or clock must not keep calls from the active. */
+/* Skips a name node that we cannot authenticate with.  A standby with a bad
+ * keytab or clock must not keep calls from reaching the active name node. */
 static void call_pass_over(struct hdfs_call *c)
 {
 	const unsigned before = c->unusable;
@@ -148,13 +154,14 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 	if (q->step)
 		text_add(&c->url, q->step->query.at);
 	if (c->batch && q->after) {
-		/* A query with a capital in any key is decoded twice. */
+		/* Hadoop decodes a query twice if a key has an uppercase
+		 * letter. */
 		text_add(&c->url, "&startafter=");
 		text_encode(&c->url, q->after, strlen(q->after), false);
 	}
 }
 
-/* Makes the URL.  Returns whether a cookie or a ticket has to go with it. */
+/* Builds the URL.  Returns whether the request needs a cookie or a ticket. */
 static bool call_route(struct hdfs_call *c)
 {
 	struct hdfs_session *s = c->session;
@@ -201,7 +208,7 @@ static void call_make(struct http_call *http)
 	text_clear(&c->body);
 	if (c->question.step && c->route != HDFS_PROBE)
 		http_step_make(c->question.step, http);
-	/* The bytes are for the data node that the name node redirects to. */
+	/* Send the body only to the data node, after the redirect. */
 	if (call_sends_bytes(c) && c->route != HDFS_REDIRECTED)
 		http->req.upload = NULL;
 	if (needs_proof && (c->needs_ticket || !cookie->len)) {
@@ -234,7 +241,7 @@ static void call_on_ticket(struct hdfs_spnego_wait *w, const char *field,
 		http_call_end(&c->http, err->code);
 }
 
-/* ---- a good answer ---- */
+/* ---- successful responses ---- */
 
 static void call_on_field(struct http_req *r, const char *name,
 			  const char *value)
@@ -260,7 +267,8 @@ static bool call_on_data(struct http_call *http, const void *data, size_t len)
 	if (c->route == HDFS_PROBE)
 		return true;
 	if (http->received + len > room) {
-		err_set(&http->err, -EIO, "sent more than was asked for");
+		err_set(&http->err, -EIO,
+			"the server sent more data than was requested");
 		return false;
 	}
 	if (q->buf)
@@ -288,7 +296,8 @@ static bool call_parse(struct hdfs_call *c)
 	return c->page || c->checksum;
 }
 
-/* The name node is active, or does not tell, as old ones and gateways do. */
+/* The name node is active, or does not support the probe, as with old versions
+ * and HttpFS gateways. */
 static void call_probed(struct hdfs_call *c)
 {
 	struct hdfs_session *s = c->session;
@@ -314,16 +323,17 @@ static void call_whole(struct http_call *http)
 		return;
 	}
 	if (q->buf)
-		err_set(&http->err, -EIO, "the body ended early");
+		err_set(&http->err, -EIO, "the response body ended early");
 	else
 		err_set(&http->err, -EIO,
-			"the answer of %s is not that of WebHDFS",
+			"the response from %s is not a valid WebHDFS response",
 			call_name_node(c));
 	call_pause(c);
 }
 
-/* A name node redirects to host names, but excludes only by IP addresses.  So
- * it may choose a dead data node, if that is the nearest, for ten minutes. */
+/* A name node redirects to host names, but honours excludedatanodes only for IP
+ * addresses.  It may therefore keep choosing the nearest data node for ten
+ * minutes after that node has died. */
 static bool call_needs_detour(struct hdfs_call *c, const char *to)
 {
 	const char *host = strstr(to, "://") + 3;
@@ -335,7 +345,7 @@ static bool call_needs_detour(struct hdfs_call *c, const char *to)
 	return c->needs_detour;
 }
 
-/* Returns false unless the answer is a redirect that is to be followed. */
+/* Returns true if the response is a redirect and has been handled. */
 static bool call_follow(struct hdfs_call *c)
 {
 	const char *to = c->http.req.location, *query;
@@ -363,8 +373,8 @@ static bool call_follow(struct hdfs_call *c)
 
 /* ---- failures ---- */
 
-/* The calls that stand in line for a silent node would each wait for their own
- * timeout, a few at a time. */
+/* Restarts the other calls to an unresponsive node.  Otherwise the queued calls
+ * would each wait for their own timeout, a few at a time. */
 static void call_recall_others(const struct hdfs_call *c)
 {
 	const struct list *calls = &c->session->calls;
@@ -384,14 +394,15 @@ static void call_recall_others(const struct hdfs_call *c)
 static const char *call_advice(const struct hdfs_call *c, int rv)
 {
 	if (rv == -EPROTO && url_is_https(c->url.at))
-		return "hdfs.ca-file names the cluster's authority, in PEM";
+		return "set hdfs.ca-file to the cluster's CA certificate, in "
+		       "PEM format";
 	if (!call_is_at_name_node(c))
-		return "workers have to reach every data node";
+		return "workers must be able to reach every data node";
 	if (rv == -EHOSTUNREACH)
-		return "a name service needs hdfs.conf-dir";
+		return "if the host is a name service, set hdfs.conf-dir";
 	if (rv == -ECONNRESET)
-		return "check that this is not the port of Hadoop's RPC, and "
-		       "whether it speaks TLS, as swebhdfs:// does";
+		return "check that this is not Hadoop's RPC port, and "
+		       "use swebhdfs:// if the port uses TLS";
 	return "check dfs.namenode.http-address, hdfs.conf-dir or "
 	       "hdfs.endpoint";
 }
@@ -420,7 +431,8 @@ static int call_explain(struct http_call *http, int rv)
 		       http->req.error, call_advice(c, rv));
 }
 
-/* Whether the next request can show another proof of who asks. */
+/* Switches to other credentials for the next request; false if there are none.
+ */
 static bool call_finds_proof(struct hdfs_call *c)
 {
 	struct hdfs_session *s = c->session;
@@ -433,14 +445,14 @@ static bool call_finds_proof(struct hdfs_call *c)
 	    c->sent_ticket || c->needs_ticket || !call_is_at_name_node(c))
 		return false;
 	text_clear(&s->cookies[c->name_node]);
-	/* With a ticket they may tell what they did not without. */
+	/* Probe again: a name node may reveal its state only with a ticket. */
 	if (!s->kerberos)
 		memset(s->probed_until_ms, 0, sizeof(s->probed_until_ms));
 	s->kerberos = c->needs_ticket = true;
 	return true;
 }
 
-/* Whether the request is worth sending at once in another way. */
+/* Returns true if a modified request should be sent without backoff. */
 static bool call_adapts(struct hdfs_call *c)
 {
 	struct hdfs_session *s = c->session;
@@ -495,7 +507,7 @@ static void call_judge(struct http_call *http)
 	}
 }
 
-/* ---- its life ---- */
+/* ---- start, cancel, close ---- */
 
 static void call_on_done(struct http_call *http, int rv)
 {

@@ -1,8 +1,8 @@
 /*
- * One operation of WebHDFS, to its end: it finds the active name node, proves
- * who asks, follows the redirect to a data node, and tries again what may pass.
+ * Executes one WebHDFS operation: finds the active name node, authenticates,
+ * follows the redirect to a data node, and retries transient errors.
  *
- * All on the storage's loop.
+ * All functions and callbacks run on the storage's event loop.
  */
 #pragma once
 
@@ -24,38 +24,38 @@ enum hdfs_verb {
 	HDFS_SETPERMISSION,
 };
 
-/* What it points to lives until the call ends, but for `path`. */
+/* All pointers except `path` must stay valid until the call ends. */
 struct hdfs_question {
 	enum hdfs_verb verb;
 	const char *path;  /* from the root of HDFS */
-	unsigned attempts; /* 0: as the mount says */
+	unsigned attempts; /* 0: use the mount's setting */
 	bool background;   /* as in struct ufs_req */
-	const char *after; /* LIST: the last name of the page before, or NULL */
-	/* OPEN: exactly these bytes, at least one */
+	const char *after; /* LIST: last name of the previous page, or NULL */
+	/* OPEN: the exact range to read, at least one byte */
 	uint64_t offset;
 	size_t len;
 	void *buf;
-	/* CREATE and the rest: their method, parameters and bytes */
+	/* CREATE and later verbs: the HTTP method, parameters and body */
 	struct http_step *step;
 };
 
 struct hdfs_call;
 
-/* It comes once, never before hdfs_call_start() returns, and has to see to
- * hdfs_call_close().  `http.err` has the sentence of a code. */
+/* Called exactly once, never before hdfs_call_start() returns.  It is
+ * responsible for hdfs_call_close().  The error message is in `http.err`. */
 typedef void (*hdfs_call_fn)(struct hdfs_call *c, int rv);
 
 struct hdfs_call {
 	struct http_call http;
 
-	/* the answer */
+	/* results */
 	enum hdfs_refusal refusal; /* of the last request */
-	json_t *document;          /* The next ones point into it. */
+	json_t *document;          /* The following fields point into it. */
 	struct ufs_stat stat;      /* STATUS */
 	const char *checksum;      /* CHECKSUM */
-	json_t *page;              /* LIST, as hdfs_page_of() has it */
+	json_t *page;              /* LIST; see hdfs_page_of() */
 	bool more;
-	bool batch; /* The server can go on behind any name of the page. */
+	bool batch; /* The server can resume after any name of the page. */
 
 	/* private */
 	struct hdfs_session *session;
@@ -64,33 +64,32 @@ struct hdfs_call {
 	hdfs_call_fn done;
 	struct text path; /* percent-encoded */
 	struct text url, body;
-	struct text avoided; /* The data node on this host has just failed. */
+	struct text avoided; /* host of a data node that has just failed */
 	struct hdfs_spnego_wait ticket;
 	enum {
 		HDFS_TO_NAME_NODE,
 		HDFS_REDIRECTED,
 		HDFS_SHORTCUT, /* to the data node of an earlier redirect */
-		HDFS_PROBE,    /* whether the name node is the active one */
-		HDFS_DETOUR,   /* to the name node, for any data node */
+		HDFS_PROBE,    /* checks whether the name node is active */
+		HDFS_DETOUR,   /* gets a redirect to a random data node */
 	} route;
 	unsigned name_node;
-	unsigned standbys; /* met since the last pause */
-	unsigned failures; /* that no fail-over explains */
+	unsigned standbys; /* standby replies since the last backoff */
+	unsigned failures; /* errors that are not due to a failover */
 	unsigned detours;  /* since a data node last failed */
-	unsigned unusable; /* a bit for each name node that cannot be talked to
-			    */
+	unsigned unusable; /* bit mask of the unusable name nodes */
 	bool needs_detour;
-	bool knew_kerberos; /* The session did, when the request was made. */
+	bool knew_kerberos; /* session->kerberos when the request was built */
 	bool may_shortcut;
-	bool challenged; /* The answer asks for Kerberos. */
+	bool challenged; /* The response requests Kerberos authentication. */
 	bool needs_ticket, sent_ticket, token_replaced;
-	bool recalled; /* It is being cancelled only to begin again. */
+	bool recalled; /* The call is being cancelled in order to restart. */
 	bool may_recall;
 };
 
 void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 		     const struct hdfs_question *q, hdfs_call_fn done);
-/* done() comes with -ECANCELED. */
+/* The callback is invoked with -ECANCELED. */
 void hdfs_call_cancel(struct hdfs_call *c);
-/* The session may be closed by then. */
+/* May be called after the session has been closed. */
 void hdfs_call_close(struct hdfs_call *c);

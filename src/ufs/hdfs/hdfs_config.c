@@ -1,3 +1,7 @@
+/*
+ * Parses the URI and the options of an HDFS mount, and derives the HTTP
+ * addresses of its name nodes from them and from Hadoop's site files.
+ */
 #include "ufs/hdfs/hdfs_config.h"
 
 #include <errno.h>
@@ -30,7 +34,7 @@ const char *const hdfs_option_names[] = {
 	"hdfs.checksum",
 	"hdfs.by-name",
 	HTTP_OPTION_NAMES("hdfs"),
-	/* These stand in for the same properties of the site files. */
+	/* These override the same properties in the site files. */
 	"fs.defaultFS",
 	"dfs.http.policy",
 	"dfs.ha.namenodes.*",
@@ -72,17 +76,17 @@ const struct ufs_alias hdfs_aliases[] = {
 
 /* ---- name nodes ---- */
 
-/* The search for the name nodes of a mount. */
+/* State for resolving the name nodes of a mount. */
 struct search {
 	struct hdfs_config *config;
 	const struct ufs_options *options;
 	struct hdfs_site site;
-	bool rpc;        /* The port of the URI is that of Hadoop's RPC. */
+	bool rpc;        /* The port in the URI is Hadoop's RPC port. */
 	const char *web; /* "http" or "https" */
 	struct err *err;
 };
 
-/* How much of "host:port/path" or "[::1]:port" is the host. */
+/* Returns the length of the host in "host:port/path" or "[::1]:port". */
 static size_t host_length(const char *address)
 {
 	const char *bracket = address[0] == '[' ? strchr(address, ']') : NULL;
@@ -97,7 +101,7 @@ static bool has_host(const char *address, const char *host)
 	       strncasecmp(address, host, strlen(host)) == 0;
 }
 
-/* Whether it is a host, with a port or not, up to its end or a slash. */
+/* Whether the text before the first slash is a valid HOST[:PORT]. */
 static bool is_address(const char *address)
 {
 	const char *port = address + host_length(address);
@@ -114,7 +118,7 @@ static bool is_address(const char *address)
 	return behind == end && number >= 1 && number <= UINT16_MAX;
 }
 
-/* Takes `url`, which is not shown if it could have a password. */
+/* Takes ownership of `url`.  Errors omit a URL that may contain a password. */
 static int add_url(struct search *s, char *url)
 {
 	struct hdfs_config *c = s->config;
@@ -122,11 +126,12 @@ static int add_url(struct search *s, char *url)
 
 	if (strpbrk(url, "@?#"))
 		rv = err_set(s->err, -EINVAL,
-			     "the address of a name node has no user and no "
-			     "query; see hdfs.user and hdfs.token");
+			     "a name node address must not contain a user or a "
+			     "query; use hdfs.user and hdfs.token instead");
 	else if (!url_is_web(url) || !is_address(strstr(url, "://") + 3))
 		rv = err_set(s->err, -EINVAL,
-			     "%s is no HTTP address of a name node", url);
+			     "%s is not a valid HTTP address for a name node",
+			     url);
 	else if (c->n_name_nodes == HDFS_MAX_NAME_NODES)
 		rv = err_set(s->err, -EINVAL, "more than %d name nodes",
 			     HDFS_MAX_NAME_NODES);
@@ -161,7 +166,7 @@ static int add_endpoint(struct search *s, const char *endpoint)
 				: path_trimmed(endpoint, strlen(endpoint))));
 }
 
-/* A server listens at such an address, but nobody finds it there. */
+/* A server can listen on a wildcard address, but clients cannot use it. */
 static bool is_wildcard(const char *address)
 {
 	return has_host(address, "0.0.0.0") || has_host(address, "[::]");
@@ -178,9 +183,10 @@ static int add_configured(struct search *s, const char *id)
 	if (web && !is_wildcard(web))
 		return add_address(s, web, web);
 	if (!rpc)
-		return err_set(s->err, -EINVAL,
-			       "dfs.namenode.%s-address.%s names no host",
-			       s->web, id);
+		return err_set(
+			s->err, -EINVAL,
+			"dfs.namenode.%s-address.%s does not specify a host",
+			s->web, id);
 	if (!web)
 		web = hdfs_site_get(&s->site, "dfs.namenode.%s-address",
 				    s->web);
@@ -207,7 +213,7 @@ static int add_each(struct search *s, const char *list,
 			rv = add(s, word);
 	free(copy);
 	if (!rv && !s->config->n_name_nodes)
-		return err_set(s->err, -EINVAL, "\"%s\" names no name node",
+		return err_set(s->err, -EINVAL, "\"%s\" contains no name node",
 			       list);
 	return rv;
 }
@@ -222,8 +228,8 @@ static const char *default_address(struct search *s)
 	return uri && strncmp(uri, "hdfs://", 7) == 0 ? uri + 7 : NULL;
 }
 
-/* Adds the only name node of a cluster.  Site files that are of another host
- * tell the port alone, lest their cluster be shown in place of this one. */
+/* Adds the only name node of a cluster.  If the site files describe another
+ * host, only their port is used, so that the wrong cluster is not mounted. */
 static int add_single(struct search *s)
 {
 	char *name = mem_printf("dfs.namenode.%s-address", s->web);
@@ -295,14 +301,17 @@ static int find_name_nodes(struct search *s, const char *scheme,
 		s->rpc = true;
 	}
 	if (!rest)
-		return err_set(s->err, -EINVAL,
-			       "no name node is named, neither here nor by "
-			       "fs.defaultFS in hdfs.conf-dir");
+		return err_set(
+			s->err, -EINVAL,
+			"no name node is specified; put its host in the URI, "
+			"or set "
+			"hdfs.conf-dir to site files that define fs.defaultFS");
 	if (!is_address(rest))
-		return err_set(s->err, -EINVAL,
-			       "%s://HOST[:PORT]/PATH is wanted; a user goes "
-			       "into hdfs.user",
-			       scheme);
+		return err_set(
+			s->err, -EINVAL,
+			"expected %s://HOST[:PORT]/PATH; to specify a user, "
+			"set hdfs.user",
+			scheme);
 	s->config->host = mem_strn(rest, host_length(rest));
 	address = mem_strn(rest, strcspn(rest, "/"));
 	rv = add_name_nodes(s, address);
@@ -310,7 +319,7 @@ static int find_name_nodes(struct search *s, const char *scheme,
 	return rv;
 }
 
-/* ---- the rest ---- */
+/* ---- root directory and credentials ---- */
 
 static int read_root(struct hdfs_config *c, const char *path, struct err *err)
 {
@@ -322,7 +331,8 @@ static int read_root(struct hdfs_config *c, const char *path, struct err *err)
 	for (; *(path += strspn(path, "/")); path += len) {
 		len = strcspn(path, "/");
 		if (len <= 2 && strncmp(path, "..", len) == 0)
-			rv = err_set(err, -EINVAL, "the path has . or ..");
+			rv = err_set(err, -EINVAL,
+				     "the path must not contain . or ..");
 		text_addf(&root, "/%.*s", (int)len, path);
 	}
 	c->root = root.at;
@@ -337,7 +347,7 @@ static char *copy_option(const struct ufs_options *o, const char *name,
 	return value ? mem_str(value) : NULL;
 }
 
-/* In a container a process may have no name. */
+/* In a container, the user ID may have no passwd entry. */
 static char *user_of_process(void)
 {
 	struct passwd entry, *found = NULL;
@@ -363,7 +373,7 @@ static int read_identity(struct hdfs_config *c, const struct ufs_options *o,
 		    !!c->ticket_cache >
 	    1)
 		return err_set(err, -EINVAL,
-			       "give only one of hdfs.token, hdfs.token-file, "
+			       "set only one of hdfs.token, hdfs.token-file, "
 			       "hdfs.keytab-file and hdfs.ticket-cache");
 	if (c->keytab_file && access(c->keytab_file, R_OK))
 		return err_set(err, -EINVAL,

@@ -1,6 +1,7 @@
 /*
- * What the URI, the options and Hadoop's site files say of a mount: where its
- * name nodes speak HTTP, and who asks them.  No server is asked.
+ * The configuration of an HDFS mount: the HTTP addresses of its name nodes and
+ * its credentials, taken from the URI, the mount options and Hadoop's site
+ * files.  Loading it makes no network request.
  */
 #pragma once
 
@@ -8,12 +9,12 @@
 
 enum { HDFS_MAX_NAME_NODES = 16 };
 
-/* It owns its strings; those that were not given are NULL. */
+/* Owns its strings.  Strings that are not configured are NULL. */
 struct hdfs_config {
 	char *uri;
 	char *host; /* of the URI: a machine or a name service */
 	char *root; /* "" or "/a/b" */
-	/* Each is a URL up to, and without, "/webhdfs/v1". */
+	/* Base URLs, without "/webhdfs/v1". */
 	char *name_nodes[HDFS_MAX_NAME_NODES];
 	unsigned n_name_nodes;
 
@@ -21,14 +22,14 @@ struct hdfs_config {
 	char *proxy_user;
 	char *principal, *keytab_file, *ticket_cache;
 	char *token, *token_file;
-	bool checksum; /* Versions have the file's checksum in them. */
-	bool by_name;  /* Bytes are never fetched by inode. */
+	bool checksum; /* include the file's checksum in its version */
+	bool by_name;  /* always read by path, never by inode number */
 };
 
 extern const char *const hdfs_option_names[];
 extern const struct ufs_alias hdfs_aliases[];
 
-/* `rest` is the URI behind "scheme://".  0 or -EINVAL; `c` is to be closed in
+/* `rest` is the URI after "scheme://".  Returns 0 or -EINVAL.  Close `c` in
  * both cases. */
 int hdfs_config_read(struct hdfs_config *c, const struct ufs_options *o,
 		     const char *scheme, const char *rest,

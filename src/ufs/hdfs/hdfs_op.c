@@ -1,3 +1,7 @@
+/*
+ * Tracks the parallel WebHDFS calls of one stat, list or read request, and
+ * cancels the remaining calls when one fails.
+ */
 #include "ufs/hdfs/hdfs_op.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /*
- * One request of ufs.h, served in steps, each of any number of calls at once.
+ * One stat, list or read request (ufs.h) to HDFS.  The request runs in stages,
+ * and each stage makes any number of WebHDFS calls in parallel.
  */
 #pragma once
 
@@ -7,29 +8,31 @@
 #include "ufs/http/http_op.h"
 
 struct hdfs_op {
-	struct http_op http; /* It only answers: its own call is not used. */
+	struct http_op http; /* only delivers the result; its call is unused */
 	struct hdfs_session *session;
 	char *path; /* of the request, from the root of HDFS */
-	/* This is called when no call is left and none has failed.  It asks
-	 * more, or ends with http_op_answer(). */
+	/* Called when all calls have finished without failure.  It starts more
+	 * calls, or completes the request with http_op_answer(). */
 	void (*next)(struct hdfs_op *op);
-	void (*close)(struct hdfs_op *op); /* NULL, or frees what is in it */
+	void (*close)(struct hdfs_op *op); /* optional destructor */
 
 	/* private */
 	struct list calls;
 	int failure;
 };
 
-/* Takes the result of a call, and may ask more.  A code that it returns, with
- * its sentence in `c->http.err`, cancels the others and answers the request. */
+/* Handles the result of a call, and may start more calls.  If it returns an
+ * error code, with the message in `c->http.err`, the other calls are cancelled
+ * and the request fails. */
 typedef int (*hdfs_op_fn)(struct hdfs_op *op, struct hdfs_call *c, int rv,
 			  void *arg);
 
-/* Returns `size` zeroed bytes that begin with the op; its answer frees them. */
+/* Allocates a zeroed struct of `size` bytes whose first member is the op.
+ * http_op_answer() frees it. */
 void *hdfs_op_new(size_t size, struct ufs *u, struct ufs_req *req,
 		  ufs_done_fn done);
 
-/* Without a path the question is about that of the request. */
+/* Starts a call.  If q.path is NULL, the path of the request is used. */
 void hdfs_op_ask(struct hdfs_op *op, struct hdfs_question q, hdfs_op_fn take,
 		 void *arg);
 

@@ -1,16 +1,20 @@
 /*
- * A data node does not say of which version its bytes are.  So they are held
- * back until the name node has vouched for them, in two round trips:
+ * Reads a byte range of one version of an HDFS file.
  *
- * 1. The bytes are fetched by the number of the inode, which no overwrite and
- *    no renaming, there and back, can give to another file.  Meanwhile the name
- *    is looked at, to find that the file was moved away or replaced.
- * 2. The inode is looked at.  If it still has the time and length of the
- *    version, nobody has truncated it and appended other bytes.
+ * A data node does not report which version its data belongs to.  The data is
+ * therefore withheld until the name node confirms the version.  That takes two
+ * round trips:
  *
- * A file in a snapshot has the inode of the living one, and a router sends the
- * number to a name service that may not be the file's, which step 2 finds.
- * There the bytes are fetched by name, and then the name is looked at.
+ * 1. Fetch the data by inode number, which neither an overwrite nor a rename
+ *    can transfer to another file.  In parallel, stat the path to detect that
+ *    the file was moved or replaced.
+ * 2. Stat the inode.  If its time and length still match the version, the file
+ *    was not truncated and appended to during the fetch.
+ *
+ * Inode numbers do not work in two cases.  A file in a snapshot shares its
+ * inode with the live file.  An HDFS router may send the number to the wrong
+ * name service, which step 2 detects.  In these cases the data is fetched by
+ * path, and the path is checked afterwards.
  */
 #include "ufs/hdfs/hdfs_read.h"
 
@@ -21,16 +25,16 @@
 
 #include "ufs/hdfs/hdfs_op.h"
 
-enum { BY_NAME_MS = 600000 }; /* Then inodes are tried again. */
+enum { BY_NAME_MS = 600000 }; /* time until inode numbers are tried again */
 
 struct read {
 	struct hdfs_op op;
 	struct hdfs_version version;
-	size_t len; /* of what is wanted, as far as the version has it */
+	size_t len; /* requested length, clipped to the end of the file */
 	char inode[48];
-	const char *source; /* `inode`, or NULL for the name */
+	const char *source; /* `inode`, or NULL to read by path */
 	bool inode_failed;
-	struct err fetch_error; /* It counts unless the file has changed. */
+	struct err fetch_error; /* reported unless the file has changed */
 };
 
 static struct read *read_of(struct hdfs_op *op)
@@ -85,7 +89,7 @@ static int read_take_inode(struct hdfs_op *op, struct hdfs_call *c, int rv,
 	if (rv != ERR_CHANGED && c->refusal != HDFS_MISSING &&
 	    c->refusal != HDFS_DENIED && c->refusal != HDFS_FINAL)
 		return rv;
-	/* Either the file has changed, or the server knows no inodes. */
+	/* Either the file has changed, or the server cannot resolve inodes. */
 	r->inode_failed = true;
 	r->source = NULL;
 	op->next = read_fetch;
@@ -126,7 +130,7 @@ static void read_confirm(struct hdfs_op *op)
 	const struct hdfs_question status = {
 		.verb = HDFS_STATUS,
 		.path = r->source,
-		/* A fetch that ends so has used up the reader's patience. */
+		/* The failed fetch has already used up the retry time. */
 		.attempts = r->fetch_error.code == -EIO ? 1 : 0,
 	};
 
@@ -171,7 +175,7 @@ void hdfs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	struct read *r = hdfs_op_new(sizeof(*r), u, req, done);
 	uint64_t left;
 
-	/* A version that is not of this driver is that of no file. */
+	/* A version from another driver matches no file. */
 	if (!req->version || !hdfs_version_parse(req->version, &r->version))
 		r->version = (struct hdfs_version){ 0 };
 	if (!req->len || req->offset >= r->version.length) {

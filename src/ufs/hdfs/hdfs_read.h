@@ -1,4 +1,5 @@
-/* Bytes of one version of a file, from a protocol that has no conditions. */
+/* Reads one version of an HDFS file, although WebHDFS has no conditional
+ * requests. */
 #pragma once
 
 #include "ufs/ufs.h"

@@ -1,3 +1,7 @@
+/*
+ * Opens and closes an HDFS mount, and manages its delegation token and its
+ * cache of data node addresses.
+ */
 #include "ufs/hdfs/hdfs_session.h"
 
 #include <errno.h>
@@ -14,13 +18,13 @@
 #define TOKEN_KEY "&delegation="
 
 enum {
-	/* Finding a dead machine and fencing it can take over a minute. */
+	/* Detecting and fencing a dead name node can take over a minute. */
 	FAILOVER_MS = 180000,
 	TOKEN_FILE_MS = 60000,
-	ISSUED_TOKEN_MS = 3600000, /* As a rule it is good for a day. */
+	ISSUED_TOKEN_MS = 3600000, /* Tokens are usually valid for a day. */
 	DATA_NODE_MS = 60000,
-	/* One of so many small reads asks the name node nevertheless, so that
-	 * they spread over the data nodes. */
+	/* Every Nth small read still goes through the name node, so that reads
+	 * spread over the data nodes. */
 	ASK_EVERY = 32,
 };
 
@@ -31,14 +35,14 @@ static void close_secret(struct text *t)
 	text_close(t);
 }
 
-/* ---- who asks ---- */
+/* ---- authentication ---- */
 
 static bool is_token_given(const struct hdfs_session *s)
 {
 	return s->config.token || s->config.token_file;
 }
 
-/* Takes the token of the options; after a failure the old one stays. */
+/* Loads the token configured in the options.  A failure keeps the old one. */
 static int session_load_token(struct hdfs_session *s, struct err *err)
 {
 	const struct hdfs_config *c = &s->config;
@@ -73,8 +77,8 @@ bool hdfs_session_identify(struct hdfs_session *s, struct text *url,
 
 	if (loop_now_ms(s->ufs.env.loop) >= s->token_until_ms)
 		session_renew_token(s);
-	/* A name node makes, journals and keeps a new token for each redirect,
-	 * unless it is shown one. */
+	/* Unless the request carries a token, the name node creates, journals
+	 * and stores a new one for every redirect. */
 	if (s->token.len && (will_redirect || is_token_given(s))) {
 		text_addf(url, TOKEN_KEY "%s", s->token.at);
 		return false;
@@ -108,7 +112,7 @@ static bool begins_with(const char *s, const char *prefix)
 	return strncmp(s, prefix, strlen(prefix)) == 0;
 }
 
-/* Returns the place of the data node of `url`, else the oldest place. */
+/* Returns the cache slot of the data node in `url`, or else the oldest slot. */
 static struct hdfs_data_node *data_node_place(struct hdfs_session *s,
 					      const char *url)
 {
@@ -184,7 +188,7 @@ void hdfs_session_forget_data_node(struct hdfs_session *s, const char *url)
 		d->until_ms = 0;
 }
 
-/* ---- its life ---- */
+/* ---- open and close ---- */
 
 static void session_free(struct hdfs_session *s)
 {

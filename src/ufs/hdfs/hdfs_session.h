@@ -1,8 +1,8 @@
 /*
- * What the calls of one mount have learnt of its cluster: which name node is
- * active, what that accepts as proof of who asks, and where data nodes are.
+ * The state that all calls of one HDFS mount share: the active name node, the
+ * credentials that it accepts, and the addresses of recently used data nodes.
  *
- * All on the storage's loop.
+ * All functions run on the storage's event loop.
  */
 #pragma once
 
@@ -13,10 +13,11 @@
 
 enum { HDFS_MAX_DATA_NODES = 32 };
 
-/* A redirect without its file and range.  Any data node serves any file. */
+/* A cached redirect, without its path and range.  It can be reused because any
+ * data node can serve any file. */
 struct hdfs_data_node {
 	struct text origin, query;
-	uint64_t until_ms; /* It is not used from then on. */
+	uint64_t until_ms; /* expiry time */
 };
 
 struct hdfs_session {
@@ -24,23 +25,22 @@ struct hdfs_session {
 	struct hdfs_config config;
 	struct http_storage storage;
 	struct hdfs_spnego *spnego;
-	struct list calls;     /* all that are under way */
-	unsigned max_failures; /* of a call, that no fail-over explains */
+	struct list calls;     /* calls in flight */
+	unsigned max_failures; /* per call, not counting failover */
 
-	unsigned active; /* The name node of this number is asked first. */
-	bool kerberos;   /* It has asked for that. */
-	/* A name node gives its cookie for one ticket, and takes it for hours.
-	 */
+	unsigned active; /* index of the name node to try first */
+	bool kerberos;   /* A name node has requested Kerberos. */
+	/* A name node exchanges a ticket for a cookie, valid for hours. */
 	struct text cookies[HDFS_MAX_NAME_NODES];
-	/* Until then a name node is not asked again whether it is active. */
+	/* Until this time a name node is assumed to be active. */
 	uint64_t probed_until_ms[HDFS_MAX_NAME_NODES];
 
 	bool no_batches; /* The server is too old for LISTSTATUS_BATCH. */
-	uint64_t by_name_until_ms; /* It does not find files by their inodes. */
+	uint64_t by_name_until_ms; /* Until then, read by path, not inode. */
 
 	/* private */
 	struct text token;
-	uint64_t token_until_ms; /* Then it is dropped, or its file read. */
+	uint64_t token_until_ms; /* when to drop the token or reload its file */
 	struct hdfs_data_node data_nodes[HDFS_MAX_DATA_NODES];
 	unsigned shortcuts, last_data_node;
 };
@@ -50,21 +50,21 @@ int hdfs_session_open(struct ufs **out, const struct ufs_env *env,
 		      const char *rest, struct err *err) MUST_CHECK;
 void hdfs_session_close(struct ufs *u);
 
-/* Adds who asks to the URL of a request to a name node.  Returns whether the
- * request needs a cookie or a ticket too. */
+/* Adds the user name or the token to the URL of a name node request.  Returns
+ * whether the request also needs a cookie or a Kerberos ticket. */
 bool hdfs_session_identify(struct hdfs_session *s, struct text *url,
 			   bool will_redirect);
-/* `url` was refused.  Returns whether it had a token that is replaced by now.
- */
+/* Call this after the server has rejected `url`.  Returns true if the URL
+ * carried a token that has now been replaced or dropped. */
 bool hdfs_session_replace_token(struct hdfs_session *s, const char *url);
 
-/* Returns the query of a redirect to a data node, or NULL for that of a
- * gateway, which may be good for its one request only. */
+/* Returns the query of a redirect to a data node.  Returns NULL for a redirect
+ * from a gateway such as HttpFS, which may be valid for one request only. */
 const char *hdfs_data_node_query(const char *location);
-/* Learns from a redirect to a data node: its token, and from that of a read
- * where the node is. */
+/* Saves the token in a redirect to a data node.  For a read, also caches the
+ * node's address. */
 void hdfs_session_redirected(struct hdfs_session *s, const char *location,
 			     bool reads);
-/* Returns a data node that a small read can go to at once, or NULL. */
+/* Returns a data node that a small read can contact directly, or NULL. */
 const struct hdfs_data_node *hdfs_session_shortcut(struct hdfs_session *s);
 void hdfs_session_forget_data_node(struct hdfs_session *s, const char *url);

@@ -1,3 +1,6 @@
+/*
+ * Parses Hadoop's XML configuration files, and expands ${...} in their values.
+ */
 #include "ufs/hdfs/hdfs_site.h"
 
 #include <errno.h>
@@ -152,9 +155,10 @@ static int site_read_place(struct hdfs_site *s, const char *place,
 	size_t i;
 
 	if (stat(place, &st))
-		return err_set(err, -ENOENT,
-			       "%s: %m; every master and worker needs it",
-			       place);
+		return err_set(
+			err, -ENOENT,
+			"%s: %m; every master and worker needs this path",
+			place);
 	if (!S_ISDIR(st.st_mode))
 		return site_read_file(s, place, 0, err);
 	for (i = 0; !rv && i < ARRAY_SIZE(names); i++) {
@@ -201,8 +205,8 @@ static const char *site_variable(const struct hdfs_site *s, char *name)
 	return value && (value[0] || !colon) ? value : dash + 1;
 }
 
-/* Replaces the last variable, which has no other inside; false if there is
- * none that has a value. */
+/* Expands the last ${...} in *text, which cannot contain a nested one.  Returns
+ * false if there is none, or if it is undefined. */
 static bool site_expand_one(const struct hdfs_site *s, char **text)
 {
 	char *old = *text, *begin = NULL, *at, *end, *name;

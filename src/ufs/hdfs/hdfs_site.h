@@ -1,6 +1,7 @@
 /*
- * Hadoop's properties, from core-site.xml and hdfs-site.xml as clusters have
- * them: with XInclude, <final>, attributes in place of elements, and ${...}.
+ * Reads Hadoop's configuration properties from its site files, core-site.xml
+ * and hdfs-site.xml.  Supports XInclude, <final>, XML attributes in place of
+ * elements, and ${...} variables.
  */
 #pragma once
 
@@ -10,24 +11,24 @@
 
 struct hdfs_site {
 	/* private */
-	json_t *values;   /* as they were written */
+	json_t *values;   /* unexpanded */
 	json_t *finals;   /* Later files cannot change these. */
-	json_t *expanded; /* It owns what hdfs_site_get() has returned. */
+	json_t *expanded; /* owns the strings that hdfs_site_get() returns */
 };
 
 void hdfs_site_init(struct hdfs_site *s);
 void hdfs_site_close(struct hdfs_site *s);
 
-/* `places` are files, or directories with at least one of the two files,
- * between colons or commas.  The later ones win. */
+/* `places` is a colon- or comma-separated list of files and directories.  A
+ * directory must contain at least one site file.  Later entries win. */
 int hdfs_site_read(struct hdfs_site *s, const char *places,
 		   struct err *err) MUST_CHECK;
 
-/* This wins over what was read, final or not. */
+/* Overrides a property from the files, even a final one. */
 void hdfs_site_set(struct hdfs_site *s, const char *name, const char *value);
 
-/* Returns the value with its variables put in, or NULL if it is missing or
- * empty.  It lives as long as `s`. */
+/* Returns the value with its variables expanded, or NULL if it is missing or
+ * empty.  The string is valid until `s` is closed. */
 const char *hdfs_site_get(struct hdfs_site *s, const char *name_fmt, ...)
 	ATTR_PRINTF(2, 3);
 

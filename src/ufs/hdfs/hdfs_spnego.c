@@ -1,3 +1,7 @@
+/*
+ * Obtains Kerberos tickets for WebHDFS with GSSAPI, on the thread pool, and
+ * queues the calls that wait for a ticket.
+ */
 #include "ufs/hdfs/hdfs_spnego.h"
 
 #include <ctype.h>
@@ -15,7 +19,7 @@
 struct hdfs_spnego {
 	struct loop *loop;
 	struct workpool *pool;
-	/* These are copies, for the task may outlive the mount. */
+	/* Copies, because the task may outlive the mount. */
 	char *principal, *keytab, *cache;
 	struct list waiting;
 	bool busy, freed;
@@ -26,7 +30,7 @@ struct hdfs_spnego {
 	struct err err;
 };
 
-/* ---- on the pool ---- */
+/* ---- on the thread pool ---- */
 
 static int spnego_failed(struct hdfs_spnego *s, const char *what,
 			 OM_uint32 major, OM_uint32 minor)
@@ -38,8 +42,9 @@ static int spnego_failed(struct hdfs_spnego *s, const char *what,
 	gss_display_status(&ignored, minor ? minor : major,
 			   minor ? GSS_C_MECH_CODE : GSS_C_GSS_CODE,
 			   GSS_C_NO_OID, &more, &why);
-	err_set(&s->err, away ? -EIO : -EACCES, "%s wants Kerberos: %.*s; %s",
-		s->url, (int)why.length, why.value ? (char *)why.value : "",
+	err_set(&s->err, away ? -EIO : -EACCES,
+		"%s requires Kerberos: %.*s; %s", s->url, (int)why.length,
+		why.value ? (char *)why.value : "",
 		away ? "check the KDC and krb5.conf" : what);
 	gss_release_buffer(&ignored, &why);
 	return s->err.code;
@@ -77,8 +82,7 @@ static OM_uint32 import_name(OM_uint32 *minor, char *text, gss_OID type,
 	return major;
 }
 
-/* With a keytab the library gets a new ticket whenever the cached one is old.
- */
+/* With a keytab, GSSAPI replaces an expired ticket automatically. */
 static int spnego_log_in(struct hdfs_spnego *s, gss_OID mechanism,
 			 gss_cred_id_t *cred)
 {
@@ -103,7 +107,7 @@ static int spnego_log_in(struct hdfs_spnego *s, gss_OID mechanism,
 		rv = spnego_failed(
 			s,
 			s->keytab ? "check hdfs.principal and hdfs.keytab-file"
-				  : "give hdfs.keytab-file or hdfs.token, or "
+				  : "set hdfs.keytab-file or hdfs.token, or "
 				    "run kinit for every master and worker",
 			major, minor);
 	gss_release_name(&minor, &name);
@@ -133,9 +137,9 @@ static int spnego_initiate(struct hdfs_spnego *s, gss_OID mechanism,
 			GSS_C_NO_BUFFER, NULL, token, NULL, NULL);
 	if (GSS_ERROR(major))
 		rv = spnego_failed(s,
-				   "check that the ticket is valid, and call "
-				   "the name node as its principal HTTP/HOST "
-				   "does",
+				   "check that the ticket is valid, and that "
+				   "the name node's host name matches its "
+				   "principal HTTP/HOST",
 				   major, minor);
 	gss_delete_sec_context(&minor, &context, GSS_C_NO_BUFFER);
 	gss_release_name(&minor, &service);
@@ -152,7 +156,7 @@ static ssize_t spnego_work(struct task *t)
 	uint8_t *text;
 	int rv;
 
-	/* SPNEGO hides why it fails, so Kerberos itself gets the tickets. */
+	/* SPNEGO hides the cause of a failure, so try plain Kerberos first. */
 	rv = spnego_initiate(s, (gss_OID)gss_mech_krb5, &token);
 	gss_release_buffer(&minor, &token);
 	if (!rv)
@@ -233,7 +237,8 @@ struct hdfs_spnego *hdfs_spnego_new(const struct ufs_env *env,
 		s->principal = mem_str(c->principal);
 	if (c->keytab_file) {
 		s->keytab = mem_str(c->keytab_file);
-		/* Only mounts of the same identity share their tickets. */
+		/* Only mounts with the same keytab and principal share a cache.
+		 */
 		s->cache = mem_printf("MEMORY:%s %s", s->keytab,
 				      c->principal ? c->principal : "");
 	} else if (c->ticket_cache) {

@@ -1,9 +1,11 @@
 /*
- * Kerberos for HTTP: makes the values of "Authorization: Negotiate".
+ * Kerberos authentication for WebHDFS (SPNEGO): produces the value of the
+ * "Authorization: Negotiate" header.
  *
- * GSSAPI waits for the KDC, so it runs on the pool.  A mount takes one thread
- * at a time, and one failure answers all who wait: a KDC that is away holds up
- * neither the loop nor other mounts.  Everything else is on the storage's loop.
+ * GSSAPI blocks while it contacts the KDC, so it runs on the thread pool.  A
+ * mount uses at most one thread, and one failure is reported to all waiters for
+ * that URL.  An unreachable KDC therefore blocks neither the event loop nor
+ * other mounts.  The functions below run on the storage's event loop.
  */
 #pragma once
 
@@ -12,19 +14,20 @@
 struct hdfs_spnego;
 
 struct hdfs_spnego_wait {
-	const char *url; /* The service is HTTP on its host. */
-	/* `field` is good for one request, and valid in the callback.  If it is
-	 * NULL, `err` has -EACCES, or -EIO for what may pass. */
+	const char *url; /* The service principal is HTTP/<host of the URL>. */
+	/* `field` is the header value for one request, valid during the
+	 * callback.  If it is NULL, `err` has -EACCES, or -EIO if transient. */
 	void (*done)(struct hdfs_spnego_wait *w, const char *field,
 		     const struct err *err);
-	/* Its owner initialises it, and gives up by list_remove(). */
+	/* The caller initializes it, and cancels the wait with list_remove().
+	 */
 	struct list link;
 };
 
 struct hdfs_spnego *hdfs_spnego_new(const struct ufs_env *env,
 				    const struct hdfs_config *c);
-/* Nobody may be waiting; inside the last one's done() too. */
+/* There must be no waiters.  May be called from the last waiter's done(). */
 void hdfs_spnego_free(struct hdfs_spnego *s);
 
-/* done() comes once, never before this returns. */
+/* done() is called exactly once, never before this function returns. */
 void hdfs_spnego_ask(struct hdfs_spnego *s, struct hdfs_spnego_wait *w);

@@ -1,7 +1,10 @@
 /*
- * The binary file is "HDTS", a byte 0, a count, and for each token its alias,
- * identifier, password, kind and service, each with its length in front.  A
- * token in a URL is the last four of these in base64url.
+ * Decodes HDFS delegation tokens from their text or binary form.
+ *
+ * The binary file consists of "HDTS", a zero byte and a count, followed by the
+ * alias, identifier, password, kind and service of each token.  Each field is
+ * prefixed with its length.  In a URL, a token is the last four of these fields
+ * in base64url.
  */
 #include "ufs/hdfs/hdfs_token.h"
 
@@ -15,7 +18,7 @@
 #include "runtime/secret.h"
 #include "runtime/textfile.h"
 
-#define MAGIC "HDTS" /* Its NUL is the number of the format. */
+#define MAGIC "HDTS" /* The terminating NUL is the format version. */
 #define BASE64URL \
 	"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_="
 
@@ -36,8 +39,8 @@ static bool take_bytes(struct bytes *in, size_t len, struct bytes *out)
 	return true;
 }
 
-/* Up to 127 a number is its byte; 0x8f announces one byte, 0x8e two, and so on.
- */
+/* Decodes a variable-length integer.  Values up to 127 are a single byte.  The
+ * prefix 0x8f is followed by one byte, 0x8e by two, and so on. */
 static bool take_number(struct bytes *in, size_t *n)
 {
 	struct bytes b;
@@ -103,13 +106,13 @@ static char *token_of_binary(struct bytes in, const char *host, struct err *err)
 			return token_for_url(token);
 		found++;
 	}
-	/* A service is often written as the address of its host. */
+	/* Accept a single token: its service is often an IP address. */
 	if (whole && found == 1)
 		return token_for_url(token);
 	if (whole)
-		err_set(err, -EINVAL, "it has no token of HDFS for %s", host);
+		err_set(err, -EINVAL, "contains no HDFS token for %s", host);
 	else
-		err_set(err, -EINVAL, "it is cut short or damaged");
+		err_set(err, -EINVAL, "the token data is truncated or damaged");
 	return NULL;
 }
 
@@ -128,8 +131,8 @@ char *hdfs_token_parse(const void *data, size_t len, const char *host,
 		token = mem_strn(text, strcspn(text, "="));
 	else
 		err_set(err, -EINVAL,
-			"it is neither the urlString of a delegation token nor "
-			"what `hdfs fetchdt` writes");
+			"expected the urlString of a delegation token, or "
+			"a file written by `hdfs fetchdt`");
 	secret_wipe(copy, len);
 	free(copy);
 	return token;

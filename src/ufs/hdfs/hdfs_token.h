@@ -1,6 +1,6 @@
 /*
- * Delegation tokens as people have them: the text that WebHDFS gives out, or
- * the binary file of `hdfs fetchdt` and YARN.
+ * Reads an HDFS delegation token, either as the text that WebHDFS returns or as
+ * the binary file that `hdfs fetchdt` and YARN write.
  */
 #pragma once
 
@@ -8,8 +8,8 @@
 
 #include "base/err.h"
 
-/* Both return the token as it goes into a URL, for the caller to free, or NULL
- * and -EINVAL in `err`.  Of several tokens they take that of `host`. */
+/* Both return the token in its URL form, which the caller frees, or NULL with
+ * -EINVAL in `err`.  If there are several tokens, `host` selects one. */
 char *hdfs_token_parse(const void *data, size_t len, const char *host,
 		       struct err *err) MUST_CHECK;
 char *hdfs_token_read(const char *file, const char *host,

@@ -38,26 +38,26 @@ struct write {
 	struct hdfs_session *session;
 	const char *from, *to; /* of the rename */
 	char *own_path;        /* the temporary file, or the parent of `to` */
-	struct ufs_stat found; /* what `from` is */
+	struct ufs_stat found; /* attributes of `from` */
 
-	/* of a put */
+	/* Used by put. */
 	bool puts;
 	struct http_feed feed;
-	struct step *creating; /* while that step is under way */
-	int code;              /* of that step */
-	bool hung_up;          /* A data node had it, and has not answered. */
+	struct step *creating; /* the CREATE step while it is in flight */
+	int code;              /* result of sending the data */
+	bool hung_up;          /* CREATE reached a data node, without a reply */
 	struct timer tidy;
 	unsigned tidyings;
 	struct ufs_stat rival; /* the target that fails the condition */
 	char *checksum;        /* of the temporary file */
-	struct ufs_part *part; /* of a put of open size: the one under way */
+	struct ufs_part *part; /* with UFS_SIZE_OPEN: the part in flight */
 };
 
 struct step {
 	struct http_step http;
 	enum hdfs_verb verb;
 	struct hdfs_call call;
-	struct ufs_req stat; /* in place of the call, for HDFS_STATUS */
+	struct ufs_req stat; /* used instead of `call` for HDFS_STATUS */
 };
 
 static struct write *write_of(const struct http_step *s)
@@ -97,7 +97,7 @@ static void step_start(struct http_step *http)
 	struct write *x = write_of(http);
 	struct step *s = step_of(http);
 	char *path = whole_path(x, http->path);
-	/* The check before such a rename would not hold for a later attempt. */
+	/* Do not retry this rename: the version check would be stale. */
 	const bool once = s->verb == HDFS_RENAME &&
 			  x->http.w->condition.kind == UFS_IF_VERSION;
 	const struct hdfs_question q = {
@@ -156,13 +156,13 @@ static struct write *write_new(struct ufs *u, struct ufs_write *w,
 	return x;
 }
 
-/* What is done to a temporary file changes nothing that others see. */
 static struct http_step *step_new(struct write *x, enum hdfs_verb verb,
 				  const char *path)
 {
 	const char *method = verb == HDFS_DELETE   ? "DELETE"
 			     : verb == HDFS_APPEND ? "POST"
 						   : "PUT";
+	/* Changes to a temporary file are invisible to other clients. */
 	struct step *s = http_step_new(&x->http, method, path);
 
 	s->verb = verb;
@@ -180,8 +180,9 @@ static void ask(struct write *x, enum hdfs_verb verb, const char *path,
 static int check_path(const char *path, struct err *err)
 {
 	if (strchr(path, ':'))
-		return err_set(err, -EILSEQ,
-			       "HDFS takes no colon in a name; rename it");
+		return err_set(
+			err, -EILSEQ,
+			"HDFS does not allow a colon in a name; rename it");
 	return http_check_key(path, MAX_PATH, err);
 }
 
@@ -206,7 +207,7 @@ static void set_time(struct write *x, const char *path, http_step_fn then)
 	struct http_step *s = step_new(x, HDFS_SETTIMES, path);
 	const uint64_t ms = x->http.w->stat.mtime_ns / TIME_NS_MS;
 
-	/* Without a time it changes none. */
+	/* Without this parameter, SETTIMES changes nothing. */
 	if (ms)
 		text_addf(&s->query, "&modificationtime=%" PRIu64, ms);
 	http_step_start(s, then);
@@ -227,7 +228,8 @@ static void on_tidy_due(struct timer *t)
 	ask(x, HDFS_DELETE, x->own_path, on_tidied);
 }
 
-/* A data node that we have hung up on may make the file only now. */
+/* A data node may still create the file after we have closed the connection, so
+ * repeat the DELETE with backoff if it found nothing. */
 static void on_tidied(struct http_step *s, int code)
 {
 	struct write *x = write_of(s);
@@ -246,7 +248,7 @@ static void finish(struct write *x, int code)
 		http_write_end(&x->http, code);
 		return;
 	}
-	/* Only the source of a rename can be missing. */
+	/* -ENOENT is reserved for the source of a rename operation. */
 	http_write_begin_cleanup(&x->http, code == -ENOENT ? -EIO : code);
 	ask(x, HDFS_DELETE, x->own_path, on_tidied);
 }
@@ -273,26 +275,26 @@ static void on_target_seen(struct http_step *s, int code)
 		finish(x, code);
 	else
 		finish(x, err_set(&x->http.w->err, -EIO,
-				  "it was moved or removed by somebody else"));
+				  "another client moved or removed the file"));
 }
 
 static void on_renamed(struct http_step *s, int code)
 {
 	struct write *x = write_of(s);
 
-	/* A gateway ignores renameoptions, and answers by a boolean. */
+	/* HttpFS ignores renameoptions, and returns a boolean. */
 	if (!code && said_no(s))
 		code = err_set(
 			&x->http.w->err, -EIO,
-			"the server does not rename it: a gateway (HttpFS) "
-			"cannot replace files; mount the name node");
+			"the server rejected the rename: an HttpFS gateway "
+			"cannot replace files; mount the name node directly");
 	if (code == -ENOENT && s->upload.unsure)
 		ask(x, HDFS_STATUS, x->to, on_target_seen);
 	else if (code == -EEXIST && x->http.w->condition.kind == UFS_IF_ABSENT)
 		finish(x, ufs_write_check(x->http.w, &x->rival.version));
 	else if (code == -EISDIR && S_ISDIR(x->found.mode))
 		finish(x, -ENOTDIR);
-	else if (code) /* What is missing may be the directory of the target. */
+	else if (code) /* -ENOENT may refer to the target's directory. */
 		finish(x, code == -ENOENT ? -EIO : code);
 	else
 		renamed(x);
@@ -381,8 +383,8 @@ static void on_source_seen(struct http_step *s, int code)
 	x->found = step_of(s)->stat.stat;
 	if (!code && x->puts && x->found.size != x->http.w->stat.size)
 		code = err_set(&x->http.w->err, -EIO,
-			       "%" PRIu64 " of its %" PRIu64
-			       " bytes have arrived",
+			       "HDFS has stored %" PRIu64
+			       " of the file's %" PRIu64 " bytes",
 			       x->found.size, x->http.w->stat.size);
 	if (code) {
 		finish(x, code);
@@ -419,12 +421,12 @@ static void on_dated(struct http_step *s, int code)
 		ask(write_of(s), HDFS_STATUS, s->path, on_source_seen);
 }
 
-/* The request has ended, and so has the last pull. */
+/* Called when both the request and the last pull of data have finished. */
 static void after_sending(struct write *x)
 {
 	if (x->feed.code)
 		finish(x, err_set(&x->http.w->err, x->feed.code,
-				  "get its bytes to write them: %s",
+				  "cannot read the data to upload: %s",
 				  err_text(x->feed.code)));
 	else if (x->code)
 		finish(x, x->code);
@@ -473,7 +475,7 @@ static struct write *write_of_put(const struct ufs_write *w)
 	return container_of((struct http_write *)w->state, struct write, http);
 }
 
-/* Whether the caller has given the put another path. */
+/* Adopts the current w->path.  Returns whether the temporary path changed. */
 static bool take_path(struct write *x)
 {
 	char *was = x->own_path;
@@ -523,7 +525,7 @@ static void end_part(struct http_step *s, int code)
 		http_step_end_part(s, code);
 }
 
-/* An append that was sent again may have added its bytes twice. */
+/* Checks the size, because a retried append may have been applied twice. */
 static void on_part_seen(struct http_step *s, int code)
 {
 	const uint64_t size = step_of(s)->stat.stat.size;
@@ -531,7 +533,7 @@ static void on_part_seen(struct http_step *s, int code)
 
 	if (!code && size != end)
 		code = err_set(&s->write->w->err, -EIO,
-			       "it has %" PRIu64 " bytes where %" PRIu64
+			       "the file has %" PRIu64 " bytes, but %" PRIu64
 			       " were sent",
 			       size, end);
 	end_part(s, code);
@@ -578,7 +580,8 @@ static void on_located_first(struct ufs_write *w)
 		send_part(x->part);
 }
 
-/* CREATE would make a directory again that has been renamed. */
+/* Refreshes the path before CREATE, which would recreate a renamed directory.
+ */
 static void begin_part(struct ufs_part *part)
 {
 	struct write *x = container_of(part->parts, struct write, http.parts);
@@ -598,7 +601,8 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 	after_sending(x);
 }
 
-/* One request would have to stay open while the writer pauses. */
+/* Uploads a file that is still being written.  It is appended in parts, because
+ * a single request would have to stay open while the writer pauses. */
 static void put_by_appends(struct write *x)
 {
 	struct ufs_parts *parts = &x->http.parts;
@@ -646,7 +650,8 @@ static void on_attrs_seen(struct http_step *s, int code)
 	struct ufs_write *w = s->write->w;
 	struct hdfs_version was, is;
 
-	/* If it was replaced meanwhile, it is to look replaced. */
+	/* If the file was replaced meanwhile, return the old version, so that
+	 * the replacement is detected later. */
 	w->version = w->was;
 	if (!code && hdfs_version_parse(&w->was, &was) &&
 	    hdfs_version_parse(&st->version, &is) && was.inode == is.inode &&
@@ -655,7 +660,8 @@ static void on_attrs_seen(struct http_step *s, int code)
 	http_write_end(s->write, code);
 }
 
-/* What belongs to another user keeps the attributes that it has. */
+/* Ends the write on an error and returns false.  Permission errors are ignored:
+ * a file that another user owns keeps its attributes. */
 static bool went_well(struct http_step *s, int code)
 {
 	if (!code || step_of(s)->call.refusal == HDFS_DENIED)
@@ -699,8 +705,9 @@ static void on_seen_before(struct http_step *s, int code)
 	struct ufs_write *w = s->write->w;
 
 	if (!code && (st->mode ^ w->stat.mode) & S_IFMT)
-		code = err_set(&w->err, -ENOENT,
-			       "something of another kind has its name");
+		code = err_set(
+			&w->err, -ENOENT,
+			"the path now refers to a different type of file");
 	w->was = st->version;
 	if (code)
 		http_write_end(s->write, code);
@@ -716,7 +723,8 @@ static void hdfs_set_attrs(struct ufs *u, struct ufs_write *w,
 	if (S_ISLNK(w->stat.mode))
 		http_write_end_soon(&x->http,
 				    err_set(&w->err, -EOPNOTSUPP,
-					    "a link has no attributes"));
+					    "HDFS cannot set the attributes of "
+					    "a symbolic link"));
 	else if (check_path(w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
 	else
@@ -738,7 +746,7 @@ static void hdfs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		S_ISDIR(w->stat.mode)
 			? check_new_path(w->path, &w->err)
 			: err_set(&w->err, -EOPNOTSUPP,
-				  "HDFS holds only files and directories");
+				  "HDFS can store only files and directories");
 	struct http_step *s;
 
 	if (rv) {
@@ -773,7 +781,7 @@ static void ask_for_part(struct ufs_part *part, enum hdfs_verb verb,
 	http_step_start(s, then);
 }
 
-/* DELETE would take a file of that name as well. */
+/* Checks the type first, because DELETE would also remove a file. */
 static void on_directory_seen(struct http_step *s, int code)
 {
 	if (!code && S_ISDIR(step_of(s)->stat.stat.mode))

@@ -1,9 +1,10 @@
 /*
- * HDFS by WebHDFS: hdfs://, webhdfs:// and swebhdfs://.  Names and attributes
- * are here, bytes in hdfs_read.c, changes in hdfs_write.c.
+ * The storage driver for HDFS (hdfs://, webhdfs:// and swebhdfs://), which uses
+ * the WebHDFS REST API.  This file implements stat and list.  Reads are in
+ * hdfs_read.c, and writes start in hdfs_write.c.
  *
- * A stat or a page of a listing is one call.  With hdfs.checksum the checksum
- * of each file in the answer is asked for then, some at a time.
+ * A stat or one page of a listing is one call.  With hdfs.checksum, the
+ * checksums of the returned files are then fetched, several in parallel.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -18,13 +19,13 @@
 
 enum { CHECKSUMS_AT_ONCE = 32 };
 
-/* A stat or a page.  The one entry of a stat has no name. */
+/* A stat, or one page of a listing.  A stat has one entry, without a name. */
 struct lookup {
 	struct hdfs_op op;
 	json_t *document; /* The entries point into it. */
 	struct ufs_entry *entries;
 	size_t n_entries;
-	size_t next_checksum; /* Those of the entries before were asked for. */
+	size_t next_checksum; /* next entry whose checksum is to be fetched */
 	bool more;
 };
 
@@ -46,7 +47,7 @@ static void lookup_ask_checksums(struct lookup *l, unsigned count);
 static int lookup_take_checksum(struct hdfs_op *op, struct hdfs_call *c, int rv,
 				void *version)
 {
-	/* One file that has none to give must not hide its whole directory. */
+	/* A file without an available checksum must not fail the listing. */
 	if (!rv)
 		hdfs_version_add_checksum(version, c->checksum);
 	else if (c->refusal != HDFS_UNCLOSED && c->refusal != HDFS_MISSING &&
@@ -115,7 +116,9 @@ void hdfs_stat_any(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 static int stat_hide(struct hdfs_op *op ATTR_UNUSED, struct hdfs_call *c,
 		     int rv, void *arg ATTR_UNUSED)
 {
-	return rv ? rv : err_set(&c->http.err, -ENOENT, "it is being written");
+	return rv ? rv
+		  : err_set(&c->http.err, -ENOENT,
+			    "is the temporary file of an upload");
 }
 
 static void hdfs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
@@ -130,7 +133,7 @@ static void hdfs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 /* ---- list ---- */
 
-/* The token of a page is the last name of the page before. */
+/* The continuation token is the last name of the previous page. */
 static const char *page_after(const struct ufs_req *req)
 {
 	return req->token && req->token[0] ? req->token : NULL;
@@ -141,7 +144,7 @@ static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 {
 	const char *after = page_after(op->http.req);
 	const size_t n = json_array_size(c->page);
-	/* What cannot be gone on with is given whole. */
+	/* A listing that the server cannot resume is returned in full. */
 	const unsigned limit = c->batch ? op->http.req->limit : 0;
 	struct lookup *l = lookup_of(op);
 	struct ufs_entry *e;
@@ -158,10 +161,11 @@ static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 		/* A file is listed as one entry without a name. */
 		if (!e->name[0] || !hdfs_status_parse(status, &e->stat))
 			return err_set(&c->http.err, -ENOTDIR,
-				       "it is not a directory");
+				       "is not a directory");
 		if (after && strcmp(e->name, after) == 0)
-			return err_set(&c->http.err, -EIO,
-				       "the server gives the same page again");
+			return err_set(
+				&c->http.err, -EIO,
+				"the server returned the same page again");
 	}
 	l->more = c->more || l->n_entries < n;
 	lookup_ask_checksums(l, CHECKSUMS_AT_ONCE);

@@ -1,6 +1,9 @@
 /*
- * Under-storage on a web server.  Names come from its index pages, from WebDAV,
- * or from a list of URLs; bytes always come by GET.
+ * The read-only storage driver for web servers (http://, https://, webdav://
+ * and webdavs://): parses the mount options, and opens and closes a mount.
+ *
+ * File names come from the server's index pages, from WebDAV, or from a list of
+ * URLs that the user supplies.  File data is always fetched with GET.
  */
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -19,7 +22,7 @@ static const char *const option_names[] = {
 };
 
 static const struct ufs_alias aliases[] = {
-	/* Alluxio spells it so. */
+	/* The misspelling is Alluxio's. */
 	{ "alluxio.underfs.web.connnection.timeout", "http.timeout" },
 	{ "alluxio.underfs.web.titles", "http.titles" },
 	{ "alluxio.underfs.web.header.last.modified", NULL },
@@ -53,12 +56,13 @@ static int take_root(struct web *w, const char *scheme, const char *root,
 	text_close(&path);
 	if (has_secret(w->uri))
 		return err_set(err, -EINVAL,
-			       "everybody sees a mount's URI, so it takes no "
-			       "user and no query; give http.user and "
+			       "the URI is visible to all users and must not "
+			       "contain a "
+			       "user or a query; set http.user and "
 			       "http.password, or http.token");
 	if (!host || !good)
-		return err_set(err, -EINVAL, "write %s://HOST[:PORT]/DIRECTORY",
-			       scheme);
+		return err_set(err, -EINVAL,
+			       "expected %s://HOST[:PORT]/DIRECTORY", scheme);
 	return 0;
 }
 
@@ -79,10 +83,11 @@ static int take_credentials(struct web *w, const struct ufs_options *o,
 
 	if (user ? token : password)
 		return err_set(err, -EINVAL,
-			       "give either http.user with http.password, or "
+			       "set either http.user with http.password, or "
 			       "http.token");
 	if (token && strpbrk(token, "\r\n"))
-		return err_set(err, -EINVAL, "http.token has a line end");
+		return err_set(err, -EINVAL,
+			       "http.token must not contain a line break");
 	if (token)
 		w->authorization = mem_printf("Bearer %s", token);
 	if (!user)
@@ -102,13 +107,15 @@ static int take_list(struct web *w, const char *list, struct err *err)
 	if (!list)
 		return 0;
 	if (w->dav)
-		return err_set(err, -EINVAL,
-			       "http.list is for http:// and https://");
-	if (list[0] != '/' && has_secret(list))
 		return err_set(
 			err, -EINVAL,
-			"everybody sees http.list, so it takes no user and no "
-			"query; download the list, and give its path");
+			"http.list works only with http:// and https://");
+	if (list[0] != '/' && has_secret(list))
+		return err_set(err, -EINVAL,
+			       "http.list is visible to all users and must not "
+			       "contain a user or a "
+			       "query; download the list, and set http.list to "
+			       "its local path");
 	w->catalog = web_catalog_new(
 		w, mem_printf("%s%s",
 			      list[0] == '/' || url_is_web(list) ? "" : w->root,
@@ -133,7 +140,7 @@ static int take_options(struct web *w, const struct ufs_options *o,
 		w->trust = WEB_BY_SIZE;
 	else
 		return err_set(err, -EINVAL,
-			       "http.version=%s: give etag, time or size",
+			       "http.version=%s: expected etag, time or size",
 			       trust);
 	w->recheck = w->trust != WEB_BY_SIZE;
 	return ufs_option_bool(ufs_option_find(o, "http.recheck"), &w->recheck,

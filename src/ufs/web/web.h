@@ -1,13 +1,15 @@
 /*
- * What the files of the web driver share: a mount, and a request to it.
+ * Internal interface of the storage driver for web servers: the state of a
+ * mount (struct web) and of one request (struct web_op).
  *
- *	ufs_web.c	options, and the life of a mount
- *	web_op.c	what is sent, and what a refusal means
- *	web_stat.c, web_list.c, web_read.c	the three operations
- *	web_catalog.c	keeps the list of URLs up to date
- *	web_spool.c	reads from servers without ranges
+ *	ufs_web.c	parses options; opens and closes a mount
+ *	web_op.c	builds HTTP requests and interprets responses
+ *	web_stat.c, web_list.c, web_read.c	stat, list and read
+ *	web_catalog.c	caches the catalog: the list of URLs in http.list
+ *	web_spool.c	downloads whole files from servers without range support
  *
- * All on the storage's loop, except where the pool is named.
+ * Everything runs on the storage's event loop, unless a comment names the
+ * thread pool.
  */
 #pragma once
 
@@ -21,84 +23,82 @@ enum { WEB_FIELD_MAX = 64 };
 struct web {
 	struct ufs ufs;
 	struct http_storage http;
-	/* The owner holds one, and so does each op and each spool, since a
-	 * download may still be ending when the owner has closed the mount. */
+	/* The owner, each op and each spool hold one reference, because a
+	 * download may still be finishing after the mount is closed. */
 	unsigned references;
 	bool closed;
 
 	char *uri;
-	char *root;          /* the URL of the mount, with a slash at its end */
+	char *root;          /* the URL of the mount, with a trailing slash */
 	char *authorization; /* or NULL */
 	char *titles, *spool_dir;
 	enum web_trust trust;
 	bool dav, recheck;
 
-	/* What the server called itself in its last success, if there was one.
-	 */
+	/* The Server header of the last successful response, if any. */
 	char server[WEB_FIELD_MAX];
 	bool server_known;
 
-	struct web_catalog
-		*catalog;     /* NULL: the server lists its directories */
-	struct list listings; /* that have more pages */
-	uint64_t n_listings;  /* ever begun */
-	struct list spools;   /* the one that was used last is last */
+	struct web_catalog *catalog; /* NULL without http.list */
+	struct list listings;        /* listings that have more pages */
+	uint64_t n_listings;         /* started so far; numbers the listings */
+	struct list spools;          /* least recently used first */
 };
 
 void web_put(struct web *w);
 
-/* What the current call of an op asks for. */
+/* The purpose of an op's current HTTP call. */
 enum web_ask {
-	WEB_ASK_FACTS,      /* by HEAD */
-	WEB_ASK_FIRST_BYTE, /* for the facts, where HEAD does not tell them */
-	WEB_ASK_EMPTY,      /* the same, of a file that has no first byte */
-	WEB_ASK_PROPERTIES, /* of one path, by PROPFIND */
-	WEB_ASK_DIRECTORY,  /* its index page, or PROPFIND */
-	WEB_ASK_CATALOG,
-	WEB_ASK_BYTES, /* of req->version */
+	WEB_ASK_FACTS,      /* a file's attributes, with HEAD */
+	WEB_ASK_FIRST_BYTE, /* the same with a 1-byte GET, if HEAD fails */
+	WEB_ASK_EMPTY,      /* the same with a plain GET, for an empty file */
+	WEB_ASK_PROPERTIES, /* PROPFIND of one path */
+	WEB_ASK_DIRECTORY,  /* a directory's index page or PROPFIND */
+	WEB_ASK_CATALOG,    /* the list of URLs */
+	WEB_ASK_BYTES,      /* the data of req->version */
 };
 
-/* These end a call, and never leave the driver. */
+/* Internal results of a call.  They are never returned to the driver's user. */
 enum {
-	WEB_ENOUGH = -EALREADY, /* `facts` is set, the body is not wanted */
-	WEB_AGAIN = -EAGAIN,    /* it ends only the attempt */
+	WEB_ENOUGH = -EALREADY, /* `facts` is set; the body is not needed */
+	WEB_AGAIN = -EAGAIN,    /* ends only this attempt; resend the request */
 	WEB_IS_DIRECTORY = -EISDIR,
 	WEB_NO_RANGES = -ESPIPE,
 	WEB_NO_SIZE = -ENODATA,
 };
 
 struct web_op {
-	struct http_op http; /* its `url` is that of the path */
+	struct http_op http; /* `http.url` is the URL of the path */
 	struct web *web;
 	enum web_ask ask;
-	bool for_page; /* It is the stat of a name that a listing has told. */
-	bool reloaded; /* The catalog was looked at since it began. */
+	bool for_page; /* This is a stat on behalf of a listing page. */
+	bool reloaded; /* The op has requested a refresh of the catalog. */
 	bool cancelled;
 
-	/* of the last answer */
+	/* From the last response. */
 	struct web_facts facts;
 	char server[WEB_FIELD_MAX], date[WEB_FIELD_MAX];
 	struct web_names names; /* of a directory, or its properties */
 
-	/* A refusal that holds if the root answers, which is being asked. */
+	/* A "not found" error that is being verified by requesting the root. */
 	struct err doubt;
 	char doubted_server[WEB_FIELD_MAX];
-	unsigned n_doubts; /* So often the root came from another server. */
-	/* A young file is asked for again after `settle_ms`, once. */
+	unsigned n_doubts; /* times that a different server served the root */
+	/* A just modified file is requested again, once, after `settle_ms`. */
 	struct timer settle;
 	unsigned settle_ms;
 	bool settled;
 
-	/* While it is in no call, it waits in one of these ways. */
-	struct list link;      /* for the catalog or a spool */
-	bool has_task;         /* for `task`, which looks at `cancelled` */
-	struct web_page *page; /* for the stats of a page */
+	/* Without a call in flight, the op waits for one of these. */
+	struct list link;      /* the catalog or a spool */
+	bool has_task;         /* `task`, whose callback checks `cancelled` */
+	struct web_page *page; /* the stats of a listing page */
 	struct task task;
-	void (*resume)(struct web_op *op); /* after the catalog */
+	void (*resume)(struct web_op *op); /* called after a catalog refresh */
 
-	uint64_t listing; /* its number, or 0 */
+	uint64_t listing; /* number of the listing to continue, or 0 */
 	struct web_spool *spool;
-	ssize_t n_read; /* while the version is checked again */
+	ssize_t n_read; /* result of a read, while its version is rechecked */
 };
 
 static inline struct web_op *web_op_of(struct http_op *http)
@@ -110,25 +110,25 @@ static inline struct web_op *web_op_of(struct http_op *http)
 
 struct web_op *web_op_new(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void web_op_set_url(struct web_op *op, const char *url);
-/* Returns the `url` of web_version.h. */
+/* Returns the `url` argument for the functions of web_version.h. */
 const char *web_op_place(const struct web_op *op);
-/* Returns when the last answer was made, by the server's clock. */
+/* Returns the Date of the last response, or the local time if it had none. */
 int64_t web_op_date_s(const struct web_op *op);
-/* Answers with a code and its usual sentence. */
+/* Fails the op with `code` and its default message. */
 void web_op_fail(struct web_op *op, int code);
 void web_cancel(struct ufs *u, struct ufs_req *req);
 
 /* web_stat.c */
 
 void web_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
-/* Asks the server about the op's URL, and answers the op.  One that is
- * `for_page` gets -ENOENT if the file cannot be shown. */
+/* Fetches the attributes of the op's URL, and completes the op.  An op with
+ * `for_page` gets -ENOENT if the file must be omitted from the listing. */
 void web_stat_ask(struct web_op *op);
 
 /* web_list.c */
 
 void web_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
-/* What listings under way know of `path` is to be asked for anew. */
+/* Invalidates the attributes that unfinished listings hold for `path`. */
 void web_listings_outdate(struct web *w, const char *path);
 void web_listings_close(struct web *w);
 void web_page_cancel(struct web_page *page);
@@ -136,29 +136,30 @@ void web_page_cancel(struct web_page *page);
 /* web_read.c */
 
 void web_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
-/* Compares the answer with req->version, and fills req->stat. */
+/* Checks the response against req->version, and fills req->stat. */
 int web_read_check(struct web_op *op);
-/* The bytes are in the buffer, or `result` is a code with its sentence. */
+/* Finishes a read.  `result` is the number of bytes in the buffer, or an error
+ * code whose message is in http.call.err. */
 void web_read_end(struct web_op *op, ssize_t result);
 
 /* web_catalog.c */
 
-/* `source` is a URL or an absolute path, and becomes the catalog's. */
+/* `source` is a URL or an absolute path.  The catalog takes ownership of it. */
 struct web_catalog *web_catalog_new(struct web *w, char *source);
 void web_catalog_stop(struct web_catalog *c);
 void web_catalog_free(struct web_catalog *c);
-/* Has none before the first refresh; valid until the loop goes on. */
+/* Empty before the first refresh.  Valid until control returns to the loop. */
 const struct web_names *web_catalog_names(const struct web_catalog *c);
-/* Whether the answer that a refresh has got is of the list that is known. */
+/* Whether the response to a refresh shows that the list is unchanged. */
 bool web_catalog_is_known(const struct web_op *op);
-/* Calls `resume` when the names are what the list says after this moment, or
- * answers the op with the failure. */
+/* Calls `resume` after a refresh that starts no earlier than this call.  If the
+ * refresh fails, fails the op instead. */
 void web_catalog_refresh(struct web_op *op, void (*resume)(struct web_op *op));
 
 /* web_spool.c */
 
 bool web_spool_exists(const struct web_op *op);
-/* Reads from a download of the whole file, and calls web_read_end().  Unless
- * there is one, `facts` has the size, which is not 0. */
+/* Serves a read from a download of the whole file, then calls web_read_end().
+ * If no spool exists yet, `facts` must hold the file's size, which is not 0. */
 void web_spool_read(struct web_op *op);
 void web_spools_close(struct web *w);

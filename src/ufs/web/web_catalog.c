@@ -1,10 +1,14 @@
 /*
- * The catalog is a mount's list of URLs, in memory.
+ * Caches the catalog of a web mount: the user's list of URLs (http.list), which
+ * replaces the server's directory listings.
  *
- * A refresh looks whether the list has changed, by HEAD or by stat(), and only
- * then gets it and reads it, on the pool.  One refresh runs at a time, for all
- * who asked before it began.  If it fails, they fail, and the names stay.
- * Where HEAD is refused, a GET of the same list is given up after its head.
+ * A refresh checks with HEAD or stat() whether the list has changed.  Only then
+ * does it fetch the list, and parse it on the thread pool.  If the server
+ * rejects HEAD, a GET is sent instead, and is aborted after the headers if the
+ * list is unchanged.
+ *
+ * One refresh runs at a time, for all requests that were waiting when it
+ * started.  If it fails, those requests fail, and the cached names are kept.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -21,7 +25,7 @@ struct web_catalog {
 	struct web *web;
 	char *source;
 	struct web_names names;
-	/* This is empty if the next change of the list might not show in it. */
+	/* Empty if the list could change without changing its version. */
 	struct ufs_version version;
 
 	bool refreshing;
@@ -70,7 +74,8 @@ bool web_catalog_is_known(const struct web_op *op)
 	return is_unchanged(op, &op->web->catalog->version, web_op_date_s(op));
 }
 
-/* On the pool.  Returns 1 if the file is as it was, else 0 or a code. */
+/* Runs on the thread pool.  Returns 1 if the file is unchanged, 0 after reading
+ * it, or an error code. */
 static int read_file(struct web_op *op, int fd)
 {
 	char block[4096];
@@ -91,7 +96,7 @@ static int read_file(struct web_op *op, int fd)
 	return n ? -errno : 0;
 }
 
-/* On the pool.  It leaves no names if the list is as it was. */
+/* Runs on the thread pool.  Leaves op->names empty if the list is unchanged. */
 static ssize_t read_list(struct task *t)
 {
 	struct web_op *op = container_of(t, struct web_op, task);
@@ -114,7 +119,7 @@ static ssize_t read_list(struct task *t)
 	if (rv)
 		return 0;
 	if (strlen(document->at) != document->len)
-		return err_set(err, -EIO, "it is no text");
+		return err_set(err, -EIO, "the list is not a text file");
 	web_facts_stat(&op->facts, WEB_BY_ETAG, NULL, st);
 	if (!is_unchanged(op, &st->version, now_s))
 		st->version.len = 0;

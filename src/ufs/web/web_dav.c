@@ -1,6 +1,7 @@
 /*
- * Reads the answer to a PROPFIND (RFC 4918).  A property that a server does not
- * have comes as an empty element, so the statuses need not be looked at.
+ * Parses the response to a WebDAV PROPFIND request (RFC 4918).  A server
+ * returns a missing property as an empty element, so the parser can ignore the
+ * status of each property.
  */
 #include <curl/curl.h>
 #include <errno.h>
@@ -17,11 +18,11 @@
 
 struct multistatus {
 	struct web_names *names;
-	struct text directory; /* the decoded path that was asked for */
-	bool astray; /* It tells of something that is not in the directory. */
+	struct text directory; /* the requested path, decoded */
+	bool astray;           /* An entry lies outside the directory. */
 	struct text value;
 
-	/* These are of the response that is being read. */
+	/* The <response> element that is being parsed. */
 	struct text path, etag;
 	bool has_path, collection;
 	int64_t size, mtime_s;
@@ -83,8 +84,8 @@ static void on_element(void *owner, const struct xml_element *e)
 	}
 }
 
-/* Servers copy names into their XML even where that forbids their bytes.  These
- * are percent-encoded here, which leaves an href what it was. */
+/* Servers copy file names into the response even if they contain bytes that XML
+ * forbids.  Percent-encoding those bytes does not change what an href means. */
 static void make_valid(struct text *to, const char *at)
 {
 	const char *end = at + strlen(at), *copied = at;
@@ -115,13 +116,15 @@ int web_dav_read(struct web_names *names, const char *document, const char *url,
 	response_begin(&m);
 	make_valid(&valid, document);
 	if (xml_read(valid.at, valid.len, on_element, &m, err))
-		rv = err_wrap(err, -EIO, "its answer to PROPFIND is no XML");
+		rv = err_wrap(err, -EIO,
+			      "the PROPFIND response is not valid XML");
 	else if (m.astray)
 		rv = err_set(err, -EIO,
-			     "its answer to PROPFIND is of other paths; a "
-			     "proxy in front of WebDAV must not rewrite them");
+			     "the PROPFIND response lists other paths than the "
+			     "requested one; a "
+			     "proxy in front of WebDAV must not rewrite paths");
 	else if (!names->n)
-		rv = err_set(err, -EIO, "its answer to PROPFIND tells nothing");
+		rv = err_set(err, -EIO, "the PROPFIND response has no entries");
 	web_names_sort(names);
 	text_close(&valid);
 	text_close(&m.directory);

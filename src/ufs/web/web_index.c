@@ -1,9 +1,10 @@
 /*
- * Reads index pages.  Of HTML only the links count: what a page shows of names
- * is cut, of sizes rounded, and of times in a zone that it does not tell.
+ * Parses the directory index pages of web servers, in HTML or in nginx's JSON.
  *
- * A page that is not known to be a whole index is refused, since a login form
- * would otherwise be an empty directory.
+ * Only the links of an HTML page are used, because its visible text has
+ * truncated names, rounded sizes and times in an unknown time zone.  A page
+ * that is not recognizably a complete index is rejected; otherwise a login form
+ * would appear as an empty directory.
  */
 #include <curl/curl.h>
 #include <errno.h>
@@ -57,7 +58,7 @@ static char take_character(const char **at)
 	return *(*at)++;
 }
 
-/* Adds the name that a link leads to, if that lies right in the directory. */
+/* Adds the target of a link if it is a direct child of the directory. */
 static void take_link(struct page *p, const char *at, const char *end)
 {
 	const char *link, *name;
@@ -145,7 +146,10 @@ static int read_html(struct web_names *names, const char *at, const char *url,
 	text_close(&p.directory);
 	text_close(&p.link);
 	text_close(&p.path);
-	return ended ? 0 : err_set(err, -EIO, "its index page has no end");
+	return ended ? 0
+		     : err_set(err, -EIO,
+			       "the index page is truncated: it has no </body> "
+			       "or </html>");
 }
 
 static bool take_row(struct web_names *names, json_t *row)
@@ -180,8 +184,9 @@ static int read_json(struct web_names *names, const char *document,
 	json_decref(rows);
 	return good ? 0
 		    : err_set(err, -EIO,
-			      "its index is not the JSON of nginx, or has a "
-			      "name that is no UTF-8");
+			      "the index is not in nginx's JSON format, or "
+			      "contains a "
+			      "name that is not UTF-8");
 }
 
 int web_index_read(struct web_names *names, const char *document,
@@ -194,10 +199,11 @@ int web_index_read(struct web_names *names, const char *document,
 	else if (has_title(document, titles))
 		rv = read_html(names, document, url, err);
 	else
-		rv = err_set(
-			err, -EIO,
-			"its page is no index, to judge by its title; remove "
-			"its index.html, or give http.titles or http.list");
+		rv = err_set(err, -EIO,
+			     "the page does not have the title of a directory "
+			     "index; remove "
+			     "the directory's index.html, or set http.titles "
+			     "or http.list");
 	web_names_sort(names);
 	return rv;
 }

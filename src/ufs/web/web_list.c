@@ -1,14 +1,16 @@
 /*
- * Lists a directory page by page, though servers tell all of it at once.
+ * Lists a directory on a web server page by page, although the server returns
+ * the whole directory in one response.
  *
- * When all goes well: the first page gets the names, which are kept as a
- * listing.  Each page takes the next ones, and asks the server, for all at
- * once, about those whose facts it has not told.  A token is the number of the
- * listing and the last name; if the listing is gone, the names are got again.
- * The names of a list of URLs are taken from the catalog for each page.
+ * The first page fetches all names and caches them in a struct web_listing.
+ * Each page takes the next names, and sends parallel stats for those whose
+ * attributes the server did not include.  The continuation token holds the
+ * number of the listing and the last name.  If the listing has expired, the
+ * names are fetched again.  With http.list, each page takes its names from the
+ * catalog (web_catalog.c).
  *
- * A file that is listed but not served is left out.  Any other failure fails
- * the page, since what a listing leaves out is forgotten.
+ * A file that is listed but not served is omitted.  Any other error fails the
+ * page, because the master treats omitted names as deleted.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -22,9 +24,9 @@
 
 enum {
 	PAGE = 1000,
-	KEEP_MS = 30000, /* a listing waits so long for its next page */
-	/* If so many URLs of a page are dead and none is alive, it is the
-	 * server that has failed. */
+	KEEP_MS = 30000, /* how long a listing is cached between pages */
+	/* If at least this many URLs of a page are dead and none works, assume
+	 * that the server has failed. */
 	ALL_DEAD = 8,
 };
 
@@ -34,8 +36,8 @@ struct web_listing {
 	uint64_t number;
 	char *path;
 	struct web_names names;
-	/* These were looked up since the listing began, which may have found
-	 * something newer than it has. */
+	/* Names that a stat has looked up since the listing began.  The stat
+	 * may have seen newer attributes than the listing holds. */
 	struct web_names outdated;
 };
 
@@ -49,16 +51,16 @@ struct page_stat {
 
 struct web_page {
 	struct web_op *op;
-	struct text last; /* the name behind which the page goes on */
-	unsigned left;    /* so many names may still be added */
+	struct text last; /* the page continues after this name */
+	unsigned left;    /* number of names that may still be added */
 	bool more;
-	bool has_facts; /* One of its files needs no stat. */
+	bool has_facts; /* At least one file of the page needs no stat. */
 	struct page_stat *stats[PAGE];
 	unsigned n_stats, n_pending, n_dead;
 	int code; /* of the first stat that failed */
 };
 
-/* Returns what `path` has below a directory of the mount, or NULL. */
+/* Returns `path` relative to `directory`, or NULL if it is not below it. */
 static const char *path_in(const char *path, const char *directory)
 {
 	return directory[0] ? web_path_below(path, directory) : path;
@@ -89,7 +91,8 @@ static void page_release(struct web_page *p)
 	    (op->web->catalog ? p->n_dead >= (all ? 1 : ALL_DEAD)
 			      : p->n_dead >= ALL_DEAD && !p->has_facts))
 		rv = err_set(&op->http.call.err, -EIO,
-			     "none of its URLs is served; check %s: %s",
+			     "the server serves none of the listed URLs; check "
+			     "%s: %s",
 			     op->web->catalog ? "http.list" : "the server",
 			     p->stats[0]->req.err.msg);
 	if (!rv) {
@@ -174,8 +177,8 @@ static void page_add(struct web_page *p, const char *path,
 	http_op_add_entry(&p->op->http, path, len, &st);
 }
 
-/* Makes the next page of those names that lie in `directory`.  It is answered
- * after page_release(). */
+/* Builds the next page from the names in `directory`.  The op completes only
+ * after the caller has called page_release(). */
 static struct web_page *page_new(struct web_op *op,
 				 const struct web_names *names,
 				 const char *directory)
@@ -298,8 +301,9 @@ static void on_directory(struct http_op *http, int rv)
 	if (!rv && self && self->kind == WEB_FILE)
 		rv = err_set(&http->call.err, -ENOTDIR, "is a file");
 	if (!rv && self && self->kind == WEB_UNASKED && op->names.n == 1)
-		rv = err_set(&http->call.err, -EIO,
-			     "its answer to PROPFIND tells of no directory");
+		rv = err_set(
+			&http->call.err, -EIO,
+			"the PROPFIND response does not describe a directory");
 	if (rv) {
 		listing_free(l);
 		http_op_answer(http, rv);

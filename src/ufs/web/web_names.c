@@ -1,3 +1,7 @@
+/*
+ * A sorted array of the file names on a web server, and helpers that convert
+ * links into paths.
+ */
 #include "ufs/web/web_names.h"
 
 #include <stdlib.h>

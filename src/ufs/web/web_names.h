@@ -1,6 +1,7 @@
 /*
- * The names that a document tells: an index page, an answer to PROPFIND, or a
- * list of URLs.  Nothing here needs a loop, so a pool may read long documents.
+ * Parses the file names out of an index page, a WebDAV PROPFIND response or a
+ * list of URLs, and holds them in a sorted array.  These functions do not use
+ * the event loop, so long documents can be parsed on the thread pool.
  */
 #pragma once
 
@@ -8,14 +9,14 @@
 #include "ufs/web/web_version.h"
 
 enum web_kind {
-	WEB_UNASKED, /* The server has to be asked what it is. */
+	WEB_UNASKED, /* A stat is needed to learn the type and attributes. */
 	WEB_FILE,
 	WEB_DIRECTORY,
 };
 
 struct web_name {
 	char *name; /* in a list of URLs it is a whole path */
-	char *url;  /* only a list of URLs has it */
+	char *url;  /* set only for a list of URLs */
 	enum web_kind kind;
 	struct web_facts facts; /* of a WEB_FILE */
 };
@@ -26,36 +27,36 @@ struct web_names {
 };
 
 void web_names_close(struct web_names *names);
-/* What it returns is valid until the next one is added. */
+/* The returned pointer is valid until the next name is added. */
 struct web_name *web_names_add(struct web_names *names, const char *name,
 			       size_t len, enum web_kind kind);
 
-/* Sorts them so that what lies below a path follows it at once. */
+/* Sorts the names so that each path is directly followed by its descendants. */
 void web_names_sort(struct web_names *names);
-/* Returns the place of the first one that does not sort before `name`. */
+/* Returns the index of the first entry that does not sort before `name`. */
 size_t web_names_seek(const struct web_names *names, const char *name);
 struct web_name *web_names_find(const struct web_names *names,
 				const char *name);
 
-/* Sets `to` to the decoded path of a URL or a link, without slashes at its end.
- * Returns false if that has a NUL, or a slash that was encoded. */
+/* Sets `to` to the decoded path of a URL or a link, without trailing slashes.
+ * Returns false if the path contains an encoded NUL or an encoded slash. */
 bool web_link_path(struct text *to, const char *link);
-/* Returns what `path` has behind `directory` and a slash, or NULL. */
+/* Returns `path` relative to `directory`, or NULL if it is not below it. */
 const char *web_path_below(const char *path, const char *directory);
 
 /*
- * These add what a document says, which ends in a NUL, and sort the names.
- * `url` is that of the directory.  They return 0 or a code.
+ * The parsers add the names in a NUL-terminated document, and sort them.  `url`
+ * is the URL of the directory.  They return 0 or an error code.
  */
 
-/* Reads HTML whose title has one of the `titles`, which commas part, or the
- * JSON of nginx.  A name may come twice. */
+/* Parses nginx's JSON, or HTML whose title contains one of the comma-separated
+ * `titles`.  The result may contain duplicates. */
 int web_index_read(struct web_names *names, const char *document,
 		   const char *url, const char *titles,
 		   struct err *err) MUST_CHECK;
-/* Reads a multistatus.  What `url` itself is has the name "". */
+/* Parses a WebDAV multistatus.  The entry for `url` itself has the name "". */
 int web_dav_read(struct web_names *names, const char *document, const char *url,
 		 struct err *err) MUST_CHECK;
-/* Reads lines of "URL" or "URL PATH".  A line may come twice. */
+/* Parses lines of "URL" or "URL PATH".  Duplicate lines are allowed. */
 int web_urls_read(struct web_names *names, const char *document,
 		  const char *url, struct err *err) MUST_CHECK;

@@ -1,13 +1,15 @@
 /*
- * Makes the requests of an op, and judges their answers.
+ * Builds the HTTP requests of the web server driver, and interprets the
+ * responses.
  *
- * When all goes well: web_make() sends what `ask` says, redirects are followed,
- * web_check() takes the facts from the head of the answer, and a document with
- * names is read on the pool.
+ * web_make() sends the request that `op->query` selects, and redirects are
+ * followed.  web_check() takes the file's attributes from the response headers.
+ * A directory listing is parsed on the thread pool.
  *
- * A 404 makes names be forgotten, and a proxy without its server sends one too.
- * So it is believed only if the root of the mount is still served, by a server
- * that calls itself the same.  The same call asks for that.
+ * A 404 removes the file from the namespace, but a proxy whose backend is down
+ * may send 404 too.  The same call therefore requests the root of the mount
+ * next, and trusts the 404 only if the root is served with the same Server
+ * header.
  */
 #include <curl/curl.h>
 #include <inttypes.h>
@@ -21,7 +23,7 @@
 #include "codec/url.h"
 #include "ufs/web/web.h"
 
-/* A document that cannot be read is seldom better the next time. */
+/* Few attempts, because a document that fails to parse seldom improves. */
 enum { DOCUMENT_ATTEMPTS = 3 };
 
 static struct web_op *op_of_call(struct http_call *c)
@@ -77,7 +79,7 @@ static void web_make(struct http_call *c)
 	char range[64];
 
 	op->server[0] = op->date[0] = '\0';
-	/* A lookup does not wait for the thousands of HEADs of listings. */
+	/* A lookup bypasses the thousands of HEADs that listings may queue. */
 	c->req.urgent = !op->for_page && op->ask != WEB_ASK_BYTES;
 	c->req.on_field = on_field;
 	c->req.url = op->doubt.code ? w->root : op->http.url.at;
@@ -105,10 +107,10 @@ static void web_make(struct http_call *c)
 	op->settle_ms = 0;
 }
 
-/* ---- a success ---- */
+/* ---- successful responses ---- */
 
-/* The root is served.  If that is by another server, the path is asked for
- * again, and judged by what is known now. */
+/* The root was served, which confirms the 404.  But if a different server
+ * served it, request the path again, now that the current server is known. */
 static int end_doubt(struct web_op *op)
 {
 	struct http_call *c = &op->http.call;
@@ -136,19 +138,19 @@ static int web_check(struct http_call *c)
 	if (op->doubt.code)
 		return end_doubt(op);
 	if (a->status != 200 && !part && !(a->status == 207 && asks_names(op)))
-		return err_set(&c->err, -EIO,
-			       "%d, which is not what was asked for",
+		return err_set(&c->err, -EIO, "unexpected HTTP status %d",
 			       a->status);
 	web_facts_set(&op->facts, part ? a->range_size : a->length, a->mtime_s,
 		      a->etag);
-	/* An ETag that was cut may look the same for two contents. */
+	/* A truncated ETag may be the same for two different contents. */
 	op->facts.weak |= strlen(a->etag) == sizeof(a->etag) - 1;
 	if (op->ask == WEB_ASK_CATALOG)
 		return web_catalog_is_known(op) ? WEB_ENOUGH : 0;
 	if (asks_names(op))
 		return 0;
 	if (op->facts.size < 0)
-		return err_set(&c->err, WEB_NO_SIZE, "its size is not told");
+		return err_set(&c->err, WEB_NO_SIZE,
+			       "the server does not report the file's size");
 	if (op->ask == WEB_ASK_BYTES)
 		return web_read_check(op);
 	return c->head || a->length == 1 ? 0 : WEB_ENOUGH;
@@ -159,7 +161,7 @@ static bool web_adapt(struct http_call *c)
 	return c->err.code == WEB_AGAIN;
 }
 
-/* On the pool. */
+/* Runs on the thread pool. */
 static ssize_t read_names(struct task *t)
 {
 	struct web_op *op = container_of(t, struct web_op, task);
@@ -204,10 +206,10 @@ static void web_whole(struct http_call *c)
 			on_names_read);
 }
 
-/* ---- a refusal ---- */
+/* ---- error responses ---- */
 
-/* Servers redirect the name of a directory to that name and a slash.  Behind a
- * proxy they often get the host wrong, so that does not count. */
+/* Servers redirect a directory to the same name with a trailing slash.  Behind
+ * a proxy they often name the wrong host, so the host is ignored. */
 static bool leads_to_directory(const struct web_op *op)
 {
 	const char *to = op->http.call.req.location, *path = op->http.req->path;
@@ -235,20 +237,21 @@ static void judge_absence(struct web_op *op, int status)
 	if (w->server_known && is_at_home(op) &&
 	    strcmp(op->server, w->server) != 0) {
 		err_set(&c->err, -EIO,
-			"%d, but not from the server that has answered before; "
-			"check the proxy in front of it",
+			"%d from a different server than earlier responses; "
+			"check the proxy in front of the web server",
 			status);
 		http_call_retry(c);
 	} else if (w->catalog) {
-		http_call_end(
-			c, err_set(&c->err, -ENOENT, "%d for its URL", status));
+		http_call_end(c,
+			      err_set(&c->err, -ENOENT,
+				      "%d for the URL in http.list", status));
 	} else if (of_root) {
 		err_set(&c->err, -EIO,
 			"%d for the directory of the mount; check its URL%s",
 			status,
 			w->dav ? ""
-			       : ", and that the server makes index pages, or "
-				 "give http.list");
+			       : ", and enable index pages on the server or "
+				 "set http.list");
 		if (w->server_known || !op->http.req->path[0])
 			http_call_end(c, -EIO);
 		else
@@ -267,25 +270,28 @@ static const char *advice(const struct web_op *op, int status)
 	const struct web *w = op->web;
 
 	if ((status == 401 || status == 403) && !is_at_home(op))
-		return " from another host than the mount's, which gets no "
-		       "credentials; if the URL is signed, it may have expired";
+		return " from a host other than the mount's, to which no "
+		       "credentials are sent; if the URL is signed, it may "
+		       "have expired";
 	if (status == 401)
 		return "; check http.user and http.password, or http.token";
 	if (status == 403 && op->ask == WEB_ASK_DIRECTORY && !w->dav)
-		return "; check that this user may read it and that the server "
-		       "makes index pages, or give http.list";
+		return "; check that this user may read the directory and that "
+		       "the server "
+		       "generates index pages, or set http.list";
 	if (status == 403)
-		return "; check that this user may read it";
+		return "; check that this user may read the path";
 	if ((status == 405 || status == 501) && w->dav)
-		return "; the server has no WebDAV here: mount it by http:// "
+		return "; the server does not support WebDAV at this URL: "
+		       "mount it with http:// "
 		       "or https://";
 	if (status == 400 && !url_is_https(w->root))
-		return "; if this port speaks TLS, mount it by https:// or "
+		return "; if this port uses TLS, mount it with https:// or "
 		       "webdavs://";
 	return "";
 }
 
-/* A URL that is signed for GET refuses HEAD, and so do some programs. */
+/* URLs that are signed for GET reject HEAD, and so do some servers. */
 static bool may_refuse_head(int status)
 {
 	return status == 400 || status == 403 || status == 405 || status == 501;
@@ -326,17 +332,17 @@ static int web_explain(struct http_call *c, int rv ATTR_UNUSED)
 
 	op_of_call(c)->doubt.code = 0;
 	if (strstr(why, "certificate"))
-		mend = "; check the host's name, or give its authority by "
+		mend = "; check the host name, or put its CA certificate in "
 		       "http.ca-file";
 	else if (strstr(why, "wrong version number"))
-		mend = "; this port speaks no TLS: mount it by http:// or "
+		mend = "; this port does not use TLS: mount it with http:// or "
 		       "webdav://";
 	return err_set(&c->err, -EIO, "%s%s", why, mend);
 }
 
 /* ---- the op ---- */
 
-/* web_read_check() has filled it. */
+/* web_read_check() has already filled req->stat. */
 static int keep_stat(struct http_op *http ATTR_UNUSED)
 {
 	return 0;

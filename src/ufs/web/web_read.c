@@ -1,14 +1,14 @@
 /*
- * Reads bytes of one version of a file.
+ * Reads a byte range of one version of a file on a web server.
  *
- * When all goes well: one GET of the range, whose head tells the version,
- * then a HEAD, since a server does not notice a write to the file that it
- * sends.
+ * A read is normally one ranged GET, whose headers identify the version.  A
+ * HEAD then rechecks the version, because a server does not notice a write to
+ * the file that it is sending.
  *
- * A server that answers with more than the range is read through a spool.  A
- * file that is so young that it may change and keep its time is asked for again
- * when that is over, so that all bytes of a version are of one content.  The
- * catalog is refreshed only if it does not have the URL of the version.
+ * If the server ignores the range, the whole file is downloaded to a temporary
+ * file (web_spool.c).  A file that was just modified can change again and keep
+ * the same timestamp, so it is requested again once that window has passed.
+ * With http.list, the list is refreshed only if it lacks the version's URL.
  */
 #include "ufs/web/web.h"
 
@@ -26,17 +26,17 @@ int web_read_check(struct web_op *op)
 		return err_set(&c->err, ERR_CHANGED, "%s",
 			       err_text(ERR_CHANGED));
 	if (match == WEB_UNKNOWABLE)
-		return err_set(
-			&c->err, -EIO,
-			"the server tells no time and no strong ETag of it; if "
-			"its files never change, give http.version=size");
+		return err_set(&c->err, -EIO,
+			       "the server reports neither a modification time "
+			       "nor a strong ETag for the file; if "
+			       "its files never change, set http.version=size");
 	if (c->ranged && c->req.answer.status == 200 &&
 	    (c->from || (uint64_t)f->size > c->to + 1))
 		return WEB_NO_RANGES;
 	if (match == WEB_YOUNG && !op->settled && age_s >= -WEB_SETTLE_S) {
 		op->settled = true;
 		op->settle_ms = (unsigned)(WEB_SETTLE_S - age_s) * 1000 + 100;
-		return err_set(&c->err, WEB_AGAIN, "it has just changed");
+		return err_set(&c->err, WEB_AGAIN, "the file has just changed");
 	}
 	ufs_stat_file(&req->stat, (uint64_t)f->size, f->mtime_s);
 	req->stat.version = *req->version;
@@ -57,17 +57,18 @@ static void on_first_byte(struct http_op *http, int rv)
 {
 	struct web_op *op = web_op_of(http);
 
-	op->settled = true; /* No bytes follow that could wait. */
+	op->settled = true; /* No data follows, so there is no need to wait. */
 	if (!rv || rv == WEB_ENOUGH)
 		rv = web_read_check(op);
 	if (!rv && !op->n_read && http->req->len &&
 	    http->req->offset < (uint64_t)op->facts.size)
 		rv = err_set(&http->call.err, -EIO,
-			     "the storage refuses a range that exists");
+			     "the storage rejected a range that lies within "
+			     "the file");
 	read_answer(op, rv ? rv : op->n_read);
 }
 
-/* Learns the version by a GET, since HEAD has not told it. */
+/* Fetches the version with a GET, because HEAD did not return it. */
 static void ask_first_byte(struct web_op *op)
 {
 	op->ask = WEB_ASK_FIRST_BYTE;

@@ -1,16 +1,16 @@
 /*
- * A spool is one download of a whole file, from a server without ranges, into a
- * temporary file that has no name.  All reads of that version share it.
+ * Serves reads from web servers that do not support range requests.  The whole
+ * file is downloaded into an unlinked temporary file, called a spool, which all
+ * reads of that version share.
  *
- * When all goes well: the file is made with room for all bytes, and the
- * download begins.  What comes is gathered and written by the pool; the
- * download pauses while the disk is behind.  A read waits until its bytes are
- * written, and the pool copies them.  The spool goes when nobody has read for a
- * while.
+ * The temporary file is preallocated before the download starts.  Incoming data
+ * is buffered, and written by the thread pool; the download pauses while the
+ * disk lags.  A read waits until its range has been written, and then the
+ * thread pool copies it.  A spool is deleted after an idle timeout.
  *
- * A download that breaks off begins again, and skips what is there.  Where the
- * disk is full, idle spools make room.  Any other failure is the answer to all
- * who wait, and ends the spool.
+ * Failures: an interrupted download restarts, and skips the data that it
+ * already has.  If the disk is full, idle spools are evicted.  Any other error
+ * fails all waiting reads and deletes the spool.
  */
 #include <fcntl.h>
 #include <stdlib.h>
@@ -24,16 +24,16 @@
 
 enum {
 	MAX_GATHERED = 1 << 20,
-	MAX_SPOOLS = 256,       /* beyond these, idle ones go */
-	LEAVE_FREE = 256 << 20, /* bytes of the file system */
+	MAX_SPOOLS = 256,       /* above this, idle spools are evicted */
+	LEAVE_FREE = 256 << 20, /* bytes to keep free in the file system */
 	IDLE_MS = 600000,
-	USED_UP_MS = 5000, /* instead, once as much was read as the file has */
+	USED_UP_MS = 5000, /* idle timeout once `size` bytes have been served */
 };
 
 struct web_spool {
-	struct list link; /* in the mount's, until it has ended */
+	struct list link; /* in web->spools, until the spool has ended */
 	struct web *web;
-	/* The mount's list holds one, and so do the download and each task. */
+	/* One each for web->spools, the download and every running task. */
 	unsigned references;
 	char *path, *url;
 	struct ufs_version version;
@@ -41,8 +41,8 @@ struct web_spool {
 	struct timer idle;
 
 	int fd;
-	int old_fd; /* of a spool that has made room, for the pool to close */
-	struct task task; /* makes, writes or closes the file */
+	int old_fd; /* of an evicted spool, for the thread pool to close */
+	struct task task; /* creates, writes or closes the file */
 
 	struct ufs_req req;      /* of the download */
 	struct web_op *download; /* or NULL */
@@ -66,9 +66,10 @@ static void spool_work(struct web_spool *s, struct task *t, task_work_fn work,
 			done);
 }
 
-/* ---- its end ---- */
+/* ---- teardown ---- */
 
-/* On the pool, as long as there is one: freeing a large file takes time. */
+/* Runs on the thread pool while the mount is open, because freeing a large file
+ * is slow. */
 static ssize_t close_files(struct task *t)
 {
 	struct web_spool *s = container_of(t, struct web_spool, task);
@@ -104,7 +105,7 @@ static void spool_put(struct web_spool *s)
 		spool_work(s, &s->task, close_files, spool_free);
 }
 
-/* Who still waits gets `why`. */
+/* Ends the spool, and fails the waiting reads with `why`. */
 static void spool_end(struct web_spool *s, const struct err *why)
 {
 	struct web_op *op;
@@ -129,8 +130,9 @@ static const struct err unwanted = { .code = -ECANCELED };
 static int disk_error(const struct web_spool *s, ssize_t code, struct err *err)
 {
 	return err_set(err, -EIO,
-		       "the server has no ranges, and %s cannot hold the file: "
-		       "%s; give another http.spool-dir",
+		       "the server does not support range requests, and the "
+		       "file cannot be stored in %s: "
+		       "%s; set http.spool-dir to another directory",
 		       s->web->spool_dir, err_text((int)code));
 }
 
@@ -171,7 +173,7 @@ static size_t length_in(const struct web_spool *s, const struct ufs_req *req)
 	return left < req->len ? (size_t)left : req->len;
 }
 
-/* On the pool. */
+/* Runs on the thread pool. */
 static ssize_t copy_out(struct task *t)
 {
 	const struct web_op *op = container_of(t, struct web_op, task);
@@ -220,7 +222,7 @@ static void serve_readers(struct web_spool *s)
 
 /* ---- the download ---- */
 
-/* On the pool. */
+/* Runs on the thread pool. */
 static ssize_t write_out(struct task *t)
 {
 	const struct web_spool *s = container_of(t, struct web_spool, task);
@@ -278,8 +280,9 @@ static void on_download_end(struct http_call *c, int rv)
 	struct web_spool *s = web_op_of(http_op_of(c))->spool;
 
 	if (!rv && s->arrived != s->size)
-		rv = err_set(&c->err, -EIO, "the body ended early");
-	/* The time for its attempts may be over long before its first break. */
+		rv = err_set(&c->err, -EIO, "the response body ended early");
+	/* Restart after any progress: a long download may outlast the call's
+	 * retry window before it is first interrupted. */
 	if (rv == -EIO && s->arrived > s->arrived_before) {
 		s->arrived_before = s->arrived;
 		c->from = 0;
@@ -313,9 +316,9 @@ static void download_start(struct web_spool *s)
 	http_call_start(&op->http.call);
 }
 
-/* ---- its beginning ---- */
+/* ---- creation ---- */
 
-/* On the pool. */
+/* Runs on the thread pool. */
 static ssize_t make_file(struct task *t)
 {
 	struct web_spool *s = container_of(t, struct web_spool, task);
@@ -334,7 +337,7 @@ static ssize_t make_file(struct task *t)
 	return rv;
 }
 
-/* Ends the spool that has been idle longest, if there are more than `keep`. */
+/* Evicts the longest-idle spool if there are more than `keep` spools. */
 static bool make_room(struct web_spool *s, unsigned keep)
 {
 	struct list *all = &s->web->spools, *link;

@@ -1,7 +1,7 @@
 /*
- * Finds out what a path is: by PROPFIND for WebDAV, else by HEAD, and by a GET
- * of one byte where that tells no size.  With a list of URLs the list says
- * which paths there are.
+ * Implements stat for web servers.  WebDAV mounts use PROPFIND.  Other mounts
+ * use HEAD, or a GET of one byte if HEAD returns no size.  With http.list, that
+ * list of URLs determines which paths exist.
  */
 #include "ufs/web/web.h"
 

@@ -1,5 +1,6 @@
 /*
- * Reads a list of URLs.  No sentence quotes a URL, since it may be signed.
+ * Parses the list of URLs that the option http.list names, and assigns a path
+ * to each URL.  Error messages never quote a URL, because it may be signed.
  */
 #include <errno.h>
 #include <limits.h>
@@ -11,7 +12,7 @@
 #include "ufs/web/web_names.h"
 
 struct url_reader {
-	const char *root;      /* the URL of the mount, with its last slash */
+	const char *root;      /* the URL of the mount, with a trailing slash */
 	struct text root_path; /* its decoded path */
 	struct text line, url, url_path, path;
 };
@@ -29,7 +30,7 @@ static bool is_path(const char *path)
 	}
 }
 
-/* Makes `url` absolute, and fit to be sent. */
+/* Resolves `word` into an absolute, percent-encoded URL in r->url. */
 static bool take_url(struct url_reader *r, const char *word)
 {
 	text_clear(&r->url);
@@ -48,7 +49,8 @@ static bool take_url(struct url_reader *r, const char *word)
 	return url_is_web(r->url.at) && !strpbrk(r->url.at, "<>\"");
 }
 
-/* A file is named by its path below the mount's URL, else by host and path. */
+/* The default path of a file is relative to the mount's URL.  For a URL outside
+ * the mount it is HOST/PATH. */
 static void name_by_url(struct url_reader *r)
 {
 	const char *host = url_path(r->url.at), *end = host, *below;
@@ -66,7 +68,7 @@ static void name_by_url(struct url_reader *r)
 	text_add(&r->path, r->url_path.at);
 }
 
-/* Returns what is wrong with the line, or NULL. */
+/* Returns an error message for the line, or NULL if it is valid. */
 static const char *take_line(struct url_reader *r, struct web_names *names)
 {
 	char *rest;
@@ -77,14 +79,14 @@ static const char *take_line(struct url_reader *r, struct web_names *names)
 	if (!rest[0] || rest[0] == '#')
 		return NULL;
 	if (!take_url(r, strsep(&rest, " \t")))
-		return "is no http:// or https:// URL";
+		return "is not an http:// or https:// URL";
 	text_clear(&r->path);
 	if (rest)
 		text_add(&r->path, rest + strspn(rest, " \t"));
 	else
 		name_by_url(r);
 	if (!r->path.len || !is_path(r->path.at))
-		return "needs a relative path behind its URL, without . and ..";
+		return "needs a relative path after its URL, without . or ..";
 	web_names_add(names, r->path.at, r->path.len, WEB_UNASKED)->url =
 		mem_str(r->url.at);
 	return NULL;
@@ -102,8 +104,8 @@ static int refuse_clashes(const struct web_names *names, struct err *err)
 		    (strcmp(a->name, b->name) == 0 &&
 		     strcmp(a->url, b->url) != 0))
 			return err_set(err, -EIO,
-				       "two URLs need the name %s; write "
-				       "another path behind one of them",
+				       "two URLs map to the name %s; add "
+				       "a different path after one of them",
 				       a->name);
 	}
 	return 0;
@@ -134,7 +136,7 @@ int web_urls_read(struct web_names *names, const char *document,
 	if (wrong)
 		return err_set(err, -EIO, "line %zu %s", number, wrong);
 	if (!names->n)
-		return err_set(err, -EIO, "it has no URL");
+		return err_set(err, -EIO, "the list contains no URL");
 	web_names_sort(names);
 	return refuse_clashes(names, err);
 }

@@ -1,6 +1,8 @@
 /*
- * A version is the text "SIZE,URL,TIME,TAG".  URL and TAG are digests, and what
- * is not known or does not count is empty.
+ * Encodes and compares the versions of files on a web server.
+ *
+ * A version is the text "SIZE,URL,TIME,TAG", where URL and TAG are digests.  A
+ * field is empty if it is unknown, or if http.version excludes it.
  */
 #include "ufs/web/web_version.h"
 
@@ -34,7 +36,8 @@ void web_facts_set(struct web_facts *f, int64_t size, int64_t mtime_s,
 	etag += etag[0] == '"';
 	len = strlen(etag);
 	len -= len && etag[len - 1] == '"';
-	/* This is the ETag of nginx, whose listings tell only its two parts. */
+	/* Ignore nginx's ETag: it only repeats the time and the size, and
+	 * nginx's listings report those two without the ETag. */
 	snprintf(plain, sizeof(plain), "%" PRIx64 "-%" PRIx64,
 		 (uint64_t)mtime_s, (uint64_t)size);
 	if (len && (len != strlen(plain) || memcmp(etag, plain, len) != 0))
@@ -95,7 +98,7 @@ enum web_match web_version_match(const struct ufs_version *v,
 	if (same[TIME] && f->mtime_s >= 0)
 		return now_s - f->mtime_s < WEB_SETTLE_S ? WEB_YOUNG : WEB_SAME;
 	if (tagged && !f->weak)
-		return WEB_SAME; /* Its ETag is not made of its time. */
+		return WEB_SAME; /* The ETag does not depend on the time. */
 	if (!same[TIME] || (trust == WEB_BY_ETAG && !same[TAG]))
 		return WEB_OTHER;
 	return WEB_UNKNOWABLE;

@@ -1,52 +1,57 @@
 /*
- * What tells two contents of a URL apart.
+ * Derives the version of a file on a web server from its size, modification
+ * time and ETag, and detects when the file has changed.
  *
- * A web server may give a strong ETag, a weak one or none, and its WebDAV may
- * tell less than its GET.  So a version holds all that was told, and each
- * answer is compared with it here, not by the server.
+ * A server may send a strong ETag, a weak one or none, and its PROPFIND may
+ * report less than its GET.  A version therefore records every attribute that
+ * was reported, and the driver compares each response with it instead of
+ * sending conditional requests.
  */
 #pragma once
 
 #include "ufs/ufs.h"
 
-/* The option http.version: what counts besides the size. */
+/* The option http.version: what identifies a version, besides the size. */
 enum web_trust { WEB_BY_ETAG, WEB_BY_TIME, WEB_BY_SIZE };
 
 enum { WEB_DIGEST_LEN = 32 };
 
-/* What a server has told of a file. */
+/* The attributes of a file, as the server reported them. */
 struct web_facts {
-	int64_t size, mtime_s; /* -1: not told */
-	/* A digest of the ETag, or "" if that says no more than the above. */
+	int64_t size, mtime_s; /* -1 if not reported */
+	/* A digest of the ETag, or "" if it adds nothing to size and time. */
 	char tag[WEB_DIGEST_LEN + 1];
 	bool weak;
 };
 
-/* `etag` is as it came, or "". */
+/* `etag` is the unmodified header value, or "". */
 void web_facts_set(struct web_facts *f, int64_t size, int64_t mtime_s,
 		   const char *etag);
 
-/* `url` is the one that a list gives for the file, else NULL.  It is a part of
- * the version, since files at two URLs may well have the same facts. */
+/* Fills `st`, including its version.  `url` is the file's URL in http.list, or
+ * NULL.  It is part of the version, because files at two URLs can have
+ * identical attributes. */
 void web_facts_stat(const struct web_facts *f, enum web_trust trust,
 		    const char *url, struct ufs_stat *st);
 
 enum web_match {
 	WEB_SAME,
-	/* It is the same, but so young that it may change and keep its time. */
+	/* The same, but modified so recently that it could change again without
+	 * changing its timestamp. */
 	WEB_YOUNG,
 	WEB_OTHER,
-	WEB_UNKNOWABLE, /* the server tells too little */
+	WEB_UNKNOWABLE, /* The server reports too little to decide. */
 };
 
-/* A file is young for so many seconds. */
+/* How long after a modification a file matches as WEB_YOUNG, in seconds. */
 enum { WEB_SETTLE_S = 2 };
 
-/* Compares an answer, made at `now_s` by the server's clock, with a version. */
+/* Compares a response, dated `now_s` by the server's clock, with version `v`.
+ */
 enum web_match web_version_match(const struct ufs_version *v,
 				 const struct web_facts *f,
 				 enum web_trust trust, const char *url,
 				 int64_t now_s);
 
-/* Whether a version is of the file at this URL of a list. */
+/* Whether `v` was derived from this URL of http.list. */
 bool web_version_is_at(const struct ufs_version *v, const char *url);

@@ -1,3 +1,4 @@
+/* Tests how the URI, options and credentials of an Azure mount are parsed. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -8,7 +9,7 @@
 #include "lib/environment.h"
 #include "ufs/azure/azure_identity.h"
 
-/* Nothing here has a loop, so the hosts that are named are never asked. */
+/* These tests have no event loop, so the named hosts are never contacted. */
 
 #define ROOT        "c@acct.dfs.core.windows.net"
 #define APPLICATION "azure.client-id=i azure.client-secret=hush azure.tenant=t"
@@ -27,7 +28,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* `words` are KEY=VALUE between spaces. */
+/* `words` is a space-separated list of KEY=VALUE options. */
 static int load(const char *scheme, const char *root, const char *words)
 {
 	struct ufs_option options[8];
@@ -80,15 +81,16 @@ static void mistakes_are_named_without_secrets(void **state ATTR_UNUSED)
 		{ "c@a.example#.core.windows.net", "", "CONTAINER@ACCOUNT" },
 		{ ROOT "/a/../b", "", ". or .." },
 		{ ROOT "/?sp=r&sig=hush", "", "as azure.sas" },
-		{ ROOT, "azure.endpoint=https://h/?sig=hush", "no more" },
+		{ ROOT, "azure.endpoint=https://h/?sig=hush",
+		  "without a user or a query" },
 		{ ROOT, "azure.verify=crc", "md5 or none" },
-		{ ROOT, "azure.auth=Custom", "none of key" },
+		{ ROOT, "azure.auth=Custom", "expected key" },
 		{ ROOT, "azure.auth=sas azure.key=hush", "needs azure.sas" },
 		{ ROOT, "azure.key=hush fs.azure.account.key=b", "the same" },
 		{ ROOT, "azure.client-secret=hush", "needs azure.client-id" },
 		{ ROOT, "azure.token-file=f azure.client-id=i",
 		  "azure.tenant" },
-		{ ROOT, APPLICATION " azure.tls=false", "by TLS only" },
+		{ ROOT, APPLICATION " azure.tls=false", "only over TLS" },
 		{ ROOT, APPLICATION " azure.authority=http://h", "https://" },
 		{ "c@a.example", APPLICATION, "azure.authority" },
 		{ "c@a.core.windows.net.example", "azure.auth=managed-identity",

@@ -1,3 +1,4 @@
+/* Tests the parser for Azure's List Blobs responses, valid and damaged. */
 #include "lib/test.h"
 
 #include <errno.h>

@@ -1,3 +1,7 @@
+/*
+ * Tests the Azure driver against a scripted HTTP server, with responses that
+ * the Azurite emulator never sends.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -10,8 +14,6 @@
 #include "lib/http_fake.h"
 #include "runtime/loop_uv.h"
 #include "ufs/ufs.h"
-
-/* These are answers that Azurite never gives. */
 
 #define REASON(code) "x-ms-error-code: " code "\r\n"
 #define RANGE(bytes) "ETag: \"v\"\r\nContent-Range: bytes " bytes "/9\r\n"
@@ -66,7 +68,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* The body is `missing` bytes shorter than it says. */
+/* Queues a response whose body is `missing` bytes short of Content-Length. */
 static void answer(int status, const char *fields, const char *body,
 		   size_t missing)
 {

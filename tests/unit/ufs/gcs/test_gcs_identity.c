@@ -1,3 +1,4 @@
+/* Tests how a Google Cloud Storage mount finds its endpoint and credentials. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -8,7 +9,7 @@
 #include "ufs/gcs/gcs_config.h"
 #include "ufs/gcs/gcs_identity.h"
 
-/* There is no loop here, so that the hosts which are named cannot be asked. */
+/* These tests have no event loop, so the named hosts are never contacted. */
 
 #define USER                                                 \
 	"{\"type\":\"authorized_user\",\"client_id\":\"i\"," \
@@ -94,9 +95,10 @@ static void mistakes_are_named_and_not_quoted(void **state ATTR_UNUSED)
 		{ "gs.endpoint", "http://", "gs.endpoint" },
 		{ "gs.verify", "md5", "crc32c or none" },
 		{ "fs.gs.auth.type", "ACCESS_TOKEN_PROVIDER", "gs.auth" },
-		{ "fs.gs.auth.type", "USER_CREDENTIALS", "no identity" },
+		{ "fs.gs.auth.type", "USER_CREDENTIALS",
+		  "no credentials found" },
 		{ "gs.credentials-file", "{hush}", "absolute" },
-		{ "gs.credentials", "{hush}", "no JSON" },
+		{ "gs.credentials", "{hush}", "not valid JSON" },
 		{ "gs.credentials", "{\"type\":\"hush\"}", "the type" },
 		{ "gs.private-key", "hush", "client_email is missing" },
 		{ "gs.refresh-token", "hush", "client_id is missing" },
@@ -143,14 +145,14 @@ static void tokens_cross_no_network_in_clear(void **state ATTR_UNUSED)
 	const struct ufs_option given[] = {
 		{ "gs.endpoint", "http://h.invalid" },
 		{ "gs.credentials", USER },
-		/* This keeps it from being opened in any case. */
+		/* An invalid value, so that the mount can never open. */
 		{ "gs.attempts", "0" }
 	};
 	const struct ufs_env env = { .options = given, .n_options = 3 };
 	struct ufs *u;
 
 	assert_int_equal(ufs_open(&u, &env, "gs://b", &f.err), -EINVAL);
-	assert_non_null(strstr(f.err.msg, "by TLS only"));
+	assert_non_null(strstr(f.err.msg, "only over TLS"));
 	assert_int_equal(load("b", "gs.oauth-endpoint", "http://h.invalid"),
 			 -EINVAL);
 }

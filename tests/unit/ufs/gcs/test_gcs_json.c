@@ -1,3 +1,4 @@
+/* Tests the parser for objects, listings and errors of Google's JSON API. */
 #include "lib/test.h"
 
 #include <errno.h>

@@ -1,3 +1,7 @@
+/*
+ * Tests the Google Cloud Storage driver against a scripted HTTP server, with
+ * responses that Google sends but the emulator does not.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -9,8 +13,6 @@
 #include "lib/http_fake.h"
 #include "runtime/loop_uv.h"
 #include "ufs/ufs.h"
-
-/* What Google's servers do and the emulator does not. */
 
 #define BYTES  "123456789"
 #define OURS   "x-goog-generation: 7\r\nETag: CAE=\r\n"

@@ -1,3 +1,4 @@
+/* Tests the parser for WebHDFS responses and its classification of errors. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -35,7 +36,8 @@ static void the_longest_version_fits_and_is_read_back(void **state ATTR_UNUSED)
 	json_decref(status);
 }
 
-/* Whether a page is taken whose one file has this value, which is freed. */
+/* Whether a page is accepted if its only file has `value` for `key`.  Frees
+ * `value`. */
 static bool is_page(const char *key, json_t *value, int remaining)
 {
 	json_t *status = file_status(1), *answer;

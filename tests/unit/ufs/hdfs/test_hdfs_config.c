@@ -1,3 +1,4 @@
+/* Tests how an HDFS mount finds its name nodes in the URI and site files. */
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -36,7 +37,7 @@ static void site(const char *name, const char *text)
 	tempdir_file(dir, name, text);
 }
 
-/* Returns the name nodes and the root, or the refusal. */
+/* Returns the name nodes and the root, or the error message. */
 static const char *with(const char *scheme, const char *rest, const char *key,
 			const char *value)
 {
@@ -102,8 +103,9 @@ static void a_name_service_has_several_name_nodes(void **state ATTR_UNUSED)
 		     "http://one:1 http://two:2 http://three:9870 ");
 	assert_found("hdfs", "two:8020", "http://two:2 ");
 	assert_found("webhdfs", "pond", "http://four:4 ");
-	assert_found("swebhdfs", "lake",
-		     "dfs.namenode.https-address.lake.a names no host");
+	assert_found(
+		"swebhdfs", "lake",
+		"dfs.namenode.https-address.lake.a does not specify a host");
 }
 
 static void files_are_read_as_hadoop_does(void **state ATTR_UNUSED)
@@ -133,12 +135,15 @@ static void mistakes_are_named(void **state ATTR_UNUSED)
 	assert_refused("nn:99999", NULL, NULL, "PORT");
 	assert_refused("nn/a/../b", NULL, NULL, "..");
 	assert_refused("nn", "hdfs.endpoint", ",", "no name node");
-	assert_refused("nn", "hdfs.endpoint", "ftp://x", "no HTTP address");
-	assert_refused("nn", "hdfs.endpoint", "http://a:b@x", "no user");
+	assert_refused("nn", "hdfs.endpoint", "ftp://x",
+		       "not a valid HTTP address");
+	assert_refused("nn", "hdfs.endpoint", "http://a:b@x",
+		       "must not contain a user");
 	assert_refused("nn", "hdfs.keytab-file", "/none/k", "every master");
 	assert_refused("nn", "hdfs.conf-dir", dir, "neither");
 	assert_refused("nn", "dfs.namenode.http-address",
-		       "${dfs.namenode.http-address}", "no HTTP address");
+		       "${dfs.namenode.http-address}",
+		       "not a valid HTTP address");
 	site("hdfs-site.xml", "<configuration><property><name>a</name>");
 	assert_refused("nn", NULL, NULL, "hdfs-site.xml");
 	site("hdfs-site.xml", SITE("<xi:include href='hdfs-site.xml'/>"));

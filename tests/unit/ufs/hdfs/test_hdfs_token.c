@@ -1,3 +1,4 @@
+/* Tests the parser for HDFS delegation tokens, in text and binary form. */
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -11,7 +12,7 @@ static const char three[] = "HDTS\0\3"
 			    "\1y\2\377\376\1p\4HDFS\3n:1"
 			    "\217\1z\1i\1p\4HDFS\11ha-hdfs:l";
 
-/* `wanted` is "" for a refusal. */
+/* `wanted` is "" if parsing must fail. */
 static void check(const char *data, size_t len, const char *host,
 		  const char *wanted)
 {

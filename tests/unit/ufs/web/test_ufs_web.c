@@ -1,3 +1,7 @@
+/*
+ * Tests the web server driver against a scripted HTTP server, in orders of
+ * events that cannot be forced on a real server.
+ */
 #include "lib/test.h"
 
 #include <signal.h>
@@ -7,8 +11,6 @@
 #include "lib/http_fake.h"
 #include "runtime/loop_uv.h"
 #include "ufs/web/web.h"
-
-/* These are orders of events that a real server cannot be made to keep. */
 
 static struct fixture {
 	struct ufs_env env;
@@ -115,7 +117,7 @@ static void a_page_is_no_older_than_a_lookup(void **state ATTR_UNUSED)
 	run(0);
 	assert_int_equal(f.entry.size, 20);
 
-	/* It goes on behind its last name when the listing has expired. */
+	/* An expired listing resumes after its last name. */
 	web_listings_close(container_of(f.ufs, struct web, ufs));
 	answer(strlen(rows), rows);
 	web_list(f.ufs, &req, on_done);

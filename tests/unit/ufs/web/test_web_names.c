@@ -1,3 +1,4 @@
+/* Tests the parsers for index pages, PROPFIND responses and lists of URLs. */
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -17,7 +18,7 @@ static int index_read(struct web_names *names, const char *document,
 	return web_index_read(names, document, url, "Other,,Index of", err);
 }
 
-/* It also reads each beginning of the document, for the sanitizers. */
+/* Also parses every prefix of the document, to let sanitizers find overruns. */
 static void assert_names(reader_fn reader, const char *document,
 			 const char *wanted)
 {
@@ -70,11 +71,11 @@ static void only_links_into_the_directory_count(void **state ATTR_UNUSED)
 		     "<a href=./2:/?C=N><a href=/a%20b/3#x>"
 		     "<a href=http://h/a%20b/4%/></body>",
 		     "1&'A&;2:/;3;4%/;");
-	assert_refused(index_read, "", "no index");
+	assert_refused(index_read, "", "title of a directory index");
 	assert_refused(index_read, "<title>Login</title>Index of</html>",
-		       "no index");
+		       "title of a directory index");
 	assert_refused(index_read, "<title>Index of</title><a href=a>",
-		       "no end");
+		       "is truncated");
 }
 
 #define DATE "Thu, 01 Jan 2015 00:00:00 GMT"
@@ -112,8 +113,8 @@ static void a_multistatus_tells_what_it_can(void **state ATTR_UNUSED)
 	assert_refused(web_dav_read, DAV("/a b/..", ""), "other paths");
 	assert_refused(web_dav_read, DAV("/a bc", ""), "other paths");
 	assert_refused(web_dav_read, DAV("", ""), "other paths");
-	assert_refused(web_dav_read, "<html/>", "nothing");
-	assert_refused(web_dav_read, "<multistatus>", "no XML");
+	assert_refused(web_dav_read, "<html/>", "no entries");
+	assert_refused(web_dav_read, "<multistatus>", "not valid XML");
 }
 
 static void urls_are_named_without_their_secrets(void **state ATTR_UNUSED)

@@ -1,3 +1,4 @@
+/* Tests when a web server's response matches the known version of a file. */
 #include "lib/test.h"
 
 #include "ufs/web/web_version.h"
