@@ -58,7 +58,7 @@ static void make_url(struct azure_op *op)
 {
 	const struct azure_config *config = &op->azure->config;
 	const bool listing = op->http.call.listing;
-	const bool asks = op->step && op->step->query.len;
+	const bool has_query = op->step && op->step->query.len;
 	struct text *url = &op->http.url;
 
 	text_clear(url);
@@ -69,10 +69,10 @@ static void make_url(struct azure_op *op)
 		text_add(url, "/");
 		text_encode(url, op->key.at, op->key.len, true);
 	}
-	if (asks)
+	if (has_query)
 		text_addf(url, "?%s", op->step->query.at);
 	if (config->auth == AZURE_SAS)
-		text_addf(url, "%c%s", listing || asks ? '&' : '?',
+		text_addf(url, "%c%s", listing || has_query ? '&' : '?',
 			  config->secret);
 	op->http.call.req.url = url->at;
 }
@@ -84,7 +84,8 @@ static void azure_make(struct http_call *c)
 	const struct azure *a = op->azure;
 	const time_t now = time(NULL) + a->skew_s;
 	char date[40];
-	struct azure_signed request = { .date = date, .step = op->step };
+	struct azure_signed_request request = { .date = date,
+						.step = op->step };
 	struct tm tm;
 
 	if (op->step)
@@ -137,27 +138,27 @@ static bool adopt_clock(struct azure_op *op)
 	return true;
 }
 
-static void azure_judge(struct http_call *c)
+static void azure_on_error(struct http_call *c)
 {
 	struct azure_op *op = azure_op_of(http_op_of(c));
 	const struct azure *a = op->azure;
 	const int status = c->req.answer.status;
 	const int rv = azure_error(a->config.auth, status, op->reason, &c->err);
-	const bool of_a_proxy = status == 404 && !op->reason[0];
+	const bool from_proxy = status == 404 && !op->reason[0];
 
 	if (a->bearer &&
 	    (status == 401 || strcmp(op->reason, "AuthenticationFailed") == 0))
 		bearer_refused(a->bearer, &op->token, c);
 	else if (status == 403 && adopt_clock(op))
 		http_call_resend(c);
-	else if (http_status_is_transient(status) || of_a_proxy ||
+	else if (http_status_is_transient(status) || from_proxy ||
 		 strcmp(op->reason, "Md5Mismatch") == 0)
 		http_call_retry(c);
 	else
 		http_call_end(c, rv);
 }
 
-static bool has_right_bytes(struct azure_op *op)
+static bool verify_md5(struct azure_op *op)
 {
 	const size_t len = http_op_read_length(&op->http);
 
@@ -174,7 +175,7 @@ static void azure_whole(struct http_call *c)
 	if (c->listing && azure_listing_read(&op->listing, op->http.document.at,
 					     c->received, &c->err)) {
 		http_call_retry(c);
-	} else if (c->ranged && !has_right_bytes(op)) {
+	} else if (c->ranged && !verify_md5(op)) {
 		err_set(&c->err, -EIO,
 			"the received data does not match its MD5");
 		http_call_refetch(c);
@@ -183,17 +184,17 @@ static void azure_whole(struct http_call *c)
 	}
 }
 
-static int azure_explain(struct http_call *c, int rv ATTR_UNUSED)
+static int azure_explain_failure(struct http_call *c, int rv ATTR_UNUSED)
 {
 	return err_set(&c->err, -EIO, "%s%s", c->req.error,
 		       c->req.answer.status
 			       ? ""
-			       : "; check the account name, azure.endpoint "
-				 "and azure.ca-file; a private endpoint must "
-				 "serve the blob service, not only dfs");
+			       : "; check the account name, azure.endpoint and "
+				 "azure.ca-file; a private endpoint must serve "
+				 "the blob service, not only dfs");
 }
 
-static void azure_give_up(struct http_op *http)
+static void azure_cancel_wait(struct http_op *http)
 {
 	bearer_cancel_wait(&azure_op_of(http)->token);
 }
@@ -206,18 +207,18 @@ static void azure_op_free(struct http_op *http)
 	keys_listing_close(&op->listing);
 	text_close(&op->key);
 	text_close(&op->prefix);
-	text_close(&op->place);
+	text_close(&op->cursor);
 	text_close(&op->query);
-	free(op->refusal);
+	free(op->listing_error);
 	free(op);
 }
 
 static const struct http_op_ops azure_op_ops = {
 	.call.make = azure_make,
-	.call.on_error = azure_judge,
+	.call.on_error = azure_on_error,
 	.call.whole = azure_whole,
-	.call.explain = azure_explain,
-	.cancel_wait = azure_give_up,
+	.call.explain = azure_explain_failure,
+	.cancel_wait = azure_cancel_wait,
 	.free = azure_op_free,
 };
 
@@ -236,13 +237,13 @@ struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 }
 
 /* The query parameters are sorted by name, as azure_sign() requires. */
-void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
+void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 		   http_op_fn then)
 {
 	struct text *q = &op->query;
 	struct keys_cursor from;
 
-	keys_cursor_read(&from, place);
+	keys_cursor_read(&from, cursor);
 	text_clear(q);
 	text_add(q, "comp=list&delimiter=%2F&include=metadata");
 	if (from.len) {

@@ -40,9 +40,9 @@ struct azure_op {
 
 	/* Used by ufs_azure.c, and freed with the op. */
 	struct keys_page page;
-	struct text prefix; /* of the last listing */
-	struct text place;  /* cursor of a search that got an empty page */
-	char *refusal;      /* error message of a rejected listing */
+	struct text prefix;  /* of the last listing */
+	struct text cursor;  /* cursor of a search that got an empty page */
+	char *listing_error; /* error message of a rejected listing */
 
 	/* private */
 	struct text query; /* of a listing */
@@ -64,8 +64,8 @@ struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 			      ufs_done_fn done);
 
 /* Fills `listing` with a page of up to `limit` names that begin with `prefix`.
- * `place` is a cursor (keys.h), or NULL for the first page. */
-void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
+ * `cursor` is a cursor (keys.h), or NULL for the first page. */
+void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 		   http_op_fn then);
 
 /* After a successful HEAD: whether the blob represents a directory. */

@@ -193,8 +193,8 @@ static int read_endpoint(struct azure_config *c, const struct ufs_options *o,
 	return 0;
 }
 
-static int read_switches(struct azure_config *c, const struct ufs_options *o,
-			 struct err *err)
+static int read_flags(struct azure_config *c, const struct ufs_options *o,
+		      struct err *err)
 {
 	const char *word = ufs_option_text(o, "azure.verify", NULL);
 
@@ -254,7 +254,7 @@ int azure_config_load(struct azure_config *c, const struct ufs_env *env,
 	if (!rv)
 		rv = read_endpoint(c, &o, env->scheme, host, err);
 	if (!rv)
-		rv = read_switches(c, &o, err);
+		rv = read_flags(c, &o, err);
 	if (!rv)
 		rv = read_identity(c, &o, err);
 	free(host);

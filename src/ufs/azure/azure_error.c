@@ -18,7 +18,7 @@
 static const struct known_reason {
 	const char *reason;
 	int code;
-	const char *mend; /* or NULL */
+	const char *advice; /* or NULL */
 } known[] = {
 	{ "BlobNotFound", -ENOENT, NULL },
 	{ "PathNotFound", -ENOENT, NULL },
@@ -42,7 +42,7 @@ static const struct known_reason {
 	{ "PublicAccessNotPermitted", -EACCES, GIVE_CREDENTIALS },
 };
 
-static const char *mend_of_access(enum azure_auth auth, int status)
+static const char *advice_for_access_error(enum azure_auth auth, int status)
 {
 	switch (auth) {
 	case AZURE_ANONYMOUS:
@@ -73,10 +73,10 @@ static struct known_reason meaning_of(enum azure_auth auth, int status,
 	if (auth == AZURE_ANONYMOUS && strcmp(reason, "ResourceNotFound") == 0)
 		m.code = -EACCES;
 	if (m.code == -EACCES) {
-		m.mend = mend_of_access(auth, status);
+		m.advice = advice_for_access_error(auth, status);
 	} else if (status <= 404) {
 		m.code = -EIO;
-		m.mend = CHECK_ENDPOINT;
+		m.advice = CHECK_ENDPOINT;
 	}
 	return m;
 }
@@ -88,8 +88,8 @@ int azure_error(enum azure_auth auth, int status, const char *reason,
 	const bool firewall = strcmp(reason, "AuthorizationFailure") == 0;
 
 	return err_set(err, m.code, "%d%s%s%s%s%s", status,
-		       reason[0] ? " " : "", reason, m.mend ? "; " : "",
-		       m.mend ? m.mend : "",
+		       reason[0] ? " " : "", reason, m.advice ? "; " : "",
+		       m.advice ? m.advice : "",
 		       firewall ? "; the account's firewall must admit every "
 				  "master and worker"
 				: "");
@@ -121,7 +121,7 @@ int azure_write_error(enum azure_auth auth, const char *reason, int code,
 	for (i = 0; i < ARRAY_SIZE(of_writes); i++)
 		if (strcmp(reason, of_writes[i].reason) == 0)
 			return err_set(err, of_writes[i].code, "%s; %s", reason,
-				       of_writes[i].mend);
+				       of_writes[i].advice);
 	if (code != -EACCES || auth == AZURE_KEY || auth == AZURE_ANONYMOUS)
 		return code;
 	return err_set(err, code, "%s; writing needs %s", err->msg,

@@ -18,12 +18,12 @@
 #define METADATA_HOST "http://169.254.169.254"
 #define METADATA_PATH "/metadata/identity/oauth2/token"
 
-static const struct way {
+static const struct auth_method {
 	const char *word;     /* value of azure.auth */
 	const char *hadoop;   /* Hadoop's auth type or provider class */
 	const char *option;   /* holds the credential, and selects the method */
 	const char *variable; /* environment variable to fall back on */
-} ways[] = {
+} auth_methods[] = {
 	[AZURE_ANONYMOUS] = { "none", "none", NULL, NULL },
 	[AZURE_KEY] = { "key", "SharedKey", "azure.key", "AZURE_STORAGE_KEY" },
 	[AZURE_SAS] = { "sas", "SAS", "azure.sas", "AZURE_STORAGE_SAS_TOKEN" },
@@ -54,58 +54,60 @@ static const struct metadata_service {
 /* Returns the credential for a method, or NULL.  A key or SAS in the
  * environment applies only to the account in AZURE_STORAGE_ACCOUNT. */
 static const char *value_for(const struct azure_config *c,
-			     const struct ufs_options *o, unsigned way)
+			     const struct ufs_options *o, unsigned method)
 {
 	const char *account = getenv("AZURE_STORAGE_ACCOUNT");
-	const bool ours = way >= AZURE_CLIENT_SECRET ||
+	const bool ours = method >= AZURE_CLIENT_SECRET ||
 			  (account && strcmp(account, c->account) == 0);
 
-	return ufs_option_text(o, ways[way].option,
-			       ours ? ways[way].variable : NULL);
+	return ufs_option_text(o, auth_methods[method].option,
+			       ours ? auth_methods[method].variable : NULL);
 }
 
 /* `oauth`: the options require OAuth, but name no token provider. */
-static enum azure_auth guess_way(const struct azure_config *c,
-				 const struct ufs_options *o, bool oauth)
+static enum azure_auth guess_auth_method(const struct azure_config *c,
+					 const struct ufs_options *o,
+					 bool oauth)
 {
-	unsigned way;
+	unsigned method;
 
-	for (way = oauth ? AZURE_CLIENT_SECRET : AZURE_KEY;
-	     way < ARRAY_SIZE(ways); way++)
-		if (ufs_option_text(o, ways[way].option, NULL))
-			return way;
+	for (method = oauth ? AZURE_CLIENT_SECRET : AZURE_KEY;
+	     method < ARRAY_SIZE(auth_methods); method++)
+		if (ufs_option_text(o, auth_methods[method].option, NULL))
+			return method;
 	oauth = oauth || ufs_option_text(o, "azure.client-id", NULL);
-	for (way = AZURE_KEY; !oauth && way <= AZURE_SAS; way++)
-		if (value_for(c, o, way))
-			return way;
+	for (method = AZURE_KEY; !oauth && method <= AZURE_SAS; method++)
+		if (value_for(c, o, method))
+			return method;
 	if (!oauth && !c->authority)
 		return AZURE_ANONYMOUS;
-	for (way = AZURE_CLIENT_SECRET; way < AZURE_MANAGED_IDENTITY; way++)
-		if (value_for(c, o, way))
-			return way;
+	for (method = AZURE_CLIENT_SECRET; method < AZURE_MANAGED_IDENTITY;
+	     method++)
+		if (value_for(c, o, method))
+			return method;
 	return AZURE_MANAGED_IDENTITY;
 }
 
-static int choose_way(struct azure_config *c, const struct ufs_options *o,
-		      struct err *err)
+static int choose_auth_method(struct azure_config *c,
+			      const struct ufs_options *o, struct err *err)
 {
 	const struct ufs_option *given = ufs_option_find(o, "azure.auth");
 	const bool oauth = given && strcasecmp(given->value, "OAuth") == 0;
 	const char *word;
-	unsigned way;
+	unsigned method;
 
 	if (!given || oauth)
 		given = ufs_option_find(o, AZURE_PROVIDER_OPTION);
 	if (!given) {
-		c->auth = guess_way(c, o, oauth);
+		c->auth = guess_auth_method(c, o, oauth);
 		return 0;
 	}
 	word = strrchr(given->value, '.'); /* skip a Java package name */
 	word = word ? word + 1 : given->value;
-	for (way = 0; way < ARRAY_SIZE(ways); way++) {
-		c->auth = way;
-		if (strcmp(word, ways[way].word) == 0 ||
-		    strcasecmp(word, ways[way].hadoop) == 0)
+	for (method = 0; method < ARRAY_SIZE(auth_methods); method++) {
+		c->auth = method;
+		if (strcmp(word, auth_methods[method].word) == 0 ||
+		    strcasecmp(word, auth_methods[method].hadoop) == 0)
 			return 0;
 	}
 	return err_set(err, -EINVAL,
@@ -136,8 +138,7 @@ static int load_sas(struct azure_config *c, const char *given, struct err *err)
 	if (strncmp(query.at, "sig=", 4) != 0 && !strstr(query.at, "&sig="))
 		return err_set(err, -EINVAL,
 			       "azure.sas has no sig= parameter; pass the "
-			       "complete SAS, and "
-			       "quote it in the shell");
+			       "complete SAS, and quote it in the shell");
 	return 0;
 }
 
@@ -154,9 +155,10 @@ static int load_application(struct azure_config *c, const struct ufs_options *o,
 	if (!authority)
 		authority = c->authority;
 	if (!c->client_id || (!url && !tenant))
-		return err_set(
-			err, -EINVAL, "%s also needs %s", ways[c->auth].option,
-			c->client_id ? "azure.tenant" : "azure.client-id");
+		return err_set(err, -EINVAL, "%s also needs %s",
+			       auth_methods[c->auth].option,
+			       c->client_id ? "azure.tenant"
+					    : "azure.client-id");
 	if (url)
 		c->token_url = mem_str(url);
 	else if (authority)
@@ -198,8 +200,8 @@ static int load_managed_identity(struct azure_config *c, const char *endpoint,
 		return err_set(err, -EINVAL,
 			       "the storage endpoint is not Microsoft's, so "
 			       "this host's managed identity is not sent to "
-			       "it; set azure.client-secret, "
-			       "azure.token-file or azure.metadata-endpoint");
+			       "it; set azure.client-secret, azure.token-file "
+			       "or azure.metadata-endpoint");
 	if (!endpoint)
 		endpoint = METADATA_HOST;
 	if (!url_is_web(endpoint) || strchr(endpoint, '?'))
@@ -229,7 +231,7 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 		ufs_option_text(o, "azure.client-id", "AZURE_CLIENT_ID");
 	const char *value;
 
-	if (choose_way(c, o, err))
+	if (choose_auth_method(c, o, err))
 		return -EINVAL;
 	if (c->auth == AZURE_ANONYMOUS)
 		return 0;
@@ -243,7 +245,8 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 		return load_managed_identity(c, value, err);
 	if (!value)
 		return err_set(err, -EINVAL, "azure.auth=%s needs %s",
-			       ways[c->auth].word, ways[c->auth].option);
+			       auth_methods[c->auth].word,
+			       auth_methods[c->auth].option);
 	if (c->auth == AZURE_SAS)
 		return load_sas(c, value, err);
 	if (c->auth == AZURE_WORKLOAD_IDENTITY)
@@ -253,7 +256,8 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 	return c->auth == AZURE_KEY ? 0 : load_application(c, o, err);
 }
 
-int azure_identity_ask(void *config, struct bearer_request *q, struct err *err)
+int azure_identity_build_request(void *config, struct bearer_request *q,
+				 struct err *err)
 {
 	const struct azure_config *c = config;
 
@@ -262,8 +266,7 @@ int azure_identity_ask(void *config, struct bearer_request *q, struct err *err)
 		q->advice =
 			"check that this machine has a managed identity, and "
 			"check azure.client-id; or set azure.key, azure.sas "
-			"or, "
-			"for a public container, azure.auth=none";
+			"or, for a public container, azure.auth=none";
 		bearer_add_field(q, c->identity_field, c->secret);
 		return 0;
 	}
@@ -276,8 +279,7 @@ int azure_identity_ask(void *config, struct bearer_request *q, struct err *err)
 		bearer_add_param(q, "resource", RESOURCE);
 	if (c->auth == AZURE_CLIENT_SECRET) {
 		q->advice = "check azure.client-secret (the secret's value, "
-			    "not its ID), "
-			    "azure.client-id and azure.tenant";
+			    "not its ID), azure.client-id and azure.tenant";
 		bearer_add_param(q, "client_secret", c->secret);
 		return 0;
 	}

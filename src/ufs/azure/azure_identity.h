@@ -23,4 +23,5 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 
 /* The make() callback of bearer.h.  `config` is a struct azure_config that has
  * a token_url. */
-int azure_identity_ask(void *config, struct bearer_request *q, struct err *err);
+int azure_identity_build_request(void *config, struct bearer_request *q,
+				 struct err *err);

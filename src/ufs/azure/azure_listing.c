@@ -14,7 +14,7 @@
 
 enum { MAX_SIZE_DIGITS = 18 };
 
-struct reader {
+struct azure_listing_parser {
 	struct keys_listing *listing;
 	/* The blob or prefix that is being parsed. */
 	struct keys_object item;
@@ -47,7 +47,8 @@ static void keep_text(char **to, const struct xml_element *e)
 }
 
 /* A name that XML cannot hold is percent-encoded. */
-static void take_name(struct reader *r, const struct xml_element *e)
+static void take_name(struct azure_listing_parser *r,
+		      const struct xml_element *e)
 {
 	const char *encoded = xml_attribute(e, "Encoded");
 
@@ -59,8 +60,8 @@ static void take_name(struct reader *r, const struct xml_element *e)
 		r->item.key[text_decode(r->item.key, e->len, false)] = '\0';
 }
 
-static void take_of_blob(struct reader *r, const char *path,
-			 const struct xml_element *e)
+static void parse_blob_field(struct azure_listing_parser *r, const char *path,
+			     const struct xml_element *e)
 {
 	const char *metadata = path_below(path, "Metadata/");
 	struct keys_object *o = &r->item;
@@ -82,7 +83,7 @@ static void take_of_blob(struct reader *r, const char *path,
 	}
 }
 
-static void drop_item(struct reader *r)
+static void drop_item(struct azure_listing_parser *r)
 {
 	free(r->item.key);
 	free(r->item.etag);
@@ -90,7 +91,7 @@ static void drop_item(struct reader *r)
 	r->has_nul = r->marked = false;
 }
 
-static bool add_blob(struct reader *r)
+static bool add_blob(struct azure_listing_parser *r)
 {
 	struct keys_object *o = keys_listing_add_object(r->listing);
 
@@ -104,7 +105,7 @@ static bool add_blob(struct reader *r)
 	return true;
 }
 
-static void end_item(struct reader *r, bool blob)
+static void end_item(struct azure_listing_parser *r, bool blob)
 {
 	if (!r->item.key)
 		r->damaged = true;
@@ -120,13 +121,13 @@ static void end_item(struct reader *r, bool blob)
 static void on_element(void *owner, const struct xml_element *e)
 {
 	const char *path = path_below(e->path, "EnumerationResults/"), *rest;
-	struct reader *r = owner;
+	struct azure_listing_parser *r = owner;
 
 	if (!path)
 		return;
 	rest = path_below(path, "Blobs/Blob/");
 	if (rest) {
-		take_of_blob(r, rest, e);
+		parse_blob_field(r, rest, e);
 	} else if (strcmp(path, "Blobs/Blob") == 0) {
 		end_item(r, true);
 	} else if (strcmp(path, "Blobs/BlobPrefix/Name") == 0) {
@@ -155,7 +156,7 @@ static int compare_prefixes(const void *a, const void *b)
 int azure_listing_read(struct keys_listing *l, const char *document, size_t len,
 		       struct err *err)
 {
-	struct reader r = { .listing = l };
+	struct azure_listing_parser r = { .listing = l };
 
 	keys_listing_close(l);
 	if (xml_read(document, len, on_element, &r, NULL))

@@ -141,7 +141,8 @@ static void add_between(struct text *t, const struct http_step *step,
 	}
 }
 
-const char *azure_sign(struct azure_signer *s, const struct azure_signed *r)
+const char *azure_sign(struct azure_signer *s,
+		       const struct azure_signed_request *r)
 {
 	unsigned char mac[EVP_MAX_MD_SIZE], base64[2 * EVP_MAX_MD_SIZE];
 	struct text *t = &s->text;

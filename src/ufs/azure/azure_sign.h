@@ -12,13 +12,12 @@ struct http_step;
 #define AZURE_API_VERSION "2021-08-06"
 
 /* The parts of a request that are signed.  Absent headers are NULL. */
-struct azure_signed {
+struct azure_signed_request {
 	const char *method;
 	const char *url; /* with its query parameters sorted by name */
 	const char *date, *if_match, *range;
 	bool range_md5; /* it has x-ms-range-get-content-md5: true */
-	/* For a write, supplies the body length and further headers; else NULL.
-	 */
+	/* A write's body length and further headers, or NULL. */
 	const struct http_step *step;
 	const char *type; /* Content-Type */
 };
@@ -30,7 +29,8 @@ struct azure_signer *azure_signer_new(const char *account, const char *key);
 void azure_signer_free(struct azure_signer *s); /* NULL is allowed */
 
 /* Returns the value of Authorization, which is valid until the next call. */
-const char *azure_sign(struct azure_signer *s, const struct azure_signed *r);
+const char *azure_sign(struct azure_signer *s,
+		       const struct azure_signed_request *r);
 
 /* `md5` is in base64. */
 bool azure_md5_matches(const char *md5, const void *bytes, size_t len);

@@ -16,17 +16,12 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/evp.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "ufs/azure/azure_call.h"
 #include "ufs/azure/azure_error.h"
-
-#define TAG_FIELD "x-ms-meta-acached_tag"
+#include "ufs/azure/azure_step.h"
 
 enum {
 	BLOCK_BYTES = 8 << 20,
@@ -34,160 +29,21 @@ enum {
 	MAX_NAME = 1024,
 	POLL_MS = 250,
 	MAX_ID_BYTES = 64,
-	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 5, /* The driver needs 5 headers. */
 };
-
-struct write {
-	struct http_write http;
-	struct azure *azure;
-	struct timer poll;
-	const char *target;
-	size_t id_bytes; /* length of another program's block IDs, or 0 */
-	/* The source's metadata.  A copy that adds metadata must resend it. */
-	struct http_field kept[MAX_KEPT];
-	size_t n_kept;
-	bool kept_too_few;
-};
-
-struct step {
-	struct http_step http;
-	struct ufs_req req; /* only supplies the path to `op` */
-	struct azure_op *op;
-	bool slash;      /* address the blob "PATH/" */
-	bool keeps;      /* save the response's metadata in `kept` */
-	size_t id_bytes; /* the write's value when the block was sent */
-	char tag[HTTP_TAG_TEXT];
-};
-
-static struct write *write_of(const struct http_step *s)
-{
-	return container_of(s->write, struct write, http);
-}
-
-static struct step *step_of(struct http_step *s)
-{
-	return container_of(s, struct step, http);
-}
-
-static struct azure_op *op_of(struct http_step *s)
-{
-	return step_of(s)->op;
-}
 
 /* Returns the HTTP status, or 0 if there was no response. */
 static int status_of(struct http_step *s, int code)
 {
-	return code == -ECANCELED ? 0 : op_of(s)->http.call.req.answer.status;
+	return code == -ECANCELED
+		       ? 0
+		       : azure_step_op(s)->http.call.req.answer.status;
 }
 
-static bool was_refused(struct http_step *s, int code, const char *reason)
+static bool failed_with_reason(struct http_step *s, int code,
+			       const char *reason)
 {
 	return code && code != -ECANCELED &&
-	       strcmp(op_of(s)->reason, reason) == 0;
-}
-
-/* ---- steps ---- */
-
-static void step_digest(struct http_step *s)
-{
-	http_step_add_md5(s);
-}
-
-static bool on_data(struct http_call *c, const void *data, size_t len)
-{
-	return http_step_take(azure_op_of(http_op_of(c))->step, c, data, len);
-}
-
-static void on_done(struct http_call *c, int rv)
-{
-	struct azure_op *op = azure_op_of(http_op_of(c));
-
-	if (rv && rv != -ECANCELED && c->req.answer.status >= 400)
-		rv = azure_write_error(op->azure->config.auth, op->reason, rv,
-				       &c->err);
-	http_step_end(op->step, rv, &c->err);
-}
-
-static void on_metadata(struct azure_op *op, const char *name,
-			const char *value)
-{
-	struct step *s = step_of(op->step);
-	struct write *x = write_of(op->step);
-	size_t i;
-
-	if (strcasecmp(name, TAG_FIELD) == 0) {
-		snprintf(s->tag, sizeof(s->tag), "%s", value);
-		return;
-	}
-	if (!s->keeps || !value[0])
-		return;
-	for (i = 0; i < x->n_kept; i++)
-		if (strcasecmp(x->kept[i].name, name) == 0)
-			return; /* saved from an interrupted response */
-	if (x->n_kept == MAX_KEPT)
-		x->kept_too_few = true;
-	else
-		x->kept[x->n_kept++] =
-			(struct http_field){ mem_str(name), mem_str(value) };
-}
-
-static void step_start(struct http_step *http)
-{
-	struct step *s = container_of(http, struct step, http);
-	struct http_call *c;
-
-	s->req.path = http->path;
-	s->op = azure_op_new(http->write->ufs, &s->req, NULL);
-	s->op->step = http;
-	s->op->on_metadata = on_metadata;
-	if (s->slash)
-		text_add(&s->op->key, "/");
-	c = &s->op->http.call;
-	c->head = strcmp(http->method, "HEAD") == 0;
-	c->unsized = true;
-	c->on_data = on_data;
-	c->done = on_done;
-	http_call_start(c);
-}
-
-static void step_cancel(struct http_step *s)
-{
-	http_op_cancel(s->write->ufs, op_of(s)->http.req);
-}
-
-static void step_close(struct http_step *s)
-{
-	http_op_free(&op_of(s)->http);
-}
-
-static void write_close(struct http_write *http)
-{
-	struct write *x = container_of(http, struct write, http);
-
-	while (x->n_kept--) {
-		free(x->kept[x->n_kept].name);
-		free(x->kept[x->n_kept].value);
-	}
-}
-
-static struct write *write_new(struct ufs *u, struct ufs_write *w,
-			       ufs_written_fn done)
-{
-	static const struct http_write_ops ops = {
-		.write_size = sizeof(struct write),
-		.step_size = sizeof(struct step),
-		.digest = step_digest,
-		.start = step_start,
-		.cancel = step_cancel,
-		.close_step = step_close,
-		.close = write_close,
-	};
-	struct azure *a = container_of(u, struct azure, ufs);
-	struct write *x = http_write_new(&ops, u, w, done, a->config.uri);
-
-	x->azure = a;
-	x->target = w->path;
-	return x;
+	       strcmp(azure_step_op(s)->reason, reason) == 0;
 }
 
 static int check_path(struct ufs *u, const char *path, struct err *err)
@@ -208,8 +64,8 @@ static int check_path(struct ufs *u, const char *path, struct err *err)
 	if (*at || azure_is_rewritten(path))
 		return err_set(
 			err, -EILSEQ,
-			"Azure does not allow a backslash, a control "
-			"character or a trailing dot in a name; rename it");
+			"Azure does not allow a backslash, a control character "
+			"or a trailing dot in a name; rename it");
 	if (units > MAX_NAME)
 		return err_set(err, -ENAMETOOLONG,
 			       "Azure limits paths to %d characters; rename it",
@@ -221,8 +77,8 @@ static int take_version(struct http_step *s, int code)
 {
 	struct ufs_write *w = s->write->w;
 
-	if (!code &&
-	    http_version(&w->version, op_of(s)->http.call.req.answer.etag))
+	if (!code && http_version(&w->version,
+				  azure_step_op(s)->http.call.req.answer.etag))
 		return err_set(&w->err, -EIO, "the response has no ETag");
 	return code;
 }
@@ -244,20 +100,22 @@ static void on_target_seen(struct http_step *s, int code)
 	char ours[HTTP_TAG_TEXT];
 
 	http_publish_tag(w, ours);
-	if (!code && write_of(s)->target == w->to && op_of(s)->copy_status[0] &&
-	    strcmp(step_of(s)->tag, ours) == 0) {
+	if (!code && azure_write_of(s)->target == w->to &&
+	    azure_step_op(s)->copy_status[0] &&
+	    strcmp(azure_step_of(s)->tag, ours) == 0) {
 		on_copy_state(s, 0); /* Our earlier copy may be pending. */
 		return;
 	}
-	if (!code && http_call_stat(&op_of(s)->http.call, &st))
+	if (!code && http_call_stat(&azure_step_op(s)->http.call, &st))
 		code = err_set(&w->err, -EIO, "%s",
-			       op_of(s)->http.call.err.msg);
-	http_publish_seen(s->write, code, &st, step_of(s)->tag);
+			       azure_step_op(s)->http.call.err.msg);
+	http_publish_seen(s->write, code, &st, azure_step_of(s)->tag);
 }
 
 static void inspect_target(struct http_write *http)
 {
-	const struct write *x = container_of(http, struct write, http);
+	const struct azure_write *x =
+		container_of(http, struct azure_write, http);
 
 	http_step_start(http_step_new(http, "HEAD", x->target), on_target_seen);
 }
@@ -272,7 +130,7 @@ static void publish_by(struct http_write *x, void (*send)(struct http_write *x))
 
 static void step_publishes(struct http_step *s)
 {
-	const struct write *x = write_of(s);
+	const struct azure_write *x = azure_write_of(s);
 	const struct ufs_condition *c = &x->http.w->condition;
 	char tag[HTTP_TAG_TEXT];
 	size_t i;
@@ -284,10 +142,10 @@ static void step_publishes(struct http_step *s)
 		http_step_add(s, "If-Match", "\"%.*s\"", (int)c->version.len,
 			      c->version.bytes);
 	/* If the headers cannot hold both, omit the tag, not user metadata. */
-	if (c->kind == UFS_ALWAYS || x->kept_too_few)
+	if (c->kind == UFS_ALWAYS || x->kept_overflow)
 		return;
 	http_publish_tag(x->http.w, tag);
-	http_step_add(s, TAG_FIELD, "%s", tag);
+	http_step_add(s, AZURE_TAG_HEADER, "%s", tag);
 	for (i = 0; i < x->n_kept; i++)
 		http_step_add(s, x->kept[i].name, "%s", x->kept[i].value);
 }
@@ -297,16 +155,18 @@ static void publish_sent(struct http_step *s, int code)
 {
 	const int status = status_of(s, code);
 
-	http_publish_sent(s->write, code,
-			  status == 404 || status == 409 || status == 412 ||
-				  was_refused(s, code, "InvalidBlockList"));
+	http_publish_sent(
+		s->write, code,
+		status == 404 || status == 409 || status == 412 ||
+			failed_with_reason(s, code, "InvalidBlockList"));
 }
 
 /* ---- put ---- */
 
 /* The ID contains the write's tag, so it cannot collide with blocks that
  * another writer uploads to this name.  Hexadecimal digits are valid base64. */
-static void add_block_id(struct text *t, const struct write *x, uint64_t index)
+static void add_block_id(struct text *t, const struct azure_write *x,
+			 uint64_t index)
 {
 	unsigned char id[MAX_ID_BYTES], base64[2 * MAX_ID_BYTES];
 	const uint64_t tag = x->http.w->tag;
@@ -340,7 +200,7 @@ static void send_block_list(struct http_write *x)
 		 "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>");
 	for (i = 0; i < ufs_parts_count(&x->parts); i++) {
 		text_add(&s->body, "<Latest>");
-		add_block_id(&s->body, write_of(s), i);
+		add_block_id(&s->body, azure_write_of(s), i);
 		text_add(&s->body, "</Latest>");
 	}
 	text_add(&s->body, "</BlockList>");
@@ -377,7 +237,7 @@ static void send_block(struct ufs_part *part);
 
 static void on_blocks_listed(struct http_step *s, int code)
 {
-	struct write *x = write_of(s);
+	struct azure_write *x = azure_write_of(s);
 
 	if (!code && !x->id_bytes)
 		x->id_bytes = id_bytes_of(s->answer.at,
@@ -396,8 +256,8 @@ static void on_block_sent(struct http_step *s, int code)
 {
 	struct http_step *list;
 
-	if (step_of(s)->id_bytes ||
-	    !was_refused(s, code, "InvalidBlobOrBlock")) {
+	if (azure_step_of(s)->id_bytes ||
+	    !failed_with_reason(s, code, "InvalidBlobOrBlock")) {
 		http_step_end_part(s, code_of_put(code));
 		return;
 	}
@@ -412,8 +272,8 @@ static void send_block(struct ufs_part *part)
 	struct http_step *s = http_step_for(part, "PUT", part->parts->w->path);
 	struct text id = { 0 };
 
-	step_of(s)->id_bytes = write_of(s)->id_bytes;
-	add_block_id(&id, write_of(s), part->index);
+	azure_step_of(s)->id_bytes = azure_write_of(s)->id_bytes;
+	add_block_id(&id, azure_write_of(s), part->index);
 	text_add(&s->query, "blockid=");
 	text_encode(&s->query, id.at, id.len, false);
 	text_add(&s->query, "&comp=block");
@@ -440,7 +300,7 @@ static void send_whole(struct ufs_part *part)
 
 static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct azure_write *x = azure_write_new(u, w, done);
 	struct ufs_parts *parts = &x->http.parts;
 	const bool whole = w->stat.size <= BLOCK_BYTES;
 	const int rv = check_path(&x->azure->ufs, w->path, &w->err);
@@ -460,20 +320,21 @@ static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 static void azure_discard(struct ufs *u, struct ufs_write *w,
 			  ufs_written_fn done)
 {
-	http_write_end_soon(&write_new(u, w, done)->http, 0);
+	http_write_end_soon(&azure_write_new(u, w, done)->http, 0);
 }
 
 static void azure_recognize(struct ufs *u, struct ufs_write *w,
 			    ufs_written_fn done)
 {
-	http_publish_recognize(&write_new(u, w, done)->http, inspect_target);
+	http_publish_recognize(&azure_write_new(u, w, done)->http,
+			       inspect_target);
 }
 
 /* ---- copy ---- */
 
 static void on_poll_due(struct timer *t)
 {
-	struct write *x = container_of(t, struct write, poll);
+	struct azure_write *x = container_of(t, struct azure_write, poll);
 
 	http_step_start(http_step_new(&x->http, "HEAD", x->http.w->to),
 			on_copy_state);
@@ -481,34 +342,36 @@ static void on_poll_due(struct timer *t)
 
 static void on_copy_state(struct http_step *s, int code)
 {
-	struct write *x = write_of(s);
+	struct azure_write *x = azure_write_of(s);
 	struct ufs_write *w = x->http.w;
 	const bool polled = strcmp(s->method, "HEAD") == 0;
 
 	if (code) {
 		w->unsure |= polled; /* Azure continues the copy. */
 		http_write_end(&x->http, polled ? code_of_put(code) : code);
-	} else if (strcmp(op_of(s)->copy_status, "pending") == 0) {
+	} else if (strcmp(azure_step_op(s)->copy_status, "pending") == 0) {
 		loop_timer_start(x->http.ufs->env.loop, &x->poll, POLL_MS,
 				 on_poll_due);
-	} else if (strcmp(op_of(s)->copy_status, "success") == 0) {
+	} else if (strcmp(azure_step_op(s)->copy_status, "success") == 0) {
 		http_write_end(&x->http, take_version(s, 0));
 	} else {
-		http_write_end(&x->http, err_set(&w->err, -EIO,
-						 "the copy did not succeed: "
-						 "its status is \"%s\"",
-						 op_of(s)->copy_status));
+		http_write_end(&x->http,
+			       err_set(&w->err, -EIO,
+				       "the copy did not succeed: its status "
+				       "is \"%s\"",
+				       azure_step_op(s)->copy_status));
 	}
 }
 
 static void on_copy_begun(struct http_step *s, int code)
 {
-	if (was_refused(s, code, "CannotVerifyCopySource") &&
-	    op_of(s)->http.call.req.answer.status == 404)
+	if (failed_with_reason(s, code, "CannotVerifyCopySource") &&
+	    azure_step_op(s)->http.call.req.answer.status == 404)
 		code = err_set(&s->write->w->err, -ENOENT, "%s",
 			       err_text(-ENOENT));
 	/* A lease error refers to the target, not to a changed source. */
-	if (code == ERR_CHANGED && strncmp(op_of(s)->reason, "Lease", 5) == 0)
+	if (code == ERR_CHANGED &&
+	    strncmp(azure_step_op(s)->reason, "Lease", 5) == 0)
 		code = -EIO;
 	if (code)
 		publish_sent(s, code);
@@ -520,7 +383,7 @@ static void send_copy(struct http_write *http)
 {
 	const struct ufs_write *w = http->w;
 	struct http_step *s = http_step_new(http, "PUT", w->to);
-	const struct azure_config *c = &write_of(s)->azure->config;
+	const struct azure_config *c = &azure_write_of(s)->azure->config;
 	struct text source = { 0 };
 
 	text_addf(&source, "%s/", c->url);
@@ -546,8 +409,8 @@ static void on_source_seen(struct http_step *s, int code)
 
 static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
-	struct step *s;
+	struct azure_write *x = azure_write_new(u, w, done);
+	struct azure_step *s;
 	int rv = check_path(&x->azure->ufs, w->to, &w->err);
 
 	x->target = w->to;
@@ -559,7 +422,7 @@ static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		publish_by(&x->http, send_copy);
 	} else {
 		s = http_step_new(&x->http, "HEAD", w->path);
-		s->keeps = true;
+		s->saves_metadata = true;
 		http_step_start(&s->http, on_source_seen);
 	}
 }
@@ -568,7 +431,7 @@ static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 static void on_directory_seen(struct http_step *s, int code)
 {
-	if (!code && !azure_op_found_directory(op_of(s)))
+	if (!code && !azure_op_found_directory(azure_step_op(s)))
 		code = err_set(&s->write->w->err, -ENOTDIR,
 			       "a file with this name exists");
 	http_write_end(s->write, code_of_put(code));
@@ -576,9 +439,10 @@ static void on_directory_seen(struct http_step *s, int code)
 
 static void on_marked(struct http_step *s, int code)
 {
-	const int status = code && code != -ECANCELED
-				   ? op_of(s)->http.call.req.answer.status
-				   : 0;
+	const int status =
+		code && code != -ECANCELED
+			? azure_step_op(s)->http.call.req.answer.status
+			: 0;
 
 	if (status == 409 || status == 412)
 		http_step_start(http_step_new(s->write, "HEAD", s->path),
@@ -587,11 +451,10 @@ static void on_marked(struct http_step *s, int code)
 		http_write_end(s->write, code_of_put(code));
 }
 
-/* Creates a marker blob, which a hierarchical account turns into a directory.
- */
+/* Creates a marker blob.  A hierarchical account makes it a directory. */
 static void azure_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct azure_write *x = azure_write_new(u, w, done);
 	struct http_step *s;
 	int rv = 0;
 
@@ -616,7 +479,7 @@ static void azure_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 static void azure_set_attrs(struct ufs *u, struct ufs_write *w,
 			    ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct azure_write *x = azure_write_new(u, w, done);
 
 	http_write_end_soon(
 		&x->http,
@@ -636,7 +499,7 @@ static void on_removed(struct http_step *s, int code)
 static void send_delete(struct ufs_part *part, const char *path, bool slash,
 			http_step_fn then)
 {
-	struct step *s = http_step_for(part, "DELETE", path);
+	struct azure_step *s = http_step_for(part, "DELETE", path);
 
 	s->slash = slash;
 	http_step_publishes(&s->http);
@@ -662,17 +525,18 @@ static void on_marker_seen(struct http_step *s, int code)
 {
 	if (code)
 		on_marker_removed(s, code);
-	else if (azure_op_found_directory(op_of(s)))
+	else if (azure_op_found_directory(azure_step_op(s)))
 		send_delete(s->part, s->path, false,
-			    op_of(s)->directory ? on_removed
-						: on_marker_removed);
+			    azure_step_op(s)->directory ? on_removed
+							: on_marker_removed);
 	else
 		on_removed(s, 0);
 }
 
 static void remove_one(struct ufs_part *part)
 {
-	struct write *x = container_of(part->parts, struct write, http.parts);
+	struct azure_write *x =
+		container_of(part->parts, struct azure_write, http.parts);
 	const char *path = x->http.w->paths[part->index];
 
 	if (check_path(&x->azure->ufs, path, NULL))
@@ -687,7 +551,7 @@ static void remove_one(struct ufs_part *part)
 static void azure_remove(struct ufs *u, struct ufs_write *w,
 			 ufs_written_fn done)
 {
-	http_write_each_path(&write_new(u, w, done)->http, remove_one);
+	http_write_each_path(&azure_write_new(u, w, done)->http, remove_one);
 }
 
 const struct ufs_write_ops azure_writes = {

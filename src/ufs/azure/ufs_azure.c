@@ -66,7 +66,7 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 		a->bearer = bearer_new(&(struct bearer_config){
 			.loop = env->loop,
 			.ca_file = ufs_option_text(&o, "azure.ca-file", NULL),
-			.make = azure_identity_ask,
+			.make = azure_identity_build_request,
 			.owner = c,
 		});
 	a->ufs = (struct ufs){ .ops = &ufs_azure, .env = *env };
@@ -98,7 +98,7 @@ static void answer_root_is_file(struct http_op *http)
 }
 
 /* Whether the request failed because the name is not a valid blob name. */
-static bool is_impossible(const struct azure_op *op)
+static bool is_invalid_name(const struct azure_op *op)
 {
 	const unsigned char *key = (const unsigned char *)op->key.at;
 	size_t at, len, units = 0;
@@ -130,7 +130,8 @@ static void on_ancestor(struct http_op *http, int rv)
 		http_op_head(http, on_ancestor);
 	} else {
 		if (rv != -ECANCELED)
-			rv = err_set(&http->call.err, -EIO, "%s", op->refusal);
+			rv = err_set(&http->call.err, -EIO, "%s",
+				     op->listing_error);
 		http_op_answer(http, rv);
 	}
 }
@@ -142,10 +143,10 @@ static void on_listing_failed(struct azure_op *op, int rv)
 		rv == -ENOENT || (rv == -EIO && op->reason[0] &&
 				  (status == 400 || status == 409));
 
-	if (is_impossible(op)) {
+	if (is_invalid_name(op)) {
 		answer_missing(&op->http);
 	} else if (of_the_path && op->key.len) {
-		op->refusal = mem_str(op->http.call.err.msg);
+		op->listing_error = mem_str(op->http.call.err.msg);
 		http_op_head(&op->http, on_ancestor);
 	} else {
 		http_op_answer(&op->http, rv == -ENOENT ? -EIO : rv);
@@ -208,7 +209,7 @@ static void answer_directory(struct http_op *http)
 static void search_start(struct azure_op *op, const char *end, http_op_fn then)
 {
 	set_prefix(op, end);
-	text_clear(&op->place);
+	text_clear(&op->cursor);
 	azure_op_list(op, NULL, 1, then);
 }
 
@@ -217,7 +218,7 @@ static void search_start(struct azure_op *op, const char *end, http_op_fn then)
  * the next page. */
 static bool search_has_ended(struct azure_op *op, int rv, http_op_fn then)
 {
-	struct keys_cursor place;
+	struct keys_cursor cursor;
 
 	if (rv) {
 		on_listing_failed(op, rv);
@@ -225,12 +226,12 @@ static bool search_has_ended(struct azure_op *op, int rv, http_op_fn then)
 	}
 	if (!keys_listing_is_empty(&op->listing) || !op->listing.truncated)
 		return true;
-	keys_cursor_read(&place, op->place.len ? op->place.at : NULL);
-	if (keys_cursor_next(&op->place, &place, &op->listing,
+	keys_cursor_read(&cursor, op->cursor.len ? op->cursor.at : NULL);
+	if (keys_cursor_next(&op->cursor, &cursor, &op->listing,
 			     &op->http.call.err))
 		http_op_answer(&op->http, -EIO);
 	else
-		azure_op_list(op, op->place.at, 1, then);
+		azure_op_list(op, op->cursor.at, 1, then);
 	return false;
 }
 
@@ -264,7 +265,7 @@ static void on_head(struct http_op *http, int rv)
 {
 	struct azure_op *op = azure_op_of(http);
 
-	if (rv == -ENOENT || is_impossible(op))
+	if (rv == -ENOENT || is_invalid_name(op))
 		search_start(op, "/", on_searched_below);
 	else if (rv)
 		http_op_answer(http, rv);

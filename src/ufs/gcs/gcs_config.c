@@ -152,10 +152,10 @@ static int load_root(struct gcs_config *c, const char *root, struct err *err)
 
 	if (!len || root[0] == '.' ||
 	    strspn(root, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != len)
-		return err_set(err, -EINVAL,
-			       "expected gs://BUCKET[/PREFIX]; a bucket name "
-			       "may contain only "
-			       "lowercase letters, digits and - _ .");
+		return err_set(
+			err, -EINVAL,
+			"expected gs://BUCKET[/PREFIX]; a bucket name may "
+			"contain only lowercase letters, digits and - _ .");
 	c->bucket = mem_strn(root, len);
 	c->prefix =
 		mem_printf("%.*s%s", below_len, below, below_len ? "/" : "");

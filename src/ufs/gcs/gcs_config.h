@@ -26,8 +26,7 @@ struct gcs_config {
 	bool directory_markers; /* create a marker object for each directory */
 };
 
-/* `root` is BUCKET[/PREFIX].  Returns 0 or -EINVAL.  Close `c` in both cases.
- */
+/* `root` is BUCKET[/PREFIX].  Returns 0 or -EINVAL.  Always close `c`. */
 int gcs_config_load(struct gcs_config *c, const char *root,
 		    const struct ufs_options *o, struct err *err) MUST_CHECK;
 void gcs_config_close(struct gcs_config *c);

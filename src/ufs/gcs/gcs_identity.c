@@ -14,7 +14,7 @@
 #include "codec/url.h"
 #include "runtime/textfile.h"
 #include "ufs/gcs/gcs_config.h"
-#include "ufs/gcs/gcs_grant.h"
+#include "ufs/gcs/gcs_oauth.h"
 
 #define LOG_MODULE "gs"
 #include "runtime/log.h"
@@ -24,14 +24,20 @@
 enum { MAX_FILE = 64 << 10 };
 
 /* The meaning of the option gs.auth. */
-enum auth { AUTH_ANY, AUTH_OPTIONS, AUTH_DEFAULT, AUTH_METADATA, AUTH_NONE };
+enum gcs_auth {
+	AUTH_ANY,
+	AUTH_OPTIONS,
+	AUTH_DEFAULT,
+	AUTH_METADATA,
+	AUTH_NONE
+};
 
-static int read_auth(const struct ufs_options *o, enum auth *auth,
+static int read_auth(const struct ufs_options *o, enum gcs_auth *auth,
 		     struct err *err)
 {
 	static const struct {
 		const char *word;
-		enum auth auth;
+		enum gcs_auth auth;
 	} words[] = {
 		{ "application-default", AUTH_DEFAULT },
 		{ "metadata", AUTH_METADATA },
@@ -75,7 +81,7 @@ static int take_credentials(struct gcs_identity *id, json_t *json,
 			err, -EINVAL,
 			"%s is not valid JSON; P12 keys are not supported",
 			place);
-	if (gcs_grant_check(json, err)) {
+	if (gcs_oauth_check(json, err)) {
 		json_decref(json);
 		return err_wrap(err, -EINVAL, "%s", place);
 	}
@@ -145,10 +151,9 @@ static int find_default_file(struct gcs_identity *id, struct err *err)
 	const char *gcloud = getenv("CLOUDSDK_CONFIG"), *home = getenv("HOME");
 
 	if (named && strpbrk(named, "{\n"))
-		return err_set(
-			err, -EINVAL,
-			"GOOGLE_APPLICATION_CREDENTIALS must be the path of a "
-			"file, not its contents");
+		return err_set(err, -EINVAL,
+			       "GOOGLE_APPLICATION_CREDENTIALS must be the "
+			       "path of a file, not its contents");
 	if (named && named[0]) {
 		id->file = mem_str(named);
 		return read_credentials(id, err);
@@ -182,7 +187,7 @@ static int find_metadata(struct gcs_identity *id, const struct ufs_options *o,
 int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 		      bool google, struct err *err)
 {
-	enum auth auth = AUTH_ANY;
+	enum gcs_auth auth = AUTH_ANY;
 	bool options_only = false;
 	int rv = 0;
 
@@ -208,11 +213,10 @@ int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 				   err);
 	if (rv || id->credentials || id->metadata_url || auth == AUTH_ANY)
 		return rv;
-	return err_set(
-		err, -EINVAL,
-		"gs.auth=%s: no credentials found; set gs.credentials-file "
-		"or gs.metadata-endpoint",
-		ufs_option_text(o, "gs.auth", NULL));
+	return err_set(err, -EINVAL,
+		       "gs.auth=%s: no credentials found; set "
+		       "gs.credentials-file or gs.metadata-endpoint",
+		       ufs_option_text(o, "gs.auth", NULL));
 }
 
 void gcs_identity_close(struct gcs_identity *id)
@@ -223,8 +227,8 @@ void gcs_identity_close(struct gcs_identity *id)
 	free(id->metadata_url);
 }
 
-static int ask(struct gcs_identity *id, bool writes, struct bearer_request *q,
-	       struct err *err)
+static int build_request(struct gcs_identity *id, bool writes,
+			 struct bearer_request *q, struct err *err)
 {
 	struct err unread = { 0 };
 
@@ -232,8 +236,8 @@ static int ask(struct gcs_identity *id, bool writes, struct bearer_request *q,
 		log_warn("cannot reload credentials, keeping the old ones",
 			 "error=\"%s\"", unread.msg);
 	if (id->credentials)
-		return gcs_grant_ask(id->credentials, id->oauth_url, writes, q,
-				     err);
+		return gcs_oauth_build_request(id->credentials, id->oauth_url,
+					       writes, q, err);
 	text_addf(
 		&q->url,
 		"%s/computeMetadata/v1/instance/service-accounts/default/token",
@@ -245,13 +249,14 @@ static int ask(struct gcs_identity *id, bool writes, struct bearer_request *q,
 	return 0;
 }
 
-int gcs_identity_ask(void *identity, struct bearer_request *q, struct err *err)
+int gcs_identity_read_token(void *identity, struct bearer_request *q,
+			    struct err *err)
 {
-	return ask(identity, false, q, err);
+	return build_request(identity, false, q, err);
 }
 
-int gcs_identity_ask_to_write(void *identity, struct bearer_request *q,
-			      struct err *err)
+int gcs_identity_write_token(void *identity, struct bearer_request *q,
+			     struct err *err)
 {
-	return ask(identity, true, q, err);
+	return build_request(identity, true, q, err);
 }

@@ -33,7 +33,8 @@ void gcs_identity_close(struct gcs_identity *id);
 
 /* The make() callback of bearer.h, for a read-only token.  `identity` is a
  * struct gcs_identity that is not anonymous. */
-int gcs_identity_ask(void *identity, struct bearer_request *q, struct err *err);
+int gcs_identity_read_token(void *identity, struct bearer_request *q,
+			    struct err *err);
 /* The same for a read-write token. */
-int gcs_identity_ask_to_write(void *identity, struct bearer_request *q,
-			      struct err *err);
+int gcs_identity_write_token(void *identity, struct bearer_request *q,
+			     struct err *err);

@@ -155,7 +155,7 @@ static void quote(char to[MAX_MESSAGE], const char *message)
 			*to = '?';
 }
 
-static const char *mend_of(int status, const char *message, bool anonymous)
+static const char *advice_for(int status, const char *message, bool anonymous)
 {
 	/* cli/fs/cmd_mount.c matches "check the bucket's name". */
 	if (status == 404)
@@ -179,7 +179,7 @@ static const char *mend_of(int status, const char *message, bool anonymous)
 }
 
 /* Whether this is an invalid object name, which the server rejects. */
-static bool is_impossible(const char *key)
+static bool is_invalid_name(const char *key)
 {
 	json_t *utf8 = json_string(key);
 	const bool impossible =
@@ -189,14 +189,14 @@ static bool is_impossible(const char *key)
 	return impossible;
 }
 
-bool gcs_json_refusal(int status, const char *body,
-		      const struct gcs_asked *asked, struct err *err)
+bool gcs_json_error(int status, const char *body,
+		    const struct gcs_request_info *asked, struct err *err)
 {
 	static const char no_object[] = "No such object";
 	json_t *json = json_loads(body, 0, NULL);
 	const char *message =
 		gcs_json_text(json_object_get(json, "error"), "message");
-	bool passes = http_status_is_transient(status), missing;
+	bool transient = http_status_is_transient(status), missing;
 	char quoted[MAX_MESSAGE];
 
 	if (!message) /* Download errors are plain text. */
@@ -204,17 +204,17 @@ bool gcs_json_refusal(int status, const char *body,
 	missing = status == 404 &&
 		  strncmp(message, no_object, strlen(no_object)) == 0;
 	if (asked->key &&
-	    (missing || (status == 400 && is_impossible(asked->key)))) {
+	    (missing || (status == 400 && is_invalid_name(asked->key)))) {
 		err_set(err, -ENOENT, "%s", err_text(-ENOENT));
 	} else {
 		/* Any other 404 is assumed to come from a misrouting proxy. */
-		passes |= status == 404 &&
-			  !strstr(message, "bucket does not exist");
+		transient |= status == 404 &&
+			     !strstr(message, "bucket does not exist");
 		quote(quoted, message);
 		err_set(err, status == 404 ? -EIO : http_status_code(status),
 			"%d%s%s", status, quoted,
-			mend_of(status, message, asked->anonymous));
+			advice_for(status, message, asked->anonymous));
 	}
 	json_decref(json);
-	return passes;
+	return transient;
 }

@@ -27,7 +27,7 @@ bool gcs_json_object(const char *text, const char *key, struct ufs_stat *st);
 bool gcs_json_page(const char *text, struct keys_listing *l);
 
 /* The properties of a request that affect the meaning of an error response. */
-struct gcs_asked {
+struct gcs_request_info {
 	const char *key; /* of the object; NULL: it was a listing */
 	bool anonymous;
 };
@@ -35,5 +35,5 @@ struct gcs_asked {
 /* Sets `err` to the code, cause and fix for an error response.  The code is
  * -ENOENT only if the storage itself reports the object as missing.  Returns
  * true if the error is transient. */
-bool gcs_json_refusal(int status, const char *body,
-		      const struct gcs_asked *asked, struct err *err);
+bool gcs_json_error(int status, const char *body,
+		    const struct gcs_request_info *asked, struct err *err);

@@ -43,7 +43,7 @@ void gcs_media_take(struct gcs_media *m, const char *name, const char *value)
 	} else if (strcasecmp(name, "x-goog-stored-content-length") == 0) {
 		m->stored_length = gcs_number(value);
 	} else if (strcasecmp(name, "x-goog-stored-content-encoding") == 0) {
-		m->encoding_told = true;
+		m->has_encoding = true;
 		m->stored_gzip = strcasecmp(value, "gzip") == 0;
 	} else if (strcasecmp(name, "Content-Encoding") == 0) {
 		m->sent_gzip = strcasecmp(value, "gzip") == 0;
@@ -57,12 +57,11 @@ int gcs_media_complete(const struct gcs_media *m, struct http_answer *a,
 		return err_set(err, -EIO,
 			       "the response has no object generation; check "
 			       "gs.endpoint");
-	if (m->encoding_told && m->stored_gzip != m->sent_gzip)
-		return err_set(
-			err, -EIO,
-			"the object was %s in transit; check the proxies in "
-			"front of the storage",
-			m->sent_gzip ? "compressed" : "decompressed");
+	if (m->has_encoding && m->stored_gzip != m->sent_gzip)
+		return err_set(err, -EIO,
+			       "the object was %s in transit; check the "
+			       "proxies in front of the storage",
+			       m->sent_gzip ? "compressed" : "decompressed");
 	snprintf(a->etag, sizeof(a->etag), "%" PRIi64, m->generation);
 	if (a->status == 200 && a->length < 0)
 		a->length = m->stored_length;

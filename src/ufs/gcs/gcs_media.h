@@ -11,7 +11,7 @@
 struct gcs_media {
 	int64_t generation, stored_length; /* -1 if not reported */
 	int64_t crc32c; /* of the whole stored object; -1 if not reported */
-	bool encoding_told, stored_gzip, sent_gzip;
+	bool has_encoding, stored_gzip, sent_gzip;
 };
 
 /* Resets `m` before a new response. */

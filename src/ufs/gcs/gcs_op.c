@@ -32,7 +32,7 @@ void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 	text_encode(&op->http.url, value, len, false);
 }
 
-void gcs_op_address(struct gcs_op *op, bool listing, const char *query)
+void gcs_op_set_url(struct gcs_op *op, bool listing, const char *query)
 {
 	const struct gcs_config *c = &op->gcs->config;
 	struct text *url = &op->http.url;
@@ -53,9 +53,9 @@ void gcs_op_address(struct gcs_op *op, bool listing, const char *query)
 				 strlen(c->user_project));
 }
 
-void gcs_op_describe(struct gcs_op *op, http_op_fn then)
+void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then)
 {
-	gcs_op_address(op, false, "fields=" GCS_OBJECT_FIELDS);
+	gcs_op_set_url(op, false, "fields=" GCS_OBJECT_FIELDS);
 	http_op_document(&op->http, then);
 }
 
@@ -70,20 +70,20 @@ void gcs_op_send(struct http_call *c)
 		http_call_send(c);
 }
 
-void gcs_op_give_up(struct http_op *http)
+void gcs_op_cancel_wait(struct http_op *http)
 {
 	bearer_cancel_wait(&container_of(http, struct gcs_op, http)->token);
 }
 
-void gcs_op_judge(struct http_call *c)
+void gcs_op_on_error(struct http_call *c)
 {
 	struct gcs_op *op = container_of(c, struct gcs_op, http.call);
-	const struct gcs_asked asked = { op->listing ? NULL : op->key.at,
-					 !op->bearer };
+	const struct gcs_request_info asked = { op->listing ? NULL : op->key.at,
+						!op->bearer };
 	const int status = c->req.answer.status;
 
-	if (gcs_json_refusal(status, c->refusal.len ? c->refusal.at : "",
-			     &asked, &c->err))
+	if (gcs_json_error(status, c->refusal.len ? c->refusal.at : "", &asked,
+			   &c->err))
 		http_call_retry(c);
 	else if (status == 401 && op->bearer)
 		bearer_refused(op->bearer, &op->token, c);
@@ -93,13 +93,13 @@ void gcs_op_judge(struct http_call *c)
 
 int gcs_op_explain(struct http_call *c, int rv)
 {
-	const char *mend = "";
+	const char *advice = "";
 
 	if (strstr(c->req.error, "certificate"))
-		mend = "; check gs.ca-file";
+		advice = "; check gs.ca-file";
 	else if (rv == -ECONNREFUSED || rv == -EHOSTUNREACH)
-		mend = "; check gs.endpoint";
-	return err_set(&c->err, -EIO, "%s%s", c->req.error, mend);
+		advice = "; check gs.endpoint";
+	return err_set(&c->err, -EIO, "%s%s", c->req.error, advice);
 }
 
 const char *gcs_op_document(const struct gcs_op *op)
@@ -107,9 +107,9 @@ const char *gcs_op_document(const struct gcs_op *op)
 	return op->http.call.received ? op->http.document.at : "";
 }
 
-void gcs_op_end_document(struct http_call *c, bool understood)
+void gcs_op_end_document(struct http_call *c, bool parsed)
 {
-	if (understood) {
+	if (parsed) {
 		http_call_end(c, 0);
 		return;
 	}

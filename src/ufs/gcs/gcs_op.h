@@ -34,23 +34,23 @@ void gcs_op_init(struct gcs_op *op, struct ufs *u,
 void gcs_op_close(struct gcs_op *op);
 
 /* Resets the URL.  gcs_op_add_param() can append to `query` afterwards. */
-void gcs_op_address(struct gcs_op *op, bool listing, const char *query);
+void gcs_op_set_url(struct gcs_op *op, bool listing, const char *query);
 void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 		      size_t len);
 /* Requests the object's metadata with http_op_document(). */
-void gcs_op_describe(struct gcs_op *op, http_op_fn then);
+void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then);
 /* Returns the body of the completed response. */
 const char *gcs_op_document(const struct gcs_op *op);
 
 /* Callbacks for struct http_op_ops. */
 void gcs_op_send(struct http_call *c);
-void gcs_op_judge(struct http_call *c);
+void gcs_op_on_error(struct http_call *c);
 int gcs_op_explain(struct http_call *c, int rv);
-void gcs_op_give_up(struct http_op *http);
-/* Ends the call if the response was parsed (`understood`), else retries it. */
-void gcs_op_end_document(struct http_call *c, bool understood);
+void gcs_op_cancel_wait(struct http_op *http);
+/* Ends the call if the response was parsed (`parsed`), else retries it. */
+void gcs_op_end_document(struct http_call *c, bool parsed);
 
-/* The operations of ufs_ops, in gcs_names.c and gcs_read.c. */
+/* The operations of ufs_ops, in gcs_lookup.c and gcs_read.c. */
 void gcs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void gcs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done);

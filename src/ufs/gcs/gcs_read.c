@@ -24,25 +24,25 @@
 #include "ufs/gcs/gcs_media.h"
 #include "ufs/gcs/gcs_op.h"
 
-enum download_way {
+enum download_mode {
 	DOWNLOAD_WHOLE,
 	DOWNLOAD_RANGE,
 	DOWNLOAD_NOTHING,    /* the range seems to start beyond the end */
 	DOWNLOAD_DESCRIBING, /* fetching the metadata to confirm that */
 };
 
-struct download {
+struct gcs_download {
 	struct gcs_op op;
-	enum download_way way;
+	enum download_mode mode;
 	struct gcs_media media; /* of the last response */
 	/* From the request, or else from the first response; empty before. */
 	struct ufs_version generation;
 	uint32_t crc32c; /* expected checksum of the withheld data */
 };
 
-static struct download *download_of(struct http_call *c)
+static struct gcs_download *download_of(struct http_call *c)
 {
-	return container_of(c, struct download, op.http.call);
+	return container_of(c, struct gcs_download, op.http.call);
 }
 
 /* A mount that used HMAC keys earlier may still have ETags as versions. */
@@ -54,7 +54,8 @@ static bool is_generation(const struct ufs_version *v)
 	return gcs_number(text) >= 0;
 }
 
-static int compare_generation(struct download *d, const struct ufs_version *v)
+static int compare_generation(struct gcs_download *d,
+			      const struct ufs_version *v)
 {
 	if (!d->generation.len)
 		d->generation = *v;
@@ -87,23 +88,23 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 
 static void download_make(struct http_call *c)
 {
-	struct download *d = download_of(c);
+	struct gcs_download *d = download_of(c);
 	char range[64];
 
-	if (d->way == DOWNLOAD_DESCRIBING) {
+	if (d->mode == DOWNLOAD_DESCRIBING) {
 		gcs_op_send(c);
 		return;
 	}
-	if (c->head || d->way == DOWNLOAD_NOTHING) {
-		d->way = DOWNLOAD_DESCRIBING;
-		gcs_op_describe(&d->op, on_end_described);
+	if (c->head || d->mode == DOWNLOAD_NOTHING) {
+		d->mode = DOWNLOAD_DESCRIBING;
+		gcs_op_get_metadata(&d->op, on_end_described);
 		return;
 	}
-	gcs_op_address(&d->op, false, "alt=media");
+	gcs_op_set_url(&d->op, false, "alt=media");
 	if (is_generation(&d->generation))
 		gcs_op_add_param(&d->op, "ifGenerationMatch",
 				 d->generation.bytes, d->generation.len);
-	c->unranged = d->way == DOWNLOAD_WHOLE && c->from == 0;
+	c->unranged = d->mode == DOWNLOAD_WHOLE && c->from == 0;
 	if (!c->unranged) {
 		snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64,
 			 c->from, c->to);
@@ -117,10 +118,10 @@ static void download_make(struct http_call *c)
 
 static int download_check(struct http_call *c)
 {
-	struct download *d = download_of(c);
+	struct gcs_download *d = download_of(c);
 	struct ufs_stat st;
 
-	if (d->way == DOWNLOAD_DESCRIBING)
+	if (d->mode == DOWNLOAD_DESCRIBING)
 		return 0;
 	if (gcs_media_complete(&d->media, &c->req.answer, &c->err) ||
 	    http_call_stat(c, &st) || compare_generation(d, &st.version))
@@ -139,15 +140,16 @@ static int download_check(struct http_call *c)
 static bool download_adapt(struct http_call *c)
 {
 	const struct http_answer *a = &c->req.answer;
-	struct download *d = download_of(c);
+	struct gcs_download *d = download_of(c);
 
-	if (c->err.code != -EIO || d->way == DOWNLOAD_DESCRIBING || c->received)
+	if (c->err.code != -EIO || d->mode == DOWNLOAD_DESCRIBING ||
+	    c->received)
 		return false;
 	if (c->unranged)
-		d->way = DOWNLOAD_RANGE;
+		d->mode = DOWNLOAD_RANGE;
 	else if (a->status == 200 && a->length >= 0 &&
 		 c->from >= (uint64_t)a->length)
-		d->way = DOWNLOAD_NOTHING; /* Emulators do not send 416. */
+		d->mode = DOWNLOAD_NOTHING; /* Emulators do not send 416. */
 	else
 		return false;
 	return true;
@@ -155,12 +157,12 @@ static bool download_adapt(struct http_call *c)
 
 static void download_whole(struct http_call *c)
 {
-	struct download *d = download_of(c);
+	struct gcs_download *d = download_of(c);
 	const bool checked = d->op.http.hold_bytes;
 	struct ufs_req *req = d->op.http.req;
 	size_t len;
 
-	if (d->way == DOWNLOAD_DESCRIBING) {
+	if (d->mode == DOWNLOAD_DESCRIBING) {
 		gcs_op_end_document(c,
 				    gcs_json_object(gcs_op_document(&d->op),
 						    d->op.key.at, &req->stat));
@@ -180,7 +182,7 @@ static void download_whole(struct http_call *c)
 
 static void download_free(struct http_op *http)
 {
-	struct download *d = download_of(&http->call);
+	struct gcs_download *d = download_of(&http->call);
 
 	gcs_op_close(&d->op);
 	free(d);
@@ -190,18 +192,18 @@ void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = download_make,
-			  .on_error = gcs_op_judge,
+			  .on_error = gcs_op_on_error,
 			  .check = download_check,
 			  .adapt = download_adapt,
 			  .whole = download_whole,
 			  .explain = gcs_op_explain },
 		.free = download_free,
-		.cancel_wait = gcs_op_give_up,
+		.cancel_wait = gcs_op_cancel_wait,
 	};
-	struct download *d = mem_alloc(sizeof(*d));
+	struct gcs_download *d = mem_alloc(sizeof(*d));
 
 	gcs_op_init(&d->op, u, &ops, req, done);
-	d->way = req->whole ? DOWNLOAD_WHOLE : DOWNLOAD_RANGE;
+	d->mode = req->whole ? DOWNLOAD_WHOLE : DOWNLOAD_RANGE;
 	if (req->version)
 		d->generation = *req->version;
 	http_op_read(&d->op.http, NULL);

@@ -15,18 +15,14 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/stat.h>
 
-#include "base/crc32c.h"
 #include "base/mem.h"
 #include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
-#include "ufs/gcs/gcs_op.h"
-#include "ufs/http/http_write.h"
+#include "ufs/gcs/gcs_step.h"
 
 #define TAG_KEY "acached-tag"
 /* A rewrite that sets any of these members has to repeat all of them. */
@@ -39,189 +35,7 @@ enum {
 	CHUNK_BYTES = 32 << 20,
 	REWRITE_BYTES = 256 << 20, /* for each call */
 	MAX_KEY = 1024,
-	CHUNK_TAKEN = 308,
 };
-
-struct write {
-	struct http_write http;
-	struct gcs *gcs;
-	char *key;          /* name of the object being created */
-	char *session;      /* path and query of the upload session */
-	uint32_t crc;       /* of the chunks so far */
-	const char *target; /* the object's path below the mount */
-	char *resource;     /* JSON metadata that includes the tag, or NULL */
-};
-
-/* `http.query` holds the whole URL after the endpoint, including the path. */
-struct step {
-	struct http_step http;
-	struct gcs_op op;
-	struct ufs_req req; /* only supplies the path to `op` */
-	char *location;
-	uint64_t taken; /* bytes that the upload session has stored */
-};
-
-static struct write *write_of(const struct http_step *s)
-{
-	return container_of(s->write, struct write, http);
-}
-
-static struct step *step_of(struct http_call *c)
-{
-	return container_of(c, struct step, op.http.call);
-}
-
-static bool is_last(const struct ufs_part *part)
-{
-	return part->bytes.offset + part->bytes.len == part->parts->size;
-}
-
-/* ---- steps ---- */
-
-/* A running CRC works because chunks are sent sequentially. */
-static void step_digest(struct http_step *s)
-{
-	struct write *x = write_of(s);
-	unsigned char text[16];
-	uint32_t big_endian;
-
-	if (!s->part)
-		return;
-	x->crc = crc32c(x->crc, s->upload.body, (size_t)s->upload.len);
-	big_endian = htobe32(x->crc);
-	EVP_EncodeBlock(text, (const unsigned char *)&big_endian, 4);
-	if (is_last(s->part))
-		http_step_add(s, "X-Goog-Hash", "crc32c=%s", text);
-}
-
-static void on_field(struct http_req *r, const char *name, const char *value)
-{
-	struct step *s = step_of(container_of(r, struct http_call, req));
-
-	if (strcasecmp(name, "Location") == 0) {
-		free(s->location);
-		s->location = mem_str(value);
-	} else if (strcasecmp(name, "Range") == 0 && strchr(value, '-')) {
-		s->taken = strtoull(strchr(value, '-') + 1, NULL, 10) + 1;
-	}
-}
-
-static void step_make(struct http_call *c)
-{
-	step_of(c)->taken = 0;
-	c->req.on_field = on_field;
-	http_step_make(&step_of(c)->http, c);
-	gcs_op_send(c);
-}
-
-static void step_judge(struct http_call *c)
-{
-	const struct step *s = step_of(c);
-	const struct ufs_part *part = s->http.part;
-
-	if (c->req.answer.status != CHUNK_TAKEN ||
-	    !write_of(&s->http)->session || !part) {
-		gcs_op_judge(c);
-	} else if (!is_last(part) &&
-		   s->taken == part->bytes.offset + part->bytes.len) {
-		http_call_end(c, 0);
-	} else {
-		err_set(&c->err, -EIO,
-			"the storage has accepted only %" PRIu64
-			" bytes of the upload",
-			s->taken);
-		http_call_retry(c);
-	}
-}
-
-static bool on_data(struct http_call *c, const void *data, size_t len)
-{
-	return http_step_take(&step_of(c)->http, c, data, len);
-}
-
-static void on_done(struct http_call *c, int rv)
-{
-	if (rv == -EACCES && c->req.answer.status == 403)
-		err_set(&c->err, rv,
-			"%s; writing needs roles/storage.objectUser, and "
-			"the access scope devstorage.read_write",
-			c->err.msg);
-	http_step_end(&step_of(c)->http, rv, &c->err);
-}
-
-static void op_free(struct http_op *http)
-{
-	struct step *s = step_of(&http->call);
-
-	gcs_op_close(&s->op);
-	free(s->location);
-}
-
-static void step_start(struct http_step *http)
-{
-	static const struct http_op_ops ops = {
-		.call = { .make = step_make,
-			  .on_error = step_judge,
-			  .explain = gcs_op_explain },
-		.free = op_free,
-		.cancel_wait = gcs_op_give_up,
-	};
-	struct step *s = container_of(http, struct step, http);
-	const struct gcs *g = write_of(http)->gcs;
-	struct http_call *c = &s->op.http.call;
-
-	s->req.path = http->path;
-	gcs_op_init(&s->op, http->write->ufs, &ops, &s->req, NULL);
-	s->op.bearer = g->write_bearer;
-	text_addf(&s->op.http.url, "%s%s", g->config.endpoint, http->query.at);
-	if (g->config.user_project && !strstr(http->query.at, "&userProject="))
-		gcs_op_add_param(&s->op, "userProject", g->config.user_project,
-				 strlen(g->config.user_project));
-	c->unsized = true;
-	/* The 404 for a deleted session looks transient, so limit retries. */
-	c->max_attempts = http->write->cleaning_up ? 2 : 0;
-	c->on_data = on_data;
-	c->done = on_done;
-	http_call_start(c);
-}
-
-static void step_cancel(struct http_step *s)
-{
-	http_op_cancel(s->write->ufs, &container_of(s, struct step, http)->req);
-}
-
-static void step_close(struct http_step *s)
-{
-	http_op_free(&container_of(s, struct step, http)->op.http);
-}
-
-static void write_close(struct http_write *http)
-{
-	struct write *x = container_of(http, struct write, http);
-
-	free(x->key);
-	free(x->session);
-	free(x->resource);
-}
-
-static struct write *write_new(struct ufs *u, struct ufs_write *w,
-			       ufs_written_fn done)
-{
-	static const struct http_write_ops ops = {
-		.write_size = sizeof(struct write),
-		.step_size = sizeof(struct step),
-		.digest = step_digest,
-		.start = step_start,
-		.cancel = step_cancel,
-		.close_step = step_close,
-		.close = write_close,
-	};
-	struct gcs *g = container_of(u, struct gcs, ufs);
-	struct write *x = http_write_new(&ops, u, w, done, g->config.uri);
-
-	x->gcs = g;
-	return x;
-}
 
 static int check_path(struct ufs *u, const char *path, struct err *err)
 {
@@ -233,15 +47,14 @@ static int check_path(struct ufs *u, const char *path, struct err *err)
 			err, -EISDIR,
 			"the root of the mount is a directory, not an object");
 	if (strpbrk(path, "\r\n"))
-		return err_set(
-			err, -EILSEQ,
-			"the storage does not allow a line break in a name; "
-			"rename it");
+		return err_set(err, -EILSEQ,
+			       "the storage does not allow a line break in a "
+			       "name; rename it");
 	return http_check_key(path, used < MAX_KEY ? MAX_KEY - used : 0, err);
 }
 
 /* Sets `key`, or ends the write and returns false. */
-static bool set_key(struct write *x, const char *path, const char *end)
+static bool set_key(struct gcs_write *x, const char *path, const char *end)
 {
 	const int rv = check_path(&x->gcs->ufs, path, &x->http.w->err);
 
@@ -255,7 +68,7 @@ static bool set_key(struct write *x, const char *path, const char *end)
 
 static void add_object(struct http_step *s, const char *path)
 {
-	const struct gcs_config *c = &write_of(s)->gcs->config;
+	const struct gcs_config *c = &gcs_write_of(s)->gcs->config;
 
 	text_addf(&s->query, "/b/%s/o/", c->bucket);
 	text_encode(&s->query, c->prefix, strlen(c->prefix), false);
@@ -264,7 +77,7 @@ static void add_object(struct http_step *s, const char *path)
 
 static void address_upload(struct http_step *s, const char *type)
 {
-	const struct write *x = write_of(s);
+	const struct gcs_write *x = gcs_write_of(s);
 
 	text_addf(&s->query, "/upload/storage/v1/b/%s/o?uploadType=%s&name=",
 		  x->gcs->config.bucket, type);
@@ -272,7 +85,7 @@ static void address_upload(struct http_step *s, const char *type)
 }
 
 /* Takes the new version from `object`, whose size must be `size`. */
-static int take_version(struct write *x, const char *object, uint64_t size)
+static int take_version(struct gcs_write *x, const char *object, uint64_t size)
 {
 	struct ufs_write *w = x->http.w;
 	struct ufs_stat st;
@@ -287,7 +100,7 @@ static int take_version(struct write *x, const char *object, uint64_t size)
 
 /* ---- conditions ---- */
 
-static void describe(struct write *x, const char *path, const char *members,
+static void describe(struct gcs_write *x, const char *path, const char *members,
 		     http_step_fn then)
 {
 	struct http_step *s = http_step_new(&x->http, "GET", path);
@@ -304,7 +117,7 @@ static void on_target_seen(struct http_step *s, int code)
 	const json_t *metadata = json_object_get(object, "metadata");
 	struct ufs_stat st = { 0 };
 
-	if (!code && !gcs_json_object(s->answer.at, write_of(s)->key, &st))
+	if (!code && !gcs_json_object(s->answer.at, gcs_write_of(s)->key, &st))
 		code = err_set(&s->write->w->err, -EIO,
 			       "the response has no valid object metadata");
 	http_publish_seen(s->write, code, &st,
@@ -314,13 +127,13 @@ static void on_target_seen(struct http_step *s, int code)
 
 static void inspect_target(struct http_write *http)
 {
-	struct write *x = container_of(http, struct write, http);
+	struct gcs_write *x = container_of(http, struct gcs_write, http);
 
 	describe(x, x->target, GCS_OBJECT_FIELDS ",metadata", on_target_seen);
 }
 
 /* Emulators ignore preconditions, so only Google is trusted to enforce them. */
-static void publish_by(struct write *x, void (*send)(struct http_write *x))
+static void publish_by(struct gcs_write *x, void (*send)(struct http_write *x))
 {
 	x->http.publish.send = send;
 	x->http.publish.inspect = inspect_target;
@@ -329,7 +142,7 @@ static void publish_by(struct write *x, void (*send)(struct http_write *x))
 }
 
 /* Adds the write's tag to `object`, stores it in `resource`, and frees it. */
-static void set_resource(struct write *x, json_t *object)
+static void set_resource(struct gcs_write *x, json_t *object)
 {
 	char tag[HTTP_TAG_TEXT];
 
@@ -344,7 +157,7 @@ static void set_resource(struct write *x, json_t *object)
 
 static void add_condition(struct http_step *s)
 {
-	const struct write *x = write_of(s);
+	const struct gcs_write *x = gcs_write_of(s);
 	const struct ufs_condition *c = &x->http.w->condition;
 
 	if (c->kind == UFS_ALWAYS)
@@ -368,24 +181,23 @@ static int code_of_put(int code)
 static void on_chunk_sent(struct http_step *s, int code)
 {
 	const struct http_call *c =
-		&container_of(s, struct step, http)->op.http.call;
+		&container_of(s, struct gcs_step, http)->op.http.call;
 
-	if (!code && is_last(s->part))
-		code = take_version(write_of(s), s->answer.at,
+	if (!code && gcs_is_last_chunk(s->part))
+		code = take_version(gcs_write_of(s), s->answer.at,
 				    s->part->parts->size);
-	else if (!code && c->req.answer.status != CHUNK_TAKEN)
-		code = err_set(
-			&s->write->w->err, -EIO,
-			"the server completed the object before the last "
-			"chunk was sent");
+	else if (!code && c->req.answer.status != GCS_CHUNK_ACCEPTED)
+		code = err_set(&s->write->w->err, -EIO,
+			       "the server completed the object before the "
+			       "last chunk was sent");
 	s->write->publish.part = s->part;
 	http_publish_sent(s->write, code_of_put(code), code == ERR_CHANGED);
 }
 
 static void send_chunk(struct ufs_part *part)
 {
-	const struct write *x =
-		container_of(part->parts, struct write, http.parts);
+	const struct gcs_write *x =
+		container_of(part->parts, struct gcs_write, http.parts);
 	const struct ufs_pull *bytes = &part->bytes;
 	struct http_step *s = http_step_for(part, x->session ? "PUT" : "POST",
 					    x->http.w->path);
@@ -407,7 +219,7 @@ static void send_chunk(struct ufs_part *part)
 	} else {
 		address_upload(s, "media");
 	}
-	if (is_last(part))
+	if (gcs_is_last_chunk(part))
 		http_step_publishes(s);
 	http_step_start(s, on_chunk_sent);
 }
@@ -419,7 +231,7 @@ static void on_session_cancelled(struct http_step *s, int code ATTR_UNUSED)
 
 static void on_chunks_ended(struct ufs_parts *parts, int code)
 {
-	struct write *x = container_of(parts, struct write, http.parts);
+	struct gcs_write *x = container_of(parts, struct gcs_write, http.parts);
 	struct http_step *s;
 
 	if (!code || !x->session) {
@@ -433,7 +245,7 @@ static void on_chunks_ended(struct ufs_parts *parts, int code)
 	http_step_start(s, on_session_cancelled);
 }
 
-static void send_chunks(struct write *x, uint64_t size)
+static void send_chunks(struct gcs_write *x, uint64_t size)
 {
 	struct ufs_parts *parts = &x->http.parts;
 
@@ -448,11 +260,11 @@ static void send_chunks(struct write *x, uint64_t size)
 /* Ignores the host in Location: tokens and data go only to the endpoint. */
 static void on_session_begun(struct http_step *s, int code)
 {
-	const char *location = container_of(s, struct step, http)->location;
+	const char *location = container_of(s, struct gcs_step, http)->location;
 	const char *path = code || !location
 				   ? NULL
 				   : strstr(url_path(location), "/upload/");
-	struct write *x = write_of(s);
+	struct gcs_write *x = gcs_write_of(s);
 
 	if (!code && (!path || !strchr(path, '?')))
 		code = err_set(&x->http.w->err, -EIO,
@@ -483,7 +295,7 @@ static void begin_session(struct http_write *x)
 
 static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	if (!set_key(x, w->path, ""))
 		return;
@@ -498,13 +310,13 @@ static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 static void gcs_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	http_write_end_soon(&write_new(u, w, done)->http, 0);
+	http_write_end_soon(&gcs_write_new(u, w, done)->http, 0);
 }
 
 static void gcs_recognize(struct ufs *u, struct ufs_write *w,
 			  ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	if (set_key(x, w->path, ""))
 		http_publish_recognize(&x->http, inspect_target);
@@ -512,7 +324,7 @@ static void gcs_recognize(struct ufs *u, struct ufs_write *w,
 
 static void gcs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	if (!S_ISDIR(w->stat.mode) || !x->gcs->config.directory_markers ||
 	    !w->path[0])
@@ -527,7 +339,7 @@ static void gcs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 static void gcs_set_attrs(struct ufs *u, struct ufs_write *w,
 			  ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	http_write_end_soon(
 		&x->http,
@@ -537,14 +349,14 @@ static void gcs_set_attrs(struct ufs *u, struct ufs_write *w,
 
 /* ---- copy ---- */
 
-static void send_rewrite(struct write *x, const char *token);
+static void send_rewrite(struct gcs_write *x, const char *token);
 
 static void on_rewritten(struct http_step *s, int code)
 {
 	json_t *answer = code ? NULL : json_loads(s->answer.at, 0, NULL);
 	const char *token = gcs_json_text(answer, "rewriteToken");
 	char *object = json_dumps(json_object_get(answer, "resource"), 0);
-	struct write *x = write_of(s);
+	struct gcs_write *x = gcs_write_of(s);
 
 	if (token && !json_is_true(json_object_get(answer, "done")))
 		send_rewrite(x, token);
@@ -558,7 +370,7 @@ static void on_rewritten(struct http_step *s, int code)
 	json_decref(answer);
 }
 
-static void send_rewrite(struct write *x, const char *token)
+static void send_rewrite(struct gcs_write *x, const char *token)
 {
 	const struct ufs_write *w = x->http.w;
 	struct http_step *s = http_step_new(&x->http, "POST", w->path);
@@ -589,7 +401,7 @@ static void send_rewrite(struct write *x, const char *token)
 
 static void begin_rewrite(struct http_write *http)
 {
-	send_rewrite(container_of(http, struct write, http), NULL);
+	send_rewrite(container_of(http, struct gcs_write, http), NULL);
 }
 
 static void on_source_seen(struct http_step *s, int code)
@@ -604,13 +416,13 @@ static void on_source_seen(struct http_step *s, int code)
 		http_write_end(s->write, code);
 		return;
 	}
-	set_resource(write_of(s), object);
-	publish_by(write_of(s), begin_rewrite);
+	set_resource(gcs_write_of(s), object);
+	publish_by(gcs_write_of(s), begin_rewrite);
 }
 
 static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = write_new(u, w, done);
+	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	if (check_path(&x->gcs->ufs, w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
@@ -631,7 +443,8 @@ static void on_removed(struct http_step *s, int code)
 
 static void remove_one(struct ufs_part *part)
 {
-	struct write *x = container_of(part->parts, struct write, http.parts);
+	struct gcs_write *x =
+		container_of(part->parts, struct gcs_write, http.parts);
 	const char *path = x->http.w->paths[part->index];
 	struct http_step *s;
 
@@ -650,7 +463,7 @@ static void remove_one(struct ufs_part *part)
 
 static void gcs_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	http_write_each_path(&write_new(u, w, done)->http, remove_one);
+	http_write_each_path(&gcs_write_new(u, w, done)->http, remove_one);
 }
 
 const struct ufs_write_ops gcs_writes = {

@@ -63,7 +63,7 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 	struct bearer_config config = {
 		.loop = env->loop,
 		.ca_file = ufs_option_text(o, "gs.ca-file", NULL),
-		.make = gcs_identity_ask,
+		.make = gcs_identity_read_token,
 		.owner = &g->identity,
 	};
 	bool tokens;
@@ -83,7 +83,7 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 	if (!tokens)
 		return 0;
 	g->bearer = bearer_new(&config);
-	config.make = gcs_identity_ask_to_write;
+	config.make = gcs_identity_write_token;
 	g->write_bearer = bearer_new(&config);
 	return 0;
 }

@@ -58,14 +58,13 @@ static bool call_is_at_name_node(const struct hdfs_call *c)
 
 static bool call_sends_bytes(const struct hdfs_call *c)
 {
-	return c->question.verb == HDFS_CREATE ||
-	       c->question.verb == HDFS_APPEND;
+	return c->request.verb == HDFS_CREATE || c->request.verb == HDFS_APPEND;
 }
 
 static bool call_is_for_data_node(const struct hdfs_call *c)
 {
-	return c->question.verb == HDFS_OPEN ||
-	       c->question.verb == HDFS_CHECKSUM || call_sends_bytes(c);
+	return c->request.verb == HDFS_OPEN ||
+	       c->request.verb == HDFS_CHECKSUM || call_sends_bytes(c);
 }
 
 /* Limits ordinary failures.  Only waiting for a failover may take minutes. */
@@ -75,9 +74,9 @@ static void call_count_failure(struct hdfs_call *c)
 		c->http.max_attempts = 1;
 }
 
-static void call_pause(struct hdfs_call *c)
+static void call_back_off(struct hdfs_call *c)
 {
-	if (c->refusal != HDFS_STANDBY)
+	if (c->error != HDFS_STANDBY)
 		call_count_failure(c);
 	c->standbys = 0;
 	http_call_retry(&c->http);
@@ -108,7 +107,7 @@ static bool call_has_other_name_node(struct hdfs_call *c)
 
 /* Skips a name node that we cannot authenticate with.  A standby with a bad
  * keytab or clock must not keep calls from reaching the active name node. */
-static void call_pass_over(struct hdfs_call *c)
+static void call_skip_name_node(struct hdfs_call *c)
 {
 	const unsigned before = c->unusable;
 
@@ -119,7 +118,7 @@ static void call_pass_over(struct hdfs_call *c)
 	call_leave_node(c);
 	c->standbys = 0;
 	if (c->unusable == before)
-		call_pause(c);
+		call_back_off(c);
 	else
 		http_call_resend(&c->http);
 }
@@ -141,7 +140,7 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 		[HDFS_SETTIMES] = "SETTIMES",
 		[HDFS_SETPERMISSION] = "SETPERMISSION",
 	};
-	const struct hdfs_question *q = &c->question;
+	const struct hdfs_request *q = &c->request;
 
 	c->batch = q->verb == HDFS_LIST && !c->session->no_batches;
 	/* The root has no blocks, so its redirect is to a random data node. */
@@ -198,25 +197,25 @@ static bool call_route(struct hdfs_call *c)
 static void call_make(struct http_call *http)
 {
 	struct hdfs_call *c = call_of(http);
-	const bool needs_proof = call_route(c);
+	const bool needs_auth = call_route(c);
 	const struct text *cookie = &c->session->cookies[c->name_node];
 
 	http->req.url = c->url.at;
-	c->refusal = HDFS_NOT_REFUSED;
+	c->error = HDFS_NO_ERROR;
 	c->knew_kerberos = c->session->kerberos;
 	c->may_shortcut = c->challenged = c->sent_ticket = false;
 	text_clear(&c->body);
-	if (c->question.step && c->route != HDFS_PROBE)
-		http_step_make(c->question.step, http);
+	if (c->request.step && c->route != HDFS_PROBE)
+		http_step_make(c->request.step, http);
 	/* Send the body only to the data node, after the redirect. */
 	if (call_sends_bytes(c) && c->route != HDFS_REDIRECTED)
 		http->req.upload = NULL;
-	if (needs_proof && (c->needs_ticket || !cookie->len)) {
+	if (needs_auth && (c->needs_ticket || !cookie->len)) {
 		c->ticket.url = call_name_node(c);
-		hdfs_spnego_ask(c->session->spnego, &c->ticket);
+		hdfs_spnego_request(c->session->spnego, &c->ticket);
 		return;
 	}
-	if (needs_proof)
+	if (needs_auth)
 		http_call_add(http, "Cookie", cookie->at);
 	http_call_send(http);
 }
@@ -234,9 +233,9 @@ static void call_on_ticket(struct hdfs_spnego_wait *w, const char *field,
 	}
 	c->http.err = *err;
 	if (err->code == -EIO)
-		call_pause(c);
+		call_back_off(c);
 	else if (err->code == -EACCES)
-		call_pass_over(c);
+		call_skip_name_node(c);
 	else
 		http_call_end(&c->http, err->code);
 }
@@ -261,7 +260,7 @@ static void call_on_field(struct http_req *r, const char *name,
 static bool call_on_data(struct http_call *http, const void *data, size_t len)
 {
 	struct hdfs_call *c = call_of(http);
-	const struct hdfs_question *q = &c->question;
+	const struct hdfs_request *q = &c->request;
 	const size_t room = q->buf ? q->len : HTTP_DOCUMENT_MAX;
 
 	if (c->route == HDFS_PROBE)
@@ -284,12 +283,12 @@ static bool call_parse(struct hdfs_call *c)
 	c->document = json_loadb(c->body.at, c->body.len, 0, NULL);
 	if (call_sends_bytes(c))
 		return c->route == HDFS_REDIRECTED;
-	if (c->question.step)
+	if (c->request.step)
 		return !c->body.len || json_object_get(c->document, "boolean");
-	if (c->question.verb == HDFS_STATUS)
+	if (c->request.verb == HDFS_STATUS)
 		return hdfs_status_parse(
 			json_object_get(c->document, "FileStatus"), &c->stat);
-	if (c->question.verb == HDFS_LIST)
+	if (c->request.verb == HDFS_LIST)
 		c->page = hdfs_page_of(c->document, &c->more);
 	else
 		c->checksum = hdfs_checksum_of(c->document);
@@ -311,7 +310,7 @@ static void call_probed(struct hdfs_call *c)
 static void call_whole(struct http_call *http)
 {
 	struct hdfs_call *c = call_of(http);
-	const struct hdfs_question *q = &c->question;
+	const struct hdfs_request *q = &c->request;
 
 	if (c->route == HDFS_PROBE) {
 		call_probed(c);
@@ -328,7 +327,7 @@ static void call_whole(struct http_call *http)
 		err_set(&http->err, -EIO,
 			"the response from %s is not a valid WebHDFS response",
 			call_name_node(c));
-	call_pause(c);
+	call_back_off(c);
 }
 
 /* A name node redirects to host names, but honours excludedatanodes only for IP
@@ -360,7 +359,7 @@ static bool call_follow(struct hdfs_call *c)
 		return true;
 	}
 	if (query && url_is_https(to) == url_is_https(c->url.at))
-		hdfs_session_redirected(c->session, to, !c->question.step);
+		hdfs_session_redirected(c->session, to, !c->request.step);
 	if (query) {
 		/* A name node normalises the Unicode in its redirect, which may
 		 * then name another file. */
@@ -375,7 +374,7 @@ static bool call_follow(struct hdfs_call *c)
 
 /* Restarts the other calls to an unresponsive node.  Otherwise the queued calls
  * would each wait for their own timeout, a few at a time. */
-static void call_recall_others(const struct hdfs_call *c)
+static void call_restart_others(const struct hdfs_call *c)
 {
 	const struct list *calls = &c->session->calls;
 	struct hdfs_call *other;
@@ -383,10 +382,10 @@ static void call_recall_others(const struct hdfs_call *c)
 
 	for (l = calls->next; l != calls; l = l->next) {
 		other = list_entry(l, struct hdfs_call, link);
-		if (other->may_recall &&
+		if (other->may_restart &&
 		    url_same_origin(other->url.at, c->url.at)) {
 			hdfs_call_cancel(other);
-			other->recalled = true;
+			other->restarting = true;
 		}
 	}
 }
@@ -401,8 +400,8 @@ static const char *call_advice(const struct hdfs_call *c, int rv)
 	if (rv == -EHOSTUNREACH)
 		return "if the host is a name service, set hdfs.conf-dir";
 	if (rv == -ECONNRESET)
-		return "check that this is not Hadoop's RPC port, and "
-		       "use swebhdfs:// if the port uses TLS";
+		return "check that this is not Hadoop's RPC port, and use "
+		       "swebhdfs:// if the port uses TLS";
 	return "check dfs.namenode.http-address, hdfs.conf-dir or "
 	       "hdfs.endpoint";
 }
@@ -421,9 +420,9 @@ static int call_explain(struct http_call *http, int rv)
 		call_count_failure(c);
 	}
 	if (rv == -ETIMEDOUT || rv == -EHOSTUNREACH) {
-		c->may_recall = false;
+		c->may_restart = false;
 		if (!name_node || c->session->config.n_name_nodes > 1)
-			call_recall_others(c);
+			call_restart_others(c);
 	}
 	return err_set(&http->err, -EIO, "%s node %.*s: %s; %s",
 		       name_node ? "name" : "data",
@@ -431,9 +430,8 @@ static int call_explain(struct http_call *http, int rv)
 		       http->req.error, call_advice(c, rv));
 }
 
-/* Switches to other credentials for the next request; false if there are none.
- */
-static bool call_finds_proof(struct hdfs_call *c)
+/* Switches to other credentials.  Returns false if there are none. */
+static bool call_switch_credentials(struct hdfs_call *c)
 {
 	struct hdfs_session *s = c->session;
 
@@ -441,7 +439,7 @@ static bool call_finds_proof(struct hdfs_call *c)
 		c->token_replaced = true;
 		return true;
 	}
-	if (c->refusal != HDFS_UNKNOWN_USER || !c->challenged ||
+	if (c->error != HDFS_UNAUTHENTICATED || !c->challenged ||
 	    c->sent_ticket || c->needs_ticket || !call_is_at_name_node(c))
 		return false;
 	text_clear(&s->cookies[c->name_node]);
@@ -457,18 +455,18 @@ static bool call_adapts(struct hdfs_call *c)
 {
 	struct hdfs_session *s = c->session;
 
-	if (c->refusal == HDFS_STANDBY && call_is_at_name_node(c)) {
+	if (c->error == HDFS_STANDBY && call_is_at_name_node(c)) {
 		if (++c->standbys >= s->config.n_name_nodes)
 			return false;
 		call_leave_node(c);
 		return true;
 	}
 	if (c->route == HDFS_PROBE)
-		return s->kerberos && call_finds_proof(c);
-	if ((c->refusal == HDFS_BAD_TOKEN || c->refusal == HDFS_UNKNOWN_USER) &&
-	    call_finds_proof(c))
+		return s->kerberos && call_switch_credentials(c);
+	if ((c->error == HDFS_BAD_TOKEN || c->error == HDFS_UNAUTHENTICATED) &&
+	    call_switch_credentials(c))
 		return true;
-	if (c->refusal == HDFS_UNSUPPORTED && c->batch && !c->question.after) {
+	if (c->error == HDFS_UNSUPPORTED && c->batch && !c->request.after) {
 		s->no_batches = true;
 		return true;
 	}
@@ -478,30 +476,31 @@ static bool call_adapts(struct hdfs_call *c)
 		text_clear(&c->avoided);
 		return true;
 	}
-	return c->route == HDFS_SHORTCUT && c->refusal != HDFS_PASSING;
+	return c->route == HDFS_SHORTCUT && c->error != HDFS_TRANSIENT;
 }
 
-static void call_judge(struct http_call *http)
+static void call_on_error(struct http_call *http)
 {
 	const int status = http->req.answer.status;
 	struct hdfs_call *c = call_of(http);
 
 	if (call_follow(c))
 		return;
-	c->refusal = hdfs_refusal_parse(
+	c->error = hdfs_error_parse(
 		status, http->refusal.len ? http->refusal.at : "", &http->err);
-	if (c->question.step && hdfs_refusal_of_write(&http->err)) {
-		c->refusal = HDFS_FINAL;
+	if (c->request.step && hdfs_error_of_write(&http->err)) {
+		c->error = HDFS_PERMANENT;
 		http_call_end(http, http->err.code);
 	} else if (call_adapts(c)) {
 		http_call_resend(http);
-	} else if (c->route == HDFS_PROBE && c->refusal != HDFS_STANDBY) {
+	} else if (c->route == HDFS_PROBE && c->error != HDFS_STANDBY) {
 		call_probed(c);
-	} else if (c->refusal == HDFS_UNKNOWN_USER && call_is_at_name_node(c)) {
-		call_pass_over(c);
-	} else if (c->refusal == HDFS_PASSING || c->refusal == HDFS_STANDBY) {
+	} else if (c->error == HDFS_UNAUTHENTICATED &&
+		   call_is_at_name_node(c)) {
+		call_skip_name_node(c);
+	} else if (c->error == HDFS_TRANSIENT || c->error == HDFS_STANDBY) {
 		call_leave_node(c);
-		call_pause(c);
+		call_back_off(c);
 	} else {
 		http_call_end(http, http->err.code);
 	}
@@ -513,8 +512,8 @@ static void call_on_done(struct http_call *http, int rv)
 {
 	struct hdfs_call *c = call_of(http);
 
-	if (c->recalled) {
-		c->recalled = false;
+	if (c->restarting) {
+		c->restarting = false;
 		http_call_start(http);
 		return;
 	}
@@ -523,21 +522,21 @@ static void call_on_done(struct http_call *http, int rv)
 }
 
 void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
-		     const struct hdfs_question *q, hdfs_call_fn done)
+		     const struct hdfs_request *q, hdfs_call_fn done)
 {
 	static const struct http_call_ops ops = {
 		.make = call_make,
-		.on_error = call_judge,
+		.on_error = call_on_error,
 		.whole = call_whole,
 		.explain = call_explain,
 	};
 
 	*c = (struct hdfs_call){
 		.session = s,
-		.question = *q,
+		.request = *q,
 		.done = done,
 		.ticket.done = call_on_ticket,
-		.may_recall = true,
+		.may_restart = true,
 	};
 	list_init(&c->ticket.link);
 	list_push_back(&s->calls, &c->link);
@@ -556,7 +555,7 @@ void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 
 void hdfs_call_cancel(struct hdfs_call *c)
 {
-	c->recalled = c->may_recall = false;
+	c->restarting = c->may_restart = false;
 	list_remove(&c->ticket.link);
 	http_call_cancel(&c->http);
 }

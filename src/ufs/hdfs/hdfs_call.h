@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "ufs/hdfs/hdfs_answer.h"
+#include "ufs/hdfs/hdfs_response.h"
 #include "ufs/hdfs/hdfs_session.h"
 #include "ufs/http/http_write.h"
 
@@ -25,7 +25,7 @@ enum hdfs_verb {
 };
 
 /* All pointers except `path` must stay valid until the call ends. */
-struct hdfs_question {
+struct hdfs_request {
 	enum hdfs_verb verb;
 	const char *path;  /* from the root of HDFS */
 	unsigned attempts; /* 0: use the mount's setting */
@@ -49,18 +49,18 @@ struct hdfs_call {
 	struct http_call http;
 
 	/* results */
-	enum hdfs_refusal refusal; /* of the last request */
-	json_t *document;          /* The following fields point into it. */
-	struct ufs_stat stat;      /* STATUS */
-	const char *checksum;      /* CHECKSUM */
-	json_t *page;              /* LIST; see hdfs_page_of() */
+	enum hdfs_error error; /* of the last request */
+	json_t *document;      /* The following fields point into it. */
+	struct ufs_stat stat;  /* STATUS */
+	const char *checksum;  /* CHECKSUM */
+	json_t *page;          /* LIST; see hdfs_page_of() */
 	bool more;
 	bool batch; /* The server can resume after any name of the page. */
 
 	/* private */
 	struct hdfs_session *session;
 	struct list link; /* in the session's `calls` */
-	struct hdfs_question question;
+	struct hdfs_request request;
 	hdfs_call_fn done;
 	struct text path; /* percent-encoded */
 	struct text url, body;
@@ -83,12 +83,12 @@ struct hdfs_call {
 	bool may_shortcut;
 	bool challenged; /* The response requests Kerberos authentication. */
 	bool needs_ticket, sent_ticket, token_replaced;
-	bool recalled; /* The call is being cancelled in order to restart. */
-	bool may_recall;
+	bool restarting; /* The call is being cancelled in order to restart. */
+	bool may_restart;
 };
 
 void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
-		     const struct hdfs_question *q, hdfs_call_fn done);
+		     const struct hdfs_request *q, hdfs_call_fn done);
 /* The callback is invoked with -ECANCELED. */
 void hdfs_call_cancel(struct hdfs_call *c);
 /* May be called after the session has been closed. */

@@ -77,7 +77,7 @@ const struct ufs_alias hdfs_aliases[] = {
 /* ---- name nodes ---- */
 
 /* State for resolving the name nodes of a mount. */
-struct search {
+struct name_node_search {
 	struct hdfs_config *config;
 	const struct ufs_options *options;
 	struct hdfs_site site;
@@ -119,7 +119,7 @@ static bool is_address(const char *address)
 }
 
 /* Takes ownership of `url`.  Errors omit a URL that may contain a password. */
-static int add_url(struct search *s, char *url)
+static int add_url(struct name_node_search *s, char *url)
 {
 	struct hdfs_config *c = s->config;
 	int rv = 0;
@@ -143,7 +143,7 @@ static int add_url(struct search *s, char *url)
 }
 
 /* Adds the host of one address with the port of another, which may be NULL. */
-static int add_address(struct search *s, const char *host_of,
+static int add_address(struct name_node_search *s, const char *host_of,
 		       const char *port_of)
 {
 	const char *port = port_of ? port_of + host_length(port_of) : "";
@@ -154,7 +154,7 @@ static int add_address(struct search *s, const char *host_of,
 				     (int)host_length(host_of), host_of, port));
 }
 
-static int add_endpoint(struct search *s, const char *endpoint)
+static int add_endpoint(struct name_node_search *s, const char *endpoint)
 {
 	const char *api = strstr(endpoint, "/webhdfs/v1");
 
@@ -173,7 +173,7 @@ static bool is_wildcard(const char *address)
 }
 
 /* Adds the name node whose properties end in `id`: SERVICE or SERVICE.NODE. */
-static int add_configured(struct search *s, const char *id)
+static int add_configured(struct name_node_search *s, const char *id)
 {
 	const char *rpc =
 		hdfs_site_get(&s->site, "dfs.namenode.rpc-address.%s", id);
@@ -193,7 +193,7 @@ static int add_configured(struct search *s, const char *id)
 	return add_address(s, rpc, web);
 }
 
-static int add_member(struct search *s, const char *node)
+static int add_member(struct name_node_search *s, const char *node)
 {
 	char *id = mem_printf("%s.%s", s->config->host, node);
 	int rv = add_configured(s, id);
@@ -202,8 +202,8 @@ static int add_member(struct search *s, const char *node)
 	return rv;
 }
 
-static int add_each(struct search *s, const char *list,
-		    int (*add)(struct search *s, const char *word))
+static int add_each(struct name_node_search *s, const char *list,
+		    int (*add)(struct name_node_search *s, const char *word))
 {
 	char *copy = mem_str(list), *rest = copy, *word;
 	int rv = 0;
@@ -219,7 +219,7 @@ static int add_each(struct search *s, const char *list,
 }
 
 /* Returns what follows "hdfs://" in fs.defaultFS, or NULL. */
-static const char *default_address(struct search *s)
+static const char *default_address(struct name_node_search *s)
 {
 	const char *uri = hdfs_site_get(&s->site, "fs.defaultFS");
 
@@ -230,7 +230,7 @@ static const char *default_address(struct search *s)
 
 /* Adds the only name node of a cluster.  If the site files describe another
  * host, only their port is used, so that the wrong cluster is not mounted. */
-static int add_single(struct search *s)
+static int add_single(struct name_node_search *s)
 {
 	char *name = mem_printf("dfs.namenode.%s-address", s->web);
 	const char *web = hdfs_site_get(&s->site, "%s", name);
@@ -246,7 +246,7 @@ static int add_single(struct search *s)
 	return add_address(s, host, web);
 }
 
-static int add_name_nodes(struct search *s, const char *address)
+static int add_name_nodes(struct name_node_search *s, const char *address)
 {
 	const char *list = ufs_option_text(s->options, "hdfs.endpoint", NULL);
 	const char *host = s->config->host, *id;
@@ -265,7 +265,7 @@ static int add_name_nodes(struct search *s, const char *address)
 	return id ? add_configured(s, id) : add_single(s);
 }
 
-static int read_site(struct search *s)
+static int read_site(struct name_node_search *s)
 {
 	const struct ufs_options *o = s->options;
 	const char *places =
@@ -284,7 +284,7 @@ static int read_site(struct search *s)
 	return 0;
 }
 
-static int find_name_nodes(struct search *s, const char *scheme,
+static int find_name_nodes(struct name_node_search *s, const char *scheme,
 			   const char *rest)
 {
 	const char *policy = hdfs_site_get(&s->site, "dfs.http.policy");
@@ -301,17 +301,15 @@ static int find_name_nodes(struct search *s, const char *scheme,
 		s->rpc = true;
 	}
 	if (!rest)
-		return err_set(
-			s->err, -EINVAL,
-			"no name node is specified; put its host in the URI, "
-			"or set "
-			"hdfs.conf-dir to site files that define fs.defaultFS");
+		return err_set(s->err, -EINVAL,
+			       "no name node is specified; put its host in the "
+			       "URI, or set hdfs.conf-dir to site files that "
+			       "define fs.defaultFS");
 	if (!is_address(rest))
-		return err_set(
-			s->err, -EINVAL,
-			"expected %s://HOST[:PORT]/PATH; to specify a user, "
-			"set hdfs.user",
-			scheme);
+		return err_set(s->err, -EINVAL,
+			       "expected %s://HOST[:PORT]/PATH; to specify a "
+			       "user, set hdfs.user",
+			       scheme);
 	s->config->host = mem_strn(rest, host_length(rest));
 	address = mem_strn(rest, strcspn(rest, "/"));
 	rv = add_name_nodes(s, address);
@@ -386,7 +384,7 @@ static int read_identity(struct hdfs_config *c, const struct ufs_options *o,
 int hdfs_config_read(struct hdfs_config *c, const struct ufs_options *o,
 		     const char *scheme, const char *rest, struct err *err)
 {
-	struct search s = { .config = c, .options = o, .err = err };
+	struct name_node_search s = { .config = c, .options = o, .err = err };
 	bool failed;
 
 	*c = (struct hdfs_config){ .uri = mem_printf("%s://%s", scheme, rest) };

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 
-struct op_call {
+struct hdfs_op_call {
 	struct hdfs_call call;
 	struct list link; /* in the op's `calls` */
 	struct hdfs_op *op;
@@ -52,12 +52,13 @@ static void op_fail(struct hdfs_op *op, int code, const char *why)
 		return;
 	op->failure = err_set(&op->http.call.err, code, "%s", why);
 	for (l = op->calls.next; l != &op->calls; l = l->next)
-		hdfs_call_cancel(&list_entry(l, struct op_call, link)->call);
+		hdfs_call_cancel(
+			&list_entry(l, struct hdfs_op_call, link)->call);
 }
 
 static void op_on_call(struct hdfs_call *c, int rv)
 {
-	struct op_call *ended = container_of(c, struct op_call, call);
+	struct hdfs_op_call *ended = container_of(c, struct hdfs_op_call, call);
 	struct hdfs_op *op = ended->op;
 
 	list_remove(&ended->link);
@@ -75,10 +76,10 @@ static void op_on_call(struct hdfs_call *c, int rv)
 		op->next(op);
 }
 
-void hdfs_op_ask(struct hdfs_op *op, struct hdfs_question q, hdfs_op_fn take,
-		 void *arg)
+void hdfs_op_call(struct hdfs_op *op, struct hdfs_request q, hdfs_op_fn take,
+		  void *arg)
 {
-	struct op_call *c = mem_alloc(sizeof(*c));
+	struct hdfs_op_call *c = mem_alloc(sizeof(*c));
 
 	c->op = op;
 	c->take = take;

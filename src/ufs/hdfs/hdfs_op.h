@@ -33,8 +33,8 @@ void *hdfs_op_new(size_t size, struct ufs *u, struct ufs_req *req,
 		  ufs_done_fn done);
 
 /* Starts a call.  If q.path is NULL, the path of the request is used. */
-void hdfs_op_ask(struct hdfs_op *op, struct hdfs_question q, hdfs_op_fn take,
-		 void *arg);
+void hdfs_op_call(struct hdfs_op *op, struct hdfs_request q, hdfs_op_fn take,
+		  void *arg);
 
 /* The `cancel` of ufs_ops. */
 void hdfs_op_cancel(struct ufs *u, struct ufs_req *req);

@@ -27,7 +27,7 @@
 
 enum { BY_NAME_MS = 600000 }; /* time until inode numbers are tried again */
 
-struct read {
+struct hdfs_read {
 	struct hdfs_op op;
 	struct hdfs_version version;
 	size_t len; /* requested length, clipped to the end of the file */
@@ -37,9 +37,9 @@ struct read {
 	struct err fetch_error; /* reported unless the file has changed */
 };
 
-static struct read *read_of(struct hdfs_op *op)
+static struct hdfs_read *read_of(struct hdfs_op *op)
 {
-	return container_of(op, struct read, op);
+	return container_of(op, struct hdfs_read, op);
 }
 
 static int read_changed(struct hdfs_call *c)
@@ -58,7 +58,7 @@ static int read_take_status(struct hdfs_op *op, struct hdfs_call *c, int rv,
 			    void *arg ATTR_UNUSED)
 {
 	struct ufs_req *req = op->http.req;
-	const struct read *r = read_of(op);
+	const struct hdfs_read *r = read_of(op);
 
 	if (rv == -EIO && r->fetch_error.code == -EIO)
 		c->http.err = r->fetch_error;
@@ -72,10 +72,10 @@ static int read_take_status(struct hdfs_op *op, struct hdfs_call *c, int rv,
 	return 0;
 }
 
-static void read_look(struct hdfs_op *op)
+static void read_stat_path(struct hdfs_op *op)
 {
-	hdfs_op_ask(op, (struct hdfs_question){ .verb = HDFS_STATUS },
-		    read_take_status, NULL);
+	hdfs_op_call(op, (struct hdfs_request){ .verb = HDFS_STATUS },
+		     read_take_status, NULL);
 }
 
 static void read_fetch(struct hdfs_op *op);
@@ -83,17 +83,17 @@ static void read_fetch(struct hdfs_op *op);
 static int read_take_inode(struct hdfs_op *op, struct hdfs_call *c, int rv,
 			   void *arg)
 {
-	struct read *r = read_of(op);
+	struct hdfs_read *r = read_of(op);
 
 	rv = read_take_status(op, c, rv, arg);
-	if (rv != ERR_CHANGED && c->refusal != HDFS_MISSING &&
-	    c->refusal != HDFS_DENIED && c->refusal != HDFS_FINAL)
+	if (rv != ERR_CHANGED && c->error != HDFS_MISSING &&
+	    c->error != HDFS_DENIED && c->error != HDFS_PERMANENT)
 		return rv;
 	/* Either the file has changed, or the server cannot resolve inodes. */
 	r->inode_failed = true;
 	r->source = NULL;
 	op->next = read_fetch;
-	read_look(op);
+	read_stat_path(op);
 	return 0;
 }
 
@@ -103,7 +103,7 @@ static int read_take_checksum(struct hdfs_op *op, struct hdfs_call *c, int rv,
 	struct ufs_version now = read_of(op)->version.plain;
 
 	if (rv)
-		return c->refusal == HDFS_UNCLOSED ? read_changed(c) : rv;
+		return c->error == HDFS_UNCLOSED ? read_changed(c) : rv;
 	hdfs_version_add_checksum(&now, c->checksum);
 	return ufs_version_equal(&now, op->http.req->version) ? 0
 							      : read_changed(c);
@@ -112,7 +112,7 @@ static int read_take_checksum(struct hdfs_op *op, struct hdfs_call *c, int rv,
 static void read_answer(struct hdfs_op *op)
 {
 	struct hdfs_session *s = op->session;
-	const struct read *r = read_of(op);
+	const struct hdfs_read *r = read_of(op);
 
 	if (r->fetch_error.code) {
 		op->http.call.err = r->fetch_error;
@@ -126,8 +126,8 @@ static void read_answer(struct hdfs_op *op)
 
 static void read_confirm(struct hdfs_op *op)
 {
-	const struct read *r = read_of(op);
-	const struct hdfs_question status = {
+	const struct hdfs_read *r = read_of(op);
+	const struct hdfs_request status = {
 		.verb = HDFS_STATUS,
 		.path = r->source,
 		/* The failed fetch has already used up the retry time. */
@@ -135,18 +135,18 @@ static void read_confirm(struct hdfs_op *op)
 	};
 
 	op->next = read_answer;
-	hdfs_op_ask(op, status, r->source ? read_take_inode : read_take_status,
-		    NULL);
+	hdfs_op_call(op, status, r->source ? read_take_inode : read_take_status,
+		     NULL);
 	if (!r->fetch_error.code &&
 	    r->version.plain.len != op->http.req->version->len)
-		hdfs_op_ask(op, (struct hdfs_question){ .verb = HDFS_CHECKSUM },
-			    read_take_checksum, NULL);
+		hdfs_op_call(op, (struct hdfs_request){ .verb = HDFS_CHECKSUM },
+			     read_take_checksum, NULL);
 }
 
 static void read_fetch(struct hdfs_op *op)
 {
-	const struct read *r = read_of(op);
-	const struct hdfs_question bytes = {
+	const struct hdfs_read *r = read_of(op);
+	const struct hdfs_request bytes = {
 		.verb = HDFS_OPEN,
 		.path = r->source,
 		.offset = op->http.req->offset,
@@ -155,12 +155,12 @@ static void read_fetch(struct hdfs_op *op)
 	};
 
 	op->next = read_confirm;
-	hdfs_op_ask(op, bytes, read_take_bytes, NULL);
+	hdfs_op_call(op, bytes, read_take_bytes, NULL);
 	if (r->source)
-		read_look(op);
+		read_stat_path(op);
 }
 
-static bool read_can_use_inode(const struct read *r)
+static bool read_can_use_inode(const struct hdfs_read *r)
 {
 	const struct hdfs_session *s = r->op.session;
 
@@ -172,7 +172,7 @@ static bool read_can_use_inode(const struct read *r)
 
 void hdfs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct read *r = hdfs_op_new(sizeof(*r), u, req, done);
+	struct hdfs_read *r = hdfs_op_new(sizeof(*r), u, req, done);
 	uint64_t left;
 
 	/* A version from another driver matches no file. */
@@ -180,7 +180,7 @@ void hdfs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 		r->version = (struct hdfs_version){ 0 };
 	if (!req->len || req->offset >= r->version.length) {
 		r->op.next = read_answer;
-		read_look(&r->op);
+		read_stat_path(&r->op);
 		return;
 	}
 	left = r->version.length - req->offset;

@@ -25,7 +25,7 @@ enum {
 	DATA_NODE_MS = 60000,
 	/* Every Nth small read still goes through the name node, so that reads
 	 * spread over the data nodes. */
-	ASK_EVERY = 32,
+	NAME_NODE_EVERY = 32,
 };
 
 static void close_secret(struct text *t)
@@ -113,8 +113,8 @@ static bool begins_with(const char *s, const char *prefix)
 }
 
 /* Returns the cache slot of the data node in `url`, or else the oldest slot. */
-static struct hdfs_data_node *data_node_place(struct hdfs_session *s,
-					      const char *url)
+static struct hdfs_data_node *data_node_slot(struct hdfs_session *s,
+					     const char *url)
 {
 	struct hdfs_data_node *d, *oldest = s->data_nodes;
 
@@ -152,7 +152,7 @@ void hdfs_session_redirected(struct hdfs_session *s, const char *location,
 	}
 	if (!reads)
 		return;
-	d = data_node_place(s, location);
+	d = data_node_slot(s, location);
 	d->until_ms = now + DATA_NODE_MS;
 	text_clear(&d->origin);
 	text_addn(&d->origin, location, (size_t)(path - location));
@@ -170,7 +170,7 @@ const struct hdfs_data_node *hdfs_session_shortcut(struct hdfs_session *s)
 	const struct hdfs_data_node *d;
 	unsigned i;
 
-	if (++s->shortcuts % ASK_EVERY == 0)
+	if (++s->shortcuts % NAME_NODE_EVERY == 0)
 		return NULL;
 	for (i = 0; i < HDFS_MAX_DATA_NODES; i++) {
 		d = &s->data_nodes[++s->last_data_node % HDFS_MAX_DATA_NODES];
@@ -182,7 +182,7 @@ const struct hdfs_data_node *hdfs_session_shortcut(struct hdfs_session *s)
 
 void hdfs_session_forget_data_node(struct hdfs_session *s, const char *url)
 {
-	struct hdfs_data_node *d = data_node_place(s, url);
+	struct hdfs_data_node *d = data_node_slot(s, url);
 
 	if (d->origin.len && url_same_origin(d->origin.at, url))
 		d->until_ms = 0;

@@ -35,17 +35,17 @@ struct hdfs_spnego {
 static int spnego_failed(struct hdfs_spnego *s, const char *what,
 			 OM_uint32 major, OM_uint32 minor)
 {
-	const bool away = minor == (OM_uint32)KRB5_KDC_UNREACH;
+	const bool unreachable = minor == (OM_uint32)KRB5_KDC_UNREACH;
 	gss_buffer_desc why = GSS_C_EMPTY_BUFFER;
 	OM_uint32 ignored, more = 0;
 
 	gss_display_status(&ignored, minor ? minor : major,
 			   minor ? GSS_C_MECH_CODE : GSS_C_GSS_CODE,
 			   GSS_C_NO_OID, &more, &why);
-	err_set(&s->err, away ? -EIO : -EACCES,
+	err_set(&s->err, unreachable ? -EIO : -EACCES,
 		"%s requires Kerberos: %.*s; %s", s->url, (int)why.length,
 		why.value ? (char *)why.value : "",
-		away ? "check the KDC and krb5.conf" : what);
+		unreachable ? "check the KDC and krb5.conf" : what);
 	gss_release_buffer(&ignored, &why);
 	return s->err.code;
 }
@@ -136,11 +136,11 @@ static int spnego_initiate(struct hdfs_spnego *s, gss_OID mechanism,
 			GSS_C_MUTUAL_FLAG, 0, GSS_C_NO_CHANNEL_BINDINGS,
 			GSS_C_NO_BUFFER, NULL, token, NULL, NULL);
 	if (GSS_ERROR(major))
-		rv = spnego_failed(s,
-				   "check that the ticket is valid, and that "
-				   "the name node's host name matches its "
-				   "principal HTTP/HOST",
-				   major, minor);
+		rv = spnego_failed(
+			s,
+			"check that the ticket is valid, and that the name "
+			"node's host name matches its principal HTTP/HOST",
+			major, minor);
 	gss_delete_sec_context(&minor, &context, GSS_C_NO_BUFFER);
 	gss_release_name(&minor, &service);
 	gss_release_cred(&minor, &cred);
@@ -219,7 +219,7 @@ static void spnego_on_worked(struct task *t)
 		spnego_serve_next(s);
 }
 
-void hdfs_spnego_ask(struct hdfs_spnego *s, struct hdfs_spnego_wait *w)
+void hdfs_spnego_request(struct hdfs_spnego *s, struct hdfs_spnego_wait *w)
 {
 	list_push_back(&s->waiting, &w->link);
 	spnego_serve_next(s);
@@ -237,8 +237,7 @@ struct hdfs_spnego *hdfs_spnego_new(const struct ufs_env *env,
 		s->principal = mem_str(c->principal);
 	if (c->keytab_file) {
 		s->keytab = mem_str(c->keytab_file);
-		/* Only mounts with the same keytab and principal share a cache.
-		 */
+		/* One ticket cache per keytab and principal. */
 		s->cache = mem_printf("MEMORY:%s %s", s->keytab,
 				      c->principal ? c->principal : "");
 	} else if (c->ticket_cache) {

@@ -19,8 +19,7 @@ struct hdfs_spnego_wait {
 	 * callback.  If it is NULL, `err` has -EACCES, or -EIO if transient. */
 	void (*done)(struct hdfs_spnego_wait *w, const char *field,
 		     const struct err *err);
-	/* The caller initializes it, and cancels the wait with list_remove().
-	 */
+	/* The caller initializes it; list_remove() cancels the wait. */
 	struct list link;
 };
 
@@ -30,4 +29,4 @@ struct hdfs_spnego *hdfs_spnego_new(const struct ufs_env *env,
 void hdfs_spnego_free(struct hdfs_spnego *s);
 
 /* done() is called exactly once, never before this function returns. */
-void hdfs_spnego_ask(struct hdfs_spnego *s, struct hdfs_spnego_wait *w);
+void hdfs_spnego_request(struct hdfs_spnego *s, struct hdfs_spnego_wait *w);

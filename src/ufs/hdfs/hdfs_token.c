@@ -24,16 +24,17 @@
 
 enum { MAX_FILE = 256 << 10 };
 
-struct bytes {
+struct token_bytes {
 	const uint8_t *at;
 	size_t len;
 };
 
-static bool take_bytes(struct bytes *in, size_t len, struct bytes *out)
+static bool take_bytes(struct token_bytes *in, size_t len,
+		       struct token_bytes *out)
 {
 	if (len > in->len)
 		return false;
-	*out = (struct bytes){ in->at, len };
+	*out = (struct token_bytes){ in->at, len };
 	in->at += len;
 	in->len -= len;
 	return true;
@@ -41,9 +42,9 @@ static bool take_bytes(struct bytes *in, size_t len, struct bytes *out)
 
 /* Decodes a variable-length integer.  Values up to 127 are a single byte.  The
  * prefix 0x8f is followed by one byte, 0x8e by two, and so on. */
-static bool take_number(struct bytes *in, size_t *n)
+static bool take_number(struct token_bytes *in, size_t *n)
 {
-	struct bytes b;
+	struct token_bytes b;
 	size_t i;
 
 	if (!take_bytes(in, 1, &b))
@@ -58,7 +59,7 @@ static bool take_number(struct bytes *in, size_t *n)
 	return true;
 }
 
-static bool take_field(struct bytes *in, struct bytes *out)
+static bool take_field(struct token_bytes *in, struct token_bytes *out)
 {
 	size_t len;
 
@@ -66,7 +67,7 @@ static bool take_field(struct bytes *in, struct bytes *out)
 }
 
 /* A service is HOST:PORT, or ha-hdfs:NAME for a name service. */
-static bool is_service_of(struct bytes service, const char *host)
+static bool is_service_of(struct token_bytes service, const char *host)
 {
 	char *all = mem_printf(":%.*s:", (int)service.len, service.at);
 	char *word = mem_printf(":%s:", host);
@@ -77,7 +78,7 @@ static bool is_service_of(struct bytes service, const char *host)
 	return found;
 }
 
-static char *token_for_url(struct bytes token)
+static char *token_for_url(struct token_bytes token)
 {
 	char *text = mem_alloc(token.len / 3 * 4 + 5), *at;
 
@@ -88,9 +89,10 @@ static char *token_for_url(struct bytes token)
 	return text;
 }
 
-static char *token_of_binary(struct bytes in, const char *host, struct err *err)
+static char *token_of_binary(struct token_bytes in, const char *host,
+			     struct err *err)
 {
-	struct bytes alias, skipped, kind, service, token = { 0 };
+	struct token_bytes alias, skipped, kind, service, token = { 0 };
 	size_t left = 0, found = 0;
 	bool whole = take_number(&in, &left);
 
@@ -119,7 +121,7 @@ static char *token_of_binary(struct bytes in, const char *host, struct err *err)
 char *hdfs_token_parse(const void *data, size_t len, const char *host,
 		       struct err *err)
 {
-	struct bytes in = { data, len }, magic;
+	struct token_bytes in = { data, len }, magic;
 	char *copy, *text, *token = NULL;
 
 	if (take_bytes(&in, sizeof(MAGIC), &magic) &&
@@ -131,8 +133,8 @@ char *hdfs_token_parse(const void *data, size_t len, const char *host,
 		token = mem_strn(text, strcspn(text, "="));
 	else
 		err_set(err, -EINVAL,
-			"expected the urlString of a delegation token, or "
-			"a file written by `hdfs fetchdt`");
+			"expected the urlString of a delegation token, or a "
+			"file written by `hdfs fetchdt`");
 	secret_wipe(copy, len);
 	free(copy);
 	return token;

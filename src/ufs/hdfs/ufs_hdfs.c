@@ -20,7 +20,7 @@
 enum { CHECKSUMS_AT_ONCE = 32 };
 
 /* A stat, or one page of a listing.  A stat has one entry, without a name. */
-struct lookup {
+struct hdfs_lookup {
 	struct hdfs_op op;
 	json_t *document; /* The entries point into it. */
 	struct ufs_entry *entries;
@@ -29,9 +29,9 @@ struct lookup {
 	bool more;
 };
 
-static struct lookup *lookup_of(struct hdfs_op *op)
+static struct hdfs_lookup *lookup_of(struct hdfs_op *op)
 {
-	return container_of(op, struct lookup, op);
+	return container_of(op, struct hdfs_lookup, op);
 }
 
 static void lookup_close(struct hdfs_op *op)
@@ -42,7 +42,7 @@ static void lookup_close(struct hdfs_op *op)
 
 /* ---- checksums ---- */
 
-static void lookup_ask_checksums(struct lookup *l, unsigned count);
+static void lookup_fetch_checksums(struct hdfs_lookup *l, unsigned count);
 
 static int lookup_take_checksum(struct hdfs_op *op, struct hdfs_call *c, int rv,
 				void *version)
@@ -50,14 +50,14 @@ static int lookup_take_checksum(struct hdfs_op *op, struct hdfs_call *c, int rv,
 	/* A file without an available checksum must not fail the listing. */
 	if (!rv)
 		hdfs_version_add_checksum(version, c->checksum);
-	else if (c->refusal != HDFS_UNCLOSED && c->refusal != HDFS_MISSING &&
-		 c->refusal != HDFS_DENIED)
+	else if (c->error != HDFS_UNCLOSED && c->error != HDFS_MISSING &&
+		 c->error != HDFS_DENIED)
 		return rv;
-	lookup_ask_checksums(lookup_of(op), 1);
+	lookup_fetch_checksums(lookup_of(op), 1);
 	return 0;
 }
 
-static void lookup_ask_checksums(struct lookup *l, unsigned count)
+static void lookup_fetch_checksums(struct hdfs_lookup *l, unsigned count)
 {
 	const char *base = l->op.path;
 	struct ufs_entry *e;
@@ -72,9 +72,9 @@ static void lookup_ask_checksums(struct lookup *l, unsigned count)
 		path = e->name ? mem_printf("%s/%s", base[1] ? base : "",
 					    e->name)
 			       : NULL;
-		hdfs_op_ask(
+		hdfs_op_call(
 			&l->op,
-			(struct hdfs_question){ HDFS_CHECKSUM, .path = path },
+			(struct hdfs_request){ HDFS_CHECKSUM, .path = path },
 			lookup_take_checksum, &e->stat.version);
 		free(path);
 		count--;
@@ -86,14 +86,14 @@ static void lookup_ask_checksums(struct lookup *l, unsigned count)
 static int stat_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 		     void *arg ATTR_UNUSED)
 {
-	struct lookup *l = lookup_of(op);
+	struct hdfs_lookup *l = lookup_of(op);
 
 	if (rv)
 		return rv;
 	l->document = json_incref(c->document);
 	l->entries = mem_alloc(sizeof(*l->entries));
 	l->entries[l->n_entries++].stat = c->stat;
-	lookup_ask_checksums(l, 1);
+	lookup_fetch_checksums(l, 1);
 	return 0;
 }
 
@@ -105,12 +105,13 @@ static void stat_answer(struct hdfs_op *op)
 
 void hdfs_stat_any(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct hdfs_op *op = hdfs_op_new(sizeof(struct lookup), u, req, done);
+	struct hdfs_op *op =
+		hdfs_op_new(sizeof(struct hdfs_lookup), u, req, done);
 
 	op->close = lookup_close;
 	op->next = stat_answer;
-	hdfs_op_ask(op, (struct hdfs_question){ .verb = HDFS_STATUS },
-		    stat_take, NULL);
+	hdfs_op_call(op, (struct hdfs_request){ .verb = HDFS_STATUS },
+		     stat_take, NULL);
 }
 
 static int stat_hide(struct hdfs_op *op ATTR_UNUSED, struct hdfs_call *c,
@@ -124,9 +125,9 @@ static int stat_hide(struct hdfs_op *op ATTR_UNUSED, struct hdfs_call *c,
 static void hdfs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	if (ufs_is_temporary(req->path))
-		hdfs_op_ask(hdfs_op_new(sizeof(struct hdfs_op), u, req, done),
-			    (struct hdfs_question){ .verb = HDFS_STATUS },
-			    stat_hide, NULL);
+		hdfs_op_call(hdfs_op_new(sizeof(struct hdfs_op), u, req, done),
+			     (struct hdfs_request){ .verb = HDFS_STATUS },
+			     stat_hide, NULL);
 	else
 		hdfs_stat_any(u, req, done);
 }
@@ -146,7 +147,7 @@ static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 	const size_t n = json_array_size(c->page);
 	/* A listing that the server cannot resume is returned in full. */
 	const unsigned limit = c->batch ? op->http.req->limit : 0;
-	struct lookup *l = lookup_of(op);
+	struct hdfs_lookup *l = lookup_of(op);
 	struct ufs_entry *e;
 	json_t *status;
 
@@ -168,13 +169,13 @@ static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 				"the server returned the same page again");
 	}
 	l->more = c->more || l->n_entries < n;
-	lookup_ask_checksums(l, CHECKSUMS_AT_ONCE);
+	lookup_fetch_checksums(l, CHECKSUMS_AT_ONCE);
 	return 0;
 }
 
 static void page_answer(struct hdfs_op *op)
 {
-	const struct lookup *l = lookup_of(op);
+	const struct hdfs_lookup *l = lookup_of(op);
 	const struct ufs_entry *e;
 
 	for (e = l->entries; e < l->entries + l->n_entries; e++)
@@ -187,13 +188,14 @@ static void page_answer(struct hdfs_op *op)
 
 static void hdfs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct hdfs_op *op = hdfs_op_new(sizeof(struct lookup), u, req, done);
+	struct hdfs_op *op =
+		hdfs_op_new(sizeof(struct hdfs_lookup), u, req, done);
 
 	op->close = lookup_close;
 	op->next = page_answer;
-	hdfs_op_ask(
+	hdfs_op_call(
 		op,
-		(struct hdfs_question){ HDFS_LIST, .after = page_after(req) },
+		(struct hdfs_request){ HDFS_LIST, .after = page_after(req) },
 		page_take, NULL);
 }
 

@@ -39,7 +39,7 @@ static bool has_secret(const char *url)
 	       memchr(url, '@', (size_t)(url_path(url) - url));
 }
 
-static int take_root(struct web *w, const char *scheme, const char *root,
+static int take_root(struct web_mount *w, const char *scheme, const char *root,
 		     struct err *err)
 {
 	const size_t host = strcspn(root, "/");
@@ -57,8 +57,7 @@ static int take_root(struct web *w, const char *scheme, const char *root,
 	if (has_secret(w->uri))
 		return err_set(err, -EINVAL,
 			       "the URI is visible to all users and must not "
-			       "contain a "
-			       "user or a query; set http.user and "
+			       "contain a user or a query; set http.user and "
 			       "http.password, or http.token");
 	if (!host || !good)
 		return err_set(err, -EINVAL,
@@ -73,7 +72,7 @@ static void free_secret(char *secret)
 	free(secret);
 }
 
-static int take_credentials(struct web *w, const struct ufs_options *o,
+static int take_credentials(struct web_mount *w, const struct ufs_options *o,
 			    struct err *err)
 {
 	const char *user = ufs_option_text(o, "http.user", NULL);
@@ -102,7 +101,7 @@ static int take_credentials(struct web *w, const struct ufs_options *o,
 	return 0;
 }
 
-static int take_list(struct web *w, const char *list, struct err *err)
+static int take_list(struct web_mount *w, const char *list, struct err *err)
 {
 	if (!list)
 		return 0;
@@ -113,9 +112,8 @@ static int take_list(struct web *w, const char *list, struct err *err)
 	if (list[0] != '/' && has_secret(list))
 		return err_set(err, -EINVAL,
 			       "http.list is visible to all users and must not "
-			       "contain a user or a "
-			       "query; download the list, and set http.list to "
-			       "its local path");
+			       "contain a user or a query; download the list, "
+			       "and set http.list to its local path");
 	w->catalog = web_catalog_new(
 		w, mem_printf("%s%s",
 			      list[0] == '/' || url_is_web(list) ? "" : w->root,
@@ -123,7 +121,7 @@ static int take_list(struct web *w, const char *list, struct err *err)
 	return 0;
 }
 
-static int take_options(struct web *w, const struct ufs_options *o,
+static int take_options(struct web_mount *w, const struct ufs_options *o,
 			struct err *err)
 {
 	const char *titles = ufs_option_text(o, "http.titles", NULL);
@@ -147,7 +145,7 @@ static int take_options(struct web *w, const struct ufs_options *o,
 			       err);
 }
 
-static void web_free(struct web *w)
+static void web_free(struct web_mount *w)
 {
 	if (w->catalog)
 		web_catalog_free(w->catalog);
@@ -165,7 +163,7 @@ static int web_open(struct ufs **out, const struct ufs_env *env,
 	const struct ufs_options o = { .at = env->options,
 				       .n = env->n_options,
 				       .aliases = aliases };
-	struct web *w = mem_alloc(sizeof(*w));
+	struct web_mount *w = mem_alloc(sizeof(*w));
 
 	w->ufs = (struct ufs){ .ops = &ufs_web, .env = *env };
 	w->references = 1;
@@ -184,7 +182,7 @@ static int web_open(struct ufs **out, const struct ufs_env *env,
 	return 0;
 }
 
-void web_put(struct web *w)
+void web_unref(struct web_mount *w)
 {
 	if (--w->references)
 		return;
@@ -194,14 +192,14 @@ void web_put(struct web *w)
 
 static void web_close(struct ufs *u)
 {
-	struct web *w = container_of(u, struct web, ufs);
+	struct web_mount *w = container_of(u, struct web_mount, ufs);
 
 	w->closed = true;
 	web_listings_close(w);
 	web_spools_close(w);
 	if (w->catalog)
 		web_catalog_stop(w->catalog);
-	web_put(w);
+	web_unref(w);
 }
 
 const struct ufs_ops ufs_web = {

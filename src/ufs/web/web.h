@@ -1,6 +1,6 @@
 /*
  * Internal interface of the storage driver for web servers: the state of a
- * mount (struct web) and of one request (struct web_op).
+ * mount (struct web_mount) and of one request (struct web_op).
  *
  *	ufs_web.c	parses options; opens and closes a mount
  *	web_op.c	builds HTTP requests and interprets responses
@@ -20,7 +20,7 @@
 
 enum { WEB_FIELD_MAX = 64 };
 
-struct web {
+struct web_mount {
 	struct ufs ufs;
 	struct http_storage http;
 	/* The owner, each op and each spool hold one reference, because a
@@ -45,22 +45,22 @@ struct web {
 	struct list spools;          /* least recently used first */
 };
 
-void web_put(struct web *w);
+void web_unref(struct web_mount *w);
 
 /* The purpose of an op's current HTTP call. */
-enum web_ask {
-	WEB_ASK_FACTS,      /* a file's attributes, with HEAD */
-	WEB_ASK_FIRST_BYTE, /* the same with a 1-byte GET, if HEAD fails */
-	WEB_ASK_EMPTY,      /* the same with a plain GET, for an empty file */
-	WEB_ASK_PROPERTIES, /* PROPFIND of one path */
-	WEB_ASK_DIRECTORY,  /* a directory's index page or PROPFIND */
-	WEB_ASK_CATALOG,    /* the list of URLs */
-	WEB_ASK_BYTES,      /* the data of req->version */
+enum web_query {
+	WEB_QUERY_ATTRS,      /* a file's attributes, with HEAD */
+	WEB_QUERY_FIRST_BYTE, /* the same with a 1-byte GET, if HEAD fails */
+	WEB_QUERY_EMPTY,      /* the same with a plain GET, for an empty file */
+	WEB_QUERY_PROPERTIES, /* PROPFIND of one path */
+	WEB_QUERY_DIRECTORY,  /* a directory's index page or PROPFIND */
+	WEB_QUERY_CATALOG,    /* the list of URLs */
+	WEB_QUERY_BYTES,      /* the data of req->version */
 };
 
 /* Internal results of a call.  They are never returned to the driver's user. */
 enum {
-	WEB_ENOUGH = -EALREADY, /* `facts` is set; the body is not needed */
+	WEB_ENOUGH = -EALREADY, /* `attrs` is set; the body is not needed */
 	WEB_AGAIN = -EAGAIN,    /* ends only this attempt; resend the request */
 	WEB_IS_DIRECTORY = -EISDIR,
 	WEB_NO_RANGES = -ESPIPE,
@@ -69,21 +69,22 @@ enum {
 
 struct web_op {
 	struct http_op http; /* `http.url` is the URL of the path */
-	struct web *web;
-	enum web_ask ask;
+	struct web_mount *web;
+	enum web_query query;
 	bool for_page; /* This is a stat on behalf of a listing page. */
 	bool reloaded; /* The op has requested a refresh of the catalog. */
 	bool cancelled;
 
 	/* From the last response. */
-	struct web_facts facts;
+	struct web_attrs attrs;
 	char server[WEB_FIELD_MAX], date[WEB_FIELD_MAX];
 	struct web_names names; /* of a directory, or its properties */
 
 	/* A "not found" error that is being verified by requesting the root. */
-	struct err doubt;
-	char doubted_server[WEB_FIELD_MAX];
-	unsigned n_doubts; /* times that a different server served the root */
+	struct err unconfirmed;
+	char unconfirmed_server[WEB_FIELD_MAX];
+	unsigned n_server_changes; /* times that a different server served the
+				      root */
 	/* A just modified file is requested again, once, after `settle_ms`. */
 	struct timer settle;
 	unsigned settle_ms;
@@ -111,7 +112,7 @@ static inline struct web_op *web_op_of(struct http_op *http)
 struct web_op *web_op_new(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void web_op_set_url(struct web_op *op, const char *url);
 /* Returns the `url` argument for the functions of web_version.h. */
-const char *web_op_place(const struct web_op *op);
+const char *web_op_list_url(const struct web_op *op);
 /* Returns the Date of the last response, or the local time if it had none. */
 int64_t web_op_date_s(const struct web_op *op);
 /* Fails the op with `code` and its default message. */
@@ -123,14 +124,14 @@ void web_cancel(struct ufs *u, struct ufs_req *req);
 void web_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 /* Fetches the attributes of the op's URL, and completes the op.  An op with
  * `for_page` gets -ENOENT if the file must be omitted from the listing. */
-void web_stat_ask(struct web_op *op);
+void web_stat_fetch(struct web_op *op);
 
 /* web_list.c */
 
 void web_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 /* Invalidates the attributes that unfinished listings hold for `path`. */
-void web_listings_outdate(struct web *w, const char *path);
-void web_listings_close(struct web *w);
+void web_listings_invalidate(struct web_mount *w, const char *path);
+void web_listings_close(struct web_mount *w);
 void web_page_cancel(struct web_page *page);
 
 /* web_read.c */
@@ -145,7 +146,7 @@ void web_read_end(struct web_op *op, ssize_t result);
 /* web_catalog.c */
 
 /* `source` is a URL or an absolute path.  The catalog takes ownership of it. */
-struct web_catalog *web_catalog_new(struct web *w, char *source);
+struct web_catalog *web_catalog_new(struct web_mount *w, char *source);
 void web_catalog_stop(struct web_catalog *c);
 void web_catalog_free(struct web_catalog *c);
 /* Empty before the first refresh.  Valid until control returns to the loop. */
@@ -160,6 +161,6 @@ void web_catalog_refresh(struct web_op *op, void (*resume)(struct web_op *op));
 
 bool web_spool_exists(const struct web_op *op);
 /* Serves a read from a download of the whole file, then calls web_read_end().
- * If no spool exists yet, `facts` must hold the file's size, which is not 0. */
+ * If no spool exists yet, `attrs` must hold the file's size, which is not 0. */
 void web_spool_read(struct web_op *op);
-void web_spools_close(struct web *w);
+void web_spools_close(struct web_mount *w);

@@ -22,7 +22,7 @@
 #include "ufs/web/web.h"
 
 struct web_catalog {
-	struct web *web;
+	struct web_mount *web;
 	char *source;
 	struct web_names names;
 	/* Empty if the list could change without changing its version. */
@@ -34,7 +34,7 @@ struct web_catalog {
 	struct list next;   /* ops that wait for the next one */
 };
 
-struct web_catalog *web_catalog_new(struct web *w, char *source)
+struct web_catalog *web_catalog_new(struct web_mount *w, char *source)
 {
 	struct web_catalog *c = mem_alloc(sizeof(*c));
 
@@ -65,7 +65,7 @@ const struct web_names *web_catalog_names(const struct web_catalog *c)
 static bool is_unchanged(const struct web_op *op, const struct ufs_version *v,
 			 int64_t now_s)
 {
-	return web_version_match(v, &op->facts, WEB_BY_ETAG, NULL, now_s) ==
+	return web_version_match(v, &op->attrs, WEB_BY_ETAG, NULL, now_s) ==
 	       WEB_SAME;
 }
 
@@ -87,7 +87,7 @@ static int read_file(struct web_op *op, int fd)
 	if (!S_ISREG(sb.st_mode) || sb.st_size > HTTP_DOCUMENT_MAX)
 		return S_ISREG(sb.st_mode) ? -EFBIG : -EINVAL;
 	snprintf(block, sizeof(block), "W/%llu", (unsigned long long)sb.st_ino);
-	web_facts_set(&op->facts, sb.st_size, sb.st_ctime, block);
+	web_attrs_set(&op->attrs, sb.st_size, sb.st_ctime, block);
 	if (is_unchanged(op, &op->web->catalog->version, time(NULL)))
 		return 1;
 	text_add(&op->http.document, "");
@@ -120,7 +120,7 @@ static ssize_t read_list(struct task *t)
 		return 0;
 	if (strlen(document->at) != document->len)
 		return err_set(err, -EIO, "the list is not a text file");
-	web_facts_stat(&op->facts, WEB_BY_ETAG, NULL, st);
+	web_attrs_stat(&op->attrs, WEB_BY_ETAG, NULL, st);
 	if (!is_unchanged(op, &st->version, now_s))
 		st->version.len = 0;
 	return web_urls_read(&op->names, document->at, op->web->root, err);
@@ -179,10 +179,10 @@ static void on_list_head(struct http_op *http, int rv)
 {
 	struct web_op *op = web_op_of(http);
 	const int status = http->call.req.answer.status;
-	const bool away =
+	const bool unreachable =
 		op->cancelled || !status || http_status_is_transient(status);
 
-	if (rv == WEB_ENOUGH || (rv && away))
+	if (rv == WEB_ENOUGH || (rv && unreachable))
 		on_list_got(http, rv);
 	else
 		http_op_document(http, on_list_got);
@@ -210,7 +210,7 @@ static void refresh_start(struct web_catalog *c)
 				   .attempts = first->http.req->attempts };
 	list_take(&c->served, &c->next);
 	op = web_op_new(&c->web->ufs, &c->req, on_refreshed);
-	op->ask = WEB_ASK_CATALOG;
+	op->query = WEB_QUERY_CATALOG;
 	web_op_set_url(op, c->source);
 	if (c->source[0] == '/')
 		on_list_got(&op->http, 0);

@@ -19,7 +19,7 @@
 struct multistatus {
 	struct web_names *names;
 	struct text directory; /* the requested path, decoded */
-	bool astray;           /* An entry lies outside the directory. */
+	bool has_foreign_path; /* An entry lies outside the directory. */
 	struct text value;
 
 	/* The <response> element that is being parsed. */
@@ -45,14 +45,14 @@ static void response_end(struct multistatus *m)
 	if (m->has_path && strcmp(m->path.at, m->directory.at) == 0) {
 		name = "";
 	} else if (!name || !path_name_ok(name, strlen(name))) {
-		m->astray = true;
+		m->has_foreign_path = true;
 		return;
 	}
 	n = web_names_add(m->names, name, strlen(name),
 			  m->collection  ? WEB_DIRECTORY
 			  : m->size >= 0 ? WEB_FILE
-					 : WEB_UNASKED);
-	web_facts_set(&n->facts, m->size, m->mtime_s,
+					 : WEB_UNKNOWN);
+	web_attrs_set(&n->attrs, m->size, m->mtime_s,
 		      m->etag.len ? m->etag.at : "");
 }
 
@@ -118,11 +118,11 @@ int web_dav_read(struct web_names *names, const char *document, const char *url,
 	if (xml_read(valid.at, valid.len, on_element, &m, err))
 		rv = err_wrap(err, -EIO,
 			      "the PROPFIND response is not valid XML");
-	else if (m.astray)
+	else if (m.has_foreign_path)
 		rv = err_set(err, -EIO,
 			     "the PROPFIND response lists other paths than the "
-			     "requested one; a "
-			     "proxy in front of WebDAV must not rewrite paths");
+			     "requested one; a proxy in front of WebDAV must "
+			     "not rewrite paths");
 	else if (!names->n)
 		rv = err_set(err, -EIO, "the PROPFIND response has no entries");
 	web_names_sort(names);

@@ -19,7 +19,7 @@
 
 #define BLANKS " \t\r\n"
 
-struct page {
+struct index_parser {
 	struct web_names *names;
 	const char *url;
 	struct text directory; /* the decoded path of `url` */
@@ -59,7 +59,7 @@ static char take_character(const char **at)
 }
 
 /* Adds the target of a link if it is a direct child of the directory. */
-static void take_link(struct page *p, const char *at, const char *end)
+static void take_link(struct index_parser *p, const char *at, const char *end)
 {
 	const char *link, *name;
 	bool absolute;
@@ -82,11 +82,11 @@ static void take_link(struct page *p, const char *at, const char *end)
 		web_names_add(p->names, name, strlen(name),
 			      link[strcspn(link, "?") - 1] == '/'
 				      ? WEB_DIRECTORY
-				      : WEB_UNASKED);
+				      : WEB_UNKNOWN);
 }
 
 /* Reads the attributes of an anchor, and returns where they end. */
-static const char *take_anchor(struct page *p, const char *at)
+static const char *take_anchor(struct index_parser *p, const char *at)
 {
 	const char *end;
 	bool href, quoted;
@@ -128,7 +128,7 @@ static bool has_title(const char *document, const char *titles)
 static int read_html(struct web_names *names, const char *at, const char *url,
 		     struct err *err)
 {
-	struct page p = { .names = names, .url = url };
+	struct index_parser p = { .names = names, .url = url };
 	bool ended = false;
 
 	web_link_path(&p.directory, url);
@@ -162,12 +162,12 @@ static bool take_row(struct web_names *names, json_t *row)
 			&type, "mtime", &mtime, "size", &size) ||
 	    !path_name_ok(name, strlen(name)))
 		return false;
-	n = web_names_add(names, name, strlen(name), WEB_UNASKED);
-	web_facts_set(&n->facts, size, curl_getdate(mtime, NULL), "");
+	n = web_names_add(names, name, strlen(name), WEB_UNKNOWN);
+	web_attrs_set(&n->attrs, size, curl_getdate(mtime, NULL), "");
 	if (strcmp(type, "directory") == 0)
 		n->kind = WEB_DIRECTORY;
 	else if (strcmp(type, "file") == 0 && size >= 0 &&
-		 n->facts.mtime_s >= 0)
+		 n->attrs.mtime_s >= 0)
 		n->kind = WEB_FILE;
 	return true;
 }
@@ -185,8 +185,7 @@ static int read_json(struct web_names *names, const char *document,
 	return good ? 0
 		    : err_set(err, -EIO,
 			      "the index is not in nginx's JSON format, or "
-			      "contains a "
-			      "name that is not UTF-8");
+			      "contains a name that is not UTF-8");
 }
 
 int web_index_read(struct web_names *names, const char *document,
@@ -201,9 +200,8 @@ int web_index_read(struct web_names *names, const char *document,
 	else
 		rv = err_set(err, -EIO,
 			     "the page does not have the title of a directory "
-			     "index; remove "
-			     "the directory's index.html, or set http.titles "
-			     "or http.list");
+			     "index; remove the directory's index.html, or set "
+			     "http.titles or http.list");
 	web_names_sort(names);
 	return rv;
 }

@@ -38,7 +38,7 @@ struct web_listing {
 	struct web_names names;
 	/* Names that a stat has looked up since the listing began.  The stat
 	 * may have seen newer attributes than the listing holds. */
-	struct web_names outdated;
+	struct web_names invalidated;
 };
 
 /* The stat of one name of a page. */
@@ -54,7 +54,7 @@ struct web_page {
 	struct text last; /* the page continues after this name */
 	unsigned left;    /* number of names that may still be added */
 	bool more;
-	bool has_facts; /* At least one file of the page needs no stat. */
+	bool has_attrs; /* At least one file of the page needs no stat. */
 	struct page_stat *stats[PAGE];
 	unsigned n_stats, n_pending, n_dead;
 	int code; /* of the first stat that failed */
@@ -89,7 +89,7 @@ static void page_release(struct web_page *p)
 		return;
 	if (!rv && p->n_dead == p->n_stats &&
 	    (op->web->catalog ? p->n_dead >= (all ? 1 : ALL_DEAD)
-			      : p->n_dead >= ALL_DEAD && !p->has_facts))
+			      : p->n_dead >= ALL_DEAD && !p->has_attrs))
 		rv = err_set(&op->http.call.err, -EIO,
 			     "the server serves none of the listed URLs; check "
 			     "%s: %s",
@@ -127,7 +127,8 @@ static void on_page_stat(struct ufs_req *req, ssize_t rv)
 	page_release(p);
 }
 
-static void page_ask(struct web_page *p, const char *name, const char *url)
+static void page_start_stat(struct web_page *p, const char *name,
+			    const char *url)
 {
 	const struct ufs_req *list = p->op->http.req;
 	struct page_stat *s =
@@ -147,7 +148,7 @@ static void page_ask(struct web_page *p, const char *name, const char *url)
 	op->for_page = true;
 	if (url)
 		web_op_set_url(op, url);
-	web_stat_ask(op);
+	web_stat_fetch(op);
 }
 
 /* Adds the first component of `path`, unless that was the last one added. */
@@ -168,10 +169,10 @@ static void page_add(struct web_page *p, const char *path,
 	if (path[len] || n->kind == WEB_DIRECTORY) {
 		ufs_stat_directory(&st);
 	} else if (n->kind == WEB_FILE) {
-		web_facts_stat(&n->facts, p->op->web->trust, NULL, &st);
-		p->has_facts = true;
+		web_attrs_stat(&n->attrs, p->op->web->trust, NULL, &st);
+		p->has_attrs = true;
 	} else {
-		page_ask(p, path, n->url);
+		page_start_stat(p, path, n->url);
 		return;
 	}
 	http_op_add_entry(&p->op->http, path, len, &st);
@@ -223,7 +224,7 @@ static void listing_free(struct web_listing *l)
 	list_remove(&l->link);
 	loop_timer_stop(&l->expiry);
 	web_names_close(&l->names);
-	web_names_close(&l->outdated);
+	web_names_close(&l->invalidated);
 	free(l->path);
 	free(l);
 }
@@ -233,7 +234,7 @@ static void on_expired(struct timer *t)
 	listing_free(container_of(t, struct web_listing, expiry));
 }
 
-void web_listings_close(struct web *w)
+void web_listings_close(struct web_mount *w)
 {
 	struct list *link;
 
@@ -255,7 +256,7 @@ static struct web_listing *listing_of(const struct web_op *op)
 	return NULL;
 }
 
-void web_listings_outdate(struct web *w, const char *path)
+void web_listings_invalidate(struct web_mount *w, const char *path)
 {
 	struct web_listing *l;
 	struct list *link;
@@ -265,8 +266,8 @@ void web_listings_outdate(struct web *w, const char *path)
 		l = list_entry(link, struct web_listing, link);
 		name = path_in(path, l->path);
 		if (name && !strchr(name, '/'))
-			web_names_add(&l->outdated, name, strlen(name),
-				      WEB_UNASKED);
+			web_names_add(&l->invalidated, name, strlen(name),
+				      WEB_UNKNOWN);
 	}
 }
 
@@ -276,12 +277,12 @@ static void listing_serve(struct web_listing *l, struct web_op *op)
 	struct web_page *p;
 	size_t i;
 
-	for (i = 0; i < l->outdated.n; i++) {
-		n = web_names_find(&l->names, l->outdated.at[i].name);
+	for (i = 0; i < l->invalidated.n; i++) {
+		n = web_names_find(&l->names, l->invalidated.at[i].name);
 		if (n)
-			n->kind = WEB_UNASKED;
+			n->kind = WEB_UNKNOWN;
 	}
-	web_names_close(&l->outdated);
+	web_names_close(&l->invalidated);
 	p = page_new(op, &l->names, "");
 	loop_timer_stop(&l->expiry);
 	if (p->more)
@@ -300,7 +301,7 @@ static void on_directory(struct http_op *http, int rv)
 
 	if (!rv && self && self->kind == WEB_FILE)
 		rv = err_set(&http->call.err, -ENOTDIR, "is a file");
-	if (!rv && self && self->kind == WEB_UNASKED && op->names.n == 1)
+	if (!rv && self && self->kind == WEB_UNKNOWN && op->names.n == 1)
 		rv = err_set(
 			&http->call.err, -EIO,
 			"the PROPFIND response does not describe a directory");
@@ -324,7 +325,7 @@ static void listing_begin(struct web_op *op)
 	list_push_back(&op->web->listings, &l->link);
 	if (l->path[0])
 		text_add(&op->http.url, "/");
-	op->ask = WEB_ASK_DIRECTORY;
+	op->query = WEB_QUERY_DIRECTORY;
 	http_op_document(&op->http, on_directory);
 }
 

@@ -25,10 +25,10 @@ void web_names_close(struct web_names *names)
 struct web_name *web_names_add(struct web_names *names, const char *name,
 			       size_t len, enum web_kind kind)
 {
-	if (names->n == names->room) {
-		names->room = 2 * names->room + 8;
-		names->at =
-			mem_resize(names->at, names->room, sizeof(*names->at));
+	if (names->n == names->capacity) {
+		names->capacity = 2 * names->capacity + 8;
+		names->at = mem_resize(names->at, names->capacity,
+				       sizeof(*names->at));
 	}
 	names->at[names->n] =
 		(struct web_name){ .name = mem_strn(name, len), .kind = kind };

@@ -9,7 +9,7 @@
 #include "ufs/web/web_version.h"
 
 enum web_kind {
-	WEB_UNASKED, /* A stat is needed to learn the type and attributes. */
+	WEB_UNKNOWN, /* A stat is needed to learn the type and attributes. */
 	WEB_FILE,
 	WEB_DIRECTORY,
 };
@@ -18,12 +18,12 @@ struct web_name {
 	char *name; /* in a list of URLs it is a whole path */
 	char *url;  /* set only for a list of URLs */
 	enum web_kind kind;
-	struct web_facts facts; /* of a WEB_FILE */
+	struct web_attrs attrs; /* of a WEB_FILE */
 };
 
 struct web_names {
 	struct web_name *at;
-	size_t n, room;
+	size_t n, capacity;
 };
 
 void web_names_close(struct web_names *names);

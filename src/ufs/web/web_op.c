@@ -31,13 +31,14 @@ static struct web_op *op_of_call(struct http_call *c)
 	return web_op_of(http_op_of(c));
 }
 
-static bool asks_names(const struct web_op *op)
+static bool queries_names(const struct web_op *op)
 {
-	return op->ask == WEB_ASK_DIRECTORY || op->ask == WEB_ASK_PROPERTIES;
+	return op->query == WEB_QUERY_DIRECTORY ||
+	       op->query == WEB_QUERY_PROPERTIES;
 }
 
 /* Whether the request goes to the server of the mount. */
-static bool is_at_home(const struct web_op *op)
+static bool is_same_origin(const struct web_op *op)
 {
 	return url_same_origin(op->http.call.req.url, op->web->root);
 }
@@ -75,24 +76,25 @@ static void on_settled(struct timer *t)
 static void web_make(struct http_call *c)
 {
 	struct web_op *op = op_of_call(c);
-	const struct web *w = op->web;
+	const struct web_mount *w = op->web;
 	char range[64];
 
 	op->server[0] = op->date[0] = '\0';
 	/* A lookup bypasses the thousands of HEADs that listings may queue. */
-	c->req.urgent = !op->for_page && op->ask != WEB_ASK_BYTES;
+	c->req.urgent = !op->for_page && op->query != WEB_QUERY_BYTES;
 	c->req.on_field = on_field;
-	c->req.url = op->doubt.code ? w->root : op->http.url.at;
-	if (w->authorization && is_at_home(op))
+	c->req.url = op->unconfirmed.code ? w->root : op->http.url.at;
+	if (w->authorization && is_same_origin(op))
 		http_call_add(c, "Authorization", w->authorization);
 	http_call_add(c, "Accept-Encoding", "identity");
-	if (w->dav && (op->doubt.code || op->ask == WEB_ASK_PROPERTIES)) {
+	if (w->dav &&
+	    (op->unconfirmed.code || op->query == WEB_QUERY_PROPERTIES)) {
 		make_propfind(c, "0");
-	} else if (op->doubt.code) {
+	} else if (op->unconfirmed.code) {
 		c->req.method = "HEAD";
-	} else if (w->dav && op->ask == WEB_ASK_DIRECTORY) {
+	} else if (w->dav && op->query == WEB_QUERY_DIRECTORY) {
 		make_propfind(c, "1");
-	} else if (op->ask == WEB_ASK_FIRST_BYTE) {
+	} else if (op->query == WEB_QUERY_FIRST_BYTE) {
 		http_call_add(c, "Range", "bytes=0-0");
 	} else if (c->ranged) {
 		snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64,
@@ -111,15 +113,17 @@ static void web_make(struct http_call *c)
 
 /* The root was served, which confirms the 404.  But if a different server
  * served it, request the path again, now that the current server is known. */
-static int end_doubt(struct web_op *op)
+static int confirm_not_found(struct web_op *op)
 {
 	struct http_call *c = &op->http.call;
 
-	c->err = op->doubt;
-	op->doubt.code = 0;
-	if (is_at_home(op) && strcmp(op->server, op->doubted_server) != 0)
-		c->err.code =
-			++op->n_doubts < DOCUMENT_ATTEMPTS ? WEB_AGAIN : -EIO;
+	c->err = op->unconfirmed;
+	op->unconfirmed.code = 0;
+	if (is_same_origin(op) &&
+	    strcmp(op->server, op->unconfirmed_server) != 0)
+		c->err.code = ++op->n_server_changes < DOCUMENT_ATTEMPTS
+				      ? WEB_AGAIN
+				      : -EIO;
 	return c->err.code;
 }
 
@@ -128,30 +132,31 @@ static int web_check(struct http_call *c)
 	const struct http_answer *a = &c->req.answer;
 	struct web_op *op = op_of_call(c);
 	const bool part = a->status == 206 &&
-			  (c->ranged || op->ask == WEB_ASK_FIRST_BYTE);
+			  (c->ranged || op->query == WEB_QUERY_FIRST_BYTE);
 
 	c->err.code = 0;
-	if (is_at_home(op)) {
+	if (is_same_origin(op)) {
 		memcpy(op->web->server, op->server, sizeof(op->server));
 		op->web->server_known = true;
 	}
-	if (op->doubt.code)
-		return end_doubt(op);
-	if (a->status != 200 && !part && !(a->status == 207 && asks_names(op)))
+	if (op->unconfirmed.code)
+		return confirm_not_found(op);
+	if (a->status != 200 && !part &&
+	    !(a->status == 207 && queries_names(op)))
 		return err_set(&c->err, -EIO, "unexpected HTTP status %d",
 			       a->status);
-	web_facts_set(&op->facts, part ? a->range_size : a->length, a->mtime_s,
+	web_attrs_set(&op->attrs, part ? a->range_size : a->length, a->mtime_s,
 		      a->etag);
 	/* A truncated ETag may be the same for two different contents. */
-	op->facts.weak |= strlen(a->etag) == sizeof(a->etag) - 1;
-	if (op->ask == WEB_ASK_CATALOG)
+	op->attrs.weak |= strlen(a->etag) == sizeof(a->etag) - 1;
+	if (op->query == WEB_QUERY_CATALOG)
 		return web_catalog_is_known(op) ? WEB_ENOUGH : 0;
-	if (asks_names(op))
+	if (queries_names(op))
 		return 0;
-	if (op->facts.size < 0)
+	if (op->attrs.size < 0)
 		return err_set(&c->err, WEB_NO_SIZE,
 			       "the server does not report the file's size");
-	if (op->ask == WEB_ASK_BYTES)
+	if (op->query == WEB_QUERY_BYTES)
 		return web_read_check(op);
 	return c->head || a->length == 1 ? 0 : WEB_ENOUGH;
 }
@@ -197,7 +202,7 @@ static void web_whole(struct http_call *c)
 	struct web_op *op = op_of_call(c);
 	const struct ufs_env *env = &op->web->ufs.env;
 
-	if (!asks_names(op)) {
+	if (!queries_names(op)) {
 		http_call_end(c, 0);
 		return;
 	}
@@ -217,8 +222,9 @@ static bool leads_to_directory(const struct web_op *op)
 	struct text decoded = { 0 };
 	bool same;
 
-	if (!to || !to[0] || to[strlen(to) - 1] != '/' || op->doubt.code ||
-	    op->ask == WEB_ASK_DIRECTORY || op->web->catalog)
+	if (!to || !to[0] || to[strlen(to) - 1] != '/' ||
+	    op->unconfirmed.code || op->query == WEB_QUERY_DIRECTORY ||
+	    op->web->catalog)
 		return false;
 	web_link_path(&decoded, to);
 	last = strrchr(decoded.at, '/');
@@ -227,14 +233,14 @@ static bool leads_to_directory(const struct web_op *op)
 	return same;
 }
 
-static void judge_absence(struct web_op *op, int status)
+static void on_not_found(struct web_op *op, int status)
 {
 	struct http_call *c = &op->http.call;
-	const struct web *w = op->web;
-	const bool of_root = op->doubt.code || !op->http.req->path[0];
+	const struct web_mount *w = op->web;
+	const bool of_root = op->unconfirmed.code || !op->http.req->path[0];
 
-	op->doubt.code = 0;
-	if (w->server_known && is_at_home(op) &&
+	op->unconfirmed.code = 0;
+	if (w->server_known && is_same_origin(op) &&
 	    strcmp(op->server, w->server) != 0) {
 		err_set(&c->err, -EIO,
 			"%d from a different server than earlier responses; "
@@ -257,9 +263,9 @@ static void judge_absence(struct web_op *op, int status)
 		else
 			http_call_retry(c);
 	} else {
-		err_set(&op->doubt, -ENOENT, "%d", status);
-		memcpy(op->doubted_server,
-		       is_at_home(op) ? op->server : w->server,
+		err_set(&op->unconfirmed, -ENOENT, "%d", status);
+		memcpy(op->unconfirmed_server,
+		       is_same_origin(op) ? op->server : w->server,
 		       sizeof(op->server));
 		http_call_resend(c);
 	}
@@ -267,24 +273,22 @@ static void judge_absence(struct web_op *op, int status)
 
 static const char *advice(const struct web_op *op, int status)
 {
-	const struct web *w = op->web;
+	const struct web_mount *w = op->web;
 
-	if ((status == 401 || status == 403) && !is_at_home(op))
+	if ((status == 401 || status == 403) && !is_same_origin(op))
 		return " from a host other than the mount's, to which no "
 		       "credentials are sent; if the URL is signed, it may "
 		       "have expired";
 	if (status == 401)
 		return "; check http.user and http.password, or http.token";
-	if (status == 403 && op->ask == WEB_ASK_DIRECTORY && !w->dav)
+	if (status == 403 && op->query == WEB_QUERY_DIRECTORY && !w->dav)
 		return "; check that this user may read the directory and that "
-		       "the server "
-		       "generates index pages, or set http.list";
+		       "the server generates index pages, or set http.list";
 	if (status == 403)
 		return "; check that this user may read the path";
 	if ((status == 405 || status == 501) && w->dav)
 		return "; the server does not support WebDAV at this URL: "
-		       "mount it with http:// "
-		       "or https://";
+		       "mount it with http:// or https://";
 	if (status == 400 && !url_is_https(w->root))
 		return "; if this port uses TLS, mount it with https:// or "
 		       "webdavs://";
@@ -297,7 +301,7 @@ static bool may_refuse_head(int status)
 	return status == 400 || status == 403 || status == 405 || status == 501;
 }
 
-static void web_judge(struct http_call *c)
+static void web_on_error(struct http_call *c)
 {
 	struct web_op *op = op_of_call(c);
 	const int status = c->req.answer.status;
@@ -310,16 +314,16 @@ static void web_judge(struct http_call *c)
 		return;
 	err_set(&c->err, http_status_code(status), "%d%s", status,
 		advice(op, status));
-	if (c->head && !op->doubt.code && may_refuse_head(status)) {
+	if (c->head && !op->unconfirmed.code && may_refuse_head(status)) {
 		http_call_end(c, WEB_NO_SIZE);
-	} else if (op->ask == WEB_ASK_FIRST_BYTE && status == 416) {
-		op->ask = WEB_ASK_EMPTY;
+	} else if (op->query == WEB_QUERY_FIRST_BYTE && status == 416) {
+		op->query = WEB_QUERY_EMPTY;
 		http_call_resend(c);
 	} else if (status == 404 || status == 410 ||
-		   (status == 403 && op->for_page && !op->doubt.code)) {
-		judge_absence(op, status);
+		   (status == 403 && op->for_page && !op->unconfirmed.code)) {
+		on_not_found(op, status);
 	} else if (http_status_is_transient(status)) {
-		op->doubt.code = 0;
+		op->unconfirmed.code = 0;
 		http_call_retry(c);
 	} else {
 		http_call_end(c, c->err.code);
@@ -328,16 +332,16 @@ static void web_judge(struct http_call *c)
 
 static int web_explain(struct http_call *c, int rv ATTR_UNUSED)
 {
-	const char *why = c->req.error, *mend = "";
+	const char *why = c->req.error, *advice = "";
 
-	op_of_call(c)->doubt.code = 0;
+	op_of_call(c)->unconfirmed.code = 0;
 	if (strstr(why, "certificate"))
-		mend = "; check the host name, or put its CA certificate in "
-		       "http.ca-file";
+		advice = "; check the host name, or put its CA certificate in "
+			 "http.ca-file";
 	else if (strstr(why, "wrong version number"))
-		mend = "; this port does not use TLS: mount it with http:// or "
-		       "webdav://";
-	return err_set(&c->err, -EIO, "%s%s", why, mend);
+		advice = "; this port does not use TLS: mount it with http:// "
+			 "or webdav://";
+	return err_set(&c->err, -EIO, "%s%s", why, advice);
 }
 
 /* ---- the op ---- */
@@ -353,7 +357,7 @@ static void web_op_free(struct http_op *http)
 	struct web_op *op = web_op_of(http);
 
 	web_names_close(&op->names);
-	web_put(op->web);
+	web_unref(op->web);
 	free(op);
 }
 
@@ -362,7 +366,7 @@ static const struct http_op_ops web_op_ops = {
 		  .check = web_check,
 		  .adapt = web_adapt,
 		  .whole = web_whole,
-		  .on_error = web_judge,
+		  .on_error = web_on_error,
 		  .explain = web_explain },
 	.read_stat = keep_stat,
 	.free = web_op_free,
@@ -372,7 +376,7 @@ struct web_op *web_op_new(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct web_op *op = mem_alloc(sizeof(*op));
 
-	op->web = container_of(u, struct web, ufs);
+	op->web = container_of(u, struct web_mount, ufs);
 	op->web->references++;
 	list_init(&op->link);
 	list_init(&op->settle.link);
@@ -388,16 +392,16 @@ void web_op_set_url(struct web_op *op, const char *url)
 	text_add(&op->http.url, url);
 }
 
-const char *web_op_place(const struct web_op *op)
+const char *web_op_list_url(const struct web_op *op)
 {
 	return op->web->catalog ? op->http.url.at : NULL;
 }
 
 int64_t web_op_date_s(const struct web_op *op)
 {
-	const int64_t told = curl_getdate(op->date, NULL);
+	const int64_t reported = curl_getdate(op->date, NULL);
 
-	return told >= 0 ? told : time(NULL);
+	return reported >= 0 ? reported : time(NULL);
 }
 
 void web_op_fail(struct web_op *op, int code)

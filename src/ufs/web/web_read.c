@@ -14,12 +14,12 @@
 
 int web_read_check(struct web_op *op)
 {
-	const struct web_facts *f = &op->facts;
+	const struct web_attrs *f = &op->attrs;
 	const int64_t now_s = web_op_date_s(op), age_s = now_s - f->mtime_s;
 	struct http_call *c = &op->http.call;
 	struct ufs_req *req = op->http.req;
 	const enum web_match match = web_version_match(
-		req->version, f, op->web->trust, web_op_place(op), now_s);
+		req->version, f, op->web->trust, web_op_list_url(op), now_s);
 	const bool unsettled = req->stat.unsettled || match == WEB_YOUNG;
 
 	if (match == WEB_OTHER)
@@ -28,8 +28,8 @@ int web_read_check(struct web_op *op)
 	if (match == WEB_UNKNOWABLE)
 		return err_set(&c->err, -EIO,
 			       "the server reports neither a modification time "
-			       "nor a strong ETag for the file; if "
-			       "its files never change, set http.version=size");
+			       "nor a strong ETag for the file; if its files "
+			       "never change, set http.version=size");
 	if (c->ranged && c->req.answer.status == 200 &&
 	    (c->from || (uint64_t)f->size > c->to + 1))
 		return WEB_NO_RANGES;
@@ -61,7 +61,7 @@ static void on_first_byte(struct http_op *http, int rv)
 	if (!rv || rv == WEB_ENOUGH)
 		rv = web_read_check(op);
 	if (!rv && !op->n_read && http->req->len &&
-	    http->req->offset < (uint64_t)op->facts.size)
+	    http->req->offset < (uint64_t)op->attrs.size)
 		rv = err_set(&http->call.err, -EIO,
 			     "the storage rejected a range that lies within "
 			     "the file");
@@ -69,9 +69,9 @@ static void on_first_byte(struct http_op *http, int rv)
 }
 
 /* Fetches the version with a GET, because HEAD did not return it. */
-static void ask_first_byte(struct web_op *op)
+static void fetch_first_byte(struct web_op *op)
 {
-	op->ask = WEB_ASK_FIRST_BYTE;
+	op->query = WEB_QUERY_FIRST_BYTE;
 	http_op_document(&op->http, on_first_byte);
 }
 
@@ -80,7 +80,7 @@ static void on_rechecked(struct http_op *http, int rv)
 	struct web_op *op = web_op_of(http);
 
 	if (rv == WEB_NO_SIZE)
-		ask_first_byte(op);
+		fetch_first_byte(op);
 	else
 		read_answer(op, rv ? rv : op->n_read);
 }
@@ -102,10 +102,10 @@ static void on_range(struct http_op *http, int rv)
 	struct web_op *op = web_op_of(http);
 
 	if (rv == WEB_NO_SIZE && http->call.head) /* The range was refused. */
-		ask_first_byte(op);
+		fetch_first_byte(op);
 	else if (rv != WEB_NO_RANGES)
 		web_read_end(op, rv ? rv : (ssize_t)http_op_read_length(http));
-	else if (http->req->offset >= (uint64_t)op->facts.size)
+	else if (http->req->offset >= (uint64_t)op->attrs.size)
 		web_read_end(op, 0);
 	else
 		web_spool_read(op);
@@ -141,7 +141,7 @@ void web_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	struct web_op *op = web_op_new(u, req, done);
 
 	req->stat = (struct ufs_stat){ 0 };
-	op->ask = WEB_ASK_BYTES;
+	op->query = WEB_QUERY_BYTES;
 	op->http.hold_bytes = op->web->recheck;
 	if (op->web->catalog)
 		read_by_catalog(op);

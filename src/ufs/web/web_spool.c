@@ -23,7 +23,7 @@
 #include "ufs/web/web.h"
 
 enum {
-	MAX_GATHERED = 1 << 20,
+	MAX_BUFFERED = 1 << 20,
 	MAX_SPOOLS = 256,       /* above this, idle spools are evicted */
 	LEAVE_FREE = 256 << 20, /* bytes to keep free in the file system */
 	IDLE_MS = 600000,
@@ -32,7 +32,7 @@ enum {
 
 struct web_spool {
 	struct list link; /* in web->spools, until the spool has ended */
-	struct web *web;
+	struct web_mount *web;
 	/* One each for web->spools, the download and every running task. */
 	unsigned references;
 	char *path, *url;
@@ -46,7 +46,7 @@ struct web_spool {
 
 	struct ufs_req req;      /* of the download */
 	struct web_op *download; /* or NULL */
-	struct text gathered, writing;
+	struct text buffered, writing;
 	uint64_t arrived, written, served; /* bytes */
 	uint64_t arrived_before;           /* when the call began */
 
@@ -87,15 +87,15 @@ static void spool_free(struct task *t)
 	struct web_spool *s = container_of(t, struct web_spool, task);
 
 	close_files(t);
-	web_put(s->web);
-	text_close(&s->gathered);
+	web_unref(s->web);
+	text_close(&s->buffered);
 	text_close(&s->writing);
 	free(s->path);
 	free(s->url);
 	free(s);
 }
 
-static void spool_put(struct web_spool *s)
+static void spool_unref(struct web_spool *s)
 {
 	if (--s->references)
 		return;
@@ -122,7 +122,7 @@ static void spool_end(struct web_spool *s, const struct err *why)
 		op->http.call.err = *why;
 		web_read_end(op, why->code);
 	}
-	spool_put(s);
+	spool_unref(s);
 }
 
 static const struct err unwanted = { .code = -ECANCELED };
@@ -131,12 +131,12 @@ static int disk_error(const struct web_spool *s, ssize_t code, struct err *err)
 {
 	return err_set(err, -EIO,
 		       "the server does not support range requests, and the "
-		       "file cannot be stored in %s: "
-		       "%s; set http.spool-dir to another directory",
+		       "file cannot be stored in %s: %s; set http.spool-dir to "
+		       "another directory",
 		       s->web->spool_dir, err_text((int)code));
 }
 
-void web_spools_close(struct web *w)
+void web_spools_close(struct web_mount *w)
 {
 	while (!list_empty(&w->spools))
 		spool_end(list_entry(w->spools.next, struct web_spool, link),
@@ -194,7 +194,7 @@ static void on_copied(struct task *t)
 		rv = disk_error(s, rv, &op->http.call.err);
 		spool_end(s, &op->http.call.err);
 	}
-	spool_put(s);
+	spool_unref(s);
 	op->has_task = false;
 	web_read_end(op, rv);
 }
@@ -234,10 +234,10 @@ static void on_written(struct task *t);
 
 static void spool_flush(struct web_spool *s)
 {
-	if (s->writing.len || !s->gathered.len)
+	if (s->writing.len || !s->buffered.len)
 		return;
-	s->writing = s->gathered;
-	s->gathered = (struct text){ 0 };
+	s->writing = s->buffered;
+	s->buffered = (struct text){ 0 };
 	spool_work(s, &s->task, write_out, on_written);
 }
 
@@ -257,7 +257,7 @@ static void on_written(struct task *t)
 		if (s->download)
 			http_resume(&s->download->http.call.req);
 	}
-	spool_put(s);
+	spool_unref(s);
 }
 
 static bool on_download_data(struct http_call *c, const void *data, size_t len)
@@ -267,10 +267,10 @@ static bool on_download_data(struct http_call *c, const void *data, size_t len)
 
 	if (known >= len)
 		return true;
-	text_addn(&s->gathered, (const char *)data + known, len - known);
+	text_addn(&s->buffered, (const char *)data + known, len - known);
 	s->arrived += len - known;
 	spool_flush(s);
-	if (s->gathered.len >= MAX_GATHERED)
+	if (s->buffered.len >= MAX_BUFFERED)
 		http_pause(&c->req);
 	return true;
 }
@@ -298,7 +298,7 @@ static void on_download_end(struct http_call *c, int rv)
 
 static void on_download_gone(struct ufs_req *req, ssize_t rv ATTR_UNUSED)
 {
-	spool_put(container_of(req, struct web_spool, req));
+	spool_unref(container_of(req, struct web_spool, req));
 }
 
 static void download_start(struct web_spool *s)
@@ -309,7 +309,7 @@ static void download_start(struct web_spool *s)
 	s->req = (struct ufs_req){ .path = s->path, .version = &s->version };
 	s->download = op = web_op_new(&s->web->ufs, &s->req, on_download_gone);
 	web_op_set_url(op, s->url);
-	op->ask = WEB_ASK_BYTES;
+	op->query = WEB_QUERY_BYTES;
 	op->spool = s;
 	op->http.call.on_data = on_download_data;
 	op->http.call.done = on_download_end;
@@ -338,7 +338,7 @@ static ssize_t make_file(struct task *t)
 }
 
 /* Evicts the longest-idle spool if there are more than `keep` spools. */
-static bool make_room(struct web_spool *s, unsigned keep)
+static bool evict_idle_spool(struct web_spool *s, unsigned keep)
 {
 	struct list *all = &s->web->spools, *link;
 	struct web_spool *other, *oldest = NULL;
@@ -364,13 +364,14 @@ static void on_file_made(struct task *t)
 
 	if (!has_ended(s) && !t->status) {
 		download_start(s);
-	} else if (!has_ended(s) && t->status == -ENOSPC && make_room(s, 0)) {
+	} else if (!has_ended(s) && t->status == -ENOSPC &&
+		   evict_idle_spool(s, 0)) {
 		spool_work(s, t, make_file, on_file_made);
 	} else {
 		disk_error(s, t->status, &err);
 		spool_end(s, &err);
 	}
-	spool_put(s);
+	spool_unref(s);
 }
 
 static struct web_spool *spool_new(const struct web_op *op)
@@ -383,13 +384,13 @@ static struct web_spool *spool_new(const struct web_op *op)
 	s->path = mem_str(op->http.req->path);
 	s->url = mem_str(op->http.url.at);
 	s->version = *op->http.req->version;
-	s->size = (uint64_t)op->facts.size;
+	s->size = (uint64_t)op->attrs.size;
 	s->fd = s->old_fd = -1;
 	list_init(&s->link);
 	list_init(&s->idle.link);
 	list_init(&s->readers);
 	spool_touch(s);
-	make_room(s, MAX_SPOOLS);
+	evict_idle_spool(s, MAX_SPOOLS);
 	spool_work(s, &s->task, make_file, on_file_made);
 	return s;
 }

@@ -5,20 +5,20 @@
  */
 #include "ufs/web/web.h"
 
-static void on_facts(struct http_op *http, int rv)
+static void on_attrs(struct http_op *http, int rv)
 {
 	struct web_op *op = web_op_of(http);
 
-	if (rv == WEB_NO_SIZE && op->ask == WEB_ASK_FACTS) {
-		op->ask = WEB_ASK_FIRST_BYTE;
-		http_op_document(http, on_facts);
+	if (rv == WEB_NO_SIZE && op->query == WEB_QUERY_ATTRS) {
+		op->query = WEB_QUERY_FIRST_BYTE;
+		http_op_document(http, on_attrs);
 		return;
 	}
 	if (rv == WEB_IS_DIRECTORY) {
 		ufs_stat_directory(&http->req->stat);
 		rv = 0;
 	} else if (!rv || rv == WEB_ENOUGH) {
-		web_facts_stat(&op->facts, op->web->trust, web_op_place(op),
+		web_attrs_stat(&op->attrs, op->web->trust, web_op_list_url(op),
 			       &http->req->stat);
 		rv = 0;
 	} else if (rv == WEB_NO_SIZE || (rv == -ENOENT && op->web->catalog)) {
@@ -27,10 +27,10 @@ static void on_facts(struct http_op *http, int rv)
 	http_op_answer(http, rv);
 }
 
-static void ask_head(struct web_op *op)
+static void send_head(struct web_op *op)
 {
-	op->ask = WEB_ASK_FACTS;
-	http_op_head(&op->http, on_facts);
+	op->query = WEB_QUERY_ATTRS;
+	http_op_head(&op->http, on_attrs);
 }
 
 static void on_properties(struct http_op *http, int rv)
@@ -39,29 +39,29 @@ static void on_properties(struct http_op *http, int rv)
 	const struct web_name *self = web_names_find(&op->names, "");
 
 	if (rv) {
-		on_facts(http, rv);
-	} else if (!self || self->kind == WEB_UNASKED) {
-		ask_head(op);
+		on_attrs(http, rv);
+	} else if (!self || self->kind == WEB_UNKNOWN) {
+		send_head(op);
 	} else {
-		op->facts = self->facts;
-		on_facts(http, self->kind == WEB_FILE ? 0 : WEB_IS_DIRECTORY);
+		op->attrs = self->attrs;
+		on_attrs(http, self->kind == WEB_FILE ? 0 : WEB_IS_DIRECTORY);
 	}
 }
 
 static void on_root(struct http_op *http, int rv)
 {
-	on_facts(http, rv ? rv : WEB_IS_DIRECTORY);
+	on_attrs(http, rv ? rv : WEB_IS_DIRECTORY);
 }
 
-void web_stat_ask(struct web_op *op)
+void web_stat_fetch(struct web_op *op)
 {
 	if (op->web->dav) {
-		op->ask = WEB_ASK_PROPERTIES;
+		op->query = WEB_QUERY_PROPERTIES;
 		http_op_document(&op->http, on_properties);
 	} else if (op->http.req->path[0]) {
-		ask_head(op);
+		send_head(op);
 	} else {
-		op->ask = WEB_ASK_DIRECTORY;
+		op->query = WEB_QUERY_DIRECTORY;
 		http_op_document(&op->http, on_root);
 	}
 }
@@ -75,10 +75,10 @@ static void stat_by_catalog(struct web_op *op)
 
 	if (file) {
 		web_op_set_url(op, file->url);
-		web_stat_ask(op);
+		web_stat_fetch(op);
 	} else if (!path[0] || (next < all->n &&
 				web_path_below(all->at[next].name, path))) {
-		on_facts(&op->http, WEB_IS_DIRECTORY);
+		on_attrs(&op->http, WEB_IS_DIRECTORY);
 	} else {
 		web_op_fail(op, -ENOENT);
 	}
@@ -88,9 +88,9 @@ void web_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct web_op *op = web_op_new(u, req, done);
 
-	web_listings_outdate(op->web, req->path);
+	web_listings_invalidate(op->web, req->path);
 	if (op->web->catalog)
 		web_catalog_refresh(op, stat_by_catalog);
 	else
-		web_stat_ask(op);
+		web_stat_fetch(op);
 }

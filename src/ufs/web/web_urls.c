@@ -87,12 +87,12 @@ static const char *take_line(struct url_reader *r, struct web_names *names)
 		name_by_url(r);
 	if (!r->path.len || !is_path(r->path.at))
 		return "needs a relative path after its URL, without . or ..";
-	web_names_add(names, r->path.at, r->path.len, WEB_UNASKED)->url =
+	web_names_add(names, r->path.at, r->path.len, WEB_UNKNOWN)->url =
 		mem_str(r->url.at);
 	return NULL;
 }
 
-static int refuse_clashes(const struct web_names *names, struct err *err)
+static int check_name_conflicts(const struct web_names *names, struct err *err)
 {
 	const struct web_name *a, *b;
 	size_t i;
@@ -104,8 +104,8 @@ static int refuse_clashes(const struct web_names *names, struct err *err)
 		    (strcmp(a->name, b->name) == 0 &&
 		     strcmp(a->url, b->url) != 0))
 			return err_set(err, -EIO,
-				       "two URLs map to the name %s; add "
-				       "a different path after one of them",
+				       "two URLs map to the name %s; add a "
+				       "different path after one of them",
 				       a->name);
 	}
 	return 0;
@@ -138,5 +138,5 @@ int web_urls_read(struct web_names *names, const char *document,
 	if (!names->n)
 		return err_set(err, -EIO, "the list contains no URL");
 	web_names_sort(names);
-	return refuse_clashes(names, err);
+	return check_name_conflicts(names, err);
 }

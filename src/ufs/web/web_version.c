@@ -24,13 +24,13 @@ static void digest(char to[WEB_DIGEST_LEN + 1], const char *text, size_t len)
 	to[i] = '\0';
 }
 
-void web_facts_set(struct web_facts *f, int64_t size, int64_t mtime_s,
+void web_attrs_set(struct web_attrs *f, int64_t size, int64_t mtime_s,
 		   const char *etag)
 {
 	char plain[40];
 	size_t len;
 
-	*f = (struct web_facts){ .size = size, .mtime_s = mtime_s };
+	*f = (struct web_attrs){ .size = size, .mtime_s = mtime_s };
 	f->weak = strncmp(etag, "W/", 2) == 0;
 	etag += f->weak ? 2 : 0;
 	etag += etag[0] == '"';
@@ -44,7 +44,7 @@ void web_facts_set(struct web_facts *f, int64_t size, int64_t mtime_s,
 		digest(f->tag, etag, len);
 }
 
-void web_facts_stat(const struct web_facts *f, enum web_trust trust,
+void web_attrs_stat(const struct web_attrs *f, enum web_trust trust,
 		    const char *url, struct ufs_stat *st)
 {
 	char place[WEB_DIGEST_LEN + 1] = "", time[24] = "";
@@ -60,12 +60,12 @@ void web_facts_stat(const struct web_facts *f, enum web_trust trust,
 				  trust == WEB_BY_ETAG ? f->tag : "");
 }
 
-struct parts {
+struct version_fields {
 	char text[sizeof(struct ufs_version)];
 	const char *at[N_PARTS];
 };
 
-static void version_split(struct parts *p, const struct ufs_version *v)
+static void version_split(struct version_fields *p, const struct ufs_version *v)
 {
 	char *rest = p->text;
 	size_t i;
@@ -76,16 +76,16 @@ static void version_split(struct parts *p, const struct ufs_version *v)
 }
 
 enum web_match web_version_match(const struct ufs_version *v,
-				 const struct web_facts *f,
+				 const struct web_attrs *f,
 				 enum web_trust trust, const char *url,
 				 int64_t now_s)
 {
-	struct parts wanted, got;
+	struct version_fields wanted, got;
 	struct ufs_stat st;
 	bool same[N_PARTS], tagged;
 	size_t i;
 
-	web_facts_stat(f, WEB_BY_ETAG, url, &st);
+	web_attrs_stat(f, WEB_BY_ETAG, url, &st);
 	version_split(&wanted, v);
 	version_split(&got, &st.version);
 	for (i = 0; i < N_PARTS; i++)
@@ -107,7 +107,7 @@ enum web_match web_version_match(const struct ufs_version *v,
 bool web_version_is_at(const struct ufs_version *v, const char *url)
 {
 	char place[WEB_DIGEST_LEN + 1];
-	struct parts parts;
+	struct version_fields parts;
 
 	version_split(&parts, v);
 	digest(place, url, strlen(url));

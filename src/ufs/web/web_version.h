@@ -17,7 +17,7 @@ enum web_trust { WEB_BY_ETAG, WEB_BY_TIME, WEB_BY_SIZE };
 enum { WEB_DIGEST_LEN = 32 };
 
 /* The attributes of a file, as the server reported them. */
-struct web_facts {
+struct web_attrs {
 	int64_t size, mtime_s; /* -1 if not reported */
 	/* A digest of the ETag, or "" if it adds nothing to size and time. */
 	char tag[WEB_DIGEST_LEN + 1];
@@ -25,13 +25,13 @@ struct web_facts {
 };
 
 /* `etag` is the unmodified header value, or "". */
-void web_facts_set(struct web_facts *f, int64_t size, int64_t mtime_s,
+void web_attrs_set(struct web_attrs *f, int64_t size, int64_t mtime_s,
 		   const char *etag);
 
 /* Fills `st`, including its version.  `url` is the file's URL in http.list, or
  * NULL.  It is part of the version, because files at two URLs can have
  * identical attributes. */
-void web_facts_stat(const struct web_facts *f, enum web_trust trust,
+void web_attrs_stat(const struct web_attrs *f, enum web_trust trust,
 		    const char *url, struct ufs_stat *st);
 
 enum web_match {
@@ -46,10 +46,9 @@ enum web_match {
 /* How long after a modification a file matches as WEB_YOUNG, in seconds. */
 enum { WEB_SETTLE_S = 2 };
 
-/* Compares a response, dated `now_s` by the server's clock, with version `v`.
- */
+/* Compares a response with `v`.  `now_s` is the response's Date. */
 enum web_match web_version_match(const struct ufs_version *v,
-				 const struct web_facts *f,
+				 const struct web_attrs *f,
 				 enum web_trust trust, const char *url,
 				 int64_t now_s);
 

@@ -11,7 +11,7 @@ check_PROGRAMS += \
 	%D%/http/test_http_client \
 	%D%/http/test_keys \
 	%D%/http/test_limit \
-	%D%/hdfs/test_hdfs_answer \
+	%D%/hdfs/test_hdfs_response \
 	%D%/hdfs/test_hdfs_config \
 	%D%/hdfs/test_hdfs_token \
 	%D%/local/test_beneath \
@@ -50,7 +50,7 @@ check_PROGRAMS += \
 %C%_http_test_http_client_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_limit_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_hdfs_test_hdfs_answer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_hdfs_test_hdfs_response_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_token_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_beneath_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -72,7 +72,7 @@ static void uris_lead_to_the_blob_service(void **state ATTR_UNUSED)
 	}
 }
 
-static void mistakes_are_named_without_secrets(void **state ATTR_UNUSED)
+static void errors_do_not_reveal_secrets(void **state ATTR_UNUSED)
 {
 	static const char *const rows[][3] = {
 		{ "", "", "CONTAINER@ACCOUNT" },
@@ -107,38 +107,39 @@ static void mistakes_are_named_without_secrets(void **state ATTR_UNUSED)
 			 -EINVAL);
 }
 
-static void check_way(const char *root, const char *words, enum azure_auth way)
+static void check_auth(const char *root, const char *words,
+		       enum azure_auth auth)
 {
 	assert_int_equal(load("abfss", root, words), 0);
-	assert_int_equal(config.auth, way);
+	assert_int_equal(config.auth, auth);
 }
 
 static void options_come_before_environment_and_machine(
 	void **state ATTR_UNUSED)
 {
-	check_way(ROOT, "", AZURE_MANAGED_IDENTITY);
+	check_auth(ROOT, "", AZURE_MANAGED_IDENTITY);
 	assert_non_null(
 		strstr(config.token_url, "//169.254.169.254/metadata/"));
 	setenv("AZURE_FEDERATED_TOKEN_FILE", "f", 1);
 	setenv("AZURE_CLIENT_ID", "i", 1);
 	setenv("AZURE_TENANT_ID", "t", 1);
 	setenv("AZURE_STORAGE_KEY", "k", 1);
-	check_way(ROOT, "", AZURE_WORKLOAD_IDENTITY);
+	check_auth(ROOT, "", AZURE_WORKLOAD_IDENTITY);
 	assert_string_equal(
 		config.token_url,
 		"https://login.microsoftonline.com/t/oauth2/v2.0/token");
-	check_way(ROOT, "azure.endpoint=https://a.example", AZURE_ANONYMOUS);
+	check_auth(ROOT, "azure.endpoint=https://a.example", AZURE_ANONYMOUS);
 	setenv("AZURE_STORAGE_ACCOUNT", "acct", 1);
-	check_way("c", "", AZURE_KEY);
-	check_way(ROOT, "azure.auth=none", AZURE_ANONYMOUS);
-	check_way("c@acct.dfs.core.chinacloudapi.cn", APPLICATION,
-		  AZURE_CLIENT_SECRET);
+	check_auth("c", "", AZURE_KEY);
+	check_auth(ROOT, "azure.auth=none", AZURE_ANONYMOUS);
+	check_auth("c@acct.dfs.core.chinacloudapi.cn", APPLICATION,
+		   AZURE_CLIENT_SECRET);
 	assert_non_null(strstr(config.token_url, "//login.chinacloudapi.cn/"));
 }
 
 static void the_sas_of_the_container_wins(void **state ATTR_UNUSED)
 {
-	check_way(
+	check_auth(
 		ROOT,
 		"fs.azure.sas.fixed.token.acct=sig=1 azure.sas=sig=2 "
 		"fs.azure.sas.d.acct=sig=3 "
@@ -147,21 +148,21 @@ static void the_sas_of_the_container_wins(void **state ATTR_UNUSED)
 	assert_string_equal(config.secret, "sig=a%2Bb%3D");
 }
 
-static void secrets_may_come_from_windows(void **state ATTR_UNUSED)
+static void secrets_may_have_bom_and_crlf(void **state ATTR_UNUSED)
 {
-	check_way(ROOT,
-		  "azure.client-id=i azure.tenant=t "
-		  "azure.client-secret=\xef\xbb\xbfhush\r",
-		  AZURE_CLIENT_SECRET);
+	check_auth(ROOT,
+		   "azure.client-id=i azure.tenant=t "
+		   "azure.client-secret=\xef\xbb\xbfhush\r",
+		   AZURE_CLIENT_SECRET);
 	assert_string_equal(config.secret, "hush");
-	check_way(ROOT, "azure.sas=\xef\xbb\xbfsp=r&sig=s\t", AZURE_SAS);
+	check_auth(ROOT, "azure.sas=\xef\xbb\xbfsp=r&sig=s\t", AZURE_SAS);
 	assert_string_equal(config.secret, "sp=r&sig=s");
 	assert_true(ufs_option_is_known(&ufs_azure,
 					"fs.azure.account.keyprovider.acct"));
 }
 
-TEST_MAIN(TEST_WITH(secrets_may_come_from_windows),
+TEST_MAIN(TEST_WITH(secrets_may_have_bom_and_crlf),
 	  TEST_WITH(uris_lead_to_the_blob_service),
-	  TEST_WITH(mistakes_are_named_without_secrets),
+	  TEST_WITH(errors_do_not_reveal_secrets),
 	  TEST_WITH(options_come_before_environment_and_machine),
 	  TEST_WITH(the_sas_of_the_container_wins))

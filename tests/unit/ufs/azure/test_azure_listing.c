@@ -47,7 +47,7 @@ static void a_page_is_read_and_sorted(void **state ATTR_UNUSED)
 	keys_listing_close(&l);
 }
 
-static void nothing_else_passes_for_an_empty_page(void **state ATTR_UNUSED)
+static void invalid_pages_are_rejected(void **state ATTR_UNUSED)
 {
 	static const char *const bad[] = {
 		"<html><Blobs/></html>",
@@ -67,5 +67,4 @@ static void nothing_else_passes_for_an_empty_page(void **state ATTR_UNUSED)
 	keys_listing_close(&l);
 }
 
-TEST_MAIN(TEST(a_page_is_read_and_sorted),
-	  TEST(nothing_else_passes_for_an_empty_page))
+TEST_MAIN(TEST(a_page_is_read_and_sorted), TEST(invalid_pages_are_rejected))

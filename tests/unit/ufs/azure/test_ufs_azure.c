@@ -111,7 +111,7 @@ static void on_progress(struct ufs_req *req, size_t n)
 	assert_memory_equal(req->buf, "abc", n);
 }
 
-static void an_md5_covers_both_parts_of_a_broken_read(void **state ATTR_UNUSED)
+static void md5_covers_a_resumed_read(void **state ATTR_UNUSED)
 {
 	mount_with("azure.verify", "md5");
 	f.req.progress = on_progress;
@@ -123,7 +123,7 @@ static void an_md5_covers_both_parts_of_a_broken_read(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 4);
 }
 
-static void only_a_missing_blob_is_missing(void **state ATTR_UNUSED)
+static void only_blob_not_found_gives_enoent(void **state ATTR_UNUSED)
 {
 	mount_with("azure.attempts", "1");
 	answer(404, "", "", 0);
@@ -175,7 +175,7 @@ static void the_wait_for_a_token_is_cancelled(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.req.err.msg, "Storage Blob Data Reader"));
 }
 
-static void a_secondary_is_signed_for_as_its_account(void **state ATTR_UNUSED)
+static void secondary_region_signs_as_primary(void **state ATTR_UNUSED)
 {
 	mount_at("wasb://c@a-secondary.localhost", "azure.key", "a2V5");
 	answer(206, RANGE("0-2"), "abc", 0);
@@ -197,9 +197,9 @@ static void a_cancelled_stat_finds_no_directory(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_cancelled_stat_finds_no_directory),
-	  TEST_WITH(a_secondary_is_signed_for_as_its_account),
+	  TEST_WITH(secondary_region_signs_as_primary),
 	  TEST_WITH(the_clock_of_the_storage_is_adopted_once),
-	  TEST_WITH(an_md5_covers_both_parts_of_a_broken_read),
-	  TEST_WITH(only_a_missing_blob_is_missing),
+	  TEST_WITH(md5_covers_a_resumed_read),
+	  TEST_WITH(only_blob_not_found_gives_enoent),
 	  TEST_WITH(a_search_through_empty_pages_ends),
 	  TEST_WITH(the_wait_for_a_token_is_cancelled))

@@ -66,7 +66,7 @@ static void the_defaults_are_those_of_google(void **state ATTR_UNUSED)
 	assert_null(f.id.metadata_url);
 }
 
-static void only_google_is_shown_the_process(void **state ATTR_UNUSED)
+static void default_credentials_go_only_to_google(void **state ATTR_UNUSED)
 {
 	static const char *const others[] = {
 		"http://storage.googleapis.com",
@@ -87,7 +87,7 @@ static void only_google_is_shown_the_process(void **state ATTR_UNUSED)
 	assert_string_equal(f.config.endpoint, "http://127.0.0.1:9");
 }
 
-static void mistakes_are_named_and_not_quoted(void **state ATTR_UNUSED)
+static void errors_do_not_reveal_secrets(void **state ATTR_UNUSED)
 {
 	static const char *const rows[][3] = {
 		{ "gs.endpoint", "https://me:hush@h", "gs.endpoint" },
@@ -119,13 +119,13 @@ static void mistakes_are_named_and_not_quoted(void **state ATTR_UNUSED)
 	assert_int_equal(load("b?x/p", NULL, NULL), -EINVAL);
 }
 
-static void credentials_may_come_from_windows(void **state ATTR_UNUSED)
+static void credentials_may_have_bom_and_crlf(void **state ATTR_UNUSED)
 {
 	assert_int_equal(load("b", "gs.credentials", "\xef\xbb\xbf" USER "\r"),
 			 0);
 }
 
-static void hadoop_goes_without_credentials_last(void **state ATTR_UNUSED)
+static void credentials_override_hadoop_null_auth(void **state ATTR_UNUSED)
 {
 	const struct ufs_option given[] = {
 		{ "fs.gs.auth.null.enable", "true" }, { "gs.credentials", USER }
@@ -140,7 +140,7 @@ static void hadoop_goes_without_credentials_last(void **state ATTR_UNUSED)
 		ufs_option_is_known(&ufs_gcs, "fs.gs.status.parallel.enable"));
 }
 
-static void tokens_cross_no_network_in_clear(void **state ATTR_UNUSED)
+static void tokens_require_tls(void **state ATTR_UNUSED)
 {
 	const struct ufs_option given[] = {
 		{ "gs.endpoint", "http://h.invalid" },
@@ -157,7 +157,7 @@ static void tokens_cross_no_network_in_clear(void **state ATTR_UNUSED)
 			 -EINVAL);
 }
 
-static void a_project_pays_as_hadoop_says(void **state ATTR_UNUSED)
+static void requester_pays_follows_hadoop_options(void **state ATTR_UNUSED)
 {
 	struct ufs_option given[] = {
 		{ "fs.gs.requester.pays.mode", "ENABLED" },
@@ -176,10 +176,10 @@ static void a_project_pays_as_hadoop_says(void **state ATTR_UNUSED)
 	assert_null(f.config.user_project);
 }
 
-TEST_MAIN(TEST_WITH(a_project_pays_as_hadoop_says),
-	  TEST_WITH(tokens_cross_no_network_in_clear),
-	  TEST_WITH(hadoop_goes_without_credentials_last),
-	  TEST_WITH(credentials_may_come_from_windows),
+TEST_MAIN(TEST_WITH(requester_pays_follows_hadoop_options),
+	  TEST_WITH(tokens_require_tls),
+	  TEST_WITH(credentials_override_hadoop_null_auth),
+	  TEST_WITH(credentials_may_have_bom_and_crlf),
 	  TEST_WITH(the_defaults_are_those_of_google),
-	  TEST_WITH(only_google_is_shown_the_process),
-	  TEST_WITH(mistakes_are_named_and_not_quoted))
+	  TEST_WITH(default_credentials_go_only_to_google),
+	  TEST_WITH(errors_do_not_reveal_secrets))

@@ -40,7 +40,7 @@ static void a_name_with_a_nul_is_not_cut(void **state ATTR_UNUSED)
 	keys_listing_close(&l);
 }
 
-static void a_damaged_page_is_no_empty_one(void **state ATTR_UNUSED)
+static void invalid_pages_are_rejected(void **state ATTR_UNUSED)
 {
 	static const char *const bad[] = {
 		"",
@@ -69,12 +69,12 @@ static void a_damaged_page_is_no_empty_one(void **state ATTR_UNUSED)
 	}
 }
 
-static void refusals_have_their_codes_and_mends(void **state ATTR_UNUSED)
+static void errors_map_to_codes_and_advice(void **state ATTR_UNUSED)
 {
 	static const struct {
 		const char *key, *body, *words;
 		int status, code;
-		bool passes;
+		bool transient;
 	} rows[] = {
 		{ "k", "No such object: b/k", "", 404, -ENOENT, false },
 		{ "k", ERROR("No such object: b/k"), "", 404, -ENOENT, false },
@@ -91,21 +91,20 @@ static void refusals_have_their_codes_and_mends(void **state ATTR_UNUSED)
 		{ "k", "\x1b\"\nmore", "403 ??;", 403, -EACCES, false },
 		{ "k", "{\"error\":7}", "412", 412, ERR_CHANGED, false },
 	};
-	struct gcs_asked asked = { 0 };
+	struct gcs_request_info asked = { 0 };
 	struct err err;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(rows); i++) {
 		asked.key = rows[i].key;
-		assert_int_equal(gcs_json_refusal(rows[i].status, rows[i].body,
-						  &asked, &err),
-				 rows[i].passes);
+		assert_int_equal(gcs_json_error(rows[i].status, rows[i].body,
+						&asked, &err),
+				 rows[i].transient);
 		assert_int_equal(err.code, rows[i].code);
 		assert_non_null(strstr(err.msg, rows[i].words));
 	}
 }
 
 TEST_MAIN(TEST(an_object_has_size_time_and_generation),
-	  TEST(a_name_with_a_nul_is_not_cut),
-	  TEST(a_damaged_page_is_no_empty_one),
-	  TEST(refusals_have_their_codes_and_mends))
+	  TEST(a_name_with_a_nul_is_not_cut), TEST(invalid_pages_are_rejected),
+	  TEST(errors_map_to_codes_and_advice))

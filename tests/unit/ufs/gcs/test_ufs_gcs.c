@@ -73,8 +73,8 @@ static int teardown(void **state ATTR_UNUSED)
 }
 
 /* The connection ends if the body is shorter than `length`. */
-static void say_part(int status, const char *fields, const char *body,
-		     size_t length)
+static void respond_partly(int status, const char *fields, const char *body,
+			   size_t length)
 {
 	char raw[512];
 
@@ -84,9 +84,9 @@ static void say_part(int status, const char *fields, const char *body,
 	http_fake_answer(f.server, raw, strlen(body) < length);
 }
 
-static void say(int status, const char *fields, const char *body)
+static void respond(int status, const char *fields, const char *body)
 {
-	say_part(status, fields, body, strlen(body));
+	respond_partly(status, fields, body, strlen(body));
 }
 
 static void on_done(struct ufs_req *req ATTR_UNUSED, ssize_t result)
@@ -109,26 +109,26 @@ static bool asked(const char *text)
 
 static void a_read_is_one_get_of_its_generation(void **state ATTR_UNUSED)
 {
-	say(200, HASHED, BYTES);
+	respond(200, HASHED, BYTES);
 	assert_int_equal(run(ufs_gcs.read), 9);
 	assert_true(asked("GET /storage/v1/b/b/o/p%2Fk?alt=media&userProject="
 			  "ours&ifGenerationMatch=7 "));
 	assert_false(asked("Range") || asked("If-Match"));
 	assert_true(ufs_version_equal(&f.req.stat.version, &seven));
 
-	say(200, OTHER, "abcdefghi");
+	respond(200, OTHER, "abcdefghi");
 	assert_int_equal(run(ufs_gcs.read), ERR_CHANGED);
 	f.req.version = &(struct ufs_version){ 4, "etag" };
-	say(200, OURS, "abcdefghi");
+	respond(200, OURS, "abcdefghi");
 	assert_int_equal(run(ufs_gcs.read), ERR_CHANGED);
 	assert_false(asked("ifGenerationMatch"));
 }
 
-static void the_checksum_outlasts_a_break(void **state ATTR_UNUSED)
+static void crc32c_covers_a_resumed_read(void **state ATTR_UNUSED)
 {
-	say_part(200, HASHED, "1x34", 9);
-	say(206, OURS REST, "56789");
-	say(200, HASHED, BYTES);
+	respond_partly(200, HASHED, "1x34", 9);
+	respond(206, OURS REST, "56789");
+	respond(200, HASHED, BYTES);
 	assert_int_equal(run(ufs_gcs.read), 9);
 	assert_non_null(strstr(http_fake_all(f.server), "Range: bytes=4-8"));
 	assert_int_equal(http_fake_requests(f.server), 3);
@@ -137,8 +137,8 @@ static void the_checksum_outlasts_a_break(void **state ATTR_UNUSED)
 static void a_read_of_any_version_keeps_the_first(void **state ATTR_UNUSED)
 {
 	f.req.version = NULL;
-	say_part(200, OURS, "1234", 9);
-	say(206, OTHER REST, "efghi");
+	respond_partly(200, OURS, "1234", 9);
+	respond(206, OTHER REST, "efghi");
 	assert_int_equal(run(ufs_gcs.read), ERR_CHANGED);
 }
 
@@ -153,7 +153,7 @@ static void gzip_may_come_in_chunks(void **state ATTR_UNUSED)
 	assert_int_equal(run(ufs_gcs.read), 9);
 }
 
-static void what_is_not_as_stored_is_refused(void **state ATTR_UNUSED)
+static void transcoded_data_is_rejected(void **state ATTR_UNUSED)
 {
 	static const char *const heads[] = {
 		GZIP,
@@ -166,53 +166,53 @@ static void what_is_not_as_stored_is_refused(void **state ATTR_UNUSED)
 
 	f.req.whole = false;
 	for (i = 0; i < ARRAY_SIZE(heads); i++) {
-		say(200, heads[i], "abcdefghi");
+		respond(200, heads[i], "abcdefghi");
 		assert_int_equal(run(ufs_gcs.read), -EIO);
 	}
 }
 
-static void attributes_tell_what_is_behind_the_end(void **state ATTR_UNUSED)
+static void metadata_confirms_a_range_past_the_end(void **state ATTR_UNUSED)
 {
 	f.req.whole = false;
 	f.req.offset = 9;
-	say(416, "", "");
-	say(200, "", OBJECT);
+	respond(416, "", "");
+	respond(200, "", OBJECT);
 	assert_int_equal(run(ufs_gcs.read), 0);
-	say(200, OURS, BYTES);
-	say(200, "", OBJECT);
+	respond(200, OURS, BYTES);
+	respond(200, "", OBJECT);
 	assert_int_equal(run(ufs_gcs.read), 0);
 
 	f.req.offset = 8;
-	say(416, "", "");
-	say(200, "", OBJECT);
+	respond(416, "", "");
+	respond(200, "", OBJECT);
 	assert_int_equal(run(ufs_gcs.read), -EIO);
 
 	f.req.len = 0;
 	f.req.version = &(struct ufs_version){ 1, "6" };
-	say(200, "", OBJECT);
+	respond(200, "", OBJECT);
 	assert_int_equal(run(ufs_gcs.read), ERR_CHANGED);
 }
 
 static void a_directory_is_found_behind_empty_pages(void **state ATTR_UNUSED)
 {
-	say(403, "", "");
-	say(200, "", EMPTY);
-	say(200, "",
-	    "{\"kind\":\"storage#objects\",\"prefixes\":[\"p/k/d/\"]}");
+	respond(403, "", "");
+	respond(200, "", EMPTY);
+	respond(200, "",
+		"{\"kind\":\"storage#objects\",\"prefixes\":[\"p/k/d/\"]}");
 	assert_int_equal(run(ufs_gcs.stat), 0);
 	assert_true(S_ISDIR(f.req.stat.mode));
 	assert_true(asked("&prefix=p%2Fk%2F&") && asked("&pageToken=t%2B "));
 
-	say(404, "", "No such object: b/p/k");
-	say(200, "", EMPTY);
-	say(200, "", EMPTY);
+	respond(404, "", "No such object: b/p/k");
+	respond(200, "", EMPTY);
+	respond(200, "", EMPTY);
 	assert_int_equal(run(ufs_gcs.stat), -EIO);
 }
 
 TEST_MAIN(TEST_WITH(a_read_is_one_get_of_its_generation),
-	  TEST_WITH(the_checksum_outlasts_a_break),
+	  TEST_WITH(crc32c_covers_a_resumed_read),
 	  TEST_WITH(a_read_of_any_version_keeps_the_first),
 	  TEST_WITH(gzip_may_come_in_chunks),
-	  TEST_WITH(what_is_not_as_stored_is_refused),
-	  TEST_WITH(attributes_tell_what_is_behind_the_end),
+	  TEST_WITH(transcoded_data_is_rejected),
+	  TEST_WITH(metadata_confirms_a_range_past_the_end),
 	  TEST_WITH(a_directory_is_found_behind_empty_pages))

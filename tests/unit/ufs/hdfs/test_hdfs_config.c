@@ -15,7 +15,7 @@
 	"<property><name>" name "</name><value>" value "</value></property>"
 
 static char *dir;
-static struct text said;
+static struct text result;
 
 static int setup(void **state ATTR_UNUSED)
 {
@@ -26,7 +26,7 @@ static int setup(void **state ATTR_UNUSED)
 
 static int teardown(void **state ATTR_UNUSED)
 {
-	text_close(&said);
+	text_close(&result);
 	tempdir_remove(dir);
 	return 0;
 }
@@ -48,12 +48,12 @@ static const char *with(const char *scheme, const char *rest, const char *key,
 	int rv = hdfs_config_read(&c, &o, scheme, rest, &err);
 	unsigned i;
 
-	text_clear(&said);
+	text_clear(&result);
 	for (i = 0; !rv && i < c.n_name_nodes; i++)
-		text_addf(&said, "%s ", c.name_nodes[i]);
-	text_add(&said, rv ? err.msg : c.root);
+		text_addf(&result, "%s ", c.name_nodes[i]);
+	text_add(&result, rv ? err.msg : c.root);
 	hdfs_config_close(&c);
-	return said.at;
+	return result.at;
 }
 
 #define assert_found(scheme, rest, wanted) \
@@ -75,7 +75,7 @@ static void the_uri_alone_is_enough(void **state ATTR_UNUSED)
 			    "http://a:9870 http://b:1 https://c/gw ");
 }
 
-static void the_files_of_another_cluster_do_not_lead_there(
+static void site_files_of_another_cluster_set_only_the_port(
 	void **state ATTR_UNUSED)
 {
 	site("core-site.xml", SITE(P("fs.defaultFS", "hdfs://nn:8020")));
@@ -128,7 +128,7 @@ static void files_are_read_as_hadoop_does(void **state ATTR_UNUSED)
 	assert_found("hdfs", "x", "http://nn:8 ");
 }
 
-static void mistakes_are_named(void **state ATTR_UNUSED)
+static void errors_name_the_mistake(void **state ATTR_UNUSED)
 {
 	assert_refused("/a", NULL, NULL, "fs.defaultFS");
 	assert_refused("me@nn/a", NULL, NULL, "hdfs.user");
@@ -151,7 +151,7 @@ static void mistakes_are_named(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(the_uri_alone_is_enough),
-	  TEST_WITH(the_files_of_another_cluster_do_not_lead_there),
+	  TEST_WITH(site_files_of_another_cluster_set_only_the_port),
 	  TEST_WITH(a_name_service_has_several_name_nodes),
 	  TEST_WITH(files_are_read_as_hadoop_does),
-	  TEST_WITH(mistakes_are_named))
+	  TEST_WITH(errors_name_the_mistake))

@@ -32,7 +32,7 @@ static void text_has_to_fit_into_a_url(void **state ATTR_UNUSED)
 	check("HDTS\1\2", 6, "n", "");
 }
 
-static void of_several_that_of_the_cluster_is_taken(void **state ATTR_UNUSED)
+static void the_host_selects_among_several_tokens(void **state ATTR_UNUSED)
 {
 	check(three, sizeof(three) - 1, "n", "Av_-AXAESERGUwNuOjE");
 	check(three, sizeof(three) - 1, "l", "AWkBcARIREZTCWhhLWhkZnM6bA");
@@ -50,5 +50,5 @@ static void a_damaged_file_is_refused(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(text_has_to_fit_into_a_url),
-	  TEST(of_several_that_of_the_cluster_is_taken),
+	  TEST(the_host_selects_among_several_tokens),
 	  TEST(a_damaged_file_is_refused))

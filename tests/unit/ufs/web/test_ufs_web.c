@@ -102,7 +102,7 @@ static void look_up(const char *path, size_t size)
 	"{\"name\":\"" #n "\",\"type\":\"file\",\"size\":" #n \
 	",\"mtime\":\"" DATE "\"}"
 
-static void a_page_is_no_older_than_a_lookup(void **state ATTR_UNUSED)
+static void a_lookup_invalidates_the_cached_listing(void **state ATTR_UNUSED)
 {
 	static const char rows[] = "[" ROW(1) "," ROW(2) "," ROW(3) "]";
 	struct ufs_req req = { .path = "", .limit = 1 };
@@ -118,7 +118,7 @@ static void a_page_is_no_older_than_a_lookup(void **state ATTR_UNUSED)
 	assert_int_equal(f.entry.size, 20);
 
 	/* An expired listing resumes after its last name. */
-	web_listings_close(container_of(f.ufs, struct web, ufs));
+	web_listings_close(container_of(f.ufs, struct web_mount, ufs));
 	answer(strlen(rows), rows);
 	web_list(f.ufs, &req, on_done);
 	run(0);
@@ -154,7 +154,7 @@ static void a_list_is_read_once_without_head(void **state ATTR_UNUSED)
 	run(0);
 }
 
-static void a_lookup_passes_the_stats_of_a_page(void **state ATTR_UNUSED)
+static void a_lookup_overtakes_the_stats_of_a_page(void **state ATTR_UNUSED)
 {
 	static const char page[] =
 		"<title>Index of</title><a href=a><a href=b></html>";
@@ -198,7 +198,7 @@ static void a_download_serves_before_it_ends(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 4);
 }
 
-static void a_file_that_no_disk_holds_is_refused(void **state ATTR_UNUSED)
+static void a_file_too_large_to_spool_fails(void **state ATTR_UNUSED)
 {
 	struct ufs_req req = {
 		.path = "f", .len = 1, .buf = f.bytes, .version = &f.version
@@ -216,7 +216,8 @@ static void a_file_that_no_disk_holds_is_refused(void **state ATTR_UNUSED)
 	web_read(f.ufs, &req, on_done);
 	run(-EIO);
 	assert_non_null(strstr(req.err.msg, "No space"));
-	assert_true(list_empty(&container_of(f.ufs, struct web, ufs)->spools));
+	assert_true(list_empty(
+		&container_of(f.ufs, struct web_mount, ufs)->spools));
 }
 
 static void bad_options_are_refused(void **state ATTR_UNUSED)
@@ -227,10 +228,10 @@ static void bad_options_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(open_with("http.list", "list?sig=1"), -EINVAL);
 }
 
-TEST_MAIN(TEST_WITH(a_page_is_no_older_than_a_lookup),
+TEST_MAIN(TEST_WITH(a_lookup_invalidates_the_cached_listing),
 	  TEST_WITH(a_page_is_cancelled_with_its_stats),
 	  TEST_WITH(a_list_is_read_once_without_head),
-	  TEST_WITH(a_lookup_passes_the_stats_of_a_page),
+	  TEST_WITH(a_lookup_overtakes_the_stats_of_a_page),
 	  TEST_WITH(a_download_serves_before_it_ends),
-	  TEST_WITH(a_file_that_no_disk_holds_is_refused),
+	  TEST_WITH(a_file_too_large_to_spool_fails),
 	  TEST_WITH(bad_options_are_refused))

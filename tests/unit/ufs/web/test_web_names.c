@@ -32,7 +32,7 @@ static void assert_names(reader_fn reader, const char *document,
 	for (i = 0; i < names.n; i++) {
 		text_add(&seen, names.at[i].name);
 		if (names.at[i].kind == WEB_FILE)
-			text_addf(&seen, ":%d", (int)names.at[i].facts.size);
+			text_addf(&seen, ":%d", (int)names.at[i].attrs.size);
 		if (names.at[i].url)
 			text_addf(&seen, "=%s", names.at[i].url);
 		text_add(&seen, names.at[i].kind == WEB_DIRECTORY ? "/;" : ";");
@@ -82,7 +82,7 @@ static void only_links_into_the_directory_count(void **state ATTR_UNUSED)
 #define ROW(name, rest) \
 	"{\"name\":\"" name "\",\"mtime\":\"" DATE "\",\"type\":" rest "}"
 
-static void json_tells_sizes(void **state ATTR_UNUSED)
+static void nginx_json_has_sizes(void **state ATTR_UNUSED)
 {
 	assert_names(index_read, "[" ROW("f", "\"file\",\"size\":7") "]",
 		     "f:7;");
@@ -98,7 +98,7 @@ static void json_tells_sizes(void **state ATTR_UNUSED)
 	"</prop></propstat></response></multistatus>"
 #define LENGTH(n) "<getcontentlength>" n "</getcontentlength>"
 
-static void a_multistatus_tells_what_it_can(void **state ATTR_UNUSED)
+static void propfind_responses_are_parsed(void **state ATTR_UNUSED)
 {
 	assert_names(
 		web_dav_read,
@@ -132,6 +132,6 @@ static void urls_are_named_without_their_secrets(void **state ATTR_UNUSED)
 	assert_refused(web_urls_read, "a\na.b\na/b", "the name a;");
 }
 
-TEST_MAIN(TEST(only_links_into_the_directory_count), TEST(json_tells_sizes),
-	  TEST(a_multistatus_tells_what_it_can),
+TEST_MAIN(TEST(only_links_into_the_directory_count), TEST(nginx_json_has_sizes),
+	  TEST(propfind_responses_are_parsed),
 	  TEST(urls_are_named_without_their_secrets))

@@ -5,7 +5,7 @@
 
 enum { NOW = 100 };
 
-static void an_answer_is_compared_with_all_that_counts(void **state ATTR_UNUSED)
+static void responses_are_matched_against_versions(void **state ATTR_UNUSED)
 {
 	static const struct {
 		struct {
@@ -37,15 +37,15 @@ static void an_answer_is_compared_with_all_that_counts(void **state ATTR_UNUSED)
 		{ { 1, 5, "a" }, { 1, 6, "b" }, WEB_BY_SIZE, WEB_SAME },
 		{ { 1, 5, "a" }, { 2, 5, "a" }, WEB_BY_SIZE, WEB_OTHER },
 	};
-	struct web_facts f;
+	struct web_attrs f;
 	struct ufs_stat st;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(table); i++) {
-		web_facts_set(&f, table[i].then.size, table[i].then.mtime_s,
+		web_attrs_set(&f, table[i].then.size, table[i].then.mtime_s,
 			      table[i].then.etag);
-		web_facts_stat(&f, table[i].trust, "u", &st);
-		web_facts_set(&f, table[i].now.size, table[i].now.mtime_s,
+		web_attrs_stat(&f, table[i].trust, "u", &st);
+		web_attrs_set(&f, table[i].now.size, table[i].now.mtime_s,
 			      table[i].now.etag);
 		if (web_version_match(&st.version, &f, table[i].trust, "u",
 				      NOW) != table[i].match)
@@ -56,4 +56,4 @@ static void an_answer_is_compared_with_all_that_counts(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST(an_answer_is_compared_with_all_that_counts))
+TEST_MAIN(TEST(responses_are_matched_against_versions))

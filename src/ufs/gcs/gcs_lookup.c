@@ -16,22 +16,22 @@
 
 enum { MAX_RESULTS = 1000 }; /* the server's limit for one page */
 
-struct lookup {
+struct gcs_lookup {
 	struct gcs_op op;
 	struct keys_listing listing;
 	struct keys_page page;
-	struct text place;  /* cursor of a stat that got an empty page */
+	struct text cursor; /* cursor of a stat that got an empty page */
 	struct err no_file; /* result of a stat if no directory exists either */
 };
 
-static struct lookup *lookup_of(struct http_op *http)
+static struct gcs_lookup *lookup_of(struct http_op *http)
 {
-	return container_of(http, struct lookup, op.http);
+	return container_of(http, struct gcs_lookup, op.http);
 }
 
 static void lookup_parse(struct http_call *c)
 {
-	struct lookup *l = lookup_of(http_op_of(c));
+	struct gcs_lookup *l = lookup_of(http_op_of(c));
 	const char *text = gcs_op_document(&l->op);
 	struct ufs_stat *st = &l->op.http.req->stat;
 
@@ -43,45 +43,45 @@ static void lookup_parse(struct http_call *c)
 
 static void lookup_free(struct http_op *http)
 {
-	struct lookup *l = lookup_of(http);
+	struct gcs_lookup *l = lookup_of(http);
 
 	keys_page_close(&l->page);
 	keys_listing_close(&l->listing);
-	text_close(&l->place);
+	text_close(&l->cursor);
 	gcs_op_close(&l->op);
 	free(l);
 }
 
-static struct lookup *lookup_new(struct ufs *u, struct ufs_req *req,
-				 ufs_done_fn done)
+static struct gcs_lookup *lookup_new(struct ufs *u, struct ufs_req *req,
+				     ufs_done_fn done)
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = gcs_op_send,
-			  .on_error = gcs_op_judge,
+			  .on_error = gcs_op_on_error,
 			  .whole = lookup_parse,
 			  .explain = gcs_op_explain },
 		.free = lookup_free,
-		.cancel_wait = gcs_op_give_up,
+		.cancel_wait = gcs_op_cancel_wait,
 	};
-	struct lookup *l = mem_alloc(sizeof(*l));
+	struct gcs_lookup *l = mem_alloc(sizeof(*l));
 
 	gcs_op_init(&l->op, u, &ops, req, done);
 	return l;
 }
 
 /* Requests one page of the directory `key`, which includes its slash. */
-static void lookup_page(struct lookup *l, const char *token, unsigned max,
+static void lookup_page(struct gcs_lookup *l, const char *token, unsigned max,
 			http_op_fn then)
 {
-	struct keys_cursor place;
+	struct keys_cursor cursor;
 
-	gcs_op_address(
+	gcs_op_set_url(
 		&l->op, true,
 		"prettyPrint=false&delimiter=%2F&fields=" GCS_PAGE_FIELDS);
 	text_addf(&l->op.http.url, "&maxResults=%u", max);
-	keys_cursor_read(&place, token);
-	if (place.len)
-		gcs_op_add_param(&l->op, "pageToken", place.at, place.len);
+	keys_cursor_read(&cursor, token);
+	if (cursor.len)
+		gcs_op_add_param(&l->op, "pageToken", cursor.at, cursor.len);
 	http_op_document(&l->op.http, then);
 }
 
@@ -89,7 +89,7 @@ static void lookup_page(struct lookup *l, const char *token, unsigned max,
 
 static void on_listed(struct http_op *http, int rv)
 {
-	struct lookup *l = lookup_of(http);
+	struct gcs_lookup *l = lookup_of(http);
 
 	l->page = (struct keys_page){ .module = "gs",
 				      .bucket = l->op.gcs->config.bucket,
@@ -103,7 +103,7 @@ static void on_listed(struct http_op *http, int rv)
 void gcs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	const bool limited = req->limit && req->limit < MAX_RESULTS;
-	struct lookup *l = lookup_new(u, req, done);
+	struct gcs_lookup *l = lookup_new(u, req, done);
 
 	if (req->path[0])
 		text_add(&l->op.key, "/");
@@ -134,33 +134,34 @@ static void on_root_described(struct http_op *http, int rv)
 
 static void on_probed(struct http_op *http, int rv)
 {
-	struct lookup *l = lookup_of(http);
+	struct gcs_lookup *l = lookup_of(http);
 	const struct keys_listing *found = &l->listing;
-	struct keys_cursor place;
+	struct keys_cursor cursor;
 
 	if (rv) {
 		http_op_answer(http, rv);
 	} else if (!keys_listing_is_empty(found) || !l->op.key.len) {
 		answer_directory(http);
 	} else if (found->truncated) {
-		keys_cursor_read(&place, l->place.at);
-		if (keys_cursor_next(&l->place, &place, found, &http->call.err))
+		keys_cursor_read(&cursor, l->cursor.at);
+		if (keys_cursor_next(&l->cursor, &cursor, found,
+				     &http->call.err))
 			http_op_answer(http, -EIO);
 		else
-			lookup_page(l, l->place.at, MAX_RESULTS, on_probed);
+			lookup_page(l, l->cursor.at, MAX_RESULTS, on_probed);
 	} else if (http->req->path[0]) {
 		http->call.err = l->no_file;
 		http_op_answer(http, l->no_file.code);
 	} else {
 		text_cut(&l->op.key, l->op.key.len - 1);
-		gcs_op_describe(&l->op, on_root_described);
+		gcs_op_get_metadata(&l->op, on_root_described);
 	}
 }
 
 static void on_described(struct http_op *http, int rv)
 {
 	const int status = http->call.req.answer.status;
-	struct lookup *l = lookup_of(http);
+	struct gcs_lookup *l = lookup_of(http);
 
 	/* After a 400 the name is invalid for a directory too. */
 	if ((rv == -ENOENT && status == 404) ||
@@ -175,10 +176,10 @@ static void on_described(struct http_op *http, int rv)
 
 void gcs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct lookup *l = lookup_new(u, req, done);
+	struct gcs_lookup *l = lookup_new(u, req, done);
 
 	if (req->path[0])
-		gcs_op_describe(&l->op, on_described);
+		gcs_op_get_metadata(&l->op, on_described);
 	else
 		lookup_page(l, NULL, 1, on_probed);
 }

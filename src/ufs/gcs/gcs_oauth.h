@@ -20,9 +20,10 @@
 
 /* Returns -EINVAL if the credentials are unusable.  The error message never
  * quotes them. */
-int gcs_grant_check(const json_t *credentials, struct err *err) MUST_CHECK;
+int gcs_oauth_check(const json_t *credentials, struct err *err) MUST_CHECK;
 
 /* Implements make() of bearer.h for credentials that passed the check above.
  * A non-NULL `endpoint` overrides the token server named in the credentials. */
-int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
-		  struct bearer_request *q, struct err *err) MUST_CHECK;
+int gcs_oauth_build_request(const json_t *credentials, const char *endpoint,
+			    bool writes, struct bearer_request *q,
+			    struct err *err) MUST_CHECK;

@@ -31,23 +31,22 @@ void hdfs_version_add_checksum(struct ufs_version *v, const char *checksum);
 json_t *hdfs_page_of(const json_t *answer, bool *more);
 const char *hdfs_name_of(const json_t *status);
 
-enum hdfs_refusal {
-	HDFS_NOT_REFUSED,
-	HDFS_PASSING,      /* The same request may succeed later. */
-	HDFS_STANDBY,      /* Another name node is the active one. */
-	HDFS_MISSING,      /* There is no such file. */
-	HDFS_SHORTER,      /* The file ends before the offset. */
-	HDFS_UNCLOSED,     /* The file is being written, and has no checksum. */
-	HDFS_DENIED,       /* The user lacks permission. */
-	HDFS_BAD_TOKEN,    /* The delegation token is invalid. */
-	HDFS_UNKNOWN_USER, /* The server requires authentication. */
-	HDFS_UNSUPPORTED,  /* The server does not support the operation. */
-	HDFS_FINAL,        /* Any other permanent error. */
+enum hdfs_error {
+	HDFS_NO_ERROR,
+	HDFS_TRANSIENT, /* The same request may succeed later. */
+	HDFS_STANDBY,   /* Another name node is the active one. */
+	HDFS_MISSING,   /* There is no such file. */
+	HDFS_PAST_EOF,  /* The file ends before the offset. */
+	HDFS_UNCLOSED,  /* The file is being written, and has no checksum. */
+	HDFS_DENIED,    /* The user lacks permission. */
+	HDFS_BAD_TOKEN, /* The delegation token is invalid. */
+	HDFS_UNAUTHENTICATED, /* The server requires authentication. */
+	HDFS_UNSUPPORTED,     /* The server does not support the operation. */
+	HDFS_PERMANENT,       /* Any other permanent error. */
 };
 
 /* Classifies an error response, and sets the code and message of `err`. */
-enum hdfs_refusal hdfs_refusal_parse(int status, const char *body,
-				     struct err *err);
+enum hdfs_error hdfs_error_parse(int status, const char *body, struct err *err);
 /* Checks whether the message set above reports a permanent error that only
  * writes can get.  If so, updates err->code and returns true. */
-bool hdfs_refusal_of_write(struct err *err);
+bool hdfs_error_of_write(struct err *err);

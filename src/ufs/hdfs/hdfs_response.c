@@ -2,7 +2,7 @@
  * Parses the JSON responses of WebHDFS, and classifies the Java exceptions that
  * HDFS reports.
  */
-#include "ufs/hdfs/hdfs_answer.h"
+#include "ufs/hdfs/hdfs_response.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -128,13 +128,13 @@ json_t *hdfs_page_of(const json_t *answer, bool *more)
  * message.  Nearly all of these exceptions arrive with status 403. */
 static const struct {
 	const char *exception, *words;
-	enum hdfs_refusal refusal;
+	enum hdfs_error error;
 } exceptions[] = {
 	{ "FileNotFoundException", "does not exist", HDFS_MISSING },
 	/* These refer to the server's local files, such as a key store. */
 	{ "FileNotFoundException", "(No such file or directory)",
-	  HDFS_PASSING },
-	{ "FileNotFoundException", "(Permission denied)", HDFS_PASSING },
+	  HDFS_TRANSIENT },
+	{ "FileNotFoundException", "(Permission denied)", HDFS_TRANSIENT },
 	{ "FileNotFoundException", "", HDFS_MISSING },
 	{ "ParentNotDirectoryException", "", HDFS_MISSING },
 	{ "InvalidPathException", "", HDFS_MISSING },
@@ -152,62 +152,62 @@ static const struct {
 	{ "SecurityException", "", HDFS_DENIED },
 	{ "InvalidToken", "StandbyException", HDFS_STANDBY },
 	{ "InvalidToken", "", HDFS_BAD_TOKEN },
-	{ "EOFException", "Cannot seek after EOF", HDFS_SHORTER },
-	{ "IOException", "out of the range [", HDFS_SHORTER },
+	{ "EOFException", "Cannot seek after EOF", HDFS_PAST_EOF },
+	{ "IOException", "out of the range [", HDFS_PAST_EOF },
 	{ "IOException", "is under construction", HDFS_UNCLOSED },
 	{ "IOException", "in startup mode", HDFS_STANDBY },
-	{ "IOException", "Cannot find locations for", HDFS_FINAL },
-	{ "NoLocationException", "", HDFS_FINAL },
-	{ "RouterResolveException", "", HDFS_FINAL },
+	{ "IOException", "Cannot find locations for", HDFS_PERMANENT },
+	{ "NoLocationException", "", HDFS_PERMANENT },
+	{ "RouterResolveException", "", HDFS_PERMANENT },
 	{ "IllegalArgumentException", "parameter \"op\"", HDFS_UNSUPPORTED },
 	{ "UnsupportedOperationException", "", HDFS_UNSUPPORTED },
 };
 
-static enum hdfs_refusal refusal_of(int status, const char *exception,
-				    const char *message)
+static enum hdfs_error classify_error(int status, const char *exception,
+				      const char *message)
 {
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(exceptions); i++)
 		if (strcmp(exceptions[i].exception, exception) == 0 &&
 		    strstr(message, exceptions[i].words))
-			return exceptions[i].refusal;
+			return exceptions[i].error;
 	if (status == 401)
-		return HDFS_UNKNOWN_USER;
+		return HDFS_UNAUTHENTICATED;
 	/* Failures between HDFS servers arrive as various IOExceptions. */
 	if (status == 403)
-		return exception[0] ? HDFS_PASSING : HDFS_DENIED;
+		return exception[0] ? HDFS_TRANSIENT : HDFS_DENIED;
 	/* This 404 comes from a proxy, so the file may well exist. */
-	return status == 404 || http_status_is_transient(status) ? HDFS_PASSING
-								 : HDFS_FINAL;
+	return status == 404 || http_status_is_transient(status)
+		       ? HDFS_TRANSIENT
+		       : HDFS_PERMANENT;
 }
 
-static int code_of(enum hdfs_refusal refusal)
+static int code_of(enum hdfs_error error)
 {
-	if (refusal == HDFS_MISSING)
+	if (error == HDFS_MISSING)
 		return -ENOENT;
-	if (refusal == HDFS_SHORTER)
+	if (error == HDFS_PAST_EOF)
 		return ERR_CHANGED;
-	return refusal == HDFS_DENIED || refusal == HDFS_BAD_TOKEN ||
-			       refusal == HDFS_UNKNOWN_USER
+	return error == HDFS_DENIED || error == HDFS_BAD_TOKEN ||
+			       error == HDFS_UNAUTHENTICATED
 		       ? -EACCES
 		       : -EIO;
 }
 
-static const char *advice_on(enum hdfs_refusal refusal)
+static const char *advice_on(enum hdfs_error error)
 {
-	if (refusal == HDFS_STANDBY)
+	if (error == HDFS_STANDBY)
 		return "; none of the configured name nodes is active: list "
-		       "all of them "
-		       "in hdfs.conf-dir or hdfs.endpoint";
-	if (refusal == HDFS_DENIED)
+		       "all of them in hdfs.conf-dir or hdfs.endpoint";
+	if (error == HDFS_DENIED)
 		return "; check hdfs.user, or the owner of the ticket or token";
-	if (refusal == HDFS_BAD_TOKEN)
+	if (error == HDFS_BAD_TOKEN)
 		return "; the delegation token has expired or was cancelled: "
 		       "set a new one in hdfs.token or hdfs.token-file";
-	if (refusal == HDFS_UNKNOWN_USER)
-		return "; authentication failed: check "
-		       "hdfs.principal or hdfs.token, and the clocks";
+	if (error == HDFS_UNAUTHENTICATED)
+		return "; authentication failed: check hdfs.principal or "
+		       "hdfs.token, and the clocks";
 	return "";
 }
 
@@ -223,41 +223,40 @@ static int shown_length(const char *message)
 	return len;
 }
 
-enum hdfs_refusal hdfs_refusal_parse(int status, const char *body,
-				     struct err *err)
+enum hdfs_error hdfs_error_parse(int status, const char *body, struct err *err)
 {
 	json_t *answer = json_loads(body, 0, NULL);
 	const json_t *remote = json_object_get(answer, "RemoteException");
 	const char *exception = text_in(remote, "exception");
 	const char *message = text_in(remote, "message");
-	enum hdfs_refusal refusal = refusal_of(status, exception, message);
+	enum hdfs_error error = classify_error(status, exception, message);
 
 	if (exception[0]) {
-		err_set(err, code_of(refusal), "%.*s: %.*s%s",
+		err_set(err, code_of(error), "%.*s: %.*s%s",
 			shown_length(exception), exception,
-			shown_length(message), message, advice_on(refusal));
+			shown_length(message), message, advice_on(error));
 	} else if (status == 405 && strstr(body, "not Active")) {
-		refusal = HDFS_STANDBY;
+		error = HDFS_STANDBY;
 		err_set(err, -EIO,
 			"the name node is a standby or an observer%s",
-			advice_on(refusal));
+			advice_on(error));
 	} else if (strstr(body, "Hadoop IPC port")) {
-		refusal = HDFS_FINAL;
+		error = HDFS_PERMANENT;
 		err_set(err, -EIO,
 			"this is Hadoop's RPC port; WebHDFS listens at "
 			"dfs.namenode.http-address, usually on port 9870");
 	} else {
-		err_set(err, code_of(refusal), "status %d%s", status,
-			status == 404 ? " from a server that is not WebHDFS; "
-					"check the "
-					"address and dfs.webhdfs.enabled"
-				      : advice_on(refusal));
+		err_set(err, code_of(error), "status %d%s", status,
+			status == 404
+				? " from a server that is not WebHDFS; check "
+				  "the address and dfs.webhdfs.enabled"
+				: advice_on(error));
 	}
 	json_decref(answer);
-	return refusal;
+	return error;
 }
 
-bool hdfs_refusal_of_write(struct err *err)
+bool hdfs_error_of_write(struct err *err)
 {
 	static const struct {
 		const char *exception, *words;

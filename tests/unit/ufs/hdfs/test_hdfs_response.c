@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "ufs/hdfs/hdfs_answer.h"
+#include "ufs/hdfs/hdfs_response.h"
 
 static json_t *file_status(json_int_t number)
 {
@@ -53,7 +53,7 @@ static bool is_page(const char *key, json_t *value, int remaining)
 	return sound;
 }
 
-static void an_unsound_entry_spoils_its_page(void **state ATTR_UNUSED)
+static void an_invalid_entry_fails_its_page(void **state ATTR_UNUSED)
 {
 	assert_true(is_page("fileId", json_null(), 0));
 	assert_true(is_page("type", json_string("DIRECTORY"), 5));
@@ -66,7 +66,7 @@ static void an_unsound_entry_spoils_its_page(void **state ATTR_UNUSED)
 	assert_false(is_page("pathSuffix", json_integer(1), 0));
 }
 
-static void other_documents_are_no_answers(void **state ATTR_UNUSED)
+static void unrelated_json_is_rejected(void **state ATTR_UNUSED)
 {
 	json_t *others[] = {
 		NULL,
@@ -93,7 +93,7 @@ static void other_documents_are_no_answers(void **state ATTR_UNUSED)
 
 static struct err err;
 
-static enum hdfs_refusal thrown(const char *exception, const char *message)
+static enum hdfs_error thrown(const char *exception, const char *message)
 {
 	char body[256];
 
@@ -101,10 +101,10 @@ static enum hdfs_refusal thrown(const char *exception, const char *message)
 		 "{\"RemoteException\":{\"exception\":\"%s\",\"message\":\"%"
 		 "s\"}}",
 		 exception, message);
-	return hdfs_refusal_parse(403, body, &err);
+	return hdfs_error_parse(403, body, &err);
 }
 
-static void only_hdfs_can_say_that_a_file_is_missing(void **state ATTR_UNUSED)
+static void only_hdfs_exceptions_give_enoent(void **state ATTR_UNUSED)
 {
 	assert_int_equal(thrown("FileNotFoundException", "/StandbyException"),
 			 HDFS_MISSING);
@@ -112,14 +112,13 @@ static void only_hdfs_can_say_that_a_file_is_missing(void **state ATTR_UNUSED)
 	assert_int_equal(
 		thrown("SecurityException", "InvalidToken: StandbyException"),
 		HDFS_STANDBY);
-	assert_int_equal(hdfs_refusal_parse(404, "<html>", &err), HDFS_PASSING);
-	assert_int_equal(
-		hdfs_refusal_parse(404, "{\"RemoteException\":1}", &err),
-		HDFS_PASSING);
+	assert_int_equal(hdfs_error_parse(404, "<html>", &err), HDFS_TRANSIENT);
+	assert_int_equal(hdfs_error_parse(404, "{\"RemoteException\":1}", &err),
+			 HDFS_TRANSIENT);
 	assert_int_equal(err.code, -EIO);
 }
 
-static void a_sentence_has_no_stack_and_no_token(void **state ATTR_UNUSED)
+static void messages_omit_stack_trace_and_token(void **state ATTR_UNUSED)
 {
 	thrown("IOException", "broken\\n\\tat org.apache");
 	assert_string_equal(err.msg, "IOException: broken");
@@ -128,7 +127,7 @@ static void a_sentence_has_no_stack_and_no_token(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(the_longest_version_fits_and_is_read_back),
-	  TEST(an_unsound_entry_spoils_its_page),
-	  TEST(other_documents_are_no_answers),
-	  TEST(only_hdfs_can_say_that_a_file_is_missing),
-	  TEST(a_sentence_has_no_stack_and_no_token))
+	  TEST(an_invalid_entry_fails_its_page),
+	  TEST(unrelated_json_is_rejected),
+	  TEST(only_hdfs_exceptions_give_enoent),
+	  TEST(messages_omit_stack_trace_and_token))

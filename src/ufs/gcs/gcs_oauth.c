@@ -2,7 +2,7 @@
  * Builds the OAuth token requests for each type of Google credentials: service
  * accounts, users, workload identity federation and impersonation.
  */
-#include "ufs/gcs/gcs_grant.h"
+#include "ufs/gcs/gcs_oauth.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@
 
 enum { LIFE_S = 3600 }; /* lifetime of assertions and impersonated tokens */
 
-struct grant {
+struct gcs_oauth_grant {
 	const json_t *json;
 	const char *url; /* of the token server */
 	const char *scope;
@@ -29,7 +29,7 @@ struct grant {
 
 /* ---- service accounts ---- */
 
-static char *sign_assertion(const struct grant *g, struct err *err)
+static char *sign_assertion(const struct gcs_oauth_grant *g, struct err *err)
 {
 	const json_int_t now = time(NULL);
 	json_t *claims = json_pack("{sssssssIsI}", "iss",
@@ -49,15 +49,16 @@ static char *sign_assertion(const struct grant *g, struct err *err)
 
 static int check_account(const json_t *json, struct err *err)
 {
-	char *jwt = sign_assertion(&(struct grant){ json, NULL, "" }, err);
+	char *jwt = sign_assertion(&(struct gcs_oauth_grant){ json, NULL, "" },
+				   err);
 	const int rv = jwt ? 0 : -EINVAL;
 
 	free(jwt);
 	return rv;
 }
 
-static int ask_as_account(const struct grant *g, struct bearer_request *q,
-			  struct err *err)
+static int build_account_request(const struct gcs_oauth_grant *g,
+				 struct bearer_request *q, struct err *err)
 {
 	char *jwt = sign_assertion(g, err);
 
@@ -74,14 +75,15 @@ static int ask_as_account(const struct grant *g, struct bearer_request *q,
 
 /* ---- users ---- */
 
-static void add_member(struct bearer_request *q, const struct grant *g,
-		       const char *name)
+static void add_member(struct bearer_request *q,
+		       const struct gcs_oauth_grant *g, const char *name)
 {
 	bearer_add_param(q, name, gcs_json_text(g->json, name));
 }
 
-static int ask_as_user(const struct grant *g, struct bearer_request *q,
-		       struct err *err ATTR_UNUSED)
+static int build_user_request(const struct gcs_oauth_grant *g,
+			      struct bearer_request *q,
+			      struct err *err ATTR_UNUSED)
 {
 	text_add(&q->url, g->url);
 	bearer_add_param(q, "grant_type", "refresh_token");
@@ -114,8 +116,8 @@ static int check_workload(const json_t *json, struct err *err)
 		       "certificates and programs are not supported");
 }
 
-static void ask_for_subject(const json_t *source, const char *member,
-			    struct bearer_request *q)
+static void build_subject_request(const json_t *source, const char *member,
+				  struct bearer_request *q)
 {
 	json_t *fields = json_object_get(source, "headers"), *value;
 	const char *name;
@@ -131,8 +133,8 @@ static void ask_for_subject(const json_t *source, const char *member,
 	q->advice = "check credential_source";
 }
 
-static int ask_as_workload(const struct grant *g, struct bearer_request *q,
-			   struct err *err)
+static int build_workload_request(const struct gcs_oauth_grant *g,
+				  struct bearer_request *q, struct err *err)
 {
 	const json_t *source = json_object_get(g->json, "credential_source");
 	const char *member = gcs_json_text(json_object_get(source, "format"),
@@ -141,7 +143,7 @@ static int ask_as_workload(const struct grant *g, struct bearer_request *q,
 	if (q->previous) {
 		bearer_add_param(q, "subject_token", q->previous);
 	} else if (fetches_subject(g->json)) {
-		ask_for_subject(source, member, q);
+		build_subject_request(source, member, q);
 		return 0;
 	} else if (bearer_add_file(q, "subject_token",
 				   gcs_json_text(source, "file"), member,
@@ -168,24 +170,24 @@ static const struct grant_type {
 	const char *url_member;
 	const char *needs[3];
 	int (*check)(const json_t *json, struct err *err);
-	int (*ask)(const struct grant *g, struct bearer_request *q,
-		   struct err *err);
+	int (*build_request)(const struct gcs_oauth_grant *g,
+			     struct bearer_request *q, struct err *err);
 } grant_types[] = {
 	{ "service_account",
 	  "token_uri",
 	  { "client_email", "private_key" },
 	  check_account,
-	  ask_as_account },
+	  build_account_request },
 	{ "authorized_user",
 	  "token_uri",
 	  { "client_id", "client_secret", "refresh_token" },
 	  NULL,
-	  ask_as_user },
+	  build_user_request },
 	{ "external_account",
 	  "token_url",
 	  { "audience", "subject_token_type", "token_url" },
 	  check_workload,
-	  ask_as_workload },
+	  build_workload_request },
 };
 
 /* Returns the credentials that obtain the first token, before impersonation. */
@@ -213,7 +215,7 @@ static const struct grant_type *type_of(const json_t *json, struct err *err)
 	return NULL;
 }
 
-int gcs_grant_check(const json_t *credentials, struct err *err)
+int gcs_oauth_check(const json_t *credentials, struct err *err)
 {
 	const json_t *json = source_of(credentials);
 	const struct grant_type *type = type_of(json, err);
@@ -228,8 +230,9 @@ int gcs_grant_check(const json_t *credentials, struct err *err)
 	return type->check ? type->check(json, err) : 0;
 }
 
-static void ask_to_impersonate(const json_t *credentials, const char *scope,
-			       struct bearer_request *q)
+static void build_impersonation_request(const json_t *credentials,
+					const char *scope,
+					struct bearer_request *q)
 {
 	char *delegates = json_dumps(json_object_get(credentials, "delegates"),
 				     JSON_COMPACT);
@@ -250,20 +253,21 @@ static void ask_to_impersonate(const json_t *credentials, const char *scope,
 	free(delegates);
 }
 
-int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
-		  struct bearer_request *q, struct err *err)
+int gcs_oauth_build_request(const json_t *credentials, const char *endpoint,
+			    bool writes, struct bearer_request *q,
+			    struct err *err)
 {
 	const bool impersonates = gcs_json_text(credentials, IMPERSONATION);
 	const char *scope = writes ? WRITE_SCOPE : READ_SCOPE;
-	struct grant g = { source_of(credentials), endpoint,
-			   impersonates ? PLATFORM_SCOPE : scope };
+	struct gcs_oauth_grant g = { source_of(credentials), endpoint,
+				     impersonates ? PLATFORM_SCOPE : scope };
 	const struct grant_type *type = type_of(g.json, err);
 	const unsigned steps = fetches_subject(g.json) ? 2 : 1;
 
 	if (!type)
 		return -EINVAL;
 	if (q->step == steps) {
-		ask_to_impersonate(credentials, scope, q);
+		build_impersonation_request(credentials, scope, q);
 		return 0;
 	}
 	if (!g.url)
@@ -271,5 +275,5 @@ int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
 	if (!g.url)
 		g.url = OAUTH_URL;
 	q->more = impersonates || q->step + 1 < steps;
-	return type->ask(&g, q, err);
+	return type->build_request(&g, q, err);
 }

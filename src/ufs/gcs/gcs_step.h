@@ -1,0 +1,45 @@
+/*
+ * The state of a write operation on Google Cloud Storage, and of its steps.
+ *
+ * A step is one HTTP call within a write operation (http_write.h).
+ */
+#pragma once
+
+#include "ufs/gcs/gcs_op.h"
+#include "ufs/http/http_write.h"
+
+/* The HTTP status for an upload chunk that is not the last. */
+enum { GCS_CHUNK_ACCEPTED = 308 };
+
+struct gcs_write {
+	struct http_write http;
+	struct gcs *gcs;
+	char *key;          /* name of the object being created */
+	char *session;      /* path and query of the upload session */
+	uint32_t crc;       /* of the chunks so far */
+	const char *target; /* the object's path below the mount */
+	char *resource;     /* JSON metadata that includes the tag, or NULL */
+};
+
+/* `http.query` holds the whole URL after the endpoint, including the path. */
+struct gcs_step {
+	struct http_step http;
+	struct gcs_op op;
+	struct ufs_req req; /* only supplies the path to `op` */
+	char *location;
+	uint64_t accepted; /* bytes that the upload session has stored */
+};
+
+static inline struct gcs_write *gcs_write_of(const struct http_step *s)
+{
+	return container_of(s->write, struct gcs_write, http);
+}
+
+static inline bool gcs_is_last_chunk(const struct ufs_part *part)
+{
+	return part->bytes.offset + part->bytes.len == part->parts->size;
+}
+
+/* Starts a write operation.  http_write_end() frees it. */
+struct gcs_write *gcs_write_new(struct ufs *u, struct ufs_write *w,
+				ufs_written_fn done);
