@@ -197,7 +197,7 @@ def test_mistakes_with_kerberos_are_named(lake, driver):
         assert words in answers.error()
     standby = driver("open", attempts=1,
                      endpoint=lake.address(lake.ports["nn1"]))
-    assert "name them all" in standby.list().error()
+    assert "list all of them" in standby.list().error()
 
 
 def test_many_reads_cost_the_name_node_one_token(lake, driver):

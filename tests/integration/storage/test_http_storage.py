@@ -142,7 +142,7 @@ def test_an_index_of_which_nothing_is_served_is_not_empty(nginx, driver):
     nginx.put("shut/index.html",
               ("<title>Index of</title>%s</html>" % links).encode())
     a = driver(nginx.uri("plain", "shut")).list()
-    assert a.results[0] == EIO and "none of its URLs" in a.error()
+    assert a.results[0] == EIO and "none of the listed" in a.error()
 
 
 def test_a_failure_in_a_multistatus_is_no_empty_directory(nginx, proxy, driver):
@@ -322,7 +322,7 @@ def test_a_404_of_a_proxy_makes_no_url_dead(nginx, proxy, driver):
 
 def test_bad_lists_and_urls_are_errors(nginx, driver, workdir):
     nginx.put_all({"bad/dead": b"none", "bad/down": b"/down/large/f f"})
-    for source, words in (("none", "404"), ("dead", "none of its URLs"),
+    for source, words in (("none", "404"), ("dead", "none of the listed"),
                           (workdir + "/none", "every master and worker"),
                           ("down", "from https to http")):
         a = driver(nginx.uri("closed", "bad", "https"),

@@ -153,15 +153,15 @@ class Azure(Storage):
         bare = good.but({"azure.key": None})
         return [
             (good.but({"azure.key": KEY.swapcase()}), "check azure.key"),
-            (good.but({"azure.key": KEY[:-1]}), "no base64"),
+            (good.but({"azure.key": KEY[:-1]}), "not valid base64"),
             (bare, "not public"),
             (bare.but({"azure.sas": sas("r")}), "sp=rl"),
             (bare.but({"azure.sas": sas(until="2020-01-01T00:00:00Z")}),
              "expired"),
-            (bare.but({"azure.sas": sas().split("&")[0]}), "in quotes"),
+            (bare.but({"azure.sas": sas().split("&")[0]}), "quote it"),
             (good.but({"azure.endpoint": "http://127.0.0.1:%d" % self.port}),
-             "ends in /ACCOUNT"),
-            (Mount(good.uri + "/f", good.options), "is one blob"),
+             "must end in /ACCOUNT"),
+            (Mount(good.uri + "/f", good.options), "is a blob, not a"),
             (Mount(good.uri.replace(CONTAINER, "missing"), good.options),
              "check the container's name")]
 

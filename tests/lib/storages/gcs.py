@@ -156,11 +156,12 @@ class Gcs(Storage):
             ({}, "no credentials were sent"),
             ({"gs.credentials-file": self.dir + "/none"}, "every master"),
             (key(private_key_id="deleted"), "invalid_grant; check that the"),
-            (key(private_key="cut"), "no RSA key"),
+            (key(private_key="cut"), "not an RSA key"),
             ({"gs.metadata-endpoint": self.auth.url + "/none"},
-             "give this machine or pod a service account"),
+             "attach a service account to this machine or pod"),
             ({"gs.access-key": "alone"}, "gs.secret-key"))] + [
-                (self.mount(directory + "/f", self.port), "is one object")]
+                (self.mount(directory + "/f", self.port),
+                 "is an object, not a directory")]
 
     def quick_start(self, directory):
         return {"gs://pictures": " ".join(self.guarded(directory, {}).words()),

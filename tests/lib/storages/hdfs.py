@@ -107,7 +107,7 @@ class Hdfs(Storage):
             (self.mount("private", self.port), "check hdfs.user"),
             (self.mount("nowhere", self.port), "nowhere"),
             (self.mount(directory, self.server.rpc_port), "Hadoop's RPC"),
-            (Mount("s" + good.uri, good.options), "speaks TLS"),
+            (Mount("s" + good.uri, good.options), "uses TLS"),
             (good.but({"hdfs.conf-dir": self.dir}), "neither core-site.xml")]
 
     def quick_start(self, directory):

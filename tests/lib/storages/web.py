@@ -257,10 +257,10 @@ class Nginx(Web):
                    {"http.attempts": 1}), words)
             for way, scheme, port, words in (
                 ("closed", "http", None, "index pages"),
-                ("closed", "webdav", None, "no WebDAV"),
+                ("closed", "webdav", None, "not support WebDAV"),
                 ("plain", "https", None, "http.ca-file"),
-                ("plain", "https", self.port, "speaks no TLS"),
-                ("plain", "http", self.tls_port, "speaks TLS"))]
+                ("plain", "https", self.port, "does not use TLS"),
+                ("plain", "http", self.tls_port, "uses TLS"))]
 
     def quick_start(self, directory):
         return {"https://example.com/pictures": self.uri("plain", directory)}
