@@ -8,11 +8,13 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))))
 
 
-def block(name, heading):
-    """The lines of the first block of code below `heading` of doc/`name`, which
-    is fenced or indented."""
+def block(name, heading=None):
+    """The lines of the first block of code in doc/`name`, or of the first one
+    below `heading`.  The block may be fenced or indented."""
     with open(os.path.join(TOP, "doc", name)) as f:
-        below = f.read().split("\n" + heading + "\n", 1)[1]
+        below = f.read()
+    if heading:
+        below = below.split("\n" + heading + "\n", 1)[1]
     found = re.search(r"^```\w*\n((?:.*\n)*?)```|^\n((?:    .*\n)+)", below,
                       re.M)
     return textwrap.dedent(found[1] or found[2]).splitlines()

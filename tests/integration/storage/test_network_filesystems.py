@@ -49,7 +49,7 @@ def test_the_quick_start_shows_every_byte_and_time(fs, cluster):
     names = data.make_tree(top, files=20)
     settle(os.path.join(top, names[-1]))
     cluster.start()
-    script = "\n".join(doctable.block("under-storage.md", "## `file://DIR`"))
+    script = "\n".join(doctable.block("storage/file.md"))
     cluster.shell(script.replace("/mnt/shared", fs.here))
     acached.read_all(cluster.at("pictures/train"), top)
     for name in names:

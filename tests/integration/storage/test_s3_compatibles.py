@@ -18,7 +18,7 @@ import doctable
 import storages
 from rgw import ACCESS_KEY, SECRET_KEY, Rgw, free_ports
 
-DOC = "under-storage.md"
+DOC = "storage/s3-compatible.md"
 MINIO = storages.SERVERS + "/minio/env/bin/minio"
 BUCKET = "pictures-1250000000"
 FILES = {"train/0001.jpg": random.Random(1).randbytes(5000),
@@ -27,7 +27,7 @@ FILES = {"train/0001.jpg": random.Random(1).randbytes(5000),
             for i in range(25)}}
 HEADINGS = {"oss": "Aliyun OSS", "cos": "Tencent COS", "obs": "Huawei OBS",
             "r2": "Cloudflare R2", "gcs": "Google's XML API", "minio": "MinIO",
-            "rgw": "Ceph's gateway"}
+            "rgw": "Ceph Object Gateway"}
 
 
 @pytest.fixture

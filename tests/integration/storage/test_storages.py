@@ -29,7 +29,6 @@ from storage_checks import WAIT_S, mounted, outcome, refusal
 
 pytestmark = pytest.mark.slow
 ALL = storages.find_all()
-DOC = "under-storage.md"
 MIB = 1 << 20
 
 
@@ -372,7 +371,7 @@ def test_the_doctor_names_what_went_wrong_later(storage, proxy, cluster):
 
 def test_the_quick_start_works(storage, cluster, workdir):
     storage.put("quick/train/0001.jpg", b"a picture")
-    lines = doctable.block(DOC, storage.heading)
+    lines = doctable.block(storage.manual, storage.heading)
     assert len(lines) <= 5
     script = "\n".join(lines)
     ours = storage.quick_start("quick")

@@ -63,8 +63,9 @@ class Storage:
     diagnoses = {}
     # The most entries in one page of a listing; None if it is not paginated.
     page = 1000
-    # The heading in the manual whose first code block is the quick start.
-    heading = None
+    # Its page below doc/.  The quick start is the first code block of that
+    # page, or the first one below `heading`.
+    manual = heading = None
     # The most files that the benchmark uses, so that it ends within a minute.
     bench_files = 3000
 

@@ -42,7 +42,7 @@ def sas(may="rl", until="2099-01-01T00:00:00Z"):
 class Azure(Storage):
     name = prefix = "azure"
     needs = (NODE, MAIN)
-    heading = "## `abfs[s]://`, `wasb[s]://`: Azure"
+    manual = "storage/azure.md"
     page = 5000
     bench_files = 1500
     diagnoses = {"ExpiredToken": "check azure.key", "AccessDenied": "firewall",

@@ -31,7 +31,7 @@ class Gcs(Storage):
     name = "gcs"
     prefix = "gs"
     needs = (NODE, NODE_MODULES + "/firebase-tools", "openssl")
-    heading = "## `gs://BUCKET[/PREFIX]`"
+    manual = "storage/gcs.md"
     bench_files = 1500
     diagnoses = {"ExpiredToken": "check the credentials",
                  "AccessDenied": "roles/storage.objectViewer",

@@ -21,7 +21,7 @@ DIRECTORY = {"type": "DIRECTORY", "length": 0, "modificationTime": 1}
 class Hdfs(Storage):
     name = prefix = "hdfs"
     needs = hadoop.Hadoop.needs
-    heading = "## `hdfs://`, `webhdfs://`, `swebhdfs://`"
+    manual = "storage/hdfs.md"
     bench_files = 1000
     diagnoses = {"ExpiredToken": "hdfs.token", "AccessDenied": "hdfs.user",
                  "NoSuchBucket": "dfs.webhdfs.enabled"}

@@ -15,7 +15,7 @@ BUCKET = "storage"
 class S3(Storage):
     name = prefix = "s3"
     needs = rgw.PROGRAMS
-    heading = "## `s3://BUCKET[/PREFIX]`"
+    manual = "storage/s3.md"
     diagnoses = {code: code for code in ("ExpiredToken", "AccessDenied",
                                          "NoSuchBucket")}
 

@@ -227,7 +227,7 @@ class Nginx(Web):
     needs = (program[0], DAV_EXT, "openssl")
     configuration = NGINX
     server_header = "nginx"
-    heading = "## `http://`, `https://`"
+    manual = "storage/http.md"
     names_left_out = dict.fromkeys((".hidden", "...", "..../..x/x.."),
                                    "nginx lists no name with a leading dot")
     faults_otherwise = {"403 for a HEAD": (
@@ -272,7 +272,7 @@ class Apache(Web):
     needs = program[:1]
     configuration = APACHE
     server_header = "Apache"
-    heading = "## `webdav://`, `webdavs://`"
+    manual, heading = "storage/http.md", "## WebDAV"
     faults_left_out = {**Web.faults_left_out, **dict.fromkeys(
         ("Content-Length of a HEAD too large",
          "Content-Length of a HEAD too small"),

@@ -131,7 +131,14 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 					    "doc/errors.md",
 					    "doc/operations.md",
 					    "doc/performance.md",
-					    "doc/under-storage.md",
+					    "doc/storage/README.md",
+					    "doc/storage/azure.md",
+					    "doc/storage/file.md",
+					    "doc/storage/gcs.md",
+					    "doc/storage/hdfs.md",
+					    "doc/storage/http.md",
+					    "doc/storage/s3-compatible.md",
+					    "doc/storage/s3.md",
 					    "doc/monitoring.md" };
 	static const char prefix[] = "acached_";
 	size_t i, len, found = 0;
