@@ -1,9 +1,12 @@
 /*
- * Going on without the other members, when most of them are gone for good.
+ * Recovers from the permanent loss of a majority of the masters, by making this
+ * master the only member of the quorum.
  *
- * libraft writes a configuration of this one alone behind the log.  Whatever
- * the log has is kept, also what was never acknowledged.  A member that is
- * there after all would go on by itself, too: so all are looked for first.
+ * libraft appends a configuration with this member alone to the log.  Every
+ * entry of the log is kept, including entries that were never acknowledged.  If
+ * another member were still running, the cluster would split in two.  All
+ * members are therefore probed first, and the recovery fails if one may be
+ * alive.
  */
 
 #include "master/journal/journal_state.h"
@@ -43,8 +46,9 @@ static int check_members(struct journal *j, const struct raft_configuration *c)
 		    j->o.answers(j->o.owner, c->servers[i].id,
 				 c->servers[i].address))
 			return err_set(&j->err, -EBUSY,
-				       "the master %016llx is not gone, or "
-				       "cannot be looked for: stop it for good",
+				       "master %016llx is still running, or "
+				       "its address cannot be checked: stop it "
+				       "permanently",
 				       c->servers[i].id);
 	return 0;
 }
@@ -60,7 +64,7 @@ static int check_entry(struct journal *j, const struct raft_entry *e)
 	return rv;
 }
 
-/* All that ever were members, as far as the log knows. */
+/* Probes every master that appears in any configuration of the log. */
 static int check_all(struct journal *j)
 {
 	struct raft_snapshot *snapshot;

@@ -1,3 +1,5 @@
+/* Builds and checks the trailer of a backup file. */
+
 #include "master/journal/backup.h"
 
 #include <errno.h>
@@ -13,18 +15,18 @@
 #define END_VERSION 1
 #define END_MAGIC   UINT64_C(0x314b434142434100) /* "\0ACBACK1" */
 
-/* In the byte order of this machine, like the image.  The end of another
- * version may be longer, but has its last two fields too. */
+/* The trailer, in host byte order like the image.  Another version may have a
+ * longer trailer, but it always ends with `version` and `magic`. */
 struct end {
 	uint8_t cluster[16];
 	uint64_t index, made_ms;
-	uint8_t mac[32]; /* HMAC-SHA-256 of what is before it */
-	uint32_t crc;    /* CRC32C of what is before it */
+	uint8_t mac[32]; /* HMAC-SHA-256 of the preceding fields */
+	uint32_t crc;    /* CRC32C of the preceding fields */
 	uint32_t version;
 	uint64_t magic;
 };
 
-_Static_assert(sizeof(struct end) == BACKUP_END, "the end of a backup");
+_Static_assert(sizeof(struct end) == BACKUP_END, "size of the trailer");
 
 static void make_mac(const struct end *e, const uint8_t key[SECRET_KEY_LEN],
 		     uint8_t out[32])
@@ -62,14 +64,13 @@ static int read_end(int fd, struct end *e, struct err *err)
 	if (fstat(fd, &st) < 0)
 		return err_set(err, -errno, "%m");
 	if (st.st_size < (off_t)sizeof(*e))
-		return err_set(err, -EBADMSG, "is no backup of acached");
+		return err_set(err, -EBADMSG, "not an acached backup");
 	n = io_read_at(fd, e, sizeof(*e), st.st_size - (off_t)sizeof(*e));
 	if (n < 0)
 		return err_set(err, (int)n, "%s", err_text((int)n));
 	if (n != (ssize_t)sizeof(*e) || e->magic != END_MAGIC)
-		return err_set(
-			err, -EBADMSG,
-			"is no backup of acached, or its end is missing");
+		return err_set(err, -EBADMSG,
+			       "not an acached backup, or it is truncated");
 	return 0;
 }
 
@@ -80,16 +81,18 @@ static int check_end(const struct end *e, const uint8_t key[SECRET_KEY_LEN],
 
 	if (e->version != END_VERSION)
 		return err_set(err, -EPROTONOSUPPORT,
-			       "was made by a later acached: version %u, this "
-			       "one knows %d",
+			       "the backup has format version %u, but this "
+			       "release supports only %d: restore it with a "
+			       "later release of acached",
 			       e->version, END_VERSION);
 	if (e->crc != make_crc(e))
-		return err_set(err, -EBADMSG, "its end is damaged");
+		return err_set(err, -EBADMSG,
+			       "the backup's trailer is damaged");
 	make_mac(e, key, mac);
 	if (!secret_equal(mac, e->mac, sizeof(mac)))
 		return err_set(err, -EACCES,
-			       "is of a cluster with another key: its "
-			       "cluster.key is needed");
+			       "the backup was made with another key: use the "
+			       "cluster.key of the cluster that made it");
 	return 0;
 }
 

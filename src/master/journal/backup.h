@@ -1,10 +1,11 @@
 /*
- * Backups: the bytes of a checkpoint (checkpoint.h), and behind them an end
- * that says of which cluster it is.
+ * The format of a backup file: a checkpoint of the namespace (checkpoint.h),
+ * followed by a trailer that identifies the cluster.
  *
- * The end has a code made with the cluster key: who restores learns from it,
- * before anything else is read, whether the storage keys in the tree can be
- * opened.  doc/development/journal-format.md describes the bytes.
+ * The trailer has a MAC made with the cluster key.  A restore checks it before
+ * reading anything else, and so learns whether it can decrypt the storage
+ * credentials in the namespace. doc/development/journal-format.md describes the
+ * bytes.
  */
 #pragma once
 
@@ -18,15 +19,17 @@
 struct backup {
 	uint8_t cluster[16];
 	uint64_t index;   /* of the checkpoint */
-	uint64_t made_ms; /* since 1970 */
+	uint64_t made_ms; /* creation time, since 1970 */
 	uint8_t end[BACKUP_END];
 };
 
-/* Sets b->end by the rest. */
+/* Builds the trailer `b->end` from the other fields. */
 void backup_seal(struct backup *b, const uint8_t key[SECRET_KEY_LEN]);
 
-/* Opens a backup and reads its end: a descriptor to be closed, which
- * image_file_read() takes.  -EBADMSG: it is none, or damaged; -EPROTONOSUPPORT:
- * a later version made it; -EACCES: another key. */
+/* Opens a backup and checks its trailer.  Returns a descriptor for
+ * image_file_read(), which the caller closes.  Errors:
+ * - -EBADMSG: the file is not a backup, or is damaged.
+ * - -EPROTONOSUPPORT: a later release made it.
+ * - -EACCES: it was made with another cluster key. */
 int backup_open(struct backup *b, const char *file,
 		const uint8_t key[SECRET_KEY_LEN], struct err *err) MUST_CHECK;

@@ -315,7 +315,8 @@ static int files_keep(struct checkpoints *c, uint64_t index, struct err *err)
 		return fd;
 	len = image_file_verify(fd, index, err);
 	if (len < 0)
-		rv = err_wrap(err, (int)len, "of another master");
+		rv = err_wrap(err, (int)len,
+			      "checkpoint received from another master");
 	else if (fsync(fd) < 0)
 		rv = err_set(err, -errno, "checkpoint: %m");
 	close(fd);

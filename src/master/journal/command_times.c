@@ -1,11 +1,14 @@
+/* A fixed-size table of samples that maps command numbers to times. */
+
 #include "master/journal/command_times.h"
 
 enum {
 	SAMPLE_MS = 1000,
-	FINEST_PART = 64, /* A gap may be this fraction of its age, or more. */
+	FINEST_PART = 64, /* the smallest gap after thinning is age / 64 */
 };
 
-/* Drops the samples whose neighbors are closer than their age over `part`. */
+/* Drops each sample whose neighbors are closer together than its age divided by
+ * `part`. */
 static void samples_thin(struct command_times *t, unsigned part)
 {
 	const uint64_t now_ms = t->at[t->n - 1].wall_ms;
@@ -24,7 +27,7 @@ void command_times_add(struct command_times *t, uint64_t applied,
 {
 	unsigned part;
 
-	/* The clock was set back, or the new leader's is behind. */
+	/* The clock was set back, or the new leader's clock is behind. */
 	while (t->n && t->at[t->n - 1].wall_ms > wall_ms)
 		t->n--;
 	if (t->n && wall_ms < t->at[t->n - 1].wall_ms + SAMPLE_MS) {

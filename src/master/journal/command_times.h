@@ -1,9 +1,11 @@
 /*
- * When the commands of the journal were made, by their numbers.
+ * Maps the sequence number of a journal command to the time at which it was
+ * submitted.  This gives the age of unpersisted data.
  *
- * Each master samples the records that it applies, so a new leader knows the
- * age of what an earlier one took.  Memory is fixed: old samples are thinned,
- * and the error stays a few percent of a command's age.
+ * Every master samples the records that it applies, so a new leader also knows
+ * the age of commands that an earlier leader accepted.  The table has a fixed
+ * size: old samples are thinned out, and the error stays within a few percent
+ * of a command's age.
  */
 #pragma once
 
@@ -11,20 +13,22 @@
 
 #define COMMAND_SAMPLES 2048
 
-/* Begins as zeros. */
+/* Initialize with zeros. */
 struct command_times {
-	/* Ascending.  `applied` is the last command of the second that began at
-	 * `wall_ms`. */
+	/* In ascending order.  `applied` is the last command of the second that
+	 * began at `wall_ms`. */
 	struct command_sample {
 		uint64_t applied, wall_ms;
 	} at[COMMAND_SAMPLES];
 	unsigned n;
 };
 
-/* `applied` is namespace_totals.applied after a record of that time. */
+/* Adds a sample.  `applied` is namespace_totals.applied after a record with the
+ * timestamp `wall_ms`. */
 void command_times_add(struct command_times *t, uint64_t applied,
 		       uint64_t wall_ms);
 
-/* The wall time of a command.  For one that this process got in a checkpoint,
- * it is that of the next record.  UINT64_MAX: there was none since. */
+/* Returns the wall time of a command.  A command that this process received in
+ * a checkpoint gets the time of the first record after that.  Returns
+ * UINT64_MAX if there is no such record yet. */
 uint64_t command_time(const struct command_times *t, uint64_t applied);

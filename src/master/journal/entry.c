@@ -95,7 +95,8 @@ static int check_whole(const void *buf, size_t len, const struct header *h,
 	struct trailer t, want;
 
 	if (payload != len - ENTRY_HEADER - ENTRY_TRAILER)
-		return err_set(err, ERR_BAD_MESSAGE, "journal: entry cut off");
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: truncated entry");
 	want = trailer_of(buf, len);
 	memcpy(&t, (const char *)buf + len - sizeof(t), sizeof(t));
 	if (t.magic != want.magic || t.crc != want.crc)
@@ -113,15 +114,17 @@ int entry_open(struct entry_reader *r, const void *buf, size_t len,
 	int rv;
 
 	if (len < sizeof(h) + ENTRY_TRAILER)
-		return err_set(err, ERR_BAD_MESSAGE, "journal: entry cut off");
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: truncated entry");
 	memcpy(&h, buf, sizeof(h));
 	if (le32toh(h.magic) != ENTRY_MAGIC)
-		return err_set(err, ERR_BAD_MESSAGE, "journal: not an entry");
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: invalid entry header");
 	if (le32toh(h.version) < ENTRY_VERSION ||
 	    le32toh(h.version) > ENTRY_NEWEST)
 		return err_set(err, ERR_BAD_MESSAGE,
-			       "journal: entry of version %u, this program "
-			       "knows version %d",
+			       "journal: an entry has format version %u, but "
+			       "this release supports version %d",
 			       le32toh(h.version), ENTRY_VERSION);
 	rv = check_whole(buf, len, &h, err);
 	if (rv)
@@ -143,12 +146,14 @@ int entry_next(struct entry_reader *r, struct journal_record *record,
 	if (r->n == 0)
 		return 0;
 	if ((size_t)(r->end - r->next) < sizeof(len))
-		return err_set(err, ERR_BAD_MESSAGE, "journal: entry cut off");
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: truncated entry");
 	memcpy(&len, r->next, sizeof(len));
 	len = le32toh(len);
 	r->next += sizeof(len);
 	if (len > (size_t)(r->end - r->next))
-		return err_set(err, ERR_BAD_MESSAGE, "journal: entry cut off");
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: truncated entry");
 	rv = journal_record_decode(record, r->next, len, zone, err);
 	if (rv)
 		return rv;

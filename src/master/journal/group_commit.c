@@ -1,10 +1,12 @@
+/* Decides how long a journal entry waits for more commands (group commit). */
+
 #include "master/journal/group_commit.h"
 
 #define WAIT_MAX_MS 5
 #define SKIP_MAX    64
 
-/* A wait has ended.  It was worth it if most of those that were missing came.
- */
+/* Adjusts the backoff after a wait.  The wait was useful if at least three
+ * quarters of the missing commands arrived. */
 static void judge(struct gather *g, unsigned n)
 {
 	const uint64_t missed = g->expected - g->had, came = n - g->had;

@@ -1,12 +1,14 @@
 /*
- * How long an entry of the journal waits for more commands.
+ * Group commit: decides how long a journal entry waits for more commands before
+ * it is written.
  *
- * A client that was answered often sends its next command at once.  If the
- * first of them began the next entry, the others would wait for that one and
- * then for their own.  So an entry waits until as many commands have come as
- * the last one answered, besides those that came while that was being written;
- * but at most half as long as that took.  Where clients take their time this is
- * in vain, and is tried ever more rarely.
+ * A client often sends its next command as soon as it gets a reply.  If the
+ * first such command started the next entry, the others would wait for that
+ * entry and then for their own.  An entry therefore waits until it has as many
+ * commands as the previous entry had, plus those that arrived while that one
+ * was being written.  It waits for at most half of the previous entry's commit
+ * time.  If clients do not come back that quickly, waiting is useless and is
+ * tried with exponential backoff.
  */
 #pragma once
 
@@ -14,19 +16,21 @@
 #include <stdint.h>
 
 struct gather {
-	unsigned expected; /* commands in the next entry */
-	uint64_t began_ms; /* when the last one was proposed */
-	uint64_t until_ms; /* the next one waits no longer */
-	unsigned had;      /* commands when it began to wait; 0: it does not */
-	unsigned skip;     /* so many entries are not to wait */
-	unsigned skipped;  /* so many did not, after the last wait in vain */
+	unsigned expected; /* commands expected in the next entry */
+	uint64_t began_ms; /* when the last entry was proposed */
+	uint64_t until_ms; /* deadline of the next entry's wait */
+	unsigned had;      /* commands when the wait began; 0: not waiting */
+	unsigned skip;     /* entries that will still skip the wait */
+	unsigned skipped;  /* current backoff, in entries */
 };
 
-/* An entry with `n` commands could be proposed.  0: it is, now.  Else for how
- * long to wait, or until gather_enough(); then this is called again. */
+/* Call when an entry with `n` commands could be proposed.  Returns 0 if it must
+ * be proposed now.  Otherwise returns the time to wait: call again after that
+ * time, or as soon as gather_enough() is true. */
 uint64_t gather_wait(struct gather *g, unsigned n, uint64_t now_ms);
 bool gather_enough(const struct gather *g, unsigned n);
 
-/* That entry is committed, and `waiting` commands have come meanwhile. */
+/* Call when the entry with `n` commands is committed.  `waiting` commands have
+ * arrived in the meantime. */
 void gather_committed(struct gather *g, unsigned n, unsigned waiting,
 		      uint64_t now_ms);

@@ -1,10 +1,12 @@
 /*
- * Another member is to lead: before this one stops, or since somebody wants it.
+ * Transfers the leadership to another master: before this one stops, when its
+ * disk is full, or on an operator's request.
  *
- * libraft 0.22.1 brings the other one up to date first and then tells it to ask
- * for votes at once.  That takes milliseconds; after an election timeout it
- * gives up, and we do so a little later, for it does not tell who has lost all
- * the others.  Meanwhile no entry is taken.
+ * libraft 0.22.1 first brings the target up to date, and then makes it start an
+ * election immediately.  That takes milliseconds.  libraft gives up after an
+ * election timeout.  We have our own, slightly longer timeout, because libraft
+ * does not report the failure on a leader that has lost contact with all other
+ * members.  The journal accepts no entries during a transfer.
  */
 
 #include "master/journal/journal_state.h"
@@ -19,7 +21,8 @@ static void on_late(struct timer *t)
 	hand_over_end(container_of(t, struct journal, heir_late), -ETIMEDOUT);
 }
 
-/* libraft may choose a dead one.  0: nobody is there. */
+/* Chooses the responsive voter with the longest log; libraft's own choice may
+ * be a dead one.  Returns 0 if there is none. */
 static raft_id choose(struct journal *j)
 {
 	struct journal_member m;

@@ -1,3 +1,9 @@
+/*
+ * The checkpoint file format: a header, then the namespace's memory image in
+ * compressed pieces with checksums.  Several threads load the pieces in
+ * parallel.
+ */
+
 #include "master/journal/image_file.h"
 
 #include <errno.h>
@@ -17,14 +23,15 @@
 
 #define IMAGE_MAGIC UINT64_C(0x31544b5043434100) /* "\0ACCPKT1" */
 #define PIECE       ((size_t)256 << 10)
-/* Version 2 has each piece as it is, and a struct old_seal behind it. */
+/* Version 2 stores each piece uncompressed, followed by a struct old_seal. */
 #define IMAGE_OLDEST  2
 #define IMAGE_VERSION 3
 
-/* Of 1 to 65,537: nearly twice as fast as 1, and 1 % larger. */
+/* The range is 1 to 65,537. 4 is nearly twice as fast as 1, and its output is 1
+ * % larger. */
 #define LZ4_ACCELERATION 4
 
-/* In the byte order of this machine, like the image itself. */
+/* In host byte order, like the image itself. */
 struct header {
 	uint64_t magic;
 	uint32_t version;
@@ -32,14 +39,14 @@ struct header {
 	uint64_t index;
 	uint64_t len; /* of the image */
 	uint32_t pad;
-	uint32_t header_crc; /* of what is before it */
+	uint32_t header_crc; /* of the preceding fields */
 };
 
-/* Before what is stored of a piece. */
+/* Precedes the stored bytes of each piece. */
 struct head {
-	uint32_t crc; /* of index, number, stored, and what follows */
+	uint32_t crc; /* of the index, `number`, `stored` and the bytes */
 	uint32_t number;
-	uint32_t stored; /* bytes: all of the piece as it is, or an LZ4 block */
+	uint32_t stored; /* size of the LZ4 block, or of the raw piece */
 };
 
 struct old_seal {
@@ -88,14 +95,15 @@ static uint32_t crc_of(uint64_t index, const struct head *h, const void *stored)
 	return crc32c(crc, stored, h->stored);
 }
 
-/* What a piece becomes; in a child of its own. */
+/* The output buffer for one piece.  It can be static because each checkpoint is
+ * written by its own child process. */
 static struct {
 	struct head head;
 	char block[PIECE];
 	LZ4_stream_t lz4;
 } out;
 
-/* Fills `out`; how many bytes of it. */
+/* Compresses a piece into `out`.  Returns the number of bytes to write. */
 static size_t pack_piece(uint64_t index, uint32_t number, const char *piece,
 			 size_t len)
 {
@@ -134,7 +142,7 @@ bool image_file_write(int fd, uint64_t index, const void *image, size_t len)
 	return image_file_write_at(fd, &h, sizeof(h), 0) && fsync(fd) == 0;
 }
 
-/* What the file has of a piece. */
+/* A piece as it is stored in the file. */
 struct packed {
 	struct head head;
 	char block[PIECE];
@@ -162,23 +170,26 @@ static int read_header(struct reader *r, uint64_t index, size_t size,
 		return err_set(err, -EBADMSG, "byte 0: damaged header");
 	if (h->version < IMAGE_OLDEST || h->version > IMAGE_VERSION ||
 	    h->piece != PIECE)
-		return err_set(err, -EBADMSG,
-			       "version %u, this program knows %d to %d",
-			       h->version, IMAGE_OLDEST, IMAGE_VERSION);
+		return err_set(
+			err, -EBADMSG,
+			"format version %u, but this release supports %d to %d",
+			h->version, IMAGE_OLDEST, IMAGE_VERSION);
 	if (h->len > size)
-		return err_set(err, -EFBIG, "larger than the namespace may be");
+		return err_set(
+			err, -EFBIG,
+			"the checkpoint exceeds the namespace's memory limit");
 	r->n = (uint32_t)((h->len + PIECE - 1) / PIECE);
 	return 0;
 }
 
-/* Of the piece `i` in the image. */
+/* The uncompressed length of piece `i`. */
 static size_t piece_length(const struct reader *r, uint32_t i)
 {
 	return i + 1 < r->n ? PIECE : r->header.len - (size_t)i * PIECE;
 }
 
-/* Sets where the piece `i` ends that begins at `from`; if it has no good head,
- * where that ends. */
+/* Sets `*to` to the end of piece `i`, which begins at `from`.  If the piece's
+ * header is bad, sets it to the end of that header. */
 static int find_end(const struct reader *r, uint32_t i, off_t from, off_t *to)
 {
 	const size_t len = piece_length(r, i);
@@ -199,7 +210,7 @@ static int find_end(const struct reader *r, uint32_t i, off_t from, off_t *to)
 	return 0;
 }
 
-/* As version 2 has it. */
+/* Verifies a piece of format version 2. */
 static bool is_old_piece_good(const struct reader *r, uint32_t i,
 			      const char *piece, size_t len)
 {
@@ -211,8 +222,8 @@ static bool is_old_piece_good(const struct reader *r, uint32_t i,
 	return seal.number == i && seal.crc == crc32c(crc, piece, len);
 }
 
-/* Reads the piece `i`, which lies from `from` to `to`, and compares it;
- * -EBADMSG: damaged.  `image` gets it, unless that is NULL. */
+/* Reads piece `i` from the file range [`from`, `to`), and verifies it.  Unpacks
+ * it into `image` unless that is NULL.  Returns -EBADMSG if it is damaged. */
 static int read_piece(const struct reader *r, uint32_t i, off_t from, off_t to,
 		      struct packed *room, char *image)
 {
@@ -253,16 +264,16 @@ static int piece_failed(off_t from, off_t to, int rv, struct err *err)
 		       (intmax_t)from, (intmax_t)to - 1);
 }
 
-/* What the threads share that read an image. */
+/* State shared by the threads that load an image. */
 struct loading {
 	struct reader r;
-	off_t *at;         /* where each piece begins, and the last one ends */
+	off_t *at;         /* offset of each piece, then the end of the last */
 	uint32_t n;        /* pieces that were found */
-	char *image;       /* gets them */
-	atomic_uint next;  /* the first that nobody reads yet */
-	struct mutex lock; /* for what follows */
-	uint32_t bad;      /* the first that failed; `n`: none */
-	int rv;            /* why */
+	char *image;       /* the destination */
+	atomic_uint next;  /* the first piece that no thread has taken */
+	struct mutex lock; /* protects the fields below */
+	uint32_t bad;      /* the first piece that failed; `n` if none */
+	int rv;            /* its error */
 };
 
 static void note_failure(struct loading *l, uint32_t i, int rv)
@@ -273,10 +284,11 @@ static void note_failure(struct loading *l, uint32_t i, int rv)
 		l->rv = rv;
 	}
 	mutex_unlock(&l->lock);
-	atomic_store(&l->next, l->n); /* those before are all being read */
+	atomic_store(&l->next, l->n); /* all earlier pieces are already taken */
 }
 
-/* Two threads that touched the same huge page first would both clear one. */
+/* A thread takes one huge page at a time.  If two threads faulted on the same
+ * huge page, the kernel would zero one for each. */
 #define PIECES_A_TURN (((size_t)2 << 20) / PIECE)
 
 static void load_pieces(void *arg)
@@ -298,13 +310,14 @@ static void load_pieces(void *arg)
 	free(room);
 }
 
-/* What is wrong with a piece may first show in the head of the next one. */
+/* Damage in a piece may first show in the next piece's header, so the pieces
+ * before a bad header are verified too. */
 static int load_image(struct loading *l, struct err *err)
 {
 	int rv = 0;
 
-	/* Each piece is found by the head of the one before; the disk shall not
-	 * jump from head to head but read all of it. */
+	/* Each piece is found through the header of the previous one.  Read the
+	 * whole file ahead, so that the disk does not seek between headers. */
 	posix_fadvise(l->r.fd, 0, 0, POSIX_FADV_WILLNEED);
 	l->at[0] = sizeof(l->r.header);
 	while (!rv && l->n < l->r.n) {

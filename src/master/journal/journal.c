@@ -70,7 +70,7 @@ static bool known_cluster(struct journal *j, const uint8_t uuid[16])
 	if (memcmp(t.uuid, uuid, 16) == 0 || t.applied == 0)
 		return true;
 	err_set(&j->err, ERR_BAD_MESSAGE,
-		"journal: an entry is of another cluster");
+		"journal: an entry belongs to another cluster");
 	return false;
 }
 
@@ -79,8 +79,8 @@ static bool in_its_place(struct journal *j, uint64_t index)
 	if (index == j->n.index)
 		return true;
 	err_set(&j->err, ERR_BAD_MESSAGE,
-		"journal: entry %" PRIu64 " stands where %" PRIu64
-		" belongs: some are missing",
+		"journal: found entry %" PRIu64 " but expected %" PRIu64
+		": entries are missing",
 		index, j->n.index);
 	return false;
 }
@@ -223,7 +223,7 @@ static int ask_barrier(struct journal *j)
 
 	if (rv != RAFT_NOSPACE || j->raft.configuration.n != 1)
 		return rv;
-	log_warn("journal waits for room on disk", "entries=%u", 1u);
+	log_warn("journal is waiting for free disk space", "entries=%u", 1u);
 	raft_set_capacity_threshold(&j->raft, 0);
 	rv = raft_barrier(&j->raft, &j->lead.barrier, NULL);
 	raft_set_capacity_threshold(&j->raft, threshold);
@@ -314,7 +314,7 @@ static void on_step(struct raft *r)
 	if (j->closing || j->broken)
 		return;
 	if (raft_state(r) == RAFT_UNAVAILABLE) {
-		err_set(&j->err, -EIO, "journal: raft gave up: %s",
+		err_set(&j->err, -EIO, "journal: Raft has failed: %s",
 			raft_errmsg(r));
 		journal_broken(j);
 		return;

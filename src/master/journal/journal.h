@@ -114,17 +114,17 @@ struct journal_change {
 /* While this member leads; done() comes later. */
 void journal_change(struct journal *j, struct journal_change *c);
 
-/* Another member that is to lead; the caller's memory until `done`. */
+/* A request to transfer the leadership.  The caller keeps it valid until
+ * `done`. */
 struct journal_heir {
-	raft_id id; /* 0: of those that are there one that has most of the log
-		     */
-	/* 0: another leads.  -ETIMEDOUT: it did not take it, and this one
-	 * goes on. */
+	raft_id id; /* 0: the responsive voter with the longest log */
+	/* 0: another master leads now. -ETIMEDOUT: the target did not take
+	 * over, and this master remains the leader. */
 	void (*done)(struct journal_heir *h, int code);
 };
 
-/* While this member leads.  -ENOENT: there is no such member that votes;
- * -EBUSY: it is being done.  Until done() comes, commands are refused. */
+/* Call on the leader.  Returns -ENOENT if there is no such voter, and -EBUSY if
+ * a transfer is in progress.  Commands are refused until `done` is called. */
 int journal_hand_over(struct journal *j, struct journal_heir *h) MUST_CHECK;
 
 /* Increases with each leader. */
@@ -133,7 +133,7 @@ uint64_t journal_term(const struct journal *j);
  * JOURNAL_ELECTION_MS after each word of it, this one votes for no other,
  * unless that was told by the leader to take over. */
 uint64_t journal_follows(const struct journal *j, raft_id leader);
-/* Whether it was in this term. */
+/* Whether this leader has started a leadership transfer in this term. */
 bool journal_has_named_heir(const struct journal *j);
 
 struct namespace *journal_namespace(struct journal *j);

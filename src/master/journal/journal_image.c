@@ -87,7 +87,7 @@ int journal_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[],
 	len = namespace_image(j->ns, &image);
 	if (j->o.checkpoints->ops->begin(j->o.checkpoints, m.index, image, len,
 					 &err)) {
-		log_error("checkpoint not begun", "error=\"%s\"", err.msg);
+		log_error("cannot start a checkpoint", "error=\"%s\"", err.msg);
 		checkpoint_failed(j, err.code);
 		return RAFT_BUSY;
 	}
@@ -137,9 +137,10 @@ static void on_late(struct timer *t)
 {
 	struct journal *j = container_of(t, struct journal, late);
 
-	log_error("no snapshot of raft's is made", "for_ms=%d effect=\"%s\"",
-		  LATE_MS,
-		  "the log grows; see whether its directory can be written");
+	log_error("Raft has not written its snapshot",
+		  "for_ms=%d effect=\"%s\"", LATE_MS,
+		  "the journal keeps growing; check that its directory is "
+		  "writable");
 	j->n.checkpoint_failures++;
 	metric_add(METRIC_checkpoints_failed, 1);
 	loop_timer_start(j->o.loop, &j->late, LATE_MS, on_late);
@@ -215,7 +216,7 @@ int journal_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 	ssize_t len;
 
 	if (!raft_marker_ok(buf->base, buf->len)) {
-		err_set(&j->err, -EBADMSG, "journal: a damaged snapshot");
+		err_set(&j->err, -EBADMSG, "journal: damaged snapshot");
 		return RAFT_CORRUPT;
 	}
 	memcpy(&m, buf->base, sizeof(m));

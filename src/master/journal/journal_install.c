@@ -1,12 +1,16 @@
 /*
- * The tree of another member: what raft calls InstallSnapshot.
+ * Installs the leader's checkpoint on a follower that is too far behind to
+ * catch up from the log (Raft's InstallSnapshot).
  *
- * The message has only the marker of a checkpoint.  It is held back until that
- * lies here, has been compared, and is loaded beside the live tree; raft gets
- * it then, and restores by a swap.  While a checkpoint of our own is written,
- * it waits too: libraft 0.22.1 crashes if both meet.  Nothing here may fail
- * later than that, since raft ignores a restore that fails, and counts this
- * member.
+ * The Raft message contains only a marker that names the checkpoint.  We hold
+ * the message back until the checkpoint has been fetched, verified, and loaded
+ * next to the live namespace.  libraft then gets the message, and its restore
+ * callback just swaps the two namespaces.  No failure may happen that late,
+ * because libraft ignores a failed restore and counts this member as up to
+ * date.
+ *
+ * The message also waits while we write a checkpoint of our own: libraft 0.22.1
+ * crashes if the two overlap.
  */
 
 #include "master/journal/journal_state.h"
@@ -30,11 +34,11 @@ static void clear(struct journal *j)
 	j->install.state = INSTALL_NOTHING;
 }
 
-/* The leader sends it again, perhaps a newer one. */
+/* The leader will send the message again, perhaps for a newer checkpoint. */
 static void give_up(struct journal *j, int code, const struct err *err)
 {
 	if (!j->closing)
-		log_warn("no checkpoint of the leader",
+		log_warn("cannot install the leader's checkpoint",
 			 "index=%" PRIu64 " error=\"%s\"", j->install.index,
 			 err && err->msg[0] ? err->msg : err_text(code));
 	journal_message_free(&j->install.message);
@@ -69,7 +73,7 @@ void install_begin(struct journal *j, struct raft_message *m)
 	install_go_on(j);
 }
 
-/* On a pool thread. */
+/* Runs on a pool thread. */
 static ssize_t load_work(struct task *t)
 {
 	struct journal *j = container_of(t, struct journal, install.task);
@@ -99,7 +103,8 @@ static void on_loaded(struct task *t)
 	j->install.len = (size_t)t->status;
 	j->install.state = INSTALL_GIVEN;
 	j->receive(j->o.io, &j->install.message);
-	/* Unless raft has got all that by now. */
+	/* Raft ignores the snapshot if it has received those entries
+	 * meanwhile. */
 	if (j->install.state == INSTALL_GIVEN && !j->raft.snapshot.installing)
 		clear(j);
 }
@@ -131,14 +136,14 @@ bool install_restore(struct journal *j, uint64_t index)
 		return false;
 	arena_take(a, &j->install.arena, j->o.pool, j->o.loop);
 	if (namespace_open(&j->ns, a->base, a->size, j->install.len,
-			   &j->err)) /* it was looked at */
+			   &j->err)) /* load_work() has validated it */
 		journal_broken(j);
 	j->n.installs++;
-	log_info("the tree of the leader is here", "index=%" PRIu64, index);
+	log_info("installed the leader's checkpoint", "index=%" PRIu64, index);
 	j->saved = index;
 	clear(j);
 	j->leader =
-		0; /* it is told again who leads, now that there is a tree */
+		0; /* report the leader again, now that there is a namespace */
 	return true;
 }
 

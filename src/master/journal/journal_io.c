@@ -1,12 +1,12 @@
 /*
- * raft's io as raft has it: between the one that the journal was given and
- * raft.
+ * Wraps libraft's I/O interface (struct raft_io), to make disk errors fatal and
+ * to work around bugs in libraft.
  *
- * libraft 0.22.1 drops what its disk cannot do: a vote that was not written is
- * given all the same, an entry that was not written leaves a hole behind which
- * it goes on, and what it frees then is freed twice.  So a disk that fails ends
- * the journal.  raft is told that all went well, and from then on nothing of
- * what it says leaves the process, and nothing is written.
+ * libraft 0.22.1 mishandles disk errors.  It grants a vote that it could not
+ * write.  It continues after an entry that it could not write, which leaves a
+ * hole in the log and causes a double free.  A disk error therefore breaks the
+ * journal for good.  The wrapper reports success to libraft, and from then on
+ * sends no messages and writes nothing.
  */
 
 #include "master/journal/journal_state.h"
@@ -17,15 +17,15 @@
 #include "base/mem.h"
 #include "runtime/metrics.h"
 
-/* Entries on their way to the disk; if they cannot be written, raft waits for
- * them until it is closed. */
+/* An append in flight.  If it fails, libraft gets no callback until it is
+ * closed. */
 struct appending {
 	struct raft_io_append ours;
 	struct raft_io_append *req;
 	raft_io_append_cb cb;
 	struct journal *j;
 	uint64_t since_us;
-	struct list link; /* of the lost ones */
+	struct list link; /* in journal.lost, after a failure */
 };
 
 static struct journal *journal_of(const struct raft_io *io)
@@ -45,7 +45,7 @@ static raft_time io_time(struct raft_io *io)
 	return journal_clock_ms(journal_of(io));
 }
 
-/* `rv` is raft's. */
+/* `rv` is a libraft error code. */
 static void io_failed(struct journal *j, const char *what, int rv)
 {
 	if (!j->broken)
@@ -60,7 +60,7 @@ static int set_term(struct raft_io *io, raft_term term)
 	int rv = j->broken ? 0 : j->disk.set_term(io, term);
 
 	if (rv)
-		io_failed(j, "a term cannot be written", rv);
+		io_failed(j, "cannot write the term", rv);
 	return 0;
 }
 
@@ -70,7 +70,7 @@ static int set_vote(struct raft_io *io, raft_id id)
 	int rv = j->broken ? 0 : j->disk.set_vote(io, id);
 
 	if (rv)
-		io_failed(j, "a vote cannot be written", rv);
+		io_failed(j, "cannot write the vote", rv);
 	return 0;
 }
 
@@ -80,7 +80,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
 	int rv = j->broken ? 0 : j->disk.truncate(io, index);
 
 	if (rv)
-		io_failed(j, "the log cannot be cut", rv);
+		io_failed(j, "cannot truncate the log", rv);
 	return 0;
 }
 
@@ -90,7 +90,7 @@ static void on_appended(struct raft_io_append *ours, int status)
 	struct journal *j = a->j;
 
 	if (status && !j->closing) {
-		io_failed(j, "an entry cannot be written", status);
+		io_failed(j, "cannot write an entry", status);
 		list_push_back(&j->lost, &a->link);
 		return;
 	}
@@ -116,29 +116,30 @@ static int append(struct raft_io *io, struct raft_io_append *req,
 		rv = j->disk.append(io, &a->ours, entries, n, on_appended);
 		if (!rv)
 			return 0;
-		io_failed(j, "an entry cannot be written", rv);
+		io_failed(j, "cannot write an entry", rv);
 	}
 	list_push_back(&j->lost, &a->link);
 	return 0;
 }
 
-/* The callback frees what the message refers to. */
+/* The callback frees the memory that the message refers to. */
 static int send_message(struct raft_io *io, struct raft_io_send *req,
 			const struct raft_message *message, raft_io_send_cb cb)
 {
 	struct journal *j = journal_of(io);
 	struct raft_message m = *message;
 
-	/* The snapshot may be newer than the one that raft wanted to send;
-	 * libraft 0.22.1 corrects its index only. */
+	/* The snapshot may be newer than the one that libraft meant to send.
+	 * libraft 0.22.1 corrects the index, but not the term. */
 	if (m.type == RAFT_INSTALL_SNAPSHOT)
 		m.install_snapshot.last_term = j->snapshot_term;
-	/* It leaves unset how much of the log it has. */
+	/* In a reply to an older term, libraft leaves these fields unset. */
 	if (j->outdated && m.type == RAFT_APPEND_ENTRIES_RESULT)
 		m.append_entries_result.rejected =
 			m.append_entries_result.last_log_index = 0;
-	/* It refuses a candidate of an earlier term by the term that this one
-	 * asked for.  So he would never learn of ours, nor get our vote. */
+	/* libraft rejects a candidate of an earlier term with the candidate's
+	 * own term.  The candidate would then never learn our term, and never
+	 * get our vote. */
 	if (m.type == RAFT_REQUEST_VOTE_RESULT &&
 	    !m.request_vote_result.vote_granted &&
 	    m.request_vote_result.term < raft_current_term(&j->raft))
@@ -162,7 +163,8 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 	return rv;
 }
 
-/* A snapshot for another member, which is asked for again if there is none. */
+/* A read of the snapshot for another member.  After a failure libraft gets no
+ * callback, and requests the snapshot again later. */
 struct reading {
 	struct raft_io_snapshot_get ours;
 	struct raft_io_snapshot_get *req;
@@ -175,7 +177,7 @@ static void on_read(struct raft_io_snapshot_get *ours,
 {
 	struct reading *r = container_of(ours, struct reading, ours);
 
-	/* libraft 0.22.1 would free what it has not filled yet
+	/* On an error, libraft 0.22.1 would free uninitialized memory
 	 * (legacyLoadSnapshotCb()). */
 	if (status) {
 		raft_free(r->req->data);
@@ -210,12 +212,13 @@ static void on_tick(struct raft_io *io)
 	j->tick(io);
 }
 
-/* Who sent a message of an older term is told the term, and no more. */
+/* The reply to a message of an older term must contain only our term; see
+ * send_message(). */
 static void receive(struct raft_io *io, struct raft_message *m)
 {
 	struct journal *j = journal_of(io);
 
-	/* All of them begin with version and term. */
+	/* All message types begin with the version and the term. */
 	j->outdated = m->append_entries.term < raft_current_term(&j->raft);
 	j->raft_receive(io, m);
 	j->outdated = false;

@@ -1,18 +1,19 @@
 /*
- * Messages of other members, before raft has them.
+ * Filters and adjusts Raft messages from other masters before libraft gets
+ * them, to work around bugs in libraft.
  *
- * libraft 0.22.1 makes something wrong of two kinds of AppendEntries:
+ * libraft 0.22.1 mishandles two kinds of AppendEntries message:
  *
- * - One that ends before what is committed here, and says that more is: the
- *   commit index goes back (replicationAppend()).  The next snapshot would have
- *   the state of one index under the name of another, and after a restart
- *   commands would be applied twice.
- * - One in which a change of members comes behind other entries: it is noted
- *   under the index of the first, is never seen to be committed, and this
- * member could change no members when it leads.
+ * - The message ends before our commit index, but has a higher leader commit
+ *   index.  Our commit index then moves backwards (replicationAppend()).  The
+ *   next snapshot would be labelled with the wrong index, and commands would be
+ *   applied twice after a restart.
+ * - A membership change follows other entries in the message.  libraft records
+ *   it under the index of the first entry, and never sees it committed.  As the
+ *   leader, this member could then not change the membership.
  *
- * So no message says that more is committed than it reaches to, and a change of
- * members begins a message of its own.
+ * We therefore cap the commit index at the message's last entry, and split a
+ * message so that each membership change comes first in its part.
  */
 
 #include "master/journal/journal_state.h"
@@ -27,7 +28,7 @@
 static void *must_have(void *p)
 {
 	if (!p)
-		abort(); /* no memory */
+		abort(); /* out of memory */
 	return p;
 }
 
@@ -36,7 +37,7 @@ static size_t aligned(size_t len)
 	return (len + ALIGN - 1) / ALIGN * ALIGN;
 }
 
-/* The same entries in memory of their own, which raft frees. */
+/* Copies entries into a new batch, which libraft frees. */
 static void copy_entries(struct raft_append_entries *to,
 			 const struct raft_entry *from, unsigned n)
 {
@@ -58,7 +59,8 @@ static void copy_entries(struct raft_append_entries *to,
 	}
 }
 
-/* Where the first change of members is that does not begin the message. */
+/* Returns the position of the first membership change after entry 0.  A result
+ * of `n_entries` or more means that there is none. */
 static unsigned find_change(const struct raft_append_entries *a)
 {
 	unsigned i;
@@ -92,8 +94,8 @@ static void receive_entries(struct journal *j, struct raft_message *m)
 		receive_entries(j, &rest);
 }
 
-/* It may have followed a leader before it was started, which relies on that:
- * see journal_follows(). */
+/* No vote is granted just after a start.  Before its restart this member may
+ * have followed a leader whose lease relies on that; see journal_follows(). */
 static bool is_early_vote(const struct journal *j, const struct raft_message *m)
 {
 	return m->type == RAFT_REQUEST_VOTE &&
@@ -102,10 +104,14 @@ static bool is_early_vote(const struct journal *j, const struct raft_message *m)
 }
 
 /*
- * Who is asked for its vote has one, whatever it knows of that: libraft 0.22.1
- * refuses if the entry by which it votes has not come yet, and remembers a dead
- * leader for as long.  That entry would never come if this vote is needed; it
- * may also have been lost with a disk that had written nothing else.
+ * A member that is asked for its vote is a voter, even if it does not know that
+ * yet.
+ *
+ * libraft 0.22.1 refuses to vote until it has the entry that makes it a voter,
+ * and until then it also remembers a dead leader.  If the election needs this
+ * vote, that entry would never arrive.  The entry may also have been lost with
+ * a disk that had written nothing else.  So libraft temporarily gets a
+ * configuration in which this member votes.
  */
 static void receive_vote_request(struct journal *j, struct raft_message *m)
 {

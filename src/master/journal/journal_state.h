@@ -88,14 +88,14 @@ struct journal {
 		/* Behind all that others have led to the log. */
 		struct raft_barrier barrier;
 		bool asked;  /* for it */
-		bool heir;   /* was named */
+		bool heir;   /* a leadership transfer was started */
 		bool serves; /* it is applied */
 	} lead;
 	raft_id leader;            /* as was told last */
 	struct list changes;       /* of members, wanted */
 	struct raft_change change; /* under way */
-	struct journal_heir *heir; /* is to lead; or NULL */
-	struct journal_heir roomy; /* one whose disk is not full */
+	struct journal_heir *heir; /* the transfer in progress, or NULL */
+	struct journal_heir roomy; /* a transfer because our disk is full */
 	struct raft_transfer hand_over;
 	struct timer heir_late;
 	struct journal_req cluster;
@@ -146,29 +146,29 @@ void only_voter_loaded(struct journal *j, raft_term *term, raft_id *voted_for,
 		       const struct raft_entry *entries, size_t n);
 /* Before each tick of raft's. */
 void only_voter_tick(struct journal *j);
-/* Whether a message is from who is no member to it: nobody else can lead it,
- * and what it has may be other than what those have who were thought to be
- * lost. */
+/* Whether this member is the only voter and the sender is not a member.  Such a
+ * sender cannot be its leader, and may have a log that has diverged since a
+ * forced recovery. */
 bool only_voter_ignores(const struct journal *j, const struct raft_message *m);
 
 /* members.c */
 
-/* While this member leads: whether there is a change of members to be made, and
- * the next step of it. */
+/* On the leader: whether a membership change or promotion is pending, and
+ * advancing it by one step. */
 bool members_want(const struct journal *j);
 void members_look(struct journal *j);
 void members_fail(struct journal *j, int code);
 
 /* hand_over.c */
 
-/* Whether it has ended. */
+/* Whether libraft has finished the leadership transfer. */
 bool hand_over_ended(const struct journal *j);
 void hand_over_end(struct journal *j, int code);
 
 /* alone.c */
 
-/* Before raft starts: this is the only member from now on.  raft's code; j->err
- * may say more. */
+/* Makes this master the only member.  Call before Raft starts.  Returns a
+ * libraft code; j->err may have details. */
 int journal_go_alone(struct journal *j, const char *address);
 
 /* journal_image.c */
@@ -192,7 +192,7 @@ int journal_hold_put(struct raft_io *io, unsigned trailing,
 
 /* Takes the message. */
 void install_begin(struct journal *j, struct raft_message *m);
-/* After a checkpoint of our own. */
+/* Continues an installation that waited for our own checkpoint. */
 void install_go_on(struct journal *j);
 /* Whether that tree was there, and is the journal's now. */
 bool install_restore(struct journal *j, uint64_t index);

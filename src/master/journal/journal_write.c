@@ -52,7 +52,8 @@ static void on_retry(struct timer *t)
 
 static void on_left(struct journal_heir *h ATTR_UNUSED, int code)
 {
-	log_info("another master leads that has room", "done=%d", code == 0);
+	log_info("leadership transfer after a full disk ended", "ok=%d",
+		 code == 0);
 }
 
 /* To one whose disk has room. */
@@ -60,8 +61,8 @@ static void leave(struct journal *j)
 {
 	j->roomy = (struct journal_heir){ .done = on_left };
 	if (journal_hand_over(j, &j->roomy) == 0)
-		log_warn("another master is to lead", "reason=\"%s\"",
-			 "there is no room for the journal");
+		log_warn("transferring leadership", "reason=\"%s\"",
+			 "the journal's disk is full");
 }
 
 /* Whether to wait for room: the next segment may just not be there yet. */
@@ -71,7 +72,7 @@ static bool wait_for_room(struct journal *j, struct batch *b)
 
 	if (!j->full_ms) {
 		j->full_ms = now_ms;
-		log_warn("journal waits for room on disk", "entries=%u",
+		log_warn("journal is waiting for free disk space", "entries=%u",
 			 b->entry.n);
 	}
 	if (now_ms - j->full_ms >= LEAVE_MS)
@@ -89,7 +90,7 @@ static void not_taken(struct journal *j, struct batch *b, int rv)
 	/* Of a full disk it was said that the journal waits; who leads no more,
 	 * or hands over, has said so too. */
 	if (rv != RAFT_NOTLEADER && (rv != RAFT_NOSPACE || !j->refusing))
-		log_error("entry not taken by raft", "error=\"%s\"",
+		log_error("Raft rejected a journal entry", "error=\"%s\"",
 			  raft_strerror(rv));
 	j->refusing = rv == RAFT_NOSPACE;
 	j->n.waiting -= b->entry.payload.size;
@@ -108,7 +109,7 @@ unsigned journal_waiting(const struct journal *j)
 				 ->entry.n;
 }
 
-/* Its commands, as gather.h counts them: a full entry has enough. */
+/* Its commands, as group_commit.h counts them: a full entry has enough. */
 static unsigned commands_of(const struct batch *b)
 {
 	return b->entry.payload.size < ENTRY_FULL ? b->entry.n : UINT_MAX;

@@ -1,9 +1,11 @@
 /*
- * Who is a member: raft's configuration, one change of it at a time.
+ * Adds masters to the Raft configuration and removes them, one change at a
+ * time.
  *
- * A new member gets the log first and votes when it has nearly all of it; that
- * goes on under each leader until it is so.  libraft 0.22.1 would give up by
- * itself a member that takes its time.
+ * A new member first receives the log without voting, and is promoted to a
+ * voter when it has nearly caught up.  Each new leader continues pending
+ * promotions.  We do this ourselves because libraft 0.22.1 would give up on a
+ * member that is slow to catch up.
  */
 
 #include "master/journal/journal_state.h"
@@ -13,7 +15,8 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define NEAR 64 /* entries that a member may lack when it begins to vote */
+/* A member is promoted when it lags by at most this many entries. */
+#define NEAR 64
 
 static const struct raft_server *find(const struct raft_configuration *conf,
 				      raft_id id)
@@ -26,7 +29,8 @@ static const struct raft_server *find(const struct raft_configuration *conf,
 	return NULL;
 }
 
-/* libraft 0.22.1 keeps a change that it could not submit for want of room. */
+/* libraft 0.22.1 keeps a change pending if it could not submit it because the
+ * disk was full. */
 static bool is_changing(const struct raft *r)
 {
 	return r->configuration_uncommitted_index ||
@@ -45,7 +49,8 @@ bool members_want(const struct journal *j)
 	return !list_empty(&j->changes);
 }
 
-/* The next step of a member that does not vote yet. */
+/* Advances a non-voting member by one role: from spare to standby, and from
+ * standby to voter. */
 static void promote(struct journal *j, const struct raft_server *s)
 {
 	const raft_index last = raft_last_index(&j->raft);
@@ -56,10 +61,11 @@ static void promote(struct journal *j, const struct raft_server *s)
 	if (role == RAFT_VOTER &&
 	    (raft_match_index(&j->raft, id, &has) || has + NEAR < last))
 		return;
-	/* It has another configuration then, and `s` is gone. */
+	/* This replaces the configuration, so `s` becomes invalid. */
 	if (raft_assign(&j->raft, &j->change, id, role, NULL) == 0 &&
 	    role == RAFT_VOTER)
-		log_info("a member has caught up", "member=%016llx", id);
+		log_info("master has caught up and now votes", "member=%016llx",
+			 id);
 }
 
 static void finish(struct journal_change *c, int code)
@@ -138,7 +144,7 @@ bool journal_member(const struct journal *j, unsigned i,
 		    struct journal_member *out)
 {
 	const struct raft_configuration *conf = &j->raft.configuration;
-	struct raft *r = (struct raft *)(uintptr_t)&j->raft; /* only read */
+	struct raft *r = (struct raft *)(uintptr_t)&j->raft; /* not modified */
 	const char *address;
 	raft_index index = 0;
 	raft_id leader;

@@ -1,11 +1,11 @@
 /*
- * A member that is the only one to vote begins a new term when it leads.
+ * Makes the only voter of a quorum start a new Raft term when it elects itself.
  *
- * libraft 0.22.1 lets it lead in the term that it has (maybeSelfElect(),
- * timeoutFollower()).  There may be another leader of that term: a second
- * member that it voted for, of which its own disk knows nothing, since it fell
- * before that change was written.  Two leaders of a term write different
- * entries that raft takes for the same.
+ * libraft 0.22.1 lets it lead in its current term (maybeSelfElect(),
+ * timeoutFollower()).  But that term may already have a leader: a second member
+ * that this one voted for, and then forgot because it crashed before the
+ * membership change reached its disk.  Two leaders of one term would write
+ * different entries that Raft considers identical.
  */
 
 #include "master/journal/journal_state.h"
@@ -38,7 +38,7 @@ bool only_voter_ignores(const struct journal *j, const struct raft_message *m)
 	return true;
 }
 
-/* By the last configuration in what raft has read. */
+/* Decides by the last configuration in the loaded log or snapshot. */
 static bool votes_alone(raft_id id, const struct raft_snapshot *snapshot,
 			const struct raft_entry *entries, size_t n)
 {

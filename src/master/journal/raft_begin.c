@@ -1,3 +1,8 @@
+/*
+ * Writes libraft's metadata and snapshot files for a log that starts at a
+ * restored checkpoint.
+ */
+
 #include "master/journal/raft_begin.h"
 
 #include <endian.h>
@@ -9,9 +14,11 @@
 
 #define FORMAT 1 /* of libraft's files, and of a configuration */
 #define TERM   1
-#define TIME   1 /* ms since 1970; it tells snapshots of one index apart */
+/* Ms since 1970; only distinguishes snapshots of the same index. */
+#define TIME 1
 
-/* A configuration of one member whose address nobody needs: its id. */
+/* An encoded configuration with one member.  Its address is never used, so the
+ * member's id stands in for it. */
 struct configuration {
 	uint8_t format;
 	uint64_t n; /* members */
@@ -23,12 +30,12 @@ struct configuration {
 
 struct meta {
 	uint64_t format;
-	uint64_t crc; /* of what follows */
+	uint64_t crc; /* of the fields below */
 	uint64_t index, len;
 	struct configuration conf;
 } __attribute__((packed));
 
-_Static_assert(sizeof(struct configuration) % 8 == 0, "libraft wants it");
+_Static_assert(sizeof(struct configuration) % 8 == 0, "required by libraft");
 
 static int make_snapshot(int dir, raft_id member, uint64_t index)
 {
@@ -57,7 +64,7 @@ static int make_snapshot(int dir, raft_id member, uint64_t index)
 
 int raft_begin_at(int dir, raft_id member, uint64_t index)
 {
-	/* Format, version, term, and a vote for nobody. */
+	/* Format, version, term, and no vote. */
 	const uint64_t metadata[4] = { htole64(FORMAT), htole64(1),
 				       htole64(TERM), 0 };
 	int rv = io_make_file(dir, "metadata1", metadata, sizeof(metadata));

@@ -1,15 +1,20 @@
 /*
- * raft's files for a log that begins with a checkpoint instead of its first
- * entry, as if all before had been cut off: metadata and a snapshot, which is
- * the marker of the checkpoint.  Who joins gets the checkpoint.
+ * Creates libraft's files for a master that is restored from a backup.
  *
- * Format: uv_snapshot.c, uv_metadata.c and configuration.c of libraft 0.22.1.
+ * The log starts at a checkpoint instead of at entry 1, as if all earlier
+ * entries had been compacted.  It consists of the metadata file and a snapshot,
+ * which is a marker that names the checkpoint.  A master that joins later
+ * receives the checkpoint.
+ *
+ * The format is that of uv_snapshot.c, uv_metadata.c and configuration.c in
+ * libraft 0.22.1.
  */
 #pragma once
 
 #include <raft.h>
 #include <stdint.h>
 
-/* Into an empty directory, by its descriptor; `member` is the only one and
- * votes.  0, or -errno.  They are durable when the directory is. */
+/* Creates the files in the empty directory with the descriptor `dir`.  `member`
+ * is the only member, and a voter.  Returns 0 or -errno.  The files are durable
+ * once the caller has synced the directory. */
 int raft_begin_at(int dir, raft_id member, uint64_t index);

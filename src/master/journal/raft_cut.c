@@ -1,3 +1,8 @@
+/*
+ * Records a truncation of the Raft log in a marker file, and completes an
+ * interrupted one at startup.
+ */
+
 #include "master/journal/raft_cut.h"
 
 #include <dirent.h>
@@ -50,7 +55,7 @@ int raft_cut_end(const char *dir)
 	return rv;
 }
 
-/* 1: there is one; 0: there is none. */
+/* Returns 1 if the marker file exists, 0 if not, or a negative code. */
 static int read_index(int at, uint64_t *index)
 {
 	int fd = openat(at, NAME, O_RDONLY | O_CLOEXEC);
@@ -64,8 +69,8 @@ static int read_index(int at, uint64_t *index)
 	return n > 0 && sscanf(text, "%" SCNu64, index) == 1 ? 1 : -EBADMSG;
 }
 
-/* Whether a closed segment is to go: it begins behind the cut, or its shorter
- * successor is there. */
+/* Whether a closed segment must be removed: it starts at or after `index`, or
+ * its truncated replacement already exists. */
 static bool is_cut(int at, const char *name, uint64_t index)
 {
 	uint64_t first, last;
@@ -83,8 +88,8 @@ static bool is_cut(int at, const char *name, uint64_t index)
 	return faccessat(at, shorter, F_OK, 0) == 0;
 }
 
-/* libraft closes the segment that is written first: until it has, nothing was
- * removed. */
+/* Whether an open segment has data.  libraft closes that segment before it
+ * removes any, so in that case the truncation has not begun. */
 static bool is_written(int at, const char *name)
 {
 	static const char none[4096];
@@ -126,7 +131,7 @@ static int remove_cut(int at, uint64_t index)
 	while (!rv && (e = readdir(d))) {
 		if (!is_cut(at, e->d_name, index))
 			continue;
-		log_warn("the end of the log is cut off",
+		log_warn("completing an interrupted log truncation",
 			 "file=%s index=%" PRIu64, e->d_name, index);
 		if (unlinkat(at, e->d_name, 0) < 0)
 			rv = -errno;

@@ -1,10 +1,11 @@
 /*
- * Cutting the end of the log off, as a member does that has what was never
- * committed.
+ * Makes truncation of the Raft log crash-safe.  A follower truncates its log to
+ * discard entries that were never committed.
  *
- * libraft removes segments one by one, and cannot read what a crash in between
- * leaves.  So a file `cut` says from which index on they go, from before the
- * first until after the last: a start goes on with it.
+ * libraft removes segment files one by one, and cannot load the log if it
+ * crashes in between.  So a marker file named `cut` records the first index to
+ * discard.  It exists from before the first removal until after the last one.
+ * If it is found at startup, the truncation is completed.
  */
 #pragma once
 
@@ -12,9 +13,9 @@
 
 #include "base/err.h"
 
-/* Both are on the disk when they return; 0 or -errno. */
+/* Create and remove the marker file, durably.  Return 0 or -errno. */
 int raft_cut_begin(const char *dir, uint64_t index) MUST_CHECK;
 int raft_cut_end(const char *dir) MUST_CHECK;
 
-/* Before libraft reads its files: ends what was under way. */
+/* Completes an interrupted truncation.  Call before libraft loads its files. */
 int raft_cut_finish(const char *dir, struct err *err) MUST_CHECK;

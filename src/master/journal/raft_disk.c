@@ -130,7 +130,7 @@ static bool watch_cut(struct raft_disk *d, const char *message)
 		return false;
 	}
 	if (rv)
-		disk_failed(d, "cut", rv);
+		disk_failed(d, "truncated", rv);
 	return true;
 }
 
@@ -144,7 +144,7 @@ static void segment_failed(struct raft_disk *d, const char *name)
 	char *path = mem_printf("%s/%s", d->dir, name);
 
 	if (unlink(path) == 0)
-		log_warn("a segment is made again", "file=%s", path);
+		log_warn("recreating a log segment", "file=%s", path);
 	free(path);
 }
 
@@ -328,12 +328,15 @@ static int check_room(const char *dir, struct err *err)
 	if (fd >= 0)
 		close(fd);
 	else if (code == -EOPNOTSUPP || code == -EISDIR)
-		log_warn("no O_TMPFILE here", "dir=%s effect=\"%s\"", dir,
-			 "no checkpoints are made and the log grows");
+		log_warn("file system does not support O_TMPFILE",
+			 "dir=%s effect=\"%s\"", dir,
+			 "no checkpoints can be taken, so the journal keeps "
+			 "growing");
 	if (code != -ENOSPC && code != -EDQUOT)
 		return 0;
-	return err_set(err, code, "%s: no room for %zu MiB of the journal: %s",
-		       dir, SEGMENT_BYTES >> 20, err_text(code));
+	return err_set(err, code,
+		       "%s: the journal needs %zu MiB of free space: %s", dir,
+		       SEGMENT_BYTES >> 20, err_text(code));
 }
 
 int raft_disk_open(struct raft_disk **out, struct loop *l, const char *dir,

@@ -197,7 +197,7 @@ static int read_file(const struct listing *l, const char *name,
 	free(out->at);
 	out->at = NULL;
 	return err_set(err, n < 0 ? (int)n : -EIO, "%s/%s: %s", l->dir, name,
-		       n < 0 ? err_text((int)n) : "cut off");
+		       n < 0 ? err_text((int)n) : "truncated");
 }
 
 /* Segments. */
@@ -364,16 +364,17 @@ static int set_length(const struct listing *l, const char *name, size_t len,
 static int drop_torn(const struct listing *l, const char *name, size_t at,
 		     struct err *err)
 {
-	log_warn("the last write was cut off", "file=%s byte=%zu effect=\"%s\"",
-		 name, at, "dropped, it was never acknowledged");
+	log_warn("the last write was incomplete",
+		 "file=%s byte=%zu effect=\"%s\"", name, at,
+		 "it is discarded, as it was never acknowledged");
 	return at ? 0 : set_length(l, name, 0, err);
 }
 
 static int drop_cut_off(const struct listing *l, const char *name,
 			struct err *err)
 {
-	log_warn("the last write was cut off", "file=%s effect=\"%s\"", name,
-		 "dropped, it was never acknowledged");
+	log_warn("the last write was incomplete", "file=%s effect=\"%s\"", name,
+		 "it is discarded, as it was never acknowledged");
 	return set_length(l, name, 0, err);
 }
 
@@ -503,14 +504,16 @@ static int begin_anew(const struct listing *l, struct err *err)
 	if (exists(l, "metadata2") ||
 	    (fstatat(l->fd, "metadata1", &st, 0) == 0 &&
 	     st.st_size > METADATA_LEN))
-		return err_set(err, -EBADMSG, "%s: raft's log is gone", l->dir);
+		return err_set(err, -EBADMSG, "%s: the Raft log is missing",
+			       l->dir);
 	if (unlinkat(l->fd, "metadata1", 0) < 0)
 		return errno == ENOENT ? 0
 				       : err_set(err, -errno,
 						 "%s/metadata1: %m", l->dir);
 	if (fsync(l->fd) < 0)
 		return err_set(err, -errno, "%s: %m", l->dir);
-	log_warn("a beginning was cut off", "effect=\"begun anew\"");
+	log_warn("creation of the journal was interrupted",
+		 "effect=\"it is created again\"");
 	return 0;
 }
 

@@ -1,10 +1,10 @@
 /*
- * Puts a backup in the place of a master that never was.
+ * Restores a backup into an empty state directory.
  *
- * The image is read whole and checked, and gets the new cluster's UUID; then it
- * is written as a checkpoint, and raft's files for a log that begins there are
- * made in `raft_dir`.part, whose renaming is the moment from which there is a
- * master.  What is there before that moment is made anew by the next attempt.
+ * The whole image is read and verified, gets the new cluster's UUID, and is
+ * written as a checkpoint.  Raft's files for a log that starts at that
+ * checkpoint are created in `raft_dir`.part.  Renaming that directory commits
+ * the restore.  After a crash before the rename, the next attempt starts over.
  */
 #include "master/journal/restore.h"
 
@@ -29,7 +29,7 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-/* In `raft_dir`: the end of the backup with which it began. */
+/* A file in `raft_dir` with the trailer of the backup that was restored. */
 #define BEGUN_WITH "restored"
 
 static char *unfinished_dir(const char *raft_dir)
@@ -44,15 +44,15 @@ int restore_check(const char *raft_dir, struct err *err)
 
 	if (access(part, F_OK) == 0)
 		rv = err_set(err, -EBUSY,
-			     "%s: a restore was cut off here: start again with "
+			     "%s: a restore was interrupted: start again with "
 			     "--restore, or remove that directory",
 			     part);
 	free(part);
 	return rv;
 }
 
-/* There is a master: whether it began with this backup.  One that has gone
- * since, as it is needed no more, is believed to be it. */
+/* A master already exists: checks that it was restored from this backup.  The
+ * backup file is no longer needed then, so a missing file counts as a match. */
 static int check_master(const struct restore *r, int backup,
 			const struct backup *b, struct err *err)
 {
@@ -70,7 +70,7 @@ static int check_master(const struct restore *r, int backup,
 	if (same)
 		return 0;
 	return err_set(err, -EEXIST,
-		       "%s: there is a master already: a backup is restored "
+		       "%s: a master already exists here: restore the backup "
 		       "into an empty state directory",
 		       r->raft_dir);
 }
@@ -86,7 +86,7 @@ static int save_image(struct checkpoints *c, uint64_t index,
 		return rv;
 	rv = c->ops->wait(c);
 	c->ops->end(c);
-	return rv ? err_set(err, rv, "the checkpoint cannot be written: %s",
+	return rv ? err_set(err, rv, "cannot write the checkpoint: %s",
 			    err_text(rv))
 		  : 0;
 }
@@ -102,7 +102,7 @@ static int make_log(const struct backup *b, int dir, raft_id member)
 	return rv;
 }
 
-/* All that is written. */
+/* Writes the checkpoint and Raft's files, and commits the restore. */
 static int found_cluster(const struct restore *r, const struct backup *b,
 			 struct namespace *ns, const char *part,
 			 struct err *err)
@@ -161,8 +161,8 @@ int restore(const struct restore *r, struct err *err)
 		if (rv)
 			io_remove_folder(part);
 		else
-			log_info("a backup was restored",
-				 "file=%s index=%" PRIu64, r->file, b.index);
+			log_info("backup restored", "file=%s index=%" PRIu64,
+				 r->file, b.index);
 	}
 	arena_unmap(&arena);
 out:

@@ -1,10 +1,12 @@
 /*
- * A master that begins with the tree of a backup.
+ * Creates a master's state from a backup.
  *
- * It is a new cluster of one member, with a UUID of its own: after the backup
- * was made, the old cluster has given numbers to files that the new one gives
- * to others, so nothing that a worker or a mountpoint has of one may be taken
- * for the other's.  Blocks: for the start, before the loop runs.
+ * The result is a new cluster with one master and a new UUID.  The UUID must
+ * change because, after the backup was made, the old cluster assigned file ids
+ * that the new one will assign to other files.  Workers and mountpoints must
+ * not mistake cached data of one cluster for that of the other.
+ *
+ * The functions block.  Call them at startup, before the loop runs.
  */
 #pragma once
 
@@ -16,18 +18,20 @@
 
 struct restore {
 	const char *file;     /* the backup */
-	const char *raft_dir; /* to be made, for raft's files */
-	const uint8_t *key;   /* the cluster's, SECRET_KEY_LEN bytes */
+	const char *raft_dir; /* directory to create for Raft's files */
+	const uint8_t *key;   /* the cluster key, SECRET_KEY_LEN bytes */
 	struct checkpoints *checkpoints;
-	size_t arena_size; /* that the tree may take */
+	size_t arena_size; /* memory limit of the namespace */
 };
 
 /*
- * 0: `raft_dir` is a log that begins with that backup; it may have been there
- * from an earlier start, and gone on since.  -EEXIST: it is another one.  On a
- * failure nothing has changed; after a crash, begin again.
+ * Returns 0 if `raft_dir` now holds a log that starts with this backup.  An
+ * earlier start may have restored it already, and the log may have grown since.
+ * Returns -EEXIST if `raft_dir` holds another log.  A failure changes nothing.
+ * After a crash, call it again.
  */
 int restore(const struct restore *r, struct err *err) MUST_CHECK;
 
-/* -EBUSY: a restore was cut off here, and there is no master yet. */
+/* Returns -EBUSY if a restore was interrupted here and has not been
+ * repeated. */
 int restore_check(const char *raft_dir, struct err *err) MUST_CHECK;

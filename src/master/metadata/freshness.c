@@ -1,3 +1,8 @@
+/*
+ * Tracks the age of cached metadata, and revalidates it against the storage on
+ * use.
+ */
+
 #include "master/metadata/freshness.h"
 
 #include <errno.h>
@@ -11,26 +16,26 @@
 #include "runtime/log.h"
 
 enum {
-	PATIENCE_MS = 2000, /* of who wants to know */
-	RETRY_MS = 5000,    /* of a storage that is away */
+	PATIENCE_MS = 2000, /* how long a client waits for the storage */
+	RETRY_MS = 5000,    /* between probes of an unreachable storage */
 	ASKED_MAX = 65536   /* names in each of the two maps */
 };
 
 struct mount_freshness {
 	uint64_t interval_ms;
-	bool away;         /* the storage did not answer in time, or failed */
-	uint64_t tried_ms; /* when it was asked last, while it is away */
+	bool away;         /* the storage has failed or timed out */
+	uint64_t tried_ms; /* time of the last request, to space out probes */
 };
 
-/* A request of who wants to know something; it may outlast his patience. */
+/* A revalidation request.  It may continue after its waiter has timed out. */
 struct asking {
 	struct loader_wait wait;
 	struct timer patience;
 	struct loader *l;
-	struct fresh_look *for_whom; /* NULL: he was told */
+	struct fresh_look *for_whom; /* NULL: already notified */
 	uint32_t mount;
-	uint64_t dir;   /* that is listed; 0: it is a name */
-	unsigned pages; /* of that, when it was looked last */
+	uint64_t dir;   /* the directory being listed; 0 for a lookup */
+	unsigned pages; /* pages received when the timer last fired */
 };
 
 static struct namespace *tree(const struct loader *l)
@@ -96,10 +101,10 @@ void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 	map_put(&asked[0], hash, (void *)(uintptr_t)(asked_ms + 1));
 }
 
-/* ---- how old it is ---- */
+/* ---- age ---- */
 
-/* By the wall clock, which the journal has; one that was set back makes all
- * old. */
+/* Uses the wall clock, as the journal does.  If the clock was set back,
+ * everything counts as stale. */
 static bool was_listed(const struct loader *l, const struct inode_view *dir,
 		       uint64_t interval_ms)
 {
@@ -122,7 +127,7 @@ static bool was_asked(const struct loader *l, const struct inode_view *v,
 	return at && loop_now_ms(l->o.loop) - (at - 1) < interval_ms;
 }
 
-/* A storage that is away is asked again now and then. */
+/* An unreachable storage is only probed every RETRY_MS. */
 static bool may_ask(const struct loader *l, const struct mount_freshness *m)
 {
 	return !m->away || loop_now_ms(l->o.loop) - m->tried_ms >= RETRY_MS;
@@ -166,7 +171,7 @@ bool freshness_is_kept(struct loader *l, uint64_t dir)
 	return interval_ms == SYNC_NEVER || (interval_ms && v.complete_ms);
 }
 
-/* ---- asking ---- */
+/* ---- revalidation ---- */
 
 static void tell(struct asking *a)
 {
@@ -182,9 +187,9 @@ static void set_away(struct loader *l, uint32_t mount, const char *why)
 	struct mount_freshness *m = find(l, mount);
 
 	if (!m->away)
-		log_warn("under-storage not reached",
-			 "mount=%u error=\"%s\" effect=\"what is known is "
-			 "served, however old\"",
+		log_warn("storage is unreachable",
+			 "mount=%u error=\"%s\" effect=\"cached metadata is "
+			 "served regardless of its age\"",
 			 mount, why);
 	m->away = true;
 }
@@ -202,7 +207,7 @@ static void on_answer(struct loader_wait *wait, int code, const struct err *err)
 	free(a);
 }
 
-/* As long as pages come, a listing is waited for. */
+/* The timeout is extended while a listing keeps delivering pages. */
 static void on_impatient(struct timer *t)
 {
 	struct asking *a = container_of(t, struct asking, patience);
@@ -213,7 +218,7 @@ static void on_impatient(struct timer *t)
 		loop_timer_start(a->l->o.loop, t, PATIENCE_MS, on_impatient);
 		return;
 	}
-	set_away(a->l, a->mount, "no answer in time");
+	set_away(a->l, a->mount, "request timed out");
 	tell(a);
 }
 
@@ -228,7 +233,8 @@ static struct asking *ask(struct loader *l, uint32_t mount,
 	a->mount = mount;
 	a->for_whom = w;
 	w->done = done;
-	/* Nobody waits for what was away a moment ago. */
+	/* Do not make the client wait for a storage that was just
+	 * unreachable. */
 	loop_timer_start(l->o.loop, &a->patience, m->away ? 0 : PATIENCE_MS,
 			 on_impatient);
 	m->tried_ms = loop_now_ms(l->o.loop);

@@ -1,12 +1,12 @@
 /*
- * Whether what is known is young enough to be used, as the mount's option
- * acached.sync.interval has it.
+ * Revalidates cached metadata that is older than the mount option
+ * acached.sync.interval allows.
  *
- * A listing tells what all names of a directory are, a request for one name
- * what that one is.  Where both are too long ago, under-storage is asked before
- * who wants to know is answered.  One that does not answer within two seconds
- * is away: until it answers, what is known is used, and it is tried now and
- * then.  Master's loop.
+ * A listing refreshes all names of a directory, and a lookup refreshes one
+ * name.  If both are too old, the storage is queried before the client gets its
+ * reply.  A storage that does not reply within two seconds counts as
+ * unreachable.  Until it replies again, stale metadata is served and the
+ * storage is probed periodically.  Runs on the master's loop.
  */
 #pragma once
 
@@ -17,34 +17,35 @@
 struct loader;
 
 struct freshness {
-	struct map mounts; /* struct mount_freshness, by the mount's id */
-	/* When names were asked for by themselves, by hash.  A full one takes
-	 * the place of the older one. */
+	struct map mounts; /* struct mount_freshness, by mount id */
+	/* The times of recent single-name lookups, by hash.  When the first map
+	 * is full, it replaces the second. */
 	struct map asked[2];
 };
 
 void freshness_init(struct freshness *f);
 void freshness_close(struct freshness *f);
-/* The mount is gone, or has other options. */
+/* Call when a mount is removed or its options change. */
 void freshness_forget(struct freshness *f, uint32_t mount);
 
-/* SYNC_NEVER where nothing is mounted. */
+/* Returns the mount's sync interval, or SYNC_NEVER for mount 0 (no storage). */
 uint64_t freshness_interval(struct loader *l, uint32_t mount);
-/* A name of a directory was asked for at that time, and is known now. */
+/* Records that a lookup sent at `asked_ms` has refreshed the name with this
+ * hash. */
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 		    uint64_t asked_ms);
 
-/* Whether under-storage is to be asked what `v` is, or what is in it, before
- * that is told. */
+/* Whether the attributes of `v`, or the listing of `dir`, must be revalidated
+ * before they are served. */
 bool freshness_is_old(struct loader *l, const struct inode_view *v);
 bool freshness_is_old_within(struct loader *l, const struct inode_view *dir);
 
-/* Whether names of the directory are kept young enough (sync.h), or may be of
- * any age. */
+/* Whether the directory's names need no revalidation on use: either the
+ * background sync keeps them fresh (sync.h), or they may be of any age. */
 bool freshness_is_kept(struct loader *l, uint64_t dir);
 
-/* Asks; the caller's memory until `done`, which comes once, when the tree has
- * the answer or nobody waits for it any more. */
+/* A revalidation.  The caller keeps it valid until `done`, which is called
+ * once: when the namespace has the result, or after a failure or timeout. */
 struct fresh_look {
 	void (*done)(struct fresh_look *w);
 	struct asking *asking; /* private */

@@ -1,3 +1,8 @@
+/*
+ * Answers lookups and listings of paths for which the storage is out of date,
+ * and polls those that have to wait.
+ */
+
 #include "master/metadata/hidden.h"
 
 #include <errno.h>
@@ -42,7 +47,7 @@ static void answer(struct question *q, int code, const char *text)
 	q->wait->done(q->wait, code, &err);
 }
 
-/* False: it has to wait. */
+/* Returns false if the request must keep waiting. */
 static bool try_answer(struct loader *l, struct question *q)
 {
 	const struct namespace *ns = journal_namespace(l->o.journal);
@@ -64,9 +69,9 @@ static bool try_answer(struct loader *l, struct question *q)
 		return true;
 	else if (loop_now_ms(l->o.loop) - q->asked_ms >= PATIENCE_MS)
 		answer(q, -ETIMEDOUT,
-		       "the directory was renamed, and its storage has not "
-		       "followed yet: `acached fs persist` shows how far it "
-		       "is");
+		       "the directory was renamed, and the rename is not "
+		       "persisted yet: `acached fs persist` shows its "
+		       "progress");
 	else
 		return false;
 	return true;

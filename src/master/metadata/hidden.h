@@ -1,9 +1,13 @@
 /*
- * Questions about paths at which the storage is behind the namespace
- * (core/namespace/persist_ops.h).  The tree answers them on the next turn.  If
- * the directory is being moved and is not known in full, moving.h takes the
- * question; where it cannot, the question waits until the storage has followed.
- * For loader.c and listing.c; master's loop.
+ * Handles lookups and listings of hidden paths: those with unpersisted changes,
+ * for which the storage is out of date (core/namespace/persist_ops.h).
+ *
+ * Normally the namespace answers the request in the next loop iteration.  If
+ * the directory is being moved and its listing is incomplete, moving.h handles
+ * the request.  If that is impossible too, the request waits until the storage
+ * has caught up.
+ *
+ * Used by loader.c and listing.c.  Runs on the master's loop.
  */
 #pragma once
 
@@ -20,7 +24,7 @@ struct hidden {
 
 void hidden_init(struct hidden *h);
 
-/* Takes the question for a name, or with a `len` of 0 for a listing, if it is
- * such a one.  `w->done` is set. */
+/* Takes over the lookup of a name, or the listing of `dir` if `len` is 0.
+ * Returns false if the path is not hidden.  The caller has set `w->done`. */
 bool hidden_takes(struct loader *l, uint64_t dir, const void *name, size_t len,
 		  struct loader_wait *w);

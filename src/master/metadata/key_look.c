@@ -1,3 +1,8 @@
+/*
+ * Finds the mounts that contain a changed object key, and refreshes the
+ * affected entries of the namespace.
+ */
+
 #include "master/metadata/key_look.h"
 
 #include <errno.h>
@@ -7,14 +12,15 @@
 
 #include "base/mem.h"
 
-#define PATH_ROOM 8192 /* of a mount point */
+#define PATH_ROOM 8192 /* for the path of a mount */
 
 static struct namespace *tree(const struct key_look *k)
 {
 	return journal_namespace(k->loader->o.journal);
 }
 
-/* Takes `text` and slashes behind it from the beginning of `from`. */
+/* Strips the path prefix `text`, and the slashes after it, from `from`.
+ * Returns false if `from` does not start with these components. */
 static bool skip(schema_bytes *from, const void *text, size_t len)
 {
 	const char *at = from->ptr;
@@ -29,7 +35,8 @@ static bool skip(schema_bytes *from, const void *text, size_t len)
 	return true;
 }
 
-/* The key below the root of the mount; false: it is not in it. */
+/* Sets `below` to the key relative to the mount's root.  Returns false if the
+ * key is outside the mount. */
 static bool is_mounted(const struct key_look *k, const schema_str *uri,
 		       schema_bytes *below)
 {
@@ -57,7 +64,7 @@ static void ask(struct key_look *k, uint64_t dir, const void *name, size_t len)
 	loader_stat(k->loader, dir, name, len, true, &k->wait, on_asked);
 }
 
-/* The directory is gone if nothing is in it any more: then that is asked. */
+/* An empty directory may no longer exist in the storage, so look it up. */
 static bool look_at_empty(struct key_look *k, uint64_t id)
 {
 	struct inode_view dir, child;
@@ -69,8 +76,9 @@ static bool look_at_empty(struct key_look *k, uint64_t id)
 	return true;
 }
 
-/* The key is `rest` below a directory, and what that begins with is not known.
- * So that is no news where the directory is known in part only. */
+/* The key is `rest` below `dir`, and its first component is not cached.  That
+ * matters only if the name is believed to be absent, which a partly listed
+ * directory does not imply. */
 static bool look_in(struct key_look *k, const struct inode_view *dir,
 		    const char *rest)
 {
@@ -85,7 +93,8 @@ static bool look_in(struct key_look *k, const struct inode_view *dir,
 	return true;
 }
 
-/* Asks for what the key could have made wrong; false: there is nothing. */
+/* Looks up the entry that the change may have invalidated.  Returns false if
+ * there is none. */
 static bool look_below(struct key_look *k, const struct mount_view *mount,
 		       const schema_bytes *below)
 {
@@ -114,7 +123,7 @@ static bool look_below(struct key_look *k, const struct mount_view *mount,
 	return asked;
 }
 
-/* In the next mount that has it; the end if there is none. */
+/* Continues with the next mount that contains the key, or finishes. */
 static void next_mount(struct key_look *k)
 {
 	struct mount_view mount = { .id = k->mount };

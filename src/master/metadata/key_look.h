@@ -1,19 +1,21 @@
 /*
- * Looks at one key of a bucket, of which somebody has said that it changed.
+ * Refreshes the metadata of one object key after a bucket notification has
+ * reported a change to it.
  *
- * Wherever that bucket is mounted under-storage is asked what the key is now,
- * if anything is known that it could make wrong.  What nobody has listed or
- * looked up is asked for when it is used.  Where the last file of a directory
- * is gone, so may be the directory, and the next one above it.  Master's loop.
+ * In every mount of the bucket, the key is looked up in the storage if the
+ * change could invalidate cached metadata.  Paths that were never listed or
+ * looked up are skipped, because they are loaded on first use.  If the last
+ * file of a directory is gone, the directory may be gone too, so its ancestors
+ * are checked in turn.  Runs on the master's loop.
  */
 #pragma once
 
 #include "master/metadata/loader.h"
 
 struct key_look {
-	/* 0, or why under-storage could not be asked about one of them. */
+	/* `code` is 0, or the error of a lookup that failed. */
 	void (*done)(struct key_look *k, int code);
-	unsigned asked; /* names of under-storage */
+	unsigned asked; /* number of lookups sent to the storage */
 
 	/* private */
 	struct loader *loader;
@@ -22,14 +24,14 @@ struct key_look {
 	schema_str bucket;
 	schema_bytes key;
 	bool removed;
-	uint32_t mount; /* the one that is looked at */
-	uint64_t dir;   /* that has the name which is asked for */
+	uint32_t mount; /* the mount being processed */
+	uint64_t dir;   /* the parent of the name being looked up */
 	int code;
 };
 
-/* `bucket` as in s3://BUCKET.  `removed`: the key may be gone, and its
- * directory with it.  The strings stay, and *k, until `done`, which comes on a
- * later turn. */
+/* `bucket` is the name in s3://BUCKET.  `removed` means that the key may be
+ * gone, and its directory with it.  The strings and `*k` must stay valid until
+ * `done`, which is called in a later loop iteration. */
 void key_look_start(struct key_look *k, struct loader *l, schema_str bucket,
 		    schema_bytes key, bool removed,
 		    void (*done)(struct key_look *k, int code));

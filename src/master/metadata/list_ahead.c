@@ -1,3 +1,5 @@
+/* Prefetches directory listings ahead of a program that walks a tree. */
+
 #include "master/metadata/list_ahead.h"
 
 #include <stdlib.h>
@@ -9,14 +11,14 @@
 
 enum {
 	PAUSE_MS = 500,
-	/* A directory is being gone through when two of its children were
-	 * listed, and so many below it in all; or names were looked up in so
-	 * many of its children. */
+	/* A directory is being walked if two of its children and LEAST_LISTED
+	 * of its descendants were listed, or if names were looked up in
+	 * LEAST_LOOKED_INTO of its children. */
 	LEAST_LISTED = 4,
 	LEAST_LOOKED_INTO = 8,
 	CREDIT_EACH = 16,
 	MAX_CREDIT = 256,
-	MAX_RUNNING = 48, /* A storage takes 64 requests at first. */
+	MAX_RUNNING = 48, /* a storage initially allows 64 requests */
 	PAGES = 2,
 	NAMES_A_TURN = 2000,
 	MAX_VISITS = 16384,
@@ -26,10 +28,12 @@ enum {
 struct visit {
 	struct list link; /* in the queue, or in no list */
 	uint64_t dir;
-	uint64_t after; /* Its children were looked at up to this one. */
+	uint64_t after; /* the last child that was considered */
 	uint32_t mount;
 	struct visit *parent; /* NULL until it is entered or listed ahead */
-	unsigned levels; /* So far the program goes below it, or its like. */
+	/* The depth to which the program descends below this directory or its
+	 * siblings. */
+	unsigned levels;
 	unsigned listed_below;
 	unsigned children_entered[ENTERED_WAYS];
 	bool entered[ENTERED_WAYS];
@@ -159,7 +163,7 @@ void list_ahead_entered(struct loader *l, const struct inode_view *dir,
 	visit_enter(a, d, by);
 	if (!is_gone_through(d->parent))
 		return;
-	/* What lies beside this one is wanted soonest. */
+	/* The siblings of this directory will be needed first. */
 	list_remove(&d->parent->link);
 	list_push_front(&a->queue, &d->parent->link);
 	if (a->credit + CREDIT_EACH <= MAX_CREDIT)
@@ -176,7 +180,7 @@ void list_ahead_ended(struct loader *l, uint64_t dir, int code)
 
 	if (!d)
 		return;
-	/* Who has waited for the storage has made no pause. */
+	/* Time spent waiting for the storage does not count as a pause. */
 	a->active_ms = loop_now_ms(l->o.loop);
 	if (d->state == AHEAD_RUNS) {
 		d->state = AHEAD_ENDED;

@@ -243,9 +243,9 @@ static void take_page(struct listing *g)
 	if (g->pages && g->pages != UINT_MAX)
 		g->pages--;
 	if (!g->pages && g->req.more)
-		listing_fail(g, -ECANCELED,
-			     "the directory is too large to be listed "
-			     "by the way");
+		listing_fail(
+			g, -ECANCELED,
+			"the directory is too large for a listing prefetch");
 }
 
 /* The directory itself is gone. */

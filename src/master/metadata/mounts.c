@@ -47,19 +47,19 @@ static int clear_value(const struct mounts *m, const char *key,
 		return 0;
 	}
 	if (o->sealed.len < SECRET_OVERHEAD)
-		return err_set(err, -EBADMSG, "option %s: not sealed by us",
-			       key);
+		return err_set(err, -EBADMSG,
+			       "option %s: invalid encrypted value", key);
 	if (!m->has_key)
-		return err_set(err, -EACCES,
-			       "option %s is sealed, and there is no cluster "
-			       "key",
-			       key);
+		return err_set(
+			err, -EACCES,
+			"option %s is encrypted, but there is no cluster key",
+			key);
 	value = mem_alloc(o->sealed.len - SECRET_OVERHEAD + 1);
 	if (secret_open(m->key, key, o->sealed.ptr, o->sealed.len, value)) {
 		free(value);
-		return err_set(err, -EBADMSG,
-			       "option %s is sealed with another cluster key",
-			       key);
+		return err_set(
+			err, -EBADMSG,
+			"option %s is encrypted with another cluster key", key);
 	}
 	*out = value;
 	return 0;
@@ -123,7 +123,7 @@ int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 		return 0;
 	rv = namespace_mount(ns, id, &v);
 	if (rv)
-		return err_set(err, rv, "the mount is gone");
+		return err_set(err, rv, "the mount no longer exists");
 	options = mem_array(v.n_options ? v.n_options : 1, sizeof(*options));
 	for (i = 0; i < v.n_options; i++)
 		namespace_mount_option(ns, id, i, &options[i]);

@@ -1,9 +1,12 @@
 /*
- * A lookup or listing takes these turns, at the source and then at the target:
- * ask the storage, check that the route still holds, journal the new names.
+ * Looks up names in, and lists, a directory that the storage is still moving.
  *
- * When a move ends in between, the waiters ask the loader again, which by then
- * has another route for them or needs none.
+ * A request runs these stages, first at the move's source and then at its
+ * target: query the storage, check that the route (the pair of paths) is still
+ * valid, and journal the new names.
+ *
+ * If a move ends in the meantime, the waiters go back to the loader, which then
+ * uses another route or needs none.
  */
 
 #include "master/metadata/moving.h"
@@ -22,7 +25,7 @@
 #include "master/metadata/listing.h"
 
 enum {
-	PAGE = 1000,       /* names that are asked for at once */
+	PAGE = 1000,       /* names per listing request */
 	COPIES_MAX = 65536 /* in each of the two maps */
 };
 
@@ -35,15 +38,15 @@ struct moving_op {
 	struct list waiters;
 	struct move_route route;
 	enum moving_side side;
-	uint64_t asked;          /* its place among all requests */
-	unsigned pages;          /* that a listing may still take */
+	uint64_t asked; /* sequence number among the loader's requests */
+	unsigned pages; /* pages that a listing may still read */
 	struct storage *storage; /* of `req`, kept between its pages */
 	struct storage_req req;
-	size_t at;  /* entries of the page that are done */
+	size_t at;  /* entries of the page that are processed */
 	bool found; /* the storage has the name */
 	struct journal_req journal;
 	struct loader_found counts;
-	size_t len; /* 0: it is a listing */
+	size_t len; /* of `name`; 0 for a listing */
 	char name[];
 };
 
@@ -66,12 +69,13 @@ static void copies_free(struct map *copies)
 	map_close(copies);
 }
 
-/* `path` is relative to the directory that the step moves. */
-static uint64_t copy_key(uint64_t step, schema_bytes path, schema_bytes was)
+/* `path` is relative to the directory that the persist operation moves. */
+static uint64_t copy_key(uint64_t op_number, schema_bytes path,
+			 schema_bytes was)
 {
 	return XXH3_64bits_withSeed(
 		was.ptr, was.len,
-		XXH3_64bits_withSeed(path.ptr, path.len, step));
+		XXH3_64bits_withSeed(path.ptr, path.len, op_number));
 }
 
 void moving_note_copies(struct loader *l, const struct moved_record *r)
@@ -101,7 +105,7 @@ void moving_note_copies(struct loader *l, const struct moved_record *r)
 	}
 }
 
-/* The original may be removed at any moment once its copy is journalled. */
+/* The source file may be deleted at any moment once its copy is journalled. */
 static void take_version_of_copy(const struct moving_op *op, struct found *f)
 {
 	const struct map *copies = op->l->moving.copies;
@@ -125,7 +129,7 @@ static void take_version_of_copy(const struct moving_op *op, struct found *f)
 		f->version = (schema_bytes){ v->bytes, v->len };
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void moving_free(struct moving_op *op)
 {
@@ -236,7 +240,8 @@ static void moving_submit(struct moving_op *op, struct learn_record what,
 	journal_submit(op->l->o.journal, &r, &op->journal, done);
 }
 
-/* Whether a record with the next new names of the page was submitted. */
+/* Submits a record with the next new names of the page.  Returns false if there
+ * are none. */
 static bool learn_some(struct moving_op *op)
 {
 	struct removed_names removed = { .dir = op->dir };
@@ -260,7 +265,7 @@ static bool learn_some(struct moving_op *op)
 	return n > 0;
 }
 
-/* ---- asking ---- */
+/* ---- storage requests ---- */
 
 static void on_answer(struct storage_req *req)
 {
@@ -312,7 +317,7 @@ static int moving_read(struct moving_op *op, enum moving_side side,
 	return 0;
 }
 
-/* All that the storage has said so far is journalled. */
+/* Issues the next request, once all results so far are journalled. */
 static void moving_read_on(struct moving_op *op)
 {
 	struct err err;
@@ -347,9 +352,9 @@ static void moving_go_on(struct moving_op *op)
 		moving_read_on(op);
 }
 
-/* ---- the beginning ---- */
+/* ---- starting a request ---- */
 
-/* NULL: the storage cannot be asked. */
+/* Returns NULL if the storage cannot be queried. */
 static struct moving_op *moving_start(struct loader *l, uint64_t dir,
 				      schema_bytes name, unsigned pages)
 {
@@ -378,7 +383,7 @@ static struct moving_op *moving_start(struct loader *l, uint64_t dir,
 	return op;
 }
 
-/* One name after the other is cheaper to list. */
+/* After repeated lookups in one directory, a listing is cheaper. */
 static void prefetch_listing(struct loader *l, uint64_t dir)
 {
 	const unsigned pages = listing_prefetch_note(&l->listing_prefetch, dir,
@@ -398,7 +403,7 @@ bool moving_ask(struct loader *l, uint64_t dir, schema_bytes name,
 		return false;
 	if (op && (op->dir != dir || op->len != name.len ||
 		   memcmp(op->name, name.ptr, name.len) != 0))
-		return false; /* another question with the same hash */
+		return false; /* another request has the same hash */
 	if (!op)
 		op = moving_start(l, dir, name, UINT_MAX);
 	if (!op)

@@ -1,10 +1,11 @@
 /*
- * Looks names up in, and lists, a directory that the storage is still moving.
+ * Serves lookups and listings in a renamed directory while the storage is still
+ * moving its files.
  *
  * The source of the move is read first, then its target
- * (core/namespace/route.h).  Only names that the tree lacks are journalled:
- * what it already has is newer than anything that the storage can say. Master's
- * loop.
+ * (core/namespace/route.h).  Only names that the namespace lacks are
+ * journalled, because its own entries are newer than anything in the storage.
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -16,22 +17,24 @@ struct loader_wait;
 
 struct moving_dirs {
 	struct map ops; /* by the hash of directory and name */
-	/* The versions of recent copies.  A full map replaces the older one. */
+	/* The storage versions of files that moves have recently copied.  When
+	 * the first map is full, it replaces the second. */
 	struct map copies[2];
 };
 
 void moving_init(struct moving_dirs *m);
 void moving_release(struct moving_dirs *m);
 
-/* Takes the question for a name, or for a listing if `name` is empty, and
- * answers it in a later turn by `w->done`.  False: the storage cannot be asked
+/* Starts a lookup of `name`, or a listing if it is empty.  `w->done` is called
+ * in a later loop iteration.  Returns false if the storage cannot be queried
  * yet. */
 bool moving_ask(struct loader *l, uint64_t dir, schema_bytes name,
 		struct loader_wait *w);
 
-/* Call just before the record is submitted.  An original that is learned after
- * that record gets the version of its copy, as known files do. */
+/* Remembers the versions of the copies in `r`.  Call just before the record is
+ * submitted.  A source file that is loaded after that record then gets the
+ * version of its copy, as files that were already loaded do. */
 void moving_note_copies(struct loader *l, const struct moved_record *r);
 
-/* As loader_oldest(). */
+/* Like loader_oldest(), for the requests of this module. */
 uint64_t moving_oldest(const struct loader *l);

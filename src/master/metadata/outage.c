@@ -1,3 +1,8 @@
+/*
+ * Tracks the health of each mount's storage, and applies timeouts and hedging
+ * to the lookups and listings of writers.
+ */
+
 #include "master/metadata/outage.h"
 
 #include <errno.h>
@@ -15,35 +20,35 @@
 
 enum {
 	PATIENCE_MS = 3000,
-	SLOW_PATIENCE_MS = 10000, /* the most, for a storage that is slow */
+	SLOW_PATIENCE_MS = 10000, /* upper limit, for a slow storage */
 	PROBE_PATIENCE_MS = 300,
 	PROBE_EVERY_MS = 1000,
-	/* An outage that nothing has confirmed for so long may be over. */
+	/* An outage expires if no request has confirmed it for this long. */
 	CONFIRMED_MS = 30000,
 };
 
 struct mount_health {
-	uint64_t answers, failures; /* so far */
+	uint64_t answers, failures; /* running totals */
 	uint64_t down_until_ms;     /* 0: the last request was answered */
 	uint64_t next_probe_ms;
-	uint64_t latency_ms; /* of the last answer to a writer's question */
+	uint64_t latency_ms; /* of the last reply to a writer's request */
 	bool hedging;
 };
 
-/* A second stat of a name.  Its answer only shows that the storage is up. */
+/* A hedged lookup.  Its reply only serves to show that the storage is up. */
 struct outage_hedge {
 	struct storage_req req;
 	struct loader *l;
 	uint32_t mount;
 };
 
-/* A request of the loader.  It may go on after the writer has stopped waiting.
- */
+/* A writer's request to the loader.  It may continue after the writer has
+ * stopped waiting. */
 struct outage_question {
 	struct loader_wait wait;
 	struct timer patience;
 	struct loader *l;
-	struct loader_wait *writer; /* NULL: it has been answered */
+	struct loader_wait *writer; /* NULL: already notified */
 	struct mount_health *health;
 	uint32_t mount;
 	uint64_t answers, failures; /* of `health` when the timer was started */
@@ -78,7 +83,7 @@ static struct mount_health *health_of(struct loader *l, uint32_t mount)
 	return h;
 }
 
-/* Whether the code concerns the storage as a whole, and not the one name. */
+/* Whether the error concerns the whole storage rather than one name. */
 static bool is_outage(int code)
 {
 	return loader_is_away(code) && code != -ENOSPC && code != -EOVERFLOW &&
@@ -94,7 +99,7 @@ void outage_note(struct loader *l, uint32_t mount, int code)
 		return;
 	}
 	if (h->down_until_ms)
-		log_info("storage answers again", "mount=%u", mount);
+		log_info("storage is reachable again", "mount=%u", mount);
 	h->answers++;
 	h->down_until_ms = 0;
 }
@@ -125,8 +130,8 @@ static void outage_confirm(struct outage_question *q, const char *why)
 
 	if (!q->health->down_until_ms)
 		log_warn("storage is down",
-			 "mount=%u error=\"%s\" effect=\"writers take names "
-			 "that are not cached to be free\"",
+			 "mount=%u error=\"%s\" effect=\"writers assume that "
+			 "uncached names do not exist\"",
 			 q->mount, why);
 	q->health->down_until_ms = now_ms + CONFIRMED_MS;
 	q->health->next_probe_ms = now_ms + PROBE_EVERY_MS;
@@ -154,7 +159,8 @@ static void on_hedge(struct storage_req *req)
 	free(h);
 }
 
-/* One stalled request is no outage.  A mount has one hedge at a time. */
+/* One stalled request is not an outage, so send a second one.  A mount has at
+ * most one hedge in flight. */
 static void outage_hedge(struct outage_question *q)
 {
 	char dir[LOADER_PATH], *path;
@@ -215,11 +221,11 @@ static void on_patience_over(struct timer *t)
 		patience_start(q);
 		return;
 	}
-	outage_confirm(q, "no answer in time");
+	outage_confirm(q, "request timed out");
 	outage_answer(q, OUTAGE_UNCHECKED, NULL);
 }
 
-/* In a directory that is known in full, the loader reports a failure as
+/* In a completely listed directory, the loader reports a storage failure as
  * -ENOENT. */
 static void on_loader_done(struct loader_wait *w, int code,
 			   const struct err *err)
@@ -242,7 +248,7 @@ static void on_loader_done(struct loader_wait *w, int code,
 	free(q);
 }
 
-/* NULL: the writer has been answered without a request. */
+/* Returns NULL if the writer has been answered without a request. */
 static struct outage_question *outage_begin(struct loader *l,
 					    const struct inode_view *dir,
 					    schema_bytes name,

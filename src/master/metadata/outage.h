@@ -1,14 +1,16 @@
 /*
- * Questions to a storage on behalf of writers, who go on without an answer
- * while the storage is down.
+ * Detects storage outages, so that writers can keep creating files while the
+ * storage is down.
  *
- * A storage is down when it fails a request, or when it has answered none for
- * 3 s while a writer waits.  If its last answer was slow, the limit is twice
- * that latency, up to 10 s.  A lookup is sent again after half of the limit.
+ * A writer's lookups and listings go through this module.  A storage is down
+ * when it fails a request, or when it has answered no request for 3 s while a
+ * writer waits.  If its last reply was slow, the timeout is twice that latency,
+ * up to 10 s.  After half of the timeout a lookup is hedged: it is sent a
+ * second time.
  *
- * During an outage writers do not wait, except that one question a second is
- * sent as a probe and waits briefly.  Any answer ends the outage.  Master's
- * loop.
+ * During an outage writers do not wait, except that one request per second is
+ * sent as a probe with a short timeout.  Any reply ends the outage.  Runs on
+ * the master's loop.
  */
 #pragma once
 
@@ -18,28 +20,28 @@
 struct loader;
 struct loader_wait;
 
-/* The code with which a question ends that the storage has not answered. */
+/* The result of a request that the storage has not answered. */
 #define OUTAGE_UNCHECKED 1
 
 struct outages {
-	struct map mounts; /* struct mount_health, by the id of the mount */
-	unsigned hedges;   /* second requests that are under way */
+	struct map mounts; /* struct mount_health, by mount id */
+	unsigned hedges;   /* hedged requests in flight */
 };
 
 void outages_init(struct outages *o);
 void outages_close(struct outages *o);
 
-/* The storage of a mount has ended a request with `code`. */
+/* Call when a request to the mount's storage ends with `code`. */
 void outage_note(struct loader *l, uint32_t mount, int code);
 bool outage_is_on(struct loader *l, uint32_t mount);
 
-/* Whether entries may be made in the directory without an answer.  `type` is
- * the writer's own write type, or WRITE_INHERITED. */
+/* Whether entries may be created in `dir` without checking the storage.  `type`
+ * is the writer's own write type, or WRITE_INHERITED. */
 bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
 			   enum write_type type);
 
-/* As loader_stat() and loader_list(), or OUTAGE_UNCHECKED.  `done` may be
- * called before they return. */
+/* Like loader_stat() and loader_list(), but the result may also be
+ * OUTAGE_UNCHECKED.  `done` may be called before they return. */
 void outage_stat(struct loader *l, const struct inode_view *dir,
 		 schema_bytes name, struct loader_wait *w,
 		 void (*done)(struct loader_wait *w, int code,

@@ -1,3 +1,5 @@
+/* Parses and validates the "acached." options of a mount. */
+
 #include "master/metadata/own_options.h"
 
 #include <errno.h>
@@ -44,7 +46,7 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 
 	if (is(&o->key, INTERVAL)) {
 		if (read_interval(&o->value, &out->sync_interval_ms))
-			wanted = "never, 0 or a time such as 5m";
+			wanted = "never, 0 or a duration such as 5m";
 	} else if (is(&o->key, WRITABLE_OPTION)) {
 		out->writable = is(&o->value, "true");
 		if (!out->writable && !is(&o->value, "false"))
@@ -55,14 +57,15 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			wanted = "async_through, cache_through, through or "
 				 "must_cache";
 	} else {
-		return err_set(err, -EINVAL,
-			       "there is no option %.*s, only " INTERVAL
-			       ", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
-			       (int)o->key.len, o->key.ptr);
+		return err_set(
+			err, -EINVAL,
+			"unknown option %.*s: the valid options are " INTERVAL
+			", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
+			(int)o->key.len, o->key.ptr);
 	}
 	if (!wanted)
 		return 0;
-	return err_set(err, -EINVAL, "%.*s=%.*s: want %s", (int)o->key.len,
+	return err_set(err, -EINVAL, "%.*s=%.*s: expected %s", (int)o->key.len,
 		       o->key.ptr, (int)o->value.len, o->value.ptr, wanted);
 }
 

@@ -1,6 +1,7 @@
 /*
- * Options of a mount that acached itself heeds, whatever the storage: their
- * names begin with "acached.".  No driver and no worker sees them.
+ * Parses the mount options that acached itself interprets, for any kind of
+ * storage.  Their names begin with "acached.".  They are not passed to storage
+ * drivers or workers.
  */
 #pragma once
 
@@ -10,8 +11,9 @@
 #define SYNC_NEVER UINT64_MAX
 
 struct own_options {
-	/* acached.sync.interval: how old what is known may be when it is used;
-	 * 0: under-storage is asked at each use.  SYNC_NEVER if not given. */
+	/* acached.sync.interval: the maximum age of cached metadata when it is
+	 * used. 0 queries the storage on every use.  The default is
+	 * SYNC_NEVER. */
 	uint64_t sync_interval_ms;
 	bool writable;              /* WRITABLE_OPTION */
 	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */
@@ -19,9 +21,10 @@ struct own_options {
 
 bool own_option(const schema_str *key);
 
-/* Refuses, with a sentence, what it does not know.  Others are passed over. */
+/* Fails with a message for an unknown "acached." option or an invalid value.
+ * Ignores all other options. */
 int own_options_read(const struct mount_option *options, size_t n,
 		     struct own_options *out, struct err *err) MUST_CHECK;
 
-/* Those of a mount of the tree. */
+/* Returns the options of an existing mount. */
 struct own_options own_options_of(const struct namespace *ns, uint32_t mount);

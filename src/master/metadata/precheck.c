@@ -1,5 +1,11 @@
-/* Follows the paths of a record through the tree, and asks for the first name
- * that is missing; then from the beginning, as anything may have changed. */
+/*
+ * Loads the paths of a journal record from the storage before the record is
+ * submitted.
+ *
+ * The precheck follows the paths through the namespace, and looks up the first
+ * missing name.  It then starts over, because anything may have changed in the
+ * meantime.
+ */
 
 #include "master/metadata/precheck.h"
 
@@ -16,7 +22,8 @@
 enum question {
 	FIRST_PATH = 1,
 	SECOND_PATH = 2,
-	NAME_INSIDE = 4, /* of the directory that a rename moves `into` */
+	/* The source's name in the target of a rename with `into`. */
+	NAME_INSIDE = 4,
 	EMPTINESS = 8,
 };
 
@@ -60,7 +67,7 @@ static void on_answered(struct loader_wait *w, int code, const struct err *err)
 		g->done(g, code, err);
 		return;
 	}
-	/* A name that is there may lead to another that is not known. */
+	/* If the name exists, the next component may be missing too. */
 	if (code || g->asking == EMPTINESS)
 		g->asked |= g->asking;
 	precheck_step(g);
@@ -71,7 +78,7 @@ static bool takes_writes(const struct inode_view *dir)
 	return dir->mount && (dir->flags & ATTR_WRITABLE);
 }
 
-/* Whether the record makes `name`, the first one that is missing in `at`. */
+/* Whether the record creates `name`, the first missing component of `at`. */
 static bool makes_name(const struct precheck *g, enum question question,
 		       const struct path_at *at, schema_bytes name)
 {
@@ -89,10 +96,10 @@ static bool makes_name(const struct precheck *g, enum question question,
 	       !(r->type == JOURNAL_rename && r->rename.exchange);
 }
 
-/* Whether the record may be journalled without an answer about `dir`.  A
- * mountpoint may have a write type of its own, which only its lookup tells.  So
- * once a writer has found the storage down, any write type may go on: those
- * that wait for the storage fail when they do. */
+/* Whether the record may be journalled without a reply from the storage about
+ * `dir`.  A mountpoint may have its own write type, which only its lookups
+ * carry.  So once a writer has found the storage down, all write types may
+ * proceed.  Those that wait for the storage fail at that point. */
 static bool may_go_unchecked(const struct precheck *g,
 			     const struct inode_view *dir)
 {
@@ -102,8 +109,8 @@ static bool may_go_unchecked(const struct precheck *g,
 					     : WRITE_INHERITED);
 }
 
-/* During an outage, what the loader has heard earlier proves nothing.  Only the
- * pending steps do. */
+/* During an outage, the loader's earlier results do not prove that a name is
+ * absent.  Only pending persist operations do. */
 static bool is_absent(const struct precheck *g, const struct inode_view *dir,
 		      schema_bytes name, bool optional)
 {
@@ -113,8 +120,8 @@ static bool is_absent(const struct precheck *g, const struct inode_view *dir,
 	return loader_absent(g->loader, dir, name.ptr, name.len);
 }
 
-/* Whether the storage is being asked now.  Else v->id is that of what lies
- * there, or 0. */
+/* Returns true if a lookup was started.  Otherwise `v->id` is the id of the
+ * entry at the path, or 0 if there is none. */
 static bool ask_for_path(struct precheck *g, enum question question,
 			 const struct path_at *at, struct inode_view *v)
 {
@@ -138,8 +145,9 @@ static bool ask_for_path(struct precheck *g, enum question question,
 	return true;
 }
 
-/* A directory that was made unchecked may go on its known entries alone, unless
- * the record deletes `all` that the storage has below it. */
+/* Returns true if a listing was started.  During an outage, a directory that
+ * was created unchecked may be removed based on its cached entries alone,
+ * unless the record deletes `all` that the storage has below it. */
 static bool ask_for_entries(struct precheck *g, const struct inode_view *v,
 			    bool all)
 {
@@ -208,7 +216,7 @@ static bool ask(struct precheck *g)
 	}
 }
 
-/* A storage that could not be opened has refused nothing. */
+/* If the storage could not be opened, it has not rejected the move. */
 static void on_move_checked(struct storage_req *r)
 {
 	struct precheck *g = container_of(r, struct precheck, check);
@@ -218,8 +226,9 @@ static void on_move_checked(struct storage_req *r)
 	g->done(g, r->writes ? r->code : 0, &err);
 }
 
-/* The path in its storage of `name` in the entry, or of that itself if the name
- * is empty; for the caller to free.  NULL: it has none. */
+/* Returns the storage path of `name` in the entry `id`, or of the entry itself
+ * if `name` is empty.  The caller frees it.  Returns NULL if there is no such
+ * path. */
 static char *path_in_storage(const struct precheck *g, uint64_t id,
 			     schema_bytes name)
 {
@@ -232,7 +241,8 @@ static char *path_in_storage(const struct precheck *g, uint64_t id,
 			  (int)name.len, (const char *)name.ptr);
 }
 
-/* Whether the check is under way. */
+/* Checks that the storage supports the new name.  Returns true if the check was
+ * started. */
 static bool check_move(struct precheck *g, const struct rename_record *r)
 {
 	const schema_bytes itself = { "", 0 };
@@ -263,8 +273,9 @@ static bool check_move(struct precheck *g, const struct rename_record *r)
 	return checks;
 }
 
-/* The object may have to move to the new name later, when the other names go.
- * So the storage must be able to hold that name, as it can the name "a". */
+/* The object may have to move to the link's name later, when its other names
+ * are removed.  So check that the storage could move a valid name, "a",
+ * there. */
 static bool check_link(struct precheck *g, const struct link_record *r)
 {
 	struct storage *storage;

@@ -1,19 +1,23 @@
 /*
- * What the tree has to know before a change is applied to it: whether a storage
- * has the names that it is about, and whether a directory that is to go is
- * empty there.  A rename that the storage could never follow is refused here,
- * since its step would hold up all later ones at both paths.  While the
- * storage is down, a new name may go unchecked (outage.h).  Master's loop.
+ * Loads from the storage what the namespace must know before it can apply a
+ * change: whether the names involved exist, and whether a directory that is to
+ * be removed or replaced is empty.
+ *
+ * The precheck also rejects a rename that the storage could never perform,
+ * because its persist operation would block all later ones on both paths.
+ * While the storage is down, a new name may remain unchecked (outage.h).  Runs
+ * on the master's loop.
  */
 #pragma once
 
 #include "master/metadata/loader.h"
 
-/* The caller's memory until `done`. */
+/* The caller keeps it valid until `done`. */
 struct precheck {
-	/* 0: the record can be journalled, which may refuse it. */
+	/* 0: the record may be journalled.  Applying it may still fail. */
 	void (*done)(struct precheck *g, int code, const struct err *err);
-	/* For `done`: the storage may have something at the new name. */
+	/* Valid in `done`: the new name could not be checked, and may exist in
+	 * the storage. */
 	bool unchecked;
 
 	/* private */
@@ -21,17 +25,20 @@ struct precheck {
 	const struct journal_record *record;
 	struct loader_wait wait;
 	struct storage_req check;
-	unsigned asked; /* bits: what the storage has answered for */
+	unsigned asked; /* bit set of the checks that are complete */
 	unsigned asking;
 };
 
-/* `record` stays until `done`, which may come before this returns. */
+/* `record` must stay valid until `done`, which may be called before this
+ * returns. */
 void precheck_start(struct precheck *g, struct loader *l,
 		    const struct journal_record *record,
 		    void (*done)(struct precheck *g, int code,
 				 const struct err *err));
 
-/* The last entry that the tree has on the way to `at`; 0 if that is it, or
- * errors as namespace_child().  *missing, unless NULL: the name behind it. */
+/* Follows `at` through the cached namespace, and sets `*out` to the last entry
+ * found.  Returns 0 if that is the whole path, or an error as namespace_child()
+ * does.  `*missing`, unless NULL, is then set to the name that was not
+ * found. */
 int precheck_follow(const struct namespace *ns, const struct path_at *at,
 		    struct inode_view *out, schema_bytes *missing);

@@ -1,3 +1,5 @@
+/* Schedules and runs the rounds that compare mounts with their storages. */
+
 #include "master/metadata/sync.h"
 
 #include <errno.h>
@@ -14,13 +16,12 @@
 #include "runtime/log.h"
 
 enum {
-	AHEAD = 4,     /* directories of a mount that are listed at once */
-	PAUSE_MS = 20, /* between turns that may list more: 200 a second */
-	TURN = 256,    /* names that are passed in a turn, */
-	NEXT_MS = 1,   /* and when the next turn is due */
-	FAILURES = 16, /* of listings, after which a round ends */
-	RETRY_MS =
-		10000 /* after one with failures; twice that after two, ... */
+	AHEAD = 4,       /* concurrent listings per mount */
+	PAUSE_MS = 20,   /* between batches of listings: 200 per second */
+	TURN = 256,      /* names visited per loop iteration */
+	NEXT_MS = 1,     /* delay before the next slice */
+	FAILURES = 16,   /* failed listings that abort a round */
+	RETRY_MS = 10000 /* first backoff after a round with failures */
 };
 
 struct mount_sync {
@@ -28,15 +29,15 @@ struct mount_sync {
 	struct list link;
 	uint32_t mount;
 	uint64_t interval_ms;
-	struct timer turn; /* of a round, or its beginning */
+	struct timer turn; /* for the next slice, or the next round */
 	struct tree_walk walk;
-	uint64_t began_ms, took_ms; /* the last round */
-	uint64_t whole_ms; /* when the last one without failures began */
-	bool was_whole;    /* there was one */
-	bool walking;      /* a round is under way */
-	unsigned failures; /* of listings in this round */
-	unsigned failed;   /* rounds in succession that had any */
-	bool over;         /* it ends when no listing is under way */
+	uint64_t began_ms, took_ms; /* of the last round */
+	uint64_t whole_ms; /* start of the last round without failures */
+	bool was_whole;    /* there has been such a round */
+	bool walking;      /* a round is in progress */
+	unsigned failures; /* failed listings in this round */
+	unsigned failed;   /* consecutive rounds with failures */
+	bool over;         /* to be freed once no listing is in flight */
 };
 
 static struct namespace *tree(const struct syncer *s)
@@ -72,7 +73,7 @@ static void begin_round(struct mount_sync *m)
 	struct mount_view v;
 
 	if (namespace_mount(tree(m->s), m->mount, &v))
-		return; /* syncer_look() comes */
+		return; /* unmounted; syncer_look() will clean up */
 	m->walk = (struct tree_walk){ .loader = m->s->loader,
 				      .refresh = true,
 				      .recursive = true,
@@ -98,14 +99,14 @@ static void count_round(struct mount_sync *m)
 	metric_add(METRIC_sync_new, found->new);
 	metric_add(METRIC_sync_changed, found->changed);
 	metric_add(METRIC_sync_gone, found->gone);
-	log_debug("mount compared",
+	log_debug("mount synced",
 		  "mount=%" PRIu32 " ms=%" PRIu64 " requests=%" PRIu64
 		  " new=%" PRIu64 " changed=%" PRIu64 " gone=%" PRIu64,
 		  m->mount, m->took_ms, found->pages, found->new,
 		  found->changed, found->gone);
 }
 
-/* From the beginning of a round to that of the next one. */
+/* The time from the start of one round to the start of the next. */
 static uint64_t period_ms(const struct mount_sync *m)
 {
 	const uint64_t most = m->interval_ms - m->interval_ms / 10;
@@ -143,7 +144,7 @@ static bool is_given_up(const struct mount_sync *m)
 	return m->over || m->failures >= FAILURES;
 }
 
-/* Whether the round has come to its end. */
+/* Runs one slice of the round.  Returns true if the round is over. */
 static bool go_round(struct mount_sync *m)
 {
 	struct inode_view v;
@@ -157,7 +158,7 @@ static bool go_round(struct mount_sync *m)
 		if (rv == 1 || !loader_is_away(rv))
 			continue;
 		if (!m->failures++)
-			log_warn("directory not compared", "error=\"%s\"",
+			log_warn("cannot sync directory", "error=\"%s\"",
 				 tree_walk_error(&m->walk));
 		if (is_given_up(m))
 			return !tree_walk_busy(&m->walk);
@@ -171,7 +172,7 @@ static void on_turn(struct timer *t)
 	struct mount_sync *m = container_of(t, struct mount_sync, turn);
 
 	if (m->walking && is_given_up(m) && tree_walk_busy(&m->walk))
-		return; /* on_listed() comes */
+		return; /* on_listed() will resume it */
 	if (m->over) {
 		if (m->walking)
 			tree_walk_close(&m->walk);
@@ -206,7 +207,7 @@ static struct mount_sync *find(const struct syncer *s, uint32_t mount)
 	return NULL;
 }
 
-/* What there is of a mount fits the interval that it has now. */
+/* Starts, restarts or stops the mount's sync to match its current interval. */
 static void look_at(struct syncer *s, uint32_t mount)
 {
 	const uint64_t interval_ms =

@@ -1,17 +1,17 @@
 /*
- * Keeps the mounts that have acached.sync.interval in step with their
- * under-storage.
+ * Background sync: periodically compares each mount that has the option
+ * acached.sync.interval with its storage.
  *
- * When nine tenths of the interval have passed since the last round began, or
- * less if that took long, the next one lists again what is known in full, a few
- * directories at a time and not too many a second; the journal gets what
- * differs, so that new names appear, and blocks of what has changed or is gone
- * are dropped.  So who uses a name mostly finds it young enough and does not
- * wait (freshness.h).
+ * A *round* lists all completely listed directories of the mount again, a few
+ * at a time and at a limited rate.  The differences are journalled, so new
+ * names appear and the blocks of changed or deleted files are dropped.  A round
+ * starts when nine tenths of the interval have passed since the previous one
+ * began, or earlier if that one took long.  Clients therefore usually find the
+ * metadata fresh and need not wait (freshness.h).
  *
- * A round in which the storage fails again and again ends, and the next one
- * comes soon, or later if that fails too.  A new leader begins with a round.
- * Mounts without an interval, or with 0, cost nothing. Master's loop.
+ * A round is aborted after repeated storage failures, and retried with
+ * exponential backoff.  A new leader starts with a round.  Mounts with no
+ * interval, or an interval of 0, cost nothing.  Runs on the master's loop.
  */
 #pragma once
 
@@ -19,8 +19,8 @@
 #include "master/metadata/loader.h"
 
 struct sync_numbers {
-	uint64_t mounts; /* that are kept in step */
-	uint64_t rounds; /* that came to their end */
+	uint64_t mounts; /* with background sync */
+	uint64_t rounds; /* completed without failures */
 	struct loader_found found;
 	/* A mount whose last round took longer than its interval, or 0. */
 	uint32_t slow_mount;
@@ -33,15 +33,16 @@ struct syncer {
 };
 
 void syncer_init(struct syncer *s, struct loader *loader);
-/* At the beginning, and when mounts have changed. */
+/* Starts and stops syncing to match the mounts.  Call at the start, and
+ * whenever the mounts have changed. */
 void syncer_look(struct syncer *s);
-/* No round goes on; syncer_idle() is true when nothing is under way, and there
- * is nothing to be freed. */
+/* Aborts all rounds. syncer_idle() becomes true when no listing is in flight
+ * and all memory is freed. */
 void syncer_stop(struct syncer *s);
 bool syncer_idle(const struct syncer *s);
 
-/* Whether something may be known for longer than its interval: a round is late,
- * or there was none yet. */
+/* Whether some cached metadata may be older than its mount's interval, because
+ * a round is late or none has completed yet. */
 bool syncer_is_late(const struct syncer *s);
 
 struct sync_numbers syncer_numbers(const struct syncer *s);

@@ -1,3 +1,8 @@
+/*
+ * Derives a file's write type and remaining quota from policies and mount
+ * options.
+ */
+
 #include "master/metadata/write_plan.h"
 
 #include "core/namespace/format.h"
@@ -24,8 +29,9 @@ enum write_type write_type_of(const struct namespace *ns,
 	return type ? type : WRITE_ASYNC_THROUGH;
 }
 
-/* What other files that wait to be persisted leave of the quota.  That is one
- * byte at least, as 0 says that there is none: the commit refuses it. */
+/* The part of the quota that other unpersisted files leave free.  Because 0
+ * means "no quota", an exhausted quota is reported as one byte; the commit then
+ * rejects the file. */
 static uint64_t quota_left(const struct namespace *ns,
 			   const struct inode_view *v)
 {

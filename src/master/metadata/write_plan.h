@@ -1,12 +1,18 @@
-/* How what lies at a path is written: by its rules, else by its mount. */
+/*
+ * Determines how a file is written: its write type, its number of replicas, and
+ * its remaining quota.  A policy on the path takes precedence over the mount's
+ * options.
+ */
 #pragma once
 
 #include "core/namespace/namespace.h"
 
-/* Never WRITE_INHERITED; WRITE_MUST_CACHE where no storage is mounted. */
+/* Never returns WRITE_INHERITED.  Returns WRITE_MUST_CACHE outside all
+ * mounts. */
 enum write_type write_type_of(const struct namespace *ns,
 			      const struct inode_view *v);
 
-/* Good as long as `v`.  `durable`: replication.durable. */
+/* The result is valid as long as `v` is.  `durable` is the setting
+ * replication.durable. */
 struct write_plan write_plan_of(const struct namespace *ns,
 				const struct inode_view *v, unsigned durable);

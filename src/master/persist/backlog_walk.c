@@ -1,15 +1,20 @@
-/* Walks over all entries that a storage lacks, a slice in each turn. */
+/*
+ * Walks over all unpersisted entries of the namespace, one slice per loop
+ * iteration.
+ */
 
 #include "master/persist/state.h"
 
-/* The direction in which entries move, so that none slips past the walk.  One
- * whose step has ended may be due again: the last stage visits those. */
+/* The backlogs are visited in the order in which entries move through them, so
+ * the walk misses none.  An entry may be queued again after its operation has
+ * ended; the last stage visits those. */
 static const enum backlog stages[] = {
 	BACKLOG_NONE,    BACKLOG_HELD,   BACKLOG_QUEUED,
 	BACKLOG_CLAIMED, BACKLOG_QUEUED,
 };
 
-/* The last entry may have moved to the end since the previous turn. */
+/* Restarts the stage if the cursor's entry has moved since the previous
+ * slice. */
 static void check_place(struct backlog_walk *w, const struct namespace *ns)
 {
 	struct backlog_view now;

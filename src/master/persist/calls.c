@@ -1,14 +1,16 @@
 /*
- * Calls `carry_out` to workers, and the permits that fence them.
+ * Sends persist operations to workers (the call `carry_out`), and manages the
+ * fencing leases under which workers write to the storage.
  *
- * When all goes well: the worker answers with the step's end, or with its
- * trouble, and then does nothing more for it.
+ * Normally the worker replies with the operation's result or an error, and does
+ * no more work for it.
  *
- * A call that ends otherwise (the connection broke, the worker was lost) may be
- * under way there yet, or not have arrived.  The worker's permit then gets the
- * next number, so that of the call is never renewed, and its steps pause until
- * the last renewal has run out and what was sent under it has landed
- * (wire/persist.h).  A number that the worker never got costs no pause.
+ * If the call ends without a reply, because the connection broke or the worker
+ * was lost, the operation may still be running there or may not have arrived
+ * yet.  The worker's fencing token is then incremented, so the lease of that
+ * call is never renewed.  Its operations pause until the last renewal has
+ * expired and all requests sent under it have taken effect (wire/persist.h).
+ * No pause is needed if the worker never received the token.
  */
 
 #include <errno.h>
@@ -25,16 +27,16 @@
 #include "runtime/metrics.h"
 
 enum {
-	PERMIT_SHIFT = 24, /* The term stands above a count. */
-	AVOID_MS = 10000,  /* a worker that has failed, if another will do */
+	PERMIT_SHIFT = 24, /* a token is the leader's term, then a counter */
+	AVOID_MS = 10000, /* how long to prefer other workers after a failure */
 };
 
-/* A worker, as one that carries steps out. */
+/* A worker in its role of executing persist operations. */
 struct carrier {
 	uint32_t id;
-	uint64_t permit;
-	/* Nothing that was done under `permit` lands later; 0: the worker has
-	 * not got it. */
+	uint64_t token;
+	/* No request sent under this token takes effect after this time. 0: the
+	 * worker has not received the token. */
 	uint64_t clear_ms;
 	uint64_t avoid_until_ms;
 	struct list calls;
@@ -48,13 +50,13 @@ struct persist_call {
 	struct list link;
 	struct list steps;
 	struct rpc_pending pending;
-	uint64_t permit, clear_ms; /* as the carrier had them last */
-	uint64_t bytes;            /* that it puts */
+	uint64_t token, clear_ms; /* the worker's last values for this call */
+	uint64_t bytes;           /* to upload */
 	bool gives_up;
 };
 
-/* Times of permits are by the clock as it is: the process may have stood still
- * in this turn. */
+/* Lease times use the real clock instead of the loop's cached time, because the
+ * process may have been suspended during this loop iteration. */
 static uint64_t clock_ms(const struct persister *p)
 {
 	return loop_clock_us(p->o.loop) / 1000;
@@ -70,7 +72,7 @@ static struct carrier *carrier_of(struct persister *p, uint32_t worker)
 	journal_numbers(p->o.journal, &numbers);
 	c = mem_alloc(sizeof(*c));
 	c->id = worker;
-	c->permit = (numbers.begun << PERMIT_SHIFT) + 1;
+	c->token = (numbers.begun << PERMIT_SHIFT) + 1;
 	list_init(&c->calls);
 	map_put(&p->carriers, worker, c);
 	return c;
@@ -93,7 +95,8 @@ struct known_worker *calls_choose(struct persister *p,
 			continue;
 		c = carrier_of(p, k->id);
 		cost = c->n_calls;
-		/* Of those that have failed, the one that did so first. */
+		/* Among workers that have failed, prefer the earliest
+		 * failure. */
 		if (persister_now_ms(p) < c->avoid_until_ms)
 			cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
 		if (cost < least) {
@@ -112,21 +115,22 @@ static void call_unanswered(struct persist_call *call, int code,
 	struct carrier *c = call->carrier;
 	struct known_worker *k = workers_get(call->p->o.workers, c->id);
 
-	if (call->permit == c->permit) {
-		c->permit++;
+	if (call->token == c->token) {
+		c->token++;
 		c->clear_ms = 0;
 	}
 	if (!call->pending.answered && code != -ECANCELED && !call->p->stopped)
 		peer_unreached(&k->peer, &call->pending, code);
-	err_set(err, -EHOSTUNREACH, "worker %" PRIu32 " gave no answer: %s",
+	err_set(err, -EHOSTUNREACH, "worker %" PRIu32 " did not reply: %s",
 		c->id,
 		call->pending.err.code ? call->pending.err.msg
 				       : err_text(code));
 }
 
-/* No worker looks for what earlier attempts at a step without a condition have
- * left.  If they may have changed the stored version, the end says so, and the
- * conditions of later steps allow for it (core/namespace/condition.h). */
+/* For an operation without a condition, the worker does not check what earlier
+ * attempts have left.  If they may have changed the stored version, record that
+ * in the result, so that the conditions of later operations allow for it
+ * (core/namespace/condition.h). */
 static void end_step(struct persist_step *s, struct persist_op_end end,
 		     uint64_t clear_ms)
 {
@@ -208,7 +212,7 @@ void calls_begin(struct persister *p, struct known_worker *k,
 		.storage = list_entry(steps->next, struct persist_step, link)
 				   ->storage,
 		.pending.fd = -1,
-		.permit = c->permit,
+		.token = c->token,
 		.clear_ms = c->clear_ms,
 		.bytes = req->staged.draft ? req->length : 0,
 		.gives_up = req->give_up,
@@ -226,7 +230,7 @@ void calls_begin(struct persister *p, struct known_worker *k,
 	p->calls++;
 
 	namespace_totals(persister_tree(p), &totals);
-	req->permit = c->permit;
+	req->permit = c->token;
 	req->tag = XXH3_64bits_withSeed(totals.uuid, sizeof(totals.uuid),
 					req->tag);
 	rpc_call(peer_rpc(&k->peer),
@@ -260,9 +264,10 @@ void calls_close(struct persister *p)
 	map_close(&p->carriers);
 }
 
-/* ---- what workers ask ---- */
+/* ---- calls from workers ---- */
 
-/* Its storage was unmounted, or it puts a file that was removed. */
+/* Whether the operation is obsolete: its storage was unmounted, or it uploads a
+ * file that was removed. */
 static bool is_unwanted(const struct persist_call *call,
 			const struct persist_step *s)
 {
@@ -275,8 +280,8 @@ static bool is_unwanted(const struct persist_call *call,
 		namespace_get_ino(ns, v.ino, &entry));
 }
 
-/* An upload that has failed twice may send its bytes again and again, so that
- * is no progress towards its end. */
+/* An upload that has failed twice may keep resending the same bytes, so its
+ * transfers do not count as progress. */
 static void call_advanced(struct persist_call *call)
 {
 	struct persist_step *s;
@@ -324,12 +329,12 @@ uint64_t *persister_permit(struct persister *p,
 	for (l = c->calls.next; l != &c->calls; l = l->next) {
 		call = list_entry(l, struct persist_call, link);
 		s = list_entry(call->steps.next, struct persist_step, link);
-		if (call->permit == c->permit)
+		if (call->token == c->token)
 			call->clear_ms = c->clear_ms;
 		if (is_unwanted(call, s))
 			unwanted[n++] = s->number;
 	}
-	*reply = (struct permit_reply){ c->permit, { unwanted, n } };
+	*reply = (struct permit_reply){ c->token, { unwanted, n } };
 	return unwanted;
 }
 
@@ -338,7 +343,7 @@ bool persister_moved(struct persister *p, const struct moved_request *req)
 	struct persist_step *s = map_get(&p->steps, req->step);
 
 	if (!s || !s->call || s->call->carrier->id != req->worker ||
-	    s->call->permit != req->permit)
+	    s->call->token != req->permit)
 		return false;
 	s->moved += req->paths.n;
 	s->storage->advanced_ms = persister_now_ms(p);

@@ -1,20 +1,22 @@
 /*
- * When what is due becomes a step.
+ * Decides when a changed entry is *claimed*, that is, taken from the backlog
+ * and turned into a persist operation.
  *
- * An entry is claimed when it has not changed for QUIET_MS, so a temporary file
- * never reaches the storage and one that is committed again and again does so
- * seldom; but no later than CLAIM_LATEST_MS after it became due.  Only so many
- * are claimed as keep the workers busy: until then a rename or a removal is
- * free.
+ * An entry is claimed when it has not changed for QUIET_MS.  A temporary file
+ * therefore never reaches the storage, and a frequently committed file is
+ * uploaded rarely.  It is claimed no later than CLAIM_LATEST_MS after it was
+ * queued.  Only enough entries are claimed to keep the workers busy, because
+ * renaming or removing an unclaimed entry costs the storage nothing.
  *
- * A pass goes over what is due, oldest first and a slice a turn, until it meets
- * what has only just become so.  What it passes over is looked at in the next.
- * Each mount has its own passes and its own limit, so the backlog of one does
- * not delay the others.  A pass starts behind the entries of other mounts that
- * the previous one has skipped.
+ * A *pass* scans the queued entries, oldest first and one slice per loop
+ * iteration, until it reaches entries that were queued just now.  The next pass
+ * reconsiders the entries that it skips.  Each mount has its own passes and its
+ * own limit, so the backlog of one does not delay the others.  A pass starts
+ * after the leading entries of other mounts that the previous pass skipped.
  *
- * A file that waits for its first commit is not due, however long that takes:
- * its writer may be alive, and others would take the empty file for its work.
+ * A file that awaits its first commit is never queued, however long that takes.
+ * Its writer may be alive, and others would mistake the empty file for its
+ * output.
  */
 
 #include <sys/stat.h>
@@ -23,18 +25,19 @@
 
 enum {
 	QUIET_MS = 2000,
-	HURRY_MS = 1500, /* longer than from one heartbeat to the next */
+	HURRY_MS = 1500, /* longer than the heartbeat interval */
 	PACED_MOST_MS = 600000,
 
-	SLICE = 2000,     /* entries that are looked at in one turn */
-	PASS_MS = 200,    /* between two passes, at least */
-	PASSED_A_MS = 20, /* So many that were passed over make it 1 ms more. */
+	SLICE = 2000,       /* entries examined per loop iteration */
+	PASS_MS = 200,      /* minimum delay between passes */
+	PASSED_A_MS = 20,   /* skipped entries that add 1 ms to that delay */
 	FOREIGN_A_MS = 500, /* the same for entries of other mounts */
-	START_MS = 60000,   /* Then a pass begins with the first entry again. */
-	ROOM_LEAST = 100,   /* for which a round is worth it */
+	START_MS = 60000,   /* how long a pass's starting point is trusted */
+	ROOM_LEAST = 100,   /* free slots that make a round worthwhile */
 };
 
-/* What lies ahead counts too, so a clock that was set back delays nothing. */
+/* A time in the future counts as an age too, so setting the clock back delays
+ * nothing. */
 static uint64_t age_ms(const struct persister *p, uint64_t wall_ms)
 {
 	const uint64_t now_ms = persister_wall_ms(p);
@@ -76,8 +79,8 @@ bool claims_is_lost(const struct persister *p, const struct staged *staged)
 	return staged->draft != 0;
 }
 
-/* The step of a directory would wait for those below it, and hold up all that
- * follow there. */
+/* Whether operations are pending below the directory.  Its own operation would
+ * wait for them, and block all later ones there. */
 static bool is_busy_below(const struct persister *p, const struct inode_view *v)
 {
 	char path[PERSIST_PATH];
@@ -99,8 +102,8 @@ static bool entry_is_lost(const struct persister *p, const struct inode_view *v)
 	return claims_is_lost(p, &v->staged);
 }
 
-/* Each put sends the whole file, so a large log that is still open waits a
- * second for each MiB. */
+/* Each put uploads the whole file, so a large log that is still open waits one
+ * second per MiB. */
 static uint64_t pace_ms(uint64_t length)
 {
 	const uint64_t ms = (length >> 20) * 1000;
@@ -120,7 +123,7 @@ static bool is_ripe(const struct persister *p, const struct backlog_view *b,
 	return is_hurried(p) || age_ms(p, v->ctime_ns / 1000000) >= QUIET_MS;
 }
 
-/* The `after` of backlog_next() that continues at a place. */
+/* Converts a cursor into the `after` argument of backlog_next(). */
 static uint64_t place_ino(const struct persister *p, struct due_place place)
 {
 	struct backlog_view b;
@@ -151,8 +154,9 @@ static void pass_end(struct persister *p, struct claim_pass *pass)
 	persister_look_at(p, pass->next_ms);
 }
 
-/* `at` stays at an entry that was skipped, since those that are claimed leave
- * the backlog.  `start` does not pass a claim, which the tree may refuse. */
+/* The cursor `at` only moves to skipped entries, because claimed ones leave the
+ * backlog.  `start` does not move past a claim, which the namespace may
+ * reject. */
 static void pass_visit(struct persister *p, struct persist_storage *st,
 		       const struct backlog_view *b, struct persist_round *r)
 {

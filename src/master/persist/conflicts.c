@@ -1,5 +1,8 @@
-/* Reports conflicts (core/namespace/conflicts.h): in the log, a metric and the
- * report. */
+/*
+ * Reports conflicts with other writers of a storage
+ * (core/namespace/conflicts.h) in the log, in a metric and in the cluster
+ * report.
+ */
 
 #include "core/namespace/conflicts.h"
 
@@ -13,7 +16,8 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-/* Whether the file still has its conflict name; then `path` is set. */
+/* Whether the file still has its conflict name.  If so, sets `path` unless that
+ * is NULL. */
 static bool is_set_aside(const struct namespace *ns, const struct conflict *c,
 			 char path[PERSIST_PATH])
 {
@@ -37,8 +41,9 @@ void persister_log_conflicts(struct persister *p)
 		if (is_set_aside(ns, c, path)) {
 			metric_add(METRIC_persist_conflicts, 1);
 			log_warn("conflict with another writer of the storage",
-				 "path=\"%s\" effect=\"our version has this "
-				 "name now, and theirs keeps the old one\"",
+				 "path=\"%s\" effect=\"our version was renamed "
+				 "to this path, and the other version keeps "
+				 "the original name\"",
 				 path);
 		} else if (c) {
 			log_info("conflict with another writer of the storage",

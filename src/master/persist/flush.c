@@ -1,19 +1,21 @@
 /*
- * Serves the call `flush_worker`: persists what would be unreachable once a
- * worker has stopped.
+ * Serves the call `flush_worker`: before a worker stops, persists the changes
+ * that would be unavailable without it.
  *
- * A worker counts as stopping from its call until shortly after the answer.  A
- * file depends on a stopping worker if that has its draft and no other running
- * worker does.  Changes without bytes depend on it if no worker keeps running.
+ * A worker counts as stopping from its call until shortly after the reply.  A
+ * file depends on a stopping worker if that worker has its draft and no other
+ * running worker does.  Changes without data depend on it if no worker keeps
+ * running.
  *
- * One walk over the backlogs serves all stopping workers.  It counts what
- * depends on each, claims what is due and hurries the steps.  A call is
- * answered after a walk that found nothing pending, or after WAIT_MS.
+ * One walk over the backlogs serves all stopping workers.  It counts the
+ * changes that depend on each, claims the queued ones and expedites their
+ * operations.  A call gets its reply after a walk that found nothing pending,
+ * or after WAIT_MS.
  *
  * `stop --persist` promises that nothing is left, but a writer may still commit
- * a draft that the worker has.  So before that answer the worker is fenced: new
- * commits that depend on it are refused.  When the earlier ones are applied,
- * one more walk includes them.
+ * a draft that the worker has.  So the worker is fenced before that reply: new
+ * commits that depend on it are rejected.  Once the earlier commits are
+ * applied, one more walk includes them.
  */
 
 #include <errno.h>
@@ -25,19 +27,20 @@
 
 enum {
 	WAIT_MS = 1000,
-	DRAIN_MS = 10,      /* between two looks whether commits are applied */
-	STOPPING_MS = 3000, /* after an answer, unless another call comes */
-	/* Steps of one worker that overtake the queues, which have no limit on
-	 * the calls for these. */
+	DRAIN_MS = 10, /* poll interval for commits in flight */
+	/* A worker counts as stopping this long after a reply. */
+	STOPPING_MS = 3000,
+	/* Limits the urgent operations per worker, because the queues do not
+	 * limit the calls for urgent operations. */
 	URGENT_MAX = 256,
-	WALKED_A_MS = 200, /* So many entries delay the next walk by 1 ms. */
-	ADVANCING_MS =
-		3000, /* A retry that has advanced so lately may succeed. */
+	WALKED_A_MS = 200, /* entries that delay the next walk by 1 ms */
+	/* A retry that has advanced this recently may still succeed. */
+	ADVANCING_MS = 3000,
 };
 
-/* What one walk has found for a worker. */
+/* The counts of one walk for one worker. */
 struct tally {
-	uint64_t pending, hopeful; /* changes; those that have not failed */
+	uint64_t pending, hopeful; /* all changes; those that may succeed */
 	uint64_t files, bytes;
 	unsigned hurried;
 	uint32_t troubled_mount;
@@ -48,12 +51,14 @@ struct stopping_worker {
 	bool all;
 	uint64_t since;
 	uint64_t progress_ms;
-	struct rpc_call *call; /* NULL: answered */
-	/* When the call is to be answered; without one, when this expires. */
+	struct rpc_call *call; /* NULL after the reply */
+	/* The deadline for the reply.  Without a call: when this state
+	 * expires. */
 	uint64_t until_ms;
-	bool counted; /* The running walk began after its call. */
-	bool waits;   /* Its last answer had pending changes, or is to come. */
-	bool drained; /* It is fenced, and `since` includes all its commits. */
+	bool counted; /* the running walk began after its call */
+	/* Its reply is outstanding, or the last one had pending changes. */
+	bool waits;
+	bool drained; /* it is fenced, and `since` includes all its commits */
 	struct tally tally;
 };
 
@@ -85,15 +90,15 @@ static bool any_keeps_running(const struct persister *p)
 
 /* ---- the walk ---- */
 
-/* Whether a change may still succeed without the repair of some fault.  `s` is
- * NULL if it is not claimed yet. */
+/* Whether a change may still succeed without a fault being fixed first.  `s` is
+ * NULL if the change is not claimed yet. */
 static bool is_hopeful(const struct persister *p, const struct persist_step *s)
 {
 	if (!s)
 		return !p->health.refusal;
 	if (s->state == PERSIST_BLOCKED)
 		return !s->storage->failing;
-	if (!s->trouble || s->clear_ms > loop_clock_us(p->o.loop) / 1000)
+	if (!s->error || s->clear_ms > loop_clock_us(p->o.loop) / 1000)
 		return true;
 	return s->state == PERSIST_RUNNING &&
 	       persister_now_ms(p) < s->progress_ms + ADVANCING_MS;
@@ -149,13 +154,13 @@ static void count_entry(struct persister *p, struct stopping_worker *w,
 /* The context of one slice of the walk. */
 struct slice {
 	struct persister *p;
-	/* If no worker keeps running: the one that waits for all changes
-	 * without bytes.  Else NULL. */
+	/* If no worker keeps running, the stopping worker that waits for all
+	 * changes without data.  Otherwise NULL. */
 	struct stopping_worker *last;
 };
 
-/* The draft that has the entry's bytes: for a hard link, that of the primary.
- */
+/* Returns the draft with the entry's data.  For a hard link, that is the draft
+ * of the primary. */
 static struct staged bytes_of(const struct persister *p,
 			      const struct inode_view *v)
 {
@@ -188,7 +193,7 @@ static void visit(void *owner, const struct backlog_view *b,
 			    b, v);
 }
 
-/* Renames and removals.  A pending file may wait behind any of them. */
+/* Visits renames and removals, any of which may block a pending file. */
 static void visit_steps(struct persister *p, struct stopping_worker *last)
 {
 	struct persist_step *s;
@@ -207,7 +212,7 @@ static void visit_steps(struct persister *p, struct stopping_worker *last)
 	}
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static const char *cause_of(const struct persister *p,
 			    const struct stopping_worker *w)
@@ -219,7 +224,7 @@ static const char *cause_of(const struct persister *p,
 		return "";
 	if (st && st->why)
 		return st->why;
-	return p->health.refusal ? "the journal does not take the records" : "";
+	return p->health.refusal ? "the journal rejects new records" : "";
 }
 
 static void answer(struct persister *p, struct stopping_worker *w)
@@ -271,7 +276,7 @@ static void note_drained(const struct persister *p, struct stopping_worker *w)
 		w->since = totals.applied;
 }
 
-/* Whether the answer "nothing is left" has to wait for one more walk. */
+/* Returns true if the reply "nothing is left" must wait for one more walk. */
 static bool fence_before_answer(struct persister *p, struct stopping_worker *w)
 {
 	struct known_worker *k = workers_get(p->o.workers, w->id);
@@ -285,7 +290,7 @@ static bool fence_before_answer(struct persister *p, struct stopping_worker *w)
 	return true;
 }
 
-/* False: no call waits. */
+/* Returns false if no call is waiting. */
 static bool begin_walk(struct persister *p)
 {
 	struct stopping_worker *w;
@@ -316,7 +321,8 @@ static struct stopping_worker *last_worker(const struct persister *p)
 	return last;
 }
 
-/* A worker takes a late answer for the lack of a master, and stops waiting. */
+/* Schedules a walk before the call's deadline.  A worker that gets a late reply
+ * assumes that there is no master, and stops waiting. */
 static void walk_in_time(struct persister *p, const struct stopping_worker *w)
 {
 	if (w->until_ms < p->flushes.next_walk_ms)
@@ -381,7 +387,7 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 
 	if (p->stopped || !k || !k->live) {
 		rpc_fail(call, p->stopped ? ERR_NOT_LEADER : -ENXIO,
-			 "the worker is not registered with a leading master");
+			 "the worker is not registered with the leader");
 		return;
 	}
 	if (!w) {
@@ -390,7 +396,8 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 		map_put(&p->flushes.by_worker, w->id, w);
 	}
 	if (w->call)
-		rpc_fail(w->call, -ECANCELED, "the worker has asked again");
+		rpc_fail(w->call, -ECANCELED,
+			 "superseded by a newer call from the worker");
 	if (!req->since || !w->progress_ms)
 		w->progress_ms = persister_now_ms(p);
 	namespace_totals(persister_tree(p), &totals);

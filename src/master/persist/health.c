@@ -1,15 +1,18 @@
 /*
- * Reports whether persisting makes progress: warnings, numbers and metrics.
+ * Detects when write-back makes no progress, and reports it in warnings and
+ * metrics.
  *
- * A step is watched from its first attempt or hold until the tree has its end.
- * If it makes no progress for STALL_MS, it is stalled, whatever the reason; its
- * state only names the cause.  Entries that are not steps yet can be held up by
- * a lost worker, by the lack of any worker, or by the journal.
+ * A persist operation is watched from the time it is first attempted or held
+ * until its result is journalled.  If it makes no progress for STALL_MS, it is
+ * stalled, whatever the reason; its state only determines the reported cause.
+ * Entries that have no operation yet can be stalled by a lost worker, by the
+ * lack of any worker, or by the journal.
  *
- * A periodic walk over the backlogs finds the oldest unpersisted byte.  The
- * tree only has the number of the command that wrote it (command_times.h).  For
- * a command from before this master's start, the times in the entry may be the
- * better estimate; they may be later than the write.
+ * A periodic walk over the backlogs finds the age of the oldest unpersisted
+ * data.  The namespace only records the number of the command that wrote it,
+ * which command_times.h maps to a time.  For a command from before this master
+ * started, the entry's own timestamps may be a better estimate, although they
+ * can be later than the write.
  */
 
 #include <errno.h>
@@ -22,13 +25,14 @@
 #include "runtime/metrics.h"
 
 enum {
-	/* With the quiet period before a claim, or the time to notice a lost
-	 * worker, and two Prometheus intervals of 15 s, these make a minute. */
+	/* Chosen so that a stall is visible within a minute.  That includes the
+	 * quiet period before a claim, or the time to detect a lost worker, and
+	 * two Prometheus intervals of 15 s. */
 	STALL_MS = 20000,
 	CLUSTER_STALL_MS = 10000,
 
 	LOOK_MS = 1000,
-	WALKED_A_MS = 100, /* So many entries delay the next walk by 1 ms. */
+	WALKED_A_MS = 100, /* entries that delay the next walk by 1 ms */
 };
 
 static const enum metric stall_metrics[STALLS] = {
@@ -41,13 +45,13 @@ static const enum metric stall_metrics[STALLS] = {
 };
 
 static const char *const stall_texts[STALLS] = {
-	[STALL_SILENT] = "the storage does not answer, or is very slow; check "
-			 "it and the workers' way to it",
+	[STALL_SILENT] = "the storage does not respond, or is very slow; check "
+			 "the storage and the workers' connection to it",
 	[STALL_WORKERLESS] = "no worker is live; start one",
 	[STALL_READERS] = "a program still reads a version that the change "
 			  "replaces; `acached fs persist` ends the wait",
-	[STALL_JOURNAL] = "the journal does not take the records; check the "
-			  "masters' disks, memory and logs",
+	[STALL_JOURNAL] = "the journal rejects new records; check the masters' "
+			  "disks, memory and logs",
 };
 
 /* ---- stalls ---- */
@@ -73,8 +77,8 @@ static enum stall step_stall(const struct persist_step *s)
 		return STALL_WORKERLESS;
 	if (s->held)
 		return STALL_READERS;
-	if (s->trouble)
-		return s->trouble == ENODATA ? STALL_LOST : STALL_ERROR;
+	if (s->error)
+		return s->error == ENODATA ? STALL_LOST : STALL_ERROR;
 	return STALL_SILENT;
 }
 
@@ -83,7 +87,7 @@ const char *health_step_stall(const struct persist_step *s)
 	return step_is_stalled(s) ? stall_texts[step_stall(s)] : NULL;
 }
 
-/* The step of the mount that has been stalled for longest, or NULL. */
+/* Returns the mount's operation that has been stalled longest, or NULL. */
 static const struct persist_step *stalled_step(const struct persist_storage *st)
 {
 	const struct persist_step *s;
@@ -94,8 +98,8 @@ static const struct persist_step *stalled_step(const struct persist_storage *st)
 	return step_is_stalled(s) ? s : NULL;
 }
 
-/* Whether attempts have only failed for a long time, though at different steps.
- */
+/* Whether all attempts have failed for a long time, even if they were for
+ * different operations. */
 static bool keeps_failing(const struct persister *p,
 			  const struct persist_storage *st)
 {
@@ -156,7 +160,7 @@ static void note_causes(struct persister *p)
 	note_cause(p, STALL_JOURNAL, p->health.refusal);
 }
 
-/* ---- the oldest byte ---- */
+/* ---- the oldest unpersisted data ---- */
 
 static void survey_entry(void *owner, const struct backlog_view *b,
 			 const struct inode_view *v)
@@ -234,7 +238,7 @@ static void set_metrics(struct persist_numbers n)
 		metric_set(stall_metrics[cause], n.stalls >> cause & 1);
 }
 
-/* A mount whose failed changes were all removed is in no trouble any more. */
+/* Clears the failure state of a mount whose failed changes were all removed. */
 static void forget_troubles(struct persister *p)
 {
 	struct persist_storage *st;
@@ -286,8 +290,9 @@ static char *mount_warning(const struct persister *p,
 	    namespace_path(persister_tree(p), m.root, path, sizeof(path)) < 0)
 		return NULL;
 	if (st->failing)
-		return mem_printf("%" PRIu64 " changes below %s are not "
-				  "persisted, and are tried again: %s",
+		return mem_printf("%" PRIu64
+				  " changes below %s are not persisted, and "
+				  "are being retried: %s",
 				  st->failing, path, st->why);
 	if (s)
 		return mem_printf("persisting below %s has made no progress "
@@ -296,8 +301,8 @@ static char *mount_warning(const struct persister *p,
 				  (persister_now_ms(p) - s->progress_ms) / 1000,
 				  health_step_stall(s));
 	if (keeps_failing(p, st))
-		return mem_printf("changes below %s are not persisted, and "
-				  "are tried again: %s",
+		return mem_printf("changes below %s are not persisted, and are "
+				  "being retried: %s",
 				  path, st->why);
 	return NULL;
 }
@@ -315,8 +320,9 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 		survey(p);
 	lost = count_lost(p) + h->survey.lost_resting;
 	if (lost && n < max)
-		out[n++] = mem_printf("%" PRIu64 " files are not persisted "
-				      "until a worker that has them is back",
+		out[n++] = mem_printf("%" PRIu64
+				      " files are not persisted until a worker "
+				      "that has their data returns",
 				      lost);
 	if (cluster_stall(p, STALL_JOURNAL) && h->refusal && n < max)
 		out[n++] = mem_printf("nothing is persisted: %s: %s",

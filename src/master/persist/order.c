@@ -1,3 +1,5 @@
+/* Per-path queues that keep overlapping persist operations in order. */
+
 #include "master/persist/order.h"
 
 #include <stdlib.h>
@@ -13,7 +15,7 @@ struct order_queue {
 	struct list exact; /* those of them that are at the path itself */
 };
 
-/* Where an entry stands in one queue. */
+/* An entry's position in one queue. */
 struct order_place {
 	struct order_entry *entry;
 	struct order_queue *queue;
@@ -26,7 +28,7 @@ struct order_place {
 struct descent {
 	schema_bytes path;
 	size_t at;
-	uint64_t hash; /* of where it is */
+	uint64_t hash; /* of the path so far */
 };
 
 static struct descent descent_begin(uint32_t mount, schema_bytes path)
@@ -34,7 +36,7 @@ static struct descent descent_begin(uint32_t mount, schema_bytes path)
 	return (struct descent){ path, 0, XXH3_64bits(&mount, sizeof(mount)) };
 }
 
-/* False: it is at the path itself, and stays. */
+/* Descends by one component.  Returns false if the path has been reached. */
 static bool descend(struct descent *d)
 {
 	size_t len;
@@ -58,9 +60,10 @@ void order_close(struct order *o)
 	map_close(&o->queues);
 }
 
-/* ---- entries come ---- */
+/* ---- adding entries ---- */
 
-/* An entry has one place in a queue, also where both of its paths pass. */
+/* An entry has only one place in a queue, even if both of its paths pass
+ * through that directory. */
 static struct order_place *take_place(struct order *o, struct order_entry *e,
 				      uint64_t hash)
 {
@@ -115,7 +118,7 @@ void order_add(struct order *o, struct order_entry *e, uint32_t mount,
 	}
 }
 
-/* ---- and go ---- */
+/* ---- removing entries ---- */
 
 static void unblock(struct order_place *place, order_fn freed, void *owner)
 {
@@ -156,7 +159,7 @@ void order_remove(struct order *o, struct order_entry *e, order_fn freed,
 	*e = (struct order_entry){ 0 };
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 bool order_holds_up(const struct order_entry *e)
 {

@@ -1,14 +1,15 @@
 /*
- * Which steps may begin: those that overlap no earlier one
- * (core/namespace/persist_ops.h).
+ * Orders persist operations by their paths: an operation may start only when it
+ * overlaps no earlier one (core/namespace/persist_ops.h).
  *
- * Each path that a step names, and each directory above it, has a queue of the
- * steps that are at or below it.  A step may begin when it is the first at its
- * own paths, and no earlier one is exactly at a directory above.  So adding and
- * removing one costs the depth of its paths, however many there are.
+ * Each path of an operation, and each directory above it, has a queue of the
+ * operations at or below it.  An operation may start when it is first in the
+ * queues of its own paths, and no earlier operation is on exactly one of its
+ * ancestor directories.  Adding or removing an operation therefore takes time
+ * proportional to the depth of its paths, however many operations there are.
  *
- * Paths are known by a hash; two that share one are only taken in turns.
- * Decides only: no clock, no I/O.
+ * Paths are identified by a hash.  A collision only serializes two operations.
+ * This module has no clock and does no I/O.
  */
 #pragma once
 
@@ -16,9 +17,9 @@
 #include "base/map.h"
 #include "wire/schema.h"
 
-/* Embedded in a step. */
+/* Embedded in each operation. */
 struct order_entry {
-	unsigned blocked; /* in so many queues; 0: it may begin */
+	unsigned blocked; /* number of queues that block it; 0: it may start */
 
 	/* private */
 	struct order_place *places;
@@ -27,33 +28,33 @@ struct order_entry {
 };
 
 struct order {
-	struct map queues; /* by hash of mount and path; zeroed at first */
+	struct map queues; /* by hash of mount and path; initially zeroed */
 	uint64_t added;
 };
 
 typedef void (*order_fn)(void *owner, struct order_entry *e);
 
-/* All entries were removed. */
+/* All entries must have been removed. */
 void order_close(struct order *o);
 
-/* `e` is later than all others.  Paths lie below the root of `mount`, which is
- * "". */
+/* Adds `e` after all other entries.  Paths are relative to the root of `mount`,
+ * which is "". */
 void order_add(struct order *o, struct order_entry *e, uint32_t mount,
 	       const schema_bytes *paths, unsigned n_paths);
-/* `freed` comes for each entry that may begin from now on, and changes nothing
- * here; it may be NULL. */
+/* Calls `freed`, unless NULL, for each entry that becomes unblocked.  The
+ * callback must not modify the order. */
 void order_remove(struct order *o, struct order_entry *e, order_fn freed,
 		  void *owner);
 
-/* Whether a later one waits for `e`, which may begin. */
+/* Whether a later entry waits for `e`, which must be unblocked. */
 bool order_holds_up(const struct order_entry *e);
-/* Calls for the earlier entries that `e` waits for, perhaps twice for some.  It
- * may leave out those that one of them waits for in turn. */
+/* Calls `each` for the earlier entries that `e` waits for, possibly twice for
+ * some.  It may omit an entry that one of the others waits for in turn. */
 void order_each_blocker(const struct order_entry *e, order_fn each,
 			void *owner);
 /* Whether any entry is at or below the path. */
 bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path);
-/* Calls for each entry that overlaps the path, for one with two paths perhaps
- * twice. */
+/* Calls `each` for every entry that overlaps the path, possibly twice for an
+ * entry with two paths. */
 void order_each(const struct order *o, uint32_t mount, schema_bytes path,
 		order_fn each, void *owner);

@@ -1,13 +1,16 @@
 /*
- * The persister's life, and what it journals.
+ * The main loop of the persister, which schedules write-back to the storages,
+ * and the journal records that it writes.
  *
- * Whatever happens only has on_work() posted.  That answers who waits, begins
- * the steps that may begin, and journals a round: the ends that have come, and
- * what is to be claimed.  One round is on its way at a time, so rounds are as
- * large as the journal is slow.  A round that is refused is made again.
+ * Every event only schedules on_work().  That function replies to waiting
+ * clients, starts the operations that are ready, and journals a *round*: one
+ * record with the results that have arrived and the entries to claim.  One
+ * round is in flight at a time, so a slower journal gets larger rounds.  A
+ * rejected round is retried.
  *
- * Steps that have ended are settled when the loader has nothing under way that
- * it had asked for by then.
+ * Operations that have ended are *settled* once every listing and lookup that
+ * the loader started before their end has finished.  The namespace then trusts
+ * the storage about their paths again.
  */
 
 #include <errno.h>
@@ -18,8 +21,8 @@
 #include "master/persist/state.h"
 
 enum {
-	REFUSED_MS = 500, /* after a round that was of no use */
-	SETTLE_MS = 100,  /* between two looks whether steps can be settled */
+	REFUSED_MS = 500, /* delay after a rejected or useless round */
+	SETTLE_MS = 100,  /* between attempts to settle operations */
 };
 
 static void on_work(struct task *t);
@@ -85,7 +88,7 @@ void persister_look_at(struct persister *p, uint64_t at_ms)
 
 /* ---- rounds ---- */
 
-/* Whether the tree has made nothing of any claim, as one that is full does. */
+/* Whether the namespace has ignored all claims, as it does when it is full. */
 static bool claimed_in_vain(const struct persist_round *r)
 {
 	struct backlog_view b;
@@ -209,7 +212,7 @@ static void settle_steps(struct persister *p)
 	journal_submit(p->o.journal, &record, &p->settle.req, on_settled);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_work(struct task *t)
 {
@@ -239,7 +242,8 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	persister_look(p);
 }
 
-/* Those that run, or are in a round, are forgotten when that is over. */
+/* Operations that are running or have ended are freed later, when their call or
+ * round completes. */
 static void forget_unmounted(struct persister *p)
 {
 	struct persist_step **gone =

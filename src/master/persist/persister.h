@@ -1,21 +1,23 @@
 /*
- * The persister: has storages follow the namespace
- *(core/namespace/persist_ops.h).
+ * The persister schedules write-back on the leader: it brings the storages up
+ * to date with the namespace.
  *
- * It claims what is due, has workers carry the steps out in their order, and
- * journals their ends.  All that it knows follows from the tree, so the next
- * leader goes on where this one stopped.  What fails is tried again for ever.
+ * It *claims* changed entries, which turns them into persist operations such as
+ * uploads (core/namespace/persist_ops.h).  It has workers execute the
+ * operations in order, and journals their results.  All of its state derives
+ * from the namespace, so the next leader continues where this one stopped.
+ * Failed operations are retried forever.
  *
- *	claims.c  when what is due becomes a step
- *	order.h   which steps may begin
- *	queues.c  which of those is next
- *	calls.c   which worker carries it out, and under which permit
- *	waits.c   who waits for some of it
- *	flush.c   what a stopping worker waits for
- *	health.c  what makes no progress, and why
- *	unstored.c  what a storage will not get by waiting
+ * - claims.c decides when a changed entry is claimed.
+ * - order.h decides which operations may start.
+ * - queues.c decides which of those starts next.
+ * - calls.c chooses the worker, and manages its fencing lease.
+ * - waits.c serves clients that wait for changes to be persisted.
+ * - flush.c persists the data of a stopping worker.
+ * - health.c reports stalls and their causes.
+ * - unstored.c finds entries that will never reach the storage.
  *
- * Master's loop.
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -26,7 +28,7 @@
 #include "master/workers/workers.h"
 #include "rpc/server.h"
 
-#define PERSIST_BATCH 1000 /* of each kind in one record */
+#define PERSIST_BATCH 1000 /* results, and claims, per journal record */
 
 /* Why persisting makes no progress. */
 enum stall {
@@ -34,15 +36,15 @@ enum stall {
 	STALL_SILENT,     /* an attempt neither ends nor advances */
 	STALL_LOST,       /* no live worker has the bytes */
 	STALL_WORKERLESS, /* no worker is live */
-	STALL_READERS, /* a step would destroy a version that is being read */
-	STALL_JOURNAL, /* the journal does not take the records */
+	STALL_READERS,    /* an operation would destroy a version in use */
+	STALL_JOURNAL,    /* the journal rejects the records */
 	STALLS
 };
 
-/* A walk over all backlogs that may continue in later turns (backlog_walk.c).
- */
+/* A walk over all backlogs, spread over several loop iterations
+ * (backlog_walk.c). */
 struct backlog_walk {
-	unsigned stage; /* which backlog it is in, from 1; 0: not running */
+	unsigned stage; /* the current backlog, from 1; 0: not running */
 	struct backlog_view at, last_due;
 	uint64_t visited;
 };
@@ -58,9 +60,10 @@ struct persister_options {
 	struct loader *loader;
 	struct workers *workers;
 	const struct command_times *times;
-	/* Whether a step is to wait, as somebody may still read what it
-	 * destroys; `awaited`: somebody waits for it.  May be NULL. */
-	bool (*holds)(void *owner, const struct persist_op_view *step,
+	/* Whether an operation must wait because a client may still read the
+	 * version that it destroys.  `awaited` means that a client is waiting
+	 * for the operation.  May be NULL. */
+	bool (*holds)(void *owner, const struct persist_op_view *op,
 		      bool awaited);
 	void *owner;
 };
@@ -70,27 +73,28 @@ struct persister {
 
 	/* private */
 	struct map steps;   /* struct persist_step, by number */
-	struct map by_ino;  /* those of them that an entry was claimed for */
-	uint64_t last_step; /* that was taken from the tree */
+	struct map by_ino;  /* those created by a claim, by ino */
+	uint64_t last_step; /* the last operation taken from the namespace */
 	struct order order;
 	struct list storages; /* struct persist_storage */
 	struct map carriers;  /* struct carrier, by worker */
-	unsigned calls;       /* to workers, that are not answered */
+	unsigned calls;       /* calls to workers in flight */
 	struct list waits;    /* struct persist_wait */
 
 	struct claims {
-		uint64_t
-			next_ms; /* when mounts with a backlog are looked for */
+		/* Time of the next search for mounts with a backlog. */
+		uint64_t next_ms;
 		uint64_t hurried_until_ms;
 	} claims;
 
-	/* Steps whose ends are to be journalled, and the one record that is on
-	 * its way. */
+	/* Operations whose results are to be journalled, and the one record
+	 * that is in flight. */
 	struct list ended;
 	struct persist_round *round;
 	uint64_t next_round_ms;
 
-	/* So many steps had `ended` when the loader had `asked` so often. */
+	/* A snapshot for settling: `ended` operations had ended when the loader
+	 * had issued `asked` requests. */
 	struct {
 		uint64_t ended, asked;
 		uint64_t next_ms;
@@ -108,17 +112,16 @@ struct persister {
 	struct health {
 		struct backlog_walk walk;
 		uint64_t next_walk_ms, next_metrics_ms;
-		/* Of the last complete walk, and of the running one. */
+		/* Results of the last complete walk, and of the running one. */
 		struct health_survey {
-			uint64_t
-				oldest_ms; /* wall time; 0: nothing is staged */
+			/* Wall time; 0: no unpersisted data. */
+			uint64_t oldest_ms;
 			uint64_t lost_resting;
 		} survey, partial;
-		/* Since when a cause of the whole cluster holds; 0: it does
-		 * not.
-		 */
+		/* For each cluster-wide cause of a stall: since when it has
+		 * applied, or 0. */
 		uint64_t since_ms[STALLS];
-		int refusal; /* of the last round, or 0 */
+		int refusal; /* error of the last round, or 0 */
 	} health;
 
 	struct list searches;      /* struct unstored_search */
@@ -129,74 +132,78 @@ struct persister {
 	bool stopped;
 };
 
-/* Nothing is begun before this returns. */
+/* Starts no work before it returns. */
 void persister_init(struct persister *p, const struct persister_options *o);
-/* Ends calls and waits; their callbacks come on the next turns. */
+/* Cancels calls and waits.  Their callbacks run in later loop iterations. */
 void persister_stop(struct persister *p);
 bool persister_idle(const struct persister *p);
-void persister_close(struct persister *p); /* it is stopped and idle */
+void persister_close(struct persister *p); /* must be stopped and idle */
 
-/* For each record that has changed the tree. */
+/* Call for each record that has changed the namespace. */
 void persister_applied(struct persister *p, const struct journal_record *r);
-/* The set of workers has changed. */
+/* Call when the set of workers has changed. */
 void persister_workers_changed(struct persister *p);
-/* A worker is short of room: for a moment, what is due is claimed at once. */
+/* Call when a worker is low on space.  For a short time, queued entries are
+ * claimed without the usual delay. */
 void persister_hurry(struct persister *p);
 
-/* Answers the call `permit`; the caller frees the array that is returned, to
- * which `reply` points. */
+/* Renews a worker's fencing lease (the call `permit`).  Returns an array that
+ * `reply` points to, and that the caller frees. */
 uint64_t *persister_permit(struct persister *p,
 			   const struct permit_request *req,
 			   struct permit_reply *reply);
-/* Whether the worker that says so carries that step out; counts the files. */
+/* Counts the files that a directory move has copied.  Returns false if the
+ * reporting worker is not the one that executes the operation. */
 bool persister_moved(struct persister *p, const struct moved_request *req);
 
-/* Up to `max` messages about what fails or makes no progress, each for the
- * caller to free; returns their number. */
+/* Stores up to `max` messages about failures and stalls, and returns their
+ * number.  The caller frees each. */
 unsigned persister_warnings(struct persister *p, char **out, unsigned max);
 /* Whether persisting to this mount fails or makes no progress. */
 bool persister_is_stalled(const struct persister *p, uint32_t mount);
 
-/* Answer the calls `flush_worker` and `unstored`. */
+/* Serve the calls `flush_worker` and `unstored`. */
 void persister_flush(struct persister *p, struct rpc_call *call,
 		     const struct flush_worker_request *req);
 void persister_unstored(struct persister *p, struct rpc_call *call,
 			uint64_t ino);
 /* Whether a stopping worker still waits for changes to be persisted. */
 bool persister_is_flushing(const struct persister *p);
-/* Whether any change is due or on its way to a storage. */
+/* Whether any change is queued or being persisted. */
 bool persister_has_work(const struct persister *p);
 
 struct persist_numbers {
-	uint64_t steps;        /* that have not ended */
+	uint64_t steps;        /* pending operations */
 	uint64_t failing;      /* those whose last attempt has failed */
-	uint64_t files, bytes; /* that only workers have */
+	uint64_t files, bytes; /* data that only workers have */
 	uint64_t age_s;        /* of the oldest of these bytes */
-	unsigned stalls;       /* a bit for each enum stall that holds */
+	unsigned stalls;       /* a bit for each enum stall that applies */
 };
 
 struct persist_numbers persister_numbers(const struct persister *p);
 
-/* A call `persist`; the caller's memory, zeroed, until `done`. */
+/* The state of a `persist` call.  The caller zeroes it, and keeps it valid
+ * until `done`. */
 struct persist_wait {
 	uint64_t ino, since;
 	bool all;
-	bool by_writer; /* of that file: a conflict ends the wait */
-	/* `reply` is NULL if this master leads no more. */
+	/* The caller wrote the file: a conflict ends the wait. */
+	bool by_writer;
+	/* `reply` is NULL if this master is no longer the leader. */
 	void (*done)(struct persist_wait *w, const struct persist_reply *reply);
 
 	/* private */
 	struct persister *p;
 	struct list link;
-	/* What may be left: inos of entries, and numbers of the steps that move
-	 * or delete. */
+	/* What may still be pending: inos of entries, and numbers of move and
+	 * delete operations. */
 	struct number_list entries, steps;
 	/* Pairs of inos: a listed hard link, and the primary of its group. */
 	struct number_list links;
 	bool has_more;  /* There were too many entries to list them all. */
-	size_t claimed; /* So many of `entries` were offered to a round. */
+	size_t claimed; /* how many of `entries` were offered to a round */
 	struct timer limit;
 };
 
-/* `done` may come before this returns. */
+/* `done` may be called before this returns. */
 void persister_wait(struct persister *p, struct persist_wait *w);

@@ -1,20 +1,22 @@
 /*
- * The way of a step through the leader.
+ * Queues, starts and retries persist operations on the leader.
  *
- * When all goes well: it is blocked until the earlier ones that it overlaps
- * have ended, stands in a queue of its storage until a call is free, runs, and
- * has its end journalled.  Each storage has calls of its own, so one that hangs
- * holds up no other.
+ * Normally an operation is blocked until the earlier operations that it
+ * overlaps have ended.  It then waits in a queue of its storage for a free call
+ * slot, runs on a worker, and has its result journalled.  Each storage has its
+ * own call slots, so one that hangs does not delay the others.
  *
- * A step that fails pauses, longer each time.  While retries fail too, a
- * storage gets few of them, and what is new goes on beside them.  No step goes
- * on, or ends, while an earlier attempt at it may still land (calls.c).
+ * A failed operation is retried with exponential backoff.  While retries keep
+ * failing, a storage gets only a few of them, and new operations run alongside.
+ * No operation is retried or ended while an earlier attempt may still take
+ * effect (calls.c).
  *
- * A put, or new attributes, can be given up, since the entry is then due again:
- * when the entry is removed, when no live worker has its bytes, and when it has
- * failed and is outdated or in the way.  So none of these holds up other steps.
- * But the put of a rename waits as a move would, for its workers too: the older
- * version in the storage is deleted behind it.
+ * A put or an attribute change can be abandoned, because its entry is then
+ * queued again.  That happens when the entry is removed, when no live worker
+ * has its data, or when the operation has failed and is outdated or blocks
+ * others.  So these cases do not block other operations.  The exception is a
+ * put that implements a rename.  It waits as a move would, even for lost
+ * workers, because the older version in the storage is deleted after it.
  */
 
 #include <errno.h>
@@ -22,6 +24,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
 #include "core/namespace/links.h"
@@ -33,27 +36,28 @@
 #include "runtime/log.h"
 
 enum {
-	CALLS_A_WORKER = 64, /* of one storage at a time */
+	CALLS_A_WORKER = 64, /* concurrent calls per storage and live worker */
 	CALLS_MAX = 1024,
-	A_TURN = 500, /* steps that are begun in one turn of the loop */
-	/* Urgent steps ignore the limit on calls, so one step makes only this
-	 * many urgent. */
+	A_TURN = 500, /* operations started per loop iteration */
+	/* Urgent operations ignore the limit on calls, so one operation passes
+	 * its urgency on to at most this many. */
 	URGENT_BLOCKERS = 64,
 
-	/* Entries of a mount are claimed until so many of its steps wait, and
-	 * beyond that while none has ended for STALLED_MS. */
+	/* Entries of a mount are claimed until BACKLOG_MAX of its operations
+	 * are waiting.  The limit is lifted while none has ended for
+	 * STALLED_MS. */
 	BACKLOG_MAX = 2 * PERSIST_BATCH,
 	STALLED_MS = 5000,
 
-	PAUSE_MS = 100, /* after a first failure, and between failing retries */
+	PAUSE_MS = 100, /* first backoff, and the gap between failing retries */
 	AWAITED_PAUSE_MS = 1000,
 	LONGEST_PAUSE_MS = 10000,
-	PATIENT_FAILURES = 5, /* after which a put makes way for others */
+	PATIENT_FAILURES = 5, /* failures after which a put yields to others */
 
-	HELD_MS = 250, /* Then a step that is held is asked about again. */
+	HELD_MS = 250, /* poll interval for an operation held for readers */
 	AWAITED_HELD_MS = 5,
 
-	DELETES_MS = 50, /* in which deletes gather for one call */
+	DELETES_MS = 50, /* time to collect deletes for one call */
 	DELETES_BYTES = 256 << 10,
 };
 
@@ -109,10 +113,11 @@ size_t queues_room(const struct persister *p, uint32_t mount)
 	return st->backlog < BACKLOG_MAX ? BACKLOG_MAX - st->backlog : 0;
 }
 
-/* ---- from state to state ---- */
+/* ---- state transitions ---- */
 
-/* Of deletes that have failed together, one may be to blame, unless it is the
- * storage as a whole. */
+/* Whether the operation may be batched with other deletes.  After a batch has
+ * failed, each is retried alone in case one of them is the cause, unless the
+ * error concerns the whole storage. */
 static bool goes_with_others(const struct persist_step *s)
 {
 	return s->kind == PERSIST_OP_DELETE && !S_ISDIR(s->mode) &&
@@ -134,7 +139,8 @@ static enum persist_queue queue_for(const struct persist_step *s)
 
 static void on_paused(struct timer *t);
 
-/* It is neither blocked nor running, and in no list. */
+/* Pauses the operation, or queues it for a worker or for the journal.  It must
+ * not be blocked, running, or in a list. */
 static void step_go_on(struct persist_step *s, uint64_t pause_ms)
 {
 	struct persister *p = s->p;
@@ -213,8 +219,8 @@ void queues_take(struct persister *p, bool inherited)
 				       : 1);
 		if (s->order.blocked)
 			continue;
-		/* The last leader may have begun it, and has given no permit
-		 * since this one leads. */
+		/* The previous leader may have started it, but has renewed no
+		 * fencing lease since this term began. */
 		s->tried = s->may_have_landed = inherited;
 		if (inherited)
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
@@ -237,10 +243,12 @@ static void step_mark_awaited(struct persist_step *s, bool urgent)
 	step_go_on(s, 0);
 }
 
-/* Priority inheritance: a walk from an awaited step to all that block it. */
+/* Priority inheritance: a walk from an awaited operation to all that block
+ * it. */
 struct inheritance {
-	struct number_list blocked; /* steps whose blockers are still to come */
-	unsigned urgent_left;       /* so many more steps may become urgent */
+	/* Operations whose blockers are yet to be visited. */
+	struct number_list blocked;
+	unsigned urgent_left; /* how many more may become urgent */
 };
 
 static void step_inherit(void *owner, struct order_entry *e)
@@ -305,7 +313,7 @@ void step_ended(struct persist_step *s, const struct persist_op_end *end,
 	s->end = *end;
 	s->end.step = s->number;
 	if (end->result == PERSIST_OP_GIVEN_UP && !s->may_have_landed)
-		s->end.mode = 0; /* whatever has the name, it is not ours */
+		s->end.mode = 0; /* any object with that name is not ours */
 	s->end.version = bytes_copy(end->version);
 	s->end.was = bytes_copy(end->was);
 	s->clear_ms = clear_ms;
@@ -318,14 +326,13 @@ void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 	const uint64_t now_ms = persister_now_ms(s->p);
 	const uint64_t longest =
 		s->awaited ? AWAITED_PAUSE_MS : LONGEST_PAUSE_MS;
-	const uint64_t pause = (uint64_t)PAUSE_MS
-			       << (s->failures < 16 ? s->failures : 16);
+	const uint64_t pause = backoff_ms(s->failures, PAUSE_MS, longest);
 	struct persist_storage *st = s->storage;
 
 	if (!st->failing && !s->p->stopped)
 		log_warn("change not persisted",
-			 "mount=%" PRIu32 " step=%" PRIu64 " error=\"%s\" "
-			 "effect=\"it is tried again\"",
+			 "mount=%" PRIu32 " operation=%" PRIu64
+			 " error=\"%s\" effect=\"it will be retried\"",
 			 st->mount, s->number, why);
 	metric_add(METRIC_persist_failures, 1);
 	if (list_empty(&s->watch))
@@ -343,10 +350,11 @@ void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 	free(st->why);
 	st->why = mem_str(why);
 	s->clear_ms = clear_ms;
-	step_go_on(s, pause < longest ? pause : longest);
+	step_go_on(s, pause);
 }
 
-/* Its condition was dropped, or it is a move that has another target now. */
+/* The namespace has dropped the operation's condition, or has given the move
+ * another target. */
 void step_resume(struct persist_step *s)
 {
 	struct persist_op_condition condition;
@@ -362,7 +370,8 @@ void step_resume(struct persist_step *s)
 				  &tag_step))
 		step_failed(s, EEXIST,
 			    "another writer has changed a file in the storage, "
-			    "and no conflict name is free for ours: rename it",
+			    "and no conflict name is available for our "
+			    "version: rename the file",
 			    0);
 	else
 		step_go_on(s, 0);
@@ -407,7 +416,7 @@ void queues_close(struct persister *p)
 	order_close(&p->order);
 }
 
-/* ---- beginning ---- */
+/* ---- starting operations ---- */
 
 static bool has_path(const struct persist_step *s,
 		     const struct persist_op_view *v, uint64_t id)
@@ -421,7 +430,8 @@ static bool has_path(const struct persist_step *s,
 	return len >= 0 && schema_str_same(&now, &then);
 }
 
-/* The storage refuses it, or its draft is missing or may be damaged. */
+/* Whether the storage rejects the operation permanently, or its draft is
+ * missing or may be damaged. */
 static bool is_hopeless(const struct persist_step *s)
 {
 	return !persist_error_is_transient(s->trouble) ||
@@ -429,7 +439,8 @@ static bool is_hopeless(const struct persist_step *s)
 	       (s->trouble == EIO && s->failures >= PATIENT_FAILURES);
 }
 
-/* Also sets in `v` which workers have the bytes by now. */
+/* Whether to abandon the operation.  Also updates `v` with the workers that now
+ * have the data. */
 static bool is_to_give_up(const struct persist_step *s,
 			  struct persist_op_view *v, bool conditional)
 {
@@ -445,7 +456,7 @@ static bool is_to_give_up(const struct persist_step *s,
 		return false;
 	if (s->kind == PERSIST_OP_PUT && claims_is_lost(s->p, &v->staged))
 		return true;
-	/* A later put would take what this one has landed for a conflict. */
+	/* A later put would mistake the data of this one for a conflict. */
 	if (!s->failures || (conditional && !is_hopeless(s)))
 		return false;
 	if (v->to.len)
@@ -454,7 +465,7 @@ static bool is_to_give_up(const struct persist_step *s,
 	       (s->failures >= PATIENT_FAILURES && order_holds_up(&s->order));
 }
 
-/* It pauses if so. */
+/* Whether the operation must wait for readers.  If so, pauses it. */
 static bool is_held(struct persist_step *s, const struct persist_op_view *v)
 {
 	const struct persister_options *o = &s->p->o;
@@ -469,7 +480,8 @@ static bool is_held(struct persist_step *s, const struct persist_op_view *v)
 	return true;
 }
 
-/* Takes further deletes from their queue into `steps`. */
+/* Moves further deletes from their queue into the batch, and stores their paths
+ * in `others`.  Returns their number. */
 static size_t gather_deletes(struct persister *p, struct persist_storage *st,
 			     struct list *steps, schema_bytes *others)
 {
@@ -520,7 +532,7 @@ static struct carry_out_request request_for(const struct persist_step *s,
 	};
 }
 
-/* Some worker is live, and `s` is in no list. */
+/* Starts an attempt.  A worker must be live, and `s` must be in no list. */
 static void step_begin(struct persist_step *s)
 {
 	const struct persist_op_end given_up = { .result =
@@ -554,7 +566,7 @@ static void step_begin(struct persist_step *s)
 	if (!req.give_up && claims_is_lost(p, &v.staged)) {
 		step_failed(s, ENODATA,
 			    "a renamed or linked file is LOST until a worker "
-			    "that has it is back, or it is removed",
+			    "that has its data returns, or until it is removed",
 			    0);
 		return;
 	}
@@ -568,13 +580,14 @@ static void step_begin(struct persist_step *s)
 		req.others = (schema_bytes_array){
 			others, gather_deletes(p, s->storage, &steps, others)
 		};
-	/* Those that have the draft may not reach the storage. */
+	/* After many failures allow any worker, because those with the draft
+	 * may be unable to reach the storage. */
 	k = calls_choose(p,
 			 s->failures < PATIENT_FAILURES ? &req.staged : &any);
 	calls_begin(p, k, &steps, &req);
 }
 
-/* The next step of a storage that is to begin now, or NULL. */
+/* Returns the storage's next operation to start now, or NULL. */
 static struct persist_step *queues_next(struct persister *p,
 					struct persist_storage *st)
 {

@@ -1,116 +1,127 @@
-/* What the files of the persister share.  Private to master/persist/. */
+/*
+ * Types and functions shared by the files of the persister, which schedules
+ * write-back to the storages (persister.h).  Private to master/persist/.
+ */
 #pragma once
 
 #include "master/persist/persister.h"
 
 #define PERSIST_PATH 8192
 
-/* An entry that keeps changing is claimed so long after it became due. */
+/* An entry that keeps changing is claimed at most this long after it was
+ * queued. */
 #define CLAIM_LATEST_MS 30000
 
 enum persist_state {
-	PERSIST_BLOCKED, /* by an earlier step */
+	PERSIST_BLOCKED, /* by an earlier operation */
 	PERSIST_PAUSED,  /* while the timer `pause` runs */
 	PERSIST_QUEUED,  /* in a queue of its storage */
-	PERSIST_RUNNING, /* in a call to a worker */
-	PERSIST_ENDED,   /* its end is to be journalled, or on its way */
+	PERSIST_RUNNING, /* in flight on a worker */
+	PERSIST_ENDED,   /* its result is waiting to be journalled */
 };
 
 /* The queues of a storage, in the order in which they are served. */
 enum persist_queue {
-	QUEUE_URGENT,  /* somebody waits for them */
-	QUEUE_RETRIES, /* they have failed before */
-	QUEUE_DELETES, /* of files, many in one call */
-	QUEUE_NAMES,   /* they bring no bytes, and others may wait for them */
+	QUEUE_URGENT,  /* a client is waiting for them */
+	QUEUE_RETRIES, /* operations that have failed before */
+	QUEUE_DELETES, /* file deletions, batched into one call */
+	QUEUE_NAMES,   /* no data to upload, and they may block others */
 	QUEUE_FILES,
 	QUEUES
 };
 
-/* A place in BACKLOG_QUEUED: behind the entry `ino`, if that still has
- * `since_ms`; else the beginning. */
+/* A cursor in BACKLOG_QUEUED: just after the entry `ino` if that still has this
+ * `since_ms`, and otherwise at the start. */
 struct due_place {
 	uint64_t ino, since_ms;
 };
 
-/* The search for the due entries of one mount (claims.c). */
+/* A scan of the backlog for entries of one mount to claim (claims.c). */
 struct claim_pass {
-	bool running; /* else the next one begins at `next_ms` */
+	bool running; /* if false, the next pass begins at `next_ms` */
 	uint64_t next_ms;
 	struct due_place at;
-	/* No entry of the mount lies before this.  Until `start_expires_ms`. */
+	/* No entry of the mount precedes this cursor.  It is trusted until
+	 * `start_expires_ms`. */
 	struct due_place start;
 	uint64_t start_expires_ms;
 	uint64_t own, foreign, lost; /* entries that this pass has skipped */
-	uint64_t were_lost;          /* in the last one */
+	uint64_t were_lost;          /* `lost` of the previous pass */
 	uint64_t claimed;            /* by this pass */
 };
 
-/* A mount that has steps or a backlog. */
+/* The state of a mount that has persist operations or a backlog. */
 struct persist_storage {
 	struct list link;
 	uint32_t mount;
 	struct list queues[QUEUES];
-	uint64_t steps;   /* of any state */
-	uint64_t backlog; /* those that may begin, or run, for the first time */
+	uint64_t steps; /* operations in any state */
+	/* Unblocked operations that have neither failed nor ended. */
+	uint64_t backlog;
 	uint64_t failing;
 	unsigned calls;
-	uint64_t progress_ms; /* when a step was done last, or it was made */
+	/* When an operation last ended, or the first was added. */
+	uint64_t progress_ms;
 	uint64_t next_retry_ms, next_deletes_ms;
-	char *why; /* of the last failure */
+	char *why; /* message of the last failure */
 	struct claim_pass pass;
 
-	/* Steps that were attempted or held, by their `progress_ms`. */
+	/* Operations that were attempted or held, ordered by `progress_ms`. */
 	struct list watched;
 	uint64_t advanced_ms; /* when any attempt last made progress */
-	/* Attempts have failed and none has succeeded since; else 0.  It
-	 * outlives steps that are given up and claimed again. */
+	/* Since when all attempts have failed; 0 if the last one succeeded.
+	 * This outlives operations that are abandoned and claimed again. */
 	uint64_t troubled_ms;
 	uint64_t failures_in_a_row;
 };
 
-/* A step of the tree that has not ended there. */
+/* The leader's state for a persist operation that is pending in the
+ * namespace. */
 struct persist_step {
 	struct persister *p;
 	struct persist_storage *storage;
 	uint64_t number, ino;
 	enum persist_op_kind kind;
 	uint32_t mode;
-	uint64_t since; /* namespace_totals.applied when it was made */
+	uint64_t since; /* namespace_totals.applied at its creation */
 	struct order_entry order;
 
 	enum persist_state state;
 	struct list link; /* in a queue, a call, `ended` or a round */
 	struct timer pause;
-	uint64_t clear_ms; /* Nothing of an attempt at it lands later. */
+	/* No earlier attempt can take effect after this time. */
+	uint64_t clear_ms;
 	struct persist_call *call; /* while it runs */
 	bool checks_version;       /* a conditional delete */
-	bool awaited;              /* by a call `persist`, now or before */
-	bool urgent;               /* by one that waits for little else */
-	bool blockers_awaited;     /* so are all steps that it waits for */
-	bool tried; /* An attempt may have left something in the storage. */
-	bool may_have_landed; /* An attempt has not had a definite answer. */
+	bool awaited; /* a `persist` call waits, or has waited, for it */
+	bool urgent;  /* and that call waits for little else */
+	/* All operations that block it are awaited too. */
+	bool blockers_awaited;
+	bool tried;           /* an attempt may have left data in the storage */
+	bool may_have_landed; /* an attempt ended without a definite result */
 	bool in_backlog;
-	bool held;            /* for readers, when it was last to begin */
-	struct list watch;    /* in its storage's `watched` */
-	uint64_t progress_ms; /* since when it is watched without progress */
-	uint64_t moved;       /* files of its directory that were copied */
+	bool held;         /* its last start was deferred because of readers */
+	struct list watch; /* in its storage's `watched` */
+	/* Time of its last progress, or when watching began. */
+	uint64_t progress_ms;
+	uint64_t moved; /* files that a directory move has copied */
 
 	unsigned failures;
-	uint32_t trouble; /* the errno of the last of them, and its sentence */
+	uint32_t error; /* errno of the last failure; `why` is its message */
 	char *why;
 
 	bool has_end;
-	struct persist_op_end end; /* its versions are ours */
+	struct persist_op_end end; /* owns its version strings */
 };
 
-/* One persist record. */
+/* One `persist` journal record: a batch of results and new claims. */
 struct persist_round {
 	struct persister *p;
 	struct journal_req req;
 	struct list ended;
 	uint64_t wanted[PERSIST_BATCH], claimed[PERSIST_BATCH];
 	size_t n_wanted, n_claimed;
-	bool awaited; /* Somebody waits for some of what it claims. */
+	bool awaited; /* a client is waiting for some of its claims */
 };
 
 /* persister.c */
@@ -119,45 +130,51 @@ struct namespace *persister_tree(const struct persister *p);
 uint64_t persister_now_ms(const struct persister *p);
 uint64_t persister_wall_ms(const struct persister *p);
 void number_add(struct number_list *l, uint64_t number);
-/* There may be something to do: soon, or at that time. */
+/* Schedule a run of the persister: in the next loop iteration, or at
+ * `at_ms`. */
 void persister_look(struct persister *p);
 void persister_look_at(struct persister *p, uint64_t at_ms);
 
 /* queues.c */
 
-/* Takes the steps that the tree has made since the last time.  `inherited`:
- * they are from before this term. */
+/* Adds the operations that the namespace has created since the last call.
+ * `inherited` means that they are from before this term. */
 void queues_take(struct persister *p, bool inherited);
-/* Begins all that can be. */
+/* Starts all operations that are ready. */
 void queues_run(struct persister *p);
-/* NULL: the mount has neither steps nor a backlog that was noticed. */
+/* Returns NULL if the mount has no operations and no backlog has been
+ * noticed. */
 struct persist_storage *storage_find(const struct persister *p, uint32_t mount);
-/* The same, created if need be. */
+/* Like storage_find(), but creates the state if necessary. */
 struct persist_storage *storage_of(struct persister *p, uint32_t mount);
-/* So many more entries of the mount may be claimed. */
+/* Returns how many more entries of the mount may be claimed. */
 size_t queues_room(const struct persister *p, uint32_t mount);
 void queues_close(struct persister *p);
-/* Its pauses are short from now on; if `urgent`, it goes before others.  The
- * steps that block it, directly or not, inherit that. */
+/* Shortens the operation's retry delays.  If `urgent`, it also overtakes other
+ * operations.  The operations that block it, directly or indirectly, inherit
+ * both. */
 void step_await(struct persist_step *s, bool urgent);
-/* Its attempt is over, and nothing of that can land after `clear_ms`. */
+/* Report the outcome of an attempt.  No request of that attempt can take effect
+ * after `clear_ms`. */
 void step_ended(struct persist_step *s, const struct persist_op_end *end,
 		uint64_t clear_ms);
-void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
+void step_failed(struct persist_step *s, uint32_t error, const char *why,
 		 uint64_t clear_ms);
-/* The tree has not taken its conflict as its end, and it goes on. */
+/* Runs the operation again, because the namespace has not accepted its conflict
+ * as a final result. */
 void step_resume(struct persist_step *s);
-/* The tree has it no more. */
+/* Frees an operation that is no longer in the namespace. */
 void step_forget(struct persist_step *s);
 
 /* calls.c */
 
-/* Of the live workers that have the draft, or of all if there is none, the one
- * that has least to do; NULL: none is live. */
+/* Returns the least busy live worker that has the draft, or the least busy of
+ * all if there is no draft.  Returns NULL if none is live. */
 struct known_worker *calls_choose(struct persister *p,
 				  const struct staged *staged);
-/* Takes `steps`, of which `req` tells; sets its permit, and makes a tag of the
- * step number in req->tag. */
+/* Sends `req` to the worker, and takes over the list of the operations that it
+ * describes.  Sets the request's fencing token, and turns the operation number
+ * in `req->tag` into a cluster-specific tag. */
 void calls_begin(struct persister *p, struct known_worker *k,
 		 struct list *steps, struct carry_out_request *req);
 void calls_cancel_all(struct persister *p);
@@ -165,11 +182,11 @@ void calls_close(struct persister *p);
 
 /* claims.c */
 
-/* Adds what is to be claimed by now. */
+/* Adds the entries that are ready to be claimed to the round. */
 void claims_gather(struct persister *p, struct persist_round *r);
-/* Begins the next passes without their pauses. */
+/* Starts the next passes without their usual delay. */
 void claims_look_now(struct persister *p);
-/* Whether no live worker has the bytes that a put needs. */
+/* Whether no live worker has the draft that a put needs. */
 bool claims_is_lost(const struct persister *p, const struct staged *staged);
 
 /* Whether the mount, or one below it, has entries in a backlog. */
@@ -177,10 +194,11 @@ bool claims_has_backlog(const struct persister *p, uint32_t mount);
 
 /* backlog_walk.c */
 
-#define WALK_SLICE 2000 /* entries that a walk visits in one turn */
+#define WALK_SLICE 2000 /* entries visited per loop iteration */
 
-/* Visits the next slice; true if that was the last.  Begins a walk if none is
- * running.  Entries that move meanwhile may be visited twice. */
+/* Visits the next slice of entries, starting a walk if none is running.
+ * Returns true if the walk is complete.  An entry that moves between backlogs
+ * may be visited twice. */
 bool backlog_walk(struct backlog_walk *w, const struct namespace *ns,
 		  void (*visit)(void *owner, const struct backlog_view *b,
 				const struct inode_view *v),
@@ -188,22 +206,23 @@ bool backlog_walk(struct backlog_walk *w, const struct namespace *ns,
 
 /* health.c */
 
-/* The step has begun, advanced or ended. */
+/* Records that the operation has started, advanced or ended. */
 void health_progress(struct persist_step *s);
-/* Updates the survey and the metrics when they are due. */
+/* Updates the survey of the backlogs and the metrics, if they are due. */
 void health_look(struct persister *p);
-/* Why the step has made no progress for a long time; NULL if it has, or if its
- * `trouble` says why. */
+/* Returns why the operation is stalled.  Returns NULL if it is not, or if its
+ * own error gives the cause. */
 const char *health_step_stall(const struct persist_step *s);
-/* The same for all steps and claims at once. */
+/* Returns a message if the journal stalls all operations and claims, or
+ * NULL. */
 const char *health_journal_stall(const struct persister *p);
 void health_stop(void);
 
 /* flush.c */
 
-/* Hurries what stopping workers wait for, and answers them. */
+/* Expedites the changes that stopping workers wait for, and replies to them. */
 void flushes_look(struct persister *p);
-/* As claims_gather(), of that. */
+/* Like claims_gather(), for the entries that stopping workers wait for. */
 void flushes_gather(struct persister *p, struct persist_round *r);
 void flushes_stop(struct persister *p);
 
@@ -213,19 +232,22 @@ void unstored_stop(struct persister *p);
 
 /* conflicts.c */
 
-/* Logs and counts those that the tree has had since the last call. */
+/* Logs and counts the conflicts that have occurred since the last call. */
 void persister_log_conflicts(struct persister *p);
-/* A warning about files that have a conflict name, to be freed; or NULL. */
+/* Returns a warning about files that have a conflict name, or NULL.  The caller
+ * frees it. */
 char *persister_conflict_warning(const struct persister *p);
-/* Calls for each such file below `top`, or whose old name is that of `top`. */
+/* Calls `each` for every file with a conflict name that is below `top`, or
+ * whose original name is that of `top`. */
 void persister_each_conflict(
 	const struct persister *p, const struct inode_view *top,
 	void (*each)(void *owner, const struct inode_view *v), void *owner);
 
 /* waits.c */
 
-/* Answers those for which all is done, and hurries the steps of the others. */
+/* Replies to the waits that are complete, and expedites the operations of the
+ * others. */
 void waits_look(struct persister *p);
-/* As claims_gather(), of what somebody waits for. */
+/* Like claims_gather(), for the entries that clients wait for. */
 void waits_gather(struct persister *p, struct persist_round *r);
 void waits_stop(struct persister *p);

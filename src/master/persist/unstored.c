@@ -1,9 +1,9 @@
 /*
- * Serves the call `unstored`: finds the entries below a path that the storage
- * lacks and will not get by waiting.
+ * Serves the call `unstored`: finds the entries below a path that are missing
+ * from the storage and will not get there by waiting.
  *
- * The walk enters only directories whose sums say that they have any, and
- * visits a slice of names in each turn.
+ * The walk enters only directories whose totals show such entries, and visits
+ * one slice of names per loop iteration.
  */
 
 #include <errno.h>
@@ -14,7 +14,7 @@
 #include "core/namespace/subtree.h"
 #include "master/persist/state.h"
 
-#define PATHS_BYTES (256 << 10) /* of one reply */
+#define PATHS_BYTES (256 << 10) /* limit for one reply */
 
 struct unstored_search {
 	struct list link;

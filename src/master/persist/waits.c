@@ -1,11 +1,15 @@
 /*
- * Calls `persist` that wait.
+ * Serves the call `persist`, with which a client waits until the changes at and
+ * below an entry have reached the storage.
  *
- * A wait begins with a list of what is left at and below its entry.  After each
- * change it drops from the end of that list what is done, so it costs little
- * however long the list is, and is answered in the turn after the last end.
- * What it lists is claimed before all else; if that is little, its steps also
- * go before all others.  After a second it is answered with what is left.
+ * A wait starts by listing the pending changes.  After each event it drops
+ * finished items from the end of that list.  This is cheap however long the
+ * list is, and the reply is sent in the loop iteration after the last operation
+ * ends.
+ *
+ * The listed entries are claimed before all others.  If there are only a few,
+ * their operations also overtake all others.  After one second the call returns
+ * with what is still pending.
  */
 
 #include <errno.h>
@@ -20,13 +24,15 @@
 
 enum {
 	WAIT_MS = 1000,
-	FEW = 16, /* A wait for no more than so many is urgent. */
-	/* So many entries are listed at most; the next call finds the rest. */
+	FEW = 16, /* a wait for at most this many changes is urgent */
+	/* The maximum number of entries to list.  The next call finds the
+	 * rest. */
 	LISTED = 20000,
 };
 
-/* Whether an entry that rests is to be persisted.  A file that waits for its
- * first commit would be put empty, so only if it is named itself. */
+/* Whether the wait covers an entry in BACKLOG_HELD.  A file that awaits its
+ * first commit would be uploaded empty, so it is covered only if the call names
+ * it directly. */
 static bool is_woken(const struct persist_wait *w, const struct backlog_view *b,
 		     const struct inode_view *v)
 {
@@ -34,7 +40,7 @@ static bool is_woken(const struct persist_wait *w, const struct backlog_view *b,
 	       (b->resting != HELD_UNCOMMITTED || v->ino == w->ino);
 }
 
-/* Whether the wait is for this entry yet; then `b` and `v` tell of it. */
+/* Whether the wait still covers this entry.  If so, sets `b` and `v`. */
 static bool is_left(const struct persist_wait *w, uint64_t ino,
 		    struct backlog_view *b, struct inode_view *v)
 {
@@ -45,7 +51,7 @@ static bool is_left(const struct persist_wait *w, uint64_t ino,
 	       (b->backlog != BACKLOG_HELD || is_woken(w, b, v));
 }
 
-/* ---- what is left at first ---- */
+/* ---- listing the pending changes ---- */
 
 static bool lies_in(const struct namespace *ns, uint64_t id, uint64_t dir)
 {
@@ -58,8 +64,8 @@ static bool lies_in(const struct namespace *ns, uint64_t id, uint64_t dir)
 	return true;
 }
 
-/* By a walk into the directories that have any.  False: these have too many
- * names for that, and nothing was listed. */
+/* Lists the pending entries by walking the directories that contain any.
+ * Returns false, with nothing listed, if those have too many names. */
 static bool list_subtree(struct persist_wait *w, uint64_t dir)
 {
 	const struct namespace *ns = persister_tree(w->p);
@@ -104,7 +110,8 @@ static void list_backlog(struct persist_wait *w, enum backlog backlog,
 	}
 }
 
-/* Calls for each step that overlaps the entry, or lies in a mount below it. */
+/* Calls `each` for every operation that overlaps the entry, or belongs to a
+ * mount below it. */
 static void each_step(const struct persister *p, const struct inode_view *v,
 		      order_fn each, void *owner)
 {
@@ -130,13 +137,14 @@ static void each_step(const struct persister *p, const struct inode_view *v,
 				   (schema_bytes){ path, (size_t)len }, each,
 				   owner);
 	}
-	/* What is written to a file goes to all its names. */
+	/* A file's data is persisted under all of its names. */
 	for (name = *v; v->id == v->file_id &&
 			namespace_next_link(ns, name.id, &name) == 0;)
 		each_step(p, &name, each, owner);
 }
 
-/* Steps that entries were claimed for are waited for by their entries. */
+/* An operation that was created by a claim is tracked through its entry
+ * instead. */
 static void list_step(void *owner, struct order_entry *e)
 {
 	struct persist_step *s = container_of(e, struct persist_step, order);
@@ -153,7 +161,7 @@ static void hurry_step(void *owner ATTR_UNUSED, struct order_entry *e)
 	step_await(container_of(e, struct persist_step, order), true);
 }
 
-/* A wait for the primary is for all names of the file. */
+/* A wait for the primary of a hard link group covers all names of the file. */
 static void list_names(struct persist_wait *w, struct inode_view v)
 {
 	const bool all = v.id == v.file_id;
@@ -178,8 +186,8 @@ static void list_links(struct persist_wait *w)
 	}
 }
 
-/* When the primary loses its name, it takes the place of a link, whose ino
- * ends.  The wait is for the primary then. */
+/* When the primary loses its name, it replaces one of the links, whose ino
+ * disappears.  The wait then tracks the primary. */
 static void follow_links(struct persist_wait *w)
 {
 	uint64_t *pair;
@@ -211,7 +219,7 @@ static void list_left(struct persist_wait *w, const struct inode_view *v)
 	list_links(w);
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static void wait_end(struct persist_wait *w, const struct persist_reply *reply)
 {
@@ -242,11 +250,12 @@ static void tell_step(void *owner, struct order_entry *e)
 {
 	struct persist_step *s = container_of(e, struct persist_step, order);
 
-	tell_trouble(owner, s->trouble, s->why);
+	tell_trouble(owner, s->error, s->why);
 	tell_stall(owner, health_step_stall(s));
 }
 
-/* Steps elsewhere in the mount may occupy all of its calls. */
+/* Stalled operations elsewhere in the mount may occupy all of its call
+ * slots. */
 static void tell_mount(const struct persister *p, uint32_t mount,
 		       struct persist_reply *reply)
 {
@@ -276,10 +285,9 @@ static void tell_left(struct persist_wait *w)
 		reply.entries++;
 		reply.bytes += v.staged.draft ? v.length : 0;
 		if (claims_is_lost(p, &v.staged))
-			tell_trouble(
-				&reply, ENODATA,
-				"a file is LOST until a worker that has it "
-				"is back");
+			tell_trouble(&reply, ENODATA,
+				     "a file is LOST until a worker that has "
+				     "its data returns");
 	}
 	if (w->has_more) {
 		reply.entries = all.entries;
@@ -326,8 +334,8 @@ static void hurry_all(struct persist_wait *w)
 }
 
 /* The name of a hard link passes to another entry when the primary loses its
- * own (core/namespace/links.h).  So a directory is searched again before it is
- * done. */
+ * own (core/namespace/links.h).  So a directory is searched again before the
+ * wait ends. */
 static void list_again(struct persist_wait *w)
 {
 	struct inode_view v;
@@ -404,9 +412,9 @@ void persister_wait(struct persister *p, struct persist_wait *w)
 
 /* ---- claims ---- */
 
-/* An urgent wait looks at all of its entries each time: one that was claimed
- * before its last change is due again.  Others find that with their next call.
- */
+/* An urgent wait checks all of its entries each time, because an entry that
+ * changed after its claim is queued again.  Other waits notice that in their
+ * next call. */
 static void wait_gather(struct persist_wait *w, struct persist_round *r)
 {
 	struct backlog_view b;

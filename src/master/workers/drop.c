@@ -1,3 +1,7 @@
+/*
+ * Walks a subtree, and sends `drop` calls to the workers that cache its files.
+ */
+
 #include "master/workers/drop.h"
 
 #include <errno.h>
@@ -7,12 +11,12 @@
 
 #define HOLDERS_MAX 64
 #define IDS_A_CALL  1000
-#define A_TURN      2000 /* inodes looked at */
+#define A_TURN      2000 /* inodes visited per loop iteration */
 #define DROP_MS     60000
 #define AGAIN_MS    100
 #define TRIES       (WORKERS_DEAD_MS / AGAIN_MS)
 
-/* Files that a worker shall drop, in one call. */
+/* The files for one `drop` call to one worker. */
 struct drop_batch {
 	struct drop_below *d;
 	struct drop_batch *next;
@@ -20,7 +24,7 @@ struct drop_batch {
 	struct rpc_pending pending;
 	struct timer again;
 	unsigned tries;
-	int code; /* of the last one */
+	int code; /* of the last attempt */
 	size_t n;
 	uint64_t ids[IDS_A_CALL];
 };

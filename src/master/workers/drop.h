@@ -1,6 +1,8 @@
 /*
- * Has workers drop what they are known to have cached below a path, worker by
- * worker, in slices of the loop.  Master's loop.
+ * Makes workers drop the cached files below a path.
+ *
+ * The subtree is walked one slice per loop iteration.  Each worker receives
+ * batches of the files that it has reported.  Runs on the master's loop.
  */
 #pragma once
 
@@ -10,17 +12,17 @@
 struct drop_below {
 	struct loop *loop;
 	struct workers *workers;
-	uint32_t only; /* the one worker that is to drop; 0: all are */
-	/* A worker that is not reached is asked again until it is lost: it may
+	uint32_t only; /* restrict the drop to this worker; 0: all workers */
+	/* Retry an unreachable worker until it is declared lost, because it may
 	 * be restarting. */
 	bool patient;
-	/* Whether a file is to go; NULL: each is. */
+	/* Whether to drop this file.  NULL drops all files. */
 	bool (*goes)(struct drop_below *d, const struct inode_view *v);
-	/* Comes once, never before drop_below_start() returns. */
+	/* Called once, and never before drop_below_start() returns. */
 	void (*done)(struct drop_below *d);
 
-	/* What was dropped, and why a worker has not done it, if one has not:
-	 * the last that failed. */
+	/* Results: the amount dropped, and the error of the last worker that
+	 * failed, if any. */
 	uint64_t files, bytes;
 	int code;
 	struct err err;
@@ -28,10 +30,10 @@ struct drop_below {
 	/* private */
 	struct subtree walk;
 	struct task turn;
-	struct drop_batch *filling; /* one a worker */
-	unsigned unanswered;        /* calls */
+	struct drop_batch *filling; /* one batch per worker */
+	unsigned unanswered;        /* calls in flight */
 	bool all_sent;
 };
 
-/* The public fields are set, the others zero. */
+/* The caller sets the public fields, and zeroes the others. */
 void drop_below_start(struct drop_below *d, uint64_t root);

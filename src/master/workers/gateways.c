@@ -1,3 +1,8 @@
+/*
+ * The registry of WebHDFS gateways, and the choice of the nearest one for a
+ * client.
+ */
+
 #include "master/workers/gateways.h"
 
 #include <arpa/inet.h>
@@ -14,8 +19,8 @@ struct known_face {
 	char *address; /* where it listens */
 	char *ips[GATEWAY_IPS_MAX];
 	size_t n_ips;
-	struct rpc_call *held; /* NULL: the next announcement is awaited */
-	struct timer timer;    /* until the answer, or else its end */
+	struct rpc_call *held; /* NULL: waiting for the next announcement */
+	struct timer timer;    /* for the reply, or else for expiry */
 };
 
 /* ---- addresses ---- */
@@ -74,7 +79,8 @@ static bool is_loopback(schema_str host)
 	       (begins(host, "127.") && is_numeric(host));
 }
 
-/* The first address at which other hosts reach a worker, or NULL. */
+/* Returns the first address at which other hosts can reach a worker, or
+ * NULL. */
 static const char *outer_address(const struct known_worker *k, bool v6_too)
 {
 	schema_str host;
@@ -159,7 +165,7 @@ static bool is_beside(const struct known_worker *k,
 	return false;
 }
 
-/* Only a face's first announcement looks through all workers. */
+/* Only a gateway's first announcement has to search all workers. */
 static const struct known_worker *worker_beside(
 	const struct gateways *f, const struct announce_face_request *req)
 {
@@ -199,7 +205,7 @@ void gateways_announce(struct gateways *f, struct rpc_call *call,
 		list_push_back(&f->all, &face->link);
 		map_put(&f->by_worker, k->id, face);
 	}
-	if (face->held) /* That one was its predecessor's. */
+	if (face->held) /* from the previous gateway process */
 		rpc_reply(face->held, &nobody);
 	forget_addresses(face);
 	face->address = mem_strn(req->address.ptr, req->address.len);
@@ -214,13 +220,13 @@ void gateways_announce(struct gateways *f, struct rpc_call *call,
 	rpc_call_on_cancel(call, on_gone, face);
 }
 
-/* ---- choices ---- */
+/* ---- choosing a gateway ---- */
 
-/* Who asks for a face. */
+/* The client that needs a gateway. */
 struct asker {
 	const struct choose_face_request *req;
 	schema_str client;
-	bool by_loopback; /* So the client is on req->host. */
+	bool by_loopback; /* if so, the client is on req->host */
 };
 
 static bool is_on_host_of(const struct asker *a, const struct known_face *face)
@@ -235,7 +241,8 @@ static bool is_on_host_of(const struct asker *a, const struct known_face *face)
 	return false;
 }
 
-/* The host in a face's address: its worker's in place of a wildcard. */
+/* Returns the host of a gateway's address.  A wildcard is replaced by the
+ * address of its worker. */
 static schema_str face_host(const struct known_face *face)
 {
 	const schema_str host = host_in(face->address);
@@ -260,7 +267,8 @@ static enum nearness nearness_of(const struct asker *a,
 		return OUT_OF_REACH;
 	asked = face->worker->id == a->req->worker;
 	local = is_on_host_of(a, face);
-	/* A client with the host's address may be in a container there. */
+	/* A client with the host's address may be in a container, and then
+	 * cannot reach the host's loopback interface. */
 	if (!asked && !(local && a->by_loopback) &&
 	    is_loopback(face_host(face)))
 		return OUT_OF_REACH;
@@ -269,7 +277,7 @@ static enum nearness nearness_of(const struct asker *a,
 	return asked ? CLIENTS_HOST_AND_ASKED : CLIENTS_HOST;
 }
 
-/* Of faces that are equally near, the first stays. */
+/* The nearest gateway so far.  Among equally near ones, the first wins. */
 struct choice {
 	struct known_face *face;
 	enum nearness nearness;
@@ -284,7 +292,7 @@ static void consider(struct choice *c, const struct asker *a,
 		*c = (struct choice){ face, nearness };
 }
 
-/* Those that are equally near take turns. */
+/* Equally near gateways are chosen round-robin. */
 static struct choice choose_any(struct gateways *f, const struct asker *a)
 {
 	struct choice best = { 0 };

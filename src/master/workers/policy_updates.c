@@ -1,3 +1,7 @@
+/*
+ * Queues policy updates for each worker, and sends them with the call `heed`.
+ */
+
 #include "master/workers/policy_updates.h"
 
 #include <errno.h>
@@ -12,29 +16,31 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define A_TURN      2000 /* inodes or files looked at */
+#define A_TURN      2000 /* inodes or files visited per loop iteration */
 #define A_CALL      1000 /* files */
 #define HEED_MS     30000
-#define SOON_MS     10 /* after a call has failed; it doubles up to AGAIN_MS */
+#define SOON_MS     10 /* first backoff after a failed call */
 #define AGAIN_MS    1000
 #define HOLDERS_MAX 64
-/* What is reported so long after a change may have an older info. */
+/* A file that is reported within this time after a change may have outdated
+ * policies. */
 #define INFO_MS 60000
 
-/* What one worker is still to be told. */
+/* The pending updates for one worker. */
 struct heeding {
 	struct heeder *h;
 	uint32_t worker;
-	uint64_t *files; /* from `first` on; `sent` of them are under way */
+	/* Queued from `first` on; `sent` of them are in flight. */
+	uint64_t *files;
 	size_t first, n, room, sent;
-	/* The place in what it holds (holders_files()), while it hears of all
-	 * that. */
+	/* The cursor for holders_files() while all of the worker's files are
+	 * being scanned. */
 	uint64_t held;
 	bool tours;
-	bool tells;    /* what it has, in many reports */
+	bool tells;    /* it is sending a block report in several parts */
 	bool returned; /* it has not reported since it registered */
-	/* It is still to hear that rules have changed at all; the call that is
-	 * under way says so. */
+	/* Whether it must still be notified that some policy has changed, and
+	 * whether the call in flight does so. */
 	bool others, others_sent;
 	bool calling;
 	unsigned retries;
@@ -79,7 +85,7 @@ static void tell_later(struct heeding *g, uint64_t file)
 	g->files[g->n++] = file;
 }
 
-/* Calls. */
+/* ---- calls ---- */
 
 static void send_rules(struct heeding *g);
 
@@ -101,9 +107,10 @@ static void on_heeded(struct rpc_pending *p, int code,
 		return;
 	if (!p->answered)
 		peer_unreached(&k->peer, p, code);
-	if (code && code != -EOPNOTSUPP) { /* that one is too old for it */
-		log_debug("rules not told", "worker=%" PRIu32 " error=\"%s\"",
-			  g->worker, p->err.msg);
+	if (code && code != -EOPNOTSUPP) { /* -EOPNOTSUPP: an older release */
+		log_debug("cannot send policy update",
+			  "worker=%" PRIu32 " error=\"%s\"", g->worker,
+			  p->err.msg);
 		g->others |= g->others_sent;
 		loop_timer_start(g->h->loop, &g->again,
 				 backoff_ms(g->retries++, SOON_MS, AGAIN_MS),
@@ -125,7 +132,7 @@ static void send_rules(struct heeding *g)
 	if (g->h->stopped || g->calling || (g->first == g->n && !g->others) ||
 	    !list_empty(&g->again.link))
 		return;
-	if (!k || !k->live) { /* it hears of all when it registers */
+	if (!k || !k->live) { /* it gets a full update when it registers */
 		g->first = g->n = 0;
 		return;
 	}
@@ -133,7 +140,7 @@ static void send_rules(struct heeding *g)
 	for (i = 0; i < g->sent; i++)
 		if (namespace_rules(tree(g->h), g->files[g->first + i],
 				    &rules[i]))
-			rules[i] = (struct rules){ 0 }; /* it is no more */
+			rules[i] = (struct rules){ 0 }; /* the file is gone */
 	g->calling = true;
 	req.others = g->others_sent = g->others;
 	g->others = false;
@@ -147,7 +154,7 @@ static void send_rules(struct heeding *g)
 		 on_heeded);
 }
 
-/* Turns. */
+/* ---- scanning ---- */
 
 static void tell_holders(struct heeder *h, uint64_t file)
 {
@@ -158,7 +165,7 @@ static void tell_holders(struct heeder *h, uint64_t file)
 		tell_later(heeding_of(h, holders[i]), file);
 }
 
-/* Some of what lies below changed paths; false: that was all. */
+/* Walks one slice of the changed subtrees.  Returns false when all are done. */
 static bool walk_some(struct heeder *h)
 {
 	struct inode_view v;
@@ -182,7 +189,8 @@ static bool has_rules(const struct rules *r)
 	       r->quota;
 }
 
-/* Whether a rule has changed so lately, perhaps under another leader. */
+/* Whether a policy has changed in the last `ms`, possibly under another
+ * leader. */
 static bool changed_within(const struct heeder *h, uint64_t ms)
 {
 	const struct workers_options *o = &h->workers->o;
@@ -191,7 +199,7 @@ static bool changed_within(const struct heeder *h, uint64_t ms)
 	return ruled_ms && ruled_ms + ms > o->wall_ms(o->owner);
 }
 
-/* Notes a file that the worker has, if there is something to say of it. */
+/* Queues a reported file if it has policies, or if they may have `changed`. */
 static void look_at(struct heeding *g, uint64_t file, bool changed)
 {
 	struct rules rules;
@@ -201,8 +209,8 @@ static void look_at(struct heeding *g, uint64_t file, bool changed)
 		tell_later(g, file);
 }
 
-/* Some of what a worker holds.  It hears of files without rules too: these may
- * have been taken back, however long ago. */
+/* Queues one slice of the worker's files.  Files without policies are included,
+ * because a policy may have been removed at any time in the past. */
 static void tour_some(struct heeding *g)
 {
 	const struct holders *all = &g->h->workers->o.reports->holders;
@@ -274,15 +282,15 @@ void heeder_registered(struct heeder *h, uint32_t worker)
 
 	if (!namespace_ruled_ms(tree(h)))
 		return;
-	/* Calls that failed while it was away are no reason to wait now. */
+	/* Reset the backoff from calls that failed while it was unreachable. */
 	loop_timer_stop(&g->again);
 	g->retries = 0;
 	g->returned = g->others = true;
 	tour_begin(g);
 }
 
-/* Of many files, as when a worker tells all that it has, it hears when it has
- * told them: in slices. */
+/* A large report, such as a full one, is not processed here.  When its last
+ * part has arrived, all of the worker's files are scanned in slices. */
 void heeder_reported(struct heeder *h, const struct heartbeat_request *req)
 {
 	const size_t n = req->added.n + req->complete.n;
@@ -313,7 +321,7 @@ void heeder_reported(struct heeder *h, const struct heartbeat_request *req)
 		post(h);
 }
 
-/* Beginning and end. */
+/* ---- lifecycle ---- */
 
 void heeder_init(struct heeder *h, struct loop *loop, struct workers *workers)
 {

@@ -1,16 +1,22 @@
 /*
- * Tells workers which rules hold for the files that they have.
+ * Sends changed pin, TTL, quota and replication policies to the workers that
+ * cache the affected files.
  *
- * A worker learns them with a file's info (FILE_INFO) and keeps them, so it has
- * to be told when they become others: after each change of a rule, for all that
- * lies below its path; when a worker registers, who may have forgotten them or
- * missed a change, for all that it has; and for what is reported soon after a
- * change, when its info may be older.  All in slices of the loop.  Every worker
- * also hears that there was a change, since it keeps infos of files that it has
- * not cached.
+ * A worker receives a file's policies with its metadata (FILE_INFO) and caches
+ * them.  It therefore needs an update in three cases:
  *
- * For each worker there is a list of files.  The rules are looked up when they
- * are sent, and what was not answered is sent again.  Master's loop.
+ * - After a policy changes: for all files below that path.
+ * - When the worker registers: for all its files, because it may have forgotten
+ *   their policies or missed a change.
+ * - When it reports a file soon after a change: its metadata may predate the
+ *   change.
+ *
+ * Every worker is also notified that some policy has changed, because it caches
+ * metadata of files whose data it does not have.
+ *
+ * Each worker has a queue of files.  Their policies are looked up at the time
+ * of sending, and failed calls are retried.  The work is done one slice per
+ * loop iteration, on the master's loop.
  */
 #pragma once
 
@@ -21,9 +27,9 @@ struct heeder {
 	struct loop *loop;
 	struct workers *workers;
 	struct subtree walk;
-	uint64_t *changed; /* roots that are still to be walked over */
+	uint64_t *changed; /* roots of the subtrees still to be walked */
 	size_t n_changed, changed_room;
-	struct heeding **at; /* workers, private to heed.c */
+	struct heeding **at; /* one per worker; private */
 	size_t n;
 	struct task turn;
 	bool posted;
@@ -31,15 +37,15 @@ struct heeder {
 };
 
 void heeder_init(struct heeder *h, struct loop *loop, struct workers *workers);
-/* Sends nothing more; what is under way is answered on the next turns. */
+/* Sends no more calls.  Those in flight end in later loop iterations. */
 void heeder_stop(struct heeder *h);
-/* After workers_stop() and these answers: it is idle. */
+/* Becomes true after workers_stop(), once those calls have ended. */
 bool heeder_idle(const struct heeder *h);
 void heeder_close(struct heeder *h);
 
-/* Other rules hold for an inode and all below it. */
+/* Call when the policies of an inode and its descendants have changed. */
 void heeder_changed(struct heeder *h, uint64_t id);
-/* A worker is there, perhaps again. */
+/* Call whenever a worker registers. */
 void heeder_registered(struct heeder *h, uint32_t worker);
-/* What it has more than before. */
+/* Call with each block report, for the files that the worker has added. */
 void heeder_reported(struct heeder *h, const struct heartbeat_request *req);

@@ -1,3 +1,8 @@
+/*
+ * Scans the cached files for missing or surplus replicas, and sends `load` and
+ * `drop` calls to workers.
+ */
+
 #include "master/workers/replicator.h"
 
 #include <inttypes.h>
@@ -10,32 +15,32 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define SLICE       2000 /* files looked at in a turn: about a millisecond */
-#define SOON_MS     200  /* for what else changes with the first */
-#define AGAIN_MS    5000 /* after something could not be copied */
+#define SLICE       2000 /* files scanned per loop iteration: about 1 ms */
+#define SOON_MS     200  /* delay that lets related changes accumulate */
+#define AGAIN_MS    5000 /* delay after a failed copy */
 #define OFTEN_MS    60000
 #define PARALLEL    32 /* files */
 #define HOLDERS_MAX 64
-#define COPIES_MAX  16 /* that a rule can ask for */
+#define COPIES_MAX  16 /* the most replicas that a policy can require */
 #define DROP_MS     5000
 
 enum lacks {
 	LACKS_NOTHING,
-	LACKS_COPIES,  /* a rule wants more */
-	LACKS_STAYING, /* only workers that are to leave have it */
-	LACKS_HOME,    /* it is to be moved there */
-	LACKS_LIMIT,   /* a rule wants fewer */
+	LACKS_COPIES,  /* a policy requires more replicas */
+	LACKS_STAYING, /* only decommissioned workers have the file */
+	LACKS_HOME,    /* rebalancing must move it to its home worker */
+	LACKS_LIMIT,   /* a policy allows fewer replicas */
 };
 
 struct lacking {
 	uint64_t file, length;
-	uint32_t have; /* copies */
+	uint32_t have; /* number of replicas */
 	enum lacks lacks;
 };
 
 static void look_later(struct replicator *r, uint64_t ms);
 
-/* ---- what a file lacks ---- */
+/* ---- what a file needs ---- */
 
 static uint64_t block_size(const struct replicator *r)
 {
@@ -61,8 +66,9 @@ static bool has_retired(const struct replicator *r)
 	return false;
 }
 
-/* How many copies rules want of a file, as far as there are workers, and how
- * many they let there be; 0: any number. */
+/* Returns the number of replicas that policies require of a file, capped at the
+ * number of workers in service.  Sets `*max` to the number that they allow, or
+ * 0 for no limit. */
 static unsigned copies_wanted_of(const struct replicator *r, uint64_t file,
 				 unsigned *max)
 {
@@ -80,9 +86,10 @@ static unsigned copies_wanted_of(const struct replicator *r, uint64_t file,
 	return min < staying ? min : staying;
 }
 
-/* Reports do not say which blocks of a file a worker has.  So only whole copies
- * satisfy a rule or a drain; else the workers are asked to load their blocks,
- * which costs nothing where they have them. */
+/* Block reports do not say which blocks of a file a worker has.  So only
+ * complete replicas satisfy a policy or a decommission.  Otherwise the workers
+ * are asked to load their blocks, which costs nothing if they already have
+ * them. */
 static bool has_it(const struct replicator *r, const struct inode_view *v,
 		   uint32_t worker)
 {
@@ -93,7 +100,8 @@ static bool has_it(const struct replicator *r, const struct inode_view *v,
 		       : holders_is_complete(h, v->id, worker);
 }
 
-/* Whether the home of a block behind the first has nothing of the file. */
+/* Whether the home worker of any block but the first has no part of the
+ * file. */
 static bool lacks_a_home(const struct replicator *r, const struct inode_view *v)
 {
 	const struct worker_set set = workers_set(r->o.workers);
@@ -137,7 +145,8 @@ static enum lacks what_lacks(const struct replicator *r,
 		return LACKS_COPIES;
 	if (!whole && retired)
 		return LACKS_STAYING;
-	/* Of a file that one worker has a part of, the rest was never read. */
+	/* If a single worker has only a part of the file, the rest was never
+	 * read. */
 	if (r->rebalancing.rate && *have &&
 	    (!at_home || ((whole || *have > 1) && lacks_a_home(r, v))))
 		return LACKS_HOME;
@@ -171,7 +180,7 @@ static void count(struct replicator *r, const struct lacking *f, bool more)
 
 /* ---- copying ---- */
 
-/* A file that is being loaded, and the workers that were asked to. */
+/* A file that is being replicated, with one call per target worker. */
 struct replication {
 	struct replicator *r;
 	struct lacking file;
@@ -208,7 +217,8 @@ static void on_loaded(struct rpc_pending *pending, int code, const void *reply)
 	copy_next(r);
 }
 
-/* Adds those of the first `copies` in the order of each block. */
+/* Lists the workers that are among the first `copies` in the placement order of
+ * any block.  Returns their number. */
 static unsigned list_targets(const struct replicator *r,
 			     const struct lacking *f, unsigned copies,
 			     uint32_t *out)
@@ -299,7 +309,8 @@ static void ask_drop(struct replicator *r, const struct lacking *f,
 		 on_dropped);
 }
 
-/* Those stay that come first in its order: they are asked for it. */
+/* Keeps the replicas that come first in the placement order, because clients
+ * ask those workers first. */
 static void drop_surplus(struct replicator *r, const struct lacking *f)
 {
 	const struct worker_set set = workers_set(r->o.workers);
@@ -315,7 +326,7 @@ static void drop_surplus(struct replicator *r, const struct lacking *f)
 			ask_drop(r, f, order[i]);
 }
 
-/* Whether the next file has to wait, since rebalancing is to be slow. */
+/* Whether the next file must wait for the rate limit of rebalancing. */
 static bool is_early(struct replicator *r, const struct lacking *f)
 {
 	const uint64_t now_ms = loop_now_ms(r->o.loop);
@@ -336,7 +347,7 @@ static void settle(struct replicator *r)
 {
 	r->state.settled = true;
 	r->rebalancing.rate = 0;
-	if (has_rules(r)) /* copies may be evicted */
+	if (has_rules(r)) /* replicas may get evicted */
 		look_later(r, OFTEN_MS);
 }
 
@@ -346,13 +357,13 @@ static void copy_next(struct replicator *r)
 	struct lacking f;
 
 	if (r->overtaken && !r->looking)
-		r->n = 0; /* others may be rarer now */
+		r->n = 0; /* other files may be more urgent now */
 	while (!r->stopped && !r->looking && r->n && r->under_way < PARALLEL) {
 		f = r->files[r->n - 1];
 		if (is_early(r, &f))
 			return;
 		r->n--;
-		/* It may be gone by now, or be where it should be. */
+		/* The file may be gone by now, or may no longer need this. */
 		if (namespace_get(r->o.tree(r->o.owner), f.file, &v) ||
 		    what_lacks(r, &v, &f.have) != f.lacks)
 			count(r, &f, false);
@@ -363,7 +374,7 @@ static void copy_next(struct replicator *r)
 	}
 	if (r->stopped || r->looking || r->n || r->under_way)
 		return;
-	/* What is left to do does not wait for the next routine look. */
+	/* Remaining work must not wait for the next periodic scan. */
 	if ((r->changed || r->state.failed) &&
 	    r->turn.at_ms > loop_now_ms(r->o.loop) + AGAIN_MS)
 		loop_timer_stop(&r->turn);
@@ -375,9 +386,9 @@ static void copy_next(struct replicator *r)
 		settle(r);
 }
 
-/* ---- looking ---- */
+/* ---- scanning ---- */
 
-/* The rarest last: they are taken from there. */
+/* Sorts the most urgent files last, because they are taken from the end. */
 static int by_rarity(const void *a, const void *b)
 {
 	const struct lacking *x = a, *y = b;
@@ -415,7 +426,7 @@ static void on_turn(struct timer *t)
 	unsigned i, n;
 
 	if (!r->looking && (r->under_way || (r->n && !r->overtaken))) {
-		copy_next(r); /* is_early() */
+		copy_next(r); /* resume after the rate limit's delay */
 		return;
 	}
 	if (!r->looking) {
@@ -436,7 +447,7 @@ static void on_turn(struct timer *t)
 	r->looking = false;
 	if (r->n) {
 		qsort(r->files, r->n, sizeof(*r->files), by_rarity);
-		log_info("copies are missing",
+		log_info("replicas are missing",
 			 "files=%zu below_minimum=%" PRIu64
 			 " on_retired_workers=%" PRIu64 " not_at_home=%" PRIu64,
 			 r->n, r->state.rule_files, r->state.retire_files,
@@ -457,7 +468,7 @@ static void look_again(struct replicator *r, uint64_t delay_ms)
 	r->state.settled = false;
 	if (r->looking || r->under_way)
 		return;
-	loop_timer_stop(&r->turn); /* it may have waited for longer */
+	loop_timer_stop(&r->turn); /* it may have a longer delay */
 	look_later(r, delay_ms);
 }
 
@@ -488,7 +499,7 @@ void replicator_rebalance(struct replicator *r, uint64_t rate)
 	replicator_look(r, 0);
 }
 
-/* ---- the ends ---- */
+/* ---- lifecycle ---- */
 
 void replicator_init(struct replicator *r, const struct replicator_options *o)
 {

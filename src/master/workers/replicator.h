@@ -1,16 +1,18 @@
 /*
- * Has workers make the copies that are missing.
+ * Creates missing replicas of cached files, and drops surplus ones.
  *
- * A file lacks copies when fewer workers have it than a rule wants; when all
- * that have it are to leave (workers_retire()); and, while the cluster is being
- * rebalanced, when its home does not have it.  Copies beyond the limit of a
- * rule are dropped.
+ * A file needs another replica in three cases: fewer workers have it than a
+ * policy requires; all workers that have it are being decommissioned
+ * (workers_retire()); or the cluster is being rebalanced and its home worker
+ * lacks it.  Replicas beyond a policy's maximum are dropped.
  *
- * After a change all that workers hold is looked through, a slice a turn of the
- * loop.  Then the files that lack copies are loaded by the workers that should
- * have one, those with the fewest copies first.  These get the bytes from who
- * has them, and from under-storage what nobody has.  Soft: another master that
- * leads begins anew.  Master's loop.
+ * After a change, all cached files are scanned, one slice per loop iteration.
+ * The workers that should have a replica are then asked to load it, starting
+ * with the files that have the fewest.  They fetch the data from other workers,
+ * or from the storage if no worker has it.
+ *
+ * This state is not journalled: a new leader starts over.  Runs on the master's
+ * loop.
  */
 #pragma once
 
@@ -26,46 +28,51 @@ struct replicator_options {
 
 struct replicator {
 	struct replicator_options o;
-	bool begun; /* by the first replicator_look(): the workers are back */
+	/* By the first replicator_look(), once the workers are back. */
+	bool begun;
 	bool stopped;
 
-	/* The look through what workers hold. */
+	/* The scan of all cached files. */
 	struct timer turn;
 	bool looking;
-	bool changed;          /* what is held, since it has begun */
-	bool overtaken;        /* so are workers or rules: what it has found is
-				  not in order any more */
-	uint64_t at;           /* in the holders */
-	struct lacking *files; /* what it has found, the rarest last */
+	bool changed; /* cached files have changed since the scan began */
+	/* Workers or policies have changed, so the order of `files` is
+	 * outdated. */
+	bool overtaken;
+	uint64_t at;           /* cursor in the holders */
+	struct lacking *files; /* the scan's results, most urgent last */
 	size_t n, room;
 
-	unsigned under_way; /* files */
-	/* Bytes that rebalancing moves; a rate of 0 means that it is off. */
+	unsigned under_way; /* files in flight */
+	/* Limits the bytes that rebalancing moves.  A rate of 0 turns it
+	 * off. */
 	struct rate_limiter rebalancing;
 
-	/* As of the last look, less what was made since. */
+	/* The results of the last scan, minus the work completed since. */
 	struct replicator_state {
-		bool settled; /* it has ended, and nothing changed since */
-		uint64_t rule_files; /* that have fewer copies than a rule wants
-				      */
+		/* All work is done, and nothing has changed since. */
+		bool settled;
+		/* Files with fewer replicas than a policy requires. */
+		uint64_t rule_files;
 		uint64_t retire_files,
-			retire_bytes;            /* only on who is to leave */
-		uint64_t move_files, move_bytes; /* not at home */
-		uint64_t failed; /* files of these that could not be copied */
+			retire_bytes; /* only on decommissioned workers */
+		uint64_t move_files, move_bytes; /* not on their home worker */
+		/* Those of these files that could not be copied. */
+		uint64_t failed;
 	} state;
 };
 
 void replicator_init(struct replicator *r, const struct replicator_options *o);
-/* Begins nothing more; what is under way ends when the workers are stopped. */
+/* Starts no more calls.  Those in flight end when the workers are stopped. */
 void replicator_stop(struct replicator *r);
 bool replicator_idle(const struct replicator *r);
 void replicator_close(struct replicator *r);
 
-/* Workers or rules have changed.  With some delay, what is back by then was not
- * copied in vain. */
+/* Schedules a scan after a change of workers or policies.  The delay avoids
+ * copying the data of a worker that is only restarting. */
 void replicator_look(struct replicator *r, uint64_t delay_ms);
-/* Workers have told that they have all of these files. */
+/* Call when workers report that they have cached these files completely. */
 void replicator_reported(struct replicator *r, const schema_u64_array *files);
-/* Moves blocks to their homes, so many bytes a second, until all are there; 0:
- * no more. */
+/* Moves blocks to their home workers at `rate` bytes per second, until all are
+ * there.  A rate of 0 stops rebalancing. */
 void replicator_rebalance(struct replicator *r, uint64_t rate);

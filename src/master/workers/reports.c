@@ -1,3 +1,8 @@
+/*
+ * Applies the workers' block reports to the table of which worker caches which
+ * file, and tracks orphaned files and missed TTLs.
+ */
+
 #include "master/workers/reports.h"
 
 #include <stdlib.h>
@@ -7,9 +12,10 @@
 
 #define FORGET_MS  (UINT64_C(3600) * 1000)
 #define DOUBTS_MIN 64
-#define SILENT_MS  8000  /* a worker reports to each master within 4 s */
-#define MISSED_MAX 4096  /* TTLs that are noted */
-#define MISSED_MS  60000 /* after its return the leader has seen to them */
+#define SILENT_MS  8000 /* a worker reports to each master within 4 s */
+#define MISSED_MAX 4096 /* missed TTLs that are remembered */
+/* The leader handles them within this time after the worker returns. */
+#define MISSED_MS 60000
 
 void reports_init(struct reports *r)
 {
@@ -93,7 +99,7 @@ uint64_t reports_heard(struct reports *r, uint32_t worker, uint64_t life)
 	return 0;
 }
 
-/* ---- doubts ---- */
+/* ---- orphans ---- */
 
 static bool is_doubt(const struct reports *r, const struct namespace *ns,
 		     uint64_t file)
@@ -105,8 +111,9 @@ static bool is_doubt(const struct reports *r, const struct namespace *ns,
 	       namespace_get(ns, file, &v);
 }
 
-/* Most end by themselves: the worker is told to drop the file by who leads, or
- * the tree learns of it. */
+/* Records an orphan.  Most resolve themselves, because the leader has the
+ * worker drop the file or the namespace catches up.  Those are purged when the
+ * array is full. */
 static void doubt(struct reports *r, const struct namespace *ns, uint64_t file)
 {
 	size_t i, kept = 0;
@@ -162,8 +169,8 @@ void reports_ttl_ended(struct reports *r, uint64_t root, uint64_t now_ms)
 								root, 0 });
 }
 
-/* A master that does not lead is not told when the files have been dropped, so
- * notes go some time after their worker is back. */
+/* A follower is not notified when the files have been dropped.  So the records
+ * expire some time after their worker has returned. */
 static void age_missed(struct reports *r, uint32_t worker, uint64_t now_ms)
 {
 	size_t i;
@@ -199,12 +206,12 @@ void reports_not_dropped(struct reports *r, const struct namespace *ns,
 {
 	const schema_u64_array held = { files, n };
 
-	if (find(r, worker)) /* else it will report all */
+	if (find(r, worker)) /* otherwise it will send a full report */
 		take_held(r, ns, worker, &held, holders_add);
 }
 
-/* Whether nothing is missing between this report and the one before; one that
- * is sent again says more of the same. */
+/* Whether no report is missing before this one.  A resent report has the same
+ * number, and may contain additional changes. */
 static bool follows(const struct reporter *w, const struct holds_request *req)
 {
 	static const struct reporter nobody;

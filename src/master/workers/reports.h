@@ -1,12 +1,15 @@
 /*
- * What the workers have said that they hold.
+ * Processes block reports, in which workers tell the masters which files they
+ * have cached.
  *
- * Every master hears it, not only the one that leads: so the next one that does
- * knows who has what, and is told the difference.  Soft, in no checkpoint.
+ * Followers receive the reports too.  A new leader therefore already knows
+ * where files are cached, and workers only send it the difference.  This state
+ * is neither journalled nor in checkpoints.
  *
- * Reports are increments with a number.  They do not come by the journal, so a
- * file in them may not be in the tree yet, or no more.  Such files are doubts,
- * until the master that leads has them dropped, or finds them.  Master's loop.
+ * Reports are incremental and numbered.  They bypass the journal, so a reported
+ * file may not be in the namespace yet, or may be gone from it.  Such a file is
+ * an *orphan* until the leader finds it in the namespace or has it dropped.
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -17,24 +20,26 @@
 /* A worker that has reported. */
 struct reporter {
 	uint32_t worker;
-	uint64_t life, heard; /* its run, and the number of its last report */
-	uint64_t seen_ms;     /* loop's time */
+	uint64_t life, heard; /* id of its process; number of its last report */
+	uint64_t seen_ms;     /* loop time */
 };
 
-/* A TTL has ended while a worker was away, who still has what lies below it. */
+/* A TTL that expired while a worker was unreachable.  The worker still caches
+ * the files below `root`. */
 struct missed_ttl {
 	uint32_t worker;
 	uint64_t root;
-	uint64_t back_ms; /* when it reported again; 0: it has not */
+	uint64_t back_ms; /* when it reported again; 0: not yet */
 };
 
 struct reports {
 	struct holders holders;
 	struct reporter *at;
 	size_t n;
-	uint64_t *doubts; /* files */
+	uint64_t *doubts; /* file ids */
 	size_t n_doubts, room;
-	size_t n_put_off; /* the first of them: their holders must register */
+	/* The first orphans, deferred until their holders register. */
+	size_t n_put_off;
 	struct missed_ttl *missed;
 	size_t n_missed;
 };
@@ -42,29 +47,33 @@ struct reports {
 void reports_init(struct reports *r);
 void reports_close(struct reports *r);
 
-/* The number of the last report of a worker's run; 0: it is to report all, and
- * what another run of it has said is void. */
+/* Returns the number of the last report from the worker process `life`. 0 means
+ * that it must send a full report; the reports of its earlier processes are
+ * then discarded. */
 uint64_t reports_heard(struct reports *r, uint32_t worker, uint64_t life);
-/* False: one before it is missing, and the worker is to report all. */
+/* Applies a report.  Returns false if an earlier one is missing, so the worker
+ * must send a full report. */
 bool reports_take(struct reports *r, const struct namespace *ns,
 		  const struct holds_request *req, uint64_t now_ms);
-/* These versions are no more. */
+/* Call with file versions that have been removed from the namespace. */
 void reports_stale(struct reports *r, const struct namespace *ns,
 		   const uint64_t *files, size_t n);
 
-/* The TTL of an inode has ended: it is noted for each worker that is silent. */
+/* Records an expired TTL on `root` for each worker that has stopped
+ * reporting. */
 void reports_ttl_ended(struct reports *r, uint64_t root, uint64_t now_ms);
-/* The same for a worker of which the leader knows that it is away. */
+/* Records it for one worker that the leader knows to be unreachable. */
 void reports_ttl_missed(struct reports *r, struct missed_ttl missed);
 
-/* The worker still has these, which it was to drop. */
+/* Records that the worker still has these files, which it should have
+ * dropped. */
 void reports_not_dropped(struct reports *r, const struct namespace *ns,
 			 uint32_t worker, const uint64_t *files, size_t n);
 
-/* Forgets what a worker has said. */
+/* Discards a worker's reports. */
 void reports_forget(struct reports *r, uint32_t worker);
-/* The same for one who has said nothing for an hour.  Each call also frees a
- * slice of what was forgotten. */
+/* Discards the reports of a worker that has been silent for an hour.  Each call
+ * also frees a slice of the discarded data. */
 void reports_expire(struct reports *r, uint64_t now_ms);
-/* Forgets all. */
+/* Discards all reports. */
 void reports_clear(struct reports *r);

@@ -402,8 +402,8 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	if (req->leaving) {
 		take_out(k);
 		reply->epoch = w->epoch;
-		log_info("worker leaves", "worker=%" PRIu32 " epoch=%" PRIu64,
-			 k->id, w->epoch);
+		log_info("worker is leaving",
+			 "worker=%" PRIu32 " epoch=%" PRIu64, k->id, w->epoch);
 		return;
 	}
 	workers_drop_stale(w);
@@ -439,8 +439,8 @@ static void on_dropped(struct rpc_pending *p, int code,
 	if (!p->answered)
 		peer_unreached(&k->peer, p, code);
 	if (code) {
-		log_warn("drop not done", "worker=%" PRIu32 " error=\"%s\"",
-			 k->id, p->err.msg);
+		log_warn("cannot drop files on worker",
+			 "worker=%" PRIu32 " error=\"%s\"", k->id, p->err.msg);
 		loop_timer_stop(&k->again);
 		loop_timer_start(k->w->o.loop, &k->again, AGAIN_MS, on_again);
 		return;

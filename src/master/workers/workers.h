@@ -121,8 +121,8 @@ enum cached_share workers_cached(const struct workers *w, uint64_t file,
 unsigned workers_having(const struct workers *w, const struct inode_view *v,
 			uint32_t *out, unsigned max, uint32_t *cached);
 
-/* Has the doubts in the reports looked at: what is no more is dropped by who
- * holds it. */
+/* Checks the orphans in the block reports, and has their holders drop those
+ * that no longer exist. */
 void workers_drop_stale(struct workers *w);
 
 /* Whether each live worker has told all that it has. */

@@ -1,3 +1,8 @@
+/*
+ * Runs a simulated master and real workers over a fake bucket, for the tests of
+ * write-back.
+ */
+
 #include "persist_fixture.h"
 
 #include <errno.h>
@@ -14,7 +19,7 @@ static struct node {
 	char *dir;
 	char address[32];
 	uint8_t uuid[16];
-	struct loop *loop; /* NULL: it does not run */
+	struct loop *loop; /* NULL: not running */
 	struct store *store;
 	struct worker *worker;
 	struct rpc_client *client;
@@ -184,7 +189,7 @@ int teardown_workers(void **state)
 
 /* ---- changes ---- */
 
-/* Valid for the next two calls too. */
+/* The result stays valid during the next two calls. */
 static struct path_at at(const char *path)
 {
 	static char paths[3][256];
@@ -383,7 +388,7 @@ void set_mode(const char *path, uint32_t mode)
 	ask(f.client, RPC_MASTER_METHOD(set_attr), &req, on_any);
 }
 
-/* ---- what is seen ---- */
+/* ---- inspection ---- */
 
 static void on_persisted(struct rpc_pending *p, int code, const void *reply)
 {

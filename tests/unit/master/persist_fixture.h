@@ -1,7 +1,9 @@
 /*
- * The master of master_fixture.h with real workers, and its bucket mounted
- * writable at /m.  Paths are those below /m, and so those of the bucket.  What
- * a file contains follows from a number, as in lib/fake_ufs.h.
+ * A fixture for write-back tests: the master of master_fixture.h with real
+ * workers, and a fake bucket that is mounted writable at /m.
+ *
+ * Paths are relative to /m, and so equal the bucket's keys.  A file's content
+ * is generated from a number, as in lib/fake_ufs.h.
  */
 #pragma once
 
@@ -14,12 +16,12 @@
 /* Workers, as bits. */
 enum { FIRST = 1, SECOND = 2, BOTH = 3 };
 
-/* Long enough for what is due to be claimed and carried out, and for a step
- * that was never answered to be fenced. */
+/* The time for a queued change to be claimed and persisted, and the time for an
+ * unanswered persist operation to be fenced. */
 #define SOON_MS   3000
 #define FENCED_MS (FENCING_LEASE_MS + LANDING_MS)
 
-int setup_flat(void **state); /* The bucket has only keys. */
+int setup_flat(void **state); /* a bucket without directories */
 int setup_directories(void **state);
 int teardown_workers(void **state);
 
@@ -27,17 +29,17 @@ void run(uint64_t ms);
 struct loop *worker_loop(unsigned i);
 void worker_up(unsigned i);
 void worker_crash(unsigned i);
-/* It cannot open the bucket, if it has not done so yet. */
+/* Makes the worker unable to open the bucket, unless it already has. */
 void worker_blind(unsigned i);
-/* Starts it again with so much memory for the tables of its drafts. */
+/* Restarts the worker with this much memory for its draft tables. */
 void worker_limit_drafts(unsigned i, uint64_t memory);
-void master_again(void); /* crashes, and leads again */
+void master_again(void); /* crashes and restarts the master */
 
-/* Each succeeds.  The first gives the ino. */
+/* These functions assert success. create() returns the ino. */
 uint64_t create(const char *path, uint32_t mode, bool writing);
 void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	    enum write_type type);
-/* Both, of a file that may be there. */
+/* Creates the file if necessary, and commits it. */
 uint64_t write_file(const char *path, uint64_t content, size_t length,
 		    unsigned workers);
 /* Writes a byte into a new draft on the first worker; returns the code. */
@@ -48,25 +50,26 @@ void exchange(const char *one, const char *other);
 void take_away(const char *path, enum remove_what what);
 void set_mode(const char *path, uint32_t mode);
 
-/* The code of a rename. */
+/* Renames, and returns the result code. */
 int try_move(const char *from, const char *to, bool exchanges);
-/* The same if `to` is the version `only`, or with 0 if it is absent. */
+/* Renames only if `to` has the version `only`, or is absent if that is 0. */
 int try_move_if(const char *from, const char *to, uint64_t only);
 
-/* One call `persist`; its sentence is in f.text. */
+/* Makes one `persist` call.  Its error message is stored in f.text. */
 struct persist_reply persist_once(const char *path, bool all, uint64_t since);
-/* As many as it takes, for a minute at most; how long that was. */
+/* Calls `persist` until it is done, for up to a minute.  Returns the time
+ * taken. */
 uint64_t persist(const char *path);
 
-/* As stat tells them. */
+/* Return the values that stat reports. */
 enum persistence persistence(const char *path);
 uint64_t id_of(const char *path);
-/* The warnings of the report, in f.text. */
+/* Returns the warnings of the cluster report, stored in f.text. */
 const char *warnings(void);
 
 const struct fake_ufs_numbers *bucket(void);
 bool bucket_has(const char *path);
-/* Its paths, with a space after each. */
+/* Returns the bucket's paths, each followed by a space. */
 const char *bucket_paths(void);
 void assert_stored(const char *path, uint64_t content, size_t length);
 

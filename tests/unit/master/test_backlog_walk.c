@@ -1,4 +1,7 @@
-/* A walk over the backlogs that takes several turns misses no entry. */
+/*
+ * Tests that a walk over the unpersisted entries misses none, even though it
+ * spans several loop iterations.
+ */
 
 #include "persist_fixture.h"
 
@@ -14,8 +17,8 @@ static void note_visit(void *missed, const struct backlog_view *b,
 		*(uint64_t *)missed = 0;
 }
 
-/* So does an entry whose put is given up, or that has changed since its claim.
- */
+/* An entry is also queued like this when its put is abandoned, or when it has
+ * changed since its claim. */
 static void a_walk_finds_what_becomes_due_meanwhile(void **state ATTR_UNUSED)
 {
 	const struct namespace *ns = master_namespace(f.master.master);

@@ -1,5 +1,7 @@
-/* The option acached.sync.interval of a mount: how old what is known may be
- * when it is used. */
+/*
+ * Tests the mount option acached.sync.interval, which limits the age of cached
+ * metadata when it is used.
+ */
 
 #include "master_fixture.h"
 
@@ -69,7 +71,7 @@ static void a_time_is_how_old_it_may_be(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 200);
 }
 
-/* In a directory that nobody has listed. */
+/* The directory has never been listed. */
 static void so_it_is_for_a_name_that_was_asked_for(void **state ATTR_UNUSED)
 {
 	uint64_t stats;
@@ -119,15 +121,16 @@ static void a_wrong_value_is_one_clear_sentence(void **state ATTR_UNUSED)
 	};
 
 	assert_int_equal(mount_synced("5"), -EINVAL);
-	assert_string_equal(f.text, "acached.sync.interval=5: want never, 0 or "
-				    "a time such as 5m");
+	assert_string_equal(f.text, "acached.sync.interval=5: expected never, "
+				    "0 or a duration such as 5m");
 	assert_int_equal(mount_synced("-5m"), -EINVAL);
 	assert_int_equal(mount_synced(""), -EINVAL);
 	assert_int_equal(mount_synced("99999999999999999999d"), -EINVAL);
 	assert_int_equal(mount_with("/data", URI, &other, 1), -EINVAL);
-	assert_string_equal(f.text, "there is no option acached.sync.intervall,"
-				    " only acached.sync.interval, "
-				    "acached.writable and acached.write-type");
+	assert_string_equal(f.text,
+			    "unknown option acached.sync.intervall: the valid "
+			    "options are acached.sync.interval, "
+			    "acached.writable and acached.write-type");
 	assert_int_equal(stat_path("/data", false), -ENOENT);
 }
 
@@ -138,7 +141,7 @@ static void on_change(struct rpc_pending *p, int code, const void *reply)
 		f.flag = ((const struct list_reply *)reply)->change != 0;
 }
 
-/* Whether a mountpoint may keep names of it while nothing else changes. */
+/* Whether a mountpoint may cache the directory's names until they change. */
 static bool may_be_kept(const char *path)
 {
 	const struct list_request req = { .path = bytes(path), .known = true };
@@ -166,7 +169,7 @@ static void names_are_kept_where_they_stay_young(void **state ATTR_UNUSED)
 	sim_run(f.loop, 1000);
 	assert_true(may_be_kept("/data/a"));
 	assert_false(may_be_kept("/data/b"));
-	/* Nobody sees to it any more. */
+	/* The background sync can no longer keep the names fresh. */
 	fake_ufs_hold(f.bucket, true);
 	sim_run(f.loop, 61000);
 	assert_false(may_be_kept("/data/a"));
@@ -176,7 +179,7 @@ static void names_are_kept_where_they_stay_young(void **state ATTR_UNUSED)
 	assert_true(may_be_kept("/data/a"));
 }
 
-/* The same URI again only changes the options. */
+/* Mounting the same URI again only changes the options. */
 static void it_changes_with_the_mount(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);

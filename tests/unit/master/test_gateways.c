@@ -1,4 +1,7 @@
-/* Faces that announce themselves, and to which of them clients are sent. */
+/*
+ * Tests how WebHDFS gateways register with the master, and to which gateway a
+ * client is redirected.
+ */
 
 #include "jobs_fixture.h"
 
@@ -11,11 +14,11 @@
 #define FAR    "192.0.2.99"              /* a client on none of the hosts */
 #define BLOCK  ((uint64_t)256 << 20)
 
-/* The host "hostN" at 192.0.2.N, with a worker and perhaps a face. */
+/* The host "hostN" at 192.0.2.N, with a worker and possibly a gateway. */
 static struct node {
 	char host[8], ip[16];
 	uint32_t worker;
-	const char *address; /* of its face */
+	const char *address; /* of its gateway */
 	struct rpc_client *face;
 	struct rpc_pending pending;
 	bool renews;
@@ -122,7 +125,8 @@ static void on_chosen(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-/* `asked` 0: a face beside no worker. */
+/* `asked` is the node that the client contacted; 0 is a gateway without a
+ * worker. */
 static const char *choose(int asked, const char *client, uint64_t id,
 			  uint64_t offset)
 {

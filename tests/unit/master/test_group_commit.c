@@ -1,3 +1,5 @@
+/* Tests how long a journal entry waits for more commands (group commit). */
+
 #include "lib/test.h"
 
 #include "master/journal/group_commit.h"
@@ -19,7 +21,8 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* An entry of `n` goes now, and is done when `waiting` have come. */
+/* Proposes an entry with `n` commands without waiting, and commits it after
+ * `waiting` more have arrived. */
 static void write_entry(unsigned n, unsigned waiting)
 {
 	assert_int_equal(gather_wait(&g, n, now_ms), 0);
@@ -72,7 +75,7 @@ static void a_fast_disk_is_not_waited_for(void **state ATTR_UNUSED)
 	assert_int_equal(gather_wait(&g, 1, now_ms), 0);
 }
 
-/* Of those that are answered nobody comes back soon. */
+/* No client sends its next command soon after its reply. */
 static void waiting_in_vain_becomes_rare(void **state ATTR_UNUSED)
 {
 	int i, waits = 0;

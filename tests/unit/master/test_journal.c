@@ -367,7 +367,7 @@ static void an_entry_that_cannot_be_written_stops_the_master(
 	mount(&c, "/a");
 	sim_run(f.loop, 100);
 	assert_true(f.broken);
-	assert_non_null(strstr(f.err.msg, "an entry cannot be written"));
+	assert_non_null(strstr(f.err.msg, "cannot write an entry"));
 	assert_int_equal(c.calls, 1);
 	assert_int_equal(c.code, -ESHUTDOWN);
 	mount(&next, "/b");
@@ -482,7 +482,7 @@ static void is_refused(uint64_t shift, size_t flipped, const char *sentence)
 static void an_entry_in_anothers_place_stops_the_master(
 	void **state ATTR_UNUSED)
 {
-	is_refused(7, 127 * 8, "some are missing");
+	is_refused(7, 127 * 8, "entries are missing");
 }
 
 static void a_damaged_entry_stops_the_master(void **state ATTR_UNUSED)

@@ -1,11 +1,11 @@
-/* What is listed before anybody asks for it. */
+/* Tests that directories are listed ahead of a program that walks a tree. */
 
 #include "master_fixture.h"
 
 #include <errno.h>
 #include <stdio.h>
 
-/* `n` directories in the root, each with this path below it. */
+/* Creates `n` directories in the root, each containing the path `below`. */
 static void put_dirs(int n, const char *below)
 {
 	char path[64];
@@ -16,7 +16,7 @@ static void put_dirs(int n, const char *below)
 	}
 }
 
-/* Returns the listings so far. */
+/* Returns the number of listings so far. */
 static uint64_t mount_and_list(void)
 {
 	assert_int_equal(mount("/data"), 0);

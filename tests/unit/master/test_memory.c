@@ -1,12 +1,12 @@
 /*
- * What a file costs the master: its memory, and the time to learn it, find it,
- * write it to a checkpoint and load it from there; and how long the master
- * stands still for a checkpoint.
+ * Measures what a file costs the master: memory, and the time to add it, look
+ * it up, write it to a checkpoint and load it again.  Also measures how long a
+ * checkpoint pauses the master.
  *
- * The files come as they do in a master: directories of a thousand by records
- * of a listing, then the reports of a worker that has them all.  FILES in the
- * environment says how many; the measured ten million are in
- * doc/performance.md.
+ * Files are added as in a real master: listing records for directories of a
+ * thousand files, then the block reports of a worker that caches them all.  The
+ * environment variable FILES sets their number. doc/performance.md has the
+ * results for ten million.
  */
 #include "lib/test.h"
 
@@ -30,7 +30,7 @@
 #define LOOKUPS      1000000
 #define BYTES_A_FILE 100
 
-/* What ASan keeps of frames that have returned is not the master's. */
+/* Memory that ASan retains for returned stack frames does not count. */
 #ifdef __SANITIZE_ADDRESS__
 #define SANITIZER_BYTES 11e6
 #else
@@ -137,7 +137,7 @@ static int file_name(char name[40], unsigned i)
 	return snprintf(name, 40, "image-%06u.png", i);
 }
 
-/* As listing.c learns a directory of S3 that was not known. */
+/* Applies the records that listing.c writes for a new S3 directory. */
 static void learn(uint64_t dir, unsigned dirs, unsigned files)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
@@ -285,7 +285,7 @@ static double checkpoint(double *loaded)
 	clock_gettime(CLOCK_MONOTONIC, &from);
 	assert_int_equal(c->ops->begin(c, 1, image, len, NULL), 0);
 	clock_gettime(CLOCK_MONOTONIC, &forked);
-	print_message("a tree of %.1f GB stands still for %.1f ms\n",
+	print_message("a checkpoint of %.1f GB pauses the master for %.1f ms\n",
 		      (double)len / 1e9, seconds(&from, &forked) * 1e3);
 	assert_int_equal(c->ops->wait(c), 0);
 	c->ops->end(c);

@@ -1,4 +1,7 @@
-/* Looking into directories that the storage is still moving. */
+/*
+ * Tests lookups and listings in renamed directories that the storage is still
+ * moving.
+ */
 
 #include "persist_fixture.h"
 
@@ -29,7 +32,7 @@ static const char *names_in(const char *path)
 	return all;
 }
 
-/* No step begins until the workers are back. */
+/* No persist operation starts until the workers are back. */
 static void stop_workers(void)
 {
 	for (unsigned i = 0; i < N_WORKERS; i++)
@@ -136,7 +139,8 @@ static size_t count_entries(const char *path)
 	return n;
 }
 
-/* Each file is where it should be, in the version that the tree has. */
+/* Asserts that each file is at its path, in the version that the namespace
+ * has. */
 static void assert_versions(const char *top, unsigned dir)
 {
 	struct inode_view v;
@@ -156,7 +160,7 @@ static void assert_versions(const char *top, unsigned dir)
 	}
 }
 
-/* Pages are old when they arrive, so that copies overtake them. */
+/* Listing pages are delayed, so files are copied before their page arrives. */
 static void listings_during_two_moves_have_every_file_in_its_last_version(
 	void **state ATTR_UNUSED)
 {
@@ -187,7 +191,7 @@ static void listings_during_two_moves_have_every_file_in_its_last_version(
 	namespace_check(tree());
 }
 
-/* ---- random changes beside a model of the tree ---- */
+/* ---- random changes, checked against a model ---- */
 
 enum { ENTRIES = 400, PATH = 48, ACTIONS = 150, SEEDS = 12 };
 
@@ -224,7 +228,7 @@ static bool model_has(const char *path)
 	return false;
 }
 
-/* One of few names in some directory, so that names are used again. */
+/* Picks one of a few names in a random directory, so that names get reused. */
 static void any_place(char *out, bool directory)
 {
 	unsigned i;

@@ -1,3 +1,5 @@
+/* Tests the ordering of persist operations whose paths overlap. */
+
 #include "lib/test.h"
 
 #include <stdio.h>
@@ -100,7 +102,7 @@ static void a_move_waits_for_what_is_below_and_holds_up_both_paths(
 	drop_all(s, 4);
 }
 
-/* The rule as core/namespace/persist_ops.h words it. */
+/* A direct implementation of the rule in core/namespace/persist_ops.h. */
 
 static bool is_at_or_below(const char *path, const char *dir)
 {
@@ -180,7 +182,8 @@ static void any_steps_in_any_order_keep_the_rule(void **state ATTR_UNUSED)
 	}
 }
 
-/* It would take minutes if a step cost as much as there are others. */
+/* This would take minutes if each operation took time proportional to the
+ * number of others. */
 static void many_steps_behind_a_move_are_freed_once_each(
 	void **state ATTR_UNUSED)
 {

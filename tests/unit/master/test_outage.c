@@ -1,5 +1,7 @@
-/* Making entries while the storage is down, and what becomes of objects that
- * nobody saw. */
+/*
+ * Tests creating entries while the storage is down, and that this never
+ * destroys objects that could not be seen at the time.
+ */
 
 #include "persist_fixture.h"
 
@@ -96,7 +98,8 @@ static void save(const char *path, uint64_t content)
 	       WRITE_ASYNC_THROUGH);
 }
 
-/* Exactly one object was set aside from `path`, and has that content. */
+/* Asserts that exactly one object was renamed from `path` to a conflict name,
+ * and that it has this content. */
 static void assert_set_aside(const char *path, uint64_t content)
 {
 	char prefix[64];

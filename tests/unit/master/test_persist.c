@@ -1,4 +1,6 @@
-/* What is written, renamed and removed reaches the bucket: when, and how. */
+/*
+ * Tests when and how writes, renames and removals are persisted to the storage.
+ */
 
 #include "persist_fixture.h"
 
@@ -22,7 +24,7 @@ static void slow_bucket(unsigned ms)
 		     &(struct fake_ufs_faults){ .min_ms = ms, .max_ms = ms });
 }
 
-/* ---- when ---- */
+/* ---- timing ---- */
 
 static void a_file_is_put_a_short_while_after_its_commit(
 	void **state ATTR_UNUSED)
@@ -42,7 +44,7 @@ static void a_file_is_put_a_short_while_after_its_commit(
 	assert_int_equal(steps().settled, steps().made);
 }
 
-/* The put of e/g waits for the move, and that for the put of d/f. */
+/* The put of e/g waits for the move, which waits for the put of d/f. */
 static void a_wait_hurries_steps_that_block_it_indirectly(
 	void **state ATTR_UNUSED)
 {
@@ -104,7 +106,7 @@ static void a_crowded_worker_has_all_claimed_at_once(void **state ATTR_UNUSED)
 	assert_stored("a", 1, 100);
 }
 
-/* No master can tell whether its writer is alive. */
+/* The master cannot know whether the file's writer is still alive. */
 static void a_file_without_a_commit_is_put_only_if_it_is_named(
 	void **state ATTR_UNUSED)
 {
@@ -137,7 +139,7 @@ static void many_files_are_put_side_by_side(void **state ATTR_UNUSED)
 	assert_stored("d/199", 199, 100);
 }
 
-/* ---- who waits ---- */
+/* ---- clients that wait ---- */
 
 static void who_waits_is_answered_with_the_end(void **state ATTR_UNUSED)
 {
@@ -234,7 +236,7 @@ static void a_path_that_is_not_there_is_refused(void **state ATTR_UNUSED)
 
 /* ---- renames and removals ---- */
 
-/* `n` files in the directories d, d/0 and d/1, known to the master. */
+/* Creates `n` files in d, d/0 and d/1, and has the master list d and d/0. */
 static void fill_tree(unsigned n)
 {
 	char path[32];
@@ -460,7 +462,7 @@ static void nothing_is_renamed_to_where_the_storage_cannot_follow(
 	assert_stored("good", 2, 10);
 }
 
-/* ---- foreigners ---- */
+/* ---- other writers of the storage ---- */
 
 static void what_a_foreigner_has_deleted_wedges_nothing(
 	void **state ATTR_UNUSED)

@@ -1,5 +1,7 @@
-/* Persisting while storages are away, and workers and leaders die or stand
- * still. */
+/*
+ * Tests write-back while storages are unreachable, and while workers and
+ * leaders crash or hang.
+ */
 
 #include "persist_fixture.h"
 
@@ -25,7 +27,7 @@ static void set_bucket(unsigned ms, int code)
 	fake_ufs_set(f.bucket, &faults);
 }
 
-/* A put of "a" by the first worker is under way, and publishes after `ms`. */
+/* Starts a put of "a" on the first worker, which takes effect after `ms`. */
 static void begin_slow_put(unsigned workers, unsigned ms)
 {
 	write_file("a", 1, 100, workers);
@@ -117,7 +119,7 @@ static void a_lost_file_waits_and_holds_up_nothing(void **state ATTR_UNUSED)
 	assert_string_equal(warnings(), "");
 }
 
-/* The storage has "log" and "old", and lacks the last version of the first. */
+/* The storage has "log" and "old", but not the latest version of "log". */
 static void write_log_again(void)
 {
 	write_file("log", 1, 100, SECOND);

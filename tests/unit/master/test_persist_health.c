@@ -1,5 +1,7 @@
-/* Persisting that makes no progress is reported with its cause, and the backlog
- * of one mount does not delay another. */
+/*
+ * Tests that stalled write-back is reported with its cause, and that the
+ * backlog of one mount does not delay another.
+ */
 
 #include "persist_fixture.h"
 
@@ -12,7 +14,7 @@
 #include "master/workers/workers.h"
 #include "runtime/metrics.h"
 
-/* A minute, less the two intervals of Prometheus. */
+/* A stall must show within a minute, less two Prometheus intervals. */
 #define SHOWN_MS 30000
 
 static struct fake_ufs *other;
@@ -60,7 +62,7 @@ static void a_storage_that_hangs_is_reported(void **state ATTR_UNUSED)
 	assert_int_equal(metric_value(METRIC_stalled_silent), 1);
 	assert_int_equal(causes(), 1);
 	assert_non_null(strstr(warnings(), "below /m has made no progress"));
-	assert_non_null(strstr(f.text, "does not answer"));
+	assert_non_null(strstr(f.text, "does not respond"));
 	r = persist_once("", false, 0);
 	assert_true(r.stalled.len > 0);
 	assert_int_equal(r.trouble, 0); /* A close that waits does not fail. */
@@ -87,7 +89,8 @@ static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
 	set_bucket(0, 0);
 }
 
-/* Its puts are given up and claimed again, which the tree takes as new. */
+/* The log's puts are abandoned and claimed again, so the namespace sees a new
+ * operation each time. */
 static void a_log_on_a_failing_storage_stays_reported(void **state ATTR_UNUSED)
 {
 	unsigned s;
@@ -124,7 +127,7 @@ static void the_age_of_a_log_outlasts_the_leader(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
-/* A command each second, for a year. */
+/* One command per second, for a year. */
 static void times_of_commands_stay_close(void **state ATTR_UNUSED)
 {
 	static struct command_times times;
@@ -140,7 +143,7 @@ static void times_of_commands_stay_close(void **state ATTR_UNUSED)
 }
 
 static bool always_holds(void *owner ATTR_UNUSED,
-			 const struct persist_op_view *step ATTR_UNUSED,
+			 const struct persist_op_view *op ATTR_UNUSED,
 			 bool awaited)
 {
 	return !awaited;

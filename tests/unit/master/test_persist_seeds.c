@@ -1,7 +1,8 @@
 /*
- * Random changes of a small tree, while requests fail and are slow, and workers
- * and the leader crash, stand still and are cut off.  In the end the bucket has
- * exactly the files of a model, and the namespace too.
+ * A randomized test of write-back.  It changes a small tree while storage
+ * requests fail or are slow, and while workers and the leader crash, hang or
+ * are partitioned.  In the end, both the bucket and the namespace must have
+ * exactly the files of a model.
  *
  * PERSIST_SEEDS=FROM,TO runs other seeds.
  */
@@ -86,7 +87,7 @@ static void rename_all(const char *from, const char *to)
 	}
 }
 
-/* One of three names in a directory that is there. */
+/* Picks one of three names in an existing directory. */
 static void any_path(char path[PATH])
 {
 	const struct entry *e;
@@ -99,7 +100,7 @@ static void any_path(char path[PATH])
 	} while (e && !e->content && len < 5 && draw(4));
 }
 
-/* ---- what happens ---- */
+/* ---- random events ---- */
 
 static void rename_somewhere(const char *from)
 {
@@ -178,7 +179,7 @@ static void break_something(void)
 	}
 }
 
-/* ---- the end ---- */
+/* ---- final checks ---- */
 
 static void check_bucket(void)
 {
@@ -203,7 +204,8 @@ static void check_bucket(void)
 	}
 }
 
-/* How many entries are below a directory, as its storage is asked again. */
+/* Lists a directory from the storage again, and returns its number of
+ * entries. */
 static size_t count_listed(const char *dir)
 {
 	char path[PATH + 3];

@@ -1,4 +1,4 @@
-/* What a stopping worker and `fs persist` wait for. */
+/* Tests which changes a stopping worker and `fs persist` wait for. */
 
 #include "persist_fixture.h"
 
@@ -16,7 +16,8 @@ static void on_flushed(struct rpc_pending *p, int code, const void *reply)
 		flushed = *(const struct flush_worker_reply *)reply;
 }
 
-/* One call `flush_worker` of the first worker; returns the pending changes. */
+/* Calls `flush_worker` once as the first worker.  Returns the number of pending
+ * changes. */
 static uint64_t flush_once(void)
 {
 	static const struct rpc_identity worker = { .role = RPC_WORKER,
@@ -47,7 +48,7 @@ static void a_stop_persists_a_link_to_a_must_cache_file(void **s ATTR_UNUSED)
 	assert_false(bucket_has("a"));
 }
 
-/* A walk over some millions of entries leaves such a pause behind. */
+/* A walk over millions of entries causes a pause of this length. */
 static void a_pause_between_walks_delays_no_answer(void **state ATTR_UNUSED)
 {
 	const uint64_t began_ms = loop_now_ms(f.loop);

@@ -515,7 +515,7 @@ static void a_log_that_cannot_be_cut_ends_the_master(void **state ATTR_UNUSED)
 	close(open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
 	assert_int_equal(io->truncate(io, 4), 0);
 	run();
-	assert_non_null(strstr(f.err.msg, "the log cannot be cut"));
+	assert_non_null(strstr(f.err.msg, "the log cannot be truncated"));
 	close_io(io);
 	unlink(path);
 	free(path);

@@ -1,4 +1,7 @@
-/* Two workers that say what they have: which copies the master has made. */
+/*
+ * Tests which replicas the master creates and drops for policies,
+ * decommissioning and rebalancing, with two fake workers.
+ */
 #include "jobs_fixture.h"
 
 #include <errno.h>
@@ -6,7 +9,7 @@
 
 #include "base/mem.h"
 
-/* Tells the master all that the worker has. */
+/* Sends the worker's full block report. */
 static void report(int n)
 {
 	struct fake_worker *w = &f.workers[n];
@@ -91,7 +94,7 @@ static void what_only_a_decommissioned_worker_has_is_copied(
 	ask_state(false, 0);
 	assert_true(state.settled);
 	assert_int_equal(state.retire_files, 0);
-	/* There is nobody left to take what it has. */
+	/* No worker would be left to take over its data. */
 	assert_int_equal(decommission(f.workers[1].id, false), -EBUSY);
 	assert_int_equal(decommission(f.workers[0].id, true), 0);
 	assert_int_equal(decommission(f.workers[1].id, false), 0);
@@ -123,7 +126,7 @@ static void rebalancing_keeps_its_rate(void **state_ ATTR_UNUSED)
 	worker_register(1);
 	live(3);
 	assert_int_equal(f.workers[1].has.used, 0);
-	ask_state(true, 100); /* ten files a second */
+	ask_state(true, 100); /* ten files per second */
 	live(6);
 	moved = f.workers[1].has.used;
 	assert_in_range(moved, 30, 70);
@@ -161,7 +164,7 @@ static void a_rule_has_copies_made_and_dropped(void **state_ ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used, FILES);
 	assert_int_equal(f.workers[1].has.used, FILES);
 
-	/* One is lost, comes back with nothing, and gets all again. */
+	/* One worker restarts with an empty cache, and gets all files again. */
 	map_close(&f.workers[1].has);
 	map_init(&f.workers[1].has);
 	worker_register(1);
@@ -170,7 +173,7 @@ static void a_rule_has_copies_made_and_dropped(void **state_ ATTR_UNUSED)
 
 	say(GIVEN_MIN, 0);
 	live(3);
-	assert_int_equal(f.workers[1].has.used, FILES); /* there is room */
+	assert_int_equal(f.workers[1].has.used, FILES); /* nothing is evicted */
 	say(GIVEN_MAX, 1);
 	live(4);
 	assert_int_equal(f.workers[0].has.used + f.workers[1].has.used, FILES);
@@ -190,7 +193,7 @@ static void another_master_goes_on(void **state_ ATTR_UNUSED)
 	sim_master_crash(&f.master);
 	sim_master_start(&f.master);
 	f.workers[1].hold = false;
-	while (f.workers[1].n_held) /* nobody hears that any more */
+	while (f.workers[1].n_held) /* these replies reach no master */
 		rpc_fail_err(f.workers[1].held[--f.workers[1].n_held],
 			     -ECANCELED, NULL);
 	sim_run(f.loop, 3000);
@@ -226,7 +229,7 @@ static void a_drain_is_not_over_before_all_have_reported(
 	assert_int_equal(f.workers[1].has.used, FILES);
 }
 
-/* That another worker has some blocks says nothing of the others. */
+/* Another worker has some blocks, but may lack the rest. */
 static void a_file_of_many_blocks_is_drained(void **state_ ATTR_UNUSED)
 {
 	uint64_t file;

@@ -1,4 +1,7 @@
-/* Who has what is known to the next master that leads. */
+/*
+ * Tests that followers receive block reports, so that a new leader knows which
+ * worker caches which file.
+ */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -27,14 +30,14 @@ static struct fixture {
 	struct rpc_client *client[MASTERS], *worker[MASTERS];
 	struct rpc_server *server; /* the worker's */
 	uint64_t dropped;
-	uint8_t uuid; /* the worker's, the first byte */
-	bool old;     /* it tells only who leads */
+	uint8_t uuid; /* first byte of the worker's UUID */
+	bool old;     /* an older release: reports only to the leader */
 
 	struct rpc_pending pending;
 	int calls, code;
 	uint32_t id;    /* the worker's */
-	uint64_t heard; /* when it registered */
-	bool report;    /* all is to be told */
+	uint64_t heard; /* from the reply to its registration */
+	bool report;    /* the master has requested a full report */
 	uint64_t file, holders;
 } f;
 
@@ -108,7 +111,7 @@ static void on_holds(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-/* Tells a master that the worker has `file`, unless 0. */
+/* Sends a block report with `file`, or an empty one if that is 0. */
 static void tell(unsigned master, uint64_t number, bool full, uint64_t file)
 {
 	const struct holds_request req = { .worker = f.id,
@@ -120,7 +123,7 @@ static void tell(unsigned master, uint64_t number, bool full, uint64_t file)
 	call(f.worker[master], RPC_MASTER_METHOD(holds), &req, on_holds);
 }
 
-/* The same to the one that leads. */
+/* The same for the leader, as part of a heartbeat. */
 static void report(unsigned master, uint64_t number, bool full, uint64_t file)
 {
 	const struct heartbeat_request req = { .worker = f.id,
@@ -147,7 +150,7 @@ static void on_stat(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-/* How many hold the file, f.file. */
+/* Returns the number of workers that cache the file, and sets f.file. */
 static uint64_t holders(unsigned master, bool refresh)
 {
 	const struct stat_request req = { .path = { "/data/f", 7 },
@@ -256,7 +259,7 @@ static void hand_over(unsigned from, unsigned to)
 	sim_run(f.loop, 100);
 }
 
-/* The first master dies; who leads then. */
+/* Crashes the first master, and returns the new leader. */
 static unsigned next_leader(void)
 {
 	sim_master_crash(&f.q.at[0]);
@@ -292,7 +295,8 @@ static void who_has_missed_a_report_wants_all(void **state ATTR_UNUSED)
 	assert_true(f.report);
 }
 
-/* While another master led, and before the worker has registered again. */
+/* The file became stale under another leader, before the worker registered
+ * again. */
 static void what_became_stale_is_dropped_by_the_next_leader(
 	void **state ATTR_UNUSED)
 {
@@ -340,7 +344,7 @@ static void the_last_to_register_drops_what_became_stale_too(
 	assert_int_equal(f.dropped, old);
 }
 
-/* By a worker that was away until another master led. */
+/* The worker was unreachable until another master became the leader. */
 static void what_was_not_dropped_in_one_term_is_in_a_later_one(
 	void **state ATTR_UNUSED)
 {
@@ -361,7 +365,7 @@ static void what_was_not_dropped_in_one_term_is_in_a_later_one(
 	assert_int_equal(f.dropped, old);
 }
 
-/* It has told the master between them what has changed, and that one only. */
+/* The worker has reported its changes only to the leader in between. */
 static void an_old_worker_tells_all_to_who_leads_again(void **state ATTR_UNUSED)
 {
 	f.old = true;
@@ -377,7 +381,8 @@ static void an_old_worker_tells_all_to_who_leads_again(void **state ATTR_UNUSED)
 	assert_int_equal(holders(0, false), 0);
 }
 
-/* Another one does, and has made files that this one does not know. */
+/* Another master leads by now, and has created files that this one does not
+ * know. */
 static void who_is_not_sure_to_lead_has_nothing_dropped(
 	void **state ATTR_UNUSED)
 {
@@ -408,7 +413,7 @@ static void who_is_not_sure_to_lead_has_nothing_dropped(
 		sim_net_part(f.net, at[0].loop, at[i].loop, false);
 }
 
-/* A report comes by another way than the journal. */
+/* Reports bypass the journal, and can overtake it. */
 static void a_file_may_be_reported_before_it_is_known(void **state ATTR_UNUSED)
 {
 	struct loop *const *a = &f.q.at[0].loop, *const *b = &f.q.at[1].loop;
@@ -432,7 +437,7 @@ static void a_file_may_be_reported_before_it_is_known(void **state ATTR_UNUSED)
 	assert_int_equal(holders(leader, false), 1);
 }
 
-/* A client may not say who has what. */
+/* A client must not be able to send block reports. */
 static void only_workers_report(void **state ATTR_UNUSED)
 {
 	const struct holds_request req = {

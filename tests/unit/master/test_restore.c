@@ -1,4 +1,7 @@
-/* A backup of one master on a disk, and another that begins with it. */
+/*
+ * Tests backing up a master that has its journal on disk, and restoring the
+ * backup into a new master.
+ */
 
 #include "lib/test.h"
 
@@ -59,7 +62,7 @@ static void put_file(const char *bytes, size_t len)
 	assert_int_equal(fclose(file), 0);
 }
 
-/* As `admin backup` does it. */
+/* Takes a backup as `admin backup` does. */
 static void back_up(struct disk_journal *j)
 {
 	struct save s = { .loop = j->loop };
@@ -134,7 +137,7 @@ static void start(struct disk_journal *j)
 	assert_int_equal(disk_journal_start(j), 0);
 }
 
-/* All mounts, and `more` of another number. */
+/* Asserts that the namespace has the backup's mounts, and `more` others. */
 static void check_tree(struct disk_journal *j, unsigned more)
 {
 	struct namespace_totals t;
@@ -186,7 +189,7 @@ static void the_same_command_goes_on_with_what_it_began(
 	assert_int_equal(disk_journal_mount_one(&j, 1000, 0), 0);
 	disk_journal_stop(&j);
 	assert_int_equal(restore_with(key), 0);
-	unlink(f.file); /* nobody needs it any more */
+	unlink(f.file); /* the backup is no longer needed */
 	assert_int_equal(restore_with(key), 0);
 	start(&j);
 	check_tree(&j, 1);
@@ -212,9 +215,9 @@ static void another_key_is_refused_before_anything_is_written(
 static void what_is_no_backup_is_refused(void **state ATTR_UNUSED)
 {
 	put_file("text", 4);
-	is_refused(key, -EBADMSG, "no backup");
+	is_refused(key, -EBADMSG, "not an acached backup");
 	put_file(f.bytes, f.len - BACKUP_END);
-	is_refused(key, -EBADMSG, "end is missing");
+	is_refused(key, -EBADMSG, "it is truncated");
 	unlink(f.file);
 	is_refused(key, -ENOENT, "No such file");
 }
@@ -223,7 +226,7 @@ static void a_backup_of_a_later_version_is_refused(void **state ATTR_UNUSED)
 {
 	f.bytes[f.len - 12]++;
 	put_file(f.bytes, f.len);
-	is_refused(key, -EPROTONOSUPPORT, "a later acached");
+	is_refused(key, -EPROTONOSUPPORT, "a later release of acached");
 }
 
 static void a_cut_backup_is_refused_wherever_it_is_cut(void **state ATTR_UNUSED)
@@ -232,7 +235,7 @@ static void a_cut_backup_is_refused_wherever_it_is_cut(void **state ATTR_UNUSED)
 
 	for (len = 0; len < f.len; len += f.len / 9) {
 		put_file(f.bytes, len);
-		is_refused(key, -EBADMSG, "no backup");
+		is_refused(key, -EBADMSG, "not an acached backup");
 	}
 }
 
@@ -265,14 +268,14 @@ static void a_master_that_is_there_stays_as_it_is(void **state ATTR_UNUSED)
 	assert_int_equal(disk_journal_mount_one(&j, 7, 0), 0);
 	disk_journal_stop(&j);
 	assert_int_equal(restore_with(key), -EEXIST);
-	assert_non_null(strstr(f.err.msg, "a master already"));
+	assert_non_null(strstr(f.err.msg, "a master already exists"));
 	start(&j);
 	assert_true(disk_journal_has(&j, 7));
 	assert_false(disk_journal_has(&j, 8));
 	disk_journal_stop(&j);
 }
 
-/* Kills a restore after so many microseconds; whether it had ended. */
+/* Kills a restore after `us` microseconds.  Returns true if it had finished. */
 static bool kill_after(useconds_t us)
 {
 	pid_t child = fork();

@@ -1,4 +1,7 @@
-/* Mounts are kept in step with under-storage though nobody uses them. */
+/*
+ * Tests the background sync, which compares mounts with their storages even
+ * when no client uses them.
+ */
 
 #include "master_fixture.h"
 
@@ -16,7 +19,7 @@ static int mount_synced(const char *interval)
 	return mount_with("/data", URI, &o, 1);
 }
 
-/* What the master knows, without a look at under-storage. */
+/* Counts the cached entries of a directory, without querying the storage. */
 static size_t n_known(const char *path)
 {
 	const struct list_request req = { .path = bytes(path), .known = true };
@@ -52,7 +55,7 @@ static void what_changes_is_seen(void **state ATTR_UNUSED)
 	assert_int_equal(n_known("/data"), 2);
 }
 
-/* They are young enough. */
+/* The background sync keeps the names fresh. */
 static void who_uses_a_name_does_not_wait(void **state ATTR_UNUSED)
 {
 	uint64_t stats;
@@ -93,7 +96,7 @@ static void it_costs_nothing_where_nobody_wants_it(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists);
 }
 
-/* What nobody has listed is not listed either. */
+/* A directory that no client has listed is not listed by the sync either. */
 static void only_what_is_known_is_compared(void **state ATTR_UNUSED)
 {
 	uint64_t lists;
@@ -158,7 +161,7 @@ static void a_storage_that_fails_is_tried_again(void **state ATTR_UNUSED)
 	assert_int_equal(n_known("/data/a"), 2);
 }
 
-/* One that nobody may list says nothing of the others. */
+/* A directory that may not be listed does not affect the others. */
 static void a_directory_that_is_refused_is_left_out(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
