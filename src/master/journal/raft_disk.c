@@ -12,9 +12,9 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "master/journal/raft_cut.h"
 #include "master/journal/raft_files.h"
 #include "master/journal/raft_meta.h"
+#include "master/journal/raft_truncate.h"
 #include "runtime/io.h"
 #include "runtime/loop_uv.h"
 #include "runtime/secret.h"

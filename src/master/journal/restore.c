@@ -22,8 +22,8 @@
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/image_file.h"
-#include "master/journal/raft_begin.h"
 #include "master/journal/raft_disk.h"
+#include "master/journal/raft_restore.h"
 #include "runtime/io.h"
 
 #define LOG_MODULE "master"

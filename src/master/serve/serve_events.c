@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "master/metadata/key_look.h"
+#include "master/metadata/key_refresh.h"
 #include "master/serve/serve.h"
 
 #define KEYS_MAX 1000

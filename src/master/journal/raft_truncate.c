@@ -3,7 +3,7 @@
  * interrupted one at startup.
  */
 
-#include "master/journal/raft_cut.h"
+#include "master/journal/raft_truncate.h"
 
 #include <dirent.h>
 #include <errno.h>

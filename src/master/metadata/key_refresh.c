@@ -3,7 +3,7 @@
  * affected entries of the namespace.
  */
 
-#include "master/metadata/key_look.h"
+#include "master/metadata/key_refresh.h"
 
 #include <errno.h>
 #include <stdlib.h>

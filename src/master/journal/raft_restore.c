@@ -3,7 +3,7 @@
  * restored checkpoint.
  */
 
-#include "master/journal/raft_begin.h"
+#include "master/journal/raft_restore.h"
 
 #include <endian.h>
 #include <stdio.h>
