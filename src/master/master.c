@@ -615,10 +615,10 @@ static void stop_term(struct master *m, uint64_t drain_ms)
 	term_end(m->term, drain_ms, on_term_ended, m);
 }
 
-static void on_heir(struct journal_heir *h, int code)
+static void on_transferred(struct journal_transfer *h, int code)
 {
 	log_info("leadership transferred before shutdown", "ok=%d", code == 0);
-	stop_term(container_of(h, struct master, heir), DRAIN_MS);
+	stop_term(container_of(h, struct master, leader_transfer), DRAIN_MS);
 }
 
 /* Another one leads first, if there is one: writers wait for milliseconds. */
@@ -627,8 +627,9 @@ void master_end(struct master *m, void (*stopped)(void *owner, bool clean),
 {
 	m->stopped = stopped;
 	m->stopped_owner = owner;
-	m->heir.done = on_heir;
-	if (!m->term || journal_hand_over(m->journal, &m->heir))
+	m->leader_transfer.done = on_transferred;
+	if (!m->term ||
+	    journal_transfer_leadership(m->journal, &m->leader_transfer))
 		stop_term(m, DRAIN_MS);
 }
 

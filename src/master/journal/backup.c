@@ -12,12 +12,12 @@
 #include "base/crc32c.h"
 #include "runtime/io.h"
 
-#define END_VERSION 1
-#define END_MAGIC   UINT64_C(0x314b434142434100) /* "\0ACBACK1" */
+#define TRAILER_VERSION 1
+#define TRAILER_MAGIC   UINT64_C(0x314b434142434100) /* "\0ACBACK1" */
 
 /* The trailer, in host byte order like the image.  Another version may have a
  * longer trailer, but it always ends with `version` and `magic`. */
-struct end {
+struct backup_trailer {
 	uint8_t cluster[16];
 	uint64_t index, made_ms;
 	uint8_t mac[32]; /* HMAC-SHA-256 of the preceding fields */
@@ -26,29 +26,30 @@ struct end {
 	uint64_t magic;
 };
 
-_Static_assert(sizeof(struct end) == BACKUP_END, "size of the trailer");
+_Static_assert(sizeof(struct backup_trailer) == BACKUP_TRAILER_LEN,
+	       "size of the trailer");
 
-static void make_mac(const struct end *e, const uint8_t key[SECRET_KEY_LEN],
-		     uint8_t out[32])
+static void make_mac(const struct backup_trailer *e,
+		     const uint8_t key[SECRET_KEY_LEN], uint8_t out[32])
 {
 	uint8_t derived[SECRET_KEY_LEN];
 
 	secret_derive(key, "backup", derived);
-	secret_mac(derived, e, offsetof(struct end, mac), out);
+	secret_mac(derived, e, offsetof(struct backup_trailer, mac), out);
 	secret_wipe(derived, sizeof(derived));
 }
 
-static uint32_t make_crc(const struct end *e)
+static uint32_t make_crc(const struct backup_trailer *e)
 {
-	return crc32c(0, e, offsetof(struct end, crc));
+	return crc32c(0, e, offsetof(struct backup_trailer, crc));
 }
 
-void backup_seal(struct backup *b, const uint8_t key[SECRET_KEY_LEN])
+void backup_make_trailer(struct backup *b, const uint8_t key[SECRET_KEY_LEN])
 {
-	struct end e = { .index = b->index,
-			 .made_ms = b->made_ms,
-			 .version = END_VERSION,
-			 .magic = END_MAGIC };
+	struct backup_trailer e = { .index = b->index,
+				    .made_ms = b->made_ms,
+				    .version = TRAILER_VERSION,
+				    .magic = TRAILER_MAGIC };
 
 	memcpy(e.cluster, b->cluster, sizeof(e.cluster));
 	make_mac(&e, key, e.mac);
@@ -56,7 +57,7 @@ void backup_seal(struct backup *b, const uint8_t key[SECRET_KEY_LEN])
 	memcpy(b->end, &e, sizeof(e));
 }
 
-static int read_end(int fd, struct end *e, struct err *err)
+static int read_trailer(int fd, struct backup_trailer *e, struct err *err)
 {
 	struct stat st;
 	ssize_t n;
@@ -68,23 +69,23 @@ static int read_end(int fd, struct end *e, struct err *err)
 	n = io_read_at(fd, e, sizeof(*e), st.st_size - (off_t)sizeof(*e));
 	if (n < 0)
 		return err_set(err, (int)n, "%s", err_text((int)n));
-	if (n != (ssize_t)sizeof(*e) || e->magic != END_MAGIC)
+	if (n != (ssize_t)sizeof(*e) || e->magic != TRAILER_MAGIC)
 		return err_set(err, -EBADMSG,
 			       "not an acached backup, or it is truncated");
 	return 0;
 }
 
-static int check_end(const struct end *e, const uint8_t key[SECRET_KEY_LEN],
-		     struct err *err)
+static int check_trailer(const struct backup_trailer *e,
+			 const uint8_t key[SECRET_KEY_LEN], struct err *err)
 {
 	uint8_t mac[32];
 
-	if (e->version != END_VERSION)
+	if (e->version != TRAILER_VERSION)
 		return err_set(err, -EPROTONOSUPPORT,
 			       "the backup has format version %u, but this "
 			       "release supports only %d: restore it with a "
 			       "later release of acached",
-			       e->version, END_VERSION);
+			       e->version, TRAILER_VERSION);
 	if (e->crc != make_crc(e))
 		return err_set(err, -EBADMSG,
 			       "the backup's trailer is damaged");
@@ -100,13 +101,13 @@ int backup_open(struct backup *b, const char *file,
 		const uint8_t key[SECRET_KEY_LEN], struct err *err)
 {
 	int fd = open(file, O_RDONLY | O_CLOEXEC), rv;
-	struct end e;
+	struct backup_trailer e;
 
 	if (fd < 0)
 		return err_set(err, -errno, "%s: %m", file);
-	rv = read_end(fd, &e, err);
+	rv = read_trailer(fd, &e, err);
 	if (!rv)
-		rv = check_end(&e, key, err);
+		rv = check_trailer(&e, key, err);
 	if (rv) {
 		close(fd);
 		return err_wrap(err, rv, "%s", file);

@@ -14,17 +14,17 @@
 #include "base/err.h"
 #include "runtime/secret.h"
 
-#define BACKUP_END 80 /* bytes */
+#define BACKUP_TRAILER_LEN 80 /* bytes */
 
 struct backup {
 	uint8_t cluster[16];
 	uint64_t index;   /* of the checkpoint */
 	uint64_t made_ms; /* creation time, since 1970 */
-	uint8_t end[BACKUP_END];
+	uint8_t end[BACKUP_TRAILER_LEN];
 };
 
 /* Builds the trailer `b->end` from the other fields. */
-void backup_seal(struct backup *b, const uint8_t key[SECRET_KEY_LEN]);
+void backup_make_trailer(struct backup *b, const uint8_t key[SECRET_KEY_LEN]);
 
 /* Opens a backup and checks its trailer.  Returns a descriptor for
  * image_file_read(), which the caller closes.  Errors:

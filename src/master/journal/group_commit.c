@@ -7,11 +7,11 @@
 
 /* Adjusts the backoff after a wait.  The wait was useful if at least three
  * quarters of the missing commands arrived. */
-static void judge(struct gather *g, unsigned n)
+static void update_backoff(struct group_commit *g, unsigned n)
 {
-	const uint64_t missed = g->expected - g->had, came = n - g->had;
+	const uint64_t missing = g->expected - g->had, arrived = n - g->had;
 
-	if (4 * came >= 3 * missed)
+	if (4 * arrived >= 3 * missing)
 		g->skipped = 0;
 	else if (g->skipped < SKIP_MAX)
 		g->skipped = g->skipped ? 2 * g->skipped : 1;
@@ -19,28 +19,28 @@ static void judge(struct gather *g, unsigned n)
 	g->had = 0;
 }
 
-bool gather_enough(const struct gather *g, unsigned n)
+bool group_commit_is_full(const struct group_commit *g, unsigned n)
 {
 	return n >= g->expected;
 }
 
-uint64_t gather_wait(struct gather *g, unsigned n, uint64_t now_ms)
+uint64_t group_commit_delay(struct group_commit *g, unsigned n, uint64_t now_ms)
 {
-	if (!gather_enough(g, n) && now_ms < g->until_ms && !g->skip) {
+	if (!group_commit_is_full(g, n) && now_ms < g->until_ms && !g->skip) {
 		if (!g->had)
 			g->had = n;
 		return g->until_ms - now_ms;
 	}
 	if (g->had)
-		judge(g, n);
+		update_backoff(g, n);
 	else if (g->skip)
 		g->skip--;
 	g->began_ms = now_ms;
 	return 0;
 }
 
-void gather_committed(struct gather *g, unsigned n, unsigned waiting,
-		      uint64_t now_ms)
+void group_commit_done(struct group_commit *g, unsigned n, unsigned waiting,
+		       uint64_t now_ms)
 {
 	const uint64_t half_ms = (now_ms - g->began_ms) / 2;
 

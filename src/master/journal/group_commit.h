@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct gather {
+struct group_commit {
 	unsigned expected; /* commands expected in the next entry */
 	uint64_t began_ms; /* when the last entry was proposed */
 	uint64_t until_ms; /* deadline of the next entry's wait */
@@ -26,11 +26,12 @@ struct gather {
 
 /* Call when an entry with `n` commands could be proposed.  Returns 0 if it must
  * be proposed now.  Otherwise returns the time to wait: call again after that
- * time, or as soon as gather_enough() is true. */
-uint64_t gather_wait(struct gather *g, unsigned n, uint64_t now_ms);
-bool gather_enough(const struct gather *g, unsigned n);
+ * time, or as soon as group_commit_is_full() is true. */
+uint64_t group_commit_delay(struct group_commit *g, unsigned n,
+			    uint64_t now_ms);
+bool group_commit_is_full(const struct group_commit *g, unsigned n);
 
 /* Call when the entry with `n` commands is committed.  `waiting` commands have
  * arrived in the meantime. */
-void gather_committed(struct gather *g, unsigned n, unsigned waiting,
-		      uint64_t now_ms);
+void group_commit_done(struct group_commit *g, unsigned n, unsigned waiting,
+		       uint64_t now_ms);

@@ -23,7 +23,8 @@
 
 #define IMAGE_MAGIC UINT64_C(0x31544b5043434100) /* "\0ACCPKT1" */
 #define PIECE       ((size_t)256 << 10)
-/* Version 2 stores each piece uncompressed, followed by a struct old_seal. */
+/* Version 2 stores each piece uncompressed, followed by a struct
+ * v2_piece_trailer. */
 #define IMAGE_OLDEST  2
 #define IMAGE_VERSION 3
 
@@ -32,7 +33,7 @@
 #define LZ4_ACCELERATION 4
 
 /* In host byte order, like the image itself. */
-struct header {
+struct image_header {
 	uint64_t magic;
 	uint32_t version;
 	uint32_t piece; /* bytes */
@@ -43,13 +44,13 @@ struct header {
 };
 
 /* Precedes the stored bytes of each piece. */
-struct head {
+struct piece_header {
 	uint32_t crc; /* of the index, `number`, `stored` and the bytes */
 	uint32_t number;
 	uint32_t stored; /* size of the LZ4 block, or of the raw piece */
 };
 
-struct old_seal {
+struct v2_piece_trailer {
 	uint32_t crc; /* of index, number and the piece */
 	uint32_t number;
 };
@@ -81,12 +82,13 @@ bool image_file_write_at(int fd, const void *data, size_t len, off_t at)
 	return true;
 }
 
-static void seal_header(struct header *h)
+static void set_header_crc(struct image_header *h)
 {
-	h->header_crc = crc32c(0, h, offsetof(struct header, header_crc));
+	h->header_crc = crc32c(0, h, offsetof(struct image_header, header_crc));
 }
 
-static uint32_t crc_of(uint64_t index, const struct head *h, const void *stored)
+static uint32_t crc_of(uint64_t index, const struct piece_header *h,
+		       const void *stored)
 {
 	uint32_t crc = crc32c(0, &index, sizeof(index));
 
@@ -98,7 +100,7 @@ static uint32_t crc_of(uint64_t index, const struct head *h, const void *stored)
 /* The output buffer for one piece.  It can be static because each checkpoint is
  * written by its own child process. */
 static struct {
-	struct head head;
+	struct piece_header head;
 	char block[PIECE];
 	LZ4_stream_t lz4;
 } out;
@@ -122,11 +124,11 @@ static size_t pack_piece(uint64_t index, uint32_t number, const char *piece,
 
 bool image_file_write(int fd, uint64_t index, const void *image, size_t len)
 {
-	struct header h = { .magic = IMAGE_MAGIC,
-			    .version = IMAGE_VERSION,
-			    .piece = PIECE,
-			    .index = index,
-			    .len = len };
+	struct image_header h = { .magic = IMAGE_MAGIC,
+				  .version = IMAGE_VERSION,
+				  .piece = PIECE,
+				  .index = index,
+				  .len = len };
 	off_t to = sizeof(h);
 	uint32_t number;
 	size_t at, n, packed;
@@ -138,33 +140,33 @@ bool image_file_write(int fd, uint64_t index, const void *image, size_t len)
 			return false;
 		to += (off_t)packed;
 	}
-	seal_header(&h);
+	set_header_crc(&h);
 	return image_file_write_at(fd, &h, sizeof(h), 0) && fsync(fd) == 0;
 }
 
 /* A piece as it is stored in the file. */
-struct packed {
-	struct head head;
+struct stored_piece {
+	struct piece_header head;
 	char block[PIECE];
 };
 
-struct reader {
+struct image_reader {
 	int fd;
-	struct header header;
+	struct image_header header;
 	uint32_t n; /* pieces */
 };
 
-static int read_header(struct reader *r, uint64_t index, size_t size,
+static int read_header(struct image_reader *r, uint64_t index, size_t size,
 		       struct err *err)
 {
-	struct header *h = &r->header;
+	struct image_header *h = &r->header;
 	int rv = image_file_read_at(r->fd, h, sizeof(*h), 0);
 	uint32_t crc;
 
 	if (rv)
 		return err_set(err, rv, "%s", err_text(rv));
 	crc = h->header_crc;
-	seal_header(h);
+	set_header_crc(h);
 	if (h->magic != IMAGE_MAGIC || crc != h->header_crc ||
 	    h->index != index)
 		return err_set(err, -EBADMSG, "byte 0: damaged header");
@@ -183,21 +185,22 @@ static int read_header(struct reader *r, uint64_t index, size_t size,
 }
 
 /* The uncompressed length of piece `i`. */
-static size_t piece_length(const struct reader *r, uint32_t i)
+static size_t piece_length(const struct image_reader *r, uint32_t i)
 {
 	return i + 1 < r->n ? PIECE : r->header.len - (size_t)i * PIECE;
 }
 
 /* Sets `*to` to the end of piece `i`, which begins at `from`.  If the piece's
  * header is bad, sets it to the end of that header. */
-static int find_end(const struct reader *r, uint32_t i, off_t from, off_t *to)
+static int find_end(const struct image_reader *r, uint32_t i, off_t from,
+		    off_t *to)
 {
 	const size_t len = piece_length(r, i);
-	struct head h;
+	struct piece_header h;
 	int rv;
 
 	if (r->header.version == IMAGE_OLDEST) {
-		*to = from + (off_t)(len + sizeof(struct old_seal));
+		*to = from + (off_t)(len + sizeof(struct v2_piece_trailer));
 		return 0;
 	}
 	*to = from + (off_t)sizeof(h);
@@ -211,37 +214,37 @@ static int find_end(const struct reader *r, uint32_t i, off_t from, off_t *to)
 }
 
 /* Verifies a piece of format version 2. */
-static bool is_old_piece_good(const struct reader *r, uint32_t i,
+static bool v2_piece_is_valid(const struct image_reader *r, uint32_t i,
 			      const char *piece, size_t len)
 {
 	uint32_t crc = crc32c(0, &r->header.index, sizeof(r->header.index));
-	struct old_seal seal;
+	struct v2_piece_trailer trailer;
 
-	memcpy(&seal, piece + len, sizeof(seal));
+	memcpy(&trailer, piece + len, sizeof(trailer));
 	crc = crc32c(crc, &i, sizeof(i));
-	return seal.number == i && seal.crc == crc32c(crc, piece, len);
+	return trailer.number == i && trailer.crc == crc32c(crc, piece, len);
 }
 
 /* Reads piece `i` from the file range [`from`, `to`), and verifies it.  Unpacks
  * it into `image` unless that is NULL.  Returns -EBADMSG if it is damaged. */
-static int read_piece(const struct reader *r, uint32_t i, off_t from, off_t to,
-		      struct packed *room, char *image)
+static int read_piece(const struct image_reader *r, uint32_t i, off_t from,
+		      off_t to, struct stored_piece *buf, char *image)
 {
 	const size_t size = (size_t)(to - from), len = piece_length(r, i);
-	const char *block = room->block;
-	size_t stored = size - sizeof(room->head);
-	int rv = image_file_read_at(r->fd, room, size, from);
+	const char *block = buf->block;
+	size_t stored = size - sizeof(buf->head);
+	int rv = image_file_read_at(r->fd, buf, size, from);
 
 	if (rv)
 		return rv;
 	if (r->header.version == IMAGE_OLDEST) {
-		block = (const char *)room;
+		block = (const char *)buf;
 		stored = len;
-		if (!is_old_piece_good(r, i, block, len))
+		if (!v2_piece_is_valid(r, i, block, len))
 			return -EBADMSG;
-	} else if (room->head.number != i || room->head.stored != stored ||
-		   room->head.crc !=
-			   crc_of(r->header.index, &room->head, block)) {
+	} else if (buf->head.number != i || buf->head.stored != stored ||
+		   buf->head.crc !=
+			   crc_of(r->header.index, &buf->head, block)) {
 		return -EBADMSG;
 	}
 	if (!image)
@@ -265,8 +268,8 @@ static int piece_failed(off_t from, off_t to, int rv, struct err *err)
 }
 
 /* State shared by the threads that load an image. */
-struct loading {
-	struct reader r;
+struct image_load {
+	struct image_reader r;
 	off_t *at;         /* offset of each piece, then the end of the last */
 	uint32_t n;        /* pieces that were found */
 	char *image;       /* the destination */
@@ -276,7 +279,7 @@ struct loading {
 	int rv;            /* its error */
 };
 
-static void note_failure(struct loading *l, uint32_t i, int rv)
+static void note_failure(struct image_load *l, uint32_t i, int rv)
 {
 	mutex_lock(&l->lock);
 	if (i < l->bad) {
@@ -289,30 +292,31 @@ static void note_failure(struct loading *l, uint32_t i, int rv)
 
 /* A thread takes one huge page at a time.  If two threads faulted on the same
  * huge page, the kernel would zero one for each. */
-#define PIECES_A_TURN (((size_t)2 << 20) / PIECE)
+#define PIECES_PER_BATCH (((size_t)2 << 20) / PIECE)
 
 static void load_pieces(void *arg)
 {
-	struct loading *l = arg;
-	struct packed *room = mem_resize(NULL, 1, sizeof(*room));
+	struct image_load *l = arg;
+	struct stored_piece *buf = mem_resize(NULL, 1, sizeof(*buf));
 	uint32_t i, end;
 	int rv = 0;
 
-	while (!rv && (i = atomic_fetch_add(&l->next, PIECES_A_TURN)) < l->n) {
-		end = i + PIECES_A_TURN < l->n ? i + PIECES_A_TURN : l->n;
+	while (!rv &&
+	       (i = atomic_fetch_add(&l->next, PIECES_PER_BATCH)) < l->n) {
+		end = i + PIECES_PER_BATCH < l->n ? i + PIECES_PER_BATCH : l->n;
 		for (; !rv && i < end; i++) {
-			rv = read_piece(&l->r, i, l->at[i], l->at[i + 1], room,
+			rv = read_piece(&l->r, i, l->at[i], l->at[i + 1], buf,
 					l->image);
 			if (rv)
 				note_failure(l, i, rv);
 		}
 	}
-	free(room);
+	free(buf);
 }
 
 /* Damage in a piece may first show in the next piece's header, so the pieces
  * before a bad header are verified too. */
-static int load_image(struct loading *l, struct err *err)
+static int load_image(struct image_load *l, struct err *err)
 {
 	int rv = 0;
 
@@ -335,7 +339,7 @@ static int load_image(struct loading *l, struct err *err)
 ssize_t image_file_read(int fd, uint64_t index, void *arena, size_t size,
 			struct err *err)
 {
-	struct loading l = { .r.fd = fd, .image = arena };
+	struct image_load l = { .r.fd = fd, .image = arena };
 	int rv = read_header(&l.r, index, size, err);
 
 	if (rv)
@@ -350,8 +354,8 @@ ssize_t image_file_read(int fd, uint64_t index, void *arena, size_t size,
 
 ssize_t image_file_verify(int fd, uint64_t index, struct err *err)
 {
-	static struct packed room;
-	struct reader r = { .fd = fd };
+	static struct stored_piece buf;
+	struct image_reader r = { .fd = fd };
 	int rv = read_header(&r, index, SIZE_MAX, err);
 	off_t from = sizeof(r.header), to;
 	uint32_t i;
@@ -359,7 +363,7 @@ ssize_t image_file_verify(int fd, uint64_t index, struct err *err)
 	for (i = 0; !rv && i < r.n; i++, from = to) {
 		rv = find_end(&r, i, from, &to);
 		if (!rv)
-			rv = read_piece(&r, i, from, to, &room, NULL);
+			rv = read_piece(&r, i, from, to, &buf, NULL);
 		if (rv)
 			piece_failed(from, to, rv, err);
 	}

@@ -118,8 +118,8 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf,
 	if (j->flying && j->apply.index == index) {
 		mine = j->flying;
 		j->flying = NULL;
-		gather_committed(&j->gather, mine->entry.n, journal_waiting(j),
-				 loop_now_ms(j->o.loop));
+		group_commit_done(&j->group_commit, mine->entry.n,
+				  journal_waiting(j), loop_now_ms(j->o.loop));
 	}
 	j->n.index = index;
 	j->n.entries++;
@@ -159,7 +159,7 @@ static void cancel_all(struct journal *j)
 	j->n.waiting = 0;
 	journal_finish_saves(j, -ESHUTDOWN);
 	members_fail(j, -ESHUTDOWN);
-	hand_over_end(j, -ESHUTDOWN);
+	leader_transfer_end(j, -ESHUTDOWN);
 }
 
 static void on_broken(struct task *t)
@@ -236,11 +236,11 @@ static void lead(struct journal *j)
 {
 	const raft_term term = raft_current_term(&j->raft);
 
-	if (hand_over_ended(j))
-		hand_over_end(j, -ETIMEDOUT);
+	if (leader_transfer_ended(j))
+		leader_transfer_end(j, -ETIMEDOUT);
 	if (j->lead.term != term) {
 		j->lead.term = term;
-		j->lead.asked = j->lead.serves = j->lead.heir = false;
+		j->lead.asked = j->lead.serves = j->lead.transfer = false;
 	}
 	if (!j->lead.asked) {
 		j->lead.asked = ask_barrier(j) == 0;
@@ -249,7 +249,7 @@ static void lead(struct journal *j)
 		j->lead.serves = true;
 		all_applied(j);
 	} else if (j->lead.serves) {
-		members_look(j);
+		members_advance(j);
 	}
 }
 
@@ -261,7 +261,7 @@ static void follow(struct journal *j)
 	members_fail(j, ERR_NOT_LEADER);
 	raft_leader(&j->raft, &j->leader, &address);
 	if (j->leader)
-		hand_over_end(j, 0);
+		leader_transfer_end(j, 0);
 	if (j->o.follows)
 		j->o.follows(j->o.owner, j->leader ? address : NULL);
 }
@@ -289,7 +289,7 @@ static bool is_news(struct journal *j)
 	if (raft_state(&j->raft) == RAFT_LEADER)
 		return !j->lead.serves ||
 		       j->lead.term != raft_current_term(&j->raft) ||
-		       members_want(j) || hand_over_ended(j);
+		       members_have_work(j) || leader_transfer_ended(j);
 	raft_leader(&j->raft, &leader, &address);
 	return j->lead.term || leader != j->leader;
 }
@@ -432,7 +432,7 @@ static int start_raft(struct journal *j)
 	if (j->o.empty)
 		rv = bootstrap(j, address);
 	else if (j->o.alone)
-		rv = journal_go_alone(j, address);
+		rv = journal_recover_alone(j, address);
 	return rv ? rv : raft_start(&j->raft);
 }
 
@@ -457,7 +457,7 @@ struct journal *journal_start(const struct journal_options *o)
 	list_init(&j->saves);
 	list_init(&j->retry.link);
 	list_init(&j->late.link);
-	list_init(&j->heir_late.link);
+	list_init(&j->transfer_timeout.link);
 	recent_init(&j->recent);
 	if (!msgpack_zone_init(&j->zone, 8192))
 		abort();
@@ -508,9 +508,9 @@ uint64_t journal_follows(const struct journal *j, raft_id leader)
 	return id == leader ? raft_current_term(r) : 0;
 }
 
-bool journal_has_named_heir(const struct journal *j)
+bool journal_has_started_transfer(const struct journal *j)
 {
-	return j->lead.heir;
+	return j->lead.transfer;
 }
 
 const void *journal_recent(const struct journal *j, uint64_t after,

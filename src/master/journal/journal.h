@@ -116,16 +116,17 @@ void journal_change(struct journal *j, struct journal_change *c);
 
 /* A request to transfer the leadership.  The caller keeps it valid until
  * `done`. */
-struct journal_heir {
+struct journal_transfer {
 	raft_id id; /* 0: the responsive voter with the longest log */
 	/* 0: another master leads now. -ETIMEDOUT: the target did not take
 	 * over, and this master remains the leader. */
-	void (*done)(struct journal_heir *h, int code);
+	void (*done)(struct journal_transfer *h, int code);
 };
 
 /* Call on the leader.  Returns -ENOENT if there is no such voter, and -EBUSY if
  * a transfer is in progress.  Commands are refused until `done` is called. */
-int journal_hand_over(struct journal *j, struct journal_heir *h) MUST_CHECK;
+int journal_transfer_leadership(struct journal *j,
+				struct journal_transfer *h) MUST_CHECK;
 
 /* Increases with each leader. */
 uint64_t journal_term(const struct journal *j);
@@ -134,7 +135,7 @@ uint64_t journal_term(const struct journal *j);
  * unless that was told by the leader to take over. */
 uint64_t journal_follows(const struct journal *j, raft_id leader);
 /* Whether this leader has started a leadership transfer in this term. */
-bool journal_has_named_heir(const struct journal *j);
+bool journal_has_started_transfer(const struct journal *j);
 
 struct namespace *journal_namespace(struct journal *j);
 

@@ -118,7 +118,7 @@ static void checkpoint_over(struct journal *j, int code)
 		checkpoint_failed(j, code);
 	}
 	journal_watch_growth(j);
-	install_go_on(j);
+	install_continue(j);
 }
 
 /* raft has its snapshot, the marker. */

@@ -26,7 +26,7 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-static void clear(struct journal *j)
+static void install_reset(struct journal *j)
 {
 	arena_unmap(&j->install.arena);
 	free(j->install.address);
@@ -35,17 +35,17 @@ static void clear(struct journal *j)
 }
 
 /* The leader will send the message again, perhaps for a newer checkpoint. */
-static void give_up(struct journal *j, int code, const struct err *err)
+static void install_abort(struct journal *j, int code, const struct err *err)
 {
 	if (!j->closing)
 		log_warn("cannot install the leader's checkpoint",
 			 "index=%" PRIu64 " error=\"%s\"", j->install.index,
 			 err && err->msg[0] ? err->msg : err_text(code));
 	journal_message_free(&j->install.message);
-	clear(j);
+	install_reset(j);
 }
 
-void install_go_on(struct journal *j)
+void install_continue(struct journal *j)
 {
 	if (j->install.state != INSTALL_WAITS || j->checkpoint != IDLE ||
 	    j->closing)
@@ -70,7 +70,7 @@ void install_begin(struct journal *j, struct raft_message *m)
 	j->install.message = *m;
 	j->install.address = mem_str(m->server_address);
 	j->install.message.server_address = j->install.address;
-	install_go_on(j);
+	install_continue(j);
 }
 
 /* Runs on a pool thread. */
@@ -95,7 +95,7 @@ static void on_loaded(struct task *t)
 	struct journal *j = container_of(t, struct journal, install.task);
 
 	if (t->status < 0 || j->closing || j->broken) {
-		give_up(j, (int)t->status, &j->install.err);
+		install_abort(j, (int)t->status, &j->install.err);
 		if (j->closing)
 			journal_close_raft(j);
 		return;
@@ -106,7 +106,7 @@ static void on_loaded(struct task *t)
 	/* Raft ignores the snapshot if it has received those entries
 	 * meanwhile. */
 	if (j->install.state == INSTALL_GIVEN && !j->raft.snapshot.installing)
-		clear(j);
+		install_reset(j);
 }
 
 void journal_fetched(struct journal *j, int code, const struct err *err)
@@ -120,7 +120,7 @@ void journal_fetched(struct journal *j, int code, const struct err *err)
 		err = &j->install.err;
 	}
 	if (code) {
-		give_up(j, code, err);
+		install_abort(j, code, err);
 		return;
 	}
 	j->install.state = INSTALL_LOADS;
@@ -141,7 +141,7 @@ bool install_restore(struct journal *j, uint64_t index)
 	j->n.installs++;
 	log_info("installed the leader's checkpoint", "index=%" PRIu64, index);
 	j->saved = index;
-	clear(j);
+	install_reset(j);
 	j->leader =
 		0; /* report the leader again, now that there is a namespace */
 	return true;
@@ -153,8 +153,8 @@ bool install_close(struct journal *j)
 		return false;
 	if (j->install.state == INSTALL_WAITS ||
 	    j->install.state == INSTALL_FETCHES)
-		give_up(j, -ECANCELED, NULL);
+		install_abort(j, -ECANCELED, NULL);
 	else if (j->install.state == INSTALL_GIVEN)
-		clear(j);
+		install_reset(j);
 	return true;
 }

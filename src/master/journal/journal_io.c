@@ -19,7 +19,7 @@
 
 /* An append in flight.  If it fails, libraft gets no callback until it is
  * closed. */
-struct appending {
+struct log_append {
 	struct raft_io_append ours;
 	struct raft_io_append *req;
 	raft_io_append_cb cb;
@@ -86,7 +86,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
 
 static void on_appended(struct raft_io_append *ours, int status)
 {
-	struct appending *a = container_of(ours, struct appending, ours);
+	struct log_append *a = container_of(ours, struct log_append, ours);
 	struct journal *j = a->j;
 
 	if (status && !j->closing) {
@@ -105,7 +105,7 @@ static int append(struct raft_io *io, struct raft_io_append *req,
 		  raft_io_append_cb cb)
 {
 	struct journal *j = journal_of(io);
-	struct appending *a = mem_alloc(sizeof(*a));
+	struct log_append *a = mem_alloc(sizeof(*a));
 	int rv;
 
 	a->req = req;
@@ -165,7 +165,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 
 /* A read of the snapshot for another member.  After a failure libraft gets no
  * callback, and requests the snapshot again later. */
-struct reading {
+struct snapshot_read {
 	struct raft_io_snapshot_get ours;
 	struct raft_io_snapshot_get *req;
 	raft_io_snapshot_get_cb cb;
@@ -175,7 +175,8 @@ struct reading {
 static void on_read(struct raft_io_snapshot_get *ours,
 		    struct raft_snapshot *snapshot, int status)
 {
-	struct reading *r = container_of(ours, struct reading, ours);
+	struct snapshot_read *r =
+		container_of(ours, struct snapshot_read, ours);
 
 	/* On an error, libraft 0.22.1 would free uninitialized memory
 	 * (legacyLoadSnapshotCb()). */
@@ -192,7 +193,7 @@ static int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 			raft_io_snapshot_get_cb cb)
 {
 	struct journal *j = journal_of(io);
-	struct reading *r = mem_alloc(sizeof(*r));
+	struct snapshot_read *r = mem_alloc(sizeof(*r));
 	int rv;
 
 	r->req = req;
@@ -255,11 +256,11 @@ void journal_io_open(struct journal *j)
 
 void journal_io_cancel(struct journal *j)
 {
-	struct appending *a;
+	struct log_append *a;
 	struct list *link;
 
 	while ((link = list_pop_front(&j->lost))) {
-		a = list_entry(link, struct appending, link);
+		a = list_entry(link, struct log_append, link);
 		a->cb(a->req, RAFT_CANCELED);
 		free(a);
 	}

@@ -25,7 +25,7 @@
 
 #define ALIGN 8 /* of entries in a batch */
 
-static void *must_have(void *p)
+static void *check_alloc(void *p)
 {
 	if (!p)
 		abort(); /* out of memory */
@@ -47,8 +47,8 @@ static void copy_entries(struct raft_append_entries *to,
 
 	for (i = 0; i < n; i++)
 		size += aligned(from[i].buf.len);
-	at = must_have(raft_malloc(size));
-	to->entries = must_have(raft_malloc(n * sizeof(*to->entries)));
+	at = check_alloc(raft_malloc(size));
+	to->entries = check_alloc(raft_malloc(n * sizeof(*to->entries)));
 	to->n_entries = n;
 	for (i = 0; i < n; i++) {
 		to->entries[i] = from[i];

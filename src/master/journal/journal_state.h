@@ -31,7 +31,7 @@ struct journal {
 	struct raft_apply apply; /* its */
 	struct task flush;
 	bool flushing; /* `flush` is posted */
-	struct gather gather;
+	struct group_commit group_commit;
 	struct timer retry; /* of what waits for more, or for room on disk */
 	uint64_t full_ms;   /* since when it has none; 0: it has */
 	bool refusing;      /* for as long that commands are refused */
@@ -87,17 +87,17 @@ struct journal {
 		raft_term term; /* 0: it does not lead */
 		/* Behind all that others have led to the log. */
 		struct raft_barrier barrier;
-		bool asked;  /* for it */
-		bool heir;   /* a leadership transfer was started */
-		bool serves; /* it is applied */
+		bool asked;    /* for it */
+		bool transfer; /* a leadership transfer was started */
+		bool serves;   /* it is applied */
 	} lead;
-	raft_id leader;            /* as was told last */
-	struct list changes;       /* of members, wanted */
-	struct raft_change change; /* under way */
-	struct journal_heir *heir; /* the transfer in progress, or NULL */
-	struct journal_heir roomy; /* a transfer because our disk is full */
-	struct raft_transfer hand_over;
-	struct timer heir_late;
+	raft_id leader;                    /* as was told last */
+	struct list changes;               /* of members, wanted */
+	struct raft_change change;         /* under way */
+	struct journal_transfer *transfer; /* in progress, or NULL */
+	struct journal_transfer disk_full_transfer;
+	struct raft_transfer raft_transfer_req;
+	struct timer transfer_timeout;
 	struct journal_req cluster;
 	bool looking; /* `look` is posted */
 	bool started; /* raft is: close it */
@@ -155,21 +155,21 @@ bool only_voter_ignores(const struct journal *j, const struct raft_message *m);
 
 /* On the leader: whether a membership change or promotion is pending, and
  * advancing it by one step. */
-bool members_want(const struct journal *j);
-void members_look(struct journal *j);
+bool members_have_work(const struct journal *j);
+void members_advance(struct journal *j);
 void members_fail(struct journal *j, int code);
 
-/* hand_over.c */
+/* leader_transfer.c */
 
 /* Whether libraft has finished the leadership transfer. */
-bool hand_over_ended(const struct journal *j);
-void hand_over_end(struct journal *j, int code);
+bool leader_transfer_ended(const struct journal *j);
+void leader_transfer_end(struct journal *j, int code);
 
-/* alone.c */
+/* recover_alone.c */
 
 /* Makes this master the only member.  Call before Raft starts.  Returns a
  * libraft code; j->err may have details. */
-int journal_go_alone(struct journal *j, const char *address);
+int journal_recover_alone(struct journal *j, const char *address);
 
 /* journal_image.c */
 
@@ -193,7 +193,7 @@ int journal_hold_put(struct raft_io *io, unsigned trailing,
 /* Takes the message. */
 void install_begin(struct journal *j, struct raft_message *m);
 /* Continues an installation that waited for our own checkpoint. */
-void install_go_on(struct journal *j);
+void install_continue(struct journal *j);
 /* Whether that tree was there, and is the journal's now. */
 bool install_restore(struct journal *j, uint64_t index);
 /* False: a thread has it, and calls journal_close_raft(). */

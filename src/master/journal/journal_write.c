@@ -50,7 +50,7 @@ static void on_retry(struct timer *t)
 	journal_post_flush(container_of(t, struct journal, retry));
 }
 
-static void on_left(struct journal_heir *h ATTR_UNUSED, int code)
+static void on_left(struct journal_transfer *h ATTR_UNUSED, int code)
 {
 	log_info("leadership transfer after a full disk ended", "ok=%d",
 		 code == 0);
@@ -59,8 +59,8 @@ static void on_left(struct journal_heir *h ATTR_UNUSED, int code)
 /* To one whose disk has room. */
 static void leave(struct journal *j)
 {
-	j->roomy = (struct journal_heir){ .done = on_left };
-	if (journal_hand_over(j, &j->roomy) == 0)
+	j->disk_full_transfer = (struct journal_transfer){ .done = on_left };
+	if (journal_transfer_leadership(j, &j->disk_full_transfer) == 0)
 		log_warn("transferring leadership", "reason=\"%s\"",
 			 "the journal's disk is full");
 }
@@ -119,8 +119,8 @@ static unsigned commands_of(const struct batch *b)
 static bool wait_for_more(struct journal *j)
 {
 	const struct batch *b = list_entry(j->batches.next, struct batch, link);
-	const uint64_t ms =
-		gather_wait(&j->gather, commands_of(b), loop_now_ms(j->o.loop));
+	const uint64_t ms = group_commit_delay(&j->group_commit, commands_of(b),
+					       loop_now_ms(j->o.loop));
 
 	if (ms)
 		loop_timer_start(j->o.loop, &j->retry, ms, on_retry);
@@ -211,7 +211,8 @@ static void add_record(struct journal *j, struct journal_record *record,
 	entry_add(&b->entry, record);
 	j->n.waiting += b->entry.payload.size - before;
 	list_push_back(&b->reqs, &req->link);
-	if (!j->full_ms && gather_enough(&j->gather, commands_of(b)))
+	if (!j->full_ms &&
+	    group_commit_is_full(&j->group_commit, commands_of(b)))
 		loop_timer_stop(&j->retry); /* it waits for no more */
 }
 

@@ -13,65 +13,67 @@
 
 #include <errno.h>
 
-#define LATE_MS   1000
-#define SILENT_MS 500
+#define TRANSFER_TIMEOUT_MS 1000
+#define SILENT_MS           500
 
-static void on_late(struct timer *t)
+static void on_transfer_timeout(struct timer *t)
 {
-	hand_over_end(container_of(t, struct journal, heir_late), -ETIMEDOUT);
+	leader_transfer_end(container_of(t, struct journal, transfer_timeout),
+			    -ETIMEDOUT);
 }
 
 /* Chooses the responsive voter with the longest log; libraft's own choice may
  * be a dead one.  Returns 0 if there is none. */
-static raft_id choose(struct journal *j)
+static raft_id choose_successor(struct journal *j)
 {
 	struct journal_member m;
-	uint64_t most = 0;
+	uint64_t best_index = 0;
 	raft_id best = 0;
 	unsigned i;
 
 	for (i = 0; journal_member(j, i, &m); i++) {
-		if (m.self || !m.votes || (best && m.index <= most) ||
+		if (m.self || !m.votes || (best && m.index <= best_index) ||
 		    (j->o.silent_ms &&
 		     j->o.silent_ms(j->o.owner, m.id) > SILENT_MS))
 			continue;
 		best = m.id;
-		most = m.index;
+		best_index = m.index;
 	}
 	return best;
 }
 
-int journal_hand_over(struct journal *j, struct journal_heir *h)
+int journal_transfer_leadership(struct journal *j, struct journal_transfer *h)
 {
-	const raft_id id = h->id ? h->id : choose(j);
+	const raft_id id = h->id ? h->id : choose_successor(j);
 	int rv;
 
-	if (j->heir || j->raft.transfer)
+	if (j->transfer || j->raft.transfer)
 		return -EBUSY;
 	if (j->broken || j->closing || raft_state(&j->raft) != RAFT_LEADER)
 		return ERR_NOT_LEADER;
 	if (!id)
 		return -ENOENT;
-	rv = raft_transfer(&j->raft, &j->hand_over, id, NULL);
+	rv = raft_transfer(&j->raft, &j->raft_transfer_req, id, NULL);
 	if (rv)
 		return rv == RAFT_NOTFOUND || rv == RAFT_BADID ? -ENOENT : -EIO;
-	j->heir = h;
-	j->lead.heir = true;
-	loop_timer_start(j->o.loop, &j->heir_late, LATE_MS, on_late);
+	j->transfer = h;
+	j->lead.transfer = true;
+	loop_timer_start(j->o.loop, &j->transfer_timeout, TRANSFER_TIMEOUT_MS,
+			 on_transfer_timeout);
 	return 0;
 }
 
-bool hand_over_ended(const struct journal *j)
+bool leader_transfer_ended(const struct journal *j)
 {
-	return j->heir && !j->raft.transfer;
+	return j->transfer && !j->raft.transfer;
 }
 
-void hand_over_end(struct journal *j, int code)
+void leader_transfer_end(struct journal *j, int code)
 {
-	struct journal_heir *h = j->heir;
+	struct journal_transfer *h = j->transfer;
 
-	j->heir = NULL;
-	loop_timer_stop(&j->heir_late);
+	j->transfer = NULL;
+	loop_timer_stop(&j->transfer_timeout);
 	if (h)
 		h->done(h, code);
 }

@@ -16,10 +16,10 @@
 #include "runtime/log.h"
 
 /* A member is promoted when it lags by at most this many entries. */
-#define NEAR 64
+#define PROMOTE_MAX_LAG 64
 
-static const struct raft_server *find(const struct raft_configuration *conf,
-				      raft_id id)
+static const struct raft_server *find_member(
+	const struct raft_configuration *conf, raft_id id)
 {
 	unsigned i;
 
@@ -38,7 +38,7 @@ static bool is_changing(const struct raft *r)
 	       r->leader_state.promotee_id;
 }
 
-bool members_want(const struct journal *j)
+bool members_have_work(const struct journal *j)
 {
 	const struct raft_configuration *conf = &j->raft.configuration;
 	unsigned i;
@@ -56,10 +56,10 @@ static void promote(struct journal *j, const struct raft_server *s)
 	const raft_index last = raft_last_index(&j->raft);
 	const raft_id id = s->id;
 	int role = s->role == RAFT_SPARE ? RAFT_STANDBY : RAFT_VOTER;
-	raft_index has = 0;
+	raft_index matched = 0;
 
-	if (role == RAFT_VOTER &&
-	    (raft_match_index(&j->raft, id, &has) || has + NEAR < last))
+	if (role == RAFT_VOTER && (raft_match_index(&j->raft, id, &matched) ||
+				   matched + PROMOTE_MAX_LAG < last))
 		return;
 	/* This replaces the configuration, so `s` becomes invalid. */
 	if (raft_assign(&j->raft, &j->change, id, role, NULL) == 0 &&
@@ -68,7 +68,7 @@ static void promote(struct journal *j, const struct raft_server *s)
 			 id);
 }
 
-static void finish(struct journal_change *c, int code)
+static void finish_change(struct journal_change *c, int code)
 {
 	list_remove(&c->link);
 	c->done(c, code);
@@ -81,9 +81,10 @@ static int code_of(int rv)
 					   : -EIO;
 }
 
-static void pursue(struct journal *j, struct journal_change *c)
+static void advance_change(struct journal *j, struct journal_change *c)
 {
-	const struct raft_server *s = find(&j->raft.configuration, c->id);
+	const struct raft_server *s =
+		find_member(&j->raft.configuration, c->id);
 	int rv;
 
 	if (!c->address && s)
@@ -91,14 +92,14 @@ static void pursue(struct journal *j, struct journal_change *c)
 	else if (c->address && !s)
 		rv = raft_add(&j->raft, &j->change, c->id, c->address, NULL);
 	else {
-		finish(c, 0);
+		finish_change(c, 0);
 		return;
 	}
 	if (rv)
-		finish(c, code_of(rv));
+		finish_change(c, code_of(rv));
 }
 
-void members_look(struct journal *j)
+void members_advance(struct journal *j)
 {
 	const struct raft_configuration *conf = &j->raft.configuration;
 	unsigned i;
@@ -106,8 +107,8 @@ void members_look(struct journal *j)
 	if (is_changing(&j->raft))
 		return;
 	if (!list_empty(&j->changes)) {
-		pursue(j, list_entry(j->changes.next, struct journal_change,
-				     link));
+		advance_change(j, list_entry(j->changes.next,
+					     struct journal_change, link));
 		return;
 	}
 	for (i = 0; i < conf->n; i++)
@@ -120,8 +121,9 @@ void members_look(struct journal *j)
 void members_fail(struct journal *j, int code)
 {
 	while (!list_empty(&j->changes))
-		finish(list_entry(j->changes.next, struct journal_change, link),
-		       code);
+		finish_change(list_entry(j->changes.next, struct journal_change,
+					 link),
+			      code);
 }
 
 static void on_refused(struct task *t)

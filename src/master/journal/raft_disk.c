@@ -119,11 +119,11 @@ static bool watch_cut(struct raft_disk *d, const char *message)
 		if (!atomic_exchange(&d->cut, false))
 			rv = -EIO;
 		else if (--d->cuts == 0)
-			rv = raft_cut_end(d->dir);
+			rv = raft_truncate_end(d->dir);
 	} else if (begins(message, CUT_BEGINS) &&
 		   strspn(message + strlen(CUT_BEGINS), "0123456789")) {
 		d->cuts++;
-		rv = raft_cut_begin(
+		rv = raft_truncate_begin(
 			d->dir,
 			strtoull(message + strlen(CUT_BEGINS), NULL, 10));
 	} else {
@@ -344,7 +344,7 @@ int raft_disk_open(struct raft_disk **out, struct loop *l, const char *dir,
 {
 	struct raft_disk *d = mem_alloc(sizeof(*d));
 	bool begun = false;
-	int rv = raft_cut_finish(dir, err);
+	int rv = raft_truncate_recover(dir, err);
 	char *joins = joins_path(dir);
 
 	if (!rv)

@@ -19,7 +19,7 @@
 
 /* An encoded configuration with one member.  Its address is never used, so the
  * member's id stands in for it. */
-struct configuration {
+struct encoded_configuration {
 	uint8_t format;
 	uint64_t n; /* members */
 	uint64_t id;
@@ -28,19 +28,20 @@ struct configuration {
 	uint8_t pad[5]; /* to a multiple of 8 */
 } __attribute__((packed));
 
-struct meta {
+struct snapshot_meta {
 	uint64_t format;
 	uint64_t crc; /* of the fields below */
 	uint64_t index, len;
-	struct configuration conf;
+	struct encoded_configuration conf;
 } __attribute__((packed));
 
-_Static_assert(sizeof(struct configuration) % 8 == 0, "required by libraft");
+_Static_assert(sizeof(struct encoded_configuration) % 8 == 0,
+	       "required by libraft");
 
 static int make_snapshot(int dir, raft_id member, uint64_t index)
 {
 	const struct raft_marker marker = raft_marker(index);
-	struct meta m = {
+	struct snapshot_meta m = {
 		.format = htole64(FORMAT),
 		.index = htole64(index),
 		.len = htole64(sizeof(m.conf)),
@@ -53,8 +54,8 @@ static int make_snapshot(int dir, raft_id member, uint64_t index)
 	int n, rv;
 
 	snprintf(m.conf.address, sizeof(m.conf.address), "%016llx", member);
-	m.crc = htole64(
-		raft_crc(&m.index, sizeof(m) - offsetof(struct meta, index)));
+	m.crc = htole64(raft_crc(
+		&m.index, sizeof(m) - offsetof(struct snapshot_meta, index)));
 	n = snprintf(name, sizeof(name), "snapshot-%d-%llu-%d", TERM,
 		     (unsigned long long)index, TIME);
 	rv = io_make_file(dir, name, &marker, sizeof(marker));
@@ -62,7 +63,7 @@ static int make_snapshot(int dir, raft_id member, uint64_t index)
 	return rv ? rv : io_make_file(dir, name, &m, sizeof(m));
 }
 
-int raft_begin_at(int dir, raft_id member, uint64_t index)
+int raft_restore_files(int dir, raft_id member, uint64_t index)
 {
 	/* Format, version, term, and no vote. */
 	const uint64_t metadata[4] = { htole64(FORMAT), htole64(1),

@@ -17,4 +17,4 @@
 /* Creates the files in the empty directory with the descriptor `dir`.  `member`
  * is the only member, and a voter.  Returns 0 or -errno.  The files are durable
  * once the caller has synced the directory. */
-int raft_begin_at(int dir, raft_id member, uint64_t index);
+int raft_restore_files(int dir, raft_id member, uint64_t index);

@@ -19,7 +19,7 @@
 #define LOG_MODULE "raft"
 #include "runtime/log.h"
 
-#define NAME "cut"
+#define MARKER_NAME "cut"
 
 static int open_dir(const char *dir)
 {
@@ -28,7 +28,7 @@ static int open_dir(const char *dir)
 	return fd < 0 ? -errno : fd;
 }
 
-int raft_cut_begin(const char *dir, uint64_t index)
+int raft_truncate_begin(const char *dir, uint64_t index)
 {
 	int at = open_dir(dir), n, rv;
 	char text[32];
@@ -36,20 +36,22 @@ int raft_cut_begin(const char *dir, uint64_t index)
 	if (at < 0)
 		return at;
 	n = snprintf(text, sizeof(text), "%" PRIu64 "\n", index);
-	rv = io_make_file(at, NAME ".part", text, (size_t)n);
-	if (!rv && (renameat(at, NAME ".part", at, NAME) < 0 || fsync(at) < 0))
+	rv = io_make_file(at, MARKER_NAME ".part", text, (size_t)n);
+	if (!rv && (renameat(at, MARKER_NAME ".part", at, MARKER_NAME) < 0 ||
+		    fsync(at) < 0))
 		rv = -errno;
 	close(at);
 	return rv;
 }
 
-int raft_cut_end(const char *dir)
+int raft_truncate_end(const char *dir)
 {
 	int at = open_dir(dir), rv = 0;
 
 	if (at < 0)
 		return at;
-	if ((unlinkat(at, NAME, 0) < 0 && errno != ENOENT) || fsync(at) < 0)
+	if ((unlinkat(at, MARKER_NAME, 0) < 0 && errno != ENOENT) ||
+	    fsync(at) < 0)
 		rv = -errno;
 	close(at);
 	return rv;
@@ -58,7 +60,7 @@ int raft_cut_end(const char *dir)
 /* Returns 1 if the marker file exists, 0 if not, or a negative code. */
 static int read_index(int at, uint64_t *index)
 {
-	int fd = openat(at, NAME, O_RDONLY | O_CLOEXEC);
+	int fd = openat(at, MARKER_NAME, O_RDONLY | O_CLOEXEC);
 	char text[32] = { 0 };
 	ssize_t n;
 
@@ -71,7 +73,7 @@ static int read_index(int at, uint64_t *index)
 
 /* Whether a closed segment must be removed: it starts at or after `index`, or
  * its truncated replacement already exists. */
-static bool is_cut(int at, const char *name, uint64_t index)
+static bool must_remove(int at, const char *name, uint64_t index)
 {
 	uint64_t first, last;
 	char shorter[64];
@@ -90,22 +92,22 @@ static bool is_cut(int at, const char *name, uint64_t index)
 
 /* Whether an open segment has data.  libraft closes that segment before it
  * removes any, so in that case the truncation has not begun. */
-static bool is_written(int at, const char *name)
+static bool segment_has_data(int at, const char *name)
 {
-	static const char none[4096];
-	char begin[sizeof(none)] = { 0 };
+	static const char zeros[4096];
+	char begin[sizeof(zeros)] = { 0 };
 	int fd = openat(at, name, O_RDONLY | O_CLOEXEC);
 	bool written;
 
 	if (fd < 0)
 		return false;
 	written = read(fd, begin, sizeof(begin)) > 0 &&
-		  memcmp(begin, none, sizeof(none)) != 0;
+		  memcmp(begin, zeros, sizeof(zeros)) != 0;
 	close(fd);
 	return written;
 }
 
-static bool has_begun(int at)
+static bool truncation_has_begun(int at)
 {
 	int fd = openat(at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	DIR *d = fd < 0 ? NULL : fdopendir(fd);
@@ -114,13 +116,13 @@ static bool has_begun(int at)
 
 	while (d && begun && (e = readdir(d)))
 		begun = strncmp(e->d_name, "open-", 5) != 0 ||
-			!is_written(at, e->d_name);
+			!segment_has_data(at, e->d_name);
 	if (d)
 		closedir(d);
 	return begun;
 }
 
-static int remove_cut(int at, uint64_t index)
+static int remove_segments(int at, uint64_t index)
 {
 	int fd = openat(at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), rv = 0;
 	DIR *d = fd < 0 ? NULL : fdopendir(fd);
@@ -129,7 +131,7 @@ static int remove_cut(int at, uint64_t index)
 	if (!d)
 		return -errno;
 	while (!rv && (e = readdir(d))) {
-		if (!is_cut(at, e->d_name, index))
+		if (!must_remove(at, e->d_name, index))
 			continue;
 		log_warn("completing an interrupted log truncation",
 			 "file=%s index=%" PRIu64, e->d_name, index);
@@ -140,7 +142,7 @@ static int remove_cut(int at, uint64_t index)
 	return rv;
 }
 
-int raft_cut_finish(const char *dir, struct err *err)
+int raft_truncate_recover(const char *dir, struct err *err)
 {
 	int at = open_dir(dir), rv;
 	uint64_t index = 0;
@@ -149,10 +151,11 @@ int raft_cut_finish(const char *dir, struct err *err)
 		return err_set(err, at, "%s: %s", dir, err_text(at));
 	rv = read_index(at, &index);
 	if (rv > 0)
-		rv = has_begun(at) ? remove_cut(at, index) : 0;
+		rv = truncation_has_begun(at) ? remove_segments(at, index) : 0;
 	if (!rv && index)
-		rv = fsync(at) < 0 ? -errno : raft_cut_end(dir);
+		rv = fsync(at) < 0 ? -errno : raft_truncate_end(dir);
 	close(at);
-	return rv < 0 ? err_set(err, rv, "%s/%s: %s", dir, NAME, err_text(rv))
+	return rv < 0 ? err_set(err, rv, "%s/%s: %s", dir, MARKER_NAME,
+				err_text(rv))
 		      : 0;
 }

@@ -14,8 +14,8 @@
 #include "base/err.h"
 
 /* Create and remove the marker file, durably.  Return 0 or -errno. */
-int raft_cut_begin(const char *dir, uint64_t index) MUST_CHECK;
-int raft_cut_end(const char *dir) MUST_CHECK;
+int raft_truncate_begin(const char *dir, uint64_t index) MUST_CHECK;
+int raft_truncate_end(const char *dir) MUST_CHECK;
 
 /* Completes an interrupted truncation.  Call before libraft loads its files. */
-int raft_cut_finish(const char *dir, struct err *err) MUST_CHECK;
+int raft_truncate_recover(const char *dir, struct err *err) MUST_CHECK;

@@ -65,7 +65,7 @@ static int check_entry(struct journal *j, const struct raft_entry *e)
 }
 
 /* Probes every master that appears in any configuration of the log. */
-static int check_all(struct journal *j)
+static int check_past_members(struct journal *j)
 {
 	struct raft_snapshot *snapshot;
 	struct raft_entry *entries;
@@ -89,12 +89,12 @@ static int check_all(struct journal *j)
 	return rv;
 }
 
-int journal_go_alone(struct journal *j, const char *address)
+int journal_recover_alone(struct journal *j, const char *address)
 {
 	struct raft_configuration conf;
 	int rv;
 
-	if (check_all(j))
+	if (check_past_members(j))
 		return RAFT_INVALID;
 	raft_configuration_init(&conf);
 	rv = raft_configuration_add(&conf, j->o.member, address, RAFT_VOTER);

@@ -30,7 +30,7 @@
 #include "runtime/log.h"
 
 /* A file in `raft_dir` with the trailer of the backup that was restored. */
-#define BEGUN_WITH "restored"
+#define RESTORED_FILE "restored"
 
 static char *unfinished_dir(const char *raft_dir)
 {
@@ -56,9 +56,9 @@ int restore_check(const char *raft_dir, struct err *err)
 static int check_master(const struct restore *r, int backup,
 			const struct backup *b, struct err *err)
 {
-	char *name = mem_printf("%s/" BEGUN_WITH, r->raft_dir);
+	char *name = mem_printf("%s/" RESTORED_FILE, r->raft_dir);
 	int fd = open(name, O_RDONLY | O_CLOEXEC);
-	uint8_t end[BACKUP_END];
+	uint8_t end[BACKUP_TRAILER_LEN];
 	bool same = fd >= 0 &&
 		    io_read_at(fd, end, sizeof(end), 0) == sizeof(end) &&
 		    (backup == -ENOENT ||
@@ -93,19 +93,19 @@ static int save_image(struct checkpoints *c, uint64_t index,
 
 static int make_log(const struct backup *b, int dir, raft_id member)
 {
-	int rv = raft_begin_at(dir, member, b->index);
+	int rv = raft_restore_files(dir, member, b->index);
 
 	if (!rv)
-		rv = io_make_file(dir, BEGUN_WITH, b->end, sizeof(b->end));
+		rv = io_make_file(dir, RESTORED_FILE, b->end, sizeof(b->end));
 	if (!rv && fsync(dir) < 0)
 		rv = -errno;
 	return rv;
 }
 
 /* Writes the checkpoint and Raft's files, and commits the restore. */
-static int found_cluster(const struct restore *r, const struct backup *b,
-			 struct namespace *ns, const char *part,
-			 struct err *err)
+static int create_cluster(const struct restore *r, const struct backup *b,
+			  struct namespace *ns, const char *part,
+			  struct err *err)
 {
 	struct raft_member member = { .empty = true };
 	int rv, dir;
@@ -129,9 +129,9 @@ static int found_cluster(const struct restore *r, const struct backup *b,
 	return rv ? err_set(err, rv, "%s: %s", part, err_text(rv)) : 0;
 }
 
-static int read_tree(const struct restore *r, int fd, const struct backup *b,
-		     const struct arena *a, struct namespace **ns,
-		     struct err *err)
+static int read_namespace(const struct restore *r, int fd,
+			  const struct backup *b, const struct arena *a,
+			  struct namespace **ns, struct err *err)
 {
 	ssize_t len = image_file_read(fd, b->index, a->base, a->size, err);
 	int rv = len < 0 ? (int)len
@@ -155,9 +155,9 @@ int restore(const struct restore *r, struct err *err)
 	}
 	rv = fd < 0 ? fd : arena_map(&arena, r->arena_size, err);
 	if (!rv)
-		rv = read_tree(r, fd, &b, &arena, &ns, err);
+		rv = read_namespace(r, fd, &b, &arena, &ns, err);
 	if (!rv) {
-		rv = found_cluster(r, &b, ns, part, err);
+		rv = create_cluster(r, &b, ns, part, err);
 		if (rv)
 			io_remove_folder(part);
 		else

@@ -16,23 +16,23 @@
 #include "runtime/log.h"
 
 enum {
-	PATIENCE_MS = 2000, /* how long a client waits for the storage */
-	RETRY_MS = 5000,    /* between probes of an unreachable storage */
-	ASKED_MAX = 65536   /* names in each of the two maps */
+	TIMEOUT_MS = 2000, /* how long a client waits for the storage */
+	RETRY_MS = 5000,   /* between probes of an unreachable storage */
+	ASKED_MAX = 65536  /* names in each of the two maps */
 };
 
 struct mount_freshness {
 	uint64_t interval_ms;
-	bool away;         /* the storage has failed or timed out */
+	bool unreachable;  /* the storage has failed or timed out */
 	uint64_t tried_ms; /* time of the last request, to space out probes */
 };
 
 /* A revalidation request.  It may continue after its waiter has timed out. */
-struct asking {
+struct revalidation_request {
 	struct loader_wait wait;
-	struct timer patience;
+	struct timer timeout;
 	struct loader *l;
-	struct fresh_look *for_whom; /* NULL: already notified */
+	struct revalidation *waiter; /* NULL: already notified */
 	uint32_t mount;
 	uint64_t dir;   /* the directory being listed; 0 for a lookup */
 	unsigned pages; /* pages received when the timer last fired */
@@ -67,7 +67,7 @@ void freshness_forget(struct freshness *f, uint32_t mount)
 	free(map_remove(&f->mounts, mount));
 }
 
-static struct mount_freshness *find(struct loader *l, uint32_t mount)
+static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
 {
 	struct mount_freshness *m = map_get(&l->fresh.mounts, mount);
 
@@ -82,7 +82,7 @@ static struct mount_freshness *find(struct loader *l, uint32_t mount)
 
 uint64_t freshness_interval(struct loader *l, uint32_t mount)
 {
-	return mount ? find(l, mount)->interval_ms : SYNC_NEVER;
+	return mount ? freshness_of(l, mount)->interval_ms : SYNC_NEVER;
 }
 
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
@@ -114,8 +114,8 @@ static bool was_listed(const struct loader *l, const struct inode_view *dir,
 	       now_ms - dir->complete_ms < interval_ms;
 }
 
-static bool was_asked(const struct loader *l, const struct inode_view *v,
-		      uint64_t interval_ms)
+static bool was_looked_up(const struct loader *l, const struct inode_view *v,
+			  uint64_t interval_ms)
 {
 	const uint64_t hash =
 		negative_hash(v->parent, v->name.ptr, v->name.len);
@@ -128,39 +128,40 @@ static bool was_asked(const struct loader *l, const struct inode_view *v,
 }
 
 /* An unreachable storage is only probed every RETRY_MS. */
-static bool may_ask(const struct loader *l, const struct mount_freshness *m)
+static bool may_query(const struct loader *l, const struct mount_freshness *m)
 {
-	return !m->away || loop_now_ms(l->o.loop) - m->tried_ms >= RETRY_MS;
+	return !m->unreachable ||
+	       loop_now_ms(l->o.loop) - m->tried_ms >= RETRY_MS;
 }
 
-bool freshness_is_old(struct loader *l, const struct inode_view *v)
+bool freshness_is_stale(struct loader *l, const struct inode_view *v)
 {
 	const struct mount_freshness *m;
 	struct inode_view dir;
 
 	if (!v->mount || v->is_mount_point)
 		return false;
-	m = find(l, v->mount);
-	if (m->interval_ms == SYNC_NEVER || !may_ask(l, m))
+	m = freshness_of(l, v->mount);
+	if (m->interval_ms == SYNC_NEVER || !may_query(l, m))
 		return false;
 	return !m->interval_ms ||
 	       (namespace_get(tree(l), v->parent, &dir) == 0 &&
 		!was_listed(l, &dir, m->interval_ms) &&
-		!was_asked(l, v, m->interval_ms));
+		!was_looked_up(l, v, m->interval_ms));
 }
 
-bool freshness_is_old_within(struct loader *l, const struct inode_view *dir)
+bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir)
 {
 	const struct mount_freshness *m;
 
 	if (!dir->mount)
 		return false;
-	m = find(l, dir->mount);
-	return m->interval_ms != SYNC_NEVER && may_ask(l, m) &&
+	m = freshness_of(l, dir->mount);
+	return m->interval_ms != SYNC_NEVER && may_query(l, m) &&
 	       !was_listed(l, dir, m->interval_ms);
 }
 
-bool freshness_is_kept(struct loader *l, uint64_t dir)
+bool freshness_is_maintained(struct loader *l, uint64_t dir)
 {
 	struct inode_view v;
 	uint64_t interval_ms;
@@ -173,90 +174,95 @@ bool freshness_is_kept(struct loader *l, uint64_t dir)
 
 /* ---- revalidation ---- */
 
-static void tell(struct asking *a)
+static void notify_waiter(struct revalidation_request *a)
 {
-	struct fresh_look *w = a->for_whom;
+	struct revalidation *w = a->waiter;
 
-	a->for_whom = NULL;
+	a->waiter = NULL;
 	if (w)
 		w->done(w);
 }
 
-static void set_away(struct loader *l, uint32_t mount, const char *why)
+static void mark_unreachable(struct loader *l, uint32_t mount, const char *why)
 {
-	struct mount_freshness *m = find(l, mount);
+	struct mount_freshness *m = freshness_of(l, mount);
 
-	if (!m->away)
+	if (!m->unreachable)
 		log_warn("storage is unreachable",
 			 "mount=%u error=\"%s\" effect=\"cached metadata is "
 			 "served regardless of its age\"",
 			 mount, why);
-	m->away = true;
+	m->unreachable = true;
 }
 
-static void on_answer(struct loader_wait *wait, int code, const struct err *err)
+static void on_revalidated(struct loader_wait *wait, int code,
+			   const struct err *err)
 {
-	struct asking *a = container_of(wait, struct asking, wait);
+	struct revalidation_request *a =
+		container_of(wait, struct revalidation_request, wait);
 
-	loop_timer_stop(&a->patience);
+	loop_timer_stop(&a->timeout);
 	if (loader_is_away(code))
-		set_away(a->l, a->mount, err->msg);
+		mark_unreachable(a->l, a->mount, err->msg);
 	else
-		find(a->l, a->mount)->away = false;
-	tell(a);
+		freshness_of(a->l, a->mount)->unreachable = false;
+	notify_waiter(a);
 	free(a);
 }
 
 /* The timeout is extended while a listing keeps delivering pages. */
-static void on_impatient(struct timer *t)
+static void on_timeout(struct timer *t)
 {
-	struct asking *a = container_of(t, struct asking, patience);
+	struct revalidation_request *a =
+		container_of(t, struct revalidation_request, timeout);
 	const unsigned pages = a->dir ? listing_pages(a->l, a->dir) : 0;
 
 	if (pages != a->pages) {
 		a->pages = pages;
-		loop_timer_start(a->l->o.loop, t, PATIENCE_MS, on_impatient);
+		loop_timer_start(a->l->o.loop, t, TIMEOUT_MS, on_timeout);
 		return;
 	}
-	set_away(a->l, a->mount, "request timed out");
-	tell(a);
+	mark_unreachable(a->l, a->mount, "request timed out");
+	notify_waiter(a);
 }
 
-static struct asking *ask(struct loader *l, uint32_t mount,
-			  struct fresh_look *w,
-			  void (*done)(struct fresh_look *w))
+static struct revalidation_request *request_new(
+	struct loader *l, uint32_t mount, struct revalidation *w,
+	void (*done)(struct revalidation *w))
 {
-	struct mount_freshness *m = find(l, mount);
-	struct asking *a = mem_alloc(sizeof(*a));
+	struct mount_freshness *m = freshness_of(l, mount);
+	struct revalidation_request *a = mem_alloc(sizeof(*a));
 
 	a->l = l;
 	a->mount = mount;
-	a->for_whom = w;
+	a->waiter = w;
 	w->done = done;
 	/* Do not make the client wait for a storage that was just
 	 * unreachable. */
-	loop_timer_start(l->o.loop, &a->patience, m->away ? 0 : PATIENCE_MS,
-			 on_impatient);
+	loop_timer_start(l->o.loop, &a->timeout,
+			 m->unreachable ? 0 : TIMEOUT_MS, on_timeout);
 	m->tried_ms = loop_now_ms(l->o.loop);
 	return a;
 }
 
-void freshness_look(struct loader *l, const struct inode_view *v,
-		    struct fresh_look *w, void (*done)(struct fresh_look *w))
+void freshness_revalidate(struct loader *l, const struct inode_view *v,
+			  struct revalidation *w,
+			  void (*done)(struct revalidation *w))
 {
-	struct asking *a = ask(l, v->mount, w, done);
+	struct revalidation_request *a = request_new(l, v->mount, w, done);
 
 	loader_stat(l, v->parent, v->name.ptr, v->name.len,
-		    !freshness_interval(l, v->mount), &a->wait, on_answer);
+		    !freshness_interval(l, v->mount), &a->wait, on_revalidated);
 }
 
-void freshness_look_within(struct loader *l, const struct inode_view *dir,
-			   struct fresh_look *w,
-			   void (*done)(struct fresh_look *w))
+void freshness_revalidate_listing(struct loader *l,
+				  const struct inode_view *dir,
+				  struct revalidation *w,
+				  void (*done)(struct revalidation *w))
 {
-	struct asking *a = ask(l, dir->mount, w, done);
+	struct revalidation_request *a = request_new(l, dir->mount, w, done);
 
 	a->dir = dir->id;
 	loader_list(l, dir->id, !freshness_interval(l, dir->mount), &a->wait,
-		    on_answer);
+		    on_revalidated);
 }

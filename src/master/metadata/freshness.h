@@ -37,22 +37,24 @@ void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 
 /* Whether the attributes of `v`, or the listing of `dir`, must be revalidated
  * before they are served. */
-bool freshness_is_old(struct loader *l, const struct inode_view *v);
-bool freshness_is_old_within(struct loader *l, const struct inode_view *dir);
+bool freshness_is_stale(struct loader *l, const struct inode_view *v);
+bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir);
 
 /* Whether the directory's names need no revalidation on use: either the
  * background sync keeps them fresh (sync.h), or they may be of any age. */
-bool freshness_is_kept(struct loader *l, uint64_t dir);
+bool freshness_is_maintained(struct loader *l, uint64_t dir);
 
 /* A revalidation.  The caller keeps it valid until `done`, which is called
  * once: when the namespace has the result, or after a failure or timeout. */
-struct fresh_look {
-	void (*done)(struct fresh_look *w);
-	struct asking *asking; /* private */
+struct revalidation {
+	void (*done)(struct revalidation *w);
+	struct revalidation_request *request; /* private */
 };
 
-void freshness_look(struct loader *l, const struct inode_view *v,
-		    struct fresh_look *w, void (*done)(struct fresh_look *w));
-void freshness_look_within(struct loader *l, const struct inode_view *dir,
-			   struct fresh_look *w,
-			   void (*done)(struct fresh_look *w));
+void freshness_revalidate(struct loader *l, const struct inode_view *v,
+			  struct revalidation *w,
+			  void (*done)(struct revalidation *w));
+void freshness_revalidate_listing(struct loader *l,
+				  const struct inode_view *dir,
+				  struct revalidation *w,
+				  void (*done)(struct revalidation *w));

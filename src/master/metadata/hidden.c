@@ -13,9 +13,9 @@
 #include "core/namespace/persist_ops.h"
 #include "master/metadata/loader.h"
 
-enum { LOOK_MS = 20, PATIENCE_MS = 120000 };
+enum { POLL_MS = 20, TIMEOUT_MS = 120000 };
 
-struct question {
+struct hidden_request {
 	struct list link;
 	struct loader_wait *wait;
 	uint64_t dir, asked_ms;
@@ -25,8 +25,8 @@ struct question {
 
 void hidden_init(struct hidden *h)
 {
-	list_init(&h->questions);
-	list_init(&h->look.link);
+	list_init(&h->requests);
+	list_init(&h->poll.link);
 }
 
 static bool is_hidden(const struct namespace *ns, uint64_t dir,
@@ -37,7 +37,7 @@ static bool is_hidden(const struct namespace *ns, uint64_t dir,
 		persist_ops_hide_name(ns, dir, (schema_bytes){ name, len }));
 }
 
-static void answer(struct question *q, int code, const char *text)
+static void answer(struct hidden_request *q, int code, const char *text)
 {
 	struct err err = { 0 };
 
@@ -48,7 +48,7 @@ static void answer(struct question *q, int code, const char *text)
 }
 
 /* Returns false if the request must keep waiting. */
-static bool try_answer(struct loader *l, struct question *q)
+static bool try_answer(struct loader *l, struct hidden_request *q)
 {
 	const struct namespace *ns = journal_namespace(l->o.journal);
 	struct inode_view v;
@@ -64,10 +64,10 @@ static bool try_answer(struct loader *l, struct question *q)
 		loader_list(l, q->dir, true, q->wait, q->wait->done);
 	else if ((q->len && !rv) || !persist_ops_dir_waits(ns, q->dir))
 		answer(q, rv, NULL);
-	else if (moving_ask(l, q->dir, (schema_bytes){ q->name, q->len },
-			    q->wait))
+	else if (moving_request(l, q->dir, (schema_bytes){ q->name, q->len },
+				q->wait))
 		return true;
-	else if (loop_now_ms(l->o.loop) - q->asked_ms >= PATIENCE_MS)
+	else if (loop_now_ms(l->o.loop) - q->asked_ms >= TIMEOUT_MS)
 		answer(q, -ETIMEDOUT,
 		       "the directory was renamed, and the rename is not "
 		       "persisted yet: `acached fs persist` shows its "
@@ -77,28 +77,28 @@ static bool try_answer(struct loader *l, struct question *q)
 	return true;
 }
 
-static void on_look(struct timer *t)
+static void on_poll(struct timer *t)
 {
-	struct loader *l = container_of(t, struct loader, hidden.look);
+	struct loader *l = container_of(t, struct loader, hidden.poll);
 	struct list due, *link;
-	struct question *q;
+	struct hidden_request *q;
 
-	list_take(&due, &l->hidden.questions);
+	list_take(&due, &l->hidden.requests);
 	while ((link = list_pop_front(&due))) {
-		q = list_entry(link, struct question, link);
+		q = list_entry(link, struct hidden_request, link);
 		if (try_answer(l, q))
 			free(q);
 		else
-			list_push_back(&l->hidden.questions, link);
+			list_push_back(&l->hidden.requests, link);
 	}
-	if (!list_empty(&l->hidden.questions) && list_empty(&t->link))
-		loop_timer_start(l->o.loop, t, LOOK_MS, on_look);
+	if (!list_empty(&l->hidden.requests) && list_empty(&t->link))
+		loop_timer_start(l->o.loop, t, POLL_MS, on_poll);
 }
 
-bool hidden_takes(struct loader *l, uint64_t dir, const void *name, size_t len,
-		  struct loader_wait *w)
+bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
+		      size_t len, struct loader_wait *w)
 {
-	struct question *q;
+	struct hidden_request *q;
 
 	if (!is_hidden(journal_namespace(l->o.journal), dir, name, len))
 		return false;
@@ -109,8 +109,8 @@ bool hidden_takes(struct loader *l, uint64_t dir, const void *name, size_t len,
 	q->len = len;
 	if (len)
 		memcpy(q->name, name, len);
-	list_push_back(&l->hidden.questions, &q->link);
-	loop_timer_stop(&l->hidden.look);
-	loop_timer_start(l->o.loop, &l->hidden.look, 0, on_look);
+	list_push_back(&l->hidden.requests, &q->link);
+	loop_timer_stop(&l->hidden.poll);
+	loop_timer_start(l->o.loop, &l->hidden.poll, 0, on_poll);
 	return true;
 }

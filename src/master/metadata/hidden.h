@@ -18,13 +18,13 @@ struct loader;
 struct loader_wait;
 
 struct hidden {
-	struct list questions;
-	struct timer look;
+	struct list requests;
+	struct timer poll;
 };
 
 void hidden_init(struct hidden *h);
 
 /* Takes over the lookup of a name, or the listing of `dir` if `len` is 0.
  * Returns false if the path is not hidden.  The caller has set `w->done`. */
-bool hidden_takes(struct loader *l, uint64_t dir, const void *name, size_t len,
-		  struct loader_wait *w);
+bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
+		      size_t len, struct loader_wait *w);

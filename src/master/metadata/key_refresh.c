@@ -12,16 +12,16 @@
 
 #include "base/mem.h"
 
-#define PATH_ROOM 8192 /* for the path of a mount */
+#define MOUNT_PATH_MAX 8192 /* for the path of a mount */
 
-static struct namespace *tree(const struct key_look *k)
+static struct namespace *tree(const struct key_refresh *k)
 {
 	return journal_namespace(k->loader->o.journal);
 }
 
 /* Strips the path prefix `text`, and the slashes after it, from `from`.
  * Returns false if `from` does not start with these components. */
-static bool skip(schema_bytes *from, const void *text, size_t len)
+static bool strip_prefix(schema_bytes *from, const void *text, size_t len)
 {
 	const char *at = from->ptr;
 
@@ -37,7 +37,7 @@ static bool skip(schema_bytes *from, const void *text, size_t len)
 
 /* Sets `below` to the key relative to the mount's root.  Returns false if the
  * key is outside the mount. */
-static bool is_mounted(const struct key_look *k, const schema_str *uri,
+static bool is_mounted(const struct key_refresh *k, const schema_str *uri,
 		       schema_bytes *below)
 {
 	const char *at = memmem(uri->ptr, uri->len, "://", 3);
@@ -47,40 +47,43 @@ static bool is_mounted(const struct key_look *k, const schema_str *uri,
 		return false;
 	at += 3;
 	prefix = (schema_bytes){ at, uri->len - (size_t)(at - uri->ptr) };
-	if (!k->bucket.len || !skip(&prefix, k->bucket.ptr, k->bucket.len))
+	if (!k->bucket.len ||
+	    !strip_prefix(&prefix, k->bucket.ptr, k->bucket.len))
 		return false;
 	while (prefix.len && ((const char *)prefix.ptr)[prefix.len - 1] == '/')
 		prefix.len--;
 	*below = k->key;
-	return skip(below, prefix.ptr, prefix.len) && below->len;
+	return strip_prefix(below, prefix.ptr, prefix.len) && below->len;
 }
 
-static void on_asked(struct loader_wait *w, int code, const struct err *err);
+static void on_lookup_done(struct loader_wait *w, int code,
+			   const struct err *err);
 
-static void ask(struct key_look *k, uint64_t dir, const void *name, size_t len)
+static void start_lookup(struct key_refresh *k, uint64_t dir, const void *name,
+			 size_t len)
 {
 	k->dir = dir;
 	k->asked++;
-	loader_stat(k->loader, dir, name, len, true, &k->wait, on_asked);
+	loader_stat(k->loader, dir, name, len, true, &k->wait, on_lookup_done);
 }
 
 /* An empty directory may no longer exist in the storage, so look it up. */
-static bool look_at_empty(struct key_look *k, uint64_t id)
+static bool refresh_if_empty(struct key_refresh *k, uint64_t id)
 {
 	struct inode_view dir, child;
 
 	if (namespace_get(tree(k), id, &dir) || dir.is_mount_point ||
 	    namespace_next(tree(k), id, 0, &child) != -ENOENT)
 		return false;
-	ask(k, dir.parent, dir.name.ptr, dir.name.len);
+	start_lookup(k, dir.parent, dir.name.ptr, dir.name.len);
 	return true;
 }
 
 /* The key is `rest` below `dir`, and its first component is not cached.  That
  * matters only if the name is believed to be absent, which a partly listed
  * directory does not imply. */
-static bool look_in(struct key_look *k, const struct inode_view *dir,
-		    const char *rest)
+static bool refresh_missing(struct key_refresh *k, const struct inode_view *dir,
+			    const char *rest)
 {
 	const char *name = rest + strspn(rest, "/");
 	const size_t len = strcspn(name, "/");
@@ -88,18 +91,19 @@ static bool look_in(struct key_look *k, const struct inode_view *dir,
 	if (!len)
 		return false;
 	if (!dir->complete_ms && !loader_absent(k->loader, dir, name, len))
-		return k->removed && look_at_empty(k, dir->id);
-	ask(k, dir->id, name, len);
+		return k->removed && refresh_if_empty(k, dir->id);
+	start_lookup(k, dir->id, name, len);
 	return true;
 }
 
 /* Looks up the entry that the change may have invalidated.  Returns false if
  * there is none. */
-static bool look_below(struct key_look *k, const struct mount_view *mount,
-		       const schema_bytes *below)
+static bool refresh_in_mount(struct key_refresh *k,
+			     const struct mount_view *mount,
+			     const schema_bytes *below)
 {
-	char *path = mem_alloc(PATH_ROOM + below->len + 2);
-	ssize_t n = namespace_path(tree(k), mount->root, path, PATH_ROOM);
+	char *path = mem_alloc(MOUNT_PATH_MAX + below->len + 2);
+	ssize_t n = namespace_path(tree(k), mount->root, path, MOUNT_PATH_MAX);
 	struct inode_view v = { 0 };
 	bool asked = false;
 	size_t rest;
@@ -114,17 +118,17 @@ static bool look_below(struct key_look *k, const struct mount_view *mount,
 	if (v.mount != mount->id) {
 		asked = false; /* another mount hides it */
 	} else if (rv == -ENOENT) {
-		asked = look_in(k, &v, path + rest);
+		asked = refresh_missing(k, &v, path + rest);
 	} else if ((rv == 0 || rv == -ENOTDIR) && !v.is_mount_point) {
 		asked = true;
-		ask(k, v.parent, v.name.ptr, v.name.len);
+		start_lookup(k, v.parent, v.name.ptr, v.name.len);
 	}
 	free(path);
 	return asked;
 }
 
 /* Continues with the next mount that contains the key, or finishes. */
-static void next_mount(struct key_look *k)
+static void next_mount(struct key_refresh *k)
 {
 	struct mount_view mount = { .id = k->mount };
 	schema_bytes below;
@@ -132,18 +136,18 @@ static void next_mount(struct key_look *k)
 	while (namespace_next_mount(tree(k), mount.id, &mount) == 0) {
 		k->mount = mount.id;
 		if (is_mounted(k, &mount.uri, &below) &&
-		    look_below(k, &mount, &below))
+		    refresh_in_mount(k, &mount, &below))
 			return;
 	}
 	k->done(k, k->code);
 }
 
-static void on_asked(struct loader_wait *w, int code,
-		     const struct err *err ATTR_UNUSED)
+static void on_lookup_done(struct loader_wait *w, int code,
+			   const struct err *err ATTR_UNUSED)
 {
-	struct key_look *k = container_of(w, struct key_look, wait);
+	struct key_refresh *k = container_of(w, struct key_refresh, wait);
 
-	if (code == -ENOENT && look_at_empty(k, k->dir))
+	if (code == -ENOENT && refresh_if_empty(k, k->dir))
 		return;
 	if (code && code != -ENOENT && code != -ESTALE)
 		k->code = code;
@@ -152,17 +156,17 @@ static void on_asked(struct loader_wait *w, int code,
 
 static void on_start(struct task *t)
 {
-	next_mount(container_of(t, struct key_look, task));
+	next_mount(container_of(t, struct key_refresh, task));
 }
 
-void key_look_start(struct key_look *k, struct loader *l, schema_str bucket,
-		    schema_bytes key, bool removed,
-		    void (*done)(struct key_look *k, int code))
+void key_refresh_start(struct key_refresh *k, struct loader *l,
+		       schema_str bucket, schema_bytes key, bool removed,
+		       void (*done)(struct key_refresh *k, int code))
 {
-	*k = (struct key_look){ .done = done,
-				.loader = l,
-				.bucket = bucket,
-				.key = key,
-				.removed = removed };
+	*k = (struct key_refresh){ .done = done,
+				   .loader = l,
+				   .bucket = bucket,
+				   .key = key,
+				   .removed = removed };
 	loop_post(l->o.loop, &k->task, on_start);
 }

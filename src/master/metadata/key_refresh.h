@@ -12,9 +12,9 @@
 
 #include "master/metadata/loader.h"
 
-struct key_look {
+struct key_refresh {
 	/* `code` is 0, or the error of a lookup that failed. */
-	void (*done)(struct key_look *k, int code);
+	void (*done)(struct key_refresh *k, int code);
 	unsigned asked; /* number of lookups sent to the storage */
 
 	/* private */
@@ -32,6 +32,6 @@ struct key_look {
 /* `bucket` is the name in s3://BUCKET.  `removed` means that the key may be
  * gone, and its directory with it.  The strings and `*k` must stay valid until
  * `done`, which is called in a later loop iteration. */
-void key_look_start(struct key_look *k, struct loader *l, schema_str bucket,
-		    schema_bytes key, bool removed,
-		    void (*done)(struct key_look *k, int code));
+void key_refresh_start(struct key_refresh *k, struct loader *l,
+		       schema_str bucket, schema_bytes key, bool removed,
+		       void (*done)(struct key_refresh *k, int code));

@@ -11,26 +11,27 @@
 
 enum {
 	PAUSE_MS = 500,
-	/* A directory is being walked if two of its children and LEAST_LISTED
+	/* A directory is being walked if two of its children and MIN_LISTED
 	 * of its descendants were listed, or if names were looked up in
-	 * LEAST_LOOKED_INTO of its children. */
-	LEAST_LISTED = 4,
-	LEAST_LOOKED_INTO = 8,
+	 * MIN_LOOKED_INTO of its children. */
+	MIN_LISTED = 4,
+	MIN_LOOKED_INTO = 8,
 	CREDIT_EACH = 16,
 	MAX_CREDIT = 256,
 	MAX_RUNNING = 48, /* a storage initially allows 64 requests */
 	PAGES = 2,
-	NAMES_A_TURN = 2000,
-	MAX_VISITS = 16384,
+	NAMES_PER_SLICE = 2000,
+	MAX_DIRS = 16384,
 };
 
 /* A directory that was entered or listed ahead, or the parent of one. */
-struct visit {
+struct walked_dir {
 	struct list link; /* in the queue, or in no list */
 	uint64_t dir;
 	uint64_t after; /* the last child that was considered */
 	uint32_t mount;
-	struct visit *parent; /* NULL until it is entered or listed ahead */
+	struct walked_dir
+		*parent; /* NULL until it is entered or listed ahead */
 	/* The depth to which the program descends below this directory or its
 	 * siblings. */
 	unsigned levels;
@@ -43,7 +44,7 @@ struct visit {
 void list_ahead_init(struct list_ahead *a)
 {
 	*a = (struct list_ahead){ 0 };
-	map_init(&a->visits);
+	map_init(&a->dirs);
 	list_init(&a->queue);
 }
 
@@ -52,42 +53,43 @@ void list_ahead_close(struct list_ahead *a)
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&a->visits, &at)))
+	while ((slot = map_next(&a->dirs, &at)))
 		free(slot->value);
-	map_close(&a->visits);
+	map_close(&a->dirs);
 }
 
-static struct visit *visit_get(struct loader *l, uint64_t dir, uint32_t mount)
+static struct walked_dir *walked_dir_get(struct loader *l, uint64_t dir,
+					 uint32_t mount)
 {
-	struct visit *d = map_get(&l->ahead.visits, dir);
+	struct walked_dir *d = map_get(&l->ahead.dirs, dir);
 
 	if (!d) {
 		d = mem_alloc(sizeof(*d));
 		d->dir = dir;
 		list_init(&d->link);
-		map_put(&l->ahead.visits, dir, d);
+		map_put(&l->ahead.dirs, dir, d);
 	}
 	d->mount = mount;
 	return d;
 }
 
-static bool is_gone_through(const struct visit *d)
+static bool is_being_walked(const struct walked_dir *d)
 {
 	return (d->children_entered[ENTERED_BY_LISTING] >= 2 &&
-		d->listed_below >= LEAST_LISTED) ||
-	       d->children_entered[ENTERED_BY_LOOKUP] >= LEAST_LOOKED_INTO ||
+		d->listed_below >= MIN_LISTED) ||
+	       d->children_entered[ENTERED_BY_LOOKUP] >= MIN_LOOKED_INTO ||
 	       (d->state == AHEAD_ENDED && d->levels);
 }
 
-static void list_child(struct loader *l, struct visit *parent,
+static void list_child(struct loader *l, struct walked_dir *parent,
 		       const struct inode_view *dir)
 {
-	struct visit *d;
+	struct walked_dir *d;
 
 	if (dir->complete_ms || map_get(&l->listings, dir->id) ||
 	    persist_ops_hide_dir(journal_namespace(l->o.journal), dir->id))
 		return;
-	d = visit_get(l, dir->id, dir->mount);
+	d = walked_dir_get(l, dir->id, dir->mount);
 	if (d->state != NOT_AHEAD)
 		return;
 	d->parent = parent;
@@ -108,12 +110,12 @@ static void list_queued(struct loader *l)
 {
 	const struct namespace *ns = journal_namespace(l->o.journal);
 	struct list *queue = &l->ahead.queue;
-	unsigned names = NAMES_A_TURN;
+	unsigned names = NAMES_PER_SLICE;
 	struct inode_view v;
-	struct visit *d;
+	struct walked_dir *d;
 
 	for (; names && may_begin(l) && !list_empty(queue); names--) {
-		d = list_entry(queue->next, struct visit, link);
+		d = list_entry(queue->next, struct walked_dir, link);
 		if (namespace_next(ns, d->dir, d->after, &v)) {
 			list_remove(&d->link);
 			continue;
@@ -125,14 +127,14 @@ static void list_queued(struct loader *l)
 }
 
 /* Renames can make the remembered parents a cycle, so the walk is bounded. */
-static void visit_enter(const struct list_ahead *a, struct visit *d,
-			enum entered_by by)
+static void walked_dir_enter(const struct list_ahead *a, struct walked_dir *d,
+			     enum entered_by by)
 {
 	unsigned levels = 0;
 
 	d->entered[by] = true;
 	d->parent->children_entered[by]++;
-	while ((d = d->parent) && levels < a->visits.used) {
+	while ((d = d->parent) && levels < a->dirs.used) {
 		d->listed_below += by == ENTERED_BY_LISTING;
 		if (++levels > d->levels)
 			d->levels = levels;
@@ -144,24 +146,24 @@ void list_ahead_entered(struct loader *l, const struct inode_view *dir,
 {
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
 	struct list_ahead *a = &l->ahead;
-	struct visit *d;
+	struct walked_dir *d;
 
 	if (!dir->mount || dir->is_mount_point ||
 	    !freshness_interval(l, dir->mount))
 		return;
-	if (a->visits.used >= MAX_VISITS ||
+	if (a->dirs.used >= MAX_DIRS ||
 	    (!a->running && now_ms - a->active_ms > PAUSE_MS)) {
 		list_ahead_close(a);
 		list_ahead_init(a);
 	}
-	d = map_get(&a->visits, dir->id);
+	d = map_get(&a->dirs, dir->id);
 	if (d ? d->entered[by] : dir->complete_ms != 0)
 		return;
 	a->active_ms = now_ms;
-	d = visit_get(l, dir->id, dir->mount);
-	d->parent = visit_get(l, dir->parent, dir->mount);
-	visit_enter(a, d, by);
-	if (!is_gone_through(d->parent))
+	d = walked_dir_get(l, dir->id, dir->mount);
+	d->parent = walked_dir_get(l, dir->parent, dir->mount);
+	walked_dir_enter(a, d, by);
+	if (!is_being_walked(d->parent))
 		return;
 	/* The siblings of this directory will be needed first. */
 	list_remove(&d->parent->link);
@@ -176,7 +178,7 @@ void list_ahead_entered(struct loader *l, const struct inode_view *dir,
 void list_ahead_ended(struct loader *l, uint64_t dir, int code)
 {
 	struct list_ahead *a = &l->ahead;
-	struct visit *d = map_get(&a->visits, dir);
+	struct walked_dir *d = map_get(&a->dirs, dir);
 
 	if (!d)
 		return;
@@ -191,7 +193,7 @@ void list_ahead_ended(struct loader *l, uint64_t dir, int code)
 		return;
 	}
 	d->after = 0;
-	if (is_gone_through(d) && list_empty(&d->link))
+	if (is_being_walked(d) && list_empty(&d->link))
 		list_push_back(&a->queue, &d->link);
 	list_queued(l);
 }

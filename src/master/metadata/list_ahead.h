@@ -24,7 +24,7 @@ struct loader;
 enum entered_by { ENTERED_BY_LISTING, ENTERED_BY_LOOKUP, ENTERED_WAYS };
 
 struct list_ahead {
-	struct map visits; /* by directory, since the last pause */
+	struct map dirs;   /* by directory, since the last pause */
 	struct list queue; /* directories whose children are to be listed */
 	uint64_t active_ms;
 	unsigned credit; /* number of listings that may still start */

@@ -490,7 +490,7 @@ void loader_list(struct loader *l, uint64_t dir, bool fresh,
 	struct listing *g = map_get(&l->listings, dir);
 
 	w->done = done;
-	if (hidden_takes(l, dir, NULL, 0, w))
+	if (hidden_intercept(l, dir, NULL, 0, w))
 		return;
 	if (g && (fresh || g->code)) {
 		list_push_back(&g->late, &w->link);

@@ -76,7 +76,7 @@ bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
 	       l->moving.ops.used == 0 && l->outages.hedges == 0 &&
-	       list_empty(&l->hidden.look.link);
+	       list_empty(&l->hidden.poll.link);
 }
 
 uint64_t loader_oldest(const struct loader *l)
@@ -541,7 +541,7 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	struct inode_view v;
 
 	w->done = done;
-	if (hidden_takes(l, dir, name, len, w))
+	if (hidden_intercept(l, dir, name, len, w))
 		return false;
 	if (s && is_of(s, dir, name, len)) {
 		fresh |= s->told; /* nobody looks at its answer */

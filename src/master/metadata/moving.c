@@ -50,7 +50,7 @@ struct moving_op {
 	char name[];
 };
 
-static void moving_go_on(struct moving_op *op);
+static void moving_continue(struct moving_op *op);
 
 static struct namespace *tree(const struct loader *l)
 {
@@ -218,7 +218,7 @@ static void on_learned(struct journal_req *req,
 	if (res->code)
 		moving_end(op, res->code, NULL);
 	else
-		moving_go_on(op);
+		moving_continue(op);
 }
 
 static void on_completed(struct journal_req *req,
@@ -242,7 +242,7 @@ static void moving_submit(struct moving_op *op, struct learn_record what,
 
 /* Submits a record with the next new names of the page.  Returns false if there
  * are none. */
-static bool learn_some(struct moving_op *op)
+static bool journal_new_names(struct moving_op *op)
 {
 	struct removed_names removed = { .dir = op->dir };
 	struct found *page = op->req.page.at;
@@ -267,7 +267,7 @@ static bool learn_some(struct moving_op *op)
 
 /* ---- storage requests ---- */
 
-static void on_answer(struct storage_req *req)
+static void on_storage_reply(struct storage_req *req)
 {
 	struct moving_op *op = container_of(req, struct moving_op, req);
 
@@ -283,7 +283,7 @@ static void on_answer(struct storage_req *req)
 		req->page.at[0].name = (schema_bytes){ op->name, op->len };
 		op->found = true;
 	}
-	moving_go_on(op);
+	moving_continue(op);
 }
 
 static int moving_read(struct moving_op *op, enum moving_side side,
@@ -307,18 +307,18 @@ static int moving_read(struct moving_op *op, enum moving_side side,
 	storage_req_close(&op->req);
 	if (!op->len) {
 		l->n_lists++;
-		storage_list(storage, &op->req, dir, PAGE, on_answer);
+		storage_list(storage, &op->req, dir, PAGE, on_storage_reply);
 		return 0;
 	}
 	l->n_stats++;
 	path = mem_printf("%s/%s", dir, op->name);
-	storage_stat(storage, &op->req, path, on_answer);
+	storage_stat(storage, &op->req, path, on_storage_reply);
 	free(path);
 	return 0;
 }
 
 /* Issues the next request, once all results so far are journalled. */
-static void moving_read_on(struct moving_op *op)
+static void moving_read_next(struct moving_op *op)
 {
 	struct err err;
 	int rv = 0;
@@ -342,14 +342,14 @@ static void moving_read_on(struct moving_op *op)
 		moving_end(op, rv, &err);
 }
 
-static void moving_go_on(struct moving_op *op)
+static void moving_continue(struct moving_op *op)
 {
 	if (op->l->stopped)
 		moving_end(op, -ESHUTDOWN, NULL);
 	else if (!route_holds(tree(op->l), op->dir, &op->route))
 		moving_start_over(op);
-	else if (!learn_some(op))
-		moving_read_on(op);
+	else if (!journal_new_names(op))
+		moving_read_next(op);
 }
 
 /* ---- starting a request ---- */
@@ -393,8 +393,8 @@ static void prefetch_listing(struct loader *l, uint64_t dir)
 		moving_start(l, dir, (schema_bytes){ "", 0 }, pages);
 }
 
-bool moving_ask(struct loader *l, uint64_t dir, schema_bytes name,
-		struct loader_wait *w)
+bool moving_request(struct loader *l, uint64_t dir, schema_bytes name,
+		    struct loader_wait *w)
 {
 	struct moving_op *op =
 		map_get(&l->moving.ops, negative_hash(dir, name.ptr, name.len));

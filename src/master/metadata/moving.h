@@ -28,8 +28,8 @@ void moving_release(struct moving_dirs *m);
 /* Starts a lookup of `name`, or a listing if it is empty.  `w->done` is called
  * in a later loop iteration.  Returns false if the storage cannot be queried
  * yet. */
-bool moving_ask(struct loader *l, uint64_t dir, schema_bytes name,
-		struct loader_wait *w);
+bool moving_request(struct loader *l, uint64_t dir, schema_bytes name,
+		    struct loader_wait *w);
 
 /* Remembers the versions of the copies in `r`.  Call just before the record is
  * submitted.  A source file that is loaded after that record then gets the

@@ -19,9 +19,9 @@
 #include "runtime/log.h"
 
 enum {
-	PATIENCE_MS = 3000,
-	SLOW_PATIENCE_MS = 10000, /* upper limit, for a slow storage */
-	PROBE_PATIENCE_MS = 300,
+	TIMEOUT_MS = 3000,
+	MAX_TIMEOUT_MS = 10000, /* upper limit, for a slow storage */
+	PROBE_TIMEOUT_MS = 300,
 	PROBE_EVERY_MS = 1000,
 	/* An outage expires if no request has confirmed it for this long. */
 	CONFIRMED_MS = 30000,
@@ -44,9 +44,9 @@ struct outage_hedge {
 
 /* A writer's request to the loader.  It may continue after the writer has
  * stopped waiting. */
-struct outage_question {
+struct outage_request {
 	struct loader_wait wait;
-	struct timer patience;
+	struct timer timeout;
 	struct loader *l;
 	struct loader_wait *writer; /* NULL: already notified */
 	struct mount_health *health;
@@ -104,7 +104,7 @@ void outage_note(struct loader *l, uint32_t mount, int code)
 	h->down_until_ms = 0;
 }
 
-bool outage_is_on(struct loader *l, uint32_t mount)
+bool outage_is_active(struct loader *l, uint32_t mount)
 {
 	const struct mount_health *h = map_get(&l->outages.mounts, mount);
 
@@ -124,7 +124,7 @@ bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
 	return type == WRITE_ASYNC_THROUGH || type == WRITE_MUST_CACHE;
 }
 
-static void outage_confirm(struct outage_question *q, const char *why)
+static void outage_confirm(struct outage_request *q, const char *why)
 {
 	const uint64_t now_ms = loop_now_ms(q->l->o.loop);
 
@@ -137,7 +137,7 @@ static void outage_confirm(struct outage_question *q, const char *why)
 	q->health->next_probe_ms = now_ms + PROBE_EVERY_MS;
 }
 
-static void outage_answer(struct outage_question *q, int code,
+static void outage_answer(struct outage_request *q, int code,
 			  const struct err *err)
 {
 	struct loader_wait *w = q->writer;
@@ -161,7 +161,7 @@ static void on_hedge(struct storage_req *req)
 
 /* One stalled request is not an outage, so send a second one.  A mount has at
  * most one hedge in flight. */
-static void outage_hedge(struct outage_question *q)
+static void outage_hedge(struct outage_request *q)
 {
 	char dir[LOADER_PATH], *path;
 	struct storage *storage;
@@ -184,41 +184,41 @@ static void outage_hedge(struct outage_question *q)
 	free(path);
 }
 
-static uint64_t half_patience_ms(const struct mount_health *h)
+static uint64_t half_timeout_ms(const struct mount_health *h)
 {
-	if (h->latency_ms < PATIENCE_MS / 2 || h->latency_ms > SLOW_PATIENCE_MS)
-		return PATIENCE_MS / 2;
-	return h->latency_ms < SLOW_PATIENCE_MS / 2 ? h->latency_ms
-						    : SLOW_PATIENCE_MS / 2;
+	if (h->latency_ms < TIMEOUT_MS / 2 || h->latency_ms > MAX_TIMEOUT_MS)
+		return TIMEOUT_MS / 2;
+	return h->latency_ms < MAX_TIMEOUT_MS / 2 ? h->latency_ms
+						  : MAX_TIMEOUT_MS / 2;
 }
 
-static void on_patience_over(struct timer *t);
+static void on_timeout(struct timer *t);
 
-static void on_patience_half_over(struct timer *t)
+static void on_half_timeout(struct timer *t)
 {
-	struct outage_question *q =
-		container_of(t, struct outage_question, patience);
+	struct outage_request *q =
+		container_of(t, struct outage_request, timeout);
 
 	if (q->health->answers == q->answers)
 		outage_hedge(q);
-	loop_timer_start(q->l->o.loop, t, half_patience_ms(q->health),
-			 on_patience_over);
+	loop_timer_start(q->l->o.loop, t, half_timeout_ms(q->health),
+			 on_timeout);
 }
 
-static void patience_start(struct outage_question *q)
+static void timeout_start(struct outage_request *q)
 {
-	loop_timer_start(q->l->o.loop, &q->patience,
-			 half_patience_ms(q->health), on_patience_half_over);
+	loop_timer_start(q->l->o.loop, &q->timeout, half_timeout_ms(q->health),
+			 on_half_timeout);
 }
 
-static void on_patience_over(struct timer *t)
+static void on_timeout(struct timer *t)
 {
-	struct outage_question *q =
-		container_of(t, struct outage_question, patience);
+	struct outage_request *q =
+		container_of(t, struct outage_request, timeout);
 
 	if (q->health->answers != q->answers) { /* slow, but not down */
 		q->answers = q->health->answers;
-		patience_start(q);
+		timeout_start(q);
 		return;
 	}
 	outage_confirm(q, "request timed out");
@@ -230,14 +230,13 @@ static void on_patience_over(struct timer *t)
 static void on_loader_done(struct loader_wait *w, int code,
 			   const struct err *err)
 {
-	struct outage_question *q =
-		container_of(w, struct outage_question, wait);
+	struct outage_request *q = container_of(w, struct outage_request, wait);
 	const bool silent = q->health->answers == q->answers;
 	const bool failed =
 		is_outage(code) || (code == -ENOENT && silent &&
 				    q->health->failures != q->failures);
 
-	loop_timer_stop(&q->patience);
+	loop_timer_stop(&q->timeout);
 	if (!failed && !silent)
 		q->health->latency_ms = loop_now_ms(q->l->o.loop) - q->asked_ms;
 	if (q->writer && failed && silent)
@@ -249,16 +248,16 @@ static void on_loader_done(struct loader_wait *w, int code,
 }
 
 /* Returns NULL if the writer has been answered without a request. */
-static struct outage_question *outage_begin(struct loader *l,
-					    const struct inode_view *dir,
-					    schema_bytes name,
-					    struct loader_wait *w)
+static struct outage_request *outage_begin(struct loader *l,
+					   const struct inode_view *dir,
+					   schema_bytes name,
+					   struct loader_wait *w)
 {
 	const uint32_t mount = dir->mount;
 	struct mount_health *h = health_of(l, mount);
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
-	const bool down = outage_is_on(l, mount);
-	struct outage_question *q;
+	const bool down = outage_is_active(l, mount);
+	struct outage_request *q;
 
 	if (down && now_ms < h->next_probe_ms) {
 		w->found = (struct loader_found){ 0 };
@@ -277,10 +276,10 @@ static struct outage_question *outage_begin(struct loader *l,
 	q->answers = h->answers;
 	q->failures = h->failures;
 	if (down)
-		loop_timer_start(l->o.loop, &q->patience, PROBE_PATIENCE_MS,
-				 on_patience_over);
+		loop_timer_start(l->o.loop, &q->timeout, PROBE_TIMEOUT_MS,
+				 on_timeout);
 	else
-		patience_start(q);
+		timeout_start(q);
 	return q;
 }
 
@@ -289,7 +288,7 @@ void outage_stat(struct loader *l, const struct inode_view *dir,
 		 void (*done)(struct loader_wait *w, int code,
 			      const struct err *err))
 {
-	struct outage_question *q;
+	struct outage_request *q;
 
 	w->done = done;
 	q = outage_begin(l, dir, name, w);
@@ -303,7 +302,7 @@ void outage_list(struct loader *l, const struct inode_view *dir,
 		 void (*done)(struct loader_wait *w, int code,
 			      const struct err *err))
 {
-	struct outage_question *q;
+	struct outage_request *q;
 
 	w->done = done;
 	q = outage_begin(l, dir, (schema_bytes){ "", 0 }, w);

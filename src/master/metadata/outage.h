@@ -33,7 +33,7 @@ void outages_close(struct outages *o);
 
 /* Call when a request to the mount's storage ends with `code`. */
 void outage_note(struct loader *l, uint32_t mount, int code);
-bool outage_is_on(struct loader *l, uint32_t mount);
+bool outage_is_active(struct loader *l, uint32_t mount);
 
 /* Whether entries may be created in `dir` without checking the storage.  `type`
  * is the writer's own write type, or WRITE_INHERITED. */

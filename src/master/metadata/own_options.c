@@ -12,7 +12,7 @@
 #define PREFIX   "acached."
 #define INTERVAL "acached.sync.interval"
 
-static bool is(const schema_str *s, const char *text)
+static bool str_equals(const schema_str *s, const char *text)
 {
 	return s->len == strlen(text) && memcmp(s->ptr, text, s->len) == 0;
 }
@@ -29,7 +29,7 @@ static int read_interval(const schema_str *value, uint64_t *out)
 	char *text;
 	int rv;
 
-	if (is(value, "never")) {
+	if (str_equals(value, "never")) {
 		*out = SYNC_NEVER;
 		return 0;
 	}
@@ -42,20 +42,20 @@ static int read_interval(const schema_str *value, uint64_t *out)
 static int read_option(const struct mount_option *o, struct own_options *out,
 		       struct err *err)
 {
-	const char *wanted = NULL;
+	const char *expected = NULL;
 
-	if (is(&o->key, INTERVAL)) {
+	if (str_equals(&o->key, INTERVAL)) {
 		if (read_interval(&o->value, &out->sync_interval_ms))
-			wanted = "never, 0 or a duration such as 5m";
-	} else if (is(&o->key, WRITABLE_OPTION)) {
-		out->writable = is(&o->value, "true");
-		if (!out->writable && !is(&o->value, "false"))
-			wanted = "true or false";
-	} else if (is(&o->key, WRITE_TYPE_OPTION)) {
+			expected = "never, 0 or a duration such as 5m";
+	} else if (str_equals(&o->key, WRITABLE_OPTION)) {
+		out->writable = str_equals(&o->value, "true");
+		if (!out->writable && !str_equals(&o->value, "false"))
+			expected = "true or false";
+	} else if (str_equals(&o->key, WRITE_TYPE_OPTION)) {
 		out->write_type = write_type_named(o->value.ptr, o->value.len);
 		if (!out->write_type)
-			wanted = "async_through, cache_through, through or "
-				 "must_cache";
+			expected = "async_through, cache_through, through or "
+				   "must_cache";
 	} else {
 		return err_set(
 			err, -EINVAL,
@@ -63,10 +63,10 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}
-	if (!wanted)
+	if (!expected)
 		return 0;
 	return err_set(err, -EINVAL, "%.*s=%.*s: expected %s", (int)o->key.len,
-		       o->key.ptr, (int)o->value.len, o->value.ptr, wanted);
+		       o->key.ptr, (int)o->value.len, o->value.ptr, expected);
 }
 
 int own_options_read(const struct mount_option *options, size_t n,

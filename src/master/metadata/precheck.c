@@ -19,7 +19,7 @@
 
 #define PATH_BYTES 8192
 
-enum question {
+enum precheck_item {
 	FIRST_PATH = 1,
 	SECOND_PATH = 2,
 	/* The source's name in the target of a rename with `into`. */
@@ -27,7 +27,7 @@ enum question {
 	EMPTINESS = 8,
 };
 
-static void precheck_step(struct precheck *g);
+static void precheck_advance(struct precheck *g);
 
 static struct namespace *tree(const struct precheck *g)
 {
@@ -58,7 +58,7 @@ int precheck_follow(const struct namespace *ns, const struct path_at *at,
 	return 0;
 }
 
-static void on_answered(struct loader_wait *w, int code, const struct err *err)
+static void on_loaded(struct loader_wait *w, int code, const struct err *err)
 {
 	struct precheck *g = container_of(w, struct precheck, wait);
 
@@ -68,19 +68,19 @@ static void on_answered(struct loader_wait *w, int code, const struct err *err)
 		return;
 	}
 	/* If the name exists, the next component may be missing too. */
-	if (code || g->asking == EMPTINESS)
-		g->asked |= g->asking;
-	precheck_step(g);
+	if (code || g->checking == EMPTINESS)
+		g->checked |= g->checking;
+	precheck_advance(g);
 }
 
-static bool takes_writes(const struct inode_view *dir)
+static bool is_writable(const struct inode_view *dir)
 {
 	return dir->mount && (dir->flags & ATTR_WRITABLE);
 }
 
 /* Whether the record creates `name`, the first missing component of `at`. */
-static bool makes_name(const struct precheck *g, enum question question,
-		       const struct path_at *at, schema_bytes name)
+static bool creates_name(const struct precheck *g, enum precheck_item item,
+			 const struct path_at *at, schema_bytes name)
 {
 	const struct journal_record *r = g->record;
 	size_t end = (size_t)((const char *)name.ptr -
@@ -92,7 +92,7 @@ static bool makes_name(const struct precheck *g, enum question question,
 
 	if (r->type == JOURNAL_create)
 		return last || r->create.parents;
-	return last && question != FIRST_PATH &&
+	return last && item != FIRST_PATH &&
 	       !(r->type == JOURNAL_rename && r->rename.exchange);
 }
 
@@ -104,7 +104,7 @@ static bool may_go_unchecked(const struct precheck *g,
 			     const struct inode_view *dir)
 {
 	return outage_allows_writing(g->loader, dir,
-				     outage_is_on(g->loader, dir->mount)
+				     outage_is_active(g->loader, dir->mount)
 					     ? WRITE_ASYNC_THROUGH
 					     : WRITE_INHERITED);
 }
@@ -114,7 +114,7 @@ static bool may_go_unchecked(const struct precheck *g,
 static bool is_absent(const struct precheck *g, const struct inode_view *dir,
 		      schema_bytes name, bool optional)
 {
-	if (optional && outage_is_on(g->loader, dir->mount))
+	if (optional && outage_is_active(g->loader, dir->mount))
 		return persist_ops_hide_name(tree(g), dir->id, name) &&
 		       !persist_ops_dir_waits(tree(g), dir->id);
 	return loader_absent(g->loader, dir, name.ptr, name.len);
@@ -122,95 +122,95 @@ static bool is_absent(const struct precheck *g, const struct inode_view *dir,
 
 /* Returns true if a lookup was started.  Otherwise `v->id` is the id of the
  * entry at the path, or 0 if there is none. */
-static bool ask_for_path(struct precheck *g, enum question question,
-			 const struct path_at *at, struct inode_view *v)
+static bool load_path(struct precheck *g, enum precheck_item item,
+		      const struct path_at *at, struct inode_view *v)
 {
 	schema_bytes name;
 	const int rv = precheck_follow(tree(g), at, v, &name);
-	const bool open =
-		rv == -ENOENT && !(g->asked & question) && takes_writes(v);
-	const bool optional = open && makes_name(g, question, at, name) &&
+	const bool undecided =
+		rv == -ENOENT && !(g->checked & item) && is_writable(v);
+	const bool optional = undecided && creates_name(g, item, at, name) &&
 			      may_go_unchecked(g, v);
 
-	if (!open || is_absent(g, v, name, optional)) {
+	if (!undecided || is_absent(g, v, name, optional)) {
 		v->id = rv ? 0 : v->id;
 		return false;
 	}
-	g->asking = question;
+	g->checking = item;
 	if (optional)
-		outage_stat(g->loader, v, name, &g->wait, on_answered);
+		outage_stat(g->loader, v, name, &g->wait, on_loaded);
 	else
 		loader_stat(g->loader, v->id, name.ptr, name.len, false,
-			    &g->wait, on_answered);
+			    &g->wait, on_loaded);
 	return true;
 }
 
 /* Returns true if a listing was started.  During an outage, a directory that
  * was created unchecked may be removed based on its cached entries alone,
  * unless the record deletes `all` that the storage has below it. */
-static bool ask_for_entries(struct precheck *g, const struct inode_view *v,
-			    bool all)
+static bool load_entries(struct precheck *g, const struct inode_view *v,
+			 bool all)
 {
-	if (!v->id || !S_ISDIR(v->mode) || v->complete_ms || !takes_writes(v) ||
-	    (g->asked & EMPTINESS))
+	if (!v->id || !S_ISDIR(v->mode) || v->complete_ms || !is_writable(v) ||
+	    (g->checked & EMPTINESS))
 		return false;
-	g->asking = EMPTINESS;
+	g->checking = EMPTINESS;
 	if (!all && (v->flags & ATTR_UNCHECKED) && may_go_unchecked(g, v))
-		outage_list(g->loader, v, &g->wait, on_answered);
+		outage_list(g->loader, v, &g->wait, on_loaded);
 	else
-		loader_list(g->loader, v->id, false, &g->wait, on_answered);
+		loader_list(g->loader, v->id, false, &g->wait, on_loaded);
 	return true;
 }
 
-static bool ask_for_remove(struct precheck *g, const struct remove_record *r)
+static bool load_for_remove(struct precheck *g, const struct remove_record *r)
 {
 	struct inode_view v;
 
-	if (ask_for_path(g, FIRST_PATH, &r->at, &v))
+	if (load_path(g, FIRST_PATH, &r->at, &v))
 		return true;
 	if (r->what == REMOVE_ALL && !r->cache_only && v.id &&
 	    (v.flags & ATTR_UNCHECKED))
-		return ask_for_entries(g, &v, true);
-	return r->what == REMOVE_DIRECTORY && ask_for_entries(g, &v, false);
+		return load_entries(g, &v, true);
+	return r->what == REMOVE_DIRECTORY && load_entries(g, &v, false);
 }
 
-static bool ask_for_rename(struct precheck *g, const struct rename_record *r)
+static bool load_for_rename(struct precheck *g, const struct rename_record *r)
 {
 	struct inode_view from, to;
 
-	if (ask_for_path(g, FIRST_PATH, &r->from, &from))
+	if (load_path(g, FIRST_PATH, &r->from, &from))
 		return true;
 	if (!from.id)
 		return false;
-	if (ask_for_path(g, SECOND_PATH, &r->to, &to))
+	if (load_path(g, SECOND_PATH, &r->to, &to))
 		return true;
 	if (r->into && to.id && S_ISDIR(to.mode) &&
-	    ask_for_path(g, NAME_INSIDE, &(struct path_at){ to.id, from.name },
-			 &to))
+	    load_path(g, NAME_INSIDE, &(struct path_at){ to.id, from.name },
+		      &to))
 		return true;
 	return !r->keep && !r->exchange && S_ISDIR(from.mode) &&
-	       ask_for_entries(g, &to, false);
+	       load_entries(g, &to, false);
 }
 
-static bool ask(struct precheck *g)
+static bool load_missing(struct precheck *g)
 {
 	const struct journal_record *r = g->record;
 	struct inode_view v;
 
 	switch (r->type) {
 	case JOURNAL_create:
-		return ask_for_path(g, FIRST_PATH, &r->create.at, &v);
+		return load_path(g, FIRST_PATH, &r->create.at, &v);
 	case JOURNAL_rename:
-		return ask_for_rename(g, &r->rename);
+		return load_for_rename(g, &r->rename);
 	case JOURNAL_link:
-		return ask_for_path(g, FIRST_PATH, &r->link.from, &v) ||
-		       ask_for_path(g, SECOND_PATH, &r->link.to, &v);
+		return load_path(g, FIRST_PATH, &r->link.from, &v) ||
+		       load_path(g, SECOND_PATH, &r->link.to, &v);
 	case JOURNAL_remove:
-		return ask_for_remove(g, &r->remove);
+		return load_for_remove(g, &r->remove);
 	case JOURNAL_set_attr:
-		return ask_for_path(g, FIRST_PATH, &r->set_attr.at, &v);
+		return load_path(g, FIRST_PATH, &r->set_attr.at, &v);
 	case JOURNAL_set_xattr:
-		return ask_for_path(g, FIRST_PATH, &r->set_xattr.at, &v);
+		return load_path(g, FIRST_PATH, &r->set_xattr.at, &v);
 	default:
 		return false;
 	}
@@ -256,7 +256,7 @@ static bool check_move(struct precheck *g, const struct rename_record *r)
 
 	if ((rv && rv != -ENOENT) ||
 	    precheck_follow(tree(g), &r->from, &from, NULL) ||
-	    !takes_writes(&to) || from.mount != to.mount ||
+	    !is_writable(&to) || from.mount != to.mount ||
 	    mounts_storage(g->loader->o.mounts, tree(g), to.mount, &storage,
 			   &err))
 		return false;
@@ -285,7 +285,7 @@ static bool check_link(struct precheck *g, const struct link_record *r)
 	char *path;
 
 	if (precheck_follow(tree(g), &r->to, &dir, &name) != -ENOENT ||
-	    !takes_writes(&dir) ||
+	    !is_writable(&dir) ||
 	    mounts_storage(g->loader->o.mounts, tree(g), dir.mount, &storage,
 			   &err) ||
 	    !(path = path_in_storage(g, dir.id, name)))
@@ -296,11 +296,11 @@ static bool check_link(struct precheck *g, const struct link_record *r)
 	return true;
 }
 
-static void precheck_step(struct precheck *g)
+static void precheck_advance(struct precheck *g)
 {
 	const struct journal_record *r = g->record;
 
-	if (!ask(g) &&
+	if (!load_missing(g) &&
 	    !(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
 	    !(r->type == JOURNAL_link && check_link(g, &r->link)))
 		g->done(g, 0, NULL);
@@ -312,5 +312,5 @@ void precheck_start(struct precheck *g, struct loader *l,
 				 const struct err *err))
 {
 	*g = (struct precheck){ .done = done, .loader = l, .record = record };
-	precheck_step(g);
+	precheck_advance(g);
 }

@@ -25,8 +25,8 @@ struct precheck {
 	const struct journal_record *record;
 	struct loader_wait wait;
 	struct storage_req check;
-	unsigned asked; /* bit set of the checks that are complete */
-	unsigned asking;
+	unsigned checked; /* bit set of the checks that are complete */
+	unsigned checking;
 };
 
 /* `record` must stay valid until `done`, which may be called before this

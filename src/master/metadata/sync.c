@@ -16,12 +16,12 @@
 #include "runtime/log.h"
 
 enum {
-	AHEAD = 4,       /* concurrent listings per mount */
-	PAUSE_MS = 20,   /* between batches of listings: 200 per second */
-	TURN = 256,      /* names visited per loop iteration */
-	NEXT_MS = 1,     /* delay before the next slice */
-	FAILURES = 16,   /* failed listings that abort a round */
-	RETRY_MS = 10000 /* first backoff after a round with failures */
+	AHEAD = 4,         /* concurrent listings per mount */
+	PAUSE_MS = 20,     /* between batches of listings: 200 per second */
+	SLICE = 256,       /* names visited per loop iteration */
+	NEXT_MS = 1,       /* delay before the next slice */
+	MAX_FAILURES = 16, /* failed listings that abort a round */
+	RETRY_MS = 10000   /* first backoff after a round with failures */
 };
 
 struct mount_sync {
@@ -29,15 +29,15 @@ struct mount_sync {
 	struct list link;
 	uint32_t mount;
 	uint64_t interval_ms;
-	struct timer turn; /* for the next slice, or the next round */
+	struct timer timer; /* for the next slice, or the next round */
 	struct tree_walk walk;
 	uint64_t began_ms, took_ms; /* of the last round */
-	uint64_t whole_ms; /* start of the last round without failures */
-	bool was_whole;    /* there has been such a round */
-	bool walking;      /* a round is in progress */
-	unsigned failures; /* failed listings in this round */
-	unsigned failed;   /* consecutive rounds with failures */
-	bool over;         /* to be freed once no listing is in flight */
+	uint64_t clean_round_ms; /* start of the last round without failures */
+	bool had_clean_round;    /* there has been such a round */
+	bool walking;            /* a round is in progress */
+	unsigned failures;       /* failed listings in this round */
+	unsigned failed_rounds;  /* consecutive rounds with failures */
+	bool stopping;           /* to be freed once no listing is in flight */
 };
 
 static struct namespace *tree(const struct syncer *s)
@@ -50,20 +50,20 @@ static uint64_t now_ms(const struct syncer *s)
 	return loop_now_ms(s->loader->o.loop);
 }
 
-static void on_turn(struct timer *t);
+static void on_sync_timer(struct timer *t);
 
-static void take_turn(struct mount_sync *m, uint64_t delay_ms)
+static void schedule_slice(struct mount_sync *m, uint64_t delay_ms)
 {
-	if (list_empty(&m->turn.link))
-		loop_timer_start(m->s->loader->o.loop, &m->turn, delay_ms,
-				 on_turn);
+	if (list_empty(&m->timer.link))
+		loop_timer_start(m->s->loader->o.loop, &m->timer, delay_ms,
+				 on_sync_timer);
 }
 
 static void on_listed(struct tree_walk *w)
 {
 	struct mount_sync *m = container_of(w, struct mount_sync, walk);
 
-	take_turn(m, m->over ? 0 : PAUSE_MS);
+	schedule_slice(m, m->stopping ? 0 : PAUSE_MS);
 }
 
 /* ---- a round ---- */
@@ -73,7 +73,7 @@ static void begin_round(struct mount_sync *m)
 	struct mount_view v;
 
 	if (namespace_mount(tree(m->s), m->mount, &v))
-		return; /* unmounted; syncer_look() will clean up */
+		return; /* unmounted; syncer_update() will clean up */
 	m->walk = (struct tree_walk){ .loader = m->s->loader,
 				      .refresh = true,
 				      .recursive = true,
@@ -84,7 +84,7 @@ static void begin_round(struct mount_sync *m)
 	m->walking = true;
 	m->failures = 0;
 	m->began_ms = now_ms(m->s);
-	take_turn(m, 0);
+	schedule_slice(m, 0);
 }
 
 static void count_round(struct mount_sync *m)
@@ -115,9 +115,9 @@ static uint64_t period_ms(const struct mount_sync *m)
 		m->interval_ms > took ? m->interval_ms - took : 0;
 	const uint64_t period = in_time < most ? in_time : most;
 	const uint64_t soon =
-		m->took_ms + backoff_ms(m->failed, RETRY_MS, period);
+		m->took_ms + backoff_ms(m->failed_rounds, RETRY_MS, period);
 
-	return m->failed && soon < period ? soon : period;
+	return m->failed_rounds && soon < period ? soon : period;
 }
 
 static void end_round(struct mount_sync *m)
@@ -129,29 +129,29 @@ static void end_round(struct mount_sync *m)
 	tree_walk_close(&m->walk);
 	m->walking = false;
 	if (!m->failures) {
-		m->failed = 0;
-		m->was_whole = true;
-		m->whole_ms = m->began_ms;
-	} else if (m->failed < 16) {
-		m->failed++;
+		m->failed_rounds = 0;
+		m->had_clean_round = true;
+		m->clean_round_ms = m->began_ms;
+	} else if (m->failed_rounds < 16) {
+		m->failed_rounds++;
 	}
 	period = period_ms(m);
-	take_turn(m, period > m->took_ms ? period - m->took_ms : PAUSE_MS);
+	schedule_slice(m, period > m->took_ms ? period - m->took_ms : PAUSE_MS);
 }
 
-static bool is_given_up(const struct mount_sync *m)
+static bool is_aborted(const struct mount_sync *m)
 {
-	return m->over || m->failures >= FAILURES;
+	return m->stopping || m->failures >= MAX_FAILURES;
 }
 
 /* Runs one slice of the round.  Returns true if the round is over. */
-static bool go_round(struct mount_sync *m)
+static bool run_slice(struct mount_sync *m)
 {
 	struct inode_view v;
 	unsigned i;
 	int rv;
 
-	for (i = 0; i < TURN; i++) {
+	for (i = 0; i < SLICE; i++) {
 		rv = tree_walk_next(&m->walk, &v);
 		if (rv == 0 || rv == -EAGAIN)
 			return rv == 0;
@@ -160,27 +160,27 @@ static bool go_round(struct mount_sync *m)
 		if (!m->failures++)
 			log_warn("cannot sync directory", "error=\"%s\"",
 				 tree_walk_error(&m->walk));
-		if (is_given_up(m))
+		if (is_aborted(m))
 			return !tree_walk_busy(&m->walk);
 	}
-	take_turn(m, NEXT_MS);
+	schedule_slice(m, NEXT_MS);
 	return false;
 }
 
-static void on_turn(struct timer *t)
+static void on_sync_timer(struct timer *t)
 {
-	struct mount_sync *m = container_of(t, struct mount_sync, turn);
+	struct mount_sync *m = container_of(t, struct mount_sync, timer);
 
-	if (m->walking && is_given_up(m) && tree_walk_busy(&m->walk))
+	if (m->walking && is_aborted(m) && tree_walk_busy(&m->walk))
 		return; /* on_listed() will resume it */
-	if (m->over) {
+	if (m->stopping) {
 		if (m->walking)
 			tree_walk_close(&m->walk);
 		list_remove(&m->link);
 		free(m);
 	} else if (!m->walking) {
 		begin_round(m);
-	} else if (is_given_up(m) || go_round(m)) {
+	} else if (is_aborted(m) || run_slice(m)) {
 		end_round(m);
 	}
 }
@@ -189,30 +189,30 @@ static void on_turn(struct timer *t)
 
 static void end_mount(struct mount_sync *m)
 {
-	m->over = true;
-	loop_timer_stop(&m->turn);
-	take_turn(m, 0);
+	m->stopping = true;
+	loop_timer_stop(&m->timer);
+	schedule_slice(m, 0);
 }
 
-static struct mount_sync *find(const struct syncer *s, uint32_t mount)
+static struct mount_sync *find_mount(const struct syncer *s, uint32_t mount)
 {
 	const struct list *link;
 	struct mount_sync *m;
 
 	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
 		m = list_entry(link, struct mount_sync, link);
-		if (m->mount == mount && !m->over)
+		if (m->mount == mount && !m->stopping)
 			return m;
 	}
 	return NULL;
 }
 
 /* Starts, restarts or stops the mount's sync to match its current interval. */
-static void look_at(struct syncer *s, uint32_t mount)
+static void update_mount(struct syncer *s, uint32_t mount)
 {
 	const uint64_t interval_ms =
 		own_options_of(tree(s), mount).sync_interval_ms;
-	struct mount_sync *m = find(s, mount);
+	struct mount_sync *m = find_mount(s, mount);
 
 	if (m && m->interval_ms == interval_ms)
 		return;
@@ -224,12 +224,12 @@ static void look_at(struct syncer *s, uint32_t mount)
 	m->s = s;
 	m->mount = mount;
 	m->interval_ms = interval_ms;
-	list_init(&m->turn.link);
+	list_init(&m->timer.link);
 	list_push_back(&s->mounts, &m->link);
-	take_turn(m, 0);
+	schedule_slice(m, 0);
 }
 
-void syncer_look(struct syncer *s)
+void syncer_update(struct syncer *s)
 {
 	struct mount_view v = { 0 };
 	struct mount_sync *m;
@@ -237,12 +237,12 @@ void syncer_look(struct syncer *s)
 
 	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
 		m = list_entry(link, struct mount_sync, link);
-		if (!m->over && namespace_mount(tree(s), m->mount, &v))
+		if (!m->stopping && namespace_mount(tree(s), m->mount, &v))
 			end_mount(m);
 	}
 	v.id = 0;
 	while (namespace_next_mount(tree(s), v.id, &v) == 0)
-		look_at(s, v.id);
+		update_mount(s, v.id);
 }
 
 void syncer_init(struct syncer *s, struct loader *loader)
@@ -271,8 +271,9 @@ bool syncer_is_late(const struct syncer *s)
 
 	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
 		m = list_entry(link, struct mount_sync, link);
-		if (!m->over && (!m->was_whole ||
-				 now_ms(s) - m->whole_ms >= m->interval_ms))
+		if (!m->stopping &&
+		    (!m->had_clean_round ||
+		     now_ms(s) - m->clean_round_ms >= m->interval_ms))
 			return true;
 	}
 	return false;
@@ -286,8 +287,8 @@ struct sync_numbers syncer_numbers(const struct syncer *s)
 
 	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
 		m = list_entry(link, struct mount_sync, link);
-		n.mounts += !m->over;
-		if (!m->over && m->took_ms > m->interval_ms)
+		n.mounts += !m->stopping;
+		if (!m->stopping && m->took_ms > m->interval_ms)
 			n.slow_mount = m->mount;
 	}
 	return n;

@@ -35,7 +35,7 @@ struct syncer {
 void syncer_init(struct syncer *s, struct loader *loader);
 /* Starts and stops syncing to match the mounts.  Call at the start, and
  * whenever the mounts have changed. */
-void syncer_look(struct syncer *s);
+void syncer_update(struct syncer *s);
 /* Aborts all rounds. syncer_idle() becomes true when no listing is in flight
  * and all memory is freed. */
 void syncer_stop(struct syncer *s);

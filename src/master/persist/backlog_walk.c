@@ -15,7 +15,7 @@ static const enum backlog stages[] = {
 
 /* Restarts the stage if the cursor's entry has moved since the previous
  * slice. */
-static void check_place(struct backlog_walk *w, const struct namespace *ns)
+static void validate_cursor(struct backlog_walk *w, const struct namespace *ns)
 {
 	struct backlog_view now;
 
@@ -27,11 +27,11 @@ static void check_place(struct backlog_walk *w, const struct namespace *ns)
 static void next_stage(struct backlog_walk *w, const struct namespace *ns)
 {
 	if (stages[w->stage++] == BACKLOG_QUEUED)
-		w->last_due = w->at;
+		w->last_queued = w->at;
 	w->at.ino = 0;
 	if (w->stage == ARRAY_SIZE(stages) - 1) {
-		w->at = w->last_due;
-		check_place(w, ns);
+		w->at = w->last_queued;
+		validate_cursor(w, ns);
 	}
 }
 
@@ -45,7 +45,7 @@ bool backlog_walk(struct backlog_walk *w, const struct namespace *ns,
 
 	if (!w->stage)
 		*w = (struct backlog_walk){ .stage = 1 };
-	check_place(w, ns);
+	validate_cursor(w, ns);
 	while (w->stage < ARRAY_SIZE(stages)) {
 		if (i++ == WALK_SLICE)
 			return false;

@@ -27,12 +27,12 @@
 #include "runtime/metrics.h"
 
 enum {
-	PERMIT_SHIFT = 24, /* a token is the leader's term, then a counter */
+	TOKEN_TERM_SHIFT = 24, /* bits of the counter in a fencing token */
 	AVOID_MS = 10000, /* how long to prefer other workers after a failure */
 };
 
 /* A worker in its role of executing persist operations. */
-struct carrier {
+struct op_executor {
 	uint32_t id;
 	uint64_t token;
 	/* No request sent under this token takes effect after this time. 0: the
@@ -45,14 +45,14 @@ struct carrier {
 
 struct persist_call {
 	struct persister *p;
-	struct carrier *carrier;
+	struct op_executor *executor;
 	struct persist_storage *storage;
 	struct list link;
-	struct list steps;
+	struct list ops;
 	struct rpc_pending pending;
 	uint64_t token, clear_ms; /* the worker's last values for this call */
 	uint64_t bytes;           /* to upload */
-	bool gives_up;
+	bool abandons;
 };
 
 /* Lease times use the real clock instead of the loop's cached time, because the
@@ -62,9 +62,9 @@ static uint64_t clock_ms(const struct persister *p)
 	return loop_clock_us(p->o.loop) / 1000;
 }
 
-static struct carrier *carrier_of(struct persister *p, uint32_t worker)
+static struct op_executor *executor_of(struct persister *p, uint32_t worker)
 {
-	struct carrier *c = map_get(&p->carriers, worker);
+	struct op_executor *c = map_get(&p->executors, worker);
 	struct journal_numbers numbers;
 
 	if (c)
@@ -72,9 +72,10 @@ static struct carrier *carrier_of(struct persister *p, uint32_t worker)
 	journal_numbers(p->o.journal, &numbers);
 	c = mem_alloc(sizeof(*c));
 	c->id = worker;
-	c->token = (numbers.begun << PERMIT_SHIFT) + 1;
+	/* The upper bits grow with each new leader. */
+	c->token = (numbers.begun << TOKEN_TERM_SHIFT) + 1;
 	list_init(&c->calls);
-	map_put(&p->carriers, worker, c);
+	map_put(&p->executors, worker, c);
 	return c;
 }
 
@@ -85,7 +86,7 @@ struct known_worker *calls_choose(struct persister *p,
 	const size_t n = staged->draft ? staged->workers.n : all->n;
 	struct known_worker *k, *best = NULL;
 	uint64_t cost, least = UINT64_MAX;
-	const struct carrier *c;
+	const struct op_executor *c;
 	size_t i;
 
 	for (i = 0; i < n; i++) {
@@ -93,7 +94,7 @@ struct known_worker *calls_choose(struct persister *p,
 				  : all->at[i];
 		if (!k || !k->live)
 			continue;
-		c = carrier_of(p, k->id);
+		c = executor_of(p, k->id);
 		cost = c->n_calls;
 		/* Among workers that have failed, prefer the earliest
 		 * failure. */
@@ -112,7 +113,7 @@ struct known_worker *calls_choose(struct persister *p,
 static void call_unanswered(struct persist_call *call, int code,
 			    struct err *err)
 {
-	struct carrier *c = call->carrier;
+	struct op_executor *c = call->executor;
 	struct known_worker *k = workers_get(call->p->o.workers, c->id);
 
 	if (call->token == c->token) {
@@ -131,28 +132,28 @@ static void call_unanswered(struct persist_call *call, int code,
  * attempts have left.  If they may have changed the stored version, record that
  * in the result, so that the conditions of later operations allow for it
  * (core/namespace/condition.h). */
-static void end_step(struct persist_step *s, struct persist_op_end end,
-		     uint64_t clear_ms)
+static void record_result(struct scheduled_op *s, struct persist_op_end end,
+			  uint64_t clear_ms)
 {
 	const struct namespace *ns = persister_tree(s->p);
 	struct persist_op_condition condition;
 	struct persist_op_view v;
-	uint64_t tag_step;
+	uint64_t tag_op;
 
 	if ((s->may_have_landed || s->failures) && !end.mode &&
 	    (s->kind == PERSIST_OP_ATTRS ||
 	     (s->kind == PERSIST_OP_PUT &&
 	      end.result == PERSIST_OP_GIVEN_UP)) &&
 	    namespace_is_upgraded(ns) && persist_ops_get(ns, s->number, &v) &&
-	    !persist_ops_condition(ns, &v, &condition, &tag_step)) {
+	    !persist_ops_condition(ns, &v, &condition, &tag_op)) {
 		end.mode = v.mode;
 		end.length = v.length;
 	}
-	step_ended(s, &end, clear_ms);
+	op_ended(s, &end, clear_ms);
 }
 
-static void on_carried_out(struct rpc_pending *pending, int code,
-			   const void *reply)
+static void on_executed(struct rpc_pending *pending, int code,
+			const void *reply)
 {
 	struct persist_call *call =
 		container_of(pending, struct persist_call, pending);
@@ -160,7 +161,7 @@ static void on_carried_out(struct rpc_pending *pending, int code,
 	struct persister *p = call->p;
 	uint64_t clear_ms = call->clear_ms;
 	struct err err = { 0 };
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct list *link;
 
 	if (code == -EOPNOTSUPP && pending->answered) {
@@ -168,7 +169,7 @@ static void on_carried_out(struct rpc_pending *pending, int code,
 		err_set(&err, -EPROTO,
 			"worker %" PRIu32
 			" is too old for conditional writes: upgrade it",
-			call->carrier->id);
+			call->executor->id);
 	} else if (code) {
 		call_unanswered(call, code, &err);
 	} else {
@@ -178,48 +179,48 @@ static void on_carried_out(struct rpc_pending *pending, int code,
 		err_set(&err, r->trouble < 4096 ? -(int)r->trouble : -EIO,
 			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");
 	if (err.code)
-		call->carrier->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
+		call->executor->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
 	else
 		metric_add(METRIC_persisted_bytes, call->bytes);
-	while ((link = list_pop_front(&call->steps))) {
-		s = list_entry(link, struct persist_step, link);
+	while ((link = list_pop_front(&call->ops))) {
+		s = list_entry(link, struct scheduled_op, link);
 		s->call = NULL;
 		if (err.code)
-			step_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
+			op_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
 		else
-			end_step(s, r->end, clear_ms);
+			record_result(s, r->end, clear_ms);
 	}
 	list_remove(&call->link);
-	call->carrier->n_calls--;
+	call->executor->n_calls--;
 	call->storage->calls--;
 	p->calls--;
 	free(call);
-	persister_look(p);
+	persister_wake(p);
 }
 
-void calls_begin(struct persister *p, struct known_worker *k,
-		 struct list *steps, struct carry_out_request *req)
+void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
+		 struct carry_out_request *req)
 {
 	struct persist_call *call = mem_alloc(sizeof(*call));
-	struct carrier *c = carrier_of(p, k->id);
+	struct op_executor *c = executor_of(p, k->id);
 	struct namespace_totals totals;
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct list *l;
 
 	*call = (struct persist_call){
 		.p = p,
-		.carrier = c,
-		.storage = list_entry(steps->next, struct persist_step, link)
+		.executor = c,
+		.storage = list_entry(ops->next, struct scheduled_op, link)
 				   ->storage,
 		.pending.fd = -1,
 		.token = c->token,
 		.clear_ms = c->clear_ms,
 		.bytes = req->staged.draft ? req->length : 0,
-		.gives_up = req->give_up,
+		.abandons = req->give_up,
 	};
-	list_take(&call->steps, steps);
-	for (l = call->steps.next; l != &call->steps; l = l->next) {
-		s = list_entry(l, struct persist_step, link);
+	list_take(&call->ops, ops);
+	for (l = call->ops.next; l != &call->ops; l = l->next) {
+		s = list_entry(l, struct scheduled_op, link);
 		s->state = PERSIST_RUNNING;
 		s->call = call;
 		s->tried = true;
@@ -236,17 +237,17 @@ void calls_begin(struct persister *p, struct known_worker *k,
 	rpc_call(peer_rpc(&k->peer),
 		 req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
 				     : RPC_WORKER_METHOD(carry_out),
-		 &call->pending, req, on_carried_out);
+		 &call->pending, req, on_executed);
 }
 
 void calls_cancel_all(struct persister *p)
 {
 	struct map_slot *slot;
-	struct carrier *c;
+	struct op_executor *c;
 	struct list *l;
 	size_t at = 0;
 
-	while ((slot = map_next(&p->carriers, &at))) {
+	while ((slot = map_next(&p->executors, &at))) {
 		c = slot->value;
 		for (l = c->calls.next; l != &c->calls; l = l->next)
 			rpc_cancel(&list_entry(l, struct persist_call, link)
@@ -259,24 +260,24 @@ void calls_close(struct persister *p)
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&p->carriers, &at)))
+	while ((slot = map_next(&p->executors, &at)))
 		free(slot->value);
-	map_close(&p->carriers);
+	map_close(&p->executors);
 }
 
 /* ---- calls from workers ---- */
 
 /* Whether the operation is obsolete: its storage was unmounted, or it uploads a
  * file that was removed. */
-static bool is_unwanted(const struct persist_call *call,
-			const struct persist_step *s)
+static bool is_obsolete(const struct persist_call *call,
+			const struct scheduled_op *s)
 {
 	const struct namespace *ns = persister_tree(call->p);
 	struct inode_view entry;
 	struct persist_op_view v;
 
 	return !persist_ops_get(ns, s->number, &v) ||
-	       (s->kind == PERSIST_OP_PUT && !call->gives_up &&
+	       (s->kind == PERSIST_OP_PUT && !call->abandons &&
 		namespace_get_ino(ns, v.ino, &entry));
 }
 
@@ -284,11 +285,11 @@ static bool is_unwanted(const struct persist_call *call,
  * transfers do not count as progress. */
 static void call_advanced(struct persist_call *call)
 {
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct list *l;
 
-	for (l = call->steps.next; l != &call->steps; l = l->next) {
-		s = list_entry(l, struct persist_step, link);
+	for (l = call->ops.next; l != &call->ops; l = l->next) {
+		s = list_entry(l, struct scheduled_op, link);
 		if (s->failures > 1)
 			continue;
 		call->storage->advanced_ms = persister_now_ms(call->p);
@@ -296,10 +297,10 @@ static void call_advanced(struct persist_call *call)
 	}
 }
 
-static void note_advanced(struct persister *p, const struct carrier *c,
+static void note_advanced(struct persister *p, const struct op_executor *c,
 			  const struct permit_request *req)
 {
-	const struct persist_step *s;
+	const struct scheduled_op *s;
 	struct list *l;
 	size_t i;
 
@@ -307,19 +308,19 @@ static void note_advanced(struct persister *p, const struct carrier *c,
 	     l = l->next)
 		call_advanced(list_entry(l, struct persist_call, link));
 	for (i = 0; i < req->advanced.n; i++) {
-		s = map_get(&p->steps, req->advanced.at[i]);
-		if (s && s->call && s->call->carrier == c)
+		s = map_get(&p->ops, req->advanced.at[i]);
+		if (s && s->call && s->call->executor == c)
 			call_advanced(s->call);
 	}
 }
 
-uint64_t *persister_permit(struct persister *p,
-			   const struct permit_request *req,
-			   struct permit_reply *reply)
+uint64_t *persister_renew_lease(struct persister *p,
+				const struct permit_request *req,
+				struct permit_reply *reply)
 {
-	struct carrier *c = carrier_of(p, req->worker);
+	struct op_executor *c = executor_of(p, req->worker);
 	uint64_t *unwanted = mem_array(c->n_calls + 1, sizeof(*unwanted));
-	const struct persist_step *s;
+	const struct scheduled_op *s;
 	struct persist_call *call;
 	struct list *l;
 	size_t n = 0;
@@ -328,10 +329,10 @@ uint64_t *persister_permit(struct persister *p,
 	c->clear_ms = clock_ms(p) + FENCING_LEASE_MS + LANDING_MS;
 	for (l = c->calls.next; l != &c->calls; l = l->next) {
 		call = list_entry(l, struct persist_call, link);
-		s = list_entry(call->steps.next, struct persist_step, link);
+		s = list_entry(call->ops.next, struct scheduled_op, link);
 		if (call->token == c->token)
 			call->clear_ms = c->clear_ms;
-		if (is_unwanted(call, s))
+		if (is_obsolete(call, s))
 			unwanted[n++] = s->number;
 	}
 	*reply = (struct permit_reply){ c->token, { unwanted, n } };
@@ -340,9 +341,9 @@ uint64_t *persister_permit(struct persister *p,
 
 bool persister_moved(struct persister *p, const struct moved_request *req)
 {
-	struct persist_step *s = map_get(&p->steps, req->step);
+	struct scheduled_op *s = map_get(&p->ops, req->step);
 
-	if (!s || !s->call || s->call->carrier->id != req->worker ||
+	if (!s || !s->call || s->call->executor->id != req->worker ||
 	    s->call->token != req->permit)
 		return false;
 	s->moved += req->paths.n;

@@ -26,14 +26,14 @@
 enum {
 	QUIET_MS = 2000,
 	HURRY_MS = 1500, /* longer than the heartbeat interval */
-	PACED_MOST_MS = 600000,
+	PACED_MAX_MS = 600000,
 
-	SLICE = 2000,       /* entries examined per loop iteration */
-	PASS_MS = 200,      /* minimum delay between passes */
-	PASSED_A_MS = 20,   /* skipped entries that add 1 ms to that delay */
-	FOREIGN_A_MS = 500, /* the same for entries of other mounts */
-	START_MS = 60000,   /* how long a pass's starting point is trusted */
-	ROOM_LEAST = 100,   /* free slots that make a round worthwhile */
+	SLICE = 2000,         /* entries examined per loop iteration */
+	PASS_MS = 200,        /* minimum delay between passes */
+	SKIPPED_PER_MS = 20,  /* skipped entries that add 1 ms to that delay */
+	FOREIGN_PER_MS = 500, /* the same for entries of other mounts */
+	START_MS = 60000,     /* how long a pass's starting point is trusted */
+	MIN_FREE_SLOTS = 100, /* free slots that make a round worthwhile */
 };
 
 /* A time in the future counts as an age too, so setting the clock back delays
@@ -50,20 +50,20 @@ static bool is_hurried(const struct persister *p)
 	return persister_now_ms(p) < p->claims.hurried_until_ms;
 }
 
-void claims_look_now(struct persister *p)
+void claims_rescan(struct persister *p)
 {
 	struct list *l;
 
 	p->claims.next_ms = 0;
 	for (l = p->storages.next; l != &p->storages; l = l->next)
 		list_entry(l, struct persist_storage, link)->pass.next_ms = 0;
-	persister_look(p);
+	persister_wake(p);
 }
 
 void persister_hurry(struct persister *p)
 {
 	p->claims.hurried_until_ms = persister_now_ms(p) + HURRY_MS;
-	claims_look_now(p);
+	claims_rescan(p);
 }
 
 bool claims_is_lost(const struct persister *p, const struct staged *staged)
@@ -108,11 +108,11 @@ static uint64_t pace_ms(uint64_t length)
 {
 	const uint64_t ms = (length >> 20) * 1000;
 
-	return ms < PACED_MOST_MS ? ms : PACED_MOST_MS;
+	return ms < PACED_MAX_MS ? ms : PACED_MAX_MS;
 }
 
-static bool is_ripe(const struct persister *p, const struct backlog_view *b,
-		    const struct inode_view *v)
+static bool is_ready(const struct persister *p, const struct backlog_view *b,
+		     const struct inode_view *v)
 {
 	if ((v->flags & ATTR_PACED) && !is_hurried(p))
 		return age_ms(p, b->since_ms) >= pace_ms(v->length);
@@ -124,20 +124,21 @@ static bool is_ripe(const struct persister *p, const struct backlog_view *b,
 }
 
 /* Converts a cursor into the `after` argument of backlog_next(). */
-static uint64_t place_ino(const struct persister *p, struct due_place place)
+static uint64_t cursor_ino(const struct persister *p,
+			   struct backlog_cursor cursor)
 {
 	struct backlog_view b;
 
-	if (!backlog_get(persister_tree(p), place.ino, &b) ||
-	    b.backlog != BACKLOG_QUEUED || b.since_ms != place.since_ms)
+	if (!backlog_get(persister_tree(p), cursor.ino, &b) ||
+	    b.backlog != BACKLOG_QUEUED || b.since_ms != cursor.since_ms)
 		return 0;
-	return place.ino;
+	return cursor.ino;
 }
 
 static void pass_begin(struct persister *p, struct claim_pass *pass)
 {
 	if (persister_now_ms(p) >= pass->start_expires_ms) {
-		pass->start = (struct due_place){ 0 };
+		pass->start = (struct backlog_cursor){ 0 };
 		pass->start_expires_ms = persister_now_ms(p) + START_MS;
 	}
 	pass->running = true;
@@ -150,8 +151,9 @@ static void pass_end(struct persister *p, struct claim_pass *pass)
 	pass->running = false;
 	pass->were_lost = pass->lost;
 	pass->next_ms = persister_now_ms(p) + PASS_MS +
-			pass->own / PASSED_A_MS + pass->foreign / FOREIGN_A_MS;
-	persister_look_at(p, pass->next_ms);
+			pass->own / SKIPPED_PER_MS +
+			pass->foreign / FOREIGN_PER_MS;
+	persister_wake_at(p, pass->next_ms);
 }
 
 /* The cursor `at` only moves to skipped entries, because claimed ones leave the
@@ -169,38 +171,38 @@ static void pass_visit(struct persister *p, struct persist_storage *st,
 	} else if (entry_is_lost(p, &v)) {
 		pass->lost++;
 		pass->own++;
-	} else if (!is_ripe(p, b, &v)) {
+	} else if (!is_ready(p, b, &v)) {
 		pass->own++;
 	} else {
 		r->claimed[r->n_claimed++] = b->ino;
 		pass->claimed++;
 		return;
 	}
-	pass->at = (struct due_place){ b->ino, b->since_ms };
+	pass->at = (struct backlog_cursor){ b->ino, b->since_ms };
 	if (!pass->own && !pass->claimed)
 		pass->start = pass->at;
 }
 
-static void pass_on(struct persister *p, struct persist_storage *st,
-		    struct persist_round *r)
+static void pass_continue(struct persister *p, struct persist_storage *st,
+			  struct persist_round *r)
 {
-	const size_t room = queues_room(p, st->mount);
-	const size_t limit = r->n_claimed + room < PERSIST_BATCH
-				     ? r->n_claimed + room
+	const size_t free_slots = queues_free_slots(p, st->mount);
+	const size_t limit = r->n_claimed + free_slots < PERSIST_BATCH
+				     ? r->n_claimed + free_slots
 				     : PERSIST_BATCH;
 	struct claim_pass *pass = &st->pass;
 	struct backlog_view b = { 0 };
 	unsigned i;
 
 	if (!pass->running && persister_now_ms(p) < pass->next_ms) {
-		persister_look_at(p, pass->next_ms);
+		persister_wake_at(p, pass->next_ms);
 		return;
 	}
-	if (room < ROOM_LEAST)
+	if (free_slots < MIN_FREE_SLOTS)
 		return;
 	if (!pass->running)
 		pass_begin(p, pass);
-	b.ino = place_ino(p, pass->at);
+	b.ino = cursor_ino(p, pass->at);
 	for (i = 0; i < SLICE && r->n_claimed < limit; i++) {
 		if (!backlog_next(persister_tree(p), BACKLOG_QUEUED, b.ino,
 				  &b) ||
@@ -210,7 +212,7 @@ static void pass_on(struct persister *p, struct persist_storage *st,
 		}
 		pass_visit(p, st, &b, r);
 	}
-	persister_look(p);
+	persister_wake(p);
 }
 
 bool claims_has_backlog(const struct persister *p, uint32_t mount)
@@ -229,12 +231,12 @@ static void find_mounts(struct persister *p)
 		p->claims.next_ms = persister_now_ms(p) + PASS_MS;
 		while (namespace_next_mount(persister_tree(p), m.id, &m) == 0)
 			if (backlog_below(persister_tree(p), m.root).entries)
-				storage_of(p, m.id);
+				persist_storage_get(p, m.id);
 	}
-	persister_look_at(p, p->claims.next_ms);
+	persister_wake_at(p, p->claims.next_ms);
 }
 
-void claims_gather(struct persister *p, struct persist_round *r)
+void claims_collect(struct persister *p, struct persist_round *r)
 {
 	struct backlog_view first;
 	const bool any =
@@ -247,7 +249,7 @@ void claims_gather(struct persister *p, struct persist_round *r)
 	for (l = p->storages.next; l != &p->storages; l = l->next) {
 		st = list_entry(l, struct persist_storage, link);
 		if (any)
-			pass_on(p, st, r);
+			pass_continue(p, st, r);
 		else
 			st->pass = (struct claim_pass){ 0 };
 	}

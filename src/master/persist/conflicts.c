@@ -54,8 +54,9 @@ void persister_log_conflicts(struct persister *p)
 	}
 }
 
-static bool concerns(const struct namespace *ns, const struct inode_view *file,
-		     const struct inode_view *top)
+static bool is_in_scope(const struct namespace *ns,
+			const struct inode_view *file,
+			const struct inode_view *top)
 {
 	const size_t len = top->name.len, infix = strlen(CONFLICT_INFIX);
 	struct inode_view v = *file;
@@ -83,7 +84,7 @@ void persister_each_conflict(
 	while (n && (c = conflicts_get(ns, --n)))
 		if (is_set_aside(ns, c, NULL) &&
 		    namespace_get_ino(ns, c->ino, &v) == 0 &&
-		    concerns(ns, &v, top))
+		    is_in_scope(ns, &v, top))
 			each(owner, &v);
 }
 

@@ -33,17 +33,17 @@ enum {
 	/* Limits the urgent operations per worker, because the queues do not
 	 * limit the calls for urgent operations. */
 	URGENT_MAX = 256,
-	WALKED_A_MS = 200, /* entries that delay the next walk by 1 ms */
+	ENTRIES_PER_MS = 200, /* entries that delay the next walk by 1 ms */
 	/* A retry that has advanced this recently may still succeed. */
 	ADVANCING_MS = 3000,
 };
 
 /* The counts of one walk for one worker. */
-struct tally {
-	uint64_t pending, hopeful; /* all changes; those that may succeed */
+struct flush_tally {
+	uint64_t pending, viable; /* all changes; those that may succeed */
 	uint64_t files, bytes;
-	unsigned hurried;
-	uint32_t troubled_mount;
+	unsigned expedited;
+	uint32_t failing_mount;
 };
 
 struct stopping_worker {
@@ -59,7 +59,7 @@ struct stopping_worker {
 	/* Its reply is outstanding, or the last one had pending changes. */
 	bool waits;
 	bool drained; /* it is fenced, and `since` includes all its commits */
-	struct tally tally;
+	struct flush_tally tally;
 };
 
 static struct stopping_worker *next_worker(const struct persister *p,
@@ -92,7 +92,7 @@ static bool any_keeps_running(const struct persister *p)
 
 /* Whether a change may still succeed without a fault being fixed first.  `s` is
  * NULL if the change is not claimed yet. */
-static bool is_hopeful(const struct persister *p, const struct persist_step *s)
+static bool is_viable(const struct persister *p, const struct scheduled_op *s)
 {
 	if (!s)
 		return !p->health.refusal;
@@ -104,32 +104,32 @@ static bool is_hopeful(const struct persister *p, const struct persist_step *s)
 	       persister_now_ms(p) < s->progress_ms + ADVANCING_MS;
 }
 
-static void count_pending(const struct persister *p, struct tally *t,
+static void count_pending(const struct persister *p, struct flush_tally *t,
 			  uint64_t *progress_ms, uint32_t mount,
-			  const struct persist_step *s)
+			  const struct scheduled_op *s)
 {
 	const struct persist_storage *st =
-		s ? s->storage : storage_find(p, mount);
+		s ? s->storage : persist_storage_find(p, mount);
 
 	t->pending++;
-	t->hopeful += is_hopeful(p, s);
+	t->viable += is_viable(p, s);
 	if (st && st->advanced_ms > *progress_ms)
 		*progress_ms = st->advanced_ms;
 	if (st && st->failing)
-		t->troubled_mount = mount;
+		t->failing_mount = mount;
 }
 
-static void hurry_entry(struct persister *p, struct tally *t,
-			const struct backlog_view *b, struct persist_step *s)
+static void expedite_entry(struct persister *p, struct flush_tally *t,
+			   const struct backlog_view *b, struct scheduled_op *s)
 {
 	if (s && s->storage->failing) {
-		step_await(s, false);
+		op_await(s, false);
 		return;
 	}
-	if (t->hurried++ >= URGENT_MAX)
+	if (t->expedited++ >= URGENT_MAX)
 		return;
 	if (s)
-		step_await(s, true);
+		op_await(s, true);
 	else
 		number_add(&p->flushes.claims, b->ino);
 }
@@ -138,7 +138,7 @@ static void count_entry(struct persister *p, struct stopping_worker *w,
 			const struct backlog_view *b,
 			const struct inode_view *v)
 {
-	struct persist_step *s = map_get(&p->by_ino, b->ino);
+	struct scheduled_op *s = map_get(&p->by_ino, b->ino);
 
 	if (!w || !w->counted)
 		return;
@@ -148,11 +148,11 @@ static void count_entry(struct persister *p, struct stopping_worker *w,
 				    !(w->all && b->resting == HELD_MUST_CACHE)))
 		return;
 	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
-	hurry_entry(p, &w->tally, b, s);
+	expedite_entry(p, &w->tally, b, s);
 }
 
 /* The context of one slice of the walk. */
-struct slice {
+struct flush_slice {
 	struct persister *p;
 	/* If no worker keeps running, the stopping worker that waits for all
 	 * changes without data.  Otherwise NULL. */
@@ -161,7 +161,7 @@ struct slice {
 
 /* Returns the draft with the entry's data.  For a hard link, that is the draft
  * of the primary. */
-static struct staged bytes_of(const struct persister *p,
+static struct staged draft_of(const struct persister *p,
 			      const struct inode_view *v)
 {
 	struct inode_view primary;
@@ -172,12 +172,12 @@ static struct staged bytes_of(const struct persister *p,
 	return primary.staged;
 }
 
-static void visit(void *owner, const struct backlog_view *b,
-		  const struct inode_view *v)
+static void visit_entry(void *owner, const struct backlog_view *b,
+			const struct inode_view *v)
 {
-	const struct slice *slice = owner;
+	const struct flush_slice *slice = owner;
 	struct persister *p = slice->p;
-	const struct staged staged = bytes_of(p, v);
+	const struct staged staged = draft_of(p, v);
 	const schema_u32_array *holders = &staged.workers;
 	size_t i;
 
@@ -194,18 +194,19 @@ static void visit(void *owner, const struct backlog_view *b,
 }
 
 /* Visits renames and removals, any of which may block a pending file. */
-static void visit_steps(struct persister *p, struct stopping_worker *last)
+static void visit_ops(struct persister *p, struct stopping_worker *last)
 {
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&p->steps, &at))) {
+	while ((slot = map_next(&p->ops, &at))) {
 		s = slot->value;
 		if (s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS)
 			continue;
-		if (last || (!s->order.blocked && order_holds_up(&s->order)))
-			step_await(s, false);
+		if (last ||
+		    (!s->order.blocked && order_blocks_others(&s->order)))
+			op_await(s, false);
 		if (last && s->since <= last->since)
 			count_pending(p, &last->tally, &last->progress_ms,
 				      s->storage->mount, s);
@@ -218,7 +219,7 @@ static const char *cause_of(const struct persister *p,
 			    const struct stopping_worker *w)
 {
 	const struct persist_storage *st =
-		storage_find(p, w->tally.troubled_mount);
+		persist_storage_find(p, w->tally.failing_mount);
 
 	if (!w->tally.pending)
 		return "";
@@ -227,7 +228,7 @@ static const char *cause_of(const struct persister *p,
 	return p->health.refusal ? "the journal rejects new records" : "";
 }
 
-static void answer(struct persister *p, struct stopping_worker *w)
+static void send_reply(struct persister *p, struct stopping_worker *w)
 {
 	const struct backlog_totals all =
 		backlog_below(persister_tree(p), NAMESPACE_ROOT);
@@ -240,7 +241,7 @@ static void answer(struct persister *p, struct stopping_worker *w)
 		.cluster_files = all.files,
 		.cluster_bytes = all.bytes,
 		.idle_ms = persister_now_ms(p) - w->progress_ms,
-		.failing = w->tally.pending && !w->tally.hopeful,
+		.failing = w->tally.pending && !w->tally.viable,
 		.why = { why, strlen(why) },
 	};
 
@@ -277,7 +278,7 @@ static void note_drained(const struct persister *p, struct stopping_worker *w)
 }
 
 /* Returns true if the reply "nothing is left" must wait for one more walk. */
-static bool fence_before_answer(struct persister *p, struct stopping_worker *w)
+static bool fence_before_reply(struct persister *p, struct stopping_worker *w)
 {
 	struct known_worker *k = workers_get(p->o.workers, w->id);
 
@@ -286,7 +287,7 @@ static bool fence_before_answer(struct persister *p, struct stopping_worker *w)
 	k->fenced = true;
 	p->flushes.next_walk_ms =
 		persister_now_ms(p) + (k->commits ? DRAIN_MS : 0);
-	persister_look_at(p, p->flushes.next_walk_ms);
+	persister_wake_at(p, p->flushes.next_walk_ms);
 	return true;
 }
 
@@ -299,7 +300,7 @@ static bool begin_walk(struct persister *p)
 
 	p->flushes.claims.n = 0;
 	while ((w = next_worker(p, &at))) {
-		w->tally = (struct tally){ 0 };
+		w->tally = (struct flush_tally){ 0 };
 		w->counted = w->call != NULL;
 		any |= w->counted;
 		if (w->counted)
@@ -323,47 +324,47 @@ static struct stopping_worker *last_worker(const struct persister *p)
 
 /* Schedules a walk before the call's deadline.  A worker that gets a late reply
  * assumes that there is no master, and stops waiting. */
-static void walk_in_time(struct persister *p, const struct stopping_worker *w)
+static void schedule_walk(struct persister *p, const struct stopping_worker *w)
 {
 	if (w->until_ms < p->flushes.next_walk_ms)
 		p->flushes.next_walk_ms = w->until_ms;
-	persister_look_at(p, w->counted ? w->until_ms : persister_now_ms(p));
+	persister_wake_at(p, w->counted ? w->until_ms : persister_now_ms(p));
 }
 
-void flushes_look(struct persister *p)
+void flushes_update(struct persister *p)
 {
 	struct flushes *f = &p->flushes;
 	const uint64_t now_ms = persister_now_ms(p);
-	struct slice slice = { .p = p };
+	struct flush_slice slice = { .p = p };
 	struct stopping_worker *w;
 	size_t at = 0;
 
 	forget_expired(p);
 	if (!f->walk.stage && now_ms < f->next_walk_ms) {
-		persister_look_at(p, f->next_walk_ms);
+		persister_wake_at(p, f->next_walk_ms);
 		return;
 	}
 	if (!f->walk.stage && !begin_walk(p))
 		return;
 	slice.last = last_worker(p);
-	if (!backlog_walk(&f->walk, persister_tree(p), visit, &slice)) {
-		persister_look(p);
+	if (!backlog_walk(&f->walk, persister_tree(p), visit_entry, &slice)) {
+		persister_wake(p);
 		return;
 	}
-	visit_steps(p, slice.last);
+	visit_ops(p, slice.last);
 	f->next_walk_ms =
-		now_ms + (f->walk.visited + p->steps.used) / WALKED_A_MS;
+		now_ms + (f->walk.visited + p->ops.used) / ENTRIES_PER_MS;
 	while ((w = next_worker(p, &at))) {
-		if (w->counted && fence_before_answer(p, w))
+		if (w->counted && fence_before_reply(p, w))
 			continue;
 		if (w->counted && (!w->tally.pending || now_ms >= w->until_ms))
-			answer(p, w);
+			send_reply(p, w);
 		else if (w->call)
-			walk_in_time(p, w);
+			schedule_walk(p, w);
 	}
 }
 
-void flushes_gather(struct persister *p, struct persist_round *r)
+void flushes_collect_claims(struct persister *p, struct persist_round *r)
 {
 	struct number_list *claims = &p->flushes.claims;
 	struct backlog_view b;
@@ -407,8 +408,8 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 	w->counted = false;
 	w->waits = true;
 	w->until_ms = persister_now_ms(p) + WAIT_MS;
-	walk_in_time(p, w);
-	persister_look(p);
+	schedule_walk(p, w);
+	persister_wake(p);
 }
 
 bool persister_is_flushing(const struct persister *p)

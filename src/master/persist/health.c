@@ -31,8 +31,8 @@ enum {
 	STALL_MS = 20000,
 	CLUSTER_STALL_MS = 10000,
 
-	LOOK_MS = 1000,
-	WALKED_A_MS = 100, /* entries that delay the next walk by 1 ms */
+	UPDATE_MS = 1000,
+	ENTRIES_PER_MS = 100, /* entries that delay the next walk by 1 ms */
 };
 
 static const enum metric stall_metrics[STALLS] = {
@@ -56,20 +56,20 @@ static const char *const stall_texts[STALLS] = {
 
 /* ---- stalls ---- */
 
-void health_progress(struct persist_step *s)
+void health_progress(struct scheduled_op *s)
 {
 	s->progress_ms = persister_now_ms(s->p);
 	list_remove(&s->watch);
 	list_push_back(&s->storage->watched, &s->watch);
 }
 
-static bool step_is_stalled(const struct persist_step *s)
+static bool op_is_stalled(const struct scheduled_op *s)
 {
 	return !list_empty(&s->watch) &&
 	       persister_now_ms(s->p) >= s->progress_ms + STALL_MS;
 }
 
-static enum stall step_stall(const struct persist_step *s)
+static enum stall op_stall_cause(const struct scheduled_op *s)
 {
 	if (s->has_end)
 		return STALL_JOURNAL;
@@ -82,20 +82,20 @@ static enum stall step_stall(const struct persist_step *s)
 	return STALL_SILENT;
 }
 
-const char *health_step_stall(const struct persist_step *s)
+const char *health_op_stall(const struct scheduled_op *s)
 {
-	return step_is_stalled(s) ? stall_texts[step_stall(s)] : NULL;
+	return op_is_stalled(s) ? stall_texts[op_stall_cause(s)] : NULL;
 }
 
 /* Returns the mount's operation that has been stalled longest, or NULL. */
-static const struct persist_step *stalled_step(const struct persist_storage *st)
+static const struct scheduled_op *stalled_op(const struct persist_storage *st)
 {
-	const struct persist_step *s;
+	const struct scheduled_op *s;
 
 	if (list_empty(&st->watched))
 		return NULL;
-	s = list_entry(st->watched.next, struct persist_step, watch);
-	return step_is_stalled(s) ? s : NULL;
+	s = list_entry(st->watched.next, struct scheduled_op, watch);
+	return op_is_stalled(s) ? s : NULL;
 }
 
 /* Whether all attempts have failed for a long time, even if they were for
@@ -103,8 +103,8 @@ static const struct persist_step *stalled_step(const struct persist_storage *st)
 static bool keeps_failing(const struct persister *p,
 			  const struct persist_storage *st)
 {
-	return st->troubled_ms &&
-	       persister_now_ms(p) >= st->troubled_ms + STALL_MS &&
+	return st->failing_since_ms &&
+	       persister_now_ms(p) >= st->failing_since_ms + STALL_MS &&
 	       st->failures_in_a_row > 1;
 }
 
@@ -123,9 +123,9 @@ const char *health_journal_stall(const struct persister *p)
 
 bool persister_is_stalled(const struct persister *p, uint32_t mount)
 {
-	const struct persist_storage *st = storage_find(p, mount);
+	const struct persist_storage *st = persist_storage_find(p, mount);
 
-	return st && (st->failing || st->troubled_ms || stalled_step(st));
+	return st && (st->failing || st->failing_since_ms || stalled_op(st));
 }
 
 static uint64_t count_lost(const struct persister *p)
@@ -139,11 +139,11 @@ static uint64_t count_lost(const struct persister *p)
 	return lost;
 }
 
-static void note_cause(struct persister *p, enum stall cause, bool holds)
+static void note_cause(struct persister *p, enum stall cause, bool applies)
 {
 	uint64_t *since_ms = &p->health.since_ms[cause];
 
-	if (!holds)
+	if (!applies)
 		*since_ms = 0;
 	else if (!*since_ms)
 		*since_ms = persister_now_ms(p) + 1;
@@ -176,7 +176,7 @@ static void survey_entry(void *owner, const struct backlog_view *b,
 	for (i = 0; i < ARRAY_SIZE(times_ms); i++)
 		if (!s->oldest_ms || times_ms[i] < s->oldest_ms)
 			s->oldest_ms = times_ms[i];
-	s->lost_resting +=
+	s->lost_held +=
 		b->backlog == BACKLOG_HELD && claims_is_lost(p, &v->staged);
 }
 
@@ -187,11 +187,12 @@ static void survey(struct persister *p)
 	if (!h->walk.stage)
 		h->partial = (struct health_survey){ 0 };
 	if (!backlog_walk(&h->walk, persister_tree(p), survey_entry, p)) {
-		persister_look_at(p, persister_now_ms(p) + 1);
+		persister_wake_at(p, persister_now_ms(p) + 1);
 		return;
 	}
 	h->survey = h->partial;
-	h->next_walk_ms = persister_now_ms(p) + h->walk.visited / WALKED_A_MS;
+	h->next_walk_ms =
+		persister_now_ms(p) + h->walk.visited / ENTRIES_PER_MS;
 }
 
 /* ---- numbers ---- */
@@ -202,7 +203,7 @@ struct persist_numbers persister_numbers(const struct persister *p)
 		backlog_below(persister_tree(p), NAMESPACE_ROOT);
 	const uint64_t oldest_ms = p->health.survey.oldest_ms;
 	struct persist_numbers n = {
-		.steps = p->steps.used,
+		.ops = p->ops.used,
 		.files = all.files,
 		.bytes = all.bytes,
 	};
@@ -215,8 +216,8 @@ struct persist_numbers persister_numbers(const struct persister *p)
 	for (l = p->storages.next; l != &p->storages; l = l->next) {
 		st = list_entry(l, struct persist_storage, link);
 		n.failing += st->failing;
-		if (stalled_step(st))
-			n.stalls |= 1u << step_stall(stalled_step(st));
+		if (stalled_op(st))
+			n.stalls |= 1u << op_stall_cause(stalled_op(st));
 		else if (keeps_failing(p, st))
 			n.stalls |= 1u << STALL_ERROR;
 	}
@@ -229,7 +230,7 @@ static void set_metrics(struct persist_numbers n)
 {
 	unsigned cause;
 
-	metric_set(METRIC_persist_steps, n.steps);
+	metric_set(METRIC_persist_steps, n.ops);
 	metric_set(METRIC_persist_failing, n.failing);
 	metric_set(METRIC_unpersisted_files, n.files);
 	metric_set(METRIC_unpersisted_bytes, n.bytes);
@@ -239,21 +240,21 @@ static void set_metrics(struct persist_numbers n)
 }
 
 /* Clears the failure state of a mount whose failed changes were all removed. */
-static void forget_troubles(struct persister *p)
+static void clear_old_failures(struct persister *p)
 {
 	struct persist_storage *st;
 	struct list *l;
 
 	for (l = p->storages.next; l != &p->storages; l = l->next) {
 		st = list_entry(l, struct persist_storage, link);
-		if (!st->steps &&
-		    persister_now_ms(p) >=
-			    st->progress_ms + CLAIM_LATEST_MS + 2 * LOOK_MS)
-			st->troubled_ms = st->failures_in_a_row = 0;
+		if (!st->ops && persister_now_ms(p) >= st->progress_ms +
+							       CLAIM_LATEST_MS +
+							       2 * UPDATE_MS)
+			st->failing_since_ms = st->failures_in_a_row = 0;
 	}
 }
 
-void health_look(struct persister *p)
+void health_update(struct persister *p)
 {
 	struct health *h = &p->health;
 	const uint64_t now_ms = persister_now_ms(p);
@@ -262,14 +263,14 @@ void health_look(struct persister *p)
 	if (h->walk.stage || (due && now_ms >= h->next_walk_ms))
 		survey(p);
 	if (due) {
-		h->next_metrics_ms = now_ms + LOOK_MS;
-		forget_troubles(p);
+		h->next_metrics_ms = now_ms + UPDATE_MS;
+		clear_old_failures(p);
 		note_causes(p);
 		set_metrics(persister_numbers(p));
 	}
-	if (!due || p->steps.used ||
+	if (!due || p->ops.used ||
 	    backlog_below(persister_tree(p), NAMESPACE_ROOT).entries)
-		persister_look_at(p, h->next_metrics_ms);
+		persister_wake_at(p, h->next_metrics_ms);
 }
 
 void health_stop(void)
@@ -282,7 +283,7 @@ void health_stop(void)
 static char *mount_warning(const struct persister *p,
 			   const struct persist_storage *st)
 {
-	const struct persist_step *s = stalled_step(st);
+	const struct scheduled_op *s = stalled_op(st);
 	char path[PERSIST_PATH];
 	struct mount_view m;
 
@@ -299,7 +300,7 @@ static char *mount_warning(const struct persister *p,
 				  "for %" PRIu64 " s: %s",
 				  path,
 				  (persister_now_ms(p) - s->progress_ms) / 1000,
-				  health_step_stall(s));
+				  health_op_stall(s));
 	if (keeps_failing(p, st))
 		return mem_printf("changes below %s are not persisted, and are "
 				  "being retried: %s",
@@ -318,7 +319,7 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 	    backlog_below(persister_tree(p), NAMESPACE_ROOT).entries <
 		    WALK_SLICE / 2)
 		survey(p);
-	lost = count_lost(p) + h->survey.lost_resting;
+	lost = count_lost(p) + h->survey.lost_held;
 	if (lost && n < max)
 		out[n++] = mem_printf("%" PRIu64
 				      " files are not persisted until a worker "

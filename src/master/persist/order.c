@@ -25,19 +25,20 @@ struct order_place {
 };
 
 /* A walk from the root of a mount down to a path. */
-struct descent {
+struct path_descent {
 	schema_bytes path;
 	size_t at;
 	uint64_t hash; /* of the path so far */
 };
 
-static struct descent descent_begin(uint32_t mount, schema_bytes path)
+static struct path_descent descent_begin(uint32_t mount, schema_bytes path)
 {
-	return (struct descent){ path, 0, XXH3_64bits(&mount, sizeof(mount)) };
+	return (struct path_descent){ path, 0,
+				      XXH3_64bits(&mount, sizeof(mount)) };
 }
 
 /* Descends by one component.  Returns false if the path has been reached. */
-static bool descend(struct descent *d)
+static bool descend(struct path_descent *d)
 {
 	size_t len;
 	const char *name =
@@ -91,13 +92,14 @@ void order_add(struct order *o, struct order_entry *e, uint32_t mount,
 	       const schema_bytes *paths, unsigned n_paths)
 {
 	struct order_place *place;
-	struct descent d;
-	unsigned i, room = n_paths;
+	struct path_descent d;
+	unsigned i, max_places = n_paths;
 
 	for (i = 0; i < n_paths; i++)
 		for (d = descent_begin(mount, paths[i]); descend(&d);)
-			room++;
-	*e = (struct order_entry){ .places = mem_array(room, sizeof(*place)),
+			max_places++;
+	*e = (struct order_entry){ .places = mem_array(max_places,
+						       sizeof(*place)),
 				   .number = ++o->added };
 	for (i = 0; i < n_paths; i++) {
 		d = descent_begin(mount, paths[i]);
@@ -161,7 +163,7 @@ void order_remove(struct order *o, struct order_entry *e, order_fn freed,
 
 /* ---- queries ---- */
 
-bool order_holds_up(const struct order_entry *e)
+bool order_blocks_others(const struct order_entry *e)
 {
 	const struct order_place *place;
 	unsigned i;
@@ -212,7 +214,7 @@ void order_each_blocker(const struct order_entry *e, order_fn each, void *owner)
 
 bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path)
 {
-	struct descent d = descent_begin(mount, path);
+	struct path_descent d = descent_begin(mount, path);
 
 	while (descend(&d))
 		continue;
@@ -222,7 +224,7 @@ bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path)
 void order_each(const struct order *o, uint32_t mount, schema_bytes path,
 		order_fn each, void *owner)
 {
-	struct descent d = descent_begin(mount, path);
+	struct path_descent d = descent_begin(mount, path);
 	struct order_place *place;
 	struct order_queue *q;
 	struct list *l;

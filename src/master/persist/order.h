@@ -47,7 +47,7 @@ void order_remove(struct order *o, struct order_entry *e, order_fn freed,
 		  void *owner);
 
 /* Whether a later entry waits for `e`, which must be unblocked. */
-bool order_holds_up(const struct order_entry *e);
+bool order_blocks_others(const struct order_entry *e);
 /* Calls `each` for the earlier entries that `e` waits for, possibly twice for
  * some.  It may omit an entry that one of the others waits for in turn. */
 void order_each_blocker(const struct order_entry *e, order_fn each,

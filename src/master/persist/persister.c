@@ -48,20 +48,20 @@ bool persister_has_work(const struct persister *p)
 {
 	struct backlog_view first;
 
-	return p->steps.used ||
+	return p->ops.used ||
 	       backlog_next(persister_tree(p), BACKLOG_QUEUED, 0, &first);
 }
 
 void number_add(struct number_list *l, uint64_t number)
 {
-	if (l->n == l->room) {
-		l->room = l->room ? 2 * l->room : 4;
-		l->at = mem_resize(l->at, l->room, sizeof(*l->at));
+	if (l->n == l->capacity) {
+		l->capacity = l->capacity ? 2 * l->capacity : 4;
+		l->at = mem_resize(l->at, l->capacity, sizeof(*l->at));
 	}
 	l->at[l->n++] = number;
 }
 
-void persister_look(struct persister *p)
+void persister_wake(struct persister *p)
 {
 	if (p->stopped || p->work_posted)
 		return;
@@ -71,10 +71,10 @@ void persister_look(struct persister *p)
 
 static void on_alarm(struct timer *t)
 {
-	persister_look(container_of(t, struct persister, alarm));
+	persister_wake(container_of(t, struct persister, alarm));
 }
 
-void persister_look_at(struct persister *p, uint64_t at_ms)
+void persister_wake_at(struct persister *p, uint64_t at_ms)
 {
 	const uint64_t now_ms = persister_now_ms(p);
 
@@ -89,7 +89,7 @@ void persister_look_at(struct persister *p, uint64_t at_ms)
 /* ---- rounds ---- */
 
 /* Whether the namespace has ignored all claims, as it does when it is full. */
-static bool claimed_in_vain(const struct persist_round *r)
+static bool claims_were_ignored(const struct persist_round *r)
 {
 	struct backlog_view b;
 	size_t i;
@@ -106,21 +106,21 @@ static void on_round(struct journal_req *req,
 {
 	struct persist_round *r = container_of(req, struct persist_round, req);
 	struct persister *p = r->p;
-	bool refused = p->stopped || res->code || claimed_in_vain(r);
-	struct persist_step *s;
+	bool refused = p->stopped || res->code || claims_were_ignored(r);
+	struct scheduled_op *s;
 	struct persist_op_view v;
 	struct list *link;
 
 	while ((link = list_pop_front(&r->ended))) {
-		s = list_entry(link, struct persist_step, link);
+		s = list_entry(link, struct scheduled_op, link);
 		if (!p->stopped &&
 		    !persist_ops_get(persister_tree(p), s->number, &v)) {
-			step_forget(s);
+			op_forget(s);
 			continue;
 		}
 		if (!p->stopped && !res->code &&
 		    s->end.result == PERSIST_OP_CONFLICT) {
-			step_resume(s);
+			op_resume(s);
 			continue;
 		}
 		list_push_back(&p->ended, link);
@@ -131,7 +131,7 @@ static void on_round(struct journal_req *req,
 	p->health.refusal = !refused ? 0 : res->code ? res->code : -ENOSPC;
 	p->round = NULL;
 	free(r);
-	persister_look(p);
+	persister_wake(p);
 }
 
 static void journal_round(struct persister *p)
@@ -145,20 +145,20 @@ static void journal_round(struct persister *p)
 	if (p->round)
 		return;
 	if (persister_now_ms(p) < p->next_round_ms) {
-		persister_look_at(p, p->next_round_ms);
+		persister_wake_at(p, p->next_round_ms);
 		return;
 	}
 	r = mem_resize(NULL, 1, sizeof(*r));
 	r->p = p;
 	r->n_wanted = r->n_claimed = 0;
 	list_init(&r->ended);
-	flushes_gather(p, r);
-	waits_gather(p, r);
+	flushes_collect_claims(p, r);
+	waits_collect_claims(p, r);
 	r->awaited = r->n_claimed > 0;
-	claims_gather(p, r);
+	claims_collect(p, r);
 	while (n < PERSIST_BATCH && (link = list_pop_front(&p->ended))) {
 		list_push_back(&r->ended, link);
-		ends[n++] = list_entry(link, struct persist_step, link)->end;
+		ends[n++] = list_entry(link, struct scheduled_op, link)->end;
 	}
 	if (!n && !r->n_wanted && !r->n_claimed) {
 		free(r);
@@ -183,10 +183,10 @@ static void on_settled(struct journal_req *req,
 	p->settle.journalling = false;
 	if (res->code)
 		p->settle.next_ms = persister_now_ms(p) + REFUSED_MS;
-	persister_look(p);
+	persister_wake(p);
 }
 
-static void settle_steps(struct persister *p)
+static void settle_ops(struct persister *p)
 {
 	const struct persist_ops_totals totals =
 		persist_ops_totals(persister_tree(p));
@@ -195,7 +195,7 @@ static void settle_steps(struct persister *p)
 	if (p->settle.journalling || totals.settled >= totals.ended)
 		return;
 	if (persister_now_ms(p) < p->settle.next_ms) {
-		persister_look_at(p, p->settle.next_ms);
+		persister_wake_at(p, p->settle.next_ms);
 		return;
 	}
 	p->settle.next_ms = persister_now_ms(p) + SETTLE_MS;
@@ -204,7 +204,7 @@ static void settle_steps(struct persister *p)
 		p->settle.asked = p->o.loader->n_asked;
 	}
 	if (loader_oldest(p->o.loader) <= p->settle.asked) {
-		persister_look_at(p, p->settle.next_ms);
+		persister_wake_at(p, p->settle.next_ms);
 		return;
 	}
 	record.settle.ended = p->settle.ended;
@@ -221,12 +221,12 @@ static void on_work(struct task *t)
 	p->work_posted = false;
 	if (p->stopped)
 		return;
-	waits_look(p);
-	flushes_look(p);
+	waits_update(p);
+	flushes_update(p);
 	queues_run(p);
 	journal_round(p);
-	settle_steps(p);
-	health_look(p);
+	settle_ops(p);
+	health_update(p);
 }
 
 void persister_init(struct persister *p, const struct persister_options *o)
@@ -238,29 +238,29 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
 	p->conflicts_logged = conflicts_count(persister_tree(p));
-	queues_take(p, true);
-	persister_look(p);
+	queues_add_new(p, true);
+	persister_wake(p);
 }
 
 /* Operations that are running or have ended are freed later, when their call or
  * round completes. */
 static void forget_unmounted(struct persister *p)
 {
-	struct persist_step **gone =
-		mem_array(p->steps.used + 1, sizeof(struct persist_step *));
-	struct persist_step *s;
+	struct scheduled_op **gone =
+		mem_array(p->ops.used + 1, sizeof(struct scheduled_op *));
+	struct scheduled_op *s;
 	struct map_slot *slot;
 	struct persist_op_view v;
 	size_t at = 0, n = 0;
 
-	while ((slot = map_next(&p->steps, &at))) {
+	while ((slot = map_next(&p->ops, &at))) {
 		s = slot->value;
 		if (s->state != PERSIST_RUNNING && s->state != PERSIST_ENDED &&
 		    !persist_ops_get(persister_tree(p), s->number, &v))
 			gone[n++] = s;
 	}
 	while (n)
-		step_forget(gone[--n]);
+		op_forget(gone[--n]);
 	free(gone);
 }
 
@@ -271,13 +271,13 @@ void persister_applied(struct persister *p, const struct journal_record *r)
 	if (r->type == JOURNAL_unmount)
 		forget_unmounted(p);
 	persister_log_conflicts(p);
-	queues_take(p, false);
-	persister_look(p);
+	queues_add_new(p, false);
+	persister_wake(p);
 }
 
 void persister_workers_changed(struct persister *p)
 {
-	claims_look_now(p);
+	claims_rescan(p);
 }
 
 void persister_stop(struct persister *p)
@@ -289,8 +289,8 @@ void persister_stop(struct persister *p)
 		return;
 	p->stopped = true;
 	loop_timer_stop(&p->alarm);
-	while ((slot = map_next(&p->steps, &at)))
-		loop_timer_stop(&((struct persist_step *)slot->value)->pause);
+	while ((slot = map_next(&p->ops, &at)))
+		loop_timer_stop(&((struct scheduled_op *)slot->value)->pause);
 	waits_stop(p);
 	flushes_stop(p);
 	unstored_stop(p);

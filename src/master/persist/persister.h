@@ -45,13 +45,13 @@ enum stall {
  * (backlog_walk.c). */
 struct backlog_walk {
 	unsigned stage; /* the current backlog, from 1; 0: not running */
-	struct backlog_view at, last_due;
+	struct backlog_view at, last_queued;
 	uint64_t visited;
 };
 
 struct number_list {
 	uint64_t *at;
-	size_t n, room;
+	size_t n, capacity;
 };
 
 struct persister_options {
@@ -72,12 +72,12 @@ struct persister {
 	struct persister_options o;
 
 	/* private */
-	struct map steps;   /* struct persist_step, by number */
-	struct map by_ino;  /* those created by a claim, by ino */
-	uint64_t last_step; /* the last operation taken from the namespace */
+	struct map ops;    /* struct scheduled_op, by number */
+	struct map by_ino; /* those created by a claim, by ino */
+	uint64_t last_op;  /* the last operation taken from the namespace */
 	struct order order;
 	struct list storages; /* struct persist_storage */
-	struct map carriers;  /* struct carrier, by worker */
+	struct map executors; /* struct op_executor, by worker */
 	unsigned calls;       /* calls to workers in flight */
 	struct list waits;    /* struct persist_wait */
 
@@ -116,7 +116,7 @@ struct persister {
 		struct health_survey {
 			/* Wall time; 0: no unpersisted data. */
 			uint64_t oldest_ms;
-			uint64_t lost_resting;
+			uint64_t lost_held;
 		} survey, partial;
 		/* For each cluster-wide cause of a stall: since when it has
 		 * applied, or 0. */
@@ -149,9 +149,9 @@ void persister_hurry(struct persister *p);
 
 /* Renews a worker's fencing lease (the call `permit`).  Returns an array that
  * `reply` points to, and that the caller frees. */
-uint64_t *persister_permit(struct persister *p,
-			   const struct permit_request *req,
-			   struct permit_reply *reply);
+uint64_t *persister_renew_lease(struct persister *p,
+				const struct permit_request *req,
+				struct permit_reply *reply);
 /* Counts the files that a directory move has copied.  Returns false if the
  * reporting worker is not the one that executes the operation. */
 bool persister_moved(struct persister *p, const struct moved_request *req);
@@ -173,7 +173,7 @@ bool persister_is_flushing(const struct persister *p);
 bool persister_has_work(const struct persister *p);
 
 struct persist_numbers {
-	uint64_t steps;        /* pending operations */
+	uint64_t ops;          /* pending operations */
 	uint64_t failing;      /* those whose last attempt has failed */
 	uint64_t files, bytes; /* data that only workers have */
 	uint64_t age_s;        /* of the oldest of these bytes */
@@ -197,7 +197,7 @@ struct persist_wait {
 	struct list link;
 	/* What may still be pending: inos of entries, and numbers of move and
 	 * delete operations. */
-	struct number_list entries, steps;
+	struct number_list entries, ops;
 	/* Pairs of inos: a listed hard link, and the primary of its group. */
 	struct number_list links;
 	bool has_more;  /* There were too many entries to list them all. */

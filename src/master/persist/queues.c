@@ -36,9 +36,10 @@
 #include "runtime/log.h"
 
 enum {
-	CALLS_A_WORKER = 64, /* concurrent calls per storage and live worker */
+	CALLS_PER_WORKER =
+		64, /* concurrent calls per storage and live worker */
 	CALLS_MAX = 1024,
-	A_TURN = 500, /* operations started per loop iteration */
+	START_SLICE = 500, /* operations started per loop iteration */
 	/* Urgent operations ignore the limit on calls, so one operation passes
 	 * its urgency on to at most this many. */
 	URGENT_BLOCKERS = 64,
@@ -52,7 +53,8 @@ enum {
 	PAUSE_MS = 100, /* first backoff, and the gap between failing retries */
 	AWAITED_PAUSE_MS = 1000,
 	LONGEST_PAUSE_MS = 10000,
-	PATIENT_FAILURES = 5, /* failures after which a put yields to others */
+	YIELD_AFTER_FAILURES =
+		5, /* failures after which a put yields to others */
 
 	HELD_MS = 250, /* poll interval for an operation held for readers */
 	AWAITED_HELD_MS = 5,
@@ -61,14 +63,15 @@ enum {
 	DELETES_BYTES = 256 << 10,
 };
 
-static bool is_claimed(const struct persist_step *s)
+static bool is_claimed(const struct scheduled_op *s)
 {
 	return s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS;
 }
 
 /* ---- storages ---- */
 
-struct persist_storage *storage_find(const struct persister *p, uint32_t mount)
+struct persist_storage *persist_storage_find(const struct persister *p,
+					     uint32_t mount)
 {
 	struct persist_storage *st;
 	struct list *l;
@@ -81,9 +84,9 @@ struct persist_storage *storage_find(const struct persister *p, uint32_t mount)
 	return NULL;
 }
 
-struct persist_storage *storage_of(struct persister *p, uint32_t mount)
+struct persist_storage *persist_storage_get(struct persister *p, uint32_t mount)
 {
-	struct persist_storage *st = storage_find(p, mount);
+	struct persist_storage *st = persist_storage_find(p, mount);
 	unsigned i;
 
 	if (st)
@@ -97,16 +100,16 @@ struct persist_storage *storage_of(struct persister *p, uint32_t mount)
 	return st;
 }
 
-static void storage_free(struct persist_storage *st)
+static void persist_storage_free(struct persist_storage *st)
 {
 	list_remove(&st->link);
 	free(st->why);
 	free(st);
 }
 
-size_t queues_room(const struct persister *p, uint32_t mount)
+size_t queues_free_slots(const struct persister *p, uint32_t mount)
 {
-	const struct persist_storage *st = storage_find(p, mount);
+	const struct persist_storage *st = persist_storage_find(p, mount);
 
 	if (!st || persister_now_ms(p) >= st->progress_ms + STALLED_MS)
 		return BACKLOG_MAX;
@@ -118,16 +121,16 @@ size_t queues_room(const struct persister *p, uint32_t mount)
 /* Whether the operation may be batched with other deletes.  After a batch has
  * failed, each is retried alone in case one of them is the cause, unless the
  * error concerns the whole storage. */
-static bool goes_with_others(const struct persist_step *s)
+static bool is_batchable(const struct scheduled_op *s)
 {
 	return s->kind == PERSIST_OP_DELETE && !S_ISDIR(s->mode) &&
 	       !s->checks_version &&
-	       (!s->failures || persist_error_is_transient(s->trouble));
+	       (!s->failures || persist_error_is_transient(s->error));
 }
 
-static enum persist_queue queue_for(const struct persist_step *s)
+static enum persist_queue queue_for(const struct scheduled_op *s)
 {
-	if (goes_with_others(s))
+	if (is_batchable(s))
 		return QUEUE_DELETES;
 	if (s->urgent)
 		return QUEUE_URGENT;
@@ -141,7 +144,7 @@ static void on_paused(struct timer *t);
 
 /* Pauses the operation, or queues it for a worker or for the journal.  It must
  * not be blocked, running, or in a list. */
-static void step_go_on(struct persist_step *s, uint64_t pause_ms)
+static void op_schedule(struct scheduled_op *s, uint64_t pause_ms)
 {
 	struct persister *p = s->p;
 	const uint64_t now_ms = persister_now_ms(p);
@@ -159,30 +162,30 @@ static void step_go_on(struct persist_step *s, uint64_t pause_ms)
 	list_push_back(s->has_end ? &p->ended
 				  : &s->storage->queues[queue_for(s)],
 		       &s->link);
-	persister_look(p);
+	persister_wake(p);
 }
 
 static void on_paused(struct timer *t)
 {
-	step_go_on(container_of(t, struct persist_step, pause), 0);
+	op_schedule(container_of(t, struct scheduled_op, pause), 0);
 }
 
 static void on_unblocked(void *owner ATTR_UNUSED, struct order_entry *e)
 {
-	struct persist_step *s = container_of(e, struct persist_step, order);
+	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 
 	s->in_backlog = true;
 	s->storage->backlog++;
-	step_go_on(s, 0);
+	op_schedule(s, 0);
 }
 
-void queues_take(struct persister *p, bool inherited)
+void queues_add_new(struct persister *p, bool inherited)
 {
 	struct namespace_totals totals;
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct persist_op_view v;
 
-	while (persist_ops_next(persister_tree(p), p->last_step, &v)) {
+	while (persist_ops_next(persister_tree(p), p->last_op, &v)) {
 		char buf[CONFLICT_PATH];
 		const schema_bytes paths[] = {
 			v.path, v.to,
@@ -191,9 +194,9 @@ void queues_take(struct persister *p, bool inherited)
 
 		namespace_totals(persister_tree(p), &totals);
 		s = mem_alloc(sizeof(*s));
-		*s = (struct persist_step){
+		*s = (struct scheduled_op){
 			.p = p,
-			.storage = storage_of(p, v.mount),
+			.storage = persist_storage_get(p, v.mount),
 			.number = v.number,
 			.ino = v.ino,
 			.kind = v.kind,
@@ -205,10 +208,10 @@ void queues_take(struct persister *p, bool inherited)
 		list_init(&s->link);
 		list_init(&s->pause.link);
 		list_init(&s->watch);
-		if (!s->storage->steps++)
+		if (!s->storage->ops++)
 			s->storage->progress_ms = persister_now_ms(p);
-		p->last_step = v.number;
-		map_put(&p->steps, v.number, s);
+		p->last_op = v.number;
+		map_put(&p->ops, v.number, s);
 		if (is_claimed(s)) {
 			map_put(&p->by_ino, v.ino, s);
 			s->awaited = p->round && p->round->awaited;
@@ -229,7 +232,7 @@ void queues_take(struct persister *p, bool inherited)
 	}
 }
 
-static void step_mark_awaited(struct persist_step *s, bool urgent)
+static void op_mark_awaited(struct scheduled_op *s, bool urgent)
 {
 	if (s->urgent || (s->awaited && !urgent))
 		return;
@@ -240,53 +243,55 @@ static void step_mark_awaited(struct persist_step *s, bool urgent)
 		return;
 	loop_timer_stop(&s->pause);
 	list_remove(&s->link);
-	step_go_on(s, 0);
+	op_schedule(s, 0);
 }
 
 /* Priority inheritance: a walk from an awaited operation to all that block
  * it. */
-struct inheritance {
+struct priority_inheritance {
 	/* Operations whose blockers are yet to be visited. */
 	struct number_list blocked;
 	unsigned urgent_left; /* how many more may become urgent */
 };
 
-static void step_inherit(void *owner, struct order_entry *e)
+static void op_inherit(void *owner, struct order_entry *e)
 {
-	struct persist_step *s = container_of(e, struct persist_step, order);
-	struct inheritance *h = owner;
+	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
+	struct priority_inheritance *h = owner;
 	const bool urgent = h->urgent_left && !s->urgent;
 
 	h->urgent_left -= urgent;
 	if (e->blocked && (urgent || !s->blockers_awaited))
 		number_add(&h->blocked, s->number);
 	s->blockers_awaited = true;
-	step_mark_awaited(s, urgent);
+	op_mark_awaited(s, urgent);
 }
 
-void step_await(struct persist_step *s, bool urgent)
+void op_await(struct scheduled_op *s, bool urgent)
 {
-	struct inheritance h = { .urgent_left = urgent ? URGENT_BLOCKERS : 0 };
-	const struct persist_step *next;
+	struct priority_inheritance h = {
+		.urgent_left = urgent ? URGENT_BLOCKERS : 0
+	};
+	const struct scheduled_op *next;
 
-	step_inherit(&h, &s->order);
+	op_inherit(&h, &s->order);
 	while (h.blocked.n) {
-		next = map_get(&s->p->steps, h.blocked.at[--h.blocked.n]);
-		order_each_blocker(&next->order, step_inherit, &h);
+		next = map_get(&s->p->ops, h.blocked.at[--h.blocked.n]);
+		order_each_blocker(&next->order, op_inherit, &h);
 	}
 	free(h.blocked.at);
 }
 
-static void leave_backlog(struct persist_step *s)
+static void leave_backlog(struct scheduled_op *s)
 {
 	s->storage->backlog -= s->in_backlog;
 	s->in_backlog = false;
 }
 
-static void forget_trouble(struct persist_step *s)
+static void clear_error(struct scheduled_op *s)
 {
-	s->storage->failing -= s->trouble != 0;
-	s->trouble = 0;
+	s->storage->failing -= s->error != 0;
+	s->error = 0;
 	free(s->why);
 	s->why = NULL;
 }
@@ -296,19 +301,20 @@ static schema_bytes bytes_copy(schema_bytes b)
 	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
 }
 
-void step_ended(struct persist_step *s, const struct persist_op_end *end,
-		uint64_t clear_ms)
+void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
+	      uint64_t clear_ms)
 {
 	if (s->failures)
 		s->storage->next_retry_ms = 0;
 	s->storage->progress_ms = persister_now_ms(s->p);
 	if (end->result != PERSIST_OP_GIVEN_UP) {
 		s->storage->advanced_ms = persister_now_ms(s->p);
-		s->storage->troubled_ms = s->storage->failures_in_a_row = 0;
+		s->storage->failing_since_ms = s->storage->failures_in_a_row =
+			0;
 	}
 	health_progress(s);
 	leave_backlog(s);
-	forget_trouble(s);
+	clear_error(s);
 	s->has_end = true;
 	s->end = *end;
 	s->end.step = s->number;
@@ -317,11 +323,11 @@ void step_ended(struct persist_step *s, const struct persist_op_end *end,
 	s->end.version = bytes_copy(end->version);
 	s->end.was = bytes_copy(end->was);
 	s->clear_ms = clear_ms;
-	step_go_on(s, 0);
+	op_schedule(s, 0);
 }
 
-void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
-		 uint64_t clear_ms)
+void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
+	       uint64_t clear_ms)
 {
 	const uint64_t now_ms = persister_now_ms(s->p);
 	const uint64_t longest =
@@ -338,28 +344,28 @@ void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 	if (list_empty(&s->watch))
 		health_progress(s);
 	if (!st->failures_in_a_row++)
-		st->troubled_ms = now_ms + 1;
+		st->failing_since_ms = now_ms + 1;
 	if (s->failures++)
 		st->next_retry_ms = now_ms + PAUSE_MS;
 	leave_backlog(s);
-	forget_trouble(s);
-	s->trouble = trouble;
+	clear_error(s);
+	s->error = error;
 	s->may_have_landed |= clear_ms != 0;
 	s->why = mem_str(why);
 	st->failing++;
 	free(st->why);
 	st->why = mem_str(why);
 	s->clear_ms = clear_ms;
-	step_go_on(s, pause);
+	op_schedule(s, pause);
 }
 
 /* The namespace has dropped the operation's condition, or has given the move
  * another target. */
-void step_resume(struct persist_step *s)
+void op_resume(struct scheduled_op *s)
 {
 	struct persist_op_condition condition;
 	struct persist_op_view v;
-	uint64_t tag_step;
+	uint64_t tag_op;
 
 	free((void *)(uintptr_t)s->end.version.ptr);
 	free((void *)(uintptr_t)s->end.was.ptr);
@@ -367,38 +373,38 @@ void step_resume(struct persist_step *s)
 	s->has_end = false;
 	if (persist_ops_get(persister_tree(s->p), s->number, &v) &&
 	    persist_ops_condition(persister_tree(s->p), &v, &condition,
-				  &tag_step))
-		step_failed(s, EEXIST,
-			    "another writer has changed a file in the storage, "
-			    "and no conflict name is available for our "
-			    "version: rename the file",
-			    0);
+				  &tag_op))
+		op_failed(s, EEXIST,
+			  "another writer has changed a file in the storage, "
+			  "and no conflict name is available for our "
+			  "version: rename the file",
+			  0);
 	else
-		step_go_on(s, 0);
+		op_schedule(s, 0);
 }
 
-static void step_free(struct persist_step *s, order_fn freed)
+static void op_free(struct scheduled_op *s, order_fn freed)
 {
 	order_remove(&s->p->order, &s->order, freed, NULL);
 	list_remove(&s->link);
 	list_remove(&s->watch);
 	loop_timer_stop(&s->pause);
 	leave_backlog(s);
-	forget_trouble(s);
-	s->storage->steps--;
+	clear_error(s);
+	s->storage->ops--;
 	free((void *)(uintptr_t)s->end.version.ptr);
 	free((void *)(uintptr_t)s->end.was.ptr);
 	free(s);
 }
 
-void step_forget(struct persist_step *s)
+void op_forget(struct scheduled_op *s)
 {
 	struct persister *p = s->p;
 
-	map_remove(&p->steps, s->number);
+	map_remove(&p->ops, s->number);
 	if (map_get(&p->by_ino, s->ino) == s)
 		map_remove(&p->by_ino, s->ino);
-	step_free(s, on_unblocked);
+	op_free(s, on_unblocked);
 }
 
 void queues_close(struct persister *p)
@@ -407,18 +413,19 @@ void queues_close(struct persister *p)
 	struct list *link;
 	size_t at = 0;
 
-	while ((slot = map_next(&p->steps, &at)))
-		step_free(slot->value, NULL);
+	while ((slot = map_next(&p->ops, &at)))
+		op_free(slot->value, NULL);
 	while ((link = list_pop_front(&p->storages)))
-		storage_free(list_entry(link, struct persist_storage, link));
-	map_close(&p->steps);
+		persist_storage_free(
+			list_entry(link, struct persist_storage, link));
+	map_close(&p->ops);
 	map_close(&p->by_ino);
 	order_close(&p->order);
 }
 
 /* ---- starting operations ---- */
 
-static bool has_path(const struct persist_step *s,
+static bool has_path(const struct scheduled_op *s,
 		     const struct persist_op_view *v, uint64_t id)
 {
 	char path[PERSIST_PATH];
@@ -432,17 +439,16 @@ static bool has_path(const struct persist_step *s,
 
 /* Whether the storage rejects the operation permanently, or its draft is
  * missing or may be damaged. */
-static bool is_hopeless(const struct persist_step *s)
+static bool has_permanent_error(const struct scheduled_op *s)
 {
-	return !persist_error_is_transient(s->trouble) ||
-	       s->trouble == ENODATA ||
-	       (s->trouble == EIO && s->failures >= PATIENT_FAILURES);
+	return !persist_error_is_transient(s->error) || s->error == ENODATA ||
+	       (s->error == EIO && s->failures >= YIELD_AFTER_FAILURES);
 }
 
 /* Whether to abandon the operation.  Also updates `v` with the workers that now
  * have the data. */
-static bool is_to_give_up(const struct persist_step *s,
-			  struct persist_op_view *v, bool conditional)
+static bool should_abandon(const struct scheduled_op *s,
+			   struct persist_op_view *v, bool conditional)
 {
 	struct inode_view now;
 
@@ -457,16 +463,17 @@ static bool is_to_give_up(const struct persist_step *s,
 	if (s->kind == PERSIST_OP_PUT && claims_is_lost(s->p, &v->staged))
 		return true;
 	/* A later put would mistake the data of this one for a conflict. */
-	if (!s->failures || (conditional && !is_hopeless(s)))
+	if (!s->failures || (conditional && !has_permanent_error(s)))
 		return false;
 	if (v->to.len)
-		return is_hopeless(s);
+		return has_permanent_error(s);
 	return now.id != v->id || !has_path(s, v, now.id) ||
-	       (s->failures >= PATIENT_FAILURES && order_holds_up(&s->order));
+	       (s->failures >= YIELD_AFTER_FAILURES &&
+		order_blocks_others(&s->order));
 }
 
 /* Whether the operation must wait for readers.  If so, pauses it. */
-static bool is_held(struct persist_step *s, const struct persist_op_view *v)
+static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 {
 	const struct persister_options *o = &s->p->o;
 	const bool was_held = s->held;
@@ -476,30 +483,30 @@ static bool is_held(struct persist_step *s, const struct persist_op_view *v)
 		health_progress(s);
 	if (!s->held)
 		return false;
-	step_go_on(s, s->awaited ? AWAITED_HELD_MS : HELD_MS);
+	op_schedule(s, s->awaited ? AWAITED_HELD_MS : HELD_MS);
 	return true;
 }
 
 /* Moves further deletes from their queue into the batch, and stores their paths
  * in `others`.  Returns their number. */
-static size_t gather_deletes(struct persister *p, struct persist_storage *st,
-			     struct list *steps, schema_bytes *others)
+static size_t collect_deletes(struct persister *p, struct persist_storage *st,
+			      struct list *ops, schema_bytes *others)
 {
 	size_t n = 0, bytes = 0;
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct persist_op_view v;
 	struct list *link;
 
 	while (n + 1 < PERSIST_BATCH && bytes < DELETES_BYTES &&
 	       (link = list_pop_front(&st->queues[QUEUE_DELETES]))) {
-		s = list_entry(link, struct persist_step, link);
+		s = list_entry(link, struct scheduled_op, link);
 		if (!persist_ops_get(persister_tree(p), s->number, &v)) {
-			step_forget(s);
+			op_forget(s);
 			continue;
 		}
 		if (is_held(s, &v))
 			continue;
-		list_push_back(steps, link);
+		list_push_back(ops, link);
 		others[n++] = v.path;
 		bytes += v.path.len;
 	}
@@ -508,7 +515,7 @@ static size_t gather_deletes(struct persister *p, struct persist_storage *st,
 	return n;
 }
 
-static struct carry_out_request request_for(const struct persist_step *s,
+static struct carry_out_request request_for(const struct scheduled_op *s,
 					    const struct persist_op_view *v)
 {
 	return (struct carry_out_request){
@@ -533,10 +540,10 @@ static struct carry_out_request request_for(const struct persist_step *s,
 }
 
 /* Starts an attempt.  A worker must be live, and `s` must be in no list. */
-static void step_begin(struct persist_step *s)
+static void op_start(struct scheduled_op *s)
 {
-	const struct persist_op_end given_up = { .result =
-							 PERSIST_OP_GIVEN_UP };
+	const struct persist_op_end abandoned = { .result =
+							  PERSIST_OP_GIVEN_UP };
 	const struct staged any = { 0 };
 	schema_bytes others[PERSIST_BATCH];
 	struct persister *p = s->p;
@@ -544,54 +551,54 @@ static void step_begin(struct persist_step *s)
 	struct file_strings source;
 	struct known_worker *k;
 	struct persist_op_view v;
-	struct list steps;
+	struct list ops;
 
 	if (!persist_ops_get(persister_tree(p), s->number, &v)) {
-		step_forget(s);
+		op_forget(s);
 		return;
 	}
 	req = request_for(s, &v);
 	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);
 	req.again |= req.tag != v.number;
-	req.give_up = is_to_give_up(s, &v, req.condition.kind) ||
+	req.give_up = should_abandon(s, &v, req.condition.kind) ||
 		      (persist_op_needs_source(&v) &&
 		       persist_op_source(persister_tree(p), &v, &req.source,
 					 &source));
 	if (req.source.id)
 		v.staged = req.source.staged;
 	if (req.give_up && !s->tried) {
-		step_ended(s, &given_up, 0);
+		op_ended(s, &abandoned, 0);
 		return;
 	}
 	if (!req.give_up && claims_is_lost(p, &v.staged)) {
-		step_failed(s, ENODATA,
-			    "a renamed or linked file is LOST until a worker "
-			    "that has its data returns, or until it is removed",
-			    0);
+		op_failed(s, ENODATA,
+			  "a renamed or linked file is LOST until a worker "
+			  "that has its data returns, or until it is removed",
+			  0);
 		return;
 	}
 	if (!req.give_up && is_held(s, &v))
 		return;
 	if (s->kind == PERSIST_OP_PUT && !req.give_up)
 		req.staged = v.staged;
-	list_init(&steps);
-	list_push_back(&steps, &s->link);
-	if (goes_with_others(s))
+	list_init(&ops);
+	list_push_back(&ops, &s->link);
+	if (is_batchable(s))
 		req.others = (schema_bytes_array){
-			others, gather_deletes(p, s->storage, &steps, others)
+			others, collect_deletes(p, s->storage, &ops, others)
 		};
 	/* After many failures allow any worker, because those with the draft
 	 * may be unable to reach the storage. */
-	k = calls_choose(p,
-			 s->failures < PATIENT_FAILURES ? &req.staged : &any);
-	calls_begin(p, k, &steps, &req);
+	k = calls_choose(p, s->failures < YIELD_AFTER_FAILURES ? &req.staged
+							       : &any);
+	calls_begin(p, k, &ops, &req);
 }
 
 /* Returns the storage's next operation to start now, or NULL. */
-static struct persist_step *queues_next(struct persister *p,
+static struct scheduled_op *queues_next(struct persister *p,
 					struct persist_storage *st)
 {
-	const unsigned calls = CALLS_A_WORKER * p->o.workers->n_live;
+	const unsigned calls = CALLS_PER_WORKER * p->o.workers->n_live;
 	const bool full = st->calls >= calls || st->calls >= CALLS_MAX;
 	const bool awaited = !list_empty(&p->waits);
 	const uint64_t from_ms[QUEUES] = {
@@ -604,11 +611,11 @@ static struct persist_step *queues_next(struct persister *p,
 		if (list_empty(&st->queues[q]))
 			continue;
 		if (persister_now_ms(p) < from_ms[q]) {
-			persister_look_at(p, from_ms[q]);
+			persister_wake_at(p, from_ms[q]);
 			continue;
 		}
 		return list_entry(list_pop_front(&st->queues[q]),
-				  struct persist_step, link);
+				  struct scheduled_op, link);
 	}
 	return NULL;
 }
@@ -616,21 +623,20 @@ static struct persist_step *queues_next(struct persister *p,
 void queues_run(struct persister *p)
 {
 	struct persist_storage *st;
-	struct persist_step *s;
+	struct scheduled_op *s;
 	struct list *l, *next;
 	unsigned n;
 
 	for (l = p->storages.next; l != &p->storages; l = next) {
 		next = l->next;
 		st = list_entry(l, struct persist_storage, link);
-		for (n = 0; p->o.workers->n_live && n < A_TURN &&
+		for (n = 0; p->o.workers->n_live && n < START_SLICE &&
 			    (s = queues_next(p, st));
 		     n++)
-			step_begin(s);
-		if (n == A_TURN)
-			persister_look(p);
-		if (!st->steps && !st->calls &&
-		    !claims_has_backlog(p, st->mount))
-			storage_free(st);
+			op_start(s);
+		if (n == START_SLICE)
+			persister_wake(p);
+		if (!st->ops && !st->calls && !claims_has_backlog(p, st->mount))
+			persist_storage_free(st);
 	}
 }

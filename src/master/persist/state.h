@@ -32,7 +32,7 @@ enum persist_queue {
 
 /* A cursor in BACKLOG_QUEUED: just after the entry `ino` if that still has this
  * `since_ms`, and otherwise at the start. */
-struct due_place {
+struct backlog_cursor {
 	uint64_t ino, since_ms;
 };
 
@@ -40,10 +40,10 @@ struct due_place {
 struct claim_pass {
 	bool running; /* if false, the next pass begins at `next_ms` */
 	uint64_t next_ms;
-	struct due_place at;
+	struct backlog_cursor at;
 	/* No entry of the mount precedes this cursor.  It is trusted until
 	 * `start_expires_ms`. */
-	struct due_place start;
+	struct backlog_cursor start;
 	uint64_t start_expires_ms;
 	uint64_t own, foreign, lost; /* entries that this pass has skipped */
 	uint64_t were_lost;          /* `lost` of the previous pass */
@@ -55,7 +55,7 @@ struct persist_storage {
 	struct list link;
 	uint32_t mount;
 	struct list queues[QUEUES];
-	uint64_t steps; /* operations in any state */
+	uint64_t ops; /* operations in any state */
 	/* Unblocked operations that have neither failed nor ended. */
 	uint64_t backlog;
 	uint64_t failing;
@@ -71,13 +71,13 @@ struct persist_storage {
 	uint64_t advanced_ms; /* when any attempt last made progress */
 	/* Since when all attempts have failed; 0 if the last one succeeded.
 	 * This outlives operations that are abandoned and claimed again. */
-	uint64_t troubled_ms;
+	uint64_t failing_since_ms;
 	uint64_t failures_in_a_row;
 };
 
 /* The leader's state for a persist operation that is pending in the
  * namespace. */
-struct persist_step {
+struct scheduled_op {
 	struct persister *p;
 	struct persist_storage *storage;
 	uint64_t number, ino;
@@ -132,39 +132,41 @@ uint64_t persister_wall_ms(const struct persister *p);
 void number_add(struct number_list *l, uint64_t number);
 /* Schedule a run of the persister: in the next loop iteration, or at
  * `at_ms`. */
-void persister_look(struct persister *p);
-void persister_look_at(struct persister *p, uint64_t at_ms);
+void persister_wake(struct persister *p);
+void persister_wake_at(struct persister *p, uint64_t at_ms);
 
 /* queues.c */
 
 /* Adds the operations that the namespace has created since the last call.
  * `inherited` means that they are from before this term. */
-void queues_take(struct persister *p, bool inherited);
+void queues_add_new(struct persister *p, bool inherited);
 /* Starts all operations that are ready. */
 void queues_run(struct persister *p);
 /* Returns NULL if the mount has no operations and no backlog has been
  * noticed. */
-struct persist_storage *storage_find(const struct persister *p, uint32_t mount);
-/* Like storage_find(), but creates the state if necessary. */
-struct persist_storage *storage_of(struct persister *p, uint32_t mount);
+struct persist_storage *persist_storage_find(const struct persister *p,
+					     uint32_t mount);
+/* Like persist_storage_find(), but creates the state if necessary. */
+struct persist_storage *persist_storage_get(struct persister *p,
+					    uint32_t mount);
 /* Returns how many more entries of the mount may be claimed. */
-size_t queues_room(const struct persister *p, uint32_t mount);
+size_t queues_free_slots(const struct persister *p, uint32_t mount);
 void queues_close(struct persister *p);
 /* Shortens the operation's retry delays.  If `urgent`, it also overtakes other
  * operations.  The operations that block it, directly or indirectly, inherit
  * both. */
-void step_await(struct persist_step *s, bool urgent);
+void op_await(struct scheduled_op *s, bool urgent);
 /* Report the outcome of an attempt.  No request of that attempt can take effect
  * after `clear_ms`. */
-void step_ended(struct persist_step *s, const struct persist_op_end *end,
-		uint64_t clear_ms);
-void step_failed(struct persist_step *s, uint32_t error, const char *why,
-		 uint64_t clear_ms);
+void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
+	      uint64_t clear_ms);
+void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
+	       uint64_t clear_ms);
 /* Runs the operation again, because the namespace has not accepted its conflict
  * as a final result. */
-void step_resume(struct persist_step *s);
+void op_resume(struct scheduled_op *s);
 /* Frees an operation that is no longer in the namespace. */
-void step_forget(struct persist_step *s);
+void op_forget(struct scheduled_op *s);
 
 /* calls.c */
 
@@ -175,17 +177,17 @@ struct known_worker *calls_choose(struct persister *p,
 /* Sends `req` to the worker, and takes over the list of the operations that it
  * describes.  Sets the request's fencing token, and turns the operation number
  * in `req->tag` into a cluster-specific tag. */
-void calls_begin(struct persister *p, struct known_worker *k,
-		 struct list *steps, struct carry_out_request *req);
+void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
+		 struct carry_out_request *req);
 void calls_cancel_all(struct persister *p);
 void calls_close(struct persister *p);
 
 /* claims.c */
 
 /* Adds the entries that are ready to be claimed to the round. */
-void claims_gather(struct persister *p, struct persist_round *r);
+void claims_collect(struct persister *p, struct persist_round *r);
 /* Starts the next passes without their usual delay. */
-void claims_look_now(struct persister *p);
+void claims_rescan(struct persister *p);
 /* Whether no live worker has the draft that a put needs. */
 bool claims_is_lost(const struct persister *p, const struct staged *staged);
 
@@ -207,12 +209,12 @@ bool backlog_walk(struct backlog_walk *w, const struct namespace *ns,
 /* health.c */
 
 /* Records that the operation has started, advanced or ended. */
-void health_progress(struct persist_step *s);
+void health_progress(struct scheduled_op *s);
 /* Updates the survey of the backlogs and the metrics, if they are due. */
-void health_look(struct persister *p);
+void health_update(struct persister *p);
 /* Returns why the operation is stalled.  Returns NULL if it is not, or if its
  * own error gives the cause. */
-const char *health_step_stall(const struct persist_step *s);
+const char *health_op_stall(const struct scheduled_op *s);
 /* Returns a message if the journal stalls all operations and claims, or
  * NULL. */
 const char *health_journal_stall(const struct persister *p);
@@ -221,9 +223,9 @@ void health_stop(void);
 /* flush.c */
 
 /* Expedites the changes that stopping workers wait for, and replies to them. */
-void flushes_look(struct persister *p);
-/* Like claims_gather(), for the entries that stopping workers wait for. */
-void flushes_gather(struct persister *p, struct persist_round *r);
+void flushes_update(struct persister *p);
+/* Like claims_collect(), for the entries that stopping workers wait for. */
+void flushes_collect_claims(struct persister *p, struct persist_round *r);
 void flushes_stop(struct persister *p);
 
 /* unstored.c */
@@ -247,7 +249,7 @@ void persister_each_conflict(
 
 /* Replies to the waits that are complete, and expedites the operations of the
  * others. */
-void waits_look(struct persister *p);
-/* Like claims_gather(), for the entries that clients wait for. */
-void waits_gather(struct persister *p, struct persist_round *r);
+void waits_update(struct persister *p);
+/* Like claims_collect(), for the entries that clients wait for. */
+void waits_collect_claims(struct persister *p, struct persist_round *r);
 void waits_stop(struct persister *p);

@@ -20,7 +20,7 @@ struct unstored_search {
 	struct list link;
 	struct persister *p;
 	struct rpc_call *call;
-	struct timer turn;
+	struct timer timer;
 	struct subtree walk;
 	uint64_t found, waiting;
 	size_t n, bytes;
@@ -31,7 +31,7 @@ struct unstored_search {
 static void search_free(struct unstored_search *s)
 {
 	list_remove(&s->link);
-	loop_timer_stop(&s->turn);
+	loop_timer_stop(&s->timer);
 	subtree_end(&s->walk);
 	while (s->n)
 		free((void *)(uintptr_t)s->paths[--s->n].ptr);
@@ -84,10 +84,10 @@ static void search_visit(struct unstored_search *s, const struct inode_view *v)
 	}
 }
 
-static void on_search_turn(struct timer *t)
+static void on_search_slice(struct timer *t)
 {
 	struct unstored_search *s =
-		container_of(t, struct unstored_search, turn);
+		container_of(t, struct unstored_search, timer);
 	const struct namespace *ns = persister_tree(s->p);
 	struct inode_view v;
 	unsigned i;
@@ -95,7 +95,7 @@ static void on_search_turn(struct timer *t)
 	for (i = 0; i < WALK_SLICE && subtree_next(&s->walk, ns, &v); i++)
 		search_visit(s, &v);
 	if (i == WALK_SLICE) {
-		loop_timer_start(s->p->o.loop, &s->turn, 1, on_search_turn);
+		loop_timer_start(s->p->o.loop, &s->timer, 1, on_search_slice);
 		return;
 	}
 	rpc_reply(s->call, &(struct unstored_reply){
@@ -124,11 +124,11 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	s = mem_alloc(sizeof(*s));
 	s->p = p;
 	s->call = call;
-	list_init(&s->turn.link);
+	list_init(&s->timer.link);
 	list_push_back(&p->searches, &s->link);
 	persister_each_conflict(p, &v, search_add_conflict, s);
 	subtree_start(&s->walk, v.id);
-	on_search_turn(&s->turn);
+	on_search_slice(&s->timer);
 }
 
 void unstored_stop(struct persister *p)

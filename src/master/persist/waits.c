@@ -24,36 +24,37 @@
 
 enum {
 	WAIT_MS = 1000,
-	FEW = 16, /* a wait for at most this many changes is urgent */
+	URGENT_MAX = 16, /* a wait for at most this many changes is urgent */
 	/* The maximum number of entries to list.  The next call finds the
 	 * rest. */
-	LISTED = 20000,
+	LISTED_MAX = 20000,
 };
 
 /* Whether the wait covers an entry in BACKLOG_HELD.  A file that awaits its
  * first commit would be uploaded empty, so it is covered only if the call names
  * it directly. */
-static bool is_woken(const struct persist_wait *w, const struct backlog_view *b,
-		     const struct inode_view *v)
+static bool covers_held(const struct persist_wait *w,
+			const struct backlog_view *b,
+			const struct inode_view *v)
 {
 	return w->all && v->mount &&
 	       (b->resting != HELD_UNCOMMITTED || v->ino == w->ino);
 }
 
 /* Whether the wait still covers this entry.  If so, sets `b` and `v`. */
-static bool is_left(const struct persist_wait *w, uint64_t ino,
-		    struct backlog_view *b, struct inode_view *v)
+static bool is_pending(const struct persist_wait *w, uint64_t ino,
+		       struct backlog_view *b, struct inode_view *v)
 {
 	const struct namespace *ns = persister_tree(w->p);
 
 	return backlog_get(ns, ino, b) && b->since <= w->since &&
 	       namespace_get_ino(ns, ino, v) == 0 &&
-	       (b->backlog != BACKLOG_HELD || is_woken(w, b, v));
+	       (b->backlog != BACKLOG_HELD || covers_held(w, b, v));
 }
 
 /* ---- listing the pending changes ---- */
 
-static bool lies_in(const struct namespace *ns, uint64_t id, uint64_t dir)
+static bool is_below(const struct namespace *ns, uint64_t id, uint64_t dir)
 {
 	struct inode_view v = { .parent = id };
 
@@ -75,18 +76,18 @@ static bool list_subtree(struct persist_wait *w, uint64_t dir)
 	unsigned n;
 
 	subtree_start(&walk, dir);
-	for (n = 0; n < LISTED && subtree_next(&walk, ns, &v); n++) {
+	for (n = 0; n < LISTED_MAX && subtree_next(&walk, ns, &v); n++) {
 		if (!backlog_below(ns, v.ino).entries) {
 			if (S_ISDIR(v.mode))
 				subtree_skip(&walk);
-		} else if (is_left(w, v.ino, &b, &v)) {
+		} else if (is_pending(w, v.ino, &b, &v)) {
 			number_add(&w->entries, b.ino);
 		}
 	}
 	subtree_end(&walk);
-	if (n == LISTED)
+	if (n == LISTED_MAX)
 		w->entries.n = 0;
-	return n < LISTED;
+	return n < LISTED_MAX;
 }
 
 static void list_backlog(struct persist_wait *w, enum backlog backlog,
@@ -99,21 +100,21 @@ static void list_backlog(struct persist_wait *w, enum backlog backlog,
 	bool inside = false;
 
 	while (!w->has_more && backlog_next(ns, backlog, b.ino, &b)) {
-		if (!is_left(w, b.ino, &same, &v))
+		if (!is_pending(w, b.ino, &same, &v))
 			continue;
 		if (v.parent != last_parent)
-			inside = lies_in(ns, v.parent, dir);
+			inside = is_below(ns, v.parent, dir);
 		last_parent = v.parent;
 		if (inside || v.id == dir)
 			number_add(&w->entries, b.ino);
-		w->has_more = w->entries.n >= LISTED;
+		w->has_more = w->entries.n >= LISTED_MAX;
 	}
 }
 
 /* Calls `each` for every operation that overlaps the entry, or belongs to a
  * mount below it. */
-static void each_step(const struct persister *p, const struct inode_view *v,
-		      order_fn each, void *owner)
+static void each_op(const struct persister *p, const struct inode_view *v,
+		    order_fn each, void *owner)
 {
 	const struct namespace *ns = persister_tree(p);
 	const struct persist_storage *st;
@@ -128,7 +129,7 @@ static void each_step(const struct persister *p, const struct inode_view *v,
 		if (st->mount == v->mount)
 			len = namespace_ufs_path(ns, v->id, path, sizeof(path));
 		else if (namespace_mount(ns, st->mount, &m) == 0 &&
-			 lies_in(ns, m.root, v->id))
+			 is_below(ns, m.root, v->id))
 			len = 0;
 		else
 			continue;
@@ -140,25 +141,25 @@ static void each_step(const struct persister *p, const struct inode_view *v,
 	/* A file's data is persisted under all of its names. */
 	for (name = *v; v->id == v->file_id &&
 			namespace_next_link(ns, name.id, &name) == 0;)
-		each_step(p, &name, each, owner);
+		each_op(p, &name, each, owner);
 }
 
 /* An operation that was created by a claim is tracked through its entry
  * instead. */
-static void list_step(void *owner, struct order_entry *e)
+static void list_op(void *owner, struct order_entry *e)
 {
-	struct persist_step *s = container_of(e, struct persist_step, order);
+	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 	struct persist_wait *w = owner;
 
-	step_await(s, false);
+	op_await(s, false);
 	if (s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
 	    s->since <= w->since)
-		number_add(&w->steps, s->number);
+		number_add(&w->ops, s->number);
 }
 
-static void hurry_step(void *owner ATTR_UNUSED, struct order_entry *e)
+static void expedite_op(void *owner ATTR_UNUSED, struct order_entry *e)
 {
-	step_await(container_of(e, struct persist_step, order), true);
+	op_await(container_of(e, struct scheduled_op, order), true);
 }
 
 /* A wait for the primary of a hard link group covers all names of the file. */
@@ -204,12 +205,12 @@ static void follow_links(struct persist_wait *w)
 	}
 }
 
-static void list_left(struct persist_wait *w, const struct inode_view *v)
+static void list_pending(struct persist_wait *w, const struct inode_view *v)
 {
-	each_step(w->p, v, list_step, w);
+	each_op(w->p, v, list_op, w);
 	if (!S_ISDIR(v->mode)) {
 		list_names(w, *v);
-		each_step(w->p, v, hurry_step, NULL);
+		each_op(w->p, v, expedite_op, NULL);
 	} else if (!list_subtree(w, v->id)) {
 		list_backlog(w, BACKLOG_CLAIMED, v->id);
 		list_backlog(w, BACKLOG_QUEUED, v->id);
@@ -226,12 +227,12 @@ static void wait_end(struct persist_wait *w, const struct persist_reply *reply)
 	list_remove(&w->link);
 	loop_timer_stop(&w->limit);
 	free(w->entries.at);
-	free(w->steps.at);
+	free(w->ops.at);
 	free(w->links.at);
 	w->done(w, reply);
 }
 
-static void tell_trouble(struct persist_reply *reply, uint32_t trouble,
+static void report_error(struct persist_reply *reply, uint32_t trouble,
 			 const char *why)
 {
 	if (reply->trouble || !trouble)
@@ -240,52 +241,52 @@ static void tell_trouble(struct persist_reply *reply, uint32_t trouble,
 	reply->why = (schema_str){ why, strlen(why) };
 }
 
-static void tell_stall(struct persist_reply *reply, const char *why)
+static void report_stall(struct persist_reply *reply, const char *why)
 {
 	if (why && !reply->stalled.len)
 		reply->stalled = (schema_str){ why, strlen(why) };
 }
 
-static void tell_step(void *owner, struct order_entry *e)
+static void report_op(void *owner, struct order_entry *e)
 {
-	struct persist_step *s = container_of(e, struct persist_step, order);
+	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 
-	tell_trouble(owner, s->error, s->why);
-	tell_stall(owner, health_step_stall(s));
+	report_error(owner, s->error, s->why);
+	report_stall(owner, health_op_stall(s));
 }
 
 /* Stalled operations elsewhere in the mount may occupy all of its call
  * slots. */
-static void tell_mount(const struct persister *p, uint32_t mount,
-		       struct persist_reply *reply)
+static void report_mount(const struct persister *p, uint32_t mount,
+			 struct persist_reply *reply)
 {
-	const struct persist_storage *st = storage_find(p, mount);
+	const struct persist_storage *st = persist_storage_find(p, mount);
 
 	if (st && !list_empty(&st->watched))
-		tell_stall(reply, health_step_stall(list_entry(
-					  st->watched.next, struct persist_step,
-					  watch)));
+		report_stall(reply, health_op_stall(list_entry(
+					    st->watched.next,
+					    struct scheduled_op, watch)));
 }
 
-static void tell_left(struct persist_wait *w)
+static void reply_with_progress(struct persist_wait *w)
 {
 	struct persist_reply reply = { .since = w->since };
 	const struct persister *p = w->p;
 	const struct backlog_totals all =
 		backlog_below(persister_tree(p), w->ino);
-	const struct persist_step *s;
+	const struct scheduled_op *s;
 	struct backlog_view b;
 	struct inode_view v;
 	size_t i;
 
 	follow_links(w);
 	for (i = 0; i < w->entries.n; i++) {
-		if (!is_left(w, w->entries.at[i], &b, &v))
+		if (!is_pending(w, w->entries.at[i], &b, &v))
 			continue;
 		reply.entries++;
 		reply.bytes += v.staged.draft ? v.length : 0;
 		if (claims_is_lost(p, &v.staged))
-			tell_trouble(&reply, ENODATA,
+			report_error(&reply, ENODATA,
 				     "a file is LOST until a worker that has "
 				     "its data returns");
 	}
@@ -293,44 +294,44 @@ static void tell_left(struct persist_wait *w)
 		reply.entries = all.entries;
 		reply.bytes = all.bytes;
 	}
-	for (i = 0; i < w->steps.n; i++) {
-		s = map_get(&p->steps, w->steps.at[i]);
+	for (i = 0; i < w->ops.n; i++) {
+		s = map_get(&p->ops, w->ops.at[i]);
 		reply.entries += s != NULL;
 		reply.moved += s ? s->moved : 0;
 	}
 	reply.done = !reply.entries;
 	if (!reply.done &&
 	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0) {
-		each_step(p, &v, tell_step, &reply);
-		tell_stall(&reply, health_journal_stall(p));
-		tell_mount(p, v.mount, &reply);
+		each_op(p, &v, report_op, &reply);
+		report_stall(&reply, health_journal_stall(p));
+		report_mount(p, v.mount, &reply);
 	}
 	if (!reply.done && !p->o.workers->n_live)
-		tell_trouble(&reply, EHOSTUNREACH, "no worker is live");
+		report_error(&reply, EHOSTUNREACH, "no worker is live");
 	wait_end(w, &reply);
 }
 
-static void on_limit(struct timer *t)
+static void on_wait_timeout(struct timer *t)
 {
-	tell_left(container_of(t, struct persist_wait, limit));
+	reply_with_progress(container_of(t, struct persist_wait, limit));
 }
 
 static bool is_urgent(const struct persist_wait *w)
 {
-	return w->entries.n + w->steps.n <= FEW;
+	return w->entries.n + w->ops.n <= URGENT_MAX;
 }
 
-static void hurry_all(struct persist_wait *w)
+static void expedite_all(struct persist_wait *w)
 {
-	struct persist_step *s;
+	struct scheduled_op *s;
 	size_t i;
 
 	for (i = 0; i < w->entries.n; i++)
 		if ((s = map_get(&w->p->by_ino, w->entries.at[i])))
-			step_await(s, true);
-	for (i = 0; i < w->steps.n; i++)
-		if ((s = map_get(&w->p->steps, w->steps.at[i])))
-			step_await(s, true);
+			op_await(s, true);
+	for (i = 0; i < w->ops.n; i++)
+		if ((s = map_get(&w->p->ops, w->ops.at[i])))
+			op_await(s, true);
 }
 
 /* The name of a hard link passes to another entry when the primary loses its
@@ -344,40 +345,41 @@ static void list_again(struct persist_wait *w)
 	    namespace_get_ino(persister_tree(w->p), w->ino, &v) ||
 	    !S_ISDIR(v.mode))
 		return;
-	w->steps.n = 0;
+	w->ops.n = 0;
 	w->claimed = 0;
-	list_left(w, &v);
+	list_pending(w, &v);
 }
 
-static void wait_look(struct persist_wait *w)
+static void wait_update(struct persist_wait *w)
 {
-	struct number_list *entries = &w->entries, *steps = &w->steps;
+	struct number_list *entries = &w->entries, *ops = &w->ops;
 	const bool had_entries = entries->n > 0;
 	struct backlog_view b;
 	struct inode_view v;
 
-	while (entries->n && !is_left(w, entries->at[entries->n - 1], &b, &v))
+	while (entries->n &&
+	       !is_pending(w, entries->at[entries->n - 1], &b, &v))
 		entries->n--;
 	if (had_entries && !entries->n)
 		list_again(w);
-	while (steps->n && !map_get(&w->p->steps, steps->at[steps->n - 1]))
-		steps->n--;
-	if (!entries->n && !steps->n)
+	while (ops->n && !map_get(&w->p->ops, ops->at[ops->n - 1]))
+		ops->n--;
+	if (!entries->n && !ops->n)
 		follow_links(w);
-	if ((!entries->n && !steps->n) ||
+	if ((!entries->n && !ops->n) ||
 	    (w->by_writer && conflicts_error(persister_tree(w->p), w->ino)))
-		tell_left(w);
+		reply_with_progress(w);
 	else if (is_urgent(w))
-		hurry_all(w);
+		expedite_all(w);
 }
 
-void waits_look(struct persister *p)
+void waits_update(struct persister *p)
 {
 	struct list *l, *next;
 
 	for (l = p->waits.next; l != &p->waits; l = next) {
 		next = l->next;
-		wait_look(list_entry(l, struct persist_wait, link));
+		wait_update(list_entry(l, struct persist_wait, link));
 	}
 }
 
@@ -403,11 +405,11 @@ void persister_wait(struct persister *p, struct persist_wait *w)
 	if (!w->since)
 		w->since = totals.applied;
 	if (namespace_get_ino(persister_tree(p), w->ino, &v) == 0)
-		list_left(w, &v);
+		list_pending(w, &v);
 	list_push_back(&p->waits, &w->link);
-	loop_timer_start(p->o.loop, &w->limit, WAIT_MS, on_limit);
-	persister_look(p);
-	wait_look(w);
+	loop_timer_start(p->o.loop, &w->limit, WAIT_MS, on_wait_timeout);
+	persister_wake(p);
+	wait_update(w);
 }
 
 /* ---- claims ---- */
@@ -415,7 +417,7 @@ void persister_wait(struct persister *p, struct persist_wait *w)
 /* An urgent wait checks all of its entries each time, because an entry that
  * changed after its claim is queued again.  Other waits notice that in their
  * next call. */
-static void wait_gather(struct persist_wait *w, struct persist_round *r)
+static void wait_collect_claims(struct persist_wait *w, struct persist_round *r)
 {
 	struct backlog_view b;
 	struct inode_view v;
@@ -425,10 +427,10 @@ static void wait_gather(struct persist_wait *w, struct persist_round *r)
 		w->claimed = 0;
 	while (w->claimed < w->entries.n && r->n_claimed < PERSIST_BATCH) {
 		ino = w->entries.at[w->claimed++];
-		if (!is_left(w, ino, &b, &v) || b.backlog == BACKLOG_CLAIMED)
+		if (!is_pending(w, ino, &b, &v) || b.backlog == BACKLOG_CLAIMED)
 			continue;
 		if (!is_urgent(w) &&
-		    r->n_claimed >= queues_room(w->p, v.mount)) {
+		    r->n_claimed >= queues_free_slots(w->p, v.mount)) {
 			w->claimed--;
 			return;
 		}
@@ -439,7 +441,7 @@ static void wait_gather(struct persist_wait *w, struct persist_round *r)
 	}
 }
 
-void waits_gather(struct persister *p, struct persist_round *r)
+void waits_collect_claims(struct persister *p, struct persist_round *r)
 {
 	struct persist_wait *w;
 	struct list *l;
@@ -447,11 +449,11 @@ void waits_gather(struct persister *p, struct persist_round *r)
 	for (l = p->waits.next; l != &p->waits; l = l->next) {
 		w = list_entry(l, struct persist_wait, link);
 		if (is_urgent(w))
-			wait_gather(w, r);
+			wait_collect_claims(w, r);
 	}
 	for (l = p->waits.next; l != &p->waits; l = l->next) {
 		w = list_entry(l, struct persist_wait, link);
 		if (!is_urgent(w))
-			wait_gather(w, r);
+			wait_collect_claims(w, r);
 	}
 }

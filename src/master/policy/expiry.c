@@ -125,7 +125,7 @@ static bool drop_missed(struct expiry *e)
 			.loop = e->loop,
 			.workers = e->workers,
 			.only = k->id,
-			.goes = file_has_expired,
+			.should_drop = file_has_expired,
 			.done = on_missed_dropped,
 		};
 		drop_below_start(&e->drop, e->root);
@@ -170,7 +170,7 @@ static void on_scan(struct timer *timer)
 	e->drop = (struct drop_below){
 		.loop = e->loop,
 		.workers = e->workers,
-		.goes = file_expires,
+		.should_drop = file_expires,
 		.done = on_dropped,
 	};
 	drop_below_start(&e->drop, e->root);

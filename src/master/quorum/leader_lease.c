@@ -58,7 +58,7 @@ static bool is_valid(const struct leader_lease *l, uint64_t since_ms)
 	if (l->followed_ms > since_ms)
 		return true;
 	/* The target of a leadership transfer skips the election timeout. */
-	return !journal_has_named_heir(l->roster->journal) &&
+	return !journal_has_started_transfer(l->roster->journal) &&
 	       now_ms < l->followed_ms + FOLLOWED_MS;
 }
 

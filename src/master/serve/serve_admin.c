@@ -81,7 +81,7 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("files_with_too_few_copies", t->replicator.state.rule_files);
 	NUMBER("unpersisted_files", persist.files);
 	NUMBER("unpersisted_bytes", persist.bytes);
-	NUMBER("persist_steps", persist.steps);
+	NUMBER("persist_steps", persist.ops);
 	NUMBER("persist_steps_failing", persist.failing);
 	NUMBER("unpersisted_age_seconds", persist.age_s);
 	NUMBER("persist_stalled", persist.stalls != 0);

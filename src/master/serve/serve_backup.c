@@ -35,7 +35,7 @@ static void on_saved(struct journal_save *s, int code, uint64_t index)
 	} else {
 		journal_keep_checkpoint(m->journal, KEEP_MS);
 		memcpy(b.cluster, m->identity.cluster, sizeof(b.cluster));
-		backup_seal(&b, m->o.key);
+		backup_make_trailer(&b, m->o.key);
 		rpc_reply(op->call, &reply);
 	}
 	free(op);

@@ -15,14 +15,14 @@ struct look_at_op {
 	const struct look_at_request *req;
 	size_t next; /* index of the next key */
 	struct look_at_reply reply;
-	struct key_look look;
+	struct key_refresh refresh;
 };
 
 static void revalidate_next(struct look_at_op *op);
 
-static void on_revalidated(struct key_look *k, int code)
+static void on_revalidated(struct key_refresh *k, int code)
 {
-	struct look_at_op *op = container_of(k, struct look_at_op, look);
+	struct look_at_op *op = container_of(k, struct look_at_op, refresh);
 
 	op->reply.asked += k->asked;
 	if (!code) {
@@ -39,9 +39,9 @@ static void revalidate_next(struct look_at_op *op)
 	const struct look_at_request *req = op->req;
 
 	if (op->next < req->keys.n && op->next < KEYS_MAX) {
-		key_look_start(&op->look, &op->term->loader, req->bucket,
-			       req->keys.at[op->next++], req->removed,
-			       on_revalidated);
+		key_refresh_start(&op->refresh, &op->term->loader, req->bucket,
+				  req->keys.at[op->next++], req->removed,
+				  on_revalidated);
 		return;
 	}
 	rpc_reply(op->call, &op->reply);

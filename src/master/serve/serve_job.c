@@ -198,7 +198,7 @@ static void on_free_resolved(struct resolve *r, int code, const struct err *err)
 	op->drop = (struct drop_below){
 		.loop = op->term->o.loop,
 		.workers = &op->term->workers,
-		.patient = true,
+		.retry_unreachable = true,
 		.done = on_freed,
 	};
 	drop_below_start(&op->drop, r->at.id);

@@ -90,7 +90,8 @@ static uint64_t change_of(struct term *t, uint64_t dir)
 {
 	struct namespace_totals totals;
 
-	if (syncer_is_late(&t->syncer) || !freshness_is_kept(&t->loader, dir))
+	if (syncer_is_late(&t->syncer) ||
+	    !freshness_is_maintained(&t->loader, dir))
 		return 0;
 	namespace_totals(tree(t), &totals);
 	return totals.change;
@@ -122,7 +123,7 @@ struct lookup {
 	struct rpc_call *call;
 	const struct lookup_request *req;
 	struct loader_wait wait;
-	struct fresh_look look;
+	struct revalidation revalidation;
 };
 
 /* For who will look them up soon. */
@@ -222,9 +223,10 @@ static struct lookup *lookup_op(struct term *t, struct rpc_call *call,
 }
 
 /* What is known now is what there is, as far as under-storage has told. */
-static void on_looked_again(struct fresh_look *w)
+static void on_lookup_revalidated(struct revalidation *w)
 {
-	on_looked_up(&container_of(w, struct lookup, look)->wait, 0, NULL);
+	on_looked_up(&container_of(w, struct lookup, revalidation)->wait, 0,
+		     NULL);
 }
 
 /* One component that may be a name. */
@@ -253,9 +255,10 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 	if (!rv)
 		rv = namespace_child(tree(t), req->parent, req->name.ptr,
 				     req->name.len, &v);
-	if (rv == 0 && freshness_is_old(&t->loader, &v)) {
+	if (rv == 0 && freshness_is_stale(&t->loader, &v)) {
 		op = lookup_op(t, call, req);
-		freshness_look(&t->loader, &v, &op->look, on_looked_again);
+		freshness_revalidate(&t->loader, &v, &op->revalidation,
+				     on_lookup_revalidated);
 		return;
 	}
 	if (rv == 0) {
@@ -303,7 +306,7 @@ struct stat_op {
 	struct rpc_call *call;
 	const struct stat_request *req;
 	struct resolve resolve;
-	struct fresh_look look;
+	struct revalidation revalidation;
 };
 
 /* Where it lies in under-storage, empty above all mounts; its length. */
@@ -396,9 +399,9 @@ static void on_stat_resolved(struct resolve *r, int code, const struct err *err)
 	free(op);
 }
 
-static void on_stat_looked_again(struct fresh_look *w)
+static void on_stat_revalidated(struct revalidation *w)
 {
-	struct stat_op *op = container_of(w, struct stat_op, look);
+	struct stat_op *op = container_of(w, struct stat_op, revalidation);
 	struct inode_view v;
 	size_t rest;
 	int rv = namespace_find(tree(op->term), op->req->path.ptr,
@@ -420,7 +423,7 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	int rv = req->refresh ? -EAGAIN
 			      : resolve_known(&t->loader, req->path.ptr,
 					      req->path.len, &v);
-	const bool old = rv == 0 && freshness_is_old(&t->loader, &v);
+	const bool old = rv == 0 && freshness_is_stale(&t->loader, &v);
 
 	if (rv == 0 && !old) {
 		reply_stat(t, call, &v);
@@ -435,7 +438,8 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	op->call = call;
 	op->req = req;
 	if (old) {
-		freshness_look(&t->loader, &v, &op->look, on_stat_looked_again);
+		freshness_revalidate(&t->loader, &v, &op->revalidation,
+				     on_stat_revalidated);
 		return;
 	}
 	if (req->refresh)
@@ -454,7 +458,7 @@ struct list_op {
 	uint64_t dir;
 	struct resolve resolve;
 	struct loader_wait wait;
-	struct fresh_look look;
+	struct revalidation revalidation;
 };
 
 /* What an entry refers to and the tree has not as it is. */
@@ -543,9 +547,9 @@ static void on_listed(struct loader_wait *w, int code, const struct err *err)
 	free(op);
 }
 
-static void on_listed_again(struct fresh_look *w)
+static void on_listing_revalidated(struct revalidation *w)
 {
-	struct list_op *op = container_of(w, struct list_op, look);
+	struct list_op *op = container_of(w, struct list_op, revalidation);
 
 	on_listed(&op->wait, 0, NULL);
 }
@@ -578,12 +582,12 @@ static void list_dir(struct term *t, struct rpc_call *call,
 	if (!S_ISDIR(dir->mode)) {
 		rpc_fail_err(call, -ENOTDIR, NULL);
 	} else if (known && !as_known &&
-		   freshness_is_old_within(&t->loader, dir)) {
+		   freshness_listing_is_stale(&t->loader, dir)) {
 		if (!op)
 			op = list_op(t, call, req);
 		op->dir = dir->id;
-		freshness_look_within(&t->loader, dir, &op->look,
-				      on_listed_again);
+		freshness_revalidate_listing(&t->loader, dir, &op->revalidation,
+					     on_listing_revalidated);
 		return;
 	} else if (known && (!req->refresh || req->after || !dir->mount)) {
 		reply_list(t, call, req, dir);

@@ -162,7 +162,7 @@ void serve_permit(void *role, struct rpc_call *call, const void *request)
 
 	if (!is_worker(call))
 		return;
-	unwanted = persister_permit(&t->persister, req, &reply);
+	unwanted = persister_renew_lease(&t->persister, req, &reply);
 	rpc_reply(call, &reply);
 	free(unwanted);
 }

@@ -219,7 +219,7 @@ void serve_quorum(void *role, struct rpc_call *call, const void *request)
  */
 struct member_op {
 	struct journal_change change;
-	struct journal_heir heir;
+	struct journal_transfer leader_transfer;
 	struct master *m;
 	struct rpc_call *call;
 	raft_id id;
@@ -234,7 +234,7 @@ static struct member_op *op_new(struct term *t, struct rpc_call *call,
 
 	op->m = t->o.owner;
 	op->call = call;
-	op->id = op->change.id = op->heir.id = id;
+	op->id = op->change.id = op->leader_transfer.id = id;
 	return op;
 }
 
@@ -417,9 +417,9 @@ static void on_removed(struct journal_change *c, int code)
 
 /* The leader is to be removed, so it has transferred leadership.  The caller
  * retries at the new leader, which does the removal. */
-static void on_left(struct journal_heir *h, int code)
+static void on_left(struct journal_transfer *h, int code)
 {
-	fail(container_of(h, struct member_op, heir),
+	fail(container_of(h, struct member_op, leader_transfer),
 	     code ? code : ERR_NOT_LEADER);
 }
 
@@ -442,23 +442,24 @@ void serve_remove_member(void *role, struct rpc_call *call, const void *request)
 		remove_member(op, member.id, on_removed);
 		return;
 	}
-	op->heir = (struct journal_heir){ .done = on_left };
-	rv = journal_hand_over(t->o.journal, &op->heir);
+	op->leader_transfer = (struct journal_transfer){ .done = on_left };
+	rv = journal_transfer_leadership(t->o.journal, &op->leader_transfer);
 	if (rv)
 		fail(op, rv);
 }
 
 /* ---- leadership transfer ---- */
 
-static void on_handed_over(struct journal_heir *h, int code)
+static void on_handed_over(struct journal_transfer *h, int code)
 {
-	struct member_op *op = container_of(h, struct member_op, heir);
+	struct member_op *op =
+		container_of(h, struct member_op, leader_transfer);
 	struct hand_over_reply reply = { 0 };
 	struct journal_member m;
 	unsigned i;
 
 	if (code == -ETIMEDOUT && ++op->tries < HAND_OVER_TRIES &&
-	    journal_hand_over(op->m->journal, h) == 0)
+	    journal_transfer_leadership(op->m->journal, h) == 0)
 		return;
 	if (code == -ETIMEDOUT) {
 		rpc_fail(op->call, code, "the other master did not take over");
@@ -496,8 +497,8 @@ void serve_hand_over(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	op = op_new(t, call, member.id);
-	op->heir.done = on_handed_over;
-	rv = journal_hand_over(t->o.journal, &op->heir);
+	op->leader_transfer.done = on_handed_over;
+	rv = journal_transfer_leadership(t->o.journal, &op->leader_transfer);
 	if (rv == -ENOENT) {
 		rpc_fail(call, rv, "there is no other voting master");
 		op_free(op);

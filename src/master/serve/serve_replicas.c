@@ -85,7 +85,7 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		durable_state(&t->retention.durable);
 	const struct replication_reply reply = {
 		.settled = s->settled && unpersisted.settled,
-		.looked = !t->replicator.looking,
+		.looked = !t->replicator.scanning,
 		.rule_files = s->rule_files,
 		.retire_files = s->retire_files,
 		.retire_bytes = s->retire_bytes,

@@ -39,7 +39,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	struct namespace_totals totals;
 
 	reply.heard = workers_register(&t->workers, id, req);
-	heeder_registered(&t->heeder, id);
+	policy_updater_registered(&t->policy_updater, id);
 	durable_registered(&t->retention.durable, id);
 	expiry_postpone(&t->expiry);
 	worker_wait_on_register(t);
@@ -105,7 +105,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	if (!may_register(call))
 		return;
 	workers_heartbeat(&t->workers, req, &reply);
-	heeder_reported(&t->heeder, req);
+	policy_updater_reported(&t->policy_updater, req);
 	replicator_reported(&t->replicator, &req->complete);
 	if (req->added.n + req->complete.n >= WORKERS_MANY_FILES)
 		expiry_postpone(&t->expiry);
@@ -120,7 +120,7 @@ static void take_holds(struct reports *r, struct journal *j, uint64_t now_ms,
 	struct holds_reply reply = { 0 };
 
 	reports_expire(r, now_ms);
-	reply.report = !reports_take(r, journal_namespace(j), request, now_ms);
+	reply.report = !reports_apply(r, journal_namespace(j), request, now_ms);
 	rpc_reply(call, &reply);
 }
 

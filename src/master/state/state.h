@@ -54,7 +54,8 @@ struct master {
 	struct err err;
 	struct task failed;
 	uint64_t idle_until_ms;
-	struct journal_heir heir; /* leadership transfer before shutdown */
+	struct journal_transfer
+		leader_transfer; /* leadership transfer before shutdown */
 	void (*stopped)(void *owner, bool clean); /* set when shutdown begins */
 	void *stopped_owner;
 };

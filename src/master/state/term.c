@@ -47,7 +47,7 @@ static void on_workers_changed(void *owner)
 	persister_workers_changed(&t->persister);
 	if (t->worker_wait.registering)
 		return;
-	replicator_look(&t->replicator, RESTART_MS);
+	replicator_schedule_scan(&t->replicator, RESTART_MS);
 	durable_schedule_scan(&t->retention.durable, RESTART_MS);
 }
 
@@ -73,17 +73,17 @@ void term_applied(struct term *t, const struct journal_record *record,
 		durable_schedule_scan(&t->retention.durable, 0);
 	if (record->type == JOURNAL_decommission ||
 	    record->type == JOURNAL_rule)
-		replicator_look(&t->replicator, 0);
+		replicator_schedule_scan(&t->replicator, 0);
 	if (record->type == JOURNAL_mount || record->type == JOURNAL_unmount) {
 		mounts_forget(&t->mounts, (uint32_t)res->id);
 		freshness_forget(&t->loader.fresh, (uint32_t)res->id);
 		t->mount_changes++;
 		if (t->state == TERM_SERVES)
-			syncer_look(&t->syncer);
+			syncer_update(&t->syncer);
 	}
 	if ((record->type == JOURNAL_rule || record->type == JOURNAL_expire) &&
 	    res->id)
-		heeder_changed(&t->heeder, res->id);
+		policy_updater_changed(&t->policy_updater, res->id);
 	if (res->n_stale)
 		workers_drop_stale(&t->workers);
 }
@@ -203,7 +203,7 @@ static void init_parts(struct term *t)
 						       invalidations_received,
 						       &t->sessions },
 		       t->o.durable);
-	heeder_init(&t->heeder, t->o.loop, &t->workers);
+	policy_updater_init(&t->policy_updater, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
 	jobs_init(&t->jobs, &jobs);
 	reclaimer_init(&t->reclaimer, t->o.loop, t->o.journal);
@@ -250,7 +250,7 @@ struct term *term_begin(const struct term_options *o)
 	begin_persisting(t);
 	worker_wait_begin(t);
 	probe_mounts(t);
-	syncer_look(&t->syncer);
+	syncer_update(&t->syncer);
 	reclaimer_run(&t->reclaimer);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
@@ -281,7 +281,8 @@ void term_answer(struct term *t, struct rpc_call *call, const void *req,
 static bool is_quiet(const struct term *t)
 {
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
-	       lock_keeper_idle(&t->locks) && heeder_idle(&t->heeder) &&
+	       lock_keeper_idle(&t->locks) &&
+	       policy_updater_idle(&t->policy_updater) &&
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
 	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
 	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
@@ -311,7 +312,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	t->drain_until_ms = loop_now_ms(t->o.loop) + drain_ms;
 	jobs_stop(&t->jobs);
 	persister_stop(&t->persister);
-	heeder_stop(&t->heeder);
+	policy_updater_stop(&t->policy_updater);
 	retention_stop(&t->retention);
 	syncer_stop(&t->syncer);
 	sessions_stop(&t->sessions);
@@ -339,7 +340,7 @@ void term_free(struct term *t)
 {
 	sessions_close(&t->sessions);
 	lock_keeper_close(&t->locks);
-	heeder_close(&t->heeder);
+	policy_updater_close(&t->policy_updater);
 	persister_close(&t->persister);
 	retention_close(&t->retention);
 	workers_close(&t->workers);

@@ -64,7 +64,7 @@ struct term {
 	struct lock_keeper locks;
 	struct workers workers;
 	struct gateways gateways;
-	struct heeder heeder;
+	struct policy_updater policy_updater;
 	struct expiry expiry;
 	struct jobs jobs;
 	struct reclaimer reclaimer;

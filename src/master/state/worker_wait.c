@@ -52,7 +52,7 @@ static void end_registration(struct term *t)
 {
 	t->worker_wait.registering = false;
 	durable_schedule_scan(&t->retention.durable, 0);
-	replicator_look(&t->replicator, 0);
+	replicator_schedule_scan(&t->replicator, 0);
 	resume_calls(t, &t->worker_wait.calls);
 }
 

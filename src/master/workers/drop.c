@@ -9,12 +9,12 @@
 
 #include "base/mem.h"
 
-#define HOLDERS_MAX 64
-#define IDS_A_CALL  1000
-#define A_TURN      2000 /* inodes visited per loop iteration */
-#define DROP_MS     60000
-#define AGAIN_MS    100
-#define TRIES       (WORKERS_DEAD_MS / AGAIN_MS)
+#define HOLDERS_MAX  64
+#define IDS_PER_CALL 1000
+#define SLICE        2000 /* inodes visited per loop iteration */
+#define DROP_MS      60000
+#define RETRY_MS     100
+#define TRIES        (WORKERS_DEAD_MS / RETRY_MS)
 
 /* The files for one `drop` call to one worker. */
 struct drop_batch {
@@ -22,11 +22,11 @@ struct drop_batch {
 	struct drop_batch *next;
 	uint32_t worker;
 	struct rpc_pending pending;
-	struct timer again;
+	struct timer retry;
 	unsigned tries;
 	int code; /* of the last attempt */
 	size_t n;
-	uint64_t ids[IDS_A_CALL];
+	uint64_t ids[IDS_PER_CALL];
 };
 
 static void end_if_done(struct drop_below *d)
@@ -50,7 +50,7 @@ static void end_batch(struct drop_batch *b, int code)
 	end_if_done(d);
 }
 
-static void on_again(struct timer *t);
+static void on_retry(struct timer *t);
 
 static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 {
@@ -61,10 +61,11 @@ static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 	if (!p->answered) {
 		peer_unreached(&workers_get(d->workers, b->worker)->peer, p,
 			       code);
-		if (d->patient && code != -ETIMEDOUT && ++b->tries < TRIES) {
+		if (d->retry_unreachable && code != -ETIMEDOUT &&
+		    ++b->tries < TRIES) {
 			b->code = code;
-			loop_timer_start(d->loop, &b->again, AGAIN_MS,
-					 on_again);
+			loop_timer_start(d->loop, &b->retry, RETRY_MS,
+					 on_retry);
 			return;
 		}
 	}
@@ -75,7 +76,7 @@ static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 	end_batch(b, code);
 }
 
-static void ask(struct drop_batch *b, struct known_worker *k)
+static void call_worker(struct drop_batch *b, struct known_worker *k)
 {
 	const struct drop_request req = { .ids = { b->ids, b->n } };
 
@@ -87,13 +88,13 @@ static void ask(struct drop_batch *b, struct known_worker *k)
 		 on_dropped);
 }
 
-static void on_again(struct timer *t)
+static void on_retry(struct timer *t)
 {
-	struct drop_batch *b = container_of(t, struct drop_batch, again);
+	struct drop_batch *b = container_of(t, struct drop_batch, retry);
 	struct known_worker *k = workers_get(b->d->workers, b->worker);
 
 	if (k->live)
-		ask(b, k);
+		call_worker(b, k);
 	else
 		end_batch(b, b->code);
 }
@@ -108,11 +109,11 @@ static void send_batch(struct drop_batch *b)
 		return;
 	}
 	d->unanswered++;
-	list_init(&b->again.link);
-	ask(b, k);
+	list_init(&b->retry.link);
+	call_worker(b, k);
 }
 
-static void drop_at(struct drop_below *d, uint32_t worker, uint64_t id)
+static void add_to_batch(struct drop_below *d, uint32_t worker, uint64_t id)
 {
 	struct drop_batch **at = &d->filling, *b;
 
@@ -125,34 +126,34 @@ static void drop_at(struct drop_below *d, uint32_t worker, uint64_t id)
 		b->worker = worker;
 	}
 	b->ids[b->n++] = id;
-	if (b->n == IDS_A_CALL) {
+	if (b->n == IDS_PER_CALL) {
 		*at = b->next;
 		send_batch(b);
 	}
 }
 
-static void on_turn(struct task *turn)
+static void on_drop_slice(struct task *task)
 {
-	struct drop_below *d = container_of(turn, struct drop_below, turn);
+	struct drop_below *d = container_of(task, struct drop_below, task);
 	const struct workers_options *o = &d->workers->o;
 	uint32_t holders[HOLDERS_MAX];
 	struct drop_batch *b;
 	struct inode_view v;
 	unsigned i, k, n;
 
-	for (i = 0; i < A_TURN; i++) {
+	for (i = 0; i < SLICE; i++) {
 		if (!subtree_next(&d->walk, o->tree(o->owner), &v))
 			break;
 		n = workers_holders(d->workers, v.file_id, holders,
 				    HOLDERS_MAX);
-		if (n && d->goes && !d->goes(d, &v))
+		if (n && d->should_drop && !d->should_drop(d, &v))
 			continue;
 		for (k = 0; k < n; k++)
 			if (!d->only || d->only == holders[k])
-				drop_at(d, holders[k], v.file_id);
+				add_to_batch(d, holders[k], v.file_id);
 	}
-	if (i == A_TURN) {
-		loop_post(d->loop, &d->turn, on_turn);
+	if (i == SLICE) {
+		loop_post(d->loop, &d->task, on_drop_slice);
 		return;
 	}
 	while ((b = d->filling)) {
@@ -166,5 +167,5 @@ static void on_turn(struct task *turn)
 void drop_below_start(struct drop_below *d, uint64_t root)
 {
 	subtree_start(&d->walk, root);
-	loop_post(d->loop, &d->turn, on_turn);
+	loop_post(d->loop, &d->task, on_drop_slice);
 }

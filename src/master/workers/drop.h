@@ -15,9 +15,9 @@ struct drop_below {
 	uint32_t only; /* restrict the drop to this worker; 0: all workers */
 	/* Retry an unreachable worker until it is declared lost, because it may
 	 * be restarting. */
-	bool patient;
+	bool retry_unreachable;
 	/* Whether to drop this file.  NULL drops all files. */
-	bool (*goes)(struct drop_below *d, const struct inode_view *v);
+	bool (*should_drop)(struct drop_below *d, const struct inode_view *v);
 	/* Called once, and never before drop_below_start() returns. */
 	void (*done)(struct drop_below *d);
 
@@ -29,7 +29,7 @@ struct drop_below {
 
 	/* private */
 	struct subtree walk;
-	struct task turn;
+	struct task task;
 	struct drop_batch *filling; /* one batch per worker */
 	unsigned unanswered;        /* calls in flight */
 	bool all_sent;

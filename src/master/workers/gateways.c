@@ -12,8 +12,8 @@
 
 #include "base/mem.h"
 
-struct known_face {
-	struct gateways *faces;
+struct registered_gateway {
+	struct gateways *registry;
 	struct list link;
 	const struct known_worker *worker;
 	char *address; /* where it listens */
@@ -30,14 +30,14 @@ static schema_str text_of(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-static bool begins(schema_str s, const char *with)
+static bool starts_with(schema_str s, const char *with)
 {
 	return s.len >= strlen(with) && memcmp(s.ptr, with, strlen(with)) == 0;
 }
 
-static bool is(schema_str s, const char *text)
+static bool str_equals(schema_str s, const char *text)
 {
-	return s.len == strlen(text) && (!s.len || begins(s, text));
+	return s.len == strlen(text) && (!s.len || starts_with(s, text));
 }
 
 /* The HOST of HOST:PORT, without brackets. */
@@ -75,20 +75,20 @@ static bool is_numeric(schema_str host)
 
 static bool is_loopback(schema_str host)
 {
-	return is(host, "::1") || is(host, "localhost") ||
-	       (begins(host, "127.") && is_numeric(host));
+	return str_equals(host, "::1") || str_equals(host, "localhost") ||
+	       (starts_with(host, "127.") && is_numeric(host));
 }
 
 /* Returns the first address at which other hosts can reach a worker, or
  * NULL. */
-static const char *outer_address(const struct known_worker *k, bool v6_too)
+static const char *external_address(const struct known_worker *k, bool v6_too)
 {
 	schema_str host;
 	size_t i;
 
 	for (i = 0; i < k->n_addresses; i++) {
 		host = host_in(k->addresses[i]);
-		if (!begins(text_of(k->addresses[i]), "unix:") &&
+		if (!starts_with(text_of(k->addresses[i]), "unix:") &&
 		    !is_loopback(host) && (v6_too || !is_v6(host)))
 			return k->addresses[i];
 	}
@@ -97,180 +97,186 @@ static const char *outer_address(const struct known_worker *k, bool v6_too)
 
 /* ---- announcements ---- */
 
-void gateways_init(struct gateways *f, struct workers *workers)
+void gateways_init(struct gateways *all_gateways, struct workers *workers)
 {
-	*f = (struct gateways){ .workers = workers };
-	map_init(&f->by_worker);
-	list_init(&f->all);
+	*all_gateways = (struct gateways){ .workers = workers };
+	map_init(&all_gateways->by_worker);
+	list_init(&all_gateways->all);
 }
 
-static void forget_addresses(struct known_face *face)
+static void forget_addresses(struct registered_gateway *gw)
 {
-	while (face->n_ips > 0)
-		free(face->ips[--face->n_ips]);
-	free(face->address);
+	while (gw->n_ips > 0)
+		free(gw->ips[--gw->n_ips]);
+	free(gw->address);
 }
 
-static void face_end(struct known_face *face, int code)
+static void gateway_remove(struct registered_gateway *gw, int code)
 {
-	if (face->held)
-		rpc_fail_err(face->held, code, NULL);
-	loop_timer_stop(&face->timer);
-	map_remove(&face->faces->by_worker, face->worker->id);
-	list_remove(&face->link);
-	forget_addresses(face);
-	free(face);
+	if (gw->held)
+		rpc_fail_err(gw->held, code, NULL);
+	loop_timer_stop(&gw->timer);
+	map_remove(&gw->registry->by_worker, gw->worker->id);
+	list_remove(&gw->link);
+	forget_addresses(gw);
+	free(gw);
 }
 
-void gateways_stop(struct gateways *f)
+void gateways_stop(struct gateways *all_gateways)
 {
 	struct list *l;
 
-	f->stopped = true;
-	while ((l = list_pop_front(&f->all)))
-		face_end(list_entry(l, struct known_face, link), -ESHUTDOWN);
-	map_close(&f->by_worker);
-	map_init(&f->by_worker);
+	all_gateways->stopped = true;
+	while ((l = list_pop_front(&all_gateways->all)))
+		gateway_remove(list_entry(l, struct registered_gateway, link),
+			       -ESHUTDOWN);
+	map_close(&all_gateways->by_worker);
+	map_init(&all_gateways->by_worker);
 }
 
-static void on_gone(void *owner)
+static void on_cancelled(void *owner)
 {
-	face_end(owner, -ECANCELED);
+	gateway_remove(owner, -ECANCELED);
 }
 
-static void on_timer(struct timer *timer)
+static void on_gateway_timer(struct timer *timer)
 {
-	struct known_face *face = container_of(timer, struct known_face, timer);
-	const struct announce_face_reply reply = { face->worker->id };
+	struct registered_gateway *gw =
+		container_of(timer, struct registered_gateway, timer);
+	const struct announce_face_reply reply = { gw->worker->id };
 
-	if (!face->held) {
-		face_end(face, 0);
+	if (!gw->held) {
+		gateway_remove(gw, 0);
 		return;
 	}
-	rpc_reply(face->held, &reply);
-	face->held = NULL;
-	loop_timer_start(face->faces->workers->o.loop, timer, GATEWAYS_GRACE_MS,
-			 on_timer);
+	rpc_reply(gw->held, &reply);
+	gw->held = NULL;
+	loop_timer_start(gw->registry->workers->o.loop, timer,
+			 GATEWAYS_GRACE_MS, on_gateway_timer);
 }
 
-static bool is_beside(const struct known_worker *k,
-		      const struct announce_face_request *req)
+static bool is_local_worker(const struct known_worker *k,
+			    const struct announce_face_request *req)
 {
 	size_t i;
 
-	for (i = 0; k->live && is(req->host, k->host) && i < k->n_addresses;
+	for (i = 0;
+	     k->live && str_equals(req->host, k->host) && i < k->n_addresses;
 	     i++)
-		if (is(req->socket, k->addresses[i]))
+		if (str_equals(req->socket, k->addresses[i]))
 			return true;
 	return false;
 }
 
 /* Only a gateway's first announcement has to search all workers. */
-static const struct known_worker *worker_beside(
-	const struct gateways *f, const struct announce_face_request *req)
+static const struct known_worker *find_local_worker(
+	const struct gateways *all_gateways,
+	const struct announce_face_request *req)
 {
-	const struct known_face *face = map_get(&f->by_worker, req->worker);
+	const struct registered_gateway *gw =
+		map_get(&all_gateways->by_worker, req->worker);
 	size_t i;
 
-	if (face && is_beside(face->worker, req))
-		return face->worker;
-	for (i = 0; i < f->workers->n; i++)
-		if (is_beside(f->workers->at[i], req))
-			return f->workers->at[i];
+	if (gw && is_local_worker(gw->worker, req))
+		return gw->worker;
+	for (i = 0; i < all_gateways->workers->n; i++)
+		if (is_local_worker(all_gateways->workers->at[i], req))
+			return all_gateways->workers->at[i];
 	return NULL;
 }
 
-void gateways_announce(struct gateways *f, struct rpc_call *call,
+void gateways_announce(struct gateways *all_gateways, struct rpc_call *call,
 		       const struct announce_face_request *req)
 {
-	const struct announce_face_reply nobody = { 0 };
-	const struct known_worker *k = worker_beside(f, req);
-	struct known_face *face;
+	const struct announce_face_reply no_worker = { 0 };
+	const struct known_worker *k = find_local_worker(all_gateways, req);
+	struct registered_gateway *gw;
 	const schema_str *ip;
 
-	if (f->stopped) {
+	if (all_gateways->stopped) {
 		rpc_fail_err(call, -ESHUTDOWN, NULL);
 		return;
 	}
 	if (!k) {
-		rpc_reply(call, &nobody);
+		rpc_reply(call, &no_worker);
 		return;
 	}
-	face = map_get(&f->by_worker, k->id);
-	if (!face) {
-		face = mem_alloc(sizeof(*face));
-		face->faces = f;
-		face->worker = k;
-		list_init(&face->timer.link);
-		list_push_back(&f->all, &face->link);
-		map_put(&f->by_worker, k->id, face);
+	gw = map_get(&all_gateways->by_worker, k->id);
+	if (!gw) {
+		gw = mem_alloc(sizeof(*gw));
+		gw->registry = all_gateways;
+		gw->worker = k;
+		list_init(&gw->timer.link);
+		list_push_back(&all_gateways->all, &gw->link);
+		map_put(&all_gateways->by_worker, k->id, gw);
 	}
-	if (face->held) /* from the previous gateway process */
-		rpc_reply(face->held, &nobody);
-	forget_addresses(face);
-	face->address = mem_strn(req->address.ptr, req->address.len);
-	while (face->n_ips < req->ips.n && face->n_ips < GATEWAY_IPS_MAX) {
-		ip = &req->ips.at[face->n_ips];
-		face->ips[face->n_ips++] = mem_strn(ip->ptr, ip->len);
+	if (gw->held) /* from the previous gateway process */
+		rpc_reply(gw->held, &no_worker);
+	forget_addresses(gw);
+	gw->address = mem_strn(req->address.ptr, req->address.len);
+	while (gw->n_ips < req->ips.n && gw->n_ips < GATEWAY_IPS_MAX) {
+		ip = &req->ips.at[gw->n_ips];
+		gw->ips[gw->n_ips++] = mem_strn(ip->ptr, ip->len);
 	}
-	face->held = call;
-	loop_timer_stop(&face->timer);
-	loop_timer_start(f->workers->o.loop, &face->timer, GATEWAY_HOLD_MS,
-			 on_timer);
-	rpc_call_on_cancel(call, on_gone, face);
+	gw->held = call;
+	loop_timer_stop(&gw->timer);
+	loop_timer_start(all_gateways->workers->o.loop, &gw->timer,
+			 GATEWAY_HOLD_MS, on_gateway_timer);
+	rpc_call_on_cancel(call, on_cancelled, gw);
 }
 
 /* ---- choosing a gateway ---- */
 
 /* The client that needs a gateway. */
-struct asker {
+struct gateway_client {
 	const struct choose_face_request *req;
 	schema_str client;
 	bool by_loopback; /* if so, the client is on req->host */
 };
 
-static bool is_on_host_of(const struct asker *a, const struct known_face *face)
+static bool is_on_host_of(const struct gateway_client *a,
+			  const struct registered_gateway *gw)
 {
 	size_t i;
 
 	if (a->by_loopback)
-		return is(a->req->host, face->worker->host);
-	for (i = 0; i < face->n_ips; i++)
-		if (is(a->client, face->ips[i]))
+		return str_equals(a->req->host, gw->worker->host);
+	for (i = 0; i < gw->n_ips; i++)
+		if (str_equals(a->client, gw->ips[i]))
 			return true;
 	return false;
 }
 
 /* Returns the host of a gateway's address.  A wildcard is replaced by the
  * address of its worker. */
-static schema_str face_host(const struct known_face *face)
+static schema_str gateway_host(const struct registered_gateway *gw)
 {
-	const schema_str host = host_in(face->address);
-	const char *outer;
+	const schema_str host = host_in(gw->address);
+	const char *external;
 
-	if (!is(host, "0.0.0.0") && !is(host, "::"))
+	if (!str_equals(host, "0.0.0.0") && !str_equals(host, "::"))
 		return host;
-	outer = outer_address(face->worker, is_v6(host));
-	if (outer)
-		return host_in(outer);
+	external = external_address(gw->worker, is_v6(host));
+	if (external)
+		return host_in(external);
 	return text_of(is_v6(host) ? "::1" : "127.0.0.1");
 }
 
 enum nearness { OUT_OF_REACH, ELSEWHERE, CLIENTS_HOST, CLIENTS_HOST_AND_ASKED };
 
-static enum nearness nearness_of(const struct asker *a,
-				 const struct known_face *face)
+static enum nearness nearness_of(const struct gateway_client *a,
+				 const struct registered_gateway *gw)
 {
 	bool asked, local;
 
-	if (!face || !face->worker->live)
+	if (!gw || !gw->worker->live)
 		return OUT_OF_REACH;
-	asked = face->worker->id == a->req->worker;
-	local = is_on_host_of(a, face);
+	asked = gw->worker->id == a->req->worker;
+	local = is_on_host_of(a, gw);
 	/* A client with the host's address may be in a container, and then
 	 * cannot reach the host's loopback interface. */
 	if (!asked && !(local && a->by_loopback) &&
-	    is_loopback(face_host(face)))
+	    is_loopback(gateway_host(gw)))
 		return OUT_OF_REACH;
 	if (!local)
 		return ELSEWHERE;
@@ -278,81 +284,87 @@ static enum nearness nearness_of(const struct asker *a,
 }
 
 /* The nearest gateway so far.  Among equally near ones, the first wins. */
-struct choice {
-	struct known_face *face;
+struct gateway_choice {
+	struct registered_gateway *gw;
 	enum nearness nearness;
 };
 
-static void consider(struct choice *c, const struct asker *a,
-		     struct known_face *face)
+static void consider(struct gateway_choice *c, const struct gateway_client *a,
+		     struct registered_gateway *gw)
 {
-	const enum nearness nearness = nearness_of(a, face);
+	const enum nearness nearness = nearness_of(a, gw);
 
 	if (nearness > c->nearness)
-		*c = (struct choice){ face, nearness };
+		*c = (struct gateway_choice){ gw, nearness };
 }
 
 /* Equally near gateways are chosen round-robin. */
-static struct choice choose_any(struct gateways *f, const struct asker *a)
+static struct gateway_choice choose_any(struct gateways *all_gateways,
+					const struct gateway_client *a)
 {
-	struct choice best = { 0 };
-	struct known_face *face;
+	struct gateway_choice best = { 0 };
+	struct registered_gateway *gw;
 	struct list *l;
 
-	for (l = f->all.next; l != &f->all; l = l->next) {
-		face = list_entry(l, struct known_face, link);
-		if (!face->worker->retired)
-			consider(&best, a, face);
+	for (l = all_gateways->all.next; l != &all_gateways->all; l = l->next) {
+		gw = list_entry(l, struct registered_gateway, link);
+		if (!gw->worker->retired)
+			consider(&best, a, gw);
 	}
-	if (best.face) {
-		list_remove(&best.face->link);
-		list_push_back(&f->all, &best.face->link);
+	if (best.gw) {
+		list_remove(&best.gw->link);
+		list_push_back(&all_gateways->all, &best.gw->link);
 	}
 	return best;
 }
 
-char *gateways_choose(struct gateways *f, const struct choose_face_request *req,
-		      const struct gateway_query *wish)
+char *gateways_choose(struct gateways *all_gateways,
+		      const struct choose_face_request *req,
+		      const struct gateway_query *preferred)
 {
 	static const char mapped[] = "::ffff:";
-	struct asker a = { .req = req, .client = req->client };
-	struct choice best = { 0 }, any;
+	struct gateway_client a = { .req = req, .client = req->client };
+	struct gateway_choice best = { 0 }, any;
 	schema_str host;
 	unsigned i;
 
-	if (begins(a.client, mapped)) {
+	if (starts_with(a.client, mapped)) {
 		a.client.ptr += strlen(mapped);
 		a.client.len -= strlen(mapped);
 	}
 	a.by_loopback = is_loopback(a.client);
-	for (i = 0; i < wish->n; i++)
-		consider(&best, &a, map_get(&f->by_worker, wish->workers[i]));
-	if (!best.face || (wish->own_host && best.nearness == ELSEWHERE)) {
-		any = choose_any(f, &a);
+	for (i = 0; i < preferred->n; i++)
+		consider(&best, &a,
+			 map_get(&all_gateways->by_worker,
+				 preferred->workers[i]));
+	if (!best.gw || (preferred->own_host && best.nearness == ELSEWHERE)) {
+		any = choose_any(all_gateways, &a);
 		if (any.nearness > best.nearness)
 			best = any;
 	}
-	if (!best.face || best.face->worker->id == req->worker)
+	if (!best.gw || best.gw->worker->id == req->worker)
 		return NULL;
-	host = face_host(best.face);
+	host = gateway_host(best.gw);
 	return mem_printf(is_v6(host) ? "[%.*s]:%u" : "%.*s:%u", (int)host.len,
-			  host.ptr, port_in(best.face->address));
+			  host.ptr, port_in(best.gw->address));
 }
 
-struct block_host gateways_host_of(const struct gateways *f, uint32_t worker)
+struct block_host gateways_host_of(const struct gateways *all_gateways,
+				   uint32_t worker)
 {
-	const struct known_face *face = map_get(&f->by_worker, worker);
+	const struct registered_gateway *gw =
+		map_get(&all_gateways->by_worker, worker);
 	const struct known_worker *k =
-		face ? face->worker : workers_get(f->workers, worker);
-	const char *outer = outer_address(k, true);
+		gw ? gw->worker : workers_get(all_gateways->workers, worker);
+	const char *external = external_address(k, true);
 	struct block_host h = { .worker = worker, .host = text_of(k->host) };
 
 	if (k->n_addresses > 0)
-		h.port = port_in(outer ? outer
-				       : k->addresses[k->n_addresses - 1]);
-	if (outer && is_numeric(host_in(outer)))
-		h.ip = host_in(outer);
-	else if (face && face->n_ips > 0)
-		h.ip = text_of(face->ips[0]);
+		h.port = port_in(external ? external
+					  : k->addresses[k->n_addresses - 1]);
+	if (external && is_numeric(host_in(external)))
+		h.ip = host_in(external);
+	else if (gw && gw->n_ips > 0)
+		h.ip = text_of(gw->ips[0]);
 	return h;
 }

@@ -22,12 +22,12 @@ struct gateways {
 	bool stopped;
 };
 
-void gateways_init(struct gateways *f, struct workers *workers);
+void gateways_init(struct gateways *all_gateways, struct workers *workers);
 /* Ends the held calls, forgets all gateways, and rejects new announcements. */
-void gateways_stop(struct gateways *f);
+void gateways_stop(struct gateways *all_gateways);
 
 /* Serves an announcement.  Replies immediately or later. */
-void gateways_announce(struct gateways *f, struct rpc_call *call,
+void gateways_announce(struct gateways *all_gateways, struct rpc_call *call,
 		       const struct announce_face_request *req);
 
 struct gateway_query {
@@ -42,9 +42,11 @@ struct gateway_query {
  * HOST:PORT, which the caller frees, or NULL if the client should stay with the
  * gateway that it contacted.
  */
-char *gateways_choose(struct gateways *f, const struct choose_face_request *req,
-		      const struct gateway_query *wish);
+char *gateways_choose(struct gateways *all_gateways,
+		      const struct choose_face_request *req,
+		      const struct gateway_query *preferred);
 
 /* Describes a live worker; `block` is left unset.  The strings are valid until
  * the loop's next task. */
-struct block_host gateways_host_of(const struct gateways *f, uint32_t worker);
+struct block_host gateways_host_of(const struct gateways *all_gateways,
+				   uint32_t worker);

@@ -16,169 +16,174 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define A_TURN      2000 /* inodes or files visited per loop iteration */
-#define A_CALL      1000 /* files */
-#define HEED_MS     30000
-#define SOON_MS     10 /* first backoff after a failed call */
-#define AGAIN_MS    1000
-#define HOLDERS_MAX 64
+#define SLICE           2000 /* inodes or files visited per loop iteration */
+#define FILES_PER_CALL  1000 /* files */
+#define CALL_TIMEOUT_MS 30000
+#define RETRY_FIRST_MS  10 /* first backoff after a failed call */
+#define RETRY_MAX_MS    1000
+#define HOLDERS_MAX     64
 /* A file that is reported within this time after a change may have outdated
  * policies. */
 #define INFO_MS 60000
 
 /* The pending updates for one worker. */
-struct heeding {
-	struct heeder *h;
+struct worker_updates {
+	struct policy_updater *u;
 	uint32_t worker;
 	/* Queued from `first` on; `sent` of them are in flight. */
 	uint64_t *files;
-	size_t first, n, room, sent;
+	size_t first, n, capacity, sent;
 	/* The cursor for holders_files() while all of the worker's files are
 	 * being scanned. */
-	uint64_t held;
-	bool tours;
-	bool tells;    /* it is sending a block report in several parts */
-	bool returned; /* it has not reported since it registered */
+	uint64_t cursor;
+	bool scanning;
+	bool in_large_report; /* it is sending a block report in several parts
+			       */
+	bool returned;        /* it has not reported since it registered */
 	/* Whether it must still be notified that some policy has changed, and
 	 * whether the call in flight does so. */
 	bool others, others_sent;
 	bool calling;
 	unsigned retries;
 	struct rpc_pending pending;
-	struct timer again;
+	struct timer retry;
 };
 
-static const struct namespace *tree(const struct heeder *h)
+static const struct namespace *tree(const struct policy_updater *u)
 {
-	return h->workers->o.tree(h->workers->o.owner);
+	return u->workers->o.tree(u->workers->o.owner);
 }
 
-static struct heeding *heeding_of(struct heeder *h, uint32_t worker)
+static struct worker_updates *updates_of(struct policy_updater *u,
+					 uint32_t worker)
 {
-	struct heeding *g;
+	struct worker_updates *w;
 	size_t i;
 
-	for (i = 0; i < h->n; i++)
-		if (h->at[i]->worker == worker)
-			return h->at[i];
-	g = mem_alloc(sizeof(*g));
-	g->h = h;
-	g->worker = worker;
-	list_init(&g->again.link);
-	h->at = mem_resize(h->at, h->n + 1, sizeof(struct heeding *));
-	h->at[h->n++] = g;
-	return g;
+	for (i = 0; i < u->n; i++)
+		if (u->at[i]->worker == worker)
+			return u->at[i];
+	w = mem_alloc(sizeof(*w));
+	w->u = u;
+	w->worker = worker;
+	list_init(&w->retry.link);
+	u->at = mem_resize(u->at, u->n + 1, sizeof(struct worker_updates *));
+	u->at[u->n++] = w;
+	return w;
 }
 
-static void tell_later(struct heeding *g, uint64_t file)
+static void queue_file(struct worker_updates *w, uint64_t file)
 {
-	if (g->n == g->room && g->first > g->n / 2) {
-		g->n -= g->first;
-		memmove(g->files, g->files + g->first,
-			g->n * sizeof(*g->files));
-		g->first = 0;
+	if (w->n == w->capacity && w->first > w->n / 2) {
+		w->n -= w->first;
+		memmove(w->files, w->files + w->first,
+			w->n * sizeof(*w->files));
+		w->first = 0;
 	}
-	if (g->n == g->room) {
-		g->room = g->room ? 2 * g->room : 64;
-		g->files = mem_resize(g->files, g->room, sizeof(*g->files));
+	if (w->n == w->capacity) {
+		w->capacity = w->capacity ? 2 * w->capacity : 64;
+		w->files = mem_resize(w->files, w->capacity, sizeof(*w->files));
 	}
-	g->files[g->n++] = file;
+	w->files[w->n++] = file;
 }
 
 /* ---- calls ---- */
 
-static void send_rules(struct heeding *g);
+static void send_rules(struct worker_updates *w);
 
-static void on_again(struct timer *t)
+static void on_retry(struct timer *t)
 {
-	send_rules(container_of(t, struct heeding, again));
+	send_rules(container_of(t, struct worker_updates, retry));
 }
 
-static void on_heeded(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_updated(struct rpc_pending *p, int code,
+		       const void *reply ATTR_UNUSED)
 {
-	struct heeding *g = container_of(p, struct heeding, pending);
-	struct known_worker *k = workers_get(g->h->workers, g->worker);
-	const size_t sent = g->sent;
+	struct worker_updates *w =
+		container_of(p, struct worker_updates, pending);
+	struct known_worker *k = workers_get(w->u->workers, w->worker);
+	const size_t sent = w->sent;
 
-	g->sent = 0;
-	g->calling = false;
-	if (g->h->stopped || !k->live)
+	w->sent = 0;
+	w->calling = false;
+	if (w->u->stopped || !k->live)
 		return;
 	if (!p->answered)
 		peer_unreached(&k->peer, p, code);
 	if (code && code != -EOPNOTSUPP) { /* -EOPNOTSUPP: an older release */
 		log_debug("cannot send policy update",
-			  "worker=%" PRIu32 " error=\"%s\"", g->worker,
+			  "worker=%" PRIu32 " error=\"%s\"", w->worker,
 			  p->err.msg);
-		g->others |= g->others_sent;
-		loop_timer_start(g->h->loop, &g->again,
-				 backoff_ms(g->retries++, SOON_MS, AGAIN_MS),
-				 on_again);
+		w->others |= w->others_sent;
+		loop_timer_start(
+			w->u->loop, &w->retry,
+			backoff_ms(w->retries++, RETRY_FIRST_MS, RETRY_MAX_MS),
+			on_retry);
 		return;
 	}
-	g->retries = 0;
-	g->first += sent;
-	send_rules(g);
+	w->retries = 0;
+	w->first += sent;
+	send_rules(w);
 }
 
-static void send_rules(struct heeding *g)
+static void send_rules(struct worker_updates *w)
 {
-	struct known_worker *k = workers_get(g->h->workers, g->worker);
-	struct rules rules[A_CALL];
+	struct known_worker *k = workers_get(w->u->workers, w->worker);
+	struct rules rules[FILES_PER_CALL];
 	struct heed_request req = { .rules.at = rules };
 	size_t i;
 
-	if (g->h->stopped || g->calling || (g->first == g->n && !g->others) ||
-	    !list_empty(&g->again.link))
+	if (w->u->stopped || w->calling || (w->first == w->n && !w->others) ||
+	    !list_empty(&w->retry.link))
 		return;
 	if (!k || !k->live) { /* it gets a full update when it registers */
-		g->first = g->n = 0;
+		w->first = w->n = 0;
 		return;
 	}
-	g->sent = g->n - g->first < A_CALL ? g->n - g->first : A_CALL;
-	for (i = 0; i < g->sent; i++)
-		if (namespace_rules(tree(g->h), g->files[g->first + i],
+	w->sent = w->n - w->first < FILES_PER_CALL ? w->n - w->first
+						   : FILES_PER_CALL;
+	for (i = 0; i < w->sent; i++)
+		if (namespace_rules(tree(w->u), w->files[w->first + i],
 				    &rules[i]))
 			rules[i] = (struct rules){ 0 }; /* the file is gone */
-	g->calling = true;
-	req.others = g->others_sent = g->others;
-	g->others = false;
-	req.ids.at = g->sent ? g->files + g->first : NULL;
-	req.ids.n = req.rules.n = g->sent;
-	g->pending = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(g->h->loop) + HEED_MS,
+	w->calling = true;
+	req.others = w->others_sent = w->others;
+	w->others = false;
+	req.ids.at = w->sent ? w->files + w->first : NULL;
+	req.ids.n = req.rules.n = w->sent;
+	w->pending = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(w->u->loop) + CALL_TIMEOUT_MS,
 		.fd = -1,
 	};
-	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(heed), &g->pending, &req,
-		 on_heeded);
+	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(heed), &w->pending, &req,
+		 on_updated);
 }
 
 /* ---- scanning ---- */
 
-static void tell_holders(struct heeder *h, uint64_t file)
+static void queue_for_holders(struct policy_updater *u, uint64_t file)
 {
 	uint32_t holders[HOLDERS_MAX];
-	unsigned i, n = workers_holders(h->workers, file, holders, HOLDERS_MAX);
+	unsigned i, n = workers_holders(u->workers, file, holders, HOLDERS_MAX);
 
 	for (i = 0; i < n; i++)
-		tell_later(heeding_of(h, holders[i]), file);
+		queue_file(updates_of(u, holders[i]), file);
 }
 
 /* Walks one slice of the changed subtrees.  Returns false when all are done. */
-static bool walk_some(struct heeder *h)
+static bool walk_slice(struct policy_updater *u)
 {
 	struct inode_view v;
 	unsigned i;
 
-	for (i = 0; i < A_TURN; i++) {
-		if (subtree_next(&h->walk, tree(h), &v)) {
-			tell_holders(h, v.file_id);
+	for (i = 0; i < SLICE; i++) {
+		if (subtree_next(&u->walk, tree(u), &v)) {
+			queue_for_holders(u, v.file_id);
 			continue;
 		}
-		if (!h->n_changed)
+		if (!u->n_changed)
 			return false;
-		subtree_start(&h->walk, h->changed[--h->n_changed]);
+		subtree_start(&u->walk, u->changed[--u->n_changed]);
 	}
 	return true;
 }
@@ -191,171 +196,177 @@ static bool has_rules(const struct rules *r)
 
 /* Whether a policy has changed in the last `ms`, possibly under another
  * leader. */
-static bool changed_within(const struct heeder *h, uint64_t ms)
+static bool changed_within(const struct policy_updater *u, uint64_t ms)
 {
-	const struct workers_options *o = &h->workers->o;
-	const uint64_t ruled_ms = namespace_ruled_ms(tree(h));
+	const struct workers_options *o = &u->workers->o;
+	const uint64_t ruled_ms = namespace_ruled_ms(tree(u));
 
 	return ruled_ms && ruled_ms + ms > o->wall_ms(o->owner);
 }
 
 /* Queues a reported file if it has policies, or if they may have `changed`. */
-static void look_at(struct heeding *g, uint64_t file, bool changed)
+static void queue_if_needed(struct worker_updates *w, uint64_t file,
+			    bool changed)
 {
 	struct rules rules;
 
-	if (changed || (namespace_rules(tree(g->h), file, &rules) == 0 &&
+	if (changed || (namespace_rules(tree(w->u), file, &rules) == 0 &&
 			has_rules(&rules)))
-		tell_later(g, file);
+		queue_file(w, file);
 }
 
 /* Queues one slice of the worker's files.  Files without policies are included,
  * because a policy may have been removed at any time in the past. */
-static void tour_some(struct heeding *g)
+static void scan_slice(struct worker_updates *w)
 {
-	const struct holders *all = &g->h->workers->o.reports->holders;
-	uint64_t files[A_TURN];
+	const struct holders *all = &w->u->workers->o.reports->holders;
+	uint64_t files[SLICE];
 	unsigned i, n;
 
-	n = holders_files(all, g->worker, &g->held, files, A_TURN);
+	n = holders_files(all, w->worker, &w->cursor, files, SLICE);
 	for (i = 0; i < n; i++)
-		tell_later(g, files[i]);
-	g->tours = g->held != 0;
+		queue_file(w, files[i]);
+	w->scanning = w->cursor != 0;
 }
 
-static void on_turn(struct task *turn);
+static void on_update_slice(struct task *task);
 
-static void post(struct heeder *h)
+static void schedule_slice(struct policy_updater *u)
 {
-	if (h->posted || h->stopped)
+	if (u->posted || u->stopped)
 		return;
-	h->posted = true;
-	loop_post(h->loop, &h->turn, on_turn);
+	u->posted = true;
+	loop_post(u->loop, &u->task, on_update_slice);
 }
 
-static void on_turn(struct task *turn)
+static void on_update_slice(struct task *task)
 {
-	struct heeder *h = container_of(turn, struct heeder, turn);
+	struct policy_updater *u =
+		container_of(task, struct policy_updater, task);
 	bool more;
 	size_t i;
 
-	h->posted = false;
-	if (h->stopped)
+	u->posted = false;
+	if (u->stopped)
 		return;
-	more = walk_some(h);
-	for (i = 0; i < h->n && !more; i++)
-		if (h->at[i]->tours) {
-			tour_some(h->at[i]);
+	more = walk_slice(u);
+	for (i = 0; i < u->n && !more; i++)
+		if (u->at[i]->scanning) {
+			scan_slice(u->at[i]);
 			more = true;
 		}
-	for (i = 0; i < h->n; i++)
-		send_rules(h->at[i]);
+	for (i = 0; i < u->n; i++)
+		send_rules(u->at[i]);
 	if (more)
-		post(h);
+		schedule_slice(u);
 }
 
-void heeder_changed(struct heeder *h, uint64_t id)
+void policy_updater_changed(struct policy_updater *u, uint64_t id)
 {
 	size_t i;
 
-	for (i = 0; i < h->workers->n; i++)
-		heeding_of(h, h->workers->at[i]->id)->others = true;
-	if (h->n_changed == h->changed_room) {
-		h->changed_room = h->changed_room ? 2 * h->changed_room : 16;
-		h->changed = mem_resize(h->changed, h->changed_room,
-					sizeof(*h->changed));
+	for (i = 0; i < u->workers->n; i++)
+		updates_of(u, u->workers->at[i]->id)->others = true;
+	if (u->n_changed == u->changed_capacity) {
+		u->changed_capacity =
+			u->changed_capacity ? 2 * u->changed_capacity : 16;
+		u->changed = mem_resize(u->changed, u->changed_capacity,
+					sizeof(*u->changed));
 	}
-	h->changed[h->n_changed++] = id;
-	post(h);
+	u->changed[u->n_changed++] = id;
+	schedule_slice(u);
 }
 
-static void tour_begin(struct heeding *g)
+static void scan_begin(struct worker_updates *w)
 {
-	g->tours = true;
-	g->held = 0;
-	post(g->h);
+	w->scanning = true;
+	w->cursor = 0;
+	schedule_slice(w->u);
 }
 
-void heeder_registered(struct heeder *h, uint32_t worker)
+void policy_updater_registered(struct policy_updater *u, uint32_t worker)
 {
-	struct heeding *g = heeding_of(h, worker);
+	struct worker_updates *w = updates_of(u, worker);
 
-	if (!namespace_ruled_ms(tree(h)))
+	if (!namespace_ruled_ms(tree(u)))
 		return;
 	/* Reset the backoff from calls that failed while it was unreachable. */
-	loop_timer_stop(&g->again);
-	g->retries = 0;
-	g->returned = g->others = true;
-	tour_begin(g);
+	loop_timer_stop(&w->retry);
+	w->retries = 0;
+	w->returned = w->others = true;
+	scan_begin(w);
 }
 
 /* A large report, such as a full one, is not processed here.  When its last
  * part has arrived, all of the worker's files are scanned in slices. */
-void heeder_reported(struct heeder *h, const struct heartbeat_request *req)
+void policy_updater_reported(struct policy_updater *u,
+			     const struct heartbeat_request *req)
 {
 	const size_t n = req->added.n + req->complete.n;
-	struct heeding *g;
+	struct worker_updates *w;
 	bool changed;
 	size_t i;
 
-	if (!namespace_ruled_ms(tree(h)))
+	if (!namespace_ruled_ms(tree(u)))
 		return;
-	g = heeding_of(h, req->worker);
-	changed = g->returned || req->full || changed_within(h, INFO_MS);
-	g->returned = false;
-	if (n > A_TURN) {
-		g->tells = true;
+	w = updates_of(u, req->worker);
+	changed = w->returned || req->full || changed_within(u, INFO_MS);
+	w->returned = false;
+	if (n > SLICE) {
+		w->in_large_report = true;
 		return;
 	}
-	if (g->tells) {
-		g->tells = false;
-		tour_begin(g);
+	if (w->in_large_report) {
+		w->in_large_report = false;
+		scan_begin(w);
 		return;
 	}
 	for (i = 0; i < n; i++)
-		look_at(g,
-			i < req->added.n ? req->added.at[i]
-					 : req->complete.at[i - req->added.n],
-			changed);
+		queue_if_needed(w,
+				i < req->added.n
+					? req->added.at[i]
+					: req->complete.at[i - req->added.n],
+				changed);
 	if (n)
-		post(h);
+		schedule_slice(u);
 }
 
 /* ---- lifecycle ---- */
 
-void heeder_init(struct heeder *h, struct loop *loop, struct workers *workers)
+void policy_updater_init(struct policy_updater *u, struct loop *loop,
+			 struct workers *workers)
 {
-	*h = (struct heeder){ .loop = loop, .workers = workers };
+	*u = (struct policy_updater){ .loop = loop, .workers = workers };
 }
 
-void heeder_stop(struct heeder *h)
+void policy_updater_stop(struct policy_updater *u)
 {
 	size_t i;
 
-	h->stopped = true;
-	for (i = 0; i < h->n; i++)
-		loop_timer_stop(&h->at[i]->again);
+	u->stopped = true;
+	for (i = 0; i < u->n; i++)
+		loop_timer_stop(&u->at[i]->retry);
 }
 
-bool heeder_idle(const struct heeder *h)
+bool policy_updater_idle(const struct policy_updater *u)
 {
 	size_t i;
 
-	for (i = 0; i < h->n; i++)
-		if (h->at[i]->calling)
+	for (i = 0; i < u->n; i++)
+		if (u->at[i]->calling)
 			return false;
-	return !h->posted;
+	return !u->posted;
 }
 
-void heeder_close(struct heeder *h)
+void policy_updater_close(struct policy_updater *u)
 {
 	size_t i;
 
-	for (i = 0; i < h->n; i++) {
-		free(h->at[i]->files);
-		free(h->at[i]);
+	for (i = 0; i < u->n; i++) {
+		free(u->at[i]->files);
+		free(u->at[i]);
 	}
-	free(h->at);
-	free(h->changed);
-	subtree_end(&h->walk);
+	free(u->at);
+	free(u->changed);
+	subtree_end(&u->walk);
 }

@@ -23,29 +23,31 @@
 #include "core/namespace/subtree.h"
 #include "master/workers/workers.h"
 
-struct heeder {
+struct policy_updater {
 	struct loop *loop;
 	struct workers *workers;
 	struct subtree walk;
 	uint64_t *changed; /* roots of the subtrees still to be walked */
-	size_t n_changed, changed_room;
-	struct heeding **at; /* one per worker; private */
+	size_t n_changed, changed_capacity;
+	struct worker_updates **at; /* one per worker; private */
 	size_t n;
-	struct task turn;
+	struct task task;
 	bool posted;
 	bool stopped;
 };
 
-void heeder_init(struct heeder *h, struct loop *loop, struct workers *workers);
+void policy_updater_init(struct policy_updater *u, struct loop *loop,
+			 struct workers *workers);
 /* Sends no more calls.  Those in flight end in later loop iterations. */
-void heeder_stop(struct heeder *h);
+void policy_updater_stop(struct policy_updater *u);
 /* Becomes true after workers_stop(), once those calls have ended. */
-bool heeder_idle(const struct heeder *h);
-void heeder_close(struct heeder *h);
+bool policy_updater_idle(const struct policy_updater *u);
+void policy_updater_close(struct policy_updater *u);
 
 /* Call when the policies of an inode and its descendants have changed. */
-void heeder_changed(struct heeder *h, uint64_t id);
+void policy_updater_changed(struct policy_updater *u, uint64_t id);
 /* Call whenever a worker registers. */
-void heeder_registered(struct heeder *h, uint32_t worker);
+void policy_updater_registered(struct policy_updater *u, uint32_t worker);
 /* Call with each block report, for the files that the worker has added. */
-void heeder_reported(struct heeder *h, const struct heartbeat_request *req);
+void policy_updater_reported(struct policy_updater *u,
+			     const struct heartbeat_request *req);

@@ -28,22 +28,24 @@ struct replicator_options {
 
 struct replicator {
 	struct replicator_options o;
-	/* By the first replicator_look(), once the workers are back. */
+	/* Set by the first replicator_schedule_scan() of the term, which comes
+	 * when the workers have registered again.
+	 */
 	bool begun;
 	bool stopped;
 
 	/* The scan of all cached files. */
-	struct timer turn;
-	bool looking;
+	struct timer timer;
+	bool scanning;
 	bool changed; /* cached files have changed since the scan began */
 	/* Workers or policies have changed, so the order of `files` is
 	 * outdated. */
-	bool overtaken;
-	uint64_t at;           /* cursor in the holders */
-	struct lacking *files; /* the scan's results, most urgent last */
-	size_t n, room;
+	bool outdated;
+	uint64_t at;                /* cursor in the holders */
+	struct replica_task *files; /* the scan's results, most urgent last */
+	size_t n, capacity;
 
-	unsigned under_way; /* files in flight */
+	unsigned in_flight; /* files in flight */
 	/* Limits the bytes that rebalancing moves.  A rate of 0 turns it
 	 * off. */
 	struct rate_limiter rebalancing;
@@ -57,7 +59,7 @@ struct replicator {
 		uint64_t retire_files,
 			retire_bytes; /* only on decommissioned workers */
 		uint64_t move_files, move_bytes; /* not on their home worker */
-		/* Those of these files that could not be copied. */
+		/* How many of these files could not be copied. */
 		uint64_t failed;
 	} state;
 };
@@ -70,7 +72,7 @@ void replicator_close(struct replicator *r);
 
 /* Schedules a scan after a change of workers or policies.  The delay avoids
  * copying the data of a worker that is only restarting. */
-void replicator_look(struct replicator *r, uint64_t delay_ms);
+void replicator_schedule_scan(struct replicator *r, uint64_t delay_ms);
 /* Call when workers report that they have cached these files completely. */
 void replicator_reported(struct replicator *r, const schema_u64_array *files);
 /* Moves blocks to their home workers at `rate` bytes per second, until all are

@@ -10,10 +10,10 @@
 #include "base/mem.h"
 #include "runtime/metrics.h"
 
-#define FORGET_MS  (UINT64_C(3600) * 1000)
-#define DOUBTS_MIN 64
-#define SILENT_MS  8000 /* a worker reports to each master within 4 s */
-#define MISSED_MAX 4096 /* missed TTLs that are remembered */
+#define FORGET_MS   (UINT64_C(3600) * 1000)
+#define ORPHANS_MIN 64
+#define SILENT_MS   8000 /* a worker reports to each master within 4 s */
+#define MISSED_MAX  4096 /* missed TTLs that are remembered */
 /* The leader handles them within this time after the worker returns. */
 #define MISSED_MS 60000
 
@@ -27,11 +27,11 @@ void reports_close(struct reports *r)
 {
 	holders_close(&r->holders);
 	free(r->at);
-	free(r->doubts);
+	free(r->orphans);
 	free(r->missed);
 }
 
-static void count(const struct reports *r)
+static void update_metric(const struct reports *r)
 {
 	metric_set(METRIC_held_files, holders_files_held(&r->holders));
 }
@@ -40,10 +40,10 @@ void reports_clear(struct reports *r)
 {
 	reports_close(r);
 	reports_init(r);
-	count(r);
+	update_metric(r);
 }
 
-static struct reporter *find(const struct reports *r, uint32_t worker)
+static struct reporter *find_reporter(const struct reports *r, uint32_t worker)
 {
 	size_t i;
 
@@ -53,9 +53,9 @@ static struct reporter *find(const struct reports *r, uint32_t worker)
 	return NULL;
 }
 
-static struct reporter *get(struct reports *r, uint32_t worker)
+static struct reporter *get_reporter(struct reports *r, uint32_t worker)
 {
-	struct reporter *w = find(r, worker);
+	struct reporter *w = find_reporter(r, worker);
 
 	if (w)
 		return w;
@@ -67,13 +67,13 @@ static struct reporter *get(struct reports *r, uint32_t worker)
 
 void reports_forget(struct reports *r, uint32_t worker)
 {
-	struct reporter *w = find(r, worker);
+	struct reporter *w = find_reporter(r, worker);
 
 	if (!w)
 		return;
 	holders_remove_worker(&r->holders, worker);
 	*w = r->at[--r->n];
-	count(r);
+	update_metric(r);
 }
 
 void reports_expire(struct reports *r, uint64_t now_ms)
@@ -81,7 +81,7 @@ void reports_expire(struct reports *r, uint64_t now_ms)
 	size_t i;
 
 	holders_sweep(&r->holders);
-	count(r);
+	update_metric(r);
 	for (i = 0; i < r->n; i++)
 		if (now_ms - r->at[i].seen_ms >= FORGET_MS) {
 			reports_forget(r, r->at[i].worker);
@@ -89,9 +89,9 @@ void reports_expire(struct reports *r, uint64_t now_ms)
 		}
 }
 
-uint64_t reports_heard(struct reports *r, uint32_t worker, uint64_t life)
+uint64_t reports_last_number(struct reports *r, uint32_t worker, uint64_t life)
 {
-	const struct reporter *w = find(r, worker);
+	const struct reporter *w = find_reporter(r, worker);
 
 	if (w && w->heard && life && w->life == life)
 		return w->heard;
@@ -101,8 +101,8 @@ uint64_t reports_heard(struct reports *r, uint32_t worker, uint64_t life)
 
 /* ---- orphans ---- */
 
-static bool is_doubt(const struct reports *r, const struct namespace *ns,
-		     uint64_t file)
+static bool is_orphan(const struct reports *r, const struct namespace *ns,
+		      uint64_t file)
 {
 	struct inode_view v;
 	uint32_t holder;
@@ -114,20 +114,22 @@ static bool is_doubt(const struct reports *r, const struct namespace *ns,
 /* Records an orphan.  Most resolve themselves, because the leader has the
  * worker drop the file or the namespace catches up.  Those are purged when the
  * array is full. */
-static void doubt(struct reports *r, const struct namespace *ns, uint64_t file)
+static void add_orphan(struct reports *r, const struct namespace *ns,
+		       uint64_t file)
 {
 	size_t i, kept = 0;
 
-	if (r->n_doubts == r->room) {
-		for (i = 0; i < r->n_doubts; i++)
-			if (is_doubt(r, ns, r->doubts[i]))
-				r->doubts[kept++] = r->doubts[i];
-		r->n_doubts = kept;
-		r->n_put_off = 0;
-		r->room = 2 * (kept > DOUBTS_MIN ? kept : DOUBTS_MIN);
-		r->doubts = mem_resize(r->doubts, r->room, sizeof(*r->doubts));
+	if (r->n_orphans == r->capacity) {
+		for (i = 0; i < r->n_orphans; i++)
+			if (is_orphan(r, ns, r->orphans[i]))
+				r->orphans[kept++] = r->orphans[i];
+		r->n_orphans = kept;
+		r->n_deferred = 0;
+		r->capacity = 2 * (kept > ORPHANS_MIN ? kept : ORPHANS_MIN);
+		r->orphans = mem_resize(r->orphans, r->capacity,
+					sizeof(*r->orphans));
 	}
-	r->doubts[r->n_doubts++] = file;
+	r->orphans[r->n_orphans++] = file;
 }
 
 void reports_stale(struct reports *r, const struct namespace *ns,
@@ -136,8 +138,8 @@ void reports_stale(struct reports *r, const struct namespace *ns,
 	size_t i;
 
 	for (i = 0; i < n; i++)
-		if (is_doubt(r, ns, files[i]))
-			doubt(r, ns, files[i]);
+		if (is_orphan(r, ns, files[i]))
+			add_orphan(r, ns, files[i]);
 }
 
 /* ---- TTLs that workers have missed ---- */
@@ -187,7 +189,7 @@ static void age_missed(struct reports *r, uint32_t worker, uint64_t now_ms)
 
 /* ---- reports ---- */
 
-static void take_held(struct reports *r, const struct namespace *ns,
+static void add_files(struct reports *r, const struct namespace *ns,
 		      uint32_t worker, const schema_u64_array *files,
 		      void (*add)(struct holders *h, uint64_t file,
 				  uint32_t worker))
@@ -196,8 +198,8 @@ static void take_held(struct reports *r, const struct namespace *ns,
 
 	for (i = 0; i < files->n; i++) {
 		add(&r->holders, files->at[i], worker);
-		if (is_doubt(r, ns, files->at[i]))
-			doubt(r, ns, files->at[i]);
+		if (is_orphan(r, ns, files->at[i]))
+			add_orphan(r, ns, files->at[i]);
 	}
 }
 
@@ -206,25 +208,26 @@ void reports_not_dropped(struct reports *r, const struct namespace *ns,
 {
 	const schema_u64_array held = { files, n };
 
-	if (find(r, worker)) /* otherwise it will send a full report */
-		take_held(r, ns, worker, &held, holders_add);
+	if (find_reporter(r, worker)) /* otherwise it will send a full report */
+		add_files(r, ns, worker, &held, holders_add);
 }
 
 /* Whether no report is missing before this one.  A resent report has the same
  * number, and may contain additional changes. */
-static bool follows(const struct reporter *w, const struct holds_request *req)
+static bool is_in_sequence(const struct reporter *w,
+			   const struct holds_request *req)
 {
-	static const struct reporter nobody;
+	static const struct reporter unknown;
 
 	if (!w)
-		w = &nobody;
+		w = &unknown;
 	return w->life == req->life &&
 	       (req->number == w->heard ||
 		(w->heard && req->number == w->heard + 1));
 }
 
-bool reports_take(struct reports *r, const struct namespace *ns,
-		  const struct holds_request *req, uint64_t now_ms)
+bool reports_apply(struct reports *r, const struct namespace *ns,
+		   const struct holds_request *req, uint64_t now_ms)
 {
 	struct reporter *w;
 	size_t i;
@@ -233,17 +236,17 @@ bool reports_take(struct reports *r, const struct namespace *ns,
 		return false;
 	if (req->full)
 		reports_forget(r, req->worker);
-	else if (!follows(find(r, req->worker), req))
+	else if (!is_in_sequence(find_reporter(r, req->worker), req))
 		return false;
-	take_held(r, ns, req->worker, &req->added, holders_add);
-	take_held(r, ns, req->worker, &req->complete, holders_complete);
+	add_files(r, ns, req->worker, &req->added, holders_add);
+	add_files(r, ns, req->worker, &req->complete, holders_complete);
 	for (i = 0; i < req->removed.n; i++)
 		holders_remove(&r->holders, req->removed.at[i], req->worker);
-	w = get(r, req->worker);
+	w = get_reporter(r, req->worker);
 	w->life = req->life;
 	w->heard = req->number;
 	w->seen_ms = now_ms;
 	age_missed(r, req->worker, now_ms);
-	count(r);
+	update_metric(r);
 	return true;
 }

@@ -36,10 +36,10 @@ struct reports {
 	struct holders holders;
 	struct reporter *at;
 	size_t n;
-	uint64_t *doubts; /* file ids */
-	size_t n_doubts, room;
+	uint64_t *orphans; /* file ids */
+	size_t n_orphans, capacity;
 	/* The first orphans, deferred until their holders register. */
-	size_t n_put_off;
+	size_t n_deferred;
 	struct missed_ttl *missed;
 	size_t n_missed;
 };
@@ -50,11 +50,11 @@ void reports_close(struct reports *r);
 /* Returns the number of the last report from the worker process `life`. 0 means
  * that it must send a full report; the reports of its earlier processes are
  * then discarded. */
-uint64_t reports_heard(struct reports *r, uint32_t worker, uint64_t life);
+uint64_t reports_last_number(struct reports *r, uint32_t worker, uint64_t life);
 /* Applies a report.  Returns false if an earlier one is missing, so the worker
  * must send a full report. */
-bool reports_take(struct reports *r, const struct namespace *ns,
-		  const struct holds_request *req, uint64_t now_ms);
+bool reports_apply(struct reports *r, const struct namespace *ns,
+		   const struct holds_request *req, uint64_t now_ms);
 /* Call with file versions that have been removed from the namespace. */
 void reports_stale(struct reports *r, const struct namespace *ns,
 		   const uint64_t *files, size_t n);

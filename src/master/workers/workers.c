@@ -213,7 +213,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->fenced &= k->life == req->life;
 	k->life = req->life;
 	seen(k);
-	heard = reports_heard(w->o.reports, id, req->life);
+	heard = reports_last_number(w->o.reports, id, req->life);
 	if (changed)
 		new_epoch(w);
 	else if (w->o.changed)
@@ -269,7 +269,7 @@ static void on_check(struct timer *t)
 	}
 	reports_expire(w->o.reports, now_ms);
 	if (w->newcomers) /* the next heartbeat looks at all doubts again */
-		w->o.reports->n_put_off = 0;
+		w->o.reports->n_deferred = 0;
 	w->newcomers = false;
 	loop_timer_start(w->o.loop, &w->check, CHECK_MS, on_check);
 }
@@ -317,15 +317,15 @@ void workers_drop_stale(struct workers *w)
 	const struct namespace *ns = w->o.tree(w->o.owner);
 	struct reports *r = w->o.reports;
 	struct inode_view v;
-	size_t i, kept = r->n_put_off;
+	size_t i, kept = r->n_deferred;
 
-	if (r->n_doubts == kept)
+	if (r->n_orphans == kept)
 		return;
-	for (i = kept; i < r->n_doubts; i++)
-		if (namespace_get(ns, r->doubts[i], &v) &&
-		    drop_file(w, r->doubts[i]))
-			r->doubts[kept++] = r->doubts[i];
-	r->n_doubts = r->n_put_off = kept;
+	for (i = kept; i < r->n_orphans; i++)
+		if (namespace_get(ns, r->orphans[i], &v) &&
+		    drop_file(w, r->orphans[i]))
+			r->orphans[kept++] = r->orphans[i];
+	r->n_orphans = r->n_deferred = kept;
 	for (i = 0; i < w->n; i++)
 		send_drops(w->at[i]);
 }
@@ -385,17 +385,17 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		new_epoch(w);
 		reply->epoch = w->epoch;
 	}
-	reply->report = !reports_take(w->o.reports, w->o.tree(w->o.owner),
-				      &(struct holds_request){
-					      .worker = req->worker,
-					      .life = req->life,
-					      .number = req->number,
-					      .full = req->full,
-					      .added = req->added,
-					      .complete = req->complete,
-					      .removed = req->removed,
-				      },
-				      k->seen_ms);
+	reply->report = !reports_apply(w->o.reports, w->o.tree(w->o.owner),
+				       &(struct holds_request){
+					       .worker = req->worker,
+					       .life = req->life,
+					       .number = req->number,
+					       .full = req->full,
+					       .added = req->added,
+					       .complete = req->complete,
+					       .removed = req->removed,
+				       },
+				       k->seen_ms);
 	if (reply->report ||
 	    req->added.n + req->complete.n < WORKERS_MANY_FILES)
 		k->reporting = reply->report;

@@ -211,11 +211,11 @@ static void on_any(struct rpc_pending *p, int code,
 	end(p, code);
 }
 
-static void ask(struct rpc_client *whom, const struct rpc_method *method,
-		const void *request, rpc_done_fn done)
+static void call_ok(struct rpc_client *client, const struct rpc_method *method,
+		    const void *request, rpc_done_fn done)
 {
 	begin();
-	rpc_call(whom, method, &f.pending, request, done);
+	rpc_call(client, method, &f.pending, request, done);
 	if (await())
 		fail_msg("%s: %s", method->name, f.text);
 }
@@ -237,7 +237,7 @@ uint64_t create(const char *path, uint32_t mode, bool writing)
 		.writing = writing,
 	};
 
-	ask(f.client, RPC_MASTER_METHOD(create), &req, on_created);
+	call_ok(f.client, RPC_MASTER_METHOD(create), &req, on_created);
 	return attr.ino ? attr.ino : attr.id;
 }
 
@@ -269,12 +269,12 @@ void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	for (i = 0; i < N_WORKERS; i++) {
 		if (!(workers & 1u << i))
 			continue;
-		ask(nodes[i].client, RPC_WORKER_METHOD(draft_write), &write,
-		    on_any);
+		call_ok(nodes[i].client, RPC_WORKER_METHOD(draft_write), &write,
+			on_any);
 		ids[req.staged.workers.n++] = i + 1;
 	}
 	free(buf);
-	ask(f.client, RPC_MASTER_METHOD(commit), &req, on_any);
+	call_ok(f.client, RPC_MASTER_METHOD(commit), &req, on_any);
 }
 
 static void on_attr(struct rpc_pending *p, int code, const void *reply)
@@ -331,7 +331,7 @@ void hard_link(const char *from, const char *to)
 					  .from = at(from),
 					  .to = at(to) };
 
-	ask(f.client, RPC_MASTER_METHOD(link), &req, on_any);
+	call_ok(f.client, RPC_MASTER_METHOD(link), &req, on_any);
 }
 
 int try_move(const char *from, const char *to, bool exchanges)
@@ -375,7 +375,7 @@ void take_away(const char *path, enum remove_what what)
 					    .at = at(path),
 					    .what = what };
 
-	ask(f.client, RPC_MASTER_METHOD(remove), &req, on_any);
+	call_ok(f.client, RPC_MASTER_METHOD(remove), &req, on_any);
 }
 
 void set_mode(const char *path, uint32_t mode)
@@ -385,7 +385,7 @@ void set_mode(const char *path, uint32_t mode)
 					      .given = GIVEN_MODE,
 					      .mode = mode };
 
-	ask(f.client, RPC_MASTER_METHOD(set_attr), &req, on_any);
+	call_ok(f.client, RPC_MASTER_METHOD(set_attr), &req, on_any);
 }
 
 /* ---- inspection ---- */
@@ -404,7 +404,7 @@ struct persist_reply persist_once(const char *path, bool all, uint64_t since)
 {
 	const struct persist_request req = { at(path), all, since };
 
-	ask(f.client, RPC_MASTER_METHOD(persist), &req, on_persisted);
+	call_ok(f.client, RPC_MASTER_METHOD(persist), &req, on_persisted);
 	return persisted;
 }
 
@@ -449,7 +449,7 @@ const char *warnings(void)
 {
 	const struct report_request req = { 0 };
 
-	ask(f.client, RPC_MASTER_METHOD(report), &req, on_report);
+	call_ok(f.client, RPC_MASTER_METHOD(report), &req, on_report);
 	return f.text;
 }
 

@@ -31,7 +31,7 @@ void run(uint64_t ms)
 	sim_run(f.loop, ms);
 }
 
-struct asking {
+struct revalidation_request {
 	struct rpc_pending pending;
 	void *reply;
 	size_t size;
@@ -41,7 +41,8 @@ struct asking {
 
 static void on_answer(struct rpc_pending *p, int code, const void *reply)
 {
-	struct asking *a = container_of(p, struct asking, pending);
+	struct revalidation_request *a =
+		container_of(p, struct revalidation_request, pending);
 
 	if (!code && a->size)
 		memcpy(a->reply, reply, a->size);
@@ -49,7 +50,7 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 	a->done = true;
 }
 
-static int ask_with(struct asking *a, unsigned worker,
+static int ask_with(struct revalidation_request *a, unsigned worker,
 		    const struct rpc_method *method, const void *request)
 {
 	unsigned i;
@@ -65,7 +66,7 @@ static int ask_with(struct asking *a, unsigned worker,
 int ask(unsigned worker, const struct rpc_method *method, const void *request,
 	void *reply, size_t size)
 {
-	struct asking a = { .reply = reply, .size = size };
+	struct revalidation_request a = { .reply = reply, .size = size };
 
 	return ask_with(&a, worker, method, request);
 }
@@ -274,14 +275,14 @@ int read_by(unsigned worker, const struct written *w)
 {
 	struct read_request req = { .id = w->id };
 	uint8_t *buf = mem_alloc(PART);
-	struct asking a;
+	struct revalidation_request a;
 	int rv = 0;
 
 	for (; !rv && req.offset < w->length; req.offset += PART) {
 		req.len = (uint32_t)(w->length - req.offset < PART
 					     ? w->length - req.offset
 					     : PART);
-		a = (struct asking){
+		a = (struct revalidation_request){
 			.pending = { .data = buf, .data_len = req.len },
 		};
 		rv = ask_with(&a, worker, RPC_WORKER_METHOD(read), &req);

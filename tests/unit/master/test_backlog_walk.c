@@ -19,7 +19,7 @@ static void note_visit(void *missed, const struct backlog_view *b,
 
 /* An entry is also queued like this when its put is abandoned, or when it has
  * changed since its claim. */
-static void a_walk_finds_what_becomes_due_meanwhile(void **state ATTR_UNUSED)
+static void a_walk_finds_entries_queued_meanwhile(void **state ATTR_UNUSED)
 {
 	const struct namespace *ns = master_namespace(f.master.master);
 	struct backlog_walk walk = { 0 };
@@ -41,4 +41,4 @@ static void a_walk_finds_what_becomes_due_meanwhile(void **state ATTR_UNUSED)
 	assert_int_equal(missed, 0);
 }
 
-TEST_MAIN(FLAT(a_walk_finds_what_becomes_due_meanwhile))
+TEST_MAIN(FLAT(a_walk_finds_entries_queued_meanwhile))

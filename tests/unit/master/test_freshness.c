@@ -18,7 +18,7 @@ static int mount_synced(const char *interval)
 	return mount_with("/data", URI, &o, 1);
 }
 
-static void without_it_nothing_is_looked_at_again(void **state ATTR_UNUSED)
+static void never_disables_revalidation(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);
 	assert_int_equal(mount_synced("never"), 0);
@@ -29,7 +29,7 @@ static void without_it_nothing_is_looked_at_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 100);
 }
 
-static void with_0_each_use_asks(void **state ATTR_UNUSED)
+static void zero_revalidates_on_every_use(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);
 	assert_int_equal(mount_synced("0"), 0);
@@ -50,7 +50,7 @@ static void with_0_each_use_asks(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void a_time_is_how_old_it_may_be(void **state ATTR_UNUSED)
+static void the_interval_limits_the_age_of_a_listing(void **state ATTR_UNUSED)
 {
 	uint64_t lists, stats;
 
@@ -72,7 +72,7 @@ static void a_time_is_how_old_it_may_be(void **state ATTR_UNUSED)
 }
 
 /* The directory has never been listed. */
-static void so_it_is_for_a_name_that_was_asked_for(void **state ATTR_UNUSED)
+static void the_interval_limits_the_age_of_a_lookup(void **state ATTR_UNUSED)
 {
 	uint64_t stats;
 
@@ -90,7 +90,7 @@ static void so_it_is_for_a_name_that_was_asked_for(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats + 1);
 }
 
-static void while_the_storage_is_away_what_is_known_is_served(
+static void stale_metadata_is_served_while_the_storage_is_unreachable(
 	void **state ATTR_UNUSED)
 {
 	uint64_t start;
@@ -114,7 +114,7 @@ static void while_the_storage_is_away_what_is_known_is_served(
 	assert_int_equal(f.length, 200);
 }
 
-static void a_wrong_value_is_one_clear_sentence(void **state ATTR_UNUSED)
+static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 {
 	const struct mount_option other = {
 		.key = str("acached.sync.intervall"), .value = str("5m")
@@ -142,7 +142,7 @@ static void on_change(struct rpc_pending *p, int code, const void *reply)
 }
 
 /* Whether a mountpoint may cache the directory's names until they change. */
-static bool may_be_kept(const char *path)
+static bool is_cacheable(const char *path)
 {
 	const struct list_request req = { .path = bytes(path), .known = true };
 
@@ -153,34 +153,35 @@ static bool may_be_kept(const char *path)
 	return f.flag;
 }
 
-static void names_are_kept_where_they_stay_young(void **state ATTR_UNUSED)
+static void names_are_cacheable_only_while_they_stay_fresh(
+	void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	fake_ufs_put(f.bucket, "b/x", 1);
 	assert_int_equal(mount("/data"), 0);
 	assert_int_equal(list("/data/a"), 0);
 	assert_int_equal(stat_path("/data/b/x", false), 0);
-	assert_true(may_be_kept("/data/a"));
-	assert_true(may_be_kept("/data/b"));
+	assert_true(is_cacheable("/data/a"));
+	assert_true(is_cacheable("/data/b"));
 	assert_int_equal(mount_synced("0"), 0);
-	assert_false(may_be_kept("/data/a"));
-	assert_true(may_be_kept("/"));
+	assert_false(is_cacheable("/data/a"));
+	assert_true(is_cacheable("/"));
 	assert_int_equal(mount_synced("1m"), 0);
 	sim_run(f.loop, 1000);
-	assert_true(may_be_kept("/data/a"));
-	assert_false(may_be_kept("/data/b"));
+	assert_true(is_cacheable("/data/a"));
+	assert_false(is_cacheable("/data/b"));
 	/* The background sync can no longer keep the names fresh. */
 	fake_ufs_hold(f.bucket, true);
 	sim_run(f.loop, 61000);
-	assert_false(may_be_kept("/data/a"));
-	assert_false(may_be_kept("/"));
+	assert_false(is_cacheable("/data/a"));
+	assert_false(is_cacheable("/"));
 	fake_ufs_hold(f.bucket, false);
 	sim_run(f.loop, 1000);
-	assert_true(may_be_kept("/data/a"));
+	assert_true(is_cacheable("/data/a"));
 }
 
 /* Mounting the same URI again only changes the options. */
-static void it_changes_with_the_mount(void **state ATTR_UNUSED)
+static void remounting_changes_the_interval(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);
 	assert_int_equal(mount("/data"), 0);
@@ -202,7 +203,7 @@ static void on_mounts(struct rpc_pending *p, int code, const void *reply)
 		f.n = r->mounts.at[0].options.n;
 }
 
-static size_t options_told(bool keys)
+static size_t count_options(bool keys)
 {
 	const struct mounts_request req = { .keys = keys };
 
@@ -213,19 +214,19 @@ static size_t options_told(bool keys)
 	return f.n;
 }
 
-static void who_opens_the_storage_is_not_told_of_it(void **state ATTR_UNUSED)
+static void storage_drivers_do_not_get_the_option(void **state ATTR_UNUSED)
 {
 	assert_int_equal(mount_synced("5m"), 0);
-	assert_int_equal(options_told(false), 1);
-	assert_int_equal(options_told(true), 0);
+	assert_int_equal(count_options(false), 1);
+	assert_int_equal(count_options(true), 0);
 }
 
-TEST_MAIN(TEST_WITH(without_it_nothing_is_looked_at_again),
-	  TEST_WITH(with_0_each_use_asks),
-	  TEST_WITH(a_time_is_how_old_it_may_be),
-	  TEST_WITH(so_it_is_for_a_name_that_was_asked_for),
-	  TEST_WITH(while_the_storage_is_away_what_is_known_is_served),
-	  TEST_WITH(a_wrong_value_is_one_clear_sentence),
-	  TEST_WITH(names_are_kept_where_they_stay_young),
-	  TEST_WITH(it_changes_with_the_mount),
-	  TEST_WITH(who_opens_the_storage_is_not_told_of_it))
+TEST_MAIN(TEST_WITH(never_disables_revalidation),
+	  TEST_WITH(zero_revalidates_on_every_use),
+	  TEST_WITH(the_interval_limits_the_age_of_a_listing),
+	  TEST_WITH(the_interval_limits_the_age_of_a_lookup),
+	  TEST_WITH(stale_metadata_is_served_while_the_storage_is_unreachable),
+	  TEST_WITH(an_invalid_option_gets_a_clear_message),
+	  TEST_WITH(names_are_cacheable_only_while_they_stay_fresh),
+	  TEST_WITH(remounting_changes_the_interval),
+	  TEST_WITH(storage_drivers_do_not_get_the_option))

@@ -19,7 +19,7 @@ static struct node {
 	char host[8], ip[16];
 	uint32_t worker;
 	const char *address; /* of its gateway */
-	struct rpc_client *face;
+	struct rpc_client *gateway;
 	struct rpc_pending pending;
 	bool renews;
 	unsigned answers;
@@ -82,26 +82,26 @@ static void announce(struct node *n)
 	};
 
 	n->pending = (struct rpc_pending){ .fd = -1 };
-	rpc_call(n->face, RPC_MASTER_METHOD(announce_face), &n->pending, &req,
-		 on_announced);
+	rpc_call(n->gateway, RPC_MASTER_METHOD(announce_face), &n->pending,
+		 &req, on_announced);
 }
 
-static void face_at(int i, const char *address)
+static void gateway_at(int i, const char *address)
 {
 	struct node *n = &nodes[i];
 
 	n->address = address;
 	n->renews = true;
-	n->face = rpc_client_new(f.loop, SIM_MASTER_TCP, &f.workers[0].me);
+	n->gateway = rpc_client_new(f.loop, SIM_MASTER_TCP, &f.workers[0].me);
 	announce(n);
 	sim_run(f.loop, 50);
 }
 
-static void face_dies(int i)
+static void gateway_dies(int i)
 {
-	if (nodes[i].face)
-		rpc_client_close(nodes[i].face);
-	nodes[i].face = NULL;
+	if (nodes[i].gateway)
+		rpc_client_close(nodes[i].gateway);
+	nodes[i].gateway = NULL;
 	sim_run(f.loop, 50);
 }
 
@@ -110,9 +110,9 @@ static void three_nodes(void)
 	worker_at(1, "192.0.2.1:7");
 	worker_at(2, "192.0.2.2:7");
 	worker_at(3, "192.0.2.3:7");
-	face_at(1, "192.0.2.1:9");
-	face_at(2, "192.0.2.2:9");
-	face_at(3, "192.0.2.3:9");
+	gateway_at(1, "192.0.2.1:9");
+	gateway_at(2, "192.0.2.2:9");
+	gateway_at(3, "192.0.2.3:9");
 }
 
 static void on_chosen(struct rpc_pending *p, int code, const void *reply)
@@ -212,7 +212,7 @@ static int teardown_nodes(void **state)
 	int i;
 
 	for (i = 1; i <= 3; i++)
-		face_dies(i);
+		gateway_dies(i);
 	memset(nodes, 0, sizeof(nodes));
 	return teardown(state);
 }
@@ -236,7 +236,7 @@ static void readers_go_to_the_home_of_the_block(void **state ATTR_UNUSED)
 	}
 }
 
-static void who_has_the_whole_file_is_named_too(void **state ATTR_UNUSED)
+static void workers_with_the_whole_file_are_listed_too(void **state ATTR_UNUSED)
 {
 	const uint64_t id = file_of(2 * BLOCK);
 	int home, other;
@@ -302,15 +302,15 @@ static void writers_stay_on_their_host_or_take_turns(void **state ATTR_UNUSED)
 static void a_wildcard_becomes_the_workers_address(void **state ATTR_UNUSED)
 {
 	worker_at(1, "host1:7");
-	face_at(1, "0.0.0.0:9");
+	gateway_at(1, "0.0.0.0:9");
 	assert_string_equal(choose(0, FAR, 0, 0), "host1:9");
 	hosts_of(file_of(5), 0, 1);
 	assert_string_equal(first_host, "host1");
 	assert_string_equal(first_ip, "192.0.2.1");
 	worker_at(1, "[2001:db8::1]:7");
 	assert_string_equal(choose(0, FAR, 0, 0), "");
-	face_dies(1);
-	face_at(1, "[::]:9");
+	gateway_dies(1);
+	gateway_at(1, "[::]:9");
 	assert_string_equal(choose(0, FAR, 0, 0), "[2001:db8::1]:9");
 }
 
@@ -318,8 +318,8 @@ static void a_loopback_address_stays_on_its_host(void **state ATTR_UNUSED)
 {
 	worker_at(1, "192.0.2.1:7");
 	worker_at(2, "127.0.0.1:7");
-	face_at(1, "127.0.0.1:9");
-	face_at(2, "0.0.0.0:8");
+	gateway_at(1, "127.0.0.1:9");
+	gateway_at(2, "0.0.0.0:8");
 	assert_string_equal(choose(0, FAR, 0, 0), "");
 	assert_string_equal(choose(0, "192.0.2.1", 0, 0), "");
 	assert_string_equal(choose(0, "127.0.0.1", 0, 0), "");
@@ -330,22 +330,23 @@ static void a_loopback_address_stays_on_its_host(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, "::1", 0, 0), "127.0.0.1:8");
 }
 
-static void a_face_is_gone_with_its_connection(void **state ATTR_UNUSED)
+static void a_gateway_is_removed_when_its_connection_closes(
+	void **state ATTR_UNUSED)
 {
 	const uint64_t id = file_of(5);
 	int home;
 
 	three_nodes();
 	home = home_of(id, 0);
-	face_dies(home);
+	gateway_dies(home);
 	assert_string_not_equal(choose(0, FAR, id, 0), nodes[home].address);
 	assert_string_not_equal(chosen, "");
-	face_dies(home % 3 + 1);
-	face_dies((home + 1) % 3 + 1);
+	gateway_dies(home % 3 + 1);
+	gateway_dies((home + 1) % 3 + 1);
 	assert_string_equal(choose(0, FAR, id, 0), "");
 }
 
-static void a_silent_face_or_worker_is_forgotten(void **state ATTR_UNUSED)
+static void a_silent_gateway_or_worker_is_forgotten(void **state ATTR_UNUSED)
 {
 	int i;
 
@@ -362,14 +363,14 @@ static void a_silent_face_or_worker_is_forgotten(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, "192.0.2.2", 0, 0), "192.0.2.3:9");
 }
 
-static void a_successor_takes_the_place_of_a_face(void **state ATTR_UNUSED)
+static void a_restarted_gateway_replaces_the_old_one(void **state ATTR_UNUSED)
 {
 	worker_at(1, "192.0.2.1:7");
-	face_at(1, "192.0.2.1:9");
+	gateway_at(1, "192.0.2.1:9");
 	nodes[1].renews = false;
 	nodes[2] = nodes[1];
-	face_at(2, "192.0.2.1:8");
-	face_dies(1);
+	gateway_at(2, "192.0.2.1:8");
+	gateway_dies(1);
 	assert_string_equal(choose(0, FAR, 0, 0), "192.0.2.1:8");
 }
 
@@ -387,13 +388,13 @@ static void a_master_that_stops_holds_no_announcement(void **state ATTR_UNUSED)
 	cmocka_unit_test_setup_teardown(name, setup, teardown_nodes)
 
 TEST_MAIN(TEST_NODES(readers_go_to_the_home_of_the_block),
-	  TEST_NODES(who_has_the_whole_file_is_named_too),
+	  TEST_NODES(workers_with_the_whole_file_are_listed_too),
 	  TEST_NODES(a_client_that_may_seek_to_any_block_stays_on_its_host),
 	  TEST_NODES(a_reply_has_a_page_of_blocks),
 	  TEST_NODES(writers_stay_on_their_host_or_take_turns),
 	  TEST_NODES(a_wildcard_becomes_the_workers_address),
 	  TEST_NODES(a_loopback_address_stays_on_its_host),
-	  TEST_NODES(a_face_is_gone_with_its_connection),
-	  TEST_NODES(a_silent_face_or_worker_is_forgotten),
-	  TEST_NODES(a_successor_takes_the_place_of_a_face),
+	  TEST_NODES(a_gateway_is_removed_when_its_connection_closes),
+	  TEST_NODES(a_silent_gateway_or_worker_is_forgotten),
+	  TEST_NODES(a_restarted_gateway_replaces_the_old_one),
 	  TEST_NODES(a_master_that_stops_holds_no_announcement))

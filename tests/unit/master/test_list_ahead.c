@@ -67,7 +67,7 @@ static void a_walk_that_stops_wastes_little(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 3 + 16);
 }
 
-static void who_looks_around_slowly_does_not_walk(void **state ATTR_UNUSED)
+static void slow_browsing_triggers_no_prefetch(void **state ATTR_UNUSED)
 {
 	uint64_t lists;
 	int i;
@@ -81,7 +81,8 @@ static void who_looks_around_slowly_does_not_walk(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 10);
 }
 
-static void a_long_directory_is_left_to_who_enters_it(void **state ATTR_UNUSED)
+static void a_large_directory_is_not_prefetched_in_full(
+	void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults small = { .page = 2 };
 	uint64_t lists;
@@ -97,7 +98,7 @@ static void a_long_directory_is_left_to_who_enters_it(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 100);
 }
 
-static void a_failure_ahead_is_told_to_nobody(void **state ATTR_UNUSED)
+static void a_failed_prefetch_is_invisible_to_clients(void **state ATTR_UNUSED)
 {
 	put_dirs(10, "x");
 	mount_and_list();
@@ -108,7 +109,8 @@ static void a_failure_ahead_is_told_to_nobody(void **state ATTR_UNUSED)
 	walk(4, 10, NULL);
 }
 
-static void names_in_many_directories_have_all_listed(void **state ATTR_UNUSED)
+static void lookups_in_many_siblings_prefetch_all_of_them(
+	void **state ATTR_UNUSED)
 {
 	uint64_t lists;
 	int i;
@@ -123,7 +125,7 @@ static void names_in_many_directories_have_all_listed(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 16);
 }
 
-static void a_mount_knows_a_page_of_its_root(void **state ATTR_UNUSED)
+static void mounting_caches_one_page_of_the_root(void **state ATTR_UNUSED)
 {
 	const struct list_request known = { .path = bytes("/data"),
 					    .known = true };
@@ -140,7 +142,7 @@ static void a_mount_knows_a_page_of_its_root(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), 1);
 }
 
-static void what_comes_after_the_mount_is_seen(void **state ATTR_UNUSED)
+static void changes_after_mounting_are_seen(void **state ATTR_UNUSED)
 {
 	fake_ufs_set_distant(f.bucket);
 	put_dirs(2, "x");
@@ -157,9 +159,9 @@ static void what_comes_after_the_mount_is_seen(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_walk_finds_directories_listed),
 	  TEST_WITH(a_walk_that_stops_wastes_little),
-	  TEST_WITH(who_looks_around_slowly_does_not_walk),
-	  TEST_WITH(a_long_directory_is_left_to_who_enters_it),
-	  TEST_WITH(a_failure_ahead_is_told_to_nobody),
-	  TEST_WITH(names_in_many_directories_have_all_listed),
-	  TEST_WITH(a_mount_knows_a_page_of_its_root),
-	  TEST_WITH(what_comes_after_the_mount_is_seen))
+	  TEST_WITH(slow_browsing_triggers_no_prefetch),
+	  TEST_WITH(a_large_directory_is_not_prefetched_in_full),
+	  TEST_WITH(a_failed_prefetch_is_invisible_to_clients),
+	  TEST_WITH(lookups_in_many_siblings_prefetch_all_of_them),
+	  TEST_WITH(mounting_caches_one_page_of_the_root),
+	  TEST_WITH(changes_after_mounting_are_seen))

@@ -24,11 +24,11 @@
 #include "master/journal/checkpoint.h"
 #include "master/workers/workers.h"
 
-#define FILES_A_DIR  1000
-#define FILES_A_PART 500   /* LOADER_BATCH */
-#define IDS_A_REPORT 20000 /* MAX_IDS of a worker */
-#define LOOKUPS      1000000
-#define BYTES_A_FILE 100
+#define FILES_PER_DIR    1000
+#define FILES_PER_RECORD 500   /* LOADER_BATCH */
+#define IDS_PER_REPORT   20000 /* MAX_IDS of a worker */
+#define LOOKUPS          1000000
+#define BYTES_PER_FILE   100
 
 /* Memory that ASan retains for returned stack frames does not count. */
 #ifdef __SANITIZE_ADDRESS__
@@ -89,7 +89,7 @@ static int setup(void **state ATTR_UNUSED)
 					   .reports = &f.reports };
 	const char *files = getenv("FILES");
 
-	f.dirs = (unsigned)(files ? atol(files) : 500000) / FILES_A_DIR;
+	f.dirs = (unsigned)(files ? atol(files) : 500000) / FILES_PER_DIR;
 	f.loop = sim_new();
 	assert_int_equal(arena_map(&f.arena, (size_t)32 << 30, NULL), 0);
 	f.ns = namespace_create(f.arena.base, f.arena.size);
@@ -97,7 +97,7 @@ static int setup(void **state ATTR_UNUSED)
 	f.workers.o.loop = f.loop;
 	reports_init(&f.reports);
 	workers_init(&f.workers, &f.workers.o);
-	f.ids = calloc(IDS_A_REPORT, sizeof(*f.ids));
+	f.ids = calloc(IDS_PER_REPORT, sizeof(*f.ids));
 	return 0;
 }
 
@@ -141,8 +141,8 @@ static int file_name(char name[40], unsigned i)
 static void learn(uint64_t dir, unsigned dirs, unsigned files)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
-	char name[FILES_A_PART][40], version[FILES_A_PART][40];
-	struct found found[FILES_A_PART];
+	char name[FILES_PER_RECORD][40], version[FILES_PER_RECORD][40];
+	struct found found[FILES_PER_RECORD];
 	const unsigned n = dirs + files;
 	static uint64_t etag = 1;
 	unsigned i, k;
@@ -153,7 +153,7 @@ static void learn(uint64_t dir, unsigned dirs, unsigned files)
 	r.learn.first = false;
 	r.learn.found.at = found;
 	for (i = 0; i < n; i += k) {
-		for (k = 0; k < FILES_A_PART && i + k < n; k++) {
+		for (k = 0; k < FILES_PER_RECORD && i + k < n; k++) {
 			found[k] = (struct found){
 				.mode = S_IFREG | 0644,
 				.length = 100000 + i + k,
@@ -182,7 +182,7 @@ static void report(bool all)
 	struct heartbeat_request req = { .worker = 1, .life = 7 };
 	struct heartbeat_reply reply;
 
-	if (f.n_ids < (all ? 1 : IDS_A_REPORT))
+	if (f.n_ids < (all ? 1 : IDS_PER_REPORT))
 		return;
 	req.full = f.number == 0;
 	req.number = ++f.number;
@@ -207,7 +207,7 @@ static void each_dir(void (*each)(uint64_t dir))
 
 static void learn_files(uint64_t dir)
 {
-	learn(dir, 0, FILES_A_DIR);
+	learn(dir, 0, FILES_PER_DIR);
 }
 
 static void report_files(uint64_t dir)
@@ -255,7 +255,7 @@ static void look_up(void)
 
 	for (i = 0; i < LOOKUPS; i++) {
 		at = at * 1103515245 + 12345;
-		file_name(file, (at >> 8) % FILES_A_DIR);
+		file_name(file, (at >> 8) % FILES_PER_DIR);
 		file_name(dir, (at >> 4) % f.dirs);
 		len = snprintf(path, sizeof(path), "/data/%s/%s", dir, file);
 		assert_int_equal(
@@ -306,7 +306,7 @@ static double checkpoint(double *loaded)
 
 static void a_file_takes_a_hundred_bytes(void **state ATTR_UNUSED)
 {
-	const double n = (double)f.dirs * FILES_A_DIR;
+	const double n = (double)f.dirs * FILES_PER_DIR;
 	uint64_t before = resident(), after;
 	double learned, reported, found, written, loaded, start = now();
 	const void *image;
@@ -333,7 +333,7 @@ static void a_file_takes_a_hundred_bytes(void **state ATTR_UNUSED)
 		      n, (double)len / n, (double)after / n, learned / n * 1e6,
 		      reported / n * 1e6, found / LOOKUPS * 1e6, written,
 		      loaded);
-	assert_true(((double)after - SANITIZER_BYTES) / n <= BYTES_A_FILE);
+	assert_true(((double)after - SANITIZER_BYTES) / n <= BYTES_PER_FILE);
 }
 
 TEST_MAIN(TEST_WITH(a_file_takes_a_hundred_bytes))

@@ -9,12 +9,12 @@
 #include "base/mem.h"
 #include "master/persist/order.h"
 
-struct step {
+struct test_op {
 	struct order_entry e;
 	uint32_t mount;
 	char paths[2][32];
 	unsigned n_paths;
-	bool there;
+	bool present;
 	unsigned freed, seen;
 };
 
@@ -26,13 +26,13 @@ static schema_bytes bytes(const char *s)
 }
 
 /* `to` may be NULL. */
-static void add(struct step *s, uint32_t mount, const char *path,
+static void add(struct test_op *s, uint32_t mount, const char *path,
 		const char *to)
 {
 	const schema_bytes paths[] = { bytes(path), bytes(to ? to : "") };
 
-	*s = (struct step){ .mount = mount, .n_paths = to ? 2 : 1 };
-	s->there = true;
+	*s = (struct test_op){ .mount = mount, .n_paths = to ? 2 : 1 };
+	s->present = true;
 	snprintf(s->paths[0], sizeof(s->paths[0]), "%s", path);
 	snprintf(s->paths[1], sizeof(s->paths[1]), "%s", to ? to : "");
 	order_add(&order, &s->e, mount, paths, s->n_paths);
@@ -40,34 +40,34 @@ static void add(struct step *s, uint32_t mount, const char *path,
 
 static void on_freed(void *owner ATTR_UNUSED, struct order_entry *e)
 {
-	container_of(e, struct step, e)->freed++;
+	container_of(e, struct test_op, e)->freed++;
 }
 
 static void on_seen(void *owner ATTR_UNUSED, struct order_entry *e)
 {
-	container_of(e, struct step, e)->seen++;
+	container_of(e, struct test_op, e)->seen++;
 }
 
-static void drop(struct step *s)
+static void drop(struct test_op *s)
 {
-	if (s->there)
+	if (s->present)
 		order_remove(&order, &s->e, on_freed, NULL);
-	s->there = false;
+	s->present = false;
 }
 
-static void drop_all(struct step *steps, size_t n)
+static void drop_all(struct test_op *ops, size_t n)
 {
 	while (n)
-		drop(&steps[--n]);
+		drop(&ops[--n]);
 	assert_int_equal(order.queues.used, 0);
 	order_close(&order);
 	order = (struct order){ 0 };
 }
 
-static void persist_ops_on_other_paths_or_mounts_go_side_by_side(
+static void ops_on_other_paths_or_mounts_run_in_parallel(
 	void **state ATTR_UNUSED)
 {
-	struct step s[4];
+	struct test_op s[4];
 	unsigned i;
 
 	add(&s[0], 1, "d/a", NULL);
@@ -76,21 +76,21 @@ static void persist_ops_on_other_paths_or_mounts_go_side_by_side(
 	add(&s[3], 1, "d/x", "d/y");
 	for (i = 0; i < 4; i++) {
 		assert_int_equal(s[i].e.blocked, 0);
-		assert_false(order_holds_up(&s[i].e));
+		assert_false(order_blocks_others(&s[i].e));
 	}
 	drop_all(s, 4);
 }
 
-static void a_move_waits_for_what_is_below_and_holds_up_both_paths(
+static void a_move_waits_for_descendants_and_blocks_both_paths(
 	void **state ATTR_UNUSED)
 {
-	struct step s[4];
+	struct test_op s[4];
 
 	add(&s[0], 1, "d/e/f", NULL);
 	add(&s[1], 1, "d", "x/y");
 	add(&s[2], 1, "x/y/g", NULL);
 	add(&s[3], 1, "d/h", NULL);
-	assert_true(order_holds_up(&s[0].e));
+	assert_true(order_blocks_others(&s[0].e));
 	assert_true(s[1].e.blocked && s[2].e.blocked && s[3].e.blocked);
 	drop(&s[0]);
 	assert_int_equal(s[1].freed, 1);
@@ -111,21 +111,21 @@ static bool is_at_or_below(const char *path, const char *dir)
 	return !n || (!strncmp(path, dir, n) && (!path[n] || path[n] == '/'));
 }
 
-static bool overlaps_path(const struct step *s, uint32_t mount,
+static bool overlaps_path(const struct test_op *s, uint32_t mount,
 			  const char *path)
 {
 	unsigned i;
 
-	for (i = 0; s->there && s->mount == mount && i < s->n_paths; i++)
+	for (i = 0; s->present && s->mount == mount && i < s->n_paths; i++)
 		if (is_at_or_below(s->paths[i], path) ||
 		    is_at_or_below(path, s->paths[i]))
 			return true;
 	return false;
 }
 
-static bool overlap(const struct step *a, const struct step *b)
+static bool overlap(const struct test_op *a, const struct test_op *b)
 {
-	return b->there &&
+	return b->present &&
 	       (overlaps_path(a, b->mount, b->paths[0]) ||
 		(b->n_paths == 2 && overlaps_path(a, b->mount, b->paths[1])));
 }
@@ -138,7 +138,8 @@ static void any_path(char *path, unsigned *seed)
 		sprintf(path, "%c%s", 'a' + rand_r(seed) % 4, depth ? "/" : "");
 }
 
-static void check_against_the_rule(struct step *s, size_t n, const char *path)
+static void check_against_the_rule(struct test_op *s, size_t n,
+				   const char *path)
 {
 	bool blocked, holds_up;
 	size_t i, k;
@@ -152,18 +153,19 @@ static void check_against_the_rule(struct step *s, size_t n, const char *path)
 		}
 		assert_int_equal(s[i].seen > 0, overlaps_path(&s[i], 1, path));
 		s[i].seen = 0;
-		if (!s[i].there)
+		if (!s[i].present)
 			continue;
 		assert_int_equal(s[i].e.blocked > 0, blocked);
 		assert_int_equal(s[i].freed, !blocked);
 		if (!blocked)
-			assert_int_equal(order_holds_up(&s[i].e), holds_up);
+			assert_int_equal(order_blocks_others(&s[i].e),
+					 holds_up);
 	}
 }
 
-static void any_steps_in_any_order_keep_the_rule(void **state ATTR_UNUSED)
+static void random_ops_follow_the_overlap_rule(void **state ATTR_UNUSED)
 {
-	struct step s[40];
+	struct test_op s[40];
 	char path[32], to[32];
 	unsigned seed, r;
 	size_t n;
@@ -184,11 +186,11 @@ static void any_steps_in_any_order_keep_the_rule(void **state ATTR_UNUSED)
 
 /* This would take minutes if each operation took time proportional to the
  * number of others. */
-static void many_steps_behind_a_move_are_freed_once_each(
+static void many_ops_behind_a_move_are_unblocked_once_each(
 	void **state ATTR_UNUSED)
 {
 	const size_t n = 200001;
-	struct step *s = mem_array(n, sizeof(*s));
+	struct test_op *s = mem_array(n, sizeof(*s));
 	char path[32];
 	size_t i;
 
@@ -205,7 +207,7 @@ static void many_steps_behind_a_move_are_freed_once_each(
 	free(s);
 }
 
-TEST_MAIN(TEST(persist_ops_on_other_paths_or_mounts_go_side_by_side),
-	  TEST(a_move_waits_for_what_is_below_and_holds_up_both_paths),
-	  TEST(any_steps_in_any_order_keep_the_rule),
-	  TEST(many_steps_behind_a_move_are_freed_once_each))
+TEST_MAIN(TEST(ops_on_other_paths_or_mounts_run_in_parallel),
+	  TEST(a_move_waits_for_descendants_and_blocks_both_paths),
+	  TEST(random_ops_follow_the_overlap_rule),
+	  TEST(many_ops_behind_a_move_are_unblocked_once_each))

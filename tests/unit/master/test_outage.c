@@ -13,7 +13,7 @@
 
 #include "master/state/state.h"
 
-enum { PATIENCE_MS = 3000 };
+enum { TIMEOUT_MS = 3000 };
 
 static struct lookup_reply looked_up;
 
@@ -132,8 +132,8 @@ static void only_the_first_change_waits_for_a_storage_that_hangs(
 	move("run/a", "run/step-1");
 	move("run", "done");
 	save("done/last", 2);
-	assert_in_range(loop_now_ms(f.loop) - began_ms, PATIENCE_MS,
-			PATIENCE_MS + 1000);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, TIMEOUT_MS,
+			TIMEOUT_MS + 1000);
 	fake_ufs_hold(f.bucket, false);
 	bucket_up();
 	assert_stored("done/step-1/b/model", 1, 100);
@@ -142,7 +142,7 @@ static void only_the_first_change_waits_for_a_storage_that_hangs(
 	assert_false(bucket_has("run"));
 }
 
-static void only_writers_hear_that_a_name_is_unchecked(void **state ATTR_UNUSED)
+static void only_writers_get_an_unchecked_result(void **state ATTR_UNUSED)
 {
 	uint64_t dir;
 
@@ -178,7 +178,8 @@ static void a_directory_made_unchecked_hides_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void removing_it_deletes_nothing_unseen(void **state ATTR_UNUSED)
+static void removing_an_unchecked_directory_deletes_nothing_unseen(
+	void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "run/old", 10);
 	bucket_down();
@@ -246,7 +247,7 @@ static void one_stalled_request_is_no_outage(void **state ATTR_UNUSED)
 
 	fake_ufs_put(f.bucket, "run/log", 10);
 	req.parent = id_of("run");
-	set_bucket(4 * PATIENCE_MS, 0);
+	set_bucket(4 * TIMEOUT_MS, 0);
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
 		 on_looked_up);
@@ -264,7 +265,7 @@ static void a_storage_that_is_known_to_be_slow_is_not_down(
 
 	fake_ufs_put(f.bucket, "run/log", 10);
 	dir = id_of("run");
-	set_bucket(PATIENCE_MS + 1000, 0);
+	set_bucket(TIMEOUT_MS + 1000, 0);
 	look_up(dir, "first", true, WRITE_INHERITED);
 	run(20000);
 	assert_int_equal(look_up(dir, "log", true, WRITE_INHERITED), 0);
@@ -278,11 +279,11 @@ TEST_MAIN(FLAT(one_stalled_request_is_no_outage),
 	  DIRS(a_directory_made_unchecked_hides_no_file),
 	  FLAT(only_the_first_change_waits_for_a_storage_that_hangs),
 	  DIRS(only_the_first_change_waits_for_a_storage_that_hangs),
-	  FLAT(only_writers_hear_that_a_name_is_unchecked),
+	  FLAT(only_writers_get_an_unchecked_result),
 	  FLAT(a_directory_made_unchecked_hides_nothing),
 	  DIRS(a_directory_made_unchecked_hides_nothing),
-	  FLAT(removing_it_deletes_nothing_unseen),
-	  DIRS(removing_it_deletes_nothing_unseen),
+	  FLAT(removing_an_unchecked_directory_deletes_nothing_unseen),
+	  DIRS(removing_an_unchecked_directory_deletes_nothing_unseen),
 	  FLAT(a_directory_renamed_unchecked_overwrites_and_hides_nothing),
 	  DIRS(a_directory_renamed_unchecked_overwrites_and_hides_nothing),
 	  FLAT(a_link_made_unchecked_deletes_no_object))

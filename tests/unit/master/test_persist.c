@@ -13,7 +13,7 @@
 #include "master/state/state.h"
 #include "runtime/metrics.h"
 
-static struct persist_ops_totals steps(void)
+static struct persist_ops_totals op_totals(void)
 {
 	return persist_ops_totals(journal_namespace(f.master.master->journal));
 }
@@ -41,11 +41,11 @@ static void a_file_is_put_a_short_while_after_its_commit(
 	assert_int_equal(persistence("a"), PERSISTED);
 	assert_int_equal(metric_value(METRIC_unpersisted_bytes), 0);
 	assert_int_equal(metric_value(METRIC_persisted_bytes) - before, 300000);
-	assert_int_equal(steps().settled, steps().made);
+	assert_int_equal(op_totals().settled, op_totals().made);
 }
 
 /* The put of e/g waits for the move, which waits for the put of d/f. */
-static void a_wait_hurries_steps_that_block_it_indirectly(
+static void a_wait_expedites_ops_that_block_it_indirectly(
 	void **state ATTR_UNUSED)
 {
 	enum { BULK = 1500 };
@@ -84,7 +84,7 @@ static void temporary_files_cost_the_storage_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->copies + bucket()->removes, 0);
 }
 
-static void a_file_that_never_rests_is_put_seldom_but_is(
+static void a_constantly_changing_file_is_put_periodically(
 	void **state ATTR_UNUSED)
 {
 	uint64_t i;
@@ -98,7 +98,7 @@ static void a_file_that_never_rests_is_put_seldom_but_is(
 	assert_stored("db", 140, 100);
 }
 
-static void a_crowded_worker_has_all_claimed_at_once(void **state ATTR_UNUSED)
+static void low_space_on_a_worker_skips_the_delay(void **state ATTR_UNUSED)
 {
 	write_file("a", 1, 100, FIRST);
 	persister_hurry(&f.master.master->term->persister);
@@ -122,7 +122,7 @@ static void a_file_without_a_commit_is_put_only_if_it_is_named(
 	assert_string_equal(bucket_paths(), "empty slow ");
 }
 
-static void many_files_are_put_side_by_side(void **state ATTR_UNUSED)
+static void many_files_are_put_in_parallel(void **state ATTR_UNUSED)
 {
 	char path[32];
 	unsigned i;
@@ -141,7 +141,7 @@ static void many_files_are_put_side_by_side(void **state ATTR_UNUSED)
 
 /* ---- clients that wait ---- */
 
-static void who_waits_is_answered_with_the_end(void **state ATTR_UNUSED)
+static void a_wait_returns_as_soon_as_the_put_ends(void **state ATTR_UNUSED)
 {
 	write_file("a", 1, 100, FIRST);
 	write_file("other", 2, 100, FIRST);
@@ -151,8 +151,7 @@ static void who_waits_is_answered_with_the_end(void **state ATTR_UNUSED)
 	assert_in_range(persist("a"), 0, 3);
 }
 
-static void who_waits_gets_the_commit_that_came_during_a_put(
-	void **state ATTR_UNUSED)
+static void a_wait_covers_a_commit_made_during_a_put(void **state ATTR_UNUSED)
 {
 	write_file("a", 1, 100, FIRST);
 	slow_bucket(1500);
@@ -177,8 +176,7 @@ static void later_changes_are_not_waited_for(void **state ATTR_UNUSED)
 	assert_stored("a", 1, 100);
 }
 
-static void what_must_be_cached_is_put_only_if_all_is_asked_for(
-	void **state ATTR_UNUSED)
+static void must_cache_files_are_put_only_on_request(void **state ATTR_UNUSED)
 {
 	create("d", S_IFDIR | 0755, false);
 	commit(create("d/a", S_IFREG | 0644, true), 1, 10, FIRST,
@@ -197,7 +195,7 @@ static void a_file_that_is_being_written_is_not_put_empty(
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void who_waits_for_one_file_passes_a_long_backlog(
+static void a_wait_for_one_file_overtakes_a_long_backlog(
 	void **state ATTR_UNUSED)
 {
 	enum { FILES = 22000 };
@@ -212,7 +210,7 @@ static void who_waits_for_one_file_passes_a_long_backlog(
 		snprintf(path, sizeof(path), "d/%u", i);
 		create(path, S_IFREG | 0644, false);
 	}
-	assert_in_range(steps().made - steps().ended, 1000, 3000);
+	assert_in_range(op_totals().made - op_totals().ended, 1000, 3000);
 	write_file("a", 1, 10, FIRST);
 	assert_in_range(persist("a"), 4000, 4100);
 	r = persist_once("d", false, 0);
@@ -220,10 +218,10 @@ static void who_waits_for_one_file_passes_a_long_backlog(
 	slow_bucket(0);
 	persist("d");
 	assert_int_equal(bucket()->puts, FILES + 1);
-	assert_int_equal(steps().made, steps().ended);
+	assert_int_equal(op_totals().made, op_totals().ended);
 }
 
-static void a_path_that_is_not_there_is_refused(void **state ATTR_UNUSED)
+static void a_missing_path_is_refused(void **state ATTR_UNUSED)
 {
 	const struct persist_request req = { .at = { NAMESPACE_ROOT,
 						     bytes("m/nothing") } };
@@ -337,7 +335,7 @@ static void a_file_that_changes_before_its_copy_is_moved_as_it_is_then(
 	assert_int_equal(count_below("d/"), 0);
 }
 
-static void a_move_goes_on_under_the_next_leader(void **state ATTR_UNUSED)
+static void a_move_continues_under_the_next_leader(void **state ATTR_UNUSED)
 {
 	fill_tree(2500);
 	slow_bucket(50);
@@ -352,7 +350,7 @@ static void a_move_goes_on_under_the_next_leader(void **state ATTR_UNUSED)
 	assert_in_range(bucket()->copies, 2500, 3500);
 }
 
-static void a_directory_is_renamed_at_once_where_that_can_be(
+static void a_directory_is_renamed_natively_where_supported(
 	void **state ATTR_UNUSED)
 {
 	fill_tree(30);
@@ -378,7 +376,7 @@ static void a_directory_is_merged_with_one_that_others_made(
 		    bucket_has("e/1/0002"));
 }
 
-static void deletes_go_many_in_a_request(void **state ATTR_UNUSED)
+static void deletes_are_batched(void **state ATTR_UNUSED)
 {
 	char path[32];
 	unsigned i;
@@ -394,7 +392,7 @@ static void deletes_go_many_in_a_request(void **state ATTR_UNUSED)
 	assert_in_range(bucket()->removes, 1, 60);
 }
 
-static void a_tree_goes_with_what_was_never_listed(void **state ATTR_UNUSED)
+static void removing_a_tree_deletes_unlisted_files_too(void **state ATTR_UNUSED)
 {
 	fill_tree(2500);
 	fake_ufs_put(f.bucket, "dd", 10);
@@ -408,7 +406,7 @@ static void a_tree_goes_with_what_was_never_listed(void **state ATTR_UNUSED)
 	assert_int_equal(count_below("d/f"), 0);
 }
 
-static void a_link_that_keys_cannot_hold_takes_the_file_away(
+static void an_unstorable_symlink_deletes_the_file_it_replaces(
 	void **state ATTR_UNUSED)
 {
 	write_file("a", 1, 10, FIRST);
@@ -438,8 +436,7 @@ static void directories_links_and_modes_reach_a_file_system(
 	assert_int_equal(bucket()->puts, 1);
 }
 
-static void nothing_is_renamed_to_where_the_storage_cannot_follow(
-	void **state ATTR_UNUSED)
+static void a_rename_to_an_unsupported_name_is_refused(void **state ATTR_UNUSED)
 {
 	fake_ufs_set(f.bucket,
 		     &(struct fake_ufs_faults){ .impossible = "bad" });
@@ -464,7 +461,7 @@ static void nothing_is_renamed_to_where_the_storage_cannot_follow(
 
 /* ---- other writers of the storage ---- */
 
-static void what_a_foreigner_has_deleted_wedges_nothing(
+static void files_deleted_by_another_writer_block_nothing(
 	void **state ATTR_UNUSED)
 {
 	write_file("a", 1, 10, FIRST);
@@ -527,9 +524,9 @@ static void a_listing_from_before_a_put_does_not_forget_the_file(
 	run(10);
 	persist("a");
 	run(1000);
-	assert_int_equal(steps().settled, 0);
+	assert_int_equal(op_totals().settled, 0);
 	run(SOON_MS);
-	assert_int_equal(steps().settled, 1);
+	assert_int_equal(op_totals().settled, 1);
 	assert_int_equal(list_after("/m", 0, 0, false), 0);
 	assert_int_equal(f.n, 1);
 	assert_int_equal(f.id, id);
@@ -537,34 +534,34 @@ static void a_listing_from_before_a_put_does_not_forget_the_file(
 
 TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  FLAT(temporary_files_cost_the_storage_nothing),
-	  FLAT(a_file_that_never_rests_is_put_seldom_but_is),
-	  FLAT(a_crowded_worker_has_all_claimed_at_once),
+	  FLAT(a_constantly_changing_file_is_put_periodically),
+	  FLAT(low_space_on_a_worker_skips_the_delay),
 	  FLAT(a_file_without_a_commit_is_put_only_if_it_is_named),
-	  FLAT(many_files_are_put_side_by_side),
-	  FLAT(who_waits_is_answered_with_the_end),
-	  FLAT(who_waits_gets_the_commit_that_came_during_a_put),
+	  FLAT(many_files_are_put_in_parallel),
+	  FLAT(a_wait_returns_as_soon_as_the_put_ends),
+	  FLAT(a_wait_covers_a_commit_made_during_a_put),
 	  FLAT(later_changes_are_not_waited_for),
-	  FLAT(what_must_be_cached_is_put_only_if_all_is_asked_for),
+	  FLAT(must_cache_files_are_put_only_on_request),
 	  FLAT(a_file_that_is_being_written_is_not_put_empty),
-	  FLAT(who_waits_for_one_file_passes_a_long_backlog),
-	  FLAT(a_path_that_is_not_there_is_refused),
+	  FLAT(a_wait_for_one_file_overtakes_a_long_backlog),
+	  FLAT(a_missing_path_is_refused),
 	  FLAT(a_renamed_file_is_moved_and_keeps_its_version),
 	  DIRS(a_renamed_file_is_moved_and_keeps_its_version),
 	  FLAT(a_directory_of_keys_is_moved_in_pages),
 	  FLAT(a_move_loses_no_file_whatever_fails),
 	  FLAT(a_file_that_changes_before_its_copy_is_moved_as_it_is_then),
-	  FLAT(a_move_goes_on_under_the_next_leader),
-	  DIRS(a_directory_is_renamed_at_once_where_that_can_be),
+	  FLAT(a_move_continues_under_the_next_leader),
+	  DIRS(a_directory_is_renamed_natively_where_supported),
 	  DIRS(a_directory_is_merged_with_one_that_others_made),
-	  DIRS(a_wait_hurries_steps_that_block_it_indirectly),
-	  FLAT(deletes_go_many_in_a_request),
-	  FLAT(a_tree_goes_with_what_was_never_listed),
-	  DIRS(a_tree_goes_with_what_was_never_listed),
-	  FLAT(a_link_that_keys_cannot_hold_takes_the_file_away),
+	  DIRS(a_wait_expedites_ops_that_block_it_indirectly),
+	  FLAT(deletes_are_batched),
+	  FLAT(removing_a_tree_deletes_unlisted_files_too),
+	  DIRS(removing_a_tree_deletes_unlisted_files_too),
+	  FLAT(an_unstorable_symlink_deletes_the_file_it_replaces),
 	  DIRS(directories_links_and_modes_reach_a_file_system),
-	  FLAT(nothing_is_renamed_to_where_the_storage_cannot_follow),
-	  FLAT(what_a_foreigner_has_deleted_wedges_nothing),
-	  DIRS(what_a_foreigner_has_deleted_wedges_nothing),
+	  FLAT(a_rename_to_an_unsupported_name_is_refused),
+	  FLAT(files_deleted_by_another_writer_block_nothing),
+	  DIRS(files_deleted_by_another_writer_block_nothing),
 	  FLAT(foreign_bytes_that_were_moved_are_another_version),
 	  DIRS(foreign_bytes_that_were_moved_are_another_version),
 	  DIRS(a_file_with_a_foreign_directory_in_its_way_can_be_renamed),

@@ -38,7 +38,7 @@ static void begin_slow_put(unsigned workers, unsigned ms)
 	set_bucket(0, 0);
 }
 
-static void a_storage_that_is_away_is_told_of_and_tried_for_ever(
+static void an_unreachable_storage_is_reported_and_retried_forever(
 	void **state ATTR_UNUSED)
 {
 	struct persist_reply r;
@@ -58,7 +58,7 @@ static void a_storage_that_is_away_is_told_of_and_tried_for_ever(
 	assert_string_equal(warnings(), "");
 }
 
-static void many_failing_steps_do_not_flood_a_storage(void **state ATTR_UNUSED)
+static void many_failing_ops_do_not_flood_a_storage(void **state ATTR_UNUSED)
 {
 	char path[32];
 	unsigned i;
@@ -85,7 +85,7 @@ static void another_holder_takes_over_and_tidies_up(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->discards, 1);
 }
 
-static void a_holder_that_lacks_the_storage_is_read_from_by_another(
+static void another_worker_uploads_if_the_holder_cannot_reach_the_storage(
 	void **state ATTR_UNUSED)
 {
 	worker_blind(0);
@@ -95,7 +95,7 @@ static void a_holder_that_lacks_the_storage_is_read_from_by_another(
 	assert_stored("a", 1, 100);
 }
 
-static void a_lost_file_waits_and_holds_up_nothing(void **state ATTR_UNUSED)
+static void a_lost_file_waits_and_blocks_nothing(void **state ATTR_UNUSED)
 {
 	create("d", S_IFDIR | 0755, false);
 	write_file("d/old", 3, 100, SECOND);
@@ -158,8 +158,7 @@ static void a_lost_file_that_was_renamed_can_be_removed(
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void the_put_of_a_rename_outlasts_a_storage_that_is_away(
-	void **state ATTR_UNUSED)
+static void the_put_of_a_rename_survives_an_outage(void **state ATTR_UNUSED)
 {
 	write_log_again();
 	set_bucket(0, -ECONNREFUSED);
@@ -194,7 +193,8 @@ static void the_put_of_a_file_that_is_removed_is_cancelled(
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void a_put_may_take_longer_than_a_permit(void **state ATTR_UNUSED)
+static void a_put_may_take_longer_than_one_fencing_lease(
+	void **state ATTR_UNUSED)
 {
 	begin_slow_put(FIRST, 10 * FENCING_LEASE_MS);
 	persist("a");
@@ -202,7 +202,7 @@ static void a_put_may_take_longer_than_a_permit(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->discards, 0);
 }
 
-static void a_put_ends_with_its_permit(void **state ATTR_UNUSED)
+static void a_put_ends_when_its_fencing_lease_expires(void **state ATTR_UNUSED)
 {
 	begin_slow_put(FIRST, FENCING_LEASE_MS + 500);
 	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
@@ -215,25 +215,26 @@ static void a_put_ends_with_its_permit(void **state ATTR_UNUSED)
 	assert_stored("a", 1, 100);
 }
 
-static uint64_t first_permit(void)
+static uint64_t first_worker_token(void)
 {
 	struct permit_reply reply;
 
-	free(persister_permit(&f.master.master->term->persister,
-			      &(struct permit_request){ .worker = 1 }, &reply));
+	free(persister_renew_lease(&f.master.master->term->persister,
+				   &(struct permit_request){ .worker = 1 },
+				   &reply));
 	return reply.permit;
 }
 
-static void the_permit_of_an_unanswered_call_is_never_renewed(
+static void the_lease_of_an_unanswered_call_is_never_renewed(
 	void **state ATTR_UNUSED)
 {
 	uint64_t permit;
 
 	begin_slow_put(FIRST, 3000);
-	permit = first_permit();
+	permit = first_worker_token();
 	sim_net_cut(f.net, worker_loop(0), f.master.loop);
 	run(100);
-	assert_true(first_permit() > permit);
+	assert_true(first_worker_token() > permit);
 	persist("a");
 	assert_stored("a", 1, 100);
 }
@@ -252,7 +253,7 @@ static void a_worker_that_is_cut_off_puts_no_old_bytes_over_new(
 	assert_stored("a", 2, 200);
 }
 
-static void a_worker_that_stood_still_brings_no_deleted_file_back(
+static void a_suspended_worker_resurrects_no_deleted_file(
 	void **state ATTR_UNUSED)
 {
 	begin_slow_put(FIRST, 200);
@@ -265,7 +266,7 @@ static void a_worker_that_stood_still_brings_no_deleted_file_back(
 }
 
 /* Its connection breaks, but the worker does not notice. */
-static void nothing_follows_a_put_while_its_permit_may_hold(
+static void later_ops_wait_while_the_lease_of_a_put_may_be_valid(
 	void **state ATTR_UNUSED)
 {
 	begin_slow_put(FIRST, FENCING_LEASE_MS - 1000);
@@ -308,7 +309,7 @@ static void on_refused(struct rpc_pending *p, int code,
 	end(p, code);
 }
 
-static int carry_out_as(enum rpc_role role, const char *path, uint64_t permit)
+static int execute_as(enum rpc_role role, const char *path, uint64_t permit)
 {
 	const struct rpc_identity me = { .role = role, .key = key };
 	const struct carry_out_request req = { .permit = permit,
@@ -325,19 +326,18 @@ static int carry_out_as(enum rpc_role role, const char *path, uint64_t permit)
 	return f.code;
 }
 
-static void only_a_step_with_the_leaders_permit_is_carried_out(
+static void only_an_op_with_the_leaders_fencing_token_is_executed(
 	void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "d/a", 10);
-	assert_int_equal(carry_out_as(RPC_CLIENT, "d", 1), -EACCES);
-	assert_int_equal(carry_out_as(RPC_MASTER, "", 1), -EINVAL);
-	assert_int_equal(carry_out_as(RPC_MASTER, "d/..", 1), -EINVAL);
-	assert_int_equal(carry_out_as(RPC_MASTER, "d", 1), 0);
+	assert_int_equal(execute_as(RPC_CLIENT, "d", 1), -EACCES);
+	assert_int_equal(execute_as(RPC_MASTER, "", 1), -EINVAL);
+	assert_int_equal(execute_as(RPC_MASTER, "d/..", 1), -EINVAL);
+	assert_int_equal(execute_as(RPC_MASTER, "d", 1), 0);
 	assert_string_equal(bucket_paths(), "d/a ");
 }
 
-static void the_steps_of_a_storage_go_when_it_is_unmounted(
-	void **state ATTR_UNUSED)
+static void unmounting_discards_pending_ops(void **state ATTR_UNUSED)
 {
 	const struct unmount_request req = { { 8, 1 }, str("/m"), true };
 
@@ -397,25 +397,25 @@ static void a_replaced_put_whose_answer_was_lost_causes_no_conflict(
 	expect_stored_without_conflict(2);
 }
 
-TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
-	  FLAT(many_failing_steps_do_not_flood_a_storage),
+TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
+	  FLAT(many_failing_ops_do_not_flood_a_storage),
 	  FLAT(another_holder_takes_over_and_tidies_up),
-	  FLAT(a_holder_that_lacks_the_storage_is_read_from_by_another),
-	  FLAT(a_lost_file_waits_and_holds_up_nothing),
+	  FLAT(another_worker_uploads_if_the_holder_cannot_reach_the_storage),
+	  FLAT(a_lost_file_waits_and_blocks_nothing),
 	  FLAT(a_rotated_log_keeps_its_stored_copy_while_it_is_lost),
 	  FLAT(a_lost_file_that_was_renamed_can_be_removed),
-	  FLAT(the_put_of_a_rename_outlasts_a_storage_that_is_away),
+	  FLAT(the_put_of_a_rename_survives_an_outage),
 	  FLAT(a_lost_file_can_be_removed),
 	  FLAT(the_put_of_a_file_that_is_removed_is_cancelled),
-	  FLAT(a_put_may_take_longer_than_a_permit),
-	  FLAT(a_put_ends_with_its_permit),
-	  FLAT(the_permit_of_an_unanswered_call_is_never_renewed),
+	  FLAT(a_put_may_take_longer_than_one_fencing_lease),
+	  FLAT(a_put_ends_when_its_fencing_lease_expires),
+	  FLAT(the_lease_of_an_unanswered_call_is_never_renewed),
 	  FLAT(a_worker_that_is_cut_off_puts_no_old_bytes_over_new),
-	  FLAT(a_worker_that_stood_still_brings_no_deleted_file_back),
-	  FLAT(nothing_follows_a_put_while_its_permit_may_hold),
+	  FLAT(a_suspended_worker_resurrects_no_deleted_file),
+	  FLAT(later_ops_wait_while_the_lease_of_a_put_may_be_valid),
 	  DIRS(a_chmod_whose_answer_was_lost_causes_no_conflict),
 	  FLAT(a_replaced_put_whose_answer_was_lost_causes_no_conflict),
 	  FLAT(a_new_leader_finishes_what_the_last_began),
 	  FLAT(a_request_without_an_answer_is_given_time_to_land),
-	  FLAT(only_a_step_with_the_leaders_permit_is_carried_out),
-	  FLAT(the_steps_of_a_storage_go_when_it_is_unmounted))
+	  FLAT(only_an_op_with_the_leaders_fencing_token_is_executed),
+	  FLAT(unmounting_discards_pending_ops))

@@ -254,7 +254,7 @@ static void run_seed(void)
 	check_namespace();
 }
 
-static void the_bucket_ends_as_the_namespace_is(void **state)
+static void the_bucket_converges_to_the_namespace(void **state)
 {
 	const char *given = getenv("PERSIST_SEEDS");
 	unsigned last = 8;
@@ -275,4 +275,4 @@ static void the_bucket_ends_as_the_namespace_is(void **state)
 	}
 }
 
-TEST_MAIN(TEST(the_bucket_ends_as_the_namespace_is))
+TEST_MAIN(TEST(the_bucket_converges_to_the_namespace))

@@ -254,7 +254,7 @@ static void committed_entries_stay_committed(void **state ATTR_UNUSED)
 	assert_int_equal(raft_commit_index(&j->raft), index);
 }
 
-static void on_led(struct journal_heir *h, int code)
+static void on_led(struct journal_transfer *h, int code)
 {
 	assert_int_equal(code, 0);
 	h->id = 0;
@@ -262,7 +262,7 @@ static void on_led(struct journal_heir *h, int code)
 
 static void a_late_learner_can_change_the_membership(void **state ATTR_UNUSED)
 {
-	struct journal_heir heir = { .id = 2, .done = on_led };
+	struct journal_transfer leader_transfer = { .id = 2, .done = on_led };
 
 	sim_master_crash(&f.q.at[1]);
 	assert_int_equal(mount_at("/a"), 0);
@@ -270,9 +270,11 @@ static void a_late_learner_can_change_the_membership(void **state ATTR_UNUSED)
 	assert_int_equal(mount_at("/b"), 0);
 	start(1);
 	wait_for_same(1);
-	assert_int_equal(journal_hand_over(master(0)->journal, &heir), 0);
+	assert_int_equal(journal_transfer_leadership(master(0)->journal,
+						     &leader_transfer),
+			 0);
 	sim_run(f.loop, 1000);
-	assert_int_equal(heir.id, 0);
+	assert_int_equal(leader_transfer.id, 0);
 	assert_int_equal(leader(), 1);
 	assert_int_equal(change(MASTERS, false), 0);
 }
@@ -288,17 +290,21 @@ static uint64_t index_of(unsigned by, unsigned i)
 	return 0;
 }
 
-static void on_heir(struct journal_heir *h ATTR_UNUSED, int code ATTR_UNUSED)
+static void on_transferred(struct journal_transfer *h ATTR_UNUSED,
+			   int code ATTR_UNUSED)
 {
 }
 
 static void hand_over(unsigned from, unsigned to)
 {
-	static struct journal_heir heir;
+	static struct journal_transfer leader_transfer;
 	unsigned ms;
 
-	heir = (struct journal_heir){ .id = to + 1, .done = on_heir };
-	assert_int_equal(journal_hand_over(master(from)->journal, &heir), 0);
+	leader_transfer = (struct journal_transfer){ .id = to + 1,
+						     .done = on_transferred };
+	assert_int_equal(journal_transfer_leadership(master(from)->journal,
+						     &leader_transfer),
+			 0);
 	for (ms = 0; ms < 1000 && !master(to)->term; ms++)
 		sim_run(f.loop, 1);
 	assert_non_null(master(to)->term);
@@ -350,7 +356,9 @@ static void a_briefly_full_disk_does_not_prevent_a_join(
 /* A dead one is not asked to lead, though a command is in flight. */
 static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
 {
-	static struct journal_heir heir = { .done = on_heir };
+	static struct journal_transfer leader_transfer = {
+		.done = on_transferred
+	};
 	struct journal_record r = { .type = JOURNAL_mount };
 	struct command c = { 0 };
 	unsigned ms;
@@ -364,7 +372,9 @@ static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
 	r.mount.uri = (schema_str){ URI, strlen(URI) };
 	journal_submit(master(0)->journal, &r, &c.req, on_done);
 	sim_run(f.loop, 0);
-	assert_int_equal(journal_hand_over(master(0)->journal, &heir), 0);
+	assert_int_equal(journal_transfer_leadership(master(0)->journal,
+						     &leader_transfer),
+			 0);
 	for (ms = 0; ms < 100 && !master(1)->term; ms++)
 		sim_run(f.loop, 1);
 	assert_non_null(master(1)->term);

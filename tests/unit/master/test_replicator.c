@@ -32,7 +32,7 @@ static void report(int n)
 	free(ids);
 }
 
-static void live(unsigned seconds)
+static void run_with_reports(unsigned seconds)
 {
 	while (seconds--) {
 		report(0);
@@ -64,7 +64,7 @@ static void on_state(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-static void ask_state(bool rebalance, uint64_t rate)
+static void query_state(bool rebalance, uint64_t rate)
 {
 	const struct replication_request req = { rebalance, rate };
 
@@ -79,19 +79,19 @@ static void load_all(void)
 	worker_register(0);
 	worker_register(1);
 	wait_for(submit("load", "/data", false));
-	live(2);
+	run_with_reports(2);
 	assert_int_equal(f.workers[0].has.used + f.workers[1].has.used, FILES);
 }
 
-static void what_only_a_decommissioned_worker_has_is_copied(
+static void files_only_on_a_decommissioned_worker_are_copied(
 	void **state_ ATTR_UNUSED)
 {
 	load_all();
 	assert_int_equal(decommission(77, false), -ENOENT);
 	assert_int_equal(decommission(f.workers[0].id, false), 0);
-	live(3);
+	run_with_reports(3);
 	assert_int_equal(f.workers[1].has.used, FILES);
-	ask_state(false, 0);
+	query_state(false, 0);
 	assert_true(state.settled);
 	assert_int_equal(state.retire_files, 0);
 	/* No worker would be left to take over its data. */
@@ -100,19 +100,18 @@ static void what_only_a_decommissioned_worker_has_is_copied(
 	assert_int_equal(decommission(f.workers[1].id, false), 0);
 }
 
-static void what_cannot_be_copied_is_counted_and_tried_again(
-	void **state_ ATTR_UNUSED)
+static void failed_copies_are_counted_and_retried(void **state_ ATTR_UNUSED)
 {
 	load_all();
 	f.workers[1].parts = 5;
 	assert_int_equal(decommission(f.workers[0].id, false), 0);
-	live(2);
-	ask_state(false, 0);
+	run_with_reports(2);
+	query_state(false, 0);
 	assert_false(state.settled);
 	assert_int_equal(state.failed, 5);
 	assert_int_equal(state.retire_files, 5);
-	live(10);
-	ask_state(false, 0);
+	run_with_reports(10);
+	query_state(false, 0);
 	assert_true(state.settled);
 	assert_int_equal(state.retire_files, 0);
 }
@@ -124,24 +123,24 @@ static void rebalancing_keeps_its_rate(void **state_ ATTR_UNUSED)
 	worker_register(0);
 	wait_for(submit("load", "/data", false));
 	worker_register(1);
-	live(3);
+	run_with_reports(3);
 	assert_int_equal(f.workers[1].has.used, 0);
-	ask_state(true, 100); /* ten files per second */
-	live(6);
+	query_state(true, 100); /* ten files per second */
+	run_with_reports(6);
 	moved = f.workers[1].has.used;
 	assert_in_range(moved, 30, 70);
-	ask_state(true, 0);
-	live(5);
+	query_state(true, 0);
+	run_with_reports(5);
 	assert_in_range(f.workers[1].has.used, moved, moved + 2);
-	ask_state(true, 1 << 30);
-	live(5);
+	query_state(true, 1 << 30);
+	run_with_reports(5);
 	assert_in_range(f.workers[1].has.used, FILES / 4, 3 * FILES / 4);
-	ask_state(false, 0);
+	query_state(false, 0);
 	assert_true(state.settled);
 	assert_int_equal(state.move_files, 0);
 }
 
-static void say(uint32_t given, uint32_t copies)
+static void set_replication(uint32_t given, uint32_t copies)
 {
 	const struct set_rule_request req = {
 		.origin = { 9, ++f.sequence },
@@ -156,11 +155,11 @@ static void say(uint32_t given, uint32_t copies)
 	assert_int_equal(await(), 0);
 }
 
-static void a_rule_has_copies_made_and_dropped(void **state_ ATTR_UNUSED)
+static void a_policy_creates_and_drops_replicas(void **state_ ATTR_UNUSED)
 {
 	load_all();
-	say(GIVEN_MIN, 2);
-	live(3);
+	set_replication(GIVEN_MIN, 2);
+	run_with_reports(3);
 	assert_int_equal(f.workers[0].has.used, FILES);
 	assert_int_equal(f.workers[1].has.used, FILES);
 
@@ -168,19 +167,19 @@ static void a_rule_has_copies_made_and_dropped(void **state_ ATTR_UNUSED)
 	map_close(&f.workers[1].has);
 	map_init(&f.workers[1].has);
 	worker_register(1);
-	live(6);
+	run_with_reports(6);
 	assert_int_equal(f.workers[1].has.used, FILES);
 
-	say(GIVEN_MIN, 0);
-	live(3);
+	set_replication(GIVEN_MIN, 0);
+	run_with_reports(3);
 	assert_int_equal(f.workers[1].has.used, FILES); /* nothing is evicted */
-	say(GIVEN_MAX, 1);
-	live(4);
+	set_replication(GIVEN_MAX, 1);
+	run_with_reports(4);
 	assert_int_equal(f.workers[0].has.used + f.workers[1].has.used, FILES);
 	assert_in_range(f.workers[0].has.used, FILES / 4, 3 * FILES / 4);
 }
 
-static void another_master_goes_on(void **state_ ATTR_UNUSED)
+static void a_new_leader_continues_the_replication(void **state_ ATTR_UNUSED)
 {
 	size_t before;
 
@@ -188,7 +187,7 @@ static void another_master_goes_on(void **state_ ATTR_UNUSED)
 	f.workers[1].hold = true;
 	before = f.workers[1].has.used;
 	assert_int_equal(decommission(f.workers[0].id, false), 0);
-	live(1);
+	run_with_reports(1);
 	assert_true(f.workers[1].n_held > 0);
 	sim_master_crash(&f.master);
 	sim_master_start(&f.master);
@@ -200,7 +199,7 @@ static void another_master_goes_on(void **state_ ATTR_UNUSED)
 	worker_register(0);
 	worker_register(1);
 	assert_int_equal(f.workers[1].has.used, before);
-	live(6);
+	run_with_reports(6);
 	assert_int_equal(f.workers[1].has.used, FILES);
 }
 
@@ -222,10 +221,10 @@ static void a_drain_is_not_over_before_all_have_reported(
 	worker_register(0);
 	report(1);
 	sim_run(f.loop, 500);
-	ask_state(false, 0);
+	query_state(false, 0);
 	assert_false(state.settled);
 	f.workers[1].failing = 0;
-	live(2);
+	run_with_reports(2);
 	assert_int_equal(f.workers[1].has.used, FILES);
 }
 
@@ -243,7 +242,7 @@ static void a_file_of_many_blocks_is_drained(void **state_ ATTR_UNUSED)
 	assert_int_equal(decommission(f.workers[0].id, false), 0);
 	sim_run(f.loop, SECOND_MS);
 	assert_int_equal(f.workers[1].loads, 1);
-	ask_state(false, 0);
+	query_state(false, 0);
 	assert_true(state.settled);
 }
 
@@ -251,8 +250,8 @@ static void a_copy_of_a_new_file_is_tried_again_soon(void **state_ ATTR_UNUSED)
 {
 	worker_register(0);
 	worker_register(1);
-	say(GIVEN_MIN, 2);
-	live(5);
+	set_replication(GIVEN_MIN, 2);
+	run_with_reports(5);
 	map_put(&f.workers[0].has, stat_path("/data/0/0/f", false), &f);
 	f.workers[1].failing = 1;
 	report(0);
@@ -281,7 +280,7 @@ static int ask_early(const struct rpc_method *method, const void *req)
 	rpc_call(f.client, method, &early, req, on_early);
 	sim_run(f.loop, 200);
 	worker_register(1);
-	live(1);
+	run_with_reports(1);
 	return early_code;
 }
 
@@ -309,11 +308,11 @@ static void commands_wait_for_workers_that_come_back(void **state_ ATTR_UNUSED)
 	assert_int_equal(ask_early(RPC_MASTER_METHOD(decommission), &drain), 0);
 }
 
-TEST_MAIN(TEST_WITH(what_only_a_decommissioned_worker_has_is_copied),
-	  TEST_WITH(what_cannot_be_copied_is_counted_and_tried_again),
+TEST_MAIN(TEST_WITH(files_only_on_a_decommissioned_worker_are_copied),
+	  TEST_WITH(failed_copies_are_counted_and_retried),
 	  TEST_WITH(rebalancing_keeps_its_rate),
-	  TEST_WITH(a_rule_has_copies_made_and_dropped),
-	  TEST_WITH(another_master_goes_on),
+	  TEST_WITH(a_policy_creates_and_drops_replicas),
+	  TEST_WITH(a_new_leader_continues_the_replication),
 	  TEST_WITH(a_drain_is_not_over_before_all_have_reported),
 	  TEST_WITH(a_file_of_many_blocks_is_drained),
 	  TEST_WITH(a_copy_of_a_new_file_is_tried_again_soon),

@@ -112,7 +112,8 @@ static void on_holds(struct rpc_pending *p, int code, const void *reply)
 }
 
 /* Sends a block report with `file`, or an empty one if that is 0. */
-static void tell(unsigned master, uint64_t number, bool full, uint64_t file)
+static void send_holds(unsigned master, uint64_t number, bool full,
+		       uint64_t file)
 {
 	const struct holds_request req = { .worker = f.id,
 					   .life = LIFE,
@@ -241,18 +242,22 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_heir(struct journal_heir *h ATTR_UNUSED, int code ATTR_UNUSED)
+static void on_transferred(struct journal_transfer *h ATTR_UNUSED,
+			   int code ATTR_UNUSED)
 {
 }
 
 static void hand_over(unsigned from, unsigned to)
 {
-	static struct journal_heir heir;
+	static struct journal_transfer leader_transfer;
 	unsigned ms;
 
-	heir = (struct journal_heir){ .id = to + 1, .done = on_heir };
-	assert_int_equal(journal_hand_over(f.q.at[from].master->journal, &heir),
-			 0);
+	leader_transfer = (struct journal_transfer){ .id = to + 1,
+						     .done = on_transferred };
+	assert_int_equal(
+		journal_transfer_leadership(f.q.at[from].master->journal,
+					    &leader_transfer),
+		0);
 	for (ms = 0; ms < 1000 && !f.q.at[to].master->term; ms++)
 		sim_run(f.loop, 1);
 	assert_non_null(f.q.at[to].master->term);
@@ -266,45 +271,45 @@ static unsigned next_leader(void)
 	return sim_quorum_elect(&f.q);
 }
 
-static void the_next_leader_is_told_the_difference(void **state ATTR_UNUSED)
+static void the_next_leader_needs_only_an_incremental_report(
+	void **state ATTR_UNUSED)
 {
 	unsigned leader;
 
-	tell(1, 1, true, f.file);
-	tell(2, 1, true, f.file);
+	send_holds(1, 1, true, f.file);
+	send_holds(2, 1, true, f.file);
 	assert_false(f.report);
 	leader = next_leader();
 	register_worker(leader);
 	assert_int_equal(f.heard, 1);
 	assert_int_equal(holders(leader, false), 1);
-	tell(leader, 2, false, 0);
+	send_holds(leader, 2, false, 0);
 	assert_false(f.report);
 }
 
-static void who_has_missed_a_report_wants_all(void **state ATTR_UNUSED)
+static void a_missed_report_triggers_a_full_one(void **state ATTR_UNUSED)
 {
-	tell(1, 1, false, f.file);
+	send_holds(1, 1, false, f.file);
 	assert_true(f.report);
-	tell(1, 1, true, f.file);
-	tell(1, 3, false, 0);
+	send_holds(1, 1, true, f.file);
+	send_holds(1, 3, false, 0);
 	assert_true(f.report);
 	sim_master_crash(&f.q.at[1]);
 	sim_quorum_start(&f.q, 1);
 	sim_run(f.loop, 5000);
-	tell(1, 2, false, 0);
+	send_holds(1, 2, false, 0);
 	assert_true(f.report);
 }
 
 /* The file became stale under another leader, before the worker registered
  * again. */
-static void what_became_stale_is_dropped_by_the_next_leader(
-	void **state ATTR_UNUSED)
+static void the_next_leader_drops_stale_files(void **state ATTR_UNUSED)
 {
 	const uint64_t old = f.file;
 	unsigned leader;
 
-	tell(1, 1, true, old);
-	tell(2, 1, true, old);
+	send_holds(1, 1, true, old);
+	send_holds(2, 1, true, old);
 	fake_ufs_put(f.bucket, "f", 20);
 	holders(0, true);
 	assert_int_not_equal(f.file, old);
@@ -318,14 +323,14 @@ static void what_became_stale_is_dropped_by_the_next_leader(
 		holders_files_held(&f.q.at[leader].master->reports.holders), 0);
 }
 
-static void the_last_to_register_drops_what_became_stale_too(
+static void a_worker_that_registers_late_drops_stale_files_too(
 	void **state ATTR_UNUSED)
 {
 	const uint64_t old = f.file;
 	unsigned leader;
 
-	tell(1, 1, true, old);
-	tell(2, 1, true, old);
+	send_holds(1, 1, true, old);
+	send_holds(2, 1, true, old);
 	fake_ufs_put(f.bucket, "f", 20);
 	holders(0, true);
 	sim_run(f.loop, 100);
@@ -345,8 +350,7 @@ static void the_last_to_register_drops_what_became_stale_too(
 }
 
 /* The worker was unreachable until another master became the leader. */
-static void what_was_not_dropped_in_one_term_is_in_a_later_one(
-	void **state ATTR_UNUSED)
+static void a_failed_drop_is_repeated_in_a_later_term(void **state ATTR_UNUSED)
 {
 	const uint64_t old = f.file;
 
@@ -366,7 +370,8 @@ static void what_was_not_dropped_in_one_term_is_in_a_later_one(
 }
 
 /* The worker has reported its changes only to the leader in between. */
-static void an_old_worker_tells_all_to_who_leads_again(void **state ATTR_UNUSED)
+static void an_old_worker_sends_a_returning_leader_a_full_report(
+	void **state ATTR_UNUSED)
 {
 	f.old = true;
 	register_worker(0);
@@ -383,8 +388,7 @@ static void an_old_worker_tells_all_to_who_leads_again(void **state ATTR_UNUSED)
 
 /* Another master leads by now, and has created files that this one does not
  * know. */
-static void who_is_not_sure_to_lead_has_nothing_dropped(
-	void **state ATTR_UNUSED)
+static void a_leader_without_a_lease_drops_nothing(void **state ATTR_UNUSED)
 {
 	const uint64_t new = f.file + 1000;
 	const struct holds_request req = {
@@ -423,8 +427,8 @@ static void a_file_may_be_reported_before_it_is_known(void **state ATTR_UNUSED)
 	sim_net_part(f.net, *a, *b, true);
 	fake_ufs_put(f.bucket, "f", 20);
 	holders(0, true);
-	tell(1, 1, true, f.file);
-	tell(2, 1, true, f.file);
+	send_holds(1, 1, true, f.file);
+	send_holds(2, 1, true, f.file);
 	assert_int_not_equal(
 		namespace_get(master_namespace(f.q.at[1].master), f.file, &v),
 		0);
@@ -454,12 +458,12 @@ static void only_workers_report(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, -EACCES);
 }
 
-TEST_MAIN(TEST_WITH(the_next_leader_is_told_the_difference),
-	  TEST_WITH(who_has_missed_a_report_wants_all),
-	  TEST_WITH(what_became_stale_is_dropped_by_the_next_leader),
-	  TEST_WITH(the_last_to_register_drops_what_became_stale_too),
-	  TEST_WITH(what_was_not_dropped_in_one_term_is_in_a_later_one),
-	  TEST_WITH(an_old_worker_tells_all_to_who_leads_again),
-	  TEST_WITH(who_is_not_sure_to_lead_has_nothing_dropped),
+TEST_MAIN(TEST_WITH(the_next_leader_needs_only_an_incremental_report),
+	  TEST_WITH(a_missed_report_triggers_a_full_one),
+	  TEST_WITH(the_next_leader_drops_stale_files),
+	  TEST_WITH(a_worker_that_registers_late_drops_stale_files_too),
+	  TEST_WITH(a_failed_drop_is_repeated_in_a_later_term),
+	  TEST_WITH(an_old_worker_sends_a_returning_leader_a_full_report),
+	  TEST_WITH(a_leader_without_a_lease_drops_nothing),
 	  TEST_WITH(a_file_may_be_reported_before_it_is_known),
 	  TEST_WITH(only_workers_report))

@@ -84,9 +84,9 @@ static void back_up(struct disk_journal *j)
 	namespace_totals(journal_namespace(j->journal), &t);
 	f.backup = (struct backup){ .index = s.index, .made_ms = 1 };
 	memcpy(f.backup.cluster, t.uuid, sizeof(t.uuid));
-	backup_seal(&f.backup, key);
-	memcpy(f.bytes + f.len, f.backup.end, BACKUP_END);
-	f.len += BACKUP_END;
+	backup_make_trailer(&f.backup, key);
+	memcpy(f.bytes + f.len, f.backup.end, BACKUP_TRAILER_LEN);
+	f.len += BACKUP_TRAILER_LEN;
 	put_file(f.bytes, f.len);
 }
 
@@ -164,7 +164,7 @@ static size_t files_in(const char *dir)
 	return n;
 }
 
-static void a_new_cluster_begins_with_the_tree_of_a_backup(
+static void a_new_cluster_starts_with_the_namespace_of_a_backup(
 	void **state ATTR_UNUSED)
 {
 	struct disk_journal j;
@@ -179,8 +179,7 @@ static void a_new_cluster_begins_with_the_tree_of_a_backup(
 	disk_journal_stop(&j);
 }
 
-static void the_same_command_goes_on_with_what_it_began(
-	void **state ATTR_UNUSED)
+static void repeating_a_restore_keeps_later_changes(void **state ATTR_UNUSED)
 {
 	struct disk_journal j;
 
@@ -196,10 +195,10 @@ static void the_same_command_goes_on_with_what_it_began(
 	disk_journal_stop(&j);
 }
 
-static void is_refused(const uint8_t *with, int code, const char *sentence)
+static void is_refused(const uint8_t *with, int code, const char *message)
 {
 	assert_int_equal(restore_with(with), code);
-	assert_non_null(strstr(f.err.msg, sentence));
+	assert_non_null(strstr(f.err.msg, message));
 	assert_null(strchr(f.err.msg, '\n'));
 	assert_int_equal(files_in(f.new), 0);
 }
@@ -212,11 +211,11 @@ static void another_key_is_refused_before_anything_is_written(
 	is_refused(other, -EACCES, "another key");
 }
 
-static void what_is_no_backup_is_refused(void **state ATTR_UNUSED)
+static void a_file_that_is_not_a_backup_is_refused(void **state ATTR_UNUSED)
 {
 	put_file("text", 4);
 	is_refused(key, -EBADMSG, "not an acached backup");
-	put_file(f.bytes, f.len - BACKUP_END);
+	put_file(f.bytes, f.len - BACKUP_TRAILER_LEN);
 	is_refused(key, -EBADMSG, "it is truncated");
 	unlink(f.file);
 	is_refused(key, -ENOENT, "No such file");
@@ -229,7 +228,7 @@ static void a_backup_of_a_later_version_is_refused(void **state ATTR_UNUSED)
 	is_refused(key, -EPROTONOSUPPORT, "a later release of acached");
 }
 
-static void a_cut_backup_is_refused_wherever_it_is_cut(void **state ATTR_UNUSED)
+static void a_backup_truncated_anywhere_is_refused(void **state ATTR_UNUSED)
 {
 	size_t len;
 
@@ -250,7 +249,7 @@ static void a_flipped_bit_is_found_wherever_it_is(void **state ATTR_UNUSED)
 		assert_int_equal(files_in(f.new), 0);
 		f.bytes[at] ^= 16;
 	}
-	for (at = f.len - BACKUP_END; at < f.len; at++) {
+	for (at = f.len - BACKUP_TRAILER_LEN; at < f.len; at++) {
 		f.bytes[at] ^= 16;
 		put_file(f.bytes, f.len);
 		assert_int_not_equal(restore_with(key), 0);
@@ -259,7 +258,7 @@ static void a_flipped_bit_is_found_wherever_it_is(void **state ATTR_UNUSED)
 	assert_int_equal(files_in(f.new), 0);
 }
 
-static void a_master_that_is_there_stays_as_it_is(void **state ATTR_UNUSED)
+static void an_existing_master_is_left_unchanged(void **state ATTR_UNUSED)
 {
 	struct disk_journal j;
 
@@ -289,7 +288,7 @@ static bool kill_after(useconds_t us)
 	return WIFEXITED(status);
 }
 
-static void a_restore_that_is_killed_begins_again(void **state ATTR_UNUSED)
+static void a_killed_restore_can_be_repeated(void **state ATTR_UNUSED)
 {
 	struct disk_journal j;
 	useconds_t us;
@@ -315,15 +314,15 @@ static void a_restore_that_is_killed_begins_again(void **state ATTR_UNUSED)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST_WITH(a_new_cluster_begins_with_the_tree_of_a_backup),
-		TEST_WITH(the_same_command_goes_on_with_what_it_began),
+		TEST_WITH(a_new_cluster_starts_with_the_namespace_of_a_backup),
+		TEST_WITH(repeating_a_restore_keeps_later_changes),
 		TEST_WITH(another_key_is_refused_before_anything_is_written),
-		TEST_WITH(what_is_no_backup_is_refused),
+		TEST_WITH(a_file_that_is_not_a_backup_is_refused),
 		TEST_WITH(a_backup_of_a_later_version_is_refused),
-		TEST_WITH(a_cut_backup_is_refused_wherever_it_is_cut),
+		TEST_WITH(a_backup_truncated_anywhere_is_refused),
 		TEST_WITH(a_flipped_bit_is_found_wherever_it_is),
-		TEST_WITH(a_master_that_is_there_stays_as_it_is),
-		TEST_WITH(a_restore_that_is_killed_begins_again),
+		TEST_WITH(an_existing_master_is_left_unchanged),
+		TEST_WITH(a_killed_restore_can_be_repeated),
 	};
 
 	if (access("/dev/shm", W_OK) == 0)

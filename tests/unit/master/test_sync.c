@@ -20,7 +20,7 @@ static int mount_synced(const char *interval)
 }
 
 /* Counts the cached entries of a directory, without querying the storage. */
-static size_t n_known(const char *path)
+static size_t n_cached(const char *path)
 {
 	const struct list_request req = { .path = bytes(path), .known = true };
 
@@ -30,7 +30,7 @@ static size_t n_known(const char *path)
 	return f.n;
 }
 
-static void what_changes_is_seen(void **state ATTR_UNUSED)
+static void changes_in_the_storage_are_noticed(void **state ATTR_UNUSED)
 {
 	uint64_t changed, gone;
 
@@ -51,12 +51,12 @@ static void what_changes_is_seen(void **state ATTR_UNUSED)
 	sim_run(f.loop, 61000);
 	assert_int_equal(getattr(changed), -ESTALE);
 	assert_int_equal(getattr(gone), -ESTALE);
-	assert_int_equal(n_known("/data/a"), 4);
-	assert_int_equal(n_known("/data"), 2);
+	assert_int_equal(n_cached("/data/a"), 4);
+	assert_int_equal(n_cached("/data"), 2);
 }
 
 /* The background sync keeps the names fresh. */
-static void who_uses_a_name_does_not_wait(void **state ATTR_UNUSED)
+static void lookups_do_not_wait_for_the_storage(void **state ATTR_UNUSED)
 {
 	uint64_t stats;
 	int i;
@@ -73,7 +73,7 @@ static void who_uses_a_name_does_not_wait(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats);
 }
 
-static void it_costs_nothing_where_nobody_wants_it(void **state ATTR_UNUSED)
+static void mounts_without_an_interval_cost_nothing(void **state ATTR_UNUSED)
 {
 	static const char *const intervals[] = { "never", "0" };
 	uint64_t lists;
@@ -97,7 +97,7 @@ static void it_costs_nothing_where_nobody_wants_it(void **state ATTR_UNUSED)
 }
 
 /* A directory that no client has listed is not listed by the sync either. */
-static void only_what_is_known_is_compared(void **state ATTR_UNUSED)
+static void only_listed_directories_are_compared(void **state ATTR_UNUSED)
 {
 	uint64_t lists;
 
@@ -110,7 +110,7 @@ static void only_what_is_known_is_compared(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists);
 }
 
-static void its_rate_is_bounded(void **state ATTR_UNUSED)
+static void the_listing_rate_is_bounded(void **state ATTR_UNUSED)
 {
 	uint64_t lists;
 	char name[32];
@@ -135,7 +135,7 @@ static void its_rate_is_bounded(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists() - lists, 1002); /* one by the mount */
 }
 
-static void a_new_leader_begins_anew(void **state ATTR_UNUSED)
+static void a_new_leader_starts_a_round(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount_synced("1h"), 0);
@@ -145,7 +145,7 @@ static void a_new_leader_begins_anew(void **state ATTR_UNUSED)
 	sim_master_crash(&f.master);
 	sim_master_start(&f.master);
 	sim_run(f.loop, 5000);
-	assert_int_equal(n_known("/data/a"), 2);
+	assert_int_equal(n_cached("/data/a"), 2);
 }
 
 static void a_storage_that_fails_is_tried_again(void **state ATTR_UNUSED)
@@ -156,9 +156,9 @@ static void a_storage_that_fails_is_tried_again(void **state ATTR_UNUSED)
 	fake_ufs_put(f.bucket, "a/y", 1);
 	fake_ufs_fail(f.bucket, 0, 2, -EIO);
 	sim_run(f.loop, 60000);
-	assert_int_equal(n_known("/data/a"), 1);
+	assert_int_equal(n_cached("/data/a"), 1);
 	sim_run(f.loop, 60000);
-	assert_int_equal(n_known("/data/a"), 2);
+	assert_int_equal(n_cached("/data/a"), 2);
 }
 
 /* A directory that may not be listed does not affect the others. */
@@ -174,11 +174,10 @@ static void a_directory_that_is_refused_is_left_out(void **state ATTR_UNUSED)
 	fake_ufs_put(f.bucket, "b/y", 1);
 	fake_ufs_fail(f.bucket, 1, 1, -EACCES);
 	sim_run(f.loop, 60000);
-	assert_int_equal(n_known("/data/a") + n_known("/data/b"), 3);
+	assert_int_equal(n_cached("/data/a") + n_cached("/data/b"), 3);
 }
 
-static void a_master_that_stops_in_the_middle_waits_for_it(
-	void **state ATTR_UNUSED)
+static void a_master_can_stop_during_a_round(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 
@@ -190,14 +189,15 @@ static void a_master_that_stops_in_the_middle_waits_for_it(
 	sim_master_stop(&f.master);
 	sim_master_start(&f.master);
 	sim_run(f.loop, 5000);
-	assert_int_equal(n_known("/data/a"), 1);
+	assert_int_equal(n_cached("/data/a"), 1);
 }
 
-TEST_MAIN(TEST_WITH(what_changes_is_seen),
-	  TEST_WITH(who_uses_a_name_does_not_wait),
-	  TEST_WITH(it_costs_nothing_where_nobody_wants_it),
-	  TEST_WITH(only_what_is_known_is_compared),
-	  TEST_WITH(its_rate_is_bounded), TEST_WITH(a_new_leader_begins_anew),
+TEST_MAIN(TEST_WITH(changes_in_the_storage_are_noticed),
+	  TEST_WITH(lookups_do_not_wait_for_the_storage),
+	  TEST_WITH(mounts_without_an_interval_cost_nothing),
+	  TEST_WITH(only_listed_directories_are_compared),
+	  TEST_WITH(the_listing_rate_is_bounded),
+	  TEST_WITH(a_new_leader_starts_a_round),
 	  TEST_WITH(a_storage_that_fails_is_tried_again),
 	  TEST_WITH(a_directory_that_is_refused_is_left_out),
-	  TEST_WITH(a_master_that_stops_in_the_middle_waits_for_it))
+	  TEST_WITH(a_master_can_stop_during_a_round))
