@@ -46,7 +46,7 @@ def test_a_single_master_grows_into_three(masters, tree):
     # raft has no address for the first master, although it is running.
     second = masters["second"]
     second.kill()
-    assert "is not gone" in refused(
+    assert "is still running" in refused(
         only.cluster, "--state", second.state, "--alone", "--set",
         "master.listen=" + second.address)
     masters.start("second")

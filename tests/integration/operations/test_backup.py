@@ -101,7 +101,7 @@ def test_a_failed_restore_changes_nothing(clusters, cluster, saved, workdir):
     cut = os.path.join(workdir, "cut")
     with open(saved, "rb") as f, open(cut, "wb") as g:
         g.write(f.read()[:-50])
-    assert refuse(new, cut, cut, "its end is missing") == []
+    assert refuse(new, cut, cut, "it is truncated") == []
     with open(saved, "rb") as f, open(cut, "wb") as g:
         whole = f.read()
         middle = len(whole) // 2

@@ -338,7 +338,7 @@ def test_a_master_with_a_journal_waits_for_free_space(cluster, small_disk):
     def start_in_vain():
         s = start()
         acached.wait_for("the journal waits for space",
-                         lambda: "journal waits for room" in s.tail(), 30)
+                         lambda: "waiting for free disk space" in s.tail(), 30)
         assert "No space left on device" in s.tail()
         return s
 

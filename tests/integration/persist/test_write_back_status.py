@@ -187,7 +187,7 @@ def test_a_bucket_that_hangs_is_reported_everywhere(cluster, bucket):
     wait_for("a warning", lambda: "below /m" in " ".join(
         cluster.report()["warnings"]), 60, 0.5)
     p = cluster.fs("persist", "--timeout", "2s", "/m", check=False)
-    assert p.returncode and "does not answer" in p.stderr
+    assert p.returncode and "does not respond" in p.stderr
     numbers = cluster.report()["numbers"]
     assert numbers["persist_stalled"] == 1
     assert numbers["unpersisted_age_seconds"] >= 20
