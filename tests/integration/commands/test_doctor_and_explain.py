@@ -272,7 +272,7 @@ def test_the_doctor_names_what_only_a_workers_host_lacks(cluster, bucket, tree,
     said = d.ask()["storage"]
     assert said["level"] == "warning", said
     shared, s3 = said["found"].split(" | ")
-    assert shared.startswith("/shared: worker") and "mounted?" in shared
+    assert shared.startswith("/shared: worker") and "is mounted" in shared
     assert s3.startswith("/s3: worker") and top + "/keys" in s3
 
 
