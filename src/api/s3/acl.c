@@ -1,3 +1,7 @@
+/*
+ * The S3 operations that get and put the ACL of an object or a bucket.  acl.h
+ * describes how ACLs map to file permissions.
+ */
 #include "api/s3/acl.h"
 
 #include <errno.h>
@@ -23,22 +27,22 @@ struct grant {
 };
 
 struct grants {
-	size_t n; /* may be more than are kept */
+	size_t n; /* may exceed GRANTS_MAX; the excess is not stored */
 	struct grant at[GRANTS_MAX];
 };
 
 struct acl_policy {
 	struct s3_write w;
 	struct grants grants;
-	struct grant grant; /* whose element is being read */
+	struct grant grant; /* the <Grant> being parsed */
 	bool has_policy;
 };
 
 static int acl_refuse(struct s3_request *s)
 {
 	return s3_refuse(s, S3_AccessControlListNotSupported,
-			 "ACLs grant nothing here: change the permissions of "
-			 "the file, by acached fs chmod");
+			 "S3 ACLs cannot grant access; change the file's "
+			 "permissions with `acached fs chmod` instead");
 }
 
 static int acl_check_field(struct s3_request *s, const struct http_pair *field)
@@ -96,7 +100,7 @@ static void grants_add(struct grants *g, struct grant grant)
 	g->n++;
 }
 
-/* The owner's is the first. */
+/* Converts file permissions to grants.  The owner's grant comes first. */
 static struct grants grants_of(struct api_request *req, const struct attr *a)
 {
 	const char *group = api_request_printf(req, "group-%u", a->gid);
@@ -115,7 +119,7 @@ static struct grants grants_of(struct api_request *req, const struct attr *a)
 	return g;
 }
 
-/* ---- showing ---- */
+/* ---- getting ---- */
 
 /* `name` may be NULL. */
 static void xml_add_grant(struct text *t, const struct grant *g,
@@ -166,7 +170,7 @@ void s3_get_acl(struct s3_request *s)
 
 /* ---- setting ---- */
 
-/* Whether `given` are the first `n` of `shown`. */
+/* Whether `given` equals the first `n` grants of `shown`. */
 static bool grants_are(const struct grants *given, const struct grants *shown,
 		       size_t n)
 {

@@ -1,18 +1,20 @@
 /*
- * The permissions of files decide, and the ACLs of S3 show them.  The one thing
- * that an ACL can change is to leave a file to its owner alone.
+ * S3 ACLs in the S3 gateway.
+ *
+ * File permissions control access, and an S3 ACL is only a view of them.  The
+ * only change that an ACL can make is to restrict a file to its owner.
  */
 #pragma once
 
 #include "api/s3/s3.h"
 
-/* Refuses a request whose fields grant something.  0, or a code of s3_refuse().
- */
+/* Rejects a request whose headers grant permissions.  Returns 0 or the result
+ * of s3_refuse(). */
 int s3_acl_check(struct s3_request *s);
 
-/* Whether its x-amz-acl is `private`. */
+/* Whether the request has x-amz-acl: private. */
 bool s3_acl_is_private(const struct s3_request *s);
 
-/* Takes all permissions from group and others, as only the owner may. */
+/* Removes all group and other permissions.  Only the owner may do this. */
 void s3_acl_make_private(struct s3_request *s, const struct files_found *f,
 			 api_request_fn done);

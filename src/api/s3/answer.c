@@ -1,6 +1,4 @@
-/*
- * Answers in S3's XML: documents, and errors.
- */
+/* Builds and sends the XML responses and error responses of the S3 gateway. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
@@ -24,8 +22,9 @@ static void add_tag(struct text *t, const char *opening, const char *name)
 	text_add(t, ">");
 }
 
-/* XML 1.0 has no way to say most control characters.  They are written as S3
- * does, and a client whose parser refuses them asks for encoding-type=url. */
+/* XML 1.0 cannot represent most control characters.  Like S3, write them as
+ * character references.  A client whose parser rejects those can request
+ * encoding-type=url. */
 void s3_xml_add(struct text *t, const char *name, const char *value)
 {
 	const char *plain = value;
@@ -101,7 +100,8 @@ void s3_answer(struct s3_request *s, unsigned status)
 
 /* ---- errors ---- */
 
-/* An error has to be understood whatever names are in it. */
+/* Escapes the value, so that an error can be parsed whatever names it
+ * contains. */
 static void add_readable(struct text *t, const char *name, const char *value)
 {
 	char *readable = utf8_for_people(value, strlen(value));
@@ -130,7 +130,8 @@ static int note_refusal(struct s3_request *s, enum s3_error error,
 static int note_refusal(struct s3_request *s, enum s3_error error,
 			const char *fmt, va_list ap)
 {
-	char *sentence; /* apart, since it may quote the one before */
+	/* separate, since the arguments may point into s->base.err. */
+	char *sentence;
 
 	if (vasprintf(&sentence, fmt, ap) < 0)
 		abort();
@@ -163,7 +164,7 @@ void s3_fail_code(struct s3_request *s, int code)
 
 	text_add(&t, PROLOG);
 	s3_xml_failure(s, &t, error);
-	/* An answer to HEAD has no body to tell them. */
+	/* A response to HEAD has no body, so report the error in headers. */
 	if (strcmp(s->base.head.method, "HEAD") == 0) {
 		api_response_header(&s->base, "x-amz-error-code", "%s",
 				    s3_error_name(error));

@@ -1,9 +1,9 @@
 /*
- * The bodies of requests, on their way through payload.c.
+ * Reads the bodies of S3 requests, and verifies them with payload.c.
  *
- * A document is read whole and verified before it is parsed.  The bytes of an
- * object pass into an upload of api/files, which is committed only if they are
- * what the request says; else it ends with the visit, and leaves nothing.
+ * An XML body is read and verified completely before it is parsed.  Object data
+ * is streamed into an upload (api/files), which is committed only if
+ * verification succeeds.  Otherwise the upload is discarded with the request.
  */
 #include "api/s3/write.h"
 
@@ -14,7 +14,7 @@ static const char *request_field(void *request, const char *name)
 	return s3_header(request, name);
 }
 
-/* The fields of a copy say nothing of the bytes. */
+/* The headers of a copy request do not describe the copied data. */
 static const char *no_field(void *request ATTR_UNUSED,
 			    const char *name ATTR_UNUSED)
 {
@@ -76,7 +76,7 @@ static int body_end(struct s3_write *w)
 	return s3_payload_end(&w->payload, &err) ? body_refuse(w, &err) : 0;
 }
 
-/* ---- documents ---- */
+/* ---- XML documents ---- */
 
 static int document_parse(struct s3_write *w, const char *body, size_t len)
 {
@@ -108,15 +108,16 @@ static void on_document(struct api_request *req, int code, const char *body,
 	struct s3_write *w = s3_write_of(req);
 
 	if (code == -EFBIG)
-		code = s3_refuse(w->request, S3_MaxMessageLengthExceeded,
-				 "the body is too long for this operation");
+		code = s3_refuse(
+			w->request, S3_MaxMessageLengthExceeded,
+			"the request body is too large for this operation");
 	w->done(req, code ? code : document_parse(w, body, len));
 }
 
 void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
 		 xml_element_fn on_element, api_request_fn done)
 {
-	enum { FRAMING = 1024 }; /* of an empty body in chunks, and more */
+	enum { FRAMING = 1024 }; /* allowance for aws-chunked framing */
 	struct s3_payload_terms terms = request_terms(w->request, limit);
 	int rv;
 
@@ -147,7 +148,7 @@ static void store_end(struct api_request *req, int code)
 		code = s3_match_failed(w->request);
 	else if (code == -EEXIST && w->how == UPLOAD_NEW)
 		code = s3_refuse(w->request, S3_PreconditionFailed,
-				 "If-None-Match: the key is there already");
+				 "If-None-Match: the key already exists");
 	w->done(req, code);
 }
 

@@ -1,6 +1,7 @@
 /*
- * Buckets: which there are (face.h), making and removing them, and the settings
- * that clients ask for, none of which can be changed.
+ * The S3 operations on buckets: list, head, create and delete, and the
+ * read-only bucket settings that clients query.  gateway.h describes which
+ * directories are buckets.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,7 +17,7 @@
 #define SMALL  "abcdefghijklmnopqrstuvwxyz0123456789"
 #define REGION "us-east-1"
 
-enum { BUCKETS_MAX = 10000 /* of a page */ };
+enum { BUCKETS_MAX = 10000 /* per page */ };
 
 /* ---- ListBuckets ---- */
 
@@ -25,8 +26,8 @@ struct bucket {
 	uint64_t time_ns;
 };
 
-/* The mounts come first, each of which the user has to reach; then the
- * directories at the top, until they alone would fill the page. */
+/* State of ListBuckets.  It first collects the mounts that the user can look
+ * up, and then top-level directories until those alone would fill the page. */
 struct census {
 	const char *prefix, *after;
 	uint64_t max;
@@ -36,7 +37,7 @@ struct census {
 	const struct attr *root;
 };
 
-/* Clients refuse other names before they send them. */
+/* Names with other characters are omitted, because clients reject them. */
 static bool is_listed(const struct census *c, const char *name)
 {
 	return !name[strspn(name, SMALL "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-")] &&
@@ -213,7 +214,7 @@ void s3_list_buckets(struct s3_request *s)
 	if (max &&
 	    (!s3_number(max, &c->max) || c->max < 1 || c->max > BUCKETS_MAX))
 		s3_fail(s, S3_InvalidArgument,
-			"max-buckets has to be from 1 to %d", BUCKETS_MAX);
+			"max-buckets must be from 1 to %d", BUCKETS_MAX);
 	else
 		api_request_run(&s->base, client_mounts(), on_mounts);
 }
@@ -229,7 +230,7 @@ static void on_entered(struct api_request *req, int code,
 		s3_fail_code(s, code);
 		return;
 	}
-	/* Each region is right, so nobody is sent to another. */
+	/* Any region is accepted, so echo the client's to avoid a redirect. */
 	api_response_header(req, "x-amz-bucket-region", "%s",
 			    s->claim.region[0] ? s->claim.region : REGION);
 	s3_answer(s, 200);
@@ -289,8 +290,8 @@ static void answer_created(struct s3_request *s)
 	s3_answer(s, 200);
 }
 
-/* As in S3, the user's own bucket is an error too, except in the first region.
- */
+/* As in S3, creating a bucket that the user already owns is an error too,
+ * except in us-east-1. */
 static void on_existing(struct api_request *req, int code,
 			const struct files_found *found)
 {
@@ -300,14 +301,15 @@ static void on_existing(struct api_request *req, int code,
 		s3_fail_code(s, code);
 	else if (!S_ISDIR(found->attr.mode))
 		s3_fail(s, S3_BucketAlreadyExists,
-			"%s is a file: choose another name", s->at.top);
+			"%s is a file; choose another bucket name", s->at.top);
 	else if (found->attr.uid != req->user->uid)
 		s3_fail(s, S3_BucketAlreadyExists,
-			"%s belongs to another user: choose another name",
+			"%s belongs to another user; choose another bucket "
+			"name",
 			s->at.top);
 	else if (strcmp(s->claim.region, REGION) != 0)
 		s3_fail(s, S3_BucketAlreadyOwnedByYou,
-			"the bucket is there already, as %s: use it",
+			"you already own this bucket (%s); use it as it is",
 			s->at.top);
 	else
 		answer_created(s);
@@ -315,7 +317,7 @@ static void on_existing(struct api_request *req, int code,
 
 static void on_made(struct api_request *req, int code)
 {
-	if (code == -EEXIST) /* Another request was faster. */
+	if (code == -EEXIST) /* Lost a race with another request. */
 		files_find(req,
 			   &(struct files_query){ .path = s3_of(req)->at.top },
 			   on_existing);
@@ -334,10 +336,11 @@ static void on_bucket_to_be(struct api_request *req, int code,
 		on_existing(req, code, found);
 	else if (!is_name_of_s3(s->at.bucket))
 		s3_fail(s, S3_InvalidBucketName,
-			"the name of a new bucket has 3 to 63 small letters, "
-			"digits, dots and dashes, with a letter or digit at "
-			"either end and beside each dot; it is no IP address, "
-			"and has no prefix or suffix that S3 reserves");
+			"a new bucket name must have 3 to 63 lowercase "
+			"letters, digits, dots and hyphens, with a letter or "
+			"digit at each end and on both sides of each dot; it "
+			"must not be an IP address or have a prefix or suffix "
+			"that S3 reserves");
 	else
 		change_mkdir(req, s->at.top, s3_acl_is_private(s) ? 0700 : 0755,
 			     CHANGE_NEW, on_made);
@@ -349,8 +352,8 @@ void s3_create_bucket(struct s3_request *s)
 
 	if (lock && (lock[0] == 't' || lock[0] == 'T'))
 		s3_fail(s, S3_NotImplemented,
-			"objects cannot be locked: make the bucket without "
-			"that");
+			"Object Lock is not supported; create the bucket "
+			"without it");
 	else if (s3_acl_check(s))
 		s3_fail_code(s, -EBADMSG);
 	else
@@ -360,8 +363,9 @@ void s3_create_bucket(struct s3_request *s)
 
 /* ---- DeleteBucket ---- */
 
-/* Unfinished uploads go with the bucket.  They are removed one by one, and then
- * the directory if it is empty: an object that comes meanwhile stays. */
+/* Unfinished uploads are deleted with the bucket.  They are removed one at a
+ * time, and then the directory is removed if it is empty.  An object that is
+ * created in the meantime is therefore never lost. */
 
 static void on_upload_removed(struct api_request *req, int code)
 {
@@ -373,7 +377,6 @@ static void on_upload_removed(struct api_request *req, int code)
 
 static void on_leftovers(struct api_request *req, int code, const void *reply)
 {
-	const size_t own = strlen(FILES_INTERNAL_PREFIX);
 	const struct list_reply *page = reply;
 	struct s3_request *s = s3_of(req);
 	const struct dirent *e;
@@ -385,13 +388,12 @@ static void on_leftovers(struct api_request *req, int code, const void *reply)
 	}
 	e = page->entries.at;
 	for (i = 0; i < page->entries.n; i++)
-		if (e[i].name.len < own ||
-		    memcmp(e[i].name.ptr, FILES_INTERNAL_PREFIX, own) != 0)
+		if (!temp_name_is_reserved(e[i].name.ptr, e[i].name.len))
 			break;
 	if (i < page->entries.n || page->more || i == 0)
 		s3_fail(s, S3_BucketNotEmpty,
-			"%s is not empty: delete its keys first, those that "
-			"end in a slash too",
+			"%s is not empty; first delete all its keys, including "
+			"those that end in a slash",
 			s->at.top);
 	else
 		change_remove(
@@ -412,16 +414,16 @@ static void on_bucket_removed(struct api_request *req, int code)
 				on_leftovers);
 	else if (code == -EBUSY)
 		s3_fail(s, S3_InvalidBucketState,
-			"%s is a mount, or leads to one: `acached fs unmount` "
-			"removes that",
+			"%s is a mount or contains one; remove the mount with "
+			"`acached fs unmount`",
 			s->at.top);
 	else if (code == -EROFS)
 		s3_fail(s, S3_InvalidBucketState,
-			"%s is a read-only mount, or lies in one: `acached fs "
-			"unmount` removes that",
+			"%s is on a read-only mount; remove the mount with "
+			"`acached fs unmount`",
 			s->at.top);
 	else if (code == -ENOENT)
-		s3_fail(s, S3_NoSuchBucket, "%s was removed meanwhile",
+		s3_fail(s, S3_NoSuchBucket, "%s was removed concurrently",
 			s->at.top);
 	else if (code)
 		s3_fail_code(s, code);
@@ -437,10 +439,10 @@ void s3_delete_bucket(struct s3_request *s)
 
 /* ---- settings ---- */
 
-/* What S3 says of a bucket that nobody has configured. */
+/* The responses that S3 gives for an unconfigured bucket. */
 static const struct setting {
 	const char *argument;
-	const char *root, *inside; /* of a document, if there is no error */
+	const char *root, *inside; /* the XML response, unless `error` is set */
 	enum s3_error error;
 } settings[] = {
 	{ "accelerate", "AccelerateConfiguration", "", 0 },
@@ -473,7 +475,7 @@ void s3_get_bucket_setting(struct s3_request *s)
 		at++;
 	if (at->error) {
 		s3_fail(s, at->error,
-			"buckets of acached have no setting \"%s\"",
+			"acached does not support the bucket setting \"%s\"",
 			at->argument);
 		return;
 	}

@@ -1,3 +1,7 @@
+/*
+ * Parses the aws-chunked encoding of S3 request bodies; chunks.h shows the
+ * format.
+ */
 #include "api/s3/chunks.h"
 
 #include <errno.h>
@@ -30,8 +34,8 @@ static int chunks_take_head(struct s3_chunks *c, struct s3_chunks_event *event,
 	return 0;
 }
 
-/* Some clients put a blank line before the signature of the trailers, so only
- * the end of the body ends them. */
+/* Some clients send a blank line before the trailer signature, so only the end
+ * of the body ends the trailers. */
 static int chunks_take_trailer(struct s3_chunks *c,
 			       struct s3_chunks_event *event, struct err *err)
 {
@@ -39,13 +43,14 @@ static int chunks_take_trailer(struct s3_chunks *c,
 
 	if (++c->trailers > S3_CHUNKS_TRAILERS_MAX)
 		return err_set(err, -EBADMSG,
-			       "over %d lines follow the last chunk",
+			       "more than %d lines follow the last chunk",
 			       S3_CHUNKS_TRAILERS_MAX);
 	if (c->line[0] == '\0')
 		return 0;
 	if (!value)
-		return err_set(err, -EBADMSG,
-			       "what follows the last chunk is no trailer");
+		return err_set(
+			err, -EBADMSG,
+			"a line after the last chunk is not a valid trailer");
 	*value++ = '\0';
 	for (at = c->line; *at; at++)
 		if (*at >= 'A' && *at <= 'Z')
@@ -67,7 +72,7 @@ static int chunks_take_line(struct s3_chunks *c, struct s3_chunks_event *event,
 	c->line_len = 0;
 	if (strlen(c->line) != len)
 		return err_set(err, -EBADMSG,
-			       "a line between chunks has a NUL");
+			       "a line between chunks contains a NUL byte");
 	if (c->place == S3_IN_TRAILERS)
 		return chunks_take_trailer(c, event, err);
 	if (!crlf)
@@ -76,7 +81,8 @@ static int chunks_take_line(struct s3_chunks *c, struct s3_chunks_event *event,
 	if (c->place == S3_IN_CHUNK_HEAD)
 		return chunks_take_head(c, event, err);
 	if (len > 0)
-		return err_set(err, -EBADMSG, "a chunk is longer than it says");
+		return err_set(err, -EBADMSG,
+			       "a chunk is longer than its declared length");
 	c->place = S3_IN_CHUNK_HEAD;
 	*event = (struct s3_chunks_event){ S3_CHUNKS_CHUNK, "", c->signature };
 	return 0;
@@ -102,7 +108,7 @@ ssize_t s3_chunks_read(struct s3_chunks *c, const char *data, size_t len,
 		len = (size_t)(end - data) + 1;
 	if (len > sizeof(c->line) - c->line_len)
 		return err_set(err, -EBADMSG,
-			       "a line between chunks has over %d bytes",
+			       "a line between chunks is longer than %d bytes",
 			       S3_CHUNKS_LINE_MAX);
 	memcpy(c->line + c->line_len, data, len);
 	c->line_len += len;

@@ -1,16 +1,16 @@
 /*
- * Takes a body apart that is encoded as aws-chunked, in whatever pieces it
- * comes:
+ * An incremental parser for request bodies in the aws-chunked encoding:
  *
  *     LENGTH[;chunk-signature=HEX] CRLF BYTES CRLF     any number of times
  *     0[;chunk-signature=HEX] CRLF
  *     NAME:VALUE CRLF                                  any number of trailers
  *     CRLF
  *
- * It copies no byte of a chunk, and verifies nothing but the form.  Pure.
+ * Input may be split at any byte.  The parser does not copy chunk data, and
+ * checks only the syntax.  No I/O.
  *
  * Source: "Signature Calculations for the Authorization Header: Transferring
- * Payload in Multiple Chunks" of the S3 API reference.
+ * Payload in Multiple Chunks" in the S3 API reference.
  */
 #pragma once
 
@@ -22,10 +22,10 @@
 
 enum {
 	S3_CHUNKS_LINE_MAX = 256,
-	S3_CHUNKS_TRAILERS_MAX = 16, /* lines, blank ones too */
+	S3_CHUNKS_TRAILERS_MAX = 16, /* lines, including blank ones */
 };
 
-/* All zero: at the beginning of a body.  Its fields are private. */
+/* Zero-initialize it to start a body.  All fields are private. */
 struct s3_chunks {
 	enum {
 		S3_IN_CHUNK_HEAD,
@@ -33,29 +33,28 @@ struct s3_chunks {
 		S3_IN_CHUNK_END,
 		S3_IN_TRAILERS,
 	} place;
-	uint64_t left; /* bytes of this chunk */
+	uint64_t left; /* bytes left in this chunk */
 	unsigned trailers;
 	size_t line_len;
 	char line[S3_CHUNKS_LINE_MAX];
 	char signature[S3_CHUNKS_LINE_MAX];
 };
 
-/* What some bytes of a body have turned out to be; valid until the next are
- * read. */
+/* The meaning of the bytes just consumed; valid until the next read. */
 struct s3_chunks_event {
 	enum {
-		S3_CHUNKS_NOTHING, /* so far */
-		S3_CHUNKS_BYTES,   /* they are all content */
-		/* A chunk has ended, the last and empty one too.  `value` is
-		 * its signature, or "". */
+		S3_CHUNKS_NOTHING, /* no complete element yet */
+		S3_CHUNKS_BYTES,   /* all consumed bytes are content */
+		/* A chunk ended, possibly the final empty one.  `value` is its
+		 * signature, or "". */
 		S3_CHUNKS_CHUNK,
 		S3_CHUNKS_TRAILER, /* `name`, in lower case, and `value` */
 	} kind;
 	const char *name, *value;
 };
 
-/* Returns how many of `len` bytes it has consumed, one at least; or -EBADMSG,
- * after which it is of no more use. */
+/* Returns the number of bytes consumed, at least one.  After -EBADMSG the
+ * parser cannot be used again. */
 ssize_t s3_chunks_read(struct s3_chunks *c, const char *data, size_t len,
 		       struct s3_chunks_event *event, struct err *err);
 

@@ -1,9 +1,9 @@
 /*
- * Reads and verifies signatures.
+ * Parses and verifies the AWS Signature Version 4 of S3 requests.
  *
- * The query that is verified is made anew of the decoded arguments, which are
- * what operations go by: a request that means something else has another
- * signature, however it is spelled.
+ * The canonical query is rebuilt from the decoded parameters, which are the
+ * ones that operations use.  Two requests with different meanings therefore
+ * have different signatures, however they are encoded.
  */
 #include "api/s3/claim.h"
 
@@ -26,11 +26,11 @@ enum {
 };
 
 struct span {
-	const char *at; /* NULL: it is missing */
+	const char *at; /* NULL if missing */
 	size_t len;
 };
 
-/* The parts of a signature as they came. */
+/* The unparsed components of a signature. */
 struct parts {
 	struct span credential, names, signature;
 	const char *date;
@@ -51,7 +51,7 @@ static struct span span_of(const char *s)
 	return (struct span){ s, s ? strlen(s) : 0 };
 }
 
-/* Takes what stands before the next `end` from `s`, and that too. */
+/* Returns the text before the next `end`, and advances `s` past that `end`. */
 static struct span span_cut(struct span *s, char end)
 {
 	const char *at = memchr(s->at, end, s->len);
@@ -76,7 +76,7 @@ static bool span_copy(struct span s, char *to, size_t size)
 	return true;
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
 static void split_authorization(const char *s, struct parts *p)
 {
@@ -103,8 +103,8 @@ static enum s3_error find_parts(struct s3_claim *c, const struct http_head *h,
 
 	if (field && algorithm)
 		return refused(err, S3_InvalidArgument,
-			       "the request is signed both in its query and by "
-			       "the field Authorization: leave out one");
+			       "the request is signed both in its query and in "
+			       "the Authorization header; use only one");
 	if (field && strncmp(field, ALGORITHM " ", sizeof(ALGORITHM)) == 0) {
 		split_authorization(field + sizeof(ALGORITHM), p);
 		p->date = value_of(h->fields, "x-amz-date");
@@ -121,16 +121,17 @@ static enum s3_error find_parts(struct s3_claim *c, const struct http_head *h,
 		p->date = value_of(h->arguments, "X-Amz-Date");
 		return S3_NO_ERROR;
 	}
-	/* Some clients change to version 4 when they see S3's own words. */
+	/* Use S3's exact wording: some clients switch to version 4 on seeing
+	 * it. */
 	if (field || algorithm || value_of(h->arguments, "AWSAccessKeyId"))
 		return refused(err, S3_InvalidRequest,
 			       "The authorization mechanism you have provided "
 			       "is not supported. Please use " ALGORITHM
-			       ". In boto3 that is "
+			       ". In boto3, use "
 			       "Config(signature_version=\"s3v4\").");
 	return refused(err, S3_AccessDenied,
-		       "the request is not signed: give the client the keys "
-		       "that `acached admin user add NAME` prints");
+		       "the request is not signed; configure the client with "
+		       "the keys that `acached admin user add NAME` prints");
 }
 
 /* KEY/DAY/REGION/s3/aws4_request */
@@ -153,7 +154,7 @@ static int number_at(const char *s, size_t len)
 	return n;
 }
 
-/* From x-amz-date, else from the field Date. */
+/* Reads the date from x-amz-date or, failing that, from the Date header. */
 static bool read_date(struct s3_claim *c, const struct http_head *h,
 		      const char *date, int64_t *seconds)
 {
@@ -190,25 +191,27 @@ static enum s3_error check_time(const struct s3_claim *c,
 
 	if (made > now + SKEW_S || (!c->presigned && made < now - SKEW_S)) {
 		s3_date(ours, (time_t)now);
-		return refused(err,
-			       c->presigned ? S3_AccessDenied
-					    : S3_RequestTimeTooSkewed,
-			       "the request was signed at %s, and here it is "
-			       "%s: set the clocks to within 15 minutes",
-			       c->date, ours);
+		return refused(
+			err,
+			c->presigned ? S3_AccessDenied
+				     : S3_RequestTimeTooSkewed,
+			"the request was signed at %s, but the server's time "
+			"is %s; synchronize the clocks to within 15 minutes",
+			c->date, ours);
 	}
 	if (!c->presigned)
 		return S3_NO_ERROR;
 	if (!expires || !s3_number(expires, &lasts) || lasts > EXPIRES_MAX_S)
 		return refused(err, S3_AuthorizationQueryParametersError,
-			       "X-Amz-Expires has to be a number of seconds, "
-			       "%d (a week) at most",
+			       "X-Amz-Expires must be a number of seconds, at "
+			       "most %d (one week)",
 			       EXPIRES_MAX_S);
 	if (now > made + (int64_t)lasts)
-		return refused(err, S3_AccessDenied,
-			       "Request has expired: the URL of %s was good "
-			       "for %s seconds; have a new one made",
-			       c->date, expires);
+		return refused(
+			err, S3_AccessDenied,
+			"Request has expired: the URL was signed at %s and was "
+			"valid for %s seconds; generate a new one",
+			c->date, expires);
 	return S3_NO_ERROR;
 }
 
@@ -222,8 +225,9 @@ static bool is_signed(const struct s3_claim *c, const char *name)
 	return false;
 }
 
-/* Two fields of one name have the signature of one with a comma, and operations
- * read only the first, but for these. */
+/* A repeated header has the same signature as one comma-joined header, but
+ * operations read only its first value.  Only these headers are read in full,
+ * so only they may repeat. */
 static bool may_repeat(const char *name)
 {
 	return strncasecmp(name, "x-amz-meta-", 11) == 0 ||
@@ -236,18 +240,18 @@ static enum s3_error check_field(const struct s3_claim *c,
 	if (strncasecmp(p->name, "x-amz-", 6) != 0)
 		return S3_NO_ERROR;
 	if (strcasecmp(p->name, CONTENT_SHA256) != 0 && !is_signed(c, p->name))
-		return refused(err, S3_AccessDenied,
-			       "the field %s is not signed: sign it, or leave "
-			       "it out",
-			       p->name);
+		return refused(
+			err, S3_AccessDenied,
+			"the header %s is not signed; sign it or remove it",
+			p->name);
 	if (!may_repeat(p->name) && value_of(p + 1, p->name))
 		return refused(err, S3_InvalidArgument,
-			       "the field %s is given twice: leave out one",
+			       "the header %s appears twice; remove one",
 			       p->name);
 	return S3_NO_ERROR;
 }
 
-/* Whatever tells an operation what to do has to be signed. */
+/* Every header that can influence an operation must be signed. */
 static enum s3_error check_coverage(const struct s3_claim *c,
 				    const struct http_head *h, struct err *err)
 {
@@ -262,12 +266,12 @@ static enum s3_error check_coverage(const struct s3_claim *c,
 		arguments++;
 	if (n > S3_SIGNED_MAX || arguments > S3_SIGNED_MAX)
 		return refused(err, S3_InvalidRequest,
-			       "a request has %d signed fields and as many "
-			       "arguments at most",
+			       "signed headers and query parameters are each "
+			       "limited to %d per request",
 			       S3_SIGNED_MAX);
 	if (!is_signed(c, "host"))
 		return refused(err, S3_AccessDenied,
-			       "the field Host is not signed: add it to "
+			       "the Host header is not signed; add it to "
 			       "SignedHeaders");
 	for (p = h->fields; p->name && !error; p++)
 		error = check_field(c, p, err);
@@ -287,13 +291,14 @@ static enum s3_error read_payload(struct s3_claim *c, const struct http_head *h,
 		return S3_NO_ERROR;
 	c->payload = c->presigned ? S3_UNSIGNED_PAYLOAD : S3_EMPTY_SHA256;
 	length = value_of(h->fields, "Content-Length");
-	/* curl sends none, and can read all the same. */
+	/* curl sends no payload hash; allow that for requests without a
+	 * body. */
 	if (!c->presigned && ((length && strcmp(length, "0") != 0) ||
 			      value_of(h->fields, "Transfer-Encoding")))
 		return refused(err, S3_InvalidRequest,
-			       "a request with a body needs the field "
-			       "x-amz-content-sha256: its SHA-256, "
-			       "or " S3_UNSIGNED_PAYLOAD);
+			       "a request with a body needs the header "
+			       "x-amz-content-sha256, set to the body's "
+			       "SHA-256 or to " S3_UNSIGNED_PAYLOAD);
 	return S3_NO_ERROR;
 }
 
@@ -317,7 +322,7 @@ enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
 			       "and Signature");
 	if (!read_credential(c, p.credential, &day))
 		return refused(err, malformed,
-			       "the Credential has to be "
+			       "the Credential must have the form "
 			       "ACCESS-KEY/YYYYMMDD/REGION/s3/aws4_request");
 	if (!read_date(c, head, p.date, &made))
 		return refused(err, c->presigned ? malformed : S3_AccessDenied,
@@ -325,9 +330,11 @@ enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
 			       "20130524T000000Z");
 	if (memcmp(day.at, c->date, DAY_LEN) != 0)
 		return refused(err, malformed,
-			       "the day of the Credential has to be that of %s",
+			       "the date in the Credential must match the "
+			       "request date %s",
 			       c->date);
-	/* One of another length stays empty, and does not hold. */
+	/* A signature of the wrong length is left empty, and fails to
+	 * verify. */
 	if (p.signature.len == S3_SHA256_HEX)
 		span_copy(p.signature, c->signature, sizeof(c->signature));
 	c->names = p.names.at;
@@ -355,8 +362,9 @@ static void add_query(struct text *t, const struct s3_claim *c,
 	}
 }
 
-/* Adds the name and the values of each signed field, with a NUL behind either.
- * Returns how many they are, or 0 if one is named twice or out of order. */
+/* Appends the name and the joined values of each signed header, each followed
+ * by a NUL.  Returns the number of headers, or 0 if they are repeated or
+ * unsorted. */
 static size_t add_fields(struct text *t, const struct s3_claim *c,
 			 const struct http_pair *fields)
 {

@@ -1,6 +1,6 @@
 /*
- * What a request claims by its Signature Version 4, in the field Authorization
- * or in the query of a presigned URL, and whether that holds.  Pure.
+ * Parses and verifies the AWS Signature Version 4 of an S3 request, from the
+ * Authorization header or from the query of a presigned URL.  No I/O.
  */
 #pragma once
 
@@ -8,26 +8,27 @@
 #include "codec/s3_sign.h"
 #include "http/http.h"
 
-/* Its pointers lead into the head that it was read from. */
+/* A parsed signature.  Its pointers refer to the request head. */
 struct s3_claim {
 	char access_key[129], region[65], date[S3_DATE_LEN + 1];
-	/* The request's; then that of the last chunk that has held. */
+	/* The request's signature; later, that of the last verified chunk. */
 	char signature[S3_SHA256_HEX + 1];
-	const char *names; /* of the signed fields, with semicolons */
+	const char *names; /* the signed headers, separated by semicolons */
 	size_t names_len;
-	const char *payload; /* what is said of the body */
+	const char *payload; /* the declared payload hash */
 	bool presigned;
 };
 
-/* Checks all that needs no secret.  `now`: seconds since 1970.  With an error
- * `err` has its sentence, and `access_key` is set if the request has one. */
+/* Parses the signature, and makes all checks that need no secret key.  `now` is
+ * in seconds since 1970.  On error, `err` holds the message, and `access_key`
+ * is still set if the request has one. */
 enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
 			    int64_t now, struct err *err);
 
-/* These take as long for one wrong signature as for another. */
+/* Both verify functions compare signatures in constant time. */
 bool s3_claim_holds(const struct s3_claim *c, const struct http_head *head,
 		    struct s3_signer *signer, const char *secret);
-/* The next chunk of the body, or the trailer.  `signature` has 64 digits. */
+/* Verifies the next chunk, or the trailer.  `signature` has 64 hex digits. */
 bool s3_claim_goes_on(struct s3_claim *c, struct s3_signer *signer,
 		      const char *secret, bool trailer,
 		      const unsigned char *sha256, const char *signature);

@@ -1,14 +1,13 @@
 /*
- * CompleteMultipartUpload.
+ * The S3 operation CompleteMultipartUpload.
  *
- * When all goes well: the parts that the document names are compared with those
- * that there are, and copied into a new file, whose commit makes the object.
- * Then the upload is removed.  If anything fails before, the upload stays as it
- * was.
+ * The parts that the request lists are checked against the uploaded parts, and
+ * copied into a new file.  Committing that file creates the object, and the
+ * upload is then removed.  After an earlier failure, the upload is unchanged.
  *
- * The object remembers the id.  So a request that is sent again, after the
- * first or beside it, and finds the upload or its parts gone, is answered as
- * the first was.
+ * The operation is idempotent, because the object records the upload ID.  A
+ * repeated or concurrent request that finds the upload or its parts gone gets
+ * the same response as the first.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -27,27 +26,28 @@ enum { DOCUMENT_MAX = 4 << 20, PART_MIN = 5 << 20 };
 
 struct named_part {
 	uint64_t number;
-	struct s3_digest md5; /* without a length: its ETag is none of ours */
-	/* The checksum that the document gives, if it has an algorithm. */
+	struct s3_digest md5; /* empty if the ETag is not an MD5 */
+	/* The checksum from the request, if `algorithm` is set. */
 	enum s3_algorithm algorithm;
 	struct s3_digest checksum;
-	size_t found; /* its place in the scan */
+	size_t found; /* its index in the scan */
 };
 
 struct completing {
 	struct s3_multipart m;
-	struct named_part *parts, part; /* `part` is being read */
+	struct named_part *parts, part; /* `part` is being parsed */
 	size_t n_parts, copied;
 	bool malformed;
 	char etag[S3_DIGEST_TEXT + 8];
 
-	/* Of the object: the request's checksum, or NULL, and ours. */
+	/* The object's checksum: as declared (or NULL), and as computed. */
 	const char *said_checksum;
 	bool composite;
 	struct s3_digester checksum;
 
 	struct api_upload *upload;
-	/* What is answered unless this upload has made the object already. */
+	/* The error to send, unless this upload has already created the
+	 * object. */
 	enum s3_error failure;
 	struct err why;
 };
@@ -57,9 +57,9 @@ static struct completing *completing_of(struct api_request *req)
 	return s3_of(req)->state;
 }
 
-/* ---- the end ---- */
+/* ---- responding ---- */
 
-/* An upload that could not be removed will expire. */
+/* Ignores `code`: an upload that could not be removed expires later. */
 static void complete_answer(struct api_request *req, int code ATTR_UNUSED)
 {
 	struct s3_request *s = s3_of(req);
@@ -116,10 +116,10 @@ static void complete_fail(struct api_request *req, int code)
 		code = s3_match_failed(s);
 	else if (code == -EEXIST)
 		code = s3_refuse(s, S3_PreconditionFailed,
-				 "If-None-Match: the key is there already");
+				 "If-None-Match: the key already exists");
 	else if (code == -ESTALE || code == -ENOENT)
 		code = s3_refuse(s, S3_InvalidPart,
-				 "a part was replaced or removed meanwhile");
+				 "a part was replaced or removed concurrently");
 	c->failure = s3_error_for(s, code);
 	c->why = req->err;
 	if (c->failure == S3_NoSuchUpload || c->failure == S3_InvalidPart ||
@@ -129,7 +129,7 @@ static void complete_fail(struct api_request *req, int code)
 		s3_write_fail(s3_write_of(req), code);
 }
 
-/* ---- copying, from the end ---- */
+/* ---- copying the parts (callbacks in reverse order) ---- */
 
 static void on_committed(struct api_request *req, int code)
 {
@@ -139,7 +139,7 @@ static void on_committed(struct api_request *req, int code)
 		s3_multipart_remove(&completing_of(req)->m, complete_answer);
 }
 
-/* A composite one may be given without its count of parts. */
+/* The client may omit the part count suffix of a composite checksum. */
 static int complete_take_checksum(struct completing *c)
 {
 	struct s3_write *w = &c->m.copy.w;
@@ -154,8 +154,8 @@ static int complete_take_checksum(struct completing *c)
 	if (c->said_checksum && strcmp(c->said_checksum, value) != 0 &&
 	    strcmp(c->said_checksum, base64) != 0)
 		return s3_refuse(w->request, S3_BadDigest,
-				 "the object has the %s %s, not the one that "
-				 "was given",
+				 "the object's %s is %s, which does not match "
+				 "the checksum in the request",
 				 s3_algorithm_name(a), value);
 	s3_meta_set(w->request, &w->meta, s3_algorithm_field(a), value);
 	s3_meta_set(w->request, &w->meta, S3_META_CHECKSUM_TYPE,
@@ -215,7 +215,7 @@ static void on_matched(struct api_request *req, int code)
 			    on_step);
 }
 
-/* ---- comparing ---- */
+/* ---- validating the parts ---- */
 
 static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
 			      struct s3_digest *checksum)
@@ -225,7 +225,8 @@ static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
 	return value && s3_digest_from_base64(checksum, a, value);
 }
 
-/* Through a mountpoint the user could put another's file there. */
+/* Also checks the owner, because the user could move another user's file into
+ * the upload through a mountpoint. */
 static bool part_is_as_named(const struct completing *c,
 			     const struct named_part *p)
 {
@@ -290,23 +291,26 @@ static int complete_check_lengths(struct completing *c)
 	for (i = 0; i < c->n_parts; i++) {
 		if (part_length(c, i) < PART_MIN && i + 1 < c->n_parts)
 			return s3_refuse(s, S3_EntityTooSmall,
-					 "part %" PRIu64 " has under 5 MiB, "
-					 "as only the last may",
+					 "part %" PRIu64
+					 " is smaller than 5 MiB, which is "
+					 "allowed only for the last part",
 					 c->parts[i].number);
 		total += part_length(c, i);
 	}
 	if (total > FILE_BYTES_MAX)
-		return s3_refuse(s, S3_EntityTooLarge,
-				 "an object has 4 TiB at most");
+		return s3_refuse(
+			s, S3_EntityTooLarge,
+			"the object exceeds the maximum size of 4 TiB");
 	if (said && (!s3_number(said, &n) || n != total))
-		return s3_refuse(s, S3_InvalidRequest,
-				 "the parts have %" PRIu64
-				 " bytes, not those of x-amz-mp-object-size",
-				 total);
+		return s3_refuse(
+			s, S3_InvalidRequest,
+			"the parts total %" PRIu64
+			" bytes, which does not match x-amz-mp-object-size",
+			total);
 	return 0;
 }
 
-/* Adds the checksums of the parts to S3_META_PARTS, if they fit. */
+/* Appends the part checksums to the value of S3_META_PARTS, if they fit. */
 static void add_part_checksums(const struct completing *c, struct text *parts)
 {
 	const size_t before = parts->len;
@@ -320,8 +324,9 @@ static void add_part_checksums(const struct completing *c, struct text *parts)
 		text_cut(parts, before);
 }
 
-/* Lengths that are too many for an extended attribute are not kept; the object
- * is then not read by the numbers of its parts. */
+/* Builds the object's metadata.  If the part lengths do not fit into the
+ * extended attribute, they are omitted, and the object cannot be read by part
+ * number. */
 static void complete_describe(struct completing *c)
 {
 	struct s3_write *w = &c->m.copy.w;
@@ -391,7 +396,7 @@ static void on_parts_scanned(struct api_request *req, int code)
 		s3_multipart_load(m, 0, m->scan.n_found, on_parts_loaded);
 }
 
-/* An upload that has named no checksum gets the one that the request gives. */
+/* An upload created without a checksum algorithm uses that of this request. */
 static int complete_choose_checksum(struct completing *c)
 {
 	struct s3_request *s = c->m.copy.w.request;
@@ -404,14 +409,17 @@ static int complete_choose_checksum(struct completing *c)
 			continue;
 		if (chosen && chosen != a)
 			return s3_refuse(s, S3_InvalidRequest,
-					 "the checksum of the upload is %s",
+					 "the request does not match the "
+					 "upload's checksum algorithm, %s",
 					 s3_algorithm_name(chosen));
 		chosen = a;
 		c->said_checksum = s3_header(s, s3_algorithm_field(a));
 	}
 	if (type && said_type && strcmp(type, said_type) != 0)
 		return s3_refuse(s, S3_InvalidRequest,
-				 "the checksum of the upload is %s", type);
+				 "the request does not match the upload's "
+				 "checksum type, %s",
+				 type);
 	c->composite = type && strcmp(type, "COMPOSITE") == 0;
 	s3_digester_open(&c->checksum, chosen);
 	return 0;
@@ -431,7 +439,7 @@ static void on_upload(struct api_request *req, int code)
 	s3_multipart_scan(&c->m, on_parts_scanned);
 }
 
-/* ---- the document ---- */
+/* ---- parsing the request ---- */
 
 static void part_read_element(struct named_part *p, const char *name,
 			      const char *text)
@@ -471,7 +479,8 @@ static void on_part_element(void *owner, const struct xml_element *e)
 	c->part = (struct named_part){ 0 };
 }
 
-/* S3's ETag is the MD5 of those of the parts, and their count. */
+/* As in S3, the ETag is the MD5 of the parts' MD5s, followed by the part
+ * count. */
 static int complete_check_document(struct completing *c)
 {
 	struct s3_request *s = c->m.copy.w.request;
@@ -482,13 +491,14 @@ static int complete_check_document(struct completing *c)
 
 	if (c->malformed || c->n_parts == 0)
 		return s3_refuse(s, S3_MalformedXML,
-				 "the document has to name 1 to %d parts, each "
-				 "with its number",
+				 "the request must list 1 to %d parts, each "
+				 "with a PartNumber",
 				 S3_PARTS_MAX);
 	for (i = 1; i < c->n_parts; i++)
 		if (c->parts[i].number <= c->parts[i - 1].number)
-			return s3_refuse(s, S3_InvalidPartOrder,
-					 "the numbers of parts have to ascend");
+			return s3_refuse(
+				s, S3_InvalidPartOrder,
+				"the parts must be listed in ascending order");
 	s3_digester_open(&md5, S3_MD5);
 	for (i = 0; i < c->n_parts; i++)
 		s3_digester_add(&md5, c->parts[i].md5.bytes,

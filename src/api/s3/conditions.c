@@ -1,6 +1,8 @@
 /*
- * Conditions, ranges and dates.  Times count in whole seconds, as a client has
- * seen them.  A date that cannot be read is no condition.
+ * Evaluates conditional headers, and parses byte ranges and HTTP dates.
+ *
+ * Times are compared in whole seconds, which is the precision that clients see.
+ * A condition with an invalid date is ignored.
  */
 #include "api/s3/conditions.h"
 
@@ -13,7 +15,7 @@
 static const char days[] = "SunMonTueWedThuFriSat";
 static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
 
-/* Moves `*s` over digits; false: there are none.  Too many are UINT64_MAX. */
+/* Consumes digits; false if there are none.  Overflow yields UINT64_MAX. */
 static bool take_number(const char **s, uint64_t *n)
 {
 	const char *first = *s;
@@ -77,7 +79,7 @@ bool s3_http_date_read(const char *date, int64_t *seconds)
 
 /* ---- conditions ---- */
 
-/* S3 takes tags without their quotes too. */
+/* Like S3, also accepts ETags without quotes. */
 static bool is_listed(const char *tags, const char *etag, bool weak_counts)
 {
 	const size_t bare = strlen(etag) - 2;
@@ -148,7 +150,7 @@ enum s3_range s3_range_read(const char *value, uint64_t length,
 	    (has_first && has_last && last < first))
 		return S3_RANGE_NONE;
 	if (!has_first && last > 0 && length == 0)
-		return S3_RANGE_NONE; /* no Content-Range can say "nothing" */
+		return S3_RANGE_NONE; /* Content-Range cannot be empty */
 	if (!has_first)
 		first = last < length ? length - last : 0;
 	if (first >= length)

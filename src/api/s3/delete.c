@@ -1,15 +1,14 @@
 /*
- * DeleteObject and DeleteObjects.
+ * The S3 operations DeleteObject and DeleteObjects.
  *
- * First the files go: each is found with the user's permissions, and its
- * removal is asked for without waiting for those before, so that they share the
- * journal's syncs.  When all are answered, the keys are gone through again, one
- * after the other, for directories: those that keys name, and those that have
- * become empty (prune.h).
+ * The first pass removes files.  Each is looked up with the user's permissions,
+ * and the removals are pipelined so that the journal can group-commit them.
+ * The second pass handles directories, one key at a time: those that the keys
+ * name, and those that have become empty (prune.h).
  *
- * A key that is not there is success, unless it has a condition.  "a" never
- * removes a directory, and "a/" nothing else; a directory that is not empty
- * only loses its metadata.
+ * Deleting a missing key succeeds, unless the request has a condition.  The key
+ * "a" never removes a directory, and "a/" removes only a directory.  A
+ * non-empty directory only loses its S3 metadata.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -26,20 +25,20 @@ enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20, REMOVALS_MAX = 32 };
 
 struct doomed_key {
 	const char *key;
-	const char *etags;     /* of If-Match or <ETag>; NULL: no condition */
-	struct s3_place place; /* without a path if the key can be none */
+	const char *etags;     /* from If-Match or <ETag>, or NULL */
+	struct s3_place place; /* has no path if the key is invalid */
 	bool is_removed;       /* by this request */
 	enum s3_error error;
-	const char *why; /* with an error */
+	const char *why; /* the message for `error` */
 };
 
 struct deleting {
 	struct s3_prune prune;
 	struct doomed_key *keys;
 	size_t n_keys, at;
-	const struct files_found *found; /* of the key at `at` */
-	unsigned removals;               /* that the master has not answered */
-	bool awaits_removal;             /* the next of those answers goes on */
+	const struct files_found *found; /* lookup of keys[at] */
+	unsigned removals;               /* removals in flight */
+	bool awaits_removal;             /* resume at the next reply */
 	bool quiet;
 	void (*answer)(struct deleting *d);
 };
@@ -62,7 +61,7 @@ static void key_refuse(struct doomed_key *k, enum s3_error error,
 	k->why = why;
 }
 
-/* Notes how it has ended, with the sentence in req->err. */
+/* Records the result for a key.  After an error, req->err holds the message. */
 static void key_end(struct api_request *req, struct doomed_key *k, int code)
 {
 	k->is_removed = !code;
@@ -88,7 +87,8 @@ static void key_find(struct api_request *req, const struct doomed_key *k,
 		   done);
 }
 
-/* Whether the user may remove what was found, and it meets the condition. */
+/* Checks that the user may remove the entry, and that it meets the
+ * condition. */
 static void key_check(struct api_request *req, int code,
 		      const struct files_found *f, api_request_fn done)
 {
@@ -104,7 +104,7 @@ static void key_check(struct api_request *req, int code,
 		done(req, code);
 }
 
-/* ---- directories, from the end ---- */
+/* ---- directories (callbacks in reverse order) ---- */
 
 static void directories_next(struct api_request *req, int code);
 
@@ -114,7 +114,7 @@ static void on_pruned(struct api_request *req, int code ATTR_UNUSED)
 	s3_write_later(s3_write_of(req), directories_next);
 }
 
-/* Whether both have gone from one directory. */
+/* Whether `b` was removed from the directory that contained `a`. */
 static bool keys_are_siblings(const struct doomed_key *a,
 			      const struct doomed_key *b)
 {
@@ -158,8 +158,8 @@ static void on_unmarked(struct api_request *req, int code,
 			      0, on_directory_removed);
 }
 
-/* The metadata goes first, so that who removes the last key below it meanwhile
- * removes the directory too. */
+/* The metadata is removed first, so that a concurrent delete of the directory's
+ * last key also prunes the directory. */
 static void directory_unmark(struct api_request *req, int code)
 {
 	const struct files_found *f = deleting_of(req)->found;
@@ -329,7 +329,7 @@ static void batch_answer(struct deleting *d)
 	s3_write_answer(&d->prune.w, &t, "DeleteResult");
 }
 
-/* All keys beyond KEYS_MAX share one more place, and are only counted. */
+/* Keys beyond KEYS_MAX are only counted; they all share one spare slot. */
 static void on_delete_element(void *owner, const struct xml_element *e)
 {
 	static const char inside[] = "Delete/Object/";
@@ -353,9 +353,10 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 					   mem_str(e->text));
 	else if (strcmp(name, "VersionId") != 0)
 		key_refuse(k, S3_NotImplemented,
-			   "a delete takes no condition but <ETag>");
+			   "the only supported delete condition is <ETag>");
 	else if (e->len && strcmp(e->text, "null") != 0)
-		key_refuse(k, S3_NoSuchVersion, "buckets keep no versions");
+		key_refuse(k, S3_NoSuchVersion,
+			   "object versioning is not supported");
 }
 
 static void on_keys_read(struct api_request *req, int code)
@@ -369,7 +370,7 @@ static void on_keys_read(struct api_request *req, int code)
 	if (!code && !well_formed)
 		code = s3_refuse(
 			s3_of(req), S3_MalformedXML,
-			"<Delete> has 1 to %d objects, each with a key",
+			"<Delete> must list 1 to %d objects, each with a key",
 			KEYS_MAX);
 	if (code) {
 		s3_write_fail(&d->prune.w, code);

@@ -1,3 +1,4 @@
+/* Computes and encodes the hashes and CRCs that S3 uses. */
 #include "api/s3/digest.h"
 
 #include <openssl/crypto.h>
@@ -12,7 +13,7 @@
 static const struct {
 	const char *name, *field, *element;
 	size_t len;
-	const EVP_MD *(*hash)(void); /* NULL: it is a CRC */
+	const EVP_MD *(*hash)(void); /* NULL for a CRC */
 } algorithms[S3_ALGORITHMS] = {
 	[S3_NO_DIGEST] = { "", "", "", 0, NULL },
 	[S3_MD5] = { "MD5", "", "", 16, EVP_md5 },
@@ -55,7 +56,7 @@ enum s3_algorithm s3_checksum_named(const char *name)
 	return S3_NO_DIGEST;
 }
 
-/* The library fails here for want of memory or of its providers alone. */
+/* OpenSSL fails here only if it runs out of memory or lacks a provider. */
 static void must(int ok)
 {
 	if (ok != 1)

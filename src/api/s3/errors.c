@@ -1,5 +1,6 @@
 /*
- * Names and statuses of S3's errors, and which of them an errno is.  Pure.
+ * The names and HTTP statuses of S3 errors, and the mapping from errno values
+ * to them.  No I/O.
  */
 #include "api/s3/errors.h"
 
@@ -55,7 +56,7 @@ enum s3_error s3_error_of(int code)
 		return S3_InsufficientStorage;
 	case EOPNOTSUPP:
 		return S3_NotImplemented;
-	/* Clients try these again. */
+	/* Clients retry the following errors. */
 	case EAGAIN:
 		return S3_SlowDown;
 	case ECANCELED:

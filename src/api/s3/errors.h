@@ -1,6 +1,4 @@
-/*
- * The errors of S3: the code that programs go by, and the status that it has.
- */
+/* The S3 error codes that the gateway returns, with their HTTP statuses. */
 #pragma once
 
 #define S3_ERRORS(E)                                           \
@@ -70,7 +68,7 @@ enum s3_error {
 const char *s3_error_name(enum s3_error error);
 unsigned s3_error_status(enum s3_error error);
 
-/* What a negative code of the cluster or of api/files is to a client of S3.
- * PathConflict is ours: a file is where a directory has to be, or the other way
- * round. */
+/* Maps a negative error code from the cluster or api/files to an S3 error.
+ * PathConflict is specific to acached: the path has a file where a directory is
+ * needed, or vice versa. */
 enum s3_error s3_error_of(int code);

@@ -1,7 +1,9 @@
 /*
- * Each process with the face looks at all uploads, four times within the expiry
- * and every ten minutes at least.  The time of an upload's directory is that of
- * its last part.  What cannot be removed is found again the next time.
+ * Periodically aborts abandoned S3 multipart uploads.
+ *
+ * Every S3 gateway scans all uploads four times per expiry period, and at least
+ * every ten minutes.  The modification time of an upload's directory is the
+ * time of its latest part.  A failed removal is retried in the next scan.
  */
 #include "api/s3/expiry.h"
 
@@ -20,7 +22,7 @@ static struct expiry {
 	uint64_t after_ms;
 	struct timer pause;
 	struct s3_scan scan;
-	size_t next; /* of scan.found */
+	size_t next; /* index into scan.found */
 	struct cluster_call removal;
 } expiry;
 

@@ -1,9 +1,10 @@
 /*
- * Aborts the multipart uploads that have got no part for api.upload-expiry.
+ * Aborts S3 multipart uploads that have received no part for the duration
+ * api.upload-expiry.
  */
 #pragma once
 
 #include "api/request/api.h"
 
-/* Once; it goes on for as long as the process. */
+/* Call once.  The periodic check runs until the process exits. */
 void s3_expiry_start(struct api *api);

@@ -1,12 +1,12 @@
 /*
- * The way of a request to its operation.
+ * Authenticates S3 requests and dispatches them to their operations.
  *
- * When all goes well: bucket and key are taken from its host and path, its
- * signature is read, its user found and the signature verified; the user has
- * the right that the operation wants, the bucket is there, and the operation
- * serves.
+ * The steps are: take the bucket and key from the host and path; parse the
+ * signature, look up its user, and verify it; check that the user has the right
+ * that the operation needs; check that the bucket exists; run the operation.
  *
- * Who is not known learns nothing, not even whether an operation exists.
+ * An unauthenticated client learns nothing, not even whether an operation
+ * exists.
  */
 #include "api/s3/gateway.h"
 
@@ -20,7 +20,7 @@
 #include "api/s3/routes.h"
 #include "base/crc32c.h"
 
-/* ---- for operations ---- */
+/* ---- helpers for operations ---- */
 
 void *s3_state(struct s3_request *s, size_t size)
 {
@@ -67,7 +67,7 @@ bool s3_trailer_is_signed(struct s3_request *s, const unsigned char *sha256,
 				true, sha256, signature);
 }
 
-/* ---- a request ---- */
+/* ---- dispatching a request ---- */
 
 static void on_located(struct api_request *req, int code)
 {
@@ -88,8 +88,8 @@ static void request_admitted(struct s3_request *s)
 
 	if (!o)
 		s3_fail(s, S3_NotImplemented,
-			"acached has no operation of S3 for %s on %s with %s; "
-			"its doc/s3-gateway.md lists those that it has",
+			"acached does not support %s on %s with %s; "
+			"doc/s3-gateway.md lists the supported S3 operations",
 			req->head.method,
 			s->at.key[0]      ? "an object"
 			: s->at.bucket[0] ? "a bucket"
@@ -97,12 +97,12 @@ static void request_admitted(struct s3_request *s)
 			s3_route_arguments(s));
 	else if (!(req->user->rights & (o->changes ? USER_WRITE : USER_READ)))
 		s3_fail(s, S3_AccessDenied,
-			"the user %s lacks the right to %s; `acached admin "
-			"user` gives it",
+			"user %s does not have the \"%s\" right; grant it with "
+			"`acached admin user`",
 			req->user->name, o->changes ? "write" : "read");
 	else if (version && strcmp(version, "null") != 0)
 		s3_fail(s, S3_NoSuchVersion,
-			"buckets keep no versions: leave versionId out");
+			"object versioning is not supported; omit versionId");
 	else if (o->target == S3_SERVICE)
 		o->serve(s);
 	else
@@ -115,16 +115,16 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 
 	if (code == -ENOENT) {
 		s3_fail(s, S3_InvalidAccessKeyId,
-			"no user has this access key; `acached admin user add "
-			"NAME` makes one");
+			"no user has this access key; create a user with "
+			"`acached admin user add NAME`");
 	} else if (code) {
 		s3_fail_code(s, code);
 	} else if (!s3_claim_holds(&s->claim, &req->head, signer_of(s),
 				   user->secret)) {
 		s3_fail(s, S3_SignatureDoesNotMatch,
-			"the signature is not that of this request: check the "
+			"the signature does not match the request; check the "
 			"secret key, and that no proxy changes the path or a "
-			"signed field such as Host");
+			"signed header such as Host");
 	} else {
 		req->user = user;
 		s->payload = s->claim.payload;
@@ -132,7 +132,8 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 	}
 }
 
-/* The length of the bucket in "BUCKET.DOMAIN:PORT"; 0: the host is another. */
+/* Returns the length of BUCKET in "BUCKET.DOMAIN:PORT", or 0 for other
+ * hosts. */
 static size_t bucket_in_host(const char *host, const char *domain)
 {
 	const size_t len = strcspn(host, ":"), tail = strlen(domain) + 1;

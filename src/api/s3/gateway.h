@@ -1,9 +1,9 @@
 /*
- * The state of the face of S3, and the buckets that it knows.
+ * The state of the S3 gateway, and the mapping of buckets to directories.
  *
- * Each mount is a bucket: /a is `a`, /a/b is `a.b`, and / is `root`.  So is
- * each other directory at the top.  Where two have one name, a mount has it
- * before a directory, and the older mount before the younger.
+ * Each mount is a bucket: /a is `a`, /a/b is `a.b`, and / is `root`.  Every
+ * other top-level directory is a bucket too.  If names collide, a mount wins
+ * over a directory, and an older mount over a newer one.
  */
 #pragma once
 
@@ -16,30 +16,32 @@ struct s3_mount {
 
 struct s3_gateway {
 	struct api *api;
-	const char *domain; /* of virtual hosts; "": there are none */
-	uint64_t requests;  /* counted from a random number */
+	const char *domain; /* for virtual-hosted requests; "": disabled */
+	uint64_t requests;  /* next request ID; starts at a random value */
 
-	/* Each keeps the key that it has derived last; a user has one of them
-	 * by its access key.  NULL: not needed yet. */
+	/* Each signer caches the last signing key that it derived.  A user's
+	 * signer is chosen by a hash of the access key.  NULL until first
+	 * use. */
 	struct s3_signer *signers[64];
 
-	/* As the master has told them at `mounts_ms`, the oldest first. */
+	/* The mounts, oldest first, as fetched from the master at
+	 * `mounts_ms`. */
 	struct s3_mount *mounts;
 	size_t n_mounts;
 	uint64_t mounts_ms;
 };
 
-/* place.c */
+/* location.c */
 
-/* Takes the master's answer to client_mounts(). */
+/* Replaces the cached mounts with the master's reply to client_mounts(). */
 void s3_mounts_learn(struct s3_gateway *f, const struct mounts_reply *reply);
-/* NULL: no mount is known to be that bucket. */
+/* Returns the cached mount for a bucket name, or NULL. */
 const struct s3_mount *s3_mount_of(const struct s3_gateway *f,
 				   const char *bucket);
 
-/* 0, or a code of s3_refuse() if no path can have these names, which have
- * slashes between them and perhaps one at the end. */
+/* Checks that the first `len` bytes of `key` are valid path components, with an
+ * optional trailing slash.  Returns 0 or the result of s3_refuse(). */
 int s3_check_key(struct s3_request *s, const char *key, size_t len);
-/* The path of the first `len` bytes of a key of `place`'s bucket; to be freed.
- */
+/* Returns the path for the first `len` bytes of a key in the bucket of `place`.
+ * The caller frees it. */
 char *s3_path_of(const struct s3_place *place, const char *key, size_t len);

@@ -1,12 +1,13 @@
 /*
- * GetObject, HeadObject and GetObjectAttributes.
+ * The S3 operations GetObject, HeadObject and GetObjectAttributes.
  *
- * When all goes well: the file is found, the metadata of that version is read,
- * the conditions hold, and api/files sends the range of that same version.  Its
- * header fields are set only when the first bytes can be read, so an error has
- * none of them.
+ * The steps are: look up the file, load the metadata of that version, evaluate
+ * the conditions, and send the range of the same version through api/files. The
+ * object's headers are set only once the first bytes are readable, so an error
+ * response has none of them.
  *
- * If the version goes before that, all begins again with the next one.
+ * If the version disappears before then, the request restarts with the new
+ * version.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -25,7 +26,8 @@
 enum { SEARCHES = 16, PART_NUMBER_MAX = 10000, PARTS_PAGE = 1000 };
 
 struct getting {
-	void (*answer)(struct s3_request *s); /* when its conditions hold */
+	/* Runs if the conditions are met. */
+	void (*answer)(struct s3_request *s);
 	unsigned searches;
 	const struct attr *attr;
 	struct s3_meta meta;
@@ -33,8 +35,8 @@ struct getting {
 
 	uint64_t offset, len;
 	bool partial;
-	uint64_t parts; /* how many it has, for who has asked for one */
-	uint64_t part_marker, max_parts; /* of GetObjectAttributes */
+	uint64_t parts; /* part count; set only if partNumber was given */
+	uint64_t part_marker, max_parts; /* for GetObjectAttributes */
 };
 
 static bool begins_with(const char *s, const char *prefix)
@@ -47,7 +49,7 @@ static uint64_t length_of(const struct getting *g)
 	return S_ISDIR(g->attr->mode) ? 0 : g->attr->length;
 }
 
-/* ---- the version ---- */
+/* ---- finding the version ---- */
 
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *found);
@@ -110,8 +112,8 @@ static void on_meta(struct api_request *req, int code)
 				? "<Condition>If-Match</Condition>"
 				: "<Condition>If-Unmodified-Since</Condition>";
 		s3_fail(s, S3_PreconditionFailed,
-			"%s has changed, and its ETag is %s now: read it from "
-			"the beginning",
+			"%s has changed, and its ETag is now %s; read it again "
+			"from the beginning",
 			s->at.path, g->etag.text);
 		break;
 	}
@@ -140,9 +142,9 @@ static void getting_start(struct s3_request *s,
 	s3_find(s, &s->at, R_OK, on_found);
 }
 
-/* ---- its bytes ---- */
+/* ---- GetObject and HeadObject ---- */
 
-/* An object that was not made of parts has one. */
+/* An object that was not uploaded in parts counts as a single part. */
 static int choose_part(struct s3_request *s, const char *argument)
 {
 	struct getting *g = s->state;
@@ -153,19 +155,19 @@ static int choose_part(struct s3_request *s, const char *argument)
 	if (!s3_number(argument, &number) || number < 1 ||
 	    number > PART_NUMBER_MAX)
 		return s3_refuse(s, S3_InvalidArgument,
-				 "partNumber has to be from 1 to %d",
+				 "partNumber must be from 1 to %d",
 				 PART_NUMBER_MAX);
 	if (api_request_header(&s->base, "Range"))
 		return s3_refuse(
 			s, S3_InvalidRequest,
-			"ask for a Range or for a partNumber, not for both");
+			"specify either Range or partNumber, not both");
 	if (parts)
 		g->parts = s3_part_find(parts, number, &g->offset, &g->len);
 	if (number > (parts ? g->parts : 1) || g->offset > length ||
 	    g->len > length - g->offset)
 		return s3_refuse(s, S3_InvalidPartNumber,
 				 "%s has no part %" PRIu64
-				 ": its last is %" PRIu64,
+				 "; its last part is %" PRIu64,
 				 s->at.path, number, parts ? g->parts : 1);
 	g->partial = g->len > 0;
 	return 0;
@@ -192,14 +194,16 @@ static int choose_range(struct s3_request *s)
 	g->partial = kind == S3_RANGE_PART;
 	if (kind != S3_RANGE_BEYOND)
 		return 0;
-	/* Amazon's runtime knows an empty object by ActualObjectSize. */
+	/* The AWS Common Runtime detects an empty object by
+	 * ActualObjectSize. */
 	s3_xml_add(&t, "RangeRequested", range);
 	s3_xml_number(&t, "ActualObjectSize", length);
 	s->details = api_request_own(&s->base, t.at);
 	api_response_header(&s->base, "Content-Range", "bytes */%" PRIu64,
 			    length);
 	return s3_refuse(s, S3_InvalidRange,
-			 "%s has %" PRIu64 " bytes, and none of them is in %s",
+			 "%s has %" PRIu64
+			 " bytes, so the range %s is outside it",
 			 s->at.path, length, range);
 }
 
@@ -216,8 +220,8 @@ static int take_overrides(struct s3_request *s)
 			if ((unsigned char)*c < ' ' || *c == 0x7f)
 				return s3_refuse(
 					s, S3_InvalidArgument,
-					"%s can be no header field: leave out "
-					"its control characters",
+					"%s is not a valid header value; "
+					"remove its control characters",
 					p->name);
 		s3_meta_set(s, &g->meta, p->name + strlen(OVERRIDE), p->value);
 	}
@@ -247,7 +251,7 @@ static void add_metadata(struct s3_request *s)
 						    tags);
 		} else if (strcmp(f->name, "content-type") != 0 &&
 			   s3_meta_is_header(f->name)) {
-			/* An empty one would not be sent. */
+			/* The HTTP server omits headers with empty values. */
 			api_response_header(&s->base, f->name, "%s",
 					    f->value[0] ? f->value : " ");
 		}
@@ -270,11 +274,12 @@ static void on_begin(struct api_request *req)
 		api_response_header(req, "x-amz-mp-parts-count", "%" PRIu64,
 				    g->parts);
 	add_metadata(s);
-	/* Clients would take the server's own for metadata, and copy it. */
+	/* Suppress the server's default Cache-Control, which clients would
+	 * treat as object metadata and copy. */
 	if (!s3_meta_get(&g->meta, "cache-control"))
 		api_response_header(req, "Cache-Control", "%s", "");
-	/* To a browser the web UI on another port is the same site: a page that
-	 * somebody has stored runs no script and asks for nothing. */
+	/* Browsers treat the web UI on another port as the same site, so a
+	 * stored HTML page must not run scripts or make requests. */
 	if (s3_meta_get(&g->meta, "content-type"))
 		api_response_header(
 			req, "Content-Security-Policy",
@@ -320,9 +325,9 @@ void s3_get_object(struct s3_request *s)
 	getting_start(s, answer_bytes);
 }
 
-/* ---- its attributes ---- */
+/* ---- GetObjectAttributes ---- */
 
-/* The field that names them may come several times. */
+/* The x-amz-object-attributes header may be repeated. */
 static bool is_wanted(const struct s3_request *s, const char *attribute)
 {
 	const struct http_pair *p;
@@ -354,7 +359,7 @@ static void add_checksums(struct text *t, const struct s3_meta *meta)
 		value = s3_meta_get(meta, names[i][0]);
 		if (!value)
 			continue;
-		/* Without the number of parts that a composite one ends in. */
+		/* Omit the part count suffix of a composite checksum. */
 		text_addf(t, "<%s>%.*s</%s>", names[i][1],
 			  (int)strcspn(value, "-<&"), value, names[i][1]);
 		any = true;
@@ -408,7 +413,7 @@ static int read_page_of_parts(struct s3_request *s)
 	    (max && !s3_number(max, &g->max_parts)))
 		return s3_refuse(s, S3_InvalidArgument,
 				 "x-amz-max-parts and x-amz-part-number-marker "
-				 "have to be numbers, 0 or more");
+				 "must be non-negative integers");
 	if (g->max_parts > PARTS_PAGE)
 		g->max_parts = PARTS_PAGE;
 	return 0;

@@ -1,14 +1,13 @@
 /*
- * ListObjects, ListObjectsV2, and ListObjectVersions, where each key has the
- * one version "null".
+ * The S3 operations ListObjects, ListObjectsV2 and ListObjectVersions.  In the
+ * last, each key has the single version "null".
  *
- * When all goes well: the directory of the prefix is found, the walk (walk.h)
- * is told what it asks until it has its page, the ETags of those files that
- * have extended attributes are asked for all at once, and the page is written.
+ * The steps are: look up the directory of the prefix; drive the walk (walk.h)
+ * until it has a page; fetch in parallel the ETags of the files that have
+ * extended attributes; and write the page.
  *
- * A directory that the user may not read fails the listing that would have to
- * look into it: who synchronises would take its files for deleted if they were
- * left out.
+ * A listing fails if it needs a directory that the user may not read.  If that
+ * directory were skipped, a sync tool would treat its files as deleted.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -27,17 +26,17 @@ enum listing_form { LIST_V1, LIST_V2, LIST_VERSIONS };
 struct listing {
 	enum listing_form form;
 	struct s3_query query;
-	bool encoded; /* keys are written as in URLs */
+	bool encoded; /* percent-encode the keys */
 	struct s3_walk walk;
-	char *path; /* of what the walk asks about */
+	char *path; /* the path of the walk's current step */
 
-	/* Answers may come before their calls return: then the loop that is
-	 * `running` goes on, and the stack does not grow. */
+	/* Callbacks may run synchronously.  They then only set `answered`, and
+	 * the `running` loop continues, so that the stack does not grow. */
 	bool running, answered;
 
-	struct s3_etag *etags; /* one for each of the page */
+	struct s3_etag *etags; /* one per entry of the page */
 	unsigned next_etag, etags_asked;
-	int code; /* of the first that has failed */
+	int code; /* the error from fetching ETags, if any */
 };
 
 static bool is_gone(int code)
@@ -54,7 +53,7 @@ static const char *argument_or_empty(const struct s3_request *s,
 	return value ? value : "";
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static void add_key(const struct listing *l, struct text *t, const char *name,
 		    const char *key)
@@ -68,7 +67,7 @@ static void add_key(const struct listing *l, struct text *t, const char *name,
 	text_addf(t, "</%s>", name);
 }
 
-/* Where the page begins, and where the next one does. */
+/* Writes the markers for the start of this page and of the next. */
 static void add_markers(struct s3_request *s, struct text *t)
 {
 	const struct listing *l = s->state;
@@ -235,8 +234,8 @@ static void on_checked(struct api_request *req, int code)
 
 	if (code == -EACCES && req->denial.path)
 		err_wrap(&req->err, code,
-			 "list with a delimiter, or another prefix, since this "
-			 "listing has to look into %s",
+			 "cannot list %s (use a delimiter or another prefix to "
+			 "skip it)",
 			 l->path);
 	if (code)
 		on_page(req, code, NULL);
@@ -320,7 +319,7 @@ static void on_top(struct api_request *req, int code,
 
 /* ---- the request ---- */
 
-/* A token is the last key of the page before, in hexadecimal. */
+/* A continuation token is the previous page's last key, in hexadecimal. */
 static int read_token(struct s3_request *s, const char *token, const char **key)
 {
 	const size_t len = strlen(token) / 2;
@@ -334,10 +333,9 @@ static int read_token(struct s3_request *s, const char *token, const char **key)
 	*key = to;
 	if (strspn(token, "0123456789abcdef") != 2 * len || token[2 * len] ||
 	    strlen(to) != len)
-		return s3_refuse(
-			s, S3_InvalidArgument,
-			"the continuation-token is none of ours: give the "
-			"NextContinuationToken of the page before");
+		return s3_refuse(s, S3_InvalidArgument,
+				 "invalid continuation-token; use the "
+				 "NextContinuationToken of the previous page");
 	return 0;
 }
 
@@ -354,13 +352,13 @@ static int read_query(struct s3_request *s, struct listing *l)
 
 	if (type && strcmp(type, "2") != 0)
 		return s3_refuse(s, S3_InvalidArgument,
-				 "list-type has to be 2, or left out");
+				 "list-type must be 2 or omitted");
 	if (max && !s3_number(max, &n))
 		return s3_refuse(s, S3_InvalidArgument,
-				 "max-keys has to be a number, 0 or more");
+				 "max-keys must be a non-negative integer");
 	if (encoding && strcmp(encoding, "url") != 0)
 		return s3_refuse(s, S3_InvalidArgument,
-				 "encoding-type has to be url, or left out");
+				 "encoding-type must be url or omitted");
 	l->form = type                                         ? LIST_V2
 		  : api_request_argument(&s->base, "versions") ? LIST_VERSIONS
 							       : LIST_V1;
@@ -388,7 +386,8 @@ void s3_list_objects(struct s3_request *s)
 	slash = strrchr(l->query.prefix, '/');
 	len = slash ? (size_t)(slash + 1 - l->query.prefix) : 0;
 	if (s3_check_key(s, l->query.prefix, len)) {
-		on_top(&s->base, -ENOENT, NULL); /* no key begins so */
+		/* No key can have this prefix. */
+		on_top(&s->base, -ENOENT, NULL);
 		return;
 	}
 	s->base.path = api_request_own(

@@ -1,6 +1,6 @@
 /*
- * ListParts and ListMultipartUploads.  A user sees their own uploads, and uid 0
- * those of all.
+ * The S3 operations ListParts and ListMultipartUploads.  Users see only their
+ * own uploads; uid 0 sees all.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -22,8 +22,8 @@ struct listed_upload {
 struct listing {
 	struct s3_multipart m;
 	uint64_t limit;
-	uint64_t after;    /* the number of a part */
-	size_t first, end; /* of the parts of the page, in the scan */
+	uint64_t after;    /* list parts after this number */
+	size_t first, end; /* the page's range of indexes in the scan */
 };
 
 static struct listing *listing_of(struct api_request *req)
@@ -38,15 +38,15 @@ static const char *argument_of(struct s3_request *s, const char *name)
 	return value ? value : "";
 }
 
-/* *n stays as it is if the argument is not there, and ends at `most`. */
+/* Leaves *n unchanged if the parameter is missing, and caps it at `max`. */
 static int listing_read_number(struct s3_request *s, const char *name,
 			       uint64_t most, uint64_t *n)
 {
 	const char *value = argument_of(s, name);
 
 	if (value[0] && !s3_number(value, n))
-		return s3_refuse(s, S3_InvalidArgument, "%s is no number",
-				 name);
+		return s3_refuse(s, S3_InvalidArgument,
+				 "%s must be a non-negative integer", name);
 	if (*n > most)
 		*n = most;
 	return 0;
@@ -158,8 +158,8 @@ static int compare_uploads(const void *a, const void *b)
 	return order ? order : strcmp(x->id, y->id);
 }
 
-/* False: it is not listed.  One below a common prefix has that as its key, and
- * "" as its id. */
+/* Fills `u`, or returns false if the upload is not listed.  An upload under a
+ * common prefix gets that prefix as its key, and "" as its ID. */
 static bool upload_read(struct s3_request *s,
 			const struct s3_scanned *directory,
 			const struct s3_meta *record, struct listed_upload *u)

@@ -1,10 +1,10 @@
 /*
- * If-Match on writes and deletes.
+ * Implements If-Match for S3 writes and deletes.
  *
- * The gateway compares the ETag of the present version and notes that version's
- * id.  The master then replaces or removes that version and no other, so of
- * several requests with one ETag only one succeeds, on whichever hosts they
- * are.
+ * The gateway compares the ETag of the current version, and records that
+ * version's ID.  The master then replaces or removes only that version.  Of
+ * several requests with the same ETag, at most one therefore succeeds, even on
+ * different hosts.
  */
 #include <errno.h>
 
@@ -14,7 +14,7 @@
 int s3_match_failed(struct s3_request *s)
 {
 	return s3_refuse(s, S3_PreconditionFailed,
-			 "If-Match: the object has another ETag by now");
+			 "If-Match: the object's ETag does not match");
 }
 
 static void on_xattrs(struct api_request *req, int code,

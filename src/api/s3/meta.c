@@ -1,6 +1,8 @@
 /*
- * An object's metadata in its extended attribute: the id of the version in
- * hexadecimal on the first line, then a line "name:value" for each field.
+ * Reads and writes the S3 metadata of an object in its extended attribute.
+ *
+ * The first line is the version ID in hexadecimal.  Each further line is one
+ * field, as "name:value".
  */
 #include "api/s3/meta.h"
 
@@ -16,7 +18,7 @@
 
 enum {
 	ID_LINE = 17,
-	USER_BYTES_MAX = 2048, /* of names and values, as in S3 */
+	USER_BYTES_MAX = 2048, /* names plus values, as in S3 */
 	ALL_BYTES_MAX = 8192,
 };
 
@@ -54,10 +56,10 @@ void s3_meta_set(struct s3_request *s, struct s3_meta *m, const char *name,
 	*at = f;
 }
 
-/* ---- of a request ---- */
+/* ---- from a request ---- */
 
-/* The coding aws-chunked is of the request, not of the object.  NULL: there is
- * no other. */
+/* Removes aws-chunked, which describes the request and not the object. Returns
+ * NULL if no encoding remains. */
 static const char *codings_of_object(struct s3_request *s, const char *codings)
 {
 	struct text t = { 0 };
@@ -88,7 +90,8 @@ bool s3_meta_is_header(const char *name)
 	return strncasecmp(name, USER_PREFIX, strlen(USER_PREFIX)) == 0;
 }
 
-/* What comes in a query can have any bytes. */
+/* Checks that a pair is a valid header.  One from the query may hold any
+ * bytes. */
 static bool can_be_field(const struct http_pair *p)
 {
 	const unsigned char *c;
@@ -113,8 +116,9 @@ static int take_pairs(struct s3_request *s, struct s3_meta *m,
 			continue;
 		if (!can_be_field(p))
 			return s3_refuse(s, S3_InvalidArgument,
-					 "the metadata %s can be no header "
-					 "field: leave out its odd characters",
+					 "the metadata %s is not a valid HTTP "
+					 "header; remove the invalid "
+					 "characters from its name or value",
 					 p->name);
 		name = api_request_own(&s->base, mem_str(p->name));
 		for (c = name; *c; c++)
@@ -153,10 +157,11 @@ int s3_meta_of_request(struct s3_request *s, struct s3_meta *m)
 		s3_meta_set(s, m, f->name, f->value);
 	}
 	if (user > USER_BYTES_MAX || all > ALL_BYTES_MAX)
-		return s3_refuse(s, S3_MetadataTooLarge,
-				 "an object has %d bytes of " USER_PREFIX
-				 "* at most, and %d of all header fields",
-				 USER_BYTES_MAX, ALL_BYTES_MAX);
+		return s3_refuse(
+			s, S3_MetadataTooLarge,
+			"an object may have at most %d bytes of " USER_PREFIX
+			"* metadata, and %d bytes of stored headers in total",
+			USER_BYTES_MAX, ALL_BYTES_MAX);
 	return 0;
 }
 
@@ -178,8 +183,8 @@ struct xattr s3_meta_pack(struct s3_request *s, const struct s3_meta *m,
 	};
 }
 
-/* The lines of a version's fields, with the newline before the first.  A length
- * of 0: it has none. */
+/* Returns the field lines for this version, including the newline before the
+ * first.  The result is empty if the version has no metadata. */
 static schema_bytes lines_of(const schema_xattr_array *xattrs,
 			     const struct attr *attr)
 {
@@ -247,9 +252,8 @@ void s3_meta_load(struct s3_request *s, const struct attr *attr,
 
 /* ---- ETags ---- */
 
-/* Another cluster gives the same ids to other files; their times tell them
- * apart.
- */
+/* Another cluster may use the same IDs for different files, so the ETag also
+ * includes the modification time. */
 static struct s3_etag etag_make(const char *stored, size_t len,
 				const struct attr *attr)
 {

@@ -1,10 +1,10 @@
 /*
- * What S3 knows of an object and a file system does not: header fields by their
- * names in small letters.
+ * Stores the S3 metadata of an object (content type, user metadata, ETag, tags
+ * and so on) as fields with lower-case header names.
  *
- * They lie in one extended attribute, which names the version that they are of.
- * To any other version, such as one written through a mountpoint, it means
- * nothing.  A directory has one version for ever.
+ * All fields are kept in one extended attribute, which also records the file
+ * version that they describe.  It is ignored for any other version, such as one
+ * written through a mountpoint.  The version of a directory never changes.
  */
 #pragma once
 
@@ -12,19 +12,18 @@
 
 #define S3_META_XATTR "trusted.acached.s3"
 
-/*
- * Besides content-type and its kin and x-amz-meta-*, which GET gives back as
- * they are, there are these.  x-amz-checksum-* (with -type) are given to who
- * asks.
- */
+/* GET returns Content-Type, the related standard headers and x-amz-meta-*
+ * unchanged.  It returns x-amz-checksum-* (including -type) only on request.
+ * The following fields are internal. */
 #define S3_META_ETAG "etag" /* without its quotes */
-#define S3_META_TAGS "tags" /* as x-amz-tagging has them: "a=1&b=%20" */
-/* The lengths of the parts that it was made of, in order; a run of equal ones
- * as LENGTHxCOUNT: "8388608x12,517".  If the checksum is composite, a semicolon
- * and the checksums of the parts may follow, with commas between them. */
+#define S3_META_TAGS "tags" /* in x-amz-tagging format: "a=1&b=%20" */
+/* The part lengths of a multipart object, in order.  A run of equal lengths is
+ * written as LENGTHxCOUNT: "8388608x12,517".  If the checksum is composite, a
+ * semicolon and the comma-separated part checksums may follow. */
 #define S3_META_PARTS "parts"
 
-/* All of it lives with the visit.  Zeros are none; a copy shares its fields. */
+/* A list of fields, whose memory belongs to the request.  Zero-initialized
+ * means empty.  A copy of the struct shares the fields. */
 struct s3_meta {
 	struct s3_field {
 		struct s3_field *next;
@@ -33,31 +32,34 @@ struct s3_meta {
 };
 
 const char *s3_meta_get(const struct s3_meta *m, const char *name);
-/* Both are copied.  A `value` of NULL takes the field away. */
+/* Copies `name` and `value`.  A NULL `value` removes the field. */
 void s3_meta_set(struct s3_request *s, struct s3_meta *m, const char *name,
 		 const char *value);
 
-/* Whether it is content-type, of its kin, or x-amz-meta-*. */
+/* Whether `name` is content-type, a related standard header, or
+ * x-amz-meta-*. */
 bool s3_meta_is_header(const char *name);
 
-/* Adds content-type and its kin, less the coding aws-chunked, and x-amz-meta-*
- * of the request.  0, or a code of s3_refuse(). */
+/* Adds the request's headers for which s3_meta_is_header() is true, without the
+ * aws-chunked content encoding.  Returns 0 or the result of s3_refuse(). */
 int s3_meta_of_request(struct s3_request *s, struct s3_meta *m);
 
-/* Sets *m to that of a version, which may be none. */
+/* Loads the metadata of a file version into *m; it may be empty. */
 void s3_meta_load(struct s3_request *s, const struct attr *attr,
 		  struct s3_meta *m, api_request_fn done);
 
-/* The attribute that gives `m` to a version; it lives with the visit. */
+/* Serializes `m` as the extended attribute for `version`.  The result is valid
+ * as long as the request. */
 struct xattr s3_meta_pack(struct s3_request *s, const struct s3_meta *m,
 			  const struct attr *version);
 
-/* An ETag with its quotes.  That of a version without S3_META_ETAG is made of
- * its id and ends in "-1", so that nobody takes it for an MD5. */
+/* An ETag, including its quotes.  For a version without S3_META_ETAG, it is
+ * derived from the version ID and ends in "-1", so that clients do not mistake
+ * it for an MD5. */
 struct s3_etag {
 	char text[48];
 };
 struct s3_etag s3_etag(const struct s3_meta *m, const struct attr *attr);
-/* The same from its extended attributes, which may be NULL. */
+/* Like s3_etag(), but from the extended attributes, which may be NULL. */
 struct s3_etag s3_etag_in(const schema_xattr_array *xattrs,
 			  const struct attr *attr);

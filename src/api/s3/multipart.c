@@ -1,16 +1,18 @@
 /*
- * Multipart uploads: making, finding and removing them, and their parts.
+ * Creates, finds and aborts S3 multipart uploads, and stores their parts.
  *
- * An id is hexadecimal digits: when the upload began, how many bytes of the
- * key's path lead to the directory that it lies in, and a random number.
+ * An upload ID is hexadecimal and has three fields: the creation time, the
+ * length of the prefix of the key's path that contains the upload's directory,
+ * and a random number.
  *
- * A user who may write the key need not be allowed to write at the top of its
- * mount, so that directory is made and removed by the process's own right.  It
- * is the user's alone, and parts are written into it as any file is.
+ * A user who may write the key may still lack write access to the root of its
+ * mount.  The gateway therefore creates and removes the upload's directory with
+ * its own privileges.  The directory is private to the user, and parts are
+ * written into it like any other file.
  *
- * Parts stay in the cache.  But if the key is to wait for its storage anyway,
- * those that would fill more than half of a worker go to the storage, so that
- * an object may be larger than the cache.
+ * Parts normally stay in the cache.  If the key's write type is synchronous
+ * anyway, parts that would fill more than half of a worker are written to the
+ * storage instead, so that an object can be larger than the cache.
  */
 #include "api/s3/multipart.h"
 
@@ -69,7 +71,7 @@ void *s3_multipart_begin(struct s3_request *s, size_t size)
 	return m;
 }
 
-/* ---- ids ---- */
+/* ---- upload IDs ---- */
 
 static uint64_t id_number(const char *id, size_t at, size_t digits)
 {
@@ -85,7 +87,7 @@ uint64_t s3_multipart_began(const char *id)
 	return id_number(id, 0, TIME_DIGITS) * TIME_NS_MS;
 }
 
-/* `home`: the length of the path of the mount; 0 for the root. */
+/* `home` is the length of the mount's path, or 0 for the root. */
 static const char *id_new(struct api_request *req, size_t home)
 {
 	struct timespec now;
@@ -99,7 +101,8 @@ static const char *id_new(struct api_request *req, size_t home)
 		HOME_DIGITS, home, random[0], random[1]);
 }
 
-/* Sets m->id and m->directory.  False: it is no id for the request's key. */
+/* Sets m->id and m->directory.  False if `id` is invalid for the request's
+ * key. */
 static bool multipart_place(struct s3_multipart *m, const char *id)
 {
 	struct s3_request *s = m->copy.w.request;
@@ -120,8 +123,8 @@ static bool multipart_place(struct s3_multipart *m, const char *id)
 static int multipart_refuse(struct s3_request *s)
 {
 	return s3_refuse(s, S3_NoSuchUpload,
-			 "the user has no such upload of this key: it may have "
-			 "been completed or aborted, or have expired");
+			 "this user has no such upload for this key; it may "
+			 "have been completed or aborted, or have expired");
 }
 
 const char *s3_multipart_path(struct api_request *req,
@@ -198,7 +201,7 @@ void s3_multipart_scan(struct s3_multipart *m, api_request_fn done)
 
 static void load_next(struct api_request *req, int code);
 
-/* What has gone meanwhile has no metadata. */
+/* An entry that was removed in the meantime gets empty metadata. */
 static void on_loaded(struct api_request *req, int code)
 {
 	struct s3_multipart *m = multipart_of(req);
@@ -307,7 +310,8 @@ static void on_mounts(struct api_request *req, int code, const void *reply)
 			on_directory_made);
 }
 
-/* What would fail in the end fails before any part is sent. */
+/* Checks the target now, so that the client fails before it uploads any
+ * part. */
 static void on_target(struct api_request *req, int code,
 		      const struct files_found *f)
 {
@@ -328,7 +332,8 @@ static void on_target(struct api_request *req, int code,
 		api_request_run(req, client_mounts(), on_mounts);
 }
 
-/* CRC64NVME is always of the whole object, and the hashes never are. */
+/* CRC64NVME is always a full-object checksum; SHA checksums are always
+ * composite. */
 static int create_read_checksum(struct s3_multipart *m)
 {
 	struct s3_write *w = &m->copy.w;
@@ -346,8 +351,8 @@ static int create_read_checksum(struct s3_multipart *m)
 			    ? a != S3_CRC64NVME
 			    : strcmp(type, "FULL_OBJECT") == 0 && a < S3_SHA1))
 		return s3_refuse(s, S3_InvalidRequest,
-				 "x-amz-checksum-algorithm names no checksum "
-				 "that can be %s",
+				 "x-amz-checksum-algorithm must name an "
+				 "algorithm that supports the checksum type %s",
 				 type);
 	m->algorithm = a;
 	s3_meta_set(s, &w->meta, S3_RECORD_ALGORITHM, s3_algorithm_name(a));
@@ -363,8 +368,8 @@ void s3_create_multipart(struct s3_request *s)
 
 	if (s->at.directory) {
 		s3_fail(s, S3_InvalidRequest,
-			"a key that ends in a slash is a directory, and can "
-			"have no parts");
+			"a key that ends in a slash is a directory and cannot "
+			"have parts");
 		return;
 	}
 	if (s3_write_check(w) || s3_meta_of_request(s, &w->meta) ||
@@ -372,7 +377,7 @@ void s3_create_multipart(struct s3_request *s)
 		s3_fail_code(s, -EBADMSG);
 		return;
 	}
-	/* So that the workers are known when the first part comes. */
+	/* Prefetch the list of workers, which the first part will need. */
 	(void)writers_least_capacity(s->base.api->client);
 	text_encode(&path, s->at.path, strlen(s->at.path), true);
 	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
@@ -418,7 +423,8 @@ static void on_part_stored(struct api_request *req, int code)
 	part_end(req, code);
 }
 
-/* Unlike the range of a GET it has both ends, and is not cut to the object. */
+/* Unlike a GET range, this one must have both ends, and is not clamped to the
+ * object. */
 static int part_read_range(struct s3_request *s, struct s3_store *store)
 {
 	const char *range = s3_header(s, "x-amz-copy-source-range");
@@ -432,17 +438,18 @@ static int part_read_range(struct s3_request *s, struct s3_store *store)
 		     S3_RANGE_PART ||
 	     strstr(range, "=-") || !strchr(range, '-') ||
 	     !s3_number(strchr(range, '-') + 1, &last) || last >= length))
-		return s3_refuse(s, S3_InvalidArgument,
-				 "x-amz-copy-source-range is bytes=FIRST-LAST, "
-				 "within the %" PRIu64 " bytes of the source",
-				 length);
+		return s3_refuse(
+			s, S3_InvalidArgument,
+			"x-amz-copy-source-range must be bytes=FIRST-LAST, "
+			"within the %" PRIu64 " bytes of the source",
+			length);
 	if (store->len > S3_PUT_MAX)
 		return s3_refuse(s, S3_InvalidRequest,
-				 "a part has 5 GiB at most");
+				 "the part exceeds the maximum size of 5 GiB");
 	return 0;
 }
 
-/* Without an answer the part stays in the cache. */
+/* If the write type cannot be determined, the part stays in the cache. */
 static void on_key_planned(struct api_request *req, int code, const void *reply)
 {
 	const struct plan_write_reply *r = reply;
@@ -454,7 +461,8 @@ static void on_key_planned(struct api_request *req, int code, const void *reply)
 	s3_store(&p->m.copy.w, &p->store, on_part_stored);
 }
 
-/* The object will be a new file in that directory. */
+/* The object will be a new file, so the parent directory sets its write
+ * type. */
 static void on_key_found(struct api_request *req, int code,
 			 const struct files_found *f)
 {
@@ -465,8 +473,8 @@ static void on_key_found(struct api_request *req, int code,
 				on_key_planned);
 }
 
-/* Whether this part and those before it, if they are as long, leave room for
- * the object. */
+/* Whether the parts up to this one, assuming equal sizes, leave enough cache
+ * space for the assembled object. */
 static bool part_fits(struct api_request *req, const struct part_upload *p)
 {
 	const uint64_t capacity = writers_least_capacity(req->api->client);
@@ -524,8 +532,8 @@ void s3_upload_part(struct s3_request *s)
 	if (!s3_number(api_request_argument(&s->base, "partNumber"),
 		       &p->number) ||
 	    p->number < 1 || p->number > S3_PARTS_MAX)
-		s3_fail(s, S3_InvalidArgument, "partNumber is 1 to %d",
-			S3_PARTS_MAX);
+		s3_fail(s, S3_InvalidArgument,
+			"partNumber must be from 1 to %d", S3_PARTS_MAX);
 	else if (s3_write_check(&p->m.copy.w))
 		s3_fail_code(s, -EBADMSG);
 	else

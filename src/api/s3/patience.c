@@ -1,10 +1,11 @@
 /*
- * Keep-alive for answers that take long.  Shortly before clients would time
- * out, "200 OK" and the XML declaration are sent, then blanks, then the result.
+ * Keeps the connection alive during slow S3 operations.  Shortly before clients
+ * would time out, the gateway sends "200 OK" and the XML declaration, then
+ * periodic spaces, and finally the result.
  *
- * A failure after that breaks the connection.  S3 would send an <Error> inside
- * the 200, but Rust's object_store and minio-go take that for a success, and
- * their rename then deletes the source.
+ * A failure after that aborts the connection.  S3 would send an <Error> inside
+ * the 200 response, but Rust's object_store and minio-go treat that as success,
+ * and their rename then deletes the source.
  */
 #include "api/s3/write.h"
 
@@ -20,7 +21,7 @@
 #define DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
 
 enum {
-	STATUS_MS = 25000, /* The shortest usual timeout of a client is 30 s. */
+	STATUS_MS = 25000, /* Common clients time out after 30 s or more. */
 	BLANK_MS = 2000,
 };
 
@@ -36,7 +37,7 @@ struct s3_patience {
 	} state;
 	struct text body;
 	size_t sent;
-	/* Where the next bytes are wanted; NULL: nowhere yet. */
+	/* The buffer of the pending fill, or NULL. */
 	char *room;
 	size_t room_len;
 };
@@ -112,7 +113,7 @@ void s3_write_keep_waiting(struct s3_write *w)
 	loop_timer_start(req->api->loop, &p->blank, STATUS_MS, on_blank);
 }
 
-/* Returns whether the answer has begun. */
+/* Stops the timer.  Returns whether the response has already started. */
 static bool patience_stop(struct s3_patience *p)
 {
 	if (p)
@@ -120,7 +121,8 @@ static bool patience_stop(struct s3_patience *p)
 	return p && p->state != PATIENCE_SILENT;
 }
 
-/* Takes the document, whose declaration has been sent already. */
+/* Takes over `document`, and sends it without its XML declaration, which was
+ * already sent. */
 static void patience_finish(struct s3_patience *p, struct text *document)
 {
 	const char *root = document->at;

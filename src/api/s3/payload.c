@@ -1,3 +1,6 @@
+/*
+ * Decodes and verifies the bodies of S3 requests; payload.h lists the checks.
+ */
 #include "api/s3/payload.h"
 
 #include <errno.h>
@@ -18,7 +21,7 @@ static const char *payload_field(const struct s3_payload *p, const char *name)
 	return p->terms.field(p->terms.owner, name);
 }
 
-/* ---- what the request says ---- */
+/* ---- what the request declares ---- */
 
 static int payload_read_form(struct s3_payload *p, struct err *err)
 {
@@ -28,15 +31,17 @@ static int payload_read_form(struct s3_payload *p, struct err *err)
 	if (!p->chunked) {
 		if (strcmp(form, S3_UNSIGNED_PAYLOAD) != 0 &&
 		    !s3_digest_from_hex(&p->said_sha256, S3_SHA256, form))
-			return payload_fail(
-				p, InvalidArgument, err,
-				"x-amz-content-sha256 is no SHA-256");
-		/* The lines between its chunks would be taken for content. */
+			return payload_fail(p, InvalidArgument, err,
+					    "x-amz-content-sha256 is not a "
+					    "valid SHA-256 digest");
+		/* These headers imply chunks, whose framing would otherwise be
+		 * stored as content. */
 		if (payload_field(p, "x-amz-trailer") ||
 		    payload_field(p, "x-amz-decoded-content-length"))
-			return payload_fail(p, InvalidRequest, err,
-					    "a body in chunks has to say so in "
-					    "x-amz-content-sha256");
+			return payload_fail(
+				p, InvalidRequest, err,
+				"a chunked body requires a STREAMING-* value "
+				"in x-amz-content-sha256");
 		return 0;
 	}
 	form += strlen(STREAMING);
@@ -47,7 +52,7 @@ static int payload_read_form(struct s3_payload *p, struct err *err)
 			   strcmp(form, "AWS4-HMAC-SHA256-PAYLOAD") == 0;
 	if (!p->chunks_signed && strcmp(form, "UNSIGNED-PAYLOAD-TRAILER") != 0)
 		return payload_fail(p, NotImplemented, err,
-				    "bodies of the form %s are not taken",
+				    "the payload type %s is not supported",
 				    p->terms.sha256);
 	return 0;
 }
@@ -55,7 +60,8 @@ static int payload_read_form(struct s3_payload *p, struct err *err)
 static int payload_too_large(struct s3_payload *p, struct err *err)
 {
 	return payload_fail(p, EntityTooLarge, err,
-			    "this request takes %" PRIu64 " bytes at most",
+			    "the body exceeds the limit of %" PRIu64
+			    " bytes for this request",
 			    p->terms.limit);
 }
 
@@ -68,8 +74,8 @@ static int payload_read_length(struct s3_payload *p, struct err *err)
 	if (!length)
 		return 0;
 	if (!length[0] || length[strspn(length, "0123456789")])
-		return payload_fail(p, InvalidArgument, err, "%s is no number",
-				    name);
+		return payload_fail(p, InvalidArgument, err,
+				    "%s must be a non-negative integer", name);
 	p->has_length = true;
 	p->length = strtoull(length, NULL, 10);
 	return p->length > p->terms.limit ? payload_too_large(p, err) : 0;
@@ -80,19 +86,19 @@ static int payload_take_checksum(struct s3_payload *p, enum s3_algorithm a,
 				 const char *value, struct err *err)
 {
 	if (p->algorithm && p->algorithm != a)
-		return payload_fail(p, InvalidRequest, err,
-				    "the checksum is %s, and cannot be %s too",
-				    s3_algorithm_name(p->algorithm),
-				    s3_algorithm_name(a));
+		return payload_fail(
+			p, InvalidRequest, err,
+			"conflicting checksum algorithms: %s and %s",
+			s3_algorithm_name(p->algorithm), s3_algorithm_name(a));
 	p->algorithm = a;
 	if (value && !s3_digest_from_base64(&p->said_checksum, a, value))
 		return payload_fail(p, InvalidRequest, err,
-				    "%s is no such checksum in base64",
+				    "%s is not a valid base64-encoded checksum",
 				    s3_algorithm_field(a));
 	return 0;
 }
 
-/* The field, if it is there, names the algorithm. */
+/* Takes the checksum algorithm from the header `field`, if it is present. */
 static int payload_read_algorithm(struct s3_payload *p, const char *field,
 				  struct err *err)
 {
@@ -100,7 +106,7 @@ static int payload_read_algorithm(struct s3_payload *p, const char *field,
 
 	if (name && !s3_checksum_named(name))
 		return payload_fail(p, InvalidRequest, err,
-				    "%s: the checksum %s is not known", field,
+				    "%s: unknown checksum algorithm %s", field,
 				    name);
 	return name ? payload_take_checksum(p, s3_checksum_named(name), NULL,
 					    err)
@@ -122,9 +128,9 @@ static int payload_read_checksums(struct s3_payload *p, struct err *err)
 	}
 	p->awaits_checksum = payload_field(p, "x-amz-trailer") != NULL;
 	if (p->awaits_checksum && p->said_checksum.len)
-		return payload_fail(
-			p, InvalidRequest, err,
-			"a checksum is a field or a trailer, not both");
+		return payload_fail(p, InvalidRequest, err,
+				    "send the checksum in a header or in a "
+				    "trailer, not both");
 	return 0;
 }
 
@@ -140,8 +146,9 @@ int s3_payload_open(struct s3_payload *p, const struct s3_payload_terms *terms,
 		return -EBADMSG;
 	md5 = payload_field(p, "Content-MD5");
 	if (md5 && !s3_digest_from_base64(&p->said_md5, S3_MD5, md5))
-		return payload_fail(p, InvalidDigest, err,
-				    "Content-MD5 is no MD5 in base64");
+		return payload_fail(
+			p, InvalidDigest, err,
+			"Content-MD5 is not a valid base64-encoded MD5 digest");
 	if (md5 || terms->wants_md5)
 		s3_digester_open(&p->of_md5, S3_MD5);
 	if (p->chunks_signed || p->said_sha256.len)
@@ -157,10 +164,11 @@ static int payload_take_content(struct s3_payload *p, const char *data,
 {
 	p->seen += len;
 	if (p->has_length && p->seen > p->length)
-		return payload_fail(p, IncompleteBody, err,
-				    "the body has more than the %" PRIu64
-				    " bytes that were announced",
-				    p->length);
+		return payload_fail(
+			p, IncompleteBody, err,
+			"the body is longer than the declared %" PRIu64
+			" bytes",
+			p->length);
 	if (p->seen > p->terms.limit)
 		return payload_too_large(p, err);
 	s3_digester_add(&p->of_sha256, data, len);
@@ -180,7 +188,7 @@ static int payload_check_signature(struct s3_payload *p, bool trailers,
 		return 0;
 	return payload_fail(p, SignatureDoesNotMatch, err,
 			    "the signature of the %s byte %" PRIu64 " is wrong",
-			    trailers ? "trailers behind" : "chunk that ends at",
+			    trailers ? "trailers after" : "chunk that ends at",
 			    p->seen);
 }
 
@@ -202,7 +210,8 @@ static int payload_take_trailer(struct s3_payload *p, const char *name,
 		return payload_check_signature(p, true, value, err);
 	}
 	return payload_fail(p, MalformedTrailerError, err,
-			    "the trailer %s is not the one that was announced",
+			    "unexpected trailer %s: it does not match the "
+			    "request's headers",
 			    name);
 }
 
@@ -256,18 +265,18 @@ int s3_payload_end(struct s3_payload *p, struct err *err)
 					    : TRAILER_SIGNATURE);
 	if (digest_belies(&sha256, &p->said_sha256))
 		return payload_fail(p, XAmzContentSHA256Mismatch, err,
-				    "the body has the SHA-256 %s, not the one "
-				    "that was signed",
+				    "the body's SHA-256 is %s, which does not "
+				    "match the signed x-amz-content-sha256",
 				    s3_digest_to_hex(&sha256, text));
 	if (digest_belies(&p->md5, &p->said_md5))
 		return payload_fail(p, BadDigest, err,
-				    "the body has the MD5 %s, not that of "
-				    "Content-MD5",
+				    "the body's MD5 is %s, which does not "
+				    "match Content-MD5",
 				    s3_digest_to_base64(&p->md5, text));
 	if (digest_belies(&p->checksum, &p->said_checksum))
 		return payload_fail(p, BadDigest, err,
-				    "the body has the %s %s, not the one that "
-				    "was given",
+				    "the body's %s is %s, which does not match "
+				    "the checksum in the request",
 				    s3_algorithm_name(p->algorithm),
 				    s3_digest_to_base64(&p->checksum, text));
 	return 0;

@@ -1,10 +1,10 @@
 /*
- * Picks the content out of the body of a request, and compares it with all that
- * the request says of it: its length, x-amz-content-sha256, the signatures of
- * chunks and trailers, Content-MD5, and a checksum in a field or a trailer.
+ * Decodes the body of an S3 request, and verifies it against everything that
+ * the request declares: the length, x-amz-content-sha256, chunk and trailer
+ * signatures, Content-MD5, and a checksum in a header or trailer.
  *
- * Content is handed on before it is verified, so nothing may come of it until
- * s3_payload_end() has agreed.  No I/O.
+ * Content is passed on before it is verified, so the caller must not commit it
+ * until s3_payload_end() succeeds.  No I/O.
  */
 #pragma once
 
@@ -13,51 +13,55 @@
 #include "api/s3/errors.h"
 
 struct s3_payload_terms {
-	const char *sha256; /* as x-amz-content-sha256 has it */
-	uint64_t limit;     /* bytes of content */
+	const char *sha256; /* the value of x-amz-content-sha256 */
+	uint64_t limit;     /* maximum bytes of content */
 
-	/* A header field of the request, or NULL. */
+	/* Returns a request header, or NULL. */
 	const char *(*field)(void *owner, const char *name);
-	/* Whether that is the signature of the next chunk, or of the trailers.
-	 * It has 64 characters. */
+	/* Verifies the 64-character signature of the next chunk, or of the
+	 * trailers. */
 	bool (*is_signed)(void *owner, bool trailers,
 			  const unsigned char *sha256, const char *signature);
 	void *owner;
 
 	bool wants_md5;
-	/* The only checksum that may be given; it is made if none is. */
+	/* If set, the only checksum algorithm that the request may use.  It is
+	 * computed even if the request declares none. */
 	enum s3_algorithm algorithm;
-	/* The fields x-amz-checksum-* are of something else than the body. */
+	/* Ignore the x-amz-checksum-* headers; they do not describe the
+	 * body. */
 	bool without_checksum;
 };
 
-/* All zero may be closed. */
+/* A zero-initialized payload can be closed safely. */
 struct s3_payload {
-	enum s3_error error; /* after a failure */
+	enum s3_error error; /* set after a failure */
 
-	/* After the end.  `md5` has no length unless it was wanted or given. */
+	/* Set by s3_payload_end().  `md5` is empty unless wants_md5 was set or
+	 * the request has Content-MD5. */
 	enum s3_algorithm algorithm;
 	struct s3_digest md5, checksum;
 
 	/* private */
 	struct s3_payload_terms terms;
 	bool chunked, chunks_signed, trailers_signed;
-	bool awaits_checksum, awaits_signature; /* among the trailers */
+	bool awaits_checksum, awaits_signature; /* expected trailers */
 	bool has_length;
 	uint64_t length, seen;
 	struct s3_chunks chunks;
 	struct s3_digest said_sha256, said_md5, said_checksum;
-	/* `of_sha256`: of the body, else of the chunk or the trailers. */
+	/* `of_sha256` covers the whole body or, if it is chunked, the current
+	 * chunk or the trailers. */
 	struct s3_digester of_sha256, of_md5, of_checksum;
 };
 
-/* These fail with -EBADMSG, p->error and the sentence in `err`. */
+/* On failure, these return -EBADMSG and set p->error and `err`. */
 
 int s3_payload_open(struct s3_payload *p, const struct s3_payload_terms *terms,
 		    struct err *err) MUST_CHECK;
 
-/* Returns how many of `len` bytes it has consumed, one at least.  They are all
- * content, or none is. */
+/* Returns the number of bytes consumed, at least one.  They are either all
+ * content or all framing, as *is_content reports. */
 ssize_t s3_payload_read(struct s3_payload *p, const char *data, size_t len,
 			bool *is_content, struct err *err) MUST_CHECK;
 

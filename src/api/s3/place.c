@@ -1,10 +1,10 @@
 /*
- * From bucket and key to a path.
+ * Maps an S3 bucket and key to a path in the namespace.
  *
- * A bucket without a dot in its name, but for `root`, is the directory of that
- * name at the top, mount or not.  For the others the mounts have to be known:
- * they are kept for a second, and asked for at once before a bucket is said not
- * to exist.
+ * A bucket name without a dot, other than `root`, is the top-level directory of
+ * that name, whether or not it is a mount.  Other names need the mount table.
+ * The table is cached for one second, and is always fetched again before a
+ * bucket is reported as missing.
  */
 #include <errno.h>
 #include <limits.h>
@@ -73,12 +73,6 @@ static bool depends_on_mounts(const char *bucket)
 
 /* ---- keys ---- */
 
-static bool is_own(const char *name)
-{
-	return strncmp(name, FILES_INTERNAL_PREFIX,
-		       strlen(FILES_INTERNAL_PREFIX)) == 0;
-}
-
 int s3_check_key(struct s3_request *s, const char *key, size_t len)
 {
 	size_t at, n;
@@ -87,22 +81,22 @@ int s3_check_key(struct s3_request *s, const char *key, size_t len)
 		n = strcspn(key + at, "/");
 		if (n > NAME_MAX)
 			return s3_refuse(s, S3_KeyTooLongError,
-					 "a key has %d bytes at most between "
-					 "two slashes",
+					 "each slash-separated part of a key "
+					 "is limited to %d bytes",
 					 NAME_MAX);
 		if (!path_name_ok(key + at, n))
 			return s3_refuse(
 				s, S3_InvalidArgument,
-				"the key \"%s\" can be no path: leave out a "
-				"slash at its beginning, doubled slashes, and "
-				"the names \".\" and \"..\"",
+				"the key \"%s\" is not a valid path; remove "
+				"any leading slash, doubled slashes, and the "
+				"names \".\" and \"..\"",
 				key);
-		if (is_own(key + at))
+		if (temp_name_is_reserved(key + at, n))
 			return s3_refuse(
 				s, S3_InvalidArgument,
-				"names that begin with " FILES_INTERNAL_PREFIX
-				" are acached's own: choose another key than "
-				"\"%s\"",
+				"names that begin "
+				"with " TEMP_NAME_RESERVED_PREFIX
+				" are reserved; choose a key other than \"%s\"",
 				key);
 	}
 	return 0;
@@ -120,7 +114,8 @@ char *s3_path_of(const struct s3_place *place, const char *key, size_t len)
 	return t.at;
 }
 
-/* Bucket, key and top are set. */
+/* Validates the key and sets the path.  `bucket`, `key` and `top` must be
+ * set. */
 static int place_key(struct s3_request *s, struct s3_place *p)
 {
 	const size_t len = strlen(p->key);
@@ -131,9 +126,10 @@ static int place_key(struct s3_request *s, struct s3_place *p)
 		return code;
 	if (len > S3_KEY_MAX && p == &s->at &&
 	    (strcmp(method, "PUT") == 0 || strcmp(method, "POST") == 0))
-		return s3_refuse(s, S3_KeyTooLongError,
-				 "a key has %d bytes at most, and this one %zu",
-				 S3_KEY_MAX, len);
+		return s3_refuse(
+			s, S3_KeyTooLongError,
+			"a key is limited to %d bytes, but this one has %zu",
+			S3_KEY_MAX, len);
 	p->directory = len && p->key[len - 1] == '/';
 	p->path = api_request_own(&s->base, s3_path_of(p, p->key, len));
 	return 0;
@@ -184,8 +180,8 @@ static int check_owner(struct s3_request *s, const struct attr *top)
 	if (!expected || (s3_number(expected, &uid) && uid == top->uid))
 		return 0;
 	return s3_refuse(s, S3_AccessDenied,
-			 "the owner of the bucket \"%s\" is not the one in %s: "
-			 "give the ID that GetBucketAcl shows",
+			 "the owner of the bucket \"%s\" does not match %s; "
+			 "use the ID that GetBucketAcl returns",
 			 s->locating->bucket, field);
 }
 
@@ -200,7 +196,7 @@ static void on_bucket(struct api_request *req, int code,
 		code = s3_refuse(s, S3_NoSuchBucket,
 				 "there is no bucket \"%s\": buckets are the "
 				 "mounts (/a/b is a.b, and / is " ROOT_BUCKET
-				 ") and the directories at the top",
+				 ") and the top-level directories",
 				 s->locating->bucket);
 	else if (!code)
 		code = check_owner(s, &found->attr);
@@ -237,11 +233,13 @@ void s3_locate(struct s3_request *s, const char *bucket, const char *key,
 	s->locating = place;
 	s->located = done;
 	if (!path_name_ok(bucket, strlen(bucket)) ||
-	    strlen(bucket) > NAME_MAX || is_own(bucket))
-		done(&s->base, s3_refuse(s, S3_InvalidBucketName,
-					 "\"%s\" can be no bucket: ListBuckets "
-					 "tells those that there are",
-					 bucket));
+	    strlen(bucket) > NAME_MAX ||
+	    temp_name_is_reserved(bucket, strlen(bucket)))
+		done(&s->base,
+		     s3_refuse(s, S3_InvalidBucketName,
+			       "\"%s\" is not a valid bucket name; ListBuckets "
+			       "returns the existing buckets",
+			       bucket));
 	else if (!depends_on_mounts(bucket))
 		bucket_find(s, on_bucket);
 	else if (f->mounts &&
@@ -261,8 +259,8 @@ void s3_locate_source(struct s3_request *s, const char *source,
 
 	if (version && strcmp(strchr(version, '=') + 1, "null") != 0)
 		code = s3_refuse(s, S3_NoSuchVersion,
-				 "buckets keep no versions: leave versionId "
-				 "out of x-amz-copy-source");
+				 "object versioning is not supported; omit "
+				 "versionId from x-amz-copy-source");
 	len = text_decode(bucket,
 			  version ? (size_t)(version - bucket) : strlen(bucket),
 			  false);
@@ -270,9 +268,9 @@ void s3_locate_source(struct s3_request *s, const char *source,
 	key = strlen(bucket) == len ? strchr(bucket + (bucket[0] == '/'), '/')
 				    : NULL;
 	if (!code && (!key || !key[1]))
-		code = s3_refuse(s, S3_InvalidArgument,
-				 "x-amz-copy-source has to be BUCKET/KEY, "
-				 "encoded as in a URL");
+		code = s3_refuse(
+			s, S3_InvalidArgument,
+			"x-amz-copy-source must be a URL-encoded BUCKET/KEY");
 	if (code || !key) {
 		done(&s->base, code);
 		return;
@@ -291,17 +289,17 @@ static void on_object(struct api_request *req, int code,
 	if (code == -ENOTDIR || code == -ELOOP)
 		code = req->err.code = -ENOENT;
 	else if (!code && s->wants_directory && !S_ISDIR(found->attr.mode))
-		code = err_set(
-			&req->err, -ENOENT,
-			"%s is no directory: its key has no slash at the end",
-			found->path);
+		code = err_set(&req->err, -ENOENT,
+			       "%s is not a directory; use the key without the "
+			       "trailing slash",
+			       found->path);
 	else if (!code && !s->wants_directory && !S_ISREG(found->attr.mode))
-		code = err_set(
-			&req->err, -ENOENT,
-			S_ISDIR(found->attr.mode)
-				? "%s is a directory: its key ends in a slash"
-				: "%s is no regular file",
-			found->path);
+		code = err_set(&req->err, -ENOENT,
+			       S_ISDIR(found->attr.mode)
+				       ? "%s is a directory; use the key with "
+					 "a trailing slash"
+				       : "%s is not a regular file",
+			       found->path);
 	s->found(req, code, found);
 }
 

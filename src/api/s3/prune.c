@@ -1,3 +1,7 @@
+/*
+ * Removes the empty parent directories of a deleted S3 key; prune.h gives the
+ * rules.
+ */
 #include "api/s3/prune.h"
 
 #include <string.h>
@@ -13,7 +17,8 @@ static struct s3_prune *prune_of(struct api_request *req)
 
 static void prune_next(struct api_request *req, int code);
 
-/* Whether it is as a key or its storage would make it again. */
+/* Whether writing a key, or listing the storage, would recreate the directory
+ * with the same attributes. */
 static bool directory_is_implied(const struct api_request *req,
 				 const struct files_found *f)
 {
@@ -26,7 +31,8 @@ static bool directory_is_implied(const struct api_request *req,
 		dir->mode == f->parent.mode);
 }
 
-/* A rule that holds for a path is of that path, or of a shorter one. */
+/* An effective policy is set on the path itself or on an ancestor, so comparing
+ * path lengths tells them apart. */
 static void on_rules(struct api_request *req, int code, const void *reply)
 {
 	const struct stat_reply *r = reply;
@@ -42,7 +48,7 @@ static void on_rules(struct api_request *req, int code, const void *reply)
 		change_remove(req, p->path, REMOVE_DIRECTORY, 0, prune_next);
 }
 
-/* Most directories are known not to be empty, which costs no journal record. */
+/* Listing first avoids a journal record for the common, non-empty directory. */
 static void on_listed(struct api_request *req, int code, const void *reply)
 {
 	const struct list_reply *r = reply;
@@ -73,7 +79,8 @@ static void on_found(struct api_request *req, int code,
 				on_listed);
 }
 
-/* p->path has gone, unless `code` says otherwise: its directory is next. */
+/* Continues with the parent of p->path, unless its removal failed with
+ * `code`. */
 static void prune_next(struct api_request *req, int code)
 {
 	struct s3_prune *p = prune_of(req);

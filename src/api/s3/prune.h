@@ -1,24 +1,27 @@
 /*
- * In S3 a prefix ends with its last key.  So the directories above a key that
- * was removed go too, as far as they have become empty, and up to the bucket's.
+ * Removes the directories that become empty when an S3 key is deleted.
  *
- * A directory stays if somebody has said something of it that the next key
- * would not bring back: it has extended attributes, as one has that was PUT; a
- * rule, such as a pin; or an owner or permissions of its own.
+ * In S3, a prefix disappears with its last key.  The gateway therefore removes
+ * empty parent directories, up to but excluding the bucket's directory.
+ *
+ * A directory is kept if it has state that writing a new key would not restore:
+ * extended attributes (as after a PUT of the directory), a policy such as a
+ * pin, or a non-default owner or mode.
  */
 #pragma once
 
 #include "api/s3/write.h"
 
-/* The state of an operation that prunes begins with one. */
+/* The first member of the state of an operation that prunes. */
 struct s3_prune {
 	struct s3_write w;
 
 	/* private */
-	const char *path; /* of the directory whose turn it is */
+	const char *path; /* the directory being examined */
 	const struct files_found *found;
 	api_request_fn done;
 };
 
-/* `path` has gone.  `done` always gets 0: what cannot be removed stays. */
+/* Prunes the parents of `path`, which was just removed.  `done` always gets 0;
+ * a directory that cannot be removed is kept. */
 void s3_prune(struct s3_prune *p, const char *path, api_request_fn done);

@@ -1,9 +1,10 @@
 /*
- * PutObject and CopyObject.
+ * The S3 operations PutObject and CopyObject.
  *
- * A key that ends in a slash makes a directory, and gives it metadata; by that
- * it stays when it has become empty (delete.c).  A copy onto itself changes the
- * metadata and moves no byte, unless it asks for another checksum.
+ * A key that ends in a slash creates a directory with S3 metadata.  The
+ * metadata keeps the directory from being pruned when it becomes empty
+ * (prune.h).  Copying an object onto itself changes only the metadata, unless
+ * the request selects a checksum algorithm.
  */
 #include <errno.h>
 #include <string.h>
@@ -17,9 +18,9 @@
 
 struct putting {
 	struct s3_copy copy;
-	bool new_meta, new_tags; /* a copy has those of the request */
+	bool new_meta, new_tags; /* a copy takes them from the request */
 	enum s3_algorithm algorithm;
-	const struct attr *marked; /* what has got metadata, and no bytes */
+	const struct attr *marked; /* the target of a metadata-only write */
 };
 
 static struct putting *putting_of(struct api_request *req)
@@ -57,7 +58,8 @@ static void put_mark(struct api_request *req, int code)
 		s3_write_annotate(&p->copy.w, p->marked, put_end);
 }
 
-/* The ACL of a directory's key says nothing of the keys below it. */
+/* A private ACL is not applied to a directory, because in S3 it would not
+ * affect the keys below it. */
 static void on_to_be_marked(struct api_request *req, int code,
 			    const struct files_found *f)
 {
@@ -67,7 +69,7 @@ static void on_to_be_marked(struct api_request *req, int code,
 	    (!code && p->copy.source && !S_ISDIR(f->attr.mode) &&
 	     f->attr.id != p->copy.source->attr.id))
 		code = s3_refuse(s3_of(req), S3_ServiceUnavailable,
-				 "%s was changed meanwhile: try again",
+				 "%s was changed concurrently; try again",
 				 s3_of(req)->at.path);
 	if (!code && p->copy.w.if_match && f->attr.id != p->copy.w.matched.id)
 		code = s3_match_failed(s3_of(req));
@@ -92,8 +94,8 @@ static void on_directory_made(struct api_request *req, int code)
 	if (code == -EEXIST)
 		code = w->how == UPLOAD_NEW
 			       ? s3_refuse(s, S3_PreconditionFailed,
-					   "If-None-Match: the key is there "
-					   "already")
+					   "If-None-Match: the key already "
+					   "exists")
 			       : s3_refuse(s, S3_PathConflict,
 					   "%s is a file, and cannot be a "
 					   "directory too",
@@ -104,7 +106,7 @@ static void on_directory_made(struct api_request *req, int code)
 		s3_find(s, &s->at, W_OK, on_to_be_marked);
 }
 
-/* `code` tells whether it is to have no bytes. */
+/* A `code` of -EFBIG means that the request has data for the directory. */
 static void put_directory(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
@@ -112,8 +114,8 @@ static void put_directory(struct api_request *req, int code)
 
 	if (code == -EFBIG || w->payload.error == S3_EntityTooLarge)
 		code = s3_refuse(s, S3_InvalidRequest,
-				 "a key that ends in a slash is a directory, "
-				 "and can have no bytes");
+				 "a key that ends in a slash is a directory "
+				 "and cannot have content");
 	if (code)
 		put_end(req, code);
 	else
@@ -150,7 +152,8 @@ void s3_put_object(struct s3_request *s)
 
 /* ---- CopyObject ---- */
 
-/* `in_place`: the bytes stay, and so does what is known of them. */
+/* With `in_place` the data is unchanged, so its ETag, checksum and part list
+ * are kept too. */
 static void copy_inherit(struct putting *p, bool in_place)
 {
 	const struct s3_field *f;
@@ -193,17 +196,17 @@ static void copy_from_source(struct putting *p)
 	copy_inherit(p, in_place);
 	if (in_place && !p->new_meta && !p->new_tags)
 		put_end(&s->base, s3_refuse(s, S3_InvalidRequest,
-					    "a copy onto itself has to replace "
+					    "copying an object onto itself "
+					    "must replace its "
 					    "metadata, tags or the checksum"));
 	else if (in_place)
 		s3_find(s, &s->at, W_OK, on_to_be_marked);
 	else if (s->at.directory)
 		put_directory(&s->base, store.len ? -EFBIG : 0);
 	else if (store.len > S3_PUT_MAX)
-		put_end(&s->base,
-			s3_refuse(s, S3_InvalidRequest,
-				  "the source has over 5 GiB: copy it "
-				  "in parts"));
+		put_end(&s->base, s3_refuse(s, S3_InvalidRequest,
+					    "the source is larger than 5 GiB; "
+					    "use a multipart copy"));
 	else
 		s3_store(w, &store, put_end);
 }
@@ -231,8 +234,8 @@ static int copy_read_directive(struct s3_request *s, const char *field,
 
 	*replaces = directive && strcmp(directive, "REPLACE") == 0;
 	if (directive && !*replaces && strcmp(directive, "COPY") != 0)
-		return s3_refuse(s, S3_InvalidArgument, "%s is COPY or REPLACE",
-				 field);
+		return s3_refuse(s, S3_InvalidArgument,
+				 "%s must be COPY or REPLACE", field);
 	return 0;
 }
 

@@ -1,10 +1,11 @@
 /*
- * Which operation a request asks for: by its method, by whether it names a
- * bucket or a key, and by the arguments of its query.
+ * Selects the S3 operation for a request, by its method, its target (service,
+ * bucket or object) and its query parameters.
  *
- * S3 tells operations apart by arguments, and adds new ones.  A request with
- * one that its row does not name is therefore never served: PUT ?retention
- * would replace the object by a piece of XML.
+ * S3 distinguishes operations by query parameters, and keeps adding new ones. A
+ * request with a parameter that the table does not list is therefore never
+ * served.  Otherwise PUT ?retention would overwrite the object with its XML
+ * body.
  */
 #include "api/s3/routes.h"
 
@@ -15,7 +16,7 @@
 	"partNumber response-cache-control response-content-disposition " \
 	"response-content-encoding response-content-language "            \
 	"response-content-type response-expires"
-/* `metadata` is an extension of MinIO, which S3 ignores. */
+/* `metadata` is a MinIO extension, which S3 ignores. */
 #define OF_LIST "prefix delimiter max-keys encoding-type metadata "
 
 #define SETTING(name, argument)                                \
@@ -124,8 +125,8 @@ static bool is_among(const char *word, const char *words)
 	return false;
 }
 
-/* Those of a presigned URL, the name that some SDKs repeat, and the version,
- * which face.c looks at. */
+/* Parameters that every operation accepts: those of presigned URLs, x-id (the
+ * operation name, sent by some SDKs), and versionId, which gateway.c checks. */
 static bool is_for_all(const char *argument)
 {
 	return strncasecmp(argument, "x-amz-", 6) == 0 ||
@@ -184,5 +185,5 @@ const char *s3_route_arguments(struct s3_request *s)
 	for (p = s->base.head.arguments; p->name; p++)
 		if (!is_for_all(p->name))
 			text_addf(&t, "%c%s", t.len ? '&' : '?', p->name);
-	return t.at ? api_request_own(&s->base, t.at) : "no arguments";
+	return t.at ? api_request_own(&s->base, t.at) : "no query parameters";
 }

@@ -1,14 +1,16 @@
 /*
- * The operations of S3, each of which has a row in routes.c.
+ * Routes an S3 request to its operation, and declares the handlers of all
+ * operations.  The routing table is in routes.c.
  */
 #pragma once
 
 #include "api/s3/s3.h"
 
-/* NULL: there is none for this request. */
+/* Returns NULL if no operation matches the request. */
 const struct s3_operation *s3_route(const struct s3_request *s);
 
-/* For a sentence: the names of its arguments, whose values may be secrets. */
+/* Lists the names of the query parameters for an error message.  Values are
+ * omitted because they may be secrets. */
 const char *s3_route_arguments(struct s3_request *s);
 
 /* buckets.c */
@@ -41,7 +43,7 @@ void s3_complete_multipart(struct s3_request *s);
 void s3_list_parts(struct s3_request *s);
 void s3_list_uploads(struct s3_request *s);
 
-/* tags.c and acl.c, of objects and of buckets */
+/* tags.c and acl.c, for both objects and buckets */
 void s3_get_tagging(struct s3_request *s);
 void s3_put_tagging(struct s3_request *s);
 void s3_delete_tagging(struct s3_request *s);

@@ -1,3 +1,7 @@
+/*
+ * Lists S3 multipart uploads and their parts by querying the master; scan.h
+ * describes where they are stored.
+ */
 #include "api/s3/scan.h"
 
 #include <errno.h>
@@ -36,14 +40,15 @@ static void scan_list(struct s3_scan *scan, const char *after)
 	client_run(scan->api->client, &scan->call,
 		   client_list(&(struct client_list){
 			   .path = scan_directory(scan),
-			   .after = 1, /* any: the name gives the place */
+			   /* Any nonzero value; after_name is used. */
+			   .after = 1,
 			   .after_name = after,
 			   .entries = CLIENT_ENTRIES_KNOWN,
 		   }),
 		   on_page);
 }
 
-/* Returns whether the next page may have more that is wanted. */
+/* Returns whether the next page may have more matching entries. */
 static bool scan_take_page(struct s3_scan *scan, const struct list_reply *r)
 {
 	const size_t len = strlen(scan->prefix);
@@ -111,7 +116,7 @@ void s3_scan_parts(struct s3_scan *scan, const char *directory)
 {
 	scan->prefix = "";
 	scan_add_directory(scan, mem_str(directory));
-	scan_list(scan, "0"); /* behind the files that are being written */
+	scan_list(scan, "0"); /* "0" sorts after the temporary names */
 }
 
 void s3_scan_close(struct s3_scan *scan)

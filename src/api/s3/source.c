@@ -1,3 +1,7 @@
+/*
+ * Looks up the source of an S3 copy, checks its conditions, and sends the
+ * copy's response.
+ */
 #include "api/s3/source.h"
 
 #include <sys/stat.h>
@@ -26,7 +30,8 @@ static void on_source_meta(struct api_request *req, int code)
 	if (!code && s3_conditions_judge(&conditions, etag.text,
 					 attr->mtime_ns) != S3_MET)
 		code = s3_refuse(s, S3_PreconditionFailed,
-				 "a condition does not hold for the source");
+				 "the source does not meet an "
+				 "x-amz-copy-source-if-* condition");
 	c->done(req, code);
 }
 

@@ -1,11 +1,12 @@
 /*
- * The object that CopyObject and UploadPartCopy take their bytes from.
+ * Resolves the source object of the S3 operations CopyObject and
+ * UploadPartCopy.
  */
 #pragma once
 
 #include "api/s3/write.h"
 
-/* The state of these operations begins with one. */
+/* The first member of the state of both operations. */
 struct s3_copy {
 	struct s3_write w;
 	const struct files_found *source;
@@ -16,10 +17,11 @@ struct s3_copy {
 	api_request_fn done;
 };
 
-/* Finds what x-amz-copy-source names, if the user may read it and the fields
- * x-amz-copy-source-if-* hold. */
+/* Looks up x-amz-copy-source.  Fails unless the user may read it and the
+ * x-amz-copy-source-if-* conditions are met. */
 void s3_copy_find_source(struct s3_copy *c, api_request_fn done);
 
-/* Answers with the ETag, time and checksum of the copy, which has w.meta. */
+/* Responds with the ETag, time and checksum of `copy`, whose metadata is
+ * c->w.meta. */
 void s3_copy_answer(struct s3_copy *c, const struct attr *copy,
 		    const char *root);

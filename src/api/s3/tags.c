@@ -1,6 +1,8 @@
 /*
- * Tags are a field of an object's metadata; those of a bucket are its
- * directory's.  Reading them wants R_OK, changing them W_OK.
+ * The S3 operations on the tags of objects and buckets.
+ *
+ * Tags are a field of the S3 metadata; a bucket's tags are stored on its
+ * directory.  Reading them requires R_OK, and changing them W_OK.
  */
 #include "api/s3/tags.h"
 
@@ -19,18 +21,18 @@ enum {
 	DOCUMENT_MAX = 128 << 10,
 };
 
-/* The strings live with the visit. */
+/* The strings are valid as long as the request. */
 struct tags {
-	size_t n; /* may be more than are kept */
+	size_t n; /* may exceed the size of `at`; the excess is not stored */
 	struct http_pair at[BUCKET_TAGS_MAX];
 };
 
 struct tagging {
 	struct s3_write w;
 	struct tags tags;
-	struct http_pair tag; /* whose element is being read */
+	struct http_pair tag; /* the <Tag> being parsed */
 	bool has_set;         /* the document has a <TagSet> */
-	const char *encoded;  /* what is to be set; NULL: no tags */
+	const char *encoded;  /* the new tags; NULL removes them */
 	const struct attr *attr;
 };
 
@@ -41,7 +43,7 @@ static void tags_add(struct tags *tags, struct http_pair tag)
 	tags->n++;
 }
 
-/* False: one has a NUL. */
+/* Returns false if a tag contains a NUL. */
 static bool tags_decode(struct s3_request *s, const char *encoded,
 			struct tags *tags)
 {
@@ -74,14 +76,14 @@ static int tags_check(struct s3_request *s, const struct tags *tags)
 	const struct http_pair *tag, *other;
 
 	if (tags->n > most)
-		return s3_refuse(s, S3_InvalidTag, "there are over %zu tags",
-				 most);
+		return s3_refuse(s, S3_InvalidTag,
+				 "at most %zu tags are allowed", most);
 	for (tag = tags->at; tag < tags->at + tags->n; tag++) {
 		if (!tag->name || !tag->value || !tag->name[0] ||
 		    characters_of(tag->name) > KEY_CHARACTERS_MAX ||
 		    characters_of(tag->value) > VALUE_CHARACTERS_MAX)
 			return s3_refuse(s, S3_InvalidTag,
-					 "a tag has a key of 1 to %d "
+					 "a tag must have a key of 1 to %d "
 					 "characters, and a value of up to %d",
 					 KEY_CHARACTERS_MAX,
 					 VALUE_CHARACTERS_MAX);
@@ -94,7 +96,7 @@ static int tags_check(struct s3_request *s, const struct tags *tags)
 	return 0;
 }
 
-/* It lives with the visit.  NULL: there are none. */
+/* The result is valid as long as the request; NULL if there are no tags. */
 static const char *tags_encode(struct s3_request *s, const struct tags *tags)
 {
 	const struct http_pair *tag;
@@ -117,7 +119,7 @@ int s3_tags_of_request(struct s3_request *s, struct s3_meta *m)
 	if (!field)
 		return 0;
 	if (!tags_decode(s, field, &tags))
-		return s3_refuse(s, S3_InvalidTag, "a tag has a NUL");
+		return s3_refuse(s, S3_InvalidTag, "a tag contains a NUL byte");
 	if (tags_check(s, &tags))
 		return -EBADMSG;
 	s3_meta_set(s, m, S3_META_TAGS, tags_encode(s, &tags));
@@ -230,7 +232,8 @@ static void on_tags_read(struct api_request *req, int code)
 	struct tagging *g = tagging_of(req);
 
 	if (!code && !g->has_set)
-		code = s3_refuse(s, S3_MalformedXML, "there is no <TagSet>");
+		code = s3_refuse(s, S3_MalformedXML,
+				 "the request has no <TagSet>");
 	if (!code)
 		code = tags_check(s, &g->tags);
 	if (code) {

@@ -1,15 +1,16 @@
 /*
- * Walks depth first, with a level for each directory on the way.
+ * Walks the directory tree depth-first in S3 key order, with one `level` per
+ * open directory.
  *
- * A directory's key has a slash at its end, so it comes later than its name
- * does: behind all names that go on from its own with a byte below the slash.
- * Until these have passed it is `deferred`.  Each deferred name begins with the
- * one before, so they are a stack, and a small one.
+ * A directory's key ends in a slash, so it sorts later than its name: after all
+ * names that extend the name with a byte less than '/'.  The directory is
+ * `deferred` until those names have been visited.  Each deferred name extends
+ * the previous one, so they form a small stack.
  *
- * `from` is the least key that is still wanted: the prefix, what follows the
- * marker, what follows all keys of a common prefix.  A level that needs entries
- * leaps there, but touches down at each beginning of `from` that could be such
- * a deferred directory: "a" for "a-b".
+ * `from` is the smallest key that is still wanted: the prefix, the successor of
+ * the marker, or the successor of all keys under a common prefix.  A level that
+ * needs entries seeks there.  On the way it probes each prefix of `from` that
+ * could be a deferred directory, such as "a" for "a-b".
  */
 #include "api/s3/walk.h"
 
@@ -21,8 +22,9 @@
 #include "base/path.h"
 
 enum {
-	TOUCH = 8,       /* entries that are asked for where it touches down */
-	HELD_MAX = 4000, /* beyond these a level drops its own to go deeper */
+	TOUCH = 8, /* entries requested by a probe */
+	/* Above this, a level drops its entries before descending. */
+	HELD_MAX = 4000,
 };
 
 struct entry {
@@ -35,13 +37,13 @@ struct entry {
 struct level {
 	struct level *up;
 	struct attr attr;
-	size_t base; /* the length of its key, with which w->key begins */
-	struct entry *ahead; /* listed, and not looked at yet */
+	size_t base; /* length of its key, which is a prefix of w->key */
+	struct entry *ahead; /* listed but not yet visited */
 	struct entry *deferred;
-	struct text last; /* the name that was looked at last */
+	struct text last; /* the last name taken from `ahead` */
 	bool asked, more;
-	/* Its own key is wanted, if the page still has `n_before` at its end.
-	 */
+	/* List the directory itself if it adds no key to the page, that is, if
+	 * w->n still equals `n_before` when the level ends. */
 	bool wanted;
 	unsigned n_before;
 };
@@ -67,7 +69,7 @@ static struct attr bare(const struct attr *attr)
 
 /* ---- the page ---- */
 
-/* The length of the common prefix that stands for a key; 0: there is none. */
+/* Returns the length of the common prefix that replaces a key, or 0 if none. */
 static size_t common_len(const struct s3_query *q, const char *key)
 {
 	const char *at = q->delimiter[0]
@@ -77,7 +79,7 @@ static size_t common_len(const struct s3_query *q, const char *key)
 	return at ? (size_t)(at - key) + strlen(q->delimiter) : 0;
 }
 
-/* No key that begins with these bytes is wanted any more. */
+/* Skips all keys that start with the first `len` bytes of `key`. */
 static void pass_all(struct s3_walk *w, const char *key, size_t len)
 {
 	while (len && (unsigned char)key[len - 1] == 0xff)
@@ -89,7 +91,7 @@ static void pass_all(struct s3_walk *w, const char *key, size_t len)
 		w->done = true;
 }
 
-/* Adds w->key, or the common prefix that stands for it. */
+/* Adds w->key, or the common prefix that replaces it. */
 static void page_add(struct s3_walk *w, const struct attr *attr)
 {
 	const size_t common = common_len(&w->query, w->key.at);
@@ -121,7 +123,7 @@ static void entries_free(struct s3_walk *w, struct entry **list)
 	}
 }
 
-/* Into the directory whose key is w->key. */
+/* Descends into the directory whose key is w->key. */
 static void level_enter(struct s3_walk *w, const struct attr *attr)
 {
 	struct level *l = mem_alloc(sizeof(*l)), *up = w->level;
@@ -162,7 +164,7 @@ static void aim_before(struct s3_walk *w, const char *name, size_t len)
 	text_add(&w->after, less);
 }
 
-/* Says where the level's next entries begin, and how many are of use. */
+/* Sets the start and the size of the level's next listing. */
 static void level_ask(struct s3_walk *w, struct level *l)
 {
 	const size_t prefix = strlen(w->query.prefix);
@@ -214,8 +216,8 @@ void s3_walk_listed(struct s3_walk *w, const struct list_reply *page)
 	}
 }
 
-/* Takes the entry whose key is next.  NULL: there is none, or more have to be
- * listed to tell. */
+/* Removes and returns the entry with the next key.  NULL if there is none, or
+ * if more entries must be listed first. */
 static struct entry *level_take(struct level *l)
 {
 	struct entry *e, *d;
@@ -241,7 +243,7 @@ static struct entry *level_take(struct level *l)
 
 /* ---- the walk ---- */
 
-/* w->key is that of the entry.  Returns whether it is a link to be followed. */
+/* Visits the entry at w->key.  Returns whether it is a link to resolve. */
 static bool walk_visit(struct s3_walk *w, const struct attr *attr)
 {
 	const struct s3_query *q = &w->query;
@@ -255,7 +257,7 @@ static bool walk_visit(struct s3_walk *w, const struct attr *attr)
 	} else if (directory && w->n < q->max && !common_len(q, w->key.at)) {
 		level_enter(w, attr);
 	} else if (directory || S_ISREG(attr->mode)) {
-		page_add(w, attr); /* a directory has one key at least */
+		page_add(w, attr); /* a directory always yields a key */
 	} else {
 		return S_ISLNK(attr->mode);
 	}
@@ -268,7 +270,7 @@ void s3_walk_followed(struct s3_walk *w, const struct attr *target)
 		page_add(w, target);
 	} else if (++w->vain_links >= S3_VAIN_LINKS_MAX &&
 		   !common_len(&w->query, w->key.at)) {
-		/* A marker with a common prefix would pass all keys of that. */
+		/* A marker under a common prefix would skip all its keys. */
 		w->done = w->truncated = true;
 		w->last = w->key.at;
 	}

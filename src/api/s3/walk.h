@@ -1,14 +1,15 @@
 /*
- * A page of a listing: keys in the order of their bytes, out of a tree whose
- * directories are in the order of their names.  The two differ: "a-b" is before
- * "a/x", but behind "a".
+ * Produces one page of an S3 listing by walking the directory tree.
  *
- * Keys are regular files, links to them, and directories below which there is
- * no other key, with a slash at the end.
+ * S3 sorts keys bytewise, while directories are sorted by entry name.  These
+ * orders differ: "a-b" sorts after the name "a", but before the key "a/x".
  *
- * Pure: the walk says what it has to know next, and is told.  However large the
- * directories are, it holds a few thousand entries, and asks for about as many
- * as the page has keys.
+ * The keys are regular files, symbolic links to regular files, and directories
+ * that contain no other key (with a trailing slash).
+ *
+ * The walk does no I/O: s3_walk_next() returns what it needs, and the caller
+ * supplies it.  However large the directories are, the walk holds only a few
+ * thousand entries, and requests about as many as the page has keys.
  */
 #pragma once
 
@@ -16,62 +17,64 @@
 #include "wire/messages.h"
 
 #define S3_PAGE_MAX 1000
-/* A page ends early behind so many links that lead to no file. */
+/* A page ends early after this many links that do not lead to a file. */
 #define S3_VAIN_LINKS_MAX 1000
 
 struct s3_query {
-	/* "": there is none.  They stay as long as the walk. */
+	/* "" if unset.  The strings must outlive the walk. */
 	const char *prefix, *delimiter, *after;
 	unsigned max; /* keys and common prefixes; up to S3_PAGE_MAX */
 };
 
 struct s3_listed {
 	char *key;
-	bool common;      /* a prefix, which has no attributes */
+	bool common;      /* a common prefix; `attr` is unused */
 	struct attr attr; /* without version and target */
 };
 
 enum s3_walk_step {
 	S3_WALK_DONE,
-	S3_WALK_LIST,   /* to be answered by s3_walk_listed() */
-	S3_WALK_FOLLOW, /* by s3_walk_followed() */
+	S3_WALK_LIST,   /* list, then call s3_walk_listed() */
+	S3_WALK_FOLLOW, /* resolve, then call s3_walk_followed() */
 };
 
 struct s3_walk {
-	/* The page. */
+	/* The resulting page. */
 	struct s3_listed *listed;
 	unsigned n;
 	bool truncated;
-	const char *last; /* if so, the next page is behind this key */
+	/* If truncated, the next page starts after this key. */
+	const char *last;
 
-	/* What is asked about: the key of a link, or of a directory with its
-	 * slash. */
+	/* The subject of the current step: the key of a link, or of a directory
+	 * with its trailing slash. */
 	struct text key;
-	/* Of a directory: up to `limit` entries behind the name `after`. */
+	/* For S3_WALK_LIST: list up to `limit` entries after the name
+	 * `after`. */
 	const struct attr *directory;
 	struct text after;
 	uint32_t limit;
-	bool first; /* nothing was asked about it before */
+	bool first; /* this directory has not been listed before */
 
 	/* private */
 	struct s3_query query;
-	struct text from; /* keys before this one are passed over */
+	struct text from; /* keys before this one are skipped */
 	struct level *level;
-	size_t held; /* entries of all levels */
+	size_t held; /* entries held by all levels */
 	unsigned vain_links;
 	bool done;
 };
 
-/* `top`: the directory of the prefix up to its last slash; NULL: there is none.
- */
+/* `top` is the directory that the prefix names up to its last slash, or NULL if
+ * that does not exist. */
 void s3_walk_open(struct s3_walk *w, const struct s3_query *q,
 		  const struct attr *top);
 void s3_walk_close(struct s3_walk *w);
 
 enum s3_walk_step s3_walk_next(struct s3_walk *w);
 
-/* The page may be short, but not empty if there is more.  NULL: the directory
- * is no more. */
+/* The page may be short, but must not be empty if more entries follow.  NULL
+ * means that the directory no longer exists. */
 void s3_walk_listed(struct s3_walk *w, const struct list_reply *page);
-/* NULL: the link leads nowhere. */
+/* `target` is NULL for a dangling link. */
 void s3_walk_followed(struct s3_walk *w, const struct attr *target);

@@ -1,3 +1,7 @@
+/*
+ * Validates the headers of modifying S3 requests, and implements their shared
+ * helpers (write.h).
+ */
 #include "api/s3/write.h"
 
 #include <errno.h>
@@ -8,22 +12,24 @@
 
 #define CHECKSUM_FIELDS "x-amz-checksum-"
 
-/* Who sends a field that begins so relies on it. */
+/* Prefixes of unsupported headers.  A client that sends one relies on its
+ * effect, so the request is rejected. */
 static const struct {
 	const char *field, *why;
 } unhonoured[] = {
-	{ "If-Match", "only writes and deletes of whole objects take it" },
+	{ "If-Match",
+	  "it applies only to writes and deletes of whole objects" },
 	{ "If-Unmodified-Since",
-	  "writes take only If-Match and If-None-Match: *" },
-	{ "x-amz-if-match-", "a delete takes only If-Match" },
-	{ "Content-Range", "objects are written whole" },
-	{ "x-amz-write-offset-bytes", "objects are written whole" },
+	  "writes support only If-Match and If-None-Match: *" },
+	{ "x-amz-if-match-", "deletes support only If-Match" },
+	{ "Content-Range", "objects cannot be partially written" },
+	{ "x-amz-write-offset-bytes", "objects cannot be partially written" },
 	{ "x-amz-server-side-encryption",
-	  "encryption is an option of the mount" },
+	  "configure encryption in the mount's options instead" },
 	{ "x-amz-copy-source-server-side-encryption",
-	  "encryption is an option of the mount" },
+	  "configure encryption in the mount's options instead" },
 	{ "x-amz-object-lock-", "objects cannot be locked" },
-	{ "x-amz-website-redirect-location", "buckets are no web sites" },
+	{ "x-amz-website-redirect-location", "buckets cannot host websites" },
 };
 
 static void write_close(struct s3_request *s)
@@ -66,11 +72,11 @@ static int write_check_fields(struct s3_request *s, const struct http_pair *p)
 		for (i = 0; i < ARRAY_SIZE(unhonoured); i++)
 			if (begins_with(p->name, unhonoured[i].field))
 				return s3_refuse(s, S3_NotImplemented,
-						 "%s cannot be honoured: %s",
+						 "%s is not supported: %s",
 						 p->name, unhonoured[i].why);
 		if (is_unknown_checksum(p->name))
 			return s3_refuse(s, S3_NotImplemented,
-					 "%s cannot be verified: take CRC32, "
+					 "%s cannot be verified; use CRC32, "
 					 "CRC32C, CRC64NVME, SHA1 or SHA256",
 					 p->name);
 	}
@@ -85,7 +91,7 @@ int s3_write_check(struct s3_write *w)
 
 	if (none_match && strcmp(none_match, "*") != 0)
 		return s3_refuse(s, S3_NotImplemented,
-				 "If-None-Match of a write can only be *");
+				 "on a write, If-None-Match must be *");
 	w->how = none_match ? UPLOAD_NEW : UPLOAD_REPLACE;
 	if (class && class[0] && strcmp(class, "STANDARD") != 0)
 		return s3_refuse(s, S3_InvalidStorageClass,
@@ -103,7 +109,7 @@ int s3_write_check_matching(struct s3_write *w)
 	if (w->if_match && s3_header(w->request, "If-None-Match"))
 		return s3_refuse(
 			w->request, S3_NotImplemented,
-			"a write takes If-Match or If-None-Match, not both");
+			"a write may have If-Match or If-None-Match, not both");
 	return s3_write_check(w);
 }
 
@@ -128,7 +134,7 @@ int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out)
 	*out = name ? s3_checksum_named(name) : S3_NO_DIGEST;
 	if (name && !*out)
 		return s3_refuse(w->request, S3_InvalidRequest,
-				 "the checksum %s is not known", name);
+				 "unknown checksum algorithm %s", name);
 	return 0;
 }
 
@@ -162,7 +168,8 @@ static void on_annotated(struct api_request *req, int code,
 	s3_write_of(req)->done(req, code);
 }
 
-/* By its id, so that an object which has taken its place keeps its own. */
+/* Addresses the version by ID, so that an object that has replaced it is not
+ * affected. */
 void s3_write_annotate(struct s3_write *w, const struct attr *version,
 		       api_request_fn done)
 {

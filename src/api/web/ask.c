@@ -1,4 +1,7 @@
-/* A call is cancelled when its time is up.  The loop's thread. */
+/*
+ * Implements calls with a timeout for the web UI: a timer cancels the call when
+ * it expires.  Runs on the event loop thread.
+ */
 #include "api/web/ask.h"
 
 #include <errno.h>

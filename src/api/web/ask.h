@@ -1,4 +1,7 @@
-/* Calls to any process of the cluster that end in time, whoever hangs. */
+/*
+ * Calls a master, a worker or a local process with a timeout, so that a hung
+ * process cannot block a page of the web UI.
+ */
 #pragma once
 
 #include "api/request/api.h"
@@ -7,16 +10,17 @@
 
 #define ASK_MS 2000
 
-/* All zero: the master that leads. */
+/* The process to call.  All zero selects the leader. */
 struct whom {
 	uint32_t worker;
 	const char *address;
 };
 
-/* With a code `err` has the sentence, else `reply` is valid during the call. */
+/* On failure `err` holds the message.  On success `reply` is valid only during
+ * the callback. */
 typedef void (*ask_fn)(void *arg, int code, const void *reply,
 		       const struct err *err);
 
-/* `done` comes once, later, and after ASK_MS at most. */
+/* `done` runs once, after this function returns and within ASK_MS. */
 void ask(struct api *api, struct whom whom, struct client_operation operation,
 	 ask_fn done, void *arg);

@@ -1,8 +1,9 @@
 /*
- * What an administrator has the cluster do with a path or a job.  A path has to
- * be one that this user reaches; the answer is what the master says.
+ * Handles the administrative actions of the web UI: load, free, pin, unpin,
+ * persist and cancel.
  *
- * The loop's thread.
+ * The user must be able to look up the path.  The response carries the master's
+ * reply.  Runs on the event loop thread.
  */
 
 #include <errno.h>
@@ -14,7 +15,8 @@
 #include "codec/text.h"
 #include "show/entry.h"
 
-/* Unless it has failed, and is answered so, a form leads back to the path. */
+/* Records the resolved path, and makes a form redirect to its page.  If the
+ * lookup failed, sends the error and returns false. */
 static bool take_path(struct api_request *req, int code,
 		      const struct files_found *found)
 {
@@ -42,10 +44,10 @@ static void find_path(struct web_request *r, files_found_fn done)
 	if (search.path)
 		files_find(&r->base, &search, done);
 	else
-		web_refuse(r, 400, "want a path");
+		web_refuse(r, 400, "the parameter \"path\" is required");
 }
 
-/* Takes `members`, which are NULL with a code. */
+/* Takes ownership of `members`, which is NULL if `code` is an error. */
 static void end_change(struct api_request *req, int code, json_t *members)
 {
 	struct web_request *r = web_request_of(req);
@@ -167,8 +169,8 @@ static void on_stat(struct api_request *req, int code, const void *reply)
 
 	if (!code && !stat->mount_path.len && !S_ISDIR(stat->attr.mode))
 		code = err_set(&req->err, -ENODEV,
-			       "%s lies in no mount, so no storage can have "
-			       "it: move it into one",
+			       "%s cannot be persisted because no mount "
+			       "contains it; move it below a mount",
 			       req->path);
 	if (code)
 		web_fail(web_request_of(req), code);
@@ -207,7 +209,8 @@ void route_cancel(struct web_request *r)
 	if (!web_number_parameter(r, "id", INT64_MAX, &id))
 		return;
 	if (!id) {
-		web_refuse(r, 400, "want the id of a job");
+		web_refuse(r, 400,
+			   "the parameter \"id\" (a job ID) is required");
 		return;
 	}
 	r->back = "/";

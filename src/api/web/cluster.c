@@ -1,9 +1,11 @@
 /*
- * The documents "cluster" and "jobs".  The first is the survey, which may be a
- * few seconds old, and the jobs, which are asked for each time so that one that
- * was begun or cancelled shows at once.
+ * Serves the "cluster" and "jobs" documents of the web UI.
  *
- * The loop's thread.
+ * "cluster" combines the cached cluster snapshot, which may be a few seconds
+ * old, with the list of jobs.  Jobs are fetched for every request, so that a
+ * job that was just started or cancelled appears immediately.
+ *
+ * Runs on the event loop thread.
  */
 
 #include <stdlib.h>
@@ -21,7 +23,8 @@ static bool is_admin(const struct web_request *r)
 	return r->base.user->rights & USER_ADMIN;
 }
 
-/* Its error may name any file below its path, as logs do. */
+/* Like a log, a job's error may name any file below the job's path, so only
+ * administrators see it. */
 static json_t *job_json(const struct web_request *r, const struct job_info *j)
 {
 	json_t *o = json_object();
@@ -43,7 +46,7 @@ static json_t *job_json(const struct web_request *r, const struct job_info *j)
 	return o;
 }
 
-/* Those that run come first, then the newest. */
+/* Sorts running jobs first, then newest first. */
 static int compare_jobs(const void *a, const void *b)
 {
 	const schema_str running = { "running", strlen("running") };
@@ -118,14 +121,14 @@ static void on_survey(struct web_request *r, json_t *result)
 	json_t *warnings = json_object_get(result, "warnings");
 
 	if (!result) {
-		web_refuse(r, 503, "%s; `acached admin doctor` says more",
+		web_refuse(r, 503, "%s; run `acached admin doctor` for details",
 			   api_request_printf(&r->base, "%s", r->base.err.msg));
 		return;
 	}
 	json_object_update(r->doc, result);
 	json_object_set_new(r->doc, "missing",
 			    json_copy(json_object_get(result, "missing")));
-	/* Warnings may name any file. */
+	/* Warnings may name any file, so only administrators see them. */
 	json_object_set_new(
 		r->doc, "warnings_left_out",
 		text_json_number(is_admin(r) ? 0 : json_array_size(warnings)));

@@ -1,11 +1,11 @@
 /*
- * The document "files", and downloads.
+ * Serves the file browser of the web UI: the "files" document and downloads.
  *
- * api/files decides whether the user may see an entry; what is cached of it and
- * which rules hold changes without any lease ending, so the master is asked for
- * these each time.
+ * api/files checks the user's permissions.  An entry's cache state and policies
+ * can change without invalidating a lease, so they are fetched from the master
+ * for every request.
  *
- * The loop's thread.
+ * Runs on the event loop thread.
  */
 
 #include <errno.h>
@@ -28,7 +28,7 @@ static void put_name(json_t *o, const char *key, const char *name)
 	json_object_set_new(o, key, text_json(name, strlen(name)));
 }
 
-/* Adds what `fs ls` tells to people only. */
+/* Adds the fields that `fs ls` prints in its text output but not in JSON. */
 static json_t *with_names(struct web_request *r, json_t *o,
 			  const struct attr *a, const char *path)
 {
@@ -43,17 +43,9 @@ static json_t *with_names(struct web_request *r, json_t *o,
 	return o;
 }
 
-static bool is_own(const schema_bytes *name)
-{
-	const size_t len = strlen(FILES_INTERNAL_PREFIX);
-
-	return name->len >= len &&
-	       memcmp(name->ptr, FILES_INTERNAL_PREFIX, len) == 0;
-}
-
 static void on_page(struct api_request *req, int code, const void *reply);
 
-/* `after` is NULL for the first. */
+/* `after` is NULL for the first page. */
 static void ask_page(struct web_request *r, const char *after)
 {
 	const struct client_list list = { .id = r->directory,
@@ -65,8 +57,8 @@ static void ask_page(struct web_request *r, const char *after)
 	api_request_run(&r->base, client_list(&list), on_page);
 }
 
-/* The faces' own names are not told as "next" either, so a page that has no
- * others is passed over. */
+/* Reserved names must not appear even as the "next" marker, so a page that
+ * contains only reserved names is skipped. */
 static void on_page(struct api_request *req, int code, const void *reply)
 {
 	const struct list_reply *page = reply;
@@ -84,7 +76,7 @@ static void on_page(struct api_request *req, int code, const void *reply)
 	all = json_array();
 	for (i = 0; i < page->entries.n; i++) {
 		e = &page->entries.at[i];
-		if (is_own(&e->name))
+		if (temp_name_is_reserved(e->name.ptr, e->name.len))
 			continue;
 		told = e;
 		path = mem_printf("%s/%.*s", req->path[1] ? req->path : "",
@@ -175,7 +167,8 @@ void route_files(struct web_request *r)
 
 /* ---- downloads ---- */
 
-/* Whatever the file has in it, a browser saves it and does not show it. */
+/* Makes the browser save the file instead of displaying it, whatever it
+ * contains. */
 static void on_begins(struct api_request *req)
 {
 	const char *name = strrchr(req->path, '/') + 1;
@@ -202,7 +195,7 @@ static void on_file(struct api_request *req, int code,
 		    const struct files_found *found)
 {
 	if (!code && !S_ISREG(found->attr.mode))
-		code = err_set(&req->err, -EISDIR, "%s is no file",
+		code = err_set(&req->err, -EISDIR, "%s is not a regular file",
 			       found->path);
 	if (code) {
 		web_fail(web_request_of(req), code);
@@ -228,5 +221,5 @@ void route_download(struct web_request *r)
 	if (search.path)
 		files_find(&r->base, &search, on_file);
 	else
-		web_refuse(r, 400, "want a path");
+		web_refuse(r, 400, "the parameter \"path\" is required");
 }

@@ -1,4 +1,4 @@
-/* Fills templates; any thread. */
+/* Fills HTML templates with escaped, formatted JSON values.  Thread-safe. */
 #include "api/web/html.h"
 
 #include <assert.h>
@@ -53,7 +53,7 @@ bool html_has(const json_t *object, const char *path)
 	       json_number_value(value) > 0;
 }
 
-/* ---- how values are shown ---- */
+/* ---- value formats ---- */
 
 static void show_string(struct text *out, const json_t *value)
 {
@@ -143,7 +143,7 @@ static void show_percent(struct text *out, const json_t *value)
 	text_addf(out, "%.1f%%", 100 * json_number_value(value));
 }
 
-/* What is little is not rounded to nothing. */
+/* Small amounts get more decimals, so that they do not appear as zero. */
 static void show_money(struct text *out, const json_t *value)
 {
 	const double dollars = json_number_value(value);
@@ -185,7 +185,7 @@ static void show_span(struct text *out, const json_t *value)
 }
 
 static const struct form {
-	const char *name; /* as it ends a placeholder */
+	const char *name; /* the end of the placeholder, with its brace */
 	void (*show)(struct text *out, const json_t *value);
 } forms[] = {
 	{ "}", show_any },         { ":name}", show_name },

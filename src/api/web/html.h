@@ -1,23 +1,26 @@
 /*
- * HTML out of JSON.  A template is written as it is, but for what stands in
- * braces: a member of the object, and after a colon how it is shown.
+ * A small template engine that renders JSON values as HTML.
+ *
+ * A template is copied verbatim, except for placeholders in braces.  A
+ * placeholder names a member of the JSON object, optionally followed by a colon
+ * and a format:
  *
  *     html(out, worker, "<td>{host}<td>{used:size} of {capacity:size}");
  *
- * "a.b" is a member of a member, "." the value itself.  Whatever comes from the
- * JSON is escaped, so that it is text between tags and in quoted attributes.
- * What is null or not there shows as a dash.
+ * "a.b" is a nested member, and "." is the value itself.  Every value is
+ * escaped, so it is safe between tags and in quoted attributes.  A null or
+ * missing value is rendered as a dash.  The formats are:
  *
- *   (none)   a string as utf8_for_people() has it; a number as 12,345 or 0.5
- *   name     a string that is kept apart from the text around it
- *   url      a string as a value in a query
+ *   (none)   a string via utf8_for_people(); a number as 12,345 or 0.5
+ *   name     a string, isolated from the direction of the surrounding text
+ *   url      a string, percent-encoded for a query
  *   plain    an integer without commas
  *   files    "1 file", "1,200 files"
  *   size     bytes: "1.50 GB"
  *   percent  a ratio
  *   money    dollars
- *   time     ms since 1970, in UTC
- *   span     ms: "3 h 20 min"
+ *   time     milliseconds since 1970, shown in UTC
+ *   span     a duration in milliseconds: "3 h 20 min"
  */
 #pragma once
 
@@ -27,11 +30,12 @@
 
 void html(struct text *out, const json_t *object, const char *template);
 
-/* Members, named as in a template.  What is not there is NULL, "" or 0. */
+/* Get a member by its path, written as in a template.  A missing member yields
+ * NULL, "" or 0. */
 const json_t *html_get(const json_t *object, const char *path);
 const char *html_word(const json_t *object, const char *path);
 json_int_t html_count(const json_t *object, const char *path);
-/* Whether a member is that string. */
+/* Whether the member equals the string `word`. */
 bool html_is(const json_t *object, const char *path, const char *word);
-/* Whether it is there, and neither null, false, 0, "" nor []. */
+/* Whether the member exists and is not null, false, 0, "" or []. */
 bool html_has(const json_t *object, const char *path);

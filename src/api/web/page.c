@@ -1,4 +1,7 @@
-/* What all pages have, and the page of an error.  Any thread. */
+/*
+ * Renders the parts that all pages of the web UI share (header, footer, forms),
+ * and the error page.  Thread-safe.
+ */
 #include "api/web/page.h"
 
 #include <string.h>
@@ -6,7 +9,7 @@
 #include "show/json.h"
 
 #define REFRESH_S     5
-#define MISSING_SHOWN 5 /* with their errors; the others by name only */
+#define MISSING_SHOWN 5 /* listed with their errors; the rest by name */
 
 void page_add(struct page *p, const char *template)
 {
@@ -78,8 +81,8 @@ void page_end(struct page *p, const char *json)
 	page_add(p, "</body></html>\n");
 }
 
-/* Names go into the query of the action, since a browser would change line ends
- * and what is no UTF-8 in the value of a field. */
+/* Paths go into the query of the action URL, because a browser would alter line
+ * endings and invalid UTF-8 in a form field. */
 void page_form(struct page *p, const json_t *object, const char *action)
 {
 	page_add(p, "<form method=\"post\" action=\"");
@@ -102,7 +105,7 @@ void page_path(struct page *p, const json_t *object)
 	html(&p->html, object,
 	     html_has(object, "path")
 		     ? "<a href=\"/files?path={path:url}\">{path:name}</a>"
-		     : "<i class=\"dim\">hidden from you</i>");
+		     : "<i class=\"dim\">hidden (no permission)</i>");
 }
 
 void page_missing(struct page *p)
@@ -112,8 +115,8 @@ void page_missing(struct page *p)
 
 	if (!html_has(p->doc, "missing"))
 		return;
-	page_add(p, "<div class=\"note warn\"><b>This page lacks what these "
-		    "did not tell in time</b><ul>\n");
+	page_add(p, "<div class=\"note warn\"><b>This page is incomplete "
+		    "because these processes did not respond</b><ul>\n");
 	json_array_foreach (html_get(p->doc, "missing"), i, item)
 		html(&p->html, item,
 		     i < MISSING_SHOWN    ? "<li>{process:name}: {error:name}\n"
@@ -126,25 +129,26 @@ void page_error(struct page *p)
 {
 	const json_int_t status = html_count(p->doc, "status");
 	const char *title = status == 401   ? "Sign in"
-			    : status == 403 ? "Not allowed"
+			    : status == 403 ? "Access denied"
 			    : status == 404 ? "Not found"
-			    : status == 503 ? "No answer"
-					    : "That cannot be done";
+			    : status == 503 ? "Service unavailable"
+					    : "Request failed";
 
 	page_begin(p, TAB_NONE, title);
 	text_addf(&p->html, "<section class=\"alone\"><h1>%s</h1>\n", title);
 	if (status == 401)
-		page_add(p, "<p>These pages want the name of a user, and its "
-			    "secret as the password.</p>\n"
-			    "<p>To make a user, run this where the cluster's "
-			    "key is. It prints the secret.</p>\n"
-			    "<pre>acached admin user add NAME --rights "
-			    "read,admin</pre>\n"
-			    "<p class=\"dim\">The right <code>read</code> "
-			    "shows the cluster and the files; "
-			    "<code>admin</code> adds logs, configuration and "
-			    "changes.</p>\n"
-			    "<p><a href=\"\">Try again</a></p>\n");
+		page_add(p,
+			 "<p>Sign in with your acached user name, and use your "
+			 "secret as the password.</p>\n"
+			 "<p>To create a user, run this command on a host that "
+			 "has the cluster key. It prints the secret.</p>\n"
+			 "<pre>acached admin user add NAME --rights "
+			 "read,admin</pre>\n"
+			 "<p class=\"dim\">The <code>read</code> right lets "
+			 "you view the cluster and its files. The "
+			 "<code>admin</code> right also lets you view logs and "
+			 "configuration, and make changes.</p>\n"
+			 "<p><a href=\"\">Try again</a></p>\n");
 	else
 		page_add(p, "<p>{error:name}</p>\n");
 	page_add(p, "</section>\n");

@@ -1,7 +1,9 @@
 /*
- * Pages.  Each is written from a document of doc/web-ui.md and from nothing
- * else that the cluster knows, so it shows no number that a script cannot get.
- * They have no scripts, and no style but that of the one sheet.
+ * Renders the HTML pages of the web UI.
+ *
+ * Each page is rendered only from a JSON document of the REST API
+ * (doc/web-ui.md), so scripts can get every number that a page shows.  Pages
+ * use no JavaScript and no styles other than the shared stylesheet.
  */
 #pragma once
 
@@ -9,11 +11,11 @@
 
 struct page {
 	const json_t *doc;
-	const char *user;   /* who looks; NULL: that is not known */
-	const char *token;  /* for forms; NULL: the user may change nothing */
-	const char *notice; /* what a form has just done; or NULL */
-	bool refreshes;     /* the browser loads it again every few seconds */
-	bool all;           /* long tables shall not be cut */
+	const char *user;   /* the signed-in user; NULL if unknown */
+	const char *token;  /* CSRF token; NULL for a non-administrator */
+	const char *notice; /* result of the form just submitted, or NULL */
+	bool refreshes;     /* the browser reloads it every few seconds */
+	bool all;           /* do not truncate long tables */
 	struct text html;
 };
 
@@ -25,28 +27,31 @@ void page_error(struct page *p);
 struct asset {
 	const char *path, *type, *text;
 };
-/* Up to one without a path. */
+/* Static files.  The array ends with an entry whose path is NULL. */
 extern const struct asset page_assets[];
 
-/* From here on: for those that write pages.  Templates are those of html(). */
+/* Helpers for the page renderers.  Templates use the syntax of html(). */
 
 enum page_tab { TAB_NONE, TAB_CLUSTER, TAB_FILES, TAB_PROCESSES };
 
-/* `title` and `json`, the URL of the document, are templates for it. */
+/* `title` and `json` (the URL of the page's JSON document) are templates that
+ * are filled from p->doc. */
 void page_begin(struct page *p, enum page_tab tab, const char *title);
 void page_end(struct page *p, const char *json);
 
-/* A template for the document, and one for each item of an array in it. */
+/* page_add() fills a template from p->doc.  page_each() fills it once for each
+ * item of an array in p->doc. */
 void page_add(struct page *p, const char *template);
 void page_each(struct page *p, const char *array, const char *template);
 
-/* Begins a form whose `action` is a template for `object`; and a whole one
- * that is a single button.  Only for who has a token. */
+/* page_form() opens a form; page_button() writes a complete form with a single
+ * button.  `action` is a template that is filled from `object`.  Both require
+ * p->token. */
 void page_form(struct page *p, const json_t *object, const char *action);
 void page_button(struct page *p, const json_t *object, const char *action,
 		 const char *label);
 
-/* A link to the "path" of an object, which may be hidden from the user. */
+/* Writes a link to the object's "path", or a note if the path is redacted. */
 void page_path(struct page *p, const json_t *object);
-/* Names those of the document's "missing". */
+/* Lists the processes that did not respond (the document's "missing"). */
 void page_missing(struct page *p);

@@ -1,5 +1,7 @@
-/* The page of the cluster: what is wrong first, then the main numbers, then the
- * tables behind them.  Any thread. */
+/*
+ * Renders the Cluster page of the web UI: problems first, then the headline
+ * figures, then the detailed tables.  Thread-safe.
+ */
 
 #include "api/web/page.h"
 
@@ -15,14 +17,13 @@ static void add_head(struct page *p)
 	page_add(p, "<div class=\"head\"><h1>Cluster</h1><p "
 		    "class=\"dim\">Version {version} &middot; up "
 		    "{uptime_ms:span} &middot; {time_ms:time} &middot; ");
-	page_add(p, p->refreshes ? "<a href=\"/?still\">Stop refreshing</a>"
-				 : "<a href=\"/\">Keep refreshing</a>");
+	page_add(p, p->refreshes ? "<a href=\"/?still\">Pause auto-refresh</a>"
+				 : "<a href=\"/\">Resume auto-refresh</a>");
 	page_add(p, "</p></div>\n");
 	page_missing(p);
 	if (html_has(p->doc, "warnings_left_out"))
-		page_add(p,
-			 "<p class=\"note warn\">Warnings that only an "
-			 "administrator may read: {warnings_left_out}</p>\n");
+		page_add(p, "<p class=\"note warn\">Warnings visible only to "
+			    "administrators: {warnings_left_out}</p>\n");
 	if (!html_has(p->doc, "warnings"))
 		return;
 	page_add(p, "<div class=\"note warn\"><b>Warnings</b><ul>\n");
@@ -36,14 +37,14 @@ static void add_head(struct page *p)
 	page_add(p, "</ul></div>\n");
 }
 
-/* Whether the document has that rate, and of the last few seconds. */
+/* Whether the rate is nonzero and was measured over at most RECENT_MS. */
 static bool has_recent(const struct page *p, const char *rate)
 {
 	return html_has(p->doc, rate) &&
 	       html_count(p->doc, "recent.interval_ms") <= RECENT_MS;
 }
 
-/* In a terminal each is a line. */
+/* A text browser shows each tile as one line. */
 static void add_tiles(struct page *p)
 {
 	page_add(p,
@@ -58,18 +59,18 @@ static void add_tiles(struct page *p)
 		    "<small>of {cache.capacity:size}</small>\n"
 		    "<progress value=\"{cache.used:plain}\" "
 		    "max=\"{cache.capacity:plain}\"></progress></div>\n"
-		    "<div><span>Cost of storages</span> "
+		    "<div><span>Storage cost</span> "
 		    "<b>{total.s3.cost:money}</b> <small>for "
 		    "{total.s3.requests} requests</small>");
 	if (has_recent(p, "recent.cost_per_hour"))
-		page_add(p, " <small>now {recent.cost_per_hour:money} an "
+		page_add(p, " <small>now {recent.cost_per_hour:money} per "
 			    "hour</small>");
 	page_add(p, "</div>\n"
 		    "<div><span>Not persisted</span> "
 		    "<b>{numbers.unpersisted_bytes:size}</b> <small>in "
 		    "{numbers.unpersisted_files:files}</small>");
 	if (html_has(p->doc, "numbers.persist_steps"))
-		page_add(p, " <small>changes under way: "
+		page_add(p, " <small>pending operations: "
 			    "{numbers.persist_steps}</small>");
 	if (html_has(p->doc, "numbers.persist_steps_failing"))
 		page_add(
@@ -120,20 +121,21 @@ static void add_jobs(struct page *p)
 	if (!html_has(p->doc, "jobs")) {
 		page_add(
 			p,
-			"<p class=\"dim\">None yet. A directory is loaded from "
-			"<a href=\"/files\">its page</a>.</p></section>\n");
+			"<p class=\"dim\">No jobs. To load a directory into "
+			"the cache, open it under <a href=\"/files\">Files</a> "
+			"and click Load.</p></section>\n");
 		return;
 	}
 	page_add(p, "<div class=\"scroll\"><table class=\"stack\"><tr><th "
-		    "class=\"more\">Id<th>Kind<th>Path<th "
+		    "class=\"more\">ID<th>Type<th>Path<th "
 		    "colspan=\"2\">State<th class=\"n more\">Files<th "
-		    "class=\"n more\">Bytes<th class=\"more\">Began<th>\n");
+		    "class=\"n more\">Bytes<th class=\"more\">Started<th>\n");
 	json_array_foreach (html_get(p->doc, "jobs"), i, job)
 		add_job(p, job);
 	page_add(p, "</table></div>");
 	if (html_has(p->doc, "jobs_left_out"))
-		page_add(p, "<p class=\"dim\">And {jobs_left_out} more, <a "
-			    "href=\"/api/v1/jobs\">as JSON</a>.</p>");
+		page_add(p, "<p class=\"dim\">{jobs_left_out} more not shown. "
+			    "<a href=\"/api/v1/jobs\">View as JSON</a>.</p>");
 	page_add(p, "</section>\n");
 }
 
@@ -143,12 +145,11 @@ static void add_busiest(struct page *p)
 	json_t *file;
 	size_t i;
 
-	page_add(p, "<section><h2>Hottest files <small>by opens of the last "
+	page_add(p, "<section><h2>Hottest files <small>by opens in the last "
 		    "minute</small></h2>");
 	if (!json_array_size(all)) {
-		page_add(
-			p,
-			"<p class=\"dim\">Nothing was opened.</p></section>\n");
+		page_add(p, "<p class=\"dim\">No files were "
+			    "opened.</p></section>\n");
 		return;
 	}
 	page_add(p, "<table><tr><th>Path<th><th class=\"n\">Opens\n");
@@ -168,9 +169,9 @@ static void add_requests(struct page *p)
 {
 	page_add(
 		p,
-		"<section><h2>Requests to storages <small>since each process "
-		"began</small></h2><div "
-		"class=\"scroll\"><table><tr><th>Kind<th class=\"n\">Amount<th "
+		"<section><h2>Storage requests <small>since each process "
+		"started</small></h2><div "
+		"class=\"scroll\"><table><tr><th>Type<th class=\"n\">Amount<th "
 		"class=\"n more\">Price<th class=\"n\">Cost\n");
 	page_each(p, "total.s3.kinds",
 		  "<tr><td>{kind}<td class=\"n\">{requests}<td class=\"n dim "
@@ -183,10 +184,10 @@ static void add_requests(struct page *p)
 		 "class=\"n\">{total.s3.written_bytes:size}<td "
 		 "class=\"more\"><td>\n"
 		 "</table></div><p class=\"dim\">{total.s3.failed} failed or "
-		 "found nothing, {total.s3.retries} were sent again.");
+		 "not found, {total.s3.retries} retried.");
 	if (has_recent(p, "recent.requests_per_s"))
-		page_add(p, " Now {recent.requests_per_s} a second, for "
-			    "{recent.bytes_per_s:size}/s.");
+		page_add(p, " Current rate: {recent.requests_per_s} "
+			    "requests/s, {recent.bytes_per_s:size}/s.");
 	page_add(p, "</p></section>\n");
 }
 
@@ -211,7 +212,7 @@ static void add_worker(struct page *p, const json_t *w)
 	html(out, w, "<td>{host:name}<td><span class=\"tag ");
 	html(out, w,
 	     !html_has(w, "live")            ? "bad\">lost"
-	     : html_has(w, "silent")         ? "warn\">silent"
+	     : html_has(w, "silent")         ? "warn\">unresponsive"
 	     : html_has(w, "decommissioned") ? "warn\">decommissioned"
 					     : "good\">live");
 	html(out, w, "</span><td class=\"dim more\">");
@@ -224,7 +225,7 @@ static void add_worker(struct page *p, const json_t *w)
 	     "ago\n");
 }
 
-/* Those that are not well come first, and all of them. */
+/* Unhealthy workers come first, and are never truncated. */
 static void add_workers(struct page *p)
 {
 	const json_t *all = html_get(p->doc, "workers");
@@ -234,14 +235,14 @@ static void add_workers(struct page *p)
 	page_add(p, "<section><h2>Workers <small>{numbers.workers_live} "
 		    "live</small></h2>");
 	if (!json_array_size(all)) {
-		page_add(p,
-			 "<p class=\"dim\">None has joined.</p></section>\n");
+		page_add(p, "<p class=\"dim\">No workers have "
+			    "registered.</p></section>\n");
 		return;
 	}
 	page_add(p, "<div "
 		    "class=\"scroll\"><table><tr><th>Worker<th>Host<th>State<"
 		    "th class=\"more\">Tiers<th class=\"bar\"><th "
-		    "class=\"n\">Used<th class=\"n more\">Heard\n");
+		    "class=\"n\">Used<th class=\"n more\">Last heartbeat\n");
 	json_array_foreach (all, i, w)
 		if (!is_well(w))
 			add_worker(p, w);
@@ -276,22 +277,22 @@ static void add_masters(struct page *p)
 
 	page_add(p, "<section><h2>Masters</h2><div "
 		    "class=\"scroll\"><table><tr><th>Address<th>Role<th "
-		    "class=\"n\">Entries behind\n");
+		    "class=\"n\">Journal lag (entries)\n");
 	json_array_foreach (html_get(p->doc, "masters"), i, m) {
 		html(&p->html, m,
 		     html_has(m, "address")
 			     ? "<tr><td>{address:name}"
 			     : "<tr><td class=\"dim\">this host only");
 		html(&p->html, m,
-		     html_has(m, "silent")
-			     ? "<td><span class=\"tag warn\">{role}, silent"
+		     html_has(m, "silent") ? "<td><span class=\"tag "
+					     "warn\">{role}, unresponsive"
 		     : html_is(m, "role", "leader")
 			     ? "<td><span class=\"tag good\">{role}"
 			     : "<td><span class=\"tag\">{role}");
 		html(&p->html, m, "</span><td class=\"n\">{behind}\n");
 	}
-	page_add(p, "</table></div><p class=\"dim\">Known so far: "
-		    "{numbers.files:files}.</p></section>\n");
+	page_add(p, "</table></div><p class=\"dim\">The master has metadata "
+		    "for {numbers.files:files}.</p></section>\n");
 }
 
 static void add_mount(struct page *p, const json_t *mount)
@@ -321,8 +322,9 @@ static void add_mounts(struct page *p)
 
 	page_add(p, "<section><h2>Mounts</h2>");
 	if (!html_has(p->doc, "mounts")) {
-		page_add(p, "<p class=\"dim\">None: <code>acached fs mount "
-			    "PATH URI</code> adds a storage.</p></section>\n");
+		page_add(p, "<p class=\"dim\">No mounts. To add a storage, run "
+			    "<code>acached fs mount PATH "
+			    "URI</code>.</p></section>\n");
 		return;
 	}
 	page_add(p, "<div "

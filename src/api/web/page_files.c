@@ -1,11 +1,13 @@
-/* The page of a directory, with a page of its entries, or of a file.  Any
- * thread. */
+/*
+ * Renders the Files page of the web UI: the details of a file, or one page of a
+ * directory listing.  Thread-safe.
+ */
 
 #include <string.h>
 
 #include "api/web/page.h"
 
-/* The path as a heading, in which each directory above is a link. */
+/* Writes the path as a heading, with a link for each ancestor directory. */
 static void add_heading(struct page *p)
 {
 	const char *path = html_word(p->doc, "entry.path"), *name, *slash;
@@ -26,7 +28,8 @@ static void add_heading(struct page *p)
 			    : "</h1>\n");
 }
 
-/* To free a tree may cost hours of loading, so it takes a second click. */
+/* Reloading a freed directory can take hours, so the button needs a second
+ * click as confirmation. */
 static void add_free(struct page *p, const json_t *e)
 {
 	if (!html_is(e, "type", "directory")) {
@@ -36,7 +39,7 @@ static void add_free(struct page *p, const json_t *e)
 	page_add(p,
 		 "<details><summary class=\"button\">Free&hellip;</summary>");
 	page_button(p, e, "/do/free?path={path:url}",
-		    "Drop all that is cached below");
+		    "Evict this directory from the cache");
 	page_add(p, "</details>\n");
 }
 
@@ -71,7 +74,7 @@ static const char *cached_tag(const json_t *e)
 	return html_is(e, "cached", "all")
 		       ? "<span class=\"tag good\">cached</span>"
 	       : html_is(e, "cached", "part")
-		       ? "<span class=\"tag busy\">in part</span>"
+		       ? "<span class=\"tag busy\">partial</span>"
 	       : html_is(e, "cached", "none") && html_is(e, "type", "file")
 		       ? "<span class=\"dim\">no</span>"
 		       : "";
@@ -82,7 +85,7 @@ static const char *persisted_tag(const json_t *e)
 	return html_is(e, "persistence", "PERSISTED")
 		       ? "<span class=\"dim\">yes</span>"
 	       : html_is(e, "persistence", "TO_BE_PERSISTED")
-		       ? "<span class=\"tag busy\">waits</span>"
+		       ? "<span class=\"tag busy\">pending</span>"
 	       : html_is(e, "persistence", "LOST")
 		       ? "<span class=\"tag bad\">lost</span>"
 	       : html_is(e, "type", "directory")
@@ -90,7 +93,7 @@ static const char *persisted_tag(const json_t *e)
 		       : "<span class=\"tag warn\">cache only</span>";
 }
 
-/* A fact that is shown if the entry has `member`. */
+/* Adds a table row if the entry has `member`. */
 static void add_fact(struct page *p, const json_t *e, const char *member,
 		     const char *template)
 {
@@ -104,14 +107,16 @@ static void add_fact(struct page *p, const json_t *e, const char *member,
 static void add_rules(struct page *p, const json_t *e)
 {
 	add_fact(p, e, "rules.pin",
-		 "Pinned<td><span class=\"tag busy\">pinned</span> at <a "
+		 "Pinned<td><span class=\"tag busy\">pinned</span> by the "
+		 "policy on <a "
 		 "href=\"/files?path={rules.pin.by:url}\">{rules.pin.by:name}</"
 		 "a>");
 	add_fact(p, e, "rules.copies",
-		 "Copies<td>at least {rules.copies.min}, at most "
+		 "Replicas<td>at least {rules.copies.min}, at most "
 		 "{rules.copies.max}");
 	add_fact(p, e, "rules.ttl",
-		 "Expires<td>{rules.ttl.end_ms:time}, by {rules.ttl.action}");
+		 "Expires<td>{rules.ttl.end_ms:time} (action: "
+		 "{rules.ttl.action})");
 	add_fact(p, e, "rules.quota",
 		 "Quota<td>{rules.quota.bytes:size} for {rules.quota.by:name}");
 	add_fact(p, e, "rules.write_type",
@@ -139,7 +144,7 @@ static void add_file(struct page *p, const json_t *e)
 	     "code>\n<tr><th>Modified<td>{mtime_ms:time}\n");
 	add_fact(p, e, "uri", "Storage<td>{uri:name}");
 	add_fact(p, e, "version", "Version<td>{version:name}");
-	html(&p->html, e, "<tr><th>Id<td>{id:plain}\n</table></section>\n");
+	html(&p->html, e, "<tr><th>ID<td>{id:plain}\n</table></section>\n");
 }
 
 static void add_entry(struct page *p, const json_t *e)

@@ -1,10 +1,13 @@
-/* The page of a process: its log and its configuration.  Any thread. */
+/*
+ * Renders the Processes page of the web UI: the log and the configuration of
+ * one process.  Thread-safe.
+ */
 
 #include <string.h>
 
 #include "api/web/page.h"
 
-#define WORKERS_LINKED 12 /* more are chosen from a list */
+#define WORKERS_LINKED 12 /* with more workers, use a drop-down list */
 
 static bool is_worker(const json_t *name)
 {
@@ -47,8 +50,8 @@ static void add_choice(struct page *p)
 	page_add(p, "</div>\n");
 }
 
-/* A template for each member of an object, which has it as "key" and "value".
- */
+/* Fills a template from one member of an object, which the template sees as
+ * "key" and "value". */
 static void add_member(struct page *p, const char *key, json_t *value,
 		       const char *template)
 {
@@ -83,7 +86,7 @@ static void add_levels(struct page *p)
 		    "level\"></form></div>\n");
 }
 
-/* The first "level" of a line is its own, in logfmt as in JSON. */
+/* The first "level" in a line is its log level, in both logfmt and JSON. */
 static bool has_level(const json_t *line, const char *level)
 {
 	const char *at = strstr(json_string_value(line), "level");
@@ -103,7 +106,7 @@ static void add_log(struct page *p)
 	page_add(p, "<section>");
 	add_levels(p);
 	page_add(p, i ? "<div class=\"log\" tabindex=\"0\">\n"
-		      : "<div class=\"dim\">Nothing was logged.");
+		      : "<div class=\"dim\">The log is empty.");
 	while (i--) {
 		line = json_array_get(all, i);
 		html(&p->html, line,
@@ -145,10 +148,10 @@ void page_processes(struct page *p)
 	page_missing(p);
 	if (!html_has(p->doc, "missing")) {
 		add_log(p);
-		page_add(p, "<section><h2>Configuration <small>what was set "
-			    "comes first</small></h2><div "
+		page_add(p, "<section><h2>Configuration <small>explicit "
+			    "settings first</small></h2><div "
 			    "class=\"scroll\"><table><tr><th>Key<th>Value<th>"
-			    "From<th class=\"more\">Meaning\n");
+			    "Source<th class=\"more\">Description\n");
 		add_settings(p, false);
 		add_settings(p, true);
 		page_add(p, "</table></div></section>\n");

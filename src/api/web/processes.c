@@ -1,13 +1,15 @@
 /*
- * The document "processes", and the change of a log level.
+ * Serves the "processes" document of the web UI (the log and configuration of
+ * one process), and changes log levels.
  *
- * The processes are the masters and live workers of the survey, and those of
- * this state directory that only a socket in it reaches: mountpoints, and we
- * ourselves.  A request chooses among these by name, so nothing is ever sent to
- * an address that a request gives.  Without a master those of this host are
- * still shown, since their logs are then wanted most.
+ * The selectable processes are the masters and live workers in the cluster
+ * snapshot, plus those reachable only through a socket in the local state
+ * directory: the fuse processes and this process.  A request selects one by
+ * name, so it can never make the server connect to an arbitrary address.  If no
+ * master responds, the local processes are still offered, because that is when
+ * their logs are needed most.
  *
- * The loop's thread, but for read_node().
+ * Runs on the event loop thread, except for read_node().
  */
 
 #include <errno.h>
@@ -22,7 +24,7 @@
 #define LINES_USUAL 200
 #define LINES_MOST  10000
 
-/* The search for the process that a request names. */
+/* State of the lookup of the process that a request names. */
 struct choice {
 	struct web_request *request;
 	const char *name;
@@ -36,7 +38,7 @@ struct choice {
 	bool missing;
 };
 
-/* ---- which there are ---- */
+/* ---- listing and selecting processes ---- */
 
 static void offer(struct choice *c, const char *name, struct whom whom)
 {
@@ -113,8 +115,9 @@ static void on_survey(struct web_request *r, json_t *result)
 	json_decref(c->names);
 	if (!c->found) {
 		web_refuse(r, result ? 404 : 503, "%s: %s", c->name,
-			   result ? "there is no such process"
-				  : "no master says where that is");
+			   result ? "no such process"
+				  : "cannot locate the process because no "
+				    "master responds");
 		return;
 	}
 	r->base.err = (struct err){ 0 };
@@ -123,7 +126,7 @@ static void on_survey(struct web_request *r, json_t *result)
 	c->chosen(c);
 }
 
-/* On a thread of the pool.  What cannot be read is not offered. */
+/* Runs in the thread pool.  Processes whose state is unreadable are omitted. */
 static ssize_t read_node(struct task *t)
 {
 	struct choice *c = container_of(t, struct choice, task);
@@ -149,7 +152,7 @@ static void choose(struct web_request *r, void (*chosen)(struct choice *c))
 	workpool_submit(api->pool, api->loop, &c->task, read_node, on_node);
 }
 
-/* ---- what one says ---- */
+/* ---- fetching the log and the configuration ---- */
 
 static json_t *levels_json(const struct log_level_reply *r)
 {
@@ -165,7 +168,7 @@ static json_t *levels_json(const struct log_level_reply *r)
 	return o;
 }
 
-/* A process of another version may have keys of which we know nothing. */
+/* A process of another release may have keys that this one does not know. */
 static json_t *settings_json(const struct settings_reply *r)
 {
 	json_t *all = json_object(), *o;
@@ -190,7 +193,7 @@ static json_t *settings_json(const struct settings_reply *r)
 	return all;
 }
 
-/* Takes `value`; without one the process is missing. */
+/* Takes ownership of `value`.  NULL reports the process as unresponsive. */
 static void put_part(struct choice *c, const char *key, json_t *value,
 		     const struct err *err)
 {
@@ -248,7 +251,7 @@ void route_processes(struct web_request *r)
 	choose(r, ask_process);
 }
 
-/* ---- its level ---- */
+/* ---- setting the log level ---- */
 
 static void on_level_set(void *arg, int code, const void *reply,
 			 const struct err *err)
@@ -284,5 +287,7 @@ void route_log_level(struct web_request *r)
 	if (web_parameter(r, "process") && web_parameter(r, "level"))
 		choose(r, set_level);
 	else
-		web_refuse(r, 400, "want a process and a level");
+		web_refuse(r, 400,
+			   "the parameters \"process\" and \"level\" are "
+			   "required");
 }

@@ -1,4 +1,6 @@
-/* What a request says, and its answer as JSON or as a page.  The loop's thread.
+/*
+ * Reads the parameters of a web UI request, and sends the response as JSON or
+ * as an HTML page.  Runs on the event loop thread.
  */
 #include "api/web/request.h"
 
@@ -40,16 +42,18 @@ bool web_number_parameter(struct web_request *r, const char *name,
 		return true;
 	n = strtoull(word, NULL, 10);
 	if (word[strspn(word, "0123456789")] || n == 0 || n > most) {
-		web_refuse(r, 400, "%s=%s: want a number from 1 to %" PRIu64,
-			   name, word, most);
+		web_refuse(r, 400,
+			   "%s=%s: expected a number from 1 to %" PRIu64, name,
+			   word, most);
 		return false;
 	}
 	*out = n;
 	return true;
 }
 
-/* It is made of the cluster's key, so it holds on each host of the cluster and
- * over restarts, until the user gets another secret. */
+/* The token is derived from the cluster key and the user's secret.  It is
+ * therefore valid on every host and across restarts, until the secret
+ * changes. */
 const char *web_csrf_token(struct web_request *r)
 {
 	const struct user *u = r->base.user;
@@ -85,7 +89,8 @@ void web_add_security_headers(struct web_request *r, bool sandbox)
 	api_response_header(req, "Referrer-Policy", "same-origin");
 }
 
-/* In ASCII, so that no name does anything to the terminal of who runs curl. */
+/* The output is ASCII, so that a file name cannot send control sequences to the
+ * terminal of a curl user. */
 static void answer_json(struct web_request *r, unsigned status)
 {
 	char *json = json_dumps(r->doc, JSON_INDENT(1) | JSON_ENSURE_ASCII |
@@ -99,7 +104,7 @@ static void answer_json(struct web_request *r, unsigned status)
 	api_respond(&r->base, status, "application/json", json, len + 1);
 }
 
-/* What the form did that has led here; NULL: none has. */
+/* Returns the confirmation of the form that redirected here, or NULL. */
 static const char *notice_of(struct web_request *r)
 {
 	const char *done = api_request_argument(&r->base, "done");
@@ -120,7 +125,8 @@ static void answer_page(struct web_request *r, unsigned status,
 		.user = u ? u->name : NULL,
 		.token = u && u->rights & USER_ADMIN ? web_csrf_token(r) : NULL,
 		.notice = status == 200 ? notice_of(r) : NULL,
-		/* Also while no master answers, to be back when one does. */
+		/* Refresh on 503 too, so that the page recovers when a master
+		 * does. */
 		.refreshes = (status == 200 || status == 503) &&
 			     r->route->render == page_cluster &&
 			     !api_request_argument(&r->base, "still"),

@@ -1,8 +1,9 @@
 /*
- * A request to the web face, and what its parts share.
+ * An HTTP request to the web UI or its REST API, and the helpers that all route
+ * handlers share.
  *
- * Whoever serves a route fills a document, which is JSON.  Below /api/v1/ that
- * is the answer; for a page it is all that the renderer is given (page.h).
+ * A handler fills in a JSON document.  Under /api/v1/ that document is the
+ * response.  For a page, it is the only input of the renderer (page.h).
  */
 #pragma once
 
@@ -18,34 +19,34 @@ struct web_request;
 struct page;
 
 struct route {
-	const char *operation; /* its path is /api/v1/OPERATION */
+	const char *operation; /* served at /api/v1/OPERATION */
 	unsigned right;        /* USER_READ or USER_ADMIN */
 	void (*serve)(struct web_request *r);
-	/* Of one that reads: the path of its page and what writes it, or NULL.
-	 */
+	/* For a GET route: the path and the renderer of its page, or NULL. */
 	const char *page;
 	void (*render)(struct page *p);
-	/* Of one that changes, by POST: what the next page says of it.  Its
-	 * form goes to /do/OPERATION. */
+	/* For a POST route: the confirmation shown on the next page.  Its form
+	 * is submitted to /do/OPERATION. */
 	const char *done;
 };
 
-/* Up to one without an operation. */
+/* Ends with an entry whose operation is NULL. */
 extern const struct route web_routes[];
 
 struct web_request {
 	struct api_request base;
 	struct web *web;
 	const struct route *route;
-	bool for_people; /* it is answered with a page, not with JSON */
-	json_t *body;    /* the members of a POST; or NULL */
-	json_t *doc;     /* an object, empty at first */
+	bool for_people; /* respond with an HTML page, not with JSON */
+	json_t *body;    /* the parameters of a POST, or NULL */
+	json_t *doc;     /* the result; initially an empty object */
 
-	uint64_t directory, limit; /* of a listing */
-	unsigned tries;            /* of a download, whose file was replaced */
-	const char *back;          /* the page to which a form leads */
-	struct veil *veil;         /* of veil.c */
-	struct choice *choice;     /* of processes.c */
+	uint64_t directory, limit; /* inode and page size of a listing */
+	/* Download attempts that found the file replaced. */
+	unsigned tries;
+	const char *back;      /* where to redirect after a form */
+	struct veil *veil;     /* state of redact.c */
+	struct choice *choice; /* state of processes.c */
 };
 
 static inline struct web_request *web_request_of(struct api_request *req)
@@ -53,30 +54,31 @@ static inline struct web_request *web_request_of(struct api_request *req)
 	return container_of(req, struct web_request, base);
 }
 
-/*
- * A member of the body, else an argument of the query, as bytes that stay for
- * as long as the request.  NULL: there is none, or it is empty.
- */
+/* Returns a parameter from the body or, failing that, from the query.  The
+ * string is valid as long as the request.  NULL if it is missing or empty. */
 const char *web_parameter(struct web_request *r, const char *name);
-/* The same as a number from 1 to `most`; *out stays if there is none.  False:
- * it is something else, and the request was answered. */
+/* Reads a parameter as a number from 1 to `max`; leaves *out unchanged if it is
+ * missing.  If it is invalid, sends an error response and returns false. */
 bool web_number_parameter(struct web_request *r, const char *name,
 			  uint64_t most, uint64_t *out) MUST_CHECK;
 
-/* What a form of this user has to bring along; no other site can know it. */
+/* Returns the CSRF token that this user's forms must include.  Other sites
+ * cannot compute it. */
 const char *web_csrf_token(struct web_request *r);
 
-/* The header fields of all answers; a `sandbox` is for what is not ours. */
+/* Adds the security headers that every response needs.  Set `sandbox` for
+ * untrusted content, such as a downloaded file. */
 void web_add_security_headers(struct web_request *r, bool sandbox);
 
-/* Each of these answers: with the document; with the status of `code` and the
- * visit's sentence; with a status and a sentence of its own. */
+/* Each of these sends the response.  web_respond() sends the document,
+ * web_fail() the HTTP status for `code` with the message in r->base.err, and
+ * web_refuse() the given status and message. */
 void web_respond(struct web_request *r);
 void web_fail(struct web_request *r, int code);
 void web_refuse(struct web_request *r, unsigned status, const char *fmt, ...)
 	ATTR_PRINTF(3, 4);
 
-/* Adds {"process", "error"} to an array of who has not answered. */
+/* Appends {"process", "error"} to the array of unresponsive processes. */
 void web_add_missing(json_t *missing, const char *process, const char *why);
 
 /* cluster.c */
@@ -91,6 +93,6 @@ void route_log_level(struct web_request *r);
 /* changes.c */
 void route_load(struct web_request *r);
 void route_free(struct web_request *r);
-void route_pin(struct web_request *r); /* and unpin */
+void route_pin(struct web_request *r); /* also serves unpin */
 void route_persist(struct web_request *r);
 void route_cancel(struct web_request *r);

@@ -1,13 +1,17 @@
 /*
- * The web face: JSON for scripts and pages for people (doc/web-ui.md).
+ * The HTTP service of the web UI: a REST API for scripts, and HTML pages for
+ * browsers (doc/web-ui.md).
  *
- * A request finds its route, says who asks, and is checked for the route's
- * right.  A POST is then read, and has to show that it was not sent by a page
- * of another site, to which a browser would lend the user's credentials: a form
- * by its token, JSON by its type, which such a page cannot give without a
- * consent that is never given here.
+ * Each request is routed, authenticated, and checked for the right that its
+ * route requires.
  *
- * The loop's thread.
+ * A POST must also pass a check against cross-site request forgery (CSRF),
+ * because a browser adds the user's credentials to requests from other sites. A
+ * form must carry the user's CSRF token.  A JSON request must have the JSON
+ * content type, which another site cannot send without a CORS permission that
+ * this server never gives.
+ *
+ * Runs on the event loop thread.
  */
 
 #include <errno.h>
@@ -29,21 +33,23 @@ const struct route web_routes[] = {
 	{ "download", USER_READ, route_download, "/download", NULL, NULL },
 	{ "processes", USER_ADMIN, route_processes, "/processes",
 	  page_processes, NULL },
-	{ "load", USER_ADMIN, route_load, .done = "The load has begun." },
+	{ "load", USER_ADMIN, route_load, .done = "The load job has started." },
 	{ "free", USER_ADMIN, route_free,
-	  .done = "Freed. It may show as cached for a few seconds more." },
+	  .done = "Freed. The path may still appear as cached for a few "
+		  "seconds." },
 	{ "pin", USER_ADMIN, route_pin,
-	  .done = "Pinned: what is cached of it stays." },
+	  .done = "Pinned. Cached data of this path will not be evicted." },
 	{ "unpin", USER_ADMIN, route_pin, .done = "Unpinned." },
 	{ "persist", USER_ADMIN, route_persist,
-	  .done = "Persisting has begun, and goes on by itself." },
-	{ "cancel", USER_ADMIN, route_cancel, .done = "The job is cancelled." },
+	  .done = "Persisting has started and continues in the background." },
+	{ "cancel", USER_ADMIN, route_cancel,
+	  .done = "The job was cancelled." },
 	{ "log-level", USER_ADMIN, route_log_level,
-	  .done = "The level is set, until the process ends." },
+	  .done = "The level is set until the process restarts." },
 	{ 0 },
 };
 
-/* What lies behind `prefix` in `s`; NULL: it begins otherwise. */
+/* Returns the rest of `s` after `prefix`, or NULL if it lacks the prefix. */
 static const char *behind(const char *s, const char *prefix)
 {
 	return strncmp(s, prefix, strlen(prefix)) == 0 ? s + strlen(prefix)
@@ -65,7 +71,7 @@ static const struct route *find_route(const char *path)
 	return NULL;
 }
 
-/* ---- changes ---- */
+/* ---- POST requests ---- */
 
 static bool is_json(const char *type)
 {
@@ -102,7 +108,7 @@ static bool has_token(struct web_request *r)
 	       CRYPTO_memcmp(given, ours, strlen(ours)) == 0;
 }
 
-/* A path that ended there would be that of another entry. */
+/* A NUL would truncate the path, which would then name a different entry. */
 static bool has_nul(const struct web_request *r, const char *body, size_t len)
 {
 	const char *path = json_string_value(json_object_get(r->body, "path"));
@@ -125,13 +131,14 @@ static void on_body(struct api_request *req, int code, const char *body,
 			  ? parse_form(body)
 			  : json_loadb(body, len, JSON_REJECT_DUPLICATES, NULL);
 	if (!json_is_object(r->body))
-		web_refuse(r, 400, "the body is no JSON object");
+		web_refuse(r, 400, "the request body must be a JSON object");
 	else if (has_nul(r, body, len))
-		web_refuse(r, 400, "no name has a NUL in it");
+		web_refuse(r, 400,
+			   "a path or parameter must not contain a NUL byte");
 	else if (r->for_people && !has_token(r))
 		web_refuse(r, 403,
-			   "this form is not from a page of yours: load "
-			   "the page again");
+			   "the form's CSRF token is missing or invalid; "
+			   "reload the page and try again");
 	else
 		r->route->serve(r);
 }
@@ -141,11 +148,14 @@ static void begin_change(struct web_request *r)
 	struct api_request *req = &r->base;
 
 	if (api_request_is_cross_site(req))
-		web_refuse(r, 403,
-			   "a page of another site changes nothing here");
+		web_refuse(
+			r, 403,
+			"cross-site requests are not allowed to make changes");
 	else if (!r->for_people &&
 		 !is_json(api_request_header(req, "Content-Type")))
-		web_refuse(r, 415, "want Content-Type: application/json");
+		web_refuse(
+			r, 415,
+			"the request must have Content-Type: application/json");
 	else
 		api_request_read_body(req, BODY_LIMIT, on_body);
 }
@@ -159,18 +169,18 @@ static void on_admitted(struct api_request *req, int code)
 	if (code == -ENOKEY || code == -EKEYREJECTED) {
 		api_response_header(req, "WWW-Authenticate",
 				    "Basic realm=\"acached\"");
-		web_refuse(
-			r, 401,
-			"%s; `acached admin user add NAME --rights read,admin` "
-			"makes a user and prints its secret",
-			code == -ENOKEY
-				? "give the name of a user and its secret"
-				: "the name or the secret is wrong");
+		web_refuse(r, 401,
+			   "%s; to create a user and print its secret, run "
+			   "`acached admin user add NAME --rights read,admin`",
+			   code == -ENOKEY
+				   ? "a user name and secret are required"
+				   : "wrong user name or secret");
 	} else if (code) {
 		web_refuse(r, 503,
-			   "users cannot be checked: no master answers");
+			   "cannot authenticate the user because no master "
+			   "responds");
 	} else if (!(req->user->rights & r->route->right)) {
-		web_refuse(r, 403, "the user %s lacks the right \"%s\"",
+		web_refuse(r, 403, "user %s does not have the \"%s\" right",
 			   req->user->name,
 			   r->route->right == USER_ADMIN ? "admin" : "read");
 	} else if (r->route->done) {
@@ -180,7 +190,7 @@ static void on_admitted(struct api_request *req, int code)
 	}
 }
 
-/* The page that asks for credentials needs these too, so anybody gets them. */
+/* Assets need no authentication, because the sign-in page uses them too. */
 static bool serve_asset(struct web_request *r)
 {
 	const struct asset *a;
@@ -221,7 +231,8 @@ static void web_serve(void *state, struct http_exchange *ex)
 		return;
 	r->route = find_route(req->head.path);
 	if (!r->route) {
-		web_refuse(r, 404, "there is nothing at %s", req->head.path);
+		web_refuse(r, 404, "no page or API endpoint at %s",
+			   req->head.path);
 		return;
 	}
 	req->operation = r->route->operation;
@@ -230,7 +241,7 @@ static void web_serve(void *state, struct http_exchange *ex)
 		return;
 	}
 	api_response_header(req, "Allow", is_post ? "GET, HEAD" : "POST");
-	web_refuse(r, 405, "%s takes %s only", req->head.path,
+	web_refuse(r, 405, "%s accepts only %s requests", req->head.path,
 		   is_post ? "GET" : "POST");
 }
 

@@ -1,4 +1,4 @@
-/* The stylesheet and the icon of all pages. */
+/* The stylesheet and the icon of the web UI. */
 
 #include "api/web/page.h"
 

@@ -1,15 +1,17 @@
 /*
- * A survey goes in three rounds, whose calls run side by side:
+ * Collects the cluster snapshot that the web UI shows.  There are three rounds,
+ * and the calls within a round run in parallel:
  *
- * 1. The master tells its report, the masters and the mounts.
- * 2. Each live worker tells its counts, its report and its busiest files, and
- *    each master its counts.
- * 3. The master tells the paths of the busiest files.
+ * 1. Get the cluster report, the masters and the mounts from the leader.
+ * 2. Get the counters, the report and the busiest files from each live worker,
+ *    and the counters from each master.
+ * 3. Have the leader resolve the IDs of the busiest files to paths.
  *
- * Who does not answer in time is named in "missing", and the rest is told all
- * the same.  Only without the master's report is there no result.
+ * A process that does not respond in time is listed in "missing", and the
+ * snapshot is completed without it.  The collection fails only if the leader's
+ * report is unavailable.
  *
- * The loop's thread.
+ * Runs on the event loop thread.
  */
 #include "api/web/survey.h"
 
@@ -32,7 +34,7 @@ struct waiter {
 	survey_fn done;
 };
 
-/* A master or a worker, during one survey. */
+/* A master or a worker, during one collection. */
 struct member {
 	struct survey *survey;
 	char *name;
@@ -43,19 +45,20 @@ struct member {
 
 struct survey {
 	struct api *api;
-	json_t *result; /* of the last one, or the one under way */
-	struct err err; /* why the report is missing; no code: it is not */
+	json_t *result; /* the latest snapshot, or the one being built */
+	struct err err; /* set if the leader's report is unavailable */
 	uint64_t fresh_until_ms;
-	struct waiter *waiters; /* there are some while one is under way */
+	struct waiter *waiters; /* non-NULL while a collection runs */
 
 	unsigned awaited;
 	void (*next_round)(struct survey *s);
 	struct member *members;
 	size_t n_members;
-	struct heat busiest[BUSIEST]; /* the most opens first */
+	struct heat busiest[BUSIEST]; /* sorted by opens, descending */
 	size_t n_busiest;
 
-	/* Those of the survey before, and when they were asked. */
+	/* The members of the previous collection, and the times of both
+	 * collections, for computing rates. */
 	struct member *before;
 	size_t n_before;
 	uint64_t asked_ms, before_ms;
@@ -135,7 +138,8 @@ static void on_paths(void *arg, int code, const void *reply,
 	survey_end(s);
 }
 
-/* Members keep their order, so the search begins at the same place. */
+/* Returns a member's previous counters, or NULL.  The order of members is
+ * stable, so the search starts at the same index. */
 static const struct sample_numbers *counted_before(const struct survey *s,
 						   size_t at)
 {
@@ -220,8 +224,8 @@ static void on_metrics(void *arg, int code, const void *reply,
 	member_answered(m, code, err);
 }
 
-/* Of the worker's report only the warnings are kept: a thousand workers have
- * megabytes of the rest. */
+/* Keeps only the warnings from a worker's report.  The rest would take
+ * megabytes for a thousand workers. */
 static void on_worker(void *arg, int code, const void *reply,
 		      const struct err *err)
 {
@@ -241,14 +245,14 @@ static void on_worker(void *arg, int code, const void *reply,
 	member_answered(m, code, err);
 }
 
-/* Equals keep their order from one survey to the next. */
+/* Ties are broken by ID, so that the order is stable across snapshots. */
 static bool is_busier(struct heat a, struct heat b)
 {
 	return a.opens != b.opens ? a.opens > b.opens : a.id < b.id;
 }
 
-/* A large file has a home for each of its blocks: its opens are told by the
- * worker that heard of most. */
+/* Each block of a large file has its own home worker, so several workers may
+ * report the same file.  The highest count wins. */
 static void add_busy(struct survey *s, struct heat h)
 {
 	size_t i = 0;
@@ -278,7 +282,7 @@ static void on_busiest(void *arg, int code, const void *reply,
 	member_answered(m, code, err);
 }
 
-/* Takes `name`. */
+/* Takes ownership of `name`. */
 static struct member *ask_member(struct survey *s, json_t *json, char *name,
 				 struct whom whom)
 {
@@ -308,7 +312,7 @@ static void ask_worker(struct survey *s, json_t *worker, json_int_t now_ms)
 		   on_busiest, m);
 }
 
-/* A master that is alone may have no address. */
+/* The only master of a cluster may have no network address. */
 static void ask_master(struct survey *s, json_t *master)
 {
 	const char *address =

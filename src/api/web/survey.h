@@ -1,9 +1,10 @@
 /*
- * What masters and workers say of themselves, gathered for all who look.
+ * Collects a snapshot of the status of all masters and workers, which all
+ * requests to the web UI share.
  *
- * One survey is under way at a time, and its result is given out for 2 s and 3
- * ms more for each worker, so a worker is asked no more often however many
- * reload their pages.
+ * Only one collection runs at a time.  Its result is cached for 2 s plus 3 ms
+ * per worker, so the load on the workers does not grow with the number of
+ * viewers.
  */
 #pragma once
 
@@ -11,9 +12,11 @@
 
 struct survey *survey_new(struct api *api);
 
-/* `result` is the document "cluster" of doc/web-ui.md without its jobs, and
- * with all names; NULL: no master answers, and the visit has the sentence.  It
- * must not be changed, nor anything in it.  `done` may come before this
- * returns. */
+/*
+ * `result` is the "cluster" document of doc/web-ui.md, without jobs and not yet
+ * redacted.  It is shared, so no part of it may be modified.  It is NULL if no
+ * master responds; r->base.err then holds the message.  `done` may run before
+ * survey_get() returns.
+ */
 typedef void (*survey_fn)(struct web_request *r, json_t *result);
 void survey_get(struct web_request *r, survey_fn done);

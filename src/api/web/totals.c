@@ -1,11 +1,14 @@
-/* Arithmetic only; any thread. */
+/*
+ * Turns the summed counters of the cluster into totals, rates and storage costs
+ * for the web UI.  No I/O; thread-safe.
+ */
 #include "api/web/totals.h"
 
 #include <string.h>
 
 #include "show/entry.h"
 
-#define GB (1 << 30) /* as S3 bills it */
+#define GB (1 << 30) /* the unit that S3 bills by */
 
 enum price { PRICE_NONE, PRICE_READ, PRICE_WRITE };
 
@@ -49,7 +52,8 @@ static double total_cost(const struct sample_numbers *n,
 	return cost;
 }
 
-/* Opens that a grant answers reach the worker as a number, a moment later. */
+/* Includes opens served from a grant.  Clients report those to the worker as a
+ * count, after a short delay. */
 static uint64_t all_opens(const struct sample_numbers *n)
 {
 	return counts_opens(n) + n->at[OPENS_TOLD];
@@ -136,7 +140,7 @@ static void add_members(json_t *sum, const json_t *part)
 					     json_object_get(part, names[i]))));
 }
 
-/* NULL: no live worker has that tier. */
+/* Sums one tier over the live workers.  NULL if none of them has the tier. */
 static json_t *tier_sum(const json_t *workers, const char *name)
 {
 	json_t *sum = NULL, *worker, *tier;

@@ -1,10 +1,13 @@
 /*
- * One path after the other is searched, and then each directory above it, with
- * the permission to read wanted of the directory that it lies in.  Most answers
- * come from what api/files keeps, but a search may wait for a storage: so the
- * request is answered when the time is up, and the search ends by itself later.
+ * Redacts the paths in a web UI response that the user may not see.
  *
- * The loop's thread.
+ * Paths are checked one at a time.  Each path and each of its ancestors is
+ * looked up, with read permission required on the parent directory.  Most
+ * lookups hit the metadata cache of api/files, but one may block on a storage.
+ * On timeout, the unchecked paths are redacted and the response is sent; the
+ * pending lookup finishes in the background.
+ *
+ * Runs on the event loop thread.
  */
 #include "api/web/veil.h"
 
@@ -17,9 +20,9 @@
 
 struct veil {
 	struct web_request *request;
-	json_t *items; /* those that the user is not known to see yet */
+	json_t *items; /* the objects to check; those before `at` are done */
 	size_t at;
-	char *path; /* what is left to search of that one; NULL: not begun */
+	char *path; /* prefix of item `at` to check next; NULL: not started */
 	bool answered;
 	struct timer limit;
 	struct task next;

@@ -1,12 +1,17 @@
-/* Keeps names from a user who could not have found them by listing. */
+/*
+ * Removes from a web UI response the paths that the user could not have
+ * discovered by listing directories.
+ */
 #pragma once
 
 #include "api/web/request.h"
 
 /*
- * Looks at the "path" of each object in the arrays that are members `lists` of
- * the document, up to a NULL.  Where the user may not list every directory on
- * the way to it, or that is not known within 2 s, it becomes null, and "uri",
- * "options" and "error" beside it go.  Then the request is answered.
+ * Redacts the document and then sends the response.
+ *
+ * `lists` is a NULL-terminated list of names of arrays in the document.  An
+ * object in them keeps its "path" only if the user may list every ancestor
+ * directory.  Otherwise, or if the check takes more than 2 s, "path" becomes
+ * null, and "uri", "options" and "error" are removed.
  */
 void veil_and_answer(struct web_request *r, const char *const *lists);

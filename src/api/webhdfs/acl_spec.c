@@ -1,3 +1,7 @@
+/*
+ * Converts between binary POSIX ACLs and Hadoop's text syntax, and applies ACL
+ * edits by the rules of HDFS.
+ */
 #include "api/webhdfs/acl_spec.h"
 
 #include <endian.h>
@@ -21,7 +25,7 @@ struct entry {
 	uint32_t id;
 };
 
-/* A list while it is edited, in no order. */
+/* An unsorted ACL that is being edited. */
 struct entries {
 	size_t n;
 	struct entry at[2 * ENTRIES_MAX + 4];
@@ -215,8 +219,8 @@ static int parse_entry(struct editing *e, char *text)
 	if (name[0] &&
 	    !e->names->id_of(e->names->arg, x.tag == ACL_GROUP, name, &x.id))
 		return err_set(e->err, -EDOM,
-			       "Invalid ACL: there is no %s %s; a number will "
-			       "do.",
+			       "Invalid ACL: there is no %s %s; use a numeric "
+			       "ID instead.",
 			       word, name);
 	if (e->edit != EDIT_REMOVE && entry_find(spec, x.tag, x.id))
 		return err_set(e->err, -EDOM,
@@ -242,7 +246,7 @@ static int parse_spec(struct editing *e, const char *spec)
 	return code;
 }
 
-/* Whether the scope has changed. */
+/* Returns whether the ACL of this scope changed. */
 static bool apply_spec(struct editing *e, enum acl_scope scope)
 {
 	const struct entries *spec = &e->spec[scope];
@@ -263,7 +267,8 @@ static bool apply_spec(struct editing *e, enum acl_scope scope)
 	return changed;
 }
 
-/* Makes a list valid after a change, if that can be done. */
+/* Adds the missing required entries and the mask after an edit.  Fails if the
+ * ACL cannot be made valid. */
 static int complete_list(struct editing *e, enum acl_scope scope)
 {
 	static const unsigned needed[] = { ACL_USER_OBJ, ACL_GROUP_OBJ,

@@ -1,7 +1,9 @@
 /*
- * The operations on ACLs.  Each reads the two lists of an entry, shows or edits
- * them (acl_spec.h), and writes back those that have changed, one after the
- * other, as setfacl(1) does.
+ * The WebHDFS operations on ACLs.
+ *
+ * Each operation reads the access ACL and the default ACL of an entry, and
+ * returns or edits them (acl_spec.h).  Changed ACLs are written back one after
+ * the other, as setfacl(1) does.
  */
 #include <errno.h>
 #include <string.h>
@@ -18,13 +20,13 @@ static const char *const xattr_names[SCOPES] = { ACL_ACCESS_NAME,
 
 struct acls {
 	void (*read)(struct api_request *req,
-		     struct acls *a); /* `was` is there */
+		     struct acls *a); /* runs once `was` is loaded */
 	const struct files_found *found;
 	struct acl_names names;
 	enum acl_edit edit;
 	const char *spec;
 	struct acl_list was[SCOPES], now[SCOPES];
-	enum acl_scope written; /* the lists before this one are */
+	enum acl_scope written; /* the next scope to write back */
 };
 
 static struct acls *acls_of(struct api_request *req)

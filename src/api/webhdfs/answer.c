@@ -1,9 +1,10 @@
 /*
- * Answers: JSON, redirects and exceptions.
+ * Sends WebHDFS responses: JSON, redirects and exceptions.
  *
- * Hadoop's client makes a Java exception of the class that we name.  It tries
- * again only after a RetriableException, so that is kept for requests that
- * change nothing and have missed a part of the cluster.
+ * The Hadoop client throws the Java exception that the response names, and
+ * retries only after a RetriableException.  That exception is therefore
+ * reserved for requests that changed nothing and could not reach part of the
+ * cluster.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -70,8 +71,9 @@ const char *webhdfs_host(const struct api_request *req)
 	return host;
 }
 
-/* fsspec appends by replacing every "CREATE" in the URL that it was sent to, so
- * the word must not stand in a name. */
+/* Percent-encodes `s`, including the C of any "CREATE".  fsspec builds its
+ * append URL by replacing every "CREATE" in the redirect URL, so that word must
+ * not appear literally in a name. */
 static void add_encoded(struct text *url, const char *s, bool path)
 {
 	const char *word;
@@ -173,7 +175,7 @@ static void throw_denial(struct api_request *req)
 		"READ", "READ_EXECUTE", "READ_WRITE", "ALL",
 	};
 	const struct denial *d = &req->denial;
-	/* To change a directory wants both, of which Hadoop names one. */
+	/* Modifying a directory needs both, but Hadoop reports only WRITE. */
 	const unsigned access = d->access == (W_OK | X_OK) ? W_OK : d->access;
 	char bits[] = "drwxrwxrwx";
 
@@ -231,7 +233,7 @@ static enum webhdfs_exception exception_of(const struct api_request *req,
 	}
 }
 
-/* Hadoop has many ways to say it. */
+/* Hadoop's "not found" message differs by operation. */
 static void throw_missing(struct api_request *req)
 {
 	static const struct {

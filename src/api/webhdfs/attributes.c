@@ -1,5 +1,6 @@
 /*
- * Permissions, owner and time of an entry.
+ * The WebHDFS operations that check access and set the permissions, owner,
+ * times and replication of an entry.
  */
 #include <errno.h>
 #include <string.h>
@@ -54,19 +55,19 @@ void webhdfs_setowner(struct api_request *req)
 			      "Both owner and group are empty.");
 	else if (owner && !users_owner_id(req->api->users, owner, &s.uid))
 		webhdfs_throw(req, THROW_IO,
-			      "there is no user %s: make one with `acached "
-			      "admin user add`, or give a number",
+			      "there is no user %s; create it with `acached "
+			      "admin user add`, or use a numeric ID",
 			      owner);
 	else if (group && !users_group_id(req->api->users, group, &s.gid))
 		webhdfs_throw(req, THROW_IO,
-			      "there is no group %s on the face's host: make "
-			      "it there, or give a number",
+			      "there is no group %s on the gateway's host; "
+			      "create it there, or use a numeric ID",
 			      group);
 	else
 		change_attr(req, req->path, &s, webhdfs_done);
 }
 
-/* The time of the last access is not kept. */
+/* The access time is validated but not stored. */
 void webhdfs_settimes(struct api_request *req)
 {
 	const int64_t latest = INT64_MAX / 1000000;
@@ -96,8 +97,8 @@ static void on_replicated(struct api_request *req, int code,
 		webhdfs_boolean(req, !code && S_ISREG(found->attr.mode));
 }
 
-/* Hadoop's programs ask for 3 or 10 copies as a habit, which is no reason to
- * fill a cache with them: nothing changes. */
+/* Succeeds without changing anything.  Hadoop programs routinely request 3 or
+ * 10 replicas, which would only waste cache space. */
 void webhdfs_setreplication(struct api_request *req)
 {
 	const struct files_query s = { .path = req->path, .access = W_OK };

@@ -1,16 +1,18 @@
 /*
- * Admits a request by the first of these that it has: a delegation token
- * (auth_delegation.c), the field Authorization, user.name where a name is
- * believed, the cookie hadoop.auth.  If that one is wrong no other is tried.
- * Who has not come by a token or the cookie is given the cookie.  Then `doas`
- * may put another user in its place.
+ * Authenticates WebHDFS requests.
  *
- * Any web page can have a browser send a bare name, and the browser adds the
- * secret, the ticket or the cookie that it has.  So of what a page may have
- * asked only a token counts.
+ * The first of these credentials that a request has is used: a delegation token
+ * (auth_delegation.c), the Authorization header, user.name (in simple mode
+ * only), or the hadoop.auth cookie.  If it is invalid, no other is tried. A
+ * client that used neither a token nor the cookie receives the cookie.  The
+ * `doas` parameter may then switch to another user.
  *
- * What costs time: Kerberos, which runs on the pool, and a user or a token that
- * the master has to be asked about.
+ * Any web page can make a browser send user.name, and the browser adds its
+ * stored secret, Kerberos ticket or cookie.  A cross-site request is therefore
+ * accepted only with a token.
+ *
+ * The slow paths are Kerberos, which runs in the thread pool, and users or
+ * tokens that must be looked up at the master.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -32,7 +34,8 @@
 
 #define COOKIE "hadoop.auth"
 
-/* By enum auth_mode; also the words for how a cookie was earned. */
+/* Indexed by enum auth_mode.  A cookie records its login method by these names
+ * too. */
 static const char *const modes[] = { "simple", "secret", "kerberos" };
 
 uint64_t auth_now_ms(void)
@@ -43,9 +46,9 @@ uint64_t auth_now_ms(void)
 	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* ---- the end of an admission ---- */
+/* ---- completing the authentication ---- */
 
-/* Java looks at one challenge only. */
+/* Sends a single challenge, because Java clients read only one. */
 static void admission_end(struct api_request *req, int code,
 			  const struct user *user)
 {
@@ -57,8 +60,8 @@ static void admission_end(struct api_request *req, int code,
 					    ? "Negotiate"
 					    : "Basic realm=\"acached\"");
 	req->user = code ? NULL : user;
-	/* Of a 401 Hadoop's client shows no sentence, and this one tells the
-	 * mend. */
+	/* Report an unknown user as 403.  The Hadoop client hides the message
+	 * of a 401, and this message explains the fix. */
 	if (code == -ENOENT)
 		code = req->err.code = -EACCES;
 	a->done(req, code);
@@ -84,12 +87,14 @@ void auth_proved(struct api_request *req, int code, const struct user *user)
 			err_set(&req->err, -EACCES,
 				"User: %s is not allowed to impersonate %s: %s",
 				user->name, other,
-				a->by_token ? "a token is for its owner only"
-					    : "that needs the right admin"),
+				a->by_token
+					? "a delegation token cannot be used "
+					  "with doas"
+					: "doas requires the \"admin\" right"),
 			NULL);
 }
 
-/* ---- the cookie: Hadoop's clients read it, so it has their fields ---- */
+/* ---- the cookie, in Hadoop's format because its clients parse it ---- */
 
 static char *cookie_for(struct api_request *req, const struct user *u,
 			enum auth_mode how, uint64_t expires_ms)
@@ -118,7 +123,7 @@ static void logged_in(struct api_request *req, int code, const struct user *u,
 	auth_proved(req, code, u);
 }
 
-/* Its value without quotes; NULL: the request has none. */
+/* Returns the cookie's value without quotes, or NULL if there is none. */
 static char *cookie_of(struct api_request *req)
 {
 	const char *at = api_request_header(req, "Cookie");
@@ -134,7 +139,7 @@ static char *cookie_of(struct api_request *req)
 	return NULL;
 }
 
-/* One that was earned by a bare name counts only where a bare name does. */
+/* A cookie issued for an unverified name is valid only in simple mode. */
 static bool cookie_is_right(struct api_request *req, const struct user *u,
 			    uint64_t expires_ms)
 {
@@ -170,8 +175,8 @@ static void on_cookie_user(struct api_request *req, int code,
 		api_response_header(req, "Set-Cookie",
 				    COOKIE "=; Path=/; Max-Age=0");
 		code = err_set(&req->err, -EKEYREJECTED,
-			       "the cookie " COOKIE " is wrong or too old: "
-			       "log in again");
+			       "the cookie " COOKIE
+			       " is invalid or has expired; log in again");
 	}
 	auth_proved(req, code, u);
 }
@@ -185,10 +190,11 @@ static void by_cookie(struct api_request *req, const char *cookie)
 	users_find(req, USERS_BY_NAME, req->claimed, on_cookie_user);
 }
 
-/* ---- a name, a secret, Kerberos ---- */
+/* ---- user name, secret and Kerberos ---- */
 
-/* Whether the owner of some domain can have made the name in the field Host
- * stand for our address.  A browser then takes us for the site of its pages. */
+/* Detects possible DNS rebinding: whether the Host header has a name that a
+ * third party could point at this gateway.  A browser would then treat the
+ * gateway as part of that party's site. */
 static bool is_foreign_name(struct api_request *req, const char *host)
 {
 	const char *name =
@@ -216,8 +222,9 @@ static void by_name(struct api_request *req)
 	    is_foreign_name(req, host))
 		auth_proved(req,
 			    err_set(&req->err, -EACCES,
-				    "a bare name is not believed at %s: call "
-				    "this host localhost, or give a secret",
+				    "user.name alone is not accepted for the "
+				    "host name %s; connect to localhost, or "
+				    "authenticate with a secret",
 				    host),
 			    NULL);
 	else
@@ -262,14 +269,14 @@ static void on_negotiated(struct task *t)
 	users_find(req, USERS_BY_NAME, a->client.name, on_principal);
 }
 
-/* ---- the beginning of an admission ---- */
+/* ---- starting the authentication ---- */
 
 static int ask_who(struct api_request *req, enum auth_mode mode)
 {
 	static const char *const wanted[] = {
 		"user.name=NAME",
-		"a user's name and secret by HTTP Basic, or a delegation token",
-		("Kerberos, a user's name and secret by HTTP Basic, or a "
+		"a user name and secret (HTTP Basic), or a delegation token",
+		("Kerberos, a user name and secret (HTTP Basic), or a "
 		 "delegation token"),
 	};
 
@@ -283,7 +290,7 @@ static void admission_begin(struct api_request *req, int code)
 	const enum auth_mode mode = a->auth->mode;
 	const char *token = webhdfs_text(req, "delegation"), *cookie;
 
-	if (!token) /* as the client of HttpFS sends it */
+	if (!token) /* the HttpFS client uses a header */
 		token = api_request_header(req, "X-Hadoop-Delegation-Token");
 	req->claimed = webhdfs_text(req, "user.name");
 	a->negotiate = users_credentials(req, "Negotiate");
@@ -294,8 +301,8 @@ static void admission_begin(struct api_request *req, int code)
 	else if (api_request_is_cross_site(req))
 		auth_proved(req,
 			    err_set(&req->err, -EACCES,
-				    "a page of another site needs a delegation "
-				    "token"),
+				    "a cross-site request requires a "
+				    "delegation token"),
 			    NULL);
 	else if (users_credentials(req, "Basic"))
 		users_authenticate(req, on_secret);
@@ -331,36 +338,37 @@ void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
 	a->request = req;
 	a->done = done;
 	webhdfs_of(req)->identity = a;
-	/* A token lasts for days, so it is not made of keys that have ended. */
+	/* A token lasts for days, so reload the users first to avoid signing it
+	 * with revoked keys. */
 	if (webhdfs_of(req)->op->of_tokens)
 		auth_tries_again(req);
 	else
 		admission_begin(req, 0);
 }
 
-/* ---- the start ---- */
+/* ---- startup ---- */
 
 static int check_settings(const struct webhdfs_auth *auth, struct err *err)
 {
 	if (auth->token_life_ms == 0)
 		return err_set(err, -EINVAL,
-			       "api.webhdfs-token-life is 0: no token would "
-			       "be of use");
+			       "api.webhdfs-token-life is 0, so tokens would "
+			       "expire immediately; set a positive duration");
 	if (auth->mode != AUTH_KERBEROS && auth->keytab[0])
 		return err_set(err, -EINVAL,
-			       "api.webhdfs-keytab is set, and nobody would be "
-			       "asked for Kerberos: set "
+			       "api.webhdfs-keytab is set, but Kerberos is not "
+			       "enabled; set "
 			       "api.webhdfs-auth=kerberos");
 	if (auth->mode != AUTH_KERBEROS)
 		return 0;
 	if (!auth->keytab[0])
 		return err_set(err, -EINVAL,
-			       "Kerberos needs api.webhdfs-keytab, with the "
-			       "keys of HTTP/HOST");
+			       "Kerberos needs api.webhdfs-keytab; set it to a "
+			       "keytab for the principal HTTP/HOST");
 	if (spnego_check_keytab(auth->keytab, err))
 		return err_wrap(err, -EINVAL,
-				"api.webhdfs-keytab %s has to have the keys of "
-				"HTTP/HOST",
+				"api.webhdfs-keytab %s must contain keys for "
+				"the principal HTTP/HOST",
 				auth->keytab);
 	return 0;
 }
@@ -387,8 +395,9 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 	url = mem_printf("http://%s", address);
 	auth->on_loopback = url_is_private(url);
 	if (auth->mode == AUTH_SIMPLE && !auth->on_loopback)
-		log_warn("WebHDFS believes any user name",
-			 "address=%s why=\"whoever reaches it can be any user; "
+		log_warn("WebHDFS does not verify user names",
+			 "address=%s why=\"any client that can connect can act "
+			 "as any user; "
 			 "set api.webhdfs-auth to kerberos or secret\"",
 			 address);
 	free(url);

@@ -1,15 +1,17 @@
 /*
- * Who asks by WebHDFS: a name that is believed, a name with its secret,
- * Kerberos, or a delegation token.  api.webhdfs-auth says which of these count.
+ * Authenticates WebHDFS requests by an unverified user name, a name and secret,
+ * Kerberos, or a delegation token.  api.webhdfs-auth selects the accepted
+ * methods.
  *
- * Besides the codes of the cluster, an admission ends with these:
+ * Besides errors from the cluster, authentication can fail with:
  *
- *   -ENOKEY        it is not said who asks
- *   -EKEYREJECTED  that is not believed; with both, WWW-Authenticate has been
- *                  added to the answer
- *   -EKEYEXPIRED   a token is wrong, cancelled or too old
- *   -EACCES        there is no such user, it may not act for another, or a web
- *                  page may have made the request
+ *   -ENOKEY        the request has no credentials
+ *   -EKEYREJECTED  the credentials are wrong
+ *   -EKEYEXPIRED   a token is invalid, cancelled or expired
+ *   -EACCES        the user does not exist or may not impersonate another, or
+ *                  the request may come from another site's web page
+ *
+ * For the first two, WWW-Authenticate has been added to the response.
  */
 #pragma once
 
@@ -17,21 +19,23 @@
 
 struct webhdfs_auth;
 
-/* For a face that listens at `address`, HOST:PORT; it lasts as long as the
- * process.  NULL: `err` says what is wrong. */
+/* Creates the authentication state of a gateway that listens on `address`
+ * (HOST:PORT).  It is never freed.  Returns NULL and sets `err` on failure. */
 struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 				      struct err *err);
 
-/* Sets req->claimed and req->user, which with `doas` is the user that is acted
- * for. It may add fields to the answer. */
+/* Authenticates the request, and sets req->claimed and req->user.  With `doas`,
+ * req->user is the impersonated user.  May add response headers. */
 void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
 		   api_request_fn done);
 
 /*
- * For the Location of a redirect: "delegation=...", encoded, with which every
- * api process of the cluster admits this operation on this path as req->user,
- * any number of times and for hours.  It stands in place of user.name, doas and
- * delegation, costs no call, and stays for as long as the visit lives.
+ * Returns an encoded "delegation=..." parameter for the Location of a redirect.
+ *
+ * With this token, every api process of the cluster accepts this operation on
+ * this path as req->user, any number of times and for hours.  It replaces the
+ * parameters user.name, doas and delegation.  Creating it needs no call to the
+ * master.  The string is valid as long as the request.
  */
 const char *webhdfs_pass(struct webhdfs_auth *auth, struct api_request *req);
 

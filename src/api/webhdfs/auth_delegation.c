@@ -1,12 +1,14 @@
 /*
- * Delegation tokens: admits by them, and gets, renews and cancels them.
+ * Authenticates WebHDFS requests by delegation token, and issues, renews and
+ * cancels such tokens.
  *
- * The signature says whose a token is, and the master whether it is still
- * alive; that answer is believed for two seconds.
+ * The signature proves who owns a token.  The master knows whether it is still
+ * valid, and its reply is cached for two seconds.
  *
- * A pass is a token whose scope is one operation on one path.  Who has come by
- * a token gets a pass with its number and dates, which ends with it.  Of other
- * passes the master knows nothing: they end at their last date.
+ * A redirect token is limited to one operation on one path.  If the client
+ * authenticated with a token, the redirect token has the same number and dates,
+ * and expires with it.  The master does not track other redirect tokens; they
+ * expire at their maximum date.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -17,10 +19,10 @@
 
 enum {
 	ROUND_MS = 2000,
-	LIVES = 7, /* times api.webhdfs-token-life that renewals lead to */
+	LIVES = 7, /* maximum lifetime, in units of api.webhdfs-token-life */
 };
 
-/* The scopes of tokens that were got by a proof, and by a bare name. */
+/* The scopes of tokens issued to a verified user, and to an unverified name. */
 #define SCOPE_PROVED ""
 #define SCOPE_NAMED  "named"
 
@@ -33,11 +35,13 @@ static int read_token(struct api_request *req, struct token *t,
 		      const char *url_string)
 {
 	if (!token_parse(t, url_string))
-		return invalid(req, "is malformed, or not one of acached");
+		return invalid(req,
+			       "is malformed, or was not issued by acached");
 	return t->last_ms <= auth_now_ms() ? invalid(req, "has expired") : 0;
 }
 
-/* fsspec appends at the URL that it was given to create. */
+/* CREATE and APPEND share a scope, because fsspec appends using the URL that it
+ * received for CREATE. */
 static const char *scope_of_pass(struct api_request *req)
 {
 	const bool creates = strcmp(req->operation, "CREATE") == 0;
@@ -47,7 +51,7 @@ static const char *scope_of_pass(struct api_request *req)
 				  req->head.path);
 }
 
-/* `code` and `owner` are what the search for its owner has given. */
+/* `code` and `owner` are the result of looking up the token's owner. */
 static int check_signature(struct api_request *req, const struct token *t,
 			   int code, const struct user *owner)
 {
@@ -60,17 +64,16 @@ static int check_signature(struct api_request *req, const struct token *t,
 	     token_is_signed(t, auth->key, owner->secret, SCOPE_PROVED)))
 		return 0;
 	if (code || !token_is_signed(t, auth->key, owner->secret, SCOPE_NAMED))
-		return invalid(req,
-			       "is of another cluster or of a redirect for "
-			       "another request, or its owner was removed "
-			       "or has new keys");
+		return invalid(req, "was issued by another cluster or for "
+				    "another request's redirect, or its owner "
+				    "was removed or has new keys");
 	if (auth->mode != AUTH_SIMPLE)
-		return invalid(req, "was got by a bare name, which is not "
-				    "believed here");
+		return invalid(req, "was issued to an unverified user name, "
+				    "which this gateway does not accept");
 	return 0;
 }
 
-/* ---- admitting ---- */
+/* ---- authenticating by token ---- */
 
 static void begin_round(struct webhdfs_auth *auth)
 {
@@ -129,7 +132,7 @@ void auth_by_token(struct api_request *req, const char *url_string)
 	users_find(req, USERS_BY_NAME, a->token.owner, on_owner);
 }
 
-/* A token of the visit's user, from now on. */
+/* Returns an unsigned token for the request's user, issued now. */
 static struct token token_of_request(const struct api_request *req,
 				     uint64_t life_ms)
 {
@@ -156,15 +159,16 @@ const char *webhdfs_pass(struct webhdfs_auth *auth, struct api_request *req)
 	return api_request_own(req, query.at);
 }
 
-/* ---- getting ---- */
+/* ---- issuing ---- */
 
-/* What is not there is the owner, and no file. */
+/* Here -ENOENT refers to the token's owner, not to a file. */
 static void token_call_failed(struct api_request *req, int code)
 {
 	webhdfs_fail(req, code == -ENOENT ? -EKEYEXPIRED : code);
 }
 
-/* Else a token would be good for another, and so for ever. */
+/* A token must not issue or renew tokens, or access could be extended
+ * forever. */
 static int check_not_by_token(struct api_request *req, const char *done_to_it)
 {
 	if (!admission_of(req)->by_token)
@@ -197,7 +201,8 @@ static void on_issued(struct api_request *req, int code, const void *reply)
 	text_close(&text);
 }
 
-/* A renewer is often named by its principal. */
+/* Clients often name the renewer by its principal; only the short name is
+ * kept. */
 void webhdfs_get_token(struct api_request *req)
 {
 	struct admission *a = admission_of(req);
@@ -209,7 +214,7 @@ void webhdfs_get_token(struct api_request *req)
 
 	if (!rv && len > USER_NAME_MAX)
 		rv = err_set(&req->err, -EINVAL,
-			     "the name of a renewer has %d bytes at most",
+			     "the renewer name is longer than %d bytes",
 			     USER_NAME_MAX);
 	if (rv) {
 		webhdfs_fail(req, rv);
@@ -226,7 +231,7 @@ void webhdfs_get_token(struct api_request *req)
 
 /* ---- renewing and cancelling ---- */
 
-/* Reads the token that the operation names, and looks for its owner. */
+/* Parses the `token` parameter and looks up the token's owner. */
 static void find_named(struct api_request *req, users_fn found)
 {
 	struct admission *a = admission_of(req);

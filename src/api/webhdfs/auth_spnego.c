@@ -1,5 +1,10 @@
-/* The keytab is read for each negotiation, so new keys need no restart.  No KDC
- * is asked; the library's replay cache refuses what has come before. */
+/*
+ * Verifies Kerberos tickets for WebHDFS through GSSAPI.
+ *
+ * The keytab is read for each negotiation, so new keys need no restart.  The
+ * KDC is never contacted.  The library's replay cache rejects replayed
+ * requests.
+ */
 #include "api/webhdfs/auth_spnego.h"
 
 #include <errno.h>
@@ -33,8 +38,9 @@ static int spnego_failed(struct err *err, OM_uint32 major, OM_uint32 minor)
 	return -EKEYREJECTED;
 }
 
-/* For the service HTTP of whichever host.  Java sends Kerberos bare, others
- * wrap it in SPNEGO, which hides why it fails. */
+/* Acquires credentials for the HTTP service of any host.  Java sends plain
+ * Kerberos tokens, and other clients wrap them in SPNEGO.  `wrapped` enables
+ * SPNEGO, which hides the cause of a failure. */
 static int spnego_log_in(const char *keytab, bool wrapped, gss_cred_id_t *cred,
 			 struct err *err)
 {
@@ -66,8 +72,8 @@ int spnego_check_keytab(const char *keytab, struct err *err)
 	return rv;
 }
 
-/* As Hadoop's rule DEFAULT.  A backslash would make an @ or a / part of a name.
- */
+/* Follows Hadoop's DEFAULT auth_to_local rule.  Backslashes are rejected,
+ * because they could escape an @ or a / inside a name. */
 char *spnego_name_of(const char *principal, const char *service)
 {
 	const char *realm = strchr(principal, '@'),
@@ -79,7 +85,7 @@ char *spnego_name_of(const char *principal, const char *service)
 	return mem_strn(principal, strcspn(principal, "/@"));
 }
 
-/* Releases the name. */
+/* Also releases `name`. */
 static char *text_of_name(gss_name_t *name)
 {
 	gss_buffer_desc shown = GSS_C_EMPTY_BUFFER;
@@ -109,7 +115,7 @@ static int spnego_identify(gss_ctx_id_t context, struct spnego_client *out,
 	out->name = spnego_name_of(out->principal, service);
 	if (!out->name)
 		err_set(err, -EKEYREJECTED,
-			"Kerberos: %s is not of the realm of %s",
+			"Kerberos: %s is not in the realm of %s",
 			out->principal, service);
 	free(service);
 	return out->name ? 0 : -EKEYREJECTED;
@@ -133,9 +139,9 @@ static int spnego_step(gss_cred_id_t cred, gss_buffer_desc token,
 		rv = spnego_failed(err, major, minor);
 	else
 		rv = err_set(err, -EKEYREJECTED,
-			     "Kerberos: no ticket for this service has come: "
-			     "run kinit, and call the host as its principal "
-			     "HTTP/HOST does");
+			     "Kerberos: the request has no ticket for this "
+			     "service; run kinit, and use the host name from "
+			     "the service principal HTTP/HOST");
 	if (!rv && reply.length)
 		base64_add(&encoded, reply.value, reply.length, false);
 	out->reply = encoded.at;
@@ -153,7 +159,7 @@ int spnego_accept(const char *keytab, const char *encoded,
 
 	if (!base64_decode(&token, encoded, strlen(encoded)) || !token.len)
 		rv = err_set(err, -EKEYREJECTED,
-			     "Negotiate is followed by a token in base64");
+			     "Negotiate must be followed by a base64 token");
 	else
 		rv = spnego_log_in(keytab, true, &cred, err);
 	if (!rv)

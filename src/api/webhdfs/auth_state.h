@@ -1,5 +1,6 @@
 /*
- * What the files of auth.h share, for them only.
+ * Private state of WebHDFS authentication, shared by auth.c and
+ * auth_delegation.c.
  */
 #pragma once
 
@@ -9,41 +10,46 @@
 #include "api/webhdfs/webhdfs.h"
 #include "base/map.h"
 
-#define LOGIN_MS (10 * 3600 * 1000) /* that a cookie or a pass lasts */
+/* Lifetime of a cookie or a redirect token. */
+#define LOGIN_MS (10 * 3600 * 1000)
 
 enum auth_mode { AUTH_SIMPLE, AUTH_SECRET, AUTH_KERBEROS };
 
 struct webhdfs_auth {
 	struct api *api;
 	enum auth_mode mode;
-	bool on_loopback; /* the face listens there only */
+	bool on_loopback; /* the gateway listens only on loopback */
 	const char *keytab;
 	uint64_t token_life_ms;
-	uint8_t key[SECRET_KEY_LEN]; /* of signatures */
+	uint8_t key[SECRET_KEY_LEN]; /* signs cookies and tokens */
 
-	/* The numbers of tokens that the master has called alive in this round.
-	 * A round lasts two seconds, or until a token is cancelled here. */
+	/* Cache of the token numbers that the master has confirmed as valid.
+	 * It is cleared, and `round` incremented, after two seconds or when a
+	 * token is cancelled through this process. */
 	struct map alive;
 	uint64_t round, round_began_ms;
 };
 
-/* Of a visit, from webhdfs_admit() on. */
+/* The authentication state of one request; created by webhdfs_admit(). */
 struct admission {
 	struct webhdfs_auth *auth;
 	struct api_request *request;
 	api_request_fn done;
-	bool refreshed;            /* the users are as new as the request */
-	const struct user *proved; /* who asks, also with doas */
-	bool by_name;              /* or by a cookie that a bare name earned */
+	/* The user list was reloaded for this request. */
+	bool refreshed;
+	/* The authenticated user, before doas is applied. */
+	const struct user *proved;
+	/* By an unverified name, or a cookie issued for one. */
+	bool by_name;
 
 	bool by_token;
-	struct token token; /* that has admitted it */
-	uint64_t round;     /* in which the master was asked about that */
-	struct token named; /* that the operation is about */
+	struct token token; /* the token that authenticates the request */
+	uint64_t round;     /* auth->round when the master was queried */
+	struct token named; /* the token being issued, renewed or cancelled */
 
-	const char *cookie; /* its value, if that is what is tried */
+	const char *cookie; /* its value, if authenticating by cookie */
 
-	/* These are the pool's while it negotiates. */
+	/* Owned by the thread pool during Kerberos negotiation. */
 	struct task task;
 	const char *negotiate;
 	struct spnego_client client;
@@ -57,16 +63,17 @@ static inline struct admission *admission_of(const struct api_request *req)
 
 /* auth.c */
 
-/* Since 1970. */
+/* Milliseconds since 1970. */
 uint64_t auth_now_ms(void);
 
-/* Who asks is known to be `user`, unless there is a `code`.  Goes on with doas,
- * and ends the admission. */
+/* Reports that the client is authenticated as `user`, or that it failed with
+ * `code`.  Applies doas, and completes the authentication. */
 void auth_proved(struct api_request *req, int code, const struct user *user);
 
-/* A signature is wrong, but the user's keys may be newer than we know.  True:
- * the admission begins again, when we do. */
+/* Call when a signature is wrong, because the cached keys of the user may be
+ * stale.  The first call for a request reloads the users, restarts the
+ * authentication and returns true.  Later calls return false. */
 bool auth_tries_again(struct api_request *req);
 
-/* auth_delegation.c: calls auth_proved(). */
+/* auth_delegation.c: authenticates by a token, then calls auth_proved(). */
 void auth_by_token(struct api_request *req, const char *url_string);

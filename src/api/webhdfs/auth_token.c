@@ -1,11 +1,13 @@
 /*
- * A token is four fields in base64 for URLs, each behind its length:
- * identifier, password, kind and service.  The password is our signature of the
+ * The wire format and the signature of Hadoop delegation tokens.
+ *
+ * A token is four length-prefixed fields in URL-safe base64: identifier,
+ * password, kind and service.  The password is acached's signature over the
  * identifier and a scope.
  *
- * Clients read the identifier too, so it is that of HDFS: a version of 0, the
- * fields owner, renewer and real user, and the numbers date of issue, last
- * date, sequence and key.  The last two have 31 bits each, and are our
+ * Clients parse the identifier, so it has the HDFS layout: version 0; the
+ * strings owner, renewer and real user; and the numbers issue date, maximum
+ * date, sequence number and key ID.  The last two hold 31 bits each of
  * `number`.
  */
 #include "api/webhdfs/auth_token.h"
@@ -14,8 +16,8 @@
 
 #include "codec/base64.h"
 
-/* Up to 127 a number is its byte.  Else this byte less n stands before n bytes.
- */
+/* Hadoop's variable-length integer: a value up to 127 is a single byte.  A
+ * larger one is the byte LONG_NUMBER - n, followed by n bytes. */
 #define LONG_NUMBER 0x90
 
 static void add_number(struct text *out, uint64_t number)
@@ -97,7 +99,7 @@ bool token_is_signed(const struct token *t, const uint8_t key[SECRET_KEY_LEN],
 	return secret_equal(right.signature, t->signature, SIGNATURE_LEN);
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
 static bool take_bytes(schema_bytes *in, uint64_t len, schema_bytes *out)
 {

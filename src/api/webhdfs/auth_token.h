@@ -1,9 +1,9 @@
 /*
- * Delegation tokens as Hadoop's clients read and write them, and the signatures
- * of these and of cookies.  No I/O and no clock.
+ * Encodes and parses Hadoop delegation tokens, and signs tokens and cookies. No
+ * I/O and no clock.
  *
- * A signature is made of the cluster's key and the secret of the user, so it is
- * good at every api process, and until that user is removed or gets new keys.
+ * A signature is derived from the cluster key and the user's secret.  Every api
+ * process therefore accepts it, until the user is removed or gets new keys.
  */
 #pragma once
 
@@ -18,29 +18,32 @@
 
 struct token {
 	char owner[USER_NAME_MAX + 1];
-	char renewer[USER_NAME_MAX + 1];   /* "": nobody may renew it */
-	char real_user[USER_NAME_MAX + 1]; /* who got it for the owner; or "" */
-	uint64_t issued_ms, last_ms; /* since 1970; no renewal goes beyond */
-	/* The master's (wire/users.h).  0: it is a pass for who has come
-	 * without a token, of which the master knows nothing. */
+	char renewer[USER_NAME_MAX + 1]; /* "": not renewable */
+	/* The proxy user that obtained it for the owner, or "". */
+	char real_user[USER_NAME_MAX + 1];
+	uint64_t issued_ms, last_ms; /* since 1970; renewals end at last_ms */
+	/* Assigned by the master (wire/users.h).  0 marks a redirect token for
+	 * a client that had no token; the master does not track those. */
 	uint64_t number;
 	uint8_t signature[SIGNATURE_LEN];
 };
 
-/* Of the `len` bytes of `what`, for the user with that secret. */
+/* Signs the `len` bytes at `what` for the user who has `secret`. */
 void auth_sign(const uint8_t key[SECRET_KEY_LEN], const char *secret,
 	       const void *what, size_t len, uint8_t out[SIGNATURE_LEN]);
 
-/* `scope` is signed too and not in the token: who checks it has to know it. */
+/* `scope` is signed but not stored in the token, so the verifier must supply
+ * the same scope. */
 void token_sign(struct token *t, const uint8_t key[SECRET_KEY_LEN],
 		const char *secret, const char *scope);
 bool token_is_signed(const struct token *t, const uint8_t key[SECRET_KEY_LEN],
 		     const char *secret, const char *scope);
 
-/* Adds its "urlString".  `kind` and `service` tell the client what it is for;
- * they are not signed, since clients change them. */
+/* Appends the token as a "urlString".  `kind` and `service` describe its
+ * purpose to the client.  They are not signed, because clients change them. */
 void token_add(struct text *out, const struct token *t, const char *kind,
 	       const char *service);
 
-/* False: that is no token of ours.  The signature is not looked at. */
+/* Returns false if this is not an acached token.  Does not verify the
+ * signature. */
 bool token_parse(struct token *t, const char *url_string);

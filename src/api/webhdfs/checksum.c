@@ -1,3 +1,4 @@
+/* Computes the MD5-of-MD5-of-CRC32C file checksum that HDFS reports. */
 #include "api/webhdfs/checksum.h"
 
 #include <endian.h>
@@ -73,8 +74,8 @@ struct hdfs_checksum_text hdfs_checksum_end(struct hdfs_checksum *c)
 
 	if (c->in_block > 0)
 		end_block(c);
-	/* Hadoop digests the whole of a buffer that has room for two MD5s at
-	 * first and doubles, with the zeros that are left in it. */
+	/* Hadoop hashes its whole buffer, including the unused zeros.  The
+	 * buffer starts with space for two MD5s and grows by doubling. */
 	for (uint64_t n = c->blocks; n < 2 || (n & (n - 1)); n++)
 		EVP_DigestUpdate(c->file, md5, sizeof(md5));
 	EVP_DigestFinal_ex(c->file, md5, NULL);

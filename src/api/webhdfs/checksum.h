@@ -1,6 +1,6 @@
 /*
- * The checksum that HDFS tells of a file: the MD5 of the MD5s of its blocks,
- * each of which is taken over the CRC32Cs of 512 bytes each.  Pure.
+ * Computes the file checksum of HDFS: the MD5 of the MD5s of all blocks, where
+ * a block's MD5 covers the CRC32Cs of its 512-byte chunks.  No I/O.
  */
 #pragma once
 
@@ -14,11 +14,11 @@ struct hdfs_checksum_text {
 	char bytes[65]; /* in hexadecimal */
 };
 
-/* `block_size` is a multiple of 512.  NULL: OpenSSL allows no MD5. */
+/* `block_size` must be a multiple of 512.  NULL if OpenSSL forbids MD5. */
 struct hdfs_checksum *hdfs_checksum_new(uint64_t block_size);
 
-/* `len` is a multiple of 512 but for the last time. */
+/* `len` must be a multiple of 512, except in the last call. */
 void hdfs_checksum_add(struct hdfs_checksum *c, const void *bytes, size_t len);
 
-/* Frees it. */
+/* Returns the result and frees `c`. */
 struct hdfs_checksum_text hdfs_checksum_end(struct hdfs_checksum *c);

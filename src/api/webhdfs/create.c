@@ -1,8 +1,10 @@
 /*
- * What makes entries or adds to them: CREATE, APPEND, MKDIRS, CREATESYMLINK.
+ * The WebHDFS operations that create or extend entries: CREATE, APPEND, MKDIRS
+ * and CREATESYMLINK.
  *
- * Unlike Hadoop's name node, the first step of CREATE refuses what the second
- * would: the client hears of it before it has sent a file in vain.
+ * Unlike Hadoop's NameNode, the first step of CREATE already rejects what the
+ * second step would.  The client thus gets the error before it uploads the
+ * file.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -22,7 +24,7 @@ struct making {
 	bool parents, overwrite;
 	int64_t block_size;
 	const struct files_found *found;
-	api_request_fn placed; /* follows when the mode is chosen */
+	api_request_fn placed; /* runs once the mode is chosen */
 	struct api_upload *upload;
 };
 
@@ -31,7 +33,7 @@ static struct making *making_of(struct api_request *req)
 	return webhdfs_state(req, sizeof(struct making));
 }
 
-/* ---- where, and with which mode ---- */
+/* ---- checking the path and choosing the mode ---- */
 
 static bool read_modes(struct api_request *req, uint32_t mode)
 {
@@ -54,7 +56,7 @@ static void on_parent_xattrs(struct api_request *req, int code,
 	m->placed(req, code);
 }
 
-/* The umask does not count where an ACL is inherited. */
+/* The umask is ignored if the parent directory has a default ACL. */
 static void choose_mode(struct api_request *req, api_request_fn placed)
 {
 	struct making *m = making_of(req);
@@ -66,8 +68,8 @@ static void choose_mode(struct api_request *req, api_request_fn placed)
 		placed(req, 0);
 }
 
-/* Whether the path can be made, if nothing is there; else the visit has been
- * answered. */
+/* Returns true if the path exists or can be created.  Otherwise sends the error
+ * response. */
 static bool has_a_place(struct api_request *req, int code,
 			const struct files_found *f)
 {
@@ -120,7 +122,9 @@ static void on_committed(struct api_request *req, int code)
 	}
 }
 
-/* A file of one block has the same checksum whatever the size of blocks. */
+/* Returns the attribute that records the requested block size, if one is
+ * needed.  The checksum of a single-block file does not depend on the block
+ * size. */
 static struct xattr note_block_size(struct api_request *req,
 				    const struct attr *version)
 {
@@ -149,7 +153,8 @@ static void on_body(struct api_request *req, int code)
 
 static void on_opened(struct api_request *req, int code)
 {
-	/* Too many uploads: nothing is changed, and there is room soon. */
+	/* Too many concurrent uploads.  Nothing has changed, so a retry is
+	 * safe. */
 	if (code == -EAGAIN)
 		webhdfs_throw(req, THROW_RETRIABLE, "%s", req->err.msg);
 	else if (code)
@@ -295,8 +300,9 @@ void webhdfs_mkdirs(struct api_request *req)
 
 /* ---- CREATESYMLINK ---- */
 
-/* An absolute target would lead out of the namespace, at a mountpoint and so
- * here too. */
+/* The link is stored with a relative target.  An absolute target would point
+ * outside the namespace at a mountpoint, and the gateway resolves links the
+ * same way. */
 static void on_link_found(struct api_request *req, int code,
 			  const struct files_found *f)
 {

@@ -1,10 +1,10 @@
 /*
- * Takes a request to its operation: finds that in the table, has the user
- * admitted and reads the path.  The first request asks the master for the size
- * of the cluster's blocks, which never changes.
+ * Dispatches WebHDFS requests: looks up the operation, authenticates the user,
+ * and parses the path.  The first request also fetches the cluster's block
+ * size, which never changes.
  *
- * Operations that look at an entry and then change it by what they saw take
- * turns, so that none works on what another is about to change.
+ * Read-modify-write operations are serialized per path, so that none of them
+ * acts on state that another is about to change.
  */
 #include <errno.h>
 #include <string.h>
@@ -22,7 +22,7 @@
 #define TOKEN_OP(method_, name_, serve_) \
 	{ .name = #name_, .method = #method_, .serve = (serve_), .of_tokens = true }
 
-/* What is asked for most comes first. */
+/* The most frequent operations come first. */
 static const struct webhdfs_op operations[] = {
 	OP(GET, GETFILESTATUS, webhdfs_getfilestatus),
 	OP(GET, OPEN, webhdfs_open),
@@ -110,10 +110,10 @@ static void serve_options(struct api_request *req)
 	webhdfs_done(req, 0);
 }
 
-/* NULL: the visit has been answered. */
+/* If the operation is unknown, sends an error response and returns NULL. */
 static const struct webhdfs_op *find_operation(struct api_request *req)
 {
-	/* The client of HttpFS logs in by it, whatever it will do then. */
+	/* The HttpFS client logs in with OPTIONS before any operation. */
 	static const struct webhdfs_op options =
 		OP(OPTIONS, OPTIONS, serve_options);
 	const char *name = webhdfs_text(req, "op"), *method = req->head.method;
@@ -133,7 +133,7 @@ static const struct webhdfs_op *find_operation(struct api_request *req)
 	return NULL;
 }
 
-/* Whose turn it is at the path; or NULL. */
+/* Returns the oldest queued request for the path, or NULL. */
 static struct webhdfs_request *first_at(struct webhdfs *gateway,
 					const char *path)
 {
@@ -148,7 +148,8 @@ static struct webhdfs_request *first_at(struct webhdfs *gateway,
 	return NULL;
 }
 
-/* Only a visit whose turn it was is answered, and so comes here. */
+/* Starts the next request for the same path.  Only the request at the head of a
+ * path's queue is ever answered, so `request` is that head. */
 static void end_turn(void *request)
 {
 	struct webhdfs_request *w = request, *next;
@@ -156,7 +157,7 @@ static void end_turn(void *request)
 	list_remove(&w->turn);
 	next = first_at(w->gateway, w->base.path);
 	if (next && api_request_is_abandoned(&next->base))
-		webhdfs_throw(&next->base, THROW_IO, "the client has gone");
+		webhdfs_throw(&next->base, THROW_IO, "the client disconnected");
 	else if (next)
 		next->op->serve(&next->base);
 }
@@ -217,7 +218,8 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 	if (strncmp(req->head.path, WEBHDFS_PREFIX, len) != 0 ||
 	    (req->head.path[len] != '/' && req->head.path[len] != '\0')) {
 		webhdfs_throw(req, THROW_NOT_FOUND,
-			      "This is WebHDFS: its paths begin with %s/",
+			      "This is a WebHDFS gateway; request paths must "
+			      "begin with %s/",
 			      WEBHDFS_PREFIX);
 		return;
 	}

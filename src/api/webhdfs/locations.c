@@ -1,12 +1,14 @@
 /*
- * Tells on which hosts the blocks of a file lie, or will be cached.
+ * The WebHDFS operations that report which hosts cache, or will cache, the
+ * blocks of a file.
  *
- * The master is asked for a page of blocks at a time, and each block becomes
- * text at once.  If the version goes meanwhile, the file is searched again.
+ * Locations are fetched from the master a page at a time, and serialized
+ * immediately.  If the file's version disappears meanwhile, the file is looked
+ * up again.
  *
- * A scheduler compares these names with those of its executors as strings. YARN
- * knows a host by its name and Spark's own cluster by its address, so a worker
- * is listed under both.
+ * Schedulers compare these host names with those of their executors as strings.
+ * YARN identifies a host by name and Spark standalone by IP address, so each
+ * worker is listed under both.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -15,7 +17,7 @@
 
 #include "api/webhdfs/places.h"
 
-#define BLOCKS_MAX 16384 /* of one answer */
+#define BLOCKS_MAX 16384 /* per response */
 #define SEARCHES   3
 #define RACK       "/default-rack"
 
@@ -25,8 +27,8 @@ struct locating {
 	unsigned searches;
 
 	uint64_t id, file_length;
-	uint32_t next, end; /* The blocks from `next` on are still to come. */
-	struct text blocks; /* Their JSON has commas between them. */
+	uint32_t next, end; /* the range of blocks still to fetch */
+	struct text blocks; /* comma-separated JSON objects */
 };
 
 static struct locating *locating_of(struct api_request *req)
@@ -36,7 +38,7 @@ static struct locating *locating_of(struct api_request *req)
 
 /* ---- a block ---- */
 
-/* One name of one worker. */
+/* A worker under one of its names (host name or IP address). */
 struct replica {
 	const struct block_host *of;
 	schema_str name;
@@ -49,7 +51,7 @@ struct block {
 	unsigned n;
 };
 
-/* Workers of one host are one replica. */
+/* Workers on the same host count as one replica. */
 static void add_replica(struct block *b, const struct block_host *h,
 			schema_str name)
 {
@@ -118,7 +120,7 @@ static json_t *data_node(const struct replica *r)
 			 "xferPort", (int)r->of->port);
 }
 
-/* Hadoop's client wants a token, and "AAAAAA" is the empty one. */
+/* The Hadoop client requires a block token; "AAAAAA" is the empty one. */
 static json_t *located_block(const struct block *b, uint64_t file)
 {
 	json_t *nodes = json_array();
@@ -228,7 +230,7 @@ static void ask_next(struct api_request *req)
 		answer(req);
 }
 
-/* As in HDFS, a length of 0 still means the block at the offset. */
+/* As in HDFS, a length of 0 still selects the block at the offset. */
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *found)
 {
@@ -251,8 +253,8 @@ static void on_found(struct api_request *req, int code,
 	}
 	if (l->end - l->next > BLOCKS_MAX)
 		webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
-			      "%s: the range has more than %d blocks; ask for "
-			      "parts of it by offset and length",
+			      "%s: the range has more than %d blocks; request "
+			      "smaller ranges with offset and length",
 			      req->path, BLOCKS_MAX);
 	else
 		ask_next(req);

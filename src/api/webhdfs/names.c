@@ -1,3 +1,7 @@
+/*
+ * Escapes and unescapes file names for Hadoop clients; names.h describes the
+ * scheme.
+ */
 #include "api/webhdfs/names.h"
 
 #include <stdlib.h>
@@ -9,7 +13,7 @@
 
 #define REPLACEMENT "\xef\xbf\xbd"
 
-/* To be freed. */
+/* Returns the escaped name, which the caller frees. */
 static char *spell(const void *name, size_t len)
 {
 	char *valid = utf8_for_json(name, len), *rest = valid;
@@ -42,8 +46,8 @@ void hdfs_name_quote(struct text *json, const void *name, size_t len)
 	free(valid);
 }
 
-/* The byte that is spelled at `c`, or 0.  No spelling stands for a slash, a dot
- * or another byte that needs none. */
+/* Returns the byte that is escaped at `c`, or 0.  An escape for a slash, a dot
+ * or any other byte that needs none is not recognized. */
 static char spelled_at(const char *c)
 {
 	char digits[3] = "";
@@ -57,7 +61,8 @@ static char spelled_at(const char *c)
 	return (char)(byte == ':' || byte >= 0x80 ? byte : 0);
 }
 
-/* The name that a listing spells so, to be freed; NULL: there is none. */
+/* Returns the name whose escaped form is `spelling`, or NULL if there is none.
+ * The caller frees it. */
 static char *name_listed_as(const char *spelling, size_t len)
 {
 	char *name = mem_alloc(len + 1), *to = name, *listed, byte;

@@ -1,27 +1,27 @@
 /*
- * Names of files as Hadoop's clients can take them.
+ * Escapes file names so that Hadoop clients can handle them.
  *
- * JSON has no bytes that are not UTF-8, and one colon in a name makes Hadoop's
- * client give up a whole listing.  Each such byte is spelled as U+FFFD and two
- * hexadecimal digits, as utf8_for_json() does, and is understood so in
- * requests.  Different names stay different.  Pure.
+ * JSON cannot carry invalid UTF-8, and a single colon in a name makes the
+ * Hadoop client reject the whole listing.  Each such byte is escaped as U+FFFD
+ * followed by two hexadecimal digits, as in utf8_for_json(), and is unescaped
+ * in requests.  Distinct names remain distinct.  No I/O.
  */
 #pragma once
 
 #include "codec/text.h"
 
-/* Adds the spelling of a name or a path as a string of JSON, with its quotes.
- */
+/* Appends an escaped name or path as a quoted JSON string. */
 void hdfs_name_quote(struct text *json, const void *name, size_t len);
 
-/* Turns spellings, with slashes between them, back into names, in place.  What
- * no listing would spell so is a name already, and stays. */
+/* Unescapes slash-separated names in place.  A component that escaping could
+ * not have produced is left unchanged. */
 void hdfs_name_read(char *spelling);
 
-/* The same for a path, which loses its needless slashes.  False: it is not
- * absolute, or has ".", ".." or too long a name. */
+/* Unescapes a path in place and removes redundant slashes.  Returns false if it
+ * is relative, or has a component that is ".", ".." or too long. */
 bool hdfs_path_read(char *spelling);
 
-/* The target by which a link at `link` leads to `path`; both are as
- * hdfs_path_read() leaves them.  To be freed. */
+/* Returns the relative target for a symbolic link at `link` that points to
+ * `path`.  Both must be normalized by hdfs_path_read().  The caller frees
+ * it. */
 char *hdfs_path_relative(const char *link, const char *path);

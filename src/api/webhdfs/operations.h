@@ -1,6 +1,6 @@
 /*
- * The operations on files that face.c has in its table, by the files that they
- * are in, and what these need of each other.
+ * Declares the handlers of the WebHDFS operations, which gateway.c dispatches
+ * to, and their shared helpers.  They are grouped by source file.
  */
 #pragma once
 
@@ -9,20 +9,20 @@
 #define WEBHDFS_JSON  "application/json"
 #define WEBHDFS_BYTES "application/octet-stream"
 
-/* The parameter by which the redirect of OPEN names the id of a version. */
+/* The parameter in the redirect of OPEN that holds the file's version ID. */
 #define WEBHDFS_VERSION "version"
 
-/* Bytes that each checksum of HDFS is of; a block is a multiple. */
+/* Bytes per HDFS checksum.  A block size must be a multiple of this. */
 #define WEBHDFS_CHUNK 512
 
-/* The block size that the writer of a file has asked for, in digits.  It is
- * kept only where it makes a difference to the checksum. */
+/* The extended attribute that holds, in decimal, the block size that the writer
+ * requested.  It is set only if it affects the file's checksum. */
 #define WEBHDFS_BLOCK_SIZE_NAME "trusted.acached.blocksize"
 
-/* parameters.c; they fail as those of webhdfs.h. */
+/* parameters.c.  On error these respond, like the parsers in webhdfs.h. */
 
-/* Words with commas between them; bit i is set for words[i], which end in NULL.
- */
+/* Parses a comma-separated list, and sets bit i of *out for words[i].  `words`
+ * is NULL-terminated. */
 bool webhdfs_words(struct api_request *req, const char *name,
 		   const char *const *words, unsigned *out);
 const char *webhdfs_required(struct api_request *req, const char *name);
@@ -30,12 +30,12 @@ const char *webhdfs_destination(struct api_request *req);
 
 /* answer.c */
 
-/* HOST:PORT by which the client knows us. */
+/* The HOST:PORT that the client used to reach this gateway. */
 const char *webhdfs_host(const struct api_request *req);
 bool webhdfs_is_second_step(const struct api_request *req);
-/* Whether a search has found something; else the visit has been answered. */
+/* Returns true if a lookup succeeded.  Otherwise sends the error response. */
 bool webhdfs_is_found(struct api_request *req, int code);
-/* Answers after a search that has ended with -ENOTDIR. */
+/* Sends the error response for a lookup that failed with -ENOTDIR. */
 void webhdfs_not_directory(struct api_request *req,
 			   enum webhdfs_exception exception,
 			   const struct files_found *f);
@@ -46,7 +46,8 @@ void webhdfs_getfilelinkstatus(struct api_request *req);
 void webhdfs_getlinktarget(struct api_request *req);
 void webhdfs_liststatus(struct api_request *req);
 void webhdfs_liststatus_batch(struct api_request *req);
-/* Of the file that has these attributes. */
+/* Returns the block size to report for a file with these extended
+ * attributes. */
 uint64_t webhdfs_block_size(const struct api_request *req,
 			    const schema_xattr_array *xattrs);
 

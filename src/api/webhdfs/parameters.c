@@ -1,5 +1,6 @@
 /*
- * Reads the parameters of a request, and refuses wrong ones in Hadoop's words.
+ * Parses the query parameters of WebHDFS requests, and rejects invalid values
+ * with Hadoop's messages.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,7 +21,7 @@ const char *webhdfs_text(const struct api_request *req, const char *name)
 	return NULL;
 }
 
-/* Hadoop's client writes a number that it has not as "null". */
+/* The Hadoop client sends an unset number as "null". */
 static const char *number_text(const struct api_request *req, const char *name)
 {
 	const char *text = webhdfs_text(req, name);

@@ -1,10 +1,11 @@
 /*
- * Announces this face to the master, one call after the other, and asks the
- * master where to send clients.
+ * Registers this WebHDFS gateway with the master, and queries the master for
+ * the gateway to redirect a client to.
  *
- * The master holds an announcement for a second, so the next one follows at
- * once.  One that failed, or has found no worker beside us, is repeated after a
- * pause: the worker may not have registered yet.
+ * Registration is a long poll: the master holds each announcement for one
+ * second, and the next is sent immediately.  If an announcement fails or finds
+ * no worker on this host, it is retried after a pause, because the worker may
+ * not have registered yet.
  */
 #include "api/webhdfs/places.h"
 
@@ -26,7 +27,7 @@ struct places {
 	struct timer pause;
 };
 
-/* Addresses that hold on one link only are of no use in a URL. */
+/* Skips link-local addresses, which cannot be used in a URL. */
 static void add_ips(struct places *p, const struct ifaddrs *i, int family)
 {
 	const socklen_t len = family == AF_INET ? sizeof(struct sockaddr_in)
@@ -106,8 +107,8 @@ void places_redirect(struct api_request *req, const struct attr *file,
 {
 	const struct places *p = webhdfs_of(req)->gateway->places;
 
-	/* Hadoop's client excludes a face at which it has failed, and has just
-	 * shown that it reaches this one. */
+	/* The Hadoop client sends excludedatanodes after it failed to use a
+	 * gateway.  It can evidently reach this one, so keep it here. */
 	if (strcmp(req->api->env->config->api_webhdfs_redirect, "off") == 0 ||
 	    webhdfs_text(req, "excludedatanodes"))
 		webhdfs_redirect(req, NULL);

@@ -1,8 +1,9 @@
 /*
- * Where bytes are: the hosts of blocks, and the faces that clients are sent to.
+ * Data locality for WebHDFS: reports the hosts of a file's blocks, and
+ * redirects clients to the gateway nearest to the data.
  *
- * The master knows both (wire/gateways.h), and is kept told of this face for as
- * long as the process lives.
+ * The master knows the block locations and the gateways (wire/gateways.h). This
+ * gateway stays registered with the master while the process runs.
  */
 #pragma once
 
@@ -10,12 +11,12 @@
 
 struct places *places_new(const struct webhdfs *gateway);
 
-/* Answers the first step of an operation by webhdfs_redirect(): to where `file`
- * is best read from `offset` on, or to where a file is best written if it is
- * NULL.  It does not fail: the client stays here if nothing better is known. */
+/* Responds to the first step of an operation with webhdfs_redirect().  The
+ * target is the best gateway for reading `file` from `offset`, or for writing
+ * if `file` is NULL.  Never fails: the fallback is this gateway. */
 void places_redirect(struct api_request *req, const struct attr *file,
 		     uint64_t offset);
 
-/* locations.c: the old form, which Hadoop asks for up to 3.3, and the new. */
+/* locations.c: the old format, used by Hadoop up to 3.3, and the new one. */
 void webhdfs_get_block_locations(struct api_request *req);
 void webhdfs_getfileblocklocations(struct api_request *req);

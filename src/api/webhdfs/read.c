@@ -1,11 +1,13 @@
 /*
- * OPEN and GETFILECHECKSUM.  Both steps look for the file and check all that
- * can be wrong; the first ends in a redirect, and the second reads.
+ * The WebHDFS operations OPEN and GETFILECHECKSUM.
  *
- * If the file has got another version before the first byte is sent, the second
- * step begins anew.  But Hadoop's client repeats the second step at each seek,
- * with an offset: so the redirect names the version, and a part of another one
- * is refused.
+ * Both steps look up the file and validate the request.  The first step then
+ * redirects, and the second reads the data.
+ *
+ * If the file gets a new version before the first byte is sent, the second step
+ * restarts.  However, the Hadoop client repeats the second step with an offset
+ * on every seek, and must not mix versions.  The redirect therefore names the
+ * version, and a request with an offset fails if the version has changed.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -22,7 +24,7 @@ struct reading {
 	unsigned tries;
 	int64_t offset, length;
 
-	/* Only of a checksum. */
+	/* For GETFILECHECKSUM only. */
 	struct api_request *request;
 	struct client_read read;
 	struct hdfs_checksum *checksum;
@@ -77,13 +79,13 @@ static void on_open_found(struct api_request *req, int code,
 	if (!webhdfs_is_file(req, code, found))
 		return;
 	webhdfs_of(req)->version = found->attr.id;
-	/* After any other exception Hadoop's client would silently take the
-	 * first step again, and go on in the new version. */
+	/* After any other exception, the Hadoop client would silently repeat
+	 * the first step and continue in the new version. */
 	if (second && seeks_in_another_version(req, found->attr.id))
-		webhdfs_throw(req, THROW_UNSUPPORTED,
-			      "%s has changed since it was opened: open it "
-			      "again",
-			      req->path);
+		webhdfs_throw(
+			req, THROW_UNSUPPORTED,
+			"%s has changed since it was opened; open it again",
+			req->path);
 	else if (!second && found->attr.length > 0 &&
 		 offset >= found->attr.length)
 		webhdfs_throw(req, THROW_IO,
@@ -120,7 +122,8 @@ static void checksum_on(struct reading *r, int code)
 	struct hdfs_checksum_text t;
 
 	if (!code && api_request_is_abandoned(req))
-		code = err_set(&req->err, -ECANCELED, "the client has gone");
+		code = err_set(&req->err, -ECANCELED,
+			       "the client disconnected");
 	if (!code && left > 0) {
 		r->read.len = left < CHECKSUM_PIECE ? left : CHECKSUM_PIECE;
 		client_read(req->api->client, &r->read, on_piece);
@@ -145,7 +148,7 @@ static void on_piece(struct client_read *read, ssize_t n)
 		code = (int)n;
 	} else if ((size_t)n < read->len) {
 		code = err_set(&r->request->err, -EIO,
-			       "%s ends before its length", r->request->path);
+			       "%s: unexpected end of file", r->request->path);
 	} else {
 		hdfs_checksum_add(r->checksum, read->buf, read->len);
 		read->offset += read->len;
@@ -167,7 +170,8 @@ static void on_xattrs(struct api_request *req, int code,
 		checksum_on(r, 0);
 	else
 		webhdfs_throw(req, THROW_UNSUPPORTED,
-			      "this host's OpenSSL allows no MD5");
+			      "cannot compute the checksum: MD5 is disabled in "
+			      "OpenSSL on the gateway's host");
 }
 
 static void on_checksum_found(struct api_request *req, int code,

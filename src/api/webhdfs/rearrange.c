@@ -1,8 +1,9 @@
 /*
- * What moves, removes or cuts: RENAME, DELETE, TRUNCATE, CONCAT.
+ * The WebHDFS operations RENAME, DELETE, TRUNCATE and CONCAT.
  *
- * RENAME without options and DELETE say "false" where another system would
- * fail, and Hadoop's committers count on it.
+ * As in HDFS, DELETE and a RENAME without options report many failures by
+ * returning false instead of an exception.  Hadoop's output committers rely on
+ * this.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -58,7 +59,7 @@ static void on_renamed_strictly(struct api_request *req, int code)
 }
 
 struct renaming {
-	bool strict; /* options were given: it fails instead of saying false */
+	bool strict; /* options were given: throw instead of returning false */
 	bool overwrite;
 	const struct files_found *source;
 };
@@ -102,7 +103,8 @@ static void on_destination_found(struct api_request *req, int code,
 		rename_strictly(req, r, &f->attr);
 	else if (f->attr.id == source->attr.id)
 		webhdfs_boolean(req, !S_ISDIR(f->attr.mode));
-	else if (f->attr.id == source->parent.id) /* It is there already. */
+	/* Already in that directory. */
+	else if (f->attr.id == source->parent.id)
 		webhdfs_boolean(req, true);
 	else
 		change_rename(req, req->path, req->to, CLIENT_RENAME_INTO,
@@ -220,22 +222,20 @@ void webhdfs_truncate(struct api_request *req)
 	const struct files_query s = { .path = req->path, .access = W_OK };
 	int64_t *length = webhdfs_state(req, sizeof(*length));
 
-	*length = INT64_MAX; /* "null" cuts nothing */
+	*length = INT64_MAX; /* "null" truncates nothing */
 	if (webhdfs_required(req, "newlength") &&
 	    webhdfs_number(req, "newlength", 0, INT64_MAX, length))
 		files_find(req, &s, on_truncate_found);
 }
 
-/*
- * CONCAT: all sources are checked, then appended to the target by one commit,
- * then removed.  A source that has been written to or moved meanwhile stays,
- * and the client is told.
- */
+/* CONCAT validates all sources, appends them to the target in one commit, and
+ * then removes them.  A source that was modified or moved in the meantime is
+ * kept, and the client gets an error. */
 
 enum { SOURCES_MAX = 1024 };
 
 struct concat {
-	char *paths; /* of the sources that are not found yet */
+	char *paths; /* the sources not yet looked up */
 	const struct files_found *target, *sources[SOURCES_MAX];
 	size_t n, appended, removed;
 	struct api_upload *upload;
@@ -254,8 +254,8 @@ static void on_source_removed(struct api_request *req, int code,
 
 	if (code) {
 		webhdfs_throw(req, THROW_IO,
-			      "concat: all is appended to %s, but %s is not "
-			      "removed: %s",
+			      "concat: all sources were appended to %s, but %s "
+			      "could not be removed: %s",
 			      req->path, c->sources[c->removed - 1]->path,
 			      req->err.msg);
 		return;
@@ -295,7 +295,8 @@ static void append_source(struct api_request *req, int code)
 	}
 }
 
-/* Whether it may be the next source; else the visit has been answered. */
+/* Returns true if `f` is valid as the next source.  Otherwise sends the error
+ * response. */
 static bool is_source(struct api_request *req, const struct files_found *f)
 {
 	const struct concat *c = concat_of(req);
@@ -327,7 +328,8 @@ static bool is_source(struct api_request *req, const struct files_found *f)
 			      "the same");
 	else if (c->n == SOURCES_MAX)
 		webhdfs_throw(req, THROW_HADOOP_ARGUMENT,
-			      "concat: %d source files at most", SOURCES_MAX);
+			      "concat: at most %d source files are allowed",
+			      SOURCES_MAX);
 	else
 		return true;
 	return false;

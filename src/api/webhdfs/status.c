@@ -1,14 +1,16 @@
 /*
- * The status of one entry, and of those in a directory.
+ * The WebHDFS operations that return the status of an entry or list a
+ * directory.
  *
- * All go by pages, of which a single entry is the shortest.  A page is copied,
- * completed and written as JSON.  To complete it, links to files are followed,
- * for a program that took the length of the link would read too little; and
- * extended attributes are fetched of the entries that have some, as they tell
- * of ACLs and the block size.
+ * All of them process pages of entries; a single status is a page of one. Each
+ * page is copied, completed, and written as JSON.  Completing it has two parts.
+ * Symbolic links to files are followed, because a client that used the link's
+ * own length would read too little.  Extended attributes are fetched for
+ * entries that have any, to report ACLs and the block size.
  *
- * A LISTSTATUS of more than a page is a stream that asks for the next page when
- * the client has taken the last.  If that fails the connection is reset.
+ * A LISTSTATUS of several pages is streamed: the next page is fetched when the
+ * client has consumed the previous one.  If that fails, the connection is
+ * reset.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -27,7 +29,7 @@ enum shape { SHAPE_STATUS, SHAPE_LINK_STATUS, SHAPE_LIST, SHAPE_BATCH };
 
 struct entry {
 	char *name;
-	char *target; /* of a link that is not followed */
+	char *target; /* set for a link that is not followed */
 	struct attr attr;
 	uint64_t block_size;
 	bool has_acl;
@@ -40,19 +42,19 @@ struct listing {
 
 	struct entry *page;
 	size_t n;
-	bool more;   /* pages follow this one */
-	char *after; /* the name at which the next begins */
+	bool more;   /* more pages follow this one */
+	char *after; /* the next page starts after this name */
 
-	size_t following; /* the entry whose link is looked at */
-	bool searching;   /* files_find() has not called back for it */
-	bool in_loop;     /* follow_links() is further up the stack */
-	unsigned pending; /* calls for extended attributes */
-	int code;         /* of the first of them that has failed */
+	size_t following; /* index of the link being resolved */
+	bool searching;   /* its files_find() has not called back yet */
+	bool in_loop;     /* follow_links() is on the call stack */
+	unsigned pending; /* extended attribute calls in flight */
+	int code;         /* the first error while completing the page */
 
 	struct text json;
 	bool streams;
 	struct api_body_source source;
-	size_t sent; /* of `json` */
+	size_t sent; /* bytes of `json` already sent */
 	char *room;
 	size_t room_len;
 };
@@ -100,8 +102,8 @@ static void add_name(struct text *json, const char *key, const char *name)
 	hdfs_name_quote(json, name, strlen(name));
 }
 
-/* How many entries a directory has is not known without listing it: -1 is
- * Hadoop's word for that. */
+/* A directory's number of children is unknown without listing it, so
+ * childrenNum is -1, which Hadoop treats as unknown. */
 static void add_status(struct listing *l, const struct entry *e)
 {
 	struct users *users = l->request->api->users;
@@ -155,7 +157,7 @@ static void add_page(struct listing *l)
 		text_add(&l->json, "\n]}}\n");
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static void ask_for_page(struct listing *l);
 
@@ -197,7 +199,7 @@ static void send_page(struct listing *l)
 	}
 }
 
-/* ---- a page is completed ---- */
+/* ---- completing a page ---- */
 
 uint64_t webhdfs_block_size(const struct api_request *req,
 			    const schema_xattr_array *xattrs)

@@ -1,6 +1,9 @@
 /*
- * Counts what lies at and below a path, by a walk that goes depth first: for
- * each level it keeps the directories of one page.  Links are not followed.
+ * The WebHDFS operations GETCONTENTSUMMARY and GETQUOTAUSAGE, which count the
+ * files, directories and bytes in a subtree.
+ *
+ * The traversal is depth-first, and keeps only the subdirectories of one
+ * listing page per level.  Symbolic links are not followed.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -9,7 +12,7 @@
 
 #include "api/webhdfs/operations.h"
 
-/* A directory that is still to be listed, or the rest of one. */
+/* A directory whose listing has not started or is not finished. */
 struct pending {
 	struct pending *next;
 	struct attr attr;
@@ -40,7 +43,7 @@ static void walk_push(struct walk *w, const struct attr *attr, char *path,
 	w->stack = p;
 }
 
-/* Returns the next. */
+/* Frees `p` and returns its successor. */
 static struct pending *pending_free(struct pending *p)
 {
 	struct pending *next = p->next;
@@ -85,7 +88,7 @@ static void on_page(struct api_request *req, int code,
 	struct pending *dir = w->stack;
 	const struct dirent *e;
 
-	/* A directory that has gone meanwhile has nothing to count. */
+	/* Skip a directory that was removed in the meantime. */
 	if (code && code != -ENOENT && code != -ESTALE) {
 		walk_fail(req, code);
 		return;

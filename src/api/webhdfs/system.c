@@ -1,10 +1,11 @@
 /*
- * What is asked of the file system as a whole: its defaults and room, homes and
- * trash, and the parts of HDFS that acached has not.
+ * The WebHDFS operations on the file system as a whole: server defaults,
+ * capacity, home and trash directories, and unsupported HDFS features.
  *
- * Trash is the client's business, which renames into the directory that we
- * name. No rename leaves a mount, so each mount but that of the homes has trash
- * of its own, as an encryption zone of HDFS has: MOUNT/.Trash/USER.
+ * The client implements trash by renaming files into the directory that the
+ * gateway names.  A rename cannot cross mounts.  Like an HDFS encryption zone,
+ * each mount therefore has its own trash, MOUNT/.Trash/USER, except for the
+ * mount that contains the home directories.
  */
 #include <errno.h>
 #include <string.h>
@@ -60,7 +61,7 @@ static void on_root_found(struct api_request *req, int code,
 		api_request_run(req, client_workers(), on_workers);
 }
 
-/* The search refuses who lacks the right to read. */
+/* The lookup rejects users without the read right. */
 void webhdfs_getstatus(struct api_request *req)
 {
 	files_find(req, &(struct files_query){ .path = "/" }, on_root_found);
@@ -75,7 +76,7 @@ void webhdfs_gethomedirectory(struct api_request *req)
 
 /* ---- trash ---- */
 
-/* The innermost; NULL: it lies in none. */
+/* Returns the innermost mount that contains `path`, or NULL. */
 static const struct mount_info *mount_of(const struct mounts_reply *r,
 					 const char *path)
 {
@@ -123,20 +124,20 @@ void webhdfs_gettrashroot(struct api_request *req)
 	api_request_run(req, client_mounts(), on_mounts_for_root);
 }
 
-/* A path that may be somebody's trash, or a directory of names of users. */
+/* A possible trash directory, or a directory with one subdirectory per user. */
 struct place {
 	struct place *next;
 	const char *path;
-	const char *below; /* of a directory: what follows the user's name */
+	const char *below; /* for the latter, the suffix after the user name */
 };
 
 struct roots {
 	struct api_request *request;
 	bool all_users;
-	struct place *places; /* that are still to be looked at */
+	struct place *places; /* not yet checked */
 	const struct place *place;
-	const struct files_found *directory; /* is being listed */
-	json_t *found;                       /* NULL: none so far */
+	const struct files_found *directory; /* being listed */
+	json_t *found;                       /* NULL while empty */
 	struct task next;
 };
 
@@ -276,7 +277,7 @@ void webhdfs_gettrashroots(struct api_request *req)
 		api_request_run(req, client_mounts(), on_mounts_for_roots);
 }
 
-/* ---- what acached has not ---- */
+/* ---- unsupported HDFS features ---- */
 
 static void on_uncoded(struct api_request *req, int code,
 		       const struct files_found *found ATTR_UNUSED)
@@ -298,7 +299,7 @@ void webhdfs_getsnapshottabledirectorylist(struct api_request *req)
 void webhdfs_unsupported(struct api_request *req)
 {
 	webhdfs_throw(req, THROW_UNSUPPORTED,
-		      "%s is not supported: acached has no snapshots, erasure "
-		      "codes, storage policies or quotas of HDFS",
+		      "%s is not supported: acached does not implement HDFS "
+		      "snapshots, erasure coding, storage policies or quotas",
 		      req->operation);
 }

@@ -1,10 +1,14 @@
 /*
- * The face that speaks WebHDFS and HttpFS: what its operations share.
+ * The WebHDFS and HttpFS gateway: types and helpers that all its operations
+ * share.
  *
- * face.c finds the operation in its table, has the user admitted, reads the
- * path and calls the operation's `serve`, which answers once, inside or later.
- * Where Hadoop has a name node and data nodes we are both: the second step of
- * OPEN, CREATE, APPEND and GETFILECHECKSUM is told by data=true.
+ * gateway.c looks up the operation, authenticates the user, parses the path,
+ * and calls the operation's `serve`.  That function responds exactly once,
+ * before or after it returns.
+ *
+ * The gateway acts as both NameNode and DataNode.  OPEN, CREATE, APPEND and
+ * GETFILECHECKSUM have two steps: the first redirects, and the second, marked
+ * by data=true, transfers the data.
  */
 #pragma once
 
@@ -15,34 +19,34 @@
 
 #define WEBHDFS_PREFIX "/webhdfs/v1"
 
-/* The state of the face. */
+/* The state of the gateway. */
 struct webhdfs {
 	struct api *api;
-	const char *address; /* where it listens */
-	uint64_t block_size; /* the cluster's; known before any `serve` */
+	const char *address; /* the listening address */
+	uint64_t block_size; /* the cluster's; set before any `serve` runs */
 	struct webhdfs_auth *auth;
-	struct places *places; /* the faces of other hosts */
-	struct list turns; /* visits of operations `in_turn`, oldest first */
+	struct places *places; /* for redirects to other gateways */
+	struct list turns; /* requests of serialized operations, oldest first */
 };
 
 struct webhdfs_op {
 	const char *name; /* "OPEN" */
 	const char *method;
 	void (*serve)(struct api_request *req);
-	bool of_tokens; /* it gets, renews or cancels a delegation token */
-	bool in_turn;   /* of all such, one at a time is served for a path */
+	bool of_tokens; /* gets, renews or cancels a delegation token */
+	bool in_turn;   /* only one such operation runs per path at a time */
 };
 
-/* v.path is the path in the namespace, and v.operation the name of `op`. */
+/* base.path is the namespace path, and base.operation is the name of `op`. */
 struct webhdfs_request {
 	struct api_request base;
 	struct webhdfs *gateway;
 	const struct webhdfs_op *op;
-	void *state;    /* the operation's, by webhdfs_state() */
-	void *identity; /* the admission's */
+	void *state;    /* see webhdfs_state() */
+	void *identity; /* the authentication state */
 
-	uint64_t version; /* that a redirect is to name; or 0 */
-	struct list turn; /* in gateway->turns */
+	uint64_t version; /* version ID to put in a redirect, or 0 */
+	struct list turn; /* in gateway->serial_queue */
 };
 
 static inline struct webhdfs_request *webhdfs_of(const struct api_request *req)
@@ -50,46 +54,42 @@ static inline struct webhdfs_request *webhdfs_of(const struct api_request *req)
 	return container_of(req, struct webhdfs_request, base);
 }
 
-/* The operation's own struct: made zeroed the first time, freed with the visit.
- */
+/* Returns the operation's private state.  It is allocated and zeroed on first
+ * use, and freed with the request. */
 void *webhdfs_state(struct api_request *req, size_t size);
 
-/*
- * Parameters (parameters.c).  Their names are the same in any case.  One that
- * is empty is not given, and leaves *out as it is.  False: the value is wrong,
- * and the visit has been answered.
- */
+/* Parameter parsers (parameters.c).  Names are case-insensitive.  An empty
+ * parameter counts as missing, and leaves *out unchanged.  If the value is
+ * invalid, they send an error response and return false. */
 
-/* NULL: it is not given. */
+/* Returns NULL if the parameter is missing. */
 const char *webhdfs_text(const struct api_request *req, const char *name);
 bool webhdfs_number(struct api_request *req, const char *name, int64_t min,
 		    int64_t max, int64_t *out);
 bool webhdfs_octal(struct api_request *req, const char *name, uint32_t *out);
 bool webhdfs_flag(struct api_request *req, const char *name, bool *out);
-/* The path in the namespace that a client means by `text`, without needless
- * slashes, for as long as the visit.  NULL: the visit has been answered. */
+/* Converts a client's path to a normalized namespace path, valid as long as the
+ * request.  If it is invalid, sends an error response and returns NULL. */
 const char *webhdfs_path(struct api_request *req, const char *text);
 
-/*
- * Answers (answer.c).
- */
+/* Responses (response.c). */
 
-/* 200 with {"KEY":value}, or the value alone if `key` is NULL.  Takes the
- * reference to `value`. */
+/* Sends 200 with {"KEY":value}, or with the bare value if `key` is NULL.  Takes
+ * over the reference to `value`. */
 void webhdfs_json(struct api_request *req, const char *key, json_t *value);
 void webhdfs_boolean(struct api_request *req, bool value);
-/* 200 without a body, or webhdfs_fail() if `code` is not 0. */
+/* Sends 200 without a body, or calls webhdfs_fail() if `code` is not 0. */
 void webhdfs_done(struct api_request *req, int code);
 
-/* Any bytes as a string of JSON. */
+/* Makes a JSON string, escaping any invalid UTF-8. */
 json_t *webhdfs_string(const char *text);
 
-/* Sends the client to the second step: by 307, or by JSON if it has said
- * noredirect.  `address` is HOST:PORT of a face; NULL: the one that it asked.
- */
+/* Redirects the client to the second step, with a 307 or, if the request has
+ * noredirect, with JSON.  `address` is the HOST:PORT of a gateway; NULL means
+ * this one. */
 void webhdfs_redirect(struct api_request *req, const char *address);
 
-/* name, status, Java's class */
+/* Name, HTTP status, Java class. */
 #define WEBHDFS_EXCEPTIONS(E)                                               \
 	E(ILLEGAL_ARGUMENT, 400, "java.lang.IllegalArgumentException")      \
 	E(HADOOP_ARGUMENT, 400,                                             \
@@ -124,15 +124,15 @@ enum webhdfs_exception {
 #undef WEBHDFS_ENUM
 };
 
-/* Answers with a RemoteException. */
+/* Sends a RemoteException. */
 void webhdfs_throw(struct api_request *req, enum webhdfs_exception exception,
 		   const char *fmt, ...) ATTR_PRINTF(3, 4);
 
-/* The same for a code of api/files or of the cluster, in Hadoop's words where
- * it has some, else in those of req->err. */
+/* Sends the RemoteException for an error code from api/files or the cluster.
+ * Uses Hadoop's message if there is one, and req->err otherwise. */
 void webhdfs_fail(struct api_request *req, int code);
 
-/* Whether a search has found a regular file; else the visit has been answered.
- */
+/* Returns true if a lookup found a regular file.  Otherwise sends the error
+ * response. */
 bool webhdfs_is_file(struct api_request *req, int code,
 		     const struct files_found *found);

@@ -1,3 +1,4 @@
+/* Encodes and decodes extended attribute values for WebHDFS. */
 #include "api/webhdfs/xattr_value.h"
 
 #include <openssl/crypto.h>

@@ -1,7 +1,9 @@
 /*
- * The operations on extended attributes.  As in HDFS there are "user.*", and
- * for the superuser "trusted.*"; those that acached keeps for itself are
- * neither shown nor changed, so that distcp copies none of them.
+ * The WebHDFS operations on extended attributes.
+ *
+ * As in HDFS, all users can use "user.*", and the superuser can also use
+ * "trusted.*".  acached's internal attributes can be neither read nor changed,
+ * so that distcp does not copy them.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,7 +18,7 @@
 #define NAME_PARAMETER "xattr.name"
 
 struct showing {
-	bool values; /* else only names */
+	bool values; /* false: list only the names */
 	enum xattr_encoding encoding;
 };
 
@@ -33,7 +35,8 @@ static bool is_visible(const struct api_request *req, const char *name)
 		!has_prefix(name, "trusted.acached."));
 }
 
-/* Whether the user may name it; else the visit has been answered. */
+/* Returns true if the user may access the attribute.  Otherwise sends the error
+ * response. */
 static bool is_allowed(struct api_request *req, const char *name)
 {
 	static const char *const others[] = { "trusted.", "system.",
@@ -55,7 +58,7 @@ static bool is_allowed(struct api_request *req, const char *name)
 	return false;
 }
 
-/* ---- showing ---- */
+/* ---- getting and listing ---- */
 
 static json_t *describe(const struct showing *s, const char *name,
 			const struct xattr *x)
@@ -72,7 +75,8 @@ static json_t *describe(const struct showing *s, const char *name,
 	return described;
 }
 
-/* Adds those that the request names.  False: the visit has been answered. */
+/* Adds the attributes that the request names.  On error, sends the response and
+ * returns false. */
 static bool add_named(struct api_request *req, const struct showing *s,
 		      const schema_xattr_array *xattrs, json_t *list)
 {
@@ -124,7 +128,7 @@ static void on_xattrs(struct api_request *req, int code,
 		webhdfs_json(req, "XAttrs", list);
 		return;
 	}
-	text = json_dumps(list, JSON_COMPACT); /* JSON in a string of JSON */
+	text = json_dumps(list, JSON_COMPACT); /* JSON inside a JSON string */
 	webhdfs_json(req, "XAttrNames", json_string(text));
 	json_decref(list);
 	free(text);
@@ -145,7 +149,7 @@ void webhdfs_listxattrs(struct api_request *req)
 		   on_found);
 }
 
-/* The client of HttpFS names no encoding, and reads any. */
+/* The HttpFS client specifies no encoding, and accepts any. */
 void webhdfs_getxattrs(struct api_request *req)
 {
 	static const char *const encodings[] = { "TEXT", "HEX", "BASE64",
@@ -160,7 +164,7 @@ void webhdfs_getxattrs(struct api_request *req)
 	webhdfs_listxattrs(req);
 }
 
-/* ---- changing ---- */
+/* ---- setting and removing ---- */
 
 static void on_set(struct api_request *req, int code)
 {
@@ -204,7 +208,8 @@ void webhdfs_setxattr(struct api_request *req)
 			     hows[given], on_set);
 	else
 		webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
-			      "xattr.value is not what its 0x or 0s says");
+			      "xattr.value is not valid hexadecimal (after 0x) "
+			      "or base64 (after 0s)");
 }
 
 static void on_removed(struct api_request *req, int code)

@@ -1,3 +1,4 @@
+/* Tests the parsing and verification of AWS Signature Version 4. */
 #include "lib/test.h"
 
 #include <openssl/sha.h>
@@ -5,7 +6,7 @@
 
 #include "api/s3/claim.h"
 
-/* Amazon's own examples, from the reference of S3's API. */
+/* The examples from Amazon's S3 API reference. */
 #define SECRET     "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
 #define CREDENTIAL "AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request"
 #define DATE       "20130524T000000Z"
@@ -26,7 +27,7 @@ static struct s3_claim claim;
 static struct http_pair fields[16], arguments[16];
 static struct http_head head;
 
-/* A value of NULL takes it away. */
+/* A NULL value removes the pair. */
 static void set(struct http_pair *p, const char *name, const char *value)
 {
 	while (p->name && strcmp(p->name, name) != 0)
@@ -175,7 +176,7 @@ static void only_a_body_needs_its_digest_told(void **state ATTR_UNUSED)
 	assert_int_equal(judge(0), S3_InvalidRequest);
 }
 
-/* A trailer, or with NULL a chunk of `len` times "a". */
+/* Verifies `trailer` or, if it is NULL, a chunk of `len` bytes "a". */
 static bool goes_on(const char *trailer, size_t len, const char *signature)
 {
 	static unsigned char data[65536];

@@ -1,3 +1,7 @@
+/*
+ * Tests the conditional headers, byte ranges, part lookup and HTTP dates of the
+ * S3 gateway.
+ */
 #include "lib/test.h"
 
 #include "api/s3/conditions.h"

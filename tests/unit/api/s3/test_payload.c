@@ -1,5 +1,9 @@
-/* A "signature" here is the SHA-256 of what it signs.  Each body is given in
- * two pieces at every split, and byte by byte. */
+/*
+ * Tests the decoding and verification of S3 request bodies.
+ *
+ * A "signature" here is simply the SHA-256 of the signed data.  Each body is
+ * fed in two pieces, split at every position, and also byte by byte.
+ */
 #include "lib/test.h"
 
 #include <stdio.h>
@@ -251,7 +255,8 @@ static void each_chunk_has_to_be_signed(void **state ATTR_UNUSED)
 	strstr(body, "\n56789")[1] = '0';
 	assert_verdict("SignatureDoesNotMatch", SIGNED, FIELDS(NULL), body);
 	body = signed_chunks("\r\n");
-	strrchr(body, '=')[1] = '0'; /* of the last, which is empty */
+	/* Corrupts the final, empty chunk's signature. */
+	strrchr(body, '=')[1] = '0';
 	assert_verdict("SignatureDoesNotMatch", SIGNED, FIELDS(NULL), body);
 	assert_verdict("SignatureDoesNotMatch", SIGNED, FIELDS(NULL),
 		       IN_CHUNKS "\r\n");

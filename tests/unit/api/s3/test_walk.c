@@ -1,6 +1,7 @@
 /*
- * The walk over random trees, beside a model that sorts all their keys; and
- * what a page costs in a directory of a million names.
+ * Tests the walk that produces S3 listings.  On random trees it is compared
+ * with a model that sorts all keys.  Other tests bound the cost of a page in a
+ * directory of a million names.
  */
 #include "lib/test.h"
 
@@ -17,8 +18,8 @@ enum { NODES = 400, KEY_SIZE = 64, MILLION = 1000000 };
 static struct node {
 	size_t parent;
 	uint32_t mode;
-	bool leads_to_file; /* of a link */
-	char key[KEY_SIZE]; /* of a directory with its slash */
+	bool leads_to_file; /* for a link */
+	char key[KEY_SIZE]; /* a directory's ends in a slash */
 	char name[8];
 } nodes[NODES];
 static size_t n_nodes;
@@ -32,7 +33,7 @@ static unsigned pick(unsigned n)
 	return (unsigned)rand_r(&seed) % n;
 }
 
-/* Bytes on both sides of the slash, and the least and greatest. */
+/* Uses bytes that sort just before and after '/', and the extreme values. */
 static void random_word(char *to, unsigned len, bool slashes)
 {
 	static const char bytes[] = "aaa--.0\1\377//";
@@ -109,7 +110,7 @@ static int compare_entries(const void *a, const void *b)
 		      ((const struct dirent *)b)->name.ptr);
 }
 
-/* Pages are often shorter than was asked for. */
+/* Often returns fewer entries than were requested. */
 static void answer_list(struct s3_walk *w)
 {
 	static struct dirent all[NODES];
@@ -183,7 +184,7 @@ static void compare_with_model(const struct s3_walk *w,
 	assert_false(w->truncated);
 }
 
-/* The beginning of a key, with something else behind it. */
+/* Makes a prefix of an existing key, with a random suffix. */
 static void random_place(char to[KEY_SIZE])
 {
 	const char *key = nodes[pick((unsigned)n_nodes)].key;

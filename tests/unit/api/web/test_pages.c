@@ -1,3 +1,7 @@
+/*
+ * Tests the HTML templates, the cost totals and the page rendering of the web
+ * UI.
+ */
 /* Templates, and pages of documents that no cluster of a test gives. */
 
 #include "lib/test.h"
@@ -96,7 +100,7 @@ static size_t count_in(const char *text, const char *word)
 	return n;
 }
 
-/* The last of them is lost. */
+/* The last worker is lost. */
 static json_t *a_thousand_workers(void)
 {
 	json_t *all = json_array();

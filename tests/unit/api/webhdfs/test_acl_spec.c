@@ -1,3 +1,4 @@
+/* Tests the formatting and editing of ACLs in Hadoop's text syntax. */
 #include "lib/test.h"
 
 #include <errno.h>

@@ -1,4 +1,7 @@
-/* The pure parts of WebHDFS's admission: tokens, and names of principals. */
+/*
+ * Tests the parts of WebHDFS authentication that need no I/O: delegation
+ * tokens, and the mapping of Kerberos principals to user names.
+ */
 
 #include "lib/test.h"
 
@@ -24,7 +27,7 @@ static struct token example(void)
 	return t;
 }
 
-/* The bytes of the example. */
+/* Returns the example token, decoded from base64. */
 static struct text raw_token(void)
 {
 	const struct token t = example();

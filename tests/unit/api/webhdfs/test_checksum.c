@@ -1,4 +1,7 @@
-/* test_webhdfs_matches_hdfs.py compares with the real HDFS. */
+/*
+ * Tests the HDFS file checksum against fixed values.
+ * test_webhdfs_matches_hdfs.py compares it with a real HDFS.
+ */
 #include "lib/test.h"
 
 #include "api/webhdfs/checksum.h"

@@ -1,3 +1,7 @@
+/*
+ * Tests the escaping of file names and the normalization of paths for Hadoop
+ * clients.
+ */
 #include "lib/test.h"
 
 #include <jansson.h>

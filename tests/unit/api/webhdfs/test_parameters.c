@@ -1,3 +1,4 @@
+/* Tests the parsing of WebHDFS query parameters. */
 #include "lib/test.h"
 
 #include <stdlib.h>
@@ -9,7 +10,7 @@ static struct api_request request = { .head.arguments = arguments };
 static unsigned thrown;
 static void *owned;
 
-/* These two stand in for the rest of the face. */
+/* Stubs for the two functions that the parsers need from the gateway. */
 void webhdfs_throw(struct api_request *req ATTR_UNUSED,
 		   enum webhdfs_exception exception ATTR_UNUSED,
 		   const char *fmt ATTR_UNUSED, ...)

@@ -1,3 +1,7 @@
+/*
+ * Tests the text, hexadecimal and base64 encodings of extended attribute
+ * values.
+ */
 #include "lib/test.h"
 
 #include "api/webhdfs/xattr_value.h"
