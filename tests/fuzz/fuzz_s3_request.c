@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/s3/claim.h"
 #include "api/s3/conditions.h"
+#include "api/s3/signature.h"
 #include "base/mem.h"
 #include "fuzz/fuzz.h"
 

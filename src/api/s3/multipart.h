@@ -8,8 +8,8 @@
  */
 #pragma once
 
+#include "api/s3/copy_source.h"
 #include "api/s3/scan.h"
-#include "api/s3/source.h"
 
 #define S3_RECORD_PREFIX "upload-"
 /* The object's path, percent-encoded. */

@@ -12,8 +12,8 @@
 
 #include "api/files/change.h"
 #include "api/s3/acl.h"
+#include "api/s3/copy_source.h"
 #include "api/s3/routes.h"
-#include "api/s3/source.h"
 #include "api/s3/tags.h"
 
 struct putting {

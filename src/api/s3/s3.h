@@ -8,9 +8,9 @@
 #pragma once
 
 #include "api/files/files.h"
-#include "api/s3/claim.h"
 #include "api/s3/conditions.h"
 #include "api/s3/errors.h"
+#include "api/s3/signature.h"
 #include "codec/text.h"
 
 #define S3_KEY_MAX 1024 /* for new objects; longer keys can still be read */

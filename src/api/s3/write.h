@@ -92,7 +92,7 @@ void s3_checksum_to_field(struct s3_request *s, const struct s3_meta *m);
 void s3_checksum_to_xml(struct text *t, const struct s3_meta *m);
 
 /*
- * If-Match (match.c).
+ * If-Match (if_match.c).
  */
 
 /* Compares the ETag of `found` with the list `etags`, and sets w->matched. */

@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/web/ask.h"
-#include "api/web/survey.h"
-#include "api/web/veil.h"
+#include "api/web/redact.h"
+#include "api/web/snapshot.h"
+#include "api/web/timed_call.h"
 
 #define JOBS_OF_CLUSTER 10
 #define JOBS_MOST       1000

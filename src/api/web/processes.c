@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/web/ask.h"
-#include "api/web/survey.h"
+#include "api/web/snapshot.h"
+#include "api/web/timed_call.h"
 #include "codec/text.h"
 #include "launch/node.h"
 

@@ -12,7 +12,7 @@
 
 struct web {
 	struct api *api;
-	struct survey *survey; /* api/web/survey.h */
+	struct survey *survey; /* api/web/snapshot.h */
 };
 
 struct web_request;
@@ -84,13 +84,13 @@ void web_add_missing(json_t *missing, const char *process, const char *why);
 /* cluster.c */
 void route_cluster(struct web_request *r);
 void route_jobs(struct web_request *r);
-/* entries.c */
+/* browse.c */
 void route_files(struct web_request *r);
 void route_download(struct web_request *r);
 /* processes.c */
 void route_processes(struct web_request *r);
 void route_log_level(struct web_request *r);
-/* changes.c */
+/* actions.c */
 void route_load(struct web_request *r);
 void route_free(struct web_request *r);
 void route_pin(struct web_request *r); /* also serves unpin */

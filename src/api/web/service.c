@@ -22,7 +22,7 @@
 
 #include "api/web/page.h"
 #include "api/web/request.h"
-#include "api/web/survey.h"
+#include "api/web/snapshot.h"
 
 #define BODY_LIMIT (64 << 10)
 

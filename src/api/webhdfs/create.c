@@ -13,9 +13,9 @@
 
 #include "api/files/change.h"
 #include "api/files/upload.h"
+#include "api/webhdfs/locality.h"
 #include "api/webhdfs/names.h"
 #include "api/webhdfs/operations.h"
-#include "api/webhdfs/places.h"
 #include "core/acl.h"
 
 struct making {

@@ -11,8 +11,8 @@
 #include <strings.h>
 
 #include "api/webhdfs/auth.h"
+#include "api/webhdfs/locality.h"
 #include "api/webhdfs/operations.h"
-#include "api/webhdfs/places.h"
 
 /* clang-format off */
 #define OP(method_, name_, serve_) \

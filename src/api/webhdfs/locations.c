@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/webhdfs/places.h"
+#include "api/webhdfs/locality.h"
 
 #define BLOCKS_MAX 16384 /* per response */
 #define SEARCHES   3

@@ -28,7 +28,7 @@ bool webhdfs_words(struct api_request *req, const char *name,
 const char *webhdfs_required(struct api_request *req, const char *name);
 const char *webhdfs_destination(struct api_request *req);
 
-/* answer.c */
+/* response.c */
 
 /* The HOST:PORT that the client used to reach this gateway. */
 const char *webhdfs_host(const struct api_request *req);
@@ -65,7 +65,7 @@ void webhdfs_append(struct api_request *req);
 void webhdfs_mkdirs(struct api_request *req);
 void webhdfs_createsymlink(struct api_request *req);
 
-/* rearrange.c */
+/* modify.c */
 void webhdfs_rename(struct api_request *req);
 void webhdfs_delete(struct api_request *req);
 void webhdfs_truncate(struct api_request *req);

@@ -15,8 +15,8 @@
 
 #include "api/files/download.h"
 #include "api/webhdfs/checksum.h"
+#include "api/webhdfs/locality.h"
 #include "api/webhdfs/operations.h"
-#include "api/webhdfs/places.h"
 
 enum { TRIES = 3, CHECKSUM_PIECE = 1 << 20 };
 

@@ -1,5 +1,5 @@
-check_PROGRAMS += %D%/test_claim
-%C%_test_claim_LDADD = libapi.a $(CODEC_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_signature
+%C%_test_signature_LDADD = libapi.a $(CODEC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_conditions
 %C%_test_conditions_LDADD = libapi.a $(CODEC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_walk

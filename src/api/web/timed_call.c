@@ -2,7 +2,7 @@
  * Implements calls with a timeout for the web UI: a timer cancels the call when
  * it expires.  Runs on the event loop thread.
  */
-#include "api/web/ask.h"
+#include "api/web/timed_call.h"
 
 #include <errno.h>
 #include <stdlib.h>

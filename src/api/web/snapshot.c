@@ -13,13 +13,13 @@
  *
  * Runs on the event loop thread.
  */
-#include "api/web/survey.h"
+#include "api/web/snapshot.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "api/web/ask.h"
+#include "api/web/timed_call.h"
 #include "api/web/totals.h"
 #include "show/cluster.h"
 

@@ -9,7 +9,7 @@
  *
  * Runs on the event loop thread.
  */
-#include "api/web/veil.h"
+#include "api/web/redact.h"
 
 #include <string.h>
 

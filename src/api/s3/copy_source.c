@@ -2,7 +2,7 @@
  * Looks up the source of an S3 copy, checks its conditions, and sends the
  * copy's response.
  */
-#include "api/s3/source.h"
+#include "api/s3/copy_source.h"
 
 #include <sys/stat.h>
 

@@ -7,7 +7,7 @@
  * no worker on this host, it is retried after a pause, because the worker may
  * not have registered yet.
  */
-#include "api/webhdfs/places.h"
+#include "api/webhdfs/locality.h"
 
 #include <ifaddrs.h>
 #include <limits.h>

@@ -5,7 +5,7 @@
  * ones that operations use.  Two requests with different meanings therefore
  * have different signatures, however they are encoded.
  */
-#include "api/s3/claim.h"
+#include "api/s3/signature.h"
 
 #include <errno.h>
 #include <openssl/crypto.h>

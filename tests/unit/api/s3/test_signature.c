@@ -4,7 +4,7 @@
 #include <openssl/sha.h>
 #include <string.h>
 
-#include "api/s3/claim.h"
+#include "api/s3/signature.h"
 
 /* The examples from Amazon's S3 API reference. */
 #define SECRET     "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
