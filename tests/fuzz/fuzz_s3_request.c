@@ -23,7 +23,7 @@ static void try_value(const char *value)
 					 .modified_since = value };
 	uint64_t offset, len;
 
-	s3_conditions_judge(&c, "\"tag\"", 0);
+	s3_conditions_evaluate(&c, "\"tag\"", 0);
 	if (s3_range_read(value, LENGTH, &offset, &len) == S3_RANGE_PART)
 		assert(len > 0 && offset < LENGTH && len <= LENGTH - offset);
 	s3_part_find(value, 2, &offset, &len);
@@ -39,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	char *text = mem_strn((const char *)data, size), *rest = text, *line,
 	     *name;
 	struct s3_signer *signer;
-	struct s3_claim claim;
+	struct s3_request_signature claim;
 	size_t n[2] = { 0 };
 	struct err err;
 	bool query;
@@ -51,9 +51,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			(struct http_pair){ name + query, line ? line : "" };
 		try_value(line ? line : "");
 	}
-	if (!s3_claim_read(&claim, &head, THEN, &err)) {
+	if (!s3_signature_parse(&claim, &head, THEN, &err)) {
 		signer = s3_signer_new();
-		assert(!s3_claim_holds(&claim, &head, signer, "secret"));
+		assert(!s3_signature_verify(&claim, &head, signer, "secret"));
 		s3_signer_free(signer);
 	}
 	free(text);

@@ -21,20 +21,20 @@
 
 enum { DOCUMENT_MAX = 64 << 10, GRANTS_MAX = 5 };
 
-struct grant {
+struct acl_grant {
 	const char *grantee; /* an ID, or ALL_USERS */
 	const char *permission;
 };
 
-struct grants {
+struct acl_grants {
 	size_t n; /* may exceed GRANTS_MAX; the excess is not stored */
-	struct grant at[GRANTS_MAX];
+	struct acl_grant at[GRANTS_MAX];
 };
 
 struct acl_policy {
 	struct s3_write w;
-	struct grants grants;
-	struct grant grant; /* the <Grant> being parsed */
+	struct acl_grants grants;
+	struct acl_grant grant; /* the <Grant> being parsed */
 	bool has_policy;
 };
 
@@ -93,7 +93,7 @@ void s3_acl_make_private(struct s3_request *s, const struct files_found *f,
 		done(&s->base, 0);
 }
 
-static void grants_add(struct grants *g, struct grant grant)
+static void grants_add(struct acl_grants *g, struct acl_grant grant)
 {
 	if (g->n < GRANTS_MAX)
 		g->at[g->n] = grant;
@@ -101,28 +101,30 @@ static void grants_add(struct grants *g, struct grant grant)
 }
 
 /* Converts file permissions to grants.  The owner's grant comes first. */
-static struct grants grants_of(struct api_request *req, const struct attr *a)
+static struct acl_grants grants_of(struct api_request *req,
+				   const struct attr *a)
 {
 	const char *group = api_request_printf(req, "group-%u", a->gid);
-	struct grants g = { 0 };
+	struct acl_grants g = { 0 };
 
-	grants_add(&g, (struct grant){ api_request_printf(req, "%u", a->uid),
+	grants_add(&g,
+		   (struct acl_grant){ api_request_printf(req, "%u", a->uid),
 				       "FULL_CONTROL" });
 	if (a->mode & S_IRGRP)
-		grants_add(&g, (struct grant){ group, "READ" });
+		grants_add(&g, (struct acl_grant){ group, "READ" });
 	if (a->mode & S_IWGRP)
-		grants_add(&g, (struct grant){ group, "WRITE" });
+		grants_add(&g, (struct acl_grant){ group, "WRITE" });
 	if (a->mode & S_IROTH)
-		grants_add(&g, (struct grant){ ALL_USERS, "READ" });
+		grants_add(&g, (struct acl_grant){ ALL_USERS, "READ" });
 	if (a->mode & S_IWOTH)
-		grants_add(&g, (struct grant){ ALL_USERS, "WRITE" });
+		grants_add(&g, (struct acl_grant){ ALL_USERS, "WRITE" });
 	return g;
 }
 
 /* ---- getting ---- */
 
 /* `name` may be NULL. */
-static void xml_add_grant(struct text *t, const struct grant *g,
+static void xml_add_grant(struct text *t, const struct acl_grant *g,
 			  const char *name)
 {
 	const bool of_all = strcmp(g->grantee, ALL_USERS) == 0;
@@ -140,12 +142,12 @@ static void xml_add_grant(struct text *t, const struct grant *g,
 	text_add(t, "</Grant>");
 }
 
-static void on_to_be_shown(struct api_request *req, int code,
-			   const struct files_found *f)
+static void on_get_target(struct api_request *req, int code,
+			  const struct files_found *f)
 {
 	struct s3_request *s = s3_of(req);
 	struct text t = { 0 };
-	struct grants g;
+	struct acl_grants g;
 	size_t i;
 
 	if (code) {
@@ -160,21 +162,21 @@ static void on_to_be_shown(struct api_request *req, int code,
 	for (i = 1; i < g.n; i++)
 		xml_add_grant(&t, &g.at[i], NULL);
 	text_add(&t, "</AccessControlList>");
-	s3_answer_xml(s, &t, POLICY);
+	s3_respond_xml(s, &t, POLICY);
 }
 
 void s3_get_acl(struct s3_request *s)
 {
-	s3_find_target(s, R_OK, on_to_be_shown);
+	s3_find_target(s, R_OK, on_get_target);
 }
 
 /* ---- setting ---- */
 
 /* Whether `given` equals the first `n` grants of `shown`. */
-static bool grants_are(const struct grants *given, const struct grants *shown,
-		       size_t n)
+static bool grants_are(const struct acl_grants *given,
+		       const struct acl_grants *shown, size_t n)
 {
-	const struct grant *a = given->at, *b = shown->at;
+	const struct acl_grant *a = given->at, *b = shown->at;
 
 	if (given->n != n)
 		return false;
@@ -185,12 +187,12 @@ static bool grants_are(const struct grants *given, const struct grants *shown,
 	return true;
 }
 
-static void on_to_be_set(struct api_request *req, int code,
-			 const struct files_found *f)
+static void on_put_target(struct api_request *req, int code,
+			  const struct files_found *f)
 {
 	struct s3_request *s = s3_of(req);
 	const struct acl_policy *a = s->state;
-	struct grants shown;
+	struct acl_grants shown;
 
 	if (code) {
 		s3_fail_code(s, code);
@@ -203,7 +205,7 @@ static void on_to_be_set(struct api_request *req, int code,
 	else if (a->has_policy && !grants_are(&a->grants, &shown, shown.n))
 		s3_fail_code(s, acl_refuse(s));
 	else
-		s3_answer(s, 200);
+		s3_respond(s, 200);
 }
 
 static void on_acl_element(void *owner, const struct xml_element *e)
@@ -214,7 +216,7 @@ static void on_acl_element(void *owner, const struct xml_element *e)
 	a->has_policy = true;
 	if (strcmp(e->path, GRANT) == 0) {
 		grants_add(&a->grants, a->grant);
-		a->grant = (struct grant){ 0 };
+		a->grant = (struct acl_grant){ 0 };
 	} else if (strcmp(e->path, GRANT "/Permission") == 0) {
 		a->grant.permission = api_request_own(req, mem_str(e->text));
 	} else if (strcmp(e->path, GRANT "/Grantee/ID") == 0 ||
@@ -228,7 +230,7 @@ static void on_acl_read(struct api_request *req, int code)
 	if (code)
 		s3_fail_code(s3_of(req), code);
 	else
-		s3_find_target(s3_of(req), W_OK, on_to_be_set);
+		s3_find_target(s3_of(req), W_OK, on_put_target);
 }
 
 void s3_put_acl(struct s3_request *s)

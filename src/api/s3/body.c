@@ -29,10 +29,10 @@ static bool request_has_signed(void *request, bool trailers,
 			: s3_chunk_is_signed(request, sha256, signature);
 }
 
-static struct s3_payload_terms request_terms(struct s3_request *s,
-					     uint64_t limit)
+static struct s3_payload_options payload_options(struct s3_request *s,
+						 uint64_t limit)
 {
-	return (struct s3_payload_terms){
+	return (struct s3_payload_options){
 		.sha256 = s->payload,
 		.limit = limit,
 		.field = request_field,
@@ -46,12 +46,14 @@ static int body_refuse(struct s3_write *w, const struct err *err)
 	return s3_refuse(w->request, w->payload.error, "%s", err->msg);
 }
 
-static int body_open(struct s3_write *w, const struct s3_payload_terms *terms)
+static int body_open(struct s3_write *w,
+		     const struct s3_payload_options *options)
 {
 	struct err err;
 
-	return s3_payload_open(&w->payload, terms, &err) ? body_refuse(w, &err)
-							 : 0;
+	return s3_payload_open(&w->payload, options, &err)
+		       ? body_refuse(w, &err)
+		       : 0;
 }
 
 static ssize_t body_filter(struct api_request *req, const char *data,
@@ -118,13 +120,13 @@ void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
 		 xml_element_fn on_element, api_request_fn done)
 {
 	enum { FRAMING = 1024 }; /* allowance for aws-chunked framing */
-	struct s3_payload_terms terms = request_terms(w->request, limit);
+	struct s3_payload_options options = payload_options(w->request, limit);
 	int rv;
 
-	terms.without_checksum = without_checksum;
+	options.without_checksum = without_checksum;
 	w->on_element = on_element;
 	w->done = done;
-	rv = body_open(w, &terms);
+	rv = body_open(w, &options);
 	if (rv)
 		done(&w->request->base, rv);
 	else
@@ -186,7 +188,7 @@ static void on_opened(struct api_request *req, int code)
 	if (code) {
 		store_end(req, code);
 	} else if (s->from) {
-		s3_write_keep_waiting(w);
+		s3_write_start_keepalive(w);
 		upload_file(w->upload, s->from, s->offset, s->len, body_filter,
 			    on_filled);
 	} else {
@@ -198,8 +200,8 @@ void s3_store(struct s3_write *w, const struct s3_store *store,
 	      api_request_fn done)
 {
 	struct s3_request *s = w->request;
-	struct s3_payload_terms terms = request_terms(s, S3_PUT_MAX);
-	const struct upload_options options =
+	struct s3_payload_options options = payload_options(s, S3_PUT_MAX);
+	const struct upload_options upload =
 		store->is_part
 			? (struct upload_options){ .path = store->path,
 						   .how = w->how,
@@ -211,20 +213,20 @@ void s3_store(struct s3_write *w, const struct s3_store *store,
 
 	w->store = *store;
 	w->done = done;
-	terms.wants_md5 = true;
-	terms.algorithm = store->algorithm;
+	options.wants_md5 = true;
+	options.algorithm = store->algorithm;
 	if (store->from) {
-		terms.sha256 = S3_UNSIGNED_PAYLOAD;
-		terms.field = no_field;
+		options.sha256 = S3_UNSIGNED_PAYLOAD;
+		options.field = no_field;
 	}
 	if (!store->from && !s3_header(s, "Content-Length") &&
 	    !s3_header(s, "Transfer-Encoding"))
 		rv = s3_refuse(s, S3_MissingContentLength,
 			       "the request has no Content-Length");
 	else
-		rv = body_open(w, &terms);
+		rv = body_open(w, &options);
 	if (rv)
 		done(&s->base, rv);
 	else
-		upload_open(&s->base, &w->upload, &options, on_opened);
+		upload_open(&s->base, &w->upload, &upload, on_opened);
 }

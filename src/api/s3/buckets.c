@@ -14,48 +14,49 @@
 #include "api/s3/gateway.h"
 #include "api/s3/routes.h"
 
-#define SMALL  "abcdefghijklmnopqrstuvwxyz0123456789"
-#define REGION "us-east-1"
+#define LOWER_ALNUM "abcdefghijklmnopqrstuvwxyz0123456789"
+#define REGION      "us-east-1"
 
 enum { BUCKETS_MAX = 10000 /* per page */ };
 
 /* ---- ListBuckets ---- */
 
-struct bucket {
+struct listed_bucket {
 	const char *name, *path;
 	uint64_t time_ns;
 };
 
 /* State of ListBuckets.  It first collects the mounts that the user can look
  * up, and then top-level directories until those alone would fill the page. */
-struct census {
+struct bucket_list {
 	const char *prefix, *after;
 	uint64_t max;
-	struct bucket *buckets;
+	struct listed_bucket *buckets;
 	size_t n, size;
 	size_t n_mounts, next_mount;
 	const struct attr *root;
 };
 
 /* Names with other characters are omitted, because clients reject them. */
-static bool is_listed(const struct census *c, const char *name)
+static bool is_listed(const struct bucket_list *c, const char *name)
 {
-	return !name[strspn(name, SMALL "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-")] &&
+	return !name[strspn(name,
+			    LOWER_ALNUM "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-")] &&
 	       strncmp(name, c->prefix, strlen(c->prefix)) == 0 &&
 	       strcmp(name, c->after) > 0;
 }
 
-static void census_add(struct s3_request *s, const char *name, const char *path,
-		       uint64_t time_ns)
+static void bucket_list_add(struct s3_request *s, const char *name,
+			    const char *path, uint64_t time_ns)
 {
-	struct census *c = s->state;
+	struct bucket_list *c = s->state;
 
 	if (c->n == c->size) {
 		c->size = 2 * c->size + 16;
 		c->buckets =
 			mem_resize(c->buckets, c->size, sizeof(*c->buckets));
 	}
-	c->buckets[c->n++] = (struct bucket){
+	c->buckets[c->n++] = (struct listed_bucket){
 		api_request_own(&s->base, mem_str(name)),
 		path ? api_request_own(&s->base, mem_str(path)) : NULL,
 		time_ns,
@@ -64,13 +65,13 @@ static void census_add(struct s3_request *s, const char *name, const char *path,
 
 static int compare_buckets(const void *a, const void *b)
 {
-	return strcmp(((const struct bucket *)a)->name,
-		      ((const struct bucket *)b)->name);
+	return strcmp(((const struct listed_bucket *)a)->name,
+		      ((const struct listed_bucket *)b)->name);
 }
 
-static void census_answer(struct s3_request *s)
+static void bucket_list_respond(struct s3_request *s)
 {
-	struct census *c = s->state;
+	struct bucket_list *c = s->state;
 	const char *last = "";
 	struct text t = { 0 };
 	size_t i, shown = 0;
@@ -96,14 +97,14 @@ static void census_answer(struct s3_request *s)
 		s3_xml_add(&t, "ContinuationToken", last);
 	if (c->prefix[0])
 		s3_xml_add(&t, "Prefix", c->prefix);
-	s3_answer_xml(s, &t, "ListAllMyBucketsResult");
+	s3_respond_xml(s, &t, "ListAllMyBucketsResult");
 }
 
 static void on_top_page(struct api_request *req, int code,
 			const struct list_reply *page)
 {
 	struct s3_request *s = s3_of(req);
-	struct census *c = s->state;
+	struct bucket_list *c = s->state;
 	char *name = NULL;
 	size_t i;
 
@@ -118,12 +119,12 @@ static void on_top_page(struct api_request *req, int code,
 		name = mem_strn(e->name.ptr, e->name.len);
 		if (S_ISDIR(e->attr.mode) && is_listed(c, name) &&
 		    !s3_mount_of(s->gateway, name))
-			census_add(s, name, NULL, e->attr.mtime_ns);
+			bucket_list_add(s, name, NULL, e->attr.mtime_ns);
 	}
 	if (page->more && c->n - c->n_mounts <= c->max)
 		files_list(req, c->root, name, 1000, on_top_page);
 	else
-		census_answer(s);
+		bucket_list_respond(s);
 	free(name);
 }
 
@@ -131,10 +132,10 @@ static void on_root(struct api_request *req, int code,
 		    const struct files_found *found)
 {
 	struct s3_request *s = s3_of(req);
-	struct census *c = s->state;
+	struct bucket_list *c = s->state;
 
 	if (code == -EACCES) {
-		census_answer(s);
+		bucket_list_respond(s);
 	} else if (code) {
 		s3_fail_code(s, code);
 	} else {
@@ -146,9 +147,9 @@ static void on_root(struct api_request *req, int code,
 static void on_mount(struct api_request *req, int code,
 		     const struct files_found *found);
 
-static void census_next_mount(struct s3_request *s)
+static void bucket_list_next_mount(struct s3_request *s)
 {
-	const struct census *c = s->state;
+	const struct bucket_list *c = s->state;
 
 	if (c->next_mount < c->n_mounts)
 		files_find(&s->base,
@@ -165,49 +166,49 @@ static void on_mount(struct api_request *req, int code,
 		     const struct files_found *found)
 {
 	struct s3_request *s = s3_of(req);
-	struct census *c = s->state;
-	struct bucket *b = &c->buckets[c->next_mount++];
+	struct bucket_list *c = s->state;
+	struct listed_bucket *b = &c->buckets[c->next_mount++];
 
 	if (code == -EACCES || code == -ENOENT)
 		b->name = "";
 	else if (!code)
 		b->time_ns = found->attr.mtime_ns;
-	census_next_mount(s);
+	bucket_list_next_mount(s);
 }
 
 static void on_mounts(struct api_request *req, int code, const void *reply)
 {
 	struct s3_request *s = s3_of(req);
 	const struct s3_gateway *f = s->gateway;
-	struct census *c = s->state;
+	struct bucket_list *c = s->state;
 	const struct s3_mount *m;
 
 	if (code) {
 		s3_fail_code(s, code);
 		return;
 	}
-	s3_mounts_learn(s->gateway, reply);
+	s3_mounts_update(s->gateway, reply);
 	for (m = f->mounts; m < f->mounts + f->n_mounts; m++)
 		if (is_listed(c, m->bucket) && s3_mount_of(f, m->bucket) == m)
-			census_add(s, m->bucket, m->path, 0);
+			bucket_list_add(s, m->bucket, m->path, 0);
 	c->n_mounts = c->n;
-	census_next_mount(s);
+	bucket_list_next_mount(s);
 }
 
-static void census_close(struct s3_request *s)
+static void bucket_list_close(struct s3_request *s)
 {
-	free(((struct census *)s->state)->buckets);
+	free(((struct bucket_list *)s->state)->buckets);
 }
 
 void s3_list_buckets(struct s3_request *s)
 {
-	struct census *c = s3_state(s, sizeof(*c));
+	struct bucket_list *c = s3_state(s, sizeof(*c));
 	const char *max = api_request_argument(&s->base, "max-buckets");
 	const char *prefix = api_request_argument(&s->base, "prefix");
 	const char *token =
 		api_request_argument(&s->base, "continuation-token");
 
-	s->close = census_close;
+	s->close = bucket_list_close;
 	c->prefix = prefix ? prefix : "";
 	c->after = token ? token : "";
 	c->max = BUCKETS_MAX;
@@ -232,8 +233,8 @@ static void on_entered(struct api_request *req, int code,
 	}
 	/* Any region is accepted, so echo the client's to avoid a redirect. */
 	api_response_header(req, "x-amz-bucket-region", "%s",
-			    s->claim.region[0] ? s->claim.region : REGION);
-	s3_answer(s, 200);
+			    s->auth.region[0] ? s->auth.region : REGION);
+	s3_respond(s, 200);
 }
 
 void s3_head_bucket(struct s3_request *s)
@@ -273,21 +274,21 @@ static bool looks_like_address(const char *name)
 	return !*name && dots == 3;
 }
 
-static bool is_name_of_s3(const char *name)
+static bool is_valid_bucket_name(const char *name)
 {
 	const size_t len = strlen(name);
 
-	return len >= 3 && len <= 63 && strspn(name, SMALL ".-") == len &&
-	       strchr(SMALL, name[0]) && strchr(SMALL, name[len - 1]) &&
-	       !strstr(name, "..") && !strstr(name, ".-") &&
-	       !strstr(name, "-.") && !looks_like_address(name) &&
-	       !has_reserved_affix(name);
+	return len >= 3 && len <= 63 && strspn(name, LOWER_ALNUM ".-") == len &&
+	       strchr(LOWER_ALNUM, name[0]) &&
+	       strchr(LOWER_ALNUM, name[len - 1]) && !strstr(name, "..") &&
+	       !strstr(name, ".-") && !strstr(name, "-.") &&
+	       !looks_like_address(name) && !has_reserved_affix(name);
 }
 
-static void answer_created(struct s3_request *s)
+static void respond_created(struct s3_request *s)
 {
 	api_response_header(&s->base, "Location", "/%s", s->at.bucket);
-	s3_answer(s, 200);
+	s3_respond(s, 200);
 }
 
 /* As in S3, creating a bucket that the user already owns is an error too,
@@ -307,12 +308,12 @@ static void on_existing(struct api_request *req, int code,
 			"%s belongs to another user; choose another bucket "
 			"name",
 			s->at.top);
-	else if (strcmp(s->claim.region, REGION) != 0)
+	else if (strcmp(s->auth.region, REGION) != 0)
 		s3_fail(s, S3_BucketAlreadyOwnedByYou,
 			"you already own this bucket (%s); use it as it is",
 			s->at.top);
 	else
-		answer_created(s);
+		respond_created(s);
 }
 
 static void on_made(struct api_request *req, int code)
@@ -324,17 +325,17 @@ static void on_made(struct api_request *req, int code)
 	else if (code)
 		s3_fail_code(s3_of(req), code);
 	else
-		answer_created(s3_of(req));
+		respond_created(s3_of(req));
 }
 
-static void on_bucket_to_be(struct api_request *req, int code,
-			    const struct files_found *found)
+static void on_new_bucket_lookup(struct api_request *req, int code,
+				 const struct files_found *found)
 {
 	struct s3_request *s = s3_of(req);
 
 	if (code != -ENOENT)
 		on_existing(req, code, found);
-	else if (!is_name_of_s3(s->at.bucket))
+	else if (!is_valid_bucket_name(s->at.bucket))
 		s3_fail(s, S3_InvalidBucketName,
 			"a new bucket name must have 3 to 63 lowercase "
 			"letters, digits, dots and hyphens, with a letter or "
@@ -358,7 +359,7 @@ void s3_create_bucket(struct s3_request *s)
 		s3_fail_code(s, -EBADMSG);
 	else
 		files_find(&s->base, &(struct files_query){ .path = s->at.top },
-			   on_bucket_to_be);
+			   on_new_bucket_lookup);
 }
 
 /* ---- DeleteBucket ---- */
@@ -428,7 +429,7 @@ static void on_bucket_removed(struct api_request *req, int code)
 	else if (code)
 		s3_fail_code(s, code);
 	else
-		s3_answer(s, 204);
+		s3_respond(s, 204);
 }
 
 void s3_delete_bucket(struct s3_request *s)
@@ -440,7 +441,7 @@ void s3_delete_bucket(struct s3_request *s)
 /* ---- settings ---- */
 
 /* The responses that S3 gives for an unconfigured bucket. */
-static const struct setting {
+static const struct bucket_setting {
 	const char *argument;
 	const char *root, *inside; /* the XML response, unless `error` is set */
 	enum s3_error error;
@@ -468,7 +469,7 @@ static const struct setting {
 
 void s3_get_bucket_setting(struct s3_request *s)
 {
-	const struct setting *at = settings;
+	const struct bucket_setting *at = settings;
 	struct text t = { 0 };
 
 	while (strcmp(at->argument, s->operation->needs) != 0)
@@ -481,5 +482,5 @@ void s3_get_bucket_setting(struct s3_request *s)
 	}
 	s3_xml_begin(&t, at->root);
 	text_add(&t, at->inside);
-	s3_answer_xml(s, &t, at->root);
+	s3_respond_xml(s, &t, at->root);
 }

@@ -27,7 +27,7 @@ static int chunks_take_head(struct s3_chunks *c, struct s3_chunks_event *event,
 		rest += mark;
 	memcpy(c->signature, rest, strlen(rest) + 1);
 	c->left = strtoull(c->line, NULL, 16);
-	c->place = c->left ? S3_IN_CHUNK_BYTES : S3_IN_TRAILERS;
+	c->state = c->left ? S3_IN_CHUNK_BYTES : S3_IN_TRAILERS;
 	if (!c->left)
 		*event = (struct s3_chunks_event){ S3_CHUNKS_CHUNK, "",
 						   c->signature };
@@ -73,17 +73,17 @@ static int chunks_take_line(struct s3_chunks *c, struct s3_chunks_event *event,
 	if (strlen(c->line) != len)
 		return err_set(err, -EBADMSG,
 			       "a line between chunks contains a NUL byte");
-	if (c->place == S3_IN_TRAILERS)
+	if (c->state == S3_IN_TRAILERS)
 		return chunks_take_trailer(c, event, err);
 	if (!crlf)
 		return err_set(err, -EBADMSG,
 			       "a line between chunks does not end in CRLF");
-	if (c->place == S3_IN_CHUNK_HEAD)
+	if (c->state == S3_IN_CHUNK_HEAD)
 		return chunks_take_head(c, event, err);
 	if (len > 0)
 		return err_set(err, -EBADMSG,
 			       "a chunk is longer than its declared length");
-	c->place = S3_IN_CHUNK_HEAD;
+	c->state = S3_IN_CHUNK_HEAD;
 	*event = (struct s3_chunks_event){ S3_CHUNKS_CHUNK, "", c->signature };
 	return 0;
 }
@@ -94,10 +94,10 @@ ssize_t s3_chunks_read(struct s3_chunks *c, const char *data, size_t len,
 	const char *end;
 
 	*event = (struct s3_chunks_event){ S3_CHUNKS_NOTHING, "", "" };
-	if (c->place == S3_IN_CHUNK_BYTES) {
+	if (c->state == S3_IN_CHUNK_BYTES) {
 		if (len >= c->left) {
 			len = c->left;
-			c->place = S3_IN_CHUNK_END;
+			c->state = S3_IN_CHUNK_END;
 		}
 		c->left -= len;
 		event->kind = S3_CHUNKS_BYTES;
@@ -119,5 +119,5 @@ ssize_t s3_chunks_read(struct s3_chunks *c, const char *data, size_t len,
 
 bool s3_chunks_are_complete(const struct s3_chunks *c)
 {
-	return c->place == S3_IN_TRAILERS && c->line_len == 0;
+	return c->state == S3_IN_TRAILERS && c->line_len == 0;
 }

@@ -32,7 +32,7 @@ struct s3_chunks {
 		S3_IN_CHUNK_BYTES,
 		S3_IN_CHUNK_END,
 		S3_IN_TRAILERS,
-	} place;
+	} state;
 	uint64_t left; /* bytes left in this chunk */
 	unsigned trailers;
 	size_t line_len;

@@ -33,7 +33,7 @@ struct named_part {
 	size_t found; /* its index in the scan */
 };
 
-struct completing {
+struct complete_op {
 	struct s3_multipart m;
 	struct named_part *parts, part; /* `part` is being parsed */
 	size_t n_parts, copied;
@@ -41,7 +41,7 @@ struct completing {
 	char etag[S3_DIGEST_TEXT + 8];
 
 	/* The object's checksum: as declared (or NULL), and as computed. */
-	const char *said_checksum;
+	const char *declared_checksum;
 	bool composite;
 	struct s3_digester checksum;
 
@@ -52,7 +52,7 @@ struct completing {
 	struct err why;
 };
 
-static struct completing *completing_of(struct api_request *req)
+static struct complete_op *complete_op_of(struct api_request *req)
 {
 	return s3_of(req)->state;
 }
@@ -60,7 +60,7 @@ static struct completing *completing_of(struct api_request *req)
 /* ---- responding ---- */
 
 /* Ignores `code`: an upload that could not be removed expires later. */
-static void complete_answer(struct api_request *req, int code ATTR_UNUSED)
+static void complete_respond(struct api_request *req, int code ATTR_UNUSED)
 {
 	struct s3_request *s = s3_of(req);
 	struct s3_write *w = s3_write_of(req);
@@ -73,22 +73,23 @@ static void complete_answer(struct api_request *req, int code ATTR_UNUSED)
 				      req->head.raw_path));
 	s3_xml_add(&t, "Bucket", s->at.bucket);
 	s3_xml_add(&t, "Key", s->at.key);
-	s3_xml_add(&t, "ETag",
-		   api_request_printf(req, "\"%s\"", completing_of(req)->etag));
+	s3_xml_add(
+		&t, "ETag",
+		api_request_printf(req, "\"%s\"", complete_op_of(req)->etag));
 	s3_checksum_to_xml(&t, &w->meta);
-	s3_write_answer(w, &t, "CompleteMultipartUploadResult");
+	s3_write_respond(w, &t, "CompleteMultipartUploadResult");
 }
 
 static void on_object_meta(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 	struct s3_write *w = s3_write_of(req);
 	const char *id = s3_meta_get(&w->meta, S3_META_UPLOAD);
 	const char *etag = s3_meta_get(&w->meta, S3_META_ETAG);
 
 	if (!code && id && etag && strcmp(etag, c->etag) == 0 &&
 	    strcmp(id, api_request_argument(req, "uploadId")) == 0)
-		complete_answer(req, 0);
+		complete_respond(req, 0);
 	else
 		s3_write_fail(
 			w, s3_refuse(w->request, c->failure, "%s", c->why.msg));
@@ -109,7 +110,7 @@ static void on_object(struct api_request *req, int code,
 static void complete_fail(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 
 	if (s3_write_of(req)->if_match &&
 	    (code == ERR_CHANGED || code == -EEXIST))
@@ -136,11 +137,11 @@ static void on_committed(struct api_request *req, int code)
 	if (code)
 		complete_fail(req, code);
 	else
-		s3_multipart_remove(&completing_of(req)->m, complete_answer);
+		s3_multipart_remove(&complete_op_of(req)->m, complete_respond);
 }
 
 /* The client may omit the part count suffix of a composite checksum. */
-static int complete_take_checksum(struct completing *c)
+static int complete_take_checksum(struct complete_op *c)
 {
 	struct s3_write *w = &c->m.copy.w;
 	const enum s3_algorithm a = c->checksum.algorithm;
@@ -151,8 +152,8 @@ static int complete_take_checksum(struct completing *c)
 	if (c->composite)
 		value = api_request_printf(&w->request->base, "%s-%zu", base64,
 					   c->n_parts);
-	if (c->said_checksum && strcmp(c->said_checksum, value) != 0 &&
-	    strcmp(c->said_checksum, base64) != 0)
+	if (c->declared_checksum && strcmp(c->declared_checksum, value) != 0 &&
+	    strcmp(c->declared_checksum, base64) != 0)
 		return s3_refuse(w->request, S3_BadDigest,
 				 "the object's %s is %s, which does not match "
 				 "the checksum in the request",
@@ -166,7 +167,7 @@ static int complete_take_checksum(struct completing *c)
 static ssize_t complete_filter(struct api_request *req, const char *data,
 			       size_t len, schema_bytes *bytes)
 {
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 
 	if (!c->composite)
 		s3_digester_add(&c->checksum, data, len);
@@ -186,7 +187,7 @@ static void on_step(struct api_request *req, int code)
 
 static void complete_copy_next(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 	const struct attr *part;
 
 	if (c->copied < c->n_parts) {
@@ -211,7 +212,7 @@ static void on_matched(struct api_request *req, int code)
 	if (code)
 		complete_fail(req, code);
 	else
-		upload_open(req, &completing_of(req)->upload, &options,
+		upload_open(req, &complete_op_of(req)->upload, &options,
 			    on_step);
 }
 
@@ -227,8 +228,8 @@ static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
 
 /* Also checks the owner, because the user could move another user's file into
  * the upload through a mountpoint. */
-static bool part_is_as_named(const struct completing *c,
-			     const struct named_part *p)
+static bool part_matches(const struct complete_op *c,
+			 const struct named_part *p)
 {
 	const struct user *user = c->m.copy.w.request->base.user;
 	const struct s3_scanned *file = &c->m.scan.found[p->found];
@@ -249,7 +250,7 @@ static bool part_is_as_named(const struct completing *c,
 		s3_digests_are_equal(&digest, &p->checksum));
 }
 
-static int complete_find_parts(struct completing *c)
+static int complete_find_parts(struct complete_op *c)
 {
 	const struct s3_scan *scan = &c->m.scan;
 	struct s3_digest checksum = { 0 };
@@ -261,7 +262,7 @@ static int complete_find_parts(struct completing *c)
 		       s3_part_number(&scan->found[at]) < p->number)
 			at++;
 		p->found = at;
-		if (!part_is_as_named(c, p) ||
+		if (!part_matches(c, p) ||
 		    (c->composite &&
 		     !part_has_checksum(&c->m.metas[at], c->m.algorithm,
 					&checksum)))
@@ -276,15 +277,15 @@ static int complete_find_parts(struct completing *c)
 	return 0;
 }
 
-static uint64_t part_length(const struct completing *c, size_t i)
+static uint64_t part_length(const struct complete_op *c, size_t i)
 {
 	return c->m.scan.found[c->parts[i].found].attr.length;
 }
 
-static int complete_check_lengths(struct completing *c)
+static int complete_check_lengths(struct complete_op *c)
 {
 	struct s3_request *s = c->m.copy.w.request;
-	const char *said = s3_header(s, "x-amz-mp-object-size");
+	const char *declared = s3_header(s, "x-amz-mp-object-size");
 	uint64_t total = 0, n;
 	size_t i;
 
@@ -301,7 +302,7 @@ static int complete_check_lengths(struct completing *c)
 		return s3_refuse(
 			s, S3_EntityTooLarge,
 			"the object exceeds the maximum size of 4 TiB");
-	if (said && (!s3_number(said, &n) || n != total))
+	if (declared && (!s3_number(declared, &n) || n != total))
 		return s3_refuse(
 			s, S3_InvalidRequest,
 			"the parts total %" PRIu64
@@ -311,7 +312,7 @@ static int complete_check_lengths(struct completing *c)
 }
 
 /* Appends the part checksums to the value of S3_META_PARTS, if they fit. */
-static void add_part_checksums(const struct completing *c, struct text *parts)
+static void add_part_checksums(const struct complete_op *c, struct text *parts)
 {
 	const size_t before = parts->len;
 	size_t i;
@@ -327,7 +328,7 @@ static void add_part_checksums(const struct completing *c, struct text *parts)
 /* Builds the object's metadata.  If the part lengths do not fit into the
  * extended attribute, they are omitted, and the object cannot be read by part
  * number. */
-static void complete_describe(struct completing *c)
+static void complete_describe(struct complete_op *c)
 {
 	struct s3_write *w = &c->m.copy.w;
 	const struct s3_field *f;
@@ -356,7 +357,7 @@ static void complete_describe(struct completing *c)
 	s3_meta_set(w->request, &w->meta, S3_META_UPLOAD, c->m.id);
 }
 
-static void complete_open(struct completing *c)
+static void complete_open(struct complete_op *c)
 {
 	struct s3_write *w = &c->m.copy.w;
 	size_t i;
@@ -372,7 +373,7 @@ static void complete_open(struct completing *c)
 
 static void on_parts_loaded(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 
 	if (!code)
 		code = complete_find_parts(c);
@@ -388,7 +389,7 @@ static void on_parts_loaded(struct api_request *req, int code)
 
 static void on_parts_scanned(struct api_request *req, int code)
 {
-	struct s3_multipart *m = &completing_of(req)->m;
+	struct s3_multipart *m = &complete_op_of(req)->m;
 
 	if (code)
 		complete_fail(req, code);
@@ -397,11 +398,11 @@ static void on_parts_scanned(struct api_request *req, int code)
 }
 
 /* An upload created without a checksum algorithm uses that of this request. */
-static int complete_choose_checksum(struct completing *c)
+static int complete_choose_checksum(struct complete_op *c)
 {
 	struct s3_request *s = c->m.copy.w.request;
 	const char *type = s3_meta_get(&c->m.record, S3_RECORD_TYPE);
-	const char *said_type = s3_header(s, S3_META_CHECKSUM_TYPE);
+	const char *declared_type = s3_header(s, S3_META_CHECKSUM_TYPE);
 	enum s3_algorithm a, chosen = c->m.algorithm;
 
 	for (a = S3_CRC32; a < S3_ALGORITHMS; a++) {
@@ -413,9 +414,9 @@ static int complete_choose_checksum(struct completing *c)
 					 "upload's checksum algorithm, %s",
 					 s3_algorithm_name(chosen));
 		chosen = a;
-		c->said_checksum = s3_header(s, s3_algorithm_field(a));
+		c->declared_checksum = s3_header(s, s3_algorithm_field(a));
 	}
-	if (type && said_type && strcmp(type, said_type) != 0)
+	if (type && declared_type && strcmp(type, declared_type) != 0)
 		return s3_refuse(s, S3_InvalidRequest,
 				 "the request does not match the upload's "
 				 "checksum type, %s",
@@ -427,7 +428,7 @@ static int complete_choose_checksum(struct completing *c)
 
 static void on_upload(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 
 	if (!code)
 		code = complete_choose_checksum(c);
@@ -435,7 +436,7 @@ static void on_upload(struct api_request *req, int code)
 		complete_fail(req, code);
 		return;
 	}
-	s3_write_keep_waiting(s3_write_of(req));
+	s3_write_start_keepalive(s3_write_of(req));
 	s3_multipart_scan(&c->m, on_parts_scanned);
 }
 
@@ -462,7 +463,7 @@ static void part_read_element(struct named_part *p, const char *name,
 
 static void on_part_element(void *owner, const struct xml_element *e)
 {
-	struct completing *c = owner;
+	struct complete_op *c = owner;
 
 	if (strncmp(e->path, PART "/", sizeof(PART)) == 0)
 		part_read_element(&c->part, e->path + sizeof(PART), e->text);
@@ -481,7 +482,7 @@ static void on_part_element(void *owner, const struct xml_element *e)
 
 /* As in S3, the ETag is the MD5 of the parts' MD5s, followed by the part
  * count. */
-static int complete_check_document(struct completing *c)
+static int complete_check_document(struct complete_op *c)
 {
 	struct s3_request *s = c->m.copy.w.request;
 	char hex[S3_DIGEST_TEXT];
@@ -512,7 +513,7 @@ static int complete_check_document(struct completing *c)
 
 static void on_document(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(req);
+	struct complete_op *c = complete_op_of(req);
 
 	if (!code)
 		code = complete_check_document(c);
@@ -522,9 +523,9 @@ static void on_document(struct api_request *req, int code)
 		s3_multipart_find(&c->m, on_upload);
 }
 
-static void completing_drop(void *completing)
+static void complete_op_free(void *op)
 {
-	struct completing *c = completing;
+	struct complete_op *c = op;
 
 	s3_digester_close(&c->checksum);
 	free(c->parts);
@@ -532,9 +533,9 @@ static void completing_drop(void *completing)
 
 void s3_complete_multipart(struct s3_request *s)
 {
-	struct completing *c = s3_multipart_begin(s, sizeof(*c));
+	struct complete_op *c = s3_multipart_begin(s, sizeof(*c));
 
-	api_request_defer(&s->base, completing_drop, c);
+	api_request_defer(&s->base, complete_op_free, c);
 	if (s3_write_check_matching(&c->m.copy.w))
 		s3_fail_code(s, -EBADMSG);
 	else

@@ -102,8 +102,8 @@ static bool is_listed(const char *tags, const char *etag, bool weak_counts)
 	return false;
 }
 
-enum s3_verdict s3_conditions_judge(const struct s3_conditions *c,
-				    const char *etag, uint64_t mtime_ns)
+enum s3_verdict s3_conditions_evaluate(const struct s3_conditions *c,
+				       const char *etag, uint64_t mtime_ns)
 {
 	const int64_t modified = (int64_t)(mtime_ns / NS_A_SECOND);
 	int64_t since;
@@ -122,7 +122,7 @@ enum s3_verdict s3_conditions_judge(const struct s3_conditions *c,
 	return S3_MET;
 }
 
-bool s3_if_range_holds(const char *value, const char *etag, uint64_t mtime_ns)
+bool s3_if_range_matches(const char *value, const char *etag, uint64_t mtime_ns)
 {
 	int64_t seconds;
 
@@ -154,7 +154,7 @@ enum s3_range s3_range_read(const char *value, uint64_t length,
 	if (!has_first)
 		first = last < length ? length - last : 0;
 	if (first >= length)
-		return S3_RANGE_BEYOND;
+		return S3_RANGE_UNSATISFIABLE;
 	if (!has_first || !has_last || last >= length)
 		last = length - 1;
 	*offset = first;

@@ -23,17 +23,18 @@ enum s3_verdict {
 
 /* Evaluates the conditions for an existing object.  `etag` includes its
  * quotes. */
-enum s3_verdict s3_conditions_judge(const struct s3_conditions *c,
-				    const char *etag, uint64_t mtime_ns);
+enum s3_verdict s3_conditions_evaluate(const struct s3_conditions *c,
+				       const char *etag, uint64_t mtime_ns);
 
 /* Whether the If-Range `value` matches, so that the Range header applies. */
-bool s3_if_range_holds(const char *value, const char *etag, uint64_t mtime_ns);
+bool s3_if_range_matches(const char *value, const char *etag,
+			 uint64_t mtime_ns);
 
 enum s3_range {
 	/* Malformed or multiple ranges: GET returns everything. */
 	S3_RANGE_NONE,
 	S3_RANGE_PART,
-	S3_RANGE_BEYOND, /* entirely outside the object */
+	S3_RANGE_UNSATISFIABLE, /* entirely outside the object */
 };
 
 /* Parses "bytes=0-9", "bytes=5-" or "bytes=-5", and clamps the range to an

@@ -27,8 +27,8 @@ static void on_source_meta(struct api_request *req, int code)
 	const struct s3_etag etag = s3_etag(&c->source_meta, attr);
 
 	c->w.has_private_source = (~attr->mode & (S_IRGRP | S_IROTH)) != 0;
-	if (!code && s3_conditions_judge(&conditions, etag.text,
-					 attr->mtime_ns) != S3_MET)
+	if (!code && s3_conditions_evaluate(&conditions, etag.text,
+					    attr->mtime_ns) != S3_MET)
 		code = s3_refuse(s, S3_PreconditionFailed,
 				 "the source does not meet an "
 				 "x-amz-copy-source-if-* condition");
@@ -57,8 +57,8 @@ static void on_source_located(struct api_request *req, int code)
 		return;
 	}
 	req->to = s3_of(req)->at.path;
-	req->path = c->place.path;
-	s3_find(s3_of(req), &c->place, R_OK, on_source_found);
+	req->path = c->location.path;
+	s3_find(s3_of(req), &c->location, R_OK, on_source_found);
 }
 
 void s3_copy_find_source(struct s3_copy *c, api_request_fn done)
@@ -66,12 +66,12 @@ void s3_copy_find_source(struct s3_copy *c, api_request_fn done)
 	struct s3_request *s = c->w.request;
 
 	c->done = done;
-	s3_locate_source(s, s3_header(s, "x-amz-copy-source"), &c->place,
+	s3_locate_source(s, s3_header(s, "x-amz-copy-source"), &c->location,
 			 on_source_located);
 }
 
-void s3_copy_answer(struct s3_copy *c, const struct attr *copy,
-		    const char *root)
+void s3_copy_respond(struct s3_copy *c, const struct attr *copy,
+		     const char *root)
 {
 	const struct s3_etag etag = s3_etag(&c->w.meta, copy);
 	struct text t = { 0 };
@@ -80,5 +80,5 @@ void s3_copy_answer(struct s3_copy *c, const struct attr *copy,
 	s3_xml_date(&t, "LastModified", copy->mtime_ns);
 	s3_xml_add(&t, "ETag", etag.text);
 	s3_checksum_to_xml(&t, &c->w.meta);
-	s3_write_answer(&c->w, &t, root);
+	s3_write_respond(&c->w, &t, root);
 }

@@ -13,7 +13,7 @@ struct s3_copy {
 	struct s3_meta source_meta;
 
 	/* private */
-	struct s3_place place;
+	struct s3_location location;
 	api_request_fn done;
 };
 
@@ -23,5 +23,5 @@ void s3_copy_find_source(struct s3_copy *c, api_request_fn done);
 
 /* Responds with the ETag, time and checksum of `copy`, whose metadata is
  * c->w.meta. */
-void s3_copy_answer(struct s3_copy *c, const struct attr *copy,
-		    const char *root);
+void s3_copy_respond(struct s3_copy *c, const struct attr *copy,
+		     const char *root);

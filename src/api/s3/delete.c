@@ -23,38 +23,38 @@
 
 enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20, REMOVALS_MAX = 32 };
 
-struct doomed_key {
+struct delete_key {
 	const char *key;
-	const char *etags;     /* from If-Match or <ETag>, or NULL */
-	struct s3_place place; /* has no path if the key is invalid */
-	bool is_removed;       /* by this request */
+	const char *etags;           /* from If-Match or <ETag>, or NULL */
+	struct s3_location location; /* has no path if the key is invalid */
+	bool is_removed;             /* by this request */
 	enum s3_error error;
 	const char *why; /* the message for `error` */
 };
 
-struct deleting {
+struct delete_op {
 	struct s3_prune prune;
-	struct doomed_key *keys;
+	struct delete_key *keys;
 	size_t n_keys, at;
 	const struct files_found *found; /* lookup of keys[at] */
 	unsigned removals;               /* removals in flight */
 	bool awaits_removal;             /* resume at the next reply */
 	bool quiet;
-	void (*answer)(struct deleting *d);
+	void (*respond)(struct delete_op *d);
 };
 
-struct removal {
+struct key_removal {
 	struct cluster_call call;
-	struct deleting *deleting;
-	struct doomed_key *key;
+	struct delete_op *op;
+	struct delete_key *key;
 };
 
-static struct deleting *deleting_of(struct api_request *req)
+static struct delete_op *delete_op_of(struct api_request *req)
 {
 	return s3_of(req)->state;
 }
 
-static void key_refuse(struct doomed_key *k, enum s3_error error,
+static void key_refuse(struct delete_key *k, enum s3_error error,
 		       const char *why)
 {
 	k->error = error;
@@ -62,7 +62,7 @@ static void key_refuse(struct doomed_key *k, enum s3_error error,
 }
 
 /* Records the result for a key.  After an error, req->err holds the message. */
-static void key_end(struct api_request *req, struct doomed_key *k, int code)
+static void key_end(struct api_request *req, struct delete_key *k, int code)
 {
 	k->is_removed = !code;
 	if (k->etags && code == ERR_CHANGED)
@@ -77,11 +77,11 @@ static void key_end(struct api_request *req, struct doomed_key *k, int code)
 			   api_request_own(req, mem_str(req->err.msg)));
 }
 
-static void key_find(struct api_request *req, const struct doomed_key *k,
+static void key_find(struct api_request *req, const struct delete_key *k,
 		     files_found_fn done)
 {
 	files_find(req,
-		   &(struct files_query){ .path = k->place.path,
+		   &(struct files_query){ .path = k->location.path,
 					  .parent_access = W_OK,
 					  .link = true },
 		   done);
@@ -92,7 +92,7 @@ static void key_find(struct api_request *req, const struct doomed_key *k,
 static void key_check(struct api_request *req, int code,
 		      const struct files_found *f, api_request_fn done)
 {
-	struct deleting *d = deleting_of(req);
+	struct delete_op *d = delete_op_of(req);
 	const char *etags = d->keys[d->at].etags;
 
 	d->found = f;
@@ -110,88 +110,88 @@ static void directories_next(struct api_request *req, int code);
 
 static void on_pruned(struct api_request *req, int code ATTR_UNUSED)
 {
-	deleting_of(req)->at++;
+	delete_op_of(req)->at++;
 	s3_write_later(s3_write_of(req), directories_next);
 }
 
 /* Whether `b` was removed from the directory that contained `a`. */
-static bool keys_are_siblings(const struct doomed_key *a,
-			      const struct doomed_key *b)
+static bool keys_are_siblings(const struct delete_key *a,
+			      const struct delete_key *b)
 {
 	const size_t len =
-		(size_t)(strrchr(a->place.path, '/') - a->place.path) + 1;
+		(size_t)(strrchr(a->location.path, '/') - a->location.path) + 1;
 
 	return b->is_removed &&
-	       strncmp(a->place.path, b->place.path, len) == 0 &&
-	       !strchr(b->place.path + len, '/');
+	       strncmp(a->location.path, b->location.path, len) == 0 &&
+	       !strchr(b->location.path + len, '/');
 }
 
 static void prune_above(struct api_request *req)
 {
-	struct deleting *d = deleting_of(req);
-	const struct doomed_key *k = &d->keys[d->at];
+	struct delete_op *d = delete_op_of(req);
+	const struct delete_key *k = &d->keys[d->at];
 
 	if (!k->is_removed ||
 	    (d->at + 1 < d->n_keys && keys_are_siblings(k, k + 1)))
 		on_pruned(req, 0);
 	else
-		s3_prune(&d->prune, k->place.path, on_pruned);
+		s3_prune(&d->prune, k->location.path, on_pruned);
 }
 
 static void on_directory_removed(struct api_request *req, int code)
 {
-	struct deleting *d = deleting_of(req);
+	struct delete_op *d = delete_op_of(req);
 
 	key_end(req, &d->keys[d->at], code);
 	prune_above(req);
 }
 
-static void on_unmarked(struct api_request *req, int code,
-			const void *reply ATTR_UNUSED)
+static void on_metadata_cleared(struct api_request *req, int code,
+				const void *reply ATTR_UNUSED)
 {
-	struct deleting *d = deleting_of(req);
+	struct delete_op *d = delete_op_of(req);
 
 	if (code && code != -ENODATA)
 		on_directory_removed(req, code);
 	else
-		change_remove(req, d->keys[d->at].place.path, REMOVE_DIRECTORY,
-			      0, on_directory_removed);
+		change_remove(req, d->keys[d->at].location.path,
+			      REMOVE_DIRECTORY, 0, on_directory_removed);
 }
 
 /* The metadata is removed first, so that a concurrent delete of the directory's
  * last key also prunes the directory. */
-static void directory_unmark(struct api_request *req, int code)
+static void directory_clear_metadata(struct api_request *req, int code)
 {
-	const struct files_found *f = deleting_of(req)->found;
+	const struct files_found *f = delete_op_of(req)->found;
 	const struct xattr meta = {
 		.name = { S3_META_XATTR, strlen(S3_META_XATTR) },
 	};
 
 	if (code || !(f->attr.flags & ATTR_HAS_XATTRS))
-		on_unmarked(req, code, NULL);
+		on_metadata_cleared(req, code, NULL);
 	else
 		api_request_run(
 			req,
 			client_set_xattr((struct client_at){ f->attr.id, "" },
 					 meta, XATTR_TAKE_AWAY),
-			on_unmarked);
+			on_metadata_cleared);
 }
 
 static void on_directory_found(struct api_request *req, int code,
 			       const struct files_found *f)
 {
 	key_check(req, !code && !S_ISDIR(f->attr.mode) ? -ENOTDIR : code, f,
-		  directory_unmark);
+		  directory_clear_metadata);
 }
 
 static void directories_next(struct api_request *req, int code ATTR_UNUSED)
 {
-	struct deleting *d = deleting_of(req);
-	const struct doomed_key *k = &d->keys[d->at];
+	struct delete_op *d = delete_op_of(req);
+	const struct delete_key *k = &d->keys[d->at];
 
 	if (d->at == d->n_keys)
-		d->answer(d);
-	else if (!k->error && k->place.directory)
+		d->respond(d);
+	else if (!k->error && k->location.directory)
 		key_find(req, k, on_directory_found);
 	else
 		prune_above(req);
@@ -204,8 +204,8 @@ static void files_next(struct api_request *req, int code);
 static void on_file_removed(struct cluster_call *call, int code,
 			    const void *reply ATTR_UNUSED)
 {
-	struct removal *r = container_of(call, struct removal, call);
-	struct deleting *d = r->deleting;
+	struct key_removal *r = container_of(call, struct key_removal, call);
+	struct delete_op *d = r->op;
 	struct api_request *req = &d->prune.w.request->base;
 
 	if (code)
@@ -219,16 +219,16 @@ static void on_file_removed(struct cluster_call *call, int code,
 
 static void file_remove(struct api_request *req, int code)
 {
-	struct deleting *d = deleting_of(req);
+	struct delete_op *d = delete_op_of(req);
 	const struct files_found *f = d->found;
-	struct doomed_key *k = &d->keys[d->at++];
-	struct removal *r;
+	struct delete_key *k = &d->keys[d->at++];
+	struct key_removal *r;
 
 	if (code) {
 		key_end(req, k, code);
 	} else {
 		r = mem_alloc(sizeof(*r));
-		r->deleting = d;
+		r->op = d;
 		r->key = k;
 		d->removals++;
 		client_run(req->api->client, &r->call,
@@ -245,8 +245,8 @@ static void on_file_found(struct api_request *req, int code,
 {
 	key_check(req,
 		  !code && S_ISDIR(f->attr.mode) &&
-				  deleting_of(req)
-					  ->keys[deleting_of(req)->at]
+				  delete_op_of(req)
+					  ->keys[delete_op_of(req)->at]
 					  .etags
 			  ? -EISDIR
 			  : code,
@@ -255,15 +255,15 @@ static void on_file_found(struct api_request *req, int code,
 
 static void files_next(struct api_request *req, int code ATTR_UNUSED)
 {
-	struct deleting *d = deleting_of(req);
-	struct doomed_key *k;
+	struct delete_op *d = delete_op_of(req);
+	struct delete_key *k;
 
 	for (; d->at < d->n_keys; d->at++) {
 		k = &d->keys[d->at];
-		if (!k->error && !k->place.path &&
-		    s3_locate_key(s3_of(req), k->key, &k->place))
+		if (!k->error && !k->location.path &&
+		    s3_locate_key(s3_of(req), k->key, &k->location))
 			key_end(req, k, -EBADMSG);
-		if (!k->error && !k->place.directory)
+		if (!k->error && !k->location.directory)
 			break;
 	}
 	d->awaits_removal = d->at < d->n_keys ? d->removals == REMOVALS_MAX
@@ -280,21 +280,21 @@ static void files_next(struct api_request *req, int code ATTR_UNUSED)
 
 /* ---- DeleteObject ---- */
 
-static void single_answer(struct deleting *d)
+static void single_respond(struct delete_op *d)
 {
 	if (d->keys->error)
 		s3_fail(d->prune.w.request, d->keys->error, "%s", d->keys->why);
 	else
-		s3_answer(d->prune.w.request, 204);
+		s3_respond(d->prune.w.request, 204);
 }
 
 void s3_delete_object(struct s3_request *s)
 {
-	struct deleting *d = s3_write_begin(s, sizeof(*d));
+	struct delete_op *d = s3_write_begin(s, sizeof(*d));
 
-	d->answer = single_answer;
+	d->respond = single_respond;
 	d->keys = api_request_own(&s->base, mem_alloc(sizeof(*d->keys)));
-	d->keys[d->n_keys++].place = s->at;
+	d->keys[d->n_keys++].location = s->at;
 	if (s3_write_check_matching(&d->prune.w)) {
 		s3_fail_code(s, -EBADMSG);
 		return;
@@ -305,16 +305,16 @@ void s3_delete_object(struct s3_request *s)
 
 /* ---- DeleteObjects ---- */
 
-static void batch_answer(struct deleting *d)
+static void batch_respond(struct delete_op *d)
 {
-	const struct doomed_key *k;
+	const struct delete_key *k;
 	struct text t = { 0 };
 
 	s3_xml_begin(&t, "DeleteResult");
 	for (k = d->keys; k < d->keys + d->n_keys; k++) {
-		if (k->place.path)
+		if (k->location.path)
 			api_account_item(
-				&d->prune.w.request->base, k->place.path,
+				&d->prune.w.request->base, k->location.path,
 				k->error ? s3_error_status(k->error) : 204);
 		if (!k->error && d->quiet)
 			continue;
@@ -326,15 +326,15 @@ static void batch_answer(struct deleting *d)
 		}
 		text_add(&t, k->error ? "</Error>" : "</Deleted>");
 	}
-	s3_write_answer(&d->prune.w, &t, "DeleteResult");
+	s3_write_respond(&d->prune.w, &t, "DeleteResult");
 }
 
 /* Keys beyond KEYS_MAX are only counted; they all share one spare slot. */
 static void on_delete_element(void *owner, const struct xml_element *e)
 {
 	static const char inside[] = "Delete/Object/";
-	struct deleting *d = owner;
-	struct doomed_key *k =
+	struct delete_op *d = owner;
+	struct delete_key *k =
 		&d->keys[d->n_keys < KEYS_MAX ? d->n_keys : KEYS_MAX];
 	const char *name;
 
@@ -361,7 +361,7 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 
 static void on_keys_read(struct api_request *req, int code)
 {
-	struct deleting *d = deleting_of(req);
+	struct delete_op *d = delete_op_of(req);
 	bool well_formed = d->n_keys > 0 && d->n_keys <= KEYS_MAX;
 	size_t i;
 
@@ -376,15 +376,15 @@ static void on_keys_read(struct api_request *req, int code)
 		s3_write_fail(&d->prune.w, code);
 		return;
 	}
-	s3_write_keep_waiting(&d->prune.w);
+	s3_write_start_keepalive(&d->prune.w);
 	files_next(req, 0);
 }
 
 void s3_delete_objects(struct s3_request *s)
 {
-	struct deleting *d = s3_write_begin(s, sizeof(*d));
+	struct delete_op *d = s3_write_begin(s, sizeof(*d));
 
-	d->answer = batch_answer;
+	d->respond = batch_respond;
 	d->keys = api_request_own(&s->base,
 				  mem_array(KEYS_MAX + 1, sizeof(*d->keys)));
 	s3_read_xml(&d->prune.w, DOCUMENT_MAX, false, on_delete_element,

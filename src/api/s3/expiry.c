@@ -18,7 +18,7 @@
 
 enum { PAUSE_MIN_MS = 250, PAUSE_MAX_MS = 600000 };
 
-static struct expiry {
+static struct upload_expiry {
 	uint64_t after_ms;
 	struct timer pause;
 	struct s3_scan scan;
@@ -28,10 +28,10 @@ static struct expiry {
 
 static void on_pause_over(struct timer *t)
 {
-	s3_scan_uploads(&container_of(t, struct expiry, pause)->scan);
+	s3_scan_uploads(&container_of(t, struct upload_expiry, pause)->scan);
 }
 
-static void expiry_pause(struct expiry *e)
+static void expiry_pause(struct upload_expiry *e)
 {
 	uint64_t ms = e->after_ms / 4;
 
@@ -44,7 +44,8 @@ static void expiry_pause(struct expiry *e)
 	loop_timer_start(e->scan.api->loop, &e->pause, ms, on_pause_over);
 }
 
-static bool has_expired(const struct expiry *e, const struct attr *upload)
+static bool has_expired(const struct upload_expiry *e,
+			const struct attr *upload)
 {
 	const int64_t idle_ms = (int64_t)time(NULL) * 1000 -
 				time_ns_in(upload->mtime_ns, TIME_NS_MS);
@@ -55,9 +56,9 @@ static bool has_expired(const struct expiry *e, const struct attr *upload)
 
 static void on_removed(struct cluster_call *call, int code, const void *reply);
 
-static void expiry_go_on(void *owner, int code ATTR_UNUSED)
+static void expiry_continue(void *owner, int code ATTR_UNUSED)
 {
-	struct expiry *e = owner;
+	struct upload_expiry *e = owner;
 
 	while (e->next < e->scan.n_found &&
 	       !has_expired(e, &e->scan.found[e->next].attr))
@@ -77,23 +78,24 @@ static void expiry_go_on(void *owner, int code ATTR_UNUSED)
 static void on_removed(struct cluster_call *call, int code,
 		       const void *reply ATTR_UNUSED)
 {
-	struct expiry *e = container_of(call, struct expiry, removal);
+	struct upload_expiry *e =
+		container_of(call, struct upload_expiry, removal);
 
 	if (!code)
 		log_info("abandoned upload aborted", "path=\"%s\"",
 			 e->scan.found[e->next].path);
 	e->next++;
-	expiry_go_on(e, 0);
+	expiry_continue(e, 0);
 }
 
 void s3_expiry_start(struct api *api)
 {
-	struct expiry *e = &expiry;
+	struct upload_expiry *e = &expiry;
 
 	e->after_ms = api->env->config->api_upload_expiry;
 	e->scan = (struct s3_scan){ .api = api,
 				    .owner = e,
-				    .done = expiry_go_on };
+				    .done = expiry_continue };
 	if (e->after_ms)
 		expiry_pause(e);
 }

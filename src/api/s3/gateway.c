@@ -43,7 +43,7 @@ const char *s3_header(const struct s3_request *s, const char *name)
 
 static struct s3_signer *signer_of(struct s3_request *s)
 {
-	const char *key = s->claim.access_key;
+	const char *key = s->auth.access_key;
 	struct s3_signer **signer =
 		&s->gateway->signers[crc32c(0, key, strlen(key)) %
 				     ARRAY_SIZE(s->gateway->signers)];
@@ -56,15 +56,17 @@ static struct s3_signer *signer_of(struct s3_request *s)
 bool s3_chunk_is_signed(struct s3_request *s, const unsigned char *sha256,
 			const char *signature)
 {
-	return s3_claim_goes_on(&s->claim, signer_of(s), s->base.user->secret,
-				false, sha256, signature);
+	return s3_signature_verify_chunk(&s->auth, signer_of(s),
+					 s->base.user->secret, false, sha256,
+					 signature);
 }
 
 bool s3_trailer_is_signed(struct s3_request *s, const unsigned char *sha256,
 			  const char *signature)
 {
-	return s3_claim_goes_on(&s->claim, signer_of(s), s->base.user->secret,
-				true, sha256, signature);
+	return s3_signature_verify_chunk(&s->auth, signer_of(s),
+					 s->base.user->secret, true, sha256,
+					 signature);
 }
 
 /* ---- dispatching a request ---- */
@@ -80,7 +82,7 @@ static void on_located(struct api_request *req, int code)
 		s->operation->serve(s);
 }
 
-static void request_admitted(struct s3_request *s)
+static void dispatch_request(struct s3_request *s)
 {
 	const struct s3_operation *o = s->operation;
 	const char *version = api_request_argument(&s->base, "versionId");
@@ -119,16 +121,16 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 			"`acached admin user add NAME`");
 	} else if (code) {
 		s3_fail_code(s, code);
-	} else if (!s3_claim_holds(&s->claim, &req->head, signer_of(s),
-				   user->secret)) {
+	} else if (!s3_signature_verify(&s->auth, &req->head, signer_of(s),
+					user->secret)) {
 		s3_fail(s, S3_SignatureDoesNotMatch,
 			"the signature does not match the request; check the "
 			"secret key, and that no proxy changes the path or a "
 			"signed header such as Host");
 	} else {
 		req->user = user;
-		s->payload = s->claim.payload;
-		request_admitted(s);
+		s->payload = s->auth.payload;
+		dispatch_request(s);
 	}
 }
 
@@ -190,13 +192,13 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 		req->operation = s->operation->name;
 		req->changes = s->operation->changes;
 	}
-	error = s3_claim_read(&s->claim, &req->head, time(NULL), &req->err);
-	if (s->claim.access_key[0])
-		req->claimed = s->claim.access_key;
+	error = s3_signature_parse(&s->auth, &req->head, time(NULL), &req->err);
+	if (s->auth.access_key[0])
+		req->claimed = s->auth.access_key;
 	if (error)
 		s3_fail(s, error, "%s", req->err.msg);
 	else
-		users_find(req, USERS_BY_KEY, s->claim.access_key, on_user);
+		users_find(req, USERS_BY_KEY, s->auth.access_key, on_user);
 }
 
 static void *gateway_open(struct api *api, const char *address ATTR_UNUSED,

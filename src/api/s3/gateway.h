@@ -34,7 +34,7 @@ struct s3_gateway {
 /* location.c */
 
 /* Replaces the cached mounts with the master's reply to client_mounts(). */
-void s3_mounts_learn(struct s3_gateway *f, const struct mounts_reply *reply);
+void s3_mounts_update(struct s3_gateway *f, const struct mounts_reply *reply);
 /* Returns the cached mount for a bucket name, or NULL. */
 const struct s3_mount *s3_mount_of(const struct s3_gateway *f,
 				   const char *bucket);
@@ -42,6 +42,7 @@ const struct s3_mount *s3_mount_of(const struct s3_gateway *f,
 /* Checks that the first `len` bytes of `key` are valid path components, with an
  * optional trailing slash.  Returns 0 or the result of s3_refuse(). */
 int s3_check_key(struct s3_request *s, const char *key, size_t len);
-/* Returns the path for the first `len` bytes of a key in the bucket of `place`.
+/* Returns the path for the first `len` bytes of a key in the bucket of `location`.
  * The caller frees it. */
-char *s3_path_of(const struct s3_place *place, const char *key, size_t len);
+char *s3_path_of(const struct s3_location *location, const char *key,
+		 size_t len);

@@ -25,9 +25,9 @@
 
 enum { SEARCHES = 16, PART_NUMBER_MAX = 10000, PARTS_PAGE = 1000 };
 
-struct getting {
+struct get_op {
 	/* Runs if the conditions are met. */
-	void (*answer)(struct s3_request *s);
+	void (*respond)(struct s3_request *s);
 	unsigned searches;
 	const struct attr *attr;
 	struct s3_meta meta;
@@ -44,7 +44,7 @@ static bool begins_with(const char *s, const char *prefix)
 	return strncmp(s, prefix, strlen(prefix)) == 0;
 }
 
-static uint64_t length_of(const struct getting *g)
+static uint64_t length_of(const struct get_op *g)
 {
 	return S_ISDIR(g->attr->mode) ? 0 : g->attr->length;
 }
@@ -57,7 +57,7 @@ static void on_found(struct api_request *req, int code,
 static void on_failed(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 
 	if ((err_errno(code) == ESTALE || code == -ENOENT) &&
 	    ++g->searches < SEARCHES)
@@ -68,7 +68,7 @@ static void on_failed(struct api_request *req, int code)
 
 static void add_validators(struct s3_request *s)
 {
-	const struct getting *g = s->state;
+	const struct get_op *g = s->state;
 	char date[S3_HTTP_DATE_SIZE];
 
 	s3_http_date(date, g->attr->mtime_ns);
@@ -86,7 +86,7 @@ static void on_meta(struct api_request *req, int code)
 			api_request_header(req, "If-Unmodified-Since"),
 	};
 	struct s3_request *s = s3_of(req);
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 	const char *caching;
 
 	if (code) {
@@ -94,17 +94,17 @@ static void on_meta(struct api_request *req, int code)
 		return;
 	}
 	g->etag = s3_etag(&g->meta, g->attr);
-	switch (s3_conditions_judge(&conditions, g->etag.text,
-				    g->attr->mtime_ns)) {
+	switch (s3_conditions_evaluate(&conditions, g->etag.text,
+				       g->attr->mtime_ns)) {
 	case S3_MET:
-		g->answer(s);
+		g->respond(s);
 		break;
 	case S3_NOT_MODIFIED:
 		add_validators(s);
 		caching = s3_meta_get(&g->meta, "cache-control");
 		api_response_header(req, "Cache-Control", "%s",
 				    caching ? caching : "");
-		s3_answer(s, 304);
+		s3_respond(s, 304);
 		break;
 	case S3_FAILED:
 		s->details =
@@ -123,7 +123,7 @@ static void on_found(struct api_request *req, int code,
 		     const struct files_found *found)
 {
 	struct s3_request *s = s3_of(req);
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 
 	if (code) {
 		s3_fail_code(s, code);
@@ -133,12 +133,12 @@ static void on_found(struct api_request *req, int code,
 	s3_meta_load(s, g->attr, &g->meta, on_meta);
 }
 
-static void getting_start(struct s3_request *s,
-			  void (*answer)(struct s3_request *s))
+static void get_op_start(struct s3_request *s,
+			 void (*respond)(struct s3_request *s))
 {
-	struct getting *g = s3_state(s, sizeof(*g));
+	struct get_op *g = s3_state(s, sizeof(*g));
 
-	g->answer = answer;
+	g->respond = respond;
 	s3_find(s, &s->at, R_OK, on_found);
 }
 
@@ -147,7 +147,7 @@ static void getting_start(struct s3_request *s,
 /* An object that was not uploaded in parts counts as a single part. */
 static int choose_part(struct s3_request *s, const char *argument)
 {
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
 	const uint64_t length = length_of(g);
 	uint64_t number;
@@ -175,7 +175,7 @@ static int choose_part(struct s3_request *s, const char *argument)
 
 static int choose_range(struct s3_request *s)
 {
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 	const char *part = api_request_argument(&s->base, "partNumber");
 	const char *range = api_request_header(&s->base, "Range");
 	const char *only_if =
@@ -188,11 +188,11 @@ static int choose_range(struct s3_request *s)
 	g->len = length;
 	if (part)
 		return choose_part(s, part);
-	if (range && (!only_if || s3_if_range_holds(only_if, g->etag.text,
-						    g->attr->mtime_ns)))
+	if (range && (!only_if || s3_if_range_matches(only_if, g->etag.text,
+						      g->attr->mtime_ns)))
 		kind = s3_range_read(range, length, &g->offset, &g->len);
 	g->partial = kind == S3_RANGE_PART;
-	if (kind != S3_RANGE_BEYOND)
+	if (kind != S3_RANGE_UNSATISFIABLE)
 		return 0;
 	/* The AWS Common Runtime detects an empty object by
 	 * ActualObjectSize. */
@@ -209,7 +209,7 @@ static int choose_range(struct s3_request *s)
 
 static int take_overrides(struct s3_request *s)
 {
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 	const struct http_pair *p;
 	const char *c;
 
@@ -230,7 +230,7 @@ static int take_overrides(struct s3_request *s)
 
 static void add_metadata(struct s3_request *s)
 {
-	const struct getting *g = s->state;
+	const struct get_op *g = s->state;
 	const char *mode, *c;
 	const struct s3_field *f;
 	unsigned tags;
@@ -261,7 +261,7 @@ static void add_metadata(struct s3_request *s)
 static void on_begin(struct api_request *req)
 {
 	struct s3_request *s = s3_of(req);
-	const struct getting *g = s->state;
+	const struct get_op *g = s->state;
 
 	add_validators(s);
 	api_response_header(req, "Accept-Ranges", "bytes");
@@ -288,9 +288,9 @@ static void on_begin(struct api_request *req)
 			"'self'");
 }
 
-static void answer_bytes(struct s3_request *s)
+static void respond_with_data(struct s3_request *s)
 {
-	const struct getting *g = s->state;
+	const struct get_op *g = s->state;
 	const char *type;
 	int code;
 
@@ -322,7 +322,7 @@ static void answer_bytes(struct s3_request *s)
 
 void s3_get_object(struct s3_request *s)
 {
-	getting_start(s, answer_bytes);
+	get_op_start(s, respond_with_data);
 }
 
 /* ---- GetObjectAttributes ---- */
@@ -370,7 +370,7 @@ static void add_checksums(struct text *t, const struct s3_meta *meta)
 }
 
 /* `parts` is the value of S3_META_PARTS. */
-static void add_parts(struct getting *g, struct text *t, const char *parts)
+static void add_parts(struct get_op *g, struct text *t, const char *parts)
 {
 	const enum s3_algorithm algorithm = s3_meta_algorithm(&g->meta);
 	const uint64_t count = s3_part_find(parts, 0, &g->offset, &g->len);
@@ -406,7 +406,7 @@ static int read_page_of_parts(struct s3_request *s)
 {
 	const char *marker = s3_header(s, "x-amz-part-number-marker");
 	const char *max = s3_header(s, "x-amz-max-parts");
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 
 	g->max_parts = PARTS_PAGE;
 	if ((marker && !s3_number(marker, &g->part_marker)) ||
@@ -419,9 +419,9 @@ static int read_page_of_parts(struct s3_request *s)
 	return 0;
 }
 
-static void answer_attributes(struct s3_request *s)
+static void respond_with_attributes(struct s3_request *s)
 {
-	struct getting *g = s->state;
+	struct get_op *g = s->state;
 	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
 	const int code = read_page_of_parts(s);
 	struct text t = { 0 };
@@ -445,10 +445,10 @@ static void answer_attributes(struct s3_request *s)
 		s3_xml_add(&t, "StorageClass", "STANDARD");
 	if (is_wanted(s, "ObjectSize"))
 		s3_xml_number(&t, "ObjectSize", length_of(g));
-	s3_answer_xml(s, &t, "GetObjectAttributesResponse");
+	s3_respond_xml(s, &t, "GetObjectAttributesResponse");
 }
 
 void s3_get_object_attributes(struct s3_request *s)
 {
-	getting_start(s, answer_attributes);
+	get_op_start(s, respond_with_attributes);
 }

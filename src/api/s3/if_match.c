@@ -26,8 +26,8 @@ static void on_xattrs(struct api_request *req, int code,
 
 	if (code == -ESTALE || code == -ENOENT ||
 	    (!code &&
-	     s3_conditions_judge(&conditions, s3_etag_in(xattrs, found).text,
-				 found->mtime_ns) != S3_MET))
+	     s3_conditions_evaluate(&conditions, s3_etag_in(xattrs, found).text,
+				    found->mtime_ns) != S3_MET))
 		code = s3_match_failed(w->request);
 	w->match_done(req, code);
 }

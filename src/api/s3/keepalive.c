@@ -22,108 +22,110 @@
 
 enum {
 	STATUS_MS = 25000, /* Common clients time out after 30 s or more. */
-	BLANK_MS = 2000,
+	KEEPALIVE_INTERVAL_MS = 2000,
 };
 
-struct s3_patience {
+struct s3_keepalive {
 	struct api_request *request;
 	struct api_body_source source;
-	struct timer blank;
+	struct timer timer;
 	enum {
-		PATIENCE_SILENT,
-		PATIENCE_BLANKS,   /* the status has been sent */
-		PATIENCE_FINISHED, /* `body` has the result */
-		PATIENCE_FAILED,
+		KEEPALIVE_NOT_STARTED,
+		KEEPALIVE_SENDING,  /* the status has been sent */
+		KEEPALIVE_FINISHED, /* `body` has the result */
+		KEEPALIVE_FAILED,
 	} state;
 	struct text body;
 	size_t sent;
 	/* The buffer of the pending fill, or NULL. */
-	char *room;
-	size_t room_len;
+	char *buf;
+	size_t buf_len;
 };
 
-static void patience_send(struct s3_patience *p)
+static void keepalive_send(struct s3_keepalive *p)
 {
 	size_t n = p->body.len - p->sent;
 
-	if (!p->room || (n == 0 && p->state == PATIENCE_BLANKS))
+	if (!p->buf || (n == 0 && p->state == KEEPALIVE_SENDING))
 		return;
-	if (p->state == PATIENCE_FAILED) {
-		p->room = NULL;
+	if (p->state == KEEPALIVE_FAILED) {
+		p->buf = NULL;
 		api_response_filled(p->request, -EIO);
 		return;
 	}
-	if (n > p->room_len)
-		n = p->room_len;
-	memcpy(p->room, p->body.at + p->sent, n);
+	if (n > p->buf_len)
+		n = p->buf_len;
+	memcpy(p->buf, p->body.at + p->sent, n);
 	p->sent += n;
-	p->room = NULL;
+	p->buf = NULL;
 	api_response_filled(p->request, (ssize_t)n);
 }
 
-static void on_fill(struct api_body_source *source, char *room, size_t len)
+static void on_fill(struct api_body_source *source, char *buf, size_t len)
 {
-	struct s3_patience *p =
-		container_of(source, struct s3_patience, source);
+	struct s3_keepalive *p =
+		container_of(source, struct s3_keepalive, source);
 
-	p->room = room;
-	p->room_len = len;
-	patience_send(p);
+	p->buf = buf;
+	p->buf_len = len;
+	keepalive_send(p);
 }
 
 static void on_ended(struct api_body_source *source ATTR_UNUSED)
 {
 }
 
-static void on_blank(struct timer *t)
+static void on_keepalive_timer(struct timer *t)
 {
-	struct s3_patience *p = container_of(t, struct s3_patience, blank);
+	struct s3_keepalive *p = container_of(t, struct s3_keepalive, timer);
 
-	loop_timer_start(p->request->api->loop, t, BLANK_MS, on_blank);
-	if (p->state == PATIENCE_BLANKS) {
+	loop_timer_start(p->request->api->loop, t, KEEPALIVE_INTERVAL_MS,
+			 on_keepalive_timer);
+	if (p->state == KEEPALIVE_SENDING) {
 		text_add(&p->body, " ");
-		patience_send(p);
+		keepalive_send(p);
 		return;
 	}
-	p->state = PATIENCE_BLANKS;
+	p->state = KEEPALIVE_SENDING;
 	text_add(&p->body, DECLARATION);
 	api_request_hold(p->request);
 	api_respond_stream(p->request, 200, "application/xml",
 			   HTTP_LENGTH_UNKNOWN, &p->source);
 }
 
-static void patience_drop(void *patience)
+static void keepalive_drop(void *keepalive)
 {
-	struct s3_patience *p = patience;
+	struct s3_keepalive *p = keepalive;
 
 	text_close(&p->body);
 	free(p);
 }
 
-void s3_write_keep_waiting(struct s3_write *w)
+void s3_write_start_keepalive(struct s3_write *w)
 {
 	struct api_request *req = &w->request->base;
-	struct s3_patience *p = mem_alloc(sizeof(*p));
+	struct s3_keepalive *p = mem_alloc(sizeof(*p));
 
 	p->request = req;
 	p->source = (struct api_body_source){ on_fill, on_ended };
-	list_init(&p->blank.link);
-	w->patience = p;
-	api_request_defer(req, patience_drop, p);
-	loop_timer_start(req->api->loop, &p->blank, STATUS_MS, on_blank);
+	list_init(&p->timer.link);
+	w->keepalive = p;
+	api_request_defer(req, keepalive_drop, p);
+	loop_timer_start(req->api->loop, &p->timer, STATUS_MS,
+			 on_keepalive_timer);
 }
 
 /* Stops the timer.  Returns whether the response has already started. */
-static bool patience_stop(struct s3_patience *p)
+static bool keepalive_stop(struct s3_keepalive *p)
 {
 	if (p)
-		loop_timer_stop(&p->blank);
-	return p && p->state != PATIENCE_SILENT;
+		loop_timer_stop(&p->timer);
+	return p && p->state != KEEPALIVE_NOT_STARTED;
 }
 
 /* Takes over `document`, and sends it without its XML declaration, which was
  * already sent. */
-static void patience_finish(struct s3_patience *p, struct text *document)
+static void keepalive_finish(struct s3_keepalive *p, struct text *document)
 {
 	const char *root = document->at;
 
@@ -131,19 +133,19 @@ static void patience_finish(struct s3_patience *p, struct text *document)
 		root = strchr(root + 1, '<');
 	text_add(&p->body, root);
 	text_close(document);
-	p->state = PATIENCE_FINISHED;
-	patience_send(p);
+	p->state = KEEPALIVE_FINISHED;
+	keepalive_send(p);
 	api_request_release(p->request);
 }
 
-void s3_write_answer(struct s3_write *w, struct text *t, const char *root)
+void s3_write_respond(struct s3_write *w, struct text *t, const char *root)
 {
-	if (!patience_stop(w->patience)) {
-		s3_answer_xml(w->request, t, root);
+	if (!keepalive_stop(w->keepalive)) {
+		s3_respond_xml(w->request, t, root);
 		return;
 	}
 	text_addf(t, "</%s>", root);
-	patience_finish(w->patience, t);
+	keepalive_finish(w->keepalive, t);
 }
 
 void s3_write_fail(struct s3_write *w, int code)
@@ -151,7 +153,7 @@ void s3_write_fail(struct s3_write *w, int code)
 	const enum s3_error error = s3_error_for(w->request, code);
 	struct api_request *req = &w->request->base;
 
-	if (!patience_stop(w->patience)) {
+	if (!keepalive_stop(w->keepalive)) {
 		s3_fail_code(w->request, code);
 		return;
 	}
@@ -159,8 +161,8 @@ void s3_write_fail(struct s3_write *w, int code)
 		 "operation=%s code=%s error=\"%s\"", req->operation,
 		 s3_error_name(error), req->err.msg);
 	api_account_as(req, s3_error_status(error));
-	w->patience->state = PATIENCE_FAILED;
-	patience_send(w->patience);
+	w->keepalive->state = KEEPALIVE_FAILED;
+	keepalive_send(w->keepalive);
 	api_request_release(req);
 }
 
@@ -169,7 +171,7 @@ void s3_write_end_ok(struct api_request *req, int code)
 	if (code)
 		s3_fail_code(s3_of(req), code);
 	else
-		s3_answer(s3_of(req), 200);
+		s3_respond(s3_of(req), 200);
 }
 
 void s3_write_end_no_content(struct api_request *req, int code)
@@ -177,5 +179,5 @@ void s3_write_end_no_content(struct api_request *req, int code)
 	if (code)
 		s3_fail_code(s3_of(req), code);
 	else
-		s3_answer(s3_of(req), 204);
+		s3_respond(s3_of(req), 204);
 }

@@ -35,7 +35,7 @@ struct listing {
 	bool running, answered;
 
 	struct s3_etag *etags; /* one per entry of the page */
-	unsigned next_etag, etags_asked;
+	unsigned next_etag, etags_in_flight;
 	int code; /* the error from fetching ETags, if any */
 };
 
@@ -136,7 +136,7 @@ static void add_objects(struct s3_request *s, struct text *t)
 	}
 }
 
-static void listing_answer(struct s3_request *s)
+static void listing_respond(struct s3_request *s)
 {
 	const struct listing *l = s->state;
 	const char *root = l->form == LIST_VERSIONS ? "ListVersionsResult"
@@ -162,12 +162,12 @@ static void listing_answer(struct s3_request *s)
 		add_key(l, &t, "Prefix", l->walk.listed[i].key);
 		text_add(&t, "</CommonPrefixes>");
 	}
-	s3_answer_xml(s, &t, root);
+	s3_respond_xml(s, &t, root);
 }
 
 /* ---- ETags ---- */
 
-static void etags_go_on(struct s3_request *s);
+static void etags_continue(struct s3_request *s);
 
 static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
@@ -179,40 +179,40 @@ static void on_xattrs(struct api_request *req, int code,
 		s3_etag_in(code ? NULL : xattrs, &o->attr);
 	if (code && !is_gone(code))
 		l->code = code;
-	l->etags_asked--;
+	l->etags_in_flight--;
 	if (!l->running)
-		etags_go_on(s3_of(req));
+		etags_continue(s3_of(req));
 }
 
-static void etags_go_on(struct s3_request *s)
+static void etags_continue(struct s3_request *s)
 {
 	struct listing *l = s->state;
 	struct s3_listed *o;
 
 	l->running = true;
 	while (!l->code && l->next_etag < l->walk.n &&
-	       l->etags_asked < XATTRS_AT_ONCE) {
+	       l->etags_in_flight < XATTRS_AT_ONCE) {
 		o = &l->walk.listed[l->next_etag++];
 		if (o->common)
 			continue;
-		l->etags_asked++;
+		l->etags_in_flight++;
 		if (o->attr.flags & ATTR_HAS_XATTRS)
 			files_xattrs(&s->base, &o->attr, on_xattrs, o);
 		else
 			on_xattrs(&s->base, 0, NULL, o);
 	}
 	l->running = false;
-	if (l->etags_asked > 0)
+	if (l->etags_in_flight > 0)
 		return;
 	if (l->code)
 		s3_fail_code(s, l->code);
 	else
-		listing_answer(s);
+		listing_respond(s);
 }
 
 /* ---- the walk ---- */
 
-static void walk_go_on(struct s3_request *s);
+static void walk_continue(struct s3_request *s);
 
 static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page)
@@ -225,7 +225,7 @@ static void on_page(struct api_request *req, int code,
 		return;
 	}
 	s3_walk_listed(&l->walk, code ? NULL : page);
-	walk_go_on(s);
+	walk_continue(s);
 }
 
 static void on_checked(struct api_request *req, int code)
@@ -255,10 +255,10 @@ static void on_followed(struct api_request *req, int code,
 		return;
 	}
 	s3_walk_followed(&l->walk, code ? NULL : &found->attr);
-	walk_go_on(s);
+	walk_continue(s);
 }
 
-static void walk_go_on(struct s3_request *s)
+static void walk_continue(struct s3_request *s)
 {
 	struct listing *l = s->state;
 	struct s3_walk *w = &l->walk;
@@ -290,7 +290,7 @@ static void walk_go_on(struct s3_request *s)
 		return;
 	l->etags = api_request_own(&s->base,
 				   mem_array(w->n + 1, sizeof(*l->etags)));
-	etags_go_on(s);
+	etags_continue(s);
 }
 
 static void listing_close(struct s3_request *s)
@@ -314,7 +314,7 @@ static void on_top(struct api_request *req, int code,
 	s3_walk_open(&l->walk, &l->query,
 		     !code && S_ISDIR(found->attr.mode) ? &found->attr : NULL);
 	s->close = listing_close;
-	walk_go_on(s);
+	walk_continue(s);
 }
 
 /* ---- the request ---- */

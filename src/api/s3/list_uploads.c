@@ -40,15 +40,15 @@ static const char *argument_of(struct s3_request *s, const char *name)
 
 /* Leaves *n unchanged if the parameter is missing, and caps it at `max`. */
 static int listing_read_number(struct s3_request *s, const char *name,
-			       uint64_t most, uint64_t *n)
+			       uint64_t max, uint64_t *n)
 {
 	const char *value = argument_of(s, name);
 
 	if (value[0] && !s3_number(value, n))
 		return s3_refuse(s, S3_InvalidArgument,
 				 "%s must be a non-negative integer", name);
-	if (*n > most)
-		*n = most;
+	if (*n > max)
+		*n = max;
 	return 0;
 }
 
@@ -107,7 +107,7 @@ static void on_page_loaded(struct api_request *req, int code)
 	s3_xml_add(&t, "IsTruncated",
 		   last > l->after && l->end < l->m.scan.n_found ? "true"
 								 : "false");
-	s3_answer_xml(s, &t, "ListPartsResult");
+	s3_respond_xml(s, &t, "ListPartsResult");
 }
 
 static void on_parts(struct api_request *req, int code)
@@ -219,8 +219,8 @@ static void xml_add_listed(struct s3_request *s, struct text *t,
 	text_add(t, "</Upload>");
 }
 
-static void uploads_answer(struct listing *l, const struct listed_upload *all,
-			   size_t n)
+static void uploads_respond(struct listing *l, const struct listed_upload *all,
+			    size_t n)
 {
 	struct s3_request *s = l->m.copy.w.request;
 	const struct listed_upload *last = NULL;
@@ -248,7 +248,7 @@ static void uploads_answer(struct listing *l, const struct listed_upload *all,
 	xml_add_key(s, &t, "NextKeyMarker", last ? last->key : "");
 	s3_xml_add(&t, "NextUploadIdMarker", last ? last->id : "");
 	s3_xml_add(&t, "IsTruncated", last && i < n ? "true" : "false");
-	s3_answer_xml(s, &t, "ListMultipartUploadsResult");
+	s3_respond_xml(s, &t, "ListMultipartUploadsResult");
 }
 
 static void on_records(struct api_request *req, int code)
@@ -267,7 +267,7 @@ static void on_records(struct api_request *req, int code)
 		n += upload_read(s3_of(req), &scan->found[i], &l->m.metas[i],
 				 &all[n]);
 	qsort(all, n, sizeof(*all), compare_uploads);
-	uploads_answer(l, all, n);
+	uploads_respond(l, all, n);
 }
 
 static void on_uploads(struct api_request *req, int code)

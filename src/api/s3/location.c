@@ -28,7 +28,7 @@ static int compare_ages(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
-void s3_mounts_learn(struct s3_gateway *f, const struct mounts_reply *reply)
+void s3_mounts_update(struct s3_gateway *f, const struct mounts_reply *reply)
 {
 	struct s3_mount *m;
 	char *slash;
@@ -102,12 +102,13 @@ int s3_check_key(struct s3_request *s, const char *key, size_t len)
 	return 0;
 }
 
-char *s3_path_of(const struct s3_place *place, const char *key, size_t len)
+char *s3_path_of(const struct s3_location *location, const char *key,
+		 size_t len)
 {
 	struct text t = { 0 };
 
 	len -= len && key[len - 1] == '/';
-	text_add(&t, place->top);
+	text_add(&t, location->top);
 	if (len && t.len > 1)
 		text_add(&t, "/");
 	text_addn(&t, key, len);
@@ -116,7 +117,7 @@ char *s3_path_of(const struct s3_place *place, const char *key, size_t len)
 
 /* Validates the key and sets the path.  `bucket`, `key` and `top` must be
  * set. */
-static int place_key(struct s3_request *s, struct s3_place *p)
+static int locate_key(struct s3_request *s, struct s3_location *p)
 {
 	const size_t len = strlen(p->key);
 	const char *method = s->base.head.method;
@@ -135,26 +136,27 @@ static int place_key(struct s3_request *s, struct s3_place *p)
 	return 0;
 }
 
-int s3_locate_key(struct s3_request *s, const char *key, struct s3_place *place)
+int s3_locate_key(struct s3_request *s, const char *key,
+		  struct s3_location *location)
 {
 	if (!key[0])
 		return s3_refuse(s, S3_InvalidArgument,
 				 "a key cannot be empty");
-	*place = (struct s3_place){ .bucket = s->at.bucket,
-				    .key = key,
-				    .top = s->at.top };
-	return place_key(s, place);
+	*location = (struct s3_location){ .bucket = s->at.bucket,
+					  .key = key,
+					  .top = s->at.top };
+	return locate_key(s, location);
 }
 
 /* ---- buckets ---- */
 
 static void bucket_find(struct s3_request *s, files_found_fn done)
 {
-	struct s3_place *p = s->locating;
+	struct s3_location *p = s->locating;
 	const struct s3_mount *m = depends_on_mounts(p->bucket)
 					   ? s3_mount_of(s->gateway, p->bucket)
 					   : NULL;
-	const struct s3_place root = { .top = "/" };
+	const struct s3_location root = { .top = "/" };
 
 	p->top = api_request_own(
 		&s->base, m ? mem_str(m->path)
@@ -200,7 +202,7 @@ static void on_bucket(struct api_request *req, int code,
 				 s->locating->bucket);
 	else if (!code)
 		code = check_owner(s, &found->attr);
-	s->located(req, code ? code : place_key(s, s->locating));
+	s->located(req, code ? code : locate_key(s, s->locating));
 }
 
 static void on_mounts(struct api_request *req, int code, const void *reply)
@@ -211,12 +213,12 @@ static void on_mounts(struct api_request *req, int code, const void *reply)
 		s->located(req, code);
 		return;
 	}
-	s3_mounts_learn(s->gateway, reply);
+	s3_mounts_update(s->gateway, reply);
 	bucket_find(s, on_bucket);
 }
 
-static void on_bucket_as_known(struct api_request *req, int code,
-			       const struct files_found *found)
+static void on_bucket_from_cached_mounts(struct api_request *req, int code,
+					 const struct files_found *found)
 {
 	if (is_missing(code, found))
 		api_request_run(req, client_mounts(), on_mounts);
@@ -225,12 +227,12 @@ static void on_bucket_as_known(struct api_request *req, int code,
 }
 
 void s3_locate(struct s3_request *s, const char *bucket, const char *key,
-	       struct s3_place *place, api_request_fn done)
+	       struct s3_location *location, api_request_fn done)
 {
 	const struct s3_gateway *f = s->gateway;
 
-	*place = (struct s3_place){ .bucket = bucket, .key = key };
-	s->locating = place;
+	*location = (struct s3_location){ .bucket = bucket, .key = key };
+	s->locating = location;
 	s->located = done;
 	if (!path_name_ok(bucket, strlen(bucket)) ||
 	    strlen(bucket) > NAME_MAX ||
@@ -244,13 +246,13 @@ void s3_locate(struct s3_request *s, const char *bucket, const char *key,
 		bucket_find(s, on_bucket);
 	else if (f->mounts &&
 		 loop_now_ms(f->api->loop) < f->mounts_ms + MOUNTS_KEPT_MS)
-		bucket_find(s, on_bucket_as_known);
+		bucket_find(s, on_bucket_from_cached_mounts);
 	else
 		api_request_run(&s->base, client_mounts(), on_mounts);
 }
 
 void s3_locate_source(struct s3_request *s, const char *source,
-		      struct s3_place *place, api_request_fn done)
+		      struct s3_location *location, api_request_fn done)
 {
 	char *bucket = api_request_own(&s->base, mem_str(source));
 	char *version = strstr(bucket, "?versionId="), *key;
@@ -276,7 +278,7 @@ void s3_locate_source(struct s3_request *s, const char *source,
 		return;
 	}
 	*key++ = '\0';
-	s3_locate(s, bucket + (bucket[0] == '/'), key, place, done);
+	s3_locate(s, bucket + (bucket[0] == '/'), key, location, done);
 }
 
 /* ---- objects ---- */
@@ -303,13 +305,13 @@ static void on_object(struct api_request *req, int code,
 	s->found(req, code, found);
 }
 
-void s3_find(struct s3_request *s, const struct s3_place *place,
+void s3_find(struct s3_request *s, const struct s3_location *location,
 	     unsigned access, files_found_fn done)
 {
-	s->wants_directory = place->directory;
+	s->wants_directory = location->directory;
 	s->found = done;
-	files_find(
-		&s->base,
-		&(struct files_query){ .path = place->path, .access = access },
-		on_object);
+	files_find(&s->base,
+		   &(struct files_query){ .path = location->path,
+					  .access = access },
+		   on_object);
 }

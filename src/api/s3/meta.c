@@ -78,14 +78,14 @@ static const char *codings_of_object(struct s3_request *s, const char *codings)
 
 bool s3_meta_is_header(const char *name)
 {
-	static const char *const kin[] = {
+	static const char *const standard_headers[] = {
 		"cache-control",    "content-disposition", "content-encoding",
 		"content-language", "content-type",        "expires",
 	};
 	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(kin); i++)
-		if (strcasecmp(name, kin[i]) == 0)
+	for (i = 0; i < ARRAY_SIZE(standard_headers); i++)
+		if (strcasecmp(name, standard_headers[i]) == 0)
 			return true;
 	return strncasecmp(name, USER_PREFIX, strlen(USER_PREFIX)) == 0;
 }
@@ -201,7 +201,7 @@ static schema_bytes lines_of(const schema_xattr_array *xattrs,
 			       x->value.len - ID_LINE + 1 };
 }
 
-struct loading {
+struct meta_load {
 	struct attr attr;
 	struct s3_meta *meta;
 	api_request_fn done;
@@ -228,7 +228,7 @@ static void meta_unpack(struct s3_request *s, struct s3_meta *m,
 static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
 {
-	const struct loading *l = arg;
+	const struct meta_load *l = arg;
 
 	if (!code)
 		meta_unpack(s3_of(req), l->meta, lines_of(xattrs, &l->attr));
@@ -238,7 +238,7 @@ static void on_xattrs(struct api_request *req, int code,
 void s3_meta_load(struct s3_request *s, const struct attr *attr,
 		  struct s3_meta *m, api_request_fn done)
 {
-	struct loading *l;
+	struct meta_load *l;
 
 	*m = (struct s3_meta){ 0 };
 	if (!(attr->flags & ATTR_HAS_XATTRS)) {
@@ -246,7 +246,7 @@ void s3_meta_load(struct s3_request *s, const struct attr *attr,
 		return;
 	}
 	l = api_request_own(&s->base, mem_alloc(sizeof(*l)));
-	*l = (struct loading){ *attr, m, done };
+	*l = (struct meta_load){ *attr, m, done };
 	files_xattrs(&s->base, &l->attr, on_xattrs, l);
 }
 

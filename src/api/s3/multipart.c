@@ -103,7 +103,7 @@ static const char *id_new(struct api_request *req, size_t home)
 
 /* Sets m->id and m->directory.  False if `id` is invalid for the request's
  * key. */
-static bool multipart_place(struct s3_multipart *m, const char *id)
+static bool multipart_set_id(struct s3_multipart *m, const char *id)
 {
 	struct s3_request *s = m->copy.w.request;
 	const size_t home = id_number(id, TIME_DIGITS, HOME_DIGITS);
@@ -180,7 +180,7 @@ void s3_multipart_find(struct s3_multipart *m, api_request_fn done)
 
 	m->done = done;
 	if (s->at.directory ||
-	    !multipart_place(m, api_request_argument(&s->base, "uploadId")))
+	    !multipart_set_id(m, api_request_argument(&s->base, "uploadId")))
 		done(&s->base, multipart_refuse(s));
 	else
 		files_find(&s->base,
@@ -266,7 +266,7 @@ static void on_recorded(struct api_request *req, int code)
 	s3_xml_add(&t, "Bucket", s->at.bucket);
 	s3_xml_add(&t, "Key", s->at.key);
 	s3_xml_add(&t, "UploadId", m->id);
-	s3_answer_xml(s, &t, "InitiateMultipartUploadResult");
+	s3_respond_xml(s, &t, "InitiateMultipartUploadResult");
 }
 
 static void on_directory_made(struct api_request *req, int code,
@@ -298,7 +298,7 @@ static void on_mounts(struct api_request *req, int code, const void *reply)
 		    path[len] == '/')
 			home = len;
 	}
-	multipart_place(m, id_new(req, home));
+	multipart_set_id(m, id_new(req, home));
 	req->changes = true;
 	api_request_run(req,
 			client_create(&(struct client_create){
@@ -406,12 +406,12 @@ static void part_end(struct api_request *req, int code)
 	if (code) {
 		s3_write_fail(&c->w, code);
 	} else if (c->source) {
-		s3_copy_answer(c, s3_stored(&c->w), "CopyPartResult");
+		s3_copy_respond(c, s3_stored(&c->w), "CopyPartResult");
 	} else {
 		api_response_header(req, "ETag", "%s",
 				    s3_etag(&c->w.meta, s3_stored(&c->w)).text);
 		s3_checksum_to_field(s3_of(req), &c->w.meta);
-		s3_answer(s3_of(req), 200);
+		s3_respond(s3_of(req), 200);
 	}
 }
 
@@ -478,13 +478,13 @@ static void on_key_found(struct api_request *req, int code,
 static bool part_fits(struct api_request *req, const struct part_upload *p)
 {
 	const uint64_t capacity = writers_least_capacity(req->api->client);
-	const char *said =
+	const char *declared =
 		s3_header(s3_of(req), "x-amz-decoded-content-length");
 	uint64_t len = p->store.len;
 
-	if (!said)
-		said = s3_header(s3_of(req), "Content-Length");
-	if (!p->store.from && (!said || !s3_number(said, &len)))
+	if (!declared)
+		declared = s3_header(s3_of(req), "Content-Length");
+	if (!p->store.from && (!declared || !s3_number(declared, &len)))
 		return true;
 	return !capacity || len <= capacity / 2 / p->number;
 }

@@ -18,19 +18,19 @@
 
 static const char *payload_field(const struct s3_payload *p, const char *name)
 {
-	return p->terms.field(p->terms.owner, name);
+	return p->options.field(p->options.owner, name);
 }
 
 /* ---- what the request declares ---- */
 
 static int payload_read_form(struct s3_payload *p, struct err *err)
 {
-	const char *form = p->terms.sha256;
+	const char *form = p->options.sha256;
 
 	p->chunked = strncmp(form, STREAMING, strlen(STREAMING)) == 0;
 	if (!p->chunked) {
 		if (strcmp(form, S3_UNSIGNED_PAYLOAD) != 0 &&
-		    !s3_digest_from_hex(&p->said_sha256, S3_SHA256, form))
+		    !s3_digest_from_hex(&p->declared_sha256, S3_SHA256, form))
 			return payload_fail(p, InvalidArgument, err,
 					    "x-amz-content-sha256 is not a "
 					    "valid SHA-256 digest");
@@ -53,7 +53,7 @@ static int payload_read_form(struct s3_payload *p, struct err *err)
 	if (!p->chunks_signed && strcmp(form, "UNSIGNED-PAYLOAD-TRAILER") != 0)
 		return payload_fail(p, NotImplemented, err,
 				    "the payload type %s is not supported",
-				    p->terms.sha256);
+				    p->options.sha256);
 	return 0;
 }
 
@@ -62,7 +62,7 @@ static int payload_too_large(struct s3_payload *p, struct err *err)
 	return payload_fail(p, EntityTooLarge, err,
 			    "the body exceeds the limit of %" PRIu64
 			    " bytes for this request",
-			    p->terms.limit);
+			    p->options.limit);
 }
 
 static int payload_read_length(struct s3_payload *p, struct err *err)
@@ -78,7 +78,7 @@ static int payload_read_length(struct s3_payload *p, struct err *err)
 				    "%s must be a non-negative integer", name);
 	p->has_length = true;
 	p->length = strtoull(length, NULL, 10);
-	return p->length > p->terms.limit ? payload_too_large(p, err) : 0;
+	return p->length > p->options.limit ? payload_too_large(p, err) : 0;
 }
 
 /* `value` may be NULL. */
@@ -91,7 +91,7 @@ static int payload_take_checksum(struct s3_payload *p, enum s3_algorithm a,
 			"conflicting checksum algorithms: %s and %s",
 			s3_algorithm_name(p->algorithm), s3_algorithm_name(a));
 	p->algorithm = a;
-	if (value && !s3_digest_from_base64(&p->said_checksum, a, value))
+	if (value && !s3_digest_from_base64(&p->declared_checksum, a, value))
 		return payload_fail(p, InvalidRequest, err,
 				    "%s is not a valid base64-encoded checksum",
 				    s3_algorithm_field(a));
@@ -127,31 +127,31 @@ static int payload_read_checksums(struct s3_payload *p, struct err *err)
 			return -EBADMSG;
 	}
 	p->awaits_checksum = payload_field(p, "x-amz-trailer") != NULL;
-	if (p->awaits_checksum && p->said_checksum.len)
+	if (p->awaits_checksum && p->declared_checksum.len)
 		return payload_fail(p, InvalidRequest, err,
 				    "send the checksum in a header or in a "
 				    "trailer, not both");
 	return 0;
 }
 
-int s3_payload_open(struct s3_payload *p, const struct s3_payload_terms *terms,
-		    struct err *err)
+int s3_payload_open(struct s3_payload *p,
+		    const struct s3_payload_options *options, struct err *err)
 {
 	const char *md5;
 
-	*p = (struct s3_payload){ .terms = *terms,
-				  .algorithm = terms->algorithm };
+	*p = (struct s3_payload){ .options = *options,
+				  .algorithm = options->algorithm };
 	if (payload_read_form(p, err) || payload_read_length(p, err) ||
-	    (!terms->without_checksum && payload_read_checksums(p, err)))
+	    (!options->without_checksum && payload_read_checksums(p, err)))
 		return -EBADMSG;
 	md5 = payload_field(p, "Content-MD5");
-	if (md5 && !s3_digest_from_base64(&p->said_md5, S3_MD5, md5))
+	if (md5 && !s3_digest_from_base64(&p->declared_md5, S3_MD5, md5))
 		return payload_fail(
 			p, InvalidDigest, err,
 			"Content-MD5 is not a valid base64-encoded MD5 digest");
-	if (md5 || terms->wants_md5)
+	if (md5 || options->wants_md5)
 		s3_digester_open(&p->of_md5, S3_MD5);
-	if (p->chunks_signed || p->said_sha256.len)
+	if (p->chunks_signed || p->declared_sha256.len)
 		s3_digester_open(&p->of_sha256, S3_SHA256);
 	s3_digester_open(&p->of_checksum, p->algorithm);
 	return 0;
@@ -169,7 +169,7 @@ static int payload_take_content(struct s3_payload *p, const char *data,
 			"the body is longer than the declared %" PRIu64
 			" bytes",
 			p->length);
-	if (p->seen > p->terms.limit)
+	if (p->seen > p->options.limit)
 		return payload_too_large(p, err);
 	s3_digester_add(&p->of_sha256, data, len);
 	s3_digester_add(&p->of_md5, data, len);
@@ -183,8 +183,8 @@ static int payload_check_signature(struct s3_payload *p, bool trailers,
 	const struct s3_digest sha256 = s3_digester_take(&p->of_sha256);
 
 	if (strlen(signature) == S3_SHA256_HEX &&
-	    p->terms.is_signed(p->terms.owner, trailers, sha256.bytes,
-			       signature))
+	    p->options.is_signed(p->options.owner, trailers, sha256.bytes,
+				 signature))
 		return 0;
 	return payload_fail(p, SignatureDoesNotMatch, err,
 			    "the signature of the %s byte %" PRIu64 " is wrong",
@@ -238,10 +238,10 @@ ssize_t s3_payload_read(struct s3_payload *p, const char *data, size_t len,
 	return rv ? rv : n;
 }
 
-static bool digest_belies(const struct s3_digest *made,
-			  const struct s3_digest *said)
+static bool digest_differs(const struct s3_digest *actual,
+			   const struct s3_digest *declared)
 {
-	return said->len && !s3_digests_are_equal(made, said);
+	return declared->len && !s3_digests_are_equal(actual, declared);
 }
 
 int s3_payload_end(struct s3_payload *p, struct err *err)
@@ -263,17 +263,17 @@ int s3_payload_end(struct s3_payload *p, struct err *err)
 				    p->awaits_checksum
 					    ? s3_algorithm_field(p->algorithm)
 					    : TRAILER_SIGNATURE);
-	if (digest_belies(&sha256, &p->said_sha256))
+	if (digest_differs(&sha256, &p->declared_sha256))
 		return payload_fail(p, XAmzContentSHA256Mismatch, err,
 				    "the body's SHA-256 is %s, which does not "
 				    "match the signed x-amz-content-sha256",
 				    s3_digest_to_hex(&sha256, text));
-	if (digest_belies(&p->md5, &p->said_md5))
+	if (digest_differs(&p->md5, &p->declared_md5))
 		return payload_fail(p, BadDigest, err,
 				    "the body's MD5 is %s, which does not "
 				    "match Content-MD5",
 				    s3_digest_to_base64(&p->md5, text));
-	if (digest_belies(&p->checksum, &p->said_checksum))
+	if (digest_differs(&p->checksum, &p->declared_checksum))
 		return payload_fail(p, BadDigest, err,
 				    "the body's %s is %s, which does not match "
 				    "the checksum in the request",

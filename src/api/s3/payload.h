@@ -12,7 +12,7 @@
 #include "api/s3/digest.h"
 #include "api/s3/errors.h"
 
-struct s3_payload_terms {
+struct s3_payload_options {
 	const char *sha256; /* the value of x-amz-content-sha256 */
 	uint64_t limit;     /* maximum bytes of content */
 
@@ -43,13 +43,13 @@ struct s3_payload {
 	struct s3_digest md5, checksum;
 
 	/* private */
-	struct s3_payload_terms terms;
+	struct s3_payload_options options;
 	bool chunked, chunks_signed, trailers_signed;
 	bool awaits_checksum, awaits_signature; /* expected trailers */
 	bool has_length;
 	uint64_t length, seen;
 	struct s3_chunks chunks;
-	struct s3_digest said_sha256, said_md5, said_checksum;
+	struct s3_digest declared_sha256, declared_md5, declared_checksum;
 	/* `of_sha256` covers the whole body or, if it is chunked, the current
 	 * chunk or the trailers. */
 	struct s3_digester of_sha256, of_md5, of_checksum;
@@ -57,7 +57,8 @@ struct s3_payload {
 
 /* On failure, these return -EBADMSG and set p->error and `err`. */
 
-int s3_payload_open(struct s3_payload *p, const struct s3_payload_terms *terms,
+int s3_payload_open(struct s3_payload *p,
+		    const struct s3_payload_options *options,
 		    struct err *err) MUST_CHECK;
 
 /* Returns the number of bytes consumed, at least one.  They are either all

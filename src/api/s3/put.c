@@ -16,54 +16,55 @@
 #include "api/s3/routes.h"
 #include "api/s3/tags.h"
 
-struct putting {
+struct put_op {
 	struct s3_copy copy;
 	bool new_meta, new_tags; /* a copy takes them from the request */
 	enum s3_algorithm algorithm;
-	const struct attr *marked; /* the target of a metadata-only write */
+	const struct attr
+		*metadata_target; /* the target of a metadata-only write */
 };
 
-static struct putting *putting_of(struct api_request *req)
+static struct put_op *put_op_of(struct api_request *req)
 {
 	return s3_of(req)->state;
 }
 
 static void put_end(struct api_request *req, int code)
 {
-	struct putting *p = putting_of(req);
+	struct put_op *p = put_op_of(req);
 	struct s3_write *w = &p->copy.w;
-	const struct attr *made;
+	const struct attr *stored;
 
 	if (code) {
 		s3_write_fail(w, code);
 		return;
 	}
-	made = p->marked ? p->marked : s3_stored(w);
+	stored = p->metadata_target ? p->metadata_target : s3_stored(w);
 	if (p->copy.source) {
-		s3_copy_answer(&p->copy, made, "CopyObjectResult");
+		s3_copy_respond(&p->copy, stored, "CopyObjectResult");
 		return;
 	}
-	api_response_header(req, "ETag", "%s", s3_etag(&w->meta, made).text);
+	api_response_header(req, "ETag", "%s", s3_etag(&w->meta, stored).text);
 	s3_checksum_to_field(w->request, &w->meta);
-	s3_answer(w->request, 200);
+	s3_respond(w->request, 200);
 }
 
-static void put_mark(struct api_request *req, int code)
+static void put_metadata(struct api_request *req, int code)
 {
-	struct putting *p = putting_of(req);
+	struct put_op *p = put_op_of(req);
 
 	if (code)
 		put_end(req, code);
 	else
-		s3_write_annotate(&p->copy.w, p->marked, put_end);
+		s3_write_annotate(&p->copy.w, p->metadata_target, put_end);
 }
 
 /* A private ACL is not applied to a directory, because in S3 it would not
  * affect the keys below it. */
-static void on_to_be_marked(struct api_request *req, int code,
-			    const struct files_found *f)
+static void on_metadata_target(struct api_request *req, int code,
+			       const struct files_found *f)
 {
-	struct putting *p = putting_of(req);
+	struct put_op *p = put_op_of(req);
 
 	if (code == -ENOENT ||
 	    (!code && p->copy.source && !S_ISDIR(f->attr.mode) &&
@@ -77,11 +78,11 @@ static void on_to_be_marked(struct api_request *req, int code,
 		put_end(req, code);
 		return;
 	}
-	p->marked = &f->attr;
+	p->metadata_target = &f->attr;
 	if (p->copy.w.is_private && !S_ISDIR(f->attr.mode))
-		s3_acl_make_private(s3_of(req), f, put_mark);
+		s3_acl_make_private(s3_of(req), f, put_metadata);
 	else
-		put_mark(req, 0);
+		put_metadata(req, 0);
 }
 
 /* ---- directories ---- */
@@ -103,7 +104,7 @@ static void on_directory_made(struct api_request *req, int code)
 	if (code)
 		put_end(req, code);
 	else
-		s3_find(s, &s->at, W_OK, on_to_be_marked);
+		s3_find(s, &s->at, W_OK, on_metadata_target);
 }
 
 /* A `code` of -EFBIG means that the request has data for the directory. */
@@ -141,7 +142,7 @@ static void put_matched(struct api_request *req, int code)
 
 void s3_put_object(struct s3_request *s)
 {
-	struct s3_write *w = s3_write_begin(s, sizeof(struct putting));
+	struct s3_write *w = s3_write_begin(s, sizeof(struct put_op));
 
 	if (s3_write_check_matching(w) || s3_meta_of_request(s, &w->meta) ||
 	    s3_tags_of_request(s, &w->meta))
@@ -154,7 +155,7 @@ void s3_put_object(struct s3_request *s)
 
 /* With `in_place` the data is unchanged, so its ETag, checksum and part list
  * are kept too. */
-static void copy_inherit(struct putting *p, bool in_place)
+static void copy_inherit(struct put_op *p, bool in_place)
 {
 	const struct s3_field *f;
 	bool kept;
@@ -176,7 +177,7 @@ static void copy_inherit(struct putting *p, bool in_place)
 	}
 }
 
-static void copy_from_source(struct putting *p)
+static void copy_from_source(struct put_op *p)
 {
 	struct s3_write *w = &p->copy.w;
 	struct s3_request *s = w->request;
@@ -200,7 +201,7 @@ static void copy_from_source(struct putting *p)
 					    "must replace its "
 					    "metadata, tags or the checksum"));
 	else if (in_place)
-		s3_find(s, &s->at, W_OK, on_to_be_marked);
+		s3_find(s, &s->at, W_OK, on_metadata_target);
 	else if (s->at.directory)
 		put_directory(&s->base, store.len ? -EFBIG : 0);
 	else if (store.len > S3_PUT_MAX)
@@ -216,7 +217,7 @@ static void copy_matched(struct api_request *req, int code)
 	if (code)
 		put_end(req, code);
 	else
-		copy_from_source(putting_of(req));
+		copy_from_source(put_op_of(req));
 }
 
 static void on_source(struct api_request *req, int code)
@@ -241,7 +242,7 @@ static int copy_read_directive(struct s3_request *s, const char *field,
 
 void s3_copy_object(struct s3_request *s)
 {
-	struct putting *p = s3_write_begin(s, sizeof(*p));
+	struct put_op *p = s3_write_begin(s, sizeof(*p));
 	struct s3_write *w = &p->copy.w;
 
 	if (s3_write_check_matching(w) ||

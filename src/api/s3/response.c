@@ -86,14 +86,14 @@ void s3_xml_begin(struct text *t, const char *root)
 	text_add(t, " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">");
 }
 
-void s3_answer_xml(struct s3_request *s, struct text *t, const char *root)
+void s3_respond_xml(struct s3_request *s, struct text *t, const char *root)
 {
 	add_tag(t, "</", root);
 	api_respond(&s->base, 200, XML_TYPE, t->at, t->len);
 	*t = (struct text){ 0 };
 }
 
-void s3_answer(struct s3_request *s, unsigned status)
+void s3_respond(struct s3_request *s, unsigned status)
 {
 	api_respond(&s->base, status, NULL, NULL, 0);
 }
@@ -131,13 +131,13 @@ static int note_refusal(struct s3_request *s, enum s3_error error,
 			const char *fmt, va_list ap)
 {
 	/* separate, since the arguments may point into s->base.err. */
-	char *sentence;
+	char *message;
 
-	if (vasprintf(&sentence, fmt, ap) < 0)
+	if (vasprintf(&message, fmt, ap) < 0)
 		abort();
 	s->refusal = error;
-	err_set(&s->base.err, -EBADMSG, "%s", sentence);
-	free(sentence);
+	err_set(&s->base.err, -EBADMSG, "%s", message);
+	free(message);
 	return -EBADMSG;
 }
 

@@ -127,7 +127,7 @@ static bool is_among(const char *word, const char *words)
 
 /* Parameters that every operation accepts: those of presigned URLs, x-id (the
  * operation name, sent by some SDKs), and versionId, which gateway.c checks. */
-static bool is_for_all(const char *argument)
+static bool is_common_parameter(const char *argument)
 {
 	return strncasecmp(argument, "x-amz-", 6) == 0 ||
 	       is_among(argument, "x-id versionId") || !argument[0];
@@ -158,7 +158,8 @@ static bool route_fits(const struct s3_operation *o, const struct s3_request *s)
 	    (o->field && !s3_header(s, o->field)))
 		return false;
 	for (p = s->base.head.arguments; p->name; p++)
-		if (!is_for_all(p->name) && !is_among(p->name, o->needs) &&
+		if (!is_common_parameter(p->name) &&
+		    !is_among(p->name, o->needs) &&
 		    !is_among(p->name, o->takes))
 			return false;
 	return true;
@@ -183,7 +184,7 @@ const char *s3_route_arguments(struct s3_request *s)
 	struct text t = { 0 };
 
 	for (p = s->base.head.arguments; p->name; p++)
-		if (!is_for_all(p->name))
+		if (!is_common_parameter(p->name))
 			text_addf(&t, "%c%s", t.len ? '&' : '?', p->name);
 	return t.at ? api_request_own(&s->base, t.at) : "no query parameters";
 }

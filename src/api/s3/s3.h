@@ -17,7 +17,7 @@
 
 /* A bucket and key, and their location in the namespace.  The strings are valid
  * as long as the request. */
-struct s3_place {
+struct s3_location {
 	const char *bucket, *key; /* decoded; "" if the request has none */
 	const char *top;          /* the bucket's directory: "/", "/a/b" */
 	const char *path;         /* the key's path, without a trailing slash */
@@ -28,7 +28,7 @@ struct s3_request {
 	struct api_request base;
 	struct s3_gateway *gateway;
 	const struct s3_operation *operation;
-	struct s3_place at; /* the request's bucket and key */
+	struct s3_location at; /* the request's bucket and key */
 
 	/* The signed payload hash, not yet verified against the body: a
 	 * hexadecimal SHA-256, S3_UNSIGNED_PAYLOAD or "STREAMING-...". */
@@ -39,12 +39,12 @@ struct s3_request {
 	void (*close)(struct s3_request *s); /* optional cleanup of `state` */
 
 	/* private */
-	struct s3_claim claim;
+	struct s3_request_signature auth;
 	enum s3_error refusal; /* recorded by s3_refuse() */
 	const char *details;   /* extra elements for <Error>, or NULL */
 	char request_id[17];
 	/* State of the s3_locate() or s3_find() in progress. */
-	struct s3_place *locating;
+	struct s3_location *locating;
 	api_request_fn located;
 	bool wants_directory;
 	files_found_fn found;
@@ -83,21 +83,21 @@ struct s3_operation {
 
 /* Mapping buckets and keys to paths (location.c). */
 
-/* Fills `place` for a bucket and a key.  On error, `done` gets a code for
+/* Fills `location` for a bucket and a key.  On error, `done` gets a code for
  * s3_fail_code(): the bucket does not exist, or the key is not a valid path. */
 void s3_locate(struct s3_request *s, const char *bucket, const char *key,
-	       struct s3_place *place, api_request_fn done);
+	       struct s3_location *location, api_request_fn done);
 /* Like s3_locate(), for the value of x-amz-copy-source. */
 void s3_locate_source(struct s3_request *s, const char *source,
-		      struct s3_place *place, api_request_fn done);
+		      struct s3_location *location, api_request_fn done);
 /* Like s3_locate(), but synchronous, for a non-empty key in the request's own
  * bucket. */
 int s3_locate_key(struct s3_request *s, const char *key,
-		  struct s3_place *place);
+		  struct s3_location *location);
 
-/* Looks up the object at `place` and checks `access`.  It must be a regular
+/* Looks up the object at `location` and checks `access`.  It must be a regular
  * file, or a directory if the key ends in a slash; anything else is -ENOENT. */
-void s3_find(struct s3_request *s, const struct s3_place *place,
+void s3_find(struct s3_request *s, const struct s3_location *location,
 	     unsigned access, files_found_fn done);
 
 /*
@@ -128,13 +128,13 @@ void s3_fail_code(struct s3_request *s, int code);
 enum s3_error s3_error_for(const struct s3_request *s, int code);
 
 /* Sends a response without a body. */
-void s3_answer(struct s3_request *s, unsigned status);
+void s3_respond(struct s3_request *s, unsigned status);
 
-/* s3_xml_begin() starts an XML document in an empty text.  s3_answer_xml()
+/* s3_xml_begin() starts an XML document in an empty text.  s3_respond_xml()
  * closes `root`, sends the document with status 200, and takes over the
  * text. */
 void s3_xml_begin(struct text *t, const char *root);
-void s3_answer_xml(struct s3_request *s, struct text *t, const char *root);
+void s3_respond_xml(struct s3_request *s, struct text *t, const char *root);
 
 /* Appends <name>value</name>.  Invalid UTF-8 is copied unchanged.  Use
  * text_add() for elements that contain other elements. */

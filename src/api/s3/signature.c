@@ -31,7 +31,7 @@ struct span {
 };
 
 /* The unparsed components of a signature. */
-struct parts {
+struct signature_parts {
 	struct span credential, names, signature;
 	const char *date;
 };
@@ -78,7 +78,7 @@ static bool span_copy(struct span s, char *to, size_t size)
 
 /* ---- parsing ---- */
 
-static void split_authorization(const char *s, struct parts *p)
+static void split_authorization(const char *s, struct signature_parts *p)
 {
 	struct span value, name;
 
@@ -95,8 +95,9 @@ static void split_authorization(const char *s, struct parts *p)
 	}
 }
 
-static enum s3_error find_parts(struct s3_claim *c, const struct http_head *h,
-				struct parts *p, struct err *err)
+static enum s3_error find_parts(struct s3_request_signature *c,
+				const struct http_head *h,
+				struct signature_parts *p, struct err *err)
 {
 	const char *field = value_of(h->fields, "Authorization");
 	const char *algorithm = value_of(h->arguments, "X-Amz-Algorithm");
@@ -135,7 +136,8 @@ static enum s3_error find_parts(struct s3_claim *c, const struct http_head *h,
 }
 
 /* KEY/DAY/REGION/s3/aws4_request */
-static bool read_credential(struct s3_claim *c, struct span s, struct span *day)
+static bool read_credential(struct s3_request_signature *c, struct span s,
+			    struct span *day)
 {
 	if (!span_copy(span_cut(&s, '/'), c->access_key, sizeof(c->access_key)))
 		return false;
@@ -155,7 +157,7 @@ static int number_at(const char *s, size_t len)
 }
 
 /* Reads the date from x-amz-date or, failing that, from the Date header. */
-static bool read_date(struct s3_claim *c, const struct http_head *h,
+static bool read_date(struct s3_request_signature *c, const struct http_head *h,
 		      const char *date, int64_t *seconds)
 {
 	struct tm tm = { 0 };
@@ -181,32 +183,34 @@ static bool read_date(struct s3_claim *c, const struct http_head *h,
 	return true;
 }
 
-static enum s3_error check_time(const struct s3_claim *c,
-				const struct http_head *h, int64_t made,
+static enum s3_error check_time(const struct s3_request_signature *c,
+				const struct http_head *h, int64_t signed_at,
 				int64_t now, struct err *err)
 {
 	const char *expires = value_of(h->arguments, "X-Amz-Expires");
-	char ours[S3_DATE_LEN + 1];
-	uint64_t lasts;
+	char server_time[S3_DATE_LEN + 1];
+	uint64_t lifetime;
 
-	if (made > now + SKEW_S || (!c->presigned && made < now - SKEW_S)) {
-		s3_date(ours, (time_t)now);
+	if (signed_at > now + SKEW_S ||
+	    (!c->presigned && signed_at < now - SKEW_S)) {
+		s3_date(server_time, (time_t)now);
 		return refused(
 			err,
 			c->presigned ? S3_AccessDenied
 				     : S3_RequestTimeTooSkewed,
 			"the request was signed at %s, but the server's time "
 			"is %s; synchronize the clocks to within 15 minutes",
-			c->date, ours);
+			c->date, server_time);
 	}
 	if (!c->presigned)
 		return S3_NO_ERROR;
-	if (!expires || !s3_number(expires, &lasts) || lasts > EXPIRES_MAX_S)
+	if (!expires || !s3_number(expires, &lifetime) ||
+	    lifetime > EXPIRES_MAX_S)
 		return refused(err, S3_AuthorizationQueryParametersError,
 			       "X-Amz-Expires must be a number of seconds, at "
 			       "most %d (one week)",
 			       EXPIRES_MAX_S);
-	if (now > made + (int64_t)lasts)
+	if (now > signed_at + (int64_t)lifetime)
 		return refused(
 			err, S3_AccessDenied,
 			"Request has expired: the URL was signed at %s and was "
@@ -215,7 +219,7 @@ static enum s3_error check_time(const struct s3_claim *c,
 	return S3_NO_ERROR;
 }
 
-static bool is_signed(const struct s3_claim *c, const char *name)
+static bool is_signed(const struct s3_request_signature *c, const char *name)
 {
 	struct span names = { c->names, c->names_len };
 
@@ -234,7 +238,7 @@ static bool may_repeat(const char *name)
 	       strcasecmp(name, "x-amz-object-attributes") == 0;
 }
 
-static enum s3_error check_field(const struct s3_claim *c,
+static enum s3_error check_field(const struct s3_request_signature *c,
 				 const struct http_pair *p, struct err *err)
 {
 	if (strncasecmp(p->name, "x-amz-", 6) != 0)
@@ -252,7 +256,7 @@ static enum s3_error check_field(const struct s3_claim *c,
 }
 
 /* Every header that can influence an operation must be signed. */
-static enum s3_error check_coverage(const struct s3_claim *c,
+static enum s3_error check_coverage(const struct s3_request_signature *c,
 				    const struct http_head *h, struct err *err)
 {
 	struct span names = { c->names, c->names_len };
@@ -278,8 +282,8 @@ static enum s3_error check_coverage(const struct s3_claim *c,
 	return error;
 }
 
-static enum s3_error read_payload(struct s3_claim *c, const struct http_head *h,
-				  struct err *err)
+static enum s3_error read_payload(struct s3_request_signature *c,
+				  const struct http_head *h, struct err *err)
 {
 	const char *length;
 
@@ -302,15 +306,16 @@ static enum s3_error read_payload(struct s3_claim *c, const struct http_head *h,
 	return S3_NO_ERROR;
 }
 
-enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
-			    int64_t now, struct err *err)
+enum s3_error s3_signature_parse(struct s3_request_signature *c,
+				 const struct http_head *head, int64_t now,
+				 struct err *err)
 {
-	struct parts p = { 0 };
+	struct signature_parts p = { 0 };
 	enum s3_error error, malformed;
 	struct span day;
-	int64_t made;
+	int64_t signed_at;
 
-	*c = (struct s3_claim){ 0 };
+	*c = (struct s3_request_signature){ 0 };
 	error = find_parts(c, head, &p, err);
 	if (error)
 		return error;
@@ -324,7 +329,7 @@ enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
 		return refused(err, malformed,
 			       "the Credential must have the form "
 			       "ACCESS-KEY/YYYYMMDD/REGION/s3/aws4_request");
-	if (!read_date(c, head, p.date, &made))
+	if (!read_date(c, head, p.date, &signed_at))
 		return refused(err, c->presigned ? malformed : S3_AccessDenied,
 			       "a signature needs X-Amz-Date, such as "
 			       "20130524T000000Z");
@@ -339,7 +344,7 @@ enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
 		span_copy(p.signature, c->signature, sizeof(c->signature));
 	c->names = p.names.at;
 	c->names_len = p.names.len;
-	error = check_time(c, head, made, now, err);
+	error = check_time(c, head, signed_at, now, err);
 	if (!error)
 		error = check_coverage(c, head, err);
 	return error ? error : read_payload(c, head, err);
@@ -347,7 +352,7 @@ enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
 
 /* ---- verifying ---- */
 
-static void add_query(struct text *t, const struct s3_claim *c,
+static void add_query(struct text *t, const struct s3_request_signature *c,
 		      const struct http_pair *p)
 {
 	for (; p->name; p++) {
@@ -365,7 +370,7 @@ static void add_query(struct text *t, const struct s3_claim *c,
 /* Appends the name and the joined values of each signed header, each followed
  * by a NUL.  Returns the number of headers, or 0 if they are repeated or
  * unsorted. */
-static size_t add_fields(struct text *t, const struct s3_claim *c,
+static size_t add_fields(struct text *t, const struct s3_request_signature *c,
 			 const struct http_pair *fields)
 {
 	struct span names = { c->names, c->names_len }, name;
@@ -391,8 +396,9 @@ static size_t add_fields(struct text *t, const struct s3_claim *c,
 	return n;
 }
 
-bool s3_claim_holds(const struct s3_claim *c, const struct http_head *head,
-		    struct s3_signer *signer, const char *secret)
+bool s3_signature_verify(const struct s3_request_signature *c,
+			 const struct http_head *head, struct s3_signer *signer,
+			 const char *secret)
 {
 	const struct s3_scope scope = { c->access_key, secret, c->region,
 					NULL };
@@ -404,7 +410,7 @@ bool s3_claim_holds(const struct s3_claim *c, const struct http_head *head,
 		.payload = c->payload,
 		.date = c->date,
 	};
-	char ours[S3_SHA256_HEX + 1];
+	char computed[S3_SHA256_HEX + 1];
 	struct text t = { 0 };
 	const char *at;
 	size_t i;
@@ -417,25 +423,26 @@ bool s3_claim_holds(const struct s3_claim *c, const struct http_head *head,
 		headers[i].name = at += strlen(at) + 1;
 		headers[i].value = at += strlen(at) + 1;
 	}
-	s3_signature(signer, &scope, &r, ours);
+	s3_signature(signer, &scope, &r, computed);
 	text_close(&t);
 	return r.n_headers > 0 &&
-	       CRYPTO_memcmp(ours, c->signature, S3_SHA256_HEX) == 0;
+	       CRYPTO_memcmp(computed, c->signature, S3_SHA256_HEX) == 0;
 }
 
-bool s3_claim_goes_on(struct s3_claim *c, struct s3_signer *signer,
-		      const char *secret, bool trailer,
-		      const unsigned char *sha256, const char *signature)
+bool s3_signature_verify_chunk(struct s3_request_signature *c,
+			       struct s3_signer *signer, const char *secret,
+			       bool trailer, const unsigned char *sha256,
+			       const char *signature)
 {
 	const struct s3_scope scope = { c->access_key, secret, c->region,
 					NULL };
 	const struct s3_signed_chunk chunk = { c->date, c->signature, sha256,
 					       trailer };
-	char ours[S3_SHA256_HEX + 1];
+	char computed[S3_SHA256_HEX + 1];
 
-	s3_chunk_signature(signer, &scope, &chunk, ours);
-	if (CRYPTO_memcmp(ours, signature, S3_SHA256_HEX) != 0)
+	s3_chunk_signature(signer, &scope, &chunk, computed);
+	if (CRYPTO_memcmp(computed, signature, S3_SHA256_HEX) != 0)
 		return false;
-	memcpy(c->signature, ours, sizeof(ours));
+	memcpy(c->signature, computed, sizeof(computed));
 	return true;
 }

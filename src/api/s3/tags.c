@@ -72,12 +72,12 @@ static size_t characters_of(const char *utf8)
 
 static int tags_check(struct s3_request *s, const struct tags *tags)
 {
-	const size_t most = s->at.key[0] ? OBJECT_TAGS_MAX : BUCKET_TAGS_MAX;
+	const size_t max = s->at.key[0] ? OBJECT_TAGS_MAX : BUCKET_TAGS_MAX;
 	const struct http_pair *tag, *other;
 
-	if (tags->n > most)
+	if (tags->n > max)
 		return s3_refuse(s, S3_InvalidTag,
-				 "at most %zu tags are allowed", most);
+				 "at most %zu tags are allowed", max);
 	for (tag = tags->at; tag < tags->at + tags->n; tag++) {
 		if (!tag->name || !tag->value || !tag->name[0] ||
 		    characters_of(tag->name) > KEY_CHARACTERS_MAX ||
@@ -157,7 +157,7 @@ static void on_tags_loaded(struct api_request *req, int code)
 		text_add(&t, "</Tag>");
 	}
 	text_add(&t, "</TagSet>");
-	s3_answer_xml(s, &t, "Tagging");
+	s3_respond_xml(s, &t, "Tagging");
 }
 
 static void on_readable(struct api_request *req, int code,

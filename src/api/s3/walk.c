@@ -22,24 +22,24 @@
 #include "base/path.h"
 
 enum {
-	TOUCH = 8, /* entries requested by a probe */
+	PROBE_ENTRIES = 8, /* entries requested by a probe */
 	/* Above this, a level drops its entries before descending. */
 	HELD_MAX = 4000,
 };
 
-struct entry {
-	struct entry *next;
+struct walk_entry {
+	struct walk_entry *next;
 	struct attr attr;
 	size_t len;
 	char name[];
 };
 
-struct level {
-	struct level *up;
+struct walk_level {
+	struct walk_level *up;
 	struct attr attr;
 	size_t base; /* length of its key, which is a prefix of w->key */
-	struct entry *ahead; /* listed but not yet visited */
-	struct entry *deferred;
+	struct walk_entry *ahead; /* listed but not yet visited */
+	struct walk_entry *deferred;
 	struct text last; /* the last name taken from `ahead` */
 	bool asked, more;
 	/* List the directory itself if it adds no key to the page, that is, if
@@ -80,7 +80,7 @@ static size_t common_len(const struct s3_query *q, const char *key)
 }
 
 /* Skips all keys that start with the first `len` bytes of `key`. */
-static void pass_all(struct s3_walk *w, const char *key, size_t len)
+static void skip_prefix(struct s3_walk *w, const char *key, size_t len)
 {
 	while (len && (unsigned char)key[len - 1] == 0xff)
 		len--;
@@ -107,14 +107,14 @@ static void page_add(struct s3_walk *w, const struct attr *attr)
 		.attr = bare(attr),
 	};
 	if (common)
-		pass_all(w, w->key.at, common);
+		skip_prefix(w, w->key.at, common);
 }
 
 /* ---- levels ---- */
 
-static void entries_free(struct s3_walk *w, struct entry **list)
+static void entries_free(struct s3_walk *w, struct walk_entry **list)
 {
-	struct entry *e;
+	struct walk_entry *e;
 
 	while ((e = *list)) {
 		*list = e->next;
@@ -126,7 +126,7 @@ static void entries_free(struct s3_walk *w, struct entry **list)
 /* Descends into the directory whose key is w->key. */
 static void level_enter(struct s3_walk *w, const struct attr *attr)
 {
-	struct level *l = mem_alloc(sizeof(*l)), *up = w->level;
+	struct walk_level *l = mem_alloc(sizeof(*l)), *up = w->level;
 
 	if (up && up->ahead && w->held > HELD_MAX) {
 		entries_free(w, &up->ahead);
@@ -145,7 +145,7 @@ static void level_enter(struct s3_walk *w, const struct attr *attr)
 
 static void level_leave(struct s3_walk *w)
 {
-	struct level *l = w->level;
+	struct walk_level *l = w->level;
 
 	w->level = l->up;
 	entries_free(w, &l->ahead);
@@ -155,7 +155,7 @@ static void level_leave(struct s3_walk *w)
 }
 
 /* Sets w->after to a name just before the first `len` bytes of `name`. */
-static void aim_before(struct s3_walk *w, const char *name, size_t len)
+static void seek_before(struct s3_walk *w, const char *name, size_t len)
 {
 	const char less[] = { (char)((unsigned char)name[len - 1] - 1),
 			      (char)0xff, '\0' };
@@ -165,7 +165,7 @@ static void aim_before(struct s3_walk *w, const char *name, size_t len)
 }
 
 /* Sets the start and the size of the level's next listing. */
-static void level_ask(struct s3_walk *w, struct level *l)
+static void level_request_entries(struct s3_walk *w, struct walk_level *l)
 {
 	const size_t prefix = strlen(w->query.prefix);
 	const char *from = begins_with(w->from.at, w->key.at, l->base)
@@ -175,18 +175,18 @@ static void level_ask(struct s3_walk *w, struct level *l)
 	size_t len = prefix > l->base ? prefix - l->base : 1;
 
 	w->limit = w->query.max - w->n + 1;
-	w->limit = w->limit < TOUCH         ? TOUCH
+	w->limit = w->limit < PROBE_ENTRIES ? PROBE_ENTRIES
 		   : w->limit > S3_PAGE_MAX ? S3_PAGE_MAX
 					    : w->limit;
 	while (len <= name && ((unsigned char)from[len] > '/' ||
 			       strncmp(from, l->last.at, len) <= 0))
 		len++;
 	if (len <= name)
-		aim_before(w, from, len);
+		seek_before(w, from, len);
 	else
 		set_text(&w->after, from, name + (from[name] == '/'));
 	if (len <= name && from[len])
-		w->limit = TOUCH;
+		w->limit = PROBE_ENTRIES;
 	if (w->after.len > PATH_NAME_MAX)
 		text_cut(&w->after, PATH_NAME_MAX);
 	if (strcmp(w->after.at, l->last.at) < 0)
@@ -198,8 +198,8 @@ static void level_ask(struct s3_walk *w, struct level *l)
 
 void s3_walk_listed(struct s3_walk *w, const struct list_reply *page)
 {
-	struct level *l = w->level;
-	struct entry **end = &l->ahead, *e;
+	struct walk_level *l = w->level;
+	struct walk_entry **end = &l->ahead, *e;
 	size_t i;
 
 	l->more = page && page->more;
@@ -218,9 +218,9 @@ void s3_walk_listed(struct s3_walk *w, const struct list_reply *page)
 
 /* Removes and returns the entry with the next key.  NULL if there is none, or
  * if more entries must be listed first. */
-static struct entry *level_take(struct level *l)
+static struct walk_entry *level_take(struct walk_level *l)
 {
-	struct entry *e, *d;
+	struct walk_entry *e, *d;
 
 	for (;;) {
 		e = l->ahead;
@@ -268,7 +268,7 @@ void s3_walk_followed(struct s3_walk *w, const struct attr *target)
 {
 	if (target && S_ISREG(target->mode)) {
 		page_add(w, target);
-	} else if (++w->vain_links >= S3_VAIN_LINKS_MAX &&
+	} else if (++w->skipped_links >= S3_SKIPPED_LINKS_MAX &&
 		   !common_len(&w->query, w->key.at)) {
 		/* A marker under a common prefix would skip all its keys. */
 		w->done = w->truncated = true;
@@ -278,8 +278,8 @@ void s3_walk_followed(struct s3_walk *w, const struct attr *target)
 
 enum s3_walk_step s3_walk_next(struct s3_walk *w)
 {
-	struct level *l;
-	struct entry *e;
+	struct walk_level *l;
+	struct walk_entry *e;
 	bool passed, link;
 
 	while (!w->done && (l = w->level)) {
@@ -287,7 +287,7 @@ enum s3_walk_step s3_walk_next(struct s3_walk *w)
 		passed = strncmp(w->from.at, w->key.at, l->base) > 0;
 		e = passed ? NULL : level_take(l);
 		if (!e && l->more && !passed) {
-			level_ask(w, l);
+			level_request_entries(w, l);
 			return S3_WALK_LIST;
 		}
 		if (!e) {
@@ -322,7 +322,7 @@ void s3_walk_open(struct s3_walk *w, const struct s3_query *q,
 	if (order < 0 || !q->after[0])
 		text_add(&w->from, q->prefix);
 	else if (common_len(q, q->after))
-		pass_all(w, q->after, common_len(q, q->after));
+		skip_prefix(w, q->after, common_len(q, q->after));
 	else
 		text_addf(&w->from, "%s\1", q->after);
 	text_addn(&w->key, q->prefix,

@@ -18,7 +18,7 @@
 
 #define S3_PAGE_MAX 1000
 /* A page ends early after this many links that do not lead to a file. */
-#define S3_VAIN_LINKS_MAX 1000
+#define S3_SKIPPED_LINKS_MAX 1000
 
 struct s3_query {
 	/* "" if unset.  The strings must outlive the walk. */
@@ -59,9 +59,9 @@ struct s3_walk {
 	/* private */
 	struct s3_query query;
 	struct text from; /* keys before this one are skipped */
-	struct level *level;
+	struct walk_level *level;
 	size_t held; /* entries held by all levels */
-	unsigned vain_links;
+	unsigned skipped_links;
 	bool done;
 };
 

@@ -16,7 +16,7 @@
  * effect, so the request is rejected. */
 static const struct {
 	const char *field, *why;
-} unhonoured[] = {
+} unsupported[] = {
 	{ "If-Match",
 	  "it applies only to writes and deletes of whole objects" },
 	{ "If-Unmodified-Since",
@@ -69,11 +69,11 @@ static int write_check_fields(struct s3_request *s, const struct http_pair *p)
 		if (if_match && strcasecmp(p->name, "If-Match") == 0 &&
 		    strcmp(p->value, if_match) == 0)
 			continue;
-		for (i = 0; i < ARRAY_SIZE(unhonoured); i++)
-			if (begins_with(p->name, unhonoured[i].field))
+		for (i = 0; i < ARRAY_SIZE(unsupported); i++)
+			if (begins_with(p->name, unsupported[i].field))
 				return s3_refuse(s, S3_NotImplemented,
 						 "%s is not supported: %s",
-						 p->name, unhonoured[i].why);
+						 p->name, unsupported[i].why);
 		if (is_unknown_checksum(p->name))
 			return s3_refuse(s, S3_NotImplemented,
 					 "%s cannot be verified; use CRC32, "

@@ -29,7 +29,7 @@ struct s3_store {
 	/* Copy this range of a file version.  NULL: use the request body. */
 	const struct attr *from;
 	uint64_t offset, len;
-	enum s3_algorithm algorithm; /* as in struct s3_payload_terms */
+	enum s3_algorithm algorithm; /* as in struct s3_payload_options */
 };
 
 /* The first member of the state of each modifying operation. */
@@ -49,7 +49,7 @@ struct s3_write {
 	struct api_upload *upload;
 	xml_element_fn on_element;
 	struct task later;
-	struct s3_patience *patience;
+	struct s3_keepalive *keepalive;
 };
 
 /* Like s3_state(), for a struct whose first member is a struct s3_write. */
@@ -107,7 +107,7 @@ int s3_match_failed(struct s3_request *s);
 
 /* Reads and verifies an XML body of up to `limit` bytes.  Unless it is empty,
  * then calls on_element(w, ...) for each element.  For `without_checksum`, see
- * struct s3_payload_terms. */
+ * struct s3_payload_options. */
 void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
 		 xml_element_fn on_element, api_request_fn done);
 
@@ -130,11 +130,11 @@ struct xattr s3_annotate_upload(struct api_request *req,
 
 /* Call before work that may take long.  After 25 s the client receives "200
  * OK", followed by periodic spaces.  A later failure aborts the connection. */
-void s3_write_keep_waiting(struct s3_write *w);
+void s3_write_start_keepalive(struct s3_write *w);
 
-/* Like s3_answer_xml() and s3_fail_code(), but also correct after keep-alive
+/* Like s3_respond_xml() and s3_fail_code(), but also correct after keep-alive
  * has started. */
-void s3_write_answer(struct s3_write *w, struct text *t, const char *root);
+void s3_write_respond(struct s3_write *w, struct text *t, const char *root);
 void s3_write_fail(struct s3_write *w, int code);
 
 /* api_request_fn callbacks that send 200 or 204 without a body, or the

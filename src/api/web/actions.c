@@ -17,8 +17,8 @@
 
 /* Records the resolved path, and makes a form redirect to its page.  If the
  * lookup failed, sends the error and returns false. */
-static bool take_path(struct api_request *req, int code,
-		      const struct files_found *found)
+static bool accept_path(struct api_request *req, int code,
+			const struct files_found *found)
 {
 	struct web_request *r = web_request_of(req);
 	struct text back = { 0 };
@@ -48,7 +48,7 @@ static void find_path(struct web_request *r, files_found_fn done)
 }
 
 /* Takes ownership of `members`, which is NULL if `code` is an error. */
-static void end_change(struct api_request *req, int code, json_t *members)
+static void finish_action(struct api_request *req, int code, json_t *members)
 {
 	struct web_request *r = web_request_of(req);
 
@@ -67,15 +67,16 @@ static void on_submitted(struct api_request *req, int code, const void *reply)
 	const struct submit_job_reply *job = reply;
 
 	web_request_of(req)->back = "/";
-	end_change(req, code,
-		   code ? NULL
-			: json_pack("{s:o}", "id", text_json_number(job->id)));
+	finish_action(
+		req, code,
+		code ? NULL
+		     : json_pack("{s:o}", "id", text_json_number(job->id)));
 }
 
 static void load_path(struct api_request *req, int code,
 		      const struct files_found *found)
 {
-	if (take_path(req, code, found))
+	if (accept_path(req, code, found))
 		api_request_run(
 			req,
 			client_load(&(struct client_load){ .path = req->path }),
@@ -93,11 +94,11 @@ static void on_freed(struct api_request *req, int code, const void *reply)
 {
 	const struct free_reply *freed = reply;
 
-	end_change(req, code,
-		   code ? NULL
-			: json_pack("{s:o, s:o}", "files",
-				    text_json_number(freed->files), "bytes",
-				    text_json_number(freed->bytes)));
+	finish_action(req, code,
+		      code ? NULL
+			   : json_pack("{s:o, s:o}", "files",
+				       text_json_number(freed->files), "bytes",
+				       text_json_number(freed->bytes)));
 }
 
 static void free_path(struct api_request *req, int code,
@@ -105,7 +106,7 @@ static void free_path(struct api_request *req, int code,
 {
 	const char *force = web_parameter(web_request_of(req), "force");
 
-	if (take_path(req, code, found))
+	if (accept_path(req, code, found))
 		api_request_run(
 			req,
 			client_free_cached(req->path,
@@ -122,13 +123,13 @@ void route_free(struct web_request *r)
 
 static void on_rule(struct api_request *req, int code, const void *reply)
 {
-	const schema_bytes_array nobody = { NULL, 0 };
-	const struct set_rule_reply *said = reply;
+	const schema_bytes_array no_paths = { NULL, 0 };
+	const struct set_rule_reply *policy = reply;
 
-	end_change(req, code,
-		   code ? NULL
-			: json_pack("{s:o}", "rules",
-				    rules_json(&said->rules, &nobody)));
+	finish_action(req, code,
+		      code ? NULL
+			   : json_pack("{s:o}", "rules",
+				       rules_json(&policy->rules, &no_paths)));
 }
 
 static void pin_path(struct api_request *req, int code,
@@ -138,7 +139,7 @@ static void pin_path(struct api_request *req, int code,
 				    .rules.pinned = strcmp(req->operation,
 							   "pin") == 0 };
 
-	if (!take_path(req, code, found))
+	if (!accept_path(req, code, found))
 		return;
 	rule.path = req->path;
 	api_request_run(req, client_set_rule(&rule), on_rule);
@@ -155,12 +156,13 @@ static void on_persisted(struct api_request *req, int code, const void *reply)
 {
 	const struct persist_reply *left = reply;
 
-	end_change(req, code,
-		   code ? NULL
-			: json_pack("{s:b, s:o, s:o, s:o}", "done", left->done,
-				    "entries", text_json_number(left->entries),
-				    "bytes", text_json_number(left->bytes),
-				    "error", TEXT_JSON(left->why)));
+	finish_action(req, code,
+		      code ? NULL
+			   : json_pack("{s:b, s:o, s:o, s:o}", "done",
+				       left->done, "entries",
+				       text_json_number(left->entries), "bytes",
+				       text_json_number(left->bytes), "error",
+				       TEXT_JSON(left->why)));
 }
 
 static void on_stat(struct api_request *req, int code, const void *reply)
@@ -185,7 +187,7 @@ static void on_stat(struct api_request *req, int code, const void *reply)
 static void persist_path(struct api_request *req, int code,
 			 const struct files_found *found)
 {
-	if (take_path(req, code, found))
+	if (accept_path(req, code, found))
 		api_request_run(req, client_stat(req->path, false), on_stat);
 }
 
@@ -199,7 +201,7 @@ void route_persist(struct web_request *r)
 static void on_cancelled(struct api_request *req, int code,
 			 const void *reply ATTR_UNUSED)
 {
-	end_change(req, code, code ? NULL : json_object());
+	finish_action(req, code, code ? NULL : json_object());
 }
 
 void route_cancel(struct web_request *r)

@@ -19,8 +19,8 @@
 #include "codec/text.h"
 #include "show/entry.h"
 
-#define PAGE_USUAL     100
-#define PAGE_MOST      1000
+#define PAGE_DEFAULT   100
+#define PAGE_MAX       1000
 #define DOWNLOAD_TRIES 3
 
 static void put_name(json_t *o, const char *key, const char *name)
@@ -46,7 +46,7 @@ static json_t *with_names(struct web_request *r, json_t *o,
 static void on_page(struct api_request *req, int code, const void *reply);
 
 /* `after` is NULL for the first page. */
-static void ask_page(struct web_request *r, const char *after)
+static void fetch_page(struct web_request *r, const char *after)
 {
 	const struct client_list list = { .id = r->directory,
 					  .after_name = after,
@@ -64,7 +64,7 @@ static void on_page(struct api_request *req, int code, const void *reply)
 	const struct list_reply *page = reply;
 	const struct rules none = { 0 };
 	struct web_request *r = web_request_of(req);
-	const struct dirent *e = NULL, *told = NULL;
+	const struct dirent *e = NULL, *last_shown = NULL;
 	json_t *all;
 	char *path;
 	size_t i;
@@ -78,7 +78,7 @@ static void on_page(struct api_request *req, int code, const void *reply)
 		e = &page->entries.at[i];
 		if (temp_name_is_reserved(e->name.ptr, e->name.len))
 			continue;
-		told = e;
+		last_shown = e;
 		path = mem_printf("%s/%.*s", req->path[1] ? req->path : "",
 				  (int)e->name.len, (const char *)e->name.ptr);
 		json_array_append_new(
@@ -92,15 +92,16 @@ static void on_page(struct api_request *req, int code, const void *reply)
 		free(path);
 	}
 	json_object_set_new(r->doc, "entries", all);
-	if (e && !told && page->more && !api_request_is_abandoned(req)) {
+	if (e && !last_shown && page->more && !api_request_is_abandoned(req)) {
 		path = mem_strn(e->name.ptr, e->name.len);
-		ask_page(r, path);
+		fetch_page(r, path);
 		free(path);
 		return;
 	}
 	json_object_set_new(r->doc, "next",
-			    told && page->more ? TEXT_JSON(told->name)
-					       : json_null());
+			    last_shown && page->more
+				    ? TEXT_JSON(last_shown->name)
+				    : json_null());
 	web_respond(r);
 }
 
@@ -115,14 +116,14 @@ static void list_directory(struct api_request *req, int code,
 		return;
 	}
 	r->directory = found->attr.id;
-	r->limit = PAGE_USUAL;
-	if (!web_number_parameter(r, "limit", PAGE_MOST, &r->limit))
+	r->limit = PAGE_DEFAULT;
+	if (!web_number_parameter(r, "limit", PAGE_MAX, &r->limit))
 		return;
 	json_object_set_new(r->doc, "after",
 			    after ? text_json(after, strlen(after))
 				  : json_null());
 	json_object_set_new(r->doc, "limit", text_json_number(r->limit));
-	ask_page(r, after);
+	fetch_page(r, after);
 }
 
 static void on_stat(struct api_request *req, int code, const void *reply)

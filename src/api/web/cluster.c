@@ -16,7 +16,7 @@
 #include "api/web/timed_call.h"
 
 #define JOBS_OF_CLUSTER 10
-#define JOBS_MOST       1000
+#define JOBS_MAX        1000
 
 static bool is_admin(const struct web_request *r)
 {
@@ -58,7 +58,7 @@ static int compare_jobs(const void *a, const void *b)
 }
 
 static void put_jobs(struct web_request *r, const schema_job_info_array *jobs,
-		     size_t most)
+		     size_t max)
 {
 	struct job_info *sorted = mem_array(jobs->n + 1, sizeof(*sorted));
 	json_t *all = json_array();
@@ -67,7 +67,7 @@ static void put_jobs(struct web_request *r, const schema_job_info_array *jobs,
 	for (i = 0; i < jobs->n; i++)
 		sorted[i] = jobs->at[i];
 	qsort(sorted, jobs->n, sizeof(*sorted), compare_jobs);
-	for (i = 0; i < jobs->n && i < most; i++)
+	for (i = 0; i < jobs->n && i < max; i++)
 		json_array_append_new(all, job_json(r, &sorted[i]));
 	json_object_set_new(r->doc, "jobs", all);
 	json_object_set_new(r->doc, "jobs_left_out",
@@ -87,8 +87,8 @@ static void on_jobs(void *arg, int code, const void *reply,
 		web_fail(r, code);
 		return;
 	}
-	put_jobs(r, &jobs->jobs, JOBS_MOST);
-	veil_and_answer(r, lists);
+	put_jobs(r, &jobs->jobs, JOBS_MAX);
+	redact_and_respond(r, lists);
 }
 
 void route_jobs(struct web_request *r)
@@ -96,8 +96,8 @@ void route_jobs(struct web_request *r)
 	uint64_t id = 0;
 
 	if (web_number_parameter(r, "id", INT64_MAX, &id))
-		ask(r->web->api, (struct whom){ 0 }, client_jobs(id), on_jobs,
-		    r);
+		timed_call(r->web->api, (struct call_target){ 0 },
+			   client_jobs(id), on_jobs, r);
 }
 
 static void on_cluster_jobs(void *arg, int code, const void *reply,
@@ -113,10 +113,10 @@ static void on_cluster_jobs(void *arg, int code, const void *reply,
 		web_add_missing(json_object_get(r->doc, "missing"), "master",
 				err->msg);
 	put_jobs(r, code ? &none : &jobs->jobs, JOBS_OF_CLUSTER);
-	veil_and_answer(r, lists);
+	redact_and_respond(r, lists);
 }
 
-static void on_survey(struct web_request *r, json_t *result)
+static void on_snapshot(struct web_request *r, json_t *result)
 {
 	json_t *warnings = json_object_get(result, "warnings");
 
@@ -134,11 +134,11 @@ static void on_survey(struct web_request *r, json_t *result)
 		text_json_number(is_admin(r) ? 0 : json_array_size(warnings)));
 	if (!is_admin(r))
 		json_object_set_new(r->doc, "warnings", json_array());
-	ask(r->web->api, (struct whom){ 0 }, client_jobs(0), on_cluster_jobs,
-	    r);
+	timed_call(r->web->api, (struct call_target){ 0 }, client_jobs(0),
+		   on_cluster_jobs, r);
 }
 
 void route_cluster(struct web_request *r)
 {
-	survey_get(r, on_survey);
+	web_snapshot_get(r, on_snapshot);
 }

@@ -27,7 +27,7 @@ const json_t *html_get(const json_t *object, const char *path)
 	return get(object, path, strlen(path));
 }
 
-const char *html_word(const json_t *object, const char *path)
+const char *html_string(const json_t *object, const char *path)
 {
 	const char *word = json_string_value(html_get(object, path));
 
@@ -41,7 +41,7 @@ json_int_t html_count(const json_t *object, const char *path)
 
 bool html_is(const json_t *object, const char *path, const char *word)
 {
-	return strcmp(html_word(object, path), word) == 0;
+	return strcmp(html_string(object, path), word) == 0;
 }
 
 bool html_has(const json_t *object, const char *path)
@@ -108,7 +108,7 @@ static void show_name(struct text *out, const json_t *value)
 static void show_url(struct text *out, const json_t *value)
 {
 	size_t len;
-	char *bytes = utf8_from_json(html_word(value, "."), &len);
+	char *bytes = utf8_from_json(html_string(value, "."), &len);
 
 	text_encode(out, bytes, len, true);
 	free(bytes);
@@ -184,10 +184,10 @@ static void show_span(struct text *out, const json_t *value)
 			  s / 3600 % 24);
 }
 
-static const struct form {
+static const struct value_format {
 	const char *name; /* the end of the placeholder, with its brace */
 	void (*show)(struct text *out, const json_t *value);
-} forms[] = {
+} formats[] = {
 	{ "}", show_any },         { ":name}", show_name },
 	{ ":url}", show_url },     { ":plain}", show_plain },
 	{ ":size}", show_size },   { ":percent}", show_percent },
@@ -195,13 +195,13 @@ static const struct form {
 	{ ":span}", show_span },   { ":files}", show_files },
 };
 
-static const struct form *form_at(const char *at)
+static const struct value_format *format_at(const char *at)
 {
-	const struct form *f = forms;
+	const struct value_format *f = formats;
 
 	while (strncmp(at, f->name, strlen(f->name)) != 0) {
 		f++;
-		assert(f < forms + ARRAY_SIZE(forms));
+		assert(f < formats + ARRAY_SIZE(formats));
 	}
 	return f;
 }
@@ -209,7 +209,7 @@ static const struct form *form_at(const char *at)
 void html(struct text *out, const json_t *object, const char *template)
 {
 	const char *at = template, *brace;
-	const struct form *form;
+	const struct value_format *form;
 	const json_t *value;
 	size_t len;
 
@@ -217,7 +217,7 @@ void html(struct text *out, const json_t *object, const char *template)
 		text_addn(out, at, (size_t)(brace - at));
 		len = strcspn(++brace, ":}");
 		value = get(object, brace, len);
-		form = form_at(brace + len);
+		form = format_at(brace + len);
 		if (value && !json_is_null(value))
 			form->show(out, value);
 		else

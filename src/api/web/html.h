@@ -33,7 +33,7 @@ void html(struct text *out, const json_t *object, const char *template);
 /* Get a member by its path, written as in a template.  A missing member yields
  * NULL, "" or 0. */
 const json_t *html_get(const json_t *object, const char *path);
-const char *html_word(const json_t *object, const char *path);
+const char *html_string(const json_t *object, const char *path);
 json_int_t html_count(const json_t *object, const char *path);
 /* Whether the member equals the string `word`. */
 bool html_is(const json_t *object, const char *path, const char *word);

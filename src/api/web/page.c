@@ -11,12 +11,12 @@
 #define REFRESH_S     5
 #define MISSING_SHOWN 5 /* listed with their errors; the rest by name */
 
-void page_add(struct page *p, const char *template)
+void page_add(struct web_page *p, const char *template)
 {
 	html(&p->html, p->doc, template);
 }
 
-void page_each(struct page *p, const char *array, const char *template)
+void page_each(struct web_page *p, const char *array, const char *template)
 {
 	json_t *item;
 	size_t i;
@@ -25,14 +25,14 @@ void page_each(struct page *p, const char *array, const char *template)
 		html(&p->html, item, template);
 }
 
-static void add_tab(struct page *p, bool current, const char *url,
+static void add_tab(struct web_page *p, bool current, const char *url,
 		    const char *label)
 {
 	text_addf(&p->html, "<a href=\"%s\"%s>%s</a>\n", url,
 		  current ? " aria-current=\"page\"" : "", label);
 }
 
-static void add_header(struct page *p, enum page_tab tab)
+static void add_header(struct web_page *p, enum page_tab tab)
 {
 	json_t *user = p->user ? text_json(p->user, strlen(p->user)) : NULL;
 
@@ -47,7 +47,7 @@ static void add_header(struct page *p, enum page_tab tab)
 	json_decref(user);
 }
 
-void page_begin(struct page *p, enum page_tab tab, const char *title)
+void page_begin(struct web_page *p, enum page_tab tab, const char *title)
 {
 	page_add(p, "<!DOCTYPE html>\n<html lang=\"en\"><head><meta "
 		    "charset=\"utf-8\">\n"
@@ -70,7 +70,7 @@ void page_begin(struct page *p, enum page_tab tab, const char *title)
 			  p->notice);
 }
 
-void page_end(struct page *p, const char *json)
+void page_end(struct web_page *p, const char *json)
 {
 	page_add(p, "</main>");
 	if (json) {
@@ -83,7 +83,7 @@ void page_end(struct page *p, const char *json)
 
 /* Paths go into the query of the action URL, because a browser would alter line
  * endings and invalid UTF-8 in a form field. */
-void page_form(struct page *p, const json_t *object, const char *action)
+void page_form(struct web_page *p, const json_t *object, const char *action)
 {
 	page_add(p, "<form method=\"post\" action=\"");
 	html(&p->html, object, action);
@@ -92,7 +92,7 @@ void page_form(struct page *p, const json_t *object, const char *action)
 		  p->token);
 }
 
-void page_button(struct page *p, const json_t *object, const char *action,
+void page_button(struct web_page *p, const json_t *object, const char *action,
 		 const char *label)
 {
 	page_form(p, object, action);
@@ -100,7 +100,7 @@ void page_button(struct page *p, const json_t *object, const char *action,
 		  label);
 }
 
-void page_path(struct page *p, const json_t *object)
+void page_path(struct web_page *p, const json_t *object)
 {
 	html(&p->html, object,
 	     html_has(object, "path")
@@ -108,7 +108,7 @@ void page_path(struct page *p, const json_t *object)
 		     : "<i class=\"dim\">hidden (no permission)</i>");
 }
 
-void page_missing(struct page *p)
+void page_missing(struct web_page *p)
 {
 	json_t *item;
 	size_t i;
@@ -125,7 +125,7 @@ void page_missing(struct page *p)
 	page_add(p, "</ul></div>\n");
 }
 
-void page_error(struct page *p)
+void page_error(struct web_page *p)
 {
 	const json_int_t status = html_count(p->doc, "status");
 	const char *title = status == 401   ? "Sign in"

@@ -9,7 +9,7 @@
 
 #include "api/web/html.h"
 
-struct page {
+struct web_page {
 	const json_t *doc;
 	const char *user;   /* the signed-in user; NULL if unknown */
 	const char *token;  /* CSRF token; NULL for a non-administrator */
@@ -19,16 +19,16 @@ struct page {
 	struct text html;
 };
 
-void page_cluster(struct page *p);
-void page_files(struct page *p);
-void page_processes(struct page *p);
-void page_error(struct page *p);
+void page_cluster(struct web_page *p);
+void page_files(struct web_page *p);
+void page_processes(struct web_page *p);
+void page_error(struct web_page *p);
 
-struct asset {
+struct web_asset {
 	const char *path, *type, *text;
 };
 /* Static files.  The array ends with an entry whose path is NULL. */
-extern const struct asset page_assets[];
+extern const struct web_asset page_assets[];
 
 /* Helpers for the page renderers.  Templates use the syntax of html(). */
 
@@ -36,22 +36,22 @@ enum page_tab { TAB_NONE, TAB_CLUSTER, TAB_FILES, TAB_PROCESSES };
 
 /* `title` and `json` (the URL of the page's JSON document) are templates that
  * are filled from p->doc. */
-void page_begin(struct page *p, enum page_tab tab, const char *title);
-void page_end(struct page *p, const char *json);
+void page_begin(struct web_page *p, enum page_tab tab, const char *title);
+void page_end(struct web_page *p, const char *json);
 
 /* page_add() fills a template from p->doc.  page_each() fills it once for each
  * item of an array in p->doc. */
-void page_add(struct page *p, const char *template);
-void page_each(struct page *p, const char *array, const char *template);
+void page_add(struct web_page *p, const char *template);
+void page_each(struct web_page *p, const char *array, const char *template);
 
 /* page_form() opens a form; page_button() writes a complete form with a single
  * button.  `action` is a template that is filled from `object`.  Both require
  * p->token. */
-void page_form(struct page *p, const json_t *object, const char *action);
-void page_button(struct page *p, const json_t *object, const char *action,
+void page_form(struct web_page *p, const json_t *object, const char *action);
+void page_button(struct web_page *p, const json_t *object, const char *action,
 		 const char *label);
 
 /* Writes a link to the object's "path", or a note if the path is redacted. */
-void page_path(struct page *p, const json_t *object);
+void page_path(struct web_page *p, const json_t *object);
 /* Lists the processes that did not respond (the document's "missing"). */
-void page_missing(struct page *p);
+void page_missing(struct web_page *p);

@@ -9,7 +9,7 @@
 #define WARNINGS_SHOWN 10
 #define RECENT_MS      30000
 
-static void add_head(struct page *p)
+static void add_head(struct web_page *p)
 {
 	json_t *warning;
 	size_t i;
@@ -38,14 +38,14 @@ static void add_head(struct page *p)
 }
 
 /* Whether the rate is nonzero and was measured over at most RECENT_MS. */
-static bool has_recent(const struct page *p, const char *rate)
+static bool has_recent(const struct web_page *p, const char *rate)
 {
 	return html_has(p->doc, rate) &&
 	       html_count(p->doc, "recent.interval_ms") <= RECENT_MS;
 }
 
 /* A text browser shows each tile as one line. */
-static void add_tiles(struct page *p)
+static void add_tiles(struct web_page *p)
 {
 	page_add(p,
 		 "<div class=\"tiles\">\n"
@@ -80,7 +80,7 @@ static void add_tiles(struct page *p)
 	page_add(p, "</div></div>\n");
 }
 
-static void add_job(struct page *p, const json_t *job)
+static void add_job(struct web_page *p, const json_t *job)
 {
 	struct text *out = &p->html;
 	const bool runs = html_is(job, "state", "running");
@@ -112,7 +112,7 @@ static void add_job(struct page *p, const json_t *job)
 	page_add(p, "\n");
 }
 
-static void add_jobs(struct page *p)
+static void add_jobs(struct web_page *p)
 {
 	json_t *job;
 	size_t i;
@@ -139,7 +139,7 @@ static void add_jobs(struct page *p)
 	page_add(p, "</section>\n");
 }
 
-static void add_busiest(struct page *p)
+static void add_busiest(struct web_page *p)
 {
 	const json_t *all = html_get(p->doc, "busiest");
 	json_t *file;
@@ -165,7 +165,7 @@ static void add_busiest(struct page *p)
 	page_add(p, "</table></section>\n");
 }
 
-static void add_requests(struct page *p)
+static void add_requests(struct web_page *p)
 {
 	page_add(
 		p,
@@ -191,13 +191,13 @@ static void add_requests(struct page *p)
 	page_add(p, "</p></section>\n");
 }
 
-static bool is_well(const json_t *worker)
+static bool is_healthy(const json_t *worker)
 {
 	return html_has(worker, "live") && !html_has(worker, "silent") &&
 	       !html_has(worker, "decommissioned");
 }
 
-static void add_worker(struct page *p, const json_t *w)
+static void add_worker(struct web_page *p, const json_t *w)
 {
 	struct text *out = &p->html;
 	json_t *tier;
@@ -226,10 +226,10 @@ static void add_worker(struct page *p, const json_t *w)
 }
 
 /* Unhealthy workers come first, and are never truncated. */
-static void add_workers(struct page *p)
+static void add_workers(struct web_page *p)
 {
 	const json_t *all = html_get(p->doc, "workers");
-	size_t i, well = 0;
+	size_t i, healthy = 0;
 	json_t *w;
 
 	page_add(p, "<section><h2>Workers <small>{numbers.workers_live} "
@@ -244,18 +244,18 @@ static void add_workers(struct page *p)
 		    "th class=\"more\">Tiers<th class=\"bar\"><th "
 		    "class=\"n\">Used<th class=\"n more\">Last heartbeat\n");
 	json_array_foreach (all, i, w)
-		if (!is_well(w))
+		if (!is_healthy(w))
 			add_worker(p, w);
 	json_array_foreach (all, i, w)
-		if (is_well(w) && (++well <= WORKERS_SHOWN || p->all))
+		if (is_healthy(w) && (++healthy <= WORKERS_SHOWN || p->all))
 			add_worker(p, w);
 	page_add(p, "</table></div>");
-	if (well > WORKERS_SHOWN && !p->all)
+	if (healthy > WORKERS_SHOWN && !p->all)
 		page_add(p, "<p><a href=\"/?all\">Show all workers</a></p>");
 	page_add(p, "</section>\n");
 }
 
-static void add_tiers(struct page *p)
+static void add_tiers(struct web_page *p)
 {
 	page_add(p, "<section><h2>Tiers</h2><div "
 		    "class=\"scroll\"><table><tr><th>Tier<th class=\"bar\"><th "
@@ -270,7 +270,7 @@ static void add_tiers(struct page *p)
 		    "pinned, {cache.evictions:files} evicted.</p></section>\n");
 }
 
-static void add_masters(struct page *p)
+static void add_masters(struct web_page *p)
 {
 	json_t *m;
 	size_t i;
@@ -295,7 +295,7 @@ static void add_masters(struct page *p)
 		    "for {numbers.files:files}.</p></section>\n");
 }
 
-static void add_mount(struct page *p, const json_t *mount)
+static void add_mount(struct web_page *p, const json_t *mount)
 {
 	const char *key;
 	json_t *value, *name;
@@ -315,7 +315,7 @@ static void add_mount(struct page *p, const json_t *mount)
 	page_add(p, "\n");
 }
 
-static void add_mounts(struct page *p)
+static void add_mounts(struct web_page *p)
 {
 	json_t *mount;
 	size_t i;
@@ -335,7 +335,7 @@ static void add_mounts(struct page *p)
 	page_add(p, "</table></div></section>\n");
 }
 
-void page_cluster(struct page *p)
+void page_cluster(struct web_page *p)
 {
 	page_begin(p, TAB_CLUSTER, "Cluster");
 	add_head(p);

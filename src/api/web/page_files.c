@@ -8,9 +8,9 @@
 #include "api/web/page.h"
 
 /* Writes the path as a heading, with a link for each ancestor directory. */
-static void add_heading(struct page *p)
+static void add_heading(struct web_page *p)
 {
-	const char *path = html_word(p->doc, "entry.path"), *name, *slash;
+	const char *path = html_string(p->doc, "entry.path"), *name, *slash;
 	json_t *part;
 
 	page_add(p, path[1] ? "<h1 class=\"path\"><a href=\"/files\">Files</a>"
@@ -30,7 +30,7 @@ static void add_heading(struct page *p)
 
 /* Reloading a freed directory can take hours, so the button needs a second
  * click as confirmation. */
-static void add_free(struct page *p, const json_t *e)
+static void add_free(struct web_page *p, const json_t *e)
 {
 	if (!html_is(e, "type", "directory")) {
 		page_button(p, e, "/do/free?path={path:url}", "Free");
@@ -43,7 +43,7 @@ static void add_free(struct page *p, const json_t *e)
 	page_add(p, "</details>\n");
 }
 
-static void add_actions(struct page *p, const json_t *e)
+static void add_actions(struct web_page *p, const json_t *e)
 {
 	const bool is_file = html_is(e, "type", "file");
 
@@ -57,7 +57,7 @@ static void add_actions(struct page *p, const json_t *e)
 		if (!html_has(e, "rules.pin")) {
 			page_button(p, e, "/do/pin?path={path:url}", "Pin");
 			add_free(p, e);
-		} else if (html_is(e, "rules.pin.by", html_word(e, "path"))) {
+		} else if (html_is(e, "rules.pin.by", html_string(e, "path"))) {
 			page_button(p, e, "/do/unpin?path={path:url}", "Unpin");
 		}
 		if (html_has(e, "mount") &&
@@ -94,8 +94,8 @@ static const char *persisted_tag(const json_t *e)
 }
 
 /* Adds a table row if the entry has `member`. */
-static void add_fact(struct page *p, const json_t *e, const char *member,
-		     const char *template)
+static void add_detail_row(struct web_page *p, const json_t *e,
+			   const char *member, const char *template)
 {
 	if (!html_has(e, member))
 		return;
@@ -104,26 +104,28 @@ static void add_fact(struct page *p, const json_t *e, const char *member,
 	page_add(p, "\n");
 }
 
-static void add_rules(struct page *p, const json_t *e)
+static void add_rules(struct web_page *p, const json_t *e)
 {
-	add_fact(p, e, "rules.pin",
-		 "Pinned<td><span class=\"tag busy\">pinned</span> by the "
-		 "policy on <a "
-		 "href=\"/files?path={rules.pin.by:url}\">{rules.pin.by:name}</"
-		 "a>");
-	add_fact(p, e, "rules.copies",
-		 "Replicas<td>at least {rules.copies.min}, at most "
-		 "{rules.copies.max}");
-	add_fact(p, e, "rules.ttl",
-		 "Expires<td>{rules.ttl.end_ms:time} (action: "
-		 "{rules.ttl.action})");
-	add_fact(p, e, "rules.quota",
-		 "Quota<td>{rules.quota.bytes:size} for {rules.quota.by:name}");
-	add_fact(p, e, "rules.write_type",
-		 "Write type<td>{rules.write_type.type}");
+	add_detail_row(
+		p, e, "rules.pin",
+		"Pinned<td><span class=\"tag busy\">pinned</span> by the "
+		"policy on <a "
+		"href=\"/files?path={rules.pin.by:url}\">{rules.pin.by:name}</"
+		"a>");
+	add_detail_row(p, e, "rules.copies",
+		       "Replicas<td>at least {rules.copies.min}, at most "
+		       "{rules.copies.max}");
+	add_detail_row(p, e, "rules.ttl",
+		       "Expires<td>{rules.ttl.end_ms:time} (action: "
+		       "{rules.ttl.action})");
+	add_detail_row(
+		p, e, "rules.quota",
+		"Quota<td>{rules.quota.bytes:size} for {rules.quota.by:name}");
+	add_detail_row(p, e, "rules.write_type",
+		       "Write type<td>{rules.write_type.type}");
 }
 
-static void add_file(struct page *p, const json_t *e)
+static void add_file(struct web_page *p, const json_t *e)
 {
 	json_t *holder;
 	size_t i;
@@ -142,12 +144,12 @@ static void add_file(struct page *p, const json_t *e)
 	     "\n<tr><th>Owner<td>{owner:name}, group "
 	     "{group:name}\n<tr><th>Permissions<td><code>{permissions}</"
 	     "code>\n<tr><th>Modified<td>{mtime_ms:time}\n");
-	add_fact(p, e, "uri", "Storage<td>{uri:name}");
-	add_fact(p, e, "version", "Version<td>{version:name}");
+	add_detail_row(p, e, "uri", "Storage<td>{uri:name}");
+	add_detail_row(p, e, "version", "Version<td>{version:name}");
 	html(&p->html, e, "<tr><th>ID<td>{id:plain}\n</table></section>\n");
 }
 
-static void add_entry(struct page *p, const json_t *e)
+static void add_entry(struct web_page *p, const json_t *e)
 {
 	struct text *out = &p->html;
 
@@ -172,7 +174,7 @@ static void add_entry(struct page *p, const json_t *e)
 	     "more\">{mtime_ms:time}\n");
 }
 
-static void add_directory(struct page *p, const json_t *e)
+static void add_directory(struct web_page *p, const json_t *e)
 {
 	json_t *entry;
 	size_t i;
@@ -180,10 +182,10 @@ static void add_directory(struct page *p, const json_t *e)
 	if (html_has(e, "uri") || html_has(e, "unpersisted_files") ||
 	    json_object_size(html_get(e, "rules"))) {
 		page_add(p, "<section><table class=\"facts\">");
-		add_fact(p, e, "uri", "Storage<td>{uri:name}");
-		add_fact(p, e, "unpersisted_files",
-			 "Not persisted<td>{unpersisted_bytes:size} in "
-			 "{unpersisted_files:files}");
+		add_detail_row(p, e, "uri", "Storage<td>{uri:name}");
+		add_detail_row(p, e, "unpersisted_files",
+			       "Not persisted<td>{unpersisted_bytes:size} in "
+			       "{unpersisted_files:files}");
 		add_rules(p, e);
 		page_add(p, "</table></section>\n");
 	}
@@ -208,7 +210,7 @@ static void add_directory(struct page *p, const json_t *e)
 	page_add(p, "</section>\n");
 }
 
-static void add_paging(struct page *p)
+static void add_paging(struct web_page *p)
 {
 	if (!html_has(p->doc, "after") && !html_has(p->doc, "next"))
 		return;
@@ -226,7 +228,7 @@ static void add_paging(struct page *p)
 	page_add(p, "</p>\n");
 }
 
-void page_files(struct page *p)
+void page_files(struct web_page *p)
 {
 	const json_t *e = html_get(p->doc, "entry");
 

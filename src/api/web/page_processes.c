@@ -15,7 +15,7 @@ static bool is_worker(const json_t *name)
 	       0;
 }
 
-static void add_choice(struct page *p)
+static void add_process_selector(struct web_page *p)
 {
 	const json_t *all = html_get(p->doc, "processes"),
 		     *shown = html_get(p->doc, "process");
@@ -52,7 +52,7 @@ static void add_choice(struct page *p)
 
 /* Fills a template from one member of an object, which the template sees as
  * "key" and "value". */
-static void add_member(struct page *p, const char *key, json_t *value,
+static void add_member(struct web_page *p, const char *key, json_t *value,
 		       const char *template)
 {
 	json_t *member = json_pack("{s:s, s:O}", "key", key, "value", value);
@@ -61,7 +61,7 @@ static void add_member(struct page *p, const char *key, json_t *value,
 	json_decref(member);
 }
 
-static void add_levels(struct page *p)
+static void add_levels(struct web_page *p)
 {
 	static const char *const levels[] = { "error", "warn", "info",
 					      "debug" };
@@ -98,7 +98,7 @@ static bool has_level(const json_t *line, const char *level)
 	return strncmp(at, level, strlen(level)) == 0;
 }
 
-static void add_log(struct page *p)
+static void add_log(struct web_page *p)
 {
 	const json_t *all = html_get(p->doc, "log"), *line;
 	size_t i = json_array_size(all);
@@ -118,7 +118,7 @@ static void add_log(struct page *p)
 	page_add(p, "</div></section>\n");
 }
 
-static void add_settings(struct page *p, bool defaults)
+static void add_settings(struct web_page *p, bool defaults)
 {
 	const char *key;
 	json_t *s;
@@ -139,11 +139,11 @@ static void add_settings(struct page *p, bool defaults)
 	}
 }
 
-void page_processes(struct page *p)
+void page_processes(struct web_page *p)
 {
 	page_begin(p, TAB_PROCESSES, "{process}");
 	page_add(p, "<div class=\"head\"><h1>{process:name}</h1>");
-	add_choice(p);
+	add_process_selector(p);
 	page_add(p, "</div>\n");
 	page_missing(p);
 	if (!html_has(p->doc, "missing")) {

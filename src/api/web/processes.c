@@ -21,93 +21,103 @@
 #include "codec/text.h"
 #include "launch/node.h"
 
-#define LINES_USUAL 200
-#define LINES_MOST  10000
+#define LINES_DEFAULT 200
+#define LINES_MAX     10000
 
 /* State of the lookup of the process that a request names. */
-struct choice {
+struct process_lookup {
 	struct web_request *request;
 	const char *name;
-	void (*chosen)(struct choice *c);
+	void (*selected)(struct process_lookup *c);
 	struct task task;
 	struct node node;
 	json_t *names;
 	bool found;
-	struct whom whom;
-	unsigned awaited;
+	struct call_target target;
+	unsigned in_flight;
 	bool missing;
 };
 
 /* ---- listing and selecting processes ---- */
 
-static void offer(struct choice *c, const char *name, struct whom whom)
+static void add_candidate(struct process_lookup *c, const char *name,
+			  struct call_target target)
 {
 	json_array_append_new(c->names, text_json(name, strlen(name)));
 	if (c->found || (c->name && strcmp(name, c->name) != 0))
 		return;
 	c->name = name;
 	c->found = true;
-	c->whom = whom;
+	c->target = target;
 }
 
-static void offer_cluster(struct choice *c, const json_t *survey)
+static void add_cluster_candidates(struct process_lookup *c,
+				   const json_t *snapshot)
 {
-	const json_t *masters = json_object_get(survey, "masters");
+	const json_t *masters = json_object_get(snapshot, "masters");
 	struct api_request *req = &c->request->base;
-	struct whom whom;
+	struct call_target target;
 	json_t *one;
 	size_t i;
 
-	offer(c, "master", (struct whom){ 0 });
+	add_candidate(c, "master", (struct call_target){ 0 });
 	json_array_foreach (masters, i, one) {
 		if (json_array_size(masters) == 1)
 			break;
-		whom = (struct whom){ .address = api_request_printf(
-					      req, "%s",
-					      json_string_value(json_object_get(
-						      one, "address"))) };
-		offer(c, api_request_printf(req, "master:%s", whom.address),
-		      whom);
+		target = (struct call_target){
+			.address = api_request_printf(
+				req, "%s",
+				json_string_value(
+					json_object_get(one, "address")))
+		};
+		add_candidate(
+			c, api_request_printf(req, "master:%s", target.address),
+			target);
 	}
-	json_array_foreach (json_object_get(survey, "workers"), i, one) {
-		whom = (struct whom){ .worker = (uint32_t)json_integer_value(
-					      json_object_get(one, "id")) };
+	json_array_foreach (json_object_get(snapshot, "workers"), i, one) {
+		target = (struct call_target){
+			.worker = (uint32_t)json_integer_value(
+				json_object_get(one, "id"))
+		};
 		if (json_is_true(json_object_get(one, "live")))
-			offer(c,
-			      api_request_printf(req, "worker:%u", whom.worker),
-			      whom);
+			add_candidate(c,
+				      api_request_printf(req, "worker:%u",
+							 target.worker),
+				      target);
 	}
 }
 
-static void offer_folder(struct choice *c, const char *name, const char *folder)
+static void add_local_candidate(struct process_lookup *c, const char *name,
+				const char *folder)
 {
-	offer(c, name,
-	      (struct whom){ .address = api_request_printf(&c->request->base,
-							   "unix:%s/sock",
-							   folder) });
+	add_candidate(c, name,
+		      (struct call_target){ .address = api_request_printf(
+						    &c->request->base,
+						    "unix:%s/sock", folder) });
 }
 
-static void on_survey(struct web_request *r, json_t *result)
+static void on_snapshot(struct web_request *r, json_t *result)
 {
-	struct choice *c = r->choice;
+	struct process_lookup *c = r->lookup;
 	const struct node_role *role;
 
 	c->names = json_array();
 	if (result)
-		offer_cluster(c, result);
-	offer_folder(c, "api", r->web->api->env->dir);
+		add_cluster_candidates(c, result);
+	add_local_candidate(c, "api", r->web->api->env->dir);
 	for (role = c->node.roles; role < c->node.roles + c->node.n; role++) {
 		if (role->runs && role->mountpoint)
-			offer_folder(c,
-				     api_request_printf(&r->base, "fuse:%s",
-							role->mountpoint),
-				     role->folder);
+			add_local_candidate(
+				c,
+				api_request_printf(&r->base, "fuse:%s",
+						   role->mountpoint),
+				role->folder);
 		else if (role->runs && !result &&
 			 strcmp(role->name, "worker") == 0)
-			offer_folder(c, "worker", role->folder);
+			add_local_candidate(c, "worker", role->folder);
 		else if (role->runs && !result &&
 			 strcmp(role->name, "master") == 0)
-			offer_folder(c, "master", role->folder);
+			add_local_candidate(c, "master", role->folder);
 	}
 	node_close(&c->node);
 	if (!r->route->done)
@@ -123,13 +133,13 @@ static void on_survey(struct web_request *r, json_t *result)
 	r->base.err = (struct err){ 0 };
 	json_object_set_new(r->doc, "process",
 			    text_json(c->name, strlen(c->name)));
-	c->chosen(c);
+	c->selected(c);
 }
 
 /* Runs in the thread pool.  Processes whose state is unreadable are omitted. */
 static ssize_t read_node(struct task *t)
 {
-	struct choice *c = container_of(t, struct choice, task);
+	struct process_lookup *c = container_of(t, struct process_lookup, task);
 	struct err err = { 0 };
 
 	return node_read(&c->node, c->request->web->api->env->state_dir, &err);
@@ -137,18 +147,21 @@ static ssize_t read_node(struct task *t)
 
 static void on_node(struct task *t)
 {
-	survey_get(container_of(t, struct choice, task)->request, on_survey);
+	web_snapshot_get(container_of(t, struct process_lookup, task)->request,
+			 on_snapshot);
 }
 
-static void choose(struct web_request *r, void (*chosen)(struct choice *c))
+static void select_process(struct web_request *r,
+			   void (*selected)(struct process_lookup *c))
 {
-	struct choice *c = api_request_own(&r->base, mem_alloc(sizeof(*c)));
+	struct process_lookup *c =
+		api_request_own(&r->base, mem_alloc(sizeof(*c)));
 	struct api *api = r->web->api;
 
-	r->choice = c;
+	r->lookup = c;
 	c->request = r;
 	c->name = web_parameter(r, "process");
-	c->chosen = chosen;
+	c->selected = selected;
 	workpool_submit(api->pool, api->loop, &c->task, read_node, on_node);
 }
 
@@ -194,7 +207,7 @@ static json_t *settings_json(const struct settings_reply *r)
 }
 
 /* Takes ownership of `value`.  NULL reports the process as unresponsive. */
-static void put_part(struct choice *c, const char *key, json_t *value,
+static void put_part(struct process_lookup *c, const char *key, json_t *value,
 		     const struct err *err)
 {
 	json_t *doc = c->request->doc;
@@ -205,7 +218,7 @@ static void put_part(struct choice *c, const char *key, json_t *value,
 		web_add_missing(json_object_get(doc, "missing"), c->name,
 				err->msg);
 	c->missing |= !value;
-	if (--c->awaited == 0)
+	if (--c->in_flight == 0)
 		web_respond(c->request);
 }
 
@@ -229,26 +242,27 @@ static void on_settings(void *arg, int code, const void *reply,
 	put_part(arg, "configuration", code ? NULL : settings_json(reply), err);
 }
 
-static void ask_process(struct choice *c)
+static void query_process(struct process_lookup *c)
 {
 	struct web_request *r = c->request;
-	uint64_t lines = LINES_USUAL;
+	uint64_t lines = LINES_DEFAULT;
 
-	if (!web_number_parameter(r, "lines", LINES_MOST, &lines))
+	if (!web_number_parameter(r, "lines", LINES_MAX, &lines))
 		return;
 	json_object_update_new(r->doc,
 			       json_pack("{s:[], s:{}, s:[], s:{}}", "missing",
 					 "levels", "log", "configuration"));
-	c->awaited = 3;
-	ask(r->web->api, c->whom, client_log_level(NULL, NULL), on_levels, c);
-	ask(r->web->api, c->whom, client_log_lines((uint32_t)lines), on_lines,
-	    c);
-	ask(r->web->api, c->whom, client_settings(), on_settings, c);
+	c->in_flight = 3;
+	timed_call(r->web->api, c->target, client_log_level(NULL, NULL),
+		   on_levels, c);
+	timed_call(r->web->api, c->target, client_log_lines((uint32_t)lines),
+		   on_lines, c);
+	timed_call(r->web->api, c->target, client_settings(), on_settings, c);
 }
 
 void route_processes(struct web_request *r)
 {
-	choose(r, ask_process);
+	select_process(r, query_process);
 }
 
 /* ---- setting the log level ---- */
@@ -256,7 +270,7 @@ void route_processes(struct web_request *r)
 static void on_level_set(void *arg, int code, const void *reply,
 			 const struct err *err)
 {
-	const struct choice *c = arg;
+	const struct process_lookup *c = arg;
 	struct web_request *r = c->request;
 
 	if (code) {
@@ -268,7 +282,7 @@ static void on_level_set(void *arg, int code, const void *reply,
 	web_respond(r);
 }
 
-static void set_level(struct choice *c)
+static void set_level(struct process_lookup *c)
 {
 	struct web_request *r = c->request;
 	struct text back = { 0 };
@@ -276,16 +290,16 @@ static void set_level(struct choice *c)
 	text_add(&back, "/processes?process=");
 	text_encode(&back, c->name, strlen(c->name), true);
 	r->back = api_request_own(&r->base, back.at);
-	ask(r->web->api, c->whom,
-	    client_log_level(web_parameter(r, "module"),
-			     web_parameter(r, "level")),
-	    on_level_set, c);
+	timed_call(r->web->api, c->target,
+		   client_log_level(web_parameter(r, "module"),
+				    web_parameter(r, "level")),
+		   on_level_set, c);
 }
 
 void route_log_level(struct web_request *r)
 {
 	if (web_parameter(r, "process") && web_parameter(r, "level"))
-		choose(r, set_level);
+		select_process(r, set_level);
 	else
 		web_refuse(r, 400,
 			   "the parameters \"process\" and \"level\" are "

@@ -16,19 +16,19 @@
 #include "api/files/files.h"
 #include "base/utf8.h"
 
-#define VEIL_MS 2000
+#define REDACT_TIMEOUT_MS 2000
 
-struct veil {
+struct redaction {
 	struct web_request *request;
 	json_t *items; /* the objects to check; those before `at` are done */
 	size_t at;
 	char *path; /* prefix of item `at` to check next; NULL: not started */
-	bool answered;
+	bool responded;
 	struct timer limit;
 	struct task next;
 };
 
-static void hide(json_t *item)
+static void redact_item(json_t *item)
 {
 	json_object_set_new(item, "path", json_null());
 	json_object_del(item, "uri");
@@ -36,23 +36,24 @@ static void hide(json_t *item)
 	json_object_del(item, "error");
 }
 
-static void veil_answer(struct veil *veil)
+static void redaction_finish(struct redaction *redaction)
 {
-	struct api_request *req = &veil->request->base;
+	struct api_request *req = &redaction->request->base;
 
-	loop_timer_stop(&veil->limit);
-	for (; veil->at < json_array_size(veil->items); veil->at++)
-		hide(json_array_get(veil->items, veil->at));
-	json_decref(veil->items);
-	veil->answered = true;
+	loop_timer_stop(&redaction->limit);
+	for (; redaction->at < json_array_size(redaction->items);
+	     redaction->at++)
+		redact_item(json_array_get(redaction->items, redaction->at));
+	json_decref(redaction->items);
+	redaction->responded = true;
 	req->err = (struct err){ 0 };
 	req->denial = (struct denial){ 0 };
-	web_respond(veil->request);
+	web_respond(redaction->request);
 }
 
-static void on_limit(struct timer *t)
+static void on_timeout(struct timer *t)
 {
-	veil_answer(container_of(t, struct veil, limit));
+	redaction_finish(container_of(t, struct redaction, limit));
 }
 
 static void on_next(struct task *t);
@@ -60,62 +61,65 @@ static void on_next(struct task *t);
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *found ATTR_UNUSED)
 {
-	struct veil *veil = web_request_of(req)->veil;
-	char *slash = strrchr(veil->path, '/');
+	struct redaction *redaction = web_request_of(req)->redaction;
+	char *slash = strrchr(redaction->path, '/');
 
-	if (code && !veil->answered)
-		hide(json_array_get(veil->items, veil->at));
-	if (!code && slash && slash != veil->path) {
+	if (code && !redaction->responded)
+		redact_item(json_array_get(redaction->items, redaction->at));
+	if (!code && slash && slash != redaction->path) {
 		*slash = '\0';
 	} else {
-		veil->path = NULL;
-		veil->at++;
+		redaction->path = NULL;
+		redaction->at++;
 	}
-	loop_post(req->api->loop, &veil->next, on_next);
+	loop_post(req->api->loop, &redaction->next, on_next);
 }
 
 static void on_next(struct task *t)
 {
-	struct veil *veil = container_of(t, struct veil, next);
-	struct api_request *req = &veil->request->base;
+	struct redaction *redaction = container_of(t, struct redaction, next);
+	struct api_request *req = &redaction->request->base;
 	struct files_query search = { .parent_access = R_OK, .link = true };
 	const json_t *item;
 
-	if (!veil->answered && veil->at == json_array_size(veil->items))
-		veil_answer(veil);
-	if (veil->answered) {
+	if (!redaction->responded &&
+	    redaction->at == json_array_size(redaction->items))
+		redaction_finish(redaction);
+	if (redaction->responded) {
 		api_request_release(req);
 		return;
 	}
-	item = json_array_get(veil->items, veil->at);
-	if (!veil->path)
-		veil->path = api_request_own(
+	item = json_array_get(redaction->items, redaction->at);
+	if (!redaction->path)
+		redaction->path = api_request_own(
 			req, utf8_from_json(json_string_value(json_object_get(
 						    item, "path")),
 					    NULL));
-	search.path = api_request_own(req, mem_str(veil->path));
+	search.path = api_request_own(req, mem_str(redaction->path));
 	files_find(req, &search, on_found);
 }
 
-void veil_and_answer(struct web_request *r, const char *const *lists)
+void redact_and_respond(struct web_request *r, const char *const *lists)
 {
 	struct api_request *req = &r->base;
-	struct veil *veil;
+	struct redaction *redaction;
 	json_t *own;
 
 	if (req->user->uid == 0) {
 		web_respond(r);
 		return;
 	}
-	veil = r->veil = api_request_own(req, mem_alloc(sizeof(*veil)));
-	veil->request = r;
-	veil->items = json_array();
+	redaction = r->redaction =
+		api_request_own(req, mem_alloc(sizeof(*redaction)));
+	redaction->request = r;
+	redaction->items = json_array();
 	for (; *lists; lists++) {
 		own = json_deep_copy(json_object_get(r->doc, *lists));
-		json_array_extend(veil->items, own);
+		json_array_extend(redaction->items, own);
 		json_object_set_new(r->doc, *lists, own);
 	}
 	api_request_hold(req);
-	loop_timer_start(req->api->loop, &veil->limit, VEIL_MS, on_limit);
-	on_next(&veil->next);
+	loop_timer_start(req->api->loop, &redaction->limit, REDACT_TIMEOUT_MS,
+			 on_timeout);
+	on_next(&redaction->next);
 }

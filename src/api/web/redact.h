@@ -14,4 +14,4 @@
  * directory.  Otherwise, or if the check takes more than 2 s, "path" becomes
  * null, and "uri", "options" and "error" are removed.
  */
-void veil_and_answer(struct web_request *r, const char *const *lists);
+void redact_and_respond(struct web_request *r, const char *const *lists);

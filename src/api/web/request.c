@@ -32,8 +32,8 @@ const char *web_parameter(struct web_request *r, const char *name)
 	return word && word[0] ? word : NULL;
 }
 
-bool web_number_parameter(struct web_request *r, const char *name,
-			  uint64_t most, uint64_t *out)
+bool web_number_parameter(struct web_request *r, const char *name, uint64_t max,
+			  uint64_t *out)
 {
 	const char *word = web_parameter(r, name);
 	uint64_t n;
@@ -41,10 +41,10 @@ bool web_number_parameter(struct web_request *r, const char *name,
 	if (!word)
 		return true;
 	n = strtoull(word, NULL, 10);
-	if (word[strspn(word, "0123456789")] || n == 0 || n > most) {
+	if (word[strspn(word, "0123456789")] || n == 0 || n > max) {
 		web_refuse(r, 400,
 			   "%s=%s: expected a number from 1 to %" PRIu64, name,
-			   word, most);
+			   word, max);
 		return false;
 	}
 	*out = n;
@@ -57,15 +57,15 @@ bool web_number_parameter(struct web_request *r, const char *name,
 const char *web_csrf_token(struct web_request *r)
 {
 	const struct user *u = r->base.user;
-	const char *who = api_request_printf(&r->base, "%s:%s", u->name,
-					     u->secret ? u->secret : "");
+	const char *identity = api_request_printf(&r->base, "%s:%s", u->name,
+						  u->secret ? u->secret : "");
 	uint8_t key[SECRET_KEY_LEN], mac[32];
 	char *token = api_request_own(&r->base, mem_alloc(2 * sizeof(mac) + 1));
 	size_t i;
 
 	secret_derive(r->web->api->identity->key, "web forms", key);
-	if (!HMAC(EVP_sha256(), key, sizeof(key), (const uint8_t *)who,
-		  strlen(who), mac, NULL))
+	if (!HMAC(EVP_sha256(), key, sizeof(key), (const uint8_t *)identity,
+		  strlen(identity), mac, NULL))
 		abort();
 	for (i = 0; i < sizeof(mac); i++)
 		snprintf(token + 2 * i, 3, "%02x", mac[i]);
@@ -91,7 +91,7 @@ void web_add_security_headers(struct web_request *r, bool sandbox)
 
 /* The output is ASCII, so that a file name cannot send control sequences to the
  * terminal of a curl user. */
-static void answer_json(struct web_request *r, unsigned status)
+static void respond_json(struct web_request *r, unsigned status)
 {
 	char *json = json_dumps(r->doc, JSON_INDENT(1) | JSON_ENSURE_ASCII |
 						JSON_REAL_PRECISION(10));
@@ -108,7 +108,7 @@ static void answer_json(struct web_request *r, unsigned status)
 static const char *notice_of(struct web_request *r)
 {
 	const char *done = api_request_argument(&r->base, "done");
-	const struct route *route;
+	const struct web_route *route;
 
 	for (route = web_routes; done && route->operation; route++)
 		if (strcmp(route->operation, done) == 0)
@@ -116,11 +116,11 @@ static const char *notice_of(struct web_request *r)
 	return NULL;
 }
 
-static void answer_page(struct web_request *r, unsigned status,
-			void (*render)(struct page *p))
+static void respond_page(struct web_request *r, unsigned status,
+			 void (*render)(struct web_page *p))
 {
 	const struct user *u = r->base.user;
-	struct page p = {
+	struct web_page p = {
 		.doc = r->doc,
 		.user = u ? u->name : NULL,
 		.token = u && u->rights & USER_ADMIN ? web_csrf_token(r) : NULL,
@@ -141,19 +141,19 @@ static void answer_page(struct web_request *r, unsigned status,
 void web_respond(struct web_request *r)
 {
 	web_add_security_headers(r, false);
-	if (!r->for_people) {
-		answer_json(r, 200);
+	if (!r->wants_html) {
+		respond_json(r, 200);
 	} else if (r->route->done) {
 		api_response_header(&r->base, "Location", "%s%cdone=%s",
 				    r->back, strchr(r->back, '?') ? '&' : '?',
 				    r->route->operation);
 		api_respond(&r->base, 303, NULL, NULL, 0);
 	} else {
-		answer_page(r, 200, r->route->render);
+		respond_page(r, 200, r->route->render);
 	}
 }
 
-static void answer_error(struct web_request *r, unsigned status)
+static void respond_error(struct web_request *r, unsigned status)
 {
 	const char *why = r->base.err.msg;
 
@@ -161,10 +161,10 @@ static void answer_error(struct web_request *r, unsigned status)
 	json_object_set_new(r->doc, "status", json_integer(status));
 	json_object_set_new(r->doc, "error", text_json(why, strlen(why)));
 	web_add_security_headers(r, false);
-	if (r->for_people)
-		answer_page(r, status, page_error);
+	if (r->wants_html)
+		respond_page(r, status, page_error);
 	else
-		answer_json(r, status);
+		respond_json(r, status);
 }
 
 static unsigned status_of(int code)
@@ -195,7 +195,7 @@ static unsigned status_of(int code)
 
 void web_fail(struct web_request *r, int code)
 {
-	answer_error(r, status_of(code));
+	respond_error(r, status_of(code));
 }
 
 void web_refuse(struct web_request *r, unsigned status, const char *fmt, ...)
@@ -209,7 +209,7 @@ void web_refuse(struct web_request *r, unsigned status, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof(err->msg), fmt, ap);
 	va_end(ap);
-	answer_error(r, status);
+	respond_error(r, status);
 }
 
 void web_add_missing(json_t *missing, const char *process, const char *why)

@@ -12,41 +12,41 @@
 
 struct web {
 	struct api *api;
-	struct survey *survey; /* api/web/snapshot.h */
+	struct cluster_snapshot *snapshot; /* api/web/snapshot.h */
 };
 
 struct web_request;
-struct page;
+struct web_page;
 
-struct route {
+struct web_route {
 	const char *operation; /* served at /api/v1/OPERATION */
 	unsigned right;        /* USER_READ or USER_ADMIN */
 	void (*serve)(struct web_request *r);
 	/* For a GET route: the path and the renderer of its page, or NULL. */
 	const char *page;
-	void (*render)(struct page *p);
+	void (*render)(struct web_page *p);
 	/* For a POST route: the confirmation shown on the next page.  Its form
 	 * is submitted to /do/OPERATION. */
 	const char *done;
 };
 
 /* Ends with an entry whose operation is NULL. */
-extern const struct route web_routes[];
+extern const struct web_route web_routes[];
 
 struct web_request {
 	struct api_request base;
 	struct web *web;
-	const struct route *route;
-	bool for_people; /* respond with an HTML page, not with JSON */
+	const struct web_route *route;
+	bool wants_html; /* respond with an HTML page, not with JSON */
 	json_t *body;    /* the parameters of a POST, or NULL */
 	json_t *doc;     /* the result; initially an empty object */
 
 	uint64_t directory, limit; /* inode and page size of a listing */
 	/* Download attempts that found the file replaced. */
 	unsigned tries;
-	const char *back;      /* where to redirect after a form */
-	struct veil *veil;     /* state of redact.c */
-	struct choice *choice; /* state of processes.c */
+	const char *back;              /* where to redirect after a form */
+	struct redaction *redaction;   /* state of redact.c */
+	struct process_lookup *lookup; /* state of processes.c */
 };
 
 static inline struct web_request *web_request_of(struct api_request *req)
@@ -59,8 +59,8 @@ static inline struct web_request *web_request_of(struct api_request *req)
 const char *web_parameter(struct web_request *r, const char *name);
 /* Reads a parameter as a number from 1 to `max`; leaves *out unchanged if it is
  * missing.  If it is invalid, sends an error response and returns false. */
-bool web_number_parameter(struct web_request *r, const char *name,
-			  uint64_t most, uint64_t *out) MUST_CHECK;
+bool web_number_parameter(struct web_request *r, const char *name, uint64_t max,
+			  uint64_t *out) MUST_CHECK;
 
 /* Returns the CSRF token that this user's forms must include.  Other sites
  * cannot compute it. */

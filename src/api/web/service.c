@@ -26,7 +26,7 @@
 
 #define BODY_LIMIT (64 << 10)
 
-const struct route web_routes[] = {
+const struct web_route web_routes[] = {
 	{ "cluster", USER_READ, route_cluster, "/", page_cluster, NULL },
 	{ "jobs", USER_READ, route_jobs, NULL, NULL, NULL },
 	{ "files", USER_READ, route_files, "/files", page_files, NULL },
@@ -50,17 +50,17 @@ const struct route web_routes[] = {
 };
 
 /* Returns the rest of `s` after `prefix`, or NULL if it lacks the prefix. */
-static const char *behind(const char *s, const char *prefix)
+static const char *skip_prefix(const char *s, const char *prefix)
 {
 	return strncmp(s, prefix, strlen(prefix)) == 0 ? s + strlen(prefix)
 						       : NULL;
 }
 
-static const struct route *find_route(const char *path)
+static const struct web_route *find_route(const char *path)
 {
-	const char *json = behind(path, "/api/v1/"),
-		   *form = behind(path, "/do/");
-	const struct route *route;
+	const char *json = skip_prefix(path, "/api/v1/"),
+		   *form = skip_prefix(path, "/do/");
+	const struct web_route *route;
 
 	for (route = web_routes; route->operation; route++)
 		if ((json && strcmp(json, route->operation) == 0) ||
@@ -99,7 +99,7 @@ static json_t *parse_form(const char *body)
 	return members;
 }
 
-static bool has_token(struct web_request *r)
+static bool has_csrf_token(struct web_request *r)
 {
 	const char *given = web_parameter(r, "token"),
 		   *ours = web_csrf_token(r);
@@ -113,7 +113,7 @@ static bool has_nul(const struct web_request *r, const char *body, size_t len)
 {
 	const char *path = json_string_value(json_object_get(r->body, "path"));
 
-	if (r->for_people && (strlen(body) != len || strstr(body, "%00")))
+	if (r->wants_html && (strlen(body) != len || strstr(body, "%00")))
 		return true;
 	return path && strstr(path, "\ufffd00");
 }
@@ -127,7 +127,7 @@ static void on_body(struct api_request *req, int code, const char *body,
 		web_fail(r, code);
 		return;
 	}
-	r->body = r->for_people
+	r->body = r->wants_html
 			  ? parse_form(body)
 			  : json_loadb(body, len, JSON_REJECT_DUPLICATES, NULL);
 	if (!json_is_object(r->body))
@@ -135,7 +135,7 @@ static void on_body(struct api_request *req, int code, const char *body,
 	else if (has_nul(r, body, len))
 		web_refuse(r, 400,
 			   "a path or parameter must not contain a NUL byte");
-	else if (r->for_people && !has_token(r))
+	else if (r->wants_html && !has_csrf_token(r))
 		web_refuse(r, 403,
 			   "the form's CSRF token is missing or invalid; "
 			   "reload the page and try again");
@@ -143,7 +143,7 @@ static void on_body(struct api_request *req, int code, const char *body,
 		r->route->serve(r);
 }
 
-static void begin_change(struct web_request *r)
+static void begin_action(struct web_request *r)
 {
 	struct api_request *req = &r->base;
 
@@ -151,7 +151,7 @@ static void begin_change(struct web_request *r)
 		web_refuse(
 			r, 403,
 			"cross-site requests are not allowed to make changes");
-	else if (!r->for_people &&
+	else if (!r->wants_html &&
 		 !is_json(api_request_header(req, "Content-Type")))
 		web_refuse(
 			r, 415,
@@ -162,7 +162,7 @@ static void begin_change(struct web_request *r)
 
 /* ---- all requests ---- */
 
-static void on_admitted(struct api_request *req, int code)
+static void on_authenticated(struct api_request *req, int code)
 {
 	struct web_request *r = web_request_of(req);
 
@@ -184,7 +184,7 @@ static void on_admitted(struct api_request *req, int code)
 			   req->user->name,
 			   r->route->right == USER_ADMIN ? "admin" : "read");
 	} else if (r->route->done) {
-		begin_change(r);
+		begin_action(r);
 	} else {
 		r->route->serve(r);
 	}
@@ -193,7 +193,7 @@ static void on_admitted(struct api_request *req, int code)
 /* Assets need no authentication, because the sign-in page uses them too. */
 static bool serve_asset(struct web_request *r)
 {
-	const struct asset *a;
+	const struct web_asset *a;
 
 	for (a = page_assets; a->path; a++) {
 		if (strcmp(a->path, r->base.head.path) != 0)
@@ -226,7 +226,7 @@ static void web_serve(void *state, struct http_exchange *ex)
 
 	r->web = web;
 	r->doc = json_object();
-	r->for_people = !behind(req->head.path, "/api/");
+	r->wants_html = !skip_prefix(req->head.path, "/api/");
 	if (!is_post && serve_asset(r))
 		return;
 	r->route = find_route(req->head.path);
@@ -237,7 +237,7 @@ static void web_serve(void *state, struct http_exchange *ex)
 	}
 	req->operation = r->route->operation;
 	if (is_post == (r->route->done != NULL)) {
-		users_authenticate(req, on_admitted);
+		users_authenticate(req, on_authenticated);
 		return;
 	}
 	api_response_header(req, "Allow", is_post ? "GET, HEAD" : "POST");
@@ -251,7 +251,7 @@ static void *web_open(struct api *api, const char *address ATTR_UNUSED,
 	struct web *web = mem_alloc(sizeof(*web));
 
 	web->api = api;
-	web->survey = survey_new(api);
+	web->snapshot = web_snapshot_new(api);
 	return web;
 }
 

@@ -28,81 +28,82 @@
 #define BUSIEST_MS      60000
 #define BUSIEST         10
 
-struct waiter {
-	struct waiter *next;
+struct snapshot_waiter {
+	struct snapshot_waiter *next;
 	struct web_request *request;
-	survey_fn done;
+	web_snapshot_fn done;
 };
 
 /* A master or a worker, during one collection. */
-struct member {
-	struct survey *survey;
+struct snapshot_member {
+	struct cluster_snapshot *snapshot;
 	char *name;
 	json_t *json; /* its object in the result */
 	bool counted, missing;
 	struct sample_numbers counts;
 };
 
-struct survey {
+struct cluster_snapshot {
 	struct api *api;
 	json_t *result; /* the latest snapshot, or the one being built */
 	struct err err; /* set if the leader's report is unavailable */
 	uint64_t fresh_until_ms;
-	struct waiter *waiters; /* non-NULL while a collection runs */
+	struct snapshot_waiter *waiters; /* non-NULL while a collection runs */
 
-	unsigned awaited;
-	void (*next_round)(struct survey *s);
-	struct member *members;
+	unsigned in_flight;
+	void (*next_round)(struct cluster_snapshot *s);
+	struct snapshot_member *members;
 	size_t n_members;
 	struct heat busiest[BUSIEST]; /* sorted by opens, descending */
 	size_t n_busiest;
 
 	/* The members of the previous collection, and the times of both
 	 * collections, for computing rates. */
-	struct member *before;
+	struct snapshot_member *before;
 	size_t n_before;
-	uint64_t asked_ms, before_ms;
+	uint64_t queried_ms, before_ms;
 };
 
-struct survey *survey_new(struct api *api)
+struct cluster_snapshot *web_snapshot_new(struct api *api)
 {
-	struct survey *s = mem_alloc(sizeof(*s));
+	struct cluster_snapshot *s = mem_alloc(sizeof(*s));
 
 	s->api = api;
 	return s;
 }
 
-static void survey_ask(struct survey *s, struct whom whom,
-		       struct client_operation operation, ask_fn done,
-		       void *arg)
+static void snapshot_call(struct cluster_snapshot *s, struct call_target target,
+			  struct client_operation operation, timed_call_fn done,
+			  void *arg)
 {
-	s->awaited++;
-	ask(s->api, whom, operation, done, arg);
+	s->in_flight++;
+	timed_call(s->api, target, operation, done, arg);
 }
 
-static void survey_answered(struct survey *s)
+static void snapshot_call_done(struct cluster_snapshot *s)
 {
-	if (--s->awaited == 0)
+	if (--s->in_flight == 0)
 		s->next_round(s);
 }
 
-static void note_missing(struct survey *s, const char *process,
+static void note_missing(struct cluster_snapshot *s, const char *process,
 			 const struct err *err)
 {
 	web_add_missing(json_object_get(s->result, "missing"), process,
 			err->msg);
 }
 
-static void survey_tell(struct survey *s, struct web_request *r, survey_fn done)
+static void snapshot_deliver(struct cluster_snapshot *s, struct web_request *r,
+			     web_snapshot_fn done)
 {
 	if (s->err.code)
 		r->base.err = s->err;
 	done(r, s->err.code ? NULL : s->result);
 }
 
-static void survey_end(struct survey *s)
+static void snapshot_end(struct cluster_snapshot *s)
 {
-	struct waiter *w = s->waiters, *next;
+	struct snapshot_waiter *w = s->waiters, *next;
 
 	s->waiters = NULL;
 	s->fresh_until_ms =
@@ -111,7 +112,7 @@ static void survey_end(struct survey *s)
 			json_array_size(json_object_get(s->result, "workers"));
 	for (; w; w = next) {
 		next = w->next;
-		survey_tell(s, w->request, w->done);
+		snapshot_deliver(s, w->request, w->done);
 	}
 }
 
@@ -121,7 +122,7 @@ static void on_paths(void *arg, int code, const void *reply,
 		     const struct err *err)
 {
 	const struct paths_reply *r = reply;
-	struct survey *s = arg;
+	struct cluster_snapshot *s = arg;
 	json_t *all = json_object_get(s->result, "busiest");
 	size_t i;
 
@@ -135,15 +136,15 @@ static void on_paths(void *arg, int code, const void *reply,
 					"{s:o, s:o}", "path",
 					TEXT_JSON(r->paths.at[i]), "opens",
 					text_json_number(s->busiest[i].opens)));
-	survey_end(s);
+	snapshot_end(s);
 }
 
 /* Returns a member's previous counters, or NULL.  The order of members is
  * stable, so the search starts at the same index. */
-static const struct sample_numbers *counted_before(const struct survey *s,
-						   size_t at)
+static const struct sample_numbers *previous_counts(
+	const struct cluster_snapshot *s, size_t at)
 {
-	const struct member *m;
+	const struct snapshot_member *m;
 	size_t i;
 
 	for (i = 0; i < s->n_before; i++) {
@@ -154,28 +155,28 @@ static const struct sample_numbers *counted_before(const struct survey *s,
 	return NULL;
 }
 
-static void add_up(struct survey *s)
+static void compute_totals(struct cluster_snapshot *s)
 {
 	const struct config *config = s->api->env->config;
 	struct sample_numbers none = { { 0 } }, total = none, recent = none;
-	json_t *lately = json_null();
+	json_t *rates = json_null();
 	size_t i;
 
 	for (i = 0; i < s->n_members; i++) {
 		if (!s->members[i].counted)
 			continue;
 		counts_add(&total, &none, &s->members[i].counts);
-		counts_add(&recent, counted_before(s, i),
+		counts_add(&recent, previous_counts(s, i),
 			   &s->members[i].counts);
 	}
 	if (s->n_before)
-		lately = totals_rates(&recent, s->asked_ms - s->before_ms,
-				      config);
+		rates = totals_rates(&recent, s->queried_ms - s->before_ms,
+				     config);
 	json_object_set_new(
 		s->result, "cache",
 		totals_cache(json_object_get(s->result, "workers"), &total));
 	json_object_set_new(s->result, "total", totals_counts(&total, config));
-	json_object_set_new(s->result, "recent", lately);
+	json_object_set_new(s->result, "recent", rates);
 	json_object_set_new(s->result, "prices", totals_prices(config));
 
 	for (i = 0; i < s->n_before; i++)
@@ -183,45 +184,46 @@ static void add_up(struct survey *s)
 	free(s->before);
 	s->before = s->members;
 	s->n_before = s->n_members;
-	s->before_ms = s->asked_ms;
+	s->before_ms = s->queried_ms;
 }
 
-static void ask_paths(struct survey *s)
+static void fetch_paths(struct cluster_snapshot *s)
 {
 	uint64_t ids[BUSIEST];
 	size_t i;
 
-	add_up(s);
+	compute_totals(s);
 	for (i = 0; i < s->n_busiest; i++)
 		ids[i] = s->busiest[i].id;
 	if (s->n_busiest)
-		ask(s->api, (struct whom){ 0 }, client_paths(ids, s->n_busiest),
-		    on_paths, s);
+		timed_call(s->api, (struct call_target){ 0 },
+			   client_paths(ids, s->n_busiest), on_paths, s);
 	else
-		survey_end(s);
+		snapshot_end(s);
 }
 
 /* ---- the second round ---- */
 
-static void member_answered(struct member *m, int code, const struct err *err)
+static void member_call_done(struct snapshot_member *m, int code,
+			     const struct err *err)
 {
 	if (code && !m->missing) {
 		m->missing = true;
 		json_object_set_new(m->json, "silent", json_true());
-		note_missing(m->survey, m->name, err);
+		note_missing(m->snapshot, m->name, err);
 	}
-	survey_answered(m->survey);
+	snapshot_call_done(m->snapshot);
 }
 
 static void on_metrics(void *arg, int code, const void *reply,
 		       const struct err *err)
 {
-	struct member *m = arg;
+	struct snapshot_member *m = arg;
 
 	m->counted = !code;
 	if (!code)
 		counts_read(&m->counts, reply);
-	member_answered(m, code, err);
+	member_call_done(m, code, err);
 }
 
 /* Keeps only the warnings from a worker's report.  The rest would take
@@ -230,8 +232,8 @@ static void on_worker(void *arg, int code, const void *reply,
 		      const struct err *err)
 {
 	const struct worker_report_reply *r = reply;
-	struct member *m = arg;
-	json_t *all = json_object_get(m->survey->result, "warnings");
+	struct snapshot_member *m = arg;
+	json_t *all = json_object_get(m->snapshot->result, "warnings");
 	char *text;
 	size_t i;
 
@@ -242,7 +244,7 @@ static void on_worker(void *arg, int code, const void *reply,
 		json_array_append_new(all, text_json(text, strlen(text)));
 		free(text);
 	}
-	member_answered(m, code, err);
+	member_call_done(m, code, err);
 }
 
 /* Ties are broken by ID, so that the order is stable across snapshots. */
@@ -253,7 +255,7 @@ static bool is_busier(struct heat a, struct heat b)
 
 /* Each block of a large file has its own home worker, so several workers may
  * report the same file.  The highest count wins. */
-static void add_busy(struct survey *s, struct heat h)
+static void add_busy(struct cluster_snapshot *s, struct heat h)
 {
 	size_t i = 0;
 
@@ -274,59 +276,69 @@ static void on_busiest(void *arg, int code, const void *reply,
 		       const struct err *err)
 {
 	const struct busiest_reply *r = reply;
-	struct member *m = arg;
+	struct snapshot_member *m = arg;
 	size_t i;
 
 	for (i = 0; !code && i < r->files.n; i++)
-		add_busy(m->survey, r->files.at[i]);
-	member_answered(m, code, err);
+		add_busy(m->snapshot, r->files.at[i]);
+	member_call_done(m, code, err);
 }
 
 /* Takes ownership of `name`. */
-static struct member *ask_member(struct survey *s, json_t *json, char *name,
-				 struct whom whom)
+static struct snapshot_member *query_member(struct cluster_snapshot *s,
+					    json_t *json, char *name,
+					    struct call_target target)
 {
-	struct member *m = &s->members[s->n_members++];
+	struct snapshot_member *m = &s->members[s->n_members++];
 
-	*m = (struct member){ .survey = s, .name = name, .json = json };
-	survey_ask(s, whom, client_metrics(), on_metrics, m);
+	*m = (struct snapshot_member){ .snapshot = s,
+				       .name = name,
+				       .json = json };
+	snapshot_call(s, target, client_metrics(), on_metrics, m);
 	return m;
 }
 
-static void ask_worker(struct survey *s, json_t *worker, json_int_t now_ms)
+static void query_worker(struct cluster_snapshot *s, json_t *worker,
+			 json_int_t now_ms)
 {
-	const struct whom whom = { .worker = (uint32_t)json_integer_value(
-					   json_object_get(worker, "id")) };
+	const struct call_target target = {
+		.worker = (uint32_t)json_integer_value(
+			json_object_get(worker, "id"))
+	};
 	const json_int_t ago = now_ms - json_integer_value(json_object_get(
 						worker, "last_heartbeat_ms"));
-	struct member *m;
+	struct snapshot_member *m;
 
 	json_object_set_new(worker, "heard_ms",
 			    json_integer(ago > 0 ? ago : 0));
 	json_object_set_new(worker, "silent", json_false());
 	if (!json_is_true(json_object_get(worker, "live")))
 		return;
-	m = ask_member(s, worker, mem_printf("worker:%u", whom.worker), whom);
-	survey_ask(s, whom, client_worker_report(whom.worker), on_worker, m);
-	survey_ask(s, whom, client_busiest(whom.worker, BUSIEST_MS, BUSIEST),
-		   on_busiest, m);
+	m = query_member(s, worker, mem_printf("worker:%u", target.worker),
+			 target);
+	snapshot_call(s, target, client_worker_report(target.worker), on_worker,
+		      m);
+	snapshot_call(s, target,
+		      client_busiest(target.worker, BUSIEST_MS, BUSIEST),
+		      on_busiest, m);
 }
 
 /* The only master of a cluster may have no network address. */
-static void ask_master(struct survey *s, json_t *master)
+static void query_master(struct cluster_snapshot *s, json_t *master)
 {
 	const char *address =
 		json_string_value(json_object_get(master, "address"));
 
 	json_object_set_new(master, "silent", json_false());
 	if (address[0])
-		ask_member(s, master, mem_printf("master:%s", address),
-			   (struct whom){ .address = address });
+		query_member(s, master, mem_printf("master:%s", address),
+			     (struct call_target){ .address = address });
 	else
-		ask_member(s, master, mem_str("master"), (struct whom){ 0 });
+		query_member(s, master, mem_str("master"),
+			     (struct call_target){ 0 });
 }
 
-static void ask_members(struct survey *s)
+static void query_members(struct cluster_snapshot *s)
 {
 	json_t *masters = json_object_get(s->result, "masters");
 	json_t *workers = json_object_get(s->result, "workers"), *one;
@@ -335,24 +347,24 @@ static void ask_members(struct survey *s)
 	size_t i;
 
 	if (s->err.code) {
-		survey_end(s);
+		snapshot_end(s);
 		return;
 	}
 	clock_gettime(CLOCK_REALTIME, &now);
 	now_ms = (json_int_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 	json_object_set_new(s->result, "time_ms", json_integer(now_ms));
-	s->asked_ms = loop_now_ms(s->api->loop);
+	s->queried_ms = loop_now_ms(s->api->loop);
 	s->members = mem_array(json_array_size(masters) +
 				       json_array_size(workers) + 1,
 			       sizeof(*s->members));
 	s->n_members = s->n_busiest = 0;
-	s->next_round = ask_paths;
-	s->awaited = 1;
+	s->next_round = fetch_paths;
+	s->in_flight = 1;
 	json_array_foreach (masters, i, one)
-		ask_master(s, one);
+		query_master(s, one);
 	json_array_foreach (workers, i, one)
-		ask_worker(s, one, now_ms);
-	survey_answered(s);
+		query_worker(s, one, now_ms);
+	snapshot_call_done(s);
 }
 
 /* ---- the first round ---- */
@@ -360,32 +372,32 @@ static void ask_members(struct survey *s)
 static void on_report(void *arg, int code, const void *reply,
 		      const struct err *err)
 {
-	struct survey *s = arg;
+	struct cluster_snapshot *s = arg;
 
 	if (code)
 		err_set(&s->err, code, "master: %s", err->msg);
 	else
 		json_object_update_new(s->result, report_json(reply));
-	survey_answered(s);
+	snapshot_call_done(s);
 }
 
 static void on_quorum(void *arg, int code, const void *reply,
 		      const struct err *err)
 {
-	struct survey *s = arg;
+	struct cluster_snapshot *s = arg;
 
 	if (code)
 		note_missing(s, "master", err);
 	else
 		json_object_set_new(s->result, "masters", masters_json(reply));
-	survey_answered(s);
+	snapshot_call_done(s);
 }
 
 static void on_mounts(void *arg, int code, const void *reply,
 		      const struct err *err)
 {
 	const struct mounts_reply *r = reply;
-	struct survey *s = arg;
+	struct cluster_snapshot *s = arg;
 	size_t i;
 
 	if (code)
@@ -393,35 +405,35 @@ static void on_mounts(void *arg, int code, const void *reply,
 	for (i = 0; !code && i < r->mounts.n; i++)
 		json_array_append_new(json_object_get(s->result, "mounts"),
 				      mount_json(&r->mounts.at[i]));
-	survey_answered(s);
+	snapshot_call_done(s);
 }
 
-static void survey_begin(struct survey *s)
+static void snapshot_begin(struct cluster_snapshot *s)
 {
-	const struct whom leader = { 0 };
+	const struct call_target leader = { 0 };
 
 	json_decref(s->result);
 	s->result = json_pack("{s:[], s:[], s:[], s:[]}", "missing", "masters",
 			      "mounts", "busiest");
 	s->err = (struct err){ 0 };
-	s->next_round = ask_members;
-	survey_ask(s, leader, client_report(), on_report, s);
-	survey_ask(s, leader, client_quorum(), on_quorum, s);
-	survey_ask(s, leader, client_mounts(), on_mounts, s);
+	s->next_round = query_members;
+	snapshot_call(s, leader, client_report(), on_report, s);
+	snapshot_call(s, leader, client_quorum(), on_quorum, s);
+	snapshot_call(s, leader, client_mounts(), on_mounts, s);
 }
 
-void survey_get(struct web_request *r, survey_fn done)
+void web_snapshot_get(struct web_request *r, web_snapshot_fn done)
 {
-	struct survey *s = r->web->survey;
-	struct waiter *w;
+	struct cluster_snapshot *s = r->web->snapshot;
+	struct snapshot_waiter *w;
 
 	if (!s->waiters && loop_now_ms(s->api->loop) < s->fresh_until_ms) {
-		survey_tell(s, r, done);
+		snapshot_deliver(s, r, done);
 		return;
 	}
 	w = api_request_own(&r->base, mem_alloc(sizeof(*w)));
-	*w = (struct waiter){ s->waiters, r, done };
+	*w = (struct snapshot_waiter){ s->waiters, r, done };
 	s->waiters = w;
 	if (!w->next)
-		survey_begin(s);
+		snapshot_begin(s);
 }

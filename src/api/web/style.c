@@ -124,7 +124,7 @@ static const char icon[] =
 	"</svg>";
 /* clang-format on */
 
-const struct asset page_assets[] = {
+const struct web_asset page_assets[] = {
 	{ "/style.css", "text/css", style },
 	{ "/icon.svg", "image/svg+xml", icon },
 	{ 0 },

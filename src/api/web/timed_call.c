@@ -9,46 +9,47 @@
 
 #include "base/mem.h"
 
-struct asking {
+struct timed_call {
 	struct cluster_call call;
 	struct timer limit;
-	ask_fn done;
+	timed_call_fn done;
 	void *arg;
 };
 
-static void on_limit(struct timer *t)
+static void on_timeout(struct timer *t)
 {
-	client_cancel(&container_of(t, struct asking, limit)->call);
+	client_cancel(&container_of(t, struct timed_call, limit)->call);
 }
 
-static void on_answer(struct cluster_call *call, int code, const void *reply)
+static void on_reply(struct cluster_call *call, int code, const void *reply)
 {
-	struct asking *a = container_of(call, struct asking, call);
+	struct timed_call *a = container_of(call, struct timed_call, call);
 
 	loop_timer_stop(&a->limit);
 	if (code == -ECANCELED)
 		code = err_set(&call->err, -ETIMEDOUT, "no answer within %d s",
-			       ASK_MS / 1000);
+			       CALL_TIMEOUT_MS / 1000);
 	a->done(a->arg, code, reply, &call->err);
 	free(a);
 }
 
-void ask(struct api *api, struct whom whom, struct client_operation operation,
-	 ask_fn done, void *arg)
+void timed_call(struct api *api, struct call_target target,
+		struct client_operation operation, timed_call_fn done,
+		void *arg)
 {
 	const struct client_process at = { api->loop, api->identity,
-					   whom.address, ASK_MS };
-	struct asking *a = mem_alloc(sizeof(*a));
+					   target.address, CALL_TIMEOUT_MS };
+	struct timed_call *a = mem_alloc(sizeof(*a));
 
 	a->done = done;
 	a->arg = arg;
 	list_init(&a->limit.link);
-	if (whom.address) {
-		client_run_at(&at, &a->call, operation, on_answer);
+	if (target.address) {
+		client_run_at(&at, &a->call, operation, on_reply);
 		return;
 	}
-	if (whom.worker)
-		operation = client_of_worker(whom.worker, operation);
-	loop_timer_start(api->loop, &a->limit, ASK_MS, on_limit);
-	client_run(api->client, &a->call, operation, on_answer);
+	if (target.worker)
+		operation = client_of_worker(target.worker, operation);
+	loop_timer_start(api->loop, &a->limit, CALL_TIMEOUT_MS, on_timeout);
+	client_run(api->client, &a->call, operation, on_reply);
 }

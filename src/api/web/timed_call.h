@@ -8,19 +8,20 @@
 #include "client/operations.h"
 #include "show/json.h"
 
-#define ASK_MS 2000
+#define CALL_TIMEOUT_MS 2000
 
 /* The process to call.  All zero selects the leader. */
-struct whom {
+struct call_target {
 	uint32_t worker;
 	const char *address;
 };
 
 /* On failure `err` holds the message.  On success `reply` is valid only during
  * the callback. */
-typedef void (*ask_fn)(void *arg, int code, const void *reply,
-		       const struct err *err);
+typedef void (*timed_call_fn)(void *arg, int code, const void *reply,
+			      const struct err *err);
 
-/* `done` runs once, after this function returns and within ASK_MS. */
-void ask(struct api *api, struct whom whom, struct client_operation operation,
-	 ask_fn done, void *arg);
+/* `done` runs once, after this function returns and within CALL_TIMEOUT_MS. */
+void timed_call(struct api *api, struct call_target target,
+		struct client_operation operation, timed_call_fn done,
+		void *arg);

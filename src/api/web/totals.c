@@ -12,7 +12,7 @@
 
 enum price { PRICE_NONE, PRICE_READ, PRICE_WRITE };
 
-static const struct kind {
+static const struct request_kind {
 	const char *name;
 	enum sample_number count;
 	enum price price;
@@ -22,14 +22,16 @@ static const struct kind {
 	{ "post", UFS_POST, PRICE_WRITE }, { "delete", UFS_DELETE, PRICE_NONE },
 };
 
-static double price_of(const struct kind *k, const struct config *config)
+static double price_of(const struct request_kind *k,
+		       const struct config *config)
 {
 	return k->price == PRICE_READ    ? config->api_price_read
 	       : k->price == PRICE_WRITE ? config->api_price_write
 					 : 0;
 }
 
-static double kind_cost(const struct kind *k, const struct sample_numbers *n,
+static double kind_cost(const struct request_kind *k,
+			const struct sample_numbers *n,
 			const struct config *config)
 {
 	return (double)n->at[k->count] * price_of(k, config) / 1000;
@@ -70,7 +72,7 @@ static json_t *storages_json(const struct sample_numbers *n,
 			     const struct config *config)
 {
 	json_t *o = json_object(), *all = json_array();
-	const struct kind *k;
+	const struct request_kind *k;
 
 	for (k = kinds; k < kinds + ARRAY_SIZE(kinds); k++)
 		json_array_append_new(

@@ -20,47 +20,47 @@ enum {
 	ENTRIES_MAX = (ACL_BYTES_MAX - ACL_HEAD_BYTES) / ENTRY_BYTES,
 };
 
-struct entry {
+struct acl_spec_entry {
 	unsigned tag, permissions;
 	uint32_t id;
 };
 
 /* An unsorted ACL that is being edited. */
-struct entries {
+struct acl_entries {
 	size_t n;
-	struct entry at[2 * ENTRIES_MAX + 4];
+	struct acl_spec_entry at[2 * ENTRIES_MAX + 4];
 };
 
 /* ---- lists ---- */
 
-static void decode(struct entries *e, const struct acl_list *list)
+static void decode(struct acl_entries *e, const struct acl_list *list)
 {
 	struct posix_acl_xattr_entry x;
 
 	e->n = 0;
 	for (size_t at = ACL_HEAD_BYTES; at < list->len; at += ENTRY_BYTES) {
 		memcpy(&x, list->bytes + at, sizeof(x));
-		e->at[e->n++] =
-			(struct entry){ le16toh(x.e_tag), le16toh(x.e_perm),
-					le32toh(x.e_id) };
+		e->at[e->n++] = (struct acl_spec_entry){ le16toh(x.e_tag),
+							 le16toh(x.e_perm),
+							 le32toh(x.e_id) };
 	}
 }
 
 static int by_tag_and_id(const void *one, const void *other)
 {
-	const struct entry *a = one, *b = other;
+	const struct acl_spec_entry *a = one, *b = other;
 
 	if (a->tag != b->tag)
 		return a->tag < b->tag ? -1 : 1;
 	return a->id < b->id ? -1 : a->id > b->id;
 }
 
-static void encode(struct acl_list *list, struct entry *at, size_t n)
+static void encode(struct acl_list *list, struct acl_spec_entry *at, size_t n)
 {
 	qsort(at, n, sizeof(*at), by_tag_and_id);
 	memcpy(list->bytes, "\2\0\0", ACL_HEAD_BYTES);
 	list->len = n ? ACL_HEAD_BYTES : 0;
-	for (const struct entry *e = at; e < at + n; e++) {
+	for (const struct acl_spec_entry *e = at; e < at + n; e++) {
 		const struct posix_acl_xattr_entry x = {
 			htole16((uint16_t)e->tag),
 			htole16((uint16_t)e->permissions),
@@ -72,26 +72,27 @@ static void encode(struct acl_list *list, struct entry *at, size_t n)
 	}
 }
 
-static struct entry *entry_find(struct entries *e, unsigned tag, uint32_t id)
+static struct acl_spec_entry *entry_find(struct acl_entries *e, unsigned tag,
+					 uint32_t id)
 {
-	for (struct entry *x = e->at; x < e->at + e->n; x++)
+	for (struct acl_spec_entry *x = e->at; x < e->at + e->n; x++)
 		if (x->tag == tag && (!(tag & NAMED) || x->id == id))
 			return x;
 	return NULL;
 }
 
-static void entry_put(struct entries *e, struct entry entry)
+static void entry_put(struct acl_entries *e, struct acl_spec_entry entry)
 {
-	struct entry *there = entry_find(e, entry.tag, entry.id);
+	struct acl_spec_entry *existing = entry_find(e, entry.tag, entry.id);
 
-	*(there ? there : &e->at[e->n++]) = entry;
+	*(existing ? existing : &e->at[e->n++]) = entry;
 }
 
 void acl_spec_of_mode(struct acl_list *list, uint32_t mode)
 {
-	struct entry three[] = { { ACL_USER_OBJ, mode >> 6 & 7, 0 },
-				 { ACL_GROUP_OBJ, mode >> 3 & 7, 0 },
-				 { ACL_OTHER, mode & 7, 0 } };
+	struct acl_spec_entry three[] = { { ACL_USER_OBJ, mode >> 6 & 7, 0 },
+					  { ACL_GROUP_OBJ, mode >> 3 & 7, 0 },
+					  { ACL_OTHER, mode & 7, 0 } };
 
 	encode(list, three, ARRAY_SIZE(three));
 }
@@ -99,7 +100,7 @@ void acl_spec_of_mode(struct acl_list *list, uint32_t mode)
 /* ---- text ---- */
 
 /* `tag` is that of an entry without a name. */
-static const struct kind {
+static const struct acl_entry_kind {
 	const char *word;
 	unsigned tag, named;
 } kinds[] = {
@@ -120,14 +121,14 @@ bool acl_spec_permissions(const char *text, unsigned *bits)
 	return text[3] == '\0';
 }
 
-struct shown {
-	struct entry entry;
+struct named_acl_entry {
+	struct acl_spec_entry entry;
 	char *name;
 };
 
 static int by_tag_and_name(const void *one, const void *other)
 {
-	const struct shown *a = one, *b = other;
+	const struct named_acl_entry *a = one, *b = other;
 
 	if (a->entry.tag != b->entry.tag)
 		return a->entry.tag < b->entry.tag ? -1 : 1;
@@ -138,14 +139,14 @@ static void show_list(const struct acl_list *list, const char *prefix,
 		      unsigned tags, const struct acl_names *names,
 		      struct text *out)
 {
-	struct entries *e = mem_alloc(sizeof(*e));
-	struct shown *shown;
-	const struct kind *k;
+	struct acl_entries *e = mem_alloc(sizeof(*e));
+	struct named_acl_entry *shown;
+	const struct acl_entry_kind *k;
 
 	decode(e, list);
 	shown = mem_array(e->n + 1, sizeof(*shown));
 	for (size_t i = 0; i < e->n; i++) {
-		const struct entry *x = &e->at[i];
+		const struct acl_spec_entry *x = &e->at[i];
 
 		shown[i].entry = *x;
 		shown[i].name = mem_str(
@@ -155,7 +156,7 @@ static void show_list(const struct acl_list *list, const char *prefix,
 				: "");
 	}
 	qsort(shown, e->n, sizeof(*shown), by_tag_and_name);
-	for (const struct shown *s = shown; s < shown + e->n; s++) {
+	for (const struct named_acl_entry *s = shown; s < shown + e->n; s++) {
 		const unsigned p = s->entry.permissions;
 
 		for (k = kinds; !((k->tag | k->named) & s->entry.tag); k++)
@@ -183,20 +184,20 @@ void acl_spec_show(const struct acl_list lists[SCOPES],
 
 /* ---- editing ---- */
 
-struct editing {
+struct acl_editor {
 	enum acl_edit edit;
 	const struct acl_names *names;
 	struct err *err;
-	struct entries spec[SCOPES], now[SCOPES];
+	struct acl_entries spec[SCOPES], now[SCOPES];
 };
 
-static int parse_entry(struct editing *e, char *text)
+static int parse_entry(struct acl_editor *e, char *text)
 {
 	const char *word = strsep(&text, ":"), *name;
 	const bool is_default = text && strcmp(word, "default") == 0;
-	struct entries *spec = &e->spec[is_default];
-	const struct kind *k = kinds;
-	struct entry x = { 0 };
+	struct acl_entries *spec = &e->spec[is_default];
+	const struct acl_entry_kind *k = kinds;
+	struct acl_spec_entry x = { 0 };
 
 	if (is_default)
 		word = strsep(&text, ":");
@@ -234,7 +235,7 @@ static int parse_entry(struct editing *e, char *text)
 	return 0;
 }
 
-static int parse_spec(struct editing *e, const char *spec)
+static int parse_spec(struct acl_editor *e, const char *spec)
 {
 	char *copy = mem_str(spec), *rest = copy, *text;
 	int code = 0;
@@ -247,36 +248,37 @@ static int parse_spec(struct editing *e, const char *spec)
 }
 
 /* Returns whether the ACL of this scope changed. */
-static bool apply_spec(struct editing *e, enum acl_scope scope)
+static bool apply_spec(struct acl_editor *e, enum acl_scope scope)
 {
-	const struct entries *spec = &e->spec[scope];
-	struct entries *now = &e->now[scope];
-	struct entry *there;
+	const struct acl_entries *spec = &e->spec[scope];
+	struct acl_entries *now = &e->now[scope];
+	struct acl_spec_entry *existing;
 	bool changed = false;
 
 	if (e->edit == EDIT_SET && spec->n > 0)
 		now->n = 0;
-	for (const struct entry *x = spec->at; x < spec->at + spec->n; x++) {
-		there = entry_find(now, x->tag, x->id);
+	for (const struct acl_spec_entry *x = spec->at; x < spec->at + spec->n;
+	     x++) {
+		existing = entry_find(now, x->tag, x->id);
 		if (e->edit != EDIT_REMOVE)
 			entry_put(now, *x);
-		else if (there)
-			*there = now->at[--now->n];
-		changed |= e->edit != EDIT_REMOVE || there;
+		else if (existing)
+			*existing = now->at[--now->n];
+		changed |= e->edit != EDIT_REMOVE || existing;
 	}
 	return changed;
 }
 
 /* Adds the missing required entries and the mask after an edit.  Fails if the
  * ACL cannot be made valid. */
-static int complete_list(struct editing *e, enum acl_scope scope)
+static int complete_list(struct acl_editor *e, enum acl_scope scope)
 {
 	static const unsigned needed[] = { ACL_USER_OBJ, ACL_GROUP_OBJ,
 					   ACL_OTHER };
 	const bool spec_has_mask = entry_find(&e->spec[scope], ACL_MASK, 0);
-	struct entries *now = &e->now[scope];
-	struct entry mask = { .tag = ACL_MASK };
-	const struct entry *x;
+	struct acl_entries *now = &e->now[scope];
+	struct acl_spec_entry mask = { .tag = ACL_MASK };
+	const struct acl_spec_entry *x;
 	bool named = false;
 
 	if (scope == SCOPE_DEFAULT && now->n == 0)
@@ -309,7 +311,7 @@ static int complete_list(struct editing *e, enum acl_scope scope)
 	return 0;
 }
 
-static void keep_only_the_mode(struct entries *e)
+static void keep_only_the_mode(struct acl_entries *e)
 {
 	for (size_t i = e->n; i-- > 0;)
 		if (e->at[i].tag & (NAMED | ACL_MASK))
@@ -320,7 +322,7 @@ int acl_spec_edit(struct acl_list lists[SCOPES], enum acl_edit edit,
 		  const char *spec, const struct acl_names *names,
 		  struct err *err)
 {
-	struct editing *e = mem_alloc(sizeof(*e));
+	struct acl_editor *e = mem_alloc(sizeof(*e));
 	enum acl_scope s;
 	int code;
 

@@ -80,7 +80,7 @@ static void on_found(struct api_request *req, int code,
 	files_xattrs(req, &found->attr, on_xattrs, a);
 }
 
-static void answer_status(struct api_request *req, struct acls *a)
+static void respond_status(struct api_request *req, struct acls *a)
 {
 	const struct attr *attr = &a->found->attr;
 	json_t *entries = json_array();
@@ -105,7 +105,7 @@ static void answer_status(struct api_request *req, struct acls *a)
 
 void webhdfs_getaclstatus(struct api_request *req)
 {
-	acls_of(req)->read = answer_status;
+	acls_of(req)->read = respond_status;
 	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }
 

@@ -49,10 +49,10 @@ uint64_t auth_now_ms(void)
 /* ---- completing the authentication ---- */
 
 /* Sends a single challenge, because Java clients read only one. */
-static void admission_end(struct api_request *req, int code,
-			  const struct user *user)
+static void auth_finish(struct api_request *req, int code,
+			const struct user *user)
 {
-	const struct admission *a = admission_of(req);
+	const struct auth_attempt *a = attempt_of(req);
 
 	if (code == -ENOKEY || code == -EKEYREJECTED)
 		api_response_header(req, "WWW-Authenticate", "%s",
@@ -67,22 +67,22 @@ static void admission_end(struct api_request *req, int code,
 	a->done(req, code);
 }
 
-void auth_proved(struct api_request *req, int code, const struct user *user)
+void auth_complete(struct api_request *req, int code, const struct user *user)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	const char *other = webhdfs_text(req, "doas");
 
-	a->proved = user;
+	a->authenticated = user;
 	if (code || !other || strcmp(other, user->name) == 0) {
-		admission_end(req, code, user);
+		auth_finish(req, code, user);
 		return;
 	}
 	req->agent = user->name;
 	req->claimed = other;
 	if (!a->by_token && (user->rights & USER_ADMIN))
-		users_find(req, USERS_BY_NAME, other, admission_end);
+		users_find(req, USERS_BY_NAME, other, auth_finish);
 	else
-		admission_end(
+		auth_finish(
 			req,
 			err_set(&req->err, -EACCES,
 				"User: %s is not allowed to impersonate %s: %s",
@@ -104,7 +104,7 @@ static char *cookie_for(struct api_request *req, const struct user *u,
 
 	text_addf(&t, "u=%s&p=%s&t=%s&e=%" PRIu64, u->name, u->name, modes[how],
 		  expires_ms);
-	auth_sign(admission_of(req)->auth->key, u->secret, t.at, t.len,
+	auth_sign(attempt_of(req)->auth->key, u->secret, t.at, t.len,
 		  signature);
 	text_add(&t, "&s=");
 	base64_add(&t, signature, sizeof(signature), true);
@@ -114,13 +114,13 @@ static char *cookie_for(struct api_request *req, const struct user *u,
 static void logged_in(struct api_request *req, int code, const struct user *u,
 		      enum auth_mode how)
 {
-	admission_of(req)->by_name = how == AUTH_SIMPLE;
+	attempt_of(req)->by_name = how == AUTH_SIMPLE;
 	if (!code)
 		api_response_header(
 			req, "Set-Cookie",
 			COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict",
 			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS));
-	auth_proved(req, code, u);
+	auth_complete(req, code, u);
 }
 
 /* Returns the cookie's value without quotes, or NULL if there is none. */
@@ -140,19 +140,19 @@ static char *cookie_of(struct api_request *req)
 }
 
 /* A cookie issued for an unverified name is valid only in simple mode. */
-static bool cookie_is_right(struct api_request *req, const struct user *u,
+static bool cookie_is_valid(struct api_request *req, const struct user *u,
 			    uint64_t expires_ms)
 {
-	struct admission *a = admission_of(req);
-	const char *right;
+	struct auth_attempt *a = attempt_of(req);
+	const char *expected;
 
 	for (unsigned how = a->auth->mode == AUTH_SIMPLE ? AUTH_SIMPLE
 							 : AUTH_SECRET;
 	     how < ARRAY_SIZE(modes); how++) {
-		right = cookie_for(req, u, how, expires_ms);
+		expected = cookie_for(req, u, how, expires_ms);
 		a->by_name = how == AUTH_SIMPLE;
-		if (strlen(right) == strlen(a->cookie) &&
-		    secret_equal(right, a->cookie, strlen(right)))
+		if (strlen(expected) == strlen(a->cookie) &&
+		    secret_equal(expected, a->cookie, strlen(expected)))
 			return true;
 	}
 	return false;
@@ -161,13 +161,13 @@ static bool cookie_is_right(struct api_request *req, const struct user *u,
 static void on_cookie_user(struct api_request *req, int code,
 			   const struct user *u)
 {
-	const char *end = strstr(admission_of(req)->cookie, "&e=");
+	const char *end = strstr(attempt_of(req)->cookie, "&e=");
 	const uint64_t expires_ms = end ? strtoull(end + 3, NULL, 10) : 0;
 
 	if (!code && expires_ms <= auth_now_ms())
 		code = -ENOENT;
-	if (!code && !cookie_is_right(req, u, expires_ms)) {
-		if (auth_tries_again(req))
+	if (!code && !cookie_is_valid(req, u, expires_ms)) {
+		if (auth_retry_with_fresh_users(req))
 			return;
 		code = -ENOENT;
 	}
@@ -178,14 +178,14 @@ static void on_cookie_user(struct api_request *req, int code,
 			       "the cookie " COOKIE
 			       " is invalid or has expired; log in again");
 	}
-	auth_proved(req, code, u);
+	auth_complete(req, code, u);
 }
 
 static void by_cookie(struct api_request *req, const char *cookie)
 {
 	const char *name = cookie + strlen("u=");
 
-	admission_of(req)->cookie = cookie;
+	attempt_of(req)->cookie = cookie;
 	req->claimed = api_request_own(req, mem_strn(name, strcspn(name, "&")));
 	users_find(req, USERS_BY_NAME, req->claimed, on_cookie_user);
 }
@@ -218,15 +218,15 @@ static void by_name(struct api_request *req)
 {
 	const char *host = api_request_header(req, "Host");
 
-	if (admission_of(req)->auth->on_loopback && host &&
+	if (attempt_of(req)->auth->on_loopback && host &&
 	    is_foreign_name(req, host))
-		auth_proved(req,
-			    err_set(&req->err, -EACCES,
-				    "user.name alone is not accepted for the "
-				    "host name %s; connect to localhost, or "
-				    "authenticate with a secret",
-				    host),
-			    NULL);
+		auth_complete(req,
+			      err_set(&req->err, -EACCES,
+				      "user.name alone is not accepted for the "
+				      "host name %s; connect to localhost, or "
+				      "authenticate with a secret",
+				      host),
+			      NULL);
 	else
 		users_find(req, USERS_BY_NAME, req->claimed, on_named);
 }
@@ -238,7 +238,7 @@ static void on_secret(struct api_request *req, int code)
 
 static ssize_t negotiate(struct task *t)
 {
-	struct admission *a = container_of(t, struct admission, task);
+	struct auth_attempt *a = container_of(t, struct auth_attempt, task);
 
 	return spnego_accept(a->auth->keytab, a->negotiate, &a->client,
 			     &a->err);
@@ -252,7 +252,7 @@ static void on_principal(struct api_request *req, int code,
 
 static void on_negotiated(struct task *t)
 {
-	struct admission *a = container_of(t, struct admission, task);
+	struct auth_attempt *a = container_of(t, struct auth_attempt, task);
 	struct api_request *req = a->request;
 
 	req->claimed = api_request_own(req, a->client.principal);
@@ -260,7 +260,7 @@ static void on_negotiated(struct task *t)
 	api_request_own(req, a->client.reply);
 	if (t->status) {
 		req->err = a->err;
-		auth_proved(req, (int)t->status, NULL);
+		auth_complete(req, (int)t->status, NULL);
 		return;
 	}
 	if (a->client.reply)
@@ -271,7 +271,7 @@ static void on_negotiated(struct task *t)
 
 /* ---- starting the authentication ---- */
 
-static int ask_who(struct api_request *req, enum auth_mode mode)
+static int require_credentials(struct api_request *req, enum auth_mode mode)
 {
 	static const char *const wanted[] = {
 		"user.name=NAME",
@@ -284,9 +284,9 @@ static int ask_who(struct api_request *req, enum auth_mode mode)
 		       wanted[mode]);
 }
 
-static void admission_begin(struct api_request *req, int code)
+static void auth_begin(struct api_request *req, int code)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	const enum auth_mode mode = a->auth->mode;
 	const char *token = webhdfs_text(req, "delegation"), *cookie;
 
@@ -295,15 +295,15 @@ static void admission_begin(struct api_request *req, int code)
 	req->claimed = webhdfs_text(req, "user.name");
 	a->negotiate = users_credentials(req, "Negotiate");
 	if (code)
-		auth_proved(req, code, NULL);
+		auth_complete(req, code, NULL);
 	else if (token)
 		auth_by_token(req, token);
 	else if (api_request_is_cross_site(req))
-		auth_proved(req,
-			    err_set(&req->err, -EACCES,
-				    "a cross-site request requires a "
-				    "delegation token"),
-			    NULL);
+		auth_complete(req,
+			      err_set(&req->err, -EACCES,
+				      "a cross-site request requires a "
+				      "delegation token"),
+			      NULL);
 	else if (users_credentials(req, "Basic"))
 		users_authenticate(req, on_secret);
 	else if (mode == AUTH_KERBEROS && a->negotiate)
@@ -314,25 +314,25 @@ static void admission_begin(struct api_request *req, int code)
 	else if ((cookie = cookie_of(req)) && strncmp(cookie, "u=", 2) == 0)
 		by_cookie(req, cookie);
 	else
-		auth_proved(req, ask_who(req, mode), NULL);
+		auth_complete(req, require_credentials(req, mode), NULL);
 }
 
-bool auth_tries_again(struct api_request *req)
+bool auth_retry_with_fresh_users(struct api_request *req)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 
 	if (a->refreshed)
 		return false;
 	a->refreshed = true;
 	req->err = (struct err){ 0 };
-	users_refresh(req, admission_begin);
+	users_refresh(req, auth_begin);
 	return true;
 }
 
-void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
-		   api_request_fn done)
+void webhdfs_authenticate(struct webhdfs_auth *auth, struct api_request *req,
+			  api_request_fn done)
 {
-	struct admission *a = api_request_own(req, mem_alloc(sizeof(*a)));
+	struct auth_attempt *a = api_request_own(req, mem_alloc(sizeof(*a)));
 
 	a->auth = auth;
 	a->request = req;
@@ -340,10 +340,10 @@ void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
 	webhdfs_of(req)->identity = a;
 	/* A token lasts for days, so reload the users first to avoid signing it
 	 * with revoked keys. */
-	if (webhdfs_of(req)->op->of_tokens)
-		auth_tries_again(req);
+	if (webhdfs_of(req)->op->is_token_op)
+		auth_retry_with_fresh_users(req);
 	else
-		admission_begin(req, 0);
+		auth_begin(req, 0);
 }
 
 /* ---- startup ---- */
@@ -390,7 +390,7 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 		free(auth);
 		return NULL;
 	}
-	map_init(&auth->alive);
+	map_init(&auth->valid_tokens);
 	secret_derive(api->identity->key, "webhdfs", auth->key);
 	url = mem_printf("http://%s", address);
 	auth->on_loopback = url_is_private(url);

@@ -26,8 +26,8 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 
 /* Authenticates the request, and sets req->claimed and req->user.  With `doas`,
  * req->user is the impersonated user.  May add response headers. */
-void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
-		   api_request_fn done);
+void webhdfs_authenticate(struct webhdfs_auth *auth, struct api_request *req,
+			  api_request_fn done);
 
 /*
  * Returns an encoded "delegation=..." parameter for the Location of a redirect.
@@ -37,7 +37,8 @@ void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
  * parameters user.name, doas and delegation.  Creating it needs no call to the
  * master.  The string is valid as long as the request.
  */
-const char *webhdfs_pass(struct webhdfs_auth *auth, struct api_request *req);
+const char *webhdfs_redirect_token(struct webhdfs_auth *auth,
+				   struct api_request *req);
 
 /* The operations GETDELEGATIONTOKEN, RENEWDELEGATIONTOKEN and
  * CANCELDELEGATIONTOKEN. */

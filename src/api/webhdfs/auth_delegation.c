@@ -19,19 +19,20 @@
 
 enum {
 	ROUND_MS = 2000,
-	LIVES = 7, /* maximum lifetime, in units of api.webhdfs-token-life */
+	MAX_LIFETIMES =
+		7, /* maximum lifetime, in units of api.webhdfs-token-life */
 };
 
 /* The scopes of tokens issued to a verified user, and to an unverified name. */
-#define SCOPE_PROVED ""
-#define SCOPE_NAMED  "named"
+#define SCOPE_VERIFIED   ""
+#define SCOPE_UNVERIFIED "named"
 
 static int invalid(struct api_request *req, const char *why)
 {
 	return err_set(&req->err, -EKEYEXPIRED, "the delegation token %s", why);
 }
 
-static int read_token(struct api_request *req, struct token *t,
+static int read_token(struct api_request *req, struct delegation_token *t,
 		      const char *url_string)
 {
 	if (!token_parse(t, url_string))
@@ -42,7 +43,7 @@ static int read_token(struct api_request *req, struct token *t,
 
 /* CREATE and APPEND share a scope, because fsspec appends using the URL that it
  * received for CREATE. */
-static const char *scope_of_pass(struct api_request *req)
+static const char *redirect_scope(struct api_request *req)
 {
 	const bool creates = strcmp(req->operation, "CREATE") == 0;
 
@@ -52,18 +53,21 @@ static const char *scope_of_pass(struct api_request *req)
 }
 
 /* `code` and `owner` are the result of looking up the token's owner. */
-static int check_signature(struct api_request *req, const struct token *t,
-			   int code, const struct user *owner)
+static int check_signature(struct api_request *req,
+			   const struct delegation_token *t, int code,
+			   const struct user *owner)
 {
-	const struct webhdfs_auth *auth = admission_of(req)->auth;
+	const struct webhdfs_auth *auth = attempt_of(req)->auth;
 
 	if (code && code != -ENOENT)
 		return code;
 	if (!code &&
-	    (token_is_signed(t, auth->key, owner->secret, scope_of_pass(req)) ||
-	     token_is_signed(t, auth->key, owner->secret, SCOPE_PROVED)))
+	    (token_is_signed(t, auth->key, owner->secret,
+			     redirect_scope(req)) ||
+	     token_is_signed(t, auth->key, owner->secret, SCOPE_VERIFIED)))
 		return 0;
-	if (code || !token_is_signed(t, auth->key, owner->secret, SCOPE_NAMED))
+	if (code ||
+	    !token_is_signed(t, auth->key, owner->secret, SCOPE_UNVERIFIED))
 		return invalid(req, "was issued by another cluster or for "
 				    "another request's redirect, or its owner "
 				    "was removed or has new keys");
@@ -77,8 +81,8 @@ static int check_signature(struct api_request *req, const struct token *t,
 
 static void begin_round(struct webhdfs_auth *auth)
 {
-	map_close(&auth->alive);
-	map_init(&auth->alive);
+	map_close(&auth->valid_tokens);
+	map_init(&auth->valid_tokens);
 	auth->round++;
 	auth->round_began_ms = loop_now_ms(auth->api->loop);
 }
@@ -86,33 +90,34 @@ static void begin_round(struct webhdfs_auth *auth)
 static void on_time_left(struct api_request *req, int code, const void *reply)
 {
 	const struct token_reply *r = reply;
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 
 	if (!code && r->left_ms == 0)
 		code = invalid(req, "has expired, or was cancelled");
 	if (!code && r->left_ms >= ROUND_MS && a->round == a->auth->round)
-		map_put(&a->auth->alive, a->token.number, a->auth);
-	auth_proved(req, code, a->proved);
+		map_put(&a->auth->valid_tokens, a->token.number, a->auth);
+	auth_complete(req, code, a->authenticated);
 }
 
 static void on_owner(struct api_request *req, int code,
 		     const struct user *owner)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	struct webhdfs_auth *auth = a->auth;
 	const int rv = check_signature(req, &a->token, code, owner);
 
-	if (!code && rv && auth_tries_again(req))
+	if (!code && rv && auth_retry_with_fresh_users(req))
 		return;
 	if (!rv && a->token.real_user[0])
 		req->agent = a->token.real_user;
 	if (loop_now_ms(req->api->loop) - auth->round_began_ms >= ROUND_MS)
 		begin_round(auth);
-	if (rv || !a->token.number || map_get(&auth->alive, a->token.number)) {
-		auth_proved(req, rv, owner);
+	if (rv || !a->token.number ||
+	    map_get(&auth->valid_tokens, a->token.number)) {
+		auth_complete(req, rv, owner);
 		return;
 	}
-	a->proved = owner;
+	a->authenticated = owner;
 	a->round = auth->round;
 	api_request_run(req, client_token(owner->name, a->token.number),
 			on_time_left);
@@ -120,12 +125,12 @@ static void on_owner(struct api_request *req, int code,
 
 void auth_by_token(struct api_request *req, const char *url_string)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	const int rv = read_token(req, &a->token, url_string);
 
 	a->by_token = true;
 	if (rv) {
-		auth_proved(req, rv, NULL);
+		auth_complete(req, rv, NULL);
 		return;
 	}
 	req->claimed = a->token.owner;
@@ -133,11 +138,11 @@ void auth_by_token(struct api_request *req, const char *url_string)
 }
 
 /* Returns an unsigned token for the request's user, issued now. */
-static struct token token_of_request(const struct api_request *req,
-				     uint64_t life_ms)
+static struct delegation_token token_of_request(const struct api_request *req,
+						uint64_t life_ms)
 {
-	const struct user *real = admission_of(req)->proved;
-	struct token t = { .issued_ms = auth_now_ms() };
+	const struct user *real = attempt_of(req)->authenticated;
+	struct delegation_token t = { .issued_ms = auth_now_ms() };
 
 	t.last_ms = t.issued_ms + life_ms;
 	snprintf(t.owner, sizeof(t.owner), "%s", req->user->name);
@@ -146,14 +151,15 @@ static struct token token_of_request(const struct api_request *req,
 	return t;
 }
 
-const char *webhdfs_pass(struct webhdfs_auth *auth, struct api_request *req)
+const char *webhdfs_redirect_token(struct webhdfs_auth *auth,
+				   struct api_request *req)
 {
-	const struct admission *a = admission_of(req);
-	struct token t =
+	const struct auth_attempt *a = attempt_of(req);
+	struct delegation_token t =
 		a->by_token ? a->token : token_of_request(req, LOGIN_MS);
 	struct text query = { 0 };
 
-	token_sign(&t, auth->key, req->user->secret, scope_of_pass(req));
+	token_sign(&t, auth->key, req->user->secret, redirect_scope(req));
 	text_add(&query, "delegation=");
 	token_add(&query, &t, TOKEN_KIND, "");
 	return api_request_own(req, query.at);
@@ -169,19 +175,19 @@ static void token_call_failed(struct api_request *req, int code)
 
 /* A token must not issue or renew tokens, or access could be extended
  * forever. */
-static int check_not_by_token(struct api_request *req, const char *done_to_it)
+static int check_not_by_token(struct api_request *req, const char *action)
 {
-	if (!admission_of(req)->by_token)
+	if (!attempt_of(req)->by_token)
 		return 0;
 	return err_set(&req->err, -EACCES,
 		       "Delegation Token can be %s only with kerberos or web "
 		       "authentication",
-		       done_to_it);
+		       action);
 }
 
 static void on_issued(struct api_request *req, int code, const void *reply)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	const char *kind = webhdfs_text(req, "kind");
 	const char *service = webhdfs_text(req, "service");
 	struct text text = { 0 };
@@ -194,7 +200,7 @@ static void on_issued(struct api_request *req, int code, const void *reply)
 		service = api_request_header(req, "Host");
 	a->named.number = ((const struct set_token_reply *)reply)->number;
 	token_sign(&a->named, a->auth->key, req->user->secret,
-		   a->by_name ? SCOPE_NAMED : SCOPE_PROVED);
+		   a->by_name ? SCOPE_UNVERIFIED : SCOPE_VERIFIED);
 	token_add(&text, &a->named, kind ? kind : TOKEN_KIND,
 		  service ? service : "");
 	webhdfs_json(req, "Token", json_pack("{ss}", "urlString", text.at));
@@ -205,7 +211,7 @@ static void on_issued(struct api_request *req, int code, const void *reply)
  * kept. */
 void webhdfs_get_token(struct api_request *req)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	const struct webhdfs_auth *auth = a->auth;
 	const char *given = webhdfs_text(req, "renewer");
 	const char *renewer = given ? given : req->user->name;
@@ -220,7 +226,7 @@ void webhdfs_get_token(struct api_request *req)
 		webhdfs_fail(req, rv);
 		return;
 	}
-	a->named = token_of_request(req, LIVES * auth->token_life_ms);
+	a->named = token_of_request(req, MAX_LIFETIMES * auth->token_life_ms);
 	memcpy(a->named.renewer, renewer, len);
 	req->changes = true;
 	api_request_run(req,
@@ -234,7 +240,7 @@ void webhdfs_get_token(struct api_request *req)
 /* Parses the `token` parameter and looks up the token's owner. */
 static void find_named(struct api_request *req, users_fn found)
 {
-	struct admission *a = admission_of(req);
+	struct auth_attempt *a = attempt_of(req);
 	const char *text = webhdfs_text(req, "token");
 	const int rv = text ? read_token(req, &a->named, text)
 			    : err_set(&req->err, -EINVAL,
@@ -249,7 +255,7 @@ static void find_named(struct api_request *req, users_fn found)
 
 static void on_renewed(struct api_request *req, int code, const void *reply)
 {
-	const struct admission *a = admission_of(req);
+	const struct auth_attempt *a = attempt_of(req);
 	const struct set_token_reply *r = reply;
 
 	if (code)
@@ -266,8 +272,8 @@ static void on_renewed(struct api_request *req, int code, const void *reply)
 static void renew_named(struct api_request *req, int code,
 			const struct user *owner)
 {
-	const struct admission *a = admission_of(req);
-	const struct token *t = &a->named;
+	const struct auth_attempt *a = attempt_of(req);
+	const struct delegation_token *t = &a->named;
 
 	code = check_signature(req, t, code, owner);
 	if (!code)
@@ -295,7 +301,7 @@ void webhdfs_renew_token(struct api_request *req)
 static void on_cancelled(struct api_request *req, int code,
 			 const void *reply ATTR_UNUSED)
 {
-	const struct admission *a = admission_of(req);
+	const struct auth_attempt *a = attempt_of(req);
 
 	if (code) {
 		token_call_failed(req, code);
@@ -308,8 +314,8 @@ static void on_cancelled(struct api_request *req, int code,
 static void cancel_named(struct api_request *req, int code,
 			 const struct user *owner)
 {
-	const struct admission *a = admission_of(req);
-	const struct token *t = &a->named;
+	const struct auth_attempt *a = attempt_of(req);
+	const struct delegation_token *t = &a->named;
 	const char *name = req->user->name;
 
 	code = check_signature(req, t, code, owner);

@@ -20,7 +20,7 @@ static int spnego_failed(struct err *err, OM_uint32 major, OM_uint32 minor)
 {
 	gss_buffer_desc what = GSS_C_EMPTY_BUFFER, why = GSS_C_EMPTY_BUFFER;
 	OM_uint32 ignored;
-	const gss_buffer_desc *said = &why;
+	const gss_buffer_desc *message = &why;
 
 	if (minor)
 		gss_display_status(&ignored, minor, GSS_C_MECH_CODE,
@@ -29,10 +29,10 @@ static int spnego_failed(struct err *err, OM_uint32 major, OM_uint32 minor)
 	    GSS_ROUTINE_ERROR(major) == GSS_S_BAD_MECH) {
 		gss_display_status(&ignored, major, GSS_C_GSS_CODE,
 				   GSS_C_NO_OID, &(OM_uint32){ 0 }, &what);
-		said = &what;
+		message = &what;
 	}
-	err_set(err, -EKEYREJECTED, "Kerberos: %.*s", (int)said->length,
-		said->value ? (char *)said->value : "");
+	err_set(err, -EKEYREJECTED, "Kerberos: %.*s", (int)message->length,
+		message->value ? (char *)message->value : "");
 	gss_release_buffer(&ignored, &what);
 	gss_release_buffer(&ignored, &why);
 	return -EKEYREJECTED;

@@ -26,26 +26,29 @@ struct webhdfs_auth {
 	/* Cache of the token numbers that the master has confirmed as valid.
 	 * It is cleared, and `round` incremented, after two seconds or when a
 	 * token is cancelled through this process. */
-	struct map alive;
+	struct map valid_tokens;
 	uint64_t round, round_began_ms;
 };
 
-/* The authentication state of one request; created by webhdfs_admit(). */
-struct admission {
+/* The authentication state of one request; created by webhdfs_authenticate().
+ */
+struct auth_attempt {
 	struct webhdfs_auth *auth;
 	struct api_request *request;
 	api_request_fn done;
 	/* The user list was reloaded for this request. */
 	bool refreshed;
 	/* The authenticated user, before doas is applied. */
-	const struct user *proved;
+	const struct user *authenticated;
 	/* By an unverified name, or a cookie issued for one. */
 	bool by_name;
 
 	bool by_token;
-	struct token token; /* the token that authenticates the request */
-	uint64_t round;     /* auth->round when the master was queried */
-	struct token named; /* the token being issued, renewed or cancelled */
+	struct delegation_token
+		token;  /* the token that authenticates the request */
+	uint64_t round; /* auth->round when the master was queried */
+	struct delegation_token
+		named; /* the token being issued, renewed or cancelled */
 
 	const char *cookie; /* its value, if authenticating by cookie */
 
@@ -56,7 +59,7 @@ struct admission {
 	struct err err;
 };
 
-static inline struct admission *admission_of(const struct api_request *req)
+static inline struct auth_attempt *attempt_of(const struct api_request *req)
 {
 	return webhdfs_of(req)->identity;
 }
@@ -68,12 +71,12 @@ uint64_t auth_now_ms(void);
 
 /* Reports that the client is authenticated as `user`, or that it failed with
  * `code`.  Applies doas, and completes the authentication. */
-void auth_proved(struct api_request *req, int code, const struct user *user);
+void auth_complete(struct api_request *req, int code, const struct user *user);
 
 /* Call when a signature is wrong, because the cached keys of the user may be
  * stale.  The first call for a request reloads the users, restarts the
  * authentication and returns true.  Later calls return false. */
-bool auth_tries_again(struct api_request *req);
+bool auth_retry_with_fresh_users(struct api_request *req);
 
-/* auth_delegation.c: authenticates by a token, then calls auth_proved(). */
+/* auth_delegation.c: authenticates by a token, then calls auth_complete(). */
 void auth_by_token(struct api_request *req, const char *url_string);

@@ -40,7 +40,7 @@ static void add_field(struct text *out, const void *bytes, size_t len)
 	text_addn(out, bytes, len);
 }
 
-static void add_identifier(struct text *out, const struct token *t)
+static void add_identifier(struct text *out, const struct delegation_token *t)
 {
 	add_number(out, 0);
 	add_field(out, t->owner, strlen(t->owner));
@@ -52,8 +52,8 @@ static void add_identifier(struct text *out, const struct token *t)
 	add_number(out, t->number >> 31);
 }
 
-void token_add(struct text *out, const struct token *t, const char *kind,
-	       const char *service)
+void token_add(struct text *out, const struct delegation_token *t,
+	       const char *kind, const char *service)
 {
 	struct text identifier = { 0 }, all = { 0 };
 
@@ -79,7 +79,7 @@ void auth_sign(const uint8_t key[SECRET_KEY_LEN], const char *secret,
 	secret_wipe(of_user, sizeof(of_user));
 }
 
-void token_sign(struct token *t, const uint8_t key[SECRET_KEY_LEN],
+void token_sign(struct delegation_token *t, const uint8_t key[SECRET_KEY_LEN],
 		const char *secret, const char *scope)
 {
 	struct text what = { 0 };
@@ -90,13 +90,14 @@ void token_sign(struct token *t, const uint8_t key[SECRET_KEY_LEN],
 	text_close(&what);
 }
 
-bool token_is_signed(const struct token *t, const uint8_t key[SECRET_KEY_LEN],
-		     const char *secret, const char *scope)
+bool token_is_signed(const struct delegation_token *t,
+		     const uint8_t key[SECRET_KEY_LEN], const char *secret,
+		     const char *scope)
 {
-	struct token right = *t;
+	struct delegation_token expected = *t;
 
-	token_sign(&right, key, secret, scope);
-	return secret_equal(right.signature, t->signature, SIGNATURE_LEN);
+	token_sign(&expected, key, secret, scope);
+	return secret_equal(expected.signature, t->signature, SIGNATURE_LEN);
 }
 
 /* ---- parsing ---- */
@@ -147,7 +148,7 @@ static bool take_name(schema_bytes *in, char name[USER_NAME_MAX + 1])
 	return true;
 }
 
-static bool take_identifier(schema_bytes in, struct token *t)
+static bool take_identifier(schema_bytes in, struct delegation_token *t)
 {
 	uint64_t version, low, high;
 
@@ -161,7 +162,7 @@ static bool take_identifier(schema_bytes in, struct token *t)
 	return in.len == 0;
 }
 
-bool token_parse(struct token *t, const char *url_string)
+bool token_parse(struct delegation_token *t, const char *url_string)
 {
 	struct text all = { 0 };
 	bool good = base64_decode(&all, url_string, strlen(url_string));

@@ -16,7 +16,7 @@
 #define TOKEN_KIND    "WEBHDFS delegation"
 #define SIGNATURE_LEN 32
 
-struct token {
+struct delegation_token {
 	char owner[USER_NAME_MAX + 1];
 	char renewer[USER_NAME_MAX + 1]; /* "": not renewable */
 	/* The proxy user that obtained it for the owner, or "". */
@@ -34,16 +34,17 @@ void auth_sign(const uint8_t key[SECRET_KEY_LEN], const char *secret,
 
 /* `scope` is signed but not stored in the token, so the verifier must supply
  * the same scope. */
-void token_sign(struct token *t, const uint8_t key[SECRET_KEY_LEN],
+void token_sign(struct delegation_token *t, const uint8_t key[SECRET_KEY_LEN],
 		const char *secret, const char *scope);
-bool token_is_signed(const struct token *t, const uint8_t key[SECRET_KEY_LEN],
-		     const char *secret, const char *scope);
+bool token_is_signed(const struct delegation_token *t,
+		     const uint8_t key[SECRET_KEY_LEN], const char *secret,
+		     const char *scope);
 
 /* Appends the token as a "urlString".  `kind` and `service` describe its
  * purpose to the client.  They are not signed, because clients change them. */
-void token_add(struct text *out, const struct token *t, const char *kind,
-	       const char *service);
+void token_add(struct text *out, const struct delegation_token *t,
+	       const char *kind, const char *service);
 
 /* Returns false if this is not an acached token.  Does not verify the
  * signature. */
-bool token_parse(struct token *t, const char *url_string);
+bool token_parse(struct delegation_token *t, const char *url_string);

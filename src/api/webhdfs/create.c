@@ -18,26 +18,26 @@
 #include "api/webhdfs/operations.h"
 #include "core/acl.h"
 
-struct making {
+struct create_op {
 	uint32_t mode;
 	uint32_t unmasked; /* the mode before the client's umask */
 	bool parents, overwrite;
 	int64_t block_size;
 	const struct files_found *found;
-	api_request_fn placed; /* runs once the mode is chosen */
+	api_request_fn mode_chosen; /* runs once the mode is chosen */
 	struct api_upload *upload;
 };
 
-static struct making *making_of(struct api_request *req)
+static struct create_op *create_op_of(struct api_request *req)
 {
-	return webhdfs_state(req, sizeof(struct making));
+	return webhdfs_state(req, sizeof(struct create_op));
 }
 
 /* ---- checking the path and choosing the mode ---- */
 
 static bool read_modes(struct api_request *req, uint32_t mode)
 {
-	struct making *m = making_of(req);
+	struct create_op *m = create_op_of(req);
 
 	m->mode = mode;
 	if (!webhdfs_octal(req, "permission", &m->mode))
@@ -47,33 +47,33 @@ static bool read_modes(struct api_request *req, uint32_t mode)
 }
 
 static void on_parent_xattrs(struct api_request *req, int code,
-			     const schema_xattr_array *xattrs, void *making)
+			     const schema_xattr_array *xattrs, void *op)
 {
-	struct making *m = making;
+	struct create_op *m = op;
 
 	if (!code && files_xattr(xattrs, ACL_DEFAULT_NAME))
 		m->mode = m->unmasked;
-	m->placed(req, code);
+	m->mode_chosen(req, code);
 }
 
 /* The umask is ignored if the parent directory has a default ACL. */
-static void choose_mode(struct api_request *req, api_request_fn placed)
+static void choose_mode(struct api_request *req, api_request_fn mode_chosen)
 {
-	struct making *m = making_of(req);
+	struct create_op *m = create_op_of(req);
 
-	m->placed = placed;
+	m->mode_chosen = mode_chosen;
 	if (m->mode != m->unmasked && m->found->parent.flags & ATTR_HAS_XATTRS)
 		files_xattrs(req, &m->found->parent, on_parent_xattrs, m);
 	else
-		placed(req, 0);
+		mode_chosen(req, 0);
 }
 
 /* Returns true if the path exists or can be created.  Otherwise sends the error
  * response. */
-static bool has_a_place(struct api_request *req, int code,
-			const struct files_found *f)
+static bool check_creatable(struct api_request *req, int code,
+			    const struct files_found *f)
 {
-	struct making *m = making_of(req);
+	struct create_op *m = create_op_of(req);
 
 	m->found = f;
 	if (code == -ENOTDIR)
@@ -129,7 +129,7 @@ static struct xattr note_block_size(struct api_request *req,
 				    const struct attr *version)
 {
 	const uint64_t ours = webhdfs_of(req)->gateway->block_size;
-	const uint64_t asked = (uint64_t)making_of(req)->block_size;
+	const uint64_t asked = (uint64_t)create_op_of(req)->block_size;
 	const char *digits;
 
 	if (!asked || asked == ours ||
@@ -147,7 +147,7 @@ static void on_body(struct api_request *req, int code)
 	if (code)
 		fail_upload(req, code);
 	else
-		upload_commit(making_of(req)->upload, note_block_size,
+		upload_commit(create_op_of(req)->upload, note_block_size,
 			      on_committed);
 }
 
@@ -160,14 +160,14 @@ static void on_opened(struct api_request *req, int code)
 	else if (code)
 		fail_upload(req, code);
 	else
-		upload_body(making_of(req)->upload, NULL, on_body);
+		upload_body(create_op_of(req)->upload, NULL, on_body);
 }
 
 /* ---- CREATE ---- */
 
-static void on_file_placed(struct api_request *req, int code)
+static void on_file_mode_chosen(struct api_request *req, int code)
 {
-	struct making *m = making_of(req);
+	struct create_op *m = create_op_of(req);
 	const struct upload_options o = {
 		.path = req->path,
 		.how = m->overwrite ? UPLOAD_REPLACE : UPLOAD_NEW,
@@ -183,16 +183,16 @@ static void on_file_placed(struct api_request *req, int code)
 static void on_create_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	if (!has_a_place(req, code, f))
+	if (!check_creatable(req, code, f))
 		return;
 	if (!code && S_ISDIR(f->attr.mode))
 		fail_upload(req, -EISDIR);
-	else if (!code && !making_of(req)->overwrite)
+	else if (!code && !create_op_of(req)->overwrite)
 		fail_upload(req, -EEXIST);
 	else if (webhdfs_is_second_step(req))
-		choose_mode(req, on_file_placed);
+		choose_mode(req, on_file_mode_chosen);
 	else
-		places_redirect(req, NULL, 0);
+		locality_redirect(req, NULL, 0);
 }
 
 void webhdfs_create(struct api_request *req)
@@ -214,7 +214,7 @@ void webhdfs_create(struct api_request *req)
 				       .parent_access = W_OK,
 				       .link = true,
 				       .creates = true };
-	struct making *m = making_of(req);
+	struct create_op *m = create_op_of(req);
 	unsigned given = 0;
 
 	m->parents = true;
@@ -250,9 +250,9 @@ static void on_append_found(struct api_request *req, int code,
 			      "as a directory.",
 			      req->path);
 	else if (webhdfs_is_second_step(req))
-		upload_open(req, &making_of(req)->upload, &o, on_opened);
+		upload_open(req, &create_op_of(req)->upload, &o, on_opened);
 	else
-		places_redirect(req, NULL, 0);
+		locality_redirect(req, NULL, 0);
 }
 
 void webhdfs_append(struct api_request *req)
@@ -275,24 +275,25 @@ static void on_made(struct api_request *req, int code)
 		webhdfs_boolean(req, true);
 }
 
-static void on_directory_placed(struct api_request *req, int code)
+static void on_directory_mode_chosen(struct api_request *req, int code)
 {
 	if (code)
 		webhdfs_fail(req, code);
 	else
-		change_mkdir(req, req->path, making_of(req)->mode, 0, on_made);
+		change_mkdir(req, req->path, create_op_of(req)->mode, 0,
+			     on_made);
 }
 
 static void on_mkdirs_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	if (has_a_place(req, code, f))
-		choose_mode(req, on_directory_placed);
+	if (check_creatable(req, code, f))
+		choose_mode(req, on_directory_mode_chosen);
 }
 
 void webhdfs_mkdirs(struct api_request *req)
 {
-	making_of(req)->parents = true;
+	create_op_of(req)->parents = true;
 	if (read_modes(req, 0755))
 		files_find(req, &(struct files_query){ .path = req->path },
 			   on_mkdirs_found);
@@ -306,18 +307,18 @@ void webhdfs_mkdirs(struct api_request *req)
 static void on_link_found(struct api_request *req, int code,
 			  const struct files_found *f)
 {
-	if (has_a_place(req, code, f))
+	if (check_creatable(req, code, f))
 		change_symlink(req, req->path,
 			       api_request_own(req, hdfs_path_relative(
 							    f->path, req->to)),
-			       making_of(req)->parents, webhdfs_done);
+			       create_op_of(req)->parents, webhdfs_done);
 }
 
 void webhdfs_createsymlink(struct api_request *req)
 {
 	req->to = webhdfs_destination(req);
 	if (req->to &&
-	    webhdfs_flag(req, "createparent", &making_of(req)->parents))
+	    webhdfs_flag(req, "createparent", &create_op_of(req)->parents))
 		files_find(req,
 			   &(struct files_query){ .path = req->path,
 						  .link = true },

@@ -17,10 +17,10 @@
 /* clang-format off */
 #define OP(method_, name_, serve_) \
 	{ .name = #name_, .method = #method_, .serve = (serve_) }
-#define TURN_OP(method_, name_, serve_) \
-	{ .name = #name_, .method = #method_, .serve = (serve_), .in_turn = true }
+#define SERIAL_OP(method_, name_, serve_) \
+	{ .name = #name_, .method = #method_, .serve = (serve_), .serialized = true }
 #define TOKEN_OP(method_, name_, serve_) \
-	{ .name = #name_, .method = #method_, .serve = (serve_), .of_tokens = true }
+	{ .name = #name_, .method = #method_, .serve = (serve_), .is_token_op = true }
 
 /* The most frequent operations come first. */
 static const struct webhdfs_op operations[] = {
@@ -59,14 +59,14 @@ static const struct webhdfs_op operations[] = {
 	OP(PUT, SETTIMES, webhdfs_settimes),
 	OP(PUT, SETXATTR, webhdfs_setxattr),
 
-	TURN_OP(POST, CONCAT, webhdfs_concat),
-	TURN_OP(POST, TRUNCATE, webhdfs_truncate),
-	TURN_OP(PUT, MODIFYACLENTRIES, webhdfs_modifyaclentries),
-	TURN_OP(PUT, REMOVEACL, webhdfs_removeacl),
-	TURN_OP(PUT, REMOVEACLENTRIES, webhdfs_removeaclentries),
-	TURN_OP(PUT, REMOVEDEFAULTACL, webhdfs_removedefaultacl),
-	TURN_OP(PUT, SETACL, webhdfs_setacl),
-	TURN_OP(PUT, SETPERMISSION, webhdfs_setpermission),
+	SERIAL_OP(POST, CONCAT, webhdfs_concat),
+	SERIAL_OP(POST, TRUNCATE, webhdfs_truncate),
+	SERIAL_OP(PUT, MODIFYACLENTRIES, webhdfs_modifyaclentries),
+	SERIAL_OP(PUT, REMOVEACL, webhdfs_removeacl),
+	SERIAL_OP(PUT, REMOVEACLENTRIES, webhdfs_removeaclentries),
+	SERIAL_OP(PUT, REMOVEDEFAULTACL, webhdfs_removedefaultacl),
+	SERIAL_OP(PUT, SETACL, webhdfs_setacl),
+	SERIAL_OP(PUT, SETPERMISSION, webhdfs_setpermission),
 
 	TOKEN_OP(GET, GETDELEGATIONTOKEN, webhdfs_get_token),
 	TOKEN_OP(PUT, RENEWDELEGATIONTOKEN, webhdfs_renew_token),
@@ -139,9 +139,9 @@ static struct webhdfs_request *first_at(struct webhdfs *gateway,
 {
 	struct webhdfs_request *w;
 
-	for (struct list *l = gateway->turns.next; l != &gateway->turns;
-	     l = l->next) {
-		w = list_entry(l, struct webhdfs_request, turn);
+	for (struct list *l = gateway->serial_queue.next;
+	     l != &gateway->serial_queue; l = l->next) {
+		w = list_entry(l, struct webhdfs_request, serial_link);
 		if (strcmp(w->base.path, path) == 0)
 			return w;
 	}
@@ -150,11 +150,11 @@ static struct webhdfs_request *first_at(struct webhdfs *gateway,
 
 /* Starts the next request for the same path.  Only the request at the head of a
  * path's queue is ever answered, so `request` is that head. */
-static void end_turn(void *request)
+static void start_next_serialized(void *request)
 {
 	struct webhdfs_request *w = request, *next;
 
-	list_remove(&w->turn);
+	list_remove(&w->serial_link);
 	next = first_at(w->gateway, w->base.path);
 	if (next && api_request_is_abandoned(&next->base))
 		webhdfs_throw(&next->base, THROW_IO, "the client disconnected");
@@ -164,11 +164,11 @@ static void end_turn(void *request)
 
 static void serve_operation(struct webhdfs_request *w)
 {
-	if (w->op->in_turn) {
-		list_push_back(&w->gateway->turns, &w->turn);
-		api_request_defer(&w->base, end_turn, w);
+	if (w->op->serialized) {
+		list_push_back(&w->gateway->serial_queue, &w->serial_link);
+		api_request_defer(&w->base, start_next_serialized, w);
 	}
-	if (!w->op->in_turn || first_at(w->gateway, w->base.path) == w)
+	if (!w->op->serialized || first_at(w->gateway, w->base.path) == w)
 		w->op->serve(&w->base);
 }
 
@@ -185,7 +185,7 @@ static void on_block_size(struct api_request *req, int code, const void *reply)
 	serve_operation(w);
 }
 
-static void on_admitted(struct api_request *req, int code)
+static void on_authenticated(struct api_request *req, int code)
 {
 	struct webhdfs_request *w = webhdfs_of(req);
 	const char *path = req->head.path + strlen(WEBHDFS_PREFIX);
@@ -227,7 +227,7 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 	if (!w->op)
 		return;
 	req->operation = w->op->name;
-	webhdfs_admit(gateway->auth, req, on_admitted);
+	webhdfs_authenticate(gateway->auth, req, on_authenticated);
 }
 
 static void *gateway_open(struct api *api, const char *address, struct err *err)
@@ -235,8 +235,8 @@ static void *gateway_open(struct api *api, const char *address, struct err *err)
 	static struct webhdfs gateway;
 
 	gateway = (struct webhdfs){ .api = api, .address = address };
-	list_init(&gateway.turns);
-	gateway.places = places_new(&gateway);
+	list_init(&gateway.serial_queue);
+	gateway.locality = locality_new(&gateway);
 	gateway.auth = webhdfs_auth_new(api, address, err);
 	return gateway.auth ? &gateway : NULL;
 }

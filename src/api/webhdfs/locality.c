@@ -18,7 +18,7 @@
 
 #define PAUSE_MS 1000
 
-struct places {
+struct locality {
 	struct api *api;
 	struct client_gateway self;
 	char host[HOST_NAME_MAX + 1];
@@ -28,7 +28,7 @@ struct places {
 };
 
 /* Skips link-local addresses, which cannot be used in a URL. */
-static void add_ips(struct places *p, const struct ifaddrs *i, int family)
+static void add_ips(struct locality *p, const struct ifaddrs *i, int family)
 {
 	const socklen_t len = family == AF_INET ? sizeof(struct sockaddr_in)
 						: sizeof(struct sockaddr_in6);
@@ -48,7 +48,7 @@ static void announce(struct timer *pause);
 
 static void on_announced(struct cluster_call *call, int code, const void *reply)
 {
-	struct places *p = container_of(call, struct places, call);
+	struct locality *p = container_of(call, struct locality, call);
 
 	if (!code)
 		p->self.worker =
@@ -61,15 +61,15 @@ static void on_announced(struct cluster_call *call, int code, const void *reply)
 
 static void announce(struct timer *pause)
 {
-	struct places *p = container_of(pause, struct places, pause);
+	struct locality *p = container_of(pause, struct locality, pause);
 
 	client_run(p->api->client, &p->call, client_announce_gateway(&p->self),
 		   on_announced);
 }
 
-struct places *places_new(const struct webhdfs *gateway)
+struct locality *locality_new(const struct webhdfs *gateway)
 {
-	struct places *p = mem_alloc(sizeof(*p));
+	struct locality *p = mem_alloc(sizeof(*p));
 	struct ifaddrs *interfaces;
 
 	p->api = gateway->api;
@@ -102,10 +102,10 @@ static void on_chosen(struct api_request *req, int code, const void *reply)
 							   r->address.len)));
 }
 
-void places_redirect(struct api_request *req, const struct attr *file,
-		     uint64_t offset)
+void locality_redirect(struct api_request *req, const struct attr *file,
+		       uint64_t offset)
 {
-	const struct places *p = webhdfs_of(req)->gateway->places;
+	const struct locality *p = webhdfs_of(req)->gateway->locality;
 
 	/* The Hadoop client sends excludedatanodes after it failed to use a
 	 * gateway.  It can evidently reach this one, so keep it here. */

@@ -9,13 +9,13 @@
 
 #include "api/webhdfs/webhdfs.h"
 
-struct places *places_new(const struct webhdfs *gateway);
+struct locality *locality_new(const struct webhdfs *gateway);
 
 /* Responds to the first step of an operation with webhdfs_redirect().  The
  * target is the best gateway for reading `file` from `offset`, or for writing
  * if `file` is NULL.  Never fails: the fallback is this gateway. */
-void places_redirect(struct api_request *req, const struct attr *file,
-		     uint64_t offset);
+void locality_redirect(struct api_request *req, const struct attr *file,
+		       uint64_t offset);
 
 /* locations.c: the old format, used by Hadoop up to 3.3, and the new one. */
 void webhdfs_get_block_locations(struct api_request *req);

@@ -21,7 +21,7 @@
 #define SEARCHES   3
 #define RACK       "/default-rack"
 
-struct locating {
+struct locations_op {
 	bool old_form; /* LocatedBlocks, not BlockLocations */
 	int64_t offset, length;
 	unsigned searches;
@@ -31,28 +31,28 @@ struct locating {
 	struct text blocks; /* comma-separated JSON objects */
 };
 
-static struct locating *locating_of(struct api_request *req)
+static struct locations_op *locations_op_of(struct api_request *req)
 {
-	return webhdfs_state(req, sizeof(struct locating));
+	return webhdfs_state(req, sizeof(struct locations_op));
 }
 
 /* ---- a block ---- */
 
 /* A worker under one of its names (host name or IP address). */
-struct replica {
+struct hdfs_replica {
 	const struct block_host *of;
 	schema_str name;
 };
 
-struct block {
+struct hdfs_block {
 	uint32_t index;
 	uint64_t offset, length;
-	struct replica replicas[2 * BLOCK_HOSTS_EACH];
+	struct hdfs_replica replicas[2 * BLOCK_HOSTS_EACH];
 	unsigned n;
 };
 
 /* Workers on the same host count as one replica. */
-static void add_replica(struct block *b, const struct block_host *h,
+static void add_replica(struct hdfs_block *b, const struct block_host *h,
 			schema_str name)
 {
 	if (name.len == 0 || b->n == ARRAY_SIZE(b->replicas))
@@ -61,10 +61,10 @@ static void add_replica(struct block *b, const struct block_host *h,
 		if (b->replicas[i].name.len == name.len &&
 		    memcmp(b->replicas[i].name.ptr, name.ptr, name.len) == 0)
 			return;
-	b->replicas[b->n++] = (struct replica){ h, name };
+	b->replicas[b->n++] = (struct hdfs_replica){ h, name };
 }
 
-static schema_str address_of(const struct replica *r)
+static schema_str address_of(const struct hdfs_replica *r)
 {
 	return r->of->ip.len ? r->of->ip : r->of->host;
 }
@@ -74,7 +74,7 @@ static json_t *string_of(schema_str s)
 	return json_stringn(s.ptr, s.len);
 }
 
-static json_t *endpoint_of(const struct replica *r, const char *prefix)
+static json_t *endpoint_of(const struct hdfs_replica *r, const char *prefix)
 {
 	const schema_str at = address_of(r);
 
@@ -82,7 +82,7 @@ static json_t *endpoint_of(const struct replica *r, const char *prefix)
 			    r->of->port);
 }
 
-static json_t *storage_types(const struct block *b)
+static json_t *storage_types(const struct hdfs_block *b)
 {
 	json_t *types = json_array();
 
@@ -91,12 +91,12 @@ static json_t *storage_types(const struct block *b)
 	return types;
 }
 
-static json_t *block_location(const struct block *b)
+static json_t *block_location(const struct hdfs_block *b)
 {
 	json_t *hosts = json_array(), *names = json_array(),
 	       *paths = json_array();
 
-	for (const struct replica *r = b->replicas; r < b->replicas + b->n;
+	for (const struct hdfs_replica *r = b->replicas; r < b->replicas + b->n;
 	     r++) {
 		json_array_append_new(hosts, string_of(r->name));
 		json_array_append_new(names, endpoint_of(r, ""));
@@ -109,7 +109,7 @@ static json_t *block_location(const struct block *b)
 			 storage_types(b), "topologyPaths", paths);
 }
 
-static json_t *data_node(const struct replica *r)
+static json_t *data_node(const struct hdfs_replica *r)
 {
 	return json_pack("{s:s, s:o, s:i, s:o, s:i, s:o, s:s, s:o, s:i}",
 			 "adminState", "NORMAL", "hostName", string_of(r->name),
@@ -121,7 +121,7 @@ static json_t *data_node(const struct replica *r)
 }
 
 /* The Hadoop client requires a block token; "AAAAAA" is the empty one. */
-static json_t *located_block(const struct block *b, uint64_t file)
+static json_t *located_block(const struct hdfs_block *b, uint64_t file)
 {
 	json_t *nodes = json_array();
 
@@ -144,7 +144,7 @@ static int add_text(const char *bytes, size_t len, void *text)
 	return 0;
 }
 
-static void add_block(struct locating *l, const struct block *b)
+static void add_block(struct locations_op *l, const struct hdfs_block *b)
 {
 	json_t *json =
 		l->old_form ? located_block(b, l->id) : block_location(b);
@@ -157,9 +157,9 @@ static void add_block(struct locating *l, const struct block *b)
 
 /* ---- the request ---- */
 
-static void answer(struct api_request *req)
+static void respond(struct api_request *req)
 {
-	const struct locating *l = locating_of(req);
+	const struct locations_op *l = locations_op_of(req);
 	const char *blocks = l->blocks.len ? l->blocks.at : "";
 	char *body;
 
@@ -178,9 +178,9 @@ static void answer(struct api_request *req)
 }
 
 static void search(struct api_request *req);
-static void ask_next(struct api_request *req);
+static void fetch_next_page(struct api_request *req);
 
-static uint32_t page_len(const struct locating *l)
+static uint32_t page_len(const struct locations_op *l)
 {
 	return l->end - l->next < BLOCK_HOSTS_BLOCKS ? l->end - l->next
 						     : BLOCK_HOSTS_BLOCKS;
@@ -190,7 +190,7 @@ static void on_page(struct api_request *req, int code, const void *reply)
 {
 	const uint64_t size = webhdfs_of(req)->gateway->block_size;
 	const struct block_hosts_reply *page = reply;
-	struct locating *l = locating_of(req);
+	struct locations_op *l = locations_op_of(req);
 	const uint32_t end = l->next + page_len(l);
 	size_t at = 0;
 
@@ -203,7 +203,8 @@ static void on_page(struct api_request *req, int code, const void *reply)
 		return;
 	}
 	for (; l->next < end; l->next++) {
-		struct block b = { .index = l->next, .offset = l->next * size };
+		struct hdfs_block b = { .index = l->next,
+					.offset = l->next * size };
 		const struct block_host *h = page->hosts.at;
 
 		b.length = l->file_length - b.offset < size
@@ -215,19 +216,19 @@ static void on_page(struct api_request *req, int code, const void *reply)
 		}
 		add_block(l, &b);
 	}
-	ask_next(req);
+	fetch_next_page(req);
 }
 
-static void ask_next(struct api_request *req)
+static void fetch_next_page(struct api_request *req)
 {
-	const struct locating *l = locating_of(req);
+	const struct locations_op *l = locations_op_of(req);
 
 	if (l->next < l->end)
 		api_request_run(req,
 				client_block_hosts(l->id, l->next, page_len(l)),
 				on_page);
 	else
-		answer(req);
+		respond(req);
 }
 
 /* As in HDFS, a length of 0 still selects the block at the offset. */
@@ -235,7 +236,7 @@ static void on_found(struct api_request *req, int code,
 		     const struct files_found *found)
 {
 	const uint64_t size = webhdfs_of(req)->gateway->block_size;
-	struct locating *l = locating_of(req);
+	struct locations_op *l = locations_op_of(req);
 	const uint64_t first = (uint64_t)l->offset;
 	uint64_t last = first + (uint64_t)(l->length ? l->length - 1 : 0);
 
@@ -257,14 +258,14 @@ static void on_found(struct api_request *req, int code,
 			      "smaller ranges with offset and length",
 			      req->path, BLOCKS_MAX);
 	else
-		ask_next(req);
+		fetch_next_page(req);
 }
 
 static void search(struct api_request *req)
 {
 	const struct files_query s = { .path = req->path, .access = R_OK };
 
-	locating_of(req)->searches++;
+	locations_op_of(req)->searches++;
 	files_find(req, &s, on_found);
 }
 
@@ -275,7 +276,7 @@ static void drop_text(void *text)
 
 static void locate(struct api_request *req, bool old_form)
 {
-	struct locating *l = locating_of(req);
+	struct locations_op *l = locations_op_of(req);
 
 	l->old_form = old_form;
 	l->length = INT64_MAX;

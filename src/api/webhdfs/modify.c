@@ -17,7 +17,7 @@
 
 /* ---- RENAME ---- */
 
-static bool lies_below(const char *path, const char *directory)
+static bool is_below(const char *path, const char *directory)
 {
 	const size_t len = strlen(directory);
 
@@ -58,26 +58,26 @@ static void on_renamed_strictly(struct api_request *req, int code)
 		webhdfs_done(req, code);
 }
 
-struct renaming {
+struct rename_op {
 	bool strict; /* options were given: throw instead of returning false */
 	bool overwrite;
 	const struct files_found *source;
 };
 
-static void rename_strictly(struct api_request *req, const struct renaming *r,
-			    const struct attr *there)
+static void rename_strictly(struct api_request *req, const struct rename_op *r,
+			    const struct attr *existing)
 {
-	if (there->id == r->source->attr.id)
+	if (existing->id == r->source->attr.id)
 		webhdfs_throw(req, THROW_EXISTS,
 			      "The source %s and destination %s are the same",
 			      req->path, req->to);
-	else if (lies_below(req->to, req->path))
+	else if (is_below(req->to, req->path))
 		webhdfs_throw(req, THROW_IO,
 			      "Rename destination %s is a directory or file "
 			      "under source %s",
 			      req->to, req->path);
-	else if (there->id &&
-		 S_ISDIR(there->mode) != S_ISDIR(r->source->attr.mode))
+	else if (existing->id &&
+		 S_ISDIR(existing->mode) != S_ISDIR(r->source->attr.mode))
 		webhdfs_throw(req, THROW_IO,
 			      "Source %s and destination %s must both be "
 			      "directories",
@@ -92,7 +92,7 @@ static void rename_strictly(struct api_request *req, const struct renaming *r,
 static void on_destination_found(struct api_request *req, int code,
 				 const struct files_found *f)
 {
-	const struct renaming *r = webhdfs_state(req, sizeof(*r));
+	const struct rename_op *r = webhdfs_state(req, sizeof(*r));
 	const struct files_found *source = r->source;
 
 	if (code == -ENOTDIR)
@@ -114,7 +114,7 @@ static void on_destination_found(struct api_request *req, int code,
 static void on_source_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	struct renaming *r = webhdfs_state(req, sizeof(*r));
+	struct rename_op *r = webhdfs_state(req, sizeof(*r));
 
 	r->source = f;
 	if (code == -ENOENT && !r->strict)
@@ -137,7 +137,7 @@ void webhdfs_rename(struct api_request *req)
 {
 	static const char *const options[] = { "OVERWRITE", "NONE", "TO_TRASH",
 					       NULL };
-	struct renaming *r = webhdfs_state(req, sizeof(*r));
+	struct rename_op *r = webhdfs_state(req, sizeof(*r));
 	unsigned given = 0;
 
 	req->to = webhdfs_destination(req);

@@ -14,23 +14,23 @@
 #define REPLACEMENT "\xef\xbf\xbd"
 
 /* Returns the escaped name, which the caller frees. */
-static char *spell(const void *name, size_t len)
+static char *escape_name(const void *name, size_t len)
 {
 	char *valid = utf8_for_json(name, len), *rest = valid;
-	struct text spelling = { 0 };
+	struct text escaped = { 0 };
 
 	if (!strchr(valid, ':'))
 		return valid;
-	text_add(&spelling, strsep(&rest, ":"));
+	text_add(&escaped, strsep(&rest, ":"));
 	while (rest)
-		text_addf(&spelling, REPLACEMENT "3a%s", strsep(&rest, ":"));
+		text_addf(&escaped, REPLACEMENT "3a%s", strsep(&rest, ":"));
 	free(valid);
-	return spelling.at;
+	return escaped.at;
 }
 
 void hdfs_name_quote(struct text *json, const void *name, size_t len)
 {
-	char *valid = spell(name, len);
+	char *valid = escape_name(name, len);
 	const char *plain = valid, *c;
 
 	text_add(json, "\"");
@@ -48,7 +48,7 @@ void hdfs_name_quote(struct text *json, const void *name, size_t len)
 
 /* Returns the byte that is escaped at `c`, or 0.  An escape for a slash, a dot
  * or any other byte that needs none is not recognized. */
-static char spelled_at(const char *c)
+static char escaped_byte_at(const char *c)
 {
 	char digits[3] = "";
 	unsigned long byte;
@@ -61,19 +61,19 @@ static char spelled_at(const char *c)
 	return (char)(byte == ':' || byte >= 0x80 ? byte : 0);
 }
 
-/* Returns the name whose escaped form is `spelling`, or NULL if there is none.
+/* Returns the name whose escaped form is `escaped`, or NULL if there is none.
  * The caller frees it. */
-static char *name_listed_as(const char *spelling, size_t len)
+static char *unescape_name(const char *escaped, size_t len)
 {
 	char *name = mem_alloc(len + 1), *to = name, *listed, byte;
 	bool same;
 
 	for (size_t at = 0; at < len; at += byte ? 5 : 1) {
-		byte = spelled_at(spelling + at);
-		*to++ = (char)(byte ? byte : spelling[at]);
+		byte = escaped_byte_at(escaped + at);
+		*to++ = (char)(byte ? byte : escaped[at]);
 	}
-	listed = spell(name, (size_t)(to - name));
-	same = strlen(listed) == len && memcmp(listed, spelling, len) == 0;
+	listed = escape_name(name, (size_t)(to - name));
+	same = strlen(listed) == len && memcmp(listed, escaped, len) == 0;
 	free(listed);
 	if (same)
 		return name;
@@ -81,15 +81,15 @@ static char *name_listed_as(const char *spelling, size_t len)
 	return NULL;
 }
 
-void hdfs_name_read(char *spelling)
+void hdfs_name_read(char *escaped)
 {
-	char *at = spelling, *name;
+	char *at = escaped, *name;
 	size_t len;
 
 	while (strstr(at, REPLACEMENT)) {
 		at += strspn(at, "/");
 		len = strcspn(at, "/");
-		name = name_listed_as(at, len);
+		name = unescape_name(at, len);
 		if (name) {
 			memmove(at + strlen(name), at + len,
 				strlen(at + len) + 1);
@@ -101,17 +101,17 @@ void hdfs_name_read(char *spelling)
 	}
 }
 
-bool hdfs_path_read(char *spelling)
+bool hdfs_path_read(char *escaped)
 {
-	char *to = spelling;
+	char *to = escaped;
 
-	hdfs_name_read(spelling);
-	if (!path_ok(spelling, strlen(spelling)))
+	hdfs_name_read(escaped);
+	if (!path_ok(escaped, strlen(escaped)))
 		return false;
-	for (const char *c = spelling; *c; c++)
+	for (const char *c = escaped; *c; c++)
 		if (*c != '/' || (c[1] != '/' && c[1] != '\0'))
 			*to++ = *c;
-	to[to == spelling] = '\0';
+	to[to == escaped] = '\0';
 	return true;
 }
 

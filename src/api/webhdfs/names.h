@@ -15,11 +15,11 @@ void hdfs_name_quote(struct text *json, const void *name, size_t len);
 
 /* Unescapes slash-separated names in place.  A component that escaping could
  * not have produced is left unchanged. */
-void hdfs_name_read(char *spelling);
+void hdfs_name_read(char *escaped);
 
 /* Unescapes a path in place and removes redundant slashes.  Returns false if it
  * is relative, or has a component that is ".", ".." or too long. */
-bool hdfs_path_read(char *spelling);
+bool hdfs_path_read(char *escaped);
 
 /* Returns the relative target for a symbolic link at `link` that points to
  * `path`.  Both must be normalized by hdfs_path_read().  The caller frees

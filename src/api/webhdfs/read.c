@@ -20,7 +20,7 @@
 
 enum { TRIES = 3, CHECKSUM_PIECE = 1 << 20 };
 
-struct reading {
+struct read_op {
 	unsigned tries;
 	int64_t offset, length;
 
@@ -30,14 +30,14 @@ struct reading {
 	struct hdfs_checksum *checksum;
 };
 
-static struct reading *reading_of(struct api_request *req)
+static struct read_op *read_op_of(struct api_request *req)
 {
-	return webhdfs_state(req, sizeof(struct reading));
+	return webhdfs_state(req, sizeof(struct read_op));
 }
 
 static void on_failed(struct api_request *req, int code)
 {
-	if (err_errno(code) == ESTALE && ++reading_of(req)->tries < TRIES)
+	if (err_errno(code) == ESTALE && ++read_op_of(req)->tries < TRIES)
 		webhdfs_of(req)->op->serve(req);
 	else
 		webhdfs_fail(req, code);
@@ -47,7 +47,7 @@ static void on_failed(struct api_request *req, int code)
 
 static void send_file(struct api_request *req, const struct attr *attr)
 {
-	const struct reading *r = reading_of(req);
+	const struct read_op *r = read_op_of(req);
 	struct download_options d = {
 		.attr = attr,
 		.offset = (uint64_t)r->offset,
@@ -73,7 +73,7 @@ static bool seeks_in_another_version(const struct api_request *req, uint64_t id)
 static void on_open_found(struct api_request *req, int code,
 			  const struct files_found *found)
 {
-	const uint64_t offset = (uint64_t)reading_of(req)->offset;
+	const uint64_t offset = (uint64_t)read_op_of(req)->offset;
 	const bool second = webhdfs_is_second_step(req);
 
 	if (!webhdfs_is_file(req, code, found))
@@ -97,13 +97,13 @@ static void on_open_found(struct api_request *req, int code,
 	else if (second)
 		send_file(req, &found->attr);
 	else
-		places_redirect(req, &found->attr, offset);
+		locality_redirect(req, &found->attr, offset);
 }
 
 void webhdfs_open(struct api_request *req)
 {
 	const struct files_query s = { .path = req->path, .access = R_OK };
-	struct reading *r = reading_of(req);
+	struct read_op *r = read_op_of(req);
 
 	r->length = INT64_MAX;
 	if (webhdfs_number(req, "offset", 0, INT64_MAX, &r->offset) &&
@@ -115,7 +115,7 @@ void webhdfs_open(struct api_request *req)
 
 static void on_piece(struct client_read *read, ssize_t n);
 
-static void checksum_on(struct reading *r, int code)
+static void checksum_continue(struct read_op *r, int code)
 {
 	const uint64_t left = r->read.length - r->read.offset;
 	struct api_request *req = r->request;
@@ -140,7 +140,7 @@ static void checksum_on(struct reading *r, int code)
 
 static void on_piece(struct client_read *read, ssize_t n)
 {
-	struct reading *r = container_of(read, struct reading, read);
+	struct read_op *r = container_of(read, struct read_op, read);
 	int code = 0;
 
 	if (n < 0) {
@@ -153,13 +153,13 @@ static void on_piece(struct client_read *read, ssize_t n)
 		hdfs_checksum_add(r->checksum, read->buf, read->len);
 		read->offset += read->len;
 	}
-	checksum_on(r, code);
+	checksum_continue(r, code);
 }
 
 static void on_xattrs(struct api_request *req, int code,
-		      const schema_xattr_array *xattrs, void *reading)
+		      const schema_xattr_array *xattrs, void *op)
 {
-	struct reading *r = reading;
+	struct read_op *r = op;
 
 	if (code) {
 		on_failed(req, code);
@@ -167,7 +167,7 @@ static void on_xattrs(struct api_request *req, int code,
 	}
 	r->checksum = hdfs_checksum_new(webhdfs_block_size(req, xattrs));
 	if (r->checksum)
-		checksum_on(r, 0);
+		checksum_continue(r, 0);
 	else
 		webhdfs_throw(req, THROW_UNSUPPORTED,
 			      "cannot compute the checksum: MD5 is disabled in "
@@ -177,22 +177,22 @@ static void on_xattrs(struct api_request *req, int code,
 static void on_checksum_found(struct api_request *req, int code,
 			      const struct files_found *found)
 {
-	struct reading *r = reading_of(req);
-	size_t room;
+	struct read_op *r = read_op_of(req);
+	size_t buf;
 
 	if (!webhdfs_is_file(req, code, found))
 		return;
 	if (!webhdfs_is_second_step(req)) {
-		places_redirect(req, &found->attr, 0);
+		locality_redirect(req, &found->attr, 0);
 		return;
 	}
-	room = found->attr.length < CHECKSUM_PIECE ? found->attr.length + 1
-						   : CHECKSUM_PIECE;
+	buf = found->attr.length < CHECKSUM_PIECE ? found->attr.length + 1
+						  : CHECKSUM_PIECE;
 	r->request = req;
 	r->read = (struct client_read){
 		.id = found->attr.id,
 		.length = found->attr.length,
-		.buf = api_request_own(req, mem_resize(NULL, room, 1)),
+		.buf = api_request_own(req, mem_resize(NULL, buf, 1)),
 	};
 	files_xattrs(req, &found->attr, on_xattrs, r);
 }

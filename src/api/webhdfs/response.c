@@ -22,7 +22,8 @@
 
 /* ---- success ---- */
 
-static void answer_json(struct api_request *req, unsigned status, json_t *value)
+static void respond_json(struct api_request *req, unsigned status,
+			 json_t *value)
 {
 	char *body = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
 
@@ -35,7 +36,7 @@ static void answer_json(struct api_request *req, unsigned status, json_t *value)
 
 void webhdfs_json(struct api_request *req, const char *key, json_t *value)
 {
-	answer_json(req, 200, key ? json_pack("{so}", key, value) : value);
+	respond_json(req, 200, key ? json_pack("{so}", key, value) : value);
 }
 
 void webhdfs_boolean(struct api_request *req, bool value)
@@ -86,7 +87,7 @@ static void add_encoded(struct text *url, const char *s, bool path)
 	text_encode(url, s, strlen(s), path);
 }
 
-static bool is_passed_on(const char *name)
+static bool is_forwarded(const char *name)
 {
 	static const char *const dropped[] = { "op",           "data",
 					       "noredirect",   "user.name",
@@ -110,7 +111,7 @@ void webhdfs_redirect(struct api_request *req, const char *address)
 	add_encoded(&url, req->head.path, true);
 	text_addf(&url, "?op=%s&data=true", req->operation);
 	for (const struct http_pair *p = req->head.arguments; p->name; p++) {
-		if (!is_passed_on(p->name))
+		if (!is_forwarded(p->name))
 			continue;
 		text_add(&url, "&");
 		add_encoded(&url, p->name, false);
@@ -121,7 +122,7 @@ void webhdfs_redirect(struct api_request *req, const char *address)
 		text_addf(&url, "&" WEBHDFS_VERSION "=%" PRIx64,
 			  webhdfs_of(req)->version);
 	text_addf(&url, "&%s",
-		  webhdfs_pass(webhdfs_of(req)->gateway->auth, req));
+		  webhdfs_redirect_token(webhdfs_of(req)->gateway->auth, req));
 	if (as_json) {
 		webhdfs_json(req, "Location", webhdfs_string(url.at));
 	} else {
@@ -160,11 +161,11 @@ void webhdfs_throw(struct api_request *req, enum webhdfs_exception exception,
 	va_end(args);
 	err_set(&req->err, req->err.code ? req->err.code : -EINVAL, "%s",
 		message);
-	answer_json(req, rows[exception].status,
-		    json_pack("{s{ssssso}}", "RemoteException", "exception",
-			      (inner ? inner : strrchr(class, '.')) + 1,
-			      "javaClassName", class, "message",
-			      webhdfs_string(message)));
+	respond_json(req, rows[exception].status,
+		     json_pack("{s{ssssso}}", "RemoteException", "exception",
+			       (inner ? inner : strrchr(class, '.')) + 1,
+			       "javaClassName", class, "message",
+			       webhdfs_string(message)));
 	free(message);
 }
 
@@ -237,8 +238,8 @@ static enum webhdfs_exception exception_of(const struct api_request *req,
 static void throw_missing(struct api_request *req)
 {
 	static const struct {
-		const char *operations, *before, *behind;
-	} ways[] = {
+		const char *operations, *before, *after;
+	} messages[] = {
 		{ " OPEN APPEND GETFILECHECKSUM ", "File ", " not found." },
 		{ " LISTSTATUS LISTSTATUS_BATCH ", "File ",
 		  " does not exist." },
@@ -256,10 +257,10 @@ static void throw_missing(struct api_request *req)
 	const char *word = api_request_printf(req, " %s ", req->operation);
 	size_t i = 0;
 
-	while (ways[i].operations && !strstr(ways[i].operations, word))
+	while (messages[i].operations && !strstr(messages[i].operations, word))
 		i++;
-	webhdfs_throw(req, THROW_NOT_FOUND, "%s%s%s", ways[i].before,
-		      req->path ? req->path : "", ways[i].behind);
+	webhdfs_throw(req, THROW_NOT_FOUND, "%s%s%s", messages[i].before,
+		      req->path ? req->path : "", messages[i].after);
 }
 
 void webhdfs_not_directory(struct api_request *req,

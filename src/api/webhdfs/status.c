@@ -27,7 +27,7 @@ enum { PAGE_ENTRIES = 1000 };
 
 enum shape { SHAPE_STATUS, SHAPE_LINK_STATUS, SHAPE_LIST, SHAPE_BATCH };
 
-struct entry {
+struct status_entry {
 	char *name;
 	char *target; /* set for a link that is not followed */
 	struct attr attr;
@@ -35,12 +35,12 @@ struct entry {
 	bool has_acl;
 };
 
-struct listing {
+struct status_listing {
 	struct api_request *request;
 	enum shape shape;
 	const struct files_found *found;
 
-	struct entry *page;
+	struct status_entry *page;
 	size_t n;
 	bool more;   /* more pages follow this one */
 	char *after; /* the next page starts after this name */
@@ -55,16 +55,16 @@ struct listing {
 	bool streams;
 	struct api_body_source source;
 	size_t sent; /* bytes of `json` already sent */
-	char *room;
-	size_t room_len;
+	char *buf;
+	size_t buf_len;
 };
 
-static struct listing *listing_of(struct api_request *req)
+static struct status_listing *listing_of(struct api_request *req)
 {
-	return webhdfs_state(req, sizeof(struct listing));
+	return webhdfs_state(req, sizeof(struct status_listing));
 }
 
-static void page_free(struct listing *l)
+static void page_free(struct status_listing *l)
 {
 	for (size_t i = 0; i < l->n; i++) {
 		free(l->page[i].name);
@@ -77,13 +77,14 @@ static void page_free(struct listing *l)
 
 static void listing_close(struct api_body_source *source)
 {
-	struct listing *l = container_of(source, struct listing, source);
+	struct status_listing *l =
+		container_of(source, struct status_listing, source);
 
 	free(l->after);
 	text_close(&l->json);
 }
 
-static void listing_fail(struct listing *l, int code)
+static void listing_fail(struct status_listing *l, int code)
 {
 	page_free(l);
 	if (l->streams) {
@@ -104,7 +105,7 @@ static void add_name(struct text *json, const char *key, const char *name)
 
 /* A directory's number of children is unknown without listing it, so
  * childrenNum is -1, which Hadoop treats as unknown. */
-static void add_status(struct listing *l, const struct entry *e)
+static void add_status(struct status_listing *l, const struct status_entry *e)
 {
 	struct users *users = l->request->api->users;
 	const struct attr *a = &e->attr;
@@ -133,7 +134,7 @@ static void add_status(struct listing *l, const struct entry *e)
 		  dir ? "DIRECTORY" : (file ? "FILE" : "SYMLINK"));
 }
 
-static void add_page(struct listing *l)
+static void add_page(struct status_listing *l)
 {
 	if (l->shape == SHAPE_STATUS || l->shape == SHAPE_LINK_STATUS) {
 		text_add(&l->json, "{\"FileStatus\":");
@@ -159,33 +160,34 @@ static void add_page(struct listing *l)
 
 /* ---- the response ---- */
 
-static void ask_for_page(struct listing *l);
+static void fetch_page(struct status_listing *l);
 
-static void listing_fill(struct api_body_source *source, char *room, size_t len)
+static void listing_fill(struct api_body_source *source, char *buf, size_t len)
 {
-	struct listing *l = container_of(source, struct listing, source);
+	struct status_listing *l =
+		container_of(source, struct status_listing, source);
 	const size_t left = l->json.len - l->sent;
 
 	if (!left && l->more) {
-		l->room = room;
-		l->room_len = len;
+		l->buf = buf;
+		l->buf_len = len;
 		l->sent = 0;
 		text_clear(&l->json);
-		ask_for_page(l);
+		fetch_page(l);
 		return;
 	}
 	len = left < len ? left : len;
-	memcpy(room, l->json.at + l->sent, len);
+	memcpy(buf, l->json.at + l->sent, len);
 	l->sent += len;
 	api_response_filled(l->request, (ssize_t)len);
 }
 
-static void send_page(struct listing *l)
+static void send_page(struct status_listing *l)
 {
 	add_page(l);
 	page_free(l);
 	if (l->streams) {
-		listing_fill(&l->source, l->room, l->room_len);
+		listing_fill(&l->source, l->buf, l->buf_len);
 	} else if (l->more && l->shape == SHAPE_LIST) {
 		l->streams = true;
 		l->source =
@@ -216,7 +218,7 @@ uint64_t webhdfs_block_size(const struct api_request *req,
 	return size;
 }
 
-static void one_less_pending(struct listing *l)
+static void one_less_pending(struct status_listing *l)
 {
 	if (--l->pending > 0)
 		return;
@@ -229,8 +231,8 @@ static void one_less_pending(struct listing *l)
 static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *entry)
 {
-	struct listing *l = listing_of(req);
-	struct entry *e = entry;
+	struct status_listing *l = listing_of(req);
+	struct status_entry *e = entry;
 
 	if (!code) {
 		e->has_acl = files_xattr(xattrs, ACL_ACCESS_NAME) ||
@@ -242,10 +244,10 @@ static void on_xattrs(struct api_request *req, int code,
 	one_less_pending(l);
 }
 
-static void fetch_xattrs(struct listing *l)
+static void fetch_xattrs(struct status_listing *l)
 {
 	l->pending = 1;
-	for (struct entry *e = l->page; e < l->page + l->n; e++) {
+	for (struct status_entry *e = l->page; e < l->page + l->n; e++) {
 		if (!(e->attr.flags & ATTR_HAS_XATTRS))
 			continue;
 		l->pending++;
@@ -254,13 +256,13 @@ static void fetch_xattrs(struct listing *l)
 	one_less_pending(l);
 }
 
-static void follow_links(struct listing *l);
+static void follow_links(struct status_listing *l);
 
 static void on_link_followed(struct api_request *req, int code,
 			     const struct files_found *found)
 {
-	struct listing *l = listing_of(req);
-	struct entry *e = &l->page[l->following++];
+	struct status_listing *l = listing_of(req);
+	struct status_entry *e = &l->page[l->following++];
 
 	if (!code && S_ISREG(found->attr.mode)) {
 		e->attr = found->attr;
@@ -276,13 +278,13 @@ static void on_link_followed(struct api_request *req, int code,
 		follow_links(l);
 }
 
-static void follow_links(struct listing *l)
+static void follow_links(struct status_listing *l)
 {
 	struct files_query s = { 0 };
 
 	while (l->following < l->n && l->shape != SHAPE_LINK_STATUS &&
 	       !l->code) {
-		const struct entry *e = &l->page[l->following];
+		const struct status_entry *e = &l->page[l->following];
 
 		if (!e->target) {
 			l->following++;
@@ -299,14 +301,15 @@ static void follow_links(struct listing *l)
 	fetch_xattrs(l);
 }
 
-static void take_page(struct listing *l, const struct dirent *entries, size_t n)
+static void take_page(struct status_listing *l, const struct dirent *entries,
+		      size_t n)
 {
 	l->page = mem_array(n + 1, sizeof(*l->page));
 	l->n = n;
 	l->following = 0;
 	for (size_t i = 0; i < n; i++) {
 		const struct dirent *d = &entries[i];
-		struct entry *e = &l->page[i];
+		struct status_entry *e = &l->page[i];
 
 		e->name = mem_strn(d->name.ptr, d->name.len);
 		if (S_ISLNK(d->attr.mode))
@@ -328,7 +331,7 @@ static void take_page(struct listing *l, const struct dirent *entries, size_t n)
 static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page)
 {
-	struct listing *l = listing_of(req);
+	struct status_listing *l = listing_of(req);
 
 	if (code) {
 		listing_fail(l, code);
@@ -338,7 +341,7 @@ static void on_page(struct api_request *req, int code,
 	take_page(l, page->entries.at, page->entries.n);
 }
 
-static void ask_for_page(struct listing *l)
+static void fetch_page(struct status_listing *l)
 {
 	files_list(l->request, &l->found->attr, l->after, PAGE_ENTRIES,
 		   on_page);
@@ -347,7 +350,7 @@ static void ask_for_page(struct listing *l)
 static void on_readable(struct api_request *req, int code)
 {
 	const char *after = webhdfs_text(req, "startafter");
-	struct listing *l = listing_of(req);
+	struct status_listing *l = listing_of(req);
 
 	if (code) {
 		webhdfs_fail(req, code);
@@ -355,13 +358,13 @@ static void on_readable(struct api_request *req, int code)
 	}
 	l->after = mem_str(after && l->shape == SHAPE_BATCH ? after : "");
 	hdfs_name_read(l->after);
-	ask_for_page(l);
+	fetch_page(l);
 }
 
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *found)
 {
-	struct listing *l = listing_of(req);
+	struct status_listing *l = listing_of(req);
 	const bool lists = l->shape == SHAPE_LIST || l->shape == SHAPE_BATCH;
 
 	if (!webhdfs_is_found(req, code))
@@ -381,7 +384,7 @@ static void listing_start(struct api_request *req, enum shape shape)
 {
 	const struct files_query s = { .path = req->path,
 				       .link = shape == SHAPE_LINK_STATUS };
-	struct listing *l = listing_of(req);
+	struct status_listing *l = listing_of(req);
 
 	l->request = req;
 	l->shape = shape;

@@ -13,27 +13,27 @@
 #include "api/webhdfs/operations.h"
 
 /* A directory whose listing has not started or is not finished. */
-struct pending {
-	struct pending *next;
+struct pending_directory {
+	struct pending_directory *next;
 	struct attr attr;
 	char *path, *after;
 };
 
-struct walk {
-	void (*answer)(struct api_request *req, const struct walk *w);
-	struct pending *stack;
+struct summary_walk {
+	void (*respond)(struct api_request *req, const struct summary_walk *w);
+	struct pending_directory *stack;
 	json_int_t files, directories, bytes;
 };
 
-static struct walk *walk_of(struct api_request *req)
+static struct summary_walk *walk_of(struct api_request *req)
 {
-	return webhdfs_state(req, sizeof(struct walk));
+	return webhdfs_state(req, sizeof(struct summary_walk));
 }
 
-static void walk_push(struct walk *w, const struct attr *attr, char *path,
-		      char *after)
+static void walk_push(struct summary_walk *w, const struct attr *attr,
+		      char *path, char *after)
 {
-	struct pending *p = mem_alloc(sizeof(*p));
+	struct pending_directory *p = mem_alloc(sizeof(*p));
 
 	p->next = w->stack;
 	p->attr = *attr;
@@ -44,9 +44,9 @@ static void walk_push(struct walk *w, const struct attr *attr, char *path,
 }
 
 /* Frees `p` and returns its successor. */
-static struct pending *pending_free(struct pending *p)
+static struct pending_directory *pending_free(struct pending_directory *p)
 {
-	struct pending *next = p->next;
+	struct pending_directory *next = p->next;
 
 	free(p->path);
 	free(p->after);
@@ -54,7 +54,7 @@ static struct pending *pending_free(struct pending *p)
 	return next;
 }
 
-static void walk_count(struct walk *w, const struct attr *attr,
+static void walk_count(struct summary_walk *w, const struct attr *attr,
 		       const char *directory, schema_bytes name)
 {
 	if (!S_ISDIR(attr->mode)) {
@@ -72,20 +72,20 @@ static void walk_count(struct walk *w, const struct attr *attr,
 
 static void walk_fail(struct api_request *req, int code)
 {
-	struct walk *w = walk_of(req);
+	struct summary_walk *w = walk_of(req);
 
 	webhdfs_fail(req, code);
 	while (w->stack)
 		w->stack = pending_free(w->stack);
 }
 
-static void walk_on(struct api_request *req);
+static void walk_continue(struct api_request *req);
 
 static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page)
 {
-	struct walk *w = walk_of(req);
-	struct pending *dir = w->stack;
+	struct summary_walk *w = walk_of(req);
+	struct pending_directory *dir = w->stack;
 	const struct dirent *e;
 
 	/* Skip a directory that was removed in the meantime. */
@@ -104,12 +104,12 @@ static void on_page(struct api_request *req, int code,
 		walk_count(w, &e->attr, dir->path, e->name);
 	}
 	pending_free(dir);
-	walk_on(req);
+	walk_continue(req);
 }
 
 static void on_readable(struct api_request *req, int code)
 {
-	const struct pending *dir = walk_of(req)->stack;
+	const struct pending_directory *dir = walk_of(req)->stack;
 
 	if (code)
 		walk_fail(req, code);
@@ -117,15 +117,15 @@ static void on_readable(struct api_request *req, int code)
 		files_list(req, &dir->attr, dir->after, 1000, on_page);
 }
 
-static void walk_on(struct api_request *req)
+static void walk_continue(struct api_request *req)
 {
-	const struct walk *w = walk_of(req);
+	const struct summary_walk *w = walk_of(req);
 
 	if (w->stack)
 		files_check(req, &w->stack->attr, w->stack->path, R_OK | X_OK,
 			    on_readable);
 	else
-		w->answer(req, w);
+		w->respond(req, w);
 }
 
 static void on_found(struct api_request *req, int code,
@@ -135,10 +135,11 @@ static void on_found(struct api_request *req, int code,
 		return;
 	walk_count(walk_of(req), &found->attr, found->path,
 		   (schema_bytes){ "", 0 });
-	walk_on(req);
+	walk_continue(req);
 }
 
-static void answer_summary(struct api_request *req, const struct walk *w)
+static void respond_summary(struct api_request *req,
+			    const struct summary_walk *w)
 {
 	webhdfs_json(req, "ContentSummary",
 		     json_pack("{sI ss sI sI si si si si si sI si s{}}",
@@ -151,7 +152,7 @@ static void answer_summary(struct api_request *req, const struct walk *w)
 			       "typeQuota"));
 }
 
-static void answer_usage(struct api_request *req, const struct walk *w)
+static void respond_usage(struct api_request *req, const struct summary_walk *w)
 {
 	webhdfs_json(req, "QuotaUsage",
 		     json_pack("{sI si sI si s{}}", "fileAndDirectoryCount",
@@ -162,12 +163,12 @@ static void answer_usage(struct api_request *req, const struct walk *w)
 
 void webhdfs_getcontentsummary(struct api_request *req)
 {
-	walk_of(req)->answer = answer_summary;
+	walk_of(req)->respond = respond_summary;
 	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }
 
 void webhdfs_getquotausage(struct api_request *req)
 {
-	walk_of(req)->answer = answer_usage;
+	walk_of(req)->respond = respond_usage;
 	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }

@@ -125,54 +125,58 @@ void webhdfs_gettrashroot(struct api_request *req)
 }
 
 /* A possible trash directory, or a directory with one subdirectory per user. */
-struct place {
-	struct place *next;
+struct trash_candidate {
+	struct trash_candidate *next;
 	const char *path;
 	const char *below; /* for the latter, the suffix after the user name */
 };
 
-struct roots {
+struct trash_roots {
 	struct api_request *request;
 	bool all_users;
-	struct place *places; /* not yet checked */
-	const struct place *place;
+	struct trash_candidate *candidates; /* not yet checked */
+	const struct trash_candidate *candidate;
 	const struct files_found *directory; /* being listed */
 	json_t *found;                       /* NULL while empty */
 	struct task next;
 };
 
-static struct roots *roots_of(struct api_request *req)
+static struct trash_roots *roots_of(struct api_request *req)
 {
-	return webhdfs_state(req, sizeof(struct roots));
+	return webhdfs_state(req, sizeof(struct trash_roots));
 }
 
-static void add_place(struct roots *r, const char *path, const char *below)
+static void add_candidate(struct trash_roots *r, const char *path,
+			  const char *below)
 {
-	struct place *p = api_request_own(r->request, mem_alloc(sizeof(*p)));
+	struct trash_candidate *p =
+		api_request_own(r->request, mem_alloc(sizeof(*p)));
 
-	*p = (struct place){ r->places, path, below };
-	r->places = p;
+	*p = (struct trash_candidate){ r->candidates, path, below };
+	r->candidates = p;
 }
 
-static void add_users(struct roots *r, const char *path, const char *below)
+static void add_users(struct trash_roots *r, const char *path,
+		      const char *below)
 {
 	struct api_request *req = r->request;
 
 	if (r->all_users)
-		add_place(r, path, below);
+		add_candidate(r, path, below);
 	else
-		add_place(r,
-			  api_request_printf(req, "%s/%s%s", path,
-					     req->user->name, below),
-			  NULL);
+		add_candidate(r,
+			      api_request_printf(req, "%s/%s%s", path,
+						 req->user->name, below),
+			      NULL);
 }
 
-static void look_at_next(struct task *t);
+static void check_next_candidate(struct task *t);
 
-static void roots_on(struct roots *r, int code)
+static void roots_continue(struct trash_roots *r, int code)
 {
 	if (!code || code == -ENOENT || code == -ENOTDIR || code == -EACCES) {
-		loop_post(r->request->api->loop, &r->next, look_at_next);
+		loop_post(r->request->api->loop, &r->next,
+			  check_next_candidate);
 		return;
 	}
 	json_decref(r->found);
@@ -182,35 +186,36 @@ static void roots_on(struct roots *r, int code)
 static void on_users(struct api_request *req, int code,
 		     const struct list_reply *page)
 {
-	struct roots *r = roots_of(req);
+	struct trash_roots *r = roots_of(req);
 	const char *name = "";
 
 	for (size_t i = 0; !code && i < page->entries.n; i++) {
 		name = api_request_own(req,
 				       mem_strn(page->entries.at[i].name.ptr,
 						page->entries.at[i].name.len));
-		add_place(r,
-			  api_request_printf(req, "%s/%s%s", r->place->path,
-					     name, r->place->below),
-			  NULL);
+		add_candidate(r,
+			      api_request_printf(req, "%s/%s%s",
+						 r->candidate->path, name,
+						 r->candidate->below),
+			      NULL);
 	}
 	if (!code && page->more)
 		files_list(req, &r->directory->attr, name, 1000, on_users);
 	else
-		roots_on(r, code);
+		roots_continue(r, code);
 }
 
-static void on_place(struct api_request *req, int code,
-		     const struct files_found *f)
+static void on_candidate(struct api_request *req, int code,
+			 const struct files_found *f)
 {
-	struct roots *r = roots_of(req);
+	struct trash_roots *r = roots_of(req);
 	struct users *users = req->api->users;
 
 	if (code || !S_ISDIR(f->attr.mode)) {
-		roots_on(r, code);
+		roots_continue(r, code);
 		return;
 	}
-	if (r->place->below) {
+	if (r->candidate->below) {
 		r->directory = f;
 		files_list(req, &f->attr, "", 1000, on_users);
 		return;
@@ -221,8 +226,8 @@ static void on_place(struct api_request *req, int code,
 		r->found,
 		json_pack(
 			"{so sb si si si si sI ss so so}", "path",
-			webhdfs_string(r->place->path), "isdir", true, "length",
-			0, "block_replication", 0, "blocksize", 0,
+			webhdfs_string(r->candidate->path), "isdir", true,
+			"length", 0, "block_replication", 0, "blocksize", 0,
 			"access_time", 0, "modification_time",
 			(json_int_t)(f->attr.mtime_ns / 1000000), "permission",
 			api_request_printf(req, "%o", f->attr.mode & 01777),
@@ -230,32 +235,32 @@ static void on_place(struct api_request *req, int code,
 			webhdfs_string(users_owner_name(users, f->attr.uid)),
 			"group",
 			webhdfs_string(users_group_name(users, f->attr.gid))));
-	roots_on(r, 0);
+	roots_continue(r, 0);
 }
 
-static void look_at_next(struct task *t)
+static void check_next_candidate(struct task *t)
 {
-	struct roots *r = container_of(t, struct roots, next);
+	struct trash_roots *r = container_of(t, struct trash_roots, next);
 
-	r->place = r->places;
-	if (!r->place) {
+	r->candidate = r->candidates;
+	if (!r->candidate) {
 		webhdfs_json(r->request, "Paths",
 			     r->found ? r->found : json_null());
 		return;
 	}
-	r->places = r->place->next;
-	files_find(
-		r->request,
-		&(struct files_query){ .path = r->place->path,
-				       .access = r->place->below ? R_OK : 0 },
-		on_place);
+	r->candidates = r->candidate->next;
+	files_find(r->request,
+		   &(struct files_query){ .path = r->candidate->path,
+					  .access = r->candidate->below ? R_OK
+									: 0 },
+		   on_candidate);
 }
 
 static void on_mounts_for_roots(struct api_request *req, int code,
 				const void *reply)
 {
 	const struct mounts_reply *m = reply;
-	struct roots *r = roots_of(req);
+	struct trash_roots *r = roots_of(req);
 
 	if (code) {
 		webhdfs_fail(req, code);
@@ -265,12 +270,12 @@ static void on_mounts_for_roots(struct api_request *req, int code,
 		if (&m->mounts.at[i] != mount_of(m, HOMES))
 			add_users(r, trash_of_mount(req, &m->mounts.at[i]), "");
 	add_users(r, HOMES, "/.Trash");
-	roots_on(r, 0);
+	roots_continue(r, 0);
 }
 
 void webhdfs_gettrashroots(struct api_request *req)
 {
-	struct roots *r = roots_of(req);
+	struct trash_roots *r = roots_of(req);
 
 	r->request = req;
 	if (webhdfs_flag(req, "allusers", &r->all_users))
@@ -279,8 +284,8 @@ void webhdfs_gettrashroots(struct api_request *req)
 
 /* ---- unsupported HDFS features ---- */
 
-static void on_uncoded(struct api_request *req, int code,
-		       const struct files_found *found ATTR_UNUSED)
+static void on_ec_policy_found(struct api_request *req, int code,
+			       const struct files_found *found ATTR_UNUSED)
 {
 	if (webhdfs_is_found(req, code))
 		webhdfs_json(req, NULL, json_null());
@@ -288,7 +293,8 @@ static void on_uncoded(struct api_request *req, int code,
 
 void webhdfs_getecpolicy(struct api_request *req)
 {
-	files_find(req, &(struct files_query){ .path = req->path }, on_uncoded);
+	files_find(req, &(struct files_query){ .path = req->path },
+		   on_ec_policy_found);
 }
 
 void webhdfs_getsnapshottabledirectorylist(struct api_request *req)

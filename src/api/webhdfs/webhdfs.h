@@ -25,16 +25,17 @@ struct webhdfs {
 	const char *address; /* the listening address */
 	uint64_t block_size; /* the cluster's; set before any `serve` runs */
 	struct webhdfs_auth *auth;
-	struct places *places; /* for redirects to other gateways */
-	struct list turns; /* requests of serialized operations, oldest first */
+	struct locality *locality; /* for redirects to other gateways */
+	struct list serial_queue;  /* requests of serialized operations, oldest
+				      first */
 };
 
 struct webhdfs_op {
 	const char *name; /* "OPEN" */
 	const char *method;
 	void (*serve)(struct api_request *req);
-	bool of_tokens; /* gets, renews or cancels a delegation token */
-	bool in_turn;   /* only one such operation runs per path at a time */
+	bool is_token_op; /* gets, renews or cancels a delegation token */
+	bool serialized;  /* only one such operation runs per path at a time */
 };
 
 /* base.path is the namespace path, and base.operation is the name of `op`. */
@@ -45,8 +46,8 @@ struct webhdfs_request {
 	void *state;    /* see webhdfs_state() */
 	void *identity; /* the authentication state */
 
-	uint64_t version; /* version ID to put in a redirect, or 0 */
-	struct list turn; /* in gateway->serial_queue */
+	uint64_t version;        /* version ID to put in a redirect, or 0 */
+	struct list serial_link; /* in gateway->serial_queue */
 };
 
 static inline struct webhdfs_request *webhdfs_of(const struct api_request *req)

@@ -17,7 +17,7 @@
 
 #define NAME_PARAMETER "xattr.name"
 
-struct showing {
+struct xattr_query {
 	bool values; /* false: list only the names */
 	enum xattr_encoding encoding;
 };
@@ -60,7 +60,7 @@ static bool is_allowed(struct api_request *req, const char *name)
 
 /* ---- getting and listing ---- */
 
-static json_t *describe(const struct showing *s, const char *name,
+static json_t *describe(const struct xattr_query *s, const char *name,
 			const struct xattr *x)
 {
 	struct text value = { 0 };
@@ -77,7 +77,7 @@ static json_t *describe(const struct showing *s, const char *name,
 
 /* Adds the attributes that the request names.  On error, sends the response and
  * returns false. */
-static bool add_named(struct api_request *req, const struct showing *s,
+static bool add_named(struct api_request *req, const struct xattr_query *s,
 		      const schema_xattr_array *xattrs, json_t *list)
 {
 	const struct xattr *x;
@@ -100,9 +100,9 @@ static bool add_named(struct api_request *req, const struct showing *s,
 }
 
 static void on_xattrs(struct api_request *req, int code,
-		      const schema_xattr_array *xattrs, void *showing)
+		      const schema_xattr_array *xattrs, void *query)
 {
-	const struct showing *s = showing;
+	const struct xattr_query *s = query;
 	json_t *list;
 	bool all;
 	char *text;
@@ -139,7 +139,7 @@ static void on_found(struct api_request *req, int code,
 {
 	if (webhdfs_is_found(req, code))
 		files_xattrs(req, &found->attr, on_xattrs,
-			     webhdfs_state(req, sizeof(struct showing)));
+			     webhdfs_state(req, sizeof(struct xattr_query)));
 }
 
 void webhdfs_listxattrs(struct api_request *req)
@@ -154,7 +154,7 @@ void webhdfs_getxattrs(struct api_request *req)
 {
 	static const char *const encodings[] = { "TEXT", "HEX", "BASE64",
 						 NULL };
-	struct showing *s = webhdfs_state(req, sizeof(*s));
+	struct xattr_query *s = webhdfs_state(req, sizeof(*s));
 	unsigned given = 0;
 
 	if (!webhdfs_words(req, "encoding", encodings, &given))

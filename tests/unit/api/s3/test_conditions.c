@@ -11,7 +11,7 @@
 #define BEFORE  "Thu, 23 May 2013 23:59:59 GMT"
 #define THEN    "Fri, 24 May 2013 00:00:00 GMT"
 
-static void tags_count_before_dates(void **state ATTR_UNUSED)
+static void etags_take_precedence_over_dates(void **state ATTR_UNUSED)
 {
 	static const struct {
 		struct s3_conditions c;
@@ -35,14 +35,14 @@ static void tags_count_before_dates(void **state ATTR_UNUSED)
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
 		assert_int_equal(
-			s3_conditions_judge(&cases[i].c, ETAG, THEN_NS),
+			s3_conditions_evaluate(&cases[i].c, ETAG, THEN_NS),
 			cases[i].verdict);
-	assert_true(s3_if_range_holds(THEN, ETAG, THEN_NS));
-	assert_false(s3_if_range_holds(BEFORE, ETAG, THEN_NS));
-	assert_false(s3_if_range_holds("W/" ETAG, ETAG, THEN_NS));
+	assert_true(s3_if_range_matches(THEN, ETAG, THEN_NS));
+	assert_false(s3_if_range_matches(BEFORE, ETAG, THEN_NS));
+	assert_false(s3_if_range_matches("W/" ETAG, ETAG, THEN_NS));
 }
 
-static void ranges_are_cut_to_the_object(void **state ATTR_UNUSED)
+static void ranges_are_clamped_to_the_object(void **state ATTR_UNUSED)
 {
 	static const struct {
 		const char *value;
@@ -55,10 +55,11 @@ static void ranges_are_cut_to_the_object(void **state ATTR_UNUSED)
 		{ "bytes=-3", 10, S3_RANGE_PART, 7, 3 },
 		{ "bytes=-30", 10, S3_RANGE_PART, 0, 10 },
 		{ "bytes=2-18446744073709551617", 10, S3_RANGE_PART, 2, 8 },
-		{ "bytes=18446744073709551617-", 10, S3_RANGE_BEYOND, 0, 0 },
-		{ "bytes=10-", 10, S3_RANGE_BEYOND, 0, 0 },
-		{ "bytes=-0", 10, S3_RANGE_BEYOND, 0, 0 },
-		{ "bytes=0-5", 0, S3_RANGE_BEYOND, 0, 0 },
+		{ "bytes=18446744073709551617-", 10, S3_RANGE_UNSATISFIABLE, 0,
+		  0 },
+		{ "bytes=10-", 10, S3_RANGE_UNSATISFIABLE, 0, 0 },
+		{ "bytes=-0", 10, S3_RANGE_UNSATISFIABLE, 0, 0 },
+		{ "bytes=0-5", 0, S3_RANGE_UNSATISFIABLE, 0, 0 },
 		{ "bytes=-5", 0, S3_RANGE_NONE, 0, 0 },
 		{ "bytes=5-4", 10, S3_RANGE_NONE, 0, 0 },
 		{ "bytes=0-1,3-4", 10, S3_RANGE_NONE, 0, 0 },
@@ -109,6 +110,7 @@ static void dates_are_read_in_the_three_forms_of_http(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST(tags_count_before_dates), TEST(ranges_are_cut_to_the_object),
+TEST_MAIN(TEST(etags_take_precedence_over_dates),
+	  TEST(ranges_are_clamped_to_the_object),
 	  TEST(a_part_is_found_among_runs),
 	  TEST(dates_are_read_in_the_three_forms_of_http))

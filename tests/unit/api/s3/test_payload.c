@@ -41,10 +41,10 @@ static const char *field_of(void *fields, const char *name)
 static bool is_signed(void *owner ATTR_UNUSED, bool trailers ATTR_UNUSED,
 		      const unsigned char *sha256, const char *signature)
 {
-	struct s3_digest said;
+	struct s3_digest declared;
 
-	return s3_digest_from_hex(&said, S3_SHA256, signature) &&
-	       memcmp(said.bytes, sha256, said.len) == 0;
+	return s3_digest_from_hex(&declared, S3_SHA256, signature) &&
+	       memcmp(declared.bytes, sha256, declared.len) == 0;
 }
 
 static const char *signature_of(const char *data)
@@ -65,7 +65,7 @@ static enum s3_error verdict_in_pieces(const char *form, const char **fields,
 				       const char *body, size_t first,
 				       size_t step)
 {
-	const struct s3_payload_terms terms = {
+	const struct s3_payload_options options = {
 		.sha256 = form,
 		.limit = 100,
 		.field = field_of,
@@ -78,7 +78,7 @@ static enum s3_error verdict_in_pieces(const char *form, const char **fields,
 	struct err err = { 0 };
 	size_t at = 0, end = first;
 	bool is_content;
-	ssize_t n = s3_payload_open(&p, &terms, &err);
+	ssize_t n = s3_payload_open(&p, &options, &err);
 
 	for (; n >= 0 && at < len; at += (size_t)n) {
 		if (at == end)
@@ -179,7 +179,7 @@ static void a_request_has_one_checksum(void **state ATTR_UNUSED)
 		       IN_CHUNKS "\r\n");
 }
 
-static void what_is_too_large_is_refused(void **state ATTR_UNUSED)
+static void oversized_bodies_are_refused(void **state ATTR_UNUSED)
 {
 	char body[102] = "";
 
@@ -194,7 +194,8 @@ static void what_is_too_large_is_refused(void **state ATTR_UNUSED)
 		       body);
 }
 
-static void a_trailer_is_compared_and_has_to_come(void **state ATTR_UNUSED)
+static void a_declared_trailer_is_required_and_verified(
+	void **state ATTR_UNUSED)
 {
 	assert_verdict("OK", UNSIGNED, WITH_TRAILER,
 		       IN_CHUNKS NINE_CRC32 "\r\n\r\n");
@@ -238,7 +239,7 @@ static void chunks_of_a_wrong_form_are_refused(void **state ATTR_UNUSED)
 	assert_verdict("IncompleteBody", UNSIGNED, nine, endless);
 }
 
-static void chunks_are_never_taken_for_content(void **state ATTR_UNUSED)
+static void chunk_framing_is_never_stored_as_content(void **state ATTR_UNUSED)
 {
 	assert_verdict("InvalidRequest", S3_UNSIGNED_PAYLOAD, WITH_TRAILER,
 		       IN_CHUNKS NINE_CRC32 "\r\n\r\n");
@@ -280,9 +281,9 @@ static void signed_trailers_need_their_signature(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(a_plain_body_is_compared_with_its_hash),
 	  TEST(each_digest_has_its_known_value),
-	  TEST(a_request_has_one_checksum), TEST(what_is_too_large_is_refused),
-	  TEST(a_trailer_is_compared_and_has_to_come),
+	  TEST(a_request_has_one_checksum), TEST(oversized_bodies_are_refused),
+	  TEST(a_declared_trailer_is_required_and_verified),
 	  TEST(chunks_of_a_wrong_form_are_refused),
-	  TEST(chunks_are_never_taken_for_content),
+	  TEST(chunk_framing_is_never_stored_as_content),
 	  TEST(each_chunk_has_to_be_signed),
 	  TEST(signed_trailers_need_their_signature))

@@ -23,7 +23,7 @@
 	",Signature=" signature
 
 static struct s3_signer *signer;
-static struct s3_claim claim;
+static struct s3_request_signature auth;
 static struct http_pair fields[16], arguments[16];
 static struct http_head head;
 
@@ -74,65 +74,65 @@ static void be_presigned(void)
 	set(arguments, "X-Amz-SignedHeaders", "host");
 }
 
-static enum s3_error judge(int64_t later)
+static enum s3_error check(int64_t later)
 {
 	struct err err = { 0 };
 	const enum s3_error error =
-		s3_claim_read(&claim, &head, THEN + later, &err);
+		s3_signature_parse(&auth, &head, THEN + later, &err);
 
 	assert_int_equal(error != S3_NO_ERROR, err.msg[0] != '\0');
 	if (error)
 		return error;
-	return s3_claim_holds(&claim, &head, signer, SECRET)
+	return s3_signature_verify(&auth, &head, signer, SECRET)
 		       ? S3_NO_ERROR
 		       : S3_SignatureDoesNotMatch;
 }
 
-static void a_signed_request_holds_for_fifteen_minutes(void **state ATTR_UNUSED)
+static void a_signature_is_valid_for_fifteen_minutes(void **state ATTR_UNUSED)
 {
 	be_signed_get();
-	assert_int_equal(judge(-900), S3_NO_ERROR);
-	assert_int_equal(judge(900), S3_NO_ERROR);
-	assert_string_equal(claim.access_key, "AKIAIOSFODNN7EXAMPLE");
-	assert_false(s3_claim_holds(&claim, &head, signer, "another"));
-	assert_int_equal(judge(-901), S3_RequestTimeTooSkewed);
-	assert_int_equal(judge(901), S3_RequestTimeTooSkewed);
+	assert_int_equal(check(-900), S3_NO_ERROR);
+	assert_int_equal(check(900), S3_NO_ERROR);
+	assert_string_equal(auth.access_key, "AKIAIOSFODNN7EXAMPLE");
+	assert_false(s3_signature_verify(&auth, &head, signer, "another"));
+	assert_int_equal(check(-901), S3_RequestTimeTooSkewed);
+	assert_int_equal(check(901), S3_RequestTimeTooSkewed);
 }
 
-static void a_presigned_url_holds_until_it_expires(void **state ATTR_UNUSED)
+static void a_presigned_url_is_valid_until_it_expires(void **state ATTR_UNUSED)
 {
 	be_presigned();
-	assert_int_equal(judge(86400), S3_NO_ERROR);
-	assert_string_equal(claim.payload, S3_UNSIGNED_PAYLOAD);
-	assert_int_equal(judge(86401), S3_AccessDenied);
-	assert_int_equal(judge(-901), S3_AccessDenied);
+	assert_int_equal(check(86400), S3_NO_ERROR);
+	assert_string_equal(auth.payload, S3_UNSIGNED_PAYLOAD);
+	assert_int_equal(check(86401), S3_AccessDenied);
+	assert_int_equal(check(-901), S3_AccessDenied);
 	set(arguments, "X-Amz-Expires", "86401");
-	assert_int_equal(judge(0), S3_SignatureDoesNotMatch);
+	assert_int_equal(check(0), S3_SignatureDoesNotMatch);
 	set(arguments, "X-Amz-Expires", "604801");
-	assert_int_equal(judge(0), S3_AuthorizationQueryParametersError);
+	assert_int_equal(check(0), S3_AuthorizationQueryParametersError);
 	set(arguments, "X-Amz-Expires", NULL);
-	assert_int_equal(judge(0), S3_AuthorizationQueryParametersError);
+	assert_int_equal(check(0), S3_AuthorizationQueryParametersError);
 }
 
 static void nothing_can_be_added_to_what_was_signed(void **state ATTR_UNUSED)
 {
 	be_signed_get();
 	set(fields, "User-Agent", "any");
-	assert_int_equal(judge(0), S3_NO_ERROR);
+	assert_int_equal(check(0), S3_NO_ERROR);
 	set(fields, "range", "bytes=0-99");
-	assert_int_equal(judge(0), S3_SignatureDoesNotMatch);
+	assert_int_equal(check(0), S3_SignatureDoesNotMatch);
 	set(fields, "range", NULL);
 	set(arguments, "acl", "");
-	assert_int_equal(judge(0), S3_SignatureDoesNotMatch);
+	assert_int_equal(check(0), S3_SignatureDoesNotMatch);
 	set(arguments, "acl", NULL);
 	set(fields, "X-Amz-Acl", "public-read");
-	assert_int_equal(judge(0), S3_AccessDenied);
+	assert_int_equal(check(0), S3_AccessDenied);
 	set(fields, "X-Amz-Acl", NULL);
 	be_presigned();
-	assert_int_equal(judge(0), S3_InvalidArgument);
+	assert_int_equal(check(0), S3_InvalidArgument);
 }
 
-static void what_is_malformed_is_told_apart(void **state ATTR_UNUSED)
+static void malformed_signatures_get_specific_errors(void **state ATTR_UNUSED)
 {
 	static const struct {
 		const char *authorization;
@@ -160,24 +160,25 @@ static void what_is_malformed_is_told_apart(void **state ATTR_UNUSED)
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		be_signed_get();
 		set(fields, "Authorization", cases[i].authorization);
-		assert_int_equal(judge(0), cases[i].error);
+		assert_int_equal(check(0), cases[i].error);
 	}
 }
 
-static void only_a_body_needs_its_digest_told(void **state ATTR_UNUSED)
+static void only_a_body_requires_a_payload_hash(void **state ATTR_UNUSED)
 {
 	struct err err;
 
 	be_signed_get();
 	set(fields, "X-Amz-Content-Sha256", NULL);
-	assert_int_equal(s3_claim_read(&claim, &head, THEN, &err), S3_NO_ERROR);
-	assert_string_equal(claim.payload, S3_EMPTY_SHA256);
+	assert_int_equal(s3_signature_parse(&auth, &head, THEN, &err),
+			 S3_NO_ERROR);
+	assert_string_equal(auth.payload, S3_EMPTY_SHA256);
 	set(fields, "Content-Length", "1");
-	assert_int_equal(judge(0), S3_InvalidRequest);
+	assert_int_equal(check(0), S3_InvalidRequest);
 }
 
 /* Verifies `trailer` or, if it is NULL, a chunk of `len` bytes "a". */
-static bool goes_on(const char *trailer, size_t len, const char *signature)
+static bool verify_chunk(const char *trailer, size_t len, const char *signature)
 {
 	static unsigned char data[65536];
 	unsigned char sha256[SHA256_DIGEST_LENGTH];
@@ -187,12 +188,11 @@ static bool goes_on(const char *trailer, size_t len, const char *signature)
 		SHA256((const unsigned char *)trailer, strlen(trailer), sha256);
 	else
 		SHA256(data, len, sha256);
-	return s3_claim_goes_on(&claim, signer, SECRET, trailer != NULL, sha256,
-				signature);
+	return s3_signature_verify_chunk(&auth, signer, SECRET, trailer != NULL,
+					 sha256, signature);
 }
 
-static void chunks_and_their_trailer_hold_in_their_order(
-	void **state ATTR_UNUSED)
+static void chunks_and_trailer_verify_only_in_order(void **state ATTR_UNUSED)
 {
 	static const char *const signatures[] = {
 		"b474d8862b1487a5145d686f57f013e54db672cee1c953b3010fb58501ef5a"
@@ -210,19 +210,20 @@ static void chunks_and_their_trailer_hold_in_their_order(
 	    AUTHORIZATION(CREDENTIAL, NAMES,
 			  "106e2a8a18243abcf37539882f36619c00e2dfc72633413f02d3"
 			  "b74544bfeb8e"));
-	assert_int_equal(s3_claim_read(&claim, &head, THEN, NULL), S3_NO_ERROR);
-	assert_false(goes_on(NULL, 1024, signatures[1]));
-	assert_false(goes_on(NULL, 65535, signatures[0]));
-	assert_true(goes_on(NULL, 65536, signatures[0]));
-	assert_true(goes_on(NULL, 1024, signatures[1]));
-	assert_true(goes_on(NULL, 0, signatures[2]));
-	assert_true(
-		goes_on("x-amz-checksum-crc32c:sOO8/Q==\n", 0, signatures[3]));
+	assert_int_equal(s3_signature_parse(&auth, &head, THEN, NULL),
+			 S3_NO_ERROR);
+	assert_false(verify_chunk(NULL, 1024, signatures[1]));
+	assert_false(verify_chunk(NULL, 65535, signatures[0]));
+	assert_true(verify_chunk(NULL, 65536, signatures[0]));
+	assert_true(verify_chunk(NULL, 1024, signatures[1]));
+	assert_true(verify_chunk(NULL, 0, signatures[2]));
+	assert_true(verify_chunk("x-amz-checksum-crc32c:sOO8/Q==\n", 0,
+				 signatures[3]));
 }
 
-TEST_MAIN(TEST_WITH(a_signed_request_holds_for_fifteen_minutes),
-	  TEST_WITH(a_presigned_url_holds_until_it_expires),
+TEST_MAIN(TEST_WITH(a_signature_is_valid_for_fifteen_minutes),
+	  TEST_WITH(a_presigned_url_is_valid_until_it_expires),
 	  TEST_WITH(nothing_can_be_added_to_what_was_signed),
-	  TEST_WITH(what_is_malformed_is_told_apart),
-	  TEST_WITH(only_a_body_needs_its_digest_told),
-	  TEST_WITH(chunks_and_their_trailer_hold_in_their_order))
+	  TEST_WITH(malformed_signatures_get_specific_errors),
+	  TEST_WITH(only_a_body_requires_a_payload_hash),
+	  TEST_WITH(chunks_and_trailer_verify_only_in_order))

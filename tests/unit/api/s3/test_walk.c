@@ -185,7 +185,7 @@ static void compare_with_model(const struct s3_walk *w,
 }
 
 /* Makes a prefix of an existing key, with a random suffix. */
-static void random_place(char to[KEY_SIZE])
+static void random_marker(char to[KEY_SIZE])
 {
 	const char *key = nodes[pick((unsigned)n_nodes)].key;
 	const size_t len =
@@ -208,9 +208,9 @@ static void pages_are_those_of_the_sorted_keys(void **state ATTR_UNUSED)
 			make_tree(pick(2) ? pick(12) : pick(NODES / 2));
 		prefix[0] = after[0] = '\0';
 		if (pick(2))
-			random_place(prefix);
+			random_marker(prefix);
 		if (pick(2))
-			random_place(after);
+			random_marker(after);
 		random_word(delimiter, pick(3), true);
 		if (pick(3) == 0)
 			memcpy(delimiter, "/", 2);
@@ -292,7 +292,7 @@ static void a_page_costs_about_its_keys_wherever_it_begins(
 	s3_walk_close(&w);
 }
 
-static void the_keys_of_a_common_prefix_are_leapt_over(void **state ATTR_UNUSED)
+static void the_keys_of_a_common_prefix_are_skipped(void **state ATTR_UNUSED)
 {
 	struct s3_walk w;
 
@@ -313,7 +313,7 @@ static void deep_and_wide_trees_take_bounded_memory(void **state ATTR_UNUSED)
 	s3_walk_close(&w);
 }
 
-static void a_directory_that_has_gone_is_no_key(void **state ATTR_UNUSED)
+static void a_removed_directory_is_not_listed(void **state ATTR_UNUSED)
 {
 	struct s3_walk w;
 
@@ -326,7 +326,7 @@ static void a_directory_that_has_gone_is_no_key(void **state ATTR_UNUSED)
 	s3_walk_close(&w);
 }
 
-static void a_page_ends_among_links_that_lead_nowhere(void **state ATTR_UNUSED)
+static void a_page_ends_after_many_dangling_links(void **state ATTR_UNUSED)
 {
 	struct dirent link = { .attr.mode = S_IFLNK };
 	enum s3_walk_step step;
@@ -341,7 +341,7 @@ static void a_page_ends_among_links_that_lead_nowhere(void **state ATTR_UNUSED)
 			s3_walk_followed(&w, NULL);
 			continue;
 		}
-		assert_true(links < S3_VAIN_LINKS_MAX);
+		assert_true(links < S3_SKIPPED_LINKS_MAX);
 		snprintf(name, sizeof(name), "%07u", links++);
 		link.name = (schema_bytes){ name, strlen(name) };
 		s3_walk_listed(&w,
@@ -355,7 +355,7 @@ static void a_page_ends_among_links_that_lead_nowhere(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(pages_are_those_of_the_sorted_keys),
 	  TEST(a_page_costs_about_its_keys_wherever_it_begins),
-	  TEST(the_keys_of_a_common_prefix_are_leapt_over),
+	  TEST(the_keys_of_a_common_prefix_are_skipped),
 	  TEST(deep_and_wide_trees_take_bounded_memory),
-	  TEST(a_page_ends_among_links_that_lead_nowhere),
-	  TEST(a_directory_that_has_gone_is_no_key))
+	  TEST(a_page_ends_after_many_dangling_links),
+	  TEST(a_removed_directory_is_not_listed))

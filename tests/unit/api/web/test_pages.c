@@ -12,7 +12,8 @@
 #include "api/web/page.h"
 #include "api/web/totals.h"
 
-static void fills(const char *json, const char *template, const char *want)
+static void assert_renders(const char *json, const char *template,
+			   const char *want)
 {
 	json_t *doc = json_loads(json, JSON_DECODE_ANY, NULL);
 	struct text out = { 0 };
@@ -24,9 +25,9 @@ static void fills(const char *json, const char *template, const char *want)
 	json_decref(doc);
 }
 
-static void no_form_lets_markup_through(void **state ATTR_UNUSED)
+static void every_format_escapes_markup(void **state ATTR_UNUSED)
 {
-	static const char *const forms[] = {
+	static const char *const formats[] = {
 		"{.}",      "{.:plain}", "{.:url}",     "{.:size}", "{.:time}",
 		"{.:span}", "{.:files}", "{.:percent}", "{.:money}"
 	};
@@ -34,33 +35,33 @@ static void no_form_lets_markup_through(void **state ATTR_UNUSED)
 	struct text out = { 0 };
 	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(forms); i++)
-		html(&out, name, forms[i]);
+	for (i = 0; i < ARRAY_SIZE(formats); i++)
+		html(&out, name, formats[i]);
 	assert_null(strpbrk(out.at, "<>'\""));
 	text_close(&out);
 	json_decref(name);
-	fills("\"&{a}\"", "{.:name}", "<bdi>&#38;{a}</bdi>");
+	assert_renders("\"&{a}\"", "{.:name}", "<bdi>&#38;{a}</bdi>");
 }
 
-static void names_are_shown_harmless_and_linked_exactly(
+static void names_are_escaped_in_text_and_exact_in_links(
 	void **state ATTR_UNUSED)
 {
 	const char *name = "\"/a\\n\\u202e\\ufffdff +\"";
 
-	fills(name, "{.}", "/a\\012\\342\\200\\256\\377 +");
-	fills(name, "{.:url}", "/a%0A%E2%80%AE%FF%20%2B");
+	assert_renders(name, "{.}", "/a\\012\\342\\200\\256\\377 +");
+	assert_renders(name, "{.:url}", "/a%0A%E2%80%AE%FF%20%2B");
 }
 
-static void numbers_are_for_people(void **state ATTR_UNUSED)
+static void numbers_are_formatted_readably(void **state ATTR_UNUSED)
 {
-	fills("{\"a\": {\"b\": 1234567}}",
-	      "{a.b} {a.b:plain} {a.b:size} {a.c} {c.d}",
-	      "1,234,567 1234567 1.18&nbsp;MB &ndash; &ndash;");
-	fills("1", "{.:files}", "1 file");
-	fills("0.9876", "{.:percent} {.:money}", "98.8% $0.9876");
-	fills("0.00001", "{.:money}", "&lt;$0.0001");
-	fills("93784000", "{.:span}, {.:time}",
-	      "1&nbsp;d 2&nbsp;h, 1970-01-02&nbsp;02:03:04");
+	assert_renders("{\"a\": {\"b\": 1234567}}",
+		       "{a.b} {a.b:plain} {a.b:size} {a.c} {c.d}",
+		       "1,234,567 1234567 1.18&nbsp;MB &ndash; &ndash;");
+	assert_renders("1", "{.:files}", "1 file");
+	assert_renders("0.9876", "{.:percent} {.:money}", "98.8% $0.9876");
+	assert_renders("0.00001", "{.:money}", "&lt;$0.0001");
+	assert_renders("93784000", "{.:span}, {.:time}",
+		       "1&nbsp;d 2&nbsp;h, 1970-01-02&nbsp;02:03:04");
 }
 
 static void each_kind_of_request_has_its_price(void **state ATTR_UNUSED)
@@ -115,11 +116,11 @@ static json_t *a_thousand_workers(void)
 	return all;
 }
 
-static void of_a_thousand_workers_those_in_trouble_come_first(
-	void **state ATTR_UNUSED)
+static void unhealthy_workers_are_listed_first(void **state ATTR_UNUSED)
 {
 	json_t *doc = json_pack("{s:o}", "workers", a_thousand_workers());
-	struct page some = { .doc = doc }, all = { .doc = doc, .all = true };
+	struct web_page some = { .doc = doc },
+			all = { .doc = doc, .all = true };
 
 	page_cluster(&some);
 	page_cluster(&all);
@@ -144,9 +145,9 @@ static void lost_workers_add_no_capacity(void **state ATTR_UNUSED)
 	json_decref(workers);
 }
 
-TEST_MAIN(TEST(no_form_lets_markup_through),
-	  TEST(names_are_shown_harmless_and_linked_exactly),
-	  TEST(numbers_are_for_people),
+TEST_MAIN(TEST(every_format_escapes_markup),
+	  TEST(names_are_escaped_in_text_and_exact_in_links),
+	  TEST(numbers_are_formatted_readably),
 	  TEST(each_kind_of_request_has_its_price),
-	  TEST(of_a_thousand_workers_those_in_trouble_come_first),
+	  TEST(unhealthy_workers_are_listed_first),
 	  TEST(lost_workers_add_no_capacity))

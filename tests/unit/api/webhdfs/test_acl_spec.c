@@ -73,8 +73,7 @@ static void the_mask_is_computed_unless_it_is_given(void **state ATTR_UNUSED)
 	shows(0640, "");
 }
 
-static void a_default_takes_what_it_lacks_from_the_access_list(
-	void **state ATTR_UNUSED)
+static void a_default_acl_copies_missing_entries(void **state ATTR_UNUSED)
 {
 	assert_int_equal(edit(EDIT_SET, "default:other::r--"), 0);
 	shows(0640, "default:user::rw-,default:group::r--,default:other::r--");
@@ -126,6 +125,6 @@ static void a_list_has_1024_entries_at_most(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(the_mask_is_computed_unless_it_is_given),
-	  TEST_WITH(a_default_takes_what_it_lacks_from_the_access_list),
+	  TEST_WITH(a_default_acl_copies_missing_entries),
 	  TEST_WITH(a_refused_edit_changes_nothing),
 	  TEST_WITH(a_list_has_1024_entries_at_most))

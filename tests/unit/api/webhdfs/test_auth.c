@@ -14,14 +14,14 @@
 
 static const uint8_t key[SECRET_KEY_LEN] = "of the cluster";
 
-static struct token example(void)
+static struct delegation_token example(void)
 {
-	struct token t = { .owner = "bob",
-			   .renewer = "yarn",
-			   .real_user = "hue",
-			   .issued_ms = 127,
-			   .last_ms = 0x1234567890,
-			   .number = (UINT64_C(1) << 31) + 128 };
+	struct delegation_token t = { .owner = "bob",
+				      .renewer = "yarn",
+				      .real_user = "hue",
+				      .issued_ms = 127,
+				      .last_ms = 0x1234567890,
+				      .number = (UINT64_C(1) << 31) + 128 };
 
 	token_sign(&t, key, "secret", "OPEN /a");
 	return t;
@@ -30,7 +30,7 @@ static struct token example(void)
 /* Returns the example token, decoded from base64. */
 static struct text raw_token(void)
 {
-	const struct token t = example();
+	const struct delegation_token t = example();
 	struct text url = { 0 }, raw = { 0 };
 
 	token_add(&url, &t, "K", "S");
@@ -39,7 +39,7 @@ static struct text raw_token(void)
 	return raw;
 }
 
-static bool is_admitted(const char *raw, size_t len, struct token *t)
+static bool is_accepted(const char *raw, size_t len, struct delegation_token *t)
 {
 	struct text url = { 0 };
 	bool good;
@@ -56,12 +56,12 @@ static void a_token_has_the_identifier_of_hdfs(void **state ATTR_UNUSED)
 	static const char want[] = "\30\0\3bob\4yarn\3hue\177"
 				   "\x8b\x12\x34\x56\x78\x90\x8f\x80\1\40";
 	struct text raw = raw_token();
-	struct token t;
+	struct delegation_token t;
 
 	assert_memory_equal(raw.at, want, sizeof(want) - 1);
 	assert_string_equal(raw.at + sizeof(want) - 1 + SIGNATURE_LEN,
 			    "\1K\1S");
-	assert_true(is_admitted(raw.at, raw.len, &t));
+	assert_true(is_accepted(raw.at, raw.len, &t));
 	assert_string_equal(t.renewer, "yarn");
 	assert_int_equal(t.number, example().number);
 	text_close(&raw);
@@ -71,15 +71,15 @@ static void no_byte_but_kind_and_service_can_change(void **state ATTR_UNUSED)
 {
 	struct text raw = raw_token();
 	const size_t signed_len = raw.len - strlen("\1K\1S");
-	struct token t;
+	struct delegation_token t;
 
 	for (size_t at = 0; at < raw.len; at++) {
 		const char was = raw.at[at];
 
-		assert_int_equal(is_admitted(raw.at, at, &t), at >= signed_len);
+		assert_int_equal(is_accepted(raw.at, at, &t), at >= signed_len);
 		for (unsigned flip = 1; flip < 256; flip++) {
 			raw.at[at] = (char)(was ^ flip);
-			assert_int_equal(is_admitted(raw.at, raw.len, &t),
+			assert_int_equal(is_accepted(raw.at, raw.len, &t),
 					 at >= signed_len);
 		}
 		raw.at[at] = was;
@@ -87,10 +87,11 @@ static void no_byte_but_kind_and_service_can_change(void **state ATTR_UNUSED)
 	text_close(&raw);
 }
 
-static void it_is_bound_to_cluster_secret_and_scope(void **state ATTR_UNUSED)
+static void a_token_is_bound_to_cluster_secret_and_scope(
+	void **state ATTR_UNUSED)
 {
 	const uint8_t other[SECRET_KEY_LEN] = "of another";
-	const struct token t = example();
+	const struct delegation_token t = example();
 
 	assert_false(token_is_signed(&t, other, "secret", "OPEN /a"));
 	assert_false(token_is_signed(&t, key, "rotated", "OPEN /a"));
@@ -120,5 +121,5 @@ static void only_principals_of_our_realm_have_names(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(a_token_has_the_identifier_of_hdfs),
 	  TEST(no_byte_but_kind_and_service_can_change),
-	  TEST(it_is_bound_to_cluster_secret_and_scope),
+	  TEST(a_token_is_bound_to_cluster_secret_and_scope),
 	  TEST(only_principals_of_our_realm_have_names))

@@ -30,7 +30,7 @@ static void an_empty_file_has_an_algorithm_of_its_own(void **state ATTR_UNUSED)
 	       "70bc8f4b72a86921468bf8e8441dce5100000000");
 }
 
-static void one_block_tells_no_size(void **state ATTR_UNUSED)
+static void a_single_block_omits_the_block_size(void **state ATTR_UNUSED)
 {
 	sum_is(1024, 512, "MD5-of-0MD5-of-512CRC32C",
 	       "000002000000000000000000"
@@ -46,5 +46,5 @@ static void pieces_need_not_end_where_blocks_do(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(an_empty_file_has_an_algorithm_of_its_own),
-	  TEST(one_block_tells_no_size),
+	  TEST(a_single_block_omits_the_block_size),
 	  TEST(pieces_need_not_end_where_blocks_do))

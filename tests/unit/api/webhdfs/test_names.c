@@ -13,25 +13,25 @@
 
 #define R "\xef\xbf\xbd"
 
-static void comes_back(const char *name)
+static void assert_round_trip(const char *name)
 {
 	struct text json = { 0 };
 	json_t *string;
-	char *spelling;
+	char *escaped;
 
 	hdfs_name_quote(&json, name, strlen(name));
 	string = json_loads(json.at, JSON_DECODE_ANY, NULL);
 	assert_non_null(string);
-	spelling = mem_str(json_string_value(string));
-	assert_null(strchr(spelling, ':'));
-	hdfs_name_read(spelling);
-	assert_string_equal(spelling, name);
-	free(spelling);
+	escaped = mem_str(json_string_value(string));
+	assert_null(strchr(escaped, ':'));
+	hdfs_name_read(escaped);
+	assert_string_equal(escaped, name);
+	free(escaped);
 	json_decref(string);
 	text_close(&json);
 }
 
-static void every_name_is_json_and_comes_back(void **state ATTR_UNUSED)
+static void every_name_is_valid_json_and_round_trips(void **state ATTR_UNUSED)
 {
 	static const char bytes[] = R "3aef:\"\\\n\xff";
 	const unsigned n = sizeof(bytes) - 1;
@@ -40,14 +40,14 @@ static void every_name_is_json_and_comes_back(void **state ATTR_UNUSED)
 	for (unsigned i = 0; i < n * n * n * n; i++) {
 		for (unsigned at = 3, rest = i; at < 7; at++, rest /= n)
 			name[at] = bytes[rest % n];
-		comes_back(name);
-		comes_back(name + 3);
+		assert_round_trip(name);
+		assert_round_trip(name + 3);
 	}
 }
 
-static void path_is(const char *spelling, const char *wanted)
+static void path_is(const char *escaped, const char *wanted)
 {
-	char *path = mem_str(spelling);
+	char *path = mem_str(escaped);
 
 	assert_int_equal(hdfs_path_read(path), wanted != NULL);
 	if (wanted)
@@ -65,7 +65,7 @@ static void a_path_loses_needless_slashes(void **state ATTR_UNUSED)
 	path_is("/a/../b", NULL);
 }
 
-static void no_spelling_leads_to_another_directory(void **state ATTR_UNUSED)
+static void escapes_cannot_change_the_directory(void **state ATTR_UNUSED)
 {
 	path_is("/a" R "2fb", "/a" R "2fb");
 	path_is("/" R "2e" R "2e", "/" R "2e" R "2e");
@@ -73,7 +73,7 @@ static void no_spelling_leads_to_another_directory(void **state ATTR_UNUSED)
 	path_is("/a" R "f", "/a" R "f");
 }
 
-static void what_no_listing_would_spell_is_itself(void **state ATTR_UNUSED)
+static void noncanonical_escapes_stay_literal(void **state ATTR_UNUSED)
 {
 	path_is("/" R "c3" R "a9", "/" R "c3" R "a9");
 	path_is("/" R "ef" R "bf" R "bd", "/" R "ef" R "bf" R "bd");
@@ -88,7 +88,8 @@ static void link_is(const char *link, const char *path, const char *wanted)
 	free(target);
 }
 
-static void a_link_leads_on_from_its_directory(void **state ATTR_UNUSED)
+static void link_targets_are_relative_to_their_directory(
+	void **state ATTR_UNUSED)
 {
 	link_is("/a/link", "/a/f", "f");
 	link_is("/a/b/link", "/a/bc/f", "../bc/f");
@@ -97,8 +98,8 @@ static void a_link_leads_on_from_its_directory(void **state ATTR_UNUSED)
 	link_is("/a/link", "/", "../.");
 }
 
-TEST_MAIN(TEST(every_name_is_json_and_comes_back),
+TEST_MAIN(TEST(every_name_is_valid_json_and_round_trips),
 	  TEST(a_path_loses_needless_slashes),
-	  TEST(no_spelling_leads_to_another_directory),
-	  TEST(what_no_listing_would_spell_is_itself),
-	  TEST(a_link_leads_on_from_its_directory))
+	  TEST(escapes_cannot_change_the_directory),
+	  TEST(noncanonical_escapes_stay_literal),
+	  TEST(link_targets_are_relative_to_their_directory))

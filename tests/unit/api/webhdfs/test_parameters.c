@@ -31,7 +31,7 @@ static struct api_request *given(const char *value)
 	return &request;
 }
 
-static void what_is_empty_or_null_is_not_given(void **state ATTR_UNUSED)
+static void empty_and_null_count_as_missing(void **state ATTR_UNUSED)
 {
 	int64_t n = 7;
 	bool flag = true;
@@ -64,7 +64,7 @@ static void a_number_is_whole_and_in_its_range(void **state ATTR_UNUSED)
 	assert_false(webhdfs_octal(given("8"), "name", &mode));
 }
 
-static void words_are_the_same_in_any_case(void **state ATTR_UNUSED)
+static void keywords_are_case_insensitive(void **state ATTR_UNUSED)
 {
 	static const char *const words[] = { "A", "B", "C", NULL };
 	unsigned bits = 0;
@@ -77,6 +77,6 @@ static void words_are_the_same_in_any_case(void **state ATTR_UNUSED)
 	assert_false(webhdfs_flag(given("yes"), "name", &flag));
 }
 
-TEST_MAIN(TEST(what_is_empty_or_null_is_not_given),
+TEST_MAIN(TEST(empty_and_null_count_as_missing),
 	  TEST(a_number_is_whole_and_in_its_range),
-	  TEST(words_are_the_same_in_any_case))
+	  TEST(keywords_are_case_insensitive))

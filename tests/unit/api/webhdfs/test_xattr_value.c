@@ -34,7 +34,7 @@ static void read_is(const char *text, const char *wanted, size_t len)
 	text_close(&t);
 }
 
-static void a_value_is_read_by_how_it_begins(void **state ATTR_UNUSED)
+static void the_prefix_selects_the_decoding(void **state ATTR_UNUSED)
 {
 	read_is("0X00fF", "\0\xff", 2);
 	read_is("0sAP8=", "\0\xff", 2);
@@ -47,4 +47,4 @@ static void a_value_is_read_by_how_it_begins(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(a_value_is_written_in_three_ways),
-	  TEST(a_value_is_read_by_how_it_begins))
+	  TEST(the_prefix_selects_the_decoding))
