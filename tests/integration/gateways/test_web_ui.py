@@ -238,7 +238,7 @@ def test_a_hung_worker_is_named_and_reloads_share_one_survey(web):
         assert doc["workers"][0]["live"]
         if doc["workers"][1]["silent"]:
             assert "worker:2" in [m["process"] for m in doc["missing"]]
-        assert re.search(r'tag \w+">(silent|lost)<', web.page("/"))
+        assert re.search(r'tag \w+">(unresponsive|lost)<', web.page("/"))
     finally:
         web.c.second.signal(signal.SIGCONT)
     web.cluster_when("it is back", lambda d: not d["missing"] and

@@ -143,7 +143,7 @@ def test_forms_work_in_chromium(web, chromium):
 
     visit(chromium, "/files?path=/s/form", "summary")
     chromium.click("summary")
-    press("Drop all that is cached below", "Freed")
+    press("Evict this directory from the cache", "Freed")
 
     job = slow_job(web.c)
     visit(chromium, "/?still", "#jobs form")
@@ -182,7 +182,7 @@ def test_a_page_of_another_site_can_neither_frame_nor_post(web,
                 b.complaints()), 30)
             b.click("input")
             wait_for("the form is refused",
-                     lambda: b.texts("h1") == ["Not allowed"], 30)
+                     lambda: b.texts("h1") == ["Access denied"], 30)
         finally:
             server.shutdown()
             b.open("about:blank")

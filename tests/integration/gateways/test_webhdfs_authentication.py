@@ -340,7 +340,7 @@ def test_trusting_names_beyond_loopback_logs_a_warning(
     c.master_node("--set", "api.webhdfs=" + address,
                   "--set", "api.webhdfs-auth=" + mode)
     c.stop()
-    assert ("believes any user name" in c.log_text()) == warns
+    assert ("does not verify user names" in c.log_text()) == warns
 
 
 # Kerberos, and Hadoop's client
@@ -454,7 +454,7 @@ def test_the_same_name_in_a_trusted_realm_is_refused(realm):
         "kinit", "-kt", "other.keytab", "alice@OTHER"))
     status, _, body = realm.curl(
         WebHdfs(realm.gateway, None).url("GETHOMEDIRECTORY", "/"))
-    assert status == 401 and "alice@OTHER is not of the realm" in body
+    assert status == 401 and "alice@OTHER is not in the realm" in body
 
 
 def test_a_keytab_without_the_service_fails_the_start(realm, clusters):
@@ -463,7 +463,8 @@ def test_a_keytab_without_the_service_fails_the_start(realm, clusters):
               "--set", "api.webhdfs-auth=kerberos", "--set",
               "api.webhdfs-keytab=%s" % realm.keytab("alice"), check=False,
               env=c.env(KRB5_CONFIG=realm.krb5_conf))
-    assert "has to have the keys of HTTP/HOST" in p.stderr.splitlines()[-1]
+    assert ("must contain keys for the principal HTTP/HOST" in
+            p.stderr.splitlines()[-1])
 
 
 @pytest.mark.slow
