@@ -42,7 +42,7 @@ const struct s3_mount *s3_mount_of(const struct s3_gateway *f,
 /* Checks that the first `len` bytes of `key` are valid path components, with an
  * optional trailing slash.  Returns 0 or the result of s3_refuse(). */
 int s3_check_key(struct s3_request *s, const char *key, size_t len);
-/* Returns the path for the first `len` bytes of a key in the bucket of `location`.
- * The caller frees it. */
+/* Returns the path for the first `len` bytes of a key in the bucket of
+ * `location`. The caller frees it. */
 char *s3_path_of(const struct s3_location *location, const char *key,
 		 size_t len);

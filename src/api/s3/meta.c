@@ -58,7 +58,7 @@ void s3_meta_set(struct s3_request *s, struct s3_meta *m, const char *name,
 
 /* ---- from a request ---- */
 
-/* Removes aws-chunked, which describes the request and not the object. Returns
+/* Removes aws-chunked, which describes the request and not the object.  Returns
  * NULL if no encoding remains. */
 static const char *codings_of_object(struct s3_request *s, const char *codings)
 {

@@ -20,8 +20,8 @@ struct put_op {
 	struct s3_copy copy;
 	bool new_meta, new_tags; /* a copy takes them from the request */
 	enum s3_algorithm algorithm;
-	const struct attr
-		*metadata_target; /* the target of a metadata-only write */
+	/* The target of a metadata-only write. */
+	const struct attr *metadata_target;
 };
 
 static struct put_op *put_op_of(struct api_request *req)
@@ -196,10 +196,10 @@ static void copy_from_source(struct put_op *p)
 
 	copy_inherit(p, in_place);
 	if (in_place && !p->new_meta && !p->new_tags)
-		put_end(&s->base, s3_refuse(s, S3_InvalidRequest,
-					    "copying an object onto itself "
-					    "must replace its "
-					    "metadata, tags or the checksum"));
+		put_end(&s->base,
+			s3_refuse(s, S3_InvalidRequest,
+				  "copying an object onto itself must replace "
+				  "its metadata, tags or checksum"));
 	else if (in_place)
 		s3_find(s, &s->at, W_OK, on_metadata_target);
 	else if (s->at.directory)

@@ -125,11 +125,11 @@ static enum s3_error find_parts(struct s3_request_signature *c,
 	/* Use S3's exact wording: some clients switch to version 4 on seeing
 	 * it. */
 	if (field || algorithm || value_of(h->arguments, "AWSAccessKeyId"))
-		return refused(err, S3_InvalidRequest,
-			       "The authorization mechanism you have provided "
-			       "is not supported. Please use " ALGORITHM
-			       ". In boto3, use "
-			       "Config(signature_version=\"s3v4\").");
+		return refused(
+			err, S3_InvalidRequest,
+			"The authorization mechanism you have provided "
+			"is not supported. Please use " ALGORITHM
+			". In boto3, use Config(signature_version=\"s3v4\").");
 	return refused(err, S3_AccessDenied,
 		       "the request is not signed; configure the client with "
 		       "the keys that `acached admin user add NAME` prints");

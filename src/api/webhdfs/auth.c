@@ -3,7 +3,7 @@
  *
  * The first of these credentials that a request has is used: a delegation token
  * (auth_delegation.c), the Authorization header, user.name (in simple mode
- * only), or the hadoop.auth cookie.  If it is invalid, no other is tried. A
+ * only), or the hadoop.auth cookie.  If it is invalid, no other is tried.  A
  * client that used neither a token nor the cookie receives the cookie.  The
  * `doas` parameter may then switch to another user.
  *
@@ -357,8 +357,7 @@ static int check_settings(const struct webhdfs_auth *auth, struct err *err)
 	if (auth->mode != AUTH_KERBEROS && auth->keytab[0])
 		return err_set(err, -EINVAL,
 			       "api.webhdfs-keytab is set, but Kerberos is not "
-			       "enabled; set "
-			       "api.webhdfs-auth=kerberos");
+			       "enabled; set api.webhdfs-auth=kerberos");
 	if (auth->mode != AUTH_KERBEROS)
 		return 0;
 	if (!auth->keytab[0])
@@ -397,8 +396,8 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 	if (auth->mode == AUTH_SIMPLE && !auth->on_loopback)
 		log_warn("WebHDFS does not verify user names",
 			 "address=%s why=\"any client that can connect can act "
-			 "as any user; "
-			 "set api.webhdfs-auth to kerberos or secret\"",
+			 "as any user; set api.webhdfs-auth to kerberos or "
+			 "secret\"",
 			 address);
 	free(url);
 	return auth;

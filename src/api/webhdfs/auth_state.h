@@ -30,8 +30,7 @@ struct webhdfs_auth {
 	uint64_t round, round_began_ms;
 };
 
-/* The authentication state of one request; created by webhdfs_authenticate().
- */
+/* Per-request authentication state; created by webhdfs_authenticate(). */
 struct auth_attempt {
 	struct webhdfs_auth *auth;
 	struct api_request *request;
@@ -44,11 +43,11 @@ struct auth_attempt {
 	bool by_name;
 
 	bool by_token;
-	struct delegation_token
-		token;  /* the token that authenticates the request */
+	/* The token that authenticates the request. */
+	struct delegation_token token;
 	uint64_t round; /* auth->round when the master was queried */
-	struct delegation_token
-		named; /* the token being issued, renewed or cancelled */
+	/* The token being issued, renewed or cancelled. */
+	struct delegation_token named;
 
 	const char *cookie; /* its value, if authenticating by cookie */
 

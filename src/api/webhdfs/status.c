@@ -2,7 +2,7 @@
  * The WebHDFS operations that return the status of an entry or list a
  * directory.
  *
- * All of them process pages of entries; a single status is a page of one. Each
+ * All of them process pages of entries; a single status is a page of one.  Each
  * page is copied, completed, and written as JSON.  Completing it has two parts.
  * Symbolic links to files are followed, because a client that used the link's
  * own length would read too little.  Extended attributes are fetched for
