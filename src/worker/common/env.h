@@ -45,8 +45,9 @@ bool env_is_home(const struct worker_env *env, struct block_id block,
 /* The epoch numbers the versions of the set of workers.  Refreshes the set if
  * `epoch` is newer than ours. */
 void env_note_epoch(struct worker_env *env, uint64_t epoch);
-/* Returns true if our set is at least as new as `epoch`.  Otherwise `wait`
- * completes when the set has been refreshed, or after a short timeout. */
+/* Returns true if our set is at least as new as `epoch`, or if shutdown has
+ * stopped the connection to the cluster.  Otherwise `wait` completes when the
+ * set has been refreshed, or after a short timeout. */
 bool env_wait_for_epoch(struct worker_env *env, struct peer_set_wait *wait,
 			uint64_t epoch);
 

@@ -376,8 +376,8 @@ static bool begin_admitted(struct fetcher *fetcher)
 	return false;
 }
 
-/* Uncached ranges are discarded only from this timer, when no caller has a
- * pointer to one. */
+/* Frees memory for queued fetches by discarding uncached ranges.  This runs
+ * from a timer, so that no caller has a pointer to such a range. */
 static void on_retry(struct timer *t)
 {
 	struct fetcher *fetcher =

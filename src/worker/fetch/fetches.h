@@ -53,9 +53,10 @@ struct fetch {
 	enum read_source source;
 	struct list waiting; /* struct fetch_wait */
 
-	/* The range is cached only if `is_home` and not `unsettled`.  Unsettled
-	 * means that the file changed in the storage so recently that a further
-	 * change might not alter its version. */
+	/* The range is cached only if `is_home` is set.  `unsettled` means that
+	 * the file changed in the storage so recently that a further change
+	 * might not alter its version.  Such a range is not cached, unless the
+	 * version has been replaced. */
 	bool is_home, unsettled;
 	uint64_t load;        /* number of the load that needs it, or 0 */
 	enum outcome outcome; /* in FETCH_KEPT: why the range is not cached */

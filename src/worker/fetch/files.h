@@ -30,7 +30,7 @@ struct file {
 	bool has_info;
 	uint32_t mount;
 	uint64_t length;
-	unsigned max_replicas; /* limit on replicas, from its policy; 0: none */
+	unsigned max_replicas; /* from its policy; 0: no limit */
 	/* Its write type is must_cache: it is not persisted. */
 	bool must_cache;
 	char *path;
@@ -113,7 +113,7 @@ bool file_await_holders(struct file *f, struct file_wait *wait);
 /* For bytes that were not found at the recorded location.  `wait` completes
  * when a lookup that is sent after this call succeeds or fails. */
 void file_refresh_info(struct file *f, struct file_wait *wait);
-/* Returns the policy's limit on replicas, or 0 for none. */
+/* Returns the policy's limit on replicas, or 0 if there is no limit. */
 unsigned file_max_replicas(const struct rules *rules);
 /* Records that the storage could not be read despite all retries.  An immediate
  * new read gets the same error; the kernel sends one for each page whose

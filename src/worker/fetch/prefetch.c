@@ -20,9 +20,8 @@
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
-#define MAX_CALL_BYTES                                                \
-	(UINT64_C(16) << 20) /* per call; read-ahead fetches the rest \
-			      */
+/* A call prefetches at most this much.  Read-ahead fetches the rest. */
+#define MAX_CALL_BYTES (UINT64_C(16) << 20)
 
 enum { MAX_FETCHING = 128 }; /* calls */
 

@@ -30,7 +30,8 @@ struct execution {
 	/* The reason for cancellation, if its code is not 0. */
 	struct err cancelled;
 	struct list ops; /* storage requests in flight */
-			 /* The `moved` call in flight, or NULL. */
+
+	/* The `moved` call in flight, or NULL. */
 	struct cluster_call *reporting;
 
 	/* Results, for the reply. */

@@ -11,7 +11,8 @@
 #include "worker/write/draft.h"
 
 enum {
-	/* Usage at which mounts are looked up; limits apply from 75. */
+	/* Mounts are looked up once drafts take this percentage of the space.
+	 * Limits apply from 75%. */
 	ASK_PERCENT = 50,
 	ANSWER_MS = 2000,
 	FAILED_MS = 5000,

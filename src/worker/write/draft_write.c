@@ -29,9 +29,9 @@
 #include "worker/write/draft_base.h"
 #include "worker/write/retention.h"
 
-#define SPACE_RETRY_MS                                          \
-	250 /* Files that were in use may be evictable by then. \
-	     */
+/* Interval between retries of a write that found no space.  Files that were in
+ * use may be evictable by then. */
+#define SPACE_RETRY_MS 250
 /* A write fails when persisting has freed no space for SPACE_STUCK_MS, and the
  * write itself has waited for SPACE_LEAST_MS. */
 #define SPACE_STUCK_MS 20000
