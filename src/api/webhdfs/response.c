@@ -267,8 +267,11 @@ void webhdfs_not_directory(struct api_request *req,
 			   enum webhdfs_exception exception,
 			   const struct files_found *f)
 {
+	/* No name follows the file if a link's target ends in a slash. */
+	const size_t below = f->rest[0] ? strlen(f->rest) + 1 : 0;
+
 	webhdfs_throw(req, exception, "%.*s (is not a directory)",
-		      (int)(strlen(f->path) - strlen(f->rest) - 1), f->path);
+		      (int)(strlen(f->path) - below), f->path);
 }
 
 void webhdfs_fail(struct api_request *req, int code)

@@ -268,6 +268,14 @@ def test_a_link_to_a_file_is_listed_with_the_length_of_the_file(cluster, fs):
     assert fs.names("/links") == ["file", "good", "loop", "lost"]
 
 
+def test_an_error_names_the_file_that_is_not_a_directory(cluster, fs):
+    fs.put("/slash/file", b"x")
+    os.symlink("file/", cluster.at("slash/link"))
+    for path in ("/slash/file/below", "/slash/link/below", "/slash/link"):
+        assert fs.ask("MKDIRS", path).message == (
+            "/slash/file (is not a directory)")
+
+
 def test_mounts_explain_refusals_and_have_their_own_trash(cluster, fs, workdir):
     for path, more in (("/ro", ()), ("/rw", ("--writable",))):
         top, mount = mounted(cluster, workdir, path, *more)
