@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/loop.h"
 #include "ufs/s3/s3_source.h"
@@ -130,15 +131,6 @@ static void set_keys(struct s3_credentials *c, struct s3_keys *from)
 
 /* What gives out keys. */
 
-static uint64_t pause_ms(const struct s3_credentials *c)
-{
-	uint64_t ms = FIRST_PAUSE_MS;
-
-	if (c->failures < 16)
-		ms <<= c->failures;
-	return ms < MAX_PAUSE_MS && c->failures < 16 ? ms : MAX_PAUSE_MS;
-}
-
 static void on_issued(void *owner, int code, struct s3_keys *keys,
 		      const struct err *err)
 {
@@ -152,8 +144,9 @@ static void on_issued(void *owner, int code, struct s3_keys *keys,
 		c->pause_until_ms = 0;
 		set_keys(c, keys);
 	} else {
-		c->pause_until_ms = now + pause_ms(c);
-		c->failures++;
+		c->pause_until_ms =
+			now +
+			backoff_ms(c->failures++, FIRST_PAUSE_MS, MAX_PAUSE_MS);
 		if (c->guessed && !has_keys(c))
 			log_info("no credentials found, sending unsigned "
 				 "requests",
