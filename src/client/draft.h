@@ -3,10 +3,10 @@
  * (wire/drafts.h) until they are committed and persisted.
  *
  * The owner polls for a goal with one of the draft_reach_*() functions.  These
- * return 0 if the goal is reached, or -EINPROGRESS, in which case `moved` is
- * called when it is worth polling again.  Any other result is an error, and is
- * described in `err`.  An error loses no data unless `s.lost` is set, and the
- * next poll retries.
+ * return 0 if the goal is reached, or -EINPROGRESS, in which case `on_progress`
+ * is called when it is worth polling again.  Any other result is an error, and
+ * is described in `err`.  An error loses no data unless `s.lost` is set, and
+ * the next poll retries.
  *
  * Call all functions on the client's loop.
  */

@@ -45,7 +45,7 @@ void draft_add_worker(struct draft *d, uint32_t worker, uint64_t has);
 struct draft_feed *draft_feed_of(struct draft *d, uint32_t worker);
 /* Continues without a worker.  Returns false if that is impossible. */
 bool draft_drop_worker(struct draft *d, uint32_t worker);
-/* Abandons the copy to d->recruit. */
+/* Abandons the copy to d->copy_target. */
 void draft_drop_copy_target(struct draft *d);
 
 /* Cancels the calls to one worker, or to all if it is 0.  Edits that have not
