@@ -36,12 +36,12 @@ void check_bad(struct entry *e, uint64_t offset)
 	mutex_unlock(&d->store->mutex);
 	entry_path(e, path);
 	if (first)
-		log_error("cached bytes are wrong, dropped",
+		log_error("cached file is corrupt, dropped",
 			  "path=%s/%s offset=%" PRIu64 " file=%" PRIu64,
 			  d->path, path, offset, e->node.id);
 	/* The caller is a user of it. */
 	if (granted)
-		store_ask_back(d->store, &e->node.id, 1);
+		store_recall_grants(d->store, &e->node.id, 1);
 }
 
 void check_failed(struct entry *e, int code, uint64_t offset)

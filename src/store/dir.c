@@ -94,7 +94,7 @@ void dir_replace_locked(struct entry *old, struct entry *by)
 	assert(old->users > 0 && !old->doomed);
 	rules_get_locked(old, &rules);
 	unlist_locked(old);
-	by->told = old->told;
+	by->requested_eviction = old->requested_eviction;
 	rules_put_locked(by, &rules);
 	by->dir->entry_bytes -= by->used;
 	dir_add_locked(by);
@@ -262,7 +262,7 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	struct entry *e;
 
 	/* Files go for others, there. */
-	if (code == -ENOSPC && room_lacks_inodes(d))
+	if (code == -ENOSPC && space_lacks_inodes(d))
 		return;
 	list_init(&gone);
 	mutex_lock(&s->mutex);
@@ -281,11 +281,11 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	if (left <= was)
 		return;
 	err_set(&err, code, "%s: %s: %s", d->path, doing, err_text(code));
-	log_error(
-		left == NO_FILLS
-			? "disk full or read-only, nothing more is cached on it"
-			: "directory out of service",
-		"dir=%s doing=%s error=\"%s\"", d->path, doing, err_text(code));
+	log_error(left == NO_FILLS
+			  ? "disk full or read-only, not caching new data on it"
+			  : "directory out of service",
+		  "dir=%s operation=%s error=\"%s\"", d->path, doing,
+		  err_text(code));
 	if (s->failed)
 		s->failed(s->owner, d->path, &err);
 }

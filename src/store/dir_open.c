@@ -165,7 +165,7 @@ static void forget_lost(struct dir *d)
 	dir_remove_all(&gone);
 	if (d->n_entries + n == 0)
 		return;
-	log_info("unclean stop, checking what is cached",
+	log_info("unclean shutdown, verifying cached files",
 		 "dir=%s files=%" PRIu64 " lost=%" PRIu64, d->path,
 		 d->n_entries, n);
 }
@@ -180,13 +180,13 @@ static void fit(struct dir *d)
 	int rv;
 
 	list_init(&gone);
-	rv = room_make_locked(d, NULL, (struct room){ 0 }, &gone, &ask);
-	while (rv && (n = room_victim_locked(d, NULL, NULL)))
+	rv = space_make_locked(d, NULL, (struct space){ 0 }, &gone, &ask);
+	while (rv && (n = space_victim_locked(d, NULL, NULL)))
 		dir_doom_locked(entry_of(n), &gone);
 	dir_remove_all(&gone);
 	buffer_close(&ask);
 	if (rv)
-		log_warn("what is pinned takes more than the directory may",
+		log_warn("pinned files exceed the directory's capacity",
 			 "dir=%s bytes=%" PRIu64 " capacity=%" PRIu64, d->path,
 			 dir_used_locked(d), d->capacity);
 }
@@ -246,8 +246,8 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	if (!rv)
 		rv = workpool_new(&d->fills, "fill", s->threads);
 	if (rv)
-		return err_set(err, rv, "threads for %s: %s", d->path,
-			       err_text(rv));
+		return err_set(err, rv, "%s: cannot start disk threads: %s",
+			       d->path, err_text(rv));
 	workpool_set_background(d->fills);
 	rv = open_path(d, err);
 	if (!rv)
@@ -264,7 +264,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->sound = clean;
 	if (!clean)
 		forget_lost(d);
-	(void)room_lacks_inodes(d);
+	(void)space_lacks_inodes(d);
 	fit(d);
 	index_flush(d);
 	if (s->loop) {

@@ -53,34 +53,36 @@ struct entry {
 	uint32_t users;  /* reads, fills and checks under way */
 	uint32_t fills;  /* of them */
 	uint32_t grants; /* descriptors lent */
-	uint32_t loans;  /* They share `loan_fd`, which the last one closes. */
-	int loan_fd;
+	/* Open ranges share `range_fd`.  The last of them closes it. */
+	uint32_t open_ranges;
+	int range_fd;
 	uint32_t n_present; /* pages */
 	uint32_t n_runs;    /* of pages that lie side by side */
 	bool verified;      /* all that is present was written or compared
 			       since the start */
 	bool doomed;        /* forgotten; the file goes with the last user */
 	bool removed;       /* the file is gone; grants keep the entry */
-	bool asked;         /* let_go was called for it */
+	bool asked;         /* its grants have been recalled */
 	bool found;         /* by the sweep after an unclean stop */
 	bool moving;        /* to another tier */
 	bool nominated;     /* for a faster tier */
 	bool check_wanted;  /* a grant waits for it */
 	bool listed;        /* by its directory: it is not doomed, nor a copy
 			       that is being made */
-	bool send_failed;   /* Every loan reads its bytes from now on. */
+	bool send_failed;   /* Opening a range always reads its bytes. */
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t tiers;
-	/* What store_set_eviction() said, and what holds with the rules. */
-	enum store_eviction told, eviction;
-	struct member *member; /* NULL: no quota counts it */
+	/* The value from store_set_eviction(), and the effective value once the
+	 * path policy is applied. */
+	enum store_eviction requested_eviction, eviction;
+	struct quota_member *member; /* NULL: no quota counts it */
 	/* A checksum a page, then a bit a page. */
 	uint32_t words[];
 };
 
-/* Files of one quota.  Its policy knows of them besides those of directories:
- * who goes when the group has its share is decided among its own. */
-struct group {
+/* The files under one quota.  The group has an evictor besides those of the
+ * directories, which chooses the victim when the group has used its share. */
+struct quota_group {
 	uint64_t id, quota;
 	uint64_t used;   /* bytes on disk */
 	uint64_t lacked; /* the bytes of the last fill, if it was over the share
@@ -88,10 +90,10 @@ struct group {
 	struct evictor *evictor;
 };
 
-struct member {
+struct quota_member {
 	struct evict_node node;
 	struct entry *entry;
-	struct group *group;
+	struct quota_group *group;
 	uint64_t quota; /* as was said last with this file */
 };
 
@@ -134,9 +136,9 @@ enum service {
 	OUT_OF_SERVICE,
 };
 
-struct mover;       /* mover.c */
-struct shelf;       /* draft_log.h */
-struct draft_table; /* draft_table.h */
+struct mover;        /* mover.c */
+struct draft_folder; /* draft_log.h */
+struct draft_table;  /* draft_table.h */
 
 struct dir {
 	struct store *store;
@@ -147,9 +149,9 @@ struct dir {
 	uint64_t capacity;
 	unsigned percent; /* of its disk, if the capacity is that; or 0 */
 	struct workpool *pool;
-	struct workpool *fills;    /* No read queues behind these. */
-	struct workpool *drafting; /* NULL until a draft is written */
-	struct shelf *shelf;       /* where that is */
+	struct workpool *fills;      /* No read queues behind these. */
+	struct workpool *drafting;   /* NULL until a draft is written */
+	struct draft_folder *folder; /* for the current cluster's drafts */
 	struct evictor *evictor;
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct chore *reaper, *checker, *measurer;
@@ -221,11 +223,11 @@ struct store {
 	struct mutex mutex;
 
 	/* Protected by mutex. */
-	void (*let_go)(void *owner, const uint64_t *files, size_t n);
-	void *let_go_owner;
+	void (*on_recall)(void *owner, const uint64_t *files, size_t n);
+	void *recall_owner;
 	struct map files;  /* id -> entry, never a doomed one */
 	struct map held;   /* id -> doomed entry that has grants */
-	struct map groups; /* id -> struct group, until the store closes */
+	struct map groups; /* id -> quota group, kept until store_close() */
 	uint64_t cluster_capacity; /* bytes; 0: not known */
 	struct store_totals totals;
 	struct buffer changes; /* struct change */
@@ -319,34 +321,37 @@ void dir_failed(struct dir *d, int code, const char *doing);
 /* Kept free for the index to grow. */
 #define DIR_SLACK (8 * DISK_UNIT)
 
-/* room.c: a disk has room for so many bytes and for so many files. */
-struct room {
+/* space.c: an amount of disk space, in bytes and in files (inodes). */
+struct space {
 	uint64_t bytes, files;
 };
 
-/* What there is room for, the slack left out; without an inode for one file
- * more there is none. */
-struct tier_space room_of_locked(const struct dir *d);
-/* Finds room for `need` more for the sake of `n` (NULL: of all): 0,
- * ERR_NOT_ADMITTED, or -ENOSPC if what would go is held by users or grants.
- * Victims are put on `gone`, to be removed before the room is used; ids to be
- * let go in `ask`, for room_ask(). */
-int room_make_locked(struct dir *d, const struct evict_node *n,
-		     struct room need, struct list *gone, struct buffer *ask);
-/* As evictor_victim(), but those that go first come first. */
-struct evict_node *room_victim_locked(struct dir *d, const struct evict_node *n,
-				      struct evict_node *after);
-/* The same for a file of a group that has `over` bytes too many with it: only
- * others of the group go. */
-int room_make_in_group_locked(struct dir *d, struct group *g, uint64_t over,
-			      const struct evict_node *n, struct room need,
-			      struct list *gone, struct buffer *ask);
-void room_ask(struct store *s, struct buffer *ask);
-/* Asks the disk how many files it has inodes for, which others take too.
- * Whether there are so few left that a file may not find one. */
-bool room_lacks_inodes(struct dir *d);
-/* The same, where that is known to be close. */
-void room_look_at_inodes(struct dir *d);
+/* Returns the directory's capacity and usage.  DIR_SLACK counts as used, and a
+ * directory without a free inode counts as full. */
+struct tier_space space_of_locked(const struct dir *d);
+/* Frees `need` on behalf of file `n`, or unconditionally if `n` is NULL.
+ * Returns 0, ERR_NOT_ADMITTED, or -ENOSPC if the victims are in use or granted.
+ * Victims are put on `gone`, and must be removed before the space is used.  The
+ * ids of grants to recall are added to `ask`, for space_recall_grants(). */
+int space_make_locked(struct dir *d, const struct evict_node *n,
+		      struct space need, struct list *gone, struct buffer *ask);
+/* Like evictor_victim(), but starts with the files in d->first_to_go. */
+struct evict_node *space_victim_locked(struct dir *d,
+				       const struct evict_node *n,
+				       struct evict_node *after);
+/* Like space_make_locked(), for a file that puts its quota group `over` bytes
+ * above its share.  Only other files of that group are evicted. */
+int space_make_in_group_locked(struct dir *d, struct quota_group *g,
+			       uint64_t over, const struct evict_node *n,
+			       struct space need, struct list *gone,
+			       struct buffer *ask);
+void space_recall_grants(struct store *s, struct buffer *ask);
+/* Updates d->max_entries from the file system's free inodes, which other
+ * programs use too.  Returns whether creating a file may fail for lack of one.
+ */
+bool space_lacks_inodes(struct dir *d);
+/* Calls space_lacks_inodes() if the directory is close to d->max_entries. */
+void space_check_inodes(struct dir *d);
 
 /* rules.c */
 /* Tells the policies of a file that has come into its directory, or goes. */
@@ -366,10 +371,10 @@ static inline bool rules_any(const struct entry *e)
 	return e->pinned || e->never || e->member;
 }
 /* NULL: it has no quota. */
-struct group *rules_group_locked(struct store *s,
-				 const struct store_rules *rules);
+struct quota_group *rules_group_locked(struct store *s,
+				       const struct store_rules *rules);
 /* Bytes that the group would have over its share with `more`. */
-uint64_t rules_over_locked(const struct store *s, const struct group *g,
+uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more);
 void rules_close(struct store *s);
 
@@ -399,8 +404,8 @@ void dir_close(struct dir *d);
 /* store.c */
 void store_changed_locked(struct store *s, uint64_t file,
 			  enum store_change what);
-/* Has the holders of granted files let them go. */
-void store_ask_back(struct store *s, const uint64_t *files, size_t n);
+/* Asks the clients that hold grants of these files to release them. */
+void store_recall_grants(struct store *s, const uint64_t *files, size_t n);
 
 /* draft_load.c */
 void draft_tables_open(struct store *s, uint64_t memory);

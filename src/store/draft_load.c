@@ -1,17 +1,17 @@
 /*
- * Finds the drafts of the store's cluster, at the start and when that becomes
- * another one.
+ * Recovers drafts (the bytes of files being written) from disk.  This happens
+ * at startup, and when the store is bound to another cluster.
  *
- * When all goes well: each log is read, without the bytes in it, and its
- * records are applied as they were when it was written.  Those behind the last
- * SYNCED count only as far as their bytes are right.
+ * The records of each log are replayed into the in-memory tables, without
+ * reading their data.  Only the records after the last RECORD_SYNCED have their
+ * data verified, and the replay stops at the first one that fails.
  *
- * What can be found:
- *	a log that ends in the middle    it is cut when it is next written
- *	no draft that has a mark in it   it was being made or dropped: removed
- *	a data file without a log        the same
- *	a wrong record before a SYNCED   damage: what is before it is read,
- *					 and the files stay as they are
+ * Irregular cases:
+ * - A log ends in a partial record: the next append truncates it.
+ * - No draft in a log has any content: the log was being created or dropped,
+ *   and is removed.  So is a data file without a log.
+ * - A corrupt record precedes a RECORD_SYNCED: the log is damaged.  The records
+ *   before the corrupt one are loaded, and the files are left untouched.
  */
 
 #include <dirent.h>
@@ -35,23 +35,24 @@
 
 #define FOLDER "drafts-1-"
 
-/* A record that was read, and where the log goes on behind it. */
-struct found {
+/* A record read from the log, and the offset of the next record. */
+struct loaded_record {
 	struct draft_record record;
 	uint64_t end;
 };
 
-/* One log that is being read. */
+/* The state of replaying one log. */
 struct replay {
 	struct draft_log *log;
 	int fd;
 	uint64_t size, at;
-	struct buffer unsynced; /* of struct found */
-	struct map branches;    /* by draft */
+	struct buffer unsynced; /* array of struct loaded_record */
+	struct map branches;    /* draft id -> struct branch */
 };
 
-/* The record at `at`.  -EBADMSG: there is none. */
-static int read_record(const struct replay *p, uint64_t at, struct found *out)
+/* Reads the record at offset `at`.  -EBADMSG: there is no valid record. */
+static int read_record(const struct replay *p, uint64_t at,
+		       struct loaded_record *out)
 {
 	struct draft_record *r = &out->record;
 	size_t runs, pieces;
@@ -77,7 +78,8 @@ static int read_record(const struct replay *p, uint64_t at, struct found *out)
 	return n < 0 ? (int)n : -EBADMSG;
 }
 
-static void note_pieces(struct log_files *f, const struct draft_record *r)
+static void restore_write_position(struct log_files *f,
+				   const struct draft_record *r)
 {
 	const struct piece *piece;
 	uint32_t i;
@@ -88,21 +90,21 @@ static void note_pieces(struct log_files *f, const struct draft_record *r)
 			continue;
 		f->next = piece->offset + piece->len;
 		f->sum = piece->sum;
-		if (piece->flags & PIECE_APART)
+		if (piece->flags & PIECE_IN_DATA_FILE)
 			f->end.data = f->next;
 		else
 			f->scattered = true;
 	}
 }
 
-static void apply(struct replay *p, const struct found *found)
+static void apply(struct replay *p, const struct loaded_record *found)
 {
 	const struct draft_record *r = &found->record;
 	struct branch *b = map_get(&p->branches, r->head.draft);
 	struct log_files *f = &p->log->files;
 
 	f->end.log = found->end;
-	note_pieces(f, r);
+	restore_write_position(f, r);
 	if (r->head.flags & RECORD_SYNCED) {
 		f->synced = f->end;
 		return;
@@ -132,10 +134,12 @@ static int check_bytes(struct log_reader *reader, const struct draft_record *r)
 	return rv;
 }
 
-/* Applies those that were read, with `check` up to the first that is wrong. */
+/* Applies the buffered records.  With `check`, verifies their data and stops at
+ * the first corrupt one. */
 static int apply_unsynced(struct replay *p, bool check)
 {
-	struct found *all = (struct found *)(void *)p->unsynced.at;
+	struct loaded_record *all =
+		(struct loaded_record *)(void *)p->unsynced.at;
 	struct log_reader reader;
 	size_t i;
 	int rv = 0;
@@ -153,11 +157,12 @@ static int apply_unsynced(struct replay *p, bool check)
 	return rv == -EBADMSG ? 0 : rv;
 }
 
-/* Whether one of the last records says that more was synced than was read. */
-static bool was_longer(const struct replay *p)
+/* Returns whether a RECORD_SYNCED near the end of the log shows that synced
+ * records follow the point where the replay stopped. */
+static bool has_later_synced_record(const struct replay *p)
 {
 	const uint64_t size = sizeof(struct record_head);
-	struct found found;
+	struct loaded_record found;
 	uint64_t at;
 	unsigned i;
 
@@ -172,10 +177,10 @@ static bool was_longer(const struct replay *p)
 	return false;
 }
 
-/* A code: not all that may have been sealed could be read. */
+/* Returns an error if records that may have been synced could not be read. */
 static int replay(struct replay *p)
 {
-	struct found found;
+	struct loaded_record found;
 	struct stat st;
 	int rv, checked;
 
@@ -189,16 +194,16 @@ static int replay(struct replay *p)
 		if (found.record.head.flags & RECORD_SYNCED)
 			(void)apply_unsynced(p, false);
 	}
-	if (rv == -EBADMSG && !was_longer(p))
+	if (rv == -EBADMSG && !has_later_synced_record(p))
 		rv = 0;
 	checked = apply_unsynced(p, true);
 	return rv ? rv : checked;
 }
 
-/* Among the branches of its draft, the one of the latest log is the first. */
+/* Adds a branch to its draft, whose list is sorted by log, newest first. */
 static void add_branch(struct store *s, struct branch *b)
 {
-	struct stored_draft *d = stored_get(s, b->draft);
+	struct stored_draft *d = stored_draft_get(s, b->draft);
 	struct list *l = d->branches.next;
 
 	while (l != &d->branches &&
@@ -208,11 +213,11 @@ static void add_branch(struct store *s, struct branch *b)
 	list_push_back(l, &b->link);
 }
 
-/* Whether its files stay. */
+/* Replays a log.  Returns true if its files are kept, false if removed. */
 static bool load_log(struct draft_log *log)
 {
 	struct log_files *f = &log->files;
-	struct dir *d = f->shelf->dir;
+	struct dir *d = f->folder->dir;
 	struct replay p = { .log = log, .at = f->head };
 	const struct map_slot *slot;
 	char path[LOG_PATH];
@@ -235,7 +240,7 @@ static bool load_log(struct draft_log *log)
 			add_branch(d->store, slot->value);
 		else
 			branch_free(slot->value);
-	f->kept = f->flushed = f->end;
+	f->acked = f->flushed = f->end;
 	f->torn = true;
 	f->failed = log->failed = log->damaged = rv != 0;
 	stays = rv || !list_empty(&log->branches);
@@ -250,70 +255,71 @@ static bool load_log(struct draft_log *log)
 	return stays;
 }
 
-/* How many of DRAFT.SEQ.HEAD a name has; 0: it is none of ours. */
+/* Parses DRAFT.SEQ.HEAD, and returns the number of parts found: 3 for a log, 2
+ * for a data file, and fewer for an unrelated file. */
 static int parse_name(const char *name, struct log_files *f)
 {
 	return sscanf(name, "%16" SCNx64 ".%" SCNx64 ".%" SCNx64, &f->draft,
 		      &f->seq, &f->head);
 }
 
-static void load_folder(struct shelf *shelf, DIR *folder)
+static void load_folder(struct draft_folder *folder, DIR *stream)
 {
-	struct draft_table *all = shelf->dir->store->drafts;
-	struct map logs = { 0 }; /* those that stay, by seq */
+	struct draft_table *all = folder->dir->store->drafts;
+	struct map logs = { 0 }; /* the logs that are kept, by seq */
 	struct draft_log *log;
 	struct log_files name;
 	struct dirent *de;
 
-	while ((de = readdir(folder))) {
+	while ((de = readdir(stream))) {
 		if (parse_name(de->d_name, &name) != 3)
 			continue;
 		if (name.seq >= all->next_seq)
 			all->next_seq = name.seq + 1;
-		log = draft_log_new(shelf, name.draft, name.seq);
+		log = draft_log_new(folder, name.draft, name.seq);
 		log->files.head = log->named.head = name.head;
 		log->loaded = true;
 		if (load_log(log))
-			map_put(&logs, name.seq, shelf);
+			map_put(&logs, name.seq, folder);
 	}
-	rewinddir(folder);
-	while ((de = readdir(folder)))
+	rewinddir(stream);
+	while ((de = readdir(stream)))
 		if (parse_name(de->d_name, &name) == 2 &&
 		    !map_get(&logs, name.seq))
-			(void)unlinkat(dirfd(folder), de->d_name, 0);
+			(void)unlinkat(dirfd(stream), de->d_name, 0);
 	map_close(&logs);
 }
 
 static DIR *open_folder(int dir, const char *name)
 {
 	const int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *folder = fd < 0 ? NULL : fdopendir(fd);
+	DIR *stream = fd < 0 ? NULL : fdopendir(fd);
 
-	if (!folder && fd >= 0)
+	if (!stream && fd >= 0)
 		close(fd);
-	return folder;
+	return stream;
 }
 
-/* Those that are empty are removed. */
-static void tell_of_others(const struct dir *d)
+/* Removes the empty draft folders of other clusters, and warns of the rest. */
+static void warn_of_other_clusters(const struct dir *d)
 {
-	DIR *folder = open_folder(d->fd, ".");
+	DIR *stream = open_folder(d->fd, ".");
 	struct dirent *de;
 
-	if (!folder)
+	if (!stream)
 		return;
-	while ((de = readdir(folder)))
+	while ((de = readdir(stream)))
 		if (strncmp(de->d_name, FOLDER, strlen(FOLDER)) == 0 &&
-		    strcmp(de->d_name, d->shelf->name) != 0 &&
+		    strcmp(de->d_name, d->folder->name) != 0 &&
 		    unlinkat(d->fd, de->d_name, AT_REMOVEDIR) < 0)
-			log_warn("what another cluster has not persisted is "
-				 "set aside, until it is back or that is "
-				 "removed",
+			log_warn("ignoring unpersisted data of another cluster "
+				 "until this worker rejoins it; remove the "
+				 "path if the data is not needed",
 				 "path=%s/%s", d->path, de->d_name);
-	closedir(folder);
+	closedir(stream);
 }
 
-/* These commit the making of a file with its first sync. */
+/* On ext4 and XFS, syncing a new file also syncs its directory entry. */
 static bool syncs_names(int dir)
 {
 	struct statfs st;
@@ -324,46 +330,46 @@ static bool syncs_names(int dir)
 
 static void load_dir(struct dir *d)
 {
-	struct shelf *shelf = mem_alloc(sizeof(*shelf));
+	struct draft_folder *folder = mem_alloc(sizeof(*folder));
 	struct store *s = d->store;
-	DIR *folder;
+	DIR *stream;
 	size_t i;
 
-	shelf->dir = d;
-	strcpy(shelf->name, FOLDER);
+	folder->dir = d;
+	strcpy(folder->name, FOLDER);
 	for (i = 0; i < sizeof(s->cluster); i++)
-		snprintf(shelf->name + strlen(FOLDER) + 2 * i, 3, "%02x",
+		snprintf(folder->name + strlen(FOLDER) + 2 * i, 3, "%02x",
 			 s->cluster[i]);
-	mutex_init(&shelf->syncing);
-	list_push_back(&s->drafts->shelves, &shelf->link);
+	mutex_init(&folder->sync_mutex);
+	list_push_back(&s->drafts->folders, &folder->link);
 	mutex_lock(&s->mutex);
-	if (d->shelf)
-		d->shelf->aside = true;
-	d->shelf = shelf;
+	if (d->folder)
+		d->folder->inactive = true;
+	d->folder = folder;
 	d->draft_bytes = 0;
 	mutex_unlock(&s->mutex);
 	if (d->fd < 0)
 		return;
-	shelf->syncs_names = syncs_names(d->fd);
-	folder = open_folder(d->fd, shelf->name);
-	if (folder) {
-		load_folder(shelf, folder);
-		closedir(folder);
+	folder->syncs_names = syncs_names(d->fd);
+	stream = open_folder(d->fd, folder->name);
+	if (stream) {
+		load_folder(folder, stream);
+		closedir(stream);
 	} else if (errno != ENOENT) {
-		log_error("drafts cannot be read", "path=%s/%s error=\"%s\"",
-			  d->path, shelf->name, err_text(-errno));
+		log_error("cannot read drafts", "path=%s/%s error=\"%s\"",
+			  d->path, folder->name, err_text(-errno));
 	}
 	if (store_is_bound(s))
-		tell_of_others(d);
+		warn_of_other_clusters(d);
 }
 
-static void set_aside(struct draft_table *all)
+static void deactivate_drafts(struct draft_table *all)
 {
 	const struct map_slot *slot;
 	size_t at = 0;
 
 	while ((slot = map_next(&all->by_id, &at)))
-		list_push_back(&all->aside,
+		list_push_back(&all->inactive,
 			       &((struct stored_draft *)slot->value)->link);
 	map_close(&all->by_id);
 	map_init(&all->by_id);
@@ -373,7 +379,7 @@ void draft_load_all(struct store *s)
 {
 	unsigned i;
 
-	set_aside(s->drafts);
+	deactivate_drafts(s->drafts);
 	for (i = 0; i < s->n_dirs; i++)
 		load_dir(&s->dirs[i]);
 }
@@ -382,23 +388,23 @@ void draft_tables_open(struct store *s, uint64_t memory)
 {
 	s->drafts = mem_alloc(sizeof(*s->drafts));
 	s->drafts->max_memory = memory ? memory : memory_limit("") / 8;
-	list_init(&s->drafts->shelves);
-	list_init(&s->drafts->aside);
+	list_init(&s->drafts->folders);
+	list_init(&s->drafts->inactive);
 }
 
 void draft_tables_close(struct store *s)
 {
 	struct draft_table *all = s->drafts;
-	struct shelf *shelf;
+	struct draft_folder *folder;
 	struct list *l;
 
-	set_aside(all);
-	while ((l = list_pop_front(&all->aside)))
-		stored_free(s, list_entry(l, struct stored_draft, link));
-	while ((l = list_pop_front(&all->shelves))) {
-		shelf = list_entry(l, struct shelf, link);
-		mutex_close(&shelf->syncing);
-		free(shelf);
+	deactivate_drafts(all);
+	while ((l = list_pop_front(&all->inactive)))
+		stored_draft_free(s, list_entry(l, struct stored_draft, link));
+	while ((l = list_pop_front(&all->folders))) {
+		folder = list_entry(l, struct draft_folder, link);
+		mutex_close(&folder->sync_mutex);
+		free(folder);
 	}
 	free(all);
 }

@@ -1,16 +1,17 @@
 /*
- * Appends to the log of a draft, on a disk thread.
+ * Appends records to the on-disk log of a draft (a file being written).  This
+ * code runs on disk threads.  draft_log.h describes the format.
  *
- * When all goes well: each piece gets its place and its checksum, cached files
- * go to make room, and the record is written with its bytes.  The disk is told
- * to write as they come, so that little is left for the sync of a seal.
+ * An append assigns a location and a checksum to each piece, evicts cached
+ * files to free space, and writes the record with its data.  Write-back is
+ * started as data arrives, so that a later sync has little left to do.
  *
- * What can fail:
- *	room       nothing was written
- *	a write    the files are cut back to the last record, and the same can
- *		   be tried again
- *	a sync     the page cache may show bytes that the disk never gets: the
- *		   files are cut back to what was synced, and take no more
+ * Failures:
+ * - No free space: nothing is written.
+ * - A write fails: the files are truncated to the last complete record, and the
+ *   append can be retried.
+ * - A sync fails: the page cache may hold data that never reaches the disk.
+ *   The files are truncated to the synced part, and accept no more appends.
  */
 
 #include "store/draft_log.h"
@@ -26,21 +27,21 @@
 #include "store/file_io.h"
 
 #define FLUSH_BYTES (UINT64_C(4) << 20)
-/* Of a file that is written in order so much goes through the page cache.  The
- * rest would push out what jobs read, and has to reach the disk anyway. */
+/* Only this much of a sequentially written file goes through the page cache.
+ * The rest would evict data that jobs read, and must reach the disk anyway. */
 #define CACHED_BYTES (UINT64_C(8) << 20)
-/* So much at most is not synced, and has to be compared at the next start. */
+/* Limit on unsynced bytes, which the next startup would have to verify. */
 #define SYNC_BYTES (UINT64_C(256) << 20)
-/* Shorter writes are gathered, since a copy costs less than a system call. */
-#define GATHERED ((size_t)32 << 10)
+/* Shorter writes are coalesced, since a copy costs less than a system call. */
+#define COALESCE_BELOW ((size_t)32 << 10)
 
-/* Of cached files that go when the disk itself is full. */
-#define WAY_BYTES (UINT64_C(32) << 20)
+/* Bytes of cached files to evict when the file system itself is full. */
+#define FULL_DISK_EVICT_BYTES (UINT64_C(32) << 20)
 
-/* One append. */
+/* The state of one append. */
 struct append {
 	struct log_files *files;
-	struct log_files next; /* as they are with the record */
+	struct log_files next; /* `files` as it will be after the append */
 	uint64_t record_at;
 	int log, data; /* descriptors, or -1 */
 };
@@ -48,7 +49,7 @@ struct append {
 void draft_log_path(const struct log_files *f, bool data, char path[LOG_PATH])
 {
 	const int n = snprintf(path, LOG_PATH, "%s/%016" PRIx64 ".%" PRIx64,
-			       f->shelf->name, f->draft, f->seq);
+			       f->folder->name, f->draft, f->seq);
 
 	if (!data)
 		snprintf(path + n, (size_t)(LOG_PATH - n), ".%" PRIx64,
@@ -76,7 +77,7 @@ uint32_t record_sum(const struct draft_record *r, uint64_t at)
 	return sum;
 }
 
-/* ---- room ---- */
+/* ---- space accounting ---- */
 
 static uint64_t file_bytes(uint64_t len)
 {
@@ -84,7 +85,8 @@ static uint64_t file_bytes(uint64_t len)
 		   : 0;
 }
 
-/* With the records that follow a seal, for which no room is looked for. */
+/* Includes the two records that may follow a sync (RECORD_SYNCED and
+ * RECORD_CLOSES), because those are appended without reserving space. */
 static uint64_t disk_bytes(struct log_ends end)
 {
 	return file_bytes(end.data) +
@@ -94,25 +96,26 @@ static uint64_t disk_bytes(struct log_ends end)
 
 static void charge_locked(struct log_files *f, uint64_t bytes)
 {
-	if (!f->shelf->aside)
-		f->shelf->dir->draft_bytes += bytes - f->charged;
+	if (!f->folder->inactive)
+		f->folder->dir->draft_bytes += bytes - f->charged;
 	f->charged = bytes;
 }
 
 void draft_log_charge(struct log_files *f)
 {
-	struct store *s = f->shelf->dir->store;
+	struct store *s = f->folder->dir->store;
 
 	mutex_lock(&s->mutex);
 	charge_locked(f, disk_bytes(f->end));
 	mutex_unlock(&s->mutex);
 }
 
-static int make_room(struct log_files *f, struct log_ends end, bool *hopeless)
+static int reserve_space(struct log_files *f, struct log_ends end,
+			 bool *never_fits)
 {
 	const uint64_t bytes = disk_bytes(end);
-	struct dir *d = f->shelf->dir;
-	struct buffer ask = { 0 };
+	struct dir *d = f->folder->dir;
+	struct buffer recalls = { 0 };
 	struct list gone;
 	int rv = -ENOSPC;
 
@@ -120,27 +123,27 @@ static int make_room(struct log_files *f, struct log_ends end, bool *hopeless)
 		return 0;
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
-	*hopeless = bytes + dir_used_locked(d) - d->entry_bytes -
-			    d->draft_bytes + DIR_SLACK >
-		    d->capacity;
-	if (!*hopeless)
-		rv = room_make_locked(d, NULL,
-				      (struct room){ bytes - f->charged, 0 },
-				      &gone, &ask);
-	/* Pinned files have the rest. */
-	*hopeless |= rv == ERR_NOT_ADMITTED && d->draft_bytes == f->charged &&
-		     !d->leaving_bytes;
+	*never_fits = bytes + dir_used_locked(d) - d->entry_bytes -
+			      d->draft_bytes + DIR_SLACK >
+		      d->capacity;
+	if (!*never_fits)
+		rv = space_make_locked(d, NULL,
+				       (struct space){ bytes - f->charged, 0 },
+				       &gone, &recalls);
+	/* Waiting is also futile if pinned files take all the other space. */
+	*never_fits |= rv == ERR_NOT_ADMITTED && d->draft_bytes == f->charged &&
+		       !d->leaving_bytes;
 	if (!rv)
 		charge_locked(f, bytes);
 	mutex_unlock(&d->store->mutex);
 	dir_remove_all(&gone);
-	room_ask(d->store, &ask);
+	space_recall_grants(d->store, &recalls);
 	return rv ? -ENOSPC : 0;
 }
 
-/* The disk is full before the directory is: cached files go all the same, for
- * the next attempt. */
-static void make_way(struct dir *d)
+/* Evicts cached files so that a retry can succeed.  This is needed when the
+ * file system fills up before the directory reaches its capacity. */
+static void evict_on_full_disk(struct dir *d)
 {
 	uint64_t freed = 0;
 	struct evict_node *n, *next;
@@ -149,9 +152,9 @@ static void make_way(struct dir *d)
 
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
-	for (n = room_victim_locked(d, NULL, NULL); n && freed < WAY_BYTES;
-	     n = next) {
-		next = room_victim_locked(d, NULL, n);
+	for (n = space_victim_locked(d, NULL, NULL);
+	     n && freed < FULL_DISK_EVICT_BYTES; n = next) {
+		next = space_victim_locked(d, NULL, n);
 		e = entry_of(n);
 		if (entry_stays(e))
 			continue;
@@ -164,13 +167,15 @@ static void make_way(struct dir *d)
 	dir_remove_all(&gone);
 }
 
-/* ---- where the bytes go ---- */
+/* ---- placing the data ---- */
 
-/* Places the pieces that go on in order, and gives all their checksums. */
+/* Computes the checksums of all pieces, and places those that continue a
+ * sequential write at their own offsets. */
 static void place_in_order(struct log_files *next, struct draft_record *r,
 			   const void *const *bytes)
 {
-	const bool in_head = !next->end.log && r->head.flags & RECORD_SEALS;
+	const bool in_head =
+		!next->end.log && r->head.flags & RECORD_REQUESTS_SYNC;
 	uint64_t *end = in_head ? &next->head : &next->end.data;
 	struct piece *piece;
 	uint32_t i;
@@ -191,13 +196,14 @@ static void place_in_order(struct log_files *next, struct draft_record *r,
 			r->head.bytes += piece->len;
 		} else {
 			piece->at = piece->offset;
-			piece->flags |= in_head ? 0 : PIECE_APART;
+			piece->flags |= in_head ? 0 : PIECE_IN_DATA_FILE;
 			*end += piece->len;
 		}
 	}
 }
 
-/* The others lie behind the record, which is complete then. */
+/* Places all pieces and completes the record's header.  The data of
+ * non-sequential pieces follows the record in the log. */
 static void place(struct append *a, struct draft_record *r,
 		  const void *const *bytes)
 {
@@ -220,14 +226,15 @@ static void place(struct append *a, struct draft_record *r,
 
 /* ---- writing ---- */
 
-/* Bytes on their way to one file: `len` of the caller's, or `gathered`. */
+/* Buffered output to one file.  The pending data is the copy in `coalesced`,
+ * followed by `len` bytes of the caller's memory at `bytes`. */
 struct output {
 	int fd, code;
-	bool in_order; /* It is the data file. */
+	bool in_order; /* The file is the data file. */
 	uint64_t at;
 	const char *bytes;
 	size_t len;
-	struct buffer gathered;
+	struct buffer coalesced;
 };
 
 static void output_write(struct output *o, const char *bytes, size_t len)
@@ -246,23 +253,23 @@ static void output_write(struct output *o, const char *bytes, size_t len)
 	}
 }
 
-static void output_settle(struct output *o, bool all)
+static void output_flush(struct output *o, bool all)
 {
-	if (o->len && o->len < GATHERED) {
-		memcpy(buffer_add(&o->gathered, o->len), o->bytes, o->len);
+	if (o->len && o->len < COALESCE_BELOW) {
+		memcpy(buffer_add(&o->coalesced, o->len), o->bytes, o->len);
 		o->len = 0;
 	}
 	if (o->len || all) {
-		output_write(o, o->gathered.at, o->gathered.len);
+		output_write(o, o->coalesced.at, o->coalesced.len);
 		output_write(o, o->bytes, o->len);
-		o->gathered.len = o->len = 0;
+		o->coalesced.len = o->len = 0;
 	}
 }
 
 static void output_add(struct output *o, const void *bytes, size_t len)
 {
 	if (!o->len || o->bytes + o->len != bytes) {
-		output_settle(o, false);
+		output_flush(o, false);
 		o->bytes = bytes;
 	}
 	o->len += len;
@@ -270,8 +277,8 @@ static void output_add(struct output *o, const void *bytes, size_t len)
 
 static int output_end(struct output *o)
 {
-	output_settle(o, true);
-	buffer_close(&o->gathered);
+	output_flush(o, true);
+	buffer_close(&o->coalesced);
 	return o->code;
 }
 
@@ -288,7 +295,7 @@ static int write_record(struct append *a, const struct draft_record *r,
 
 	for (i = 0; i < r->head.n_pieces; i++) {
 		piece = &r->pieces[i];
-		if (bytes[i] && piece->flags & PIECE_APART)
+		if (bytes[i] && piece->flags & PIECE_IN_DATA_FILE)
 			output_add(&data, bytes[i], piece->len);
 		else if (bytes[i] && piece->at < a->record_at)
 			output_add(&log, bytes[i], piece->len);
@@ -300,7 +307,7 @@ static int write_record(struct append *a, const struct draft_record *r,
 	output_add(&log, r->pieces, r->head.n_pieces * sizeof(*r->pieces));
 	for (i = 0; i < r->head.n_pieces; i++) {
 		piece = &r->pieces[i];
-		if (bytes[i] && !(piece->flags & PIECE_APART) &&
+		if (bytes[i] && !(piece->flags & PIECE_IN_DATA_FILE) &&
 		    piece->at > a->record_at)
 			output_add(&log, bytes[i], piece->len);
 	}
@@ -310,14 +317,14 @@ static int write_record(struct append *a, const struct draft_record *r,
 static int open_file(const struct log_files *f, bool data, bool is_new)
 {
 	const int flags = O_WRONLY | O_CLOEXEC | (is_new ? O_CREAT : 0);
-	const int dir = f->shelf->dir->fd;
+	const int dir = f->folder->dir->fd;
 	char path[LOG_PATH];
 	int fd;
 
 	draft_log_path(f, data, path);
 	fd = openat(dir, path, flags, 0600);
 	if (fd < 0 && errno == ENOENT && is_new &&
-	    (mkdirat(dir, f->shelf->name, 0700) == 0 || errno == EEXIST))
+	    (mkdirat(dir, f->folder->name, 0700) == 0 || errno == EEXIST))
 		fd = openat(dir, path, flags, 0600);
 	return fd < 0 ? -errno : fd;
 }
@@ -327,7 +334,7 @@ static void remove_file(const struct log_files *f, bool data)
 	char path[LOG_PATH];
 
 	draft_log_path(f, data, path);
-	(void)unlinkat(f->shelf->dir->fd, path, 0);
+	(void)unlinkat(f->folder->dir->fd, path, 0);
 }
 
 void draft_log_remove(struct log_files *f)
@@ -339,13 +346,14 @@ void draft_log_remove(struct log_files *f)
 	draft_log_charge(f);
 }
 
-static bool syncs(const struct log_files *f)
+static bool really_syncs(const struct log_files *f)
 {
-	return f->shelf->dir->store->threads > 0;
+	return f->folder->dir->store->threads > 0;
 }
 
-/* The cut is synced, or records behind it could come back after new ones. */
-static int cut_file(struct log_files *f, bool data, uint64_t len)
+/* Syncs the truncation.  Otherwise a power cut could bring the removed records
+ * back after newer ones. */
+static int truncate_file(struct log_files *f, bool data, uint64_t len)
 {
 	int fd, rv = 0;
 
@@ -358,7 +366,7 @@ static int cut_file(struct log_files *f, bool data, uint64_t len)
 		return fd;
 	if (ftruncate(fd, (off_t)len) < 0) {
 		rv = -errno;
-	} else if (syncs(f) && fdatasync(fd) < 0) {
+	} else if (really_syncs(f) && fdatasync(fd) < 0) {
 		rv = -errno;
 		f->failed = true;
 	}
@@ -366,21 +374,21 @@ static int cut_file(struct log_files *f, bool data, uint64_t len)
 	return rv;
 }
 
-static int cut(struct log_files *f, struct log_ends end)
+static int truncate_files(struct log_files *f, struct log_ends end)
 {
-	int rv = cut_file(f, false, end.log);
+	int rv = truncate_file(f, false, end.log);
 
 	if (!rv)
-		rv = cut_file(f, true, end.data);
+		rv = truncate_file(f, true, end.data);
 	f->torn = rv != 0;
 	return rv;
 }
 
 /* ---- syncing ---- */
 
-static int sync_folder(struct shelf *shelf)
+static int sync_folder(struct draft_folder *folder)
 {
-	const int fd = openat(shelf->dir->fd, shelf->name,
+	const int fd = openat(folder->dir->fd, folder->name,
 			      O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	const int rv = fd < 0 || fsync(fd) < 0 ? -errno : 0;
 
@@ -389,33 +397,33 @@ static int sync_folder(struct shelf *shelf)
 	return rv;
 }
 
-/* Those of all files that were made before the call. */
-static int sync_names(struct shelf *shelf)
+/* Makes the directory entries of all files created so far durable. */
+static int sync_names(struct draft_folder *folder)
 {
-	uint64_t asked;
+	uint64_t ticket;
 	int rv = 0;
 
-	if (!atomic_load(&shelf->rooted)) {
-		if (fsync(shelf->dir->fd) < 0)
+	if (!atomic_load(&folder->entry_synced)) {
+		if (fsync(folder->dir->fd) < 0)
 			return -errno;
-		atomic_store(&shelf->rooted, true);
+		atomic_store(&folder->entry_synced, true);
 	}
-	if (shelf->syncs_names)
+	if (folder->syncs_names)
 		return 0;
-	asked = atomic_fetch_add(&shelf->asked, 1) + 1;
-	mutex_lock(&shelf->syncing);
-	if (shelf->synced < asked) {
-		asked = atomic_load(&shelf->asked);
-		rv = sync_folder(shelf);
-		shelf->synced = rv ? shelf->synced : asked;
+	ticket = atomic_fetch_add(&folder->syncs_requested, 1) + 1;
+	mutex_lock(&folder->sync_mutex);
+	if (folder->syncs_served < ticket) {
+		ticket = atomic_load(&folder->syncs_requested);
+		rv = sync_folder(folder);
+		folder->syncs_served = rv ? folder->syncs_served : ticket;
 	}
-	mutex_unlock(&shelf->syncing);
+	mutex_unlock(&folder->sync_mutex);
 	return rv;
 }
 
-static void flush(int fd, uint64_t *flushed, uint64_t end)
+static void start_write_back(int fd, uint64_t *flushed, uint64_t end)
 {
-	/* The last page is not whole yet, and would be written twice. */
+	/* Skip the incomplete last page, which would be written twice. */
 	end -= end % DISK_UNIT;
 	if (fd < 0 || end < *flushed + FLUSH_BYTES)
 		return;
@@ -424,8 +432,9 @@ static void flush(int fd, uint64_t *flushed, uint64_t end)
 	*flushed = end;
 }
 
-/* Without it the next start has more to compare, and that is all. */
-static void note_synced(struct append *a)
+/* Appends a RECORD_SYNCED.  A failure is harmless: the next startup merely has
+ * more data to verify. */
+static void append_synced_record(struct append *a)
 {
 	struct draft_record r = {
 		.head = { .magic = DRAFT_MAGIC, .flags = RECORD_SYNCED },
@@ -435,7 +444,7 @@ static void note_synced(struct append *a)
 	r.head.crc = record_sum(&r, f->end.log);
 	if (!file_write_at(a->log, &r.head, sizeof(r.head), f->end.log))
 		f->end.log += sizeof(r.head);
-	f->synced = f->kept = f->flushed = f->end;
+	f->synced = f->acked = f->flushed = f->end;
 }
 
 static int sync_files(struct append *a)
@@ -444,18 +453,20 @@ static int sync_files(struct append *a)
 	const bool has_data = f->end.data > f->synced.data;
 	int rv = 0;
 
-	/* So one commit of the file system's journal can be for both. */
-	if (syncs(f) && has_data)
+	/* Start the log's write-back now, so that one commit of the file
+	 * system's journal can cover both files. */
+	if (really_syncs(f) && has_data)
 		(void)sync_file_range(a->log, 0, 0, SYNC_FILE_RANGE_WRITE);
-	if (syncs(f) &&
+	if (really_syncs(f) &&
 	    ((has_data && fdatasync(a->data) < 0) || fdatasync(a->log) < 0)) {
 		a->files->failed = true;
 		return -errno;
 	}
-	if (syncs(f) && (!f->synced.log || (has_data && !f->synced.data)))
-		rv = sync_names(f->shelf);
+	if (really_syncs(f) &&
+	    (!f->synced.log || (has_data && !f->synced.data)))
+		rv = sync_names(f->folder);
 	if (!rv)
-		note_synced(a);
+		append_synced_record(a);
 	return rv;
 }
 
@@ -476,19 +487,19 @@ static int write_files(struct append *a, const struct draft_record *r,
 	rv = write_record(a, r, bytes);
 	if (rv)
 		return rv;
-	if (r->head.flags & RECORD_SEALS ||
+	if (r->head.flags & RECORD_REQUESTS_SYNC ||
 	    f->end.log + f->end.data >
 		    f->synced.log + f->synced.data + SYNC_BYTES)
 		return sync_files(a);
-	if (syncs(f)) {
-		flush(a->data, &f->flushed.data, f->end.data);
-		flush(a->log, &f->flushed.log, f->end.log);
+	if (really_syncs(f)) {
+		start_write_back(a->data, &f->flushed.data, f->end.data);
+		start_write_back(a->log, &f->flushed.log, f->end.log);
 	}
 	return 0;
 }
 
-/* Some file systems tell of a failed write only here, and of any that was not
- * synced. */
+/* Some file systems report a failed write only on close.  The error may concern
+ * any unsynced write, so it is treated like a failed sync. */
 static int close_file(struct append *a, int fd, int rv)
 {
 	if (fd < 0 || close(fd) == 0 || errno == EINTR)
@@ -498,19 +509,19 @@ static int close_file(struct append *a, int fd, int rv)
 }
 
 int draft_log_append(struct log_files *f, struct draft_record *r,
-		     const void *const *bytes, bool *hopeless)
+		     const void *const *bytes, bool *never_fits)
 {
 	struct append a = { .files = f, .log = -1, .data = -1 };
 	int rv = f->failed ? -EIO : 0;
 
 	if (!rv && f->torn)
-		rv = cut(f, f->end);
+		rv = truncate_files(f, f->end);
 	if (rv)
 		return rv;
 	a.next = *f;
 	place(&a, r, bytes);
 	if (r->head.n_pieces)
-		rv = make_room(f, a.next.end, hopeless);
+		rv = reserve_space(f, a.next.end, never_fits);
 	if (rv)
 		return rv;
 	a.next.charged = f->charged;
@@ -519,14 +530,14 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 	if (!rv) {
 		*f = a.next;
 	} else {
-		/* The name of a new log is that of this attempt. */
+		/* A new log's name includes HEAD, so it is in a.next only. */
 		if (!f->end.log)
 			remove_file(&a.next, false);
-		(void)cut(f, f->failed ? f->kept : f->end);
+		(void)truncate_files(f, f->failed ? f->acked : f->end);
 	}
 	if (f->charged != disk_bytes(f->end))
 		draft_log_charge(f);
 	if ((rv == -ENOSPC || rv == -EDQUOT) && r->head.n_pieces)
-		make_way(f->shelf->dir);
+		evict_on_full_disk(f->folder->dir);
 	return rv;
 }

@@ -1,58 +1,72 @@
 /*
- * The files of drafts.  They block: for disk threads, and for the start.
+ * The on-disk format of drafts (the bytes of files being written), and the
+ * functions that access it.  They block, so call them only on disk threads or
+ * during startup.
  *
- * A directory has a folder for the drafts of each cluster, `drafts-1-CLUSTER`.
- * A draft lies in a log, DRAFT.SEQ.HEAD: records that are only appended, each
- * with its checksum, its pieces (pieces.h) and their bytes.  Nothing in it is
- * overwritten, so each mark stays, and a seal is one sync.
+ * A cache directory has one folder of drafts per cluster, `drafts-1-CLUSTER`.
+ * A draft is stored in an append-only log named DRAFT.SEQ.HEAD.  Each record
+ * has a checksum, descriptions of edited ranges (pieces.h), and their data.
+ * Nothing is overwritten, so the content as of every edit stays readable, and
+ * one sync makes it durable.
  *
- * As long as a file is written in order its bytes lie at their own offsets
- * instead, so that they can become a cached file by a rename: in the data file
- * DRAFT.SEQ, or, if they come with their seal at once, in the first HEAD bytes
- * of the log, which saves a short file the second sync.
+ * As long as a file is written sequentially, its data is instead stored at its
+ * own offsets, so that a rename can turn it into a cached file.  The data then
+ * goes to the data file DRAFT.SEQ.  If the very first write requests a sync,
+ * its data goes to the first HEAD bytes of the log, which saves a small file
+ * the second sync.
  *
- * A record SYNCED follows each sync.  The bytes of those behind the last one
- * are compared at the start, and the log ends before the first that is wrong.
+ * A RECORD_SYNCED is appended after each sync.  At startup, the data of the
+ * records after the last RECORD_SYNCED is verified, and the log ends before the
+ * first record that fails.
  */
 #pragma once
 
 #include "store/disk.h"
 #include "store/pieces.h"
 
-/* The folder of one cluster's drafts in one directory. */
-struct shelf {
-	struct list link; /* in drafts.shelves */
+/* The folder that holds one cluster's drafts in one cache directory. */
+struct draft_folder {
+	struct list link; /* in draft_table.folders */
 	struct dir *dir;
 	char name[48];
-	bool aside; /* The cluster is another now; protected by store->mutex. */
-	bool syncs_names; /* The sync of a new file keeps its name too. */
+	/* The store is now bound to another cluster.  Protected by
+	 * store->mutex. */
+	bool inactive;
+	/* Syncing a new file also makes its directory entry durable. */
+	bool syncs_names;
 
-	/* One sync of the folder is for all who wait for one. */
-	struct mutex syncing;
-	atomic_uint_fast64_t asked; /* for so many */
-	uint64_t synced;            /* of them */
-	atomic_bool rooted;         /* Its own name is synced. */
+	/* Group commit: one fsync of the folder serves all waiting threads. */
+	struct mutex sync_mutex;
+	atomic_uint_fast64_t syncs_requested;
+	uint64_t syncs_served;
+	atomic_bool
+		entry_synced; /* The folder's own directory entry is synced. */
 };
 
 enum record_flags {
-	/* The draft begins at mark `first`, with `n_runs` of earlier pieces. */
+	/* The draft starts at edit `first`, and inherits `n_runs` runs of
+	 * earlier pieces of this log. */
 	RECORD_BEGINS = 1,
-	RECORD_SEALS = 2,
+	RECORD_REQUESTS_SYNC =
+		2, /* The writer requested a sync with this record. */
 	RECORD_SYNCED = 4,
 	RECORD_CLOSES = 8,
 	RECORD_DROPS = 16,
 };
 
-/* In the machine's byte order.  Runs, pieces and `bytes` bytes follow. */
+/* Stored in host byte order.  It is followed by the runs, the pieces, and
+ * `bytes` bytes of data. */
 struct record_head {
 	uint32_t magic;
-	uint32_t crc; /* of its place, and of what follows but the bytes */
+	/* Covers the record's offset, the fields below, the runs and the
+	 * pieces, but not the data. */
+	uint32_t crc;
 	uint16_t flags, n_runs;
 	uint32_t n_pieces;
 	uint64_t draft, ino, first, bytes;
 };
 
-#define RUNS_MAX 16 /* that a draft begins with */
+#define RUNS_MAX 16 /* that a draft can inherit from its base */
 
 struct draft_record {
 	struct record_head head;
@@ -60,45 +74,47 @@ struct draft_record {
 	struct piece *pieces;
 };
 
-/* How far the two files of a log go, in bytes. */
+/* A byte offset in the log, and one in its data file. */
 struct log_ends {
 	uint64_t log, data;
 };
 
-/* The files of one log.  One thread at a time uses it. */
+/* A log and its data file.  Only one thread may use it at a time. */
 struct log_files {
-	struct shelf *shelf;
-	uint64_t draft, seq, head; /* its name */
+	struct draft_folder *folder;
+	uint64_t draft, seq, head; /* the parts of the file name */
 	struct log_ends end;
-	struct log_ends synced;  /* as far as is known */
-	struct log_ends flushed; /* The disk was told to write so much. */
-	struct log_ends kept;    /* What is before may have been sealed. */
-	uint64_t charged;        /* bytes of the directory's room */
-	uint64_t next; /* A write at this offset goes on with `sum`. */
+	struct log_ends synced;  /* known to be synced up to here */
+	struct log_ends flushed; /* Write-back was started up to here. */
+	/* Bytes before this may have been acknowledged as synced. */
+	struct log_ends acked;
+	uint64_t charged; /* bytes counted against the directory's capacity */
+	uint64_t next;    /* A write at this offset continues checksum `sum`. */
 	uint32_t sum;
-	bool scattered; /* Not all was written in order. */
+	bool scattered; /* The file was not written purely sequentially. */
 	bool torn;      /* The files may be longer than `end`. */
-	bool failed;    /* A sync has, so nothing more can be promised. */
+	bool failed;    /* A sync has failed, so all further appends fail. */
 };
 
 #define LOG_PATH 112
 
 /* draft_log.c */
 void draft_log_path(const struct log_files *f, bool data, char path[LOG_PATH]);
-uint64_t record_size(const struct record_head *head); /* without its bytes */
+uint64_t record_size(const struct record_head *head); /* without the data */
 uint32_t record_sum(const struct draft_record *r, uint64_t at);
 #define DRAFT_MAGIC UINT32_C(0xd4af7106)
 /*
- * Appends a record, all of it or nothing, and syncs if it seals.  `bytes` has
- * those of each piece, whose places and checksums are set here.  -ENOSPC: there
- * is no room, and if *hopeless there will be none.
+ * Appends a record atomically, and syncs it if it has RECORD_REQUESTS_SYNC.
+ * bytes[i] is the data of piece i.  The function sets each piece's location and
+ * checksum.  Fails with -ENOSPC if there is no free space, and sets *never_fits
+ * if waiting will not help.
  */
 int draft_log_append(struct log_files *f, struct draft_record *r,
-		     const void *const *bytes, bool *hopeless);
-/* The directory is charged for the files as they are, without a search for
- * room. */
+		     const void *const *bytes, bool *never_fits);
+/* Counts the current size of the files against the directory's capacity,
+ * without evicting anything. */
 void draft_log_charge(struct log_files *f);
-/* What is left of them. */
+/* Removes whichever of the two files still exist. */
 void draft_log_remove(struct log_files *f);
 
 /* draft_read.c: reads the pieces of one log. */
@@ -111,10 +127,11 @@ struct log_reader {
 
 void log_reader_open(struct log_reader *r, const struct log_files *f);
 void log_reader_close(struct log_reader *r);
-/* Reads a piece into r->page.  -EBADMSG: the bytes are wrong, or missing. */
+/* Reads a piece into r->page.  -EBADMSG: its data is corrupt or missing. */
 int log_reader_check(struct log_reader *r, const struct piece *piece);
 
-/* draft_keep.c: makes the cached file `req->file`, of `req->length` bytes with
- * these checksums, out of one of the two files, and removes the other. */
-void draft_log_keep(struct log_files *f, const struct store_draft_req *req,
-		    bool apart, const uint32_t *sums, bool verified);
+/* draft_to_cache.c: turns the data file (if `in_data_file`) or the log into the
+ * cached file `req->file` of `req->length` bytes, and removes the other file.
+ * `sums` has the checksum of each page. */
+void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
+			bool in_data_file, const uint32_t *sums, bool verified);

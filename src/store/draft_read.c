@@ -1,12 +1,13 @@
 /*
- * Reads the content of a draft at a mark.
+ * Reads a byte range of a draft (a file being written) as of a given edit.
  *
- * When all goes well: the loop finds the pieces that make up the range, and a
- * disk thread lays them over each other, each compared with its checksum.
- * Those that lie in the range whole are read straight into the caller's buffer.
+ * The loop looks up the pieces that make up the range (pieces.h).  A disk
+ * thread reads them, verifies their checksums, and applies them in order.
+ * Pieces that are entirely inside the range are read directly into the caller's
+ * buffer.
  *
- * What can fail: the draft is dropped meanwhile, and then it is not here; or
- * its bytes are wrong, and then it is known as damaged, and stays.
+ * Failures: if the draft is dropped during the read, the result is -ENODATA.
+ * If its data is corrupt, the draft is flagged as damaged, but not removed.
  */
 
 #include <errno.h>
@@ -34,7 +35,8 @@ struct draft_read {
 
 void log_reader_open(struct log_reader *r, const struct log_files *f)
 {
-	*r = (struct log_reader){ .dir = f->shelf->dir->fd, .fds = { -1, -1 } };
+	*r = (struct log_reader){ .dir = f->folder->dir->fd,
+				  .fds = { -1, -1 } };
 	draft_log_path(f, false, r->paths[0]);
 	draft_log_path(f, true, r->paths[1]);
 }
@@ -49,20 +51,20 @@ void log_reader_close(struct log_reader *r)
 	buffer_put(r->page, STORE_PAGE);
 }
 
-/* `n` pieces that lie side by side. */
+/* Reads and verifies `n` pieces that are adjacent on disk. */
 static int read_pieces(struct log_reader *r, const struct piece *piece,
 		       size_t n, char *to)
 {
 	const size_t len = piece[n - 1].at + piece[n - 1].len - piece->at;
-	const bool apart = piece->flags & PIECE_APART;
+	const bool in_data_file = piece->flags & PIECE_IN_DATA_FILE;
 	ssize_t got;
 
-	if (r->fds[apart] < 0)
-		r->fds[apart] =
-			openat(r->dir, r->paths[apart], O_RDONLY | O_CLOEXEC);
-	if (r->fds[apart] < 0)
+	if (r->fds[in_data_file] < 0)
+		r->fds[in_data_file] = openat(r->dir, r->paths[in_data_file],
+					      O_RDONLY | O_CLOEXEC);
+	if (r->fds[in_data_file] < 0)
 		return errno == ENOENT ? -EBADMSG : -errno;
-	got = io_read_at(r->fds[apart], to, len, (off_t)piece->at);
+	got = io_read_at(r->fds[in_data_file], to, len, (off_t)piece->at);
 	if (got != (ssize_t)len)
 		return got < 0 ? (int)got : -EBADMSG;
 	for (; n; n--, to += piece++->len)
@@ -78,7 +80,8 @@ int log_reader_check(struct log_reader *r, const struct piece *piece)
 	return read_pieces(r, piece, 1, r->page);
 }
 
-/* How many of the `most` pieces from this one on are read at once. */
+/* Returns how many pieces, from `piece` on and at most `most`, can be read with
+ * one system call. */
 static size_t count_adjacent(const struct piece *piece, size_t most,
 			     uint64_t end)
 {
@@ -86,7 +89,7 @@ static size_t count_adjacent(const struct piece *piece, size_t most,
 
 	for (n = 1; n < most; n++, piece++)
 		if (piece[1].kind != STORE_WRITE ||
-		    (piece[1].flags ^ piece->flags) & PIECE_APART ||
+		    (piece[1].flags ^ piece->flags) & PIECE_IN_DATA_FILE ||
 		    piece[1].offset != piece->offset + piece->len ||
 		    piece[1].at != piece->at + piece->len ||
 		    piece[1].offset + piece[1].len > end)
@@ -131,9 +134,9 @@ static ssize_t read_work(struct task *t)
 static int missing(struct store_draft_req *req)
 {
 	return err_set(&req->err, -ENODATA,
-		       "draft %016" PRIx64 " with %" PRIu64
-		       " edits is not at this worker",
-		       req->draft, req->mark);
+		       "this worker does not have draft %016" PRIx64
+		       " as of edit %" PRIu64,
+		       req->draft, req->edit_seq);
 }
 
 static void on_missing(struct task *t)
@@ -144,18 +147,20 @@ static void on_missing(struct task *t)
 	req->done(req, missing(req));
 }
 
-/* A sync that has failed takes with it what was not sealed, and no more. */
-static bool is_cut_off(const struct draft_read *r)
+/* A failed sync truncates the unsynced edits.  The synced ones are intact, so a
+ * failed read of a truncated edit does not mean that the draft is damaged. */
+static bool was_truncated(const struct draft_read *r)
 {
-	const struct branch *b = stored_branch_at(
-		r->log->named.shelf->dir->store, r->req->draft, r->req->mark);
+	const struct branch *b =
+		stored_draft_branch_at(r->log->named.folder->dir->store,
+				       r->req->draft, r->req->edit_seq);
 
-	return r->log->failed && b && r->req->mark > b->sealed;
+	return r->log->failed && b && r->req->edit_seq > b->synced_seq;
 }
 
 static int read_failed(struct draft_read *r, int code)
 {
-	const char *dir = r->log->named.shelf->dir->path;
+	const char *dir = r->log->named.folder->dir->path;
 	struct store_draft_req *req = r->req;
 
 	if (r->log->leaving)
@@ -164,10 +169,10 @@ static int read_failed(struct draft_read *r, int code)
 		return err_set(&req->err, code, "%s/%s: read: %s", dir,
 			       r->reader.paths[0], err_text(code));
 	err_set(&req->err, -EIO,
-		"%s/%s: what was written near byte %" PRIu64
+		"%s/%s: the unpersisted data near byte %" PRIu64
 		" of the file is damaged on this disk",
 		dir, r->reader.paths[0], req->offset);
-	if (is_cut_off(r))
+	if (was_truncated(r))
 		return -EIO;
 	if (!r->log->damaged)
 		log_error("draft damaged", "error=\"%s\"", req->err.msg);
@@ -190,7 +195,8 @@ static void on_read(struct task *t)
 void store_draft_read(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done)
 {
-	const struct branch *b = stored_branch_at(s, req->draft, req->mark);
+	const struct branch *b =
+		stored_draft_branch_at(s, req->draft, req->edit_seq);
 	uint64_t end, hole_end;
 	struct draft_read *r;
 	struct view view;
@@ -200,7 +206,7 @@ void store_draft_read(struct store *s, struct store_draft_req *req,
 		loop_post(s->loop, &req->task, on_missing);
 		return;
 	}
-	req->length = branch_length(b, req->mark);
+	req->length = branch_length(b, req->edit_seq);
 	if (req->offset >= req->length)
 		req->len = 0;
 	else if (req->len > req->length - req->offset)
@@ -215,9 +221,9 @@ void store_draft_read(struct store *s, struct store_draft_req *req,
 	r->req = req;
 	r->log = b->log;
 	r->log->users++;
-	view = branch_view(b, req->mark);
+	view = branch_view(b, req->edit_seq);
 	pieces_find(&r->log->pieces, &view, req->offset, req->len, &r->layers);
 	log_reader_open(&r->reader, &r->log->named);
-	workpool_submit(r->log->named.shelf->dir->pool, s->loop, &r->task,
+	workpool_submit(r->log->named.folder->dir->pool, s->loop, &r->task,
 			read_work, on_read);
 }

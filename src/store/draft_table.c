@@ -1,4 +1,7 @@
-/* What is known of drafts without a look at their files. */
+/*
+ * Maintains the in-memory tables of drafts (the bytes of files being written),
+ * and answers the queries about drafts that need no disk I/O.
+ */
 
 #include "store/draft_table.h"
 
@@ -7,18 +10,19 @@
 
 #include "base/mem.h"
 
-/* Records take less than this fraction of a draft that is written in order. */
+/* The records of a sequential draft take less than 1/RECORDS_PART of it. */
 #define RECORDS_PART 128
 
-/* Of a draft with one branch and its log, and what the worker has for it. */
+/* Bytes of memory for a draft with one branch and its log, including the
+ * worker's own state for the draft. */
 #define DRAFT_MEMORY 1024
 
-struct draft_log *draft_log_new(struct shelf *shelf, uint64_t draft,
+struct draft_log *draft_log_new(struct draft_folder *folder, uint64_t draft,
 				uint64_t seq)
 {
 	struct draft_log *log = mem_alloc(sizeof(*log));
 
-	log->files.shelf = shelf;
+	log->files.folder = folder;
 	log->files.draft = draft;
 	log->files.seq = seq;
 	log->named = log->files;
@@ -29,7 +33,7 @@ struct draft_log *draft_log_new(struct shelf *shelf, uint64_t draft,
 
 static struct draft_table *drafts_of(const struct draft_log *log)
 {
-	return log->named.shelf->dir->store->drafts;
+	return log->named.folder->dir->store->drafts;
 }
 
 void draft_log_put(struct draft_log *log)
@@ -82,31 +86,32 @@ void branch_apply(struct branch *b, const struct draft_record *r)
 		pieces_add(all, &r->pieces[i]);
 		b->runs[b->n_runs - 1].to = all->n;
 		if (r->pieces[i].flags & PIECE_LAST)
-			numbers_add(&b->ends, all->n);
+			piece_numbers_add(&b->ends, all->n);
 	}
 	drafts_of(b->log)->memory += (uint64_t)n * PIECE_MEMORY;
 	b->begun = true;
 	b->closed = r->head.flags & RECORD_CLOSES;
-	if (r->head.flags & RECORD_SEALS && b->ends.n)
-		b->sealed = branch_mark(b);
+	if (r->head.flags & RECORD_REQUESTS_SYNC && b->ends.n)
+		b->synced_seq = branch_last_seq(b);
 }
 
-uint64_t branch_mark(const struct branch *b)
+uint64_t branch_last_seq(const struct branch *b)
 {
 	return b->first + b->ends.n - 1;
 }
 
-struct view branch_view(const struct branch *b, uint64_t mark)
+struct view branch_view(const struct branch *b, uint64_t edit_seq)
 {
-	return (struct view){ b->runs, b->n_runs, b->ends.at[mark - b->first] };
+	return (struct view){ b->runs, b->n_runs,
+			      b->ends.at[edit_seq - b->first] };
 }
 
-uint64_t branch_length(const struct branch *b, uint64_t mark)
+uint64_t branch_length(const struct branch *b, uint64_t edit_seq)
 {
-	return b->log->pieces.at[b->ends.at[mark - b->first] - 1].length;
+	return b->log->pieces.at[b->ends.at[edit_seq - b->first] - 1].length;
 }
 
-struct stored_draft *stored_get(struct store *s, uint64_t id)
+struct stored_draft *stored_draft_get(struct store *s, uint64_t id)
 {
 	struct stored_draft *d = map_get(&s->drafts->by_id, id);
 
@@ -120,7 +125,8 @@ struct stored_draft *stored_get(struct store *s, uint64_t id)
 	return d;
 }
 
-struct branch *stored_branch_at(struct store *s, uint64_t id, uint64_t mark)
+struct branch *stored_draft_branch_at(struct store *s, uint64_t id,
+				      uint64_t edit_seq)
 {
 	const struct stored_draft *d = map_get(&s->drafts->by_id, id);
 	struct branch *b, *found = NULL;
@@ -130,14 +136,14 @@ struct branch *stored_branch_at(struct store *s, uint64_t id, uint64_t mark)
 		return NULL;
 	for (l = d->branches.next; l != &d->branches; l = l->next) {
 		b = list_entry(l, struct branch, link);
-		if (mark >= b->first && mark <= branch_mark(b) &&
+		if (edit_seq >= b->first && edit_seq <= branch_last_seq(b) &&
 		    (!found || found->log->damaged))
 			found = b;
 	}
 	return found;
 }
 
-struct branch *stored_top(const struct stored_draft *d)
+struct branch *stored_draft_top(const struct stored_draft *d)
 {
 	struct branch *b, *top = NULL;
 	struct list *l;
@@ -146,13 +152,13 @@ struct branch *stored_top(const struct stored_draft *d)
 		return NULL;
 	for (l = d->branches.next; l != &d->branches; l = l->next) {
 		b = list_entry(l, struct branch, link);
-		if (!top || branch_mark(b) > branch_mark(top))
+		if (!top || branch_last_seq(b) > branch_last_seq(top))
 			top = b;
 	}
 	return top;
 }
 
-void stored_free(struct store *s, struct stored_draft *d)
+void stored_draft_free(struct store *s, struct stored_draft *d)
 {
 	struct list *l;
 
@@ -183,12 +189,12 @@ bool dir_takes_drafts(const struct dir *d)
 	return true;
 }
 
-/* ---- what others ask ---- */
+/* ---- queries ---- */
 
-static bool tell_state(const struct branch *b, uint64_t mark,
-		       struct store_draft_state *out)
+static bool get_state(const struct branch *b, uint64_t edit_seq,
+		      struct store_draft_state *out)
 {
-	const struct dir *d = b->log->named.shelf->dir;
+	const struct dir *d = b->log->named.folder->dir;
 	bool lost;
 
 	mutex_lock(&d->store->mutex);
@@ -197,9 +203,9 @@ static bool tell_state(const struct branch *b, uint64_t mark,
 	*out = (struct store_draft_state){
 		.ino = b->ino,
 		.bytes = b->log->bytes,
-		.mark = mark,
-		.length = branch_length(b, mark),
-		.sealed = b->sealed,
+		.edit_seq = edit_seq,
+		.length = branch_length(b, edit_seq),
+		.synced_seq = b->synced_seq,
 		.closed = b->closed,
 		.damaged = b->log->damaged || lost,
 	};
@@ -210,52 +216,54 @@ bool store_draft_state(struct store *s, uint64_t draft,
 		       struct store_draft_state *out)
 {
 	const struct stored_draft *d = map_get(&s->drafts->by_id, draft);
-	const struct branch *top = stored_top(d), *b;
+	const struct branch *top = stored_draft_top(d), *b;
 	const struct list *l;
 
 	if (!top)
 		return false;
-	tell_state(top, branch_mark(top), out);
+	get_state(top, branch_last_seq(top), out);
 	for (l = d->branches.next; l != &d->branches; l = l->next) {
 		b = list_entry(l, struct branch, link);
 		out->bytes += b == top ? 0 : b->log->bytes;
-		if (b->sealed > out->sealed)
-			out->sealed = b->sealed;
+		if (b->synced_seq > out->synced_seq)
+			out->synced_seq = b->synced_seq;
 	}
 	return true;
 }
 
-bool store_draft_state_at(struct store *s, uint64_t draft, uint64_t mark,
+bool store_draft_state_at(struct store *s, uint64_t draft, uint64_t edit_seq,
 			  struct store_draft_state *out)
 {
-	const struct branch *b = stored_branch_at(s, draft, mark);
+	const struct branch *b = stored_draft_branch_at(s, draft, edit_seq);
 
-	return b && tell_state(b, mark, out);
+	return b && get_state(b, edit_seq, out);
 }
 
-bool store_draft_is_plain(struct store *s, uint64_t draft, uint64_t mark)
+bool store_draft_is_contiguous(struct store *s, uint64_t draft,
+			       uint64_t edit_seq)
 {
-	const struct branch *b = stored_branch_at(s, draft, mark);
+	const struct branch *b = stored_draft_branch_at(s, draft, edit_seq);
 	struct view view;
-	bool apart;
+	bool in_data_file;
 
 	if (!b || b->log->damaged ||
 	    b->log->branches.next != b->log->branches.prev)
 		return false;
-	view = branch_view(b, mark);
-	return pieces_are_plain(&b->log->pieces, &view, &apart, NULL);
+	view = branch_view(b, edit_seq);
+	return pieces_are_contiguous(&b->log->pieces, &view, &in_data_file,
+				     NULL);
 }
 
-/* The branch that has the edit behind that mark; NULL: none. */
+/* Returns the branch that has the edit following `edit_seq`, or NULL. */
 static const struct branch *branch_after(const struct stored_draft *d,
-					 uint64_t mark)
+					 uint64_t edit_seq)
 {
 	const struct branch *b;
 	const struct list *l;
 
 	for (l = d->branches.next; l != &d->branches; l = l->next) {
 		b = list_entry(l, struct branch, link);
-		if (mark >= b->first && mark < branch_mark(b))
+		if (edit_seq >= b->first && edit_seq < branch_last_seq(b))
 			return b;
 	}
 	return NULL;
@@ -265,14 +273,14 @@ ssize_t store_draft_edits(struct store *s, uint64_t draft, uint64_t after,
 			  struct store_edit *out, size_t most)
 {
 	const struct stored_draft *d = map_get(&s->drafts->by_id, draft);
-	const struct branch *top = stored_top(d);
+	const struct branch *top = stored_draft_top(d);
 	const struct branch *b = top ? branch_after(d, after) : NULL;
 	const struct piece *first, *last;
 	size_t n;
 
 	if (!b)
-		return top && after == branch_mark(top) ? 0 : -ENODATA;
-	for (n = 0; n < most && after + n < branch_mark(b); n++) {
+		return top && after == branch_last_seq(top) ? 0 : -ENODATA;
+	for (n = 0; n < most && after + n < branch_last_seq(b); n++) {
 		last = b->log->pieces.at + b->ends.at[after + n + 1 - b->first];
 		for (first = --last; !(first->flags & PIECE_FIRST);)
 			first--;
@@ -294,13 +302,13 @@ size_t store_list_drafts(struct store *s, uint64_t **drafts)
 
 	*drafts = mem_array(all->used + 1, sizeof(**drafts));
 	while ((slot = map_next(all, &at)))
-		if (stored_top(slot->value))
+		if (stored_draft_top(slot->value))
 			(*drafts)[n++] = slot->key;
 	return n;
 }
 
-/* With all cached files evicted. */
-static uint64_t free_locked(const struct dir *d)
+/* Returns the bytes available to drafts if all cached files were evicted. */
+static uint64_t free_bytes_locked(const struct dir *d)
 {
 	const uint64_t size = d->disk_bytes && d->disk_bytes < d->capacity
 				      ? d->disk_bytes
@@ -314,7 +322,7 @@ static uint64_t free_locked(const struct dir *d)
 void store_draft_totals(struct store *s, struct store_draft_totals *out)
 {
 	const struct draft_table *all = s->drafts;
-	uint64_t room = 0, percent;
+	uint64_t capacity = 0, percent;
 	const struct dir *d;
 
 	*out = (struct store_draft_totals){ .drafts = all->by_id.used };
@@ -323,17 +331,17 @@ void store_draft_totals(struct store *s, struct store_draft_totals *out)
 		out->bytes += d->draft_bytes;
 		if (!dir_takes_drafts(d) || d->service == OUT_OF_SERVICE)
 			continue;
-		room += d->capacity;
-		out->free += free_locked(d);
+		capacity += d->capacity;
+		out->free += free_bytes_locked(d);
 	}
 	out->free -=
 		out->free < s->totals.pinned ? out->free : s->totals.pinned;
-	room -= room < s->totals.pinned ? room : s->totals.pinned;
+	capacity -= capacity < s->totals.pinned ? capacity : s->totals.pinned;
 	mutex_unlock(&s->mutex);
 	if (all->memory < all->max_memory)
 		out->free_drafts = (all->max_memory - all->memory) /
 				   (DRAFT_MEMORY + PIECE_MEMORY);
-	percent = out->bytes / (room / 100 + 1);
+	percent = out->bytes / (capacity / 100 + 1);
 	if (percent < all->memory * 100 / all->max_memory)
 		percent = all->memory * 100 / all->max_memory;
 	out->percent = percent < 100 ? (unsigned)percent : 100;

@@ -1,29 +1,32 @@
 /*
- * The drafts of a store in memory, on its loop.  Only store/ includes this.
+ * The in-memory tables that describe a store's drafts (the bytes of files being
+ * written).  They are private to store/, and used only on the store's loop.
  *
- * A draft has a branch for each time that it began here: one, unless its
- * content at some mark was copied, from another worker or to a larger
- * directory.  A branch has its pieces
- * in a log.  One that begins on a draft of this store goes on in the log of
- * that, and sees the runs of pieces that were its base: nothing is copied, and
- * a read costs the same however many came before.
+ * A draft has one *branch* for each time it was started on this worker.  There
+ * is usually one.  Another is added when the content as of some edit is copied
+ * from another worker, or to a larger directory.
+ *
+ * A branch stores its edits as pieces (pieces.h) in a log.  A branch whose base
+ * is another draft of this store appends to that draft's log, and inherits the
+ * runs of pieces that make up the base.  Nothing is copied, and the cost of a
+ * read does not depend on the number of earlier drafts.
  */
 #pragma once
 
 #include "store/draft_log.h"
 
 struct draft_log {
-	struct log_files files; /* the disk thread's while a job runs */
+	struct log_files files; /* owned by a disk thread while a job runs */
 	struct pieces pieces;
 	struct list branches;
-	struct list jobs; /* The first of them runs. */
-	unsigned users;   /* branches, and reads under way */
+	struct list jobs; /* a queue; the first job is running */
+	unsigned users;   /* reference count: branches and reads in flight */
 	uint64_t bytes;   /* on disk, after the last job */
-	bool failed;      /* It takes no more. */
-	bool damaged;     /* Something in it could not be read. */
-	bool leaving;     /* Its files are being removed, or gone. */
-	bool loaded;      /* An earlier process wrote it. */
-	/* As they are known to the loop, for the names of the files. */
+	bool failed;      /* It accepts no more appends. */
+	bool damaged;     /* Some part of it could not be read. */
+	bool leaving;     /* Its files are being removed, or already are. */
+	bool loaded;      /* It was written by an earlier process. */
+	/* The loop's copy of `files`, valid only for building file names. */
 	struct log_files named;
 };
 
@@ -31,53 +34,56 @@ struct branch {
 	struct list link, in_log;
 	struct draft_log *log;
 	uint64_t draft, ino;
-	uint64_t first;      /* mark */
-	struct numbers ends; /* of the view of each mark from that on */
+	uint64_t first; /* sequence number of the initial content */
+	/* ends.at[i] is the view.end of the content at edit `first` + i. */
+	struct piece_numbers ends;
 	struct run *runs;
 	size_t n_runs;
-	uint64_t first_length; /* of the content, until it has that mark */
-	uint64_t sealed;
-	bool begun; /* The log knows of it. */
+	uint64_t first_length; /* of the initial content, until it is written */
+	uint64_t synced_seq;
+	bool begun; /* Its RECORD_BEGINS is in the log. */
 	bool closed;
 };
 
 struct stored_draft {
 	uint64_t id;
-	struct list branches;   /* those with a mark, the newest first */
-	struct branch *pending; /* by store_draft_begin(); or NULL */
-	struct list link;       /* in drafts.aside */
+	struct list branches;   /* those that have content, newest first */
+	struct branch *pending; /* prepared by store_draft_begin(), or NULL */
+	struct list link;       /* in draft_table.inactive */
 };
 
 struct draft_table {
 	struct map by_id;
-	struct list shelves;
-	/* Those of other clusters, since requests for them may be under way. */
-	struct list aside;
+	struct list folders;
+	/* Drafts of other clusters.  Requests may still refer to them. */
+	struct list inactive;
 	uint64_t next_seq;
-	uint64_t memory, max_memory; /* bytes of the tables */
-	bool told_of_memory;         /* that the only directories lie there */
+	uint64_t memory, max_memory; /* bytes used by the tables */
+	bool warned_memory_only; /* logged that drafts are stored in memory only
+				  */
 };
 
 /* draft_table.c */
-struct draft_log *draft_log_new(struct shelf *shelf, uint64_t draft,
+struct draft_log *draft_log_new(struct draft_folder *folder, uint64_t draft,
 				uint64_t seq);
 void draft_log_put(struct draft_log *log);
-/* One that sees these runs, and no draft has yet. */
+/* Creates a branch that inherits `runs`.  The caller adds it to a draft. */
 struct branch *branch_new(struct draft_log *log, uint64_t draft,
 			  const struct run *runs, size_t n_runs);
 void branch_free(struct branch *b);
-/* The record is in its log. */
+/* Updates the tables for a record that is already in the branch's log. */
 void branch_apply(struct branch *b, const struct draft_record *r);
-uint64_t branch_mark(const struct branch *b); /* its last one */
-struct view branch_view(const struct branch *b, uint64_t mark);
-uint64_t branch_length(const struct branch *b, uint64_t mark);
-/* It is made if there is none. */
-struct stored_draft *stored_get(struct store *s, uint64_t id);
-/* The branch that has the mark; NULL: none. */
-struct branch *stored_branch_at(struct store *s, uint64_t id, uint64_t mark);
-/* The one that edits go to; NULL: none. */
-struct branch *stored_top(const struct stored_draft *d);
-/* With its branches. */
-void stored_free(struct store *s, struct stored_draft *d);
-/* Whether a directory is for drafts. */
+uint64_t branch_last_seq(const struct branch *b);
+struct view branch_view(const struct branch *b, uint64_t edit_seq);
+uint64_t branch_length(const struct branch *b, uint64_t edit_seq);
+/* Looks up a draft, and creates it if it does not exist. */
+struct stored_draft *stored_draft_get(struct store *s, uint64_t id);
+/* Returns the branch that has the content at `edit_seq`, or NULL. */
+struct branch *stored_draft_branch_at(struct store *s, uint64_t id,
+				      uint64_t edit_seq);
+/* Returns the branch that new edits are appended to, or NULL. */
+struct branch *stored_draft_top(const struct stored_draft *d);
+/* Frees a draft and its branches. */
+void stored_draft_free(struct store *s, struct stored_draft *d);
+/* Returns whether drafts may be stored in this directory. */
 bool dir_takes_drafts(const struct dir *d);

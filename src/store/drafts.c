@@ -1,15 +1,16 @@
 /*
- * Changes drafts: begins, writes, closes and drops them.
+ * Creates, writes, closes and drops drafts (the bytes of files being written).
  *
- * When all goes well: a request becomes a job in the queue of its log, which
- * several drafts may share.  When it is the first, the loop makes a record of
- * it, a disk thread appends that (draft_log.c), and the loop puts it into the
- * tables.  So the tables only tell of what the files have, and need no lock.
+ * Each request becomes a job in the queue of the draft's log, which several
+ * drafts may share.  When the job reaches the head of the queue, the loop
+ * builds a record, a disk thread appends it (draft_log.c), and the loop applies
+ * it to the in-memory tables.  So the tables describe only data that is in the
+ * files, and need no lock.
  *
- * Jobs of different logs run side by side, on enough threads that the file
- * system can make one commit of many seals.
+ * Jobs of different logs run in parallel.  There are enough threads for the
+ * file system to combine many syncs into one group commit.
  *
- * What can fail: room and the disk; then the tables stay as they were.
+ * Failures: a lack of space or a disk error leaves the tables unchanged.
  */
 
 #include <errno.h>
@@ -22,16 +23,17 @@
 #define LOG_MODULE "store"
 #include "runtime/log.h"
 
-#define THREADS 16 /* of a directory; most of them wait for syncs */
+#define THREADS 16 /* per directory; most of them wait for syncs */
 
-/* A log is shared while it is not longer than twice the base and this. */
+/* A new draft shares the log of its base only if that log is at most twice as
+ * large as the base, plus this many bytes. */
 #define SHARED_SLACK (UINT64_C(1) << 20)
 
-#define PIECES_MAX (UINT32_MAX / 2) /* of one log */
+#define PIECES_MAX (UINT32_MAX / 2) /* per log */
 
 enum job_kind { JOB_FILL, JOB_WRITE, JOB_CLOSE, JOB_DROP, JOB_ABANDON };
 
-struct job {
+struct draft_job {
 	struct list link; /* in its log's jobs */
 	struct task task;
 	enum job_kind kind;
@@ -41,47 +43,48 @@ struct job {
 	struct branch *branch;
 
 	struct draft_record record;
-	const void **bytes; /* of each piece */
-	uint32_t room;      /* for so many pieces */
-	uint64_t length;    /* of the content with them */
+	const void **bytes; /* the data of each piece */
+	uint32_t allocated; /* allocated length of record.pieces and `bytes` */
+	uint64_t length;    /* of the content after these pieces */
 
-	/* Of the drop of a log's last branch that stays as a cached file. */
+	/* Set if dropping a log's last branch turns it into a cached file. */
 	uint32_t *sums;
-	bool apart, verified;
+	bool in_data_file, verified;
 };
 
-static void job_start(struct job *job);
+static void job_start(struct draft_job *job);
 static void on_job_done(struct task *t);
 
-/* ---- the beginning ---- */
+/* ---- starting a draft ---- */
 
-/* The fastest directory that drafts would not half fill; else the emptiest. */
+/* Prefers the fastest directory in which drafts would take less than half the
+ * capacity, and otherwise the one with the most space left for drafts. */
 static bool is_better_locked(const struct dir *d, const struct dir *than,
 			     uint64_t length)
 {
-	const bool roomy = d->draft_bytes + length < d->capacity / 2;
+	const bool has_space = d->draft_bytes + length < d->capacity / 2;
 
 	if (d->service != than->service)
 		return d->service < than->service;
-	if (roomy != (than->draft_bytes + length < than->capacity / 2))
-		return roomy;
-	if (roomy && d->tier != than->tier)
+	if (has_space != (than->draft_bytes + length < than->capacity / 2))
+		return has_space;
+	if (has_space && d->tier != than->tier)
 		return d->tier < than->tier;
 	return d->capacity + than->draft_bytes >
 	       than->capacity + d->draft_bytes;
 }
 
-static int choose_shelf(struct store *s, const struct store_draft_start *start,
-			struct shelf **out, struct err *err)
+static int choose_folder(struct store *s, const struct store_draft_start *start,
+			 struct draft_folder **out, struct err *err)
 {
 	const struct branch *own =
-		stored_branch_at(s, start->draft, start->mark);
+		stored_draft_branch_at(s, start->draft, start->edit_seq);
 	uint64_t least = start->dense ? start->length : 0;
 	struct dir *d, *best = NULL;
 	bool any = false;
 
 	if (start->outgrown && own)
-		least = own->log->named.shelf->dir->capacity + 1;
+		least = own->log->named.folder->dir->capacity + 1;
 	mutex_lock(&s->mutex);
 	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
 		if (d->service == OUT_OF_SERVICE || !dir_takes_drafts(d))
@@ -94,29 +97,31 @@ static int choose_shelf(struct store *s, const struct store_draft_start *start,
 	mutex_unlock(&s->mutex);
 	if (!any)
 		return err_set(err, -EIO,
-			       "no disk of the worker is in service: see its "
-			       "log");
+			       "all cache directories for written data are out "
+			       "of service on this worker: see its log");
 	if (!best)
 		return err_set(err, -ENOSPC,
-			       "the file is larger than each directory of the "
-			       "worker: see worker.dirs");
-	if (best->in_memory && !s->drafts->told_of_memory) {
-		s->drafts->told_of_memory = true;
-		log_warn("no disk: what is written is lost with the power "
-			 "until it is persisted",
+			       "the file is larger than every cache directory "
+			       "of the worker: raise a capacity in "
+			       "worker.dirs");
+	if (best->in_memory && !s->drafts->warned_memory_only) {
+		s->drafts->warned_memory_only = true;
+		log_warn("no cache directory on disk: a power cut loses "
+			 "written data that is not persisted yet",
 			 "dir=%s", best->path);
 	}
-	*out = best->shelf;
+	*out = best->folder;
 	return 0;
 }
 
-/* A branch in the log of the base; NULL: that is not here, or too much of the
- * log is out of date, which a copy leaves behind. */
+/* Creates a branch in the log of the base.  Returns NULL if the base is not
+ * usable here, or if too much of its log is obsolete.  The base is then copied
+ * to a new log, which leaves the obsolete data behind. */
 static struct branch *share_base(struct store *s,
 				 const struct store_draft_start *start)
 {
 	const struct branch *base =
-		stored_branch_at(s, start->base, start->base_mark);
+		stored_draft_branch_at(s, start->base, start->base_seq);
 	struct draft_log *log = base ? base->log : NULL;
 	uint64_t live = start->length;
 	struct branch *b;
@@ -124,13 +129,13 @@ static struct branch *share_base(struct store *s,
 
 	if (!log || log->failed || log->damaged || log->leaving ||
 	    start->base == start->draft ||
-	    start->length > branch_length(base, start->base_mark))
+	    start->length > branch_length(base, start->base_seq))
 		return NULL;
-	view = branch_view(base, start->base_mark);
+	view = branch_view(base, start->base_seq);
 	while (view.runs[view.n_runs - 1].from >= view.end)
 		view.n_runs--;
-	if (live > pieces_most_bytes(&log->pieces))
-		live = pieces_most_bytes(&log->pieces);
+	if (live > pieces_max_bytes(&log->pieces))
+		live = pieces_max_bytes(&log->pieces);
 	if (view.n_runs > RUNS_MAX || log->bytes > 2 * live + SHARED_SLACK)
 		return NULL;
 	b = branch_new(log, start->draft, view.runs, view.n_runs);
@@ -143,38 +148,38 @@ int store_draft_begin(struct store *s, const struct store_draft_start *start,
 {
 	struct branch *b = start->length ? share_base(s, start) : NULL;
 	const bool needs_bytes = start->length && !b;
-	struct shelf *shelf = NULL;
+	struct draft_folder *folder = NULL;
 	int rv;
 
 	if (!b) {
-		rv = choose_shelf(s, start, &shelf, err);
+		rv = choose_folder(s, start, &folder, err);
 		if (rv)
 			return rv;
-		b = branch_new(draft_log_new(shelf, start->draft,
+		b = branch_new(draft_log_new(folder, start->draft,
 					     s->drafts->next_seq++),
 			       start->draft, NULL, 0);
 	}
 	b->ino = start->ino;
-	b->first = start->mark;
+	b->first = start->edit_seq;
 	b->first_length = start->length;
-	stored_get(s, start->draft)->pending = b;
+	stored_draft_get(s, start->draft)->pending = b;
 	return needs_bytes;
 }
 
-/* ---- the record of a job ---- */
+/* ---- building the record of a job ---- */
 
-static struct piece *add_piece(struct job *job, enum store_edit_kind kind,
+static struct piece *add_piece(struct draft_job *job, enum store_edit_kind kind,
 			       uint64_t offset, uint64_t len)
 {
 	struct draft_record *r = &job->record;
 	const uint32_t n = r->head.n_pieces++;
 
-	if (n == job->room) {
-		job->room = job->room * 2 + 8;
-		r->pieces =
-			mem_resize(r->pieces, job->room, sizeof(*r->pieces));
-		job->bytes =
-			mem_resize(job->bytes, job->room, sizeof(*job->bytes));
+	if (n == job->allocated) {
+		job->allocated = job->allocated * 2 + 8;
+		r->pieces = mem_resize(r->pieces, job->allocated,
+				       sizeof(*r->pieces));
+		job->bytes = mem_resize(job->bytes, job->allocated,
+					sizeof(*job->bytes));
 	}
 	if (kind == STORE_RESIZE ||
 	    (kind == STORE_WRITE && len && offset + len > job->length))
@@ -189,8 +194,10 @@ static struct piece *add_piece(struct job *job, enum store_edit_kind kind,
 	return &r->pieces[n];
 }
 
-/* `flags`: which of PIECE_FIRST and PIECE_LAST it has. */
-static void add_edit(struct job *job, const struct store_edit *e, uint8_t flags)
+/* `flags` selects whether the edit's first piece gets PIECE_FIRST, and whether
+ * its last piece gets PIECE_LAST. */
+static void add_edit(struct draft_job *job, const struct store_edit *e,
+		     uint8_t flags)
 {
 	struct draft_record *r = &job->record;
 	const uint32_t first = r->head.n_pieces;
@@ -213,7 +220,7 @@ static void add_edit(struct job *job, const struct store_edit *e, uint8_t flags)
 	r->pieces[r->head.n_pieces - 1].flags |= flags & PIECE_LAST;
 }
 
-static int check_memory(struct job *job)
+static int check_memory(struct draft_job *job)
 {
 	const struct draft_table *all = job->store->drafts;
 	const uint64_t more = job->record.head.n_pieces;
@@ -222,53 +229,57 @@ static int check_memory(struct job *job)
 	if (!more || (all->memory + more * PIECE_MEMORY <= all->max_memory &&
 		      own < PIECES_MAX))
 		return 0;
-	job->req->hopeless =
+	job->req->never_fits =
 		own >= PIECES_MAX || own * PIECE_MEMORY > all->max_memory;
 	return err_set(&job->req->err, -ENOSPC,
-		       "the worker's tables of what is not persisted take "
-		       "%" PRIu64 " MiB, all the memory that they may",
+		       "the worker's index of unpersisted data has reached its "
+		       "memory limit (%" PRIu64 " MiB in use): wait for files "
+		       "to be persisted, or give the worker more memory",
 		       all->memory >> 20);
 }
 
-/* 1: the files have all of it already. */
-static int plan_write(struct job *job)
+/* Returns 1 if the files already contain everything that was requested. */
+static int plan_write(struct draft_job *job)
 {
 	const struct store_draft_req *req = job->req;
 	const struct branch *b = job->branch;
-	const uint64_t mark = b->ends.n ? branch_mark(b) : b->first;
+	const uint64_t edit_seq = b->ends.n ? branch_last_seq(b) : b->first;
 	const struct store_edit cut = { STORE_RESIZE, b->first_length, 0,
 					NULL };
 	const struct log_files *f = &b->log->files;
-	uint64_t i = mark + 1 - req->first;
+	uint64_t i = edit_seq + 1 - req->first;
 
 	if (job->kind == JOB_FILL) {
 		for (i = 0; i < req->n_edits; i++)
 			add_edit(job, &req->edits[i], 0);
 		return check_memory(job);
 	}
-	if (req->first > mark + 1)
+	if (req->first > edit_seq + 1)
 		return err_set(&job->req->err, -ENODATA,
-			       "draft %016" PRIx64 " has %" PRIu64
-			       " edits, not %" PRIu64,
-			       b->draft, mark, req->first - 1);
-	if (req->seal && b->log->damaged)
+			       "draft %016" PRIx64 " is missing edits: this "
+			       "worker has %" PRIu64 ", but the write follows "
+			       "edit %" PRIu64,
+			       b->draft, edit_seq, req->first - 1);
+	if (req->sync && b->log->damaged)
 		return err_set(&job->req->err, -EIO,
-			       "%s: what was written is damaged on this disk",
-			       f->shelf->dir->path);
+			       "%s: the file's unpersisted data is damaged on "
+			       "this disk",
+			       f->folder->dir->path);
 	if (!b->ends.n)
 		add_edit(job, &cut, PIECE_LAST);
 	for (; i < req->n_edits; i++)
 		add_edit(job, &req->edits[i], PIECE_FIRST | PIECE_LAST);
-	if (req->seal)
-		job->record.head.flags |= RECORD_SEALS;
+	if (req->sync)
+		job->record.head.flags |= RECORD_REQUESTS_SYNC;
 	if (!job->record.head.n_pieces && !f->failed && !b->closed &&
-	    (!req->seal || (b->sealed == mark && f->synced.log == f->end.log)))
+	    (!req->sync ||
+	     (b->synced_seq == edit_seq && f->synced.log == f->end.log)))
 		return 1;
 	return check_memory(job);
 }
 
-/* The last branch of a log takes the files with it. */
-static int plan_drop(struct job *job)
+/* Dropping the last branch of a log also removes the log's files. */
+static int plan_drop(struct draft_job *job)
 {
 	struct store_draft_req *req = job->req;
 	struct branch *b = job->branch;
@@ -281,20 +292,23 @@ static int plan_drop(struct job *job)
 	}
 	log->leaving = true;
 	if (job->kind != JOB_DROP || !req->file || log->damaged ||
-	    stored_branch_at(job->store, b->draft, req->mark) != b)
+	    stored_draft_branch_at(job->store, b->draft, req->edit_seq) != b)
 		return 0;
-	view = branch_view(b, req->mark);
-	if (!pieces_are_plain(&log->pieces, &view, &job->apart, NULL))
+	view = branch_view(b, req->edit_seq);
+	if (!pieces_are_contiguous(&log->pieces, &view, &job->in_data_file,
+				   NULL))
 		return 0;
-	req->length = branch_length(b, req->mark);
+	req->length = branch_length(b, req->edit_seq);
 	job->sums = mem_array(entry_pages(req->length), sizeof(*job->sums));
 	job->verified = !log->loaded;
-	pieces_are_plain(&log->pieces, &view, &job->apart, job->sums);
+	pieces_are_contiguous(&log->pieces, &view, &job->in_data_file,
+			      job->sums);
 	return 0;
 }
 
-/* 0: a disk thread has something to do. */
-static int plan(struct job *job)
+/* Prepares a job.  Returns 0 if it needs a disk thread, 1 if there is nothing
+ * to write, or an error. */
+static int plan(struct draft_job *job)
 {
 	const struct branch *b = job->branch;
 	struct record_head *head = &job->record.head;
@@ -321,19 +335,19 @@ static int plan(struct job *job)
 	return plan_write(job);
 }
 
-/* ---- the way of a job ---- */
+/* ---- running a job ---- */
 
 static ssize_t job_work(struct task *t)
 {
-	struct job *job = container_of(t, struct job, task);
+	struct draft_job *job = container_of(t, struct draft_job, task);
 	struct draft_log *log = job->branch->log;
 	struct store_draft_req *req = job->req;
-	const char *dir = log->files.shelf->dir->path;
+	const char *dir = log->files.folder->dir->path;
 	int rv;
 
 	if (job->sums) {
-		draft_log_keep(&log->files, req, job->apart, job->sums,
-			       job->verified);
+		draft_log_to_cache(&log->files, req, job->in_data_file,
+				   job->sums, job->verified);
 		return 0;
 	}
 	if (log->leaving) {
@@ -341,15 +355,20 @@ static ssize_t job_work(struct task *t)
 		return 0;
 	}
 	rv = draft_log_append(&log->files, &job->record, job->bytes,
-			      &req->hopeless);
-	if (rv == -ENOSPC && req->hopeless)
-		return err_set(&req->err, rv,
-			       "%s: the file is larger than the room for it "
-			       "there: see worker.dirs",
-			       dir);
+			      &req->never_fits);
+	if (rv == -ENOSPC && req->never_fits)
+		return err_set(
+			&req->err, rv,
+			"%s: the file is larger than the space available "
+			"in this cache directory: raise its capacity in "
+			"worker.dirs",
+			dir);
 	if (rv == -ENOSPC || rv == -EDQUOT)
-		return err_set(&req->err, -ENOSPC, "%s: is full", dir);
-	/* To a writer EROFS, ESTALE and ENODATA would mean other things. */
+		return err_set(&req->err, -ENOSPC,
+			       "%s: the cache directory or its disk is full",
+			       dir);
+	/* Report -EIO, since a writer would misinterpret EROFS, ESTALE and
+	 * ENODATA. */
 	return rv ? err_set(&req->err, -EIO, "%s: write: %s", dir, err_text(rv))
 		  : 0;
 }
@@ -362,13 +381,13 @@ static struct workpool *pool_of(struct dir *d)
 	return d->drafting;
 }
 
-static void job_start(struct job *job)
+static void job_start(struct draft_job *job)
 {
 	const int rv = plan(job);
 	struct loop *loop = job->store->loop;
 
 	if (!rv) {
-		workpool_submit(pool_of(job->branch->log->named.shelf->dir),
+		workpool_submit(pool_of(job->branch->log->named.folder->dir),
 				loop, &job->task, job_work, on_job_done);
 		return;
 	}
@@ -380,7 +399,7 @@ static void job_submit(struct store *s, struct store_draft_req *req,
 		       enum job_kind kind, struct stored_draft *d,
 		       struct branch *b)
 {
-	struct job *job = mem_alloc(sizeof(*job));
+	struct draft_job *job = mem_alloc(sizeof(*job));
 	const bool first = list_empty(&b->log->jobs);
 
 	job->kind = kind;
@@ -400,8 +419,9 @@ static struct branch *first_branch(const struct stored_draft *d)
 		       : list_entry(d->branches.next, struct branch, link);
 }
 
-/* A drop goes on with the next branch; whether it does. */
-static bool end_removal(struct job *job)
+/* Frees the job's branch.  Returns true if a drop has more branches to remove.
+ */
+static bool end_removal(struct draft_job *job)
 {
 	struct stored_draft *d = job->draft;
 
@@ -409,13 +429,13 @@ static bool end_removal(struct job *job)
 		d->pending = NULL;
 	branch_free(job->branch);
 	if (!first_branch(d))
-		stored_free(job->store, d);
+		stored_draft_free(job->store, d);
 	else if (job->kind == JOB_DROP)
 		return true;
 	return false;
 }
 
-static void end_write(struct job *job, bool appended)
+static void end_write(struct draft_job *job, bool appended)
 {
 	struct branch *b = job->branch;
 
@@ -427,20 +447,20 @@ static void end_write(struct job *job, bool appended)
 		job->draft->pending = NULL;
 		list_push_front(&job->draft->branches, &b->link);
 	}
-	job->req->mark = branch_mark(b);
-	job->req->length = branch_length(b, job->req->mark);
+	job->req->edit_seq = branch_last_seq(b);
+	job->req->length = branch_length(b, job->req->edit_seq);
 }
 
 static void on_job_done(struct task *t)
 {
-	struct job *job = container_of(t, struct job, task);
+	struct draft_job *job = container_of(t, struct draft_job, task);
 	struct draft_log *log = job->branch->log;
 	struct store_draft_req *req = job->req;
 	int code = t->status < 0 ? (int)t->status : 0;
-	bool goes_on = false;
+	bool continues = false;
 
 	if (log->files.failed && !log->failed)
-		log_error("a draft takes no more, as its disk has failed",
+		log_error("disk failed, draft accepts no more writes",
 			  "draft=%016" PRIx64 " error=\"%s\"", req->draft,
 			  req->err.msg);
 	log->failed = log->files.failed;
@@ -449,22 +469,22 @@ static void on_job_done(struct task *t)
 	log->users++;
 	list_remove(&job->link);
 	if (job->kind == JOB_DROP || job->kind == JOB_ABANDON) {
-		goes_on = end_removal(job);
-		code = 0; /* At worst it is there again after a start. */
+		continues = end_removal(job);
+		code = 0; /* At worst, the draft reappears after a restart. */
 	} else if (!code) {
 		end_write(job, t->status == 0);
 	}
 	if (!list_empty(&log->jobs))
-		job_start(list_entry(log->jobs.next, struct job, link));
+		job_start(list_entry(log->jobs.next, struct draft_job, link));
 	draft_log_put(log);
-	if (goes_on)
+	if (continues)
 		job_submit(job->store, req, JOB_DROP, job->draft,
 			   first_branch(job->draft));
 	free(job->record.pieces);
 	free(job->bytes);
 	free(job->sums);
 	free(job);
-	if (!goes_on)
+	if (!continues)
 		req->done(req, code);
 }
 
@@ -476,7 +496,7 @@ static void on_missing(struct task *t)
 		container_of(t, struct store_draft_req, task);
 
 	req->done(req, err_set(&req->err, -ENODATA,
-			       "draft %016" PRIx64 " is not at this worker",
+			       "this worker does not have draft %016" PRIx64,
 			       req->draft));
 }
 
@@ -489,9 +509,9 @@ static void request(struct store *s, struct store_draft_req *req,
 	if (d && kind != JOB_CLOSE && kind != JOB_DROP)
 		b = d->pending;
 	if (!b && kind != JOB_FILL && kind != JOB_ABANDON)
-		b = stored_top(d);
+		b = stored_draft_top(d);
 	req->done = done;
-	req->hopeless = false;
+	req->never_fits = false;
 	if (b)
 		job_submit(s, req, kind, d, b);
 	else

@@ -1,15 +1,18 @@
 /*
- * Drafts on a worker's disks: what writers have made of files, edit by edit,
- * until a storage has it.  wire/drafts.h tells what a draft and a mark are.
+ * Stores drafts on a worker's disks.  A draft holds the bytes of a file being
+ * written, as a series of numbered edits, until the file is persisted to its
+ * storage (wire/drafts.h).  `edit_seq` is the sequence number of an edit, and
+ * selects the content of the file as of that edit.
  *
- * They count against the capacity and have cached files evicted, but nothing
- * removes one but store_draft_drop().  A content lies in one directory, which
- * is not in memory if the store has any other.  Those of another cluster stay
- * on the disk, and are there again when the store is bound to it.
+ * Drafts count against the capacity and cause cached files to be evicted, but
+ * only store_draft_drop() removes a draft.  Each content is stored in a single
+ * cache directory.  A directory in memory is used only if the store has no
+ * other.  The drafts of another cluster stay on disk, and reappear when the
+ * store is bound to that cluster again.
  *
- * All of this is for the thread of the store's loop.  `done` comes once, never
- * before the call returns.  Of the requests that change a draft, which is all
- * but reads, one is under way at a time.
+ * Call these functions on the thread of the store's loop.  `done` is called
+ * once, never before the function returns.  All requests except reads modify
+ * the draft, and only one of those may be in flight per draft.
  */
 #pragma once
 
@@ -19,36 +22,40 @@ enum store_edit_kind { STORE_WRITE, STORE_RESIZE, STORE_ZERO };
 
 struct store_edit {
 	enum store_edit_kind kind;
-	uint64_t offset, len; /* STORE_RESIZE: `offset` is the length */
+	uint64_t offset, len; /* STORE_RESIZE: `offset` is the new length */
 	const void *bytes;
 };
 
 struct store_draft_req;
 typedef void (*store_draft_fn)(struct store_draft_req *req, int code);
 
-/* The caller's memory until `done`, with all that it points to. */
+/* A request.  The caller owns it, and must keep it and everything it points to
+ * valid until `done` is called. */
 struct store_draft_req {
 	uint64_t draft;
 
-	/* Of a write: the first edit has the number `first`. */
+	/* For a write.  `first` is the sequence number of the first edit. */
 	const struct store_edit *edits;
 	size_t n_edits;
 	uint64_t first;
-	bool seal;
+	bool sync;
 
-	/* Of a read or a drop; a write sets it to the last edit there is. */
-	uint64_t mark;
+	/* Selects the content for a read or a drop.  A write sets it to the
+	 * sequence number of the draft's last edit. */
+	uint64_t edit_seq;
 	uint64_t offset;
 	void *buf;
 	size_t len; /* A read shortens it at the end of the content. */
 
-	/* Of a drop; 0: nothing stays. */
+	/* For a drop: the id under which to cache the content, or 0. */
 	uint64_t file;
 	struct store_rules rules;
 
-	uint64_t length; /* answer: of the content at `mark` */
-	uint64_t hole; /* answer: so many zeros at least follow what was read */
-	bool hopeless; /* answer, with -ENOSPC: no other draft is in the way */
+	/* Results. */
+	uint64_t length; /* of the content at `edit_seq` */
+	uint64_t hole;   /* At least this many zeros follow the bytes read. */
+	/* With -ENOSPC: removing other drafts would not free enough space. */
+	bool never_fits;
 	struct err err;
 
 	/* private */
@@ -56,81 +63,88 @@ struct store_draft_req {
 	struct task task;
 };
 
-/* What a draft begins as: `length` bytes, which are the content at `mark`.
- * They are the first ones of draft `base` at `base_mark`, if that is not 0. */
+/* The initial content of a draft: `length` bytes, which count as the content at
+ * `edit_seq`.  If `base` is not 0, they are the first bytes of the draft `base`
+ * at `base_seq`. */
 struct store_draft_start {
-	uint64_t draft, ino, mark, length;
-	uint64_t base, base_mark;
-	bool dense; /* No holes are expected in them. */
-	/* They are its own, and it goes on in a directory with more room. */
+	uint64_t draft, ino, edit_seq, length;
+	uint64_t base, base_seq;
+	bool dense; /* The content is not expected to have holes. */
+	/* The content is the draft's own, and moves to a larger directory. */
 	bool outgrown;
 };
 
 /*
- * Prepares a draft, or another beginning of one that lacks that mark.  It is
- * there after the next store_draft_write() that succeeds; who gives up before
- * calls store_draft_abandon().  0: the store has the bytes.  1: it needs them,
- * by store_draft_fill().  -EIO: no directory takes drafts.  -ENOSPC: none is
- * large enough.
+ * Prepares a new draft, or a new starting point for an existing draft that
+ * lacks the content at `start->edit_seq`.  It becomes visible with the next
+ * successful store_draft_write().  To give up before that, call
+ * store_draft_abandon().
+ *
+ * Returns 0 if the store already has the initial content, and 1 if the caller
+ * must supply it with store_draft_fill().  Fails with -EIO if no directory
+ * accepts drafts, and with -ENOSPC if no directory is large enough.
  */
 int store_draft_begin(struct store *s, const struct store_draft_start *start,
 		      struct err *err) MUST_CHECK;
-/* Writes of what a draft begins as; what is left out is a hole. */
+/* Writes parts of the initial content.  Ranges never written are holes. */
 void store_draft_fill(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done);
 void store_draft_abandon(struct store *s, struct store_draft_req *req,
 			 store_draft_fn done);
 
-/* Adds those of the edits that it lacks, all or none.  They outlive the
- * process, and with `seal` a power cut.  -ENODATA: edits before them are
- * missing.  -ENOSPC: there is no room now. */
+/* Atomically appends those edits that the draft does not have yet.  They
+ * survive a crash of the process, and with `sync` also a power cut.  Fails with
+ * -ENODATA if earlier edits are missing, and with -ENOSPC if there is currently
+ * no free space. */
 void store_draft_write(struct store *s, struct store_draft_req *req,
 		       store_draft_fn done);
-/* Notes that its writer has closed it, until the next write. */
+/* Records that the writer has closed the draft.  The next write reopens it. */
 void store_draft_close(struct store *s, struct store_draft_req *req,
 		       store_draft_fn done);
-/* Removes it.  If the content at `mark` is plain, it stays as the cached
- * `file`, as far as the rules allow. */
+/* Removes the draft.  If the content at `edit_seq` is contiguous (see below),
+ * it becomes the cached file `file`, provided that `rules` allow it. */
 void store_draft_drop(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done);
 
-/* Checked bytes of the content at `mark`.  -ENODATA: it is not here.  -EIO:
- * they are damaged. */
+/* Reads a range of the content at `edit_seq` and verifies its checksums.  Fails
+ * with -ENODATA if the store lacks that content, and -EIO if it is damaged. */
 void store_draft_read(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done);
-/* Up to `most` edits behind number `after`, without their bytes; how many, or
- * -ENODATA. */
+/* Lists up to `most` edits that follow edit number `after`, without their data.
+ * Returns their count, or -ENODATA. */
 ssize_t store_draft_edits(struct store *s, uint64_t draft, uint64_t after,
 			  struct store_edit *out, size_t most);
 
 struct store_draft_state {
 	uint64_t ino;
-	uint64_t bytes; /* on disk, with what it shares with other drafts */
-	uint64_t mark, length;
-	uint64_t sealed; /* the last mark that was; 0: none */
+	uint64_t bytes; /* on disk, including bytes shared with other drafts */
+	uint64_t edit_seq, length;
+	uint64_t synced_seq; /* the last edit written with `sync`, or 0 */
 	bool closed, damaged;
 };
 
-/* As it is after its last edit; false: it is not here. */
+/* Gets the state after the last edit.  Returns false for an unknown draft. */
 bool store_draft_state(struct store *s, uint64_t draft,
 		       struct store_draft_state *out);
-/* The same of the content at a mark. */
-bool store_draft_state_at(struct store *s, uint64_t draft, uint64_t mark,
+/* Like store_draft_state(), but for the content at `edit_seq`. */
+bool store_draft_state_at(struct store *s, uint64_t draft, uint64_t edit_seq,
 			  struct store_draft_state *out);
-/* Whether that content is one file on disk, which a drop can keep as it is. */
-bool store_draft_is_plain(struct store *s, uint64_t draft, uint64_t mark);
-/* Their names, in an array to be freed; how many. */
+/* Returns whether that content is a single file on disk, which
+ * store_draft_drop() can turn into a cached file without copying. */
+bool store_draft_is_contiguous(struct store *s, uint64_t draft,
+			       uint64_t edit_seq);
+/* Returns the number of drafts.  The caller frees the array of their ids. */
 size_t store_list_drafts(struct store *s, uint64_t **drafts);
 
 struct store_draft_totals {
 	uint64_t drafts, bytes;
-	uint64_t free; /* bytes of content that further drafts can get */
-	/* The same in small drafts, by the memory for their tables. */
+	uint64_t free; /* bytes of content that new drafts can still store */
+	/* The number of small drafts that still fit into the tables' memory. */
 	uint64_t free_drafts;
-	unsigned percent; /* of the room or of the memory that they may have */
+	unsigned percent; /* usage of space or of memory, whichever is higher */
 };
 
 void store_draft_totals(struct store *s, struct store_draft_totals *out);
-/* Has disk threads find out how much space the file systems have left, for
- * `free` of later totals. */
+/* Measures the free space of the file systems on disk threads.  The result
+ * limits `free` in later calls of store_draft_totals(). */
 void store_measure_disks(struct store *s);

@@ -23,12 +23,12 @@ struct fill {
 	const struct store_req *req;
 	struct dir *dir;
 	struct entry *entry;
-	struct room room; /* kept for it */
+	struct space room; /* kept for it */
 	bool is_new, pinned, never;
-	size_t data_bytes;   /* of the request, without its holes */
-	struct group *group; /* NULL: it has no quota */
-	uint32_t *sums;      /* a page each */
-	uint64_t on_disk;    /* of the whole file, when written */
+	size_t data_bytes;         /* of the request, without its holes */
+	struct quota_group *group; /* NULL: it has no quota */
+	uint32_t *sums;            /* a page each */
+	uint64_t on_disk;          /* of the whole file, when written */
 };
 
 /* A hole in memory would be filled, uncounted, when a program maps it. */
@@ -37,7 +37,7 @@ static bool leaves_holes(const struct fill *f, const struct dir *d)
 	return f->data_bytes < f->req->len && !d->in_memory;
 }
 
-static struct room room_for_locked(const struct fill *f, const struct dir *d)
+static struct space room_for_locked(const struct fill *f, const struct dir *d)
 {
 	const struct store_req *req = f->req;
 	const bool is_new = f->is_new;
@@ -52,7 +52,7 @@ static struct room room_for_locked(const struct fill *f, const struct dir *d)
 		bytes += INODE_SHARE;
 	if (is_new && !d->has_subdir[req->file % N_SUBDIRS])
 		bytes += DISK_UNIT; /* it is made, too */
-	return (struct room){ bytes, is_new };
+	return (struct space){ bytes, is_new };
 }
 
 static bool is_present(const struct entry *e, const struct store_req *req)
@@ -77,14 +77,14 @@ static bool in_parts(const struct store_req *req)
 	return req->len < req->file_size;
 }
 
-/* In that directory: as room_make_locked(), within the quota that counts the
+/* In that directory: as space_make_locked(), within the quota that counts the
  * file.  What is pinned comes in place of all that can go, also if its group
  * has more than its share then. */
 static int try_dir_locked(struct fill *f, struct dir *d,
 			  const struct evict_node *n, struct list *gone,
 			  struct buffer *ask)
 {
-	struct group *g = f->group;
+	struct quota_group *g = f->group;
 	uint64_t over;
 	int rv;
 
@@ -95,12 +95,12 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 	if (g)
 		g->lacked = over ? f->room.bytes : 0;
 	if (over) {
-		rv = room_make_in_group_locked(d, g, over, n, f->room, gone,
-					       ask);
+		rv = space_make_in_group_locked(d, g, over, n, f->room, gone,
+						ask);
 		if (!rv || !f->pinned)
 			return rv;
 	}
-	return room_make_locked(d, n, f->room, gone, ask);
+	return space_make_locked(d, n, f->room, gone, ask);
 }
 
 /* Anywhere, if need be: it can move to where it is pinned. */
@@ -213,14 +213,14 @@ static int begin(struct fill *f)
 	int rv;
 
 	for (i = 0; i < s->n_dirs; i++)
-		room_look_at_inodes(&s->dirs[i]);
+		space_check_inodes(&s->dirs[i]);
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	rv = begin_locked(s, f, &gone, &ask);
 	s->totals.not_admitted += rv == ERR_NOT_ADMITTED;
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
-	room_ask(s, &ask);
+	space_recall_grants(s, &ask);
 	return rv;
 }
 
@@ -405,7 +405,8 @@ static void try_again(struct store *s, uint64_t now_ms)
 		again = dir_try_again_locked(d, now_ms);
 		mutex_unlock(&s->mutex);
 		if (again)
-			log_info("trying a full disk again", "dir=%s", d->path);
+			log_info("retrying writes to a disk that was full",
+				 "dir=%s", d->path);
 	}
 }
 

@@ -102,7 +102,7 @@ static void check_file(struct store_fsck *f, struct dir *d,
 	f->files++;
 	f->bytes += (uint64_t)st.st_blocks * 512;
 	if (!S_ISREG(st.st_mode))
-		wrong(f, "%s/%s: not a file", d->path, path);
+		wrong(f, "%s/%s: not a regular file", d->path, path);
 	else if ((uint64_t)st.st_size < s->least && !s->filling)
 		wrong(f, "%s/%s: %jd bytes, the index has %" PRIu64, d->path,
 		      path, (intmax_t)st.st_size, s->least);
@@ -159,7 +159,8 @@ static void check_dir(struct store_fsck *f, struct dir *d)
 	service = d->service;
 	mutex_unlock(&d->store->mutex);
 	if (service == OUT_OF_SERVICE) {
-		wrong(f, "%s: out of service, its disk has failed", d->path);
+		wrong(f, "%s: out of service because its disk has failed",
+		      d->path);
 		return;
 	}
 	all = take_index(d, &n);

@@ -119,7 +119,7 @@ static void queue_rules(struct buffer *b, const struct entry *e)
 	queue(b, &r, NULL);
 }
 
-static void queue_mark(struct buffer *b, uint8_t kind)
+static void queue_marker(struct buffer *b, uint8_t kind)
 {
 	queue(b, &(struct record){ .kind = kind }, NULL);
 }
@@ -163,14 +163,14 @@ bool index_is_one_record(const struct entry *e)
 	return entry_complete(e) && entry_pages(e->size) <= RECORD_MAX;
 }
 
-uint64_t index_mark_locked(const struct dir *d)
+uint64_t index_position_locked(const struct dir *d)
 {
 	return d->taken + d->pending.len;
 }
 
-bool index_is_written_locked(const struct dir *d, uint64_t mark)
+bool index_is_written_locked(const struct dir *d, uint64_t position)
 {
-	return d->written >= mark || d->index_torn ||
+	return d->written >= position || d->index_torn ||
 	       d->service == OUT_OF_SERVICE;
 }
 
@@ -244,14 +244,14 @@ static int64_t write_entries(struct dir *d, int fd)
 	return rv ? rv : bytes;
 }
 
-/* The mark that comes first in a new index says that it is in use. */
+/* A new index starts with a marker that shows it to be in use. */
 static int64_t write_new(struct dir *d, int fd)
 {
 	struct buffer b = { 0 };
 	int64_t bytes = write_entries(d, fd);
 	int rv;
 
-	queue_mark(&b, STARTED);
+	queue_marker(&b, STARTED);
 	rv = bytes < 0 ? (int)bytes : file_append(fd, b.at, b.len);
 	bytes += (int64_t)b.len;
 	buffer_close(&b);
@@ -571,10 +571,12 @@ static int read_index(struct dir *d, char *buf, size_t len, bool *clean,
 		rv = check_header(d->store, &h);
 	}
 	if (rv == -EEXIST)
-		return err_set(err, rv, "%s belongs to another cluster",
+		return err_set(err, rv,
+			       "%s belongs to another cluster: empty it, or "
+			       "choose another directory in worker.dirs",
 			       d->path);
 	if (rv) {
-		log_warn("cache of another layout, starting empty",
+		log_warn("cache has an incompatible layout, starting empty",
 			 "path=%s/" NAME " offset=0", d->path);
 		*again = true;
 		*clean = false;
@@ -645,7 +647,7 @@ int index_open(struct dir *d, bool *clean, struct err *err)
 	if (again || d->index_bytes > REWRITE_MIN + 3 * d->live_bytes) {
 		rv = rewrite(d);
 	} else {
-		queue_mark(&d->pending, STARTED);
+		queue_marker(&d->pending, STARTED);
 		rv = write_pending(d);
 		if (!rv && d->store->threads && fdatasync(d->index_fd) < 0)
 			rv = -errno;
@@ -666,15 +668,15 @@ void index_close(struct dir *d, bool clean)
 		rv = write_pending(d);
 		if (!rv && d->store->threads && syncfs(d->fd) < 0)
 			rv = -errno;
-		queue_mark(&d->pending, CLEAN);
+		queue_marker(&d->pending, CLEAN);
 		if (!rv)
 			rv = write_pending(d);
 		if (!rv && d->store->threads && fdatasync(d->index_fd) < 0)
 			rv = -errno;
 	}
 	if (rv)
-		log_warn("no clean stop", "dir=%s error=\"%s\"", d->path,
-			 err_text(rv));
+		log_warn("cannot record a clean shutdown",
+			 "dir=%s error=\"%s\"", d->path, err_text(rv));
 	close(d->index_fd);
 	buffer_close(&d->pending);
 }

@@ -32,10 +32,11 @@ void index_removed_locked(const struct entry *e);
 /* Whether the index tells of all of it or of nothing, wherever a write ends. */
 bool index_is_one_record(const struct entry *e);
 
-/* What is queued now has been written when index_is_written_locked() says so of
- * this mark; or never will be, since the disk has failed. */
-uint64_t index_mark_locked(const struct dir *d);
-bool index_is_written_locked(const struct dir *d, uint64_t mark);
+/* Returns the current end of the queue.  Once index_is_written_locked() returns
+ * true for that position, the records queued before it have been written, or
+ * never will be because the disk has failed. */
+uint64_t index_position_locked(const struct dir *d);
+bool index_is_written_locked(const struct dir *d, uint64_t position);
 
 /* Writes what is queued, and perhaps the whole index again, unless another
  * thread is at it, which will. */

@@ -22,7 +22,7 @@ bool move_may_locked(const struct entry *e)
 	       !e->doomed && !e->moving && !e->fills && index_is_one_record(e);
 }
 
-uint64_t move_room(const struct entry *e, const struct dir *to)
+uint64_t move_space_needed(const struct entry *e, const struct dir *to)
 {
 	const uint64_t dense =
 		(e->size + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT + INODE_SHARE;
@@ -43,7 +43,7 @@ void move_start_locked(struct move *m, struct entry *e, struct dir *to)
 	copy->verified = true;
 	copy->seq = to->next_seq++;
 	copy->node.load = e->node.load;
-	copy->used = move_room(e, to);
+	copy->used = move_space_needed(e, to);
 	to->entry_bytes += copy->used;
 	e->users++;
 	e->moving = true;
@@ -211,14 +211,14 @@ static int replace(struct move *m, uint64_t used)
 	entry_resize_locked(copy, used);
 	dir_replace_locked(e, copy);
 	index_filled_locked(copy, 0, entry_pages(copy->size));
-	m->mark = index_mark_locked(copy->dir);
+	m->index_position = index_position_locked(copy->dir);
 	count_locked(s, m);
 	m->to = NULL;
 	granted = e->grants > 0;
 	mutex_unlock(&s->mutex);
 	/* It would hold the room, and be slower or colder than it need be. */
 	if (granted)
-		store_ask_back(s, &e->node.id, 1);
+		store_recall_grants(s, &e->node.id, 1);
 	return 0;
 }
 
@@ -230,7 +230,7 @@ static void finish(struct move *m)
 
 	index_flush(d);
 	mutex_lock(&d->store->mutex);
-	written = index_is_written_locked(d, m->mark);
+	written = index_is_written_locked(d, m->index_position);
 	mutex_unlock(&d->store->mutex);
 	if (written)
 		put(m);

@@ -19,16 +19,16 @@ struct move {
 	struct dir *dir;    /* where it goes */
 	int from_fd, to_fd; /* -1: not open */
 	uint64_t page;      /* the next to copy */
-	uint64_t mark;      /* of the index, when it has taken its place */
-	bool failed;        /* the last one */
+	uint64_t index_position; /* after the copy replaced the original */
+	bool failed;             /* the last one */
 };
 
 /* Whether `e` can move at all. */
 bool move_may_locked(const struct entry *e);
 
-/* The room that `e` needs in `to`.  Only a disk keeps the holes of a file. */
-uint64_t move_room(const struct entry *e, const struct dir *to);
-/* That room has been made. */
+/* The space that `e` needs in `to`.  Only a disk keeps the holes of a file. */
+uint64_t move_space_needed(const struct entry *e, const struct dir *to);
+/* That space must be free already. */
 void move_start_locked(struct move *m, struct entry *e, struct dir *to);
 
 /* Copies a part, on a disk thread; the bytes.  It is over when m->from is NULL,

@@ -133,13 +133,13 @@ static struct dir *below_locked(struct entry *e, struct list *gone,
 		d = tiers_home_locked(s, e->node.id, t);
 		if (!d)
 			continue;
-		need = move_room(e, d);
-		room = room_of_locked(d);
+		need = move_space_needed(e, d);
+		room = space_of_locked(d);
 		if (room.used + need <= room.capacity)
 			return d;
 		if (t == last &&
-		    !room_make_locked(d, &e->node, (struct room){ need, 1 },
-				      gone, ask))
+		    !space_make_locked(d, &e->node, (struct space){ need, 1 },
+				       gone, ask))
 			return d;
 	}
 	return NULL;
@@ -150,13 +150,13 @@ static enum next demote_locked(struct mover *v, struct list *gone,
 			       struct buffer *ask)
 {
 	struct dir *d = v->dir, *to;
-	struct evict_node *n = room_victim_locked(d, NULL, NULL);
+	struct evict_node *n = space_victim_locked(d, NULL, NULL);
 	struct entry *e;
 	unsigned i;
 
 	for (i = 0; n && i < SKIP_MAX; i++) {
 		e = entry_of(n);
-		n = room_victim_locked(d, NULL, n);
+		n = space_victim_locked(d, NULL, n);
 		to = move_may_locked(e) ? below_locked(e, gone, ask) : NULL;
 		if (to) {
 			move_start_locked(&v->move, e, to);
@@ -176,9 +176,9 @@ static enum next demote_locked(struct mover *v, struct list *gone,
 static enum next make_room_locked(struct mover *v, struct entry *e,
 				  struct list *gone, struct buffer *ask)
 {
-	struct tier_space room = room_of_locked(v->dir);
-	uint64_t need =
-		room.used - v->dir->leaving_bytes + move_room(e, v->dir);
+	struct tier_space room = space_of_locked(v->dir);
+	uint64_t need = room.used - v->dir->leaving_bytes +
+			move_space_needed(e, v->dir);
 	enum next next = NOTHING;
 
 	if (need > room.capacity)
@@ -193,12 +193,12 @@ static enum next make_room_locked(struct mover *v, struct entry *e,
 static enum next choose_locked(struct mover *v, struct list *gone,
 			       struct buffer *ask)
 {
-	struct tier_space room = room_of_locked(v->dir);
+	struct tier_space room = space_of_locked(v->dir);
 	struct entry *e = candidate_locked(v);
 
 	if (v->dir->service != IN_SERVICE)
 		return NOTHING;
-	if (e && room.used + move_room(e, v->dir) <= room.capacity) {
+	if (e && room.used + move_space_needed(e, v->dir) <= room.capacity) {
 		take_locked(v, e);
 		move_start_locked(&v->move, e, v->dir);
 		return MOVES;
@@ -224,7 +224,7 @@ static enum next choose(struct mover *v)
 	next = s->closing ? NOTHING : choose_locked(v, &gone, &ask);
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
-	room_ask(s, &ask);
+	space_recall_grants(s, &ask);
 	return next;
 }
 
@@ -236,7 +236,7 @@ static void push_on(struct dir *d)
 	struct tier_space room;
 
 	mutex_lock(&d->store->mutex);
-	room = room_of_locked(d);
+	room = space_of_locked(d);
 	if (tier_excess(&room) && d->tier < tiers_last_locked(d->store))
 		mover_kick_locked(d);
 	mutex_unlock(&d->store->mutex);

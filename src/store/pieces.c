@@ -1,7 +1,10 @@
 /*
- * Each region of the file lists the pieces that touch it.  A range is found by
- * going back through that list, from the last piece of the content, until all
- * of it is covered.  So an edit costs one entry, and a mark nothing.
+ * Finds the edits that make up a byte range of a file being written (pieces.h).
+ *
+ * Each region of the file has a list of the pieces that touch it.  A lookup
+ * walks that list backwards, starting at the last piece of the requested
+ * content, until the range is covered.  So an edit costs one list entry, and
+ * keeping earlier contents readable costs nothing.
  */
 
 #include "store/pieces.h"
@@ -11,25 +14,29 @@
 
 #include "base/mem.h"
 
-#define FEW    16   /* The first pieces are not worth a table of regions. */
-#define WIDE   8    /* A hole of more regions is listed in none of them. */
-#define PROBED 4096 /* regions that are tried before all are gone through */
+/* The first pieces are not indexed by region, so small files need no map. */
+#define UNINDEXED_PIECES 16
+/* A hole that spans more regions than this is not indexed by region either. */
+#define WIDE_REGIONS 8
+/* pieces_hole_end() probes this many regions before it scans the whole map. */
+#define PROBED_REGIONS 4096
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
 	return a < b ? a : b;
 }
 
-static uint64_t most(uint64_t a, uint64_t b)
+static uint64_t max_u64(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
 }
 
-void numbers_add(struct numbers *list, uint32_t number)
+void piece_numbers_add(struct piece_numbers *list, uint32_t number)
 {
-	if (list->n == list->room) {
-		list->room += list->room / 2 + 4;
-		list->at = mem_resize(list->at, list->room, sizeof(*list->at));
+	if (list->n == list->allocated) {
+		list->allocated += list->allocated / 2 + 4;
+		list->at = mem_resize(list->at, list->allocated,
+				      sizeof(*list->at));
 	}
 	list->at[list->n++] = number;
 }
@@ -39,17 +46,17 @@ void pieces_add(struct pieces *p, const struct piece *piece)
 	const uint64_t last = (piece->offset + piece->len - 1) / REGION;
 	uint64_t region = piece->offset / REGION;
 	const uint32_t number = p->n;
-	struct numbers *list;
+	struct piece_numbers *list;
 
-	if (p->n == p->room) {
-		p->room += p->room / 2 + 2;
-		p->at = mem_resize(p->at, p->room, sizeof(*p->at));
+	if (p->n == p->allocated) {
+		p->allocated += p->allocated / 2 + 2;
+		p->at = mem_resize(p->at, p->allocated, sizeof(*p->at));
 	}
 	p->at[p->n++] = *piece;
 	if (!piece->len)
 		return;
-	if (number < FEW || last - region >= WIDE) {
-		numbers_add(&p->wide, number);
+	if (number < UNINDEXED_PIECES || last - region >= WIDE_REGIONS) {
+		piece_numbers_add(&p->wide, number);
 		return;
 	}
 	for (; region <= last; region++) {
@@ -58,7 +65,7 @@ void pieces_add(struct pieces *p, const struct piece *piece)
 			list = mem_alloc(sizeof(*list));
 			map_put(&p->regions, region, list);
 		}
-		numbers_add(list, number);
+		piece_numbers_add(list, number);
 	}
 }
 
@@ -68,7 +75,7 @@ void pieces_close(struct pieces *p)
 	size_t at = 0;
 
 	while ((slot = map_next(&p->regions, &at))) {
-		free(((struct numbers *)slot->value)->at);
+		free(((struct piece_numbers *)slot->value)->at);
 		free(slot->value);
 	}
 	map_close(&p->regions);
@@ -78,15 +85,15 @@ void pieces_close(struct pieces *p)
 
 /* ---- finding a range ---- */
 
-/* What no piece has covered yet, in ascending order. */
+/* The byte ranges that no piece has covered yet, in ascending order. */
 struct gaps {
 	struct gap {
 		uint64_t from, to;
 	} * at;
-	size_t n, room;
+	size_t n, allocated;
 };
 
-/* Takes a range out of the gaps; whether any of it was in them. */
+/* Removes a range from the gaps.  Returns whether it overlapped any gap. */
 static bool gaps_cover(struct gaps *g, uint64_t from, uint64_t to)
 {
 	size_t first = 0, last = g->n, middle, n = 0;
@@ -107,9 +114,9 @@ static bool gaps_cover(struct gaps *g, uint64_t from, uint64_t to)
 		rest[n++] = (struct gap){ g->at[first].from, from };
 	if (g->at[last - 1].to > to)
 		rest[n++] = (struct gap){ to, g->at[last - 1].to };
-	if (g->n == g->room) {
-		g->room *= 2;
-		g->at = mem_resize(g->at, g->room, sizeof(*g->at));
+	if (g->n == g->allocated) {
+		g->allocated *= 2;
+		g->at = mem_resize(g->at, g->allocated, sizeof(*g->at));
 	}
 	memmove(g->at + first + n, g->at + last,
 		(g->n - last) * sizeof(*g->at));
@@ -118,8 +125,8 @@ static bool gaps_cover(struct gaps *g, uint64_t from, uint64_t to)
 	return true;
 }
 
-/* How many of the list are before `end`. */
-static uint32_t count_before(const struct numbers *list, uint32_t end)
+/* Returns how many numbers in the list are below `end`. */
+static uint32_t count_before(const struct piece_numbers *list, uint32_t end)
 {
 	uint32_t low = 0, high = list ? list->n : 0, middle;
 
@@ -133,31 +140,32 @@ static uint32_t count_before(const struct numbers *list, uint32_t end)
 	return low;
 }
 
-/* A hole is cut to the range, since it may reach into other regions. */
+/* A hole is clipped to `range`, because it may extend into other regions. */
 static void layers_add(struct layers *out, const struct piece *piece,
 		       struct gap range)
 {
 	struct piece *layer;
 
-	if (out->n == out->room) {
-		out->room = out->room * 2 + 8;
-		out->at = mem_resize(out->at, out->room, sizeof(*out->at));
+	if (out->n == out->allocated) {
+		out->allocated = out->allocated * 2 + 8;
+		out->at = mem_resize(out->at, out->allocated, sizeof(*out->at));
 	}
 	layer = &out->at[out->n++];
 	*layer = *piece;
 	if (piece->kind == STORE_WRITE)
 		return;
-	layer->offset = most(piece->offset, range.from);
+	layer->offset = max_u64(piece->offset, range.from);
 	layer->len =
-		least(piece->offset + piece->len, range.to) - layer->offset;
+		min_u64(piece->offset + piece->len, range.to) - layer->offset;
 }
 
-/* Adds the layers of a range in one region, the last one first. */
+/* Adds the layers of a range that is within one region, newest first. */
 static void find_in_region(const struct pieces *p, const struct view *view,
 			   struct gap range, struct gaps *gaps,
 			   struct layers *out)
 {
-	const struct numbers *near = map_get(&p->regions, range.from / REGION);
+	const struct piece_numbers *near =
+		map_get(&p->regions, range.from / REGION);
 	uint32_t n_near = count_before(near, view->end);
 	uint32_t n_wide = count_before(&p->wide, view->end);
 	size_t run = view->n_runs;
@@ -186,7 +194,8 @@ static void find_in_region(const struct pieces *p, const struct view *view,
 void pieces_find(const struct pieces *p, const struct view *view,
 		 uint64_t offset, uint64_t len, struct layers *out)
 {
-	struct gaps gaps = { .at = mem_array(8, sizeof(*gaps.at)), .room = 8 };
+	struct gaps gaps = { .at = mem_array(8, sizeof(*gaps.at)),
+			     .allocated = 8 };
 	struct gap range = { .from = offset + len };
 	struct piece swapped;
 	size_t i;
@@ -194,7 +203,7 @@ void pieces_find(const struct pieces *p, const struct view *view,
 	*out = (struct layers){ 0 };
 	while (range.from > offset) {
 		range.to = range.from;
-		range.from = most((range.to - 1) / REGION * REGION, offset);
+		range.from = max_u64((range.to - 1) / REGION * REGION, offset);
 		find_in_region(p, view, range, &gaps, out);
 	}
 	free(gaps.at);
@@ -213,28 +222,29 @@ uint64_t pieces_hole_end(const struct pieces *p, uint64_t offset)
 	uint64_t end = UINT64_MAX;
 	size_t i, at = 0;
 
-	for (i = 0; i < least(p->n, FEW); i++) {
+	for (i = 0; i < min_u64(p->n, UNINDEXED_PIECES); i++) {
 		piece = &p->at[i];
 		if (piece->kind == STORE_WRITE &&
 		    piece->offset + piece->len > offset)
-			end = least(end, piece->offset);
+			end = min_u64(end, piece->offset);
 	}
-	for (i = 0; p->regions.used > PROBED && i < PROBED; i++)
+	for (i = 0; p->regions.used > PROBED_REGIONS && i < PROBED_REGIONS; i++)
 		if (map_get(&p->regions, region + i))
-			return most(least(end, (region + i) * REGION), offset);
+			return max_u64(min_u64(end, (region + i) * REGION),
+				       offset);
 	while (end > offset && (slot = map_next(&p->regions, &at)))
 		if (slot->key >= region)
-			end = least(end, slot->key * REGION);
-	return most(end, offset);
+			end = min_u64(end, slot->key * REGION);
+	return max_u64(end, offset);
 }
 
-uint64_t pieces_most_bytes(const struct pieces *p)
+uint64_t pieces_max_bytes(const struct pieces *p)
 {
-	return p->regions.used * REGION + FEW * STORE_PAGE;
+	return p->regions.used * REGION + UNINDEXED_PIECES * STORE_PAGE;
 }
 
-bool pieces_are_plain(const struct pieces *p, const struct view *view,
-		      bool *apart, uint32_t *sums)
+bool pieces_are_contiguous(const struct pieces *p, const struct view *view,
+			   bool *in_data_file, uint32_t *sums)
 {
 	const struct piece *piece;
 	const struct run *run;
@@ -248,10 +258,12 @@ bool pieces_are_plain(const struct pieces *p, const struct view *view,
 					    piece->offset >= written))
 				continue;
 			if (!written)
-				*apart = piece->flags & PIECE_APART;
+				*in_data_file =
+					piece->flags & PIECE_IN_DATA_FILE;
 			if (piece->kind != STORE_WRITE ||
 			    piece->offset != written || piece->at != written ||
-			    *apart != (bool)(piece->flags & PIECE_APART) ||
+			    *in_data_file !=
+				    (bool)(piece->flags & PIECE_IN_DATA_FILE) ||
 			    piece->seed != (written % STORE_PAGE ? sum : 0) ||
 			    written + piece->len > p->at[view->end - 1].length)
 				return false;

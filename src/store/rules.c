@@ -1,13 +1,16 @@
 /*
- * What people have said about files, and what eviction makes of it.
+ * Applies path policies (pins, quotas and "never cache") to the eviction of
+ * cached files.
  *
- * A policy knows only of files that it decides on: what is pinned, or left to
- * who reads it, is in none; what is never to be cached, or is no more in
- * under-storage, goes before all that a policy names.
+ * An evictor (core/policy/evictor.h) tracks only the files that it may choose
+ * from.  Pinned files, and stale versions that are still being read, are in no
+ * evictor.  Files that must not be cached, and versions that no longer exist in
+ * the storage, are evicted before any file that an evictor chooses.
  *
- * Files with a quota are in two: that of their directory, which compares them
- * with all others, and that of their group, which says who of them goes when
- * the group has its share.  So a group that is scanned costs others nothing.
+ * The files under one quota form a group, and each of them is in two evictors.
+ * The directory's evictor ranks it against all other files.  The group's
+ * evictor chooses the victim when the group has used up this worker's share of
+ * the quota.  So a scan of one group does not evict the files of others.
  */
 
 #include <stdlib.h>
@@ -17,23 +20,23 @@
 #include "store/disk.h"
 #include "store/index.h"
 
-/* Files that are looked at, or go, at once when a quota has shrunk. */
+/* Limit on the files examined or evicted in one step after a quota shrinks. */
 #define TRIM 16
 
 static enum store_eviction eviction_of(const struct entry *e)
 {
-	if (e->told == STORE_EVICTS_SPARE)
+	if (e->requested_eviction == STORE_EVICTS_RECLAIMABLE)
 		return STORE_EVICTS_FIRST;
-	if (e->told == STORE_EVICTS_UNPINNED)
+	if (e->requested_eviction == STORE_EVICTS_UNPINNED)
 		return e->never ? STORE_EVICTS_FIRST : STORE_EVICTS_BY_POLICY;
-	if (e->pinned || e->told == STORE_EVICTS_NEVER)
+	if (e->pinned || e->requested_eviction == STORE_EVICTS_NEVER)
 		return STORE_EVICTS_NEVER;
-	return e->never ? STORE_EVICTS_FIRST : e->told;
+	return e->never ? STORE_EVICTS_FIRST : e->requested_eviction;
 }
 
-/* ---- policies ---- */
+/* ---- evictors ---- */
 
-static void tell_policies_locked(struct entry *e)
+static void add_to_evictors_locked(struct entry *e)
 {
 	struct dir *d = e->dir;
 
@@ -52,7 +55,7 @@ static void tell_policies_locked(struct entry *e)
 		evictor_insert(e->member->group->evictor, &e->member->node);
 }
 
-static void hide_from_policies_locked(struct entry *e)
+static void remove_from_evictors_locked(struct entry *e)
 {
 	if (e->eviction != STORE_EVICTS_BY_POLICY) {
 		list_remove(&e->node.link);
@@ -74,7 +77,7 @@ void rules_touched_locked(struct entry *e)
 		evictor_touch(e->member->group->evictor, &e->member->node);
 }
 
-/* ---- what files take ---- */
+/* ---- space accounting ---- */
 
 void rules_charge_locked(struct entry *e, uint64_t more)
 {
@@ -90,22 +93,22 @@ void rules_list_locked(struct entry *e)
 {
 	e->listed = true;
 	rules_charge_locked(e, e->used);
-	tell_policies_locked(e);
+	add_to_evictors_locked(e);
 }
 
 void rules_unlist_locked(struct entry *e)
 {
-	hide_from_policies_locked(e);
+	remove_from_evictors_locked(e);
 	rules_charge_locked(e, -e->used);
 	e->listed = false;
 }
 
-/* ---- groups ---- */
+/* ---- quota groups ---- */
 
-struct group *rules_group_locked(struct store *s,
-				 const struct store_rules *rules)
+struct quota_group *rules_group_locked(struct store *s,
+				       const struct store_rules *rules)
 {
-	struct group *g;
+	struct quota_group *g;
 
 	if (!rules->group)
 		return NULL;
@@ -120,8 +123,9 @@ struct group *rules_group_locked(struct store *s,
 	return g;
 }
 
-/* In proportion to what all workers have. */
-static uint64_t share_locked(const struct store *s, const struct group *g)
+/* Returns this worker's share of the quota, in proportion to its share of the
+ * cluster's capacity. */
+static uint64_t share_locked(const struct store *s, const struct quota_group *g)
 {
 	uint64_t own = 0, all;
 	unsigned i;
@@ -133,7 +137,7 @@ static uint64_t share_locked(const struct store *s, const struct group *g)
 	return all ? (uint64_t)((__uint128_t)g->quota * own / all) : 0;
 }
 
-uint64_t rules_over_locked(const struct store *s, const struct group *g,
+uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more)
 {
 	const uint64_t share = share_locked(s, g);
@@ -143,7 +147,7 @@ uint64_t rules_over_locked(const struct store *s, const struct group *g,
 
 bool store_quota_is_full(struct store *s, const struct store_rules *rules)
 {
-	const struct group *g;
+	const struct quota_group *g;
 	bool full;
 
 	if (!rules->group)
@@ -158,7 +162,7 @@ bool store_quota_is_full(struct store *s, const struct store_rules *rules)
 void rules_close(struct store *s)
 {
 	struct map_slot *slot;
-	struct group *g;
+	struct quota_group *g;
 	size_t at = 0;
 
 	while ((slot = map_next(&s->groups, &at))) {
@@ -169,11 +173,11 @@ void rules_close(struct store *s)
 	map_close(&s->groups);
 }
 
-/* ---- rules ---- */
+/* ---- setting policies ---- */
 
 void rules_get_locked(const struct entry *e, struct store_rules *out)
 {
-	const struct member *m = e->member;
+	const struct quota_member *m = e->member;
 
 	*out = (struct store_rules){
 		.pinned = e->pinned,
@@ -186,7 +190,7 @@ void rules_get_locked(const struct entry *e, struct store_rules *out)
 
 void rules_put_locked(struct entry *e, const struct store_rules *rules)
 {
-	struct group *g = rules_group_locked(e->dir->store, rules);
+	struct quota_group *g = rules_group_locked(e->dir->store, rules);
 
 	e->pinned = rules->pinned;
 	e->never = rules->never;
@@ -218,7 +222,7 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules)
 
 	rules_get_locked(e, &was);
 	if (are_same(&was, rules)) {
-		/* What policies know of it stays. */
+		/* Keep the file's position in the evictors. */
 		rules_put_locked(e, rules);
 		return was.quota != rules->quota;
 	}
@@ -230,9 +234,9 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules)
 	return true;
 }
 
-/* The one that its group misses least; NULL: it has no more than its share, or
- * all of it is in use. */
-static struct entry *surplus_locked(struct store *s, struct group *g)
+/* Returns the group's next file to evict.  Returns NULL if the group is within
+ * its share, or if all candidates are in use. */
+static struct entry *surplus_locked(struct store *s, struct quota_group *g)
 {
 	struct evict_node *n = NULL;
 	struct entry *e;
@@ -244,20 +248,21 @@ static struct entry *surplus_locked(struct store *s, struct group *g)
 		n = evictor_victim(g->evictor, NULL, n);
 		if (!n)
 			return NULL;
-		e = container_of(n, struct member, node)->entry;
+		e = container_of(n, struct quota_member, node)->entry;
 		if (!entry_stays(e))
 			return e;
 	}
 	return NULL;
 }
 
-/* A quota that has shrunk: its files are named one after the other, and each
- * time a few go, as long as there are too many. */
+/* Evicts a few files if the group exceeds its share.  When a quota shrinks,
+ * this is called once per file of the group, so the excess is removed in small
+ * steps. */
 static void trim(struct store *s, const struct store_rules *rules)
 {
 	struct dir *d = NULL;
 	struct list gone;
-	struct group *g;
+	struct quota_group *g;
 	struct entry *e;
 	unsigned i;
 
@@ -334,20 +339,20 @@ void store_set_cluster_capacity(struct store *s, uint64_t bytes)
 void store_set_eviction(struct store *s, uint64_t file,
 			enum store_eviction eviction)
 {
-	bool ask = false;
+	bool recall = false;
 	struct entry *e;
 
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
-	if (e && e->told != eviction) {
-		hide_from_policies_locked(e);
-		e->told = eviction;
-		tell_policies_locked(e);
-		ask = e->eviction == STORE_EVICTS_FIRST && e->grants &&
-		      !e->asked;
-		e->asked |= ask;
+	if (e && e->requested_eviction != eviction) {
+		remove_from_evictors_locked(e);
+		e->requested_eviction = eviction;
+		add_to_evictors_locked(e);
+		recall = e->eviction == STORE_EVICTS_FIRST && e->grants &&
+			 !e->asked;
+		e->asked |= recall;
 	}
 	mutex_unlock(&s->mutex);
-	if (ask)
-		store_ask_back(s, &file, 1);
+	if (recall)
+		store_recall_grants(s, &file, 1);
 }

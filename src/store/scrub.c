@@ -122,11 +122,11 @@ static void end_pass_locked(struct dir *d, struct ended *ended)
 static void say(const struct dir *d, const struct ended *ended)
 {
 	if (ended->pass == UNCLEAN_PASS)
-		log_info("cached files checked",
-			 "dir=%s files=%" PRIu64 " left=%" PRIu64, d->path,
+		log_info("cached files verified",
+			 "dir=%s files=%" PRIu64 " remaining=%" PRIu64, d->path,
 			 ended->files, ended->left);
 	if (ended->pass == SCRUB_PASS)
-		log_info("scrub ended",
+		log_info("scrub finished",
 			 "dir=%s files=%" PRIu64 " bytes=%" PRIu64
 			 " damaged=%" PRIu64,
 			 d->path, ended->state.files, ended->state.bytes,

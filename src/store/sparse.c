@@ -1,3 +1,5 @@
+/* Writes data to a file, and leaves long runs of zeros as holes. */
+
 #include "store/sparse.h"
 
 #include <errno.h>
@@ -61,8 +63,9 @@ int sparse_write_dense(int fd, const struct sparse_range *r, size_t piece)
 	return rv;
 }
 
-/* Makes the range read as zeros.  After a crash the file may have other bytes
- * there, and not every file system has holes: then the zeros are written. */
+/* Makes the range read as zeros.  After a crash the file may have stale data
+ * there, so a hole is punched.  If the file system cannot do that, the zeros
+ * are written. */
 static int leave_hole(int fd, const struct sparse_range *r, size_t piece)
 {
 	struct stat st;

@@ -60,8 +60,9 @@ static int check_memory(const struct store *s, struct err *err)
 	if (sum <= limit)
 		return 0;
 	return err_set(err, -EINVAL,
-		       "%s: directories in memory may take %" PRIu64
-		       " MiB, of %" PRIu64 " MiB that this process may use",
+		       "%s: the cache directories in memory total %" PRIu64
+		       " MiB, but this process may use only %" PRIu64
+		       " MiB: lower their capacities in worker.dirs",
 		       largest->path, sum >> 20, limit >> 20);
 }
 
@@ -324,24 +325,24 @@ void store_release(struct store *s, uint64_t file)
 	mutex_unlock(&s->mutex);
 }
 
-void store_on_let_go(struct store *s,
+void store_on_recall(struct store *s,
 		     void (*fn)(void *owner, const uint64_t *files, size_t n),
 		     void *owner)
 {
 	mutex_lock(&s->mutex);
-	s->let_go = fn;
-	s->let_go_owner = owner;
+	s->on_recall = fn;
+	s->recall_owner = owner;
 	mutex_unlock(&s->mutex);
 }
 
-void store_ask_back(struct store *s, const uint64_t *files, size_t n)
+void store_recall_grants(struct store *s, const uint64_t *files, size_t n)
 {
 	void (*fn)(void *owner, const uint64_t *files, size_t n);
 	void *owner;
 
 	mutex_lock(&s->mutex);
-	fn = s->let_go;
-	owner = s->let_go_owner;
+	fn = s->on_recall;
+	owner = s->recall_owner;
 	mutex_unlock(&s->mutex);
 	if (fn)
 		fn(owner, files, n);
@@ -368,7 +369,7 @@ uint64_t store_drop(struct store *s, uint64_t file)
 	if (d)
 		dir_reap(d, &gone);
 	if (granted)
-		store_ask_back(s, &file, 1);
+		store_recall_grants(s, &file, 1);
 	return freed;
 }
 

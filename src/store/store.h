@@ -106,11 +106,12 @@ struct store_req {
 	size_t len;
 	uint64_t load;            /* fill: as evict_node has it */
 	struct store_rules rules; /* fill: of a file that is new */
-	bool sums_sent; /* store_try_lend(): the receiver checks the bytes */
+	/* For store_try_open_range(): the receiver verifies the checksums. */
+	bool sums_sent;
 	struct err err;
 
 	/* private */
-	struct store_loan *loan;
+	struct store_range *range;
 	store_done_fn done;
 	struct task task;
 	struct store *store;
@@ -127,32 +128,35 @@ void store_read(struct store *s, struct store_req *req, store_done_fn done);
  * callback comes. */
 ssize_t store_try_read(struct store *s, struct store_req *req);
 
-/* Bytes of a backing file, for sendfile. */
-struct store_loan {
-	int fd; /* the store's; the offsets are the file's */
+/* An open range of a backing file, for sendfile. */
+struct store_range {
+	int fd; /* owned by the store; offsets are those of the cached file */
 	void *entry;
 };
 
-/* Reads and checks as store_read(), always whole pages (a file borrowed whole
- * is checked, then), but gives no bytes: until store_return() they can be sent
- * from `loan->fd`, and stay as they are, evicted or not.  `req->buf` is not
- * used. -EAGAIN: not all of it is present.  -ENOENT: it cannot be read, too. */
-void store_lend(struct store *s, struct store_req *req, struct store_loan *loan,
-		store_done_fn done);
-/* The same at once and on any thread, if the bytes are in the page cache; else
- * a code, and no callback comes.  Less than a page of a file that was all
- * written or checked since the start is not checked. */
-ssize_t store_try_lend(struct store *s, const struct store_req *req,
-		       struct store_loan *loan);
+/* Reads and verifies a range like store_read(), but returns a descriptor
+ * instead of the bytes, and does not use `req->buf`.  It always verifies whole
+ * pages, so opening a whole file verifies the file.  Until store_close_range(),
+ * the bytes can be sent from `range->fd` and do not change, even if the file is
+ * evicted.  -EAGAIN: only part of the range is cached.  -ENOENT: store_read()
+ * would fail too. */
+void store_open_range(struct store *s, struct store_req *req,
+		      struct store_range *range, store_done_fn done);
+/* Like store_open_range(), but synchronous and for any thread.  It fails unless
+ * the bytes are in the page cache.  A range shorter than a page is not verified
+ * if the whole file was written or verified since startup. */
+ssize_t store_try_open_range(struct store *s, const struct store_req *req,
+			     struct store_range *range);
 /* The checksums of a range, for a receiver that compares them; how many.  0:
  * it is not up to `most` whole pages of a file that was written or checked
  * since the start. */
 size_t store_sums(struct store *s, const struct store_req *req, uint32_t *sums,
 		  size_t most);
-/* The bytes could not be read for sending: the next loan finds out why. */
-void store_doubt(const struct store_loan *loan);
-/* Any thread. */
-void store_return(struct store_loan *loan);
+/* Reports that sendfile could not read the range.  Later opens of the file read
+ * the bytes themselves, and so detect the cause. */
+void store_range_send_failed(const struct store_range *range);
+/* May be called on any thread. */
+void store_close_range(struct store_range *range);
 
 /* Writes whole pages (the last one of the file may be short): data first, then
  * the index record with their checksums.  Room is made by eviction; -ENOSPC if
@@ -181,28 +185,31 @@ void store_touch(struct store *s, uint64_t file);
  * evicted or not, and nothing in it changes.
  */
 int store_grant(struct store *s, uint64_t file);
-/* The same, but it is not checked behind the caller's back, who reads or
- * borrows all of it instead. */
+/* Like store_grant(), but does not verify the file in the background.  The
+ * caller verifies it by reading all of it, or with store_open_range(). */
 int store_try_grant(struct store *s, uint64_t file);
 void store_release(struct store *s, uint64_t file);
 
-/* The granted files that eviction waits for, once each time it does, and those
- * that were dropped or prove to be damaged; `fn` may come on any thread.  One
- * that has begun may go on after another `fn`, or NULL, was set: `owner` stays
- * until store_close(), which waits for it. */
-void store_on_let_go(struct store *s,
+/* Sets the callback that recalls grants.  It is called once each time eviction
+ * waits for granted files, and for granted files that were dropped or found
+ * damaged.  `fn` may run on any thread.  A call in progress may continue after
+ * another `fn`, or NULL, is set, so `owner` must stay valid until
+ * store_close(), which waits for that call. */
+void store_on_recall(struct store *s,
 		     void (*fn)(void *owner, const uint64_t *files, size_t n),
 		     void *owner);
 
-/* What eviction does with a file: what the policy says; or, with a version that
- * is no more, take it before all others, or leave it to who reads it.  Of a
- * pinned one that has its place elsewhere: take it before all others, or do as
- * the policy says. */
+/* Overrides how a file is evicted. */
 enum store_eviction {
-	STORE_EVICTS_BY_POLICY,
+	STORE_EVICTS_BY_POLICY, /* no override */
+	/* For a stale version: evict it before all others, unless pinned. */
 	STORE_EVICTS_FIRST,
+	/* For a stale version that is still being read: do not evict it. */
 	STORE_EVICTS_NEVER,
-	STORE_EVICTS_SPARE,
+	/* For a pinned file that belongs on other workers: evict it before all
+	 * others. */
+	STORE_EVICTS_RECLAIMABLE,
+	/* For such a file: evict it as if it were not pinned. */
 	STORE_EVICTS_UNPINNED,
 };
 void store_set_eviction(struct store *s, uint64_t file,

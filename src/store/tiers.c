@@ -57,7 +57,7 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 			    : NULL;
 		if (!d)
 			continue;
-		room = room_of_locked(d);
+		room = space_of_locked(d);
 		if (tier_has_space(&room, fill->file_size))
 			return d;
 	}
@@ -82,7 +82,7 @@ static struct evict_node node_in(const struct entry *e, const struct dir *d)
 /* With what is on its way. */
 static struct tier_space room_ahead_locked(const struct dir *d)
 {
-	struct tier_space room = room_of_locked(d);
+	struct tier_space room = space_of_locked(d);
 
 	room.used += mover_wanted_locked(d);
 	return room;

@@ -328,7 +328,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 		worker_free(w);
 		return rv;
 	}
-	store_on_let_go(w->env.store, grants_recall, &w->reads);
+	store_on_recall(w->env.store, grants_recall, &w->reads);
 	start_heartbeat(w);
 	*out = w;
 	return 0;
@@ -378,7 +378,7 @@ static void on_drained(void *owner)
 
 	loop_timer_stop(&w->stop_timeout);
 	rpc_server_close(w->server);
-	store_on_let_go(w->env.store, NULL, NULL);
+	store_on_recall(w->env.store, NULL, NULL);
 	reads_stop(&w->reads);
 	env_hold(&w->env);
 	fetches_stop(&w->fetcher);

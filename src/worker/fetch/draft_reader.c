@@ -153,7 +153,7 @@ void draft_reader_start(struct fetcher *fetcher, struct draft_range_read *read)
 		       n * sizeof(r->workers[0]));
 	r->local = (struct store_draft_req){
 		.draft = read->from.draft,
-		.mark = read->from.mark,
+		.edit_seq = read->from.mark,
 		.offset = read->offset,
 		.buf = read->buf,
 		.len = read->len,

@@ -126,7 +126,7 @@ struct checker {
 	struct rpc_call *call;
 	struct open_reply reply;
 	struct store_req store;
-	struct store_loan loan;
+	struct store_range open_range;
 	bool cancelled;
 };
 
@@ -143,7 +143,7 @@ static void on_checked(struct store_req *req, ssize_t n)
 	int fd = -1;
 
 	if (n >= 0)
-		store_return(&c->loan);
+		store_close_range(&c->open_range);
 	else /* it may have been damaged */
 		c->reply.complete =
 			!store_file_state(reads->store, req->file, &st) &&
@@ -170,7 +170,7 @@ static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
 	c->store.len = reply->length;
 	env_hold(reads->env);
 	rpc_call_on_cancel(call, on_check_cancel, c);
-	store_lend(reads->store, &c->store, &c->loan, on_checked);
+	store_open_range(reads->store, &c->store, &c->open_range, on_checked);
 }
 
 static void open_here(struct reads *reads, struct rpc_call *call,

@@ -3,7 +3,7 @@
  *
  * A cached range is offered to the connection, whose sending thread verifies it
  * and sends it from the store's file.  A range that is short, or not in the
- * page cache, is first read or borrowed from the store.  Otherwise the file's
+ * page cache, is first read or opened in the store.  Otherwise the file's
  * metadata and the set of workers are looked up, and all missing ranges are
  * fetched in parallel (fetch/fetches.c).  The reply is sent from the fetch's
  * buffer before the fetch ends.  Bytes from several places are assembled in a
@@ -35,8 +35,8 @@
 
 /* From here on bytes of the store are sent from its files, if they are in the
  * page cache and if they are not; what is less costs less to read. */
-#define OFFER_LEAST (UINT64_C(16) << 10)
-#define LEND_LEAST  (UINT64_C(256) << 10)
+#define OFFER_LEAST    (UINT64_C(16) << 10)
+#define OPEN_RANGE_MIN (UINT64_C(256) << 10)
 
 #define MAX_SUMS 32 /* with one answer */
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
@@ -71,10 +71,10 @@ struct read_call {
 	uint64_t answered_ms;
 
 	enum reader_state state;
-	bool skip_store;   /* it has bytes that it cannot read now */
-	bool offered;      /* That is tried once. */
-	bool skip_loan;    /* it could not lend its file */
-	bool looked_ahead; /* readahead_continue() has been told of it. */
+	bool skip_store;      /* it has bytes that it cannot read now */
+	bool offered;         /* That is tried once. */
+	bool skip_open_range; /* store_open_range() has failed */
+	bool looked_ahead;    /* readahead_continue() has been told of it. */
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
 
@@ -82,8 +82,8 @@ struct read_call {
 	 * of a fetch, or a file of the store. */
 	struct read_buffer buf;
 	struct fetch *sending;
-	bool lent;      /* `loan` is ours */
-	bool unsettled; /* some of it is: as a fetch has it */
+	bool range_is_open; /* `open_range` must be closed */
+	bool unsettled;     /* some of it is: as a fetch has it */
 	enum read_source source;
 
 	/* One for each thing that a reader waits for. */
@@ -91,7 +91,7 @@ struct read_call {
 	struct yield_wait admitted;
 	struct store_req store;
 	struct rpc_offer offer;
-	struct store_loan loan;
+	struct store_range open_range;
 	struct file_wait info;
 	struct peer_set_wait set;
 	struct fetch_wait fetched;
@@ -102,7 +102,7 @@ static void on_admitted(struct yield_wait *wait);
 static void begin_readers(struct reads *reads);
 static void reader_step(struct read_call *r);
 static bool reader_offer(struct read_call *r);
-static void on_lent(struct store_req *req, ssize_t n);
+static void on_range_opened(struct store_req *req, ssize_t n);
 static void on_read(struct store_req *req, ssize_t n);
 static void on_info(struct file_wait *wait, int code, const struct err *err);
 static void on_set(struct peer_set_wait *wait, int code, const struct err *err);
@@ -296,10 +296,10 @@ static bool read_stored(struct read_call *r)
 	};
 	if (reader_offer(r))
 		return false;
-	if (!r->skip_loan && r->done == 0 && r->len > LEND_LEAST &&
+	if (!r->skip_open_range && r->done == 0 && r->len > OPEN_RANGE_MIN &&
 	    store_present(s, r->id, r->offset, r->len) == r->len) {
 		r->state = READER_IN_STORE;
-		store_lend(s, &r->store, &r->loan, on_lent);
+		store_open_range(s, &r->store, &r->open_range, on_range_opened);
 		return false;
 	}
 	if (!r->buf.at && !reader_take_buffer(r, is_stored(r)))
@@ -316,19 +316,19 @@ static bool read_stored(struct read_call *r)
 	return true;
 }
 
-static void on_lent(struct store_req *req, ssize_t n)
+static void on_range_opened(struct store_req *req, ssize_t n)
 {
 	struct read_call *r = container_of(req, struct read_call, store);
 
 	if (n >= 0) {
 		/* Of a call that was cancelled nothing is sent. */
-		r->lent = true;
+		r->range_is_open = true;
 		reader_answer(r, NULL);
 	} else if (r->state == READER_CANCELLED) {
 		reader_fail(r, -ECANCELED, NULL);
 	} else {
 		r->state = READER_WAITS;
-		r->skip_loan = true;
+		r->skip_open_range = true;
 		reader_step(r);
 	}
 }
@@ -582,11 +582,12 @@ static int on_offer_taken(struct rpc_offer *offer)
 {
 	struct read_call *r = container_of(offer, struct read_call, offer);
 
-	if (store_try_lend(r->reads->store, &r->store, &r->loan) < 0)
+	if (store_try_open_range(r->reads->store, &r->store, &r->open_range) <
+	    0)
 		return -1;
-	r->lent = true;
+	r->range_is_open = true;
 	count_answer(r);
-	return r->loan.fd;
+	return r->open_range.fd;
 }
 
 static void on_offer_done(struct rpc_offer *offer, int code)
@@ -594,8 +595,8 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 	struct read_call *r = container_of(offer, struct read_call, offer);
 
 	if (code != -EAGAIN) {
-		if (code && r->lent && code != -ECONNRESET)
-			store_doubt(&r->loan);
+		if (code && r->range_is_open && code != -ECONNRESET)
+			store_range_send_failed(&r->open_range);
 		reader_end(r);
 	} else if (r->state == READER_CANCELLED) {
 		reader_fail(r, -ECANCELED, NULL);
@@ -640,9 +641,9 @@ static void reader_answer(struct read_call *r, const char *bytes)
 	const struct read_reply reply = begin_answer(r, copies);
 
 	count_answer(r);
-	if (r->lent)
-		rpc_reply_file(r->call, &reply, r->loan.fd, r->offset, r->len,
-			       reader_end, r);
+	if (r->range_is_open)
+		rpc_reply_file(r->call, &reply, r->open_range.fd, r->offset,
+			       r->len, reader_end, r);
 	else
 		rpc_reply_data(r->call, &reply, bytes, r->len, reader_end, r);
 }
@@ -670,8 +671,8 @@ static void reader_end(void *owner)
 				 loop_now_ms(reads->loop) - r->answered_ms);
 	if (r->ends_yield)
 		yield_end(&reads->yield, r->id);
-	if (r->lent)
-		store_return(&r->loan);
+	if (r->range_is_open)
+		store_close_range(&r->open_range);
 	if (r->sending)
 		fetch_send_end(r->sending);
 	if (r->file)

@@ -108,7 +108,7 @@ static void hold_replica(struct hot_replicas *replicas, uint64_t file,
 	if (!in_use_is_stale(replicas->fetcher, file))
 		store_set_eviction(replicas->store, file,
 				   as == REPLICA_RECLAIMABLE
-					   ? STORE_EVICTS_SPARE
+					   ? STORE_EVICTS_RECLAIMABLE
 					   : STORE_EVICTS_UNPINNED);
 }
 

@@ -92,7 +92,7 @@ void serve_draft_read(struct drafts *drafts, struct rpc_call *call,
 	r->call = call;
 	r->req = (struct store_draft_req){
 		.draft = req->draft,
-		.mark = req->mark,
+		.edit_seq = req->mark,
 		.offset = req->offset,
 		.len = req->len,
 	};

@@ -234,8 +234,8 @@ static bool may_grow(struct drafts *drafts, uint64_t draft, uint64_t ino,
 		return true;
 	why->stuck_ms = note_refusal(d->share, now_ms + 1);
 	why->stalled = d->share->stalled;
-	why->hopeless = (d->bytes + bytes) * (MOUNT_SHARE + 1) >
-			(t.bytes + t.free) * MOUNT_SHARE;
+	why->never_fits = (d->bytes + bytes) * (MOUNT_SHARE + 1) >
+			  (t.bytes + t.free) * MOUNT_SHARE;
 	return false;
 }
 

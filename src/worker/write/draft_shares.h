@@ -45,8 +45,8 @@ void draft_shares_progress(struct drafts *drafts, uint64_t draft);
 struct share_refusal {
 	/* Time for which the mount has exceeded its share without progress. */
 	uint64_t stuck_ms;
-	bool stalled;  /* The leader reports that persisting fails or hangs. */
-	bool hopeless; /* The draft alone exceeds any possible share. */
+	bool stalled; /* The leader reports that persisting fails or hangs. */
+	bool never_fits; /* The draft alone exceeds any possible share. */
 };
 
 /* Returns whether the draft of the file `ino` may grow by `bytes`.  If so, call

@@ -195,7 +195,7 @@ static void change_open_base(struct draft_change *c)
 	base->done = on_base;
 	if (c->start.outgrown) {
 		base->staged.draft = c->start.draft;
-		base->staged.mark = c->start.mark;
+		base->staged.mark = c->start.edit_seq;
 	} else if (c->copy) {
 		base->staged = c->copy->from;
 	} else {
@@ -222,7 +222,7 @@ static void begin_write(struct draft_change *c)
 		.ino = req->ino,
 		.length = req->base_length,
 		.base = req->base_staged.draft,
-		.base_mark = req->base_staged.mark,
+		.base_seq = req->base_staged.mark,
 		.dense = !req->base_staged.draft,
 	};
 	change_prepare(c);
@@ -240,7 +240,7 @@ static bool begin_outgrown(struct draft_change *c)
 	c->start = (struct store_draft_start){
 		.draft = c->draft->id,
 		.ino = st.ino,
-		.mark = st.mark,
+		.edit_seq = st.edit_seq,
 		.length = st.length,
 		.outgrown = true,
 	};
@@ -260,15 +260,15 @@ static void begin_copy(struct draft_change *c)
 		store_draft_state_at(s, from->draft, from->mark, &st) &&
 		store_draft_state(s, from->draft, &last) && !st.damaged;
 
-	if (here && last.mark == from->mark) {
+	if (here && last.edit_seq == from->mark) {
 		change_write(c);
-	} else if (here && st.sealed >= from->mark) {
+	} else if (here && st.synced_seq >= from->mark) {
 		c->req.length = st.length;
 		change_end(c, 0, NULL);
 	} else {
 		c->start = (struct store_draft_start){ .draft = from->draft,
 						       .ino = c->copy->ino,
-						       .mark = from->mark };
+						       .edit_seq = from->mark };
 		change_open_base(c);
 		draft_base_read(c->base);
 	}
@@ -433,7 +433,7 @@ static void change_write(struct draft_change *c)
 	c->req.edits = c->edits;
 	c->req.n_edits = n;
 	c->req.first = c->write ? c->write->first : 1;
-	c->req.seal = !c->write || c->write->seal;
+	c->req.sync = !c->write || c->write->seal;
 	change_store(c);
 }
 
@@ -584,12 +584,12 @@ static void on_over_share(struct task *t)
 		c->draft->drafts->n_awaiting_space > STALLED_WAITING;
 
 	err_set(&c->req.err, -ENOSPC,
-		why->hopeless
+		why->never_fits
 			? "the file is larger than one mount's share of the "
 			  "cache: see worker.dirs"
 			: "unpersisted files of this mount fill its share of "
 			  "the cache");
-	if (!why->hopeless && !blocks_connections) {
+	if (!why->never_fits && !blocks_connections) {
 		change_await_space(c, why->stuck_ms);
 		return;
 	}
@@ -614,7 +614,7 @@ static void on_stored(struct store_draft_req *req, int code)
 	struct draft_change *c = container_of(req, struct draft_change, req);
 
 	draft_shares_written(c->draft->drafts, c->admitted);
-	if (code == -ENOSPC && !req->hopeless) {
+	if (code == -ENOSPC && !req->never_fits) {
 		change_await_space(c, note_store_full(c->draft->drafts));
 		return;
 	}
@@ -633,7 +633,7 @@ static void on_stored(struct store_draft_req *req, int code)
 
 static void change_reply(struct draft_change *c)
 {
-	const struct draft_write_reply written = { .mark = c->req.mark,
+	const struct draft_write_reply written = { .mark = c->req.edit_seq,
 						   .length = c->req.length };
 	struct worker_draft *d = c->draft;
 	struct drafts *drafts = d->drafts;

@@ -257,7 +257,7 @@ static void end_in_store(struct draft_task *c)
 	}
 	d->dropped = false;
 	d->ending = true;
-	c->req.mark = d->as.mark;
+	c->req.edit_seq = d->as.mark;
 	c->req.file = d->as.file;
 	c->req.rules = d->as.rules;
 	store_draft_drop(d->drafts->store, &c->req, on_ended);
@@ -281,7 +281,7 @@ static void on_cache_read(struct store_draft_req *req, int code)
 	struct draft_task *c = container_of(req, struct draft_task, req);
 	const struct worker_draft *d = c->draft;
 
-	if (code || !d->dropped || !d->as.file || d->as.mark != req->mark) {
+	if (code || !d->dropped || !d->as.file || d->as.mark != req->edit_seq) {
 		end_in_store(c);
 		return;
 	}
@@ -331,11 +331,11 @@ static void end_draft(struct worker_draft *d)
 	d->drafts->ending++;
 	if (!d->as.file || !store_draft_state_at(s, d->id, d->as.mark, &st) ||
 	    !st.length || st.length > 2 * st.bytes + FETCH_UNIT ||
-	    store_draft_is_plain(s, d->id, d->as.mark)) {
+	    store_draft_is_contiguous(s, d->id, d->as.mark)) {
 		end_in_store(c);
 		return;
 	}
-	c->req.mark = d->as.mark;
+	c->req.edit_seq = d->as.mark;
 	c->req.length = st.length;
 	c->buf.granted = on_cache_buffer;
 	if (read_buffer_take(d->drafts->budget, &c->buf, PARTY_CACHING,
@@ -409,7 +409,7 @@ bool drafts_get(const struct drafts *drafts, uint64_t draft,
 		.draft = draft,
 		.ino = st.ino,
 		.bytes = st.bytes,
-		.sealed = st.sealed,
+		.sealed = st.synced_seq,
 		.open = d->open,
 		.damaged = st.damaged,
 		.touched_ms = d->touched_ms,

@@ -147,7 +147,7 @@ bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
 	    !store_draft_state(drafts->store, req->draft, &st) || st.damaged)
 		return false;
 	end = spill_written_end(drafts->store, req->draft, &st);
-	if (!spill_is_sequential(req, st.mark, end) ||
+	if (!spill_is_sequential(req, st.edit_seq, end) ||
 	    !drafts_hold(drafts, req->draft))
 		return false;
 	s = mem_alloc(sizeof(*s));
@@ -155,7 +155,7 @@ bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
 	s->draft = req->draft;
 	s->err = *full;
 	s->tail = mem_resize(NULL, TAIL_BYTES, 1);
-	s->mark = s->stored_mark = st.mark;
+	s->mark = s->stored_mark = st.edit_seq;
 	s->length = st.length;
 	s->stored = end;
 	s->holds = true;

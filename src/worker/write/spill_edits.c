@@ -303,7 +303,7 @@ uint64_t spill_written_end(struct store *store, uint64_t draft,
 	if (!store_draft_state_at(store, draft, 0, &base))
 		return st->length;
 	end = base.length;
-	for (after = 0; after < st->mark; after += (uint64_t)n) {
+	for (after = 0; after < st->edit_seq; after += (uint64_t)n) {
 		n = store_draft_edits(store, draft, after, edits, EDITS_PAGE);
 		if (n <= 0)
 			return st->length;

@@ -92,7 +92,7 @@ def test_what_rots_while_stopped_is_not_served(cached):
     cached.start("--ufs", "file://" + cached.source, mountpoint=False)
     for name in SIZES:
         assert cat(cached, name) == original(cached, name)
-    assert cached.log_text().count('event="cached bytes are wrong') == 4
+    assert cached.log_text().count('event="cached file is corrupt') == 4
 
 
 @pytest.mark.parametrize("words", [

@@ -55,7 +55,7 @@ def test_a_remote_reader_accepts_no_corrupt_byte(cluster, tmp_path, size):
     corrupt(worker)
     subprocess.run(argv, check=True, timeout=60)
     wait_for("the damage is dropped", lambda: cluster.log_text().count(
-        "cached bytes are wrong") >= 2, 60)
+        "cached file is corrupt") >= 2, 60)
 
 
 def test_a_busy_worker_detects_corruption_and_stops_cleanly(cluster, tmp_path):
@@ -76,7 +76,7 @@ def test_a_busy_worker_detects_corruption_and_stops_cleanly(cluster, tmp_path):
         corrupt(worker)
         assert read(128 << 10, 500, "check").wait(60) == 0
         wait_for("the damage is found", lambda: cluster.log_text().count(
-            "cached bytes are wrong") >= 2, 60)
+            "cached file is corrupt") >= 2, 60)
         wait_for("short reads share requests",
                  lambda: worker.metrics()["acached_rpc_bundles_total"] or
                  read(64 << 10, 500, "check").wait(60), 60)

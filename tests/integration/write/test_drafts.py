@@ -57,9 +57,10 @@ def test_a_full_disk_refuses_writes_and_keeps_its_drafts(cluster, workdir):
     mount(cluster)
     content, _ = write(cluster, workdir, "a", 5 * MIB)
     assert read(cluster, "a").stdout == content
-    assert "no disk: what is written is lost" in cluster.log_text()
+    assert "on disk: a power cut loses written data" in cluster.log_text()
     _, refused = write(cluster, workdir, "b", 10 * MIB, check=False)
-    assert refused.returncode and disk + ": is full" in refused.stderr
+    assert refused.returncode
+    assert disk + ": the cache directory or its disk is full" in refused.stderr
     assert "worker is unreachable" not in refused.stderr
     worker.kill()
     worker.restart()

@@ -1,5 +1,7 @@
-/* The checker of histories finds what is wrong with them.  The object is a
- * counter that can be set. */
+/*
+ * Tests the linearizability checker (lib/history.h) with valid and invalid
+ * histories of a counter that supports set, add and get.
+ */
 
 #include "lib/test.h"
 
@@ -35,7 +37,7 @@ static enum history_verdict check(const struct history_op *ops, size_t n,
 	return history_check(copy, n, count, stuck);
 }
 
-static void what_overlaps_may_have_any_order(void **state ATTR_UNUSED)
+static void concurrent_operations_may_have_any_order(void **state ATTR_UNUSED)
 {
 	const struct history_op ops[] = {
 		DID(1, 2, SET, 1),   DID(3, 10, SET, 2), DID(4, 5, GET, 2),
@@ -63,10 +65,9 @@ static void a_lost_write_is_found(void **state ATTR_UNUSED)
 static void a_stale_read_is_found(void **state ATTR_UNUSED)
 {
 	const struct history_op ops[] = {
-		DID(1, 2, SET, 1),
-		DID(3, 20, SET, 2), /* somebody has seen it ... */
-		DID(4, 6, GET, 2),
-		DID(7, 9, GET, 1), /* ... before this one asked */
+		DID(1, 2, SET, 1), DID(3, 20, SET, 2),
+		DID(4, 6, GET, 2), /* sees the new value */
+		DID(7, 9, GET, 1), /* starts later, but sees the old one */
 	};
 	size_t stuck;
 
@@ -86,7 +87,7 @@ static void a_double_apply_is_found(void **state ATTR_UNUSED)
 	assert_int_equal(check(ops, ARRAY_SIZE(ops), &stuck), HISTORY_BAD);
 }
 
-static void what_has_no_answer_may_have_happened(void **state ATTR_UNUSED)
+static void an_unanswered_operation_may_take_effect(void **state ATTR_UNUSED)
 {
 	const struct history_op late[] = {
 		DID(1, 2, SET, 1),
@@ -111,6 +112,7 @@ static void what_has_no_answer_may_have_happened(void **state ATTR_UNUSED)
 	assert_int_equal(check(twice, ARRAY_SIZE(twice), &stuck), HISTORY_BAD);
 }
 
-TEST_MAIN(TEST(what_overlaps_may_have_any_order), TEST(a_lost_write_is_found),
-	  TEST(a_stale_read_is_found), TEST(a_double_apply_is_found),
-	  TEST(what_has_no_answer_may_have_happened))
+TEST_MAIN(TEST(concurrent_operations_may_have_any_order),
+	  TEST(a_lost_write_is_found), TEST(a_stale_read_is_found),
+	  TEST(a_double_apply_is_found),
+	  TEST(an_unanswered_operation_may_take_effect))

@@ -1,3 +1,8 @@
+/*
+ * Helpers for testing the store's drafts (the bytes of files being written):
+ * synchronous requests, and random scripts that are checked against a model.
+ */
+
 #include "draft_fixture.h"
 
 #include <errno.h>
@@ -13,11 +18,11 @@
 
 enum { DRAFTS = 64, EDITS = 256, AT_ONCE = 4 };
 
-enum persist_op_kind { STEP_WRITE, STEP_SEAL, STEP_CLOSE, STEP_DROP };
+enum script_step_kind { STEP_WRITE, STEP_SYNC, STEP_CLOSE, STEP_DROP };
 
 static struct {
 	uint64_t random, bytes;
-	char *noise; /* The bytes of writes are parts of it. */
+	char *noise; /* Writes take their data from this buffer. */
 	struct model {
 		struct store_draft_start start;
 		struct store_edit edits[EDITS];
@@ -25,33 +30,33 @@ static struct {
 		bool in_order, dropped;
 	} drafts[DRAFTS];
 	unsigned n_drafts, n_steps;
-	struct step {
-		enum persist_op_kind kind;
-		uint64_t draft, mark;
+	struct script_step {
+		enum script_step_kind kind;
+		uint64_t draft, edit_seq;
 	} * steps;
 } script;
 
-static int answers, answer;
+static int n_replies, reply_code;
 
-static void on_answer(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_reply(struct store_draft_req *req ATTR_UNUSED, int code)
 {
-	answers++;
-	answer = code;
+	n_replies++;
+	reply_code = code;
 }
 
 int draft_do(void (*verb)(struct store *, struct store_draft_req *,
 			  store_draft_fn),
 	     struct store_draft_req *req)
 {
-	answers = 0;
-	verb(f.store, req, on_answer);
-	assert_int_equal(answers, 0);
+	n_replies = 0;
+	verb(f.store, req, on_reply);
+	assert_int_equal(n_replies, 0);
 	if (!f.threads)
 		sim_run(f.loop, 0);
-	while (f.threads && !answers)
+	while (f.threads && !n_replies)
 		loop_uv_run_once(f.loop);
-	assert_int_equal(answers, 1);
-	return answer;
+	assert_int_equal(n_replies, 1);
+	return reply_code;
 }
 
 static void abandon(uint64_t draft)
@@ -62,12 +67,12 @@ static void abandon(uint64_t draft)
 }
 
 int draft_put(uint64_t draft, uint64_t number, uint64_t file, uint64_t offset,
-	      size_t len, bool seal)
+	      size_t len, bool sync)
 {
 	const struct store_draft_start start = { .draft = draft, .ino = file };
 	char *bytes = mem_alloc(len + 1);
 	const struct store_edit edit = { STORE_WRITE, offset, len, bytes };
-	struct store_draft_req req = { draft, &edit, 1, number, .seal = seal };
+	struct store_draft_req req = { draft, &edit, 1, number, .sync = sync };
 	int rv = number == 1 ? store_draft_begin(f.store, &start, NULL) : 0;
 
 	pattern(file, offset, bytes, len);
@@ -77,11 +82,11 @@ int draft_put(uint64_t draft, uint64_t number, uint64_t file, uint64_t offset,
 	return rv;
 }
 
-ssize_t draft_compare(uint64_t draft, uint64_t mark, uint64_t file,
+ssize_t draft_compare(uint64_t draft, uint64_t edit_seq, uint64_t file,
 		      uint64_t offset, size_t len)
 {
 	struct store_draft_req req = { .draft = draft,
-				       .mark = mark,
+				       .edit_seq = edit_seq,
 				       .offset = offset,
 				       .buf = mem_alloc(len),
 				       .len = len };
@@ -118,18 +123,18 @@ const char *draft_path(uint64_t draft, bool data)
 
 /* ---- the model ---- */
 
-/* The content of a draft at a mark; its length. */
+/* Computes the content of a draft as of an edit, and returns its length. */
 /* NOLINTNEXTLINE(misc-no-recursion): a base is an earlier draft. */
-static uint64_t content(uint64_t draft, uint64_t mark, char *buf)
+static uint64_t content(uint64_t draft, uint64_t edit_seq, char *buf)
 {
 	const struct model *m = &script.drafts[draft];
 	uint64_t length = m->start.length;
 	const struct store_edit *e;
 
 	if (m->start.base)
-		content(m->start.base, m->start.base_mark, buf);
+		content(m->start.base, m->start.base_seq, buf);
 	memset(buf + length, 0, script.bytes - length);
-	for (e = m->edits; e < m->edits + mark; e++) {
+	for (e = m->edits; e < m->edits + edit_seq; e++) {
 		if (e->kind == STORE_WRITE) {
 			memcpy(buf + e->offset, e->bytes, e->len);
 			if (e->len && e->offset + e->len > length)
@@ -183,9 +188,9 @@ static uint64_t make_draft(uint64_t base, char *buf)
 			     .in_order = below(3) == 0 };
 	if (base && below(3)) {
 		start->base = base;
-		start->base_mark = script.drafts[base].n_edits;
-		start->base_mark -= below(2) ? 0 : below(start->base_mark);
-		start->length = content(base, start->base_mark, buf);
+		start->base_seq = script.drafts[base].n_edits;
+		start->base_seq -= below(2) ? 0 : below(start->base_seq);
+		start->length = content(base, start->base_seq, buf);
 		start->length -= below(3) ? 0 : below(start->length + 1);
 	}
 	m->length = start->length;
@@ -196,7 +201,7 @@ void script_make(uint64_t seed, unsigned steps, uint64_t bytes)
 {
 	uint64_t live[AT_ONCE] = { 0 }, *draft, dice, n;
 	char *buf = mem_alloc(bytes);
-	struct step *step;
+	struct script_step *step;
 	struct model *m;
 
 	script.random = seed + 1;
@@ -213,15 +218,15 @@ void script_make(uint64_t seed, unsigned steps, uint64_t bytes)
 			*draft = make_draft(live[below(AT_ONCE)], buf);
 		m = &script.drafts[*draft];
 		step->draft = *draft;
-		step->kind = dice < 6 ? STEP_WRITE : STEP_SEAL;
+		step->kind = dice < 6 ? STEP_WRITE : STEP_SYNC;
 		if (dice == 10 || m->n_edits > EDITS - 8)
 			step->kind = STEP_CLOSE;
 		else if (dice == 11 && script.n_drafts < DRAFTS - AT_ONCE - 1)
 			step->kind = STEP_DROP;
-		n = step->kind > STEP_SEAL ? 0 : below(6) + !m->n_edits;
+		n = step->kind > STEP_SYNC ? 0 : below(6) + !m->n_edits;
 		while (n--)
 			make_edit(m);
-		step->mark = m->n_edits;
+		step->edit_seq = m->n_edits;
 		*draft = step->kind == STEP_DROP ? 0 : *draft;
 	}
 	free(buf);
@@ -233,7 +238,7 @@ void script_free(void)
 	free(script.steps);
 }
 
-/* ---- doing it ---- */
+/* ---- running a script ---- */
 
 static int fill_base(const struct store_draft_start *start)
 {
@@ -242,7 +247,7 @@ static int fill_base(const struct store_draft_start *start)
 	struct store_draft_req req = { start->draft, &edit, .n_edits = 1 };
 	int rv = 0;
 
-	content(start->base, start->base_mark, buf);
+	content(start->base, start->base_seq, buf);
 	for (; !rv && edit.offset < start->length; edit.offset += edit.len) {
 		edit.len = start->length - edit.offset;
 		edit.len = edit.len < MIB ? edit.len : MIB;
@@ -255,22 +260,22 @@ static int fill_base(const struct store_draft_start *start)
 
 int script_step(unsigned number)
 {
-	const struct step *step = &script.steps[number];
+	const struct script_step *step = &script.steps[number];
 	struct model *m = &script.drafts[step->draft];
 	struct store_draft_req req = {
 		.draft = step->draft,
 		.edits = m->edits,
-		.n_edits = step->mark,
+		.n_edits = step->edit_seq,
 		.first = 1,
-		.seal = step->kind == STEP_SEAL,
-		.mark = step->mark,
+		.sync = step->kind == STEP_SYNC,
+		.edit_seq = step->edit_seq,
 		.file = step->draft,
 	};
 	struct store_draft_state st;
 	const bool is_new = !store_draft_state(f.store, step->draft, &st);
 	int rv = 0;
 
-	if (step->kind > STEP_SEAL)
+	if (step->kind > STEP_SYNC)
 		return is_new ? 0
 			      : draft_do(step->kind == STEP_CLOSE
 						 ? store_draft_close
@@ -284,18 +289,18 @@ int script_step(unsigned number)
 		rv = draft_do(store_draft_write, &req);
 	if (rv && is_new)
 		abandon(step->draft);
-	assert_true(rv || req.mark >= step->mark);
+	assert_true(rv || req.edit_seq >= step->edit_seq);
 	return rv;
 }
 
-/* ---- comparing ---- */
+/* ---- comparing the store with the model ---- */
 
-static void check_mark(uint64_t draft, uint64_t mark, bool is_promised,
-		       char *want, char *got)
+static void check_content(uint64_t draft, uint64_t edit_seq, bool is_promised,
+			  char *want, char *got)
 {
-	const uint64_t length = content(draft, mark, want);
+	const uint64_t length = content(draft, edit_seq, want);
 	struct store_draft_req req = { .draft = draft,
-				       .mark = mark,
+				       .edit_seq = edit_seq,
 				       .buf = got };
 	uint64_t i, end;
 	int rv;
@@ -323,16 +328,16 @@ static void check_mark(uint64_t draft, uint64_t mark, bool is_promised,
 	}
 }
 
-static void check_edits(uint64_t draft, uint64_t mark)
+static void check_edits(uint64_t draft, uint64_t edit_seq)
 {
 	const struct store_edit *want = script.drafts[draft].edits;
-	const uint64_t after = below(mark + 1);
+	const uint64_t after = below(edit_seq + 1);
 	struct store_edit got[EDITS];
 	uint64_t i;
 
 	assert_int_equal(store_draft_edits(f.store, draft, after, got, EDITS),
-			 mark - after);
-	for (i = after; i < mark; i++) {
+			 edit_seq - after);
+	for (i = after; i < edit_seq; i++) {
 		assert_int_equal(got[i - after].kind, want[i].kind);
 		assert_int_equal(got[i - after].offset, want[i].offset);
 		assert_int_equal(got[i - after].len, want[i].len);
@@ -353,21 +358,21 @@ void script_check(unsigned steps, enum script_promise promise)
 {
 	char *want = mem_alloc(script.bytes + 1),
 	     *got = mem_alloc(script.bytes);
-	uint64_t promised[DRAFTS] = { 0 }, sealed[DRAFTS] = { 0 }, draft;
+	uint64_t promised[DRAFTS] = { 0 }, synced_seq[DRAFTS] = { 0 }, draft;
 	bool dropped[DRAFTS] = { false };
 	struct store_draft_state st;
-	const struct step *step;
+	const struct script_step *step;
 	unsigned i;
 
 	for (i = 0; i <= steps && i < script.n_steps; i++) {
 		step = &script.steps[i];
 		dropped[step->draft] |= step->kind == STEP_DROP;
-		if (i < steps && step->kind == STEP_SEAL)
-			promised[step->draft] = sealed[step->draft] =
-				step->mark;
+		if (i < steps && step->kind == STEP_SYNC)
+			promised[step->draft] = synced_seq[step->draft] =
+				step->edit_seq;
 		if (i < steps && step->kind == STEP_WRITE &&
-		    promise == SCRIPT_ANSWERED)
-			promised[step->draft] = step->mark;
+		    promise == SCRIPT_ACKNOWLEDGED)
+			promised[step->draft] = step->edit_seq;
 	}
 	for (draft = 1; draft <= script.n_drafts; draft++) {
 		if (dropped[draft])
@@ -376,16 +381,18 @@ void script_check(unsigned steps, enum script_promise promise)
 			assert_true(dropped[draft] || !promised[draft]);
 			continue;
 		}
-		assert_true(dropped[draft] || (st.mark >= promised[draft] &&
-					       st.sealed >= sealed[draft]));
-		check_edits(draft, st.mark);
-		check_mark(draft, st.mark,
-			   !dropped[draft] && st.mark == promised[draft], want,
-			   got);
+		assert_true(dropped[draft] ||
+			    (st.edit_seq >= promised[draft] &&
+			     st.synced_seq >= synced_seq[draft]));
+		check_edits(draft, st.edit_seq);
+		check_content(draft, st.edit_seq,
+			      !dropped[draft] && st.edit_seq == promised[draft],
+			      want, got);
 		if (!promised[draft] || dropped[draft])
 			continue;
-		check_mark(draft, promised[draft], true, want, got);
-		check_mark(draft, below(promised[draft] + 1), true, want, got);
+		check_content(draft, promised[draft], true, want, got);
+		check_content(draft, below(promised[draft] + 1), true, want,
+			      got);
 	}
 	free(want);
 	free(got);

@@ -1,6 +1,7 @@
 /*
- * Verbs for drafts on the fixture's store, and scripts of what writers do, by a
- * seed, with plain buffers as the model of each content.
+ * Helpers for testing drafts (the bytes of files being written) on the
+ * fixture's store.  A *script* is a seeded random sequence of writes, syncs,
+ * closes and drops.  Plain buffers model the expected content of each draft.
  */
 #pragma once
 
@@ -8,30 +9,33 @@
 
 #include "store/drafts.h"
 
-/* The code of a request; all that was asked before may have ended too. */
+/* Runs a request and returns its result.  Earlier requests may complete too. */
 int draft_do(void (*verb)(struct store *, struct store_draft_req *,
 			  store_draft_fn),
 	     struct store_draft_req *req);
-/* Edit number `number`, which begins the draft as nothing if that is 1: the
- * bytes that `file` has there, by pattern(). */
+/* Writes edit `number`: the bytes that pattern() gives for this range of
+ * `file`.  Edit 1 first creates an empty draft. */
 int draft_put(uint64_t draft, uint64_t number, uint64_t file, uint64_t offset,
-	      size_t len, bool seal);
-/* The bytes read, which are those of `file`; or a code. */
-ssize_t draft_compare(uint64_t draft, uint64_t mark, uint64_t file,
+	      size_t len, bool sync);
+/* Reads a range and asserts that it matches pattern() for `file`.  Returns the
+ * number of bytes read, or an error. */
+ssize_t draft_compare(uint64_t draft, uint64_t edit_seq, uint64_t file,
 		      uint64_t offset, size_t len);
-/* The path of the draft's log or its data file; NULL: there is none. */
+/* Returns the path of the draft's data file or log, or NULL if it has none. */
 const char *draft_path(uint64_t draft, bool data);
 
-/* Makes a script of so many steps, whose files have up to `bytes`. */
+/* Generates a script of `steps` steps on files of up to `bytes` bytes. */
 void script_make(uint64_t seed, unsigned steps, uint64_t bytes);
 void script_free(void);
-/* Does a step; what earlier ones have failed to write is sent with it. */
+/* Runs one step.  It also resends the edits that earlier steps failed to
+ * write. */
 int script_step(unsigned step);
 
-enum script_promise { SCRIPT_ANSWERED, SCRIPT_SEALED };
+/* Which edits must have survived: all acknowledged ones, or the synced ones. */
+enum script_promise { SCRIPT_ACKNOWLEDGED, SCRIPT_SYNCED };
 
-/* So many steps have succeeded, and the next may have begun: the store has what
- * it has promised, and all that it has besides is right. */
+/* Checks the store after `steps` steps have succeeded and the next one may have
+ * started.  All promised edits must exist, and any others must be correct. */
 void script_check(unsigned steps, enum script_promise promise);
-/* Drops what is left: then no file of a draft is, and no room is taken. */
+/* Drops all drafts, and asserts that they leave no files and use no space. */
 void script_drop_all(void);

@@ -6,9 +6,9 @@ check_PROGRAMS += %D%/test_faults
 check_PROGRAMS += %D%/test_index
 check_PROGRAMS += %D%/test_kill
 check_PROGRAMS += %D%/test_power
-check_PROGRAMS += %D%/test_room
+check_PROGRAMS += %D%/test_space
 check_PROGRAMS += %D%/test_rot
-check_PROGRAMS += %D%/test_lend
+check_PROGRAMS += %D%/test_open_range
 check_PROGRAMS += %D%/test_scrub
 check_PROGRAMS += %D%/test_sparse
 check_PROGRAMS += %D%/test_store
@@ -47,13 +47,13 @@ POWERCUT_WRAPS = \
 	-Wl,--wrap=unlinkat,--wrap=renameat,--wrap=ftruncate,--wrap=close \
 	-Wl,--wrap=write,--wrap=pwrite \
 	-Wl,--wrap=fsync,--wrap=fdatasync,--wrap=syncfs
-%C%_test_room_SOURCES = %D%/test_room.c $(STORE_FIXTURE)
-%C%_test_room_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
-%C%_test_room_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fstatvfs
+%C%_test_space_SOURCES = %D%/test_space.c $(STORE_FIXTURE)
+%C%_test_space_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_space_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fstatvfs
 %C%_test_rot_SOURCES = %D%/test_rot.c $(STORE_WORKLOAD)
 %C%_test_rot_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
-%C%_test_lend_SOURCES = %D%/test_lend.c $(STORE_FIXTURE)
-%C%_test_lend_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_open_range_SOURCES = %D%/test_open_range.c $(STORE_FIXTURE)
+%C%_test_open_range_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_scrub_SOURCES = %D%/test_scrub.c $(STORE_FIXTURE)
 %C%_test_scrub_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_store_SOURCES = %D%/test_store.c $(STORE_FIXTURE)

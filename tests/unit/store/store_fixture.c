@@ -54,7 +54,7 @@ void store_start(void)
 
 	if (store_open(&f.store, &options, &err) != 0)
 		fail_msg("%s", err.msg);
-	store_on_let_go(f.store, on_let_go, NULL);
+	store_on_recall(f.store, on_let_go, NULL);
 }
 
 static void on_last(struct task *t ATTR_UNUSED)

@@ -1,4 +1,8 @@
-/* Drafts: their content, their room, what they cost, and what they become. */
+/*
+ * Tests the store's drafts (the bytes of files being written): their content,
+ * their use of disk space and memory, their conversion to cached files, and the
+ * detection of damage.
+ */
 
 #include "draft_fixture.h"
 
@@ -28,27 +32,29 @@ static uint64_t draft_bytes(void)
 	return t.bytes;
 }
 
-static void drop(uint64_t draft, uint64_t mark, uint64_t file)
+static void drop(uint64_t draft, uint64_t edit_seq, uint64_t file)
 {
-	struct store_draft_req req = {
-		.draft = draft, .mark = mark, .file = file, .rules = f.rules
-	};
+	struct store_draft_req req = { .draft = draft,
+				       .edit_seq = edit_seq,
+				       .file = file,
+				       .rules = f.rules };
 
 	assert_int_equal(draft_do(store_draft_drop, &req), 0);
 }
 
-/* In order, in edits that are no whole pages; its last mark. */
+/* Writes a file sequentially, in edits that are not page-aligned.  Returns the
+ * sequence number of the last edit. */
 static uint64_t put_all(uint64_t draft, uint64_t file, uint64_t size)
 {
-	uint64_t mark = 0, at, len;
+	uint64_t edit_seq = 0, at, len;
 
 	for (at = 0; at < size; at += len) {
 		len = size - at < 300001 ? size - at : 300001;
-		assert_int_equal(draft_put(draft, ++mark, file, at, len,
+		assert_int_equal(draft_put(draft, ++edit_seq, file, at, len,
 					   at + len == size),
 				 0);
 	}
-	return mark;
+	return edit_seq;
 }
 
 static void restart(void)
@@ -57,7 +63,7 @@ static void restart(void)
 	store_start();
 }
 
-static void edits_do_what_they_do_to_a_buffer(void **state ATTR_UNUSED)
+static void random_edits_match_the_model(void **state ATTR_UNUSED)
 {
 	enum { STEPS = 120 };
 	uint64_t seed;
@@ -72,7 +78,7 @@ static void edits_do_what_they_do_to_a_buffer(void **state ATTR_UNUSED)
 			if (i % 50 == 49)
 				restart();
 			if (i % 30 == 29)
-				script_check(i + 1, SCRIPT_ANSWERED);
+				script_check(i + 1, SCRIPT_ACKNOWLEDGED);
 		}
 		script_drop_all();
 		for (i = 1; i < 64; i++)
@@ -86,7 +92,7 @@ static void holes_cost_nothing(void **state ATTR_UNUSED)
 	const uint64_t tib = UINT64_C(1) << 40;
 	const struct store_edit edit = { STORE_RESIZE, tib, 0, NULL };
 	char byte = 1;
-	struct store_draft_req req = { 1, &edit, 1, 2, .seal = true };
+	struct store_draft_req req = { 1, &edit, 1, 2, .sync = true };
 
 	assert_int_equal(draft_put(1, 1, 1, 0, 10, false), 0);
 	assert_int_equal(draft_do(store_draft_write, &req), 0);
@@ -95,7 +101,7 @@ static void holes_cost_nothing(void **state ATTR_UNUSED)
 	assert_true(disk_usage() < 100 * KIB);
 	assert_int_equal(draft_compare(1, 3, 1, tib / 2, 10), 10);
 	req = (struct store_draft_req){
-		.draft = 1, .mark = 3, .offset = 10, .buf = &byte, .len = 1
+		.draft = 1, .edit_seq = 3, .offset = 10, .buf = &byte, .len = 1
 	};
 	assert_int_equal(draft_do(store_draft_read, &req), 0);
 	assert_int_equal(byte, 0);
@@ -103,41 +109,43 @@ static void holes_cost_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(req.hole, tib / 2 - 11);
 }
 
-static void many_edits_and_seals_leave_each_mark(void **state ATTR_UNUSED)
+static void earlier_contents_stay_readable_after_many_edits(
+	void **state ATTR_UNUSED)
 {
 	enum { CALLS = 2000, EACH = 100, LEN = 64, SIZE = 4 << 20 };
 	char *bytes = mem_alloc(SIZE);
 	struct store_edit edits[EACH];
-	struct store_draft_req req = { 1, edits, EACH, .seal = true };
+	struct store_draft_req req = { 1, edits, EACH, .sync = true };
 	uint64_t random = 1, at;
 	unsigned i, k;
 
 	pattern(1, 0, bytes, SIZE);
-	req.mark = put_all(1, 1, SIZE);
+	req.edit_seq = put_all(1, 1, SIZE);
 	for (i = 0; i < CALLS; i++) {
 		for (k = 0; k < EACH; k++) {
 			at = next_random(&random) % (SIZE - LEN);
 			edits[k] = (struct store_edit){ STORE_WRITE, at, LEN,
 							bytes + at };
 		}
-		req.first = req.mark + 1;
+		req.first = req.edit_seq + 1;
 		assert_int_equal(draft_do(store_draft_write, &req), 0);
 	}
 	restart();
-	assert_int_equal(state_of(1).sealed, req.mark);
-	assert_int_equal(draft_compare(1, req.mark, 1, 0, SIZE), SIZE);
-	assert_int_equal(draft_compare(1, req.mark / 2, 1, MIB, MIB), MIB);
+	assert_int_equal(state_of(1).synced_seq, req.edit_seq);
+	assert_int_equal(draft_compare(1, req.edit_seq, 1, 0, SIZE), SIZE);
+	assert_int_equal(draft_compare(1, req.edit_seq / 2, 1, MIB, MIB), MIB);
 	free(bytes);
 }
 
-/* How many of the openings had to be given their base. */
+/* Starts `times` drafts, each based on the previous one.  Returns how many of
+ * them needed a copy of their base. */
 static unsigned reopen(unsigned times, uint64_t length, size_t len,
 		       bool appends)
 {
-	struct store_draft_start start = { .draft = 1, .base_mark = 1 };
+	struct store_draft_start start = { .draft = 1, .base_seq = 1 };
 	char *bytes = mem_alloc(length + (times + 1) * len);
 	struct store_edit edit = { STORE_WRITE, 0, length, bytes };
-	struct store_draft_req req = { 1, &edit, 1, 1, .seal = true };
+	struct store_draft_req req = { 1, &edit, 1, 1, .sync = true };
 	unsigned copies = 0;
 
 	pattern(1, 0, bytes, length + (times + 1) * len);
@@ -167,34 +175,35 @@ static unsigned reopen(unsigned times, uint64_t length, size_t len,
 	return copies;
 }
 
-static void a_base_that_is_here_is_not_copied(void **state ATTR_UNUSED)
+static void a_local_base_is_not_copied(void **state ATTR_UNUSED)
 {
 	assert_int_equal(reopen(1000, 100, 2000, true), 0);
 }
 
-static void what_is_overwritten_does_not_pile_up(void **state ATTR_UNUSED)
+static void overwritten_data_does_not_accumulate(void **state ATTR_UNUSED)
 {
 	assert_in_range(reopen(200, MIB, 100 * KIB, false), 5, 12);
 }
 
-/* ---- what they become ---- */
+/* ---- conversion to cached files ---- */
 
 static void a_file_written_in_order_is_renamed(void **state ATTR_UNUSED)
 {
 	static const uint64_t sizes[] = { 1, 100000, 3 * MIB + 1 };
 	struct stat before, after;
-	uint64_t file, mark, size;
+	uint64_t file, edit_seq, size;
 	int fd;
 
 	for (file = 1; file <= 3; file++) {
 		size = sizes[file - 1];
-		mark = put_all(9, file, size);
-		assert_int_equal(draft_put(9, mark + 1, 8, size, 50, true), 0);
+		edit_seq = put_all(9, file, size);
+		assert_int_equal(draft_put(9, edit_seq + 1, 8, size, 50, true),
+				 0);
 		assert_int_equal(stat(draft_path(9, file == 3), &before), 0);
-		assert_true(store_draft_is_plain(f.store, 9, mark));
+		assert_true(store_draft_is_contiguous(f.store, 9, edit_seq));
 		if (file == 3)
 			assert_true(fill_range(3, size, MIB, STORE_PAGE) > 0);
-		drop(9, mark, file);
+		drop(9, edit_seq, file);
 		fd = store_grant(f.store, file);
 		assert_int_equal(fstat(fd, &after), 0);
 		assert_int_equal(after.st_ino, before.st_ino);
@@ -211,7 +220,7 @@ static void a_file_written_in_order_is_renamed(void **state ATTR_UNUSED)
 	assert_null(draft_path(9, false));
 }
 
-static void what_stays_keeps_to_its_quota(void **state ATTR_UNUSED)
+static void a_draft_is_cached_only_within_its_quota(void **state ATTR_UNUSED)
 {
 	f.rules = (struct store_rules){ .group = 1, .quota = 3 * MIB };
 	drop(1, put_all(1, 1, 2 * MIB), 1);
@@ -221,17 +230,17 @@ static void what_stays_keeps_to_its_quota(void **state ATTR_UNUSED)
 	assert_true(disk_usage() < 3 * MIB);
 }
 
-/* ---- room ---- */
+/* ---- free space ---- */
 
 static void drafts_evict_and_are_not_evicted(void **state ATTR_UNUSED)
 {
-	uint64_t file, mark;
+	uint64_t file, edit_seq;
 
 	f.capacity = 8 * MIB;
 	restart();
 	for (file = 10; file < 17; file++)
 		assert_int_equal(fill(file, MIB), MIB);
-	mark = put_all(1, 1, 6 * MIB);
+	edit_seq = put_all(1, 1, 6 * MIB);
 	assert_true(disk_usage() <= f.capacity);
 	for (file = 20; file < 40; file++)
 		assert_int_equal(fill(file, MIB), MIB);
@@ -241,10 +250,10 @@ static void drafts_evict_and_are_not_evicted(void **state ATTR_UNUSED)
 	restart();
 	store_scrub(f.store, 0);
 	sim_run(f.loop, 10000);
-	assert_int_equal(draft_compare(1, mark, 1, 0, 6 * MIB), 6 * MIB);
+	assert_int_equal(draft_compare(1, edit_seq, 1, 0, 6 * MIB), 6 * MIB);
 }
 
-static bool is_hopeless(uint64_t draft, size_t n, size_t len)
+static bool write_never_fits(uint64_t draft, size_t n, size_t len)
 {
 	struct store_edit *edits = mem_array(n, sizeof(*edits));
 	struct store_draft_req req = { draft, edits, n, .first = 2 };
@@ -253,24 +262,24 @@ static bool is_hopeless(uint64_t draft, size_t n, size_t len)
 	while (n--)
 		edits[n] = (struct store_edit){ STORE_WRITE, 0, len, bytes };
 	assert_int_equal(draft_do(store_draft_write, &req), -ENOSPC);
-	assert_int_equal(state_of(draft).mark, 1);
+	assert_int_equal(state_of(draft).edit_seq, 1);
 	free(bytes);
 	free(edits);
-	return req.hopeless;
+	return req.never_fits;
 }
 
-static void a_refusal_says_whether_waiting_can_help(void **state ATTR_UNUSED)
+static void enospc_reports_whether_waiting_can_help(void **state ATTR_UNUSED)
 {
 	f.capacity = 8 * MIB;
 	restart();
 	put_all(1, 1, 5 * MIB);
 	put_all(2, 2, 10);
-	assert_false(is_hopeless(2, 1, 4 * MIB));
-	assert_true(is_hopeless(2, 1, 8 * MIB));
+	assert_false(write_never_fits(2, 1, 4 * MIB));
+	assert_true(write_never_fits(2, 1, 8 * MIB));
 	drop(1, 0, 0);
 	f.rules.pinned = true;
 	assert_int_equal(fill(3, 5 * MIB), 5 * MIB);
-	assert_true(is_hopeless(2, 1, 4 * MIB));
+	assert_true(write_never_fits(2, 1, 4 * MIB));
 }
 
 static void start_with(const struct store_dir *dirs, unsigned n,
@@ -286,7 +295,7 @@ static void start_with(const struct store_dir *dirs, unsigned n,
 	assert_int_equal(store_open(&f.store, &o, NULL), 0);
 }
 
-static void the_tables_keep_to_their_memory(void **state ATTR_UNUSED)
+static void the_tables_respect_their_memory_limit(void **state ATTR_UNUSED)
 {
 	const struct store_dir dir = { .path = f.dir, .capacity = f.capacity };
 	uint64_t i;
@@ -295,11 +304,11 @@ static void the_tables_keep_to_their_memory(void **state ATTR_UNUSED)
 	for (i = 1; i < 800; i++)
 		assert_int_equal(draft_put(1, i, 1, i, 1, false), 0);
 	put_all(2, 2, 10);
-	assert_false(is_hopeless(2, 500, 1));
-	assert_true(is_hopeless(2, 1100, 1));
+	assert_false(write_never_fits(2, 500, 1));
+	assert_true(write_never_fits(2, 1100, 1));
 }
 
-static void a_memory_tier_takes_no_draft_beside_a_disk(void **s ATTR_UNUSED)
+static void drafts_use_memory_only_without_a_disk(void **s ATTR_UNUSED)
 {
 	char *fast = mem_printf("%s/fast", f.parent);
 	const struct store_dir dirs[] = {
@@ -316,7 +325,7 @@ static void a_memory_tier_takes_no_draft_beside_a_disk(void **s ATTR_UNUSED)
 	free(fast);
 }
 
-static void another_cluster_does_not_see_them(void **state ATTR_UNUSED)
+static void drafts_are_hidden_from_another_cluster(void **state ATTR_UNUSED)
 {
 	static const uint8_t other[16] = "another cluster";
 	const uint8_t *ours = f.cluster;
@@ -334,23 +343,23 @@ static void another_cluster_does_not_see_them(void **state ATTR_UNUSED)
 
 /* ---- damage ---- */
 
-static void wrong_bytes_are_not_served_nor_kept(void **state ATTR_UNUSED)
+static void corrupt_data_is_neither_served_nor_cached(void **state ATTR_UNUSED)
 {
-	const uint64_t mark = put_all(1, 1, MIB);
+	const uint64_t edit_seq = put_all(1, 1, MIB);
 
 	flip_bit(draft_path(1, true), 200000);
 	restart();
-	assert_int_equal(draft_compare(1, mark, 1, 0, 100), 100);
+	assert_int_equal(draft_compare(1, edit_seq, 1, 0, 100), 100);
 	assert_false(state_of(1).damaged);
-	assert_int_equal(draft_compare(1, mark, 1, 140000, 1), -EIO);
+	assert_int_equal(draft_compare(1, edit_seq, 1, 140000, 1), -EIO);
 	assert_true(state_of(1).damaged);
-	assert_int_equal(draft_compare(1, mark, 1, MIB / 2, 100), 100);
-	assert_int_equal(draft_put(1, mark + 1, 1, MIB, 1, true), -EIO);
-	drop(1, mark, 1);
+	assert_int_equal(draft_compare(1, edit_seq, 1, MIB / 2, 100), 100);
+	assert_int_equal(draft_put(1, edit_seq + 1, 1, MIB, 1, true), -EIO);
+	drop(1, edit_seq, 1);
 	assert_false(is_complete(1));
 }
 
-static void no_bit_of_a_log_goes_wrong_unnoticed(void **state ATTR_UNUSED)
+static void a_flipped_bit_in_a_log_is_detected(void **state ATTR_UNUSED)
 {
 	struct store_draft_state known;
 	unsigned refused = 0;
@@ -381,7 +390,7 @@ static void no_bit_of_a_log_goes_wrong_unnoticed(void **state ATTR_UNUSED)
 	free(path);
 }
 
-static void what_was_behind_a_torn_edit_does_not_come_back(void **s ATTR_UNUSED)
+static void edits_after_a_torn_edit_never_reappear(void **s ATTR_UNUSED)
 {
 	struct stat st;
 
@@ -391,26 +400,26 @@ static void what_was_behind_a_torn_edit_does_not_come_back(void **s ATTR_UNUSED)
 	assert_int_equal(draft_put(1, 3, 2, 0, 10, false), 0);
 	flip_bit(draft_path(1, false), (uint64_t)st.st_size - 1);
 	restart();
-	assert_int_equal(state_of(1).mark, 1);
+	assert_int_equal(state_of(1).edit_seq, 1);
 	assert_false(state_of(1).damaged);
 	assert_int_equal(draft_put(1, 2, 1, 10, 10, false), 0);
 	restart();
-	assert_int_equal(state_of(1).mark, 2);
+	assert_int_equal(state_of(1).edit_seq, 2);
 	assert_int_equal(draft_compare(1, 2, 1, 0, 99), 20);
 }
 
-TEST_MAIN(TEST_WITH(edits_do_what_they_do_to_a_buffer),
+TEST_MAIN(TEST_WITH(random_edits_match_the_model),
 	  TEST_WITH(holes_cost_nothing),
-	  TEST_WITH(many_edits_and_seals_leave_each_mark),
-	  TEST_WITH(a_base_that_is_here_is_not_copied),
-	  TEST_WITH(what_is_overwritten_does_not_pile_up),
+	  TEST_WITH(earlier_contents_stay_readable_after_many_edits),
+	  TEST_WITH(a_local_base_is_not_copied),
+	  TEST_WITH(overwritten_data_does_not_accumulate),
 	  TEST_WITH(a_file_written_in_order_is_renamed),
-	  TEST_WITH(what_stays_keeps_to_its_quota),
+	  TEST_WITH(a_draft_is_cached_only_within_its_quota),
 	  TEST_WITH(drafts_evict_and_are_not_evicted),
-	  TEST_WITH(a_refusal_says_whether_waiting_can_help),
-	  TEST_WITH(the_tables_keep_to_their_memory),
-	  TEST_WITH(a_memory_tier_takes_no_draft_beside_a_disk),
-	  TEST_WITH(another_cluster_does_not_see_them),
-	  TEST_WITH(wrong_bytes_are_not_served_nor_kept),
-	  TEST_WITH(what_was_behind_a_torn_edit_does_not_come_back),
-	  TEST_WITH(no_bit_of_a_log_goes_wrong_unnoticed))
+	  TEST_WITH(enospc_reports_whether_waiting_can_help),
+	  TEST_WITH(the_tables_respect_their_memory_limit),
+	  TEST_WITH(drafts_use_memory_only_without_a_disk),
+	  TEST_WITH(drafts_are_hidden_from_another_cluster),
+	  TEST_WITH(corrupt_data_is_neither_served_nor_cached),
+	  TEST_WITH(edits_after_a_torn_edit_never_reappear),
+	  TEST_WITH(a_flipped_bit_in_a_log_is_detected))

@@ -1,6 +1,7 @@
 /*
- * At any system call of a script the process is killed, or the call fails; and
- * how many syncs there are.  With real disk threads.
+ * Tests that the store's drafts (the bytes of files being written) survive when
+ * the process is killed at a system call, or when that call fails.  Also counts
+ * the syncs that writes need.  These tests use real disk threads.
  */
 
 #include "draft_fixture.h"
@@ -167,7 +168,7 @@ static void finish_script(unsigned from)
 		assert_int_equal(script_step(from), 0);
 	store_stop();
 	store_start();
-	script_check(STEPS, SCRIPT_ANSWERED);
+	script_check(STEPS, SCRIPT_ACKNOWLEDGED);
 	script_drop_all();
 	end();
 }
@@ -192,17 +193,17 @@ static void kill_at(unsigned call, unsigned point ATTR_UNUSED)
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
 	start();
-	script_check(*steps, SCRIPT_ANSWERED);
+	script_check(*steps, SCRIPT_ACKNOWLEDGED);
 	finish_script(*steps);
 	munmap(steps, sizeof(*steps));
 }
 
-static void what_was_answered_outlives_the_process(void **state ATTR_UNUSED)
+static void acknowledged_edits_survive_a_kill(void **state ATTR_UNUSED)
 {
 	at_many_points(kill_at);
 }
 
-/* After a failed sync only a start has the draft take edits again. */
+/* After a failed sync, the draft accepts edits again only after a restart. */
 static void fail_at(unsigned call, unsigned point)
 {
 	unsigned steps = 0;
@@ -218,24 +219,24 @@ static void fail_at(unsigned call, unsigned point)
 	fault_at = 0;
 	assert_true(!rv || rv == -fault);
 	if (!sync_failed) {
-		script_check(steps, SCRIPT_ANSWERED);
+		script_check(steps, SCRIPT_ACKNOWLEDGED);
 		finish_script(steps);
 		return;
 	}
 	assert_true(script_step(steps) <= 0);
-	script_check(steps, SCRIPT_SEALED);
+	script_check(steps, SCRIPT_SYNCED);
 	store_stop();
 	store_start();
-	script_check(steps, SCRIPT_SEALED);
+	script_check(steps, SCRIPT_SYNCED);
 	finish_script(0);
 }
 
-static void a_disk_that_fails_leaves_what_was_sealed(void **state ATTR_UNUSED)
+static void synced_edits_survive_disk_errors(void **state ATTR_UNUSED)
 {
 	at_many_points(fail_at);
 }
 
-static void a_failed_sync_is_not_made_good_by_the_next(void **state ATTR_UNUSED)
+static void a_failed_sync_cannot_be_retried(void **state ATTR_UNUSED)
 {
 	prepare();
 	start();
@@ -252,8 +253,9 @@ static void a_failed_sync_is_not_made_good_by_the_next(void **state ATTR_UNUSED)
 	end();
 }
 
-/* The leader takes a damaged draft for lost, with what was sealed of it. */
-static void what_a_failed_sync_has_cut_off_is_no_damage(void **s ATTR_UNUSED)
+/* The leader would treat a damaged draft as lost, including its synced edits.
+ */
+static void truncation_after_a_failed_sync_is_not_damage(void **s ATTR_UNUSED)
 {
 	struct store_draft_state st;
 
@@ -271,7 +273,7 @@ static void what_a_failed_sync_has_cut_off_is_no_damage(void **s ATTR_UNUSED)
 	end();
 }
 
-static void cached_files_make_way_on_a_full_disk(void **state ATTR_UNUSED)
+static void a_full_disk_evicts_cached_files(void **state ATTR_UNUSED)
 {
 	prepare();
 	start();
@@ -288,15 +290,15 @@ static void cached_files_make_way_on_a_full_disk(void **state ATTR_UNUSED)
 	end();
 }
 
-static unsigned n_sealed;
+static unsigned n_synced;
 
-static void on_sealed(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_synced(struct store_draft_req *req ATTR_UNUSED, int code)
 {
 	assert_int_equal(code, 0);
-	n_sealed++;
+	n_synced++;
 }
 
-static void short_files_take_one_sync_each_and_share_more(void **s ATTR_UNUSED)
+static void small_files_sync_once_and_share_folder_syncs(void **s ATTR_UNUSED)
 {
 	enum { FILES = 12 };
 	static char bytes[100000];
@@ -313,14 +315,14 @@ static void short_files_take_one_sync_each_and_share_more(void **s ATTR_UNUSED)
 	for (i = 0; i < FILES; i++) {
 		begin.draft = i + 1;
 		reqs[i] = (struct store_draft_req){ i + 1, &edit, 1, 1,
-						    .seal = true };
+						    .sync = true };
 		assert_int_equal(store_draft_begin(f.store, &begin, NULL), 0);
-		store_draft_write(f.store, &reqs[i], on_sealed);
+		store_draft_write(f.store, &reqs[i], on_synced);
 	}
 	for (i = 0; i < 30000 && file_syncs < FILES; i++)
 		usleep(1000);
 	holds_folder = false;
-	while (n_sealed < FILES)
+	while (n_synced < FILES)
 		loop_uv_run_once(f.loop);
 	assert_int_equal(file_syncs, FILES);
 	assert_in_range(folder_syncs, 1, FILES / 2);
@@ -331,9 +333,9 @@ static void short_files_take_one_sync_each_and_share_more(void **s ATTR_UNUSED)
 	end();
 }
 
-TEST_MAIN(TEST(what_was_answered_outlives_the_process),
-	  TEST(a_disk_that_fails_leaves_what_was_sealed),
-	  TEST(a_failed_sync_is_not_made_good_by_the_next),
-	  TEST(what_a_failed_sync_has_cut_off_is_no_damage),
-	  TEST(cached_files_make_way_on_a_full_disk),
-	  TEST(short_files_take_one_sync_each_and_share_more))
+TEST_MAIN(TEST(acknowledged_edits_survive_a_kill),
+	  TEST(synced_edits_survive_disk_errors),
+	  TEST(a_failed_sync_cannot_be_retried),
+	  TEST(truncation_after_a_failed_sync_is_not_damage),
+	  TEST(a_full_disk_evicts_cached_files),
+	  TEST(small_files_sync_once_and_share_folder_syncs))

@@ -1,6 +1,7 @@
 /*
- * The power goes at any call of a script: what was sealed is there, no other
- * byte is wrong, and the writers can go on from what is left.
+ * Simulates a power cut at many system calls while files are being written to
+ * the store.  Synced edits must survive, any other surviving data must be
+ * correct, and the writers must be able to continue.
  */
 
 #include "draft_fixture.h"
@@ -17,7 +18,8 @@
 
 enum { STEPS = 40, SEEDS = 4, POINTS = 50 };
 
-/* A file system that promises no more than POSIX, as powercut.h has it. */
+/* Reports an unknown file system type, because powercut.h simulates one that
+ * guarantees no more than POSIX does. */
 int __wrap_fstatfs(int fd, struct statfs *st);
 int __wrap_fstatfs(int fd ATTR_UNUSED, struct statfs *st)
 {
@@ -38,7 +40,7 @@ static void begin(unsigned threads)
 	f.dir = mem_printf("%s/cache", f.parent);
 }
 
-/* `ended`: how many calls there were when each step had. */
+/* Runs the script.  ended[i] is the count of system calls after step i. */
 static void play(size_t *ended)
 {
 	begin(1);
@@ -68,18 +70,18 @@ static void cut_at(size_t calls, const size_t *ended, uint64_t seed)
 	begin(0);
 	powercut_build(f.dir, calls, seed);
 	store_start();
-	script_check(steps, SCRIPT_SEALED);
+	script_check(steps, SCRIPT_SYNCED);
 	for (i = 0; seed % 4 == 0 && i < STEPS; i++)
 		assert_int_equal(script_step(i), 0);
 	store_stop();
 	store_start();
 	if (seed % 4 == 0)
-		script_check(STEPS, SCRIPT_ANSWERED);
+		script_check(STEPS, SCRIPT_ACKNOWLEDGED);
 	script_drop_all();
 	teardown(NULL);
 }
 
-static void what_was_sealed_outlives_a_power_cut(void **state ATTR_UNUSED)
+static void synced_edits_survive_a_power_cut(void **state ATTR_UNUSED)
 {
 	const unsigned points = workload_share(POINTS);
 	size_t ended[STEPS];
@@ -90,7 +92,7 @@ static void what_was_sealed_outlives_a_power_cut(void **state ATTR_UNUSED)
 	for (seed = 0; seed < SEEDS; seed++) {
 		script_make(seed, STEPS, 700 * KIB);
 		play(ended);
-		/* Anywhere, and as soon as a step was answered. */
+		/* Cut at arbitrary calls, and right after completed steps. */
 		for (i = 0; i < points; i++)
 			cut_at(i % 2 ? ended[STEPS - 1] * i / points
 				     : ended[STEPS * i / points],
@@ -101,4 +103,4 @@ static void what_was_sealed_outlives_a_power_cut(void **state ATTR_UNUSED)
 	print_message("power cut at %u points\n", points * SEEDS);
 }
 
-TEST_MAIN(TEST(what_was_sealed_outlives_a_power_cut))
+TEST_MAIN(TEST(synced_edits_survive_a_power_cut))

@@ -1,5 +1,8 @@
-/* Drafts that share a log are written, read and dropped at the same time, on
- * real threads, while they evict what others have become. */
+/*
+ * Tests concurrent writes, reads and drops of drafts (files being written) that
+ * share one log, on real disk threads.  The cache is small, so the drafts evict
+ * cached files, including those made from earlier drafts.
+ */
 
 #include "draft_fixture.h"
 
@@ -14,10 +17,11 @@
 
 enum { WRITERS = 6, DRAFTS = 120, EDITS = 3, LEN = 20000 };
 
-/* Of a base that is sure to be shared: each edit may be a run of its own. */
+/* The longest base that is certain to be shared, even if each edit is a
+ * separate run. */
 enum { LONGEST = RUNS_MAX * LEN };
 
-/* All contents are beginnings of these bytes. */
+/* The content of every draft is a prefix of these bytes. */
 static char bytes[LONGEST + EDITS * LEN];
 
 static struct writer {
@@ -40,7 +44,7 @@ static void on_read(struct store_draft_req *req, int code)
 	n_busy--;
 }
 
-/* On the draft of the next writer, if the store can share it. */
+/* Bases the new draft on the next writer's, if the store can share its log. */
 static void begin_draft(struct writer *w)
 {
 	const uint64_t base = writers[(w - writers + 1) % WRITERS].req.draft;
@@ -48,9 +52,9 @@ static void begin_draft(struct writer *w)
 	struct store_draft_state st;
 
 	if (n_drafts % 3 && store_draft_state(f.store, base, &st) &&
-	    st.mark < EDITS && st.length <= LONGEST && st.bytes < MIB) {
+	    st.edit_seq < EDITS && st.length <= LONGEST && st.bytes < MIB) {
 		start.base = base;
-		start.base_mark = st.mark;
+		start.base_seq = st.edit_seq;
 		start.length = st.length;
 		n_shared++;
 	}
@@ -76,7 +80,7 @@ static void on_written(struct store_draft_req *req, int code)
 	assert_int_equal(code, 0);
 	if (!w->reading) {
 		w->read = (struct store_draft_req){ .draft = req->draft,
-						    .mark = req->mark,
+						    .edit_seq = req->edit_seq,
 						    .buf = w->got,
 						    .len = sizeof(w->got) };
 		w->reading = true;
@@ -84,7 +88,7 @@ static void on_written(struct store_draft_req *req, int code)
 		store_draft_read(f.store, &w->read, on_read);
 	}
 	req->file = req->draft;
-	if (req->mark < EDITS)
+	if (req->edit_seq < EDITS)
 		write_next(w, req->length);
 	else
 		store_draft_drop(f.store, req, on_dropped);
@@ -94,11 +98,11 @@ static void write_next(struct writer *w, uint64_t offset)
 {
 	w->edit =
 		(struct store_edit){ STORE_WRITE, offset, LEN, bytes + offset };
-	w->req.seal = ++w->req.first == EDITS;
+	w->req.sync = ++w->req.first == EDITS;
 	store_draft_write(f.store, &w->req, on_written);
 }
 
-static void drafts_of_one_log_do_not_meet(void **state ATTR_UNUSED)
+static void drafts_that_share_a_log_do_not_interfere(void **state ATTR_UNUSED)
 {
 	unsigned i, n_kept = 0;
 	ssize_t n;
@@ -134,4 +138,4 @@ static void drafts_of_one_log_do_not_meet(void **state ATTR_UNUSED)
 	tempdir_remove(f.parent);
 }
 
-TEST_MAIN(TEST(drafts_of_one_log_do_not_meet))
+TEST_MAIN(TEST(drafts_that_share_a_log_do_not_interfere))

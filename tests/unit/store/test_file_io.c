@@ -1,3 +1,5 @@
+/* Tests file_write_through(), which writes around the page cache. */
+
 #include "lib/test.h"
 
 #include <fcntl.h>
@@ -40,10 +42,10 @@ static void any_range_is_written_through(void **state ATTR_UNUSED)
 	tempdir_remove(dir);
 }
 
-static void so_it_is_where_there_is_no_disk(void **state ATTR_UNUSED)
+static void write_through_also_works_in_memory(void **state ATTR_UNUSED)
 {
 	write_in_parts_and_compare(memfd_create("f", 0));
 }
 
 TEST_MAIN(TEST(any_range_is_written_through),
-	  TEST(so_it_is_where_there_is_no_disk))
+	  TEST(write_through_also_works_in_memory))

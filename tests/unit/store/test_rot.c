@@ -123,7 +123,7 @@ static void is_named(struct flip *flip)
 {
 	uint64_t offset = 0;
 
-	if (!is_logged("cached bytes are wrong, dropped", flip->path, &offset))
+	if (!is_logged("cached file is corrupt, dropped", flip->path, &offset))
 		fail_msg("%s: not in the log: %s", flip->path, log_text);
 	assert_in_range(offset, flip->offset / (128 * KIB) * (128 * KIB),
 			flip->offset);
@@ -270,10 +270,11 @@ static void index_is_named(uint64_t flipped)
 	bool named;
 
 	read_log();
-	named = is_logged(flipped < 64
-				  ? "cache of another layout, starting empty"
-				  : "index damaged",
-			  path, &offset);
+	named = is_logged(
+		flipped < 64
+			? "cache has an incompatible layout, starting empty"
+			: "index damaged",
+		path, &offset);
 	if (!named)
 		fail_msg("%s at %lu: %s", path, (unsigned long)flipped,
 			 log_text);

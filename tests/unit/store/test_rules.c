@@ -1,5 +1,7 @@
-/* What people have said about files holds, whatever else is to be cached, and
- * after restarts too. */
+/*
+ * Tests that the store enforces path policies (pins, quotas and "never cache")
+ * when other files compete for space, and across restarts and crashes.
+ */
 
 #include "tiers_fixture.h"
 
@@ -11,10 +13,10 @@
 
 #define RULES_TEST(t) cmocka_unit_test_setup_teardown(t, start, stop)
 
-static const struct store_rules nothing, pinned = { .pinned = true },
-					 never = { .never = true };
+static const struct store_rules no_rules, pinned = { .pinned = true },
+					  never = { .never = true };
 
-/* One directory of 8 MiB, which has room for some 75 small files. */
+/* Starts with one directory of 8 MiB, which holds about 75 small files. */
 static int start(void **state)
 {
 	tiers_setup(state);
@@ -42,7 +44,7 @@ static void crash(void)
 	sim_run(f.loop, 0);
 }
 
-/* Files that come one after the other; how many are kept. */
+/* Caches the files [from, to) in order.  Returns how many were admitted. */
 static unsigned fill_small(uint64_t from, uint64_t to,
 			   const struct store_rules *rules)
 {
@@ -54,12 +56,12 @@ static unsigned fill_small(uint64_t from, uint64_t to,
 		n += fill(from, SMALL) == (ssize_t)SMALL;
 		sim_run(f.loop, 10);
 	}
-	f.rules = nothing;
+	f.rules = no_rules;
 	tiers_are_within();
 	return n;
 }
 
-static unsigned there(uint64_t from, uint64_t to)
+static unsigned count_cached(uint64_t from, uint64_t to)
 {
 	unsigned n = 0;
 
@@ -68,131 +70,131 @@ static unsigned there(uint64_t from, uint64_t to)
 	return n;
 }
 
-static void say(uint64_t from, uint64_t to, const struct store_rules *rules)
+static void set_rules(uint64_t from, uint64_t to,
+		      const struct store_rules *rules)
 {
 	for (; from < to; from++)
 		store_set_rules(f.store, from, rules);
 	sim_run(f.loop, 0);
 }
 
-static void what_is_pinned_stays(void **state ATTR_UNUSED)
+static void pinned_files_are_not_evicted(void **state ATTR_UNUSED)
 {
 	assert_int_equal(fill_small(0, 40, &pinned), 40);
-	assert_int_equal(fill_small(1000, 1200, &nothing), 200);
-	assert_int_equal(there(0, 40), 40);
-	assert_in_range(there(1000, 1200), 30, 40);
+	assert_int_equal(fill_small(1000, 1200, &no_rules), 200);
+	assert_int_equal(count_cached(0, 40), 40);
+	assert_in_range(count_cached(1000, 1200), 30, 40);
 	assert_in_range(totals().pinned, 40 * SMALL, 41 * SMALL);
 
-	say(0, 40, &nothing);
+	set_rules(0, 40, &no_rules);
 	assert_int_equal(totals().pinned, 0);
-	fill_small(2000, 2100, &nothing);
-	assert_int_equal(there(0, 40), 0);
+	fill_small(2000, 2100, &no_rules);
+	assert_int_equal(count_cached(0, 40), 0);
 }
 
-static void what_is_here_can_be_pinned(void **state ATTR_UNUSED)
+static void cached_files_can_be_pinned(void **state ATTR_UNUSED)
 {
-	fill_small(0, 40, &nothing);
-	say(0, 40, &pinned);
-	fill_small(1000, 1200, &nothing);
-	assert_int_equal(there(0, 40), 40);
+	fill_small(0, 40, &no_rules);
+	set_rules(0, 40, &pinned);
+	fill_small(1000, 1200, &no_rules);
+	assert_int_equal(count_cached(0, 40), 40);
 }
 
-static void what_is_pinned_comes_into_a_full_cache(void **state ATTR_UNUSED)
+static void pinned_files_are_admitted_to_a_full_cache(void **state ATTR_UNUSED)
 {
 	store_stop();
 	tf.evictor = "retain";
 	tiers_start();
-	assert_in_range(fill_small(1000, 1200, &nothing), 60, 80);
+	assert_in_range(fill_small(1000, 1200, &no_rules), 60, 80);
 	assert_int_equal(fill_small(0, 40, &pinned), 40);
-	fill_small(1000, 1200, &nothing);
-	assert_int_equal(there(0, 40), 40);
+	fill_small(1000, 1200, &no_rules);
+	assert_int_equal(count_cached(0, 40), 40);
 }
 
-/* And no more of it than there is room for. */
-static void what_is_pinned_does_not_go_for_what_is_pinned(
-	void **state ATTR_UNUSED)
+/* So pinned files are admitted only while they fit. */
+static void pinned_files_do_not_evict_each_other(void **state ATTR_UNUSED)
 {
 	const unsigned n = fill_small(0, 200, &pinned);
 
 	assert_in_range(n, 60, 80);
-	assert_int_equal(there(0, n), n);
+	assert_int_equal(count_cached(0, n), n);
 	assert_int_equal(totals().evictions, 0);
 	assert_int_equal(fill(1000, SMALL), ERR_NOT_ADMITTED);
 }
 
-static void no_way_to_go_first_takes_what_is_pinned(void **state ATTR_UNUSED)
+static void a_pin_overrides_evict_first(void **state ATTR_UNUSED)
 {
 	uint64_t i;
 
 	fill_small(0, 40, &pinned);
 	for (i = 0; i < 40; i++)
 		store_set_eviction(f.store, i, STORE_EVICTS_FIRST);
-	fill_small(1000, 1100, &nothing);
-	assert_int_equal(there(0, 40), 40);
-	say(0, 20, &nothing);
-	fill_small(1100, 1130, &nothing);
-	assert_int_equal(there(0, 20), 0);
-	assert_int_equal(there(20, 40), 20);
-	/* But a copy that others have too does go. */
+	fill_small(1000, 1100, &no_rules);
+	assert_int_equal(count_cached(0, 40), 40);
+	set_rules(0, 20, &no_rules);
+	fill_small(1100, 1130, &no_rules);
+	assert_int_equal(count_cached(0, 20), 0);
+	assert_int_equal(count_cached(20, 40), 20);
+	/* A reclaimable replica is evicted even though it is pinned. */
 	for (i = 30; i < 40; i++)
-		store_set_eviction(f.store, i, STORE_EVICTS_SPARE);
-	fill_small(1200, 1260, &nothing);
-	assert_int_equal(there(20, 30), 10);
-	assert_int_equal(there(30, 40), 0);
-	/* Who drops it by name means it. */
+		store_set_eviction(f.store, i, STORE_EVICTS_RECLAIMABLE);
+	fill_small(1200, 1260, &no_rules);
+	assert_int_equal(count_cached(20, 30), 10);
+	assert_int_equal(count_cached(30, 40), 0);
+	/* An explicit drop also removes a pinned file. */
 	assert_in_range(store_drop(f.store, 20), SMALL, SMALL + 8 * KIB);
-	assert_int_equal(there(20, 40), 9);
+	assert_int_equal(count_cached(20, 40), 9);
 }
 
-/* Of a pinned file: it has its place on another worker. */
-static void a_spare_copy_does_not_go_for_more_of_itself(
+/* A replica of a pinned file is reclaimable if it belongs on another worker. */
+static void a_reclaimable_replica_does_not_evict_itself(
 	void **state ATTR_UNUSED)
 {
 	f.rules = pinned;
 	assert_int_equal(fill_range(0, 4 * MIB, 0, MIB), MIB);
 	fill_small(1000, 1100, &pinned);
-	store_set_eviction(f.store, 0, STORE_EVICTS_SPARE);
+	store_set_eviction(f.store, 0, STORE_EVICTS_RECLAIMABLE);
 	f.rules = pinned;
 	assert_int_equal(fill_range(0, 4 * MIB, MIB, MIB), ERR_NOT_ADMITTED);
-	f.rules = nothing;
+	f.rules = no_rules;
 	assert_int_equal(store_present(f.store, 0, 0, 4 * MIB), MIB);
 	assert_int_equal(read_range(0, 4 * MIB, 0, MIB), MIB);
 }
 
-static void a_directory_that_shrinks_keeps_what_is_pinned(
-	void **state ATTR_UNUSED)
+static void a_shrinking_directory_keeps_pinned_files(void **state ATTR_UNUSED)
 {
-	fill_small(1000, 1030, &nothing);
+	fill_small(1000, 1030, &no_rules);
 	fill_small(0, 30, &pinned);
 	store_stop();
 	tf.capacity[TIER_HDD] = 4 * MIB;
 	tiers_start();
-	assert_int_equal(there(0, 30), 30);
-	assert_in_range(there(1000, 1030), 1, 10);
+	assert_int_equal(count_cached(0, 30), 30);
+	assert_in_range(count_cached(1000, 1030), 1, 10);
 	store_stop();
 	tf.capacity[TIER_HDD] = 2 * MIB;
 	tiers_start();
-	assert_int_equal(there(0, 30), 30);
-	assert_int_equal(there(1000, 1030), 0);
+	assert_int_equal(count_cached(0, 30), 30);
+	assert_int_equal(count_cached(1000, 1030), 0);
 	assert_int_equal(fill(2000, SMALL), ERR_NOT_ADMITTED);
 	tf.capacity[TIER_HDD] = 8 * MIB;
 	restart();
 }
 
-static void what_is_never_cached_is_not(void **state ATTR_UNUSED)
+static void never_cache_files_are_refused_or_evicted_first(
+	void **state ATTR_UNUSED)
 {
 	assert_int_equal(fill_small(0, 10, &never), 0);
 	assert_int_equal(totals().files, 0);
 
-	fill_small(100, 160, &nothing);
-	say(140, 160, &never);
+	fill_small(100, 160, &no_rules);
+	set_rules(140, 160, &never);
 	assert_int_equal(fill_range(150, SMALL, 0, SMALL), SMALL);
-	fill_small(1000, 1030, &nothing);
-	assert_int_equal(there(100, 140), 40);
-	assert_in_range(there(140, 160), 0, 10);
+	fill_small(1000, 1030, &no_rules);
+	assert_int_equal(count_cached(100, 140), 40);
+	assert_in_range(count_cached(140, 160), 0, 10);
 }
 
-static void rules_are(uint64_t file, const struct store_rules *want)
+static void assert_rules(uint64_t file, const struct store_rules *want)
 {
 	struct store_file_state st;
 
@@ -215,28 +217,28 @@ static void rules_outlive_stops_and_crashes(void **state ATTR_UNUSED)
 	unsigned i;
 
 	fill_small(0, 5, &all);
-	fill_small(5, 20, &nothing);
-	say(5, 10, &all);
-	say(10, 15, &never);
-	say(4, 6, &nothing);
+	fill_small(5, 20, &no_rules);
+	set_rules(5, 10, &all);
+	set_rules(10, 15, &never);
+	set_rules(4, 6, &no_rules);
 	for (i = 0; i < 4; i++) {
-		rules_are(0, &all);
-		rules_are(3, &all);
-		rules_are(4, &nothing);
-		rules_are(5, &nothing);
-		rules_are(6, &all);
-		rules_are(9, &all);
-		rules_are(10, &never);
-		rules_are(15, &nothing);
+		assert_rules(0, &all);
+		assert_rules(3, &all);
+		assert_rules(4, &no_rules);
+		assert_rules(5, &no_rules);
+		assert_rules(6, &all);
+		assert_rules(9, &all);
+		assert_rules(10, &never);
+		assert_rules(15, &no_rules);
 		if (i % 2)
 			restart();
 		else
 			crash();
 	}
-	assert_int_equal(there(0, 20), 20);
-	fill_small(1000, 1100, &nothing);
-	assert_int_equal(there(0, 4) + there(6, 10), 8);
-	assert_int_equal(there(4, 6) + there(10, 20), 0);
+	assert_int_equal(count_cached(0, 20), 20);
+	fill_small(1000, 1100, &no_rules);
+	assert_int_equal(count_cached(0, 4) + count_cached(6, 10), 8);
+	assert_int_equal(count_cached(4, 6) + count_cached(10, 20), 0);
 }
 
 /* ---- quotas ---- */
@@ -250,44 +252,46 @@ static void a_scan_stays_within_its_quota(void **state ATTR_UNUSED)
 {
 	fill_small(0, 28, &ours);
 	assert_int_equal(fill_small(1000, 1300, &theirs), 300);
-	assert_int_equal(there(0, 28), 28);
-	assert_in_range(there(1000, 1300), 26, 30);
-	assert_int_equal(there(1280, 1300), 20); /* the last, as LRU has it */
-	/* Others find room besides. */
-	assert_int_equal(fill_small(2000, 2010, &nothing), 10);
-	assert_int_equal(there(0, 28), 28);
+	assert_int_equal(count_cached(0, 28), 28);
+	assert_in_range(count_cached(1000, 1300), 26, 30);
+	assert_int_equal(count_cached(1280, 1300),
+			 20); /* LRU keeps the newest */
+	/* Files outside the quotas still find free space. */
+	assert_int_equal(fill_small(2000, 2010, &no_rules), 10);
+	assert_int_equal(count_cached(0, 28), 28);
 }
 
 static void a_quota_is_shared_by_workers(void **state ATTR_UNUSED)
 {
 	store_set_cluster_capacity(f.store, 24 * MIB);
 	fill_small(0, 60, &ours);
-	assert_in_range(there(0, 60), 8, 10);
+	assert_in_range(count_cached(0, 60), 8, 10);
 	store_set_cluster_capacity(f.store, 8 * MIB);
 	fill_small(0, 60, &ours);
-	assert_in_range(there(0, 60), 26, 30);
+	assert_in_range(count_cached(0, 60), 26, 30);
 }
 
-static void a_quota_that_shrinks_is_kept_at_once(void **state ATTR_UNUSED)
+static void a_reduced_quota_is_enforced_at_once(void **state ATTR_UNUSED)
 {
 	const struct store_rules less = { .group = OURS, .quota = MIB };
 
 	fill_small(0, 28, &ours);
-	say(0, 28, &less);
-	assert_int_equal(there(0, 18), 0);
-	assert_in_range(there(18, 28), 8, 10);
+	set_rules(0, 28, &less);
+	assert_int_equal(count_cached(0, 18), 0);
+	assert_in_range(count_cached(18, 28), 8, 10);
 	crash();
 	fill_small(100, 130, &less);
-	assert_in_range(there(0, 130), 8, 10);
+	assert_in_range(count_cached(0, 130), 8, 10);
 }
 
-static void a_file_larger_than_the_quota_costs_nobody(void **state ATTR_UNUSED)
+static void a_file_larger_than_the_quota_evicts_nothing(
+	void **state ATTR_UNUSED)
 {
 	fill_small(0, 20, &ours);
 	f.rules = ours;
 	assert_int_equal(fill(100, 4 * MIB), ERR_NOT_ADMITTED);
-	assert_int_equal(there(0, 20), 20);
-	f.rules = nothing;
+	assert_int_equal(count_cached(0, 20), 20);
+	f.rules = no_rules;
 }
 
 static void fill_tiny(uint64_t from, uint64_t to)
@@ -296,7 +300,7 @@ static void fill_tiny(uint64_t from, uint64_t to)
 		assert_int_equal(fill(from, 1), 1);
 }
 
-/* The first page of a file that lies in the slowest tier. */
+/* Caches the first page of each file.  Partial files go to the slowest tier. */
 static void begin_large(uint64_t from, uint64_t to)
 {
 	for (; from < to; from++)
@@ -313,7 +317,7 @@ static void a_group_finds_its_files_among_many_in_other_directories(
 	store_stop();
 	tf.capacity[TIER_SSD] = 256 * MIB;
 	tiers_start();
-	fill_tiny(40000, 40256); /* all subdirectories are there */
+	fill_tiny(40000, 40256); /* creates all subdirectories */
 	others = totals().used;
 	f.rules = (struct store_rules){ .group = OURS, .quota = 512 * MIB };
 	fill_tiny(10000, 13000);
@@ -326,22 +330,21 @@ static void a_group_finds_its_files_among_many_in_other_directories(
 	assert_int_equal(tier_of(0), TIER_AUTO);
 	assert_int_equal(tier_of(1), TIER_AUTO);
 	assert_int_equal(tier_of(9), TIER_HDD);
-	f.rules = nothing;
+	f.rules = no_rules;
 }
 
-static void what_is_pinned_counts_and_goes_before_others(
-	void **state ATTR_UNUSED)
+static void pinned_files_count_against_the_quota(void **state ATTR_UNUSED)
 {
 	struct store_rules both = ours;
 
 	both.pinned = true;
 	fill_small(0, 28, &ours);
 	fill_small(100, 120, &both);
-	assert_int_equal(there(100, 120), 20);
-	assert_in_range(there(0, 28), 6, 10);
+	assert_int_equal(count_cached(100, 120), 20);
+	assert_in_range(count_cached(0, 28), 6, 10);
 	fill_small(200, 300, &ours);
-	assert_int_equal(there(100, 120), 20);
-	assert_in_range(there(0, 300), 26, 30);
+	assert_int_equal(count_cached(100, 120), 20);
+	assert_in_range(count_cached(0, 300), 26, 30);
 }
 
 /* ---- tiers ---- */
@@ -364,7 +367,7 @@ static unsigned in_tier(enum tier t, uint64_t from, uint64_t to)
 	return n;
 }
 
-static void files_lie_where_they_are_pinned(void **state ATTR_UNUSED)
+static void files_move_to_their_pinned_tier(void **state ATTR_UNUSED)
 {
 	const struct store_rules memory = { .pinned = true,
 					    .tiers = 1 << TIER_MEMORY },
@@ -372,7 +375,7 @@ static void files_lie_where_they_are_pinned(void **state ATTR_UNUSED)
 					 .tiers = 1 << TIER_HDD };
 
 	use_tiers();
-	fill_small(1000, 1150, &nothing);
+	fill_small(1000, 1150, &no_rules);
 	fill_small(0, 20, &memory);
 	fill_small(100, 110, &hdd);
 	sim_run(f.loop, 10000);
@@ -380,9 +383,9 @@ static void files_lie_where_they_are_pinned(void **state ATTR_UNUSED)
 	assert_int_equal(in_tier(TIER_HDD, 100, 110), 10);
 	tiers_are_within();
 
-	/* What is pinned later gets there, in place of others. */
-	say(1130, 1140, &memory);
-	say(1000, 1005, &hdd);
+	/* Files that are pinned later move there, and displace other files. */
+	set_rules(1130, 1140, &memory);
+	set_rules(1000, 1005, &hdd);
 	sim_run(f.loop, 10000);
 	assert_int_equal(in_tier(TIER_MEMORY, 1130, 1140), 10);
 	assert_int_equal(in_tier(TIER_HDD, 1000, 1005), 5);
@@ -390,8 +393,8 @@ static void files_lie_where_they_are_pinned(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
-/* Whatever is wanted more. */
-static void what_is_pinned_to_a_tier_does_not_go_down(void **state ATTR_UNUSED)
+/* This holds even if other files are read more often. */
+static void files_pinned_to_a_tier_are_not_demoted(void **state ATTR_UNUSED)
 {
 	const struct store_rules memory = { .pinned = true,
 					    .tiers = 1 << TIER_MEMORY };
@@ -399,7 +402,7 @@ static void what_is_pinned_to_a_tier_does_not_go_down(void **state ATTR_UNUSED)
 
 	use_tiers();
 	fill_small(0, 20, &memory);
-	fill_small(1000, 1200, &nothing);
+	fill_small(1000, 1200, &no_rules);
 	for (i = 1100; i < 1200; i++) {
 		store_touch(f.store, i);
 		store_touch(f.store, i);
@@ -411,7 +414,7 @@ static void what_is_pinned_to_a_tier_does_not_go_down(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
-static void a_move_to_a_pinned_tier_goes_on_after_a_crash(
+static void a_move_to_a_pinned_tier_resumes_after_a_crash(
 	void **state ATTR_UNUSED)
 {
 	const struct store_rules memory = { .pinned = true,
@@ -419,7 +422,7 @@ static void a_move_to_a_pinned_tier_goes_on_after_a_crash(
 	uint64_t i;
 
 	use_tiers();
-	fill_small(1000, 1200, &nothing);
+	fill_small(1000, 1200, &no_rules);
 	for (i = 1150; i < 1160; i++)
 		assert_true(store_set_rules(f.store, i, &memory));
 	sim_run(f.loop, 0);
@@ -430,7 +433,7 @@ static void a_move_to_a_pinned_tier_goes_on_after_a_crash(
 	assert_int_equal(copies_of(1150), 1);
 }
 
-static void a_large_file_gets_there_when_it_is_complete(
+static void a_large_file_moves_to_its_tier_once_complete(
 	void **state ATTR_UNUSED)
 {
 	uint64_t at;
@@ -442,25 +445,25 @@ static void a_large_file_gets_there_when_it_is_complete(
 		assert_int_equal(fill_range(1, 6 * MIB, at, 2 * MIB), 2 * MIB);
 	sim_run(f.loop, 10000);
 	assert_int_equal(tier_of(1), TIER_SSD);
-	f.rules = nothing;
+	f.rules = no_rules;
 }
 
-TEST_MAIN(RULES_TEST(what_is_pinned_stays),
-	  RULES_TEST(what_is_here_can_be_pinned),
-	  RULES_TEST(what_is_pinned_comes_into_a_full_cache),
-	  RULES_TEST(what_is_pinned_does_not_go_for_what_is_pinned),
-	  RULES_TEST(no_way_to_go_first_takes_what_is_pinned),
-	  RULES_TEST(a_spare_copy_does_not_go_for_more_of_itself),
-	  RULES_TEST(a_directory_that_shrinks_keeps_what_is_pinned),
-	  RULES_TEST(what_is_never_cached_is_not),
+TEST_MAIN(RULES_TEST(pinned_files_are_not_evicted),
+	  RULES_TEST(cached_files_can_be_pinned),
+	  RULES_TEST(pinned_files_are_admitted_to_a_full_cache),
+	  RULES_TEST(pinned_files_do_not_evict_each_other),
+	  RULES_TEST(a_pin_overrides_evict_first),
+	  RULES_TEST(a_reclaimable_replica_does_not_evict_itself),
+	  RULES_TEST(a_shrinking_directory_keeps_pinned_files),
+	  RULES_TEST(never_cache_files_are_refused_or_evicted_first),
 	  RULES_TEST(rules_outlive_stops_and_crashes),
 	  RULES_TEST(a_scan_stays_within_its_quota),
 	  RULES_TEST(a_quota_is_shared_by_workers),
-	  RULES_TEST(a_quota_that_shrinks_is_kept_at_once),
-	  RULES_TEST(a_file_larger_than_the_quota_costs_nobody),
+	  RULES_TEST(a_reduced_quota_is_enforced_at_once),
+	  RULES_TEST(a_file_larger_than_the_quota_evicts_nothing),
 	  RULES_TEST(a_group_finds_its_files_among_many_in_other_directories),
-	  RULES_TEST(what_is_pinned_counts_and_goes_before_others),
-	  RULES_TEST(files_lie_where_they_are_pinned),
-	  RULES_TEST(what_is_pinned_to_a_tier_does_not_go_down),
-	  RULES_TEST(a_move_to_a_pinned_tier_goes_on_after_a_crash),
-	  RULES_TEST(a_large_file_gets_there_when_it_is_complete))
+	  RULES_TEST(pinned_files_count_against_the_quota),
+	  RULES_TEST(files_move_to_their_pinned_tier),
+	  RULES_TEST(files_pinned_to_a_tier_are_not_demoted),
+	  RULES_TEST(a_move_to_a_pinned_tier_resumes_after_a_crash),
+	  RULES_TEST(a_large_file_moves_to_its_tier_once_complete))

@@ -1,3 +1,5 @@
+/* Tests the writes that leave long runs of zeros as holes in a cached file. */
+
 #include "lib/test.h"
 
 #include <fcntl.h>

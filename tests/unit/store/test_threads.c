@@ -386,13 +386,13 @@ static void a_close_waits_for_who_asks_back(void **state ATTR_UNUSED)
 	loop_uv_run(f.loop);
 	assert_true(close(store_grant(f.store, 1)) == 0);
 	flip_bit(backing_path(1), 0);
-	store_on_let_go(f.store, on_asked_back, owner);
+	store_on_recall(f.store, on_asked_back, owner);
 	store_scrub(f.store, 0);
 	while (sem_trywait(&asking)) {
 		loop_post(f.loop, &last, on_last);
 		loop_uv_run(f.loop);
 	}
-	store_on_let_go(f.store, NULL, NULL);
+	store_on_recall(f.store, NULL, NULL);
 	sem_post(&cleared);
 	close_store();
 	assert_int_equal(*owner, 1);

@@ -509,7 +509,7 @@ static void more_than_there_is_memory_is_refused(void **state ATTR_UNUSED)
 	store_stop();
 	assert_int_equal(store_open(&s, &options, &err), -EINVAL);
 	assert_non_null(strstr(err.msg, tf.dirs[TIER_MEMORY]));
-	assert_non_null(strstr(err.msg, "in memory may take 1073741824 MiB"));
+	assert_non_null(strstr(err.msg, "in memory total 1073741824 MiB"));
 	sim_run(f.loop, 0);
 }
 

@@ -172,7 +172,7 @@ static void play(const char *evictor, uint64_t seed)
 	tf.capacity[TIER_HDD] = 5 * MIB;
 	tf.evictor = evictor;
 	tiers_start();
-	store_on_let_go(f.store, NULL, NULL); /* comes on any thread */
+	store_on_recall(f.store, NULL, NULL); /* comes on any thread */
 	for (; t.busy < IN_FLIGHT; t.busy++)
 		next(&t.slots[t.busy]);
 	loop_uv_run(f.loop);

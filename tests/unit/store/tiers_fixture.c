@@ -92,7 +92,7 @@ void tiers_start(void)
 			};
 	if (store_open(&f.store, &options, &err) != 0)
 		fail_msg("%s", err.msg);
-	store_on_let_go(f.store, on_let_go, NULL);
+	store_on_recall(f.store, on_let_go, NULL);
 }
 
 static void copy_aside(const char *dir)

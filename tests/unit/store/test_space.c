@@ -107,7 +107,7 @@ static void a_stream_of_large_files_stays_within(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(11, 5 * MIB), 5 * MIB);
 }
 
-static void a_file_larger_than_the_room_is_not_cached_whole(
+static void a_file_larger_than_the_cache_is_not_cached_whole(
 	void **state ATTR_UNUSED)
 {
 	uint64_t at, n = 0;
@@ -205,7 +205,7 @@ static void files_that_are_kept_do_not_stop_eviction(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(0, 100), 100);
 }
 
-static void room_held_by_grants_alone_is_enospc(void **state ATTR_UNUSED)
+static void space_held_by_grants_alone_is_enospc(void **state ATTR_UNUSED)
 {
 	restart_with(4 * MIB, "lru");
 	fill(1, 1900 * KIB);
@@ -260,9 +260,9 @@ static void files_go_where_a_disk_has_few_inodes(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(a_stream_of_small_files_stays_within),
 	  TEST_WITH(files_go_where_a_disk_has_few_inodes),
 	  TEST_WITH(a_stream_of_large_files_stays_within),
-	  TEST_WITH(a_file_larger_than_the_room_is_not_cached_whole),
+	  TEST_WITH(a_file_larger_than_the_cache_is_not_cached_whole),
 	  TEST_WITH(retention_admits_until_full),
 	  TEST_WITH(touching_keeps_a_file),
 	  TEST_WITH(granted_files_stay_and_are_asked_for),
 	  TEST_WITH(files_that_are_kept_do_not_stop_eviction),
-	  TEST_WITH(room_held_by_grants_alone_is_enospc))
+	  TEST_WITH(space_held_by_grants_alone_is_enospc))

@@ -1,4 +1,4 @@
-/* Room in a directory: who goes for whom. */
+/* Frees space in a cache directory by choosing and evicting victims. */
 
 #include <assert.h>
 #include <errno.h>
@@ -28,12 +28,12 @@ static uint64_t less(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-static bool covers(struct room have, struct room need)
+static bool covers(struct space have, struct space need)
 {
 	return have.bytes >= need.bytes && have.files >= need.files;
 }
 
-struct tier_space room_of_locked(const struct dir *d)
+struct tier_space space_of_locked(const struct dir *d)
 {
 	const uint64_t used = dir_used_locked(d) + DIR_SLACK;
 	const bool full = used < d->capacity && d->n_entries >= d->max_entries;
@@ -41,7 +41,7 @@ struct tier_space room_of_locked(const struct dir *d)
 	return (struct tier_space){ d->capacity, full ? d->capacity : used };
 }
 
-bool room_lacks_inodes(struct dir *d)
+bool space_lacks_inodes(struct dir *d)
 {
 	struct statvfs st;
 	uint64_t spare;
@@ -61,12 +61,12 @@ bool room_lacks_inodes(struct dir *d)
 	d->max_entries = less(d->n_entries + st.f_favail, spare);
 	mutex_unlock(&d->store->mutex);
 	if (first)
-		log_warn("the disk has no more inodes, files go for others",
+		log_warn("disk is out of inodes, evicting to cache new files",
 			 "dir=%s files=%" PRIu64, d->path, d->max_entries);
 	return lacks;
 }
 
-void room_look_at_inodes(struct dir *d)
+void space_check_inodes(struct dir *d)
 {
 	bool close;
 
@@ -74,7 +74,7 @@ void room_look_at_inodes(struct dir *d)
 	close = d->n_entries + SPARE_INODES >= d->max_entries;
 	mutex_unlock(&d->store->mutex);
 	if (close)
-		(void)room_lacks_inodes(d);
+		(void)space_lacks_inodes(d);
 }
 
 static ssize_t measure_work(struct task *t)
@@ -115,8 +115,9 @@ void store_measure_disks(struct store *s)
 	}
 }
 
-struct evict_node *room_victim_locked(struct dir *d, const struct evict_node *n,
-				      struct evict_node *after)
+struct evict_node *space_victim_locked(struct dir *d,
+				       const struct evict_node *n,
+				       struct evict_node *after)
 {
 	struct list *next = after ? after->link.next : d->first_to_go.next;
 
@@ -131,7 +132,7 @@ struct evict_node *room_victim_locked(struct dir *d, const struct evict_node *n,
 
 /* Ids of granted files in the way, as much as is needed: each is asked for
  * once until it is granted again. */
-static void ask_for(struct entry *e, struct buffer *ask, struct room *asked)
+static void ask_for(struct entry *e, struct buffer *ask, struct space *asked)
 {
 	if (e->asked)
 		return;
@@ -145,18 +146,18 @@ static void ask_for(struct entry *e, struct buffer *ask, struct room *asked)
 struct search {
 	struct dir *dir;
 	const struct evict_node *n;
-	struct group *group; /* not NULL: of this one only */
+	struct quota_group *group; /* not NULL: of this one only */
 };
 
 /* The next of them after `after`, or the first; NULL: there are no more. */
 static struct entry *next_victim(const struct search *s, struct entry *after)
 {
 	struct evict_node *v = after ? &after->node : NULL;
-	const struct member *m = NULL;
+	const struct quota_member *m = NULL;
 	unsigned i;
 
 	if (!s->group) {
-		v = room_victim_locked(s->dir, s->n, v);
+		v = space_victim_locked(s->dir, s->n, v);
 		return v ? entry_of(v) : NULL;
 	}
 	v = after ? &after->member->node : NULL;
@@ -164,7 +165,7 @@ static struct entry *next_victim(const struct search *s, struct entry *after)
 		v = evictor_victim(s->group->evictor, s->n, v);
 		if (!v)
 			return NULL;
-		m = container_of(v, struct member, node);
+		m = container_of(v, struct quota_member, node);
 		if (m->entry->dir == s->dir && (!s->n || v->id != s->n->id))
 			return m->entry;
 	}
@@ -173,13 +174,13 @@ static struct entry *next_victim(const struct search *s, struct entry *after)
 
 /* Whether victims that make up for `need` can go; those that are granted are
  * asked for if not. */
-static bool enough(const struct search *s, struct room need, struct buffer *ask,
-		   bool *in_use)
+static bool enough(const struct search *s, struct space need,
+		   struct buffer *ask, bool *in_use)
 {
-	const struct room ahead = { need.bytes * ASK_AHEAD,
-				    need.files * ASK_AHEAD };
+	const struct space ahead = { need.bytes * ASK_AHEAD,
+				     need.files * ASK_AHEAD };
 	struct entry *e = next_victim(s, NULL);
-	struct room have = { 0 }, asked = { 0 };
+	struct space have = { 0 }, asked = { 0 };
 	unsigned skipped = 0;
 
 	for (; e && !covers(have, need) && skipped < MAX_SKIPPED;
@@ -198,12 +199,12 @@ static bool enough(const struct search *s, struct room need, struct buffer *ask,
 }
 
 /* Of what goes, `promised` bytes are room for the file that comes. */
-static void evict(const struct search *s, struct room need, uint64_t promised,
+static void evict(const struct search *s, struct space need, uint64_t promised,
 		  struct list *gone)
 {
 	struct store_totals *totals = &s->dir->store->totals;
 	struct entry *next = next_victim(s, NULL), *e;
-	struct room have = { 0 };
+	struct space have = { 0 };
 	uint64_t rest;
 
 	while (!covers(have, need)) {
@@ -226,18 +227,19 @@ static void evict(const struct search *s, struct room need, uint64_t promised,
 }
 
 /* What `d` lacks for `need` more. */
-static struct room lacking_locked(const struct dir *d, struct room need)
+static struct space lacking_locked(const struct dir *d, struct space need)
 {
 	/* What was promised is charged twice until the files are removed.  The
 	 * rest of them is nobody's until then. */
 	const uint64_t bytes =
 		dir_used_locked(d) - d->promised_bytes + need.bytes + DIR_SLACK;
 
-	return (struct room){ less(bytes, d->capacity),
-			      less(d->n_entries + need.files, d->max_entries) };
+	return (struct space){ less(bytes, d->capacity),
+			       less(d->n_entries + need.files,
+				    d->max_entries) };
 }
 
-static int make_locked(const struct search *s, struct room lacks,
+static int make_locked(const struct search *s, struct space lacks,
 		       uint64_t promised, struct list *gone, struct buffer *ask)
 {
 	bool in_use;
@@ -248,11 +250,11 @@ static int make_locked(const struct search *s, struct room lacks,
 	return 0;
 }
 
-int room_make_locked(struct dir *d, const struct evict_node *n,
-		     struct room need, struct list *gone, struct buffer *ask)
+int space_make_locked(struct dir *d, const struct evict_node *n,
+		      struct space need, struct list *gone, struct buffer *ask)
 {
 	const struct search search = { d, n, NULL };
-	const struct room lacks = lacking_locked(d, need);
+	const struct space lacks = lacking_locked(d, need);
 
 	if (!lacks.bytes && !lacks.files)
 		return 0;
@@ -261,13 +263,14 @@ int room_make_locked(struct dir *d, const struct evict_node *n,
 	return make_locked(&search, lacks, lacks.bytes, gone, ask);
 }
 
-int room_make_in_group_locked(struct dir *d, struct group *g, uint64_t over,
-			      const struct evict_node *n, struct room need,
-			      struct list *gone, struct buffer *ask)
+int space_make_in_group_locked(struct dir *d, struct quota_group *g,
+			       uint64_t over, const struct evict_node *n,
+			       struct space need, struct list *gone,
+			       struct buffer *ask)
 {
 	const struct search search = { d, n, g };
-	const struct room lacks = lacking_locked(d, need);
-	struct room goes = lacks;
+	const struct space lacks = lacking_locked(d, need);
+	struct space goes = lacks;
 
 	if (over > g->used)
 		return ERR_NOT_ADMITTED;
@@ -276,10 +279,10 @@ int room_make_in_group_locked(struct dir *d, struct group *g, uint64_t over,
 	return make_locked(&search, goes, lacks.bytes, gone, ask);
 }
 
-void room_ask(struct store *s, struct buffer *ask)
+void space_recall_grants(struct store *s, struct buffer *ask)
 {
 	if (ask->len)
-		store_ask_back(s, (uint64_t *)(void *)ask->at,
-			       ask->len / sizeof(uint64_t));
+		store_recall_grants(s, (uint64_t *)(void *)ask->at,
+				    ask->len / sizeof(uint64_t));
 	buffer_close(ask);
 }

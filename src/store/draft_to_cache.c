@@ -1,10 +1,11 @@
 /*
- * Makes a cached file of a draft that was written in order, on a disk thread:
- * its file is renamed, and then the index tells of it, as after a fill.
+ * Turns a sequentially written draft into a cached file once it is persisted,
+ * without copying its data.  A disk thread renames the draft's file, and then
+ * adds it to the cache index like any newly cached file.
  *
- * A crash in between leaves a file that the next start removes.  Where the file
- * is not to be cached, or anything fails, the draft is just removed: a storage
- * has its bytes.
+ * A crash between the two steps leaves a file that the next startup removes.
+ * If the file must not be cached, or if anything fails, the draft is simply
+ * removed, because the storage has its data.
  */
 
 #include <errno.h>
@@ -16,34 +17,35 @@
 #include "store/draft_log.h"
 #include "store/index.h"
 
-/* Whether the rules let it be cached, and it is not so already. */
-static bool is_wanted_locked(const struct log_files *f,
-			     const struct store_draft_req *req)
+/* Returns whether the file may be cached and is not fully cached already. */
+static bool should_cache_locked(const struct log_files *f,
+				const struct store_draft_req *req)
 {
-	const struct dir *d = f->shelf->dir;
+	const struct dir *d = f->folder->dir;
 	const struct entry *e = map_get(&d->store->files, req->file);
 
-	return !f->shelf->aside && d->service != OUT_OF_SERVICE &&
+	return !f->folder->inactive && d->service != OUT_OF_SERVICE &&
 	       !req->rules.never && !(e && entry_complete(e)) &&
 	       !map_get(&d->store->held, req->file);
 }
 
-/* The room that the draft had is there; a quota may have none. */
+/* The file reuses the draft's disk space, but it may still exceed a quota. */
 static bool fits_quota_locked(struct entry *e, const struct store_rules *rules,
-			      struct list *gone, struct buffer *ask)
+			      struct list *gone, struct buffer *recalls)
 {
 	struct store *s = e->dir->store;
-	struct group *g = rules_group_locked(s, rules);
+	struct quota_group *g = rules_group_locked(s, rules);
 	const uint64_t over = g ? rules_over_locked(s, g, e->used) : 0;
 
 	return !over ||
-	       !room_make_in_group_locked(e->dir, g, over, NULL,
-					  (struct room){ 0 }, gone, ask) ||
+	       !space_make_in_group_locked(e->dir, g, over, NULL,
+					   (struct space){ 0 }, gone,
+					   recalls) ||
 	       rules->pinned;
 }
 
 /* Makes the file at `from` the backing file of `e`. */
-static int take_file(struct entry *e, const char *from)
+static int rename_to_backing_file(struct entry *e, const char *from)
 {
 	const int dir = e->dir->fd;
 	const int fd = openat(dir, from, O_WRONLY | O_CLOEXEC);
@@ -68,14 +70,16 @@ static int take_file(struct entry *e, const char *from)
 	return renameat(dir, from, dir, to) < 0 ? -errno : 0;
 }
 
-/* In place of what reads of the draft have cached of it. */
-static bool list_locked(struct entry *e, const struct store_rules *rules,
-			const uint32_t *sums, struct list *gone)
+/* Adds `e` to the cache.  It replaces any part of the file that reads of the
+ * draft have already cached. */
+static bool add_to_cache_locked(struct entry *e,
+				const struct store_rules *rules,
+				const uint32_t *sums, struct list *gone)
 {
 	struct store *s = e->dir->store;
 	struct entry *part = map_get(&s->files, e->node.id);
 
-	/* Of two in an index, the one that was begun later counts. */
+	/* If an index has two entries for a file, the higher `seq` wins. */
 	if (part && part->dir == e->dir && part->seq > e->seq)
 		return false;
 	if (part)
@@ -90,12 +94,12 @@ static bool list_locked(struct entry *e, const struct store_rules *rules,
 	return true;
 }
 
-void draft_log_keep(struct log_files *f, const struct store_draft_req *req,
-		    bool apart, const uint32_t *sums, bool verified)
+void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
+			bool in_data_file, const uint32_t *sums, bool verified)
 {
-	struct dir *d = f->shelf->dir;
+	struct dir *d = f->folder->dir;
 	struct entry *e = entry_new(d, req->file, req->length);
-	struct buffer ask = { 0 };
+	struct buffer recalls = { 0 };
 	char path[LOG_PATH];
 	bool taken, listed;
 	struct list gone;
@@ -103,21 +107,22 @@ void draft_log_keep(struct log_files *f, const struct store_draft_req *req,
 	e->verified = verified;
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
-	taken = is_wanted_locked(f, req);
+	taken = should_cache_locked(f, req);
 	e->seq = d->next_seq++;
 	mutex_unlock(&d->store->mutex);
-	/* A log without its data would be a damaged draft after a crash. */
+	/* Remove the log first.  After a crash, a log without its data file
+	 * would look like a damaged draft. */
 	draft_log_path(f, false, path);
-	if (apart)
+	if (in_data_file)
 		(void)unlinkat(d->fd, path, 0);
-	draft_log_path(f, apart, path);
-	taken = taken && take_file(e, path) == 0;
+	draft_log_path(f, in_data_file, path);
+	taken = taken && rename_to_backing_file(e, path) == 0;
 	draft_log_remove(f);
 
 	mutex_lock(&d->store->mutex);
-	listed = taken && is_wanted_locked(f, req) &&
-		 fits_quota_locked(e, &req->rules, &gone, &ask) &&
-		 list_locked(e, &req->rules, sums, &gone);
+	listed = taken && should_cache_locked(f, req) &&
+		 fits_quota_locked(e, &req->rules, &gone, &recalls) &&
+		 add_to_cache_locked(e, &req->rules, sums, &gone);
 	mutex_unlock(&d->store->mutex);
 	if (!listed) {
 		entry_path(e, path);
@@ -126,6 +131,6 @@ void draft_log_keep(struct log_files *f, const struct store_draft_req *req,
 		entry_free(e);
 	}
 	dir_remove_all(&gone);
-	room_ask(d->store, &ask);
+	space_recall_grants(d->store, &recalls);
 	index_flush(d);
 }

@@ -1,4 +1,7 @@
-/* Loans: bytes of a backing file that others send from there themselves. */
+/*
+ * Opens ranges of cached files for sendfile: verifies a range, and gives the
+ * caller a descriptor from which to send it.
+ */
 
 #include <assert.h>
 #include <errno.h>
@@ -13,23 +16,23 @@
 
 /* ---- the descriptor ---- */
 
-/* Loans of one file that overlap in time share it.  -1: it cannot be opened. */
-static int loan_open(struct entry *e, bool *send_failed)
+/* Returns the descriptor that all open ranges of the file share, or -1. */
+static int range_fd_get(struct entry *e, bool *send_failed)
 {
 	struct mutex *mutex = &e->dir->store->mutex;
 	int fd, own = -1;
 
 	mutex_lock(mutex);
-	if (!e->loans) {
+	if (!e->open_ranges) {
 		mutex_unlock(mutex);
 		own = entry_open_file(e, O_RDONLY);
 		if (own < 0)
 			return -1;
 		mutex_lock(mutex);
 	}
-	if (e->loans++ == 0)
-		e->loan_fd = own;
-	fd = e->loan_fd;
+	if (e->open_ranges++ == 0)
+		e->range_fd = own;
+	fd = e->range_fd;
 	*send_failed = e->send_failed;
 	mutex_unlock(mutex);
 	if (own >= 0 && own != fd)
@@ -37,12 +40,12 @@ static int loan_open(struct entry *e, bool *send_failed)
 	return fd;
 }
 
-static void loan_close(struct entry *e)
+static void range_fd_put(struct entry *e)
 {
 	int fd;
 
 	mutex_lock(&e->dir->store->mutex);
-	fd = --e->loans ? -1 : e->loan_fd;
+	fd = --e->open_ranges ? -1 : e->range_fd;
 	mutex_unlock(&e->dir->store->mutex);
 	if (fd >= 0)
 		close(fd);
@@ -122,38 +125,39 @@ static ssize_t probe(const struct entry *e, int fd, const struct store_req *req,
 	return read_at_once(e, fd, buf, req->len, req->offset);
 }
 
-/* ---- loans ---- */
+/* ---- opening and closing ranges ---- */
 
 /* The caller uses the entry, of which the range is present. */
-static ssize_t lend(struct entry *e, const struct store_req *req,
-		    struct store_loan *loan, bool verified, bool at_once)
+static ssize_t open_range(struct entry *e, const struct store_req *req,
+			  struct store_range *range, bool verified,
+			  bool at_once)
 {
 	bool send_failed;
 	ssize_t n;
 
-	loan->fd = loan_open(e, &send_failed);
-	if (loan->fd < 0)
+	range->fd = range_fd_get(e, &send_failed);
+	if (range->fd < 0)
 		return -EAGAIN; /* a read finds out why */
 	if (at_once && req->sums_sent && !send_failed &&
-	    is_in_memory(e, loan->fd, req))
+	    is_in_memory(e, range->fd, req))
 		n = (ssize_t)req->len;
 	else if (at_once && verified && is_less_than_a_page(e, req))
-		n = probe(e, loan->fd, req, send_failed);
+		n = probe(e, range->fd, req, send_failed);
 	else
-		n = compare(e, loan->fd, req, at_once);
+		n = compare(e, range->fd, req, at_once);
 	if (n < 0) {
-		loan_close(e);
+		range_fd_put(e);
 		return n;
 	}
-	loan->entry = e;
+	range->entry = e;
 	if (!verified && req->len == e->size)
 		check_passed(e);
 	return n;
 }
 
-/* The entry stays in use for as long as the loan lasts. */
-static ssize_t lend_present(struct store *s, const struct store_req *req,
-			    struct store_loan *loan, bool at_once)
+/* The entry stays in use until the range is closed. */
+static ssize_t open_cached_range(struct store *s, const struct store_req *req,
+				 struct store_range *range, bool at_once)
 {
 	struct entry *e;
 	bool verified;
@@ -163,31 +167,32 @@ static ssize_t lend_present(struct store *s, const struct store_req *req,
 	e = store_use(s, req, &len, &verified);
 	if (!e)
 		return -ENOENT;
-	n = len == req->len ? lend(e, req, loan, verified, at_once) : -EAGAIN;
+	n = len == req->len ? open_range(e, req, range, verified, at_once)
+			    : -EAGAIN;
 	if (n < 0)
 		store_unuse(e, at_once);
 	return n;
 }
 
 /* On a disk thread. */
-static ssize_t lend_work(struct task *t)
+static ssize_t open_range_work(struct task *t)
 {
 	struct store_req *req = container_of(t, struct store_req, task);
 
-	return lend_present(req->store, req, req->loan, false);
+	return open_cached_range(req->store, req, req->range, false);
 }
 
-void store_lend(struct store *s, struct store_req *req, struct store_loan *loan,
-		store_done_fn done)
+void store_open_range(struct store *s, struct store_req *req,
+		      struct store_range *range, store_done_fn done)
 {
-	req->loan = loan;
-	store_submit(s, req, lend_work, done);
+	req->range = range;
+	store_submit(s, req, open_range_work, done);
 }
 
-ssize_t store_try_lend(struct store *s, const struct store_req *req,
-		       struct store_loan *loan)
+ssize_t store_try_open_range(struct store *s, const struct store_req *req,
+			     struct store_range *range)
 {
-	return lend_present(s, req, loan, true);
+	return open_cached_range(s, req, range, true);
 }
 
 size_t store_sums(struct store *s, const struct store_req *req, uint32_t *sums,
@@ -211,18 +216,18 @@ size_t store_sums(struct store *s, const struct store_req *req, uint32_t *sums,
 	return n;
 }
 
-void store_doubt(const struct store_loan *loan)
+void store_range_send_failed(const struct store_range *range)
 {
-	struct entry *e = loan->entry;
+	struct entry *e = range->entry;
 
 	mutex_lock(&e->dir->store->mutex);
 	e->send_failed = true;
 	mutex_unlock(&e->dir->store->mutex);
 }
 
-void store_return(struct store_loan *loan)
+void store_close_range(struct store_range *range)
 {
-	loan_close(loan->entry);
-	store_unuse(loan->entry, true);
-	loan->entry = NULL;
+	range_fd_put(range->entry);
+	store_unuse(range->entry, true);
+	range->entry = NULL;
 }
