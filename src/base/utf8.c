@@ -44,7 +44,7 @@ static uint32_t code_point(const unsigned char *c, size_t n)
 	return code;
 }
 
-uint32_t utf8_harm(const void *character, size_t len)
+uint32_t utf8_unsafe_code_point(const void *character, size_t len)
 {
 	const uint32_t code = code_point(character, len);
 	const bool controls = code < 0x20 || (code >= 0x7f && code < 0xa0);
@@ -57,7 +57,7 @@ uint32_t utf8_harm(const void *character, size_t len)
 	return controls || ends_line || changes_direction ? code : 0;
 }
 
-char *utf8_for_people(const void *s, size_t len)
+char *utf8_for_terminal(const void *s, size_t len)
 {
 	const unsigned char *c = s;
 	char *text = mem_alloc(4 * len + 1), *to = text;
@@ -65,7 +65,7 @@ char *utf8_for_people(const void *s, size_t len)
 
 	for (; len; c += n, len -= n) {
 		n = utf8_length(c, len);
-		if (n && *c && !utf8_harm(c, n)) {
+		if (n && *c && !utf8_unsafe_code_point(c, n)) {
 			memcpy(to, c, n);
 			to += n;
 			continue;

@@ -21,14 +21,14 @@ size_t utf8_length(const void *s, size_t left);
  * a control character, a line separator or a bidirectional override.  Returns 0
  * for an ordinary character.
  */
-uint32_t utf8_harm(const void *character, size_t len);
+uint32_t utf8_unsafe_code_point(const void *character, size_t len);
 
 /*
  * Escapes a name, or a message that contains names, as one line that is safe to
  * print on a terminal.  Invalid bytes and the bytes of unsafe characters become
  * octal escapes (\ooo).  The caller frees the result.
  */
-char *utf8_for_people(const void *s, size_t len) MUST_CHECK;
+char *utf8_for_terminal(const void *s, size_t len) MUST_CHECK;
 
 /*
  * Encodes bytes reversibly as valid UTF-8, for JSON.  An invalid byte becomes

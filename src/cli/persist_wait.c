@@ -13,7 +13,7 @@
 #include "cli/progress.h"
 #include "cli/text.h"
 
-struct persist_wait {
+struct cli_persist_wait {
 	struct progress progress;
 	const char *path;
 	uint64_t since; /* from the last reply, for the next request */
@@ -30,7 +30,7 @@ struct persist_wait {
 static int on_persist(void *arg, const void *reply)
 {
 	const struct persist_reply *r = reply;
-	struct persist_wait *w = arg;
+	struct cli_persist_wait *w = arg;
 	const int code = r->trouble       ? -(int)r->trouble
 			 : r->stalled.len ? -ETIME
 					  : 0;
@@ -67,7 +67,7 @@ static int on_persist(void *arg, const void *reply)
 	return 0;
 }
 
-static bool has_time(const struct persist_wait *w, uint64_t end_ms,
+static bool has_time(const struct cli_persist_wait *w, uint64_t end_ms,
 		     uint64_t stall_ms)
 {
 	const uint64_t now_ms = loop_now_ms(w->progress.cli->loop);
@@ -79,7 +79,7 @@ static bool has_time(const struct persist_wait *w, uint64_t end_ms,
 static int wait_until(struct cli *cli, const char *path, bool all,
 		      uint64_t end_ms, uint64_t stall_ms)
 {
-	struct persist_wait w = { .path = path };
+	struct cli_persist_wait w = { .path = path };
 	int rv = cli_connect(cli);
 
 	if (rv)

@@ -121,7 +121,7 @@ static void find_mountpoints(const struct search *s)
 char *process_api_address(struct cli *cli)
 {
 	char *dir = cli_state_dir(cli), *address = NULL;
-	struct node n;
+	struct local_node n;
 	size_t i;
 
 	if (node_read(&n, dir, NULL) == 0)

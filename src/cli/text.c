@@ -134,7 +134,7 @@ const char *text_group(uint32_t gid)
 
 void text_name(FILE *out, const void *name, size_t len)
 {
-	char *text = utf8_for_people(name, len);
+	char *text = utf8_for_terminal(name, len);
 
 	fputs(text, out);
 	free(text);
@@ -147,7 +147,7 @@ const char *text_shown(const void *name, size_t len)
 	char **text = &last[at++ % ARRAY_SIZE(last)];
 
 	free(*text);
-	*text = utf8_for_people(name, len);
+	*text = utf8_for_terminal(name, len);
 	return *text;
 }
 
@@ -168,7 +168,7 @@ static bool is_harmful(const char *text)
 
 	for (; left; text += n, left -= n) {
 		n = utf8_length(text, left); /* it is valid */
-		if (n > 1 && utf8_harm(text, n))
+		if (n > 1 && utf8_unsafe_code_point(text, n))
 			return true;
 	}
 	return false;

@@ -24,7 +24,7 @@ const char *text_user(uint32_t uid);
 const char *text_group(uint32_t gid);
 
 /*
- * A name, or a sentence with names in it, as utf8_for_people() writes it: all
+ * A name, or a sentence with names in it, as utf8_for_terminal() writes it: all
  * that comes from outside and is printed goes through one of these.
  * text_shown() is for a printf: valid until the eighth next call.
  */

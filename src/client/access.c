@@ -7,7 +7,7 @@
 #include <linux/posix_acl_xattr.h>
 #include <string.h>
 
-static bool is_member(const struct access_who *who, uint32_t gid)
+static bool is_member(const struct access_user *who, uint32_t gid)
 {
 	for (size_t i = 0; i < who->n_groups; i++)
 		if (who->groups[i] == gid)
@@ -22,7 +22,7 @@ static bool has_all(unsigned bits, unsigned wanted)
 
 /* If an entry has an ACL, the group bits of its mode are the ACL's mask.  An
  * ACL lists its user entries before its group entries. */
-bool access_is_granted(const struct access_who *who, const struct attr *a,
+bool access_is_granted(const struct access_user *who, const struct attr *a,
 		       schema_bytes acl, unsigned wanted)
 {
 	struct posix_acl_xattr_entry e;

@@ -6,7 +6,7 @@
 
 #include "wire/messages.h"
 
-struct access_who {
+struct access_user {
 	uint32_t uid, gid;
 	const uint32_t *groups; /* supplementary groups */
 	size_t n_groups;
@@ -15,5 +15,5 @@ struct access_who {
 /* `acl` is the value of the xattr "system.posix_acl_access", or empty.
  * `wanted` is a combination of R_OK, W_OK and X_OK.  A single ACL entry must
  * grant all of the wanted bits. */
-bool access_is_granted(const struct access_who *who, const struct attr *a,
+bool access_is_granted(const struct access_user *who, const struct attr *a,
 		       schema_bytes acl, unsigned wanted);

@@ -21,7 +21,7 @@ static void on_checked(struct cluster_call *call, int code ATTR_UNUSED,
  * is a separate call, because the reader's retry may go to another replica. */
 static void request_verification(const struct cluster_call *bad)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = bad->worker,
 		.once = true,
@@ -37,8 +37,8 @@ static void request_verification(const struct cluster_call *bad)
 	log_warn("checksum mismatch in data from a worker, retrying the read",
 		 "worker=%" PRIu32 " file=%" PRIu64 " offset=%" PRIu64,
 		 how.worker, req.id, req.offset);
-	cluster_ask(bad->cluster, call, &how, RPC_WORKER_METHOD(read), &req,
-		    on_checked);
+	cluster_send(bad->cluster, call, &how, RPC_WORKER_METHOD(read), &req,
+		     on_checked);
 }
 
 bool checksums_match(const struct cluster_call *call,

@@ -43,7 +43,7 @@ void draft_set_spill(struct draft *d, enum draft_spill to)
 	d->spill = to;
 }
 
-uint64_t writers_least_capacity(struct client *c)
+uint64_t writers_min_capacity(struct client *c)
 {
 	const struct worker_set *live = &c->cluster.set.live;
 	uint64_t least = 0, one;
@@ -286,14 +286,15 @@ void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,
 	const struct draft_location p = draft_location_now(d);
 	const struct draft_read_request req = { p.draft, p.seq, offset,
 						(uint32_t)len };
-	struct cluster_how how = { CLUSTER_WORKER, .worker = p.workers[0],
-				   .data = buf, .data_len = len };
+	struct cluster_call_options how = { CLUSTER_WORKER,
+					    .worker = p.workers[0], .data = buf,
+					    .data_len = len };
 
 	for (unsigned i = p.n_workers; i--;)
 		if (draft_worker_is_up(d, p.workers[i]))
 			how.worker = p.workers[i];
-	cluster_ask(&d->client->cluster, call, &how,
-		    RPC_WORKER_METHOD(draft_read), &req, done);
+	cluster_send(&d->client->cluster, call, &how,
+		     RPC_WORKER_METHOD(draft_read), &req, done);
 }
 
 void draft_committed(struct draft *d)

@@ -22,13 +22,15 @@ static struct draft_call *start_call(struct draft *d, uint32_t worker,
 				     const struct rpc_method *method,
 				     const void *request, cluster_done_fn done)
 {
-	const struct cluster_how how = { CLUSTER_WORKER, .worker = worker };
+	const struct cluster_call_options how = { CLUSTER_WORKER,
+						  .worker = worker };
 	struct draft_call *c = mem_alloc(sizeof(*c));
 
 	c->draft = d;
 	c->worker = worker;
 	list_push_back(&d->calls, &c->link);
-	cluster_ask(&d->client->cluster, &c->call, &how, method, request, done);
+	cluster_send(&d->client->cluster, &c->call, &how, method, request,
+		     done);
 	draft_watch_workers(d);
 	return c;
 }
@@ -59,7 +61,7 @@ static bool has_space_elsewhere(const struct draft *d, uint32_t worker)
 			return true;
 	return draft_can_restart(d) && d->n_excluded < DRAFT_EXCLUDED_MAX &&
 	       draft_next_worker(d) &&
-	       d->s.length <= writers_least_capacity(d->client) / 2;
+	       d->s.length <= writers_min_capacity(d->client) / 2;
 }
 
 /* A draft may spill if its write type waits for the storage and no commit is

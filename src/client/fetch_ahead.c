@@ -29,7 +29,7 @@ static void on_fetch_ahead_reply(struct cluster_call *call, int code,
 void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 			client_ahead_fn done)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_HOME,
 		.file = ahead->id,
 		.endless = true,
@@ -37,8 +37,9 @@ void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 	};
 
 	ahead->done = done;
-	cluster_ask(&c->cluster, &ahead->call, &how,
-		    RPC_WORKER_METHOD(fetch_ahead), NULL, on_fetch_ahead_reply);
+	cluster_send(&c->cluster, &ahead->call, &how,
+		     RPC_WORKER_METHOD(fetch_ahead), NULL,
+		     on_fetch_ahead_reply);
 }
 
 void client_ahead_cancel(struct client_ahead *ahead)

@@ -49,7 +49,7 @@ static void on_released(struct cluster_call *call, int code ATTR_UNUSED,
 void grants_tell(struct client *c, uint32_t worker,
 		 const struct release_request *req)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER,
 		.worker = worker,
 		.once = true,
@@ -59,8 +59,8 @@ void grants_tell(struct client *c, uint32_t worker,
 	if (c->closed)
 		return;
 	r = mem_alloc(sizeof(*r));
-	cluster_ask(&c->cluster, &r->call, &how, RPC_WORKER_METHOD(release),
-		    req, on_released);
+	cluster_send(&c->cluster, &r->call, &how, RPC_WORKER_METHOD(release),
+		     req, on_released);
 }
 
 static void release(struct client *c, uint32_t worker, const uint64_t *ids,
@@ -351,7 +351,7 @@ bool client_grant_ask(struct client *c, struct client_grant_ask *ask)
 	const struct open_request req = { .id = ask->id,
 					  .grant = true,
 					  .again = true };
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER,
 		.worker = ask->worker,
 		.once = true,
@@ -361,8 +361,8 @@ bool client_grant_ask(struct client *c, struct client_grant_ask *ask)
 	    !peer_is_local(p))
 		return false;
 	ask->client = c;
-	cluster_ask(&c->cluster, &ask->call, &how, RPC_WORKER_METHOD(open),
-		    &req, on_grant_answer);
+	cluster_send(&c->cluster, &ask->call, &how, RPC_WORKER_METHOD(open),
+		     &req, on_grant_answer);
 	return true;
 }
 
@@ -455,7 +455,7 @@ static void prepare_open(struct cluster_call *call)
 void client_open(struct client *c, struct client_open *open,
 		 client_open_fn done)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_HOME,
 		.file = open->id,
 		.once = true,
@@ -477,8 +477,8 @@ void client_open(struct client *c, struct client_open *open,
 		loop_post(c->loop, &open->task, on_held);
 		return;
 	}
-	cluster_ask(&c->cluster, &open->call, &how, RPC_WORKER_METHOD(open),
-		    NULL, on_open_answer);
+	cluster_send(&c->cluster, &open->call, &how, RPC_WORKER_METHOD(open),
+		     NULL, on_open_answer);
 }
 
 void client_open_cancel(struct client_open *open)

@@ -30,7 +30,7 @@ enum {
 	SLACK_MS = 100,
 	RETRY_MS = 1000,      /* after the master has rejected a renewal */
 	LEAVE_MS = 200,       /* timeout of the call that ends the session */
-	CONTENDED_MS = 10000, /* see leases_are_in_the_way() */
+	CONTENDED_MS = 10000, /* see leases_dir_is_contended() */
 };
 
 /* Invalidation state, shared by all keys that hash to one slot. */
@@ -111,7 +111,8 @@ static uint64_t valid_until(const struct leases *l, uint64_t key,
 			    struct lease_stamp stamp, bool but_own)
 {
 	const struct key_state *k = &l->keys[lease_slot(key)];
-	const uint64_t at_ms = stamp.at_ms, brief_ms = at_ms + l->o.loan_ms;
+	const uint64_t at_ms = stamp.at_ms,
+		       brief_ms = at_ms + l->o.kernel_ttl_ms;
 
 	if (at_ms <= k->invalidated_ms || at_ms <= l->all.invalidated_ms ||
 	    l->closed)
@@ -126,7 +127,8 @@ static uint64_t valid_until(const struct leases *l, uint64_t key,
 		       : brief_ms;
 }
 
-bool leases_hold(const struct leases *l, uint64_t key, struct lease_stamp stamp)
+bool leases_is_valid(const struct leases *l, uint64_t key,
+		     struct lease_stamp stamp)
 {
 	return now_ms(l) < valid_until(l, key, stamp, false);
 }
@@ -137,62 +139,63 @@ bool leases_changed_since(const struct leases *l, uint64_t key,
 	return stamp.position < l->keys[lease_slot(key)].changed;
 }
 
-bool leases_hold_but_own(const struct leases *l, uint64_t key,
-			 struct lease_stamp stamp)
+bool leases_is_valid_ignoring_own(const struct leases *l, uint64_t key,
+				  struct lease_stamp stamp)
 {
 	return now_ms(l) < valid_until(l, key, stamp, true);
 }
 
-uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
-			   struct lease_stamp stamp)
+uint64_t leases_issue_attr_ttl(struct leases *l, uint64_t key,
+			       struct lease_stamp stamp)
 {
 	const uint64_t now = now_ms(l);
 	uint64_t ms = ms_until(valid_until(l, key, stamp, false), now);
 
-	if (!ms || !l->o.loan_ms)
+	if (!ms || !l->o.kernel_ttl_ms)
 		return 0;
-	if (l->o.loan_ms > LEASE_MS)
-		return l->unsupported ? ms : l->o.loan_ms;
-	if (ms > l->o.loan_ms)
-		ms = l->o.loan_ms;
+	if (l->o.kernel_ttl_ms > LEASE_MS)
+		return l->unsupported ? ms : l->o.kernel_ttl_ms;
+	if (ms > l->o.kernel_ttl_ms)
+		ms = l->o.kernel_ttl_ms;
 	raise_to(&l->all.ttl_until_ms, now + ms + SLACK_MS);
 	return ms;
 }
 
-uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
+uint64_t leases_issue_ttl(struct leases *l, uint64_t key,
+			  struct lease_stamp stamp)
 {
-	const uint64_t ms = leases_lend_attrs(l, key, stamp);
+	const uint64_t ms = leases_issue_attr_ttl(l, key, stamp);
 
-	if (ms && l->o.loan_ms <= LEASE_MS)
+	if (ms && l->o.kernel_ttl_ms <= LEASE_MS)
 		raise_to(&l->keys[lease_slot(key)].ttl_until_ms,
 			 now_ms(l) + ms + SLACK_MS);
 	return ms;
 }
 
-bool leases_is_lent(const struct leases *l, uint64_t key)
+bool leases_ttl_is_running(const struct leases *l, uint64_t key)
 {
-	return l->o.loan_ms > LEASE_MS || l->unsupported ||
+	return l->o.kernel_ttl_ms > LEASE_MS || l->unsupported ||
 	       now_ms(l) < l->keys[lease_slot(key)].ttl_until_ms;
 }
 
-void leases_pass_loan(struct leases *l, uint64_t from, uint64_t to)
+void leases_transfer_ttl(struct leases *l, uint64_t from, uint64_t to)
 {
 	raise_to(&l->keys[lease_slot(to)].ttl_until_ms,
 		 l->keys[lease_slot(from)].ttl_until_ms);
 }
 
-bool leases_are_in_the_way(const struct leases *l, uint64_t dir)
+bool leases_dir_is_contended(const struct leases *l, uint64_t dir)
 {
 	return loop_now_ms(l->loop) <
 	       l->keys[lease_slot(lease_listing(dir))].contended_until_ms;
 }
 
-void leases_doubt(struct leases *l, uint64_t id)
+void leases_invalidate(struct leases *l, uint64_t id)
 {
 	l->keys[lease_slot(id)].invalidated_ms = now_ms(l);
 }
 
-void leases_doubt_all(struct leases *l)
+void leases_invalidate_all(struct leases *l)
 {
 	l->all.invalidated_ms = now_ms(l);
 }
@@ -249,7 +252,7 @@ static void apply_change(struct leases *l, const struct change *c)
 		raise_to(&l->ack_due_ms, k->ttl_until_ms);
 }
 
-struct lease_stamp leases_take_own(struct leases *l, const struct applied *a)
+struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a)
 {
 	struct lease_stamp stamp = leases_stamp(l, 0, false, 0, false);
 	const struct change *c;
@@ -268,7 +271,7 @@ struct lease_stamp leases_take_own(struct leases *l, const struct applied *a)
 		stamp = leases_stamp(l, c->dir, false, a->position, true);
 	}
 	if (a->all) {
-		leases_doubt_all(l);
+		leases_invalidate_all(l);
 		if (a->position)
 			raise_to(&l->all.changed, a->position + l->offset);
 		l->o.relisted(l->o.owner, 0);
@@ -398,8 +401,8 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o)
 	l->keys = mem_array(LEASE_SLOTS, sizeof(*l->keys));
 	list_init(&l->ack_timer.link);
 	list_init(&l->retry_timer.link);
-	if (o->successor && o->loan_ms <= LEASE_MS)
-		l->all.ttl_until_ms = now_ms(l) + o->loan_ms + SLACK_MS;
+	if (o->successor && o->kernel_ttl_ms <= LEASE_MS)
+		l->all.ttl_until_ms = now_ms(l) + o->kernel_ttl_ms + SLACK_MS;
 	renew(l);
 	return l;
 }

@@ -5,13 +5,13 @@
  *
  * The client may pass metadata on to a cache that it cannot invalidate on
  * demand, such as the kernel's dentry cache.  It then gets a TTL for the entry
- * from this module.  The TTL is at most `loan_ms`, and expires before the lease
- * does.  A change is acknowledged to the master only after the TTLs of the
- * affected entries have expired.  Stale metadata is therefore never used, even
- * if this process is killed or stalls.
+ * from this module.  The TTL is at most `kernel_ttl_ms`, and expires before the
+ * lease does.  A change is acknowledged to the master only after the TTLs of
+ * the affected entries have expired.  Stale metadata is therefore never used,
+ * even if this process is killed or stalls.
  *
- * If the masters are too old to support leases, a reply is valid for `loan_ms`.
- * Call all functions on the client's loop.
+ * If the masters are too old to support leases, a reply is valid for
+ * `kernel_ttl_ms`. Call all functions on the client's loop.
  */
 #pragma once
 
@@ -24,7 +24,7 @@ struct leases_options {
 	uint64_t session; /* not 0, and unique among running clients */
 	/* The longest kernel TTL.  If it exceeds LEASE_MS, every TTL has this
 	 * length regardless of the lease, and changes do not wait for TTLs. */
-	uint64_t loan_ms;
+	uint64_t kernel_ttl_ms;
 	/* An earlier process used this session, and the TTLs that it issued may
 	 * still be running. */
 	bool successor;
@@ -48,7 +48,7 @@ void leases_close(struct leases *l, bool kernel_cache_gone,
 struct lease_stamp {
 	uint64_t position;
 	uint64_t at_ms   : 63; /* when the reply arrived */
-	uint64_t lasting : 1;  /* if 0, valid for `loan_ms` at most */
+	uint64_t lasting : 1;  /* if 0, valid for `kernel_ttl_ms` at most */
 };
 
 /* Returns the stamp for a reply about directory `dir` that has just arrived.
@@ -59,32 +59,33 @@ struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 
 /* Whether the reply with this stamp is still valid for `key`.  A key is the id
  * of an entry, or lease_listing() of a directory. */
-bool leases_hold(const struct leases *l, uint64_t key,
-		 struct lease_stamp stamp);
+bool leases_is_valid(const struct leases *l, uint64_t key,
+		     struct lease_stamp stamp);
 /* Whether `key`, or a key in the same hash slot, is known to have changed after
  * the reply. */
 bool leases_changed_since(const struct leases *l, uint64_t key,
 			  struct lease_stamp stamp);
 /* Returns the TTL in milliseconds, possibly 0, for which the kernel may cache
  * the reply, and records it. */
-uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp);
+uint64_t leases_issue_ttl(struct leases *l, uint64_t key,
+			  struct lease_stamp stamp);
 
 /* Invalidates the cached replies about version `id`.  For a caller that learns
  * that the version is gone before the master reports it. */
-void leases_doubt(struct leases *l, uint64_t id);
+void leases_invalidate(struct leases *l, uint64_t id);
 /* Invalidates all replies received so far. */
-void leases_doubt_all(struct leases *l);
+void leases_invalidate_all(struct leases *l);
 
-/* Like leases_lend(), for attributes only.  The `changed` callback can
+/* Like leases_issue_ttl(), for attributes only.  The `changed` callback can
  * invalidate those, so the removal of the entry does not wait for this TTL. */
-uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
-			   struct lease_stamp stamp);
-/* Whether a TTL from leases_lend() may still be running. */
-bool leases_is_lent(const struct leases *l, uint64_t key);
+uint64_t leases_issue_attr_ttl(struct leases *l, uint64_t key,
+			       struct lease_stamp stamp);
+/* Whether a TTL from leases_issue_ttl() may still be running. */
+bool leases_ttl_is_running(const struct leases *l, uint64_t key);
 /* Whether other clients have recently removed entries or replaced versions in
  * the directory.  Their next change would have to wait for any TTL that is
  * issued there. */
-bool leases_are_in_the_way(const struct leases *l, uint64_t dir);
+bool leases_dir_is_contended(const struct leases *l, uint64_t dir);
 
 /*
  * Changes made by this session.  The kernel already knows about them, so the
@@ -93,11 +94,11 @@ bool leases_are_in_the_way(const struct leases *l, uint64_t dir);
 
 /* Invalidates the replies that the change has made stale.  Returns the stamp
  * for the attributes in the change's own reply. */
-struct lease_stamp leases_take_own(struct leases *l, const struct applied *a);
-/* Like leases_hold(), for a caller that updates its cached reply after each of
- * this session's changes. */
-bool leases_hold_but_own(const struct leases *l, uint64_t key,
-			 struct lease_stamp stamp);
+struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a);
+/* Like leases_is_valid(), for a caller that updates its cached reply after each
+ * of this session's changes. */
+bool leases_is_valid_ignoring_own(const struct leases *l, uint64_t key,
+				  struct lease_stamp stamp);
 /* Transfers the running TTL of version `from` to version `to`, because the
  * kernel's entry now refers to that version. */
-void leases_pass_loan(struct leases *l, uint64_t from, uint64_t to);
+void leases_transfer_ttl(struct leases *l, uint64_t from, uint64_t to);

@@ -174,7 +174,7 @@ uint64_t locks_session(const struct locks *l, uint64_t ino)
 	return held->lost ? lock_session_number(0) : current(l)->session;
 }
 
-bool locks_concern(const struct locks *l, const struct lock_op *op)
+bool locks_has_work(const struct locks *l, const struct lock_op *op)
 {
 	const struct lock_snapshot *t = current(l);
 	const struct held_lock *h;
@@ -435,7 +435,7 @@ static void release_lock(struct lock_op *op)
 	const uint64_t ino = op->lock.range.ino;
 	const bool lost = locks_lost(l, ino);
 
-	if (!op->released && !locks_concern(l, op)) {
+	if (!op->released && !locks_has_work(l, op)) {
 		end_op(op, 0);
 		return;
 	}

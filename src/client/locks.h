@@ -73,7 +73,7 @@ void locks_run(struct locks *l, struct lock_op *op);
 void locks_cancel(struct lock_op *op);
 
 /* Whether an unlock or release operation would have any work to do. */
-bool locks_concern(const struct locks *l, const struct lock_op *op);
+bool locks_has_work(const struct locks *l, const struct lock_op *op);
 /* Whether the file has lost locks that have not been unlocked yet. */
 bool locks_lost(const struct locks *l, uint64_t ino);
 /* The lock session to send with a commit of the file, or 0 if the file has no

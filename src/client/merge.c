@@ -69,12 +69,13 @@ static void list_edits(struct merge *m)
 	const struct writer_state *s = &m->from->s;
 	const struct draft_edits_request req = { s->place.draft,
 						 m->listed - s->before_draft };
-	const struct cluster_how how = { CLUSTER_WORKER,
-					 .worker = s->place.workers[0] };
+	const struct cluster_call_options how = { CLUSTER_WORKER,
+						  .worker =
+							  s->place.workers[0] };
 
 	m->call_pending = true;
-	cluster_ask(&m->from->client->cluster, &m->call, &how,
-		    RPC_WORKER_METHOD(draft_edits), &req, on_listed);
+	cluster_send(&m->from->client->cluster, &m->call, &how,
+		     RPC_WORKER_METHOD(draft_edits), &req, on_listed);
 }
 
 static size_t next_len(const struct edit *e)

@@ -69,7 +69,8 @@ static void report_drafts(struct client *c, struct draft_uses *uses, bool open)
 {
 	struct draft_use_request req = { 0 };
 	schema_u64_array *list = open ? &req.open : &req.closed;
-	struct cluster_how how = { CLUSTER_WORKER, .answer_ms = ANSWER_MS };
+	struct cluster_call_options how = { CLUSTER_WORKER,
+					    .answer_ms = ANSWER_MS };
 	uint64_t ids[IDS_MAX];
 	struct draft_use_call *u;
 
@@ -89,8 +90,8 @@ static void report_drafts(struct client *c, struct draft_uses *uses, bool open)
 		u->client = c;
 		u->awaited = how.once;
 		c->drafts.calls += u->awaited;
-		cluster_ask(&c->cluster, &u->call, &how,
-			    RPC_WORKER_METHOD(draft_use), &req, on_reported);
+		cluster_send(&c->cluster, &u->call, &how,
+			     RPC_WORKER_METHOD(draft_use), &req, on_reported);
 		list->n = 0;
 	}
 	free(uses->at);

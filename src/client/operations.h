@@ -401,12 +401,13 @@ struct client_operation client_compare_holdings(uint32_t worker,
 struct client_operation client_users(uint64_t known);
 
 /* Adds, changes or removes a user: struct set_user_reply. */
-struct client_operation client_set_user(enum user_deed deed, uint32_t given,
+struct client_operation client_set_user(enum user_action deed, uint32_t given,
 					const struct user_info *user);
 
 /* Issues, renews or cancels a token: struct set_token_reply. */
-struct client_operation client_set_token(enum token_deed deed, const char *user,
-					 uint64_t number, uint64_t life_ms);
+struct client_operation client_set_token(enum token_action deed,
+					 const char *user, uint64_t number,
+					 uint64_t life_ms);
 
 /* The remaining lifetime of a token: struct token_reply. */
 struct client_operation client_token(const char *user, uint64_t number);

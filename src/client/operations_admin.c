@@ -13,7 +13,7 @@ struct client_operation client_users(uint64_t known)
 	};
 }
 
-struct client_operation client_set_user(enum user_deed deed, uint32_t given,
+struct client_operation client_set_user(enum user_action deed, uint32_t given,
 					const struct user_info *user)
 {
 	return (struct client_operation){
@@ -25,8 +25,9 @@ struct client_operation client_set_user(enum user_deed deed, uint32_t given,
 	};
 }
 
-struct client_operation client_set_token(enum token_deed deed, const char *user,
-					 uint64_t number, uint64_t life_ms)
+struct client_operation client_set_token(enum token_action deed,
+					 const char *user, uint64_t number,
+					 uint64_t life_ms)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(set_token),

@@ -39,7 +39,7 @@ struct client_operation client_copy(struct client_copy *c)
 	c->words[COPY_JOB_TO] = bytes_of(c->to);
 	c->words[COPY_JOB_TYPE] =
 		bytes_of(c->type ? write_type_name(c->type) : "inherited");
-	c->words[COPY_JOB_IF_THERE] =
+	c->words[COPY_JOB_IF_EXISTS] =
 		bytes_of(c->replace ? COPY_JOB_REPLACE : "keep");
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(submit_job),

@@ -192,7 +192,7 @@ static void prepare_primary(struct cluster_call *call)
 
 static void send_primary(struct read_piece *p)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_HOME,
 		.file = p->file,
 		.offset = p->offset + p->got,
@@ -202,8 +202,8 @@ static void send_primary(struct read_piece *p)
 	p->primary_pending = true;
 	p->primary_ms = loop_now_ms(p->client->loop);
 	p->primary.pending.data_got = 0;
-	cluster_ask(&p->client->cluster, &p->primary, &how,
-		    RPC_WORKER_METHOD(read), NULL, on_primary_reply);
+	cluster_send(&p->client->cluster, &p->primary, &how,
+		     RPC_WORKER_METHOD(read), NULL, on_primary_reply);
 	start_hedge_timer(p);
 }
 
@@ -268,7 +268,7 @@ static void note_tried(struct read_piece *p, uint32_t worker)
 static bool send_hedge(struct read_piece *p)
 {
 	struct client *c = p->client;
-	struct cluster_how how = {
+	struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.file = p->file,
 		.offset = p->offset + p->got,
@@ -302,8 +302,8 @@ static bool send_hedge(struct read_piece *p)
 	how.data = s->buf;
 	how.data_len = s->len;
 	metric_add(METRIC_second_reads, 1);
-	cluster_ask(&c->cluster, &s->call, &how, RPC_WORKER_METHOD(read), &req,
-		    on_hedge_reply);
+	cluster_send(&c->cluster, &s->call, &how, RPC_WORKER_METHOD(read), &req,
+		     on_hedge_reply);
 	return true;
 }
 
@@ -364,8 +364,8 @@ static void start_hedge_timer(struct read_piece *p)
 {
 	const unsigned longer = 2 * size_class(p);
 	const uint64_t least = HEDGE_MIN_MS, most = HEDGE_MAX_MS << longer;
-	uint64_t ms = 1 + latency_usual_ms(&p->client->latency[size_class(p)],
-					   HEDGE_DEFAULT_MS << longer);
+	uint64_t ms = 1 + latency_p99_ms(&p->client->latency[size_class(p)],
+					 HEDGE_DEFAULT_MS << longer);
 
 	p->pinged = false;
 	if (p->client->cluster.set.live.n != 1)

@@ -27,7 +27,7 @@ ORIGIN_IS_FIRST(update_mount);
 void client_run(struct client *c, struct cluster_call *call,
 		struct client_operation operation, cluster_done_fn done)
 {
-	struct cluster_how how = {
+	struct cluster_call_options how = {
 		.target = operation.worker ? CLUSTER_WORKER : CLUSTER_MASTER,
 		.worker = operation.worker,
 		.endless = operation.endless,
@@ -45,8 +45,8 @@ void client_run(struct client *c, struct cluster_call *call,
 			.client = c->id,
 			.sequence = ++c->sequence,
 		};
-	cluster_ask(&c->cluster, call, &how, operation.method,
-		    &operation.request, done);
+	cluster_send(&c->cluster, call, &how, operation.method,
+		     &operation.request, done);
 }
 
 static void on_answer(struct rpc_pending *pending, int code, const void *reply)

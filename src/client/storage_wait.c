@@ -6,8 +6,8 @@
 
 #include "client/internal.h"
 
-struct client_operation storage_wait_ask(const struct storage_wait *w,
-					 uint64_t id)
+struct client_operation storage_wait_request(const struct storage_wait *w,
+					     uint64_t id)
 {
 	return client_persist((struct client_at){ id, "" }, false, w->since);
 }
@@ -32,7 +32,7 @@ static int errno_for_close(uint32_t trouble)
 	}
 }
 
-int storage_wait_judge(const struct client *c, struct storage_wait *w, int code,
+int storage_wait_check(const struct client *c, struct storage_wait *w, int code,
 		       const struct persist_reply *r, struct err *err)
 {
 	const uint64_t now_ms = loop_now_ms(c->loop) + 1;

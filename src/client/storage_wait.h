@@ -2,8 +2,9 @@
  * Waits until a change has been persisted to its storage, as the synchronous
  * write types require.
  *
- * The caller runs the operation from storage_wait_ask() and passes the result
- * to storage_wait_judge().  It repeats this while that returns -EINPROGRESS.
+ * The caller runs the operation from storage_wait_request() and passes the
+ * result to storage_wait_check().  It repeats this while that returns
+ * -EINPROGRESS.
  */
 #pragma once
 
@@ -16,8 +17,8 @@ struct storage_wait {
 };
 
 /* `id` is the id of any version of the file. */
-struct client_operation storage_wait_ask(const struct storage_wait *w,
-					 uint64_t id);
+struct client_operation storage_wait_request(const struct storage_wait *w,
+					     uint64_t id);
 
 /*
  * `code`, `reply` and `err` are the result of the call.  Returns:
@@ -27,5 +28,5 @@ struct client_operation storage_wait_ask(const struct storage_wait *w,
  * The storage's own error, once it has been failing for the client's `wait_ms`.
  * The cluster then keeps trying to persist the change.
  */
-int storage_wait_judge(const struct client *c, struct storage_wait *w, int code,
+int storage_wait_check(const struct client *c, struct storage_wait *w, int code,
 		       const struct persist_reply *reply, struct err *err);

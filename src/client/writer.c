@@ -215,7 +215,7 @@ void writer_advance(struct writer *w)
 			break;
 		else if (op->verb == WRITER_COMMIT)
 			rv = writer_commit_run(w, op);
-		else if (op->verb == WRITER_SHED)
+		else if (op->verb == WRITER_DRAIN)
 			rv = writer_draft_result(
 				w, op, draft_reach_released(&w->draft));
 		else

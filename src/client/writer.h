@@ -57,7 +57,7 @@ void writers_finish(struct client *c, void (*done)(void *owner), void *owner);
 
 /* The capacity in bytes of the smallest worker that accepts writes.  Returns 0
  * if no worker is known yet, and then requests the list from the master. */
-uint64_t writers_least_capacity(struct client *c);
+uint64_t writers_min_capacity(struct client *c);
 
 uint64_t writer_length(const struct writer *w);
 /* The id of the version that the writer last committed, or started from. */
@@ -93,7 +93,7 @@ enum writer_verb {
 	/* Completes when the workers have all earlier edits.  During `done`,
 	 * the caller may discard the memory after the first WRITER_HEAD bytes.
 	 */
-	WRITER_SHED,
+	WRITER_DRAIN,
 };
 
 /* The caller owns this struct, and keeps it valid until `done` is called. */

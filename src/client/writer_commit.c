@@ -217,7 +217,7 @@ static int check_intent(struct writer *w)
 static void send_intent(struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;
-	const struct cluster_how how = { .target = CLUSTER_MASTER };
+	const struct cluster_call_options how = { .target = CLUSTER_MASTER };
 	struct commit_request req = {
 		.origin = s->intent.origin,
 		.session = s->session,
@@ -233,8 +233,8 @@ static void send_intent(struct writer *w)
 
 	draft_fill_commit(&w->draft, &req);
 	set_step(w, COMMIT_STEP_MASTER);
-	cluster_ask(&w->draft.client->cluster, &w->call, &how,
-		    RPC_MASTER_METHOD(commit), &req, on_committed);
+	cluster_send(&w->draft.client->cluster, &w->call, &how,
+		     RPC_MASTER_METHOD(commit), &req, on_committed);
 }
 
 static bool is_log(const struct writer_state *s)
@@ -321,7 +321,7 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 {
 	struct writer *w = container_of(call, struct writer, call);
 
-	code = storage_wait_judge(w->draft.client, &w->storage, code, reply,
+	code = storage_wait_check(w->draft.client, &w->storage, code, reply,
 				  &call->err);
 	if (!code) {
 		w->draft.s.owes_storage = false;
@@ -396,7 +396,8 @@ int writer_commit_run(struct writer *w, struct writer_op *op)
 	} else if (s->owes_storage && !op->storage_later) {
 		set_step(w, COMMIT_STEP_STORAGE);
 		client_run(w->draft.client, &w->call,
-			   storage_wait_ask(&w->storage, s->ino), on_persisted);
+			   storage_wait_request(&w->storage, s->ino),
+			   on_persisted);
 	}
 	return w->step != COMMIT_STEP_NONE ? -EINPROGRESS : 0;
 }

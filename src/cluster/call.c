@@ -519,9 +519,10 @@ static void attempt(struct cluster_call *call)
 			 call->request_len, on_reply);
 }
 
-void cluster_ask(struct cluster *c, struct cluster_call *call,
-		 const struct cluster_how *how, const struct rpc_method *method,
-		 const void *request, cluster_done_fn done)
+void cluster_send(struct cluster *c, struct cluster_call *call,
+		  const struct cluster_call_options *how,
+		  const struct rpc_method *method, const void *request,
+		  cluster_done_fn done)
 {
 	call->cluster = c;
 	call->how = *how;

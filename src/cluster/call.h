@@ -15,7 +15,7 @@ struct cluster;
 struct cluster_call;
 
 /* On success `code` is 0, and `reply` is valid during the callback.  On failure
- * call->err has the message.  Called once, and never before cluster_ask()
+ * call->err has the message.  Called once, and never before cluster_send()
  * returns.  The callback may free or reuse the call. */
 typedef void (*cluster_done_fn)(struct cluster_call *call, int code,
 				const void *reply);
@@ -29,7 +29,7 @@ enum cluster_target {
 };
 
 /* The options of a call.  Zero is the default for each field. */
-struct cluster_how {
+struct cluster_call_options {
 	enum cluster_target target;
 	uint32_t worker;       /* for CLUSTER_WORKER and CLUSTER_WORKER_NOW */
 	uint64_t file, offset; /* for CLUSTER_HOME: any byte of the block */
@@ -70,7 +70,7 @@ struct cluster_call {
 	/* private */
 	struct cluster *cluster;
 	const struct rpc_method *method;
-	struct cluster_how how;
+	struct cluster_call_options how;
 	uint8_t *request; /* encoded, for retries: `small` or on the heap */
 	size_t request_len, request_size;
 	uint8_t small[CLUSTER_REQUEST_SMALL];
@@ -92,9 +92,10 @@ struct cluster_call {
 
 /* Starts a call.  `request` points to the method's request struct, and is
  * encoded immediately.  If it is NULL, how->prepare must encode the request. */
-void cluster_ask(struct cluster *c, struct cluster_call *call,
-		 const struct cluster_how *how, const struct rpc_method *method,
-		 const void *request, cluster_done_fn done);
+void cluster_send(struct cluster *c, struct cluster_call *call,
+		  const struct cluster_call_options *how,
+		  const struct rpc_method *method, const void *request,
+		  cluster_done_fn done);
 /* The callback receives -ECANCELED, or the real result if the call had already
  * completed. */
 void cluster_cancel(struct cluster_call *call);

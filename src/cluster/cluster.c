@@ -40,8 +40,8 @@ void cluster_refresh(struct cluster *c)
 	if (c->refreshing || c->stopped)
 		return;
 	c->refreshing = true;
-	cluster_ask(c, &c->refresh_call, &(struct cluster_how){ 0 },
-		    RPC_MASTER_METHOD(workers), &req, on_workers);
+	cluster_send(c, &c->refresh_call, &(struct cluster_call_options){ 0 },
+		     RPC_MASTER_METHOD(workers), &req, on_workers);
 }
 
 static void on_known_set(struct cluster_call *call, int code, const void *reply)
@@ -65,7 +65,7 @@ static void on_known_set(struct cluster_call *call, int code, const void *reply)
 void cluster_refresh_from(struct cluster *c, uint32_t worker)
 {
 	const struct known_set_request req = { .epoch = c->set.live.epoch };
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER,
 		.worker = worker,
 		.once = true,
@@ -74,8 +74,8 @@ void cluster_refresh_from(struct cluster *c, uint32_t worker)
 	if (c->refreshing || c->stopped)
 		return;
 	c->refreshing = true;
-	cluster_ask(c, &c->refresh_call, &how, RPC_WORKER_METHOD(known_set),
-		    &req, on_known_set);
+	cluster_send(c, &c->refresh_call, &how, RPC_WORKER_METHOD(known_set),
+		     &req, on_known_set);
 }
 
 /* A worker has become unreachable, or reachable again. */

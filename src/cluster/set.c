@@ -358,7 +358,7 @@ void peer_set_record_hints(struct peer_set *s, struct block_id block,
 		replica_hints_lost(&s->copies, block, worker);
 }
 
-uint32_t peer_set_beside(const struct peer_set *s, const char *address)
+uint32_t peer_set_on_host(const struct peer_set *s, const char *address)
 {
 	const struct peer *p;
 	const struct list *at;

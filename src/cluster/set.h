@@ -90,7 +90,7 @@ void peer_set_record_hints(struct peer_set *s, struct block_id block,
 			   uint32_t worker, const schema_u32_array *copies,
 			   unsigned waits, bool has);
 /* Returns a live, reachable worker on the host of `address`, or 0. */
-uint32_t peer_set_beside(const struct peer_set *s, const char *address);
+uint32_t peer_set_on_host(const struct peer_set *s, const char *address);
 /* The block's home worker before the last change of the set.  Returns 0 if that
  * change was more than a minute ago. */
 uint32_t peer_set_home_before(const struct peer_set *s, struct block_id block);

@@ -206,12 +206,12 @@ void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 	const struct node *n = S_ISREG(a->mode) ? resolve_node(fs, a) : NULL;
 	const bool lent = !fs->o.root_squash && /* root_squash.h */
 			  (!is_writable_file(a) ||
-			   !leases_are_in_the_way(fs->leases, dir));
+			   !leases_dir_is_contended(fs->leases, dir));
 	uint64_t ms = 0;
 
 	if (!n || n->s.version == a->id)
-		ms = lent ? leases_lend(fs->leases, a->id, stamp)
-			  : leases_lend_attrs(fs->leases, a->id, stamp);
+		ms = lent ? leases_issue_ttl(fs->leases, a->id, stamp)
+			  : leases_issue_attr_ttl(fs->leases, a->id, stamp);
 	*e = (struct fuse_entry_param){
 		.ino = n ? n->s.id : a->id,
 		.attr_timeout = (double)ms / 1000,
@@ -242,8 +242,8 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 	fs_stat_node(fs, node, a, &st);
 	if (a->id == fs_id(fs, node) && is_named_node(fs, node, a->id))
 		ms = is_writable_file(a)
-			     ? leases_lend_attrs(fs->leases, a->id, stamp)
-			     : leases_lend(fs->leases, a->id, stamp);
+			     ? leases_issue_attr_ttl(fs->leases, a->id, stamp)
+			     : leases_issue_ttl(fs->leases, a->id, stamp);
 	fuse_reply_attr(req, &st, (double)ms / 1000);
 }
 
@@ -285,7 +285,7 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		log_eio(fs_of(req), node, what, code, err);
 	/* The kernel looks its name up again. */
 	if (number == ESTALE && fs_of(req)->leases)
-		leases_doubt(fs_of(req)->leases, fs_id(fs_of(req), node));
+		leases_invalidate(fs_of(req)->leases, fs_id(fs_of(req), node));
 	fuse_reply_err(req, number);
 }
 
@@ -418,7 +418,7 @@ static void open_leases(struct fs *fs)
 	const struct leases_options o = {
 		.client = fs->o.client,
 		.session = fs->o.lease_session,
-		.loan_ms = fs->o.ttl_ms,
+		.kernel_ttl_ms = fs->o.ttl_ms,
 		.successor = fs->o.successor,
 		.changed = on_changed,
 		.relisted = fs_dirs_changed,

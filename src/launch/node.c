@@ -73,7 +73,7 @@ static int read_lock(struct node_role *r)
 
 /* Adds the role if it is running or its mountpoint is still mounted.  Takes
  * ownership of `folder`. */
-static int add_role(struct node *n, const char *name, char *folder,
+static int add_role(struct local_node *n, const char *name, char *folder,
 		    const char *mountpoint)
 {
 	struct node_role r = { .name = name, .folder = folder };
@@ -120,7 +120,7 @@ static int compare_mountpoints(const void *a, const void *b)
 		      y->mountpoint ? y->mountpoint : "");
 }
 
-static int read_mountpoints(struct node *n)
+static int read_mountpoints(struct local_node *n)
 {
 	const size_t first = n->n;
 	char *all = process_role_dir(n->dir, "fuse", NULL), *folder, *point;
@@ -160,12 +160,12 @@ static bool is_state_dir(const char *dir)
 	return found;
 }
 
-int node_read(struct node *out, const char *dir, struct err *err)
+int node_read(struct local_node *out, const char *dir, struct err *err)
 {
 	unsigned i;
 	int rv = 0;
 
-	*out = (struct node){ .dir = mem_str(dir) };
+	*out = (struct local_node){ .dir = mem_str(dir) };
 	if (!is_state_dir(dir))
 		return err_set(err, -ENOENT,
 			       "%s: not an acached state directory", dir);
@@ -177,7 +177,7 @@ int node_read(struct node *out, const char *dir, struct err *err)
 	return rv ? err_set(err, rv, "%s: %s", dir, err_text(rv)) : 0;
 }
 
-void node_close(struct node *n)
+void node_close(struct local_node *n)
 {
 	size_t i;
 
@@ -187,10 +187,11 @@ void node_close(struct node *n)
 	}
 	free(n->roles);
 	free(n->dir);
-	*n = (struct node){ 0 };
+	*n = (struct local_node){ 0 };
 }
 
-const struct node_role *node_mountpoint(const struct node *n, const char *point)
+const struct node_role *node_mountpoint(const struct local_node *n,
+					const char *point)
 {
 	size_t i;
 
@@ -201,7 +202,7 @@ const struct node_role *node_mountpoint(const struct node *n, const char *point)
 	return NULL;
 }
 
-enum node_rank node_rank(const struct node *n, pid_t pid)
+enum node_rank node_rank(const struct local_node *n, pid_t pid)
 {
 	enum node_rank rank = NODE_MOUNTPOINT;
 	size_t i;
@@ -250,7 +251,7 @@ bool node_is_named(const char *dir)
 	char *file = mem_printf("%s/acached.pid", dir);
 	const pid_t pid = read_pid(file);
 	bool found = false;
-	struct node n;
+	struct local_node n;
 	size_t i;
 
 	free(file);
@@ -437,7 +438,7 @@ static int wait_for_end(const char *dir, const struct stopping_command *e,
 }
 
 /* Whether `r` is the first role in the list that has its process ID. */
-static bool is_first(const struct node *n, const struct node_role *r)
+static bool is_first(const struct local_node *n, const struct node_role *r)
 {
 	const struct node_role *before = n->roles;
 
@@ -456,7 +457,7 @@ static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 	int left_ms = END_MS, rv;
 	size_t n_ending = 0, i;
 	struct stopping_command *ending;
-	struct node n;
+	struct local_node n;
 
 	rv = node_read(&n, dir, err);
 	ending = mem_array(n.n + 1, sizeof(*ending));

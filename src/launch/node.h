@@ -25,7 +25,7 @@ struct node_role {
 	time_t since;
 };
 
-struct node {
+struct local_node {
 	char *dir;
 	struct node_role *roles; /* master, worker, api, then mountpoints */
 	size_t n;
@@ -34,15 +34,16 @@ struct node {
 /* Lists the roles in the state directory `dir`; an empty list is not an error.
  * Returns -ENOENT if `dir` is not a state directory, and -EACCES if it belongs
  * to another user.  Call node_close() even after an error. */
-int node_read(struct node *out, const char *dir, struct err *err) MUST_CHECK;
-void node_close(struct node *n);
+int node_read(struct local_node *out, const char *dir,
+	      struct err *err) MUST_CHECK;
+void node_close(struct local_node *n);
 
 /* Returns the role that serves the mountpoint `point`, or NULL. */
-const struct node_role *node_mountpoint(const struct node *n,
+const struct node_role *node_mountpoint(const struct local_node *n,
 					const char *point);
 /* The most important role that a command runs.  Lower ranks stop first. */
 enum node_rank { NODE_MOUNTPOINT, NODE_WORKER, NODE_MASTER };
-enum node_rank node_rank(const struct node *n, pid_t pid);
+enum node_rank node_rank(const struct local_node *n, pid_t pid);
 
 /*
  * Locks the role directory `folder` of the state directory `dir`, like

@@ -295,7 +295,7 @@ int process_detach(const char *log, struct err *err)
 
 void process_say(const char *before, const char *what)
 {
-	char *text = utf8_for_people(what, strlen(what));
+	char *text = utf8_for_terminal(what, strlen(what));
 
 	fprintf(stderr, "acached: %s%s\n", before, text);
 	free(text);
@@ -304,7 +304,7 @@ void process_say(const char *before, const char *what)
 /* The last word is R or F. */
 static void tell(char kind, const char *text)
 {
-	char *line = utf8_for_people(text, strlen(text));
+	char *line = utf8_for_terminal(text, strlen(text));
 	char *all = mem_printf("%c%s\n", kind, kind == 'R' ? text : line);
 
 	if (write(tell_fd, all, strlen(all)) < 0) {

@@ -314,7 +314,7 @@ static void describe_set_xattr(struct audited_call *d, const void *request)
 	const struct set_xattr_request *r = request;
 
 	d->path = path_of(d, r->at);
-	if (r->how == XATTR_TAKE_AWAY)
+	if (r->how == XATTR_REMOVE)
 		d->operation = "remove_xattr";
 	add_detail(d, "%.*s", SHOWN(r->xattr.name));
 }

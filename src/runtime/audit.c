@@ -39,7 +39,7 @@ enum {
 	DEFAULT_FILES = 8,
 };
 
-struct lines {
+struct audit_lines {
 	char *at;
 	size_t len;
 };
@@ -54,31 +54,31 @@ struct audit {
 	struct mutex mutex;
 	pthread_cond_t changed;
 	/* Protected by the mutex. */
-	struct lines pending;
+	struct audit_lines pending;
 	uint64_t dropped; /* lines that did not fit into `pending` */
 	bool closing;
 
 	/* Used only by the writer thread. */
-	struct lines batch;
+	struct audit_lines batch;
 	uint64_t unmarked; /* lost lines not yet reported in the file */
 	bool failing;      /* The write failure has already been logged. */
 };
 
 /* ---- lines ---- */
 
-static void put(struct lines *l, const char *s)
+static void put(struct audit_lines *l, const char *s)
 {
 	l->len = (size_t)(stpcpy(l->at + l->len, s) - l->at);
 }
 
-static void put_key(struct lines *l, const char *key)
+static void put_key(struct audit_lines *l, const char *key)
 {
 	put(l, ",\"");
 	put(l, key);
 	put(l, "\":");
 }
 
-static void put_number(struct lines *l, const char *key, uint64_t n)
+static void put_number(struct audit_lines *l, const char *key, uint64_t n)
 {
 	put_key(l, key);
 	l->len += (size_t)sprintf(l->at + l->len, "%" PRIu64, n);
@@ -86,7 +86,7 @@ static void put_number(struct lines *l, const char *key, uint64_t n)
 
 /* Escapes as the commands' JSON output does, and also escapes characters that
  * are unsafe on a terminal. */
-static void put_escaped(struct lines *l, const char *bytes, size_t n)
+static void put_escaped(struct audit_lines *l, const char *bytes, size_t n)
 {
 	char *valid = utf8_for_json(bytes, n);
 	const char *s, *end = valid + strlen(valid);
@@ -95,7 +95,7 @@ static void put_escaped(struct lines *l, const char *bytes, size_t n)
 
 	for (s = valid; s < end; s += len) {
 		len = utf8_length(s, (size_t)(end - s));
-		harm = utf8_harm(s, len);
+		harm = utf8_unsafe_code_point(s, len);
 		if (harm) {
 			l->len += (size_t)sprintf(l->at + l->len, "\\u%04x",
 						  harm);
@@ -109,7 +109,7 @@ static void put_escaped(struct lines *l, const char *bytes, size_t n)
 	free(valid);
 }
 
-static void put_string(struct lines *l, const char *key, const char *s)
+static void put_string(struct audit_lines *l, const char *key, const char *s)
 {
 	size_t i, n;
 
@@ -128,7 +128,7 @@ static void put_string(struct lines *l, const char *key, const char *s)
 }
 
 /* Truncates long names: users sometimes type a secret in place of a name. */
-static void put_claimed(struct lines *l, const char *name)
+static void put_claimed(struct audit_lines *l, const char *name)
 {
 	char part[8];
 
@@ -139,7 +139,7 @@ static void put_claimed(struct lines *l, const char *name)
 	put_string(l, "claimed", name);
 }
 
-static void begin_line(struct lines *l)
+static void begin_line(struct audit_lines *l)
 {
 	static _Thread_local time_t second;
 	static _Thread_local char text[32];
@@ -156,7 +156,7 @@ static void begin_line(struct lines *l)
 				  text, (int)(now.tv_nsec / 1000000));
 }
 
-static void put_event(struct lines *l, const struct audit_event *e)
+static void put_event(struct audit_lines *l, const struct audit_event *e)
 {
 	static const char *const results[] = { "ok", "refused", "failed" };
 
@@ -257,7 +257,7 @@ static int rotate(const struct audit *a)
 
 /* Writes whole lines, rotating the file as needed.  On return, `l` holds the
  * lines that were not written. */
-static int append(const struct audit *a, struct lines *l)
+static int append(const struct audit *a, struct audit_lines *l)
 {
 	uint64_t size = 0, space;
 	const char *end;
@@ -288,7 +288,7 @@ static int append(const struct audit *a, struct lines *l)
 static int mark_loss(struct audit *a)
 {
 	char text[128];
-	struct lines l = { text, 0 };
+	struct audit_lines l = { text, 0 };
 	int rv;
 
 	if (!a->unmarked)
@@ -310,7 +310,7 @@ static int mark_loss(struct audit *a)
 static void write_batch(struct audit *a, uint64_t dropped)
 {
 	const uint64_t all = count_lines(a->batch.at, a->batch.len);
-	struct lines left = a->batch;
+	struct audit_lines left = a->batch;
 	int rv = mark_loss(a);
 	uint64_t lost;
 
@@ -344,7 +344,7 @@ static void *writer_main(void *arg)
 {
 	struct audit *a = arg;
 	struct timespec due;
-	struct lines full;
+	struct audit_lines full;
 	uint64_t dropped;
 	bool last = false;
 

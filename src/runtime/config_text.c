@@ -33,8 +33,8 @@ void config_explain(const struct config *c, FILE *out, bool explain)
 	for (i = 0; i < CONFIG_N_KEYS; i++) {
 		d = &config_docs[i];
 		s = &c->sources[i];
-		value = utf8_for_people(s->text, strlen(s->text));
-		where = utf8_for_people(s->where, strlen(s->where));
+		value = utf8_for_terminal(s->text, strlen(s->text));
+		where = utf8_for_terminal(s->where, strlen(s->where));
 		fprintf(out, "%s: %s\t# %s\n", d->name, value, where);
 		free(value);
 		free(where);

@@ -16,32 +16,33 @@
 	M(kind, field##_hdd, name, "tier=\"hdd\"", "")
 
 /* Rows for each gateway and the web UI; `ROWS` generates the rows of one. */
-#define METRIC_FACES(M, ROWS, help) \
-	ROWS(M, s3, help)           \
-	ROWS(M, web, "")            \
+#define METRIC_GATEWAYS(M, ROWS, help) \
+	ROWS(M, s3, help)              \
+	ROWS(M, web, "")               \
 	ROWS(M, webhdfs, "")
-#define METRIC_OF_FACE(M, kind, field, name, face, labels, help) \
+#define METRIC_OF_GATEWAY(M, kind, field, name, face, labels, help) \
 	M(kind, field##_##face, name, "face=\"" #face "\"" labels, help)
-#define METRIC_ANSWER(M, face, status, help)                                   \
-	METRIC_OF_FACE(M, COUNTER, api_##status, "acached_api_requests_total", \
-		       face, ",status=\"" #status "\"", help)
+#define METRIC_ANSWER(M, face, status, help)                  \
+	METRIC_OF_GATEWAY(M, COUNTER, api_##status,           \
+			  "acached_api_requests_total", face, \
+			  ",status=\"" #status "\"", help)
 #define METRIC_ANSWERS(M, face, help)     \
 	METRIC_ANSWER(M, face, 2xx, help) \
 	METRIC_ANSWER(M, face, 3xx, "")   \
 	METRIC_ANSWER(M, face, 4xx, "")   \
 	METRIC_ANSWER(M, face, 5xx, "")   \
 	METRIC_ANSWER(M, face, none, "")
-#define METRIC_REFUSALS(M, face, help)                                         \
-	METRIC_OF_FACE(M, COUNTER, api_refusals, "acached_api_refusals_total", \
-		       face, "", help)
-#define METRIC_BODIES(M, face, help)                                         \
-	METRIC_OF_FACE(M, COUNTER, api_in, "acached_api_bytes_total", face,  \
-		       ",direction=\"in\"", help)                            \
-	METRIC_OF_FACE(M, COUNTER, api_out, "acached_api_bytes_total", face, \
-		       ",direction=\"out\"", "")
-#define METRIC_DURATIONS(M, face, help)                                     \
-	METRIC_OF_FACE(M, HISTOGRAM, api_us, "acached_api_request_seconds", \
-		       face, "", help)
+#define METRIC_REFUSALS(M, face, help)              \
+	METRIC_OF_GATEWAY(M, COUNTER, api_refusals, \
+			  "acached_api_refusals_total", face, "", help)
+#define METRIC_BODIES(M, face, help)                                           \
+	METRIC_OF_GATEWAY(M, COUNTER, api_in, "acached_api_bytes_total", face, \
+			  ",direction=\"in\"", help)                           \
+	METRIC_OF_GATEWAY(M, COUNTER, api_out, "acached_api_bytes_total",      \
+			  face, ",direction=\"out\"", "")
+#define METRIC_DURATIONS(M, face, help)                                        \
+	METRIC_OF_GATEWAY(M, HISTOGRAM, api_us, "acached_api_request_seconds", \
+			  face, "", help)
 
 /* kind, field, name, labels (or ""), help.  Rows of one name stand together. */
 #define METRICS(M)                                                             \
@@ -301,19 +302,20 @@
 	M(HISTOGRAM, fill_us, "acached_fill_seconds", "",                      \
 	  "Time that a worker takes to fetch a range of data after a cache "   \
 	  "miss.")                                                             \
-	METRIC_FACES(M, METRIC_ANSWERS,                                        \
-		     "HTTP requests to the gateways and the web UI, by "       \
-		     "response status. none: the client disconnected "         \
-		     "before the response was complete.")                      \
-	METRIC_FACES(M, METRIC_REFUSALS,                                       \
-		     "HTTP requests to the gateways and the web UI that "      \
-		     "were refused with 401 or 403.")                          \
-	METRIC_FACES(M, METRIC_BODIES,                                         \
-		     "Bytes in the request bodies (in) and response bodies "   \
-		     "(out) of the gateways and the web UI.")                  \
-	METRIC_FACES(M, METRIC_DURATIONS,                                      \
-		     "Time from receiving the headers of an HTTP request "     \
-		     "to the end of its response.")                            \
+	METRIC_GATEWAYS(M, METRIC_ANSWERS,                                     \
+			"HTTP requests to the gateways and the web UI, by "    \
+			"response status. none: the client disconnected "      \
+			"before the response was complete.")                   \
+	METRIC_GATEWAYS(M, METRIC_REFUSALS,                                    \
+			"HTTP requests to the gateways and the web UI that "   \
+			"were refused with 401 or 403.")                       \
+	METRIC_GATEWAYS(                                                       \
+		M, METRIC_BODIES,                                              \
+		"Bytes in the request bodies (in) and response bodies "        \
+		"(out) of the gateways and the web UI.")                       \
+	METRIC_GATEWAYS(M, METRIC_DURATIONS,                                   \
+			"Time from receiving the headers of an HTTP request "  \
+			"to the end of its response.")                         \
 	M(COUNTER, audit_written, "acached_audit_lines_total",                 \
 	  "result=\"written\"",                                                \
 	  "Audit log lines. lost: dropped because the disk was full, "         \

@@ -11,9 +11,9 @@
 #define MOVE_JOB "distributedMv"
 
 enum copy_job_word {
-	COPY_JOB_TO,       /* the destination path */
-	COPY_JOB_TYPE,     /* write_type_name(), or "inherited" */
-	COPY_JOB_IF_THERE, /* COPY_JOB_REPLACE, or "keep" */
+	COPY_JOB_TO,        /* the destination path */
+	COPY_JOB_TYPE,      /* write_type_name(), or "inherited" */
+	COPY_JOB_IF_EXISTS, /* COPY_JOB_REPLACE, or "keep" */
 	COPY_JOB_WORDS
 };
 

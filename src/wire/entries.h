@@ -297,7 +297,7 @@ enum attr_given {
 #define COMMIT_REPLY(F) F(attr, attr) F(applied, applied)
 
 /* set_xattr_request.how; the first three are the flags of setxattr(2). */
-enum xattr_how { XATTR_ANYHOW, XATTR_IF_NEW, XATTR_IF_THERE, XATTR_TAKE_AWAY };
+enum xattr_how { XATTR_ALWAYS, XATTR_IF_NEW, XATTR_IF_EXISTS, XATTR_REMOVE };
 
 /* Sets or removes an extended attribute.  Fails with -EEXIST or -ENODATA as
  * `how` demands, and with -ENOSPC beyond XATTR_BYTES_MAX. */

@@ -17,7 +17,7 @@
 enum persist_op_result {
 	PERSIST_OP_DONE,
 	/* The operation was abandoned, and its change is queued again. */
-	PERSIST_OP_GIVEN_UP,
+	PERSIST_OP_ABANDONED,
 	/* The storage cannot represent the entry, which stays in the journal
 	 * only.  For example, S3 has no symbolic links or empty directories.
 	 * The storage now has no file of that name. */
@@ -51,7 +51,11 @@ enum persist_op_result {
 	F(u64, mtime_ns)
 
 /* Values of persist_op_condition.kind. */
-enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
+enum persist_op_requirement {
+	REQUIRES_NOTHING,
+	REQUIRES_ABSENT,
+	REQUIRES_VERSION
+};
 
 /*
  * What the storage must have at the target path for a persist operation to

@@ -33,7 +33,7 @@ static bool begins_a_name(char c)
 	return c != '-' && c != '.' && !(c >= '0' && c <= '9');
 }
 
-const char *user_fault(const struct user_info *u, uint32_t given)
+const char *user_validate(const struct user_info *u, uint32_t given)
 {
 	if (!is_word(&u->name, USER_NAME_MAX, "._-") ||
 	    !begins_a_name(u->name.ptr[0]))

@@ -43,7 +43,7 @@ enum user_rights {
 	F(bytes, sealed)     \
 	F(u64, keyed_ms)
 
-enum user_deed { USER_ADD = 1, USER_CHANGE, USER_REMOVE };
+enum user_action { USER_ADD = 1, USER_CHANGE, USER_REMOVE };
 
 enum user_given {
 	USER_GIVEN_UID = 1,
@@ -60,7 +60,7 @@ enum user_given {
 #define USERS_REPLY(F)   F(u64, change) F(user_info_array, users)
 
 /*
- * Adds, changes or removes a user.  `deed` is the action (enum user_deed).
+ * Adds, changes or removes a user.  `deed` is the action (enum user_action).
  * `given` selects the fields of `user` to set (enum user_given); the name is
  * always required.  A new user needs keys.  Its uid defaults to an unused
  * number, and its gid to its uid.  Setting new keys cancels the user's tokens.
@@ -79,11 +79,11 @@ enum user_given {
 	F(user_info, user)
 #define SET_USER_REPLY(F) F(user_info, user)
 
-enum token_deed { TOKEN_ISSUE = 1, TOKEN_RENEW, TOKEN_CANCEL };
+enum token_action { TOKEN_ISSUE = 1, TOKEN_RENEW, TOKEN_CANCEL };
 
 /*
  * Issues, renews or cancels the token `number` of a user.  `deed` is the action
- * (enum token_deed).  A new token gets a number that was never used before.
+ * (enum token_action).  A new token gets a number that was never used before.
  * The token is valid for `life_ms` from now by the master's clock, that is,
  * until `expires_ms`.
  *
@@ -116,4 +116,4 @@ struct user_info;
 
 /* Validates the name and the `given` fields of a user.  Returns an error
  * message, or NULL if they are valid. */
-const char *user_fault(const struct user_info *u, uint32_t given);
+const char *user_validate(const struct user_info *u, uint32_t given);

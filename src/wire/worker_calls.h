@@ -256,8 +256,8 @@
 	F(bool, complete)
 
 /* Returns a worker's load, and the popularity of some blocks on it.  `uses` has
- * one count for each of `ids` (see core/policy/replicas.h), or LOST_COPY if the
- * worker no longer has the block. */
+ * one count for each of `ids` (see core/policy/replicas.h), or LOST_REPLICA if
+ * the worker no longer has the block. */
 #define BUSY_REQUEST(F)   \
 	F(u64_array, ids) \
 	F(u32_array, blocks)
@@ -265,7 +265,7 @@
 	F(u32, waits) \
 	F(u32_array, uses)
 
-#define LOST_COPY UINT32_MAX
+#define LOST_REPLICA UINT32_MAX
 
 /*
  * Prefetches the first `len` bytes of a file.  The worker holds data that it

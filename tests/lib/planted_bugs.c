@@ -18,7 +18,7 @@
 	__typeof__(function) __real_##function, __wrap_##function
 
 WRAPS(fuse_reply_attr);
-WRAPS(leases_hold);
+WRAPS(leases_is_valid);
 WRAPS(locks_run);
 WRAPS(writer_new);
 WRAPS(writer_run);
@@ -40,11 +40,11 @@ int __wrap_fuse_reply_attr(fuse_req_t req, const struct stat *attr,
 	return __real_fuse_reply_attr(req, &st, timeout);
 }
 
-bool __wrap_leases_hold(const struct leases *l, uint64_t key,
-			struct lease_stamp stamp)
+bool __wrap_leases_is_valid(const struct leases *l, uint64_t key,
+			    struct lease_stamp stamp)
 {
 	return (is_planted("leases-never-end") && stamp.position) ||
-	       __real_leases_hold(l, key, stamp);
+	       __real_leases_is_valid(l, key, stamp);
 }
 
 void __wrap_locks_run(struct locks *l, struct lock_op *op)

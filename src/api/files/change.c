@@ -204,12 +204,13 @@ static void on_confirmed(struct api_request *req, int code, const void *reply)
 {
 	struct api_change *c = req->change;
 
-	code = storage_wait_judge(req->api->client, &c->rename.wait, code,
+	code = storage_wait_check(req->api->client, &c->rename.wait, code,
 				  reply, &req->err);
 	if (code == -EINPROGRESS)
-		api_request_run(req,
-				storage_wait_ask(&c->rename.wait, c->rename.id),
-				on_confirmed);
+		api_request_run(
+			req,
+			storage_wait_request(&c->rename.wait, c->rename.id),
+			on_confirmed);
 	else
 		change_end(req, code);
 }
@@ -225,7 +226,7 @@ static void on_renamed(struct api_request *req, int code, const void *reply)
 	}
 	c->rename.id = r->id;
 	c->rename.wait = (struct storage_wait){ 0 };
-	api_request_run(req, storage_wait_ask(&c->rename.wait, r->id),
+	api_request_run(req, storage_wait_request(&c->rename.wait, r->id),
 			on_confirmed);
 }
 

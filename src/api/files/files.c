@@ -30,7 +30,8 @@ const struct attr *files_cached(const struct api_files *f, uint64_t dir,
 {
 	const struct known_name *k = names_get(&f->names, dir, name, len);
 
-	return k && f->leases && leases_hold(f->leases, k->attr.id, k->stamp)
+	return k && f->leases &&
+			       leases_is_valid(f->leases, k->attr.id, k->stamp)
 		       ? &k->attr
 		       : NULL;
 }
@@ -46,7 +47,7 @@ void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,
 void files_invalidate(struct api_files *f, uint64_t id)
 {
 	if (f->leases)
-		leases_doubt(f->leases, id);
+		leases_invalidate(f->leases, id);
 }
 
 /* ---- extended attributes ---- */
@@ -127,7 +128,7 @@ const schema_xattr_array *files_cached_xattrs(const struct api_files *f,
 	if (!(a->flags & ATTR_HAS_XATTRS))
 		return &none;
 	k = map_get(&f->xattrs, a->id);
-	return k && f->leases && leases_hold(f->leases, a->id, k->stamp)
+	return k && f->leases && leases_is_valid(f->leases, a->id, k->stamp)
 		       ? &k->all
 		       : NULL;
 }

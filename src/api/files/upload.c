@@ -480,7 +480,7 @@ static void on_committed(struct writer_op *op, ssize_t result)
 		api_request_run(
 			req,
 			client_set_xattr((struct client_at){ u->attr.id, "" },
-					 note, XATTR_ANYHOW),
+					 note, XATTR_ALWAYS),
 			on_annotated);
 	else
 		find_place(u, on_last_place);

@@ -92,7 +92,7 @@ static void on_mode_set(struct api_request *req, int code, const void *reply)
 	u->has_acl = acl.value.len > 0;
 	api_request_run(req,
 			client_set_xattr((struct client_at){ u->attr.id, "" },
-					 acl, XATTR_ANYHOW),
+					 acl, XATTR_ALWAYS),
 			on_acl_set);
 }
 

@@ -29,7 +29,7 @@ struct counters {
 	  METRIC_api_out_##service,                               \
 	  METRIC_api_us_##service },
 
-static const struct counters counters[] = { METRIC_FACES(, COUNTERS, "") };
+static const struct counters counters[] = { METRIC_GATEWAYS(, COUNTERS, "") };
 
 static bool is_refused(const struct api_request *req)
 {

@@ -83,7 +83,7 @@ static bool cached_user_decrypt(struct cached_user *a,
 				const struct user_info *u,
 				const uint8_t key[SECRET_KEY_LEN])
 {
-	if (user_fault(u, UINT32_MAX) ||
+	if (user_validate(u, UINT32_MAX) ||
 	    u->sealed.len > USER_KEY_MAX + SECRET_OVERHEAD)
 		return false;
 	*a = (struct cached_user){ .user = { .uid = u->uid,

@@ -32,7 +32,7 @@ struct acl_grants {
 };
 
 struct acl_policy {
-	struct s3_write w;
+	struct s3_gateway_write w;
 	struct acl_grants grants;
 	struct acl_grant grant; /* the <Grant> being parsed */
 	bool has_policy;
@@ -235,7 +235,8 @@ static void on_acl_read(struct api_request *req, int code)
 
 void s3_put_acl(struct s3_request *s)
 {
-	struct s3_write *w = s3_write_begin(s, sizeof(struct acl_policy));
+	struct s3_gateway_write *w =
+		s3_write_begin(s, sizeof(struct acl_policy));
 
 	if (s3_write_check(w))
 		s3_fail_code(s, -EBADMSG);

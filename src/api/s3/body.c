@@ -41,12 +41,12 @@ static struct s3_payload_options payload_options(struct s3_request *s,
 	};
 }
 
-static int body_refuse(struct s3_write *w, const struct err *err)
+static int body_refuse(struct s3_gateway_write *w, const struct err *err)
 {
 	return s3_refuse(w->request, w->payload.error, "%s", err->msg);
 }
 
-static int body_open(struct s3_write *w,
+static int body_open(struct s3_gateway_write *w,
 		     const struct s3_payload_options *options)
 {
 	struct err err;
@@ -59,7 +59,7 @@ static int body_open(struct s3_write *w,
 static ssize_t body_filter(struct api_request *req, const char *data,
 			   size_t len, schema_bytes *bytes)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 	bool is_content;
 	struct err err;
 	const ssize_t n =
@@ -71,7 +71,7 @@ static ssize_t body_filter(struct api_request *req, const char *data,
 	return n;
 }
 
-static int body_end(struct s3_write *w)
+static int body_end(struct s3_gateway_write *w)
 {
 	struct err err;
 
@@ -80,7 +80,8 @@ static int body_end(struct s3_write *w)
 
 /* ---- XML documents ---- */
 
-static int document_parse(struct s3_write *w, const char *body, size_t len)
+static int document_parse(struct s3_gateway_write *w, const char *body,
+			  size_t len)
 {
 	struct text content = { 0 };
 	schema_bytes bytes = { 0 };
@@ -107,7 +108,7 @@ static int document_parse(struct s3_write *w, const char *body, size_t len)
 static void on_document(struct api_request *req, int code, const char *body,
 			size_t len)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	if (code == -EFBIG)
 		code = s3_refuse(
@@ -116,8 +117,9 @@ static void on_document(struct api_request *req, int code, const char *body,
 	w->done(req, code ? code : document_parse(w, body, len));
 }
 
-void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
-		 xml_element_fn on_element, api_request_fn done)
+void s3_read_xml(struct s3_gateway_write *w, size_t limit,
+		 bool without_checksum, xml_element_fn on_element,
+		 api_request_fn done)
 {
 	enum { FRAMING = 1024 }; /* allowance for aws-chunked framing */
 	struct s3_payload_options options = payload_options(w->request, limit);
@@ -144,7 +146,7 @@ struct xattr s3_annotate_upload(struct api_request *req,
 
 static void store_end(struct api_request *req, int code)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	if (w->if_match && (code == ERR_CHANGED || code == -EEXIST))
 		code = s3_match_failed(w->request);
@@ -156,7 +158,7 @@ static void store_end(struct api_request *req, int code)
 
 static void on_filled(struct api_request *req, int code)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 	const struct s3_payload *p = &w->payload;
 	char text[S3_DIGEST_TEXT];
 
@@ -182,7 +184,7 @@ static void on_filled(struct api_request *req, int code)
 
 static void on_opened(struct api_request *req, int code)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 	const struct s3_store *s = &w->store;
 
 	if (code) {
@@ -196,7 +198,7 @@ static void on_opened(struct api_request *req, int code)
 	}
 }
 
-void s3_store(struct s3_write *w, const struct s3_store *store,
+void s3_store(struct s3_gateway_write *w, const struct s3_store *store,
 	      api_request_fn done)
 {
 	struct s3_request *s = w->request;

@@ -26,10 +26,10 @@ enum { DOCUMENT_MAX = 4 << 20, PART_MIN = 5 << 20 };
 
 struct named_part {
 	uint64_t number;
-	struct s3_digest md5; /* empty if the ETag is not an MD5 */
+	struct s3_body_digest md5; /* empty if the ETag is not an MD5 */
 	/* The checksum from the request, if `algorithm` is set. */
 	enum s3_algorithm algorithm;
-	struct s3_digest checksum;
+	struct s3_body_digest checksum;
 	size_t found; /* its index in the scan */
 };
 
@@ -63,7 +63,7 @@ static struct complete_op *complete_op_of(struct api_request *req)
 static void complete_respond(struct api_request *req, int code ATTR_UNUSED)
 {
 	struct s3_request *s = s3_of(req);
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 	const char *host = s3_header(s, "Host");
 	struct text t = { 0 };
 
@@ -83,7 +83,7 @@ static void complete_respond(struct api_request *req, int code ATTR_UNUSED)
 static void on_object_meta(struct api_request *req, int code)
 {
 	struct complete_op *c = complete_op_of(req);
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 	const char *id = s3_meta_get(&w->meta, S3_META_UPLOAD);
 	const char *etag = s3_meta_get(&w->meta, S3_META_ETAG);
 
@@ -98,7 +98,7 @@ static void on_object_meta(struct api_request *req, int code)
 static void on_object(struct api_request *req, int code,
 		      const struct files_found *f)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	w->meta = (struct s3_meta){ 0 };
 	if (code)
@@ -143,9 +143,9 @@ static void on_committed(struct api_request *req, int code)
 /* The client may omit the part count suffix of a composite checksum. */
 static int complete_take_checksum(struct complete_op *c)
 {
-	struct s3_write *w = &c->m.copy.w;
+	struct s3_gateway_write *w = &c->m.copy.w;
 	const enum s3_algorithm a = c->checksum.algorithm;
-	const struct s3_digest digest = s3_digester_take(&c->checksum);
+	const struct s3_body_digest digest = s3_digester_take(&c->checksum);
 	char base64[S3_DIGEST_TEXT];
 	const char *value = s3_digest_to_base64(&digest, base64);
 
@@ -219,7 +219,7 @@ static void on_matched(struct api_request *req, int code)
 /* ---- validating the parts ---- */
 
 static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
-			      struct s3_digest *checksum)
+			      struct s3_body_digest *checksum)
 {
 	const char *value = s3_meta_get(meta, s3_algorithm_field(a));
 
@@ -234,7 +234,7 @@ static bool part_matches(const struct complete_op *c,
 	const struct user *user = c->m.copy.w.request->base.user;
 	const struct s3_scanned *file = &c->m.scan.found[p->found];
 	const struct s3_meta *meta = &c->m.metas[p->found];
-	struct s3_digest digest;
+	struct s3_body_digest digest;
 	const char *etag;
 
 	if (p->found == c->m.scan.n_found ||
@@ -253,7 +253,7 @@ static bool part_matches(const struct complete_op *c,
 static int complete_find_parts(struct complete_op *c)
 {
 	const struct s3_scan *scan = &c->m.scan;
-	struct s3_digest checksum = { 0 };
+	struct s3_body_digest checksum = { 0 };
 	struct named_part *p;
 	size_t at = 0;
 
@@ -330,7 +330,7 @@ static void add_part_checksums(const struct complete_op *c, struct text *parts)
  * number. */
 static void complete_describe(struct complete_op *c)
 {
-	struct s3_write *w = &c->m.copy.w;
+	struct s3_gateway_write *w = &c->m.copy.w;
 	const struct s3_field *f;
 	struct text lengths = { 0 };
 	size_t i, run;
@@ -359,7 +359,7 @@ static void complete_describe(struct complete_op *c)
 
 static void complete_open(struct complete_op *c)
 {
-	struct s3_write *w = &c->m.copy.w;
+	struct s3_gateway_write *w = &c->m.copy.w;
 	size_t i;
 
 	if (s3_meta_get(&c->m.record, S3_RECORD_PRIVATE))
@@ -487,7 +487,7 @@ static int complete_check_document(struct complete_op *c)
 	struct s3_request *s = c->m.copy.w.request;
 	char hex[S3_DIGEST_TEXT];
 	struct s3_digester md5;
-	struct s3_digest etag;
+	struct s3_body_digest etag;
 	size_t i;
 
 	if (c->malformed || c->n_parts == 0)

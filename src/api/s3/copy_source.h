@@ -8,7 +8,7 @@
 
 /* The first member of the state of both operations. */
 struct s3_copy {
-	struct s3_write w;
+	struct s3_gateway_write w;
 	const struct files_found *source;
 	struct s3_meta source_meta;
 

@@ -173,7 +173,7 @@ static void directory_clear_metadata(struct api_request *req, int code)
 		api_request_run(
 			req,
 			client_set_xattr((struct client_at){ f->attr.id, "" },
-					 meta, XATTR_TAKE_AWAY),
+					 meta, XATTR_REMOVE),
 			on_metadata_cleared);
 }
 

@@ -84,9 +84,9 @@ void s3_digester_add(struct s3_digester *d, const void *data, size_t len)
 		d->crc = crc64nvme(d->crc, data, len);
 }
 
-struct s3_digest s3_digester_take(struct s3_digester *d)
+struct s3_body_digest s3_digester_take(struct s3_digester *d)
 {
-	struct s3_digest out = { .len = algorithms[d->algorithm].len };
+	struct s3_body_digest out = { .len = algorithms[d->algorithm].len };
 	size_t i;
 
 	if (d->hash) {
@@ -105,13 +105,15 @@ void s3_digester_close(struct s3_digester *d)
 	*d = (struct s3_digester){ 0 };
 }
 
-bool s3_digests_are_equal(const struct s3_digest *a, const struct s3_digest *b)
+bool s3_digests_are_equal(const struct s3_body_digest *a,
+			  const struct s3_body_digest *b)
 {
 	return a->len == b->len &&
 	       CRYPTO_memcmp(a->bytes, b->bytes, a->len) == 0;
 }
 
-char *s3_digest_to_hex(const struct s3_digest *d, char text[S3_DIGEST_TEXT])
+char *s3_digest_to_hex(const struct s3_body_digest *d,
+		       char text[S3_DIGEST_TEXT])
 {
 	static const char digits[] = "0123456789abcdef";
 	size_t i;
@@ -124,13 +126,14 @@ char *s3_digest_to_hex(const struct s3_digest *d, char text[S3_DIGEST_TEXT])
 	return text;
 }
 
-char *s3_digest_to_base64(const struct s3_digest *d, char text[S3_DIGEST_TEXT])
+char *s3_digest_to_base64(const struct s3_body_digest *d,
+			  char text[S3_DIGEST_TEXT])
 {
 	EVP_EncodeBlock((unsigned char *)text, d->bytes, (int)d->len);
 	return text;
 }
 
-bool s3_digest_from_hex(struct s3_digest *d, enum s3_algorithm a,
+bool s3_digest_from_hex(struct s3_body_digest *d, enum s3_algorithm a,
 			const char *text)
 {
 	const size_t len = algorithms[a].len;
@@ -147,10 +150,10 @@ bool s3_digest_from_hex(struct s3_digest *d, enum s3_algorithm a,
 	return true;
 }
 
-bool s3_digest_from_base64(struct s3_digest *d, enum s3_algorithm a,
+bool s3_digest_from_base64(struct s3_body_digest *d, enum s3_algorithm a,
 			   const char *text)
 {
-	struct s3_digest read = { .len = algorithms[a].len };
+	struct s3_body_digest read = { .len = algorithms[a].len };
 	const size_t len = (read.len + 2) / 3 * 4;
 	unsigned char padded[S3_DIGEST_MAX + 2];
 	char again[S3_DIGEST_TEXT];

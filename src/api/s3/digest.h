@@ -22,7 +22,7 @@ enum s3_algorithm {
 
 enum { S3_DIGEST_MAX = 32, S3_DIGEST_TEXT = 2 * S3_DIGEST_MAX + 1 };
 
-struct s3_digest {
+struct s3_body_digest {
 	size_t len; /* 0: no digest */
 	unsigned char bytes[S3_DIGEST_MAX];
 };
@@ -45,17 +45,20 @@ enum s3_algorithm s3_checksum_named(const char *name);
 void s3_digester_open(struct s3_digester *d, enum s3_algorithm a);
 void s3_digester_add(struct s3_digester *d, const void *data, size_t len);
 /* Returns the digest of the data added so far, and resets the digester. */
-struct s3_digest s3_digester_take(struct s3_digester *d);
+struct s3_body_digest s3_digester_take(struct s3_digester *d);
 void s3_digester_close(struct s3_digester *d);
 
-bool s3_digests_are_equal(const struct s3_digest *a, const struct s3_digest *b);
+bool s3_digests_are_equal(const struct s3_body_digest *a,
+			  const struct s3_body_digest *b);
 
 /* Both return `text`. */
-char *s3_digest_to_hex(const struct s3_digest *d, char text[S3_DIGEST_TEXT]);
-char *s3_digest_to_base64(const struct s3_digest *d, char text[S3_DIGEST_TEXT]);
+char *s3_digest_to_hex(const struct s3_body_digest *d,
+		       char text[S3_DIGEST_TEXT]);
+char *s3_digest_to_base64(const struct s3_body_digest *d,
+			  char text[S3_DIGEST_TEXT]);
 
 /* Both return false if `text` is not a valid digest for the algorithm. */
-bool s3_digest_from_hex(struct s3_digest *d, enum s3_algorithm a,
+bool s3_digest_from_hex(struct s3_body_digest *d, enum s3_algorithm a,
 			const char *text);
-bool s3_digest_from_base64(struct s3_digest *d, enum s3_algorithm a,
+bool s3_digest_from_base64(struct s3_body_digest *d, enum s3_algorithm a,
 			   const char *text);

@@ -20,7 +20,7 @@ int s3_match_failed(struct s3_request *s)
 static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 	const struct attr *found = &w->matched;
 	const struct s3_conditions conditions = { .match = arg };
 
@@ -32,7 +32,7 @@ static void on_xattrs(struct api_request *req, int code,
 	w->match_done(req, code);
 }
 
-void s3_match_version(struct s3_write *w, const struct attr *found,
+void s3_match_version(struct s3_gateway_write *w, const struct attr *found,
 		      const char *etags, api_request_fn done)
 {
 	struct api_request *req = &w->request->base;
@@ -49,7 +49,7 @@ void s3_match_version(struct s3_write *w, const struct attr *found,
 static void on_target(struct api_request *req, int code,
 		      const struct files_found *f)
 {
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	if (code == -ENOENT)
 		code = s3_refuse(w->request, S3_NoSuchKey,
@@ -60,7 +60,7 @@ static void on_target(struct api_request *req, int code,
 		s3_match_version(w, &f->attr, w->if_match, w->match_done);
 }
 
-void s3_match_target(struct s3_write *w, api_request_fn done)
+void s3_match_target(struct s3_gateway_write *w, api_request_fn done)
 {
 	w->match_done = done;
 	if (w->if_match)

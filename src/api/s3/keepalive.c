@@ -101,7 +101,7 @@ static void keepalive_drop(void *keepalive)
 	free(p);
 }
 
-void s3_write_start_keepalive(struct s3_write *w)
+void s3_write_start_keepalive(struct s3_gateway_write *w)
 {
 	struct api_request *req = &w->request->base;
 	struct s3_keepalive *p = mem_alloc(sizeof(*p));
@@ -138,7 +138,8 @@ static void keepalive_finish(struct s3_keepalive *p, struct text *document)
 	api_request_release(p->request);
 }
 
-void s3_write_respond(struct s3_write *w, struct text *t, const char *root)
+void s3_write_respond(struct s3_gateway_write *w, struct text *t,
+		      const char *root)
 {
 	if (!keepalive_stop(w->keepalive)) {
 		s3_respond_xml(w->request, t, root);
@@ -148,7 +149,7 @@ void s3_write_respond(struct s3_write *w, struct text *t, const char *root)
 	keepalive_finish(w->keepalive, t);
 }
 
-void s3_write_fail(struct s3_write *w, int code)
+void s3_write_fail(struct s3_gateway_write *w, int code)
 {
 	const enum s3_error error = s3_error_for(w->request, code);
 	struct api_request *req = &w->request->base;

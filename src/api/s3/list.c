@@ -23,7 +23,7 @@ enum { XATTRS_AT_ONCE = 64 };
 
 enum listing_form { LIST_V1, LIST_V2, LIST_VERSIONS };
 
-struct listing {
+struct object_listing {
 	enum listing_form form;
 	struct s3_query query;
 	bool encoded; /* percent-encode the keys */
@@ -55,8 +55,8 @@ static const char *argument_or_empty(const struct s3_request *s,
 
 /* ---- the response ---- */
 
-static void add_key(const struct listing *l, struct text *t, const char *name,
-		    const char *key)
+static void add_key(const struct object_listing *l, struct text *t,
+		    const char *name, const char *key)
 {
 	if (!l->encoded) {
 		s3_xml_add(t, name, key);
@@ -70,7 +70,7 @@ static void add_key(const struct listing *l, struct text *t, const char *name,
 /* Writes the markers for the start of this page and of the next. */
 static void add_markers(struct s3_request *s, struct text *t)
 {
-	const struct listing *l = s->state;
+	const struct object_listing *l = s->state;
 	const char *last = l->walk.last;
 	const char *token =
 		api_request_argument(&s->base, "continuation-token");
@@ -108,7 +108,7 @@ static void add_markers(struct s3_request *s, struct text *t)
 
 static void add_objects(struct s3_request *s, struct text *t)
 {
-	const struct listing *l = s->state;
+	const struct object_listing *l = s->state;
 	const bool versions = l->form == LIST_VERSIONS;
 	const bool owners =
 		l->form != LIST_V2 ||
@@ -138,7 +138,7 @@ static void add_objects(struct s3_request *s, struct text *t)
 
 static void listing_respond(struct s3_request *s)
 {
-	const struct listing *l = s->state;
+	const struct object_listing *l = s->state;
 	const char *root = l->form == LIST_VERSIONS ? "ListVersionsResult"
 						    : "ListBucketResult";
 	struct text t = { 0 };
@@ -172,7 +172,7 @@ static void etags_continue(struct s3_request *s);
 static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
 {
-	struct listing *l = s3_of(req)->state;
+	struct object_listing *l = s3_of(req)->state;
 	const struct s3_listed *o = arg;
 
 	l->etags[o - l->walk.listed] =
@@ -186,7 +186,7 @@ static void on_xattrs(struct api_request *req, int code,
 
 static void etags_continue(struct s3_request *s)
 {
-	struct listing *l = s->state;
+	struct object_listing *l = s->state;
 	struct s3_listed *o;
 
 	l->running = true;
@@ -218,7 +218,7 @@ static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page)
 {
 	struct s3_request *s = s3_of(req);
-	struct listing *l = s->state;
+	struct object_listing *l = s->state;
 
 	if (code && !is_gone(code)) {
 		s3_fail_code(s, code);
@@ -230,7 +230,7 @@ static void on_page(struct api_request *req, int code,
 
 static void on_checked(struct api_request *req, int code)
 {
-	struct listing *l = s3_of(req)->state;
+	struct object_listing *l = s3_of(req)->state;
 
 	if (code == -EACCES && req->denial.path)
 		err_wrap(&req->err, code,
@@ -248,7 +248,7 @@ static void on_followed(struct api_request *req, int code,
 			const struct files_found *found)
 {
 	struct s3_request *s = s3_of(req);
-	struct listing *l = s->state;
+	struct object_listing *l = s->state;
 
 	if (code && !is_gone(code) && code != -EACCES && code != -EINVAL) {
 		s3_fail_code(s, code);
@@ -260,7 +260,7 @@ static void on_followed(struct api_request *req, int code,
 
 static void walk_continue(struct s3_request *s)
 {
-	struct listing *l = s->state;
+	struct object_listing *l = s->state;
 	struct s3_walk *w = &l->walk;
 	enum s3_walk_step step;
 
@@ -295,7 +295,7 @@ static void walk_continue(struct s3_request *s)
 
 static void listing_close(struct s3_request *s)
 {
-	struct listing *l = s->state;
+	struct object_listing *l = s->state;
 
 	s3_walk_close(&l->walk);
 	free(l->path);
@@ -305,7 +305,7 @@ static void on_top(struct api_request *req, int code,
 		   const struct files_found *found)
 {
 	struct s3_request *s = s3_of(req);
-	struct listing *l = s->state;
+	struct object_listing *l = s->state;
 
 	if (code && !is_gone(code)) {
 		s3_fail_code(s, code);
@@ -339,7 +339,7 @@ static int read_token(struct s3_request *s, const char *token, const char **key)
 	return 0;
 }
 
-static int read_query(struct s3_request *s, struct listing *l)
+static int read_query(struct s3_request *s, struct object_listing *l)
 {
 	static const char *const markers[] = { [LIST_V1] = "marker",
 					       [LIST_V2] = "start-after",
@@ -374,7 +374,7 @@ static int read_query(struct s3_request *s, struct listing *l)
 
 void s3_list_objects(struct s3_request *s)
 {
-	struct listing *l = s3_state(s, sizeof(*l));
+	struct object_listing *l = s3_state(s, sizeof(*l));
 	const int code = read_query(s, l);
 	const char *slash;
 	size_t len;

@@ -13,20 +13,20 @@
 
 enum { PAGE_MAX = 1000 };
 
-struct listed_upload {
+struct listed_multipart {
 	const char *key, *id;
 	const struct s3_meta *record;
 	uint32_t uid;
 };
 
-struct listing {
+struct upload_listing {
 	struct s3_multipart m;
 	uint64_t limit;
 	uint64_t after;    /* list parts after this number */
 	size_t first, end; /* the page's range of indexes in the scan */
 };
 
-static struct listing *listing_of(struct api_request *req)
+static struct upload_listing *listing_of(struct api_request *req)
 {
 	return s3_of(req)->state;
 }
@@ -72,7 +72,7 @@ static void xml_add_upload(struct s3_request *s, struct text *t,
 static void on_page_loaded(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
-	struct listing *l = listing_of(req);
+	struct upload_listing *l = listing_of(req);
 	const struct s3_scanned *part;
 	uint64_t last = l->after;
 	struct text t = { 0 };
@@ -112,7 +112,7 @@ static void on_page_loaded(struct api_request *req, int code)
 
 static void on_parts(struct api_request *req, int code)
 {
-	struct listing *l = listing_of(req);
+	struct upload_listing *l = listing_of(req);
 	const struct s3_scan *scan = &l->m.scan;
 
 	if (code) {
@@ -137,7 +137,7 @@ static void on_upload(struct api_request *req, int code)
 
 void s3_list_parts(struct s3_request *s)
 {
-	struct listing *l = s3_multipart_begin(s, sizeof(*l));
+	struct upload_listing *l = s3_multipart_begin(s, sizeof(*l));
 
 	l->limit = PAGE_MAX;
 	if (listing_read_number(s, "max-parts", PAGE_MAX, &l->limit) ||
@@ -152,7 +152,7 @@ void s3_list_parts(struct s3_request *s)
 
 static int compare_uploads(const void *a, const void *b)
 {
-	const struct listed_upload *x = a, *y = b;
+	const struct listed_multipart *x = a, *y = b;
 	const int order = strcmp(x->key, y->key);
 
 	return order ? order : strcmp(x->id, y->id);
@@ -162,7 +162,8 @@ static int compare_uploads(const void *a, const void *b)
  * common prefix gets that prefix as its key, and "" as its ID. */
 static bool upload_read(struct s3_request *s,
 			const struct s3_scanned *directory,
-			const struct s3_meta *record, struct listed_upload *u)
+			const struct s3_meta *record,
+			struct listed_multipart *u)
 {
 	const char *path = s3_multipart_path(&s->base, record);
 	const char *prefix = argument_of(s, "prefix");
@@ -175,9 +176,10 @@ static bool upload_read(struct s3_request *s,
 	    strncmp(path, s->at.top, top) != 0 || path[top] != '/' ||
 	    strncmp(path + top + 1, prefix, strlen(prefix)) != 0)
 		return false;
-	*u = (struct listed_upload){ path + top + 1,
-				     directory->name + strlen(S3_UPLOAD_PREFIX),
-				     record, directory->attr.uid };
+	*u = (struct listed_multipart){ path + top + 1,
+					directory->name +
+						strlen(S3_UPLOAD_PREFIX),
+					record, directory->attr.uid };
 	cut = delimiter[0] ? strstr(u->key + strlen(prefix), delimiter) : NULL;
 	if (cut) {
 		u->key = api_request_printf(&s->base, "%.*s%s",
@@ -203,7 +205,7 @@ static void xml_add_key(struct s3_request *s, struct text *t, const char *name,
 }
 
 static void xml_add_listed(struct s3_request *s, struct text *t,
-			   const struct listed_upload *u)
+			   const struct listed_multipart *u)
 {
 	if (!u->id[0]) {
 		text_add(t, "<CommonPrefixes>");
@@ -219,11 +221,11 @@ static void xml_add_listed(struct s3_request *s, struct text *t,
 	text_add(t, "</Upload>");
 }
 
-static void uploads_respond(struct listing *l, const struct listed_upload *all,
-			    size_t n)
+static void uploads_respond(struct upload_listing *l,
+			    const struct listed_multipart *all, size_t n)
 {
 	struct s3_request *s = l->m.copy.w.request;
-	const struct listed_upload *last = NULL;
+	const struct listed_multipart *last = NULL;
 	struct text t = { 0 };
 	size_t i, listed = 0;
 
@@ -253,9 +255,9 @@ static void uploads_respond(struct listing *l, const struct listed_upload *all,
 
 static void on_records(struct api_request *req, int code)
 {
-	struct listing *l = listing_of(req);
+	struct upload_listing *l = listing_of(req);
 	const struct s3_scan *scan = &l->m.scan;
-	struct listed_upload *all;
+	struct listed_multipart *all;
 	size_t i, n = 0;
 
 	if (code) {
@@ -282,7 +284,7 @@ static void on_uploads(struct api_request *req, int code)
 
 void s3_list_uploads(struct s3_request *s)
 {
-	struct listing *l = s3_multipart_begin(s, sizeof(*l));
+	struct upload_listing *l = s3_multipart_begin(s, sizeof(*l));
 
 	l->limit = PAGE_MAX;
 	if (listing_read_number(s, "max-uploads", PAGE_MAX, &l->limit))

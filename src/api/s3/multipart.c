@@ -336,7 +336,7 @@ static void on_target(struct api_request *req, int code,
  * composite. */
 static int create_read_checksum(struct s3_multipart *m)
 {
-	struct s3_write *w = &m->copy.w;
+	struct s3_gateway_write *w = &m->copy.w;
 	struct s3_request *s = w->request;
 	const char *type = s3_header(s, S3_META_CHECKSUM_TYPE);
 	enum s3_algorithm a;
@@ -363,7 +363,7 @@ static int create_read_checksum(struct s3_multipart *m)
 void s3_create_multipart(struct s3_request *s)
 {
 	struct s3_multipart *m = s3_multipart_begin(s, sizeof(*m));
-	struct s3_write *w = &m->copy.w;
+	struct s3_gateway_write *w = &m->copy.w;
 	struct text path = { 0 };
 
 	if (s->at.directory) {
@@ -378,7 +378,7 @@ void s3_create_multipart(struct s3_request *s)
 		return;
 	}
 	/* Prefetch the list of workers, which the first part will need. */
-	(void)writers_least_capacity(s->base.api->client);
+	(void)writers_min_capacity(s->base.api->client);
 	text_encode(&path, s->at.path, strlen(s->at.path), true);
 	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
 	text_close(&path);
@@ -477,7 +477,7 @@ static void on_key_found(struct api_request *req, int code,
  * space for the assembled object. */
 static bool part_fits(struct api_request *req, const struct part_upload *p)
 {
-	const uint64_t capacity = writers_least_capacity(req->api->client);
+	const uint64_t capacity = writers_min_capacity(req->api->client);
 	const char *declared =
 		s3_header(s3_of(req), "x-amz-decoded-content-length");
 	uint64_t len = p->store.len;

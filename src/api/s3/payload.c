@@ -180,7 +180,7 @@ static int payload_take_content(struct s3_payload *p, const char *data,
 static int payload_check_signature(struct s3_payload *p, bool trailers,
 				   const char *signature, struct err *err)
 {
-	const struct s3_digest sha256 = s3_digester_take(&p->of_sha256);
+	const struct s3_body_digest sha256 = s3_digester_take(&p->of_sha256);
 
 	if (strlen(signature) == S3_SHA256_HEX &&
 	    p->options.is_signed(p->options.owner, trailers, sha256.bytes,
@@ -238,15 +238,15 @@ ssize_t s3_payload_read(struct s3_payload *p, const char *data, size_t len,
 	return rv ? rv : n;
 }
 
-static bool digest_differs(const struct s3_digest *actual,
-			   const struct s3_digest *declared)
+static bool digest_differs(const struct s3_body_digest *actual,
+			   const struct s3_body_digest *declared)
 {
 	return declared->len && !s3_digests_are_equal(actual, declared);
 }
 
 int s3_payload_end(struct s3_payload *p, struct err *err)
 {
-	const struct s3_digest sha256 = s3_digester_take(&p->of_sha256);
+	const struct s3_body_digest sha256 = s3_digester_take(&p->of_sha256);
 	char text[S3_DIGEST_TEXT];
 
 	p->md5 = s3_digester_take(&p->of_md5);

@@ -40,7 +40,7 @@ struct s3_payload {
 	/* Set by s3_payload_end().  `md5` is empty unless wants_md5 was set or
 	 * the request has Content-MD5. */
 	enum s3_algorithm algorithm;
-	struct s3_digest md5, checksum;
+	struct s3_body_digest md5, checksum;
 
 	/* private */
 	struct s3_payload_options options;
@@ -49,7 +49,7 @@ struct s3_payload {
 	bool has_length;
 	uint64_t length, seen;
 	struct s3_chunks chunks;
-	struct s3_digest declared_sha256, declared_md5, declared_checksum;
+	struct s3_body_digest declared_sha256, declared_md5, declared_checksum;
 	/* `of_sha256` covers the whole body or, if it is chunked, the current
 	 * chunk or the trailers. */
 	struct s3_digester of_sha256, of_md5, of_checksum;

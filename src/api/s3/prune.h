@@ -14,7 +14,7 @@
 
 /* The first member of the state of an operation that prunes. */
 struct s3_prune {
-	struct s3_write w;
+	struct s3_gateway_write w;
 
 	/* private */
 	const char *path; /* the directory being examined */

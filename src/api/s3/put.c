@@ -32,7 +32,7 @@ static struct put_op *put_op_of(struct api_request *req)
 static void put_end(struct api_request *req, int code)
 {
 	struct put_op *p = put_op_of(req);
-	struct s3_write *w = &p->copy.w;
+	struct s3_gateway_write *w = &p->copy.w;
 	const struct attr *stored;
 
 	if (code) {
@@ -90,7 +90,7 @@ static void on_metadata_target(struct api_request *req, int code,
 static void on_directory_made(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	if (code == -EEXIST)
 		code = w->how == UPLOAD_NEW
@@ -111,7 +111,7 @@ static void on_directory_made(struct api_request *req, int code)
 static void put_directory(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	if (code == -EFBIG || w->payload.error == S3_EntityTooLarge)
 		code = s3_refuse(s, S3_InvalidRequest,
@@ -130,7 +130,7 @@ static void put_directory(struct api_request *req, int code)
 static void put_matched(struct api_request *req, int code)
 {
 	struct s3_request *s = s3_of(req);
-	struct s3_write *w = s3_write_of(req);
+	struct s3_gateway_write *w = s3_write_of(req);
 
 	if (code)
 		put_end(req, code);
@@ -142,7 +142,7 @@ static void put_matched(struct api_request *req, int code)
 
 void s3_put_object(struct s3_request *s)
 {
-	struct s3_write *w = s3_write_begin(s, sizeof(struct put_op));
+	struct s3_gateway_write *w = s3_write_begin(s, sizeof(struct put_op));
 
 	if (s3_write_check_matching(w) || s3_meta_of_request(s, &w->meta) ||
 	    s3_tags_of_request(s, &w->meta))
@@ -179,7 +179,7 @@ static void copy_inherit(struct put_op *p, bool in_place)
 
 static void copy_from_source(struct put_op *p)
 {
-	struct s3_write *w = &p->copy.w;
+	struct s3_gateway_write *w = &p->copy.w;
 	struct s3_request *s = w->request;
 	const struct attr *from = &p->copy.source->attr;
 	const bool in_place = strcmp(p->copy.source->path, s->at.path) == 0 &&
@@ -243,7 +243,7 @@ static int copy_read_directive(struct s3_request *s, const char *field,
 void s3_copy_object(struct s3_request *s)
 {
 	struct put_op *p = s3_write_begin(s, sizeof(*p));
-	struct s3_write *w = &p->copy.w;
+	struct s3_gateway_write *w = &p->copy.w;
 
 	if (s3_write_check_matching(w) ||
 	    s3_write_algorithm(w, &p->algorithm) ||

@@ -104,7 +104,7 @@ void s3_respond(struct s3_request *s, unsigned status)
  * contains. */
 static void add_readable(struct text *t, const char *name, const char *value)
 {
-	char *readable = utf8_for_people(value, strlen(value));
+	char *readable = utf8_for_terminal(value, strlen(value));
 
 	if (*value)
 		s3_xml_add(t, name, readable);

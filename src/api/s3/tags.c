@@ -28,7 +28,7 @@ struct tags {
 };
 
 struct tagging {
-	struct s3_write w;
+	struct s3_gateway_write w;
 	struct tags tags;
 	struct http_pair tag; /* the <Tag> being parsed */
 	bool has_set;         /* the document has a <TagSet> */

@@ -34,12 +34,12 @@ static const struct {
 
 static void write_close(struct s3_request *s)
 {
-	s3_payload_close(&((struct s3_write *)s->state)->payload);
+	s3_payload_close(&((struct s3_gateway_write *)s->state)->payload);
 }
 
 void *s3_write_begin(struct s3_request *s, size_t size)
 {
-	struct s3_write *w = s3_state(s, size);
+	struct s3_gateway_write *w = s3_state(s, size);
 
 	w->request = s;
 	s->close = write_close;
@@ -83,7 +83,7 @@ static int write_check_fields(struct s3_request *s, const struct http_pair *p)
 	return 0;
 }
 
-int s3_write_check(struct s3_write *w)
+int s3_write_check(struct s3_gateway_write *w)
 {
 	struct s3_request *s = w->request;
 	const char *none_match = s3_header(s, "If-None-Match");
@@ -103,7 +103,7 @@ int s3_write_check(struct s3_write *w)
 	return s3_acl_check(s);
 }
 
-int s3_write_check_matching(struct s3_write *w)
+int s3_write_check_matching(struct s3_gateway_write *w)
 {
 	w->if_match = s3_header(w->request, "If-Match");
 	if (w->if_match && s3_header(w->request, "If-None-Match"))
@@ -113,7 +113,7 @@ int s3_write_check_matching(struct s3_write *w)
 	return s3_write_check(w);
 }
 
-struct upload_options s3_write_options(const struct s3_write *w,
+struct upload_options s3_write_options(const struct s3_gateway_write *w,
 				       const char *path)
 {
 	return (struct upload_options){
@@ -127,7 +127,7 @@ struct upload_options s3_write_options(const struct s3_write *w,
 	};
 }
 
-int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out)
+int s3_write_algorithm(struct s3_gateway_write *w, enum s3_algorithm *out)
 {
 	const char *name = s3_header(w->request, "x-amz-checksum-algorithm");
 
@@ -140,12 +140,13 @@ int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out)
 
 static void on_later(struct task *t)
 {
-	struct s3_write *w = container_of(t, struct s3_write, later);
+	struct s3_gateway_write *w =
+		container_of(t, struct s3_gateway_write, later);
 
 	w->done(&w->request->base, 0);
 }
 
-void s3_write_later(struct s3_write *w, api_request_fn next)
+void s3_write_later(struct s3_gateway_write *w, api_request_fn next)
 {
 	w->done = next;
 	loop_post(w->request->base.api->loop, &w->later, on_later);
@@ -170,7 +171,7 @@ static void on_annotated(struct api_request *req, int code,
 
 /* Addresses the version by ID, so that an object that has replaced it is not
  * affected. */
-void s3_write_annotate(struct s3_write *w, const struct attr *version,
+void s3_write_annotate(struct s3_gateway_write *w, const struct attr *version,
 		       api_request_fn done)
 {
 	w->done = done;
@@ -179,7 +180,7 @@ void s3_write_annotate(struct s3_write *w, const struct attr *version,
 		&w->request->base,
 		client_set_xattr((struct client_at){ version->id, "" },
 				 s3_meta_pack(w->request, &w->meta, version),
-				 XATTR_ANYHOW),
+				 XATTR_ALWAYS),
 		on_annotated);
 }
 

@@ -33,7 +33,7 @@ struct s3_store {
 };
 
 /* The first member of the state of each modifying operation. */
-struct s3_write {
+struct s3_gateway_write {
 	struct s3_request *request;
 	struct s3_meta meta;     /* for the new object or part */
 	enum upload_how how;     /* from If-None-Match */
@@ -52,37 +52,38 @@ struct s3_write {
 	struct s3_keepalive *keepalive;
 };
 
-/* Like s3_state(), for a struct whose first member is a struct s3_write. */
+/* Like s3_state(), for a struct whose first member is a struct
+ * s3_gateway_write. */
 void *s3_write_begin(struct s3_request *s, size_t size);
 
-static inline struct s3_write *s3_write_of(struct api_request *req)
+static inline struct s3_gateway_write *s3_write_of(struct api_request *req)
 {
 	return s3_of(req)->state;
 }
 
 /* Rejects a request that uses an unsupported feature, such as encryption or
  * If-Match.  Sets w->how and w->is_private. */
-int s3_write_check(struct s3_write *w);
+int s3_write_check(struct s3_gateway_write *w);
 /* The same for an operation that supports If-Match; also sets w->if_match. */
-int s3_write_check_matching(struct s3_write *w);
+int s3_write_check_matching(struct s3_gateway_write *w);
 
 /* Returns the upload options for a new object at `path`. */
-struct upload_options s3_write_options(const struct s3_write *w,
+struct upload_options s3_write_options(const struct s3_gateway_write *w,
 				       const char *path);
 
 /* Parses x-amz-checksum-algorithm; S3_NO_DIGEST if it is absent. */
-int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out);
+int s3_write_algorithm(struct s3_gateway_write *w, enum s3_algorithm *out);
 
 /* Calls `next` from a new task on the event loop, so that a long chain of
  * synchronous steps does not grow the stack. */
-void s3_write_later(struct s3_write *w, api_request_fn next);
+void s3_write_later(struct s3_gateway_write *w, api_request_fn next);
 
 /* Looks up the request's object or, if it has no key, its bucket's
  * directory. */
 void s3_find_target(struct s3_request *s, unsigned access, files_found_fn done);
 
 /* Stores w->meta on an existing version, without checking permissions. */
-void s3_write_annotate(struct s3_write *w, const struct attr *version,
+void s3_write_annotate(struct s3_gateway_write *w, const struct attr *version,
 		       api_request_fn done);
 
 /* Get the checksum algorithm of `m`, and output its checksum as response
@@ -96,10 +97,10 @@ void s3_checksum_to_xml(struct text *t, const struct s3_meta *m);
  */
 
 /* Compares the ETag of `found` with the list `etags`, and sets w->matched. */
-void s3_match_version(struct s3_write *w, const struct attr *found,
+void s3_match_version(struct s3_gateway_write *w, const struct attr *found,
 		      const char *etags, api_request_fn done);
 /* The same for the request's object and w->if_match, if that is set. */
-void s3_match_target(struct s3_write *w, api_request_fn done);
+void s3_match_target(struct s3_gateway_write *w, api_request_fn done);
 /* Calls s3_refuse() for an object whose ETag no longer matches. */
 int s3_match_failed(struct s3_request *s);
 
@@ -108,16 +109,17 @@ int s3_match_failed(struct s3_request *s);
 /* Reads and verifies an XML body of up to `limit` bytes.  Unless it is empty,
  * then calls on_element(w, ...) for each element.  For `without_checksum`, see
  * struct s3_payload_options. */
-void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
-		 xml_element_fn on_element, api_request_fn done);
+void s3_read_xml(struct s3_gateway_write *w, size_t limit,
+		 bool without_checksum, xml_element_fn on_element,
+		 api_request_fn done);
 
 /* Writes a file with the metadata w->meta, adding the ETag and the checksum.
  * The data is verified before the file becomes visible.  `store` is copied. */
-void s3_store(struct s3_write *w, const struct s3_store *store,
+void s3_store(struct s3_gateway_write *w, const struct s3_store *store,
 	      api_request_fn done);
 
 /* The attributes of the file that s3_store() wrote. */
-static inline const struct attr *s3_stored(const struct s3_write *w)
+static inline const struct attr *s3_stored(const struct s3_gateway_write *w)
 {
 	return upload_attr(w->upload);
 }
@@ -130,12 +132,13 @@ struct xattr s3_annotate_upload(struct api_request *req,
 
 /* Call before work that may take long.  After 25 s the client receives "200
  * OK", followed by periodic spaces.  A later failure aborts the connection. */
-void s3_write_start_keepalive(struct s3_write *w);
+void s3_write_start_keepalive(struct s3_gateway_write *w);
 
 /* Like s3_respond_xml() and s3_fail_code(), but also correct after keep-alive
  * has started. */
-void s3_write_respond(struct s3_write *w, struct text *t, const char *root);
-void s3_write_fail(struct s3_write *w, int code);
+void s3_write_respond(struct s3_gateway_write *w, struct text *t,
+		      const char *root);
+void s3_write_fail(struct s3_gateway_write *w, int code);
 
 /* api_request_fn callbacks that send 200 or 204 without a body, or the
  * error. */

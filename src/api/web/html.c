@@ -59,7 +59,7 @@ static void show_string(struct text *out, const json_t *value)
 {
 	size_t len;
 	char *bytes = utf8_from_json(json_string_value(value), &len);
-	char *text = utf8_for_people(bytes, len);
+	char *text = utf8_for_terminal(bytes, len);
 	const char *at = text;
 
 	while (*at) {

@@ -11,7 +11,7 @@
  * escaped, so it is safe between tags and in quoted attributes.  A null or
  * missing value is rendered as a dash.  The formats are:
  *
- *   (none)   a string via utf8_for_people(); a number as 12,345 or 0.5
+ *   (none)   a string via utf8_for_terminal(); a number as 12,345 or 0.5
  *   name     a string, isolated from the direction of the surrounding text
  *   url      a string, percent-encoded for a query
  *   plain    an integer without commas

@@ -30,7 +30,7 @@ struct process_lookup {
 	const char *name;
 	void (*selected)(struct process_lookup *c);
 	struct task task;
-	struct node node;
+	struct local_node node;
 	json_t *names;
 	bool found;
 	struct call_target target;

@@ -125,7 +125,7 @@ static void write_next(struct api_request *req, int code)
 		    memcmp(list->bytes, a->was[s].bytes, list->len) == 0)
 			continue;
 		change_xattr(req, req->path, x,
-			     list->len ? XATTR_ANYHOW : XATTR_TAKE_AWAY,
+			     list->len ? XATTR_ALWAYS : XATTR_REMOVE,
 			     write_next);
 		return;
 	}

@@ -187,8 +187,8 @@ static void on_set(struct api_request *req, int code)
 void webhdfs_setxattr(struct api_request *req)
 {
 	static const char *const flags[] = { "CREATE", "REPLACE", NULL };
-	static const enum xattr_how hows[] = { XATTR_ANYHOW, XATTR_IF_NEW,
-					       XATTR_IF_THERE, XATTR_ANYHOW };
+	static const enum xattr_how hows[] = { XATTR_ALWAYS, XATTR_IF_NEW,
+					       XATTR_IF_EXISTS, XATTR_ALWAYS };
 	const char *name = webhdfs_required(req, NAME_PARAMETER);
 	const char *text = webhdfs_text(req, "xattr.value");
 	struct text value = { 0 };
@@ -229,5 +229,5 @@ void webhdfs_removexattr(struct api_request *req)
 	if (name && is_allowed(req, name))
 		change_xattr(req, req->path,
 			     (struct xattr){ .name = { name, strlen(name) } },
-			     XATTR_TAKE_AWAY, on_removed);
+			     XATTR_REMOVE, on_removed);
 }

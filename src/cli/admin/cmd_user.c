@@ -318,7 +318,7 @@ static int set_keys(struct user_command *w, const char *name)
 
 static const struct verb {
 	const char *word;
-	enum user_deed deed;
+	enum user_action deed;
 	bool options; /* accepts --uid, --gid, --groups and --rights */
 	bool keys;    /* sets new keys */
 } verbs[] = {
@@ -346,7 +346,7 @@ static int set_user(struct user_command *w, const struct verb *verb,
 	if (!w->given && verb->options && !verb->keys)
 		return cli_misuse(cli, "set needs --uid, --gid, --groups or "
 				       "--rights");
-	fault = user_fault(&w->user, w->given);
+	fault = user_validate(&w->user, w->given);
 	if (fault)
 		return cli_misuse(cli, "%s", fault);
 	if (verb->deed == USER_ADD)

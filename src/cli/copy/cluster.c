@@ -179,7 +179,7 @@ static int copy_xattrs(struct cli *cli, uint64_t from, const char *to)
 		if (!rv)
 			rv = cli_call(cli,
 				      client_set_xattr(cli_at(to), all.at[i],
-						       XATTR_ANYHOW),
+						       XATTR_ALWAYS),
 				      NULL, NULL);
 		free((void *)(uintptr_t)all.at[i].name.ptr);
 		free((void *)(uintptr_t)all.at[i].value.ptr);

@@ -169,7 +169,7 @@ static void show_role(struct status_command *s, const char *dir,
 		print_role(s->cli, r, answers ? &numbers : NULL);
 }
 
-static void show_node(struct status_command *s, const struct node *n)
+static void show_node(struct status_command *s, const struct local_node *n)
 {
 	const struct node_role *r;
 
@@ -187,8 +187,8 @@ static void show_node(struct status_command *s, const struct node *n)
 int cmd_status(struct cli *cli, int argc, char **argv)
 {
 	struct status_command s = { .cli = cli };
-	struct nodes all;
-	struct node n;
+	struct local_nodes all;
+	struct local_node n;
 	char **dir;
 	int rv = nodes_find(cli, argc ? argv[0] : NULL, false, &all);
 

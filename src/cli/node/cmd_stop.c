@@ -44,7 +44,7 @@ static int on_root(void *arg, const void *reply)
  * unknown.  A node without a master belongs to the cluster that --master or the
  * configuration names, never to another one found on this host. */
 static struct unpersisted query_unpersisted(const struct cli *cli,
-					    const struct node *n)
+					    const struct local_node *n)
 {
 	struct cli query = { .master = cli->master,
 			     .config_file = cli->config_file,
@@ -66,7 +66,7 @@ static struct unpersisted query_unpersisted(const struct cli *cli,
 
 /* Returns whether stopping `point` (NULL: the whole node) also stops a master
  * or a worker. */
-static bool ends_servers(const struct node *n, const char *point)
+static bool ends_servers(const struct local_node *n, const char *point)
 {
 	const struct node_role *r =
 		point ? node_mountpoint(n, point) : n->roles;
@@ -75,7 +75,7 @@ static bool ends_servers(const struct node *n, const char *point)
 }
 
 /* Detaches mountpoints whose fuse process is dead: all of them, or `only`. */
-static void clear_dead(const struct node *n, const char *only)
+static void clear_dead(const struct local_node *n, const char *only)
 {
 	const struct node_role *r;
 	struct fuse_mount m;
@@ -123,7 +123,7 @@ static void print_stopped(struct cli *cli, const char *what, bool ran,
 
 /* Stops a mountpoint.  If the command that serves it also runs a master or a
  * worker, stops the whole node. */
-static int stop_mountpoint(struct cli *cli, const struct node *n,
+static int stop_mountpoint(struct cli *cli, const struct local_node *n,
 			   const char *point)
 {
 	const struct node_role *r = node_mountpoint(n, point);
@@ -137,7 +137,7 @@ static int stop_mountpoint(struct cli *cli, const struct node *n,
 
 /* ---- --persist ---- */
 
-static bool runs(const struct node *n, const char *role)
+static bool runs(const struct local_node *n, const char *role)
 {
 	size_t i;
 
@@ -149,7 +149,7 @@ static bool runs(const struct node *n, const char *role)
 
 /* Persists the whole cluster, because nothing can be persisted once its master
  * has stopped. */
-static int persist_cluster(struct cli *cli, const struct node *n,
+static int persist_cluster(struct cli *cli, const struct local_node *n,
 			   uint64_t limit_ms)
 {
 	char *own = mem_printf("unix:%s/sock", n->roles[0].folder);
@@ -180,7 +180,7 @@ static int persist_cluster(struct cli *cli, const struct node *n,
 
 /* Handles --persist before the stop.  The worker gets a stop request, so that
  * it also persists the files that mountpoints commit while they stop. */
-static int prepare_persist(struct cli *cli, const struct node *n,
+static int prepare_persist(struct cli *cli, const struct local_node *n,
 			   const char *point, uint64_t limit_ms)
 {
 	int rv = 0;
@@ -238,8 +238,8 @@ static int check_cluster_persisted(struct cli *cli, struct unpersisted u)
 
 /* ---- the command ---- */
 
-static int stop_node(struct cli *cli, const struct node *n, const char *point,
-		     struct unpersisted *u)
+static int stop_node(struct cli *cli, const struct local_node *n,
+		     const char *point, struct unpersisted *u)
 {
 	const bool servers = ends_servers(n, point);
 	struct stop_status st;
@@ -261,7 +261,7 @@ static int stop(struct cli *cli, const char *dir, const char *point,
 	const char *what = point ? point : dir;
 	const bool persist = cli_flag(cli, 'p');
 	struct unpersisted u = { 0 };
-	struct node n;
+	struct local_node n;
 	int rv = node_read(&n, dir, &cli->err);
 	const bool unused = rv == -ENOENT;
 
@@ -289,7 +289,7 @@ int cmd_stop(struct cli *cli, int argc, char **argv)
 {
 	const char *limit = cli_flag_value(cli, 't');
 	uint64_t limit_ms = 0;
-	struct nodes all;
+	struct local_nodes all;
 	int rv;
 
 	if (limit && !cli_flag(cli, 'p'))

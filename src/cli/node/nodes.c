@@ -56,11 +56,11 @@ static char *likely_dir(struct cli *cli, const char *masters)
 
 /* Searches all state directories for the one that serves the mountpoint. */
 static int find_by_mountpoint(struct cli *cli, const struct mountpoint *m,
-			      struct nodes *out)
+			      struct local_nodes *out)
 {
 	char *first = likely_dir(cli, m->masters);
 	char **all = node_find(first, false), **at;
-	struct node n;
+	struct local_node n;
 
 	out->mountpoint = mem_str(m->point);
 	for (at = all; *at && !out->dirs; at++) {
@@ -80,11 +80,12 @@ static int find_by_mountpoint(struct cli *cli, const struct mountpoint *m,
 			m->point);
 }
 
-static int find_by_argument(struct cli *cli, const char *arg, struct nodes *out)
+static int find_by_argument(struct cli *cli, const char *arg,
+			    struct local_nodes *out)
 {
 	struct fuse_mount at = { .fd = -1 };
 	struct mountpoint m;
-	struct node n;
+	struct local_node n;
 	int rv;
 
 	out->certain = true;
@@ -115,7 +116,7 @@ static int find_by_argument(struct cli *cli, const char *arg, struct nodes *out)
 static void keep_used(char **dirs)
 {
 	char **from, **to = dirs;
-	struct node n;
+	struct local_node n;
 
 	for (from = dirs; *from; from++) {
 		if (node_read(&n, *from, NULL) == 0 && n.n)
@@ -127,12 +128,13 @@ static void keep_used(char **dirs)
 	*to = NULL;
 }
 
-int nodes_find(struct cli *cli, const char *arg, bool own, struct nodes *out)
+int nodes_find(struct cli *cli, const char *arg, bool own,
+	       struct local_nodes *out)
 {
-	struct node n;
+	struct local_node n;
 	char *dir;
 
-	*out = (struct nodes){ 0 };
+	*out = (struct local_nodes){ 0 };
 	if (arg)
 		return find_by_argument(cli, arg, out);
 	dir = cli_state_dir(cli);
@@ -149,9 +151,9 @@ int nodes_find(struct cli *cli, const char *arg, bool own, struct nodes *out)
 	return CLI_DONE;
 }
 
-void nodes_free(struct nodes *n)
+void nodes_free(struct local_nodes *n)
 {
 	free_dirs(n->dirs);
 	free(n->mountpoint);
-	*n = (struct nodes){ 0 };
+	*n = (struct local_nodes){ 0 };
 }

@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 #include "launch/node.h"
 
-struct nodes {
+struct local_nodes {
 	char **dirs;      /* state directories, NULL-terminated */
 	char *mountpoint; /* set if the argument was a mountpoint */
 	/* True if dirs[0] is clearly the intended node: the argument, --state
@@ -20,5 +20,6 @@ struct nodes {
  * the nodes of all users or, with `own`, only those of this user.  Prints
  * errors and returns an exit status.  Call nodes_free() in either case.
  */
-int nodes_find(struct cli *cli, const char *arg, bool own, struct nodes *out);
-void nodes_free(struct nodes *n);
+int nodes_find(struct cli *cli, const char *arg, bool own,
+	       struct local_nodes *out);
+void nodes_free(struct local_nodes *n);

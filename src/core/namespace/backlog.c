@@ -43,14 +43,14 @@ void chain_remove(struct namespace *ns, struct chain *c, uint32_t ref,
 		c->last = l->before;
 }
 
-struct staged staged_view(const struct stored_draft *p)
+struct staged staged_view(const struct draft_ref *p)
 {
 	return (struct staged){ p->draft,
 				p->mark,
 				{ p->workers, p->n_workers } };
 }
 
-void staged_set_workers(struct stored_draft *p, const schema_u32_array *workers)
+void staged_set_workers(struct draft_ref *p, const schema_u32_array *workers)
 {
 	assert(workers->n <= DURABLE_MAX);
 	p->n_workers = (uint32_t)workers->n;
@@ -262,7 +262,7 @@ static void backlog_view(const struct namespace *ns,
 	*out = (struct backlog_view){
 		.ino = own_of(ns, l->slot)->ino,
 		.backlog = l->backlog,
-		.resting = hold_reason_of(ns, l),
+		.hold_reason = hold_reason_of(ns, l),
 		.since_ms = l->since_ms,
 		.since = l->since,
 	};

@@ -100,7 +100,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	o->ctime_ns = time_after(ns, o->ctime_ns);
 	o->flags |= OWN_TIME | growth;
 	l = backlog_mark_dirty(ns, slot, NEEDS_PUT);
-	l->staged = (struct stored_draft){ 0 };
+	l->staged = (struct draft_ref){ 0 };
 	if (r->staged.draft) {
 		l->staged.draft = r->staged.draft;
 		l->staged.mark = r->staged.mark;

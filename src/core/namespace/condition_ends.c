@@ -51,7 +51,7 @@ bool condition_end_cleanup(struct namespace *ns, const struct persist_op *s,
 
 	if (s->kind != PERSIST_OP_PUT || !s->cleanup ||
 	    end->result == PERSIST_OP_DONE ||
-	    (end->result == PERSIST_OP_GIVEN_UP && may_have_landed(s, end)))
+	    (end->result == PERSIST_OP_ABANDONED && may_have_landed(s, end)))
 		return false;
 	cleanup = persist_op_find(ns, s->cleanup);
 	if (cleanup)
@@ -106,7 +106,7 @@ bool condition_end_adopted(struct namespace *ns, uint32_t slot,
 		if (end->version.len)
 			condition_set_version(ns, l, move, end->version);
 	} else {
-		move->unsure = end->result == PERSIST_OP_GIVEN_UP &&
+		move->unsure = end->result == PERSIST_OP_ABANDONED &&
 			       may_have_landed(s, end);
 	}
 	return true;
@@ -239,7 +239,7 @@ void condition_replaced_op_ended(struct namespace *ns,
 	if (!c)
 		return;
 	if (attrs ||
-	    (end->result == PERSIST_OP_GIVEN_UP && !end->version.len)) {
+	    (end->result == PERSIST_OP_ABANDONED && !end->version.len)) {
 		if (c->sure_before && c->replaced_op == s->number)
 			make_sure_again(ns, l, c, end);
 	} else if (end->result == PERSIST_OP_CONFLICT) {
@@ -334,7 +334,7 @@ void condition_op_ended(struct namespace *ns, uint32_t slot,
 	/* An attribute change that the storage rejected has had no effect. */
 	if (s->kind == PERSIST_OP_MOVE ||
 	    (s->kind == PERSIST_OP_ATTRS &&
-	     (end->version.len || end->result == PERSIST_OP_GIVEN_UP)))
+	     (end->version.len || end->result == PERSIST_OP_ABANDONED)))
 		condition_follow(ns, slot, end->was, end->version);
 }
 

@@ -83,7 +83,7 @@ static void put_done(struct namespace *ns, uint32_t slot, struct dirty_state *l,
 	if (is_dir(ns, slot)) {
 		dir_of(ns, slot)->flags &= (uint8_t)~DIR_TIME_OURS;
 	} else if (!(l->needs & NEEDS_PUT)) {
-		l->staged = (struct stored_draft){ 0 };
+		l->staged = (struct draft_ref){ 0 };
 		inode_set_version(ns, slot, end->version);
 	}
 }
@@ -122,7 +122,7 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 		   done = end->result == PERSIST_OP_DONE;
 
 	sums_subtract(ns, slot);
-	if (end->result == PERSIST_OP_GIVEN_UP) {
+	if (end->result == PERSIST_OP_ABANDONED) {
 		l->needs |= l->claimed;
 		o->flags |= put ? 0 : OWN_UNSURE;
 	} else if (put && !done) {
@@ -207,7 +207,7 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		l = exists ? dirty_of(ns, slot) : NULL;
 		if (l && l->op == s->number)
 			claim_ended(ns, slot, end);
-	} else if (end->result == PERSIST_OP_GIVEN_UP) {
+	} else if (end->result == PERSIST_OP_ABANDONED) {
 		invalidate_parent_of(ns, s->mount, persist_op_path(s));
 		if (s->kind == PERSIST_OP_MOVE)
 			invalidate_parent_of(ns, s->mount, persist_op_to(s));

@@ -94,7 +94,7 @@ enum hold_reason {
 struct backlog_view {
 	uint64_t ino; /* namespace_get_ino() fails if it is in a removed tree */
 	enum backlog backlog;
-	enum hold_reason resting;
+	enum hold_reason hold_reason;
 	uint64_t since_ms; /* when it entered this backlog, in journal time */
 	/* namespace_totals.applied at the oldest unpersisted change. */
 	uint64_t since;

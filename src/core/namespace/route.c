@@ -120,8 +120,8 @@ bool route_find(const struct namespace *ns, uint64_t dir,
 	return false;
 }
 
-bool route_holds(const struct namespace *ns, uint64_t dir,
-		 const struct move_route *r)
+bool route_is_valid(const struct namespace *ns, uint64_t dir,
+		    const struct move_route *r)
 {
 	struct leg leg;
 

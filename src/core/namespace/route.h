@@ -32,8 +32,8 @@ bool route_find(const struct namespace *ns, uint64_t dir,
 /* Returns true if the route is still valid, so that a storage reply that was
  * requested through it describes the directory.  Returns false if the move has
  * ended meanwhile, or another move is now first. */
-bool route_holds(const struct namespace *ns, uint64_t dir,
-		 const struct move_route *r);
+bool route_is_valid(const struct namespace *ns, uint64_t dir,
+		    const struct move_route *r);
 
 /* Returns false if the move waits for an earlier operation at its target.  The
  * source then has every entry, and the target may hold another directory. */

@@ -140,7 +140,7 @@ static void swap_dirty_state(struct namespace *ns, uint32_t primary,
 	if (taken)
 		taken->slot = primary;
 	if (left && is_unpersisted(ns, primary))
-		SWAP(struct stored_draft, left->staged, taken->staged);
+		SWAP(struct draft_ref, left->staged, taken->staged);
 }
 
 /* The primary leaves its name to the heir, and takes the heir's. */

@@ -249,7 +249,7 @@ static int check_record(const struct namespace *ns, const struct user_record *r)
 	const bool known = account_find(ns, r->user.name) != NULL;
 
 	if (r->deed < USER_ADD || r->deed > USER_REMOVE ||
-	    user_fault(&r->user, r->given) ||
+	    user_validate(&r->user, r->given) ||
 	    (r->deed == USER_ADD && !(r->given & USER_GIVEN_KEYS)))
 		return -EINVAL;
 	if (known == (r->deed == USER_ADD))
@@ -404,7 +404,7 @@ uint64_t check_users(const struct namespace *ns,
 		return 0;
 	for (; namespace_next_user(ns, &place, &u); n++) {
 		a = at_ref(ns, place);
-		if (user_fault(&u, UINT32_MAX))
+		if (user_validate(&u, UINT32_MAX))
 			found(owner, "a user account is malformed", 0);
 		for (n_tokens = 0, ref = a->tokens; ref; ref = t->next) {
 			t = at_ref(ns, ref);

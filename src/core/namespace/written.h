@@ -97,7 +97,7 @@ struct own_dir {
 };
 
 /* The location of unpersisted data; struct staged as stored in the arena. */
-struct stored_draft {
+struct draft_ref {
 	uint64_t draft, mark;
 	uint32_t n_workers, workers[DURABLE_MAX];
 };
@@ -111,7 +111,7 @@ struct dirty_state {
 	uint64_t since_claim; /* `since` for changes made after the claim */
 	/* Number of the operation that has claimed it, or 0. */
 	uint64_t op;
-	struct stored_draft staged;
+	struct draft_ref staged;
 	uint32_t slot;
 	uint8_t backlog, type;
 	uint8_t claimed; /* NEEDS_*: the work of that operation */
@@ -135,7 +135,7 @@ struct persist_op {
 	};
 	uint64_t number, id, ino, length, mtime_ns;
 	uint64_t end_order; /* 0: it has not ended */
-	struct stored_draft staged;
+	struct draft_ref staged;
 	uint32_t mount, mode, uid, gid;
 	uint32_t next;          /* in its hash bucket, until it ends */
 	uint32_t node, to_node; /* struct path_node */
@@ -315,9 +315,8 @@ void chain_append(struct namespace *ns, struct chain *c, uint32_t ref,
 void chain_remove(struct namespace *ns, struct chain *c, uint32_t ref,
 		  size_t at);
 
-struct staged staged_view(const struct stored_draft *p);
-void staged_set_workers(struct stored_draft *p,
-			const schema_u32_array *workers);
+struct staged staged_view(const struct draft_ref *p);
+void staged_set_workers(struct draft_ref *p, const schema_u32_array *workers);
 
 /* Return the sums of an entry with, and without, its descendants. */
 struct sums_below sums_of(const struct namespace *ns, uint32_t slot);

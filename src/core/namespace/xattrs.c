@@ -199,8 +199,8 @@ static int set_acl(struct namespace *ns, uint32_t slot,
 {
 	const schema_bytes acl = r->xattr.value;
 	const bool access = same_name(r->xattr.name, access_name);
-	const bool none = r->how == XATTR_TAKE_AWAY || !acl.len ||
-			  acl.len == ACL_HEAD_BYTES;
+	const bool none =
+		r->how == XATTR_REMOVE || !acl.len || acl.len == ACL_HEAD_BYTES;
 	char version[VERSION_MAX];
 	struct content c = inode_content(ns, slot, version);
 
@@ -224,12 +224,12 @@ static int set_acl(struct namespace *ns, uint32_t slot,
 static int set_plain(struct namespace *ns, uint32_t slot,
 		     const struct set_xattr_record *r)
 {
-	const bool removes = r->how == XATTR_TAKE_AWAY;
+	const bool removes = r->how == XATTR_REMOVE;
 	const bool there = value_of(list_of(ns, slot), r->xattr.name).ptr;
 
 	if (there && r->how == XATTR_IF_NEW)
 		return -EEXIST;
-	if (!there && (removes || r->how == XATTR_IF_THERE))
+	if (!there && (removes || r->how == XATTR_IF_EXISTS))
 		return -ENODATA;
 	if (!removes && may_add(ns, slot, &r->xattr))
 		return -ENOSPC;
@@ -247,7 +247,7 @@ int set_xattr_apply(struct namespace *ns, const struct set_xattr_record *r,
 
 	if (!name.len || name.len > XATTR_NAME_BYTES)
 		return -ERANGE;
-	if (r->how > XATTR_TAKE_AWAY || memchr(name.ptr, 0, name.len))
+	if (r->how > XATTR_REMOVE || memchr(name.ptr, 0, name.len))
 		return -EINVAL;
 	rv = target_find(ns, &r->at, &t);
 	if (!rv)

@@ -39,7 +39,7 @@ void latency_count(struct latency *l, uint64_t ms)
 		l->n += l->slots[i] /= 2;
 }
 
-uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown)
+uint64_t latency_p99_ms(const struct latency *l, uint64_t unknown)
 {
 	unsigned slot = LATENCY_SLOTS;
 	uint32_t longer = 0;
@@ -62,8 +62,8 @@ void hedge_budget_init(struct hedge_budget *b)
 void hedge_budget_earn(struct hedge_budget *b, uint64_t bytes)
 {
 	b->bytes += (bytes + REQUEST) / HEDGE_RATIO;
-	if (b->bytes > SECOND_MOST)
-		b->bytes = SECOND_MOST;
+	if (b->bytes > HEDGE_BUDGET_MAX)
+		b->bytes = HEDGE_BUDGET_MAX;
 }
 
 bool hedge_budget_spend(struct hedge_budget *b, uint64_t bytes)
@@ -77,6 +77,6 @@ bool hedge_budget_spend(struct hedge_budget *b, uint64_t bytes)
 void hedge_budget_return(struct hedge_budget *b, uint64_t bytes)
 {
 	b->bytes += bytes;
-	if (b->bytes > SECOND_MOST)
-		b->bytes = SECOND_MOST;
+	if (b->bytes > HEDGE_BUDGET_MAX)
+		b->bytes = HEDGE_BUDGET_MAX;
 }

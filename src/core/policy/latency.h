@@ -24,7 +24,7 @@ struct latency {
 
 void latency_count(struct latency *l, uint64_t ms);
 /* Returns the 99th percentile, or `unknown` if there are too few samples. */
-uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown);
+uint64_t latency_p99_ms(const struct latency *l, uint64_t unknown);
 
 /* The number of bytes that hedged reads may still request. */
 struct hedge_budget {
@@ -35,7 +35,7 @@ struct hedge_budget {
 #define HEDGE_RATIO 100
 /* The maximum budget.  It allows a burst, because a hung worker stalls all of
  * its outstanding reads at once. */
-#define SECOND_MOST          (UINT64_C(16) << 20)
+#define HEDGE_BUDGET_MAX     (UINT64_C(16) << 20)
 #define HEDGE_BUDGET_INITIAL (UINT64_C(2) << 20) /* the initial budget */
 
 void hedge_budget_init(struct hedge_budget *b);

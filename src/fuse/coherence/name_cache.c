@@ -14,7 +14,8 @@ static bool is_complete(const struct fs *fs, uint64_t dir)
 	const struct lease_stamp stamp = names_complete(&fs->names, dir);
 
 	return loop_now_ms(fs->loop) < (uint64_t)stamp.at_ms + COMPLETE_MS &&
-	       leases_hold_but_own(fs->leases, lease_listing(dir), stamp);
+	       leases_is_valid_ignoring_own(fs->leases, lease_listing(dir),
+					    stamp);
 }
 
 /* `dir` is 0 if only the attributes are meant. */
@@ -24,9 +25,10 @@ static bool entry_is_valid(const struct fs *fs, uint64_t dir,
 	struct lease_stamp named = k->stamp;
 
 	named.position = k->named;
-	return leases_hold(fs->leases, k->attr.id, k->stamp) &&
+	return leases_is_valid(fs->leases, k->attr.id, k->stamp) &&
 	       (!dir || !k->named ||
-		leases_hold_but_own(fs->leases, lease_listing(dir), named));
+		leases_is_valid_ignoring_own(fs->leases, lease_listing(dir),
+					     named));
 }
 
 const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
@@ -38,7 +40,8 @@ const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
 
 	if (k && k->attr.id)
 		return entry_is_valid(fs, dir, k) ? k : NULL;
-	if (k && leases_hold_but_own(fs->leases, lease_listing(dir), k->stamp))
+	if (k && leases_is_valid_ignoring_own(fs->leases, lease_listing(dir),
+					      k->stamp))
 		return k;
 	return fs->o.writable && is_complete(fs, dir) ? &missing : NULL;
 }
@@ -55,7 +58,7 @@ void name_cache_note_listing(struct fs *fs, uint64_t dir,
 {
 	stamp.lasting = false;
 	if (!is_complete(fs, dir) &&
-	    leases_hold(fs->leases, lease_listing(dir), stamp))
+	    leases_is_valid(fs->leases, lease_listing(dir), stamp))
 		names_set_complete(&fs->names, dir, stamp);
 }
 
@@ -125,7 +128,7 @@ struct lease_stamp name_cache_apply(struct fs *fs, const struct applied *a)
 	for (i = 0; i < a->changes.n; i++)
 		names_each_of(&fs->names, a->changes.at[i].id, drop_if_invalid,
 			      &m);
-	m.stamp = leases_take_own(fs->leases, a);
+	m.stamp = leases_apply_own(fs->leases, a);
 	for (i = 0; i < a->changes.n; i++) {
 		c = &a->changes.at[i];
 		m.attr = attr_among(a, c->id);
@@ -144,9 +147,9 @@ void name_cache_apply_commit(struct fs *fs, uint64_t from,
 	struct entry_update m = { .fs = fs, .attr = &p->attr };
 
 	names_each_of(&fs->names, from, drop_if_invalid, &m);
-	m.stamp = leases_take_own(fs->leases, &p->applied);
+	m.stamp = leases_apply_own(fs->leases, &p->applied);
 	m.left = m.stamp.position ? 0 : UINT64_MAX;
-	leases_pass_loan(fs->leases, from, p->attr.id);
+	leases_transfer_ttl(fs->leases, from, p->attr.id);
 	names_renew(&fs->names, from, &p->attr);
 	update_entry(&m, p->attr.id);
 }

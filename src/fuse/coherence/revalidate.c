@@ -26,7 +26,7 @@ enum {
 		5000, /* how long a new node waits for its writer */
 };
 
-struct revalidation {
+struct node_revalidation {
 	struct fs *fs;
 	fuse_ino_t node;
 	bool writes, truncates;
@@ -38,14 +38,14 @@ struct revalidation {
 	unsigned calls;
 };
 
-static void revalidate(struct revalidation *f);
+static void revalidate(struct node_revalidation *f);
 
-static struct node *node_of(const struct revalidation *f)
+static struct node *node_of(const struct node_revalidation *f)
 {
 	return nodes_get(&f->fs->nodes, f->node);
 }
 
-static void revalidation_end(struct revalidation *f, int code)
+static void revalidation_end(struct node_revalidation *f, int code)
 {
 	const struct write_handle_work empty = { .verb = WRITER_RESIZE };
 	struct node *n = node_of(f);
@@ -75,24 +75,25 @@ static void on_committed(void *arg, int result)
  * call does not count against CALLS_MAX. */
 static void on_background_ended(void *arg, int result)
 {
-	struct revalidation *f = arg;
+	struct node_revalidation *f = arg;
 
 	f->calls--;
 	on_committed(f, result);
 }
 
-static bool has_backing(const struct revalidation *f)
+static bool has_backing(const struct node_revalidation *f)
 {
 	return fs_has_backing(f->fs, f->node);
 }
 
-static bool may_refuse(const struct revalidation *f)
+static bool may_refuse(const struct node_revalidation *f)
 {
 	return retry_refuse(&f->fs->retries, f->thread, f->node);
 }
 
 /* The retry must find the node that is bound to the file now. */
-static int send_to_bound(const struct revalidation *f, const struct attr *a)
+static int send_to_bound(const struct node_revalidation *f,
+			 const struct attr *a)
 {
 	(void)may_refuse(f);
 	retry_expect_writer(&f->fs->retries, f->thread, attr_ino(a));
@@ -101,7 +102,7 @@ static int send_to_bound(const struct revalidation *f, const struct attr *a)
 
 /* Leaves the node to its readers, and binds a new one that the kernel gets when
  * it repeats the lookup. */
-static int split_off(const struct revalidation *f, const struct attr *a)
+static int split_off(const struct node_revalidation *f, const struct attr *a)
 {
 	struct fs *fs = f->fs;
 	struct node *n = node_of(f);
@@ -117,7 +118,7 @@ static int split_off(const struct revalidation *f, const struct attr *a)
 	return send_to_bound(f, a);
 }
 
-static int begin_to_write(struct revalidation *f,
+static int begin_to_write(struct node_revalidation *f,
 			  const struct plan_write_reply *p)
 {
 	struct fs *fs = f->fs;
@@ -144,7 +145,7 @@ static int begin_to_write(struct revalidation *f,
 }
 
 /* The file was removed after the lookup.  Nothing of it is ever committed. */
-static int write_unlinked(struct revalidation *f)
+static int write_unlinked(struct node_revalidation *f)
 {
 	static const struct write_plan plan = { .type = WRITE_MUST_CACHE };
 	const enum write_handle_start start =
@@ -164,7 +165,7 @@ static int write_unlinked(struct revalidation *f)
 	return write_handle_open(f->fs, n, &a, &plan, start);
 }
 
-static int move_readers(struct revalidation *f, const struct attr *a)
+static int move_readers(struct node_revalidation *f, const struct attr *a)
 {
 	struct node *n;
 
@@ -181,7 +182,8 @@ static int move_readers(struct revalidation *f, const struct attr *a)
 
 static void on_plan(struct cluster_call *call, int code, const void *reply)
 {
-	struct revalidation *f = container_of(call, struct revalidation, call);
+	struct node_revalidation *f =
+		container_of(call, struct node_revalidation, call);
 	const struct plan_write_reply *p = reply;
 	struct node *n = node_of(f);
 	struct write_handle *write_handle = n ? n->write_handle : NULL;
@@ -218,7 +220,7 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	}
 }
 
-static void revalidate(struct revalidation *f)
+static void revalidate(struct node_revalidation *f)
 {
 	const struct node *n = node_of(f);
 	const bool has_write_handle = n && n->write_handle;
@@ -246,20 +248,20 @@ static void revalidate(struct revalidation *f)
 void revalidate_for_write(struct fs *fs, fuse_ino_t node, pid_t thread,
 			  bool truncates, fs_done_fn done, void *arg)
 {
-	const struct revalidation f = { .fs = fs,
-					.node = node,
-					.writes = true,
-					.thread = thread,
-					.truncates = truncates,
-					.done = done,
-					.arg = arg };
+	const struct node_revalidation f = { .fs = fs,
+					     .node = node,
+					     .writes = true,
+					     .thread = thread,
+					     .truncates = truncates,
+					     .done = done,
+					     .arg = arg };
 
 	revalidate(mem_copy(&f, sizeof(f)));
 }
 
 void revalidate_node(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 {
-	const struct revalidation f = {
+	const struct node_revalidation f = {
 		.fs = fs, .node = node, .done = done, .arg = arg
 	};
 

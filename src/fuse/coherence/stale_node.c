@@ -49,8 +49,9 @@ bool stale_must_serve(fuse_req_t req, fuse_ino_t node)
 
 	if (!stale_is_handled(fs, node, &last))
 		return false;
-	leases_doubt(fs->leases, id);
-	return stale_is_open(fs, node) || !leases_is_lent(fs->leases, id) ||
+	leases_invalidate(fs->leases, id);
+	return stale_is_open(fs, node) ||
+	       !leases_ttl_is_running(fs->leases, id) ||
 	       !stale_refuse(req, node);
 }
 
@@ -131,7 +132,7 @@ bool stale_getattr(struct request *r)
 	if (!stale_is_handled(r->fs, r->node, &last))
 		return false;
 	if (!stale_is_open(r->fs, r->node) &&
-	    leases_is_lent(r->fs->leases, request_id(r)))
+	    leases_ttl_is_running(r->fs->leases, request_id(r)))
 		intent = intent_of_getattr(fuse_req_ctx(r->req)->pid,
 					   attr_ino(&last));
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {

@@ -55,7 +55,7 @@ static void on_changed(struct request *r, int code, const void *reply)
 	if (!code)
 		r->stamp = name_cache_apply(r->fs, applied_of(r, reply));
 	else if (!r->call.heard)
-		leases_doubt_all(r->fs->leases);
+		leases_invalidate_all(r->fs->leases);
 }
 
 /* The change may remove or replace the file with that name.  Leases do not

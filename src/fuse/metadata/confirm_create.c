@@ -21,10 +21,10 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 {
 	struct confirming *c = container_of(call, struct confirming, call);
 
-	code = storage_wait_judge(c->client, &c->wait, code, reply, &call->err);
+	code = storage_wait_check(c->client, &c->wait, code, reply, &call->err);
 	if (code == -EINPROGRESS) {
-		client_run(c->client, call, storage_wait_ask(&c->wait, c->id),
-			   on_persisted);
+		client_run(c->client, call,
+			   storage_wait_request(&c->wait, c->id), on_persisted);
 		return;
 	}
 	request_go_on(c->request, code);
@@ -46,6 +46,6 @@ void confirm_start(struct request *r, uint64_t id,
 	c->ops = (struct request_ops){ r->ops->name, NULL, confirmed, done };
 	r->ops = &c->ops;
 	c->request = request_hold(r);
-	client_run(c->client, &c->call, storage_wait_ask(&c->wait, id),
+	client_run(c->client, &c->call, storage_wait_request(&c->wait, id),
 		   on_persisted);
 }

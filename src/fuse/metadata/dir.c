@@ -120,7 +120,8 @@ void fs_dirs_changed(void *owner, uint64_t dir)
 
 	for (; l < end; l++)
 		if (l->handles &&
-		    !leases_hold(fs->leases, lease_listing(l->id), l->stamp))
+		    !leases_is_valid(fs->leases, lease_listing(l->id),
+				     l->stamp))
 			session_drop_listing(fs->o.device, fs_node(fs, l->id));
 }
 
@@ -174,7 +175,8 @@ static bool is_fresh(const struct fs *fs, const struct dir *d, uint64_t from)
 	uint64_t age_ms = loop_now_ms(fs->loop) - d->made_ms;
 
 	if (d->unread)
-		return leases_hold(fs->leases, lease_listing(d->id), d->stamp);
+		return leases_is_valid(fs->leases, lease_listing(d->id),
+				       d->stamp);
 	return from && (age_ms <= fs->o.ttl_ms || age_ms <= PAGE_MS);
 }
 
@@ -196,7 +198,7 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 
 	/* A name of an old page may have been renamed or removed here since. */
 	if (with_attr && (!o->r->fs->o.writable ||
-			  leases_hold(o->r->fs->leases, a->id, o->stamp))) {
+			  leases_is_valid(o->r->fs->leases, a->id, o->stamp))) {
 		fs_entry(o->r->fs, o->dir, a, o->stamp, &e);
 	} else {
 		e.attr.st_ino = attr_ino(a);
@@ -473,7 +475,7 @@ static bool may_keep(fuse_req_t req, uint64_t id)
 	if (walker_of(req)->looks >= LOOKS)
 		stamp.lasting = false;
 	return l->id == id &&
-	       leases_hold(fs_of(req)->leases, lease_listing(id), stamp);
+	       leases_is_valid(fs_of(req)->leases, lease_listing(id), stamp);
 }
 
 /* The kernel begins another listing when no handle is left that could add old
@@ -514,7 +516,8 @@ static void opendir_answer(struct request *r, const void *reply)
 	const struct known_name *k = names_get_id(&r->fs->names, p->id);
 
 	if (k && p->change && p->mtime_ns && k->attr.mtime_ns != p->mtime_ns &&
-	    leases_hold(r->fs->leases, p->id, k->stamp) && r->asked++ < ASKS)
+	    leases_is_valid(r->fs->leases, p->id, k->stamp) &&
+	    r->asked++ < ASKS)
 		readdir_ask(r);
 	else
 		reply_opendir(r->req, p->id, &r->fi, p);

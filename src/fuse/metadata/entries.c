@@ -35,8 +35,8 @@ static void invalidate_name(const struct request *r, uint64_t dir,
 	const struct known_name *k = name_cache_lookup(r->fs, dir, name);
 
 	if (k)
-		leases_doubt(r->fs->leases,
-			     k->attr.id ? k->attr.id : lease_listing(dir));
+		leases_invalidate(r->fs->leases,
+				  k->attr.id ? k->attr.id : lease_listing(dir));
 }
 
 void entry_fail(struct request *r, int code)
@@ -292,7 +292,7 @@ static bool renamed_another(const struct request *r, uint64_t from, uint64_t id)
 
 	return k && k->attr.id && k->attr.id != id &&
 	       r->fs->o.ttl_ms <= LEASE_MS &&
-	       leases_is_lent(r->fs->leases, k->attr.id);
+	       leases_ttl_is_running(r->fs->leases, k->attr.id);
 }
 
 /* The kernel gives the new name to the entry that it has cached.  If that is

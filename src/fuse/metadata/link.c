@@ -55,7 +55,7 @@ static void link_answer(struct request *r, const void *reply)
 static void link_fail(struct request *r, int code)
 {
 	if (code == -ESTALE)
-		leases_doubt(r->fs->leases, fs_id(r->fs, r->offset));
+		leases_invalidate(r->fs->leases, fs_id(r->fs, r->offset));
 	entry_fail(r, code);
 }
 

@@ -109,7 +109,7 @@ static void lookup_answer(struct request *r, const void *reply)
 	}
 	/* One of our own changes may have overtaken the answer. */
 	if (k.attr.id || !r->fs->o.writable ||
-	    leases_hold(r->fs->leases, lease_listing(parent), k.stamp))
+	    leases_is_valid(r->fs->leases, lease_listing(parent), k.stamp))
 		names_put(names, parent, r->text, strlen(r->text), &k.attr,
 			  k.stamp);
 	reply_lookup(r->req, r->node, r->text, &k, intent);

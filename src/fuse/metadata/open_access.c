@@ -25,7 +25,7 @@ static bool has_fs_id(char *numbers, uint32_t id)
 	return last == id;
 }
 
-static void take_groups(struct access_who *who, const char *numbers)
+static void take_groups(struct access_user *who, const char *numbers)
 {
 	uint32_t *groups = mem_array(strlen(numbers) / 2 + 1, sizeof(*groups));
 	char *end;

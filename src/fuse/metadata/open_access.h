@@ -10,7 +10,7 @@
 
 /* A request gives the user and the group.  The rest comes from /proc. */
 struct caller {
-	struct access_who who;
+	struct access_user who;
 	uint64_t capabilities; /* those that it certainly has */
 	bool groups_known, capabilities_known;
 };

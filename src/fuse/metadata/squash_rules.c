@@ -16,7 +16,7 @@
 
 struct rights squash_rights(const struct attr *a, schema_bytes acl)
 {
-	static const struct access_who nobody = { NOBODY, NOBODY, NULL, 0 };
+	static const struct access_user nobody = { NOBODY, NOBODY, NULL, 0 };
 	struct rights r = { a->mode, a->uid, a->gid, 0 };
 
 	/* The user has one group, so rights granted singly also

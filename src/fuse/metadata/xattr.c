@@ -254,7 +254,7 @@ static void set_answer(struct request *r, const void *reply)
 		.mode = a->mode & ~(uint32_t)S_ISGID,
 	};
 
-	if (!(a->mode & S_ISGID) || r->kind == XATTR_TAKE_AWAY ||
+	if (!(a->mode & S_ISGID) || r->kind == XATTR_REMOVE ||
 	    strcmp(r->text, ACL_ACCESS) != 0 ||
 	    change_may_keep_group_id(r, a->gid)) {
 		set_done(r, NULL);
@@ -317,5 +317,5 @@ void fs_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 		xattr_virtual_set(req, ino, name, NULL, 0);
 	else
 		change_kept(req, ino, name, (schema_bytes){ "", 0 },
-			    XATTR_TAKE_AWAY);
+			    XATTR_REMOVE);
 }

@@ -55,7 +55,7 @@ bool deferred_open_defer(struct fs *fs, uint64_t id)
 	struct deferred_open_slot *slot = slot_of(fs, id);
 
 	if (!k || !k->warm || !k->stamp.position ||
-	    !leases_hold(fs->leases, id, k->stamp))
+	    !leases_is_valid(fs->leases, id, k->stamp))
 		return false;
 	if (slot->id)
 		deferred_open_release(fs, slot->id);

@@ -89,7 +89,7 @@ static void on_open(struct client_open *open, int code)
 
 	wait_over(&o->wait);
 	if (req && code == -ESTALE && opens_ended(o, req)) {
-		leases_doubt(o->fs->leases, open->id);
+		leases_invalidate(o->fs->leases, open->id);
 		fs_reply_open(req, o->node, &o->fi, o->unique);
 	} else if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);

@@ -117,7 +117,7 @@ static void refresh(struct pending_lock *k, fuse_ino_t node, fs_done_fn done)
 	const uint64_t version = fs_id(k->fs, node);
 
 	if (k->op.version != version) {
-		leases_doubt(k->fs->leases, version);
+		leases_invalidate(k->fs->leases, version);
 		session_expire_attrs(k->fs->o.device, node);
 	}
 	revalidate_node(k->fs, node, done, k);
@@ -305,7 +305,7 @@ static void lock_flush(fuse_req_t req, fuse_ino_t node,
 {
 	const struct lock_op op = op_of(req, node, fi, &unlock_all);
 
-	if (locks_concern(fs_of(req)->locks, &op))
+	if (locks_has_work(fs_of(req)->locks, &op))
 		pending_lock_start(req, node, fi, &op, false);
 	else
 		inner.flush(req, node, fi);
@@ -317,7 +317,7 @@ static void lock_release(fuse_req_t req, fuse_ino_t node,
 	struct lock_op op = op_of(req, node, fi, &unlock_all);
 
 	op.verb = LOCKS_RELEASE;
-	if (locks_concern(fs_of(req)->locks, &op))
+	if (locks_has_work(fs_of(req)->locks, &op))
 		pending_lock_start(req, node, fi, &op, false);
 	else
 		inner.release(req, node, fi);

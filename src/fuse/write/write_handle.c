@@ -73,7 +73,7 @@ struct write_handle_op {
 	struct list link;    /* in `appends` */
 	void *copy;          /* of the bytes of a queued append */
 	uint64_t edits;      /* the number of edits that a commit covers */
-	int result;          /* of the edit that waits for WRITER_SHED */
+	int result;          /* of the edit that waits for WRITER_DRAIN */
 	bool skip_page_wait; /* a commit that does not wait for pages */
 	bool may_continue;   /* of an edit, as in writeback.h */
 };
@@ -162,7 +162,7 @@ static void reclaim_memory(struct write_handle_op *edit, int result)
 		o = op_new(p, edit->done, edit->arg);
 		edit->done = NULL;
 		o->result = result;
-		o->op.verb = WRITER_SHED;
+		o->op.verb = WRITER_DRAIN;
 		o->op.done = on_shed;
 		writer_run(p->writer, &o->op);
 		return;
@@ -304,7 +304,7 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	if (op->committed)
 		take_version(o);
 	else if (result < 0) /* The master may have applied it anyway. */
-		leases_doubt(p->fs->leases, n->s.version);
+		leases_invalidate(p->fs->leases, n->s.version);
 	else if (writer_is_dirty(p->writer) && !op->background)
 		node_mark_removed(n);
 	if (!op->committed && !node_is_removed(n) && writer_is_dirty(p->writer))

@@ -29,7 +29,7 @@
 /* Files in flight take at most 1/SPACE_SHARE of the cache capacity. */
 #define SPACE_SHARE 8
 
-static struct copy_job *copy_of(struct job *job)
+static struct copy_job *copy_of(struct running_job *job)
 {
 	return container_of(job, struct copy_job, job);
 }
@@ -69,7 +69,7 @@ static int copy_check(const struct jobs *jobs ATTR_UNUSED,
 	return 0;
 }
 
-static void copy_begin(struct job *job, const struct job_info *info)
+static void copy_begin(struct running_job *job, const struct job_info *info)
 {
 	struct copy_job *c = copy_of(job);
 	const struct job_walk_options o = { .recursive = true,
@@ -88,11 +88,11 @@ static void copy_begin(struct job *job, const struct job_info *info)
 	c->to = words[COPY_JOB_TO];
 	c->type = write_type_named(words[COPY_JOB_TYPE],
 				   strlen(words[COPY_JOB_TYPE]));
-	c->replace = strcmp(words[COPY_JOB_IF_THERE], COPY_JOB_REPLACE) == 0;
+	c->replace = strcmp(words[COPY_JOB_IF_EXISTS], COPY_JOB_REPLACE) == 0;
 	c->move = job->kind == &job_move;
 	c->started_ns = info->started_ms * TIME_NS_MS;
 	free(words[COPY_JOB_TYPE]);
-	free(words[COPY_JOB_IF_THERE]);
+	free(words[COPY_JOB_IF_EXISTS]);
 	list_init(&c->poll.link);
 	job_walk_open(&c->walk, job, info, &o);
 }
@@ -305,7 +305,7 @@ static int directories_next(struct copy_job *c)
 
 /* The phases. */
 
-static int copy_next(struct job *job)
+static int copy_next(struct running_job *job)
 {
 	struct copy_job *c = copy_of(job);
 
@@ -343,7 +343,7 @@ static bool begin_entries(struct copy_job *c)
 	return true;
 }
 
-static bool copy_next_phase(struct job *job)
+static bool copy_next_phase(struct running_job *job)
 {
 	struct copy_job *c = copy_of(job);
 
@@ -362,7 +362,7 @@ static bool copy_next_phase(struct job *job)
 	return true;
 }
 
-static void copy_cancel(struct job *job)
+static void copy_cancel(struct running_job *job)
 {
 	struct list *l;
 
@@ -370,7 +370,7 @@ static void copy_cancel(struct job *job)
 		copy_entry_cancel(list_entry(l, struct job_file, link));
 }
 
-static bool copy_close(struct job *job)
+static bool copy_close(struct running_job *job)
 {
 	struct copy_job *c = copy_of(job);
 

@@ -20,7 +20,7 @@ struct copied {
 };
 
 struct copy_job {
-	struct job job;
+	struct running_job job;
 	char *from, *to;
 	enum write_type type;
 	bool replace, move;

@@ -21,7 +21,7 @@
 /* A `draft_use` call.  It may outlive the draft, so it counts as work of the
  * job. */
 struct use_call {
-	struct job *job;
+	struct running_job *job;
 	struct rpc_pending pending;
 };
 

@@ -17,7 +17,7 @@ struct copy_draft_call {
 };
 
 struct copy_draft {
-	struct job *job;
+	struct running_job *job;
 	/* Called once, asynchronously.  0: the workers have synced the draft
 	 * that `staged` describes. */
 	void (*done)(struct copy_draft *d, int code);

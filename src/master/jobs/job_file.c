@@ -13,8 +13,8 @@
 #define TRIES_PART        4  /* while only a part is cached: 3 s */
 #define WAIT_MS           1000
 
-void job_file_start(struct job *job, const struct inode_view *v, size_t size,
-		    void (*try)(struct job_file *f))
+void job_file_start(struct running_job *job, const struct inode_view *v,
+		    size_t size, void (*try)(struct job_file *f))
 {
 	struct job_file *f = mem_alloc(size + v->name.len);
 	char *name = (char *)f + size;
@@ -83,7 +83,7 @@ void job_file_try_later(struct job_file *f, int code, const char *text)
 
 void job_file_end(struct job_file *f, int code, const char *text)
 {
-	struct job *job = f->job;
+	struct running_job *job = f->job;
 
 	if (code) {
 		job->files_failed++;

@@ -12,7 +12,7 @@
 #include "master/jobs/kind.h"
 
 struct job_file {
-	struct job *job;
+	struct running_job *job;
 	struct list link;    /* in job->at_work */
 	uint64_t id, length; /* of the version in this attempt */
 	uint64_t entry;      /* the id of its name; hard links share `id` */
@@ -28,8 +28,8 @@ struct job_file {
 
 /* Starts a piece of work.  `size` is that of the kind's per-file struct, which
  * begins with a struct job_file; the rest of it is zeroed. */
-void job_file_start(struct job *job, const struct inode_view *v, size_t size,
-		    void (*try)(struct job_file *f));
+void job_file_start(struct running_job *job, const struct inode_view *v,
+		    size_t size, void (*try)(struct job_file *f));
 /* Starts another attempt immediately. */
 void job_file_try(struct job_file *f);
 /* Retries in a second, or fails the file with `code` and `text` after too many

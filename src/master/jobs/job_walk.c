@@ -39,7 +39,7 @@ static void on_tree(struct tree_walk *t)
 	job_schedule(container_of(t, struct job_walk, tree)->job);
 }
 
-void job_walk_open(struct job_walk *w, struct job *job,
+void job_walk_open(struct job_walk *w, struct running_job *job,
 		   const struct job_info *info,
 		   const struct job_walk_options *o)
 {

@@ -11,7 +11,7 @@
 #include "master/metadata/tree_walk.h"
 
 struct job_walk {
-	struct job *job;
+	struct running_job *job;
 	struct tree_walk tree; /* of the directory at `at_root` */
 	bool tree_open;
 
@@ -38,7 +38,7 @@ struct job_walk_options {
 	bool only_path; /* walk the job's `path`, and ignore its `paths` */
 };
 
-void job_walk_open(struct job_walk *w, struct job *job,
+void job_walk_open(struct job_walk *w, struct running_job *job,
 		   const struct job_info *info,
 		   const struct job_walk_options *o);
 /* Returns 1 with the next inode in *out, 0 at the end, or -EAGAIN if it has to

@@ -56,20 +56,20 @@ int jobs_check(const struct jobs *j, const struct submit_job_request *req,
 	return kind->check ? kind->check(j, req, err) : 0;
 }
 
-static struct job *find_job(const struct jobs *j, uint64_t id)
+static struct running_job *find_job(const struct jobs *j, uint64_t id)
 {
 	const struct list *link;
-	struct job *job;
+	struct running_job *job;
 
 	for (link = j->running.next; link != &j->running; link = link->next) {
-		job = list_entry(link, struct job, link);
+		job = list_entry(link, struct running_job, link);
 		if (job->id == id)
 			return job;
 	}
 	return NULL;
 }
 
-static void job_free(struct job *job)
+static void job_free(struct running_job *job)
 {
 	list_remove(&job->link);
 	job->jobs->n_running--;
@@ -81,19 +81,19 @@ static void job_free(struct job *job)
 static void on_ended(struct journal_req *req,
 		     const struct namespace_result *res ATTR_UNUSED)
 {
-	struct job *job = container_of(req, struct job, end);
+	struct running_job *job = container_of(req, struct running_job, end);
 
 	job->over = true;
 	if (!job->turn_posted) /* else on_turn() does */
 		job_free(job);
 }
 
-static uint64_t all_failed(const struct job *job)
+static uint64_t all_failed(const struct running_job *job)
 {
 	return job->files_failed + job->left_out;
 }
 
-static const char *end_state(const struct job *job)
+static const char *end_state(const struct running_job *job)
 {
 	if (job->cancelled)
 		return "cancelled";
@@ -101,7 +101,7 @@ static const char *end_state(const struct job *job)
 }
 
 /* What the journal keeps of the job; it points into that. */
-static struct journal_record end_record(const struct job *job)
+static struct journal_record end_record(const struct running_job *job)
 {
 	struct journal_record r = { .type = JOURNAL_job_end };
 	const char *state = end_state(job);
@@ -121,7 +121,7 @@ static struct journal_record end_record(const struct job *job)
 
 /* It is closed.  Of one that was cancelled the journal knows already, unless it
  * could not take the record then. */
-static void job_end(struct job *job)
+static void job_end(struct running_job *job)
 {
 	struct journal_record r = end_record(job);
 
@@ -134,7 +134,7 @@ static void job_end(struct job *job)
 
 /* Turns. */
 
-unsigned job_share(const struct job *job, unsigned all)
+unsigned job_share(const struct running_job *job, unsigned all)
 {
 	const unsigned n = job->jobs->n_running;
 
@@ -142,7 +142,7 @@ unsigned job_share(const struct job *job, unsigned all)
 }
 
 /* For one piece of work always: its end has the job go on. */
-static bool has_room(const struct job *job)
+static bool has_room(const struct running_job *job)
 {
 	return !job->in_flight ||
 	       (job->in_flight < job_share(job, JOBS_PARALLEL) &&
@@ -150,7 +150,7 @@ static bool has_room(const struct job *job)
 }
 
 /* Begins work as far as there is room; whether all of the phase has begun. */
-static bool begin_work(struct job *job)
+static bool begin_work(struct running_job *job)
 {
 	unsigned i;
 	int rv;
@@ -167,7 +167,7 @@ static bool begin_work(struct job *job)
 	return false;
 }
 
-static void job_turn(struct job *job)
+static void job_turn(struct running_job *job)
 {
 	const bool stopping = job->jobs->stopping;
 
@@ -199,7 +199,7 @@ static void job_turn(struct job *job)
 
 static void on_turn(struct task *t)
 {
-	struct job *job = container_of(t, struct job, turn);
+	struct running_job *job = container_of(t, struct running_job, turn);
 
 	job->turn_posted = false;
 	if (job->over)
@@ -208,7 +208,7 @@ static void on_turn(struct task *t)
 		job_turn(job);
 }
 
-void job_schedule(struct job *job)
+void job_schedule(struct running_job *job)
 {
 	if (job->turn_posted)
 		return;
@@ -218,26 +218,26 @@ void job_schedule(struct job *job)
 
 /* For the kinds. */
 
-void job_work_begin(struct job *job)
+void job_work_begin(struct running_job *job)
 {
 	job->in_flight++;
 	job->jobs->in_flight++;
 }
 
-void job_work_end(struct job *job)
+void job_work_end(struct running_job *job)
 {
 	job->in_flight--;
 	job->jobs->in_flight--;
 	job_schedule(job);
 }
 
-void job_keep_error(struct job *job, int code, const char *text)
+void job_keep_error(struct running_job *job, int code, const char *text)
 {
 	if (!job->err.code)
 		err_set(&job->err, code, "%s", text);
 }
 
-void job_keep_found(struct job *job, const struct loader_found *found)
+void job_keep_found(struct running_job *job, const struct loader_found *found)
 {
 	job->jobs->found[job->id % JOBS_FOUND] =
 		(struct job_found){ job->id, *found };
@@ -264,7 +264,7 @@ void jobs_stop(struct jobs *j)
 
 	j->stopping = true;
 	for (link = j->running.next; link != &j->running; link = link->next)
-		job_schedule(list_entry(link, struct job, link));
+		job_schedule(list_entry(link, struct running_job, link));
 }
 
 bool jobs_idle(const struct jobs *j)
@@ -275,7 +275,7 @@ bool jobs_idle(const struct jobs *j)
 static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
 {
 	const struct job_kind *kind = find_kind(&info->kind);
-	struct job *job;
+	struct running_job *job;
 
 	if (!same_text(&info->state, "running") || find_job(j, info->id))
 		return;
@@ -324,8 +324,8 @@ void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,
 			      const struct namespace_result *res))
 {
 	/* For one that does not run here: the journal knows why. */
-	const struct job other = { .id = id, .cancelled = true };
-	struct job *job = find_job(j, id);
+	const struct running_job other = { .id = id, .cancelled = true };
+	struct running_job *job = find_job(j, id);
 	struct journal_record r;
 
 	if (job && !job->ended) {
@@ -344,7 +344,7 @@ void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,
 
 void jobs_progress(const struct jobs *j, struct job_info *info)
 {
-	const struct job *job = find_job(j, info->id);
+	const struct running_job *job = find_job(j, info->id);
 
 	if (!job || !same_text(&info->state, "running"))
 		return;

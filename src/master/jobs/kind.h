@@ -17,12 +17,13 @@
 
 #include "master/jobs/jobs.h"
 
-struct job;
+struct running_job;
 
 struct job_kind {
 	const char
 		*name; /* used in calls and in the journal; never change it */
-	size_t size; /* of the kind's struct, which begins with a struct job */
+	size_t size;   /* of the kind's struct, which begins with a struct
+			  running_job */
 
 	/* Implements jobs_check().  NULL: every request is valid. */
 	int (*check)(const struct jobs *jobs,
@@ -30,27 +31,27 @@ struct job_kind {
 
 	/* Sets up the first phase.  `info` is the submitted job, and is valid
 	 * only during the call. */
-	void (*begin)(struct job *job, const struct job_info *info);
+	void (*begin)(struct running_job *job, const struct job_info *info);
 
 	/* Does the next piece of work, or starts it and brackets it with
 	 * job_work_begin() and job_work_end().  Returns 1 if there may be more,
 	 * 0 at the end of the phase, or -EAGAIN if job_schedule() will be
 	 * called when there is more. */
-	int (*next)(struct job *job);
+	int (*next)(struct running_job *job);
 
 	/* Called when all work of a phase has finished.  Returns false after
 	 * the last phase.  NULL: there is only one. */
-	bool (*next_phase)(struct job *job);
+	bool (*next_phase)(struct running_job *job);
 
 	/* Aborts the work in flight when the job is cancelled.  NULL: that work
 	 * runs to its end. */
-	void (*cancel)(struct job *job);
+	void (*cancel)(struct running_job *job);
 
 	/* Frees the kind's resources, after the last phase or after a
 	 * cancellation, with no work in flight.  Returns false if a request of
 	 * next() is still pending; job_schedule() is called when it completes.
 	 */
-	bool (*close)(struct job *job);
+	bool (*close)(struct running_job *job);
 };
 
 /* Each is defined in the file of its name, and listed in jobs.c. */
@@ -58,7 +59,7 @@ extern const struct job_kind job_copy, job_move; /* both in copy.c */
 extern const struct job_kind job_load;
 extern const struct job_kind job_load_metadata;
 
-struct job {
+struct running_job {
 	struct jobs *jobs;
 	const struct job_kind *kind;
 	uint64_t id;
@@ -90,17 +91,17 @@ struct job {
 };
 
 /* Schedules another call of next() or close() in a later loop iteration. */
-void job_schedule(struct job *job);
+void job_schedule(struct running_job *job);
 
 /* Bracket a piece of asynchronous work. */
-void job_work_begin(struct job *job);
-void job_work_end(struct job *job);
+void job_work_begin(struct running_job *job);
+void job_work_end(struct running_job *job);
 
 /* Records the job's error, unless it already has one. */
-void job_keep_error(struct job *job, int code, const char *text);
+void job_keep_error(struct running_job *job, int code, const char *text);
 
 /* Records what the job's listings have found so far, for jobs_found(). */
-void job_keep_found(struct job *job, const struct loader_found *found);
+void job_keep_found(struct running_job *job, const struct loader_found *found);
 
 /* This job's equal share, at least 1, of a limit that all jobs share. */
-unsigned job_share(const struct job *job, unsigned all);
+unsigned job_share(const struct running_job *job, unsigned all);

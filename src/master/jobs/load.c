@@ -40,7 +40,7 @@
 #define RELOADS_SHARE 10
 
 struct load_job {
-	struct job job;
+	struct running_job job;
 	struct job_walk walk;
 	enum { COUNT, LOAD, CHECK, AWAIT_REPORTS } phase;
 	struct load_targets targets;
@@ -92,7 +92,7 @@ static uint64_t block_size(const struct jobs *j)
 
 static void file_loaded(struct load_file *f)
 {
-	struct job *job = f->file.job;
+	struct running_job *job = f->file.job;
 
 	if (f->full && job->room) {
 		job_file_end(&f->file, -ENOSPC, "the cache is full");
@@ -398,7 +398,7 @@ static int load_check(const struct jobs *jobs,
 	return load_targets_check(jobs->o.workers, &req->load, err);
 }
 
-static void load_begin(struct job *job, const struct job_info *info)
+static void load_begin(struct running_job *job, const struct job_info *info)
 {
 	struct load_job *l = container_of(job, struct load_job, job);
 	const struct job_walk_options o = { .recursive = true };
@@ -428,7 +428,7 @@ static void begin_file(struct load_job *l, const struct inode_view *v)
 			       load_file_try);
 }
 
-static int load_next(struct job *job)
+static int load_next(struct running_job *job)
 {
 	struct load_job *l = container_of(job, struct load_job, job);
 	struct inode_view v;
@@ -466,7 +466,7 @@ static void check_space(struct load_job *l)
 		report_full(l, room);
 }
 
-static bool load_next_phase(struct job *job)
+static bool load_next_phase(struct running_job *job)
 {
 	struct load_job *l = container_of(job, struct load_job, job);
 
@@ -486,7 +486,7 @@ static bool load_next_phase(struct job *job)
 	return true;
 }
 
-static void load_cancel(struct job *job)
+static void load_cancel(struct running_job *job)
 {
 	const struct load_file *f;
 	struct list *l;
@@ -500,7 +500,7 @@ static void load_cancel(struct job *job)
 	}
 }
 
-static bool load_close(struct job *job)
+static bool load_close(struct running_job *job)
 {
 	struct load_job *l = container_of(job, struct load_job, job);
 

@@ -8,11 +8,12 @@
 #include "master/jobs/job_walk.h"
 
 struct load_metadata {
-	struct job job;
+	struct running_job job;
 	struct job_walk walk;
 };
 
-static void load_metadata_begin(struct job *job, const struct job_info *info)
+static void load_metadata_begin(struct running_job *job,
+				const struct job_info *info)
 {
 	struct load_metadata *l = container_of(job, struct load_metadata, job);
 	const struct job_walk_options o = { .refresh = true,
@@ -21,7 +22,7 @@ static void load_metadata_begin(struct job *job, const struct job_info *info)
 	job_walk_open(&l->walk, job, info, &o);
 }
 
-static int load_metadata_next(struct job *job)
+static int load_metadata_next(struct running_job *job)
 {
 	struct load_metadata *l = container_of(job, struct load_metadata, job);
 	struct inode_view v;
@@ -40,7 +41,7 @@ static int load_metadata_next(struct job *job)
 	return rv;
 }
 
-static bool load_metadata_close(struct job *job)
+static bool load_metadata_close(struct running_job *job)
 {
 	return job_walk_close(
 		&container_of(job, struct load_metadata, job)->walk);

@@ -29,7 +29,7 @@ enum {
 		4096, /* beyond this, the client invalidates everything */
 };
 
-struct lease_session {
+struct client_session {
 	struct sessions *t;
 	uint64_t id;
 	struct list link, behind;
@@ -71,7 +71,7 @@ struct held_answer {
 static bool is_acknowledged(const struct sessions *t, struct held_answer *a,
 			    uint64_t seen_by_all)
 {
-	const struct lease_session *s;
+	const struct client_session *s;
 
 	for (; a->n_ids; a->n_ids--) {
 		s = map_get(&t->by_id, a->ids[a->n_ids - 1]);
@@ -103,11 +103,11 @@ static void on_release(struct timer *timer)
 {
 	struct sessions *t = container_of(timer, struct sessions, release);
 	uint64_t seen_by_all = UINT64_MAX;
-	const struct lease_session *s;
+	const struct client_session *s;
 	const struct list *l;
 
 	for (l = t->behind.next; l != &t->behind; l = l->next) {
-		s = list_entry(l, struct lease_session, behind);
+		s = list_entry(l, struct client_session, behind);
 		if (s->done < seen_by_all)
 			seen_by_all = s->done;
 	}
@@ -157,7 +157,7 @@ void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 {
 	const uint64_t position = t->o.log->position;
 	struct held_answer *a = NULL;
-	const struct lease_session *s;
+	const struct client_session *s;
 
 	if (t->stopped) {
 		sessions_hold_answer(t, call);
@@ -166,7 +166,7 @@ void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 	if (just_applied && author)
 		exempt_author(t, author);
 	for (struct list *l = t->behind.next; l != &t->behind; l = l->next) {
-		s = list_entry(l, struct lease_session, behind);
+		s = list_entry(l, struct client_session, behind);
 		if (s->id == author || (just_applied && s->owed < position))
 			continue;
 		if (!a) {
@@ -182,7 +182,7 @@ void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 
 /* ---- sending invalidations ---- */
 
-static const struct lease_set *leases_of(const struct lease_session *s)
+static const struct lease_set *leases_of(const struct client_session *s)
 {
 	return s->inherited ? NULL : &s->held;
 }
@@ -190,7 +190,7 @@ static const struct lease_set *leases_of(const struct lease_session *s)
 /* Whether the client must start with an empty cache: it has none, or its cache
  * is from an earlier session, or from journal entries that were lost together
  * with a majority of the masters. */
-static bool needs_reset(const struct lease_session *s)
+static bool needs_reset(const struct client_session *s)
 {
 	return !s->heard || s->heard < s->begun ||
 	       s->heard > s->t->o.log->position;
@@ -198,8 +198,8 @@ static bool needs_reset(const struct lease_session *s)
 
 static void on_reply_due(struct timer *timer)
 {
-	struct lease_session *s =
-		container_of(timer, struct lease_session, reply);
+	struct client_session *s =
+		container_of(timer, struct client_session, reply);
 	const struct sessions_options *o = &s->t->o;
 	struct rpc_call *call = s->renew;
 	struct change changes[REPLY_CHANGES];
@@ -220,7 +220,7 @@ static void on_reply_due(struct timer *timer)
 	rpc_reply(call, &reply);
 }
 
-static void plan_reply(struct lease_session *s)
+static void plan_reply(struct client_session *s)
 {
 	const bool has_changes =
 		needs_reset(s) || s->inherited || s->owed > s->heard;
@@ -235,7 +235,7 @@ static void plan_reply(struct lease_session *s)
 				 on_reply_due);
 }
 
-static void fail_renew(struct lease_session *s, int code)
+static void fail_renew(struct client_session *s, int code)
 {
 	struct rpc_call *call = s->renew;
 
@@ -245,7 +245,7 @@ static void fail_renew(struct lease_session *s, int code)
 		rpc_fail_err(call, code, NULL);
 }
 
-static void fall_behind(struct lease_session *s)
+static void fall_behind(struct client_session *s)
 {
 	s->owed_before = s->owed;
 	s->owed = s->t->o.log->position;
@@ -258,7 +258,7 @@ static void fall_behind(struct lease_session *s)
  * it. */
 static void exempt_author(struct sessions *t, uint64_t author)
 {
-	struct lease_session *s = map_get(&t->by_id, author);
+	struct client_session *s = map_get(&t->by_id, author);
 
 	change_log_set_author(t->o.log, author);
 	if (!s || s->owed != t->o.log->position)
@@ -271,7 +271,7 @@ static void exempt_author(struct sessions *t, uint64_t author)
 
 void sessions_applied(struct sessions *t, const struct namespace_result *res)
 {
-	struct lease_session *s;
+	struct client_session *s;
 	struct list *l;
 	bool concerns;
 	size_t i;
@@ -279,7 +279,7 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 	if (!res->n_changes && !res->changed_all)
 		return;
 	for (l = t->all.next; l != &t->all; l = l->next) {
-		s = list_entry(l, struct lease_session, link);
+		s = list_entry(l, struct client_session, link);
 		concerns = res->changed_all;
 		for (i = 0; !concerns && i < res->n_changes; i++)
 			concerns =
@@ -291,7 +291,7 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 
 uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
 {
-	struct lease_session *s = map_get(&t->by_id, session);
+	struct client_session *s = map_get(&t->by_id, session);
 
 	if (!s || s->beginning || t->stopped)
 		return 0;
@@ -302,7 +302,7 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
 bool sessions_has_lease(const struct sessions *t, uint64_t session,
 			uint64_t key)
 {
-	const struct lease_session *s = map_get(&t->by_id, session);
+	const struct client_session *s = map_get(&t->by_id, session);
 
 	return s && lease_set_has(&s->held, key);
 }
@@ -314,11 +314,11 @@ uint64_t sessions_position(const struct sessions *t)
 
 bool sessions_have_received(const struct sessions *t, uint64_t position)
 {
-	const struct lease_session *s;
+	const struct client_session *s;
 	const struct list *l;
 
 	for (l = t->behind.next; l != &t->behind; l = l->next) {
-		s = list_entry(l, struct lease_session, behind);
+		s = list_entry(l, struct client_session, behind);
 		if (s->heard < position && s->heard < s->owed)
 			return false;
 	}
@@ -327,9 +327,9 @@ bool sessions_have_received(const struct sessions *t, uint64_t position)
 
 /* ---- sessions ---- */
 
-static struct lease_session *session_new(struct sessions *t, uint64_t id)
+static struct client_session *session_new(struct sessions *t, uint64_t id)
 {
-	struct lease_session *s = mem_alloc(sizeof(*s));
+	struct client_session *s = mem_alloc(sizeof(*s));
 
 	s->t = t;
 	s->id = id;
@@ -341,7 +341,7 @@ static struct lease_session *session_new(struct sessions *t, uint64_t id)
 	return s;
 }
 
-static void session_unlink(struct lease_session *s, int code)
+static void session_unlink(struct client_session *s, int code)
 {
 	fail_renew(s, code);
 	map_remove(&s->t->by_id, s->id);
@@ -355,8 +355,8 @@ static void session_unlink(struct lease_session *s, int code)
 static void on_ended(struct journal_req *req,
 		     const struct namespace_result *res ATTR_UNUSED)
 {
-	struct lease_session *s =
-		container_of(req, struct lease_session, record);
+	struct client_session *s =
+		container_of(req, struct client_session, record);
 
 	s->t->records--;
 	free(s);
@@ -364,8 +364,8 @@ static void on_ended(struct journal_req *req,
 
 static void on_expired(struct timer *timer)
 {
-	struct lease_session *s =
-		container_of(timer, struct lease_session, expiry);
+	struct client_session *s =
+		container_of(timer, struct client_session, expiry);
 	struct journal_record r = {
 		.type = JOURNAL_session,
 		.session = { s->id, true },
@@ -380,7 +380,7 @@ static void on_expired(struct timer *timer)
 }
 
 /* Uses the clock, because the loop's cached time may be stale. */
-static void expire_in(struct lease_session *s, uint64_t ms)
+static void expire_in(struct client_session *s, uint64_t ms)
 {
 	struct loop *loop = s->t->o.loop;
 	const uint64_t at_ms = loop_clock_us(loop) / 1000 + ms;
@@ -394,8 +394,8 @@ static void expire_in(struct lease_session *s, uint64_t ms)
 static void on_begun(struct journal_req *req,
 		     const struct namespace_result *res)
 {
-	struct lease_session *s =
-		container_of(req, struct lease_session, record);
+	struct client_session *s =
+		container_of(req, struct client_session, record);
 
 	s->t->records--;
 	s->beginning = false;
@@ -410,9 +410,9 @@ static void on_begun(struct journal_req *req,
 	plan_reply(s);
 }
 
-static struct lease_session *session_begin(struct sessions *t, uint64_t id)
+static struct client_session *session_begin(struct sessions *t, uint64_t id)
 {
-	struct lease_session *s = session_new(t, id);
+	struct client_session *s = session_new(t, id);
 	struct journal_record r = {
 		.type = JOURNAL_session,
 		.session = { id, false },
@@ -424,7 +424,7 @@ static struct lease_session *session_begin(struct sessions *t, uint64_t id)
 	return s;
 }
 
-static void take_renewal(struct lease_session *s,
+static void take_renewal(struct client_session *s,
 			 const struct renew_request *req)
 {
 	const uint8_t *held = req->held.ptr;
@@ -447,7 +447,7 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 		    const struct renew_request *req)
 {
 	const uint64_t connection = rpc_session_number(rpc_call_session(call));
-	struct lease_session *s = map_get(&t->by_id, req->session);
+	struct client_session *s = map_get(&t->by_id, req->session);
 
 	if (req->leave_ms) {
 		/* A successor of the fuse process may have taken the session
@@ -483,7 +483,7 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 
 static void inherit(void *owner, uint64_t id)
 {
-	struct lease_session *s;
+	struct client_session *s;
 
 	if (is_lock_session(id))
 		return;
@@ -507,14 +507,14 @@ void sessions_init(struct sessions *t, const struct sessions_options *o)
 
 void sessions_stop(struct sessions *t)
 {
-	struct lease_session *s;
+	struct client_session *s;
 	struct list *l;
 
 	t->stopped = true;
 	loop_timer_stop(&t->release);
 	release_answers(t, UINT64_MAX, -ESHUTDOWN);
 	for (l = t->all.next; l != &t->all; l = l->next) {
-		s = list_entry(l, struct lease_session, link);
+		s = list_entry(l, struct client_session, link);
 		loop_timer_stop(&s->expiry);
 		fail_renew(s, -ESHUTDOWN);
 	}
@@ -530,6 +530,6 @@ void sessions_close(struct sessions *t)
 	struct list *l;
 
 	while ((l = list_pop_front(&t->all)))
-		free(list_entry(l, struct lease_session, link));
+		free(list_entry(l, struct client_session, link));
 	map_close(&t->by_id);
 }

@@ -346,7 +346,7 @@ static void moving_continue(struct moving_op *op)
 {
 	if (op->l->stopped)
 		moving_end(op, -ESHUTDOWN, NULL);
-	else if (!route_holds(tree(op->l), op->dir, &op->route))
+	else if (!route_is_valid(tree(op->l), op->dir, &op->route))
 		moving_start_over(op);
 	else if (!journal_new_names(op))
 		moving_read_next(op);

@@ -143,7 +143,7 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 	if ((s->may_have_landed || s->failures) && !end.mode &&
 	    (s->kind == PERSIST_OP_ATTRS ||
 	     (s->kind == PERSIST_OP_PUT &&
-	      end.result == PERSIST_OP_GIVEN_UP)) &&
+	      end.result == PERSIST_OP_ABANDONED)) &&
 	    namespace_is_upgraded(ns) && persist_ops_get(ns, s->number, &v) &&
 	    !persist_ops_condition(ns, &v, &condition, &tag_op)) {
 		end.mode = v.mode;

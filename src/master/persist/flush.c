@@ -144,8 +144,9 @@ static void count_entry(struct persister *p, struct stopping_worker *w,
 		return;
 	w->tally.files += v->staged.draft != 0;
 	w->tally.bytes += v->staged.draft ? v->length : 0;
-	if (b->since > w->since || (b->backlog == BACKLOG_HELD &&
-				    !(w->all && b->resting == HELD_MUST_CACHE)))
+	if (b->since > w->since ||
+	    (b->backlog == BACKLOG_HELD &&
+	     !(w->all && b->hold_reason == HELD_MUST_CACHE)))
 		return;
 	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
 	expedite_entry(p, &w->tally, b, s);
@@ -373,7 +374,8 @@ void flushes_collect_claims(struct persister *p, struct persist_round *r)
 		if (!backlog_get(persister_tree(p), claims->at[claims->n - 1],
 				 &b))
 			continue;
-		if (b.backlog == BACKLOG_HELD && b.resting == HELD_MUST_CACHE)
+		if (b.backlog == BACKLOG_HELD &&
+		    b.hold_reason == HELD_MUST_CACHE)
 			r->wanted[r->n_wanted++] = b.ino;
 		r->claimed[r->n_claimed++] = b.ino;
 	}

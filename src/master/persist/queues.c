@@ -307,7 +307,7 @@ void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	if (s->failures)
 		s->storage->next_retry_ms = 0;
 	s->storage->progress_ms = persister_now_ms(s->p);
-	if (end->result != PERSIST_OP_GIVEN_UP) {
+	if (end->result != PERSIST_OP_ABANDONED) {
 		s->storage->advanced_ms = persister_now_ms(s->p);
 		s->storage->failing_since_ms = s->storage->failures_in_a_row =
 			0;
@@ -318,7 +318,7 @@ void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	s->has_end = true;
 	s->end = *end;
 	s->end.step = s->number;
-	if (end->result == PERSIST_OP_GIVEN_UP && !s->may_have_landed)
+	if (end->result == PERSIST_OP_ABANDONED && !s->may_have_landed)
 		s->end.mode = 0; /* any object with that name is not ours */
 	s->end.version = bytes_copy(end->version);
 	s->end.was = bytes_copy(end->was);
@@ -542,8 +542,9 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 /* Starts an attempt.  A worker must be live, and `s` must be in no list. */
 static void op_start(struct scheduled_op *s)
 {
-	const struct persist_op_end abandoned = { .result =
-							  PERSIST_OP_GIVEN_UP };
+	const struct persist_op_end abandoned = {
+		.result = PERSIST_OP_ABANDONED
+	};
 	const struct staged any = { 0 };
 	schema_bytes others[PERSIST_BATCH];
 	struct persister *p = s->p;

@@ -75,12 +75,14 @@ static void search_visit(struct unstored_search *s, const struct inode_view *v)
 			search_add(s, v, UNSTORED_KIND);
 	} else if (!v->mount) {
 		search_add(s, v, UNSTORED_NO_MOUNT);
-	} else if (b.backlog != BACKLOG_HELD || b.resting == HELD_MUST_CACHE) {
+	} else if (b.backlog != BACKLOG_HELD ||
+		   b.hold_reason == HELD_MUST_CACHE) {
 		s->waiting++;
 	} else {
 		search_add(s, v,
-			   b.resting == HELD_REFUSED ? UNSTORED_REFUSED
-						     : UNSTORED_UNCOMMITTED);
+			   b.hold_reason == HELD_REFUSED
+				   ? UNSTORED_REFUSED
+				   : UNSTORED_UNCOMMITTED);
 	}
 }
 

@@ -38,7 +38,7 @@ static bool covers_held(const struct persist_wait *w,
 			const struct inode_view *v)
 {
 	return w->all && v->mount &&
-	       (b->resting != HELD_UNCOMMITTED || v->ino == w->ino);
+	       (b->hold_reason != HELD_UNCOMMITTED || v->ino == w->ino);
 }
 
 /* Whether the wait still covers this entry.  If so, sets `b` and `v`. */

@@ -16,7 +16,7 @@
 
 /* ---- persist ---- */
 
-struct persist_call {
+struct persist_handler {
 	struct term *term;
 	struct rpc_call *call;
 	struct resolve resolve;
@@ -26,7 +26,7 @@ struct persist_call {
 /* If the caller is the writer of a file in conflict, fails the call, frees `op`
  * and returns true.  The reply is held until the writer's mountpoint has
  * received the resulting name changes. */
-static bool fail_by_conflict(struct persist_call *op, uint64_t ino)
+static bool fail_by_conflict(struct persist_handler *op, uint64_t ino)
 {
 	const int code =
 		op->wait.by_writer
@@ -47,7 +47,8 @@ static bool fail_by_conflict(struct persist_call *op, uint64_t ino)
 static void on_waited(struct persist_wait *wait,
 		      const struct persist_reply *reply)
 {
-	struct persist_call *op = container_of(wait, struct persist_call, wait);
+	struct persist_handler *op =
+		container_of(wait, struct persist_handler, wait);
 
 	if (reply && fail_by_conflict(op, wait->ino))
 		return;
@@ -60,7 +61,7 @@ static void on_waited(struct persist_wait *wait,
 }
 
 /* `v` is valid only if `code` is 0. */
-static void wait_at(struct persist_call *op, int code,
+static void wait_at(struct persist_handler *op, int code,
 		    const struct inode_view *v)
 {
 	if (code) {
@@ -74,7 +75,8 @@ static void wait_at(struct persist_call *op, int code,
 
 static void on_resolved(struct resolve *r, int code, const struct err *err)
 {
-	struct persist_call *op = container_of(r, struct persist_call, resolve);
+	struct persist_handler *op =
+		container_of(r, struct persist_handler, resolve);
 
 	if (!code) {
 		wait_at(op, 0, &r->at);
@@ -84,7 +86,8 @@ static void on_resolved(struct resolve *r, int code, const struct err *err)
 	free(op);
 }
 
-static void wait_below(struct persist_call *op, uint64_t dir, schema_bytes rest)
+static void wait_below(struct persist_handler *op, uint64_t dir,
+		       schema_bytes rest)
 {
 	struct term *t = op->term;
 	char path[2 * PATH_BYTES];
@@ -111,7 +114,7 @@ static void wait_below(struct persist_call *op, uint64_t dir, schema_bytes rest)
 void serve_persist(void *role, struct rpc_call *call, const void *request)
 {
 	const struct persist_request *req = request;
-	struct persist_call *op = mem_alloc(sizeof(*op));
+	struct persist_handler *op = mem_alloc(sizeof(*op));
 	struct term *t = role;
 	struct inode_view v;
 	const int rv = namespace_get_ino(journal_namespace(t->o.journal),

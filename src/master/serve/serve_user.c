@@ -119,7 +119,7 @@ static bool secret_decrypts(const struct term *t, const struct user_info *u)
 void serve_set_user(void *role, struct rpc_call *call, const void *request)
 {
 	const struct set_user_request *req = request;
-	const char *fault = user_fault(&req->user, req->given);
+	const char *fault = user_validate(&req->user, req->given);
 	struct journal_record r = {
 		.type = JOURNAL_user,
 		.stamp = { .client = req->origin.client,
@@ -162,7 +162,7 @@ void serve_set_token(void *role, struct rpc_call *call, const void *request)
 {
 	const struct set_token_request *req = request;
 	const char *fault =
-		user_fault(&(struct user_info){ .name = req->user }, 0);
+		user_validate(&(struct user_info){ .name = req->user }, 0);
 	struct journal_record r = {
 		.type = JOURNAL_token,
 		.stamp = { .client = req->origin.client,

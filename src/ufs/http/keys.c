@@ -144,23 +144,23 @@ int keys_cursor_next(struct text *next, const struct keys_cursor *p,
 /* Names. */
 
 /* A path component: `len` bytes, up to a slash or the end of the string. */
-struct name {
+struct key_name {
 	const char *at;
 	size_t len;
 };
 
-static struct name name_at(const char *s)
+static struct key_name name_at(const char *s)
 {
-	return (struct name){ s, strcspn(s, "/") };
+	return (struct key_name){ s, strcspn(s, "/") };
 }
 
-static bool is_same(struct name a, struct name b)
+static bool is_same(struct key_name a, struct key_name b)
 {
 	return a.len == b.len && memcmp(a.at, b.at, a.len) == 0;
 }
 
 /* Returns why `n` is not a valid file name, or NULL if it is valid. */
-static const char *bad_name(struct name n)
+static const char *bad_name(struct key_name n)
 {
 	if (n.len == 0)
 		return "empty path component";
@@ -209,9 +209,9 @@ static enum taken taken_by(const struct keys_object *o)
 	return o->directory ? BY_DIRECTORY : BY_FILE;
 }
 
-static enum taken taken_earlier(const char *carried, struct name name)
+static enum taken taken_earlier(const char *carried, struct key_name name)
 {
-	struct name n;
+	struct key_name n;
 
 	for (; *carried; carried = n.at + n.len + (n.at[n.len] == '/')) {
 		n = name_at(carried + 1);
@@ -221,10 +221,10 @@ static enum taken taken_earlier(const char *carried, struct name name)
 	return BY_NONE;
 }
 
-/* For bsearch().  `key` is a struct name that spans a whole object key. */
+/* For bsearch().  `key` is a struct key_name that spans a whole object key. */
 static int compare_key(const void *key, const void *object)
 {
-	const struct name *k = key;
+	const struct key_name *k = key;
 	const char *other = ((const struct keys_object *)object)->key;
 	int order = strncmp(k->at, other, k->len);
 
@@ -232,9 +232,9 @@ static int compare_key(const void *key, const void *object)
 }
 
 static enum taken taken_here(const struct keys_listing *l, const char *key,
-			     struct name name)
+			     struct key_name name)
 {
-	const struct name all = { key, (size_t)(name.at - key) + name.len };
+	const struct key_name all = { key, (size_t)(name.at - key) + name.len };
 	const struct keys_object *o = NULL;
 
 	if (l->n_objects)
@@ -248,7 +248,7 @@ static enum taken taken_here(const struct keys_listing *l, const char *key,
 static void add_directory(struct keys_page *page, const struct keys_listing *l,
 			  const char *key, const char *carried)
 {
-	const struct name name = name_at(key + strlen(page->prefix));
+	const struct key_name name = name_at(key + strlen(page->prefix));
 	const char *reason = bad_name(name);
 	enum taken taken = taken_earlier(carried, name);
 
@@ -341,7 +341,7 @@ static void add_object(struct keys_page *page, const struct keys_listing *l,
 /* Carries `name` to the next page if a later page may list a directory with
  * that name.  Keys are sorted, so all keys between "a" and "a/" begin with
  * "a". */
-static void carry(struct text *next, enum taken taken, struct name name,
+static void carry(struct text *next, enum taken taken, struct key_name name,
 		  const char *last)
 {
 	if (name.len && strncmp(name.at, last, name.len) == 0)
@@ -353,7 +353,7 @@ static void carry_all(struct keys_page *page, const struct keys_listing *l,
 {
 	const size_t top = strlen(page->prefix);
 	const char *last = keys_listing_last(l), *name;
-	struct name n;
+	struct key_name n;
 	size_t i;
 
 	if (strlen(last) <= top) { /* An empty page keeps all carried names. */

@@ -91,9 +91,9 @@ struct web_op {
 	bool settled;
 
 	/* Without a call in flight, the op waits for one of these. */
-	struct list link;      /* the catalog or a spool */
-	bool has_task;         /* `task`, whose callback checks `cancelled` */
-	struct web_page *page; /* the stats of a listing page */
+	struct list link; /* the catalog or a spool */
+	bool has_task;    /* `task`, whose callback checks `cancelled` */
+	struct web_listing_page *page; /* the stats of a listing page */
 	struct task task;
 	void (*resume)(struct web_op *op); /* called after a catalog refresh */
 
@@ -132,7 +132,7 @@ void web_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 /* Invalidates the attributes that unfinished listings hold for `path`. */
 void web_listings_invalidate(struct web_mount *w, const char *path);
 void web_listings_close(struct web_mount *w);
-void web_page_cancel(struct web_page *page);
+void web_page_cancel(struct web_listing_page *page);
 
 /* web_read.c */
 

@@ -44,12 +44,12 @@ struct web_listing {
 /* The stat of one name of a page. */
 struct page_stat {
 	struct ufs_req req;
-	struct web_page *page;
+	struct web_listing_page *page;
 	const char *name;
 	char path[];
 };
 
-struct web_page {
+struct web_listing_page {
 	struct web_op *op;
 	struct text last; /* the page continues after this name */
 	unsigned left;    /* number of names that may still be added */
@@ -68,7 +68,7 @@ static const char *path_in(const char *path, const char *directory)
 
 /* ---- a page ---- */
 
-void web_page_cancel(struct web_page *p)
+void web_page_cancel(struct web_listing_page *p)
 {
 	unsigned i;
 
@@ -76,7 +76,7 @@ void web_page_cancel(struct web_page *p)
 		web_cancel(&p->op->web->ufs, &p->stats[i]->req);
 }
 
-static void page_release(struct web_page *p)
+static void page_release(struct web_listing_page *p)
 {
 	struct web_op *op = p->op;
 	const char *before = op->http.req->token;
@@ -110,7 +110,7 @@ static void page_release(struct web_page *p)
 static void on_page_stat(struct ufs_req *req, ssize_t rv)
 {
 	struct page_stat *s = container_of(req, struct page_stat, req);
-	struct web_page *p = s->page;
+	struct web_listing_page *p = s->page;
 	struct http_op *http = &p->op->http;
 
 	if (!rv) {
@@ -127,7 +127,7 @@ static void on_page_stat(struct ufs_req *req, ssize_t rv)
 	page_release(p);
 }
 
-static void page_start_stat(struct web_page *p, const char *name,
+static void page_start_stat(struct web_listing_page *p, const char *name,
 			    const char *url)
 {
 	const struct ufs_req *list = p->op->http.req;
@@ -152,7 +152,7 @@ static void page_start_stat(struct web_page *p, const char *name,
 }
 
 /* Adds the first component of `path`, unless that was the last one added. */
-static void page_add(struct web_page *p, const char *path,
+static void page_add(struct web_listing_page *p, const char *path,
 		     const struct web_name *n)
 {
 	const size_t len = strcspn(path, "/");
@@ -180,13 +180,13 @@ static void page_add(struct web_page *p, const char *path,
 
 /* Builds the next page from the names in `directory`.  The op completes only
  * after the caller has called page_release(). */
-static struct web_page *page_new(struct web_op *op,
-				 const struct web_names *names,
-				 const char *directory)
+static struct web_listing_page *page_new(struct web_op *op,
+					 const struct web_names *names,
+					 const char *directory)
 {
 	const struct ufs_req *req = op->http.req;
 	const char *slash = req->token ? strchr(req->token, '/') : NULL, *path;
-	struct web_page *p = mem_alloc(sizeof(*p));
+	struct web_listing_page *p = mem_alloc(sizeof(*p));
 	char *from;
 	size_t i;
 
@@ -209,8 +209,8 @@ static struct web_page *page_new(struct web_op *op,
 
 static void list_by_catalog(struct web_op *op)
 {
-	struct web_page *p = page_new(op, web_catalog_names(op->web->catalog),
-				      op->http.req->path);
+	struct web_listing_page *p = page_new(
+		op, web_catalog_names(op->web->catalog), op->http.req->path);
 
 	if (!p->last.len)
 		p->code = -ENOENT;
@@ -274,7 +274,7 @@ void web_listings_invalidate(struct web_mount *w, const char *path)
 static void listing_serve(struct web_listing *l, struct web_op *op)
 {
 	struct web_name *n;
-	struct web_page *p;
+	struct web_listing_page *p;
 	size_t i;
 
 	for (i = 0; i < l->invalidated.n; i++) {

@@ -265,8 +265,9 @@ static void mounts_ask(struct open_mounts *mounts)
 	mounts->asking = true;
 	mounts->asked_ms = loop_now_ms(mounts->loop);
 	mounts->changed = false;
-	cluster_ask(mounts->cluster, &mounts->call, &(struct cluster_how){ 0 },
-		    RPC_MASTER_METHOD(mounts), &req, on_mounts);
+	cluster_send(mounts->cluster, &mounts->call,
+		     &(struct cluster_call_options){ 0 },
+		     RPC_MASTER_METHOD(mounts), &req, on_mounts);
 }
 
 static void mount_await(struct open_mounts *mounts, struct mount_wait *wait)

@@ -102,7 +102,7 @@ static void read_from_peer(struct draft_reader *r)
 		.offset = read->offset + r->got,
 		.len = left < DRAFT_READ_MAX ? (uint32_t)left : DRAFT_READ_MAX,
 	};
-	struct cluster_how how = {
+	struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.once = true,
 		.answer_ms = ANSWER_MS,
@@ -118,8 +118,8 @@ static void read_from_peer(struct draft_reader *r)
 		return;
 	}
 	how.worker = r->workers[r->next];
-	cluster_ask(r->fetcher->cluster, &r->call, &how,
-		    RPC_WORKER_METHOD(draft_read), &req, on_worker);
+	cluster_send(r->fetcher->cluster, &r->call, &how,
+		     RPC_WORKER_METHOD(draft_read), &req, on_worker);
 }
 
 static void on_local(struct store_draft_req *req, int code)

@@ -272,7 +272,8 @@ static void on_holders(struct cluster_call *call, int code, const void *reply)
 
 /* Unless that is being done. */
 static void ask_master(struct file *f, const struct file_request *req,
-		       const struct cluster_how *how, cluster_done_fn done)
+		       const struct cluster_call_options *how,
+		       cluster_done_fn done)
 {
 	struct file_ask *ask;
 
@@ -284,14 +285,14 @@ static void ask_master(struct file *f, const struct file_request *req,
 	ask = mem_alloc(sizeof(*ask));
 	ask->file = f;
 	ask->rule_changes = f->fetcher->files.rule_changes;
-	cluster_ask(f->fetcher->cluster, &ask->call, how,
-		    RPC_MASTER_METHOD(file), req, done);
+	cluster_send(f->fetcher->cluster, &ask->call, how,
+		     RPC_MASTER_METHOD(file), req, done);
 }
 
 static void ask_again(struct file *f)
 {
 	const struct file_request req = { .id = f->id };
-	const struct cluster_how how = { .once = true };
+	const struct cluster_call_options how = { .once = true };
 
 	ask_master(f, &req, &how, on_holders);
 }
@@ -333,7 +334,7 @@ void file_take_info(struct file *f, const struct file_info *info,
 
 bool file_await_info(struct file *f, struct file_wait *wait)
 {
-	const struct cluster_how how = { 0 };
+	const struct cluster_call_options how = { 0 };
 	const struct file_request req = {
 		.id = f->id,
 		.next = f->fetcher->cluster->set.live.n < 2 ? NEXT : 0,

@@ -254,8 +254,9 @@ void in_use_suspect(struct fetcher *fetcher, uint64_t file)
 
 	s->fetcher = fetcher;
 	s->file = file;
-	cluster_ask(fetcher->cluster, &s->call, &(struct cluster_how){ 0 },
-		    RPC_MASTER_METHOD(suspect), &req, on_suspected);
+	cluster_send(fetcher->cluster, &s->call,
+		     &(struct cluster_call_options){ 0 },
+		     RPC_MASTER_METHOD(suspect), &req, on_suspected);
 	in_use_mark_stale(fetcher, file, false);
 }
 

@@ -201,7 +201,7 @@ static void on_home_notified(struct cluster_call *call, int code ATTR_UNUSED,
 static void stream_notify_home(const struct readahead_stream *s)
 {
 	struct cluster *cluster = s->file->fetcher->cluster;
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = placement_home(&cluster->set.live,
 					 readahead_block(s->file, s->asked)),
@@ -215,8 +215,8 @@ static void stream_notify_home(const struct readahead_stream *s)
 		.window = s->window,
 	};
 
-	cluster_ask(cluster, mem_alloc(sizeof(struct cluster_call)), &how,
-		    RPC_WORKER_METHOD(fetch_ahead), &req, on_home_notified);
+	cluster_send(cluster, mem_alloc(sizeof(struct cluster_call)), &how,
+		     RPC_WORKER_METHOD(fetch_ahead), &req, on_home_notified);
 }
 
 /* Requests the next range.  Returns false if the memory limit forbids it. */

@@ -76,10 +76,10 @@ static void ask_master_once(struct heartbeat *hb,
 			    const struct rpc_method *method,
 			    const void *request, cluster_done_fn done)
 {
-	const struct cluster_how how = { .once = true };
+	const struct cluster_call_options how = { .once = true };
 
 	hb->calling = true;
-	cluster_ask(hb->cluster, &hb->call, &how, method, request, done);
+	cluster_send(hb->cluster, &hb->call, &how, method, request, done);
 }
 
 static void on_reported(struct cluster_call *call, int code, const void *reply);

@@ -449,16 +449,18 @@ static void prepare_lease_request(struct cluster_call *call)
 
 static void lease_request(struct executor *executor)
 {
-	const struct cluster_how how = { .target = CLUSTER_MASTER,
-					 .answer_ms = ANSWER_MS,
-					 .prepare = prepare_lease_request };
+	const struct cluster_call_options how = {
+		.target = CLUSTER_MASTER,
+		.answer_ms = ANSWER_MS,
+		.prepare = prepare_lease_request
+	};
 
 	if (executor->asking || executor->env->stopping)
 		return;
 	executor->asking = true;
 	loop_timer_stop(&executor->renewal);
-	cluster_ask(executor->cluster, &executor->ask, &how,
-		    RPC_MASTER_METHOD(permit), NULL, on_lease_reply);
+	cluster_send(executor->cluster, &executor->ask, &how,
+		     RPC_MASTER_METHOD(permit), NULL, on_lease_reply);
 }
 
 /* ---- the call ---- */

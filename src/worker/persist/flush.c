@@ -189,7 +189,7 @@ static void flush_send(struct flush *f)
 {
 	const struct flush_worker_request req = { f->env->id, f->o.all,
 						  f->since };
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.once = true,
 		.answer_ms =
 			BRIEF_ANSWER_MS +
@@ -201,8 +201,8 @@ static void flush_send(struct flush *f)
 		return;
 	}
 	f->calling = true;
-	cluster_ask(f->env->cluster, &f->call, &how,
-		    RPC_MASTER_METHOD(flush_worker), &req, on_flushed);
+	cluster_send(f->env->cluster, &f->call, &how,
+		     RPC_MASTER_METHOD(flush_worker), &req, on_flushed);
 }
 
 static void cut_short(struct flush *f, const char *why)

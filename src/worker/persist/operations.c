@@ -143,7 +143,7 @@ static void on_delete_target(struct storage_call *op, int code)
 				     &op->exec->condition.version)) {
 		remove_paths(op, S_IFREG);
 	} else {
-		op->exec->result = PERSIST_OP_GIVEN_UP;
+		op->exec->result = PERSIST_OP_ABANDONED;
 		operation_end(op, 0);
 	}
 }
@@ -482,7 +482,7 @@ static void on_discarded(struct storage_call *op, int code)
 	if (code && persist_error_is_transient((uint32_t)err_errno(code))) {
 		operation_end(op, code);
 	} else if (op->exec->req->give_up) {
-		op->exec->result = PERSIST_OP_GIVEN_UP;
+		op->exec->result = PERSIST_OP_ABANDONED;
 		if (op->exec->req->kind != PERSIST_OP_PUT ||
 		    !S_ISREG(op->exec->req->mode))
 			operation_end(op, 0);

@@ -339,7 +339,7 @@ static void on_reported(struct cluster_call *call, int code,
 
 static void report_copies(struct tree_operation *t)
 {
-	const struct cluster_how how = { .target = CLUSTER_MASTER };
+	const struct cluster_call_options how = { .target = CLUSTER_MASTER };
 	schema_bytes *paths = mem_array((size_t)3 * PAGE, sizeof(*paths));
 	schema_bytes *were = paths + PAGE, *versions = were + PAGE;
 	struct execution *exec = t->exec;
@@ -367,8 +367,8 @@ static void report_copies(struct tree_operation *t)
 	};
 	t->requests++;
 	exec->reporting = &t->report;
-	cluster_ask(exec->executor->cluster, &t->report, &how,
-		    RPC_MASTER_METHOD(moved), &req, on_reported);
+	cluster_send(exec->executor->cluster, &t->report, &how,
+		     RPC_MASTER_METHOD(moved), &req, on_reported);
 	free(paths);
 }
 

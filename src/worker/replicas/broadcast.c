@@ -91,7 +91,7 @@ unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
 								       : 0;
 	else if (is_shared(replicas, block, reader) && !peer->local &&
 		 is_large(replicas, block.file))
-		out[0] = peer_set_beside(set, peer->address);
+		out[0] = peer_set_on_host(set, peer->address);
 	else
 		return 0;
 	return out[0] != 0;

@@ -115,7 +115,7 @@ static void send_copy(struct hot_replicas *replicas,
 		      const struct replica_plan *p, uint32_t worker,
 		      uint32_t from, bool spare)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = worker,
 		.once = true,
@@ -131,8 +131,8 @@ static void send_copy(struct hot_replicas *replicas,
 	m->replicas = replicas;
 	m->block = p->block;
 	m->spare = spare;
-	cluster_ask(replicas->cluster, &m->call, &how, RPC_WORKER_METHOD(copy),
-		    &req, on_copy_reply);
+	cluster_send(replicas->cluster, &m->call, &how, RPC_WORKER_METHOD(copy),
+		     &req, on_copy_reply);
 }
 
 /* Returns whether the master lists the worker as caching part of the file.  A

@@ -53,7 +53,7 @@ static void on_busy(struct cluster_call *call, int code, const void *reply)
 		at = p ? plan_find_replica(p, call->worker) : NULL;
 		if (!at || !at->here)
 			continue;
-		if (r->uses.at[i] == LOST_COPY)
+		if (r->uses.at[i] == LOST_REPLICA)
 			plan_remove_replica(p, at);
 		else
 			at->uses = r->uses.at[i];
@@ -90,7 +90,7 @@ static void poll_add_block(struct load_poll *ask, struct block_id block)
 
 static void poll_send(struct hot_replicas *replicas, struct neighbour *n)
 {
-	const struct cluster_how how = {
+	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = n->id,
 		.once = true,
@@ -101,8 +101,8 @@ static void poll_send(struct hot_replicas *replicas, struct neighbour *n)
 					  { ask->blocks, ask->n } };
 
 	n->ask = NULL;
-	cluster_ask(replicas->cluster, &ask->call, &how,
-		    RPC_WORKER_METHOD(busy), &req, on_busy);
+	cluster_send(replicas->cluster, &ask->call, &how,
+		     RPC_WORKER_METHOD(busy), &req, on_busy);
 }
 
 /* Each worker starts at a different position in the set.  Otherwise all would

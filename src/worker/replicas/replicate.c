@@ -288,7 +288,7 @@ void serve_busy(struct hot_replicas *replicas, struct rpc_call *call,
 		block = (struct block_id){ req->ids.at[i], req->blocks.at[i] };
 		uses[i] = hot_replicas_has_block(replicas, block)
 				  ? heat_uses(&replicas->heat, block, now_ms)
-				  : LOST_COPY;
+				  : LOST_REPLICA;
 	}
 	reply.uses = (schema_u32_array){ uses, i };
 	rpc_reply(call, &reply);

@@ -160,7 +160,8 @@ static void on_mounts(struct cluster_call *call, int code, const void *reply)
 /* Looks up the newest drafts first, as their writers may be waiting. */
 static void lookup_mounts(struct drafts *drafts)
 {
-	const struct cluster_how how = { .once = true, .answer_ms = ANSWER_MS };
+	const struct cluster_call_options how = { .once = true,
+						  .answer_ms = ANSWER_MS };
 	struct draft_shares *all = shares_of(drafts);
 	uint64_t inos[KEEP_DRAFTS_MAX];
 	const struct shared_draft *d;
@@ -177,9 +178,9 @@ static void lookup_mounts(struct drafts *drafts)
 		inos[n++] = d->ino;
 	}
 	all->n_asked = n;
-	cluster_ask(drafts->cluster, &all->call, &how,
-		    RPC_MASTER_METHOD(draft_mounts),
-		    &(struct draft_mounts_request){ { inos, n } }, on_mounts);
+	cluster_send(drafts->cluster, &all->call, &how,
+		     RPC_MASTER_METHOD(draft_mounts),
+		     &(struct draft_mounts_request){ { inos, n } }, on_mounts);
 }
 
 void draft_shares_heartbeat(struct drafts *drafts)

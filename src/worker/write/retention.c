@@ -166,9 +166,9 @@ static void retention_send_batch(struct drafts *drafts, bool crowded)
 	req.drafts = (schema_draft_info_array){ infos, k->n_asked };
 	if (crowded)
 		k->crowded_ms = loop_now_ms(drafts->loop);
-	cluster_ask(drafts->cluster, &k->call,
-		    &(struct cluster_how){ .once = true },
-		    RPC_MASTER_METHOD(keep), &req, on_keep_reply);
+	cluster_send(drafts->cluster, &k->call,
+		     &(struct cluster_call_options){ .once = true },
+		     RPC_MASTER_METHOD(keep), &req, on_keep_reply);
 	free(infos);
 }
 

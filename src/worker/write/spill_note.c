@@ -157,9 +157,9 @@ static void ask_state(struct spill_note *n, cluster_done_fn done)
 			    .dir = n->dir },
 	};
 
-	cluster_ask(n->drafts->cluster, &n->call,
-		    &(struct cluster_how){ .target = CLUSTER_MASTER },
-		    RPC_MASTER_METHOD(spill_state), &req, done);
+	cluster_send(n->drafts->cluster, &n->call,
+		     &(struct cluster_call_options){ .target = CLUSTER_MASTER },
+		     RPC_MASTER_METHOD(spill_state), &req, done);
 }
 
 static void on_locate_due(struct timer *t);

@@ -193,8 +193,8 @@ void spill_upload_start(struct spill *s, uint64_t ino)
 	drafts->spills.uploading++;
 	drafts->budget->held += UPLOAD_BYTES;
 	env_hold(drafts->env);
-	cluster_ask(drafts->cluster, &s->place,
-		    &(struct cluster_how){ .target = CLUSTER_MASTER },
-		    RPC_MASTER_METHOD(spill_place),
-		    &(struct spill_place_request){ ino }, on_place);
+	cluster_send(drafts->cluster, &s->place,
+		     &(struct cluster_call_options){ .target = CLUSTER_MASTER },
+		     RPC_MASTER_METHOD(spill_place),
+		     &(struct spill_place_request){ ino }, on_place);
 }

@@ -9,7 +9,7 @@
 
 static void for_people(const char *name, const char *want)
 {
-	char *text = utf8_for_people(name, strlen(name));
+	char *text = utf8_for_terminal(name, strlen(name));
 
 	assert_string_equal(text, want);
 	free(text);

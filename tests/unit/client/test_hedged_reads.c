@@ -168,7 +168,7 @@ static void a_slow_cluster_stays_within_the_hedge_budget(
 	assert_int_equal(f.done, all);
 	assert_int_equal(f.failed + f.wrong, 0);
 	assert_in_range(fake_reads(&f.fake), all + all / 200,
-			all + all / 80 + SECOND_MOST / (16 << 10));
+			all + all / 80 + HEDGE_BUDGET_MAX / (16 << 10));
 }
 
 /* Connections break, bytes are delayed, workers hang, and readers give up. */

@@ -74,7 +74,7 @@ static void start_holder(bool successor)
 {
 	struct leases_options o = {
 		.session = 7,
-		.loan_ms = LOAN_MS,
+		.kernel_ttl_ms = LOAN_MS,
 		.successor = successor,
 		.changed = on_changed,
 		.relisted = on_relisted,
@@ -152,7 +152,7 @@ static struct kept look_up(uint64_t dir, const char *name)
 
 static bool holds(struct kept k)
 {
-	return leases_hold(f.leases, k.key, k.stamp);
+	return leases_is_valid(f.leases, k.key, k.stamp);
 }
 
 static void begin_replace(const char *name)
@@ -278,11 +278,11 @@ static void a_change_waits_for_the_kernel_ttl(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a");
 
-	assert_int_equal(leases_lend(f.leases, a.key, a.stamp), LOAN_MS);
+	assert_int_equal(leases_issue_ttl(f.leases, a.key, a.stamp), LOAN_MS);
 	begin_replace("a");
 	sim_run(f.loop, AT_ONCE_MS);
 	assert_int_not_equal(f.told, 0);
-	assert_int_equal(leases_lend(f.leases, a.key, a.stamp), 0);
+	assert_int_equal(leases_issue_ttl(f.leases, a.key, a.stamp), 0);
 	assert_in_range(await(), LOAN_MS - AT_ONCE_MS, LOAN_MS + 200);
 }
 
@@ -290,13 +290,14 @@ static void an_attribute_ttl_delays_no_change(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a");
 
-	assert_int_equal(leases_lend_attrs(f.leases, a.key, a.stamp), LOAN_MS);
-	assert_false(leases_is_lent(f.leases, a.key));
-	assert_false(leases_are_in_the_way(f.leases, f.data));
+	assert_int_equal(leases_issue_attr_ttl(f.leases, a.key, a.stamp),
+			 LOAN_MS);
+	assert_false(leases_ttl_is_running(f.leases, a.key));
+	assert_false(leases_dir_is_contended(f.leases, f.data));
 	assert_true(replace("a") < AT_ONCE_MS);
-	assert_true(leases_are_in_the_way(f.leases, f.data));
+	assert_true(leases_dir_is_contended(f.leases, f.data));
 	sim_run(f.loop, 11000);
-	assert_false(leases_are_in_the_way(f.leases, f.data));
+	assert_false(leases_dir_is_contended(f.leases, f.data));
 }
 
 static void on_own_create(struct cluster_call *call, int code,
@@ -304,8 +305,8 @@ static void on_own_create(struct cluster_call *call, int code,
 {
 	on_done(call, code, reply);
 	assert_int_equal(code, 0);
-	leases_take_own(f.leases,
-			&((const struct create_reply *)reply)->applied);
+	leases_apply_own(f.leases,
+			 &((const struct create_reply *)reply)->applied);
 }
 
 static struct client_operation make_directory(const char *name)
@@ -337,10 +338,12 @@ static void own_changes_are_not_reported_back(void **state ATTR_UNUSED)
 	}
 	replace("b");
 	assert_int_equal(f.relisted, f.data);
-	assert_false(leases_hold(f.leases, missing.key, lasting));
-	assert_true(leases_hold_but_own(f.leases, missing.key, lasting));
+	assert_false(leases_is_valid(f.leases, missing.key, lasting));
+	assert_true(
+		leases_is_valid_ignoring_own(f.leases, missing.key, lasting));
 	command(make_directory("theirs"));
-	assert_false(leases_hold_but_own(f.leases, missing.key, lasting));
+	assert_false(
+		leases_is_valid_ignoring_own(f.leases, missing.key, lasting));
 }
 
 static void a_partitioned_client_is_waited_for_once(void **state ATTR_UNUSED)
@@ -451,7 +454,7 @@ static void no_fault_lets_an_old_answer_outlive_a_change(
 	void **state ATTR_UNUSED)
 {
 	unsigned seed = 1, round, ms, part_ms, heal_ms, kill_ms, dead, held = 0;
-	uint64_t lent_until_ms = 0, loan_ms;
+	uint64_t lent_until_ms = 0, kernel_ttl_ms;
 	struct kept a;
 
 	for (round = 0; round < 200; round++) {
@@ -464,11 +467,13 @@ static void no_fault_lets_an_old_answer_outlive_a_change(
 		dead = MASTERS;
 		begin_replace("a");
 		for (ms = 0; !f.done; ms++) {
-			loan_ms = round % 3 ? leases_lend(f.leases, a.key,
-							  a.stamp)
-					    : 0;
-			if (loan_ms)
-				lent_until_ms = loop_now_ms(f.loop) + loan_ms;
+			kernel_ttl_ms =
+				round % 3 ? leases_issue_ttl(f.leases, a.key,
+							     a.stamp)
+					  : 0;
+			if (kernel_ttl_ms)
+				lent_until_ms =
+					loop_now_ms(f.loop) + kernel_ttl_ms;
 			if (ms == part_ms || ms == heal_ms)
 				cut_off_holder(ms == part_ms);
 			if (ms == kill_ms)

@@ -640,7 +640,7 @@ static void do_something(struct host *h)
 		commit_model(h);
 		break;
 	case 8:
-		assert_int_equal(run(h, WRITER_SHED, 0, 0, NULL), 0);
+		assert_int_equal(run(h, WRITER_DRAIN, 0, 0, NULL), 0);
 		memset((char *)h->memory + WRITER_HEAD, 0,
 		       WRITER_MEMORY - WRITER_HEAD);
 		break;

@@ -107,8 +107,8 @@ static void ask(struct question *q, const struct rpc_method *method,
 		const void *request)
 {
 	q->done = 0;
-	cluster_ask(&f.cluster, &q->call, &(struct cluster_how){ 0 }, method,
-		    request, on_answer);
+	cluster_send(&f.cluster, &q->call, &(struct cluster_call_options){ 0 },
+		     method, request, on_answer);
 }
 
 /* Changes the namespace, which requires a leader with a quorum. */

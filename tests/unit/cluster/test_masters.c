@@ -226,13 +226,13 @@ static void on_done(struct cluster_call *call, int code,
 
 static void ask(bool once)
 {
-	const struct cluster_how how = { .target = CLUSTER_MASTER,
-					 .once = once };
+	const struct cluster_call_options how = { .target = CLUSTER_MASTER,
+						  .once = once };
 	const struct getattr_request req = { .id = 1 };
 
 	f.done = 0;
-	cluster_ask(&f.cluster, &f.call, &how, RPC_MASTER_METHOD(getattr), &req,
-		    on_done);
+	cluster_send(&f.cluster, &f.call, &how, RPC_MASTER_METHOD(getattr),
+		     &req, on_done);
 	assert_int_equal(f.done, 0);
 }
 
@@ -370,12 +370,12 @@ static void on_second(struct cluster_call *call, int code,
 
 static void ask_worker(struct cluster_call *call, cluster_done_fn done)
 {
-	const struct cluster_how how = { .target = CLUSTER_WORKER,
-					 .worker = 1 };
+	const struct cluster_call_options how = { .target = CLUSTER_WORKER,
+						  .worker = 1 };
 	const struct explain_request req = { .id = 1 };
 
-	cluster_ask(&f.cluster, call, &how, RPC_WORKER_METHOD(explain), &req,
-		    done);
+	cluster_send(&f.cluster, call, &how, RPC_WORKER_METHOD(explain), &req,
+		     done);
 }
 
 static void ask_again(struct cluster_call *call, int code ATTR_UNUSED,
@@ -514,8 +514,9 @@ static void calls_wait_for_an_election_together(void **state ATTR_UNUSED)
 	master_stop(0);
 	sim_run(f.loop, 20);
 	for (i = 0; i < ARRAY_SIZE(many); i++)
-		cluster_ask(&f.cluster, &many[i], &(struct cluster_how){ 0 },
-			    RPC_MASTER_METHOD(getattr), &req, on_one_of_many);
+		cluster_send(&f.cluster, &many[i],
+			     &(struct cluster_call_options){ 0 },
+			     RPC_MASTER_METHOD(getattr), &req, on_one_of_many);
 	sim_run(f.loop, 4000);
 	assert_int_equal(f.masters[1].calls + f.masters[2].calls, 0);
 	f.done = 0;

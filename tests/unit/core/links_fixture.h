@@ -257,7 +257,7 @@ static inline bool work(bool flawless)
 		  !chosen.to.len && S_ISREG(chosen.mode) && rnd(10) == 0) ||
 		 !execute_op(chosen))
 		end_op(chosen.number,
-		       &(struct outcome){ .result = PERSIST_OP_GIVEN_UP });
+		       &(struct outcome){ .result = PERSIST_OP_ABANDONED });
 	return true;
 }
 

@@ -167,7 +167,7 @@ static void execute_op(const struct persist_op_view *s, bool flawless)
 		/* An earlier attempt may have run, and its reply been lost. */
 		if (persist_ops_condition(t.ns, s, &c, &tag_step) && rnd(2))
 			write_object(s, NULL);
-		m.end.result = PERSIST_OP_GIVEN_UP;
+		m.end.result = PERSIST_OP_ABANDONED;
 		o = stored(s->path);
 		describe(o && c.kind && o->tag_step == tag_step ? o : NULL);
 	} else if (s->kind == PERSIST_OP_PUT) {
@@ -415,7 +415,7 @@ static struct path_at start_with_a_put(void)
 
 static void give_up(uint64_t step)
 {
-	m.end = (struct persist_op_end){ step, PERSIST_OP_GIVEN_UP };
+	m.end = (struct persist_op_end){ step, PERSIST_OP_ABANDONED };
 	m.version[0] = m.was[0] = '\0';
 }
 

@@ -14,11 +14,11 @@ static void too_few_samples_give_no_estimate(void **state ATTR_UNUSED)
 {
 	struct latency l = { 0 };
 
-	assert_int_equal(latency_usual_ms(&l, 50), 50);
+	assert_int_equal(latency_p99_ms(&l, 50), 50);
 	count(&l, 99, 3);
-	assert_int_equal(latency_usual_ms(&l, 50), 50);
+	assert_int_equal(latency_p99_ms(&l, 50), 50);
 	count(&l, 1, 3);
-	assert_int_equal(latency_usual_ms(&l, 50), 3);
+	assert_int_equal(latency_p99_ms(&l, 50), 3);
 }
 
 static void one_in_a_hundred_may_take_longer(void **state ATTR_UNUSED)
@@ -27,9 +27,9 @@ static void one_in_a_hundred_may_take_longer(void **state ATTR_UNUSED)
 
 	count(&l, 990, 1);
 	count(&l, 10, 400);
-	assert_int_equal(latency_usual_ms(&l, 0), 1);
+	assert_int_equal(latency_p99_ms(&l, 0), 1);
 	count(&l, 10, 400);
-	assert_in_range(latency_usual_ms(&l, 0), 400, 600);
+	assert_in_range(latency_p99_ms(&l, 0), 400, 600);
 }
 
 static void the_estimate_is_within_fifty_percent(void **state ATTR_UNUSED)
@@ -40,12 +40,12 @@ static void the_estimate_is_within_fifty_percent(void **state ATTR_UNUSED)
 	for (ms = 0; ms < 4000; ms++) {
 		l = (struct latency){ 0 };
 		count(&l, 200, ms);
-		usual = latency_usual_ms(&l, 0);
+		usual = latency_p99_ms(&l, 0);
 		assert_in_range(usual, ms, ms + ms / 2);
 	}
 	l = (struct latency){ 0 };
 	count(&l, 200, UINT64_MAX);
-	assert_in_range(latency_usual_ms(&l, 0), 4000, 5000);
+	assert_in_range(latency_p99_ms(&l, 0), 4000, 5000);
 }
 
 static void the_estimate_follows_recent_reads(void **state ATTR_UNUSED)
@@ -54,9 +54,9 @@ static void the_estimate_follows_recent_reads(void **state ATTR_UNUSED)
 
 	count(&l, 100000, 200);
 	count(&l, 30000, 2);
-	assert_int_equal(latency_usual_ms(&l, 0), 2);
+	assert_int_equal(latency_p99_ms(&l, 0), 2);
 	count(&l, 200, 200);
-	assert_in_range(latency_usual_ms(&l, 0), 200, 300);
+	assert_in_range(latency_p99_ms(&l, 0), 200, 300);
 }
 
 /* The budget limits hedging even if every read is slow. */
@@ -72,7 +72,7 @@ static void only_a_fraction_of_reads_is_hedged(void **state ATTR_UNUSED)
 		hedge_budget_earn(&b, len);
 	}
 	assert_in_range(again * len, 100000 * len / 100,
-			100000 * len / 100 + SECOND_MOST);
+			100000 * len / 100 + HEDGE_BUDGET_MAX);
 }
 
 static void unused_budget_is_refunded(void **state ATTR_UNUSED)
@@ -87,9 +87,9 @@ static void unused_budget_is_refunded(void **state ATTR_UNUSED)
 		hedge_budget_return(&b, 4 << 20);
 		n++;
 	}
-	assert_int_equal(n, (SECOND_MOST - (4 << 20)) / (16 << 10));
+	assert_int_equal(n, (HEDGE_BUDGET_MAX - (4 << 20)) / (16 << 10));
 	hedge_budget_return(&b, UINT32_MAX);
-	assert_int_equal(b.bytes, SECOND_MOST);
+	assert_int_equal(b.bytes, HEDGE_BUDGET_MAX);
 }
 
 TEST_MAIN(TEST(too_few_samples_give_no_estimate),

@@ -123,7 +123,7 @@ static void the_move_learns_how_the_copy_has_ended(void **state ATTR_UNUSED)
 {
 	static const struct outcome ends[] = {
 		{ .result = PERSIST_OP_CONFLICT },
-		{ .result = PERSIST_OP_GIVEN_UP },
+		{ .result = PERSIST_OP_ABANDONED },
 		{ .result = PERSIST_OP_DONE, .version = "ours" },
 	};
 	struct persist_op_view put, move;

@@ -38,7 +38,7 @@ static int apply(struct journal_record r)
 }
 
 /* With a `key`, also sets that access key and a secret derived from it. */
-static int set_user(enum user_deed deed, const char *name, const char *key)
+static int set_user(enum user_action deed, const char *name, const char *key)
 {
 	struct user_record r = { .deed = deed, .user.name = str(name) };
 	char sealed[64];
@@ -53,7 +53,7 @@ static int set_user(enum user_deed deed, const char *name, const char *key)
 		(struct journal_record){ .type = JOURNAL_user, .user = r });
 }
 
-static int set_token(enum token_deed deed, const char *user, uint64_t number,
+static int set_token(enum token_action deed, const char *user, uint64_t number,
 		     uint64_t life_ms)
 {
 	return apply((struct journal_record){

@@ -138,7 +138,7 @@ static void an_entry_changed_while_claimed_is_queued_again(
 	assert_true(backlog_next(t.ns, BACKLOG_QUEUED, 0, &first));
 	claim_all();
 	commit_as("/m/f", 6, WRITE_ASYNC_THROUGH, 0);
-	end_first(PERSIST_OP_GIVEN_UP, "", "");
+	end_first(PERSIST_OP_ABANDONED, "", "");
 	assert_true(backlog_next(t.ns, BACKLOG_QUEUED, 0, &b));
 	assert_int_equal(b.since, first.since);
 	claim_all();
@@ -272,7 +272,7 @@ static void an_uncertain_version_gets_a_new_id(void **state ATTR_UNUSED)
 {
 	const uint64_t id = get("/m/f").id;
 
-	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ANYHOW, 0);
+	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ALWAYS, 0);
 	move("/m/f", "/m/g", 0);
 	end_first(PERSIST_OP_DONE, "3", "foreign");
 	settle();
@@ -339,7 +339,7 @@ static void a_cache_only_removal_is_rediscovered(void **state ATTR_UNUSED)
 static void an_abandoned_delete_shows_the_file_again(void **state ATTR_UNUSED)
 {
 	remove_entry("/m/f", REMOVE_FILE, 0);
-	end_first(PERSIST_OP_GIVEN_UP, "", "");
+	end_first(PERSIST_OP_ABANDONED, "", "");
 	settle();
 	assert_int_equal(get("/m").complete_ms, 0);
 }

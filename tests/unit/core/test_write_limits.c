@@ -117,7 +117,7 @@ static void a_full_arena_refuses_changes_and_still_persists(
 	assert_int_equal(t.res.code, -ENOSPC);
 	commit_as("/m/f", 1, WRITE_THROUGH, -ENOSPC);
 	move("/m/f", "/m/g", -ENOSPC);
-	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ANYHOW, -ENOSPC);
+	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ALWAYS, -ENOSPC);
 	assert_true(backlog_below(t.ns, NAMESPACE_ROOT).entries > 10000);
 	while (backlog_next(t.ns, BACKLOG_QUEUED, 0, &b)) {
 		APPLY(0, persist, .claimed = { &b.ino, 1 });

@@ -318,7 +318,7 @@ static bool work(bool flawless)
 	    ((chosen.kind == PERSIST_OP_PUT &&
 	      !(chosen.to.len && is_present(chosen.id))) ||
 	     (chosen.kind == PERSIST_OP_ATTRS && (m.twice || !m.done[i]))))
-		end_op(i, &(struct outcome){ .result = PERSIST_OP_GIVEN_UP });
+		end_op(i, &(struct outcome){ .result = PERSIST_OP_ABANDONED });
 	else if (!m.done[i] || (m.twice && !flawless && rnd(3) == 0))
 		execute_op(&chosen);
 	else

@@ -8,20 +8,20 @@ static void extended_attributes_are_set_and_removed(void **state ATTR_UNUSED)
 {
 	static const char large[XATTR_BYTES_MAX];
 
-	set_xattr("/m/f", "user.a", bytes("1"), XATTR_IF_THERE, -ENODATA);
+	set_xattr("/m/f", "user.a", bytes("1"), XATTR_IF_EXISTS, -ENODATA);
 	set_xattr("/m/f", "user.a", bytes(""), XATTR_IF_NEW, 0);
 	assert_true(was_invalidated(get("/m").id, t.res.id, false));
 	set_xattr("/m/f", "user.a", bytes("1"), XATTR_IF_NEW, -EEXIST);
 	set_xattr("/m/f", "user.b", (schema_bytes){ large, sizeof(large) - 12 },
-		  XATTR_ANYHOW, 0);
-	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ANYHOW, -ENOSPC);
-	set_xattr("/m/f", "user.b", bytes(""), XATTR_TAKE_AWAY, 0);
-	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ANYHOW, 0);
-	set_xattr("/m/f", "", bytes("1"), XATTR_ANYHOW, -ERANGE);
+		  XATTR_ALWAYS, 0);
+	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ALWAYS, -ENOSPC);
+	set_xattr("/m/f", "user.b", bytes(""), XATTR_REMOVE, 0);
+	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ALWAYS, 0);
+	set_xattr("/m/f", "", bytes("1"), XATTR_ALWAYS, -ERANGE);
 	commit_as("/m/f", 1, WRITE_THROUGH, 0);
 	assert_memory_equal(xattr_of("/m/f", "user.a").ptr, "1", 1);
 	assert_true(get("/m/f").flags & ATTR_HAS_XATTRS);
-	set_xattr("/m/f", "user.a", bytes(""), XATTR_TAKE_AWAY, 0);
+	set_xattr("/m/f", "user.a", bytes(""), XATTR_REMOVE, 0);
 	assert_false(get("/m/f").flags & ATTR_HAS_XATTRS);
 }
 

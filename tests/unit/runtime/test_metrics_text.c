@@ -139,6 +139,7 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 					    "doc/storage/http.md",
 					    "doc/storage/s3-compatible.md",
 					    "doc/storage/s3.md",
+					    "doc/troubleshooting.md",
 					    "doc/monitoring.md" };
 	static const char prefix[] = "acached_";
 	size_t i, len, found = 0;

@@ -41,7 +41,7 @@ static const char *field_of(void *fields, const char *name)
 static bool is_signed(void *owner ATTR_UNUSED, bool trailers ATTR_UNUSED,
 		      const unsigned char *sha256, const char *signature)
 {
-	struct s3_digest declared;
+	struct s3_body_digest declared;
 
 	return s3_digest_from_hex(&declared, S3_SHA256, signature) &&
 	       memcmp(declared.bytes, sha256, declared.len) == 0;
@@ -51,7 +51,7 @@ static const char *signature_of(const char *data)
 {
 	static char hex[S3_DIGEST_TEXT];
 	struct s3_digester d;
-	struct s3_digest digest;
+	struct s3_body_digest digest;
 
 	s3_digester_open(&d, S3_SHA256);
 	s3_digester_add(&d, data, strlen(data));
