@@ -30,7 +30,7 @@ static bool is_signed(void *owner ATTR_UNUSED, bool trailers ATTR_UNUSED,
 static struct outcome decode(const char *form, const char *body, size_t size,
 			     size_t piece)
 {
-	const struct s3_payload_terms terms = {
+	const struct s3_payload_options terms = {
 		.sha256 = form,
 		.limit = UINT64_MAX,
 		.field = field,

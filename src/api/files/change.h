@@ -14,7 +14,7 @@
 #include "api/files/files.h"
 
 enum change_flags {
-	CHANGE_INTERNAL = 1, /* allow names with FILES_INTERNAL_PREFIX */
+	CHANGE_INTERNAL = 1, /* allow names with TEMP_NAME_RESERVED_PREFIX */
 	CHANGE_NEW = 2,      /* fail with -EEXIST if the directory exists */
 };
 

@@ -18,9 +18,9 @@
 #include "api/request/request.h"
 #include "core/temp_name.h"
 
-/* The prefix of internal names, which hold unfinished uploads.  Listings omit
+/* Internal names start with TEMP_NAME_RESERVED_PREFIX and hold unfinished
+ * uploads.  Listings omit
  * them, and only a query with `internal` can have them in its path. */
-#define FILES_INTERNAL_PREFIX TEMP_NAME_RESERVED_PREFIX
 
 struct api_files *files_new(struct api *api);
 /* Releases the leases, so that other clients' changes do not wait for this

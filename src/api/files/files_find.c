@@ -171,7 +171,7 @@ static int check_names(struct files_walk *w, schema_bytes path, bool of_link)
 			return err_set(
 				err, -EINVAL,
 				"%s: names that begin with \"%s\" are reserved",
-				w->s.path, FILES_INTERNAL_PREFIX);
+				w->s.path, TEMP_NAME_RESERVED_PREFIX);
 	}
 	return 0;
 }

@@ -41,7 +41,7 @@ struct upload_options {
 	uint32_t mode;                 /* the permissions of a new file */
 	enum upload_inherits inherits; /* as far as the user is permitted */
 	enum write_type type;          /* 0: use the path's policy */
-	bool internal; /* allow names with FILES_INTERNAL_PREFIX */
+	bool internal; /* allow names with TEMP_NAME_RESERVED_PREFIX */
 };
 
 /* Sets *out before `done` runs. */
