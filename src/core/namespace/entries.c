@@ -14,6 +14,7 @@
 #include "base/path.h"
 #include "base/time_ns.h"
 #include "core/namespace/condition.h"
+#include "core/namespace/format.h"
 #include "core/namespace/link_ops.h"
 #include "core/namespace/target.h"
 
@@ -232,7 +233,7 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 	if (!stays)
 		rules_remove(ns, t.slot);
 	if (!stays && may_be_stored(ns, t.slot) && r->only &&
-	    has_final_version(ns, t.slot))
+	    namespace_is_upgraded(ns) && has_final_version(ns, t.slot))
 		persist_op_delete_version(ns, t.slot);
 	else if (!stays && may_be_stored(ns, t.slot))
 		persist_op_delete(ns, t.slot,

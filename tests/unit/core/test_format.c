@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/namespace/format.h"
+#include "core/namespace/persist_ops.h"
 #include "lib/tree.h"
 
 /* An operator mounts a storage again to change its options. */
@@ -44,4 +45,43 @@ static void a_remount_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
 	tree_close(&t);
 }
 
-TEST_MAIN(cmocka_unit_test(a_remount_does_not_finalize_an_upgrade))
+/* A move job removes its sources by version.  Release 0.2.0 applies the same
+ * record as a plain delete, and its workers cannot check a condition. */
+static void a_delete_is_conditional_only_after_the_upgrade(
+	void **state ATTR_UNUSED)
+{
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record mount = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
+	struct journal_record remove = { .type = JOURNAL_remove,
+					 .remove.at.path = { "f", 1 } };
+	struct journal_record upgrade = { .type = JOURNAL_upgrade };
+	struct persist_op_view op;
+	struct tree t;
+
+	for (unsigned upgraded = 0; upgraded < 2; upgraded++) {
+		tree_open(&t, TREE_ARENA);
+		tree_apply(&t, &mount, 0);
+		if (upgraded)
+			tree_apply(&t, &upgrade, 0);
+		tree_learn(&t, "/w", true, true, 0, "f=v1");
+		remove.remove.at.dir = tree_id(&t, "/w");
+		remove.remove.only = tree_id(&t, "/w/f");
+		tree_apply(&t, &remove, 0);
+		assert_int_equal(namespace_is_upgraded(t.ns), upgraded);
+		assert_true(persist_ops_next(t.ns, 0, &op));
+		assert_int_equal(op.kind, PERSIST_OP_DELETE);
+		assert_int_equal(op.target.len != 0, upgraded);
+		tree_close(&t);
+	}
+}
+
+TEST_MAIN(cmocka_unit_test(a_remount_does_not_finalize_an_upgrade),
+	  cmocka_unit_test(a_delete_is_conditional_only_after_the_upgrade))
