@@ -200,6 +200,22 @@ void copy_draft_cancel(struct copy_draft *d)
 			rpc_cancel(&d->calls[i].pending);
 }
 
+int copy_draft_begin_commit(struct copy_draft *d)
+{
+	if (workers_begin_commit(d->job->jobs->o.workers, &d->staged,
+				 &d->counted))
+		return 0;
+	d->last_failed = d->workers[0];
+	return err_set(
+		&d->err, -EIO,
+		"the worker that has the copy was stopped with --persist");
+}
+
+void copy_draft_end_commit(struct copy_draft *d)
+{
+	workers_end_commit(d->job->jobs->o.workers, &d->staged, d->counted);
+}
+
 void copy_draft_close(struct copy_draft *d)
 {
 	send_draft_use(d, false);

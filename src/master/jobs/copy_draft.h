@@ -28,6 +28,7 @@ struct copy_draft {
 	uint32_t workers[DURABLE_MAX];
 	struct copy_draft_call calls[DURABLE_MAX];
 	unsigned unanswered;
+	unsigned counted;     /* from workers_begin_commit() */
 	uint32_t last_failed; /* this worker is the last choice
 			       */
 	struct timer keepalive;
@@ -40,6 +41,10 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 		     uint64_t ino, unsigned durable) MUST_CHECK;
 /* Cancels the calls in flight, if any; `done` is then called soon. */
 void copy_draft_cancel(struct copy_draft *d);
+/* Call these before and after the journal applies the draft's commit.  -EIO,
+ * with d->err: its workers are stopping, so the draft must not be committed. */
+int copy_draft_begin_commit(struct copy_draft *d) MUST_CHECK;
+void copy_draft_end_commit(struct copy_draft *d);
 /* Closes the draft on its workers.  Call it after `done`, when no commit of the
  * draft is in flight. */
 void copy_draft_close(struct copy_draft *d);

@@ -214,6 +214,7 @@ static void on_filled(struct journal_req *req,
 static void on_committed(struct journal_req *req,
 			 const struct namespace_result *res)
 {
+	copy_draft_end_commit(&entry_of(req)->draft);
 	if (res->code != -ESHUTDOWN && res->code != ERR_NOT_LEADER)
 		copy_draft_close(&entry_of(req)->draft);
 	on_filled(req, res);
@@ -224,6 +225,8 @@ static void on_drafted(struct copy_draft *d, int code)
 	struct copy_entry *e = container_of(d, struct copy_entry, draft);
 	struct journal_record r = { .type = JOURNAL_commit };
 
+	if (!code)
+		code = copy_draft_begin_commit(d);
 	if (code) {
 		copy_draft_close(d);
 		give_up(e, code == -ENOENT ? -ESTALE : code, d->err.msg);

@@ -41,7 +41,7 @@ struct entry_op {
 	struct precheck precheck;
 	struct journal_req journal;
 	struct timer again;
-	unsigned counted; /* bit i: in `commits` of the i-th worker */
+	unsigned counted; /* from workers_begin_commit() */
 };
 
 static void run_precheck(struct entry_op *op);
@@ -303,36 +303,13 @@ static bool awaits_turn(const struct entry_op *op)
 				      op->record.stamp.client, now_ms);
 }
 
-/* Counts the commit as in flight on the draft's workers.  Returns false if all
- * of them are fenced, so that none would persist it. */
-static bool commit_begin(struct entry_op *op)
-{
-	const struct staged *staged = &op->record.commit.staged;
-	struct known_worker *k;
-	size_t fenced = 0;
-
-	if (!staged->draft || staged->workers.n > DURABLE_MAX)
-		return true;
-	for (size_t i = 0; i < staged->workers.n; i++) {
-		k = workers_get(&op->term->workers, staged->workers.at[i]);
-		fenced += k && k->fenced;
-		if (!k || k->fenced)
-			continue;
-		k->commits++;
-		op->counted |= 1U << i;
-	}
-	return !fenced || fenced < staged->workers.n;
-}
-
 static void on_committed(struct journal_req *req,
 			 const struct namespace_result *res)
 {
 	struct entry_op *op = container_of(req, struct entry_op, journal);
-	const uint32_t *workers = op->record.commit.staged.workers.at;
 
-	for (size_t i = 0; op->counted >> i; i++)
-		if (op->counted >> i & 1)
-			workers_get(&op->term->workers, workers[i])->commits--;
+	workers_end_commit(&op->term->workers, &op->record.commit.staged,
+			   op->counted);
 	on_changed(req, res);
 }
 
@@ -352,7 +329,9 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
 	}
-	if (r->type == JOURNAL_commit && !commit_begin(op)) {
+	if (r->type == JOURNAL_commit &&
+	    !workers_begin_commit(&t->workers, &r->commit.staged,
+				  &op->counted)) {
 		rpc_fail(
 			op->call, -EIO,
 			"the worker that has the file's bytes was stopped with "

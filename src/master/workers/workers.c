@@ -227,6 +227,34 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	return heard;
 }
 
+bool workers_begin_commit(struct workers *w, const struct staged *staged,
+			  unsigned *counted)
+{
+	struct known_worker *k;
+	size_t fenced = 0;
+
+	*counted = 0;
+	if (!staged->draft || staged->workers.n > DURABLE_MAX)
+		return true;
+	for (size_t i = 0; i < staged->workers.n; i++) {
+		k = workers_get(w, staged->workers.at[i]);
+		fenced += k && k->fenced;
+		if (!k || k->fenced)
+			continue;
+		k->commits++;
+		*counted |= 1U << i;
+	}
+	return !fenced || fenced < staged->workers.n;
+}
+
+void workers_end_commit(struct workers *w, const struct staged *staged,
+			unsigned counted)
+{
+	for (size_t i = 0; counted >> i; i++)
+		if (counted >> i & 1)
+			workers_get(w, staged->workers.at[i])->commits--;
+}
+
 void workers_retire(struct workers *w, uint32_t id, bool retired)
 {
 	struct known_worker *k = workers_get(w, id);

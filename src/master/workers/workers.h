@@ -103,6 +103,19 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 /* The journal says that a worker was decommissioned, or is back. */
 void workers_retire(struct workers *w, uint32_t id, bool retired);
 
+/*
+ * Call before submitting any commit of a draft to the journal.  Counts the
+ * commit as in flight on the draft's workers, so that `stop --persist` waits
+ * for it.  Returns false if all of them are fenced: none would persist the
+ * draft, so the commit must not be submitted.
+ *
+ * Once the journal has a result, pass *counted to workers_end_commit().
+ */
+bool workers_begin_commit(struct workers *w, const struct staged *staged,
+			  unsigned *counted) MUST_CHECK;
+void workers_end_commit(struct workers *w, const struct staged *staged,
+			unsigned counted);
+
 /* NULL: none of this id. */
 struct known_worker *workers_get(const struct workers *w, uint32_t id);
 /* For placement: its capacity; 0 of one that gets no blocks. */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "master/state/state.h"
 #include "wire/copy_job.h"
 
 static int try_copy(const char *kind, const char *from, const char *to,
@@ -130,6 +131,26 @@ static void another_worker_is_asked_after_one_has_failed(
 	wait_for(copy(COPY_JOB, "/data/1", "/copy"));
 	assert_string_equal(f.state, "done");
 	assert_int_equal(written("/copy"), FILES / 3);
+}
+
+/* `stop --persist` has told the worker that nothing is left on it. */
+static void no_copy_is_committed_to_a_fenced_worker(void **state ATTR_UNUSED)
+{
+	struct workers *workers;
+
+	worker_register(0);
+	workers = &f.master.master->term->workers;
+	workers_get(workers, f.workers[0].id)->fenced = true;
+	wait_for(copy(COPY_JOB, "/data/1/1/f", "/f"));
+	assert_string_equal(f.state, "failed");
+	assert_non_null(strstr(f.error, "--persist"));
+	assert_int_equal(entries("/"), 1);
+
+	worker_register(1);
+	wait_for(copy(COPY_JOB, "/data/1", "/copy"));
+	assert_string_equal(f.state, "done");
+	assert_int_equal(f.workers[1].drafts, FILES / 3);
+	assert_int_equal(workers_get(workers, f.workers[1].id)->commits, 0);
 }
 
 static void a_source_is_kept_if_its_copy_fails(void **state ATTR_UNUSED)
@@ -255,6 +276,7 @@ TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
 	  TEST_WITH(a_copy_into_itself_is_rejected),
 	  TEST_WITH(an_existing_file_is_replaced_only_on_request),
 	  TEST_WITH(another_worker_is_asked_after_one_has_failed),
+	  TEST_WITH(no_copy_is_committed_to_a_fenced_worker),
 	  TEST_WITH(a_source_is_kept_if_its_copy_fails),
 	  TEST_WITH(a_file_that_is_taken_out_of_a_move_is_not_removed),
 	  TEST_WITH(a_draft_that_takes_long_is_kept_open),
