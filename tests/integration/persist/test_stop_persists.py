@@ -1,6 +1,7 @@
 """A clean stop persists the data that no other worker has, and reports what
 remains unpersisted."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -191,6 +192,28 @@ def test_stop_persist_refuses_to_leave_a_file_in_no_mount(cluster):
     p = cluster.run("stop", "--persist", cluster.state, check=False)
     assert p.returncode == 1 and "/nowhere is not persisted" in p.stderr
     assert cluster.fs("cat", "/nowhere", text=False).stdout == DATA
+
+
+def test_stop_persist_of_a_master_fails_after_a_late_commit(cluster, bucket):
+    cluster.master_node()
+    cluster.worker_node("w")
+    cluster.wait_workers(1)
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    cluster.fs("setWriteType", "/m", "must_cache")
+    copy_in(cluster, "/m/early")
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        stopped = pool.submit(cluster.run, "stop", "--persist", cluster.state,
+                              check=False)
+        wait_for("the command persists the first file", bucket.proxy.held, 60)
+        copy_in(cluster, "/m/late")
+        bucket.proxy.release()
+        p = stopped.result(60)
+    assert p.returncode == 1
+    assert "the master has stopped before 1 file" in p.stderr
+    listed = bucket.s3.list_objects_v2(Bucket=bucket.name)["Contents"]
+    assert [o["Key"] for o in listed] == ["early"]
 
 
 def test_a_timeout_of_zero_stops_at_once(cluster):
