@@ -72,6 +72,8 @@ enum attr_flags {
 	/* The entry is on a writable mount, or outside all mounts. */
 	ATTR_WRITABLE = 1,
 	ATTR_HAS_XATTRS = 2,
+	/* Its last commit had COMMIT_HELD, and still postpones persisting. */
+	ATTR_HELD = 4,
 	/* A directory that was created or renamed while the storage was down,
 	 * and has not been listed since.  The storage may have more entries in
 	 * it. */

@@ -285,6 +285,16 @@ bool namespace_has_applied(const struct namespace *ns, uint64_t client,
 	return client && dedup_find(ns, client, sequence);
 }
 
+/* A new file is `writing` too, but not growing until its first commit. */
+static uint32_t growth_flags(const struct namespace *ns, uint32_t slot)
+{
+	const struct own *o = own_of(ns, slot);
+	const bool held = (o->flags & ATTR_GROWING) && o->dirty &&
+			  dirty_of(ns, slot)->writing;
+
+	return (o->flags & ATTR_GROWTH) | (held ? ATTR_HELD : 0);
+}
+
 static void view_links(const struct namespace *ns, uint32_t slot,
 		       struct inode_view *out)
 {
@@ -296,7 +306,7 @@ static void view_links(const struct namespace *ns, uint32_t slot,
 	out->other_names = link_count(ns, primary) - 1;
 	out->ctime_ns = o->ctime_ns;
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
-	out->flags |= o->flags & ATTR_GROWTH;
+	out->flags |= growth_flags(ns, primary);
 }
 
 static void view_own(const struct namespace *ns, uint32_t slot,
@@ -309,7 +319,7 @@ static void view_own(const struct namespace *ns, uint32_t slot,
 	out->persistence = persistence_of(ns, slot);
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
 	out->flags |= o->flags & OWN_ASSUMED ? ATTR_UNCHECKED : 0;
-	out->flags |= o->flags & ATTR_GROWTH;
+	out->flags |= growth_flags(ns, slot);
 	if (o->dirty)
 		out->staged = staged_view(&dirty_of(ns, slot)->staged);
 	if (o->flags & OWN_LINKED)

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "client/operations.h"
+#include "client/writer.h"
 #include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
 
@@ -48,6 +49,15 @@ bool tail_is_growing(const struct attr *a)
 {
 	return (a->flags & ATTR_GROWING) &&
 	       fs_time_ns() + GROWING_NS - a->mtime_ns < 2 * GROWING_NS;
+}
+
+/* From WRITER_LARGE bytes on, every background commit is paced or held. */
+bool tail_looks_complete(const struct attr *a)
+{
+	const uint32_t commits = a->flags >> ATTR_APPENDS_SHIFT;
+
+	return !(a->flags & (ATTR_PACED | ATTR_HELD)) &&
+	       a->length / (commits ? commits : 1) >= WRITER_LARGE;
 }
 
 static bool tail_has_edits(const struct tail *t)

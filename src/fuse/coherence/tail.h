@@ -38,6 +38,10 @@ void tails_stop(struct fs *fs);
 void tail_watch(struct fs *fs, fuse_ino_t node);
 
 /* Whether the file was recently appended to, like a log.  Such a file is opened
- * with direct I/O and without passthrough, because a passthrough descriptor
- * could not follow it. */
+ * without passthrough, because a passthrough descriptor could not follow it. */
 bool tail_is_growing(const struct attr *a);
+
+/* Whether a growing file is probably complete, like a download in append mode:
+ * its commits were large, and the last one was not a background commit.  Other
+ * growing files are opened with direct I/O, which is several times slower. */
+bool tail_looks_complete(const struct attr *a);

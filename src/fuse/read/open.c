@@ -60,7 +60,8 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 	o.not_first = grows || is_young(fs, &o.attr) ||
 		      retry_expects_writer(&fs->retries, attr_ino(&o.attr));
 	/* A cached read is not safe while the size changes (page_cache.h). */
-	o.direct = grows || empty || open_files_count(&fs->open, node).writers;
+	o.direct = (grows && !tail_looks_complete(&latest)) || empty ||
+		   open_files_count(&fs->open, node).writers;
 	if (n) {
 		o.never |= n->write_handle != NULL;
 		o.not_first |=

@@ -12,6 +12,7 @@ from fileio import put
 
 READS = 'acached_fuse_upcalls_total{kind="read"}'
 LINES = b"one\ntwo\n"
+LARGE = b"x" * (40 << 20)
 
 
 @pytest.fixture(scope="module")
@@ -67,3 +68,39 @@ def test_a_reader_beside_a_writer_bypasses_the_page_cache(two, opened):
     with mmap.mmap(writer, 0) as m:
         m[:3] = b"ONE"
         assert os.pread(reader, 4, 0) == b"ONE\n"
+
+
+def reads_for_ten(node, fd):
+    """The READ requests for ten reads of a page that has been read before."""
+    first = os.pread(fd, 8, 0)
+    before = node.metrics("fuse")[READS]
+    for _ in range(10):
+        assert os.pread(fd, 8, 0) == first
+    return node.metrics("fuse")[READS] - before
+
+
+def test_a_download_in_append_mode_is_read_through_the_page_cache(two, opened):
+    """A few more commits of little data make it a log."""
+    node = two.nodes[2]
+    put(two.a("f"), LARGE, "ab")
+    assert reads_for_ten(
+        node, opened(node.at(two.name, "f"), os.O_RDONLY)) < 10
+    for _ in range(2):
+        put(two.a("f"), LINES, "ab")
+    assert reads_for_ten(
+        node, opened(node.at(two.name, "f"), os.O_RDONLY)) == 10
+
+
+@pytest.mark.parametrize("flags", [0, os.O_APPEND], ids=["write", "append"])
+def test_a_large_file_that_is_still_written_bypasses_the_page_cache(
+        shared, two, opened, flags):
+    node = two.nodes[2]
+    hasty = shared[0].fuse_node("hasty%d" % flags, "-o", "writable",
+                                "--set", "fuse.commit-interval=500ms")
+    path = node.at(two.name, "f")
+    fd = os.open(hasty.at(two.name, "f"), os.O_WRONLY | os.O_CREAT | flags)
+    with open(fd, "wb") as f:
+        f.write(LARGE)
+        wait_for("the background commit",
+                 lambda: os.stat(path).st_size == len(LARGE), 60)
+        assert reads_for_ten(node, opened(path, os.O_RDONLY)) == 10
