@@ -218,6 +218,13 @@ class Prometheus:
         self.process.wait(30)
 
 
+def test_the_thresholds_of_the_dashboard_have_the_keys_that_grafana_reads():
+    found = [p["fieldConfig"]["defaults"].get("thresholds")
+             for p in json.loads(read(DASHBOARD))["panels"]
+             if "fieldConfig" in p]
+    assert {frozenset(t) for t in found if t} == {frozenset(("mode", "steps"))}
+
+
 def queries():
     """The dashboard's queries as Grafana sends them, plus each selector in them
     and in the rules, because a sum would hide a selector that matches
