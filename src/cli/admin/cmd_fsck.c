@@ -330,7 +330,7 @@ static void say_findings(struct fsck *f)
 		json_object_set_new(f->json, "findings", list);
 		cli_print_json(f->cli, f->json);
 	} else if (f->found) {
-		fprintf(f->cli->out, "problems found: %llu\n",
+		fprintf(f->cli->out, "%llu wrong\n",
 			(unsigned long long)f->found);
 	} else {
 		fputs("nothing is wrong\n", f->cli->out);
@@ -357,8 +357,8 @@ static int on_compared(void *arg, const void *reply)
 	else if (r->masters > 1)
 		fprintf(f->cli->out, "%llu masters: %s\n",
 			(unsigned long long)r->masters,
-			r->differ.n ? "not all have the same namespace"
-				    : "all have the same namespace");
+			r->differ.n ? "not all have the same tree"
+				    : "all have the same tree");
 	return 0;
 }
 

@@ -48,7 +48,7 @@ static void on_state(void *arg, const void *reply)
 		a->p->name,
 		r->running  ? "running"
 		: r->passes ? "idle"
-			    : "not run since the worker started",
+			    : "not run since the start",
 		(unsigned long long)r->files, bytes, left,
 		(unsigned long long)r->damaged);
 }

@@ -210,7 +210,7 @@ static void print_screen(const struct top *t)
 	fprintf(out, "  %u workers, %u mountpoints here", t->sample.n_workers,
 		t->sample.n_mountpoints);
 	if (t->sample.silent)
-		fprintf(out, ", %u not responding", t->sample.silent);
+		fprintf(out, ", %u do not answer", t->sample.silent);
 	fprintf(out, "  %s", TEXT_PATH(t->cli->cluster));
 	fprintf(out, "\n\nreads, counted by %s\n",
 		t->sample.n_mountpoints ? "mountpoints here" : "workers");
@@ -219,7 +219,7 @@ static void print_screen(const struct top *t)
 	print_source(t, out, "under-storage", READS_UFS, BYTES_UFS);
 	print_hits(t, out);
 	fprintf(out,
-		"S3 requests      %10.1f/s %12s   %llu failed, %llu retried\n",
+		"S3 requests      %10.1f/s %12s   %llu failed, %llu again\n",
 		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
 		(unsigned long long)counts_ufs_errors(s),
 		(unsigned long long)s->at[UFS_RETRIES]);

@@ -153,7 +153,7 @@ void doctor_ports(struct cli *cli, struct finding *f)
 	char **at;
 
 	if (!load(cli, &c)) {
-		FOUND(f, WARN, "fix the configuration first", "not checked");
+		FOUND(f, WARN, "fix the configuration first", "not known");
 		return;
 	}
 	const config_list lists[] = {
@@ -286,7 +286,7 @@ void doctor_cache(struct cli *cli, struct finding *f)
 			FOUND(f, GOOD, NULL, "in the state directory");
 		config_close(&c);
 	} else {
-		FOUND(f, WARN, "fix the configuration first", "not checked");
+		FOUND(f, WARN, "fix the configuration first", "not known");
 	}
 	free(own.path);
 	free(state);

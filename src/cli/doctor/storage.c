@@ -154,7 +154,7 @@ void doctor_storage(struct cli *cli, struct finding *f)
 
 	if (cli_call(cli, client_report(), on_workers, &workers) ||
 	    cli_call(cli, client_mounts(), on_mounts, &mounts))
-		FOUND(f, WARN, "start the cluster first", "not checked");
+		FOUND(f, WARN, "start the cluster first", "not known");
 	else if (mounts.n == 0)
 		FOUND(f, WARN,
 		      "mount a storage with `acached fs mount /PATH URI`",

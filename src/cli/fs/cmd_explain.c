@@ -150,15 +150,15 @@ static int on_explain(void *arg, const void *reply)
 		fprintf(out,
 			"worker %u%s: holds all %llu bytes as unpersisted "
 			"data, which is never evicted\n",
-			p->worker, r->home ? " (home worker)" : "",
+			p->worker, r->home ? ", its home" : "",
 			(unsigned long long)p->length);
 		return 0;
 	}
 	fprintf(out, "worker %u%s: %llu of %llu bytes cached%s%s%s", p->worker,
-		r->home ? " (home worker)" : "", (unsigned long long)r->present,
+		r->home ? ", its home" : "", (unsigned long long)r->present,
 		(unsigned long long)p->length, r->complete ? ", complete" : "",
 		r->verified ? ", verified" : "",
-		r->granted ? ", granted to a local reader" : "");
+		r->granted ? ", granted to a reader" : "");
 	if (r->tier.len)
 		fprintf(out, ", in %s (%s)", TEXT_SHOWN(r->tier),
 			TEXT_SHOWN(r->dir));
@@ -175,7 +175,7 @@ static int on_explain(void *arg, const void *reply)
 		fprintf(out, "  last open, %s: %s\n", when,
 			TEXT_SHOWN(r->last_open));
 	} else {
-		fprintf(out, "  last open: none recorded\n");
+		fprintf(out, "  last open: not remembered\n");
 	}
 	return 0;
 }

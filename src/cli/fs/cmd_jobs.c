@@ -50,7 +50,7 @@ int cmd_job_status(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	text_size(all, sizeof(all), seen.bytes);
 	fprintf(cli->out,
 		"Job %" PRIu64 " %s: %" PRIu64 " of %" PRIu64
-		" files, %s of %s, %" PRIu64 " skipped%s%s\n",
+		" files, %s of %s, %" PRIu64 " left out%s%s\n",
 		id, jobs_state(&seen), seen.files_done, seen.files, done, all,
 		seen.failed, seen.error[0] ? ": " : "", TEXT_PATH(seen.error));
 	return CLI_DONE;

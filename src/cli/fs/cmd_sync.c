@@ -99,7 +99,7 @@ static int print_result(const struct sync_command *s)
 		(unsigned long long)s->seen.files, (double)ms / 1e3);
 	if (!s->forgotten)
 		fprintf(s->cli->out,
-			" with %llu requests: %llu new, %llu changed, %llu "
+			" by %llu requests: %llu new, %llu changed, %llu "
 			"gone",
 			(unsigned long long)f->requests,
 			(unsigned long long)f->new,

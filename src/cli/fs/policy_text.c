@@ -59,7 +59,7 @@ void rules_print(struct cli *cli, const struct rules *r,
 	if (rules_have_replicas(r)) {
 		fprintf(cli->out, "%-12s", "copies:");
 		if (r->never)
-			fputs("none (never cached)", cli->out);
+			fputs("none, it is never cached", cli->out);
 		if (r->min)
 			fprintf(cli->out, "at least %u%s", r->min,
 				r->max ? ", " : "");

@@ -237,7 +237,7 @@ int via_mountpoint_load(struct cli *cli, const char *path)
 					      "failed", (json_int_t)w.failed));
 	else
 		fprintf(cli->out,
-			"%s: %llu files, %s, read through the mountpoint\n",
+			"%s: %llu files, %s, read by the mountpoint\n",
 			TEXT_PATH(path), (unsigned long long)w.files, bytes);
 	return status_of(&w);
 }

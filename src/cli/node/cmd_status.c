@@ -109,18 +109,17 @@ static void print_role(struct cli *cli, const struct node_role *r,
 	fputs("  ", cli->out);
 	text_name(cli->out, name, strlen(name));
 	if (!r->runs) {
-		fputs(": dead; start acached on it again, or remove it with "
-		      "`acached stop`\n",
+		fputs(": dead; start acached on it again, or stop it\n",
 		      cli->out);
 		return;
 	}
 	localtime_r(&r->since, &tm);
 	strftime(since, sizeof(since), "%Y-%m-%d %H:%M:%S", &tm);
-	fprintf(cli->out, ": running since %s, process %d", since, (int)r->pid);
+	fprintf(cli->out, ": runs since %s, process %d", since, (int)r->pid);
 	if (n)
 		print_numbers(cli, r, n);
 	else
-		fputs(", not responding", cli->out);
+		fputs(", does not answer", cli->out);
 	fputc('\n', cli->out);
 }
 

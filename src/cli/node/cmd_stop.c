@@ -114,8 +114,8 @@ static void print_stopped(struct cli *cli, const char *what, bool ran,
 		return;
 	}
 	fputs(ran     ? "Stopped "
-	      : *what ? "Nothing is running in "
-		      : "Nothing is running",
+	      : *what ? "Nothing runs in "
+		      : "Nothing runs",
 	      cli->out);
 	text_name(cli->out, what, strlen(what));
 	fputc('\n', cli->out);

@@ -119,23 +119,25 @@ void history_note_store_change(struct fetcher *fetcher, uint64_t file,
 	}
 }
 
+/* These are the values of "why" and "last_open" in `fs explain --json`.
+ * Scripts match them, so do not reword them.  doc/troubleshooting.md explains
+ * them. */
 static const char *const outcome_texts[] = {
 	[OUTCOME_NEW] = "never cached since the worker started",
-	[OUTCOME_CACHED] = "only partly cached",
-	[OUTCOME_NOT_ADMITTED] =
-		"not admitted, the cached files are read at least as often",
-	[OUTCOME_NO_SPACE] = "no free space, all cached files are in use",
+	[OUTCOME_CACHED] = "not complete",
+	[OUTCOME_NOT_ADMITTED] = "not admitted, what is kept is read as often",
+	[OUTCOME_NO_SPACE] = "no room, all that is cached is in use",
 	[OUTCOME_DISK] = "the cache directory failed, see the log",
-	[OUTCOME_DISK_SLOW] = "the cache disk was slower than the fetches",
-	[OUTCOME_UNSETTLED] = "changed too recently to be cached",
-	[OUTCOME_NOT_HOME] = "another worker is responsible for caching it",
-	[OUTCOME_UNPERSISTED] = "just written to this worker, and will be "
-				"cached once it is persisted",
-	[OUTCOME_NEVER] = "caching is disabled by fs setReplication --max 0",
-	[OUTCOME_EVICTED] = "evicted to free space",
+	[OUTCOME_DISK_SLOW] = "the disk was too slow for what was fetched",
+	[OUTCOME_UNSETTLED] = "changed too lately to be cached",
+	[OUTCOME_NOT_HOME] = "another worker is its home",
+	[OUTCOME_UNPERSISTED] =
+		"just written here, and cached once it is persisted",
+	[OUTCOME_NEVER] = "never cached, as fs setReplication --max 0 says",
+	[OUTCOME_EVICTED] = "evicted to make room",
 	[OUTCOME_DAMAGED] = "its cached bytes were damaged",
 	[OUTCOME_FREED] = "freed by a command",
-	[OUTCOME_CHANGED] = "changed in the storage",
+	[OUTCOME_CHANGED] = "changed in under-storage",
 	[OUTCOME_FAILED] = "its fetch failed",
 };
 

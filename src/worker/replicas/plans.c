@@ -117,12 +117,15 @@ unsigned hot_replicas_list_replicas(struct hot_replicas *replicas,
 
 /* ---- descriptions ---- */
 
+/* The texts of this section are the values of "copies" in the JSON of
+ * `fs explain` and `admin report`.  Scripts match them, so do not reword them.
+ * doc/operations.md explains them. */
 static const char *const reasons[] = {
-	[REPLICAS_ENOUGH] = "it is read only at its home worker",
-	[REPLICAS_RULE] = "a policy sets the number of replicas",
-	[REPLICAS_WAITS] = "reads were queuing at the existing replicas",
-	[REPLICAS_HEAT] = "many clients read it",
-	[REPLICAS_COOLED] = "fewer clients read it than before",
+	[REPLICAS_ENOUGH] = "it is used here only",
+	[REPLICAS_RULE] = "a rule says so",
+	[REPLICAS_WAITS] = "readers waited for those that there were",
+	[REPLICAS_HEAT] = "many read it",
+	[REPLICAS_COOLED] = "fewer read it than before",
 };
 
 const char *plan_reason_text(enum replicas_why why)
@@ -139,12 +142,12 @@ static void describe(const struct hot_replicas *replicas,
 
 	len += (size_t)snprintf(out + len, HOT_REPLICAS_TEXT - len,
 				"%u %s, on worker%s %" PRIu32, p->n + 1,
-				p->n ? "replicas" : "replica", p->n ? "s" : "",
+				p->n ? "copies" : "copy", p->n ? "s" : "",
 				replicas->env->id);
 	for (i = 0; i < p->n && len + 100 < HOT_REPLICAS_TEXT; i++)
 		len += (size_t)snprintf(out + len, HOT_REPLICAS_TEXT - len,
 					", %" PRIu32 "%s", p->at[i].worker,
-					p->at[i].here ? "" : " (pending)");
+					p->at[i].here ? "" : " (coming)");
 	snprintf(out + len, HOT_REPLICAS_TEXT - len, "%s: %s (%u uses)",
 		 i < p->n ? " and others" : "", reasons[p->why], p->state.heat);
 }
@@ -160,12 +163,10 @@ void hot_replicas_explain(const struct hot_replicas *replicas, uint64_t file,
 	if (p)
 		describe(replicas, p, out, 0);
 	else if (kept == REPLICA_IN_USE)
-		snprintf(out, HOT_REPLICAS_TEXT,
-			 "an extra replica, because many clients read it");
+		snprintf(out, HOT_REPLICAS_TEXT, "a copy, as many read it");
 	else if (kept == REPLICA_RECLAIMABLE)
 		snprintf(out, HOT_REPLICAS_TEXT,
-			 "a reclaimable replica: evicted first when space is "
-			 "needed");
+			 "a spare copy: the first to go when room is needed");
 }
 
 bool hot_replicas_describe_next(const struct hot_replicas *replicas,

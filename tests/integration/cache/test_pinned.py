@@ -108,7 +108,7 @@ def test_a_later_pin_holds_and_a_never_cache_policy_is_obeyed(
         why = cluster.fs("explain", "/s3/not/003").stdout
         read.kill_worker()
         assert got["kept"] == 0 and got["not"] == 5, got
-        assert "caching is disabled by" in why
+        assert "never cached, as" in why
 
     cluster.fs("unpin", "/s3/kept")
     acached.wait_for("the worker has heard of it",

@@ -78,8 +78,8 @@ def replicas(cluster):
     """The number of replicas that readers are directed to, and the reasons."""
     output = [text for w in cluster.report()["workers"]
               for text in w.get("copies", [])]
-    found = re.search(r"(\d+) replicas", output[0]) if output else None
-    return (int(found.group(1)) - output[0].count("pending") if found else 1,
+    found = re.search(r"(\d+) copies", output[0]) if output else None
+    return (int(found.group(1)) - output[0].count("coming") if found else 1,
             output)
 
 
@@ -147,7 +147,7 @@ def test_a_hot_file_is_read_from_replicas(
                 break
         # Over a saturated link, a worker may reply too late for a command.
         why = wait_for("the report", lambda: replicas(cluster)[1], 60)[0]
-        wait_for("explain names them", explains("replicas, on workers"), 60)
+        wait_for("explain names them", explains("copies, on workers"), 60)
     finally:
         readers.end()
     with capsys.disabled():
@@ -157,7 +157,7 @@ def test_a_hot_file_is_read_from_replicas(
                  why))
     assert share < 0.4
     wait_for("the copies are spare", lambda: replicas(cluster)[0] == 1, 120, 1)
-    wait_for("explain says so", explains("a reclaimable replica"), 30)
+    wait_for("explain says so", explains("a spare copy"), 30)
 
 
 class Cached:

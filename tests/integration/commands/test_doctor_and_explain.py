@@ -361,7 +361,7 @@ def test_explain_names_a_file_read_in_part(cluster, bucket, workdir):
     acached.wait_for("the first range", lambda: p.home()["present"])
     with open(p.path, "rb"):
         pass
-    assert p.home()["last_open"] == "miss: only partly cached"
+    assert p.home()["last_open"] == "miss: not complete"
 
 
 def test_explain_names_what_was_freed(patient):
@@ -377,7 +377,7 @@ def test_explain_names_what_changed_in_under_storage(patient):
     patient.cluster.fs("loadMetadata", patient.there)
     acached.wait_for("the new version", lambda: os.stat(
         patient.path).st_size == MIB, 10, 0.1)
-    assert patient.next_open() == "miss: changed in the storage"
+    assert patient.next_open() == "miss: changed in under-storage"
 
 
 def test_explain_names_a_fetch_that_failed(patient):
@@ -430,21 +430,20 @@ def words_after_two_epochs(serve, tree, policy):
     some = [Patient(served.cluster, "/s3", top, n) for n in names[-24:]]
     # Evictions are told of with the next heartbeat.
     acached.wait_for("why they are not cached", lambda: all(
-        p.home()["why"] not in ("", "only partly cached")
+        p.home()["why"] not in ("", "not complete")
         or p.home()["complete"]
         for p in some), 60)
     return {p.next_open() for p in some}
 
 
 def test_explain_names_an_eviction(serve, tree):
-    assert "miss: evicted to free space" in \
+    assert "miss: evicted to make room" in \
         words_after_two_epochs(serve, tree, "lru")
 
 
 def test_explain_names_a_refusal_of_the_policy(serve, tree):
     said = words_after_two_epochs(serve, tree, "retain")
-    assert ("miss: not admitted, the cached files are read at least as often"
-            in said)
+    assert "miss: not admitted, what is kept is read as often" in said
     assert "hit" in said
 
 
@@ -456,7 +455,7 @@ def test_explain_names_a_young_file(cluster, workdir):
     data.fill(p.source, 5000, 1)
     p.read()
     if "recently" in p.home()["why"]:  # else the machine was too slow for it
-        assert p.home()["why"] == "changed too recently to be cached"
+        assert p.home()["why"] == "changed too lately to be cached"
     else:
         pytest.skip("the file was older than 2 s when it was read")
 

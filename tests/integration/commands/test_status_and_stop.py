@@ -101,7 +101,7 @@ def test_status_shows_the_processes_and_their_statistics(node):
     # Without an argument, it uses the configured or the only state directory.
     env = node.cluster.env(ACACHED_STATE_DIR=node.state)
     shown = node.cluster.run("status", env=env).stdout
-    assert shown.count("running since") == 4
+    assert shown.count("runs since") == 4
 
 
 def test_status_of_hung_and_dead_processes(node):
@@ -138,7 +138,7 @@ def test_stop_ends_a_mountpoint_or_all(node):
     node.cluster.run("stop", node.mountpoint)
     node.nothing_is_left()
     p = node.cluster.run("stop", node.state)
-    assert "Nothing is running" in p.stdout
+    assert "Nothing runs" in p.stdout
 
 
 def test_stop_finds_separate_roles_and_refuses_other_directories(
@@ -158,4 +158,4 @@ def test_stop_where_nothing_ever_ran_is_no_failure(cluster):
     never = os.path.join(cluster.dir, "never")
     for p in (cluster.run("stop", "--state", never),
               cluster.run("stop", env=cluster.env(ACACHED_STATE_DIR=never))):
-        assert p.stdout == "Nothing is running in %s\n" % never and not p.stderr
+        assert p.stdout == "Nothing runs in %s\n" % never and not p.stderr

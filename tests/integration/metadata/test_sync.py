@@ -124,7 +124,7 @@ def test_sync_metadata_reports_what_it_found(cluster, bucket):
     p = cluster.fs("syncMetadata", "--progress", "/s3")
     assert p.stdout.startswith("/s3: 3 files in "), p.stdout
     assert p.stdout.endswith(
-        " s with 4 requests: 0 new, 0 changed, 0 gone\n"), p.stdout
+        " s by 4 requests: 0 new, 0 changed, 0 gone\n"), p.stdout
     bucket.put("a/changed", b"the third")
     found = cluster.fs_json("syncMetadata", "/s3/a/changed")
     assert (found["files"], found["requests"], found["changed"]) == (1, 1, 1)

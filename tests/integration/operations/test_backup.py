@@ -55,7 +55,7 @@ def test_a_backup_is_restored_to_a_different_number_of_masters(
     new.wait_voters(3)
     new.write("/more", tree[0])
     acached.wait_for("the one that came back is compared too", lambda:
-                     "3 masters: all have the same namespace" in
+                     "3 masters: all have the same tree" in
                      new.run("admin", "fsck", check=False).stdout, 60, 0.2)
     assert new.mounts() == {"/data", "/more"}
     assert old.mounts() == {"/data", "/later"}

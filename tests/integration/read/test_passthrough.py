@@ -66,7 +66,7 @@ class Host:
         return of['acached_read_bytes_total{source="local"}']
 
     def is_granted(self):
-        return "granted to a local reader" in self.cluster.fs(
+        return "granted to a reader" in self.cluster.fs(
             "explain", "/large", check=False).stdout
 
     def crowd(self):

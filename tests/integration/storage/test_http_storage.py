@@ -179,7 +179,7 @@ def test_a_file_with_a_future_mtime_is_not_cached(nginx, cluster):
     os.utime(nginx.files / "future/f", (time.time() + 3600,) * 2)
     mounted(cluster.start(), "m", nginx.mount("future", nginx.port))
     assert cluster.fs("cat", "/m/f").stdout == "soon"
-    wait_for("the reason", lambda: "too recently" in cluster.fs(
+    wait_for("the reason", lambda: "too lately" in cluster.fs(
         "explain", "/m/f").stdout)
 
 

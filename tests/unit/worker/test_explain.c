@@ -100,8 +100,7 @@ static void explain_reports_eviction(void **state ATTR_UNUSED)
 	}
 	run(2000);
 	open_file(1);
-	assert_string_equal(explain(1).last_open,
-			    "miss: evicted to free space");
+	assert_string_equal(explain(1).last_open, "miss: evicted to make room");
 }
 
 static void explain_reports_refused_admission(void **state ATTR_UNUSED)
@@ -114,9 +113,9 @@ static void explain_reports_refused_admission(void **state ATTR_UNUSED)
 		read_file(id);
 	}
 	open_file(10);
-	assert_string_equal(explain(10).last_open,
-			    "miss: not admitted, the cached files are read at "
-			    "least as often");
+	assert_string_equal(
+		explain(10).last_open,
+		"miss: not admitted, what is kept is read as often");
 	open_file(1);
 	assert_string_equal(explain(1).last_open, "hit");
 }

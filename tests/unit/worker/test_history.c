@@ -62,13 +62,13 @@ static void a_miss_has_its_reason(void **state ATTR_UNUSED)
 {
 	history_note(&fetcher, 1, OUTCOME_NOT_ADMITTED);
 	history_note_open(&fetcher, 1, false, false);
-	assert_last_open(1, "miss: not admitted, the cached files are read at "
-			    "least as often");
+	assert_last_open(1,
+			 "miss: not admitted, what is kept is read as often");
 	history_note(&fetcher, 2, OUTCOME_EVICTED);
 	history_note_open(&fetcher, 2, false, false);
-	assert_last_open(2, "miss: evicted to free space");
+	assert_last_open(2, "miss: evicted to make room");
 	history_note_open(&fetcher, 3, false, true);
-	assert_last_open(3, "miss: only partly cached");
+	assert_last_open(3, "miss: not complete");
 }
 
 static void what_became_of_it_later_does_not_change_the_last_open(
@@ -79,7 +79,7 @@ static void what_became_of_it_later_does_not_change_the_last_open(
 	history_note(&fetcher, 1, OUTCOME_EVICTED);
 	history_note_open(&fetcher, 1, false, false);
 	history_note(&fetcher, 1, OUTCOME_FREED);
-	assert_last_open(1, "miss: evicted to free space");
+	assert_last_open(1, "miss: evicted to make room");
 	history_state(&fetcher, 1, now_says);
 	assert_string_equal(now_says, "freed by a command");
 }
@@ -109,7 +109,7 @@ static void a_version_is_told_from_another_file_in_its_slot(
 	assert_last_open(second.id,
 			 "miss: never cached since the worker started");
 	map_put(&fetcher.files.by_id, second.id, &second);
-	assert_last_open(second.id, "miss: changed in the storage");
+	assert_last_open(second.id, "miss: changed in under-storage");
 	history_note_file(&second, OUTCOME_CACHED, 0);
 	map_put(&fetcher.files.by_id, other.id, &other);
 	history_note_open(&fetcher, other.id, false, false);
