@@ -1,20 +1,22 @@
 /*
- * Sends a file writer's edits to workers, and tracks when they are durable.
+ * Sends a file writer's edits (writes, truncations and hole punches) to
+ * workers, which store them as a draft, and tracks when they are durable.
  *
- * Workers are chosen when the first edits are due, preferring the one on this
- * host.  Each worker receives the same edits, with several calls in flight. The
- * last call before a commit also syncs the draft to disk, so a small file takes
- * a single call.
+ * Workers are chosen when the first edits must be sent, preferring the one on
+ * this host.  Each worker receives the same edits, with several calls in
+ * flight.  The last call before a commit also syncs the draft to disk, so a
+ * small file takes a single call.
  *
  * A worker that fails or is unreachable is dropped if the draft has another
- * one. The last worker is replaced, by starting a new draft, if all uncommitted
- * edits are still in memory.  Otherwise the draft waits for that worker.  If it
- * has fewer than `durable` workers when it is synced, it is copied to more
- * workers.
+ * one.  The last worker is replaced, by starting a new draft, if all
+ * uncommitted edits are still in memory.  Otherwise the draft waits for that
+ * worker.  If it has fewer workers than replication.durable requires when it is
+ * synced, it is copied to more workers.
  *
- * If the base version no longer exists, only reading is affected.  The draft
- * restarts without a base, and the commit merges its edits into the current
- * version (merge.h).
+ * The base is the file version that the edits apply to.  If it no longer
+ * exists, writes still succeed, but its unmodified bytes cannot be read.  The
+ * draft restarts without a base, and the commit merges its edits into the
+ * current version (merge.h).
  *
  * If the write type waits for the storage anyway, the last remaining worker may
  * spill a draft that does not fit, that is, upload it while it is written.  The

@@ -1,12 +1,13 @@
 /*
- * Sends a file writer's edits to workers, which hold them as a draft
+ * Sends a file writer's edits to workers, which store them as a draft
  * (wire/drafts.h) until they are committed and persisted.
  *
- * The owner polls for a goal with one of the draft_reach_*() functions.  These
- * return 0 if the goal is reached, or -EINPROGRESS, in which case `on_progress`
- * is called when it is worth polling again.  Any other result is an error, and
- * is described in `err`.  An error loses no data unless `s.lost` is set, and
- * the next poll retries.
+ * The writer calls one of the draft_reach_*() functions repeatedly, until the
+ * draft reaches the state that the function names (the goal).  These return 0
+ * if the goal is reached, or -EINPROGRESS, in which case the `on_progress`
+ * callback runs when it is worth polling again.  Any other result is an error,
+ * and is described in `err`.  An error loses no data unless the flag `s.lost`
+ * in the draft's state is set, and the next poll retries.
  *
  * Call all functions on the client's loop.
  */

@@ -1,5 +1,5 @@
 /*
- * Chooses the workers that hold a draft (the data of a file being written),
+ * Chooses the workers that store a draft (the data of a file being written),
  * drops those that fail, and waits when no worker is available.  draft.c
  * describes the rules.
  */

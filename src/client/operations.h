@@ -424,7 +424,7 @@ struct client_gateway {
 	uint32_t worker; /* from the reply to the last announcement */
 };
 
-/* Registers a gateway with the master for about a second: struct
+/* Registers a gateway with the master for about one second: struct
  * announce_face_reply.  Waits for a master until it is cancelled. */
 struct client_operation client_announce_gateway(
 	const struct client_gateway *gateway);

@@ -2,16 +2,18 @@
  * Reads a range of one block from a worker, and sends a hedged read to a second
  * worker if the first is slow.
  *
- * The primary request goes to the worker that serves the block.  Its reply is
+ * The primary request goes to the worker that serves the block.  That is
+ * normally its home worker, which hashing assigns to the block.  Its reply is
  * received directly into the reader's buffer.
  *
  * If no data arrives within the usual latency of such reads
  * (core/policy/latency.h), a hedged request goes to a worker that has a
- * replica, or that would replace the home worker.  That worker returns only
- * cached data, which is received into a separate buffer.  The first reply wins
- * and the other call is cancelled.  The hedge's data is copied to the reader's
- * buffer only after the primary call has ended.  If the hedge finds nothing
- * cached, the read waits for the primary request without a time limit.
+ * replica, or to the next worker in the block's hash order.  That worker
+ * returns only cached data, which is received into a separate buffer.  The
+ * first reply wins and the other call is cancelled.  The hedge's data is copied
+ * to the reader's buffer only after the primary call has ended.  If the hedge
+ * finds nothing cached, the read waits for the primary request without a time
+ * limit.
  *
  * If the home worker has been silent since an earlier request
  * (peer_is_suspect()), the hedged request is sent first.

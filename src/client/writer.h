@@ -1,6 +1,6 @@
 /*
  * Writes one file.  Writes, truncations and hole punches (together: edits) are
- * sent to workers, which hold them as a draft (wire/drafts.h).  A commit turns
+ * sent to workers, which store them as a draft (wire/drafts.h).  A commit turns
  * the draft into a new version of the file, which every client can read.
  *
  * Every accepted edit is either on a worker or in the writer's `memory`.  If

@@ -7,7 +7,7 @@
  * peer_rpc() tries the first address again.
  *
  * A worker is *unreachable* (`away`) if it does not respond to calls, or if
- * connecting has failed for a second.  The owner is notified, so that it can
+ * connecting has failed for one second.  The owner is notified, so that it can
  * use other workers.  The worker is then probed until it responds.
  *
  * Much earlier, a worker may be *suspect*: a call is taking longer than usual,

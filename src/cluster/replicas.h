@@ -1,7 +1,7 @@
 /*
  * Remembers which workers have extra replicas of a frequently read block.  The
- * block's home worker lists them in its replies (open_reply.copies and
- * read_reply.copies).
+ * home worker, which hashing assigns to the block, lists them in its replies
+ * (open_reply.copies and read_reply.copies).
  *
  * The entries are only hints, and expire after a few seconds.  A listed worker
  * may have lost its replica, and then fetches the data from other workers.  Use

@@ -25,7 +25,7 @@ struct found_cluster {
 /*
  * Takes the masters from the first of: hints->masters, ACACHED_MASTER, the
  * socket in hints->state_dir, the configuration.  On -ENOENT and -EACCES, `err`
- * says how to fix the problem.  After success, free *out with
+ * explains how to fix the problem.  After success, free *out with
  * found_cluster_close().
  */
 int find_cluster(const struct find_hints *hints, struct found_cluster *out,

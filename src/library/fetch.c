@@ -1,10 +1,11 @@
 /*
  * Looks up, opens and reads batches of files for libacached.
  *
- * The engine's thread looks up the paths at the master in parallel, within a
- * window, and then opens each file at its worker.  For a file cached on this
- * host the worker returns a grant (a descriptor), which the calling thread
- * reads.  The engine's thread reads all other files from their workers.
+ * The library's background thread (the engine) looks up the paths at the
+ * master, with a limited number of lookups in flight, and then opens each file
+ * at its worker.  For a file cached on this host the worker returns a grant (a
+ * descriptor), which the calling thread reads.  The engine's thread reads all
+ * other files from their workers.
  *
  * Failures: if a file is replaced meanwhile, its path is revalidated against
  * the storage and the fetch restarts.  If a descriptor cannot be read, the data
@@ -13,10 +14,10 @@
  * An item belongs to one thread at a time: to the engine's while it has a
  * fetch_op, and to the caller's while it is in the list `granted`.
  *
- * The batch is on the caller's stack.  Whenever the engine's thread sets
- * `wake_caller`, batch_advance() runs afterwards and is the last to touch the
- * batch.  The caller returns only after that, and after it has consumed every
- * post of the semaphore.
+ * The batch is on the caller's stack, and has a semaphore on which the caller
+ * sleeps.  Whenever the engine's thread sets `wake_caller`, batch_advance()
+ * runs afterwards and is the last to touch the batch.  The caller returns only
+ * after that, and after it has consumed every post of the semaphore.
  */
 
 #include "library/fetch.h"

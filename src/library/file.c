@@ -9,8 +9,9 @@
  *
  * All other reads go through the engine.  Small sequential reads are served
  * from a read-ahead window, which is filled by one read and grows each time.
- * The first window is read by the open, where a stale version can still be
- * replaced by the current one.
+ * acached_open() itself fills the first window.  If the file turns out to have
+ * changed, the open can still switch to the current version, which a later read
+ * could not.
  */
 
 #include "library/file.h"

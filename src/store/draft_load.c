@@ -1,10 +1,11 @@
 /*
  * Recovers drafts (the bytes of files being written) from disk.  This happens
- * at startup, and when the store is bound to another cluster.
+ * at startup, and when the store is attached to another cluster.
  *
- * The records of each log are replayed into the in-memory tables, without
- * reading their data.  Only the records after the last RECORD_SYNCED have their
- * data verified, and the replay stops at the first one that fails.
+ * Drafts are stored in append-only logs (draft_log.h).  The records of each log
+ * are replayed into the in-memory tables, without reading their data.  Only the
+ * records after the last RECORD_SYNCED, which marks a completed sync, have
+ * their data verified, and the replay stops at the first one that fails.
  *
  * Irregular cases:
  * - A log ends in a partial record: the next append truncates it.

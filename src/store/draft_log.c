@@ -2,9 +2,10 @@
  * Appends records to the on-disk log of a draft (a file being written).  This
  * code runs on disk threads.  draft_log.h describes the format.
  *
- * An append assigns a location and a checksum to each piece, evicts cached
- * files to free space, and writes the record with its data.  Write-back is
- * started as data arrives, so that a later sync has little left to do.
+ * An append assigns a location and a checksum to each piece (an edited range,
+ * see pieces.h), evicts cached files to free space, and writes the record with
+ * its data.  The kernel's write-back to the disk is started as data arrives, so
+ * that a later sync has little left to do.
  *
  * Failures:
  * - No free space: nothing is written.

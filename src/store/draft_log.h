@@ -4,16 +4,17 @@
  * during startup.
  *
  * A cache directory has one folder of drafts per cluster, `drafts-1-CLUSTER`.
- * A draft is stored in an append-only log named DRAFT.SEQ.HEAD.  Each record
- * has a checksum, descriptions of edited ranges (pieces.h), and their data.
- * Nothing is overwritten, so the content as of every edit stays readable, and
- * one sync makes it durable.
+ * A draft is stored in an append-only log named DRAFT.SEQ.HEAD.  DRAFT is the
+ * draft's id, SEQ is the log's serial number, and HEAD is the offset of the
+ * first record.  Each record has a checksum, descriptions of edited ranges
+ * (pieces.h), and their data.  Nothing is overwritten, so the content as of
+ * every edit stays readable, and one sync makes it durable.
  *
  * As long as a file is written sequentially, its data is instead stored at its
  * own offsets, so that a rename can turn it into a cached file.  The data then
  * goes to the data file DRAFT.SEQ.  If the very first write requests a sync,
- * its data goes to the first HEAD bytes of the log, which saves a small file
- * the second sync.
+ * its data goes to the first HEAD bytes of the log, so that a small file needs
+ * one sync instead of two.
  *
  * A RECORD_SYNCED is appended after each sync.  At startup, the data of the
  * records after the last RECORD_SYNCED is verified, and the log ends before the

@@ -1,10 +1,10 @@
 /*
  * Reads a byte range of a draft (a file being written) as of a given edit.
  *
- * The loop looks up the pieces that make up the range (pieces.h).  A disk
- * thread reads them, verifies their checksums, and applies them in order.
- * Pieces that are entirely inside the range are read directly into the caller's
- * buffer.
+ * The event loop looks up the edited ranges (pieces) that make up the range
+ * (pieces.h).  A disk thread reads them, verifies their checksums, and applies
+ * them in order.  Pieces that are entirely inside the range are read directly
+ * into the caller's buffer.
  *
  * Failures: if the draft is dropped during the read, the result is -ENODATA.
  * If its data is corrupt, the draft is flagged as damaged, but not removed.

@@ -4,12 +4,13 @@
  *
  * A draft has one *branch* for each time it was started on this worker.  There
  * is usually one.  Another is added when the content as of some edit is copied
- * from another worker, or to a larger directory.
+ * from another worker, or to a larger cache directory.
  *
  * A branch stores its edits as pieces (pieces.h) in a log.  A branch whose base
- * is another draft of this store appends to that draft's log, and inherits the
- * runs of pieces that make up the base.  Nothing is copied, and the cost of a
- * read does not depend on the number of earlier drafts.
+ * (the content that it starts from) is another draft of this store appends to
+ * that draft's log, and inherits the runs of pieces that make up the base.
+ * Nothing is copied, and the cost of a read does not depend on the number of
+ * earlier drafts.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /*
- * Turns a sequentially written draft into a cached file once it is persisted,
- * without copying its data.  A disk thread renames the draft's file, and then
- * adds it to the cache index like any newly cached file.
+ * Turns a sequentially written draft (the bytes of a written file) into a
+ * cached file once it is persisted, without copying its data.  A disk thread
+ * renames the draft's file, and then adds it to the cache index like any newly
+ * cached file.
  *
  * A crash between the two steps leaves a file that the next startup removes.
  * If the file must not be cached, or if anything fails, the draft is simply

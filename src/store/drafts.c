@@ -2,7 +2,7 @@
  * Creates, writes, closes and drops drafts (the bytes of files being written).
  *
  * Each request becomes a job in the queue of the draft's log, which several
- * drafts may share.  When the job reaches the head of the queue, the loop
+ * drafts may share.  When the job reaches the head of the queue, the event loop
  * builds a record, a disk thread appends it (draft_log.c), and the loop applies
  * it to the in-memory tables.  So the tables describe only data that is in the
  * files, and need no lock.

@@ -1,14 +1,14 @@
 /*
- * Stores drafts on a worker's disks.  A draft holds the bytes of a file being
- * written, as a series of numbered edits, until the file is persisted to its
- * storage (wire/drafts.h).  `edit_seq` is the sequence number of an edit, and
- * selects the content of the file as of that edit.
+ * Stores drafts on a worker's disks.  A draft contains the bytes of a file
+ * being written, as a series of numbered edits, until the file is persisted to
+ * its storage (wire/drafts.h).  `edit_seq` is the sequence number of an edit,
+ * and selects the content of the file as of that edit.
  *
  * Drafts count against the capacity and cause cached files to be evicted, but
- * only store_draft_drop() removes a draft.  Each content is stored in a single
- * cache directory.  A directory in memory is used only if the store has no
- * other.  The drafts of another cluster stay on disk, and reappear when the
- * store is bound to that cluster again.
+ * only store_draft_drop() removes a draft.  The content as of one edit is never
+ * split across cache directories.  A directory on a memory file system is used
+ * only if the store has no other.  The drafts of another cluster stay on disk,
+ * and reappear when the store is bound to that cluster again.
  *
  * Call these functions on the thread of the store's loop.  `done` is called
  * once, never before the function returns.  All requests except reads modify

@@ -1,10 +1,10 @@
 /*
  * Finds the edits that make up a byte range of a file being written (pieces.h).
  *
- * Each region of the file has a list of the pieces that touch it.  A lookup
- * walks that list backwards, starting at the last piece of the requested
- * content, until the range is covered.  So an edit costs one list entry, and
- * keeping earlier contents readable costs nothing.
+ * Each region of the file has a list of the pieces (edited ranges) that touch
+ * it.  A lookup walks that list backwards, starting at the last piece of the
+ * requested edit, until the range is covered.  So an edit costs one list entry,
+ * and keeping the content as of earlier edits readable costs nothing.
  */
 
 #include "store/pieces.h"

@@ -2,13 +2,14 @@
  * Applies path policies (pins, quotas and "never cache") to the eviction of
  * cached files.
  *
- * An evictor (core/policy/evictor.h) tracks only the files that it may choose
- * from.  Pinned files, and stale versions that are still being read, are in no
- * evictor.  Files that must not be cached, and versions that no longer exist in
- * the storage, are evicted before any file that an evictor chooses.
+ * An evictor (core/policy/evictor.h) ranks files for eviction, and tracks only
+ * the files that it may choose from.  Pinned files, and stale versions that are
+ * still being read, are in no evictor.  Files that must not be cached, and
+ * versions that no longer exist in the storage, are evicted before any file
+ * that an evictor chooses.
  *
  * The files under one quota form a group, and each of them is in two evictors.
- * The directory's evictor ranks it against all other files.  The group's
+ * The cache directory's evictor ranks it against all other files.  The group's
  * evictor chooses the victim when the group has used up this worker's share of
  * the quota.  So a scan of one group does not evict the files of others.
  */

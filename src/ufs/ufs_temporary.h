@@ -2,7 +2,8 @@
  * Names of the temporary files that acached creates in a storage.
  *
  * On a storage that supports rename, a file is written as ".acached-TAG.tmp" in
- * its destination directory, and then renamed.
+ * its destination directory, and then renamed.  TAG is the number that
+ * identifies the write operation (`tag` in struct ufs_write).
  */
 #pragma once
 

@@ -1,6 +1,7 @@
 /*
- * The interface for writing to a storage: put, copy, rename, remove and so on.
- * The rules of ufs.h for loops, paths, retries and callbacks apply here too.
+ * The interface for writing to a storage: put (upload), copy, rename, remove
+ * and so on.  The rules of ufs.h for loops, paths, retries and callbacks apply
+ * here too.
  *
  * Each operation is durable when it completes, and is safe to repeat.  Missing
  * parent directories are created if the storage has directories.  -EOPNOTSUPP
@@ -92,11 +93,12 @@ struct ufs_write {
 	/*
 	 * Results:
 	 *
-	 *	version		what stat and list report for this content from
-	 *now on was		the previous version (rename and set_attrs of a
-	 *file) has_attrs	stat and list report the requested owner and
-	 *mode unsure		a request that makes a visible change got no
-	 *response, and may still take effect
+	 * - `version`: the version that stat and list report for this content
+	 *   from now on.
+	 * - `was`: the previous version (rename and set_attrs of a file).
+	 * - `has_attrs`: stat and list report the requested owner and mode.
+	 * - `unsure`: a request that makes a visible change got no response,
+	 *   and may still take effect.
 	 */
 	struct ufs_version version, was;
 	bool has_attrs, unsure;

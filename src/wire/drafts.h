@@ -1,19 +1,20 @@
 /*
  * The calls by which a client sends the data that it writes to workers.
  *
- * A *draft* holds one writer's changes to one file: a base version, plus edits
- * that are numbered from 1.  The writer picks a random number as the draft's
- * id, and sends the same edits to each of the draft's workers.
+ * A *draft* contains one writer's changes to one file: a base version, plus
+ * edits that are numbered from 1.  The writer picks a random number as the
+ * draft's id, and sends the same edits to each of the draft's workers.
  *
- * The field `mark` is the sequence number of an edit.  The content as of a
- * given edit never changes.  To *seal* a draft is to sync that content,
- * including the base, to the worker's disk.  Sealed content can be committed as
- * a new version of the file (wire/entries.h).  More edits and seals may follow.
+ * The field `mark` is the sequence number of an edit.  A draft id and a
+ * sequence number together identify content that never changes.  *Seal* is the
+ * protocol's name for sync: it writes that content, including the base, to the
+ * worker's disk.  Synced content can be committed as a new version of the file
+ * (wire/entries.h).  More edits and syncs may follow.
  *
  * A sequentially written draft that does not fit on its worker can *spill*: the
  * worker uploads it to a hidden name in the storage while the edits arrive.
  * The worker releases the uploaded bytes, so reading or changing them fails
- * with -ESPIPE.  The first seal completes the upload, and later edits fail with
+ * with -ESPIPE.  The first sync completes the upload, and later edits fail with
  * -EFBIG.  The commit then refers to the uploaded object instead of the draft.
  * A spill does not survive a restart of the worker.  An object that is never
  * committed is deleted.
@@ -48,7 +49,7 @@ enum edit_kind {
  * Appends edits to a draft.  `first` is the sequence number of the first edit.
  * The worker skips edits that it already has, and applies the calls of one
  * connection in order.  Acknowledged edits survive kill -9 of the worker.  With
- * `seal` they are synced, and survive a power cut too.  A sealed draft has at
+ * `seal` they are synced, and survive a power cut too.  A synced draft has at
  * least one edit.  `mark` in the reply is the sequence number of the last edit.
  *
  * If `first` is 1, the call creates a draft of the file `ino`.  Its base is the

@@ -35,7 +35,7 @@
 /*
  * Starts or renews a session, and polls for the invalidations after position
  * `heard`, which is 0 if the client caches nothing.  It acknowledges all
- * invalidations up to position `done`.  The master waits up to a second, and
+ * invalidations up to position `done`.  The master waits up to one second, and
  * returns the invalidations up to `position`.  If `all` is set the list is
  * incomplete, and the client must discard all cached replies.
  *

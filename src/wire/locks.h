@@ -46,7 +46,7 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 	F(bool, flock)
 
 /* Renews a session for LEASE_MS, starts one if `session` is 0, or ends it if
- * `leave` is set.  The master delays its reply by a second, unless it sets
+ * `leave` is set.  The master delays its reply by one second, unless it sets
  * `tell` to ask for the session's locks.  The next request then sets `tells`,
  * and lists all of them in `locks`. */
 #define RENEW_LOCKS_REQUEST(F)     \

@@ -3,8 +3,8 @@
  * the storage.
  *
  * The leader turns each change into a *persist operation*, such as an upload, a
- * move or a delete (core/namespace/persist_ops.h), and has a worker execute it.
- * Names on the wire are older than these terms:
+ * rename or a delete (core/namespace/persist_ops.h), and has a worker execute
+ * it.  Names on the wire are older than these terms:
  * - `step` is the number of a persist operation.
  * - `carry_out` is the call that executes one.
  * - `permit` is the fencing lease under which a worker does so.
@@ -73,7 +73,7 @@ enum persist_op_requirement {
 
 /*
  * Persists the pending changes at and below an entry without the usual delay.
- * The leader replies when they are persisted, or after a second with the
+ * The leader replies when they are persisted, or after one second with the
  * progress so far.
  *
  * Request:
@@ -129,7 +129,7 @@ enum unstored_reason {
 /*
  * A worker calls this before it stops.  The leader immediately persists the
  * files that no other running worker has, and all other changes too if this is
- * the last worker.  It replies when they are persisted, or after a second.
+ * the last worker.  It replies when they are persisted, or after one second.
  * `all` includes must_cache files.  `since` works as in the call `persist`.
  *
  * Reply:

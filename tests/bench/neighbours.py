@@ -8,10 +8,11 @@ Latency is measured in short phases in which the scan alternately runs and is
 paused.  In a third phase the same scan bypasses acached with raw GETs, which
 shows how much the S3 server slows the readers just by sharing their CPUs.
 
-The scanning job has its own mountpoint, as it would on another node.  In a real
-cluster that job and S3 would also have their own CPUs; PLACES assigns the two
-halves of this machine's CPUs.  Everything is measured both without a limit on
-the scan and with `worker.scan-rate`."""
+The scanning job has its own mountpoint, as it would on another node.  In a
+real cluster that job and S3 would also have their own CPUs; the table
+PLACES lists the ways in which the processes are pinned to the two halves of
+this machine's CPUs.  Everything is measured both without a limit on the
+scan and with `worker.scan-rate`."""
 
 import contextlib
 import glob

@@ -1,7 +1,8 @@
 """Benchmarks one Python thread that reads batches of small files.
 
-The column "acached" is view_many() of contrib/python.  It is compared with
-open() on acached's mountpoint and on the other systems."""
+In the results, the column "acached" measures view_many() of contrib/python.
+The other columns measure open(), on acached's mountpoint and on the other
+file systems that the benchmarks compare."""
 
 from measure import in_turns, measured, medians, pick, ratio, target
 from python_reader import PythonReader

@@ -1,4 +1,5 @@
-"""Collects every text of a cluster in which a secret could leak."""
+"""Collects the command lines, command output and files of a cluster, so
+that tests can search them for leaked secrets."""
 
 import contextlib
 import os

@@ -1,9 +1,9 @@
 /*
  * The write operations of the in-memory fake storage (fake_ufs.h).
  *
- * A put first pulls its bytes from the caller, a few pieces at a time.  Each
- * operation then waits for a simulated latency, calls may_publish(), and takes
- * effect atomically.
+ * An upload first pulls its bytes from the caller, a few pieces at a time.
+ * Each operation then waits for a simulated latency, calls may_publish(), and
+ * takes effect atomically.
  */
 
 #include <assert.h>

@@ -3,15 +3,14 @@
  * driver directly.  A command has an operation, a path and KEY=VALUE fields.
  * The values are percent-encoded, and the keys are:
  *
- *	to, version, size, mode (octal), uid, gid, mtime_ns, target, tag
- *			as in struct ufs_write
- *	if		the version that the target must have, or "absent"
- *	and		an additional path to remove
- *	file		the local file with the bytes of a put
- *	fail_at, cancel_at, die_at
- *			when the driver pulls this offset: fail the pull,
- *			cancel the put, or exit the process
- *	forbidden	makes may_publish() return false
+ * - `to`, `version`, `size`, `mode` (octal), `uid`, `gid`, `mtime_ns`,
+ *   `target`, `tag`: as in struct ufs_write.
+ * - `if`: the version that the target must have, or "absent".
+ * - `and`: an additional path to remove.
+ * - `file`: the local file with the bytes to upload.
+ * - `fail_at`, `cancel_at`, `die_at`: when the driver requests the data at this
+ *   offset, fail that request, cancel the upload, or exit the process.
+ * - `forbidden`: makes may_publish() return false.
  */
 
 #include "lib/ufs_tool_write.h"

@@ -1,6 +1,7 @@
 /*
- * Inspects the drafts (unpersisted files) of a worker, for simulations.  They
- * cannot include worker/state.h, as they have their own struct cluster.
+ * Inspects the drafts (unpersisted files) of a worker, for simulations.  A
+ * simulation cannot include worker/state.h itself, because its own struct
+ * cluster would clash with the one that the header brings in.
  */
 #pragma once
 

@@ -176,7 +176,8 @@ static void on_remove_found(struct api_request *req, int code,
 	if (!code)
 		code = owner_check_sticky(req, &f->parent, &f->attr, f->path);
 	if (!code && c->remove.what == REMOVE_ALL && !S_ISDIR(f->attr.mode))
-		/* Spare a directory that replaces the file meanwhile. */
+		/* Do not remove a directory that replaces the file meanwhile.
+		 */
 		c->remove.what = REMOVE_FILE;
 	if (!code && c->remove.what == REMOVE_ALL && !c->remove.internal)
 		subtree_check_removal(req, f, on_removable);

@@ -1,7 +1,7 @@
 /*
  * Sends a byte range of one version of a file as an HTTP response.
  *
- * In the fast path the process holds a grant (a descriptor of the cached file,
+ * In the fast path the process has a grant (a descriptor of the cached file,
  * passed by the local worker), the range is in the page cache, and the response
  * is sent from that descriptor.  Without a grant the file is first opened at
  * its worker, which may return one.

@@ -3,10 +3,11 @@
  * request's user.
  *
  * Paths are absolute; "." and ".." in them fail with -EINVAL.  POSIX
- * permissions and ACLs apply.  In addition, reading needs the user right
- * USER_READ, and W_OK needs USER_WRITE.  A lookup without R_OK does not count
- * as reading if it has W_OK or if req->changes is set.  A refusal is -EACCES
- * and sets req->denial; a refused W_OK on a read-only mount is -EROFS.
+ * permissions and ACLs apply.  In addition, W_OK needs the user right
+ * USER_WRITE.  Every lookup needs USER_READ, except one that is made only in
+ * order to change something: it has no R_OK, and either has W_OK or
+ * req->changes is set.  A refusal is -EACCES and sets req->denial; a refused
+ * W_OK on a read-only mount is -EROFS.
  *
  * Metadata is cached under leases from the master.  A cached path needs no
  * call, yet every change that was acknowledged anywhere is visible.

@@ -3,8 +3,9 @@
  *
  * Every page is fetched from the master, and its entries are cached for the
  * lookups that usually follow.  On a mount with a sync interval, the master
- * revalidates against the storage when a listing starts, at whatever name, but
- * not for the following pages.
+ * revalidates against the storage for the first page of a listing, even if that
+ * page starts in the middle of the directory.  It does not for the following
+ * pages.
  *
  * A listing also removes the temporary files of uploads that were abandoned a
  * day ago or more.  It does not wait for the removal; if that fails, the next

@@ -1,5 +1,7 @@
-/* Applies the ownership rules of core/ownership.h to the user of an HTTP
- * request, and words the refusals. */
+/*
+ * Applies the ownership rules of core/ownership.h to the user of an HTTP
+ * request, and builds the error message when access is denied.
+ */
 #include "api/files/owner.h"
 
 #include <errno.h>

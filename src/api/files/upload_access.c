@@ -1,10 +1,10 @@
 /*
  * Chooses and sets the owner and permissions of an uploaded file.
  *
- * With `inherits`, the file gets the mode, ACL and group of the file that it
- * replaces, and also its owner if the user has uid 0.  If the user may not
- * assign that group, the mode is reduced so that the different group gives no
- * user additional access.
+ * If the caller sets the upload option `inherits` (upload.h), the file gets the
+ * mode, ACL and group of the file that it replaces, and also its owner if the
+ * user has uid 0.  If the user may not assign that group, the mode is reduced
+ * so that the different group gives no user additional access.
  *
  * The choice is made before the file is created, and again before the rename.
  */

@@ -1,11 +1,13 @@
 /*
  * Copies the data of a gateway upload from its source to the file's writer.
  *
- * Data passes through the upload's filter into a buffer, so the writer gets few
- * and large writes.  While the writer is busy and the buffer is full, no data
- * is accepted, which applies backpressure to the client or the source file.
+ * Data passes through an optional filter (a callback that decodes or verifies
+ * it) into a buffer, so the writer gets few and large writes.  While the writer
+ * is busy and the buffer is full, no data is accepted, which applies
+ * backpressure to the client or the source file.
  *
- * A step always ends in feed_continue(), and only after the writer has replied.
+ * Each function of upload.h that supplies data completes in feed_continue(),
+ * and only after the writer has replied.
  */
 #include "api/files/upload_state.h"
 

@@ -3,7 +3,7 @@
  * S3 gateway, the WebHDFS gateway and the web UI.
  *
  * A service exposes the namespace through one HTTP protocol.  The process is an
- * ordinary client of the cluster and holds the cluster key, so permissions are
+ * ordinary client of the cluster and has the cluster key, so permissions are
  * enforced here and not by the master.
  *
  * The process has one event loop.  All code in api/ runs on that loop's thread

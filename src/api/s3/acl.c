@@ -1,5 +1,5 @@
 /*
- * The S3 operations that get and put the ACL of an object or a bucket.  acl.h
+ * The S3 operations that get and set the ACL of an object or a bucket.  acl.h
  * describes how ACLs map to file permissions.
  */
 #include "api/s3/acl.h"

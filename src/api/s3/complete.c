@@ -3,7 +3,8 @@
  *
  * The parts that the request lists are checked against the uploaded parts, and
  * copied into a new file.  Committing that file creates the object, and the
- * upload is then removed.  After an earlier failure, the upload is unchanged.
+ * upload is then removed.  If the operation fails before the commit, the upload
+ * is unchanged.
  *
  * The operation is idempotent, because the object records the upload ID.  A
  * repeated or concurrent request that finds the upload or its parts gone gets

@@ -1,6 +1,6 @@
 /*
- * Aborts S3 multipart uploads that have received no part for the duration
- * api.upload-expiry.
+ * Aborts S3 multipart uploads that have received no part for the time that the
+ * setting api.upload-expiry specifies.
  */
 #pragma once
 

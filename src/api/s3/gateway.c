@@ -5,8 +5,8 @@
  * signature, look up its user, and verify it; check that the user has the right
  * that the operation needs; check that the bucket exists; run the operation.
  *
- * An unauthenticated client learns nothing, not even whether an operation
- * exists.
+ * An unauthenticated client gets no information, not even whether an operation
+ * is supported.
  */
 #include "api/s3/gateway.h"
 

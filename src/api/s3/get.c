@@ -2,9 +2,9 @@
  * The S3 operations GetObject, HeadObject and GetObjectAttributes.
  *
  * The steps are: look up the file, load the metadata of that version, evaluate
- * the conditions, and send the range of the same version through api/files. The
- * object's headers are set only once the first bytes are readable, so an error
- * response has none of them.
+ * the conditions, and send the requested byte range of the same version through
+ * api/files.  The object's headers are set only once the first bytes are
+ * readable, so an error response has none of them.
  *
  * If the version disappears before then, the request restarts with the new
  * version.

@@ -1,10 +1,10 @@
 /*
- * The S3 operations ListObjects, ListObjectsV2 and ListObjectVersions.  In the
- * last, each key has the single version "null".
+ * The S3 operations ListObjects, ListObjectsV2 and ListObjectVersions.  In
+ * ListObjectVersions, each key has the single version "null".
  *
- * The steps are: look up the directory of the prefix; drive the walk (walk.h)
- * until it has a page; fetch in parallel the ETags of the files that have
- * extended attributes; and write the page.
+ * The steps are: look up the directory of the prefix; walk the directory tree
+ * (walk.h) until a page of keys is full; fetch in parallel the ETags of the
+ * files that have extended attributes; and write the page.
  *
  * A listing fails if it needs a directory that the user may not read.  If that
  * directory were skipped, a sync tool would treat its files as deleted.

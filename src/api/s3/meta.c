@@ -1,8 +1,8 @@
 /*
  * Reads and writes the S3 metadata of an object in its extended attribute.
  *
- * The first line is the version ID in hexadecimal.  Each further line is one
- * field, as "name:value".
+ * The first line is the ID of the file version that the metadata describes, in
+ * hexadecimal.  Each further line is one field, as "name:value".
  */
 #include "api/s3/meta.h"
 

@@ -2,17 +2,18 @@
  * Creates, finds and aborts S3 multipart uploads, and stores their parts.
  *
  * An upload ID is hexadecimal and has three fields: the creation time, the
- * length of the prefix of the key's path that contains the upload's directory,
- * and a random number.
+ * location of the upload's directory (the length of its parent's path, which is
+ * a prefix of the key's path), and a random number.
  *
  * A user who may write the key may still lack write access to the root of its
  * mount.  The gateway therefore creates and removes the upload's directory with
  * its own privileges.  The directory is private to the user, and parts are
  * written into it like any other file.
  *
- * Parts normally stay in the cache.  If the key's write type is synchronous
- * anyway, parts that would fill more than half of a worker are written to the
- * storage instead, so that an object can be larger than the cache.
+ * Parts normally stay in the cache.  The key's write type may make writers wait
+ * for the storage anyway.  In that case, parts that would fill more than half
+ * of a worker's cache are written to the storage instead, so that an object can
+ * be larger than the cache.
  */
 #include "api/s3/multipart.h"
 

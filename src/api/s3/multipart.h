@@ -1,10 +1,11 @@
 /*
  * State and helpers that the S3 multipart upload operations share.
  *
- * An upload is stored entirely in the namespace (scan.h).  Any gateway process
- * can therefore serve any of its requests, and a restart loses nothing.  The S3
- * metadata of the upload's directory is called its record.  It holds the fields
- * below, plus the metadata of the future object.
+ * An upload is stored entirely in the namespace, as a directory with one file
+ * per part (scan.h).  Any gateway process can therefore serve any of its
+ * requests, and a restart loses nothing.  The S3 metadata of the upload's
+ * directory is called its record.  It contains the fields below, plus the
+ * metadata of the future object.
  */
 #pragma once
 

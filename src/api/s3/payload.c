@@ -21,7 +21,7 @@ static const char *payload_field(const struct s3_payload *p, const char *name)
 	return p->options.field(p->options.owner, name);
 }
 
-/* ---- what the request declares ---- */
+/* ---- the request's declared length and checksums ---- */
 
 static int payload_read_form(struct s3_payload *p, struct err *err)
 {

@@ -2,10 +2,10 @@
  * Selects the S3 operation for a request, by its method, its target (service,
  * bucket or object) and its query parameters.
  *
- * S3 distinguishes operations by query parameters, and keeps adding new ones. A
- * request with a parameter that the table does not list is therefore never
- * served.  Otherwise PUT ?retention would overwrite the object with its XML
- * body.
+ * S3 distinguishes operations by query parameters, and keeps adding new ones.
+ * A request with a parameter that the routing table does not list is therefore
+ * never served.  Otherwise PUT ?retention would overwrite the object with its
+ * XML body.
  */
 #include "api/s3/routes.h"
 

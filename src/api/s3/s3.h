@@ -3,7 +3,7 @@
  *
  * gateway.c parses a request and verifies its signature, routes.c selects the
  * operation, and location.c maps the bucket and key to a path.  The operation's
- * `serve` then runs and sends the response.
+ * `serve` callback then runs and sends the response.
  */
 #pragma once
 

@@ -7,10 +7,12 @@
  * `deferred` until those names have been visited.  Each deferred name extends
  * the previous one, so they form a small stack.
  *
- * `from` is the smallest key that is still wanted: the prefix, the successor of
- * the marker, or the successor of all keys under a common prefix.  A level that
- * needs entries seeks there.  On the way it probes each prefix of `from` that
- * could be a deferred directory, such as "a" for "a-b".
+ * `from` is the smallest key that is still wanted: the prefix, the first key
+ * after the request's marker, or the first key after all those under a common
+ * prefix.  When a level needs more entries, it lists its directory from that
+ * position.  That would skip a directory whose name sorts before `from` but
+ * whose key sorts after it, such as "a" for "a-b".  So each prefix of `from`
+ * that could be such a directory is looked up as well.
  */
 #include "api/s3/walk.h"
 

@@ -7,9 +7,10 @@
  * The keys are regular files, symbolic links to regular files, and directories
  * that contain no other key (with a trailing slash).
  *
- * The walk does no I/O: s3_walk_next() returns what it needs, and the caller
- * supplies it.  However large the directories are, the walk holds only a few
- * thousand entries, and requests about as many as the page has keys.
+ * The walk does no I/O: s3_walk_next() returns a request for the metadata that
+ * it needs, and the caller supplies that.  However large the directories are,
+ * the walk keeps only a few thousand entries, and requests about as many as the
+ * page has keys.
  */
 #pragma once
 

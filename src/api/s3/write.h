@@ -2,7 +2,7 @@
  * State and helpers that the modifying operations of the S3 gateway share.
  *
  * Error codes come from s3_refuse(), api/files or the cluster. s3_write_fail()
- * turns any of them into a response.
+ * converts any of them into a response.
  */
 #pragma once
 

@@ -3,7 +3,7 @@
  * persist and cancel.
  *
  * The user must be able to look up the path.  The response carries the master's
- * reply.  Runs on the event loop thread.
+ * reply to the action.  Runs on the event loop thread.
  */
 
 #include <errno.h>

@@ -1,9 +1,10 @@
 /*
- * Serves the file browser of the web UI: the "files" document and downloads.
+ * Serves the file browser of the web UI: the JSON document "files" and
+ * downloads.
  *
- * api/files checks the user's permissions.  An entry's cache state and policies
- * can change without invalidating a lease, so they are fetched from the master
- * for every request.
+ * api/files checks the user's permissions.  The cache state and the policies of
+ * an entry can change without an invalidation of the cached metadata, so they
+ * are fetched from the master for every request.
  *
  * Runs on the event loop thread.
  */

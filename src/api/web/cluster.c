@@ -1,9 +1,11 @@
 /*
- * Serves the "cluster" and "jobs" documents of the web UI.
+ * Serves the JSON documents "cluster" and "jobs", from which the web UI renders
+ * its pages.
  *
- * "cluster" combines the cached cluster snapshot, which may be a few seconds
- * old, with the list of jobs.  Jobs are fetched for every request, so that a
- * job that was just started or cancelled appears immediately.
+ * "cluster" combines the cached status of the cluster (snapshot.h), which may
+ * be a few seconds old, with the list of jobs.  Jobs are fetched for every
+ * request, so that a job that was just started or cancelled appears
+ * immediately.
  *
  * Runs on the event loop thread.
  */

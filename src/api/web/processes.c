@@ -1,6 +1,6 @@
 /*
- * Serves the "processes" document of the web UI (the log and configuration of
- * one process), and changes log levels.
+ * Serves the JSON document "processes" of the web UI (the log and configuration
+ * of one process), and changes log levels.
  *
  * The selectable processes are the masters and live workers in the cluster
  * snapshot, plus those reachable only through a socket in the local state

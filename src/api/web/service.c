@@ -2,8 +2,8 @@
  * The HTTP service of the web UI: a REST API for scripts, and HTML pages for
  * browsers (doc/web-ui.md).
  *
- * Each request is routed, authenticated, and checked for the right that its
- * route requires.
+ * Each request is routed, authenticated, and checked for the user right that
+ * its route requires.
  *
  * A POST must also pass a check against cross-site request forgery (CSRF),
  * because a browser adds the user's credentials to requests from other sites. A

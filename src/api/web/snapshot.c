@@ -1,10 +1,10 @@
 /*
- * Collects the cluster snapshot that the web UI shows.  There are three rounds,
- * and the calls within a round run in parallel:
+ * Collects the snapshot of the cluster's status that the web UI shows.  There
+ * are three rounds, and the calls within a round run in parallel:
  *
  * 1. Get the cluster report, the masters and the mounts from the leader.
- * 2. Get the counters, the report and the busiest files from each live worker,
- *    and the counters from each master.
+ * 2. Get the counters, the status report and the busiest files from each live
+ *    worker, and the counters from each master.
  * 3. Have the leader resolve the IDs of the busiest files to paths.
  *
  * A process that does not respond in time is listed in "missing", and the

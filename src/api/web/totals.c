@@ -1,6 +1,6 @@
 /*
- * Turns the summed counters of the cluster into totals, rates and storage costs
- * for the web UI.  No I/O; thread-safe.
+ * Converts the summed counters of the cluster into totals, rates and storage
+ * costs for the web UI.  No I/O; thread-safe.
  */
 #include "api/web/totals.h"
 

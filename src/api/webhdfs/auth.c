@@ -8,11 +8,11 @@
  * `doas` parameter may then switch to another user.
  *
  * Any web page can make a browser send user.name, and the browser adds its
- * stored secret, Kerberos ticket or cookie.  A cross-site request is therefore
- * accepted only with a token.
+ * stored name and secret, Kerberos ticket or cookie.  A cross-site request is
+ * therefore accepted only with a token.
  *
- * The slow paths are Kerberos, which runs in the thread pool, and users or
- * tokens that must be looked up at the master.
+ * Authentication is asynchronous in two cases: Kerberos runs in the thread
+ * pool, and some users and tokens must be looked up at the master.
  */
 #include <arpa/inet.h>
 #include <errno.h>

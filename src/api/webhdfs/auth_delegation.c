@@ -2,10 +2,11 @@
  * Authenticates WebHDFS requests by delegation token, and issues, renews and
  * cancels such tokens.
  *
- * The signature proves who owns a token.  The master knows whether it is still
- * valid, and its reply is cached for two seconds.
+ * The signature proves the owner of a token.  The master knows whether it is
+ * still valid, and its reply is cached for two seconds.
  *
- * A redirect token is limited to one operation on one path.  If the client
+ * A redirect token authenticates the client at the gateway that it is
+ * redirected to.  It is limited to one operation on one path.  If the client
  * authenticated with a token, the redirect token has the same number and dates,
  * and expires with it.  The master does not track other redirect tokens; they
  * expire at their maximum date.

@@ -7,8 +7,8 @@
  *
  * Clients parse the identifier, so it has the HDFS layout: version 0; the
  * strings owner, renewer and real user; and the numbers issue date, maximum
- * date, sequence number and key ID.  The last two hold 31 bits each of
- * `number`.
+ * date, sequence number and key ID.  The last two each contain 31 bits of
+ * `number`, by which acached identifies the token.
  */
 #include "api/webhdfs/auth_token.h"
 

@@ -2,8 +2,9 @@
  * The WebHDFS operations that create or extend entries: CREATE, APPEND, MKDIRS
  * and CREATESYMLINK.
  *
- * Unlike Hadoop's NameNode, the first step of CREATE already rejects what the
- * second step would.  The client thus gets the error before it uploads the
+ * CREATE takes two requests: the first is redirected, and the second carries
+ * the data.  Unlike in Hadoop's NameNode, the first already fails if the second
+ * would be rejected.  The client thus gets the error before it uploads the
  * file.
  */
 #include <errno.h>

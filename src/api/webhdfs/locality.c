@@ -2,10 +2,10 @@
  * Registers this WebHDFS gateway with the master, and queries the master for
  * the gateway to redirect a client to.
  *
- * Registration is a long poll: the master holds each announcement for one
- * second, and the next is sent immediately.  If an announcement fails or finds
- * no worker on this host, it is retried after a pause, because the worker may
- * not have registered yet.
+ * Registration is a long poll: the master delays its reply to each announcement
+ * by one second, and the next announcement is sent immediately.  If an
+ * announcement fails or finds no worker on this host, it is retried after a
+ * pause, because the worker may not have registered yet.
  */
 #include "api/webhdfs/locality.h"
 

@@ -1,8 +1,9 @@
 /*
  * The WebHDFS operations OPEN and GETFILECHECKSUM.
  *
- * Both steps look up the file and validate the request.  The first step then
- * redirects, and the second reads the data.
+ * Each takes two requests, or steps.  Both look up the file and validate the
+ * parameters.  The first step then redirects the client, and the second reads
+ * the data.
  *
  * If the file gets a new version before the first byte is sent, the second step
  * restarts.  However, the Hadoop client repeats the second step with an offset

@@ -3,8 +3,8 @@
  * share.
  *
  * gateway.c looks up the operation, authenticates the user, parses the path,
- * and calls the operation's `serve`.  That function responds exactly once,
- * before or after it returns.
+ * and calls the operation's `serve` callback.  That function responds exactly
+ * once, before or after it returns.
  *
  * The gateway acts as both NameNode and DataNode.  OPEN, CREATE, APPEND and
  * GETFILECHECKSUM have two steps: the first redirects, and the second, marked

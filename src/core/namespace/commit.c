@@ -1,11 +1,13 @@
 /*
  * Applies the journal records for written data.  `commit` makes a draft the new
- * version of a file, and `restage` changes the workers that hold the draft.
+ * version of a file, and `restage` changes the workers that store the draft.
  *
  * A commit gives the file a new id and clears its storage version, because the
- * storage does not have the data until the put has ended.  A persist operation
- * that has already claimed the file continues with the older version.  The
- * commit of a spilled upload is the exception (spill.h).
+ * storage does not have the data until it is uploaded.  An upload that is
+ * already scheduled continues with the older version.
+ *
+ * A spilled file, which was uploaded while it was written, is already in the
+ * storage when it is committed.  spill.h describes that case.
  */
 
 #include <errno.h>

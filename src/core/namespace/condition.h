@@ -1,7 +1,8 @@
 /*
  * Conditional write-back: records what the storage must have at a file's path
- * for a put or move to proceed, so that another writer's changes are not
- * overwritten.  Private to core/namespace; other code uses conflicts.h.
+ * for an upload (a put) or a rename (a move) to proceed, so that another
+ * writer's changes are not overwritten.  Private to core/namespace; other code
+ * uses conflicts.h.
  *
  * An exclusive create requires that the name is absent.  An append or in-place
  * edit requires the version that it was based on.  A plain overwrite or rename

@@ -2,13 +2,14 @@
  * Resolves conflicts with other writers of a storage, and logs them
  * (conflicts.h).
  *
- * A put that hits a conflict ends.  Our file gives up the name as its enum
- * conflict_outcome specifies and, unless it is dropped, is put again under its
- * new name.
+ * An upload (a put) that hits a conflict ends, and the other writer's file
+ * keeps the name.  Depending on enum conflict_outcome, our file is discarded,
+ * or is renamed and uploaded again under its new name.
  *
- * A move that hits a conflict has left our file at the source, which later
- * operations may overwrite.  So unless the rename can simply be undone, the
- * move is redirected to the conflict name and continues.
+ * A rename in the storage (a move) that hits a conflict has left our file at
+ * the source, which later operations may overwrite.  So unless the rename can
+ * simply be undone, the move is redirected to the name NAME.conflict-ID and
+ * continues.
  */
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* The ring buffer of recently moved and removed entries (departed.h). */
+/* The ring buffer of recently renamed and removed entries (departed.h). */
 
 #include "core/namespace/departed.h"
 

@@ -1,8 +1,8 @@
 /*
- * Remembers recently moved and removed entries, for requests that were in
+ * Remembers recently renamed and removed entries, for requests that were in
  * progress at the time.
  *
- * For a moved entry it keeps the old name, so that a listing can resume after
+ * For a renamed entry it keeps the old name, so that a listing can resume after
  * it.  For a removed entry it keeps the access ACL.  The records are in a ring
  * buffer outside the checkpointed image, so no journal command may depend on
  * them.

@@ -5,18 +5,18 @@
  * reports 0.  Such a directory (DIR_TIME_OURS) gets the time at which it was
  * first seen.  Its first listing then sets the time to that of its newest file.
  *
- * When a complete listing changes, the directory gets the time of that command,
- * and always a later time than before.  Programs that cache directory contents
- * rely on this.
+ * When a fully listed directory is found to have changed in the storage, it
+ * gets the time of the journal command that records the change, and always a
+ * later time than before.  Programs that cache directory contents rely on this.
  *
  * When a name is created or removed through acached, the directory gets the
  * time of that change, not the time at which it was persisted (OWN_TIME).
  *
  * The ctime of an unmodified directory equals its mtime, except that the first
  * listing does not change it; otherwise tar would report a change while
- * reading.  The image has no field for the time before that listing, so a
- * direct-mapped cache outside the image holds it.  After a restart or a cache
- * collision, the ctime falls back to the mtime.
+ * reading.  The checkpoint format has no field for the time before that
+ * listing, so it is stored in a direct-mapped cache that is not checkpointed.
+ * After a restart or a cache collision, the ctime falls back to the mtime.
  */
 
 #include "base/time_ns.h"

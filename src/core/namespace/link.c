@@ -2,10 +2,10 @@
  * Creates hard links, and keeps the entries for all names of a file identical.
  * links.h explains the terms *primary* and *secondary*.
  *
- * A secondary needs a put after it is created and after each commit.  That put
- * has no draft of its own.  The leader looks up the primary when the operation
- * starts, and a worker copies the primary's object or reads the file like any
- * client.
+ * A secondary needs an upload (a put) after it is created and after each
+ * commit.  That put has no draft of its own.  The leader looks up the primary
+ * when the operation starts, and a worker copies the primary's object or reads
+ * the file like any client.
  */
 
 #include <errno.h>

@@ -2,11 +2,12 @@
  * Finds where an entry currently is in its storage while renames are still
  * being written back.
  *
- * The namespace has the paths that the storage will have after all pending
- * moves.  To find an entry's data, its path is traced backward through those
- * moves, latest first.  To find the entry that a move carries, the path is
- * traced forward.  Ended moves can be ignored, because overlapping moves end in
- * order.
+ * A *move* is a rename that is to be applied to the storage.  The namespace
+ * already has the paths that the storage will have after all pending moves.  To
+ * find an entry's data, its path is traced backward through those moves, latest
+ * first.  To find the entry that a move belongs to, the later moves are applied
+ * to its target path.  Ended moves can be ignored, because overlapping moves
+ * end in order.
  */
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /*
- * An index of the storage paths that persist operations refer to.  It tells
+ * An index of the storage paths that persist operations refer to.  It shows
  * where the storage is out of date and must not be consulted.
  *
  * The index is a tree with a node for each such path and each of its ancestors.

@@ -2,12 +2,14 @@
  * Applies the journal records in which the leader reports the progress of
  * write-back: `persist` and `moved`.
  *
- * A claim creates a persist operation for a queued entry (persist_ops.h).  When
+ * Changed entries wait in a backlog.  When the leader selects (*claims*) one
+ * for write-back, a persist operation is created for it (persist_ops.h).  When
  * the operation ends, the entry leaves the backlog unless it has changed in the
  * meantime.  It keeps its id, and records the version that it now has in the
  * storage.
  *
- * If the arena is full, a record is applied as far as space allows.
+ * If the namespace's memory (the arena) is full, only those items of a record
+ * that fit take effect.
  */
 
 #include <errno.h>

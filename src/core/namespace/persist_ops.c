@@ -3,9 +3,9 @@
  * storage: it is created, is pending, ends, and is settled (persist_ops.h).
  *
  * A pending operation is in a list ordered by number, and in a hash table.  A
- * move is also in the list of moves, which locate.c follows.  An ended
- * operation waits in a queue until a `settle` record frees it.  It holds
- * references to its path nodes until then.
+ * move (a rename in the storage) is also in the list of moves, which locate.c
+ * follows.  An ended operation waits in a queue until a `settle` record frees
+ * it.  It holds references to its path nodes until then.
  */
 
 #include <string.h>

@@ -1,17 +1,20 @@
 /*
  * Write-back: tracks the changes that the storages do not have yet, and the
- * *persist operations* (put, move, delete and so on) that apply them there.
+ * *persist operations* that apply them there.  A *put* uploads a file, and a
+ * *move* renames a file or directory in the storage.  Other operations delete,
+ * set attributes and so on.
  *
- * A created or modified entry first waits in a *backlog*. It gets an operation
- * only when the leader *claims* it, with the path that it has at that time.  A
- * short-lived temporary file therefore never reaches the storage.  Renaming or
- * removing something that the storage has creates an operation immediately.
- * Mount points, pipes and sockets get no operations.
+ * A created or modified entry first waits in a *backlog*.  It gets an operation
+ * only when the leader selects (*claims*) it, with the path that it has at that
+ * time.  A short-lived temporary file therefore never reaches the storage.
+ * Renaming or removing something that the storage has creates an operation
+ * immediately.  Mount points, pipes and sockets get no operations.
  *
  * A file is not moved if the storage may have an older version of it.  Its
  * rename becomes a put at the new path and a delete at the old one.  Each has
- * the other path as its `to`, only to order them.  The delete may remove the
- * only stored copy, so such a put is abandoned only if its version is obsolete.
+ * the other's path in its field `to`, only so that the two run in order.  The
+ * delete may remove the only stored copy, so the leader *abandons* such a put
+ * (gives it up without a result) only if its version is obsolete.
  *
  * Two operations *overlap* if a path of one equals, or is below, a path of the
  * other.  The leader must not start an operation until the journal has the end
@@ -26,7 +29,8 @@
  * abandoned move or delete the storage's state wins, and the affected
  * directories are listed again.
  *
- * Views are valid until the next namespace_apply().
+ * The view structs that the queries return are valid until the next
+ * namespace_apply().
  */
 
 #pragma once

@@ -9,9 +9,10 @@
  * the first batch of inodes.  The leader writes `reclaim` records, one at a
  * time, to free the rest.
  *
- * This starts only with the first `reclaim` record.  A journal without one
- * comes from a release that freed everything at once, and replaying it must
- * assign the same ids.
+ * Incremental freeing is enabled by the first `reclaim` record, which the
+ * leader writes even if there is nothing to free.  Before that record, a
+ * removal frees everything at once.  Older releases did so, and replaying their
+ * journals must assign the same ids.
  *
  * The list is a stack.  When a subdirectory is reached, its index is pushed on
  * top, so the stack is never deeper than the removed tree.

@@ -2,14 +2,14 @@
  * Applies the `rename` journal record, and creates the persist operations that
  * repeat the rename in the storage.
  *
- * An entry that the storage may have is moved there.  An entry that the storage
- * does not have yet needs no move: it is put under the name that it has when
- * the leader claims it, and a file that it replaces stays in the storage until
- * then.
+ * An entry that the storage may have is renamed there too, by a persist
+ * operation called a move.  An entry that the storage does not have yet needs
+ * no move: it is uploaded under the name that it has when the leader schedules
+ * its write-back, and a file that it replaces stays in the storage until then.
  *
  * An outdated stored version is never moved, because other readers of the
- * storage would mistake it for the file.  Instead, the current version is put
- * immediately, and the old one is deleted afterwards.
+ * storage would mistake it for the file.  Instead, the current version is
+ * uploaded immediately, and the old one is deleted afterwards.
  *
  * Two stored entries are exchanged through a unique temporary name.
  */

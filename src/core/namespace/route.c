@@ -1,6 +1,6 @@
 /*
- * Traces a directory back through its pending moves, to find where the storage
- * has its entries now (route.h).
+ * Traces a directory back through its pending moves (renames in the storage),
+ * to find where the storage has its entries now (route.h).
  */
 
 #include "core/namespace/route.h"

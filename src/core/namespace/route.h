@@ -1,13 +1,14 @@
 /*
- * Tells the master where to list or look up a directory in the storage while a
- * rename of the directory is still being written back.
+ * Determines where the master has to list or look up a directory in the storage
+ * while a rename of the directory is still being written back.
  *
- * Overlapping moves run one after the other, so only the first pending move of
- * a directory can be running.  Each entry is then at the source of that move,
- * at its target, or at both, and it is deleted from the source only after it
- * has arrived.  Reading the source first and the target second therefore finds
- * every entry.  It also finds entries whose removal is still pending, which the
- * reader must filter out.
+ * Such a rename in the storage is called a move.  Overlapping moves run one
+ * after the other, so only the first pending move of a directory can be
+ * running.  Each entry is then at the source of that move, at its target, or at
+ * both, and it is deleted from the source only after it has arrived.  Reading
+ * the source first and the target second therefore finds every entry.  It also
+ * finds entries whose removal is still pending, which the reader must filter
+ * out.
  */
 
 #pragma once

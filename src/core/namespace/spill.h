@@ -4,7 +4,7 @@
  *
  * The namespace does not know about a spill until it is committed.  The commit
  * creates a version whose data the storage already has under a hidden name, and
- * a persist operation that moves it to the file's path.
+ * a persist operation that renames it to the file's path.
  */
 #pragma once
 

@@ -7,12 +7,13 @@
  *   is back.
  * - A renamed directory is merged with the one in the storage, and is listed
  *   again too.
- * - Before a file of a renamed directory, a new link or a new directory takes
- *   the place of an unseen file, a persist operation moves that file to another
- *   name.
+ * - A file in the storage that acached has never seen may be in the way of a
+ *   new link, a new directory, or a file inside a renamed directory.  A persist
+ *   operation then first renames the unseen file.
  *
- * A regular file needs nothing here.  A create without O_TRUNC is conditional,
- * and any other create or rename of a file is meant to replace what exists.
+ * Creating or renaming a regular file directly needs none of this.  A create
+ * without O_TRUNC is conditional, and any other create or rename of a file is
+ * meant to replace what exists.
  */
 
 #include <errno.h>

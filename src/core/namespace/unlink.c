@@ -8,7 +8,7 @@
  * Usually the storage state (version, dirty state and persist operations) stays
  * with the name.  That needs no storage request, so a temporary file that is
  * linked and unlinked is uploaded only once.  But if only the primary has an
- * object so far, that object is moved to the heir's name as in a rename.
+ * object so far, that object is renamed in the storage to the heir's name.
  */
 
 #include <errno.h>

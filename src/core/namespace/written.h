@@ -8,9 +8,9 @@
  * must not change.
  *
  * An unmodified inode shares its struct attrs with other inodes.  An inode that
- * was modified through acached, and every directory above it, has a private
- * struct own instead, which takes 48 bytes for a file.  While it has
- * unpersisted changes, it also has a struct dirty_state.
+ * was modified through acached, and every directory above it, has its
+ * attributes in a private `struct own` instead, which takes 48 bytes for a
+ * file.  While it has unpersisted changes, it also has a struct dirty_state.
  *
  * None of this is allocated before the first journal record that requires write
  * support (journal_record_needs()).  Until then, records produce exactly the

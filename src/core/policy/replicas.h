@@ -1,10 +1,10 @@
 /*
  * Decides how many replicas a popular block should have, and on which workers.
  *
- * The block's home worker decides once per second, based on *heat*: a count of
- * uses that halves every REPLICAS_HALF_MS.  A use is an open, or one second in
- * which one client reads.  A single pass by one reader therefore never makes a
- * block hot, however much it reads.
+ * The home worker, which hashing assigns to the block, decides once per second,
+ * based on *heat*: a count of uses that halves every REPLICAS_HALF_MS.  A use
+ * is an open, or one second in which one client reads.  A single pass by one
+ * reader therefore never makes a block hot, however much it reads.
  *
  * The number of replicas doubles while reads queue up at the existing ones, or
  * while each has many uses.  It does not grow if the heat is already falling,

@@ -9,12 +9,14 @@
  * ESTALE.  On the last attempt it must do what a local disk does with an inode
  * that lost its name after the lookup (stale_node.h).
  *
- * Requests do not say that they are a retry.  One counts as such if its thread
- * was refused a short time ago and has looked the node up since.  Threads of
- * another PID namespace all have the number 0, and count as one thread.
+ * FUSE does not mark a request as a retry.  A request counts as one if its
+ * thread was *refused* (got ESTALE from us) a short time ago, and has looked
+ * the node up since.  Threads of another PID namespace all have the number 0,
+ * and count as one thread.
  *
  * A wrong guess would send a write to a file that lost its name long ago.  So
- * the kernel may not cache the name of a file that such a thread looks up: its
+ * when a recently refused thread looks up a writable file, the reply has an
+ * entry timeout of 0.  The kernel does not cache the name, and the thread's
  * next call then begins with a lookup of its own.
  *
  * Use it from one event loop only.

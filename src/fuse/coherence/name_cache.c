@@ -82,7 +82,7 @@ static void drop_if_invalid(void *arg, uint64_t dir, struct known_name *k)
 		k->stamp = (struct lease_stamp){ 0 };
 }
 
-/* The answers to two changes may come in either order. */
+/* The replies to two changes may arrive in either order. */
 static void update_name(void *arg, uint64_t dir, struct known_name *k)
 {
 	const struct entry_update *m = arg;

@@ -2,8 +2,9 @@
  * Decides whether a short READ may succeed while the kernel's file size may be
  * too large; oversize.h explains the problem.
  *
- * Time is counted in timer ticks, so a stall of this process, during which
- * READs queue up unseen, does not count as quiet time.
+ * Some decisions require a quiet period, without writes or invalidations.  That
+ * period is counted in timer ticks, so that it excludes a stall of this
+ * process, during which READs queue up unseen.
  */
 #include "fuse/coherence/oversize.h"
 
@@ -194,7 +195,7 @@ void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
 			o->suspected = false;
 		else /* The kernel ignores the size from other READs now. */
 			oversize_notified(o);
-		/* The reader may have yet to wake up and apply the size. */
+		/* The reader may not have woken up and applied the size yet. */
 		oversize_guard(o, r->thread);
 	}
 	o->end_cached |= is_short;

@@ -7,16 +7,18 @@
  * arrived while it was in flight.  Then the kernel shows zeros up to its size.
  *
  * So a short READ succeeds only if it cannot have been disturbed.  Otherwise
- * writes and invalidations pause, and the READ fails once the node is quiet.
- * The program does not see a failed read-ahead: the kernel sends a new READ.
+ * writes and invalidations pause, and once none is in flight, we fail the READ
+ * on purpose.  The program does not see a failed read-ahead: the kernel sends a
+ * new READ.
  *
- * A notification cannot have disturbed a READ that is queued after it.  The end
- * of a write is not reported.  It is known when the same thread sends another
- * request, and assumed OVERSIZE_QUIET_MS after the reply otherwise.
+ * A notification cannot have disturbed a READ that is queued after it.  The
+ * kernel does not report when it has finished a write(2).  That is known when
+ * the same thread sends another request, and assumed OVERSIZE_QUIET_MS after
+ * the reply otherwise.
  *
- * A cached append that waits for the READ's page lock is not reported either,
- * and also makes the kernel ignore the size.  Failing the READ would not help,
- * as its retry may take the lock first.
+ * One race remains.  An append through the page cache that waits for the READ's
+ * page lock is invisible to us, and also makes the kernel ignore the size.
+ * Failing the READ would not help, as its retry may take the lock first.
  */
 #pragma once
 

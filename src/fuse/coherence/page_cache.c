@@ -7,16 +7,18 @@
  * Stale ranges are merged while an invalidation runs.  The record is freed with
  * the node's last descriptor.
  *
- * A cached append still occurs after fcntl(F_SETFL), and before Linux 6.6 on a
- * descriptor that has to allow shared mappings.  If it lands at another offset
- * than the kernel has assumed, the pages that it has filled are invalidated.
- * Its last page is locked unless that was read before, and is then left out.
- * If the page was evicted since that read, the invalidation cannot end before
- * the reply.  The write then fails, which makes the kernel discard its pages.
+ * An append through the page cache still occurs after fcntl(F_SETFL), and
+ * before Linux 6.6 on a descriptor that has to allow shared mappings.  If it
+ * lands at another offset than the kernel has assumed, the pages that it has
+ * filled are invalidated.  The kernel keeps the last page locked during the
+ * WRITE, unless that page was read before.  Invalidating a locked page would
+ * deadlock, so that page is left out.  If the page was read but has been
+ * evicted since, it is locked after all, and the invalidation cannot end before
+ * the reply.  We then fail the write, which makes the kernel discard its pages.
  *
- * The same applies to a write beyond the end of file that the kernel knows.
- * Newer kernels treat the gap as a hole, and zero it in the page that contains
- * the old end.
+ * Pages are invalidated in the same way after a write that starts beyond the
+ * kernel's end of file.  Newer kernels treat the gap as a hole, and zero it in
+ * the page that contains the old end.
  */
 #include "fuse/coherence/page_cache.h"
 
@@ -174,7 +176,8 @@ static void cache_collect(struct node_cache *c)
 	    open_files_count(&fs->open, c->node).all ||
 	    !oversize_is_idle(&c->oversize))
 		return;
-	if (c->oversize.suspected) /* The next open asks for the size. */
+	if (c->oversize.suspected) /* The next open makes the kernel request the
+				      size. */
 		session_expire_attrs(fs->o.device, c->node);
 	oversize_close(&c->oversize);
 	map_remove(&fs->pages->caches, c->node);
@@ -290,7 +293,8 @@ static struct workpool *pages_pool(struct pages *pages)
 {
 	if (!pages->pool && workpool_new(&pages->pool, "pages", THREADS)) {
 		log_error("cannot start threads", "pool=%s", "pages");
-		_exit(EXIT_FAILURE); /* The next process invalidates all. */
+		_exit(EXIT_FAILURE); /* The next fuse process invalidates all
+					pages. */
 	}
 	return pages->pool;
 }

@@ -1,13 +1,13 @@
 /*
  * Keeps the kernel's page cache of a node (an inode) coherent when the content
- * changes without passing through that cache: by a direct write, or by a
- * *move*, in which the node switches to a version from another host.
+ * changes without passing through that cache: by a direct write, or because the
+ * node switches to a version from another host (called a *move* here).
  *
  * There are three rules:
  *
  * 1. Stale pages are invalidated before the kernel learns a larger size, which
  *    would expose the zeros behind the old end.  So a direct write is answered,
- *    and a size is let through, only after the invalidation.
+ *    and a new size is reported to the kernel, only after the invalidation.
  * 2. Appends are direct writes (write.c), because the kernel picks their offset
  *    from a size that may be stale.  A direct write locks no page, so it can
  *    wait for an invalidation.
@@ -16,8 +16,10 @@
  *
  * Rule 1 does not protect a read(2) that holds the old last page already: the
  * kernel reads the size afterwards, and an invalidation does not wait for it.
- * So a reader is direct if the size is likely to change (open.c).  A cached
- * append would fill that page in place, but it defeats rule 3, and for longer.
+ * So a reader is opened with direct I/O if the size is likely to change
+ * (open.c).  Appending through the page cache would avoid this race by filling
+ * that page in place.  But it would open a longer race, in which the kernel
+ * ignores the size from a short READ (rule 3).
  *
  * The invalidations of a node run one at a time.  Every `done` callback may be
  * called before the function returns.
@@ -47,7 +49,8 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 /* Before a reply with the node's attributes: makes the kernel ignore a size
  * that rule 1 forbids.  stat(2) still returns it. */
 void pages_hide_length(struct fs *fs, const struct node *n);
-/* For a GETATTR: whether it is the first one since the node has moved. */
+/* For a GETATTR: whether it is the first one since the node switched versions.
+ */
 bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node);
 /* Call when a GETATTR is answered without waiting. */
 void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread);
@@ -66,7 +69,7 @@ void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
 void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* As session_options.drained. */
 void pages_note_drained(void *fs);
-/* The kernel was told to expire the node's attributes. */
+/* The kernel was notified to expire the node's attributes. */
 void pages_note_expiry(struct fs *fs, fuse_ino_t node);
 /* Whether a move that no program has asked for should be postponed: it would
  * break rule 3, or misplace an append that is not direct. */

@@ -1,10 +1,11 @@
 /*
- * Moves an open node to the latest version of its file.
+ * Switches an open node (the kernel's inode) to the latest version of its file.
  *
  * Usually a lease guarantees that the node's version is the latest, and no call
- * is needed.  Otherwise the master returns the latest version, together with a
- * write plan for it.  If the node has been edited or committed in the meantime,
- * the procedure starts again after that commit.
+ * is needed.  Otherwise the master returns the latest version, together with
+ * its write plan (write type, replica count and quota).  If the node has been
+ * edited or committed in the meantime, the procedure starts again after that
+ * commit.
  */
 #include "fuse/coherence/revalidate.h"
 
@@ -144,7 +145,7 @@ static int begin_to_write(struct node_revalidation *f,
 	return write_handle_open(fs, n, &p->attr, &p->plan, start);
 }
 
-/* The file was removed after the lookup.  Nothing of it is ever committed. */
+/* The file was removed after the lookup.  Its edits are never committed. */
 static int write_unlinked(struct node_revalidation *f)
 {
 	static const struct write_plan plan = { .type = WRITE_MUST_CACHE };

@@ -1,8 +1,8 @@
 /*
- * Revalidates an open node (the kernel's inode): moves it to the latest version
- * of its file.  This provides close-to-open consistency for a file that is
- * being written on this mountpoint, and lets the new holder of a lock see the
- * writes of earlier holders.
+ * Revalidates an open node (the kernel's inode): switches it to the latest
+ * version of its file.  This provides close-to-open consistency for a file that
+ * is being written on this mountpoint, and lets the new holder of a lock see
+ * the writes of earlier holders.
  *
  * Uncommitted local edits are committed first, on top of the other host's
  * version.  A node that uses passthrough cannot change version.

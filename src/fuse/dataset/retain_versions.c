@@ -4,10 +4,11 @@
  *
  * Its snapshot has too many files to report them all as open.  Instead, every
  * few seconds each worker is asked, page by page, which versions it is about to
- * drop.  The next call tells it which of those are in the snapshot.
+ * drop.  The next call reports which of those are in the snapshot.
  *
- * A failed call is retried in the next round; a worker waits for ten rounds.
- * While no master is reachable, the last known list of workers is used.
+ * A failed call is retried in the next round.  Without an answer, a worker
+ * keeps an old version for ten rounds before it drops it.  While no master is
+ * reachable, the last known list of workers is used.
  */
 #include "fuse/dataset/dataset.h"
 

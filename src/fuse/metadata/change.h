@@ -1,17 +1,18 @@
 /*
- * FUSE requests that modify the namespace.  This extends request.h with one
- * change at the master.
+ * FUSE requests that modify the namespace.  Each is a request as in
+ * fuse/request.h that also makes one modifying call to the master.
  *
  * The change is applied exactly once, even if the kernel resends the request to
  * a restarted fuse process.  The leases and the name cache (name_cache.h) are
- * updated before `answer` is called, and r->stamp is the lease stamp of the
- * returned attributes.
+ * updated before the success callback `answer` runs.  r->stamp is then the
+ * lease stamp of the returned attributes, which shows whether they are still
+ * valid (client/leases.h).
  *
- * Such a request is interrupted only if the program exits; neither `answer` nor
- * `fail` is called then.  While the change is in flight to the master, it is
- * not interrupted at all.  Otherwise the kernel would keep names that the
- * change has invalidated, and would let the next program proceed before it is
- * applied.
+ * An interrupt cancels such a request only if the program is exiting; neither
+ * `answer` nor `fail` is called then.  While the change is in flight to the
+ * master, even that interrupt has no effect.  Otherwise the kernel would keep
+ * names that the change has invalidated, and would let the next program proceed
+ * before it is applied.
  */
 #pragma once
 
@@ -33,7 +34,7 @@ void change_call_again(struct request *r, struct client_operation change);
 struct client_at change_at(const struct request *r);
 
 /* Whether the caller is in the group.  If its supplementary groups cannot be
- * found out, it is in none of them. */
+ * determined, it is in none of them. */
 bool change_is_by_member(const struct request *r, uint32_t gid);
 /* Whether the caller is root or a member of that group, so that its changes
  * leave a file of the group set-group-ID. */

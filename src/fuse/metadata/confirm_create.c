@@ -1,4 +1,7 @@
-/* Holds a link or rename request until the storage has the new name. */
+/*
+ * Delays the reply to a link or rename request until the storage has the new
+ * name.
+ */
 #include "fuse/metadata/confirm_create.h"
 
 #include <errno.h>
@@ -13,7 +16,7 @@ struct confirming {
 	struct request *request;
 	struct client *client;
 	uint64_t id;
-	/* The request's operations while it is held. */
+	/* The request's operations while it is delayed. */
 	struct request_ops ops;
 };
 

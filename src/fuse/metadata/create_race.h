@@ -13,6 +13,6 @@
 #include "fuse/metadata/change.h"
 
 /* Takes over a CREATE that has failed with -EEXIST, and answers it.  If the
- * name is missing by now, `create_again` is called to go on instead. */
+ * name is missing by now, `create_again` is called instead. */
 void create_race_open(struct request *r,
 		      void (*create_again)(struct request *r));

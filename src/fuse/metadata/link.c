@@ -3,8 +3,9 @@
  * the same id at the master, so the kernel gets one node for them, with one
  * page cache and one writer.
  *
- * The request's node is the new directory, its text the new name, and its
- * `offset` the node of the file.
+ * The generic fields of the request are used as follows: its node is the
+ * directory of the new link, its text is the link's name, and its `offset` is
+ * the node of the existing file.
  */
 
 #include <errno.h>

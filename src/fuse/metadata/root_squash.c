@@ -71,7 +71,7 @@ static void take_attr(struct squash_check_state *c, const struct attr *a)
 		take_rights(c, (schema_bytes){ 0 });
 }
 
-/* The last attributes of a node do not say whether it had an ACL. */
+/* The last attributes of a node do not show whether it had an ACL. */
 static void take_removed(struct squash_check_state *c)
 {
 	c->attr.flags |= ATTR_HAS_XATTRS;

@@ -6,7 +6,7 @@
  *
  * The first three take three calls to the master: for the node's mount and its
  * path in that mount, for the mount's path, and a stat of the full path.
- * `cached` then also queries the worker that holds the file.
+ * `cached` then also queries the worker that caches the file.
  */
 
 #include <errno.h>

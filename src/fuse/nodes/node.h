@@ -1,11 +1,11 @@
 /*
  * The state of one node (the kernel's inode) whose file is written on this
- * mountpoint, or followed while another host changes it.  nodes.h has the table
- * of these nodes.
+ * mountpoint, or is kept up to date with another host's appends, as for `tail
+ * -f`.  nodes.h has the table of these nodes.
  *
- * The state has five independent dimensions, each an enum.  Change them only
- * through the functions here and nodes_bind(), and call nodes_save() afterwards
- * so that the change survives a restart of the fuse process.
+ * The state consists of five independent enums.  Change them only through the
+ * functions here and nodes_bind(), and call nodes_save() afterwards so that the
+ * change survives a restart of the fuse process.
  *
  * The assertions check only the order of this process's own steps.  The kernel
  * and other hosts may remove, replace or reopen a file in any state, and may

@@ -1,6 +1,6 @@
 /*
  * The table of nodes (the kernel's inodes) whose files are or were written on
- * this mountpoint, or followed while another host changed them.
+ * this mountpoint, or kept up to date with another host's appends.
  *
  * Any other node represents one immutable version of a file, and has the id of
  * that version.  A commit creates a new version, but programs must keep the
@@ -13,9 +13,10 @@
  * its version and is unbound; the new version becomes a separate node.  For
  * writers see revalidate.h, and for readers of a file that only grew, tail.h.
  *
- * The table is in the memory file, so it survives a restart of the fuse
- * process.  When it is full, unused entries are evicted; the kernel gets ESTALE
- * for such a node and repeats the lookup.  Use it from one event loop only.
+ * The table is in shared memory that the supervisor keeps open
+ * (fuse/session/memory_file.h), so it survives a restart of the fuse process.
+ * When it is full, unused entries are evicted; the kernel gets ESTALE for such
+ * a node and repeats the lookup.  Use it from one event loop only.
  */
 #pragma once
 

@@ -4,9 +4,9 @@
  *
  * On a read-only file system the kernel forbids writes to regular files, but
  * allows them to named pipes, which it implements itself.  So the control file
- * is a named pipe.  Each lookup returns a different one out of PIPES, so each
- * program has its own, and the reading end shows when that program closes it or
- * exits.  Writers block while the pipe is not being read.
+ * is a named pipe.  Each lookup returns a different pipe from a fixed pool, so
+ * each program has its own, and the reading end shows when that program closes
+ * it or exits.  Writers block while the pipe is not being read.
  *
  * The reading end must be opened by path, through the mountpoint.  A thread
  * blocked in that open would keep a killed fuse process from being replaced, so

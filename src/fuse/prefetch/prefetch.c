@@ -3,7 +3,7 @@
  * files.
  *
  * A line is read whenever the list is below its limits.  The master resolves
- * the path.  Then the file's worker fetches it, and holds it until we cancel
+ * the path.  Then the file's worker fetches it, and keeps it until we cancel
  * that call, which we do once the program has read the file.
  *
  * Failures are ignored: the program's own read reports them.

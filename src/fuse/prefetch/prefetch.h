@@ -3,10 +3,10 @@
  * writes their paths to the control file (control_file.h), one per line, in the
  * order in which it will read them.
  *
- * Workers fetch and hold the next files of each list, up to the limits FILES
+ * Workers fetch and keep the next files of each list, up to the limits FILES
  * and BYTES in prefetch.c.  Opens show how far the reader has got.  It may skip
  * files, or read at several positions at once, as multi-process data loaders
- * do. When the program closes the control file or exits, the list is discarded
+ * do.  When the program closes the control file or exits, the list is discarded
  * and its files are released.
  *
  * Runs on the event loop's thread.

@@ -10,9 +10,10 @@
  * page cache serves are not seen at all.
  *
  * Otherwise an open is deferred for a small file that was fully cached at its
- * last open and has no grant, for example because its worker is on another
- * host.  The page cache may still have such a file.  If it is closed without a
- * READ, the open is reported to the worker within one second.
+ * last open and for which the worker passed no descriptor, for example because
+ * it is on another host.  The kernel may serve such a file from its page cache
+ * without any READ, so a call to the worker would be wasted.  If it is closed
+ * without a READ, the open is reported to the worker within one second.
  */
 #pragma once
 

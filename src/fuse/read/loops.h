@@ -1,12 +1,13 @@
 /*
- * Spreads the READ requests that workers serve over several event loops.
+ * Spreads READ requests over several event loops, if their data arrives from a
+ * worker through a socket.
  *
  * Such a READ costs two copies, from a socket and into the kernel, which limits
  * one core to a few gigabytes per second.  So the first loop, which receives
  * all FUSE requests, hands reads to other loops.  Each is a thread with its own
- * client and connections.  One more loop is used for every half core that the
- * loops keep busy.  Reads of the same 256 MiB of a file stay on one loop, so
- * that the worker sees one sequential reader.
+ * client and connections.  The number of loops in use grows with their total
+ * CPU load, by one for every half core.  Reads of the same 256 MiB of a file
+ * stay on one loop, so that the worker sees one sequential reader.
  *
  * Call all functions on the first loop.  The threads run until the process
  * exits.

@@ -1,5 +1,8 @@
-/* Registers cached files with the kernel as backing files for FUSE passthrough,
- * and holds their grants while they are open. */
+/*
+ * Registers cached files with the kernel as backing files for FUSE passthrough,
+ * and keeps each file's grant (the descriptor that its worker passed) while the
+ * file is open.
+ */
 #include "fuse/read/passthrough.h"
 
 #include <errno.h>

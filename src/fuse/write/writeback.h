@@ -2,11 +2,12 @@
  * Schedules background commits of a file that stays open for writing, like the
  * write-back of a local file system.
  *
- * A commit is due fuse.commit-interval after the first uncommitted edit.  The
- * master is asked first, so that writes never queue behind a commit while it is
+ * A commit is due fuse.commit-interval after the first uncommitted edit.  It
+ * starts only after the master has answered a query for the file's write
+ * settings, so that writes never queue behind a commit while the master is
  * unreachable.  The commit then waits for a gap between two write calls: the
  * kernel splits a long call into several requests, and does not mark the last.
- * client/writer.h says which edits may be committed this way.
+ * client/writer.h describes which edits may be committed this way.
  */
 #pragma once
 

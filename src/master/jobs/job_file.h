@@ -2,10 +2,10 @@
  * Runs a job's operation on one file, with retries.
  *
  * Each attempt looks the file up by name, since it may have a new version, and
- * calls the job kind's try(), which sends requests to workers.  When they have
- * replied, the kind calls exactly one of job_file_end(), job_file_try_later()
- * and job_file_try().  If the file no longer exists, the work ends without an
- * error.
+ * calls the try() callback of the job's kind (such as load or copy), which
+ * sends requests to workers.  When they have replied, that kind's code calls
+ * exactly one of job_file_end(), job_file_try_later() and job_file_try().  If
+ * the file no longer exists, the work ends without an error.
  */
 #pragma once
 
@@ -32,8 +32,8 @@ void job_file_start(struct running_job *job, const struct inode_view *v,
 		    size_t size, void (*try)(struct job_file *f));
 /* Starts another attempt immediately. */
 void job_file_try(struct job_file *f);
-/* Retries in a second, or fails the file with `code` and `text` after too many
- * attempts.  More attempts are allowed while a worker is unreachable. */
+/* Retries after one second, or fails the file with `code` and `text` after too
+ * many attempts.  More attempts are allowed while a worker is unreachable. */
 void job_file_try_later(struct job_file *f, int code, const char *text);
 /* Ends the piece of work and frees `f`.  A nonzero `code` counts the file as
  * failed; a success must be counted by the kind. */

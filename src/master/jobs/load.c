@@ -1,9 +1,9 @@
 /*
  * The "load" job: preloads all files below some paths into the cache.
  *
- * Each block is loaded by its home worker, and further replicas by the next
- * workers in its placement order.  If the job names hosts, only their workers
- * take part (load_targets.h).  The phases are:
+ * Each block is loaded by its home worker, which hashing assigns to the block,
+ * and further replicas by the next workers in its placement order.  If the job
+ * names hosts, only their workers take part (load_targets.h).  The phases are:
  *
  * 1. Count the files, listing directories from the storage where needed.
  * 2. Load each file: first one replica, then the others, which copy from it.
@@ -240,8 +240,8 @@ struct info_buffers {
 };
 
 /* Describes the file in the request, which saves the worker a `file` call.  The
- * result is empty if some worker has the file cached: the call then tells the
- * loading worker where to copy from. */
+ * result is empty if some worker has the file cached: the call then returns the
+ * workers to copy from. */
 static struct file_info info_for_home(const struct load_file *f,
 				      struct info_buffers *space)
 {

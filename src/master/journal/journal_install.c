@@ -2,9 +2,9 @@
  * Installs the leader's checkpoint on a follower that is too far behind to
  * catch up from the log (Raft's InstallSnapshot).
  *
- * The Raft message contains only a marker that names the checkpoint.  We hold
- * the message back until the checkpoint has been fetched, verified, and loaded
- * next to the live namespace.  libraft then gets the message, and its restore
+ * The Raft message contains only a marker that names the checkpoint.  We delay
+ * the message until the checkpoint has been fetched, verified, and loaded next
+ * to the live namespace.  libraft then gets the message, and its restore
  * callback just swaps the two namespaces.  No failure may happen that late,
  * because libraft ignores a failed restore and counts this member as up to
  * date.

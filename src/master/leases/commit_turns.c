@@ -1,12 +1,16 @@
-/* Tracks the clients whose commits keep failing because another client
- * committed first, and gives each a turn (commit_turns.h). */
+/*
+ * Tracks the clients whose commits keep failing because another client
+ * committed first, and gives each a period in which only it may commit (a
+ * "turn", see commit_turns.h).
+ */
 #include "master/leases/commit_turns.h"
 
 #include <stddef.h>
 
 enum { LOSSES_FOR_TURN = 3, TURN_MIN_MS = 1000, FORGET_MS = 60000 };
 
-/* The time between two losses is about what the client needs to merge. */
+/* The time between two losses is about the time that the client needs to merge.
+ */
 static void note_loss(struct commit_loser *l, uint64_t now_ms)
 {
 	l->turn_ms = TURN_MIN_MS + 2 * (now_ms - l->lost_ms);
@@ -16,7 +20,7 @@ static void note_loss(struct commit_loser *l, uint64_t now_ms)
 	l->losses++;
 }
 
-/* If the table is full, a client is noted at a later loss. */
+/* If the table is full, a client is recorded at a later loss. */
 void commit_turns_note(struct commit_turns *t, uint64_t ino, uint64_t client,
 		       bool lost, uint64_t now_ms)
 {

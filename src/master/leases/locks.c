@@ -2,7 +2,7 @@
  * Grants file locks to mountpoints, and manages their lock sessions (locks.h).
  *
  * A session begins with a journal record.  Each renewal is a long poll that is
- * answered after a second, so the client notices a change of leader at once.
+ * answered after one second, so the client notices a change of leader at once.
  * Locks are set and tested in memory.
  *
  * A session that is not renewed ends with another record.  Its locks are

@@ -1,11 +1,11 @@
 /*
- * Sends metadata invalidations to clients, and holds replies until these are
+ * Sends metadata invalidations to clients, and delays replies until these are
  * acknowledged (sessions.h).
  *
  * A client's first `renew` call is answered once its session is journalled.
  * Each later one is a long poll, answered when a leased directory changes or
- * after a second.  The next `renew` acknowledges the changes, which releases
- * the replies that were held for them.
+ * after one second.  The next `renew` acknowledges the changes, which releases
+ * the replies that were delayed for them.
  *
  * A client that has not renewed for LEASE_MS has stopped using its cache, by
  * its own clock.  Its session then ends, which counts as acknowledging

@@ -2,7 +2,7 @@
  * Keeps the clients' metadata caches coherent (wire/leases.h).
  *
  * A client has a session, in which it holds leases on directories.  The leader
- * sends it invalidations for those directories, and holds the reply to each
+ * sends it invalidations for those directories, and delays the reply to each
  * change until the affected clients have acknowledged them.
  *
  * The journal records only which sessions exist.  A new leader assumes that

@@ -1,11 +1,12 @@
 /*
- * Handles lookups and listings of hidden paths: those with unpersisted changes,
- * for which the storage is out of date (core/namespace/persist_ops.h).
+ * Handles lookups and listings of paths with unpersisted changes.  The storage
+ * is out of date for such a path, so its state there is ignored, or *hidden*
+ * (core/namespace/persist_ops.h).
  *
- * Normally the namespace answers the request in the next loop iteration.  If
- * the directory is being moved and its listing is incomplete, moving.h handles
- * the request.  If that is impossible too, the request waits until the storage
- * has caught up.
+ * Normally the request is answered from the master's own metadata, in the next
+ * loop iteration.  If the directory is being renamed in the storage and its
+ * listing is incomplete, moving.h handles the request.  If that is impossible
+ * too, the request waits until the storage has caught up.
  *
  * Used by loader.c and listing.c.  Runs on the master's loop.
  */

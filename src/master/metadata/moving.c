@@ -1,12 +1,14 @@
 /*
- * Looks up names in, and lists, a directory that the storage is still moving.
+ * Looks up names in, and lists, a directory whose rename in the storage (a
+ * *move*) is still in progress.
  *
  * A request runs these stages, first at the move's source and then at its
  * target: query the storage, check that the route (the pair of paths) is still
  * valid, and journal the new names.
  *
- * If a move ends in the meantime, the waiters go back to the loader, which then
- * uses another route or needs none.
+ * If a move ends in the meantime, the waiting requests are resubmitted to
+ * loader.c, which loads metadata from the storage.  It then uses another route
+ * or needs none.
  */
 
 #include "master/metadata/moving.h"

@@ -1,6 +1,6 @@
 /*
- * Serves lookups and listings in a renamed directory while the storage is still
- * moving its files.
+ * Serves lookups and listings in a renamed directory while the rename of its
+ * files in the storage (the *move*) is still in progress.
  *
  * The source of the move is read first, then its target
  * (core/namespace/route.h).  Only names that the namespace lacks are

@@ -11,8 +11,9 @@
  * A *pass* scans the queued entries, oldest first and one slice per loop
  * iteration, until it reaches entries that were queued just now.  The next pass
  * reconsiders the entries that it skips.  Each mount has its own passes and its
- * own limit, so the backlog of one does not delay the others.  A pass starts
- * after the leading entries of other mounts that the previous pass skipped.
+ * own limit, so the backlog of one does not delay the others.  The mounts share
+ * the queue, so a pass remembers how many entries at its head belong to other
+ * mounts, and the next pass starts behind them.
  *
  * A file that awaits its first commit is never queued, however long that takes.
  * Its writer may be alive, and others would mistake the empty file for its

@@ -4,13 +4,13 @@
  *
  * A worker counts as stopping from its call until shortly after the reply.  A
  * file depends on a stopping worker if that worker has its draft and no other
- * running worker does.  Changes without data depend on it if no worker keeps
- * running.
+ * running worker does.  Changes without data, such as renames and deletes, can
+ * run on any worker.  They depend on it only if no other worker keeps running.
  *
  * One walk over the backlogs serves all stopping workers.  It counts the
- * changes that depend on each, claims the queued ones and expedites their
- * operations.  A call gets its reply after a walk that found nothing pending,
- * or after WAIT_MS.
+ * changes that depend on each, schedules the queued ones for write-back at
+ * once, and expedites their operations.  A call gets its reply after a walk
+ * that found nothing pending, or after WAIT_MS.
  *
  * `stop --persist` promises that nothing is left, but a writer may still commit
  * a draft that the worker has.  So the worker is fenced before that reply: new

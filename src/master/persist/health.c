@@ -2,17 +2,17 @@
  * Detects when write-back makes no progress, and reports it in warnings and
  * metrics.
  *
- * A persist operation is watched from the time it is first attempted or held
- * until its result is journalled.  If it makes no progress for STALL_MS, it is
- * stalled, whatever the reason; its state only determines the reported cause.
- * Entries that have no operation yet can be stalled by a lost worker, by the
- * lack of any worker, or by the journal.
+ * A persist operation is watched from the time it is first attempted, or
+ * deliberately delayed, until its result is journalled.  If it makes no
+ * progress for STALL_MS, it is stalled, whatever the reason; its state only
+ * determines the reported cause.  Entries that have no operation yet can be
+ * stalled by a lost worker, by the lack of any worker, or by the journal.
  *
  * A periodic walk over the backlogs finds the age of the oldest unpersisted
  * data.  The namespace only records the number of the command that wrote it,
  * which command_times.h maps to a time.  For a command from before this master
  * started, the entry's own timestamps may be a better estimate, although they
- * can be later than the write.
+ * can be later than the write, which underestimates the age.
  */
 
 #include <errno.h>

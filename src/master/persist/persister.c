@@ -4,9 +4,9 @@
  *
  * Every event only schedules on_work().  That function replies to waiting
  * clients, starts the operations that are ready, and journals a *round*: one
- * record with the results that have arrived and the entries to claim.  One
- * round is in flight at a time, so a slower journal gets larger rounds.  A
- * rejected round is retried.
+ * record with the results that have arrived and the changed entries that get a
+ * persist operation next (claims.c).  One round is in flight at a time, so a
+ * slower journal gets larger rounds.  A rejected round is retried.
  *
  * Operations that have ended are *settled* once every listing and lookup that
  * the loader started before their end has finished.  The namespace then trusts

@@ -7,16 +7,17 @@
  * own call slots, so one that hangs does not delay the others.
  *
  * A failed operation is retried with exponential backoff.  While retries keep
- * failing, a storage gets only a few of them, and new operations run alongside.
- * No operation is retried or ended while an earlier attempt may still take
- * effect (calls.c).
+ * failing, only a few of them run at a time for each storage, and new
+ * operations run alongside.  No operation is retried or ended while an earlier
+ * attempt may still take effect (calls.c).
  *
- * A put or an attribute change can be abandoned, because its entry is then
- * queued again.  That happens when the entry is removed, when no live worker
- * has its data, or when the operation has failed and is outdated or blocks
- * others.  So these cases do not block other operations.  The exception is a
- * put that implements a rename.  It waits as a move would, even for lost
- * workers, because the older version in the storage is deleted after it.
+ * An upload or an attribute change can safely be abandoned, because its entry
+ * is queued again if it still exists.  It is abandoned when the entry is
+ * removed, when no live worker has its data, or when the operation has failed
+ * and is outdated or blocks others.  So these cases do not block other
+ * operations.  The exception is an upload that implements a rename.  Like a
+ * rename in the storage, it keeps waiting, even for lost workers, because the
+ * older version in the storage is deleted after it.
  */
 
 #include <errno.h>

@@ -2,14 +2,14 @@
  * Serves the call `persist`, with which a client waits until the changes at and
  * below an entry have reached the storage.
  *
- * A wait starts by listing the pending changes.  After each event it drops
- * finished items from the end of that list.  This is cheap however long the
- * list is, and the reply is sent in the loop iteration after the last operation
- * ends.
+ * A wait starts by listing the pending changes.  After each event it pops
+ * finished items off the end of that list, and stops at the first unfinished
+ * one.  This is cheap however long the list is, and the reply is sent in the
+ * loop iteration after the last operation ends.
  *
- * The listed entries are claimed before all others.  If there are only a few,
- * their operations also overtake all others.  After one second the call returns
- * with what is still pending.
+ * The listed entries are scheduled for write-back before all others.  If there
+ * are only a few, their operations also overtake all others.  After one second
+ * the call returns and reports the changes that are still pending.
  */
 
 #include <errno.h>

@@ -15,7 +15,7 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define FIRST_MS  60000  /* after a master has begun to lead */
+#define FIRST_MS  60000  /* after a master becomes the leader */
 #define PERIOD_MS 600000 /* between rounds */
 #define LATE_MS   60000  /* a digest that takes longer is left out */
 #define SEND_MS   10000  /* timeout for sending a digest */

@@ -43,7 +43,7 @@ void durable_registered(struct durable *d, uint32_t worker);
 /* Checks one file for missing replicas. */
 void durable_check(struct durable *d, uint64_t ino);
 
-/* What keeps decommissioned workers from being stopped. */
+/* The data that keeps decommissioned workers from being stopped. */
 struct durable_state {
 	bool settled;              /* the numbers are complete */
 	struct repairs_state only; /* data that only these workers have */

@@ -3,10 +3,10 @@
  * workers that the namespace keeps for each.
  *
  * A worker that does not have the version's draft is removed from the list; if
- * it was the last, the file becomes LOST.  A version with too few replicas on
- * live workers in service is copied to another worker.  Unreachable and
- * decommissioned workers stay at the end of the list.  Runs on the master's
- * loop.
+ * it was the last, the file's persistence state becomes LOST.  A version with
+ * too few replicas on live workers that are not being decommissioned is copied
+ * to another worker.  Unreachable and decommissioned workers stay at the end of
+ * the list.  Runs on the master's loop.
  */
 #pragma once
 

@@ -3,11 +3,11 @@
  * (replaced.h).
  *
  * In each round, all workers are polled in parallel for readers of these
- * versions. Most have none, and are forgotten after REPLACED_MS.  An open
- * version is loaded by the home workers of its blocks, and is polled every
- * second until it is closed. A mountpoint reports an open version to the
- * workers as soon as it learns of the replacement, so the first poll waits for
- * the invalidations to arrive.
+ * versions.  Most have none, and are forgotten after REPLACED_MS.  An open
+ * version is loaded by the workers that hashing assigns to its blocks, and is
+ * polled every second until it is closed.  A mountpoint reports an open version
+ * to the workers as soon as it learns of the replacement, so the first poll
+ * waits for the invalidations to arrive.
  *
  * Failures: while a worker does not reply, nothing is forgotten for up to 30 s.
  * A failed load is retried a few times while the storage still has the version.

@@ -7,7 +7,8 @@
  * seconds.  During that time workers can look up its location, and its draft is
  * retained.  An open version is loaded into the cache, where it survives a
  * change of leader (worker/fetch/in_use.h).  Persist operations that would
- * destroy it in the storage are held until then.  Runs on the master's loop.
+ * destroy it in the storage are delayed until it is cached or has no reader.
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -16,7 +17,7 @@
 #include "master/retention/ended_log.h"
 #include "master/retention/reclaimable.h"
 
-/* Tells whether the mountpoints have received the invalidations up to a
+/* Reports whether the mountpoints have received the invalidations up to a
  * position in the change log (leases/sessions.h). */
 struct invalidation_progress {
 	uint64_t (*position)(void *owner); /* of the last change */

@@ -5,7 +5,7 @@
  * The namespace maps a file to its draft, but not a draft to the persist
  * operations that refer to it.  This module builds that index as operations are
  * created and finish.  After the last one it remembers which version the draft
- * held, until the draft's workers have asked about it.
+ * contained, until the draft's workers have asked about it.
  */
 #include "master/retention/retention.h"
 
@@ -30,7 +30,7 @@ struct tracked_draft {
 	uint32_t workers[DURABLE_MAX];
 	size_t n_workers; /* that have not released it yet */
 
-	/* The version that was persisted from it last; 0: none. */
+	/* The last version persisted from this draft; 0: none. */
 	uint64_t id, mark;
 	enum write_type type;
 	struct list

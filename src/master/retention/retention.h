@@ -1,8 +1,8 @@
 /*
  * Decides how long workers keep drafts, the bytes of written files that they
- * hold until these are persisted (wire/retention.h).
+ * store until these are persisted (wire/retention.h).
  *
- * A draft is needed while it holds the current version of its file, while an
+ * A draft is needed while it contains the current version of its file, while an
  * unfinished persist operation refers to it, and while a client may read a
  * replaced version from it (replaced.h).  Until it is persisted, its replicas
  * are maintained (durable.h).

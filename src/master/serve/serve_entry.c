@@ -4,7 +4,7 @@
  *
  * Each call becomes one journal command.  First, the metadata that the command
  * depends on is loaded from the storage (metadata/precheck.h).  After the
- * command is applied, the reply is held until the other affected mountpoints
+ * command is applied, the reply is delayed until the other affected mountpoints
  * have invalidated their caches.  A command that fails with -EAGAIN, because
  * too many renames are waiting to be persisted, is retried.
  */

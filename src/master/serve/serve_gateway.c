@@ -2,11 +2,11 @@
  * Serves the calls that register gateways, choose one for a client, and locate
  * a file's blocks for Hadoop (wire/gateways.h).
  *
- * A block is read through its home worker, so that worker is listed first even
- * if it has not cached the block yet.  Block reports name files, not blocks.
- * Another worker is therefore listed only if it has the whole file or its
- * draft, or if it has part of the file and placement assigns it a replica of
- * the block.
+ * A block is read through its home worker, which hashing assigns to it.  So
+ * that worker is listed first even if it has not cached the block yet.  Block
+ * reports name files, not blocks.  Another worker is therefore listed only if
+ * it has the whole file or its draft, or if it has part of the file and
+ * placement assigns it a replica of the block.
  */
 
 #include <errno.h>

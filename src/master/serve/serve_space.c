@@ -1,5 +1,9 @@
-/* Serves the calls about the cache space that writers can get
- * (wire/retention.h).
+/*
+ * Serves the calls about cache space for unpersisted writes (wire/retention.h).
+ *
+ * `space` reports how many bytes a writer can still write, for statfs(2).
+ * `draft_mounts` returns the mounts of files, so that a worker can limit the
+ * space that each mount uses.
  */
 
 #include <stdlib.h>

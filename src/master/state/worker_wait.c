@@ -1,5 +1,7 @@
-/* Holds calls back until the workers have registered with a new leader and sent
- * their block reports (worker_wait.h). */
+/*
+ * Delays calls until the workers have registered with a new leader and sent
+ * their block reports (worker_wait.h).
+ */
 #include "master/state/worker_wait.h"
 
 #include <stdlib.h>

@@ -3,9 +3,9 @@
  * which a client is redirected (wire/gateways.h).
  *
  * A gateway announces itself with a long-polling call.  It stays registered
- * while the master holds that call, and for a grace period after the reply, in
- * which it sends the next one.  This state is not journalled, and lasts for one
- * term.  Runs on the master's loop.
+ * while the master delays its reply to that call, and for a grace period after
+ * the reply, in which it sends the next one.  This state is not journalled, and
+ * lasts for one term.  Runs on the master's loop.
  */
 #pragma once
 

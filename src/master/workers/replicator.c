@@ -86,7 +86,7 @@ static unsigned required_replicas(const struct replicator *r, uint64_t file,
 	return min < in_service ? min : in_service;
 }
 
-/* Block reports do not say which blocks of a file a worker has.  So only
+/* Block reports do not specify which blocks of a file a worker has.  So only
  * complete replicas satisfy a policy or a decommission.  Otherwise the workers
  * are asked to load their blocks, which costs nothing if they already have
  * them. */

@@ -3,8 +3,9 @@
  *
  * A file needs another replica in three cases: fewer workers have it than a
  * policy requires; all workers that have it are being decommissioned
- * (workers_retire()); or the cluster is being rebalanced and its home worker
- * lacks it.  Replicas beyond a policy's maximum are dropped.
+ * (workers_retire()); or the cluster is being rebalanced and its home worker,
+ * which hashing assigns to it, lacks it.  Replicas beyond a policy's maximum
+ * are dropped.
  *
  * After a change, all cached files are scanned, one slice per loop iteration.
  * The workers that should have a replica are then asked to load it, starting

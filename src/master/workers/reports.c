@@ -1,6 +1,10 @@
 /*
  * Applies the workers' block reports to the table of which worker caches which
- * file, and tracks orphaned files and missed TTLs.
+ * file.
+ *
+ * Also tracks orphans (reported files that are not in the namespace) and missed
+ * TTLs.  A TTL is missed if it expires while a worker is unreachable, so that
+ * the worker still has to drop the files.
  */
 
 #include "master/workers/reports.h"

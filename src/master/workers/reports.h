@@ -1,6 +1,6 @@
 /*
- * Processes block reports, in which workers tell the masters which files they
- * have cached.
+ * Processes block reports, in which workers report to the masters which files
+ * they have cached.
  *
  * Followers receive the reports too.  A new leader therefore already knows
  * where files are cached, and workers only send it the difference.  This state

@@ -3,7 +3,8 @@
  *
  * Requests carry the mount's credentials, and are retried by http_call.h.
  * http_op_read() sends Get Blob, http_op_head() sends Get Blob Properties, and
- * azure_op_list() sends List Blobs.  An op with a `step` sends a write request.
+ * azure_op_list() sends List Blobs.  If an operation's `step` pointer is set,
+ * it instead sends that HTTP call of a write (azure_step.h).
  */
 #pragma once
 

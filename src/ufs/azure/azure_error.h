@@ -1,6 +1,6 @@
 /*
  * Converts error responses from Azure Blob Storage into an errno value and a
- * message that tells the user how to fix the problem.
+ * message that explains how to fix the problem.
  */
 #pragma once
 

@@ -5,9 +5,9 @@
  * A small file is uploaded in one request.  A larger file is sent as sequential
  * chunks of a resumable upload session.  The last request creates the object;
  * it carries the CRC32C of the whole file, which the server verifies first.  A
- * conditional put always uses a session, because it must store the write's tag
- * (ufs_write.h) in the object's metadata.  A copy repeats the rewrite request
- * until the server reports that it is done.
+ * conditional upload always uses a session, because it must store the write's
+ * tag (ufs_write.h) in the object's metadata.  A copy repeats the rewrite
+ * request until the server reports that it is done.
  *
  * Failures: a failed chunk is resent, and the server skips the bytes that it
  * already has.  A failed upload cancels its session.  The session of a crashed

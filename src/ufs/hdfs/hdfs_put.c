@@ -1,11 +1,12 @@
 /*
  * Uploads a file to HDFS.
  *
- * The data is streamed to a data node under a temporary name.  A file that is
- * still being written is appended in parts instead.  The driver then sets the
- * modification time, fetches the version, and renames the file (hdfs_rename.c),
- * which changes neither its inode nor its time.  If any stage fails, the
- * temporary file is deleted.
+ * The data is streamed to a data node under a temporary name.  If the final
+ * size is unknown, because a client is still writing the file, it is uploaded
+ * with repeated APPEND calls instead.  The driver then sets the modification
+ * time, fetches the version, and renames the file (hdfs_rename.c), which
+ * changes neither its inode nor its time.  If any stage fails, the temporary
+ * file is deleted.
  */
 #include <errno.h>
 #include <inttypes.h>

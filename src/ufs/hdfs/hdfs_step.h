@@ -1,6 +1,6 @@
 /*
- * The state of a write operation on HDFS, and the helpers that put, rename and
- * the other write operations share.
+ * The state of a write operation on HDFS, and the helpers that upload, rename
+ * and the other write operations share.
  *
  * A step is one HTTP call within a write operation (http_write.h).
  */

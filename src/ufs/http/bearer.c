@@ -6,8 +6,9 @@
  * call that finds the token close to expiry triggers the same fetch, but does
  * not wait for it.
  *
- * If the fetch fails, each queued call loses one attempt, and its retry
- * triggers another fetch.  A token that has not expired stays in use meanwhile.
+ * If the fetch fails, that counts against the retry limit of each queued call,
+ * and the call's retry triggers another fetch.  A token that has not expired
+ * stays in use meanwhile.
  */
 #include "ufs/http/bearer.h"
 

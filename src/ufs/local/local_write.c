@@ -2,10 +2,10 @@
  * Implements the write operations of a file:// storage by running the blocking
  * functions of local_change.h on the thread pool.
  *
- * A put creates a file under a temporary name, writes the parts as their data
- * arrives, syncs, checks may_publish(), and renames the file into place.  If
- * any stage fails, the temporary file is removed.  Every other operation is a
- * single pool task.
+ * An upload creates a file under a temporary name, writes the parts as their
+ * data arrives, syncs, checks may_publish(), and renames the file into place.
+ * If any stage fails, the temporary file is removed.  Every other operation is
+ * a single pool task.
  */
 
 #include <errno.h>

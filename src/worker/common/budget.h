@@ -5,8 +5,8 @@
  * One eighth, and at least 16 MiB, is for the buffers of reads.  The rest is
  * for the buffers of fetches, counted from the start of a fetch until its last
  * reference is dropped.  A fetch never needs a read buffer, so the two kinds
- * cannot deadlock.  Each user that may hold fetch buffers for a long time is
- * limited to a fraction of them:
+ * cannot deadlock.  Each activity that may keep fetch buffers for a long time
+ * is limited to a fraction of the fetch memory:
  *
  *	sources, which may hang   1/2, and one mount half of that (shares.h)
  *	replies to slow clients   1/4; beyond that, replies are copied
@@ -16,6 +16,10 @@
  *	                          if the disks hang, caching stops
  *	uncached ranges           discarded when a fetch needs the memory, up
  *	                          to a second later if they are being read
+ *
+ * A source is a storage or a peer that a fetch reads from.  An uncached range
+ * is fetched data that is only in memory, because it was not written to the
+ * cache.
  *
  * Sizes are in bytes.  Runs on the worker's loop.
  */

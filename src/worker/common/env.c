@@ -1,4 +1,7 @@
-/* Implements env.h: the worker's clock, shutdown count and block placement. */
+/*
+ * Implements env.h: the worker's clock, the count of operations that shutdown
+ * must wait for, and the check of which blocks hashing assigns to this worker.
+ */
 
 #include "worker/common/env.h"
 

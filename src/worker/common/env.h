@@ -2,7 +2,8 @@
  * The environment of every module of a worker: the event loop, the local cache
  * store, the connection to the cluster, and the worker's id and shutdown state.
  *
- * It holds no module.  All functions run on the worker's loop.
+ * It has no pointers to the modules, so any of them can use it without a
+ * dependency cycle.  All functions run on the worker's loop.
  */
 #pragma once
 

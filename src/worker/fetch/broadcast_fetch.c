@@ -1,6 +1,7 @@
 /*
  * Fetches a range from the previous worker in a chain broadcast.  If that
- * worker fails, the home worker is asked, and then the usual sources.
+ * worker fails, the home worker, which hashing assigns to the block, is asked,
+ * and then the usual sources.
  */
 
 #include "worker/fetch/broadcast_fetch.h"

@@ -2,10 +2,10 @@
  * The receiving side of a chain broadcast, in which a large file that several
  * hosts read at the same time is forwarded from worker to worker.
  *
- * A fetch asks the block's home worker for its range.  The home either sends
- * it, or names the worker that received the range last (replicas/broadcast.h).
- * The range is requested in small parts, so that each worker can forward its
- * beginning while the rest is still arriving.
+ * A fetch asks the home worker, which hashing assigns to the block, for its
+ * range.  That worker either sends it, or names the worker that received the
+ * range last (replicas/broadcast.h).  The range is requested in small parts, so
+ * that each worker can forward its beginning while the rest is still arriving.
  *
  * Runs on the worker's loop.
  */

@@ -1,9 +1,10 @@
 /*
- * Reads a range of a draft from the local store, or else from the other workers
- * that hold the draft.
+ * Reads a range of a draft (the unpersisted bytes of a file) from the local
+ * store, or else from the other workers that store the draft.
  *
  * If a worker fails, the next one continues at the same offset.  If all fail,
- * the least final error is reported: unreachable, then damaged, then missing.
+ * the error that is most likely to be temporary is reported: unreachable, then
+ * damaged, then missing.
  */
 
 #include "worker/fetch/draft_reader.h"

@@ -61,7 +61,7 @@ struct fetch {
 	uint64_t load;        /* number of the load that needs it, or 0 */
 	enum outcome outcome; /* in FETCH_KEPT: why the range is not cached */
 
-	/* memory.c uses this to tell whether an uncached range is still being
+	/* memory.c uses this to check whether an uncached range is still being
 	 * read. */
 	struct {
 		uint64_t bytes;   /* delivered to readers */

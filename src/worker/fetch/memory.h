@@ -1,6 +1,7 @@
 /*
  * Decides whether there is memory for another fetch, and frees memory by
- * discarding uncached ranges.  common/budget.h gives the limits.
+ * discarding uncached ranges: fetched data that was not written to the cache,
+ * and is only in memory.  common/budget.h gives the limits.
  *
  * Runs on the worker's loop.
  */

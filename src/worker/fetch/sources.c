@@ -8,14 +8,14 @@
  * draft replaces the storage, and is tried first if it is on this worker.
  *
  * Failures:
- *	a peer       the next peer is tried, and then the storage
- *	credentials  newer ones are requested from the master, for a retry
- *	not found    the draft is gone or unreachable, or the storage has no
- *	             file or another version: the master is asked whether
- *	             the bytes have moved or are being moved
- *	changed      if they have not, all fetches of the file fail with
- *	             ESTALE, and the master revalidates the file
- *	the storage  any other error fails the fetch
+ * - A peer fails: the next peer is tried, and then the storage.
+ * - The credentials are rejected: newer ones are requested from the master,
+ *   for a retry.
+ * - The bytes are not found, because the draft is gone or unreachable, or the
+ *   storage has no file or another version: the master is asked whether they
+ *   have a new location, or are about to get one.  If not, the file has
+ *   changed.  All its fetches fail with ESTALE, and the master revalidates it.
+ * - Any other error from the storage fails the fetch.
  */
 
 #include "worker/fetch/sources.h"

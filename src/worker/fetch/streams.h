@@ -3,7 +3,7 @@
  * read sequentially.  A file can have any number of them, independent of
  * clients and descriptors.
  *
- * A stream fetches the ranges ahead of its reader in parallel, and holds their
+ * A stream fetches the ranges ahead of its reader in parallel, and keeps their
  * buffers until the reader has passed them.  So reads are served from memory,
  * whether or not the store has accepted the bytes.  The streams share equally
  * at most half of the limit on bytes in flight.

@@ -4,15 +4,16 @@
  * Such a file is read completely, but tensor by tensor in any order, and mostly
  * through mmap(), which waits for one range at a time.  So once a file with a
  * typical name has had large reads at several offsets, a "sweep" fetches in
- * parallel all of its blocks whose home is here.  Reading a header, a single
- * tensor or small pieces does not start one.
+ * parallel all of its blocks that hashing assigns to this worker.  Reading a
+ * header, a single tensor or small pieces does not start one.
  *
  * A sweep stops soon after the reads do, and at the first range that fails or
  * is not cached.  It covers the file once, and repeats only after a pause in
  * the reads.
  *
- * memcpy() copies many tensors backwards.  Neither the kernel nor a stream
- * reads ahead in that direction, so this file does.
+ * memcpy() often copies a mapped tensor from its end to its start.  Neither the
+ * kernel nor the sequential read-ahead (streams.h) works in that direction, so
+ * this module also reads ahead backwards.
  *
  * Runs on the worker's loop.
  */

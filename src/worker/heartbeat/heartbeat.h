@@ -5,7 +5,7 @@
  *	heartbeat.c       registration, heartbeats, leaving the cluster
  *	block_report.h    the changes that one master has not acknowledged
  *	report_targets.h  block reports to all masters, followers included
- *	known_set.c       the list of workers, for clients without a master
+ *	known_set.c       the workers, for clients that cannot reach a master
  *	tiers.h           statistics of the cache tiers
  *
  * Runs on the worker's loop.

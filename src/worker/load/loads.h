@@ -4,7 +4,7 @@
  *
  *	load.c       the `load` call
  *	job_limit.h  the bandwidth limit of a job
- *	throttle.h   priority of readers over jobs without such a limit
+ *	throttle.h   gives client reads priority over jobs that have no limit
  *
  * Runs on the worker's loop.
  */

@@ -3,7 +3,7 @@
 #include "runtime/metrics.h"
 #include "worker/load/loads.h"
 
-/* How often waiting loads check whether the readers have gone. */
+/* How often waiting loads check whether the readers have finished. */
 #define RECHECK_MS 100
 
 void throttle_open(struct loads *loads)

@@ -2,16 +2,17 @@
  * Serves the `carry_out` call, with which the leading master has this worker
  * execute one persist operation (a change to be written back to the storage).
  *
- * The operation acquires its mount, the fencing lease that it names, and memory
- * if it uploads a file.  Then it runs (operations.c), and the reply reports the
- * result.  The fencing lease keeps a worker that has lost contact with the
- * leader from changing the storage.  It is renewed while any operation exists,
- * so only the first one after an idle period waits for the leader.
+ * The operation opens its mount's storage, and acquires the fencing lease that
+ * it names, and memory if it uploads a file.  Then it runs (operations.c), and
+ * the reply reports the result.  The fencing lease keeps a worker that has lost
+ * contact with the leader from changing the storage.  It is renewed while any
+ * operation exists, so only the first one after an idle period waits for the
+ * leader.
  *
- * An operation is cancelled if the lease expires or changes its number, if the
- * leader withdraws the operation or disconnects, and at shutdown.  From then on
- * it makes no change visible in the storage.  Once its storage requests have
- * ended it is reported as failed, and the leader retries it.
+ * An operation is cancelled if the lease expires or its fencing token changes,
+ * if the leader withdraws the operation or disconnects, and at shutdown.  From
+ * then on it makes no change visible in the storage.  Once its storage requests
+ * have ended it is reported as failed, and the leader retries it.
  */
 
 #include <errno.h>

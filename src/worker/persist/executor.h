@@ -7,7 +7,7 @@
  *	operations.c  the storage requests for each kind of operation
  *	conflict.c    preconditions, and conflicts with other writers
  *	hard_link.c   uploading or copying a hard link
- *	tree.c        moving or deleting a directory file by file
+ *	tree.c        renaming or deleting a directory file by file
  *	set_aside.c   renaming objects that would be silently overwritten
  *	flush.h       waiting for unpersisted data at shutdown
  *

@@ -5,10 +5,10 @@
  * covers the files committed during the first; later ones are reported as
  * remaining.
  *
- * It gives up after a fraction of its time limit if all attempts fail, if no
- * master replies, or if there is no progress.  The last timeout grows with the
- * remaining bytes, as a storage reports no progress while it completes a large
- * file.
+ * It gives up early, after a fraction of its time limit, in three cases: all
+ * attempts fail, no master replies, or there is no progress.  The timeout for
+ * progress grows with the remaining bytes, as a storage reports no progress
+ * while it completes a large file.
  */
 
 #include "worker/persist/flush.h"

@@ -5,7 +5,8 @@
  * If the storage has the source and supports copying, the object is copied on
  * the server.  Otherwise the source is read as for a client, from its draft,
  * the cache or the storage, and uploaded.  Uploading is also the fallback if
- * the copy fails because the source has moved or changed, or may not be copied.
+ * the copy fails because the source was renamed or changed, or may not be
+ * copied.
  */
 
 #include <errno.h>

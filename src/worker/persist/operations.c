@@ -1,20 +1,22 @@
 /*
- * Translates each kind of persist operation (put, set attributes, move, delete)
- * into requests to the storage.
+ * Translates each kind of persist operation into requests to the storage: put
+ * (upload), set attributes, move (rename) and delete.
  *
  * Operations are idempotent, and tolerate changes by other writers.  If the
  * object to move, delete or update is missing or has another type, it is left
  * alone and the operation succeeds.  An operation never removes an object that
  * it does not name.
  *
- * In a storage without rename, a file is copied in the version that a stat has
- * just returned, and then deleted.  That version is reported as `was`, from
- * which the leader learns whether the copy has our bytes or another writer's.
+ * In a storage without rename, a move stats the file, copies exactly the
+ * version that the stat returned, and then deletes the file.  That version is
+ * reported as `was`, from which the leader learns whether the copy has our
+ * bytes or another writer's.
  *
- * A spilled file (write/spill.h) exists only as its uploaded object, and its
- * writer gets an error unless the move reports a version.  So that move marks
- * the object with the operation's mtime or tag, by which a retry recognizes it
- * at the target.
+ * A spilled file (write/spill.h) was uploaded while it was written, and exists
+ * only as that object.  Its writer gets an error unless the move to the final
+ * name reports a version.  A retry of a move that succeeded finds no source.
+ * So the move marks the object with the operation's mtime or tag, by which the
+ * retry recognizes it at the target.
  */
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /*
- * Moves or deletes a directory in the storage file by file, as object stores
- * require.
+ * Renames (moves) or deletes a directory in the storage file by file, as object
+ * stores require.
  *
  * A pass lists the tree, several directories at a time, until it has a page of
  * files.  For a move these are copied in parallel, and the leader journals the

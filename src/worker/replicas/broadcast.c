@@ -1,4 +1,7 @@
-/* Implements broadcast.h: the home worker's side of a chain broadcast. */
+/*
+ * Implements broadcast.h: the part of a chain broadcast that runs on the home
+ * worker, which hashing assigns to the block.
+ */
 
 #include "worker/replicas/broadcast.h"
 

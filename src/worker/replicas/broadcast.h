@@ -1,11 +1,12 @@
 /*
  * Coordinates a chain broadcast.  When several hosts read a large file at the
  * same time, it is forwarded from worker to worker, because the link of its
- * home worker could serve only one host at a time.
+ * home worker, which hashing assigns to it, could serve only one host at a
+ * time.
  *
- * The home redirects each reader to the worker on the reader's own host
- * (broadcast_recommend_workers()).  That worker asks the home for each range,
- * and is redirected to the worker that received the range last
+ * The home worker redirects each reader to the worker on the reader's own host
+ * (broadcast_recommend_workers()).  That worker asks the home worker for each
+ * range, and is redirected to the worker that received the range last
  * (broadcast_join_chain()).  The latter forwards the bytes as they arrive
  * (fetch/broadcast_fetch.h).  So each host receives a range once and sends it
  * once, and the last host finishes little later than a single reader would.

@@ -1,10 +1,10 @@
 /*
- * Decides how many replicas each heavily read block needs, and where to put
- * them.  This runs on the block's home worker.
+ * Decides how many replicas each heavily read block needs, and where to place
+ * them.  This runs on the home worker, which hashing assigns to the block.
  *
  * Once per second, while any block is in use, each hot block gets a plan.  For
  * each plan, core/policy/replicas.h computes the number of replicas from the
- * uses and the load at all workers that hold the block.  Those workers are
+ * uses and the load at all workers that cache the block.  Those workers are
  * polled every time, along with a few others, to find the least busy.  A chosen
  * worker fetches the block from an existing replica, and is announced to
  * readers once it has all of it.

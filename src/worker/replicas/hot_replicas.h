@@ -1,16 +1,17 @@
 /*
  * The replicas module places extra replicas of heavily read blocks on workers
- * other than the block's home (the worker that hashing assigns it to).
+ * other than the home worker, which hashing assigns to the block.
  *
- * The home plans the replicas.  It tracks how much each block is used, here and
- * at its replicas, polls the other workers for their load, and asks the least
- * busy ones to make a replica.  It then gives readers their ids.  A replica
- * stays until the home marks it reclaimable and its space is needed.
+ * The home worker plans the replicas.  It tracks how much each block is used,
+ * here and at its replicas, polls the other workers for their load, and asks
+ * the least busy ones to make a replica.  Its replies to readers then list the
+ * workers that have replicas.  A replica stays until the home worker marks it
+ * reclaimable and its space is needed.
  *
- *	hot_replicas.c  the home's periodic decision, with plans.h
+ *	hot_replicas.c  the home worker's periodic decision, with plans.h
  *	replicate.c     making and keeping a replica for another worker
  *	heat.h          use counts of blocks
- *	pins.h          pins apply only at the home
+ *	pins.h          pins a block only on its home worker
  *	broadcast.h     chain broadcast of large files
  *
  * Runs on the worker's loop.

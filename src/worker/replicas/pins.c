@@ -1,10 +1,14 @@
 /*
- * Keeps pinned files pinned only on their home workers.
+ * Keeps pinned files pinned only on their home workers, which hashing assigns
+ * to their blocks.
  *
- * Otherwise each change to the set of workers, including a restart, would leave
- * pinned files on former homes until nothing else fits.  Such a file stays
- * until it is evicted normally, and the new home can fetch it from here at the
- * next read.
+ * Without this, each change to the set of workers, including a restart, would
+ * leave pinned files on their former home workers, until nothing else fits
+ * there.
+ *
+ * Instead, a former home worker unpins the file.  The file stays until it is
+ * evicted normally, so the new home worker can fetch it from there at the next
+ * read.
  */
 
 #include <stdlib.h>

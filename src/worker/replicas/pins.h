@@ -1,6 +1,6 @@
 /*
- * Applies a pin only on the home workers of the pinned file's blocks.  On any
- * other worker the file can be evicted.
+ * Applies a pin only on the home workers, which hashing assigns to the pinned
+ * file's blocks.  On any other worker the file can be evicted.
  *
  * Runs on the worker's loop.
  */

@@ -1,7 +1,7 @@
 /*
- * Replica plans.  A block's home worker has a plan for each block that is hot
- * or has extra replicas, which lists those replicas.  Private to the replicas
- * module.
+ * Replica plans.  A worker has a plan for each block that hashing assigns to it
+ * and that is hot or has extra replicas.  The plan lists those replicas.
+ * Private to the replicas module.
  *
  * Runs on the worker's loop.
  */

@@ -1,6 +1,7 @@
 /*
- * Serves the `copy` call, with which a block's home worker asks this worker to
- * hold an extra replica, and the `busy` call, which reports our load.
+ * Serves the `copy` call, with which a block's home worker (the one that
+ * hashing assigns to it) asks this worker to store an extra replica, and the
+ * `busy` call, which reports our load.
  *
  * After looking up the file, the block is fetched in order, a few ranges at a
  * time, from the worker that the caller names.  The reply is sent when the

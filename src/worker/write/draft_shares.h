@@ -1,7 +1,7 @@
 /*
  * Keeps the drafts (unpersisted data) of one mount from taking all of a
- * worker's disk space, or all the memory for the drafts' tables.  MOUNT_SHARE
- * in wire/retention.h defines the limit.
+ * worker's disk space, or all the memory for the indexes of the drafts' edits.
+ * MOUNT_SHARE in wire/retention.h defines the limit.
  *
  * A draft records only its file, so the leader is asked for the file's mount.
  * That happens only once drafts take half of the space.  If the leader does not

@@ -6,13 +6,13 @@
  * Calls for one draft run one at a time.  The first call creates the draft in
  * the store.  If the store lacks the draft's base (the content that it starts
  * from), the base is read and filled in range by range.  Then the edits are
- * written directly from the request.  A copy is a creation without edits,
- * followed by a sync.
+ * written directly from the request.  `draft_copy` creates a draft in the same
+ * way, without edits, and then syncs it.
  *
  * Failures:
  *	the base    the error is the reply, and the draft is discarded
  *	no space    the call waits while persisting makes progress.  A draft
- *	            that outgrows its directory is copied to a larger one.
+ *	            that outgrows its cache directory is copied to a larger one.
  *	            If neither helps, it may spill to its storage (spill.h).
  *	the disk    the error is the reply; acknowledged edits are kept
  *	the caller  may cancel at any time.  The base is still read to its

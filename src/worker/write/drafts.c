@@ -4,8 +4,9 @@
  *
  * A draft is open from its first call until its writer closes it.  It is
  * dropped later, once it is no longer needed, and the store removes it when the
- * last hold is released.  A draft that was written sequentially becomes a
- * cached file in place.  Any other is copied into the cache first.
+ * last reference is released.  The data of a persisted draft is kept as an
+ * ordinary cached file.  If it was written sequentially it is converted in
+ * place, and otherwise it is copied into the cache first.
  *
  * Failures: if the writer disappears, a timeout closes the draft.  If the copy
  * fails, the file is later fetched like any other.

@@ -1,5 +1,5 @@
 /*
- * The write module holds drafts: the bytes of files being written, from the
+ * The write module stores drafts: the bytes of files being written, from the
  * first write until they are persisted to the storage (wire/drafts.h).
  *
  *	drafts.c        the table of drafts, their closing and removal

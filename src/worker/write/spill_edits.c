@@ -2,9 +2,10 @@
  * Feeds the upload of a file that is too large for the cache (spill.h).
  *
  * The upload first receives the bytes that the store already has, which are
- * then released.  Later edits are copied from their calls directly into the
- * parts that the upload requests ("pulls"); a call waits while no part is open.
- * A sync ends the upload, and its reply names the uploaded object.
+ * then released.  After that, the upload supplies a buffer for each part that
+ * it needs (a "pull").  The data of each write call is copied directly into
+ * these buffers, and the call waits while there is none.  A sync ends the
+ * upload, and its reply names the uploaded object.
  *
  * An edit that would change bytes already uploaded fails the spill.
  */

@@ -3,13 +3,17 @@
  * note on disk, and removes abandoned uploads from the storage.
  *
  * A note is the file DRAFT-TAG.begun in the spill directory, later renamed to
- * DRAFT-TAG.complete.  It contains "MOUNT DIR PATH".
+ * DRAFT-TAG.complete.  DRAFT is the draft's id, and TAG identifies the upload.
+ * The note contains "MOUNT DIR PATH": the ids of the mount and the directory,
+ * and the object's path in the storage.
  *
  * A clean-up asks the master whether a commit has created a persist operation
  * for the object, and waits until that has ended.  Then it aborts the
- * unfinished upload and deletes the object; usually neither exists.  An
- * unfinished upload stays behind when its directory is merged into another, so
- * both the path last written and the directory's current path are cleaned.
+ * unfinished upload and deletes the object.  Usually neither exists, because
+ * the upload was completed and the object was renamed after the commit.  An
+ * unfinished upload stays behind when its directory is renamed to one that
+ * already exists in the storage, so both the path last written and the
+ * directory's current path are cleaned.
  *
  * Failures: a clean-up is retried with backoff, unless the mount is gone or the
  * storage fails permanently.  After a restart, the commit of a complete upload

@@ -2,9 +2,9 @@
  * Runs the upload of a file that is too large for the cache (spill.h).
  *
  * The master names the target directory, a recovery note is saved on the local
- * disk (spill_note.h), and a put of unknown size begins under a hidden name.
- * After the put, the object is moved if its directory was renamed meanwhile,
- * and the note is marked complete.
+ * disk (spill_note.h), and an upload of unknown size begins under a hidden
+ * name.  After the upload, the object is moved if its directory was renamed
+ * meanwhile, and the note is marked complete.
  *
  * The callbacks appear in reverse order: the first step is at the end.
  */

@@ -1,4 +1,7 @@
-"""Lets the Python readers verify every page as cheaply as reader.c does."""
+"""The expected content of a benchmark's files, for the Python readers.
+
+Like reader.c, they compare only the length and the first word of each page,
+which keeps verification cheap."""
 
 import mmap
 import os

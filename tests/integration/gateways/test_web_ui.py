@@ -94,7 +94,7 @@ def test_opens_show_as_hits_and_as_hot(web):
         return (hits >= 3 and doc["recent"] and not doc["missing"] and
                 "/s/hot/h" in [b["path"] for b in doc["busiest"]])
     get(web.c.at("s/hot/h"))
-    web.c.fs("load", "/s/hot")  # a read does not cache what is so new
+    web.c.fs("load", "/s/hot")  # a read does not cache a file this new
     total = web.cluster_when("the file is hot", enough)["total"]
     assert total["misses"] >= 1
     assert total["hit_ratio"] == pytest.approx(

@@ -1,8 +1,8 @@
-"""The state and the backup of a released cluster that has accepted writes open
-without loss, and keep their format until the upgrade is finalized.
+"""The current build opens the state and the backup of a cluster that ran a
+released version and had files written to it.  Nothing is lost, and the
+format stays the same until the upgrade is finalized.
 
-tests/lib/released_quorum.py creates the state.
-"""
+tests/lib/released_quorum.py creates the state."""
 
 import json
 import os

@@ -1,5 +1,5 @@
-"""Rolling upgrades: processes of a release work with today's masters, are
-replaced one by one, and can be rolled back."""
+"""Rolling upgrades: processes of a released version work with masters of
+the current build, are replaced one by one, and can be rolled back."""
 
 import pytest
 

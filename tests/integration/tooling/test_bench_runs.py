@@ -1,5 +1,5 @@
-"""A quick check of the benchmark harness.  `tests/run --long` tries every
-benchmark."""
+"""A quick check of the benchmark harness.  Only `tests/run --long` runs
+every benchmark."""
 
 import pytest
 import rgw

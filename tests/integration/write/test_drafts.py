@@ -1,5 +1,5 @@
-"""Drafts, the written bytes that workers hold until they are persisted, when a
-worker dies or its disk is full."""
+"""Drafts, the written bytes that workers store until they are persisted,
+when a worker dies or its disk is full."""
 
 import os
 import random

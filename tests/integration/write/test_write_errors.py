@@ -1,5 +1,6 @@
-"""What a program that writes through a mountpoint observes with each write
-type, a full cache, a quota, and a failing disk.  The storage is a directory."""
+"""The results that a program gets when it writes through a mountpoint, with
+each write type, a full cache, a quota, and a failing disk.  The storage is
+a directory."""
 
 import errno
 import glob

@@ -477,7 +477,7 @@ static void replacing_a_file_that_is_being_moved(void **state ATTR_UNUSED)
 	tree_close(&t);
 }
 
-/* The other writer comes before the replaced file's put, or after it. */
+/* The other writer writes before or after the upload of the replaced file. */
 static void a_foreign_file_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 {
 	for (unsigned before = 0; before < 2; before++) {

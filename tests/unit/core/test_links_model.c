@@ -103,7 +103,7 @@ static void do_remove(void)
 	objects_remove(&m.wanted, path);
 }
 
-/* Removes a directory with all in it, or renames it over the other. */
+/* Removes a directory with its contents, or renames it over the other. */
 static void do_directory(void)
 {
 	const char *dir = dirs[1 + rnd(2)], *other = *dir == 'd' ? "e" : "d";

@@ -32,7 +32,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* Of the file `ino`; it is 100 bytes longer than the one before. */
+/* A version of the file `ino`, 100 bytes longer than the previous version. */
 static struct attr version(uint64_t ino, uint64_t number)
 {
 	return (struct attr){ .id = number << 32 | ino,

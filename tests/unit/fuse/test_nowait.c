@@ -13,7 +13,7 @@ static unsigned asked;
 ssize_t __wrap_preadv2(int fd, const struct iovec *iov, int n, off_t offset,
 		       int flags);
 
-/* The descriptor says which file system it is; 7 bytes are in the
+/* The descriptor determines the type of the file system; 7 bytes are in the
  * page cache. */
 ssize_t __wrap_preadv2(int fd, const struct iovec *iov, int n ATTR_UNUSED,
 		       off_t offset ATTR_UNUSED, int flags)

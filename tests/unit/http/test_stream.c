@@ -53,7 +53,7 @@ static struct fixture {
 	int live, over, complete;
 	uint64_t filled, filled_first; /* bytes: now, and at the first end */
 	long resident, peak;           /* bytes of the process */
-	char seen[512];                /* what a handler saw of a request */
+	char seen[512]; /* the request as a handler received it */
 } f;
 
 static long resident_bytes(void)

@@ -17,8 +17,8 @@ static void note_visit(void *missed, const struct backlog_view *b,
 		*(uint64_t *)missed = 0;
 }
 
-/* An entry is also queued like this when its put is abandoned, or when it has
- * changed since its claim. */
+/* An entry is also queued like this when its upload is abandoned, or when it
+ * has changed since its upload was scheduled. */
 static void a_walk_finds_entries_queued_meanwhile(void **state ATTR_UNUSED)
 {
 	const struct namespace *ns = master_namespace(f.master.master);

@@ -41,8 +41,8 @@ static void equal_trees_raise_no_alarm(void **state ATTR_UNUSED)
 	assert_int_equal(mount_at("/a"), 0);
 	before = digest(leader());
 	assert_int_equal(count_diverged(), 0);
-	assert_int_equal(digest(leader()), before); /* it changes nothing */
-	/* Nor does one that came as a checkpoint. */
+	assert_int_equal(digest(leader()), before); /* unchanged */
+	/* A tree installed from a checkpoint raises no alarm either. */
 	sim_master_crash(&f.q.at[2]);
 	mount_many();
 	start(2);
@@ -78,7 +78,7 @@ static void namespaces_are_compared_periodically(void **state ATTR_UNUSED)
 	sim_run(f.loop, 61000);
 	assert_int_equal(c->n_diverged, 1);
 	assert_true(compare_has_diverged(c, 2));
-	/* Who has died meanwhile is not waited for. */
+	/* The round does not wait for a master that has crashed meanwhile. */
 	sim_master_crash(&f.q.at[1]);
 	sim_run(f.loop, 3000);
 	compare_now(c);

@@ -13,7 +13,7 @@
 #include "master/workers/workers.h"
 
 #define SIZE    (600 * KIB)
-#define LOST_MS (WORKERS_DEAD_MS + 5000) /* and its files are copied */
+#define LOST_MS (WORKERS_DEAD_MS + 5000) /* its files are then replicated */
 #define ALL     (ON(1) | ON(2) | ON(3))
 
 static enum persistence state_of(const struct written *w)
@@ -91,7 +91,7 @@ static void a_lost_file_recovers_with_its_draft(void **state ATTR_UNUSED)
 	assert_int_equal(state_of(&w), LOST);
 	assert_int_equal(stat_of(w.path).cached, CACHED_NOTHING);
 
-	sim_worker_init(worker); /* with another disk */
+	sim_worker_init(worker); /* with an empty disk */
 	sim_worker_start(worker);
 	assert_within(PROMPTLY, !staged_on(&w));
 	assert_int_equal(state_of(&w), LOST);

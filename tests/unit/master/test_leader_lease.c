@@ -3,12 +3,12 @@
 
 #include "quorum_fixture.h"
 
-/* Who asks a master for its mounts, again and again. */
+/* A client that repeatedly requests the mounts from one master. */
 struct reader {
 	struct rpc_pending pending;
 	struct rpc_client *rpc;
-	uint64_t begun_ms;   /* 0: it does not ask */
-	uint64_t written_ms; /* there is a mount since then; 0: there is none */
+	uint64_t begun_ms;   /* 0: no call is in flight */
+	uint64_t written_ms; /* when a mount was added; 0: none yet */
 	unsigned answers, stale;
 };
 
@@ -36,14 +36,15 @@ static void run_reader(struct reader *r)
 	sim_run(f.loop, 1);
 }
 
-/* Between masters 0 and the others. */
+/* Partitions master 0 from the others, or heals the partition. */
 static void part(bool parted)
 {
 	sim_net_part(f.net, f.q.at[0].loop, f.q.at[1].loop, parted);
 	sim_net_part(f.net, f.q.at[0].loop, f.q.at[2].loop, parted);
 }
 
-/* Another master leads and has a new mount, of which master 0 does not know. */
+/* Has another master become the leader and add a mount that master 0 does not
+ * know of. */
 static void lead_elsewhere(struct reader *r)
 {
 	unsigned ms, next = 0;
@@ -92,7 +93,8 @@ static void a_partitioned_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
 	end_reading(&r);
 }
 
-/* SIGSTOP, and what others have said meanwhile has not been read. */
+/* As after SIGSTOP, the leader has not yet read the messages that the other
+ * masters sent meanwhile. */
 static void a_paused_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
 {
 	struct reader r = { 0 };

@@ -8,7 +8,8 @@
 
 static uint64_t job;
 
-/* The code; `job` is what was begun, and f.pending.err why not. */
+/* Submits a load job, and returns the result code.  On success `job` is its id;
+ * otherwise f.pending.err has the reason. */
 static int load(const char *path, const struct load_options *how)
 {
 	const struct submit_job_request req = {
@@ -62,7 +63,7 @@ static void only_workers_on_these_hosts_load(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.pending.err.msg, "no worker on host \"x\""));
 }
 
-/* The one that goes on has to know it too. */
+/* The restarted master must still know which hosts the job excludes. */
 static void a_load_keeps_to_its_hosts_after_a_crash(void **state ATTR_UNUSED)
 {
 	const struct load_options how = { .excluded = str("worker0") };
@@ -119,7 +120,7 @@ static void the_share_of_a_lost_worker_goes_to_the_others(
 	assert_true(lost->n_held > 0);
 	lost->hold = false;
 	lost->failing = 1000000;
-	lost->failure = -ECONNREFUSED; /* as by its host */
+	lost->failure = -ECONNREFUSED; /* its host refuses connections */
 	while (lost->n_held)
 		rpc_fail(lost->held[--lost->n_held], -ESHUTDOWN, "gone");
 	for (i = 0; i < 40; i++) {
@@ -131,7 +132,7 @@ static void the_share_of_a_lost_worker_goes_to_the_others(
 	assert_int_equal(f.workers[1].has.used, FILES);
 }
 
-/* Of three files that take 600 MB each one fits into 1 GB. */
+/* Creates three files of 600 MB, of which only one fits into a 1 GB cache. */
 static void put_large_files(void)
 {
 	fake_ufs_put(f.bucket, "large/a", UINT64_C(600) << 20);
@@ -164,7 +165,8 @@ static void files_that_do_not_fit_are_skipped(void **state ATTR_UNUSED)
 	assert_string_equal(f.state, "done");
 }
 
-/* The job runs until the first worker has reported all that it has. */
+/* Asserts that the job runs until the first worker has reported all its files.
+ */
 static void assert_waits_for_report(const char *end)
 {
 	static const char *const paths[] = { "/data/large/a", "/data/large/b",
@@ -179,7 +181,7 @@ static void assert_waits_for_report(const char *end)
 	size_t i;
 
 	sim_run(f.loop, 3 * SECOND_MS);
-	heartbeat(0, NULL, 0); /* This one was on its way already. */
+	heartbeat(0, NULL, 0); /* This heartbeat was already in flight. */
 	sim_run(f.loop, SECOND_MS);
 	look_at(job);
 	assert_string_equal(f.state, "running");

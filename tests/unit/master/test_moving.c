@@ -1,6 +1,6 @@
 /*
- * Tests lookups and listings in renamed directories that the storage is still
- * moving.
+ * Tests lookups and listings in directories whose rename in the storage is
+ * still in progress.
  */
 
 #include "persist_fixture.h"

@@ -44,7 +44,7 @@ static void a_file_is_put_a_short_while_after_its_commit(
 	assert_int_equal(op_totals().settled, op_totals().made);
 }
 
-/* The put of e/g waits for the move, which waits for the put of d/f. */
+/* The upload of e/g waits for the rename, which waits for the upload of d/f. */
 static void a_wait_expedites_ops_that_block_it_indirectly(
 	void **state ATTR_UNUSED)
 {

@@ -27,7 +27,8 @@ static void set_bucket(unsigned ms, int code)
 	fake_ufs_set(f.bucket, &faults);
 }
 
-/* Starts a put of "a" on the first worker, which takes effect after `ms`. */
+/* Starts an upload of "a" on the first worker, which takes effect after `ms`.
+ */
 static void begin_slow_put(unsigned workers, unsigned ms)
 {
 	write_file("a", 1, 100, workers);
@@ -265,7 +266,7 @@ static void a_suspended_worker_resurrects_no_deleted_file(
 	assert_string_equal(bucket_paths(), "");
 }
 
-/* Its connection breaks, but the worker does not notice. */
+/* The worker's connection breaks, but the worker does not notice. */
 static void later_ops_wait_while_the_lease_of_a_put_may_be_valid(
 	void **state ATTR_UNUSED)
 {

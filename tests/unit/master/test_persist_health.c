@@ -89,8 +89,8 @@ static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
 	set_bucket(0, 0);
 }
 
-/* The log's puts are abandoned and claimed again, so the namespace sees a new
- * operation each time. */
+/* The log's uploads are abandoned and scheduled again, so the namespace sees a
+ * new operation each time. */
 static void a_log_on_a_failing_storage_stays_reported(void **state ATTR_UNUSED)
 {
 	unsigned s;

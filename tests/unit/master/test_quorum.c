@@ -56,13 +56,14 @@ static void a_follower_far_behind_gets_a_checkpoint(void **state ATTR_UNUSED)
 	assert_int_equal(installs(2), 1);
 	assert_int_equal(mount_at("/b"), 0);
 	wait_for_same(2);
-	/* Its own disk has all that. */
+	/* After another crash, it recovers all of this from its own disk. */
 	sim_master_crash(&f.q.at[2]);
 	start(2);
 	wait_for_same(2);
 }
 
-/* Else the two that are left would wait for it for ever. */
+/* Otherwise the remaining two masters would wait forever for the checkpoint
+ * from the crashed leader. */
 static void a_download_restarts_at_the_next_leader(void **state ATTR_UNUSED)
 {
 	unsigned ms;
@@ -82,7 +83,7 @@ static void a_download_restarts_at_the_next_leader(void **state ATTR_UNUSED)
 	wait_for_same(2);
 }
 
-/* Though a checkpoint was taken meanwhile. */
+/* It gets log entries even though a checkpoint was taken meanwhile. */
 static void a_follower_slightly_behind_gets_the_log(void **state ATTR_UNUSED)
 {
 	struct journal_numbers before, after;
@@ -114,7 +115,8 @@ static void a_master_with_an_empty_disk_catches_up(void **state ATTR_UNUSED)
 	assert_int_equal(voters(2), MASTERS);
 }
 
-/* Member 2 votes, does not know it yet, and is needed. */
+/* Member 2 has become a voter but does not know that yet, and its vote is
+ * needed. */
 static void a_member_unaware_of_its_promotion_votes(void **state ATTR_UNUSED)
 {
 	unsigned ms, i;
@@ -134,7 +136,8 @@ static void a_member_unaware_of_its_promotion_votes(void **state ATTR_UNUSED)
 	assert_int_equal(wait_for_leader(), 1);
 }
 
-/* By its own wish, as a process does. */
+/* Starts master `i` so that it asks to join through master `through`, as a real
+ * process does. */
 static void join(unsigned i, unsigned through)
 {
 	static char address[32];
@@ -164,14 +167,14 @@ static void a_master_joins_through_any_member(void **state ATTR_UNUSED)
 	sim_master_crash(&f.q.at[2]);
 	sim_disk_free(f.q.at[2].disk);
 	f.q.at[2].disk = sim_disk_new();
-	join(2, 1); /* which does not lead */
+	join(2, 1); /* master 1 is not the leader */
 	sim_run(f.loop, ELECT_MS);
 	assert_true(f.q.at[2].ready);
 	assert_int_equal(voters(0), MASTERS);
 	assert_int_equal(digest(2), digest(0));
 }
 
-/* It is another one, in the same place. */
+/* The wiped master has a new id, but the same address. */
 static void a_wiped_master_replaces_its_old_member(void **state ATTR_UNUSED)
 {
 	sim_master_crash(&f.q.at[2]);
@@ -219,8 +222,8 @@ static void a_disk_that_fails_ends_its_master_only(void **state ATTR_UNUSED)
 	wait_for_same(0);
 }
 
-/* It lacks entries, so it cannot lead, and has seen later terms than the one
- * that can, which needs its vote. */
+/* One member lacks entries, so it cannot lead.  It has seen later terms than
+ * the member that can lead, which needs its vote. */
 static void a_lagging_member_in_a_later_term_votes(void **state ATTR_UNUSED)
 {
 	sim_master_crash(&f.q.at[2]);
@@ -232,7 +235,8 @@ static void a_lagging_member_in_a_later_term_votes(void **state ATTR_UNUSED)
 	assert_int_equal(leader(), 1);
 }
 
-/* A message of the leader that ends early, and says that all is committed. */
+/* The leader's message ends before the follower's commit index, but has a
+ * higher leader commit index. */
 static void committed_entries_stay_committed(void **state ATTR_UNUSED)
 {
 	struct journal *j = master(1)->journal;
@@ -266,7 +270,7 @@ static void a_late_learner_can_change_the_membership(void **state ATTR_UNUSED)
 
 	sim_master_crash(&f.q.at[1]);
 	assert_int_equal(mount_at("/a"), 0);
-	assert_int_equal(change(MASTERS, true), 0); /* who never comes */
+	assert_int_equal(change(MASTERS, true), 0); /* it never starts */
 	assert_int_equal(mount_at("/b"), 0);
 	start(1);
 	wait_for_same(1);
@@ -311,7 +315,8 @@ static void hand_over(unsigned from, unsigned to)
 	sim_run(f.loop, 100);
 }
 
-/* It answers a message of an older term: what it has is not told by that. */
+/* The downloading member replies to a message of an older term.  That reply
+ * does not show which entries it has. */
 static void a_reelected_leader_does_not_count_a_download(
 	void **state ATTR_UNUSED)
 {
@@ -335,7 +340,7 @@ static void a_reelected_leader_does_not_count_a_download(
 	wait_for_same(2);
 }
 
-/* libraft keeps a change that it could not submit. */
+/* libraft keeps a membership change that it could not submit. */
 static void a_briefly_full_disk_does_not_prevent_a_join(
 	void **state ATTR_UNUSED)
 {
@@ -353,7 +358,8 @@ static void a_briefly_full_disk_does_not_prevent_a_join(
 	assert_int_equal(voters(0), MASTERS);
 }
 
-/* A dead one is not asked to lead, though a command is in flight. */
+/* Leadership is not transferred to a dead master, even while a command is in
+ * flight. */
 static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
 {
 	static struct journal_transfer leader_transfer = {

@@ -14,7 +14,7 @@ static void on_told(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
 {
 }
 
-/* Member 2 says that it knows no more than mounts. */
+/* Member 2 reports that it supports only the records up to those for mounts. */
 static void a_command_that_a_master_does_not_know_is_refused(
 	void **state ATTR_UNUSED)
 {
@@ -65,7 +65,7 @@ static void a_command_that_a_master_does_not_know_is_refused(
 	sim_run(f.loop, 100);
 	assert_int_equal(c.code, 0);
 
-	/* A record at which an old master stops comes first. */
+	/* The write is preceded by a record that makes an old master stop. */
 	journal_numbers(master(0)->journal, &before);
 	journal_submit(master(0)->journal, &writes, &c.req, on_done);
 	sim_run(f.loop, 100);
@@ -77,7 +77,7 @@ static void a_command_that_a_master_does_not_know_is_refused(
 	rpc_client_close(old);
 }
 
-/* Member 2 says that it is of release 0.2.0. */
+/* Member 2 reports that it runs release 0.2.0. */
 static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
 {
 	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
@@ -113,7 +113,7 @@ static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
 	assert_int_equal(c.code, 0);
 	assert_false(namespace_is_upgraded(journal_namespace(leader)));
 
-	/* New masters alone do not change the format, nor does another mount.
+	/* Neither upgrading all masters nor adding a mount changes the format.
 	 */
 	start(2);
 	sim_run(f.loop, 1000);
@@ -133,7 +133,7 @@ static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
 	rpc_client_close(old);
 }
 
-/* Member 2 says that it knows writing, and no users. */
+/* Member 2 reports that it supports writing, but not users. */
 static void users_need_support_by_all_masters(void **state ATTR_UNUSED)
 {
 	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };

@@ -16,7 +16,8 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* A client that has them open names them, first when most time has passed. */
+/* Acts as a client that has both files open for `ms`.  It reports them to the
+ * workers periodically, each time as late as a real client might. */
 static void keep_both_open(const struct written *a, const struct written *b,
 			   uint64_t ms)
 {

@@ -42,7 +42,7 @@ static void all_keys_are_returned(void **state ATTR_UNUSED)
 	s3_event_close(&e);
 }
 
-/* Who encodes keys and who does not cannot be told apart. */
+/* An event does not show whether its sender URL-encodes keys. */
 static void an_encoded_key_yields_both_forms(void **state ATTR_UNUSED)
 {
 	assert_int_equal(read_text("{\"Records\":[" RECORD(

@@ -56,7 +56,7 @@ static void an_event_revalidates_its_key(void **state ATTR_UNUSED)
 	assert_int_equal(look_at("a/y"), 0);
 	assert_int_equal(n_known("/data/a"), 2);
 	assert_string_equal(f.names[0], "new");
-	/* It is not believed. */
+	/* An event for a name that the storage does not have adds nothing. */
 	assert_int_equal(look_at("a/none"), 0);
 	assert_int_equal(n_known("/data/a"), 2);
 }
@@ -106,7 +106,7 @@ static void directories_come_and_go_with_their_files(void **state ATTR_UNUSED)
 	assert_int_equal(look_at("b/c/d"), 0);
 	assert_int_equal(n_known("/data"), 1);
 	assert_string_equal(f.names[0], "a");
-	/* One that nobody has looked into. */
+	/* The same for a directory that has never been listed. */
 	fake_ufs_put(f.bucket, "b/c/d", 1);
 	assert_int_equal(look_at("b/c/d"), 0);
 	assert_int_equal(n_known("/data"), 2);

@@ -10,7 +10,7 @@
 
 #define MINUTE 60
 
-static struct rules told; /* by the last answer */
+static struct rules told; /* the policy in the last reply */
 
 static void on_ruled(struct rpc_pending *p, int code, const void *reply)
 {
@@ -42,7 +42,8 @@ static int pin(const char *path, bool pinned)
 	return say(path, GIVEN_PIN, (struct rules){ .pinned = pinned }, 0);
 }
 
-/* Workers report so long, and in the first report that they have `file`. */
+/* Runs for `seconds` while both workers send heartbeats.  The first heartbeat
+ * of worker `n` reports `file`, unless that is 0. */
 static void pass(unsigned seconds, int n, uint64_t file)
 {
 	unsigned i;
@@ -133,7 +134,7 @@ static void a_returning_worker_gets_all_its_policies(void **state ATTR_UNUSED)
 	rpc_call(f.workers[0].master, RPC_MASTER_METHOD(heartbeat), &f.pending,
 		 &req, on_any);
 	assert_int_equal(await(), 0);
-	sim_run(f.loop, 20 * SECOND_MS); /* it is lost */
+	sim_run(f.loop, 20 * SECOND_MS); /* the worker counts as lost */
 	assert_int_equal(pin("/data", true), 0);
 	sim_run(f.loop, SECOND_MS);
 	assert_false(knows_pin(0, file));
@@ -279,7 +280,7 @@ static void notifications_survive_hours_and_elections(void **state ATTR_UNUSED)
 {
 	const uint64_t file = pinned_file();
 
-	sim_run(f.loop, 20 * SECOND_MS); /* it is lost */
+	sim_run(f.loop, 20 * SECOND_MS); /* the worker counts as lost */
 	assert_int_equal(pin("/data", false), 0);
 	sim_master_crash(&f.master);
 	sim_run(f.loop, 120 * MINUTE * SECOND_MS);
@@ -316,7 +317,7 @@ static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
 	worker_register(0);
 	worker_register(1);
 	heartbeat(0, files, 3);
-	pass(MINUTE, 1, files[0]); /* the other one has read it since */
+	pass(MINUTE, 1, files[0]); /* worker 1 has read it since */
 	assert_int_equal(f.workers[0].drops, 1);
 	assert_int_equal(f.workers[1].drops, 0);
 }

@@ -14,7 +14,7 @@ static void on_any(struct rpc_pending *p, int code,
 	end(p, code);
 }
 
-/* Adds a user that is as large as one can be. */
+/* Adds a user of the maximum size. */
 static int add_user(unsigned number, const uint8_t *sealed_with)
 {
 	uint8_t purpose[SECRET_KEY_LEN], sealed[USER_KEY_MAX + SECRET_OVERHEAD];

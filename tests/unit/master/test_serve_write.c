@@ -326,8 +326,8 @@ static void a_late_retry_is_not_applied_again(void **state ATTR_UNUSED)
 	for (uint64_t i = 3; i < 1200; i++)
 		assert_int_equal(commit(i, late.ino, 20), 0);
 	assert_int_equal(commit(1, late.ino, 10), -ETIME);
-	assert_int_equal(commit(2, late.ino, 30), 0); /* its first arrival */
-	late.base = attr.id; /* which a commit would have ended */
+	assert_int_equal(commit(2, late.ino, 30), 0); /* not a retry */
+	late.base = attr.id; /* still current, so this commit is new */
 	ask(RPC_MASTER_METHOD(commit), &late);
 	assert_int_equal(await(), 0);
 }
@@ -379,7 +379,8 @@ static void an_immediate_retry_is_recognized(void **state ATTR_UNUSED)
 	assert_true(applied.all);
 }
 
-/* It takes a lease on the listing of a directory, and acknowledges nothing. */
+/* Starts a session that takes a lease on the listing of a directory, and
+ * acknowledges no invalidation. */
 static void begin_silent_session(uint64_t session, const char *dir)
 {
 	ask(RPC_MASTER_METHOD(renew),
@@ -432,7 +433,7 @@ static int commit_over(uint64_t client, uint64_t base)
 	return await();
 }
 
-/* How long the commit of a client that has the latest version takes. */
+/* Returns the duration of a commit by a client that has the latest version. */
 static uint64_t winning_ms(uint64_t client)
 {
 	const uint64_t began_ms = loop_now_ms(f.loop);
@@ -454,14 +455,14 @@ static void a_client_that_keeps_losing_gets_a_turn(void **state ATTR_UNUSED)
 		assert_true(winning_ms(WINNER) < AT_ONCE_MS);
 		assert_int_equal(commit_over(LOSER, old), ERR_CHANGED);
 	}
-	/* A turn that is not taken ends. */
+	/* The loser's turn to commit expires if it is not used. */
 	assert_in_range(winning_ms(WINNER), AT_ONCE_MS, 3000);
 	assert_true(winning_ms(WINNER) < AT_ONCE_MS);
-	/* A slow client gets a longer one. */
+	/* A slow client gets a longer turn. */
 	sim_run(f.loop, 2000);
 	assert_int_equal(commit_over(LOSER, old), ERR_CHANGED);
 	assert_in_range(winning_ms(WINNER), 5000, 11000);
-	/* One that is taken ends with the commit. */
+	/* A turn that is used ends with the commit. */
 	assert_int_equal(commit_over(LOSER, old), ERR_CHANGED);
 	assert_true(winning_ms(LOSER) < AT_ONCE_MS);
 	assert_true(winning_ms(WINNER) < AT_ONCE_MS);

@@ -15,7 +15,8 @@ static void on_ended(void *owner)
 	*(bool *)owner = true;
 }
 
-/* As if another master led now; returns when nothing of it is under way. */
+/* Ends the term as if another master had become the leader.  Returns when none
+ * of the term's work is in flight. */
 static void end_term(uint64_t drain_ms)
 {
 	struct master *m = f.master.master;
@@ -95,7 +96,8 @@ static void work_in_flight_is_drained(void **state ATTR_UNUSED)
 	stat_path("/data/0/3/f", false);
 }
 
-/* Another master may have led meanwhile, and have learned something newer. */
+/* Another master may have been the leader meanwhile, and have journaled newer
+ * metadata. */
 static void a_storage_reply_to_an_old_term_is_ignored(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };

@@ -1,4 +1,4 @@
-/* Tests file_write_through(), which writes around the page cache. */
+/* Tests file_write_through(), which bypasses the page cache. */
 
 #include "lib/test.h"
 

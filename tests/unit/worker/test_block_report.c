@@ -10,11 +10,11 @@
 
 #include "worker/heartbeat/block_report.h"
 
-#define FILES 50000 /* three reports of all */
+#define FILES 50000 /* a full list takes three reports */
 
 static struct {
 	struct block_report news;
-	enum store_change there[FILES + 1]; /* by file, from 1 */
+	enum store_change there[FILES + 1]; /* by file id, from 1 */
 	enum store_change heard[FILES + 1];
 	unsigned fulls;
 } f;
@@ -50,7 +50,8 @@ static void hear(const schema_u64_array *files, enum store_change what)
 		f.heard[files->at[i]] = what;
 }
 
-/* One report, which is `lost` or not, or only its answer. */
+/* Sends one report.  With `lost` the master does not receive it.  Without
+ * `answered` the worker gets no reply. */
 static void tell(bool lost, bool answered)
 {
 	struct holds_request req = { 0 };

@@ -11,7 +11,7 @@ enum { SIZE = 10 };
 
 static const uint64_t part = 256 * KIB;
 
-/* A worker that asks for a range to pass it on. */
+/* A worker that requests a range in a chain broadcast. */
 struct asking {
 	struct rpc_pending pending;
 	char buf[256 * 1024];
@@ -56,7 +56,8 @@ static void ask(struct asking *a, unsigned node, uint32_t asker, bool sent)
 	assert_int_equal(a->calls, 1);
 }
 
-/* Of file 1, which nobody has read yet; the number of the node. */
+/* Returns the node number of the home worker of file 1, which must not have
+ * been read yet. */
 static unsigned find_home(void)
 {
 	static struct asking a;
@@ -83,7 +84,8 @@ static void the_home_names_the_last_receiver_of_a_range(
 	ask(&a, home, 99, false);
 	assert_int_equal(a.ask, other + 1);
 	assert_int_equal(a.pending.data_got, 0);
-	/* Who was sent in vain comes back. */
+	/* If the named worker lacks the range, the requester falls back to the
+	 * home worker. */
 	ask(&a, other, 0, true);
 	assert_int_equal(a.code, -ENOENT);
 	ask(&a, home, 0, true);
@@ -103,14 +105,14 @@ static void a_part_is_forwarded_before_the_rest_arrives(
 	put_file(1, SIZE * MIB);
 	other = 1 - find_home();
 	read_begin(&r, other, 1, 0, 4 * MIB);
-	a.code = -ENOENT; /* until it knows that it will have the range */
+	a.code = -ENOENT; /* until the worker has begun the fetch */
 	for (ms = 0; ms < 1000 && !(a.calls && !a.code); ms++) {
 		if (a.code)
 			ask_begin(&a, other, 0, true);
 		run(1);
 	}
 	assert_int_equal(a.pending.data_got, part);
-	run(10); /* A range that was whole would have reached its reader. */
+	run(10); /* A complete range would have reached its reader. */
 	assert_int_equal(r.calls, 0);
 	run(1000);
 	read_end(&r);

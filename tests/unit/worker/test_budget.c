@@ -41,7 +41,8 @@ static void read_each_file(uint64_t offset, size_t len)
 		read_begin(&r[i], 0, i + 1, offset, len);
 }
 
-/* All reads went well, within the memory, and in time nothing is held. */
+/* Asserts that all reads succeeded within the memory limit, and that all
+ * buffers are eventually released. */
 static void end(unsigned reads, unsigned workers)
 {
 	unsigned i;
@@ -65,8 +66,8 @@ static void uncached_ranges_are_discarded_for_fetches(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, FILES);
 }
 
-/* Each file has a reader who takes `len` bytes every 10 ms, `step` behind the
- * last.  Returns when all have done so `times`. */
+/* Runs one reader per file, which reads `len` bytes every 10 ms and advances
+ * its offset by `step`.  Returns when each has read `times` times. */
 static void read_side_by_side(size_t len, size_t step, unsigned times,
 			      unsigned within_ms)
 {
@@ -158,7 +159,7 @@ static void fetches_do_not_wait_for_a_load_on_a_hung_disk(
 	end(0, 1);
 }
 
-/* Each has its first page in a buffer of its own, and waits for the rest. */
+/* Each read has its first page in its own buffer, and waits for the rest. */
 static void reads_that_hang_leave_buffers_to_others(void **state ATTR_UNUSED)
 {
 	const uint64_t waits = metric_value(METRIC_read_waits);
@@ -197,7 +198,7 @@ static void a_stalled_client_blocks_no_fetch(void **state ATTR_UNUSED)
 	end(FILES, 1);
 }
 
-/* They all name one session, as the further connections of a client do. */
+/* All connections use one session, like the extra connections of a client. */
 static void a_stalled_client_cannot_take_all_buffers(void **state ATTR_UNUSED)
 {
 	struct rpc_client *own, *lanes[FILES];
@@ -227,11 +228,13 @@ static void a_stalled_client_cannot_take_all_buffers(void **state ATTR_UNUSED)
 	for (i = 0; i < FILES; i++)
 		rpc_client_close(lanes[i]);
 	end(FILES, 1);
-	/* Two were sent from their fetches, and eight had half of 16 MiB. */
+	/* Two replies were sent from their fetch buffers, and eight shared half
+	 * of the 16 MiB of read buffers. */
 	assert_int_equal(waits, FILES - 2 - 8);
 }
 
-/* Each is the home of some files, and gets the others from the other. */
+/* Each worker is the home worker of some files, and fetches the rest from the
+ * other. */
 static void two_workers_do_not_wait_for_each_other(void **state ATTR_UNUSED)
 {
 	unsigned i;
@@ -242,7 +245,7 @@ static void two_workers_do_not_wait_for_each_other(void **state ATTR_UNUSED)
 	read_each_file(0, 4 * MIB);
 	for (i = 0; i < FILES; i++)
 		read_begin(&r[FILES + i], 1, FILES - i, 0, 4 * MIB);
-	run(4000); /* less than any call to a peer may take */
+	run(4000); /* less than any timeout of a call to a peer */
 	end(2 * FILES, 2);
 }
 

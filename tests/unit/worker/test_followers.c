@@ -16,10 +16,10 @@ static struct {
 	uint64_t life, heard;
 	unsigned reports, fulls;
 	unsigned complete[N_FILES], removed[N_FILES];
-	bool report;  /* asks for all */
+	bool report;  /* requests a full report */
 	bool refuses; /* knows no leader */
 	bool holds_back;
-	struct rpc_call *call; /* that it holds back */
+	struct rpc_call *call; /* whose reply is delayed */
 } follower;
 
 static void serve_holds(void *role ATTR_UNUSED, struct rpc_call *call,
@@ -81,7 +81,7 @@ static void follower_end(void)
 	follower.server = NULL;
 }
 
-/* The worker is one that learns of the follower when it begins. */
+/* Restarts the worker, so that it learns of the follower at startup. */
 static int setup_with_follower(void **state)
 {
 	int rv = setup(state);
@@ -128,7 +128,7 @@ static void a_full_list_is_followed_by_changes_only(void **state ATTR_UNUSED)
 	assert_int_equal(f.complete[2], 1);
 }
 
-/* It must notice that it has missed something. */
+/* They let the follower notice that it has missed a report. */
 static void empty_reports_are_sent_periodically(void **state ATTR_UNUSED)
 {
 	unsigned before;
@@ -158,7 +158,7 @@ static void a_returning_follower_gets_the_difference(void **state ATTR_UNUSED)
 	assert_int_equal(follower.complete[2], 1);
 }
 
-/* That would be a list of millions, every three seconds. */
+/* Otherwise a list of millions of files would be built every three seconds. */
 static void an_unreachable_follower_gets_no_full_list(void **state ATTR_UNUSED)
 {
 	read_file(1);
@@ -175,8 +175,8 @@ static void an_unreachable_follower_gets_no_full_list(void **state ATTR_UNUSED)
 	assert_int_equal(follower.complete[1], 1);
 }
 
-/* A master that is away may be another one when it is back, but most are not.
- */
+/* While the leader is unreachable, the worker keeps the state of its reports to
+ * the followers, because the masters rarely change. */
 static void a_search_for_the_leader_keeps_the_followers(
 	void **state ATTR_UNUSED)
 {
@@ -193,7 +193,8 @@ static void a_search_for_the_leader_keeps_the_followers(
 	assert_int_equal(follower.complete[1], 1);
 }
 
-/* The leader has forgotten us when the answer to a report comes. */
+/* When the follower's reply to a report arrives, the leader no longer has the
+ * worker registered. */
 static void no_report_is_sent_before_registration(void **state ATTR_UNUSED)
 {
 	const struct sim_net_faults slow = { .min_ms = 20, .max_ms = 20 };

@@ -157,7 +157,7 @@ static void after_a_restart_a_file_is_verified_and_granted(
 	assert_int_equal(o.reply.length, 300 * KIB);
 	close(o.fd);
 	assert_true(is_granted(1));
-	o = grant(2); /* too long to wait for */
+	o = grant(2); /* too large to verify synchronously */
 	assert_true(o.fd < 0 && !o.reply.granted && o.reply.complete);
 	close(grant(2).fd);
 	assert_true(is_granted(2));
@@ -173,7 +173,7 @@ static void a_cancelled_open_gets_no_grant(void **state ATTR_UNUSED)
 	run(100);
 	node_stop(0);
 	node_start(0);
-	open_file(1); /* it is connected again */
+	open_file(1); /* the client reconnects */
 	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(open), &o.pending, &req,
 		 on_opened);
 	rpc_cancel(&o.pending);
@@ -220,7 +220,7 @@ static void a_session_holds_a_file_once(void **state ATTR_UNUSED)
 	close(grant(1).fd);
 	release(1);
 	assert_false(is_granted(1));
-	release(1); /* which it does not hold */
+	release(1); /* the client has no such grant */
 }
 
 static void a_lost_session_releases_its_grants(void **state ATTR_UNUSED)

@@ -17,7 +17,8 @@ static struct store_rules rules_of(uint64_t id)
 	return st.rules;
 }
 
-/* How many of these files are here.  Without any, others have changed. */
+/* Sends new policies for these files, and returns how many of them are cached.
+ * With n = 0, reports that the policies of other files have changed. */
 static uint64_t heed(const uint64_t *ids, const struct rules *rules, size_t n)
 {
 	const struct heed_request req = { { ids, n }, { rules, n }, !n };
@@ -40,7 +41,7 @@ static void a_policy_arrives_with_the_info_of_a_file(void **state ATTR_UNUSED)
 		.quota_dir = 77,
 		.quota = 10 * MIB,
 	};
-	f.files[3].rules.quota_dir = 77; /* its quota was taken back */
+	f.files[3].rules.quota_dir = 77; /* its quota was removed */
 	read_file(1);
 	read_file(2);
 	read_file(3);
@@ -57,7 +58,7 @@ static void a_never_cached_file_is_fetched_each_time(void **state ATTR_UNUSED)
 	put_file(1, 100 * KIB);
 	f.files[1].rules.never = true;
 	assert_int_equal(read_file(1), 100 * KIB);
-	run(20000); /* fetches are remembered for a moment */
+	run(20000); /* until the fetched data leaves memory */
 	assert_int_equal(read_file(1), 100 * KIB);
 	assert_int_equal(in_store(1), 0);
 	assert_int_equal(numbers()->reads, 2);
@@ -72,7 +73,7 @@ static void a_new_policy_applies_to_cached_and_new_bytes(
 	put_file(1, 100 * KIB);
 	put_file(2, 100 * KIB);
 	read_file(1);
-	open_file(2); /* its info is here */
+	open_file(2); /* only its metadata is cached */
 	assert_int_equal(heed(ids, rules, 3), 1);
 	assert_true(rules_of(1).pinned);
 	read_file(2);
@@ -94,7 +95,7 @@ static unsigned that_stay(uint64_t from, uint64_t to)
 	return n;
 }
 
-/* Else changes of the set would fill the workers with what is pinned. */
+/* Otherwise changes to the set of workers would fill them with pinned files. */
 static void a_pin_applies_only_at_the_home_of_a_file(void **state ATTR_UNUSED)
 {
 	uint64_t i;
@@ -114,7 +115,7 @@ static void a_pin_applies_only_at_the_home_of_a_file(void **state ATTR_UNUSED)
 	assert_int_equal(that_stay(1, 41), 40);
 }
 
-/* It waits for room that is held by who has a descriptor. */
+/* The file waits for space that is in use by a client with a descriptor. */
 static void a_pinned_file_is_cached_once_space_is_released(
 	void **state ATTR_UNUSED)
 {
@@ -150,7 +151,7 @@ static void a_pinned_file_is_cached_once_space_is_released(
 	assert_int_equal(in_store(1), 0);
 }
 
-/* The master's call may be faster than its answer to the registration. */
+/* The master's call may arrive before its reply to the registration. */
 static void policies_are_applied_before_registration(void **state ATTR_UNUSED)
 {
 	const struct rules pinned = { .pinned = true };
@@ -169,7 +170,8 @@ static void policies_are_applied_before_registration(void **state ATTR_UNUSED)
 	assert_int_equal(that_stay(id, id + 1), 1);
 }
 
-/* The master names only files of which the worker has something. */
+/* The master sends updates only for files that the worker has at least partly
+ * cached. */
 static void policies_of_uncached_files_are_looked_up_again(
 	void **state ATTR_UNUSED)
 {

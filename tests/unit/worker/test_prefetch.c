@@ -6,7 +6,7 @@
 
 #include <errno.h>
 
-/* A call of fetch_ahead on its way. */
+/* A `fetch_ahead` call in flight. */
 struct asked {
 	struct rpc_pending pending;
 	int calls, code;
@@ -45,7 +45,7 @@ static void cancel(struct asked *a)
 	assert_int_equal(a->code, -ECANCELED);
 }
 
-/* A cache that is full of files that are worth more than new ones. */
+/* Fills the cache with files that the eviction policy prefers to new ones. */
 static void fill_cache(void)
 {
 	uint64_t id;
@@ -90,7 +90,8 @@ static void an_uncached_prefetch_stays_in_memory(void **state ATTR_UNUSED)
 		ask(&a[id - 1], id, 4 * MIB);
 	}
 	run(200);
-	/* More than is kept of what others read; and for long. */
+	/* Read more other data than the worker keeps in memory, and wait a long
+	 * time. */
 	for (id = 10; id < 30; id++) {
 		put_file(id, 4 * MIB);
 		assert_int_equal(read_file(id), 4 * MIB);
@@ -104,7 +105,7 @@ static void an_uncached_prefetch_stays_in_memory(void **state ATTR_UNUSED)
 		cancel(&a[id - 1]);
 	}
 	assert_int_equal(numbers()->reads, reads);
-	run(60000); /* and then it is forgotten */
+	run(60000); /* the prefetched data is then discarded */
 	assert_int_equal(read_file(1), 4 * MIB);
 	assert_true(numbers()->reads > reads);
 }
@@ -123,10 +124,10 @@ static void prefetched_bytes_are_limited(void **state ATTR_UNUSED)
 	run(1000);
 	assert_int_equal(numbers()->reads, reads + 6);
 	cancel(&a[0]);
-	cancel(&a[9]); /* one that still waits */
+	cancel(&a[9]); /* this call is still queued */
 	run(1000);
 	assert_int_equal(numbers()->reads, reads + 7);
-	/* The program that asked is gone. */
+	/* The requesting program exits. */
 	rpc_client_close(f.nodes[0].client);
 	run(100);
 	f.nodes[0].client =

@@ -10,7 +10,8 @@
 
 #define SIZE (9 * MIB)
 
-/* A file that is cached at the first worker, its home. */
+/* Returns a file that is cached at the first worker, which is its home worker.
+ */
 static uint64_t file_at_home(void)
 {
 	struct reading r;
@@ -31,7 +32,8 @@ static uint64_t copied(uint64_t id)
 	return store_present(f.nodes[1].store, id, 0, SIZE);
 }
 
-/* Clients say that they have opened what they hold. */
+/* Reports `times` opens, as clients do for a file for which they have a grant.
+ */
 static void open_often(unsigned node, uint64_t id, size_t times)
 {
 	uint64_t ids[100];
@@ -46,7 +48,8 @@ static void open_often(unsigned node, uint64_t id, size_t times)
 			 0);
 }
 
-/* For some seconds: what many open at once and then no more is not copied. */
+/* Opens the file often for several seconds, because a single burst of opens
+ * creates no replica. */
 static void open_for_long(uint64_t id)
 {
 	unsigned i;
@@ -63,7 +66,7 @@ static void a_hot_file_is_replicated_and_announced(void **state ATTR_UNUSED)
 	id = file_at_home();
 	reads = numbers()->reads;
 	run(5000);
-	assert_int_equal(copied(id), 0); /* who reads once makes none */
+	assert_int_equal(copied(id), 0); /* one read creates no replica */
 	assert_int_equal(open_file(id).copies.n, 0);
 	open_often(0, id, 100);
 	run(5000);
@@ -73,10 +76,10 @@ static void a_hot_file_is_replicated_and_announced(void **state ATTR_UNUSED)
 	run(1000);
 	assert_int_equal(copied(id), SIZE);
 	assert_int_equal(open_file(id).copies.n, 1);
-	assert_int_equal(numbers()->reads, reads); /* not from there */
+	assert_int_equal(numbers()->reads, reads); /* no storage read */
 }
 
-/* The home hears of readers that do not come to it any more. */
+/* The home worker also counts the readers that now use only the replica. */
 static void a_replica_stays_while_it_is_used_elsewhere(void **state ATTR_UNUSED)
 {
 	unsigned i;
@@ -103,9 +106,10 @@ static void an_unused_replica_is_evicted_first(void **state ATTR_UNUSED)
 	assert_int_equal(copied(id), SIZE);
 	run(60000);
 	assert_int_equal(open_file(id).copies.n, 0);
-	assert_int_equal(copied(id), SIZE); /* there is room */
+	assert_int_equal(copied(id), SIZE); /* there is free space */
 
-	/* The other one's own, wanted before and not since, stay. */
+	/* The other worker's own files stay, even if they were read only once.
+	 */
 	for (other = id + 1; other < N_FILES && copied(id); other++) {
 		struct reading r;
 
@@ -134,7 +138,7 @@ static void a_lost_replica_is_no_longer_announced(void **state ATTR_UNUSED)
 	assert_true(open_file(id).copies.n == 0 || copied(id) == SIZE);
 	open_for_long(id);
 	run(1000);
-	assert_int_equal(copied(id), SIZE); /* it is made again */
+	assert_int_equal(copied(id), SIZE); /* it is replicated again */
 	assert_int_equal(open_file(id).copies.n, 1);
 }
 
@@ -165,7 +169,8 @@ static void a_policy_limits_the_replicas(void **state ATTR_UNUSED)
 	assert_int_equal(open_file(id).copies.n, 0);
 }
 
-/* All that may be fetched at once is being fetched when the copy begins. */
+/* The worker is at its limit of concurrent fetches when the replication begins.
+ */
 static void queued_fetches_of_a_replica_are_cached_too(void **state ATTR_UNUSED)
 {
 	struct reading r;
@@ -186,7 +191,7 @@ static void queued_fetches_of_a_replica_are_cached_too(void **state ATTR_UNUSED)
 	assert_int_equal(metric_value(METRIC_bytes_local) - sent, SIZE);
 }
 
-/* All that it has is pinned. */
+/* Fills a worker's cache with pinned files. */
 static void fill_for_good(unsigned node, uint64_t id)
 {
 	const struct store_rules pinned = { .pinned = true };
@@ -208,7 +213,7 @@ static void a_full_worker_is_not_asked_repeatedly(void **state ATTR_UNUSED)
 	node_start(1);
 	id = file_at_home();
 	fill_for_good(1, id + 1);
-	assert_int_equal(read_file(id), SIZE); /* it may have gone meanwhile */
+	assert_int_equal(read_file(id), SIZE); /* in case it was evicted */
 	run(1000);
 	sent = metric_value(METRIC_bytes_local);
 	open_for_long(id);
@@ -240,7 +245,7 @@ static void on_peer_read(struct rpc_pending *p ATTR_UNUSED, int code,
 	assert_int_equal(code, 0);
 }
 
-/* Copies are made by reads: those would be a reason for more copies. */
+/* Replicas are made by reads.  Counting those would cause more replicas. */
 static void reads_by_workers_do_not_count_as_load(void **state ATTR_UNUSED)
 {
 	const struct read_request req = {
@@ -296,7 +301,8 @@ static bool stays(unsigned node, uint64_t id)
 	return !store_file_state(f.nodes[node].store, id, &st) && st.stays;
 }
 
-/* Else copies would fill the workers whose home has forgotten them. */
+/* Otherwise workers would fill up with replicas that the home worker no longer
+ * tracks. */
 static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
 {
 	uint64_t id;
@@ -310,7 +316,7 @@ static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
 	assert_int_equal(copied(id), SIZE);
 	assert_true(stays(0, id));
 	assert_false(stays(1, id));
-	node_stop(0); /* the other is the home now */
+	node_stop(0); /* the other becomes the home worker */
 	f.epoch++;
 	run(20000);
 	assert_true(stays(1, id));
@@ -318,8 +324,8 @@ static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
 
 #define BLOCK (4 * MIB)
 
-/* The next file of two blocks that have their home at the first worker, which
- * has them. */
+/* Returns the next file of two blocks whose home worker is the first worker,
+ * and has them cached there. */
 static uint64_t two_blocks(uint64_t id)
 {
 	const struct placement_worker all[] = { { 1, f.capacity },

@@ -197,7 +197,8 @@ static void many_drafts_are_swept_less_often(void **state ATTR_UNUSED)
 	run(60000);
 	master.calls = master.drafts = 0;
 	run(100000);
-	/* However many there are, it is less than 334 a second. */
+	/* However many drafts there are, the worker asks about fewer than 334
+	 * per second. */
 	assert_in_range(master.drafts, n, 100 * 334);
 	assert_in_range(master.calls, 1, master.drafts / KEEP_DRAFTS_MAX + 1);
 }

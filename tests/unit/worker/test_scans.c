@@ -13,7 +13,7 @@ enum { OURS = 1, THEIRS = 20, UNREAD = 30, AT_ONCE = 10 };
 
 static struct reading readings[AT_ONCE];
 
-/* Their quota is used up, and ours is not. */
+/* Restarts the worker, and uses up the quota of THEIRS but not that of OURS. */
 static void start_with(uint64_t scan_rate)
 {
 	uint64_t id;
@@ -32,7 +32,7 @@ static void start_with(uint64_t scan_rate)
 		read_file(id);
 }
 
-/* Reads files side by side, and returns how many had come after `ms`. */
+/* Reads files in parallel, and returns how many have arrived after `ms`. */
 static unsigned read_within(uint64_t first, uint64_t ms)
 {
 	unsigned i, n = 0;

@@ -1,7 +1,7 @@
 /*
- * Tests the walk that produces S3 listings.  On random trees it is compared
- * with a model that sorts all keys.  Other tests bound the cost of a page in a
- * directory of a million names.
+ * Tests the directory tree walk that produces S3 listings.  On random trees it
+ * is compared with a model that sorts all keys.  Other tests bound the cost of
+ * a page in a directory of a million names.
  */
 #include "lib/test.h"
 

@@ -2,7 +2,8 @@
  * Tests the HTML templates, the cost totals and the page rendering of the web
  * UI.
  */
-/* Templates, and pages of documents that no cluster of a test gives. */
+/* The pages are rendered from JSON documents that a test cluster would not
+ * produce. */
 
 #include "lib/test.h"
 
