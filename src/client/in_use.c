@@ -27,7 +27,7 @@ static void add_report(struct file_reports *all, uint32_t worker, uint64_t file)
 {
 	size_t i;
 
-	/* A worker may be the home of several blocks of a file. */
+	/* Hashing may assign several blocks of a file to one worker. */
 	for (i = all->n; i > 0 && all->at[i - 1].file == file; i--)
 		if (all->at[i - 1].worker == worker)
 			return;

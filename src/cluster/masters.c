@@ -200,7 +200,7 @@ static void end_search(struct masters *m)
 	m->rounds = 0;
 	m->found_ms = loop_now_ms(m->o.loop);
 	loop_timer_stop(&m->round);
-	/* A silent master would otherwise be pinged for ever. */
+	/* A silent master would otherwise be pinged forever. */
 	for (i = 0; i < m->n; i++)
 		if (m->at[i]->silent && (i != m->current || !m->known))
 			disconnect(m->at[i]);

@@ -2,8 +2,8 @@
  * Tracks the addresses of the masters, and which master is the leader.
  *
  * The configured addresses are only seeds: any master that replies also lists
- * the others.  Configured addresses are kept for ever.  Discovered addresses
- * are dropped when their master leaves the quorum.
+ * the others.  Configured addresses are kept forever.  Discovered addresses are
+ * dropped when their master leaves the quorum.
  *
  * When a call finds no leader, all masters are queried in parallel, and each
  * replies as soon as it knows the leader.  A process therefore waits for an

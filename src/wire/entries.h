@@ -12,8 +12,9 @@
  * of an earlier version that was written through acached.
  *
  * `session` is the caller's lease session (wire/leases.h).  The master neither
- * notifies that session nor waits for it.  The caller invalidates its own
- * cached metadata from `applied` in the reply.
+ * notifies that session nor waits for it.  Instead, the field `applied` of the
+ * reply lists the changes, and the caller invalidates its own cached metadata
+ * accordingly.
  */
 
 #pragma once
@@ -119,10 +120,10 @@ enum attr_given {
 	F(u32_array, workers)
 
 /*
- * Tells a client how to write a file.
+ * The settings with which a client writes a file.
  *
  * - `type`: the resolved enum write_type, never WRITE_INHERITED.
- * - `durable`: the number of workers that must hold the draft.
+ * - `durable`: the number of workers that must store the draft.
  * - `staged`: the draft of the current version, if that is unpersisted.
  * - `quota`: the maximum length of the file, or 0 for no limit.
  * - `upgraded`: the masters honor enum commit_flags.

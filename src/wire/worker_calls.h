@@ -144,7 +144,7 @@
  *
  * - `last_open`: a description of the last open, or "" if not remembered.
  * - `blocks`, `present`: the cached bytes of each block, and their total.
- * - `home`: this worker is the home of the first block.
+ * - `home`: this worker is the home worker of the first block.
  * - `why`: why the file is not fully cached, or "" if it is.
  * - `copies`: why the first block has replicas, or why this worker has one; or
  *   "".

@@ -32,7 +32,7 @@ static bool directory_is_implied(const struct api_request *req,
 }
 
 /* An effective policy is set on the path itself or on an ancestor, so comparing
- * path lengths tells them apart. */
+ * path lengths distinguishes them. */
 static void on_rules(struct api_request *req, int code, const void *reply)
 {
 	const struct stat_reply *r = reply;

@@ -1,5 +1,7 @@
-/* Implements `fs persist`, which writes unpersisted files to their storage and
- * waits until they are there. */
+/*
+ * Implements `fs persist`, which writes unpersisted files to their storage and
+ * waits until that is done.
+ */
 
 #include <string.h>
 

@@ -44,7 +44,7 @@ unsigned replicas_heat_now(const struct replicas_heat *h, uint64_t now_ms);
 
 /* The state of a block, as its home worker knows it. */
 struct replicas_block {
-	/* Replicas, including the home's and those being made. */
+	/* Replicas, including the home worker's and those being made. */
 	unsigned copies;
 	unsigned min;   /* from the policy; 0: one is enough */
 	unsigned max;   /* 0: no limit */
@@ -64,7 +64,8 @@ enum replicas_why {
 	REPLICAS_COOLED,
 };
 
-/* Returns the target number of replicas, including the home's, and why. */
+/* Returns the target number of replicas, including the home worker's, and why.
+ */
 unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why);
 
 struct replicas_worker {

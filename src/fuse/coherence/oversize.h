@@ -49,7 +49,7 @@ struct oversize {
 	 * have completed in the kernel. */
 	unsigned write_ticks, notice_ticks, guard_ticks;
 	pid_t writer, reader; /* of write_ticks and guard_ticks */
-	unsigned guarded;     /* READs under way that must not be disturbed */
+	unsigned guarded;     /* READs in flight that must not be disturbed */
 	struct list parked;   /* READs that will fail */
 	struct timer tick;
 };

@@ -191,7 +191,7 @@ static void cache_note_filled(struct node_cache *c, uint64_t end)
 }
 
 /* Adds a range to the next invalidation.  With `whole` that includes pages that
- * are not known to be valid, so it waits for every READ under way. */
+ * are not known to be valid, so it waits for every READ in flight. */
 static void cache_mark_stale(struct node_cache *c, uint64_t from, uint64_t to,
 			     bool whole)
 {

@@ -54,7 +54,7 @@ void pages_hide_length(struct fs *fs, const struct node *n);
 bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node);
 /* Call when a GETATTR is answered without waiting. */
 void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread);
-/* The kernel is about to set the size itself, with no write under way. */
+/* The kernel is about to set the size itself, with no write in flight. */
 void pages_note_truncation(struct fs *fs, fuse_ino_t node);
 /* The same for a SETATTR that has truncated the file; it continues
  * in `done`. */

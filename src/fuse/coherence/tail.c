@@ -69,8 +69,8 @@ static bool tail_has_edits(const struct tail *t)
 }
 
 /* Readers are left with a node of their own: a new open of this one could find
- * the size from before the move in the kernel.  A node that a writer is about
- * to open has to stay bound, so it moves in a later round. */
+ * the size from before the switch in the kernel.  A node that a writer is about
+ * to open has to stay bound, so it switches in a later round. */
 static void tail_move(struct tail *t, const struct plan_write_reply *latest)
 {
 	struct fs *fs = t->fs;

@@ -2,14 +2,15 @@
  * Lets open descriptors see the data that other hosts append, as `tail -f`
  * needs, on both writable and read-only mountpoints.
  *
- * An open node is watched from the first change of its version on.  While its
- * lease is valid, that costs no call.  Otherwise the master is polled, at most
- * a few times per second, and the node moves to the latest version if that only
- * appends to the old one (attr_extends()).  After any other change the node
- * keeps its version.
+ * Watching an open node (the kernel's inode) begins when its file first
+ * changes.  While its lease is valid, that costs no call.  Otherwise the master
+ * is polled, at most a few times per second, and the node switches to the
+ * latest version if that only appends to the old one (attr_extends()).  After
+ * any other change the node keeps its version.
  *
- * The move does not wait for the next read, because the kernel ignores the size
- * in a reply during which pages were invalidated.
+ * The switch happens in the background, not during the next read.  It
+ * invalidates pages, and the kernel ignores the size in the reply to a request
+ * during which pages were invalidated.
  */
 #pragma once
 

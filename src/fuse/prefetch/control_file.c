@@ -44,7 +44,7 @@ struct pipe_opener {
 	struct watch *watch;
 	int sock;
 	pid_t pid;
-	unsigned next, end; /* the pipes whose descriptors are to come */
+	unsigned next, end; /* the pipes whose descriptors are awaited */
 	bool new;           /* they were just looked up */
 	/* "MOUNTPOINT/.acached/NN"; NN are the last two bytes. */
 	char *path;

@@ -7,8 +7,9 @@
  * entry and then for their own.  An entry therefore waits until it has as many
  * commands as the previous entry had, plus those that arrived while that one
  * was being written.  It waits for at most half of the previous entry's commit
- * time.  If clients do not come back that quickly, waiting is useless.  It is
- * then switched off, and tried again at exponentially growing intervals.
+ * time.  If clients do not send their next commands that quickly, waiting is
+ * useless.  It is then switched off, and tried again at exponentially growing
+ * intervals.
  */
 #pragma once
 

@@ -5,8 +5,8 @@
  * libraft 0.22.1 mishandles disk errors.  It grants a vote that it could not
  * write.  It continues after an entry that it could not write, which leaves a
  * hole in the log and causes a double free.  A disk error therefore breaks the
- * journal for good.  The wrapper reports success to libraft, and from then on
- * sends no messages and writes nothing.
+ * journal permanently.  The wrapper reports success to libraft, and from then
+ * on sends no messages and writes nothing.
  */
 
 #include "master/journal/journal_state.h"

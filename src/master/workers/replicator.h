@@ -76,6 +76,6 @@ void replicator_close(struct replicator *r);
 void replicator_schedule_scan(struct replicator *r, uint64_t delay_ms);
 /* Call when workers report that they have cached these files completely. */
 void replicator_reported(struct replicator *r, const schema_u64_array *files);
-/* Moves blocks to their home workers at `rate` bytes per second, until all are
- * there.  A rate of 0 stops rebalancing. */
+/* Moves blocks to their home workers at `rate` bytes per second, until none is
+ * left to move.  A rate of 0 stops rebalancing. */
 void replicator_rebalance(struct replicator *r, uint64_t rate);

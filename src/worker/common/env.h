@@ -23,7 +23,7 @@ struct worker_env {
 
 	bool stopping; /* Shutdown has begun: start no background work. */
 	bool drained;  /* The RPC server is closed, too. */
-	unsigned busy; /* operations whose callback is still to come */
+	unsigned busy; /* operations whose callback has yet to run */
 	/* Called when `busy` drops to 0 after the server is drained. */
 	void (*idle)(struct worker_env *env);
 };

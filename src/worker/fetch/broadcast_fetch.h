@@ -21,9 +21,9 @@ struct fetch;
 
 enum broadcast_state {
 	BROADCAST_NOT_TRIED,
-	BROADCAST_LOCATING,  /* asking the home for a source */
-	BROADCAST_FROM_PEER, /* reading from the worker that the home named */
-	BROADCAST_FROM_HOME, /* reading from the home */
+	BROADCAST_LOCATING,  /* asking the home worker for a source */
+	BROADCAST_FROM_PEER, /* reading from the worker that it named */
+	BROADCAST_FROM_HOME, /* reading from the home worker */
 	BROADCAST_OVER,      /* using the ordinary sources */
 };
 

@@ -86,7 +86,7 @@ struct fetch {
 		char *path;
 		struct ufs_version version;
 		unsigned moves;  /* file->moves at that time */
-		unsigned misses; /* locations tried in vain */
+		unsigned misses; /* locations that failed */
 		bool at_next;    /* `path` is the file's next_path */
 		bool staged, writable;
 		struct err *missed;

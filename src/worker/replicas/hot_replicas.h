@@ -106,8 +106,8 @@ void hot_replicas_apply_policy(struct hot_replicas *replicas, uint64_t file,
 /* Returns whether the whole block is in the local store. */
 bool hot_replicas_has_block(const struct hot_replicas *replicas,
 			    struct block_id block);
-/* Returns whether this worker is the home of any block of the file that it has
- * cached. */
+/* Returns whether this worker is the home worker of any block of the file that
+ * it has cached. */
 bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
 				 uint64_t file);
 /* The file has left the store. */

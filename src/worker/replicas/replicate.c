@@ -98,8 +98,8 @@ static bool has_used_block(const struct hot_replicas *replicas,
 	return false;
 }
 
-/* A replica is never pinned, only the home's file is: the home may forget this
- * replica, which would then stay forever. */
+/* A replica is never pinned, only the home worker's file is.  The home worker
+ * may forget this replica, which would then stay forever. */
 static void hold_replica(struct hot_replicas *replicas, uint64_t file,
 			 enum held_replica as)
 {

@@ -88,6 +88,6 @@ unsigned drafted_on(const struct written *w);
 int read_by(unsigned worker, const struct written *w);
 bool bucket_has(const char *name, const struct written *w);
 
-/* The worker comes back with an empty disk. */
+/* The worker restarts with an empty disk. */
 void wipe_worker(unsigned worker);
 void restart_master(void);

@@ -42,7 +42,8 @@ static void on_stat(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-/* Files with bytes at and below a path; or a code. */
+/* Returns the number of files with data at and below a path, or an error code.
+ */
 static int written(const char *path)
 {
 	const struct stat_request req = { .path = bytes(path),
@@ -133,7 +134,7 @@ static void another_worker_is_asked_after_one_has_failed(
 	assert_int_equal(written("/copy"), FILES / 3);
 }
 
-/* `stop --persist` has told the worker that nothing is left on it. */
+/* `stop --persist` has reported to the worker that nothing is left on it. */
 static void no_copy_is_committed_to_a_fenced_worker(void **state ATTR_UNUSED)
 {
 	struct workers *workers;
@@ -178,7 +179,7 @@ static int rename_to(const char *from, const char *to)
 	return await();
 }
 
-/* In each round it is renamed one write of the journal later. */
+/* Each round renames the file one journal write later than the previous one. */
 static void a_file_that_is_taken_out_of_a_move_is_not_removed(
 	void **state ATTR_UNUSED)
 {
@@ -223,8 +224,8 @@ static void a_draft_that_takes_long_is_kept_open(void **state ATTR_UNUSED)
 	release(&f.workers[0]);
 }
 
-/* The master ends after one more write of its journal in each round, until the
- * job is over by then.  All is moved, and nothing else is left. */
+/* Each round stops the master one journal write later, until the job finishes
+ * first.  Everything must be moved, and nothing left behind. */
 static void move_with_ends(void (*end)(struct sim_master *s))
 {
 	const char *const places[] = { "/one", "/other" };

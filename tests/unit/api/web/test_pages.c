@@ -1,9 +1,7 @@
 /*
  * Tests the HTML templates, the cost totals and the page rendering of the web
- * UI.
+ * UI, with JSON documents that a test cluster would not produce.
  */
-/* The pages are rendered from JSON documents that a test cluster would not
- * produce. */
 
 #include "lib/test.h"
 
