@@ -9,10 +9,11 @@
 
 /* ---- text that several commands share ---- */
 
-#define DEFAULT_TARGETS                                                    \
-	"By default the command applies to the master, all live workers, " \
-	"and the mountpoints and gateways in the state directory on this " \
-	"host."
+#define DEFAULT_TARGETS                                                     \
+	"By default the command applies to the master, all live workers, "  \
+	"and the mountpoints and gateways in the state directory on this "  \
+	"host. The target api is the process that serves the gateways and " \
+	"the web UI."
 
 #define EXIT_PROCESSES                                                       \
 	"0 on success, 1 on failure, 2 on a usage error, 3 if only some of " \
@@ -69,7 +70,8 @@ static const struct cli_flag config_flags[] = {
 };
 
 static const struct cli_flag journal_flags[] = {
-	{ 'a', "after", "INDEX", "print only the entries after INDEX" },
+	{ 'a', "after", "INDEX",
+	  "print only the entries whose number is above INDEX" },
 	{ 0 },
 };
 
@@ -104,8 +106,8 @@ static const struct cli_flag top_flags[] = {
 
 static const struct cli_flag user_flags[] = {
 	{ 'u', "uid", "NUMBER",
-	  "set the user ID, which owns the files that the user creates; 0 may "
-	  "access all files" },
+	  "set the user ID, which owns the files that the user creates; a "
+	  "user with ID 0 bypasses permission checks" },
 	{ 'g', "gid", "GROUP",
 	  "set the primary group, by number or by its name on this host" },
 	{ 'G', "groups", "GROUP,...", "set the supplementary groups" },
@@ -124,13 +126,14 @@ const struct cli_command cli_admin_commands[] = {
 	/* group, name, synopsis, summary, details, exit statuses, options,
 	   minimum and maximum number of arguments, function */
 	{ "admin", "backup", "DEST", "save the masters' metadata to a file",
-	  "Writes the namespace and its mounts to the file DEST on this host. "
-	  "Credentials stay encrypted, and file data is not included. If DEST "
-	  "is a directory, the file is created in it and named after the "
-	  "cluster and the time. If DEST is -, the backup goes to standard "
-	  "output.\n"
+	  "Writes the namespace and its mounts to the file DEST on this "
+	  "host. Credentials stay encrypted, and file data is not included. "
+	  "If DEST is a directory, the file is created in it and named after "
+	  "the cluster and the time. If DEST is -, the backup goes to "
+	  "standard output.\n"
 	  "To start a new cluster from a backup, run `acached --role=master "
-	  "--restore FILE`. This requires the same cluster key.",
+	  "--restore FILE`. This requires the old cluster's secret key "
+	  "(cluster.key-file), which the backup does not contain.",
 	  NULL, backup_flags, 1, 1, cmd_backup },
 	{ "admin", "config", "", "show the effective configuration",
 	  "Prints each configuration key with its value and the source of that "
@@ -163,11 +166,12 @@ const struct cli_command cli_admin_commands[] = {
 	  cli_no_flags, 0, 0, cmd_doctor },
 	{ "admin", "fsck", "",
 	  "check the consistency of the masters and the workers",
-	  "Checks the master's namespace and checkpoints, and that all masters "
-	  "have the same namespace. On each worker, it checks the cache index "
-	  "and that the files to which the index refers exist. Finally, it "
-	  "checks that the master and the workers agree on which files are "
-	  "cached where.\n"
+	  "Checks the master's namespace and its checkpoints (snapshots of "
+	  "the namespace on disk), and that all masters have the same "
+	  "namespace. On each worker, it checks the cache index and that the "
+	  "files to which the index refers exist. Finally, it checks that "
+	  "the master and the workers agree on which files are cached "
+	  "where.\n"
 	  "The command does not read cached data; use scrub for that. It "
 	  "changes nothing, except that a damaged checkpoint is rewritten.",
 	  "0 if nothing is wrong, 1 if a problem was found or on failure, 2 on "
@@ -177,8 +181,9 @@ const struct cli_command cli_admin_commands[] = {
 	  "list the commands, or show the help of one", NULL, NULL,
 	  cli_no_flags, 0, 1, cmd_help },
 	{ "admin", "journal", "dump", "print the masters' journal",
-	  "The journal is the log of changes to the namespace and the cluster. "
-	  "dump prints one line per record.",
+	  "The journal is the log of changes to the namespace and the "
+	  "cluster. Its entries are numbered, and each holds one or more "
+	  "records. dump prints one line per record.",
 	  NULL, journal_flags, 1, 1, cmd_journal },
 	{ "admin", "logLevel", "",
 	  "show or change the log level of running processes",
@@ -201,8 +206,9 @@ const struct cli_command cli_admin_commands[] = {
 	  "list, add or remove masters, or change the leader",
 	  "info (the default) shows each master's role, how many journal "
 	  "entries it is behind, and when the leader last heard from it. The "
-	  "role is leader, follower or joins. A joining master is still "
-	  "copying the journal and does not vote yet.\n"
+	  "role is shown as \"leader\", \"follower\" or \"joins\". The last "
+	  "means that the master is still copying the journal and does not "
+	  "vote yet.\n"
 	  "add adds the running master at the address MASTER. A master that "
 	  "was started with --join adds itself.\n"
 	  "remove removes the master with the address or ID MASTER. It fails "
@@ -254,13 +260,14 @@ const struct cli_command cli_admin_commands[] = {
 	{ "admin", "stop", "[DIR|MOUNTPOINT]",
 	  "stop the processes of a state directory, or a mountpoint",
 	  "Stops the mountpoints first and then the other roles, and returns "
-	  "when all have exited. Cached data is kept. `acached stop` is short "
-	  "for this command.\n"
-	  "Without an argument, the command uses the state directory given by "
-	  "--state or state.dir. Otherwise it uses the default state "
-	  "directory, or the only one in which you have running processes. If "
-	  "MOUNTPOINT was started by the same command as a master or a worker, "
-	  "everything in its state directory stops.\n"
+	  "when all have exited. Cached data is kept. `acached stop` is "
+	  "short for this command.\n"
+	  "Without an argument, the command uses the state directory given "
+	  "by --state or state.dir. If neither is set, it uses the default "
+	  "state directory if something runs there, or else the only one in "
+	  "which you have running processes. If MOUNTPOINT was started by "
+	  "the same command as a master or a worker, everything in its state "
+	  "directory stops.\n"
 	  "Before it exits, a worker persists the files that no other worker "
 	  "holds, for up to worker.stop-timeout. The command warns if the "
 	  "cluster still has unpersisted data.",
@@ -284,9 +291,10 @@ const struct cli_command cli_admin_commands[] = {
 	  "Upgraded masters keep writing the format of the previous release, "
 	  "so that you can roll back.\n"
 	  "status (the default) shows whether a rollback is still possible. "
-	  "finalize switches to the new format, which enables conflict "
-	  "detection and cannot be undone. It fails unless all masters run "
-	  "this release.",
+	  "finalize switches to the new format, and cannot be undone. It "
+	  "fails unless all masters run this release. Among other things, "
+	  "the new format lets acached detect that another program has "
+	  "changed a file in the storage before acached overwrites it.",
 	  NULL, cli_no_flags, 0, 1, cmd_upgrade },
 	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",
 	  "manage the users of the gateways and the web UI",

@@ -16,7 +16,8 @@
 
 #define WHERE_WRITABLE                                                     \
 	"PATH must be on a writable mount or outside all mounts. Entries " \
-	"outside all mounts exist only in the cache."
+	"outside all mounts have no storage. They are never evicted, but " \
+	"their data is lost with the disks of the workers that hold it."
 
 #define COPY_DESTINATION                                                      \
 	"If TO is a directory, FROM is copied into it. Write FROM/. to copy " \
@@ -32,13 +33,14 @@
 	"another master becomes the leader. Owner, mode and modification "    \
 	"time are preserved."
 
-#define POLICY_SCOPE                                                         \
-	"The policy applies to everything below PATH, including files that " \
-	"appear later. The policy on the most specific path wins."
+#define POLICY_SCOPE                                                      \
+	"This setting is a policy: it applies to everything below PATH, " \
+	"including files that appear later. The policy on the most "      \
+	"specific path wins."
 
-#define WITHOUT_CLUSTER_ACCESS                                       \
-	"If you have no access to the cluster, give a path below a " \
-	"mountpoint; the command then works through that mountpoint."
+#define WITHOUT_CLUSTER_ACCESS                                              \
+	"If you lack the cluster key, give a path below a mountpoint; the " \
+	"command then works through that mountpoint."
 
 #define EXIT_PATHS                                                          \
 	"0 on success, 1 on failure, 2 on a usage error, 3 if the command " \
@@ -63,7 +65,7 @@ static const struct cli_flag mount_flags[] = {
 	  "setWriteType" },
 	{ OPT_REPLACE, "replace", NULL,
 	  "if another URI is mounted at PATH, unmount it and drop its cached "
-	  "data" },
+	  "data; the new storage must not be empty" },
 	{ 0 },
 };
 
@@ -104,7 +106,8 @@ static const struct cli_flag copy_flags[] = {
 	  "write the copies with this write type (default: the write type of "
 	  "the destination)" },
 	{ 'R', "recursive", NULL,
-	  "copy directories recursively; only cp needs this option" },
+	  "copy directories recursively; copyFromLocal and copyToLocal "
+	  "always do" },
 	{ 'r', NULL, NULL, "same as -R" },
 	{ 'f', "force", NULL, "overwrite existing files" },
 	{ 'p', "preserve", NULL,
@@ -129,7 +132,8 @@ static const struct cli_flag ls_flags[] = {
 	  "list directories themselves, not their contents" },
 	{ 'r', "reverse", NULL, "reverse the sort order" },
 	{ OPT_SORT, "sort", "path|size|lastModificationTime|inMemoryPercentage",
-	  "sort the entries of each directory by this field" },
+	  "sort the entries of each directory by this field; "
+	  "inMemoryPercentage is the cached share, on any tier" },
 	{ 0 },
 };
 
@@ -140,8 +144,9 @@ static const struct cli_flag free_flags[] = {
 
 static const struct cli_flag ttl_flags[] = {
 	{ 'a', "action", "free|delete",
-	  "choose the action on expiry: free (the default) drops cached data; "
-	  "delete also removes entries that exist only in the cache" },
+	  "choose the action on expiry: free (the default) drops cached "
+	  "data; delete also removes entries outside all mounts, unless they "
+	  "hold written data" },
 	{ 0 },
 };
 
@@ -216,8 +221,9 @@ static const struct cli_flag mv_flags[] = {
 	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
 	  "use this write type for files that move to another mount" },
 	{ 'f', "force", NULL,
-	  "do not ask before moving files from a mount to a path outside all "
-	  "mounts" },
+	  "do not ask before moving files to a path outside all mounts, "
+	  "which deletes them from their storage and leaves them only on the "
+	  "workers" },
 	{ 0 },
 };
 
@@ -225,8 +231,9 @@ static const struct cli_flag distributed_mv_flags[] = {
 	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
 	  "use this write type for files that move to another mount" },
 	{ 'f', "force", NULL,
-	  "do not ask before moving files from a mount to a path outside all "
-	  "mounts" },
+	  "do not ask before moving files to a path outside all mounts, "
+	  "which deletes them from their storage and leaves them only on the "
+	  "workers" },
 	{ 's', "async", NULL, "submit the job and return without waiting" },
 	{ 0 },
 };
@@ -263,7 +270,7 @@ static const struct cli_flag load_flags[] = {
 	{ 's', "submit", NULL, "submit the job and return without waiting" },
 	{ 'p', "progress", NULL,
 	  "show the progress of the latest load of PATH" },
-	{ OPT_STOP, "stop", NULL, "cancel the running load of PATH" },
+	{ OPT_STOP, "stop", NULL, "cancel all running loads of PATH" },
 	{ 'i', "index", "FILE",
 	  "load the paths listed in FILE, one per line, instead of PATH; - is "
 	  "standard input" },
@@ -373,8 +380,8 @@ const struct cli_command cli_fs_commands[] = {
 	{ "fs", "du", "PATH...",
 	  "show the total size and the cached size of a path",
 	  "Prints one line per PATH: the size of all files below it, and the "
-	  "size and percentage of those that are fully "
-	  "cached.\n" WITHOUT_CLUSTER_ACCESS,
+	  "size and percentage of those that are fully cached on one "
+	  "worker.\n" WITHOUT_CLUSTER_ACCESS,
 	  EXIT_PATHS, du_flags, 1, INT_MAX, cmd_du },
 	{ "fs", "explain", "PATH", "show where a file is cached, and why",
 	  "For each live worker, shows how many bytes of the file and of each "
@@ -386,8 +393,8 @@ const struct cli_command cli_fs_commands[] = {
 	  cli_no_flags, 1, 1, cmd_explain },
 	{ "fs", "free", "PATH...", "drop the cached data of files",
 	  "Directories are freed recursively. The files remain in the "
-	  "namespace, and the storage is not changed. Pinned files require "
-	  "--force.",
+	  "namespace, and the storage is not changed. Unpersisted data is "
+	  "never dropped. Pinned files require --force.",
 	  EXIT_PATHS, free_flags, 1, INT_MAX, cmd_free },
 	{ "fs", "getCapacityBytes", "", "print the total capacity of the cache",
 	  "Prints the sum of the capacities of all live workers, in bytes.",
@@ -419,10 +426,10 @@ const struct cli_command cli_fs_commands[] = {
 	  "cache. By default the command shows progress and waits until the "
 	  "load has finished.\n"
 	  "The master runs the load as a background job, which continues if "
-	  "you interrupt this command or the master restarts. The job succeeds "
-	  "only if every file was found to be fully cached. The failure rate "
-	  "that --progress prints counts files, not "
-	  "blocks.\n" WITHOUT_CLUSTER_ACCESS,
+	  "you interrupt this command or the master restarts. By default, "
+	  "the load gives priority to readers. It succeeds only if each file "
+	  "ends up fully cached. The failure rate that --progress prints "
+	  "counts files, not blocks.\n" WITHOUT_CLUSTER_ACCESS,
 	  EXIT_PATHS, load_flags, 0, 1, cmd_load },
 	{ "fs", "loadMetadata", "PATH",
 	  "reload names and attributes from the storage",
@@ -454,13 +461,15 @@ const struct cli_command cli_fs_commands[] = {
 	  "Makes the storage at URI, such as s3://BUCKET/PREFIX, appear at "
 	  "PATH in the namespace. The mount is read-only by default. Without "
 	  "arguments, the command lists the mounts.\n"
-	  "Mounting the same URI at the same PATH again only changes the mount "
-	  "options. It never changes whether the mount is writable; use "
-	  "updateMount for that.\n"
-	  "The mount options of each storage are listed in acached(1). In "
-	  "addition, uid=, gid= and umask= (octal) set the owner, group and "
-	  "permissions that files appear to have. Credentials are encrypted "
-	  "when they are sent and stored, and are shown as ******.",
+	  "Mounting the same URI at the same PATH again replaces all mount "
+	  "options with those that you give, but keeps the write type unless "
+	  "you give one. It never changes whether the mount is writable. Use "
+	  "updateMount for that, or to change single options.\n"
+	  "The mount options of each storage are listed under STORAGES in "
+	  "acached(1). In addition, uid=, gid= and umask= (octal) set the "
+	  "owner, group and permissions that files appear to have. "
+	  "Credentials are encrypted when they are sent and stored, and are "
+	  "shown as ******.",
 	  NULL, mount_flags, 0, 2, cmd_mount },
 	{ "fs", "mv", "FROM TO", "move or rename a file or a directory",
 	  "If TO is a directory, FROM is moved into it. Existing files are "
@@ -476,10 +485,16 @@ const struct cli_command cli_fs_commands[] = {
 	  "write type must_cache. While it waits, the command shows how much "
 	  "is left and reports errors that delay it. Persisting continues in "
 	  "the background if you interrupt the command or it times out.\n"
-	  "Entries that the storage cannot hold, such as symbolic links in S3, "
-	  "are listed in warnings and do not change the exit status.",
+	  "Some entries cannot be persisted: those that the storage cannot "
+	  "hold (such as symbolic links in S3), files outside all mounts, "
+	  "and new files that their writer has not closed. The command lists "
+	  "them in warnings and prints \"persisted only in part\", but still "
+	  "exits with 0. So before you delete a worker's data, use `acached "
+	  "stop --persist` instead.",
 	  EXIT_PATHS, persist_flags, 1, INT_MAX, cmd_persist },
 	{ "fs", "pin", "PATH [TIER...]", "protect cached data from eviction",
+	  "The command loads nothing; files are cached when they are read. "
+	  "It fails if all files below PATH would not fit into the cache. "
 	  "Pinned data is not evicted, and free refuses to drop it without "
 	  "--force. If you name tiers (memory, ssd or hdd), the data is kept "
 	  "on those tiers.\n" POLICY_SCOPE,
@@ -505,8 +520,11 @@ const struct cli_command cli_fs_commands[] = {
 	  EXIT_PATHS, rm_flags, 1, INT_MAX, cmd_rm },
 	{ "fs", "setQuota", "PATH SIZE",
 	  "limit the cache space that a directory may use",
-	  "SIZE is the limit for all workers together, in bytes; it may end in "
-	  "K, M, G or T. Give none as SIZE to remove the quota.",
+	  "SIZE is the limit for all workers together, in bytes; it may end "
+	  "in K, M, G or T. At the limit, the directory's files displace "
+	  "only each other, and reads still succeed. A write fails if "
+	  "unpersisted data would exceed the limit. Give none as SIZE to "
+	  "remove the quota.",
 	  NULL, cli_no_flags, 2, 2, cmd_set_quota },
 	{ "fs", "setReplication", "PATH",
 	  "set the minimum and maximum number of replicas",
@@ -515,37 +533,42 @@ const struct cli_command cli_fs_commands[] = {
 	  NULL, replication_flags, 1, 1, cmd_set_replication },
 	{ "fs", "setTtl", "PATH TIME",
 	  "drop cached data after a time to live (TTL)",
-	  "TIME counts from now. It is a duration such as 90s, 30m, 12h or 7d, "
-	  "or a number of milliseconds. When the TTL expires, the cached data "
-	  "is dropped. By default the files remain in the namespace. The "
+	  "The TTL expires once, TIME from now, for all files below PATH. "
+	  "TIME is a duration such as 90s, 30m, 12h or 7d, or a number of "
+	  "milliseconds. The cached data is then dropped, but unpersisted "
+	  "data is kept. By default the files remain in the namespace. The "
 	  "storage is never changed.\n" POLICY_SCOPE,
 	  NULL, ttl_flags, 2, 2, cmd_set_ttl },
 	{ "fs", "setWriteType", "PATH TYPE",
 	  "choose when written data is persisted to the storage",
 	  "TYPE is one of the following write types.\n"
-	  "async_through: close() returns when the data is on the workers' "
-	  "disks. The data is persisted in the background.\n"
-	  "cache_through: close() returns when the data is in the storage. The "
-	  "data is also cached.\n"
-	  "through: close() returns when the data is in the storage. The data "
-	  "is not cached.\n"
+	  "async_through: close() returns when the data is on a worker's "
+	  "disk (see replication.durable). The data is persisted in the "
+	  "background.\n"
+	  "cache_through: close() returns when the data is in the storage. "
+	  "The data is also cached.\n"
+	  "through: close() returns when the data is in the storage. The "
+	  "data is not cached.\n"
 	  "must_cache: the data stays on the workers, and is persisted only "
 	  "when you run `acached fs persist`.\n" POLICY_SCOPE,
 	  NULL, cli_no_flags, 2, 2, cmd_set_write_type },
 	{ "fs", "stat", "PATH",
 	  "show the attributes and policies of a file or directory",
-	  "Prints the attributes first in Alluxio's format, without the fields "
-	  "that acached does not have, and then one per line.\n"
-	  "With --format, these sequences in TEXT are expanded: %N (name), %z "
-	  "(size in bytes), %u (owner), %g (group), %y (modification time in "
-	  "UTC), %Y (modification time in milliseconds since 1970), %b (number "
-	  "of blocks) and %i (file ID).",
+	  "Prints the attributes twice: as one line in Alluxio's format, "
+	  "without the fields that acached does not have, and then one "
+	  "attribute per line.\n"
+	  "With --format, these sequences in TEXT are expanded: %N (name), "
+	  "%z (size in bytes), %u (owner), %g (group), %y (modification time "
+	  "in UTC), %Y (modification time in milliseconds since 1970), %b "
+	  "(number of blocks) and %i (file ID).",
 	  NULL, stat_flags, 1, 1, cmd_stat },
 	{ "fs", "syncMetadata", "PATH",
 	  "synchronize a directory tree with the storage",
 	  "Compares everything below PATH with the storage. New files appear "
 	  "in the namespace, and the cached data of changed or deleted files "
-	  "is dropped. Prints how many entries are new, changed and gone.\n"
+	  "is dropped. Prints how many entries are new, changed and gone. "
+	  "Use this command for a large tree, ls -f for one directory, and "
+	  "checkConsistency to see each difference.\n"
 	  "The master runs this as a background job, which continues if you "
 	  "interrupt this command or the master restarts.",
 	  EXIT_PATHS, sync_flags, 1, 1, cmd_sync_metadata },

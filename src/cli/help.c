@@ -204,10 +204,11 @@ static const char man_description[] =
 	"through the configuration file or the default state directory; use\n"
 	".B \\-\\-master\nor\n.B \\-\\-state\nto select another cluster.\n"
 	".PP\n"
-	"An absolute path refers to the namespace, the tree in which acached "
-	"presents all mounted storages. A relative path, or a path below an "
-	"acached mountpoint on this host, refers to that file in the "
-	"mountpoint's cluster. See\n"
+	"The namespace is the tree in which acached presents all mounted "
+	"storages. A mountpoint is a local directory in which FUSE shows that "
+	"tree. A relative path, or an absolute path below a mountpoint, is a "
+	"local path, and stands for the file that the mountpoint shows there. "
+	"Any other absolute path is a path in the namespace. See\n"
 	".BR acached (1)\nfor details.\n";
 
 static const char man_conventions[] =
@@ -228,8 +229,8 @@ static const char man_conventions[] =
 	"character\nor of invalid UTF\\-8 is written as the octal escape "
 	"\\eooo. With\n"
 	".BR \\-\\-json ,\n"
-	"each invalid byte is written as U+FFFD followed by two hexadecimal "
-	"digits.\n";
+	"each invalid byte is written as U+FFFD followed by its value in two "
+	"hexadecimal digits.\n";
 
 int cli_man(FILE *out, const char *group)
 {

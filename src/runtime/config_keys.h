@@ -29,15 +29,17 @@
 	  "HOST:PORT or unix:/PATH, ...",                                      \
 	  "Addresses of the masters of an existing cluster that a new "        \
 	  "master should join. One reachable master is enough. If empty, a "   \
-	  "new master creates a new cluster.")                                 \
+	  "new master creates a new cluster; it needs --bootstrap for that "   \
+	  "if master.addresses names several hosts.")                          \
 	K("master.http", endpoint, master_http, "", "HOST:PORT",               \
 	  "Address on which the master serves /metrics and /healthz over "     \
 	  "HTTP. Disabled if empty.")                                          \
 	K("master.events-key-file", path, master_events_key_file, "",          \
 	  "an absolute path",                                                  \
-	  "File with a secret of at least 16 characters. A client that "       \
-	  "posts notifications of changed objects to master.http must "        \
-	  "present this secret. If empty, notifications are not accepted.")    \
+	  "File with a secret of at least 16 characters. S3 event "            \
+	  "notifications that are posted to master.http must present this "    \
+	  "secret; see doc/storage/s3.md. If empty, notifications are not "    \
+	  "accepted.")                                                         \
 	K("master.negative-ttl", duration, master_negative_ttl, "5s",          \
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How long the master remembers that a name does not exist in the "   \
@@ -49,10 +51,12 @@
 	  "/PATH=SIZE[:TIER], ... (SIZE in K, M, G, T or % of the disk; "      \
 	  "TIER memory, ssd or hdd)",                                          \
 	  "Cache directories, each with its capacity and an optional tier. "   \
-	  "The default tier is memory for a tmpfs, hdd for a rotating disk, "  \
-	  "and ssd otherwise. Frequently read data is promoted to the "        \
-	  "fastest tier, and rarely read data is demoted. If empty, the "      \
-	  "worker uses one directory inside the state directory.")             \
+	  "In a file, each may also be a map with the keys path, capacity "    \
+	  "and tier. The default tier is memory for a tmpfs, hdd for a "       \
+	  "rotating disk, and ssd otherwise. Frequently read data is "         \
+	  "promoted to the fastest tier, and rarely read data is demoted. "    \
+	  "If empty, the worker uses one directory inside the state "          \
+	  "directory.")                                                        \
 	K("worker.capacity", size, worker_capacity, "50%",                     \
 	  "a size in K, M, G, T, or % of the disk",                            \
 	  "Capacity of the default cache directory. Cannot be combined with "  \
@@ -67,9 +71,10 @@
 	  "applies to each cache directory that is not in the slowest tier.")  \
 	K("worker.scan-rate", rate, worker_scan_rate, "unlimited",             \
 	  "bytes per second, in K, M or G, or unlimited",                      \
-	  "Maximum rate at which the worker fetches data sets that have "      \
-	  "used up their quota. The limit applies only while a data set "      \
-	  "that fits its quota is being read.")                                \
+	  "Maximum rate at which the worker fetches files of directories "     \
+	  "that have used up their quota (acached fs setQuota). The limit "    \
+	  "applies only while a directory that fits its quota is being "       \
+	  "read.")                                                             \
 	K("worker.scrub-rate", rate, worker_scrub_rate, "16M",                 \
 	  "bytes per second, in K, M or G",                                    \
 	  "Maximum rate at which the scrubber reads each cache directory. "    \
@@ -94,8 +99,10 @@
 	  "over HTTP. Disabled if empty.")                                     \
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
-	  "How long the kernel may cache names and attributes. With a value "  \
-	  "above 5s, a change can take that long to become visible.")          \
+	  "How long the kernel may cache names and attributes. Up to 5s, "     \
+	  "the length of a lease, a change is visible on all mountpoints "     \
+	  "when its call returns. With a larger value, it can stay "           \
+	  "invisible for that long.")                                          \
 	K("fuse.commit-interval", duration, fuse_commit_interval, "20s",       \
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How soon new files and appended data are committed, and so "        \
@@ -134,9 +141,10 @@
 	  "proxy.")                                                            \
 	K("api.webhdfs-auth", choice, api_webhdfs_auth, "simple",              \
 	  "simple, secret, kerberos",                                          \
-	  "How WebHDFS clients authenticate. secret requires a user name "     \
-	  "with its secret, or a delegation token. kerberos also accepts "     \
-	  "SPNEGO. simple also accepts a user name without any proof.")        \
+	  "How WebHDFS clients authenticate. Every mode accepts a user "       \
+	  "name with its secret key, or a delegation token. secret accepts "   \
+	  "nothing else, kerberos adds SPNEGO, and simple adds a user name "   \
+	  "without any proof.")                                                \
 	K("api.webhdfs-keytab", path, api_webhdfs_keytab, "",                  \
 	  "an absolute path",                                                  \
 	  "Kerberos keytab with the keys of the principal HTTP/HOST. Used "    \
@@ -183,13 +191,14 @@
 	  "1, 2, 3, 4, 5",                                                     \
 	  "Number of workers that must have a written file on disk before "    \
 	  "close returns. If the cluster has fewer workers, close waits "      \
-	  "until the file is persisted to the storage. Set this key on the "   \
-	  "masters.")                                                          \
+	  "until the file is persisted to the storage, unless its write "      \
+	  "type is must_cache. Set this key on the masters.")                  \
 	K("memory.limit", memory, memory_limit, "auto",                        \
 	  "auto, or a size of 64M or more",                                    \
-	  "Memory for buffers of file data in transit. The worker gets 7/8 "   \
-	  "of it and the fuse process 1/8. auto means a quarter of the "       \
-	  "memory of the machine or cgroup, at least 64M and at most 2G.")     \
+	  "Memory for buffers of file data in transit. Each worker gets "      \
+	  "7/8 of it and each fuse process 1/8, whatever else runs on the "    \
+	  "host. auto means a quarter of the memory of the machine or "        \
+	  "cgroup, at least 64M and at most 2G.")                              \
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
 	  "Block size of a new cluster. It is recorded in the journal and "    \
 	  "cannot be changed later.")                                          \

@@ -112,7 +112,7 @@
 	  "reason=\"refused\"", "")                                            \
 	M(COUNTER, copies_made, "acached_copies_total", "change=\"made\"",     \
 	  "Extra replicas of hot blocks whose home is this worker. made: "     \
-	  "created; spared: marked as reclaimable after demand fell.")         \
+	  "created; spared: no longer needed, and so evicted first.")          \
 	M(COUNTER, copies_spared, "acached_copies_total", "change=\"spared\"", \
 	  "")                                                                  \
 	M(COUNTER, evictions, "acached_evictions_total", "",                   \
@@ -384,7 +384,8 @@
 	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
 	  "outcome=\"file_system\"", "")                                       \
 	M(COUNTER, fuse_handed, "acached_fuse_handed_total", "",               \
-	  "FUSE reads that the main event loop passed to another loop.")       \
+	  "FUSE reads that the main event loop passed to one of the "          \
+	  "fuse.loops threads, to use more cores.")                            \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \

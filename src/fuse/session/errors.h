@@ -37,7 +37,8 @@
 	E(-ESTALE, ESTALE, "that version of the file no longer exists")        \
 	E(ERR_CHANGED, ESTALE, "the file has changed in the storage")          \
 	E(ERR_CONFLICT, ESTALE, "another writer has changed the file")         \
-	E(ERR_STALE_LEASE, ESTALE, "the lease has expired")                    \
+	E(ERR_STALE_LEASE, ESTALE,                                             \
+	  "a peer reports an expired lease (reserved; no release sends it)")   \
 	E(-ETIMEDOUT, ETIMEDOUT,                                               \
 	  "a master or worker was unreachable until the timeout")              \
 	E(ERR_NOT_LEADER, ETIMEDOUT, "there was no leader until the timeout")  \
@@ -45,12 +46,13 @@
 	  "the set of workers kept changing until the timeout")                \
 	E(-EINTR, EINTR, "a signal interrupted the wait")                      \
 	E(-ECANCELED, EINTR,                                                   \
-	  "a signal interrupted the wait, or the fuse process is stopping")    \
+	  "the call was cancelled, as when the fuse process stops")            \
 	E(-EIO, EIO,                                                           \
 	  "the storage failed or sent corrupt data, after all retries")        \
 	E(-EBADMSG, EIO, "the data repeatedly failed its checksum")            \
 	E(ERR_NO_WORKER, ENOSPC,                                               \
-	  "no worker has free space, and the cache cannot be bypassed")        \
+	  "no worker has free space, and the data must be stored, as for a "   \
+	  "write")                                                             \
 	E(ERR_NOT_ADMITTED, ENOSPC, "no worker admits the data to its cache")  \
 	E(ERR_BAD_MESSAGE, EPROTO,                                             \
 	  "a master or worker uses an incompatible protocol")                  \
@@ -63,7 +65,7 @@
 	E(-ERANGE, ERANGE,                                                     \
 	  "the buffer is too small for the extended attribute")                \
 	E(-EOPNOTSUPP, EOPNOTSUPP, "the operation is not supported")           \
-	E(-ENOSYS, ENOSYS, "the operation is not supported")
+	E(-ENOSYS, ENOSYS, "the operation is not implemented")
 
 /* A positive errno for a negative code. */
 int fuse_errno(int code);
