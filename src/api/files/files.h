@@ -20,8 +20,8 @@
 #include "core/temp_name.h"
 
 /* Internal names start with TEMP_NAME_RESERVED_PREFIX and hold unfinished
- * uploads.  Listings omit
- * them, and only a query with `internal` can have them in its path. */
+ * uploads.  Listings omit them, and only a query with `internal` can have them
+ * in its path. */
 
 struct api_files *files_new(struct api *api);
 /* Releases the leases, so that other clients' changes do not wait for this
