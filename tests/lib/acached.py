@@ -190,6 +190,7 @@ class Started:
     what a service manager gives it, [(name, descriptor)]."""
 
     def __init__(self, argv, env, log, fds=()):
+        self.argv = argv
         self.log = log
         if fds:
             argv = [sys.executable, "-c", HAND_OVER,

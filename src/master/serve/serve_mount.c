@@ -131,8 +131,8 @@ static void refuse_busy(const struct mount_op *op)
 			uri = v.uri;
 	if (op->empty)
 		rpc_fail(op->call, -ENOENT,
-			 "mount at %.*s: %.*s is mounted there, and there is "
-			 "nothing in %.*s",
+			 "mount at %.*s: %.*s stays mounted there, because "
+			 "%.*s is empty; check the URI",
 			 (int)path->len, path->ptr, (int)uri.len, uri.ptr,
 			 (int)wanted->len, wanted->ptr);
 	else

@@ -114,6 +114,6 @@ def test_two_units_share_a_state_directory_and_a_configuration(
     unit.process.terminate()
     assert unit.process.wait(30) == 0
     assert "api" not in status(cluster)[1]
-    again = cluster.spawn(*unit.process.args[1:])
+    again = cluster.spawn(*unit.argv[1:])
     assert "api.http" in again.wait_ready()
     cluster.stop()

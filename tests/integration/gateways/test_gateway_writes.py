@@ -152,7 +152,7 @@ def test_one_upload_too_many_is_refused_at_once(cluster, root):
     acached.wait_for("all are begun",
                      lambda: len(unfinished(cluster)) == UPLOADS_MAX, 25)
     answer = root.ask("CREATE", "/late", b"1")
-    assert "%d uploads" % UPLOADS_MAX in answer.message
+    assert "%d concurrent uploads" % UPLOADS_MAX in answer.message
     for c in held:
         c.close()
     acached.wait_for("uploads are accepted again",

@@ -13,7 +13,7 @@ import acached
 import pytest
 
 pytestmark = pytest.mark.slow
-SOURCE = os.path.join(acached.TOP, "src", "core")
+SOURCE = os.path.join(acached.TOP, "src", "core", "namespace")
 GIT = "git -c user.name=t -c user.email=t@example.org -c safe.directory='*' "
 
 
@@ -95,9 +95,9 @@ def test_rsync_copies_nothing_the_second_time(hosts):
     assert "tree.h" in sh(rsync, hosts.here)
     assert sh(rsync, hosts.here) == ""
     hosts.assert_same_everywhere()
-    hosts.cluster.fs("ls", "-f", "/core")
+    hosts.cluster.fs("ls", "-f", "/namespace")
     assert sh(rsync, hosts.there) == ""
-    sh("diff -r '%s' core" % SOURCE, hosts.there)
+    sh("diff -r '%s' namespace" % SOURCE, hosts.there)
 
 
 def count_up(path, times, errors):
