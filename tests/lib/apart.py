@@ -7,8 +7,8 @@ Mountpoints, processes, hosts (hosts.py) and listening sockets that COMMAND
 makes are nobody else's, and the kernel removes them when COMMAND ends or this
 process is killed, by whatever signal.  COMMAND sees no mountpoint of an acached
 that it did not start: whether one is alive, or died with an earlier run, is no
-matter to a test.  Where there can be no namespaces, COMMAND runs without, and a
-line says why.
+matter to a test.  COMMAND gets its own copy of /etc/hosts.  Where there can be
+no namespaces, COMMAND runs without, and a line says why.
 """
 
 import os
@@ -26,6 +26,9 @@ INSIDE = """
 umount --no-canonicalize --lazy --all --types fuse.acached 2>/dev/null
 mkdir -p /run/netns && mount -t tmpfs tests /run/netns &&
 	ip link set lo up || exit
+export TESTS_OWN_ETC_HOSTS=/run/netns/.hosts
+cat /etc/hosts >$TESTS_OWN_ETC_HOSTS &&
+	mount --bind $TESTS_OWN_ETC_HOSTS /etc/hosts || exit
 "$@"
 exit $?
 """

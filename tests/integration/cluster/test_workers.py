@@ -138,7 +138,7 @@ def test_workers_share_what_is_cached(several, bucket, workdir, workers,
         assert now_ms - w["last_heartbeat_ms"] < 5000
     if place == "hosts":
         assert {w["host"] for w in report.values()} == {
-            "host%d" % (i + 1) for i in range(workers)}
+            "node%d" % (i + 1) for i in range(workers)}
     text = s.cluster.admin("report").stdout
     for i in report:
         assert re.search(r"worker %d: live, .* used, .*heartbeat \S+ s ago" %

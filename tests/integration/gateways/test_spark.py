@@ -144,7 +144,7 @@ def test_tasks_prefer_the_hosts_of_their_blocks(two, spark):
     for preferred in (by_rdd, by_sql):
         assert list(map(set, preferred)) == list(map(set, homes))
     # An executor on this host would register under that name.
-    assert all((own in hosts) == ("host1" in hosts) for hosts in by_sql)
+    assert all((own in hosts) == ("node1" in hosts) for hosts in by_sql)
 
 
 def test_s3a_writes_what_webhdfs_reads(two, spark, workdir):

@@ -92,7 +92,7 @@ def test_paths_with_no_blocks_or_too_many(three):
                                                "/sparse").message
     blocks = three.blocks("/sparse", offset=BLOCK, length=700 * BLOCK)
     assert [b["offset"] // BLOCK for b in blocks] == list(range(1, 701))
-    assert {b["hosts"][0] for b in blocks} == {"host1", "host2", "host3"}
+    assert {b["hosts"][0] for b in blocks} == {"node1", "node2", "node3"}
 
 
 def test_locations_need_read_permission(three):
