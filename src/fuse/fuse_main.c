@@ -33,6 +33,7 @@
 #include "rpc/transport.h"
 #include "runtime/buffer.h"
 #include "runtime/cores.h"
+#include "runtime/kernel.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/secret.h"
@@ -278,8 +279,8 @@ static void start_session(struct server *s)
 		.device = s->env->fuse_fd,
 		.memory = s->env->memory_fd,
 		.starts = s->env->starts,
-		.no_resend = getenv("ACACHED_TEST_NO_RESEND") != NULL,
-		.no_direct_mmap = getenv("ACACHED_TEST_NO_DIRECT_MMAP") != NULL,
+		.no_resend = kernel_is_disabled(KERNEL_RESEND),
+		.no_direct_mmap = kernel_is_disabled(KERNEL_DIRECT_MMAP),
 		.writable = s->fs_options.writable,
 		.ops = &ops,
 		.owner = &s->fs,

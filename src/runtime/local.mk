@@ -12,6 +12,7 @@ libruntime_a_SOURCES += %D%/config_yaml.c %D%/config_yaml.h
 libruntime_a_SOURCES += %D%/cores.c %D%/cores.h
 libruntime_a_SOURCES += %D%/environment.c %D%/environment.h
 libruntime_a_SOURCES += %D%/io.c %D%/io.h
+libruntime_a_SOURCES += %D%/kernel.c %D%/kernel.h
 libruntime_a_SOURCES += %D%/lock.h
 libruntime_a_SOURCES += %D%/log.c %D%/log.h
 libruntime_a_SOURCES += %D%/loop.c %D%/loop.h

@@ -7,6 +7,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "runtime/kernel.h"
+
 #if !defined(SYS_cachestat) && (defined(__x86_64__) || defined(__aarch64__))
 #define SYS_cachestat 451
 #elif !defined(SYS_cachestat)
@@ -22,7 +24,8 @@ static int query_cachestat(int fd, uint64_t offset, uint64_t len)
 		uint64_t cached, others[4];
 	} pages = { 0 };
 
-	if (syscall(SYS_cachestat, fd, range, &pages, 0))
+	if (kernel_is_disabled(KERNEL_CACHESTAT) ||
+	    syscall(SYS_cachestat, fd, range, &pages, 0))
 		return -1;
 	return pages.cached == (offset + len - 1) / page - offset / page + 1;
 }

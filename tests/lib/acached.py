@@ -328,7 +328,8 @@ class Cluster:
 
     def env(self, **more):
         env = clean_env()
-        for k in [k for k in env if k.startswith("ACACHED_")]:
+        for k in [k for k in env if k.startswith("ACACHED_") and
+                  not k.startswith("ACACHED_TEST_NO_")]:  # see kernels.py
             del env[k]
         env[MARK] = self.mark
         if self.key:

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "cli/doctor/doctor.h"
+#include "runtime/kernel.h"
 #include "runtime/mountpoint.h"
 
 /* In which the process of a mountpoint that lives answers. */
@@ -23,19 +24,22 @@
 
 void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
-	unsigned major = 0, minor = 0;
+	static const char fix[] = "upgrade to Linux 6.1 or later";
 	struct utsname u;
 
 	uname(&u);
-	sscanf(u.release, "%u.%u", &major, &minor);
-	if (major > 6 || (major == 6 && minor >= 9))
-		FOUND(f, GOOD, NULL, "Linux %s", u.release);
+	if (kernel_is_before(5, 9))
+		FOUND(f, BAD, fix,
+		      "Linux %s lacks close_range(2), which acached needs",
+		      u.release);
+	else if (kernel_is_before(6, 1))
+		FOUND(f, WARN, fix, "Linux %s is not supported", u.release);
+	else if (kernel_is_before(6, 9))
+		FOUND(f, GOOD, NULL,
+		      "Linux %s; reads and writes are faster from 6.9 on",
+		      u.release);
 	else
-		FOUND(f, WARN,
-		      "use Linux 6.9 or later, which resends pending requests "
-		      "after a fuse process crashes; on older kernels acached "
-		      "must keep a copy of each request",
-		      "Linux %s", u.release);
+		FOUND(f, GOOD, NULL, "Linux %s", u.release);
 }
 
 void doctor_fuse(struct cli *cli ATTR_UNUSED, struct finding *f)

@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
-#include <sys/utsname.h>
+
+#include "runtime/kernel.h"
 
 /* A system call, as /proc shows it. */
 struct syscall_info {
@@ -19,15 +20,8 @@ struct syscall_info {
  * while it waits for our answer to its lookup. */
 static bool may_deadlock(void)
 {
-	struct utsname u;
-	long major;
-	char *at;
-
-	if (uname(&u))
-		return true;
-	major = strtol(u.release, &at, 10);
-	return major < 5 ||
-	       (major == 5 && (*at != '.' || strtol(at + 1, NULL, 10) < 7));
+	return kernel_is_disabled(KERNEL_PROC_SYSCALL) ||
+	       kernel_is_before(5, 7);
 }
 
 /* False: the call is not known, and *instead is the answer. */
@@ -100,7 +94,7 @@ static bool is_descriptor_of(pid_t thread, int fd, uint64_t ino)
 	FILE *f;
 
 	snprintf(path, sizeof(path), "/proc/%d/fdinfo/%d", (int)thread, fd);
-	f = fopen(path, "re");
+	f = kernel_is_disabled(KERNEL_FDINFO_INO) ? NULL : fopen(path, "re");
 	if (!f)
 		return false;
 	while (!same && fgets(line, sizeof(line), f))

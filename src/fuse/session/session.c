@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "fuse/session/in_flight.h"
 #include "fuse/session/memory_file.h"
+#include "runtime/kernel.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
@@ -188,6 +189,7 @@ static void ask_for_passthrough(const struct session *s, struct iovec *body)
 	const uint32_t max_stack_depth = 1;
 
 	if (body->iov_len != sizeof(*out) ||
+	    kernel_is_disabled(KERNEL_PASSTHROUGH) ||
 	    !kernel_offers(s, INIT2_PASSTHROUGH) ||
 	    (s->memory->answer_len && !has_passthrough(s)))
 		return;

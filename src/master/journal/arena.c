@@ -7,7 +7,10 @@
 
 #include "base/defs.h"
 #include "base/mem.h"
+#include "runtime/kernel.h"
 
+/* A multiple of every page size.  With pages of 16 or 64 KiB huge pages are
+ * larger, and the kernel uses them only in the aligned parts of the arena. */
 #define HUGE_PAGE ((size_t)2 << 20)
 #define AHEAD     (2 * HUGE_PAGE)
 
@@ -41,6 +44,8 @@ static ssize_t populate(struct task *t)
 {
 	const struct arena *a = container_of(t, struct arena, task);
 
+	if (kernel_is_disabled(KERNEL_POPULATE))
+		return -1;
 	return madvise(a->next, HUGE_PAGE, MADV_POPULATE_WRITE);
 }
 

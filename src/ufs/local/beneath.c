@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/kernel.h"
 
 /* openat2() answers EAGAIN when a rename passes by; it does not stay so. */
 enum { MAX_TRIES = 100 };
@@ -65,7 +66,9 @@ int beneath_open_walk(int root_fd, const char *path, int flags)
 
 int beneath_open(int root_fd, const char *path, int flags)
 {
-	int fd = open_kernel(root_fd, path, flags);
+	int fd = kernel_is_disabled(KERNEL_OPENAT2)
+			 ? -ENOSYS
+			 : open_kernel(root_fd, path, flags);
 
 	/* Old kernels say ENOSYS, some sandboxes EPERM. */
 	if (fd == -ENOSYS || fd == -EPERM)

@@ -48,7 +48,7 @@ static bool is_word(const char *s)
 static bool is_secret(const char *s)
 {
 	for (; *s; s++)
-		if ((*s >= 0 && *s < ' ') || *s == 0x7f)
+		if ((unsigned char)*s < ' ' || *s == 0x7f)
 			return false;
 	return true;
 }
