@@ -1,7 +1,10 @@
 """Small helpers for tests that read and write files."""
 
+import contextlib
 import errno
+import os
 import random
+import stat
 import struct
 
 import pytest
@@ -23,6 +26,24 @@ def put(path, data, mode="wb"):
 def get(path):
     with open(path, "rb") as f:
         return f.read()
+
+
+def paths_below(top):
+    """Returns all paths below `top`.  Unlike Path.rglob(), it tolerates
+    directories that are removed meanwhile."""
+    return sorted(os.path.join(where, name)
+                  for where, dirs, files in os.walk(top)
+                  for name in dirs + files)
+
+
+def files_below(top):
+    """Returns {path: os.stat_result} of the regular files below `top`, except
+    those that are removed meanwhile."""
+    found = {}
+    for path in paths_below(top):
+        with contextlib.suppress(FileNotFoundError):
+            found[path] = os.lstat(path)
+    return {path: st for path, st in found.items() if stat.S_ISREG(st.st_mode)}
 
 
 def noise(n, seed=0):

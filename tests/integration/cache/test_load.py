@@ -11,6 +11,7 @@ import time
 import pytest
 
 import acached
+from fileio import files_below
 
 
 @pytest.fixture
@@ -268,15 +269,14 @@ def test_what_is_damaged_on_disk_is_found_and_loaded_again(served, loaded):
     with open(os.path.join(served.top, worst), "rb") as f:
         body = f.read()
     hit = 0
-    for where, _, names in os.walk(os.path.join(c.state, "worker")):
-        for name in (os.path.join(where, n) for n in names):
-            if hit or os.path.getsize(name) != size:
-                continue
-            with open(name, "r+b") as f:
-                if f.read(100) == body[:100]:
-                    f.seek(size // 2)
-                    f.write(bytes([body[size // 2] ^ 1]))
-                    hit = 1
+    for name, st in files_below(os.path.join(c.state, "worker")).items():
+        if hit or st.st_size != size:
+            continue
+        with open(name, "r+b") as f:
+            if f.read(100) == body[:100]:
+                f.seek(size // 2)
+                f.write(bytes([body[size // 2] ^ 1]))
+                hit = 1
     assert hit
     served.proxy.reset()
     loaded()

@@ -6,6 +6,7 @@ import subprocess
 import time
 
 import acached
+from fileio import files_below
 
 MIB = 1 << 20
 
@@ -34,7 +35,6 @@ def test_reading_holes_does_not_fill_the_cache(cluster, workdir):
         acached.wait_for(name + " in the cache",
                          lambda name=name: is_cached(name), 60)
     assert all(map(is_cached, sizes))
-    used = sum(os.stat(os.path.join(where, name)).st_blocks * 512
-               for where, _, names in os.walk(workdir + "/cache")
-               for name in names)
+    used = sum(st.st_blocks * 512
+               for st in files_below(workdir + "/cache").values())
     assert 31 * 50000 <= used < 4 * MIB

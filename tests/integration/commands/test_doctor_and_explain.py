@@ -11,6 +11,7 @@ import acached
 import data
 import pytest
 from doctor import Doctor
+from fileio import files_below
 from rgw import free_ports
 
 MIB = 1 << 20
@@ -407,14 +408,13 @@ def test_explain_names_damage(patient):
 
 def flip_a_bit_of_files_of(cluster, size):
     flipped = 0
-    for where, _, names in os.walk(os.path.join(cluster.state, "worker")):
-        for path in (os.path.join(where, n) for n in names):
-            if os.path.getsize(path) != size:
-                continue
-            with open(path, "r+b") as f:
-                byte = os.pread(f.fileno(), 1, 1000)[0]
-                os.pwrite(f.fileno(), bytes([byte ^ 4]), 1000)
-            flipped += 1
+    for path, st in files_below(os.path.join(cluster.state, "worker")).items():
+        if st.st_size != size:
+            continue
+        with open(path, "r+b") as f:
+            byte = os.pread(f.fileno(), 1, 1000)[0]
+            os.pwrite(f.fileno(), bytes([byte ^ 4]), 1000)
+        flipped += 1
     assert flipped
 
 
@@ -451,13 +451,16 @@ def test_explain_names_a_young_file(cluster, workdir):
     top = os.path.join(workdir, "source")
     os.makedirs(top)
     cluster.start("--ufs", "file://" + top)
-    p = Patient(cluster, "", top, "young")
-    data.fill(p.source, 5000, 1)
-    p.read()
-    if "recently" in p.home()["why"]:  # else the machine was too slow for it
-        assert p.home()["why"] == "changed too lately to be cached"
-    else:
-        pytest.skip("the file was older than 2 s when it was read")
+    # On a busy machine, a file may be over 2 s old by the time it is read.
+    for attempt in range(5):
+        p = Patient(cluster, "", top, "young%d" % attempt)
+        data.fill(p.source, 5000, 1)
+        cluster.fs("ls", "-f", "/")
+        p.read()
+        why = p.home().get("why")
+        if why == "changed too lately to be cached":
+            return
+    pytest.fail("the reason is %r" % why)
 
 
 def test_explain_names_a_disk_that_failed(cluster, bucket, workdir):

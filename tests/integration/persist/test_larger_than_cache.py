@@ -15,7 +15,7 @@ import boto3.s3.transfer
 import pytest
 import s3_gateway
 from acached import wait_for
-from fileio import MIB, errno_of, get, noise, put
+from fileio import MIB, errno_of, get, noise, paths_below, put
 
 CACHE = "worker.capacity=16M"
 BODY = noise(40 * MIB + 12345)
@@ -23,7 +23,8 @@ HEAD = 30 * MIB  # A file has started to spill after this many bytes.
 
 
 def hidden(storage):
-    return sorted(str(p) for p in pathlib.Path(storage).rglob(".acached-*"))
+    return [path for path in paths_below(storage)
+            if os.path.basename(path).startswith(".acached-")]
 
 
 def write(fd, data):

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from acached import wait_for
+from fileio import files_below
 
 MIB = 1 << 20
 
@@ -63,10 +64,8 @@ class Site:
         return self.stat(name)["persistence"]
 
     def on_disks(self):
-        return sum(os.lstat(os.path.join(where, name)).st_blocks * 512
-                   for i in self.workers
-                   for where, _, names in os.walk(self.disk(i))
-                   for name in names)
+        return sum(st.st_blocks * 512 for i in self.workers
+                   for st in files_below(self.disk(i)).values())
 
     def stop(self, worker):
         node = self.workers[worker]
