@@ -1,13 +1,16 @@
 # What is installed besides the program.
 EXTRA_DIST += %D%/install-deps
 EXTRA_DIST += %D%/mount.fuse.acached.in
+EXTRA_DIST += %D%/python/build-wheel
 EXTRA_DIST += %D%/python/pyproject.toml
+EXTRA_DIST += %D%/python/setup.py
 EXTRA_DIST += %D%/python/src/acached/__init__.py
 EXTRA_DIST += %D%/python/src/acached/_cluster.py
 EXTRA_DIST += %D%/python/src/acached/_file.py
 EXTRA_DIST += %D%/python/src/acached/_library.py
 EXTRA_DIST += %D%/python/src/acached/fsspec.py
 EXTRA_DIST += %D%/python/src/acached/py.typed
+EXTRA_DIST += %D%/python/src/acached/sampler.py
 EXTRA_DIST += %D%/python/src/acached/torch.py
 EXTRA_DIST += %D%/systemd/acached-master.service.in
 EXTRA_DIST += %D%/systemd/acached-worker.service.in
@@ -39,3 +42,8 @@ WITH_DIRS = $(MKDIR_P) $(@D) && sed 's|@bindir[@]|$(bindir)|g' $< >$@.new && mv 
 	$(AM_V_GEN)$(WITH_DIRS)
 %D%/systemd/acached-fuse@.service: %D%/systemd/acached-fuse@.service.in Makefile
 	$(AM_V_GEN)$(WITH_DIRS)
+
+# Writes the Python wheel into the build directory.
+wheel: libacached.so.$(PACKAGE_VERSION)
+	$(srcdir)/%D%/python/build-wheel $< .
+.PHONY: wheel

@@ -3,8 +3,9 @@
     cluster = acached.Cluster()
     pictures = cluster.read_many(["/images/1.png", "/images/2.png"])
 
-`acached.torch` provides PyTorch data sets, and `acached.fsspec` provides the
-file system for acached:// URLs.  Only these two modules need other packages.
+`acached.torch` provides data sets and a prefetching sampler for PyTorch, and
+`acached.fsspec` provides the file system for acached:// URLs.  Only these two
+need other packages.
 """
 
 from ._cluster import Cluster

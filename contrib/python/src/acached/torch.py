@@ -15,6 +15,9 @@ import torch.utils.data
 
 from ._cluster import Cluster
 from ._library import Path, Stat
+from .sampler import PrefetchSampler
+
+__all__ = ["FileDataset", "FolderDataset", "PrefetchSampler", "Subset"]
 
 
 class FileDataset(torch.utils.data.Dataset[Any]):
