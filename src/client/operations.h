@@ -108,6 +108,10 @@ struct client_operation client_locate(uint64_t id);
  * empty for a version that no longer exists. */
 struct client_operation client_paths(const uint64_t *ids, size_t n);
 
+/* Continues up to USAGE_WALKS_MAX walks that sum the files below directories:
+ * struct usage_reply. */
+struct client_operation client_usage(const struct usage_step *walks, size_t n);
+
 /* Reports how a directory or file differs between the storage and the
  * namespace: struct check_reply.  The namespace is not updated. */
 struct client_operation client_check(const char *path);
@@ -354,6 +358,10 @@ struct client_operation client_explain(uint32_t worker, uint64_t id, bool now);
 struct client_operation client_stale(uint32_t worker, uint64_t from,
 				     const uint64_t *in_use, size_t n);
 
+/* The cluster's throughput and other activity since a time in the last hour:
+ * struct activity_reply. */
+struct client_operation client_activity(uint64_t since_ms);
+
 /* The status of a worker: struct worker_report_reply. */
 struct client_operation client_worker_report(uint32_t worker);
 
@@ -528,6 +536,7 @@ struct client_operation {
 	size_t data_len;
 	union {
 		struct origin origin;
+		struct activity_request activity;
 		struct announce_face_request announce_face;
 		struct backup_request backup;
 		struct block_hosts_request block_hosts;
@@ -591,6 +600,7 @@ struct client_operation {
 		struct test_lock_request test_lock;
 		struct token_request token;
 		struct update_mount_request update_mount;
+		struct usage_request usage;
 		struct users_request users;
 		struct worker_report_request worker_report;
 		struct workers_request workers;

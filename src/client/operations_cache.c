@@ -196,3 +196,21 @@ struct client_operation client_compare_holdings(uint32_t worker,
 		.request.holdings = { .worker = worker, .ids = { ids, n } },
 	};
 }
+
+/* Statistics. */
+
+struct client_operation client_usage(const struct usage_step *walks, size_t n)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(usage),
+		.request.usage = { .walks = { walks, n } },
+	};
+}
+
+struct client_operation client_activity(uint64_t since_ms)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(activity),
+		.request.activity = { .since_ms = since_ms },
+	};
+}

@@ -55,6 +55,10 @@
 	M(COUNTER, opens_told, "acached_opens_told_total", "",                 \
 	  "Opens of cached files that clients served without contacting the "  \
 	  "worker, and reported to it afterwards.")                            \
+	M(COUNTER, granted_open_bytes, "acached_granted_open_bytes_total", "", \
+	  "Total size of the cached files that clients on the worker's host "  \
+	  "opened to read them directly. The worker does not see those "       \
+	  "reads.")                                                            \
 	M(COUNTER, reads_local, "acached_reads_total", "source=\"local\"",     \
 	  "Reads by the source of the data: the local cache, another "         \
 	  "worker, or the storage (ufs). Excludes reads that the kernel "      \

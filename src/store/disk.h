@@ -228,7 +228,8 @@ struct store {
 	struct map files;  /* id -> entry, never a doomed one */
 	struct map held;   /* id -> doomed entry that has grants */
 	struct map groups; /* id -> quota group, kept until store_close() */
-	uint64_t cluster_capacity; /* bytes; 0: not known */
+	uint64_t cluster_capacity;   /* bytes; 0: not known */
+	uint64_t cluster_block_size; /* likewise */
 	struct store_totals totals;
 	struct buffer changes; /* struct change */
 	unsigned binding;      /* to how many clusters, one after another */
@@ -468,3 +469,7 @@ void scrub_want_locked(struct entry *e);
 void scrub_kick(struct dir *d);
 /* On the store's thread. */
 void scrub_close(struct dir *d);
+
+/* blocks.c: whether the range overlaps one of the store_whole_blocks(). */
+bool store_touches_whole_block_locked(const struct entry *e, uint64_t offset,
+				      uint64_t len);

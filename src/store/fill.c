@@ -330,7 +330,8 @@ static void present_locked(struct fill *f)
 	entry_filled_locked(e, page, n, f->sums);
 	(void)settle_locked(f);
 	index_filled_locked(e, page, n);
-	if (first)
+	if (first || (!entry_complete(e) && store_touches_whole_block_locked(
+						    e, req->offset, req->len)))
 		store_changed_locked(req->store, req->file, STORE_ADDED);
 	if (entry_complete(e)) {
 		store_changed_locked(req->store, req->file, STORE_COMPLETE);

@@ -289,7 +289,8 @@ void store_scrub(struct store *s, uint64_t rate);
 void store_scrub_state(struct store *s, struct store_scrub_state *out);
 
 /* What to tell the masters: calls fn for each file that gained its first page,
- * became complete, or lost its last since the previous call.  STORE_DAMAGED
+ * became complete, or lost its last since the previous call.  STORE_ADDED
+ * also comes for an incomplete file that gained a whole block.  STORE_DAMAGED
  * comes before the loss of one whose bytes were found to be wrong. */
 enum store_change { STORE_ADDED, STORE_COMPLETE, STORE_DAMAGED, STORE_REMOVED };
 void store_take_changes(struct store *s,
@@ -302,6 +303,13 @@ void store_list_files(struct store *s,
 		      void (*fn)(void *owner, uint64_t file,
 				 enum store_change change),
 		      void *owner);
+
+/* Sets the size of the blocks that are reported to the masters. */
+void store_set_cluster_block_size(struct store *s, uint64_t bytes);
+/* Gets the indexes of up to `max` blocks of a file that are entirely present,
+ * and returns their number.  A file of a single block has none. */
+size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
+			  size_t max);
 
 /*
  * For `admin fsck`: compares what the index says with the backing files that

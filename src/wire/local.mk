@@ -30,4 +30,5 @@ libwire_a_SOURCES += %D%/metadata.h
 libwire_a_SOURCES += %D%/mounts.h
 libwire_a_SOURCES += %D%/policies.h
 libwire_a_SOURCES += %D%/registration.h
+libwire_a_SOURCES += %D%/statistics.h
 libwire_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(LZ4_CFLAGS)

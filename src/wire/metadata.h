@@ -17,7 +17,8 @@
 	F(u32, cached)        \
 	F(u64, cursor)
 
-/* How much of a file is cached, according to the workers' block reports. */
+/* How much of a file is cached, according to the workers' block reports.  The
+ * blocks of a fully cached file may be on different workers. */
 enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
 
 /* What a worker needs to fetch one version of a file.  The data is at `path`,
@@ -97,6 +98,7 @@ enum difference_kind {
  *   is set, or empty if there is none.
  * - `unpersisted_files`: the files at and below the path whose data is only on
  *   workers.
+ * - `partly_cached`: with CACHED_PART, the bytes of the fully cached blocks.
  */
 #define STAT_REQUEST(F)  \
 	F(bytes, path)   \
@@ -114,7 +116,8 @@ enum difference_kind {
 	F(rules, rules)           \
 	F(bytes_array, ruled_by)  \
 	F(u64, unpersisted_files) \
-	F(u64, unpersisted_bytes)
+	F(u64, unpersisted_bytes) \
+	F(u64, partly_cached)
 
 /*
  * Lists the directory `id`, or `path` if `id` is 0, in the master's order.  If
@@ -140,7 +143,9 @@ enum difference_kind {
 	F(bool, with_rules)  \
 	F(u64, session)      \
 	F(bool, writer)
-/* `mtime_ns` is the directory's modification time, or 0 if not reported. */
+/* `mtime_ns` is the directory's modification time, or 0 if not reported.
+ * `partly_cached` has a value as in `stat` for each entry, but omits zeros at
+ * its end. */
 #define LIST_REPLY(F)            \
 	F(dirent_array, entries) \
 	F(bool, more)            \
@@ -149,7 +154,8 @@ enum difference_kind {
 	F(u64, change)           \
 	F(rules_array, rules)    \
 	F(u64, leased)           \
-	F(u64, mtime_ns)
+	F(u64, mtime_ns)         \
+	F(u64_array, partly_cached)
 
 /*
  * Returns what a worker needs to fetch a file version.  An obsolete version

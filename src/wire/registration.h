@@ -59,6 +59,10 @@
 	F(u64, heard)            \
 	F(u64, master)
 
+/* The indexes of the blocks of a partly cached file that a worker has entirely.
+ */
+#define BLOCK_LIST(F) F(u64, id) F(u32_array, blocks)
+
 /*
  * A worker's periodic heartbeat, with an incremental block report.
  *
@@ -71,6 +75,9 @@
  * report is sent again, together with newer changes.  A master that has missed
  * a report sets `report` to request a full one.  `mounts` in the reply changes
  * whenever the mount table does.
+ *
+ * `blocks` has the lists of `added` files, in the same report or a later one.
+ * `activity` has the worker's counters, by enum activity_counter.
  */
 #define HEARTBEAT_REQUEST(F)           \
 	F(u32, worker)                 \
@@ -85,7 +92,9 @@
 	F(u64, life)                   \
 	F(u64, number)                 \
 	F(tier_info_array, tiers)      \
-	F(bool, leaving)
+	F(bool, leaving)               \
+	F(block_list_array, blocks)    \
+	F(u64_array, activity)
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \
 	F(bool, report)         \
@@ -102,7 +111,8 @@
 	F(bool, full)          \
 	F(u64_array, added)    \
 	F(u64_array, complete) \
-	F(u64_array, removed)
+	F(u64_array, removed)  \
+	F(block_list_array, blocks)
 #define HOLDS_REPLY(F) F(bool, report)
 
 /* Returns the set of workers.  A caller uses this when it finds that its epoch,

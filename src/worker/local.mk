@@ -28,6 +28,7 @@ libworker_a_SOURCES += %D%/fetch/sources.c %D%/fetch/sources.h
 libworker_a_SOURCES += %D%/fetch/streams.c %D%/fetch/streams.h
 libworker_a_SOURCES += %D%/fetch/weights.c %D%/fetch/weights.h
 libworker_a_SOURCES += %D%/heartbeat/block_report.c %D%/heartbeat/block_report.h
+libworker_a_SOURCES += %D%/heartbeat/block_lists.c %D%/heartbeat/block_lists.h
 libworker_a_SOURCES += %D%/heartbeat/heartbeat.c %D%/heartbeat/heartbeat.h
 libworker_a_SOURCES += %D%/heartbeat/known_set.c
 libworker_a_SOURCES += %D%/heartbeat/report_targets.c %D%/heartbeat/report_targets.h

@@ -156,7 +156,7 @@ static void home_answered(struct load_call *h, int code, bool complete)
 		err_set(&f->err, code, "%s", h->pending.err.msg);
 	if (complete && f->file.length)
 		unreported_add(&load_of(f)->unreported, w, f->file.id,
-			       h->worker, f->n_homes <= copies_now(f));
+			       h->worker);
 	f->complete &= complete;
 	if (--f->unanswered > 0)
 		return;

@@ -14,7 +14,6 @@ struct unreported_file {
 	uint64_t
 		heartbeats; /* the worker's count when it had cached the file */
 	uint32_t worker;
-	bool whole;
 };
 
 static bool is_awaited(const struct unreported_file *f, const struct workers *w)
@@ -25,8 +24,9 @@ static bool is_awaited(const struct unreported_file *f, const struct workers *w)
 	if (!k || !k->live ||
 	    k->heartbeats >= f->heartbeats + HEARTBEATS_AWAITED)
 		return false;
-	return f->whole ? !holders_is_complete(known, f->file, f->worker)
-			: !holders_has(known, f->file, f->worker);
+	/* A worker that has only some blocks may have reported the first ones,
+	 * and not yet the last. */
+	return !holders_is_complete(known, f->file, f->worker);
 }
 
 size_t unreported_prune(struct unreported *u, const struct workers *w)
@@ -41,11 +41,11 @@ size_t unreported_prune(struct unreported *u, const struct workers *w)
 }
 
 void unreported_add(struct unreported *u, const struct workers *w,
-		    uint64_t file, uint32_t worker, bool whole)
+		    uint64_t file, uint32_t worker)
 {
 	const struct known_worker *k = workers_get(w, worker);
-	const struct unreported_file f = { file, k ? k->heartbeats : 0, worker,
-					   whole };
+	const struct unreported_file f = { file, k ? k->heartbeats : 0,
+					   worker };
 
 	if (!is_awaited(&f, w))
 		return;

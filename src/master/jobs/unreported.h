@@ -17,9 +17,9 @@ struct unreported {
 	size_t n, capacity;
 };
 
-/* The worker has just replied that it has the `whole` file, or some blocks. */
+/* The worker has just replied that it has its blocks of the file. */
 void unreported_add(struct unreported *u, const struct workers *w,
-		    uint64_t file, uint32_t worker, bool whole);
+		    uint64_t file, uint32_t worker);
 /* Drops the files that are no longer awaited, and returns how many are left. */
 size_t unreported_prune(struct unreported *u, const struct workers *w);
 void unreported_close(struct unreported *u);

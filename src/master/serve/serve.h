@@ -80,6 +80,8 @@ void serve_draft_mounts(void *role, struct rpc_call *call, const void *request);
 void serve_space(void *role, struct rpc_call *call, const void *request);
 
 void serve_holdings(void *role, struct rpc_call *call, const void *req);
+void serve_usage(void *role, struct rpc_call *call, const void *request);
+void serve_activity(void *role, struct rpc_call *call, const void *request);
 
 void serve_report(void *role, struct rpc_call *call, const void *req);
 void serve_journal_dump(void *role, struct rpc_call *call, const void *req);
@@ -121,6 +123,12 @@ unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
 struct attr attr_of(const struct term *t, const struct inode_view *v,
 		    char version[VERSION_MAX]);
 struct rules rules_of(const struct term *t, const struct inode_view *v);
+/* The bytes of a file that are in blocks which a live worker has entirely. */
+uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v);
+
+/* Adds the leader's own counters to the activity history, and those of
+ * `heartbeat` unless it is NULL. */
+void activity_record(struct term *t, const struct heartbeat_request *heartbeat);
 
 /* Grants the session a lease on the entries of a directory and, if `listing`,
  * on its listing.  Grants none if every access must be revalidated against the

@@ -45,6 +45,20 @@ static const struct inode_view *content_of(const struct term *t,
 		       : primary;
 }
 
+/* No single worker has all of a file with CACHED_PART, but several together
+ * may.  Corrects *cached then, and otherwise returns `partly_cached`. */
+static uint64_t sum_cached_blocks(const struct term *t,
+				  const struct inode_view *v, uint32_t *cached)
+{
+	const uint64_t bytes =
+		*cached == CACHED_PART ? cached_bytes_of(t, v) : 0;
+
+	if (!bytes || bytes < v->length)
+		return bytes;
+	*cached = CACHED_ALL;
+	return 0;
+}
+
 struct attr attr_of(const struct term *t, const struct inode_view *v,
 		    char version[VERSION_MAX])
 {
@@ -380,6 +394,7 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	reply.holders.n =
 		workers_having(&t->workers, content_of(t, v, &primary), holders,
 			       ARRAY_SIZE(holders), &reply.cached);
+	reply.partly_cached = sum_cached_blocks(t, v, &reply.cached);
 	reply.unpersisted_files = backlog.files;
 	reply.unpersisted_bytes = backlog.bytes;
 	reply.complete_ms = v->complete_ms;
@@ -501,6 +516,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];
 	struct rules rules[LIST_MAX];
+	uint64_t partly_cached[LIST_MAX];
 	uint64_t after = req->after;
 	struct inode_view v;
 	size_t n = 0, bytes = 0;
@@ -516,6 +532,9 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		if (rv || n == max || bytes > REPLY_BYTES)
 			break;
 		bytes += fill_entry(t, &v, &entries[n], &spaces[n]);
+		partly_cached[n] = sum_cached_blocks(t, &v, &entries[n].cached);
+		if (partly_cached[n])
+			reply.partly_cached.n = n + 1;
 		if (req->with_rules)
 			rules[n] = rules_of(t, &v);
 		n++;
@@ -527,6 +546,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	}
 	reply.entries.at = entries;
 	reply.entries.n = n;
+	reply.partly_cached.at = partly_cached;
 	reply.rules.at = rules;
 	reply.rules.n = req->with_rules ? n : 0;
 	reply.more = rv != -ENOENT;

@@ -105,6 +105,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	if (!may_register(call))
 		return;
 	workers_heartbeat(&t->workers, req, &reply);
+	activity_record(t, req);
 	policy_updater_reported(&t->policy_updater, req);
 	replicator_reported(&t->replicator, &req->complete);
 	if (req->added.n + req->complete.n >= WORKERS_MANY_FILES)

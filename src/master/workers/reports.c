@@ -30,6 +30,8 @@ void reports_init(struct reports *r)
 void reports_close(struct reports *r)
 {
 	holders_close(&r->holders);
+	held_blocks_close(&r->blocks);
+	activity_close(&r->activity);
 	free(r->at);
 	free(r->orphans);
 	free(r->missed);
@@ -76,6 +78,7 @@ void reports_forget(struct reports *r, uint32_t worker)
 	if (!w)
 		return;
 	holders_remove_worker(&r->holders, worker);
+	held_blocks_remove_worker(&r->blocks, worker);
 	*w = r->at[--r->n];
 	update_metric(r);
 }
@@ -246,6 +249,7 @@ bool reports_apply(struct reports *r, const struct namespace *ns,
 	add_files(r, ns, req->worker, &req->complete, holders_complete);
 	for (i = 0; i < req->removed.n; i++)
 		holders_remove(&r->holders, req->removed.at[i], req->worker);
+	held_blocks_apply(&r->blocks, &r->holders, req);
 	w = get_reporter(r, req->worker);
 	w->life = req->life;
 	w->heard = req->number;

@@ -14,6 +14,8 @@
 #pragma once
 
 #include "core/namespace/namespace.h"
+#include "master/workers/activity.h"
+#include "master/workers/held_blocks.h"
 #include "master/workers/holders.h"
 #include "wire/messages.h"
 
@@ -34,6 +36,8 @@ struct missed_ttl {
 
 struct reports {
 	struct holders holders;
+	struct held_blocks blocks;
+	struct activity activity; /* from the heartbeats, while leading */
 	struct reporter *at;
 	size_t n;
 	uint64_t *orphans; /* file ids */

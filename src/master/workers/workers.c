@@ -422,6 +422,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 					       .added = req->added,
 					       .complete = req->complete,
 					       .removed = req->removed,
+					       .blocks = req->blocks,
 				       },
 				       k->seen_ms);
 	if (reply->report ||

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cluster/activity_counters.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "store/drafts.h"
@@ -115,6 +116,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
 	struct named_number numbers[2];
+	uint64_t activity[ACTIVITY_COUNTERS];
 	struct store_totals t;
 	uint64_t *ids;
 
@@ -141,6 +143,9 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.added = changes.added;
 	req.complete = changes.complete;
 	req.removed = changes.removed;
+	req.blocks = block_lists_next(&master->lists, hb->store, &req.added);
+	activity_counters_read(activity);
+	req.activity = (schema_u64_array){ activity, ACTIVITY_COUNTERS };
 	ask_master_once(hb, RPC_MASTER_METHOD(heartbeat), &req, on_reported);
 	free(ids);
 }
@@ -162,6 +167,7 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 
 	hb->calling = false;
 	block_report_answered(changes, taken);
+	block_lists_answered(&hb->targets.leader->lists, taken);
 	if (hb->leaving) {
 		if (hb->leave_reported || code)
 			heartbeat_leave_end(hb);
@@ -218,6 +224,7 @@ static void on_registered(struct cluster_call *call, int code,
 	hb->env->id = hb->cluster->self = r->id;
 	report_targets_set_leader(hb, r->master, r->heard);
 	hb->env->block_size = r->block_size;
+	store_set_cluster_block_size(hb->store, r->block_size);
 	hb->heartbeat_ms = r->heartbeat_ms ? r->heartbeat_ms : HEARTBEAT_MS;
 	/* However it is numbered: a master without its state has begun anew. */
 	cluster_refresh(hb->cluster);

@@ -20,6 +20,7 @@ static void forget(struct report_target *l)
 {
 	list_remove(&l->link);
 	block_report_close(&l->changes);
+	block_lists_close(&l->lists);
 	free(l);
 }
 
@@ -84,6 +85,7 @@ static void on_report_reply(struct rpc_pending *p, int code, const void *reply)
 	l->asked = false;
 	l->unreachable = code != 0;
 	block_report_answered(&l->changes, !code && !r->report);
+	block_lists_answered(&l->lists, !code && !r->report);
 	if (code) {
 		/* Do not keep a full list in memory for an unreachable
 		 * follower. */
@@ -129,6 +131,7 @@ static void send_report(struct report_target *l)
 	if (!l->unreachable)
 		block_report_build_full_list(&l->changes, hb->store);
 	ids = block_report_next(&l->changes, &req);
+	req.blocks = block_lists_next(&l->lists, hb->store, &req.added);
 	l->asked = true;
 	l->next_ms = loop_now_ms(hb->loop) + IDLE_REPORT_MS;
 	l->call = (struct rpc_pending){

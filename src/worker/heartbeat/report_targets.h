@@ -8,6 +8,7 @@
 #pragma once
 
 #include "rpc/client.h"
+#include "worker/heartbeat/block_lists.h"
 #include "worker/heartbeat/block_report.h"
 
 struct heartbeat;
@@ -16,6 +17,7 @@ struct report_target {
 	struct list link;
 	uint64_t master; /* the master's id; 0: unknown */
 	struct block_report changes;
+	struct block_lists lists;
 
 	/* For a follower.  A call may still be in flight when it becomes the
 	 * leader. */

@@ -117,6 +117,8 @@ static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
 		   : reply->complete ? METRIC_opens_remote
 				     : METRIC_opens_miss,
 		   1);
+	if (fd >= 0)
+		metric_add(METRIC_granted_open_bytes, reply->length);
 	send_reply(call, reply, fd);
 }
 
@@ -244,6 +246,7 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 		   const struct release_request *req)
 {
 	struct release_reply reply = { 0 };
+	struct store_file_state st;
 	size_t i;
 
 	for (i = 0; i < req->ids.n; i++)
@@ -255,6 +258,8 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 		throttle_note_reader(reads->loads, THROTTLE_IN_USE_MS);
 	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
+		if (store_file_state(reads->store, req->opened.at[i], &st) == 0)
+			metric_add(METRIC_granted_open_bytes, st.size);
 		store_touch(reads->store, req->opened.at[i]);
 		in_use_note_open(reads->fetcher, req->opened.at[i]);
 		busiest_note(reads, req->opened.at[i]);

@@ -1,0 +1,147 @@
+/* Implements held_blocks.h. */
+
+#include "master/workers/held_blocks.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+#define HOLDERS_MAX 4096
+
+struct block_holder {
+	struct map files; /* of struct whole_blocks, by file id */
+	bool live;
+};
+
+struct whole_blocks {
+	size_t n;
+	uint32_t at[];
+};
+
+static void block_holder_free(struct block_holder *w)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&w->files, &at)))
+		free(slot->value);
+	map_close(&w->files);
+	free(w);
+}
+
+void held_blocks_close(struct held_blocks *h)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&h->workers, &at)))
+		block_holder_free(slot->value);
+	map_close(&h->workers);
+}
+
+void held_blocks_remove_worker(struct held_blocks *h, uint32_t worker)
+{
+	struct block_holder *w = map_remove(&h->workers, worker);
+
+	if (w)
+		block_holder_free(w);
+}
+
+static void block_holder_forget(struct block_holder *w,
+				const schema_u64_array *files)
+{
+	for (size_t i = 0; w->files.used && i < files->n; i++)
+		free(map_remove(&w->files, files->at[i]));
+}
+
+void held_blocks_apply(struct held_blocks *h, const struct holders *holders,
+		       const struct holds_request *report)
+{
+	struct block_holder *w = map_get(&h->workers, report->worker);
+	const struct block_list *list;
+	struct whole_blocks *blocks;
+	size_t bytes;
+
+	if (!w) {
+		w = mem_alloc(sizeof(*w));
+		map_put(&h->workers, report->worker, w);
+		h->epoch = 0;
+	}
+	block_holder_forget(w, &report->added);
+	block_holder_forget(w, &report->complete);
+	block_holder_forget(w, &report->removed);
+	for (size_t i = 0; i < report->blocks.n; i++) {
+		list = &report->blocks.at[i];
+		if (!list->blocks.n ||
+		    !holders_has(holders, list->id, report->worker))
+			continue;
+		bytes = list->blocks.n * sizeof(blocks->at[0]);
+		blocks = mem_alloc(sizeof(*blocks) + bytes);
+		blocks->n = list->blocks.n;
+		memcpy(blocks->at, list->blocks.at, bytes);
+		free(map_put(&w->files, list->id, blocks));
+	}
+}
+
+static void held_blocks_mark_live(struct held_blocks *h,
+				  const struct worker_set *live)
+{
+	const struct map_slot *slot;
+	struct block_holder *w;
+	size_t at = 0;
+
+	while ((slot = map_next(&h->workers, &at)))
+		((struct block_holder *)slot->value)->live = false;
+	for (unsigned i = 0; i < live->n; i++) {
+		w = map_get(&h->workers, live->workers[i].id);
+		if (w)
+			w->live = true;
+	}
+	h->epoch = live->epoch;
+}
+
+/* Returns the bytes of the blocks that are not yet in the set `seen`, and adds
+ * those blocks to it. */
+static uint64_t whole_blocks_add(const struct whole_blocks *blocks,
+				 struct held_file_size file, struct map *seen)
+{
+	uint64_t bytes = 0, offset;
+
+	for (size_t i = 0; i < blocks->n; i++) {
+		offset = blocks->at[i] * file.block_size;
+		if (offset >= file.length || map_put(seen, blocks->at[i], seen))
+			continue;
+		bytes += file.length - offset < file.block_size
+				 ? file.length - offset
+				 : file.block_size;
+	}
+	return bytes;
+}
+
+uint64_t held_blocks_bytes(struct held_blocks *h, const struct holders *holders,
+			   const struct worker_set *live,
+			   struct held_file_size file)
+{
+	uint32_t ids[HOLDERS_MAX];
+	const unsigned n = holders_get(holders, file.id, ids, HOLDERS_MAX);
+	const struct whole_blocks *blocks;
+	const struct block_holder *w;
+	struct map seen = { 0 };
+	uint64_t bytes = 0;
+
+	if (n && h->epoch != live->epoch)
+		held_blocks_mark_live(h, live);
+	for (unsigned i = 0; i < n && bytes < file.length; i++) {
+		w = map_get(&h->workers, ids[i]);
+		if (!w || !w->live)
+			continue;
+		blocks = map_get(&w->files, file.id);
+		if (blocks)
+			bytes += whole_blocks_add(blocks, file, &seen);
+		else if (holders_is_complete(holders, file.id, ids[i]))
+			bytes = file.length;
+	}
+	map_close(&seen);
+	return bytes;
+}

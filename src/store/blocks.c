@@ -1,0 +1,58 @@
+/* Finds the blocks of a partly cached file that are entirely present, for the
+ * block reports. */
+
+#include "store/disk.h"
+
+static bool store_block_is_whole(const struct entry *e, uint64_t block,
+				 uint64_t block_size)
+{
+	const uint64_t offset = block * block_size, rest = e->size - offset;
+
+	return entry_present(e, offset, block_size) ==
+	       (rest < block_size ? rest : block_size);
+}
+
+void store_set_cluster_block_size(struct store *s, uint64_t bytes)
+{
+	mutex_lock(&s->mutex);
+	s->cluster_block_size = bytes;
+	mutex_unlock(&s->mutex);
+}
+
+bool store_touches_whole_block_locked(const struct entry *e, uint64_t offset,
+				      uint64_t len)
+{
+	const uint64_t size = e->dir->store->cluster_block_size;
+
+	if (!size || e->size <= size)
+		return false;
+	for (uint64_t b = offset / size; b * size < offset + len; b++)
+		if (store_block_is_whole(e, b, size))
+			return true;
+	return false;
+}
+
+size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
+			  size_t max)
+{
+	const struct entry *e;
+	uint64_t size, b = 0, next;
+	size_t n = 0;
+
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, file);
+	size = s->cluster_block_size;
+	while (e && size && e->size > size && b * size < e->size && n < max) {
+		next = entry_next_page(e, b * size / STORE_PAGE, true) *
+		       STORE_PAGE / size;
+		if (next > b) {
+			b = next;
+			continue;
+		}
+		if (store_block_is_whole(e, b, size))
+			out[n++] = (uint32_t)b;
+		b++;
+	}
+	mutex_unlock(&s->mutex);
+	return n;
+}

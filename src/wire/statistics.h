@@ -1,0 +1,74 @@
+/*
+ * The master's calls for the statistics that the web UI shows: how much of a
+ * directory is cached, and the cluster's activity in the last hour.
+ */
+
+#pragma once
+
+/*
+ * One step of a walk over the known entries below the directory `root`.
+ *
+ * - `cursor`: in a request, empty or the cursor of the previous reply.  In a
+ *   reply, empty if the walk has ended.
+ * - `files`, `bytes`: the regular files that this step has found.
+ * - `cached_bytes`: their bytes in blocks that a live worker has entirely.
+ * - `entries`: the number of entries that it has visited.
+ * - `unlisted`: the directories that may have unknown entries.
+ */
+#define USAGE_STEP(F)        \
+	F(u64, root)         \
+	F(bytes, cursor)     \
+	F(u64, files)        \
+	F(u64, bytes)        \
+	F(u64, cached_bytes) \
+	F(u64, entries)      \
+	F(u64, unlisted)
+
+/*
+ * Continues up to USAGE_WALKS_MAX walks, for about 2 ms in total.  The reply
+ * has one step for each of the first few walks, and at least one.  The master
+ * keeps no state between calls, and never lists a storage.
+ */
+#define USAGE_WALKS_MAX  128
+#define USAGE_CURSOR_MAX 4096
+#define USAGE_REQUEST(F) F(usage_step_array, walks)
+#define USAGE_REPLY(F)   F(usage_step_array, steps)
+
+/* The counters of a process, since it started, in heartbeat_request.activity.
+ * Add new ones only at the end. */
+enum activity_counter {
+	ACTIVITY_HIT_BYTES,     /* sent to readers from a cache */
+	ACTIVITY_MISS_BYTES,    /* sent to readers from a storage */
+	ACTIVITY_GRANTED_BYTES, /* sizes of the files opened through a grant */
+	ACTIVITY_STORAGE_READ_BYTES,
+	ACTIVITY_STORAGE_WRITTEN_BYTES,
+	ACTIVITY_HIT_OPENS,
+	ACTIVITY_MISS_OPENS,
+	ACTIVITY_REQUESTS,        /* to storages */
+	ACTIVITY_FAILED_REQUESTS, /* with a status of 5xx, or no response */
+	ACTIVITY_COUNTERS
+};
+
+#define ACTIVITY_STEP_MS 10000
+#define ACTIVITY_POINTS  360
+
+/* The ACTIVITY_STEP_MS from `time_ms` on, which is a multiple of that.
+ * `counts` has the increase of each activity_counter in the cluster, and is
+ * empty if no worker reported.  `unpersisted_bytes` is the highest value. */
+#define ACTIVITY_POINT(F)    \
+	F(u64, time_ms)      \
+	F(u64_array, counts) \
+	F(u64, unpersisted_bytes)
+
+/* Returns the points of the last hour, from `since_ms` on, for the times at
+ * which this master was the leader.  Points from `end_ms` on are not final yet,
+ * and are left out.  Times are in ms since 1970. */
+#define ACTIVITY_REQUEST(F) F(u64, since_ms)
+#define ACTIVITY_REPLY(F)               \
+	F(activity_point_array, points) \
+	F(u64, end_ms)
+
+/* Call numbers 90 and 91. */
+#define STATISTICS_CALLS(C)                      \
+	C(90, usage, USAGE_REQUEST, USAGE_REPLY) \
+	C(91, activity, ACTIVITY_REQUEST, ACTIVITY_REPLY)
