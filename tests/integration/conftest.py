@@ -287,6 +287,16 @@ def make_hosts(cluster):
         hosts.close()
 
 
+@pytest.fixture(scope="module")
+def named_hosts():
+    """The hosts node1 to node6, whose names resolve."""
+    if net.names_missing():
+        pytest.skip("no named hosts: " + net.names_missing())
+    hosts = net.Hosts(6)
+    yield hosts
+    hosts.close()
+
+
 @pytest.fixture
 def tree(workdir):
     """(directory, names) of 60 files."""
