@@ -487,6 +487,10 @@ struct client_operation client_checkpoint(uint64_t index, uint64_t offset,
 
 /* The status of the cluster: struct report_reply. */
 struct client_operation client_report(void);
+/* The same without the workers and the warnings, for the verdict. */
+struct client_operation client_health(void);
+/* Removes a worker that is not live: struct decommission_reply. */
+struct client_operation client_remove_worker(uint32_t worker);
 
 /* The journal entries after index `after`, as JSON: struct journal_dump_reply.
  */

@@ -145,6 +145,23 @@ struct client_operation client_decommission(uint32_t worker, bool back)
 	};
 }
 
+struct client_operation client_health(void)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(report),
+		.request.report = { .brief = true },
+	};
+}
+
+struct client_operation client_remove_worker(uint32_t worker)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(decommission),
+		.changes = true,
+		.request.decommission = { .worker = worker, .lost = true },
+	};
+}
+
 struct client_operation client_replication(void)
 {
 	return (struct client_operation){

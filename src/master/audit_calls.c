@@ -159,6 +159,8 @@ static void describe_decommission(struct audited_call *d, const void *request)
 
 	if (r->back)
 		d->operation = "recommission";
+	else if (r->lost)
+		d->operation = "remove_worker";
 	add_detail(d, "worker=%u", r->worker);
 }
 

@@ -9,6 +9,9 @@ libmaster_a_SOURCES += %D%/master_main.c
 libmaster_a_SOURCES += %D%/events/events.c %D%/events/events.h
 libmaster_a_SOURCES += %D%/events/s3_event.c %D%/events/s3_event.h
 
+libmaster_a_SOURCES += %D%/health/monitor.c %D%/health/monitor.h
+libmaster_a_SOURCES += %D%/health/worker_names.c %D%/health/worker_names.h
+
 libmaster_a_SOURCES += %D%/inspect/forked_task.c %D%/inspect/forked_task.h
 libmaster_a_SOURCES += %D%/inspect/fsck.c %D%/inspect/fsck.h
 

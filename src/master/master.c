@@ -17,6 +17,8 @@
 #include "base/mem.h"
 #include "core/namespace/format.h"
 #include "master/audit_calls.h"
+#include "master/health/monitor.h"
+#include "master/health/worker_names.h"
 #include "master/quorum/reachable.h"
 #include "master/serve/serve.h"
 #include "runtime/metrics.h"
@@ -539,6 +541,8 @@ struct master *master_start(const struct master_options *o)
 	m->started_ms = loop_now_ms(o->loop);
 	init_quorum(m);
 	reports_init(&m->reports);
+	m->worker_names = worker_names_new(o->loop, o->pool, o->workers_file);
+	m->health = health_monitor_new(m);
 	change_log_init(&m->changes);
 	ended_log_init(&m->ended);
 	list_init(&m->past);
@@ -567,6 +571,8 @@ static void on_journal_closed(void *owner)
 	free(m->leader);
 	free(m->block_size_warning);
 	reports_close(&m->reports);
+	health_monitor_free(m->health);
+	worker_names_free(m->worker_names);
 	change_log_close(&m->changes);
 	ended_log_close(&m->ended);
 	free(m);

@@ -46,7 +46,7 @@ struct process {
 	struct workpool *ufs_pool, *checkpoint_pool, *arena_pool;
 	struct task ufs_task, ufs_stop;
 	struct raft_disk *disk;
-	char *raft_dir, *members_file;
+	char *raft_dir, *members_file, *workers_file;
 	struct checkpoints *checkpoints;
 	struct arena arena;
 	uint8_t key[SECRET_KEY_LEN];
@@ -346,6 +346,7 @@ static int open_raft(struct process *p, struct err *err)
 	if (rv)
 		return rv;
 	p->members_file = mem_printf("%s/members", p->env->dir);
+	p->workers_file = mem_printf("%s/workers", p->env->dir);
 	if (mkdir(dir, 0700) < 0 && errno != EEXIST)
 		return err_set(err, -errno, "%s: %m", dir);
 	rv = raft_disk_open(&p->disk, p->loop, dir, err);
@@ -473,6 +474,7 @@ static void start(struct process *p)
 		.checkpoints = p->checkpoints,
 		.raft_dir = p->raft_dir,
 		.members_file = p->members_file,
+		.workers_file = p->workers_file,
 		.arena = &p->arena,
 		.block_size = c->block_size.bytes,
 		.key = p->key,
@@ -517,6 +519,7 @@ static void close_all(struct process *p)
 	free(p->socket);
 	free(p->raft_dir);
 	free(p->members_file);
+	free(p->workers_file);
 }
 
 int master_main(const struct role_env *env)

@@ -291,6 +291,43 @@
 	  "behind has a lower value.")                                         \
 	M(GAUGE, journal_bytes, "acached_journal_bytes", "",                   \
 	  "Size of the journal since the last checkpoint.")                    \
+	M(GAUGE, health_healthy, "acached_cluster_health",                     \
+	  "verdict=\"healthy\"",                                               \
+	  "1 for the current verdict on the cluster's health. The leader "     \
+	  "reports it, and a master without a leader reports down. All are "   \
+	  "0 in other processes.")                                             \
+	M(GAUGE, health_degraded, "acached_cluster_health",                    \
+	  "verdict=\"degraded\"", "")                                          \
+	M(GAUGE, health_down, "acached_cluster_health", "verdict=\"down\"",    \
+	  "")                                                                  \
+	M(GAUGE, fault_no_leader, "acached_cluster_faults",                    \
+	  "fault=\"no_leader\"",                                               \
+	  "Masters, workers, files or mounts with each fault that counts "     \
+	  "toward acached_cluster_health.")                                    \
+	M(GAUGE, fault_no_worker, "acached_cluster_faults",                    \
+	  "fault=\"no_worker\"", "")                                           \
+	M(GAUGE, fault_master_unreachable, "acached_cluster_faults",           \
+	  "fault=\"master_unreachable\"", "")                                  \
+	M(GAUGE, fault_master_diverged, "acached_cluster_faults",              \
+	  "fault=\"master_diverged\"", "")                                     \
+	M(GAUGE, fault_master_behind, "acached_cluster_faults",                \
+	  "fault=\"master_behind\"", "")                                       \
+	M(GAUGE, fault_master_joining, "acached_cluster_faults",               \
+	  "fault=\"master_joining\"", "")                                      \
+	M(GAUGE, fault_journal_full, "acached_cluster_faults",                 \
+	  "fault=\"journal_full\"", "")                                        \
+	M(GAUGE, fault_checkpoints_failing, "acached_cluster_faults",          \
+	  "fault=\"checkpoints_failing\"", "")                                 \
+	M(GAUGE, fault_worker_lost, "acached_cluster_faults",                  \
+	  "fault=\"worker_lost\"", "")                                         \
+	M(GAUGE, fault_cache_dir_failed, "acached_cluster_faults",             \
+	  "fault=\"cache_dir_failed\"", "")                                    \
+	M(GAUGE, fault_files_lost, "acached_cluster_faults",                   \
+	  "fault=\"files_lost\"", "")                                          \
+	M(GAUGE, fault_persist_stalled, "acached_cluster_faults",              \
+	  "fault=\"persist_stalled\"", "")                                     \
+	M(GAUGE, fault_storage_failing, "acached_cluster_faults",              \
+	  "fault=\"storage_failing\"", "")                                     \
 	M(GAUGE, leads, "acached_master_leads", "",                            \
 	  "1 if this master is the leader, otherwise 0. The sum over all "     \
 	  "masters is 1, except briefly when the leader changes.")             \

@@ -5,8 +5,22 @@
 
 #pragma once
 
-/* Returns the cluster status for `admin report`. */
-#define REPORT_REQUEST(F) F(bool, all)
+/* One reason why a cluster is not healthy (core/health.h).  `fault` names its
+ * kind, `text` names the object, and `fix` says what to do. */
+#define HEALTH_REASON(F) \
+	F(str, fault)    \
+	F(str, text)     \
+	F(str, fix)
+
+/*
+ * Returns the cluster status for `admin report`.  With `brief`, the reply has
+ * no workers and no warnings.
+ *
+ * `workers` includes lost workers that have never registered with this leader.
+ * Their `last_heartbeat_ms` is 0.  `verdict` is "healthy", "degraded" or
+ * "down", and is empty if the leader runs release 0.2.0.
+ */
+#define REPORT_REQUEST(F) F(bool, all) F(bool, brief)
 #define REPORT_REPLY(F)                \
 	F(str, cluster)                \
 	F(str, version)                \
@@ -17,7 +31,9 @@
 	F(u64, epoch)                  \
 	F(worker_info_array, workers)  \
 	F(named_number_array, numbers) \
-	F(str_array, warnings)
+	F(str_array, warnings)         \
+	F(str, verdict)                \
+	F(health_reason_array, reasons)
 
 /* Returns the journal entries after the index `after`, each as one line of JSON
  * with credentials removed. */

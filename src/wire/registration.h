@@ -101,18 +101,25 @@
 	F(bool, register_again) \
 	F(u64, mounts)
 
+/* A name in heartbeat_request.numbers: the worker's cache directories that are
+ * full or out of service. */
+#define NUMBER_DIRS_FAILED "dirs_failed"
+
 /* A block report to a follower, so that it knows the block locations when it
  * becomes the leader.  Reports are numbered separately for each master.
- * Heartbeats and these reports to one master share the same sequence. */
-#define HOLDS_REQUEST(F)       \
-	F(u32, worker)         \
-	F(u64, life)           \
-	F(u64, number)         \
-	F(bool, full)          \
-	F(u64_array, added)    \
-	F(u64_array, complete) \
-	F(u64_array, removed)  \
-	F(block_list_array, blocks)
+ * Heartbeats and these reports to one master share the same sequence.  `host`
+ * and `address` let the follower name the worker if it is lost. */
+#define HOLDS_REQUEST(F)            \
+	F(u32, worker)              \
+	F(u64, life)                \
+	F(u64, number)              \
+	F(bool, full)               \
+	F(u64_array, added)         \
+	F(u64_array, complete)      \
+	F(u64_array, removed)       \
+	F(block_list_array, blocks) \
+	F(str, host)                \
+	F(str, address)
 #define HOLDS_REPLY(F) F(bool, report)
 
 /* Returns the set of workers.  A caller uses this when it finds that its epoch,
@@ -143,11 +150,14 @@
 
 /* Decommissions a worker, or returns it to service with `back` (see
  * DECOMMISSION_RECORD).  Fails with -EBUSY if there is no other worker, and
- * with -ENOENT if the id is unknown. */
+ * with -ENOENT if the id is unknown.  With `lost`, the call removes a lost
+ * worker: it needs no other worker, and fails with -EBUSY if this one is live.
+ */
 #define DECOMMISSION_REQUEST(F) \
 	F(origin, origin)       \
 	F(u32, worker)          \
-	F(bool, back)
+	F(bool, back)           \
+	F(bool, lost)
 #define DECOMMISSION_REPLY(F) F(bool, done)
 
 /*

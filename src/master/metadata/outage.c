@@ -25,6 +25,7 @@ enum {
 	PROBE_EVERY_MS = 1000,
 	/* An outage expires if no request has confirmed it for this long. */
 	CONFIRMED_MS = 30000,
+	FAILING_MS = 60000, /* see outage_keeps_failing() */
 };
 
 struct mount_health {
@@ -32,6 +33,8 @@ struct mount_health {
 	uint64_t down_until_ms;     /* 0: the last request was answered */
 	uint64_t next_probe_ms;
 	uint64_t latency_ms; /* of the last reply to a writer's request */
+	uint64_t failing_until_ms;
+	bool last_failed;
 	bool hedging;
 };
 
@@ -59,6 +62,7 @@ struct outage_request {
 void outages_init(struct outages *o)
 {
 	map_init(&o->mounts);
+	o->failing_until_ms = 0;
 	o->hedges = 0;
 }
 
@@ -96,12 +100,27 @@ void outage_note(struct loader *l, uint32_t mount, int code)
 
 	if (is_outage(code)) {
 		h->failures++;
+		if (h->last_failed)
+			l->outages.failing_until_ms = h->failing_until_ms =
+				loop_now_ms(l->o.loop) + FAILING_MS;
+		h->last_failed = true;
 		return;
 	}
 	if (h->down_until_ms)
 		log_info("storage is reachable again", "mount=%u", mount);
 	h->answers++;
-	h->down_until_ms = 0;
+	h->down_until_ms = h->failing_until_ms = 0;
+	h->last_failed = false;
+}
+
+bool outage_keeps_failing(struct loader *l, uint32_t mount)
+{
+	const struct mount_health *h = map_get(&l->outages.mounts, mount);
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+
+	if (!mount)
+		return now_ms < l->outages.failing_until_ms;
+	return h && now_ms < h->failing_until_ms;
 }
 
 bool outage_is_active(struct loader *l, uint32_t mount)

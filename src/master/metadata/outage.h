@@ -24,8 +24,9 @@ struct loader_wait;
 #define OUTAGE_UNCHECKED 1
 
 struct outages {
-	struct map mounts; /* struct mount_health, by mount id */
-	unsigned hedges;   /* hedged requests in flight */
+	struct map mounts;         /* struct mount_health, by mount id */
+	uint64_t failing_until_ms; /* the latest of any mount */
+	unsigned hedges;           /* hedged requests in flight */
 };
 
 void outages_init(struct outages *o);
@@ -34,6 +35,11 @@ void outages_close(struct outages *o);
 /* Call when a request to the mount's storage ends with `code`. */
 void outage_note(struct loader *l, uint32_t mount, int code);
 bool outage_is_active(struct loader *l, uint32_t mount);
+
+/* For the cluster's health: whether the last two requests to the mount's
+ * storage have failed, the last one within a minute.  A `mount` of 0 asks
+ * whether that may be true of any mount. */
+bool outage_keeps_failing(struct loader *l, uint32_t mount);
 
 /* Whether entries may be created in `dir` without checking the storage.  `type`
  * is the writer's own write type, or WRITE_INHERITED. */

@@ -211,6 +211,8 @@ struct persist_numbers persister_numbers(const struct persister *p)
 	struct list *l;
 	unsigned cause;
 
+	if (all.files)
+		n.lost = count_lost(p) + p->health.survey.lost_held;
 	if (all.files && oldest_ms && oldest_ms < persister_wall_ms(p))
 		n.age_s = (persister_wall_ms(p) - oldest_ms) / 1000;
 	for (l = p->storages.next; l != &p->storages; l = l->next) {

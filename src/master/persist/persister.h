@@ -177,6 +177,7 @@ struct persist_numbers {
 	uint64_t failing;      /* those whose last attempt has failed */
 	uint64_t files, bytes; /* data that only workers have */
 	uint64_t age_s;        /* of the oldest of these bytes */
+	uint64_t lost;         /* files whose data no live worker has */
 	unsigned stalls;       /* a bit for each enum stall that applies */
 };
 

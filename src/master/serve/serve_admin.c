@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "master/health/monitor.h"
 #include "master/journal/dump.h"
 #include "master/journal/entry.h"
 #include "master/journal/raft_files.h"
@@ -99,7 +100,62 @@ struct report {
 	char *persisting[STALLS_SAID];
 	unsigned n_persisting;
 	struct worker_info *workers;
+	schema_str *lost_addresses;
+	struct health_result health;
+	struct health_reason reasons[HEALTH_FAULTS];
 };
+
+static void report_health(struct report *r, const struct master *m)
+{
+	health_monitor_assess(m->health, &r->health);
+	r->reply.verdict = str_of(health_verdict_name(r->health.verdict));
+	r->reply.reasons.at = r->reasons;
+	for (unsigned i = 0; i < HEALTH_FAULTS; i++) {
+		const struct health_finding *f = &r->health.faults[i];
+
+		if (f->count)
+			r->reasons[r->reply.reasons.n++] =
+				(struct health_reason){
+					str_of(health_fault_name(i)),
+					str_of(f->text), str_of(f->fix)
+				};
+	}
+}
+
+/* Lists the workers that have registered with this leader, except removed ones,
+ * and then the lost workers that have not. */
+static void report_workers(struct report *r, const struct term *t)
+{
+	const struct master *m = t->o.owner;
+	size_t n_known, n = 0;
+	struct health_worker *known =
+		health_monitor_workers(m->health, &n_known);
+
+	r->workers = mem_resize(describe_workers(&t->workers, &r->strings),
+				n_known + 1, sizeof(*r->workers));
+	r->lost_addresses = mem_array(n_known + 1, sizeof(*r->lost_addresses));
+	for (size_t i = 0; i < t->workers.n; i++) {
+		struct health_worker *w = &known[r->workers[i].id - 1];
+
+		if (w->live || health_worker_is_lost(w))
+			r->workers[n++] = r->workers[i];
+		w->id = 0; /* handled */
+	}
+	for (size_t i = 0; i < n_known; i++) {
+		if (!known[i].id || !health_worker_is_lost(&known[i]))
+			continue;
+		r->lost_addresses[i] = str_of(known[i].address);
+		r->workers[n++] = (struct worker_info){
+			.id = known[i].id,
+			.host = str_of(known[i].host),
+			.addresses = { &r->lost_addresses[i],
+				       r->lost_addresses[i].len > 0 },
+		};
+	}
+	r->reply.workers.at = r->workers;
+	r->reply.workers.n = n;
+	free(known);
+}
 
 static void report_term(struct report *r, struct term *t)
 {
@@ -109,10 +165,8 @@ static void report_term(struct report *r, struct term *t)
 
 	r->n_persisting =
 		persister_warnings(&t->persister, r->persisting, STALLS_SAID);
-	r->workers = describe_workers(&t->workers, &r->strings);
+	report_workers(r, t);
 	r->reply.epoch = t->workers.epoch;
-	r->reply.workers.at = r->workers;
-	r->reply.workers.n = t->workers.n;
 	r->reply.numbers.n +=
 		term_part(t, skipped, r->numbers + r->reply.numbers.n);
 	if (skipped)
@@ -135,9 +189,9 @@ static void report_term(struct report *r, struct term *t)
 			str_of("no worker is live");
 }
 
-void serve_report(void *role, struct rpc_call *call,
-		  const void *request ATTR_UNUSED)
+void serve_report(void *role, struct rpc_call *call, const void *request)
 {
+	const struct report_request *req = request;
 	struct term *term = role;
 	const struct master *m = term->o.owner;
 	struct report r = { 0 };
@@ -145,6 +199,9 @@ void serve_report(void *role, struct rpc_call *call,
 	char uuid[33];
 	unsigned i;
 
+	if (health_monitor_is_waiting(m->health) &&
+	    wait_for_workers(term, call, request, serve_report))
+		return;
 	namespace_totals(journal_namespace(m->journal), &t);
 	hex(uuid, t.uuid);
 	for (i = 0; i < m->n_addresses; i++)
@@ -159,15 +216,18 @@ void serve_report(void *role, struct rpc_call *call,
 	r.reply.numbers.at = r.numbers;
 	r.reply.numbers.n = journal_part(m, &t, r.numbers);
 	r.reply.warnings.at = r.warnings;
-	if (m->block_size_warning)
+	if (m->block_size_warning && !req->brief)
 		r.warnings[r.reply.warnings.n++] =
 			str_of(m->block_size_warning);
-	report_term(&r, term);
+	if (!req->brief)
+		report_term(&r, term);
+	report_health(&r, m);
 	rpc_reply(call, &r.reply);
 	free(r.strings);
 	for (i = 0; i < r.n_persisting; i++)
 		free(r.persisting[i]);
 	free(r.workers);
+	free(r.lost_addresses);
 }
 
 /* journal dump */

@@ -52,12 +52,20 @@ void serve_decommission(void *role, struct rpc_call *call, const void *request)
 			   .sequence = req->origin.sequence },
 		.decommission = { .worker = req->worker, .back = req->back },
 	};
+	const struct known_worker *k;
 	struct decommission_op *op;
 	struct term *t = role;
 
 	if (wait_for_reports(role, call, request, serve_decommission))
 		return;
-	if (!req->back && !others_stay(t, req->worker)) {
+	k = workers_get(&t->workers, req->worker);
+	if (req->lost && k && k->live) {
+		rpc_fail(call, -EBUSY,
+			 "the worker is live: decommission it, and then stop "
+			 "it");
+		return;
+	}
+	if (!req->back && !req->lost && !others_stay(t, req->worker)) {
 		rpc_fail(call, -EBUSY,
 			 "cannot decommission worker %" PRIu32
 			 ": there is no other "

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "master/health/worker_names.h"
 #include "master/serve/serve.h"
 
 #define UUID_LEN 16
@@ -31,6 +32,19 @@ struct register_op {
 	struct journal_req journal;
 };
 
+/* Names the worker by its first TCP address. */
+static void remember_name(struct master *m, uint32_t id,
+			  const struct register_worker_request *req)
+{
+	schema_str address = { "", 0 };
+
+	for (size_t i = req->addresses.n; i-- > 0;)
+		if (req->addresses.at[i].len < 5 ||
+		    memcmp(req->addresses.at[i].ptr, "unix:", 5) != 0)
+			address = req->addresses.at[i];
+	worker_names_set(m->worker_names, id, req->host, address);
+}
+
 static void reply_registered(struct term *t, struct rpc_call *call,
 			     const struct register_worker_request *req,
 			     uint32_t id)
@@ -39,6 +53,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	struct namespace_totals totals;
 
 	reply.heard = workers_register(&t->workers, id, req);
+	remember_name(t->o.owner, id, req);
 	policy_updater_registered(&t->policy_updater, id);
 	durable_registered(&t->retention.durable, id);
 	expiry_postpone(&t->expiry);
@@ -139,10 +154,12 @@ static void take_holds_leading(void *role, struct rpc_call *call,
  * may have made files which are not known here. */
 void serve_holds(void *role, struct rpc_call *call, const void *request)
 {
+	const struct holds_request *req = request;
 	struct master *m = role;
 
 	if (!may_register(call))
 		return;
+	worker_names_set(m->worker_names, req->worker, req->host, req->address);
 	if (m->term)
 		leader_lease_admit(&m->lease, call, request,
 				   take_holds_leading);

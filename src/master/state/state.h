@@ -32,6 +32,8 @@ struct master {
 	unsigned n_addresses;
 	struct leader_lease lease;
 	struct reports reports; /* of the workers */
+	struct worker_names *worker_names;
+	struct health_monitor *health;
 	struct change_log changes;
 	struct ended_log ended;
 	struct command_times times;

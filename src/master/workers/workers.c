@@ -407,6 +407,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->draft_bytes = number_named(&req->numbers, NUMBER_DRAFT_BYTES, 0);
 	k->draft_free =
 		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
+	k->dirs_failed = number_named(&req->numbers, NUMBER_DIRS_FAILED, 0);
 	take_tiers(k, &req->tiers);
 	if (k->capacity != req->capacity) {
 		k->capacity = req->capacity;

@@ -48,6 +48,7 @@ struct known_worker {
 	char *host;
 	uint64_t capacity, used;
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
+	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
 	struct tier_info tiers[N_TIERS];  /* as it has said */
 	unsigned n_tiers;
 	uint64_t seen_ms;      /* loop's time */

@@ -96,8 +96,9 @@ static void heartbeat_leave_end(struct heartbeat *hb)
 		left(hb->o.owner);
 }
 
-static schema_named_number_array draft_numbers(struct heartbeat *hb,
-					       struct named_number out[2])
+static schema_named_number_array heartbeat_numbers(
+	struct heartbeat *hb, const struct store_totals *totals,
+	struct named_number out[3])
 {
 	struct store_draft_totals t;
 
@@ -106,7 +107,9 @@ static schema_named_number_array draft_numbers(struct heartbeat *hb,
 	out[0] = (struct named_number){ str_of(NUMBER_DRAFT_BYTES), t.bytes };
 	out[1] = (struct named_number){ str_of(NUMBER_DRAFT_FREE),
 					t.free_drafts ? t.free : 0 };
-	return (schema_named_number_array){ out, 2 };
+	out[2] = (struct named_number){ str_of(NUMBER_DIRS_FAILED),
+					totals->dirs_failed };
+	return (schema_named_number_array){ out, 3 };
 }
 
 static void heartbeat_send(struct heartbeat *hb)
@@ -115,7 +118,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct report_target *master = hb->targets.leader;
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
-	struct named_number numbers[2];
+	struct named_number numbers[3];
 	uint64_t activity[ACTIVITY_COUNTERS];
 	struct store_totals t;
 	uint64_t *ids;
@@ -133,7 +136,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.capacity = t.capacity;
 	req.used = t.used;
 	req.tiers = tiers_infos(&t, tiers);
-	req.numbers = draft_numbers(hb, numbers);
+	req.numbers = heartbeat_numbers(hb, &t, numbers);
 	req.life = hb->life;
 	req.leaving = hb->leaving;
 	hb->leave_reported = hb->leaving;

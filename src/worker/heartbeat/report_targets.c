@@ -3,6 +3,7 @@
 #include "worker/heartbeat/report_targets.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "worker/heartbeat/heartbeat.h"
@@ -115,6 +116,18 @@ static bool may_build_full_list(const struct report_targets *all)
 	return true;
 }
 
+/* Names this worker by its host and its first TCP address. */
+static void add_name(const struct heartbeat *hb, struct holds_request *req)
+{
+	char *const *address = hb->o.addresses;
+
+	while (*address && strncmp(*address, "unix:", 5) == 0)
+		address++;
+	req->host = (schema_str){ hb->o.host, strlen(hb->o.host) };
+	if (*address)
+		req->address = (schema_str){ *address, strlen(*address) };
+}
+
 /* An unreachable follower is probed before a full list is built for it. */
 static void send_report(struct report_target *l)
 {
@@ -132,6 +145,7 @@ static void send_report(struct report_target *l)
 		block_report_build_full_list(&l->changes, hb->store);
 	ids = block_report_next(&l->changes, &req);
 	req.blocks = block_lists_next(&l->lists, hb->store, &req.added);
+	add_name(hb, &req);
 	l->asked = true;
 	l->next_ms = loop_now_ms(hb->loop) + IDLE_REPORT_MS;
 	l->call = (struct rpc_pending){

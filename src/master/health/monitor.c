@@ -1,0 +1,278 @@
+/*
+ * Implements monitor.h.
+ *
+ * A follower keeps up if it acknowledges the leader's messages, and stores the
+ * entries that the leader had a moment ago.  The first condition also detects a
+ * follower that the leader cannot reach while the journal is idle.
+ */
+#include "master/health/monitor.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/namespace/worker_ids.h"
+#include "master/health/worker_names.h"
+#include "runtime/metrics.h"
+
+enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
+
+_Static_assert(METRIC_health_down - METRIC_health_healthy == HEALTH_DOWN,
+	       "one metric per verdict, in the same order");
+_Static_assert(METRIC_fault_storage_failing - METRIC_fault_no_leader ==
+		       HEALTH_FAULTS - 1,
+	       "one metric per fault, in the same order");
+
+struct follower_progress {
+	raft_id id;
+	uint64_t target;   /* the leader's last entry at `since_ms` */
+	uint64_t since_ms; /* when the follower reached the previous target */
+	uint64_t first_ms; /* when this leader began to watch it */
+};
+
+struct health_monitor {
+	struct master *m;
+	struct timer update;
+	uint64_t term; /* to which `followers` refers */
+	struct follower_progress followers[MEMBERS_MAX]; /* in member order */
+	uint64_t checkpoints, checkpoint_failures;       /* as last seen */
+	bool checkpoints_failing;
+};
+
+/* ---- masters ---- */
+
+static uint64_t monitor_lag_ms(struct health_monitor *h,
+			       struct follower_progress *p,
+			       const struct journal_member *member,
+			       uint64_t last_index)
+{
+	const uint64_t now_ms = loop_now_ms(h->m->o.loop);
+	uint64_t ok_ms = peers_followed_ms(h->m->peers, member->id, h->term);
+
+	if (p->id != member->id)
+		*p = (struct follower_progress){ .id = member->id,
+						 .first_ms = now_ms };
+	if (member->index >= p->target) {
+		p->target = last_index;
+		p->since_ms = now_ms;
+	}
+	if (ok_ms < p->first_ms)
+		ok_ms = p->first_ms;
+	if (ok_ms > p->since_ms)
+		ok_ms = p->since_ms;
+	return now_ms - ok_ms;
+}
+
+static size_t monitor_masters(struct health_monitor *h, uint64_t last_index,
+			      struct health_master out[MEMBERS_MAX])
+{
+	const struct master *m = h->m;
+	struct journal_member member;
+	unsigned n;
+
+	if (h->term != journal_term(m->journal)) {
+		h->term = journal_term(m->journal);
+		for (n = 0; n < MEMBERS_MAX; n++)
+			h->followers[n].id = 0;
+	}
+	for (n = 0; n < MEMBERS_MAX && journal_member(m->journal, n, &member);
+	     n++) {
+		out[n] = (struct health_master){
+			.id = member.id,
+			.address = member_address(&m->roster, &member),
+			.leads = member.leads,
+			.votes = member.votes,
+			.diverged =
+				compare_has_diverged(&m->compare, member.id),
+		};
+		if (member.self)
+			continue;
+		out[n].silent_ms = peers_silent_ms(m->peers, member.id);
+		out[n].lag_ms = monitor_lag_ms(h, &h->followers[n], &member,
+					       last_index);
+	}
+	return n;
+}
+
+static void monitor_note_checkpoints(struct health_monitor *h,
+				     const struct journal_numbers *j)
+{
+	if (j->checkpoints != h->checkpoints)
+		h->checkpoints_failing = false;
+	else if (j->checkpoint_failures != h->checkpoint_failures)
+		h->checkpoints_failing = true;
+	h->checkpoints = j->checkpoints;
+	h->checkpoint_failures = j->checkpoint_failures;
+}
+
+/* ---- workers and mounts ---- */
+
+static void monitor_note_worker(void *workers, uint32_t id, bool decommissioned)
+{
+	((struct health_worker *)workers)[id - 1].decommissioned =
+		decommissioned;
+}
+
+struct health_worker *health_monitor_workers(const struct health_monitor *h,
+					     size_t *n)
+{
+	const struct namespace *ns = journal_namespace(h->m->journal);
+	const struct workers *registered = &h->m->term->workers;
+	struct namespace_totals totals;
+	struct health_worker *all;
+
+	namespace_totals(ns, &totals);
+	*n = totals.workers;
+	all = mem_array(*n + 1, sizeof(*all));
+	for (uint32_t id = 1; id <= *n; id++) {
+		const struct worker_name *name =
+			worker_names_get(h->m->worker_names, id);
+
+		all[id - 1] = (struct health_worker){
+			.id = id, .host = name->host, .address = name->address
+		};
+	}
+	worker_ids_each(ns, monitor_note_worker, all);
+	for (size_t i = 0; i < registered->n; i++) {
+		const struct known_worker *k = registered->at[i];
+
+		assert(k->id >= 1 && k->id <= *n);
+		all[k->id - 1].live = k->live;
+		all[k->id - 1].dir_failed = k->dirs_failed > 0;
+		all[k->id - 1].no_capacity = k->capacity == 0;
+	}
+	return all;
+}
+
+/* Returns the mounts that have a fault.  The caller frees the array and the
+ * paths. */
+static struct health_mount *monitor_mounts(struct term *t, bool persist_stalled,
+					   size_t *n)
+{
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	struct health_mount *all = NULL, mount;
+	struct mount_view v = { 0 };
+	char path[PATH_SHOWN];
+
+	*n = 0;
+	if (!persist_stalled && !outage_keeps_failing(&t->loader, 0))
+		return NULL;
+	while (namespace_next_mount(ns, v.id, &v) == 0) {
+		mount.persist_stalled =
+			persist_stalled &&
+			persister_is_stalled(&t->persister, v.id);
+		mount.storage_failing = outage_keeps_failing(&t->loader, v.id);
+		if ((!mount.persist_stalled && !mount.storage_failing) ||
+		    namespace_path(ns, v.root, path, sizeof(path)) < 0)
+			continue;
+		mount.path = mem_str(path);
+		all = mem_resize(all, *n + 1, sizeof(*all));
+		all[(*n)++] = mount;
+	}
+	return all;
+}
+
+/* ---- the verdict ---- */
+
+/* With NULL, this process has no verdict. */
+static void monitor_publish(const struct health_result *r)
+{
+	for (unsigned i = 0; i < HEALTH_VERDICTS; i++)
+		metric_set(METRIC_health_healthy + i, r && r->verdict == i);
+	for (unsigned i = 0; i < HEALTH_FAULTS; i++)
+		metric_set(METRIC_fault_no_leader + i,
+			   r ? r->faults[i].count : 0);
+}
+
+bool health_monitor_is_waiting(const struct health_monitor *h)
+{
+	struct health_worker *workers;
+	bool missing = false;
+	size_t n;
+
+	if (!h->m->term->worker_wait.registering)
+		return false;
+	workers = health_monitor_workers(h, &n);
+	for (size_t i = 0; i < n; i++)
+		missing |= health_worker_is_lost(&workers[i]);
+	free(workers);
+	return missing;
+}
+
+void health_monitor_assess(struct health_monitor *h, struct health_result *out)
+{
+	/* These causes of a stall are faults in their own right. */
+	const unsigned separate = 1U << STALL_LOST | 1U << STALL_WORKERLESS;
+	struct term *t = h->m->term;
+	const struct persist_numbers persist = persister_numbers(&t->persister);
+	struct health_facts facts = { .source = HEALTH_FROM_LEADER };
+	struct health_master masters[MEMBERS_MAX];
+	struct health_worker *workers;
+	struct health_mount *mounts;
+	struct journal_numbers journal;
+
+	journal_numbers(h->m->journal, &journal);
+	monitor_note_checkpoints(h, &journal);
+	facts.masters = masters;
+	facts.n_masters = monitor_masters(h, journal.index, masters);
+	facts.checkpoints_failing = h->checkpoints_failing;
+	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
+	facts.lost_files = persist.lost;
+	facts.persist_stalled = persist.stalls & ~separate;
+	facts.mounts = mounts =
+		monitor_mounts(t, facts.persist_stalled, &facts.n_mounts);
+	health_assess(&facts, out);
+	monitor_publish(out);
+	for (size_t i = 0; i < facts.n_mounts; i++)
+		free((char *)(uintptr_t)mounts[i].path);
+	free(mounts);
+	free(workers);
+}
+
+static void monitor_assess_leaderless(struct health_monitor *h)
+{
+	struct health_master masters[MEMBERS_MAX];
+	struct health_facts facts = { .source = HEALTH_FROM_FOLLOWER,
+				      .masters = masters };
+	struct health_result result;
+
+	facts.n_masters = monitor_masters(h, 0, masters);
+	health_assess(&facts, &result);
+	monitor_publish(&result);
+}
+
+static void monitor_on_update(struct timer *timer)
+{
+	struct health_monitor *h =
+		container_of(timer, struct health_monitor, update);
+	const struct master *m = h->m;
+	struct health_result result;
+
+	if (m->stopped) {
+		monitor_publish(NULL);
+		return;
+	}
+	loop_timer_start(m->o.loop, timer, UPDATE_MS, monitor_on_update);
+	if (m->term && !health_monitor_is_waiting(h))
+		health_monitor_assess(h, &result);
+	else if (!m->term && !m->leader && !m->removed)
+		monitor_assess_leaderless(h);
+	else
+		monitor_publish(NULL);
+}
+
+struct health_monitor *health_monitor_new(struct master *m)
+{
+	struct health_monitor *h = mem_alloc(sizeof(*h));
+
+	h->m = m;
+	list_init(&h->update.link);
+	loop_timer_start(m->o.loop, &h->update, UPDATE_MS, monitor_on_update);
+	return h;
+}
+
+void health_monitor_free(struct health_monitor *h)
+{
+	loop_timer_stop(&h->update);
+	free(h);
+}
