@@ -18,6 +18,7 @@ EXTRA_DIST = .clang-format .clang-tidy .ruff.toml
 
 include src/local.mk
 include contrib/local.mk
+include contrib/packages.mk
 include doc/local.mk
 include tests/local.mk
 

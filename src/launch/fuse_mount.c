@@ -17,12 +17,15 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/process.h"
 #include "launch/spawn.h"
 #include "runtime/mountpoint.h"
 #include "wire/entries.h"
 
 #define MAX_READ  "1048576"
 #define ANSWER_MS 3000
+
+#define FIRST_LOGIN_UID 1000 /* Lower ones are service accounts. */
 
 #define WRITE_TYPE_WORD "write_type="
 
@@ -31,6 +34,7 @@ static const struct word {
 	unsigned long flag, clears;
 	bool nonempty;
 	bool read_only;
+	bool allow_other;
 	bool role; /* for the fuse role to know */
 } words[] = {
 	{ .name = "nonempty", .nonempty = true },
@@ -42,6 +46,7 @@ static const struct word {
 	{ .name = "root_squash", .role = true },
 	{ .name = "acl", .role = true },
 	{ .name = "ro", .read_only = true },
+	{ .name = "allow_other", .allow_other = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
 	{ .name = "exec", .clears = MS_NOEXEC },
 	{ .name = "noatime", .flag = MS_NOATIME, .clears = MS_STRICTATIME },
@@ -69,7 +74,6 @@ static const struct word {
 	{ .name = "nomand" },
 	{ .name = "silent" },
 	{ .name = "loud" },
-	{ .name = "allow_other" },
 	{ .name = "default_permissions" },
 	{ .name = "auto" },
 	{ .name = "noauto" },
@@ -126,6 +130,7 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 	m->flags = (m->flags & ~w->clears) | w->flag;
 	m->nonempty |= w->nonempty;
 	m->read_only |= w->read_only;
+	m->allow_other |= w->allow_other;
 	if (w->role) {
 		more = mem_printf("%s%s%s", m->words, *m->words ? "," : "",
 				  word);
@@ -350,15 +355,20 @@ static int attach_as_root(struct fuse_mount *m, struct err *err)
 	return rv;
 }
 
+/* Reads /etc/fuse.conf as fusermount3 does. */
 static bool others_allowed(void)
 {
 	FILE *f = fopen("/etc/fuse.conf", "re");
 	bool allowed = false;
-	char line[256];
+	char line[256], word[32], more;
 
-	while (f && fgets(line, sizeof(line), f))
-		if (strncmp(line, "user_allow_other", 16) == 0)
+	/* It ignores a last line without a newline. */
+	while (f && fgets(line, sizeof(line), f) && !feof(f)) {
+		line[strcspn(line, "#")] = '\0';
+		if (sscanf(line, "%31s %c", word, &more) == 1 &&
+		    strcmp(word, "user_allow_other") == 0)
 			allowed = true;
+	}
 	if (f)
 		fclose(f);
 	return allowed;
@@ -453,6 +463,26 @@ static int refused(const struct fuse_mount *m, int said, struct err *err)
 		       *text ? text : "fusermount3 is missing: install fuse3");
 }
 
+/* A person's own mountpoint is expected to be private, but a service account's
+ * is of no use then. */
+static void fuse_mount_warn_if_private(const struct fuse_mount *m)
+{
+	char *what;
+
+	if ((!m->allow_other && geteuid() >= FIRST_LOGIN_UID) ||
+	    others_allowed())
+		return;
+	what = mem_printf(
+		"%s: %sother users cannot enter this mountpoint, because "
+		"/etc/fuse.conf lacks the line user_allow_other; "
+		"add that line and mount again, or mount as root, as the unit "
+		"acached-fuse@ does",
+		m->point,
+		m->allow_other ? "-o allow_other has no effect: " : "");
+	process_warn(what);
+	free(what);
+}
+
 static int attach_as_user(struct fuse_mount *m, struct err *err)
 {
 	const int said = memfd_create("said", MFD_CLOEXEC);
@@ -476,6 +506,8 @@ static int attach_as_user(struct fuse_mount *m, struct err *err)
 	else
 		fcntl(m->fd, F_SETFL, O_NONBLOCK);
 	close(said);
+	if (rv == 0)
+		fuse_mount_warn_if_private(m);
 	return rv;
 }
 

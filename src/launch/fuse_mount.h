@@ -18,6 +18,7 @@ struct fuse_mount {
 	unsigned long flags; /* MS_... */
 	bool nonempty;
 	bool read_only;      /* -o ro was given */
+	bool allow_other;    /* -o allow_other was given */
 	unsigned write_type; /* an enum write_type, by -o write_type */
 	int fd;              /* /dev/fuse; -1 while not mounted */
 };

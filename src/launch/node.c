@@ -134,6 +134,9 @@ static int read_mountpoints(struct local_node *n)
 		folder = mem_printf("%s/%s", all, e->d_name);
 		point = mountpoint_of_folder(n->dir, folder);
 		rv = add_role(n, "fuse", folder, point);
+		/* The service account cannot inspect root's mountpoints. */
+		if (rv == -EACCES && first > 0)
+			rv = 0;
 		free(point);
 	}
 	if (d)

@@ -18,8 +18,10 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "launch/account.h"
 #include "launch/service.h"
 #include "runtime/log.h"
+#include "runtime/permission.h"
 
 #define DEAD_HOLDER_WAIT_MS 5000
 #define DEAD_HOLDER_STEP_MS 20
@@ -30,14 +32,21 @@ static int tell_fd = -1; /* to the process that was started; see background */
 char *process_state_dir(const struct config *c)
 {
 	const char *xdg = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+	struct stat st;
+	char *own;
 
 	if (c->state_dir[0] != '\0')
 		return mem_str(c->state_dir);
 	if (geteuid() == 0)
-		return mem_str("/var/lib/acached");
+		return mem_str(ACCOUNT_STATE_DIR);
 	if (xdg && xdg[0] == '/')
 		return mem_printf("%s/acached", xdg);
-	return mem_printf("%s/.local/state/acached", home ? home : "");
+	own = mem_printf("%s/.local/state/acached", home ? home : "");
+	if (access(own, F_OK) == 0 || stat(ACCOUNT_STATE_DIR, &st) < 0 ||
+	    st.st_uid != geteuid())
+		return own;
+	free(own);
+	return mem_str(ACCOUNT_STATE_DIR);
 }
 
 /* FNV-1a: a name of fixed length for a path of any. */
@@ -97,6 +106,7 @@ int process_make_dir(const char *dir, int mode, struct err *err)
 		rv = errno == ENOENT && above ? above : -errno;
 		err_set(err, rv, "%s: cannot create directory: %s", dir,
 			err_text(rv));
+		permission_explain_dir(err, rv, dir);
 	}
 	free(path);
 	return rv;
@@ -172,9 +182,11 @@ int process_lock(const char *dir, int *fd, struct err *err)
 
 	rv = process_make_dir(dir, 0700, err);
 	if (rv == 0) {
-		*fd = open(file, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+		*fd = open(file, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC,
+			   0644);
 		if (*fd < 0)
 			rv = err_set(err, -errno, "%s: %m", file);
+		permission_explain_dir(err, rv, dir);
 	}
 	free(file);
 	if (rv)
@@ -193,9 +205,15 @@ int process_lock(const char *dir, int *fd, struct err *err)
 int process_pid_write(const char *state_dir, struct err *err)
 {
 	char *file = mem_printf("%s/acached.pid", state_dir);
+	const int flags = O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC;
 	int rv = 0, fd;
 
-	fd = open(file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	fd = open(file, flags, 0644);
+	/* A mountpoint of root shares the service account's state directory. */
+	if (fd < 0 && errno == EACCES) {
+		unlink(file);
+		fd = open(file, flags, 0644);
+	}
 	rv = fd < 0 ? -errno : write_pid(fd);
 	if (rv)
 		err_set(err, rv, "%s: %s", file, err_text(rv));

@@ -23,6 +23,7 @@ libruntime_a_SOURCES += %D%/mountpoint.c %D%/mountpoint.h
 libruntime_a_SOURCES += %D%/once.c %D%/once.h
 libruntime_a_SOURCES += %D%/page_cache.c %D%/page_cache.h
 libruntime_a_SOURCES += %D%/parallel.c %D%/parallel.h
+libruntime_a_SOURCES += %D%/permission.c %D%/permission.h
 libruntime_a_SOURCES += %D%/secret.c %D%/secret.h
 libruntime_a_SOURCES += %D%/task.h
 libruntime_a_SOURCES += %D%/textfile.c %D%/textfile.h

@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "runtime/io.h"
+#include "runtime/permission.h"
 #include "runtime/textfile.h"
 
 #define NONCE_LEN 12
@@ -142,7 +143,8 @@ int secret_key_load(uint8_t key[SECRET_KEY_LEN], const char *file, bool create,
 			fd = open(file, O_RDONLY | O_CLOEXEC);
 	}
 	if (!rv && fd < 0)
-		rv = err_set(err, -errno, "open: %m");
+		rv = permission_explain_file(
+			err, err_set(err, -errno, "open: %m"), file);
 	if (!rv)
 		rv = read_key(key, fd, err);
 	if (fd >= 0)

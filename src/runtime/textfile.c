@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/permission.h"
 #include "runtime/secret.h"
 
 enum { FIRST_SIZE = 4096 };
@@ -187,7 +188,8 @@ int textfile_open(struct textfile *f, const char *path, size_t max,
 	*f = (struct textfile){ 0 };
 	fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
-		return err_set(err, -errno, "%s: %m", path);
+		return permission_explain_file(
+			err, err_set(err, -errno, "%s: %m", path), path);
 	rv = textfile_read(f, fd, max, err);
 	if (!is_stdin)
 		close(fd);

@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "runtime/memory.h"
+#include "runtime/permission.h"
 #include "store/disk.h"
 #include "store/index.h"
 #include "store/medium.h"
@@ -259,7 +260,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 		return 0;
 	}
 	if (rv)
-		return rv;
+		return permission_explain_dir(err, rv, d->path);
 	find_subdirs(d, !clean);
 	d->sound = clean;
 	if (!clean)

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/permission.h"
 #include "ufs/local/local_change.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_parts.h"
@@ -73,6 +74,18 @@ static void write_complete(struct local_write *x, int rv)
 static void on_worked(struct task *t)
 {
 	write_complete(write_of(t), (int)t->status);
+}
+
+/* Blocks, so it runs on the pool. */
+static int write_explain(struct local_write *x, int rv)
+{
+	const char *path = x->change == local_remove && x->w->n_paths
+				   ? x->w->paths[0]
+				   : x->w->path;
+
+	return path ? permission_explain_storage(&x->w->err, rv, x->local->root,
+						 path, true)
+		    : rv;
 }
 
 /* Puts. */
@@ -157,7 +170,7 @@ static ssize_t create_work(struct task *t)
 {
 	struct local_write *x = write_of(t);
 
-	return local_file_create(x->local, x->w, &x->file);
+	return write_explain(x, local_file_create(x->local, x->w, &x->file));
 }
 
 static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -183,7 +196,7 @@ static ssize_t change_work(struct task *t)
 {
 	struct local_write *x = write_of(t);
 
-	return x->change(x->local, x->w);
+	return write_explain(x, x->change(x->local, x->w));
 }
 
 static void on_change_due(struct task *t)

@@ -1,0 +1,139 @@
+# Build with: rpmbuild -tb acached-VERSION.tar.xz
+# This spec has been built and linted on Debian, but not installed on Fedora or EL.
+
+# The library is linked from one relocatable object, which LTO does not support.
+%global _lto_cflags %{nil}
+# Debian's rpm lacks these macros.
+%{!?_unitdir:%global _unitdir %{_prefix}/lib/systemd/system}
+%{!?_sysusersdir:%global _sysusersdir %{_prefix}/lib/sysusers.d}
+%{!?_tmpfilesdir:%global _tmpfilesdir %{_prefix}/lib/tmpfiles.d}
+%{!?python3_sitelib:%global python3_sitelib %{_prefix}/lib/python3/dist-packages}
+
+Name:           acached
+Version:        0.3.0
+Release:        1%{?dist}
+Summary:        Distributed cache between training jobs and their storage
+License:        Apache-2.0
+Group:          System/Filesystems
+URL:            https://example.org/acached
+Source0:        %{url}/releases/%{name}-%{version}.tar.xz
+
+BuildRequires:  gcc
+BuildRequires:  make
+BuildRequires:  pkgconfig(expat)
+BuildRequires:  pkgconfig(fuse3) >= 3.14
+BuildRequires:  pkgconfig(jansson)
+BuildRequires:  pkgconfig(krb5-gssapi) >= 1.17
+BuildRequires:  pkgconfig(libcrypto) >= 3.0
+BuildRequires:  pkgconfig(libcurl) >= 7.88
+BuildRequires:  pkgconfig(libisal)
+BuildRequires:  pkgconfig(liblz4)
+BuildRequires:  pkgconfig(libmicrohttpd)
+BuildRequires:  pkgconfig(libuv) >= 1.44
+BuildRequires:  pkgconfig(libxxhash)
+BuildRequires:  (pkgconfig(msgpack-c) >= 4.0 or pkgconfig(msgpack) >= 4.0)
+BuildRequires:  pkgconfig(raft) >= 0.22
+BuildRequires:  pkgconfig(yaml-0.1)
+BuildRequires:  python3-devel >= 3.11
+BuildRequires:  systemd-rpm-macros
+BuildRequires:  uthash-devel
+Requires:       acl
+Requires:       fuse3
+Requires(post): findutils
+Requires(post): systemd
+Requires(preun): findutils
+Requires(preun): util-linux
+
+%description
+acached shows S3, HDFS, Azure, Google Cloud Storage, NFS and web servers as
+ordinary files in a mounted folder, and caches their data on the disks of the
+nodes that read it. This package has all roles, the command line and the
+systemd units. It does not start or enable any service.
+
+%package libs
+Summary:        Client library of the acached distributed cache
+Group:          System/Libraries
+
+%description libs
+With this library, programs read the files of a cluster without a mountpoint.
+
+%package devel
+Summary:        Development files for the acached client library
+Group:          Development/Libraries/C and C++
+Requires:       %{name}-libs%{?_isa} = %{version}-%{release}
+
+%description devel
+The header and the pkg-config file of the acached client library.
+
+%package -n python3-%{name}
+Summary:        Python client of the acached distributed cache
+Group:          Development/Languages/Python
+BuildArch:      noarch
+Requires:       %{name}-libs = %{version}-%{release}
+
+%description -n python3-%{name}
+Reads the files of an acached cluster from Python, without a mountpoint.
+
+%prep
+%setup -q
+
+%build
+%configure --without-cmocka --docdir=%{_docdir}/%{name} \
+    --with-systemd-unit-dir=%{_unitdir} --with-mount-helper-dir=%{_sbindir}
+%make_build
+
+%install
+%make_install
+rm %{buildroot}%{_libdir}/libacached.a
+chmod 755 %{buildroot}%{_libdir}/libacached.so.%{version}
+contrib/python/install-package %{buildroot}%{python3_sitelib}
+
+%check
+./acached --version
+
+# An upgrade must not restart anything, so the systemd macros are not used.
+%post
+%{_libexecdir}/%{name}/services install || :
+
+%posttrans
+%{_libexecdir}/%{name}/services upgrade || :
+
+%preun
+if [ "$1" = 0 ]; then
+    %{_libexecdir}/%{name}/services remove || :
+fi
+
+%post libs -p /sbin/ldconfig
+
+%postun libs -p /sbin/ldconfig
+
+%files
+%license COPYING
+%doc %{_docdir}/%{name}
+%{_bindir}/acached
+%{_sbindir}/mount.fuse.acached
+%{_libexecdir}/%{name}
+%{_datadir}/%{name}
+%{_datadir}/bash-completion/completions/acached
+%{_mandir}/man1/acached*.1*
+%{_mandir}/man5/acached.conf.5*
+%{_sysusersdir}/acached-sysusers.conf
+%{_tmpfilesdir}/acached-tmpfiles.conf
+%{_unitdir}/acached-*.service
+
+%files libs
+%license COPYING
+%{_libdir}/libacached.so.0*
+
+%files devel
+%{_includedir}/acached
+%{_libdir}/libacached.so
+%{_libdir}/pkgconfig/acached.pc
+
+%files -n python3-%{name}
+%{python3_sitelib}/acached
+%{python3_sitelib}/acached-%{version}.dist-info
+
+%changelog
+* Sat Dec 26 2026 acached maintainers <maintainers@example.org> - 0.3.0-1
+- Release 0.3.0.
