@@ -89,7 +89,7 @@ static void on_report(struct rpc_pending *p, int code, const void *reply)
 
 static void report(void)
 {
-	const struct report_request req = { true };
+	const struct report_request req = { .all = true };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(report), &f.pending, &req,

@@ -267,7 +267,7 @@ static void on_report(struct rpc_pending *p ATTR_UNUSED, int code,
 
 static uint64_t known_files(void)
 {
-	const struct report_request req = { true };
+	const struct report_request req = { .all = true };
 
 	f.pending = (struct rpc_pending){ .fd = -1 };
 	rpc_call(f.client, RPC_MASTER_METHOD(report), &f.pending, &req,
