@@ -170,8 +170,9 @@ static void a_damaged_replica_is_repaired(void **state ATTR_UNUSED)
 
 static void decommission(uint32_t worker)
 {
-	const struct decommission_request req = { next_origin(), worker,
-						  false };
+	const struct decommission_request req = { .origin = next_origin(),
+						  .worker = worker,
+						  .back = false };
 
 	assert_int_equal(ask(0, RPC_MASTER_METHOD(decommission), &req, NULL, 0),
 			 0);

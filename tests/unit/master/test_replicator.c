@@ -298,7 +298,8 @@ static void commands_wait_for_workers_that_come_back(void **state_ ATTR_UNUSED)
 		.path = bytes("/data/0"),
 		.load.copies = 2,
 	};
-	const struct decommission_request drain = { { 10, 3 }, 1, false };
+	const struct decommission_request drain = { .origin = { 10, 3 },
+						    .worker = 1 };
 
 	fake_ufs_put(f.bucket, "large", UINT64_C(3) << 29);
 	worker_register(0);
