@@ -380,8 +380,8 @@ const struct cli_command cli_fs_commands[] = {
 	{ "fs", "du", "PATH...",
 	  "show the total size and the cached size of a path",
 	  "Prints one line per PATH: the size of all files below it, and the "
-	  "size and percentage of those that are fully cached on one "
-	  "worker.\n" WITHOUT_CLUSTER_ACCESS,
+	  "size and percentage of the cached data. A block counts as cached "
+	  "once a worker has all of it.\n" WITHOUT_CLUSTER_ACCESS,
 	  EXIT_PATHS, du_flags, 1, INT_MAX, cmd_du },
 	{ "fs", "explain", "PATH", "show where a file is cached, and why",
 	  "For each live worker, shows how many bytes of the file and of each "

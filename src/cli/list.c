@@ -14,7 +14,8 @@ struct page {
 	uint64_t after;
 	char *after_name;
 	bool more;
-	struct rules *rules; /* gets those of each entry; or NULL */
+	struct rules *rules;     /* gets those of each entry; or NULL */
+	uint64_t *partly_cached; /* likewise */
 };
 
 static int on_page(void *arg, const void *reply)
@@ -28,6 +29,10 @@ static int on_page(void *arg, const void *reply)
 	for (i = 0; i < r->entries.n && !rv; i++) {
 		if (p->rules && i < r->rules.n)
 			*p->rules = r->rules.at[i];
+		if (p->partly_cached)
+			*p->partly_cached = i < r->partly_cached.n
+						    ? r->partly_cached.at[i]
+						    : 0;
 		rv = p->fn(p->arg, &r->entries.at[i]);
 	}
 	if (r->entries.n) {
@@ -70,6 +75,7 @@ struct self {
 	void *arg;
 	const char *path;
 	struct rules *rules; /* as in struct page */
+	uint64_t *partly_cached;
 };
 
 static int on_stat(void *arg, const void *reply)
@@ -85,13 +91,15 @@ static int on_stat(void *arg, const void *reply)
 
 	if (s->rules)
 		*s->rules = r->rules;
+	if (s->partly_cached)
+		*s->partly_cached = r->partly_cached;
 	return s->fn(s->arg, &e);
 }
 
 int list_self(struct cli *cli, const char *path, bool refresh, list_entry_fn fn,
 	      void *arg)
 {
-	struct self self = { fn, arg, path, NULL };
+	struct self self = { fn, arg, path, NULL, NULL };
 
 	return cli_call(cli, client_stat(path, refresh), on_stat, &self);
 }
@@ -209,7 +217,8 @@ static int on_walk_self(void *arg, const struct dirent *e)
 
 int list_walk_self(struct list_walk *w, const char *path)
 {
-	struct self self = { on_walk_self, w, path, &w->rules };
+	struct self self = { on_walk_self, w, path, &w->rules,
+			     &w->partly_cached };
 
 	w->dir = path;
 	return cli_call(w->cli, client_stat(path, w->refresh), on_stat, &self);
@@ -226,6 +235,7 @@ static int walk_one(struct list_walk *w, const char *path)
 		w->refresh ? CLIENT_ENTRIES_REFRESHED : CLIENT_ENTRIES_ALL,
 		(struct page){ .fn = on_walk_entry,
 			       .arg = w,
+			       .partly_cached = &w->partly_cached,
 			       .rules = w->with_rules ? &w->rules : NULL });
 	sorted = visit_items(w);
 	turn(w, w->n_below - before);

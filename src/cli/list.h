@@ -40,6 +40,8 @@ struct list_walk {
 
 	/* Of the entry that is being visited, if `with_rules`. */
 	struct rules rules;
+	/* Likewise, as in struct stat_reply, unless `compare` is set. */
+	uint64_t partly_cached;
 
 	/* private */
 	const char *dir;

@@ -16,115 +16,19 @@
 
 #include "api/files/download.h"
 #include "api/files/files.h"
-#include "api/web/request.h"
+#include "api/web/listing.h"
 #include "codec/text.h"
 #include "show/entry.h"
 
-#define PAGE_DEFAULT   100
-#define PAGE_MAX       1000
 #define DOWNLOAD_TRIES 3
-
-static void put_name(json_t *o, const char *key, const char *name)
-{
-	json_object_set_new(o, key, text_json(name, strlen(name)));
-}
-
-/* Adds the fields that `fs ls` prints in its text output but not in JSON. */
-static json_t *with_names(struct web_request *r, json_t *o,
-			  const struct attr *a, const char *path)
-{
-	struct users *users = r->web->api->users;
-	char mode[11];
-
-	text_mode(mode, a->mode);
-	put_name(o, "name", strrchr(path, '/') + 1);
-	put_name(o, "owner", users_owner_name(users, a->uid));
-	put_name(o, "group", users_group_name(users, a->gid));
-	put_name(o, "permissions", mode);
-	return o;
-}
-
-static void on_page(struct api_request *req, int code, const void *reply);
-
-/* `after` is NULL for the first page. */
-static void fetch_page(struct web_request *r, const char *after)
-{
-	const struct client_list list = { .id = r->directory,
-					  .after_name = after,
-					  .after = after != NULL,
-					  .limit = (uint32_t)r->limit,
-					  .rules = true };
-
-	api_request_run(&r->base, client_list(&list), on_page);
-}
-
-/* Reserved names must not appear even as the "next" marker, so a page that
- * contains only reserved names is skipped. */
-static void on_page(struct api_request *req, int code, const void *reply)
-{
-	const struct list_reply *page = reply;
-	const struct rules none = { 0 };
-	struct web_request *r = web_request_of(req);
-	const struct dirent *e = NULL, *last_shown = NULL;
-	json_t *all;
-	char *path;
-	size_t i;
-
-	if (code) {
-		web_fail(r, code);
-		return;
-	}
-	all = json_array();
-	for (i = 0; i < page->entries.n; i++) {
-		e = &page->entries.at[i];
-		if (temp_name_is_reserved(e->name.ptr, e->name.len))
-			continue;
-		last_shown = e;
-		path = mem_printf("%s/%.*s", req->path[1] ? req->path : "",
-				  (int)e->name.len, (const char *)e->name.ptr);
-		json_array_append_new(
-			all, with_names(r,
-					dirent_json(e,
-						    i < page->rules.n
-							    ? &page->rules.at[i]
-							    : &none,
-						    path),
-					&e->attr, path));
-		free(path);
-	}
-	json_object_set_new(r->doc, "entries", all);
-	if (e && !last_shown && page->more && !api_request_is_abandoned(req)) {
-		path = mem_strn(e->name.ptr, e->name.len);
-		fetch_page(r, path);
-		free(path);
-		return;
-	}
-	json_object_set_new(r->doc, "next",
-			    last_shown && page->more
-				    ? TEXT_JSON(last_shown->name)
-				    : json_null());
-	web_respond(r);
-}
 
 static void list_directory(struct api_request *req, int code,
 			   const struct files_found *found)
 {
-	struct web_request *r = web_request_of(req);
-	const char *after = web_parameter(r, "after");
-
-	if (code) {
-		web_fail(r, code);
-		return;
-	}
-	r->directory = found->attr.id;
-	r->limit = PAGE_DEFAULT;
-	if (!web_number_parameter(r, "limit", PAGE_MAX, &r->limit))
-		return;
-	json_object_set_new(r->doc, "after",
-			    after ? text_json(after, strlen(after))
-				  : json_null());
-	json_object_set_new(r->doc, "limit", text_json_number(r->limit));
-	fetch_page(r, after);
+	if (code)
+		web_fail(web_request_of(req), code);
+	else
+		listing_respond(web_request_of(req), found->attr.id);
 }
 
 static void on_stat(struct api_request *req, int code, const void *reply)
@@ -138,9 +42,10 @@ static void on_stat(struct api_request *req, int code, const void *reply)
 		web_fail(r, code);
 		return;
 	}
-	json_object_set_new(
-		r->doc, "entry",
-		with_names(r, stat_json(stat), &stat->attr, req->path));
+	json_object_set_new(r->doc, "entry",
+			    listing_extend_entry(r, stat_json(stat),
+						 &stat->attr, req->path,
+						 stat->partly_cached));
 	if (S_ISDIR(stat->attr.mode))
 		files_find(req, &listing, list_directory);
 	else

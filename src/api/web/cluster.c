@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/web/history.h"
 #include "api/web/redact.h"
 #include "api/web/snapshot.h"
 #include "api/web/timed_call.h"
@@ -128,6 +129,8 @@ static void on_snapshot(struct web_request *r, json_t *result)
 		return;
 	}
 	json_object_update(r->doc, result);
+	json_object_set_new(r->doc, "history",
+			    web_history_json(r->web->history));
 	json_object_set_new(r->doc, "missing",
 			    json_copy(json_object_get(result, "missing")));
 	/* Warnings may name any file, so only administrators see them. */

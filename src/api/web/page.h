@@ -53,5 +53,7 @@ void page_button(struct web_page *p, const json_t *object, const char *action,
 
 /* Writes a link to the object's "path", or a note if the path is redacted. */
 void page_path(struct web_page *p, const json_t *object);
+/* Draws the document's "history". */
+void page_graphs(struct web_page *p);
 /* Lists the processes that did not respond (the document's "missing"). */
 void page_missing(struct web_page *p);

@@ -340,6 +340,7 @@ void page_cluster(struct web_page *p)
 	page_begin(p, TAB_CLUSTER, "Cluster");
 	add_head(p);
 	add_tiles(p);
+	page_graphs(p);
 	add_jobs(p);
 	page_add(p, "<div class=\"pair\">");
 	add_busiest(p);

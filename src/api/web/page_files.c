@@ -7,6 +7,12 @@
 
 #include "api/web/page.h"
 
+#define LISTING_URL "files?path={entry.path:url}&amp;limit={limit:plain}"
+#define SORTED_URL  LISTING_URL "&amp;sort={sort}&amp;order={order}"
+
+/* A count that is older than this is shown with its age. */
+#define OLD_COUNT_MS 5000
+
 /* Writes the path as a heading, with a link for each ancestor directory. */
 static void add_heading(struct web_page *p)
 {
@@ -80,6 +86,48 @@ static const char *cached_tag(const json_t *e)
 		       : "";
 }
 
+/* Rounds down, so that 100% means everything. */
+static void add_share(struct web_page *p, json_int_t cached, json_int_t bytes)
+{
+	const int percent = (int)((double)cached / (double)bytes * 100);
+
+	text_addf(&p->html,
+		  "<span class=\"share\"><progress value=\"%lld\" "
+		  "max=\"%lld\"></progress>%s%d%%</span>",
+		  (long long)cached, (long long)bytes,
+		  cached && !percent ? "&lt;" : "",
+		  cached >= bytes      ? 100
+		  : percent > 99       ? 99
+		  : cached && !percent ? 1
+				       : percent);
+}
+
+/* Shows how much of a file or directory is cached. */
+static void add_cached(struct web_page *p, const json_t *e)
+{
+	if (html_has(e, "usage.bytes"))
+		add_share(p, html_count(e, "usage.cached_bytes"),
+			  html_count(e, "usage.bytes"));
+	else if (html_has(e, "partly_cached"))
+		add_share(p, html_count(e, "partly_cached"),
+			  html_count(e, "length"));
+	else
+		page_add(p, cached_tag(e));
+	if (html_has(e, "usage.counting"))
+		page_add(p, " <span class=\"tag\">counting</span>");
+	else if (html_has(e, "usage.unlisted") && html_has(e, "usage.bytes"))
+		page_add(p, " <span class=\"dim\">of listed files</span>");
+}
+
+static void add_directory_size(struct web_page *p, const json_t *e)
+{
+	if (!html_has(e, "usage"))
+		return;
+	if (html_has(e, "usage.counting") || html_has(e, "usage.unlisted"))
+		page_add(p, "&ge;&nbsp;");
+	html(&p->html, e, "{usage.bytes:size}");
+}
+
 static const char *persisted_tag(const json_t *e)
 {
 	return html_is(e, "persistence", "PERSISTED")
@@ -133,7 +181,7 @@ static void add_file(struct web_page *p, const json_t *e)
 	html(&p->html, e,
 	     "<section><table class=\"facts\"><tr><th>Size<td>{length:size} "
 	     "<span class=\"dim\">({length} bytes)</span>\n<tr><th>Cached<td>");
-	page_add(p, cached_tag(e));
+	add_cached(p, e);
 	json_array_foreach (html_get(e, "holders"), i, holder)
 		html(&p->html, holder,
 		     i ? ", worker:{.:plain}" : " on worker:{.:plain}");
@@ -161,9 +209,11 @@ static void add_entry(struct web_page *p, const json_t *e)
 	if (html_has(e, "target"))
 		html(out, e, " <span class=\"dim\">-&gt; {target:name}</span>");
 	html(out, e,
-	     html_is(e, "type", "file") ? "<td class=\"n\">{length:size}<td>"
-					: "<td><td>");
-	page_add(p, cached_tag(e));
+	     html_is(e, "type", "file") ? "<td class=\"n\">{length:size}"
+					: "<td class=\"n\">");
+	add_directory_size(p, e);
+	page_add(p, "<td>");
+	add_cached(p, e);
 	if (html_has(e, "rules.pin"))
 		page_add(p, " <span class=\"tag busy\">pinned</span>");
 	page_add(p, "<td>");
@@ -174,15 +224,82 @@ static void add_entry(struct web_page *p, const json_t *e)
 	     "more\">{mtime_ms:time}\n");
 }
 
+/* Each head sorts by its column, or reverses the order if it already does. */
+static void add_column_heads(struct web_page *p)
+{
+	static const struct column {
+		const char *name, *title, *class;
+		bool starts_descending;
+	} columns[] = {
+		{ "name", "Name", "", false },
+		{ "size", "Size", "n", true },
+		{ "cached", "Cached", "", true },
+		{ "persisted", "Persisted", "", true },
+		{ "owner", "Owner", "more", false },
+		{ "permissions", "Permissions", "more", false },
+		{ "modified", "Modified", "more", true },
+	};
+	const bool descending = html_is(p->doc, "order", "desc");
+	const struct column *c;
+	bool current;
+
+	page_add(p, "<tr>");
+	for (c = columns; c < columns + ARRAY_SIZE(columns); c++) {
+		current = html_is(p->doc, "sort", c->name);
+		text_addf(&p->html, "<th class=\"%s\"", c->class);
+		if (current)
+			text_addf(&p->html, " aria-sort=\"%s\"",
+				  descending ? "descending" : "ascending");
+		page_add(p, "><a href=\"/" LISTING_URL);
+		text_addf(&p->html, "&amp;sort=%s&amp;order=%s\">%s%s</a>",
+			  c->name,
+			  (current ? !descending : c->starts_descending)
+				  ? "desc"
+				  : "asc",
+			  c->title,
+			  !current     ? ""
+			  : descending ? "&nbsp;&darr;"
+				       : "&nbsp;&uarr;");
+	}
+	page_add(p, "\n");
+}
+
+static void add_usage(struct web_page *p, const json_t *e)
+{
+	if (!html_has(e, "usage"))
+		return;
+	page_add(p, "<tr><th>Size<td>");
+	add_directory_size(p, e);
+	html(&p->html, e, " in {usage.files:files}");
+	if (html_has(e, "usage.unlisted"))
+		html(&p->html, e,
+		     " <span class=\"dim\">(directories not listed in the "
+		     "storage yet: {usage.unlisted})</span>");
+	html(&p->html, e, "\n<tr><th>Cached<td>{usage.cached_bytes:size} ");
+	add_cached(p, e);
+	if (html_count(e, "usage.age_ms") > OLD_COUNT_MS)
+		html(&p->html, e,
+		     " <span class=\"dim\">(counted {usage.age_ms:span} "
+		     "ago)</span>");
+	page_add(p, "\n");
+}
+
 static void add_directory(struct web_page *p, const json_t *e)
 {
 	json_t *entry;
 	size_t i;
 
-	if (html_has(e, "uri") || html_has(e, "unpersisted_files") ||
+	if (html_has(p->doc, "exceeds_sort_limit"))
+		page_add(p, "<p class=\"note warn\">This directory has more "
+			    "than {exceeds_sort_limit} entries, so it is shown "
+			    "in the order of names. To sort it, use "
+			    "<code>acached fs ls --sort</code>.</p>\n");
+	if (html_has(e, "uri") || html_has(e, "usage") ||
+	    html_has(e, "unpersisted_files") ||
 	    json_object_size(html_get(e, "rules"))) {
 		page_add(p, "<section><table class=\"facts\">");
 		add_detail_row(p, e, "uri", "Storage<td>{uri:name}");
+		add_usage(p, e);
 		add_detail_row(p, e, "unpersisted_files",
 			       "Not persisted<td>{unpersisted_bytes:size} in "
 			       "{unpersisted_files:files}");
@@ -191,13 +308,9 @@ static void add_directory(struct web_page *p, const json_t *e)
 	}
 	page_add(p, "<section>");
 	if (html_has(p->doc, "entries")) {
-		page_add(
-			p,
-			"<div class=\"scroll\"><table "
-			"class=\"stack\"><tr><th>Name<th "
-			"class=\"n\">Size<th>Cached<th>Persisted<th "
-			"class=\"more\">Owner<th class=\"more\">Permissions<th "
-			"class=\"more\">Modified\n");
+		page_add(p,
+			 "<div class=\"scroll\"><table class=\"stack sorts\">");
+		add_column_heads(p);
 		json_array_foreach (html_get(p->doc, "entries"), i, entry)
 			add_entry(p, entry);
 		page_add(p, "</table></div>");
@@ -216,22 +329,32 @@ static void add_paging(struct web_page *p)
 		return;
 	page_add(p, "<p class=\"actions\">");
 	if (html_has(p->doc, "after"))
-		page_add(p, "<a class=\"button\" "
-			    "href=\"/"
-			    "files?path={entry.path:url}&amp;limit={limit:"
-			    "plain}\">First page</a>\n");
+		page_add(p, "<a class=\"button\" href=\"/" SORTED_URL
+			    "\">First page</a>\n");
 	if (html_has(p->doc, "next"))
-		page_add(p, "<a class=\"button\" rel=\"next\" "
-			    "href=\"/"
-			    "files?path={entry.path:url}&amp;limit={limit:"
-			    "plain}&amp;after={next:url}\">Next page</a>\n");
+		page_add(p,
+			 "<a class=\"button\" rel=\"next\" href=\"/" SORTED_URL
+			 "&amp;after={next:url}\">Next page</a>\n");
 	page_add(p, "</p>\n");
+}
+
+static bool is_counting(const struct web_page *p)
+{
+	json_t *entry;
+	size_t i;
+
+	json_array_foreach (html_get(p->doc, "entries"), i, entry)
+		if (html_has(entry, "usage.counting"))
+			return true;
+	return html_has(p->doc, "entry.usage.counting");
 }
 
 void page_files(struct web_page *p)
 {
 	const json_t *e = html_get(p->doc, "entry");
 
+	/* A page with a notice would refresh to the Cluster page. */
+	p->refreshes = !p->notice && is_counting(p);
 	page_begin(p, TAB_FILES, "{entry.path}");
 	page_add(p, "<div class=\"head\">");
 	add_heading(p);
@@ -242,9 +365,9 @@ void page_files(struct web_page *p)
 	else
 		add_file(p, e);
 	add_paging(p);
-	page_end(p,
-		 html_has(p->doc, "after")
-			 ? "/api/v1/"
-			   "files?path={entry.path:url}&amp;after={after:url}"
-			 : "/api/v1/files?path={entry.path:url}");
+	page_end(p, html_has(p->doc, "after") ? "/api/v1/" SORTED_URL
+						"&amp;after={after:url}"
+		    : html_has(p->doc, "sort")
+			    ? "/api/v1/" SORTED_URL
+			    : "/api/v1/files?path={entry.path:url}");
 }

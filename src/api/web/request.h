@@ -13,6 +13,9 @@
 struct web {
 	struct api *api;
 	struct cluster_snapshot *snapshot; /* api/web/snapshot.h */
+	struct web_history *history;       /* api/web/history.h */
+	struct usage_counter *usage;       /* api/web/usage.h */
+	unsigned sorts;                    /* listings that are being sorted */
 };
 
 struct web_request;
@@ -41,7 +44,7 @@ struct web_request {
 	json_t *body;    /* the parameters of a POST, or NULL */
 	json_t *doc;     /* the result; initially an empty object */
 
-	uint64_t directory, limit; /* inode and page size of a listing */
+	struct listing *listing; /* state of listing.c */
 	/* Download attempts that found the file replaced. */
 	unsigned tries;
 	const char *back;              /* where to redirect after a form */

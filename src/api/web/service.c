@@ -20,9 +20,11 @@
 #include <string.h>
 #include <strings.h>
 
+#include "api/web/history.h"
 #include "api/web/page.h"
 #include "api/web/request.h"
 #include "api/web/snapshot.h"
+#include "api/web/usage.h"
 
 #define BODY_LIMIT (64 << 10)
 
@@ -252,6 +254,8 @@ static void *web_open(struct api *api, const char *address ATTR_UNUSED,
 
 	web->api = api;
 	web->snapshot = web_snapshot_new(api);
+	web->history = web_history_new(api);
+	web->usage = usage_counter_new(api);
 	return web;
 }
 

@@ -122,6 +122,7 @@ int cmd_ls(struct cli *cli, int argc, char **argv)
 struct sum {
 	struct cli *cli;
 	uint64_t files, dirs, bytes, cached;
+	const struct list_walk *walk;
 	bool headed; /* the names of the columns are printed */
 };
 
@@ -136,8 +137,8 @@ static int on_sum_entry(void *arg, const struct dirent *e,
 	}
 	sum->files++;
 	sum->bytes += e->attr.length;
-	if (e->cached == CACHED_ALL)
-		sum->cached += e->attr.length;
+	sum->cached += e->cached == CACHED_ALL ? e->attr.length
+					       : sum->walk->partly_cached;
 	return 0;
 }
 
@@ -149,9 +150,13 @@ static int sum_tree(struct sum *sum, const char *path)
 		.visit = on_sum_entry,
 		.arg = sum,
 	};
+	int rv;
 
 	sum->files = sum->dirs = sum->bytes = sum->cached = 0;
-	return list_walk(&w, path);
+	sum->walk = &w;
+	rv = list_walk(&w, path);
+	sum->walk = NULL;
+	return rv;
 }
 
 /* As wide as Alluxio has them. */
