@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "launch/node.h"
 #include "launch/role.h"
+#include "rpc/server.h"
+#include "runtime/address.h"
 
 #define CALL_MS 3000
 
@@ -44,21 +46,25 @@ static void add(const struct search *s, enum process_kind kind, char *name,
 	};
 }
 
-/* Its socket if that is on this machine, else where others reach it. */
+/* Returns the worker's socket if that is on this machine, or else the list of
+ * its TCP addresses. */
 static char *address_of(const struct worker_info *w)
 {
-	char *address;
+	char tcp[RPC_ADDRESSES_LEN] = "", *address;
 	size_t i;
 
 	for (i = 0; i < w->addresses.n; i++) {
 		address = mem_strn(w->addresses.at[i].ptr,
 				   w->addresses.at[i].len);
-		if (strncmp(address, "unix:", 5) != 0 ||
-		    access(address + 5, F_OK) == 0)
+		if (!address_is_unix(address)) {
+			if (!tcp[0] || !address_is_loopback(address))
+				address_list_add(tcp, sizeof(tcp), address);
+		} else if (access(address + 5, F_OK) == 0) {
 			return address;
+		}
 		free(address);
 	}
-	return mem_str("");
+	return mem_str(tcp);
 }
 
 static int on_workers(void *arg, const void *reply)

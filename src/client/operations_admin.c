@@ -114,7 +114,7 @@ struct client_operation client_add_master(uint64_t id, const char *address)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(join),
-		.request.join = { id, str_of(address) },
+		.request.join = { .id = id, .address = str_of(address) },
 	};
 }
 
@@ -157,7 +157,9 @@ struct client_operation client_checkpoint(uint64_t index, uint64_t offset,
 		.method = RPC_MASTER_METHOD(checkpoint),
 		.data = to,
 		.data_len = len,
-		.request.checkpoint = { index, offset, len },
+		.request.checkpoint = { .index = index,
+					.offset = offset,
+					.len = len },
 	};
 }
 

@@ -12,6 +12,8 @@
 #define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
 
+#define RECHECK_MS 1000
+
 /* ---- the set of workers ---- */
 
 static void apply_worker_set(struct cluster *c, const struct workers_reply *set)
@@ -78,6 +80,29 @@ void cluster_refresh_from(struct cluster *c, uint32_t worker)
 		     &req, on_known_set);
 }
 
+/* A call that only one worker can serve waits on its silent connection.  The
+ * worker may meanwhile have registered another address. */
+static void on_recheck(struct timer *t)
+{
+	struct cluster *c = container_of(t, struct cluster, recheck);
+	const struct cluster_call *call;
+	const struct peer *p;
+	bool any_away = false, waiting = false;
+	struct list *at;
+
+	for (at = c->set.peers.next; at != &c->set.peers; at = at->next)
+		any_away |= list_entry(at, struct peer, link)->away;
+	for (at = c->calls.next; at != &c->calls && !waiting; at = at->next) {
+		call = list_entry(at, struct cluster_call, link);
+		p = peer_set_get(&c->set, call->worker);
+		waiting = p && p->away && call->wait == CLUSTER_WAIT_ANSWER;
+	}
+	if (any_away)
+		loop_timer_start(c->o.loop, t, RECHECK_MS, on_recheck);
+	if (waiting)
+		cluster_refresh(c);
+}
+
 /* A worker has become unreachable, or reachable again. */
 static void on_health_changed(struct peer *p)
 {
@@ -89,6 +114,9 @@ static void on_health_changed(struct peer *p)
 		log_warn("worker is unreachable",
 			 "worker=%" PRIu32 " workers=%u", p->id, c->set.live.n);
 		cluster_refresh(c);
+		if (list_empty(&c->recheck.link))
+			loop_timer_start(c->o.loop, &c->recheck, RECHECK_MS,
+					 on_recheck);
 		if (c->o.away)
 			c->o.away(c->o.owner, p->id);
 	} else {
@@ -140,11 +168,13 @@ void cluster_init(struct cluster *c, const struct cluster_options *o)
 	masters_init(&c->masters, &masters);
 	peer_set_init(&c->set, &c->env);
 	list_init(&c->calls);
+	list_init(&c->recheck.link);
 }
 
 void cluster_stop(struct cluster *c)
 {
 	c->stopped = true;
+	loop_timer_stop(&c->recheck);
 	cluster_cancel_all(c);
 	peer_set_end_waits(&c->set, -ECANCELED, &(struct err){ 0 });
 	masters_disconnect(&c->masters);
@@ -153,6 +183,7 @@ void cluster_stop(struct cluster *c)
 
 void cluster_close(struct cluster *c)
 {
+	loop_timer_stop(&c->recheck);
 	peer_set_close(&c->set);
 	masters_close(&c->masters);
 	free(c->host);

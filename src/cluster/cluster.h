@@ -56,6 +56,7 @@ struct cluster {
 	} timeouts[CLUSTER_HOME + 1];
 	bool refreshing; /* the request for the worker set is in flight */
 	struct cluster_call refresh_call;
+	struct timer recheck; /* runs while a worker is unreachable */
 };
 
 /* Copies the options, including their strings. */

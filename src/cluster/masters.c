@@ -136,6 +136,7 @@ static struct rpc_client *connection(struct master_address *a)
 	if (a->rpc)
 		return a->rpc;
 	a->rpc = rpc_client_new(o->loop, a->address, o->identity);
+	rpc_client_expect(a->rpc, RPC_MASTER, a->configured ? 0 : a->id);
 	rpc_client_on_lost(a->rpc, on_lost, a);
 	rpc_client_watch(a->rpc, SILENT_MS, on_silent, a);
 	return a->rpc;
@@ -152,27 +153,56 @@ static bool is_member(const struct quorum_reply *r, uint64_t id)
 	return i < r->members.n;
 }
 
-/* Does nothing if the member has already replied at another address. */
-static void learn_member(struct masters *m, const struct member_info *info,
-			 bool from_here)
+/* Whether to give up the address at which a member was known, because the
+ * masters now report another one.  Names are resolved again anyway. */
+static bool has_moved(const struct master_address *a, const char *reported)
+{
+	const size_t len = strlen(a->address);
+
+	if (a->configured)
+		return a->silent && (strncmp(a->address, reported, len) != 0 ||
+				     (reported[len] && reported[len] != ','));
+	return strcmp(a->address, reported) != 0 &&
+	       (!a->rpc || a->silent || !rpc_client_is_ready(a->rpc));
+}
+
+static void add_member(struct masters *m, uint64_t id, const char *address)
 {
 	struct master_address *a = NULL;
-	char *address;
 	unsigned i;
 
-	if (!info->address.len || find_address(m, info->id) < m->n)
+	for (i = 0; i < m->n && !a; i++)
+		if (strcmp(m->at[i]->address, address) == 0)
+			a = m->at[i];
+	if (!a && m->o.identity->key) /* the master will require the key */
+		a = add_address(m, mem_str(address), false);
+	if (!a)
 		return;
-	address = mem_strn(info->address.ptr, info->address.len);
-	if (from_here || !is_loopback(address)) {
-		for (i = 0; i < m->n && !a; i++)
-			if (strcmp(m->at[i]->address, address) == 0)
-				a = m->at[i];
-		if (!a &&
-		    m->o.identity->key) /* the master will require the key */
-			a = add_address(m, mem_str(address), false);
+	a->id = id;
+	if (a->rpc && !a->configured)
+		rpc_client_expect(a->rpc, RPC_MASTER, id);
+}
+
+/* Does nothing if the member responds at another address. */
+static void learn_member(struct masters *m, const struct member_info *info,
+			 const struct master_address *by)
+{
+	const schema_str text =
+		info->addresses.len ? info->addresses : info->address;
+	const unsigned i = find_address(m, info->id);
+	char *address = mem_strn(text.ptr, text.len);
+	const bool usable =
+		text.len && (is_loopback(by->address) || !is_loopback(address));
+
+	if (usable && i < m->n && m->at[i] != by &&
+	    has_moved(m->at[i], address)) {
+		if (m->at[i]->configured)
+			m->at[i]->id = 0;
+		else
+			remove_address(m, i);
 	}
-	if (a)
-		a->id = info->id;
+	if (usable && find_address(m, info->id) == m->n)
+		add_member(m, info->id, address);
 	free(address);
 }
 
@@ -180,7 +210,6 @@ static void learn_member(struct masters *m, const struct member_info *info,
 static void learn_members(struct masters *m, struct master_address *by,
 			  const struct quorum_reply *r)
 {
-	bool from_here = is_loopback(by->address);
 	unsigned i;
 
 	by->id = r->self;
@@ -189,7 +218,7 @@ static void learn_members(struct masters *m, struct master_address *by,
 		    !is_member(r, m->at[i]->id))
 			remove_address(m, i);
 	for (i = 0; i < r->members.n; i++)
-		learn_member(m, &r->members.at[i], from_here);
+		learn_member(m, &r->members.at[i], by);
 }
 
 static void end_search(struct masters *m)

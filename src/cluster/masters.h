@@ -3,7 +3,7 @@
  *
  * The configured addresses are only seeds: any master that replies also lists
  * the others.  Configured addresses are kept forever.  Discovered addresses are
- * dropped when their master leaves the quorum.
+ * dropped when their master leaves the quorum or reports other ones.
  *
  * When a call finds no leader, all masters are queried in parallel, and each
  * replies as soon as it knows the leader.  A process therefore waits for an
@@ -28,11 +28,11 @@ struct masters_options {
 	void (*led)(struct masters *m);
 };
 
-/* One address of a master. */
+/* One way to reach a master. */
 struct master_address {
-	char *address;
-	bool configured;        /* configured, not discovered */
-	uint64_t id;            /* of the master at this address; 0: unknown */
+	char *address;   /* a discovered one is a list: see rpc_client_new() */
+	bool configured; /* configured, not discovered */
+	uint64_t id;     /* of the master at this address; 0: unknown */
 	struct rpc_client *rpc; /* NULL until first used */
 
 	/* private */

@@ -8,6 +8,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "rpc/server.h"
+#include "runtime/address.h"
 
 /* After falling back to another address, retry the first one after this time if
  * the connection is idle, or after the longer time even if it is busy. */
@@ -52,20 +54,44 @@ static bool same_addresses(const struct peer *p, char *const *addresses,
 	return true;
 }
 
+/* Joins the TCP addresses.  From another host, loopback addresses are tried
+ * only if there are no others: that host may be a container on this one. */
+static void join_tcp_addresses(const schema_str_array *all, bool here,
+			       char *out)
+{
+	char loopback[RPC_ADDRESSES_LEN] = "", *address;
+
+	for (size_t i = 0; i < all->n; i++) {
+		address = mem_strn(all->at[i].ptr, all->at[i].len);
+		if (!address_is_unix(address))
+			address_list_add(!here && address_is_loopback(address)
+						 ? loopback
+						 : out,
+					 RPC_ADDRESSES_LEN, address);
+		free(address);
+	}
+	if (!out[0])
+		strcpy(out, loopback);
+}
+
 void peer_set_addresses(struct peer *p, schema_str host,
-			const schema_str_array *addresses)
+			const schema_str_array *addresses, uint64_t node)
 {
 	const char *ours = p->env->host;
 	bool here = ours && strlen(ours) == host.len &&
 		    memcmp(ours, host.ptr, host.len) == 0;
 	char **usable = mem_array(addresses->n, sizeof(*usable));
+	char tcp[RPC_ADDRESSES_LEN] = "";
 	const schema_str *a;
 	unsigned n = 0;
 
 	for (a = addresses->at; a < addresses->at + addresses->n; a++)
-		if (here || a->len < 5 || memcmp(a->ptr, "unix:", 5) != 0)
+		if (here && a->len >= 5 && memcmp(a->ptr, "unix:", 5) == 0)
 			usable[n++] = mem_strn(a->ptr, a->len);
-	if (same_addresses(p, usable, n)) {
+	join_tcp_addresses(addresses, here, tcp);
+	if (tcp[0])
+		usable[n++] = mem_str(tcp);
+	if (node == p->node && same_addresses(p, usable, n)) {
 		free_addresses(usable, n);
 		return;
 	}
@@ -74,6 +100,7 @@ void peer_set_addresses(struct peer *p, schema_str host,
 	p->addresses = usable;
 	p->n_addresses = n;
 	p->current = 0;
+	p->node = node;
 }
 
 bool peer_has_address(const struct peer *p)
@@ -84,12 +111,15 @@ bool peer_has_address(const struct peer *p)
 bool peer_is_on_host(const struct peer *p, const char *address)
 {
 	const char *colon = strrchr(address, ':');
-	unsigned i;
+	const char *at =
+		p->n_addresses ? p->addresses[p->n_addresses - 1] : NULL;
 
-	for (i = 0; colon && i < p->n_addresses; i++)
-		if (strncmp(p->addresses[i], address,
-			    (size_t)(colon - address) + 1) == 0)
+	while (colon && at) {
+		if (strncmp(at, address, (size_t)(colon - address) + 1) == 0)
 			return true;
+		at = strchr(at, ',');
+		at = at ? at + 1 : NULL;
+	}
 	return false;
 }
 
@@ -176,6 +206,7 @@ struct rpc_client *peer_rpc(struct peer *p)
 	p->rpc = rpc_client_new(env->loop,
 				p->n_addresses ? p->addresses[p->current] : "",
 				env->identity);
+	rpc_client_expect(p->rpc, RPC_WORKER, p->node);
 	rpc_client_on_lost(p->rpc, on_lost, p);
 	if (env->notice)
 		rpc_client_on_notice(p->rpc, on_notice, p);

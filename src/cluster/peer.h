@@ -1,10 +1,10 @@
 /*
  * The connection from this process to one worker, and that worker's health.
  *
- * A worker lists its addresses in order of preference.  Unix sockets are used
- * only on the worker's own host.  The first address is used until it has failed
- * for long enough (peer_unreached()), and then the next one.  After a while,
- * peer_rpc() tries the first address again.
+ * A worker's unix socket is preferred, on its own host only.  If that fails for
+ * long enough (peer_unreached()), TCP is used, and after a while peer_rpc()
+ * tries the socket again.  All TCP addresses are tried at once (rpc/dial.h).
+ * The handshake checks that the process at the address is this worker.
  *
  * A worker is *unreachable* (`away`) if it does not respond to calls, or if
  * connecting has failed for one second.  The owner is notified, so that it can
@@ -53,7 +53,8 @@ struct peer {
 
 	/* private */
 	struct peer_env *env;
-	char **addresses;
+	uint64_t node;    /* see struct rpc_identity */
+	char **addresses; /* unix sockets, then one list of TCP addresses */
 	unsigned n_addresses, current; /* `current` is the address in use */
 	unsigned refused;        /* consecutive refused connections to it */
 	uint64_t refused_ms;     /* time of the last one counted */
@@ -69,10 +70,10 @@ void peer_init(struct peer *p, struct peer_env *env, uint32_t id);
 /* The peer's calls fail with -ECANCELED, asynchronously.  No callback of
  * struct peer_env is called. */
 void peer_close(struct peer *p);
-/* Sets the host and addresses that the worker advertises.  If the usable
+/* Sets the host, addresses and node that the worker advertises.  If the usable
  * addresses have changed, the worker is treated as a new process. */
 void peer_set_addresses(struct peer *p, schema_str host,
-			const schema_str_array *addresses);
+			const schema_str_array *addresses, uint64_t node);
 /* Disconnects and resets the health state, for a new or departed worker. */
 void peer_forget(struct peer *p);
 /* Whether the worker has an address usable from here.  If not, calls fail. */

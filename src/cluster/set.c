@@ -96,7 +96,7 @@ static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
 		if (!p)
 			p = add_peer(s, info->id);
 		p->live = info->live;
-		peer_set_addresses(p, info->host, &info->addresses);
+		peer_set_addresses(p, info->host, &info->addresses, info->node);
 	}
 	/* Stop probing workers that have left the set. */
 	for (at = s->peers.next; at != &s->peers; at = at->next) {

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "launch/process.h"
+#include "runtime/address.h"
 
 /* ---- masters and key ---- */
 
@@ -113,6 +114,47 @@ static int find_in_config(const char *config_file, struct found_cluster *out,
 	return rv;
 }
 
+/* Returns the canonical form of a master's address, or NULL. */
+static char *canonical_master(const char *typed, struct err *err)
+{
+	const char *why = "is not valid";
+	struct address a;
+
+	if (address_is_unix(typed))
+		return mem_str(typed);
+	if (address_parse(&a, typed, &why)) {
+		err_set(err, -EINVAL,
+			"the master address \"%s\" %s; expected HOST:PORT or "
+			"unix:/PATH",
+			typed, why);
+		return NULL;
+	}
+	if (a.port == ADDRESS_NO_PORT)
+		a.port = ADDRESS_MASTER_PORT;
+	return address_format(&a);
+}
+
+static int take_masters(const char *typed, struct found_cluster *out,
+			struct err *err)
+{
+	config_list list = mem_array(strlen(typed) + 1, sizeof(*list));
+	unsigned n = 0;
+	char *item;
+	int rv = 0;
+
+	while (!rv && (item = address_list_next(&typed))) {
+		list[n] = canonical_master(item, err);
+		rv = list[n++] ? 0 : -EINVAL;
+		free(item);
+	}
+	if (!n)
+		rv = err_set(err, -EINVAL, "the list of masters is empty");
+	if (!rv)
+		out->masters = join(list);
+	config_list_free(list);
+	return rv;
+}
+
 /* If both masters and a state directory are given, the key comes from that
  * directory.  Otherwise key_for() chooses it. */
 int find_cluster(const struct find_hints *hints, struct found_cluster *out,
@@ -123,12 +165,12 @@ int find_cluster(const struct find_hints *hints, struct found_cluster *out,
 
 	*out = (struct found_cluster){ 0 };
 	if (hints->masters) {
-		out->masters = mem_str(hints->masters);
+		rv = take_masters(hints->masters, out, err);
 		if (hints->state_dir)
 			out->key_file =
 				key_in(hints->state_dir, hints->config_file);
 	} else if (env && env[0]) {
-		out->masters = mem_str(env);
+		rv = take_masters(env, out, err);
 	} else if (hints->state_dir) {
 		rv = find_in(hints->state_dir, hints->config_file, out, err);
 	} else {

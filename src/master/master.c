@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,6 +30,8 @@
 #define DRAIN_MS 5000 /* for what is under way to end */
 #define IDLE_MS  3000 /* then for under-storage */
 #define LOOK_MS  10
+
+#define ADVERTISE_MS 1000 /* between updates of the advertised addresses */
 
 /* Dispatch. */
 
@@ -94,6 +97,14 @@ static void on_server_closed(void *owner)
 	m->server = NULL;
 }
 
+static void on_advertise(struct timer *t)
+{
+	struct master *m = container_of(t, struct master, advertise);
+
+	rpc_server_addresses(m->server, m->o.advertise, m->own_addresses);
+	loop_timer_start(m->o.loop, t, ADVERTISE_MS, on_advertise);
+}
+
 static int listen_all(struct master *m, struct err *err)
 {
 	const char *const *a;
@@ -105,6 +116,9 @@ static int listen_all(struct master *m, struct err *err)
 		if (!rv)
 			m->n_addresses++;
 	}
+	on_advertise(&m->advertise);
+	snprintf(m->own_address, sizeof(m->own_address), "%.*s",
+		 (int)strcspn(m->own_addresses, ","), m->own_addresses);
 	return rv;
 }
 
@@ -538,6 +552,7 @@ struct master *master_start(const struct master_options *o)
 	m->o.storage.loop = o->loop;
 	m->identity.role = RPC_MASTER;
 	m->identity.key = o->key;
+	m->identity.node = o->member;
 	m->started_ms = loop_now_ms(o->loop);
 	init_quorum(m);
 	reports_init(&m->reports);
@@ -602,6 +617,7 @@ static void on_term_ended(void *owner)
 
 	m->term = NULL;
 	journal_stop(m->journal);
+	loop_timer_stop(&m->advertise);
 	rpc_server_close(m->server);
 	m->idle_until_ms = loop_now_ms(m->o.loop) + IDLE_MS;
 	loop_timer_stop(&m->look);

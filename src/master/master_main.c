@@ -479,6 +479,7 @@ static void start(struct process *p)
 		.block_size = c->block_size.bytes,
 		.key = p->key,
 		.listen = p->listen,
+		.advertise = (const char *const *)c->master_advertise,
 		.host = p->host,
 		.negative_ttl_ms = c->master_negative_ttl,
 		.durable = (unsigned)(c->replication_durable[0] - '0'),

@@ -31,6 +31,9 @@ struct rpc_identity {
 	/* rpc/ sets this.  A server tells each session its number; a further
 	 * connection of that client says the number back. */
 	uint64_t session;
+	/* Tells this master or worker from the others at any address, and is
+	 * the same after a restart.  0: unknown, as in release 0.2.0. */
+	uint64_t node;
 };
 
 /* What is known of the other end after the handshake. */
@@ -43,5 +46,6 @@ struct rpc_peer {
 	uint8_t cluster[16]; /* all zero: it did not say */
 	uint32_t lanes;      /* as in its identity */
 	uint64_t session;    /* the same */
+	uint64_t node;       /* the same */
 	char address[128];
 };

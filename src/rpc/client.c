@@ -269,6 +269,25 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 
 /* ---- the connection ---- */
 
+/* A master of release 0.2.0 does not say which one it is, and rejects the calls
+ * that are meant for another itself.  A worker would serve them. */
+static int on_hello(void *owner, const struct rpc_peer *peer, struct err *err)
+{
+	const struct rpc_client *c = ((struct rpc_lane *)owner)->client;
+	const bool wants_master = c->expected_role == RPC_MASTER;
+
+	if (c->expected_role &&
+	    peer->role == (wants_master ? RPC_WORKER : RPC_MASTER))
+		return err_set(err, -ENXIO, "a %s has this address, not a %s",
+			       rpc_role_name(peer->role),
+			       rpc_role_name(c->expected_role));
+	if (c->expected_node && peer->node != c->expected_node &&
+	    (peer->node || !wants_master))
+		return err_set(err, -ENXIO, "another %s has this address",
+			       rpc_role_name(c->expected_role));
+	return 0;
+}
+
 static void on_ready(void *owner)
 {
 	struct rpc_lane *lane = owner;
@@ -322,6 +341,9 @@ static void on_closed(void *owner, int code, const struct err *err)
 		rpc_client_unref(c);
 		return;
 	}
+	/* A refusal is final only if it comes from the right server. */
+	if (c->expected_node && !lane->conn.peer.role && rpc_is_refusal(code))
+		code = -ENXIO;
 	close_further_lanes(c);
 	drop_waiting(c);
 	list_take(&pending, &c->pending);
@@ -333,6 +355,7 @@ static void on_closed(void *owner, int code, const struct err *err)
 		loop_timer_stop(&p->timer);
 		p->id = 0;
 		p->err = *err;
+		p->err.code = code;
 	}
 	if (was_ready && c->lost && !c->closed)
 		c->lost(c->lost_owner);
@@ -344,6 +367,7 @@ static void on_closed(void *owner, int code, const struct err *err)
 }
 
 static const struct conn_ops client_ops = {
+	.check = on_hello,
 	.ready = on_ready,
 	.payload = on_payload,
 	.progress = on_progress,
@@ -418,6 +442,12 @@ struct rpc_client *rpc_client_new(struct loop *loop, const char *address,
 	c->reply = mem_alloc(rpc_reply_max > rpc_notice_max ? rpc_reply_max
 							    : rpc_notice_max);
 	return c;
+}
+
+void rpc_client_expect(struct rpc_client *c, enum rpc_role role, uint64_t node)
+{
+	c->expected_role = role;
+	c->expected_node = node;
 }
 
 void rpc_client_on_notice(struct rpc_client *c, rpc_notice_fn fn, void *owner)

@@ -57,9 +57,18 @@ struct rpc_pending {
 /* A notice came: `number`, and its decoded fields, valid during the call. */
 typedef void (*rpc_notice_fn)(void *owner, unsigned number, const void *notice);
 
-/* `identity` is copied; its key must stay. */
+/* `address` may be a comma-separated list of the server's TCP addresses.  Names
+ * are resolved again for each connection.  `identity` is copied; its key must
+ * stay. */
 struct rpc_client *rpc_client_new(struct loop *loop, const char *address,
 				  const struct rpc_identity *identity);
+/*
+ * Names the server that is meant, because another one may have taken its
+ * address: RPC_MASTER or RPC_WORKER, and its rpc_identity.node, or 0 for any.
+ * Calls are never sent to another server; they fail with -ENXIO, unanswered.
+ * Applies to new connections.
+ */
+void rpc_client_expect(struct rpc_client *c, enum rpc_role role, uint64_t node);
 void rpc_client_on_notice(struct rpc_client *c, rpc_notice_fn fn, void *owner);
 /* The connection was lost, and with it what the peer held for us (grants); may
  * be NULL.  Not called by close. */

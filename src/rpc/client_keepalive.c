@@ -3,7 +3,8 @@
  *
  * While calls are in flight, a timer checks whether anything has been received.
  * A silent server is pinged, and its connection is closed after 15 seconds. The
- * owner can be notified much sooner with rpc_client_watch().
+ * owner can be notified much sooner with rpc_client_watch().  A connection
+ * that is silent because a host has changed its IP address is closed at once.
  */
 #include "rpc/client_private.h"
 
@@ -14,6 +15,8 @@
 
 #define KEEPALIVE_MS 5000
 #define SILENT_TICKS 3 /* silent ticks before the connection is closed */
+/* After this much silence, check whether an IP address has changed. */
+#define MOVED_MS 600
 
 /* The shorter tick of a client that uses rpc_client_watch(). */
 #define WATCH_MS   300
@@ -125,6 +128,8 @@ static void on_keepalive(struct timer *t)
 		rpc_keepalive_reset(c);
 	else
 		c->silent++;
+	if (c->first.connected && (uint64_t)c->silent * tick_ms(c) >= MOVED_MS)
+		conn_close_if_moved(&c->first.conn);
 	if (c->watch)
 		watched_tick(c);
 	else if (c->silent == SILENT_TICKS)

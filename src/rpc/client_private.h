@@ -27,6 +27,8 @@ struct rpc_client {
 	struct loop *loop;
 	char *address;
 	struct rpc_identity identity;
+	enum rpc_role expected_role; /* or 0; see rpc_client_expect() */
+	uint64_t expected_node;
 	struct out_pool outs;
 	struct map calls;    /* by id: struct rpc_pending */
 	struct list pending; /* the same, oldest first */

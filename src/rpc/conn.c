@@ -85,6 +85,18 @@ void conn_close(struct conn *c, int code, const char *fmt, ...)
 	close_with(c, code);
 }
 
+void conn_close_if_moved(struct conn *c)
+{
+	const struct transport_ops *ops = c->loop->transport->ops;
+
+	if (c->phase == CONN_CLOSED || !ops->has_moved ||
+	    !ops->has_moved(c->connection))
+		return;
+	log_info("an IP address has changed, reconnecting", "address=%s",
+		 c->what);
+	conn_close(c, -ECONNRESET, "its IP address or this host's has changed");
+}
+
 /* What came is no frame that we accept. */
 static void bad_frame(struct conn *c, const char *reason)
 {

@@ -27,6 +27,10 @@ struct frame {
 };
 
 struct conn_ops {
+	/* May be NULL.  Checks the role and the node in the peer's hello,
+	 * before anything else is checked.  An error ends the connection. */
+	int (*check)(void *owner, const struct rpc_peer *peer, struct err *err);
+
 	/* The handshake is done. */
 	void (*ready)(void *owner);
 
@@ -112,6 +116,10 @@ void conn_send_bare(struct conn *c, enum frame_kind kind, uint32_t id);
 void conn_forget_payload(struct conn *c, uint32_t id);
 
 void conn_resume(struct conn *c);
+
+/* Closes a connection whose peer is silent if either host has changed its IP
+ * address.  Call it repeatedly. */
+void conn_close_if_moved(struct conn *c);
 
 /* closed() comes with this code and sentence.  No effect if it is closed. */
 void conn_close(struct conn *c, int code, const char *fmt, ...)

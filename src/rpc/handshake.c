@@ -57,6 +57,7 @@ size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 		.lz4 = true,
 		.lanes = me->lanes,
 		.session = me->session,
+		.node = me->node,
 	};
 	struct fixed_buffer b = { out, 0 };
 	msgpack_packer packer;
@@ -91,10 +92,10 @@ static int check(const struct rpc_identity *me, const struct hello *h,
 	return 0;
 }
 
-static int check_hello(const struct rpc_identity *me, const void *hello,
-		       size_t len, struct rpc_peer *peer, bool *prove,
-		       struct err *err)
+static int check_hello(struct conn *c, const void *hello, size_t len,
+		       bool *prove, struct err *err)
 {
+	struct rpc_peer *peer = &c->peer;
 	msgpack_zone zone;
 	struct hello h;
 	int rv;
@@ -102,10 +103,15 @@ static int check_hello(const struct rpc_identity *me, const void *hello,
 	if (!msgpack_zone_init(&zone, 1024))
 		return err_set(err, -ENOMEM, "out of memory");
 	rv = hello_decode(&h, hello, len, &zone, err);
-	if (!rv)
-		rv = check(me, &h, err);
 	if (!rv) {
 		peer->role = (enum rpc_role)h.role;
+		peer->node = h.node;
+	}
+	if (!rv && c->ops->check)
+		rv = c->ops->check(c->owner, peer, err);
+	if (!rv)
+		rv = check(c->me, &h, err);
+	if (!rv) {
 		peer->lz4 = h.lz4;
 		peer->lanes = h.lanes;
 		peer->session = h.session;
@@ -181,6 +187,10 @@ static void say_proof(struct conn *c)
 
 static void become_ready(struct conn *c)
 {
+	const struct transport_ops *transport = c->loop->transport->ops;
+
+	if (transport->confirm)
+		transport->confirm(c->connection);
 	c->phase = CONN_READY;
 	c->peer.has_key = true; /* or is trusted as its holder */
 	if (c->me->joined && !is_known(c->me->joined))
@@ -202,11 +212,15 @@ static void on_hello(struct conn *c, const struct envelope *e)
 	}
 	memcpy(heard, e->body, e->body_len);
 	c->hello_len[!c->server] = e->body_len;
-	rv = check_hello(c->me, e->body, e->body_len, &c->peer, &asked, &err);
+	rv = check_hello(c, e->body, e->body_len, &asked, &err);
 	if (!rv && (want || asked) && !c->me->key)
 		rv = err_set(&err, -EACCES,
 			     "the %s has no cluster key to authenticate with",
 			     rpc_role_name(c->me->role));
+	if (rv == -ENXIO) { /* the wrong server has done nothing wrong */
+		conn_close(c, rv, "%s", err.msg);
+		return;
+	}
 	if (rv) {
 		refuse(c, rv, err.msg);
 		return;

@@ -1,13 +1,16 @@
 noinst_LIBRARIES += librpc.a
 librpc_a_SOURCES = \
+	%D%/advertise.c \
 	%D%/answer.c \
 	%D%/auth.h \
 	%D%/bundle.c %D%/bundle.h \
 	%D%/client.c %D%/client.h \
 	%D%/client_keepalive.c %D%/client_private.h \
 	%D%/conn.c %D%/conn.h \
+	%D%/dial.c %D%/dial.h \
 	%D%/handshake.c %D%/handshake.h \
 	%D%/lanes.c %D%/lanes.h \
+	%D%/listener.c %D%/listener.h \
 	%D%/method.c %D%/method.h \
 	%D%/process.c \
 	%D%/out.c %D%/out.h \

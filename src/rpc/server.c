@@ -448,10 +448,14 @@ int rpc_server_listen(struct rpc_server *s, const char *address, char *bound,
 			       "listen on %s: more than %d addresses", address,
 			       MAX_LISTENERS);
 	rv = t->ops->listen(t, address, on_accepted, s,
-			    &s->listeners[s->n_listeners], bound, err);
-	if (!rv)
-		s->n_listeners++;
-	return rv;
+			    &s->listeners[s->n_listeners],
+			    s->bound[s->n_listeners], err);
+	if (rv)
+		return rv;
+	if (bound)
+		strcpy(bound, s->bound[s->n_listeners]);
+	s->n_listeners++;
+	return 0;
 }
 
 static void stop_listening(struct rpc_server *s)

@@ -13,6 +13,8 @@
 #include "rpc/method.h"
 #include "runtime/loop.h"
 
+#define RPC_ADDRESSES_LEN 1024
+
 struct rpc_server;
 struct rpc_call;    /* one request being served, until it is answered */
 struct rpc_session; /* one connection, until `lost` */
@@ -45,6 +47,16 @@ void rpc_server_joined(struct rpc_server *s, const uint8_t cluster[16]);
 /* May be called several times.  `bound`, of 300 bytes, or NULL. */
 int rpc_server_listen(struct rpc_server *s, const char *address, char *bound,
 		      struct err *err) MUST_CHECK;
+/*
+ * Writes the TCP addresses that the server advertises to `out`, as a
+ * comma-separated list of at most RPC_ADDRESSES_LEN bytes.  These are the
+ * `configured` ones (NULL-terminated, or NULL), with a listen port added where
+ * they have none.  Without any, they are the names and the current IP addresses
+ * of all listeners, so the list may change.  Loopback addresses come last; a
+ * master leaves them out if it has others.
+ */
+void rpc_server_addresses(const struct rpc_server *s,
+			  const char *const *configured, char *out);
 /* Refuses new calls, and calls back when those in flight are answered. */
 void rpc_server_drain(struct rpc_server *s, void (*drained)(void *owner),
 		      void *owner);

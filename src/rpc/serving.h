@@ -10,7 +10,7 @@
 #include "rpc/server.h"
 
 #define BODY_SMALL    256
-#define MAX_LISTENERS 8
+#define MAX_LISTENERS 16
 
 struct rpc_server {
 	size_t bulk; /* of all calls */
@@ -29,6 +29,7 @@ struct rpc_server {
 	unsigned n_free;
 	unsigned in_flight; /* calls */
 	struct listener *listeners[MAX_LISTENERS];
+	char bound[MAX_LISTENERS][300]; /* their addresses at the start */
 	unsigned n_listeners;
 	bool closed;
 	void (*on_closed)(void *owner); /* or NULL */

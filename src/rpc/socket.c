@@ -93,6 +93,16 @@ int socket_connect_tcp(const struct addrinfo *to, int *fd)
 	return connect_to(to->ai_addr, to->ai_addrlen, to->ai_family, fd);
 }
 
+static socklen_t socket_ip_len(const union ip_address *ip)
+{
+	return ip->any.sa_family == AF_INET ? sizeof(ip->v4) : sizeof(ip->v6);
+}
+
+int socket_connect_ip(const union ip_address *to, int *fd)
+{
+	return connect_to(&to->any, socket_ip_len(to), to->any.sa_family, fd);
+}
+
 /* Whether a socket file is left of a process that is no more. */
 static bool is_stale(const char *path)
 {
@@ -218,75 +228,98 @@ int socket_resolve(const char *address, bool numeric, bool passive,
 	return gai ? resolve_code(gai) : 0;
 }
 
-static void format(const struct sockaddr_storage *ss, char *out, size_t size)
+int socket_port(const union ip_address *ip)
 {
-	const struct sockaddr_in6 *v6 = (const void *)ss;
-	const struct sockaddr_in *v4 = (const void *)ss;
-	char host[INET6_ADDRSTRLEN];
-
-	if (ss->ss_family == AF_INET6) {
-		inet_ntop(AF_INET6, &v6->sin6_addr, host, sizeof(host));
-		snprintf(out, size, "[%s]:%d", host, ntohs(v6->sin6_port));
-	} else {
-		inet_ntop(AF_INET, &v4->sin_addr, host, sizeof(host));
-		snprintf(out, size, "%s:%d", host, ntohs(v4->sin_port));
-	}
+	return ntohs(ip->any.sa_family == AF_INET ? ip->v4.sin_port
+						  : ip->v6.sin6_port);
 }
 
-static bool is_any(const struct sockaddr_storage *ss)
+void socket_set_port(union ip_address *ip, int port)
 {
-	const struct sockaddr_in6 *v6 = (const void *)ss;
-	const struct sockaddr_in *v4 = (const void *)ss;
-
-	if (ss->ss_family == AF_INET6)
-		return IN6_IS_ADDR_UNSPECIFIED(&v6->sin6_addr);
-	return v4->sin_addr.s_addr == htonl(INADDR_ANY);
+	if (ip->any.sa_family == AF_INET)
+		ip->v4.sin_port = htons((uint16_t)port);
+	else
+		ip->v6.sin6_port = htons((uint16_t)port);
 }
 
-/* Where others reach it: by the host's name if it is bound to all. */
-static void bound_tcp(int fd, char *bound)
+void socket_format_ip(const union ip_address *ip, char *out, size_t size)
 {
-	struct sockaddr_storage ss = { 0 };
-	socklen_t len = sizeof(ss);
-	char host[256] = "localhost";
-	char text[128];
+	const struct in6_addr *v6 = &ip->v6.sin6_addr;
+	char host[SOCKET_IP_LEN - 10] = "?";
 
-	getsockname(fd, (struct sockaddr *)&ss, &len);
-	format(&ss, text, sizeof(text));
-	if (is_any(&ss)) {
-		gethostname(host, sizeof(host) - 1);
-		snprintf(bound, SOCKET_BOUND_LEN, "%s%s", host,
-			 strrchr(text, ':'));
-		return;
-	}
-	snprintf(bound, SOCKET_BOUND_LEN, "%s", text);
+	if (ip->any.sa_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(v6))
+		inet_ntop(AF_INET, &v6->s6_addr[12], host, sizeof(host));
+	else
+		getnameinfo(&ip->any, socket_ip_len(ip), host, sizeof(host),
+			    NULL, 0, NI_NUMERICHOST);
+	snprintf(out, size, strchr(host, ':') ? "[%s]:%d" : "%s:%d", host,
+		 socket_port(ip));
 }
 
+union ip_address socket_local_ip(int fd)
+{
+	union ip_address ip = { 0 };
+	socklen_t len = sizeof(ip);
+
+	getsockname(fd, &ip.any, &len);
+	return ip;
+}
+
+bool socket_is_own_ip(const union ip_address *ip)
+{
+	const int fd = socket(ip->any.sa_family, SOCK_DGRAM | FLAGS, 0);
+	union ip_address any_port = *ip;
+	bool own;
+
+	if (fd < 0)
+		return true;
+	socket_set_port(&any_port, 0);
+	own = bind(fd, &any_port.any, socket_ip_len(ip)) == 0 ||
+	      errno != EADDRNOTAVAIL;
+	close(fd);
+	return own;
+}
+
+int socket_listen_ip(const union ip_address *ip)
+{
+	const int fd = socket(ip->any.sa_family, SOCK_STREAM | FLAGS, 0);
+	const int on = 1, off = 0;
+	int rv;
+
+	if (fd < 0)
+		return -errno;
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	if (ip->any.sa_family == AF_INET6)
+		setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off));
+	if (bind(fd, &ip->any, socket_ip_len(ip)) == 0 &&
+	    listen(fd, BACKLOG) == 0)
+		return fd;
+	rv = -errno;
+	close(fd);
+	return rv;
+}
+
+/* Listens on the first of the name's addresses that this host has. */
 static int listen_tcp(const char *address, char *bound, struct err *err)
 {
-	struct addrinfo *to;
-	int fd, one = 1, rv;
+	struct addrinfo *all, *at;
+	union ip_address ip = { 0 };
+	int fd = socket_resolve(address, false, true, &all, err);
 
-	rv = socket_resolve(address, false, true, &to, err);
-	if (rv)
-		return rv;
-	fd = socket(to->ai_family, SOCK_STREAM | FLAGS, 0);
-	if (fd < 0) {
-		rv = err_set(err, -errno, "socket: %m");
-		goto out;
+	if (fd)
+		return fd;
+	fd = -EADDRNOTAVAIL;
+	for (at = all; at && fd == -EADDRNOTAVAIL; at = at->ai_next) {
+		memcpy(&ip, at->ai_addr, at->ai_addrlen);
+		fd = socket_listen_ip(&ip);
 	}
-	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-	if (bind(fd, to->ai_addr, to->ai_addrlen) || listen(fd, BACKLOG)) {
-		rv = err_set(err, -errno, "bind: %m");
-		close(fd);
-		goto out;
-	}
+	freeaddrinfo(all);
+	if (fd < 0)
+		return err_set(err, fd, "bind: %s", err_text(fd));
+	ip = socket_local_ip(fd);
 	if (bound)
-		bound_tcp(fd, bound);
-	rv = fd;
-out:
-	freeaddrinfo(to);
-	return rv;
+		socket_format_ip(&ip, bound, SOCKET_BOUND_LEN);
+	return fd;
 }
 
 int socket_listen(const char *address, char *bound, struct err *err)
@@ -320,14 +353,14 @@ void socket_tune(int fd)
 
 void socket_peer(int fd, struct peer_credentials *out)
 {
-	struct sockaddr_storage ss = { 0 };
+	union ip_address ip = { 0 };
 	struct ucred cred = { 0 };
-	socklen_t len = sizeof(ss);
+	socklen_t len = sizeof(ip);
 
 	*out = (struct peer_credentials){ 0 };
-	getpeername(fd, (struct sockaddr *)&ss, &len);
-	if (ss.ss_family != AF_UNIX) {
-		format(&ss, out->address, sizeof(out->address));
+	getpeername(fd, &ip.any, &len);
+	if (ip.any.sa_family != AF_UNIX) {
+		socket_format_ip(&ip, out->address, sizeof(out->address));
 		return;
 	}
 	len = sizeof(cred);

@@ -8,7 +8,8 @@
  *
  * Addresses: "unix:PATH" (any length: a path over 107 bytes is bound and
  * reached through /proc/self/fd of its directory), "HOST:PORT", "[V6]:PORT"; a
- * port of 0 listens on one of the kernel's choosing.
+ * port of 0 listens on one of the kernel's choosing.  The address to connect to
+ * may also be a comma-separated list of one server's TCP addresses (dial.h).
  */
 #pragma once
 
@@ -63,6 +64,13 @@ struct connection_write {
 	void (*sent)(struct connection_write *w, int code);
 };
 
+/* Where a TCP listener can be reached now. */
+struct listener_info {
+	char name[300]; /* NAME:PORT; "" if it listens on an IP literal */
+	char ips[1024]; /* a comma-separated list of IP:PORT */
+	bool wildcard;  /* it listens on all interfaces */
+};
+
 struct transport_ops {
 	/* `bound`, of 300 bytes, gets the address as others reach it. */
 	int (*listen)(struct transport *t, const char *address,
@@ -80,6 +88,16 @@ struct transport_ops {
 	void (*resume)(struct connection *c); /* room() may be asked again */
 	/* Sends what it can of what was written without waiting. */
 	void (*close)(struct connection *c);
+
+	/* The rest may be NULL, for a network whose addresses never change. */
+	void (*describe)(const struct listener *l, struct listener_info *out);
+	/* The server is the right one.  Unless this is called, the next
+	 * connection prefers the server's other addresses. */
+	void (*confirm)(struct connection *c);
+	/* Whether this host or the server has changed its IP address since the
+	 * connection was made.  Call it repeatedly while the server is silent.
+	 */
+	bool (*has_moved)(struct connection *c);
 };
 
 struct transport {

@@ -5,29 +5,25 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "rpc/dial.h"
+#include "rpc/listener.h"
 #include "rpc/senders.h"
 #include "rpc/socket.h"
 #include "runtime/watch.h"
-#include "runtime/workpool.h"
 
-#define LOG_MODULE "rpc"
-#include "runtime/log.h"
-
-#define READS_A_TURN   64         /* then the other connections' turn */
-#define BYTES_A_TURN   (4u << 20) /* the same */
-#define ACCEPTS_A_TURN 64
-#define ACCEPT_WAIT_MS 100 /* after running out of descriptors */
+#define READS_A_TURN 64         /* then the other connections' turn */
+#define BYTES_A_TURN (4u << 20) /* the same */
 
 struct real {
 	struct transport transport;
 	struct loop *loop;
 	struct turn_end *turn_end;
-	struct workpool *resolver; /* NULL until a host name is looked up */
-	struct senders *senders;   /* NULL: the loop sends all itself */
+	struct resolver *resolver;
+	struct dialer dialer;
+	struct senders *senders; /* NULL: the loop sends all itself */
 	struct list connections, listeners;
 	struct list dirty; /* connections with something to send */
 };
@@ -35,19 +31,13 @@ struct real {
 struct listener {
 	struct list link;
 	struct real *real;
-	struct watch *watch;
-	struct timer pause;
-	int fd;
-	char *path; /* of a unix socket, and which file it was */
-	dev_t dev;
-	ino_t ino;
+	struct listener_sockets *sockets;
 	void (*accepted)(void *owner, struct connection *c,
 			 const struct peer_credentials *peer);
 	void *owner;
 };
 
 enum state {
-	RESOLVING,
 	CONNECTING,
 	OPEN,
 	CLOSED, /* the last callbacks are on their way */
@@ -72,10 +62,10 @@ struct connection {
 	struct list later;
 	struct send_job job;
 
-	/* While resolving and connecting. */
+	/* Of an outgoing TCP connection. */
 	char *address;
-	struct addrinfo *found, *next;
-	struct task resolve;
+	struct dial *dial; /* while CONNECTING */
+	struct dial_result dialed;
 };
 
 static struct real *to_real(struct transport *t)
@@ -98,8 +88,6 @@ static void finish(struct connection *c)
 	list_remove(&c->link);
 	if (c->events)
 		c->events->closed(c->owner, c->code);
-	if (c->found)
-		freeaddrinfo(c->found);
 	free(c->address);
 	free(c);
 }
@@ -111,6 +99,9 @@ static void on_end(struct task *t)
 
 static void release_socket(struct connection *c)
 {
+	if (c->dial)
+		dial_cancel(c->dial);
+	c->dial = NULL;
 	if (c->watch)
 		watch_free(c->watch);
 	c->watch = NULL;
@@ -121,8 +112,6 @@ static void release_socket(struct connection *c)
 
 static void fail(struct connection *c, int code)
 {
-	bool resolving = c->state == RESOLVING;
-
 	if (c->state == CLOSED)
 		return;
 	c->state = CLOSED;
@@ -134,15 +123,14 @@ static void fail(struct connection *c, int code)
 		return;
 	}
 	release_socket(c);
-	if (!resolving) /* else on_resolved() does */
-		loop_post(c->real->loop, &c->end, on_end);
+	loop_post(c->real->loop, &c->end, on_end);
 }
 
 static void set_watch(struct connection *c)
 {
 	unsigned events = 0;
 
-	if (c->state == CONNECTING || (!c->lent && c->out.full))
+	if (!c->lent && c->out.full)
 		events |= WATCH_WRITE;
 	if (c->state == OPEN && c->events && !c->paused)
 		events |= WATCH_READ;
@@ -267,20 +255,14 @@ static void real_resume(struct connection *c)
 
 /* ---- connecting ---- */
 
-static void try_next(struct connection *c, int code);
-
 static void on_ready(void *owner, int fd, unsigned events)
 {
 	struct connection *c = owner;
 	socklen_t len = sizeof(int);
 	int code = 0;
 
-	if (c->state == CONNECTING || (events & WATCH_ERROR)) {
+	if (events & WATCH_ERROR) {
 		getsockopt(fd, SOL_SOCKET, SO_ERROR, &code, &len);
-		if (c->state == CONNECTING) {
-			try_next(c, -code);
-			return;
-		}
 		if (code) {
 			fail(c, -code);
 			return;
@@ -297,69 +279,23 @@ static void on_ready(void *owner, int fd, unsigned events)
 		set_watch(c);
 }
 
-static void opened(struct connection *c)
+static void on_dialed(void *owner, int fd, const struct dial_result *result)
 {
+	struct connection *c = owner;
+
+	c->dial = NULL;
+	if (fd < 0) {
+		fail(c, fd);
+		return;
+	}
 	c->state = OPEN;
-	if (!c->local)
-		socket_tune(c->fd);
-	c->out.fd = c->fd;
+	c->dialed = *result;
+	c->fd = c->out.fd = fd;
+	c->watch = watch_new(c->real->loop, fd, on_ready, c);
+	socket_tune(fd);
 	if (!list_empty(&c->out.writes))
 		mark_dirty(c);
 	set_watch(c);
-}
-
-/* The attempt before ended with `code`; 0: it is connected. */
-static void try_next(struct connection *c, int code)
-{
-	if (!code) {
-		opened(c);
-		return;
-	}
-	while (c->next) {
-		release_socket(c);
-		code = socket_connect_tcp(c->next, &c->fd);
-		c->next = c->next->ai_next;
-		if (code && code != -EINPROGRESS)
-			continue;
-		c->watch = watch_new(c->real->loop, c->fd, on_ready, c);
-		c->state = CONNECTING;
-		set_watch(c);
-		return;
-	}
-	c->state = CONNECTING;
-	fail(c, code);
-}
-
-static ssize_t resolve_work(struct task *t)
-{
-	struct connection *c = container_of(t, struct connection, resolve);
-
-	return socket_resolve(c->address, false, false, &c->found, NULL);
-}
-
-static void on_resolved(struct task *t)
-{
-	struct connection *c = container_of(t, struct connection, resolve);
-
-	if (c->state == CLOSED) { /* meanwhile */
-		finish(c);
-		return;
-	}
-	c->next = c->found;
-	try_next(c, t->status ? (int)t->status : -EADDRNOTAVAIL);
-}
-
-/* A name is looked up on a thread of our own: libuv's are raft's. */
-static void resolve(struct connection *c)
-{
-	struct real *r = c->real;
-
-	if (!r->resolver && workpool_new(&r->resolver, "resolve", 1)) {
-		fail(c, -EAGAIN);
-		return;
-	}
-	workpool_submit(r->resolver, r->loop, &c->resolve, resolve_work,
-			on_resolved);
 }
 
 static struct connection *connection_new(struct real *r, int fd)
@@ -396,14 +332,22 @@ static struct connection *real_connect(struct transport *t, const char *address)
 	}
 	c = connection_new(r, -1);
 	c->address = mem_str(address);
-	if (socket_resolve(address, true, false, &c->found, NULL) == 0) {
-		c->next = c->found;
-		try_next(c, -EADDRNOTAVAIL);
-	} else {
-		c->state = RESOLVING;
-		resolve(c);
-	}
+	c->state = CONNECTING;
+	c->dial = dial_start(&r->dialer, address, on_dialed, c);
 	return c;
+}
+
+static void real_confirm(struct connection *c)
+{
+	if (c->address)
+		dialer_confirm(&c->real->dialer, c->address, &c->dialed.remote);
+}
+
+static bool real_has_moved(struct connection *c)
+{
+	return c->address && c->state == OPEN &&
+	       dialer_has_moved(&c->real->dialer, c->address, c->fd,
+				&c->dialed);
 }
 
 static void real_start(struct connection *c,
@@ -424,48 +368,19 @@ static void real_close(struct connection *c)
 
 /* ---- listening ---- */
 
-static void on_acceptable(void *owner, int fd, unsigned events ATTR_UNUSED);
-
-static void on_pause_over(struct timer *t)
-{
-	struct listener *l = container_of(t, struct listener, pause);
-
-	watch_set(l->watch, WATCH_READ);
-}
-
-static void accept_failed(struct listener *l)
-{
-	if (errno == EAGAIN || errno == ECONNABORTED || errno == EINTR)
-		return;
-	log_warn("cannot accept a connection", "error=\"%s\" wait_ms=%d",
-		 err_text(-errno), ACCEPT_WAIT_MS);
-	watch_set(l->watch, 0);
-	loop_timer_start(l->real->loop, &l->pause, ACCEPT_WAIT_MS,
-			 on_pause_over);
-}
-
-static void on_acceptable(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void on_accepted(void *owner, int fd)
 {
 	struct listener *l = owner;
-	struct connection *c;
+	struct connection *c = connection_new(l->real, fd);
 	struct peer_credentials peer;
-	int i, new_fd;
 
-	for (i = 0; i < ACCEPTS_A_TURN; i++) {
-		new_fd = accept4(fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-		if (new_fd < 0) {
-			accept_failed(l);
-			return;
-		}
-		socket_peer(new_fd, &peer);
-		c = connection_new(l->real, new_fd);
-		c->local = peer.local;
-		if (!c->local)
-			socket_tune(new_fd);
-		else
-			socket_tune_local(new_fd);
-		l->accepted(l->owner, c, &peer);
-	}
+	socket_peer(fd, &peer);
+	c->local = peer.local;
+	if (c->local)
+		socket_tune_local(fd);
+	else
+		socket_tune(fd);
+	l->accepted(l->owner, c, &peer);
 }
 
 static int real_listen(struct transport *t, const char *address,
@@ -474,45 +389,39 @@ static int real_listen(struct transport *t, const char *address,
 		       void *owner, struct listener **out, char *bound,
 		       struct err *err)
 {
-	const char *path = socket_unix_path(address);
-	int fd = socket_listen(address, bound, err);
-	struct listener *l;
-	struct stat st;
+	struct listener *l = mem_alloc(sizeof(*l));
+	struct real *r = to_real(t);
+	const struct listener_options o = {
+		.loop = r->loop,
+		.resolver = r->resolver,
+		.address = address,
+		.accepted = on_accepted,
+		.owner = l,
+	};
+	const int rv = listener_open(&l->sockets, &o, bound, err);
 
-	if (fd < 0)
-		return fd;
-	l = mem_alloc(sizeof(*l));
-	l->real = to_real(t);
-	l->fd = fd;
+	if (rv) {
+		free(l);
+		return rv;
+	}
+	l->real = r;
 	l->accepted = accepted;
 	l->owner = owner;
-	list_init(&l->pause.link);
-	if (path && stat(path, &st) == 0) {
-		l->path = mem_str(path);
-		l->dev = st.st_dev;
-		l->ino = st.st_ino;
-	}
-	l->watch = watch_new(l->real->loop, fd, on_acceptable, l);
-	watch_set(l->watch, WATCH_READ);
-	list_push_back(&l->real->listeners, &l->link);
+	list_push_back(&r->listeners, &l->link);
 	*out = l;
 	return 0;
 }
 
 static void real_unlisten(struct transport *t ATTR_UNUSED, struct listener *l)
 {
-	struct stat st;
-
-	loop_timer_stop(&l->pause);
-	watch_free(l->watch);
-	close(l->fd);
-	/* Unless somebody has put his own there. */
-	if (l->path && stat(l->path, &st) == 0 && st.st_dev == l->dev &&
-	    st.st_ino == l->ino)
-		unlink(l->path);
+	listener_close(l->sockets);
 	list_remove(&l->link);
-	free(l->path);
 	free(l);
+}
+
+static void real_describe(const struct listener *l, struct listener_info *out)
+{
+	listener_describe(l->sockets, out);
 }
 
 static const struct transport_ops real_ops = {
@@ -523,6 +432,9 @@ static const struct transport_ops real_ops = {
 	.write = real_write,
 	.resume = real_resume,
 	.close = real_close,
+	.describe = real_describe,
+	.confirm = real_confirm,
+	.has_moved = real_has_moved,
 };
 
 void transport_real_init(struct loop *l)
@@ -531,6 +443,8 @@ void transport_real_init(struct loop *l)
 
 	r->transport.ops = &real_ops;
 	r->loop = l;
+	r->resolver = resolver_new(l);
+	dialer_init(&r->dialer, l, r->resolver);
 	r->turn_end = turn_end_new(l, flush_all, r);
 	list_init(&r->connections);
 	list_init(&r->listeners);
@@ -554,8 +468,6 @@ void transport_real_close(struct loop *l)
 	while (!list_empty(&r->listeners))
 		real_unlisten(l->transport, list_entry(r->listeners.next,
 						       struct listener, link));
-	if (r->resolver)
-		workpool_close(r->resolver);
 	transport_real_spread(l, 0, 0);
 	flush_all(r);
 	do { /* what a callback posts is done too */
@@ -565,6 +477,9 @@ void transport_real_close(struct loop *l)
 			real_close(list_entry(c, struct connection, link));
 	} while (loop_turn(l));
 	assert(list_empty(&r->connections));
+	dialer_close(&r->dialer);
+	resolver_free(r->resolver);
+	loop_turn(l); /* for answers that the resolver has posted */
 	turn_end_free(r->turn_end);
 	free(r);
 	l->transport = NULL;
@@ -580,5 +495,7 @@ void transport_real_abandon(struct loop *l)
 		c = list_entry(at, struct connection, link);
 		if (c->fd >= 0)
 			close(c->fd);
+		if (c->dial)
+			dial_abandon(c->dial);
 	}
 }

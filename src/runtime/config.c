@@ -8,6 +8,7 @@
 
 #include "base/distance.h"
 #include "base/mem.h"
+#include "runtime/address.h"
 #include "runtime/config_value.h"
 #include "runtime/config_yaml.h"
 
@@ -247,9 +248,9 @@ static int check_reach(const struct config *c, struct err *err)
 		return 0;
 	for (i = 0; i < ARRAY_SIZE(all); i++) {
 		if (all[i].one && all[i].one[0] != '\0')
-			near = config_is_loopback(all[i].one);
+			near = address_is_loopback(all[i].one);
 		for (j = 0; all[i].list && all[i].list[j] && near; j++)
-			near = config_is_loopback(all[i].list[j]);
+			near = address_is_loopback(all[i].list[j]);
 		if (!near)
 			return conflict(
 				c, all[i].key, err,
@@ -303,6 +304,14 @@ static int check(const struct config *c, struct err *err)
 			c, CONFIG_AT_worker_capacity, err,
 			"cannot be combined with worker.dirs, which "
 			"sets a capacity for each directory; remove this key");
+	if (*c->master_advertise && !*c->master_listen)
+		return conflict(c, CONFIG_AT_master_advertise, err,
+				"requires master.listen; set that to the local "
+				"address, such as 0.0.0.0:7000");
+	if (*c->worker_advertise && !*c->worker_listen)
+		return conflict(c, CONFIG_AT_worker_advertise, err,
+				"requires worker.listen; set that to the local "
+				"address, such as 0.0.0.0:7001");
 	rv = check_reach(c, err);
 	return rv ? rv : check_twice(c, err);
 }

@@ -36,22 +36,24 @@ struct config_dirs {
 	unsigned n;
 };
 
-#define CONFIG_TYPE_path      char *
-#define CONFIG_TYPE_endpoint  char *
-#define CONFIG_TYPE_door      char * /* HOST:PORT, or "" */
-#define CONFIG_TYPE_domain    char *
-#define CONFIG_TYPE_endpoints config_list
-#define CONFIG_TYPE_addresses config_list
-#define CONFIG_TYPE_duration  uint64_t /* milliseconds */
-#define CONFIG_TYPE_size      struct config_size
-#define CONFIG_TYPE_block     struct config_size /* never a share */
-#define CONFIG_TYPE_memory    uint64_t           /* bytes; 0: auto */
-#define CONFIG_TYPE_rate      uint64_t           /* bytes a second; 0: any */
-#define CONFIG_TYPE_least     uint64_t           /* bytes; 0: off */
-#define CONFIG_TYPE_dirs      struct config_dirs
-#define CONFIG_TYPE_choice    char *
-#define CONFIG_TYPE_price     double   /* dollars */
-#define CONFIG_TYPE_count     unsigned /* 0: auto */
+#define CONFIG_TYPE_path             char *
+#define CONFIG_TYPE_endpoint         char *
+#define CONFIG_TYPE_door             char * /* HOST:PORT, or "" */
+#define CONFIG_TYPE_domain           char *
+#define CONFIG_TYPE_endpoints        config_list
+#define CONFIG_TYPE_worker_endpoints config_list
+#define CONFIG_TYPE_advertised       config_list /* HOST, or HOST:PORT */
+#define CONFIG_TYPE_addresses        config_list
+#define CONFIG_TYPE_duration         uint64_t /* milliseconds */
+#define CONFIG_TYPE_size             struct config_size
+#define CONFIG_TYPE_block            struct config_size /* never a share */
+#define CONFIG_TYPE_memory           uint64_t           /* bytes; 0: auto */
+#define CONFIG_TYPE_rate             uint64_t /* bytes a second; 0: any */
+#define CONFIG_TYPE_least            uint64_t /* bytes; 0: off */
+#define CONFIG_TYPE_dirs             struct config_dirs
+#define CONFIG_TYPE_choice           char *
+#define CONFIG_TYPE_price            double   /* dollars */
+#define CONFIG_TYPE_count            unsigned /* 0: auto */
 
 enum config_key_index {
 #define CONFIG_INDEX(name, kind, field, dflt, accepts, help) CONFIG_AT_##field,

@@ -19,12 +19,22 @@
 	  "directory, which the first start creates.")                         \
 	K("master.listen", endpoints, master_listen, "", "HOST:PORT, ...",     \
 	  "TCP addresses on which the master listens, in addition to its "     \
-	  "Unix socket. If empty, a free port on the loopback address.")       \
+	  "Unix socket. The port defaults to 7000. 0.0.0.0 means all IPv4 "    \
+	  "addresses of the host, and [::] all addresses. If empty, a free "   \
+	  "port on the loopback address.")                                     \
+	K("master.advertise", advertised, master_advertise, "",                \
+	  "HOST or HOST:PORT, ...",                                            \
+	  "Addresses at which other hosts reach this master, if they differ "  \
+	  "from master.listen, as behind NAT. The port defaults to the "       \
+	  "listen "                                                            \
+	  "port. The quorum records the first address. If empty, the "         \
+	  "addresses in master.listen; for 0.0.0.0 or [::], the host's name "  \
+	  "and IP addresses.")                                                 \
 	K("master.addresses", addresses, master_addresses, "",                 \
 	  "HOST:PORT or unix:/PATH, ...",                                      \
 	  "Addresses of the masters to connect to. One reachable master is "   \
-	  "enough. If empty, the Unix socket of the master in the state "      \
-	  "directory.")                                                        \
+	  "enough. The port defaults to 7000. If empty, the Unix socket of "   \
+	  "the master in the state directory.")                                \
 	K("master.join", addresses, master_join, "",                           \
 	  "HOST:PORT or unix:/PATH, ...",                                      \
 	  "Addresses of the masters of an existing cluster that a new "        \
@@ -44,9 +54,19 @@
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How long the master remembers that a name does not exist in the "   \
 	  "storage before it looks the name up again.")                        \
-	K("worker.listen", endpoints, worker_listen, "", "HOST:PORT, ...",     \
+	K("worker.listen", worker_endpoints, worker_listen, "",                \
+	  "HOST:PORT, ...",                                                    \
 	  "TCP addresses on which the worker listens, in addition to its "     \
-	  "Unix socket. If empty, a free port on the loopback address.")       \
+	  "Unix socket. The port defaults to 7001. 0.0.0.0 means all IPv4 "    \
+	  "addresses of the host, and [::] all addresses. If empty, a free "   \
+	  "port on the loopback address, which other hosts cannot reach.")     \
+	K("worker.advertise", advertised, worker_advertise, "",                \
+	  "HOST or HOST:PORT, ...",                                            \
+	  "Addresses at which other hosts reach this worker, if they differ "  \
+	  "from worker.listen, as behind NAT. The port defaults to the "       \
+	  "listen "                                                            \
+	  "port. If empty, the addresses in worker.listen; for 0.0.0.0 or "    \
+	  "[::], the host's name and IP addresses.")                           \
 	K("worker.dirs", dirs, worker_dirs, "",                                \
 	  "/PATH=SIZE[:TIER], ... (SIZE in K, M, G, T or % of the disk; "      \
 	  "TIER memory, ssd or hdd)",                                          \

@@ -6,9 +6,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/address.h"
 #include "runtime/memory.h"
 
-enum { MAX_DIRS = 1024 };
+enum { MAX_DIRS = 1024, MAX_LISTEN = 15 };
 
 static void clear_string(void *field)
 {
@@ -244,44 +245,25 @@ static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-/* HOST:PORT or [HOST]:PORT. */
-static bool is_endpoint(const char *text)
-{
-	const char *colon = strrchr(text, ':'), *unit;
-	uint64_t port;
-
-	if (!colon || colon == text || !split_number(colon + 1, &port, &unit) ||
-	    *unit != '\0' || port > 65535)
-		return false;
-	if (text[0] == '[')
-		return colon > text + 2 && colon[-1] == ']';
-	return memchr(text, ':', (size_t)(colon - text)) == NULL &&
-	       text[strcspn(text, " \t/=")] == '\0';
-}
-
-static bool is_address(const char *text)
-{
-	if (strncmp(text, "unix:", 5) == 0)
-		return text[5] == '/';
-	return is_endpoint(text);
-}
-
-bool config_is_loopback(const char *endpoint)
-{
-	const size_t host = (size_t)(strrchr(endpoint, ':') - endpoint);
-
-	return (strncmp(endpoint, "127.", 4) == 0 &&
-		strspn(endpoint, "0123456789.") == host) ||
-	       (host == 5 && memcmp(endpoint, "[::1]", 5) == 0) ||
-	       (host == 9 && memcmp(endpoint, "localhost", 9) == 0);
-}
-
 static int parse_endpoint(const char *text, const char *accepts ATTR_UNUSED,
-			  void *field, const char **why ATTR_UNUSED)
+			  void *field, const char **why)
 {
-	if (text[0] != '\0' && !is_endpoint(text))
+	struct address a;
+
+	if (text[0] == '\0') {
+		set_string(field, text);
+		return 0;
+	}
+	if (address_parse(&a, text, why))
 		return -EINVAL;
-	set_string(field, text);
+	if (a.port == ADDRESS_NO_PORT) {
+		*why = strchr(a.host, ':')
+			       ? "has no port: write [ADDRESS]:PORT for IPv6"
+			       : "has no port";
+		return -EINVAL;
+	}
+	clear_string(field);
+	*(char **)field = address_format(&a);
 	return 0;
 }
 
@@ -290,7 +272,7 @@ static int parse_door(const char *text, const char *accepts, void *field,
 		      const char **why)
 {
 	const char *port = text + (text[0] == ':');
-	char *endpoint = port[0] && !strchr(port, ':')
+	char *endpoint = port[0] && !port[strspn(port, "0123456789")]
 				 ? mem_printf("127.0.0.1:%s", port)
 				 : mem_str(text);
 	const int rv = parse_endpoint(endpoint, accepts, field, why);
@@ -337,32 +319,100 @@ static void clear_list(void *field)
 	*list = NULL;
 }
 
-static int parse_list(const char *text, bool (*is_good)(const char *word),
-		      void *field)
+/* What the addresses in a list are for. */
+enum address_use { FOR_LISTENING, FOR_CONNECTING, FOR_ADVERTISING };
+
+/* Replaces *word by its canonical form. */
+static int parse_list_item(char **word, enum address_use use, int default_port,
+			   const char **why)
+{
+	struct address a;
+
+	if (address_is_unix(*word))
+		return use == FOR_CONNECTING && (*word)[5] == '/' ? 0 : -EINVAL;
+	if (address_parse(&a, *word, why))
+		return -EINVAL;
+	if (use == FOR_ADVERTISING && (address_is_wildcard(*word) || !a.port)) {
+		*why = "is not an address that another host can connect to";
+		return -EINVAL;
+	}
+	if (a.port == ADDRESS_NO_PORT)
+		a.port = default_port;
+	free(*word);
+	*word = address_format(&a);
+	return 0;
+}
+
+/* A socket on [::] accepts IPv4 too, so one on 0.0.0.0 would collide with it.
+ */
+static void drop_covered_wildcards(config_list list)
+{
+	char **from, **to = list, **other;
+
+	for (from = list; *from; from++) {
+		if (strncmp(*from, "0.0.0.0:", 8) != 0)
+			continue;
+		for (other = list; *other; other++)
+			if (strncmp(*other, "[::]:", 5) == 0 &&
+			    strcmp(*other + 5, *from + 8) == 0)
+				(*from)[0] = '\0';
+	}
+	for (from = list; *from; from++)
+		if ((*from)[0])
+			*to++ = *from;
+		else
+			free(*from);
+	*to = NULL;
+}
+
+static int parse_list(const char *text, enum address_use use, int default_port,
+		      void *field, const char **why)
 {
 	config_list list = split_list(text);
-	size_t i;
+	size_t n;
+	int rv = 0;
 
-	for (i = 0; list[i]; i++)
-		if (!is_good(list[i])) {
-			config_list_free(list);
-			return -EINVAL;
-		}
+	for (n = 0; list[n] && !rv; n++)
+		rv = parse_list_item(&list[n], use, default_port, why);
+	if (!rv && use != FOR_CONNECTING && n > MAX_LISTEN) {
+		*why = "has more than 15 addresses";
+		rv = -EINVAL;
+	}
+	if (rv) {
+		config_list_free(list);
+		return rv;
+	}
+	if (use == FOR_LISTENING)
+		drop_covered_wildcards(list);
 	clear_list(field);
 	*(config_list *)field = list;
 	return 0;
 }
 
 static int parse_endpoints(const char *text, const char *accepts ATTR_UNUSED,
-			   void *field, const char **why ATTR_UNUSED)
+			   void *field, const char **why)
 {
-	return parse_list(text, is_endpoint, field);
+	return parse_list(text, FOR_LISTENING, ADDRESS_MASTER_PORT, field, why);
+}
+
+static int parse_worker_endpoints(const char *text,
+				  const char *accepts ATTR_UNUSED, void *field,
+				  const char **why)
+{
+	return parse_list(text, FOR_LISTENING, ADDRESS_WORKER_PORT, field, why);
+}
+
+static int parse_advertised(const char *text, const char *accepts ATTR_UNUSED,
+			    void *field, const char **why)
+{
+	return parse_list(text, FOR_ADVERTISING, ADDRESS_NO_PORT, field, why);
 }
 
 static int parse_addresses(const char *text, const char *accepts ATTR_UNUSED,
-			   void *field, const char **why ATTR_UNUSED)
+			   void *field, const char **why)
 {
-	return parse_list(text, is_address, field);
+	return parse_list(text, FOR_CONNECTING, ADDRESS_MASTER_PORT, field,
+			  why);
 }
 
 static void clear_dirs(void *field)
@@ -485,6 +535,11 @@ const struct config_kind config_kind_door = { parse_door, clear_string };
 const struct config_kind config_kind_domain = { parse_domain, clear_string };
 const struct config_kind config_kind_endpoints = { parse_endpoints,
 						   clear_list };
+const struct config_kind config_kind_worker_endpoints = {
+	parse_worker_endpoints, clear_list
+};
+const struct config_kind config_kind_advertised = { parse_advertised,
+						    clear_list };
 const struct config_kind config_kind_addresses = { parse_addresses,
 						   clear_list };
 const struct config_kind config_kind_duration = { parse_duration, NULL };

@@ -16,13 +16,10 @@ struct config_kind {
 };
 
 extern const struct config_kind config_kind_count, config_kind_price;
-extern const struct config_kind config_kind_domain;
+extern const struct config_kind config_kind_domain, config_kind_advertised,
+	config_kind_worker_endpoints;
 extern const struct config_kind config_kind_path, config_kind_endpoint,
 	config_kind_door, config_kind_endpoints, config_kind_addresses,
 	config_kind_duration, config_kind_size, config_kind_block,
 	config_kind_rate, config_kind_dirs, config_kind_choice,
 	config_kind_memory, config_kind_least;
-
-/* Whether HOST:PORT can be reached from this machine alone, by the look of it:
- * 127/8, ::1 and "localhost". */
-bool config_is_loopback(const char *endpoint);

@@ -7,6 +7,7 @@
 #include <yaml.h>
 
 #include "base/mem.h"
+#include "runtime/address.h"
 #include "runtime/textfile.h"
 
 enum {
@@ -22,6 +23,77 @@ struct walk {
 	unsigned keys; /* seen so far */
 	struct err *err;
 };
+
+/*
+ * IPv6 literals collide with YAML: "[::1]:7000" starts a list, and "::" is a
+ * key.  So their brackets and colons are replaced by private-use characters
+ * before the file is parsed, and restored in the parsed scalars.
+ */
+#define ESCAPE                                                         \
+	"\xee\x80" /* U+E000, U+E001 and U+E002, without the last byte \
+		    */
+static const char escaped[] = "[]:";
+
+/* Returns the length of the IPv6 literal at `at`, with its brackets or with a
+ * port if it has none; or 0. */
+static size_t ipv6_length(const char *at)
+{
+	const size_t bracket = at[0] == '[';
+	const size_t len = strcspn(at + bracket, " \t\r\n,[]{}\"'");
+	const char *colon = memrchr(at, ':', len);
+
+	if (bracket)
+		return at[1 + len] == ']' && address_is_ipv6(at + 1, len)
+			       ? len + 2
+			       : 0;
+	if (address_is_ipv6(at, len) ||
+	    (colon && colon < at + len - 1 &&
+	     address_is_ipv6(at, (size_t)(colon - at))))
+		return len;
+	return 0;
+}
+
+/* The caller frees the result. */
+static char *escape_ipv6(const char *text)
+{
+	char *out = mem_array(strlen(text) + 1, 3), *to = out;
+	const char *special;
+	size_t left = 0;
+
+	for (const char *at = text; *at; at++) {
+		if (!left && at > text && strchr(" \t\n,[", at[-1]))
+			left = ipv6_length(at);
+		special = left ? strchr(escaped, *at) : NULL;
+		if (special) {
+			to = stpcpy(to, ESCAPE);
+			*to++ = (char)(0x80 + (special - escaped));
+		} else {
+			*to++ = *at;
+		}
+		left -= left > 0;
+	}
+	return out;
+}
+
+static void unescape_ipv6(yaml_document_t *doc)
+{
+	unsigned char *from, *to;
+
+	for (yaml_node_t *n = doc->nodes.start; n < doc->nodes.top; n++) {
+		if (n->type != YAML_SCALAR_NODE)
+			continue;
+		for (from = to = n->data.scalar.value; *from; from++) {
+			if (strncmp((char *)from, ESCAPE, 2) == 0 &&
+			    from[2] >= 0x80 && from[2] <= 0x82) {
+				from += 2;
+				*to++ = (unsigned char)escaped[*from - 0x80];
+			} else {
+				*to++ = *from;
+			}
+		}
+		*to = '\0';
+	}
+}
 
 static unsigned line_of(const yaml_node_t *n)
 {
@@ -237,6 +309,7 @@ static int load_document(struct walk *w, const struct textfile *f,
 
 	if (!yaml_parser_load(parser, &w->doc))
 		return refuse_text(w, f, parser);
+	unescape_ipv6(&w->doc);
 	root = yaml_document_get_root_node(&w->doc);
 	if (root && !(root->type == YAML_SCALAR_NODE && !*scalar(root)))
 		rv = walk_map(w, "", root, 0);
@@ -265,14 +338,17 @@ int config_yaml_read(const struct config_yaml_reader *r, const char *file,
 		     struct err *err)
 {
 	struct walk w = { .r = r, .file = file, .err = err };
-	struct textfile f;
+	struct textfile f, text = { 0 };
 	int rv = textfile_open(&f, file, MAX_FILE, err);
 
 	if (rv)
 		return rv;
-	rv = parse(&w, &f, check_depth);
-	if (!rv)
-		rv = parse(&w, &f, load_document);
+	text.text = escape_ipv6(f.text);
+	text.len = strlen(text.text);
 	textfile_close(&f);
+	rv = parse(&w, &text, check_depth);
+	if (!rv)
+		rv = parse(&w, &text, load_document);
+	free(text.text);
 	return rv;
 }

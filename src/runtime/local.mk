@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libruntime.a
 libruntime_a_SOURCES =
+libruntime_a_SOURCES += %D%/address.c %D%/address.h
 libruntime_a_SOURCES += %D%/audit.c %D%/audit.h
 libruntime_a_SOURCES += %D%/buffer.c %D%/buffer.h
 libruntime_a_SOURCES += %D%/cache_space.c %D%/cache_space.h
@@ -24,6 +25,7 @@ libruntime_a_SOURCES += %D%/once.c %D%/once.h
 libruntime_a_SOURCES += %D%/page_cache.c %D%/page_cache.h
 libruntime_a_SOURCES += %D%/parallel.c %D%/parallel.h
 libruntime_a_SOURCES += %D%/permission.c %D%/permission.h
+libruntime_a_SOURCES += %D%/resolver.c %D%/resolver.h
 libruntime_a_SOURCES += %D%/secret.c %D%/secret.h
 libruntime_a_SOURCES += %D%/task.h
 libruntime_a_SOURCES += %D%/textfile.c %D%/textfile.h

@@ -15,7 +15,7 @@
  * - `cluster`: the cluster id, or empty if unknown.
  * - `prove`: asks the peer to prove that it has the cluster key.
  * - `lz4`: reply bodies may be compressed (wire/compressed.h).
- * - `lanes`, `session`: see struct rpc_identity.
+ * - `lanes`, `session`, `node`: see struct rpc_identity.
  */
 #define HELLO(F)          \
 	F(u32, version)   \
@@ -26,7 +26,8 @@
 	F(bool, prove)    \
 	F(bool, lz4)      \
 	F(u32, lanes)     \
-	F(u64, session)
+	F(u64, session)   \
+	F(u64, node)
 
 /* Proves possession of the cluster key.  `mac` is an HMAC-SHA-256 with the key
  * derived for "handshake".  It covers the sender's side ("client" or "server")

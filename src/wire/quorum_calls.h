@@ -12,6 +12,8 @@
  * which listens at `address`, to the master `to`.  The piece starts at `offset`
  * in the message `number`.  `records` is the highest journal record type that
  * the sender can apply; a record type is not used until all masters support it.
+ * `addresses` lists all addresses of the sender, separated by commas; release
+ * 0.2.0 leaves it empty, here and in the calls below.
  *
  * `follows` in the reply is the term in which the receiver follows the sender,
  * or 0 if it does not.  Fails with -ENXIO if the receiver is not `to`, and with
@@ -25,29 +27,34 @@
 	F(u64, offset)  \
 	F(bytes, piece) \
 	F(bool, more)   \
-	F(u32, records)
+	F(u32, records) \
+	F(str, addresses)
 #define RAFT_REPLY(F)  \
 	F(bool, taken) \
 	F(u64, follows)
 
 /* Reads up to `len` bytes, and at most 1 MiB, of the checkpoint `index` at
  * `offset`, as raw payload.  `size` is the checkpoint's total size.  Requires
- * the cluster key.  Fails with -ENOENT if there is no such checkpoint. */
+ * the cluster key.  Fails with -ENOENT if there is no such checkpoint, and
+ * with -ENXIO if `member` is neither 0 nor the id of the receiver. */
 #define CHECKPOINT_REQUEST(F) \
 	F(u64, index)         \
 	F(u64, offset)        \
-	F(u32, len)
+	F(u32, len)           \
+	F(u64, member)
 #define CHECKPOINT_REPLY(F) F(u64, size)
 
 /* A master in the quorum.  `votes` is false while it is catching up.  `index`
  * is its last journal entry, and `heard_ms` is the time since its last message.
- * Only the leader knows these two for other masters. */
-#define MEMBER_INFO(F)  \
-	F(u64, id)      \
-	F(str, address) \
-	F(bool, votes)  \
-	F(u64, index)   \
-	F(u64, heard_ms)
+ * Only the leader knows these two for other masters.  `addresses` lists all its
+ * addresses, separated by commas; it is empty if only `address` is known. */
+#define MEMBER_INFO(F)   \
+	F(u64, id)       \
+	F(str, address)  \
+	F(bool, votes)   \
+	F(u64, index)    \
+	F(u64, heard_ms) \
+	F(str, addresses)
 
 /* Returns the address of the leader. */
 #define LEADER_REQUEST(F) F(bool, wait)
@@ -59,23 +66,34 @@
  * if this master has not joined one yet.  With `wait`, the reply is delayed for
  * up to 5 s, until this master is the leader or knows a leader of a term after
  * `term`.
+ *
+ * A master that calls announces its own id and addresses in `from`, `address`
+ * and `addresses`.  The reply has those of the receiver, even if it is not a
+ * member.
  */
 #define QUORUM_REQUEST(F) \
 	F(bool, all)      \
 	F(bool, wait)     \
-	F(u64, term)
+	F(u64, term)      \
+	F(u64, from)      \
+	F(str, address)   \
+	F(str, addresses)
 #define QUORUM_REPLY(F)               \
 	F(u64, self)                  \
 	F(u64, leader)                \
 	F(u64, term)                  \
 	F(member_info_array, members) \
-	F(bytes, cluster)
+	F(bytes, cluster)             \
+	F(str, address)               \
+	F(str, addresses)
 
 /* Adds the master `id`, which listens at `address`, to the quorum.  It becomes
- * a voter once it has received the namespace. */
+ * a voter once it has received the namespace.  It replaces a member with the
+ * same address; the call fails with -EADDRINUSE while that member responds. */
 #define JOIN_REQUEST(F) \
 	F(u64, id)      \
-	F(str, address)
+	F(str, address) \
+	F(str, addresses)
 #define JOIN_REPLY(F) F(u64, members)
 
 /* Removes a master from the quorum.  `member` is its address, or its id in

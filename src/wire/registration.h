@@ -12,9 +12,10 @@
 	F(u64, used)     \
 	F(u64, files)
 
-/* A worker.  `addresses` lists where it listens, unix sockets ("unix:PATH")
- * first.  In replies that are used for block placement, a decommissioned worker
- * has a `capacity` of 0. */
+/* A worker.  `addresses` lists where it can be reached, unix sockets
+ * ("unix:PATH") first.  In replies that are used for block placement, a
+ * decommissioned worker has a `capacity` of 0.  `node` is what it says in the
+ * handshake, or 0. */
 #define WORKER_INFO(F)            \
 	F(u32, id)                \
 	F(str_array, addresses)   \
@@ -24,7 +25,8 @@
 	F(u64, last_heartbeat_ms) \
 	F(bool, live)             \
 	F(tier_info_array, tiers) \
-	F(bool, decommissioned)
+	F(bool, decommissioned)   \
+	F(u64, node)
 
 /*
  * Registers a worker with the leader.
@@ -34,6 +36,7 @@
  *   the same worker id.
  * - `life`: a random number that identifies this run of the worker process.
  * - `holds`: the worker also sends block reports to followers.
+ * - `node`: see WORKER_INFO.
  *
  * Reply:
  * - `cluster`: the 16-byte cluster id.  Data cached for another cluster is
@@ -49,7 +52,8 @@
 	F(u64, capacity)           \
 	F(u64, used)               \
 	F(u64, life)               \
-	F(bool, holds)
+	F(bool, holds)             \
+	F(u64, node)
 #define REGISTER_WORKER_REPLY(F) \
 	F(u32, id)               \
 	F(u64, epoch)            \

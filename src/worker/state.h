@@ -27,7 +27,9 @@ struct worker {
 	struct worker_options o;
 	struct rpc_identity identity;
 	struct rpc_server *server;
-	char **addresses; /* bound, NULL-terminated */
+	char **addresses;  /* bound, NULL-terminated */
+	char **advertised; /* registered with the master, NULL-terminated */
+	char advertised_tcp[RPC_ADDRESSES_LEN]; /* its TCP addresses */
 	struct cluster cluster;
 
 	struct worker_env env;

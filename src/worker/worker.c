@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/address.h"
 #include "worker/fetch/sources.h"
 #include "worker/state.h"
 
@@ -109,9 +110,49 @@ static void on_store_changed(void *owner, uint64_t file, enum store_change what)
 		hot_replicas_note_removed(&w->replicas, file);
 }
 
+static void free_addresses(char **addresses)
+{
+	for (char **a = addresses; a && *a; a++)
+		free(*a);
+	free(addresses);
+}
+
+/* Sets w->advertised to the unix sockets and the current TCP addresses. Returns
+ * whether that has changed it. */
+static bool update_advertised(struct worker *w)
+{
+	char tcp[RPC_ADDRESSES_LEN], **all;
+	const char *at = tcp;
+	size_t n = 0;
+
+	rpc_server_addresses(w->server, w->o.advertise, tcp);
+	if (w->advertised && strcmp(tcp, w->advertised_tcp) == 0)
+		return false;
+	while (w->addresses[n])
+		n++;
+	all = mem_array(n + strlen(tcp) + 1, sizeof(*all));
+	n = 0;
+	for (char **a = w->addresses; *a; a++)
+		if (address_is_unix(*a))
+			all[n++] = mem_str(*a);
+	while ((all[n] = address_list_next(&at)))
+		n++;
+	free_addresses(w->advertised);
+	w->advertised = all;
+	strcpy(w->advertised_tcp, tcp);
+	return true;
+}
+
 static void on_heartbeat_sending(void *owner)
 {
-	drafts_update_metrics(&((struct worker *)owner)->drafts);
+	struct worker *w = owner;
+
+	drafts_update_metrics(&w->drafts);
+	if (w->env.stopping || !update_advertised(w))
+		return;
+	log_info("the worker's addresses have changed", "addresses=%s",
+		 w->advertised_tcp);
+	heartbeat_set_addresses(&w->heartbeat, w->advertised);
 }
 
 static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
@@ -294,7 +335,8 @@ static void start_heartbeat(struct worker *w)
 	const struct heartbeat_options o = {
 		.uuid = w->o.uuid,
 		.host = w->o.host,
-		.addresses = w->addresses,
+		.addresses = w->advertised,
+		.node = w->identity.node,
 		.owner = w,
 		.registered = on_registered,
 		.unheard = on_unheard,
@@ -306,6 +348,16 @@ static void start_heartbeat(struct worker *w)
 	heartbeat_start(&w->heartbeat, &w->env, &o);
 }
 
+/* Derived from the uuid, so it is known before the worker has registered. */
+static uint64_t node_of(const uint8_t uuid[16])
+{
+	uint64_t node = 0;
+
+	for (unsigned i = 0; i < 16; i++)
+		node = (node ^ uuid[i]) * UINT64_C(0x100000001b3); /* FNV-1a */
+	return node ? node : 1;
+}
+
 int worker_start(struct worker **out, const struct worker_options *o,
 		 struct err *err)
 {
@@ -315,6 +367,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	w->o = *o;
 	w->identity = *o->identity;
 	w->identity.lanes = o->lanes ? o->lanes : 1;
+	w->identity.node = node_of(o->uuid);
 	open_cluster(w);
 	init_common(w);
 	init_read_path(w);
@@ -329,6 +382,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 		return rv;
 	}
 	store_on_recall(w->env.store, grants_recall, &w->reads);
+	update_advertised(w);
 	start_heartbeat(w);
 	*out = w;
 	return 0;
@@ -430,8 +484,6 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 
 void worker_free(struct worker *w)
 {
-	char **a;
-
 	fsck_close(w);
 	drafts_close(&w->drafts);
 	hot_replicas_close(&w->replicas);
@@ -442,8 +494,7 @@ void worker_free(struct worker *w)
 	budget_close(&w->budget);
 	heartbeat_close(&w->heartbeat);
 	cluster_close(&w->cluster);
-	for (a = w->addresses; *a; a++)
-		free(*a);
-	free(w->addresses);
+	free_addresses(w->addresses);
+	free_addresses(w->advertised);
 	free(w);
 }

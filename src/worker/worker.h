@@ -20,11 +20,12 @@ struct worker_options {
 	struct loop *loop;   /* with its transport */
 	struct store *store; /* opened by the caller, on this loop */
 	const struct rpc_identity *identity;
-	const char *const *masters; /* addresses, NULL-terminated */
-	const char *const *listen;  /* addresses, unix sockets first */
-	const uint8_t *uuid;        /* 16 bytes, always the same */
-	const char *host;           /* its name, for people */
-	struct workpool *pool;      /* for under-storages that block */
+	const char *const *masters;   /* addresses, NULL-terminated */
+	const char *const *listen;    /* addresses, unix sockets first */
+	const char *const *advertise; /* see rpc_server_addresses() */
+	const uint8_t *uuid;          /* 16 bytes, always the same */
+	const char *host;             /* its name, for people */
+	struct workpool *pool;        /* for under-storages that block */
 	/* May be NULL: the pool for a mount whose system calls may hang, so
 	 * that it does not take the threads of other mounts.  NULL means
 	 * `pool`. */

@@ -15,6 +15,7 @@
 #include "http/admin.h"
 #include "launch/role.h"
 #include "rpc/transport.h"
+#include "runtime/address.h"
 #include "runtime/buffer.h"
 #include "runtime/cache_space.h"
 #include "runtime/cores.h"
@@ -316,6 +317,30 @@ static void list_addresses(struct worker_process *p)
 	p->listen[n] = NULL;
 }
 
+/* Ports stay on loopback until they are configured, so this only warns. */
+static void check_reachable(const struct worker_process *p)
+{
+	const char *const *master = p->env->masters;
+	const char *address;
+	char *text;
+
+	for (unsigned i = 0; (address = worker_address(p->worker, i)); i++)
+		if (!address_is_unix(address) && !address_is_loopback(address))
+			return;
+	while (*master &&
+	       (address_is_unix(*master) || address_is_loopback(*master)))
+		master++;
+	if (!*master)
+		return;
+	text = mem_printf(
+		"this worker listens only on loopback, so the master at %s and "
+		"other hosts cannot reach it; set worker.listen=0.0.0.0:%d",
+		*master, ADDRESS_WORKER_PORT);
+	log_warn("other hosts cannot reach this worker", "why=\"%s\"", text);
+	role_warn(p->env, text);
+	free(text);
+}
+
 static void say_ready(struct worker_process *p)
 {
 	char *line, *longer;
@@ -409,6 +434,8 @@ static int start(struct worker_process *p, struct err *err)
 		.identity = &p->identity,
 		.masters = p->env->masters,
 		.listen = p->listen,
+		.advertise =
+			(const char *const *)p->env->config->worker_advertise,
 		.uuid = p->uuid,
 		.host = p->host,
 		.pool = p->ufs_pool,
@@ -478,6 +505,7 @@ int worker_main(const struct role_env *env)
 		log_error("cannot start the worker", "error=\"%s\"", err.msg);
 		return EXIT_FAILURE;
 	}
+	check_reachable(p);
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_master);
 	loop_uv_run(p->loop);
 	close_all(p);

@@ -84,8 +84,9 @@ static void on_piece(struct rpc_pending *p, int code, const void *reply)
 
 static void request_piece(struct transfer *t)
 {
-	const struct checkpoint_request req = { t->index, t->offset,
-						TRANSFER_PIECE };
+	const struct checkpoint_request req = { .index = t->index,
+						.offset = t->offset,
+						.len = TRANSFER_PIECE };
 
 	t->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(t->loop) + CALL_TIMEOUT_MS,

@@ -191,6 +191,7 @@ struct worker_info *describe_workers(const struct workers *w,
 			.used = k->used,
 			.last_heartbeat_ms = k->seen_wall_ms,
 			.live = k->live,
+			.node = k->node,
 			.decommissioned = k->retired,
 			.tiers = { k->tiers, k->n_tiers },
 		};

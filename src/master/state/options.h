@@ -32,9 +32,10 @@ struct master_options {
 	uint8_t uuid[16];
 	uint64_t block_size; /* of a new cluster */
 
-	const uint8_t *key;        /* the cluster key, 32 bytes; or NULL */
-	const char *const *listen; /* NULL-terminated, Unix sockets first */
-	const char *host;          /* this machine's name */
+	const uint8_t *key;           /* the cluster key, 32 bytes; or NULL */
+	const char *const *listen;    /* NULL-terminated, Unix sockets first */
+	const char *const *advertise; /* see rpc_server_addresses() */
+	const char *host;             /* this machine's name */
 	uint64_t negative_ttl_ms;
 	unsigned durable;    /* replication.durable; 0 means 1 */
 	struct audit *audit; /* runtime/audit.h; or NULL */

@@ -23,10 +23,10 @@ void master_refuse(const struct master *m, struct rpc_call *call)
 
 const char *own_address(const struct master *m)
 {
-	unsigned i;
+	return m->own_address;
+}
 
-	for (i = 0; i < m->n_addresses; i++)
-		if (strncmp(m->addresses[i], "unix:", 5) != 0)
-			return m->addresses[i];
-	return "";
+const char *own_addresses(const struct master *m)
+{
+	return m->own_addresses;
 }

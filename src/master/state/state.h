@@ -30,6 +30,9 @@ struct master {
 	struct rpc_server *server; /* NULL once its last call is answered */
 	char addresses[LISTEN_MAX][300];
 	unsigned n_addresses;
+	char own_address[300]; /* see own_address() */
+	char own_addresses[RPC_ADDRESSES_LEN];
+	struct timer advertise; /* keeps own_addresses up to date */
 	struct leader_lease lease;
 	struct reports reports; /* of the workers */
 	struct worker_names *worker_names;
@@ -68,5 +71,9 @@ extern const char master_removed_text[];
  * known. */
 void master_refuse(const struct master *m, struct rpc_call *call);
 
-/* The address for other hosts; "" if it listens only on a Unix socket. */
+/* The first advertised address, which does not change while the master runs; ""
+ * if it listens only on a Unix socket. */
 const char *own_address(const struct master *m);
+/* All advertised addresses, as a list for rpc_client_new().  The pointer stays
+ * valid, but the text changes with the host's IP addresses. */
+const char *own_addresses(const struct master *m);

@@ -140,7 +140,7 @@ static bool same_addresses(const struct known_worker *k,
 {
 	size_t i;
 
-	if (k->n_addresses != req->addresses.n ||
+	if (k->n_addresses != req->addresses.n || k->node != req->node ||
 	    !same_str(k->host, &req->host))
 		return false;
 	for (i = 0; i < k->n_addresses; i++)
@@ -156,7 +156,8 @@ static void set_addresses(struct known_worker *k,
 
 	/* The same process may be a new one: what is in flight is lost. */
 	peer_forget(&k->peer);
-	peer_set_addresses(&k->peer, req->host, &req->addresses);
+	peer_set_addresses(&k->peer, req->host, &req->addresses, req->node);
+	k->node = req->node;
 	forget_addresses(k);
 	k->host = mem_strn(req->host.ptr, req->host.len);
 	k->n_addresses = req->addresses.n;

@@ -46,6 +46,7 @@ struct known_worker {
 	char **addresses;
 	size_t n_addresses;
 	char *host;
+	uint64_t node; /* see struct rpc_identity */
 	uint64_t capacity, used;
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */

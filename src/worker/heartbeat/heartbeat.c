@@ -221,7 +221,7 @@ static void on_registered(struct cluster_call *call, int code,
 	}
 	log_info("registered", "id=%" PRIu32 " epoch=%" PRIu64, r->id,
 		 r->epoch);
-	hb->no_master_logged = false;
+	hb->no_master_logged = hb->addresses_changed = false;
 	hb->o.registered(hb->o.owner,
 			 r->cluster.len == 16 ? r->cluster.ptr : NULL);
 	hb->env->id = hb->cluster->self = r->id;
@@ -241,6 +241,7 @@ static void register_self(struct heartbeat *hb)
 		.host = str_of(hb->o.host),
 		.life = hb->life,
 		.holds = true,
+		.node = hb->o.node,
 	};
 	schema_str *addresses;
 	struct store_totals t;
@@ -269,7 +270,7 @@ static void on_beat(struct timer *t)
 
 	if (hb->calling)
 		return;
-	if (hb->env->id)
+	if (hb->env->id && !hb->addresses_changed)
 		heartbeat_send(hb);
 	else
 		register_self(hb);
@@ -281,6 +282,12 @@ static void heartbeat_schedule(struct heartbeat *hb, uint64_t ms)
 		loop_timer_start(hb->loop, &hb->next_beat,
 				 hb->leader_changed ? 0 : ms, on_beat);
 	hb->leader_changed = false;
+}
+
+void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses)
+{
+	hb->o.addresses = addresses;
+	hb->addresses_changed = true;
 }
 
 void heartbeat_note_new_leader(struct heartbeat *hb)

@@ -19,7 +19,8 @@
 struct heartbeat_options {
 	const uint8_t *uuid; /* 16 bytes, the same at each start */
 	const char *host;
-	char *const *addresses; /* that we listen on; NULL-terminated */
+	char *const *addresses; /* the advertised ones; NULL-terminated */
+	uint64_t node;          /* see struct rpc_identity */
 
 	void *owner;
 	/* A registration has succeeded.  `cluster` is the cluster's id of 16
@@ -53,9 +54,10 @@ struct heartbeat {
 	bool stopped;
 	/* The leader has changed since the call in flight was sent. */
 	bool leader_changed;
-	unsigned tries;        /* failed registrations */
-	unsigned unheard;      /* consecutive ones that got no reply */
-	bool no_master_logged; /* logged once, until a master replies */
+	bool addresses_changed; /* since the last registration */
+	unsigned tries;         /* failed registrations */
+	unsigned unheard;       /* consecutive ones that got no reply */
+	bool no_master_logged;  /* logged once, until a master replies */
 
 	uint64_t life;        /* random id of this run of the worker */
 	bool changes_pending; /* Unreported changes exist. */
@@ -86,6 +88,8 @@ void heartbeat_stop(struct heartbeat *hb);
 void heartbeat_close(struct heartbeat *hb);
 /* The cache has changed: sends the next heartbeat early. */
 void heartbeat_note_change(struct heartbeat *hb);
+/* Replaces the advertised addresses, and registers them with the next beat. */
+void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses);
 /* Another master has become the leader: contacts it at once. */
 void heartbeat_note_new_leader(struct heartbeat *hb);
 /* Saves the set of workers that the master has sent, for the `known_set` call.

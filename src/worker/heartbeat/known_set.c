@@ -54,6 +54,7 @@ static struct worker_info copy_info(const struct worker_info *from)
 		.used = from->used,
 		.last_heartbeat_ms = from->last_heartbeat_ms,
 		.live = from->live,
+		.node = from->node,
 	};
 }
 
