@@ -14,8 +14,9 @@ import fstab
 from process import tied
 
 DIRECTORIES = """backup dev disk1 disk2 etc/acached mnt/data opt/bin proc root
-run/secrets sbin sys tmp usr var/lib""".split()
+run/secrets sbin sys tmp usr var/lib/acached""".split()
 COPIED = "passwd group nsswitch.conf ld.so.cache fuse.conf".split()
+SYSTEMD = os.path.join(acached.TOP, "contrib", "systemd")
 PATH = "/opt/bin:/usr/sbin:/usr/bin"
 
 # Runs as process 1 of the machine.  The shell stays, and reaps orphans.
@@ -64,11 +65,12 @@ class Machine(acached.Cluster):
             os.symlink("usr/" + name, at(name))
         for name in COPIED:
             shutil.copy("/etc/" + name, at("etc"))
+        subprocess.run(["systemd-sysusers", "--root", self.dir, os.path.join(
+            SYSTEMD, "acached-sysusers.conf")], check=True, capture_output=True)
         for name in "etc/hosts", "opt/bin/acached":  # BOOT mounts over them.
             open(at(name), "x").close()
         shutil.copy(os.path.join(acached.HERE, "systemctl"), at("opt/bin"))
-        shutil.copytree(os.path.join(acached.TOP, "contrib", "systemd"),
-                        at("opt/units"))
+        shutil.copytree(SYSTEMD, at("opt/units"))
         fstab.make_helper(at("sbin"), "/opt/bin")
 
     def path(self, path):
