@@ -139,6 +139,11 @@ struct ufs_write_ops {
 	 * keeps the mtime given by the put, which identifies the write as well.
 	 */
 	ufs_write_fn recognize;
+	/* Returns whether two versions differ at most by what `rename` and
+	 * `set_attrs` change.  NULL if they keep the version, or if versions
+	 * do not show this.  Sends no request. */
+	bool (*same_content)(const struct ufs_version *a,
+			     const struct ufs_version *b);
 	/* Creates a directory or a symbolic link, depending on stat.mode.  An
 	 * existing directory is not an error. */
 	ufs_write_fn make;

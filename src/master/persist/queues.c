@@ -540,6 +540,22 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 	};
 }
 
+/* Returns the version that the storage had of the file before `v` moved it or
+ * changed its attributes.  It is empty if the file has been written since. */
+static schema_bytes op_known_version(const struct namespace *ns,
+				     const struct persist_op_view *v,
+				     struct file_strings *strings)
+{
+	struct inode_view file;
+	struct file_info info;
+
+	if ((v->kind != PERSIST_OP_MOVE && v->kind != PERSIST_OP_ATTRS) ||
+	    !S_ISREG(v->mode) || namespace_get(ns, v->id, &file) ||
+	    namespace_locate(ns, &file, &info, strings) || info.staged.draft)
+		return (schema_bytes){ 0 };
+	return info.version;
+}
+
 /* Starts an attempt.  A worker must be live, and `s` must be in no list. */
 static void op_start(struct scheduled_op *s)
 {
@@ -568,6 +584,9 @@ static void op_start(struct scheduled_op *s)
 					 &source));
 	if (req.source.id)
 		v.staged = req.source.staged;
+	else if (req.again)
+		req.source.version =
+			op_known_version(persister_tree(p), &v, &source);
 	if (req.give_up && !s->tried) {
 		op_ended(s, &abandoned, 0);
 		return;

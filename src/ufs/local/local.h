@@ -18,6 +18,9 @@ struct local {
 };
 
 void local_fill_stat(struct ufs_stat *st, const struct stat *sb);
+/* As ufs_write_ops.same_content. */
+bool local_same_content(const struct ufs_version *a,
+			const struct ufs_version *b);
 
 /* Like fstat(), but bypasses the attribute cache of a network file system,
  * which can be up to a minute old. */

@@ -265,6 +265,7 @@ const struct ufs_write_ops local_writes = {
 	.check_path = check_path,
 	.put = write_put,
 	.discard = write_discard,
+	.same_content = local_same_content,
 	.make = write_make,
 	.set_attrs = write_set_attrs,
 	.rename = write_rename,

@@ -101,11 +101,31 @@ static void operation_prepare(struct storage_call *op)
 	};
 }
 
+/* An earlier attempt may have moved the file or changed its attributes without
+ * the leader learning the new version.  If that explains the version `found`,
+ * sets `was` to the leader's, so that readers of the file can continue. */
+static bool recognize_earlier_attempt(struct storage_call *op,
+				      const struct ufs_version *found)
+{
+	const schema_bytes given = op->exec->req->source.version;
+	struct ufs_version known = { .len = (uint8_t)given.len };
+
+	if (op->exec->req->source.id || !given.len ||
+	    given.len > sizeof(known.bytes) || !write_ops(op)->same_content)
+		return false;
+	memcpy(known.bytes, given.ptr, given.len);
+	if (!write_ops(op)->same_content(&known, found))
+		return false;
+	op->exec->was = known;
+	return true;
+}
+
 static void take_answer(struct storage_call *op)
 {
 	op->exec->version = op->write.version;
 	op->exec->was = op->write.was;
 	op->exec->has_attrs = op->write.has_attrs;
+	(void)recognize_earlier_attempt(op, &op->write.was);
 }
 
 /* ---- deleting ---- */
@@ -354,11 +374,23 @@ static void on_spill_source(struct storage_call *op, int code)
 		copy_source(op);
 }
 
+static void on_moved_sought(struct storage_call *op, int code)
+{
+	if (!code && recognize_earlier_attempt(op, &op->query.stat.version))
+		op->exec->version = op->query.stat.version;
+	operation_end(op, mount_path_is_missing(code) ? 0 : code);
+}
+
 static void on_source(struct storage_call *op, int code)
 {
 	const struct ufs_stat *found = &op->query.stat;
 	const bool is_dir = S_ISDIR(op->exec->req->mode);
 
+	if (mount_path_is_missing(code) && op->exec->req->source.version.len &&
+	    write_ops(op)->same_content) {
+		stat_target(op, on_moved_sought);
+		return;
+	}
 	if (code || S_ISDIR(found->mode) != is_dir) {
 		operation_end(op, mount_path_is_missing(code) ? 0 : code);
 		return;

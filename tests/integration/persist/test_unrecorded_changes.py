@@ -1,0 +1,48 @@
+"""A host dies after its worker has changed a file:// storage, and before the
+master has recorded the result."""
+
+import contextlib
+import os
+import signal
+
+import pytest
+from acached import wait_for
+from fileio import put
+
+
+@pytest.mark.slow
+def test_files_are_readable_after_an_unrecorded_rename_or_chmod(cluster):
+    c = cluster.start_writable()
+
+    def stored(name):
+        return os.path.join(c.storage, name)
+
+    for name in "moved", "private", "replaced":
+        put(stored(name), b"ours")
+    c.fs("ls", "-f", "/")
+    os.kill(c.child("worker"), signal.SIGSTOP)
+    for at in c.at, stored:
+        os.rename(at("moved"), at("moved2"))
+        os.rename(at("replaced"), at("replaced2"))
+        os.chmod(at("private"), 0o600)
+    # The chmod becomes a persist operation.
+    c.fs("persist", "--timeout", "1s", "/private", check=False)
+    c.kill_tree()
+    # Another writer's file must not be taken for ours.
+    before = os.stat(stored("replaced2"))
+    put(stored("theirs"), b"your")
+    os.utime(stored("theirs"), ns=(before.st_atime_ns, before.st_mtime_ns))
+    os.rename(stored("theirs"), stored("replaced2"))
+
+    # The files are opened before the new leader repeats the operations.
+    c.start_writable()
+    with open(c.at("moved2"), "rb") as moved, \
+            open(c.at("private"), "rb") as private, \
+            open(c.at("replaced2"), "rb") as replaced:
+        assert (moved.read(), private.read()) == (b"ours", b"ours")
+        # On a slow machine the open comes later, and finds the other file.
+        with contextlib.suppress(OSError):
+            assert replaced.read() == b"your"
+    c.fs("persist", "/")
+    wait_for("a new version", lambda: c.fs(
+        "cat", "/replaced2", check=False).stdout == "your", 30)
