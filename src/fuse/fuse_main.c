@@ -46,6 +46,7 @@ enum {
 	WAIT_MS = 30000, /* for a missing role */
 	READY_MS = 3000, /* for a master, before it is ready without one */
 	DRAIN_MS = 2000, /* then the next process is sent the rest again */
+	RESTART_DRAIN_MS = 100,
 	DRAIN_LOOK_MS = 2,
 	DISK_THREADS = 4,
 	MAX_GRANTS = 1 << 17,
@@ -96,6 +97,12 @@ static void on_committed(void *fs)
 /* The supervisor ends a process that takes too long for this. */
 static void leave(struct server *s)
 {
+	/* The successor resumes the writers, locks and leases.  A commit here
+	 * would publish files that are only half written. */
+	if (role_phase() == ROLE_RESTARTING && !s->unmounted) {
+		prefetch_keep_pipes(s->fs.prefetch);
+		_exit(EXIT_SUCCESS);
+	}
 	tails_stop(&s->fs);
 	if (s->fs_options.writable)
 		write_handles_finish(&s->fs, s->unmounted, on_committed);
@@ -128,7 +135,9 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 	log_info("draining", "in_flight=%u", session_in_flight(s->session));
 	watch_set(s->signals, 0);
 	session_stop(s->session);
-	s->drain_until_ms = loop_now_ms(s->loop) + DRAIN_MS;
+	s->drain_until_ms = loop_now_ms(s->loop) +
+			    (role_note_signal(info.ssi_signo) ? RESTART_DRAIN_MS
+							      : DRAIN_MS);
 	on_drain(&s->timer);
 }
 
@@ -139,6 +148,7 @@ static int open_signals(void)
 
 	sigemptyset(&set);
 	sigaddset(&set, SIGTERM);
+	sigaddset(&set, ROLE_RESTART_SIGNAL);
 	sigprocmask(SIG_BLOCK, &set, NULL);
 	return signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 }

@@ -21,6 +21,37 @@
 #define LOG_MODULE "role"
 #include "runtime/log.h"
 
+static _Atomic enum role_phase phase;
+static void (*exit_hook)(void *owner);
+static void *exit_hook_owner;
+
+bool role_note_signal(uint32_t signal)
+{
+	if (signal != ROLE_RESTART_SIGNAL)
+		phase = ROLE_STOPPING;
+	else if (phase != ROLE_STOPPING)
+		phase = ROLE_RESTARTING;
+	return signal == ROLE_RESTART_SIGNAL;
+}
+
+enum role_phase role_phase(void)
+{
+	return phase;
+}
+
+void role_set_exit_hook(void (*hook)(void *owner), void *owner)
+{
+	exit_hook = hook;
+	exit_hook_owner = owner;
+}
+
+void role_exit(int status)
+{
+	if (exit_hook)
+		exit_hook(exit_hook_owner);
+	_exit(status);
+}
+
 /* DIR/address, whole or not at all: a line for each "key=ADDRESS". */
 static void keep_addresses(const char *dir, const char *addresses)
 {
@@ -94,6 +125,8 @@ void role_ready(const struct role_env *env, const char *addresses)
 {
 	char *packet;
 
+	if (phase == ROLE_STARTING)
+		phase = ROLE_SERVING;
 	keep_addresses(env->dir, addresses);
 	log_info("serving", "addresses=\"%s\"", addresses);
 	if (env->ctl_fd < 0) {

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <signal.h>
 #include <stdbool.h>
 
 #include "runtime/config.h"
@@ -17,6 +18,10 @@ enum {
 	/* fuse: reading /dev/fuse said ENODEV; nothing is mounted any more. */
 	ROLE_EXIT_UNMOUNTED = 4
 };
+
+/* Makes a master, worker or fuse process exit quickly, because a successor will
+ * continue its work: nothing is committed, persisted or unregistered. */
+#define ROLE_RESTART_SIGNAL SIGUSR2
 
 struct role_env {
 	const struct config *config;
@@ -45,6 +50,19 @@ struct role_env {
 /* The role serves.  `addresses`: "key=ADDRESS ..." for the `ready` line; they
  * are also kept in env->dir/address, a line each, for who looks for them. */
 void role_ready(const struct role_env *env, const char *addresses);
+
+/* Call it for each signal that ends the role.  Returns whether that signal asks
+ * for a restart.  A stop outweighs a restart, in either order. */
+bool role_note_signal(uint32_t signal);
+
+enum role_phase { ROLE_STARTING, ROLE_SERVING, ROLE_RESTARTING, ROLE_STOPPING };
+/* Of the role in this process.  Any thread. */
+enum role_phase role_phase(void);
+
+/* _exit() for a role that has been signalled.  Calls the hook first, with which
+ * a role without a supervisor executes its successor. */
+_Noreturn void role_exit(int status);
+void role_set_exit_hook(void (*hook)(void *owner), void *owner);
 
 /* Before role_ready(): a sentence for who starts us, of what is missing and may
  * yet come. */

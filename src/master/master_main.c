@@ -39,6 +39,10 @@
 /* After SIGTERM, for a worker to say that it stops too. */
 #define LINGER_MS 300
 
+/* For a restart: the time to transfer leadership and answer the calls in
+ * flight.  Clients retry the rest, and the journal is durable at any time. */
+#define RESTART_MS 500
+
 struct process {
 	const struct role_env *env;
 	struct loop *loop, *ufs_loop;
@@ -65,6 +69,7 @@ struct process {
 	bool said_ready, stopping;
 	struct timer
 		linger; /* from SIGTERM to the stop, for stopping workers */
+	struct timer restart; /* limits the stop for a restart */
 	int status;
 };
 
@@ -86,7 +91,7 @@ static void on_stopped(void *owner, bool clean)
 		log_warn("a storage did not respond", "effect=\"%s\"",
 			 "exiting without waiting for it");
 		audit_close(p->audit, AUDIT_MS);
-		_exit(p->status);
+		role_exit(p->status);
 	}
 	loop_uv_stop(p->loop);
 }
@@ -115,6 +120,22 @@ static void on_linger(struct timer *t)
 	loop_timer_start(p->loop, &p->linger, LINGER_MS, on_linger);
 }
 
+static void on_restart_timeout(struct timer *t)
+{
+	struct process *p = container_of(t, struct process, restart);
+
+	audit_close(p->audit, RESTART_MS);
+	role_exit(EXIT_SUCCESS);
+}
+
+static void begin_to_restart(struct process *p)
+{
+	if (p->stopping || role_phase() != ROLE_RESTARTING)
+		return;
+	loop_timer_start(p->loop, &p->restart, RESTART_MS, on_restart_timeout);
+	stop(p, EXIT_SUCCESS);
+}
+
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
 	struct signalfd_siginfo info;
@@ -123,6 +144,10 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
 	log_info("master stopping", "signal=%" PRIu32, info.ssi_signo);
+	if (role_note_signal(info.ssi_signo)) {
+		begin_to_restart(p);
+		return;
+	}
 	/* Whoever signals all processes causes a second signal by the
 	 * supervisor, which is no sign of impatience. */
 	if (!list_empty(&p->linger.link) && p->env->ctl_fd >= 0)
@@ -270,6 +295,7 @@ static int open_signals(struct process *p, struct err *err)
 	sigemptyset(&set);
 	sigaddset(&set, SIGTERM);
 	sigaddset(&set, SIGINT);
+	sigaddset(&set, ROLE_RESTART_SIGNAL);
 	sigprocmask(SIG_BLOCK, &set, NULL); /* before there are threads */
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGCHLD, SIG_DFL); /* checkpoints wait for their child */
@@ -533,6 +559,7 @@ int master_main(const struct role_env *env)
 	/* libuv's own pool writes raft's log; set before there are threads. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	list_init(&p->linger.link);
+	list_init(&p->restart.link);
 	rv = open_signals(p, &err);
 	if (!rv)
 		rv = open_loops(p, &err);

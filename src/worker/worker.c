@@ -426,12 +426,9 @@ static void on_given_up(struct timer *t)
 }
 
 /* Nobody is served any more; what nobody waits for ends too. */
-static void on_drained(void *owner)
+static void worker_end_work(struct worker *w)
 {
-	struct worker *w = owner;
-
 	loop_timer_stop(&w->stop_timeout);
-	rpc_server_close(w->server);
 	store_on_recall(w->env.store, NULL, NULL);
 	reads_stop(&w->reads);
 	env_hold(&w->env);
@@ -444,6 +441,14 @@ static void on_drained(void *owner)
 	loop_timer_start(w->env.loop, &w->stop_timeout, GIVE_UP_MS,
 			 on_given_up);
 	env_release(&w->env);
+}
+
+static void on_drained(void *owner)
+{
+	struct worker *w = owner;
+
+	rpc_server_close(w->server);
+	worker_end_work(w);
 }
 
 /* Somebody takes no answer. */
@@ -468,8 +473,9 @@ static void on_left(void *owner)
 	rpc_server_drain(w->server, on_drained, w);
 }
 
-void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
-		 void *owner)
+static void worker_begin_stop(struct worker *w,
+			      void (*stopped)(void *owner, bool all),
+			      void *owner)
 {
 	w->env.stopping = true;
 	w->stopped = stopped;
@@ -477,6 +483,22 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 	fetcher_stop_readahead(&w->fetcher);
 	drafts_stop(&w->drafts);
 	executor_stop(&w->executor);
+}
+
+/* The connections close first, so that no client sees a cancelled call. */
+void worker_stop_for_restart(struct worker *w,
+			     void (*stopped)(void *owner, bool all),
+			     void *owner)
+{
+	rpc_server_close(w->server);
+	worker_begin_stop(w, stopped, owner);
+	worker_end_work(w);
+}
+
+void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
+		 void *owner)
+{
+	worker_begin_stop(w, stopped, owner);
 	loop_timer_start(w->env.loop, &w->stop_timeout, DRAIN_MS,
 			 on_stop_timeout);
 	heartbeat_leave(&w->heartbeat, on_left);

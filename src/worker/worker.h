@@ -70,6 +70,12 @@ const char *worker_address(const struct worker *w, unsigned i);
 void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 		 void *owner);
 
+/* Like worker_stop(), for a worker that is about to start again.  It stays
+ * registered, and closes all connections at once: clients retry their calls. */
+void worker_stop_for_restart(struct worker *w,
+			     void (*stopped)(void *owner, bool all),
+			     void *owner);
+
 /* After `stopped` and store_close(): the store's threads may be calling us
  * until then.  The store stays the caller's. */
 void worker_free(struct worker *w);

@@ -74,6 +74,8 @@ struct worker_process {
 	struct http_admin http;
 	int signal_fd;
 	struct watch *signals;
+	struct workpool *sync_pool; /* NULL until a restart begins */
+	struct task sync;
 	bool stopping, all_stopped;
 	struct flush *flush;   /* from SIGTERM until the worker stops serving */
 	int status;            /* how the process ends */
@@ -125,6 +127,47 @@ static void begin_to_stop(struct worker_process *p)
 	p->flush = flush_start(&p->worker->env, &o);
 }
 
+/* Closing the store syncs its file systems.  Doing most of that now, while the
+ * worker still serves, shortens the pause of a restart. */
+static ssize_t sync_cache_dirs(struct task *t)
+{
+	const struct worker_process *p =
+		container_of(t, struct worker_process, sync);
+	unsigned i;
+	int fd;
+
+	for (i = 0; i < p->n_dirs; i++) {
+		fd = open(p->dirs[i].path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+		if (fd < 0)
+			continue;
+		syncfs(fd);
+		close(fd);
+	}
+	return 0;
+}
+
+static void on_cache_dirs_synced(struct task *t)
+{
+	struct worker_process *p = container_of(t, struct worker_process, sync);
+
+	if (p->stopping)
+		return;
+	p->stopping = true;
+	worker_stop_for_restart(p->worker, on_stopped, p);
+}
+
+static void begin_to_restart(struct worker_process *p)
+{
+	if (p->stopping || p->sync_pool)
+		return;
+	log_info("worker is restarting", "dirs=%u", p->n_dirs);
+	if (workpool_new(&p->sync_pool, "sync", 1))
+		on_cache_dirs_synced(&p->sync);
+	else
+		workpool_submit(p->sync_pool, p->loop, &p->sync,
+				sync_cache_dirs, on_cache_dirs_synced);
+}
+
 /* Under a supervisor a second signal is no sign of impatience: whoever signals
  * all processes causes two. */
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
@@ -134,6 +177,10 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
+	if (role_note_signal(info.ssi_signo)) {
+		begin_to_restart(p);
+		return;
+	}
 	if (p->flush && p->env->ctl_fd < 0)
 		flush_cancel(p->flush);
 	if (p->stopping)
@@ -165,6 +212,7 @@ static int open_signals(struct worker_process *p, struct err *err)
 	sigemptyset(&set);
 	sigaddset(&set, SIGTERM);
 	sigaddset(&set, SIGINT);
+	sigaddset(&set, ROLE_RESTART_SIGNAL);
 	sigprocmask(SIG_BLOCK, &set, NULL); /* before there are threads */
 	signal(SIGPIPE, SIG_IGN);
 	p->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);

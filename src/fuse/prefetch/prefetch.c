@@ -48,6 +48,7 @@ enum {
 	CONNECT_MS = 2000,  /* timeout from the pipe's lookup to its open */
 	READING_MS = 10000, /* An opened file is held for at most this long. */
 	IDLE_MS = 60000,    /* A complete list ends if no file is opened. */
+	KEEP_MS = 5000,     /* A successor has reopened the pipes by then. */
 	LINE = 4096,
 };
 
@@ -396,6 +397,35 @@ void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new)
 	if (!p->ticking)
 		loop_timer_start(p->loop, &p->tick, TICK_MS, on_tick);
 	p->ticking = true;
+}
+
+/* The lowest descriptor of a pipe from `least` on, or -1. */
+static int prefetch_next_fd(const struct prefetch *p, int least)
+{
+	const struct list *l;
+	int fd, next = -1;
+
+	for (l = p->lists.next; l != &p->lists; l = l->next) {
+		fd = list_entry(l, struct prefetch_list, link)->fd;
+		if (fd >= least && (next < 0 || fd < next))
+			next = fd;
+	}
+	return next;
+}
+
+/* The child must not keep /dev/fuse or the role's lock. */
+void prefetch_keep_pipes(struct prefetch *p)
+{
+	int fd, least = 0;
+
+	if (list_empty(&p->lists) || fork() != 0)
+		return;
+	for (; (fd = prefetch_next_fd(p, least)) >= 0; least = fd + 1)
+		if (fd > least)
+			close_range((unsigned)least, (unsigned)fd - 1, 0);
+	close_range((unsigned)least, ~0u, 0);
+	poll(NULL, 0, KEEP_MS);
+	_exit(0);
 }
 
 /* ---- the reader ---- */

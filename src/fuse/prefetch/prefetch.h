@@ -42,6 +42,10 @@ struct prefetch *prefetch_new(struct loop *loop,
  * it open. */
 void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new);
 
+/* Call before the process exits for a successor.  A child process keeps the
+ * pipes open for a few seconds, so that their writers get no SIGPIPE. */
+void prefetch_keep_pipes(struct prefetch *p);
+
 /* Call when a program opens or closes the file `id`. */
 void prefetch_opened(struct prefetch *p, uint64_t id);
 void prefetch_released(struct prefetch *p, uint64_t id);
