@@ -5,6 +5,39 @@
 groups:
   - name: acached
     rules:
+      # The first two alerts are the verdict that `acached status` shows.  The
+      # others name one cause each.
+      - alert: AcachedClusterDown
+        expr: |
+          count by (cluster) (up{job="acached",role="master"})
+            unless count by (cluster) (acached_master_leads{job="acached"} == 1
+              unless on (instance) acached_cluster_health{job="acached",verdict="down"} == 1)
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Cluster {{ $labels.cluster }} is down: it has no leader or no usable
+            worker.
+          description: >-
+            Run `acached admin report`, which starts with the reasons and their
+            fixes.
+          runbook: operations.md#check-the-health-of-a-cluster
+
+      - alert: AcachedClusterDegraded
+        expr: |
+          count by (cluster) (acached_cluster_health{job="acached",verdict="degraded"} == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Cluster {{ $labels.cluster }} is degraded:
+            {{- range printf `sum by (fault) (acached_cluster_faults{cluster=%q}) > 0` $labels.cluster | query }}
+            {{ .Labels.fault }}{{ end }}.
+          description: >-
+            Run `acached admin report`, which starts with the reasons and their
+            fixes.
+          runbook: operations.md#check-the-health-of-a-cluster
+
       - alert: AcachedNoLeader
         expr: |
           count by (cluster) (up{job="acached",role="master"})

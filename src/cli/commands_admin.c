@@ -4,6 +4,8 @@
  * `make doc` generates acached-admin(1) from this table.
  */
 
+#include <limits.h>
+
 #include "cli/commands.h"
 #include "cli/process.h"
 
@@ -38,6 +40,11 @@ static const struct cli_flag backup_flags[] = {
 
 static const struct cli_flag decommission_flags[] = {
 	{ 'n', "no-wait", NULL, "start copying and return without waiting" },
+	{ 0 },
+};
+
+static const struct cli_flag remove_worker_flags[] = {
+	{ 'a', "all-lost", NULL, "remove all lost workers" },
 	{ 0 },
 };
 
@@ -158,7 +165,8 @@ const struct cli_command cli_admin_commands[] = {
 	  "check this host and the cluster for common problems",
 	  "Checks the kernel, FUSE, resource limits, the clock, the "
 	  "configuration, ports, directories, mountpoints, the cluster and its "
-	  "storages. Prints one line per check, marked ok, warning or problem. "
+	  "storages. Prints one line per check, marked ok, warning or problem; "
+	  "the check health has one line per reason. "
 	  "Each warning and problem ends with advice on how to fix it. The "
 	  "command changes nothing.",
 	  "0 if there is no problem (warnings do not count), 1 if there is a "
@@ -229,11 +237,28 @@ const struct cli_command cli_admin_commands[] = {
 	  "The worker receives new blocks again. WORKER is a worker ID, as "
 	  "shown by `acached admin report`.",
 	  NULL, cli_no_flags, 1, 1, cmd_recommission },
+	{ "admin", "removeWorker", "WORKER... | --all-lost",
+	  "remove lost workers that will not return",
+	  "A worker that is dead or stopped is listed as lost, and the cluster "
+	  "is degraded, until the worker returns or is removed. WORKER is a "
+	  "worker ID, or a host name for all lost workers of that host. To "
+	  "remove a live worker, decommission it and then stop it.\n"
+	  "The command deletes no data. If a removed worker is started again, "
+	  "it "
+	  "counts as decommissioned until you run recommission.",
+	  "0 on success, 1 on failure, 2 on a usage error, 3 if only some of "
+	  "the workers were removed.",
+	  remove_worker_flags, 0, INT_MAX, cmd_remove_worker },
 	{ "admin", "report", "",
-	  "show the state of the cluster and its workers",
-	  "Prints the master's version, uptime and counters, the ID, state and "
-	  "cache usage of each worker, and any warnings.",
-	  "0 on success, 1 on failure, 2 on a usage error, 3 if a live worker "
+	  "show the health of the cluster, its masters and its workers",
+	  "Prints whether the cluster is healthy, degraded or down, with the "
+	  "reasons and their fixes. Then it lists the masters, the ID, state "
+	  "and "
+	  "cache usage of each worker, the leader's version, uptime and "
+	  "counters, and any warnings.",
+	  "0 if the leader responded, whatever the verdict, 1 if no leader "
+	  "responded or on another failure, 2 on a usage error, 3 if a live "
+	  "worker "
 	  "did not respond.",
 	  cli_no_flags, 0, 0, cmd_report },
 	{ "admin", "scrub", "[start|status]",
@@ -249,13 +274,19 @@ const struct cli_command cli_admin_commands[] = {
 	  "show the roles and mountpoints that run on this host",
 	  "For each state directory, lists its roles and mountpoints with "
 	  "their start times and process IDs. For a mountpoint it also shows "
-	  "the cache hit ratio of file opens. `acached status` is short for "
+	  "the cache hit ratio of file opens. Then it shows whether their "
+	  "cluster "
+	  "is healthy, degraded or down, and why. `acached status` is short "
+	  "for "
 	  "this command.\n"
 	  "Give a state directory DIR or a MOUNTPOINT to show only that one. "
 	  "If there is no argument, and neither --state nor state.dir is set, "
 	  "all state directories are shown.",
-	  "0 if all processes respond, 1 if nothing is running, 2 on a usage "
-	  "error, 3 if a mountpoint is dead or a process does not respond.",
+	  "0 if all processes respond and the cluster is not down, 1 if "
+	  "nothing is running, 2 on a usage "
+	  "error, 3 if a mountpoint is dead or a process does not respond, 4 "
+	  "if "
+	  "the processes respond but the cluster is down.",
 	  cli_no_flags, 0, 1, cmd_status },
 	{ "admin", "stop", "[DIR|MOUNTPOINT]",
 	  "stop the processes of a state directory, or a mountpoint",

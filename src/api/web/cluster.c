@@ -17,6 +17,7 @@
 #include "api/web/redact.h"
 #include "api/web/snapshot.h"
 #include "api/web/timed_call.h"
+#include "show/health.h"
 
 #define JOBS_OF_CLUSTER 10
 #define JOBS_MAX        1000
@@ -122,13 +123,17 @@ static void on_cluster_jobs(void *arg, int code, const void *reply,
 static void on_snapshot(struct web_request *r, json_t *result)
 {
 	json_t *warnings = json_object_get(result, "warnings");
+	json_t *health = web_snapshot_health(r->web->snapshot);
 
+	json_object_set_new(r->doc, "health",
+			    is_admin(r) ? json_incref(health)
+					: health_json_without_paths(health));
 	if (!result) {
 		web_refuse(r, 503, "%s; run `acached admin doctor` for details",
 			   api_request_printf(&r->base, "%s", r->base.err.msg));
 		return;
 	}
-	json_object_update(r->doc, result);
+	json_object_update_missing(r->doc, result);
 	json_object_set_new(r->doc, "history",
 			    web_history_json(r->web->history));
 	json_object_set_new(r->doc, "missing",

@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "api/web/page_health.h"
 #include "show/json.h"
 
 #define REFRESH_S     5
@@ -135,6 +136,7 @@ void page_error(struct web_page *p)
 					    : "Request failed";
 
 	page_begin(p, TAB_NONE, title);
+	page_health(p);
 	text_addf(&p->html, "<section class=\"alone\"><h1>%s</h1>\n", title);
 	if (status == 401)
 		page_add(p,

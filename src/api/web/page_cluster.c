@@ -1,9 +1,11 @@
 /*
- * Renders the Cluster page of the web UI: problems first, then the headline
- * figures, then the detailed tables.  Thread-safe.
+ * Renders the Cluster page of the web UI: the verdict on the cluster's health,
+ * the masters and the workers, then the headline figures and the detailed
+ * tables.  Thread-safe.
  */
 
 #include "api/web/page.h"
+#include "api/web/page_health.h"
 
 #define WORKERS_SHOWN  24
 #define WARNINGS_SHOWN 10
@@ -20,6 +22,7 @@ static void add_head(struct web_page *p)
 	page_add(p, p->refreshes ? "<a href=\"/?still\">Pause auto-refresh</a>"
 				 : "<a href=\"/\">Resume auto-refresh</a>");
 	page_add(p, "</p></div>\n");
+	page_health(p);
 	page_missing(p);
 	if (html_has(p->doc, "warnings_left_out"))
 		page_add(p, "<p class=\"note warn\">Warnings visible only to "
@@ -218,6 +221,12 @@ static void add_worker(struct web_page *p, const json_t *w)
 	html(out, w, "</span><td class=\"dim more\">");
 	json_array_foreach (html_get(w, "tiers"), i, tier)
 		html(out, tier, i ? ", {tier}" : "{tier}");
+	if (!html_has(w, "last_heartbeat_ms")) {
+		html(out, w,
+		     "<td class=\"bar wide\"><td><td class=\"n dim "
+		     "more\">before the election\n");
+		return;
+	}
 	html(out, w,
 	     "<td class=\"bar wide\"><progress value=\"{used:plain}\" "
 	     "max=\"{capacity:plain}\"></progress><td class=\"n\">{used:size} "
@@ -339,6 +348,8 @@ void page_cluster(struct web_page *p)
 {
 	page_begin(p, TAB_CLUSTER, "Cluster");
 	add_head(p);
+	add_masters(p);
+	add_workers(p);
 	add_tiles(p);
 	page_graphs(p);
 	add_jobs(p);
@@ -346,11 +357,7 @@ void page_cluster(struct web_page *p)
 	add_busiest(p);
 	add_requests(p);
 	page_add(p, "</div>\n");
-	add_workers(p);
-	page_add(p, "<div class=\"pair\">");
 	add_tiers(p);
-	add_masters(p);
-	page_add(p, "</div>\n");
 	add_mounts(p);
 	page_end(p, "/api/v1/cluster");
 }

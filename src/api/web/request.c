@@ -156,8 +156,11 @@ void web_respond(struct web_request *r)
 static void respond_error(struct web_request *r, unsigned status)
 {
 	const char *why = r->base.err.msg;
+	json_t *health = json_incref(json_object_get(r->doc, "health"));
 
 	json_object_clear(r->doc);
+	if (health)
+		json_object_set_new(r->doc, "health", health);
 	json_object_set_new(r->doc, "status", json_integer(status));
 	json_object_set_new(r->doc, "error", text_json(why, strlen(why)));
 	web_add_security_headers(r, false);

@@ -9,7 +9,8 @@
  *
  * A process that does not respond in time is listed in "missing", and the
  * snapshot is completed without it.  The collection fails only if the leader's
- * report is unavailable.
+ * report is unavailable.  The result then has only the verdict on the cluster's
+ * health (leaderless.h).
  *
  * Runs on the event loop thread.
  */
@@ -19,14 +20,18 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/web/leaderless.h"
 #include "api/web/timed_call.h"
 #include "api/web/totals.h"
 #include "show/cluster.h"
+#include "show/health.h"
 
 #define FRESH_MS        2000
 #define FRESH_WORKER_MS 3
 #define BUSIEST_MS      60000
 #define BUSIEST         10
+/* A new leader may delay its report for longer than one call waits. */
+#define RETRIES 2
 
 struct snapshot_waiter {
 	struct snapshot_waiter *next;
@@ -45,8 +50,10 @@ struct snapshot_member {
 
 struct cluster_snapshot {
 	struct api *api;
-	json_t *result; /* the latest snapshot, or the one being built */
-	struct err err; /* set if the leader's report is unavailable */
+	json_t *result;   /* the latest snapshot, or the one being built */
+	struct err err;   /* set if the leader's report is unavailable */
+	json_t *masters;  /* of the last collection that had them */
+	unsigned retries; /* of the first round */
 	uint64_t fresh_until_ms;
 	struct snapshot_waiter *waiters; /* non-NULL while a collection runs */
 
@@ -106,6 +113,7 @@ static void snapshot_end(struct cluster_snapshot *s)
 	struct snapshot_waiter *w = s->waiters, *next;
 
 	s->waiters = NULL;
+	s->retries = 0;
 	s->fresh_until_ms =
 		loop_now_ms(s->api->loop) + FRESH_MS +
 		FRESH_WORKER_MS *
@@ -305,12 +313,15 @@ static void query_worker(struct cluster_snapshot *s, json_t *worker,
 		.worker = (uint32_t)json_integer_value(
 			json_object_get(worker, "id"))
 	};
-	const json_int_t ago = now_ms - json_integer_value(json_object_get(
-						worker, "last_heartbeat_ms"));
+	const json_int_t last_ms = json_integer_value(
+		json_object_get(worker, "last_heartbeat_ms"));
 	struct snapshot_member *m;
 
 	json_object_set_new(worker, "heard_ms",
-			    json_integer(ago > 0 ? ago : 0));
+			    !last_ms ? json_null()
+				     : json_integer(now_ms > last_ms
+							    ? now_ms - last_ms
+							    : 0));
 	json_object_set_new(worker, "silent", json_false());
 	if (!json_is_true(json_object_get(worker, "live")))
 		return;
@@ -338,6 +349,20 @@ static void query_master(struct cluster_snapshot *s, json_t *master)
 			     (struct call_target){ 0 });
 }
 
+static void snapshot_begin(struct cluster_snapshot *s);
+
+static void on_leaderless(void *arg, json_t *health, bool has_leader)
+{
+	struct cluster_snapshot *s = arg;
+
+	if (has_leader && s->retries++ < RETRIES) {
+		snapshot_begin(s);
+		return;
+	}
+	json_object_set(s->result, "health", health);
+	snapshot_end(s);
+}
+
 static void query_members(struct cluster_snapshot *s)
 {
 	json_t *masters = json_object_get(s->result, "masters");
@@ -346,10 +371,19 @@ static void query_members(struct cluster_snapshot *s)
 	json_int_t now_ms;
 	size_t i;
 
+	if (json_array_size(masters)) {
+		json_decref(s->masters);
+		s->masters = json_incref(masters);
+	}
 	if (s->err.code) {
-		snapshot_end(s);
+		leaderless_ask(s->api, s->masters, s->err.msg, on_leaderless,
+			       s);
 		return;
 	}
+	if (!json_object_get(s->result, "health"))
+		json_object_set_new(
+			s->result, "health",
+			health_json_of_old_leader(s->result, masters));
 	clock_gettime(CLOCK_REALTIME, &now);
 	now_ms = (json_int_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 	json_object_set_new(s->result, "time_ms", json_integer(now_ms));
@@ -420,6 +454,11 @@ static void snapshot_begin(struct cluster_snapshot *s)
 	snapshot_call(s, leader, client_report(), on_report, s);
 	snapshot_call(s, leader, client_quorum(), on_quorum, s);
 	snapshot_call(s, leader, client_mounts(), on_mounts, s);
+}
+
+json_t *web_snapshot_health(const struct cluster_snapshot *s)
+{
+	return json_object_get(s->result, "health");
 }
 
 void web_snapshot_get(struct web_request *r, web_snapshot_fn done)

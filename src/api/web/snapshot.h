@@ -20,3 +20,7 @@ struct cluster_snapshot *web_snapshot_new(struct api *api);
  */
 typedef void (*web_snapshot_fn)(struct web_request *r, json_t *result);
 void web_snapshot_get(struct web_request *r, web_snapshot_fn done);
+
+/* Returns the verdict on the cluster's health (show/health.h), even if `result`
+ * is NULL.  Call it from `done`. */
+json_t *web_snapshot_health(const struct cluster_snapshot *s);

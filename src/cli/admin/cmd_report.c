@@ -1,5 +1,5 @@
-/* acached admin report: what the master says of the cluster, and what each live
- * worker says of itself. */
+/* Implements `admin report`: the verdict on the cluster's health, the masters,
+ * the workers, the leader's counters, and what each live worker reports. */
 
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
+#include "cli/health.h"
 #include "cli/text.h"
 #include "show/cluster.h"
 
@@ -55,17 +56,40 @@ static void print_worker(struct cli *cli, const struct worker_info *w)
 
 	text_size(capacity, sizeof(capacity), w->capacity);
 	text_size(used, sizeof(used), w->used);
-	fprintf(cli->out,
-		"worker %u: %s, %s, %s of %s used, heartbeat %.1f s ago", w->id,
+	fprintf(cli->out, "worker %u: %s, %s, ", w->id,
 		!w->live            ? "lost"
 		: w->decommissioned ? "decommissioned"
 				    : "live",
-		TEXT_SHOWN(w->host), used, capacity,
-		seconds_since(w->last_heartbeat_ms));
+		w->host.len ? TEXT_SHOWN(w->host) : "unknown host");
+	if (w->last_heartbeat_ms)
+		fprintf(cli->out, "%s of %s used, heartbeat %.1f s ago", used,
+			capacity, seconds_since(w->last_heartbeat_ms));
+	else
+		fputs("no heartbeat since the leader was elected", cli->out);
 	for (i = 0; i < w->addresses.n; i++)
 		fprintf(cli->out, ", %s", TEXT_SHOWN(w->addresses.at[i]));
 	fputc('\n', cli->out);
 	print_tiers(cli, &w->tiers);
+}
+
+/* `m` is an element of masters_json(). */
+static void print_master(struct cli *cli, const json_t *m)
+{
+	const char *address = json_string_value(json_object_get(m, "address"));
+	const char *role = json_string_value(json_object_get(m, "role"));
+	const json_t *behind = json_object_get(m, "behind");
+	const json_t *heard = json_object_get(m, "heard_ms");
+
+	fprintf(cli->out, "master %s: %s, %s",
+		json_string_value(json_object_get(m, "id")), role,
+		address[0] ? TEXT_PATH(address) : "this host only");
+	if (behind && !heard)
+		fputs(", never heard from", cli->out);
+	else if (behind && strcmp(role, "leader") != 0)
+		fprintf(cli->out, ", %lld entries behind, heard %.1f s ago",
+			(long long)json_integer_value(behind),
+			(double)json_integer_value(heard) / 1000);
+	fputc('\n', cli->out);
 }
 
 static void print_report(struct cli *cli, const struct report_reply *r)
@@ -73,6 +97,8 @@ static void print_report(struct cli *cli, const struct report_reply *r)
 	char size[32];
 	size_t i;
 
+	for (i = 0; i < r->workers.n; i++)
+		print_worker(cli, &r->workers.at[i]);
 	text_size(size, sizeof(size), r->block_size);
 	fprintf(cli->out, "%-12s%s\n%-12s%s\n%-12s%llu s\n%-12s%s\n%-12s%s\n",
 		"cluster:", TEXT_SHOWN(r->cluster),
@@ -84,8 +110,6 @@ static void print_report(struct cli *cli, const struct report_reply *r)
 		fprintf(cli->out, "%s: %llu\n",
 			TEXT_SHOWN(r->numbers.at[i].name),
 			(unsigned long long)r->numbers.at[i].value);
-	for (i = 0; i < r->workers.n; i++)
-		print_worker(cli, &r->workers.at[i]);
 	print_strings(cli, "warning:", &r->warnings);
 }
 
@@ -98,6 +122,7 @@ struct live {
 struct report {
 	struct cli *cli;
 	json_t *json; /* NULL: printed */
+	char *text;   /* the lines that follow the masters */
 	struct live *live;
 	size_t n_live;
 };
@@ -106,17 +131,23 @@ static int on_report(void *arg, const void *reply)
 {
 	const struct report_reply *r = reply;
 	struct report *report = arg;
-	size_t i;
+	struct cli *cli = report->cli;
+	FILE *out = cli->out;
+	size_t i, len;
 
 	report->live = mem_array(r->workers.n, sizeof(*report->live));
 	for (i = 0; i < r->workers.n; i++)
 		if (r->workers.at[i].live)
 			report->live[report->n_live++] =
 				(struct live){ r->workers.at[i].id, i };
-	if (report->cli->json)
-		report->json = report_json(r);
-	else
-		print_report(report->cli, r);
+	if (cli->json)
+		return 0;
+	cli->out = open_memstream(&report->text, &len);
+	if (!cli->out)
+		abort();
+	print_report(cli, r);
+	fclose(cli->out);
+	cli->out = out;
 	return 0;
 }
 
@@ -178,17 +209,51 @@ static unsigned ask_workers(struct report *report)
 	return failed;
 }
 
+/* Shows the verdict and the masters, and returns them as a JSON object with
+ * --json.  That works without a leader too. */
+static json_t *report_begin(struct cli *cli, const struct cli_health *h)
+{
+	json_t *master;
+	size_t i;
+
+	if (cli->json)
+		return json_pack("{s:O, s:O}", "health", h->health, "masters",
+				 h->masters);
+	cli_health_print(cli, h->health, "health:     ", "reason:     ");
+	json_array_foreach (h->masters, i, master)
+		print_master(cli, master);
+	return NULL;
+}
+
 int cmd_report(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 {
 	struct report report = { .cli = cli };
-	unsigned failed;
+	struct cli_health h;
+	int status;
 
 	cli->wait_ms = WAIT_MS;
-	if (cli_call(cli, client_report(), on_report, &report))
-		return cli_failed(cli);
-	failed = ask_workers(&report);
-	free(report.live);
+	cli_health_ask(cli, client_report(), on_report, &report, &h);
+	if (h.health)
+		report.json = report_begin(cli, &h);
+	if (h.report) {
+		if (report.json)
+			json_object_update_missing(report.json, h.report);
+		else
+			fputs(report.text, cli->out);
+		status = ask_workers(&report) ? CLI_PARTLY : CLI_DONE;
+	} else {
+		fflush(cli->out);
+		status = cli_failed(cli);
+		if (report.json)
+			json_object_set_new(
+				report.json, "error",
+				text_json(cli->failure.msg,
+					  strlen(cli->failure.msg)));
+	}
 	if (report.json)
 		cli_print_json(cli, report.json);
-	return failed ? CLI_PARTLY : CLI_DONE;
+	cli_health_close(&h);
+	free(report.live);
+	free(report.text);
+	return status;
 }

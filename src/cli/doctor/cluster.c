@@ -1,9 +1,13 @@
-/* `admin doctor` looks whether the master and its workers answer. */
+/* The checks of `admin doctor` that ask the leader: whether the master and its
+ * workers answer, and the verdict on the cluster's health. */
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
+#include "cli/health.h"
+#include "launch/node.h"
 
 static bool is_loopback(const schema_str *address)
 {
@@ -97,11 +101,62 @@ static int on_report(void *arg, const void *reply)
 	return 0;
 }
 
+/* Whether the cluster is supposed to run.  The command is also used to check a
+ * host before anything is started, and silent masters are no problem then. */
+static bool is_expected_to_run(struct cli *cli, const struct cli_health *h)
+{
+	char *dir = cli_state_dir(cli);
+	bool expected = cli->master || json_array_size(h->masters);
+	struct local_node node;
+
+	if (node_read(&node, dir, NULL) == 0)
+		for (size_t i = 0; i < node.n; i++)
+			expected |= node.roles[i].runs;
+	node_close(&node);
+	free(dir);
+	return expected;
+}
+
+bool doctor_health(const struct finding *cluster, size_t i, struct finding *f)
+{
+	const json_t *reasons = json_object_get(cluster->health, "reasons");
+	const json_t *reason = json_array_get(reasons, i);
+	const char *verdict = cli_health_verdict(cluster->health), *fault;
+	enum level level = WARN;
+
+	if (!reason && (i > 0 || !verdict))
+		return false;
+	if (!reason) {
+		FOUND(f, GOOD, NULL, "%s", verdict);
+		return true;
+	}
+	fault = json_string_value(json_object_get(reason, "fault"));
+	if (cli_health_is_down(cluster->health))
+		level = cluster->down_level;
+	else if (strcmp(fault, "persist_stalled") == 0 ||
+		 strcmp(fault, "files_lost") == 0)
+		level = BAD;
+	FOUND(f, level, json_string_value(json_object_get(reason, "fix")),
+	      "%s: %s", verdict,
+	      json_string_value(json_object_get(reason, "text")));
+	return true;
+}
+
 void doctor_cluster(struct cli *cli, struct finding *f)
 {
-	int rv = cli_call(cli, client_report(), on_report, f);
+	struct cli_health h;
+	const int rv = cli_health_ask(cli, client_report(), on_report, f, &h);
 
-	if (rv == -EACCES || rv == -EPERM || rv == -ENOKEY)
+	f->health = json_incref(h.health);
+	f->down_level = is_expected_to_run(cli, &h) ? BAD : WARN;
+	cli_health_close(&h);
+	if (!rv && f->level == GOOD &&
+	    strcmp(cli_health_verdict(f->health), "healthy") != 0)
+		FOUND(f, WARN, "see the health check",
+		      "the leader and all workers respond, but the cluster is "
+		      "%s",
+		      cli_health_verdict(f->health));
+	else if (rv == -EACCES || rv == -EPERM || rv == -ENOKEY)
 		FOUND(f, BAD,
 		      "copy cluster.key from a master to this host, or set "
 		      "cluster.key-file to its path",

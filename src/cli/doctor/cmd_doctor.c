@@ -47,6 +47,34 @@ static void print(struct cli *cli, const char *check, const struct finding *f)
 	fflush(cli->out); /* the next may take a while */
 }
 
+/* Prints the finding, or adds it to `all`.  Returns whether it is a problem. */
+static bool show(struct cli *cli, json_t *all, const char *check,
+		 const struct finding *f)
+{
+	if (all)
+		json_array_append_new(all, to_json(check, f));
+	else
+		print(cli, check, f);
+	return f->level == BAD;
+}
+
+/* Shows one finding per reason, and returns the number of problems. */
+static unsigned show_health(struct cli *cli, json_t *all,
+			    const struct finding *cluster)
+{
+	struct finding f = { 0 };
+	unsigned bad = 0;
+
+	for (size_t i = 0; doctor_health(cluster, i, &f); i++) {
+		bad += show(cli, all, "health", &f);
+		if (all)
+			json_object_set(
+				json_array_get(all, json_array_size(all) - 1),
+				"health", cluster->health);
+	}
+	return bad;
+}
+
 int cmd_doctor(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 {
 	json_t *all = cli->json ? json_array() : NULL;
@@ -58,13 +86,10 @@ int cmd_doctor(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };
 		checks[i].look(cli, &f);
-		if (f.what[0] == '\0')
-			continue;
-		bad += f.level == BAD;
-		if (all)
-			json_array_append_new(all, to_json(checks[i].name, &f));
-		else
-			print(cli, checks[i].name, &f);
+		bad += show_health(cli, all, &f);
+		json_decref(f.health);
+		if (f.what[0])
+			bad += show(cli, all, checks[i].name, &f);
 	}
 	if (all)
 		cli_print_json(cli, all);

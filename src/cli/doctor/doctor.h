@@ -13,6 +13,10 @@ struct finding {
 	enum level level;
 	char what[4000]; /* It holds the sentences of several mounts. */
 	const char *fix; /* constant; NULL where there is nothing to fix */
+	/* Only from doctor_cluster(): the verdict (show/health.h), which the
+	 * caller releases, and the level of its being down. */
+	json_t *health;
+	enum level down_level;
 };
 
 /* A check that says more than once is to be known by the worst: later words
@@ -43,5 +47,8 @@ void doctor_cache(struct cli *cli, struct finding *f);
 
 /* The cluster. */
 void doctor_cluster(struct cli *cli, struct finding *f);
+/* Words reason `i` of the verdict that doctor_cluster() has put into `cluster`.
+ * A healthy cluster has one such finding.  Returns false after the last. */
+bool doctor_health(const struct finding *cluster, size_t i, struct finding *f);
 void doctor_api(struct cli *cli, struct finding *f);
 void doctor_storage(struct cli *cli, struct finding *f);

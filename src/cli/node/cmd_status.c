@@ -1,6 +1,6 @@
 /*
  * Implements `acached status`, which lists the roles and mountpoints that run
- * on this host.
+ * on this host, and the health of their cluster.
  *
  * The list comes from the lock files in the state directories (launch/node.h),
  * so it includes processes that hang.  Each process is then queried for its
@@ -13,10 +13,16 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "cli/health.h"
+#include "cli/node/node_health.h"
 #include "cli/node/nodes.h"
 #include "cli/sample.h"
 #include "cli/text.h"
 #include "launch/role.h"
+
+/* The exit status if the local processes respond, but their cluster is down.
+ * It differs from CLI_PARTLY, because restarting them would not help. */
+enum { STATUS_CLUSTER_DOWN = 4 };
 
 struct status_command {
 	struct cli *cli;
@@ -24,6 +30,7 @@ struct status_command {
 	json_t *json;           /* NULL: print text */
 	unsigned run;           /* number of running roles */
 	unsigned bad;           /* number of dead or unresponsive roles */
+	bool down;              /* the cluster of some node is down */
 };
 
 static bool fetch_metrics(struct cli *cli, const struct node_role *r,
@@ -153,7 +160,8 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 	return o;
 }
 
-static void show_role(struct status_command *s, const char *dir,
+/* Returns whether the role answers. */
+static bool show_role(struct status_command *s, const char *dir,
 		      const struct node_role *r)
 {
 	struct sample_numbers numbers;
@@ -166,11 +174,31 @@ static void show_role(struct status_command *s, const char *dir,
 			s->json, json_role(dir, r, answers ? &numbers : NULL));
 	else
 		print_role(s->cli, r, answers ? &numbers : NULL);
+	return answers;
+}
+
+/* In JSON, each role of the node gets the verdict, from `first` on. */
+static void show_health(struct status_command *s, json_t *health, size_t first)
+{
+	const char *error = json_string_value(json_object_get(health, "error"));
+
+	s->down |= cli_health_is_down(health);
+	if (s->json) {
+		for (size_t i = first; i < json_array_size(s->json); i++)
+			json_object_set(json_array_get(s->json, i), "health",
+					health);
+		return;
+	}
+	cli_health_print(s->cli, health, "  cluster: ", "    ");
+	if (error)
+		fprintf(s->cli->out, "    %s\n", TEXT_PATH(error));
 }
 
 static void show_node(struct status_command *s, const struct local_node *n)
 {
-	const struct node_role *r;
+	const size_t first = json_array_size(s->json);
+	const struct node_role *r, *responsive = NULL;
+	json_t *health;
 
 	if (n->n && !s->json) {
 		text_name(s->cli->out, n->dir, strlen(n->dir));
@@ -180,7 +208,11 @@ static void show_node(struct status_command *s, const struct local_node *n)
 		if (!s->mountpoint ||
 		    (r->mountpoint &&
 		     strcmp(r->mountpoint, s->mountpoint) == 0))
-			show_role(s, n->dir, r);
+			responsive = show_role(s, n->dir, r) ? r : responsive;
+	health = node_health(s->cli, n, responsive);
+	if (health)
+		show_health(s, health, first);
+	json_decref(health);
 }
 
 int cmd_status(struct cli *cli, int argc, char **argv)
@@ -207,5 +239,9 @@ int cmd_status(struct cli *cli, int argc, char **argv)
 			      all.dirs[0] ? "in " : "on this host",
 			      all.dirs[0] ? all.dirs[0] : "");
 	nodes_free(&all);
-	return rv ? rv : !s.bad ? CLI_DONE : s.run ? CLI_PARTLY : CLI_FAILED;
+	if (rv)
+		return rv;
+	if (s.bad)
+		return s.run ? CLI_PARTLY : CLI_FAILED;
+	return s.down ? STATUS_CLUSTER_DOWN : CLI_DONE;
 }

@@ -478,7 +478,7 @@ WORDS = {
     "admin": {
         "backup": ["/none/backup"], "config": [], "decommission": ["1"],
         "doctor": [], "fsck": [], "rebalance": ["--no-wait"],
-        "recommission": ["1"],
+        "recommission": ["1"], "removeWorker": ["1"],
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],
         "logs": [],
         "quorum": [], "report": [], "scrub": [], "status": [],

@@ -6,6 +6,7 @@ import math
 import os
 import re
 import shutil
+import signal
 import subprocess
 import urllib.error
 import urllib.parse
@@ -75,7 +76,15 @@ WELL = {
     ("a", 'acached_api_requests_total status="2xx"'): "0+100x60",
 }
 BRIEFLY = "1x58 0 1"
+DOWN = 'acached_cluster_health verdict="down"'
+DEGRADED = 'acached_cluster_health verdict="degraded"'
 CASES = {
+    "AcachedClusterDown": (
+        {("m1", DOWN): "0x30 1x30"},
+        # A master that is cut off from the leader does not decide.
+        {("m2", DOWN): "0x30 1x30"}),
+    "AcachedClusterDegraded": (
+        {("m1", DEGRADED): "0x30 1x30"}, {("m1", DEGRADED): "0x57 1x3"}),
     "AcachedNoLeader": (
         {("m1", "acached_master_leads"): "1x30 0x30"},
         {("m1", "acached_master_leads"): "1x30 0x30",
@@ -120,6 +129,7 @@ CASES = {
         {("a", 'acached_audit_lines_total result="lost"'): "9x60",
          ("a", 'acached_audit_lines_total result="written"'): "0+9x60"}),
 }
+NO_LEADER = ["AcachedNoLeader", "AcachedClusterDown"]
 ALL_MASTERS_DOWN = {
     **{(m, "up"): "1x57 0x3" for m in ("m1", "m2")},
     ("m1", "acached_master_leads"): "1x57 stale",
@@ -150,7 +160,7 @@ def test_each_alert_fires_alone_and_not_early(workdir):
     promtool("check", "rules", RULES)
     assert set(CASES) == set(alerts())
     tests = [rule_test("well", {}, []),
-             rule_test("no master", ALL_MASTERS_DOWN, ["AcachedNoLeader"]),
+             rule_test("no master", ALL_MASTERS_DOWN, NO_LEADER),
              rule_test("stalled for one sample", {
                  ("m1", 'acached_persist_stalled cause="no_answer"'): "0x59 1",
                  ("m1", 'acached_persist_stalled cause="lost"'): "0x60"},
@@ -158,7 +168,8 @@ def test_each_alert_fires_alone_and_not_early(workdir):
              rule_test("failing briefly", {
                  ("m1", "acached_persist_steps_failing"): "0x55 1x5"}, [])]
     for name, (bad, near) in CASES.items():
-        tests += [rule_test(name, bad, [name]),
+        tests += [rule_test(name, bad,
+                            NO_LEADER if name == NO_LEADER[0] else [name]),
                   rule_test("nearly " + name, near, [])]
     promtool("test", "rules", write_yaml(
         os.path.join(workdir, "tests.yml"),
@@ -280,9 +291,10 @@ def test_a_real_cluster_fills_the_dashboard_and_a_dead_worker_alerts(
             prometheus.api("rules")["groups"][0]["rules"]), 60, 0.2)
         # Unpersisted data on that worker would fire another alert.
         cluster.fs("persist", "/data")
-        second.kill()
+        second.signal(signal.SIGTERM)  # The leader notices that at once.
         acached.wait_for("its alert fires", lambda: prometheus.firing() == {
-            ("AcachedWorkerDown", second.ready["worker.http"])}, 60, 0.2)
+            ("AcachedWorkerDown", second.ready["worker.http"]),
+            ("AcachedClusterDegraded", None)}, 60, 0.2)
     finally:
         prometheus.close()
 

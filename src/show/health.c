@@ -1,0 +1,157 @@
+/* Implements health.h. */
+
+#include "show/health.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "core/health.h"
+
+static json_t *health_json_assess(const struct health_facts *facts)
+{
+	json_t *reasons = json_array();
+	struct health_result result;
+
+	health_assess(facts, &result);
+	for (unsigned i = 0; i < HEALTH_FAULTS; i++) {
+		const struct health_finding *f = &result.faults[i];
+
+		if (f->count)
+			json_array_append_new(
+				reasons,
+				json_pack("{s:s, s:o, s:s}", "fault",
+					  health_fault_name(i), "text",
+					  text_json(f->text, strlen(f->text)),
+					  "fix", f->fix));
+	}
+	return json_pack("{s:s, s:o}", "verdict",
+			 health_verdict_name(result.verdict), "reasons",
+			 reasons);
+}
+
+json_t *health_json(const struct report_reply *r)
+{
+	json_t *reasons;
+
+	if (!r->verdict.len)
+		return NULL;
+	reasons = json_array();
+	for (size_t i = 0; i < r->reasons.n; i++) {
+		const struct health_reason *reason = &r->reasons.at[i];
+
+		json_array_append_new(reasons,
+				      json_pack("{s:o, s:o, s:o}", "fault",
+						TEXT_JSON(reason->fault),
+						"text", TEXT_JSON(reason->text),
+						"fix", TEXT_JSON(reason->fix)));
+	}
+	return json_pack("{s:o, s:o}", "verdict", TEXT_JSON(r->verdict),
+			 "reasons", reasons);
+}
+
+static const char *member_string(const json_t *object, const char *key)
+{
+	const char *s = json_string_value(json_object_get(object, key));
+
+	return s ? s : "";
+}
+
+json_t *health_json_of_old_leader(const json_t *report, const json_t *masters)
+{
+	const json_t *workers = json_object_get(report, "workers"), *one;
+	const json_t *numbers = json_object_get(report, "numbers");
+	struct health_master *m =
+		mem_array(json_array_size(masters) + 1, sizeof(*m));
+	struct health_worker *w =
+		mem_array(json_array_size(workers) + 1, sizeof(*w));
+	const struct health_facts facts = {
+		.source = HEALTH_FROM_LEADER,
+		.masters = m,
+		.n_masters = json_array_size(masters),
+		.workers = w,
+		.n_workers = json_array_size(workers),
+		.persist_stalled = json_integer_value(
+			json_object_get(numbers, "persist_stalled")),
+	};
+	json_t *health;
+	size_t i;
+
+	json_array_foreach (masters, i, one) {
+		const json_t *heard = json_object_get(one, "heard_ms");
+
+		m[i].id = strtoull(member_string(one, "id"), NULL, 16);
+		m[i].address = member_string(one, "address");
+		m[i].votes = strcmp(member_string(one, "role"), "joins") != 0;
+		m[i].silent_ms = heard ? (uint64_t)json_integer_value(heard)
+				       : UINT64_MAX;
+	}
+	json_array_foreach (workers, i, one)
+		w[i] = (struct health_worker){
+			.id = (uint32_t)json_integer_value(
+				json_object_get(one, "id")),
+			.host = member_string(one, "host"),
+			.address = "",
+			.live = json_is_true(json_object_get(one, "live")),
+			.decommissioned = json_is_true(
+				json_object_get(one, "decommissioned")),
+		};
+	health = health_json_assess(&facts);
+	free(m);
+	free(w);
+	return health;
+}
+
+json_t *health_json_without_leader(const struct quorum_reply *q,
+				   const char *error)
+{
+	const size_t n = q ? q->members.n : 0;
+	struct health_master *masters = mem_array(n + 1, sizeof(*masters));
+	const struct health_facts facts = {
+		.source = q ? HEALTH_FROM_FOLLOWER : HEALTH_FROM_NOBODY,
+		.error = error,
+		.masters = masters,
+		.n_masters = n,
+	};
+	json_t *health;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct member_info *m = &q->members.at[i];
+
+		masters[i] = (struct health_master){
+			.id = m->id,
+			.address = mem_strn(m->address.ptr, m->address.len),
+			.leads = m->id == q->leader,
+			.votes = m->votes,
+			.silent_ms = m->heard_ms,
+		};
+	}
+	health = health_json_assess(&facts);
+	for (size_t i = 0; i < n; i++)
+		free((char *)(uintptr_t)masters[i].address);
+	free(masters);
+	return health;
+}
+
+json_t *health_json_without_paths(const json_t *health)
+{
+	json_t *copy = json_deep_copy(health), *reason;
+	size_t i;
+
+	json_array_foreach (json_object_get(copy, "reasons"), i, reason) {
+		const char *fault = member_string(reason, "fault");
+
+		if (strcmp(fault, health_fault_name(FAULT_PERSIST_STALLED)) ==
+		    0)
+			json_object_set_new(
+				reason, "text",
+				json_string("written data is not being "
+					    "persisted to its storage"));
+		else if (strcmp(fault,
+				health_fault_name(FAULT_STORAGE_FAILING)) == 0)
+			json_object_set_new(
+				reason, "text",
+				json_string("requests fail at a storage"));
+	}
+	return copy;
+}

@@ -1,0 +1,244 @@
+"""A table of faults on one real cluster.  After each row, `status`, `doctor`,
+`report`, the metrics, the alerts and the web UI must give the same verdict."""
+
+import errno
+import json
+import signal
+import subprocess
+
+import pytest
+
+import acached
+import fault_fs
+import health
+import hosts
+import quorum
+import released
+from s3proxy import S3Proxy
+
+WORKER2 = "worker 2 (node2, "
+
+
+def nothing_is_wrong(site):
+    site.expect("healthy")
+
+
+def a_stopped_worker_stays_lost_when_the_leader_dies(site):
+    leader = site.leader()
+    acached.wait_for("all masters know the name of worker 2", lambda: all(
+        "2 node2" in read(node.state + "/master/workers")
+        for node in site.masters.nodes.values()), 60)
+    health.stop(site.worker2)
+    leader.kill()
+    site.expect("degraded", "master_unreachable", "worker_lost",
+                names=[leader.address, WORKER2])
+    lost, = [w for w in site.report()["workers"] if not w["live"]]
+    assert (lost["id"], lost["host"]) == (2, "node2")
+    leader.restart()
+
+
+def a_lost_worker_is_removed(site):
+    def remove(*words):
+        return site.masters.run("admin", "removeWorker", *words, check=False)
+
+    for word, why in (("1", "is live"), ("7", "no such worker"),
+                      ("node1", "neither"), ("2x", "neither")):
+        p = remove(word)
+        assert p.returncode == 1 and why in p.stderr, p
+    assert remove().returncode == remove("--all-lost", "2").returncode == 2
+    assert remove("node2").stdout == "worker 2 was removed\n"
+    assert json.loads(remove("--all-lost", "--json").stdout) == {"removed": []}
+    site.expect("healthy")
+    assert [w["id"] for w in site.report()["workers"]] == [1]
+    upgrade = site.masters.run("admin", "upgrade", "--json")
+    assert not json.loads(upgrade.stdout)["finalized"]
+
+
+def no_master_leads(site):
+    followers = site.followers()
+    for node in followers:
+        node.kill()
+    site.expect("down", "no_leader", "master_unreachable",
+                names=["no master leads"] + [n.address for n in followers])
+    for node in followers:
+        node.restart(wait=False)
+    for node in followers:
+        node.wait_ready()
+
+
+def a_killed_worker_stays_lost_when_all_masters_restart(site):
+    site.worker2.kill()
+    site.expect("degraded", "worker_lost", names=[WORKER2])
+    site.masters.kill_all()
+    site.expect("down", "no_leader", names=["no master answers"])
+    for node in site.masters.nodes.values():
+        node.restart(wait=False)
+    for node in site.masters.nodes.values():
+        node.wait_ready()
+    site.expect("degraded", "worker_lost", names=[WORKER2])
+    site.worker2.restart()
+
+
+def a_failover_loses_no_worker(site):
+    for _ in range(3):
+        site.masters.run("admin", "quorum", "transfer")
+        for _ in range(5):
+            assert not health.summary(site.report()["health"])[1] & {
+                "worker_lost", "no_worker", "master_behind"}
+
+
+def a_master_hangs(site):
+    node = site.followers()[0]
+    node.signal(signal.SIGSTOP)
+    site.expect("degraded", "master_unreachable", names=[node.address])
+    node.signal(signal.SIGCONT)
+
+
+def a_master_receives_no_entries(site):
+    """It can call the leader, but the leader cannot call it."""
+    node = site.followers()[0]
+
+    def firewall(action):
+        for other in site.masters.nodes.values():
+            if other is not node:
+                hosts.ip("-n", other.host.netns, "rule", action, "to",
+                         node.host.address, "ipproto", "tcp", "dport",
+                         node.address.split(":")[1], "blackhole")
+
+    firewall("add")
+    site.expect("degraded", "master_behind", names=[node.address])
+    firewall("del")
+
+
+def no_worker_is_live(site):
+    health.stop(site.worker1)
+    health.stop(site.worker2)
+    site.expect("down", "no_worker", "worker_lost", names=["no worker is live"])
+    site.worker1.restart()
+    site.worker2.restart()
+
+
+def a_decommissioned_worker_is_not_lost(site):
+    site.masters.run("admin", "decommission", "2")
+    health.stop(site.worker2)
+    site.expect("healthy")
+    site.masters.run("admin", "recommission", "2")
+    site.expect("degraded", "worker_lost", names=[WORKER2])
+    site.worker2.restart()
+
+
+def a_storage_refuses_writes_and_then_files_are_lost(site):
+    """The writer runs on node2, so worker 2 has the only copy."""
+    site.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    subprocess.run(site.worker2.host.argv([
+        site.cluster.program, "fs", "copyFromLocal", "--master",
+        site.cluster.master, __file__, "/s3/written"]), env=site.cluster.env(),
+        check=True, timeout=60)
+    site.expect("degraded", "persist_stalled", names=["below /s3"])
+    site.worker2.kill()
+    site.expect("degraded", "worker_lost", "files_lost",
+                names=["1 unpersisted file is LOST"])
+    site.proxy.clear()
+    site.worker2.restart()
+
+
+def a_storage_fails(site):
+    site.proxy.inject({"fault": "status", "kind": "any", "status": 503})
+    for name in "ab":
+        site.masters.run("fs", "ls", "-f", "/s3/" + name, check=False)
+    site.expect("degraded", "storage_failing", names=["storage of /s3"])
+    site.proxy.clear()
+    site.masters.run("fs", "ls", "-f", "/s3")
+
+
+def a_cache_disk_fails(site):
+    site.disk.fail(fault_fs.CHANGES, errno.EIO, b"")
+    site.masters.run("fs", "load", "/local", check=False)
+    site.expect("degraded", "cache_dir_failed", names=[WORKER2])
+    site.disk.heal()
+    health.stop(site.worker2)
+    site.worker2.restart()
+
+
+def read(path):
+    try:
+        with open(path) as f:
+            return f.read()
+    except FileNotFoundError:
+        return ""
+
+
+def test_all_places_agree_about_the_basic_faults(cluster, make_hosts):
+    site = health.Site(cluster, make_hosts(3))
+    for row in (nothing_is_wrong,
+                a_stopped_worker_stays_lost_when_the_leader_dies,
+                a_lost_worker_is_removed, no_master_leads):
+        print(row.__name__)
+        row(site)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1200)
+def test_all_places_agree_about_the_other_faults_and_their_end(
+        cluster, make_hosts, tree, workdir, bucket):
+    three = make_hosts(3)
+    proxy = S3Proxy(bucket.server.endpoint, host=three.gateway)
+    disk = fault_fs.FaultFs(workdir + "/disk", cluster.dir + "/cache")
+    try:
+        site = health.Site(cluster, three, "--set",
+                           "worker.dirs=%s=100M" % disk.where)
+        site.disk, site.proxy = disk, proxy
+        site.masters.run("fs", "mount", "/local", "file://" + tree[0])
+        site.masters.run("fs", "mount", "--writable", "/s3", "s3://" +
+                         bucket.name, *acached.s3_options(proxy.endpoint))
+        for row in (a_cache_disk_fails, a_failover_loses_no_worker,
+                    a_master_hangs, a_master_receives_no_entries,
+                    no_master_leads,
+                    a_killed_worker_stays_lost_when_all_masters_restart,
+                    no_worker_is_live, a_decommissioned_worker_is_not_lost,
+                    a_storage_fails,
+                    a_storage_refuses_writes_and_then_files_are_lost):
+            site.expect("healthy")
+            print(row.__name__)
+            row(site)
+        site.expect("healthy")
+    finally:
+        cluster.destroy()
+        disk.close()
+        proxy.close()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1200)
+def test_release_0_2_0_takes_over_after_a_removal_and_gets_a_verdict(cluster):
+    release, why = released.program("080668f")
+    if not release:
+        pytest.skip(why)
+    masters = quorum.Masters(cluster, 1).start_all()
+
+    def report():
+        return json.loads(masters.run("admin", "report", "--json",
+                                      check=False).stdout)
+
+    def wait_for(verdict, *faults):
+        acached.wait_for(verdict, lambda: health.summary(
+            report()["health"]) == (verdict, set(faults)), 60)
+
+    workers = []
+    for n in (1, 2, 3):
+        workers.append(cluster.worker_node("w%d" % n))
+        acached.wait_for("it registers",
+                         lambda n=n: len(report()["workers"]) == n, 60)
+    health.stop(workers[2])
+    masters.run("admin", "removeWorker", "3")
+    health.stop(masters["first"])
+    new, cluster.program = cluster.program, release
+    masters["first"].restart()
+    cluster.program = new
+    acached.wait_for("both register", lambda: len(report()["workers"]) == 2, 60)
+    assert report()["version"] == "0.2.0"
+    wait_for("healthy")
+    health.stop(workers[1])
+    wait_for("degraded", "worker_lost")
+    masters.run("admin", "removeWorker", "--all-lost")
+    wait_for("healthy")
