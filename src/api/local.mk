@@ -71,7 +71,6 @@ libapi_a_SOURCES += %D%/web/style.c
 libapi_a_SOURCES += %D%/web/snapshot.c %D%/web/snapshot.h
 libapi_a_SOURCES += %D%/web/totals.c %D%/web/totals.h
 libapi_a_SOURCES += %D%/web/redact.c %D%/web/redact.h
-libapi_a_SOURCES += %D%/webhdfs/acl_spec.c %D%/webhdfs/acl_spec.h
 libapi_a_SOURCES += %D%/webhdfs/acls.c
 libapi_a_SOURCES += %D%/webhdfs/response.c
 libapi_a_SOURCES += %D%/webhdfs/attributes.c

@@ -16,6 +16,8 @@
 /* How long a command waits for a master that does not answer. */
 #define WAIT_MS 30000
 
+#define ALLUXIO_SCHEME "alluxio://"
+
 char *cli_state_dir(struct cli *cli)
 {
 	struct config config;
@@ -30,6 +32,34 @@ char *cli_state_dir(struct cli *cli)
 	return dir;
 }
 
+/*
+ * Converts a URI alluxio://AUTHORITY/PATH.  The authority does not select the
+ * cluster: its port is Alluxio's, and Alluxio itself accepted only that of its
+ * configured cluster.
+ */
+static int cli_path_of_uri(struct cli *cli, const char *uri, char **out)
+{
+	const char *authority = uri + strlen(ALLUXIO_SCHEME);
+	const size_t len = strcspn(authority, "/");
+	const struct mountpoint *m;
+	char *path;
+	int rv;
+
+	if (len && !cli->authority)
+		cli->authority = mem_strn(authority, len);
+	if (len && (strlen(cli->authority) != len ||
+		    strncasecmp(cli->authority, authority, len) != 0))
+		return cli_misuse(cli,
+				  "%s and %.*s may be different clusters; a "
+				  "command works in one cluster, so give the "
+				  "paths without a host",
+				  cli->authority, (int)len, authority);
+	path = mem_printf("acached:/%s", authority + len);
+	rv = find_path(cli->mountpoints, path, out, &m, &cli->err);
+	free(path);
+	return rv ? cli_failed(cli) : 0;
+}
+
 int cli_path(struct cli *cli, const char *arg, char **out)
 {
 	const struct mountpoint *m;
@@ -37,6 +67,8 @@ int cli_path(struct cli *cli, const char *arg, char **out)
 
 	if (!cli->mountpoints)
 		cli->mountpoints = mountpoints_read(NULL);
+	if (strncasecmp(arg, ALLUXIO_SCHEME, strlen(ALLUXIO_SCHEME)) == 0)
+		return cli_path_of_uri(cli, arg, out);
 	if (find_path(cli->mountpoints, arg, out, &m, &err))
 		return cli_misuse(cli, "%s", err.msg);
 	if (m && !cli->master && !cli->state_dir && !cli->client)
@@ -130,6 +162,8 @@ void cli_close(struct cli *cli)
 	free(cli->key_file);
 	free(cli->cluster);
 	free(cli->values);
+	free(cli->authority);
+	cli->authority = NULL;
 	cli->client = NULL;
 	cli->loop = NULL;
 	cli->mountpoints = NULL;

@@ -27,6 +27,9 @@ enum {
 	OPT_OVERWRITE,
 	OPT_ACTIVE_JOBS,
 	OPT_BATCH_SIZE,
+	OPT_ASYNC,
+	OPT_PERSIST,
+	OPT_SET,
 };
 
 #define WRITE_TYPES "async_through|cache_through|through|must_cache"
@@ -34,6 +37,7 @@ enum {
 /* How `fs load` goes. */
 enum {
 	OPT_REPLICATION = 420,
+	OPT_LOCAL,
 	OPT_HOSTS,
 	OPT_HOST_FILE,
 	OPT_EXCLUDED_HOSTS,

@@ -76,6 +76,16 @@ static const struct cli_flag config_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag import_flags[] = {
+	{ 'o', "only", "config|mounts",
+	  "print only the configuration file, or only a shell script that "
+	  "mounts; the notes and the unmapped settings go to standard error" },
+	{ 's', "secret", "KEY[@PATH]",
+	  "print only the value of a property, or of an option of the mount at "
+	  "PATH; the printed commands use this to read secrets" },
+	{ 0 },
+};
+
 static const struct cli_flag journal_flags[] = {
 	{ 'a', "after", "INDEX",
 	  "print only the entries whose number is above INDEX" },
@@ -188,6 +198,18 @@ const struct cli_command cli_admin_commands[] = {
 	{ "admin", "help", "[COMMAND]",
 	  "list the commands, or show the help of one", NULL, NULL,
 	  cli_no_flags, 0, 1, cmd_help },
+	{ "admin", "import-alluxio", "FILE [FILE]",
+	  "convert the configuration and the mounts of Alluxio",
+	  "Reads alluxio-site.properties, the saved output of `alluxio fs "
+	  "mount`, or both, in any order; - is standard input. Prints the "
+	  "matching configuration and mount commands, and lists each setting "
+	  "that it could not map, with its line. The command changes nothing, "
+	  "and needs no running cluster.\n"
+	  "Secrets are not printed. The mount commands read them from FILE "
+	  "when they run, or else from shell variables that the notes name.",
+	  "0 on success, even if some settings were not mapped; 1 on failure; "
+	  "2 on a usage error.",
+	  import_flags, 1, 2, cmd_import_alluxio },
 	{ "admin", "journal", "dump", "print the masters' journal",
 	  "The journal is the log of changes to the namespace and the "
 	  "cluster. Its entries are numbered, and each holds one or more "

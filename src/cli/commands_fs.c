@@ -198,9 +198,27 @@ static const struct cli_flag checksum_flags[] = {
 	{ 0 },
 };
 
+/* touch takes all of these except the first. */
 static const struct cli_flag mkdir_flags[] = {
 	{ 'p', "parents", NULL,
 	  "create missing parent directories, and do not fail if PATH exists" },
+	{ OPT_PERSIST, "persist", NULL, "wait until PATH is in the storage" },
+	{ 0 },
+};
+
+static const struct cli_flag setfacl_flags[] = {
+	{ 'm', "modify", "ENTRIES", "add these entries, or change them" },
+	{ 'x', "remove", "ENTRIES",
+	  "remove these entries, which need no permissions" },
+	{ OPT_SET, "set", "ENTRIES",
+	  "replace the ACL; ENTRIES must include user::, group:: and other::" },
+	{ 'b', "remove-all", NULL,
+	  "remove all entries except those that the mode expresses" },
+	{ 'k', "remove-default", NULL, "remove the default ACL" },
+	{ 'd', "default", NULL, "apply ENTRIES to the default ACL" },
+	{ 'R', "recursive", NULL, "include everything below PATH" },
+	{ 'f', "force", NULL,
+	  "set the ACL even if a mountpoint would not enforce it" },
 	{ 0 },
 };
 
@@ -268,6 +286,9 @@ static const struct cli_flag sync_flags[] = {
 
 static const struct cli_flag load_flags[] = {
 	{ 's', "submit", NULL, "submit the job and return without waiting" },
+	{ OPT_ASYNC, "async", NULL,
+	  "like --submit, but print the job ID as Alluxio's distributedLoad "
+	  "does" },
 	{ 'p', "progress", NULL,
 	  "show the progress of the latest load of PATH" },
 	{ OPT_STOP, "stop", NULL, "cancel all running loads of PATH" },
@@ -279,6 +300,7 @@ static const struct cli_flag load_flags[] = {
 	  "checksums" },
 	{ OPT_REPLICATION, "replication", "N",
 	  "cache each block on N workers" },
+	{ OPT_LOCAL, "local", NULL, "use only the workers on this host" },
 	{ OPT_HOSTS, "hosts", "HOST[,HOST...]",
 	  "use only the workers on these hosts, given by name or address" },
 	{ OPT_HOST_FILE, "host-file", "FILE",
@@ -331,10 +353,17 @@ const struct cli_command cli_fs_commands[] = {
 	  "Reads each file through the cache and prints the checksum of its "
 	  "contents. With more than one PATH, each line ends with the path.",
 	  EXIT_PATHS, checksum_flags, 1, INT_MAX, cmd_checksum },
+	{ "fs", "chgrp", "GROUP PATH...",
+	  "change the group of files and directories",
+	  "GROUP is a numeric ID, or a name that is looked up on this "
+	  "host.\n" WHERE_WRITABLE,
+	  EXIT_PATHS, recursive_flags, 2, INT_MAX, cmd_chgrp },
 	{ "fs", "chmod", "MODE PATH...",
 	  "change the permissions of files and directories",
-	  "MODE is an octal number, such as 755.\n" WHERE_WRITABLE, EXIT_PATHS,
-	  recursive_flags, 2, INT_MAX, cmd_chmod },
+	  "MODE is an octal number such as 755, or a symbolic mode such as u+x "
+	  "or a=rX,u+w, as in chmod(1). Put -- before a mode that begins with "
+	  "a minus sign.\n" WHERE_WRITABLE,
+	  EXIT_PATHS, recursive_flags, 2, INT_MAX, cmd_chmod },
 	{ "fs", "chown", "[OWNER][:GROUP] PATH...",
 	  "change the owner or group of files and directories",
 	  "OWNER and GROUP are numeric IDs, or names that are looked up on "
@@ -410,6 +439,11 @@ const struct cli_command cli_fs_commands[] = {
 	{ "fs", "getUsedBytes", "", "print how much of the cache is in use",
 	  "Prints the sum of the space in use on all live workers, in bytes.",
 	  NULL, cli_no_flags, 0, 0, cmd_used },
+	{ "fs", "getfacl", "PATH...", "print access control lists (ACLs)",
+	  "Prints the owner, the group and the POSIX ACL of each PATH, and the "
+	  "default ACL of a directory. A file without an ACL has the three "
+	  "entries that its mode expresses.",
+	  EXIT_PATHS, cli_no_flags, 1, INT_MAX, cmd_getfacl },
 	{ "fs", "head", "PATH...", "print the first bytes of files",
 	  "Writes the first 1024 bytes of each file to standard output, or as "
 	  "many as --bytes specifies.",
@@ -516,7 +550,8 @@ const struct cli_command cli_fs_commands[] = {
 	  "mount must be writable.\n"
 	  "The command asks for confirmation before it removes unpersisted "
 	  "files, and before it empties / or the root of a mount. Without a "
-	  "terminal, these cases require --force.",
+	  "terminal, these cases require --force. A wildcard that matches the "
+	  "root of a mount is an error.",
 	  EXIT_PATHS, rm_flags, 1, INT_MAX, cmd_rm },
 	{ "fs", "setQuota", "PATH SIZE",
 	  "limit the cache space that a directory may use",
@@ -552,6 +587,15 @@ const struct cli_command cli_fs_commands[] = {
 	  "must_cache: the data stays on the workers, and is persisted only "
 	  "when you run `acached fs persist`.\n" POLICY_SCOPE,
 	  NULL, cli_no_flags, 2, 2, cmd_set_write_type },
+	{ "fs", "setfacl", "PATH...", "change access control lists (ACLs)",
+	  "Give one of -m, -x, --set, -b and -k. ENTRIES is a list such as "
+	  "user:alice:r-x,default:group:staff:rwx, as in setfacl(1). Names are "
+	  "looked up on this host.\n"
+	  "The gateways enforce ACLs, and so do mountpoints that run with -o "
+	  "acl. The command refuses an ACL that a mountpoint on this host "
+	  "would not enforce. It cannot check the mountpoints of other "
+	  "hosts.\n" WHERE_WRITABLE,
+	  EXIT_PATHS, setfacl_flags, 1, INT_MAX, cmd_setfacl },
 	{ "fs", "stat", "PATH",
 	  "show the attributes and policies of a file or directory",
 	  "Prints the attributes twice: as one line in Alluxio's format, "
@@ -586,7 +630,7 @@ const struct cli_command cli_fs_commands[] = {
 	{ "fs", "touch", "PATH...", "create empty files",
 	  "Unlike touch(1), the command fails if PATH already "
 	  "exists.\n" WHERE_WRITABLE,
-	  EXIT_PATHS, cli_no_flags, 1, INT_MAX, cmd_touch },
+	  EXIT_PATHS, mkdir_flags + 1, 1, INT_MAX, cmd_touch },
 	{ "fs", "unmount", "PATH", "detach a storage from the namespace",
 	  "Removes the mount at PATH and drops its cached data. The storage is "
 	  "not changed. If the mount has unpersisted changes, the command asks "

@@ -46,9 +46,13 @@ int text_parse_time(const char *s, uint64_t *ms)
 	static const struct {
 		const char *name;
 		uint64_t ms;
-	} units[] = { { "", 1 },         { "ms", 1 },        { "s", 1000 },
-		      { "m", 60000 },    { "min", 60000 },   { "h", 3600000 },
-		      { "d", 86400000 }, { "day", 86400000 } };
+	} units[] = {
+		{ "", 1 },         { "ms", 1 },         { "s", 1000 },
+		{ "m", 60000 },    { "min", 60000 },    { "h", 3600000 },
+		{ "d", 86400000 }, { "day", 86400000 }, { "millisecond", 1 },
+		{ "sec", 1000 },   { "second", 1000 },  { "minute", 60000 },
+		{ "hr", 3600000 }, { "hour", 3600000 }
+	};
 	unsigned long long n;
 	char *unit;
 	size_t i;

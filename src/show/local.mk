@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libshow.a
 libshow_a_SOURCES =
+libshow_a_SOURCES += %D%/acl_spec.c %D%/acl_spec.h
 libshow_a_SOURCES += %D%/cluster.c %D%/cluster.h
 libshow_a_SOURCES += %D%/counts.c %D%/counts.h
 libshow_a_SOURCES += %D%/entry.c %D%/entry.h

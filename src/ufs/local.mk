@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libufs.a
 libufs_a_SOURCES =
+libufs_a_SOURCES += %D%/driver.h
 libufs_a_SOURCES += %D%/azure/azure_call.c %D%/azure/azure_call.h
 libufs_a_SOURCES += %D%/azure/azure_config.c %D%/azure/azure_config.h
 libufs_a_SOURCES += %D%/azure/azure_error.c %D%/azure/azure_error.h

@@ -2,8 +2,8 @@
  * The WebHDFS operations on ACLs.
  *
  * Each operation reads the access ACL and the default ACL of an entry, and
- * returns or edits them (acl_spec.h).  Changed ACLs are written back one after
- * the other, as setfacl(1) does.
+ * returns or edits them (show/acl_spec.h).  Changed ACLs are written back one
+ * after the other, as setfacl(1) does.
  */
 #include <errno.h>
 #include <string.h>
@@ -12,8 +12,8 @@
 #include "api/files/change.h"
 #include "api/files/owner.h"
 #include "api/request/users.h"
-#include "api/webhdfs/acl_spec.h"
 #include "api/webhdfs/operations.h"
+#include "show/acl_spec.h"
 
 static const char *const xattr_names[SCOPES] = { ACL_ACCESS_NAME,
 						 ACL_DEFAULT_NAME };

@@ -8,8 +8,8 @@
 
 #include "api/files/change.h"
 #include "api/request/users.h"
-#include "api/webhdfs/acl_spec.h"
 #include "api/webhdfs/operations.h"
+#include "show/acl_spec.h"
 
 static void on_checked(struct api_request *req, int code,
 		       const struct files_found *found ATTR_UNUSED)

@@ -1,6 +1,7 @@
 /* `admin logLevel`, `logs`, `metrics` and `config --target` ask each process of
  * the cluster, one after the other. */
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,12 +91,16 @@ int cmd_log_level(struct cli *cli, int argc ATTR_UNUSED,
 	const char *module = cli_flag_value(cli, 'n');
 	const char *level = cli_flag_value(cli, 'l');
 	struct round r = { .cli = cli };
+	char lower[8] = "";
 
 	if (cli_choice(cli, 'l') == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
+	for (size_t i = 0; level && level[i] && i + 1 < sizeof(lower); i++)
+		lower[i] = (char)tolower((unsigned char)level[i]);
 	if (module && !level)
 		return cli_misuse(cli, "--logName requires --level");
-	return ask_all(&r, client_log_level(module, level), on_levels);
+	return ask_all(&r, client_log_level(module, level ? lower : NULL),
+		       on_levels);
 }
 
 static int on_lines(void *arg, const void *reply)

@@ -1,5 +1,5 @@
 /* Implements the commands that create entries in the namespace or change their
- * attributes: `fs mkdir`, `touch`, `chmod` and `chown`. */
+ * attributes: `fs mkdir`, `touch`, `chmod`, `chown` and `chgrp`. */
 
 #include <errno.h>
 #include <grp.h>
@@ -11,7 +11,9 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/fs/mode_text.h"
 #include "cli/list.h"
+#include "cli/persist_wait.h"
 #include "cli/text.h"
 
 /* mkdir, touch */
@@ -26,7 +28,7 @@ struct create_command {
 static int create_one(void *arg, const char *path)
 {
 	const struct create_command *c = arg;
-	const struct client_create what = {
+	struct client_create what = {
 		.at = cli_at(path),
 		.mode = c->mode,
 		.uid = geteuid(),
@@ -39,11 +41,17 @@ static int create_one(void *arg, const char *path)
 	if (rv)
 		return rv;
 	rv = cli_call(c->cli, client_create(&what), NULL, NULL);
+	if (rv == -ENOENT && S_ISDIR(c->mode) && c->cli->as_alluxio) {
+		what.parents = true;
+		rv = cli_call(c->cli, client_create(&what), NULL, NULL);
+	}
 	if (rv == -ENOENT)
 		return err_set(&c->cli->err, rv,
 			       "%s: the parent directory does not exist%s",
 			       path,
 			       S_ISDIR(c->mode) ? "; use -p to create it" : "");
+	if (!rv && cli_flag(c->cli, OPT_PERSIST))
+		rv = persist_wait(c->cli, path, true, 0);
 	if (!rv)
 		cli_tell_done(c->cli, c->text, path);
 	return rv;
@@ -74,17 +82,20 @@ int cmd_touch(struct cli *cli, int argc, char **argv)
 			     cli_each_path(cli, argc, argv, create_one, &c));
 }
 
-/* chmod, chown */
+/* chmod, chown, chgrp */
 
 struct set_attr_command {
 	struct cli *cli;
 	struct client_set_attr what;
 	char *text; /* success message; %s is the path */
+	const char
+		*symbolic; /* a mode that depends on the current one, or NULL */
 
 	const char *listed; /* the directory that is being listed */
 	/* With -R: a stack of the entries that remain to be changed. */
 	struct pending_entry {
 		uint64_t id;
+		uint32_t mode;
 		char *dir; /* its path if it is a directory, else NULL */
 	} * below;
 	size_t n, capacity;
@@ -100,6 +111,7 @@ static int keep_entry(void *arg, const struct dirent *e)
 	}
 	c->below[c->n++] = (struct pending_entry){
 		.id = e->attr.id,
+		.mode = e->attr.mode,
 		.dir = S_ISDIR(e->attr.mode) ? list_join(c->listed, &e->name)
 					     : NULL,
 	};
@@ -115,6 +127,18 @@ static int list_below(struct set_attr_command *c, const char *path)
 	return rv == -ENOTDIR || rv == -ENOENT ? 0 : rv;
 }
 
+static void choose_mode(struct set_attr_command *c, uint32_t current)
+{
+	if (c->symbolic && mode_text_apply(c->symbolic, cli_umask(), &current))
+		c->what.mode = current & 07777;
+}
+
+static int on_current_mode(void *arg, const struct dirent *e)
+{
+	choose_mode(arg, e->attr.mode);
+	return 0;
+}
+
 /* Changes everything below `path`.  Skips entries that were removed meanwhile,
  * and read-only mounts, which are not even listed. */
 static int change_below(struct set_attr_command *c, const char *path)
@@ -125,6 +149,7 @@ static int change_below(struct set_attr_command *c, const char *path)
 	while (c->n) {
 		b = c->below[--c->n];
 		c->what.at = (struct client_at){ b.id, "" };
+		choose_mode(c, b.mode);
 		if (!rv) {
 			rv = cli_call(c->cli, client_set_attr(&c->what), NULL,
 				      NULL);
@@ -141,10 +166,13 @@ static int change_below(struct set_attr_command *c, const char *path)
 static int change_one(void *arg, const char *path)
 {
 	struct set_attr_command *c = arg;
-	int rv;
+	int rv = c->symbolic
+			 ? list_self(c->cli, path, false, on_current_mode, c)
+			 : 0;
 
 	c->what.at = cli_at(path);
-	rv = cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
+	if (!rv)
+		rv = cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
 	if (!rv && cli_flag(c->cli, 'R'))
 		rv = change_below(c, path);
 	if (!rv)
@@ -165,12 +193,14 @@ static int change_all(struct set_attr_command *c, int argc, char **argv)
 int cmd_chmod(struct cli *cli, int argc, char **argv)
 {
 	struct set_attr_command c = { .cli = cli, .what.given = GIVEN_MODE };
-	const size_t digits = strspn(argv[0], "01234567");
 
-	if (argv[0][digits] || digits < 1 || digits > 4)
-		return cli_misuse(cli, "%s is not an octal mode such as 755",
+	if (!mode_text_apply(argv[0], 0, &c.what.mode))
+		return cli_misuse(cli,
+				  "%s is not an octal mode such as 755, or a "
+				  "symbolic mode such as u+x",
 				  argv[0]);
-	c.what.mode = (uint32_t)strtoul(argv[0], NULL, 8);
+	if (!mode_text_is_octal(argv[0]))
+		c.symbolic = argv[0];
 	c.text = mem_printf("Changed permission of %%s to %s", argv[0]);
 	return change_all(&c, argc, argv);
 }
@@ -235,5 +265,18 @@ int cmd_chown(struct cli *cli, int argc, char **argv)
 			    : c.what.given == GIVEN_GID ? "group"
 							: "owner:group",
 			    argv[0][0] == ':' ? argv[0] + 1 : argv[0]);
+	return change_all(&c, argc, argv);
+}
+
+int cmd_chgrp(struct cli *cli, int argc, char **argv)
+{
+	struct set_attr_command c = { .cli = cli };
+	char *owner = mem_printf(":%s", argv[0]);
+	const int rv = parse_owner(cli, owner, &c);
+
+	free(owner);
+	if (rv)
+		return rv;
+	c.text = mem_printf("Changed group of %%s to %s", argv[0]);
 	return change_all(&c, argc, argv);
 }

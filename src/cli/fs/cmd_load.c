@@ -22,8 +22,9 @@
 /* What is to be loaded: a path, or several, in batches. */
 struct load {
 	struct cli *cli;
-	char *name; /* the path, or the file with the list */
-	bool is_list;
+	char *name;          /* the path, or the file with the list */
+	bool is_list;        /* from a file, or the matches of a wildcard */
+	bool detach;         /* do not wait for the jobs */
 	schema_bytes *paths; /* those in the list, each to be freed */
 	size_t n_paths;
 	struct load_options how;
@@ -45,13 +46,23 @@ static void load_close(struct load *l)
 
 /* The list. */
 
+static int add_path(struct load *l, const char *word)
+{
+	char *path;
+	const int rv = cli_path(l->cli, word, &path);
+
+	if (rv)
+		return rv;
+	l->paths = mem_resize(l->paths, l->n_paths + 1, sizeof(*l->paths));
+	l->paths[l->n_paths++] = text_bytes(path);
+	return 0;
+}
+
 /* A path as it is: names may begin and end in blanks.  Windows copies paths in
  * quotes. */
 static int add_line(struct load *l, char *line)
 {
 	const size_t len = strlen(line);
-	char *path;
-	int rv;
 
 	if (line[strspn(line, " \t")] == '\0' || line[0] == '#')
 		return 0;
@@ -60,12 +71,7 @@ static int add_line(struct load *l, char *line)
 		line[len - 1] = '\0';
 		line++;
 	}
-	rv = cli_path(l->cli, line, &path);
-	if (rv)
-		return rv;
-	l->paths = mem_resize(l->paths, l->n_paths + 1, sizeof(*l->paths));
-	l->paths[l->n_paths++] = text_bytes(path);
-	return 0;
+	return add_path(l, line);
 }
 
 static int read_list(struct load *l)
@@ -187,7 +193,7 @@ static int submit(struct load *l)
 	struct jobs_seen seen;
 	int rv = load_options_read(l->cli, &l->how);
 
-	if (!rv && l->is_list)
+	if (!rv && l->is_list && !l->n_paths)
 		rv = read_list(l);
 
 	if (rv)
@@ -196,18 +202,24 @@ static int submit(struct load *l)
 	if (!rv && !l->is_list)
 		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
 	seen = (struct jobs_seen){ .ids = l->ids, .n = l->n_ids };
-	if (!rv && !cli_flag(l->cli, 's'))
+	if (!rv && !l->detach)
 		rv = jobs_watch(l->cli, &seen);
 	if (rv)
 		return cli_failed_at(l->cli, l->name);
-	if (!cli_flag(l->cli, 's'))
+	if (!l->detach)
 		return jobs_finish(l->cli, l->name, &seen);
 	if (l->cli->json)
 		return cli_print_json(l->cli, json_pack("{s:I}", "id",
 							(json_int_t)l->ids[0]));
-	fprintf(l->cli->out,
-		"Load '%s' is successfully submitted. JobId: %llu\n",
-		TEXT_PATH(l->name), (unsigned long long)l->ids[0]);
+	if (cli_flag(l->cli, OPT_ASYNC))
+		fprintf(l->cli->out,
+			"Submitted distLoad job successfully, jobControlId = "
+			"%llu\n",
+			(unsigned long long)l->ids[0]);
+	else
+		fprintf(l->cli->out,
+			"Load '%s' is successfully submitted. JobId: %llu\n",
+			TEXT_PATH(l->name), (unsigned long long)l->ids[0]);
 	return CLI_DONE;
 }
 
@@ -421,23 +433,31 @@ int cmd_load(struct cli *cli, int argc, char **argv)
 {
 	const char *index = cli_flag_value(cli, 'i');
 	const bool asks = cli_flag(cli, 'p'), stops = cli_flag(cli, OPT_STOP);
-	struct load l = { .cli = cli, .is_list = index != NULL };
+	struct load l = {
+		.cli = cli,
+		.is_list = index || cli->pattern,
+		.detach = cli_flag(cli, 's') || cli_flag(cli, OPT_ASYNC),
+	};
 	int rv = 0;
 
-	if ((argc == 1) == l.is_list)
+	if ((argc > 0) == (index != NULL))
 		return cli_misuse(cli, "expected either PATH or --index FILE");
-	if (asks + stops + (cli_flag(cli, 's') > 0) > 1)
+	if (asks + stops + l.detach > 1)
 		return cli_misuse(
 			cli,
 			"give only one of --submit, --progress and --stop");
-	if (!index && !asks && !stops && !cli_flag(cli, 's') &&
+	if (!l.is_list && !asks && !stops && !l.detach &&
 	    !load_options_given(cli) && via_mountpoint_needed(cli, argv[0]))
 		return via_mountpoint_load(cli, argv[0]);
 	if (index)
 		l.name = strcmp(index, "-") == 0 ? mem_str("-")
 						 : realpath(index, NULL);
+	else if (cli->pattern)
+		l.name = mem_str(cli->pattern);
 	else
 		rv = cli_path(cli, argv[0], &l.name);
+	for (int i = 0; cli->pattern && i < argc && !rv; i++)
+		rv = add_path(&l, argv[i]);
 	if (!rv && !l.name)
 		rv = cli_fail(cli, "%s: %m", index);
 	if (!rv)

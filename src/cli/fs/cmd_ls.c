@@ -142,12 +142,12 @@ static int on_sum_entry(void *arg, const struct dirent *e,
 	return 0;
 }
 
-static int sum_tree(struct sum *sum, const char *path)
+static int sum_tree(struct sum *sum, const char *path, list_visit_fn visit)
 {
 	struct list_walk w = {
 		.cli = sum->cli,
 		.recursive = true,
-		.visit = on_sum_entry,
+		.visit = visit,
 		.arg = sum,
 	};
 	int rv;
@@ -162,14 +162,10 @@ static int sum_tree(struct sum *sum, const char *path)
 /* As wide as Alluxio has them. */
 #define DU_COLUMNS "%-13s %-16s "
 
-static int du_one(void *arg, const char *path)
+static void du_print(struct sum *sum, const char *path)
 {
-	struct sum *sum = arg;
 	char bytes[32], cached[32], part[64];
-	int rv = sum_tree(sum, path);
 
-	if (rv < 0)
-		return rv;
 	if (sum->cli->json) {
 		cli_print_item(sum->cli,
 			       json_pack("{s:o, s:I, s:I, s:I}", "path",
@@ -177,7 +173,7 @@ static int du_one(void *arg, const char *path)
 					 (json_int_t)sum->files, "bytes",
 					 (json_int_t)sum->bytes, "cached",
 					 (json_int_t)sum->cached));
-		return rv;
+		return;
 	}
 	if (!sum->headed)
 		fprintf(sum->cli->out, DU_COLUMNS "Path\n", "File Size",
@@ -192,6 +188,27 @@ static int du_one(void *arg, const char *path)
 	fprintf(sum->cli->out, DU_COLUMNS, bytes, part);
 	text_name(sum->cli->out, path, strlen(path));
 	fputc('\n', sum->cli->out);
+}
+
+static int du_on_entry(void *arg, const struct dirent *e, const char *path)
+{
+	struct sum *sum = arg;
+
+	sum->files = sum->bytes = sum->cached = 0;
+	on_sum_entry(sum, e, path);
+	if (sum->files)
+		du_print(sum, path);
+	return 0;
+}
+
+static int du_one(void *arg, const char *path)
+{
+	struct sum *sum = arg;
+	const bool each = sum->cli->as_alluxio && !cli_flag(sum->cli, 's');
+	const int rv = sum_tree(sum, path, each ? du_on_entry : on_sum_entry);
+
+	if (rv >= 0 && !each)
+		du_print(sum, path);
 	return rv;
 }
 
@@ -208,7 +225,7 @@ static int count_one(void *arg, const char *path)
 {
 	struct sum *sum = arg;
 	char bytes[32];
-	int rv = sum_tree(sum, path);
+	int rv = sum_tree(sum, path, on_sum_entry);
 
 	if (rv < 0)
 		return rv;

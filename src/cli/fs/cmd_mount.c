@@ -327,6 +327,11 @@ static int mount_one(struct cli *cli, const char *path, const char *uri)
 	struct client_mount what;
 	int rv = mount_options_take(cli, &options);
 
+	/* Alluxio's mounts are writable by default, but web servers cannot be.
+	 */
+	if (cli->as_alluxio && !cli_flag(cli, 'r') &&
+	    strncmp(uri, "http", 4) != 0 && strncmp(uri, "webdav", 6) != 0)
+		mount_options_set(&options, WRITABLE_OPTION, "true");
 	if (!rv && cli_call(cli, client_mounts(), on_mounts_before, &m))
 		rv = cli_failed(cli);
 	if (!rv) {
@@ -349,7 +354,7 @@ static int mount_one(struct cli *cli, const char *path, const char *uri)
 
 int cmd_mount(struct cli *cli, int argc, char **argv)
 {
-	char *path;
+	char *path, *uri;
 	int rv;
 
 	if (argc == 1)
@@ -359,7 +364,7 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
 		return cli_call(cli, client_mounts(), on_mounts, cli)
 			       ? cli_failed(cli)
 			       : CLI_DONE;
-	if (!strstr(argv[1], "://"))
+	if (argv[1][0] != '/' && !strstr(argv[1], "://"))
 		return cli_misuse(
 			cli, "\"%s\" is not a URI such as s3://BUCKET/PREFIX",
 			argv[1]);
@@ -368,8 +373,10 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
 	rv = cli_path(cli, argv[0], &path);
 	if (rv)
 		return rv;
+	uri = mem_printf("%s%s", argv[1][0] == '/' ? "file://" : "", argv[1]);
 	rv = cli_connect(cli);
-	rv = rv ? cli_failed(cli) : mount_one(cli, path, argv[1]);
+	rv = rv ? cli_failed(cli) : mount_one(cli, path, uri);
+	free(uri);
 	free(path);
 	return rv;
 }

@@ -203,7 +203,7 @@ int cmd_set_quota(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	struct client_rule rule = { .given = GIVEN_QUOTA };
 
-	if (strcmp(argv[1], "none") != 0 &&
+	if (strcasecmp(argv[1], "none") != 0 &&
 	    text_parse_size(argv[1], &rule.rules.quota))
 		return cli_misuse(
 			cli,

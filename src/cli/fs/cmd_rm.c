@@ -86,7 +86,8 @@ static int may_remove(struct rm_command *r)
 			f.is_mount_point && !r->cache_only ? " from its storage"
 							   : "",
 			f.files ? ", including " : "", lost);
-	return f.files ? cli_confirm(r->cli, "%s: %s would be lost", r->path,
+	return f.files && !r->cli->as_alluxio
+		       ? cli_confirm(r->cli, "%s: %s would be lost", r->path,
 				     lost)
 		       : 0;
 }

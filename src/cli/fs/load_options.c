@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/commands.h"
@@ -63,6 +64,19 @@ static int take_hosts(struct cli *cli, int option, int file_option,
 	return 0;
 }
 
+static int take_local_host(struct cli *cli, schema_str *hosts)
+{
+	char name[256] = "";
+
+	if (hosts->len)
+		return cli_misuse(
+			cli,
+			"--local cannot be used with --hosts or --host-file");
+	gethostname(name, sizeof(name) - 1);
+	add_host(hosts, name);
+	return 0;
+}
+
 static int take_replication(struct cli *cli, uint32_t *copies)
 {
 	const char *s = cli_flag_value(cli, OPT_REPLICATION);
@@ -118,6 +132,8 @@ int load_options_read(struct cli *cli, struct load_options *out)
 		rv = take_bandwidth(cli, &out->bandwidth);
 	if (!rv)
 		rv = take_hosts(cli, OPT_HOSTS, OPT_HOST_FILE, &out->hosts);
+	if (!rv && cli_flag(cli, OPT_LOCAL))
+		rv = take_local_host(cli, &out->hosts);
 	if (!rv)
 		rv = take_hosts(cli, OPT_EXCLUDED_HOSTS, OPT_EXCLUDED_HOST_FILE,
 				&out->excluded);

@@ -456,6 +456,7 @@ WORDS = {
         "cat": None, "head": None, "tail": None,
         "checkConsistency": ["/cli"], "checksum": ["/cli/a.txt"],
         "chmod": ["644", "/cli"], "chown": ["0", "/cli"],
+        "chgrp": ["0", "/cli"], "getfacl": ["/cli"], "setfacl": ["-b", "/none"],
         "count": ["/cli"], "distributedLoad": ["/cli"], "du": ["/cli"],
         "explain": ["/cli/a.txt"], "free": ["/empty"],
         "getCapacityBytes": [], "getUsedBytes": [], "help": [], "leader": [],
@@ -478,7 +479,7 @@ WORDS = {
     "admin": {
         "backup": ["/none/backup"], "config": [], "decommission": ["1"],
         "doctor": [], "fsck": [], "rebalance": ["--no-wait"],
-        "recommission": ["1"], "removeWorker": ["1"],
+        "recommission": ["1"], "import-alluxio": ["/none"], "removeWorker": ["1"],
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],
         "logs": [],
         "quorum": [], "report": [], "scrub": [], "status": [],

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "api/webhdfs/acl_spec.h"
+#include "show/acl_spec.h"
 
 static struct acl_list lists[SCOPES];
 

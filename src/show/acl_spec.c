@@ -2,7 +2,7 @@
  * Converts between binary POSIX ACLs and Hadoop's text syntax, and applies ACL
  * edits by the rules of HDFS.
  */
-#include "api/webhdfs/acl_spec.h"
+#include "show/acl_spec.h"
 
 #include <endian.h>
 #include <errno.h>
