@@ -25,6 +25,7 @@ libcli_a_SOURCES += %D%/admin/cmd_journal.c
 libcli_a_SOURCES += %D%/admin/cmd_processes.c
 libcli_a_SOURCES += %D%/admin/cmd_quorum.c
 libcli_a_SOURCES += %D%/admin/cmd_remove_worker.c
+libcli_a_SOURCES += %D%/admin/quorum_view.c %D%/admin/quorum_view.h
 libcli_a_SOURCES += %D%/admin/cmd_report.c
 libcli_a_SOURCES += %D%/admin/cmd_scrub.c
 libcli_a_SOURCES += %D%/admin/cmd_top.c

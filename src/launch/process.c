@@ -121,12 +121,13 @@ static pid_t read_pid(int fd)
 	return (pid_t)atoi(text);
 }
 
+/* Overwrites the old number in place, which needs no free space. */
 static int write_pid(int fd)
 {
 	char text[32];
 	const int n = snprintf(text, sizeof(text), "%d\n", (int)getpid());
 
-	if (ftruncate(fd, 0) < 0 || pwrite(fd, text, (size_t)n, 0) != n)
+	if (pwrite(fd, text, (size_t)n, 0) != n || ftruncate(fd, n) < 0)
 		return errno ? -errno : -EIO;
 	return 0;
 }
@@ -219,6 +220,11 @@ int process_pid_write(const char *state_dir, struct err *err)
 		err_set(err, rv, "%s: %s", file, err_text(rv));
 	if (fd >= 0)
 		close(fd);
+	if (rv == -ENOSPC || rv == -EDQUOT) {
+		unlink(file);
+		process_warn(err->msg);
+		rv = 0;
+	}
 	free(file);
 	return rv;
 }

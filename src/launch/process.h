@@ -34,7 +34,9 @@ int process_make_dir(const char *dir, int mode, struct err *err) MUST_CHECK;
  */
 int process_lock(const char *dir, int *fd, struct err *err) MUST_CHECK;
 
-/* DIR/acached.pid: our own; removed only while it is still that. */
+/* DIR/acached.pid: our own; removed only while it is still that.  A full disk
+ * causes only a warning, so that the roles can start and wait for space.  `err`
+ * must not be NULL. */
 int process_pid_write(const char *state_dir, struct err *err) MUST_CHECK;
 void process_pid_remove(const char *state_dir);
 

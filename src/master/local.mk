@@ -95,9 +95,11 @@ libmaster_a_SOURCES += %D%/persist/waits.c
 libmaster_a_SOURCES += %D%/policy/expiry.c %D%/policy/expiry.h
 libmaster_a_SOURCES += %D%/policy/pin_space.c %D%/policy/pin_space.h
 
+libmaster_a_SOURCES += %D%/quorum/address_book.c %D%/quorum/address_book.h
 libmaster_a_SOURCES += %D%/quorum/compare.c %D%/quorum/compare.h
 libmaster_a_SOURCES += %D%/quorum/join.c %D%/quorum/join.h
 libmaster_a_SOURCES += %D%/quorum/leader_lease.c %D%/quorum/leader_lease.h
+libmaster_a_SOURCES += %D%/quorum/locator.c %D%/quorum/locator.h
 libmaster_a_SOURCES += %D%/quorum/message.c %D%/quorum/message.h
 libmaster_a_SOURCES += %D%/quorum/peers.c %D%/quorum/peers.h
 libmaster_a_SOURCES += %D%/quorum/reachable.c %D%/quorum/reachable.h

@@ -22,6 +22,8 @@
 #include "master/health/worker_names.h"
 #include "master/quorum/reachable.h"
 #include "master/serve/serve.h"
+#include "runtime/address.h"
+#include "runtime/address_match.h"
 #include "runtime/metrics.h"
 
 #define LOG_MODULE "master"
@@ -83,11 +85,12 @@ static void on_fetched(void *owner, int code, const struct err *err)
 	journal_fetched(m->journal, code, err);
 }
 
-static void fetch(void *owner, uint64_t index, const char *address)
+static void fetch(void *owner, uint64_t index, raft_id member)
 {
 	struct master *m = owner;
 
-	transfer_begin(&m->transfer, index, address);
+	transfer_begin(&m->transfer, index, member,
+		       locator_route(&m->locator, member, ""));
 }
 
 static void on_server_closed(void *owner)
@@ -247,13 +250,41 @@ static bool all_know(void *owner, enum journal_type type)
 	return true;
 }
 
-/* One of whom no address is known may be anywhere. */
-static bool answers(void *owner, raft_id member, const char *address)
+static bool is_own_address(const struct master *m, const char *address)
+{
+	const char *list = own_addresses(m);
+	bool found = false;
+	char *own;
+
+	while (!found && (own = address_list_next(&list))) {
+		found = address_match(own, address) != ADDRESS_DIFFERENT;
+		free(own);
+	}
+	return found;
+}
+
+/* Whether a server other than this master listens at one of the member's
+ * addresses.  A member without a known address may be running anywhere. */
+static bool answers(void *owner, raft_id member, const char *recorded)
 {
 	const struct master *m = owner;
-	const char *at = peers_address(m->peers, member, address);
+	const char *list = locator_route(&m->locator, member, recorded);
+	bool found = !*list;
+	char *address;
 
-	return !at || address_is_reachable(at);
+	while (!found && (address = address_list_next(&list))) {
+		found = !is_own_address(m, address) &&
+			address_is_reachable(address);
+		free(address);
+	}
+	return found;
+}
+
+static bool has_space(void *owner)
+{
+	const struct master *m = owner;
+
+	return !m->o.has_space || m->o.has_space(m->o.owner);
 }
 
 static uint64_t silent_ms(void *owner, raft_id member)
@@ -310,6 +341,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 	if (m->stopped) /* already on its way out: too late to serve */
 		return;
 	if (!code) {
+		m->removed = false;
 		learn_cluster(m);
 		set_leader(m, NULL);
 		m->term = term_begin(&o);
@@ -419,6 +451,7 @@ static void begin_to_join(struct master *m)
 		.identity = &m->identity,
 		.id = m->o.member,
 		.address = own_address(m),
+		.addresses = own_addresses(m),
 		.any = m->o.join,
 		.member = !m->o.joins,
 		.owner = m,
@@ -454,7 +487,23 @@ static void open_server(struct master *m)
 	rpc_server_on_closed(m->server, on_server_closed, m);
 	if (listen_all(m, &m->err))
 		loop_post(m->o.loop, &m->failed, on_failed);
-	m->roster.own_address = own_address(m);
+}
+
+static void open_locator(struct master *m)
+{
+	m->locator = (struct locator){
+		.loop = m->o.loop,
+		.identity = &m->identity,
+		.self = m->o.member,
+		.address = own_address(m),
+		.addresses = own_addresses(m),
+		.seeds = m->o.seeds,
+		.book = { .loop = m->o.loop,
+			  .pool = m->o.pool,
+			  .file = m->o.members_file },
+	};
+	locator_open(&m->locator);
+	m->roster.locator = &m->locator;
 }
 
 static void open_peers(struct master *m)
@@ -463,8 +512,7 @@ static void open_peers(struct master *m)
 		.loop = m->o.loop,
 		.identity = &m->identity,
 		.self = m->o.member,
-		.address = own_address(m),
-		.file = m->o.members_file,
+		.locator = &m->locator,
 		.receive = on_message,
 		.follows = follows,
 		.followed = on_followed,
@@ -486,6 +534,7 @@ static void open_journal(struct master *m)
 		.empty = m->o.empty,
 		.alone = m->o.alone,
 		.answers = answers,
+		.has_space = has_space,
 		.all_know = all_know,
 		.silent_ms = silent_ms,
 		.checkpoints = m->o.checkpoints,
@@ -564,9 +613,11 @@ struct master *master_start(const struct master_options *o)
 	list_init(&m->leader_waits);
 	list_init(&m->look.link);
 	open_server(m);
+	open_locator(m);
 	open_peers(m);
 	begin_to_join(m);
 	open_journal(m);
+	locator_start(&m->locator, m->journal);
 	return m;
 }
 
@@ -579,12 +630,14 @@ static void on_journal_closed(void *owner)
 	void *stopped_owner = m->stopped_owner;
 
 	if (m->server || !list_empty(&m->past) || m->transfer.busy ||
-	    m->join.busy || m->compare.state != COMPARE_IDLE) {
+	    m->join.busy || m->compare.state != COMPARE_IDLE ||
+	    !locator_stop(&m->locator)) {
 		stopped(stopped_owner, false);
 		return;
 	}
 	free(m->leader);
 	free(m->block_size_warning);
+	locator_close(&m->locator);
 	reports_close(&m->reports);
 	health_monitor_free(m->health);
 	worker_names_free(m->worker_names);
@@ -600,7 +653,7 @@ static void on_idle_look(struct timer *t)
 
 	on_look(t);
 	loop_timer_stop(&m->look);
-	if ((m->server || !list_empty(&m->past) ||
+	if ((!locator_stop(&m->locator) || m->server || !list_empty(&m->past) ||
 	     !transfer_stop(&m->transfer) || !join_stop(&m->join) ||
 	     !compare_stop(&m->compare)) &&
 	    loop_now_ms(m->o.loop) < m->idle_until_ms) {
@@ -672,6 +725,8 @@ int master_health(const struct master *m, struct err *err)
 {
 	if (m->stopped)
 		return err_set(err, -ESHUTDOWN, "the master is shutting down");
+	if (journal_waits_for_space(m->journal))
+		return err_set(err, -ENOSPC, "%s", master_no_space_text);
 	if (!m->serves)
 		return err_set(err, -EAGAIN, "the master is still starting");
 	if (m->removed)
@@ -683,6 +738,9 @@ int master_health(const struct master *m, struct err *err)
 
 bool master_is_alone(const struct master *m)
 {
+	/* The members are unknown until the journal has started. */
+	if (journal_waits_for_space(m->journal) && m->locator.book.n)
+		return false;
 	return !m->o.join && roster_is_single(&m->roster);
 }
 

@@ -20,6 +20,7 @@
 #include "master/journal/restore.h"
 #include "master/master.h"
 #include "rpc/transport.h"
+#include "runtime/address.h"
 #include "runtime/audit.h"
 #include "runtime/loop_uv.h"
 #include "runtime/metrics.h"
@@ -58,6 +59,7 @@ struct process {
 	char *socket;
 	const char *listen[LISTEN_MAX + 1];
 	const char *own[2];
+	const char **seeds; /* master.join, then master.addresses */
 	struct master *master;
 	struct audit *audit;
 	struct http_admin http;
@@ -243,6 +245,13 @@ static void on_tree(void *owner)
 	struct process *p = owner;
 
 	raft_disk_joined(p->disk);
+}
+
+static bool has_space(void *owner)
+{
+	const struct process *p = owner;
+
+	return raft_disk_can_start(p->disk);
 }
 
 static void on_waits(void *owner, const struct err *err)
@@ -478,6 +487,28 @@ static void list_addresses(struct process *p)
 	p->listen[n] = NULL;
 }
 
+/* The Unix sockets in master.addresses are left out: they lead to this host. */
+static const char **list_seeds(const struct config *c)
+{
+	const char **seeds;
+	size_t n = 0;
+	char **a;
+
+	for (a = c->master_join; *a; a++)
+		n++;
+	for (a = c->master_addresses; *a; a++)
+		n++;
+	seeds = mem_array(n + 1, sizeof(*seeds));
+	n = 0;
+	for (a = c->master_join; *a; a++)
+		seeds[n++] = *a;
+	for (a = c->master_addresses; *a; a++)
+		if (!address_is_unix(*a))
+			seeds[n++] = *a;
+	seeds[n] = NULL;
+	return seeds;
+}
+
 static void start(struct process *p)
 {
 	const struct raft_member *member = raft_disk_member(p->disk);
@@ -514,6 +545,7 @@ static void start(struct process *p)
 		.wall_ms = wall_ms,
 		.ready = on_ready,
 		.has_tree = on_tree,
+		.has_space = has_space,
 		.waits = on_waits,
 		.broken = on_broken,
 	};
@@ -523,6 +555,10 @@ static void start(struct process *p)
 	p->own[0] = p->env->state_dir;
 	gethostname(p->host, sizeof(p->host) - 1);
 	list_addresses(p);
+	o.seeds = p->seeds = list_seeds(c);
+	/* master.join may name only this master's own predecessor. */
+	if (o.join && o.joins)
+		o.join = o.seeds;
 	p->master = master_start(&o);
 	p->events.master = p->master;
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_leader);
@@ -544,6 +580,7 @@ static void close_all(struct process *p)
 	checkpoints_close(p->checkpoints);
 	secret_wipe(p->key, sizeof(p->key));
 	free(p->socket);
+	free(p->seeds);
 	free(p->raft_dir);
 	free(p->members_file);
 	free(p->workers_file);

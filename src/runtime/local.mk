@@ -1,6 +1,7 @@
 noinst_LIBRARIES += libruntime.a
 libruntime_a_SOURCES =
 libruntime_a_SOURCES += %D%/address.c %D%/address.h
+libruntime_a_SOURCES += %D%/address_match.c %D%/address_match.h
 libruntime_a_SOURCES += %D%/audit.c %D%/audit.h
 libruntime_a_SOURCES += %D%/buffer.c %D%/buffer.h
 libruntime_a_SOURCES += %D%/cache_space.c %D%/cache_space.h

@@ -69,6 +69,7 @@ void sim_master_start(struct sim_master *s)
 			  : s->member ? s->member
 				      : 1,
 		.listen = listen,
+		.seeds = s->seeds,
 		.host = "host",
 		.negative_ttl_ms = NEGATIVE_MS,
 		.owner = s,
@@ -100,7 +101,7 @@ void sim_master_start(struct sim_master *s)
 	o.durable = s->durable;
 	if (s->member) {
 		snprintf(s->address, sizeof(s->address), "%s",
-			 sim_address(s->member));
+			 sim_address(s->place ? s->place : s->member));
 		s->listen[0] = s->address;
 		o.has_address = true;
 		o.listen = s->listen;

@@ -28,10 +28,12 @@ struct sim_master {
 	uint64_t clock_back_ms;    /* its wall clock is so much behind */
 	unsigned member; /* of several: 1, 2, ...; its address is sim_address()
 			  */
-	uint64_t id;     /* raft's; 0: `member` */
-	bool joins;      /* it begins no cluster */
-	const char *join[2]; /* and asks this one to take it; or none */
-	unsigned torn;       /* writes under way that survive a crash */
+	unsigned place;  /* it has moved to sim_address(place); 0: it has not */
+	const char *const *seeds; /* see struct master_options */
+	uint64_t id;              /* raft's; 0: `member` */
+	bool joins;               /* it begins no cluster */
+	const char *join[2];      /* and asks this one to take it; or none */
+	unsigned torn;            /* writes under way that survive a crash */
 
 	struct sim_disk *disk;
 	struct loop *loop; /* NULL: it does not run */

@@ -66,6 +66,9 @@ void masters_disks_lie(enum sim_disk_lie what)
 
 static void slot_start(struct masters_sim *sim, unsigned i)
 {
+	static const char *const seeds[SLOTS + 1] = { "master1:1", "master2:1",
+						      "master3:1", "master4:1",
+						      "master5:1" };
 	struct slot *slot = &sim->slots[i];
 	struct sim_master *m = &slot->master;
 
@@ -73,6 +76,8 @@ static void slot_start(struct masters_sim *sim, unsigned i)
 	m->near = sim->near;
 	m->key = sim->key;
 	m->member = i + 1;
+	m->place = slot->place;
+	m->seeds = seeds;
 	m->id = i + 1 + (raft_id)slot->life * ID_STEP;
 	m->joins = i > 0 || slot->life > 0;
 	m->checkpoint_bytes = sim->checkpoint_bytes;
@@ -113,6 +118,16 @@ void slot_crash(struct masters_sim *sim, unsigned i, bool in_order)
 	sim->crashes++;
 }
 
+void slots_swap_addresses(struct masters_sim *sim, unsigned a, unsigned b)
+{
+	const unsigned place = sim->slots[a].place;
+
+	slot_crash(sim, a, false);
+	slot_crash(sim, b, false);
+	sim->slots[a].place = sim->slots[b].place;
+	sim->slots[b].place = place;
+}
+
 static struct journal *journal_of(const struct masters_sim *sim, unsigned i)
 {
 	const struct slot *slot = &sim->slots[i];
@@ -135,6 +150,21 @@ unsigned masters_leader(const struct masters_sim *sim)
 	return found;
 }
 
+/* A master that is down is replaced if a new one joins at its last address. */
+static bool slot_was_replaced(const struct masters_sim *sim, unsigned i)
+{
+	const unsigned leader = masters_leader(sim);
+	struct journal_member m;
+	unsigned at;
+
+	if (leader == SLOTS || sim->changer.what != CHANGE_NOTHING)
+		return false;
+	for (at = 0; journal_member(journal_of(sim, leader), at, &m); at++)
+		if (m.id == sim->slots[i].master.id)
+			return false;
+	return true;
+}
+
 /* Acts as the operator: restarts crashed masters, replaces removed ones, and
  * adds new ones to the quorum. */
 static void act_as_operator(struct masters_sim *sim)
@@ -155,6 +185,8 @@ static void act_as_operator(struct masters_sim *sim)
 			slot_crash(sim, i, false);
 		if (!slot->master.loop && loop_now_ms(sim->near) >= slot->up_ms)
 			slot_start(sim, i);
+		if (slot_was_replaced(sim, i))
+			slot->added = false;
 		if (!slot->added && slot->master.loop &&
 		    sim->changer.what == CHANGE_NOTHING) {
 			slot->added = true;
@@ -263,6 +295,8 @@ static void start(struct masters_sim *sim)
 	sim->storage[1] = fake_ufs_new("fake://b", 2);
 	for (i = 0; i < sim->n; i++)
 		sim_master_init(&sim->slots[i].master);
+	for (i = 0; i < SLOTS; i++)
+		sim->slots[i].place = i + 1;
 	sim->slots[0].added = true;
 	sim->changer.sim = sim;
 	changer_start(&sim->changer);

@@ -59,6 +59,7 @@ struct changer {
 	struct timer timer;
 	enum changer_what what; /* the change in progress */
 	unsigned slot;
+	char id[17]; /* of its master, in hexadecimal */
 	uint64_t began_ms;
 	unsigned done;
 };
@@ -73,6 +74,7 @@ void changer_close(struct changer *c);
 /* A machine for a master. */
 struct slot {
 	struct sim_master master;
+	unsigned place; /* its address is sim_address(place) */
 	bool added;     /* it has been added to the quorum */
 	bool retired;   /* removed; to be replaced with an empty disk */
 	bool paused;    /* as by SIGSTOP */
@@ -108,6 +110,9 @@ void masters_client_close(struct masters_sim *sim, struct loop *l,
 unsigned masters_leader(const struct masters_sim *sim);
 /* Stops or crashes a master.  It restarts after a random delay. */
 void slot_crash(struct masters_sim *sim, unsigned i, bool in_order);
+/* Crashes the masters of two slots, and exchanges their addresses.  Slots
+ * beyond `n` are unused. */
+void slots_swap_addresses(struct masters_sim *sim, unsigned a, unsigned b);
 void slot_pause(struct masters_sim *sim, unsigned i, bool paused);
 
 /* masters_faults.c */

@@ -1,7 +1,7 @@
 /*
  * Injects random faults into the quorum simulation (masters.h): partitions,
- * lost messages, slow and failing disks, pauses, crashes and membership
- * changes.
+ * lost messages, slow and failing disks, pauses, crashes, new addresses and
+ * membership changes.
  */
 
 #include <inttypes.h>
@@ -162,6 +162,9 @@ void masters_faults(struct masters_sim *sim)
 		randomize_disk(sim, which);
 	} else if (what < 43) {
 		rare_fault(sim, which);
+	} else if (what < 44) {
+		log_fault(sim, "moves", which);
+		slots_swap_addresses(sim, which, (unsigned)random_below(SLOTS));
 	}
 }
 

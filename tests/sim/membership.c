@@ -4,6 +4,8 @@
  */
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 
 #include "lib/sim.h"
 #include "sim/masters.h"
@@ -43,8 +45,9 @@ static void on_done(struct cluster_call *call, int code,
 static void ask(struct changer *c)
 {
 	const struct sim_master *m = &c->sim->slots[c->slot].master;
-	const char *address = sim_address(m->member);
+	const char *address = sim_address(c->sim->slots[c->slot].place);
 
+	snprintf(c->id, sizeof(c->id), "%016" PRIx64, m->id);
 	if (loop_now_ms(c->loop) > c->began_ms + HANG_MS && c->sim->calm)
 		fail("master %u: a change does not end: %s", m->member,
 		     c->call.err.msg);
@@ -52,7 +55,7 @@ static void ask(struct changer *c)
 		client_run(c->client, &c->call,
 			   client_add_master(m->id, address), on_done);
 	else if (c->what == CHANGE_REMOVE)
-		client_run(c->client, &c->call, client_remove_master(address),
+		client_run(c->client, &c->call, client_remove_master(c->id),
 			   on_done);
 	else
 		client_run(c->client, &c->call, client_hand_over(address),

@@ -6,96 +6,17 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/cli.h"
+#include "cli/admin/quorum_view.h"
 #include "cli/text.h"
-#include "show/cluster.h"
+#include "runtime/address.h"
 
-#define TIMEOUT_MS 2000
-
-/* One master's view of the quorum.  The strings are owned by this struct. */
-struct quorum_view {
-	uint64_t self, leader, term;
-	uint8_t cluster[16];
-	struct quorum_member {
-		uint64_t id, index, heard_ms;
-		bool votes;
-		char *address;
-	} * members;
-	size_t n;
-	json_t *json; /* of the members */
-};
-
-static void quorum_free(struct quorum_view *q)
-{
-	size_t i;
-
-	for (i = 0; i < q->n; i++)
-		free(q->members[i].address);
-	free(q->members);
-	json_decref(q->json);
-	*q = (struct quorum_view){ 0 };
-}
-
-static int on_quorum(void *arg, const void *reply)
-{
-	const struct quorum_reply *r = reply;
-	struct quorum_view *q = arg;
-	size_t i;
-
-	quorum_free(q);
-	q->self = r->self;
-	q->leader = r->leader;
-	q->term = r->term;
-	q->json = masters_json(r);
-	if (r->cluster.len == sizeof(q->cluster))
-		memcpy(q->cluster, r->cluster.ptr, sizeof(q->cluster));
-	q->n = r->members.n;
-	q->members = mem_array(q->n, sizeof(*q->members));
-	for (i = 0; i < q->n; i++) {
-		const struct member_info *m = &r->members.at[i];
-
-		q->members[i] = (struct quorum_member){
-			.id = m->id,
-			.index = m->index,
-			.heard_ms = m->heard_ms,
-			.votes = m->votes,
-			.address = mem_strn(m->address.ptr, m->address.len),
-		};
-	}
-	return 0;
-}
-
-static const struct quorum_member *find(const struct quorum_view *q,
-					uint64_t id)
-{
-	size_t i;
-
-	for (i = 0; i < q->n; i++)
-		if (q->members[i].id == id)
-			return &q->members[i];
-	return NULL;
-}
-
-/* Fetches the view of any master, then that of the leader if it can be reached.
- * Every master knows the members, but only the leader knows their state. */
-static int fetch_quorum(struct cli *cli, struct quorum_view *q)
-{
-	const struct quorum_member *leader;
-	char *address;
-	int rv = cli_call(cli, client_quorum(), on_quorum, q);
-
-	if (rv || q->leader == q->self)
-		return rv;
-	leader = find(q, q->leader);
-	if (!leader || !*leader->address)
-		return 0;
-	address = mem_str(leader->address);
-	cli_call_at(cli, address, TIMEOUT_MS, client_quorum(), on_quorum, q);
-	free(address);
-	return 0;
-}
+#define SILENT_MS 2000 /* after this, a master counts as not responding */
+/* How long `add` waits for the leader to hear from the master. */
+#define CONTACT_MS 10000
+#define POLL_MS    100
 
 /* ---- info ---- */
 
@@ -114,7 +35,7 @@ static bool is_known(const struct quorum_view *q, const struct quorum_member *m)
 static uint64_t behind(const struct quorum_view *q,
 		       const struct quorum_member *m)
 {
-	const struct quorum_member *self = find(q, q->self);
+	const struct quorum_member *self = quorum_view_member(q, q->self);
 
 	return self && self->index > m->index ? self->index - m->index : 0;
 }
@@ -141,7 +62,7 @@ static int info(struct cli *cli)
 	struct quorum_view q = { 0 };
 	size_t i;
 
-	if (fetch_quorum(cli, &q))
+	if (quorum_view_fetch(cli, &q))
 		return cli_failed(cli);
 	if (cli->json) {
 		cli_print_json(cli, json_pack("{s:o, s:O}", "term",
@@ -156,7 +77,7 @@ static int info(struct cli *cli)
 	if (!q.leader)
 		cli_warn(cli, "there is no leader: a majority of the masters "
 			      "must be able to reach each other");
-	quorum_free(&q);
+	quorum_view_free(&q);
 	return CLI_DONE;
 }
 
@@ -169,11 +90,11 @@ int cmd_master_info(struct cli *cli, int argc ATTR_UNUSED,
 	const char *address, *comma = "";
 	size_t i;
 
-	if (fetch_quorum(cli, &q)) {
+	if (quorum_view_fetch(cli, &q)) {
 		json_decref(all);
 		return cli_failed(cli);
 	}
-	leader = find(&q, q.leader);
+	leader = quorum_view_member(&q, q.leader);
 	address = leader ? leader->address : "none";
 	if (!cli->json)
 		fprintf(cli->out, "Current leader master: %s\nAll masters: [",
@@ -194,7 +115,7 @@ int cmd_master_info(struct cli *cli, int argc ATTR_UNUSED,
 	else
 		fprintf(cli->out, "]\n");
 	json_decref(all);
-	quorum_free(&q);
+	quorum_view_free(&q);
 	return CLI_DONE;
 }
 
@@ -202,14 +123,7 @@ int cmd_master_info(struct cli *cli, int argc ATTR_UNUSED,
 
 static int on_added(void *arg, const void *reply)
 {
-	const struct join_reply *r = reply;
-	struct cli *cli = arg;
-
-	if (cli->json)
-		cli_print_json(cli, json_pack("{s:o}", "masters",
-					      text_json_number(r->members)));
-	else
-		fprintf(cli->out, "masters: %" PRIu64 "\n", r->members);
+	*(uint64_t *)arg = ((const struct join_reply *)reply)->members;
 	return 0;
 }
 
@@ -228,28 +142,134 @@ static int on_removed(void *arg, const void *reply)
 	return 0;
 }
 
-static int add(struct cli *cli, const char *address)
+/* Whether the leader has heard from the member in the last `ms`. */
+static bool quorum_hears(const struct quorum_view *q, uint64_t id, uint64_t ms)
+{
+	const struct quorum_member *m = quorum_view_member(q, id);
+
+	return m && q->self == q->leader && m->heard_ms < ms;
+}
+
+/* A master learns its cluster id only from a leader.  Until then, its members
+ * show where it belongs. */
+static bool quorum_is_foreign(const struct quorum_view *ours,
+			      const struct quorum_view *theirs)
 {
 	static const uint8_t none[16];
-	struct quorum_view ours = { 0 }, theirs = { 0 };
-	int rv = cli_call(cli, client_quorum(), on_quorum, &ours);
+	size_t i;
 
-	if (rv)
-		return cli_failed(cli);
-	rv = cli_call_at(cli, address, TIMEOUT_MS, client_quorum(), on_quorum,
-			 &theirs);
-	if (!rv && memcmp(theirs.cluster, none, 16) != 0 &&
-	    memcmp(theirs.cluster, ours.cluster, 16) != 0)
-		rv = err_set(
-			&cli->err, -ESTALE,
+	if (memcmp(theirs->cluster, none, sizeof(none)) != 0)
+		return memcmp(theirs->cluster, ours->cluster, sizeof(none)) !=
+		       0;
+	for (i = 0; i < theirs->n; i++)
+		if (quorum_view_member(ours, theirs->members[i].id))
+			return false;
+	return theirs->n > 0;
+}
+
+/* A member that the leader does not hear from may be added again: that tells
+ * the leader its address. */
+static int quorum_check_add(const struct quorum_view *ours,
+			    const struct quorum_view *theirs, struct err *err)
+{
+	if (quorum_view_member(ours, theirs->self) &&
+	    (ours->self != ours->leader ||
+	     quorum_hears(ours, theirs->self, SILENT_MS)))
+		return err_set(err, -EEXIST,
+			       "this master is already the member %016" PRIx64
+			       " of the quorum, so nothing was changed",
+			       theirs->self);
+	if (!ours->leader)
+		return err_set(
+			err, ERR_NOT_LEADER,
+			"cannot add a master while there is no leader: a "
+			"majority of the masters must be able to reach "
+			"each other");
+	if (quorum_is_foreign(ours, theirs))
+		return err_set(
+			err, -ESTALE,
 			"this master belongs to another cluster; start a new "
 			"master with --join and an empty state directory");
+	return 0;
+}
+
+/* The member gets the address that it advertises.  The leader also tries the
+ * one that was typed. */
+static int quorum_send_add(struct cli *cli, const struct quorum_view *theirs,
+			   const char *typed, uint64_t *members)
+{
+	struct client_operation add = client_add_master(
+		theirs->self, *theirs->address ? theirs->address : typed);
+	char all[2048];
+
+	snprintf(all, sizeof(all), "%s", theirs->addresses);
+	address_list_add(all, sizeof(all), typed);
+	add.request.join.addresses = (schema_str){ all, strlen(all) };
+	return cli_call(cli, add, on_added, members);
+}
+
+static int quorum_await_contact(struct cli *cli, struct quorum_view *q,
+				uint64_t id)
+{
+	unsigned waited_ms;
+	int rv;
+
+	for (waited_ms = 0; waited_ms < CONTACT_MS; waited_ms += POLL_MS) {
+		rv = quorum_view_fetch(cli, q);
+		if (rv || quorum_hears(q, id, SILENT_MS))
+			return rv;
+		usleep(POLL_MS * 1000);
+	}
+	return err_set(&cli->err, -ETIMEDOUT,
+		       "this master is listed as the member %016" PRIx64
+		       ", but the leader does not hear from it: make sure that "
+		       "the two can connect to each other, or remove it",
+		       id);
+}
+
+static int quorum_add(struct cli *cli, const char *address)
+{
+	struct quorum_view ours = { 0 }, theirs = { 0 };
+	uint64_t members = 0;
+	int rv;
+
+	if (quorum_view_fetch(cli, &ours))
+		return cli_failed(cli);
+	rv = quorum_view_fetch_at(cli, address, &theirs);
 	if (!rv)
-		rv = cli_call(cli, client_add_master(theirs.self, address),
-			      on_added, cli);
-	quorum_free(&ours);
-	quorum_free(&theirs);
-	return rv ? cli_failed_at(cli, address) : CLI_DONE;
+		rv = quorum_check_add(&ours, &theirs, &cli->err);
+	if (!rv)
+		rv = quorum_send_add(cli, &theirs, address, &members);
+	if (!rv)
+		rv = quorum_await_contact(cli, &ours, theirs.self);
+	quorum_view_free(&ours);
+	quorum_view_free(&theirs);
+	if (rv)
+		return cli_failed_at(cli, address);
+	if (cli->json)
+		cli_print_json(cli, json_pack("{s:o}", "masters",
+					      text_json_number(members)));
+	else
+		fprintf(cli->out, "masters: %" PRIu64 "\n", members);
+	return CLI_DONE;
+}
+
+/* The port may be left out. */
+static int quorum_add_typed(struct cli *cli, const char *text)
+{
+	struct address typed;
+	char *address;
+	int status;
+
+	if (address_parse(&typed, text, NULL))
+		return cli_misuse(cli, "expected HOST or HOST:PORT, not \"%s\"",
+				  text);
+	if (typed.port == ADDRESS_NO_PORT)
+		typed.port = ADDRESS_MASTER_PORT;
+	address = address_format(&typed);
+	status = quorum_add(cli, address);
+	free(address);
+	return status;
 }
 
 static int on_leader(void *arg, const void *reply)
@@ -266,10 +286,26 @@ static int on_leader(void *arg, const void *reply)
 	return 0;
 }
 
-static int run(struct cli *cli, struct client_operation operation,
-	       cli_reply_fn fn)
+/* The leader gets the member's id, which stays valid if addresses change while
+ * the call is retried. */
+static int quorum_change(struct cli *cli, const char *master,
+			 struct client_operation (*operation)(const char *id),
+			 cli_reply_fn fn)
 {
-	return cli_call(cli, operation, fn, cli) ? cli_failed(cli) : CLI_DONE;
+	struct quorum_view q = { 0 };
+	char id[17] = "";
+	uint64_t member;
+	int rv = *master ? quorum_view_fetch(cli, &q) : 0;
+
+	if (!rv && *master) {
+		rv = quorum_view_lookup(&q, master, &member, &cli->err);
+		if (!rv)
+			snprintf(id, sizeof(id), "%016" PRIx64, member);
+	}
+	quorum_view_free(&q);
+	if (!rv)
+		rv = cli_call(cli, operation(id), fn, cli);
+	return rv ? cli_failed(cli) : CLI_DONE;
 }
 
 int cmd_quorum(struct cli *cli, int argc, char **argv)
@@ -280,7 +316,7 @@ int cmd_quorum(struct cli *cli, int argc, char **argv)
 	if (strcmp(what, "info") == 0 && argc < 2)
 		return info(cli);
 	if (strcmp(what, "transfer") == 0)
-		return run(cli, client_hand_over(master), on_leader);
+		return quorum_change(cli, master, client_hand_over, on_leader);
 	if (strcmp(what, "add") != 0 && strcmp(what, "remove") != 0)
 		return cli_misuse(
 			cli,
@@ -290,6 +326,7 @@ int cmd_quorum(struct cli *cli, int argc, char **argv)
 		return cli_misuse(cli, "MASTER is required; `acached admin "
 				       "quorum` lists the masters");
 	return strcmp(what, "add") == 0
-		       ? add(cli, master)
-		       : run(cli, client_remove_master(master), on_removed);
+		       ? quorum_add_typed(cli, master)
+		       : quorum_change(cli, master, client_remove_master,
+				       on_removed);
 }

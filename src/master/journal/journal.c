@@ -12,6 +12,7 @@
 #include "runtime/log.h"
 
 #define CHECKPOINT_BYTES (UINT64_C(32) << 20)
+#define SPACE_POLL_MS    500
 #define INSTALL_MS       10000 /* then raft asks again: it may have been lost */
 
 void journal_finish(struct journal_req *req, int code)
@@ -213,15 +214,16 @@ static void all_applied(struct journal *j)
 	journal_submit(j, &r, &j->cluster, on_cluster);
 }
 
-/* If libraft could make no segment at its start, it takes no entry, and only an
- * entry has it try again.  So a master that is alone gives it the barrier all
- * the same, which is written when there is room. */
+/* If libraft could not allocate a segment at its start, it reports no capacity,
+ * and only a new entry makes it try again.  But a leader accepts no entry while
+ * a majority has no capacity.  The barrier therefore bypasses that check, and
+ * each member writes it as soon as its disk has space. */
 static int ask_barrier(struct journal *j)
 {
 	const unsigned short threshold = j->raft.capacity_threshold;
 	int rv = raft_barrier(&j->raft, &j->lead.barrier, NULL);
 
-	if (rv != RAFT_NOSPACE || j->raft.configuration.n != 1)
+	if (rv != RAFT_NOSPACE)
 		return rv;
 	log_warn("journal is waiting for free disk space", "entries=%u", 1u);
 	raft_set_capacity_threshold(&j->raft, 0);
@@ -383,6 +385,7 @@ void journal_close(struct journal *j, void (*closed)(void *owner), void *owner)
 	j->closing = true;
 	loop_timer_stop(&j->retry);
 	loop_timer_stop(&j->late);
+	loop_timer_stop(&j->space_poll);
 	j->closed = closed;
 	j->closed_owner = owner;
 	if (!install_close(j))
@@ -444,10 +447,41 @@ static void on_failed(struct task *t)
 		tell_ready(j, j->err.code);
 }
 
+static void journal_begin(struct journal *j)
+{
+	const int rv = start_raft(j);
+
+	if (!rv)
+		return;
+	j->broken = true;
+	if (!j->err.code)
+		err_set(&j->err, -EIO, "journal: %s: %s", raft_strerror(rv),
+			raft_errmsg(&j->raft));
+	loop_post(j->o.loop, &j->tell, on_failed);
+}
+
+static void journal_poll_space(struct timer *t)
+{
+	struct journal *j = container_of(t, struct journal, space_poll);
+
+	if (!j->o.has_space(j->o.owner)) {
+		loop_timer_start(j->o.loop, t, SPACE_POLL_MS,
+				 journal_poll_space);
+		return;
+	}
+	log_info("journal has free disk space again", "member=%016llx",
+		 j->o.member);
+	journal_begin(j);
+}
+
+bool journal_waits_for_space(const struct journal *j)
+{
+	return !list_empty(&j->space_poll.link);
+}
+
 struct journal *journal_start(const struct journal_options *o)
 {
 	struct journal *j = mem_alloc(sizeof(*j));
-	int rv;
 
 	j->o = *o;
 	if (!j->o.checkpoint_bytes)
@@ -457,6 +491,7 @@ struct journal *journal_start(const struct journal_options *o)
 	list_init(&j->saves);
 	list_init(&j->retry.link);
 	list_init(&j->late.link);
+	list_init(&j->space_poll.link);
 	list_init(&j->transfer_timeout.link);
 	recent_init(&j->recent);
 	if (!msgpack_zone_init(&j->zone, 8192))
@@ -469,13 +504,14 @@ struct journal *journal_start(const struct journal_options *o)
 		.restore = journal_restore,
 	};
 	j->ns = namespace_create(o->arena->base, o->arena->size);
-	rv = start_raft(j);
-	if (rv) {
-		j->broken = true;
-		if (!j->err.code)
-			err_set(&j->err, -EIO, "journal: %s: %s",
-				raft_strerror(rv), raft_errmsg(&j->raft));
-		loop_post(o->loop, &j->tell, on_failed);
+	if (o->has_space && !o->has_space(o->owner)) {
+		/* libraft could not even record a term or a vote. */
+		log_warn("journal is waiting for free disk space", "entries=%u",
+			 0u);
+		loop_timer_start(o->loop, &j->space_poll, SPACE_POLL_MS,
+				 journal_poll_space);
+	} else {
+		journal_begin(j);
 	}
 	return j;
 }

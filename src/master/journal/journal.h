@@ -58,9 +58,12 @@ struct journal_options {
 	/* With `alone`: whether a member, which raft has at `address`, may be
 	 * there all the same; may block. */
 	bool (*answers)(void *owner, raft_id member, const char *address);
-	/* Brings the checkpoint `index` of the member at `address` to
-	 * `checkpoints`, then calls journal_fetched().  One at a time. */
-	void (*fetch)(void *owner, uint64_t index, const char *address);
+	/* Downloads the checkpoint `index` from `member` into `checkpoints`,
+	 * then calls journal_fetched().  One at a time. */
+	void (*fetch)(void *owner, uint64_t index, raft_id member);
+	/* Whether the disk has enough free space to start Raft.  Polled until
+	 * it has.  NULL: it has. */
+	bool (*has_space)(void *owner);
 	/* After each command, before its own callback; replays too. */
 	void (*applied)(void *owner, const struct journal_record *record,
 			const struct namespace_result *res);
@@ -71,6 +74,10 @@ struct journal_options {
 
 /* Reads what is on disk; ready() comes later, also with a failure. */
 struct journal *journal_start(const struct journal_options *o);
+
+/* Whether Raft has not started yet, because has_space() returns false.  The
+ * journal knows no members meanwhile, and drops all messages. */
+bool journal_waits_for_space(const struct journal *j);
 
 /* Takes nothing more, and fails what is not committed with -ESHUTDOWN (what is
  * in flight may be committed all the same). */
@@ -105,7 +112,7 @@ bool journal_member(const struct journal *j, unsigned i,
 struct journal_change {
 	raft_id id;
 	const char *address; /* NULL: it is removed */
-	/* 0: it is so.  -EADDRINUSE: another member has that address. */
+	/* 0: the change is committed. */
 	void (*done)(struct journal_change *c, int code);
 	struct list link;
 	struct task task;

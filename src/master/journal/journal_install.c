@@ -51,7 +51,7 @@ void install_continue(struct journal *j)
 	    j->closing)
 		return;
 	j->install.state = INSTALL_FETCHES;
-	j->o.fetch(j->o.owner, j->install.index, j->install.address);
+	j->o.fetch(j->o.owner, j->install.index, j->install.message.server_id);
 }
 
 void install_begin(struct journal *j, struct raft_message *m)

@@ -102,6 +102,7 @@ struct journal {
 	bool looking; /* `look` is posted */
 	bool started; /* raft is: close it */
 	bool broken, stopped, closing;
+	struct timer space_poll; /* runs until the disk has space to start */
 	struct task look, tell;
 	struct err err;
 	void (*closed)(void *owner);

@@ -11,6 +11,8 @@
 #include "master/journal/journal_state.h"
 
 #include <errno.h>
+#include <stdio.h>
+#include <string.h>
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -74,11 +76,28 @@ static void finish_change(struct journal_change *c, int code)
 	c->done(c, code);
 }
 
+/* libraft refuses an address that is in its configuration, although the member
+ * that joined with it may have moved since.  The id then stands in for the
+ * address, which the masters learn from each other. */
+static int members_add(struct journal *j, const struct journal_change *c)
+{
+	const struct raft_configuration *conf = &j->raft.configuration;
+	const char *address = c->address;
+	char id[24];
+	unsigned i;
+
+	snprintf(id, sizeof(id), "%016llx", c->id);
+	for (i = 0; i < conf->n; i++)
+		if (strcmp(conf->servers[i].address, c->address) == 0)
+			address = id;
+	return raft_add(&j->raft, &j->change, c->id, address, NULL);
+}
+
 static int code_of(int rv)
 {
-	return rv == RAFT_DUPLICATEADDRESS ? -EADDRINUSE
-	       : rv == RAFT_NOTLEADER      ? ERR_NOT_LEADER
-					   : -EIO;
+	return rv == RAFT_NOSPACE     ? -ENOSPC
+	       : rv == RAFT_NOTLEADER ? ERR_NOT_LEADER
+				      : -EIO;
 }
 
 static void advance_change(struct journal *j, struct journal_change *c)
@@ -90,7 +109,7 @@ static void advance_change(struct journal *j, struct journal_change *c)
 	if (!c->address && s)
 		rv = raft_remove(&j->raft, &j->change, c->id, NULL);
 	else if (c->address && !s)
-		rv = raft_add(&j->raft, &j->change, c->id, c->address, NULL);
+		rv = members_add(j, c);
 	else {
 		finish_change(c, 0);
 		return;

@@ -23,6 +23,7 @@
 #include "runtime/log.h"
 
 #define SEGMENT_BYTES ((size_t)16 << 20)
+#define START_BYTES   ((size_t)1 << 20)
 #define LEVEL_ERROR   1
 #define LEVEL_WARN    2
 
@@ -317,17 +318,35 @@ static int set_vote(struct raft_io *io, raft_id id)
 					       : d->set_vote(io, id);
 }
 
+/* Allocates a temporary file, which unlike statvfs() also respects quotas. */
+static int raft_disk_try_allocate(const char *dir, size_t bytes, bool *opened)
+{
+	int fd = open(dir, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600), code = 0;
+
+	if (fd < 0 || fallocate(fd, 0, 0, (off_t)bytes) < 0)
+		code = -errno;
+	*opened = fd >= 0;
+	if (fd >= 0)
+		close(fd);
+	return code;
+}
+
+bool raft_disk_can_start(const struct raft_disk *d)
+{
+	bool opened;
+	const int code = raft_disk_try_allocate(d->dir, START_BYTES, &opened);
+
+	return code != -ENOSPC && code != -EDQUOT;
+}
+
 /* What libraft would try for ever and say nothing: a segment is made before the
  * first entry, and snapshots by O_TMPFILE. */
 static int check_room(const char *dir, struct err *err)
 {
-	int fd = open(dir, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600), code = 0;
+	bool opened;
+	const int code = raft_disk_try_allocate(dir, SEGMENT_BYTES, &opened);
 
-	if (fd < 0 || fallocate(fd, 0, 0, SEGMENT_BYTES) < 0)
-		code = -errno;
-	if (fd >= 0)
-		close(fd);
-	else if (code == -EOPNOTSUPP || code == -EISDIR)
+	if (!opened && (code == -EOPNOTSUPP || code == -EISDIR))
 		log_warn("file system does not support O_TMPFILE",
 			 "dir=%s effect=\"%s\"", dir,
 			 "no checkpoints can be taken, so the journal keeps "

@@ -49,6 +49,9 @@ struct raft_io *raft_disk_io(struct raft_disk *d);
 /* Its code is 0, or there was a log and is no room for more: libraft looks for
  * that every ten seconds and says nothing. */
 const struct err *raft_disk_room(const struct raft_disk *d);
+/* Whether the disk now has space for libraft's small files, such as those with
+ * the term and the vote.  libraft cannot start without. */
+bool raft_disk_can_start(const struct raft_disk *d);
 const struct raft_member *raft_disk_member(const struct raft_disk *d);
 /* After raft has closed the io, or if it never had it. */
 void raft_disk_close(struct raft_disk *d);

@@ -54,7 +54,9 @@ static void send_digest(struct compare *c)
 	c->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(c->loop) + SEND_MS, .fd = -1
 	};
-	rpc_call(rpc_client_new(c->loop, member_address(c->roster, &member),
+	rpc_call(rpc_client_new(c->loop,
+				locator_route(c->roster->locator, member.id,
+					      member.address),
 				c->identity),
 		 RPC_MASTER_METHOD(digest), &c->pending, &c->mine,
 		 on_digest_sent);

@@ -3,11 +3,14 @@
 #include "master/quorum/join.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "rpc/method.h"
+#include "runtime/address.h"
+#include "runtime/address_match.h"
 
 #define CALL_TIMEOUT_MS 3000
 #define RETRY_MS        500
@@ -47,6 +50,7 @@ static void send_call(struct join *j, const char *address,
 {
 	j->busy = true;
 	j->rpc = rpc_client_new(j->loop, address, j->identity);
+	rpc_client_expect(j->rpc, RPC_MASTER, 0);
 	j->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(j->loop) + CALL_TIMEOUT_MS,
 		.fd = -1,
@@ -68,18 +72,63 @@ static void on_joined(struct rpc_pending *p, int code,
 		j->done(j->owner, 0, NULL);
 }
 
-/* Returns the leader's address, which the caller frees; NULL if unknown. */
-static char *leader_of(const struct quorum_reply *r)
+/* Returns the leader's addresses, which the caller frees; NULL if unknown. */
+static char *leader_of(const struct join *j, const struct quorum_reply *r)
 {
 	const struct member_info *m;
 	size_t i;
 
+	if (r->leader == r->self)
+		return mem_str(j->any[j->next]);
 	for (i = 0; i < r->members.n; i++) {
 		m = &r->members.at[i];
+		if (m->id == r->leader && m->addresses.len)
+			return mem_strn(m->addresses.ptr, m->addresses.len);
 		if (m->id == r->leader && m->address.len)
 			return mem_strn(m->address.ptr, m->address.len);
 	}
 	return NULL;
+}
+
+/* Returns the member whose advertised address is `address`, or NULL. */
+static const struct member_info *join_member_at(const struct quorum_reply *r,
+						const char *address)
+{
+	const struct member_info *m;
+	char known[300];
+	size_t i;
+
+	for (i = 0; i < r->members.n; i++) {
+		m = &r->members.at[i];
+		if (!m->address.len)
+			continue;
+		snprintf(known, sizeof(known), "%.*s", (int)m->address.len,
+			 m->address.ptr);
+		if (address_match(known, address) != ADDRESS_DIFFERENT)
+			return m;
+	}
+	return NULL;
+}
+
+/*
+ * Returns the address to join with.  The leader replaces the member that has
+ * this address.  If the predecessor is known by another address of this master,
+ * that one is used: release 0.2.0 recorded IP addresses instead of names.  The
+ * advertised address then follows with the first Raft message.
+ */
+static schema_str join_address(const struct join *j,
+			       const struct quorum_reply *r)
+{
+	const struct member_info *predecessor = NULL;
+	const char *list = join_member_at(r, j->address) ? "" : j->addresses;
+	char *address;
+
+	while (!predecessor && (address = address_list_next(&list))) {
+		predecessor = join_member_at(r, address);
+		free(address);
+	}
+	return predecessor ? predecessor->address
+			   : (schema_str){ j->address, strlen(j->address) };
 }
 
 /* For a master that is already a member: checks that the reply is from its own
@@ -110,9 +159,9 @@ static void check_cluster_id(struct join *j, const struct quorum_reply *r)
 static void on_quorum(struct rpc_pending *p, int code, const void *reply)
 {
 	struct join *j = container_of(p, struct join, pending);
-	const struct join_request req = {
+	struct join_request req = {
 		.id = j->id,
-		.address = { j->address, strlen(j->address) },
+		.addresses = { j->addresses, strlen(j->addresses) },
 	};
 	struct err err;
 	char *leader;
@@ -125,12 +174,13 @@ static void on_quorum(struct rpc_pending *p, int code, const void *reply)
 		check_cluster_id(j, reply);
 		return;
 	}
-	leader = leader_of(reply);
+	leader = leader_of(j, reply);
 	if (!leader) {
 		err_set(&err, ERR_NOT_LEADER, "that cluster has no leader yet");
 		attempt_failed(j, ERR_NOT_LEADER, &err);
 		return;
 	}
+	req.address = join_address(j, reply);
 	disconnect(j);
 	send_call(j, leader, RPC_MASTER_METHOD(join), &req, on_joined);
 	free(leader);

@@ -16,6 +16,7 @@ struct join {
 	const struct rpc_identity *identity;
 	uint64_t id;
 	const char *address;    /* where other masters reach this one */
+	const char *addresses;  /* all of its addresses, separated by commas */
 	const char *const *any; /* addresses of members, NULL-terminated */
 	bool member; /* already a member: only compare the cluster ids */
 	void *owner;

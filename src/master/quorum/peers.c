@@ -1,10 +1,9 @@
 /* Sends raft messages to the other masters in pieces, reassembles theirs, and
- * tracks their addresses and last contact (peers.h). */
+ * tracks the last contact with each (peers.h). */
 #include "master/quorum/peers.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,6 +19,13 @@
 /* Reconnect after this long without a reply.  After an outage, TCP's
  * retransmission backoff could delay the old connection for seconds. */
 #define STUCK_MS 1000
+#define MOVED_MS                                                    \
+	200 /* the same, if the member was found at another address \
+	     */
+/* Each attempt to connect resolves the member's name.  After failures for
+ * FAILING_MS, the attempts are therefore PAUSE_MS apart. */
+#define FAILING_MS 1000
+#define PAUSE_MS   250
 /* Limits on what is in flight to one member; further messages are dropped.  A
  * single message may exceed them. */
 #define BYTES_MAX   ((size_t)8 << 20)
@@ -31,7 +37,6 @@ struct peer_master {
 	struct list link;
 	raft_id id;
 
-	char *announced; /* the address that it announced; or NULL */
 	uint64_t heard_ms;
 	uint32_t records;
 	uint64_t followed_ms, followed_term; /* see peers_followed_ms() */
@@ -42,6 +47,10 @@ struct peer_master {
 	uint64_t progress_ms; /* time of the connect or of the last reply */
 	size_t bytes;         /* in flight */
 	unsigned calls;
+	bool misdirected; /* another master answered on this connection */
+	/* The first and the last of the failures since the last contact; 0 if
+	 * there was none. */
+	uint64_t first_failure_ms, last_failure_ms;
 
 	/* Incoming: the message that is being reassembled. */
 	uint64_t number;
@@ -83,38 +92,6 @@ static struct peer_master *get_peer(struct peers *p, raft_id id)
 	return m;
 }
 
-/* Loads the addresses that were announced before this process started. */
-static void load_addresses(struct peers *p)
-{
-	FILE *f = p->o.file ? fopen(p->o.file, "re") : NULL;
-	char address[300];
-	raft_id id;
-
-	while (f && fscanf(f, "%16llx %299s", &id, address) == 2)
-		if (!get_peer(p, id)->announced)
-			get_peer(p, id)->announced = mem_str(address);
-	if (f)
-		fclose(f);
-}
-
-static void save_addresses(const struct peers *p)
-{
-	char *fresh = p->o.file ? mem_printf("%s.new", p->o.file) : NULL;
-	FILE *f = fresh ? fopen(fresh, "we") : NULL;
-	const struct peer_master *m;
-	const struct list *l;
-
-	for (l = p->all.next; f && l != &p->all; l = l->next) {
-		m = list_entry(l, struct peer_master, link);
-		if (m->announced)
-			fprintf(f, "%016llx %s\n", m->id, m->announced);
-	}
-	if (fresh && (!f || fclose(f) != 0 || rename(fresh, p->o.file) < 0))
-		log_warn("cannot save the masters' addresses",
-			 "file=%s error=\"%m\"", p->o.file);
-	free(fresh);
-}
-
 struct peers *peers_new(const struct peers_options *o)
 {
 	struct peers *p = mem_alloc(sizeof(*p));
@@ -124,7 +101,6 @@ struct peers *peers_new(const struct peers_options *o)
 	/* Avoid the numbers of our previous process, of whose last message a
 	 * peer may still hold a part. */
 	p->number = loop_now_ms(o->loop) << 20;
-	load_addresses(p);
 	return p;
 }
 
@@ -137,7 +113,6 @@ static void free_if_closed(struct peers *p)
 		return;
 	while ((link = list_pop_front(&p->all))) {
 		m = list_entry(link, struct peer_master, link);
-		free(m->announced);
 		free(m->address);
 		free(m->in);
 		free(m);
@@ -184,15 +159,28 @@ static void note_follower(struct raft_send *s, const struct raft_reply *reply)
 		s->peers->o.followed(s->peers->o.owner);
 }
 
+static void peer_failed(struct peers *p, struct peer_master *m, int code)
+{
+	m->misdirected |= code == -ENXIO;
+	m->last_failure_ms = loop_now_ms(p->o.loop);
+	if (!m->first_failure_ms)
+		m->first_failure_ms = m->last_failure_ms;
+	locator_doubt(p->o.locator, m->address);
+}
+
 static void on_sent(struct rpc_pending *pending, int code, const void *reply)
 {
 	struct raft_send *s = container_of(pending, struct raft_send, pending);
 	struct peers *p = s->peers;
 
-	if (!code)
+	if (!code) {
+		s->to->first_failure_ms = 0;
 		note_follower(s, reply);
-	else if (pending->answered && code == -EPERM && !p->closed)
+	} else if (!p->closed && pending->answered && code == -EPERM) {
 		p->o.removed(p->o.owner);
+	} else if (!p->closed && code != -ECANCELED) {
+		peer_failed(p, s->to, code);
+	}
 	if (!code || pending->answered)
 		s->to->progress_ms = loop_now_ms(p->o.loop);
 	s->to->bytes -= s->len;
@@ -202,25 +190,40 @@ static void on_sent(struct rpc_pending *pending, int code, const void *reply)
 	free_if_closed(p);
 }
 
-/* The announced address wins over the raft configuration: the member may have
- * moved, and the first master of a cluster may have had no address. */
-static bool connect_to(struct peers *p, struct peer_master *m,
-		       const char *address)
+static bool peer_is_paused(const struct peer_master *m, uint64_t now_ms)
+{
+	return m->first_failure_ms &&
+	       now_ms - m->first_failure_ms >= FAILING_MS &&
+	       now_ms - m->last_failure_ms < PAUSE_MS;
+}
+
+/* Returns whether there is a connection to send on.  A connection that works is
+ * kept, even if the locator now prefers another address. */
+static bool peer_connect(struct peers *p, struct peer_master *m,
+			 const char *recorded)
 {
 	const uint64_t now_ms = loop_now_ms(p->o.loop);
+	const char *route = locator_route(p->o.locator, m->id, recorded);
+	const bool moved = !m->rpc || strcmp(m->address, route) != 0;
+	const bool stuck = m->calls && now_ms - m->progress_ms >=
+					       (moved ? MOVED_MS : STUCK_MS);
 
-	if (m->announced)
-		address = m->announced;
-	if (m->rpc && strcmp(m->address, address) == 0 &&
-	    (!m->calls || now_ms - m->progress_ms < STUCK_MS))
-		return true;
-	if (!strchr(address, ':'))
+	if (!moved && peer_is_paused(m, now_ms))
 		return false;
+	if (m->rpc && !stuck && !m->misdirected &&
+	    (!moved || rpc_client_is_ready(m->rpc)))
+		return true;
+	if (!*route)
+		return false;
+	if (m->rpc && stuck)
+		locator_doubt(p->o.locator, m->address);
 	if (m->rpc)
 		rpc_client_close(m->rpc);
 	free(m->address);
-	m->address = mem_str(address);
-	m->rpc = rpc_client_new(p->o.loop, address, p->o.identity);
+	m->address = mem_str(route);
+	m->rpc = rpc_client_new(p->o.loop, route, p->o.identity);
+	rpc_client_expect(m->rpc, RPC_MASTER, 0);
+	m->misdirected = false;
 	m->progress_ms = now_ms;
 	return true;
 }
@@ -228,9 +231,11 @@ static bool connect_to(struct peers *p, struct peer_master *m,
 static void send_piece(struct peers *p, struct peer_master *to, const char *at,
 		       size_t len, size_t offset, bool more, uint64_t term)
 {
+	const struct locator *own = p->o.locator;
 	const struct raft_request req = {
 		.from = p->o.self,
-		.address = { p->o.address, strlen(p->o.address) },
+		.address = { own->address, strlen(own->address) },
+		.addresses = { own->addresses, strlen(own->addresses) },
 		.to = to->id,
 		.number = p->number,
 		.offset = offset,
@@ -264,7 +269,7 @@ void peers_send(struct peers *p, const struct raft_message *m)
 	if (p->closed)
 		return;
 	to = get_peer(p, m->server_id);
-	if (!connect_to(p, to, m->server_address) || to->bytes > BYTES_MAX ||
+	if (!peer_connect(p, to, m->server_address) || to->bytes > BYTES_MAX ||
 	    to->calls > CALLS_MAX)
 		return;
 	msgpack_sbuffer_init(&buf);
@@ -318,20 +323,6 @@ static void reset_buffer(struct peer_master *m)
 	m->in_capacity = 0;
 }
 
-static void note_address(struct peers *p, struct peer_master *from,
-			 const schema_str *address)
-{
-	const schema_str announced = { from->announced,
-				       from->announced ? strlen(from->announced)
-						       : 0 };
-
-	if (from->announced && schema_str_same(&announced, address))
-		return;
-	free(from->announced);
-	from->announced = mem_strn(address->ptr, address->len);
-	save_addresses(p);
-}
-
 static void receive(struct peers *p, struct peer_master *from,
 		    const struct raft_request *req, const void *buf, size_t len)
 {
@@ -344,10 +335,11 @@ static void receive(struct peers *p, struct peer_master *from,
 			 err.msg);
 		return;
 	}
-	note_address(p, from, &req->address);
+	locator_note(p->o.locator, req->from, req->address, req->addresses);
+	from->first_failure_ms = 0;
 	from->heard_ms = loop_now_ms(p->o.loop);
 	m.server_id = req->from;
-	m.server_address = from->announced;
+	m.server_address = locator_address(p->o.locator, req->from, "");
 	p->o.receive(p->o.owner, &m);
 }
 
@@ -357,7 +349,7 @@ void peers_take(struct peers *p, struct rpc_call *call,
 	struct raft_reply reply = { .taken = true };
 	struct peer_master *m;
 
-	/* The sender may mean an earlier member that had this address. */
+	/* The sender may mean another member that had this address. */
 	if (p->closed || req->to != p->o.self) {
 		rpc_fail(call, -ENXIO,
 			 "this master has a different member id, or is "
@@ -374,16 +366,6 @@ void peers_take(struct peers *p, struct rpc_call *call,
 	}
 	reply.follows = p->o.follows(p->o.owner, req->from);
 	rpc_reply(call, &reply);
-}
-
-const char *peers_address(const struct peers *p, raft_id id,
-			  const char *configured)
-{
-	const struct peer_master *m = lookup_peer(p, id);
-
-	if (m && m->announced)
-		return m->announced;
-	return strchr(configured, ':') ? configured : NULL;
 }
 
 uint32_t peers_records(const struct peers *p, raft_id id)

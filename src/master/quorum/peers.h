@@ -1,15 +1,16 @@
 /*
  * The transport for raft messages between masters.
  *
- * A message is sent as one or more `raft` calls.  The destination is the
- * address that the member last announced, or else its address in the raft
- * configuration. A message that cannot be sent is dropped; raft retransmits it.
- * Runs on the master's loop.
+ * A message is sent as one or more `raft` calls, to the address that the
+ * locator has for the member (locator.h).  Each call names the sender and the
+ * receiver by id, and any other master refuses it.  A message that cannot be
+ * sent is dropped; raft retransmits it.  Runs on the master's loop.
  */
 #pragma once
 
 #include <raft.h>
 
+#include "master/quorum/locator.h"
 #include "rpc/client.h"
 #include "rpc/server.h"
 
@@ -19,10 +20,7 @@ struct peers_options {
 	struct loop *loop;
 	const struct rpc_identity *identity;
 	raft_id self;
-	const char *address; /* where other masters reach this one */
-	/* Stores the announced addresses, one "ID ADDRESS" per line; or NULL.
-	 */
-	const char *file;
+	struct locator *locator; /* also has the addresses of this master */
 	/* Delivers a message, and passes ownership as journal_receive()
 	 * expects. */
 	void (*receive)(void *owner, struct raft_message *m);
@@ -42,11 +40,6 @@ void peers_close(struct peers *p);
 
 /* Copies the message, which the caller may free afterwards. */
 void peers_send(struct peers *p, const struct raft_message *m);
-
-/* Returns a member's address, given its address in the raft configuration; NULL
- * if unknown.  Valid for this loop iteration. */
-const char *peers_address(const struct peers *p, raft_id id,
-			  const char *configured);
 
 /* The highest journal record type that the member can apply; 0 if it has sent
  * nothing yet. */

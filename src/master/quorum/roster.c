@@ -6,12 +6,16 @@
 const char *member_address(const struct roster *r,
 			   const struct journal_member *member)
 {
-	const char *address;
+	return member->self ? r->locator->address
+			    : locator_address(r->locator, member->id,
+					      member->address);
+}
 
-	if (member->self)
-		return r->own_address;
-	address = peers_address(r->peers, member->id, member->address);
-	return address ? address : "";
+const char *member_addresses(const struct roster *r,
+			     const struct journal_member *member)
+{
+	return member->self ? r->locator->addresses
+			    : locator_addresses(r->locator, member->id);
 }
 
 bool member_responds(const struct roster *r,

@@ -2,8 +2,8 @@
  * The masters of the quorum as one master sees them: their addresses, and
  * whether they respond.
  *
- * The membership comes from the journal (journal_member()), and the contact
- * information from the connections to the peers (peers.h).
+ * The membership comes from the journal (journal_member()), the addresses from
+ * the locator (locator.h), and the last contact from the connections (peers.h).
  */
 #pragma once
 
@@ -13,12 +13,15 @@
 struct roster {
 	struct journal *journal;
 	struct peers *peers;
-	const char *own_address; /* "" if this master has only a Unix socket */
+	struct locator *locator;
 };
 
-/* Returns "" if the address is unknown.  Valid for this loop iteration. */
+/* The member's advertised address, and the list of all its addresses.  Both
+ * return "" if unknown.  Valid for this loop iteration. */
 const char *member_address(const struct roster *r,
 			   const struct journal_member *member);
+const char *member_addresses(const struct roster *r,
+			     const struct journal_member *member);
 
 /* Whether the member is this master, or sent a message in the last 2 s. */
 bool member_responds(const struct roster *r,

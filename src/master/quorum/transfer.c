@@ -84,9 +84,12 @@ static void on_piece(struct rpc_pending *p, int code, const void *reply)
 
 static void request_piece(struct transfer *t)
 {
-	const struct checkpoint_request req = { .index = t->index,
-						.offset = t->offset,
-						.len = TRANSFER_PIECE };
+	const struct checkpoint_request req = {
+		.index = t->index,
+		.offset = t->offset,
+		.len = TRANSFER_PIECE,
+		.member = t->member,
+	};
 
 	t->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(t->loop) + CALL_TIMEOUT_MS,
@@ -99,15 +102,18 @@ static void request_piece(struct transfer *t)
 		 on_piece);
 }
 
-void transfer_begin(struct transfer *t, uint64_t index, const char *address)
+void transfer_begin(struct transfer *t, uint64_t index, uint64_t member,
+		    const char *address)
 {
 	t->busy = true;
+	t->member = member;
 	t->index = index;
 	t->offset = t->size = 0;
 	t->progress_ms = loop_now_ms(t->loop);
 	t->err = (struct err){ 0 };
 	t->piece = mem_resize(NULL, TRANSFER_PIECE, 1);
 	t->rpc = rpc_client_new(t->loop, address, t->identity);
+	rpc_client_expect(t->rpc, RPC_MASTER, 0);
 	list_init(&t->retry.link);
 	request_piece(t);
 }

@@ -26,6 +26,7 @@ struct transfer {
 
 	/* private */
 	bool busy, calling, stopped;
+	uint64_t member; /* the master that has the checkpoint */
 	uint64_t index, offset, size;
 	uint64_t progress_ms; /* time of the start or of the last piece */
 	struct rpc_client *rpc;
@@ -37,7 +38,8 @@ struct transfer {
 };
 
 /* done() is called later, never before this returns. */
-void transfer_begin(struct transfer *t, uint64_t index, const char *address);
+void transfer_begin(struct transfer *t, uint64_t index, uint64_t member,
+		    const char *address);
 /* Suppresses done().  Returns false while a call or a write is still in flight;
  * call it again shortly. */
 bool transfer_stop(struct transfer *t);

@@ -6,6 +6,7 @@
  * `acached admin backup`.
  */
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -60,17 +61,22 @@ static bool is_master(const struct rpc_call *call)
 
 void serve_checkpoint(void *role, struct rpc_call *call, const void *request)
 {
+	const struct checkpoint_request *req = request;
 	struct master *m = role;
 	struct piece_read *op;
 
 	if (!require_cluster_key(call))
 		return;
+	if (req->member && req->member != m->o.member) {
+		rpc_fail(call, -ENXIO, "this master has a different member id");
+		return;
+	}
 	journal_keep_checkpoint(m->journal,
 				is_master(call) ? KEEP_MS : BACKUP_KEEP_MS);
 	op = mem_alloc(sizeof(*op));
 	op->call = call;
 	op->checkpoints = m->o.checkpoints;
-	op->req = *(const struct checkpoint_request *)request;
+	op->req = *req;
 	if (op->req.len > TRANSFER_PIECE)
 		op->req.len = TRANSFER_PIECE;
 	workpool_submit(m->o.pool, m->o.loop, &op->task, read_piece, on_read);

@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "master/serve/serve.h"
+#include "runtime/address_match.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -60,7 +61,9 @@ void serve_raft(void *role, struct rpc_call *call, const void *request)
 
 	if (!require_master(call))
 		return;
-	if (m->term && !is_member(m, req->from))
+	/* A sender that meant another master must not conclude that it was
+	 * removed: it may belong to another cluster. */
+	if (m->term && req->to == m->o.member && !is_member(m, req->from))
 		rpc_fail(call, -EPERM,
 			 "the sender is not a member of the quorum");
 	else
@@ -100,6 +103,8 @@ static void reply_quorum(const struct master *m, struct rpc_call *call)
 		.term = journal_term(m->journal),
 		.members.at = members,
 		.cluster = { m->identity.cluster, sizeof(m->identity.cluster) },
+		.address = str_of(own_address(m)),
+		.addresses = str_of(own_addresses(m)),
 	};
 	struct journal_member member;
 	unsigned i;
@@ -110,6 +115,8 @@ static void reply_quorum(const struct master *m, struct rpc_call *call)
 		members[i] = (struct member_info){
 			.id = member.id,
 			.address = str_of(member_address(&m->roster, &member)),
+			.addresses =
+				str_of(member_addresses(&m->roster, &member)),
 			.votes = member.votes,
 			.index = member.index,
 		};
@@ -194,8 +201,19 @@ void quorum_changed(struct master *m)
 void serve_quorum(void *role, struct rpc_call *call, const void *request)
 {
 	const struct quorum_request *req = request;
+	const struct rpc_peer *peer = rpc_call_peer(call);
+	struct master *m = role;
 	struct leader_wait *w;
 
+	/* An empty list of members would make clients forget the others. */
+	if (journal_waits_for_space(m->journal)) {
+		rpc_fail(call, ERR_NOT_LEADER, "%s", master_no_space_text);
+		return;
+	}
+	if (peer->has_key && peer->role == RPC_MASTER &&
+	    req->from != m->o.member && is_member(m, req->from))
+		locator_note(&m->locator, req->from, req->address,
+			     req->addresses);
 	if (!req->wait) {
 		reply_quorum(role, call);
 		return;
@@ -223,8 +241,8 @@ struct member_op {
 	struct master *m;
 	struct rpc_call *call;
 	raft_id id;
-	char *address;  /* of the joining master */
-	unsigned tries; /* attempts to transfer leadership */
+	char *address, *addresses; /* of the joining master */
+	unsigned tries;            /* attempts to transfer leadership */
 };
 
 static struct member_op *op_new(struct term *t, struct rpc_call *call,
@@ -241,6 +259,7 @@ static struct member_op *op_new(struct term *t, struct rpc_call *call,
 static void op_free(struct member_op *op)
 {
 	free(op->address);
+	free(op->addresses);
 	free(op);
 }
 
@@ -260,6 +279,9 @@ static void on_joined(struct journal_change *c, int code)
 		fail(op, code);
 		return;
 	}
+	if (c->id != op->m->o.member)
+		locator_note(&op->m->locator, c->id, str_of(op->address),
+			     str_of(op->addresses));
 	while (journal_member(op->m->journal, (unsigned)reply.members, &m))
 		reply.members++;
 	log_info("a master joined", "member=%016" PRIx64 " address=%s",
@@ -268,30 +290,38 @@ static void on_joined(struct journal_change *c, int code)
 	op_free(op);
 }
 
-/* `name` is the member's address, or its id in hexadecimal. */
-static int find_member(struct term *t, schema_str name,
+/* `name` is the member's address, or its id in hexadecimal.  Fails the call
+ * unless exactly one member matches: a member that is down may still be listed
+ * with an address that another one has now. */
+static int find_member(struct term *t, schema_str name, struct rpc_call *call,
 		       struct journal_member *out)
 {
 	const struct master *m = t->o.owner;
+	struct journal_member member;
 	schema_str id, address;
+	unsigned i, n = 0;
 	char hex[17];
-	unsigned i;
 
-	for (i = 0; journal_member(t->o.journal, i, out); i++) {
-		snprintf(hex, sizeof(hex), "%016llx", out->id);
+	for (i = 0; journal_member(t->o.journal, i, &member); i++) {
+		snprintf(hex, sizeof(hex), "%016llx", member.id);
 		id = str_of(hex);
-		address = str_of(member_address(&m->roster, out));
+		address = str_of(member_address(&m->roster, &member));
 		if (name.len && (schema_str_same(&name, &id) ||
-				 schema_str_same(&name, &address)))
-			return 0;
+				 schema_str_same(&name, &address))) {
+			*out = member;
+			n++;
+		}
 	}
+	if (n == 1)
+		return 0;
+	if (n)
+		rpc_fail(call, -EINVAL,
+			 "%.*s matches %u masters: give the ID instead",
+			 (int)name.len, name.ptr, n);
+	else
+		rpc_fail(call, -ENOENT, "the quorum has no master %.*s",
+			 (int)name.len, name.ptr);
 	return -ENOENT;
-}
-
-static void no_such_member(struct rpc_call *call, schema_str name)
-{
-	rpc_fail(call, -ENOENT, "the quorum has no master %.*s", (int)name.len,
-		 name.ptr);
 }
 
 /* Fails the call unless the remaining voters have a responsive majority and no
@@ -363,39 +393,88 @@ static void on_replaced(struct journal_change *c, int code)
 	add_member(op);
 }
 
-/* A master that restarts with an empty disk has a new id.  It replaces the
- * member with the same address, which cannot return. */
-static bool find_replaced(struct term *t, const struct join_request *req,
-			  struct journal_member *out)
+/* Returns the number of members that match `address` best, and one of them. */
+static unsigned find_namesakes(const struct master *m, const char *address,
+			       struct journal_member *out)
 {
-	return find_member(t, req->address, out) == 0 && out->id != req->id;
+	enum address_match match, best = ADDRESS_SHORT_NAME;
+	struct journal_member member;
+	unsigned i, n = 0;
+
+	for (i = 0; journal_member(m->journal, i, &member); i++) {
+		match = address_match(member_address(&m->roster, &member),
+				      address);
+		if (match < best)
+			continue;
+		n = match > best ? 1 : n + 1;
+		best = match;
+		*out = member;
+	}
+	return n;
+}
+
+/*
+ * A master that starts with an empty disk has a new id, so it never votes in
+ * the name of its predecessor.  It replaces the member with the same address.
+ * Sets *replaced to that member's id, if there is one.  Fails the call if the
+ * member cannot be replaced now.
+ */
+static int find_replaced(struct term *t, const struct member_op *op,
+			 raft_id *replaced)
+{
+	struct journal_member old;
+	const unsigned n = is_member(op->m, op->id)
+				   ? 0
+				   : find_namesakes(op->m, op->address, &old);
+
+	if (!n)
+		return 0;
+	if (n > 1) {
+		rpc_fail(
+			op->call, -EADDRINUSE,
+			"%u masters are listed with the address %s: remove the "
+			"one that this master replaces, by its ID",
+			n, op->address);
+		return -EADDRINUSE;
+	}
+	if (old.self ||
+	    peers_silent_ms(op->m->peers, old.id) < JOURNAL_ELECTION_MS) {
+		rpc_fail(op->call, -EADDRINUSE,
+			 "the master %016llx has the address %s and is still "
+			 "running: stop it, or give the new master another "
+			 "address",
+			 old.id, op->address);
+		return -EADDRINUSE;
+	}
+	*replaced = old.id;
+	return check_removal(t, &old, op->call);
 }
 
 void serve_join(void *role, struct rpc_call *call, const void *request)
 {
 	const struct join_request *req = request;
-	struct journal_member old;
 	struct term *t = role;
 	struct member_op *op;
-	bool replaces;
+	raft_id replaced = 0;
 
 	if (!require_cluster_key(call))
 		return;
-	replaces = find_replaced(t, req, &old);
-	if (replaces && old.self) {
-		rpc_fail(call, -EADDRINUSE,
-			 "the leader already uses this address");
+	if (!req->id || !req->address.len) {
+		rpc_fail(call, -EINVAL,
+			 "a master needs an id and a TCP address to join");
 		return;
 	}
-	if (replaces && check_removal(t, &old, call))
-		return;
 	op = op_new(t, call, req->id);
 	op->address = mem_strn(req->address.ptr, req->address.len);
-	if (!replaces) {
+	op->addresses = req->addresses.len ? mem_strn(req->addresses.ptr,
+						      req->addresses.len)
+					   : mem_str("");
+	if (find_replaced(t, op, &replaced))
+		op_free(op);
+	else if (replaced)
+		remove_member(op, replaced, on_replaced);
+	else
 		add_member(op);
-		return;
-	}
-	remove_member(op, old.id, on_replaced);
 }
 
 /* ---- removal ---- */
@@ -431,11 +510,8 @@ void serve_remove_member(void *role, struct rpc_call *call, const void *request)
 	struct member_op *op;
 	int rv;
 
-	if (find_member(t, req->member, &member)) {
-		no_such_member(call, req->member);
-		return;
-	}
-	if (check_removal(t, &member, call))
+	if (find_member(t, req->member, call, &member) ||
+	    check_removal(t, &member, call))
 		return;
 	op = op_new(t, call, member.id);
 	if (!member.self) {
@@ -487,10 +563,8 @@ void serve_hand_over(void *role, struct rpc_call *call, const void *request)
 	struct member_op *op;
 	int rv;
 
-	if (req->member.len && find_member(t, req->member, &member)) {
-		no_such_member(call, req->member);
+	if (req->member.len && find_member(t, req->member, call, &member))
 		return;
-	}
 	if (member.self) { /* already the leader */
 		reply.leader = str_of(own_address(t->o.owner));
 		rpc_reply(call, &reply);

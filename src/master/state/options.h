@@ -22,6 +22,9 @@ struct master_options {
 	 * belongs to if it has a log.  NULL-terminated; or NULL. */
 	const char *const *join;
 	bool joins; /* it has no log yet, and must join */
+	/* Configured addresses at which to look for members that have moved.
+	 * NULL-terminated; or NULL. */
+	const char *const *seeds;
 	bool alone; /* see struct journal_options */
 	struct checkpoints *checkpoints;
 	struct arena *arena;
@@ -42,6 +45,7 @@ struct master_options {
 
 	void *owner; /* passed to the callbacks */
 	uint64_t (*wall_ms)(void *owner);
+	bool (*has_space)(void *owner); /* see struct journal_options */
 	/* Called once: with 0 when this master leads or follows a leader, with
 	 * an error if it never will. */
 	void (*ready)(void *owner, int code, const struct err *err);

@@ -22,6 +22,7 @@ struct master {
 	struct master_options o;
 	struct rpc_identity identity;
 	struct journal *journal;
+	struct locator locator;
 	struct peers *peers;
 	struct roster roster;
 	struct transfer transfer; /* downloads the leader's checkpoint */
@@ -65,7 +66,7 @@ struct master {
 	void *stopped_owner;
 };
 
-extern const char master_removed_text[];
+extern const char master_removed_text[], master_no_space_text[];
 
 /* Fails a call that only the leader can serve, and names the leader if it is
  * known. */

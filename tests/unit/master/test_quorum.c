@@ -145,7 +145,6 @@ static void join(unsigned i, unsigned through)
 	snprintf(address, sizeof(address), "%s", sim_address(through + 1));
 	f.q.at[i].join[0] = address;
 	start(i);
-	f.q.at[i].join[0] = NULL;
 }
 
 static void a_removed_master_is_notified(void **state ATTR_UNUSED)
