@@ -105,6 +105,23 @@ static void monitor_note_checkpoints(struct health_monitor *h,
 	h->checkpoint_failures = j->checkpoint_failures;
 }
 
+static void monitor_on_probed(struct journal_req *req,
+			      const struct namespace_result *res ATTR_UNUSED)
+{
+	free(req);
+}
+
+/* The journal notices free space only when it writes, so give it a record that
+ * changes nothing. */
+static void monitor_probe_journal(struct health_monitor *h)
+{
+	struct journal_record record = { .type = JOURNAL_reclaim };
+
+	journal_submit(h->m->journal, &record,
+		       mem_alloc(sizeof(struct journal_req)),
+		       monitor_on_probed);
+}
+
 /* ---- workers and mounts ---- */
 
 static void monitor_note_worker(void *workers, uint32_t id, bool decommissioned)
@@ -215,6 +232,7 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	monitor_note_checkpoints(h, &journal);
 	facts.masters = masters;
 	facts.n_masters = monitor_masters(h, journal.index, masters);
+	facts.journal_full = journal.disk_full;
 	facts.checkpoints_failing = h->checkpoints_failing;
 	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
 	facts.lost_files = persist.lost;
@@ -246,6 +264,7 @@ static void monitor_on_update(struct timer *timer)
 	struct health_monitor *h =
 		container_of(timer, struct health_monitor, update);
 	const struct master *m = h->m;
+	struct journal_numbers journal;
 	struct health_result result;
 
 	if (m->stopped) {
@@ -259,6 +278,9 @@ static void monitor_on_update(struct timer *timer)
 		monitor_assess_leaderless(h);
 	else
 		monitor_publish(NULL);
+	journal_numbers(m->journal, &journal);
+	if (m->term && journal.disk_full && !journal.waiting)
+		monitor_probe_journal(h);
 }
 
 struct health_monitor *health_monitor_new(struct master *m)

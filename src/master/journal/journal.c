@@ -525,6 +525,7 @@ void journal_numbers(const struct journal *j, struct journal_numbers *out)
 {
 	*out = j->n;
 	out->begun = j->lead.barrier.index;
+	out->disk_full = j->refusing;
 }
 
 uint64_t journal_term(const struct journal *j)

@@ -194,6 +194,7 @@ struct journal_numbers {
 	uint64_t installs;    /* trees that were taken over from a leader */
 	uint64_t checkpoint_failures;
 	uint64_t waiting; /* bytes of commands not yet proposed */
+	bool disk_full;   /* the last command was refused for lack of space */
 };
 
 void journal_numbers(const struct journal *j, struct journal_numbers *out);

@@ -198,6 +198,7 @@ GIVEN = {
     "Add a worker": a_served_bucket,
     "Remove a worker": a_second_worker,
     "A worker is down": a_second_worker_that_dies,
+    "Remove a lost worker": a_second_worker_that_dies,
     "A cache disk is full or has failed": a_full_disk,
     "Grow from one master to three": a_served_bucket,
     "Grow from three masters to five": three_masters,
