@@ -3,6 +3,7 @@
 
 import errno
 import json
+import os
 import signal
 import subprocess
 
@@ -242,3 +243,34 @@ def test_release_0_2_0_takes_over_after_a_removal_and_gets_a_verdict(cluster):
     wait_for("degraded", "worker_lost")
     masters.run("admin", "removeWorker", "--all-lost")
     wait_for("healthy")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_a_full_journal_disk_counts_until_there_is_space(cluster, workdir):
+    os.mkdir(cluster.state)
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=72m", "none",
+                       cluster.state]).returncode:
+        pytest.skip("no tmpfs can be mounted")
+    cluster.master_node()
+    cluster.worker_node("w")
+    cluster.fs("mount", "/d", "file://" + cluster.mountpoint)
+    index = os.path.join(workdir, "index")
+    with open(index, "w") as f:
+        f.writelines("/d/%s%d\n" % ("x" * 240, i) for i in range(2000))
+
+    def faults():
+        return health.summary(cluster.report()["health"])[1]
+
+    def write_until_refused():
+        """Each job puts its list of paths into the journal."""
+        cluster.fs("load", "--submit", "--index", index, check=False)
+        return "journal_full" in faults()
+
+    filler = os.path.join(cluster.state, "filler")
+    subprocess.run(["dd", "if=/dev/zero", "of=" + filler, "bs=1M"],
+                   capture_output=True)
+    acached.wait_for("the journal is full", write_until_refused, 300)
+    os.unlink(filler)
+    acached.wait_for("that ends without a further command",
+                     lambda: "journal_full" not in faults(), 60)
