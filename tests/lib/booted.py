@@ -25,12 +25,12 @@ NO_CLOUD = ["AWS_EC2_METADATA_DISABLED=true",
 ENVIRONMENT = ["HOME=/root", "LC_ALL=C.UTF-8", "DEBIAN_FRONTEND=noninteractive",
                "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", *NO_CLOUD]
 
-DOWNLOAD = """
-install -D "$CONTROL" "$1/tmp/source/debian/control" &&
-chroot "$1" sh -ec '
-apt-get -qq --download-only build-dep /tmp/source
-apt-get -qq --download-only install acl fuse3'
-"""
+
+def dependencies():
+    """Packages that bring along all that acached's packages depend on."""
+    with open(acached.TOP + "/contrib/debian/control") as f:
+        libraries = re.findall(r"^ (lib(?!raft)\S*-dev)", f.read(), re.M)
+    return ["acl", "fuse3", "libraft0", *libraries]
 
 
 def image(suite):
@@ -50,9 +50,9 @@ def create_image(suite):
          "--variant=apt", "--skip=cleanup/apt", "--dpkgopt=force-unsafe-io",
          '--aptopt=APT::Install-Recommends "false"',
          "--include=systemd,systemd-sysv,dbus,mount,lintian,python3",
-         "--customize-hook=" + DOWNLOAD, suite, new,
+         '--customize-hook=chroot "$1" apt-get -qq --download-only install ' +
+         " ".join(dependencies()), suite, new,
          *("deb %s %s main" % (mirror, s) for s in suites)],
-        env=dict(os.environ, CONTROL=acached.TOP + "/contrib/debian/control"),
         check=True)
     os.rename(new, image(suite))
 

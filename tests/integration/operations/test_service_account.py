@@ -124,15 +124,19 @@ def test_a_permission_problem_names_its_fix(sh, workdir):
             as_account acached --role=worker --set worker.dirs=$PWD/$d=1M || :
         done
         acached fs mount /h file://$PWD/home/cache || :
-        acached fs mount /s file://$PWD/storage
+        acached fs mount /s file://$PWD/storage --writable
         acached fs ls /s/private || :
         as_account acached --role=worker --set cluster.key-file=$PWD/home/k || :
-        acached stop""").replace(workdir, "")
+        as_account acached --role=worker --background
+        acached fs setWriteType /s through
+        acached fs copyFromLocal passwd /s/new || :
+        """).replace(workdir, "")
     enter = "may not enter /home; as root, run: setfacl -m u:acached:x /home"
     assert said.count(enter) == 3, said
     assert "run: setfacl -m u:acached:rwx /shared" in said
     assert "run: install -d -o acached /shared/new" in said
     assert "run: setfacl -R -m u:acached:rX /storage/private" in said
+    assert "run: setfacl -R -m u:acached:rwX /storage" in said, said
 
 
 @pytest.mark.parametrize("conf, shared", [
@@ -153,3 +157,21 @@ def test_the_rpm_spec_has_the_version_of_the_program(program):
     with open(os.path.join(acached.TOP, "contrib/rpm/acached.spec")) as f:
         assert re.search(r"^Version: +(.*)", f.read(), re.M)[1] == \
             version.split()[1]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_make_install_keeps_an_installation_of_root(sh, program):
+    said = sh("""
+        for d in etc usr; do
+            mkdir $d $d.work
+            mount -t overlay -o lowerdir=/$d,upperdir=$d,workdir=$d.work t /$d
+        done
+        mount -t tmpfs run /run
+        sed -i /^acached:/d /etc/passwd /etc/group /etc/shadow /etc/gshadow
+        mkdir -p lib/acached/master
+        make -s -j2 -C %s install prefix=/usr/local mounthelperdir=/usr/sbin
+        id -un acached
+        grep -x User= /etc/systemd/system/acached-*.service.d/00-root.conf
+        """ % os.path.dirname(program))
+    assert "\nacached\n" in said and said.count("keeps running as root") == 2
