@@ -20,6 +20,7 @@ dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/s3-gateway.md
 dist_doc_DATA += %D%/training.md
 dist_doc_DATA += %D%/troubleshooting.md
+dist_doc_DATA += %D%/upgrading.md
 dist_doc_DATA += %D%/users.md
 dist_doc_DATA += %D%/web-ui.md
 dist_doc_DATA += %D%/webhdfs-gateway.md

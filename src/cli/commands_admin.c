@@ -23,6 +23,16 @@
 
 /* ---- options ---- */
 
+static const struct cli_flag restart_flags[] = {
+	{ 'b', "binary", "FILE",
+	  "change to the binary FILE (default: the path that each process was "
+	  "started from)" },
+	{ 'p', "pid", "PID",
+	  "restart only the process PID, such as the main process of a systemd "
+	  "unit" },
+	{ 0 },
+};
+
 static const struct cli_flag stop_flags[] = {
 	{ 'p', "persist", NULL,
 	  "wait until all files are persisted, including must_cache files, and "
@@ -283,6 +293,22 @@ const struct cli_command cli_admin_commands[] = {
 	  "worker "
 	  "did not respond.",
 	  cli_no_flags, 0, 0, cmd_report },
+	{ "admin", "restart", "[DIR|MOUNTPOINT]",
+	  "hand the running roles over to a new binary",
+	  "Restarts the master, the worker, the gateways and the mountpoints "
+	  "of "
+	  "a state directory, in that order, from the binary that is now "
+	  "installed. Open files, locks and uncommitted writes stay valid, and "
+	  "programs see only a short pause. The configuration file is read "
+	  "again. `acached restart` is short for this command.\n"
+	  "The command waits until the new processes serve, and prints the old "
+	  "and the new version. If the new binary fails to start, the old one "
+	  "goes on. Processes of release 0.2.0 are left running.\n"
+	  "The argument selects the processes as for `acached stop`.",
+	  "0 on success, 1 on failure, 2 on a usage error, 3 if processes of "
+	  "an "
+	  "older release were left running.",
+	  restart_flags, 0, 1, cmd_restart },
 	{ "admin", "scrub", "[start|status]",
 	  "check cached data for corruption",
 	  "A scrub reads all cached data from a worker's disks and verifies "

@@ -82,6 +82,7 @@ libcli_a_SOURCES += %D%/fs/mode_text.c %D%/fs/mode_text.h
 libcli_a_SOURCES += %D%/fs/mount_options.c %D%/fs/mount_options.h
 libcli_a_SOURCES += %D%/fs/policy_text.c %D%/fs/policy_text.h
 libcli_a_SOURCES += %D%/fs/via_mountpoint.c %D%/fs/via_mountpoint.h
+libcli_a_SOURCES += %D%/node/cmd_restart.c
 libcli_a_SOURCES += %D%/node/cmd_status.c
 libcli_a_SOURCES += %D%/node/cmd_stop.c
 libcli_a_SOURCES += %D%/node/node_health.c %D%/node/node_health.h

@@ -27,6 +27,8 @@ enum option_id {
 	OPT_ALONE,
 	OPT_RESTORE,
 	OPT_BACKGROUND,
+	OPT_TAKEOVER,
+	OPT_INHERIT,
 	OPT_CHILD,
 	OPT_STARTS,
 	OPT_LOG,
@@ -65,6 +67,9 @@ static const struct {
 	  "create a new cluster from a metadata backup" },
 	{ "background", OPT_BACKGROUND, NULL,
 	  "run as a daemon; return when it is ready or fails" },
+	{ "takeover", OPT_TAKEOVER, NULL,
+	  "take the roles over from the process that runs them" },
+	{ "inherit", OPT_INHERIT, "FD", NULL },
 	{ "child", OPT_CHILD, "ROLE", NULL },
 	{ "starts", OPT_STARTS, "N", NULL },
 	{ "log", OPT_LOG, "FILE", NULL },
@@ -253,6 +258,12 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 		return 0;
 	case OPT_BACKGROUND:
 		c->background = true;
+		return 0;
+	case OPT_TAKEOVER:
+		c->takeover = true;
+		return 0;
+	case OPT_INHERIT:
+		c->inherit_fd = (int)strtol(value, NULL, 10);
 		return 0;
 	case OPT_CHILD:
 		c->child = value;

@@ -29,6 +29,8 @@ struct command {
 	bool join;               /* a new master of another one's cluster */
 	bool alone;              /* the other masters are gone for good */
 	bool background;
+	bool takeover;  /* from the process that runs the same roles */
+	int inherit_fd; /* has the state of a handover; 0: there is none */
 	const char *mountpoint, *path; /* NULL, "/" */
 
 	/* For children of the supervisor only. */

@@ -145,3 +145,13 @@ void service_drop_fds(const char *prefix)
 	}
 	n_kept = left;
 }
+
+const char *service_stored_name(unsigned i)
+{
+	return i < n_kept ? kept[i].name : NULL;
+}
+
+void service_note_stored(const char *name)
+{
+	add(name, strlen(name), -1);
+}

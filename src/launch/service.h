@@ -33,3 +33,8 @@ int service_take_fd(const char *name);
 /* Removes the descriptors whose names start with `prefix` from the store, and
  * closes those that were passed to us but not taken. */
 void service_drop_fds(const char *prefix);
+
+/* Carry the names in the store across an execve(2).  The first returns NULL
+ * after the last name. */
+const char *service_stored_name(unsigned i);
+void service_note_stored(const char *name);

@@ -6,12 +6,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "launch/fuse_abort.h"
 #include "launch/fuse_fdstore.h"
 #include "launch/fuse_mount.h"
+#include "launch/handover/handover.h"
+#include "launch/handover/state.h"
 #include "launch/node.h"
 #include "launch/process.h"
 #include "launch/service.h"
@@ -43,96 +46,113 @@ enum {
 #define FUSE_DRAIN_MS 5000
 #define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
 
-/* What all processes of a command have. */
-struct start {
-	const struct command *c;
-	struct config config;
-	char *state_dir, *key_file;
-	config_list masters;
-	int locks[COMMAND_MAX_ROLES];
-	int api_lock; /* -1: this command runs no gateway or web UI */
-	struct fuse_mount mount;
-	bool detached;   /* No later start can take the mountpoint over. */
-	bool taken_over; /* the mountpoint is that of a supervisor before */
-	int memory_fd, options_fd;
-};
+/* Limits of a handover; struct supervised explains them.  A master or worker
+ * may be idle for 3 s while it waits for a leader.  A mountpoint loses its file
+ * locks if no fuse process renews them for 4 s. */
+#define STALL_MS          6000
+#define SERVER_RESTART_MS 60000
+#define API_TRIAL_MS      30000
+#define FUSE_STALL_MS     2000
+#define FUSE_TRIAL_MS     20000
+#define FUSE_RESTART_MS   1500
 
-static int load(struct start *s, const struct command *c, struct err *err)
+static void init(struct launch *l, const struct command *c)
 {
+	const struct release none = { .program_fd = -1, .config_fd = -1 };
 	unsigned i;
-	int rv;
 
-	*s = (struct start){
+	*l = (struct launch){
 		.c = c,
 		.mount = { .fd = -1 },
 		.api_lock = -1,
 		.memory_fd = -1,
 		.options_fd = -1,
+		.abort_fd = -1,
+		.handover = { .listen_fd = -1,
+			      .peer_fd = -1,
+			      .current = none,
+			      .next = none },
 	};
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
-		s->locks[i] = -1;
-	rv = config_load(&s->config, once_path(c->config),
-			 (const char *const *)c->sets, err);
-	if (rv)
-		return rv;
-	s->state_dir = process_state_dir(&s->config);
-	s->key_file = process_key_file(&s->config, s->state_dir);
-	s->masters = process_masters(&s->config, s->state_dir);
-	s->mount.words = mem_str("");
-	return fuse_mount_options(&s->mount, c->mount_options, err);
+		l->locks[i] = -1;
 }
 
-static void unload(struct start *s)
+static int load(struct launch *l, const char *config_file, struct err *err)
+{
+	const struct command *c = l->c;
+	const int rv = config_load(&l->config, config_file,
+				   (const char *const *)c->sets, err);
+
+	if (rv)
+		return rv;
+	l->state_dir = process_state_dir(&l->config);
+	l->key_file = process_key_file(&l->config, l->state_dir);
+	l->masters = process_masters(&l->config, l->state_dir);
+	l->mount.words = mem_str("");
+	return fuse_mount_options(&l->mount, c->mount_options, err);
+}
+
+static void free_argv(char *const *argv)
+{
+	command_free_argv((char **)(uintptr_t)argv);
+}
+
+static void unload(struct launch *l)
 {
 	unsigned i;
 
+	handover_close(l);
+	for (i = 0; i < l->n_children; i++)
+		free_argv(l->children[i].argv);
+	if (l->abort_fd >= 0)
+		close(l->abort_fd);
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
-		if (s->locks[i] >= 0)
-			close(s->locks[i]);
-	if (s->api_lock >= 0)
-		close(s->api_lock);
-	fuse_mount_close(&s->mount);
-	if (s->memory_fd >= 0)
-		close(s->memory_fd);
-	if (s->options_fd >= 0)
-		close(s->options_fd);
-	config_list_free(s->masters);
-	free(s->state_dir);
-	free(s->key_file);
-	config_close(&s->config);
+		if (l->locks[i] >= 0)
+			close(l->locks[i]);
+	if (l->api_lock >= 0)
+		close(l->api_lock);
+	fuse_mount_close(&l->mount);
+	if (l->memory_fd >= 0)
+		close(l->memory_fd);
+	if (l->options_fd >= 0)
+		close(l->options_fd);
+	config_list_free(l->masters);
+	free(l->state_dir);
+	free(l->key_file);
+	config_close(&l->config);
 }
 
-static char *role_dir(const struct start *s, const char *role)
+char *launch_role_dir(const struct launch *l, const char *role)
 {
 	const bool fuse = strcmp(role, "fuse") == 0;
 
-	return process_role_dir(s->state_dir, role,
-				fuse ? s->mount.point : NULL);
+	return process_role_dir(l->state_dir, role,
+				fuse ? l->mount.point : NULL);
 }
 
-static char *log_file(const struct start *s, const char *name)
+static char *log_file(const struct launch *l, const char *name)
 {
-	return mem_printf("%s/log/%s.log", s->state_dir, name);
+	return mem_printf("%s/log/%s.log", l->state_dir, name);
 }
 
 /* Where masters are on other hosts, or are joined, a key that is made here is
  * none of theirs, nor is it that of a backup.  Else the role that comes first
  * makes it. */
-static bool may_make_key(const struct start *s)
+static bool may_make_key(const struct launch *l)
 {
-	char **a = s->config.master_addresses;
+	char **a = l->config.master_addresses;
 
 	while (*a && strncmp(*a, "unix:", 5) == 0)
 		a++;
-	return s->config.cluster_key_file[0] == '\0' &&
-	       !*s->config.master_join && !s->c->restore &&
-	       (!*a || strcmp(s->c->roles[0], "master") == 0);
+	return l->config.cluster_key_file[0] == '\0' &&
+	       !*l->config.master_join && !l->c->restore &&
+	       (!*a || strcmp(l->c->roles[0], "master") == 0);
 }
 
-static int check_key(const struct start *s, struct err *err)
+int launch_check_key(const struct launch *l, struct err *err)
 {
 	uint8_t key[SECRET_KEY_LEN];
-	int rv = secret_key_load(key, once_path(s->key_file), may_make_key(s),
+	int rv = secret_key_load(key, once_path(l->key_file), may_make_key(l),
 				 err);
 
 	secret_wipe(key, sizeof(key));
@@ -141,24 +161,24 @@ static int check_key(const struct start *s, struct err *err)
 			"the cluster key %s does not exist: copy the master's "
 			"cluster.key there, or select a key with --set "
 			"cluster.key-file=FILE",
-			s->key_file);
+			l->key_file);
 	return rv;
 }
 
-static bool wants_api(const struct start *s)
+bool launch_wants_api(const struct launch *l)
 {
-	const struct config *c = &s->config;
+	const struct config *c = &l->config;
 
 	return (c->api_s3[0] || c->api_webhdfs[0] || c->api_web[0]) &&
-	       strcmp(s->c->roles[0], "fuse") != 0;
+	       strcmp(l->c->roles[0], "fuse") != 0;
 }
 
 /* Of a master and a worker that share a state directory, and so a configuration
  * as a rule, the one that comes first runs the gateways. */
-static int lock_api(struct start *s, struct err *err)
+int launch_lock_api(struct launch *l, struct err *err)
 {
-	char *dir = role_dir(s, ROLE_API);
-	int rv = process_lock(dir, &s->api_lock, err);
+	char *dir = launch_role_dir(l, ROLE_API);
+	int rv = process_lock(dir, &l->api_lock, err);
 
 	free(dir);
 	if (rv != -EBUSY)
@@ -169,84 +189,83 @@ static int lock_api(struct start *s, struct err *err)
 }
 
 /* The state directory, the locks of its folders and the key. */
-static int take_state(struct start *s, struct err *err)
+static int take_state(struct launch *l, struct err *err)
 {
 	unsigned i;
 	char *dir;
 	int rv;
 
-	rv = process_make_dir(s->state_dir, 0755, err);
-	for (i = 0; i < s->c->n_roles && rv == 0; i++) {
-		dir = role_dir(s, s->c->roles[i]);
-		rv = node_lock(s->state_dir, dir, &s->locks[i], err);
+	rv = process_make_dir(l->state_dir, 0755, err);
+	for (i = 0; i < l->c->n_roles && rv == 0; i++) {
+		dir = launch_role_dir(l, l->c->roles[i]);
+		rv = node_lock(l->state_dir, dir, &l->locks[i], err);
 		free(dir);
 	}
-	if (rv == 0 && wants_api(s))
-		rv = lock_api(s, err);
+	if (rv == 0 && launch_wants_api(l))
+		rv = launch_lock_api(l, err);
 	if (rv == 0)
-		rv = check_key(s, err);
+		rv = launch_check_key(l, err);
 	/* A mountpoint that is added to a node leaves the node its name. */
-	if (rv || (s->c->n_roles == 1 && s->c->mountpoint &&
-		   node_is_named(s->state_dir)))
+	if (rv || (l->c->n_roles == 1 && l->c->mountpoint &&
+		   node_is_named(l->state_dir)))
 		return rv;
-	return process_pid_write(s->state_dir, err);
+	return process_pid_write(l->state_dir, err);
 }
 
-static char *source_of(const struct start *s)
+static char *source_of(const struct launch *l)
 {
 	char *all = mem_str(""), *more;
 	unsigned i;
 
-	for (i = 0; s->masters[i]; i++) {
-		more = mem_printf("%s%s%s", all, i ? "," : "", s->masters[i]);
+	for (i = 0; l->masters[i]; i++) {
+		more = mem_printf("%s%s%s", all, i ? "," : "", l->masters[i]);
 		free(all);
 		all = more;
 	}
-	more = mem_printf("%s:%s", all, s->c->path);
+	more = mem_printf("%s:%s", all, l->c->path);
 	free(all);
 	return more;
 }
 
-static int take_mountpoint(struct start *s, struct err *err)
+static int take_mountpoint(struct launch *l, struct err *err)
 {
 	int rv;
 
-	s->mount.source = source_of(s);
-	s->taken_over = fuse_fdstore_take(&s->mount, &s->memory_fd);
-	if (s->taken_over)
+	l->taken_over = fuse_fdstore_take(&l->mount, &l->memory_fd);
+	if (l->taken_over)
 		return 0;
-	rv = fuse_mount_prepare(&s->mount, err);
+	rv = fuse_mount_prepare(&l->mount, err);
 	if (rv)
 		return rv;
-	s->memory_fd = memfd_create("acached-fuse", MFD_CLOEXEC);
-	if (s->memory_fd < 0)
+	l->memory_fd = memfd_create("acached-fuse", MFD_CLOEXEC);
+	if (l->memory_fd < 0)
 		return err_set(err, -errno, "memfd_create: %m");
-	rv = fuse_mount_attach(&s->mount, err);
+	rv = fuse_mount_attach(&l->mount, err);
 	if (rv == 0)
-		fuse_fdstore_save(&s->mount, s->memory_fd);
+		fuse_fdstore_save(&l->mount, l->memory_fd);
 	return rv;
 }
 
 /* The options of --ufs as a file, so that no command line has them. */
-static int write_options(struct start *s, struct err *err)
+static int write_options(struct launch *l, struct err *err)
 {
-	const struct command *c = s->c;
+	const struct command *c = l->c;
 	unsigned i;
 	int rv = 0;
 
-	s->options_fd = memfd_create("options", MFD_CLOEXEC);
-	if (s->options_fd < 0)
+	l->options_fd = memfd_create("options", MFD_CLOEXEC);
+	if (l->options_fd < 0)
 		return err_set(err, -errno, "memfd_create: %m");
 	for (i = 0; i < c->n_ufs_options && rv == 0; i++)
-		if (dprintf(s->options_fd, "%s\n", c->ufs_options[i]) < 0)
+		if (dprintf(l->options_fd, "%s\n", c->ufs_options[i]) < 0)
 			rv = err_set(err, -errno, "options of --ufs: %m");
 	return rv;
 }
 
 /* The command that mounts --ufs, as cli/ has it. */
-static char **ufs_argv(const struct start *s)
+static char **ufs_argv(const struct launch *l)
 {
-	const struct command *c = s->c;
+	const struct command *c = l->c;
 	char **argv = mem_array(20, sizeof(*argv));
 	unsigned n = 0;
 
@@ -256,9 +275,9 @@ static char **ufs_argv(const struct start *s)
 	argv[n++] = mem_str("--keep");
 	/* Ours, whatever ACACHED_MASTER says. */
 	argv[n++] = mem_str("--master");
-	argv[n++] = mem_printf("unix:%s/master/sock", s->state_dir);
+	argv[n++] = mem_printf("unix:%s/master/sock", l->state_dir);
 	argv[n++] = mem_str("--state");
-	argv[n++] = mem_str(s->state_dir);
+	argv[n++] = mem_str(l->state_dir);
 	if (c->config) {
 		argv[n++] = mem_str("--config");
 		argv[n++] = mem_str(once_path(c->config));
@@ -271,38 +290,29 @@ static char **ufs_argv(const struct start *s)
 	}
 	if (c->replace)
 		argv[n++] = mem_str("--replace");
-	if (fuse_mount_is_writable(&s->mount))
+	if (fuse_mount_is_writable(&l->mount))
 		argv[n++] = mem_str("--writable");
 	argv[n++] = mem_str("/");
 	argv[n++] = mem_str(c->ufs);
 	return argv;
 }
 
-static void free_argv(char *const *argv)
-{
-	unsigned i;
-
-	for (i = 0; argv[i]; i++)
-		free(argv[i]);
-	free((void *)(uintptr_t)argv);
-}
-
 static bool mount_is_gone(void *owner)
 {
-	const struct start *s = owner;
+	const struct launch *l = owner;
 
-	return fuse_mount_is_gone(&s->mount);
+	return fuse_mount_is_gone(&l->mount);
 }
 
 static void end_mount(void *owner)
 {
-	struct start *s = owner;
-	int *lock = &s->locks[s->c->n_roles - 1]; /* fuse is the last role */
-	const bool unmounted = fuse_mount_is_gone(&s->mount);
+	struct launch *l = owner;
+	int *lock = &l->locks[l->c->n_roles - 1]; /* fuse is the last role */
+	const bool unmounted = fuse_mount_is_gone(&l->mount);
 
 	fuse_fdstore_clear();
-	fuse_mount_detach(&s->mount);
-	s->detached = true;
+	fuse_mount_detach(&l->mount);
+	l->detached = true;
 	/* It may be served again, while our other roles go on. */
 	if (unmounted && *lock >= 0) {
 		close(*lock);
@@ -322,163 +332,222 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 
 #define UFS_CHILD "mounting --ufs"
 
-static struct supervised plan_child(const struct start *s, const char *name,
-				    int lock)
+void launch_prepare_child(const struct launch *l, struct supervised *child,
+			  enum launch_variant variant)
 {
-	const struct command *c = s->c;
-	char *log = c->background ? log_file(s, name) : NULL;
-	const struct supervised child = {
-		.name = name,
-		.argv = command_child_argv(c, name, log, s->mount.point),
-		.fds = { lock },
-		.n_fds = 1,
-		.after = name != c->roles[0] ? c->roles[0] : NULL,
+	/* By the number of descriptors that the role itself inherits. */
+	static const char *const extra[] = {
+		[1] = "/proc/self/fd/5", [3] = "/proc/self/fd/7"
 	};
+	char *log = l->c->background ? log_file(l, child->name) : NULL;
+	struct command c = *l->c;
+	unsigned i, n = 1;
 
+	child->fds[0] = l->api_lock;
+	for (i = 0; i < c.n_roles; i++)
+		if (strcmp(c.roles[i], child->name) == 0)
+			child->fds[0] = l->locks[i];
+	if (strcmp(child->name, "fuse") == 0) {
+		child->fds[n++] = l->mount.fd;
+		child->fds[n++] = l->memory_fd;
+	}
+	child->program = NULL;
+	if (variant == LAUNCH_CANDIDATE) {
+		child->program = extra[n];
+		child->fds[n++] = l->handover.next.program_fd;
+	} else if (variant == LAUNCH_FALLBACK &&
+		   l->handover.current.config_fd >= 0) {
+		c.config = extra[n];
+		child->fds[n++] = l->handover.current.config_fd;
+	}
+	child->n_fds = n;
+	if (child->argv)
+		free_argv(child->argv);
+	child->argv = command_child_argv(&c, child->name, log, l->mount.point);
 	free(log);
+}
+
+/* `continues`: the role has run before, under another supervisor or none. */
+static struct supervised *plan_child(struct launch *l, const char *name,
+				     bool continues)
+{
+	struct supervised *child = &l->children[l->n_children++];
+
+	*child = (struct supervised){
+		.name = name,
+		.after = continues || name == l->c->roles[0] ? NULL
+							     : l->c->roles[0],
+		.starts = continues,
+		.initial = continues ? CHILD_SUSPENDED : CHILD_WAITING,
+		.ready_ms = LOADING_MS,
+		.trial_ms = LOADING_MS,
+		.stall_ms = STALL_MS,
+		.restart_signal = ROLE_RESTART_SIGNAL,
+		.restart_ms = SERVER_RESTART_MS,
+	};
+	launch_prepare_child(l, child, LAUNCH_USUAL);
 	return child;
 }
 
-/* The children of a command. */
-static unsigned plan(struct start *s, struct supervised *children)
+static void plan_fuse(struct launch *l, struct supervised *child)
 {
-	const struct command *c = s->c;
-	struct supervised *child = children;
+	child->ready_ms = 0;
+	child->drain_ms = FUSE_DRAIN_MS;
+	if (fuse_mount_is_writable(&l->mount))
+		child->drain_ms = child->over_ms = COMMIT_MS;
+	child->can_be_over = true;
+	child->starts |= l->taken_over;
+	child->trial_ms = FUSE_TRIAL_MS;
+	child->stall_ms = FUSE_STALL_MS;
+	child->restart_ms = FUSE_RESTART_MS;
+	if (l->detached)
+		child->initial = CHILD_OVER;
+	/* A snapshot would keep the root empty for good. */
+	if (l->c->ufs && !child->starts && strstr(l->mount.words, "dataset"))
+		child->after = UFS_CHILD;
+}
+
+/* The api process always has an entry, because a restart may turn it on. */
+static void plan_api(struct launch *l, struct supervised *child)
+{
+	child->ready_ms = 0;
+	child->trial_ms = API_TRIAL_MS;
+	child->drain_ms = child->restart_ms = API_DRAIN_MS;
+	child->restart_signal = SIGTERM;
+	if (l->api_lock < 0)
+		child->initial = CHILD_OVER;
+}
+
+/* Fills l->children. */
+static void plan(struct launch *l, bool continues)
+{
+	const struct command *c = l->c;
+	struct supervised *child;
 	unsigned i;
 
-	for (i = 0; i < c->n_roles; i++, child++) {
-		*child = plan_child(s, c->roles[i], s->locks[i]);
-		child->ready_ms = LOADING_MS;
-		if (strcmp(c->roles[i], "fuse") == 0) {
-			child->fds[1] = s->mount.fd;
-			child->fds[2] = s->memory_fd;
-			child->n_fds = 3;
-			child->ready_ms = 0;
-			child->drain_ms = FUSE_DRAIN_MS;
-			if (fuse_mount_is_writable(&s->mount))
-				child->drain_ms = child->over_ms = COMMIT_MS;
-			child->can_be_over = true;
-			child->starts = s->taken_over;
-			/* A snapshot would keep the root empty for good. */
-			if (c->ufs && !s->taken_over &&
-			    strstr(s->mount.words, "dataset"))
-				child->after = UFS_CHILD;
-		}
-		if (c->ufs && strcmp(c->roles[i], "master") == 0) {
-			*++child = (struct supervised){
+	for (i = 0; i < c->n_roles; i++) {
+		child = plan_child(l, c->roles[i], continues);
+		if (strcmp(c->roles[i], "fuse") == 0)
+			plan_fuse(l, child);
+		if (c->ufs && !continues && strcmp(c->roles[i], "master") == 0)
+			l->children[l->n_children++] = (struct supervised){
 				.name = UFS_CHILD,
-				.argv = ufs_argv(s),
-				.fds = { s->options_fd },
+				.argv = ufs_argv(l),
+				.fds = { l->options_fd },
 				.n_fds = 1,
 				.drain_ms = UFS_DRAIN_MS,
 				.after = "master",
 				.command = true,
 			};
-		}
 	}
-	if (s->api_lock >= 0) {
-		*child = plan_child(s, ROLE_API, s->api_lock);
-		child++->drain_ms = API_DRAIN_MS;
-	}
-	return (unsigned)(child - children);
+	plan_api(l, plan_child(l, ROLE_API, continues));
 }
 
-static int supervise(struct start *s, struct err *err)
+/* Runs the children that plan() has listed. */
+static int supervise(struct launch *l, struct err *err)
 {
-	struct supervised children[SUPERVISOR_CHILDREN];
 	const struct supervisor_options o = {
 		.program = "/proc/self/exe",
-		.children = children,
-		.n = plan(s, children),
-		.owner = s,
+		.children = l->children,
+		.n = l->n_children,
+		.owner = l,
 		.ready = on_ready,
 		.warn = on_warning,
 		.is_over = mount_is_gone,
 		.ending = end_mount,
+		.announced = l->c->inherit_fd != 0,
+		.begin = handover_continue,
+		.request = handover_serve,
+		.request_fd = &l->handover.listen_fd,
 	};
-	unsigned i;
 	int rv;
 
+	/* For children, and for the command that seals options with it. */
+	if (l->config.cluster_key_file[0] != '\0')
+		setenv(KEY_FILE_ENV, once_path(l->key_file), 1);
 	rv = supervisor_run(&o, err);
-	for (i = 0; i < o.n; i++)
-		free_argv(children[i].argv);
+	if (l->detached) {
+		fuse_abort(l->abort_fd);
+		l->abort_fd = -1;
+	}
 	return rv;
 }
 
-static int start_supervised(struct start *s, struct err *err)
+/* Prepares a start that continues no other process. */
+static int prepare_children(struct launch *l, struct err *err)
 {
-	int rv = 0, abort_fd = -1;
+	int rv = 0;
 
-	/* For children, and for the command that seals options with it. */
-	if (s->config.cluster_key_file[0] != '\0')
-		setenv(KEY_FILE_ENV, once_path(s->key_file), 1);
-	if (s->c->ufs)
-		rv = write_options(s, err);
-	if (rv == 0 && s->c->mountpoint)
-		rv = take_mountpoint(s, err);
+	if (l->c->ufs)
+		rv = write_options(l, err);
+	if (rv == 0 && l->c->mountpoint)
+		rv = take_mountpoint(l, err);
 	if (rv)
 		return rv;
-	if (s->c->mountpoint)
-		abort_fd = fuse_open_abort_file(&s->mount);
-	rv = supervise(s, err);
-	if (s->detached)
-		fuse_abort(abort_fd);
-	else if (abort_fd >= 0)
-		close(abort_fd);
-	return rv;
+	if (l->c->mountpoint)
+		l->abort_fd = fuse_open_abort_file(&l->mount);
+	plan(l, false);
+	return 0;
 }
 
-static int run_role(struct start *s, const char *role, start_role_fn run,
+static int run_role(struct launch *l, const char *role, start_role_fn run,
 		    int ctl_fd)
 {
-	char *dir = role_dir(s, role);
+	char *dir = launch_role_dir(l, role);
 	const bool fuse = strcmp(role, "fuse") == 0;
 	const struct role_env env = {
-		.config = &s->config,
-		.state_dir = s->state_dir,
+		.config = &l->config,
+		.state_dir = l->state_dir,
 		.dir = dir,
-		.key_file = once_path(s->key_file),
-		.masters = (const char *const *)s->masters,
-		.restore = s->c->restore,
+		.key_file = once_path(l->key_file),
+		.masters = (const char *const *)l->masters,
+		.restore = l->c->restore,
 		.ctl_fd = ctl_fd,
-		.bootstrap = s->c->bootstrap,
-		.alone = s->c->alone,
+		.bootstrap = l->c->bootstrap,
+		.alone = l->c->alone,
 		.fuse_fd = fuse ? FUSE_FD : -1,
 		.memory_fd = fuse ? MEMORY_FD : -1,
-		.starts = s->c->starts,
-		.mountpoint = s->mount.point,
-		.path = s->c->path,
-		.options = s->mount.words,
-		.writable = fuse_mount_is_writable(&s->mount),
-		.write_type = s->mount.write_type,
+		.starts = l->c->starts,
+		.mountpoint = l->mount.point,
+		.path = l->c->path,
+		.options = l->mount.words,
+		.writable = fuse_mount_is_writable(&l->mount),
+		.write_type = l->mount.write_type,
 	};
 	int status;
 
 	process_init(role);
-	config_set_in_use(&s->config);
+	if (ctl_fd >= 0)
+		takeover_fence(dir);
+	config_set_in_use(&l->config);
 	status = run(role, &env);
 	free(dir);
 	return status;
 }
 
 /* One role, no supervisor. */
-static int start_alone(struct start *s, start_role_fn run)
+static int start_alone(struct launch *l, start_role_fn run)
 {
-	const int status = run_role(s, s->c->roles[0], run, -1);
 	char why[512];
+	int status;
 
-	if (status != 0 && s->c->background) {
+	role_set_exit_hook(handover_end_alone, l);
+	handover_watch_alone(l);
+	status = run_role(l, l->c->roles[0], run, -1);
+	handover_end_alone(l);
+	process_pid_remove(l->state_dir);
+	if (status != 0 && l->c->background) {
 		log_last_error(why, sizeof(why));
 		process_failed(why[0] ? why : "see the log");
 	}
 	return status;
 }
 
-static int go_to_background(const struct start *s, const char *name,
+static int go_to_background(const struct launch *l, const char *name,
 			    struct err *err)
 {
-	char *dir = mem_printf("%s/log", s->state_dir);
-	char *log = log_file(s, name);
+	char *dir = mem_printf("%s/log", l->state_dir);
+	char *log = log_file(l, name);
 	int rv;
 
 	rv = process_make_dir(dir, 0755, err);
@@ -493,47 +562,159 @@ static int go_to_background(const struct start *s, const char *name,
 
 /* Who ends a node in the background by the number in acached.pid means all of
  * it, as acached stop does: without it nothing serves its other mountpoints. */
-static int end_mountpoints(const struct start *s, struct err *err)
+static int end_mountpoints(const struct launch *l, struct err *err)
 {
-	if (!s->c->background || !s->c->mountpoint || s->c->n_roles == 1)
+	if (!l->c->background || !l->c->mountpoint || l->c->n_roles == 1)
 		return 0;
-	return node_end(s->state_dir, NODE_MOUNTPOINT, err);
+	return node_end(l->state_dir, NODE_MOUNTPOINT, err);
 }
 
 /* The role that needs no supervisor, or NULL. */
-static const char *only_role(const struct start *s)
+static const char *only_role(const struct launch *l)
 {
-	const struct command *c = s->c;
+	const struct command *c = l->c;
 
-	return c->n_roles == 1 && !c->mountpoint && !c->ufs && !wants_api(s)
+	return c->n_roles == 1 && !c->mountpoint && !c->ufs &&
+			       !launch_wants_api(l)
 		       ? c->roles[0]
 		       : NULL;
 }
 
-static int start(struct start *s, start_role_fn run)
+/* Supervises unless `rv` is an error already.  Returns the exit status. */
+static int run_supervisor(struct launch *l, int rv, struct err *err)
 {
-	const char *alone = only_role(s);
-	struct err err = { 0 };
-	int rv = 0, status = 0;
-
-	if (s->c->mountpoint)
-		rv = fuse_mount_resolve(&s->mount, s->c->mountpoint, &err);
-	if (rv == 0 && s->c->background)
-		rv = go_to_background(s, alone ? alone : "acached", &err);
-	log_configure(s->config.log_level, s->config.log_format, alone);
 	if (rv == 0)
-		rv = take_state(s, &err);
+		rv = supervise(l, err);
+	if (l->handover.step == HANDOVER_GIVEN)
+		return 0;
+	if (rv == 0)
+		rv = end_mountpoints(l, err);
+	if (rv)
+		process_failed(err->msg);
+	/* A process in another PID namespace may have our process ID. */
+	if (!l->c->takeover || l->handover.listen_fd >= 0)
+		process_pid_remove(l->state_dir);
+	return rv ? EXIT_FAILED : 0;
+}
+
+static int start(struct launch *l, start_role_fn run)
+{
+	const char *alone = only_role(l);
+	struct err err = { 0 };
+	int rv = 0;
+
+	if (l->c->mountpoint)
+		rv = fuse_mount_resolve(&l->mount, l->c->mountpoint, &err);
+	if (rv == 0 && l->c->background)
+		rv = go_to_background(l, alone ? alone : "acached", &err);
+	log_configure(l->config.log_level, l->config.log_format, alone);
+	release_init_own(&l->handover.current, l->c);
+	if (l->c->mountpoint)
+		l->mount.source = source_of(l);
+	if (rv == 0 && l->c->takeover)
+		rv = takeover_request(l, &err);
+	if (l->handover.step == HANDOVER_TAKE) {
+		plan(l, true);
+		return run_supervisor(l, 0, &err);
+	}
+	if (rv == 0)
+		rv = take_state(l, &err);
+	if (rv == 0)
+		handover_listen(l);
 	if (rv == 0 && alone)
-		status = start_alone(s, run);
-	else if (rv == 0 && (rv = start_supervised(s, &err)) == 0)
-		rv = end_mountpoints(s, &err);
+		return start_alone(l, run);
+	if (rv == 0)
+		rv = prepare_children(l, &err);
+	return run_supervisor(l, rv, &err);
+}
+
+/* ---- a binary that replaces a running command (handover/state.h) ---- */
+
+/* A dry run checks the configuration file itself.  The real start reads a copy,
+ * so that it does not depend on later edits. */
+static int inherit(struct launch *l, struct message *m, bool dry_run,
+		   struct err *err)
+{
+	int rv = state_check(m, err);
+	char copy[32];
+
+	if (rv)
+		return rv;
+	state_load_files(m);
+	l->handover.current.config_fd = message_take_fd(m, "config");
+	snprintf(copy, sizeof(copy), "/proc/self/fd/%d",
+		 l->handover.current.config_fd);
+	rv = load(l, dry_run ? once_path(l->c->config) : copy, err);
+	if (rv == 0 && dry_run &&
+	    strcmp(l->state_dir, message_get(m, "state-dir")) != 0)
+		rv = err_set(err, -EINVAL,
+			     "state.dir has changed from %s to %s; that needs "
+			     "a stop and a start",
+			     message_get(m, "state-dir"), l->state_dir);
+	if (rv == 0 && dry_run)
+		rv = launch_check_key(l, err);
+	if (rv == 0)
+		rv = state_load_roles(l, m, err);
+	if (rv)
+		return rv;
+	plan(l, true);
+	state_load_process(l, m);
+	return 0;
+}
+
+static int answer_dry_run(const struct launch *l, int rv, const struct err *err)
+{
+	struct message m = { 0 };
+
+	message_add(&m, "type", rv ? "error" : "accept");
+	message_add(&m, "text", rv ? err->msg : "");
+	message_add_number(&m, "api", rv == 0 && launch_wants_api(l));
+	message_send(l->c->inherit_fd, &m);
+	message_close(&m);
+	return rv ? EXIT_FAILED : 0;
+}
+
+/* Restores what an execve(2) through a descriptor has reset. */
+static void restore_process(const struct launch *l)
+{
+	const char *slash = strrchr(l->handover.current.path, '/');
+	char *log = log_file(l, "acached");
+
+	prctl(PR_SET_NAME, slash ? slash + 1 : "acached");
+	if (l->c->background && log_to_file(log) < 0)
+		log_warn("cannot open the log file", "file=%s", log);
+	free(log);
+	log_configure(l->config.log_level, l->config.log_format, NULL);
+}
+
+static int start_inherited(struct launch *l)
+{
+	const int fd = l->c->inherit_fd;
+	struct message m = { 0 };
+	struct err err = { 0 };
+	bool dry_run;
+	int rv;
+
+	if (fd > SPAWN_FIRST_FD)
+		close_range(SPAWN_FIRST_FD, (unsigned)fd - 1, 0);
+	close_range((unsigned)fd + 1, ~0u, 0);
+	rv = message_receive(fd, &m, 0);
+	dry_run = message_number(&m, "dry-run");
+	rv = rv ? err_set(&err, rv, "--inherit is for internal use only")
+		: inherit(l, &m, dry_run, &err);
+	message_close(&m);
+	if (dry_run)
+		return answer_dry_run(l, rv, &err);
 	if (rv) {
 		process_failed(err.msg);
-		status = EXIT_FAILED;
+		return EXIT_FAILED;
 	}
-	process_pid_remove(s->state_dir);
-	return status;
+	close(fd);
+	restore_process(l);
+	return run_supervisor(l, 0, &err);
 }
+
+/* ---- entry points ---- */
 
 /* The configuration is read when descriptors are closed already. */
 static void read_key_once(const struct command *c)
@@ -551,42 +732,49 @@ static void read_key_once(const struct command *c)
 int start_roles(const struct command *c, start_role_fn run)
 {
 	struct err err = { 0 };
-	struct start s;
+	struct launch l;
 	int status;
 
 	process_init(NULL);
+	init(&l, c);
+	if (c->inherit_fd) {
+		status = start_inherited(&l);
+		unload(&l);
+		return status;
+	}
 	once_read(c->config);
 	once_read(c->option_file);
 	read_key_once(c);
 	service_inherit();
-	if (load(&s, c, &err) == 0) {
-		status = start(&s, run);
+	if (load(&l, once_path(c->config), &err) == 0) {
+		status = start(&l, run);
 	} else {
 		process_say("", err.msg);
 		status = EXIT_MISUSED;
 	}
-	unload(&s);
+	unload(&l);
 	return status;
 }
 
 int start_child(const struct command *c, start_role_fn run)
 {
 	struct err err = { 0 };
-	struct start s;
+	struct launch l;
 	int status = EXIT_FAILED;
 
 	if (c->log && log_to_file(c->log) < 0)
 		log_warn("cannot open the log file", "file=%s", c->log);
 	log_copy_errors(SUPERVISOR_CTL_FD);
-	if (load(&s, c, &err) == 0) {
-		log_configure(s.config.log_level, s.config.log_format,
+	init(&l, c);
+	if (load(&l, c->config, &err) == 0) {
+		log_configure(l.config.log_level, l.config.log_format,
 			      c->child);
 		if (c->mountpoint)
-			s.mount.point = mem_str(c->mountpoint);
-		status = run_role(&s, c->child, run, SUPERVISOR_CTL_FD);
+			l.mount.point = mem_str(c->mountpoint);
+		status = run_role(&l, c->child, run, SUPERVISOR_CTL_FD);
 	} else {
 		log_error("bad configuration", "why=%s", err.msg);
 	}
-	unload(&s);
+	unload(&l);
 	return status;
 }

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -34,16 +35,9 @@
 #define DEATHS_MS      60000 /* ... in such a time */
 #define UNMOUNT_MS     2000  /* to notice by itself that it is over */
 
-enum state {
-	WAITING, /* to be started at start_ms */
-	STARTING,
-	READY,
-	OVER, /* and not wanted any more */
-};
-
 struct child {
 	const struct supervised *spec;
-	enum state state;
+	enum child_state state;
 	pid_t pid; /* 0: none */
 	int ctl;   /* -1: none */
 	int words; /* standard error of a command; -1 */
@@ -57,6 +51,8 @@ struct child {
 	uint64_t deaths_since_ms;
 	char *addresses; /* NULL: was never ready */
 	char reason[512];
+	bool on_trial;
+	char failure[600]; /* of the trial */
 };
 
 struct supervisor {
@@ -65,12 +61,14 @@ struct supervisor {
 	int signals, mounts;
 	bool announced;
 	bool stopping;
-	int stop_at; /* index of the child that is being ended */
+	bool in_callback; /* `begin` or `request` is running. */
+	bool stop_wanted; /* A signal has asked for it. */
+	int stop_at;      /* index of the child that is being ended */
 	struct err *err;
 	int rv;
 };
 
-static uint64_t now_ms(void)
+uint64_t supervisor_now_ms(void)
 {
 	struct timespec t;
 
@@ -120,7 +118,7 @@ static void allow_drain(struct child *c)
 {
 	const unsigned ms = c->spec->drain_ms;
 
-	c->kill_ms = now_ms() + (ms ? ms : DRAIN_MS);
+	c->kill_ms = supervisor_now_ms() + (ms ? ms : DRAIN_MS);
 }
 
 static void ask_to_end(struct child *c)
@@ -157,7 +155,8 @@ static char **argv_of(const struct child *c, char **starts)
 
 static int start_process(struct supervisor *s, struct child *c)
 {
-	struct spawn how = { .program = s->o->program,
+	struct spawn how = { .program = c->spec->program ? c->spec->program
+							 : s->o->program,
 			     .n_fds = c->spec->n_fds + 1,
 			     .out_fd = STDERR_FILENO,
 			     .err_fd = -1 };
@@ -187,6 +186,8 @@ static uint64_t ready_by(const struct child *c)
 {
 	const unsigned ms = c->spec->ready_ms;
 
+	if (c->on_trial)
+		return c->started_ms + c->spec->trial_ms;
 	return (c->addresses ? c->down_ms : c->started_ms) +
 	       (ms ? ms : READY_MS);
 }
@@ -197,10 +198,17 @@ static void start(struct supervisor *s, struct child *c)
 
 	c->reason[0] = '\0';
 	c->killed = c->slow = false;
-	c->state = STARTING;
-	c->started_ms = now_ms();
+	c->state = CHILD_STARTING;
+	c->started_ms = supervisor_now_ms();
 	c->kill_ms = ready_by(c);
 	rv = start_process(s, c);
+	if (rv && c->on_trial) {
+		c->pid = 0;
+		c->state = CHILD_SUSPENDED;
+		snprintf(c->failure, sizeof(c->failure),
+			 "cannot be started: %s", err_text(rv));
+		return;
+	}
 	if (rv) {
 		c->pid = 0;
 		give_up(s, c, "cannot be started");
@@ -215,13 +223,13 @@ static bool may_start(struct supervisor *s, const struct child *c)
 {
 	const struct child *other;
 
-	if (c->state != WAITING || now_ms() < c->start_ms)
+	if (c->state != CHILD_WAITING || supervisor_now_ms() < c->start_ms)
 		return false;
 	for (other = s->children; other < end_of(s); other++)
 		if (c->starts == 0 && c->spec->after &&
 		    strcmp(other->spec->name, c->spec->after) == 0)
 			return other->state ==
-			       (is_command(other) ? OVER : READY);
+			       (is_command(other) ? CHILD_OVER : CHILD_READY);
 	return true;
 }
 
@@ -241,7 +249,9 @@ static void announce(struct supervisor *s)
 	struct child *c;
 
 	for (c = s->children; c < end_of(s); c++) {
-		if (c->state != (is_command(c) ? OVER : READY))
+		if (c->spec->initial == CHILD_OVER)
+			continue;
+		if (c->state != (is_command(c) ? CHILD_OVER : CHILD_READY))
 			break;
 		if (is_command(c))
 			continue;
@@ -258,8 +268,8 @@ static void announce(struct supervisor *s)
 
 static void on_ready(struct child *c, const char *addresses)
 {
-	c->state = READY;
-	c->ready_ms = now_ms();
+	c->state = CHILD_READY;
+	c->ready_ms = supervisor_now_ms();
 	c->kill_ms = 0;
 	c->failures = 0;
 	if (c->starts > 1)
@@ -289,7 +299,7 @@ static void read_ctl(struct supervisor *s, struct child *c)
 			return;
 		}
 		packet[n] = '\0';
-		if (packet[0] == 'R' && c->state == STARTING)
+		if (packet[0] == 'R' && c->state == CHILD_STARTING)
 			on_ready(c, packet + 1);
 		else if (packet[0] == 'D')
 			on_delay(c);
@@ -348,7 +358,7 @@ static unsigned next_pause(struct child *c, bool settled)
 
 static bool too_many_deaths(struct child *c)
 {
-	const uint64_t now = now_ms();
+	const uint64_t now = supervisor_now_ms();
 
 	if (now - c->deaths_since_ms > DEATHS_MS) {
 		c->deaths_since_ms = now;
@@ -362,23 +372,25 @@ static bool failed_enough(struct child *c, int status)
 {
 	if (!c->addresses && (WIFEXITED(status) || c->killed))
 		return true;
-	return ++c->failures >= MAX_FAILURES || now_ms() >= ready_by(c);
+	return ++c->failures >= MAX_FAILURES ||
+	       supervisor_now_ms() >= ready_by(c);
 }
 
 /* A role that should have lived on. */
 static void on_death(struct supervisor *s, struct child *c, int status)
 {
-	const bool was_ready = c->state == READY;
-	const bool settled = was_ready && now_ms() - c->ready_ms >= SETTLED_MS;
+	const bool was_ready = c->state == CHILD_READY;
+	const bool settled =
+		was_ready && supervisor_now_ms() - c->ready_ms >= SETTLED_MS;
 	char how[64];
 
 	describe(c, status, how, sizeof(how));
 	log_warn("child died", "child=%s how=\"%s\" last_error=\"%s\"",
 		 c->spec->name, how, c->reason);
 	if (was_ready)
-		c->down_ms = now_ms();
-	c->state = WAITING;
-	c->start_ms = now_ms() + next_pause(c, settled);
+		c->down_ms = supervisor_now_ms();
+	c->state = CHILD_WAITING;
+	c->start_ms = supervisor_now_ms() + next_pause(c, settled);
 	if (was_ready && too_many_deaths(c))
 		give_up(s, c, "crashes too often");
 	else if (!was_ready && failed_enough(c, status))
@@ -390,7 +402,7 @@ static bool nothing_left(struct supervisor *s)
 	struct child *c;
 
 	for (c = s->children; c < end_of(s); c++)
-		if (c->state != OVER)
+		if (c->state != CHILD_OVER)
 			return false;
 	return true;
 }
@@ -399,7 +411,7 @@ static bool nothing_left(struct supervisor *s)
 static void on_over(struct supervisor *s, struct child *c)
 {
 	log_info("role ended", "child=%s", c->spec->name);
-	c->state = OVER;
+	c->state = CHILD_OVER;
 	s->o->ending(s->o->owner);
 	if (nothing_left(s))
 		stop(s);
@@ -410,10 +422,20 @@ static void on_command_end(struct supervisor *s, struct child *c, int status)
 	char how[64];
 
 	read_words(s, c);
-	c->state = OVER;
+	c->state = CHILD_OVER;
 	describe(c, status, how, sizeof(how));
 	if (status != 0)
 		give_up(s, c, how);
+}
+
+static void on_trial_end(struct child *c, int status)
+{
+	char how[64];
+
+	describe(c, status, how, sizeof(how));
+	snprintf(c->failure, sizeof(c->failure), "%s%s%s", how,
+		 c->reason[0] ? ": " : "", c->reason);
+	c->state = CHILD_SUSPENDED;
 }
 
 static bool is_over(struct supervisor *s, const struct child *c)
@@ -429,8 +451,12 @@ static void on_end(struct supervisor *s, struct child *c, int status)
 	c->ctl = -1;
 	c->pid = 0;
 	c->kill_ms = 0;
-	if (c->state == OVER || s->stopping)
-		c->state = OVER;
+	if (c->state == CHILD_OVER || s->stopping)
+		c->state = CHILD_OVER;
+	else if (c->state == CHILD_SUSPENDED)
+		return;
+	else if (c->on_trial)
+		on_trial_end(c, status);
 	else if (is_command(c))
 		on_command_end(s, c, status);
 	else if (is_over(s, c))
@@ -457,11 +483,14 @@ static void on_signals(struct supervisor *s)
 	while (read(s->signals, &info, sizeof(info)) == sizeof(info)) {
 		if (info.ssi_signo == SIGCHLD)
 			continue;
-		if (!s->stopping) {
+		if (!s->stopping && !s->stop_wanted) {
 			log_info("shutting down", "signal=%u", info.ssi_signo);
-			stop(s);
+			s->stop_wanted = true;
+			if (!s->in_callback)
+				stop(s);
 			continue;
 		}
+		stop(s);
 		/* A second signal stops everything immediately. */
 		for (c = s->children; c < end_of(s); c++)
 			kill_child(c, SIGKILL);
@@ -476,10 +505,10 @@ static void on_mounts(struct supervisor *s)
 
 	for (c = s->children; c < end_of(s); c++)
 		if (is_over(s, c) && !c->kill_ms && c->pid > 0)
-			c->kill_ms =
-				now_ms() + (c->spec->over_ms ? c->spec->over_ms
-							     : UNMOUNT_MS);
-		else if (is_over(s, c) && c->state == WAITING)
+			c->kill_ms = supervisor_now_ms() +
+				     (c->spec->over_ms ? c->spec->over_ms
+						       : UNMOUNT_MS);
+		else if (is_over(s, c) && c->state == CHILD_WAITING)
 			on_over(s, c);
 }
 
@@ -488,9 +517,9 @@ static void begin_to_end(struct supervisor *s, struct child *c)
 	if (c->asked)
 		return;
 	c->asked = true;
-	if (c->spec->can_be_over && c->state != OVER)
+	if (c->spec->can_be_over && c->state != CHILD_OVER)
 		s->o->ending(s->o->owner);
-	c->state = OVER;
+	c->state = CHILD_OVER;
 	if (c->pid > 0)
 		ask_to_end(c);
 }
@@ -517,12 +546,13 @@ static uint64_t slow_at(const struct supervisor *s, const struct child *c)
 /* Who waits for `ready` learns for whom. */
 static void tell_slow(struct supervisor *s)
 {
-	const uint64_t now = now_ms();
+	const uint64_t now = supervisor_now_ms();
 	struct child *c;
 	char *what;
 
 	for (c = s->children; c < end_of(s); c++) {
-		if (c->state != STARTING || c->slow || now < slow_at(s, c))
+		if (c->state != CHILD_STARTING || c->slow ||
+		    now < slow_at(s, c))
 			continue;
 		c->slow = true;
 		what = mem_printf(
@@ -539,7 +569,7 @@ static void tell_slow(struct supervisor *s)
 
 static void kill_due(struct supervisor *s)
 {
-	const uint64_t now = now_ms();
+	const uint64_t now = supervisor_now_ms();
 	struct child *c;
 
 	for (c = s->children; c < end_of(s); c++) {
@@ -547,8 +577,8 @@ static void kill_due(struct supervisor *s)
 			continue;
 		log_warn("child killed after a timeout",
 			 "child=%s pid=%d state=%s", c->spec->name, (int)c->pid,
-			 c->state == STARTING ? "starting" : "stopping");
-		c->killed = c->state == STARTING;
+			 c->state == CHILD_STARTING ? "starting" : "stopping");
+		c->killed = c->state == CHILD_STARTING;
 		c->kill_ms = 0;
 		kill_child(c, SIGKILL);
 	}
@@ -557,7 +587,7 @@ static void kill_due(struct supervisor *s)
 /* Until the next start or kill. */
 static int timeout(struct supervisor *s)
 {
-	const uint64_t now = now_ms();
+	const uint64_t now = supervisor_now_ms();
 	uint64_t until = now + 3600000, at;
 	struct child *c;
 
@@ -565,9 +595,10 @@ static int timeout(struct supervisor *s)
 		at = until;
 		if (c->pid > 0 && c->kill_ms)
 			at = c->kill_ms;
-		else if (c->state == WAITING && c->start_ms > now)
+		else if (c->state == CHILD_WAITING && c->start_ms > now)
 			at = c->start_ms;
-		if (c->state == STARTING && !c->slow && slow_at(s, c) < at)
+		if (c->state == CHILD_STARTING && !c->slow &&
+		    slow_at(s, c) < at)
 			at = slow_at(s, c);
 		if (at < until)
 			until = at;
@@ -575,9 +606,11 @@ static int timeout(struct supervisor *s)
 	return until <= now ? 0 : (int)(until - now);
 }
 
-static void turn(struct supervisor *s)
+/* Returns whether `fd` is readable. */
+static bool turn(struct supervisor *s, int fd, int most_ms)
 {
-	struct pollfd p[2 + SUPERVISOR_CHILDREN];
+	struct pollfd p[3 + SUPERVISOR_CHILDREN];
+	const int ms = timeout(s);
 	unsigned i;
 
 	p[0] = (struct pollfd){ .fd = s->signals, .events = POLLIN };
@@ -585,8 +618,9 @@ static void turn(struct supervisor *s)
 	for (i = 0; i < s->o->n; i++)
 		p[2 + i] = (struct pollfd){ .fd = s->children[i].ctl,
 					    .events = POLLIN };
-	if (poll(p, 2 + s->o->n, timeout(s)) < 0)
-		return;
+	p[2 + s->o->n] = (struct pollfd){ .fd = fd, .events = POLLIN };
+	if (poll(p, 3 + s->o->n, ms < most_ms ? ms : most_ms) < 0)
+		return false;
 	for (i = 0; i < s->o->n; i++)
 		if (p[2 + i].revents)
 			read_ctl(s, &s->children[i]);
@@ -596,19 +630,152 @@ static void turn(struct supervisor *s)
 		on_mounts(s);
 	tell_slow(s);
 	kill_due(s);
+	return p[2 + s->o->n].revents != 0;
 }
+
+/* ---- handovers ---- */
+
+struct child_status supervisor_child(const struct supervisor *s, unsigned i)
+{
+	const struct child *c = &s->children[i];
+
+	return (struct child_status){ .state = c->state,
+				      .pid = c->pid,
+				      .ctl = c->ctl,
+				      .on_trial = c->on_trial,
+				      .failure = c->failure };
+}
+
+bool supervisor_is_running(const struct supervisor *s)
+{
+	return !s->stopping;
+}
+
+bool supervisor_is_serving(const struct supervisor *s)
+{
+	return s->announced && !s->stopping && !s->stop_wanted;
+}
+
+bool supervisor_turn(struct supervisor *s, int fd, unsigned ms)
+{
+	start_due(s);
+	return turn(s, fd, (int)ms);
+}
+
+void supervisor_suspend(struct supervisor *s, unsigned i)
+{
+	struct child *c = &s->children[i];
+
+	if (c->state == CHILD_READY) {
+		kill_child(c, c->spec->restart_signal);
+		c->kill_ms = supervisor_now_ms() + c->spec->restart_ms;
+	} else if (c->pid > 0) {
+		kill(-c->pid, SIGKILL); /* A script may have children. */
+		kill_child(c, SIGKILL);
+	}
+	c->state = CHILD_SUSPENDED;
+	while (c->pid > 0)
+		supervisor_turn(s, -1, INT_MAX);
+}
+
+void supervisor_try(struct supervisor *s, unsigned i)
+{
+	struct child *c = &s->children[i];
+
+	assert(c->pid == 0);
+	if (s->stopping)
+		return;
+	c->on_trial = true;
+	start(s, c);
+}
+
+void supervisor_resume(struct supervisor *s, unsigned i)
+{
+	struct child *c = &s->children[i];
+
+	c->on_trial = false;
+	c->failure[0] = '\0';
+	if (c->state != CHILD_SUSPENDED)
+		return;
+	c->state = CHILD_WAITING;
+	c->start_ms = c->down_ms = supervisor_now_ms();
+	c->failures = 0;
+	if (!c->addresses) /* It has served under another supervisor. */
+		c->addresses = mem_str("");
+}
+
+void supervisor_retire(struct supervisor *s, unsigned i)
+{
+	assert(s->children[i].pid == 0);
+	supervisor_resume(s, i);
+	s->children[i].state = CHILD_OVER;
+}
+
+void supervisor_await_starts(struct supervisor *s)
+{
+	struct child *c;
+
+	for (c = s->children; c < end_of(s); c++)
+		while (!s->stopping && (c->state == CHILD_WAITING ||
+					c->state == CHILD_STARTING))
+			supervisor_turn(s, -1, LAST_PAUSE_MS);
+}
+
+void supervisor_leave(struct supervisor *s, const struct err *err)
+{
+	unsigned i;
+
+	for (i = 0; i < s->o->n; i++)
+		supervisor_retire(s, i);
+	if (err)
+		s->rv = err_set(s->err, err->code, "%s", err->msg);
+	stop(s);
+}
+
+static void call_owner(struct supervisor *s,
+		       void (*callback)(void *owner, struct supervisor *s))
+{
+	if (!callback || s->stopping)
+		return;
+	s->in_callback = true;
+	callback(s->o->owner, s);
+	s->in_callback = false;
+	if (s->stop_wanted)
+		stop(s);
+}
+
+static struct child child_of(const struct supervised *spec)
+{
+	struct child c = {
+		.spec = spec, .state = spec->initial, .ctl = -1, .words = -1
+	};
+
+	if (c.state == CHILD_READY) {
+		c.pid = spec->pid;
+		c.ctl = spec->ctl;
+		c.addresses = mem_str("");
+	}
+	return c;
+}
+
+/* ---- the main loop ---- */
 
 static void run(struct supervisor *s)
 {
+	const int *request_fd = s->o->request_fd;
+
+	reap(s); /* An adopted child may have exited already. */
+	call_owner(s, s->o->begin);
 	while (!s->stopping) {
 		start_due(s);
 		if (!s->announced && !s->stopping)
 			announce(s);
-		if (!s->stopping)
-			turn(s);
+		if (!s->stopping &&
+		    turn(s, request_fd ? *request_fd : -1, INT_MAX))
+			call_owner(s, s->o->request);
 	}
 	while (still_ending(s))
-		turn(s);
+		turn(s, -1, INT_MAX);
 }
 
 static int open_signals(sigset_t *before)
@@ -628,7 +795,7 @@ static int open_signals(sigset_t *before)
 
 int supervisor_run(const struct supervisor_options *o, struct err *err)
 {
-	struct supervisor s = { .o = o, .err = err };
+	struct supervisor s = { .o = o, .announced = o->announced, .err = err };
 	sigset_t before;
 	unsigned i;
 
@@ -639,9 +806,7 @@ int supervisor_run(const struct supervisor_options *o, struct err *err)
 			       err_text(s.signals));
 	s.mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
 	for (i = 0; i < o->n; i++)
-		s.children[i] = (struct child){ .spec = &o->children[i],
-						.ctl = -1,
-						.words = -1 };
+		s.children[i] = child_of(&o->children[i]);
 	run(&s);
 	for (i = 0; i < o->n; i++) {
 		free(s.children[i].addresses);

@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "runtime/secret.h"
 
-enum { MAX_FILES = 4 };
+enum { MAX_FILES = 4, FIRST_FD = 200 };
 
 static struct once {
 	char *path; /* as the user gave it */
@@ -64,10 +64,17 @@ void once_read(const char *path)
 	n_files++;
 }
 
+/* Gives the memfd a number that depends only on its place in the table. */
+static int duplicate(const struct once *o, int fd)
+{
+	return fcntl(fd, F_DUPFD_CLOEXEC, FIRST_FD + (int)(o - files));
+}
+
 static void make_copy(struct once *o)
 {
 	size_t done = 0;
 	ssize_t n = 1;
+	int moved;
 
 	o->fd = memfd_create("once", MFD_CLOEXEC);
 	for (; o->fd >= 0 && done < o->len && n > 0; done += (size_t)n)
@@ -76,6 +83,11 @@ static void make_copy(struct once *o)
 		abort(); /* no memory */
 	secret_wipe(o->text, o->len);
 	free(o->text);
+	moved = duplicate(o, o->fd);
+	if (moved >= 0) {
+		close(o->fd);
+		o->fd = moved;
+	}
 }
 
 const char *once_path(const char *path)
@@ -92,4 +104,26 @@ const char *once_path(const char *path)
 		return o->copy;
 	}
 	return path;
+}
+
+const char *once_list(unsigned i, int *fd)
+{
+	if (i >= n_files)
+		return NULL;
+	if (files[i].fd < 0)
+		make_copy(&files[i]);
+	*fd = files[i].fd;
+	return files[i].path;
+}
+
+void once_adopt(const char *path, int fd)
+{
+	struct once *o = &files[n_files];
+
+	if (n_files == MAX_FILES)
+		return;
+	*o = (struct once){ .path = mem_str(path), .fd = duplicate(o, fd) };
+	if (o->fd < 0)
+		o->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	n_files++;
 }

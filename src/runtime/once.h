@@ -18,3 +18,9 @@ void once_read(const char *path);
  * for an ordinary file, `path` itself.  The path contains the process ID, so
  * call this again after a fork. */
 const char *once_path(const char *path);
+
+/* Carry the files across an execve(2), after which once_path() returns the same
+ * paths.  The first returns the path of file `i` as the user gave it, or NULL
+ * after the last file.  Adopt them in that order; `fd` is duplicated. */
+const char *once_list(unsigned i, int *fd);
+void once_adopt(const char *path, int fd);

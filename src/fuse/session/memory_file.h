@@ -2,6 +2,9 @@
  * The layout of a mountpoint's memory file: shared memory that the supervisor
  * holds open, so that its contents survive a restart of the fuse process.  The
  * file is sparse: only pages that were touched use memory.
+ *
+ * A change to the layout of any region needs a new handover version
+ * (launch/handover/version.h).
  */
 #pragma once
 
@@ -13,6 +16,7 @@
 #define MEMORY_LONG_REQUESTS (INT64_C(64) << 20)
 #define MEMORY_NODES         (INT64_C(256) << 20)
 #define MEMORY_LOCKS         (INT64_C(768) << 20)
+#define MEMORY_AUTHORS       (INT64_C(896) << 20)
 #define MEMORY_WRITERS       (INT64_C(1) << 30)
 
 /* Maps a region, extending the file if necessary.  On failure returns NULL and

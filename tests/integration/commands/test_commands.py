@@ -483,6 +483,7 @@ WORDS = {
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],
         "logs": [],
         "quorum": [], "report": [], "scrub": [], "status": [],
+        "restart": ["/none"],
         "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"], "upgrade": [],
         "user": [],
     },

@@ -1,0 +1,354 @@
+"""`acached restart`: a new binary takes over while jobs keep running."""
+
+import concurrent.futures
+import fcntl
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+
+import pytest
+
+import acached
+import released
+from handover import Installed, Jobs, binaries, is_locked, next_build
+
+
+@pytest.fixture
+def installed(cluster):
+    Jobs.prepare(cluster.storage)
+    return Installed(cluster)
+
+
+def restart(cluster, *more, **kw):
+    return cluster.run("restart", cluster.state, *more, **kw)
+
+
+def refused(cluster, cause):
+    p = restart(cluster, check=False)
+    assert p.returncode == 1 and cause in p.stderr, p.stderr
+    assert not p.stdout
+
+
+def content(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def write(path, data):
+    with open(path, "wb") as f:
+        f.write(data)
+
+
+def test_the_next_version_takes_everything_over(cluster, installed):
+    for i in range(300):
+        write(os.path.join(cluster.storage, "name-%03d" % i), b"")
+    cluster.start_writable("--set", "fuse.commit-interval=0")
+    for name in ("half", "removed", "replaced", "locked"):
+        write(cluster.at(name), b"old " + name.encode())
+    half = os.open(cluster.at("half"), os.O_WRONLY | os.O_TRUNC)
+    os.write(half, b"first ")
+    removed = os.open(cluster.at("removed"), os.O_RDWR)
+    os.unlink(cluster.at("removed"))
+    os.pwrite(removed, b"OLD", 0)
+    replaced = os.open(cluster.at("replaced"), os.O_RDONLY)
+    write(cluster.at("other"), b"new")
+    os.replace(cluster.at("other"), cluster.at("replaced"))
+    holder, waiter = (os.open(cluster.at("locked"), os.O_RDWR) for _ in "12")
+    fcntl.flock(holder, fcntl.LOCK_EX)
+    waiting = concurrent.futures.ThreadPoolExecutor().submit(
+        fcntl.flock, waiter, fcntl.LOCK_EX)
+    listing = os.scandir(cluster.mountpoint)
+    names = [next(listing).name]
+    pid = cluster.started[0].pid
+
+    installed.install(next_build())
+    with Jobs(cluster.mountpoint):
+        (done,) = json.loads(restart(cluster, "--json").stdout)
+    assert (done["pid"], done["binary"]) == (pid, installed.path)
+    assert done["new_state_version"] == done["old_state_version"] + 1
+    assert binaries(cluster) == {os.stat(installed.path).st_ino}
+
+    assert cluster.fs("cat", "/half").stdout == "old half"
+    os.write(half, b"second")
+    os.close(half)
+    assert cluster.fs("cat", "/half").stdout == "first second"
+    for fd, want in (removed, b"OLD removed"), (replaced, b"old replaced"):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        assert os.pread(fd, 100, 0) == want
+        os.close(fd)
+    assert is_locked(cluster.at("locked")) and not waiting.done()
+    os.close(holder)
+    waiting.result(30)
+    os.close(waiter)
+    names += [e.name for e in listing]
+    assert sorted(n for n in names if n.startswith("name-")) == [
+        "name-%03d" % i for i in range(300)]
+
+    installed.install(cluster.program)
+    before = binaries(cluster)
+    refused(cluster, "cannot take over handover state of version 2")
+    cluster.wait_restarted("fuse", cluster.kill("fuse"))
+    assert content(cluster.at("half")) == b"first second"
+    assert binaries(cluster) == before
+    cluster.stop()
+
+
+def test_the_old_binary_goes_on_if_the_new_one_fails(cluster, installed):
+    config = os.path.join(cluster.dir, "acached.conf")
+    write(config, b"log.level: info\n")
+    cluster.start_writable("--config", config)
+    old = binaries(cluster)
+    roles = {r: cluster.child(r) for r in ("master", "worker", "fuse")}
+    with Jobs(cluster.mountpoint) as jobs, \
+            socket.create_server(("127.0.0.1", 0)) as taken:
+        os.unlink(installed.path)
+        refused(cluster, "No such file")
+        installed.install_script("", mode=0o644)
+        refused(cluster, "Permission denied")
+        installed.install_script("echo no libfuse3.so.4 >&2; exit 127")
+        refused(cluster, "exited with status 127: no libfuse3.so.4")
+        installed.install_script("exit 0")
+        refused(cluster, "did not start")
+        installed.install(next_build())
+        write(config, b"no.such-key: 1\n")
+        refused(cluster, "no.such-key")
+        assert roles == {r: cluster.child(r) for r in roles}
+
+        # Only the last role fails, and would with the old binary too.
+        write(config, b"fuse.http: 127.0.0.1:%d\n" % taken.getsockname()[1])
+        refused(cluster, "cannot listen on the fuse.http address")
+        assert binaries(cluster) == old
+        jobs.advance()
+    cluster.stop()
+
+
+def test_roles_without_a_supervisor_are_restarted(cluster, installed):
+    cluster.start(separate=True, mountpoint=False)
+    cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
+    master, worker = (s.pid for s in cluster.started)
+    assert (cluster.child("master"), cluster.child("worker")) == (
+        master, worker)
+    cluster.spawn("--role=fuse", "--state", cluster.state, "-o", "writable",
+                  cluster.mountpoint).wait_ready()
+    with Jobs(cluster.mountpoint):
+        installed.install_script("exit 1")
+        refused(cluster, "master: not restarted")
+        assert cluster.child("master") == master
+        installed.install_faulty("worker", "kill -SEGV $$")
+        p = cluster.run("restart", "--pid", worker, check=False)
+        assert p.returncode == 1
+        assert "the new worker process was killed by signal 11" in p.stderr
+        installed.install(next_build())
+        lines = restart(cluster).stdout.splitlines()
+    version = cluster.run("--version").stdout.split()[1]
+    assert lines == ["Restarted %s: %s -> %s" % (what, version, version)
+                     for what in ("master", "worker", cluster.mountpoint)]
+    assert binaries(cluster) == {os.stat(installed.path).st_ino}
+    cluster.stop()
+
+
+def test_the_writer_of_a_prefetch_list_gets_no_error(cluster, installed):
+    cluster.start("--ufs", "file://" + cluster.storage, mountpoint=False)
+    cluster.spawn("--role=fuse", "--state", cluster.state, "-o", "dataset",
+                  cluster.mountpoint).wait_ready()
+    with Jobs(cluster.mountpoint, writes=False), \
+            open(cluster.at(".acached/prefetch"), "wb", buffering=0) as pipe, \
+            concurrent.futures.ThreadPoolExecutor() as pool:
+        pipe.write(b"data\n")
+        done = pool.submit(cluster.run, "restart", cluster.mountpoint)
+        while not concurrent.futures.wait([done], 0.002).done:
+            pipe.write(b"\n")
+        assert done.result().stdout.count("Restarted") == 1
+
+
+def test_a_process_without_a_handover_socket_is_left_running(cluster):
+    """Like 0.2.0, it holds the lock of its role, and any signal would end
+    it."""
+    os.makedirs(os.path.join(cluster.state, "worker"))
+    with open(os.path.join(cluster.state, "worker", "lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        old = subprocess.Popen(["cat"], stdin=subprocess.PIPE,
+                               pass_fds=[lock.fileno()])
+        print(old.pid, file=lock)
+    p = restart(cluster, check=False)
+    assert p.returncode == 3 and "worker: left running" in p.stderr
+    old.stdin.close()
+    assert old.wait(10) == 0
+    refused(cluster, "nothing is running")
+
+
+# ---- long ----
+
+def long(test):
+    return pytest.mark.long(pytest.mark.timeout(300)(test))
+
+
+@long
+@pytest.mark.parametrize("kernel", ["resends", "does not resend"])
+def test_jobs_pause_for_at_most_two_seconds(cluster, installed, kernel):
+    env = cluster.env()
+    if kernel != "resends":
+        env["ACACHED_TEST_NO_RESEND"] = "1"
+    cluster.spawn("--role=master,worker,fuse", "--state", cluster.state, "-o",
+                  "writable", "--ufs", "file://" + cluster.storage,
+                  cluster.mountpoint, env=env).wait_ready()
+    second = os.path.join(cluster.dir, "second")
+    os.mkdir(second)
+    cluster.spawn("--role=fuse", "--state", cluster.state, "-o", "writable",
+                  second, env=env).wait_ready()
+    with Jobs(cluster.mountpoint) as one, Jobs(second, "other") as two:
+        for _ in range(5):
+            installed.install(next_build())
+            restart(cluster)
+    print("longest pauses:", one.pause, two.pause)
+    assert max(*one.pause.values(), *two.pause.values()) <= 2
+
+
+@long
+@pytest.mark.parametrize("role", ["master", "worker", "fuse", "dry run"])
+def test_a_new_binary_that_hangs_is_given_up(cluster, installed, role):
+    cluster.start_writable()
+    old = binaries(cluster)
+    with Jobs(cluster.mountpoint), open(cluster.at("lock"), "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if role == "dry run":
+            installed.install_script("sleep 1000")
+            refused(cluster, "did not answer")
+        else:
+            installed.install_faulty(role, "sleep 1000")
+            refused(cluster, "the new %s process did nothing" % role)
+        assert binaries(cluster) == old
+        os.write(lock.fileno(), b"fails if the lock was lost")
+        os.fsync(lock.fileno())
+    cluster.stop()
+
+
+@long
+def test_a_restart_does_not_wait_for_a_storage(cluster, bucket):
+    bucket.put("data", Jobs.DATA)
+    bucket.put("slow", b"slow to come")
+    cluster.start("-o", "writable")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
+    assert content(cluster.at("s3/data")) == Jobs.DATA
+    os.listdir(cluster.at("s3"))
+    bucket.proxy.inject({"fault": "stall", "kind": "put"},
+                        {"fault": "stall", "key": "slow"})
+    write(cluster.at("s3/new"), b"unpersisted")
+    reading = concurrent.futures.ThreadPoolExecutor().submit(
+        content, cluster.at("s3/slow"))
+    acached.wait_for("both requests are held",
+                     lambda: bucket.proxy.held() >= 2, 60)
+    with Jobs(cluster.at("s3")) as jobs:
+        restart(cluster, seconds=20)
+    print("longest pauses:", jobs.pause)
+    assert max(jobs.pause.values()) <= 2
+    bucket.proxy.clear()
+    bucket.proxy.release()
+    assert reading.result(60) == b"slow to come"
+    cluster.fs("persist", "/s3/new", seconds=120)
+    assert content(cluster.at("s3/new")) == b"unpersisted"
+
+
+@long
+def test_a_cluster_is_restarted_node_by_node(cluster, installed):
+    cluster.key = os.path.join(cluster.dir, "key")
+    acached.write_key(cluster.key)
+    addresses = ["127.0.0.%d:7000" % i for i in (11, 12, 13)]
+    cluster.master = ",".join(addresses)
+    masters = [acached.Node(cluster, "m%d" % i, None).start(
+        "master", "--set", "master.listen=" + address,
+        "--join=" + addresses[0] if i else "--bootstrap")
+        for i, address in enumerate(addresses)]
+    workers = [cluster.worker_node("w%d" % i) for i in range(2)]
+    cluster.run("fs", "mount", "--master", cluster.master, "--writable", "/",
+                "file://" + cluster.storage)
+    mounts = [cluster.fuse_node("f%d" % i, "-o", "writable") for i in range(2)]
+    installed.install(next_build())
+    with Jobs(mounts[0].mountpoint) as one, \
+            Jobs(mounts[1].mountpoint, "other") as two:
+        for node in masters + workers + mounts:
+            cluster.run("restart", node.state)
+    print("longest pauses:", one.pause, two.pause)
+    assert binaries(cluster) == {os.stat(installed.path).st_ino}
+    assert max(*one.pause.values(), *two.pause.values()) <= 2
+
+
+@long
+def test_a_node_of_the_previous_release_is_left_running(cluster, installed):
+    release, why = released.program("080668f")
+    if not release:
+        pytest.skip(why)
+    installed.install(release)
+    cluster.start_writable()
+    pids = cluster.pids()
+    installed.install(cluster.program)
+    with Jobs(cluster.mountpoint):
+        p = restart(cluster, check=False)
+    assert p.returncode == 3 and "left running" in p.stderr
+    assert cluster.pids() == pids
+    cluster.stop()
+    cluster.start_writable()
+    installed.install(release)
+    refused(cluster, "is older than 0.3.0")
+
+
+@long
+def test_the_api_process_follows_the_configuration(cluster, installed):
+    config = os.path.join(cluster.dir, "acached.conf")
+    write(config, b"")
+    cluster.spawn("--role=master", "--state", cluster.state, "--config",
+                  config).wait_ready()
+    write(config, b"api.web: 127.0.0.1:0\n")
+    for _ in range(2):
+        installed.install(next_build())
+        restart(cluster)
+        assert binaries(cluster) == {os.stat(installed.path).st_ino}
+        address = content(os.path.join(cluster.state, "api", "address"))
+        port = int(address.rpartition(b":")[2])
+        socket.create_connection(("127.0.0.1", port), 30).close()
+    write(config, b"")
+    restart(cluster)
+    assert [r["role"] for r in json.loads(cluster.run(
+        "status", cluster.state, "--json").stdout)] == ["master"]
+    cluster.stop()
+
+
+@long
+def test_a_daemon_with_piped_files_follows_a_symbolic_link(cluster, installed):
+    link = os.path.join(cluster.dir, "acached")
+    os.symlink(installed.path, link)
+    subprocess.run(
+        ["bash", "-c", "./acached --role=master,worker,fuse --background "
+         "--state state --config <(echo 'log.level: debug') -o writable "
+         "--set cluster.key-file=<(printf %064d 7) --ufs file://$PWD/storage "
+         "mnt"], cwd=cluster.dir, env=cluster.env(), check=True, timeout=60)
+    os.unlink(link)
+    os.symlink(next_build(), link)
+    with Jobs(cluster.mountpoint):
+        for _ in range(2):
+            restart(cluster)
+        cluster.wait_restarted("worker", cluster.kill("worker"))
+    pid = int(content(os.path.join(cluster.state, "acached.pid")))
+    assert os.path.samefile("/proc/%d/exe" % pid, next_build())
+    os.kill(pid, signal.SIGTERM)
+    acached.wait_for("it has stopped", lambda: not cluster.pids(), 60)
+    assert not acached.is_mounted(cluster.mountpoint)
+
+
+@long
+def test_another_user_cannot_request_a_restart(cluster):
+    cluster.start(mountpoint=False)
+    master = os.path.join(cluster.state, "master")
+    os.chmod(master, 0o755)
+    os.chmod(os.path.join(master, "handover"), 0o666)
+    p = subprocess.run([sys.executable, "-c", """if True:
+        import os, socket
+        os.setuid(65534)
+        s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        s.connect("handover")
+        print(s.recv(1000))"""], cwd=master, capture_output=True, text=True,
+        timeout=60)
+    assert "only root and user 0 may request a handover" in p.stdout, p.stderr
