@@ -8,7 +8,9 @@
  * direct if no other descriptor of the file uses the page cache, which saves a
  * copy.  While a file has a direct writer, every later open is direct too.
  * Before Linux 6.6 a direct descriptor allows no shared mapping, so only
- * write-only appenders are direct there.
+ * appenders that are write-only or synchronous are direct there.  Programs do
+ * not map the latter.  Through the page cache, each of their appends could race
+ * with another host's, and fail or show zeros to a reader (page_cache.h).
  */
 
 #include <errno.h>
@@ -45,7 +47,8 @@ static bool goes_direct(const struct request *r, fuse_ino_t node)
 	const bool write_only = (r->fi.flags & O_ACCMODE) == O_WRONLY;
 
 	if (!session_maps_direct(r->req))
-		return write_only && (r->fi.flags & O_APPEND);
+		return (r->fi.flags & O_APPEND) &&
+		       (write_only || (r->fi.flags & O_DSYNC));
 	return (r->fi.flags & O_APPEND) || opens.direct_writers ||
 	       (write_only && opens.all == opens.direct &&
 		open_files_knows_all(&r->fs->open));
