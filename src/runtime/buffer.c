@@ -14,6 +14,7 @@
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "runtime/kernel.h"
 #include "runtime/loop.h"
 #include "runtime/metrics.h"
 
@@ -64,8 +65,11 @@ static size_t size_step(size_t len)
 
 size_t buffer_cost(size_t len)
 {
-	return len < BUFFER_PAGED ? len
-				  : ((len - 1) | (size_step(len) - 1)) + 1;
+	const size_t page = (size_t)getpagesize();
+
+	return len < BUFFER_PAGED
+		       ? len
+		       : ((len - 1) | (size_step(len) - 1) | (page - 1)) + 1;
 }
 
 static bool is_from_heap(size_t len)
@@ -111,7 +115,7 @@ static void *pages_map(size_t size)
 		at += skipped;
 		munmap(at + size, slack - skipped);
 	}
-	madvise(at, size, slack ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
+	madvise(at, size, slack ? kernel_huge_page_advice() : MADV_NOHUGEPAGE);
 	metric_add(METRIC_buffers_new, size);
 	return at;
 }

@@ -41,7 +41,8 @@ struct loop;
 void *buffer_get(size_t len) MUST_CHECK;
 /* `len` must be the length passed to buffer_get().  `buf` may be NULL. */
 void buffer_put(void *buf, size_t len);
-/* The memory that a buffer of `len` bytes occupies: at most 25% more. */
+/* The memory that a buffer of `len` bytes occupies: at most 25% more, rounded
+ * up to whole pages. */
 size_t buffer_cost(size_t len);
 
 /* Sets the pool's limit in bytes (64 MiB by default), and starts a timer on

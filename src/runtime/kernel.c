@@ -3,7 +3,9 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
 #include "base/defs.h"
 
@@ -32,6 +34,11 @@ bool kernel_is_disabled(enum kernel_feature feature)
 
 	pthread_once(&once, kernel_read_switches);
 	return disabled[feature];
+}
+
+int kernel_huge_page_advice(void)
+{
+	return getpagesize() == 4096 ? MADV_HUGEPAGE : MADV_NOHUGEPAGE;
 }
 
 bool kernel_is_before(unsigned major, unsigned minor)

@@ -23,5 +23,10 @@ enum kernel_feature {
  * call.  Any thread. */
 bool kernel_is_disabled(enum kernel_feature feature);
 
+/* The advice for madvise(2) on memory that should use huge pages of 2 MiB. With
+ * pages of 16 or 64 KiB, a huge page has 32 or 512 MiB.  A single write would
+ * allocate that much, so the advice is then to use none. */
+int kernel_huge_page_advice(void);
+
 /* Whether the running kernel is older than that release. */
 bool kernel_is_before(unsigned major, unsigned minor);

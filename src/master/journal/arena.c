@@ -9,8 +9,7 @@
 #include "base/mem.h"
 #include "runtime/kernel.h"
 
-/* A multiple of every page size.  With pages of 16 or 64 KiB huge pages are
- * larger, and the kernel uses them only in the aligned parts of the arena. */
+/* The step in which the arena grows; a multiple of every page size. */
 #define HUGE_PAGE ((size_t)2 << 20)
 #define AHEAD     (2 * HUGE_PAGE)
 
@@ -36,7 +35,7 @@ int arena_map(struct arena *a, size_t size, struct err *err)
 	a->size = round_up(size);
 	munmap((char *)a->base + a->size, HUGE_PAGE - head);
 	/* Advice: on small pages all works too. */
-	madvise(a->base, a->size, MADV_HUGEPAGE);
+	madvise(a->base, a->size, kernel_huge_page_advice());
 	return 0;
 }
 

@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "lib/sim.h"
 #include "runtime/buffer.h"
@@ -41,13 +42,19 @@ static void assert_spare(size_t bytes)
 
 static void any_length_can_be_allocated(void **state ATTR_UNUSED)
 {
+	const size_t page = (size_t)getpagesize();
 	size_t len;
 	char *buf;
 
 	for (len = 0; len < 2 * LIMIT; len += len / 3 + 1) {
-		assert_in_range(buffer_cost(len), len, len + len / 4);
+		assert_in_range(
+			buffer_cost(len), len,
+			len < BUFFER_PAGED
+				? len
+				: len + (len / 4 > page ? len / 4 : page));
+		assert_true(len < BUFFER_PAGED || buffer_cost(len) % page == 0);
 		buf = memset(buffer_get(len), 1, len);
-		assert_true(len < BUFFER_PAGED || (uintptr_t)buf % 4096 == 0);
+		assert_true(len < BUFFER_PAGED || (uintptr_t)buf % page == 0);
 		buffer_put(buf, len);
 	}
 	assert_int_equal(buffer_cost(4 * MIB), 4 * MIB);
