@@ -6,6 +6,7 @@ import os
 import tempfile
 
 import acached
+import kernels
 import pytest
 from acached import wait_for
 from fileio import put
@@ -18,7 +19,7 @@ LARGE = b"x" * (40 << 20)
 @pytest.fixture(scope="module")
 def shared(program):
     """Two writable mountpoints and a read-only one."""
-    if tuple(map(int, os.uname().release.split(".")[:2])) < (6, 6):
+    if not kernels.has("DIRECT_MMAP"):
         pytest.skip("a descriptor that may be mapped needs the page cache")
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:

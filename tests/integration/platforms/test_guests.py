@@ -1,0 +1,72 @@
+"""acached on Linux 6.1, and on arm64 with pages of 16 KiB, in qemu."""
+
+import os
+import subprocess
+import sys
+
+import guest
+import kernels
+import pytest
+from acached import TOP
+
+HOURS = 3600
+pytestmark = [pytest.mark.long, pytest.mark.timeout(4 * HOURS)]
+
+UNIT_TESTS = ["tests/unit/runtime/test_buffer", "tests/unit/master/test_arena",
+              "tests/unit/runtime/test_page_cache"]
+
+# The journal records the storage's path, so it must be the guest's here too.
+ON_THE_DISK = """
+mount -t tmpfs run /run
+mkdir "$1"
+mount -o loop "$0" "$1"
+shift
+exec "$@"
+"""
+
+
+def require(machine):
+    if guest.missing(machine):
+        pytest.skip(guest.missing(machine))
+
+
+@pytest.mark.parametrize("suite", kernels.SUITES)
+def test_on_linux_6_1(program, workdir, suite):
+    require(guest.LINUX_6_1)
+    vm = guest.Guest(guest.LINUX_6_1, workdir, os.path.dirname(program))
+    assert vm.release.startswith("6.1.")
+    vm.pytest(kernels.SUITES[suite] + kernels.EXCLUDED, 3 * HOURS)
+
+
+@pytest.fixture(scope="module")
+def arm64_build(tmp_path_factory):
+    require(guest.ARM64_16K)
+    directory = tmp_path_factory.mktemp("arm64")
+    guest.build_for_arm64(directory, "all", *UNIT_TESTS)
+    return directory
+
+
+@pytest.fixture
+def arm64(arm64_build, workdir):
+    return guest.Guest(guest.ARM64_16K, workdir, arm64_build)
+
+
+def test_arm64_reads_and_writes(arm64):
+    arm64.pytest(["write/test_posix.py", "write/test_file_end.py",
+                  "write/test_shared_files.py"], 3 * HOURS)
+
+
+def test_state_moves_between_page_sizes_and_processors(arm64, program):
+    script, top = "tests/lib/carried_state.py", guest.SCRATCH + "/cluster"
+
+    def step_here(step):
+        subprocess.run(["unshare", "--mount", "sh", "-ec", ON_THE_DISK,
+                        arm64.disk, guest.SCRATCH, sys.executable, script, top,
+                        str(step)], cwd=TOP, check=True)
+
+    step_here(0)
+    output = arm64.run("\n".join(
+        ["/usr/bin/python3 %s %s 1" % (script, top),
+         *("%s/%s" % (guest.BUILD, test) for test in UNIT_TESTS)]))
+    assert "step 1 done with pages of 16384 bytes" in output
+    step_here(2)
