@@ -48,6 +48,14 @@ static const struct cli_flag backup_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag collect_flags[] = {
+	{ 't', "timeout", "TIME",
+	  "stop waiting for processes after TIME, such as 10s or 2m (default: "
+	  "30s)" },
+	{ 'f', "force", NULL, "overwrite an existing file" },
+	{ 0 },
+};
+
 static const struct cli_flag decommission_flags[] = {
 	{ 'n', "no-wait", NULL, "start copying and return without waiting" },
 	{ 0 },
@@ -162,6 +170,21 @@ const struct cli_command cli_admin_commands[] = {
 	  "--restore FILE`. This requires the old cluster's secret key "
 	  "(cluster.key-file), which the backup does not contain.",
 	  NULL, backup_flags, 1, 1, cmd_backup },
+	{ "admin", "collect", "[DEST]",
+	  "write an archive for a bug report, without secrets",
+	  "Writes a .tar.gz archive with the facts and log files of this host, "
+	  "the output of status, report, doctor, quorum and other commands, "
+	  "and the metrics, configuration and latest log lines of each master, "
+	  "each worker, and the mountpoints and gateways in the state "
+	  "directory on this host. DEST is a file, a directory (by default the "
+	  "current one) or - for standard output.\n"
+	  "The command also works if the cluster is down or processes hang. "
+	  "The file missing.txt in the archive lists what it could not get.\n"
+	  "Keys, passwords and tokens are left out. The archive does contain "
+	  "addresses and the names of hosts, buckets and files.",
+	  "0 on success, 1 if no archive was written, 2 on a usage error, 3 if "
+	  "the archive is incomplete.",
+	  collect_flags, 0, 1, cmd_collect },
 	{ "admin", "config", "", "show the effective configuration",
 	  "Prints each configuration key with its value and the source of that "
 	  "value. By default these are the values that a process would get if "

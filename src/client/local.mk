@@ -2,6 +2,7 @@ noinst_LIBRARIES += libclient.a
 libclient_a_SOURCES = \
 	%D%/access.c %D%/access.h \
 	%D%/fetch_ahead.c \
+	%D%/mount_secrets.h \
 	%D%/client.c %D%/client.h \
 	%D%/draft.c %D%/draft.h %D%/draft_private.h \
 	%D%/draft_send.c \

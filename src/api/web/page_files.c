@@ -123,6 +123,10 @@ static void add_directory_size(struct web_page *p, const json_t *e)
 {
 	if (!html_has(e, "usage"))
 		return;
+	if (html_has(e, "usage.unlisted") && !html_has(e, "usage.files")) {
+		page_add(p, "<span class=\"dim\">not listed</span>");
+		return;
+	}
 	if (html_has(e, "usage.counting") || html_has(e, "usage.unlisted"))
 		page_add(p, "&ge;&nbsp;");
 	html(&p->html, e, "{usage.bytes:size}");
@@ -270,7 +274,8 @@ static void add_usage(struct web_page *p, const json_t *e)
 		return;
 	page_add(p, "<tr><th>Size<td>");
 	add_directory_size(p, e);
-	html(&p->html, e, " in {usage.files:files}");
+	if (html_has(e, "usage.files"))
+		html(&p->html, e, " in {usage.files:files}");
 	if (html_has(e, "usage.unlisted"))
 		html(&p->html, e,
 		     " <span class=\"dim\">(directories not listed in the "

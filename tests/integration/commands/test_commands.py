@@ -478,6 +478,7 @@ WORDS = {
     },
     "admin": {
         "backup": ["/none/backup"], "config": [], "decommission": ["1"],
+        "collect": ["/none/report.tar.gz"],
         "doctor": [], "fsck": [], "rebalance": ["--no-wait"],
         "recommission": ["1"], "import-alluxio": ["/none"], "removeWorker": ["1"],
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],

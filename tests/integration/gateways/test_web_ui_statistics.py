@@ -150,6 +150,7 @@ def test_large_directories_are_counted_and_sorted_up_to_the_limit(clusters):
 def test_the_history_survives_restarts_and_a_new_leader(clusters, bucket):
     c = clusters()
     masters = quorum.Masters(c).start_all()
+    c.state = masters["first"].state
     worker = c.worker_node("w")
     fuse = c.fuse_node("f", "-o", "writable")
     c.wait_workers(1)
