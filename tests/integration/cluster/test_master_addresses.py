@@ -223,6 +223,24 @@ def test_add_tells_the_leader_where_a_lost_member_is(named):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+def test_add_fails_unless_the_leader_reaches_the_master(named):
+    def add(name):
+        return named.run("admin", "quorum", "add", name, check=False)
+
+    named.cluster.master = named.start("first").address
+    named.start("second", "--join", "127.0.0.1:1")  # waits to be added
+    named.start("third")  # creates its own cluster
+    p = add("node3")
+    assert p.returncode == 1 and "another cluster" in p.stderr
+    named.hosts[0].drop_to(named.hosts[1])
+    p = add("node2")
+    assert p.returncode == 1 and "does not hear from it" in p.stderr
+    named.hosts[0].reach(named.hosts[1])
+    wait_in_step(named, 2)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
 def test_a_replacement_can_continue_alone(named, tree):
     """Its log lists its predecessor, at the address where it now listens."""
     named.start_all()

@@ -75,3 +75,25 @@ def test_a_majority_that_starts_on_full_disks_recovers(masters, cluster, tree,
         check=False).returncode == 0, 90)
     assert masters.mounts() == {"/before", "/after"}
     assert all(node.started.process.poll() is None for node in nodes)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_nodes_with_workers_recover_after_a_crash_on_full_disks(masters, tree):
+    nodes = list(masters.nodes.values())
+    for node in nodes:
+        join = ("--join", nodes[0].address) if node is not nodes[0] else ()
+        node.start("master,worker", "--set", "master.listen=" + node.address,
+                   "--set", "worker.capacity=4M", *join)
+    masters.wait_voters(3)
+    masters.write("/before", tree[0])
+    masters.kill_all()
+    files = [fill(node, 0) for node in nodes]
+    for node in nodes:
+        node.restart(wait=False)
+    for node in nodes:
+        node.wait_ready()
+    for path in files:
+        os.unlink(path)
+    acached.wait_for("a leader", lambda: has_leader(masters), 60)
+    assert masters.mounts() == {"/before"}
