@@ -2,9 +2,11 @@
 writers.  POWER_CUT_SEED chooses other operations."""
 
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import random
+import signal
 import subprocess
 import threading
 
@@ -75,14 +77,21 @@ class Host:
                                         self.rng.random())
             self.cluster.fs("setWriteType", "/" + name, write_type)
 
+    def kill(self):
+        """kill_tree() alone would miss a process that is just starting."""
+        for started in self.cluster.started:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(started.pid, signal.SIGKILL)
+        self.cluster.kill_tree()
+
     def cut(self, processes_first):
         """The kill and the cuts cannot be simultaneous.  A kill first lets the
         system calls in flight end, and a cut first makes them fail."""
         if processes_first:
-            self.cluster.kill_tree()
+            self.kill()
         for disk in self.disks:
             disk.cut()
-        self.cluster.kill_tree()
+        self.kill()
         acached.clear_mounts(self.cluster.mountpoint)
 
     def reboot(self):
@@ -162,6 +171,8 @@ def run_hosts(clusters, hosts, rounds, period):
         runs = [pool.submit(run_host, clusters("%s%d" % (layout, i)), layout,
                             rounds, period)
                 for i, layout in zip(range(hosts), itertools.cycle(LAYOUTS))]
+    for run in runs:
+        print(run.exception() or "a host has lost nothing")
     print("%d rounds, %d acknowledged operations" % (
         hosts * rounds, sum(run.result() for run in runs)))
 

@@ -218,15 +218,16 @@ def test_a_stop_releases_programs_that_an_invalidation_waits_for(clusters):
     invalidates the page waits for it, and keeps /dev/fuse open."""
     c = clusters()
     (worker,), (a, b) = c.start_writable_nodes()
+    size = 8 * mmap.PAGESIZE - 100  # The read-ahead does not reach the end.
     put(b.at("f"), noise(20000))
     reader = python(READER, a.at("f"), stdin=subprocess.PIPE,
                     stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     reader.stdout.readline()
-    put(b.at("f"), noise(30000, 1))
+    put(b.at("f"), noise(size, 1))
     fuse = a.child("fuse")
     worker.signal(signal.SIGSTOP)
     try:
-        wait_for("the move", lambda: os.stat(a.at("f")).st_size == 30000)
+        wait_for("the move", lambda: os.stat(a.at("f")).st_size == size)
         reads = a.metrics("fuse")['acached_fuse_upcalls_total{kind="read"}']
         reader.stdin.write(b"\n")
         reader.stdin.flush()
