@@ -115,9 +115,13 @@ int xml_read(const void *document, size_t len, xml_element_fn on_element,
 	    XML_STATUS_OK) {
 		if (!r.refusal)
 			r.refusal = XML_ErrorString(XML_GetErrorCode(r.parser));
+/* Debian 13's expat deprecates this call; older ones lack its replacement. */
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 		rv = err_set(err, -EBADMSG, "line %lu: %s",
 			     (unsigned long)XML_GetCurrentLineNumber(r.parser),
 			     r.refusal);
+#pragma GCC diagnostic pop
 	}
 	XML_ParserFree(r.parser);
 	text_close(&r.path);

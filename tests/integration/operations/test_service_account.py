@@ -128,8 +128,8 @@ def test_a_permission_problem_names_its_fix(sh, workdir):
         acached fs ls /s/private || :
         as_account acached --role=worker --set cluster.key-file=$PWD/home/k || :
         as_account acached --role=worker --background
-        acached fs setWriteType /s through
-        acached fs copyFromLocal passwd /s/new || :
+        acached fs copyFromLocal passwd /s/new
+        until grep -h rwX lib/acached/log/*.log; do sleep 0.1; done
         """).replace(workdir, "")
     enter = "may not enter /home; as root, run: setfacl -m u:acached:x /home"
     assert said.count(enter) == 3, said
