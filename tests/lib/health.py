@@ -40,7 +40,7 @@ class Site:
     """Three masters, worker 1 on node1 and worker 2 on node2.  The web UI runs
     next to worker 1, and commands run as on that worker's node."""
 
-    def __init__(self, cluster, hosts, *of_worker2):
+    def __init__(self, cluster, hosts):
         self.cluster = cluster
         self.masters = quorum.Masters(cluster, hosts=hosts.all)
         first = self.masters["first"]
@@ -50,9 +50,11 @@ class Site:
                                "master.http=%s:0" % node.host.address)
         self.masters.wait_voters(3)
         self.worker1 = cluster.worker_node(
-            "w1", "--set", "api.web=%s:0" % hosts[0].address, host=hosts[0])
+            "w1", "--set", "api.web=%s:0" % hosts[0].address,
+            "--set", "worker.capacity=100M", host=hosts[0])
         acached.wait_for("worker 1", lambda: self.report()["workers"], 60)
-        self.worker2 = cluster.worker_node("w2", *of_worker2, host=hosts[1])
+        self.worker2 = cluster.worker_node(
+            "w2", "--set", "worker.capacity=100M", host=hosts[1])
 
     def report(self):
         p = self.masters.run("admin", "report", "--json", check=False)

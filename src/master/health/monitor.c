@@ -218,8 +218,6 @@ bool health_monitor_is_waiting(const struct health_monitor *h)
 
 void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 {
-	/* These causes of a stall are faults in their own right. */
-	const unsigned separate = 1U << STALL_LOST | 1U << STALL_WORKERLESS;
 	struct term *t = h->m->term;
 	const struct persist_numbers persist = persister_numbers(&t->persister);
 	struct health_facts facts = { .source = HEALTH_FROM_LEADER };
@@ -236,7 +234,9 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	facts.checkpoints_failing = h->checkpoints_failing;
 	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
 	facts.lost_files = persist.lost;
-	facts.persist_stalled = persist.stalls & ~separate;
+	/* Leave out the causes of a stall that are reasons of their own. */
+	facts.persist_stalled = persist.stalls & ~(1U << STALL_WORKERLESS) &
+				~(persist.lost ? 1U << STALL_LOST : 0);
 	facts.mounts = mounts =
 		monitor_mounts(t, facts.persist_stalled, &facts.n_mounts);
 	health_assess(&facts, out);

@@ -176,8 +176,10 @@ static void survey_entry(void *owner, const struct backlog_view *b,
 	for (i = 0; i < ARRAY_SIZE(times_ms); i++)
 		if (!s->oldest_ms || times_ms[i] < s->oldest_ms)
 			s->oldest_ms = times_ms[i];
-	s->lost_held +=
-		b->backlog == BACKLOG_HELD && claims_is_lost(p, &v->staged);
+	if (!claims_is_lost(p, &v->staged))
+		return;
+	s->lost++;
+	s->lost_held += b->backlog == BACKLOG_HELD;
 }
 
 static void survey(struct persister *p)
@@ -211,8 +213,8 @@ struct persist_numbers persister_numbers(const struct persister *p)
 	struct list *l;
 	unsigned cause;
 
-	if (all.files)
-		n.lost = count_lost(p) + p->health.survey.lost_held;
+	n.lost = p->health.survey.lost < all.files ? p->health.survey.lost
+						   : all.files;
 	if (all.files && oldest_ms && oldest_ms < persister_wall_ms(p))
 		n.age_s = (persister_wall_ms(p) - oldest_ms) / 1000;
 	for (l = p->storages.next; l != &p->storages; l = l->next) {

@@ -116,7 +116,9 @@ struct persister {
 		struct health_survey {
 			/* Wall time; 0: no unpersisted data. */
 			uint64_t oldest_ms;
-			uint64_t lost_held;
+			/* Files that no live worker has; those that are held.
+			 */
+			uint64_t lost, lost_held;
 		} survey, partial;
 		/* For each cluster-wide cause of a stall: since when it has
 		 * applied, or 0. */

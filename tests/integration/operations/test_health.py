@@ -129,12 +129,10 @@ def a_decommissioned_worker_is_not_lost(site):
 
 
 def a_storage_refuses_writes_and_then_files_are_lost(site):
-    """The writer runs on node2, so worker 2 has the only copy."""
     site.proxy.inject({"fault": "status", "kind": "put", "status": 403})
-    subprocess.run(site.worker2.host.argv([
-        site.cluster.program, "fs", "copyFromLocal", "--master",
-        site.cluster.master, __file__, "/s3/written"]), env=site.cluster.env(),
-        check=True, timeout=60)
+    site.masters.run("admin", "decommission", "1")  # Worker 2 gets the file.
+    site.masters.run("fs", "copyFromLocal", __file__, "/s3/written")
+    site.masters.run("admin", "recommission", "1")
     site.expect("degraded", "persist_stalled", names=["below /s3"])
     site.worker2.kill()
     site.expect("degraded", "worker_lost", "files_lost",
@@ -153,12 +151,19 @@ def a_storage_fails(site):
 
 
 def a_cache_disk_fails(site):
+    node, argv = site.worker2, site.worker2.argv
+    health.stop(node)
+    node.argv = [word.replace("worker.capacity", "worker.dirs=" +
+                              site.disk.where) for word in argv]
+    node.restart()
+    site.expect("healthy")
     site.disk.fail(fault_fs.CHANGES, errno.EIO, b"")
     site.masters.run("fs", "load", "/local", check=False)
     site.expect("degraded", "cache_dir_failed", names=[WORKER2])
     site.disk.heal()
-    health.stop(site.worker2)
-    site.worker2.restart()
+    health.stop(node)
+    node.argv = argv
+    node.restart()
 
 
 def read(path):
@@ -186,8 +191,7 @@ def test_all_places_agree_about_the_other_faults_and_their_end(
     proxy = S3Proxy(bucket.server.endpoint, host=three.gateway)
     disk = fault_fs.FaultFs(workdir + "/disk", cluster.dir + "/cache")
     try:
-        site = health.Site(cluster, three, "--set",
-                           "worker.dirs=%s=100M" % disk.where)
+        site = health.Site(cluster, three)
         site.disk, site.proxy = disk, proxy
         site.masters.run("fs", "mount", "/local", "file://" + tree[0])
         site.masters.run("fs", "mount", "--writable", "/s3", "s3://" +
