@@ -14,6 +14,7 @@ dist_doc_DATA += %D%/library.md
 dist_doc_DATA += %D%/limits.md
 dist_doc_DATA += %D%/metrics.md
 dist_doc_DATA += %D%/monitoring.md
+dist_doc_DATA += %D%/networking.md
 dist_doc_DATA += %D%/operations.md
 dist_doc_DATA += %D%/performance.md
 dist_doc_DATA += %D%/posix.md

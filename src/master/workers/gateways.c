@@ -95,6 +95,44 @@ static const char *external_address(const struct known_worker *k, bool v6_too)
 	return NULL;
 }
 
+/* The number of leading bytes that two IP addresses of one family share; -1 if
+ * they are not such. */
+static int common_bytes(schema_str a, schema_str b)
+{
+	const int family = is_v6(a) ? AF_INET6 : AF_INET;
+	char *texts[] = { mem_strn(a.ptr, a.len), mem_strn(b.ptr, b.len) };
+	uint8_t x[16], y[16];
+	int n = -1;
+
+	if (inet_pton(family, texts[0], x) == 1 &&
+	    inet_pton(family, texts[1], y) == 1)
+		for (n = 0; n < (is_v6(a) ? 16 : 4) && x[n] == y[n];)
+			n++;
+	free(texts[0]);
+	free(texts[1]);
+	return n;
+}
+
+/* Returns the worker's address on the client's network, unless that is the
+ * worker's first network; or NULL.  Netmasks are unknown here, so the longest
+ * common prefix decides, if it has 16 bits (48 for IPv6). */
+static const char *address_near(const struct known_worker *k, schema_str client)
+{
+	const int least = is_v6(client) ? 6 : 2;
+	const char *near = NULL;
+	int best = -1, n;
+
+	for (size_t i = 0; i < k->n_addresses; i++) {
+		n = common_bytes(client, host_in(k->addresses[i]));
+		if (n <= best || is_loopback(host_in(k->addresses[i])))
+			continue;
+		if (best >= 0 && n >= least)
+			near = k->addresses[i];
+		best = n;
+	}
+	return near;
+}
+
 /* ---- announcements ---- */
 
 void gateways_init(struct gateways *all_gateways, struct workers *workers)
@@ -248,15 +286,20 @@ static bool is_on_host_of(const struct gateway_client *a,
 }
 
 /* Returns the host of a gateway's address.  A wildcard is replaced by the
- * address of its worker. */
-static schema_str gateway_host(const struct registered_gateway *gw)
+ * address of its worker, on the client's network if there are several. */
+static schema_str gateway_host(const struct registered_gateway *gw,
+			       schema_str client)
 {
 	const schema_str host = host_in(gw->address);
 	const char *external;
 
 	if (!str_equals(host, "0.0.0.0") && !str_equals(host, "::"))
 		return host;
-	external = external_address(gw->worker, is_v6(host));
+	external = is_v6(client) && !is_v6(host)
+			   ? NULL
+			   : address_near(gw->worker, client);
+	if (!external)
+		external = external_address(gw->worker, is_v6(host));
 	if (external)
 		return host_in(external);
 	return text_of(is_v6(host) ? "::1" : "127.0.0.1");
@@ -276,7 +319,7 @@ static enum nearness nearness_of(const struct gateway_client *a,
 	/* A client with the host's address may be in a container, and then
 	 * cannot reach the host's loopback interface. */
 	if (!asked && !(local && a->by_loopback) &&
-	    is_loopback(gateway_host(gw)))
+	    is_loopback(gateway_host(gw, (schema_str){ "", 0 })))
 		return OUT_OF_REACH;
 	if (!local)
 		return ELSEWHERE;
@@ -344,7 +387,7 @@ char *gateways_choose(struct gateways *all_gateways,
 	}
 	if (!best.gw || best.gw->worker->id == req->worker)
 		return NULL;
-	host = gateway_host(best.gw);
+	host = gateway_host(best.gw, a.client);
 	return mem_printf(is_v6(host) ? "[%.*s]:%u" : "%.*s:%u", (int)host.len,
 			  host.ptr, port_in(best.gw->address));
 }

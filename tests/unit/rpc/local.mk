@@ -1,3 +1,5 @@
+check_PROGRAMS += %D%/test_addresses
+%C%_test_addresses_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_client
 %C%_test_client_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_conn

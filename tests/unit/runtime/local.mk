@@ -1,5 +1,7 @@
 check_PROGRAMS += %D%/test_address_match
 %C%_test_address_match_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_address
+%C%_test_address_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_audit
 %C%_test_audit_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_buffer

@@ -1,0 +1,175 @@
+/* Servers with several addresses, and addresses that lead to the wrong server.
+ * Over real TCP, on the loopback interface. */
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/rpc_pair.h"
+#include "rpc/method.h"
+
+static struct fixture {
+	struct rpc_pair pair; /* for its loop and key */
+	struct server {
+		struct rpc_server *rpc;
+		char address[300];
+		int calls;
+	} servers[2];
+	struct rpc_client *client;
+	struct rpc_pending call;
+	int done, code;
+} f;
+
+static int setup(void **state ATTR_UNUSED)
+{
+	memset(&f, 0, sizeof(f));
+	rpc_pair_init(&f.pair, PAIR_TCP);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	if (f.client)
+		rpc_client_close(f.client);
+	for (size_t i = 0; i < ARRAY_SIZE(f.servers); i++)
+		if (f.servers[i].rpc)
+			rpc_server_close(f.servers[i].rpc);
+	rpc_pair_close(&f.pair);
+	return 0;
+}
+
+static void serve_open(void *role, struct rpc_call *call,
+		       const void *request ATTR_UNUSED)
+{
+	((struct server *)role)->calls++;
+	rpc_reply(call, &(struct open_reply){ 0 });
+}
+
+static struct server *start(int i, enum rpc_role role, uint64_t node,
+			    const uint8_t *key)
+{
+	static const rpc_handler handlers[] = { [WORKER_CALL_open] =
+							serve_open };
+	const struct rpc_identity me = { .role = role,
+					 .key = key,
+					 .node = node };
+	struct server *s = &f.servers[i];
+	const struct rpc_service service = {
+		.name = "worker",
+		.methods = rpc_worker_methods,
+		.handlers = handlers,
+		.n_methods = ARRAY_SIZE(handlers),
+		.role = s,
+	};
+
+	s->rpc = rpc_server_new(f.pair.server_loop, &service, &me);
+	assert_int_equal(
+		rpc_server_listen(s->rpc, "127.0.0.1:0", s->address, NULL), 0);
+	return s;
+}
+
+static void connect_to(const char *first, const char *second,
+		       enum rpc_role role, uint64_t node)
+{
+	const struct rpc_identity me = { .role = RPC_CLIENT,
+					 .key = f.pair.key };
+	char list[700];
+
+	snprintf(list, sizeof(list), "%s,%s", first, second);
+	if (f.client)
+		rpc_client_close(f.client);
+	f.client = rpc_client_new(f.pair.client_loop, list, &me);
+	rpc_client_expect(f.client, role, node);
+}
+
+static void on_done(struct rpc_pending *p ATTR_UNUSED, int code,
+		    const void *reply ATTR_UNUSED)
+{
+	f.code = code;
+	f.done++;
+}
+
+static int call(void)
+{
+	f.done = 0;
+	rpc_call(f.client, RPC_WORKER_METHOD(open), &f.call,
+		 &(struct open_request){ 0 }, on_done);
+	rpc_pair_run(&f.pair, &f.done, 1);
+	return f.code;
+}
+
+static void is_unavailable(const struct server *wrong, const char *words)
+{
+	assert_int_equal(call(), -ENXIO);
+	assert_false(f.call.answered);
+	assert_non_null(strstr(f.call.err.msg, words));
+	assert_int_equal(wrong->calls, 0);
+}
+
+static void another_worker_gets_no_call(void **state ATTR_UNUSED)
+{
+	const struct server *wrong = start(0, RPC_WORKER, 1, f.pair.key);
+	const struct server *right = start(1, RPC_WORKER, 2, f.pair.key);
+
+	connect_to(wrong->address, "", RPC_WORKER, 2);
+	is_unavailable(wrong, "another worker has this address");
+	connect_to(wrong->address, right->address, RPC_WORKER, 2);
+	call(); /* may reach either, and teaches which is wrong */
+	assert_int_equal(call(), 0);
+	assert_int_equal(wrong->calls, 0);
+}
+
+static void a_worker_of_the_last_release_is_not_mistaken(
+	void **state ATTR_UNUSED)
+{
+	const struct server *old = start(0, RPC_WORKER, 0, f.pair.key);
+
+	connect_to(old->address, "", RPC_WORKER, 2);
+	is_unavailable(old, "another worker has this address");
+	connect_to(old->address, "", RPC_WORKER, 0);
+	assert_int_equal(call(), 0);
+}
+
+static void masters_and_workers_are_not_mistaken(void **state ATTR_UNUSED)
+{
+	const struct server *master = start(0, RPC_MASTER, 1, f.pair.key);
+	const struct server *worker = start(1, RPC_WORKER, 1, f.pair.key);
+
+	connect_to(master->address, "", RPC_WORKER, 0);
+	is_unavailable(master, "a master has this address, not a worker");
+	connect_to(worker->address, "", RPC_MASTER, 0);
+	is_unavailable(worker, "a worker has this address, not a master");
+}
+
+/* A wrong key ends a call for good, but another cluster's worker must not. */
+static void only_the_right_worker_can_refuse(void **state ATTR_UNUSED)
+{
+	static const uint8_t other_key[32] = { 0xee };
+	const struct server *s = start(0, RPC_WORKER, 1, other_key);
+
+	connect_to(s->address, "", RPC_WORKER, 2);
+	is_unavailable(s, "another worker has this address");
+	connect_to(s->address, "", RPC_WORKER, 1);
+	assert_int_equal(call(), -EACCES);
+}
+
+static void an_advertised_host_gets_the_listen_port(void **state ATTR_UNUSED)
+{
+	const char *const configured[] = { "nat", "[fd00::1]:5", NULL };
+	const struct server *s = start(0, RPC_WORKER, 1, f.pair.key);
+	char list[RPC_ADDRESSES_LEN], expected[400];
+
+	rpc_server_addresses(s->rpc, NULL, list);
+	assert_string_equal(list, s->address);
+	rpc_server_addresses(s->rpc, configured, list);
+	snprintf(expected, sizeof(expected), "nat%s,[fd00::1]:5",
+		 strrchr(s->address, ':'));
+	assert_string_equal(list, expected);
+}
+
+TEST_MAIN(TEST_WITH(another_worker_gets_no_call),
+	  TEST_WITH(a_worker_of_the_last_release_is_not_mistaken),
+	  TEST_WITH(masters_and_workers_are_not_mistaken),
+	  TEST_WITH(only_the_right_worker_can_refuse),
+	  TEST_WITH(an_advertised_host_gets_the_listen_port))
