@@ -272,10 +272,13 @@ const struct cli_command cli_admin_commands[] = {
 	  "role is shown as \"leader\", \"follower\" or \"joins\". The last "
 	  "means that the master is still copying the journal and does not "
 	  "vote yet.\n"
-	  "add adds the running master at the address MASTER. A master that "
-	  "was started with --join adds itself.\n"
-	  "remove removes the master with the address or ID MASTER. It fails "
-	  "if too few of the remaining masters respond to form a majority.\n"
+	  "add adds the running master at the address MASTER, and waits until "
+	  "the leader hears from it. It fails if that master is already a "
+	  "member and responds. A master that was started with --join adds "
+	  "itself.\n"
+	  "remove removes the master with the host name, address or ID MASTER. "
+	  "It fails if too few of the remaining masters respond to form a "
+	  "majority.\n"
 	  "transfer makes MASTER the leader. Without MASTER, the current "
 	  "leader chooses its successor.",
 	  NULL, cli_no_flags, 0, 2, cmd_quorum },

@@ -80,6 +80,13 @@ def a_master_that_died(site):
     wait_reported(site, "does not respond")
 
 
+def three_masters_that_have_moved(site):
+    three_masters(site)
+    for name in "node1", "node2", "node3":
+        site.on(name).kill_tree()
+        site.hosts[name].readdress()
+
+
 def one_master_of_three(site):
     three_masters(site)
     for name in "node2", "node3":
@@ -204,6 +211,7 @@ GIVEN = {
     "Grow from three masters to five": three_masters,
     "Remove a master": three_masters,
     "A master is down": a_master_that_died,
+    "Masters have new IP addresses": three_masters_that_have_moved,
     "Replace the disk of a master": three_masters,
     "Check that the masters agree": three_masters,
     "A majority of the masters is lost": one_master_of_three,
