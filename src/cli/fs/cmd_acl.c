@@ -187,6 +187,19 @@ static bool acl_is_of_cluster(struct cli *cli, const char *point,
 	return m && acl_share_address(m->masters, cli->cluster);
 }
 
+/* Returns 0 if the mountpoint enforces ACLs, -EOPNOTSUPP if not, or another
+ * error if that is unknown.  If it has no extended attributes at all, the
+ * kernel reports a missing ACL, so a second name is needed. */
+static int acl_probe(const char *point)
+{
+	static const char *const names[] = { ACL_ACCESS_NAME, "user.probe" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (getxattr(point, names[i], NULL, 0) < 0 && errno != ENODATA)
+			return -errno;
+	return 0;
+}
+
 /* Fails if a mountpoint on this host would ignore named entries.  Those on
  * other hosts cannot be asked, so it warns if there is none to go by. */
 static int acl_check_mountpoints(struct acl_command *c)
@@ -206,10 +219,10 @@ static int acl_check_mountpoints(struct acl_command *c)
 		if (strcmp(m->mnt_type, MOUNTPOINT_TYPE) != 0 ||
 		    !acl_is_of_cluster(c->cli, m->mnt_dir, &own))
 			continue;
-		if (getxattr(m->mnt_dir, ACL_ACCESS_NAME, NULL, 0) >= 0 ||
-		    errno == ENODATA)
-			enforced = true;
-		else if (errno == EOPNOTSUPP)
+		const int code = acl_probe(m->mnt_dir);
+
+		enforced |= code == 0;
+		if (code == -EOPNOTSUPP)
 			rv = err_set(&c->cli->err, -EOPNOTSUPP,
 				     "the mountpoint %s would not enforce this "
 				     "ACL; restart it with -o acl, or use "

@@ -214,6 +214,8 @@ void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 		xattr_virtual_get(req, ino, name, size);
 	else if (is_kept(fs, name) && !fs->o.snapshot)
 		read_kept(req, ino, name, size);
+	else if (!fs->o.acl && !strcmp(name, ACL_ACCESS))
+		fuse_reply_err(req, EOPNOTSUPP); /* `fs setfacl` asks */
 	else
 		fuse_reply_err(req, fs->o.writable ? EOPNOTSUPP : ENODATA);
 }
