@@ -112,8 +112,7 @@ static void import_add_secret(struct import_mount *m, const char *name,
 {
 	const bool is_listed = file == &m->im->table_file;
 	const char *path = m->listed->path;
-	char *variable =
-		mem_printf("SECRET_%s_%s", path[1] ? path + 1 : "root", name);
+	char *variable = mem_printf("SECRET%s_%s", path[1] ? path : "", name);
 	char *wanted =
 		is_listed ? mem_printf("%s@%s", p->key, path) : mem_str(p->key);
 

@@ -114,7 +114,7 @@ static size_t properties_decode(const char *at, struct text *out)
 }
 
 /* Consumes *at up to an unescaped character of `ends`.  Returns that text
- * without escapes, or NULL if an escape is malformed. */
+ * without escapes and enclosing quotes, or NULL if an escape is malformed. */
 static char *properties_take(const char **at, const char *ends)
 {
 	struct text out = { 0 };
@@ -125,7 +125,7 @@ static char *properties_take(const char **at, const char *ends)
 	for (; len && !strchr(ends, **at); *at += len)
 		len = properties_decode(*at, &out);
 	if (len)
-		result = textfile_trimmed(out.at);
+		result = mem_str(textfile_unquote(out.at));
 	text_close(&out);
 	return result;
 }

@@ -11,7 +11,7 @@
 
 struct property {
 	char *key;
-	char *raw;   /* as written, without escapes and surrounding blanks */
+	char *raw;   /* as written, without escapes, quotes and blanks */
 	char *value; /* with references replaced; NULL if that is impossible */
 	unsigned line;
 	bool used; /* it has been mapped, or another property refers to it */

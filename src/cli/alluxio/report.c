@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "cli/alluxio/dialect.h"
+#include "cli/health.h"
 #include "cli/text.h"
 
 enum { OPT_LIVE = 500, OPT_LOST, OPT_DECOMMISSIONED, OPT_WORKERS };
@@ -111,6 +112,19 @@ static int report_on_summary(void *arg, const void *reply)
 			  : 0);
 	fprintf(out, "    Free Capacity: %s\n", text);
 	return 0;
+}
+
+static int report_summary(struct cli *cli)
+{
+	struct cli_health h;
+	const int rv = cli_health_ask(cli, client_report(), report_on_summary,
+				      cli, &h);
+
+	if (h.health)
+		cli_health_print(cli, h.health,
+				 "    Health: ", "        Reason: ");
+	cli_health_close(&h);
+	return rv ? cli_failed(cli) : CLI_DONE;
 }
 
 /* ---- capacity ---- */
@@ -278,10 +292,7 @@ static int report_run(struct cli *cli, int argc, char **argv)
 				  "expected summary, capacity, ufs or metrics, "
 				  "not \"%s\"",
 				  what);
-	if (cli->json)
-		return cmd_report(cli, 0, argv);
-	rv = cli_call(cli, client_report(), report_on_summary, cli);
-	return rv ? cli_failed(cli) : CLI_DONE;
+	return cli->json ? cmd_report(cli, 0, argv) : report_summary(cli);
 }
 
 static const struct cli_flag report_flags[] = {
@@ -299,11 +310,10 @@ const struct cli_command alluxio_report_command = {
 	.name = "report",
 	.synopsis = "[summary|capacity|ufs|metrics]",
 	.summary = "show the cluster in the format of Alluxio",
-	.details =
-		"summary (the default) shows the leader and the total "
-		"capacity, capacity shows each worker, and ufs lists the "
-		"mounts. metrics runs `acached admin metrics`. For the health "
-		"of the cluster, use `acached admin report`.",
+	.details = "summary (the default) shows the leader, the total capacity "
+		   "and the health of the cluster. capacity shows each worker, "
+		   "ufs lists the mounts, and metrics runs `acached admin "
+		   "metrics`.",
 	.flags = report_flags,
 	.max_args = 1,
 	.run = report_run,

@@ -76,6 +76,7 @@ bool alluxio_parse_time(const char *text, int64_t *ms)
 static const struct {
 	const char *pattern, *advice;
 } settings_advice[] = {
+	{ "alluxio.underfs.*", STORAGE_OPTION },
 	{ "alluxio.job.*", "not needed: masters and workers run the jobs" },
 	{ "alluxio.zookeeper.*",
 	  "not needed: list the masters in master.addresses" },
@@ -117,14 +118,15 @@ static const struct {
 	{ "alluxio.user.client.cache.*", "run a worker on the client's host" },
 	{ "alluxio.worker.tieredstore.level?.watermark.*",
 	  "not needed: a worker evicts when a directory reaches its capacity" },
+	{ "alluxio.worker.ramdisk.size",
+	  "worker.dirs gives each cache directory its own capacity" },
 	{ "alluxio.security.*",
 	  "processes authenticate with cluster.key-file, and gateway users are "
 	  "added with `acached admin user`" },
 	{ "alluxio.s3.*", "see api.s3 in acached.conf(5)" },
 	{ "alluxio.proxy.*", "see api.s3 in acached.conf(5)" },
-	{ "alluxio.*.web.*port",
+	{ "alluxio.*.web.*",
 	  "see api.web and the http keys in acached.conf(5)" },
-	{ "alluxio.underfs.*", STORAGE_OPTION },
 	{ "fs.*", STORAGE_OPTION },
 	{ "s3a.*", STORAGE_OPTION },
 	{ "aws.*", STORAGE_OPTION },

@@ -50,8 +50,9 @@ static int create_one(void *arg, const char *path)
 			       "%s: the parent directory does not exist%s",
 			       path,
 			       S_ISDIR(c->mode) ? "; use -p to create it" : "");
+	/* With -p the directory may exist, and hold must_cache files. */
 	if (!rv && cli_flag(c->cli, OPT_PERSIST))
-		rv = persist_wait(c->cli, path, true, 0);
+		rv = persist_wait(c->cli, path, !c->parents, 0);
 	if (!rv)
 		cli_tell_done(c->cli, c->text, path);
 	return rv;
