@@ -5,6 +5,7 @@ dist_man5_MANS = %D%/man/acached.conf.5
 
 dist_doc_DATA = examples/acached.conf
 dist_doc_DATA += %D%/access-paths.md
+dist_doc_DATA += %D%/alluxio.md
 dist_doc_DATA += %D%/concepts.md
 dist_doc_DATA += %D%/consistency.md
 dist_doc_DATA += %D%/errors.md
