@@ -204,3 +204,18 @@ def test_units_survive_an_oom_kill(unit):
     if "--role=fuse" in "".join(lines):
         kept = [re.match(r"FileDescriptorStoreMax=(\d+)$", x) for x in lines]
         assert max(int(m.group(1)) for m in kept if m) >= 2
+
+
+def test_a_reload_keeps_the_main_process_and_the_stored_descriptors(
+        cluster, manager):
+    cluster.start(mountpoint=False)
+    s = manager.start(cluster, "--role=fuse", "--state", cluster.state,
+                      cluster.mountpoint)
+    notified(manager, "READY=1")
+    kept, old = dict(manager.kept), cluster.child("fuse")
+    cluster.run("restart", "--pid", s.pid)
+    assert cluster.child("fuse") != old and s.process.poll() is None
+    assert manager.kept == kept and len(kept) == 2
+    assert manager.notified == ["READY=1"]
+    cluster.stop()
+    acached.wait_for("the store is empty", lambda: not manager.kept)

@@ -3,6 +3,7 @@
 import concurrent.futures
 import fcntl
 import json
+import mmap
 import os
 import signal
 import socket
@@ -50,6 +51,9 @@ def test_the_next_version_takes_everything_over(cluster, installed):
         write(cluster.at(name), b"old " + name.encode())
     half = os.open(cluster.at("half"), os.O_WRONLY | os.O_TRUNC)
     os.write(half, b"first ")
+    large = os.open(cluster.at("large"), os.O_WRONLY | os.O_CREAT)
+    for _ in range(6):  # more than the fuse process buffers
+        os.write(large, Jobs.DATA)
     removed = os.open(cluster.at("removed"), os.O_RDWR)
     os.unlink(cluster.at("removed"))
     os.pwrite(removed, b"OLD", 0)
@@ -75,6 +79,10 @@ def test_the_next_version_takes_everything_over(cluster, installed):
     os.write(half, b"second")
     os.close(half)
     assert cluster.fs("cat", "/half").stdout == "first second"
+    os.write(large, b"end")
+    os.close(large)
+    assert cluster.fs("cat", "/large", text=False).stdout == \
+        6 * Jobs.DATA + b"end"
     for fd, want in (removed, b"OLD removed"), (replaced, b"old replaced"):
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
         assert os.pread(fd, 100, 0) == want
@@ -199,10 +207,13 @@ def test_jobs_pause_for_at_most_two_seconds(cluster, installed, kernel):
     os.mkdir(second)
     cluster.spawn("--role=fuse", "--state", cluster.state, "-o", "writable",
                   second, env=env).wait_ready()
-    with Jobs(cluster.mountpoint) as one, Jobs(second, "other") as two:
+    with Jobs(cluster.mountpoint) as one, Jobs(second, "other") as two, \
+            open(cluster.at("lock"), "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
         for _ in range(5):
             installed.install(next_build())
             restart(cluster)
+            assert is_locked(os.path.join(second, "lock"))
     print("longest pauses:", one.pause, two.pause)
     assert max(*one.pause.values(), *two.pause.values()) <= 2
 
@@ -336,6 +347,40 @@ def test_a_daemon_with_piped_files_follows_a_symbolic_link(cluster, installed):
     os.kill(pid, signal.SIGTERM)
     acached.wait_for("it has stopped", lambda: not cluster.pids(), 60)
     assert not acached.is_mounted(cluster.mountpoint)
+
+
+@long
+def test_a_passthrough_descriptor_and_its_mapping_stay_valid(cluster,
+                                                             installed):
+    cluster.start_writable("--set", "fuse.passthrough=4K")
+    cluster.fs("load", "/data")
+    with open(cluster.at("data"), "rb", buffering=0) as f, \
+            mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as mapped:
+        restart(cluster)
+        assert f.read() == mapped[:] == Jobs.DATA
+        assert content(cluster.at("data")) == Jobs.DATA
+
+
+@long
+@pytest.mark.parametrize("write_type", ["cache_through", "through"])
+def test_writers_that_wait_for_the_storage_get_no_error(cluster, installed,
+                                                        write_type):
+    cluster.start_writable("-o", "write_type=" + write_type)
+    with Jobs(cluster.mountpoint) as jobs:
+        for _ in range(3):
+            restart(cluster)
+    print("longest pauses:", jobs.pause)
+
+
+@long
+def test_a_stop_during_a_restart_is_clean(cluster, installed):
+    cluster.start_writable()
+    old = cluster.child("master")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        done = pool.submit(restart, cluster, check=False)
+        cluster.wait_restarted("master", old, 60)
+        cluster.stop(60)
+        assert done.result().returncode in (0, 1)
 
 
 @long
