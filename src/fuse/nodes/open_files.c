@@ -15,6 +15,8 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
+#define REPORT_RETRY_MS 250
+
 /* A handle is a sequence number, followed by the index of its entry. */
 #define INDEX_BITS    18
 #define INDEX(handle) ((uint32_t)((handle) & ((UINT64_C(1) << INDEX_BITS) - 1)))
@@ -65,6 +67,12 @@ static void on_report(struct timer *t)
 	o->report_scheduled = false;
 	if (o->by_id.used == 0)
 		return;
+	/* A new process must not skip its first report, or versions that were
+	 * replaced while open could be released before the next one. */
+	if (!client_knows_workers(o->client)) {
+		schedule_report(o, REPORT_RETRY_MS);
+		return;
+	}
 	files = mem_array(o->by_id.used, sizeof(*files));
 	while ((slot = map_next(&o->by_id, &at))) {
 		f = slot->value;

@@ -310,7 +310,7 @@ static void version_answered(struct replaced *r, struct old_version *v)
 
 	if (v->readers || v->loading || unknown)
 		version_queue(r, v, QUEUE_READ);
-	else if (now_ms(r) >= v->until_ms)
+	else if (now_ms(r) >= v->until_ms && now_ms(r) >= r->keep_until_ms)
 		version_forget(r, v);
 	else
 		version_queue(r, v,
@@ -453,6 +453,11 @@ void replaced_add_tree(struct replaced *r, uint64_t root)
 		    !namespace_locate(ns, &v, &info, &strings))
 			replaced_add(r, &info);
 	subtree_end(&walk);
+}
+
+void replaced_workers_changed(struct replaced *r)
+{
+	r->keep_until_ms = now_ms(r) + REPLACED_MS;
 }
 
 void replaced_crowded(struct replaced *r)

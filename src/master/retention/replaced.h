@@ -59,6 +59,7 @@ struct replaced {
 	struct timer round;
 	unsigned loads; /* calls in flight */
 	uint64_t crowded_until_ms;
+	uint64_t keep_until_ms; /* No version is forgotten before then. */
 	bool stopped;
 };
 
@@ -75,6 +76,9 @@ void replaced_add(struct replaced *r, const struct file_info *ended);
 void replaced_resume(struct replaced *r, const struct ended_log *log);
 /* Call before a recursive removal, whose record does not list the files. */
 void replaced_add_tree(struct replaced *r, uint64_t root);
+/* Call when a worker has registered or left.  Clients need time to report their
+ * open files to the worker that now serves them. */
+void replaced_workers_changed(struct replaced *r);
 /* Writers are short of cache space: releases the holds of versions that could
  * not be loaded. */
 void replaced_crowded(struct replaced *r);

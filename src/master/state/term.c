@@ -45,6 +45,7 @@ static void on_workers_changed(void *owner)
 	struct term *t = owner;
 
 	persister_workers_changed(&t->persister);
+	replaced_workers_changed(&t->retention.replaced);
 	if (t->worker_wait.registering)
 		return;
 	replicator_schedule_scan(&t->replicator, RESTART_MS);

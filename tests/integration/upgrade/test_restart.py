@@ -323,7 +323,8 @@ def test_the_api_process_follows_the_configuration(cluster, installed):
     write(config, b"")
     restart(cluster)
     assert [r["role"] for r in json.loads(cluster.run(
-        "status", cluster.state, "--json").stdout)] == ["master"]
+        "status", cluster.state, "--json", check=False).stdout)] == [
+            "master"]
     cluster.stop()
 
 

@@ -221,6 +221,20 @@ static void files_of_a_removed_tree_are_read_too(void **state ATTR_UNUSED)
 	assert_readable(&staged);
 }
 
+/* A worker that restarts forgets the reports, and may miss the next one. */
+static void readers_get_time_to_report_after_a_worker_restarts(
+	void **state ATTR_UNUSED)
+{
+	const struct written old =
+		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
+
+	write_file("/data/a", SIZE, ON(3), WRITE_MUST_CACHE);
+	run(REPLACED_MS - 1000);
+	wipe_worker(1);
+	keep_open(&old, 30000);
+	assert_readable(&old);
+}
+
 TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(an_earlier_version_in_a_draft_is_readable),
 	  TEST_WITH(an_open_file_is_loaded_before_its_removal),
@@ -232,4 +246,5 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(a_load_without_space_delays_for_a_while),
 	  TEST_WITH(an_open_version_outlasts_the_leader),
 	  TEST_WITH(the_next_leader_serves_open_versions),
+	  TEST_WITH(readers_get_time_to_report_after_a_worker_restarts),
 	  TEST_WITH(files_of_a_removed_tree_are_read_too))
