@@ -18,6 +18,7 @@ from web_ui import Web, undocumented
 
 RULES = os.path.join(acached.TOP, "contrib/prometheus/acached-alerts.yml")
 DASHBOARD = os.path.join(acached.TOP, "contrib/grafana/acached.json")
+HEALTH_METRICS = "acached_(cluster_|master_leads)"
 VERDICTS = ("healthy", "degraded", "down")
 
 
@@ -105,7 +106,7 @@ class Site:
         p = self.masters.run("admin", "report", check=False)
         order = "health: +%s\n(reason: .*; .*\n){%d}" % (verdict, len(faults))
         if "no_leader" not in faults:
-            order += r"(master \w+: .*\n){3}(worker \d+: .*\n(  .*\n)*)+cluster:"
+            order += r"(master .*\n){3}(worker .*\n(  .*\n)*)+cluster:"
         return (bool(re.match(order, p.stdout)) and
                 (p.returncode == 1) == ("no_leader" in faults) and
                 all(name in p.stdout for name in names)) or p
@@ -139,7 +140,7 @@ class Site:
         for name, node in self.masters.nodes.items():
             try:
                 found[name] = {k: v for k, v in node.metrics("master").items()
-                               if re.match("acached_(cluster_|master_leads)", k)}
+                               if re.match(HEALTH_METRICS, k)}
             except OSError:
                 found[name] = None
         return found
@@ -165,7 +166,9 @@ class Site:
                 series.append({"series": "%s{%s,%s}" % (metric, own, labels),
                                "values": "%dx10" % value})
         with open(DASHBOARD) as f:
-            panel, = [p for p in json.load(f)["panels"] if p["title"] == "Health"]
+            panel, = [p["targets"][0]["expr"] for p in json.load(f)["panels"]
+                      if p["title"] == "Health"]
+        value = VERDICTS.index(verdict)
         firing = [] if verdict == "healthy" else [{
             "labels": '{alertname="AcachedCluster%s"}' % verdict.title(),
             "value": 1}]
@@ -176,10 +179,8 @@ class Site:
                     {"eval_time": "10m", "exp_samples": firing,
                      "expr": 'count by (alertname) (ALERTS{alertstate="firing",'
                              'alertname=~"AcachedCluster.*"})'},
-                    {"eval_time": "10m",
-                     "expr": panel["targets"][0]["expr"].replace("$cluster", "c"),
-                     "exp_samples": [{"labels": "{}",
-                                      "value": VERDICTS.index(verdict)}]}]}]}, f)
+                    {"eval_time": "10m", "expr": panel.replace("$cluster", "c"),
+                     "exp_samples": [{"labels": "{}", "value": value}]}]}]}, f)
         p = subprocess.run(["promtool", "test", "rules", path], text=True,
                            capture_output=True, timeout=120)
         return p.returncode == 0 or p

@@ -214,9 +214,9 @@ static void add_worker(struct web_page *p, const json_t *w)
 					     : "<tr><td>worker:{id:plain}");
 	html(out, w, "<td>{host:name}<td><span class=\"tag ");
 	html(out, w,
-	     !html_has(w, "live")            ? "bad\">lost"
-	     : html_has(w, "silent")         ? "warn\">unresponsive"
+	     html_has(w, "silent")           ? "warn\">unresponsive"
 	     : html_has(w, "decommissioned") ? "warn\">decommissioned"
+	     : !html_has(w, "live")          ? "bad\">lost"
 					     : "good\">live");
 	html(out, w, "</span><td class=\"dim more\">");
 	json_array_foreach (html_get(w, "tiers"), i, tier)

@@ -47,7 +47,8 @@ static int remove_one(struct cli *cli, uint32_t id, json_t *removed)
 	return CLI_DONE;
 }
 
-/* Removes the lost workers on `host`, or all if that is NULL. */
+/* Removes the listed workers that are not live: those on `host`, or all if that
+ * is NULL. */
 static int remove_lost(struct cli *cli, const json_t *workers, const char *host,
 		       json_t *removed)
 {

@@ -57,9 +57,10 @@ static void print_worker(struct cli *cli, const struct worker_info *w)
 	text_size(capacity, sizeof(capacity), w->capacity);
 	text_size(used, sizeof(used), w->used);
 	fprintf(cli->out, "worker %u: %s, %s, ", w->id,
-		!w->live            ? "lost"
-		: w->decommissioned ? "decommissioned"
-				    : "live",
+		w->decommissioned ? w->live ? "decommissioned"
+					    : "decommissioned and stopped"
+		: w->live         ? "live"
+				  : "lost",
 		w->host.len ? TEXT_SHOWN(w->host) : "unknown host");
 	if (w->last_heartbeat_ms)
 		fprintf(cli->out, "%s of %s used, heartbeat %.1f s ago", used,

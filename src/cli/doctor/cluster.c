@@ -71,11 +71,13 @@ static int on_report(void *arg, const void *reply)
 	const struct report_reply *r = reply;
 	const struct worker_info *alone = find_alone(&r->workers);
 	struct finding *f = arg;
-	unsigned live = 0;
-	size_t i;
+	size_t live = 0, lost = 0;
 
-	for (i = 0; i < r->workers.n; i++)
+	for (size_t i = 0; i < r->workers.n; i++) {
 		live += r->workers.at[i].live;
+		lost += !r->workers.at[i].live &&
+			!r->workers.at[i].decommissioned;
+	}
 	if (live == 0)
 		FOUND(f, BAD, "start one with `acached --role=worker`",
 		      "the master responds, but there are no live workers");
@@ -85,11 +87,11 @@ static int on_report(void *arg, const void *reply)
 		      "worker %u on %.*s listens on loopback only, so other "
 		      "hosts cannot reach it",
 		      alone->id, (int)alone->host.len, alone->host.ptr);
-	else if (live < r->workers.n)
+	else if (lost)
 		FOUND(f, WARN,
 		      "find them with `acached admin report` and restart them",
 		      "the master responds, but %zu of %zu workers do not",
-		      r->workers.n - live, r->workers.n);
+		      lost, live + lost);
 	else if (is_persisting_stalled(r))
 		FOUND(f, BAD,
 		      "run `acached admin report` to see the mount and the "
@@ -97,7 +99,7 @@ static int on_report(void *arg, const void *reply)
 		      "written data is not being persisted to its storage");
 	else
 		FOUND(f, GOOD, NULL, "the master and all %zu workers respond",
-		      r->workers.n);
+		      live);
 	return 0;
 }
 

@@ -137,7 +137,7 @@ static void report_workers(struct report *r, const struct term *t)
 	for (size_t i = 0; i < t->workers.n; i++) {
 		struct health_worker *w = &known[r->workers[i].id - 1];
 
-		if (w->live || health_worker_is_lost(w))
+		if (!t->workers.at[i]->removed || !w->decommissioned)
 			r->workers[n++] = r->workers[i];
 		w->id = 0; /* handled */
 	}

@@ -52,7 +52,7 @@ void serve_decommission(void *role, struct rpc_call *call, const void *request)
 			   .sequence = req->origin.sequence },
 		.decommission = { .worker = req->worker, .back = req->back },
 	};
-	const struct known_worker *k;
+	struct known_worker *k;
 	struct decommission_op *op;
 	struct term *t = role;
 
@@ -73,6 +73,8 @@ void serve_decommission(void *role, struct rpc_call *call, const void *request)
 			 req->worker);
 		return;
 	}
+	if (k && (req->lost || req->back))
+		k->removed = req->lost; /* takes effect once it is retired */
 	op = mem_alloc(sizeof(*op));
 	op->term = t;
 	op->call = call;

@@ -211,6 +211,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->capacity = req->capacity;
 	k->used = req->used;
 	k->live = k->reporting = true;
+	k->removed = false;
 	k->fenced &= k->life == req->life;
 	k->life = req->life;
 	seen(k);
