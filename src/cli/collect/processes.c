@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "cli/collect/collect.h"
+#include "cli/text.h"
 
 #define PARALLEL      256
 #define ADDRESSES_MAX 4
@@ -36,12 +37,15 @@ struct collect_process {
 /* Takes ownership of `name`.  The result is valid until the next call. */
 static struct collect_process *process_add(struct collection *c, char *name)
 {
+	size_t len = strlen(name);
+	char *redacted = redactor_apply(&c->redactor, name, &len);
 	struct collect_process *p;
 
 	c->processes = mem_resize(c->processes, c->n_processes + 1, sizeof(*p));
 	p = &c->processes[c->n_processes++];
 	*p = (struct collect_process){ .collection = c,
-				       .name = collection_name(name) };
+				       .name = collection_name(redacted) };
+	free(redacted);
 	free(name);
 	return p;
 }
@@ -133,41 +137,61 @@ static int processes_on_workers(void *collection, const void *reply)
 	return 0;
 }
 
-static void processes_add_master(struct collection *c, schema_str address)
+/* Takes the first address off a comma-separated list. */
+static schema_str address_list_take(schema_str *list)
 {
-	char *name;
+	const char *comma = memchr(list->ptr, ',', list->len);
+	const schema_str first = { list->ptr,
+				   comma ? (size_t)(comma - list->ptr)
+					 : list->len };
+
+	list->ptr += first.len + !!comma;
+	list->len -= first.len + !!comma;
+	return first;
+}
+
+/* `others` lists further addresses of this master, and may repeat `address`. */
+static void processes_add_master(struct collection *c, schema_str address,
+				 schema_str others)
+{
+	struct collect_process *p;
+	schema_str other;
 
 	if (!address.len || process_find_local(c, address))
 		return;
-	name = is_unix_socket(address)
-		       ? mem_printf("master-%zu", c->n_processes)
-		       : mem_printf("master-%.*s", (int)address.len,
-				    address.ptr);
-	process_add_address(process_add(c, name), address);
+	p = process_add(c, is_unix_socket(address)
+				   ? mem_printf("master-%zu", c->n_processes)
+				   : mem_printf("master-%.*s", (int)address.len,
+						address.ptr));
+	process_add_address(p, address);
+	while (others.len) {
+		other = address_list_take(&others);
+		if (!schema_str_same(&other, &address))
+			process_add_address(p, other);
+	}
 }
 
 static void processes_add_configured_masters(struct collection *c)
 {
-	size_t len;
+	schema_str list = text_str(c->cli->cluster);
 
-	for (const char *at = c->cli->cluster; at && *at;
-	     at += len + !!at[len]) {
-		len = strcspn(at, ",");
-		processes_add_master(c, (schema_str){ at, len });
-	}
+	while (list.len)
+		processes_add_master(c, address_list_take(&list),
+				     (schema_str){ NULL, 0 });
 }
 
 /* The only master of a cluster may have no address that others can use. */
 static int processes_on_quorum(void *collection, const void *reply)
 {
-	const struct quorum_reply *r = reply;
+	const schema_member_info_array *members =
+		&((const struct quorum_reply *)reply)->members;
 
-	if (r->members.n <= 1)
+	if (members->n <= 1)
 		processes_add_configured_masters(collection);
 	else
-		for (size_t i = 0; i < r->members.n; i++)
-			processes_add_master(collection,
-					     r->members.at[i].address);
+		for (size_t i = 0; i < members->n; i++)
+			processes_add_master(collection, members->at[i].address,
+					     members->at[i].addresses);
 	return 0;
 }
 

@@ -197,6 +197,18 @@ static struct span redactor_find_userinfo(struct span scheme)
 	return (struct span){ NULL, NULL };
 }
 
+/* Finds the password in USER:PASSWORD@HOST, which has no scheme. */
+static struct span redactor_find_password(struct span user)
+{
+	const char *from = user.to + 1, *at = from;
+
+	if (*user.to != ':')
+		return (struct span){ NULL, NULL };
+	while (at < from + URI_MAX && !strchr(VALUE_END "/@,", *at))
+		at++;
+	return (struct span){ from, *at == '@' ? at : from };
+}
+
 /* Finds, in a word, a cluster key or another long hexadecimal number, an AWS
  * access key or a JSON web token. */
 static struct span redactor_find_key(struct span word)
@@ -259,7 +271,9 @@ static struct span redactor_find_pattern(const struct redactor *r ATTR_UNUSED,
 			return (struct span){ at, end };
 	}
 	found = redactor_find_key(word);
-	return found.from ? found : redactor_find_named(word, before);
+	if (found.from == found.to)
+		found = redactor_find_named(word, before);
+	return found.from == found.to ? redactor_find_password(word) : found;
 }
 
 /* ---- both passes ---- */

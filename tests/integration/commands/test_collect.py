@@ -195,3 +195,16 @@ def test_a_degraded_cluster_is_collected_in_bounded_time(clusters):
     assert "master-" + masters["third"].address.replace(":", "-") in processes(
         members)
     assert len(processes(members)) >= 2
+
+
+@pytest.mark.parametrize("line", [
+    "aws.secretKey: %s", "master.addresses: http://u:%s@127.0.0.1:9",
+    "master.addresses: u:%s@127.0.0.1:9", "cluster.key-file: %s" + "0" * 48])
+def test_a_secret_in_a_wrong_configuration_is_left_out(clusters, line):
+    c = clusters()
+    secret = os.urandom(8).hex()
+    config = os.path.join(c.dir, "conf")
+    put(config, (line % secret + "\n").encode())
+    members, _ = collect(c, "--state", c.state, "--config", config,
+                         "--timeout", "2s", status=(3,))
+    assert secret not in json.dumps(members)

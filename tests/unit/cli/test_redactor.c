@@ -43,6 +43,7 @@ static void secrets_are_recognized_by_their_form(void **state ATTR_UNUSED)
 	static const char *const cases[][2] = {
 		{ "s3://id:a/b@c@bucket/x y", "s3://" R "@bucket/x y" },
 		{ "https://ghp1@host/", "https://" R "@host/" },
+		{ "to ada:abc@host:1", "to ada:" R "@host:1" },
 		{ "/a?sv=1&sig=a%2Fb&se=2", "/a?sv=1&sig=" R "&se=2" },
 		{ "aws.secretKey=a&b,c next", "aws.secretKey=" R " next" },
 		{ "aws_secret_access_key = abc\n",
