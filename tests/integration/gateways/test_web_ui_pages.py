@@ -47,8 +47,8 @@ def test_w3m_shows_all_pages(web, workdir):
             stdin=subprocess.DEVNULL, capture_output=True, timeout=60,
         ).stdout.decode().replace("\u00a0", " ")
     wait_for("the cluster", lambda: re.search(
-        r"\nHit ratio .*\nCached .* of 768\.00 MB(?s:.*)"
-        r"\nworker:2 .* of 512\.00 MB", dump("/")), 40)
+        r"\nworker:2 .* of 512\.00 MB(?s:.*)"
+        r"\nHit ratio .*\nCached .* of 768\.00 MB", dump("/")), 40)
     listing = dump("/files?path=/s/odd")
     assert "\x1b" not in listing and "\u202e" not in listing
     for shown in SHOWN.values():
