@@ -8,6 +8,7 @@ dist_doc_DATA += %D%/access-paths.md
 dist_doc_DATA += %D%/alluxio.md
 dist_doc_DATA += %D%/concepts.md
 dist_doc_DATA += %D%/consistency.md
+dist_doc_DATA += %D%/deployment.md
 dist_doc_DATA += %D%/errors.md
 dist_doc_DATA += %D%/gateways.md
 dist_doc_DATA += %D%/installation.md
