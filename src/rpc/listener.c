@@ -195,7 +195,7 @@ static void listener_refresh(struct resolver_wait *wait)
 		l->o.resolver, wildcard ? RESOLVER_INTERFACES : l->address.host,
 		wait);
 
-	if (answer->pending)
+	if (answer->pending || answer->failure)
 		return;
 	if (wildcard)
 		l->interfaces = *answer;
