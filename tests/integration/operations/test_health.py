@@ -16,6 +16,7 @@ import hosts
 import quorum
 import released
 from s3proxy import S3Proxy
+from web_ui import Web
 
 WORKER2 = "worker 2 (node2, "
 
@@ -146,6 +147,13 @@ def a_storage_fails(site):
     for name in "ab":
         site.masters.run("fs", "ls", "-f", "/s3/" + name, check=False)
     site.expect("degraded", "storage_failing", names=["storage of /s3"])
+    user = json.loads(site.masters.run("admin", "user", "add", "rita", "--uid",
+                                       "4001", "--json").stdout)
+    web = Web(site.cluster, site.worker1.ready["api.web"])
+    shown = acached.wait_for("the user is known", lambda: json.loads(web.of(
+        "rita", user["secret_key"]).send("GET", "/api/v1/cluster").body).get(
+            "health"), 30)
+    assert shown["verdict"] == "degraded" and "/s3" not in json.dumps(shown)
     site.proxy.clear()
     site.masters.run("fs", "ls", "-f", "/s3")
 

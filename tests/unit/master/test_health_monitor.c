@@ -220,6 +220,21 @@ static void a_lost_worker_is_listed_until_it_is_removed(
 	assert_int_equal(answer.workers, 1);
 }
 
+static void a_removal_takes_effect_under_the_same_leader(
+	void **state ATTR_UNUSED)
+{
+	register_worker(1);
+	register_worker(2);
+	sim_run(f.loop, WORKERS_DEAD_MS + SETTLE_MS);
+	assert_string_equal(health(), "degraded worker_lost");
+	assert_int_equal(remove_worker(2), 0);
+	assert_string_equal(health(), "healthy");
+	assert_int_equal(answer.workers, 1);
+	register_worker(2);
+	assert_string_equal(health(), "healthy");
+	assert_int_equal(answer.live, 2);
+}
+
 static void a_thousand_lost_workers_are_one_reason(void **state ATTR_UNUSED)
 {
 	for (uint32_t i = 1; i <= MANY; i++)
@@ -242,6 +257,7 @@ int main(void)
 		TEST_WITH(
 			a_new_leader_has_no_verdict_until_the_workers_are_back),
 		TEST_WITH(a_lost_worker_is_listed_until_it_is_removed),
+		TEST_WITH(a_removal_takes_effect_under_the_same_leader),
 		TEST_WITH(a_thousand_lost_workers_are_one_reason),
 	};
 
