@@ -155,7 +155,8 @@ static void a_worker_that_was_away_catches_up(void **state ATTR_UNUSED)
 	restart_master();
 	sim_worker_start(&f.workers[1]);
 	assert_int_equal(drafted_on(&w), ON(1));
-	assert_within(PROMPTLY, !drafted_on(&w));
+	/* Readers first get time to report to the restarted worker. */
+	assert_within(REPLACED_MS + 1000 + PROMPTLY, !drafted_on(&w));
 	run(A_LONG_TIME);
 	assert_int_equal(read_by(1, &kept), 0);
 }
