@@ -23,7 +23,9 @@ VERDICTS = ("healthy", "degraded", "down")
 
 
 def summary(health):
-    return health["verdict"], {r["fault"] for r in health["reasons"]}
+    """The verdict and the faults; None if a process was too slow to tell."""
+    return health and (health["verdict"],
+                       {r["fault"] for r in health["reasons"]})
 
 
 def is_running(node):
@@ -53,13 +55,17 @@ class Site:
         self.worker1 = cluster.worker_node(
             "w1", "--set", "api.web=%s:0" % hosts[0].address,
             "--set", "worker.capacity=100M", host=hosts[0])
-        acached.wait_for("worker 1", lambda: self.report()["workers"], 60)
+        acached.wait_for("worker 1", lambda: self.report().get("workers"), 60)
         self.worker2 = cluster.worker_node(
             "w2", "--set", "worker.capacity=100M", host=hosts[1])
 
     def report(self):
         p = self.masters.run("admin", "report", "--json", check=False)
         return json.loads(p.stdout)
+
+    def workers(self):
+        return [(w["id"], w["host"], w["live"])
+                for w in self.report().get("workers", ())]
 
     def leader(self):
         return self.masters[self.masters.leader()]
@@ -85,7 +91,7 @@ class Site:
     def in_status_json(self, verdict, faults, names):
         node = self.worker1 if is_running(self.worker1) else self.leader()
         p = self.cluster.run("status", "--json", node.state, check=False)
-        return all(summary(role["health"]) == (verdict, faults)
+        return all(summary(role.get("health")) == (verdict, faults)
                    for role in json.loads(p.stdout)) or p
 
     def in_doctor(self, verdict, faults, names):
@@ -130,9 +136,9 @@ class Site:
         order = ["The cluster is " + verdict]
         if "no_leader" not in faults:
             order += ["<h2>Masters", "<h2>Workers", "Hit ratio", "<h2>Jobs"]
-        return (summary(doc["health"]) == (verdict, faults) and
+        return (summary(doc.get("health")) == (verdict, faults) and
                 bool(re.search(".*".join(order), page, re.S)) and
-                all(name in page for name in names)) or doc["health"]
+                all(name in page for name in names)) or doc.get("health")
 
     def scrape(self):
         """The health metrics of each master; None for one that is dead."""

@@ -34,8 +34,8 @@ def a_stopped_worker_stays_lost_when_the_leader_dies(site):
     leader.kill()
     site.expect("degraded", "master_unreachable", "worker_lost",
                 names=[leader.address, WORKER2])
-    lost, = [w for w in site.report()["workers"] if not w["live"]]
-    assert (lost["id"], lost["host"]) == (2, "node2")
+    acached.wait_for("it is listed",
+                     lambda: (2, "node2", False) in site.workers(), 60)
     leader.restart()
 
 
@@ -51,7 +51,8 @@ def a_lost_worker_is_removed(site):
     assert remove("node2").stdout == "worker 2 was removed\n"
     assert json.loads(remove("--all-lost", "--json").stdout) == {"removed": []}
     site.expect("healthy")
-    assert [w["id"] for w in site.report()["workers"]] == [1]
+    acached.wait_for("only worker 1 is listed",
+                     lambda: site.workers() == [(1, "node1", True)], 60)
     upgrade = site.masters.run("admin", "upgrade", "--json")
     assert not json.loads(upgrade.stdout)["finalized"]
 
