@@ -19,9 +19,8 @@
 /* Reconnect after this long without a reply.  After an outage, TCP's
  * retransmission backoff could delay the old connection for seconds. */
 #define STUCK_MS 1000
-#define MOVED_MS                                                    \
-	200 /* the same, if the member was found at another address \
-	     */
+/* The same, if the member was found at another address. */
+#define MOVED_MS 200
 /* Each attempt to connect resolves the member's name.  After failures for
  * FAILING_MS, the attempts are therefore PAUSE_MS apart. */
 #define FAILING_MS 1000

@@ -43,7 +43,7 @@ def has_leader(masters):
 
 
 # With 8 MiB a master can vote, but cannot allocate a log segment.  libraft
-# retries that every ten seconds.
+# retries that every five seconds.
 LONG = [pytest.mark.long, pytest.mark.timeout(300)]
 
 
@@ -57,6 +57,7 @@ def test_a_majority_that_starts_on_full_disks_recovers(masters, cluster, tree,
     nodes = list(masters.nodes.values())
     for node in nodes:
         node.signal(signal.SIGTERM)
+    for node in nodes:
         assert node.started.process.wait(30) == 0
         cluster.started.remove(node.started)
     files = [fill(node, free) for node in nodes[:n_full]]
@@ -66,6 +67,8 @@ def test_a_majority_that_starts_on_full_disks_recovers(masters, cluster, tree,
         node.wait_ready()
     for node in nodes[:n_full]:
         assert "No space left on device" in node.started.tail()
+    if free:
+        acached.wait_for("an election", lambda: has_leader(masters), 60)
 
     for path in files:
         os.unlink(path)

@@ -357,6 +357,22 @@ static void a_briefly_full_disk_does_not_prevent_a_join(
 	assert_int_equal(voters(0), MASTERS);
 }
 
+/* Only an entry makes libraft retry the allocation of a log segment, so the
+ * barrier must be written although no member reports any capacity. */
+static void a_leader_starts_its_term_on_full_disks(void **state ATTR_UNUSED)
+{
+	unsigned i;
+
+	for (i = 0; i < MASTERS; i++)
+		sim_master_crash(&f.q.at[i]);
+	for (i = 0; i < MASTERS; i++) {
+		start(i);
+		f.q.at[i].io->capacity = 0;
+	}
+	sim_run(f.loop, ELECT_MS);
+	assert_int_not_equal(leader(), MASTERS);
+}
+
 /* Leadership is not transferred to a dead master, even while a command is in
  * flight. */
 static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
@@ -402,4 +418,5 @@ TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_late_learner_can_change_the_membership),
 	  TEST_WITH(a_reelected_leader_does_not_count_a_download),
 	  TEST_WITH(a_briefly_full_disk_does_not_prevent_a_join),
+	  TEST_WITH(a_leader_starts_its_term_on_full_disks),
 	  TEST_WITH(leadership_goes_to_a_responsive_master))
