@@ -86,7 +86,8 @@ class Host:
 
     def cut(self, processes_first):
         """The kill and the cuts cannot be simultaneous.  A kill first lets the
-        system calls in flight end, and a cut first makes them fail."""
+        system calls in flight end, and a cut first makes them fail.  The
+        master's disk goes first, so it cannot record that the others fail."""
         if processes_first:
             self.kill()
         for disk in self.disks:
