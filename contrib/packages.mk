@@ -2,7 +2,7 @@
 EXTRA_DIST += contrib/build-deb
 EXTRA_DIST += contrib/debian
 EXTRA_DIST += contrib/python/install-package
-EXTRA_DIST += contrib/rpm/acached.spec
+EXTRA_DIST += contrib/rpm
 EXTRA_DIST += contrib/systemd/services.in
 
 sysusersdir = $(prefix)/lib/sysusers.d

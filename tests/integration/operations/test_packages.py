@@ -57,7 +57,8 @@ def machine(packages, workdir):
     m.add_packages(packages[1])
     try:
         m.boot()
-        m.sh("useradd -m alice; chmod 700 /home/alice; mkdir /mnt/data /disk1")
+        m.sh("""echo 'u alice 1000 - /home/alice' | systemd-sysusers -
+            install -d -m 700 -o alice /home/alice; mkdir /mnt/data /disk1""")
         yield m
     finally:
         m.power_off()
@@ -276,10 +277,12 @@ def test_the_rpm_spec_builds_and_passes_rpmlint(request, workdir):
     os.rename(workdir + "/acached-source", os.path.join(workdir, name))
     subprocess.run(["tar", "-cf", name + ".tar.xz", "-I", "xz -0", name],
                    cwd=workdir, check=True)
-    # Debian's packages are unknown to rpm, and its default flags lack PIE.
+    # Debian's packages are unknown to rpm, hence --nodeps.
     subprocess.run(["rpmbuild", "--quiet", "--nodeps", "-tb", name + ".tar.xz",
                     "--define", "_topdir " + workdir + "/rpm",
                     "--define", "optflags -O0"], cwd=workdir, check=True)
     built = glob.glob(workdir + "/rpm/RPMS/*/*.rpm")
     assert len(built) == 4
-    subprocess.run(["rpmlint", spec, *built], check=True)
+    subprocess.run(["rpmlint", spec], check=True)
+    subprocess.run(["rpmlint", "-c", os.path.dirname(spec) + "/rpmlint.toml",
+                    *built], check=True)
