@@ -12,6 +12,9 @@
 #define TRIES_UNREACHABLE 30 /* while a worker is unreachable */
 #define TRIES_PART        4  /* while only a part is cached: 3 s */
 #define WAIT_MS           1000
+/* A file is not cached for 2 s after a change in its storage, and a change made
+ * through acached takes about 2 s to get there. */
+#define TRIES_CHANGED 8
 
 void job_file_start(struct running_job *job, const struct inode_view *v,
 		    size_t size, void (*try)(struct job_file *f))
@@ -65,6 +68,8 @@ static unsigned tries_for(int code)
 		return TRIES_UNREACHABLE;
 	case ERR_NOT_ADMITTED:
 		return TRIES_PART;
+	case -EAGAIN:
+		return TRIES_CHANGED;
 	default:
 		return TRIES;
 	}

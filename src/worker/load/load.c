@@ -9,7 +9,8 @@
  * limit yields to readers instead (throttle.h).
  *
  * Failures: a fetch error becomes the reply.  If a fetched range is not cached,
- * the load ends and is reported as incomplete.
+ * the load ends and is reported as incomplete.  If the reason is that the file
+ * has just changed, a job gets -EAGAIN instead, so that it waits longer.
  */
 
 #include <errno.h>
@@ -106,6 +107,14 @@ static bool load_is_full(const struct file_load *l)
 		fetch->outcome == OUTCOME_NO_SPACE);
 }
 
+static bool load_is_too_early(const struct file_load *l)
+{
+	const struct fetch *fetch = fetch_find(l->file, l->at);
+
+	return fetch && fetch->state == FETCH_KEPT &&
+	       fetch->outcome == OUTCOME_UNSETTLED;
+}
+
 static void load_answer(struct file_load *l)
 {
 	const struct load_reply reply = {
@@ -115,7 +124,14 @@ static void load_answer(struct file_load *l)
 		.full = !l->complete && load_is_full(l),
 	};
 
-	rpc_reply(l->call, &reply);
+	if (!l->complete && l->background && load_is_too_early(l))
+		rpc_fail(l->call, -EAGAIN,
+			 "%s: changed in the storage within the last 2 s, so "
+			 "it cannot be cached yet; load it again later, or "
+			 "check that the storage's clock is not ahead",
+			 l->file->path);
+	else
+		rpc_reply(l->call, &reply);
 	loader_end(l);
 }
 

@@ -196,6 +196,19 @@ static void a_file_cached_in_part_is_tried_again(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.error, "did not cache the whole"));
 }
 
+static void a_load_waits_for_a_file_that_has_just_changed(
+	void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	f.workers[0].failure = -EAGAIN;
+	f.workers[0].failing = 6;
+	wait_for(submit("load", "/data/1/1/f", false));
+	assert_string_equal(f.state, "done");
+	f.workers[0].failing = 1000;
+	wait_for(submit("load", "/data/1/1/f", false));
+	assert_string_equal(f.state, "failed");
+}
+
 static void a_load_that_cannot_be_done_fails_and_says_why(
 	void **state ATTR_UNUSED)
 {
@@ -537,6 +550,7 @@ TEST_MAIN(TEST_WITH(load_caches_all_and_checks_it),
 	  TEST_WITH(a_job_waits_for_a_worker_that_is_away),
 	  TEST_WITH(without_any_worker_a_job_fails_in_the_end),
 	  TEST_WITH(a_file_cached_in_part_is_tried_again),
+	  TEST_WITH(a_load_waits_for_a_file_that_has_just_changed),
 	  TEST_WITH(a_load_that_cannot_be_done_fails_and_says_why),
 	  TEST_WITH(what_is_not_complete_in_the_end_is_seen),
 	  TEST_WITH(a_job_submitted_again_after_a_crash_is_the_same),
