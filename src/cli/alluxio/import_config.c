@@ -197,10 +197,11 @@ static bool import_master_addresses(struct import *im, const char *port)
 			s.at[i]->used = true;
 	if (done)
 		import_set(im, &s, CONFIG_AT_cluster_key_file, KEY_FILE);
-	if (done && all.n > 1)
-		import_note(im, "Start one master with --bootstrap and the "
-				"others with --join. Each master needs its own "
-				"host name in master.listen.");
+	if (done && all.n > 1) {
+		import_set(im, &s, CONFIG_AT_master_join, list.at);
+		import_note(im, "Create the cluster by starting one master "
+				"with --bootstrap, once. The others join it.");
+	}
 	text_close(&list);
 	words_close(&all);
 	return done;
@@ -232,6 +233,9 @@ static void import_addresses(struct import *im)
 	port = port ? port : listed ? listed : MASTER_PORT;
 	remote = import_master_addresses(im, port);
 	fallback = remote ? ANY_HOST : "127.0.0.1";
+	/* Other masters may share this file, so the name is not for binding. */
+	if (remote && !properties_find(&im->site, "alluxio.master.bind.host"))
+		host = NULL;
 	if (master.n || remote)
 		import_set_endpoint(im, &master, CONFIG_AT_master_listen,
 				    host ? host : fallback, port);

@@ -35,7 +35,8 @@ fs.oss.accessKeySecret=hush
 
 CONFIG = {
     "cluster.key-file": "/etc/acached/cluster.key",
-    "master.listen": "m1:19998",
+    "master.listen": "0.0.0.0:19998",
+    "master.join": "m1:19998, m2:19998, m3:19998",
     "master.addresses": "m1:19998, m2:19998, m3:19998",
     "worker.listen": "0.0.0.0:29999",
     "worker.dirs": "/dev/shm=1536M:memory, /ssd1=2T:ssd, /ssd2=500G:ssd, "
