@@ -16,8 +16,6 @@
 /* How long a command waits for a master that does not answer. */
 #define WAIT_MS 30000
 
-#define ALLUXIO_SCHEME "alluxio://"
-
 char *cli_state_dir(struct cli *cli)
 {
 	struct config config;

@@ -159,7 +159,7 @@ static int path_check_removal(struct cli *cli, const char *pattern,
 	struct path_arguments p = { .cli = cli, .expanded = *matches };
 	int rv = 0;
 
-	if (strcmp(pattern, "/*") == 0 &&
+	if (!pattern[1 + strspn(pattern + 1, "*")] &&
 	    (cli_flag(cli, 'R') || cli_flag(cli, 'r')))
 		rv = cli_confirm(cli, "/* matches everything in the root");
 	return rv ? rv : cli_call(cli, client_mounts(), path_on_mounts, &p);
@@ -307,7 +307,9 @@ static int path_prepare(struct path_arguments *p)
 {
 	const int last = p->end + (p->traits & DESTINATION ? 1 : 0);
 	char **paths = mem_array((size_t)last + 1, sizeof(*paths));
-	int i, rv = 0;
+	enum write_type type;
+	/* A usage error must not leave a new destination behind. */
+	int i, rv = cli_write_type(p->cli, &type);
 
 	for (i = p->first; i < p->end && !rv && p->traits & REMOVES; i++)
 		rv = cli_check_named(p->cli, p->argv[i]);

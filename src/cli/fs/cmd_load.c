@@ -208,6 +208,11 @@ static int submit(struct load *l)
 		return cli_failed_at(l->cli, l->name);
 	if (!l->detach)
 		return jobs_finish(l->cli, l->name, &seen);
+	if (l->n_ids > 1)
+		cli_warn(l->cli,
+			 "the load is split into %zu jobs, of which only the "
+			 "first is printed; use --progress to follow them all",
+			 l->n_ids);
 	if (l->cli->json)
 		return cli_print_json(l->cli, json_pack("{s:I}", "id",
 							(json_int_t)l->ids[0]));

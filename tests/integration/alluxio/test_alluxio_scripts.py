@@ -8,6 +8,7 @@ import socket
 import subprocess
 
 import acached
+import pytest
 
 # Each line has the exit status, the command, and after "=>" a part of its
 # output.  The lines run in order, in a directory @ with a.txt and sub/b.bin.
@@ -63,6 +64,7 @@ WORKING = """
 0 fs persist -p 2 -w 0 @ => persisted
 1 fs rm @/d => is a directory
 0 fs rm -R -U -s true @/d => has been removed
+0 fs rm -f alluxio://@/c alluxio://m:1@/none => has been removed
 0 fs chmod 640 @/a.txt => Changed permission of @/a.txt to 640
 0 fs chown 1:1 @/a.txt => Changed owner:group
 0 fs mount --readonly --shared /ro LOCAL => Mounted file://
@@ -129,6 +131,8 @@ REPLACED = """
 2 fs du -g @ => report capacity
 2 fs du --memory @ => report capacity
 2 fs stat --file-id 7 => no replacement
+2 fs rm -R alluxio://data@ => alluxio:///data
+2 fs mv alluxio://data@ /s/moved => alluxio:///data
 2 fs rm -R -m @ => acached fs unmount
 2 fs loadMetadata -a @ => --metadata-only
 2 fs distributedLoad --locality rack1 @ => --hosts
@@ -306,3 +310,13 @@ def test_load_local_needs_a_worker_on_this_host(place):
     assert p.returncode == 1 and 'no worker on host "elsewhere"' in p.stderr
     assert "--local" in place.fs("load", "--local", "--hosts", "x", "@",
                                  status=2).stderr
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_load_waits_for_a_change_that_is_persisted_later(place):
+    # The mode reaches the storage after 2 s, and restarts the 2 s rule.
+    place.put("f1", "f2", "f3")
+    place.fs("chmod", "u+x", "@/f*")
+    place.fs("mv", "@/f*", "@/new")
+    assert "3 of 3 files" in place.fs("load", "--local", "@/new").stdout

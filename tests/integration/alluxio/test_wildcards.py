@@ -115,7 +115,22 @@ def test_rm_removes_no_more_than_the_pattern_says(place):
     assert "is a directory" in place.fs("rm", "@/d*", status=1).stderr
     place.fs("rm", "-R", "@/*/")
     assert place.names() == ["f"]
-    assert "--force" in place.fs("rm", "-R", "/*", status=1).stderr
+    for everything in ("/*", "/**"):
+        assert "--force" in place.fs("rm", "-R", everything, status=1).stderr
     assert "root of a mount" in place.fs("rm", "-R", "-f", "/*",
                                          status=1).stderr
     assert place.names() == ["f"]
+
+
+def test_a_usage_error_creates_no_destination(place):
+    place.put("f")
+    place.fs("mv", "--write-type", "fast", "@/f*", "@/new", status=2)
+    assert place.names() == ["f"]
+
+
+def test_a_load_in_several_jobs_says_so(place):
+    # One job takes 256 KiB of paths.
+    deep = "/".join(["d" * 250] * 7)
+    place.put(*["%s/%d" % (deep, i) for i in range(160)])
+    p = place.fs("distributedLoad", "--async", "@/%s/*" % deep)
+    assert "split into 2 jobs" in p.stderr
