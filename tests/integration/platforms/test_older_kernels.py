@@ -50,7 +50,8 @@ def as_on_6_1(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_sample_of_the_tests_passes_with_every_fallback():
+def test_a_sample_of_the_tests_passes_with_every_fallback(monkeypatch):
+    monkeypatch.setenv("POSIX_TURNS", "40")  # two kills
     run_tests(EVERY_FALLBACK, SAMPLE)
 
 
