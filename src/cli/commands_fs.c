@@ -14,10 +14,12 @@
 
 #define HUMAN_SIZES "print sizes with units, such as 1.50GB"
 
-#define WHERE_WRITABLE                                                     \
-	"PATH must be on a writable mount or outside all mounts. Entries " \
-	"outside all mounts have no storage. They are never evicted, but " \
-	"their data is lost with the disks of the workers that hold it."
+#define WHERE_WRITABLE "PATH must be on a writable mount or outside all mounts."
+
+#define WHERE_CREATED                                                        \
+	WHERE_WRITABLE " Entries outside all mounts have no storage. They "  \
+		       "are never evicted, but their data is lost with the " \
+		       "disks of the workers that hold it."
 
 #define COPY_DESTINATION                                                      \
 	"If TO is a directory, FROM is copied into it. Write FROM/. to copy " \
@@ -38,9 +40,9 @@
 	"including files that appear later. The policy on the most "      \
 	"specific path wins."
 
-#define WITHOUT_CLUSTER_ACCESS                                              \
-	"If you lack the cluster key, give a path below a mountpoint; the " \
-	"command then works through that mountpoint."
+#define WITHOUT_CLUSTER_ACCESS                                                \
+	"If you lack the cluster key, give a local path below a mountpoint; " \
+	"the command then works through that mountpoint."
 
 #define EXIT_PATHS                                                          \
 	"0 on success, 1 on failure, 2 on a usage error, 3 if the command " \
@@ -209,11 +211,11 @@ static const struct cli_flag mkdir_flags[] = {
 static const struct cli_flag setfacl_flags[] = {
 	{ 'm', "modify", "ENTRIES", "add these entries, or change them" },
 	{ 'x', "remove", "ENTRIES",
-	  "remove these entries, which need no permissions" },
+	  "remove these entries; omit the permissions, as in user:alice" },
 	{ OPT_SET, "set", "ENTRIES",
 	  "replace the ACL; ENTRIES must include user::, group:: and other::" },
 	{ 'b', "remove-all", NULL,
-	  "remove all entries except those that the mode expresses" },
+	  "remove all entries except user::, group:: and other::" },
 	{ 'k', "remove-default", NULL, "remove the default ACL" },
 	{ 'd', "default", NULL, "apply ENTRIES to the default ACL" },
 	{ 'R', "recursive", NULL, "include everything below PATH" },
@@ -318,8 +320,8 @@ static const struct cli_flag load_flags[] = {
 	{ OPT_METADATA_ONLY, "metadata-only", NULL,
 	  "load only names and attributes, and cache no data" },
 	{ OPT_FORMAT, "format", "TEXT|JSON",
-	  "print the report of --progress in this Alluxio format (default: "
-	  "TEXT)" },
+	  "print the report of --progress as Alluxio does, in TEXT (the "
+	  "default) or JSON" },
 	{ OPT_VERBOSE, "verbose", NULL, IGNORED },
 	{ 0 },
 };
@@ -441,8 +443,8 @@ const struct cli_command cli_fs_commands[] = {
 	  NULL, cli_no_flags, 0, 0, cmd_used },
 	{ "fs", "getfacl", "PATH...", "print access control lists (ACLs)",
 	  "Prints the owner, the group and the POSIX ACL of each PATH, and the "
-	  "default ACL of a directory. A file without an ACL has the three "
-	  "entries that its mode expresses.",
+	  "default ACL of a directory. For a file without an ACL, it prints "
+	  "the mode as the entries user::, group:: and other::.",
 	  EXIT_PATHS, cli_no_flags, 1, INT_MAX, cmd_getfacl },
 	{ "fs", "head", "PATH...", "print the first bytes of files",
 	  "Writes the first 1024 bytes of each file to standard output, or as "
@@ -461,7 +463,8 @@ const struct cli_command cli_fs_commands[] = {
 	  "load has finished.\n"
 	  "The master runs the load as a background job, which continues if "
 	  "you interrupt this command or the master restarts. By default, "
-	  "the load gives priority to readers. It succeeds only if each file "
+	  "a worker limits its fetches for the load while programs read from "
+	  "it, to give them priority. The load succeeds only if each file "
 	  "ends up fully cached. The failure rate that --progress prints "
 	  "counts files, not blocks.\n" WITHOUT_CLUSTER_ACCESS,
 	  EXIT_PATHS, load_flags, 0, 1, cmd_load },
@@ -488,7 +491,7 @@ const struct cli_command cli_fs_commands[] = {
 	  "The output has Alluxio's format. Use `acached admin quorum` for "
 	  "details.",
 	  NULL, cli_no_flags, 0, 0, cmd_master_info },
-	{ "fs", "mkdir", "PATH...", "create directories", WHERE_WRITABLE,
+	{ "fs", "mkdir", "PATH...", "create directories", WHERE_CREATED,
 	  EXIT_PATHS, mkdir_flags, 1, INT_MAX, cmd_mkdir },
 	{ "fs", "mount", "[PATH URI]",
 	  "attach a storage to the namespace, or list the mounts",
@@ -629,7 +632,7 @@ const struct cli_command cli_fs_commands[] = {
 	  test_flags, 1, 1, cmd_test },
 	{ "fs", "touch", "PATH...", "create empty files",
 	  "Unlike touch(1), the command fails if PATH already "
-	  "exists.\n" WHERE_WRITABLE,
+	  "exists.\n" WHERE_CREATED,
 	  EXIT_PATHS, mkdir_flags + 1, 1, INT_MAX, cmd_touch },
 	{ "fs", "unmount", "PATH", "detach a storage from the namespace",
 	  "Removes the mount at PATH and drops its cached data. The storage is "
