@@ -196,6 +196,10 @@ static void on_message(void *owner, struct raft_message *message)
 {
 	struct master *m = owner;
 
+	/* A leader sends entries only to members, so a removal was undone. */
+	if (message->type == RAFT_APPEND_ENTRIES &&
+	    journal_follows(m->journal, message->server_id))
+		m->removed = false;
 	journal_receive(m->journal, message);
 }
 

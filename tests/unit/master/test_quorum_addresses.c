@@ -174,10 +174,24 @@ static void only_a_silent_member_is_replaced(void **state ATTR_UNUSED)
 	assert_true(!is_member(3) && is_member(9));
 }
 
+/* The leader refuses a reply that was in flight during the removal.  The member
+ * is back before its election timeout, so it never sees the leader change. */
+static void a_member_that_is_added_again_at_once_is_healthy(
+	void **state ATTR_UNUSED)
+{
+	struct err err;
+
+	sim_run(f.loop, ELECT_MS);
+	master(2)->removed = true;
+	sim_run(f.loop, ELECT_MS);
+	assert_int_equal(master_health(master(2), &err), 0);
+}
+
 TEST_MAIN(TEST_WITH(all_masters_move_and_meet_at_the_seeds),
 	  TEST_WITH(masters_that_swap_addresses_need_no_seeds),
 	  TEST_WITH(followers_find_each_other_before_they_need_to),
 	  TEST_WITH(a_moved_master_downloads_a_checkpoint),
 	  TEST_WITH(a_new_master_joins_at_a_vacated_address),
 	  TEST_WITH(calls_for_another_member_are_refused),
-	  TEST_WITH(only_a_silent_member_is_replaced))
+	  TEST_WITH(only_a_silent_member_is_replaced),
+	  TEST_WITH(a_member_that_is_added_again_at_once_is_healthy))
