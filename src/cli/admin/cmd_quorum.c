@@ -172,19 +172,14 @@ static bool quorum_is_foreign(const struct quorum_view *ours,
 static int quorum_check_add(const struct quorum_view *ours,
 			    const struct quorum_view *theirs, struct err *err)
 {
-	if (quorum_view_member(ours, theirs->self) &&
-	    (ours->self != ours->leader ||
-	     quorum_hears(ours, theirs->self, SILENT_MS)))
+	if (ours->self != ours->leader)
+		return err_set(err, ERR_NOT_LEADER,
+			       "the leader has just changed: try again");
+	if (quorum_hears(ours, theirs->self, SILENT_MS))
 		return err_set(err, -EEXIST,
 			       "this master is already the member %016" PRIx64
 			       " of the quorum, so nothing was changed",
 			       theirs->self);
-	if (!ours->leader)
-		return err_set(
-			err, ERR_NOT_LEADER,
-			"cannot add a master while there is no leader: a "
-			"majority of the masters must be able to reach "
-			"each other");
 	if (quorum_is_foreign(ours, theirs))
 		return err_set(
 			err, -ESTALE,
@@ -233,7 +228,7 @@ static int quorum_add(struct cli *cli, const char *address)
 	uint64_t members = 0;
 	int rv;
 
-	if (quorum_view_fetch(cli, &ours))
+	if (quorum_view_fetch_current(cli, &ours))
 		return cli_failed(cli);
 	rv = quorum_view_fetch_at(cli, address, &theirs);
 	if (!rv)
@@ -295,7 +290,7 @@ static int quorum_change(struct cli *cli, const char *master,
 	struct quorum_view q = { 0 };
 	char id[17] = "";
 	uint64_t member;
-	int rv = *master ? quorum_view_fetch(cli, &q) : 0;
+	int rv = *master ? quorum_view_fetch_current(cli, &q) : 0;
 
 	if (!rv && *master) {
 		rv = quorum_view_lookup(&q, master, &member, &cli->err);

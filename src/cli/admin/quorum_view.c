@@ -109,6 +109,14 @@ int quorum_view_fetch(struct cli *cli, struct quorum_view *q)
 	return 0;
 }
 
+int quorum_view_fetch_current(struct cli *cli, struct quorum_view *q)
+{
+	/* Any call that only the leader serves makes the client find it. */
+	const int rv = cli_call(cli, client_mounts(), NULL, NULL);
+
+	return rv ? rv : quorum_view_fetch(cli, q);
+}
+
 /* ---- lookup: the tests, from the most exact one to the least ---- */
 
 static bool member_has_id(const struct quorum_member *m, const char *text)

@@ -114,6 +114,10 @@ def test_masters_are_replaced_and_managed_by_name(named, tree):
     def quorum(*argv):
         return named.run("admin", "quorum", *argv, check=False)
 
+    def ask_node3(*argv):
+        return named.cluster.run("admin", "quorum", "--master", "node3:7000",
+                                 *argv)
+
     # All masters have the same configuration.
     join = ("--set", "master.join=" + named.cluster.master)
     named.start("first", "--bootstrap", *join)
@@ -142,10 +146,15 @@ def test_masters_are_replaced_and_managed_by_name(named, tree):
     assert p.returncode == 1 and "has no master node2:7001" in p.stderr
     assert old["node3:7000"] in quorum("remove", "NODE3").stdout
     assert "node3:7000" not in named.members()
-    assert quorum("add", "node3").stdout == "masters: 3\n"
+    # The removed master still lists itself as a member.
+    acached.wait_for("node3 knows no leader",
+                     lambda: "no leader" in ask_node3().stderr, 60)
+    assert ask_node3("add", "node3").stdout == "masters: 3\n"
     assert named.members()["node3:7000"] == old["node3:7000"]
 
 
+@pytest.mark.long
+@pytest.mark.timeout(300)
 def test_a_released_quorum_is_upgraded_and_moved_at_once(cluster):
     site = released_quorum.Site(cluster)
     archive = site.unpack("080668f", "killed")
@@ -301,6 +310,36 @@ def test_a_rolling_upgrade_records_names_and_is_rolled_back(
         named.start(name, wait=False)
     wait_in_step(named, 2)
     assert len(named.mounts()) == 9
+
+
+@pytest.mark.long  # It builds the release.
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("rotate", [False, True], ids=["new", "rotated"])
+@pytest.mark.parametrize("order", [("third", "second", "first"),
+                                   ("second", "first", "third"),
+                                   ("first", "third", "second")], ids="-".join)
+def test_a_named_quorum_of_the_release_returns_with_new_addresses(
+        named, run_release, tree, order, rotate):
+    run_release(True)
+    named.start_all()
+    named.write("/kept", tree[0])
+    ids = set(named.members().values())
+    for node in named.nodes.values():
+        stop(node)
+    run_release(False)
+    if rotate:
+        named.rotate_addresses()
+    else:
+        for host in named.hosts.all:
+            host.readdress()
+    for name in order:
+        join = () if name == "first" else ("--join", "node1:7000")
+        named.start(name, *join)
+    wait_in_step(named)
+    members = named.members()
+    assert sorted(members) == ["node1:7000", "node2:7000", "node3:7000"]
+    assert set(members.values()) == ids
+    assert named.mounts() == {"/kept"}
 
 
 @pytest.mark.long  # It builds the release.

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 import acached
-from quorum import Masters
+from quorum import Masters, times
 
 
 @pytest.fixture
@@ -34,6 +34,12 @@ def fill(node, free):
         vfs = os.statvfs(node.state)
         os.posix_fallocate(f.fileno(), 0, vfs.f_bavail * vfs.f_bsize - free)
     return path
+
+
+def wait_for_change(masters, source):
+    acached.wait_for("a change is accepted", lambda: masters.run(
+        "fs", "mount", "--no-check", "/after", "file://" + source,
+        check=False).returncode == 0, 90)
 
 
 def has_leader(masters):
@@ -63,21 +69,40 @@ def test_a_majority_that_starts_on_full_disks_recovers(masters, cluster, tree,
     files = [fill(node, free) for node in nodes[:n_full]]
     for node in nodes:
         node.restart(wait=False)
-    for node in nodes:
-        node.wait_ready()
-    for node in nodes[:n_full]:
-        assert "No space left on device" in node.started.tail()
     if free:
         acached.wait_for("an election", lambda: has_leader(masters), 60)
+    else:
+        acached.wait_for("the journals wait", lambda: all(
+            times(node, "journal is waiting") for node in nodes[:n_full]), 60)
+    acached.wait_for("the warnings", lambda: all(
+        "No space left on device" in node.started.tail(1 << 20)
+        for node in nodes[:n_full]), 60)
 
     for path in files:
         os.unlink(path)
+    for node in nodes:
+        node.wait_ready()
     acached.wait_for("a leader", lambda: has_leader(masters), 60)
-    acached.wait_for("a change is accepted", lambda: masters.run(
-        "fs", "mount", "--no-check", "/after", "file://" + tree[0],
-        check=False).returncode == 0, 90)
+    wait_for_change(masters, tree[0])
     assert masters.mounts() == {"/before", "/after"}
     assert all(node.started.process.poll() is None for node in nodes)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_majority_restarts_on_full_disks_one_by_one(masters, tree):
+    """There is no election, so the leader has no barrier to write."""
+    masters.start_all()
+    files = []
+    for node in (masters["second"], masters["third"]):
+        node.signal(signal.SIGTERM)
+        assert node.started.process.wait(30) == 0
+        masters.cluster.started.remove(node.started)
+        files.append(fill(node, 8 << 20))
+        node.restart()
+    for path in files:
+        os.unlink(path)
+    wait_for_change(masters, tree[0])
 
 
 @pytest.mark.long
