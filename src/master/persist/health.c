@@ -176,10 +176,7 @@ static void survey_entry(void *owner, const struct backlog_view *b,
 	for (i = 0; i < ARRAY_SIZE(times_ms); i++)
 		if (!s->oldest_ms || times_ms[i] < s->oldest_ms)
 			s->oldest_ms = times_ms[i];
-	if (!claims_is_lost(p, &v->staged))
-		return;
-	s->lost++;
-	s->lost_held += b->backlog == BACKLOG_HELD;
+	s->lost += claims_is_lost(p, &v->staged);
 }
 
 static void survey(struct persister *p)
@@ -187,7 +184,9 @@ static void survey(struct persister *p)
 	struct health *h = &p->health;
 
 	if (!h->walk.stage)
-		h->partial = (struct health_survey){ 0 };
+		h->partial =
+			(struct health_survey){ .live_workers =
+							p->o.workers->n_live };
 	if (!backlog_walk(&h->walk, persister_tree(p), survey_entry, p)) {
 		persister_wake_at(p, persister_now_ms(p) + 1);
 		return;
@@ -203,7 +202,8 @@ struct persist_numbers persister_numbers(const struct persister *p)
 {
 	const struct backlog_totals all =
 		backlog_below(persister_tree(p), NAMESPACE_ROOT);
-	const uint64_t oldest_ms = p->health.survey.oldest_ms;
+	const struct health_survey *last = &p->health.survey;
+	const uint64_t oldest_ms = last->oldest_ms;
 	struct persist_numbers n = {
 		.ops = p->ops.used,
 		.files = all.files,
@@ -213,8 +213,10 @@ struct persist_numbers persister_numbers(const struct persister *p)
 	struct list *l;
 	unsigned cause;
 
-	n.lost = p->health.survey.lost < all.files ? p->health.survey.lost
-						   : all.files;
+	/* A worker that has registered since the survey may have the files.  A
+	 * new leader's first survey precedes all registrations. */
+	if (p->o.workers->n_live <= last->live_workers)
+		n.lost = last->lost < all.files ? last->lost : all.files;
 	if (all.files && oldest_ms && oldest_ms < persister_wall_ms(p))
 		n.age_s = (persister_wall_ms(p) - oldest_ms) / 1000;
 	for (l = p->storages.next; l != &p->storages; l = l->next) {
@@ -323,7 +325,7 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 	    backlog_below(persister_tree(p), NAMESPACE_ROOT).entries <
 		    WALK_SLICE / 2)
 		survey(p);
-	lost = count_lost(p) + h->survey.lost_held;
+	lost = persister_numbers(p).lost;
 	if (lost && n < max)
 		out[n++] = mem_printf("%" PRIu64
 				      " files are not persisted until a worker "

@@ -116,9 +116,8 @@ struct persister {
 		struct health_survey {
 			/* Wall time; 0: no unpersisted data. */
 			uint64_t oldest_ms;
-			/* Files that no live worker has; those that are held.
-			 */
-			uint64_t lost, lost_held;
+			uint64_t lost;       /* files that no live worker has */
+			size_t live_workers; /* when the walk began */
 		} survey, partial;
 		/* For each cluster-wide cause of a stall: since when it has
 		 * applied, or 0. */

@@ -190,6 +190,36 @@ static void must_cache_files_age_but_do_not_stall(void **state ATTR_UNUSED)
 	assert_non_null(strstr(warnings(), "1 files are not persisted"));
 }
 
+static void a_file_is_lost_after_its_upload_has_begun(void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 100, FIRST);
+	set_bucket(0, -EACCES);
+	run(10000);
+	worker_crash(0);
+	run(WORKERS_DEAD_MS + 1000);
+	assert_non_null(strstr(warnings(), "1 files are not persisted"));
+	set_bucket(0, 0);
+	worker_up(0);
+	assert_recovers();
+}
+
+/* A new leader surveys the backlog before any worker has registered. */
+static void no_file_is_lost_once_the_workers_are_back(void **state ATTR_UNUSED)
+{
+	const struct term *t;
+
+	commit(create("a", S_IFREG | 0644, true), 1, 100, FIRST,
+	       WRITE_MUST_CACHE);
+	master_again();
+	t = f.master.master->term;
+	for (unsigned ms = 0; ms < 5000; ms += 10) {
+		if (!t->worker_wait.registering)
+			assert_int_equal(persister_numbers(&t->persister).lost,
+					 0);
+		run(10);
+	}
+}
+
 static void a_long_backlog_does_not_delay_another_mount(void **s ATTR_UNUSED)
 {
 	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
@@ -260,6 +290,8 @@ TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
 		  teardown_both),
 	  FLAT(lost_files_and_missing_workers_are_reported),
 	  FLAT(must_cache_files_age_but_do_not_stall),
+	  FLAT(a_file_is_lost_after_its_upload_has_begun),
+	  FLAT(no_file_is_lost_once_the_workers_are_back),
 	  cmocka_unit_test_setup_teardown(
 		  a_long_backlog_does_not_delay_another_mount, setup_flat,
 		  teardown_both))
