@@ -356,11 +356,10 @@ const struct cli_command cli_admin_commands[] = {
 	  "Give a state directory DIR or a MOUNTPOINT to show only that one. "
 	  "If there is no argument, and neither --state nor state.dir is set, "
 	  "all state directories are shown.",
-	  "0 if all processes respond and the cluster is not down, 1 if "
-	  "nothing is running, 2 on a usage "
-	  "error, 3 if a mountpoint is dead or a process does not respond, 4 "
-	  "if "
-	  "the processes respond but the cluster is down.",
+	  "0 on success, 1 if nothing is running, 2 on a usage error, 3 if a "
+	  "mountpoint is dead or a process does not respond, 4 if the "
+	  "processes respond but no master leads, or if there is a mountpoint "
+	  "and the cluster has no usable worker.",
 	  cli_no_flags, 0, 1, cmd_status },
 	{ "admin", "stop", "[DIR|MOUNTPOINT]",
 	  "stop the processes of a state directory, or a mountpoint",

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/node_cluster.h"
 #include "cli/text.h"
 #include "show/cluster.h"
 #include "show/health.h"
@@ -78,8 +79,10 @@ int cli_health_ask(struct cli *cli, struct client_operation report,
 	int rv;
 
 	*out = (struct cli_health){ .masters = json_array() };
-	rv = cli_call_within(cli, cli->wait_ms + NEW_LEADER_MS, report,
-			     health_on_report, &q);
+	rv = node_cluster_connect(cli);
+	if (!rv)
+		rv = cli_call_within(cli, cli->wait_ms + NEW_LEADER_MS, report,
+				     health_on_report, &q);
 	if (!out->report) {
 		q.error = cli->err;
 		q.error.code = rv;
@@ -111,6 +114,19 @@ const char *cli_health_verdict(const json_t *health)
 bool cli_health_is_down(const json_t *health)
 {
 	return health && strcmp(cli_health_verdict(health), "down") == 0;
+}
+
+const char *cli_health_reason(const json_t *health, const char *fault)
+{
+	json_t *reason;
+	size_t i;
+
+	json_array_foreach (json_object_get(health, "reasons"), i, reason)
+		if (strcmp(json_string_value(json_object_get(reason, "fault")),
+			   fault) == 0)
+			return json_string_value(
+				json_object_get(reason, "text"));
+	return NULL;
 }
 
 void cli_health_print(struct cli *cli, const json_t *health, const char *label,

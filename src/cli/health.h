@@ -26,6 +26,8 @@ void cli_health_close(struct cli_health *h);
 /* Returns "healthy", "degraded" or "down". */
 const char *cli_health_verdict(const json_t *health);
 bool cli_health_is_down(const json_t *health);
+/* Returns the text of the reason for `fault`, such as "no_leader", or NULL. */
+const char *cli_health_reason(const json_t *health, const char *fault);
 
 /* Prints a line with `label` and the verdict, then a line with `reason_label`
  * for each reason. */

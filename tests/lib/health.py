@@ -83,7 +83,7 @@ class Site:
         del env["ACACHED_CLUSTER_KEY_FILE"]  # The node knows where its key is.
         p = self.cluster.run("status", node.state, check=False, env=env)
         shown = p.stdout.partition("  cluster: ")[2]
-        return (p.returncode == (4 if verdict == "down" else 0) and
+        return (p.returncode == (4 if "no_leader" in faults else 0) and
                 shown.startswith(verdict + "\n") and
                 shown.count("\n") == 1 + len(faults) and
                 all(name in shown for name in names)) or p
@@ -91,8 +91,8 @@ class Site:
     def in_status_json(self, verdict, faults, names):
         node = self.worker1 if is_running(self.worker1) else self.leader()
         p = self.cluster.run("status", "--json", node.state, check=False)
-        return all(summary(role.get("health")) == (verdict, faults)
-                   for role in json.loads(p.stdout)) or p
+        shown = [summary(role.get("health")) for role in json.loads(p.stdout)]
+        return (shown and all(s == (verdict, faults) for s in shown)) or p
 
     def in_doctor(self, verdict, faults, names):
         p = self.masters.run("admin", "doctor", "--json", check=False)

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/health.h"
+#include "cli/text.h"
 #include "show/cluster.h"
 
 static int remove_on_report(void *arg, const void *reply)
@@ -94,6 +96,18 @@ static int remove_by_id(struct cli *cli, const json_t *workers, uint32_t id,
 	return remove_one(cli, id, removed);
 }
 
+static void remove_warn_of_lost_files(struct cli *cli, const json_t *report)
+{
+	const char *lost = cli_health_reason(json_object_get(report, "health"),
+					     "files_lost");
+
+	if (lost)
+		cli_warn(cli,
+			 "%s; keep the cache directories of removed workers, "
+			 "and start them again to get the data back",
+			 TEXT_PATH(lost));
+}
+
 int cmd_remove_worker(struct cli *cli, int argc, char **argv)
 {
 	const bool all = cli_flag(cli, 'a');
@@ -121,6 +135,8 @@ int cmd_remove_worker(struct cli *cli, int argc, char **argv)
 			     : remove_lost(cli, workers, argv[i], removed);
 	}
 	n = json_array_size(removed);
+	if (n)
+		remove_warn_of_lost_files(cli, report);
 	if (cli->json && (n || !failed))
 		cli_print_json(cli, json_pack("{s:O}", "removed", removed));
 	else if (!n && !failed)

@@ -30,7 +30,7 @@ struct status_command {
 	json_t *json;           /* NULL: print text */
 	unsigned run;           /* number of running roles */
 	unsigned bad;           /* number of dead or unresponsive roles */
-	bool down;              /* the cluster of some node is down */
+	bool down;              /* see cluster_fails_node() */
 };
 
 static bool fetch_metrics(struct cli *cli, const struct node_role *r,
@@ -177,12 +177,22 @@ static bool show_role(struct status_command *s, const char *dir,
 	return answers;
 }
 
+/* Whether the verdict affects the exit status.  A lack of workers does so only
+ * for mountpoints, because scripts wait for the masters with this command
+ * before they start the workers. */
+static bool cluster_fails_node(const json_t *health, const struct local_node *n)
+{
+	for (size_t i = 0; i < n->n; i++)
+		if (n->roles[i].mountpoint)
+			return cli_health_is_down(health);
+	return cli_health_reason(health, "no_leader") != NULL;
+}
+
 /* In JSON, each role of the node gets the verdict, from `first` on. */
 static void show_health(struct status_command *s, json_t *health, size_t first)
 {
 	const char *error = json_string_value(json_object_get(health, "error"));
 
-	s->down |= cli_health_is_down(health);
 	if (s->json) {
 		for (size_t i = first; i < json_array_size(s->json); i++)
 			json_object_set(json_array_get(s->json, i), "health",
@@ -212,6 +222,7 @@ static void show_node(struct status_command *s, const struct local_node *n)
 	health = node_health(s->cli, n, responsive);
 	if (health)
 		show_health(s, health, first);
+	s->down |= cluster_fails_node(health, n);
 	json_decref(health);
 }
 

@@ -192,6 +192,48 @@ def test_all_places_agree_about_the_basic_faults(cluster, make_hosts):
         row(site)
 
 
+def test_a_script_can_wait_for_a_master_before_it_starts_workers(cluster):
+    cluster.master_node()
+    assert "cluster: down\n" in cluster.run("status", cluster.state).stdout
+    # A mountpoint is of no use without a worker.
+    node = cluster.fuse_node("f")
+    assert cluster.run("status", node.state, check=False).returncode == 4
+
+
+def test_commands_find_the_cluster_of_a_worker_that_was_given_its_masters(
+        cluster):
+    cluster.master_node()
+    node = cluster.worker_node("w")
+    cluster.wait_workers(1)
+    env = cluster.env(ACACHED_STATE_DIR=node.state)
+    del env["ACACHED_CLUSTER_KEY_FILE"]
+    for words, line in ((["status"], "  cluster: healthy"),
+                        (["admin", "report"], "health:     healthy"),
+                        (["admin", "doctor"], "ok       health       healthy")):
+        assert line in cluster.run(*words, env=env,
+                                   check=False).stdout.splitlines()
+
+
+def test_a_removed_worker_brings_the_only_copy_of_a_file_back(cluster):
+    (node,), _ = cluster.start_writable_nodes(1, 0)
+    cluster.fs("copyFromLocal", "--write-type", "must_cache", __file__, "/only")
+    cluster.worker_node("other")
+    health.stop(node)
+
+    def wait_for(verdict, *faults):
+        acached.wait_for(verdict, lambda: health.summary(
+            cluster.report()["health"]) == (verdict, set(faults)), 60)
+
+    wait_for("degraded", "worker_lost", "files_lost")
+    assert "1 unpersisted file is LOST" in cluster.admin("removeWorker",
+                                                         "1").stderr
+    wait_for("degraded", "files_lost")
+    node.restart()
+    wait_for("healthy")
+    cluster.fs("persist", "/only")
+    assert read(cluster.storage + "/only") == read(__file__)
+
+
 @pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_all_places_agree_about_the_other_faults_and_their_end(

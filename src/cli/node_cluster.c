@@ -1,0 +1,119 @@
+/* Implements node_cluster.h. */
+
+#include "cli/node_cluster.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/text.h"
+#include "launch/find.h"
+
+#define WAIT_MS 3000
+
+static int node_cluster_on_settings(void *arg, const void *reply)
+{
+	const schema_key_setting_array *all =
+		&((const struct settings_reply *)reply)->settings;
+	const schema_str masters = text_str("master.addresses");
+	const schema_str key_file = text_str("cluster.key-file");
+	struct node_cluster *c = arg;
+
+	for (size_t i = 0; i < all->n; i++) {
+		const struct key_setting *k = &all->at[i];
+		char **to = schema_str_same(&k->name, &masters) ? &c->masters
+			    : schema_str_same(&k->name, &key_file)
+				    ? &c->key_file
+				    : NULL;
+
+		if (to && !*to && k->value.len)
+			*to = mem_strn(k->value.ptr, k->value.len);
+	}
+	return 0;
+}
+
+bool node_cluster_ask(struct cli *cli, const struct node_role *role,
+		      struct node_cluster *out)
+{
+	char *address = mem_printf("unix:%s/sock", role->folder);
+	const int rv = cli_call_at(cli, address, WAIT_MS, client_settings(),
+				   node_cluster_on_settings, out);
+
+	free(address);
+	return rv == 0;
+}
+
+void node_cluster_close(struct node_cluster *c)
+{
+	free(c->masters);
+	free(c->key_file);
+}
+
+bool node_cluster_has_local_master(const struct local_node *node)
+{
+	for (size_t i = 0; i < node->n; i++)
+		if (node->roles[i].runs &&
+		    strcmp(node->roles[i].name, "master") == 0)
+			return true;
+	return false;
+}
+
+char *node_cluster_select(struct cli *cli, const struct local_node *node,
+			  const struct node_cluster *c)
+{
+	/* If this fails, cli_connect() looks in the usual places. */
+	free(cli->key_file);
+	cli->key_file = c->key_file ? mem_str(c->key_file)
+				    : mem_printf("%s/cluster.key", node->dir);
+	cli_need_key(cli);
+	if (!c->masters)
+		return mem_printf("unix:%s/master/sock", node->dir);
+	if (node_cluster_has_local_master(node))
+		return mem_printf("unix:%s/master/sock,%s", node->dir,
+				  c->masters);
+	return mem_str(c->masters);
+}
+
+/* Whether nothing selects a cluster except the state directory `dir`.  The
+ * socket of a killed master may still be there. */
+static bool node_cluster_is_only_hint(const struct cli *cli, const char *dir)
+{
+	const struct find_hints hints = { cli->master, cli->state_dir,
+					  cli->config_file };
+	char *own = mem_printf("unix:%s/master/sock", dir);
+	struct found_cluster found;
+	const int rv = find_cluster(&hints, &found, NULL);
+	const bool only = rv ? rv == -ENOENT : strcmp(found.masters, own) == 0;
+
+	if (!rv)
+		found_cluster_close(&found);
+	free(own);
+	return only && !cli->master;
+}
+
+int node_cluster_connect(struct cli *cli)
+{
+	char *dir = cli_state_dir(cli), *masters = NULL;
+	struct node_cluster c = { 0 };
+	struct local_node node;
+	int rv;
+
+	if (node_read(&node, dir, NULL) == 0 && !cli->client &&
+	    !node_cluster_has_local_master(&node) &&
+	    node_cluster_is_only_hint(cli, dir))
+		for (size_t i = 0; i < node.n; i++)
+			if (node.roles[i].runs &&
+			    node_cluster_ask(cli, &node.roles[i], &c))
+				break;
+	if (c.masters)
+		cli->master = masters = node_cluster_select(cli, &node, &c);
+	rv = cli_connect(cli);
+	if (masters)
+		cli->master = NULL;
+	free(masters);
+	node_cluster_close(&c);
+	node_close(&node);
+	free(dir);
+	return rv;
+}
