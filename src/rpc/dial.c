@@ -74,16 +74,17 @@ static uint64_t dialer_key(const char *addresses, const union ip_address *ip)
 	       crc32c(0, ip, sizeof(*ip));
 }
 
-static void dial_note_failure(struct dial *d, const union ip_address *ip)
+void dialer_note_failure(struct dialer *d, const char *addresses,
+			 const union ip_address *remote)
 {
-	struct map *failures = &d->dialer->failures;
+	struct map *failures = &d->failures;
 
 	if (failures->used >= FAILURES_MAX) {
 		map_close(failures);
 		map_init(failures);
 	}
-	map_put(failures, dialer_key(d->addresses, ip),
-		(void *)(uintptr_t)(loop_now_ms(d->dialer->loop) | 1));
+	map_put(failures, dialer_key(addresses, remote),
+		(void *)(uintptr_t)(loop_now_ms(d->loop) | 1));
 }
 
 static uint64_t dial_failed_ms(const struct dial *d, const union ip_address *ip)
@@ -94,8 +95,8 @@ static uint64_t dial_failed_ms(const struct dial *d, const union ip_address *ip)
 	return at_ms + FAILURE_MS > loop_now_ms(d->dialer->loop) ? at_ms : 0;
 }
 
-void dialer_confirm(struct dialer *d, const char *addresses,
-		    const union ip_address *remote)
+void dialer_forget_failure(struct dialer *d, const char *addresses,
+			   const union ip_address *remote)
 {
 	map_remove(&d->failures, dialer_key(addresses, remote));
 }
@@ -163,8 +164,16 @@ static void dial_finish(struct dial *d, int fd, struct dial_result result)
 	done(owner, fd, &result);
 }
 
-static void dial_attempt_failed(struct dial *d, int code)
+/* A refusal delays nothing, so the candidate keeps its place.  Otherwise a
+ * restart of the server could move its clients to a slower network. */
+static void dial_attempt_failed(const struct dial_attempt *a, int code)
 {
+	struct dial *d = a->dial;
+
+	if (code == -ECONNREFUSED)
+		dialer_forget_failure(d->dialer, d->addresses, &a->to.remote);
+	else
+		dialer_note_failure(d->dialer, d->addresses, &a->to.remote);
 	if (d->code != -ECONNREFUSED)
 		d->code = code;
 	d->next_ms = 0;
@@ -186,7 +195,7 @@ static void dial_on_connected(void *owner, int fd, unsigned events ATTR_UNUSED)
 		return;
 	}
 	close(fd);
-	dial_attempt_failed(d, -error);
+	dial_attempt_failed(a, -error);
 	dial_step(d);
 }
 
@@ -198,10 +207,9 @@ static void dial_attempt(struct dial *d, const struct dial_result *to)
 	*a = (struct dial_attempt){ .dial = d, .to = *to };
 	d->last_ms = loop_now_ms(d->dialer->loop);
 	d->next_ms = d->last_ms + STAGGER_MS;
-	dial_note_failure(d, &to->remote); /* until dialer_confirm() */
 	rv = socket_connect_ip(&to->remote, &a->fd);
 	if (rv && rv != -EINPROGRESS) {
-		dial_attempt_failed(d, rv);
+		dial_attempt_failed(a, rv);
 		return;
 	}
 	a->watch = watch_new(d->dialer->loop, a->fd, dial_on_connected, a);
@@ -308,9 +316,13 @@ void dial_abandon(const struct dial *d)
 void dial_cancel(struct dial *d)
 {
 	loop_timer_stop(&d->timer);
-	for (unsigned i = 0; i < d->n_attempts; i++)
-		if (d->attempts[i].fd >= 0)
-			watch_free(d->attempts[i].watch);
+	for (unsigned i = 0; i < d->n_attempts; i++) {
+		if (d->attempts[i].fd < 0)
+			continue;
+		watch_free(d->attempts[i].watch);
+		dialer_note_failure(d->dialer, d->addresses,
+				    &d->attempts[i].to.remote);
+	}
 	dial_abandon(d);
 	for (unsigned i = 0; i < d->n_targets; i++)
 		list_remove(&d->targets[i].wait.link);

@@ -43,10 +43,13 @@ void dial_cancel(struct dial *d); /* frees it; `done` is not called */
 /* After fork(): closes the sockets, and nothing else. */
 void dial_abandon(const struct dial *d);
 
-/* Reports that the server at `remote` has proved to be the right one.  Until
- * then, the candidate counts as failed. */
-void dialer_confirm(struct dialer *d, const char *addresses,
-		    const union ip_address *remote);
+/* Reports that a connection to `remote` has ended before its server proved to
+ * be the right one. */
+void dialer_note_failure(struct dialer *d, const char *addresses,
+			 const union ip_address *remote);
+/* Reports that the server at `remote` is the right one. */
+void dialer_forget_failure(struct dialer *d, const char *addresses,
+			   const union ip_address *remote);
 /* Whether a connection can no longer work, because this host has lost its local
  * address or because the server's name now has other addresses.  Starts a
  * lookup, whose answer a later call uses. */

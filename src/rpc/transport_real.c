@@ -66,6 +66,7 @@ struct connection {
 	char *address;
 	struct dial *dial; /* while CONNECTING */
 	struct dial_result dialed;
+	bool unconfirmed; /* connected, but perhaps to the wrong server */
 };
 
 static struct real *to_real(struct transport *t)
@@ -116,6 +117,9 @@ static void fail(struct connection *c, int code)
 		return;
 	c->state = CLOSED;
 	c->code = code;
+	if (c->unconfirmed)
+		dialer_note_failure(&c->real->dialer, c->address,
+				    &c->dialed.remote);
 	list_remove(&c->dirty);
 	if (c->lent) { /* on_returned() does the rest */
 		watch_set(c->watch, 0);
@@ -290,6 +294,7 @@ static void on_dialed(void *owner, int fd, const struct dial_result *result)
 	}
 	c->state = OPEN;
 	c->dialed = *result;
+	c->unconfirmed = true;
 	c->fd = c->out.fd = fd;
 	c->watch = watch_new(c->real->loop, fd, on_ready, c);
 	socket_tune(fd);
@@ -339,8 +344,10 @@ static struct connection *real_connect(struct transport *t, const char *address)
 
 static void real_confirm(struct connection *c)
 {
-	if (c->address)
-		dialer_confirm(&c->real->dialer, c->address, &c->dialed.remote);
+	if (c->unconfirmed)
+		dialer_forget_failure(&c->real->dialer, c->address,
+				      &c->dialed.remote);
+	c->unconfirmed = false;
 }
 
 static bool real_has_moved(struct connection *c)

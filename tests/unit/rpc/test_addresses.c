@@ -5,9 +5,11 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/rpc_pair.h"
 #include "rpc/method.h"
+#include "rpc/socket.h"
 
 static struct fixture {
 	struct rpc_pair pair; /* for its loop and key */
@@ -46,6 +48,7 @@ static void serve_open(void *role, struct rpc_call *call,
 	rpc_reply(call, &(struct open_reply){ 0 });
 }
 
+/* Listens on the server's `address` if that is set, or else on a free port. */
 static struct server *start(int i, enum rpc_role role, uint64_t node,
 			    const uint8_t *key)
 {
@@ -65,7 +68,10 @@ static struct server *start(int i, enum rpc_role role, uint64_t node,
 
 	s->rpc = rpc_server_new(f.pair.server_loop, &service, &me);
 	assert_int_equal(
-		rpc_server_listen(s->rpc, "127.0.0.1:0", s->address, NULL), 0);
+		rpc_server_listen(s->rpc,
+				  s->address[0] ? s->address : "127.0.0.1:0",
+				  s->address, NULL),
+		0);
 	return s;
 }
 
@@ -120,6 +126,58 @@ static void another_worker_gets_no_call(void **state ATTR_UNUSED)
 	assert_int_equal(wrong->calls, 0);
 }
 
+/* A client opens its further lanes at the same time.  Here and in the next
+ * test, the two servers stand for one worker on two networks. */
+static void simultaneous_connections_use_the_first_address(
+	void **state ATTR_UNUSED)
+{
+	const struct server *first = start(0, RPC_WORKER, 1, f.pair.key);
+	const struct server *second = start(1, RPC_WORKER, 1, f.pair.key);
+	struct rpc_client *clients[4];
+	struct rpc_pending calls[4] = { 0 };
+
+	for (int i = 0; i < 4; i++) {
+		connect_to(first->address, second->address, RPC_WORKER, 1);
+		clients[i] = f.client;
+		f.client = NULL;
+		rpc_call(clients[i], RPC_WORKER_METHOD(open), &calls[i],
+			 &(struct open_request){ 0 }, on_done);
+	}
+	rpc_pair_run(&f.pair, &f.done, 4);
+	for (int i = 0; i < 4; i++)
+		rpc_client_close(clients[i]);
+	assert_int_equal(first->calls, 4);
+}
+
+/* Returns a socket that refuses connections, and reserves its port. */
+static int refuse_at(char *address)
+{
+	const int fd = socket(AF_INET, SOCK_STREAM, 0), on = 1;
+	union ip_address ip = { .v4 = { .sin_family = AF_INET } };
+
+	ip.v4.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	assert_int_equal(bind(fd, &ip.any, sizeof(ip.v4)), 0);
+	ip = socket_local_ip(fd);
+	socket_format_ip(&ip, address, SOCKET_IP_LEN);
+	return fd;
+}
+
+static void an_address_that_has_refused_stays_first(void **state ATTR_UNUSED)
+{
+	const struct server *first = &f.servers[0];
+	const int fd = refuse_at(f.servers[0].address);
+	const struct server *second = start(1, RPC_WORKER, 1, f.pair.key);
+
+	connect_to(first->address, second->address, RPC_WORKER, 1);
+	assert_int_equal(call(), 0);
+	start(0, RPC_WORKER, 1, f.pair.key);
+	close(fd);
+	connect_to(first->address, second->address, RPC_WORKER, 1);
+	assert_int_equal(call(), 0);
+	assert_int_equal(first->calls, 1);
+}
+
 static void a_worker_of_the_last_release_is_not_mistaken(
 	void **state ATTR_UNUSED)
 {
@@ -168,7 +226,38 @@ static void an_advertised_host_gets_the_listen_port(void **state ATTR_UNUSED)
 	assert_string_equal(list, expected);
 }
 
-TEST_MAIN(TEST_WITH(another_worker_gets_no_call),
+static void on_answer(struct resolver_wait *wait ATTR_UNUSED)
+{
+	f.done++;
+}
+
+/* There are more names than threads.  They are literals, which need no DNS. */
+static void a_resolver_is_freed_during_lookups(void **state ATTR_UNUSED)
+{
+	struct resolver *r = resolver_new(f.pair.client_loop);
+	struct resolver_wait waits[80];
+	char name[32];
+
+	for (int i = 0; i < 80; i++) {
+		if (i == 40)
+			rpc_pair_run(&f.pair, &f.done, 40);
+		snprintf(name, sizeof(name), "127.0.0.%d", i);
+		waits[i].answered = on_answer;
+		list_init(&waits[i].link);
+		assert_true(resolver_lookup(r, name, &waits[i])->pending);
+	}
+	assert_int_equal(resolver_lookup(r, "127.0.0.1", NULL)->n, 1);
+	for (int i = 40; i < 80; i++)
+		list_remove(&waits[i].link);
+	resolver_free(r);
+	rpc_pair_settle(&f.pair);
+	assert_int_equal(f.done, 40);
+}
+
+TEST_MAIN(TEST_WITH(a_resolver_is_freed_during_lookups),
+	  TEST_WITH(another_worker_gets_no_call),
+	  TEST_WITH(simultaneous_connections_use_the_first_address),
+	  TEST_WITH(an_address_that_has_refused_stays_first),
 	  TEST_WITH(a_worker_of_the_last_release_is_not_mistaken),
 	  TEST_WITH(masters_and_workers_are_not_mistaken),
 	  TEST_WITH(only_the_right_worker_can_refuse),
