@@ -14,6 +14,9 @@
 #include "base/mem.h"
 #include "runtime/watch.h"
 
+#define LOG_MODULE "role"
+#include "runtime/log.h"
+
 enum {
 	BACKLOG = 4096,
 	FEW = 128,         /* connections of http_start() */
@@ -171,6 +174,18 @@ static void note_address(struct http *h, int fd)
 		 host, v6 ? "]" : "", port);
 }
 
+/* Debian maps the host's name to 127.0.1.1.  The listener stays there, because
+ * on all interfaces it might expose a service that needs no authentication. */
+static void warn_if_unreachable(const struct http *h, const char *configured)
+{
+	if (strncmp(h->address, "127.0.1.1:", 10) == 0 &&
+	    strncmp(configured, "127.", 4) != 0)
+		log_warn("other hosts cannot reach this HTTP listener",
+			 "address=%s why=\"the name resolves to 127.0.1.1; "
+			 "configure 0.0.0.0 or an IP address of this host\"",
+			 configured);
+}
+
 static void copy_routes(struct http *h, const struct http_route *routes)
 {
 	size_t n = 0;
@@ -201,6 +216,7 @@ int http_start_with(const struct http_limits *limits, struct http **out,
 	list_init(&h->timer.link);
 	list_init(&h->check_timer.link);
 	note_address(h, fd);
+	warn_if_unreachable(h, address);
 	copy_routes(h, routes);
 	h->daemon = MHD_start_daemon(
 		MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,

@@ -67,8 +67,10 @@ struct connection_write {
 /* Where a TCP listener can be reached now. */
 struct listener_info {
 	char name[300]; /* NAME:PORT; "" if it listens on an IP literal */
-	char ips[1024]; /* a comma-separated list of IP:PORT */
-	bool wildcard;  /* it listens on all interfaces */
+	/* A comma-separated list of IP:PORT.  It is short, because the lists of
+	 * 1,000 workers must fit in one frame. */
+	char ips[400];
+	bool wildcard; /* it listens on all interfaces */
 };
 
 struct transport_ops {

@@ -326,18 +326,28 @@ def test_a_master_and_a_worker_behind_nat(make_site):
 
 def test_names_that_mislead(make_site, workdir):
     """The master's name is 127.0.1.1 on its own host, as on Debian.  For the
-    client it has a dead address first.  The worker's name does not resolve."""
+    client it has a dead address first.  The worker's name does not resolve,
+    and its host has many long addresses."""
     site = make_site(3)
     h = site.hosts
     h.names.set({"node1": h[0].address})
     debian = networks.WithFiles(h[0], workdir, {"hosts": "127.0.1.1 node1\n"})
+    dead = h.address(5)  # the C library sorts the nearest address first
     client = networks.WithFiles(h[2], workdir, {
         "host.conf": "multi on\n",
-        "hosts": "%s node1\n%s node1\n" % (h.unused_address(), h[0].address)})
-    site.start("master", debian, listen="node1:7000")
+        "hosts": "%s node1\n%s node1\n" % (dead, h[0].address)})
+    assert subprocess.check_output(client.argv(
+        ["getent", "ahosts", "node1"]), text=True).split()[0] == dead
+    for i in range(16):
+        net.ip("-n", h[1].netns, "addr", "add", "dev", "eth0", "nodad",
+               "fd00:1111:2222:3333:4444:5555:6666:%x/64" % (0x7000 + i))
+    master = site.start("master", debian, listen="node1", http="node1:7100")
+    assert "other hosts cannot reach this HTTP" in master.started.tail(10000)
     site.start("worker", h[1], listen="[::]:7001,0.0.0.0:7001")
     site.mount(client)
     site.check_files(client)
+    # The list of 1,000 such workers must fit in one message of 1 MiB.
+    assert 200 < len(",".join(site.workers(client)[1])) < 500
 
 
 @pytest.mark.long
