@@ -97,7 +97,8 @@ static const struct cli_flag config_flags[] = {
 static const struct cli_flag import_flags[] = {
 	{ 'o', "only", "config|mounts",
 	  "print only the configuration file, or only a shell script that "
-	  "mounts; the notes and the unmapped settings go to standard error" },
+	  "creates the mounts; the notes and the unmapped settings go to "
+	  "standard error" },
 	{ 's', "secret", "KEY[@PATH]",
 	  "print only the value of a property, or of an option of the mount at "
 	  "PATH; the printed commands use this to read secrets" },
@@ -172,8 +173,9 @@ const struct cli_command cli_admin_commands[] = {
 	  NULL, backup_flags, 1, 1, cmd_backup },
 	{ "admin", "collect", "[DEST]",
 	  "write an archive for a bug report, without secrets",
-	  "Writes a .tar.gz archive with the facts and log files of this host, "
-	  "the output of status, report, doctor, quorum and other commands, "
+	  "Writes a .tar.gz archive with this host's system information and "
+	  "log files, the output of status, report, doctor, quorum and other "
+	  "commands, "
 	  "and the metrics, configuration and latest log lines of each master, "
 	  "each worker, and the mountpoints and gateways in the state "
 	  "directory on this host. DEST is a file, a directory (by default the "
@@ -269,9 +271,8 @@ const struct cli_command cli_admin_commands[] = {
 	  "list, add or remove masters, or change the leader",
 	  "info (the default) shows each master's role, how many journal "
 	  "entries it is behind, and when the leader last heard from it. The "
-	  "role is shown as \"leader\", \"follower\" or \"joins\". The last "
-	  "means that the master is still copying the journal and does not "
-	  "vote yet.\n"
+	  "role is shown as \"leader\", \"follower\" or \"joins\". A master "
+	  "that joins is still copying the journal and does not vote yet.\n"
 	  "add adds the running master at the address MASTER, and waits until "
 	  "the leader hears from it. It fails if that master is already a "
 	  "member and responds. A master that was started with --join adds "
@@ -299,11 +300,11 @@ const struct cli_command cli_admin_commands[] = {
 	  "remove lost workers that will not return",
 	  "A worker that is dead or stopped is listed as lost, and the cluster "
 	  "is degraded, until the worker returns or is removed. WORKER is a "
-	  "worker ID, or a host name for all lost workers of that host. To "
-	  "remove a live worker, decommission it and then stop it.\n"
+	  "worker ID, or a host name for all lost workers of that host. A live "
+	  "worker cannot be removed: decommission it and then stop it "
+	  "instead.\n"
 	  "The command deletes no data. If a removed worker is started again, "
-	  "it "
-	  "counts as decommissioned until you run recommission.",
+	  "it counts as decommissioned until you run recommission.",
 	  "0 on success, 1 on failure, 2 on a usage error, 3 if only some of "
 	  "the workers were removed.",
 	  remove_worker_flags, 0, INT_MAX, cmd_remove_worker },
@@ -322,18 +323,19 @@ const struct cli_command cli_admin_commands[] = {
 	{ "admin", "restart", "[DIR|MOUNTPOINT]",
 	  "hand the running roles over to a new binary",
 	  "Restarts the master, the worker, the gateways and the mountpoints "
-	  "of "
-	  "a state directory, in that order, from the binary that is now "
+	  "of a state directory, in that order, from the binary that is now "
 	  "installed. Open files, locks and uncommitted writes stay valid, and "
 	  "programs see only a short pause. The configuration file is read "
 	  "again. `acached restart` is short for this command.\n"
 	  "The command waits until the new processes serve, and prints the old "
 	  "and the new version. If the new binary fails to start, the old one "
 	  "goes on. Processes of release 0.2.0 are left running.\n"
-	  "The argument selects the processes as for `acached stop`.",
+	  "Give a state directory DIR to restart its processes, or a "
+	  "MOUNTPOINT to restart only the roles that were started with it. "
+	  "Without an argument, the state directory is chosen as for `acached "
+	  "stop`.",
 	  "0 on success, 1 on failure, 2 on a usage error, 3 if processes of "
-	  "an "
-	  "older release were left running.",
+	  "an older release were left running.",
 	  restart_flags, 0, 1, cmd_restart },
 	{ "admin", "scrub", "[start|status]",
 	  "check cached data for corruption",
