@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <glob.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -46,25 +47,44 @@ static void add(const struct search *s, enum process_kind kind, char *name,
 	};
 }
 
+bool process_worker_is_here(const struct worker_info *w)
+{
+	char name[HOST_NAME_MAX + 1] = "";
+
+	gethostname(name, sizeof(name) - 1);
+	return schema_str_same(&w->host, &(schema_str){ name, strlen(name) });
+}
+
+char *process_worker_tcp_addresses(const struct worker_info *w)
+{
+	char tcp[RPC_ADDRESSES_LEN] = "", *address;
+
+	for (size_t i = 0; i < w->addresses.n; i++) {
+		address = mem_strn(w->addresses.at[i].ptr,
+				   w->addresses.at[i].len);
+		/* A worker lists its loopback addresses last. */
+		if (!address_is_unix(address) &&
+		    (!tcp[0] || !address_is_loopback(address)))
+			address_list_add(tcp, sizeof(tcp), address);
+		free(address);
+	}
+	return mem_str(tcp);
+}
+
 /* Returns the worker's socket if that is on this machine, or else the list of
  * its TCP addresses. */
 static char *address_of(const struct worker_info *w)
 {
-	char tcp[RPC_ADDRESSES_LEN] = "", *address;
-	size_t i;
+	char *first;
 
-	for (i = 0; i < w->addresses.n; i++) {
-		address = mem_strn(w->addresses.at[i].ptr,
-				   w->addresses.at[i].len);
-		if (!address_is_unix(address)) {
-			if (!tcp[0] || !address_is_loopback(address))
-				address_list_add(tcp, sizeof(tcp), address);
-		} else if (access(address + 5, F_OK) == 0) {
-			return address;
-		}
-		free(address);
+	if (w->addresses.n && process_worker_is_here(w)) {
+		first = mem_strn(w->addresses.at[0].ptr,
+				 w->addresses.at[0].len);
+		if (address_is_unix(first) && access(first + 5, F_OK) == 0)
+			return first;
+		free(first);
 	}
-	return mem_str(tcp);
+	return process_worker_tcp_addresses(w);
 }
 
 static int on_workers(void *arg, const void *reply)

@@ -34,6 +34,14 @@ void processes_free(struct processes *all);
  * NULL if no command there has one. */
 char *process_api_address(struct cli *cli);
 
+/* The workers of all hosts may have the same socket path, so a worker may be
+ * called at its socket only if this returns true. */
+bool process_worker_is_here(const struct worker_info *w);
+/* Returns a comma-separated list, which the caller frees.  It has a loopback
+ * address only if there is no other, because another worker may listen there.
+ */
+char *process_worker_tcp_addresses(const struct worker_info *w);
+
 /* Calls one and waits, as cli_call() does; for one that is not the master 3 s
  * at most. */
 int process_call(struct cli *cli, struct process *p,

@@ -10,13 +10,12 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/collect/collect.h"
+#include "cli/process.h"
 #include "cli/text.h"
 
 #define PARALLEL      256
@@ -94,27 +93,30 @@ static void processes_add_local(struct collection *c)
 	}
 }
 
-/* The workers of all hosts may have the same socket path, so only one on this
- * host is called at its socket. */
 static void processes_add_worker(struct collection *c,
-				 const struct worker_info *w, bool is_here)
+				 const struct worker_info *w)
 {
-	char *name = mem_printf("worker-%" PRIu32, w->id);
-	struct collect_process *p = NULL;
+	char *name = mem_printf("worker-%" PRIu32, w->id), *tcp;
+	const bool has_socket = w->live && process_worker_is_here(w) &&
+				w->addresses.n &&
+				is_unix_socket(w->addresses.at[0]);
+	struct collect_process *local =
+		has_socket ? process_find_local(c, w->addresses.at[0]) : NULL;
+	struct collect_process *p;
 
-	if (is_here && w->live && w->addresses.n)
-		p = process_find_local(c, w->addresses.at[0]);
-	if (p && strcmp(p->name, "worker-local") == 0) {
-		free(p->name);
-		p->name = name;
+	if (local && strcmp(local->name, "worker-local") == 0) {
+		free(local->name);
+		local->name = name;
 		return;
 	}
-	is_here = is_here && w->live && !p;
 	p = process_add(c, name);
 	p->lost = !w->live;
-	for (size_t i = 0; i < w->addresses.n; i++)
-		if (is_here || !is_unix_socket(w->addresses.at[i]))
-			process_add_address(p, w->addresses.at[i]);
+	if (has_socket && !local)
+		process_add_address(p, w->addresses.at[0]);
+	tcp = process_worker_tcp_addresses(w);
+	if (tcp[0])
+		process_add_address(p, text_str(tcp));
+	free(tcp);
 }
 
 /* Lost workers come last, because they are likely to use up the time. */
@@ -122,18 +124,11 @@ static int processes_on_workers(void *collection, const void *reply)
 {
 	const schema_worker_info_array *all =
 		&((const struct workers_reply *)reply)->workers;
-	char name[HOST_NAME_MAX + 1] = "";
-	schema_str host = { name, 0 };
 
-	gethostname(name, sizeof(name) - 1);
-	host.len = strlen(name);
 	for (int live = 1; live >= 0; live--)
 		for (size_t i = 0; i < all->n; i++)
 			if (all->at[i].live == live)
-				processes_add_worker(
-					collection, &all->at[i],
-					schema_str_same(&all->at[i].host,
-							&host));
+				processes_add_worker(collection, &all->at[i]);
 	return 0;
 }
 
