@@ -32,27 +32,38 @@ bool store_touches_whole_block_locked(const struct entry *e, uint64_t offset,
 	return false;
 }
 
+/* Scans each run of present pages once, so the time is linear in the size. */
+static size_t store_whole_blocks_locked(const struct entry *e,
+					uint64_t block_pages, uint32_t *out,
+					size_t max)
+{
+	const uint64_t pages = entry_pages(e->size);
+	uint64_t from, to = 0, block, end;
+	size_t n = 0;
+
+	while (n < max && (from = entry_next_page(e, to, true)) < pages) {
+		to = entry_next_page(e, from, false);
+		block = (from + block_pages - 1) / block_pages;
+		/* The last block may be short. */
+		end = (to == pages ? to + block_pages - 1 : to) / block_pages;
+		while (block < end && n < max)
+			out[n++] = (uint32_t)block++;
+	}
+	return n;
+}
+
 size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
 			  size_t max)
 {
 	const struct entry *e;
-	uint64_t size, b = 0, next;
+	uint64_t size;
 	size_t n = 0;
 
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
 	size = s->cluster_block_size;
-	while (e && size && e->size > size && b * size < e->size && n < max) {
-		next = entry_next_page(e, b * size / STORE_PAGE, true) *
-		       STORE_PAGE / size;
-		if (next > b) {
-			b = next;
-			continue;
-		}
-		if (store_block_is_whole(e, b, size))
-			out[n++] = (uint32_t)b;
-		b++;
-	}
+	if (e && size >= STORE_PAGE && e->size > size)
+		n = store_whole_blocks_locked(e, size / STORE_PAGE, out, max);
 	mutex_unlock(&s->mutex);
 	return n;
 }

@@ -265,6 +265,28 @@ static void changes_are_told_once(void **state ATTR_UNUSED)
 	assert_int_equal(seen.added[3], 1);
 }
 
+static void whole_blocks_are_reported(void **state ATTR_UNUSED)
+{
+	const uint64_t size = 6 * MIB + 9, half = MIB / 2;
+	uint32_t blocks[8];
+
+	store_set_cluster_block_size(f.store, MIB);
+	fill_range(1, size, half, MIB);
+	assert_int_equal(changes().added[1], 1);
+	fill_range(1, size, 5 * MIB, half);
+	assert_int_equal(changes().added[1], 0);
+	assert_int_equal(store_whole_blocks(f.store, 1, blocks, 8), 0);
+
+	fill_range(1, size, MIB + half, 2 * MIB);
+	assert_true(changes().added[1]);
+	fill_range(1, size, 6 * MIB, 9);
+	assert_true(changes().added[1]);
+	assert_int_equal(store_whole_blocks(f.store, 1, blocks, 8), 3);
+	assert_memory_equal(blocks, ((uint32_t[]){ 1, 2, 6 }),
+			    3 * sizeof(*blocks));
+	assert_int_equal(store_whole_blocks(f.store, 1, blocks, 1), 1);
+}
+
 static void the_state_of_a_file(void **state ATTR_UNUSED)
 {
 	struct store_file_state st;
@@ -320,6 +342,7 @@ TEST_MAIN(TEST_WITH(what_was_filled_is_read),
 	  TEST_WITH(a_dropped_file_goes),
 	  TEST_WITH(a_dropped_file_counts_until_released),
 	  TEST_WITH(a_granted_file_that_is_damaged_is_asked_back),
-	  TEST_WITH(changes_are_told_once), TEST_WITH(the_state_of_a_file),
+	  TEST_WITH(changes_are_told_once),
+	  TEST_WITH(whole_blocks_are_reported), TEST_WITH(the_state_of_a_file),
 	  TEST_WITH(a_directory_in_use_is_refused),
 	  TEST_WITH(an_unknown_policy_is_refused))
