@@ -143,7 +143,9 @@ static unsigned copies_now(const struct load_file *f)
 	return is_loading(f) && !f->copying ? 1 : load_of(f)->copies;
 }
 
-static void home_answered(struct load_call *h, int code, bool complete)
+/* `blocks` is as in unreported_add(). */
+static void home_answered(struct load_call *h, int code, bool complete,
+			  uint32_t blocks)
 {
 	struct load_file *f = h->of;
 	struct workers *w = f->file.job->jobs->o.workers;
@@ -156,7 +158,7 @@ static void home_answered(struct load_call *h, int code, bool complete)
 		err_set(&f->err, code, "%s", h->pending.err.msg);
 	if (complete && f->file.length)
 		unreported_add(&load_of(f)->unreported, w, f->file.id,
-			       h->worker);
+			       h->worker, blocks);
 	f->complete &= complete;
 	if (--f->unanswered > 0)
 		return;
@@ -178,7 +180,7 @@ static void on_loaded(struct rpc_pending *pending, int code, const void *reply)
 	const struct load_reply *r = reply;
 
 	h->of->full |= !code && r->full;
-	home_answered(h, code, !code && r->complete);
+	home_answered(h, code, !code && r->complete, 0);
 }
 
 /* Finds the workers that should have the block, and returns their number. */
@@ -221,6 +223,18 @@ static bool has_its_blocks(const struct load_call *h,
 	return true;
 }
 
+static uint32_t count_whole_blocks(const struct load_file *f,
+				   const struct explain_reply *r)
+{
+	const uint64_t size = block_size(f->file.job->jobs);
+	uint32_t n = 0;
+
+	for (size_t i = 0; i < r->blocks.n; i++)
+		n += r->blocks.at[i] == size ||
+		     i * size + r->blocks.at[i] == f->file.length;
+	return n;
+}
+
 static void on_explained(struct rpc_pending *pending, int code,
 			 const void *reply)
 {
@@ -228,9 +242,10 @@ static void on_explained(struct rpc_pending *pending, int code,
 	const struct explain_reply *r = reply;
 	const bool shared = h->of->n_homes > 1;
 
-	home_answered(
-		h, code,
-		!code && (r->complete || (shared && has_its_blocks(h, r))));
+	home_answered(h, code,
+		      !code &&
+			      (r->complete || (shared && has_its_blocks(h, r))),
+		      code ? 0 : count_whole_blocks(h->of, r));
 }
 
 /* Buffers for the strings of a struct file_info. */
@@ -477,6 +492,8 @@ static bool load_next_phase(struct running_job *job)
 			check_space(l);
 		l->phase++;
 		job->verifying = l->phase == CHECK;
+		/* The check adds each file again, with its number of blocks. */
+		unreported_clear(&l->unreported);
 		job_walk_restart(&l->walk);
 		return true;
 	}

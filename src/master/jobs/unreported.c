@@ -14,19 +14,21 @@ struct unreported_file {
 	uint64_t
 		heartbeats; /* the worker's count when it had cached the file */
 	uint32_t worker;
+	uint32_t blocks; /* as in unreported_add() */
 };
 
 static bool is_awaited(const struct unreported_file *f, const struct workers *w)
 {
 	const struct known_worker *k = workers_get(w, f->worker);
-	const struct holders *known = &w->o.reports->holders;
+	const struct reports *known = w->o.reports;
 
 	if (!k || !k->live ||
 	    k->heartbeats >= f->heartbeats + HEARTBEATS_AWAITED)
 		return false;
-	/* A worker that has only some blocks may have reported the first ones,
-	 * and not yet the last. */
-	return !holders_is_complete(known, f->file, f->worker);
+	if (f->blocks &&
+	    held_blocks_count(&known->blocks, f->file, f->worker) >= f->blocks)
+		return false;
+	return !holders_is_complete(&known->holders, f->file, f->worker);
 }
 
 size_t unreported_prune(struct unreported *u, const struct workers *w)
@@ -41,11 +43,11 @@ size_t unreported_prune(struct unreported *u, const struct workers *w)
 }
 
 void unreported_add(struct unreported *u, const struct workers *w,
-		    uint64_t file, uint32_t worker)
+		    uint64_t file, uint32_t worker, uint32_t blocks)
 {
 	const struct known_worker *k = workers_get(w, worker);
-	const struct unreported_file f = { file, k ? k->heartbeats : 0,
-					   worker };
+	const struct unreported_file f = { file, k ? k->heartbeats : 0, worker,
+					   blocks };
 
 	if (!is_awaited(&f, w))
 		return;
@@ -54,6 +56,11 @@ void unreported_add(struct unreported *u, const struct workers *w,
 		u->at = mem_resize(u->at, u->capacity, sizeof(*u->at));
 	}
 	u->at[u->n++] = f;
+}
+
+void unreported_clear(struct unreported *u)
+{
+	u->n = 0;
 }
 
 void unreported_close(struct unreported *u)

@@ -17,9 +17,12 @@ struct unreported {
 	size_t n, capacity;
 };
 
-/* The worker has just replied that it has its blocks of the file. */
+/* The worker has just replied that it has its blocks of the file.
+ * `blocks` is the number of whole blocks that it has, or 0 if that is unknown.
+ */
 void unreported_add(struct unreported *u, const struct workers *w,
-		    uint64_t file, uint32_t worker);
+		    uint64_t file, uint32_t worker, uint32_t blocks);
 /* Drops the files that are no longer awaited, and returns how many are left. */
 size_t unreported_prune(struct unreported *u, const struct workers *w);
+void unreported_clear(struct unreported *u);
 void unreported_close(struct unreported *u);

@@ -101,17 +101,28 @@ static void held_blocks_mark_live(struct held_blocks *h,
 	h->epoch = live->epoch;
 }
 
-/* Returns the bytes of the blocks that are not yet in the set `seen`, and adds
- * those blocks to it. */
+static const struct block_holder *held_blocks_live_holder(
+	const struct held_blocks *h, uint32_t worker)
+{
+	const struct block_holder *w = map_get(&h->workers, worker);
+
+	return w && w->live ? w : NULL;
+}
+
+/* Returns the bytes of the blocks that are not yet in the bitmap `seen`, and
+ * adds those blocks to it. */
 static uint64_t whole_blocks_add(const struct whole_blocks *blocks,
-				 struct held_file_size file, struct map *seen)
+				 struct held_file_size file, uint8_t *seen)
 {
 	uint64_t bytes = 0, offset;
+	uint32_t block;
 
 	for (size_t i = 0; i < blocks->n; i++) {
-		offset = blocks->at[i] * file.block_size;
-		if (offset >= file.length || map_put(seen, blocks->at[i], seen))
+		block = blocks->at[i];
+		offset = block * file.block_size;
+		if (offset >= file.length || seen[block / 8] & 1 << block % 8)
 			continue;
+		seen[block / 8] |= (uint8_t)(1 << block % 8);
 		bytes += file.length - offset < file.block_size
 				 ? file.length - offset
 				 : file.block_size;
@@ -124,24 +135,38 @@ uint64_t held_blocks_bytes(struct held_blocks *h, const struct holders *holders,
 			   struct held_file_size file)
 {
 	uint32_t ids[HOLDERS_MAX];
-	const unsigned n = holders_get(holders, file.id, ids, HOLDERS_MAX);
+	unsigned n = holders_get_complete(holders, file.id, ids, HOLDERS_MAX);
 	const struct whole_blocks *blocks;
 	const struct block_holder *w;
-	struct map seen = { 0 };
+	uint8_t *seen = NULL;
 	uint64_t bytes = 0;
 
-	if (n && h->epoch != live->epoch)
+	if (h->epoch != live->epoch)
 		held_blocks_mark_live(h, live);
+	for (unsigned i = 0; i < n; i++)
+		if (held_blocks_live_holder(h, ids[i]))
+			return file.length;
+	if (file.length <= file.block_size)
+		return 0;
+	n = holders_get(holders, file.id, ids, HOLDERS_MAX);
 	for (unsigned i = 0; i < n && bytes < file.length; i++) {
-		w = map_get(&h->workers, ids[i]);
-		if (!w || !w->live)
+		w = held_blocks_live_holder(h, ids[i]);
+		blocks = w ? map_get(&w->files, file.id) : NULL;
+		if (!blocks)
 			continue;
-		blocks = map_get(&w->files, file.id);
-		if (blocks)
-			bytes += whole_blocks_add(blocks, file, &seen);
-		else if (holders_is_complete(holders, file.id, ids[i]))
-			bytes = file.length;
+		if (!seen)
+			seen = mem_alloc(file.length / file.block_size / 8 + 1);
+		bytes += whole_blocks_add(blocks, file, seen);
 	}
-	map_close(&seen);
+	free(seen);
 	return bytes;
+}
+
+size_t held_blocks_count(const struct held_blocks *h, uint64_t file,
+			 uint32_t worker)
+{
+	const struct block_holder *w = map_get(&h->workers, worker);
+	const struct whole_blocks *blocks = w ? map_get(&w->files, file) : NULL;
+
+	return blocks ? blocks->n : 0;
 }

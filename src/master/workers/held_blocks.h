@@ -24,12 +24,17 @@ void held_blocks_apply(struct held_blocks *h, const struct holders *holders,
 		       const struct holds_request *report);
 void held_blocks_remove_worker(struct held_blocks *h, uint32_t worker);
 
+/* The number of whole blocks that a worker has reported for a partly cached
+ * file. */
+size_t held_blocks_count(const struct held_blocks *h, uint64_t file,
+			 uint32_t worker);
+
 struct held_file_size {
 	uint64_t id, length, block_size;
 };
 
 /* Returns how many bytes of the file are in blocks that some worker of `live`
- * has entirely.  The time does not depend on the size of the cluster. */
+ * has entirely.  The time is linear in the file's holders and their blocks. */
 uint64_t held_blocks_bytes(struct held_blocks *h, const struct holders *holders,
 			   const struct worker_set *live,
 			   struct held_file_size file);

@@ -150,17 +150,30 @@ size_t holders_files_held(const struct holders *h)
 	return h->n_only + h->several.used;
 }
 
-unsigned holders_get(const struct holders *h, uint64_t file, uint32_t *out,
-		     unsigned max)
+static unsigned holders_select(const struct holders *h, uint64_t file,
+			       bool only_complete, uint32_t *out, unsigned max)
 {
 	const struct holder *at;
 	struct holder only;
 	unsigned n = holders_of(h, file, &only, &at), i, k = 0;
 
 	for (i = 0; i < n && k < max; i++)
-		if (h->tags[at[i].tag].worker)
+		if (h->tags[at[i].tag].worker &&
+		    (at[i].complete || !only_complete))
 			out[k++] = h->tags[at[i].tag].worker;
 	return k;
+}
+
+unsigned holders_get(const struct holders *h, uint64_t file, uint32_t *out,
+		     unsigned max)
+{
+	return holders_select(h, file, false, out, max);
+}
+
+unsigned holders_get_complete(const struct holders *h, uint64_t file,
+			      uint32_t *out, unsigned max)
+{
+	return holders_select(h, file, true, out, max);
 }
 
 static const struct holder *holder_find(const struct holder *at, unsigned n,

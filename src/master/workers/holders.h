@@ -47,6 +47,9 @@ size_t holders_files_held(const struct holders *h);
 /* Up to `max` of them; how many. */
 unsigned holders_get(const struct holders *h, uint64_t file, uint32_t *out,
 		     unsigned max);
+/* Likewise, but only the holders that have all of the file. */
+unsigned holders_get_complete(const struct holders *h, uint64_t file,
+			      uint32_t *out, unsigned max);
 
 /* Up to `max` files that a worker has (0: that any has), from the place *at on,
  * which is 0 for the first and again behind the last; perhaps none, when many

@@ -49,8 +49,7 @@ def test_a_file_on_several_workers_counts_as_cached(clusters):
     fill(c, {"d/hot/big": BIG, "d/hot/small": 1000, "d/cold/f": BIG + 1000})
     c.fs("load", "/s/d/hot")
     assert len(web.entry("/s/d/hot/big")["holders"]) > 1
-    wait_for("du counts it", lambda: c.fs_json("du", "/s/d")[0]["cached"] ==
-             BIG + 1000, 30)
+    assert c.fs_json("du", "/s/d")[0]["cached"] == BIG + 1000
     assert web.entry("/s/d/hot/big")["cached"] == "all"
     web.when("files", "the shares are shown", lambda d: [
         e.get("usage", {}).get("cached_bytes") for e in d["entries"]] == [

@@ -2,6 +2,7 @@
 
 #include "lib/test.h"
 
+#include "master/jobs/unreported.h"
 #include "master/workers/held_blocks.h"
 
 #define WORKERS 200
@@ -9,8 +10,7 @@
 #define BLOCK   1000
 #define LENGTH  ((WORKERS - 1) * BLOCK + 1)
 
-static struct holders holders;
-static struct held_blocks held;
+static struct reports reports;
 static struct placement_worker workers[WORKERS];
 
 static void report(uint32_t worker, const uint32_t *blocks, size_t n)
@@ -18,9 +18,9 @@ static void report(uint32_t worker, const uint32_t *blocks, size_t n)
 	static const uint64_t file = FILE_ID;
 	const struct block_list list = { file, { blocks, n } };
 
-	holders_add(&holders, file, worker);
+	holders_add(&reports.holders, file, worker);
 	held_blocks_apply(
-		&held, &holders,
+		&reports.blocks, &reports.holders,
 		&(struct holds_request){ .worker = worker,
 					 .added = { &file, 1 },
 					 .blocks = { &list, n > 0 } });
@@ -32,13 +32,13 @@ static uint64_t cached(unsigned live)
 	const struct worker_set set = { 1 + live, workers, live };
 
 	return held_blocks_bytes(
-		&held, &holders, &set,
+		&reports.blocks, &reports.holders, &set,
 		(struct held_file_size){ FILE_ID, LENGTH, BLOCK });
 }
 
 static void each_block_of_a_live_worker_counts_once(void **state ATTR_UNUSED)
 {
-	holders_init(&holders);
+	reports_init(&reports);
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		workers[i].id = i + 1;
 		report(i + 1, (uint32_t[]){ 0, i, UINT32_MAX }, 3);
@@ -48,13 +48,38 @@ static void each_block_of_a_live_worker_counts_once(void **state ATTR_UNUSED)
 
 	report(2, NULL, 0); /* it has evicted the file, and begun again */
 	assert_int_equal(cached(WORKERS), LENGTH - BLOCK);
-	held_blocks_remove_worker(&held, WORKERS);
+	held_blocks_remove_worker(&reports.blocks, WORKERS);
 	assert_int_equal(cached(WORKERS), LENGTH - BLOCK - 1);
-	holders_complete(&holders, FILE_ID, 2);
+	holders_complete(&reports.holders, FILE_ID, 2);
 	assert_int_equal(cached(WORKERS), LENGTH);
 	assert_int_equal(cached(1), BLOCK);
-	held_blocks_close(&held);
-	holders_close(&holders);
+	reports_close(&reports);
 }
 
-TEST_MAIN(TEST(each_block_of_a_live_worker_counts_once))
+static void a_job_waits_only_for_unreported_blocks(void **state ATTR_UNUSED)
+{
+	struct known_worker k = { .id = 1, .live = true }, *known = &k;
+	const struct workers w = { .o.reports = &reports,
+				   .at = &known,
+				   .n = 1 };
+	struct unreported u = { 0 };
+
+	reports_init(&reports);
+	report(1, (uint32_t[]){ 4 }, 1);
+	unreported_add(&u, &w, FILE_ID, 1, 2);
+	assert_int_equal(unreported_prune(&u, &w), 1);
+	report(1, (uint32_t[]){ 4, 9 }, 2);
+	assert_int_equal(unreported_prune(&u, &w), 0);
+
+	/* A worker of release 0.2.0 reports no blocks. */
+	report(1, NULL, 0);
+	unreported_add(&u, &w, FILE_ID, 1, 2);
+	assert_int_equal(unreported_prune(&u, &w), 1);
+	k.heartbeats += 2;
+	assert_int_equal(unreported_prune(&u, &w), 0);
+	unreported_close(&u);
+	reports_close(&reports);
+}
+
+TEST_MAIN(TEST(each_block_of_a_live_worker_counts_once),
+	  TEST(a_job_waits_only_for_unreported_blocks))
