@@ -54,6 +54,8 @@ def find_library(version: str, scratch: Path) -> Path | None:
 class BuildWithLibrary(build_py):
     def run(self) -> None:
         super().run()
+        if getattr(self, "editable_mode", False):
+            return  # `pip install -e` uses the system's library.
         target = Path(self.build_lib, "acached", SONAME)
         target.unlink(missing_ok=True)  # left by an earlier build
         with tempfile.TemporaryDirectory() as scratch:
