@@ -8,6 +8,7 @@ its PATH.  So it has no configuration, key or state until a command creates it.
 import os
 import shutil
 import subprocess
+import tempfile
 
 import acached
 import fstab
@@ -92,8 +93,9 @@ class Machine(acached.Cluster):
 
     def sh(self, script, *arguments, check=True, seconds=120):
         """Runs a script.  Its stdout and stderr are returned as `stdout`."""
-        # Not a pipe, because processes that the script starts may keep it open.
-        with open(os.path.join(self.dir, "tmp/printed"), "w+") as f:
+        # Processes that the script starts may keep their output open, so it is
+        # neither a pipe nor a file that later scripts use too.
+        with tempfile.TemporaryFile("w+", dir=self.dir) as f:
             p = subprocess.run(
                 self.argv(["bash", "-euc", script, "bash", *arguments]),
                 stdout=f, stderr=f, stdin=subprocess.DEVNULL, env=self.env(),
