@@ -38,6 +38,8 @@ struct operation_state {
 	size_t n_paths;
 	struct ufs_stat source; /* the source of a move, as stat returned it */
 	struct err unread;      /* why the draft could not be read */
+	/* The version in which a retried attribute change found its mode. */
+	struct ufs_version with_mode;
 };
 
 static struct operation_state *state_of(struct storage_call *op)
@@ -103,7 +105,10 @@ static void operation_prepare(struct storage_call *op)
 
 /* An earlier attempt may have moved the file or changed its attributes without
  * the leader learning the new version.  If that explains the version `found`,
- * sets `was` to the leader's, so that readers of the file can continue. */
+ * sets `was` to the leader's, so that readers of the file can continue.
+ *
+ * Call this only if the file already has the operation's name or mode.
+ * Otherwise the new version is another writer's, who has restored the mtime. */
 static bool recognize_earlier_attempt(struct storage_call *op,
 				      const struct ufs_version *found)
 {
@@ -125,7 +130,8 @@ static void take_answer(struct storage_call *op)
 	op->exec->version = op->write.version;
 	op->exec->was = op->write.was;
 	op->exec->has_attrs = op->write.has_attrs;
-	(void)recognize_earlier_attempt(op, &op->write.was);
+	if (ufs_version_equal(&op->write.was, &state_of(op)->with_mode))
+		(void)recognize_earlier_attempt(op, &op->write.was);
 }
 
 /* ---- deleting ---- */
@@ -257,6 +263,23 @@ static void on_attrs_set(struct storage_call *op, int code)
 		operation_end(op, 0);
 	else
 		on_put(op, code);
+}
+
+static void set_attrs(struct storage_call *op)
+{
+	operation_prepare(op);
+	storage_call_write(op, write_ops(op)->set_attrs, on_attrs_set);
+}
+
+static void on_attrs_sought(struct storage_call *op, int code)
+{
+	if (code) {
+		on_attrs_set(op, code);
+		return;
+	}
+	if (op->query.stat.mode == op->exec->req->mode)
+		state_of(op)->with_mode = op->query.stat.version;
+	set_attrs(op);
 }
 
 /* ---- moving ---- */
@@ -481,8 +504,10 @@ static void operation_begin(struct storage_call *op)
 		put_entry(op);
 		break;
 	case PERSIST_OP_ATTRS:
-		operation_prepare(op);
-		storage_call_write(op, write_ops(op)->set_attrs, on_attrs_set);
+		if (req->source.version.len && write_ops(op)->same_content)
+			stat_target(op, on_attrs_sought);
+		else
+			set_attrs(op);
 		break;
 	case PERSIST_OP_MOVE:
 		op->query.path = op->exec->path;

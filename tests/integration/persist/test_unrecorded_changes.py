@@ -46,3 +46,35 @@ def test_files_are_readable_after_an_unrecorded_rename_or_chmod(cluster):
     c.fs("persist", "/")
     wait_for("a new version", lambda: c.fs(
         "cat", "/replaced2", check=False).stdout == "your", 30)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_retry_notices_a_write_that_restored_the_mtime(cluster):
+    """The host dies before its worker has renamed or changed the files."""
+    c = cluster.start_writable()
+    for name in "moved", "private":
+        put(os.path.join(c.storage, name), b"ours")
+    c.fs("ls", "-f", "/")
+    c.fs("load", "/")
+    c.stop()  # The cache's index is now on disk.
+    c.start_writable()
+    os.kill(c.child("worker"), signal.SIGSTOP)
+    os.rename(c.at("moved"), c.at("moved2"))
+    os.chmod(c.at("private"), 0o600)
+    c.fs("persist", "--timeout", "1s", "/private", check=False)
+    c.kill_tree()
+    for name in "moved", "private":
+        path = os.path.join(c.storage, name)
+        before = os.stat(path)
+        put(path, b"your", "r+b")
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+    def contents():
+        c.fs("ls", "-f", "/")
+        return [c.fs("cat", path, check=False).stdout
+                for path in ("/moved2", "/private")]
+
+    c.start_writable()
+    c.fs("persist", "/")
+    wait_for("the new versions", lambda: contents() == ["your"] * 2, 30)
