@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +28,7 @@
 #include "runtime/config.h"
 
 #define MAX_DEPTH 8
+#define MAX_LINKS 8 /* nested symbolic links */
 
 struct account {
 	uid_t uid;
@@ -40,6 +42,7 @@ static const char *const cache_names[] = { "lock",      "index",
 static const char *const state_names[] = { "master", "worker", "fuse",
 					   "cluster.key", NULL };
 static const char *const audit_names[] = { "*.jsonl", "*.jsonl.*", NULL };
+static const char *const all_names[] = { "*", NULL };
 
 static bool account_name_matches(const char *name, const char *const *patterns)
 {
@@ -81,21 +84,29 @@ static bool account_root_owns(int dir, const char *name)
 	return account_owner_is(0, dir, name);
 }
 
-/* Opens the absolute `path` with O_PATH.  Returns -1 if it is missing, or leads
- * through a symbolic link that another user than root controls. */
-static int account_open(const char *path)
+/* Opens `path` relative to `dir`.  Resolves symbolic links itself, because the
+ * kernel would also follow other users' links in their targets. */
+static int account_open_at(int dir, const char *path, unsigned links)
 {
-	char *copy = mem_str(path), *save, *name;
-	int fd = open("/", O_PATH | O_CLOEXEC), next;
-	struct stat st;
+	char *copy = mem_str(path), *save, *name, target[PATH_MAX];
+	int fd = openat(dir, *path == '/' ? "/" : ".", O_PATH | O_CLOEXEC);
+	bool trusted;
+	ssize_t len;
+	int next;
 
 	for (name = strtok_r(copy, "/", &save); name && fd >= 0;
 	     name = strtok_r(NULL, "/", &save)) {
 		next = openat(fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-		if (next >= 0 && fstat(next, &st) == 0 && S_ISLNK(st.st_mode)) {
+		len = next < 0 ? -1
+			       : readlinkat(next, "", target,
+					    sizeof(target) - 1);
+		if (len >= 0) {
+			target[len] = '\0';
+			trusted = account_root_owns(next, "") &&
+				  account_root_owns(fd, "");
 			close(next);
-			next = st.st_uid == 0 && account_root_owns(fd, "")
-				       ? openat(fd, name, O_PATH | O_CLOEXEC)
+			next = trusted && links < MAX_LINKS
+				       ? account_open_at(fd, target, links + 1)
 				       : -1;
 		}
 		close(fd);
@@ -103,6 +114,13 @@ static int account_open(const char *path)
 	}
 	free(copy);
 	return fd;
+}
+
+/* Opens the absolute `path` with O_PATH.  Returns -1 if it is missing, or leads
+ * through a symbolic link that another user than root controls. */
+static int account_open(const char *path)
+{
+	return account_open_at(AT_FDCWD, *path ? path : "/", 0);
 }
 
 /* Like account_open(), but first creates the last directory if it is missing.
@@ -143,19 +161,23 @@ static void account_take(const struct account *a, int fd)
 	}
 }
 
-/* Takes `fd` and everything below it.  A directory comes after its contents, so
- * an interrupted run is repeated at the next start. */
-static void account_take_tree(const struct account *a, int fd, unsigned depth)
+/* Takes `fd`, its entries that match the patterns, and everything below those.
+ * A directory comes after its contents, so an interrupted run is repeated at
+ * the next start. */
+static void account_take_tree(const struct account *a, int fd,
+			      const char *const *patterns, unsigned depth)
 {
 	DIR *d = depth < MAX_DEPTH ? account_list(fd) : NULL;
 	const char *name;
 	int child;
 
 	while ((name = account_next_name(d))) {
+		if (!account_name_matches(name, patterns))
+			continue;
 		child = openat(fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
 		if (child < 0)
 			continue;
-		account_take_tree(a, child, depth + 1);
+		account_take_tree(a, child, all_names, depth + 1);
 		close(child);
 	}
 	if (d)
@@ -214,7 +236,7 @@ static void account_take_dir(const struct account *a, const char *path,
 	c = account_survey(a, fd, patterns);
 	if (c.foreign == 0 && !account_is_in_use(fd)) {
 		if (c.of_root || used_by_root)
-			account_take_tree(a, fd, 0);
+			account_take_tree(a, fd, patterns, 0);
 		else
 			account_take(a, fd);
 	}
@@ -280,7 +302,7 @@ static void account_take_below(const struct account *a, const char *state,
 		return;
 	if (!account_is_in_use(fd) &&
 	    (strcmp(name, "worker") != 0 || account_used_by_root(fd)))
-		account_take_tree(a, fd, 0);
+		account_take_tree(a, fd, all_names, 0);
 	close(fd);
 }
 

@@ -65,9 +65,19 @@ static char *permission_user_name(void)
 /* Quotes a path for the shell if it needs that. */
 static char *permission_quote(const char *path)
 {
-	return mem_printf(strpbrk(path, " \t!\"#$&()*;<>?[\\]`{|}") ? "'%s'"
-								    : "%s",
-			  path);
+	char *word, *at;
+
+	if (!strpbrk(path, " \t\n!\"#$&'()*;<>?[\\]`{|}"))
+		return mem_str(path);
+	at = word = mem_alloc(4 * strlen(path) + 3);
+	*at++ = '\'';
+	for (; *path; path++)
+		if (*path == '\'')
+			at = stpcpy(at, "'\\''");
+		else
+			*at++ = *path;
+	memcpy(at, "'", 2);
+	return word;
 }
 
 /* What we need of a path, and how to obtain it. */

@@ -3,6 +3,7 @@ themselves run in test_packages.py."""
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 
@@ -112,6 +113,39 @@ def test_only_acacheds_own_directories_change_owner(sh, workdir):
         "new", "empty", "key", "lib/acached"]
     assert os.stat(workdir + "/key").st_gid == 4100
     assert not os.path.exists(workdir + "/missing")
+
+
+def test_links_and_files_of_others_beside_acacheds_keep_their_owner(sh):
+    said = sh("""
+        mkdir -p cache/00 cache/storage own real/disk; chown acached own
+        touch cache/00/block cache/storage/file other; chmod 600 other
+        chown acached cache/storage
+        ln -s ../other own/key; chown -h acached own/key; ln -s own/key key
+        ln -s $PWD/real first; ln -s first/disk second; ln -s loop loop
+        export ACACHED_CLUSTER_KEY_FILE=$PWD/key
+        export ACACHED_WORKER_DIRS=$PWD/cache=1M,$PWD/second=1M,$PWD/loop=1M
+        prepare worker
+        stat -c %U cache/00/block real/disk cache/storage/file other""")
+    assert said.split() == ["acached", "acached", "root", "root"]
+
+
+def test_an_upgrade_does_not_turn_the_accounts_services_into_roots(sh):
+    said = sh("""
+        sed -e "s|@bindir@|$PWD|" -e '/^case /,$d' %s/services.in >functions
+        . ./functions
+        mkdir -p lib/acached/master
+        ran_as_root && echo root
+        chown acached lib/acached/master
+        ran_as_root || echo account""" % UNITS)
+    assert said.split() == ["root", "account"]
+
+
+def test_the_advice_quotes_a_path_for_the_shell(sh, workdir):
+    said = sh("""
+        mkdir -m 700 "it's"
+        as_account acached --role=master --state "$PWD/it's/state" || :""")
+    assert shlex.split(said.splitlines()[-1].partition("run: ")[2]) == [
+        "setfacl", "-m", "u:acached:x", workdir + "/it's"], said
 
 
 def test_a_permission_problem_names_its_fix(sh, workdir):
