@@ -14,6 +14,7 @@ import pytest
 
 import acached
 import data
+from cpu_time import assert_short_turns, longest_turn_us
 from rgw import free_ports
 
 MIB = 1 << 20
@@ -28,7 +29,7 @@ def memory(pid, field):
 
 
 @pytest.mark.slow
-def test_a_directory_of_100000_files(cluster, workdir):
+def test_a_directory_of_100000_files(clusters, workdir):
     top = os.path.join(workdir, "many")
     os.makedirs(os.path.join(top, "d"))
     os.makedirs(os.path.join(top, "small"))
@@ -36,6 +37,10 @@ def test_a_directory_of_100000_files(cluster, workdir):
     for n in range(100000):
         os.close(os.open(os.path.join(top, "d", "%06d.jpg" % n),
                          os.O_CREAT | os.O_WRONLY, 0o644))
+    assert_short_turns(clusters, lambda c: list_100000_files(c, top))
+
+
+def list_100000_files(cluster, top):
     cluster.start()
     cluster.fs("mount", "/m", "file://" + top)
     os.listdir(cluster.at("m"))
@@ -56,11 +61,10 @@ def test_a_directory_of_100000_files(cluster, workdir):
         stop.set()
         other.join()
     assert sorted(names) == ["%06d.jpg" % n for n in range(100000)]
-    (of,) = cluster.admin_json("metrics", "--target", "master").values()
-    turn_us = of['acached_master_longest_turn_microseconds{clock="cpu"}']
+    turn_us = longest_turn_us(cluster, "cpu")
     print("the slowest stat meanwhile took %.2f s, the master's longest turn "
           "%.1f ms of its CPU" % (slowest[0], turn_us / 1e3))
-    assert turn_us < 50000 and slowest[0] < 10
+    assert slowest[0] < 10
     peak, now = memory(master, "VmHWM"), memory(master, "VmRSS")
     assert peak <= now + 32 * MIB, (peak // MIB, now // MIB)
     assert cluster.child("master") == master

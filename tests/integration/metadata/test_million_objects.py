@@ -13,15 +13,13 @@ import time
 import pytest
 
 import acached
+from cpu_time import assert_short_turns, longest_turn_us
 from pages import Pages
 
 N = 1000000
 IN_TREE = int(os.environ.get("FILES", 300000))
 BYTES_A_FILE = 92  # and 8 where a worker has it: unit/master/test_memory.c
 LOG_BYTES = 64 << 20  # the log's end is kept in memory
-# The aim is 10 ms.  But what the host of a virtual machine does for a page
-# fault counts as CPU time too, and it takes one such turn among thousands.
-MAX_TURN_US = 50000
 
 
 @pytest.fixture
@@ -49,11 +47,6 @@ def metric(c, name, label):
         name, label), c.admin("metrics").stdout, re.M)))
 
 
-def longest_us(c, clock):
-    return metric(c, "acached_master_longest_turn_microseconds",
-                  'clock="%s"' % clock)
-
-
 class Asking(threading.Thread):
     """Somebody else who asks the master for something small all the time."""
 
@@ -76,9 +69,12 @@ class Asking(threading.Thread):
         return sorted(self.waits)
 
 
-def test_a_million_objects_are_listed_while_others_are_served(cluster, pages,
-                                                              workdir):
-    small = os.path.join(workdir, "small")
+def test_a_million_objects_are_listed_while_others_are_served(clusters, pages):
+    assert_short_turns(clusters, lambda c: list_a_million(c, pages))
+
+
+def list_a_million(cluster, pages):
+    small = os.path.join(cluster.dir, "small")
     os.makedirs(os.path.join(small, "d"))
     cluster.start()
     cluster.fs("mount", "/small", "file://" + small)
@@ -103,7 +99,7 @@ def test_a_million_objects_are_listed_while_others_are_served(cluster, pages,
 
     acached.wait_for("a checkpoint", checkpoints, 60)
     assert checkpoints() >= 1
-    cpu, wall = longest_us(cluster, "cpu"), longest_us(cluster, "wall")
+    cpu, wall = (longest_turn_us(cluster, clock) for clock in ("cpu", "wall"))
     print("\n1,000,000 objects: listed in %.1f s by %d requests, again in "
           "%.1f s by %d; the master's memory grew from %d to %d MiB, at most "
           "%d; with %d checkpoints its longest turn used %.1f ms of its CPU "
@@ -117,10 +113,13 @@ def test_a_million_objects_are_listed_while_others_are_served(cluster, pages,
     assert N // 1000 <= requests <= N // 1000 + 10
     assert pages.requests == requests
     assert kib["VmHWM"] <= kib["VmRSS"] + 32 * 1024, kib
-    assert cpu <= MAX_TURN_US
 
 
-def test_a_million_objects_are_compared(cluster, pages):
+def test_a_million_objects_are_compared(clusters, pages):
+    assert_short_turns(clusters, lambda c: compare_a_million(c, pages))
+
+
+def compare_a_million(cluster, pages):
     cluster.start(mountpoint=False)
     cluster.fs("mount", "/s3", "s3://bucket", "--option", "s3.anonymous=true",
                "--option", "s3.endpoint=" + pages.endpoint)
@@ -130,7 +129,7 @@ def test_a_million_objects_are_compared(cluster, pages):
     first = memory_kib(master)
     same = cluster.fs_json("syncMetadata", "/s3/p", seconds=200)
     second = memory_kib(master)
-    cpu = longest_us(cluster, "cpu")
+    cpu = longest_turn_us(cluster, "cpu")
     print("\nsyncMetadata of 1,000,000 objects: learned in %.1f s by %d "
           "requests, compared in %.1f s by %d; the master's memory grew from "
           "%d to %d MiB, and was %d at most while it compared; its longest "
@@ -142,7 +141,6 @@ def test_a_million_objects_are_compared(cluster, pages):
     assert same["files"] == N
     assert same["new"] == same["changed"] == same["gone"] == 0
     assert same["requests"] == N // 1000
-    assert cpu <= MAX_TURN_US
 
 
 @pytest.mark.timeout(1800)
