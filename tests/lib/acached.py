@@ -6,6 +6,7 @@ mountpoint below the directory, whatever the test did.  Nothing waits without a
 limit.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -25,6 +26,7 @@ from rgw import ACCESS_KEY, SECRET_KEY, clean_env
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
 READY_S = 30
+PATIENCE_S = 30  # for what takes a moment on an idle machine
 MARK = "ACACHED_TEST_MARK"
 PF_FORKNOEXEC = 0x40  # of the flags in /proc/PID/stat
 
@@ -39,8 +41,11 @@ def binary():
     return max(built, key=os.path.getmtime) if built else None
 
 
-def wait_for(what, condition, seconds=10, every=0.02):
-    """Waits until `condition()` is true and gives its value."""
+def wait_for(what, condition, seconds=PATIENCE_S, every=0.02):
+    """Waits until `condition()` is true and returns its value.
+
+    Pass a shorter deadline where one of acached's own timeouts, such as the
+    expiry of a lease, would make the condition true and hide a fault."""
     end = time.monotonic() + seconds
     while True:
         last_look = time.monotonic() > end
@@ -282,7 +287,7 @@ class Node:
     def kill(self):
         """kill -9 of all of it, at once."""
         self.signal(signal.SIGKILL)
-        self.started.process.wait(10)
+        self.started.process.wait(PATIENCE_S)
         self.cluster.started.remove(self.started)
 
     def child(self, role):
@@ -296,7 +301,7 @@ class Node:
     def metrics(self, role="worker"):
         """What the process counts, by name with labels."""
         url = "http://%s/metrics" % self.ready[role + ".http"]
-        with urllib.request.urlopen(url, timeout=10) as r:
+        with urllib.request.urlopen(url, timeout=PATIENCE_S) as r:
             return {name: float(value) for name, value in re.findall(
                 r"^(\w+(?:{[^}]*})?) (\S+)$", r.read().decode(), re.M)}
 
@@ -480,7 +485,7 @@ class Cluster:
         os.kill(pid, signal.SIGKILL)
         return pid
 
-    def wait_restarted(self, role, old, seconds=10):
+    def wait_restarted(self, role, old, seconds=PATIENCE_S):
         def other():
             try:
                 pid = self.child(role)
@@ -498,7 +503,7 @@ class Cluster:
             except ProcessLookupError:
                 pass
         for s in self.started:
-            s.process.wait(10)
+            s.process.wait(PATIENCE_S)
         wait_for("all processes are gone",
                  lambda: not any(alive(p) for p in pids))
         self.started = []
@@ -528,19 +533,23 @@ class Cluster:
 
     def destroy(self):
         """Ends what is left, by force."""
+        def kill_remaining():
+            """A search misses processes that fork or exec meanwhile."""
+            pids = self.pids()
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            return pids
+
         clear_mounts(self.dir)
-        for pid in self.pids():
-            try:
-                os.kill(pid, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
+        kill_remaining()
         for s in self.started:
             try:
                 s.process.wait(10)
             except subprocess.TimeoutExpired:
                 pass
         clear_mounts(self.dir)
-        wait_for("all processes are gone", lambda: not self.pids())
+        wait_for("all processes are gone", lambda: not kill_remaining())
         self.started = []
 
     def remove(self):
@@ -597,7 +606,8 @@ class Cluster:
                 continue
             for name in names:
                 if ".log" in name or os.path.basename(where) == "log":
-                    with open(os.path.join(where, name), "rb") as f:
+                    with contextlib.suppress(FileNotFoundError), \
+                            open(os.path.join(where, name), "rb") as f:
                         text.append(f.read().decode(errors="replace"))
         return "\n".join(text)
 
@@ -636,7 +646,7 @@ class Reader:
     def end(self):
         if self.running():
             self.process.kill()
-        self.process.wait(10)
+        self.process.wait(PATIENCE_S)
 
 
 def read_all(tree, source, *more, seconds=120):

@@ -48,6 +48,6 @@ def cost_of(cluster, what):
     return {k: v - before[k] for k, v in after.items() if v != before[k]}
 
 
-def wait_sessions(cluster, n, seconds=10):
+def wait_sessions(cluster, n, seconds=acached.PATIENCE_S):
     acached.wait_for("%d sessions" % n, lambda: cluster.report()["numbers"][
         "lease_sessions"] == n, seconds)

@@ -100,7 +100,7 @@ class Masters:
         for node in self.nodes.values():
             node.signal(signal.SIGKILL)
         for node in self.nodes.values():
-            node.started.process.wait(10)
+            node.started.process.wait(acached.PATIENCE_S)
             self.cluster.started.remove(node.started)
 
 

@@ -121,9 +121,12 @@ def wait_for_checkpoint(state):
     where = os.path.join(state, "master")
 
     def is_there():
-        return any(n.startswith("ckpt-") and not n.endswith(".part") and
-                   os.path.getsize(os.path.join(where, n)) > 100
-                   for n in os.listdir(where))
+        try:
+            return any(n.startswith("ckpt-") and not n.endswith(".part") and
+                       os.path.getsize(os.path.join(where, n)) > 100
+                       for n in os.listdir(where))
+        except FileNotFoundError:  # A newer checkpoint has replaced it.
+            return False
 
     acached.wait_for("a checkpoint", is_there, 60)
     os.unlink(damaged_checkpoint(state))

@@ -89,15 +89,19 @@ rgw_dynamic_resharding = false
 """
 
 
+returned_ports = set()  # Their users may not have bound them yet.
+
+
 def free_ports(n):
     """Ports that nobody listens on; if there are others, none of those that the
     kernel gives to who lets it choose: another process might have them before
-    they are used."""
+    they are used.  A port is returned twice only if no other is left."""
     with open("/proc/sys/net/ipv4/ip_local_port_range") as f:
         low, high = (int(w) for w in f.read().split())
     ports = random.sample(range(10000, 65536), 55536)
     socks = []
-    for port in sorted(ports, key=lambda p: low <= p <= high):
+    for port in sorted(ports, key=lambda p: (low <= p <= high,
+                                             p in returned_ports)):
         if len(socks) == n:
             break
         s = socket.socket()
@@ -109,6 +113,7 @@ def free_ports(n):
     ports = [s.getsockname()[1] for s in socks]
     for s in socks:
         s.close()
+    returned_ports.update(ports)
     return ports
 
 

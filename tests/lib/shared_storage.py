@@ -35,7 +35,7 @@ class Shared:
         assert self.stored() == files
         wait_for("the mountpoint shows %s" % files,
                  lambda: without_ids(dict.fromkeys(os.listdir(self.at())))
-                 .keys() == files.keys())
+                 .keys() == files.keys(), 10)
         assert files_in(self.at()) == files
 
 

@@ -3,6 +3,7 @@ files."""
 
 import ctypes
 import errno
+import glob
 import os
 import pathlib
 import re
@@ -18,6 +19,7 @@ import acached
 import data
 import library
 from acached import wait_for
+from exposure import content
 from process import die_with_parent
 
 READER = os.path.join(acached.TOP, "tests", "lib", "library.py")
@@ -413,8 +415,7 @@ def test_a_signal_ends_a_wait(served, installed):
     def waits():
         """Whether its main thread is blocked in futex(2) (on x86-64 or arm64)
         for something other than a mutex."""
-        if "acached/0\n" not in (p.read_text()
-                                 for p in proc.glob("task/*/comm")):
+        if b"acached/0\n" not in map(content, glob.glob(f"{proc}/task/*/comm")):
             return False
         call = (proc / "syscall").read_text().split()
         return call[0] in ("202", "98") and call[2] != "0x80"

@@ -201,7 +201,7 @@ def test_a_closed_cluster_lasts_as_long_as_its_calls_and_files(served, client):
         client.stat("/s3")
     with opening.result() as file:
         assert file.read() == data and engines() > before
-    wait_for("the library's thread ends", lambda: engines() <= before)
+    wait_for("the library's thread ends", lambda: engines() <= before, 10)
 
 
 def test_the_descriptor_table_is_grown_in_advance(cluster, start_script):

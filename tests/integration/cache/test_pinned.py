@@ -112,7 +112,7 @@ def test_a_later_pin_holds_and_a_never_cache_policy_is_obeyed(
 
     cluster.fs("unpin", "/s3/kept")
     acached.wait_for("the worker has heard of it",
-                     lambda: pinned_bytes(cluster) == 0)
+                     lambda: pinned_bytes(cluster) == 0, 10)
     # The other files nearly fill the cache, and are read last.
     acached.forget_pages(read.mounted, [n for n in read.names if "rest" in n])
     acached.read_all(cluster.at("s3", "rest"), os.path.join(read.top, "rest"))

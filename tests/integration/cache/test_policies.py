@@ -95,7 +95,7 @@ def test_a_pinned_file_is_freed_only_with_force(c):
     assert c.fs("stat", "--json", file).stdout.count('"all"') == 1
     c.fs("free", "-f", file)
     acached.wait_for("it is freed", lambda: json.loads(
-        c.fs("stat", "--json", file).stdout)["cached"] == "none")
+        c.fs("stat", "--json", file).stdout)["cached"] == "none", 10)
 
 
 def test_a_ttl_frees_the_cache_and_leaves_the_storage_alone(c):

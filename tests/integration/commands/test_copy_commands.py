@@ -436,7 +436,7 @@ def test_a_job_that_is_stopped_leaves_no_half_file(apart):
     job = s.c.fs_json("distributedMv", "--async", "/a/f", "/b")["id"]
     acached.wait_for("it is begun", lambda: s.names("/b"))
     assert "cancelled" in s.fs("getCmdStatus", "--stop", job).stdout
-    acached.wait_for("nothing is left", lambda: not s.names("/b"))
+    acached.wait_for("nothing is left", lambda: not s.names("/b"), 10)
     s.worker.signal(signal.SIGCONT)
     assert s.cat("/a/f") == b"content"
 

@@ -55,7 +55,7 @@ def test_every_role_is_killed_many_times(served):
         for role in ("fuse", "worker", "master"):
             served.cluster.wait_restarted(role, served.cluster.kill(role))
             acached.wait_for("the mountpoint answers", lambda: os.stat(
-                os.path.join(served.data, served.names[0])))
+                os.path.join(served.data, served.names[0])), 10)
     reader.end()
     served.read_all()
 
@@ -154,7 +154,7 @@ def test_500_held_reads_leave_the_rest_alive(served, capsys):
     served.cluster.fs("loadMetadata", "-R", "/s3")
     held = os.path.join(served.data, "held")
     assert acached.wait_for("the new names are seen",
-                            lambda: len(os.listdir(held)) == 500)
+                            lambda: len(os.listdir(held)) == 500, 10)
     served.proxy.inject({"fault": "stall", "key": "/held/"})
     code = """
 import os, sys, threading

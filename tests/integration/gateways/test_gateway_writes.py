@@ -67,7 +67,7 @@ def test_an_upload_that_breaks_off_leaves_nothing(cluster, root):
     assert root.names("/") == ["old"] and root.get("/old") == b"old"
     for c in connections:
         c.close()
-    acached.wait_for("both are removed", lambda: not unfinished(cluster))
+    acached.wait_for("both are removed", lambda: not unfinished(cluster), 10)
     cluster.fs("persist", "/")
     assert os.listdir(cluster.storage) == ["old"]
     assert root.get("/old") == b"old"
@@ -260,7 +260,7 @@ def test_an_append_clears_the_setuid_bit(cluster, root):
     os.chmod(os.path.join(cluster.mountpoint, "program"), 0o4777)
     ann.call("APPEND", "/program", b"2")
     acached.wait_for("it has none", lambda: os.stat(os.path.join(
-        cluster.mountpoint, "program")).st_mode & 0o7777 == 0o777)
+        cluster.mountpoint, "program")).st_mode & 0o7777 == 0o777, 10)
 
 
 def checksummed(generation, length):

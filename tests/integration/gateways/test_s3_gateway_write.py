@@ -103,7 +103,7 @@ def test_an_invalid_or_unsupported_put_changes_nothing(folder, gateway):
     assert code_of(gateway.send("PUT", folder.target("k"), signed, b"bad")) == (
         400, "XAmzContentSHA256Mismatch")
     assert folder.get("k") == b"old"
-    wait_for("nothing else is there", lambda: folder.names() == ["k"])
+    wait_for("nothing else is there", lambda: folder.names() == ["k"], 10)
 
 
 def test_over_five_gib_are_refused_before_the_body(folder, gateway):

@@ -230,7 +230,7 @@ def test_a_token_is_renewed_by_its_renewer_and_ends_everywhere(two):
     assert change("CANCEL", "alice").status == 200
     assert user_of(two.secret, delegation=token) == INVALID
     wait_for("the other process refuses it",
-             lambda: user_of(two.simple, delegation=token) == INVALID)
+             lambda: user_of(two.simple, delegation=token) == INVALID, 10)
     assert request("PUT", url, b"late").exception == INVALID[1]
     assert change("RENEW", "yarn").exception == INVALID[1]
     assert user_of(two.simple, delegation=other) == "alice"
@@ -272,7 +272,7 @@ def test_key_rotation_or_removal_revokes_all_tokens_and_cookies(two, verb):
     # A token requested right afterwards is based on the new keys.
     fresh = token_of(two.simple, **named(verb))
     wait_for("all are refused",
-             lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, 403])
+             lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, 403], 10)
     assert user_of(two.simple, delegation=fresh) == verb
 
 
@@ -286,7 +286,8 @@ def test_changed_rights_and_groups_take_effect(two):
     assert erin.ask("OPEN", "/all/team").status == 403
     two.cluster.admin("user", "set", "erin", "--groups", "4242",
                       "--rights", "read")
-    wait_for("she reads", lambda: erin.ask("OPEN", "/all/team").body == b"ours")
+    wait_for("she reads", lambda: erin.ask("OPEN", "/all/team").body == b"ours",
+             10)
     assert erin.ask("MKDIRS", "/all/hers").status == 403
     hue.call("SETOWNER", "/all/team", owner="daemon", group="daemon")
     status = erin.status("/all/team")
@@ -311,7 +312,7 @@ def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     assert user_of(brief, delegation=kept) == "alice"
     assert user_of(lasting, delegation=cancelled) == INVALID
     wait_for("it expires",
-             lambda: user_of(lasting, delegation=short) == INVALID)
+             lambda: user_of(lasting, delegation=short) == INVALID, 10)
     assert token_of(lasting, **named("alice")) != kept
     for node in masters.nodes.values():
         if node.started in c.started:

@@ -57,12 +57,12 @@ def test_a_mountpoint_follows_changes_in_the_storage(cluster, bucket, interval):
     bucket.put("e/below", b"deep")
     bucket.s3.delete_object(Bucket=bucket.name, Key="d/gone")
     acached.wait_for("the changes", lambda: names(cluster, "s3/d") == [
-        "changed", "new", "same"] and names(cluster, "s3") == ["d", "e"])
+        "changed", "new", "same"] and names(cluster, "s3") == ["d", "e"], 10)
     acached.wait_for("the new content", lambda: read(
-        cluster, "s3/d/changed") == b"another content")
+        cluster, "s3/d/changed") == b"another content", 10)
     assert read(cluster, "s3/e/below") == b"deep"
     acached.wait_for("the kernel forgets the name",
-                     lambda: not os.path.exists(cluster.at("s3/d/gone")))
+                     lambda: not os.path.exists(cluster.at("s3/d/gone")), 10)
     numbers = cluster.admin_json("report")["numbers"]
     assert numbers["sync_mounts"] == (interval != "0")
 
@@ -84,7 +84,7 @@ def test_lookups_of_other_names_do_not_keep_a_stale_entry_alive(
     # If their replies renewed this entry, it would stay stale while they run.
     try:
         acached.wait_for("the new content", lambda: os.stat(
-            cluster.at("s3/d/0")).st_size == 15)
+            cluster.at("s3/d/0")).st_size == 15, 10)
         print("the new content was seen after %.1f s" %
               (time.monotonic() - start))
         assert all(o.is_alive() for o in others)
@@ -228,10 +228,10 @@ def test_notifications_from_ceph_update_the_namespace(
     assert os.path.basename(odd) in cluster.fs("ls", "/s3/d").stdout
     bucket.put("e/f/g", b"deep")
     acached.wait_for("new names", lambda: names(cluster, "s3/d") == [
-        os.path.basename(odd), "x"] and names(cluster, "s3") == ["d", "e"])
+        os.path.basename(odd), "x"] and names(cluster, "s3") == ["d", "e"], 10)
     acached.wait_for("the new content", lambda: read(
-        cluster, "s3/d/x") == b"another content")
+        cluster, "s3/d/x") == b"another content", 10)
     bucket.s3.delete_object(Bucket=bucket.name, Key="d/x")
     bucket.s3.delete_object(Bucket=bucket.name, Key="e/f/g")
     acached.wait_for("the end of both", lambda: names(cluster, "s3/d") == [
-        os.path.basename(odd)] and names(cluster, "s3") == ["d"])
+        os.path.basename(odd)] and names(cluster, "s3") == ["d"], 10)

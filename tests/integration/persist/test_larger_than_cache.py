@@ -67,7 +67,7 @@ class Site:
         wait_for("no debris", lambda: not hidden(self.cluster.storage), 60)
         for w in self.workers:
             notes = pathlib.Path(w.state, "worker", "spills")
-            wait_for("no notes", lambda n=notes: not list(n.glob("*")), 60)
+            wait_for("no notes", lambda n=notes: not paths_below(n), 60)
 
 
 @pytest.fixture

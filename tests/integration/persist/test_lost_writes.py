@@ -88,7 +88,7 @@ def test_an_external_file_of_our_length_is_kept_after_a_lost_reply(clusters):
         os.write(fd, b"ours")
     wait_for("the worker has the old bytes", lambda: all(
         os.fstat(fd).st_size == 10 for fd in fds) and
-        get(m.at("a")) == get(m.at("b")) == b"first ours")
+        get(m.at("a")) == get(m.at("b")) == b"first ours", 10)
     worker = m.cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
     for old, new in ("a", "taken"), ("b", "free"):

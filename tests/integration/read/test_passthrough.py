@@ -2,7 +2,6 @@
 cache.  Where it cannot, they are read through the fuse process."""
 
 import contextlib
-import glob
 import json
 import mmap
 import os
@@ -13,6 +12,7 @@ import subprocess
 
 import acached
 import pytest
+from fileio import files_below
 
 SIZES = {"small": 20000, "large": 3000001}
 BYTES = {name: random.Random(n).randbytes(n) for name, n in SIZES.items()}
@@ -80,8 +80,8 @@ class Host:
         return {f["check"]: f for f in json.loads(output)}["passthrough"]
 
     def backing(self):
-        (path,) = [p for p in glob.glob(self.cluster.state + "/*/cache/*/*")
-                   if os.path.getsize(p) == len(LARGE)]
+        (path,) = [p for p, st in files_below(self.cluster.state).items()
+                   if "/cache/" in p and st.st_size == len(LARGE)]
         return path
 
 
@@ -204,7 +204,7 @@ def test_a_freed_file_stays_readable_until_it_is_closed(host, workdir):
     with host.open() as f:
         host.cluster.fs("free", "/")
         assert content(f) == LARGE and is_on_disk() and host.reads() == 0
-    acached.wait_for("its space is free", lambda: not is_on_disk())
+    acached.wait_for("its space is free", lambda: not is_on_disk(), 10)
 
 
 @pytest.mark.parametrize("crowded", [False, True])

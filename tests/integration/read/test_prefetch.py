@@ -77,7 +77,7 @@ def epoch(directory, source, *more, seconds=120):
 def test_a_list_is_fetched_before_it_is_read(served):
     names = full(served)
     fd = submit_list(served, ["no such file", *names])
-    acached.wait_for("all is fetched", lambda: gets(served) >= len(names))
+    acached.wait_for("all is fetched", lambda: gets(served) >= len(names), 10)
     for name in names:
         read(served, name)
     assert gets(served) == len(names)
@@ -110,7 +110,7 @@ def test_the_control_file_is_in_no_listing(served):
 def test_a_real_entry_hides_the_control_directory(served):
     served.cluster.fs("mkdir", "/.acached")
     acached.wait_for("it is the data's", lambda: not os.path.exists(
-        control(served)))
+        control(served)), 10)
     assert ".acached" in os.listdir(served.cluster.at())
 
 
@@ -159,7 +159,7 @@ def test_the_command_submits_a_list_and_ends_with_the_reader(served, workdir):
         f.write("# in this order\n\n" + "".join(
             "%s\n" % os.path.join(served.data, n) for n in names))
     command = served.cluster.spawn("fs", "prefetch", "--list", path)
-    acached.wait_for("all is fetched", lambda: gets(served) >= len(names))
+    acached.wait_for("all is fetched", lambda: gets(served) >= len(names), 10)
     assert command.process.poll() is None
     for name in names:
         read(served, name)

@@ -46,17 +46,19 @@ def test_the_mtime_of_an_s3_directory_is_that_of_its_newest_change(
     assert os.listdir(cluster.at("s3/d/e")) == ["one"]
     file = modified(cluster, "d/e/one")
     acached.wait_for("its newest file's time",
-                     lambda: modified(cluster, "d/e") == file)
+                     lambda: modified(cluster, "d/e") == file, 10)
     # Otherwise tar would report "file changed as we read it".
     assert os.stat(cluster.at("s3", "d/e")).st_ctime_ns == changed
     bucket.put("d/e/two", b"2")
     cluster.fs("loadMetadata", "/s3/d/e")
-    acached.wait_for("a later time", lambda: modified(cluster, "d/e") > file)
+    acached.wait_for("a later time", lambda: modified(cluster, "d/e") > file,
+                     10)
     later = modified(cluster, "d/e")
     assert os.stat(cluster.at("s3", "d/e")).st_ctime_ns == later
     bucket.s3.delete_object(Bucket=bucket.name, Key="d/e/one")
     cluster.fs("loadMetadata", "/s3/d/e")
-    acached.wait_for("a later one", lambda: modified(cluster, "d/e") > later)
+    acached.wait_for("a later one", lambda: modified(cluster, "d/e") > later,
+                     10)
     later = modified(cluster, "d/e")
     cluster.kill_tree()
     acached.clear_mounts(cluster.mountpoint)
@@ -109,7 +111,7 @@ def test_a_module_that_is_uploaded_later_can_be_imported(cluster, bucket):
     bucket.put("lib/second.py", b"value = 42")
     cluster.fs("loadMetadata", "/s3/lib")
     acached.wait_for("the kernel's view",
-                     lambda: modified(cluster, "lib") != was)
+                     lambda: modified(cluster, "lib") != was, 10)
     assert p.communicate("\n", timeout=30)[0] == "42\n"
 
 

@@ -43,7 +43,7 @@ def test_a_mistyped_prefix_is_reported_and_can_be_replaced(
     cluster.fs("mount", "--replace", "/", bucket.uri, *acached.s3_options(
         bucket.proxy.endpoint))
     acached.wait_for("the other", lambda: os.listdir(cluster.mountpoint) ==
-                     ["train"])
+                     ["train"], 10)
 
 
 def test_an_unreadable_replacement_leaves_the_mount_unchanged(

@@ -57,7 +57,7 @@ def test_a_dead_object_gives_eio_and_leaves_the_others_alone(served):
                 return f.read()
         except OSError:
             return None
-    acached.wait_for("the failure is not told again", is_read)
+    acached.wait_for("the failure is not told again", is_read, 10)
     served.read_all()
 
 

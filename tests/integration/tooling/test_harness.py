@@ -127,6 +127,7 @@ def test_free_ports_are_none_that_the_kernel_chooses():
     taken.bind(("127.0.0.1", free_ports(1)[0]))
     ports = free_ports(500)
     assert len(set(ports)) == 500
+    assert not set(ports) & set(free_ports(500))
     assert taken.getsockname()[1] not in ports
     assert not [p for p in ports if low <= p <= high]
     taken.close()

@@ -110,7 +110,7 @@ def test_a_read_only_mountpoint_shows_cache_only_entries(mixed):
     assert sorted(os.listdir(c.at())) == ["s"]
     c.fs("mkdir", "/d")
     c.fs("touch", "/d/f")
-    acached.wait_for("it is seen", lambda: os.path.exists(c.at("d", "f")))
+    acached.wait_for("it is seen", lambda: os.path.exists(c.at("d", "f")), 10)
     with open(c.at("d", "f"), "rb") as f:
         assert f.read() == b""
     assert os.listdir(c.at("d")) == ["f"]
@@ -119,9 +119,9 @@ def test_a_read_only_mountpoint_shows_cache_only_entries(mixed):
         open(c.at("d", "f"), "wb")
     assert e.value.errno == errno.EROFS
     c.fs("mv", "/d/f", "/d/g")
-    acached.wait_for("it is moved", lambda: os.listdir(c.at("d")) == ["g"])
+    acached.wait_for("it is moved", lambda: os.listdir(c.at("d")) == ["g"], 10)
     c.fs("rm", "-R", "/d")
-    acached.wait_for("it is gone", lambda: not os.path.exists(c.at("d")))
+    acached.wait_for("it is gone", lambda: not os.path.exists(c.at("d")), 10)
 
 
 def test_cache_only_entries_outlive_a_crash(mixed):

@@ -131,7 +131,7 @@ def test_fstat_of_a_path_descriptor_while_the_kernel_has_the_name(dirs):
     fd = os.open(c + "/f", os.O_PATH)
     try:
         os.unlink(a + "/f")
-        acached.wait_for("the removal", lambda: os.fstat(fd).st_nlink == 0)
+        acached.wait_for("the removal", lambda: os.fstat(fd).st_nlink == 0, 10)
         assert not os.path.exists(c + "/f")
     finally:
         os.close(fd)

@@ -71,7 +71,8 @@ def test_an_append_after_a_retry_goes_to_the_file_that_has_the_name(
     if looked_up == "before":
         os.stat(b + "/logs/f")
     replace(a + "/other", b"22")
-    acached.wait_for("the retry", lambda: os.stat(b + "/other").st_size == 2)
+    acached.wait_for("the retry", lambda: os.stat(b + "/other").st_size == 2,
+                     10)
     os.stat(b + "/logs/f")
     replace(a + "/logs/f", b"333")
     put(b + "/logs/f", b"+", "ab")

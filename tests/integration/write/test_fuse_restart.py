@@ -101,7 +101,7 @@ def test_an_append_to_a_file_changed_in_the_storage_is_not_dropped(clusters):
     assert os.stat(a.at("f")).st_size == 3
     put(os.path.join(c.storage, "f"), b"newer")
     assert errno_of(put, a.at("f"), b"+", "ab") == "ESTALE"
-    wait_for("the new version", lambda: os.stat(a.at("f")).st_size == 5)
+    wait_for("the new version", lambda: os.stat(a.at("f")).st_size == 5, 10)
     put(a.at("f"), b"+", "ab")
     assert get(a.at("f")) == b"newer+"
 

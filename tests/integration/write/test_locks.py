@@ -115,10 +115,10 @@ def test_each_kind_holds_until_it_is_closed_or_killed(nodes, programs):
         assert holder(lock) == DONE
         assert near(lock) == far(lock) == "EAGAIN"
         assert holder("os.close(fd)") == DONE
-        acached.wait_for(lock, lambda p=far, x=lock: p(x) == DONE)
+        acached.wait_for(lock, lambda p=far, x=lock: p(x) == DONE, 10)
         assert near(lock) == "EAGAIN"
         far.kill()
-        acached.wait_for(lock, lambda p=near, x=lock: p(x) == DONE)
+        acached.wait_for(lock, lambda p=near, x=lock: p(x) == DONE, 10)
         near.kill()
 
 

@@ -245,7 +245,7 @@ def test_a_shared_mapping_is_committed_though_its_file_is_closed(two):
     assert get(two.b("f"))[5000:5003] == b"one"
     ctypes.memmove(at, b"two", 3)
     checked(libc.munmap(ctypes.c_void_p(at), 3 * 4096))
-    wait_for("the commit at release", lambda: get(two.b("f"))[:3] == b"two")
+    wait_for("the commit at release", lambda: get(two.b("f"))[:3] == b"two", 10)
 
 
 def test_through_types_wait_for_the_storage(two, opened):
@@ -337,5 +337,5 @@ def test_bytes_that_are_lost_fail_the_close(clusters):
     assert errno_of(os.fsync, fd) == "EIO"
     assert errno_of(os.write, fd, b"more") == "EIO"
     assert errno_of(os.close, fd) == "EIO"
-    wait_for("the old version", lambda: os.stat(node.at("f")).st_size == 3)
+    wait_for("the old version", lambda: os.stat(node.at("f")).st_size == 3, 10)
     assert get(node.at("f")) == b"old"

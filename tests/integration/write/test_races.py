@@ -226,7 +226,7 @@ def test_a_rename_shows_the_file_that_it_has_moved(shared, dirs):
     assert get(b + "/x") == b"x"
     swap.start()
     acached.wait_for("the swap", lambda: shared[0].fs(
-        "cat", "/%s/x" % os.path.basename(a)).stdout == "yy")
+        "cat", "/%s/x" % os.path.basename(a)).stdout == "yy", 10)
     os.rename(b + "/x", b + "/z")
     assert get(b + "/z") == b"yy"
     swap.join()

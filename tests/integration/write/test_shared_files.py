@@ -227,7 +227,7 @@ def test_a_stop_releases_programs_that_an_invalidation_waits_for(clusters):
     fuse = a.child("fuse")
     worker.signal(signal.SIGSTOP)
     try:
-        wait_for("the move", lambda: os.stat(a.at("f")).st_size == size)
+        wait_for("the move", lambda: os.stat(a.at("f")).st_size == size, 10)
         reads = a.metrics("fuse")['acached_fuse_upcalls_total{kind="read"}']
         reader.stdin.write(b"\n")
         reader.stdin.flush()

@@ -56,7 +56,7 @@ def test_each_write_type_leaves_the_bytes_where_documented(cluster, site):
         if kind in ("cache_through", "through"):
             assert stored(kind) == data
             assert fact(kind, "persistence") == "PERSISTED"
-    wait_for("persisting", lambda: stored("async_through") == data)
+    wait_for("persisting", lambda: stored("async_through") == data, 10)
     wait_for("it leaves the cache", lambda: fact("through", "cached") == "none",
              20, 0.1)
     for kind in kinds[:3]:
@@ -106,7 +106,7 @@ def test_a_quota_counts_all_files_and_leaves_them_whole(cluster, site):
     assert errno_of(os.truncate, site.a("d/f"), 2 * MIB) == "EDQUOT"
     assert get(site.a("d/f")) == get(site.b("d/f")) == data
     os.unlink(site.a("d/f"))
-    wait_for("free space", lambda: fits(site.b("d/g"), data))
+    wait_for("free space", lambda: fits(site.b("d/g"), data), 10)
     assert get(site.a("d/g")) == data
 
 
@@ -142,7 +142,7 @@ def test_a_disk_that_fails_refuses_and_keeps_earlier_files(
         f.write(b"the end")
     assert e.value.errno == errno.EIO
     assert get(site.b("kept")) == get(site.b("rewritten")) == old
-    wait_for("the old version", lambda: get(site.a("rewritten")) == old)
+    wait_for("the old version", lambda: get(site.a("rewritten")) == old, 10)
     drafts_disk.heal()
     site.worker.kill()
     site.worker.restart()
