@@ -25,7 +25,6 @@
 #include "fuse/fs.h"
 #include "fuse/metadata/root_squash.h"
 #include "fuse/read/readahead.h"
-#include "fuse/write/commit_on_close.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "http/admin.h"
@@ -101,8 +100,6 @@ static void leave(struct server *s)
 	/* The successor resumes the writers, locks and leases.  A commit here
 	 * would publish files that are only half written. */
 	if (role_phase() == ROLE_RESTARTING && !s->unmounted) {
-		if (s->fs_options.writable)
-			commit_on_close_save_authors(&s->fs);
 		prefetch_keep_pipes(s->fs.prefetch);
 		_exit(EXIT_SUCCESS);
 	}

@@ -5,17 +5,12 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "fuse/session/memory_file.h"
 #include "fuse/write/write_handle.h"
-#include "fuse/write/writer_slots.h"
 
 enum {
 	SHELL_FDS = 10,
@@ -51,6 +46,7 @@ void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid)
 		n->authors[n->n_authors] = pid;
 	if (n->n_authors <= NODE_AUTHORS)
 		n->n_authors++;
+	write_handle_save_authors(n);
 }
 
 /* No signal is sent. */
@@ -139,8 +135,10 @@ void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 	    !fs->o.mountpoint) {
 		/* This commit may fail, and the author may never
 		 * close again. */
-		if (dirty)
+		if (dirty) {
 			n->n_authors = NODE_AUTHORS + 1;
+			write_handle_save_authors(n);
+		}
 		fs_commit(fs, node, done, arg);
 		return;
 	}
@@ -155,62 +153,4 @@ void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 	loop_timer_start(fs->loop, &l->timeout, SCAN_TIMEOUT_MS,
 			 on_scan_timeout);
 	workpool_submit(fs->slow, fs->loop, &l->task, scan_on_pool, on_scanned);
-}
-
-/* ---- handovers ---- */
-
-/* In the memory file. */
-struct saved_authors {
-	_Atomic uint64_t n; /* 0 unless a successor has yet to read them */
-	struct node_authors {
-		uint64_t node;
-		uint32_t n;
-		pid_t threads[NODE_AUTHORS];
-	} at[WRITER_SLOTS];
-};
-
-void commit_on_close_save_authors(const struct fs *fs)
-{
-	struct saved_authors *saved =
-		memory_file_map(fs->o.memory, MEMORY_AUTHORS, sizeof(*saved));
-	const struct map_slot *slot;
-	size_t at = 0, count = 0;
-	struct node_authors *a;
-	const struct node *n;
-
-	if (!saved)
-		return;
-	while (count < WRITER_SLOTS &&
-	       (slot = map_next(&fs->nodes.by_id, &at))) {
-		n = slot->value;
-		if (!n->write_handle)
-			continue;
-		a = &saved->at[count++];
-		a->node = n->s.id;
-		a->n = n->n_authors;
-		memcpy(a->threads, n->authors, sizeof(a->threads));
-	}
-	atomic_store(&saved->n, count);
-	munmap(saved, sizeof(*saved));
-}
-
-void commit_on_close_restore_authors(struct fs *fs)
-{
-	struct saved_authors *saved =
-		memory_file_map(fs->o.memory, MEMORY_AUTHORS, sizeof(*saved));
-	const struct node_authors *a;
-	struct node *n;
-	size_t count;
-
-	if (!saved)
-		return;
-	count = atomic_exchange(&saved->n, 0);
-	for (a = saved->at; a < saved->at + count; a++) {
-		n = nodes_get(&fs->nodes, a->node);
-		if (!n || !n->write_handle)
-			continue;
-		n->n_authors = a->n;
-		memcpy(n->authors, a->threads, sizeof(n->authors));
-	}
-	munmap(saved, sizeof(*saved));
 }

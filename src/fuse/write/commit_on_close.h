@@ -25,9 +25,3 @@ void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid);
  * with 0 if this close must not commit. */
 void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		     void *arg);
-
-/* Carry the authors over to a successor.  Save them just before the process
- * exits, and restore them after the write handles are resumed.  After a crash
- * the authors are unknown, so the next close commits. */
-void commit_on_close_save_authors(const struct fs *fs);
-void commit_on_close_restore_authors(struct fs *fs);

@@ -5,7 +5,6 @@
 #include <malloc.h>
 
 #include "fuse/coherence/revalidate.h"
-#include "fuse/write/commit_on_close.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/write_handle.h"
 
@@ -31,7 +30,6 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 		return err_set(err, rv,
 			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
-	commit_on_close_restore_authors(fs);
 	tails_set_writer_ops(fs, &revalidate_tail_ops);
 	entries_ops(ops);
 	write_ops(ops);

@@ -14,11 +14,14 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
+#include "fuse/session/memory_file.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/writeback.h"
 #include "fuse/write/writer_slots.h"
@@ -30,8 +33,16 @@
  * written one releases its buffers. */
 #define WEIGHT_MAX (UINT64_C(128) << 20)
 
+/* A copy of a node's authors (commit_on_close.h) in the memory file. */
+struct saved_authors {
+	uint64_t node;
+	_Atomic uint32_t n; /* 0 while the other fields change */
+	pid_t threads[NODE_AUTHORS];
+};
+
 struct write_handles {
 	struct writer_slots memory;
+	struct saved_authors *authors; /* one for each slot of `memory` */
 	size_t n;
 	/* The handles with a weight, least recently written first. */
 	struct list heavy;
@@ -422,6 +433,37 @@ void write_handle_commit_no_wait(struct fs *fs, fuse_ino_t node,
 	commit_node(fs, node, true, done, arg);
 }
 
+/* ---- authors ---- */
+
+void write_handle_save_authors(const struct node *n)
+{
+	const struct write_handle *p = n->write_handle;
+	struct saved_authors *saved;
+
+	if (!p)
+		return;
+	saved = &p->fs->write_handles->authors[p->memory];
+	atomic_store(&saved->n, 0);
+	atomic_signal_fence(memory_order_seq_cst);
+	saved->node = n->s.id;
+	memcpy(saved->threads, n->authors, sizeof(saved->threads));
+	atomic_store(&saved->n, n->n_authors);
+}
+
+/* Without a complete copy, any thread may be an author. */
+static void write_handle_load_authors(struct node *n)
+{
+	const struct write_handle *p = n->write_handle;
+	const struct saved_authors *saved =
+		&p->fs->write_handles->authors[p->memory];
+
+	memcpy(n->authors, saved->threads, sizeof(n->authors));
+	n->n_authors = atomic_load(&saved->n);
+	if (!n->n_authors || saved->node != n->s.id)
+		n->n_authors = NODE_AUTHORS + 1;
+	write_handle_save_authors(n);
+}
+
 /* ---- opening and closing a write handle ---- */
 
 static struct write_handle *write_handle_new(struct fs *fs, struct node *n,
@@ -546,6 +588,7 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
 		ours.type = fs->o.write_type;
 	o.memory = writer_slots_at(&fs->write_handles->memory, memory);
 	p = write_handle_new(fs, n, writer_new(fs->o.client, &o), memory);
+	write_handle_save_authors(n);
 	if (other)
 		nodes_adopt(&fs->nodes, n, a);
 	n->s.memory = memory + 1;
@@ -596,7 +639,7 @@ static void resume(struct fs *fs, struct node *n)
 	node_set_content(n, writer_is_dirty(w) ? NODE_DIRTY : NODE_CLEAN);
 	if (node_is_dirty(n))
 		writeback_schedule(n->write_handle->writeback);
-	n->n_authors = NODE_AUTHORS + 1;
+	write_handle_load_authors(n);
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
 	if (writer_version(w) != n->s.version) { /* perhaps a merged one */
@@ -629,6 +672,11 @@ int write_handles_init(struct fs *fs)
 
 	fs->write_handles = mem_alloc(sizeof(*fs->write_handles));
 	list_init(&fs->write_handles->heavy);
+	fs->write_handles->authors =
+		memory_file_map(fs->o.memory, MEMORY_AUTHORS,
+				WRITER_SLOTS * sizeof(struct saved_authors));
+	if (!fs->write_handles->authors)
+		return -errno;
 	rv = writer_slots_init(&fs->write_handles->memory, fs->o.memory);
 	if (rv)
 		return rv;

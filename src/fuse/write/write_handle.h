@@ -41,6 +41,10 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
  * it after a close, and after an open that may have failed. */
 void write_handle_settle(struct node *n);
 
+/* Call it after changing the node's authors, so that the next process knows
+ * them too. */
+void write_handle_save_authors(const struct node *n);
+
 /* Whether a commit is needed or in flight. */
 bool write_handle_is_dirty(const struct write_handle *p);
 /* The same, but false if a commit would only wait for the storage. */
