@@ -286,6 +286,9 @@ static void version_answered(struct replaced *r, struct old_version *v)
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
 	const bool unknown =
 		r->round_failed && now_ms(r) < v->named_ms + UNKNOWN_MS;
+	/* In a large cluster, workers may come and go without a break. */
+	const bool unreported = now_ms(r) < r->keep_until_ms &&
+				now_ms(r) < v->named_ms + UNKNOWN_MS;
 	struct inode_view there;
 
 	/* It was in a tree whose removal failed. */
@@ -310,7 +313,7 @@ static void version_answered(struct replaced *r, struct old_version *v)
 
 	if (v->readers || v->loading || unknown)
 		version_queue(r, v, QUEUE_READ);
-	else if (now_ms(r) >= v->until_ms && now_ms(r) >= r->keep_until_ms)
+	else if (now_ms(r) >= v->until_ms && !unreported)
 		version_forget(r, v);
 	else
 		version_queue(r, v,

@@ -235,6 +235,20 @@ static void readers_get_time_to_report_after_a_worker_restarts(
 	assert_readable(&old);
 }
 
+static void restarting_workers_do_not_keep_a_closed_draft_forever(
+	void **state ATTR_UNUSED)
+{
+	const struct written old =
+		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
+
+	write_file("/data/a", SIZE, ON(3), WRITE_MUST_CACHE);
+	for (unsigned i = 0; i < 20; i++) {
+		wipe_worker(1);
+		run(REPLACED_MS - 1000);
+	}
+	assert_int_equal(drafted_on(&old), 0);
+}
+
 TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(an_earlier_version_in_a_draft_is_readable),
 	  TEST_WITH(an_open_file_is_loaded_before_its_removal),
@@ -247,4 +261,5 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(an_open_version_outlasts_the_leader),
 	  TEST_WITH(the_next_leader_serves_open_versions),
 	  TEST_WITH(readers_get_time_to_report_after_a_worker_restarts),
+	  TEST_WITH(restarting_workers_do_not_keep_a_closed_draft_forever),
 	  TEST_WITH(files_of_a_removed_tree_are_read_too))
