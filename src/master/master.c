@@ -712,6 +712,11 @@ void master_end(struct master *m, void (*stopped)(void *owner, bool clean),
 		stop_term(m, DRAIN_MS);
 }
 
+bool master_drain_persisting(struct master *m)
+{
+	return !m->term || persister_drain(&m->term->persister);
+}
+
 void master_kill(struct master *m, void (*stopped)(void *owner, bool clean),
 		 void *owner)
 {

@@ -25,6 +25,10 @@ void master_end(struct master *m, void (*stopped)(void *owner, bool clean),
 void master_kill(struct master *m, void (*stopped)(void *owner, bool clean),
 		 void *owner);
 
+/* Call repeatedly before master_end().  A leader begins no more uploads of
+ * changed files.  Returns whether no persist operation is pending. */
+bool master_drain_persisting(struct master *m);
+
 /* Where it serves, as others reach it: "unix:PATH" first; NULL at the end. */
 const char *master_address(const struct master *m, unsigned i);
 

@@ -43,6 +43,9 @@
 /* For a restart: the time to transfer leadership and answer the calls in
  * flight.  Clients retry the rest, and the journal is durable at any time. */
 #define RESTART_MS 500
+/* Before that: the time for pending persist operations to finish. */
+#define FINISH_MS      500
+#define FINISH_POLL_MS 2
 
 struct process {
 	const struct role_env *env;
@@ -71,7 +74,9 @@ struct process {
 	bool said_ready, stopping;
 	struct timer
 		linger; /* from SIGTERM to the stop, for stopping workers */
-	struct timer restart; /* limits the stop for a restart */
+	struct timer
+		restart; /* delays and then limits the stop for a restart */
+	uint64_t finish_until_ms;
 	int status;
 };
 
@@ -130,12 +135,30 @@ static void on_restart_timeout(struct timer *t)
 	role_exit(EXIT_SUCCESS);
 }
 
+/* The next leader delays the operations that it inherits until their fencing
+ * leases have expired.  So they get a moment to finish, while we still serve.
+ */
+static void on_finish_poll(struct timer *t)
+{
+	struct process *p = container_of(t, struct process, restart);
+
+	if (p->stopping)
+		return;
+	if (!master_drain_persisting(p->master) &&
+	    loop_now_ms(p->loop) < p->finish_until_ms) {
+		loop_timer_start(p->loop, t, FINISH_POLL_MS, on_finish_poll);
+		return;
+	}
+	loop_timer_start(p->loop, t, RESTART_MS, on_restart_timeout);
+	stop(p, EXIT_SUCCESS);
+}
+
 static void begin_to_restart(struct process *p)
 {
-	if (p->stopping || role_phase() != ROLE_RESTARTING)
+	if (p->finish_until_ms || role_phase() != ROLE_RESTARTING)
 		return;
-	loop_timer_start(p->loop, &p->restart, RESTART_MS, on_restart_timeout);
-	stop(p, EXIT_SUCCESS);
+	p->finish_until_ms = loop_now_ms(p->loop) + FINISH_MS;
+	on_finish_poll(&p->restart);
 }
 
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)

@@ -49,6 +49,12 @@
 /* How long `ready` waits for a master to know us. */
 #define READY_MS 3000
 
+/* Before a restart: the time for persist operations to finish, and then for the
+ * cancelled ones to reply. */
+#define FINISH_MS      500
+#define CANCEL_MS      200
+#define FINISH_POLL_MS 5
+
 struct worker_process {
 	const struct role_env *env;
 	struct loop *loop;
@@ -76,6 +82,9 @@ struct worker_process {
 	struct watch *signals;
 	struct workpool *sync_pool; /* NULL until a restart begins */
 	struct task sync;
+	struct timer finish; /* polls the persist operations before a restart */
+	uint64_t cancel_ms;  /* when they are cancelled */
+	bool was_idle;       /* at the previous poll */
 	bool stopping, all_stopped;
 	struct flush *flush;   /* from SIGTERM until the worker stops serving */
 	int status;            /* how the process ends */
@@ -124,6 +133,7 @@ static void begin_to_stop(struct worker_process *p)
 	if (o.all)
 		o.limit_ms = limit_ms ? limit_ms : UINT64_MAX;
 	p->stopping = true;
+	executor_refuse(&p->worker->executor, false);
 	p->flush = flush_start(&p->worker->env, &o);
 }
 
@@ -146,14 +156,37 @@ static ssize_t sync_cache_dirs(struct task *t)
 	return 0;
 }
 
+/* The leader delays an operation that gets no reply until its fencing lease has
+ * expired.  One more poll after the last operation lets its reply leave. */
+static void on_finish_poll(struct timer *t)
+{
+	struct worker_process *p =
+		container_of(t, struct worker_process, finish);
+	const bool idle = executor_is_idle(&p->worker->executor);
+	const uint64_t now_ms = loop_now_ms(p->loop);
+
+	if (p->stopping)
+		return;
+	if ((idle && p->was_idle) || now_ms >= p->cancel_ms + CANCEL_MS) {
+		p->stopping = true;
+		worker_stop_for_restart(p->worker, on_stopped, p);
+		return;
+	}
+	if (now_ms >= p->cancel_ms)
+		executor_stop(&p->worker->executor);
+	p->was_idle = idle;
+	loop_timer_start(p->loop, t, FINISH_POLL_MS, on_finish_poll);
+}
+
 static void on_cache_dirs_synced(struct task *t)
 {
 	struct worker_process *p = container_of(t, struct worker_process, sync);
 
 	if (p->stopping)
 		return;
-	p->stopping = true;
-	worker_stop_for_restart(p->worker, on_stopped, p);
+	executor_refuse(&p->worker->executor, true);
+	p->cancel_ms = loop_now_ms(p->loop) + FINISH_MS;
+	on_finish_poll(&p->finish);
 }
 
 static void begin_to_restart(struct worker_process *p)
@@ -539,7 +572,11 @@ int worker_main(const struct role_env *env)
 
 	p->env = env;
 	raise_limits();
-	stop_files_clear(env->state_dir);
+	list_init(&p->finish.link);
+	/* After a restart, a request is from a stop that waits for this
+	 * process. */
+	if (!env->starts)
+		stop_files_clear(env->state_dir);
 	rv = open_signals(p, &err);
 	if (!rv)
 		rv = open_loop(p, &err);

@@ -110,16 +110,21 @@ struct known_worker *calls_choose(struct persister *p,
 
 /* ---- calls ---- */
 
+/* The worker cannot use the new token before it has renewed its lease. */
+static void executor_next_token(struct op_executor *c)
+{
+	c->token++;
+	c->clear_ms = 0;
+}
+
 static void call_unanswered(struct persist_call *call, int code,
 			    struct err *err)
 {
 	struct op_executor *c = call->executor;
 	struct known_worker *k = workers_get(call->p->o.workers, c->id);
 
-	if (call->token == c->token) {
-		c->token++;
-		c->clear_ms = 0;
-	}
+	if (call->token == c->token)
+		executor_next_token(c);
 	if (!call->pending.answered && code != -ECANCELED && !call->p->stopped)
 		peer_unreached(&k->peer, &call->pending, code);
 	err_set(err, -EHOSTUNREACH, "worker %" PRIu32 " did not reply: %s",
@@ -207,6 +212,11 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	struct scheduled_op *s;
 	struct list *l;
 
+	/* The worker may be restarting.  With a new token, a call that does not
+	 * reach it needs no pause. */
+	if (c->clear_ms && !c->n_calls &&
+	    !rpc_client_is_ready(peer_rpc(&k->peer)))
+		executor_next_token(c);
 	*call = (struct persist_call){
 		.p = p,
 		.executor = c,

@@ -152,10 +152,13 @@ static void journal_round(struct persister *p)
 	r->p = p;
 	r->n_wanted = r->n_claimed = 0;
 	list_init(&r->ended);
-	flushes_collect_claims(p, r);
-	waits_collect_claims(p, r);
-	r->awaited = r->n_claimed > 0;
-	claims_collect(p, r);
+	r->awaited = false;
+	if (!p->claims.ended) {
+		flushes_collect_claims(p, r);
+		waits_collect_claims(p, r);
+		r->awaited = r->n_claimed > 0;
+		claims_collect(p, r);
+	}
 	while (n < PERSIST_BATCH && (link = list_pop_front(&p->ended))) {
 		list_push_back(&r->ended, link);
 		ends[n++] = list_entry(link, struct scheduled_op, link)->end;
@@ -278,6 +281,12 @@ void persister_applied(struct persister *p, const struct journal_record *r)
 void persister_workers_changed(struct persister *p)
 {
 	claims_rescan(p);
+}
+
+bool persister_drain(struct persister *p)
+{
+	p->claims.ended = true;
+	return !p->ops.used && !p->round;
 }
 
 void persister_stop(struct persister *p)

@@ -85,6 +85,7 @@ struct persister {
 		/* Time of the next search for mounts with a backlog. */
 		uint64_t next_ms;
 		uint64_t hurried_until_ms;
+		bool ended; /* by persister_drain() */
 	} claims;
 
 	/* Operations whose results are to be journalled, and the one record
@@ -135,6 +136,9 @@ struct persister {
 
 /* Starts no work before it returns. */
 void persister_init(struct persister *p, const struct persister_options *o);
+/* Claims no more entries, so that the pending operations can run out.  Returns
+ * whether they have. */
+bool persister_drain(struct persister *p);
 /* Cancels calls and waits.  Their callbacks run in later loop iterations. */
 void persister_stop(struct persister *p);
 bool persister_idle(const struct persister *p);

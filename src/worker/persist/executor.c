@@ -573,7 +573,7 @@ void serve_carry_out(struct executor *executor, struct rpc_call *call,
 	list_push_back(&executor->executions, &exec->link);
 	env_hold(executor->env);
 	rpc_call_on_cancel(call, on_caller_gone, exec);
-	if (executor->env->stopping)
+	if (executor->env->stopping || executor->refuses)
 		execution_cancel(exec, "the worker is shutting down");
 	mount_get(executor->mounts, &exec->mount_wait, req->mount);
 }
@@ -591,6 +591,16 @@ void executor_init(struct executor *executor, struct worker_env *env,
 	list_init(&executor->renewal.link);
 	list_init(&executor->expiry.link);
 	shares_open(&executor->memory, executor->budget->max_held / 2);
+}
+
+void executor_refuse(struct executor *executor, bool refuses)
+{
+	executor->refuses = refuses;
+}
+
+bool executor_is_idle(const struct executor *executor)
+{
+	return list_empty(&executor->executions);
 }
 
 void executor_stop(struct executor *executor)

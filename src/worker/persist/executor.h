@@ -33,6 +33,7 @@ struct executor {
 
 	struct list executions;
 	struct shares memory;
+	bool refuses; /* New operations fail at once. */
 
 	/* The fencing lease: its number, and its expiry on loop_clock_us(). */
 	uint64_t permit, until_us;
@@ -48,6 +49,9 @@ struct executor {
 /* `executor` must be zeroed. */
 void executor_init(struct executor *executor, struct worker_env *env,
 		   const struct executor_options *o);
+/* While `refuses` is true, new operations fail without touching the storage. */
+void executor_refuse(struct executor *executor, bool refuses);
+bool executor_is_idle(const struct executor *executor);
 /* Cancels the operations in progress, and starts no more. */
 void executor_stop(struct executor *executor);
 void executor_close(struct executor *executor);
