@@ -363,6 +363,18 @@ char **node_find(const char *first, bool own)
 	return dirs;
 }
 
+char **node_find_process(pid_t pid, const char *otherwise)
+{
+	char **dirs = NULL, name[16];
+	size_t n = 0;
+
+	snprintf(name, sizeof(name), "%d", (int)pid);
+	add_dir_of(&dirs, &n, name);
+	if (!n)
+		add_dir(&dirs, &n, otherwise);
+	return dirs;
+}
+
 /* Whether the process has this role's lock file open.  The recorded process ID
  * may have been reused, or may belong to another PID namespace. */
 static bool has_lock(const struct node_role *r)
@@ -389,11 +401,26 @@ static bool has_lock(const struct node_role *r)
 	return has;
 }
 
-/* A command that has been sent SIGTERM. */
+/* A command that is being stopped. */
 struct stopping_command {
 	const struct node_role *role; /* any one of its roles */
 	int pid_fd; /* -1 if it has exited; its children will exit soon */
+	bool signalled;
 };
+
+/* A command has no lock file open while it executes a new binary for a restart,
+ * so this is repeated until it has sent the signal. */
+static int signal_once(struct stopping_command *e, struct err *err)
+{
+	if (e->signalled || e->pid_fd < 0 || !has_lock(e->role))
+		return 0;
+	e->signalled = true;
+	if (syscall(SYS_pidfd_send_signal, e->pid_fd, SIGTERM, NULL, 0) < 0 &&
+	    errno != ESRCH)
+		return err_set(err, -errno, "process %d: %m",
+			       (int)e->role->pid);
+	return 0;
+}
 
 static int send_sigterm(const struct node_role *r, struct stopping_command *e,
 			struct err *err)
@@ -409,23 +436,23 @@ static int send_sigterm(const struct node_role *r, struct stopping_command *e,
 			"process %d belongs to another user; stop it as that "
 			"user or as root",
 			(int)r->pid);
-	if (has_lock(r) &&
-	    syscall(SYS_pidfd_send_signal, e->pid_fd, SIGTERM, NULL, 0) < 0 &&
-	    errno != ESRCH)
-		return err_set(err, -errno, "process %d: %m", (int)r->pid);
-	return 0;
+	return signal_once(e, err);
 }
 
 /* Waits until the command and the children that hold its locks have exited.
  * *left_ms is a timeout shared by all commands.  It is reset while the worker
  * of `dir` is still persisting files. */
-static int wait_for_end(const char *dir, const struct stopping_command *e,
+static int wait_for_end(const char *dir, struct stopping_command *e,
 			int *left_ms, struct err *err)
 {
 	struct pollfd p = { .fd = e->pid_fd, .events = POLLIN };
 	struct node_role now;
+	int rv;
 
 	for (; *left_ms > 0; *left_ms -= STEP_MS) {
+		rv = signal_once(e, err);
+		if (rv)
+			return rv;
 		if (stop_status_is_fresh(dir))
 			*left_ms = END_MS;
 		if (e->pid_fd >= 0 && poll(&p, 1, STEP_MS) <= 0)

@@ -62,6 +62,9 @@ bool node_is_named(const char *dir);
  * count. The array is NULL-terminated; the caller frees it and its strings.
  */
 char **node_find(const char *first, bool own);
+/* Like node_find(), with only the state directory of process `pid`, or
+ * `otherwise` if that process shows none. */
+char **node_find_process(pid_t pid, const char *otherwise);
 
 /*
  * Sends SIGTERM to the commands in `dir` whose rank is at most `top`,

@@ -186,7 +186,8 @@ static int restart_select(struct restart_command *c, const char *arg,
 
 	if (c->pid && !arg) {
 		dir = cli_state_dir(c->cli);
-		*all = (struct local_nodes){ .dirs = node_find(dir, false) };
+		*all = (struct local_nodes){ .dirs = node_find_process(c->pid,
+								       dir) };
 		free(dir);
 		return CLI_DONE;
 	}

@@ -368,8 +368,8 @@ int handover_watch_trials(struct launch *l, struct supervisor *s, unsigned ms,
 			  struct err *err)
 {
 	const uint64_t until_ms = supervisor_now_ms() + ms;
+	int rv = handover_check_trials(l, s, err);
 	uint64_t now_ms;
-	int rv = 0;
 
 	while (!rv && (now_ms = supervisor_now_ms()) < until_ms)
 		rv = handover_turn(l, s, (unsigned)(until_ms - now_ms), err);

@@ -237,7 +237,8 @@ int message_receive(int socket, struct message *m, int ms)
 /* ---- the socket ---- */
 
 /* The address goes through a descriptor of `dir`, whose own path may be too
- * long for a socket address. */
+ * long for a socket address.  The mode is set before the file exists, because
+ * chmod(2) would follow a link that the directory's owner puts in its place. */
 static int message_open_socket(const char *dir, bool listens)
 {
 	const int at = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -250,8 +251,8 @@ static int message_open_socket(const char *dir, bool listens)
 	snprintf(a.sun_path, sizeof(a.sun_path),
 		 "/proc/self/fd/%d/" SOCKET_NAME, at);
 	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0 || (listens ? bind(fd, address, sizeof(a)) < 0 ||
-					 chmod(a.sun_path, 0600) < 0 ||
+	if (fd < 0 || (listens ? fchmod(fd, 0600) < 0 ||
+					 bind(fd, address, sizeof(a)) < 0 ||
 					 listen(fd, BACKLOG) < 0
 			       : connect(fd, address, sizeof(a)) < 0))
 		rv = -errno;

@@ -163,8 +163,8 @@ static int restart_replace_child(struct launch *l, struct supervisor *s,
 	if (rv || (!wanted && !is_api))
 		return rv;
 	supervisor_suspend(s, i);
-	if (!wanted)
-		return 0;
+	if (!wanted) /* A child on trial may have ended meanwhile. */
+		return handover_watch_trials(l, s, 0, err);
 	launch_prepare_child(l, child, LAUNCH_CANDIDATE);
 	rv = handover_try_child(l, s, i, err);
 	return rv ? rv
@@ -225,7 +225,7 @@ int restart_run(struct launch *l, struct supervisor *s, struct err *err)
 	int rv = 0;
 
 	log_info("restarting", "binary=%s", l->handover.next.path);
-	for (i = 0; i < l->n_children && !rv; i++)
+	for (i = 0; i < l->n_children && !rv && supervisor_is_serving(s); i++)
 		rv = restart_replace_child(l, s, i, err);
 	if (!rv && !supervisor_is_serving(s))
 		rv = err_set(err, -ESHUTDOWN, "the process was stopped");

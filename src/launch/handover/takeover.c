@@ -4,7 +4,11 @@
  *
  * The two may be in different PID namespaces, so neither can kill the other's
  * children.  If the taker falls silent and the giver resumes, both may start
- * the same role.  A lock on the role's fence file lets only one of them run.
+ * the same role, and the children of a killed giver outlive it for a moment.  A
+ * lock on the role's fence file lets only one of them run.
+ *
+ * The fuse process stops last and starts first.  It must renew its file locks
+ * while a master or worker saves or loads its state, which can take minutes.
  */
 
 #include <errno.h>
@@ -65,12 +69,18 @@ static int takeover_await(struct launch *l, struct supervisor *s,
 	return rv;
 }
 
+static bool takeover_is_fuse(const struct launch *l, unsigned i)
+{
+	return strcmp(l->children[i].name, "fuse") == 0;
+}
+
 /* ---- the fence ---- */
 
-static int takeover_open_fence(const char *dir, int flags)
+static int takeover_open_fence(const char *dir)
 {
 	char *path = mem_printf("%s/fence", dir);
-	const int fd = open(path, O_RDWR | O_CLOEXEC | flags, 0600);
+	const int fd =
+		open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 
 	free(path);
 	return fd < 0 ? -errno : fd;
@@ -81,7 +91,7 @@ static int takeover_open_fence(const char *dir, int flags)
 void takeover_fence(const char *dir)
 {
 	const struct flock whole = { .l_type = F_WRLCK };
-	const int fd = takeover_open_fence(dir, 0);
+	const int fd = takeover_open_fence(dir);
 
 	while (fd >= 0 && fcntl(fd, F_SETLKW, &whole) < 0 && errno == EINTR)
 		;
@@ -95,7 +105,7 @@ static int takeover_make_fences(const struct launch *l, struct err *err)
 
 	for (i = 0; i < l->c->n_roles && fd >= 0; i++) {
 		dir = launch_role_dir(l, l->c->roles[i]);
-		fd = takeover_open_fence(dir, O_CREAT);
+		fd = takeover_open_fence(dir);
 		if (fd < 0)
 			err_set(err, fd, "%s/fence: %s", dir, err_text(fd));
 		else
@@ -140,6 +150,10 @@ int takeover_give(struct launch *l, struct supervisor *s, struct err *err)
 	int rv;
 
 	for (i = l->n_children; i-- > 0;)
+		if (supervisor_child(s, i).state != CHILD_OVER &&
+		    !takeover_is_fuse(l, i))
+			supervisor_suspend(s, i);
+	for (i = 0; i < l->n_children; i++)
 		if (supervisor_child(s, i).state != CHILD_OVER)
 			supervisor_suspend(s, i);
 	message_send_text(l->handover.peer_fd, "stopped", "");
@@ -253,6 +267,9 @@ int takeover_take(struct launch *l, struct supervisor *s, struct err *err)
 	int rv = takeover_step(l, s, "accept", "stopped", err);
 	unsigned i;
 
+	for (i = 0; i < l->n_children && !rv; i++)
+		if (takeover_is_fuse(l, i))
+			rv = handover_try_child(l, s, i, err);
 	for (i = 0; i < l->n_children && !rv; i++)
 		if (supervisor_child(s, i).state == CHILD_SUSPENDED)
 			rv = handover_try_child(l, s, i, err);

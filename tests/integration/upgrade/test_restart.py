@@ -188,6 +188,18 @@ def test_a_process_without_a_handover_socket_is_left_running(cluster):
     refused(cluster, "nothing is running")
 
 
+def test_a_close_by_a_child_commits_nothing_after_a_crash(cluster):
+    cluster.start_writable("--set", "fuse.commit-interval=0")
+    write(cluster.at("f"), b"old")
+    with open(cluster.at("f"), "wb", buffering=0) as f:
+        f.write(b"first ")
+        cluster.wait_restarted("fuse", cluster.kill("fuse"))
+        # The command inherits the descriptor, and closes it.
+        assert cluster.fs("cat", "/f").stdout == "old"
+        f.write(b"second")
+    assert cluster.fs("cat", "/f").stdout == "first second"
+
+
 # ---- long ----
 
 def long(test):
@@ -371,6 +383,87 @@ def test_writers_that_wait_for_the_storage_get_no_error(cluster, installed,
         for _ in range(3):
             restart(cluster)
     print("longest pauses:", jobs.pause)
+    assert max(jobs.pause.values()) <= 2
+
+
+@long
+@pytest.mark.parametrize("role", ["master", "worker"])
+def test_short_uploads_finish_before_a_restart(cluster, bucket, role):
+    bucket.put("data", Jobs.DATA)
+    cluster.start(separate=True, mountpoint=False)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
+    cluster.spawn("--role=fuse", "--state", cluster.state, "-o",
+                  "writable,write_type=cache_through",
+                  cluster.mountpoint).wait_ready()
+    bucket.proxy.inject({"fault": "latency", "ms": 50})
+    pid = cluster.child(role)
+    with Jobs(cluster.at("s3")) as jobs:
+        for _ in range(5):
+            cluster.run("restart", "--pid", pid)
+            jobs.advance()
+    print("longest pauses:", jobs.pause)
+    assert max(jobs.pause.values()) <= 2
+
+
+@long
+def test_restarts_leak_no_descriptors(cluster, installed):
+    def descriptors():
+        return len(os.listdir("/proc/%d/fd" % cluster.started[-1].pid))
+
+    def cycle():
+        installed.install_faulty("fuse", "exit 1")
+        cluster.run("restart", cluster.mountpoint, check=False)
+        installed.install(cluster.program)
+        cluster.run("restart", cluster.mountpoint)
+
+    cluster.start(mountpoint=False)
+    cluster.spawn("--role=fuse", "--state", cluster.state, "-o", "writable",
+                  cluster.mountpoint).wait_ready()
+    cycle()
+    before = descriptors()
+    for _ in range(4):
+        cycle()
+    acached.wait_for("the request is closed", lambda: descriptors() <= before,
+                     10)
+
+
+def stop_during_a_restart(cluster, installed, state, pattern, *more):
+    """Runs `acached stop` while the new binary is held up, in its first start
+    after the dry run whose arguments match `pattern`."""
+    dry, held, go = (os.path.join(cluster.dir, name)
+                     for name in ("dry", "held", "go"))
+    installed.install_script(f"""
+        [ ! -e {dry} ] || case "$*" in {pattern})
+            : > {held}
+            until [ -e {go} ]; do sleep 0.05; done;;
+        esac
+        : > {dry}
+        exec {cluster.program} "$@" """)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(cluster.run, "restart", state, check=False)
+        acached.wait_for("it is held up", lambda: os.path.exists(held), 60)
+        stop = pool.submit(cluster.run, "stop", state, *more, seconds=30)
+        concurrent.futures.wait([stop], 2)
+        write(go, b"")
+        stop.result()
+
+
+@long
+def test_a_stop_reaches_a_supervisor_that_is_being_replaced(cluster,
+                                                            installed):
+    (worker,), _ = cluster.start_writable_nodes(1, 0)
+    stop_during_a_restart(cluster, installed, worker.state, "--inherit=*")
+    worker.started.process.wait(60)
+
+
+@long
+def test_a_stop_during_a_restart_persists_if_asked_to(cluster, installed):
+    (worker,), _ = cluster.start_writable_nodes(1, 0)
+    mount = cluster.fuse_node("f", "-o", "writable,write_type=must_cache")
+    write(os.path.join(mount.mountpoint, "f"), b"only cached")
+    stop_during_a_restart(cluster, installed, worker.state, "*--child=*",
+                          "--persist")
+    assert content(os.path.join(cluster.storage, "f")) == b"only cached"
 
 
 @long

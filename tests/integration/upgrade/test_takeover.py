@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import subprocess
+import time
 
 import pytest
 
@@ -123,4 +124,27 @@ def test_a_worker_without_a_supervisor_is_taken_over(cluster):
         cluster.spawn(*worker.argv, "--takeover").wait_ready()
         assert worker.started.process.wait(60) == 0
     cluster.run("restart", worker.state)
+    cluster.stop()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_locks_outlast_the_takeover_of_a_slow_worker(cluster):
+    _, (other,) = cluster.start_writable_nodes(1, 1)
+    both = acached.Node(cluster, "both", None).start(
+        "worker,fuse", "-o", "writable")
+    (worker,) = (pid for pid in acached.descendants(both.started.pid)
+                 if "--child=worker" in acached.argv_of(pid))
+    with open(os.path.join(both.mountpoint, "lock"), "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            new = cluster.spawn(*both.argv, "--takeover")
+            time.sleep(8)  # twice as long as a lock lasts without renewal
+            assert is_locked(os.path.join(other.mountpoint, "lock"))
+        finally:
+            os.kill(worker, signal.SIGCONT)
+        new.wait_ready()
+        assert both.started.process.wait(60) == 0
+        assert is_locked(os.path.join(other.mountpoint, "lock"))
     cluster.stop()
