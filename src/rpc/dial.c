@@ -110,7 +110,7 @@ static void dial_consider(const struct dial *d, const struct dial_target *t,
 
 	socket_set_port(&ip, t->address.port);
 	for (unsigned i = 0; i < d->n_attempts; i++)
-		if (memcmp(&d->attempts[i].to.remote, &ip, sizeof(ip)) == 0)
+		if (ip_address_equal(&d->attempts[i].to.remote, &ip))
 			return;
 	failed_ms = dial_failed_ms(d, &ip);
 	if (d->n_attempts == ATTEMPTS_MAX ||
@@ -348,8 +348,7 @@ bool dialer_has_moved(struct dialer *d, const char *addresses, int fd,
 			continue;
 		answer = resolver_lookup(d->resolver, address.host, NULL);
 		for (unsigned i = 0; i < answer->n; i++)
-			if (memcmp(&answer->at[i], &remote, sizeof(remote)) ==
-			    0)
+			if (ip_address_equal(&answer->at[i], &remote))
 				return false;
 		has_others |= answer->n > 0;
 	}

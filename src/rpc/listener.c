@@ -127,7 +127,7 @@ static int listener_bind(struct listener_sockets *l, union ip_address ip)
 
 	socket_set_port(&ip, l->address.port);
 	for (unsigned i = 0; i < l->n; i++)
-		if (memcmp(&l->at[i].ip, &ip, sizeof(ip)) == 0)
+		if (ip_address_equal(&l->at[i].ip, &ip))
 			return 0;
 	fd = socket_listen_ip(&ip);
 	if (fd < 0)
@@ -163,7 +163,7 @@ static bool listener_answer_has(const struct resolver_answer *answer,
 {
 	socket_set_port(&ip, 0);
 	for (unsigned i = 0; i < answer->n; i++)
-		if (memcmp(&answer->at[i], &ip, sizeof(ip)) == 0)
+		if (ip_address_equal(&answer->at[i], &ip))
 			return true;
 	return false;
 }

@@ -42,6 +42,18 @@ struct resolver {
 	bool closed; /* the last thread frees the struct */
 };
 
+bool ip_address_equal(const union ip_address *a, const union ip_address *b)
+{
+	if (a->any.sa_family != b->any.sa_family)
+		return false;
+	if (a->any.sa_family == AF_INET)
+		return a->v4.sin_port == b->v4.sin_port &&
+		       a->v4.sin_addr.s_addr == b->v4.sin_addr.s_addr;
+	return a->v6.sin6_port == b->v6.sin6_port &&
+	       a->v6.sin6_scope_id == b->v6.sin6_scope_id &&
+	       IN6_ARE_ADDR_EQUAL(&a->v6.sin6_addr, &b->v6.sin6_addr);
+}
+
 /* ---- blocking queries ---- */
 
 static void resolver_answer_add(struct resolver_answer *a,
@@ -52,7 +64,7 @@ static void resolver_answer_add(struct resolver_answer *a,
 	memcpy(&ip, address,
 	       address->sa_family == AF_INET ? sizeof(ip.v4) : sizeof(ip.v6));
 	for (unsigned i = 0; i < a->n; i++)
-		if (memcmp(&a->at[i], &ip, sizeof(ip)) == 0)
+		if (ip_address_equal(&a->at[i], &ip))
 			return;
 	if (a->n < RESOLVER_IPS_MAX)
 		a->at[a->n++] = ip;

@@ -20,12 +20,14 @@
  * first. Loopback, link-local and container bridge addresses are left out. */
 #define RESOLVER_INTERFACES ""
 
-/* An IP address with a port.  Unused bytes are zero, so memcmp() compares. */
+/* An IP address with a port.  Unused bytes are zero. */
 union ip_address {
 	struct sockaddr_in6 v6;
 	struct sockaddr_in v4;
 	struct sockaddr any;
 };
+
+bool ip_address_equal(const union ip_address *a, const union ip_address *b);
 
 struct resolver_answer {
 	union ip_address at[RESOLVER_IPS_MAX]; /* with port 0 */
