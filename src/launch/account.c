@@ -343,7 +343,9 @@ static int account_prepare(const struct account *a, const struct config *c,
 	account_take_file(a, key);
 	free(key);
 	account_take_file(a, c->master_events_key_file);
-	account_take_file(a, c->api_webhdfs_keytab);
+	/* The host's own keytab has the keys of other services too. */
+	if (fnmatch("*/krb5.keytab", c->api_webhdfs_keytab, 0) != 0)
+		account_take_file(a, c->api_webhdfs_keytab);
 	return EXIT_SUCCESS;
 }
 

@@ -129,6 +129,16 @@ def test_links_and_files_of_others_beside_acacheds_keep_their_owner(sh):
     assert said.split() == ["acached", "acached", "root", "root"]
 
 
+def test_the_keytab_of_the_host_keeps_its_owner(sh):
+    said = sh("""
+        for name in http.keytab krb5.keytab; do
+            touch $name; chmod 600 $name
+            ACACHED_API_WEBHDFS_KEYTAB=$PWD/$name prepare worker
+            stat -c %U $name
+        done""")
+    assert said.split() == ["acached", "root"]
+
+
 def test_an_upgrade_does_not_turn_the_accounts_services_into_roots(sh):
     said = sh("""
         sed -e "s|@bindir@|$PWD|" -e '/^case /,$d' %s/services.in >functions
