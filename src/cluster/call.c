@@ -313,6 +313,13 @@ static void on_unavailable(struct cluster_call *call, int code)
 		start_limit(call);
 		wait_for_set(call, true);
 		return;
+	} else if (code == -ENXIO && !call->heard &&
+		   call->cluster->refresh_err.code == -ESTALE) {
+		/* Another worker has the address, and the masters belong to a
+		 * recreated cluster, so our worker will not come back. */
+		call->err = call->cluster->refresh_err;
+		finish(call, -ESTALE, NULL);
+		return;
 	} else {
 		note_worker_failure(call, code);
 	}

@@ -30,6 +30,8 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 	const struct err err = call->err;
 
 	c->refreshing = false;
+	c->refresh_err = err;
+	c->refresh_err.code = code;
 	if (!code)
 		apply_worker_set(c, reply);
 	peer_set_end_waits(&c->set, code, &err);

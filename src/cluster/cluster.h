@@ -56,7 +56,8 @@ struct cluster {
 	} timeouts[CLUSTER_HOME + 1];
 	bool refreshing; /* the request for the worker set is in flight */
 	struct cluster_call refresh_call;
-	struct timer recheck; /* runs while a worker is unreachable */
+	struct err refresh_err; /* of the last finished request; code 0: none */
+	struct timer recheck;   /* runs while a worker is unreachable */
 };
 
 /* Copies the options, including their strings. */
