@@ -331,7 +331,8 @@ def test_a_backing_file_is_never_written(two, opened):
     reader = opened(two.a("f"), os.O_RDONLY)
     with open(two.a("f"), "r+b") as f, mmap.mmap(f.fileno(), 0) as m:
         m[:3] = b"new"
-        assert get(two.a("f"))[:3] == b"new"
+        # Closing this descriptor could commit the mapping's changes.
+        assert os.read(opened(two.a("f"), os.O_RDONLY), 3) == b"new"
         assert get(two.b("f")) == data
         m.flush()
     assert os.pread(reader, MIB, 0) == data
