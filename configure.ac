@@ -33,7 +33,7 @@ PKG_CHECK_MODULES([MSGPACK], [msgpack-c >= 4.0], [], dnl its name from Debian 13
 ACACHED_NEED([RAFT], [raft >= 0.22], [libraft-dev (from bookworm-backports on Debian 12)])
 ACACHED_NEED([FUSE], [fuse3 >= 3.14], [libfuse3-dev])
 ACACHED_NEED([CURL], [libcurl >= 7.88], [libcurl4-openssl-dev])
-ACACHED_NEED([CRYPTO], [libcrypto >= 3.0], [libssl-dev])
+ACACHED_NEED([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0], [libssl-dev])
 ACACHED_NEED([EXPAT], [expat], [libexpat1-dev])
 ACACHED_NEED([GSSAPI], [krb5-gssapi >= 1.17], [libkrb5-dev])
 ACACHED_NEED([JANSSON], [jansson], [libjansson-dev])

@@ -25,6 +25,7 @@ BuildRequires:  pkgconfig(fuse3) >= 3.14
 BuildRequires:  pkgconfig(jansson)
 BuildRequires:  pkgconfig(krb5-gssapi) >= 1.17
 BuildRequires:  pkgconfig(libcrypto) >= 3.0
+BuildRequires:  pkgconfig(libssl) >= 3.0
 BuildRequires:  pkgconfig(libcurl) >= 7.88
 BuildRequires:  pkgconfig(libisal)
 BuildRequires:  pkgconfig(liblz4)

@@ -283,8 +283,9 @@ static void on_copied(struct cluster_call *call, int code,
 bool draft_add_replica(struct draft *d)
 {
 	const struct draft_location place = draft_location_now(d);
-	const struct draft_copy_request req = { d->s.ino,
-						location_to_wire(&place) };
+	const struct draft_copy_request req = {
+		.ino = d->s.ino, .from = location_to_wire(&place)
+	};
 
 	if (d->copy_target)
 		return true;

@@ -119,6 +119,7 @@ libmaster_a_SOURCES += %D%/serve/serve_admin.c
 libmaster_a_SOURCES += %D%/serve/serve_backup.c
 libmaster_a_SOURCES += %D%/serve/serve_check.c
 libmaster_a_SOURCES += %D%/serve/serve_checkpoint.c
+libmaster_a_SOURCES += %D%/serve/serve_credentials.c
 libmaster_a_SOURCES += %D%/serve/serve_entry.c
 libmaster_a_SOURCES += %D%/serve/serve_events.c
 libmaster_a_SOURCES += %D%/serve/serve_file.c

@@ -215,6 +215,11 @@ const struct rpc_peer *rpc_call_peer(const struct rpc_call *call)
 	return &call->session->conn.peer;
 }
 
+const struct principal *rpc_call_principal(const struct rpc_call *call)
+{
+	return call->session->conn.peer.principal;
+}
+
 uint64_t rpc_call_caller(const struct rpc_call *call)
 {
 	const struct rpc_session *s = call->session;

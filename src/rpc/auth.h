@@ -13,6 +13,9 @@
 
 #include "base/err.h"
 
+struct credential;
+struct principal;
+
 enum rpc_role { RPC_CLIENT = 1, RPC_MASTER, RPC_WORKER, RPC_FUSE };
 
 /* What an end says of itself.  The strings are the caller's and live as long as
@@ -34,6 +37,8 @@ struct rpc_identity {
 	/* Tells this master or worker from the others at any address, and is
 	 * the same after a restart.  0: unknown, as in release 0.2.0. */
 	uint64_t node;
+	/* For TLS (security/credential.h).  NULL: only the key is proved. */
+	struct credential *credential;
 };
 
 /* What is known of the other end after the handshake. */
@@ -47,5 +52,6 @@ struct rpc_peer {
 	uint32_t lanes;      /* as in its identity */
 	uint64_t session;    /* the same */
 	uint64_t node;       /* the same */
+	const struct principal *principal; /* lives as long as the connection */
 	char address[128];
 };

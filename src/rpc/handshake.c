@@ -193,6 +193,7 @@ static void become_ready(struct conn *c)
 		transport->confirm(c->connection);
 	c->phase = CONN_READY;
 	c->peer.has_key = true; /* or is trusted as its holder */
+	c->peer.principal = &principal_admin;
 	if (c->me->joined && !is_known(c->me->joined))
 		memcpy(c->me->joined, c->peer.cluster, 16);
 	loop_timer_stop(&c->timer);

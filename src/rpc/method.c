@@ -1,5 +1,9 @@
 #include "rpc/method.h"
 
+#include <errno.h>
+
+#include "wire/call_access.h"
+
 /* The tables know messages as void; C wants the functions to agree. */
 #define CALL_FUNCTIONS(number, name, req, rep)                                 \
 	static void encode_##name##_request(const void *m,                     \
@@ -41,6 +45,7 @@ WORKER_NOTICES(NOTICE_FUNCTION)
 	[at] = {                                               \
 		.name = #call,                                 \
 		.number = (num),                               \
+		.access = CALL_ACCESS_##call,                  \
 		.request_size = sizeof(struct call##_request), \
 		.reply_size = sizeof(struct call##_reply),     \
 		.encode_request = encode_##call##_request,     \
@@ -86,3 +91,32 @@ union any_notice {
 
 const size_t rpc_reply_max = sizeof(union any_reply);
 const size_t rpc_notice_max = sizeof(union any_notice);
+
+static unsigned access_of(const struct principal *p)
+{
+	switch (p->role) {
+	case PRINCIPAL_WORKER:
+		return BY_WORKER;
+	case PRINCIPAL_CLIENT:
+	case PRINCIPAL_USER:
+		return p->read_only ? BY_READER : BY_READER | BY_WRITER;
+	case PRINCIPAL_ENROLLING:
+		return BY_ENROLLING;
+	}
+	return 0;
+}
+
+int rpc_method_permit(const struct rpc_method *method,
+		      const struct principal *caller, struct err *err)
+{
+	const unsigned access = access_of(caller);
+
+	if (caller->role == PRINCIPAL_ADMIN || method->access & access)
+		return 0;
+	if (access & BY_READER && method->access & BY_WRITER)
+		return err_set(err, -EROFS, "the credential is read-only");
+	return err_set(
+		err, -EACCES,
+		"the role %s may not make the call %s: use the cluster key",
+		principal_role_name(caller->role), method->name);
+}

@@ -11,6 +11,7 @@
 struct rpc_method {
 	const char *name; /* NULL: no such call */
 	unsigned number;
+	unsigned access; /* who may make it: wire/call_access.h */
 	size_t request_size, reply_size;
 	void (*encode_request)(const void *m, msgpack_packer *out);
 	int (*decode_request)(void *m, const void *buf, size_t len,
@@ -19,6 +20,12 @@ struct rpc_method {
 	int (*decode_reply)(void *m, const void *buf, size_t len,
 			    msgpack_zone *zone, struct err *err);
 };
+
+/* Fails with -EACCES, or with -EROFS if the principal is only read-only, unless
+ * wire/call_access.h lets it make the call. */
+int rpc_method_permit(const struct rpc_method *method,
+		      const struct principal *caller,
+		      struct err *err) MUST_CHECK;
 
 /* The same of a notice. */
 struct rpc_notice {

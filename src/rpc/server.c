@@ -254,6 +254,11 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 			 service->name, f->e.number);
 		return 0;
 	}
+	rv = rpc_method_permit(method, s->conn.peer.principal, err);
+	if (rv) {
+		rpc_fail_err(call, rv, err);
+		return 0;
+	}
 	if (s->server->draining || s->server->telling) {
 		rpc_fail(call, -ESHUTDOWN, "the %s is shutting down",
 			 service->name);

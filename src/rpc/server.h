@@ -113,6 +113,8 @@ void rpc_call_is_bulk(struct rpc_call *call, size_t bytes);
 /* Tells clients apart; all connections of one have the same number. */
 uint64_t rpc_call_caller(const struct rpc_call *call);
 const struct rpc_peer *rpc_call_peer(const struct rpc_call *call);
+/* Never NULL; valid until the call is answered. */
+const struct principal *rpc_call_principal(const struct rpc_call *call);
 struct rpc_session *rpc_call_session(const struct rpc_call *call);
 /* Tells the sessions of a server apart, also when one is gone. */
 uint64_t rpc_session_number(const struct rpc_session *s);

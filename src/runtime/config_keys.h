@@ -17,6 +17,31 @@
 	  "File with the secret key that all processes of a cluster use to "   \
 	  "authenticate each other. If empty, cluster.key in the state "       \
 	  "directory, which the first start creates.")                         \
+	K("cluster.token-file", path, cluster_token_file, "",                  \
+	  "an absolute path",                                                  \
+	  "File with a join token, which a worker or client uses instead "     \
+	  "of the cluster key. See acached admin token.")                      \
+	K("cluster.user-key-file", path, cluster_user_key_file, "",            \
+	  "an absolute path",                                                  \
+	  "File with a user's access key and secret key, which a client "      \
+	  "uses instead of the cluster key. See acached admin user.")          \
+	K("cluster.ca-cert-file", path, cluster_ca_cert_file, "",              \
+	  "an absolute path",                                                  \
+	  "PEM file with the certificate of your own CA, for hosts that "      \
+	  "have the cluster key. If empty, the CA is derived from the "        \
+	  "cluster key.")                                                      \
+	K("cluster.ca-key-file", path, cluster_ca_key_file, "",                \
+	  "an absolute path",                                                  \
+	  "PEM file with the private key for cluster.ca-cert-file.")           \
+	K("cluster.credential-life", duration, cluster_credential_life, "24h", \
+	  "a duration such as 30m or 24h",                                     \
+	  "How long the certificates of token holders and users are "          \
+	  "valid. They are renewed automatically. Set this key on the "        \
+	  "masters.")                                                          \
+	K("cluster.credential-grace", duration, cluster_credential_grace,      \
+	  "72h", "a duration such as 30m or 24h",                              \
+	  "How long an expired certificate is still accepted while no "        \
+	  "master can renew it. Set this key on the masters.")                 \
 	K("master.listen", endpoints, master_listen, "", "HOST:PORT, ...",     \
 	  "TCP addresses on which the master listens, in addition to its "     \
 	  "Unix socket. The port defaults to 7000. 0.0.0.0 means all IPv4 "    \
@@ -67,6 +92,11 @@
 	  "listen "                                                            \
 	  "port. If empty, the addresses in worker.listen; for 0.0.0.0 or "    \
 	  "[::], the host's name and IP addresses.")                           \
+	K("worker.encrypt-contents", choice, worker_encrypt_contents, "on",    \
+	  "on, off",                                                           \
+	  "Whether the worker encrypts the file contents that it sends to "    \
+	  "readers. off saves CPU time on a trusted network. Metadata, "       \
+	  "credentials and written data are always encrypted.")                \
 	K("worker.dirs", dirs, worker_dirs, "",                                \
 	  "/PATH=SIZE[:TIER], ... (SIZE in K, M, G, T or % of the disk; "      \
 	  "TIER memory, ssd or hdd)",                                          \
@@ -193,11 +223,20 @@
 	  "a price in dollars, such as 0.09",                                  \
 	  "Price of reading one GB from a storage, for the cost estimate in "  \
 	  "the web UI. S3 does not charge for transfers within a region.")     \
+	K("http.cert-file", path, http_cert_file, "", "an absolute path",      \
+	  "PEM file with the certificate chain for HTTPS. If set, the "        \
+	  "gateways, the web UI and the metrics listeners use HTTPS. It "      \
+	  "is reloaded when it changes.")                                      \
+	K("http.key-file", path, http_key_file, "", "an absolute path",        \
+	  "PEM file with the private key for http.cert-file.")                 \
 	K("audit.level", choice, audit_level, "changes", "none, changes, all", \
 	  "Which events the audit logs record. changes records "               \
 	  "administrative operations, and HTTP requests that change "          \
 	  "something or are refused. all also records reads over HTTP and "    \
 	  "every change of the namespace.")                                    \
+	K("audit.opens", choice, audit_opens, "off", "on, off",                \
+	  "Whether a mountpoint records each open of a file in its audit "     \
+	  "log.")                                                              \
 	K("audit.dir", path, audit_dir, "", "an absolute path",                \
 	  "Directory for the audit logs of this node. If empty, the "          \
 	  "subdirectory audit of the state directory.")                        \
@@ -222,6 +261,9 @@
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
 	  "Block size of a new cluster. It is recorded in the journal and "    \
 	  "cannot be changed later.")                                          \
+	K("debug.core-dumps", choice, debug_core_dumps, "off", "on, off",      \
+	  "Whether a crash may write the process's memory to a core dump. "    \
+	  "That memory contains secrets.")                                     \
 	K("log.level", choice, log_level, "info", "error, warn, info, debug",  \
 	  "Lowest severity of the messages that are logged.")                  \
 	K("log.format", choice, log_format, "logfmt", "logfmt, json",          \

@@ -16,6 +16,7 @@
  * - `ctime_ns`: 0 means that it equals `mtime_ns`.
  * - `other_names`: the number of other hard links.  All names of a file have
  *   the same `id` and `ino`.
+ * - `ticket`: lets a restricted caller read this version from workers, or is 0.
  */
 #define ATTR(F)             \
 	F(u64, id)          \
@@ -30,7 +31,8 @@
 	F(u64, ctime_ns)    \
 	F(u32, persistence) \
 	F(u32, flags)       \
-	F(u32, other_names)
+	F(u32, other_names) \
+	F(u64, ticket)
 
 /* A statistic that `admin report` shows under `name`. */
 #define NAMED_NUMBER(F) \

@@ -43,6 +43,8 @@ enum edit_kind {
 	F(u64, dir)    \
 	F(bytes, version)
 
+#define DRAFT_OF_BASE UINT64_MAX
+
 #define DRAFT_CALL_BYTES (768 << 10) /* limit for all edits of one call */
 
 /*
@@ -75,7 +77,8 @@ enum edit_kind {
 	F(u64, first)          \
 	F(edit_array, edits)   \
 	F(bool, seal)          \
-	F(bool, may_spill)
+	F(bool, may_spill)     \
+	F(u64_array, tickets)
 #define DRAFT_WRITE_REPLY(F) \
 	F(u64, mark)         \
 	F(u64, length)       \
@@ -110,7 +113,7 @@ enum edit_kind {
 /* Replicates a draft.  The worker fetches the content as of edit `from.mark`
  * from one of `from.workers`, and syncs it under the same draft id and sequence
  * number.  More edits may follow. */
-#define DRAFT_COPY_REQUEST(F) F(u64, ino) F(staged, from)
+#define DRAFT_COPY_REQUEST(F) F(u64, ino) F(staged, from) F(u64_array, tickets)
 #define DRAFT_COPY_REPLY(F)   F(u64, length)
 
 /* A worker asks the leader where to spill the file `ino`.  The reply names the

@@ -127,13 +127,15 @@ enum attr_given {
  * - `staged`: the draft of the current version, if that is unpersisted.
  * - `quota`: the maximum length of the file, or 0 for no limit.
  * - `upgraded`: the masters honor enum commit_flags.
+ * - `ticket`: lets a restricted caller create drafts of the file, or is 0.
  */
 #define WRITE_PLAN(F)     \
 	F(u32, type)      \
 	F(u32, durable)   \
 	F(staged, staged) \
 	F(u64, quota)     \
-	F(bool, upgraded)
+	F(bool, upgraded) \
+	F(u64, ticket)
 
 /*
  * The invalidations that a command has caused, in the same form as in
@@ -209,7 +211,8 @@ enum attr_given {
 	F(u64, session)   \
 	F(bool, confirms) \
 	F(u32, type)      \
-	F(u64, only)
+	F(u64, only)      \
+	F(u32, caller)
 #define RENAME_REPLY(F)     \
 	F(u64, id)          \
 	F(applied, applied) \
@@ -245,7 +248,8 @@ enum attr_given {
 	F(u32, what)        \
 	F(bool, cache_only) \
 	F(u64, session)     \
-	F(u64, only)
+	F(u64, only)        \
+	F(u32, caller)
 #define REMOVE_REPLY(F) \
 	F(u64, id)      \
 	F(applied, applied)
@@ -259,7 +263,8 @@ enum attr_given {
 	F(u32, uid)         \
 	F(u32, gid)         \
 	F(u64, mtime_ns)    \
-	F(u64, session)
+	F(u64, session)     \
+	F(u32, caller)
 #define SET_ATTR_REPLY(F) \
 	F(attr, attr)     \
 	F(applied, applied)
@@ -309,7 +314,8 @@ enum xattr_how { XATTR_ALWAYS, XATTR_IF_NEW, XATTR_IF_EXISTS, XATTR_REMOVE };
 	F(u64, session)      \
 	F(path_at, at)       \
 	F(xattr, xattr)      \
-	F(u32, how)
+	F(u32, how)          \
+	F(u32, caller)
 #define SET_XATTR_REPLY(F) F(attr, attr) F(applied, applied)
 
 /* Returns all extended attributes of an entry. */

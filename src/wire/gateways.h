@@ -32,7 +32,9 @@
 	F(str, host)             \
 	F(str, socket)           \
 	F(str_array, ips)        \
-	F(u32, worker)
+	F(u32, worker)           \
+	F(bool, https)           \
+	F(str, name)
 #define ANNOUNCE_FACE_REPLY(F) F(u32, worker)
 
 /*
@@ -47,8 +49,11 @@
 	F(u64, offset)         \
 	F(str, client)         \
 	F(str, host)           \
-	F(u32, worker)
-#define CHOOSE_FACE_REPLY(F) F(str, address)
+	F(u32, worker)         \
+	F(bool, https)
+#define CHOOSE_FACE_REPLY(F) \
+	F(str, address)      \
+	F(bool, https)
 
 /* A worker that has a block or will cache it.  `ip` is the numeric address at
  * which other hosts reach it, or empty if there is none. */

@@ -16,6 +16,8 @@
  * - `prove`: asks the peer to prove that it has the cluster key.
  * - `lz4`: reply bodies may be compressed (wire/compressed.h).
  * - `lanes`, `session`, `node`: see struct rpc_identity.
+ * - `tls`: the sender supports TLS.
+ * - `clear_payloads`: payloads of replies may travel outside TLS.
  */
 #define HELLO(F)          \
 	F(u32, version)   \
@@ -27,7 +29,9 @@
 	F(bool, lz4)      \
 	F(u32, lanes)     \
 	F(u64, session)   \
-	F(u64, node)
+	F(u64, node)      \
+	F(bool, tls)      \
+	F(bool, clear_payloads)
 
 /* Proves possession of the cluster key.  `mac` is an HMAC-SHA-256 with the key
  * derived for "handshake".  It covers the sender's side ("client" or "server")

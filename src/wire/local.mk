@@ -31,4 +31,7 @@ libwire_a_SOURCES += %D%/mounts.h
 libwire_a_SOURCES += %D%/policies.h
 libwire_a_SOURCES += %D%/registration.h
 libwire_a_SOURCES += %D%/statistics.h
+libwire_a_SOURCES += %D%/security.c %D%/security.h
+libwire_a_SOURCES += %D%/call_access.h
+libwire_a_SOURCES += %D%/tokens.h
 libwire_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(LZ4_CFLAGS)

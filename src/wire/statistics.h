@@ -15,14 +15,20 @@
  * - `entries`: the number of entries that it has visited.
  * - `unlisted`: the directories that may have unknown entries.
  */
-#define USAGE_STEP(F)        \
-	F(u64, root)         \
-	F(bytes, cursor)     \
-	F(u64, files)        \
-	F(u64, bytes)        \
-	F(u64, cached_bytes) \
-	F(u64, entries)      \
-	F(u64, unlisted)
+#define USAGE_STEP(F)             \
+	F(u64, root)              \
+	F(bytes, cursor)          \
+	F(u64, files)             \
+	F(u64, bytes)             \
+	F(u64, cached_bytes)      \
+	F(u64, entries)           \
+	F(u64, unlisted)          \
+	F(u64, unpersisted_files) \
+	F(u64, unpersisted_bytes) \
+	F(u32, uid)               \
+	F(u32, gid)               \
+	F(u32_array, groups)      \
+	F(bool, denied)
 
 /*
  * Continues up to USAGE_WALKS_MAX walks, for about 2 ms in total.  The reply

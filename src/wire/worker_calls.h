@@ -22,7 +22,8 @@
 #define OPEN_REQUEST(F) \
 	F(u64, id)      \
 	F(bool, grant)  \
-	F(bool, again)
+	F(bool, again)  \
+	F(u64_array, tickets)
 #define OPEN_REPLY(F)     \
 	F(u64, length)    \
 	F(bool, granted)  \
@@ -68,7 +69,8 @@
 	F(u32, asker)      \
 	F(u32, range)      \
 	F(bool, sent)      \
-	F(bool, checks)
+	F(bool, checks)    \
+	F(u64_array, tickets)
 #define READ_REPLY(F)        \
 	F(u32, source)       \
 	F(u32_array, copies) \
@@ -88,18 +90,23 @@
  *   client repeats this every 3 s, because a worker retains the data of a
  *   replaced version for only 30 s.
  */
-#define RELEASE_REQUEST(F)   \
-	F(u64_array, ids)    \
-	F(u64_array, opened) \
-	F(u64_array, in_use)
-#define RELEASE_REPLY(F) F(u32, released)
+#define RELEASE_REQUEST(F)    \
+	F(u64_array, ids)     \
+	F(u64_array, opened)  \
+	F(u64_array, in_use)  \
+	F(u64_array, writing) \
+	F(u64_array, tickets)
+#define RELEASE_REPLY(F) \
+	F(u32, released) \
+	F(ticket_array, tickets)
 
 /* Lists the obsolete file versions that the worker will drop unless a client
  * reports them as `in_use` (see `release`).  It is for clients that use too
  * many files to report them all.  `from` is 0, or `next` from the previous
  * reply.  One pass over the pages may miss some versions. */
-#define STALE_REQUEST(F) F(u64, from) F(u64_array, in_use)
-#define STALE_REPLY(F)   F(u64_array, ids) F(u64, next) F(bool, more)
+#define STALE_REQUEST(F) F(u64, from) F(u64_array, in_use) F(u64_array, tickets)
+#define STALE_REPLY(F) \
+	F(u64_array, ids) F(u64, next) F(bool, more) F(ticket_array, tickets)
 
 /*
  * Caches the blocks of a file that are placed on this worker.  The worker
@@ -151,7 +158,8 @@
  */
 #define EXPLAIN_REQUEST(F) \
 	F(u64, id)         \
-	F(bool, verify)
+	F(bool, verify)    \
+	F(u64_array, tickets)
 #define EXPLAIN_REPLY(F)     \
 	F(u64, length)       \
 	F(u64, present)      \
@@ -283,7 +291,8 @@
 	F(u64, len)            \
 	F(u64, epoch)          \
 	F(u64, stream_at)      \
-	F(u64, window)
+	F(u64, window)         \
+	F(u64_array, tickets)
 #define FETCH_AHEAD_REPLY(F) \
 	F(bool, cached)      \
 	F(bool, fetched)

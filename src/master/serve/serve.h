@@ -57,6 +57,14 @@ void serve_set_user(void *role, struct rpc_call *call, const void *request);
 void serve_set_token(void *role, struct rpc_call *call, const void *request);
 void serve_token(void *role, struct rpc_call *call, const void *request);
 
+void serve_trust(void *role, struct rpc_call *call, const void *request);
+void serve_enroll(void *role, struct rpc_call *call, const void *request);
+void serve_create_token(void *role, struct rpc_call *call, const void *request);
+void serve_subjects(void *role, struct rpc_call *call, const void *request);
+void serve_revoke(void *role, struct rpc_call *call, const void *request);
+void serve_tls_policy(void *role, struct rpc_call *call, const void *request);
+void serve_tickets(void *role, struct rpc_call *call, const void *request);
+
 void serve_register_worker(void *role, struct rpc_call *call, const void *req);
 void serve_heartbeat(void *role, struct rpc_call *call, const void *req);
 void serve_workers(void *role, struct rpc_call *call, const void *req);

@@ -184,7 +184,7 @@ static void a_base_draft_may_be_on_any_worker(void **s ATTR_UNUSED)
 static int copy(unsigned node, uint64_t draft, uint64_t mark)
 {
 	const struct draft_copy_request req = {
-		7, { draft, mark, { second_worker, 1 } }
+		.ino = 7, .from = { draft, mark, { second_worker, 1 } }
 	};
 	struct draft_copy_reply reply;
 

@@ -1,0 +1,111 @@
+/*
+ * One process's credential: its private key and certificate, and the trust
+ * state by which it verifies its peers.
+ *
+ * A credential changes in place when it is renewed or the trust state changes.
+ * All functions are thread-safe.  It must outlive the connections that use it.
+ */
+#pragma once
+
+#include "runtime/secret.h"
+#include "wire/messages.h"
+
+#define CREDENTIAL_PUBLIC_KEY_LEN 32
+#define CREDENTIAL_PSK_NAME_MAX   160
+#define CREDENTIAL_TICKET_KEYS    4
+
+struct credential;
+struct ssl_st; /* SSL, in OpenSSL */
+
+/* For a holder of the cluster key, which issues its own certificate.  The CA
+ * files are NULL or empty for the CA that is derived from the key. */
+int credential_from_key(struct credential **out,
+			const uint8_t key[SECRET_KEY_LEN],
+			const char *ca_cert_file, const char *ca_key_file,
+			struct err *err) MUST_CHECK;
+/* With a new private key, and no certificate until credential_install(). */
+struct credential *credential_new(void);
+/* For a client that authenticates by a pre-shared key, only to enroll. */
+struct credential *credential_from_psk(const char *name,
+				       const uint8_t psk[SECRET_KEY_LEN]);
+void credential_free(struct credential *c);
+
+/* Enrolling. */
+
+void credential_public_key(struct credential *c,
+			   uint8_t out[CREDENTIAL_PUBLIC_KEY_LEN]);
+/* Takes the certificate and the trust state. */
+int credential_install(struct credential *c, const struct enroll_reply *reply,
+		       struct err *err) MUST_CHECK;
+/* The time until the certificate should be renewed: 0 if that is overdue or
+ * there is none, and UINT64_MAX for a holder of the cluster key. */
+uint64_t credential_renew_in_ms(struct credential *c);
+/* Serializes the private key, the certificate and the trust state, for a state
+ * directory.  Wipe and free the result. */
+void *credential_export(struct credential *c, size_t *len);
+int credential_import(struct credential *c, const void *bytes, size_t len,
+		      struct err *err) MUST_CHECK;
+
+/* Issuing, for a holder of the cluster key.  Results are allocated in `zone`.
+ */
+
+int credential_issue(struct credential *c, const struct principal *p,
+		     schema_bytes public_key, uint64_t life_ms,
+		     msgpack_zone *zone, schema_bytes_array *chain,
+		     struct err *err) MUST_CHECK;
+/* Fills `authorities` and `ticket_keys`. */
+void credential_describe_trust(struct credential *c, msgpack_zone *zone,
+			       struct trust_state *out);
+
+/* Makes a master accept pre-shared keys.  `find` runs on the connection's loop.
+ * It returns false for an unknown name.  Otherwise it sets `psk`, and the
+ * enrolling principal `p`, with strings in `zone`.  It also sets `refusal` if
+ * the peer must be refused once it has proved the key. */
+typedef bool (*credential_psk_fn)(void *owner, const char *name,
+				  uint8_t psk[SECRET_KEY_LEN],
+				  struct principal *p, msgpack_zone *zone,
+				  struct err *refusal);
+void credential_accept_psk(struct credential *c, credential_psk_fn find,
+			   void *owner);
+
+/* The trust state. */
+
+void credential_set_trust(struct credential *c, const struct trust_state *t);
+uint64_t credential_trust_version(struct credential *c); /* 0: none yet */
+/* Expired certificates get their grace period only while this is false. */
+void credential_set_leader_reachable(struct credential *c, bool reachable);
+bool credential_requires_tls(struct credential *c);
+/* Copies the ticket keys, the one for new tickets first.  Returns how many. */
+size_t credential_ticket_keys(
+	struct credential *c,
+	uint8_t out[CREDENTIAL_TICKET_KEYS][SECRET_KEY_LEN]);
+/* Increases whenever a peer that was accepted may no longer be, and whenever
+ * the ticket keys change.  Costs one atomic load. */
+uint64_t credential_generation(struct credential *c);
+
+/* Connections, for rpc/. */
+
+/* An authenticated peer. */
+struct credential_peer;
+
+/* Makes a TLS 1.3 session that has no BIO yet.  Fails with -EAGAIN while the
+ * credential has no certificate. */
+int credential_start_tls(struct credential *c, bool server, struct ssl_st **out,
+			 struct err *err) MUST_CHECK;
+/* Verifies the peer after the TLS handshake, which itself accepts any
+ * certificate so that the peer can be told why it is refused.  No application
+ * data may be sent or used before this succeeds, except that refusal. */
+int credential_verify_peer(struct credential *c, struct ssl_st *ssl,
+			   struct credential_peer **out,
+			   struct err *err) MUST_CHECK;
+/* Explains why a TLS handshake has failed. */
+int credential_explain_failure(struct credential *c, struct ssl_st *ssl,
+			       struct err *err);
+/* Whether the peer is still allowed.  Call it when the generation changes. */
+int credential_recheck_peer(struct credential *c,
+			    const struct credential_peer *peer,
+			    struct err *err) MUST_CHECK;
+/* Valid as long as the peer. */
+const struct principal *credential_peer_principal(
+	const struct credential_peer *peer);
+void credential_peer_free(struct credential_peer *peer);

@@ -1,0 +1,31 @@
+/*
+ * The text form of join tokens, and the pre-shared keys with which tokens and
+ * users enroll.
+ */
+#pragma once
+
+#include "security/credential.h"
+
+#define JOIN_TOKEN_MASTERS_MAX 1024
+
+struct join_token {
+	uint8_t cluster[16];
+	uint64_t id;
+	uint8_t secret[SECRET_KEY_LEN];
+	char masters[JOIN_TOKEN_MASTERS_MAX]; /* comma-separated addresses */
+};
+
+/* Returns one word that needs no quoting in a shell, YAML or fstab.  Wipe and
+ * free it. */
+char *join_token_format(const struct join_token *t);
+/* Ignores white space and a byte order mark.  `err` never has the secret. */
+int join_token_parse(struct join_token *out, const char *text, size_t len,
+		     struct err *err) MUST_CHECK;
+
+/* Return the name and the key for credential_from_psk(). */
+void join_token_psk(const struct join_token *t,
+		    char name[CREDENTIAL_PSK_NAME_MAX],
+		    uint8_t psk[SECRET_KEY_LEN]);
+void user_key_psk(const char *access_key, const char *secret_key,
+		  char name[CREDENTIAL_PSK_NAME_MAX],
+		  uint8_t psk[SECRET_KEY_LEN]);

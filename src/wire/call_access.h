@@ -1,0 +1,145 @@
+/*
+ * The roles that may make each call.  An administrator may make all of them.
+ *
+ * rpc/server.c checks this table before it decodes a request.  A call that has
+ * no row here does not compile.
+ */
+
+#pragma once
+
+enum {
+	BY_ADMIN_ONLY = 0,
+	BY_WORKER = 1,
+	BY_READER = 2, /* any client or user */
+	BY_WRITER = 4, /* a client or user that is not read-only */
+	BY_ENROLLING = 8,
+	BY_ANYONE = BY_WORKER | BY_READER | BY_ENROLLING,
+};
+
+/* Calls to a master that administer the cluster. */
+#define CALL_ACCESS_mount         BY_ADMIN_ONLY
+#define CALL_ACCESS_unmount       BY_ADMIN_ONLY
+#define CALL_ACCESS_update_mount  BY_ADMIN_ONLY
+#define CALL_ACCESS_probe         BY_ADMIN_ONLY
+#define CALL_ACCESS_report        BY_ADMIN_ONLY
+#define CALL_ACCESS_journal_dump  BY_ADMIN_ONLY
+#define CALL_ACCESS_fsck_tree     BY_ADMIN_ONLY
+#define CALL_ACCESS_holdings      BY_ADMIN_ONLY
+#define CALL_ACCESS_join          BY_ADMIN_ONLY
+#define CALL_ACCESS_remove_member BY_ADMIN_ONLY
+#define CALL_ACCESS_hand_over     BY_ADMIN_ONLY
+#define CALL_ACCESS_backup        BY_ADMIN_ONLY
+#define CALL_ACCESS_digest        BY_ADMIN_ONLY
+#define CALL_ACCESS_compare       BY_ADMIN_ONLY
+#define CALL_ACCESS_set_rule      BY_ADMIN_ONLY
+#define CALL_ACCESS_look_at       BY_ADMIN_ONLY
+#define CALL_ACCESS_decommission  BY_ADMIN_ONLY
+#define CALL_ACCESS_replication   BY_ADMIN_ONLY
+#define CALL_ACCESS_upgrade       BY_ADMIN_ONLY
+#define CALL_ACCESS_activity      BY_ADMIN_ONLY
+#define CALL_ACCESS_users         BY_ADMIN_ONLY
+#define CALL_ACCESS_set_user      BY_ADMIN_ONLY
+#define CALL_ACCESS_set_token     BY_ADMIN_ONLY
+#define CALL_ACCESS_token         BY_ADMIN_ONLY
+#define CALL_ACCESS_announce_face BY_ADMIN_ONLY
+#define CALL_ACCESS_choose_face   BY_ADMIN_ONLY
+#define CALL_ACCESS_create_token  BY_ADMIN_ONLY
+#define CALL_ACCESS_subjects      BY_ADMIN_ONLY
+#define CALL_ACCESS_revoke        BY_ADMIN_ONLY
+#define CALL_ACCESS_tls_policy    BY_ADMIN_ONLY
+#define CALL_ACCESS_raft          BY_ADMIN_ONLY
+#define CALL_ACCESS_checkpoint    BY_ADMIN_ONLY
+#define CALL_ACCESS_check         BY_ADMIN_ONLY
+
+/* Calls by which a process finds the cluster and gets its credential. */
+#define CALL_ACCESS_leader  BY_ANYONE
+#define CALL_ACCESS_quorum  BY_ANYONE
+#define CALL_ACCESS_enroll  BY_ANYONE
+#define CALL_ACCESS_trust   (BY_WORKER | BY_READER)
+#define CALL_ACCESS_workers (BY_WORKER | BY_READER)
+
+/* Calls to a master by workers. */
+#define CALL_ACCESS_register_worker BY_WORKER
+#define CALL_ACCESS_heartbeat       BY_WORKER
+#define CALL_ACCESS_holds           BY_WORKER
+#define CALL_ACCESS_file            BY_WORKER
+#define CALL_ACCESS_suspect         BY_WORKER
+#define CALL_ACCESS_permit          BY_WORKER
+#define CALL_ACCESS_moved           BY_WORKER
+#define CALL_ACCESS_flush_worker    BY_WORKER
+#define CALL_ACCESS_keep            BY_WORKER
+#define CALL_ACCESS_draft_mounts    BY_WORKER
+#define CALL_ACCESS_spill_place     BY_WORKER
+#define CALL_ACCESS_spill_state     BY_WORKER
+#define CALL_ACCESS_mounts          BY_WORKER
+
+/* Calls to a master by clients and users.  The master also checks their
+ * access to each path and id. */
+#define CALL_ACCESS_lookup      BY_ADMIN_ONLY
+#define CALL_ACCESS_getattr     BY_ADMIN_ONLY
+#define CALL_ACCESS_stat        BY_ADMIN_ONLY
+#define CALL_ACCESS_list        BY_ADMIN_ONLY
+#define CALL_ACCESS_paths       BY_ADMIN_ONLY
+#define CALL_ACCESS_renew       BY_ADMIN_ONLY
+#define CALL_ACCESS_xattrs      BY_ADMIN_ONLY
+#define CALL_ACCESS_space       BY_ADMIN_ONLY
+#define CALL_ACCESS_usage       BY_ADMIN_ONLY
+#define CALL_ACCESS_unstored    BY_ADMIN_ONLY
+#define CALL_ACCESS_block_hosts BY_ADMIN_ONLY
+#define CALL_ACCESS_tickets     BY_ADMIN_ONLY
+#define CALL_ACCESS_renew_locks BY_ADMIN_ONLY
+#define CALL_ACCESS_set_locks   BY_ADMIN_ONLY
+#define CALL_ACCESS_test_lock   BY_ADMIN_ONLY
+#define CALL_ACCESS_submit_job  BY_ADMIN_ONLY
+#define CALL_ACCESS_jobs        BY_ADMIN_ONLY
+#define CALL_ACCESS_cancel_job  BY_ADMIN_ONLY
+#define CALL_ACCESS_job_found   BY_ADMIN_ONLY
+#define CALL_ACCESS_free        BY_ADMIN_ONLY
+#define CALL_ACCESS_create      BY_ADMIN_ONLY
+#define CALL_ACCESS_rename      BY_ADMIN_ONLY
+#define CALL_ACCESS_rename_if   BY_ADMIN_ONLY
+#define CALL_ACCESS_link        BY_ADMIN_ONLY
+#define CALL_ACCESS_remove      BY_ADMIN_ONLY
+#define CALL_ACCESS_set_attr    BY_ADMIN_ONLY
+#define CALL_ACCESS_set_xattr   BY_ADMIN_ONLY
+#define CALL_ACCESS_plan_write  BY_ADMIN_ONLY
+#define CALL_ACCESS_commit      BY_ADMIN_ONLY
+#define CALL_ACCESS_persist     BY_ADMIN_ONLY
+
+/* Calls to a worker by masters and administrators. */
+#define CALL_ACCESS_load           BY_ADMIN_ONLY
+#define CALL_ACCESS_drop           BY_ADMIN_ONLY
+#define CALL_ACCESS_worker_report  BY_ADMIN_ONLY
+#define CALL_ACCESS_scrub          BY_ADMIN_ONLY
+#define CALL_ACCESS_fsck_store     BY_ADMIN_ONLY
+#define CALL_ACCESS_busiest        BY_ADMIN_ONLY
+#define CALL_ACCESS_heed           BY_ADMIN_ONLY
+#define CALL_ACCESS_worker_probe   BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out      BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out_if   BY_ADMIN_ONLY
+#define CALL_ACCESS_drafts_spare   BY_ADMIN_ONLY
+#define CALL_ACCESS_drafts_lacking BY_ADMIN_ONLY
+#define CALL_ACCESS_readers        BY_ADMIN_ONLY
+
+/* Calls to a worker by other workers, clients and users.  The worker also
+ * checks the tickets of clients and users. */
+#define CALL_ACCESS_open        BY_WORKER
+#define CALL_ACCESS_read        BY_WORKER
+#define CALL_ACCESS_known_set   BY_WORKER
+#define CALL_ACCESS_fetch_ahead BY_WORKER
+#define CALL_ACCESS_copy        BY_WORKER
+#define CALL_ACCESS_busy        BY_WORKER
+#define CALL_ACCESS_draft_read  BY_WORKER
+#define CALL_ACCESS_release     BY_ADMIN_ONLY
+#define CALL_ACCESS_explain     BY_ADMIN_ONLY
+#define CALL_ACCESS_stale       BY_ADMIN_ONLY
+#define CALL_ACCESS_draft_write BY_ADMIN_ONLY
+#define CALL_ACCESS_draft_edits BY_ADMIN_ONLY
+#define CALL_ACCESS_draft_use   BY_ADMIN_ONLY
+#define CALL_ACCESS_draft_copy  BY_ADMIN_ONLY
+
+/* Calls to any process. */
+#define CALL_ACCESS_metrics   BY_ADMIN_ONLY
+#define CALL_ACCESS_log_level BY_ADMIN_ONLY
+#define CALL_ACCESS_log_lines BY_ADMIN_ONLY
+#define CALL_ACCESS_settings  BY_ADMIN_ONLY
