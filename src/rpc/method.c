@@ -95,8 +95,8 @@ const size_t rpc_notice_max = sizeof(union any_notice);
 static unsigned access_of(const struct principal *p)
 {
 	switch (p->role) {
-	case PRINCIPAL_WORKER:
-		return BY_WORKER;
+	case PRINCIPAL_WORKER: /* Its host can have a mountpoint too. */
+		return BY_WORKER | BY_READER | BY_WRITER;
 	case PRINCIPAL_CLIENT:
 	case PRINCIPAL_USER:
 		return p->read_only ? BY_READER : BY_READER | BY_WRITER;
