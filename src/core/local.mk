@@ -58,6 +58,7 @@ libcore_a_SOURCES += %D%/namespace/sessions.c
 libcore_a_SOURCES += %D%/namespace/subtree.c %D%/namespace/subtree.h
 libcore_a_SOURCES += %D%/policy/tiers.c %D%/policy/tiers.h
 libcore_a_SOURCES += %D%/namespace/tree.h
+libcore_a_SOURCES += %D%/namespace/subjects.c %D%/namespace/subjects.h
 libcore_a_SOURCES += %D%/namespace/users.c %D%/namespace/users.h
 libcore_a_SOURCES += %D%/namespace/version.c %D%/namespace/version.h
 libcore_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(XXHASH_CFLAGS)

@@ -1,5 +1,5 @@
 noinst_LIBRARIES += libsecurity.a
 libsecurity_a_SOURCES =
 libsecurity_a_SOURCES += %D%/credential.h
-libsecurity_a_SOURCES += %D%/token.h
+libsecurity_a_SOURCES += %D%/token.c %D%/token.h
 libsecurity_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)

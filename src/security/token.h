@@ -8,6 +8,11 @@
 
 #define JOIN_TOKEN_MASTERS_MAX 1024
 
+/* The name of a pre-shared key is one of these, and then the token's id as 16
+ * hexadecimal digits, or the user's access key. */
+#define PSK_TOKEN_PREFIX "token:"
+#define PSK_USER_PREFIX  "user:"
+
 struct join_token {
 	uint8_t cluster[16];
 	uint64_t id;
@@ -18,7 +23,8 @@ struct join_token {
 /* Returns one word that needs no quoting in a shell, YAML or fstab.  Wipe and
  * free it. */
 char *join_token_format(const struct join_token *t);
-/* Ignores white space and a byte order mark.  `err` never has the secret. */
+/* Ignores white space, quotes and a byte order mark, and also reads UTF-16.
+ * Fails with -EINVAL.  `err` never has the secret. */
 int join_token_parse(struct join_token *out, const char *text, size_t len,
 		     struct err *err) MUST_CHECK;
 

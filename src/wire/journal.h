@@ -237,6 +237,25 @@ SCHEMA_ARRAY(found)
  * type of record does too.  `reserved` is 0. */
 #define UPGRADE_RECORD(F) F(u32, reserved)
 
+/* Creates a token, as the call create_token asks for it (wire/tokens.h).  The
+ * leader chooses its id and its secret, which `sealed` has encrypted. */
+#define JOIN_TOKEN_RECORD(F) \
+	F(subject_info, subject) F(bytes, sealed) F(u64, ttl_ms)
+
+/* The token, and the identity unless that is 0, are in use: a certificate for
+ * them can be accepted for `valid_ms` from now.  With `join`, the identity is
+ * created and called `name`, unless it exists.  `worker`, if not 0, has
+ * registered as this identity. */
+#define ENROLL_RECORD(F) \
+	F(u64, token)    \
+	F(u64, identity) \
+	F(bool, join) F(str, name) F(u64, valid_ms) F(u32, worker)
+
+/* Revokes a token or an identity.  `valid_ms` is as in ENROLL_RECORD. */
+#define REVOKE_RECORD(F) F(u64, id) F(u64, valid_ms)
+
+#define TLS_POLICY_RECORD(F) F(bool, required)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -266,7 +285,11 @@ SCHEMA_ARRAY(found)
 	R(26, user, USER_RECORD)                 \
 	R(27, token, TOKEN_RECORD)               \
 	R(28, upgrade, UPGRADE_RECORD)           \
-	R(29, link, LINK_RECORD)
+	R(29, link, LINK_RECORD)                 \
+	R(30, join_token, JOIN_TOKEN_RECORD)     \
+	R(31, enroll, ENROLL_RECORD)             \
+	R(32, revoke, REVOKE_RECORD)             \
+	R(33, tls_policy, TLS_POLICY_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -113,3 +113,12 @@ enum tls_action { TLS_STATUS, TLS_REQUIRE, TLS_ALLOW_OLD };
 	C(101, subjects, SUBJECTS_REQUEST, SUBJECTS_REPLY)             \
 	C(102, revoke, REVOKE_REQUEST, REVOKE_REPLY)                   \
 	C(103, tls_policy, TLS_POLICY_REQUEST, TLS_POLICY_REPLY)
+
+struct subject_info;
+
+/* Validates the role, name, paths and `read_only`.  Returns an error message,
+ * or NULL if they are valid. */
+const char *subject_validate_token(const struct subject_info *s);
+bool subject_name_ok(schema_str name);
+/* Whether it has paths or is read-only. */
+bool subject_is_scoped(const struct subject_info *s);

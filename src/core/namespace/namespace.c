@@ -221,6 +221,14 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return token_apply(ns, &r->token, res);
 	case JOURNAL_link:
 		return link_apply(ns, &r->link, res);
+	case JOURNAL_join_token:
+		return join_token_apply(ns, &r->join_token, res);
+	case JOURNAL_enroll:
+		return enroll_apply(ns, &r->enroll);
+	case JOURNAL_revoke:
+		return revoke_apply(ns, &r->revoke);
+	case JOURNAL_tls_policy:
+		return tls_policy_apply(ns, &r->tls_policy, res);
 	case JOURNAL_upgrade:
 		return 0;
 	case JOURNAL_compare:

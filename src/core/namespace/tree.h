@@ -489,6 +489,21 @@ uint64_t check_users(const struct namespace *ns,
 		     void (*found)(void *owner, const char *what, uint64_t id),
 		     void *owner);
 
+/* subjects.c */
+int join_token_apply(struct namespace *ns, const struct join_token_record *r,
+		     struct namespace_result *res);
+/* -EDQUOT: the token has too many identities.  -EUSERS: the cluster has. */
+int enroll_apply(struct namespace *ns, const struct enroll_record *r);
+int revoke_apply(struct namespace *ns, const struct revoke_record *r);
+/* -EBUSY: the scoped token res->id needs TLS. */
+int tls_policy_apply(struct namespace *ns, const struct tls_policy_record *r,
+		     struct namespace_result *res);
+/* Reports inconsistencies, and returns the bytes that the subjects take. */
+uint64_t check_subjects(const struct namespace *ns,
+			void (*found)(void *owner, const char *what,
+				      uint64_t id),
+			void *owner);
+
 /* dedup.c */
 const struct dedup_result *dedup_find(const struct namespace *ns,
 				      uint64_t client, uint64_t sequence);

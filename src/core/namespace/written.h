@@ -166,6 +166,7 @@ struct path_node {
 struct upgraded {
 	uint32_t conflicts;  /* conflicts.c; 0: there was none */
 	uint32_t link_table; /* link_table.c; 0: no file has several names */
+	uint32_t subjects; /* subjects.c; 0: there was no token or TLS policy */
 };
 
 /* The root of all write-back state. */

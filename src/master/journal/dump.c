@@ -60,9 +60,13 @@ static void dump_str(json_t *o, const char *name, const schema_str *v)
 	json_object_set_new(o, name, text(v->ptr, v->len));
 }
 
+/* A field that is called "sealed" has an encrypted secret, which is hidden. */
 static void dump_bytes(json_t *o, const char *name, const schema_bytes *v)
 {
-	json_object_set_new(o, name, text(v->ptr, v->len));
+	json_object_set_new(o, name,
+			    strcmp(name, "sealed") == 0
+				    ? json_string("(sealed)")
+				    : text(v->ptr, v->len));
 }
 
 static void dump_bytes_array(json_t *o, const char *name,
@@ -118,6 +122,7 @@ DUMP_STRUCT(rules, RULES)
 DUMP_STRUCT(load_options, LOAD_OPTIONS)
 DUMP_STRUCT(spilled, SPILLED)
 DUMP_STRUCT(staged, STAGED)
+DUMP_STRUCT(subject_info, SUBJECT_INFO)
 DUMP_STRUCT(xattr, XATTR)
 DUMP_STRUCT(persist_op_end, PERSIST_OP_END)
 DUMP_ARRAY(persist_op_end)

@@ -76,6 +76,19 @@ static void secrets_are_not_shown(void **state ATTR_UNUSED)
 	assert_non_null(strstr(line, "\"s3.region\":\"eu\""));
 }
 
+static void a_tokens_secret_is_not_shown(void **state ATTR_UNUSED)
+{
+	const struct journal_record r = {
+		.type = JOURNAL_join_token,
+		.join_token = { .subject.name = str("team-a"),
+				.sealed = { "swordfish", 9 } },
+	};
+
+	line = dump_record(1, &r);
+	assert_null(strstr(line, "swordfish"));
+	assert_non_null(strstr(line, "\"name\":\"team-a\""));
+}
+
 static void long_arrays_are_cut(void **state ATTR_UNUSED)
 {
 	struct found found[500] = { 0 };
@@ -91,4 +104,6 @@ static void long_arrays_are_cut(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(a_record_is_a_line_of_json),
 	  TEST_WITH(large_numbers_are_text),
 	  TEST_WITH(names_that_are_no_text_are_hexadecimal),
-	  TEST_WITH(secrets_are_not_shown), TEST_WITH(long_arrays_are_cut))
+	  TEST_WITH(secrets_are_not_shown),
+	  TEST_WITH(a_tokens_secret_is_not_shown),
+	  TEST_WITH(long_arrays_are_cut))

@@ -1,0 +1,49 @@
+/*
+ * Validates the fields of join tokens and identities.
+ *
+ * The command-line tool calls this to explain what is wrong, and the namespace
+ * calls it to reject invalid records.
+ */
+
+#include "wire/tokens.h"
+
+#include "base/path.h"
+#include "wire/messages.h"
+
+bool subject_name_ok(schema_str name)
+{
+	for (size_t i = 0; i < name.len; i++)
+		if ((unsigned char)name.ptr[i] < ' ' ||
+		    (unsigned char)name.ptr[i] > '~')
+			return false;
+	return name.len <= SUBJECT_NAME_MAX;
+}
+
+bool subject_is_scoped(const struct subject_info *s)
+{
+	return s->paths.n || s->read_only;
+}
+
+const char *subject_validate_token(const struct subject_info *s)
+{
+	size_t bytes = 0;
+
+	if (s->role != PRINCIPAL_WORKER && s->role != PRINCIPAL_CLIENT)
+		return "the role of a token must be worker or client";
+	if (s->role == PRINCIPAL_WORKER && subject_is_scoped(s))
+		return "a worker serves all paths, so only a client's token "
+		       "can have paths or be read-only";
+	if (!subject_name_ok(s->name))
+		return "a name can have at most 128 printable ASCII characters";
+	if (s->paths.n > TOKEN_PATHS_MAX)
+		return "a token can have at most 32 paths";
+	for (size_t i = 0; i < s->paths.n; i++) {
+		if (!path_ok(s->paths.at[i].ptr, s->paths.at[i].len))
+			return "a token's paths must begin with / and must not "
+			       "contain . or ..";
+		bytes += s->paths.at[i].len;
+	}
+	if (bytes > TOKEN_PATHS_BYTES)
+		return "a token's paths can have at most 4096 bytes together";
+	return NULL;
+}
