@@ -89,7 +89,20 @@ struct client *client_twin(const struct client *c, struct loop *loop,
 	struct client *twin = client_new(loop, &o);
 
 	memcpy(twin->joined, c->identity.joined, sizeof(twin->joined));
+	ticket_table_put(twin->cluster.tickets.table);
+	twin->cluster.tickets.table =
+		ticket_table_share(c->cluster.tickets.table);
 	return twin;
+}
+
+void client_store_tickets(struct client *c, void *memory, size_t len)
+{
+	ticket_table_use_memory(c->cluster.tickets.table, memory, len);
+}
+
+uint64_t client_keep_ticket(struct client *c, uint64_t id, uint64_t saved)
+{
+	return cluster_tickets_keep(&c->cluster, id, saved);
 }
 
 void client_put(struct client *c)

@@ -44,6 +44,18 @@ bool client_knows_workers(struct client *c);
 struct client *client_twin(const struct client *c, struct loop *loop,
 			   const char *const *masters);
 
+/*
+ * Workers serve a restricted client only if it has tickets (security/ticket.h).
+ * It collects and fetches them by itself, and shares them with its twins.
+ */
+
+/* Keeps the tickets in `memory`, which is zeroed or was used for this by the
+ * previous process.  It must stay valid as long as the client and its twins. */
+void client_store_tickets(struct client *c, void *memory, size_t len);
+/* Call when a version is opened.  `saved` is the `ticket` of its attributes, or
+ * 0.  Returns the newest ticket, which the caller should save instead. */
+uint64_t client_keep_ticket(struct client *c, uint64_t id, uint64_t saved);
+
 /* See cluster_cancel(). */
 void client_cancel(struct cluster_call *call);
 

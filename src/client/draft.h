@@ -27,6 +27,9 @@ struct draft_feed {
 	uint64_t sent, acked, sync_sent, synced;
 	uint64_t synced_ms; /* when the last sync was acknowledged */
 	unsigned calls;     /* in flight */
+	/* Calls have overtaken an earlier one, which may be waiting for a
+	 * ticket.  Only one is sent until it succeeds. */
+	bool reordered;
 };
 
 /* What the owner is waiting for.  The owner's last request sets this, so any

@@ -79,8 +79,8 @@ static void on_refused(struct draft *d, const struct draft_call *c, int code)
 {
 	d->err = c->call.err;
 	if (code == -ENODATA && !c->alone) {
-		draft_cancel_calls(
-			d, c->worker); /* a retry has reordered the calls */
+		draft_cancel_calls(d, c->worker);
+		draft_feed_of(d, c->worker)->reordered = true;
 	} else if (code == -ENODATA) {
 		on_worker_lost_data(d, c->worker);
 	} else if (code == -ENOSPC && !c->may_spill &&
@@ -151,6 +151,7 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 		   r->length != c->length) {
 		on_worker_lost_data(d, c->worker);
 	} else {
+		f->reordered = false;
 		f->acked = c->last > f->acked ? c->last : f->acked;
 		if (c->syncs && c->last > f->synced) {
 			f->synced = c->last;
@@ -248,7 +249,7 @@ void draft_send(struct draft *d)
 		draft_choose_workers(d);
 	for (unsigned i = 0; i < p->n_workers; i++) {
 		f = &d->feeds[i];
-		while (f->calls < FEED_CALLS &&
+		while (f->calls < (f->reordered ? 1u : FEED_CALLS) &&
 		       (is_due(d, f->sent) ||
 			(d->want == WANT_SYNCED && f->sync_sent < d->s.last)))
 			send_edits(d, p->workers[i], f);

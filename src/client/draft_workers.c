@@ -111,9 +111,11 @@ void draft_cancel_calls(struct draft *d, uint32_t worker)
 	for (unsigned i = 0; i < d->s.place.n_workers; i++) {
 		f = &d->feeds[i];
 		if (!worker || d->s.place.workers[i] == worker)
-			*f = (struct draft_feed){ f->acked,     f->acked,
-						  f->synced,    f->synced,
-						  f->synced_ms, 0 };
+			*f = (struct draft_feed){ .sent = f->acked,
+						  .acked = f->acked,
+						  .sync_sent = f->synced,
+						  .synced = f->synced,
+						  .synced_ms = f->synced_ms };
 	}
 	if (!worker || worker == d->copy_target)
 		d->copy_target = 0;

@@ -13,6 +13,8 @@
 
 #define IDS_MAX 4096 /* file ids per call */
 
+enum report_kind { REPORT_OPENED, REPORT_IN_USE, REPORT_WRITING };
+
 struct file_report {
 	uint32_t worker;
 	uint64_t file;
@@ -81,11 +83,13 @@ static int by_worker(const void *a, const void *b)
 }
 
 static void report_files(struct client *c, const struct client_file *files,
-			 size_t n, bool in_use)
+			 size_t n, enum report_kind kind)
 {
 	const struct peer_set *set = &c->cluster.set;
 	struct release_request req = { 0 };
-	schema_u64_array *list = in_use ? &req.in_use : &req.opened;
+	schema_u64_array *list = kind == REPORT_OPENED   ? &req.opened
+				 : kind == REPORT_IN_USE ? &req.in_use
+							 : &req.writing;
 	struct file_reports all = { 0 };
 	uint64_t ids[IDS_MAX];
 	size_t i, n_workers;
@@ -113,10 +117,16 @@ static void report_files(struct client *c, const struct client_file *files,
 
 void client_in_use(struct client *c, const struct client_file *files, size_t n)
 {
-	report_files(c, files, n, true);
+	report_files(c, files, n, REPORT_IN_USE);
 }
 
 void client_opened(struct client *c, const struct client_file *files, size_t n)
 {
-	report_files(c, files, n, false);
+	report_files(c, files, n, REPORT_OPENED);
+}
+
+void in_use_report_writing(struct client *c, const struct client_file *files,
+			   size_t n)
+{
+	report_files(c, files, n, REPORT_WRITING);
 }

@@ -75,6 +75,12 @@ void client_put(struct client *c);
 
 void reads_cancel(struct client *c);
 
+/* ---- in_use.c ---- */
+
+/* Keeps and renews the tickets for writing these files, whose ids are inos. */
+void in_use_report_writing(struct client *c, const struct client_file *files,
+			   size_t n);
+
 /* ---- open_drafts.c ---- */
 
 struct draft;

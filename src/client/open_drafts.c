@@ -98,6 +98,25 @@ static void report_drafts(struct client *c, struct draft_uses *uses, bool open)
 	*uses = (struct draft_uses){ 0 };
 }
 
+/* A writer may need a new draft after its file was removed, when the leader can
+ * no longer issue the ticket for that. */
+static void keep_write_tickets(struct client *c)
+{
+	const struct list *all = &c->drafts.open, *l;
+	struct client_file *files;
+	size_t n = 0;
+
+	if (ticket_table_is_unused(c->cluster.tickets.table))
+		return;
+	for (l = all->next; l != all; l = l->next)
+		n++;
+	files = mem_array(n + 1, sizeof(*files));
+	for (l = all->next, n = 0; l != all; l = l->next)
+		files[n++].id = list_entry(l, struct draft, link)->s.ino;
+	in_use_report_writing(c, files, n);
+	free(files);
+}
+
 static void on_open_due(struct timer *t)
 {
 	struct client *c = container_of(t, struct client, drafts.open_timer);
@@ -111,6 +130,7 @@ static void on_open_due(struct timer *t)
 			add_use(&uses, p->workers[i], p->draft);
 	}
 	report_drafts(c, &uses, true);
+	keep_write_tickets(c);
 	if (!list_empty(all))
 		loop_timer_start(c->loop, t, DRAFT_OPEN_MS, on_open_due);
 }

@@ -12,6 +12,7 @@
  * its calls move to other workers that can serve them (cluster_move_calls()).
  * When the leader changes, calls move to the new leader.
  *
+ * If a worker refuses the call's tickets, it waits for new ones (tickets.h).
  * Any other reply, including an error, is passed to the caller.
  */
 #include "cluster/call.h"
@@ -65,7 +66,7 @@ void cluster_encode(struct cluster_call *call, const void *request)
 
 	call->request_len = 0;
 	msgpack_packer_init(&packer, call, append);
-	call->method->encode_request(request, &packer);
+	cluster_tickets_encode(call, request, &packer);
 }
 
 /* ---- completion ---- */
@@ -137,6 +138,9 @@ static void time_out(struct cluster_call *call)
 	if (call->wait == CLUSTER_WAIT_SET) {
 		what = "the master";
 		last = call->cluster->refresh_call.err;
+	} else if (call->wait == CLUSTER_WAIT_TICKET) {
+		what = "a ticket from the master";
+		last = call->cluster->tickets.fetch.err;
 	}
 	if (!last.msg[0])
 		err_set(&last, -ETIMEDOUT, "no reply");
@@ -256,6 +260,31 @@ static void wait_for_set(struct cluster_call *call, bool from_worker)
 		cluster_refresh_from(c, call->worker);
 	else
 		cluster_refresh(c);
+}
+
+static void on_tickets(struct peer_set_wait *wait, int code,
+		       const struct err *err)
+{
+	struct cluster_call *call =
+		container_of(wait, struct cluster_call, set_wait);
+
+	if (!code) {
+		attempt(call);
+		return;
+	}
+	call->err = *err;
+	if ((code == ERR_NO_TICKET || code == -ETIMEDOUT) && !call->how.once)
+		retry_later(call);
+	else
+		finish(call, code, NULL);
+}
+
+static void wait_for_tickets(struct cluster_call *call)
+{
+	call->wait = CLUSTER_WAIT_TICKET;
+	call->set_wait.done = on_tickets;
+	start_limit(call);
+	cluster_tickets_wait(call);
 }
 
 /* ---- replies ---- */
@@ -417,7 +446,11 @@ static void on_reply(struct rpc_pending *p, int code, const void *reply)
 	}
 	c->timeouts[call->how.target] = (struct cluster_timeouts){ 0 };
 	call->err = p->err;
-	if (code && call->sent_to_replica)
+	if (!code)
+		cluster_tickets_collect(call, reply);
+	if (code == ERR_NO_TICKET && call->how.target != CLUSTER_MASTER)
+		wait_for_tickets(call);
+	else if (code && call->sent_to_replica)
 		retry_at_home(call);
 	else
 		finish(call, code, reply);
@@ -589,6 +622,7 @@ void cluster_cancel(struct cluster_call *call)
 		return;
 	case CLUSTER_WAIT_RETRY:
 	case CLUSTER_WAIT_SET:
+	case CLUSTER_WAIT_TICKET:
 		finish_soon(call, -ECANCELED);
 	}
 }

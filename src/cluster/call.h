@@ -48,8 +48,9 @@ struct cluster_call_options {
 enum cluster_wait {
 	CLUSTER_WAIT_NOTHING, /* it has ended, or its callback is pending */
 	CLUSTER_WAIT_ANSWER,
-	CLUSTER_WAIT_RETRY, /* the backoff between two attempts */
-	CLUSTER_WAIT_SET,   /* the worker set is unknown or outdated */
+	CLUSTER_WAIT_RETRY,  /* the backoff between two attempts */
+	CLUSTER_WAIT_SET,    /* the worker set is unknown or outdated */
+	CLUSTER_WAIT_TICKET, /* a worker has refused its tickets */
 };
 
 #define CLUSTER_REQUEST_SMALL 128
@@ -84,7 +85,7 @@ struct cluster_call {
 	bool moved;           /* cancelled to retry at another server */
 	uint64_t deadline_ms; /* for reaching a server; 0: not waiting */
 	uint64_t wait_ms;     /* the length of that wait */
-	struct peer_set_wait set_wait;
+	struct peer_set_wait set_wait; /* also used to wait for tickets */
 	struct timer retry, limit;
 	struct task task;
 	struct list link;

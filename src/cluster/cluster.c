@@ -169,6 +169,7 @@ void cluster_init(struct cluster *c, const struct cluster_options *o)
 	};
 	masters_init(&c->masters, &masters);
 	peer_set_init(&c->set, &c->env);
+	cluster_tickets_init(c);
 	list_init(&c->calls);
 	list_init(&c->recheck.link);
 }
@@ -178,6 +179,7 @@ void cluster_stop(struct cluster *c)
 	c->stopped = true;
 	loop_timer_stop(&c->recheck);
 	cluster_cancel_all(c);
+	cluster_tickets_stop(c);
 	peer_set_end_waits(&c->set, -ECANCELED, &(struct err){ 0 });
 	masters_disconnect(&c->masters);
 	peer_set_disconnect(&c->set);
@@ -186,6 +188,7 @@ void cluster_stop(struct cluster *c)
 void cluster_close(struct cluster *c)
 {
 	loop_timer_stop(&c->recheck);
+	cluster_tickets_close(c);
 	peer_set_close(&c->set);
 	masters_close(&c->masters);
 	free(c->host);

@@ -14,6 +14,7 @@
 #include "cluster/call.h"
 #include "cluster/masters.h"
 #include "cluster/set.h"
+#include "cluster/tickets.h"
 
 struct cluster_options {
 	struct loop *loop;
@@ -41,6 +42,7 @@ struct cluster_options {
 struct cluster {
 	struct peer_set set;
 	struct masters masters;
+	struct cluster_tickets tickets;
 	uint32_t self; /* a worker sets this to its own id; otherwise 0 */
 	bool stopped;
 

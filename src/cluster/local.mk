@@ -6,5 +6,7 @@ libcluster_a_SOURCES = \
 	%D%/replicas.c %D%/replicas.h \
 	%D%/masters.c %D%/masters.h \
 	%D%/peer.c %D%/peer.h \
-	%D%/set.c %D%/set.h
+	%D%/set.c %D%/set.h \
+	%D%/ticket_table.c %D%/ticket_table.h \
+	%D%/tickets.c %D%/tickets.h
 libcluster_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

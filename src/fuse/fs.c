@@ -12,6 +12,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/coherence/tail.h"
 #include "fuse/session/errors.h"
+#include "fuse/session/memory_file.h"
 #include "runtime/buffer.h"
 #include "runtime/secret.h"
 
@@ -428,6 +429,16 @@ static void open_leases(struct fs *fs)
 	fs->leases = leases_new(fs->loop, &o);
 }
 
+/* The next process needs them for open files that the leader no longer has. */
+static void fs_store_tickets(const struct fs_options *o)
+{
+	void *memory = memory_file_map(o->memory, MEMORY_TICKETS,
+				       MEMORY_TICKETS_BYTES);
+
+	if (memory)
+		client_store_tickets(o->client, memory, MEMORY_TICKETS_BYTES);
+}
+
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 {
 	*fs = (struct fs){ .loop = loop, .o = *o, .root = o->root };
@@ -435,6 +446,7 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 		fs->root = FUSE_ROOT_ID;
 	/* Handles of another process of this mountpoint are none of ours. */
 	secret_random(&fs->last_handle, sizeof(fs->last_handle));
+	fs_store_tickets(o);
 	open_files_init(&fs->open, loop, o->client, o->memory, SESSION_MEMORY);
 	fs->passthrough = (struct passthrough){
 		.open = &fs->open,

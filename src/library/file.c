@@ -57,11 +57,20 @@ struct acached_file {
 
 /* ---- on the engine's thread ---- */
 
+/* A forked child starts without tickets, and takes this one from the file. */
+static void keep_ticket(struct acached_file *f)
+{
+	if (f->attr.ticket)
+		f->attr.ticket = client_keep_ticket(f->engine->client,
+						    f->attr.id, f->attr.ticket);
+}
+
 static void on_open(struct task *t)
 {
 	struct acached_file *f = container_of(t, struct acached_file, open);
 
 	list_push_back(&f->engine->open, &f->link);
+	keep_ticket(f);
 }
 
 static void drop_grant(struct acached_file *f)
@@ -124,6 +133,7 @@ void files_report_open(struct engine *e)
 	for (at = e->open.next, n = 0; at != &e->open; at = at->next) {
 		f = list_entry(at, struct acached_file, link);
 		files[n++] = (struct client_file){ f->attr.id, f->attr.length };
+		keep_ticket(f);
 		release_idle_grant(f);
 	}
 	client_in_use(e->client, files, n);

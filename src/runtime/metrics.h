@@ -144,6 +144,13 @@
 	M(COUNTER, hops, "acached_reads_elsewhere_total", "",                  \
 	  "Reads sent to another worker because the block's home worker was "  \
 	  "unreachable.")                                                      \
+	M(COUNTER, tickets_fetched, "acached_tickets_fetched_total", "",       \
+	  "Tickets that this client had to request from the leader, because "  \
+	  "a "                                                                 \
+	  "worker refused a call.")                                            \
+	M(COUNTER, tickets_refused, "acached_tickets_refused_total", "",       \
+	  "Calls of clients and users that this worker refused for lack of a " \
+	  "valid ticket.")                                                     \
 	M(COUNTER, second_reads, "acached_second_reads_total", "",             \
 	  "Hedged reads: reads also sent to a second worker because the "      \
 	  "first was slow.")                                                   \

@@ -43,6 +43,9 @@ enum edit_kind {
 	F(u64, dir)    \
 	F(bytes, version)
 
+/* A draft's id is its writer's secret.  A write plan for a restricted caller
+ * has this value instead.  As `base_staged.draft`, it makes the worker ask the
+ * master which draft has the version `base`. */
 #define DRAFT_OF_BASE UINT64_MAX
 
 #define DRAFT_CALL_BYTES (768 << 10) /* limit for all edits of one call */

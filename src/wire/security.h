@@ -99,7 +99,9 @@ enum principal_role {
 
 enum ticket_right { TICKET_READ = 1, TICKET_WRITE };
 
-/* A ticket for the enum ticket_right `right` to the file `id`. */
+/* A ticket (security/ticket.h) to read the version `id`, or to write the file
+ * whose ino is `id`.  `mac` is 0 if there is none.  `denied` then means that
+ * the caller may see the file, but lacks the enum ticket_right `right`. */
 #define TICKET(F) F(u64, id) F(u32, right) F(u64, mac) F(bool, denied)
 
 /* Fills in `mac` or `denied` of up to 1,000 tickets for the caller. */

@@ -4,6 +4,10 @@
  *
  * wire/messages.h explains how these tables are used and extended.  The calls
  * for writing are in wire/drafts.h, wire/persist.h and wire/retention.h.
+ *
+ * A restricted caller shows `tickets` for the files that its request names, in
+ * the order of security/ticket_needs.c.  Without a valid one the call fails
+ * with ERR_NO_TICKET, except that `release` and `stale` skip the file.
  */
 
 #pragma once
@@ -89,6 +93,10 @@
  * - `in_use`: files that programs have open, whether granted or not.  The
  *   client repeats this every 3 s, because a worker retains the data of a
  *   replaced version for only 30 s.
+ * - `writing`: the inos of files being written, only to renew their tickets.
+ *
+ * The reply has `tickets` for those of `in_use` and `writing` that were shown
+ * with an old ticket key, or that were refused; `mac` is then 0.
  */
 #define RELEASE_REQUEST(F)    \
 	F(u64_array, ids)     \
@@ -103,7 +111,8 @@
 /* Lists the obsolete file versions that the worker will drop unless a client
  * reports them as `in_use` (see `release`).  It is for clients that use too
  * many files to report them all.  `from` is 0, or `next` from the previous
- * reply.  One pass over the pages may miss some versions. */
+ * reply.  One pass over the pages may miss some versions.  `tickets` in the
+ * reply is as for `release`. */
 #define STALE_REQUEST(F) F(u64, from) F(u64_array, in_use) F(u64_array, tickets)
 #define STALE_REPLY(F) \
 	F(u64_array, ids) F(u64, next) F(bool, more) F(ticket_array, tickets)

@@ -34,6 +34,19 @@ struct retain_round {
 	struct cluster_call call;
 };
 
+void dataset_keep_ticket(struct fs *fs, uint64_t id)
+{
+	struct snapshot_entry e;
+	uint64_t ticket;
+
+	if (!fs->o.snapshot || !snapshot_get(fs->o.snapshot, id, &e) ||
+	    !e.attr.ticket)
+		return;
+	ticket = client_keep_ticket(fs->o.client, id, e.attr.ticket);
+	if (ticket != e.attr.ticket)
+		snapshot_set_ticket(fs->o.snapshot, id, ticket);
+}
+
 static void on_stale(struct cluster_call *call, int code, const void *reply)
 {
 	struct retain_round *k = container_of(call, struct retain_round, call);
@@ -49,6 +62,8 @@ static void on_stale(struct cluster_call *call, int code, const void *reply)
 	for (i = 0; i < p->ids.n; i++)
 		if (snapshot_get(k->fs->o.snapshot, p->ids.at[i], &e))
 			ours[n++] = p->ids.at[i];
+	for (i = 0; i < n; i++)
+		dataset_keep_ticket(k->fs, ours[i]);
 	k->calling = n || p->more;
 	if (k->calling)
 		client_run(k->fs->o.client, call,

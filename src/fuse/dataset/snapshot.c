@@ -52,7 +52,9 @@ struct snapshot_record {
 	uint32_t last_child;
 	uint32_t listing; /* not 0: the directory is complete */
 	uint32_t name_len, target_len;
-	char text[]; /* the name, a NUL, the target */
+	/* The name, a NUL, the target.  A regular file may have its ticket in
+	 * place of a target. */
+	char text[];
 };
 
 struct snapshot_listing {
@@ -193,10 +195,27 @@ void snapshot_set_root(struct snapshot *s, const struct attr *a)
 		set_attr(root, a);
 }
 
+static bool has_ticket(const struct snapshot_record *r)
+{
+	return S_ISREG(r->mode) && r->target_len == sizeof(uint64_t);
+}
+
+void snapshot_set_ticket(struct snapshot *s, uint64_t node, uint64_t ticket)
+{
+	struct snapshot_record *r = record_of(s, node);
+
+	if (r && has_ticket(r))
+		memcpy(r->text + r->name_len + 1, &ticket, sizeof(ticket));
+}
+
 int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a)
 {
 	const struct snapshot_record *parent = record_of(s, dir);
+	const schema_bytes target =
+		S_ISREG(a->mode) && a->ticket
+			? (schema_bytes){ &a->ticket, sizeof(a->ticket) }
+			: a->target;
 	uint32_t ref, sibling;
 	struct snapshot_record *r;
 	int rv;
@@ -206,7 +225,7 @@ int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 	if (parent->listing || *name_link(s, dir, name.ptr, name.len))
 		return 0;
 	sibling = parent->last_child;
-	rv = allocate(s, sizeof(*r) + name.len + 1 + a->target.len, &ref);
+	rv = allocate(s, sizeof(*r) + name.len + 1 + target.len, &ref);
 	if (rv)
 		return rv;
 	r = at(s, ref);
@@ -214,10 +233,10 @@ int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 	r->sibling = sibling;
 	set_attr(r, a);
 	r->name_len = (uint32_t)name.len;
-	r->target_len = (uint32_t)a->target.len;
+	r->target_len = (uint32_t)target.len;
 	memcpy(r->text, name.ptr, name.len);
-	if (a->target.len)
-		memcpy(r->text + name.len + 1, a->target.ptr, a->target.len);
+	if (target.len)
+		memcpy(r->text + name.len + 1, target.ptr, target.len);
 	publish(&s->head->newest, ref);
 	link_newest(s);
 	return 0;
@@ -278,6 +297,10 @@ static bool entry_of(const struct snapshot_record *r,
 		.mtime_ns = r->mtime_ns,
 		.target = { r->text + r->name_len + 1, r->target_len },
 	};
+	if (has_ticket(r)) {
+		memcpy(&out->attr.ticket, out->attr.target.ptr, r->target_len);
+		out->attr.target.len = 0;
+	}
 	return true;
 }
 

@@ -45,6 +45,9 @@ int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a) MUST_CHECK;
 int snapshot_complete(struct snapshot *s, uint64_t dir) MUST_CHECK;
 
+/* Replaces the ticket of a file that was added with one. */
+void snapshot_set_ticket(struct snapshot *s, uint64_t node, uint64_t ticket);
+
 /* Each returns whether there is such an entry. */
 bool snapshot_get(const struct snapshot *s, uint64_t node,
 		  struct snapshot_entry *out);

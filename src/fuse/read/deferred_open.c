@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "fuse/dataset/dataset.h"
 #include "fuse/fs.h"
 #include "fuse/session/wait.h"
 #include "runtime/metrics.h"
@@ -120,6 +121,7 @@ static void on_open(struct client_open *open, int code)
 
 	wait_over(&f->wait);
 	if (req) {
+		dataset_keep_ticket(fs_of(req), open->id);
 		if (!code)
 			deferred_open_count(fs_of(req), open->id,
 					    open->complete);
@@ -142,6 +144,8 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	const bool opens = counts_as_open(fs, id, off);
 	struct first_read *f;
 
+	if (opens)
+		dataset_keep_ticket(fs, id);
 	if (!opens || client_grant_open(fs->o.client, id)) {
 		if (opens)
 			deferred_open_count(fs, id, true);

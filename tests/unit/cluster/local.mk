@@ -4,3 +4,5 @@ check_PROGRAMS += %D%/test_set
 %C%_test_set_LDADD = libtest.a $(CLUSTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_leader
 %C%_test_leader_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_ticket_table
+%C%_test_ticket_table_LDADD = $(CLUSTER_LIBS) $(CMOCKA_LIBS)

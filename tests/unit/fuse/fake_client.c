@@ -339,6 +339,17 @@ void client_opened(struct client *c ATTR_UNUSED,
 {
 }
 
+void client_store_tickets(struct client *c ATTR_UNUSED,
+			  void *memory ATTR_UNUSED, size_t len ATTR_UNUSED)
+{
+}
+
+uint64_t client_keep_ticket(struct client *c ATTR_UNUSED,
+			    uint64_t id ATTR_UNUSED, uint64_t saved)
+{
+	return saved;
+}
+
 void client_cancel(struct cluster_call *call)
 {
 	fake_cancel((void *)call->request, on_call);
