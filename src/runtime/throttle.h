@@ -1,0 +1,54 @@
+/*
+ * Limits how fast a network source can try wrong secrets.
+ *
+ * A source is an IPv4 address or an IPv6 /64 prefix.  An account is whatever
+ * name the secret is claimed to belong to.  There are two budgets of failures:
+ *
+ * - One for each account at a source.  A job that keeps sending a wrong secret
+ *   exhausts only this one, so the other users of its host are not affected.
+ * - One for the source, which stops a client that tries many accounts.  It does
+ *   not apply to accounts that have authenticated from that source before.
+ *
+ * The size is fixed.  When a table is full, the entries with the fewest recent
+ * failures are forgotten.  No I/O, clock or lock: the caller passes the time.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A budget allows a burst of failures, and then one for each interval. */
+enum {
+	THROTTLE_ACCOUNT_BURST = 20,
+	THROTTLE_ACCOUNT_INTERVAL_MS = 1000,
+	THROTTLE_SOURCE_BURST = 60,
+	THROTTLE_SOURCE_INTERVAL_MS = 200,
+};
+
+struct throttle;
+
+/* `seed` must be unpredictable, so that clients cannot aim at table slots. */
+struct throttle *throttle_new(uint64_t seed);
+void throttle_free(struct throttle *t); /* `t` may be NULL */
+
+struct throttle_attempt {
+	/* HOST, HOST:PORT or [HOST]:PORT, with a numeric host.  Any other text
+	 * is a source of its own. */
+	const char *address;
+	const char *account;
+	uint64_t now_ms; /* monotonic */
+};
+
+/* Returns 0 if the secret may be checked now.  Otherwise the caller refuses the
+ * attempt without checking it, or else a right guess would still stand out. */
+uint64_t throttle_wait_ms(const struct throttle *t,
+			  const struct throttle_attempt *a);
+
+/* Record the result of a check that throttle_wait_ms() has allowed.  A success
+ * does not refill a budget.  throttle_note_failure() returns true if the source
+ * has just become throttled, at most once a minute for all sources together, so
+ * that the caller can log it. */
+bool throttle_note_failure(struct throttle *t,
+			   const struct throttle_attempt *a);
+void throttle_note_success(struct throttle *t,
+			   const struct throttle_attempt *a);
