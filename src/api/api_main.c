@@ -31,6 +31,7 @@
 #include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/textfile.h"
+#include "runtime/throttle.h"
 #include "runtime/watch.h"
 
 #define LOG_MODULE "api"
@@ -145,7 +146,7 @@ static void watch_signals(struct api_process *p)
 
 /* The descriptor limit divided by `part`, up to `most`.  Grants get a quarter.
  * Each service gets an eighth for its connections, and as many again for the
- * files that it sends on them. */
+ * files that it sends on them.  HTTPS doubles the need of each connection. */
 static unsigned share_of_descriptors(unsigned part, unsigned most)
 {
 	struct rlimit files;
@@ -228,11 +229,16 @@ static void start_service(struct api_process *p, struct service_listener *l)
 	const struct http_route routes[] = {
 		{ l->service->route, on_request, l }, { 0 }
 	};
+	const struct role_env *env = p->api.env;
+	char *key = mem_printf("api.%s", l->service->name);
 	const struct http_limits limits = {
-		.connections = share_of_descriptors(8, CONNECTIONS),
+		.connections = share_of_descriptors(
+			config_uses_https(env->config, key) ? 16 : 8,
+			CONNECTIONS),
 		.head_bytes = l->service->head_bytes,
+		.tls = { env->config, key, env->starts > 0 },
 	};
-	char *before = previous_address(p->api.env, l);
+	char *before = previous_address(env, l);
 	struct err err = { 0 };
 	int rv = before ? http_start_with(&limits, &l->http, p->api.loop,
 					  before, routes, NULL)
@@ -243,12 +249,12 @@ static void start_service(struct api_process *p, struct service_listener *l)
 		rv = http_start_with(&limits, &l->http, p->api.loop, l->address,
 				     routes, &err);
 	if (!rv)
-		l->state =
-			l->service->open(&p->api, http_address(l->http), &err);
+		l->state = l->service->open(&p->api, l->http, &err);
 	if (!l->state) {
-		err_wrap(&err, err.code, "api.%s", l->service->name);
+		err_wrap(&err, err.code, "%s", key);
 		fail("cannot start the api process", &err);
 	}
+	free(key);
 }
 
 static void start_services(struct api_process *p)
@@ -279,6 +285,8 @@ static void start_services(struct api_process *p)
 		api_health_start(&p->health, p->api.loop, p->api.client);
 	p->admin.health = api_health;
 	p->admin.owner = &p->health;
+	p->admin.tls = (struct http_tls_options){ c, "api.http",
+						  p->api.env->starts > 0 };
 	if (http_admin_start(&p->admin, p->api.loop, c->api_http, &err))
 		fail("cannot start the api process", &err);
 	if (p->admin.http)
@@ -290,7 +298,9 @@ static void start_services(struct api_process *p)
 int api_main(const struct role_env *env)
 {
 	struct api_process *p = &process;
+	uint64_t seed;
 
+	secret_random(&seed, sizeof(seed));
 	p->api.env = env;
 	p->api.loop = loop_uv_new();
 	transport_real_init(p->api.loop);
@@ -300,6 +310,7 @@ int api_main(const struct role_env *env)
 	watch_signals(p);
 	p->api.audit = role_open_audit(env, ROLE_API);
 	start_client(p);
+	p->api.throttle = throttle_new(seed);
 	p->api.files = files_new(&p->api);
 	start_rpc(p);
 	start_services(p);

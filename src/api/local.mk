@@ -45,6 +45,7 @@ libapi_a_SOURCES += %D%/s3/tags.c %D%/s3/tags.h
 libapi_a_SOURCES += %D%/s3/walk.c %D%/s3/walk.h
 libapi_a_SOURCES += %D%/s3/write.c %D%/s3/write.h
 libapi_a_SOURCES += %D%/request/accounting.c %D%/request/accounting.h
+libapi_a_SOURCES += %D%/request/attempts.c %D%/request/attempts.h
 libapi_a_SOURCES += %D%/request/api.h
 libapi_a_SOURCES += %D%/request/host_names.c %D%/request/host_names.h
 libapi_a_SOURCES += %D%/request/users.c %D%/request/users.h

@@ -225,6 +225,9 @@ struct client_operation client_space(const struct client *c, uint64_t ino);
 struct client_operation client_change_as(struct client_operation change,
 					 uint64_t session,
 					 struct origin origin);
+/* Names the uid of the program that asked for a change, for the audit log. */
+struct client_operation client_change_for(struct client_operation change,
+					  uint32_t uid);
 
 /*
  * Policies: pin, TTL, quota, replication and write type.
@@ -430,6 +433,8 @@ struct client_gateway {
 	const char *socket; /* of the worker on the same host, if any */
 	schema_str_array ips;
 	uint32_t worker; /* from the reply to the last announcement */
+	bool https;
+	const char *name; /* as in announce_face_request; may be NULL */
 };
 
 /* Registers a gateway with the master for about one second: struct

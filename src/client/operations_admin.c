@@ -63,6 +63,8 @@ struct client_operation client_announce_gateway(
 			.socket = str_of(gateway->socket),
 			.ips = gateway->ips,
 			.worker = gateway->worker,
+			.https = gateway->https,
+			.name = str_of(gateway->name ? gateway->name : ""),
 		},
 	};
 }
@@ -79,6 +81,7 @@ struct client_operation client_choose_gateway(
 			.client = str_of(from),
 			.host = str_of(asked->host),
 			.worker = asked->worker,
+			.https = asked->https,
 		},
 	};
 }

@@ -34,11 +34,13 @@ int http_admin_start(struct http_admin *a, struct loop *loop,
 		a->more,
 		{ NULL, NULL, NULL },
 	};
+	const struct http_limits limits = { .connections = HTTP_FEW_CONNECTIONS,
+					    .tls = a->tls };
 
 	a->http = NULL;
 	if (!address || !*address)
 		return 0;
-	return http_start(&a->http, loop, address, routes, err);
+	return http_start_with(&limits, &a->http, loop, address, routes, err);
 }
 
 void http_admin_stop(struct http_admin *a)

@@ -15,6 +15,7 @@ struct http_admin {
 	http_health_fn health;
 	void *owner;
 	struct http_route more; /* a page of the role's own; or zeros */
+	struct http_tls_options tls;
 
 	struct http *http; /* NULL: not configured */
 };

@@ -79,7 +79,7 @@ static void reset(struct MHD_Connection *conn)
 	const struct sockaddr unspecified = { .sa_family = AF_UNSPEC };
 
 	/* Fails harmlessly if the connection is already closed. */
-	connect(http_socket(conn), &unspecified, sizeof(unspecified));
+	connect(http_tcp_socket(conn), &unspecified, sizeof(unspecified));
 }
 
 static void exchange_free_if_over(struct http_exchange *ex)
@@ -343,9 +343,15 @@ const char *http_argument(const struct http_exchange *ex, const char *name)
 	return value ? value : "";
 }
 
+const char *http_client_host(const struct http_exchange *ex)
+{
+	return http_peer(ex->conn);
+}
+
 void http_head_copy(struct http_head *h, const struct http_exchange *ex)
 {
 	http_head_fill(h, ex->conn, &ex->request);
+	h->https = ex->http->tunnels != NULL;
 }
 
 void http_stream(struct http_exchange *ex, const struct http_stream *stream,

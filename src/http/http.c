@@ -19,7 +19,6 @@
 
 enum {
 	BACKLOG = 4096,
-	FEW = 128,         /* connections of http_start() */
 	MEMORY = 32 << 10, /* a connection; more costs rate, libraries.md */
 	KEEPALIVE_S =
 		60, /* then the kernel asks whether a silent host is there */
@@ -34,6 +33,13 @@ struct http_connection *http_connection(struct MHD_Connection *conn)
 int http_socket(struct MHD_Connection *conn)
 {
 	return http_connection(conn)->fd;
+}
+
+int http_tcp_socket(struct MHD_Connection *conn)
+{
+	const struct http_connection *c = http_connection(conn);
+
+	return c->tunnel ? http_tunnel_socket(c->tunnel) : c->fd;
 }
 
 const char *http_peer(struct MHD_Connection *conn)
@@ -53,6 +59,7 @@ static void on_connection(void *owner, struct MHD_Connection *conn,
 			  void **context, enum MHD_ConnectionNotificationCode e)
 {
 	struct http_connection *c = *context;
+	struct http *h = owner;
 
 	if (e == MHD_CONNECTION_NOTIFY_STARTED) {
 		*context = c = mem_alloc(sizeof(*c));
@@ -60,9 +67,13 @@ static void on_connection(void *owner, struct MHD_Connection *conn,
 				conn, MHD_CONNECTION_INFO_CONNECTION_FD)
 				->connect_fd;
 		list_init(&c->link);
-		http_timeout_idle(owner, conn);
+		if (h->tunnels)
+			c->tunnel = http_tunnel_attach(h->tunnels, c->fd);
+		http_timeout_idle(h, conn);
 	} else {
 		http_timeout_served(conn);
+		if (c->tunnel)
+			http_tunnel_detach(c->tunnel);
 		free(c);
 	}
 }
@@ -195,21 +206,69 @@ static void copy_routes(struct http *h, const struct http_route *routes)
 	h->routes = mem_copy(routes, (n + 1) * sizeof(*routes));
 }
 
+static bool on_tunnel(void *owner, int fd, const struct sockaddr *peer,
+		      socklen_t len)
+{
+	struct http *h = owner;
+
+	return MHD_add_connection(h->daemon, fd, peer, len) == MHD_YES;
+}
+
+/* With HTTPS, MHD does not listen: the tunnels bring it the connections. */
+static bool start_daemon(struct http *h, const struct http_limits *limits,
+			 int listener)
+{
+	const size_t memory = MEMORY + 2 * limits->head_bytes;
+	const bool https = h->certificate != NULL;
+	const struct MHD_OptionItem listening[] = {
+		{ https ? MHD_OPTION_END : MHD_OPTION_LISTEN_SOCKET, listener,
+		  NULL },
+		{ MHD_OPTION_END, 0, NULL },
+	};
+	const struct http_tunnels_options tunnels = {
+		.loop = h->loop,
+		.certificate = h->certificate,
+		.listener = listener,
+		.limit = limits->connections,
+		.accepted = on_tunnel,
+		.owner = h,
+	};
+
+	h->daemon = MHD_start_daemon(
+		MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME |
+			(https ? MHD_USE_NO_LISTEN_SOCKET : 0),
+		0, NULL, NULL, http_on_request, h, MHD_OPTION_ARRAY, listening,
+		MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
+		MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_CONNECTION_LIMIT,
+		limits->connections, MHD_OPTION_CONNECTION_MEMORY_LIMIT, memory,
+		MHD_OPTION_URI_LOG_CALLBACK, http_on_line, h,
+		MHD_OPTION_NOTIFY_COMPLETED, http_on_end, h,
+		MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_END);
+	if (h->daemon && https)
+		h->tunnels = http_tunnels_new(&tunnels);
+	return h->daemon != NULL;
+}
+
+static void http_free(struct http *h)
+{
+	http_certificate_put(h->certificate);
+	free(h->routes);
+	free(h);
+}
+
 int http_start_with(const struct http_limits *limits, struct http **out,
 		    struct loop *loop, const char *address,
 		    const struct http_route *routes, struct err *err)
 {
-	const unsigned limit = limits->connections;
-	const size_t memory = MEMORY + 2 * limits->head_bytes;
 	const union MHD_DaemonInfo *info;
 	struct http *h;
-	int fd = listen_on(address, err);
+	int fd = listen_on(address, err), rv;
 
 	if (fd < 0)
 		return fd;
 	h = mem_alloc(sizeof(*h));
 	h->loop = loop;
-	h->idle_max = limit / 2;
+	h->idle_max = limits->connections / 2;
 	list_init(&h->exchanges);
 	list_init(&h->idle_new.all);
 	list_init(&h->idle_keep_alive.all);
@@ -218,21 +277,14 @@ int http_start_with(const struct http_limits *limits, struct http **out,
 	note_address(h, fd);
 	warn_if_unreachable(h, address);
 	copy_routes(h, routes);
-	h->daemon = MHD_start_daemon(
-		MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
-		http_on_request, h, MHD_OPTION_LISTEN_SOCKET, fd,
-		MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
-		MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_CONNECTION_LIMIT,
-		limit, MHD_OPTION_CONNECTION_MEMORY_LIMIT, memory,
-		MHD_OPTION_URI_LOG_CALLBACK, http_on_line, h,
-		MHD_OPTION_NOTIFY_COMPLETED, http_on_end, h,
-		MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_END);
-	if (!h->daemon) {
+	rv = http_certificate_get(&h->certificate, &limits->tls, err);
+	if (!rv && !start_daemon(h, limits, fd))
+		rv = err_set(err, -EIO, "%s: libmicrohttpd did not start",
+			     address);
+	if (rv) {
 		close(fd);
-		free(h->routes);
-		free(h);
-		return err_set(err, -EIO, "%s: libmicrohttpd did not start",
-			       address);
+		http_free(h);
+		return rv;
 	}
 	info = MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_EPOLL_FD);
 	h->watch = watch_new(loop, info->epoll_fd, on_ready, h);
@@ -253,12 +305,18 @@ int http_start_for(unsigned connections, struct http **out, struct loop *loop,
 int http_start(struct http **out, struct loop *loop, const char *address,
 	       const struct http_route *routes, struct err *err)
 {
-	return http_start_for(FEW, out, loop, address, routes, err);
+	return http_start_for(HTTP_FEW_CONNECTIONS, out, loop, address, routes,
+			      err);
 }
 
 const char *http_address(const struct http *h)
 {
 	return h->address;
+}
+
+struct http_certificate *http_certificate_of(const struct http *h)
+{
+	return h->certificate;
 }
 
 void http_stop(struct http *h)
@@ -269,6 +327,7 @@ void http_stop(struct http *h)
 	MHD_stop_daemon(h->daemon); /* closes the socket too */
 	loop_timer_stop(&h->timer);
 	loop_timer_stop(&h->check_timer);
-	free(h->routes);
-	free(h);
+	if (h->tunnels)
+		http_tunnels_free(h->tunnels);
+	http_free(h);
 }

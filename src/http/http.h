@@ -23,6 +23,7 @@
 #include "runtime/loop.h"
 
 #include "base/err.h"
+#include "http/certificate.h"
 
 /*
  * How long a client is waited for; then its connection is ended.  A handler may
@@ -38,6 +39,8 @@ enum {
 	HTTP_OPEN_BODY_MS = 3600 * 1000,
 	HTTP_ANSWER_MS = 300 * 1000,
 };
+
+#define HTTP_FEW_CONNECTIONS 128 /* the limit of http_start() */
 
 struct http;
 struct http_exchange; /* a request and the answer to it */
@@ -78,6 +81,8 @@ struct http_limits {
 	/* 0, or a longer head than usual that a request may have.  A connection
 	 * then needs twice that, since a redirect repeats the URL. */
 	size_t head_bytes;
+	/* With HTTPS, a connection needs three descriptors. */
+	struct http_tls_options tls;
 };
 int http_start_with(const struct http_limits *limits, struct http **out,
 		    struct loop *loop, const char *address,
@@ -86,6 +91,8 @@ int http_start_with(const struct http_limits *limits, struct http **out,
 
 /* Where it listens, "HOST:PORT". */
 const char *http_address(const struct http *h);
+/* Returns NULL if it serves plain HTTP. */
+struct http_certificate *http_certificate_of(const struct http *h);
 
 /* Ends all connections; not from inside a handler.  http_answer() on an
  * exchange without a stream has to come all the same, and does nothing any
@@ -109,6 +116,8 @@ const struct http_request *http_request(const struct http_exchange *ex);
  * Valid until the answer was sent. */
 const char *http_header(const struct http_exchange *ex, const char *name);
 const char *http_argument(const struct http_exchange *ex, const char *name);
+/* The client's numeric host.  Only in the handler, before it returns. */
+const char *http_client_host(const struct http_exchange *ex);
 
 struct http_pair {
 	const char *name, *value;
@@ -120,6 +129,7 @@ struct http_head {
 	/* In the order in which they came, up to a name of NULL. */
 	const struct http_pair *fields, *arguments;
 	const char *peer; /* the client's numeric host */
+	bool https;
 };
 
 /* In the handler, before it returns. */

@@ -4,6 +4,7 @@
  *
  * http.c manages the server and its connections.  exchange.c handles one
  * request and its response.  timeouts.c disconnects idle and slow clients.
+ * For HTTPS, tunnel.c accepts the connections and relays them to MHD.
  */
 #pragma once
 
@@ -12,6 +13,7 @@
 
 #include "base/list.h"
 #include "http/http.h"
+#include "http/tunnel.h"
 
 /* Connections that are waiting for a request, the longest-waiting first. */
 struct http_idle_list {
@@ -23,7 +25,8 @@ struct http_connection {
 	struct list link;
 	struct http_idle_list *idle_list; /* NULL if it is not idle */
 	uint64_t since_ms;                /* when it joined that list */
-	int fd;
+	int fd;                           /* the socket that MHD uses */
+	struct http_tunnel *tunnel;       /* NULL for plain HTTP */
 	bool served;                 /* It has sent at least one request. */
 	char host[INET6_ADDRSTRLEN]; /* "" until http_peer() fills it in */
 };
@@ -31,6 +34,8 @@ struct http_connection {
 struct http {
 	struct loop *loop;
 	struct MHD_Daemon *daemon;
+	struct http_certificate *certificate; /* NULL for plain HTTP */
+	struct http_tunnels *tunnels;         /* likewise */
 	struct watch *watch;
 	struct timer timer;
 	struct list exchanges; /* those that still have a connection */
@@ -115,6 +120,8 @@ void http_exchange_cut(struct http_exchange *ex);
 
 struct http_connection *http_connection(struct MHD_Connection *conn);
 int http_socket(struct MHD_Connection *conn);
+/* The same socket for plain HTTP.  Otherwise the tunnel's, which may be -1. */
+int http_tcp_socket(struct MHD_Connection *conn);
 const char *http_peer(struct MHD_Connection *conn);
 
 void http_head_fill(struct http_head *h, struct MHD_Connection *conn,

@@ -129,7 +129,8 @@ static bool exchange_made_progress(struct http_exchange *ex)
 	struct tcp_info info = { 0 };
 	socklen_t len = sizeof(info);
 
-	getsockopt(http_socket(ex->conn), IPPROTO_TCP, TCP_INFO, &info, &len);
+	getsockopt(http_tcp_socket(ex->conn), IPPROTO_TCP, TCP_INFO, &info,
+		   &len);
 	ex->moved = info.tcpi_bytes_acked + info.tcpi_bytes_received;
 	return ex->moved != before;
 }

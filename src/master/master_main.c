@@ -210,6 +210,8 @@ static int start_http(struct process *p, struct err *err)
 		return rv;
 	p->http.health = health;
 	p->http.owner = p;
+	p->http.tls = (struct http_tls_options){ p->env->config, "master.http",
+						 p->env->starts > 0 };
 	return http_admin_start(&p->http, p->loop, p->env->config->master_http,
 				err);
 }

@@ -312,8 +312,29 @@ static int check(const struct config *c, struct err *err)
 		return conflict(c, CONFIG_AT_worker_advertise, err,
 				"requires worker.listen; set that to the local "
 				"address, such as 0.0.0.0:7001");
+	if (c->http_cert_file[0] && !c->http_key_file[0])
+		return conflict(c, CONFIG_AT_http_cert_file, err,
+				"requires http.key-file; set that to the "
+				"certificate's private key");
+	if (c->http_key_file[0] && !c->http_cert_file[0])
+		return conflict(c, CONFIG_AT_http_key_file, err,
+				"requires http.cert-file; set that to the "
+				"certificate for this key");
+	if (strcmp(c->audit_opens, "on") == 0 &&
+	    strcmp(c->audit_level, "none") == 0)
+		return conflict(c, CONFIG_AT_audit_opens, err,
+				"cannot be combined with audit.level=none; "
+				"remove one of them");
 	rv = check_reach(c, err);
 	return rv ? rv : check_twice(c, err);
+}
+
+bool config_uses_https(const struct config *c, const char *listener)
+{
+	for (size_t i = 0; c->http_plain[i]; i++)
+		if (strcmp(c->http_plain[i], listener) == 0)
+			return false;
+	return c->http_cert_file[0] != '\0';
 }
 
 static int load(struct config *c, const char *file, const char *const *sets,

@@ -52,6 +52,7 @@ struct config_dirs {
 #define CONFIG_TYPE_least            uint64_t /* bytes; 0: off */
 #define CONFIG_TYPE_dirs             struct config_dirs
 #define CONFIG_TYPE_choice           char *
+#define CONFIG_TYPE_choices          config_list
 #define CONFIG_TYPE_price            double   /* dollars */
 #define CONFIG_TYPE_count            unsigned /* 0: auto */
 
@@ -92,6 +93,9 @@ void config_close(struct config *c);
  * wire; NULL if it has none.  It is set once, before there are threads. */
 const struct config *config_in_use(void);
 void config_set_in_use(const struct config *c);
+
+/* Whether the listener with that key, such as "api.s3", uses HTTPS. */
+bool config_uses_https(const struct config *c, const char *listener);
 
 /* Frees a list and its strings. */
 void config_list_free(config_list list);

@@ -229,14 +229,19 @@
 	  "is reloaded when it changes.")                                      \
 	K("http.key-file", path, http_key_file, "", "an absolute path",        \
 	  "PEM file with the private key for http.cert-file.")                 \
+	K("http.plain", choices, http_plain, "",                               \
+	  "api.s3, api.webhdfs, api.web, api.http, master.http, worker.http, " \
+	  "fuse.http",                                                         \
+	  "A list of the listeners that keep using plain HTTP although "       \
+	  "http.cert-file is set.")                                            \
 	K("audit.level", choice, audit_level, "changes", "none, changes, all", \
 	  "Which events the audit logs record. changes records "               \
-	  "administrative operations, and HTTP requests that change "          \
-	  "something or are refused. all also records reads over HTTP and "    \
-	  "every change of the namespace.")                                    \
+	  "administrative operations, deletions, permission changes, and "     \
+	  "HTTP requests that change something or are refused. all also "      \
+	  "records reads over HTTP and every change of the namespace.")        \
 	K("audit.opens", choice, audit_opens, "off", "on, off",                \
 	  "Whether a mountpoint records each open of a file in its audit "     \
-	  "log.")                                                              \
+	  "log. This slows down -o dataset, which otherwise sees no opens.")   \
 	K("audit.dir", path, audit_dir, "", "an absolute path",                \
 	  "Directory for the audit logs of this node. If empty, the "          \
 	  "subdirectory audit of the state directory.")                        \

@@ -319,6 +319,22 @@ static void clear_list(void *field)
 	*list = NULL;
 }
 
+static int parse_choices(const char *text, const char *accepts, void *field,
+			 const char **why ATTR_UNUSED)
+{
+	config_list list = split_list(text);
+
+	for (size_t i = 0; list[i]; i++) {
+		if (!is_in(list[i], accepts)) {
+			config_list_free(list);
+			return -EINVAL;
+		}
+	}
+	clear_list(field);
+	*(config_list *)field = list;
+	return 0;
+}
+
 /* What the addresses in a list are for. */
 enum address_use { FOR_LISTENING, FOR_CONNECTING, FOR_ADVERTISING };
 
@@ -542,6 +558,7 @@ const struct config_kind config_kind_advertised = { parse_advertised,
 						    clear_list };
 const struct config_kind config_kind_addresses = { parse_addresses,
 						   clear_list };
+const struct config_kind config_kind_choices = { parse_choices, clear_list };
 const struct config_kind config_kind_duration = { parse_duration, NULL };
 const struct config_kind config_kind_count = { parse_count, NULL };
 const struct config_kind config_kind_price = { parse_price, NULL };

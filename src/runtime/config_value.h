@@ -15,7 +15,8 @@ struct config_kind {
 	void (*clear)(void *field); /* NULL: owns nothing */
 };
 
-extern const struct config_kind config_kind_count, config_kind_price;
+extern const struct config_kind config_kind_count, config_kind_price,
+	config_kind_choices;
 extern const struct config_kind config_kind_domain, config_kind_advertised,
 	config_kind_worker_endpoints;
 extern const struct config_kind config_kind_path, config_kind_endpoint,

@@ -20,7 +20,9 @@
  * Announces that a gateway serves WebHDFS at `address`, a numeric HOST:PORT,
  * next to the worker that listens on `socket` on `host`.  `ips` are the numeric
  * addresses of that host, excluding loopback.  `worker` is the value from the
- * previous reply.  Requires the cluster key.
+ * previous reply.  Requires the cluster key.  With `https`, a `name` that is
+ * not empty replaces the host in redirects, because the certificate is valid
+ * for it.
  *
  * The reply has the worker's id, and is delayed like a long poll.  The leader
  * forgets a gateway as soon as its call is cancelled or its connection closes,
@@ -42,7 +44,9 @@
  * `offset`, or to which it should write if `id` is 0.  The client has connected
  * from the numeric address `client` to a gateway on `host`, which runs next to
  * `worker` (0 for none).  `address` in the reply is the HOST:PORT of another
- * gateway, or empty if the client should not be redirected.
+ * gateway, or empty if the client should not be redirected.  Only a gateway
+ * with the same value of `https` is chosen.  The reply repeats that field,
+ * which a master of release 0.2.0 ignores.
  */
 #define CHOOSE_FACE_REQUEST(F) \
 	F(u64, id)             \

@@ -541,6 +541,8 @@ static int start(struct worker_process *p, struct err *err)
 	list_addresses(p);
 	p->http.health = health;
 	p->http.owner = p;
+	p->http.tls = (struct http_tls_options){ p->env->config, "worker.http",
+						 p->env->starts > 0 };
 	rv = http_admin_start(&p->http, p->loop, p->env->config->worker_http,
 			      err);
 	return rv ? rv : worker_start(&p->worker, &o, err);

@@ -33,7 +33,7 @@ static const struct counters counters[] = { METRIC_GATEWAYS(, COUNTERS, "") };
 
 static bool is_refused(const struct api_request *req)
 {
-	return req->status == 401 || req->status == 403;
+	return req->status == 401 || req->status == 403 || req->throttled;
 }
 
 static void count(const struct counters *c, const struct api_request *req,
@@ -78,7 +78,9 @@ static void write_line(const struct api_request *req, uint64_t us)
 		.result = is_refused(req) ? AUDIT_REFUSED
 			  : failed        ? AUDIT_FAILED
 					  : AUDIT_OK,
-		.code = failed ? req->err.code : 0,
+		.code = req->throttled ? ERR_THROTTLED
+			: failed       ? req->err.code
+				       : 0,
 		.status = req->status,
 		.cut = !req->complete,
 		.bytes_in = req->bytes_in,

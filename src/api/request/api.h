@@ -20,11 +20,12 @@ struct api {
 	const struct role_env *env;
 	const struct rpc_identity *identity; /* includes the cluster key */
 	struct client *client;
-	struct workpool *pool;   /* for blocking work: disks, name service */
-	struct audit *audit;     /* runtime/audit.h; NULL if disabled */
-	struct users *users;     /* api/request/users.h */
-	struct api_files *files; /* api/files/files.h */
-	unsigned uploads;        /* including those still being cleaned up */
+	struct workpool *pool;     /* for blocking work: disks, name service */
+	struct audit *audit;       /* runtime/audit.h; NULL if disabled */
+	struct users *users;       /* api/request/users.h */
+	struct api_files *files;   /* api/files/files.h */
+	struct throttle *throttle; /* api/request/attempts.h */
+	unsigned uploads;          /* including those still being cleaned up */
 	unsigned active_requests;
 };
 
@@ -32,10 +33,11 @@ struct api_service {
 	const char *name;  /* "s3" for the configuration key api.s3 */
 	const char *route; /* see struct http_route */
 	size_t head_bytes; /* see struct http_limits */
-	/* Called once the service listens at `address` (HOST:PORT), before the
-	 * first request.  Returns its state, which lives as long as the
-	 * process, or NULL with `err` set. */
-	void *(*open)(struct api *api, const char *address, struct err *err);
+	/* Called once `server` listens for the service, before the first
+	 * request.  Returns its state, which lives as long as the process, or
+	 * NULL with `err` set. */
+	void *(*open)(struct api *api, const struct http *server,
+		      struct err *err);
 	void (*serve)(void *state, struct http_exchange *ex);
 };
 

@@ -69,6 +69,7 @@ struct api_request {
 	const char *operation; /* the protocol's name for it */
 	const char *path, *to; /* in the namespace; or NULL */
 	bool changes;          /* the request is about to modify something */
+	bool throttled;        /* refused by attempts_check() */
 
 	struct err err;       /* the most recent error */
 	struct denial denial; /* set by api/files with -EACCES and -EPERM */

@@ -16,6 +16,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "api/request/attempts.h"
 #include "api/request/host_names.h"
 #include "base/map.h"
 #include "codec/base64.h"
@@ -42,6 +43,7 @@ struct users_waiter {
 	void (*resume)(const struct users_waiter *w, int code);
 	enum users_by by;
 	const char *word, *secret;
+	bool counted; /* as a failed attempt */
 	users_fn found;
 	api_request_fn done;
 };
@@ -308,30 +310,40 @@ void users_find(struct api_request *req, enum users_by by, const char *word,
 
 /* ---- the Authorization header ---- */
 
-/* The user with that name or access key, or NULL if the secret is wrong. */
-static const struct user *verified_user(const struct users_waiter *w)
+static const struct user *claimed_user(const struct users_waiter *w)
 {
 	const struct users *us = w->request->api->users;
 	const struct user *u = find_cached_user(us, USERS_BY_NAME, w->word);
 
-	if (!u)
-		u = find_cached_user(us, USERS_BY_KEY, w->word);
-	if (u && strlen(w->secret) == strlen(u->secret) &&
-	    secret_equal(u->secret, w->secret, strlen(u->secret)))
-		return u;
-	return NULL;
+	return u ? u : find_cached_user(us, USERS_BY_KEY, w->word);
+}
+
+/* Checks the secret against the cached users, and sets req->user. */
+static int verify_basic(const struct users_waiter *w)
+{
+	struct api_request *req = w->request;
+	const struct user *u = claimed_user(w);
+
+	if (!u || strlen(w->secret) != strlen(u->secret) ||
+	    !secret_equal(u->secret, w->secret, strlen(u->secret)))
+		return err_set(&req->err, -EKEYREJECTED,
+			       "wrong user name or secret");
+	req->user = copy_for(req, u);
+	req->err = (struct err){ 0 };
+	attempts_note_success(req, w->word);
+	return 0;
 }
 
 static void finish_basic_auth(const struct users_waiter *w, int code)
 {
 	struct api_request *req = w->request;
-	const struct user *u = verified_user(w);
 
-	if (!code && u)
-		req->user = copy_for(req, u);
-	else if (!code)
-		code = err_set(&req->err, -EKEYREJECTED,
-			       "wrong user name or secret");
+	if (!code && !w->counted)
+		code = attempts_check(req, w->word);
+	if (!code)
+		code = verify_basic(w);
+	if (code == -EKEYREJECTED && !w->counted)
+		attempts_note_failure(req, w->word);
 	w->done(req, code);
 }
 
@@ -344,6 +356,7 @@ static void authenticate_basic(struct api_request *req, const char *encoded,
 	struct text pair = { 0 };
 	const bool decoded = base64_decode(&pair, encoded, strlen(encoded));
 	char *colon = strchr(api_request_own(req, pair.at), ':');
+	int rv;
 
 	if (!decoded || !colon || strlen(pair.at) != pair.len) {
 		done(req, err_set(&req->err, -EKEYREJECTED,
@@ -354,10 +367,18 @@ static void authenticate_basic(struct api_request *req, const char *encoded,
 	*colon = '\0';
 	req->claimed = w.word = pair.at;
 	w.secret = colon + 1;
-	if (verified_user(&w))
-		finish_basic_auth(&w, 0);
-	else /* The user's keys may have changed since the last poll. */
-		wait_for_master(&w);
+	rv = attempts_check(req, w.word);
+	if (rv || !verify_basic(&w)) {
+		done(req, rv);
+		return;
+	}
+	/* The user may be new, or have new keys since the last poll.  If its
+	 * secret was compared, that counts now, because the delay alone tells
+	 * the client that the guess was wrong. */
+	w.counted = claimed_user(&w) != NULL;
+	if (w.counted)
+		attempts_note_failure(req, w.word);
+	wait_for_master(&w);
 }
 
 static int authenticate_bearer(struct api_request *req, const char *word)
@@ -369,9 +390,14 @@ static int authenticate_bearer(struct api_request *req, const char *word)
 					    .secret = "" };
 
 	req->claimed = holder.name;
-	if (!secret_key_is(req->api->identity->key, word))
+	if (attempts_check(req, holder.name))
+		return ERR_THROTTLED;
+	if (!secret_key_is(req->api->identity->key, word)) {
+		attempts_note_failure(req, holder.name);
 		return err_set(&req->err, -EKEYREJECTED,
 			       "the bearer token is not this cluster's key");
+	}
+	attempts_note_success(req, holder.name);
 	req->user = &holder;
 	return 0;
 }

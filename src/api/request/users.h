@@ -41,6 +41,7 @@ void users_refresh(struct api_request *req, api_request_fn done);
  * as written in its file, and grants all rights.
  *
  * -ENOKEY: neither scheme is present.  -EKEYREJECTED: wrong credentials.
+ * ERR_THROTTLED: see attempts.h.
  */
 void users_authenticate(struct api_request *req, api_request_fn done);
 

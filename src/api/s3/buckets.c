@@ -24,17 +24,24 @@ enum { BUCKETS_MAX = 10000 /* per page */ };
 struct listed_bucket {
 	const char *name, *path;
 	uint64_t time_ns;
+	struct attr attr; /* of a top-level directory */
 };
 
-/* State of ListBuckets.  It first collects the mounts that the user can look
- * up, and then top-level directories until those alone would fill the page. */
+/* State of ListBuckets.  It first collects the mounts, and then top-level
+ * directories until those alone would fill the page.  A bucket that the user
+ * may not enter gets an empty name. */
 struct bucket_list {
+	struct s3_request *request;
 	const char *prefix, *after;
 	uint64_t max;
 	struct listed_bucket *buckets;
 	size_t n, size;
 	size_t n_mounts, next_mount;
 	const struct attr *root;
+	const char *resume; /* where the listing of the root goes on, or NULL */
+	size_t checked;     /* the next bucket whose permissions are checked */
+	size_t n_entered;   /* top-level directories that passed that check */
+	struct task next_check;
 };
 
 /* Names with other characters are omitted, because clients reject them. */
@@ -57,9 +64,9 @@ static void bucket_list_add(struct s3_request *s, const char *name,
 			mem_resize(c->buckets, c->size, sizeof(*c->buckets));
 	}
 	c->buckets[c->n++] = (struct listed_bucket){
-		api_request_own(&s->base, mem_str(name)),
-		path ? api_request_own(&s->base, mem_str(path)) : NULL,
-		time_ns,
+		.name = api_request_own(&s->base, mem_str(name)),
+		.path = path ? api_request_own(&s->base, mem_str(path)) : NULL,
+		.time_ns = time_ns,
 	};
 }
 
@@ -101,31 +108,68 @@ static void bucket_list_respond(struct s3_request *s)
 }
 
 static void on_top_page(struct api_request *req, int code,
+			const struct list_reply *page);
+static void on_top_checked(struct api_request *req, int code);
+
+/* A check may call back at once, so each one gets its own task. */
+static void bucket_list_check_next(struct task *t)
+{
+	struct bucket_list *c = container_of(t, struct bucket_list, next_check);
+	struct api_request *req = &c->request->base;
+
+	if (c->checked < c->n)
+		files_check(req, &c->buckets[c->checked].attr,
+			    c->buckets[c->checked].name, X_OK, on_top_checked);
+	else if (c->resume && c->n_entered <= c->max)
+		files_list(req, c->root, c->resume, 1000, on_top_page);
+	else
+		bucket_list_respond(c->request);
+}
+
+static void on_top_checked(struct api_request *req, int code)
+{
+	struct bucket_list *c = s3_of(req)->state;
+
+	if (code && code != -EACCES && code != -ENOENT && code != -ESTALE) {
+		s3_fail_code(s3_of(req), code);
+		return;
+	}
+	if (code)
+		c->buckets[c->checked].name = "";
+	c->n_entered += !code;
+	c->checked++;
+	loop_post(req->api->loop, &c->next_check, bucket_list_check_next);
+}
+
+static void on_top_page(struct api_request *req, int code,
 			const struct list_reply *page)
 {
 	struct s3_request *s = s3_of(req);
 	struct bucket_list *c = s->state;
 	char *name = NULL;
-	size_t i;
+	struct attr *attr;
 
 	if (code) {
 		s3_fail_code(s, code);
 		return;
 	}
-	for (i = 0; i < page->entries.n; i++) {
+	c->checked = c->n;
+	for (size_t i = 0; i < page->entries.n; i++) {
 		const struct dirent *e = &page->entries.at[i];
 
 		free(name);
 		name = mem_strn(e->name.ptr, e->name.len);
-		if (S_ISDIR(e->attr.mode) && is_listed(c, name) &&
-		    !s3_mount_of(s->gateway, name))
-			bucket_list_add(s, name, NULL, e->attr.mtime_ns);
+		if (!S_ISDIR(e->attr.mode) || !is_listed(c, name) ||
+		    s3_mount_of(s->gateway, name))
+			continue;
+		bucket_list_add(s, name, NULL, e->attr.mtime_ns);
+		attr = &c->buckets[c->n - 1].attr;
+		*attr = e->attr;
+		attr->version = attr->target = (schema_bytes){ 0 };
 	}
-	if (page->more && c->n - c->n_mounts <= c->max)
-		files_list(req, c->root, name, 1000, on_top_page);
-	else
-		bucket_list_respond(s);
-	free(name);
+	api_request_own(req, name);
+	c->resume = page->more ? name : NULL;
+	bucket_list_check_next(&c->next_check);
 }
 
 static void on_root(struct api_request *req, int code,
@@ -154,7 +198,8 @@ static void bucket_list_next_mount(struct s3_request *s)
 	if (c->next_mount < c->n_mounts)
 		files_find(&s->base,
 			   &(struct files_query){
-				   .path = c->buckets[c->next_mount].path },
+				   .path = c->buckets[c->next_mount].path,
+				   .access = X_OK },
 			   on_mount);
 	else
 		files_find(&s->base,
@@ -169,9 +214,9 @@ static void on_mount(struct api_request *req, int code,
 	struct bucket_list *c = s->state;
 	struct listed_bucket *b = &c->buckets[c->next_mount++];
 
-	if (code == -EACCES || code == -ENOENT)
+	if (code)
 		b->name = "";
-	else if (!code)
+	else
 		b->time_ns = found->attr.mtime_ns;
 	bucket_list_next_mount(s);
 }
@@ -209,6 +254,7 @@ void s3_list_buckets(struct s3_request *s)
 		api_request_argument(&s->base, "continuation-token");
 
 	s->close = bucket_list_close;
+	c->request = s;
 	c->prefix = prefix ? prefix : "";
 	c->after = token ? token : "";
 	c->max = BUCKETS_MAX;

@@ -70,8 +70,9 @@ static void complete_respond(struct api_request *req, int code ATTR_UNUSED)
 
 	s3_xml_begin(&t, "CompleteMultipartUploadResult");
 	s3_xml_add(&t, "Location",
-		   api_request_printf(req, "http://%s%s", host ? host : "",
-				      req->head.raw_path));
+		   api_request_printf(req, "%s://%s%s",
+				      req->head.https ? "https" : "http",
+				      host ? host : "", req->head.raw_path));
 	s3_xml_add(&t, "Bucket", s->at.bucket);
 	s3_xml_add(&t, "Key", s->at.key);
 	s3_xml_add(

@@ -15,6 +15,7 @@
 #include <strings.h>
 #include <sys/random.h>
 
+#include "api/request/attempts.h"
 #include "api/request/users.h"
 #include "api/s3/expiry.h"
 #include "api/s3/routes.h"
@@ -115,7 +116,12 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 {
 	struct s3_request *s = s3_of(req);
 
+	/* Other requests may have failed while this one waited. */
+	if ((!code || code == -ENOENT) &&
+	    attempts_check(req, s->auth.access_key))
+		code = ERR_THROTTLED;
 	if (code == -ENOENT) {
+		attempts_note_failure(req, s->auth.access_key);
 		s3_fail(s, S3_InvalidAccessKeyId,
 			"no user has this access key; create a user with "
 			"`acached admin user add NAME`");
@@ -123,11 +129,13 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 		s3_fail_code(s, code);
 	} else if (!s3_signature_verify(&s->auth, &req->head, signer_of(s),
 					user->secret)) {
+		attempts_note_failure(req, s->auth.access_key);
 		s3_fail(s, S3_SignatureDoesNotMatch,
 			"the signature does not match the request; check the "
 			"secret key, and that no proxy changes the path or a "
 			"signed header such as Host");
 	} else {
+		attempts_note_success(req, s->auth.access_key);
 		req->user = user;
 		s->payload = s->auth.payload;
 		dispatch_request(s);
@@ -197,11 +205,14 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 		req->claimed = s->auth.access_key;
 	if (error)
 		s3_fail(s, error, "%s", req->err.msg);
+	else if (attempts_check(req, s->auth.access_key))
+		s3_fail_code(s, ERR_THROTTLED);
 	else
 		users_find(req, USERS_BY_KEY, s->auth.access_key, on_user);
 }
 
-static void *gateway_open(struct api *api, const char *address ATTR_UNUSED,
+static void *gateway_open(struct api *api,
+			  const struct http *server ATTR_UNUSED,
 			  struct err *err)
 {
 	static struct s3_gateway gateway;

@@ -177,6 +177,9 @@ static void on_authenticated(struct api_request *req, int code)
 			   code == -ENOKEY
 				   ? "a user name and secret are required"
 				   : "wrong user name or secret");
+	} else if (code == ERR_THROTTLED) {
+		web_refuse(r, 429, "%s",
+			   api_request_printf(req, "%s", req->err.msg));
 	} else if (code) {
 		web_refuse(r, 503,
 			   "cannot authenticate the user because no master "
@@ -247,7 +250,7 @@ static void web_serve(void *state, struct http_exchange *ex)
 		   is_post ? "GET" : "POST");
 }
 
-static void *web_open(struct api *api, const char *address ATTR_UNUSED,
+static void *web_open(struct api *api, const struct http *server ATTR_UNUSED,
 		      struct err *err ATTR_UNUSED)
 {
 	struct web *web = mem_alloc(sizeof(*web));

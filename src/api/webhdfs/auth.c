@@ -11,6 +11,9 @@
  * stored name and secret, Kerberos ticket or cookie.  A cross-site request is
  * therefore accepted only with a token.
  *
+ * Only user names and secrets are throttled.  Tokens, cookies and Kerberos
+ * tickets cannot be guessed, and clients renew them when they are refused.
+ *
  * Authentication is asynchronous in two cases: Kerberos runs in the thread
  * pool, and some users and tokens must be looked up at the master.
  */
@@ -118,8 +121,9 @@ static void logged_in(struct api_request *req, int code, const struct user *u,
 	if (!code)
 		api_response_header(
 			req, "Set-Cookie",
-			COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict",
-			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS));
+			COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict%s",
+			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS),
+			req->head.https ? "; Secure" : "");
 	auth_complete(req, code, u);
 }
 

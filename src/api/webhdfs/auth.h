@@ -10,6 +10,7 @@
  *   -EKEYEXPIRED   a token is invalid, cancelled or expired
  *   -EACCES        the user does not exist or may not impersonate another, or
  *                  the request may come from another site's web page
+ *   ERR_THROTTLED  too many wrong secrets came from the client's address
  *
  * For the first two, WWW-Authenticate has been added to the response.
  */

@@ -28,6 +28,12 @@ enum {
 #define SCOPE_VERIFIED   ""
 #define SCOPE_UNVERIFIED "named"
 
+/* Hadoop's client selects a token by the kind that belongs to its scheme. */
+static const char *token_kind_of(const struct api_request *req)
+{
+	return req->head.https ? TOKEN_KIND_HTTPS : TOKEN_KIND;
+}
+
 static int invalid(struct api_request *req, const char *why)
 {
 	return err_set(&req->err, -EKEYEXPIRED, "the delegation token %s", why);
@@ -162,7 +168,7 @@ const char *webhdfs_redirect_token(struct webhdfs_auth *auth,
 
 	token_sign(&t, auth->key, req->user->secret, redirect_scope(req));
 	text_add(&query, "delegation=");
-	token_add(&query, &t, TOKEN_KIND, "");
+	token_add(&query, &t, token_kind_of(req), "");
 	return api_request_own(req, query.at);
 }
 
@@ -202,7 +208,7 @@ static void on_issued(struct api_request *req, int code, const void *reply)
 	a->named.number = ((const struct set_token_reply *)reply)->number;
 	token_sign(&a->named, a->auth->key, req->user->secret,
 		   a->by_name ? SCOPE_UNVERIFIED : SCOPE_VERIFIED);
-	token_add(&text, &a->named, kind ? kind : TOKEN_KIND,
+	token_add(&text, &a->named, kind ? kind : token_kind_of(req),
 		  service ? service : "");
 	webhdfs_json(req, "Token", json_pack("{ss}", "urlString", text.at));
 	text_close(&text);

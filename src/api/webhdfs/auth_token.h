@@ -13,8 +13,9 @@
 #include "runtime/secret.h"
 #include "wire/users.h"
 
-#define TOKEN_KIND    "WEBHDFS delegation"
-#define SIGNATURE_LEN 32
+#define TOKEN_KIND       "WEBHDFS delegation"
+#define TOKEN_KIND_HTTPS "SWEBHDFS delegation"
+#define SIGNATURE_LEN    32
 
 struct delegation_token {
 	char owner[USER_NAME_MAX + 1];

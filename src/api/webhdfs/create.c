@@ -116,7 +116,8 @@ static void on_committed(struct api_request *req, int code)
 		webhdfs_done(req, 0);
 	} else {
 		text_encode(&path, req->path, strlen(req->path), true);
-		api_response_header(req, "Location", "webhdfs://%s%s",
+		api_response_header(req, "Location", "%s://%s%s",
+				    req->head.https ? "swebhdfs" : "webhdfs",
 				    webhdfs_host(req), path.at);
 		text_close(&path);
 		api_respond(req, 201, WEBHDFS_BYTES, NULL, 0);

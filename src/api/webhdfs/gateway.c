@@ -230,11 +230,16 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 	webhdfs_authenticate(gateway->auth, req, on_authenticated);
 }
 
-static void *gateway_open(struct api *api, const char *address, struct err *err)
+static void *gateway_open(struct api *api, const struct http *server,
+			  struct err *err)
 {
 	static struct webhdfs gateway;
+	const char *address = http_address(server);
 
-	gateway = (struct webhdfs){ .api = api, .address = address };
+	gateway =
+		(struct webhdfs){ .api = api,
+				  .address = address,
+				  .certificate = http_certificate_of(server) };
 	list_init(&gateway.serial_queue);
 	gateway.locality = locality_new(&gateway);
 	gateway.auth = webhdfs_auth_new(api, address, err);

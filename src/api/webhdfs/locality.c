@@ -6,6 +6,10 @@
  * by one second, and the next announcement is sent immediately.  If an
  * announcement fails or finds no worker on this host, it is retried after a
  * pause, because the worker may not have registered yet.
+ *
+ * A client verifies the certificate against the host in a redirect.  So a
+ * gateway with HTTPS announces a name that its certificate has.  If there is
+ * none, it does not register, and no client is sent to it.
  */
 #include "api/webhdfs/locality.h"
 
@@ -16,10 +20,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define LOG_MODULE "api"
+#include "runtime/log.h"
+
 #define PAUSE_MS 1000
 
 struct locality {
 	struct api *api;
+	struct http_certificate *certificate; /* NULL for plain HTTP */
+	char *name;                           /* self.name */
+	bool warned; /* that the certificate does not name this host */
 	struct client_gateway self;
 	char host[HOST_NAME_MAX + 1];
 	schema_str ips[GATEWAY_IPS_MAX];
@@ -44,6 +54,52 @@ static void add_ips(struct locality *p, const struct ifaddrs *i, int family)
 				(schema_str){ mem_str(ip), strlen(ip) };
 }
 
+/* Returns the host for redirects to this gateway, or "" if any of its addresses
+ * will do, or NULL if the certificate is valid for none.  The caller frees it.
+ */
+static char *locality_certified_name(const struct locality *p)
+{
+	const char *address = p->self.address + (p->self.address[0] == '[');
+	char *ip = mem_strn(address, address == p->self.address
+					     ? strcspn(address, ":")
+					     : strcspn(address, "]"));
+	const bool any = strcmp(ip, "0.0.0.0") == 0 || strcmp(ip, "::") == 0;
+	const bool any_v4 = any && ip[0] == '0';
+	bool all = any ? p->self.ips.n > 0
+		       : http_certificate_has_ip(p->certificate, ip);
+	const char *first = NULL;
+	char *name;
+
+	free(ip);
+	for (size_t i = 0; any && i < p->self.ips.n; i++) {
+		if (any_v4 && strchr(p->ips[i].ptr, ':'))
+			continue;
+		if (!http_certificate_has_ip(p->certificate, p->ips[i].ptr))
+			all = false;
+		else if (!first)
+			first = p->ips[i].ptr;
+	}
+	if (all)
+		return mem_str("");
+	name = http_certificate_find_name(p->certificate, p->host);
+	return name || !first ? name : mem_str(first);
+}
+
+/* Runs before each announcement, because the certificate may be replaced.
+ * Returns false if clients could not verify this gateway. */
+static bool locality_update_name(struct locality *p)
+{
+	free(p->name);
+	p->self.name = p->name = locality_certified_name(p);
+	if (!p->name && !p->warned)
+		log_info("no WebHDFS client is redirected to this gateway",
+			 "why=\"http.cert-file is valid for neither the host "
+			 "name %s nor the gateway's IP address\"",
+			 p->host);
+	p->warned = !p->name;
+	return p->name != NULL;
+}
+
 static void announce(struct timer *pause);
 
 static void on_announced(struct cluster_call *call, int code, const void *reply)
@@ -63,8 +119,11 @@ static void announce(struct timer *pause)
 {
 	struct locality *p = container_of(pause, struct locality, pause);
 
-	client_run(p->api->client, &p->call, client_announce_gateway(&p->self),
-		   on_announced);
+	if (p->certificate && !locality_update_name(p))
+		loop_timer_start(p->api->loop, pause, PAUSE_MS, announce);
+	else
+		client_run(p->api->client, &p->call,
+			   client_announce_gateway(&p->self), on_announced);
 }
 
 struct locality *locality_new(const struct webhdfs *gateway)
@@ -73,6 +132,7 @@ struct locality *locality_new(const struct webhdfs *gateway)
 	struct ifaddrs *interfaces;
 
 	p->api = gateway->api;
+	p->certificate = gateway->certificate;
 	gethostname(p->host, sizeof(p->host) - 1);
 	p->self = (struct client_gateway){
 		.address = gateway->address,
@@ -80,6 +140,8 @@ struct locality *locality_new(const struct webhdfs *gateway)
 		.socket = mem_printf("unix:%s/worker/sock",
 				     p->api->env->state_dir),
 		.ips.at = p->ips,
+		.https = p->certificate != NULL,
+		.name = "",
 	};
 	if (getifaddrs(&interfaces) == 0) {
 		add_ips(p, interfaces, AF_INET);
@@ -94,7 +156,7 @@ static void on_chosen(struct api_request *req, int code, const void *reply)
 {
 	const struct choose_face_reply *r = reply;
 
-	if (code || r->address.len == 0)
+	if (code || r->address.len == 0 || r->https != req->head.https)
 		webhdfs_redirect(req, NULL);
 	else
 		webhdfs_redirect(

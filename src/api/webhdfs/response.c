@@ -107,7 +107,8 @@ void webhdfs_redirect(struct api_request *req, const char *address)
 
 	if (!webhdfs_flag(req, "noredirect", &as_json))
 		return;
-	text_addf(&url, "http://%s", address ? address : webhdfs_host(req));
+	text_addf(&url, "%s://%s", req->head.https ? "https" : "http",
+		  address ? address : webhdfs_host(req));
 	add_encoded(&url, req->head.path, true);
 	text_addf(&url, "?op=%s&data=true", req->operation);
 	for (const struct http_pair *p = req->head.arguments; p->name; p++) {
@@ -205,6 +206,8 @@ static void throw_denial(struct api_request *req)
 static enum webhdfs_exception exception_of(const struct api_request *req,
 					   int code)
 {
+	if (code == ERR_THROTTLED)
+		return THROW_THROTTLED;
 	switch (err_errno(code)) {
 	case EACCES:
 	case EPERM:

@@ -22,7 +22,8 @@
 /* The state of the gateway. */
 struct webhdfs {
 	struct api *api;
-	const char *address; /* the listening address */
+	const char *address;                  /* the listening address */
+	struct http_certificate *certificate; /* NULL for plain HTTP */
 	uint64_t block_size; /* the cluster's; set before any `serve` runs */
 	struct webhdfs_auth *auth;
 	struct locality *locality; /* for redirects to other gateways */
@@ -117,7 +118,8 @@ void webhdfs_redirect(struct api_request *req, const char *address);
 	E(NO_XATTR, 403,                                                    \
 	  "org.apache.hadoop.hdfs.protocol.XAttrNotFoundException")         \
 	E(RETRIABLE, 403, "org.apache.hadoop.ipc.RetriableException")       \
-	E(NOT_FOUND, 404, "java.io.FileNotFoundException")
+	E(NOT_FOUND, 404, "java.io.FileNotFoundException")                  \
+	E(THROTTLED, 429, "org.apache.hadoop.ipc.RetriableException")
 
 enum webhdfs_exception {
 #define WEBHDFS_ENUM(name, status, class) THROW_##name,

@@ -27,30 +27,63 @@ static bool is_loopback(const char *address)
 	       strncmp(address, "localhost:", 10) == 0;
 }
 
+/* Returns a copy of the setting's value, which is "" if it is not set. */
+static char *api_setting(const struct settings_reply *r, const char *key)
+{
+	const schema_str name = { key, strlen(key) };
+
+	for (size_t i = 0; i < r->settings.n; i++)
+		if (schema_str_same(&r->settings.at[i].name, &name))
+			return mem_strn(r->settings.at[i].value.ptr,
+					r->settings.at[i].value.len);
+	return mem_str("");
+}
+
+static bool api_uses_https(const struct settings_reply *r, const char *key)
+{
+	char *certificate = api_setting(r, "http.cert-file");
+	char *plain = api_setting(r, "http.plain"), *rest = plain, *word;
+	bool https = certificate[0] == '/';
+
+	while ((word = strsep(&rest, ", \t")))
+		https &= strcmp(word, key) != 0;
+	free(certificate);
+	free(plain);
+	return https;
+}
+
 static int on_settings(void *arg, const void *reply)
 {
 	const struct settings_reply *r = reply;
 	struct finding *f = arg;
+	bool only_local = true, warned = false;
 	char *key, *address;
 	size_t i;
 
-	FOUND(f, GOOD, NULL,
-	      "the gateway process responds, and serves only this host");
 	for (i = 0; i < r->settings.n; i++) {
 		key = mem_strn(r->settings.at[i].name.ptr,
 			       r->settings.at[i].name.len);
 		address = mem_strn(r->settings.at[i].value.ptr,
 				   r->settings.at[i].value.len);
 		if (is_gateway_key(key) && !is_loopback(address))
+			only_local = false;
+		if (is_gateway_key(key) && !is_loopback(address) &&
+		    !api_uses_https(r, key)) {
+			warned = true;
 			FOUND(f, WARN,
-			      "put a TLS proxy in front of it, unless the "
-			      "network is trusted",
+			      "enable HTTPS with http.cert-file and "
+			      "http.key-file, unless the network is trusted",
 			      "%s serves other hosts at %.200s, and HTTP is "
 			      "not encrypted",
 			      key, address);
+		}
 		free(key);
 		free(address);
 	}
+	if (!warned)
+		FOUND(f, GOOD, NULL, "the gateway process responds, and %s",
+		      only_local ? "serves only this host"
+				 : "serves other hosts over HTTPS");
 	return 0;
 }
 

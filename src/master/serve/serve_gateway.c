@@ -91,7 +91,7 @@ void serve_announce_face(void *role, struct rpc_call *call, const void *req)
 void serve_choose_face(void *role, struct rpc_call *call, const void *request)
 {
 	const struct choose_face_request *req = request;
-	struct choose_face_reply reply;
+	struct choose_face_reply reply = { .https = req->https };
 	struct gateway_query query = { 0 };
 	struct term *t = role;
 	struct file_location s;

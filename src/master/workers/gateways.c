@@ -17,6 +17,8 @@ struct registered_gateway {
 	struct list link;
 	const struct known_worker *worker;
 	char *address; /* where it listens */
+	bool https;
+	char *name; /* the host for redirects; "": one of its addresses */
 	char *ips[GATEWAY_IPS_MAX];
 	size_t n_ips;
 	struct rpc_call *held; /* NULL: waiting for the next announcement */
@@ -147,6 +149,7 @@ static void forget_addresses(struct registered_gateway *gw)
 	while (gw->n_ips > 0)
 		free(gw->ips[--gw->n_ips]);
 	free(gw->address);
+	free(gw->name);
 }
 
 static void gateway_remove(struct registered_gateway *gw, int code)
@@ -252,6 +255,8 @@ void gateways_announce(struct gateways *all_gateways, struct rpc_call *call,
 		rpc_reply(gw->held, &no_worker);
 	forget_addresses(gw);
 	gw->address = mem_strn(req->address.ptr, req->address.len);
+	gw->https = req->https;
+	gw->name = mem_strn(req->name.ptr, req->name.len);
 	while (gw->n_ips < req->ips.n && gw->n_ips < GATEWAY_IPS_MAX) {
 		ip = &req->ips.at[gw->n_ips];
 		gw->ips[gw->n_ips++] = mem_strn(ip->ptr, ip->len);
@@ -312,7 +317,7 @@ static enum nearness nearness_of(const struct gateway_client *a,
 {
 	bool asked, local;
 
-	if (!gw || !gw->worker->live)
+	if (!gw || !gw->worker->live || gw->https != a->req->https)
 		return OUT_OF_REACH;
 	asked = gw->worker->id == a->req->worker;
 	local = is_on_host_of(a, gw);
@@ -387,7 +392,8 @@ char *gateways_choose(struct gateways *all_gateways,
 	}
 	if (!best.gw || best.gw->worker->id == req->worker)
 		return NULL;
-	host = gateway_host(best.gw, a.client);
+	host = best.gw->name[0] ? text_of(best.gw->name)
+				: gateway_host(best.gw, a.client);
 	return mem_printf(is_v6(host) ? "[%.*s]:%u" : "%.*s:%u", (int)host.len,
 			  host.ptr, port_in(best.gw->address));
 }
