@@ -274,6 +274,29 @@ struct client_operation client_persist(struct client_at at, bool all,
 	};
 }
 
+struct client_operation client_change_for(struct client_operation change,
+					  uint32_t uid)
+{
+	switch (change.method->number) {
+	case MASTER_CALL_rename:
+	case MASTER_CALL_rename_if:
+		change.request.rename.caller = uid + 1;
+		break;
+	case MASTER_CALL_remove:
+		change.request.remove.caller = uid + 1;
+		break;
+	case MASTER_CALL_set_attr:
+		change.request.set_attr.caller = uid + 1;
+		break;
+	case MASTER_CALL_set_xattr:
+		change.request.set_xattr.caller = uid + 1;
+		break;
+	default:
+		break;
+	}
+	return change;
+}
+
 struct client_operation client_change_as(struct client_operation change,
 					 uint64_t session, struct origin origin)
 {

@@ -35,6 +35,7 @@
 #include "fuse/nodes/open_files.h"
 #include "fuse/prefetch/control_file.h"
 #include "fuse/prefetch/prefetch.h"
+#include "fuse/read/audit_opens.h"
 #include "fuse/read/deferred_open.h"
 #include "fuse/read/loops.h"
 #include "fuse/read/nowait.h"
@@ -64,6 +65,7 @@ struct fs_options {
 	uint64_t commit_interval_ms; /* of background commits; 0: none */
 
 	struct snapshot *snapshot; /* NULL but for -o dataset */
+	struct audit_opens *audit; /* NULL unless audit.opens is on */
 };
 
 enum {

@@ -86,6 +86,7 @@ static void on_left(void *fs ATTR_UNUSED)
 	/* SIGTERM may have come before we saw the mountpoint end. */
 	if (server.fs_options.snapshot && poll(&device, 1, 0) > 0)
 		snapshot_unlink(server.fs_options.snapshot);
+	audit_opens_finish(server.fs_options.audit);
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
 }
 
@@ -101,6 +102,7 @@ static void leave(struct server *s)
 	 * would publish files that are only half written. */
 	if (role_phase() == ROLE_RESTARTING && !s->unmounted) {
 		prefetch_keep_pipes(s->fs.prefetch);
+		audit_opens_finish(s->fs_options.audit);
 		_exit(EXIT_SUCCESS);
 	}
 	tails_stop(&s->fs);
@@ -420,6 +422,10 @@ int fuse_main(const struct role_env *env)
 	open_snapshot(s);
 	start_client(s);
 	start_rpc(s);
+	s->fs_options.audit =
+		audit_opens_new(env, s->loop, s->fs_options.client);
+	s->admin.tls = (struct http_tls_options){ env->config, "fuse.http",
+						  env->starts > 0 };
 	if (http_admin_start(&s->admin, s->loop, env->config->fuse_http, &err))
 		fail("cannot listen on the fuse.http address", &err);
 	if (env->starts > 0) { /* there are programs that wait */

@@ -32,6 +32,7 @@ libfuse_a_SOURCES += %D%/nodes/nodes.c %D%/nodes/nodes.h
 libfuse_a_SOURCES += %D%/nodes/open_files.c %D%/nodes/open_files.h
 libfuse_a_SOURCES += %D%/prefetch/control_file.c %D%/prefetch/control_file.h
 libfuse_a_SOURCES += %D%/prefetch/prefetch.c %D%/prefetch/prefetch.h
+libfuse_a_SOURCES += %D%/read/audit_opens.c %D%/read/audit_opens.h
 libfuse_a_SOURCES += %D%/read/deferred_open.c %D%/read/deferred_open.h
 libfuse_a_SOURCES += %D%/read/ioctl.c
 libfuse_a_SOURCES += %D%/read/loops.c %D%/read/loops.h

@@ -32,8 +32,9 @@ enum {
 	BATCH_MS = 100,
 	BUFFER = 4 << 20,
 	MAX_STRING = 4096,
-	/* Nine strings at up to six bytes per escaped byte, plus the rest. */
-	MAX_LINE = 9 * 6 * MAX_STRING + 1024,
+	/* Thirteen strings at up to six bytes per escaped byte, plus the rest.
+	 */
+	MAX_LINE = 13 * 6 * MAX_STRING + 1024,
 	/* Our access keys fit into this length, and our secrets do not. */
 	MAX_CLAIMED = 20,
 	DEFAULT_FILES = 8,
@@ -163,13 +164,17 @@ static void put_event(struct audit_lines *l, const struct audit_event *e)
 	begin_line(l);
 	put_string(l, "via", e->via);
 	put_string(l, "user", e->user);
+	put_string(l, "identity", e->identity);
+	put_string(l, "caller", e->caller);
 	put_claimed(l, e->user ? NULL : e->claimed);
 	put_string(l, "agent", e->agent);
 	put_string(l, "from", e->from);
 	put_string(l, "operation", e->operation);
 	put_string(l, "path", e->path);
 	put_string(l, "to", e->to);
+	put_string(l, "mountpoint", e->mountpoint);
 	put_string(l, "detail", e->detail);
+	put_string(l, "acl", e->acl);
 	put_string(l, "result", results[e->result]);
 	put_string(l, "error", e->code ? err_text(e->code) : NULL);
 	if (e->status)

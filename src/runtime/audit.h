@@ -40,12 +40,16 @@ enum audit_result { AUDIT_OK, AUDIT_REFUSED, AUDIT_FAILED };
 struct audit_event {
 	const char *via;  /* the gateway, or the role of the master's caller */
 	const char *user; /* the authenticated user */
-	const char *claimed; /* the name given, if it was not authenticated */
-	const char *agent;   /* the proxy user that acts on behalf of `user` */
+	const char *identity; /* the credential that a master's caller has */
+	const char *caller;   /* the program that a mountpoint acts for */
+	const char *claimed;  /* the name given, if it was not authenticated */
+	const char *agent;    /* the proxy user that acts on behalf of `user` */
 	const char *from;
 	const char *operation;
 	const char *path, *to;
+	const char *mountpoint;
 	const char *detail;
+	const char *acl; /* a new ACL, as text */
 	enum audit_result result;
 	int code; /* error code; the full message could contain a secret */
 	unsigned status; /* HTTP status */

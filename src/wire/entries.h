@@ -15,6 +15,9 @@
  * notifies that session nor waits for it.  Instead, the field `applied` of the
  * reply lists the changes, and the caller invalidates its own cached metadata
  * accordingly.
+ *
+ * `caller` is 1 plus the uid of the program behind a mountpoint, or 0.  It is
+ * only written to the audit log, and grants nothing.
  */
 
 #pragma once

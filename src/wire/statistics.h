@@ -14,6 +14,11 @@
  * - `cached_bytes`: their bytes in blocks that a live worker has entirely.
  * - `entries`: the number of entries that it has visited.
  * - `unlisted`: the directories that may have unknown entries.
+ * - `unpersisted_files`, `unpersisted_bytes`: those of the files that are yet
+ *   to be persisted.
+ * - `uid`, `gid`, `groups`: in a request, the user to count for.  Unless `uid`
+ *   is 0, the walk skips the directories that this user may not list and enter.
+ * - `denied`: `root` itself is such a directory.
  */
 #define USAGE_STEP(F)             \
 	F(u64, root)              \

@@ -272,6 +272,22 @@ static void dataset_open(fuse_req_t req, fuse_ino_t node ATTR_UNUSED,
 	fuse_reply_err(req, ENOSYS);
 }
 
+/* Opens must keep coming if they are audited. */
+static void dataset_open_file(fuse_req_t req, fuse_ino_t node,
+			      struct fuse_file_info *fi)
+{
+	const struct fs *fs = fs_of(req);
+	const struct fuse_file_info reply = { .keep_cache = true,
+					      .noflush = true };
+
+	if (!fs->o.audit) {
+		dataset_open(req, node, fi);
+		return;
+	}
+	audit_opens_add(fs->o.audit, req, fs_id(fs, node), fi->flags);
+	fuse_reply_open(req, &reply);
+}
+
 /* All listings come with attributes, so that no file needs a lookup. */
 static void dataset_init(void *owner, struct fuse_conn_info *conn)
 {
@@ -285,7 +301,7 @@ void dataset_ops(struct fuse_lowlevel_ops *ops)
 	ops->lookup = dataset_lookup;
 	ops->getattr = dataset_getattr;
 	ops->readlink = dataset_readlink;
-	ops->open = dataset_open;
+	ops->open = dataset_open_file;
 	ops->release = NULL;
 	ops->opendir = dataset_open;
 	ops->readdir = NULL;

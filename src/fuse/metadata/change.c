@@ -77,6 +77,7 @@ static void change_send(struct request *r, struct client_operation change,
 		announce_readers(r->fs, &change.request.remove.at);
 	else if (r->change == MASTER_CALL_rename)
 		announce_readers(r->fs, &change.request.rename.to);
+	change = client_change_for(change, fuse_req_ctx(r->req)->uid);
 	r->changed = on_changed;
 	r->wait.binding = true;
 	request_call(r,

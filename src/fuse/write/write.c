@@ -95,9 +95,12 @@ void write_reply_open(struct request *r, const struct node *n,
 		.direct_io = direct,
 		.keep_cache = !node_has_outdated_pages(n) && !empties,
 	};
-	const int rv = entry ? fuse_reply_create(r->req, entry, &fi)
-			     : fuse_reply_open(r->req, &fi);
+	int rv;
 
+	audit_opens_add(r->fs->o.audit, r->req, fs_id(r->fs, n->s.id),
+			r->fi.flags);
+	rv = entry ? fuse_reply_create(r->req, entry, &fi)
+		   : fuse_reply_open(r->req, &fi);
 	if (empties && !rv)
 		pages_note_empty(r->fs, n->s.id);
 	if ((r->fi.flags & O_TRUNC) && !rv)
