@@ -2,6 +2,7 @@ noinst_LIBRARIES += liblaunch.a
 liblaunch_a_SOURCES =
 liblaunch_a_SOURCES += %D%/account.c %D%/account.h
 liblaunch_a_SOURCES += %D%/command.c %D%/command.h
+liblaunch_a_SOURCES += %D%/core_dump.c %D%/core_dump.h
 liblaunch_a_SOURCES += %D%/find.c %D%/find.h
 liblaunch_a_SOURCES += %D%/fuse_abort.c %D%/fuse_abort.h
 liblaunch_a_SOURCES += %D%/fuse_fdstore.c %D%/fuse_fdstore.h

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/core_dump.h"
 #include "launch/fuse_abort.h"
 #include "launch/fuse_fdstore.h"
 #include "launch/fuse_mount.h"
@@ -85,6 +86,7 @@ static int load(struct launch *l, const char *config_file, struct err *err)
 
 	if (rv)
 		return rv;
+	core_dump_allow(strcmp(l->config.debug_core_dumps, "on") == 0);
 	l->state_dir = process_state_dir(&l->config);
 	l->key_file = process_key_file(&l->config, l->state_dir);
 	l->masters = process_masters(&l->config, l->state_dir);

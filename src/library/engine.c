@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/core_dump.h"
 #include "library/file.h"
 #include "library/memory.h"
 #include "rpc/transport.h"
@@ -234,12 +235,14 @@ struct engine *engine_new(const char *masters, const char *key_file,
 	bool has_key = false;
 
 	prepare_process();
+	e->key = core_dump_secret_new(SECRET_KEY_LEN);
 	if (find_key(e->key, masters, key_file, &has_key, err) == 0) {
 		e->loop = loop_uv_try_new();
 		if (!e->loop)
 			err_set(err, -errno, "cannot start an event loop: %m");
 	}
 	if (!e->loop) {
+		core_dump_secret_free(e->key, SECRET_KEY_LEN);
 		free(e);
 		return NULL;
 	}
@@ -287,7 +290,7 @@ void engine_free(struct engine *e)
 		free(link);
 	sem_destroy(&e->paused);
 	sem_destroy(&e->resume);
-	secret_wipe(e->key, sizeof(e->key));
+	core_dump_secret_free(e->key, SECRET_KEY_LEN);
 	free(e->masters);
 	free(e);
 }

@@ -29,7 +29,7 @@ struct engine {
 	struct workpool *thread, *disk;
 	struct task run, stop;
 	struct timer in_use_timer; /* reports open files to workers */
-	uint8_t key[SECRET_KEY_LEN];
+	uint8_t *key;      /* SECRET_KEY_LEN bytes that no core dump contains */
 	struct task pause; /* during fork() */
 	sem_t paused, resume;
 };
