@@ -32,6 +32,7 @@ libcli_a_SOURCES += %D%/admin/cmd_scrub.c
 libcli_a_SOURCES += %D%/admin/cmd_top.c
 libcli_a_SOURCES += %D%/admin/cmd_upgrade.c
 libcli_a_SOURCES += %D%/admin/cmd_user.c
+libcli_a_SOURCES += %D%/admin/user_keys.c %D%/admin/user_keys.h
 libcli_a_SOURCES += %D%/alluxio/alluxio.h
 libcli_a_SOURCES += %D%/alluxio/cmd_import.c
 libcli_a_SOURCES += %D%/alluxio/defines.c %D%/alluxio/defines.h

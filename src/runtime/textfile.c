@@ -271,3 +271,21 @@ char *textfile_unquote(char *s)
 	s[len - 1] = '\0';
 	return s + 1;
 }
+
+bool textfile_has_comment(const char *value)
+{
+	const char *at = value, *quote_end;
+	size_t n;
+
+	while ((n = blank_at(at)))
+		at += n;
+	quote_end = *at == '"' || *at == '\'' ? strchr(at + 1, *at) : NULL;
+	if (quote_end && (quote_end[1] == '#' || quote_end[1] == ';'))
+		return true;
+	for (at = quote_end ? quote_end : value; *at; at += n ? n : 1) {
+		n = blank_at(at);
+		if (n && (at[n] == '#' || at[n] == ';'))
+			return true;
+	}
+	return false;
+}

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/err.h"
@@ -44,3 +45,14 @@ char *textfile_trim(char *s);
 char *textfile_unquote(char *s);
 /* Returns a trimmed copy, which the caller frees. */
 char *textfile_trimmed(const char *s);
+
+/* Whether a value, with any quotes still on it, seems to end in a comment: a
+ * `#` or `;` after white space and outside quotes.  A secret may contain those
+ * characters, so its reader keeps them and warns with one of these texts. */
+bool textfile_has_comment(const char *value);
+#define TEXTFILE_COMMENT                                                     \
+	"the end of this line looks like a comment, but is read as part of " \
+	"the "                                                               \
+	"value; move the comment to its own line"
+#define TEXTFILE_COMMENT_OR_QUOTE \
+	TEXTFILE_COMMENT ", or put the value in quotes if it is correct"

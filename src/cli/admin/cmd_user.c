@@ -13,15 +13,13 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "cli/admin/user_keys.h"
 #include "cli/commands.h"
 #include "cli/text.h"
-#include "runtime/textfile.h"
 
 enum {
 	NEW_KEY_LEN = 20,
 	NEW_SECRET_LEN = 40,
-	SECRET_MIN = 8,
-	KEYS_FILE_MAX = 4096,
 };
 
 /* Names of the rights, indexed by bit number in enum user_rights. */
@@ -33,7 +31,7 @@ struct user_command {
 	struct user_info user;
 	uint32_t given; /* USER_GIVEN_*: the fields to set */
 	uint32_t groups[USER_GROUPS_MAX];
-	char access_key[USER_KEY_MAX + 1], secret[USER_KEY_MAX + 1];
+	struct user_keys keys;
 	uint8_t sealed[USER_KEY_MAX + SECRET_OVERHEAD];
 	bool secret_is_new; /* generated here, so it must be printed */
 };
@@ -101,17 +99,17 @@ static int on_set(void *arg, const void *reply)
 		o = user_json(u);
 		if (w->secret_is_new)
 			json_object_set_new(o, "secret_key",
-					    json_string(w->secret));
+					    json_string(w->keys.secret));
 		return cli_print_json(cli, o);
 	}
 	print_user(cli->out, u);
 	fputc('\n', cli->out);
 	if (w->given & USER_GIVEN_KEYS)
-		fprintf(cli->out, "access_key=%s\n", w->access_key);
+		fprintf(cli->out, "access_key=%s\n", w->keys.access_key);
 	if (w->secret_is_new)
 		fprintf(cli->out,
 			"secret_key=%s\nThe secret is not shown again.\n",
-			w->secret);
+			w->keys.secret);
 	return 0;
 }
 
@@ -237,78 +235,24 @@ static void random_word(char *out, size_t len)
 	out[len] = '\0';
 }
 
-/* Returns the buffer for the value of `key`, or NULL.  The names in an AWS
- * credentials file are accepted too. */
-static char *buffer_for_key(struct user_command *w, const char *key)
-{
-	if (!strcasecmp(key, "access_key") ||
-	    !strcasecmp(key, "aws_access_key_id"))
-		return w->access_key;
-	if (!strcasecmp(key, "secret_key") ||
-	    !strcasecmp(key, "aws_secret_access_key"))
-		return w->secret;
-	return NULL;
-}
-
-/* Reads the key pair from `file`.  Other lines are ignored, so an AWS profile
- * works.  Errors never quote a line, since it may hold a secret. */
-static int read_keys(struct user_command *w, const char *file)
-{
-	struct err *err = &w->cli->err;
-	char *line, *value, *to;
-	struct textfile f;
-	int rv = textfile_open(&f, file, KEYS_FILE_MAX, err);
-
-	if (rv)
-		return rv;
-	while (!rv && (line = textfile_line(&f))) {
-		value = strchr(line, '=');
-		if (!value)
-			continue;
-		*value = '\0';
-		to = buffer_for_key(w, textfile_trim(line));
-		value = textfile_unquote(value + 1);
-		if (to && to[0])
-			rv = err_set(err, -EINVAL,
-				     "%s:%u: found a second key; the file must "
-				     "contain only one pair of keys",
-				     file, f.line);
-		else if (to && strlen(value) > USER_KEY_MAX)
-			rv = err_set(
-				err, -EINVAL,
-				"%s:%u: a key can have at most %d characters",
-				file, f.line, USER_KEY_MAX);
-		else if (to)
-			memcpy(to, value, strlen(value) + 1);
-	}
-	textfile_close(&f);
-	if (!rv && (!w->access_key[0] || strlen(w->secret) < SECRET_MIN))
-		rv = err_set(err, -EINVAL,
-			     "%s: expected a line access_key=... and a line "
-			     "secret_key=... with a secret of at least %d "
-			     "characters",
-			     file, SECRET_MIN);
-	return rv;
-}
-
 static int set_keys(struct user_command *w, const char *name)
 {
 	const char *file = cli_flag_value(w->cli, 'k');
 	uint8_t purpose[SECRET_KEY_LEN];
 	size_t len;
 
-	if (file && read_keys(w, file))
+	if (file && user_keys_read(w->cli, &w->keys, file))
 		return -EINVAL;
 	if (!file) {
-		random_word(w->access_key, NEW_KEY_LEN);
-		random_word(w->secret, NEW_SECRET_LEN);
+		random_word(w->keys.access_key, NEW_KEY_LEN);
+		random_word(w->keys.secret, NEW_SECRET_LEN);
 		w->secret_is_new = true;
 	}
-	len = strlen(w->secret);
+	len = strlen(w->keys.secret);
 	secret_derive(w->cli->key, USER_SEAL_PURPOSE, purpose);
-	secret_seal(purpose, name, w->secret, len, w->sealed);
+	secret_seal(purpose, name, w->keys.secret, len, w->sealed);
 	secret_wipe(purpose, sizeof(purpose));
-	w->user.access_key = text_str(w->access_key);
+	w->user.access_key = text_str(w->keys.access_key);
 	w->user.sealed = (schema_bytes){ w->sealed, len + SECRET_OVERHEAD };
 	w->given |= USER_GIVEN_KEYS;
 	return 0;

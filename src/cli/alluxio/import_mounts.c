@@ -142,6 +142,13 @@ static void import_add_secret(struct import_mount *m, const char *name,
 		import_note(m->im, note);
 		free(note);
 	}
+	if (textfile_has_comment(p->value)) {
+		char *note = mem_printf("%s:%u: " TEXTFILE_COMMENT ".",
+					file->name, p->line);
+
+		import_note(m->im, note);
+		free(note);
+	}
 	text_addf(&m->secrets, "%s=${%s:?}\n", name, variable);
 	free(wanted);
 	free(variable);

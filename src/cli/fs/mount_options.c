@@ -122,11 +122,11 @@ static char *join_line(char *line)
 	return *line ? mem_printf("%s=%s", line, value) : NULL;
 }
 
-static int take_file(struct cli *cli, struct mount_options *to,
-		     const char *path)
+int mount_options_read(struct cli *cli, struct mount_options *to,
+		       const char *path)
 {
 	struct textfile f;
-	char *line, *option;
+	char *line, *equals, *option;
 	struct err err;
 	int rv = 0;
 
@@ -136,6 +136,10 @@ static int take_file(struct cli *cli, struct mount_options *to,
 		line = textfile_trim(line);
 		if (!line[0] || line[0] == '#')
 			continue;
+		equals = strchr(line, '=');
+		if (equals && textfile_has_comment(equals + 1))
+			cli_warn(cli, "%s:%u: " TEXTFILE_COMMENT_OR_QUOTE, path,
+				 f.line);
 		option = join_line(line);
 		if (!option) {
 			rv = cli_misuse(cli, "%s:%u: expected KEY=VALUE", path,
@@ -196,7 +200,7 @@ int mount_options_take(struct cli *cli, struct mount_options *to)
 		if (v->flag->letter == 'o')
 			rv = take_option(cli, to, (char *)(uintptr_t)v->value);
 		else if (v->flag->letter == 'f')
-			rv = take_file(cli, to, v->value);
+			rv = mount_options_read(cli, to, v->value);
 	}
 	if (cli_flag(cli, OPT_WRITABLE))
 		mount_options_set(to, WRITABLE_OPTION, "true");

@@ -17,6 +17,9 @@ struct mount_options {
 /* Adds the options from the command line to `to`.  Prints errors and returns an
  * exit status. */
 int mount_options_take(struct cli *cli, struct mount_options *to);
+/* The same for the options in one --option-file. */
+int mount_options_read(struct cli *cli, struct mount_options *to,
+		       const char *path);
 /* Sets an option that is not a secret, or removes it if `value` is NULL. */
 void mount_options_set(struct mount_options *to, const char *key,
 		       const char *value);

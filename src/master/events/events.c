@@ -215,6 +215,10 @@ int events_open(struct events *e, const char *key_file,
 	line = textfile_line(&f);
 	e->key = mem_str(line ? textfile_trim(line) : "");
 	textfile_close(&f);
+	if (textfile_has_comment(e->key))
+		log_warn("a secret may include a comment",
+			 "file=%s line=1 why=\"" TEXTFILE_COMMENT "\"",
+			 key_file);
 	if (strlen(e->key) < KEY_MIN)
 		return err_set(
 			err, -EINVAL,

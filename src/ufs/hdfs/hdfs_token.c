@@ -131,6 +131,10 @@ char *hdfs_token_parse(const void *data, size_t len, const char *host,
 	text = textfile_unquote(copy);
 	if (text[0] && !text[strspn(text, BASE64URL)])
 		token = mem_strn(text, strcspn(text, "="));
+	else if (textfile_has_comment(text))
+		err_set(err, -EINVAL,
+			"the token is followed by what looks like a comment; "
+			"remove the comment");
 	else
 		err_set(err, -EINVAL,
 			"expected the urlString of a delegation token, or a "

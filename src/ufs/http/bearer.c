@@ -114,6 +114,9 @@ int bearer_add_file(struct bearer_request *q, const char *name,
 		return err->code = -EAGAIN;
 	json = member ? json_loads(f.text, 0, NULL) : NULL;
 	token = member ? member_text(json, member) : first_line(f.text);
+	if (!member && textfile_has_comment(token))
+		log_warn("a secret may include a comment",
+			 "file=%s line=1 why=\"" TEXTFILE_COMMENT "\"", path);
 	if (token && token[0])
 		bearer_add_param(q, name, token);
 	else

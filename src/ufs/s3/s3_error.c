@@ -53,7 +53,7 @@ static const struct meaning {
 	  "check aws.accessKeyId, and that s3.endpoint is the server that "
 	  "issued it" },
 	{ "SignatureDoesNotMatch", NULL, -EACCES, OF_KEYS,
-	  "check aws.secretKey" },
+	  "check aws.secretKey, and that no comment follows it in its file" },
 	{ "ExpiredToken", NULL, -EACCES, OF_KEYS,
 	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" },
 	{ "TokenRefreshRequired", NULL, -EACCES, OF_KEYS,

@@ -80,6 +80,7 @@ static bool set_setting(struct s3_ini *i, char *line, size_t indent)
 		return false;
 	if (!is_bare_secret(line, equals + 1))
 		cut_comment(equals + 1);
+	i->has_comment = textfile_has_comment(equals + 1);
 	i->value = textfile_unquote(equals + 1);
 	*equals = '\0';
 	name = textfile_trim(line);
@@ -116,6 +117,15 @@ bool s3_ini_next(struct s3_ini *i)
 			 "file=%s line=%u", i->path, i->file.line);
 	}
 	return false;
+}
+
+void s3_ini_warn_of_comment(const struct s3_ini *i)
+{
+	if (i->has_comment)
+		log_warn("a secret may include a comment",
+			 "file=%s line=%u why=\"" TEXTFILE_COMMENT_OR_QUOTE
+			 "\"",
+			 i->path, i->file.line);
 }
 
 bool s3_ini_is(const struct s3_ini *i, const char *kind, const char *name)

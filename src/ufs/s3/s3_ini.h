@@ -4,7 +4,8 @@
  *
  * A setting without a value may be followed by indented settings, which get
  * names such as "s3.endpoint_url".  Names are converted to lower case.  Quotes
- * and trailing comments are removed from values.
+ * and trailing comments are removed from values, but an unquoted secret key
+ * extends to the end of its line.
  *
  * Follows "Configuration and credential file settings" in the AWS CLI guide,
  * and the behaviour of botocore.
@@ -21,6 +22,8 @@ struct s3_ini {
 	char *section;
 	/* The current setting, or NULL at a section header. */
 	const char *name, *value;
+	/* The value is a secret that keeps what looks like a comment. */
+	bool has_comment;
 
 	/* private */
 	struct textfile file;
@@ -36,6 +39,9 @@ void s3_ini_close(struct s3_ini *i);
 
 /* Advances to the next section header or setting.  Returns false at the end. */
 bool s3_ini_next(struct s3_ini *i);
+
+/* Call it for a setting that is used.  Logs a warning if `has_comment`. */
+void s3_ini_warn_of_comment(const struct s3_ini *i);
 
 /* Returns whether the current section is [KIND NAME], with NAME quoted or not.
  * If `kind` is NULL, the section must be [NAME]. */

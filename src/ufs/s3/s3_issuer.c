@@ -12,6 +12,9 @@
 #include "runtime/textfile.h"
 #include "ufs/http/http_client.h"
 
+#define LOG_MODULE "s3"
+#include "runtime/log.h"
+
 enum {
 	CONNECT_TIMEOUT_MS = 2000,
 	STALL_S = 5,
@@ -182,6 +185,10 @@ static char *read_token(struct s3_issuer *i)
 	line = textfile_line(&f);
 	if (line)
 		line = textfile_trim(line);
+	if (line && textfile_has_comment(line))
+		log_warn("a secret may include a comment",
+			 "file=%s line=1 why=\"" TEXTFILE_COMMENT "\"",
+			 i->token_file);
 	if (line && line[0])
 		token = mem_str(line);
 	else

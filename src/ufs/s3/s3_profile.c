@@ -57,8 +57,10 @@ static void take(struct s3_profile *p, const struct s3_ini *i,
 
 	for (s = table; s < table + n; s++)
 		if (i->value[0] && strcmp(s->name, i->name) == 0 &&
-		    !*field(p, s))
+		    !*field(p, s)) {
 			*field(p, s) = mem_str(i->value);
+			s3_ini_warn_of_comment(i);
+		}
 }
 
 /* What `p` does not have yet; `from` is empty then. */
