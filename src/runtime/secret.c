@@ -1,5 +1,6 @@
 #include "runtime/secret.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
@@ -67,7 +68,34 @@ bool secret_key_is(const uint8_t key[SECRET_KEY_LEN], const char *text)
 	return same;
 }
 
-static int read_key(uint8_t key[SECRET_KEY_LEN], int fd, struct err *err)
+static int parse_keys(uint8_t (*keys)[SECRET_KEY_LEN], unsigned *n,
+		      struct textfile *f, struct err *err)
+{
+	char *line, none[] = "";
+	unsigned same;
+	int rv;
+
+	for (*n = 0; (line = textfile_line(f));) {
+		if (!*textfile_trim(line))
+			continue;
+		if (*n == SECRET_KEYS_MAX)
+			return err_set(err, -EINVAL,
+				       "more than %d keys; remove the retired "
+				       "ones",
+				       SECRET_KEYS_MAX);
+		rv = parse_key(keys[*n], line, err);
+		if (rv)
+			return *n ? err_wrap(err, rv, "line %u", f->line) : rv;
+		for (same = 0; same < *n; same++)
+			if (secret_equal(keys[same], keys[*n], SECRET_KEY_LEN))
+				break;
+		*n += same == *n;
+	}
+	return *n ? 0 : parse_key(keys[0], none, err);
+}
+
+static int read_keys(uint8_t (*keys)[SECRET_KEY_LEN], unsigned *n, int fd,
+		     struct err *err)
 {
 	struct textfile f;
 	struct stat st;
@@ -82,8 +110,27 @@ static int read_key(uint8_t key[SECRET_KEY_LEN], int fd, struct err *err)
 			       (unsigned)(st.st_mode & 0777));
 	rv = textfile_read(&f, fd, MAX_KEY_FILE, err);
 	if (!rv)
-		rv = parse_key(key, f.text, err);
+		rv = parse_keys(keys, n, &f, err);
 	textfile_close(&f);
+	return rv;
+}
+
+/* Writes one key on each line, and syncs the file. */
+static int write_keys(int fd, const uint8_t *keys, unsigned n)
+{
+	char text[SECRET_KEYS_MAX * (2 * SECRET_KEY_LEN + 1) + 1], *at = text;
+	int rv;
+
+	assert(n <= SECRET_KEYS_MAX);
+	for (size_t i = 0; i < (size_t)n * SECRET_KEY_LEN; i++) {
+		at += snprintf(at, 3, "%02x", keys[i]);
+		if (i % SECRET_KEY_LEN == SECRET_KEY_LEN - 1)
+			*at++ = '\n';
+	}
+	rv = io_write(fd, text, (size_t)(at - text));
+	if (!rv && fsync(fd))
+		rv = -errno;
+	secret_wipe(text, sizeof(text));
 	return rv;
 }
 
@@ -91,19 +138,11 @@ static int read_key(uint8_t key[SECRET_KEY_LEN], int fd, struct err *err)
 static int write_key(int fd)
 {
 	uint8_t key[SECRET_KEY_LEN];
-	char text[2 * SECRET_KEY_LEN + 2];
-	size_t i;
-	int rv = 0;
+	int rv;
 
 	secret_random(key, sizeof(key));
-	for (i = 0; i < sizeof(key); i++)
-		snprintf(text + 2 * i, 3, "%02x", key[i]);
-	text[2 * sizeof(key)] = '\n';
-	if (write(fd, text, sizeof(text) - 1) != (ssize_t)sizeof(text) - 1 ||
-	    fsync(fd))
-		rv = errno ? -errno : -EIO;
+	rv = write_keys(fd, key, 1);
 	secret_wipe(key, sizeof(key));
-	secret_wipe(text, sizeof(text));
 	return rv;
 }
 
@@ -131,8 +170,8 @@ out:
 	return rv;
 }
 
-int secret_key_load(uint8_t key[SECRET_KEY_LEN], const char *file, bool create,
-		    struct err *err)
+static int load_keys(uint8_t (*keys)[SECRET_KEY_LEN], unsigned *n,
+		     const char *file, bool create, struct err *err)
 {
 	int fd, rv = 0;
 
@@ -146,10 +185,64 @@ int secret_key_load(uint8_t key[SECRET_KEY_LEN], const char *file, bool create,
 		rv = permission_explain_file(
 			err, err_set(err, -errno, "open: %m"), file);
 	if (!rv)
-		rv = read_key(key, fd, err);
+		rv = read_keys(keys, n, fd, err);
 	if (fd >= 0)
 		close(fd);
 	return rv ? err_wrap(err, rv, "cluster key %s", file) : 0;
+}
+
+int secret_key_load(uint8_t key[SECRET_KEY_LEN], const char *file, bool create,
+		    struct err *err)
+{
+	uint8_t keys[SECRET_KEYS_MAX][SECRET_KEY_LEN];
+	unsigned n;
+	const int rv = load_keys(keys, &n, file, create, err);
+
+	if (!rv)
+		memcpy(key, keys[0], SECRET_KEY_LEN);
+	secret_wipe(keys, sizeof(keys));
+	return rv;
+}
+
+int secret_keys_load(uint8_t keys[SECRET_KEYS_MAX][SECRET_KEY_LEN], unsigned *n,
+		     const char *file, struct err *err)
+{
+	return load_keys(keys, n, file, false, err);
+}
+
+/* `file` is not a symbolic link. */
+static int replace_keys(const uint8_t *keys, unsigned n, const char *file)
+{
+	char *temp = mem_printf("%s.XXXXXX", file);
+	struct stat st;
+	const int fd = stat(file, &st) ? -1 : mkostemp(temp, O_CLOEXEC);
+	int rv = fd < 0 ? -errno : 0;
+
+	if (!rv &&
+	    (fchown(fd, st.st_uid, st.st_gid) || fchmod(fd, st.st_mode & 0777)))
+		rv = -errno;
+	if (!rv)
+		rv = write_keys(fd, keys, n);
+	if (!rv)
+		rv = io_rename(temp, file, true);
+	if (fd >= 0)
+		close(fd);
+	if (fd >= 0 && rv)
+		unlink(temp);
+	free(temp);
+	return rv;
+}
+
+int secret_keys_store(const uint8_t *keys, unsigned n, const char *file,
+		      struct err *err)
+{
+	char *target = realpath(file, NULL);
+	const int rv = target ? replace_keys(keys, n, target) : -errno;
+
+	free(target);
+	return rv ? err_set(err, rv, "cluster key %s: cannot replace it: %s",
+			    file, err_text(rv))
+		  : 0;
 }
 
 void secret_mac(const uint8_t key[SECRET_KEY_LEN], const void *data, size_t len,

@@ -16,11 +16,21 @@
 
 #define SECRET_KEY_LEN  32
 #define SECRET_OVERHEAD 28 /* bytes that sealing adds */
+#define SECRET_KEYS_MAX 4  /* keys in one file */
 
 /* Reads the key; with `create`, makes a file that does not exist (never over
  * another's: exclusive, then renamed).  Refuses one that others may read. */
 int secret_key_load(uint8_t key[SECRET_KEY_LEN], const char *file, bool create,
 		    struct err *err) MUST_CHECK;
+
+/* Reads all keys of a file.  During a rotation it has one on each line, the
+ * oldest first, and secret_key_load() reads the oldest. */
+int secret_keys_load(uint8_t keys[SECRET_KEYS_MAX][SECRET_KEY_LEN], unsigned *n,
+		     const char *file, struct err *err) MUST_CHECK;
+/* Replaces the keys in an existing file, atomically and durably.  The file
+ * keeps its owner and mode. */
+int secret_keys_store(const uint8_t *keys, unsigned n, const char *file,
+		      struct err *err) MUST_CHECK;
 
 /* Whether `text` is that key, as its file has it; in constant time. */
 bool secret_key_is(const uint8_t key[SECRET_KEY_LEN], const char *text);

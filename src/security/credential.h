@@ -7,12 +7,14 @@
  */
 #pragma once
 
-#include "runtime/secret.h"
+#include "security/keyring.h"
 #include "wire/messages.h"
 
-#define CREDENTIAL_PUBLIC_KEY_LEN 32
-#define CREDENTIAL_PSK_NAME_MAX   160
-#define CREDENTIAL_TICKET_KEYS    4
+#define CREDENTIAL_PUBLIC_KEY_LEN  32
+#define CREDENTIAL_PSK_NAME_MAX    160
+#define CREDENTIAL_TICKET_KEYS     4
+#define CREDENTIAL_AUTHORITIES_MAX 8
+#define CREDENTIAL_IDS_MAX         (SECRET_KEYS_MAX + CREDENTIAL_AUTHORITIES_MAX)
 
 struct credential;
 struct ssl_st; /* SSL, in OpenSSL */
@@ -23,6 +25,10 @@ int credential_from_key(struct credential **out,
 			const uint8_t key[SECRET_KEY_LEN],
 			const char *ca_cert_file, const char *ca_key_file,
 			struct err *err) MUST_CHECK;
+/* Likewise with all keys of a key file, which credential_reload() follows. */
+int credential_from_key_file(struct credential **out, const char *key_file,
+			     const char *ca_cert_file, const char *ca_key_file,
+			     struct err *err) MUST_CHECK;
 /* With a new private key, and no certificate until credential_install(). */
 struct credential *credential_new(void);
 /* For a client that authenticates by a pre-shared key, only to enroll. */
@@ -30,18 +36,39 @@ struct credential *credential_from_psk(const char *name,
 				       const uint8_t psk[SECRET_KEY_LEN]);
 void credential_free(struct credential *c);
 
+/* The role in the credential's own certificate; 0 while it has none. */
+uint32_t credential_role(struct credential *c);
+/* Whether it has only a pre-shared key. */
+bool credential_is_psk(struct credential *c);
+
+/* Cluster keys and their rotation. */
+
+/* Reads the key file and the CA files again, if there are any.  It blocks.  If
+ * they are invalid, it logs that once and changes nothing. */
+void credential_reload(struct credential *c);
+/* Copies the cluster keys that are not retired.  Returns false for none. */
+bool credential_keys(struct credential *c, struct keyring *out);
+/* Whether the key with that keyring_key_id() is known, and not retired. */
+bool credential_has_key(struct credential *c, uint64_t id);
+/* The result has no name, and points into `buffer`. */
+struct key_report credential_report(struct credential *c,
+				    uint64_t buffer[CREDENTIAL_IDS_MAX]);
+
 /* Enrolling. */
 
 void credential_public_key(struct credential *c,
 			   uint8_t out[CREDENTIAL_PUBLIC_KEY_LEN]);
-/* Takes the certificate and the trust state. */
+/* Takes the certificate and the trust state.  If the clock differs from the
+ * master's, a first certificate is refused, and a renewal logs a warning. */
 int credential_install(struct credential *c, const struct enroll_reply *reply,
 		       struct err *err) MUST_CHECK;
 /* The time until the certificate should be renewed: 0 if that is overdue or
- * there is none, and UINT64_MAX for a holder of the cluster key. */
+ * there is none, and UINT64_MAX for a holder of the cluster key.  It drops to 0
+ * when the trust state activates another key or CA. */
 uint64_t credential_renew_in_ms(struct credential *c);
 /* Serializes the private key, the certificate and the trust state, for a state
- * directory.  Wipe and free the result. */
+ * directory; of a holder of the cluster key, only the trust state.  Wipe and
+ * free the result. */
 void *credential_export(struct credential *c, size_t *len);
 int credential_import(struct credential *c, const void *bytes, size_t len,
 		      struct err *err) MUST_CHECK;
@@ -53,7 +80,8 @@ int credential_issue(struct credential *c, const struct principal *p,
 		     schema_bytes public_key, uint64_t life_ms,
 		     msgpack_zone *zone, schema_bytes_array *chain,
 		     struct err *err) MUST_CHECK;
-/* Fills `authorities` and `ticket_keys`. */
+/* Fills `authorities` and `ticket_keys`, and completes `keys`, which must be
+ * zero or as the journal has it. */
 void credential_describe_trust(struct credential *c, msgpack_zone *zone,
 			       struct trust_state *out);
 
@@ -72,7 +100,8 @@ void credential_accept_psk(struct credential *c, credential_psk_fn find,
 
 void credential_set_trust(struct credential *c, const struct trust_state *t);
 uint64_t credential_trust_version(struct credential *c); /* 0: none yet */
-/* Expired certificates get their grace period only while this is false. */
+/* Expired certificates get their grace period while this is false, and for 30 s
+ * after an outage.  A master (credential_accept_psk()) always grants it. */
 void credential_set_leader_reachable(struct credential *c, bool reachable);
 bool credential_requires_tls(struct credential *c);
 /* Copies the ticket keys, the one for new tickets first.  Returns how many. */
@@ -94,14 +123,18 @@ int credential_start_tls(struct credential *c, bool server, struct ssl_st **out,
 			 struct err *err) MUST_CHECK;
 /* Verifies the peer after the TLS handshake, which itself accepts any
  * certificate so that the peer can be told why it is refused.  No application
- * data may be sent or used before this succeeds, except that refusal. */
+ * data may be sent or used before this succeeds, except that refusal.
+ * Refuses with -EKEYREVOKED, -EKEYEXPIRED, -EKEYREJECTED for a skewed clock, or
+ * -EACCES for a foreign or malformed credential. */
 int credential_verify_peer(struct credential *c, struct ssl_st *ssl,
 			   struct credential_peer **out,
 			   struct err *err) MUST_CHECK;
 /* Explains why a TLS handshake has failed. */
 int credential_explain_failure(struct credential *c, struct ssl_st *ssl,
 			       struct err *err);
-/* Whether the peer is still allowed.  Call it when the generation changes. */
+/* Whether the peer is still allowed.  Call it when the generation changes.
+ * Expiry does not end a connection.  -ECONNRESET is no refusal: the key or CA
+ * that it used was retired, and a new connection may succeed. */
 int credential_recheck_peer(struct credential *c,
 			    const struct credential_peer *peer,
 			    struct err *err) MUST_CHECK;

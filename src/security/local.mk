@@ -1,6 +1,11 @@
 noinst_LIBRARIES += libsecurity.a
 libsecurity_a_SOURCES =
-libsecurity_a_SOURCES += %D%/credential.h
+libsecurity_a_SOURCES += %D%/certificate.c %D%/certificate.h
+libsecurity_a_SOURCES += %D%/credential.c %D%/credential.h
+libsecurity_a_SOURCES += %D%/credential_files.c
+libsecurity_a_SOURCES += %D%/credential_state.h
+libsecurity_a_SOURCES += %D%/credential_tls.c
+libsecurity_a_SOURCES += %D%/keyring.c %D%/keyring.h
 libsecurity_a_SOURCES += %D%/ticket.c %D%/ticket.h
 libsecurity_a_SOURCES += %D%/ticket_needs.c %D%/ticket_needs.h
 libsecurity_a_SOURCES += %D%/token.c %D%/token.h

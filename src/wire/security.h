@@ -56,6 +56,7 @@ enum principal_role {
  * - `ticket_keys`: for administrators and workers only.  The first makes new
  *   tickets, and all are accepted.
  * - `grace_ms`: the leader's cluster.credential-grace.
+ * - `keys`: the state of key rotation.
  */
 #define TRUST(F)                    \
 	F(u64, version)             \
@@ -65,11 +66,12 @@ enum principal_role {
 	F(u64_array, users)         \
 	F(u64, users_change)        \
 	F(bytes_array, ticket_keys) \
-	F(u64, grace_ms)
+	F(u64, grace_ms)            \
+	F(key_rotation, keys)
 
 /* Returns the trust state when its version differs from `known`, or after
  * `wait_ms`.  If nothing has changed, only the version is set. */
-#define TRUST_REQUEST(F) F(u64, known) F(u32, wait_ms)
+#define TRUST_REQUEST(F) F(u64, known) F(u32, wait_ms) F(key_report, report)
 #define TRUST_REPLY(F)   F(trust_state, trust)
 
 /*
