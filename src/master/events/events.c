@@ -12,6 +12,7 @@
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "runtime/textfile.h"
+#include "runtime/throttle.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -170,6 +171,34 @@ static bool has_valid_key(const struct events *e,
 	       secret_equal(key, e->key, strlen(key));
 }
 
+/* Answers the request and returns false unless it has the right key. */
+static bool events_authenticate(struct events *e, struct http_exchange *ex)
+{
+	struct throttle_attempt a = { http_client_host(ex), "", 0 };
+
+	if (!e->master) {
+		answer(ex, 503, "the master is still starting");
+		return false;
+	}
+	a.now_ms = loop_now_ms(e->master->o.loop);
+	if (throttle_wait_ms(e->throttle, &a)) {
+		http_field(ex, "Retry-After", "1");
+		answer(ex, 429,
+		       "too many wrong keys have come from this address; "
+		       "correct the key, and try again");
+		return false;
+	}
+	if (has_valid_key(e, ex))
+		return true;
+	if (throttle_note_failure(e->throttle, &a))
+		log_warn("throttling wrong secrets", "from=%s service=events",
+			 a.address);
+	answer(ex, 403,
+	       "the key is missing or does not match "
+	       "master.events-key-file");
+	return false;
+}
+
 static void serve_events(void *owner, struct http_exchange *ex)
 {
 	static const struct http_stream stream = { .take = on_piece,
@@ -178,11 +207,9 @@ static void serve_events(void *owner, struct http_exchange *ex)
 	struct events *e = owner;
 	struct event_request *p;
 
-	if (!has_valid_key(e, ex)) {
-		answer(ex, 403,
-		       "the key is missing or does not match "
-		       "master.events-key-file");
-	} else if (strcmp(http_request(ex)->method, "POST") != 0) {
+	if (!events_authenticate(e, ex))
+		return;
+	if (strcmp(http_request(ex)->method, "POST") != 0) {
 		http_field(ex, "Allow", "POST");
 		answer(ex, 405, "send events with POST");
 	} else if (length && strtoull(length, NULL, 10) > BODY_MAX) {
@@ -202,6 +229,7 @@ int events_open(struct events *e, const char *key_file,
 		struct http_route *route, struct err *err)
 {
 	struct textfile f;
+	uint64_t seed;
 	char *line;
 	int rv;
 
@@ -225,6 +253,8 @@ int events_open(struct events *e, const char *key_file,
 			"master.events-key-file: the key in %s is shorter "
 			"than %d characters",
 			key_file, KEY_MIN);
+	secret_random(&seed, sizeof(seed));
+	e->throttle = throttle_new(seed);
 	*route = (struct http_route){ "POST /events", serve_events, e };
 	return 0;
 }
@@ -240,4 +270,5 @@ void events_close(struct events *e)
 	if (e->key)
 		secret_wipe(e->key, strlen(e->key));
 	free(e->key);
+	throttle_free(e->throttle);
 }

@@ -19,6 +19,7 @@ struct events {
 
 	/* private */
 	char *key;
+	struct throttle *throttle; /* of wrong keys */
 	struct rpc_client *leader; /* or NULL */
 	char *address;             /* of `leader` */
 	bool stopped;
