@@ -13,6 +13,9 @@ rule_files:
 
 scrape_configs:
   - job_name: acached
+    # If the nodes set http.cert-file:
+    # scheme: https
+    # tls_config: {ca_file: /etc/prometheus/acached-ca.pem}
     static_configs:
       - labels: {cluster: main, role: master}
         targets: ["node1:7100"]

@@ -2,14 +2,17 @@
  * Turns the master's calls into audit log lines, with one describe_*() function
  * per audited call.
  *
- * Option values, extended attribute values and users' keys are never logged.  A
- * call that a client retries after a lost reply is logged twice.
+ * Option values, keys, and extended attribute values other than ACLs are never
+ * logged.  A call that a client retries after a lost reply is logged twice.
  */
 #include "master/audit_calls.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +20,8 @@
 
 #include "base/mem.h"
 #include "base/option.h"
+#include "core/acl.h"
+#include "core/temp_name.h"
 #include "rpc/handshake.h"
 #include "wire/copy_job.h"
 
@@ -24,9 +29,12 @@
 struct audited_call {
 	struct audit *audit;
 	const struct namespace *tree; /* only while it is described */
+	const struct rpc_call *call;
 	uint64_t began_us;
 	const char *operation; /* NULL: a mere query, which is not logged */
-	char *path, *to;
+	bool by_default;       /* It is logged at the level "changes" too. */
+	uint32_t caller;       /* as in wire/entries.h */
+	char *path, *to, *acl;
 	char detail[1024];
 };
 
@@ -250,6 +258,56 @@ static void describe_set_token(struct audited_call *d, const void *request)
 	add_detail(d, "name=%.*s", SHOWN(r->user));
 }
 
+/* ---- credentials ---- */
+
+/* Text that the caller chose comes last, so it cannot pose as another word. */
+static void describe_create_token(struct audited_call *d, const void *request)
+{
+	const struct create_token_request *r = request;
+	const struct subject_info *s = &r->subject;
+
+	add_detail(d, "role=%s", principal_role_name(s->role));
+	if (s->read_only)
+		add_detail(d, "read_only");
+	if (r->ttl_ms)
+		add_detail(d, "ttl_ms=%" PRIu64, r->ttl_ms);
+	if (s->name.len)
+		add_detail(d, "name=%.*s", SHOWN(s->name));
+	for (size_t i = 0; i < s->paths.n && i < TOKEN_PATHS_MAX; i++)
+		add_detail(d, "path=%.*s", SHOWN(s->paths.at[i]));
+}
+
+static void describe_revoke(struct audited_call *d, const void *request)
+{
+	const struct revoke_request *r = request;
+
+	d->operation = r->identity ? "revoke_identity" : "revoke_token";
+	add_detail(d, "id=%" PRIu64, r->id);
+}
+
+static void describe_tls_policy(struct audited_call *d, const void *request)
+{
+	const struct tls_policy_request *r = request;
+
+	d->operation = r->action == TLS_REQUIRE     ? "require_tls"
+		       : r->action == TLS_ALLOW_OLD ? "allow_old"
+						    : NULL;
+	if (r->force)
+		add_detail(d, "force");
+}
+
+/* Every renewal and every command enrolls, so only a join is of interest. */
+static void describe_enroll(struct audited_call *d, const void *request)
+{
+	const struct enroll_request *r = request;
+
+	d->by_default = r->join;
+	if (r->join)
+		add_detail(d, "join name=%.*s", SHOWN(r->name));
+	else if (r->narrow)
+		add_detail(d, "for_uid=%u", r->to.uid);
+}
+
 /* ---- namespace changes ---- */
 
 static void describe_create(struct audited_call *d, const void *request)
@@ -266,14 +324,41 @@ static void describe_create(struct audited_call *d, const void *request)
 	add_detail(d, "uid=%u gid=%u", r->uid, r->gid);
 }
 
+static bool audit_is_known(const struct audited_call *d, const char *path)
+{
+	struct inode_view v;
+	size_t rest;
+
+	return namespace_find(d->tree, path, strlen(path), &v, &rest) == 0;
+}
+
+/* A gateway ends each upload with a rename, and logs the request itself. */
+static bool audit_is_upload(const struct audited_call *d)
+{
+	const struct rpc_peer *peer = rpc_call_peer(d->call);
+	const char *slash = strrchr(d->path, '/');
+
+	return peer->has_key && peer->role == RPC_CLIENT && slash &&
+	       temp_name_is_upload(slash + 1, strlen(slash + 1));
+}
+
+/* A rename deletes the file at its destination.  That file may be only in the
+ * storage, or in a change that is not applied yet.  So a rename is logged
+ * whenever it is allowed to replace. */
 static void describe_rename(struct audited_call *d, const void *request)
 {
 	const struct rename_request *r = request;
 
 	d->path = path_of(d, r->from);
 	d->to = path_of(d, r->to);
+	d->caller = r->caller;
+	d->by_default = r->exchange || !r->keep;
 	if (r->exchange)
 		add_detail(d, "exchange");
+	else if (!r->keep && !r->into && audit_is_known(d, d->to))
+		add_detail(d, "replaces");
+	else if (audit_is_upload(d))
+		d->by_default = false;
 	d->operation = "rename"; /* for rename_if too */
 }
 
@@ -290,6 +375,7 @@ static void describe_remove(struct audited_call *d, const void *request)
 	const struct remove_request *r = request;
 
 	d->path = path_of(d, r->at);
+	d->caller = r->caller;
 	if (r->what == REMOVE_ALL)
 		add_detail(d, "recursive");
 	if (r->cache_only)
@@ -301,6 +387,8 @@ static void describe_set_attr(struct audited_call *d, const void *request)
 	const struct set_attr_request *r = request;
 
 	d->path = path_of(d, r->at);
+	d->caller = r->caller;
+	d->by_default = r->given & (GIVEN_MODE | GIVEN_UID | GIVEN_GID);
 	if (r->given & GIVEN_MODE)
 		add_detail(d, "mode=%04o", r->mode & 07777);
 	if (r->given & GIVEN_UID)
@@ -311,6 +399,35 @@ static void describe_set_attr(struct audited_call *d, const void *request)
 		add_detail(d, "mtime_ns=%" PRIu64, r->mtime_ns);
 }
 
+/* Returns an ACL in the short form of setfacl(1), or NULL if it is invalid. */
+static char *audit_acl_text(schema_bytes acl)
+{
+	enum { ENTRY_TEXT = sizeof(",u:4294967295:rwx") };
+	struct posix_acl_xattr_entry e;
+	char *text, *end;
+	unsigned tag, bits;
+
+	if (!acl_is_valid(acl.ptr, acl.len))
+		return NULL;
+	end = text = mem_array(acl.len / sizeof(e) + 1, ENTRY_TEXT);
+	for (size_t at = ACL_HEAD_BYTES; at < acl.len; at += sizeof(e)) {
+		memcpy(&e, (const char *)acl.ptr + at, sizeof(e));
+		tag = le16toh(e.e_tag);
+		bits = le16toh(e.e_perm);
+		end += sprintf(end, "%s%c:", end == text ? "" : ",",
+			       tag & (ACL_USER_OBJ | ACL_USER)     ? 'u'
+			       : tag & (ACL_GROUP_OBJ | ACL_GROUP) ? 'g'
+			       : tag == ACL_MASK                   ? 'm'
+								   : 'o');
+		if (tag & (ACL_USER | ACL_GROUP))
+			end += sprintf(end, "%u", le32toh(e.e_id));
+		end += sprintf(end, ":%c%c%c", bits & ACL_READ ? 'r' : '-',
+			       bits & ACL_WRITE ? 'w' : '-',
+			       bits & ACL_EXECUTE ? 'x' : '-');
+	}
+	return text;
+}
+
 static void describe_set_xattr(struct audited_call *d, const void *request)
 {
 	const struct set_xattr_request *r = request;
@@ -319,6 +436,11 @@ static void describe_set_xattr(struct audited_call *d, const void *request)
 	if (r->how == XATTR_REMOVE)
 		d->operation = "remove_xattr";
 	add_detail(d, "%.*s", SHOWN(r->xattr.name));
+	d->caller = r->caller;
+	d->by_default = strcmp(d->detail, ACL_ACCESS_NAME) == 0 ||
+			strcmp(d->detail, ACL_DEFAULT_NAME) == 0;
+	if (d->by_default && r->how != XATTR_REMOVE)
+		d->acl = audit_acl_text(r->xattr.value);
 }
 
 static void describe_commit(struct audited_call *d, const void *request)
@@ -331,88 +453,157 @@ static void describe_commit(struct audited_call *d, const void *request)
 
 /* ---- writing the line ---- */
 
+typedef void (*audit_describe_fn)(struct audited_call *d, const void *request);
+
 static const struct audited {
-	void (*describe)(struct audited_call *d, const void *request);
-	bool administers;
+	audit_describe_fn describe;
+	bool by_default; /* `describe` may change this for one call */
 } audited[] = {
-#define ADMINISTERS(name) [MASTER_CALL_##name] = { describe_##name, true }
-#define CHANGES(name)     [MASTER_CALL_##name] = { describe_##name, false }
-	ADMINISTERS(mount),
-	ADMINISTERS(update_mount),
-	ADMINISTERS(unmount),
-	ADMINISTERS(set_rule),
-	ADMINISTERS(submit_job),
-	ADMINISTERS(cancel_job),
-	ADMINISTERS(free),
-	ADMINISTERS(decommission),
-	ADMINISTERS(replication),
-	ADMINISTERS(join),
-	ADMINISTERS(remove_member),
-	ADMINISTERS(hand_over),
-	ADMINISTERS(upgrade),
-	ADMINISTERS(backup),
-	ADMINISTERS(set_user),
-	ADMINISTERS(set_token),
-	CHANGES(create),
-	CHANGES(rename),
-	[MASTER_CALL_rename_if] = { describe_rename, false },
-	CHANGES(link),
-	CHANGES(remove),
-	CHANGES(set_attr),
-	CHANGES(set_xattr),
-	CHANGES(commit),
+#define BY_DEFAULT(name)   [MASTER_CALL_##name] = { describe_##name, true }
+#define AT_LEVEL_ALL(name) [MASTER_CALL_##name] = { describe_##name, false }
+	BY_DEFAULT(mount),
+	BY_DEFAULT(update_mount),
+	BY_DEFAULT(unmount),
+	BY_DEFAULT(set_rule),
+	BY_DEFAULT(submit_job),
+	BY_DEFAULT(cancel_job),
+	BY_DEFAULT(free),
+	BY_DEFAULT(decommission),
+	BY_DEFAULT(replication),
+	BY_DEFAULT(join),
+	BY_DEFAULT(remove_member),
+	BY_DEFAULT(hand_over),
+	BY_DEFAULT(upgrade),
+	BY_DEFAULT(backup),
+	BY_DEFAULT(set_user),
+	BY_DEFAULT(set_token),
+	BY_DEFAULT(create_token),
+	BY_DEFAULT(revoke),
+	BY_DEFAULT(tls_policy),
+	BY_DEFAULT(enroll),
+	BY_DEFAULT(rename),
+	[MASTER_CALL_rename_if] = { describe_rename, true },
+	BY_DEFAULT(remove),
+	BY_DEFAULT(set_attr),
+	BY_DEFAULT(set_xattr),
+	AT_LEVEL_ALL(create),
+	AT_LEVEL_ALL(link),
+	AT_LEVEL_ALL(commit),
 };
 
 static void audited_call_free(struct audited_call *d)
 {
 	free(d->path);
 	free(d->to);
+	free(d->acl);
 	free(d);
 }
 
-static void on_outcome(void *owner, const struct rpc_call *call, int code)
+static enum audit_result audit_result_of(int code)
 {
+	if (code == -EACCES || code == -EPERM)
+		return AUDIT_REFUSED;
+	return code ? AUDIT_FAILED : AUDIT_OK;
+}
+
+/* A certificate's uid was verified by the mountpoint that asked for it, so it
+ * wins over the one in the request. */
+static void audit_write_line(const struct audited_call *d,
+			     const struct rpc_call *call, int code)
+{
+	const struct principal *p = rpc_call_principal(call);
 	const struct rpc_peer *peer = rpc_call_peer(call);
-	struct audited_call *d = owner;
-	char uid[24];
+	char name[SUBJECT_NAME_MAX + 1], uid[24], caller[24] = "";
 	const struct audit_event e = {
 		.via = rpc_role_name(peer->role),
-		.user = peer->local     ? uid
-			: peer->has_key ? "(key)"
-					: NULL,
+		.user = p->role == PRINCIPAL_USER ? name
+			: peer->local             ? uid
+			: peer->has_key           ? "(key)"
+						  : NULL,
+		.role = principal_role_name(p->role),
+		.identity =
+			p->role == PRINCIPAL_ADMIN ? "(administrator)" : name,
+		.identity_id = p->identity,
+		.token_id = p->token,
+		.caller = caller,
 		.from = peer->address,
 		.operation = d->operation,
 		.path = d->path,
 		.to = d->to,
 		.detail = d->detail,
-		.result = code == -EACCES || code == -EPERM ? AUDIT_REFUSED
-			  : code                            ? AUDIT_FAILED
-							    : AUDIT_OK,
+		.acl = d->acl,
+		.result = audit_result_of(code),
 		.code = code,
 		.took_us = loop_clock_us(rpc_call_loop(call)) - d->began_us,
 	};
 
+	snprintf(name, sizeof(name), "%.*s", SHOWN(p->name));
 	snprintf(uid, sizeof(uid), "(uid %u)", peer->uid);
+	if (p->role != PRINCIPAL_USER && (p->has_uid || d->caller))
+		snprintf(caller, sizeof(caller), "(uid %u)",
+			 p->has_uid ? p->uid : d->caller - 1);
 	audit_write(d->audit, &e);
+}
+
+static void on_outcome(void *owner, const struct rpc_call *call, int code)
+{
+	struct audited_call *d = owner;
+
+	if (d->by_default || audit_takes_all(d->audit) ||
+	    audit_result_of(code) == AUDIT_REFUSED)
+		audit_write_line(d, call, code);
 	audited_call_free(d);
 }
 
+static struct audited_call *audited_call_new(struct audit *a,
+					     const struct namespace *tree,
+					     const struct rpc_method *method,
+					     const struct rpc_call *call)
+{
+	struct audited_call *d = mem_alloc(sizeof(*d));
+
+	d->audit = a;
+	d->tree = tree;
+	d->call = call;
+	d->began_us = loop_clock_us(rpc_call_loop(call));
+	d->operation = method->name;
+	return d;
+}
+
+static audit_describe_fn audit_describer(unsigned number)
+{
+	return number < ARRAY_SIZE(audited) ? audited[number].describe : NULL;
+}
+
+/* Any change by a restricted caller is followed, because it may be refused. */
 void audit_call(struct audit *a, const struct namespace *tree, unsigned number,
 		struct rpc_call *call, const void *request)
 {
 	struct audited_call *d;
 
-	if (number >= ARRAY_SIZE(audited) || !audited[number].describe ||
-	    !(audited[number].administers || audit_takes_all(a)))
+	if (!audit_describer(number) ||
+	    !(audited[number].by_default || audit_takes_all(a) ||
+	      principal_is_restricted(rpc_call_principal(call))))
 		return;
-	d = mem_alloc(sizeof(*d));
-	d->audit = a;
-	d->tree = tree;
-	d->began_us = loop_clock_us(rpc_call_loop(call));
-	d->operation = rpc_master_methods[number].name;
+	d = audited_call_new(a, tree, &rpc_master_methods[number], call);
+	d->by_default = audited[number].by_default;
 	audited[number].describe(d, request);
 	if (d->operation)
 		rpc_call_on_outcome(call, on_outcome, d);
 	else
 		audited_call_free(d);
+}
+
+void audit_refusal(struct audit *a, const struct namespace *tree,
+		   const struct rpc_method *method, struct rpc_call *call,
+		   const void *request)
+{
+	struct audited_call *d = audited_call_new(a, tree, method, call);
+
+	if (tree && request && audit_describer(method->number))
+		audited[method->number].describe(d, request);
+	if (!d->operation)
+		d->operation = method->name;
+	d->by_default = true;
+	rpc_call_on_outcome(call, on_outcome, d);
 }

@@ -1,9 +1,9 @@
 /*
  * Writes the master's audit log (runtime/audit.h).
  *
- * Each administrative call gets one line; with audit.level "all", so does each
- * call that changes the namespace.  The leader writes the line when it answers
- * the call.
+ * Each administrative call, deletion and change of permissions gets one line.
+ * With audit.level "all", so does each other call that changes the namespace.
+ * The leader writes the line when it answers the call.
  */
 #pragma once
 
@@ -15,3 +15,9 @@
  * resolved to paths in `tree` now. */
 void audit_call(struct audit *a, const struct namespace *tree, unsigned number,
 		struct rpc_call *call, const void *request);
+
+/* Call before refusing a call that the caller's role may not make.  Every such
+ * call is logged.  Without `tree` or `request`, only its name is. */
+void audit_refusal(struct audit *a, const struct namespace *tree,
+		   const struct rpc_method *method, struct rpc_call *call,
+		   const void *request);

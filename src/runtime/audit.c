@@ -32,9 +32,9 @@ enum {
 	BATCH_MS = 100,
 	BUFFER = 4 << 20,
 	MAX_STRING = 4096,
-	/* Thirteen strings at up to six bytes per escaped byte, plus the rest.
+	/* Fourteen strings at up to six bytes per escaped byte, plus the rest.
 	 */
-	MAX_LINE = 13 * 6 * MAX_STRING + 1024,
+	MAX_LINE = 14 * 6 * MAX_STRING + 1024,
 	/* Our access keys fit into this length, and our secrets do not. */
 	MAX_CLAIMED = 20,
 	DEFAULT_FILES = 8,
@@ -164,7 +164,12 @@ static void put_event(struct audit_lines *l, const struct audit_event *e)
 	begin_line(l);
 	put_string(l, "via", e->via);
 	put_string(l, "user", e->user);
+	put_string(l, "role", e->role);
 	put_string(l, "identity", e->identity);
+	if (e->identity_id)
+		put_number(l, "identity_id", e->identity_id);
+	if (e->token_id)
+		put_number(l, "token_id", e->token_id);
 	put_string(l, "caller", e->caller);
 	put_claimed(l, e->user ? NULL : e->claimed);
 	put_string(l, "agent", e->agent);

@@ -40,10 +40,12 @@ enum audit_result { AUDIT_OK, AUDIT_REFUSED, AUDIT_FAILED };
 struct audit_event {
 	const char *via;  /* the gateway, or the role of the master's caller */
 	const char *user; /* the authenticated user */
-	const char *identity; /* the credential that a master's caller has */
-	const char *caller;   /* the program that a mountpoint acts for */
-	const char *claimed;  /* the name given, if it was not authenticated */
-	const char *agent;    /* the proxy user that acts on behalf of `user` */
+	/* The principal of a master's caller (wire/security.h). */
+	const char *role, *identity;
+	uint64_t identity_id, token_id;
+	const char *caller;  /* the program that a mountpoint acts for */
+	const char *claimed; /* the name given, if it was not authenticated */
+	const char *agent;   /* the proxy user that acts on behalf of `user` */
 	const char *from;
 	const char *operation;
 	const char *path, *to;

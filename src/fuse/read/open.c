@@ -69,6 +69,7 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		o.direct |= n->write_handle && pages_are_shared(fs, node);
 		o.pages_outdated = node_has_outdated_pages(n);
 	}
+	audit_opens_add(fs->o.audit, req, fs_id(fs, node), fi->flags);
 	passthrough_reply_open(&fs->passthrough, req, &o);
 }
 
