@@ -27,21 +27,26 @@ static bool is_admin(const struct web_request *r)
 	return r->base.user->rights & USER_ADMIN;
 }
 
-/* Like a log, a job's error may name any file below the job's path, so only
- * administrators see it. */
+/* A job's counts and its error cover every file below its path, whatever the
+ * permissions are, so ordinary users do not see them. */
 static json_t *job_json(const struct web_request *r, const struct job_info *j)
 {
+	const bool hides = !is_admin(r) && r->base.user->uid != 0;
+	const struct job_info *counts = hides ? &(struct job_info){ 0 } : j;
 	json_t *o = json_object();
 
 	json_object_set_new(o, "id", text_json_number(j->id));
 	json_object_set_new(o, "kind", TEXT_JSON(j->kind));
 	json_object_set_new(o, "path", TEXT_JSON(j->path));
 	json_object_set_new(o, "state", TEXT_JSON(j->state));
-	json_object_set_new(o, "files_done", text_json_number(j->files_done));
-	json_object_set_new(o, "files", text_json_number(j->files));
-	json_object_set_new(o, "bytes_done", text_json_number(j->bytes_done));
-	json_object_set_new(o, "bytes", text_json_number(j->bytes));
-	json_object_set_new(o, "failed", text_json_number(j->failed));
+	json_object_set_new(o, "files_done",
+			    text_json_number(counts->files_done));
+	json_object_set_new(o, "files", text_json_number(counts->files));
+	json_object_set_new(o, "bytes_done",
+			    text_json_number(counts->bytes_done));
+	json_object_set_new(o, "bytes", text_json_number(counts->bytes));
+	json_object_set_new(o, "failed", text_json_number(counts->failed));
+	json_object_set_new(o, "counts_hidden", json_boolean(hides));
 	json_object_set_new(o, "verify", json_boolean(j->verify));
 	json_object_set_new(o, "started_ms", text_json_number(j->started_ms));
 	json_object_set_new(o, "ended_ms", text_json_number(j->ended_ms));

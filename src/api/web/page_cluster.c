@@ -87,6 +87,7 @@ static void add_job(struct web_page *p, const json_t *job)
 {
 	struct text *out = &p->html;
 	const bool runs = html_is(job, "state", "running");
+	const bool counted = !json_is_true(html_get(job, "counts_hidden"));
 
 	html(out, job,
 	     "<tr><td class=\"dim more\">{id:plain}<td>{kind}<td "
@@ -103,13 +104,17 @@ static void add_job(struct web_page *p, const json_t *job)
 		html(out, job,
 		     "<progress value=\"{bytes_done:plain}\" "
 		     "max=\"{bytes:plain}\"></progress>");
-	html(out, job, "<td class=\"n more\">{files_done} of {files}");
+	html(out, job,
+	     counted ? "<td class=\"n more\">{files_done} of {files}"
+		     : "<td class=\"n more\">");
 	if (html_has(job, "failed"))
 		html(out, job,
 		     "<br><small class=\"bad\">{failed} failed</small>");
 	html(out, job,
-	     "<td class=\"n more\">{bytes_done:size} of {bytes:size}<td "
-	     "class=\"dim more\">{started_ms:time}<td class=\"n\">");
+	     counted ? "<td class=\"n more\">{bytes_done:size} of {bytes:size}"
+		     : "<td class=\"n more\">");
+	html(out, job,
+	     "<td class=\"dim more\">{started_ms:time}<td class=\"n\">");
 	if (runs && p->token)
 		page_button(p, job, "/do/cancel?id={id:plain}", "Cancel");
 	page_add(p, "\n");

@@ -119,9 +119,23 @@ static void on_mounts_for_root(struct api_request *req, int code,
 	webhdfs_json(req, "Path", webhdfs_string(trash));
 }
 
+/* A directory that the user may not enter does not reveal the mounts in it. */
+static void on_trashed_path(struct api_request *req, int code,
+			    const struct files_found *found ATTR_UNUSED)
+{
+	static const struct mounts_reply no_mounts;
+
+	if (code == -EACCES)
+		on_mounts_for_root(req, 0, &no_mounts);
+	else
+		api_request_run(req, client_mounts(), on_mounts_for_root);
+}
+
 void webhdfs_gettrashroot(struct api_request *req)
 {
-	api_request_run(req, client_mounts(), on_mounts_for_root);
+	files_find(req,
+		   &(struct files_query){ .path = req->path, .link = true },
+		   on_trashed_path);
 }
 
 /* A possible trash directory, or a directory with one subdirectory per user. */
