@@ -1,6 +1,5 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_SOURCES = \
-	%D%/access.c %D%/access.h \
 	%D%/fetch_ahead.c \
 	%D%/mount_secrets.h \
 	%D%/client.c %D%/client.h \

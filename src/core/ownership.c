@@ -9,6 +9,11 @@
 #define STICKY        01000U
 #define GROUP_EXECUTE 010U
 
+bool ownership_is_sticky(uint32_t mode)
+{
+	return mode & STICKY;
+}
+
 bool ownership_may_unlink(uint32_t uid, struct ownership dir,
 			  uint32_t entry_uid)
 {

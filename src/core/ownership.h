@@ -20,6 +20,8 @@ struct ownership {
 /* From any struct with those three fields, such as struct attr. */
 #define OWNERSHIP_OF(a) ((struct ownership){ (a)->mode, (a)->uid, (a)->gid })
 
+bool ownership_is_sticky(uint32_t mode);
+
 /* Whether the sticky bit of `dir` lets user `uid` remove, rename or replace an
  * entry that belongs to `entry_uid`.  Write permission is a separate check. */
 bool ownership_may_unlink(uint32_t uid, struct ownership dir,

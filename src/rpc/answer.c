@@ -81,13 +81,32 @@ static struct out *begin_reply(struct rpc_call *call, const void *reply,
 	msgpack_packer body;
 	struct out *o = begin(call, FRAME_REPLY, 0, flags, &body);
 
+	assert(!call->intercept);
 	call->method->encode_reply(reply, &body);
 	return o;
 }
 
+void rpc_call_intercept(struct rpc_call *call, rpc_intercept_fn fn, void *owner)
+{
+	call->intercept = fn;
+	call->intercept_owner = owner;
+}
+
+static bool is_intercepted(struct rpc_call *call, const void *reply, int code,
+			   const struct err *err)
+{
+	const rpc_intercept_fn fn = call->intercept;
+
+	call->intercept = NULL;
+	if (fn)
+		fn(call->intercept_owner, reply, code, err);
+	return fn != NULL;
+}
+
 void rpc_reply(struct rpc_call *call, const void *reply)
 {
-	answer(call, begin_reply(call, reply, 0), 0);
+	if (!is_intercepted(call, reply, 0, NULL))
+		answer(call, begin_reply(call, reply, 0), 0);
 }
 
 void rpc_reply_data(struct rpc_call *call, const void *reply, const void *data,
@@ -201,6 +220,8 @@ void rpc_fail_err(struct rpc_call *call, int code, const struct err *err)
 	struct out *o;
 
 	assert(code < 0);
+	if (is_intercepted(call, NULL, code, err))
+		return;
 	call->code = code;
 	metric_add(METRIC_rpc_errors, 1);
 	o = begin(call, FRAME_ERROR, (uint32_t)-code, 0, &body);

@@ -133,6 +133,13 @@ typedef void (*rpc_outcome_fn)(void *owner, const struct rpc_call *call,
 			       int code);
 void rpc_call_on_outcome(struct rpc_call *call, rpc_outcome_fn fn, void *owner);
 
+/* Calls `fn` in place of the next rpc_reply() or rpc_fail(), with the reply or,
+ * if that is NULL, the error.  `fn` must answer the call. */
+typedef void (*rpc_intercept_fn)(void *owner, const void *reply, int code,
+				 const struct err *err);
+void rpc_call_intercept(struct rpc_call *call, rpc_intercept_fn fn,
+			void *owner);
+
 /* The answer that the handler gives will be held back: `fn` comes in its place,
  * and sees to it that rpc_call_release() is called, at once or later. */
 void rpc_call_hold(struct rpc_call *call,

@@ -73,7 +73,9 @@ struct rpc_call {
 	void *answered_owner;
 	rpc_outcome_fn on_outcome;
 	void *outcome_owner;
-	int code; /* of its answer */
+	int code;                   /* of its answer */
+	rpc_intercept_fn intercept; /* or NULL */
+	void *intercept_owner;
 	/* See rpc_call_hold(); `held` is the answer that waits. */
 	void (*on_held)(void *owner, struct rpc_call *call);
 	void *held_owner;

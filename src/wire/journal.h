@@ -14,11 +14,13 @@
 
 /* When the leader took the command (wall clock, ms), and whose it was: a retry
  * carries the same (client, sequence) and gets the first answer.  Client 0: the
- * master's own, never a retry. */
+ * master's own, never a retry.  `expected` is empty unless the caller is
+ * restricted (core/namespace/expected.h). */
 #define JOURNAL_STAMP(F) \
 	F(u64, time_ms)  \
 	F(u64, client)   \
-	F(u64, sequence)
+	F(u64, sequence) \
+	F(u64_array, expected)
 
 /* Something that under-storage has: `name` in its directory, `mode` with type
  * bits.  A known name with another version, length or type gets a new id. */
@@ -79,14 +81,16 @@ SCHEMA_ARRAY(found)
 	F(u64, dir)      \
 	F(bytes_array, names)
 
-/* `paths`, `verify`, `load` as in SUBMIT_JOB_REQUEST. */
+/* `paths`, `verify`, `load` as in SUBMIT_JOB_REQUEST.  `owner` is the encoded
+ * principal of a restricted caller, and is otherwise empty. */
 #define JOB_RECORD(F)         \
 	F(str, kind)          \
 	F(bytes, path)        \
 	F(bool, recursive)    \
 	F(bytes_array, paths) \
 	F(bool, verify)       \
-	F(load_options, load)
+	F(load_options, load) \
+	F(bytes, owner)
 
 /* `state` as in JOB_INFO. */
 #define JOB_END_RECORD(F)  \

@@ -18,7 +18,7 @@
 
 #include "api/request/users.h"
 #include "base/path.h"
-#include "client/access.h"
+#include "core/access_bits.h"
 #include "core/acl.h"
 #include "core/path_walk.h"
 

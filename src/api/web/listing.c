@@ -19,7 +19,7 @@
 
 #include "api/files/files.h"
 #include "api/web/usage.h"
-#include "client/access.h"
+#include "core/access_bits.h"
 #include "show/entry.h"
 
 #define PAGE_DEFAULT 100

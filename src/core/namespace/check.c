@@ -175,7 +175,7 @@ static void check_rest(const struct namespace *ns, struct sums *s)
 		if (j->load) {
 			l = at_ref(ns, j->load);
 			s->bytes += arena_round(sizeof(*l) + l->hosts_len +
-						l->excluded_len);
+						l->excluded_len + l->owner_len);
 		}
 	}
 	want(s, running == im->n_running && ended == im->n_ended, 0,

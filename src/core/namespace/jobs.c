@@ -61,7 +61,7 @@ static void set_text(struct namespace *ns, struct job *j, schema_str kind,
 
 static size_t load_size(const struct job_load *l)
 {
-	return sizeof(*l) + l->hosts_len + l->excluded_len;
+	return sizeof(*l) + l->hosts_len + l->excluded_len + l->owner_len;
 }
 
 static struct load_options view_load(const struct namespace *ns,
@@ -86,7 +86,7 @@ static struct load_options view_load(const struct namespace *ns,
 
 /* Nothing is kept of a load that goes as usual. */
 static void set_load(struct namespace *ns, struct job *j,
-		     const struct load_options *o)
+		     const struct load_options *o, schema_bytes owner)
 {
 	const struct job_load l = {
 		.bandwidth = o->bandwidth,
@@ -95,6 +95,7 @@ static void set_load(struct namespace *ns, struct job *j,
 		.metadata_only = o->metadata_only,
 		.hosts_len = (uint32_t)o->hosts.len,
 		.excluded_len = (uint32_t)o->excluded.len,
+		.owner_len = (uint32_t)owner.len,
 	};
 	unsigned char *to;
 
@@ -104,7 +105,8 @@ static void set_load(struct namespace *ns, struct job *j,
 	j->load = arena_alloc(&ns->arena, load_size(&l));
 	to = put(at_ref(ns, j->load), &l, sizeof(l));
 	to = put(to, o->hosts.ptr, o->hosts.len);
-	put(to, o->excluded.ptr, o->excluded.len);
+	to = put(to, o->excluded.ptr, o->excluded.len);
+	put(to, owner.ptr, owner.len);
 }
 
 static void view_job(const struct namespace *ns, const struct job *j,
@@ -143,6 +145,18 @@ static struct job *find_job(const struct namespace *ns, uint64_t id)
 			return j;
 	}
 	return NULL;
+}
+
+schema_bytes namespace_job_owner(const struct namespace *ns, uint64_t job)
+{
+	const struct job *j = find_job(ns, job);
+	const struct job_load *l;
+
+	if (!j || !j->load)
+		return (schema_bytes){ NULL, 0 };
+	l = at_ref(ns, j->load);
+	return (schema_bytes){ (const char *)l + load_size(l) - l->owner_len,
+			       l->owner_len };
 }
 
 uint32_t namespace_job_paths(const struct namespace *ns, uint64_t job)
@@ -235,13 +249,13 @@ int job_apply(struct namespace *ns, const struct job_record *r,
 	if (r->kind.len == 0 || r->kind.len > KIND_LIMIT || r->path.len == 0 ||
 	    r->path.len > PATH_LIMIT || paths < 0 ||
 	    r->load.hosts.len > HOSTS_LIMIT ||
-	    r->load.excluded.len > HOSTS_LIMIT)
+	    r->load.excluded.len > HOSTS_LIMIT || r->owner.len > PATHS_LIMIT)
 		return -EINVAL;
 	if (ns->image->n_running >= MAX_RUNNING)
 		return -EBUSY;
 	if (!tree_has_space(ns,
 			    16384 + 2 * ((size_t)paths + r->load.hosts.len +
-					 r->load.excluded.len),
+					 r->load.excluded.len + r->owner.len),
 			    0))
 		return -ENOSPC;
 	for (at = &ns->image->jobs; *at;)
@@ -253,7 +267,7 @@ int job_apply(struct namespace *ns, const struct job_record *r,
 	j->recursive = r->recursive;
 	j->verify = r->verify;
 	set_paths(ns, j, &r->paths, (size_t)paths);
-	set_load(ns, j, &r->load);
+	set_load(ns, j, &r->load, r->owner);
 	set_text(ns, j, r->kind, r->path, (schema_str){ "running", 7 },
 		 (schema_str){ NULL, 0 });
 	ns->image->n_running++;

@@ -138,8 +138,13 @@ int namespace_locate(const struct namespace *ns, const struct inode_view *v,
 
 void note_ended(struct namespace *ns, uint32_t slot)
 {
+	struct inode_view v;
+
 	ns->has_ended = mode_is_file(mode_of(ns, slot)) &&
 			locate(ns, slot, &ns->ended, &ns->ended_strings) == 0;
+	ns->ended_entry = (struct former_entry){ .path = { "/", 1 } };
+	if (ns->has_ended && namespace_get(ns, inode_id(ns, slot), &v) == 0)
+		ns->ended_entry = former_entry_of(ns, &v, ns->ended_path);
 }
 
 uint32_t entry_at(const struct namespace *ns, uint32_t mount, schema_bytes path)

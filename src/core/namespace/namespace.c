@@ -10,6 +10,7 @@
 
 #include "base/path.h"
 #include "core/namespace/departed.h"
+#include "core/namespace/expected.h"
 #include "core/namespace/index.h"
 #include "core/namespace/link_ops.h"
 
@@ -182,6 +183,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		begin_writing(ns);
 	if (journal_record_needs(r) >= JOURNAL_upgrade)
 		ns->image->version = TREE_UPGRADED;
+	if (!expected_holds(ns, r))
+		return -EAGAIN;
 	switch (r->type) {
 	case JOURNAL_cluster:
 		return cluster_apply(ns, &r->cluster, time_ms);
@@ -283,6 +286,7 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	res->n_changes = ns->n_changes;
 	res->changed_all = ns->changed_all;
 	res->ended = ns->has_ended ? &ns->ended : NULL;
+	res->ended_entry = &ns->ended_entry;
 	if (client && res->code != -EAGAIN)
 		dedup_remember(ns, client, record->stamp.sequence, res);
 }

@@ -26,6 +26,7 @@
 #include "core/namespace/version.h"
 #include "wire/journal.h"
 
+struct former_entry;
 struct namespace;
 
 #define NAMESPACE_ROOT UINT64_C(1)
@@ -74,6 +75,7 @@ struct namespace_result {
 	/* The version of a file that a commit, a removal or a rename over it
 	 * has ended, and where its bytes were; or NULL.  Valid as long. */
 	const struct file_info *ended;
+	const struct former_entry *ended_entry; /* if `ended` is set */
 };
 
 /*
@@ -90,7 +92,8 @@ struct namespace_result {
  *
  * -EAGAIN: a directory that is to go is not known in full; a listing is of a
  * directory that persist operations hide (core/namespace/persist_ops.h); too
- * many moves are pending.
+ * many moves are pending; the stamp expects other entries
+ * (core/namespace/expected.h).
  */
 void namespace_apply(struct namespace *ns, const struct journal_record *record,
 		     struct namespace_result *res);
@@ -194,6 +197,9 @@ int namespace_locate(const struct namespace *ns, const struct inode_view *v,
 bool namespace_next_xattr(const struct namespace *ns, uint64_t id,
 			  uint32_t *place, struct xattr *out);
 
+/* The access ACL of an entry; empty if it has none. */
+schema_bytes namespace_access_acl(const struct namespace *ns, uint64_t id);
+
 /* The access ACL that a recently removed entry had.  False: it had none, or
  * that is no longer known. */
 bool namespace_removed_acl(const struct namespace *ns, uint64_t id,
@@ -220,6 +226,9 @@ void namespace_mount_option(const struct namespace *ns, uint32_t mount,
  * ended. */
 int namespace_next_job(const struct namespace *ns, uint64_t after,
 		       struct job_info *out) MUST_CHECK;
+
+/* The `owner` of a job's record; empty if there is no such job. */
+schema_bytes namespace_job_owner(const struct namespace *ns, uint64_t job);
 
 /* How many paths a job that runs has of its own, and the one at *place, which
  * is 0 for the first and moves on to the next; -ENOENT: there are no more. */

@@ -14,6 +14,7 @@
 #pragma once
 
 #include "core/namespace/arena.h"
+#include "core/namespace/former.h"
 #include "core/namespace/namespace.h"
 
 /* Type bits of a mode, which are those of stat(2). */
@@ -139,13 +140,14 @@ struct job {
 	uint32_t load; /* struct job_load; 0: default options */
 };
 
-/* How a load goes, as in LOAD_OPTIONS; `hosts` and `excluded` are behind it. */
+/* The LOAD_OPTIONS of a job.  `hosts`, `excluded` and the job's owner follow
+ * this struct. */
 struct job_load {
 	uint64_t bandwidth;
 	uint32_t copies;
 	uint32_t partial_listing, metadata_only;
 	uint32_t hosts_len, excluded_len;
-	uint32_t pad;
+	uint32_t owner_len;
 };
 
 /* The id that a worker has, by its uuid, for as long as the cluster lives. */
@@ -277,6 +279,8 @@ struct namespace
 	bool has_ended;
 	struct file_info ended;
 	struct file_strings ended_strings;
+	struct former_entry ended_entry;
+	char ended_path[FORMER_PATH_BYTES];
 	uint64_t now_ms;       /* its time */
 	uint64_t *first_times; /* behind the handle: dir_time.c */
 	size_t n_first_times;

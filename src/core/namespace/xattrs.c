@@ -149,6 +149,15 @@ static void xattr_store(struct namespace *ns, uint32_t slot,
 
 /* ---- ACLs ---- */
 
+schema_bytes namespace_access_acl(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	if (inode_lookup_ino(ns, id, &slot))
+		return (schema_bytes){ NULL, 0 };
+	return value_of(list_of(ns, link_primary(ns, slot)), access_name);
+}
+
 void xattrs_follow_mode(struct namespace *ns, uint32_t slot)
 {
 	struct xattr_list *l = list_of(ns, slot);

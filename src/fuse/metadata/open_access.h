@@ -6,7 +6,7 @@
 
 #include <sys/types.h>
 
-#include "client/access.h"
+#include "core/access_bits.h"
 
 /* A request gives the user and the group.  The rest comes from /proc. */
 struct caller {

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/access.h"
+#include "core/access_bits.h"
 #include "core/ownership.h"
 
 #define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */

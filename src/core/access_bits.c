@@ -1,13 +1,13 @@
 /* Evaluates mode bits and POSIX ACLs as the Linux kernel does. */
 
-#include "client/access.h"
+#include "core/access_bits.h"
 
 #include <endian.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
 #include <string.h>
 
-static bool is_member(const struct access_user *who, uint32_t gid)
+bool access_is_member(const struct access_user *who, uint32_t gid)
 {
 	for (size_t i = 0; i < who->n_groups; i++)
 		if (who->groups[i] == gid)
@@ -32,7 +32,8 @@ bool access_is_granted(const struct access_user *who, const struct attr *a,
 	if (who->uid == a->uid)
 		return has_all(a->mode >> 6, wanted);
 	if (!acl.len)
-		return has_all(is_member(who, a->gid) ? a->mode >> 3 : a->mode,
+		return has_all(access_is_member(who, a->gid) ? a->mode >> 3
+							     : a->mode,
 			       wanted);
 	for (size_t at = sizeof(struct posix_acl_xattr_header);
 	     at + sizeof(e) <= acl.len; at += sizeof(e)) {
@@ -41,8 +42,9 @@ bool access_is_granted(const struct access_user *who, const struct attr *a,
 		granted = has_all(le16toh(e.e_perm) & a->mode >> 3, wanted);
 		if (tag == ACL_USER && le32toh(e.e_id) == who->uid)
 			return granted;
-		if ((tag == ACL_GROUP_OBJ && is_member(who, a->gid)) ||
-		    (tag == ACL_GROUP && is_member(who, le32toh(e.e_id)))) {
+		if ((tag == ACL_GROUP_OBJ && access_is_member(who, a->gid)) ||
+		    (tag == ACL_GROUP &&
+		     access_is_member(who, le32toh(e.e_id)))) {
 			if (granted)
 				return true;
 			in_group = true;

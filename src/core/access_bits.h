@@ -12,6 +12,9 @@ struct access_user {
 	size_t n_groups;
 };
 
+/* Whether `gid` is the primary group or a supplementary one. */
+bool access_is_member(const struct access_user *who, uint32_t gid);
+
 /* `acl` is the value of the xattr "system.posix_acl_access", or empty.
  * `wanted` is a combination of R_OK, W_OK and X_OK.  A single ACL entry must
  * grant all of the wanted bits. */

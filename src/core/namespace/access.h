@@ -1,0 +1,108 @@
+/*
+ * The rules that decide what a restricted caller may see and change.
+ *
+ * A caller *reaches* an entry if the entry is in its scope (core/scope.h), and
+ * if it may search each directory from the scope's root down to the entry.  It
+ * also reaches the directories above its scope, whose own modes do not count.
+ * Every other entry is *hidden*: it gives the error of an entry that does not
+ * exist.  No function follows a symbolic link, and neither does the namespace.
+ *
+ * The leader applies these rules (master/access).  The journal does not, so
+ * they may change between releases.
+ */
+#pragma once
+
+#include "core/access_bits.h"
+#include "core/namespace/former.h"
+#include "core/namespace/namespace.h"
+#include "core/scope.h"
+
+#define ACCESS_PATH_BYTES 16384 /* longer paths are hidden from a scope */
+
+/* The values of X_OK, W_OK and R_OK. */
+enum { ACCESS_SEARCH = 1, ACCESS_WRITE = 2, ACCESS_READ = 4 };
+
+struct access_caller {
+	schema_bytes_array paths; /* the scope */
+	bool checks_modes;        /* it has a uid other than 0 */
+	struct access_user user;
+	uint32_t rights; /* enum user_rights */
+};
+
+/* Takes a user's uid, groups and rights from its account, and fails with
+ * -EACCES if that is gone or has other keys.  `c` points into `p` and `ns`, and
+ * is valid until the next namespace_apply(). */
+int access_caller_init(struct access_caller *c, const struct namespace *ns,
+		       const struct principal *p, struct err *err) MUST_CHECK;
+
+/* Whether neither a scope nor modes limit the caller. */
+static inline bool access_reaches_all(const struct access_caller *c)
+{
+	return !c->paths.n && !c->checks_modes;
+}
+
+/* Whether the caller has the rights of the owner. */
+static inline bool access_owns(const struct access_caller *c, uint32_t uid)
+{
+	return !c->checks_modes || c->user.uid == uid;
+}
+
+/* Whether the entry's own mode and ACL grant all of `wanted`. */
+bool access_permits(const struct namespace *ns, const struct access_caller *c,
+		    const struct inode_view *v, unsigned wanted);
+bool access_permits_attr(const struct namespace *ns,
+			 const struct access_caller *c, const struct attr *a,
+			 unsigned wanted);
+
+/* Whether the caller may replace the file's contents.  As in NFS the owner
+ * always may, because open(2) can create a read-only file for writing. */
+bool access_may_write(const struct namespace *ns, const struct access_caller *c,
+		      const struct inode_view *v);
+
+/* What a path or an id leads to.  The views are valid until the next
+ * namespace_apply(). */
+struct access_place {
+	enum scope_place scope;
+	size_t missing; /* names at the end that the namespace does not know */
+	struct inode_view entry; /* valid if none is missing */
+	struct inode_view dir;   /* the last known directory before that */
+	bool dir_is_inside;
+	bool root_is_missing; /* the first missing name is the scope's root */
+};
+
+/*
+ * Follows `at` through the known entries.  A missing name is no error, because
+ * the storage may have it.  Errors:
+ * - -ESTALE: `at->dir` is hidden or does not exist.
+ * - -ENOENT: the path is hidden.
+ * - -EACCES: the caller may not search a directory on it.
+ * - -ENOTDIR, -EINVAL, -ENAMETOOLONG.
+ */
+int access_follow(const struct namespace *ns, const struct access_caller *c,
+		  const struct path_at *at,
+		  struct access_place *out) MUST_CHECK;
+
+/* The same, but an id with an empty path means the file, not one of its names.
+ * Any hard link that the caller reaches will do, and is the result. */
+int access_follow_file(const struct namespace *ns,
+		       const struct access_caller *c, const struct path_at *at,
+		       struct access_place *out) MUST_CHECK;
+
+/* access_follow_file() for an id or ino alone. */
+int access_reach(const struct namespace *ns, const struct access_caller *c,
+		 uint64_t id, struct access_place *out) MUST_CHECK;
+
+/* Where an entry is, by its own name and regardless of modes. */
+enum scope_place access_locate(const struct namespace *ns,
+			       schema_bytes_array scope, uint64_t id);
+
+/* Returns the length of the absolute path of `at`, which need not exist, or
+ * -ESTALE or -ENAMETOOLONG.  Checks no access. */
+ssize_t access_path_of(const struct namespace *ns, const struct path_at *at,
+		       char out[ACCESS_PATH_BYTES]);
+
+/* Checks that the caller may read a version that has been replaced or removed.
+ * Fails with -ESTALE if it is hidden, or with -EACCES. */
+int access_check_former(const struct namespace *ns,
+			const struct access_caller *c,
+			const struct former_entry *e) MUST_CHECK;
