@@ -255,10 +255,8 @@ static void tickets_add_to_batch(struct cluster_call *call)
 		list_push_back(&t->asked, &call->set_wait.link);
 }
 
-static void tickets_on_batch_due(struct timer *timer)
+static void tickets_send_batch(struct cluster *c)
 {
-	struct cluster *c =
-		container_of(timer, struct cluster, tickets.next_batch);
 	struct cluster_tickets *t = &c->tickets;
 	struct tickets_request req;
 	struct list *link;
@@ -275,6 +273,17 @@ static void tickets_on_batch_due(struct timer *timer)
 	t->fetching = true;
 	cluster_send(c, &t->fetch, &(struct cluster_call_options){ 0 },
 		     RPC_MASTER_METHOD(tickets), &req, tickets_on_fetched);
+}
+
+/* A retried call may end at once, and its callback may close the cluster. */
+static void tickets_on_batch_due(struct timer *timer)
+{
+	struct cluster *c =
+		container_of(timer, struct cluster, tickets.next_batch);
+
+	c->o.hold(c->o.owner);
+	tickets_send_batch(c);
+	c->o.release(c->o.owner);
 }
 
 void cluster_tickets_wait(struct cluster_call *call)

@@ -121,22 +121,22 @@ enum {
 #define CALL_ACCESS_drafts_lacking BY_ADMIN_ONLY
 #define CALL_ACCESS_readers        BY_ADMIN_ONLY
 
-/* Calls to a worker by other workers, clients and users.  The worker also
- * checks the tickets of clients and users. */
-#define CALL_ACCESS_open        BY_WORKER
-#define CALL_ACCESS_read        BY_WORKER
-#define CALL_ACCESS_known_set   BY_WORKER
-#define CALL_ACCESS_fetch_ahead BY_WORKER
+/* Calls to a worker by other workers, clients and users.  Those of clients and
+ * users also need a rule in worker/guard.c. */
+#define CALL_ACCESS_open        (BY_WORKER | BY_READER)
+#define CALL_ACCESS_read        (BY_WORKER | BY_READER)
+#define CALL_ACCESS_known_set   (BY_WORKER | BY_READER)
+#define CALL_ACCESS_fetch_ahead (BY_WORKER | BY_READER)
 #define CALL_ACCESS_copy        BY_WORKER
 #define CALL_ACCESS_busy        BY_WORKER
-#define CALL_ACCESS_draft_read  BY_WORKER
-#define CALL_ACCESS_release     BY_ADMIN_ONLY
-#define CALL_ACCESS_explain     BY_ADMIN_ONLY
-#define CALL_ACCESS_stale       BY_ADMIN_ONLY
-#define CALL_ACCESS_draft_write BY_ADMIN_ONLY
-#define CALL_ACCESS_draft_edits BY_ADMIN_ONLY
-#define CALL_ACCESS_draft_use   BY_ADMIN_ONLY
-#define CALL_ACCESS_draft_copy  BY_ADMIN_ONLY
+#define CALL_ACCESS_draft_read  (BY_WORKER | BY_WRITER)
+#define CALL_ACCESS_release     BY_READER
+#define CALL_ACCESS_explain     BY_READER
+#define CALL_ACCESS_stale       BY_READER
+#define CALL_ACCESS_draft_write BY_WRITER
+#define CALL_ACCESS_draft_edits BY_WRITER
+#define CALL_ACCESS_draft_use   BY_WRITER
+#define CALL_ACCESS_draft_copy  BY_WRITER
 
 /* Calls to any process. */
 #define CALL_ACCESS_metrics   BY_ADMIN_ONLY

@@ -219,14 +219,12 @@ static void serve_scrub(void *role, struct rpc_call *call, const void *request)
 
 FORWARD(open, reads)
 FORWARD(read, reads)
-FORWARD(release, reads)
 FORWARD(busiest, reads)
 FORWARD(load, loads)
 FORWARD(known_set, heartbeat)
 FORWARD(copy, replicas)
 FORWARD(busy, replicas)
 FORWARD(fetch_ahead, fetcher)
-FORWARD(stale, fetcher)
 FORWARD(readers, fetcher)
 FORWARD(carry_out, executor)
 FORWARD(drafts_spare, drafts)
@@ -237,7 +235,21 @@ FORWARD(draft_edits, drafts)
 FORWARD(draft_use, drafts)
 FORWARD(draft_copy, drafts)
 
-const rpc_handler worker_handlers[] = {
+static void forward_release(void *role, struct rpc_call *call,
+			    const void *request)
+{
+	serve_release(&((struct worker *)role)->reads, call, request,
+		      (schema_ticket_array){ 0 });
+}
+
+static void forward_stale(void *role, struct rpc_call *call,
+			  const void *request)
+{
+	serve_stale(&((struct worker *)role)->fetcher, call, request,
+		    (schema_ticket_array){ 0 });
+}
+
+static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_open] = forward_open,
 	[WORKER_CALL_read] = forward_read,
 	[WORKER_CALL_release] = forward_release,
@@ -266,4 +278,29 @@ const rpc_handler worker_handlers[] = {
 	[WORKER_CALL_draft_use] = forward_draft_use,
 	[WORKER_CALL_draft_copy] = forward_draft_copy,
 };
+
+/* ---- the entry of every call ---- */
+
+static void dispatch(struct worker *w, struct rpc_call *call, unsigned number,
+		     const void *request)
+{
+	assert(number < ARRAY_SIZE(unguarded_handlers) &&
+	       unguarded_handlers[number]);
+	if (principal_is_restricted(rpc_call_principal(call)))
+		guard_serve(w, call, number, request,
+			    unguarded_handlers[number]);
+	else
+		unguarded_handlers[number](w, call, request);
+}
+
+#define DISPATCH(number, name, req, rep)                               \
+	static void dispatch_##name(void *role, struct rpc_call *call, \
+				    const void *request)               \
+	{                                                              \
+		dispatch(role, call, number, request);                 \
+	}
+WORKER_CALLS(DISPATCH)
+
+#define DISPATCH_ROW(number, name, req, rep) [number] = dispatch_##name,
+const rpc_handler worker_handlers[] = { WORKER_CALLS(DISPATCH_ROW) };
 const unsigned worker_n_handlers = ARRAY_SIZE(worker_handlers);

@@ -1,7 +1,8 @@
 /*
  * The state of a worker: one struct for each module.  Only the files at the top
  * of src/worker include this header.  They connect the modules (worker.c),
- * dispatch calls to them (serve.c), and serve the administrative calls.
+ * check and dispatch calls (guard.c, serve.c), and serve the administrative
+ * calls.
  *
  * A module may use those listed before it, as far as src/LAYERS allows.  It
  * reaches the others only through the callbacks in its options.
@@ -17,6 +18,7 @@
  */
 #pragma once
 
+#include "worker/guard.h"
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/persist/executor.h"
 #include "worker/read/reads.h"
@@ -43,6 +45,7 @@ struct worker {
 	struct drafts drafts;
 	struct executor executor;
 
+	struct guard guard;
 	struct verifies verifies;
 	struct worker_fsck *fsck; /* the result of the last check, or NULL */
 

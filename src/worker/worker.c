@@ -59,7 +59,10 @@ static void on_peer_unreachable(void *owner, uint32_t peer)
 
 static void on_session_lost(void *role, struct rpc_session *s)
 {
-	grants_session_ended(&((struct worker *)role)->reads, s);
+	struct worker *w = role;
+
+	grants_session_ended(&w->reads, s);
+	guard_session_ended(&w->guard, s);
 }
 
 /* ---- events of the heartbeat module ---- */
@@ -368,6 +371,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	w->identity = *o->identity;
 	w->identity.lanes = o->lanes ? o->lanes : 1;
 	w->identity.node = node_of(o->uuid);
+	w->guard.credential = w->identity.credential;
 	open_cluster(w);
 	init_common(w);
 	init_read_path(w);
@@ -507,6 +511,7 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 void worker_free(struct worker *w)
 {
 	fsck_close(w);
+	guard_close(&w->guard);
 	drafts_close(&w->drafts);
 	hot_replicas_close(&w->replicas);
 	open_mounts_close(&w->mounts);

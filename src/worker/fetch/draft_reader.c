@@ -33,6 +33,21 @@ struct draft_reader {
 
 static void read_from_peer(struct draft_reader *r);
 
+void draft_ids_mask(struct err *err)
+{
+	enum { ID_DIGITS = 16, SHOWN = 4 };
+	size_t n;
+
+	for (char *at = err->msg; *at; at += n ? n : 1) {
+		n = strspn(at, "0123456789abcdef");
+		/* The message may have been cut off within an id. */
+		if (n == ID_DIGITS ||
+		    (n > SHOWN && !at[n] &&
+		     at + n == err->msg + sizeof(err->msg) - 1))
+			memset(at + SHOWN, '*', n - SHOWN);
+	}
+}
+
 static void reader_end(struct draft_reader *r, int code)
 {
 	struct draft_range_read *read = r->read;
@@ -53,6 +68,7 @@ static void note_failure(struct draft_reader *r, int code,
 	r->code = code;
 	err_set(&r->read->err, code, "worker %" PRIu32 ": %s", worker,
 		err->msg);
+	draft_ids_mask(&r->read->err);
 }
 
 /* Fails unless the draft covers the whole requested range. */

@@ -33,3 +33,7 @@ struct draft_range_read {
 /* Reads checksummed bytes from the local disk, or else from the other workers
  * in turn.  Ends promptly at shutdown. */
 void draft_reader_start(struct fetcher *fetcher, struct draft_range_read *read);
+
+/* Masks all but the first digits of the draft ids in a message.  An id is its
+ * writer's secret, and errors reach other readers and writers of the file. */
+void draft_ids_mask(struct err *err);

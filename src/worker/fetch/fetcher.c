@@ -38,3 +38,16 @@ void fetcher_close(struct fetcher *fetcher)
 	shares_close(&fetcher->fetches.shares);
 	history_close(&fetcher->history);
 }
+
+const struct err *fetcher_error_for(const struct rpc_call *call, int code,
+				    const struct err *err, struct err *room)
+{
+	if (!err || !err->msg[0] || code == ERR_WRONG_EPOCH ||
+	    !principal_is_restricted(rpc_call_principal(call)))
+		return err;
+	err_set(room, code,
+		"the worker cannot get the file: %s; an administrator finds "
+		"the cause in the worker's log",
+		err_text(code));
+	return room;
+}

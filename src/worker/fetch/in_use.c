@@ -136,11 +136,11 @@ void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure)
 /* Lists outdated versions, except those that a client has recently reported as
  * open. */
 void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
-		 const struct stale_request *req)
+		 const struct stale_request *req, schema_ticket_array tickets)
 {
 	const uint64_t soon_ms = loop_now_ms(fetcher->loop) + KEEP_MS * 3 / 4;
 	uint64_t ids[STALE_PAGE];
-	struct stale_reply reply = { .ids.at = ids };
+	struct stale_reply reply = { .ids.at = ids, .tickets = tickets };
 	const struct map_slot *slot;
 	const struct used_version *v;
 	size_t i, at = (size_t)req->from;

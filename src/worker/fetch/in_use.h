@@ -48,7 +48,8 @@ bool in_use_is_stale(const struct fetcher *fetcher, uint64_t file);
 /* Forgets all versions, at shutdown or after joining another cluster. */
 void in_use_forget(struct fetcher *fetcher);
 
+/* `tickets` is for the reply. */
 void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
-		 const struct stale_request *req);
+		 const struct stale_request *req, schema_ticket_array tickets);
 void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
 		   const struct readers_request *req);

@@ -74,8 +74,11 @@ static void prefetch_call_end(struct prefetch_call *a)
 static void prefetch_call_fail(struct prefetch_call *a, int code,
 			       const struct err *err)
 {
+	struct err room;
+
 	if (err && err->msg[0])
-		rpc_fail_err(a->call, code, err);
+		rpc_fail_err(a->call, code,
+			     fetcher_error_for(a->call, code, err, &room));
 	else
 		rpc_fail(a->call, code, "prefetch: %s", err_text(code));
 	prefetch_call_end(a);

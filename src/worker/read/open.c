@@ -243,9 +243,10 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 /* ---- release ---- */
 
 void serve_release(struct reads *reads, struct rpc_call *call,
-		   const struct release_request *req)
+		   const struct release_request *req,
+		   schema_ticket_array tickets)
 {
-	struct release_reply reply = { 0 };
+	struct release_reply reply = { .tickets = tickets };
 	struct store_file_state st;
 	size_t i;
 

@@ -650,8 +650,11 @@ static void reader_answer(struct read_call *r, const char *bytes)
 
 static void reader_fail(struct read_call *r, int code, const struct err *err)
 {
+	struct err room;
+
 	if (err && err->msg[0])
-		rpc_fail_err(r->call, code, err);
+		rpc_fail_err(r->call, code,
+			     fetcher_error_for(r->call, code, err, &room));
 	else
 		rpc_fail(r->call, code, "read: %s", err_text(code));
 	reader_end(r);

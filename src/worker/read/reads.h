@@ -55,7 +55,9 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		const struct open_request *req);
 void serve_read(struct reads *reads, struct rpc_call *call,
 		const struct read_request *req);
+/* `tickets` is for the reply. */
 void serve_release(struct reads *reads, struct rpc_call *call,
-		   const struct release_request *req);
+		   const struct release_request *req,
+		   schema_ticket_array tickets);
 void serve_busiest(struct reads *reads, struct rpc_call *call,
 		   const struct busiest_request *req);

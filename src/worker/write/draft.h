@@ -12,11 +12,19 @@
 #define PARTY_BASES   UINT64_C(0)
 #define PARTY_CACHING (UINT64_MAX << 2)
 
+/* The client or user that writes a draft; see struct principal. */
+struct draft_writer {
+	uint64_t identity, token, user;
+	uint64_t uid; /* 1 + the uid of a program; 0: none */
+	bool known;
+};
+
 /* Changes to a draft in the store are serialized.  A change is a call, an
  * update of its closed flag, or its removal. */
 struct worker_draft {
 	struct drafts *drafts;
 	uint64_t id;
+	struct draft_writer writer;
 	struct list calls; /* struct draft_change; the first may be running */
 	bool busy;
 	unsigned holds;
@@ -52,6 +60,15 @@ struct worker_draft *draft_note_call(struct drafts *drafts, uint64_t id,
 void draft_mark_closed(struct drafts *drafts, uint64_t id);
 /* Starts the draft's next change, unless one is running.  May free `d`. */
 void draft_run_next(struct worker_draft *d);
+
+/* draft_writer.c */
+/* The result is not `known` for an unrestricted caller. */
+struct draft_writer draft_writer_of(const struct rpc_call *call);
+
+/* spill.c */
+/* Returns NULL if the draft does not spill. */
+const struct draft_writer *spill_writer(const struct drafts *drafts,
+					uint64_t draft);
 
 /* draft_write.c */
 void draft_change_begin(struct list *link);

@@ -60,6 +60,7 @@ static void on_read(struct store_draft_req *req, int code)
 	}
 	if (code == -EIO)
 		draft_retention_queue(r->drafts, req->draft);
+	draft_ids_mask(&req->err);
 	rpc_fail_err(r->call, code, &req->err);
 	on_sent(r);
 }

@@ -63,6 +63,12 @@ struct draft_change {
 	bool preparing;
 	bool filling; /* `req` holds bytes of the base. */
 
+	/* The draft that has the base, if any.  See change_find_base(). */
+	struct staged base_staged;
+	uint32_t base_workers[FILE_STAGED];
+	struct file *base_file;
+	struct file_wait base_info;
+
 	struct store_draft_start start;
 	struct store_draft_req req;
 	struct store_edit *edits;
@@ -107,6 +113,8 @@ static void change_queue(struct drafts *drafts, struct draft_change *c,
 			 uint64_t id)
 {
 	c->draft = draft_note_call(drafts, id, c->by_writer);
+	if (!c->draft->writer.known)
+		c->draft->writer = draft_writer_of(c->call);
 	c->req.draft = id;
 	env_hold(drafts->env);
 	rpc_call_on_cancel(c->call, on_cancel, c);
@@ -120,7 +128,8 @@ static int check_write(const struct draft_write_request *req, struct err *err)
 	uint64_t len;
 	size_t i;
 
-	if (!req->draft || !req->first || req->edits.n > EDITS_MAX)
+	if (!req->draft || req->draft == DRAFT_OF_BASE || !req->first ||
+	    req->edits.n > EDITS_MAX)
 		return err_set(err, -EINVAL, "draft_write: malformed request");
 	for (i = 0; i < req->edits.n; i++) {
 		e = &req->edits.at[i];
@@ -172,7 +181,7 @@ void serve_draft_copy(struct drafts *drafts, struct rpc_call *call,
 {
 	struct draft_change *c;
 
-	if (!req->from.draft) {
+	if (!req->from.draft || req->from.draft == DRAFT_OF_BASE) {
 		rpc_fail(call, -EINVAL, "draft_copy: malformed request");
 		return;
 	}
@@ -199,12 +208,72 @@ static void change_open_base(struct draft_change *c)
 	} else if (c->copy) {
 		base->staged = c->copy->from;
 	} else {
-		base->staged = c->write->base_staged;
+		base->staged = c->base_staged;
 		base->version = c->write->base;
 	}
 	base->is_copy = base->staged.draft == c->draft->id;
 	c->base = base;
 	draft_base_open(base);
+}
+
+static void change_create(struct draft_change *c)
+{
+	const struct draft_write_request *req = c->write;
+
+	c->start = (struct store_draft_start){
+		.draft = req->draft,
+		.ino = req->ino,
+		.length = req->base_length,
+		.base = c->base_staged.draft,
+		.base_seq = c->base_staged.mark,
+		.dense = !c->base_staged.draft,
+	};
+	change_prepare(c);
+}
+
+/* A version that the master no longer knows may still be in the cache. */
+static void on_base_info(struct file_wait *wait, int code,
+			 const struct err *err)
+{
+	struct draft_change *c =
+		container_of(wait, struct draft_change, base_info);
+	struct file *f = c->base_file;
+
+	if (!code) {
+		memcpy(c->base_workers, f->staged.workers,
+		       sizeof(c->base_workers));
+		c->base_staged = (struct staged){
+			f->staged.draft,
+			f->staged.mark,
+			{ c->base_workers, f->staged.n_workers },
+		};
+	}
+	if (!code && f->length < c->write->base_length)
+		c->base_staged = (struct staged){ 0 };
+	file_put(f);
+	if (code && code != -ESTALE)
+		change_end(c, code, err);
+	else
+		change_create(c);
+}
+
+/* A restricted caller has a ticket for the base version only.  So the master
+ * says which draft has that version, whichever one the request names. */
+static void change_find_base(struct draft_change *c)
+{
+	const struct draft_write_request *req = c->write;
+
+	if (req->base_staged.draft != DRAFT_OF_BASE &&
+	    !principal_is_restricted(rpc_call_principal(c->call))) {
+		c->base_staged = req->base_staged;
+	} else if (req->base_staged.draft && req->base) {
+		c->base_file = file_get(c->draft->drafts->fetcher, req->base);
+		c->base_info.done = on_base_info;
+		if (file_await_info(c->base_file, &c->base_info))
+			on_base_info(&c->base_info, 0, NULL);
+		return;
+	}
+	change_create(c);
 }
 
 static void begin_write(struct draft_change *c)
@@ -213,19 +282,10 @@ static void begin_write(struct draft_change *c)
 	struct store_draft_state st;
 
 	if (req->first > 1 ||
-	    store_draft_state(c->draft->drafts->store, req->draft, &st)) {
+	    store_draft_state(c->draft->drafts->store, req->draft, &st))
 		change_write(c);
-		return;
-	}
-	c->start = (struct store_draft_start){
-		.draft = req->draft,
-		.ino = req->ino,
-		.length = req->base_length,
-		.base = req->base_staged.draft,
-		.base_seq = req->base_staged.mark,
-		.dense = !req->base_staged.draft,
-	};
-	change_prepare(c);
+	else
+		change_find_base(c);
 }
 
 /* The draft can never fit into its directory.  Returns whether it is being
@@ -378,10 +438,12 @@ static void on_base(struct draft_base *base, int code, const struct err *err)
 {
 	struct draft_change *c = base->owner;
 	const char *bytes;
+	struct err room;
 	size_t at, len;
 
 	if (code) {
-		change_end(c, code, err);
+		change_end(c, code,
+			   fetcher_error_for(c->call, code, err, &room));
 		return;
 	}
 	if (!c->preparing) {

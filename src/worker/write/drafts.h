@@ -5,6 +5,7 @@
  *	drafts.c        the table of drafts, their closing and removal
  *	draft_write.c   the `draft_write` and `draft_copy` calls
  *	draft_read.c    the `draft_read` and `draft_edits` calls
+ *	draft_writer.c  which client or user may use a draft
  *	draft_base.h    reading the content that a draft starts from
  *	draft_shares.h  the limit on the space of one mount's drafts
  *	retention.h     garbage collection of drafts
@@ -110,6 +111,11 @@ bool drafts_are_low_on_space(const struct drafts *drafts);
  * space allow. */
 void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		 const struct file_info *as);
+
+/* Returns false if the draft is known to belong to another writer than the
+ * restricted caller or, unless `ino` is 0, to another file. */
+bool drafts_admit(const struct drafts *drafts, const struct rpc_call *call,
+		  uint64_t draft, uint64_t ino);
 
 void serve_draft_write(struct drafts *drafts, struct rpc_call *call,
 		       const struct draft_write_request *req);

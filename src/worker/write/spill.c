@@ -34,6 +34,14 @@ static struct spill *spill_find(const struct drafts *drafts, uint64_t draft)
 	return NULL;
 }
 
+const struct draft_writer *spill_writer(const struct drafts *drafts,
+					uint64_t draft)
+{
+	const struct spill *s = spill_find(drafts, draft);
+
+	return s ? &s->writer : NULL;
+}
+
 /* ---- ending a spill ---- */
 
 void spill_release_draft(struct spill *s)
@@ -153,6 +161,8 @@ bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
 	s = mem_alloc(sizeof(*s));
 	s->drafts = drafts;
 	s->draft = req->draft;
+	s->writer = ((struct worker_draft *)map_get(&drafts->by_id, req->draft))
+			    ->writer;
 	s->err = *full;
 	s->tail = mem_resize(NULL, TAIL_BYTES, 1);
 	s->mark = s->stored_mark = st.edit_seq;

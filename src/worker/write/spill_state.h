@@ -30,6 +30,7 @@ struct spill {
 	struct list link;
 	struct drafts *drafts;
 	uint64_t draft;
+	struct draft_writer writer;
 	enum spill_state state;
 	bool busy;   /* The preparation or the upload has a callback pending. */
 	bool closed; /* by the writer, or by its timeout */

@@ -77,3 +77,15 @@ check_PROGRAMS += %D%/test_drafts_space
 check_PROGRAMS += %D%/test_unpersisted_reads
 %C%_test_unpersisted_reads_SOURCES = %D%/test_unpersisted_reads.c $(WORKER_DRAFTS_FIXTURE)
 %C%_test_unpersisted_reads_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+TICKETS_FIXTURE = %D%/tickets_fixture.c %D%/tickets_fixture.h \
+	$(WORKER_DRAFTS_FIXTURE)
+check_PROGRAMS += %D%/test_guard
+%C%_test_guard_SOURCES = %D%/test_guard.c $(TICKETS_FIXTURE)
+%C%_test_guard_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+%C%_test_guard_LDFLAGS = -Wl,--wrap=rpc_call_principal
+check_PROGRAMS += %D%/test_restricted_client
+%C%_test_restricted_client_SOURCES = %D%/test_restricted_client.c \
+	$(TICKETS_FIXTURE)
+%C%_test_restricted_client_LDADD = libtest.a libclient.a $(WORKER_LIBS) \
+	$(CMOCKA_LIBS)
+%C%_test_restricted_client_LDFLAGS = -Wl,--wrap=rpc_call_principal

@@ -208,7 +208,14 @@ static void serve_keep(void *role, struct rpc_call *call, const void *request)
 		rpc_reply(call, &(struct keep_reply){ 0 });
 }
 
+static void serve_tickets(void *role, struct rpc_call *call,
+			  const void *request)
+{
+	f.tickets(role, call, request);
+}
+
 static const rpc_handler handlers[] = {
+	[MASTER_CALL_tickets] = serve_tickets,
 	[MASTER_CALL_keep] = serve_keep,
 	[MASTER_CALL_register_worker] = serve_register,
 	[MASTER_CALL_heartbeat] = serve_heartbeat,

@@ -67,6 +67,7 @@ struct fixture {
 	uint64_t mount_changes;   /* as told with a heartbeat */
 	int file_code;            /* what call file answers, if not 0 */
 	rpc_handler keep;         /* answers that call; NULL: all is needed */
+	rpc_handler tickets;      /* answers that call */
 	bool tells_next;          /* of the files behind it too */
 
 	struct {
