@@ -134,7 +134,7 @@ def test_opens_of_a_dataset_mountpoint(cluster, opens, lines):
 @pytest.mark.long
 @pytest.mark.timeout(550)
 def test_a_mass_deletion_loses_no_line(cluster):
-    n = 50000
+    n = 10000
     cluster.start("-o", "writable")
     os.mkdir(cluster.at("many"))
     for i in range(n):

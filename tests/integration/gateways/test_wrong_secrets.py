@@ -44,7 +44,8 @@ def send(gateway, source, listener, method, target, headers):
 
 def basic(user):
     pair = "%(access_key)s:%(secret_key)s" % user
-    return {"Authorization": "Basic " + base64.b64encode(pair.encode()).decode()}
+    encoded = base64.b64encode(pair.encode()).decode()
+    return {"Authorization": "Basic " + encoded}
 
 
 def by_s3(gateway, source, user):
