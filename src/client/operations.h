@@ -424,6 +424,19 @@ struct client_operation client_set_token(enum token_action deed,
 struct client_operation client_token(const char *user, uint64_t number);
 
 /*
+ * Join tokens, identities and the TLS policy.  wire/tokens.h has the replies
+ * and the errors.
+ */
+
+/* `masters` is empty for their advertised addresses. */
+struct client_operation client_create_token(const struct subject_info *token,
+					    uint64_t ttl_ms,
+					    const char *masters);
+struct client_operation client_subjects(bool identities, uint64_t after);
+struct client_operation client_revoke(bool identity, uint64_t id);
+struct client_operation client_tls_policy(enum tls_action action, bool force);
+
+/*
  * Data locality for gateways; see wire/gateways.h.
  */
 
@@ -557,6 +570,7 @@ struct client_operation {
 		struct choose_face_request choose_face;
 		struct compare_request compare;
 		struct create_request create;
+		struct create_token_request create_token;
 		struct decommission_request decommission;
 		struct explain_request explain;
 		struct file_request file;
@@ -593,6 +607,7 @@ struct client_operation {
 		struct renew_request renew;
 		struct replication_request replication;
 		struct report_request report;
+		struct revoke_request revoke;
 		struct scrub_request scrub;
 		struct set_attr_request set_attr;
 		struct set_locks_request set_locks;
@@ -604,9 +619,11 @@ struct client_operation {
 		struct settings_request settings;
 		struct stale_request stale;
 		struct stat_request stat;
+		struct subjects_request subjects;
 		struct submit_job_request submit_job;
 		struct unmount_request unmount;
 		struct test_lock_request test_lock;
+		struct tls_policy_request tls_policy;
 		struct token_request token;
 		struct update_mount_request update_mount;
 		struct usage_request usage;

@@ -49,6 +49,47 @@ struct client_operation client_token(const char *user, uint64_t number)
 	};
 }
 
+/* Join tokens, identities and the TLS policy. */
+
+struct client_operation client_create_token(const struct subject_info *token,
+					    uint64_t ttl_ms,
+					    const char *masters)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(create_token),
+		.changes = true,
+		.request.create_token = { .subject = *token,
+					  .ttl_ms = ttl_ms,
+					  .masters = str_of(masters) },
+	};
+}
+
+struct client_operation client_subjects(bool identities, uint64_t after)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(subjects),
+		.request.subjects = { identities, after },
+	};
+}
+
+struct client_operation client_revoke(bool identity, uint64_t id)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(revoke),
+		.changes = true,
+		.request.revoke = { .id = id, .identity = identity },
+	};
+}
+
+struct client_operation client_tls_policy(enum tls_action action, bool force)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(tls_policy),
+		.changes = action != TLS_STATUS,
+		.request.tls_policy = { .action = action, .force = force },
+	};
+}
+
 /* Locality. */
 
 struct client_operation client_announce_gateway(

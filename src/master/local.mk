@@ -114,12 +114,17 @@ libmaster_a_SOURCES += %D%/retention/repairs.c %D%/retention/repairs.h
 libmaster_a_SOURCES += %D%/retention/replaced.c %D%/retention/replaced.h
 libmaster_a_SOURCES += %D%/retention/retention.c %D%/retention/retention.h
 
+libmaster_a_SOURCES += %D%/security/psk.c %D%/security/psk.h
+libmaster_a_SOURCES += %D%/security/rights.c %D%/security/rights.h
+libmaster_a_SOURCES += %D%/security/trust.c %D%/security/trust.h
+
 libmaster_a_SOURCES += %D%/serve/serve.h
 libmaster_a_SOURCES += %D%/serve/serve_admin.c
 libmaster_a_SOURCES += %D%/serve/serve_backup.c
 libmaster_a_SOURCES += %D%/serve/serve_check.c
 libmaster_a_SOURCES += %D%/serve/serve_checkpoint.c
 libmaster_a_SOURCES += %D%/serve/serve_credentials.c
+libmaster_a_SOURCES += %D%/serve/serve_enroll.c
 libmaster_a_SOURCES += %D%/serve/serve_entry.c
 libmaster_a_SOURCES += %D%/serve/serve_events.c
 libmaster_a_SOURCES += %D%/serve/serve_file.c
@@ -137,6 +142,8 @@ libmaster_a_SOURCES += %D%/serve/serve_retention.c
 libmaster_a_SOURCES += %D%/serve/serve_space.c
 libmaster_a_SOURCES += %D%/serve/serve_spill.c
 libmaster_a_SOURCES += %D%/serve/serve_statistics.c
+libmaster_a_SOURCES += %D%/serve/serve_tls.c
+libmaster_a_SOURCES += %D%/serve/serve_tokens.c
 libmaster_a_SOURCES += %D%/serve/serve_upgrade.c
 libmaster_a_SOURCES += %D%/serve/serve_user.c
 libmaster_a_SOURCES += %D%/serve/serve_worker.c

@@ -21,6 +21,8 @@
 #include "master/health/monitor.h"
 #include "master/health/worker_names.h"
 #include "master/quorum/reachable.h"
+#include "master/security/psk.h"
+#include "master/security/rights.h"
 #include "master/serve/serve.h"
 #include "runtime/address.h"
 #include "runtime/address_match.h"
@@ -161,6 +163,7 @@ static void learn_cluster(struct master *m)
 	memcpy(m->identity.cluster, t.uuid, sizeof(t.uuid));
 	rpc_server_joined(m->server, t.uuid);
 	check_block_size(m, t.block_size);
+	trust_publisher_update(&m->trust);
 }
 
 static void on_applied(void *owner, const struct journal_record *record,
@@ -181,6 +184,8 @@ static void on_applied(void *owner, const struct journal_record *record,
 		reports_ttl_ended(&m->reports, res->id, loop_now_ms(m->o.loop));
 	ended_log_add(&m->ended, record->stamp.time_ms,
 		      res->code ? NULL : res->ended);
+	if (m->journal)
+		trust_publisher_update(&m->trust);
 	if (m->term)
 		term_applied(m->term, record, res);
 }
@@ -406,6 +411,7 @@ static void on_follows(void *owner, const char *leader)
 		compare_follow(&m->compare);
 		metric_set(METRIC_leads, 0);
 		leader_lease_update(&m->lease);
+		trust_publisher_follow(&m->trust);
 		rpc_server_disconnect(m->server);
 		loop_timer_start(m->o.loop, &m->look, LOOK_MS, on_look);
 	}
@@ -560,6 +566,35 @@ static void open_journal(struct master *m)
 	m->journal = m->roster.journal = journal_start(&j);
 }
 
+static bool find_psk(void *owner, const char *name, uint8_t psk[SECRET_KEY_LEN],
+		     struct principal *p, msgpack_zone *zone,
+		     struct err *refusal)
+{
+	struct master *m = owner;
+	const struct namespace *ns = journal_namespace(m->journal);
+	struct rights rights;
+	struct err err;
+
+	if (!psk_find(&m->identity, ns, name, psk, p, zone))
+		return false;
+	if (rights_of(&rights, ns, p, wall_ms(m), &err))
+		*refusal = err;
+	return true;
+}
+
+static void open_security(struct master *m)
+{
+	m->trust = (struct trust_publisher){
+		.loop = m->o.loop,
+		.journal = m->journal,
+		.credential = m->o.credential,
+		.grace_ms = m->o.credential_grace_ms,
+	};
+	trust_publisher_start(&m->trust);
+	if (m->o.credential)
+		credential_accept_psk(m->o.credential, find_psk, m);
+}
+
 static bool is_active(void *owner)
 {
 	const struct master *m = owner;
@@ -606,6 +641,7 @@ struct master *master_start(const struct master_options *o)
 	m->identity.role = RPC_MASTER;
 	m->identity.key = o->key;
 	m->identity.node = o->member;
+	m->identity.credential = o->credential;
 	m->started_ms = loop_now_ms(o->loop);
 	init_quorum(m);
 	reports_init(&m->reports);
@@ -621,6 +657,7 @@ struct master *master_start(const struct master_options *o)
 	open_peers(m);
 	begin_to_join(m);
 	open_journal(m);
+	open_security(m);
 	locator_start(&m->locator, m->journal);
 	return m;
 }
@@ -642,6 +679,7 @@ static void on_journal_closed(void *owner)
 	free(m->leader);
 	free(m->block_size_warning);
 	locator_close(&m->locator);
+	trust_publisher_close(&m->trust);
 	reports_close(&m->reports);
 	health_monitor_free(m->health);
 	worker_names_free(m->worker_names);
@@ -685,6 +723,7 @@ static void stop_term(struct master *m, uint64_t drain_ms)
 {
 	compare_follow(&m->compare);
 	leader_lease_update(&m->lease);
+	trust_publisher_stop(&m->trust);
 	quorum_changed(m);
 	if (!m->term) {
 		on_term_ended(m);

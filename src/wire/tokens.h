@@ -93,10 +93,11 @@ enum tls_action { TLS_STATUS, TLS_REQUIRE, TLS_ALLOW_OLD };
 
 /*
  * Reports or changes whether TLS is required (`action` is an enum tls_action).
- * `old` describes the first of the `n_old` processes that are connected to the
- * leader without TLS.  While there is one, TLS_REQUIRE changes nothing unless
- * `force` is set.  TLS_ALLOW_OLD fails with -EBUSY while a token with paths or
- * a read-only token is in force.
+ * `old` describes the `n_old` processes that are connected to the leader
+ * without TLS, and then those that were in the last ten minutes; at most 1,000
+ * in all. While `n_old` is not 0, TLS_REQUIRE changes nothing unless `force` is
+ * set.  TLS_ALLOW_OLD fails with -EBUSY while a token with paths or a read-only
+ * token is in force.
  */
 #define TLS_POLICY_REQUEST(F) \
 	F(origin, origin)     \

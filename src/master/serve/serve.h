@@ -121,6 +121,15 @@ bool require_master(struct rpc_call *call);
 /* Likewise for any caller that holds the cluster key. */
 bool require_cluster_key(struct rpc_call *call);
 
+/* The longest time for which a new certificate can be accepted. */
+uint64_t certificate_valid_ms(const struct term *t);
+/* Journals which worker has registered as the caller's identity, if it has one,
+ * so that a revocation can find that worker. */
+void enroll_note_worker(struct term *t, const struct principal *p,
+			uint32_t worker);
+/* Fails a call whose record about tokens or TLS the journal has refused. */
+void refuse_security_record(struct rpc_call *call, int code);
+
 /* On the leader: writes a warning for each unhealthy master, up to `max`, and
  * returns their number. */
 #define QUORUM_WARNING 300

@@ -11,5 +11,4 @@
 		rpc_fail(call, -EOPNOTSUPP,                              \
 			 "the master does not support call %u", number); \
 	}
-SECURITY_CALLS(UNSUPPORTED)
-TOKEN_CALLS(UNSUPPORTED)
+UNSUPPORTED(MASTER_CALL_tickets, tickets, 0, 0)

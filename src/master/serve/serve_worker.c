@@ -54,6 +54,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 
 	reply.heard = workers_register(&t->workers, id, req);
 	remember_name(t->o.owner, id, req);
+	enroll_note_worker(t, rpc_call_principal(call), id);
 	policy_updater_registered(&t->policy_updater, id);
 	durable_registered(&t->retention.durable, id);
 	expiry_postpone(&t->expiry);

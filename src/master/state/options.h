@@ -35,6 +35,11 @@ struct master_options {
 	uint8_t uuid[16];
 	uint64_t block_size; /* of a new cluster */
 
+	/* For TLS and for issuing certificates (security/credential.h); or
+	 * NULL. */
+	struct credential *credential;
+	uint64_t credential_life_ms, credential_grace_ms;
+
 	const uint8_t *key;           /* the cluster key, 32 bytes; or NULL */
 	const char *const *listen;    /* NULL-terminated, Unix sockets first */
 	const char *const *advertise; /* see rpc_server_addresses() */

@@ -13,6 +13,7 @@
 #include "master/quorum/leader_lease.h"
 #include "master/quorum/peers.h"
 #include "master/quorum/transfer.h"
+#include "master/security/trust.h"
 #include "master/state/options.h"
 #include "master/state/term.h"
 
@@ -35,6 +36,7 @@ struct master {
 	char own_addresses[RPC_ADDRESSES_LEN];
 	struct timer advertise; /* keeps own_addresses up to date */
 	struct leader_lease lease;
+	struct trust_publisher trust;
 	struct reports reports; /* of the workers */
 	struct worker_names *worker_names;
 	struct health_monitor *health;

@@ -278,6 +278,17 @@ static void take_out(struct known_worker *k)
 	new_epoch(k->w);
 }
 
+void workers_expel(struct workers *w, uint32_t id)
+{
+	struct known_worker *k = workers_get(w, id);
+
+	if (!k || !k->live)
+		return;
+	take_out(k);
+	log_warn("worker revoked", "worker=%" PRIu32 " epoch=%" PRIu64, id,
+		 w->epoch);
+}
+
 static void die(struct known_worker *k)
 {
 	take_out(k);

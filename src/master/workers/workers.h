@@ -103,6 +103,9 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		       struct heartbeat_reply *reply);
 
+/* Takes a worker out of the set, because its credential was revoked. */
+void workers_expel(struct workers *w, uint32_t id);
+
 /* The journal says that a worker was decommissioned, or is back. */
 void workers_retire(struct workers *w, uint32_t id, bool retired);
 
