@@ -1,10 +1,10 @@
 /*
- * Who may talk to us: the handshake at the start of every connection.
+ * The two ends of a connection, as its handshake establishes them.
  *
- * Each end says its protocol version, its role and the cluster's id; over TCP
- * each proves that it holds the cluster key by challenge and response (HMAC
- * SHA-256 over both nonces and both hellos), loopback included.  A unix socket
- * is trusted by SO_PEERCRED: our own uid or root.
+ * Each end states its protocol version, its role and the cluster's id.  Over
+ * TCP, loopback included, both authenticate by TLS.  A peer of an old release
+ * proves the cluster key instead, unless TLS is required.  On a unix socket,
+ * our own uid and root are trusted by SO_PEERCRED; other users authenticate.
  */
 #pragma once
 
@@ -39,19 +39,23 @@ struct rpc_identity {
 	uint64_t node;
 	/* For TLS (security/credential.h).  NULL: only the key is proved. */
 	struct credential *credential;
+	/* A server sends the payloads of its replies outside TLS. */
+	bool clear_payloads;
 };
 
 /* What is known of the other end after the handshake. */
 struct rpc_peer {
+	/* RPC_MASTER or RPC_WORKER only if its principal is entitled to it. */
 	enum rpc_role role;
-	bool local;          /* a unix socket */
-	bool has_key;        /* proved it, or is local with our uid or root's */
-	bool lz4;            /* replies to it may be compressed */
-	uint32_t uid;        /* of a local peer */
-	uint8_t cluster[16]; /* all zero: it did not say */
-	uint32_t lanes;      /* as in its identity */
-	uint64_t session;    /* the same */
-	uint64_t node;       /* the same */
+	bool old;                          /* runs a release without TLS */
+	bool local;                        /* a unix socket */
+	bool has_key;                      /* is an administrator */
+	bool lz4;                          /* replies to it may be compressed */
+	uint32_t uid;                      /* of a local peer */
+	uint8_t cluster[16];               /* all zero: it did not say */
+	uint32_t lanes;                    /* as in its identity */
+	uint64_t session;                  /* the same */
+	uint64_t node;                     /* the same */
 	const struct principal *principal; /* lives as long as the connection */
 	char address[128];
 };

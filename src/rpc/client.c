@@ -269,6 +269,24 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 
 /* ---- the connection ---- */
 
+/* Any holder of a certificate can listen on a server's address.  A mountpoint,
+ * which may have a client's certificate, listens only on its unix socket. */
+static int check_server_role(const struct rpc_client *c,
+			     const struct rpc_peer *peer, struct err *err)
+{
+	const enum principal_role role = peer->principal->role;
+
+	if (role == PRINCIPAL_ADMIN || (!c->expected_role && peer->local) ||
+	    (role == PRINCIPAL_WORKER && c->expected_role != RPC_MASTER))
+		return 0;
+	return err_set(err, -ENXIO,
+		       "the server's credential has the role %s, so it may not "
+		       "act as a %s",
+		       principal_role_name(role),
+		       c->expected_role ? rpc_role_name(c->expected_role)
+					: "server");
+}
+
 /* A master of release 0.2.0 does not say which one it is, and rejects the calls
  * that are meant for another itself.  A worker would serve them. */
 static int on_hello(void *owner, const struct rpc_peer *peer, struct err *err)
@@ -285,7 +303,7 @@ static int on_hello(void *owner, const struct rpc_peer *peer, struct err *err)
 	    (peer->node || !wants_master))
 		return err_set(err, -ENXIO, "another %s has this address",
 			       rpc_role_name(c->expected_role));
-	return 0;
+	return peer->principal ? check_server_role(c, peer, err) : 0;
 }
 
 static void on_ready(void *owner)
@@ -334,6 +352,7 @@ static void on_closed(void *owner, int code, const struct err *err)
 	struct rpc_pending *p;
 
 	lane->connected = lane->ready = false;
+	conn_release(&lane->conn);
 	send_gathered(lane); /* which drops them */
 	if (lane != &c->first) {
 		if (was_ready)
@@ -343,6 +362,10 @@ static void on_closed(void *owner, int code, const struct err *err)
 	}
 	/* A refusal is final only if it comes from the right server. */
 	if (c->expected_node && !lane->conn.peer.role && rpc_is_refusal(code))
+		code = -ENXIO;
+	/* Other workers take over from one that we may not talk to. */
+	if (c->expected_role == RPC_WORKER && lane->conn.refused_here &&
+	    lane->conn.credential && code != -ESTALE && code != -EAGAIN)
 		code = -ENXIO;
 	close_further_lanes(c);
 	drop_waiting(c);
@@ -577,7 +600,7 @@ void rpc_call_encoded(struct rpc_client *c, const struct rpc_method *method,
 bool rpc_is_refusal(int code)
 {
 	return code == -EACCES || code == -EPROTO || code == -EINVAL ||
-	       code == -ESTALE;
+	       code == -ESTALE || code == -EKEYREVOKED || code == -EKEYREJECTED;
 }
 
 bool rpc_client_is_ready(const struct rpc_client *c)

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "rpc/handshake.h"
 #include "runtime/metrics.h"
+#include "security/credential.h"
 
 #define LOG_MODULE "rpc"
 #include "runtime/log.h"
@@ -113,9 +114,10 @@ static void on_closed(void *owner, int code)
 
 	if (c->phase != CONN_CLOSED) {
 		loop_timer_stop(&c->timer);
-		c->phase = CONN_CLOSED;
 		err_set(&c->err, code, "%s: %s", c->what, err_text(code));
 	}
+	handshake_tls_closed(c);
+	c->phase = CONN_CLOSED;
 	for (i = 0; i < c->n_fds; i++)
 		close(c->fds[i]);
 	if (c->header_len && c->frame.fd >= 0)
@@ -124,6 +126,14 @@ static void on_closed(void *owner, int code)
 	free(c->scratch);
 	free(c->what);
 	c->ops->closed(c->owner, c->err.code, &c->err);
+}
+
+void conn_release(struct conn *c)
+{
+	if (c->verified)
+		credential_peer_free(c->verified);
+	c->verified = NULL;
+	c->peer.principal = NULL;
 }
 
 /* ---- in ---- */
@@ -216,8 +226,14 @@ static void header_came(struct conn *c, size_t header, uint32_t payload)
 		bad_frame(c, "unexpected payload");
 		return;
 	}
-	c->sink = c->ops->payload(c->owner, &c->frame);
 	here = c->end - c->start - c->header_len;
+	if (c->clear_payloads && here) {
+		bad_frame(c, "encrypted bytes in place of a clear payload");
+		return;
+	}
+	if (c->clear_payloads)
+		c->loop->transport->ops->receive_clear(c->connection, payload);
+	c->sink = c->ops->payload(c->owner, &c->frame);
 	if (here > payload)
 		here = payload;
 	if (c->sink)
@@ -342,9 +358,15 @@ void conn_forget_payload(struct conn *c, uint32_t id)
 		c->sink = NULL;
 }
 
+static void on_secured(void *owner)
+{
+	handshake_tls_secured(owner);
+}
+
 static const struct connection_events events = {
 	.room = on_room,
 	.received = on_received,
+	.secured = on_secured,
 	.closed = on_closed,
 };
 
@@ -367,6 +389,8 @@ void conn_init(struct conn *c, struct loop *loop, struct connection *connection,
 		.buf = mem_resize(NULL, HELLO_SIZE, 1),
 		.size = HELLO_SIZE,
 	};
+	if (loop->transport->ops->start_tls)
+		c->credential = me->credential;
 	c->peer.local = peer ? peer->local : strncmp(address, "unix:", 5) == 0;
 	c->peer.uid = peer ? peer->uid : 0;
 	snprintf(c->peer.address, sizeof(c->peer.address), "%s", address);

@@ -18,6 +18,7 @@
 #define CONN_HANDSHAKE_MS 10000
 
 struct conn;
+struct credential_peer;
 
 /* A frame that came; valid during the call that shows it. */
 struct frame {
@@ -28,8 +29,12 @@ struct frame {
 
 struct conn_ops {
 	/* May be NULL.  Checks the role and the node in the peer's hello,
-	 * before anything else is checked.  An error ends the connection. */
+	 * before anything else is checked.  With TLS it is called again, when
+	 * the principal is known.  An error ends the connection. */
 	int (*check)(void *owner, const struct rpc_peer *peer, struct err *err);
+
+	/* May be NULL.  The hellos have been exchanged, and TLS starts. */
+	void (*securing)(void *owner);
 
 	/* The handshake is done. */
 	void (*ready)(void *owner);
@@ -52,8 +57,10 @@ struct conn_ops {
 };
 
 enum conn_phase {
-	CONN_HELLO, /* the other's hello is awaited */
-	CONN_PROOF, /* ... and now its proof */
+	CONN_HELLO,     /* the other's hello is awaited */
+	CONN_PROOF,     /* ... and now its proof */
+	CONN_TLS,       /* or, instead of a proof, the TLS handshake */
+	CONN_TLS_HELLO, /* ... and then its hello inside TLS */
 	CONN_READY,
 	CONN_CLOSED
 };
@@ -64,6 +71,7 @@ struct conn {
 	uint64_t heard_ms; /* when bytes came last */
 	unsigned heard;    /* how often they came */
 	uint64_t session;  /* A server sets it, for its hello. */
+	bool refused_here; /* this end has refused the peer */
 
 	/* private */
 	struct loop *loop;
@@ -74,9 +82,16 @@ struct conn {
 	char *what; /* for sentences: its address */
 	struct out_pool *pool;
 	bool server;
-	bool trusted; /* a local peer that need not prove itself */
-	struct timer timer;
+	bool trusted;       /* a local peer that need not prove itself */
+	struct timer timer; /* limits the handshake, then rechecks the peer */
 	struct err err;
+
+	struct credential *credential; /* NULL if this end cannot use TLS */
+	struct tls_stream *tls;        /* or NULL */
+	struct credential_peer
+		*verified;   /* NULL unless TLS has authenticated it */
+	uint64_t generation; /* of the credential, when the peer was checked */
+	bool clear_payloads; /* the server's payloads come outside TLS */
 
 	uint8_t *buf; /* start..end: came, and is not yet used */
 	size_t start, end, size;
@@ -99,6 +114,9 @@ void conn_init(struct conn *c, struct loop *loop, struct connection *connection,
 	       const struct peer_credentials *peer, const char *address,
 	       const struct rpc_identity *me, struct out_pool *pool,
 	       const struct conn_ops *ops, void *owner);
+
+/* Frees the peer's principal.  Call it in closed() or later. */
+void conn_release(struct conn *c);
 
 /* Takes a finished frame; it is given back when it has gone, or is dropped if
  * the connection is closed. */

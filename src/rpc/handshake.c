@@ -6,9 +6,17 @@
 #include <unistd.h>
 
 #include "runtime/secret.h"
+#include "security/credential.h"
 
 #define LOG_MODULE "rpc"
 #include "runtime/log.h"
+
+/* How often an established connection looks for a change of the credential. */
+#define RECHECK_MS 1000
+
+#define TLS_REQUIRED                                                        \
+	"this cluster requires TLS, which the %s's release lacks: upgrade " \
+	"it, or run: acached admin tls allow-old"
 
 const char *rpc_role_name(enum rpc_role role)
 {
@@ -44,8 +52,15 @@ static bool is_known(const uint8_t cluster[16])
 	return memcmp(cluster, none, sizeof(none)) != 0;
 }
 
-size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
-		       bool prove, uint8_t *out)
+/* A process with neither a key nor a credential claims TLS too.  It relies on
+ * its uid, and must not be taken for an old release. */
+static bool claims_tls(const struct rpc_identity *me)
+{
+	return me->credential || !me->key;
+}
+
+static size_t encode_hello(const struct rpc_identity *me, const uint8_t *nonce,
+			   bool prove, bool local, uint8_t *out)
 {
 	const struct hello hello = {
 		.version = RPC_VERSION,
@@ -58,6 +73,11 @@ size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 		.lanes = me->lanes,
 		.session = me->session,
 		.node = me->node,
+		.tls = claims_tls(me),
+		.clear_payloads = me->clear_payloads,
+		.own_rights = me->credential && !me->key,
+		.psk = me->credential && credential_is_psk(me->credential),
+		.local = local,
 	};
 	struct fixed_buffer b = { out, 0 };
 	msgpack_packer packer;
@@ -65,6 +85,29 @@ size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 	msgpack_packer_init(&packer, &b, put_fixed);
 	hello_encode(&hello, &packer);
 	return b.len;
+}
+
+size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
+		       bool prove, uint8_t *out)
+{
+	return encode_hello(me, nonce, prove, false, out);
+}
+
+void handshake_send_hello(struct conn *c, bool prove)
+{
+	uint8_t nonce[CONN_NONCE_LEN], *said = c->hello[c->server];
+	msgpack_packer body;
+	struct out *o = conn_begin(c, FRAME_HELLO, 0, 0, &body);
+	struct rpc_identity me = *c->me;
+
+	me.credential = c->credential;
+	if (c->server)
+		me.session = c->session;
+	secret_random(nonce, sizeof(nonce));
+	c->hello_len[c->server] =
+		encode_hello(&me, nonce, prove, c->peer.local, said);
+	body.callback(body.data, (char *)said, c->hello_len[c->server]);
+	conn_finish(c, o);
 }
 
 static int check(const struct rpc_identity *me, const struct hello *h,
@@ -92,35 +135,39 @@ static int check(const struct rpc_identity *me, const struct hello *h,
 	return 0;
 }
 
-static int check_hello(struct conn *c, const void *hello, size_t len,
-		       bool *prove, struct err *err)
+/* Returns the claimed role, unless the principal `p` is not entitled to it.
+ * `p` is NULL for an administrator, and before authentication. */
+static enum rpc_role entitled_role(uint32_t role, const struct principal *p)
+{
+	if (!p || p->role == PRINCIPAL_ADMIN)
+		return (enum rpc_role)role;
+	if (role == RPC_MASTER ||
+	    (role == RPC_WORKER && p->role != PRINCIPAL_WORKER))
+		return RPC_CLIENT;
+	return (enum rpc_role)role;
+}
+
+/* Replaces everything that an earlier hello has said. */
+static int take_hello(struct conn *c, const struct hello *h, struct err *err)
 {
 	struct rpc_peer *peer = &c->peer;
-	msgpack_zone zone;
-	struct hello h;
-	int rv;
+	int rv = 0;
 
-	if (!msgpack_zone_init(&zone, 1024))
-		return err_set(err, -ENOMEM, "out of memory");
-	rv = hello_decode(&h, hello, len, &zone, err);
-	if (!rv) {
-		peer->role = (enum rpc_role)h.role;
-		peer->node = h.node;
-	}
-	if (!rv && c->ops->check)
+	peer->role = entitled_role(h->role, peer->principal);
+	peer->node = h->node;
+	if (c->ops->check)
 		rv = c->ops->check(c->owner, peer, err);
 	if (!rv)
-		rv = check(c->me, &h, err);
-	if (!rv) {
-		peer->lz4 = h.lz4;
-		peer->lanes = h.lanes;
-		peer->session = h.session;
-		if (h.cluster.len)
-			memcpy(peer->cluster, h.cluster.ptr, 16);
-		*prove = h.prove;
-	}
-	msgpack_zone_destroy(&zone);
-	return rv == ERR_BAD_MESSAGE ? -EPROTO : rv;
+		rv = check(c->me, h, err);
+	if (rv)
+		return rv;
+	peer->lz4 = h->lz4;
+	peer->lanes = h->lanes;
+	peer->session = h->session;
+	memset(peer->cluster, 0, 16);
+	if (h->cluster.len)
+		memcpy(peer->cluster, h->cluster.ptr, 16);
+	return 0;
 }
 
 bool handshake_trusts(const struct peer_credentials *peer)
@@ -128,132 +175,172 @@ bool handshake_trusts(const struct peer_credentials *peer)
 	return peer->local && (peer->uid == 0 || peer->uid == geteuid());
 }
 
-/* The proof of the server or the client, over both hellos. */
-static void make_mac(const struct conn *c, bool server, uint8_t out[32])
+/* -EAGAIN is no fault: the process has no certificate yet. */
+void handshake_refuse(struct conn *c, int code, const char *reason)
 {
-	uint8_t said[6 + 2 * CONN_HELLO_MAX], key[SECRET_KEY_LEN];
-	size_t n = 6;
-
-	memcpy(said, server ? "server" : "client", 6);
-	memcpy(said + n, c->hello[0], c->hello_len[0]);
-	n += c->hello_len[0];
-	memcpy(said + n, c->hello[1], c->hello_len[1]);
-	n += c->hello_len[1];
-	secret_derive(c->me->key, "handshake", key);
-	secret_mac(key, said, n, out);
-	secret_wipe(key, sizeof(key));
-}
-
-/* Tells the other end, where somebody waits, and ends it. */
-static void refuse(struct conn *c, int code, const char *sentence)
-{
-	const struct failure failure = { { sentence, strlen(sentence) } };
+	const struct failure failure = { { reason, strlen(reason) } };
 	msgpack_packer body;
 	struct out *o = conn_begin(c, FRAME_REFUSED, 0, (uint32_t)-code, &body);
 
-	log_warn("connection refused", "peer=\"%s\" role=%s reason=\"%s\"",
-		 c->peer.address, rpc_role_name(c->peer.role), sentence);
+	if (code != -EAGAIN)
+		log_warn("connection refused",
+			 "peer=\"%s\" role=%s reason=\"%s\"", c->peer.address,
+			 rpc_role_name(c->peer.role), reason);
 	failure_encode(&failure, &body);
 	conn_finish(c, o);
-	conn_close(c, code, "%s", sentence);
+	c->refused_here = true;
+	conn_close(c, code, "%s", reason);
 }
 
-static void say_hello(struct conn *c, bool prove)
+/* ---- established connections ---- */
+
+static int check_old_peer(const struct conn *c, struct err *err)
 {
-	uint8_t nonce[CONN_NONCE_LEN], *said = c->hello[c->server];
-	msgpack_packer body;
-	struct out *o = conn_begin(c, FRAME_HELLO, 0, 0, &body);
-	struct rpc_identity me = *c->me;
-
-	if (c->server)
-		me.session = c->session;
-	secret_random(nonce, sizeof(nonce));
-	c->hello_len[c->server] = handshake_hello(&me, nonce, prove, said);
-	body.callback(body.data, (char *)said, c->hello_len[c->server]);
-	conn_finish(c, o);
+	if (c->peer.old && credential_requires_tls(c->credential))
+		return err_set(err, -EACCES, TLS_REQUIRED,
+			       rpc_role_name(c->peer.role));
+	return 0;
 }
 
-static void say_proof(struct conn *c)
+static void on_recheck(struct timer *t);
+
+/* All connections of a loop share one wake-up. */
+static void schedule_recheck(struct conn *c)
 {
-	uint8_t mac[32];
-	const struct proof proof = { { mac, sizeof(mac) } };
-	msgpack_packer body;
-	struct out *o = conn_begin(c, FRAME_PROOF, 0, 0, &body);
-
-	make_mac(c, c->server, mac);
-	proof_encode(&proof, &body);
-	conn_finish(c, o);
+	loop_timer_start(c->loop, &c->timer,
+			 RECHECK_MS - loop_now_ms(c->loop) % RECHECK_MS,
+			 on_recheck);
 }
 
-static void become_ready(struct conn *c)
+/* The connection ends as if it had broken, so its calls are retried.  The next
+ * handshake decides whether the peer is refused: it may have a new certificate.
+ */
+static void on_recheck(struct timer *t)
+{
+	struct conn *c = container_of(t, struct conn, timer);
+	struct credential *credential = c->credential;
+	const uint64_t generation = credential_generation(credential);
+	struct err err = { 0 };
+	int rv = 0;
+
+	if (generation != c->generation)
+		rv = c->verified ? credential_recheck_peer(credential,
+							   c->verified, &err)
+				 : check_old_peer(c, &err);
+	c->generation = generation;
+	if (!rv) {
+		schedule_recheck(c);
+		return;
+	}
+	log_info("connection closed because its peer is no longer allowed",
+		 "peer=\"%s\" role=%s reason=\"%s\"", c->peer.address,
+		 rpc_role_name(c->peer.role), err.msg);
+	conn_close(c, -ECONNRESET, "%s", err.msg);
+}
+
+void handshake_finish(struct conn *c, const struct principal *principal)
 {
 	const struct transport_ops *transport = c->loop->transport->ops;
 
 	if (transport->confirm)
 		transport->confirm(c->connection);
 	c->phase = CONN_READY;
-	c->peer.has_key = true; /* or is trusted as its holder */
-	c->peer.principal = &principal_admin;
+	c->peer.principal = principal;
+	c->peer.has_key = principal->role == PRINCIPAL_ADMIN;
 	if (c->me->joined && !is_known(c->me->joined))
 		memcpy(c->me->joined, c->peer.cluster, 16);
 	loop_timer_stop(&c->timer);
+	if (c->verified || c->peer.old)
+		schedule_recheck(c);
 	c->ops->ready(c->owner);
+}
+
+/* ---- choosing the authentication ---- */
+
+/* Whether the peer must authenticate.  `h` is its hello. */
+static bool wants_proof(const struct conn *c, const struct hello *h)
+{
+	if (!c->server)
+		return !c->peer.local;
+	return !c->trusted || (h->own_rights && c->credential);
+}
+
+static int check_key_is_usable(const struct conn *c, struct err *err)
+{
+	if (c->me->key)
+		return 0;
+	if (c->peer.old)
+		return err_set(err, -EACCES,
+			       "the %s's release has no TLS, and the %s has no "
+			       "cluster key: upgrade the %s",
+			       rpc_role_name(c->peer.role),
+			       rpc_role_name(c->me->role),
+			       rpc_role_name(c->peer.role));
+	return err_set(err, -EACCES,
+		       "the %s has no cluster key to authenticate with",
+		       rpc_role_name(c->me->role));
+}
+
+static void on_first_hello(struct conn *c, const struct hello *h)
+{
+	struct credential *credential = c->credential;
+	const bool want = wants_proof(c, h);
+	struct err err = { 0 };
+	int rv;
+
+	if (credential && h->tls && (want || h->prove)) {
+		handshake_tls_start(c, h);
+		return;
+	}
+	c->peer.old = credential && !h->tls;
+	if (c->peer.old)
+		c->generation = credential_generation(credential);
+	rv = check_old_peer(c, &err);
+	if (!rv && (want || h->prove))
+		rv = check_key_is_usable(c, &err);
+	if (rv) {
+		handshake_refuse(c, rv, err.msg);
+		return;
+	}
+	if (c->server)
+		handshake_send_hello(c, want);
+	if (h->prove)
+		handshake_key_send_proof(c);
+	if (want)
+		c->phase = CONN_PROOF;
+	else
+		handshake_finish(c, &principal_admin);
 }
 
 static void on_hello(struct conn *c, const struct envelope *e)
 {
-	bool want = c->server ? !c->trusted : !c->peer.local, asked = false;
-	uint8_t *heard = c->hello[!c->server];
 	struct err err = { 0 };
+	msgpack_zone zone;
+	struct hello h;
 	int rv;
 
 	if (e->body_len > CONN_HELLO_MAX) {
-		refuse(c, -EPROTO, "the handshake message is too long");
+		handshake_refuse(c, -EPROTO,
+				 "the handshake message is too long");
 		return;
 	}
-	memcpy(heard, e->body, e->body_len);
+	memcpy(c->hello[!c->server], e->body, e->body_len);
 	c->hello_len[!c->server] = e->body_len;
-	rv = check_hello(c, e->body, e->body_len, &asked, &err);
-	if (!rv && (want || asked) && !c->me->key)
-		rv = err_set(&err, -EACCES,
-			     "the %s has no cluster key to authenticate with",
-			     rpc_role_name(c->me->role));
-	if (rv == -ENXIO) { /* the wrong server has done nothing wrong */
-		conn_close(c, rv, "%s", err.msg);
-		return;
-	}
-	if (rv) {
-		refuse(c, rv, err.msg);
-		return;
-	}
-	if (c->server)
-		say_hello(c, want);
-	if (asked)
-		say_proof(c);
-	if (want)
-		c->phase = CONN_PROOF;
-	else
-		become_ready(c);
-}
-
-static void on_proof(struct conn *c, const struct envelope *e)
-{
-	struct proof proof = { 0 };
-	msgpack_zone zone;
-	uint8_t mac[32];
-	bool good;
-
-	if (!msgpack_zone_init(&zone, 256))
+	if (!msgpack_zone_init(&zone, 1024))
 		abort();
-	make_mac(c, !c->server, mac);
-	good = proof_decode(&proof, e->body, e->body_len, &zone, NULL) == 0 &&
-	       proof.mac.len == sizeof(mac) &&
-	       secret_equal(proof.mac.ptr, mac, sizeof(mac));
-	msgpack_zone_destroy(&zone);
-	if (good)
-		become_ready(c);
+	rv = hello_decode(&h, e->body, e->body_len, &zone, &err);
+	if (!rv)
+		rv = take_hello(c, &h, &err);
+	if (rv == -ENXIO) /* the wrong server has done nothing wrong */
+		conn_close(c, rv, "%s", err.msg);
+	else if (rv)
+		handshake_refuse(c, rv == ERR_BAD_MESSAGE ? -EPROTO : rv,
+				 err.msg);
+	else if (c->phase == CONN_HELLO)
+		on_first_hello(c, &h);
 	else
-		refuse(c, -EACCES, "the cluster keys do not match");
+		handshake_tls_finish(c, &h);
+	msgpack_zone_destroy(&zone);
 }
 
 /* The other end gives a reason and closes. */
@@ -289,21 +376,23 @@ void handshake_start(struct conn *c)
 {
 	loop_timer_start(c->loop, &c->timer, CONN_HANDSHAKE_MS, on_late);
 	if (!c->server)
-		say_hello(c, !c->peer.local);
+		handshake_send_hello(c, !c->peer.local);
 }
 
 int handshake_frame(struct conn *c, const struct frame *f)
 {
+	if (c->phase == CONN_TLS_HELLO && handshake_tls_refuse_client(c))
+		return 0;
 	switch (f->e.kind) {
 	case FRAME_HELLO:
-		if (c->phase != CONN_HELLO)
+		if (c->phase != CONN_HELLO && c->phase != CONN_TLS_HELLO)
 			return ERR_BAD_MESSAGE;
 		on_hello(c, &f->e);
 		return 0;
 	case FRAME_PROOF:
 		if (c->phase != CONN_PROOF)
 			return ERR_BAD_MESSAGE;
-		on_proof(c, &f->e);
+		handshake_key_check_proof(c, &f->e);
 		return 0;
 	case FRAME_REFUSED:
 		on_refused(c, &f->e);

@@ -1,22 +1,51 @@
 /*
- * The handshake of rpc/auth.h: what is said, proved and refused at the start of
- * a connection.
+ * The handshake at the start of a connection.  doc/development/protocol.md
+ * describes it.
+ *
+ * handshake.c exchanges the hellos and chooses how the two ends authenticate:
+ * by TLS (handshake_tls.c), by a proof of the cluster key (handshake_key.c), or
+ * by the uid of a unix socket's peer.
  */
 #pragma once
 
 #include "rpc/conn.h"
 
-/* Begins it: says hello, if it is our turn, and limits the time. */
+/* Sends the client's hello, and limits the time. */
 void handshake_start(struct conn *c);
 
-/* A frame of the handshake, or one that came before its end.  A negative code:
- * it is out of place. */
+/* Handles a frame of the handshake, or one that came before its end.  Returns a
+ * negative code if the frame is out of place. */
 int handshake_frame(struct conn *c, const struct frame *f) MUST_CHECK;
 
 /* Whether a local peer needs no proof: our own user, or root. */
 bool handshake_trusts(const struct peer_credentials *peer);
 
-/* Our hello, into `out` of CONN_HELLO_MAX bytes; its length.  `nonce` is of
- * CONN_NONCE_LEN. */
+/* Writes a hello to `out`, of CONN_HELLO_MAX bytes, and returns its length.
+ * `nonce` has CONN_NONCE_LEN bytes. */
 size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 		       bool prove, uint8_t *out);
+
+/* ---- handshake.c, for the two other files ---- */
+
+void handshake_send_hello(struct conn *c, bool prove);
+/* Sends the reason to the peer, logs it, and closes the connection. */
+void handshake_refuse(struct conn *c, int code, const char *reason);
+void handshake_finish(struct conn *c, const struct principal *principal);
+
+/* ---- handshake_key.c ---- */
+
+void handshake_key_send_proof(struct conn *c);
+void handshake_key_check_proof(struct conn *c, const struct envelope *e);
+
+/* ---- handshake_tls.c ---- */
+
+/* Continues after the peer's clear-text hello `h`. */
+void handshake_tls_start(struct conn *c, const struct hello *h);
+/* Called when the TLS handshake is complete. */
+void handshake_tls_secured(struct conn *c);
+/* Refuses a client whose certificate was not accepted, and returns true. */
+bool handshake_tls_refuse_client(struct conn *c);
+/* Completes the handshake after the peer's encrypted hello `h`. */
+void handshake_tls_finish(struct conn *c, const struct hello *h);
+/* Improves c->err if TLS has failed.  Then frees the TLS state. */
+void handshake_tls_closed(struct conn *c);

@@ -9,9 +9,13 @@ librpc_a_SOURCES = \
 	%D%/conn.c %D%/conn.h \
 	%D%/dial.c %D%/dial.h \
 	%D%/handshake.c %D%/handshake.h \
+	%D%/handshake_key.c \
+	%D%/handshake_tls.c \
 	%D%/lanes.c %D%/lanes.h \
 	%D%/listener.c %D%/listener.h \
 	%D%/method.c %D%/method.h \
+	%D%/old_peers.c \
+	%D%/pacer.c %D%/pacer.h \
 	%D%/process.c \
 	%D%/out.c %D%/out.h \
 	%D%/send_queue.c %D%/send_queue.h \
@@ -19,6 +23,7 @@ librpc_a_SOURCES = \
 	%D%/server.c %D%/server.h \
 	%D%/serving.h \
 	%D%/socket.c %D%/socket.h \
+	%D%/tls_stream.c %D%/tls_stream.h \
 	%D%/transport.h \
 	%D%/transport_real.c
-librpc_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+librpc_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)

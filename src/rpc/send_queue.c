@@ -7,6 +7,9 @@
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
+#include <unistd.h>
+
+#include "rpc/tls_stream.h"
 
 #define MAX_IOV      64
 #define SENDFILE_MAX (1u << 20)
@@ -19,6 +22,7 @@ void send_queue_init(struct send_queue *q, int fd)
 	*q = (struct send_queue){ .fd = fd };
 	list_init(&q->writes);
 	list_init(&q->sent);
+	list_init(&q->encrypted);
 }
 
 static uint64_t bytes_of(const struct connection_write *w)
@@ -32,14 +36,17 @@ void send_queue_push(struct send_queue *q, struct connection_write *w)
 	list_push_back(&q->writes, &w->link);
 }
 
-unsigned send_queue_files(const struct send_queue *q, unsigned most)
+unsigned send_queue_costly(const struct send_queue *q, unsigned most)
 {
+	const bool encrypts = q->tls && !q->clear_payloads;
 	const struct list *l = q->writes.next;
+	const struct connection_write *w;
 	unsigned n = 0;
 
-	for (; l != &q->writes && n < most; l = l->next)
-		n += list_entry(l, const struct connection_write, link)
-			     ->file_len > 0;
+	for (; l != &q->writes && n < most; l = l->next) {
+		w = list_entry(l, const struct connection_write, link);
+		n += w->file_len || (encrypts && w->len2);
+	}
 	return n;
 }
 
@@ -134,7 +141,8 @@ static ssize_t send_file(struct send_queue *q, struct connection_write *w)
 	return n;
 }
 
-static void count_sent(struct send_queue *q, uint64_t n)
+/* Advances by `n` bytes, and moves the writes that are complete to `to`. */
+static void advance(struct send_queue *q, uint64_t n, struct list *to)
 {
 	struct connection_write *w;
 
@@ -145,7 +153,7 @@ static void count_sent(struct send_queue *q, uint64_t n)
 			return;
 		q->done -= bytes_of(w);
 		list_remove(&w->link);
-		list_push_back(&q->sent, &w->link);
+		list_push_back(to, &w->link);
 	}
 }
 
@@ -158,33 +166,145 @@ static void set_cork(struct send_queue *q, int on)
 	setsockopt(q->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof(on));
 }
 
+/* Returns the first write, with its file open, or NULL. */
+static struct connection_write *next_write(struct send_queue *q)
+{
+	struct connection_write *w;
+
+	while (!list_empty(&q->writes)) {
+		w = list_entry(q->writes.next, struct connection_write, link);
+		if (!is_unopened(w) || w->open(w))
+			return w;
+		list_remove(&w->link);
+		list_push_back(&q->sent, &w->link);
+	}
+	return NULL;
+}
+
+/* Makes one system call that sends bytes in clear text, starting with `w`. */
+static int send_clear(struct send_queue *q, struct connection_write *w)
+{
+	ssize_t n;
+
+	if (w->file_len && w->link.next != &q->writes)
+		set_cork(q, w->file_len <= CORK_MOST);
+	if (q->done >= w->len + w->len2)
+		n = send_file(q, w);
+	else if (!q->tls)
+		n = send_bytes(q);
+	else /* the next write is encrypted again */
+		n = send(q->fd, (const char *)w->buf2 + (q->done - w->len),
+			 w->len + w->len2 - q->done, MSG_NOSIGNAL);
+	if (n < 0)
+		return errno == EINTR ? 0 : -errno;
+	advance(q, (uint64_t)n, &q->sent);
+	return 0;
+}
+
+/* ---- TLS ---- */
+
+/* Whether the next byte of the first write goes in clear text. */
+static bool is_clear(const struct send_queue *q)
+{
+	const struct connection_write *w;
+
+	if (!q->tls)
+		return true;
+	if (!q->clear_payloads || list_empty(&q->writes))
+		return false;
+	w = list_entry(q->writes.next, const struct connection_write, link);
+	return q->done >= w->len;
+}
+
+/* Copies bytes from one part of the first write, `w`.  Returns their number or
+ * a negative code. */
+static ssize_t copy_part(const struct send_queue *q,
+			 const struct connection_write *w, uint8_t *to,
+			 size_t room)
+{
+	struct iovec parts[2];
+	uint64_t done, left;
+	ssize_t n;
+
+	if (gather(w, q->done, parts)) {
+		left = parts[0].iov_len < room ? parts[0].iov_len : room;
+		memcpy(to, parts[0].iov_base, left);
+		return (ssize_t)left;
+	}
+	done = q->done - w->len - w->len2;
+	left = w->file_len - done;
+	do
+		n = pread(w->file, to, left < room ? left : room,
+			  (off_t)(w->file_offset + done));
+	while (n < 0 && errno == EINTR);
+	if (n == 0) /* the file is shorter than what was promised */
+		return -EIO;
+	return n < 0 ? -errno : n;
+}
+
+/* Many small writes share a record.  A record ends before clear text. */
+static int encrypt_chunk(struct send_queue *q)
+{
+	uint8_t plain[TLS_STREAM_CHUNK];
+	const struct connection_write *w;
+	size_t len = 0;
+	ssize_t n;
+
+	while (len < sizeof(plain) && !is_clear(q) && (w = next_write(q))) {
+		assert(w->pass_fd < 0);
+		n = copy_part(q, w, plain + len, sizeof(plain) - len);
+		if (n < 0)
+			return (int)n;
+		len += (size_t)n;
+		advance(q, (uint64_t)n, &q->encrypted);
+	}
+	return len ? tls_stream_encrypt(q->tls, plain, len) : 0;
+}
+
+static int encrypt_batch(struct send_queue *q)
+{
+	int rv = 0;
+
+	while (!rv && !list_empty(&q->writes) && !is_clear(q) &&
+	       tls_stream_output_len(q->tls) < TLS_STREAM_BATCH)
+		rv = encrypt_chunk(q);
+	return rv;
+}
+
+/* A write counts as sent only when the kernel has it, because the process may
+ * exit then. */
+static int send_encrypted(struct send_queue *q)
+{
+	const int more = is_clear(q) ? MSG_MORE : 0;
+	const int rv = tls_stream_send(q->tls, q->fd, more);
+	struct list *link;
+
+	while (!rv && (link = list_pop_front(&q->encrypted)))
+		list_push_back(&q->sent, link);
+	return rv;
+}
+
+/* ---- flushing ---- */
+
 int send_queue_flush(struct send_queue *q)
 {
 	struct connection_write *w;
-	ssize_t n;
-	int rv = 0;
+	int rv = q->error;
 
-	while (!list_empty(&q->writes) && !q->full && !rv) {
-		w = list_entry(q->writes.next, struct connection_write, link);
-		if (w->file_len && w->link.next != &q->writes)
-			set_cork(q, w->file_len <= CORK_MOST);
-		if (is_unopened(w) && !w->open(w)) {
-			list_remove(&w->link);
-			list_push_back(&q->sent, &w->link);
-			continue;
-		}
-		if (q->done < w->len + w->len2)
-			n = send_bytes(q);
+	while (!q->full && !rv) {
+		if (q->tls && tls_stream_output_len(q->tls))
+			rv = send_encrypted(q);
+		else if (!(w = next_write(q)))
+			break;
 		else
-			n = send_file(q, w);
-		if (n >= 0)
-			count_sent(q, (uint64_t)n);
-		else if (errno == EAGAIN)
+			rv = is_clear(q) ? send_clear(q, w) : encrypt_batch(q);
+		if (rv == -EAGAIN) {
 			q->full = true;
-		else if (errno != EINTR)
-			rv = -errno;
+			rv = 0;
+		}
 	}
 	set_cork(q, false);
+	q->error = rv;
 	return rv;
 }
 
@@ -207,5 +327,6 @@ void send_queue_tell_sent(struct send_queue *q)
 void send_queue_end(struct send_queue *q, int code)
 {
 	tell(&q->sent, 0);
+	tell(&q->encrypted, code);
 	tell(&q->writes, code);
 }

@@ -1,6 +1,8 @@
 /*
  * What waits to be sent over one socket: many small writes go out in one
  * message, files by sendfile, descriptors with the first byte of their write.
+ *
+ * With TLS, the bytes and the files are read and encrypted in batches instead.
  */
 #pragma once
 
@@ -12,15 +14,23 @@ struct send_queue {
 	int fd;    /* non-blocking; -1: not yet */
 	bool full; /* the socket takes no more for now */
 	bool tcp, corked;
+	int error; /* Once it is set, nothing more is sent: bytes may be
+		      missing. */
 	struct list writes; /* not yet sent */
 	struct list sent;   /* not yet told so */
 	uint64_t done;      /* bytes of the first write that are sent */
+
+	struct tls_stream
+		*tls;          /* or NULL.  `done` counts encrypted bytes too */
+	bool clear_payloads;   /* only `buf` of each write is encrypted */
+	struct list encrypted; /* wholly in the output of `tls` */
 };
 
 void send_queue_init(struct send_queue *q, int fd);
 void send_queue_push(struct send_queue *q, struct connection_write *w);
-/* How many writes with a file wait, counted up to `most`. */
-unsigned send_queue_files(const struct send_queue *q, unsigned most);
+/* Counts, up to `most`, the waiting writes that are costly to send: those with
+ * a file, or with a payload to encrypt. */
+unsigned send_queue_costly(const struct send_queue *q, unsigned most);
 
 /* Sends until there is nothing left, or no room in the socket (`full`), or an
  * error, which it returns.  Calls nothing back but `open`. */

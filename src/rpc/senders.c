@@ -108,11 +108,11 @@ static void on_flushed(struct task *t)
 
 int senders_flush(struct senders *s, struct send_job *job, bool more)
 {
-	const unsigned files = send_queue_files(job->queue, 2);
-	const bool alone = files == 1 && !more && !s->jobs;
+	const unsigned costly = send_queue_costly(job->queue, 2);
+	const bool alone = costly == 1 && !more && !s->jobs;
 	int rv;
 
-	if (!files)
+	if (!costly)
 		return send_queue_flush(job->queue);
 	job->senders = s;
 	if (!is_busy(s) || alone || !choose_sender(s, &job->sender)) {

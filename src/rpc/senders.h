@@ -2,9 +2,9 @@
  * A pool of threads that send replies on behalf of a busy event loop.
  *
  * Almost all the cost of a cached read is in flushing the connection's send
- * queue: opening the file, verifying checksums, and sendfile.  A busy loop
- * hands whole queues to sender threads, which flush them and hand them back.
- * All request state stays on the loop, so nothing else needs a lock.
+ * queue: opening the file, verifying checksums, and encryption or sendfile.  A
+ * busy loop hands whole queues to sender threads, which flush them and hand
+ * them back. All request state stays on the loop, so nothing else needs a lock.
  *
  * A new sender starts when all existing ones are busy.  A lightly loaded loop
  * flushes its queues itself, which saves two wake-ups per flush.

@@ -23,7 +23,10 @@
 
 /* Connections in their handshake, or a part of the descriptors if that is less:
  * the others are for who holds the key.  For one more the oldest is ended. */
-#define MAX_STRANGERS  1024
+#define MAX_GREETING 1024
+#define MAX_SECURING                                            \
+	8192 /* TLS handshakes wait for their turn: rpc/pacer.h \
+	      */
 #define STRANGERS_PART 4
 
 /* ---- the end of things ---- */
@@ -42,6 +45,7 @@ static void free_server(struct rpc_server *s)
 		msgpack_zone_destroy(&call->zone);
 		free(call);
 	}
+	old_peers_close(s);
 	out_pool_close(&s->outs);
 	free(s);
 	if (closed)
@@ -87,6 +91,7 @@ static void end_session(struct rpc_session *s)
 		server->service.lost(server->service.role, s);
 	loop_timer_stop(&s->alive);
 	list_remove(&s->link);
+	conn_release(&s->conn);
 	free(s);
 	check_end(server);
 }
@@ -305,43 +310,51 @@ static void on_cancel_frame(struct rpc_session *s, uint32_t id)
 
 /* ---- sessions ---- */
 
-static unsigned max_strangers(void)
+static unsigned strangers_limit(const struct strangers *among)
 {
 	struct rlimit files;
 
 	if (getrlimit(RLIMIT_NOFILE, &files) ||
-	    files.rlim_cur / STRANGERS_PART >= MAX_STRANGERS)
-		return MAX_STRANGERS;
+	    files.rlim_cur / STRANGERS_PART >= among->max)
+		return among->max;
 	return (unsigned)files.rlim_cur / STRANGERS_PART;
 }
 
 static void no_stranger(struct rpc_session *s)
 {
-	if (list_empty(&s->stranger))
+	if (!s->among)
 		return;
 	list_remove(&s->stranger);
-	if (--s->server->n_strangers == 0)
-		s->server->crowded = false;
+	if (--s->among->n == 0)
+		s->among->crowded = false;
+	s->among = NULL;
 }
 
-static void a_stranger(struct rpc_session *s)
+static void a_stranger(struct rpc_session *s, struct strangers *among)
 {
-	struct rpc_server *server = s->server;
 	struct rpc_session *oldest;
 
-	list_push_back(&server->strangers, &s->stranger);
-	if (++server->n_strangers <= max_strangers())
+	no_stranger(s);
+	s->among = among;
+	list_push_back(&among->sessions, &s->stranger);
+	if (++among->n <= strangers_limit(among))
 		return;
-	oldest = list_entry(server->strangers.next, struct rpc_session,
-			    stranger);
-	if (!server->crowded)
+	oldest = list_entry(among->sessions.next, struct rpc_session, stranger);
+	if (!among->crowded)
 		log_warn("too many unauthenticated connections, closing the "
 			 "oldest",
 			 "peer=\"%s\"", oldest->conn.peer.address);
-	server->crowded = true;
+	among->crowded = true;
 	no_stranger(oldest);
 	conn_close(&oldest->conn, -EAGAIN,
 		   "too many unauthenticated connections");
+}
+
+static void on_securing(void *owner)
+{
+	struct rpc_session *s = owner;
+
+	a_stranger(s, &s->server->securing);
 }
 
 static void on_ready(void *owner)
@@ -350,6 +363,7 @@ static void on_ready(void *owner)
 
 	s->was_ready = true;
 	metric_add(METRIC_rpc_lanes, s->conn.peer.session != 0);
+	old_peers_note_ready(s->server, &s->conn.peer);
 	no_stranger(s);
 }
 
@@ -380,6 +394,8 @@ static void on_closed(void *owner, int code ATTR_UNUSED, const struct err *err)
 	log_debug("connection ended", "peer=\"%s\" reason=\"%s\"",
 		  s->conn.peer.address, err->msg);
 	no_stranger(s);
+	if (s->was_ready)
+		old_peers_note_closed(s->server, &s->conn.peer);
 	s->gone = true;
 	s->n_calls++; /* stays while we look at it */
 	list_take(&calls, &s->calls);
@@ -394,6 +410,7 @@ static void on_closed(void *owner, int code ATTR_UNUSED, const struct err *err)
 }
 
 static const struct conn_ops session_ops = {
+	.securing = on_securing,
 	.ready = on_ready,
 	.frame = on_frame,
 	.hungry = is_hungry,
@@ -414,7 +431,7 @@ static void on_accepted(void *owner, struct connection *c,
 	conn_init(&s->conn, server->loop, c, peer, peer->address,
 		  &server->identity, &server->outs, &session_ops, s);
 	s->conn.session = s->number;
-	a_stranger(s);
+	a_stranger(s, &server->greeting);
 }
 
 /* ---- the server ---- */
@@ -436,7 +453,11 @@ struct rpc_server *rpc_server_new(struct loop *loop,
 		if (rpc_process_methods[i].request_size > s->request_max)
 			s->request_max = rpc_process_methods[i].request_size;
 	list_init(&s->sessions);
-	list_init(&s->strangers);
+	list_init(&s->greeting.sessions);
+	list_init(&s->securing.sessions);
+	s->greeting.max = MAX_GREETING;
+	s->securing.max = MAX_SECURING;
+	list_init(&s->old_peers);
 	list_init(&s->free_calls);
 	out_pool_init(&s->outs, on_idle);
 	return s;

@@ -12,6 +12,13 @@
 #define BODY_SMALL    256
 #define MAX_LISTENERS 16
 
+/* Sessions at one stage of their handshake, the oldest first. */
+struct strangers {
+	struct list sessions;
+	unsigned n, max;
+	bool crowded; /* some of them had to go; logged once */
+};
+
 struct rpc_server {
 	size_t bulk; /* of all calls */
 	struct loop *loop;
@@ -20,11 +27,10 @@ struct rpc_server {
 	size_t request_max;
 	struct out_pool outs;
 	struct list sessions;
-	uint64_t n_sessions; /* that there ever were */
-	/* Those in their handshake, the oldest first. */
-	struct list strangers;
-	unsigned n_strangers;
-	bool crowded; /* some of them had to go; said once */
+	uint64_t n_sessions;                 /* that there ever were */
+	struct strangers greeting, securing; /* before and in TLS */
+	struct list old_peers; /* that have left, the oldest first */
+	unsigned n_old_peers;
 	struct list free_calls;
 	unsigned n_free;
 	unsigned in_flight; /* calls */
@@ -48,6 +54,7 @@ struct rpc_session {
 	uint64_t number;
 	struct list link;
 	struct list stranger;
+	struct strangers *among; /* or NULL */
 	struct list calls;
 	unsigned n_calls;
 	size_t bytes;
@@ -86,6 +93,11 @@ struct rpc_call {
 
 /* Those of PROCESS_CALLS, by number - PROCESS_CALLS_FROM; `role` is NULL. */
 extern const rpc_handler process_handlers[];
+
+/* old_peers.c */
+void old_peers_note_ready(struct rpc_server *s, const struct rpc_peer *peer);
+void old_peers_note_closed(struct rpc_server *s, const struct rpc_peer *peer);
+void old_peers_close(struct rpc_server *s);
 
 /* It has been answered. */
 void call_done(struct rpc_call *call);

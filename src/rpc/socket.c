@@ -16,7 +16,7 @@
 #include "base/mem.h"
 
 #define FLAGS   (SOCK_NONBLOCK | SOCK_CLOEXEC)
-#define BACKLOG 1024
+#define BACKLOG 4096
 #define MAX_FDS 4 /* taken from one message; we send 1 */
 
 const char *socket_unix_path(const char *address)

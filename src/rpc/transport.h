@@ -22,6 +22,7 @@
 
 struct connection;
 struct listener;
+struct tls_stream;
 
 /* Who is at the other end, as the system says. */
 struct peer_credentials {
@@ -41,6 +42,9 @@ struct connection_events {
 	/* `len` bytes have come into that room; `fd` is a descriptor that came
 	 * with them, the owner's from now on, else -1 (unix sockets only). */
 	void (*received)(void *owner, size_t len, int fd);
+
+	/* The handshake that start_tls() began is complete. */
+	void (*secured)(void *owner);
 
 	/* Last, after each write's `sent`: cut by the other end or the network
 	 * (-ECONNRESET, ...), or closed here (-ECANCELED). */
@@ -62,6 +66,12 @@ struct connection_write {
 	 * thread.  After false nothing of it is sent, and `sent` comes. */
 	bool (*open)(struct connection_write *w);
 	void (*sent)(struct connection_write *w, int code);
+};
+
+struct connection_tls {
+	struct tls_stream *stream; /* must stay until closed() or stop_tls() */
+	bool urgent;  /* its handshake overtakes those of other connections */
+	bool on_loop; /* its handshake may not run on another thread */
 };
 
 /* Where a TCP listener can be reached now. */
@@ -100,6 +110,20 @@ struct transport_ops {
 	 * connection was made.  Call it repeatedly while the server is silent.
 	 */
 	bool (*has_moved)(struct connection *c);
+
+	/* The rest is NULL for a network without TLS. */
+
+	/* Sends what was written in clear text, and starts the TLS handshake.
+	 * Until secured(), nothing is received and further writes wait. */
+	void (*start_tls)(struct connection *c,
+			  const struct connection_tls *tls);
+	/* Sends what was written, and goes on in clear text.  The connection
+	 * fails if the peer has sent more than was received. */
+	void (*stop_tls)(struct connection *c);
+	/* From now on, `buf2` and the file of each write go outside TLS. */
+	void (*send_clear_payloads)(struct connection *c);
+	/* Called inside received(): the next `len` bytes come outside TLS. */
+	void (*receive_clear)(struct connection *c, size_t len);
 };
 
 struct transport {

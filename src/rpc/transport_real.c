@@ -10,12 +10,19 @@
 #include "base/mem.h"
 #include "rpc/dial.h"
 #include "rpc/listener.h"
+#include "rpc/pacer.h"
 #include "rpc/senders.h"
 #include "rpc/socket.h"
+#include "rpc/tls_stream.h"
 #include "runtime/watch.h"
 
 #define READS_A_TURN 64         /* then the other connections' turn */
 #define BYTES_A_TURN (4u << 20) /* the same */
+
+/* After a long clear payload another one is likely.  Little more than its
+ * header is received into the TLS stream, which would copy it once more. */
+#define LONG_PAYLOAD  (16u << 10)
+#define HEADER_LIKELY 256
 
 struct real {
 	struct transport transport;
@@ -24,6 +31,7 @@ struct real {
 	struct resolver *resolver;
 	struct dialer dialer;
 	struct senders *senders; /* NULL: the loop sends all itself */
+	struct pacer *pacer;
 	struct list connections, listeners;
 	struct list dirty; /* connections with something to send */
 };
@@ -39,6 +47,7 @@ struct listener {
 
 enum state {
 	CONNECTING,
+	SECURING, /* in the TLS handshake */
 	OPEN,
 	CLOSED, /* the last callbacks are on their way */
 };
@@ -51,16 +60,25 @@ struct connection {
 	struct watch *watch;
 	int fd;
 	enum state state;
-	bool local, paused;
+	bool local, accepted, paused;
 	struct send_queue out;
 	int code; /* why it is closed */
 	struct task end;
 
 	/* While `out` is lent to a sender, new writes wait in `later`, and the
-	 * socket is not closed. */
+	 * socket is not closed.  The TLS stream is lent with it, so nothing is
+	 * decrypted meanwhile.  The pacer borrows both in the same way. */
 	bool lent;
 	struct list later;
 	struct send_job job;
+
+	/* Of a connection with TLS; the stream is out.tls. */
+	struct pacer_job step;
+	enum pacer_priority priority;
+	bool read_deferred;  /* input waits for the sender to return */
+	struct timer reread; /* for input that the socket no longer shows */
+	size_t clear_left;   /* see receive_clear() */
+	bool header_likely;
 
 	/* Of an outgoing TCP connection. */
 	char *address;
@@ -111,6 +129,18 @@ static void release_socket(struct connection *c)
 	c->fd = -1;
 }
 
+/* Ends the loan of the queue. */
+static void take_back(struct connection *c)
+{
+	struct list *link;
+
+	c->lent = false;
+	while ((link = list_pop_front(&c->later)))
+		send_queue_push(
+			&c->out,
+			list_entry(link, struct connection_write, link));
+}
+
 static void fail(struct connection *c, int code)
 {
 	if (c->state == CLOSED)
@@ -121,7 +151,10 @@ static void fail(struct connection *c, int code)
 		dialer_note_failure(&c->real->dialer, c->address,
 				    &c->dialed.remote);
 	list_remove(&c->dirty);
-	if (c->lent) { /* on_returned() does the rest */
+	loop_timer_stop(&c->reread);
+	if (pacer_cancel(&c->step))
+		take_back(c);
+	if (c->lent) { /* its return does the rest */
 		watch_set(c->watch, 0);
 		shutdown(c->fd, SHUT_RDWR);
 		return;
@@ -136,7 +169,9 @@ static void set_watch(struct connection *c)
 
 	if (!c->lent && c->out.full)
 		events |= WATCH_WRITE;
-	if (c->state == OPEN && c->events && !c->paused)
+	if (c->state == OPEN && c->events && !c->paused && !c->read_deferred)
+		events |= WATCH_READ;
+	if (c->state == SECURING && !c->lent)
 		events |= WATCH_READ;
 	watch_set(c->watch, events);
 }
@@ -160,13 +195,10 @@ static void after_flush(struct connection *c, int rv)
 static void on_returned(struct send_job *job, int code)
 {
 	struct connection *c = container_of(job, struct connection, job);
-	struct list *link;
+	const bool read_deferred = c->read_deferred;
 
-	c->lent = false;
-	while ((link = list_pop_front(&c->later)))
-		send_queue_push(
-			&c->out,
-			list_entry(link, struct connection_write, link));
+	c->read_deferred = false;
+	take_back(c);
 	if (c->state == CLOSED) {
 		release_socket(c);
 		finish(c);
@@ -175,6 +207,8 @@ static void on_returned(struct send_job *job, int code)
 	if (!c->out.full && !list_empty(&c->out.writes))
 		mark_dirty(c);
 	after_flush(c, code);
+	if (read_deferred) /* now, before the queue is lent again */
+		read_some(c);
 }
 
 static void send_queued(struct connection *c)
@@ -218,8 +252,20 @@ static void real_write(struct connection *c, struct connection_write *w)
 
 /* ---- receiving ---- */
 
+/* Asks the owner where the next bytes go, and pauses if it has no room. */
+static void *find_room(struct connection *c, size_t *len)
+{
+	void *to = c->events->room(c->owner, len);
+
+	if (!to && c->state == OPEN) {
+		c->paused = true;
+		set_watch(c);
+	}
+	return to;
+}
+
 /* Until the socket is empty; a read that fills its room has perhaps more. */
-static void read_some(struct connection *c)
+static void read_clear(struct connection *c)
 {
 	size_t len, bytes = 0;
 	ssize_t n;
@@ -227,12 +273,9 @@ static void read_some(struct connection *c)
 	int i, fd;
 
 	for (i = 0; i < READS_A_TURN && c->state == OPEN && !c->paused; i++) {
-		to = c->events->room(c->owner, &len);
-		if (!to) {
-			c->paused = true;
-			set_watch(c);
+		to = find_room(c, &len);
+		if (!to)
 			return;
-		}
 		n = socket_receive(c->fd, c->local, to, len, &fd);
 		if (n > 0) {
 			c->events->received(c->owner, (size_t)n, fd);
@@ -248,13 +291,213 @@ static void read_some(struct connection *c)
 	}
 }
 
+/* Gives the owner the next bytes of the TLS stream's input. */
+static void deliver_input(struct connection *c)
+{
+	size_t len;
+	void *to = find_room(c, &len);
+	ssize_t n;
+
+	if (!to)
+		return;
+	if (c->clear_left) {
+		n = tls_stream_read_clear(c->out.tls, to,
+					  len < c->clear_left ? len
+							      : c->clear_left);
+		c->clear_left -= n > 0 ? (size_t)n : 0;
+	} else {
+		n = tls_stream_read(c->out.tls, to, len);
+	}
+	if (n > 0)
+		c->events->received(c->owner, (size_t)n, -1);
+	else if (n < 0)
+		fail(c, (int)n);
+}
+
+/* Receives into the TLS stream.  Returns the number of bytes or a negative
+ * code.  `*more` says that the socket may hold more. */
+static ssize_t receive_records(struct connection *c, bool *more)
+{
+	const size_t max = c->header_likely ? HEADER_LIKELY : TLS_STREAM_INPUT;
+	const ssize_t n = tls_stream_receive(c->out.tls, c->fd, max);
+
+	if (n > 0)
+		c->header_likely = false;
+	*more = n == (ssize_t)max;
+	return n;
+}
+
+/* The same for a clear payload, which goes straight to its place. */
+static ssize_t receive_payload(struct connection *c, bool *more)
+{
+	size_t len;
+	void *to = find_room(c, &len);
+	ssize_t n;
+	int fd;
+
+	if (!to)
+		return -EAGAIN;
+	if (len > c->clear_left)
+		len = c->clear_left;
+	n = socket_receive(c->fd, false, to, len, &fd);
+	if (n <= 0)
+		return !n ? -ECONNRESET : errno == EINTR ? -EAGAIN : -errno;
+	*more = (size_t)n == len;
+	c->clear_left -= (size_t)n;
+	c->events->received(c->owner, (size_t)n, -1);
+	return n;
+}
+
+/* Leaves input in the stream only if the owner has no room, because the socket
+ * does not become readable for it again. */
+static void read_encrypted(struct connection *c)
+{
+	size_t bytes = 0;
+	bool more = true;
+	int reads = 0;
+	ssize_t n;
+
+	while (c->state == OPEN && !c->paused && c->out.tls) {
+		if (tls_stream_has_input(c->out.tls)) {
+			deliver_input(c);
+			continue;
+		}
+		if (!more || reads++ == READS_A_TURN || bytes >= BYTES_A_TURN)
+			return;
+		n = c->clear_left ? receive_payload(c, &more)
+				  : receive_records(c, &more);
+		if (n == -EAGAIN)
+			return;
+		if (n < 0)
+			fail(c, (int)n);
+		else
+			bytes += (size_t)n;
+	}
+}
+
+static void read_some(struct connection *c)
+{
+	if (!c->out.tls) {
+		read_clear(c);
+	} else if (!c->lent) {
+		read_encrypted(c);
+	} else {
+		c->read_deferred = true;
+		set_watch(c);
+	}
+}
+
+static void on_reread(struct timer *t)
+{
+	read_some(container_of(t, struct connection, reread));
+}
+
 static void real_resume(struct connection *c)
 {
 	if (!c->paused)
 		return;
 	c->paused = false;
-	if (c->state == OPEN)
+	if (c->state != OPEN)
+		return;
+	set_watch(c);
+	if (c->out.tls && list_empty(&c->reread.link))
+		loop_timer_start(c->real->loop, &c->reread, 0, on_reread);
+}
+
+/* ---- TLS ---- */
+
+/* Runs on the loop or on a thread of the pacer. */
+static int handshake_step(struct pacer_job *job)
+{
+	struct connection *c = container_of(job, struct connection, step);
+
+	return tls_stream_handshake(c->out.tls, c->fd);
+}
+
+static void on_handshake_step(struct pacer_job *job, int code)
+{
+	struct connection *c = container_of(job, struct connection, step);
+
+	take_back(c);
+	if (c->state == CLOSED) {
+		release_socket(c);
+		finish(c);
+		return;
+	}
+	if (code && code != -EAGAIN) {
+		fail(c, code);
+		return;
+	}
+	c->out.full = tls_stream_output_len(c->out.tls) > 0;
+	if (!code)
+		c->state = OPEN;
+	set_watch(c);
+	if (code)
+		return;
+	mark_dirty(c);
+	c->events->secured(c->owner);
+	read_some(c);
+}
+
+static void queue_handshake_step(struct connection *c)
+{
+	c->lent = true;
+	set_watch(c);
+	pacer_submit(c->real->pacer, &c->step, c->priority);
+	if (c->priority == PACER_NEW)
+		c->priority = PACER_STARTED;
+}
+
+/* Sends all writes before TLS starts or stops.  They are a hello, for which a
+ * new socket always has room.  Returns false if the connection has failed. */
+static bool flush_before_switch(struct connection *c)
+{
+	int rv;
+
+	if (c->state != OPEN)
+		return false;
+	rv = c->lent ? -EBUSY : send_queue_flush(&c->out);
+	if (rv || c->out.full)
+		fail(c, -ECONNRESET);
+	return c->state == OPEN;
+}
+
+static void real_start_tls(struct connection *c,
+			   const struct connection_tls *tls)
+{
+	if (!flush_before_switch(c))
+		return;
+	list_remove(&c->dirty);
+	c->state = SECURING;
+	c->out.tls = tls->stream;
+	c->step = (struct pacer_job){ .work = handshake_step,
+				      .done = on_handshake_step,
+				      .on_loop = tls->on_loop };
+	c->priority = tls->urgent ? PACER_QUORUM : PACER_NEW;
+	if (c->accepted) /* the client speaks first */
 		set_watch(c);
+	else
+		queue_handshake_step(c);
+}
+
+static void real_stop_tls(struct connection *c)
+{
+	assert(!c->lent);
+	if (flush_before_switch(c) && tls_stream_has_input(c->out.tls))
+		fail(c, -EPROTO);
+	c->out.tls = NULL;
+}
+
+static void real_send_clear_payloads(struct connection *c)
+{
+	assert(!c->lent);
+	c->out.clear_payloads = true;
+}
+
+static void real_receive_clear(struct connection *c, size_t len)
+{
+	c->clear_left = len;
+	c->header_likely = len > LONG_PAYLOAD;
 }
 
 /* ---- connecting ---- */
@@ -272,6 +515,11 @@ static void on_ready(void *owner, int fd, unsigned events)
 			return;
 		}
 		events |= WATCH_READ; /* which says what is the matter */
+	}
+	if (c->state == SECURING) {
+		if (!c->lent)
+			queue_handshake_step(c);
+		return;
 	}
 	if ((events & WATCH_WRITE) && !c->lent) {
 		c->out.full = false;
@@ -313,6 +561,7 @@ static struct connection *connection_new(struct real *r, int fd)
 	list_init(&c->dirty);
 	send_queue_init(&c->out, fd);
 	list_init(&c->later);
+	list_init(&c->reread.link);
 	c->job = (struct send_job){ .queue = &c->out, .done = on_returned };
 	list_push_back(&r->connections, &c->link);
 	if (fd >= 0)
@@ -382,6 +631,7 @@ static void on_accepted(void *owner, int fd)
 	struct peer_credentials peer;
 
 	socket_peer(fd, &peer);
+	c->accepted = true;
 	c->local = peer.local;
 	if (c->local)
 		socket_tune_local(fd);
@@ -411,6 +661,7 @@ static int real_listen(struct transport *t, const char *address,
 		free(l);
 		return rv;
 	}
+	pacer_allow_threads(r->pacer); /* servers do not fork */
 	l->real = r;
 	l->accepted = accepted;
 	l->owner = owner;
@@ -442,6 +693,10 @@ static const struct transport_ops real_ops = {
 	.describe = real_describe,
 	.confirm = real_confirm,
 	.has_moved = real_has_moved,
+	.start_tls = real_start_tls,
+	.stop_tls = real_stop_tls,
+	.send_clear_payloads = real_send_clear_payloads,
+	.receive_clear = real_receive_clear,
 };
 
 void transport_real_init(struct loop *l)
@@ -451,6 +706,7 @@ void transport_real_init(struct loop *l)
 	r->transport.ops = &real_ops;
 	r->loop = l;
 	r->resolver = resolver_new(l);
+	r->pacer = pacer_new(l);
 	dialer_init(&r->dialer, l, r->resolver);
 	r->turn_end = turn_end_new(l, flush_all, r);
 	list_init(&r->connections);
@@ -476,6 +732,7 @@ void transport_real_close(struct loop *l)
 		real_unlisten(l->transport, list_entry(r->listeners.next,
 						       struct listener, link));
 	transport_real_spread(l, 0, 0);
+	pacer_stop_threads(r->pacer);
 	flush_all(r);
 	do { /* what a callback posts is done too */
 		struct list *c;
@@ -484,6 +741,7 @@ void transport_real_close(struct loop *l)
 			real_close(list_entry(c, struct connection, link));
 	} while (loop_turn(l));
 	assert(list_empty(&r->connections));
+	pacer_free(r->pacer);
 	dialer_close(&r->dialer);
 	resolver_free(r->resolver);
 	loop_turn(l); /* for answers that the resolver has posted */

@@ -13,25 +13,32 @@
  * - `oldest`, `version`: the range of supported protocol versions.  The highest
  *   common one is used.
  * - `cluster`: the cluster id, or empty if unknown.
- * - `prove`: asks the peer to prove that it has the cluster key.
+ * - `prove`: asks the peer to authenticate.
  * - `lz4`: reply bodies may be compressed (wire/compressed.h).
  * - `lanes`, `session`, `node`: see struct rpc_identity.
  * - `tls`: the sender supports TLS.
- * - `clear_payloads`: payloads of replies may travel outside TLS.
+ * - `clear_payloads`: this server sends payloads of replies outside TLS.
+ * - `own_rights`: this client has no cluster key, and wants the rights of its
+ *   credential even where its uid would be trusted.
+ * - `psk`: this client authenticates by a pre-shared key.
+ * - `local`: the sender's end is a unix socket.
  */
-#define HELLO(F)          \
-	F(u32, version)   \
-	F(u32, oldest)    \
-	F(u32, role)      \
-	F(bytes, cluster) \
-	F(bytes, nonce)   \
-	F(bool, prove)    \
-	F(bool, lz4)      \
-	F(u32, lanes)     \
-	F(u64, session)   \
-	F(u64, node)      \
-	F(bool, tls)      \
-	F(bool, clear_payloads)
+#define HELLO(F)                \
+	F(u32, version)         \
+	F(u32, oldest)          \
+	F(u32, role)            \
+	F(bytes, cluster)       \
+	F(bytes, nonce)         \
+	F(bool, prove)          \
+	F(bool, lz4)            \
+	F(u32, lanes)           \
+	F(u64, session)         \
+	F(u64, node)            \
+	F(bool, tls)            \
+	F(bool, clear_payloads) \
+	F(bool, own_rights)     \
+	F(bool, psk)            \
+	F(bool, local)
 
 /* Proves possession of the cluster key.  `mac` is an HMAC-SHA-256 with the key
  * derived for "handshake".  It covers the sender's side ("client" or "server")

@@ -7,6 +7,16 @@
 #include "lib/sim.h"
 #include "lib/tempdir.h"
 #include "runtime/loop_uv.h"
+#include "security/credential.h"
+
+static void use_tls(struct rpc_pair *p)
+{
+	if (credential_from_key(&p->credential, p->key, NULL, NULL, NULL))
+		abort();
+	p->server_me.credential = p->client_me.credential = p->credential;
+	p->server_me.clear_payloads = p->kind == PAIR_TLS_CLEAR;
+	p->kind = PAIR_TCP;
+}
 
 void rpc_pair_init(struct rpc_pair *p, enum pair_kind kind)
 {
@@ -27,7 +37,9 @@ void rpc_pair_init(struct rpc_pair *p, enum pair_kind kind)
 	}
 	p->server_loop = p->client_loop = loop_uv_new();
 	transport_real_init(p->server_loop);
-	if (kind == PAIR_TCP)
+	if (kind == PAIR_TLS || kind == PAIR_TLS_CLEAR)
+		use_tls(p);
+	if (p->kind == PAIR_TCP)
 		strcpy(p->address, "127.0.0.1:0");
 	else
 		snprintf(p->address, sizeof(p->address), "unix:%s/s", p->dir);
@@ -62,6 +74,8 @@ void rpc_pair_close(struct rpc_pair *p)
 		transport_real_close(p->server_loop);
 		loop_uv_free(p->server_loop);
 	}
+	if (p->credential)
+		credential_free(p->credential);
 	tempdir_remove(p->dir);
 }
 

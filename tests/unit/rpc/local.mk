@@ -12,3 +12,7 @@ check_PROGRAMS += %D%/test_process
 %C%_test_process_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_bulk
 %C%_test_bulk_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_tls
+%C%_test_tls_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_pacer
+%C%_test_pacer_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)

@@ -320,6 +320,12 @@ static void senders_send_every_byte_in_its_place(void **state ATTR_UNUSED)
 		rpc_client_close(c[i]);
 }
 
+/* A connection with TLS is not read while a sender has it. */
+static int offers_while_held(void)
+{
+	return f.pair.credential ? 2 : 4;
+}
+
 static void hold_a_sender(void)
 {
 	transport_real_spread(f.pair.server_loop, 2, 0);
@@ -330,7 +336,7 @@ static void hold_a_sender(void)
 		rpc_pair_settle(&f.pair);
 	assert_int_equal(f.held, 1);
 	ask_many(2, 1000);
-	rpc_pair_run(&f.pair, &f.offers, 4);
+	rpc_pair_run(&f.pair, &f.offers, offers_while_held());
 }
 
 static void senders_work_in_parallel(void **state ATTR_UNUSED)
@@ -356,15 +362,16 @@ static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
 	rpc_server_close(f.pair.server);
 	f.pair.server = NULL;
 	rpc_pair_run(&f.pair, &f.failed, 4);
-	assert_int_equal(f.offers, 4);
+	assert_int_equal(f.offers, offers_while_held());
 }
 
 #define SIMULATED(fn) PAIR_TEST(fn, PAIR_SIM, "(simulated)")
-#define REAL(fn) \
-	PAIR_TEST(fn, PAIR_TCP, "(tcp)"), PAIR_TEST(fn, PAIR_UNIX, "(unix)")
+#define REAL(fn)                                                              \
+	PAIR_TEST(fn, PAIR_TCP, "(tcp)"), PAIR_TEST(fn, PAIR_UNIX, "(unix)"), \
+		ON_TLS(fn)
 
-TEST_MAIN(ON_EACH(reads_of_one_loop_iteration_are_one_frame),
-	  ON_EACH(a_bundle_keeps_its_place),
+TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
+	  ON_ALL(a_bundle_keeps_its_place),
 	  SIMULATED(a_bundle_has_a_limit_and_only_calls),
 	  SIMULATED(only_a_fast_link_gets_more_connections),
 	  SIMULATED(lanes_close_together_and_reopen),

@@ -383,11 +383,11 @@ static void a_reply_may_be_long_but_not_too_long(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 3);
 }
 
-static void a_descriptor_comes_along(void **state)
+static void a_descriptor_comes_along(void **state ATTR_UNUSED)
 {
 	char byte;
 
-	if (PAIR_KIND(state) == PAIR_TCP)
+	if (f.pair.kind == PAIR_TCP)
 		return;
 	assert_int_equal(open_and_wait(ID_FD), 0);
 	assert_true(f.call.fd >= 0 && f.call.fd != f.file);
@@ -680,28 +680,28 @@ static void an_idle_server_is_drained_at_once(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.drained, 1);
 }
 
-TEST_MAIN(ON_EACH(a_call_is_answered),
-	  ON_EACH(calls_in_flight_get_each_their_own_answer),
-	  ON_EACH(an_error_comes_with_its_code_and_sentence),
-	  ON_EACH(a_call_that_nobody_serves_is_refused),
-	  ON_EACH(raw_bytes_land_in_the_callers_buffer),
-	  ON_EACH(a_files_bytes_come_without_a_copy),
-	  ON_EACH(a_file_that_is_too_short_cuts_the_connection),
-	  ON_EACH(more_bytes_than_there_is_room_for_fail_the_call),
-	  ON_EACH(a_reply_may_be_long_but_not_too_long),
-	  ON_EACH(a_descriptor_comes_along),
-	  ON_EACH(who_cancels_is_called_back_and_the_server_told),
-	  ON_EACH(a_call_not_yet_sent_can_be_cancelled),
-	  ON_EACH(a_deadline_ends_a_call_at_both_ends),
-	  ON_EACH(without_a_server_a_call_fails),
-	  ON_EACH(a_cut_connection_fails_its_calls_at_once),
-	  ON_EACH(a_closed_server_is_gone_with_its_last_answer),
-	  ON_EACH(closing_the_client_cancels_its_calls),
-	  ON_EACH(a_client_may_be_closed_by_its_last_calls),
-	  ON_EACH(a_client_may_be_closed_when_it_is_lost),
-	  ON_EACH(a_client_may_be_closed_while_it_connects),
-	  ON_EACH(who_is_away_may_be_closed),
+TEST_MAIN(ON_ALL(a_call_is_answered),
+	  ON_ALL(calls_in_flight_get_each_their_own_answer),
+	  ON_ALL(an_error_comes_with_its_code_and_sentence),
+	  ON_ALL(a_call_that_nobody_serves_is_refused),
+	  ON_ALL(raw_bytes_land_in_the_callers_buffer),
+	  ON_ALL(a_files_bytes_come_without_a_copy),
+	  ON_ALL(a_file_that_is_too_short_cuts_the_connection),
+	  ON_ALL(more_bytes_than_there_is_room_for_fail_the_call),
+	  ON_ALL(a_reply_may_be_long_but_not_too_long),
+	  ON_ALL(a_descriptor_comes_along),
+	  ON_ALL(who_cancels_is_called_back_and_the_server_told),
+	  ON_ALL(a_call_not_yet_sent_can_be_cancelled),
+	  ON_ALL(a_deadline_ends_a_call_at_both_ends),
+	  ON_ALL(without_a_server_a_call_fails),
+	  ON_ALL(a_cut_connection_fails_its_calls_at_once),
+	  ON_ALL(a_closed_server_is_gone_with_its_last_answer),
+	  ON_ALL(closing_the_client_cancels_its_calls),
+	  ON_ALL(a_client_may_be_closed_by_its_last_calls),
+	  ON_ALL(a_client_may_be_closed_when_it_is_lost),
+	  ON_ALL(a_client_may_be_closed_while_it_connects),
+	  ON_ALL(who_is_away_may_be_closed),
 	  PAIR_TEST(who_answers_pings_at_once_is_there, PAIR_SIM, ""),
-	  ON_EACH(a_notice_reaches_the_client),
-	  ON_EACH(draining_waits_for_calls_and_takes_no_more),
-	  ON_EACH(an_idle_server_is_drained_at_once))
+	  ON_ALL(a_notice_reaches_the_client),
+	  ON_ALL(draining_waits_for_calls_and_takes_no_more),
+	  ON_ALL(an_idle_server_is_drained_at_once))

@@ -634,9 +634,9 @@ static void long_replies_are_compressed_for_who_is_away_and_knows_that(
 	assert_int_equal(reply_flags(hello, len, 20000),
 			 away ? FRAME_COMPRESSED : 0);
 	assert_int_equal(reply_flags(hello, len, 100), 0);
-	/* As version 0.1.0 says it, which has four fields less. */
-	hello[0] -= 4;
-	assert_int_equal(reply_flags(hello, len - 4, 20000), 0);
+	/* As version 0.1.0 says it, which has nine fields less. */
+	hello[0] -= 9;
+	assert_int_equal(reply_flags(hello, len - 9, 20000), 0);
 }
 
 /* ---- a raw server ---- */
