@@ -186,6 +186,17 @@ def test_pins_held_for_an_absent_worker_are_released_when_it_returns(
         1].metrics()["acached_cache_pinned_bytes"] > 42 * SIZE)
     workers[0].restart()
     cluster.wait_workers(2)
+
+    # Until a read is refused for its outdated set of workers, the mountpoint
+    # opens files on the stand-in, and their home does not get them.
+    def reads_from_both():
+        rest = [name for name in read.names if name.startswith("rest/")]
+        acached.forget_pages(read.mounted, rest)
+        for name in rest:
+            with open(os.path.join(read.mounted, name), "rb") as f:
+                f.read()
+        return workers[0].metrics()["acached_cache_used_bytes"] > 4 * SIZE
+    acached.wait_for("the mountpoint uses both workers", reads_from_both)
     epochs = []
     for seed in (2, 3):
         acached.wait_for("the fills have ended", lambda: not any(
