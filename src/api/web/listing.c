@@ -19,7 +19,6 @@
 
 #include "api/files/files.h"
 #include "api/web/usage.h"
-#include "core/access_bits.h"
 #include "show/entry.h"
 
 #define PAGE_DEFAULT 100
@@ -106,19 +105,6 @@ static void listing_free(void *listing)
 	free(l);
 }
 
-/* Only the mode decides, because ACLs would take a call for each entry. */
-static bool listing_shows_usage(const struct web_request *r,
-				const struct attr *a)
-{
-	const struct user *u = r->base.user;
-	const struct access_user who = { u->uid, u->gid, u->groups,
-					 u->n_groups };
-
-	return S_ISDIR(a->mode) &&
-	       (u->uid == 0 ||
-		access_is_granted(&who, a, (schema_bytes){ 0 }, R_OK | X_OK));
-}
-
 /* ---- step 3: sorting and responding ---- */
 
 /* Nothing cached comes first, then any part by its share, and then all. */
@@ -140,8 +126,8 @@ static uint64_t listing_key(struct web_request *r,
 	if (S_ISREG(a->mode)) {
 		u.bytes = a->length;
 		u.cached_bytes = row->partly_cached;
-	} else if (listing_shows_usage(r, a)) {
-		usage_get(r->web->usage, a->id, &u);
+	} else if (S_ISDIR(a->mode)) {
+		usage_get(r, a->id, &u);
 	}
 	switch (r->listing->column) {
 	case COLUMN_SIZE:
@@ -201,7 +187,7 @@ static void listing_put_usage(struct web_request *r, json_t *entry,
 {
 	struct directory_usage u;
 
-	if (usage_get(r->web->usage, dir, &u))
+	if (usage_get(r, dir, &u))
 		json_object_set_new(entry, "usage", usage_json(&u));
 }
 
@@ -214,10 +200,26 @@ static json_t *listing_row_json(struct web_request *r,
 	json_t *o = listing_extend_entry(r, dirent_json(e, &row->rules, path),
 					 &e->attr, path, row->partly_cached);
 
-	if (listing_shows_usage(r, &e->attr))
+	if (S_ISDIR(e->attr.mode))
 		listing_put_usage(r, o, e->attr.id);
 	free(path);
 	return o;
+}
+
+/* The leader's own figures for a directory include everything below it. */
+static void listing_put_unpersisted(struct web_request *r, json_t *entry,
+				    uint64_t dir)
+{
+	struct directory_usage u;
+
+	if (r->base.user->uid == 0)
+		return;
+	if (!usage_get(r, dir, &u))
+		u = (struct directory_usage){ 0 };
+	json_object_set_new(entry, "unpersisted_files",
+			    text_json_number(u.unpersisted_files));
+	json_object_set_new(entry, "unpersisted_bytes",
+			    text_json_number(u.unpersisted_bytes));
 }
 
 static void listing_on_counted(struct web_request *r)
@@ -239,6 +241,8 @@ static void listing_on_counted(struct web_request *r)
 	else if (l->more && l->n_rows)
 		next = TEXT_JSON(l->rows[l->n_rows - 1]->entry.name);
 	listing_put_usage(r, json_object_get(r->doc, "entry"), l->directory);
+	listing_put_unpersisted(r, json_object_get(r->doc, "entry"),
+				l->directory);
 	json_object_set_new(r->doc, "entries", all);
 	json_object_set_new(r->doc, "next", next);
 	listing_put_name(r->doc, "sort", column_names[l->column]);
@@ -258,7 +262,7 @@ static void listing_count(struct web_request *r)
 
 	dirs[n++] = l->directory;
 	for (size_t i = 0; i < l->n_rows; i++)
-		if (listing_shows_usage(r, &l->rows[i]->entry.attr))
+		if (S_ISDIR(l->rows[i]->entry.attr.mode))
 			dirs[n++] = l->rows[i]->entry.attr.id;
 	usage_count(r, dirs, n, listing_on_counted);
 }

@@ -26,21 +26,25 @@ enum walk_state {
 };
 
 struct usage_record {
-	uint64_t dir;
+	uint64_t key, dir;
 	struct list by_use, in_queue;
 	uint64_t asked_ms, counted_ms;
 	bool has_result;
+	bool denied; /* The user may not list the directory. */
 	struct directory_usage result;
 
 	enum walk_state state;
 	struct directory_usage so_far;
 	void *cursor;
 	size_t cursor_len;
+
+	/* The user that it is counted for. */
+	uint32_t uid, gid, n_groups, groups[];
 };
 
 struct usage_counter {
 	struct api *api;
-	struct map records; /* by directory id */
+	struct map records; /* by usage_key() */
 	struct list by_use; /* the least recently requested first */
 	struct list queue, in_flight;
 	struct timer pause;
@@ -56,6 +60,25 @@ struct usage_counter *usage_counter_new(struct api *api)
 	list_init(&c->queue);
 	list_init(&c->in_flight);
 	return c;
+}
+
+static uint64_t usage_mix(uint64_t hash, uint32_t n)
+{
+	hash = (hash + n) * UINT64_C(0x9e3779b97f4a7c15);
+	return hash ^ hash >> 29;
+}
+
+/* Combines a directory with a hash of the user's uid and groups. */
+static uint64_t usage_key(const struct user *user, uint64_t dir)
+{
+	uint64_t hash;
+
+	if (user->uid == 0)
+		return dir;
+	hash = usage_mix(usage_mix(0, user->uid), user->gid);
+	for (size_t i = 0; i < user->n_groups; i++)
+		hash = usage_mix(hash, user->groups[i]);
+	return hash ^ dir;
 }
 
 /* ---- walks ---- */
@@ -91,6 +114,9 @@ static void usage_take_step(struct usage_counter *c, struct usage_record *u,
 	u->so_far.cached_bytes += step->cached_bytes;
 	u->so_far.entries += step->entries;
 	u->so_far.unlisted += step->unlisted;
+	u->so_far.unpersisted_files += step->unpersisted_files;
+	u->so_far.unpersisted_bytes += step->unpersisted_bytes;
+	u->denied = step->denied;
 	free(u->cursor);
 	u->cursor_len = step->cursor.len;
 	u->cursor = u->cursor_len ? mem_copy(step->cursor.ptr, u->cursor_len)
@@ -142,7 +168,11 @@ static void usage_send(struct timer *t)
 		}
 		usage_move(c, u, WALK_IN_FLIGHT);
 		walks[n++] = (struct usage_step){
-			.root = u->dir, .cursor = { u->cursor, u->cursor_len }
+			.root = u->dir,
+			.cursor = { u->cursor, u->cursor_len },
+			.uid = u->uid,
+			.gid = u->gid,
+			.groups = { u->groups, u->n_groups },
 		};
 	}
 	c->busy = n > 0;
@@ -163,7 +193,7 @@ static void usage_forget_old(struct usage_counter *c, uint64_t now_ms)
 		    (c->records.used <= RECORDS_MAX &&
 		     now_ms - u->asked_ms < FORGET_MS))
 			return;
-		map_remove(&c->records, u->dir);
+		map_remove(&c->records, u->key);
 		list_remove(&u->by_use);
 		list_remove(&u->in_queue);
 		free(u->cursor);
@@ -172,16 +202,23 @@ static void usage_forget_old(struct usage_counter *c, uint64_t now_ms)
 }
 
 /* A directory about which nothing is known goes before the others. */
-static void usage_want(struct usage_counter *c, uint64_t dir, uint64_t now_ms)
+static void usage_want(struct usage_counter *c, const struct user *user,
+		       uint64_t dir, uint64_t now_ms)
 {
-	struct usage_record *u = map_get(&c->records, dir);
+	const uint64_t key = usage_key(user, dir);
+	struct usage_record *u = map_get(&c->records, key);
 
 	if (!u) {
-		u = mem_alloc(sizeof(*u));
+		u = mem_alloc(sizeof(*u) + user->n_groups * sizeof(*u->groups));
+		u->key = key;
 		u->dir = dir;
+		u->uid = user->uid;
+		u->gid = user->gid;
+		for (; u->n_groups < user->n_groups; u->n_groups++)
+			u->groups[u->n_groups] = user->groups[u->n_groups];
 		list_init(&u->by_use);
 		list_init(&u->in_queue);
-		map_put(&c->records, dir, u);
+		map_put(&c->records, key, u);
 		usage_move_to_front(c, u);
 	} else if (u->state == WALK_PAUSED ||
 		   (u->state == WALK_NONE &&
@@ -213,9 +250,11 @@ static void usage_poll(struct timer *t)
 {
 	struct usage_wait *w = container_of(t, struct usage_wait, poll);
 	const struct usage_counter *c = w->request->web->usage;
+	const struct user *user = w->request->base.user;
 
 	while (w->n &&
-	       !usage_is_awaited(map_get(&c->records, w->dirs[w->n - 1])))
+	       !usage_is_awaited(map_get(&c->records,
+					 usage_key(user, w->dirs[w->n - 1]))))
 		w->n--;
 	if (w->n && loop_now_ms(c->api->loop) < w->until_ms)
 		loop_timer_start(c->api->loop, t, POLL_MS, usage_poll);
@@ -232,7 +271,7 @@ void usage_count(struct web_request *r, const uint64_t *dirs, size_t n,
 
 	usage_forget_old(c, now_ms);
 	for (size_t i = 0; i < n; i++)
-		usage_want(c, dirs[i], now_ms);
+		usage_want(c, r->base.user, dirs[i], now_ms);
 	if (!c->busy)
 		usage_send(&c->pause);
 	*w = (struct usage_wait){ .request = r,
@@ -243,12 +282,14 @@ void usage_count(struct web_request *r, const uint64_t *dirs, size_t n,
 	usage_poll(&w->poll);
 }
 
-bool usage_get(const struct usage_counter *c, uint64_t dir,
+bool usage_get(const struct web_request *r, uint64_t dir,
 	       struct directory_usage *out)
 {
-	const struct usage_record *u = map_get(&c->records, dir);
+	const struct usage_counter *c = r->web->usage;
+	const struct usage_record *u =
+		map_get(&c->records, usage_key(r->base.user, dir));
 
-	if (!u || (!u->has_result && u->state == WALK_PAUSED))
+	if (!u || u->denied || (!u->has_result && u->state == WALK_PAUSED))
 		return false;
 	*out = u->has_result ? u->result : u->so_far;
 	out->counting = !u->has_result;

@@ -6,6 +6,9 @@
  * the leader does not grow with the tree or with the number of viewers.  All
  * directories take turns, so a small one does not wait for a huge one.  A
  * result is reused for longer the more it has cost.
+ *
+ * A sum leaves out the directories that the user may not list and enter.  So
+ * results are shared only by users with the same uid and groups.
  */
 #pragma once
 
@@ -23,12 +26,14 @@ void usage_count(struct web_request *r, const uint64_t *dirs, size_t n,
 struct directory_usage {
 	uint64_t files, bytes, cached_bytes;
 	uint64_t entries, unlisted; /* as in struct usage_step */
+	uint64_t unpersisted_files, unpersisted_bytes;
 	uint64_t age_ms;
 	bool counting; /* the first count has not ended, so these will grow */
 };
 
-/* Returns false if nothing is known about the directory. */
-bool usage_get(const struct usage_counter *c, uint64_t dir,
+/* Returns false if nothing is known about the directory, or if the user may not
+ * list it. */
+bool usage_get(const struct web_request *r, uint64_t dir,
 	       struct directory_usage *out);
 /* Builds the "usage" of an entry in doc/web-ui.md. */
 json_t *usage_json(const struct directory_usage *u);

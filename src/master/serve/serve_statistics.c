@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "cluster/activity_counters.h"
+#include "core/namespace/access.h"
 #include "master/serve/serve.h"
 
 #define CALL_US      2000 /* after which a call starts no further slice */
@@ -45,6 +46,7 @@ uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v)
 struct usage_walk {
 	const struct term *term;
 	const struct namespace *ns;
+	struct access_caller viewer;
 	struct usage_step *step;
 	uint64_t dir; /* being read; 0: the walk has ended */
 	/* The path of `dir` with a trailing slash, in path[0..name_at), and
@@ -60,7 +62,15 @@ static void usage_note_directory(struct usage_walk *w,
 	w->step->unlisted += dir->mount && !dir->complete_ms;
 }
 
-/* Follows the cursor for as long as its directories still exist. */
+static bool usage_may_enter(const struct usage_walk *w,
+			    const struct inode_view *v)
+{
+	return S_ISDIR(v->mode) && access_permits(w->ns, &w->viewer, v,
+						  ACCESS_READ | ACCESS_SEARCH);
+}
+
+/* Follows the cursor for as long as its directories exist and may be entered.
+ */
 static void usage_seek(struct usage_walk *w, const struct usage_step *from)
 {
 	struct inode_view v;
@@ -68,6 +78,9 @@ static void usage_seek(struct usage_walk *w, const struct usage_step *from)
 	size_t end;
 
 	if (namespace_get(w->ns, from->root, &v) || !S_ISDIR(v.mode))
+		return;
+	w->step->denied = !usage_may_enter(w, &v);
+	if (w->step->denied)
 		return;
 	w->dir = v.id;
 	w->len = from->cursor.len;
@@ -80,7 +93,7 @@ static void usage_seek(struct usage_walk *w, const struct usage_step *from)
 		end = (size_t)(slash - w->path);
 		if (namespace_child(w->ns, w->dir, w->path + w->name_at,
 				    end - w->name_at, &v) ||
-		    !S_ISDIR(v.mode)) {
+		    !usage_may_enter(w, &v)) {
 			w->len = end;
 			return;
 		}
@@ -128,13 +141,25 @@ static void usage_visit_next(struct usage_walk *w)
 		w->step->files++;
 		w->step->bytes += v.length;
 		w->step->cached_bytes += cached_bytes_of(w->term, &v);
-	} else if (S_ISDIR(v.mode)) {
+		w->step->unpersisted_files += v.staged.draft != 0;
+		w->step->unpersisted_bytes += v.staged.draft ? v.length : 0;
+	} else if (usage_may_enter(w, &v)) {
 		usage_note_directory(w, &v);
 		w->path[w->len++] = '/';
 		w->name_at = w->len;
 		w->dir = v.id;
 		w->after = 0;
 	}
+}
+
+static struct access_caller usage_viewer(const struct usage_step *from)
+{
+	return (struct access_caller){
+		.checks_modes = from->uid != 0,
+		.user = { from->uid, from->gid, from->groups.at,
+			  from->groups.n },
+		.rights = USER_READ,
+	};
 }
 
 static bool usage_request_is_valid(const struct usage_request *req)
@@ -168,6 +193,8 @@ void serve_usage(void *role, struct rpc_call *call, const void *request)
 		steps[i] = (struct usage_step){ .root = req->walks.at[i].root };
 		w = (struct usage_walk){ .term = t,
 					 .ns = journal_namespace(t->o.journal),
+					 .viewer = usage_viewer(
+						 &req->walks.at[i]),
 					 .step = &steps[i],
 					 .path = paths + i * USAGE_CURSOR_MAX };
 		usage_seek(&w, &req->walks.at[i]);
