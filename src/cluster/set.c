@@ -89,7 +89,8 @@ static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
 
 	for (at = s->peers.next; at != &s->peers; at = at->next)
 		list_entry(at, struct peer, link)->live = false;
-	for (info = all->at; info < all->at + all->n; info++) {
+	for (size_t i = 0; i < all->n; i++) {
+		info = &all->at[i];
 		if (!info->id)
 			continue;
 		p = peer_set_get(s, info->id);
@@ -114,14 +115,16 @@ static struct worker_set make_set(uint64_t epoch,
 	struct placement_worker *workers =
 		mem_array(all->n + 1, sizeof(*workers));
 	struct worker_set set = { .epoch = epoch, .workers = workers };
-	const struct worker_info *info;
 
-	for (info = all->at; info < all->at + all->n; info++)
+	for (size_t i = 0; i < all->n; i++) {
+		const struct worker_info *info = &all->at[i];
+
 		if (info->live && info->id && info->id != without)
 			workers[set.n++] = (struct placement_worker){
 				.id = info->id,
 				.weight = info->capacity,
 			};
+	}
 	return set;
 }
 

@@ -13,6 +13,7 @@
  *   and is removed.  So is a data file without a log.
  * - A corrupt record precedes a RECORD_SYNCED: the log is damaged.  The records
  *   before the corrupt one are loaded, and the files are left untouched.
+ * - A record has a correct checksum but impossible contents: likewise.
  */
 
 #include <dirent.h>
@@ -49,6 +50,7 @@ struct replay {
 	uint64_t size, at;
 	struct buffer unsynced; /* array of struct loaded_record */
 	struct map branches;    /* draft id -> struct branch */
+	bool impossible; /* The replay has stopped at an impossible record. */
 };
 
 /* Reads the record at offset `at`.  -EBADMSG: there is no valid record. */
@@ -124,6 +126,34 @@ static void apply(struct replay *p, const struct loaded_record *found)
 		branch_apply(b, r);
 }
 
+static bool piece_is_possible(const struct piece *piece)
+{
+	if (piece->kind > STORE_ZERO || piece->len > UINT64_MAX - piece->offset)
+		return false;
+	return piece->kind != STORE_WRITE || !piece->len ||
+	       (piece->len <= STORE_PAGE &&
+		piece->at <= INT64_MAX - STORE_PAGE);
+}
+
+/* Whether the record can follow those that were applied.  The tables and the
+ * readers use its numbers as indexes and lengths without further checks. */
+static bool record_is_possible(const struct replay *p,
+			       const struct draft_record *r)
+{
+	uint32_t i, end = 0;
+
+	if (r->head.first > UINT64_MAX - UINT32_MAX)
+		return false;
+	for (i = 0; i < r->head.n_runs; end = r->runs[i++].to)
+		if (r->runs[i].from < end || r->runs[i].from >= r->runs[i].to ||
+		    r->runs[i].to > p->log->pieces.n)
+			return false;
+	for (i = 0; i < r->head.n_pieces; i++)
+		if (!piece_is_possible(&r->pieces[i]))
+			return false;
+	return true;
+}
+
 static int check_bytes(struct log_reader *reader, const struct draft_record *r)
 {
 	uint32_t i;
@@ -147,6 +177,10 @@ static int apply_unsynced(struct replay *p, bool check)
 
 	log_reader_open(&reader, &p->log->files);
 	for (i = 0; i < p->unsynced.len / sizeof(*all); i++) {
+		if (!rv && !record_is_possible(p, &all[i].record)) {
+			p->impossible = true;
+			rv = -EBADMSG;
+		}
 		if (!rv && check)
 			rv = check_bytes(&reader, &all[i].record);
 		if (!rv)
@@ -183,12 +217,12 @@ static int replay(struct replay *p)
 {
 	struct loaded_record found;
 	struct stat st;
-	int rv, checked;
+	int rv = 0, checked;
 
 	if (p->fd < 0 || fstat(p->fd, &st) < 0)
 		return -errno;
 	p->size = (uint64_t)st.st_size;
-	while (!(rv = read_record(p, p->at, &found))) {
+	while (!p->impossible && !(rv = read_record(p, p->at, &found))) {
 		p->at = found.end;
 		memcpy(buffer_add(&p->unsynced, sizeof(found)), &found,
 		       sizeof(found));
@@ -198,6 +232,8 @@ static int replay(struct replay *p)
 	if (rv == -EBADMSG && !has_later_synced_record(p))
 		rv = 0;
 	checked = apply_unsynced(p, true);
+	if (p->impossible)
+		return -EBADMSG;
 	return rv ? rv : checked;
 }
 

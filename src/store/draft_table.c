@@ -282,7 +282,8 @@ ssize_t store_draft_edits(struct store *s, uint64_t draft, uint64_t after,
 		return top && after == branch_last_seq(top) ? 0 : -ENODATA;
 	for (n = 0; n < most && after + n < branch_last_seq(b); n++) {
 		last = b->log->pieces.at + b->ends.at[after + n + 1 - b->first];
-		for (first = --last; !(first->flags & PIECE_FIRST);)
+		for (first = --last; first > b->log->pieces.at &&
+				     !(first->flags & PIECE_FIRST);)
 			first--;
 		out[n] = (struct store_edit){
 			.kind = first->kind,

@@ -431,7 +431,7 @@ void store_fill(struct store *s, struct store_req *req, store_done_fn done)
 	d = e ? e->dir : tiers_place_locked(s, req, in_parts(req));
 	req->binding = s->binding;
 	mutex_unlock(&s->mutex);
-	if (d)
+	if (d && req->file_size <= STORE_FILE_MAX)
 		workpool_submit(d->fills, req->loop, &req->task, fill_work,
 				on_done);
 	else

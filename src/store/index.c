@@ -422,7 +422,7 @@ static void read_filled(struct dir *d, const struct record *r)
 {
 	struct entry *e;
 
-	if (r->size == 0 || r->size > INT64_MAX || r->n == 0 ||
+	if (r->size == 0 || r->size > STORE_FILE_MAX || r->n == 0 ||
 	    r->first + (uint64_t)r->n > entry_pages(r->size))
 		return;
 	e = entry_for(d, r);

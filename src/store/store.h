@@ -22,6 +22,10 @@
 /* Bytes that are there or not, and have one checksum: the unit of filling. */
 #define STORE_PAGE (UINT64_C(128) << 10)
 
+/* Larger files are not cached.  The checksums of a file are one array in
+ * memory, which takes 2 GiB of address space at this size. */
+#define STORE_FILE_MAX (UINT64_C(64) << 40)
+
 struct store;
 
 struct store_dir {
@@ -160,8 +164,8 @@ void store_close_range(struct store_range *range);
 
 /* Writes whole pages (the last one of the file may be short): data first, then
  * the index record with their checksums.  Room is made by eviction; -ENOSPC if
- * there is none, ERR_NOT_ADMITTED if the policy says so; the bytes are then
- * simply not cached. */
+ * there is none or the file exceeds STORE_FILE_MAX, ERR_NOT_ADMITTED if the
+ * policy says so; the bytes are then simply not cached. */
 void store_fill(struct store *s, struct store_req *req, store_done_fn done);
 
 /* Bytes present from `offset` on without a gap, up to `len`; 0: none.  Takes no

@@ -103,6 +103,13 @@ static bool totals_ok(const struct image *im, size_t len)
 		(uint64_t)im->writing * 8 + sizeof(struct writing) <= len);
 }
 
+static bool root_ok(const struct namespace *ns, size_t len)
+{
+	const uint64_t attrs_at = (uint64_t)inode_at(ns, ROOT_SLOT)->attrs * 8;
+
+	return attrs_at + sizeof(struct attrs) <= len && is_dir(ns, ROOT_SLOT);
+}
+
 int namespace_open(struct namespace **out, void *arena, size_t size,
 		   size_t image_len, struct err *err)
 {
@@ -131,7 +138,7 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 			"into the %zu bytes reserved for it",
 			image_len, size);
 	ns = handle(arena, size);
-	if (!is_dir(ns, ROOT_SLOT))
+	if (!root_ok(ns, image_len))
 		return err_set(err, -EBADMSG,
 			       "the namespace checkpoint is damaged: "
 			       "it has no root directory");
