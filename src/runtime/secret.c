@@ -40,6 +40,11 @@ static int parse_key(uint8_t key[SECRET_KEY_LEN], char *text, struct err *err)
 
 	text = textfile_trim(text);
 	len = strlen(text);
+	if (textfile_has_comment(text))
+		return err_set(
+			err, -EINVAL,
+			"the key is followed by what looks like a comment; "
+			"remove the comment");
 	if (len != 2 * SECRET_KEY_LEN)
 		return err_set(
 			err, -EINVAL,

@@ -50,6 +50,14 @@ def test_a_comment_after_a_secret_is_reported(c):
         assert SECRET not in said
 
 
+def test_a_comment_after_the_cluster_key_is_refused(c):
+    key = write(c, "key", "5" * 64 + " # prod\n")
+    p = c.run("--role=master", "--state", c.state, "--set",
+              "cluster.key-file=" + key, check=False)
+    assert p.returncode and key in p.stderr and COMMENT in p.stderr
+    assert "5" * 64 not in p.stderr
+
+
 def test_a_secret_with_a_hash_sign_keeps_its_value(c):
     c.start("--set", "api.web=127.0.0.1:0", mountpoint=False)
     for name, value, secret, warns in (
