@@ -42,6 +42,73 @@ check_PROGRAMS += %D%/replay_s3_request
 %C%_replay_s3_request_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_request"'
 %C%_replay_s3_request_LDADD = libapi.a $(CODEC_LIBS)
 
+# These have their seeds in fuzz_NAME.c.
+FUZZ_FILES = %D%/scratch.c %D%/scratch.h
+FUZZ_RECORDS = $(FUZZ_FILES) %D%/no_checksum.c
+FUZZ_NO_CHECKSUM = -Wl,--wrap=crc32c
+FUZZ_NO_SIGNATURE = -Wl,--wrap=s3_signature_verify
+
+check_PROGRAMS += %D%/replay_delegation
+%C%_replay_delegation_SOURCES = %D%/fuzz_delegation.c $(FUZZ_REPLAY)
+%C%_replay_delegation_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"delegation"'
+%C%_replay_delegation_LDADD = $(API_LIBS) $(UFS_LIBS)
+
+check_PROGRAMS += %D%/replay_listing
+%C%_replay_listing_SOURCES = %D%/fuzz_listing.c $(FUZZ_REPLAY)
+%C%_replay_listing_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"listing"'
+%C%_replay_listing_LDADD = $(MASTER_LIBS)
+
+check_PROGRAMS += %D%/replay_site_files
+%C%_replay_site_files_SOURCES = %D%/fuzz_site_files.c $(FUZZ_FILES) $(FUZZ_REPLAY)
+%C%_replay_site_files_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"site_files"'
+%C%_replay_site_files_LDADD = libtest.a $(CLI_LIBS)
+
+check_PROGRAMS += %D%/replay_credentials
+%C%_replay_credentials_SOURCES = %D%/fuzz_credentials.c $(FUZZ_FILES) $(FUZZ_REPLAY)
+%C%_replay_credentials_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"credentials"'
+%C%_replay_credentials_LDADD = libtest.a $(CLI_LIBS)
+
+check_PROGRAMS += %D%/replay_config
+%C%_replay_config_SOURCES = %D%/fuzz_config.c $(FUZZ_FILES) $(FUZZ_REPLAY)
+%C%_replay_config_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"config"'
+%C%_replay_config_LDADD = libtest.a $(RUNTIME_LIBS)
+
+check_PROGRAMS += %D%/replay_draft_log
+%C%_replay_draft_log_SOURCES = %D%/fuzz_draft_log.c $(FUZZ_RECORDS) $(FUZZ_REPLAY)
+%C%_replay_draft_log_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"draft_log"'
+%C%_replay_draft_log_LDADD = libtest.a $(STORE_LIBS)
+%C%_replay_draft_log_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
+
+check_PROGRAMS += %D%/replay_store_index
+%C%_replay_store_index_SOURCES = %D%/fuzz_store_index.c $(FUZZ_RECORDS) $(FUZZ_REPLAY)
+%C%_replay_store_index_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"store_index"'
+%C%_replay_store_index_LDADD = libtest.a $(STORE_LIBS)
+%C%_replay_store_index_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
+
+check_PROGRAMS += %D%/replay_backup
+%C%_replay_backup_SOURCES = %D%/fuzz_backup.c $(FUZZ_RECORDS) $(FUZZ_REPLAY)
+%C%_replay_backup_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"backup"'
+%C%_replay_backup_LDADD = libtest.a $(MASTER_LIBS)
+%C%_replay_backup_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
+
+check_PROGRAMS += %D%/replay_gateways
+%C%_replay_gateways_SOURCES = %D%/fuzz_gateways.c $(FUZZ_FILES) $(FUZZ_REPLAY)
+%C%_replay_gateways_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"gateways"'
+%C%_replay_gateways_LDADD = libtest.a $(API_LIBS) $(MASTER_LIBS) $(CMOCKA_LIBS)
+%C%_replay_gateways_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_SIGNATURE)
+
+check_PROGRAMS += %D%/replay_join_token
+%C%_replay_join_token_SOURCES = %D%/fuzz_join_token.c %D%/no_checksum.c $(FUZZ_REPLAY)
+%C%_replay_join_token_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"join_token"'
+%C%_replay_join_token_LDADD = $(SECURITY_LIBS)
+%C%_replay_join_token_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
+
+check_PROGRAMS += %D%/replay_certificate
+%C%_replay_certificate_SOURCES = %D%/fuzz_certificate.c %D%/no_checksum.c $(FUZZ_REPLAY)
+%C%_replay_certificate_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"certificate"'
+%C%_replay_certificate_LDADD = $(SECURITY_LIBS)
+%C%_replay_certificate_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
+
 if FUZZERS
 noinst_PROGRAMS += %D%/fuzz_s3_chunks %D%/fuzz_s3_request
 noinst_PROGRAMS += %D%/fuzz_frame %D%/fuzz_messages %D%/fuzz_journal
@@ -63,7 +130,59 @@ FUZZER_LINK = $(AM_LDFLAGS) -fsanitize=fuzzer
 %C%_fuzz_s3_xml_LDFLAGS = $(FUZZER_LINK)
 %C%_fuzz_s3_request_LDADD = libapi.a $(CODEC_LIBS)
 %C%_fuzz_s3_request_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_delegation
+%C%_fuzz_delegation_LDADD = $(%C%_replay_delegation_LDADD)
+%C%_fuzz_delegation_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_listing
+%C%_fuzz_listing_LDADD = $(%C%_replay_listing_LDADD)
+%C%_fuzz_listing_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_site_files
+%C%_fuzz_site_files_SOURCES = %D%/fuzz_site_files.c $(FUZZ_FILES)
+%C%_fuzz_site_files_LDADD = $(%C%_replay_site_files_LDADD)
+%C%_fuzz_site_files_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_credentials
+%C%_fuzz_credentials_SOURCES = %D%/fuzz_credentials.c $(FUZZ_FILES)
+%C%_fuzz_credentials_LDADD = $(%C%_replay_credentials_LDADD)
+%C%_fuzz_credentials_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_config
+%C%_fuzz_config_SOURCES = %D%/fuzz_config.c $(FUZZ_FILES)
+%C%_fuzz_config_LDADD = $(%C%_replay_config_LDADD)
+%C%_fuzz_config_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_draft_log
+%C%_fuzz_draft_log_SOURCES = %D%/fuzz_draft_log.c $(FUZZ_RECORDS)
+%C%_fuzz_draft_log_LDADD = $(%C%_replay_draft_log_LDADD)
+%C%_fuzz_draft_log_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
+
+noinst_PROGRAMS += %D%/fuzz_store_index
+%C%_fuzz_store_index_SOURCES = %D%/fuzz_store_index.c $(FUZZ_RECORDS)
+%C%_fuzz_store_index_LDADD = $(%C%_replay_store_index_LDADD)
+%C%_fuzz_store_index_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
+
+noinst_PROGRAMS += %D%/fuzz_backup
+%C%_fuzz_backup_SOURCES = %D%/fuzz_backup.c $(FUZZ_RECORDS)
+%C%_fuzz_backup_LDADD = $(%C%_replay_backup_LDADD)
+%C%_fuzz_backup_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
+
+noinst_PROGRAMS += %D%/fuzz_gateways
+%C%_fuzz_gateways_SOURCES = %D%/fuzz_gateways.c $(FUZZ_FILES)
+%C%_fuzz_gateways_LDADD = $(%C%_replay_gateways_LDADD)
+%C%_fuzz_gateways_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_SIGNATURE)
+
+noinst_PROGRAMS += %D%/fuzz_join_token
+%C%_fuzz_join_token_SOURCES = %D%/fuzz_join_token.c %D%/no_checksum.c
+%C%_fuzz_join_token_LDADD = $(%C%_replay_join_token_LDADD)
+%C%_fuzz_join_token_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
+
+noinst_PROGRAMS += %D%/fuzz_certificate
+%C%_fuzz_certificate_SOURCES = %D%/fuzz_certificate.c %D%/no_checksum.c
+%C%_fuzz_certificate_LDADD = $(%C%_replay_certificate_LDADD)
+%C%_fuzz_certificate_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
 endif
 
-EXTRA_DIST += %D%/corpus/connection
-EXTRA_DIST += %D%/corpus/frame
+EXTRA_DIST += %D%/corpus

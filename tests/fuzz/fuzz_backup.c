@@ -1,0 +1,132 @@
+/*
+ * Fuzzes what a restore reads, behind the checksums (no_checksum.c): the
+ * trailer of a backup, its checkpoint file, and the header of the namespace
+ * image.  The rest of an image is the master's memory, and is not parsed.
+ *
+ * The smallest image has 400 KB, so each input is used twice: as a file, and as
+ * a list of changes to a valid image.
+ */
+
+#include <assert.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "core/namespace/tree.h"
+#include "fuzz/fuzz.h"
+#include "fuzz/scratch.h"
+#include "master/journal/backup.h"
+#include "master/journal/image_file.h"
+
+#define ARENA_SIZE ((size_t)16 << 20)
+
+struct image_change {
+	uint32_t word, value; /* `word` is an offset in units of 4 bytes */
+};
+
+static const uint8_t key[SECRET_KEY_LEN] = "of the cluster";
+
+/* Returns the length of the image, or a negative code. */
+static ssize_t try_file(const uint8_t *data, size_t size)
+{
+	static char image[1 << 20];
+	struct backup b;
+	struct err err;
+	const int fd =
+		backup_open(&b, scratch_write("backup", data, size), key, &err);
+	ssize_t len;
+
+	if (fd < 0)
+		return fd;
+	len = image_file_read(fd, b.index, image, sizeof(image), &err);
+	assert(len < 0 || image_file_verify(fd, b.index, &err) == len);
+	close(fd);
+	return len;
+}
+
+/* Returns an arena that holds an empty namespace, and sets the image's length.
+ * Any access up to 32 GiB behind the arena faults. */
+static uint32_t *valid_image(size_t *len)
+{
+	static void *arena, *copy;
+	static size_t length;
+	const void *image;
+
+	if (!arena) {
+		arena = mmap(NULL, ARENA_MAX + ARENA_SIZE, PROT_NONE,
+			     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1,
+			     0);
+		if (mprotect(arena, ARENA_SIZE, PROT_READ | PROT_WRITE))
+			abort();
+		length = namespace_image(namespace_create(arena, ARENA_SIZE),
+					 &image);
+		copy = mem_copy(image, length);
+	}
+	*len = length;
+	return memcpy(arena, copy, length);
+}
+
+static int try_image(const uint8_t *data, size_t size)
+{
+	struct image_change change;
+	struct namespace *ns;
+	struct err err;
+	size_t len;
+	uint32_t *words = valid_image(&len);
+
+	for (size_t at = 0; at + sizeof(change) <= size; at += sizeof(change)) {
+		memcpy(&change, data + at, sizeof(change));
+		words[change.word % (len / 4)] = change.value;
+	}
+	return namespace_open(&ns, words, ARENA_SIZE, len, &err);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	try_file(data, size);
+	try_image(data, size);
+	return 0;
+}
+
+static void give_file(fuzz_seed_fn give)
+{
+	static const char image[200] = "compressible";
+	char *path = mem_str(scratch_write("seed", "", 0));
+	const int fd = open(path, O_RDWR | O_CLOEXEC);
+	struct backup b = { .index = 7 };
+	uint8_t file[512];
+	ssize_t n;
+
+	backup_make_trailer(&b, key);
+	if (!image_file_write(fd, b.index, image, sizeof(image)) ||
+	    (n = pread(fd, file, sizeof(file) - sizeof(b.end), 0)) < 0)
+		abort();
+	close(fd);
+	free(path);
+	memcpy(file + n, b.end, sizeof(b.end));
+	assert(try_file(file, (size_t)n + sizeof(b.end)) == sizeof(image));
+	give("file", file, (size_t)n + sizeof(b.end));
+}
+
+/* Gives a change that sets each nonzero word to the value that it has. */
+static void give_image(fuzz_seed_fn give)
+{
+	struct image_change changes[64];
+	size_t len, n = 0;
+	const uint32_t *words = valid_image(&len);
+
+	for (uint32_t i = 0; i < len / 4 && n < ARRAY_SIZE(changes); i++)
+		if (words[i])
+			changes[n++] = (struct image_change){ i, words[i] };
+	assert(try_image((uint8_t *)changes, n * sizeof(*changes)) == 0);
+	give("image", (uint8_t *)changes, n * sizeof(*changes));
+}
+
+void fuzz_seeds(fuzz_seed_fn give)
+{
+	give_file(give);
+	give_image(give);
+}

@@ -1,0 +1,88 @@
+/*
+ * Fuzzes the readers of files that hold secrets: AWS profiles, option files,
+ * and the keys of users and of the cluster.  Each reader gets every input.
+ */
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/option.h"
+#include "cli/admin/user_keys.h"
+#include "cli/fs/mount_options.h"
+#include "fuzz/fuzz.h"
+#include "fuzz/scratch.h"
+#include "runtime/log.h"
+#include "ufs/s3/s3_profile.h"
+
+static void try_profile(char *path)
+{
+	char name[] = "default";
+	const struct s3_profile_place at = { path, path, name, true };
+	struct s3_profile profile;
+	struct err err;
+
+	if (s3_profile_load(&profile, &at, &err))
+		return;
+	assert(!profile.secret_key || profile.secret_key[0]);
+	s3_profile_close(&profile);
+}
+
+static void try_options(struct cli *cli, const char *path)
+{
+	struct mount_options o = { 0 };
+
+	if (!mount_options_read(cli, &o, path))
+		for (size_t i = 0; i < o.n; i++)
+			assert(!option_is_secret(o.at[i].key.ptr,
+						 o.at[i].key.len) ||
+			       (o.at[i].sealed.len && !o.at[i].value.len));
+	mount_options_free(&o);
+}
+
+static void try_user_keys(struct cli *cli, const char *path)
+{
+	struct user_keys keys = { 0 };
+
+	if (!user_keys_read(cli, &keys, path))
+		assert(keys.access_key[0] && keys.secret[0]);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static const struct cli_command command = { .name = "mount" };
+	static FILE *discard;
+	char *path = mem_str(scratch_write("credentials", data, size));
+	struct cli cli = { .group = "fs",
+			   .command = &command,
+			   .has_key = true };
+	uint8_t key[SECRET_KEY_LEN];
+	struct err err;
+
+	if (!discard)
+		discard = fopen("/dev/null", "we");
+	cli.out = cli.errors = discard;
+	log_set_level(LOG_LEVEL_NONE);
+	try_profile(path);
+	try_options(&cli, path);
+	try_user_keys(&cli, path);
+	if (secret_key_load(key, path, false, &err))
+		assert(err.msg[0]);
+	free(path);
+	return 0;
+}
+
+void fuzz_seeds(fuzz_seed_fn give)
+{
+	GIVE_TEXT(give, "profile",
+		  "[default]\naws_access_key_id = A ; c\n"
+		  "aws_secret_access_key = 0123456789abcdef # c\nservices: s\n"
+		  "[services \"s\"]\ns3 =\n  endpoint_url = 'http://h'\n");
+	GIVE_TEXT(give, "options",
+		  "\xef\xbb\xbf# c\r\naws.secretKey=abc  # c\r\numask = 022\r\n"
+		  "\"x.file\"='a'\r\nendpoint=http://u:1/?a=b\r\n");
+	GIVE_TEXT(give, "cluster-key",
+		  "0123456789abcdef0123456789ABCDEF"
+		  "0123456789abcdef0123456789abcdef\n");
+}
