@@ -42,6 +42,7 @@ static void on_digest_sent(struct rpc_pending *p, int code ATTR_UNUSED,
 static void send_digest(struct compare *c)
 {
 	struct journal_member member;
+	struct rpc_client *leader;
 	unsigned i = 0;
 
 	while (journal_member(c->roster->journal, i++, &member))
@@ -54,11 +55,12 @@ static void send_digest(struct compare *c)
 	c->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(c->loop) + SEND_MS, .fd = -1
 	};
-	rpc_call(rpc_client_new(c->loop,
-				locator_route(c->roster->locator, member.id,
-					      member.address),
-				c->identity),
-		 RPC_MASTER_METHOD(digest), &c->pending, &c->mine,
+	leader = rpc_client_new(
+		c->loop,
+		locator_route(c->roster->locator, member.id, member.address),
+		c->identity);
+	rpc_client_expect(leader, RPC_MASTER, 0);
+	rpc_call(leader, RPC_MASTER_METHOD(digest), &c->pending, &c->mine,
 		 on_digest_sent);
 }
 
