@@ -50,6 +50,7 @@ run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT) \
 	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT) \
+	tests/bench/bare_tls$(EXEEXT) tests/bench/reconnect$(EXEEXT) \
 	libacached.so.$(PACKAGE_VERSION)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)

@@ -12,7 +12,7 @@
 #include "load.h"
 #include "rpc/transport.h"
 #include "runtime/loop_uv.h"
-#include "runtime/secret.h"
+#include "security/credential.h"
 
 enum { MASTERS_MAX = 8, ROOT = 1 };
 
@@ -31,7 +31,7 @@ static void open_clients(const char *addresses, const char *key_file,
 			 unsigned clients)
 {
 	const char *masters[MASTERS_MAX + 1] = { NULL };
-	const struct client_options options = {
+	struct client_options options = {
 		.masters = masters,
 		.identity = { .role = RPC_CLIENT, .key = key },
 	};
@@ -41,7 +41,9 @@ static void open_clients(const char *addresses, const char *key_file,
 	for (int i = 0; i < MASTERS_MAX; i++)
 		if (!(masters[i] = strtok_r(i ? NULL : text, ",", &save)))
 			break;
-	if (secret_key_load(key, key_file, false, &err)) {
+	if (secret_key_load(key, key_file, false, &err) ||
+	    credential_from_key(&options.identity.credential, key, NULL, NULL,
+				&err)) {
 		fprintf(stderr, "load: %s\n", err.msg);
 		exit(1);
 	}

@@ -7,8 +7,8 @@
  * LIST has one path per line, relative to the root.  Each client keeps DEPTH
  * reads of random blocks of random files in flight.  With `check`, every page
  * is verified (bench.h).  With `drop`, the kernel discards the bytes without
- * copying them, which leaves the CPUs to the worker.  Prints one JSON object
- * like reader.c.
+ * copying them, which leaves the CPUs to the worker; that needs
+ * worker.encrypt-contents=off.  Prints one JSON object like reader.c.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,7 +20,7 @@
 #include "client/operations.h"
 #include "rpc/transport.h"
 #include "runtime/loop_uv.h"
-#include "runtime/secret.h"
+#include "security/credential.h"
 
 struct file {
 	uint64_t id, length, seed;
@@ -140,7 +140,7 @@ int main(int argc, char **argv)
 	static uint8_t key[SECRET_KEY_LEN];
 	static struct slot *slots;
 	const char *masters[2] = { NULL };
-	const struct client_options options = {
+	struct client_options options = {
 		.masters = masters,
 		.identity = { .role = RPC_CLIENT, .key = key },
 		.host = "another host",
@@ -153,7 +153,9 @@ int main(int argc, char **argv)
 	if (argc != 9)
 		die("see remote.c for the arguments");
 	masters[0] = argv[1];
-	if (secret_key_load(key, argv[2], false, &err))
+	if (secret_key_load(key, argv[2], false, &err) ||
+	    credential_from_key(&options.identity.credential, key, NULL, NULL,
+				&err))
 		die(err.msg);
 	block = strtoul(argv[4], NULL, 10);
 	depth = strtoul(argv[6], NULL, 10);

@@ -4,6 +4,7 @@ remote.c reads like a mountpoint on another host.  The baseline, bare.c, is a
 plain epoll and sendfile loop over the worker's own backing file.  When numbers
 of event loops are compared, the client discards the bytes, because copying them
 would occupy a core of a small machine; the worker then verifies the checksums.
+The worker does not encrypt contents here; tls.py measures that.
 """
 
 import glob
@@ -77,7 +78,8 @@ class Serving:
                  words_of(world.read("stream", self.big.top, NAME, MIB)))
 
     def turn(self, loops):
-        self.worker.start("worker", "--set", "worker.loops=%d" % loops)
+        self.worker.start("worker", "--set", "worker.loops=%d" % loops,
+                          "--set", "worker.encrypt-contents=off")
         self.cluster.fs("load", "/")
         for path in glob.glob(self.worker.state + "/worker/cache/*/*"):
             with open(path, "rb") as f:

@@ -19,7 +19,7 @@ import storages
 from bench_runs import HANG_S, RUN, rows_of, run_tiny
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2 * HANG_S)]
-BENCHES = {"serving": 5,
+BENCHES = {"serving": 5, "tls": 3,
            "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,
            "mountpoint": 1}
