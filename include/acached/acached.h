@@ -26,9 +26,10 @@
  * it, any function that contacts the cluster can return:
  *
  *	-ENOTCONN   No cluster was found.
- *	-ENOKEY     The cluster key is required but was not found.
+ *	-ENOKEY     No cluster key, token or user's key was found.
  *	-ETIMEDOUT  A master or worker stayed unreachable (see `wait_ms`).
- *	-EACCES     The cluster or its storage denied access.
+ *	-EACCES     The cluster or its storage denied access, or the credential
+ *	            has expired or was revoked.
  *	-EIO        The storage failed, even after retries.
  *	-EINTR      A signal handler ran, and no reply arrived within a second.
  *	-EMFILE     The process has run out of file descriptors.
@@ -94,6 +95,12 @@ struct acached_options {
 	/* How long a call waits for an unreachable master or worker, in
 	 * milliseconds.  The default is 30,000; UINT64_MAX waits forever. */
 	uint64_t wait_ms;
+	/* A token from `acached admin token create`, or a file that has one. */
+	const char *token;
+	const char *token_file;
+	/* The keys of a user, from `acached admin user add`. */
+	const char *access_key;
+	const char *secret_key;
 };
 
 /*
@@ -104,9 +111,15 @@ struct acached_options {
  *
  *	1. options->masters
  *	2. the environment variable ACACHED_MASTER
- *	3. options->state_dir
- *	4. the configuration file
- *	5. the default state directory
+ *	3. the addresses in the configuration file, unless state_dir is set
+ *	4. the addresses in the token
+ *	5. options->state_dir
+ *	6. the default state directory
+ *
+ * The credential is the first of: the options; ACACHED_TOKEN;
+ *ACACHED_ACCESS_KEY and ACACHED_SECRET_KEY; the cluster key; cluster.token-file
+ *or cluster.user-key-file in the configuration file.  It is renewed
+ *automatically.
  *
  * This function never blocks: the first call that needs the cluster locates it
  * and connects.  Returns 0, or -EINVAL if an option is unknown to this version.

@@ -29,10 +29,10 @@
 #include "runtime/buffer.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
-#include "runtime/secret.h"
 #include "runtime/textfile.h"
 #include "runtime/throttle.h"
 #include "runtime/watch.h"
+#include "security/login.h"
 
 #define LOG_MODULE "api"
 #include "runtime/log.h"
@@ -56,7 +56,6 @@ struct service_listener {
 static struct api_process {
 	struct api api;
 	struct rpc_identity identity;
-	uint8_t key[SECRET_KEY_LEN];
 	struct service_listener listeners[3];
 	struct http_admin admin;
 	struct api_health health;
@@ -160,18 +159,20 @@ static void start_client(struct api_process *p)
 {
 	struct client_options o = {
 		.masters = p->api.env->masters,
+		.login = p->api.env->login,
 		.max_grants = share_of_descriptors(4, MAX_GRANTS),
 	};
 	struct err err = { 0 };
 
-	if (secret_key_load(p->key, p->api.env->key_file, false, &err))
-		fail("cannot load the cluster key", &err);
 	if (workpool_new(&p->api.pool, "disk", THREADS)) {
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start the api process", &err);
 	}
-	p->identity =
-		(struct rpc_identity){ .role = RPC_CLIENT, .key = p->key };
+	p->identity = (struct rpc_identity){
+		.role = RPC_CLIENT,
+		.key = o.login->key,
+		.credential = o.login->credential,
+	};
 	o.identity = p->identity;
 	o.disk = p->api.pool;
 	p->api.identity = &p->identity;

@@ -74,20 +74,45 @@ int cli_path(struct cli *cli, const char *arg, char **out)
 	return 0;
 }
 
+static void cli_take_login(struct cli *cli, struct login *login)
+{
+	cli->login = login;
+	cli->has_key = login && login->key;
+	if (cli->has_key)
+		memcpy(cli->key, login->key, sizeof(cli->key));
+}
+
 int cli_need_key(struct cli *cli)
 {
+	struct login_options o = { .use = LOGIN_FOR_ADMIN,
+				   .key_file = cli->key_file };
+	struct config config;
+	struct login *login;
 	int rv;
 
 	if (cli->has_key)
 		return 0;
-	if (!cli->key_file)
+	if (cli->login)
 		return err_set(
 			&cli->err, -ENOKEY,
-			"the cluster key is required: set cluster.key-file, or "
-			"select the cluster with --state");
-	rv = secret_key_load(cli->key, cli->key_file, false, &cli->err);
-	cli->has_key = rv == 0;
+			"the cluster key is required, but this command uses %s",
+			cli->login->source);
+	if (config_load(&config, cli->config_file, NULL, NULL) == 0)
+		o.config = &config;
+	rv = login_open(&login, &o, NULL, &cli->err);
+	if (o.config)
+		config_close(&config);
+	cli_take_login(cli, login);
 	return rv;
+}
+
+struct rpc_identity cli_identity(const struct cli *cli)
+{
+	return (struct rpc_identity){
+		.role = RPC_CLIENT,
+		.key = cli->login ? cli->login->key : NULL,
+		.credential = cli->login ? cli->login->credential : NULL,
+	};
 }
 
 static void make_loop(struct cli *cli)
@@ -105,8 +130,9 @@ static void make_client(struct cli *cli, char *addresses)
 	unsigned n = 0;
 	struct client_options options = {
 		.masters = list,
-		.identity = { .role = RPC_CLIENT,
-			      .key = cli->has_key ? cli->key : NULL },
+		.identity = cli_identity(cli),
+		/* With the cluster key, a command has nothing to renew. */
+		.login = cli->has_key ? NULL : cli->login,
 		.wait_ms = cli->wait_ms ? cli->wait_ms : WAIT_MS,
 	};
 
@@ -123,28 +149,31 @@ int cli_connect(struct cli *cli)
 		.masters = cli->master,
 		.state_dir = cli->state_dir,
 		.config_file = cli->config_file,
+		.secrets.token_file = cli->token_file,
 	};
 	struct found_cluster found;
+	struct login *login = cli->login;
 	int rv;
 
 	if (cli->client)
 		return 0;
-	rv = find_cluster(&hints, &found, &cli->err);
-	if (rv)
-		return rv;
-	free(cli->key_file);
-	cli->key_file = found.key_file;
-	/* A socket of our own needs no key; without it TCP says so itself. */
-	if (cli_need_key(cli) && strncmp(found.masters, "unix:", 5) != 0) {
-		free(found.masters);
-		return err_wrap(&cli->err, cli->err.code, "%s",
-				"cannot authenticate to the cluster");
+	rv = login ? find_cluster(&hints, &found, &cli->err)
+		   : find_login(&hints, &found, &login, &cli->err);
+	if (found.masters) {
+		free(cli->key_file);
+		cli->key_file = found.key_file;
+		found.key_file = NULL;
 	}
-	cli->err = (struct err){ 0 };
-	cli->cluster = mem_str(found.masters);
-	make_client(cli, found.masters);
-	free(found.masters);
-	return 0;
+	if (rv && found.masters)
+		err_wrap(&cli->err, rv, "cannot authenticate to the cluster");
+	if (!rv) {
+		cli_take_login(cli, login);
+		cli->err = (struct err){ 0 };
+		cli->cluster = mem_str(found.masters);
+		make_client(cli, found.masters);
+	}
+	found_cluster_close(&found);
+	return rv;
 }
 
 void cli_close(struct cli *cli)
@@ -156,6 +185,8 @@ void cli_close(struct cli *cli)
 		loop_uv_free(cli->loop);
 	}
 	secret_wipe(cli->key, sizeof(cli->key));
+	login_free(cli->login);
+	cli_take_login(cli, NULL);
 	mountpoints_free(cli->mountpoints);
 	free(cli->key_file);
 	free(cli->cluster);
@@ -241,10 +272,7 @@ int cli_call_within(struct cli *cli, uint64_t ms,
 int cli_call_at(struct cli *cli, const char *address, uint64_t ms,
 		struct client_operation operation, cli_reply_fn fn, void *arg)
 {
-	const struct rpc_identity identity = {
-		.role = RPC_CLIENT,
-		.key = cli->has_key ? cli->key : NULL,
-	};
+	const struct rpc_identity identity = cli_identity(cli);
 	struct wait w = { .cli = cli, .fn = fn, .arg = arg };
 
 	make_loop(cli);

@@ -16,6 +16,8 @@ const struct cli_flag cli_common[] = {
 	{ OPT_STATE, "state", "DIR",
 	  "use the cluster that runs in the state directory DIR" },
 	{ OPT_CONFIG, "config", "FILE", "read the configuration from FILE" },
+	{ OPT_TOKEN_FILE, "token-file", "FILE",
+	  "authenticate with the token in FILE" },
 	{ OPT_JSON, "json", NULL,
 	  "print the result as JSON, unless it is the contents of files" },
 	{ OPT_HELP, "help", NULL, "show this help" },

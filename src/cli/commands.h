@@ -8,7 +8,14 @@
 #include "cli/cli.h"
 
 /* Letters of the options that every command has. */
-enum { OPT_MASTER = 300, OPT_STATE, OPT_CONFIG, OPT_JSON, OPT_HELP };
+enum {
+	OPT_MASTER = 300,
+	OPT_STATE,
+	OPT_CONFIG,
+	OPT_TOKEN_FILE,
+	OPT_JSON,
+	OPT_HELP
+};
 
 /* Letters of options that have only a name. */
 enum {

@@ -79,8 +79,9 @@ char *node_cluster_select(struct cli *cli, const struct local_node *node,
  * socket of a killed master may still be there. */
 static bool node_cluster_is_only_hint(const struct cli *cli, const char *dir)
 {
-	const struct find_hints hints = { cli->master, cli->state_dir,
-					  cli->config_file };
+	const struct find_hints hints = { .masters = cli->master,
+					  .state_dir = cli->state_dir,
+					  .config_file = cli->config_file };
 	char *own = mem_printf("unix:%s/master/sock", dir);
 	struct found_cluster found;
 	const int rv = find_cluster(&hints, &found, NULL);

@@ -37,6 +37,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	const struct cluster_options cluster = {
 		.loop = loop,
 		.identity = &c->identity,
+		.login = o->login,
 		.masters = o->masters,
 		.host = o->host ? o->host : host,
 		.wait_ms = o->wait_ms ? o->wait_ms : CLIENT_WAIT_MS,
@@ -69,6 +70,11 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	return c;
 }
 
+bool client_is_revoked(const struct client *c)
+{
+	return cluster_is_revoked(&c->cluster);
+}
+
 bool client_knows_workers(struct client *c)
 {
 	if (!c->cluster.set.live.workers)
@@ -82,7 +88,8 @@ struct client *client_twin(const struct client *c, struct loop *loop,
 	const struct client_options o = {
 		.masters = masters,
 		.identity = { .role = c->identity.role,
-			      .key = c->identity.key },
+			      .key = c->identity.key,
+			      .credential = c->identity.credential },
 		.wait_ms = c->cluster.o.wait_ms,
 		.host = c->cluster.host,
 	};

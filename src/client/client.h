@@ -16,10 +16,12 @@
 #include "runtime/workpool.h"
 
 struct client;
+struct login;
 
 struct client_options {
 	const char *const *masters; /* addresses, NULL-terminated */
 	struct rpc_identity identity;
+	struct login *login;   /* see struct cluster_options */
 	uint64_t wait_ms;      /* 0: 30,000 */
 	struct workpool *disk; /* for reads of granted files; NULL: no
 				  grants are asked for */
@@ -35,6 +37,9 @@ void client_close(struct client *c); /* fails what is in flight: -ECANCELED */
 /* In a child that was forked while the client was in use: closes the granted
  * descriptors, and no more; those of the parent stay. */
 void client_abandon(struct client *c);
+
+/* Whether the credential was revoked, so that all calls fail with -EACCES. */
+bool client_is_revoked(const struct client *c);
 
 /* Whether a read would need no master to find its worker.  If not, one is
  * asked. */

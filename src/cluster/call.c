@@ -13,6 +13,7 @@
  * When the leader changes, calls move to the new leader.
  *
  * If a worker refuses the call's tickets, it waits for new ones (tickets.h).
+ * A call also waits while the process has no certificate (agent.h).
  * Any other reply, including an error, is passed to the caller.
  */
 #include "cluster/call.h"
@@ -25,6 +26,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
+#include "cluster/agent.h"
 #include "cluster/cluster.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
@@ -401,14 +403,34 @@ static void retry_at_home(struct cluster_call *call)
 	attempt(call);
 }
 
+/* Returns the result of an attempt for which no connection was made.  Callers
+ * see each refusal of a credential as -EACCES; call->pending.err keeps the
+ * precise code.  A worker's -EKEYEXPIRED is retried, since a renewal may cure
+ * it. */
+static int unanswered_code(struct cluster_call *call, int code)
+{
+	struct agent *agent = call->cluster->agent;
+	const bool to_master = call->how.target == CLUSTER_MASTER;
+
+	if (to_master && agent && agent_note_refusal(agent, code))
+		return -EAGAIN;
+	if (code == -EKEYREVOKED || code == -EKEYREJECTED ||
+	    (code == -EKEYEXPIRED && to_master))
+		return -EACCES;
+	return code;
+}
+
 static void on_reply(struct rpc_pending *p, int code, const void *reply)
 {
 	struct cluster_call *call =
 		container_of(p, struct cluster_call, pending);
 	struct cluster *c = call->cluster;
-	bool missing = code && is_unavailable(p, code);
+	bool missing;
 	bool cancelled = call->wait == CLUSTER_WAIT_NOTHING || c->stopped;
 
+	if (code && !p->answered && !cancelled)
+		code = unanswered_code(call, code);
+	missing = code && is_unavailable(p, code);
 	call->heard = p->answered;
 	count_answered(call);
 	if (p->fd >= 0 && (cancelled || call->expired ||
@@ -446,6 +468,7 @@ static void on_reply(struct rpc_pending *p, int code, const void *reply)
 	}
 	c->timeouts[call->how.target] = (struct cluster_timeouts){ 0 };
 	call->err = p->err;
+	call->err.code = code;
 	if (!code)
 		cluster_tickets_collect(call, reply);
 	if (code == ERR_NO_TICKET && call->how.target != CLUSTER_MASTER)
@@ -528,11 +551,29 @@ static struct rpc_client *find_worker(struct cluster_call *call)
 	return peer_rpc(p);
 }
 
+/* Returns false if the call now waits for a certificate, or has failed. */
+static bool is_admitted(struct cluster_call *call)
+{
+	const struct agent *agent = call->cluster->agent;
+	const int rv =
+		agent ? agent_admit(agent, call->how.target == CLUSTER_MASTER,
+				    &call->err)
+		      : 0;
+
+	if (rv == -EAGAIN && !call->how.once)
+		retry_later(call);
+	else if (rv)
+		finish_soon(call, rv);
+	return rv == 0;
+}
+
 static void attempt(struct cluster_call *call)
 {
 	struct cluster *c = call->cluster;
 	struct rpc_client *rpc;
 
+	if (!is_admitted(call))
+		return;
 	if (call->how.target != CLUSTER_MASTER) {
 		rpc = find_worker(call);
 	} else if (call->how.once || !masters_await_leader(&c->masters)) {
@@ -642,6 +683,18 @@ static void retry_now(struct cluster_call *call)
 {
 	loop_timer_stop(&call->retry);
 	loop_timer_start(call->cluster->o.loop, &call->retry, 0, on_retry);
+}
+
+void cluster_retry_all(struct cluster *c)
+{
+	struct cluster_call *call;
+	struct list *at;
+
+	for (at = c->calls.next; at != &c->calls; at = at->next) {
+		call = list_entry(at, struct cluster_call, link);
+		if (call->wait == CLUSTER_WAIT_RETRY)
+			retry_now(call);
+	}
 }
 
 void cluster_retry_now(struct cluster *c, uint32_t worker)

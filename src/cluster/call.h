@@ -117,5 +117,7 @@ void cluster_move_calls(struct cluster *c, uint32_t worker);
 /* Ends the backoff of the calls that wait for this worker, because it is
  * reachable again or has been declared unreachable. */
 void cluster_retry_now(struct cluster *c, uint32_t worker);
+/* Ends the backoff of all calls, because the credential's state has changed. */
+void cluster_retry_all(struct cluster *c);
 /* Resends the calls that wait for another master to the new leader. */
 void cluster_follow_leader(struct cluster *c);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cluster/agent.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
@@ -139,8 +140,17 @@ static void on_leader_found(struct masters *m)
 	struct cluster *c = container_of(m, struct cluster, masters);
 
 	cluster_follow_leader(c);
+	if (c->agent)
+		agent_note_leader(c->agent);
 	if (c->o.led)
 		c->o.led(c->o.owner);
+}
+
+bool cluster_is_revoked(const struct cluster *c)
+{
+	struct err err;
+
+	return c->agent && agent_admit(c->agent, false, &err);
 }
 
 /* ---- setup and shutdown ---- */
@@ -172,12 +182,16 @@ void cluster_init(struct cluster *c, const struct cluster_options *o)
 	cluster_tickets_init(c);
 	list_init(&c->calls);
 	list_init(&c->recheck.link);
+	if (o->login)
+		c->agent = agent_new(c, o->login);
 }
 
 void cluster_stop(struct cluster *c)
 {
 	c->stopped = true;
 	loop_timer_stop(&c->recheck);
+	if (c->agent)
+		agent_stop(c->agent);
 	cluster_cancel_all(c);
 	cluster_tickets_stop(c);
 	peer_set_end_waits(&c->set, -ECANCELED, &(struct err){ 0 });
@@ -189,6 +203,8 @@ void cluster_close(struct cluster *c)
 {
 	loop_timer_stop(&c->recheck);
 	cluster_tickets_close(c);
+	if (c->agent)
+		agent_free(c->agent);
 	peer_set_close(&c->set);
 	masters_close(&c->masters);
 	free(c->host);

@@ -16,11 +16,17 @@
 #include "cluster/set.h"
 #include "cluster/tickets.h"
 
+struct agent;
+struct login;
+
 struct cluster_options {
 	struct loop *loop;
 	const struct rpc_identity *identity; /* must stay valid */
-	const char *const *masters;          /* addresses, NULL-terminated */
-	const char *host;                    /* the name of this host */
+	/* Of the identity's credential, if this cluster keeps that current
+	 * (agent.h); else NULL.  It must stay valid. */
+	struct login *login;
+	const char *const *masters; /* addresses, NULL-terminated */
+	const char *host;           /* the name of this host */
 	uint64_t wait_ms; /* how long a call waits for an unavailable server */
 	/* The timeout of each attempt at a master, after which the call is
 	 * retried.  0: no timeout while the master is reachable. */
@@ -50,6 +56,7 @@ struct cluster {
 	struct cluster_options o;
 	char *host;
 	struct peer_env env;
+	struct agent *agent; /* NULL without o.login */
 	struct list calls;
 	/* For each kind of target: timeouts since its last reply. */
 	struct cluster_timeouts {
@@ -68,6 +75,9 @@ void cluster_init(struct cluster *c, const struct cluster_options *o);
 void cluster_stop(struct cluster *c);
 /* Call after cluster_stop(), once the last callback has run. */
 void cluster_close(struct cluster *c);
+
+/* Whether the credential was revoked, so that all calls fail with -EACCES. */
+bool cluster_is_revoked(const struct cluster *c);
 
 /* Requests the worker set from the leader, unless a refresh is in flight. */
 void cluster_refresh(struct cluster *c);

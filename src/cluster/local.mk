@@ -1,6 +1,7 @@
 noinst_LIBRARIES += libcluster.a
 libcluster_a_SOURCES = \
 	%D%/activity_counters.h \
+	%D%/agent.c %D%/agent.h \
 	%D%/call.c %D%/call.h \
 	%D%/cluster.c %D%/cluster.h \
 	%D%/replicas.c %D%/replicas.h \

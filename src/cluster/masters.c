@@ -174,7 +174,8 @@ static void add_member(struct masters *m, uint64_t id, const char *address)
 	for (i = 0; i < m->n && !a; i++)
 		if (strcmp(m->at[i]->address, address) == 0)
 			a = m->at[i];
-	if (!a && m->o.identity->key) /* the master will require the key */
+	/* Over TCP, the master will require one of these. */
+	if (!a && (m->o.identity->key || m->o.identity->credential))
 		a = add_address(m, mem_str(address), false);
 	if (!a)
 		return;

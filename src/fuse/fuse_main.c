@@ -36,8 +36,8 @@
 #include "runtime/kernel.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
-#include "runtime/secret.h"
 #include "runtime/watch.h"
+#include "security/login.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
@@ -63,7 +63,6 @@ static struct server {
 	struct session *session;
 	struct http_admin admin;
 	struct rpc_server *rpc; /* what every process answers, nothing else */
-	uint8_t key[SECRET_KEY_LEN];
 	struct watch *signals;
 	struct timer timer;
 	uint64_t drain_until_ms;
@@ -183,18 +182,26 @@ static unsigned max_grants(void)
 	return (unsigned)(files.rlim_cur / 2);
 }
 
+static struct rpc_identity fuse_identity(const struct server *s)
+{
+	return (struct rpc_identity){
+		.role = RPC_FUSE,
+		.key = s->env->login->key,
+		.credential = s->env->login->credential,
+	};
+}
+
 static void start_client(struct server *s)
 {
 	struct client_options o = {
 		.masters = s->env->masters,
-		.identity = { .role = RPC_FUSE, .key = s->key },
+		.identity = fuse_identity(s),
+		.login = s->env->login,
 		.wait_ms = WAIT_MS,
 		.max_grants = max_grants(),
 	};
 	struct err err = { 0 };
 
-	if (secret_key_load(s->key, s->env->key_file, false, &err))
-		fail("cannot load the cluster key", &err);
 	if (workpool_new(&o.disk, "disk", DISK_THREADS)) {
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start", &err);
@@ -209,8 +216,7 @@ static void start_client(struct server *s)
 /* For acached admin: a mountpoint does well without it. */
 static void start_rpc(struct server *s)
 {
-	const struct rpc_identity identity = { .role = RPC_FUSE,
-					       .key = s->key };
+	const struct rpc_identity identity = fuse_identity(s);
 	const struct rpc_service service = { .name = "mountpoint" };
 	char *address = mem_printf("unix:%s/sock", s->env->dir);
 	struct err err = { 0 };

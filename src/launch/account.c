@@ -342,6 +342,7 @@ static int account_prepare(const struct account *a, const struct config *c,
 	key = process_key_file(c, state);
 	account_take_file(a, key);
 	free(key);
+	account_take_file(a, c->cluster_token_file);
 	account_take_file(a, c->master_events_key_file);
 	/* The host's own keytab has the keys of other services too. */
 	if (fnmatch("*/krb5.keytab", c->api_webhdfs_keytab, 0) != 0)

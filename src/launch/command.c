@@ -18,6 +18,7 @@ enum option_id {
 	OPT_SET,
 	OPT_STATE,
 	OPT_MASTER,
+	OPT_TOKEN_FILE,
 	OPT_UFS,
 	OPT_OPTION,
 	OPT_OPTION_FILE,
@@ -50,6 +51,8 @@ static const struct {
 	{ "state", OPT_STATE, "DIR",
 	  "directory for the journal, cache and logs" },
 	{ "master", OPT_MASTER, "ADDR[,ADDR...]", "addresses of the masters" },
+	{ "token-file", OPT_TOKEN_FILE, "FILE",
+	  "join with this token instead of the cluster key" },
 	{ "ufs", OPT_UFS, "URI", "mount this storage at / of the namespace" },
 	{ "option", OPT_OPTION, "KEY=VALUE",
 	  "an option for the --ufs storage" },
@@ -202,11 +205,11 @@ static void add_mount_options(struct command *c, const char *words)
 	c->mount_options = all;
 }
 
-static void add_state(struct command *c, const char *dir)
+static void add_path(struct command *c, const char *key, const char *path)
 {
-	char *full = absolute(dir);
+	char *full = absolute(path);
 
-	append(&c->sets, &c->n_sets, mem_printf("state.dir=%s", full));
+	append(&c->sets, &c->n_sets, mem_printf("%s=%s", key, full));
 	free(full);
 }
 
@@ -223,7 +226,11 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 		append(&c->sets, &c->n_sets, mem_str(value));
 		return 0;
 	case OPT_STATE:
-		add_state(c, value);
+		add_path(c, "state.dir", value);
+		return 0;
+	case OPT_TOKEN_FILE:
+		add_path(c, "cluster.token-file",
+			 strcmp(value, "-") == 0 ? "/dev/stdin" : value);
 		return 0;
 	case OPT_MASTER:
 		append(&c->sets, &c->n_sets,
@@ -463,17 +470,22 @@ void command_close(struct command *c)
 	*c = (struct command){ 0 };
 }
 
-const char *command_key_file(const char *set)
+const char *command_secret_file(const char *set)
 {
-	static const char key[] = "cluster.key-file=";
+	static const char *const keys[] = { "cluster.key-file=",
+					    "cluster.token-file=",
+					    "cluster.user-key-file=" };
 
-	return strncmp(set, key, strlen(key)) == 0 ? set + strlen(key) : NULL;
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		if (strncmp(set, keys[i], strlen(keys[i])) == 0)
+			return set + strlen(keys[i]);
+	return NULL;
 }
 
 /* A --set for a child, which may not be able to read what we could. */
 static char *child_set(const char *set)
 {
-	const char *file = command_key_file(set);
+	const char *file = command_secret_file(set);
 
 	return mem_printf("--set=%.*s%s",
 			  (int)(file ? file - set : (ptrdiff_t)strlen(set)),

@@ -55,8 +55,9 @@ void command_close(struct command *c);
 
 bool command_has_role(const struct command *c, const char *role);
 
-/* The file, if `set` is "cluster.key-file=FILE"; else NULL. */
-const char *command_key_file(const char *set);
+/* The file, if `set` is KEY=FILE for the cluster key, a token or a user's keys;
+ * else NULL. */
+const char *command_secret_file(const char *set);
 
 /* The words that start `role` as a child, with the mountpoint resolved; free
  * each and the array. */

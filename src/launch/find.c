@@ -62,6 +62,7 @@ static int find_in(const char *dir, const char *config_file,
 
 	if (!code) {
 		out->masters = mem_printf("unix:%s", path);
+		out->by_state_dir = true;
 		if (!out->key_file)
 			out->key_file = key_in(dir, config_file);
 	}
@@ -188,6 +189,52 @@ void found_cluster_close(struct found_cluster *c)
 	free(c->masters);
 	free(c->key_file);
 	*c = (struct found_cluster){ 0 };
+}
+
+/* An unusable configuration is reported by find_cluster(), if it matters. */
+static int find_open_login(const struct find_hints *hints, const char *key_file,
+			   struct login **login, enum login_kind *kind,
+			   struct err *err)
+{
+	struct config config;
+	const bool loaded =
+		!config_load(&config, hints->config_file, NULL, NULL);
+	const struct login_options o = {
+		.use = LOGIN_FOR_PROGRAM,
+		.given = hints->secrets,
+		.config = loaded ? &config : NULL,
+		.key_file = key_file,
+	};
+	const int rv = login_open(login, &o, kind, err);
+
+	if (loaded)
+		config_close(&config);
+	return rv;
+}
+
+int find_login(const struct find_hints *hints, struct found_cluster *out,
+	       struct login **login, struct err *err)
+{
+	const int found = find_cluster(hints, out, err);
+	struct err failure = { 0 };
+	enum login_kind kind;
+	int rv;
+
+	*login = NULL;
+	if (found && found != -ENOENT && found != -EACCES)
+		return found;
+	rv = find_open_login(hints, out->key_file, login, &kind, &failure);
+	if (kind == LOGIN_TOKEN && (found || out->by_state_dir)) {
+		free(out->masters);
+		out->masters = mem_str(rv ? "" : (*login)->masters);
+	} else if (found) {
+		login_free(*login);
+		*login = NULL;
+		return found;
+	}
+	if (!rv || (kind == LOGIN_CLUSTER_KEY && address_is_unix(out->masters)))
+		return 0;
+	return err_set(err, rv, "%s", failure.msg);
 }
 
 /* ---- paths ---- */

@@ -9,17 +9,20 @@
 
 #include "base/err.h"
 #include "runtime/mountpoint.h"
+#include "security/login.h"
 
 /* What the user has specified.  Each field may be NULL. */
 struct find_hints {
 	const char *masters;     /* comma-separated addresses */
 	const char *state_dir;   /* of a master on this host */
 	const char *config_file; /* NULL for the default file */
+	struct login_secrets secrets;
 };
 
 struct found_cluster {
-	char *masters;  /* comma-separated addresses */
-	char *key_file; /* may not exist; NULL if none is configured */
+	char *masters;     /* comma-separated addresses */
+	char *key_file;    /* may not exist; NULL if none is configured */
+	bool by_state_dir; /* `masters` is the socket in a state directory */
 };
 
 /*
@@ -31,6 +34,17 @@ struct found_cluster {
 int find_cluster(const struct find_hints *hints, struct found_cluster *out,
 		 struct err *err) MUST_CHECK;
 void found_cluster_close(struct found_cluster *c);
+
+/*
+ * Like find_cluster(), and also opens the program's login.  A token supplies
+ * the masters unless their addresses are given or configured.  *login is NULL
+ * for a Unix socket without a usable cluster key, since the uid may suffice.
+ *
+ * Free *out in any case.  After a failure, out->masters is set if only the
+ * login has failed.
+ */
+int find_login(const struct find_hints *hints, struct found_cluster *out,
+	       struct login **login, struct err *err) MUST_CHECK;
 
 /*
  * Converts `path` to a normalized path of the namespace, which the caller

@@ -60,7 +60,24 @@ char *launch_role_dir(const struct launch *l, const char *role);
 bool launch_wants_api(const struct launch *l);
 /* Leaves l->api_lock at -1 if another command runs the gateways. */
 int launch_lock_api(struct launch *l, struct err *err) MUST_CHECK;
+
+/* ---- logins.c ---- */
+
+struct login;
+
+/* Keeps the secret files that can be read only once, such as pipes.  Call it
+ * before descriptors are closed. */
+void launch_read_secrets(const struct command *c);
+/* Checks that each role has a secret that it can use.  Creates the cluster key
+ * of a new cluster. */
 int launch_check_key(const struct launch *l, struct err *err) MUST_CHECK;
+/* Takes the masters' addresses from the token, unless some are configured. */
+void launch_find_masters(struct launch *l);
+/* Prepares the environment, so that children find the same secrets. */
+void launch_export_secrets(const struct launch *l);
+/* Opens the login of the role that this process runs. */
+int launch_login(struct launch *l, const char *role, struct login **out,
+		 struct err *err) MUST_CHECK;
 
 /* Which binary and configuration a child starts with. */
 enum launch_variant {

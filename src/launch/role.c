@@ -17,6 +17,7 @@
 #include "launch/service.h"
 #include "runtime/audit.h"
 #include "runtime/secret.h"
+#include "security/login.h"
 
 #define LOG_MODULE "role"
 #include "runtime/log.h"
@@ -111,7 +112,7 @@ bool role_is_refused(const struct role_env *env, int code, struct err *err)
 
 	if (code != -EACCES && code != -EPROTO)
 		return false;
-	if (code == -EACCES) {
+	if (code == -EACCES && env->login->key) {
 		why = mem_str(err->msg);
 		err_set(err, code,
 			"%s; %s must be a copy of the master's cluster.key",

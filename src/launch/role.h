@@ -23,12 +23,16 @@ enum {
  * continue its work: nothing is committed, persisted or unregistered. */
 #define ROLE_RESTART_SIGNAL SIGUSR2
 
+struct login;
+
 struct role_env {
 	const struct config *config;
 	const char *state_dir; /* of all roles: DIR; a role's own is below it */
 	const char *dir;       /* this role's own, locked: DIR/master, ... */
-	const char *key_file;  /* cluster.key-file or DIR/cluster.key; exists */
-	/* Where masters are: master.addresses, or the socket in DIR/master. */
+	const char *key_file;  /* cluster.key-file or DIR/cluster.key */
+	/* Of a master or the api process, it has the cluster key. */
+	struct login *login;
+	/* master.addresses, else the token's, else the socket in DIR/master. */
 	const char *const *masters;
 	int ctl_fd;     /* to the supervisor; -1: none */
 	bool bootstrap; /* master: a cluster is to begin, --bootstrap */

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "launch/core_dump.h"
 #include "launch/fuse_abort.h"
 #include "launch/fuse_fdstore.h"
 #include "launch/fuse_mount.h"
@@ -20,13 +19,12 @@
 #include "launch/process.h"
 #include "launch/service.h"
 #include "launch/supervisor.h"
+#include "runtime/core_dump.h"
 #include "runtime/once.h"
-#include "runtime/secret.h"
+#include "security/login.h"
 
 #define LOG_MODULE "start"
 #include "runtime/log.h"
-
-#define KEY_FILE_ENV "ACACHED_CLUSTER_KEY_FILE"
 
 enum { EXIT_FAILED = 1, EXIT_MISUSED = 2 };
 
@@ -135,36 +133,6 @@ char *launch_role_dir(const struct launch *l, const char *role)
 static char *log_file(const struct launch *l, const char *name)
 {
 	return mem_printf("%s/log/%s.log", l->state_dir, name);
-}
-
-/* Where masters are on other hosts, or are joined, a key that is made here is
- * none of theirs, nor is it that of a backup.  Else the role that comes first
- * makes it. */
-static bool may_make_key(const struct launch *l)
-{
-	char **a = l->config.master_addresses;
-
-	while (*a && strncmp(*a, "unix:", 5) == 0)
-		a++;
-	return l->config.cluster_key_file[0] == '\0' &&
-	       !*l->config.master_join && !l->c->restore &&
-	       (!*a || strcmp(l->c->roles[0], "master") == 0);
-}
-
-int launch_check_key(const struct launch *l, struct err *err)
-{
-	uint8_t key[SECRET_KEY_LEN];
-	int rv = secret_key_load(key, once_path(l->key_file), may_make_key(l),
-				 err);
-
-	secret_wipe(key, sizeof(key));
-	if (rv == -ENOENT)
-		err_set(err, rv,
-			"the cluster key %s does not exist: copy the master's "
-			"cluster.key there, or select a key with --set "
-			"cluster.key-file=FILE",
-			l->key_file);
-	return rv;
 }
 
 bool launch_wants_api(const struct launch *l)
@@ -464,9 +432,7 @@ static int supervise(struct launch *l, struct err *err)
 	};
 	int rv;
 
-	/* For children, and for the command that seals options with it. */
-	if (l->config.cluster_key_file[0] != '\0')
-		setenv(KEY_FILE_ENV, once_path(l->key_file), 1);
+	launch_export_secrets(l);
 	rv = supervisor_run(&o, err);
 	if (l->detached) {
 		fuse_abort(l->abort_fd);
@@ -492,8 +458,8 @@ static int prepare_children(struct launch *l, struct err *err)
 	return 0;
 }
 
-static int run_role(struct launch *l, const char *role, start_role_fn run,
-		    int ctl_fd)
+static int call_role(struct launch *l, const char *role, start_role_fn run,
+		     int ctl_fd, struct login *login)
 {
 	char *dir = launch_role_dir(l, role);
 	const bool fuse = strcmp(role, "fuse") == 0;
@@ -502,6 +468,7 @@ static int run_role(struct launch *l, const char *role, start_role_fn run,
 		.state_dir = l->state_dir,
 		.dir = dir,
 		.key_file = once_path(l->key_file),
+		.login = login,
 		.masters = (const char *const *)l->masters,
 		.restore = l->c->restore,
 		.ctl_fd = ctl_fd,
@@ -518,13 +485,28 @@ static int run_role(struct launch *l, const char *role, start_role_fn run,
 	};
 	int status;
 
-	process_init(role);
-	if (ctl_fd >= 0)
-		takeover_fence(dir);
 	config_set_in_use(&l->config);
 	status = run(role, &env);
 	free(dir);
 	return status;
+}
+
+/* The login is not freed, since threads may use it until the process exits. */
+static int run_role(struct launch *l, const char *role, start_role_fn run,
+		    int ctl_fd)
+{
+	char *dir = launch_role_dir(l, role);
+	static struct login *login;
+	struct err err = { 0 };
+
+	process_init(role);
+	if (ctl_fd >= 0)
+		takeover_fence(dir);
+	free(dir);
+	if (launch_login(l, role, &login, &err) == 0)
+		return call_role(l, role, run, ctl_fd, login);
+	log_error("cannot load the credential", "why=\"%s\"", err.msg);
+	return EXIT_FAILED;
 }
 
 /* One role, no supervisor. */
@@ -611,6 +593,8 @@ static int start(struct launch *l, start_role_fn run)
 		rv = go_to_background(l, alone ? alone : "acached", &err);
 	log_configure(l->config.log_level, l->config.log_format, alone);
 	release_init_own(&l->handover.current, l->c);
+	if (rv == 0 && l->c->mountpoint)
+		launch_find_masters(l);
 	if (l->c->mountpoint)
 		l->mount.source = source_of(l);
 	if (rv == 0 && l->c->takeover)
@@ -653,10 +637,10 @@ static int inherit(struct launch *l, struct message *m, bool dry_run,
 			     "state.dir has changed from %s to %s; that needs "
 			     "a stop and a start",
 			     message_get(m, "state-dir"), l->state_dir);
-	if (rv == 0 && dry_run)
-		rv = launch_check_key(l, err);
 	if (rv == 0)
 		rv = state_load_roles(l, m, err);
+	if (rv == 0 && dry_run)
+		rv = launch_check_key(l, err);
 	if (rv)
 		return rv;
 	plan(l, true);
@@ -718,19 +702,6 @@ static int start_inherited(struct launch *l)
 
 /* ---- entry points ---- */
 
-/* The configuration is read when descriptors are closed already. */
-static void read_key_once(const struct command *c)
-{
-	const char *file = getenv(KEY_FILE_ENV), *given;
-	unsigned i;
-
-	for (i = 0; i < c->n_sets; i++) {
-		given = command_key_file(c->sets[i]);
-		file = given ? given : file;
-	}
-	once_read(file);
-}
-
 int start_roles(const struct command *c, start_role_fn run)
 {
 	struct err err = { 0 };
@@ -746,7 +717,7 @@ int start_roles(const struct command *c, start_role_fn run)
 	}
 	once_read(c->config);
 	once_read(c->option_file);
-	read_key_once(c);
+	launch_read_secrets(c);
 	service_inherit();
 	if (load(&l, once_path(c->config), &err) == 0) {
 		status = start(&l, run);

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "launch/core_dump.h"
 #include "library/file.h"
 #include "library/memory.h"
 #include "rpc/transport.h"
@@ -166,14 +165,17 @@ static void grow_descriptor_table(void)
 	close(any);
 }
 
-static void make_client(struct engine *e, bool has_key, uint64_t wait_ms)
+static void make_client(struct engine *e, uint64_t wait_ms)
 {
 	char *addresses = mem_str(e->masters), *one, *save;
 	const char *list[MAX_MASTERS + 1] = { NULL };
 	const struct client_options options = {
 		.masters = list,
 		.identity = { .role = RPC_CLIENT,
-			      .key = has_key ? e->key : NULL },
+			      .key = e->login ? e->login->key : NULL,
+			      .credential =
+				      e->login ? e->login->credential : NULL },
+		.login = e->login,
 		.wait_ms = wait_ms,
 		.disk = e->disk,
 		.max_grants = max_grants(),
@@ -207,45 +209,20 @@ static void prepare_process(void)
 				 after_fork_in_child));
 }
 
-/* Loads the cluster key, which a Unix socket does not need.  -ENOKEY: the key
- * is needed but missing. */
-static int find_key(uint8_t *key, const char *masters, const char *key_file,
-		    bool *has_key, struct err *err)
-{
-	int rv = key_file
-			 ? secret_key_load(key, key_file, false, err)
-			 : err_set(err, -ENOKEY,
-				   "the cluster key is needed: set "
-				   "cluster.key-file, or specify the cluster's "
-				   "state directory");
-
-	*has_key = rv == 0;
-	if (masters[strspn(masters, ",")] == '\0')
-		return err_set(err, -EINVAL, "the list of masters is empty");
-	if (!rv || strncmp(masters, "unix:", 5) == 0)
-		return 0;
-	/* -ENOENT would suggest that the requested file is missing. */
-	return err->code = rv == -ENOENT ? -ENOKEY : rv;
-}
-
-struct engine *engine_new(const char *masters, const char *key_file,
+struct engine *engine_new(const char *masters, struct login *login,
 			  uint64_t wait_ms, struct err *err)
 {
 	struct engine *e = mem_alloc(sizeof(*e));
-	bool has_key = false;
 
 	prepare_process();
-	e->key = core_dump_secret_new(SECRET_KEY_LEN);
-	if (find_key(e->key, masters, key_file, &has_key, err) == 0) {
-		e->loop = loop_uv_try_new();
-		if (!e->loop)
-			err_set(err, -errno, "cannot start an event loop: %m");
-	}
+	e->loop = loop_uv_try_new();
 	if (!e->loop) {
-		core_dump_secret_free(e->key, SECRET_KEY_LEN);
+		err_set(err, -errno, "cannot start an event loop: %m");
+		login_free(login);
 		free(e);
 		return NULL;
 	}
+	e->login = login;
 	transport_real_init(e->loop);
 	e->masters = mem_str(masters);
 	list_init(&e->open);
@@ -254,7 +231,7 @@ struct engine *engine_new(const char *masters, const char *key_file,
 	sem_init(&e->resume, 0, 0);
 	/* No disk threads: the calling threads read granted files. */
 	lock_must(workpool_new(&e->disk, "disk", 0));
-	make_client(e, has_key, wait_ms);
+	make_client(e, wait_ms);
 	grow_descriptor_table();
 	loop_timer_start(e->loop, &e->in_use_timer, CLIENT_IN_USE_MS,
 			 on_in_use_timer);
@@ -290,7 +267,7 @@ void engine_free(struct engine *e)
 		free(link);
 	sem_destroy(&e->paused);
 	sem_destroy(&e->resume);
-	core_dump_secret_free(e->key, SECRET_KEY_LEN);
+	login_free(e->login);
 	free(e->masters);
 	free(e);
 }

@@ -12,12 +12,13 @@
 #include <semaphore.h>
 
 #include "client/client.h"
-#include "runtime/secret.h"
+#include "security/login.h"
 
 struct engine {
 	struct loop *loop;
 	struct client *client;
-	char *masters; /* comma-separated addresses */
+	char *masters;       /* comma-separated addresses */
+	struct login *login; /* NULL: only the uid, on Unix sockets */
 	/* Engine thread only: */
 	struct list open; /* struct acached_file */
 	struct list idle; /* struct fetch_op of fetch.c, kept for reuse */
@@ -29,15 +30,14 @@ struct engine {
 	struct workpool *thread, *disk;
 	struct task run, stop;
 	struct timer in_use_timer; /* reports open files to workers */
-	uint8_t *key;      /* SECRET_KEY_LEN bytes that no core dump contains */
-	struct task pause; /* during fork() */
+	struct task pause;         /* during fork() */
 	sem_t paused, resume;
 };
 
-/* Call with engine_lock() held.  Does not wait for the cluster.  Returns NULL
- * and sets *err if threads or descriptors have run out, or if the cluster key
- * is needed and cannot be read. */
-struct engine *engine_new(const char *masters, const char *key_file,
+/* Call with engine_lock() held.  Does not wait for the cluster.  Takes `login`,
+ * even on failure.  Returns NULL and sets *err if threads or descriptors have
+ * run out. */
+struct engine *engine_new(const char *masters, struct login *login,
 			  uint64_t wait_ms, struct err *err);
 /* Stops the thread and frees the engine.  Call with engine_lock() held, when no
  * job is running. */

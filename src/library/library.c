@@ -20,11 +20,13 @@
  */
 struct acached {
 	char *masters, *state_dir, *config_file; /* as given, or NULL */
+	char *token, *token_file, *access_key, *secret_key; /* the same */
 	uint64_t wait_ms;
 
 	/* Protected by engine_lock(). */
 	unsigned process; /* engine_process() that the fields below are for */
 	struct list engines;   /* linked by engine->owner_link */
+	struct list inherited; /* the engines of parent processes */
 	char *default_masters; /* NULL until they are located */
 	struct mountpoint_snapshot *mounts;
 };
@@ -117,14 +119,17 @@ void library_mounts_put(struct mountpoint_snapshot *m)
 	engine_unlock();
 }
 
-/* After a fork: drops the parent's engines and mountpoints without freeing them
+/* After a fork: sets the parent's engines and mountpoints aside, unfreed
  * (see engine.c).  Call with engine_lock() held. */
 static void reset_after_fork(struct acached *c)
 {
+	struct list *link;
+
 	if (c->process == engine_process())
 		return;
 	c->process = engine_process();
-	list_init(&c->engines);
+	while ((link = list_pop_front(&c->engines)))
+		list_push_back(&c->inherited, link);
 	c->mounts = NULL;
 }
 
@@ -152,17 +157,41 @@ struct mountpoint_snapshot *library_mounts(struct acached *c)
 /* ---- engines ---- */
 
 /* Call with engine_lock() held. */
-static struct engine *find_engine(const struct acached *c, const char *masters)
+static struct engine *find_engine(const struct list *engines,
+				  const char *masters)
 {
 	struct engine *e;
 	struct list *at;
 
-	for (at = c->engines.next; at != &c->engines; at = at->next) {
+	for (at = engines->next; masters && at != engines; at = at->next) {
 		e = list_entry(at, struct engine, owner_link);
 		if (strcmp(e->masters, masters) == 0)
 			return e;
 	}
 	return NULL;
+}
+
+/* Call with engine_lock() held.  Takes `login`. */
+static int add_engine(struct acached *c, const char *masters,
+		      struct login *login, struct engine **out, struct err *err)
+{
+	*out = engine_new(masters, login, c->wait_ms, err);
+	if (!*out)
+		return err->code;
+	list_push_back(&c->engines, &(*out)->owner_link);
+	return 0;
+}
+
+/* A forked child continues with its parent's certificate.  The token may have
+ * expired by now, and a DataLoader forks anew in every epoch. */
+static struct login *inherit_login(struct acached *c, const char *masters)
+{
+	struct engine *e = find_engine(&c->inherited, masters);
+
+	if (!e)
+		return NULL;
+	list_remove(&e->owner_link);
+	return e->login && e->login->psk ? e->login : NULL;
 }
 
 /* Call with engine_lock() held.  If `masters` is NULL, uses the cluster from
@@ -174,33 +203,32 @@ static int get_engine(struct acached *c, const char *masters,
 		.masters = masters ? masters : c->masters,
 		.state_dir = c->state_dir,
 		.config_file = c->config_file,
+		.secrets = { c->token, c->token_file, c->access_key,
+			     c->secret_key },
 	};
+	const char *known = masters ? masters : c->default_masters;
 	struct found_cluster found;
+	struct login *login;
 	int rv;
 
-	*out = masters              ? find_engine(c, masters)
-	       : c->default_masters ? find_engine(c, c->default_masters)
-				    : NULL;
+	*out = find_engine(&c->engines, known);
 	if (*out)
 		return 0;
-	rv = find_cluster(&hints, &found, err);
+	login = inherit_login(c, known);
+	if (login)
+		return add_engine(c, known, login, out, err);
+	rv = find_login(&hints, &found, &login, err);
 	if (rv == -ENOENT) /* It would suggest that the file is missing. */
-		rv = -ENOTCONN;
-	if (rv)
-		return rv;
-	if (!masters) {
+		rv = found.masters ? -ENOKEY : -ENOTCONN;
+	if (!rv && !masters) {
 		free(c->default_masters);
 		c->default_masters = mem_str(found.masters);
 	}
-	*out = find_engine(c, found.masters);
-	if (!*out) {
-		*out = engine_new(found.masters, found.key_file, c->wait_ms,
-				  err);
-		if (*out)
-			list_push_back(&c->engines, &(*out)->owner_link);
-		else
-			rv = err->code;
-	}
+	*out = rv ? NULL : find_engine(&c->engines, found.masters);
+	if (*out)
+		login_free(login);
+	else if (!rv)
+		rv = add_engine(c, found.masters, login, out, err);
 	found_cluster_close(&found);
 	return rv;
 }
@@ -270,6 +298,13 @@ static char *copy(const char *s)
 	return s && s[0] ? mem_str(s) : NULL;
 }
 
+static void free_secret(char *s)
+{
+	if (s)
+		secret_wipe(s, strlen(s));
+	free(s);
+}
+
 int acached_connect(const struct acached_options *options, size_t size,
 		    struct acached **out)
 {
@@ -287,10 +322,15 @@ int acached_connect(const struct acached_options *options, size_t size,
 	c->masters = copy(o.masters);
 	c->state_dir = copy(o.state_dir);
 	c->config_file = copy(o.config_file);
+	c->token = copy(o.token);
+	c->token_file = copy(o.token_file);
+	c->access_key = copy(o.access_key);
+	c->secret_key = copy(o.secret_key);
 	/* Clamped so that adding it to the current time cannot overflow. */
 	c->wait_ms = o.wait_ms < INT64_MAX ? o.wait_ms : INT64_MAX;
 	c->process = engine_process();
 	list_init(&c->engines);
+	list_init(&c->inherited);
 	*out = c;
 	return 0;
 }
@@ -313,5 +353,9 @@ void acached_disconnect(struct acached *c)
 	free(c->masters);
 	free(c->state_dir);
 	free(c->config_file);
+	free_secret(c->token);
+	free(c->token_file);
+	free(c->access_key);
+	free_secret(c->secret_key);
 	free(c);
 }

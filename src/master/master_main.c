@@ -26,6 +26,7 @@
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
+#include "security/login.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -57,7 +58,6 @@ struct process {
 	char *raft_dir, *members_file, *workers_file;
 	struct checkpoints *checkpoints;
 	struct arena arena;
-	uint8_t key[SECRET_KEY_LEN];
 	char host[256];
 	char *socket;
 	const char *listen[LISTEN_MAX + 1];
@@ -389,7 +389,7 @@ static int restore_backup(struct process *p, struct err *err)
 	const struct restore r = {
 		.file = p->env->restore,
 		.raft_dir = p->raft_dir,
-		.key = p->key,
+		.key = p->env->login->key,
 		.checkpoints = p->checkpoints,
 		.arena_size = p->arena.size,
 	};
@@ -486,10 +486,8 @@ static int choose_cluster(struct process *p, struct err *err)
 
 static int open_disk(struct process *p, struct err *err)
 {
-	int rv = secret_key_load(p->key, p->env->key_file, false, err);
+	int rv = map_arena(p, err);
 
-	if (!rv)
-		rv = map_arena(p, err);
 	if (!rv)
 		rv = checkpoints_open(&p->checkpoints, p->env->dir, err);
 	if (!rv)
@@ -559,7 +557,7 @@ static void start(struct process *p)
 		.workers_file = p->workers_file,
 		.arena = &p->arena,
 		.block_size = c->block_size.bytes,
-		.key = p->key,
+		.key = p->env->login->key,
 		.listen = p->listen,
 		.advertise = (const char *const *)c->master_advertise,
 		.host = p->host,
@@ -603,7 +601,6 @@ static void close_all(struct process *p)
 	close(p->signal_fd);
 	raft_disk_close(p->disk);
 	checkpoints_close(p->checkpoints);
-	secret_wipe(p->key, sizeof(p->key));
 	free(p->socket);
 	free(p->seeds);
 	free(p->raft_dir);

@@ -79,6 +79,12 @@ static int assign(struct config *c, int key, const char *text,
 
 	rv = slots[key].kind->parse(text, d->accepts,
 				    (char *)c + slots[key].offset, &why);
+	if (rv &&
+	    key == CONFIG_AT_cluster_token_file) /* It may be the token. */
+		return err_set(err, rv,
+			       "%s: %s: expected the absolute path of a file "
+			       "that contains the token",
+			       where, d->name);
 	if (rv)
 		return err_set(err, rv, "%s: %s: \"%s\" %s; expected %s", where,
 			       d->name, text, why ? why : "is not valid",
@@ -88,6 +94,12 @@ static int assign(struct config *c, int key, const char *text,
 	c->sources[key].text = mem_str(text);
 	c->sources[key].where = mem_str(where);
 	return 0;
+}
+
+int config_set(struct config *c, int key, const char *text, const char *where,
+	       struct err *err)
+{
+	return assign(c, key, text, where, err);
 }
 
 static bool is_key(const char *name)
@@ -227,7 +239,8 @@ static int conflict(const struct config *c, int key, struct err *err,
 		       config_docs[key].name, why);
 }
 
-/* Addresses that others can reach need a key that others have. */
+/* Addresses that others can reach need a key that others have.  A worker or a
+ * mountpoint may have a token instead. */
 static int check_reach(const struct config *c, struct err *err)
 {
 	const struct {
@@ -241,12 +254,17 @@ static int check_reach(const struct config *c, struct err *err)
 		{ CONFIG_AT_worker_http, c->worker_http, NULL },
 		{ CONFIG_AT_fuse_http, c->fuse_http, NULL },
 	};
+	const char *token = getenv("ACACHED_TOKEN");
+	const bool has_token = c->cluster_token_file[0] || (token && token[0]);
 	bool near = true;
 	size_t i, j;
 
 	if (c->cluster_key_file[0] != '\0')
 		return 0;
 	for (i = 0; i < ARRAY_SIZE(all); i++) {
+		if (has_token && all[i].key != CONFIG_AT_master_listen &&
+		    all[i].key != CONFIG_AT_master_http)
+			continue;
 		if (all[i].one && all[i].one[0] != '\0')
 			near = address_is_loopback(all[i].one);
 		for (j = 0; all[i].list && all[i].list[j] && near; j++)
@@ -256,7 +274,7 @@ static int check_reach(const struct config *c, struct err *err)
 				c, all[i].key, err,
 				"a non-loopback address requires "
 				"cluster.key-file; set it to a key file "
-				"that all hosts share");
+				"that all hosts share, or join with a token");
 	}
 	return 0;
 }

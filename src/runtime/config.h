@@ -97,6 +97,10 @@ void config_set_in_use(const struct config *c);
 /* Whether the listener with that key, such as "api.s3", uses HTTPS. */
 bool config_uses_https(const struct config *c, const char *listener);
 
+/* Sets the key CONFIG_AT_... to `text`, which comes from `where`. */
+int config_set(struct config *c, int key, const char *text, const char *where,
+	       struct err *err) MUST_CHECK;
+
 /* Frees a list and its strings. */
 void config_list_free(config_list list);
 

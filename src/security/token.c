@@ -25,7 +25,7 @@
 #include "base/mem.h"
 
 #define TOKEN_FAMILY "acached"
-#define TOKEN_PREFIX TOKEN_FAMILY "1_"
+#define TOKEN_PREFIX JOIN_TOKEN_PREFIX
 
 enum {
 	PREFIX_LEN = sizeof(TOKEN_PREFIX) - 1,

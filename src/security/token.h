@@ -6,6 +6,7 @@
 
 #include "security/credential.h"
 
+#define JOIN_TOKEN_PREFIX      "acached1_" /* of every token */
 #define JOIN_TOKEN_MASTERS_MAX 1024
 
 /* The name of a pre-shared key is one of these, and then the token's id as 16

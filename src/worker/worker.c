@@ -210,6 +210,7 @@ static void open_cluster(struct worker *w)
 	const struct cluster_options o = {
 		.loop = w->o.loop,
 		.identity = &w->identity,
+		.login = w->o.login,
 		.masters = w->o.masters,
 		.host = w->o.host,
 		.wait_ms = MASTER_MS,

@@ -14,12 +14,14 @@
 #include "store/store.h"
 #include "ufs/ufs.h"
 
+struct login;
 struct worker;
 
 struct worker_options {
 	struct loop *loop;   /* with its transport */
 	struct store *store; /* opened by the caller, on this loop */
 	const struct rpc_identity *identity;
+	struct login *login;          /* see struct cluster_options */
 	const char *const *masters;   /* addresses, NULL-terminated */
 	const char *const *listen;    /* addresses, unix sockets first */
 	const char *const *advertise; /* see rpc_server_addresses() */

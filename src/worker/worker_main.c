@@ -23,6 +23,7 @@
 #include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
+#include "security/login.h"
 #include "worker/persist/flush.h"
 #include "worker/state.h"
 
@@ -71,7 +72,7 @@ struct worker_process {
 	unsigned n_dirs;
 	struct store *store;
 	struct rpc_identity identity;
-	uint8_t key[SECRET_KEY_LEN], uuid[16];
+	uint8_t uuid[16];
 	char host[256];
 	char *socket;
 	const char *listen[LISTEN_MAX + 1];
@@ -513,6 +514,7 @@ static int start(struct worker_process *p, struct err *err)
 		.loop = p->loop,
 		.store = p->store,
 		.identity = &p->identity,
+		.login = p->env->login,
 		.masters = p->env->masters,
 		.listen = p->listen,
 		.advertise =
@@ -529,13 +531,12 @@ static int start(struct worker_process *p, struct err *err)
 		.unheard = on_unheard,
 		.owner = p,
 	};
-	int rv = secret_key_load(p->key, p->env->key_file, false, err);
+	int rv;
 
-	if (rv)
-		return rv;
 	o.spill_dir = p->spill_dir = mem_printf("%s/spills", p->env->dir);
 	p->identity.role = RPC_WORKER;
-	p->identity.key = p->key;
+	p->identity.key = p->env->login->key;
+	p->identity.credential = p->env->login->credential;
 	p->own[0] = p->env->state_dir;
 	gethostname(p->host, sizeof(p->host) - 1);
 	list_addresses(p);
@@ -563,7 +564,6 @@ static void close_all(struct worker_process *p)
 	buffer_pool_stop();
 	watch_free(p->signals);
 	close(p->signal_fd);
-	secret_wipe(p->key, sizeof(p->key));
 }
 
 int worker_main(const struct role_env *env)

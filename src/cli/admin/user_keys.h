@@ -3,11 +3,7 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "wire/users.h"
-
-struct user_keys {
-	char access_key[USER_KEY_MAX + 1], secret[USER_KEY_MAX + 1];
-};
+#include "security/login.h"
 
 /* Fills the zeroed `keys`, or fails with cli->err.  Other lines are ignored, so
  * an AWS profile works.  Messages never quote a line, since it may hold a

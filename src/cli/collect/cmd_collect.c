@@ -104,10 +104,7 @@ static void collect_connect(struct collection *c, const struct config *config)
 				       : mem_printf("%s/cluster.key", dir);
 		cli_need_key(cli);
 	}
-	c->identity = (struct rpc_identity){
-		.role = RPC_CLIENT,
-		.key = cli->has_key ? cli->key : NULL,
-	};
+	c->identity = cli_identity(cli);
 	free(dir);
 }
 

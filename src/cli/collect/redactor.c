@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "runtime/secret.h"
+#include "security/token.h"
 
 #define VALUE_MIN 6
 #define URI_MAX   4096
@@ -225,7 +226,8 @@ static struct span redactor_find_key(struct span word)
 			return word;
 	}
 	len = (size_t)(word.to - word.from);
-	if (len >= 32 && starts_with(word.from, "eyJ"))
+	if (len >= 32 && (starts_with(word.from, "eyJ") ||
+			  starts_with(word.from, JOIN_TOKEN_PREFIX)))
 		return word;
 	return (struct span){ NULL, NULL };
 }

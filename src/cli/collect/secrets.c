@@ -1,7 +1,7 @@
 /*
  * Finds the secrets that `admin collect` must keep out of its archive: the
  * credentials of mounts and users, the key for S3 events, and those in its own
- * environment.  The redactor recognizes a cluster key by its form.
+ * environment.  The redactor recognizes a cluster key or a token by its form.
  */
 
 #include <stdlib.h>

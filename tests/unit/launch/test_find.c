@@ -53,7 +53,9 @@ static int teardown(void **state ATTR_UNUSED)
 
 static int find(const char *masters, const char *state_dir)
 {
-	const struct find_hints hints = { masters, state_dir, f.config };
+	const struct find_hints hints = { .masters = masters,
+					  .state_dir = state_dir,
+					  .config_file = f.config };
 
 	found_cluster_close(&f.found);
 	return find_cluster(&hints, &f.found, &f.err);

@@ -21,6 +21,7 @@
 #include "runtime/log.h"
 #include "runtime/loop_uv.h"
 #include "runtime/secret.h"
+#include "security/login.h"
 
 #define GUARD_MS 30000
 #define FILES    6000
@@ -61,6 +62,11 @@ static void serve(void)
 	env.state_dir = f.root;
 	env.dir = f.dir;
 	env.key_file = f.key_file;
+	if (login_open(&env.login,
+		       &(struct login_options){ .use = LOGIN_FOR_ADMIN,
+						.key_file = f.key_file },
+		       NULL, &err))
+		_exit(1);
 	_exit(master_main(&env));
 }
 

@@ -23,19 +23,29 @@ class Cluster:
     of seconds that a call waits for an unreachable master or worker; it may be
     math.inf.  The connection is opened by the first call.
 
+    Authenticate with a `token`, a `token_file`, or a user's `access_key` and
+    `secret_key`.  Without them, the credential is found as by `acached fs`.  A
+    pickled Cluster contains these arguments.
+
     A Cluster is thread-safe.  A forked child or an unpickled copy opens its own
     connections.  Failures raise OSError with the errno of the cause.
     """
 
     def __init__(self, masters: str | None = None,
                  state_dir: Path | None = None,
-                 config_file: Path | None = None, wait: float = 30) -> None:
+                 config_file: Path | None = None, wait: float = 30,
+                 token: str | None = None, token_file: Path | None = None,
+                 access_key: str | None = None,
+                 secret_key: str | None = None) -> None:
         if not wait > 0:
             raise ValueError("wait must be more than 0 seconds")
-        self._arguments = (masters, state_dir, config_file, wait)
+        self._arguments = (masters, state_dir, config_file, wait, token,
+                           token_file, access_key, secret_key)
         options = COptions(encode(masters or ""), encode(state_dir or ""),
                            encode(config_file or ""),
-                           math.ceil(min(wait * 1000, FOR_EVER_MS)))
+                           math.ceil(min(wait * 1000, FOR_EVER_MS)),
+                           encode(token or ""), encode(token_file or ""),
+                           encode(access_key or ""), encode(secret_key or ""))
         handle = Handle(library().acached_disconnect)
         call(library().acached_connect, c.byref(options), c.sizeof(options),
              c.byref(handle))

@@ -41,7 +41,9 @@ class Stat(NamedTuple):
 
 class COptions(c.Structure):
     _fields_ = [("masters", c.c_char_p), ("state_dir", c.c_char_p),
-                ("config_file", c.c_char_p), ("wait_ms", c.c_uint64)]
+                ("config_file", c.c_char_p), ("wait_ms", c.c_uint64),
+                ("token", c.c_char_p), ("token_file", c.c_char_p),
+                ("access_key", c.c_char_p), ("secret_key", c.c_char_p)]
 
 
 class CStat(c.Structure):

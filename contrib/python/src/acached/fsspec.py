@@ -40,9 +40,12 @@ class AcachedFileSystem(AbstractFileSystem):
 
     def __init__(self, masters: str | None = None,
                  state_dir: Path | None = None, config_file: Path | None = None,
-                 wait: float = 30, **options: Any) -> None:
+                 wait: float = 30, token: str | None = None,
+                 token_file: Path | None = None, access_key: str | None = None,
+                 secret_key: str | None = None, **options: Any) -> None:
         super().__init__(**options)
-        self.cluster = Cluster(masters, state_dir, config_file, wait)
+        self.cluster = Cluster(masters, state_dir, config_file, wait, token,
+                               token_file, access_key, secret_key)
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:

@@ -4,7 +4,7 @@
  * PR_SET_DUMPABLE is not used: it would also hide /proc/PID from the process's
  * own user, and `status`, `stop` and restarts read that directory.
  */
-#include "launch/core_dump.h"
+#include "runtime/core_dump.h"
 
 #include <fcntl.h>
 #include <stdio.h>
