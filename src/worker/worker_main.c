@@ -537,6 +537,8 @@ static int start(struct worker_process *p, struct err *err)
 	p->identity.role = RPC_WORKER;
 	p->identity.key = p->env->login->key;
 	p->identity.credential = p->env->login->credential;
+	p->identity.clear_payloads =
+		strcmp(p->env->config->worker_encrypt_contents, "off") == 0;
 	p->own[0] = p->env->state_dir;
 	gethostname(p->host, sizeof(p->host) - 1);
 	list_addresses(p);
