@@ -282,7 +282,7 @@ static void describe_revoke(struct audited_call *d, const void *request)
 	const struct revoke_request *r = request;
 
 	d->operation = r->identity ? "revoke_identity" : "revoke_token";
-	add_detail(d, "id=%" PRIu64, r->id);
+	add_detail(d, "id=%016" PRIx64, r->id);
 }
 
 static void describe_tls_policy(struct audited_call *d, const void *request)

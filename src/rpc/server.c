@@ -237,6 +237,21 @@ static rpc_handler find_handler(const struct rpc_service *service,
 	return service->handlers[number];
 }
 
+static void call_report_refusal(struct rpc_call *call,
+				const struct rpc_method *method)
+{
+	const struct rpc_service *service = &call->session->server->service;
+	struct err err = { 0 };
+	int rv;
+
+	if (!service->refused)
+		return;
+	rv = method->decode_request(call->request, call->body, call->body_len,
+				    &call->zone, &err);
+	service->refused(service->role, method, call,
+			 rv ? NULL : call->request);
+}
+
 static int on_call(struct rpc_session *s, const struct frame *f,
 		   struct err *err)
 {
@@ -261,6 +276,7 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 	}
 	rv = rpc_method_permit(method, s->conn.peer.principal, err);
 	if (rv) {
+		call_report_refusal(call, method);
 		rpc_fail_err(call, rv, err);
 		return 0;
 	}

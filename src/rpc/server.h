@@ -36,6 +36,10 @@ struct rpc_service {
 	/* May be NULL: this session has ended, after its last call was
 	 * answered; what it held is free. */
 	void (*lost)(void *role, struct rpc_session *s);
+	/* May be NULL.  Sees a call that wire/call_access.h forbids, just
+	 * before it fails.  `req` is NULL if it is malformed. */
+	void (*refused)(void *role, const struct rpc_method *method,
+			struct rpc_call *call, const void *req);
 };
 
 struct rpc_server *rpc_server_new(struct loop *loop,

@@ -85,6 +85,15 @@ static void put_number(struct audit_lines *l, const char *key, uint64_t n)
 	l->len += (size_t)sprintf(l->at + l->len, "%" PRIu64, n);
 }
 
+/* In the form in which commands show the ids of tokens and identities. */
+static void put_id(struct audit_lines *l, const char *key, uint64_t id)
+{
+	if (!id)
+		return;
+	put_key(l, key);
+	l->len += (size_t)sprintf(l->at + l->len, "\"%016" PRIx64 "\"", id);
+}
+
 /* Escapes as the commands' JSON output does, and also escapes characters that
  * are unsafe on a terminal. */
 static void put_escaped(struct audit_lines *l, const char *bytes, size_t n)
@@ -166,10 +175,8 @@ static void put_event(struct audit_lines *l, const struct audit_event *e)
 	put_string(l, "user", e->user);
 	put_string(l, "role", e->role);
 	put_string(l, "identity", e->identity);
-	if (e->identity_id)
-		put_number(l, "identity_id", e->identity_id);
-	if (e->token_id)
-		put_number(l, "token_id", e->token_id);
+	put_id(l, "identity_id", e->identity_id);
+	put_id(l, "token_id", e->token_id);
 	put_string(l, "caller", e->caller);
 	put_claimed(l, e->user ? NULL : e->claimed);
 	put_string(l, "agent", e->agent);
