@@ -132,6 +132,29 @@ static const struct cli_flag metrics_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag tls_flags[] = {
+	{ 'f', "force", NULL,
+	  "with require, cut off connected processes of old releases" },
+	{ 0 },
+};
+
+static const struct cli_flag token_flags[] = {
+	{ 'r', "role", "worker|client",
+	  "worker for a host that caches data, and may access all paths; "
+	  "client for a mountpoint, the library or commands" },
+	{ 'n', "name", "NAME", "name the token in lists and audit logs" },
+	{ 'p', "path", "PATH",
+	  "limit a client to PATH and its descendants; may be repeated" },
+	{ 'R', "read-only", NULL, "let a client only read" },
+	{ 't', "ttl", "TIME",
+	  "admit new hosts only for TIME, such as 30m, 12h or 7d (default: no "
+	  "limit); hosts that have joined stay" },
+	{ 'a', "address", "HOST:PORT,...",
+	  "put these addresses of the masters into the token (default: their "
+	  "advertised addresses)" },
+	{ 0 },
+};
+
 static const struct cli_flag top_flags[] = {
 	{ 'i', "interval", "SECONDS",
 	  "update every SECONDS seconds (default: 2)" },
@@ -233,6 +256,17 @@ const struct cli_command cli_admin_commands[] = {
 	{ "admin", "help", "[COMMAND]",
 	  "list the commands, or show the help of one", NULL, NULL,
 	  cli_no_flags, 0, 1, cmd_help },
+	{ "admin", "identity", "[list|revoke] [ID]",
+	  "list or revoke the hosts that have joined with a token",
+	  "Each worker and mountpoint that joins with a token becomes an "
+	  "identity, whose certificate renews by itself.\n"
+	  "list (the default) lists the identities.\n"
+	  "revoke ends the connections of the identity with that ID or name "
+	  "within 5 seconds, and cannot be undone. A revoked worker leaves the "
+	  "cluster, and the command warns if only that worker has unpersisted "
+	  "data. The token stays valid; revoke it too if the host still has "
+	  "it.",
+	  NULL, cli_no_flags, 0, 2, cmd_identity },
 	{ "admin", "import-alluxio", "FILE [FILE]",
 	  "convert the configuration and the mounts of Alluxio",
 	  "Reads alluxio-site.properties, the saved output of `alluxio fs "
@@ -380,6 +414,32 @@ const struct cli_command cli_admin_commands[] = {
 	  "0 on success or if nothing was running, 1 on failure, 2 on a usage "
 	  "error.",
 	  stop_flags, 0, 1, cmd_stop },
+	{ "admin", "tls", "[status|require|allow-old]",
+	  "show or change whether TLS is required",
+	  "Processes of this release always use TLS between them. Those of "
+	  "releases 0.1.0 and 0.2.0 connect in clear text, with the cluster "
+	  "key, until you require TLS.\n"
+	  "status (the default) shows the setting, and lists the old processes "
+	  "that are connected to the leader.\n"
+	  "require refuses old processes from now on. It fails while one is "
+	  "connected, unless you give --force. It also finalizes an upgrade, "
+	  "so you can no longer roll back to 0.2.0.\n"
+	  "allow-old admits them again. It fails unless all tokens with --path "
+	  "or --read-only are revoked.",
+	  NULL, tls_flags, 0, 1, cmd_tls },
+	{ "admin", "token", "[list|create|revoke] [ID]",
+	  "manage the tokens with which hosts join",
+	  "A token lets a host use the cluster without the cluster key, and "
+	  "only with the token's rights. It contains the masters' addresses.\n"
+	  "list (the default) lists the tokens, without their secrets.\n"
+	  "create prints a new token, which is shown only once. It needs "
+	  "--role. --path and --read-only need `acached admin tls require` "
+	  "first. The first token finalizes an upgrade, so you can no longer "
+	  "roll back to 0.2.0.\n"
+	  "revoke revokes the token with that ID or name, and all identities "
+	  "that have joined with it. Their connections end within 5 seconds. "
+	  "It cannot be undone.",
+	  NULL, token_flags, 0, 2, cmd_token },
 	{ "admin", "top", "", "monitor reads, cache hits and the busiest files",
 	  "Shows read rates by source (local cache, another worker or the "
 	  "storage), the percentage of opens that found the file fully cached, "

@@ -149,6 +149,7 @@ void doctor_cluster(struct cli *cli, struct finding *f)
 	struct cli_health h;
 	const int rv = cli_health_ask(cli, client_report(), on_report, f, &h);
 
+	f->leader_answered = rv == 0;
 	f->health = json_incref(h.health);
 	f->down_level = is_expected_to_run(cli, &h) ? BAD : WARN;
 	cli_health_close(&h);

@@ -25,6 +25,7 @@ static const struct check {
 	{ "cache", doctor_cache },
 	{ "mountpoints", doctor_mountpoints },
 	{ "cluster", doctor_cluster },
+	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },
 	{ "passthrough", doctor_passthrough },
 	{ "api", doctor_api },
@@ -79,13 +80,16 @@ int cmd_doctor(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 {
 	json_t *all = cli->json ? json_array() : NULL;
 	struct finding f;
+	bool has_leader = false;
 	unsigned bad = 0;
 	size_t i;
 
 	cli->wait_ms = WAIT_MS;
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };
-		checks[i].look(cli, &f);
+		if (checks[i].look != doctor_tls || has_leader)
+			checks[i].look(cli, &f);
+		has_leader |= f.leader_answered;
 		bad += show_health(cli, all, &f);
 		json_decref(f.health);
 		if (f.what[0])

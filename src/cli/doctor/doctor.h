@@ -17,6 +17,7 @@ struct finding {
 	 * caller releases, and the level of its being down. */
 	json_t *health;
 	enum level down_level;
+	bool leader_answered;
 };
 
 /* A check that says more than once is to be known by the worst: later words
@@ -50,5 +51,7 @@ void doctor_cluster(struct cli *cli, struct finding *f);
 /* Words reason `i` of the verdict that doctor_cluster() has put into `cluster`.
  * A healthy cluster has one such finding.  Returns false after the last. */
 bool doctor_health(const struct finding *cluster, size_t i, struct finding *f);
+/* Only if the leader has answered doctor_cluster(). */
+void doctor_tls(struct cli *cli, struct finding *f);
 void doctor_api(struct cli *cli, struct finding *f);
 void doctor_storage(struct cli *cli, struct finding *f);

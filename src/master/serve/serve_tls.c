@@ -75,8 +75,8 @@ static void name_list_close(struct name_list *l)
 }
 
 /* Masters and workers have better names than their connections give. */
-ATTR_UNUSED static void old_on_peer(void *owner, const struct rpc_peer *peer,
-				    bool connected)
+static void old_on_peer(void *owner, const struct rpc_peer *peer,
+			bool connected)
 {
 	struct old_processes *old = owner;
 	const char *host = peer->address;
@@ -119,6 +119,8 @@ static void old_find(const struct term *t, struct old_processes *out)
 				      mem_printf("worker %" PRIu32 " on %.200s",
 						 k->id, k->host));
 	}
+	if (m->server)
+		rpc_server_each_old_peer(m->server, old_on_peer, out);
 	name_list_sort_unique(&out->connected);
 	name_list_sort_unique(&out->departed);
 }
