@@ -9,19 +9,22 @@
 
 #include "base/mem.h"
 #include "master/health/worker_names.h"
+#include "master/security/rights.h"
 #include "master/serve/serve.h"
 
 #define UUID_LEN 16
 
-/* Only a holder of the key that says it is a worker. */
 static bool may_register(struct rpc_call *call)
 {
 	const struct rpc_peer *peer = rpc_call_peer(call);
 
-	if (peer->has_key && peer->role == RPC_WORKER)
+	if (peer->role == RPC_WORKER &&
+	    (peer->has_key ||
+	     rpc_call_principal(call)->role == PRINCIPAL_WORKER))
 		return true;
 	rpc_fail(call, -EACCES,
-		 "only workers that hold the cluster key may register");
+		 "only workers that hold the cluster key or a worker's token "
+		 "may register");
 	return false;
 }
 
@@ -51,7 +54,16 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 {
 	struct register_worker_reply reply = { .id = id };
 	struct namespace_totals totals;
+	struct rights rights;
+	struct err err;
 
+	/* The connection of a revoked worker stays open for a moment. */
+	if (rights_of(&rights, journal_namespace(t->o.journal),
+		      rpc_call_principal(call), t->o.wall_ms(t->o.owner),
+		      &err)) {
+		rpc_fail_err(call, err.code, &err);
+		return;
+	}
 	reply.heard = workers_register(&t->workers, id, req);
 	remember_name(t->o.owner, id, req);
 	enroll_note_worker(t, rpc_call_principal(call), id);
