@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "master/access/guard.h"
 #include "master/audit_calls.h"
 #include "master/health/monitor.h"
 #include "master/health/worker_names.h"
@@ -58,6 +59,11 @@ static void dispatch(void *owner, struct rpc_call *call, const void *request,
 }
 
 #define BY_TERM(number, name, req, rep)                                       \
+	static void guarded_##name(void *term, struct rpc_call *call,         \
+				   const void *request)                       \
+	{                                                                     \
+		guard_admit(term, call, number, request, serve_##name);       \
+	}                                                                     \
 	static void answer_##name(void *role, struct rpc_call *call,          \
 				  const void *request)                        \
 	{                                                                     \
@@ -66,7 +72,11 @@ static void dispatch(void *owner, struct rpc_call *call, const void *request,
 		if (m->o.audit && accepts_calls(m))                           \
 			audit_call(m->o.audit, journal_namespace(m->journal), \
 				   number, call, request);                    \
-		leader_lease_admit(&m->lease, call, request, serve_##name);   \
+		leader_lease_admit(                                           \
+			&m->lease, call, request,                             \
+			principal_is_restricted(rpc_call_principal(call))     \
+				? guarded_##name                              \
+				: serve_##name);                              \
 	}
 LEADER_CALLS(BY_TERM)
 #undef BY_TERM
@@ -183,7 +193,7 @@ static void on_applied(void *owner, const struct journal_record *record,
 	if (record->type == JOURNAL_expire && !res->code && res->id)
 		reports_ttl_ended(&m->reports, res->id, loop_now_ms(m->o.loop));
 	ended_log_add(&m->ended, record->stamp.time_ms,
-		      res->code ? NULL : res->ended);
+		      res->code ? NULL : res->ended, res->ended_entry);
 	if (m->journal)
 		trust_publisher_update(&m->trust);
 	if (m->term)
@@ -683,6 +693,7 @@ static void on_journal_closed(void *owner)
 	reports_close(&m->reports);
 	health_monitor_free(m->health);
 	worker_names_free(m->worker_names);
+	guard_peers_free(m->guard_peers);
 	change_log_close(&m->changes);
 	ended_log_close(&m->ended);
 	free(m);

@@ -28,7 +28,7 @@ struct rm_command {
 	size_t n_below;
 };
 
-static int remove_path(const struct rm_command *r, const char *path)
+static int remove_at_once(const struct rm_command *r, const char *path)
 {
 	return cli_call(r->cli,
 			r->cache_only
@@ -38,6 +38,8 @@ static int remove_path(const struct rm_command *r, const char *path)
 							     : REMOVE_FILE),
 			NULL, NULL);
 }
+
+static int remove_content(struct rm_command *r);
 
 /* The result of a stat of the path. */
 struct rm_target {
@@ -103,7 +105,23 @@ static int keep_entry(void *arg, const struct dirent *e)
 	return 0;
 }
 
-/* Empties r->path.  Other mounts below it are reported and left unchanged. */
+/* The master removes no whole tree for a caller whose modes it checks, so that
+ * is done entry by entry. */
+static int remove_path(const struct rm_command *r, const char *path)
+{
+	struct rm_command inner = { .cli = r->cli,
+				    .recursive = true,
+				    .path = path };
+	int rv = remove_at_once(r, path);
+
+	if (rv != -ENOTEMPTY)
+		return rv;
+	rv = remove_content(&inner);
+	return rv ? rv : remove_at_once(r, path);
+}
+
+/* Empties r->path.  Other mounts below it, and entries that the caller may not
+ * remove, are reported and left unchanged. */
 static int remove_content(struct rm_command *r)
 {
 	int rv = list_directory(r->cli, r->path,
@@ -115,7 +133,8 @@ static int remove_content(struct rm_command *r)
 
 	for (i = 0; i < r->n_below; i++) {
 		code = rv < 0 ? 0 : remove_path(r, r->below[i]);
-		if (code == -EBUSY || code == -EROFS) {
+		if (code == -EBUSY || code == -EROFS || code == -EACCES ||
+		    code == -EPERM) {
 			cli_failed_at(r->cli, r->below[i]);
 			rv = CLI_PARTLY;
 		} else if (code && code != -ENOENT) {

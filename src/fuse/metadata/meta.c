@@ -318,23 +318,30 @@ static const struct request_ops statfs_ops = {
 	NULL,
 };
 
-/* On a writable mountpoint, the available space is what a writer can get. */
 static void space_ask(struct request *r)
 {
-	request_call(r, client_space(r->fs->o.client, request_id(r)));
+	request_call(
+		r, client_space(r->fs->o.client, r->node ? request_id(r) : 0));
 }
 
+/* On a writable mountpoint, the available space is what a writer can get. */
 static void space_answer(struct request *r, const void *reply)
 {
-	statfs_reply(r, reply);
+	struct space_reply s = *(const struct space_reply *)reply;
+
+	if (!r->fs->o.writable)
+		s.available = s.capacity;
+	statfs_reply(r, &s);
 }
 
 /* A master of release 0.2.0 lacks the call, and the root may have
  * been removed. */
 static void space_fail(struct request *r, int code)
 {
-	if (code == -EOPNOTSUPP || code == -ENOENT)
+	if (code == -EOPNOTSUPP)
 		request_start(request_new(r->req, &statfs_ops, 0, NULL));
+	else if (code == -ENOENT && r->node)
+		request_start(request_new(r->req, r->ops, 0, NULL));
 	else
 		fs_reply_error(r->req, 0, "statfs", code, &r->call.err);
 }
@@ -353,8 +360,7 @@ void fs_statfs(fuse_req_t req, fuse_ino_t ino)
 	    (!fs->statfs_node || fs->statfs_node == ino) &&
 	    loop_now_ms(fs->loop) - fs->statfs_ms < STATFS_TTL_MS)
 		fuse_reply_statfs(req, fs->statfs);
-	else if (fs->o.writable)
-		request_start(request_new(req, &space_ops, ino, NULL));
-	else /* of no node */
-		request_start(request_new(req, &statfs_ops, 0, NULL));
+	else /* Only the space for writing depends on the node. */
+		request_start(request_new(req, &space_ops,
+					  fs->o.writable ? ino : 0, NULL));
 }

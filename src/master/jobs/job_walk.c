@@ -5,9 +5,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "master/jobs/job_owner.h"
 #include "master/metadata/resolve.h"
 
 #define LOG_MODULE "master"
@@ -39,6 +41,24 @@ static void on_tree(struct tree_walk *t)
 	job_schedule(container_of(t, struct job_walk, tree)->job);
 }
 
+static bool may_enter(struct tree_walk *t, const struct inode_view *dir)
+{
+	const struct job_walk *w = container_of(t, struct job_walk, tree);
+
+	return job_owner_may_read(w->owner, tree(w), dir);
+}
+
+/* A walk that refreshes metadata reads no file, and may not descend. */
+static bool is_forbidden(const struct job_walk *w, const struct inode_view *v,
+			 bool is_root)
+{
+	const bool reads = S_ISDIR(v->mode)
+				   ? is_root || w->tree.recursive
+				   : S_ISREG(v->mode) && !w->tree.refresh;
+
+	return reads && !job_owner_may_read(w->owner, tree(w), v);
+}
+
 void job_walk_open(struct job_walk *w, struct running_job *job,
 		   const struct job_info *info,
 		   const struct job_walk_options *o)
@@ -48,10 +68,12 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 		.tree = { .loader = job->jobs->o.loader,
 			  .refresh = o->refresh,
 			  .recursive = o->recursive,
-			  .go_on = on_tree },
+			  .go_on = on_tree,
+			  .may_enter = may_enter },
 		.path = mem_copy(info->path.ptr, info->path.len),
 		.path_len = info->path.len,
 	};
+	w->owner = job_owner_load(tree(w), job->id);
 	w->n_roots = o->only_path ? 0 : namespace_job_paths(tree(w), job->id);
 	w->has_list = w->n_roots > 0;
 	if (!w->has_list)
@@ -61,15 +83,27 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 
 /* Paths. */
 
+static int check_path(const struct root_op *op)
+{
+	return job_owner_check_path(
+		op->walk->owner, tree(op->walk),
+		(schema_bytes){ op->path, strlen(op->path) });
+}
+
 static void on_resolved(struct resolve *r, int code, const struct err *err)
 {
 	struct root_op *op = container_of(r, struct root_op, resolve);
 	struct job_walk *w = op->walk;
+	int refusal = check_path(op);
 	struct err why;
 
-	if (code) {
+	if (!refusal && !code && is_forbidden(w, &r->at, true))
+		refusal = -EACCES;
+	if (refusal || code) {
+		code = refusal ? refusal : code;
 		err_set(&why, code, "%s%s%s", w->n_roots > 1 ? op->path : "",
-			w->n_roots > 1 ? ": " : "", err->msg);
+			w->n_roots > 1 ? ": " : "",
+			refusal ? err_text(refusal) : err->msg);
 		job_keep_error(w->job, code, why.msg);
 		w->missing++;
 		w->job->left_out++;
@@ -97,8 +131,11 @@ static void resolve_next(struct job_walk *w)
 		assert(w->n_roots == 1);
 	op->path = mem_strn(path.ptr, path.len);
 	w->resolving++;
-	resolve_start(&op->resolve, w->job->jobs->o.loader, path.ptr, path.len,
-		      w->tree.refresh, on_resolved);
+	if (check_path(op))
+		on_resolved(&op->resolve, -EACCES, NULL);
+	else
+		resolve_start(&op->resolve, w->job->jobs->o.loader, path.ptr,
+			      path.len, w->tree.refresh, on_resolved);
 }
 
 /* The walk. */
@@ -144,6 +181,19 @@ static void leave_out_directory(struct job_walk *w, int code)
 			 w->job->id, why);
 }
 
+static void leave_out_forbidden(struct job_walk *w, const struct inode_view *v)
+{
+	char path[ACCESS_PATH_BYTES];
+	struct err why;
+
+	w->job->left_out++;
+	if (w->job->err.code ||
+	    namespace_path(tree(w), v->id, path, sizeof(path)) < 0)
+		return;
+	err_set(&why, -EACCES, "%s: %s", path, err_text(-EACCES));
+	job_keep_error(w->job, -EACCES, why.msg);
+}
+
 /* Starts more lookups.  Returns true when all have finished. */
 static bool find_roots(struct job_walk *w)
 {
@@ -165,6 +215,12 @@ int job_walk_next(struct job_walk *w, struct inode_view *out)
 	}
 	while (w->at_root < w->n_roots) {
 		rv = next_of_root(w, out);
+		if (rv == 1 && is_forbidden(w, out, false)) {
+			/* There may be millions, so let other work run. */
+			leave_out_forbidden(w, out);
+			job_schedule(w->job);
+			return -EAGAIN;
+		}
 		if (rv == 1 || rv == -EAGAIN)
 			return rv;
 		if (rv)
@@ -197,6 +253,7 @@ bool job_walk_close(struct job_walk *w)
 		return false;
 	if (w->tree_open)
 		tree_walk_close(&w->tree);
+	job_owner_free(w->owner);
 	free(w->roots);
 	free(w->path);
 	return true;

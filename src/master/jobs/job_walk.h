@@ -3,7 +3,8 @@
  *
  * The paths are resolved first, several at a time; unknown names are looked up
  * in the storage.  A path that is not found, or a directory that cannot be
- * listed, is counted in the job's `left_out`, and the walk continues.
+ * listed, is counted in the job's `left_out`, and the walk continues.  So is an
+ * entry that the job's owner may not read (job_owner.h).
  */
 #pragma once
 
@@ -12,7 +13,8 @@
 
 struct job_walk {
 	struct running_job *job;
-	struct tree_walk tree; /* of the directory at `at_root` */
+	struct job_owner *owner; /* or NULL */
+	struct tree_walk tree;   /* of the directory at `at_root` */
 	bool tree_open;
 
 	struct job_root *roots; /* the resolved paths, in order */

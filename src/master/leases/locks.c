@@ -18,11 +18,15 @@
 
 #include "base/mem.h"
 #include "core/lock_table.h"
+#include "runtime/secret.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
 enum { RENEW_WAIT_MS = LEASE_MS / 5, LOCK_SESSIONS_MAX = 16384 };
+
+/* This bit is set in the random numbers of sessions, and in no counted one. */
+#define PRIVATE_NUMBER (UINT64_C(1) << 61)
 
 struct lock_session {
 	struct lock_keeper *k;
@@ -363,10 +367,25 @@ static void on_begun(struct journal_req *req,
 	answer_renew(s, false);
 }
 
+static uint64_t session_choose_id(struct lock_keeper *k,
+				  const struct rpc_call *call)
+{
+	uint64_t random;
+
+	if (!principal_is_restricted(rpc_call_principal(call)))
+		return lock_session_number(++k->last_number);
+	secret_random(&random, sizeof(random));
+	return lock_session_number(PRIVATE_NUMBER | random % PRIVATE_NUMBER);
+}
+
+uint64_t lock_session_if_private(uint64_t session)
+{
+	return !session || session >> 1 & PRIVATE_NUMBER ? session : 1;
+}
+
 static void session_begin(struct lock_keeper *k, struct rpc_call *call)
 {
-	struct lock_session *s =
-		session_new(k, lock_session_number(++k->last_number));
+	struct lock_session *s = session_new(k, session_choose_id(k, call));
 	struct journal_record r = {
 		.type = JOURNAL_session,
 		.session = { s->id, false },

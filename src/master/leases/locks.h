@@ -41,6 +41,11 @@ void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
 void lock_keeper_test(struct lock_keeper *k, struct rpc_call *call,
 		      const struct test_lock_request *req);
 
+/* The sessions of restricted callers have random ids, so that nobody can name
+ * another's.  Returns `session` if it is 0 or such an id, and otherwise an id
+ * that no session has. */
+uint64_t lock_session_if_private(uint64_t session);
+
 /* Whether the session is alive.  If so, a command that is submitted now is
  * applied before any other session can get its locks. */
 bool lock_keeper_has(const struct lock_keeper *k, uint64_t session);

@@ -11,6 +11,9 @@
  * its own clock.  Its session then ends, which counts as acknowledging
  * everything.  A broken connection does not end a session, since the client may
  * still use its cache.
+ *
+ * A restricted client is not trusted to acknowledge.  If it does not within
+ * ACKNOWLEDGE_MS, its renewals are refused, so that its session ends.
  */
 #include "master/leases/sessions.h"
 
@@ -19,12 +22,14 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "master/leases/scoped_changes.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
 enum {
 	RENEW_WAIT_MS = LEASE_MS / 5,
+	ACKNOWLEDGE_MS = LEASE_MS,
 	REPLY_CHANGES =
 		4096, /* beyond this, the client invalidates everything */
 };
@@ -54,6 +59,10 @@ struct client_session {
 	 * it; before that, it was meant for the earlier leader. */
 	bool inherited, asked_for_held;
 	struct lease_set held;
+
+	struct scoped_changes *scoped; /* NULL if its client has no scope */
+	/* A restricted client must acknowledge position `due` by `due_ms`. */
+	uint64_t due, due_ms;
 };
 
 struct held_answer {
@@ -215,6 +224,9 @@ static void on_reply_due(struct timer *timer)
 		reply.changes.n =
 			change_log_since(o->log, s->heard, s->id, leases_of(s),
 					 changes, REPLY_CHANGES, &reply.all);
+	if (s->scoped)
+		scoped_changes_filter(s->scoped, journal_namespace(o->journal),
+				      s->heard, changes, &reply);
 	s->asked_for_held = true;
 	s->renew = NULL;
 	rpc_reply(call, &reply);
@@ -269,6 +281,23 @@ static void exempt_author(struct sessions *t, uint64_t author)
 	plan_reply(s);
 }
 
+static bool concerns_scoped(struct client_session *s,
+			    const struct namespace_result *res)
+{
+	const struct sessions_options *o = &s->t->o;
+	bool concerns = res->changed_all;
+	struct change c;
+
+	for (size_t i = 0; i < res->n_changes; i++) {
+		c = res->changes[i];
+		c.position = o->log->position;
+		concerns |= scoped_changes_note(s->scoped,
+						journal_namespace(o->journal),
+						leases_of(s), &c);
+	}
+	return concerns;
+}
+
 void sessions_applied(struct sessions *t, const struct namespace_result *res)
 {
 	struct client_session *s;
@@ -280,8 +309,9 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 		return;
 	for (l = t->all.next; l != &t->all; l = l->next) {
 		s = list_entry(l, struct client_session, link);
-		concerns = res->changed_all;
-		for (i = 0; !concerns && i < res->n_changes; i++)
+		concerns =
+			s->scoped ? concerns_scoped(s, res) : res->changed_all;
+		for (i = 0; !s->scoped && !concerns && i < res->n_changes; i++)
 			concerns =
 				change_concerns(&res->changes[i], leases_of(s));
 		if (concerns && !s->beginning)
@@ -295,6 +325,9 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
 
 	if (!s || s->beginning || t->stopped)
 		return 0;
+	if (s->scoped && !lease_set_has(&s->held, key))
+		scoped_changes_leased(s->scoped,
+				      journal_namespace(t->o.journal));
 	lease_set_add(&s->held, key);
 	return t->o.log->position;
 }
@@ -341,6 +374,12 @@ static struct client_session *session_new(struct sessions *t, uint64_t id)
 	return s;
 }
 
+static void session_free(struct client_session *s)
+{
+	scoped_changes_free(s->scoped);
+	free(s);
+}
+
 static void session_unlink(struct client_session *s, int code)
 {
 	fail_renew(s, code);
@@ -359,7 +398,7 @@ static void on_ended(struct journal_req *req,
 		container_of(req, struct client_session, record);
 
 	s->t->records--;
-	free(s);
+	session_free(s);
 }
 
 static void on_expired(struct timer *timer)
@@ -401,7 +440,7 @@ static void on_begun(struct journal_req *req,
 	s->beginning = false;
 	if (res->code) {
 		session_unlink(s, res->code);
-		free(s);
+		session_free(s);
 		return;
 	}
 	s->begun = s->t->o.log->position;
@@ -443,17 +482,49 @@ static void take_renewal(struct client_session *s,
 	s->inherited = false;
 }
 
+/* Returns false if the renewal must be refused. */
+static bool take_restricted(struct client_session *s, const struct principal *p,
+			    const struct renew_request *req)
+{
+	const struct sessions_options *o = &s->t->o;
+	const uint64_t now_ms = loop_now_ms(o->loop);
+
+	if (p->paths.n && !s->scoped)
+		s->scoped = scoped_changes_new(journal_namespace(o->journal),
+					       p->paths, o->log->position);
+	if (s->scoped)
+		scoped_changes_heard(s->scoped, req->heard);
+	if (list_empty(&s->behind)) {
+		s->due = 0;
+	} else if (s->done >= s->due) {
+		s->due = s->owed;
+		s->due_ms = now_ms + ACKNOWLEDGE_MS;
+	}
+	return !s->due || now_ms < s->due_ms;
+}
+
+/* A restricted client must not keep its session by leaving again and again. */
+static bool postpones_expiry(const struct client_session *s,
+			     const struct principal *p,
+			     const struct renew_request *req)
+{
+	return principal_is_restricted(p) &&
+	       loop_now_ms(s->t->o.loop) + req->leave_ms > s->expiry.at_ms;
+}
+
 void sessions_renew(struct sessions *t, struct rpc_call *call,
 		    const struct renew_request *req)
 {
 	const uint64_t connection = rpc_session_number(rpc_call_session(call));
+	const struct principal *caller = rpc_call_principal(call);
 	struct client_session *s = map_get(&t->by_id, req->session);
 
 	if (req->leave_ms) {
 		/* A successor of the fuse process may have taken the session
 		 * over. */
 		if (s && s->connection == connection &&
-		    req->leave_ms < LEASE_MS)
+		    req->leave_ms < LEASE_MS &&
+		    !postpones_expiry(s, caller, req))
 			expire_in(s, req->leave_ms);
 		rpc_reply(call, &(struct renew_reply){ 0 });
 		return;
@@ -475,6 +546,11 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 	s->reply_by_ms = loop_now_ms(t->o.loop) + RENEW_WAIT_MS;
 	s->connection = connection;
 	take_renewal(s, req);
+	if (principal_is_restricted(caller) &&
+	    !take_restricted(s, caller, req)) {
+		fail_renew(s, -EAGAIN);
+		return;
+	}
 	expire_in(s, LEASE_MS);
 	plan_reply(s);
 }
@@ -530,6 +606,6 @@ void sessions_close(struct sessions *t)
 	struct list *l;
 
 	while ((l = list_pop_front(&t->all)))
-		free(list_entry(l, struct client_session, link));
+		session_free(list_entry(l, struct client_session, link));
 	map_close(&t->by_id);
 }

@@ -90,6 +90,11 @@ static bool must_list(const struct tree_walk *w, const struct inode_view *v)
 	return v->mount && (w->refresh || !v->complete_ms);
 }
 
+static bool may_enter(struct tree_walk *w, const struct inode_view *v)
+{
+	return S_ISDIR(v->mode) && (!w->may_enter || w->may_enter(w, v));
+}
+
 static unsigned most_listings(const struct tree_walk *w)
 {
 	return w->ahead ? w->ahead : TREE_WALK_AHEAD;
@@ -118,7 +123,7 @@ static void look_ahead(struct tree_walk *w)
 		}
 		level->ahead = v.id;
 		level->looked++;
-		if (S_ISDIR(v.mode) && must_list(w, &v) &&
+		if (may_enter(w, &v) && must_list(w, &v) &&
 		    !map_get(&w->listings, v.id))
 			begin_listing(w, v.id);
 	}
@@ -186,7 +191,7 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 		}
 		top->after = out->id;
 		top->walked++;
-		if (S_ISDIR(out->mode) && w->recursive &&
+		if (w->recursive && may_enter(w, out) &&
 		    (!w->known_of || out->mount == w->known_of)) {
 			look_ahead(w);
 			push(w, out->id);

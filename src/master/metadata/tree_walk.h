@@ -26,6 +26,9 @@ struct tree_walk {
 	 * ended. */
 	void (*go_on)(struct tree_walk *w);
 
+	/* Whether to go into a directory below the first.  NULL: always. */
+	bool (*may_enter)(struct tree_walk *w, const struct inode_view *dir);
+
 	struct loader_found found; /* by all listings that have ended */
 
 	/* private */

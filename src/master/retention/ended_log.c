@@ -42,11 +42,13 @@ static void forget_oldest(struct ended_log *log)
 
 	log->n--;
 	free(note->info);
+	free(note->entry);
 	free(note);
 }
 
 void ended_log_add(struct ended_log *log, uint64_t time_ms,
-		   const struct file_info *ended)
+		   const struct file_info *ended,
+		   const struct former_entry *entry)
 {
 	struct ended_note *note;
 
@@ -54,6 +56,7 @@ void ended_log_add(struct ended_log *log, uint64_t time_ms,
 		note = mem_alloc(sizeof(*note));
 		note->time_ms = time_ms;
 		note->info = file_info_copy(ended);
+		note->entry = former_entry_copy(entry);
 		list_push_back(&log->all, &note->link);
 		log->n++;
 	}

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "wire/messages.h"
+#include "core/namespace/former.h"
 
 #define ENDED_LOG_MS  60000
 #define ENDED_LOG_MAX 65536
@@ -23,6 +23,7 @@ struct ended_note {
 	struct list link;
 	uint64_t time_ms; /* by the journal's clock */
 	struct file_info *info;
+	struct former_entry *entry;
 };
 
 void ended_log_init(struct ended_log *log);
@@ -30,7 +31,8 @@ void ended_log_close(struct ended_log *log);
 /* Call for each applied record, also to expire old notes.  `ended` may be NULL.
  */
 void ended_log_add(struct ended_log *log, uint64_t time_ms,
-		   const struct file_info *ended);
+		   const struct file_info *ended,
+		   const struct former_entry *entry);
 
 /* Returns a deep copy in one allocation. */
 struct file_info *file_info_copy(const struct file_info *info);

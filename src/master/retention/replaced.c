@@ -40,6 +40,7 @@ enum readers { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
 struct old_version {
 	struct list link;
 	struct file_info *info;
+	struct former_entry *entry;
 	uint64_t ended_ms;
 	uint64_t position; /* of its replacement, in the change log */
 	uint64_t named_ms; /* when it was last known to be open, or ended_ms */
@@ -149,6 +150,13 @@ const struct file_info *replaced_get(const struct replaced *r, uint64_t id)
 	return v ? v->info : NULL;
 }
 
+const struct former_entry *replaced_entry(const struct replaced *r, uint64_t id)
+{
+	const struct old_version *v = map_get(&r->by_id, id);
+
+	return v ? v->entry : NULL;
+}
+
 static void version_forget(struct replaced *r, struct old_version *v)
 {
 	const struct staged *staged = &v->info->staged;
@@ -163,6 +171,7 @@ static void version_forget(struct replaced *r, struct old_version *v)
 	list_remove(&v->link);
 	map_remove(&r->by_id, v->info->id);
 	free(v->info);
+	free(v->entry);
 	free(v);
 }
 
@@ -399,7 +408,8 @@ static void on_round(struct timer *t)
 
 /* ---- entry points and lifecycle ---- */
 
-void replaced_add(struct replaced *r, const struct file_info *ended)
+void replaced_add(struct replaced *r, const struct file_info *ended,
+		  const struct former_entry *entry)
 {
 	struct old_version *v;
 
@@ -411,6 +421,7 @@ void replaced_add(struct replaced *r, const struct file_info *ended)
 	}
 	v = mem_alloc(sizeof(*v));
 	v->info = file_info_copy(ended);
+	v->entry = former_entry_copy(entry);
 	v->info->rules =
 		(struct rules){ 0 }; /* no quota may prevent its load */
 	v->ended_ms = v->named_ms = now_ms(r);
@@ -437,13 +448,15 @@ void replaced_resume(struct replaced *r, const struct ended_log *log)
 	for (l = log->all.next; l != &log->all; l = l->next) {
 		note = list_entry(l, struct ended_note, link);
 		if (note->time_ms + ENDED_LOG_MS > o->wall_ms(o->owner))
-			replaced_add(r, note->info);
+			replaced_add(r, note->info, note->entry);
 	}
 }
 
 void replaced_add_tree(struct replaced *r, uint64_t root)
 {
 	const struct namespace *ns = tree(r);
+	char path[FORMER_PATH_BYTES];
+	struct former_entry entry;
 	struct file_strings strings;
 	struct subtree walk = { 0 };
 	struct file_info info;
@@ -451,10 +464,13 @@ void replaced_add_tree(struct replaced *r, uint64_t root)
 	unsigned i;
 
 	subtree_start(&walk, root);
-	for (i = 0; i < REPLACED_TREE_MAX && subtree_next(&walk, ns, &v); i++)
-		if (S_ISREG(v.mode) && v.length &&
-		    !namespace_locate(ns, &v, &info, &strings))
-			replaced_add(r, &info);
+	for (i = 0; i < REPLACED_TREE_MAX && subtree_next(&walk, ns, &v); i++) {
+		if (!S_ISREG(v.mode) || !v.length ||
+		    namespace_locate(ns, &v, &info, &strings))
+			continue;
+		entry = former_entry_of(ns, &v, path);
+		replaced_add(r, &info, &entry);
+	}
 	subtree_end(&walk);
 }
 

@@ -71,7 +71,8 @@ bool replaced_idle(const struct replaced *r);
 void replaced_close(struct replaced *r);
 
 /* Call when a version has just been replaced. */
-void replaced_add(struct replaced *r, const struct file_info *ended);
+void replaced_add(struct replaced *r, const struct file_info *ended,
+		  const struct former_entry *entry);
 /* Adds the versions that were replaced before this master became leader. */
 void replaced_resume(struct replaced *r, const struct ended_log *log);
 /* Call before a recursive removal, whose record does not list the files. */
@@ -85,6 +86,9 @@ void replaced_crowded(struct replaced *r);
 /* Returns the version's location, valid for this loop iteration; NULL if it is
  * not remembered. */
 const struct file_info *replaced_get(const struct replaced *r, uint64_t id);
+/* Likewise for the entry that it belonged to. */
+const struct former_entry *replaced_entry(const struct replaced *r,
+					  uint64_t id);
 /* Whether this draft holds a remembered version. */
 bool replaced_is_in(const struct replaced *r, uint64_t draft);
 /* Whether a persist operation must be held.  `hurried`: a client waits for it.

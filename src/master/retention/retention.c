@@ -192,7 +192,7 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 	k->seen = now;
 
 	if (res->ended)
-		replaced_add(&k->replaced, res->ended);
+		replaced_add(&k->replaced, res->ended, res->ended_entry);
 	if (removes_a_tree(record, res))
 		reclaimable_notify_all(&k->reclaimable);
 	/* With the other write types, the writer waits for the storage. */

@@ -7,6 +7,10 @@
  * command is applied, the reply is delayed until the other affected mountpoints
  * have invalidated their caches.  A command that fails with -EAGAIN, because
  * too many renames are waiting to be persisted, is retried.
+ *
+ * The command of a restricted caller is authorized twice: its paths before the
+ * precheck, and everything before it is submitted.  It also fails with -EAGAIN
+ * if its paths have changed since (core/namespace/expected.h).
  */
 
 #include <errno.h>
@@ -14,6 +18,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/access_change.h"
 #include "core/namespace/conflicts.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist_ops.h"
@@ -35,9 +40,11 @@ struct entry_op {
 	struct term *term;
 	struct rpc_call *call;
 	uint64_t session, arrived_ms;
-	bool takes_turns;             /* see leases/commit_turns.h */
-	uint64_t persist_ops_ended;   /* their total when the call arrived */
-	struct journal_record record; /* points into the request */
+	bool takes_turns;                /* see leases/commit_turns.h */
+	uint64_t persist_ops_ended;      /* their total when the call arrived */
+	struct journal_record record;    /* points into the request */
+	bool restricted;                 /* the caller is */
+	uint64_t expected[EXPECTED_MAX]; /* of the record's stamp */
 	struct precheck precheck;
 	struct journal_req journal;
 	struct timer again;
@@ -244,6 +251,20 @@ static void on_retry(struct timer *timer)
 	run_precheck(container_of(timer, struct entry_op, again));
 }
 
+/* `text` may be empty. */
+static void fail_change(struct entry_op *op, int code, const char *text)
+{
+	const struct journal_record *r = &op->record;
+
+	if (code == -ESTALE && r->type == JOURNAL_commit)
+		fail_stale(op->term, op->call, r->commit.ino);
+	else if (code == -ESTALE && r->type == JOURNAL_set_attr)
+		fail_stale(op->term, op->call, r->set_attr.at.dir);
+	else
+		rpc_fail(op->call, code, "%s",
+			 *text ? text : refusal_text(op, code));
+}
+
 static void on_changed(struct journal_req *journal,
 		       const struct namespace_result *res)
 {
@@ -261,14 +282,8 @@ static void on_changed(struct journal_req *journal,
 		   loop_now_ms(t->o.loop) - op->arrived_ms < RETRY_LIMIT_MS) {
 		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
-	} else if (res->code == -ESTALE && op->record.type == JOURNAL_commit) {
-		fail_stale(t, op->call, op->record.commit.ino);
-	} else if (res->code == -ESTALE &&
-		   op->record.type == JOURNAL_set_attr) {
-		fail_stale(t, op->call, op->record.set_attr.at.dir);
 	} else if (res->code) {
-		rpc_fail(op->call, res->code, "%s",
-			 refusal_text(op, res->code));
+		fail_change(op, res->code, "");
 	} else {
 		succeed(op, res);
 	}
@@ -313,6 +328,46 @@ static void on_committed(struct journal_req *req,
 	on_changed(req, res);
 }
 
+/* If the command has been applied before, fetches its result from the journal.
+ * That is not authorized again, so it must not be applied if the result is
+ * forgotten meanwhile. */
+static bool submit_if_repeated(struct entry_op *op)
+{
+	struct journal_stamp *stamp = &op->record.stamp;
+
+	if (!namespace_has_applied(tree(op->term), stamp->client,
+				   stamp->sequence))
+		return false;
+	if (op->restricted)
+		stamp->expected = expected_never();
+	journal_submit(op->term->o.journal, &op->record, &op->journal,
+		       on_changed);
+	return true;
+}
+
+/* Returns false if it has failed the call and freed `op`. */
+static bool authorize(struct entry_op *op, bool paths_only)
+{
+	const struct namespace *ns = tree(op->term);
+	struct access_caller caller;
+	struct err err;
+	int rv;
+
+	err.msg[0] = '\0';
+	rv = access_caller_init(&caller, ns, rpc_call_principal(op->call),
+				&err);
+	if (!rv && paths_only)
+		rv = access_check_paths(ns, &caller, &op->record, &err);
+	else if (!rv)
+		rv = access_check_change(ns, &caller, &op->record, op->expected,
+					 &err);
+	if (!rv)
+		return true;
+	fail_change(op, rv, err.msg);
+	free(op);
+	return false;
+}
+
 static void on_precheck(struct precheck *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, precheck);
@@ -320,6 +375,9 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 	struct term *t = op->term;
 	struct inode_view v;
 
+	if (op->restricted &&
+	    (submit_if_repeated(op) || !authorize(op, code != 0)))
+		return;
 	if (code) {
 		rpc_fail_err(op->call, code, err);
 		free(op);
@@ -360,13 +418,7 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 
 static void run_precheck(struct entry_op *op)
 {
-	const struct journal_stamp *stamp = &op->record.stamp;
-
-	if (namespace_has_applied(tree(op->term), stamp->client,
-				  stamp->sequence))
-		journal_submit(op->term->o.journal, &op->record, &op->journal,
-			       on_changed);
-	else
+	if (!submit_if_repeated(op) && (!op->restricted || authorize(op, true)))
 		precheck_start(&op->precheck, &op->term->loader, &op->record,
 			       on_precheck);
 }
@@ -401,6 +453,7 @@ static void start_change(struct term *t, struct rpc_call *call,
 	op->call = call;
 	op->session = session;
 	op->takes_turns = takes_turns;
+	op->restricted = principal_is_restricted(rpc_call_principal(call));
 	op->arrived_ms = loop_now_ms(t->o.loop);
 	op->persist_ops_ended = persist_ops_totals(tree(t)).ended;
 	op->record = *record;

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/rules.h"
+#include "master/jobs/job_owner.h"
 #include "master/serve/serve.h"
 #include "master/workers/drop.h"
 
@@ -43,6 +44,7 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	const struct submit_job_request *req = request;
 	struct journal_record r = { .type = JOURNAL_job };
 	struct term *t = role;
+	msgpack_sbuffer owner = { 0 };
 	struct submit_op *op;
 	struct err err;
 
@@ -63,7 +65,10 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	r.job.paths = req->paths;
 	r.job.verify = req->verify;
 	r.job.load = req->load;
+	job_owner_encode(rpc_call_principal(call), &owner);
+	r.job.owner = (schema_bytes){ owner.data, owner.size };
 	journal_submit(t->o.journal, &r, &op->journal, on_submitted);
+	msgpack_sbuffer_destroy(&owner);
 }
 
 void serve_jobs(void *role, struct rpc_call *call, const void *request)

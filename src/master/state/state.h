@@ -40,6 +40,7 @@ struct master {
 	struct reports reports; /* of the workers */
 	struct worker_names *worker_names;
 	struct health_monitor *health;
+	struct guard_peers *guard_peers; /* of master/access; or NULL */
 	struct change_log changes;
 	struct ended_log ended;
 	struct command_times times;

@@ -230,6 +230,7 @@ static void answer(struct cluster_call *call, struct fake *f)
 		file.file.path.len = 5;
 		call->done(call, f->id == FAKE_SUB ? -EISDIR : 0, &file);
 		break;
+	case MASTER_CALL_space:
 	case MASTER_CALL_renew: /* as a master of 0.1.0 */
 		call->done(call, -EOPNOTSUPP, NULL);
 		break;

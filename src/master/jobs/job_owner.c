@@ -1,0 +1,106 @@
+/* Stores the principal that owns a job, and checks its access (job_owner.h). */
+#include "master/jobs/job_owner.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+
+SCHEMA_MESSAGE(principal)
+SCHEMA_MESSAGE_DEFINE(principal)
+
+struct job_owner {
+	struct principal principal; /* points into the other two */
+	msgpack_zone zone;
+	bool is_valid; /* if not, it may access nothing */
+	char bytes[];
+};
+
+void job_owner_encode(const struct principal *p, msgpack_sbuffer *out)
+{
+	msgpack_packer packer;
+
+	msgpack_packer_init(&packer, out, msgpack_sbuffer_write);
+	if (principal_is_restricted(p))
+		principal_encode(p, &packer);
+}
+
+struct job_owner *job_owner_load(const struct namespace *ns, uint64_t job)
+{
+	const schema_bytes stored = namespace_job_owner(ns, job);
+	struct job_owner *o;
+
+	if (!stored.len)
+		return NULL;
+	o = mem_alloc(sizeof(*o) + stored.len);
+	memcpy(o->bytes, stored.ptr, stored.len);
+	if (!msgpack_zone_init(&o->zone, 1024))
+		abort();
+	o->is_valid = principal_decode(&o->principal, o->bytes, stored.len,
+				       &o->zone, NULL) == 0;
+	return o;
+}
+
+void job_owner_free(struct job_owner *o)
+{
+	if (o)
+		msgpack_zone_destroy(&o->zone);
+	free(o);
+}
+
+static bool job_owner_same(const struct principal *a, const struct principal *b)
+{
+	if (a->role != b->role || !scope_equal(a->paths, b->paths))
+		return false;
+	if (a->role == PRINCIPAL_USER)
+		return schema_str_same(&a->name, &b->name) && a->uid == b->uid;
+	return a->token == b->token && a->has_uid == b->has_uid &&
+	       a->uid == b->uid;
+}
+
+bool job_owner_is(const struct namespace *ns, uint64_t job,
+		  const struct principal *p)
+{
+	struct job_owner *o = job_owner_load(ns, job);
+	const bool same = o && o->is_valid && job_owner_same(&o->principal, p);
+
+	job_owner_free(o);
+	return same;
+}
+
+static bool job_owner_caller(const struct job_owner *o,
+			     const struct namespace *ns,
+			     struct access_caller *out)
+{
+	return o->is_valid && !access_caller_init(out, ns, &o->principal, NULL);
+}
+
+int job_owner_check_path(const struct job_owner *o, const struct namespace *ns,
+			 schema_bytes path)
+{
+	struct access_caller caller;
+	struct access_place place;
+	int rv;
+
+	if (!o)
+		return 0;
+	if (!job_owner_caller(o, ns, &caller))
+		return -EACCES;
+	rv = access_follow(ns, &caller,
+			   &(struct path_at){ NAMESPACE_ROOT, path }, &place);
+	return !rv && !scope_is_inside(place.scope) ? -EACCES : rv;
+}
+
+bool job_owner_may_read(const struct job_owner *o, const struct namespace *ns,
+			const struct inode_view *v)
+{
+	struct access_caller caller;
+
+	return !o ||
+	       (job_owner_caller(o, ns, &caller) &&
+		access_permits(ns, &caller, v,
+			       S_ISDIR(v->mode) ? ACCESS_READ | ACCESS_SEARCH
+						: ACCESS_READ));
+}
