@@ -81,6 +81,18 @@ static void dispatch(void *owner, struct rpc_call *call, const void *request,
 LEADER_CALLS(BY_TERM)
 #undef BY_TERM
 
+static void on_call_refused(void *role, const struct rpc_method *method,
+			    struct rpc_call *call, const void *request)
+{
+	struct master *m = role;
+
+	if (m->o.audit)
+		audit_refusal(m->o.audit,
+			      accepts_calls(m) ? journal_namespace(m->journal)
+					       : NULL,
+			      method, call, request);
+}
+
 static const rpc_handler handlers[] = {
 #define LEADERS(number, name, req, rep) [number] = answer_##name,
 	LEADER_CALLS(LEADERS)
@@ -501,6 +513,7 @@ static void open_server(struct master *m)
 		.handlers = handlers,
 		.n_methods = ARRAY_SIZE(handlers),
 		.role = m,
+		.refused = on_call_refused,
 	};
 
 	m->server = rpc_server_new(m->o.loop, &service, &m->identity);
