@@ -436,6 +436,19 @@ struct client_operation client_subjects(bool identities, uint64_t after);
 struct client_operation client_revoke(bool identity, uint64_t id);
 struct client_operation client_tls_policy(enum tls_action action, bool force);
 
+/* The rotation of the cluster key and the CA; see wire/keys.h. */
+
+struct client_keys {
+	enum key_step step;
+	uint64_t newest;
+	bool perform, force;
+};
+
+/* struct keys_reply. */
+struct client_operation client_keys(const struct client_keys *what);
+/* For client_run_at() with any master: struct master_keys_reply. */
+struct client_operation client_master_keys(void);
+
 /*
  * Data locality for gateways; see wire/gateways.h.
  */
@@ -624,6 +637,8 @@ struct client_operation {
 		struct unmount_request unmount;
 		struct test_lock_request test_lock;
 		struct tls_policy_request tls_policy;
+		struct keys_request keys;
+		struct master_keys_request master_keys;
 		struct token_request token;
 		struct update_mount_request update_mount;
 		struct usage_request usage;

@@ -81,6 +81,24 @@ struct client_operation client_revoke(bool identity, uint64_t id)
 	};
 }
 
+struct client_operation client_keys(const struct client_keys *what)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(keys),
+		.request.keys = { .step = what->step,
+				  .newest = what->newest,
+				  .perform = what->perform,
+				  .force = what->force },
+	};
+}
+
+struct client_operation client_master_keys(void)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(master_keys),
+	};
+}
+
 struct client_operation client_tls_policy(enum tls_action action, bool force)
 {
 	return (struct client_operation){

@@ -124,6 +124,7 @@ libmaster_a_SOURCES += %D%/retention/repairs.c %D%/retention/repairs.h
 libmaster_a_SOURCES += %D%/retention/replaced.c %D%/retention/replaced.h
 libmaster_a_SOURCES += %D%/retention/retention.c %D%/retention/retention.h
 
+libmaster_a_SOURCES += %D%/security/key_reports.c %D%/security/key_reports.h
 libmaster_a_SOURCES += %D%/security/psk.c %D%/security/psk.h
 libmaster_a_SOURCES += %D%/security/rights.c %D%/security/rights.h
 libmaster_a_SOURCES += %D%/security/trust.c %D%/security/trust.h
@@ -140,6 +141,7 @@ libmaster_a_SOURCES += %D%/serve/serve_file.c
 libmaster_a_SOURCES += %D%/serve/serve_fsck.c
 libmaster_a_SOURCES += %D%/serve/serve_gateway.c
 libmaster_a_SOURCES += %D%/serve/serve_job.c
+libmaster_a_SOURCES += %D%/serve/serve_keys.c
 libmaster_a_SOURCES += %D%/serve/serve_lock.c
 libmaster_a_SOURCES += %D%/serve/serve_meta.c
 libmaster_a_SOURCES += %D%/serve/serve_mount.c

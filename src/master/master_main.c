@@ -16,6 +16,7 @@
 #include "launch/role.h"
 #include "master/events/events.h"
 #include "master/journal/arena.h"
+#include "master/journal/backup.h"
 #include "master/journal/raft_disk.h"
 #include "master/journal/restore.h"
 #include "master/master.h"
@@ -47,6 +48,7 @@
 /* Before that: the time for pending persist operations to finish. */
 #define FINISH_MS      500
 #define FINISH_POLL_MS 2
+#define RELOAD_MS      1000 /* between reads of the key files */
 
 struct process {
 	const struct role_env *env;
@@ -54,6 +56,9 @@ struct process {
 	struct workpool *ufs_thread; /* runs ufs_loop */
 	struct workpool *ufs_pool, *checkpoint_pool, *arena_pool;
 	struct task ufs_task, ufs_stop;
+	struct workpool *key_pool; /* reads the key files */
+	struct task reload;
+	struct timer reload_timer;
 	struct raft_disk *disk;
 	char *raft_dir, *members_file, *workers_file;
 	struct checkpoints *checkpoints;
@@ -363,6 +368,8 @@ static int open_loops(struct process *p, struct err *err)
 	if (!rv)
 		rv = workpool_new(&p->arena_pool, "arena", 1);
 	if (!rv)
+		rv = workpool_new(&p->key_pool, "keys", 1);
+	if (!rv)
 		rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
 	if (!rv)
 		rv = workpool_new(&p->ufs_thread, "ufs-loop", 1);
@@ -384,17 +391,41 @@ static void wait_for_room(struct process *p, const struct err *room)
 	free(what);
 }
 
+/* Returns the key that made the backup, or any key if none did. */
+static const uint8_t *key_of_backup(const struct keyring *ring,
+				    const char *file)
+{
+	struct backup b;
+
+	for (unsigned i = 1; i < ring->n; i++) {
+		const int fd = backup_open(&b, file, ring->keys[i], NULL);
+
+		if (fd >= 0) {
+			close(fd);
+			return ring->keys[i];
+		}
+	}
+	return keyring_oldest(ring);
+}
+
 static int restore_backup(struct process *p, struct err *err)
 {
-	const struct restore r = {
+	struct restore r = {
 		.file = p->env->restore,
 		.raft_dir = p->raft_dir,
-		.key = p->env->login->key,
 		.checkpoints = p->checkpoints,
 		.arena_size = p->arena.size,
 	};
+	struct keyring ring;
+	int rv;
 
-	return r.file ? restore(&r, err) : restore_check(r.raft_dir, err);
+	if (!r.file)
+		return restore_check(r.raft_dir, err);
+	credential_keys(p->env->login->credential, &ring);
+	r.key = key_of_backup(&ring, r.file);
+	rv = restore(&r, err);
+	keyring_wipe(&ring);
+	return rv;
 }
 
 /* raft's files lie by themselves. */
@@ -532,6 +563,44 @@ static const char **list_seeds(const struct config *c)
 	return seeds;
 }
 
+static ssize_t reload_keys(struct task *t)
+{
+	const struct process *p = container_of(t, struct process, reload);
+
+	credential_reload(p->env->login->credential);
+	return 0;
+}
+
+static void on_reload_timer(struct timer *t);
+
+static void on_keys_reloaded(struct task *t)
+{
+	struct process *p = container_of(t, struct process, reload);
+	struct keyring ring;
+	const bool has_key = credential_keys(p->env->login->credential, &ring);
+	struct err err;
+
+	keyring_wipe(&ring);
+	if (p->stopping)
+		return;
+	loop_timer_start(p->loop, &p->reload_timer, RELOAD_MS, on_reload_timer);
+	if (has_key)
+		return;
+	err_set(&err, -ENOKEY,
+		"the cluster key in %s was retired: copy the current key file "
+		"to this host",
+		p->env->key_file);
+	on_broken(p, &err);
+}
+
+static void on_reload_timer(struct timer *t)
+{
+	struct process *p = container_of(t, struct process, reload_timer);
+
+	workpool_submit(p->key_pool, p->loop, &p->reload, reload_keys,
+			on_keys_reloaded);
+}
+
 static void start(struct process *p)
 {
 	const struct raft_member *member = raft_disk_member(p->disk);
@@ -588,6 +657,7 @@ static void start(struct process *p)
 	p->master = master_start(&o);
 	p->events.master = p->master;
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_leader);
+	loop_timer_start(p->loop, &p->reload_timer, RELOAD_MS, on_reload_timer);
 }
 
 static void close_all(struct process *p)
@@ -600,6 +670,7 @@ static void close_all(struct process *p)
 	workpool_close(p->ufs_pool);
 	workpool_close(p->checkpoint_pool);
 	workpool_close(p->arena_pool);
+	workpool_close(p->key_pool);
 	watch_free(p->signals);
 	close(p->signal_fd);
 	raft_disk_close(p->disk);

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "security/keyring.h"
 
 struct credential;
 struct principal;
@@ -42,6 +43,14 @@ struct rpc_identity {
 	/* A server sends the payloads of its replies outside TLS. */
 	bool clear_payloads;
 };
+
+/* Copies the current cluster keys.  Returns false if there are none.  Use this
+ * and not `key`, which does not follow a rotation. */
+static inline bool rpc_identity_keys(const struct rpc_identity *me,
+				     struct keyring *out)
+{
+	return keyring_current(out, me->credential, me->key);
+}
 
 /* What is known of the other end after the handshake. */
 struct rpc_peer {

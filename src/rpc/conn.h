@@ -91,6 +91,8 @@ struct conn {
 	struct credential_peer
 		*verified;   /* NULL unless TLS has authenticated it */
 	uint64_t generation; /* of the credential, when the peer was checked */
+	uint64_t
+		proved_key; /* the id of the key in a proof without TLS, or 0 */
 	bool clear_payloads; /* the server's payloads come outside TLS */
 
 	uint8_t *buf; /* start..end: came, and is not yet used */

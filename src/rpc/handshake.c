@@ -199,6 +199,8 @@ static int check_old_peer(const struct conn *c, struct err *err)
 	if (c->peer.old && credential_requires_tls(c->credential))
 		return err_set(err, -EACCES, TLS_REQUIRED,
 			       rpc_role_name(c->peer.role));
+	if (c->proved_key && !credential_has_key(c->credential, c->proved_key))
+		return err_set(err, -EACCES, "its cluster key was retired");
 	return 0;
 }
 

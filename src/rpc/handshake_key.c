@@ -13,11 +13,12 @@
 
 #include "runtime/secret.h"
 
-/* Computes the proof of the server or of the client. */
-static void handshake_key_mac(const struct conn *c, bool server,
-			      uint8_t out[32])
+/* Computes the proof of the server or of the client.  An old release knows one
+ * key, and a rotation waits for it, so that is the oldest. */
+static void handshake_key_mac(struct conn *c, bool server, uint8_t out[32])
 {
-	uint8_t said[6 + 2 * CONN_HELLO_MAX], key[SECRET_KEY_LEN];
+	uint8_t said[6 + 2 * CONN_HELLO_MAX];
+	struct keyring ring;
 	size_t n = 6;
 
 	memcpy(said, server ? "server" : "client", 6);
@@ -25,9 +26,11 @@ static void handshake_key_mac(const struct conn *c, bool server,
 	n += c->hello_len[0];
 	memcpy(said + n, c->hello[1], c->hello_len[1]);
 	n += c->hello_len[1];
-	secret_derive(c->me->key, "handshake", key);
-	secret_mac(key, said, n, out);
-	secret_wipe(key, sizeof(key));
+	if (rpc_identity_keys(c->me, &ring))
+		c->proved_key = keyring_key_id(keyring_oldest(&ring));
+	keyring_derive(&ring, "handshake");
+	secret_mac(keyring_oldest(&ring), said, n, out);
+	keyring_wipe(&ring);
 }
 
 void handshake_key_send_proof(struct conn *c)

@@ -467,6 +467,11 @@ void credential_describe_trust(struct credential *c, msgpack_zone *zone,
 
 	certificate_must(items);
 	credential_lock();
+	/* Until the first rotation, reordering a file changes nothing. */
+	if (!out->keys.key && !out->keys.authority) {
+		out->keys.key = c->trust->state.keys.key;
+		out->keys.authority = c->trust->state.keys.authority;
+	}
 	credential_view(c, &out->keys, &view);
 	out->authorities = (schema_bytes_array){ items, view.authorities.n };
 	for (unsigned i = 0; i < view.authorities.n; i++)

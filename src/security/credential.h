@@ -50,6 +50,10 @@ void credential_reload(struct credential *c);
 bool credential_keys(struct credential *c, struct keyring *out);
 /* Whether the key with that keyring_key_id() is known, and not retired. */
 bool credential_has_key(struct credential *c, uint64_t id);
+/* Describes a holder's keys and then its CAs, with strings in `zone`.  Returns
+ * their number. */
+size_t credential_list_keys(struct credential *c, msgpack_zone *zone,
+			    struct key_info items[CREDENTIAL_IDS_MAX]);
 /* The result has no name, and points into `buffer`. */
 struct key_report credential_report(struct credential *c,
 				    uint64_t buffer[CREDENTIAL_IDS_MAX]);

@@ -68,6 +68,14 @@ const uint8_t *keyring_oldest(const struct keyring *r)
 	return r->keys[0];
 }
 
+void keyring_derive(struct keyring *r, const char *purpose)
+{
+	if (r->n == 0)
+		secret_random(r->keys[r->n++], SECRET_KEY_LEN);
+	for (unsigned i = 0; i < r->n; i++)
+		secret_derive(r->keys[i], purpose, r->keys[i]);
+}
+
 void keyring_seal(const struct keyring *r, const char *purpose,
 		  const char *context, const void *plain, size_t len,
 		  uint8_t *out)

@@ -36,6 +36,10 @@ int keyring_find(const struct keyring *r, uint64_t id);
 const uint8_t *keyring_active(const struct keyring *r);
 const uint8_t *keyring_oldest(const struct keyring *r);
 
+/* Replaces each key by the one derived from it for `purpose`.  An empty keyring
+ * gets a random key, with which nothing can be verified. */
+void keyring_derive(struct keyring *r, const char *purpose);
+
 /* Like secret_seal(), with the active key as derived for `purpose`. */
 void keyring_seal(const struct keyring *r, const char *purpose,
 		  const char *context, const void *plain, size_t len,

@@ -3,6 +3,7 @@ libsecurity_a_SOURCES =
 libsecurity_a_SOURCES += %D%/certificate.c %D%/certificate.h
 libsecurity_a_SOURCES += %D%/credential.c %D%/credential.h
 libsecurity_a_SOURCES += %D%/credential_files.c
+libsecurity_a_SOURCES += %D%/credential_keys.c
 libsecurity_a_SOURCES += %D%/credential_state.h
 libsecurity_a_SOURCES += %D%/credential_tls.c
 libsecurity_a_SOURCES += %D%/keyring.c %D%/keyring.h

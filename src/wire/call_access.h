@@ -47,6 +47,8 @@ enum {
 #define CALL_ACCESS_subjects      BY_ADMIN_ONLY
 #define CALL_ACCESS_revoke        BY_ADMIN_ONLY
 #define CALL_ACCESS_tls_policy    BY_ADMIN_ONLY
+#define CALL_ACCESS_keys          BY_ADMIN_ONLY
+#define CALL_ACCESS_master_keys   BY_ADMIN_ONLY
 #define CALL_ACCESS_raft          BY_ADMIN_ONLY
 #define CALL_ACCESS_checkpoint    BY_ADMIN_ONLY
 #define CALL_ACCESS_check         BY_ADMIN_ONLY

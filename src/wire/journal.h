@@ -260,6 +260,25 @@ SCHEMA_ARRAY(found)
 
 #define TLS_POLICY_RECORD(F) F(bool, required)
 
+/* Activates a cluster key and a CA, in place of `old_key` and `old_authority`
+ * unless those are 0.  With `retire` they must be active already. */
+#define KEYS_RECORD(F)        \
+	F(u64, key)           \
+	F(u64, authority)     \
+	F(u64, old_key)       \
+	F(u64, old_authority) \
+	F(u64_array, retire)
+
+/* Replaces an encrypted secret by `sealed`, which has the same length, if it
+ * still begins with the bytes `was`.  `owner` is an enum secret_owner: the
+ * option `name` of the mount `id`, the user `name`, or the token `id`. */
+#define RESEAL_RECORD(F) \
+	F(u32, owner)    \
+	F(u64, id)       \
+	F(str, name)     \
+	F(bytes, was)    \
+	F(bytes, sealed)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -293,7 +312,9 @@ SCHEMA_ARRAY(found)
 	R(30, join_token, JOIN_TOKEN_RECORD)     \
 	R(31, enroll, ENROLL_RECORD)             \
 	R(32, revoke, REVOKE_RECORD)             \
-	R(33, tls_policy, TLS_POLICY_RECORD)
+	R(33, tls_policy, TLS_POLICY_RECORD)     \
+	R(34, keys, KEYS_RECORD)                 \
+	R(35, reseal, RESEAL_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

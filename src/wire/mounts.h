@@ -5,6 +5,10 @@
 
 #pragma once
 
+/* The purpose string for encrypting options.  The encryption context is the
+ * option's name. */
+#define OPTION_SEAL_PURPOSE "options"
+
 /* A mount option.  Storage credentials are sent and stored encrypted in
  * `sealed` (runtime/secret.h), and then `value` is empty. */
 #define MOUNT_OPTION(F) \

@@ -83,7 +83,7 @@ static const struct user *cached_user_bind(struct cached_user *a)
 
 static bool cached_user_decrypt(struct cached_user *a,
 				const struct user_info *u,
-				const uint8_t key[SECRET_KEY_LEN])
+				const struct keyring *ring)
 {
 	if (user_validate(u, UINT32_MAX) ||
 	    u->sealed.len > USER_KEY_MAX + SECRET_OVERHEAD)
@@ -97,8 +97,8 @@ static bool cached_user_decrypt(struct cached_user *a,
 	memcpy(a->name, u->name.ptr, u->name.len);
 	memcpy(a->access_key, u->access_key.ptr, u->access_key.len);
 	cached_user_bind(a);
-	return !secret_open(key, a->name, u->sealed.ptr, u->sealed.len,
-			    a->secret);
+	return !keyring_open(ring, USER_SEAL_PURPOSE, a->name, u->sealed.ptr,
+			     u->sealed.len, a->secret);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -142,7 +142,7 @@ static void index_users(struct users *us)
 
 static void take_users(struct users *us, const struct users_reply *r)
 {
-	uint8_t key[SECRET_KEY_LEN];
+	struct keyring ring;
 
 	if (us->n)
 		secret_wipe(us->accounts, us->n * sizeof(*us->accounts));
@@ -150,10 +150,10 @@ static void take_users(struct users *us, const struct users_reply *r)
 	us->accounts = mem_array(r->users.n + 1, sizeof(*us->accounts));
 	us->n = 0;
 	us->change = r->change;
-	secret_derive(us->api->identity->key, USER_SEAL_PURPOSE, key);
+	rpc_identity_keys(us->api->identity, &ring);
 	for (size_t i = 0; i < r->users.n; i++)
 		if (cached_user_decrypt(&us->accounts[us->n], &r->users.at[i],
-					key))
+					&ring))
 			us->n++;
 		else
 			log_warn(
@@ -163,7 +163,7 @@ static void take_users(struct users *us, const struct users_reply *r)
 				"rotate\"",
 				(int)r->users.at[i].name.len,
 				r->users.at[i].name.ptr);
-	secret_wipe(key, sizeof(key));
+	keyring_wipe(&ring);
 	index_users(us);
 }
 
@@ -381,6 +381,18 @@ static void authenticate_basic(struct api_request *req, const char *encoded,
 	wait_for_master(&w);
 }
 
+static bool is_cluster_key(const struct api *api, const char *word)
+{
+	struct keyring ring;
+	bool found = false;
+
+	rpc_identity_keys(api->identity, &ring);
+	for (unsigned i = 0; i < ring.n; i++)
+		found |= secret_key_is(ring.keys[i], word);
+	keyring_wipe(&ring);
+	return found;
+}
+
 static int authenticate_bearer(struct api_request *req, const char *word)
 {
 	/* No user can have this name. */
@@ -392,7 +404,7 @@ static int authenticate_bearer(struct api_request *req, const char *word)
 	req->claimed = holder.name;
 	if (attempts_check(req, holder.name))
 		return ERR_THROTTLED;
-	if (!secret_key_is(req->api->identity->key, word)) {
+	if (!is_cluster_key(req->api, word)) {
 		attempts_note_failure(req, holder.name);
 		return err_set(&req->err, -EKEYREJECTED,
 			       "the bearer token is not this cluster's key");

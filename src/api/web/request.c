@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <openssl/hmac.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,21 +51,22 @@ bool web_number_parameter(struct web_request *r, const char *name, uint64_t max,
 }
 
 /* The token is derived from the cluster key and the user's secret.  It is
- * therefore valid on every host and across restarts, until the secret
- * changes. */
+ * therefore valid on every host and across restarts, until the secret or the
+ * active key changes. */
 const char *web_csrf_token(struct web_request *r)
 {
 	const struct user *u = r->base.user;
 	const char *identity = api_request_printf(&r->base, "%s:%s", u->name,
 						  u->secret ? u->secret : "");
-	uint8_t key[SECRET_KEY_LEN], mac[32];
+	struct keyring ring;
+	uint8_t mac[32];
 	char *token = api_request_own(&r->base, mem_alloc(2 * sizeof(mac) + 1));
 	size_t i;
 
-	secret_derive(r->web->api->identity->key, "web forms", key);
-	if (!HMAC(EVP_sha256(), key, sizeof(key), (const uint8_t *)identity,
-		  strlen(identity), mac, NULL))
-		abort();
+	rpc_identity_keys(r->web->api->identity, &ring);
+	keyring_derive(&ring, "web forms");
+	secret_mac(keyring_active(&ring), identity, strlen(identity), mac);
+	keyring_wipe(&ring);
 	for (i = 0; i < sizeof(mac); i++)
 		snprintf(token + 2 * i, 3, "%02x", mac[i]);
 	return token;

@@ -97,18 +97,24 @@ void auth_complete(struct api_request *req, int code, const struct user *user)
 			NULL);
 }
 
+void auth_keys(const struct webhdfs_auth *auth, struct keyring *out)
+{
+	rpc_identity_keys(auth->identity, out);
+	keyring_derive(out, "webhdfs");
+}
+
 /* ---- the cookie, in Hadoop's format because its clients parse it ---- */
 
 static char *cookie_for(struct api_request *req, const struct user *u,
-			enum auth_mode how, uint64_t expires_ms)
+			enum auth_mode how, uint64_t expires_ms,
+			const uint8_t *key)
 {
 	uint8_t signature[SIGNATURE_LEN];
 	struct text t = { 0 };
 
 	text_addf(&t, "u=%s&p=%s&t=%s&e=%" PRIu64, u->name, u->name, modes[how],
 		  expires_ms);
-	auth_sign(attempt_of(req)->auth->key, u->secret, t.at, t.len,
-		  signature);
+	auth_sign(key, u->secret, t.at, t.len, signature);
 	text_add(&t, "&s=");
 	base64_add(&t, signature, sizeof(signature), true);
 	return api_request_own(req, t.at);
@@ -117,13 +123,18 @@ static char *cookie_for(struct api_request *req, const struct user *u,
 static void logged_in(struct api_request *req, int code, const struct user *u,
 		      enum auth_mode how)
 {
+	struct keyring keys;
+
+	auth_keys(attempt_of(req)->auth, &keys);
 	attempt_of(req)->by_name = how == AUTH_SIMPLE;
 	if (!code)
 		api_response_header(
 			req, "Set-Cookie",
 			COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict%s",
-			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS),
+			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS,
+				   keyring_active(&keys)),
 			req->head.https ? "; Secure" : "");
+	keyring_wipe(&keys);
 	auth_complete(req, code, u);
 }
 
@@ -144,8 +155,8 @@ static char *cookie_of(struct api_request *req)
 }
 
 /* A cookie issued for an unverified name is valid only in simple mode. */
-static bool cookie_is_valid(struct api_request *req, const struct user *u,
-			    uint64_t expires_ms)
+static bool cookie_is_signed(struct api_request *req, const struct user *u,
+			     uint64_t expires_ms, const uint8_t *key)
 {
 	struct auth_attempt *a = attempt_of(req);
 	const char *expected;
@@ -153,13 +164,26 @@ static bool cookie_is_valid(struct api_request *req, const struct user *u,
 	for (unsigned how = a->auth->mode == AUTH_SIMPLE ? AUTH_SIMPLE
 							 : AUTH_SECRET;
 	     how < ARRAY_SIZE(modes); how++) {
-		expected = cookie_for(req, u, how, expires_ms);
+		expected = cookie_for(req, u, how, expires_ms, key);
 		a->by_name = how == AUTH_SIMPLE;
 		if (strlen(expected) == strlen(a->cookie) &&
 		    secret_equal(expected, a->cookie, strlen(expected)))
 			return true;
 	}
 	return false;
+}
+
+static bool cookie_is_valid(struct api_request *req, const struct user *u,
+			    uint64_t expires_ms)
+{
+	struct keyring keys;
+	bool valid = false;
+
+	auth_keys(attempt_of(req)->auth, &keys);
+	for (unsigned i = 0; i < keys.n && !valid; i++)
+		valid = cookie_is_signed(req, u, expires_ms, keys.keys[i]);
+	keyring_wipe(&keys);
+	return valid;
 }
 
 static void on_cookie_user(struct api_request *req, int code,
@@ -394,7 +418,7 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 		return NULL;
 	}
 	map_init(&auth->valid_tokens);
-	secret_derive(api->identity->key, "webhdfs", auth->key);
+	auth->identity = api->identity;
 	url = mem_printf("http://%s", address);
 	auth->on_loopback = url_is_private(url);
 	if (auth->mode == AUTH_SIMPLE && !auth->on_loopback)

@@ -28,6 +28,31 @@ enum {
 #define SCOPE_VERIFIED   ""
 #define SCOPE_UNVERIFIED "named"
 
+static void auth_sign_token(const struct webhdfs_auth *auth,
+			    struct delegation_token *t, const char *secret,
+			    const char *scope)
+{
+	struct keyring keys;
+
+	auth_keys(auth, &keys);
+	token_sign(t, keyring_active(&keys), secret, scope);
+	keyring_wipe(&keys);
+}
+
+static bool auth_has_signed(const struct webhdfs_auth *auth,
+			    const struct delegation_token *t,
+			    const char *secret, const char *scope)
+{
+	struct keyring keys;
+	bool has_signed = false;
+
+	auth_keys(auth, &keys);
+	for (unsigned i = 0; i < keys.n && !has_signed; i++)
+		has_signed = token_is_signed(t, keys.keys[i], secret, scope);
+	keyring_wipe(&keys);
+	return has_signed;
+}
+
 /* Hadoop's client selects a token by the kind that belongs to its scheme. */
 static const char *token_kind_of(const struct api_request *req)
 {
@@ -69,12 +94,10 @@ static int check_signature(struct api_request *req,
 	if (code && code != -ENOENT)
 		return code;
 	if (!code &&
-	    (token_is_signed(t, auth->key, owner->secret,
-			     redirect_scope(req)) ||
-	     token_is_signed(t, auth->key, owner->secret, SCOPE_VERIFIED)))
+	    (auth_has_signed(auth, t, owner->secret, redirect_scope(req)) ||
+	     auth_has_signed(auth, t, owner->secret, SCOPE_VERIFIED)))
 		return 0;
-	if (code ||
-	    !token_is_signed(t, auth->key, owner->secret, SCOPE_UNVERIFIED))
+	if (code || !auth_has_signed(auth, t, owner->secret, SCOPE_UNVERIFIED))
 		return invalid(req, "was issued by another cluster or for "
 				    "another request's redirect, or its owner "
 				    "was removed or has new keys");
@@ -166,7 +189,7 @@ const char *webhdfs_redirect_token(struct webhdfs_auth *auth,
 		a->by_token ? a->token : token_of_request(req, LOGIN_MS);
 	struct text query = { 0 };
 
-	token_sign(&t, auth->key, req->user->secret, redirect_scope(req));
+	auth_sign_token(auth, &t, req->user->secret, redirect_scope(req));
 	text_add(&query, "delegation=");
 	token_add(&query, &t, token_kind_of(req), "");
 	return api_request_own(req, query.at);
@@ -206,8 +229,8 @@ static void on_issued(struct api_request *req, int code, const void *reply)
 	if (!service)
 		service = api_request_header(req, "Host");
 	a->named.number = ((const struct set_token_reply *)reply)->number;
-	token_sign(&a->named, a->auth->key, req->user->secret,
-		   a->by_name ? SCOPE_UNVERIFIED : SCOPE_VERIFIED);
+	auth_sign_token(a->auth, &a->named, req->user->secret,
+			a->by_name ? SCOPE_UNVERIFIED : SCOPE_VERIFIED);
 	token_add(&text, &a->named, kind ? kind : token_kind_of(req),
 		  service ? service : "");
 	webhdfs_json(req, "Token", json_pack("{ss}", "urlString", text.at));

@@ -237,6 +237,7 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	s.bytes += link_table_check(ns, on_found, &s);
 	s.bytes += check_users(ns, on_found, &s);
 	s.bytes += check_subjects(ns, on_found, &s);
+	s.bytes += check_keys(ns, on_found, &s);
 	want(&s, s.inodes == im->n_inodes, 0, "the count of inodes is wrong");
 	want(&s, s.directories == im->n_directories, 0,
 	     "the count of directories is wrong");

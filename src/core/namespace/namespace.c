@@ -180,16 +180,22 @@ static void begin_writing(struct namespace *ns)
 	im->sliced = 1;
 }
 
+/* Gives the image the format that the record needs. */
+static void raise_format(struct namespace *ns, const struct journal_record *r)
+{
+	if (!ns->image->writing && journal_record_needs(r) >= JOURNAL_commit)
+		begin_writing(ns);
+	if (journal_record_needs(r) >= JOURNAL_upgrade)
+		ns->image->version = TREE_UPGRADED;
+}
+
 static int apply(struct namespace *ns, const struct journal_record *r,
 		 struct namespace_result *res)
 {
 	const uint64_t time_ms = r->stamp.time_ms;
 
 	ns->now_ms = time_ms;
-	if (!ns->image->writing && journal_record_needs(r) >= JOURNAL_commit)
-		begin_writing(ns);
-	if (journal_record_needs(r) >= JOURNAL_upgrade)
-		ns->image->version = TREE_UPGRADED;
+	raise_format(ns, r);
 	if (!expected_holds(ns, r))
 		return -EAGAIN;
 	switch (r->type) {
@@ -237,6 +243,10 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return enroll_apply(ns, &r->enroll);
 	case JOURNAL_revoke:
 		return revoke_apply(ns, &r->revoke);
+	case JOURNAL_keys:
+		return keys_apply(ns, &r->keys);
+	case JOURNAL_reseal:
+		return reseal_apply(ns, &r->reseal);
 	case JOURNAL_tls_policy:
 		return tls_policy_apply(ns, &r->tls_policy, res);
 	case JOURNAL_upgrade:

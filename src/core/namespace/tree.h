@@ -508,6 +508,14 @@ uint64_t check_subjects(const struct namespace *ns,
 				      uint64_t id),
 			void *owner);
 
+/* keys.c.  -EBUSY: the key is retired, or another is active. */
+int keys_apply(struct namespace *ns, const struct keys_record *r);
+/* -ENOENT: the secret is gone, or has changed. */
+int reseal_apply(struct namespace *ns, const struct reseal_record *r);
+uint64_t check_keys(const struct namespace *ns,
+		    void (*found)(void *owner, const char *what, uint64_t id),
+		    void *owner);
+
 /* dedup.c */
 const struct dedup_result *dedup_find(const struct namespace *ns,
 				      uint64_t client, uint64_t sequence);

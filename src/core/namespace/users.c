@@ -221,6 +221,29 @@ uint64_t namespace_token(const struct namespace *ns, schema_str user,
 		   : 0;
 }
 
+uint64_t namespace_last_token(const struct namespace *ns)
+{
+	return table_of(ns) ? table_of(ns)->last_token : 0;
+}
+
+uint64_t namespace_count_tokens(const struct namespace *ns, uint64_t up_to,
+				uint64_t now_ms)
+{
+	const struct stored_user *a;
+	const struct stored_token *t;
+	uint64_t n = 0;
+
+	for (uint32_t user = table_of(ns) ? table_of(ns)->first : 0; user;
+	     user = a->next) {
+		a = at_ref(ns, user);
+		for (uint32_t ref = a->tokens; ref; ref = t->next) {
+			t = at_ref(ns, ref);
+			n += t->number <= up_to && t->expires_ms > now_ms;
+		}
+	}
+	return n;
+}
+
 /* ---- users ---- */
 
 /* HTTP Basic authentication accepts a name or an access key, so the two must be

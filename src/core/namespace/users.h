@@ -26,3 +26,10 @@ bool namespace_user(const struct namespace *ns, schema_str name,
  * 0 if the token does not exist. */
 uint64_t namespace_token(const struct namespace *ns, schema_str user,
 			 uint64_t number);
+
+/* Returns the number of the token that was issued last, or 0. */
+uint64_t namespace_last_token(const struct namespace *ns);
+
+/* Counts the tokens numbered up to `up_to` that are valid at `now_ms`. */
+uint64_t namespace_count_tokens(const struct namespace *ns, uint64_t up_to,
+				uint64_t now_ms);

@@ -106,8 +106,10 @@ int backup_open(struct backup *b, const char *file,
 	if (fd < 0)
 		return err_set(err, -errno, "%s: %m", file);
 	rv = read_trailer(fd, &e, err);
-	if (!rv)
+	if (!rv) {
+		memcpy(b->end, &e, sizeof(e));
 		rv = check_trailer(&e, key, err);
+	}
 	if (rv) {
 		close(fd);
 		return err_wrap(err, rv, "%s", file);
@@ -115,6 +117,5 @@ int backup_open(struct backup *b, const char *file,
 	memcpy(b->cluster, e.cluster, sizeof(b->cluster));
 	b->index = e.index;
 	b->made_ms = e.made_ms;
-	memcpy(b->end, &e, sizeof(e));
 	return fd;
 }

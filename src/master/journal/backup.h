@@ -30,6 +30,6 @@ void backup_make_trailer(struct backup *b, const uint8_t key[SECRET_KEY_LEN]);
  * image_file_read(), which the caller closes.  Errors:
  * - -EBADMSG: the file is not a backup, or is damaged.
  * - -EPROTONOSUPPORT: a later release made it.
- * - -EACCES: it was made with another cluster key. */
+ * - -EACCES: it was made with another cluster key.  `b->end` is set. */
 int backup_open(struct backup *b, const char *file,
 		const uint8_t key[SECRET_KEY_LEN], struct err *err) MUST_CHECK;

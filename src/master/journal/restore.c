@@ -52,17 +52,18 @@ int restore_check(const char *raft_dir, struct err *err)
 }
 
 /* A master already exists: checks that it was restored from this backup.  The
- * backup file is no longer needed then, so a missing file counts as a match. */
+ * backup file is no longer needed then, so a missing file counts as a match.
+ * Nor is its key, which may have been retired since. */
 static int check_master(const struct restore *r, int backup,
 			const struct backup *b, struct err *err)
 {
 	char *name = mem_printf("%s/" RESTORED_FILE, r->raft_dir);
 	int fd = open(name, O_RDONLY | O_CLOEXEC);
 	uint8_t end[BACKUP_TRAILER_LEN];
-	bool same = fd >= 0 &&
-		    io_read_at(fd, end, sizeof(end), 0) == sizeof(end) &&
-		    (backup == -ENOENT ||
-		     (backup >= 0 && memcmp(end, b->end, sizeof(end)) == 0));
+	bool same =
+		fd >= 0 && io_read_at(fd, end, sizeof(end), 0) == sizeof(end) &&
+		(backup == -ENOENT || ((backup >= 0 || backup == -EACCES) &&
+				       memcmp(end, b->end, sizeof(end)) == 0));
 
 	if (fd >= 0)
 		close(fd);
@@ -146,7 +147,7 @@ int restore(const struct restore *r, struct err *err)
 	char *part = unfinished_dir(r->raft_dir);
 	struct arena arena = { 0 };
 	struct namespace *ns;
-	struct backup b;
+	struct backup b = { 0 };
 	int fd = backup_open(&b, r->file, r->key, err), rv;
 
 	if (access(r->raft_dir, F_OK) == 0) {

@@ -10,9 +10,7 @@
 void mounts_init(struct mounts *m, const struct storage_env *env,
 		 const uint8_t *key)
 {
-	*m = (struct mounts){ .env = *env, .has_key = key != NULL };
-	if (key)
-		secret_derive(key, "options", m->key);
+	*m = (struct mounts){ .env = *env, .key = key };
 	map_init(&m->by_id);
 }
 
@@ -24,7 +22,6 @@ void mounts_end(struct mounts *m)
 	while ((slot = map_next(&m->by_id, &at)))
 		storage_put(slot->value);
 	map_close(&m->by_id);
-	secret_wipe(m->key, sizeof(m->key));
 }
 
 void mounts_forget(struct mounts *m, uint32_t id)
@@ -40,7 +37,9 @@ static int clear_value(const struct mounts *m, const char *key,
 		       const struct mount_option *o, char **out,
 		       struct err *err)
 {
+	struct keyring ring;
 	char *value;
+	int rv;
 
 	if (o->sealed.len == 0) {
 		*out = mem_strn(o->value.ptr, o->value.len);
@@ -49,13 +48,16 @@ static int clear_value(const struct mounts *m, const char *key,
 	if (o->sealed.len < SECRET_OVERHEAD)
 		return err_set(err, -EBADMSG,
 			       "option %s: invalid encrypted value", key);
-	if (!m->has_key)
+	if (!keyring_current(&ring, m->credential, m->key))
 		return err_set(
 			err, -EACCES,
 			"option %s is encrypted, but there is no cluster key",
 			key);
 	value = mem_alloc(o->sealed.len - SECRET_OVERHEAD + 1);
-	if (secret_open(m->key, key, o->sealed.ptr, o->sealed.len, value)) {
+	rv = keyring_open(&ring, OPTION_SEAL_PURPOSE, key, o->sealed.ptr,
+			  o->sealed.len, value);
+	keyring_wipe(&ring);
+	if (rv) {
 		free(value);
 		return err_set(
 			err, -EBADMSG,

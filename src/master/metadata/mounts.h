@@ -9,16 +9,18 @@
 #include "base/map.h"
 #include "core/namespace/namespace.h"
 #include "master/metadata/storage.h"
-#include "runtime/secret.h"
+#include "security/keyring.h"
 
 struct mounts {
 	struct storage_env env;
-	uint8_t key[SECRET_KEY_LEN]; /* for options */
-	bool has_key;
+	/* As in struct rpc_identity; either may be NULL. */
+	const uint8_t *key;
+	struct credential *credential;
 	struct map by_id; /* struct storage */
 };
 
-/* `key`: the cluster's, or NULL. */
+/* `key` is the cluster key, which must outlive `m`, or NULL.  Set
+ * m->credential afterwards to follow rotations. */
 void mounts_init(struct mounts *m, const struct storage_env *env,
 		 const uint8_t *key);
 void mounts_end(struct mounts *m);

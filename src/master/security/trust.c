@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/keys.h"
 #include "core/namespace/subjects.h"
 #include "core/namespace/users.h"
 #include "security/credential.h"
@@ -71,7 +72,7 @@ static uint64_t trust_hash(const struct trust_state *state)
 
 static void trust_build(struct trust_publisher *p, const struct namespace *ns)
 {
-	struct id_list revoked = { 0 }, users = { 0 };
+	struct id_list revoked = { 0 }, users = { 0 }, retired = { 0 };
 	struct user_info u;
 	uint32_t place = 0;
 
@@ -85,7 +86,12 @@ static void trust_build(struct trust_publisher *p, const struct namespace *ns)
 		.users = id_list_give(&users, p->zone),
 		.users_change = namespace_users_change(ns),
 		.grace_ms = p->grace_ms,
+		.keys = namespace_key_rotation(ns),
 	};
+	/* The journal's list may move with the next record. */
+	for (size_t i = 0; i < p->state.keys.retired.n; i++)
+		id_list_add(&retired, p->state.keys.retired.at[i]);
+	p->state.keys.retired = id_list_give(&retired, p->zone);
 	if (p->credential)
 		credential_describe_trust(p->credential, p->zone, &p->state);
 	p->state.version = trust_hash(&p->state);
@@ -98,6 +104,7 @@ static struct trust_inputs trust_read_inputs(const struct trust_publisher *p)
 	return (struct trust_inputs){
 		.subjects = namespace_trust_change(ns),
 		.users = namespace_users_change(ns),
+		.keys = namespace_keys_change(ns),
 		.credential = p->credential
 				      ? credential_generation(p->credential)
 				      : 0,
@@ -154,6 +161,9 @@ static void trust_poll_end(struct trust_poll *poll, int code)
 {
 	list_remove(&poll->link);
 	loop_timer_stop(&poll->limit);
+	key_reports_note(&poll->publisher->reports, poll->call,
+			 &poll->req->report, loop_now_ms(poll->publisher->loop),
+			 0);
 	if (code)
 		rpc_fail(poll->call, code, "%s", err_text(code));
 	else
@@ -195,10 +205,16 @@ static void trust_on_wake(struct timer *t)
 void trust_publisher_poll(struct trust_publisher *p, struct rpc_call *call,
 			  const struct trust_request *req)
 {
+	uint64_t wait_ms =
+		req->wait_ms < WAIT_MAX_MS ? req->wait_ms : WAIT_MAX_MS;
 	struct trust_poll *poll;
 
 	trust_publisher_update(p);
-	if (req->known != p->state.version || !req->wait_ms) {
+	if (req->known != p->state.version)
+		wait_ms = 0;
+	key_reports_note(&p->reports, call, &req->report, loop_now_ms(p->loop),
+			 wait_ms);
+	if (!wait_ms) {
 		trust_reply(p, call, req->known);
 		return;
 	}
@@ -207,10 +223,7 @@ void trust_publisher_poll(struct trust_publisher *p, struct rpc_call *call,
 	poll->call = call;
 	poll->req = req;
 	list_push_back(&p->polls, &poll->link);
-	loop_timer_start(p->loop, &poll->limit,
-			 req->wait_ms < WAIT_MAX_MS ? req->wait_ms
-						    : WAIT_MAX_MS,
-			 trust_on_limit);
+	loop_timer_start(p->loop, &poll->limit, wait_ms, trust_on_limit);
 	rpc_call_on_cancel(call, trust_on_cancel, poll);
 }
 
@@ -252,4 +265,5 @@ void trust_publisher_close(struct trust_publisher *p)
 {
 	assert(list_empty(&p->polls));
 	msgpack_zone_free(p->zone);
+	key_reports_close(&p->reports);
 }

@@ -9,12 +9,13 @@
 #pragma once
 
 #include "master/journal/journal.h"
+#include "master/security/key_reports.h"
 #include "rpc/server.h"
 #include "runtime/timers.h"
 
 /* The inputs of the state.  It is rebuilt only when one of them changes. */
 struct trust_inputs {
-	uint64_t subjects, users, credential;
+	uint64_t subjects, users, keys, credential;
 };
 
 struct trust_publisher {
@@ -23,6 +24,8 @@ struct trust_publisher {
 	struct journal *journal;
 	struct credential *credential; /* or NULL */
 	uint64_t grace_ms;
+
+	struct key_reports reports; /* of the callers */
 
 	/* private */
 	struct trust_state state; /* its arrays are in `zone` */

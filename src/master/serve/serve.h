@@ -103,6 +103,7 @@ void serve_join(void *role, struct rpc_call *call, const void *req);
 void serve_remove_member(void *role, struct rpc_call *call, const void *req);
 void serve_hand_over(void *role, struct rpc_call *call, const void *req);
 void serve_upgrade(void *role, struct rpc_call *call, const void *req);
+void serve_keys(void *role, struct rpc_call *call, const void *request);
 
 /* Calls that every master serves.  `role` is the struct master. */
 void serve_leader(void *role, struct rpc_call *call, const void *req);
@@ -110,6 +111,14 @@ void serve_raft(void *role, struct rpc_call *call, const void *req);
 void serve_checkpoint(void *role, struct rpc_call *call, const void *req);
 void serve_quorum(void *role, struct rpc_call *call, const void *req);
 void serve_holds(void *role, struct rpc_call *call, const void *req);
+void serve_master_keys(void *role, struct rpc_call *call, const void *request);
+
+/* Call just before a secret that a command has encrypted is journalled.  If it
+ * has another key than the active one, this encrypts it again in `zone`, and
+ * points `sealed` there.  Returns false if no current key decrypts it. */
+bool keys_adopt_secret(const struct term *t, const char *purpose,
+		       schema_str context, msgpack_zone *zone,
+		       schema_bytes *sealed) MUST_CHECK;
 
 /* Replies to the `quorum` calls that wait for a leader, if their wait is over.
  * Call it when the leader changes and when this master begins to stop. */

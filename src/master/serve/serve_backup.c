@@ -28,14 +28,18 @@ static void on_saved(struct journal_save *s, int code, uint64_t index)
 		.cluster = { b.cluster, sizeof(b.cluster) },
 		.end = { b.end, sizeof(b.end) },
 	};
+	struct keyring ring;
 
 	if (code) {
 		rpc_fail(op->call, code, "cannot write a checkpoint: %s",
 			 err_text(code));
+	} else if (!rpc_identity_keys(&m->identity, &ring)) {
+		rpc_fail(op->call, -ENOKEY, "the leader has no cluster key");
 	} else {
 		journal_keep_checkpoint(m->journal, KEEP_MS);
 		memcpy(b.cluster, m->identity.cluster, sizeof(b.cluster));
-		backup_make_trailer(&b, m->o.key);
+		backup_make_trailer(&b, keyring_active(&ring));
+		keyring_wipe(&ring);
 		rpc_reply(op->call, &reply);
 	}
 	free(op);

@@ -321,6 +321,46 @@ static struct mount_request *update_merge(
 	return u;
 }
 
+/* The cluster key may have changed while the storage was checked. */
+static bool adopt_options(const struct term *t, msgpack_zone *zone,
+			  schema_mount_option_array *options)
+{
+	struct mount_option *copy =
+		msgpack_zone_malloc(zone, (options->n + 1) * sizeof(*copy));
+
+	if (!copy)
+		abort();
+	for (size_t i = 0; i < options->n; i++) {
+		copy[i] = options->at[i];
+		if (copy[i].sealed.len &&
+		    !keys_adopt_secret(t, OPTION_SEAL_PURPOSE, copy[i].key,
+				       zone, &copy[i].sealed))
+			return false;
+	}
+	options->at = copy;
+	return true;
+}
+
+static void submit_mount(struct mount_op *op, struct journal_record *r)
+{
+	struct term *t = op->term;
+	msgpack_zone zone;
+
+	if (!msgpack_zone_init(&zone, 1024))
+		abort();
+	if (adopt_options(t, &zone, &r->mount.options) ||
+	    is_done(t, &op->req->origin)) {
+		journal_submit(t->o.journal, r, &op->journal, on_mounted);
+	} else {
+		rpc_fail(op->call, -EBADMSG,
+			 "an option is encrypted with a retired cluster key: "
+			 "check cluster.key-file");
+		turn_over(t);
+		mount_end(op);
+	}
+	msgpack_zone_destroy(&zone);
+}
+
 static void on_mount_turn(struct mount_turn *turn)
 {
 	struct mount_op *op = container_of(turn, struct mount_op, turn);
@@ -345,7 +385,7 @@ static void on_mount_turn(struct mount_turn *turn)
 	r.mount.umask = req->umask;
 	r.mount.options = req->options;
 	r.mount.update = op->update != NULL;
-	journal_submit(op->term->o.journal, &r, &op->journal, on_mounted);
+	submit_mount(op, &r);
 }
 
 static void journal_mount(struct mount_op *op)

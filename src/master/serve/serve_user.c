@@ -98,24 +98,6 @@ static void on_user_set(struct journal_req *journal,
 	free(op);
 }
 
-/* Whether the cluster key decrypts the user's secret.  A local command is
- * trusted without proving its key, so it may have used that of another cluster.
- */
-static bool secret_decrypts(const struct term *t, const struct user_info *u)
-{
-	uint8_t key[SECRET_KEY_LEN], secret[USER_KEY_MAX];
-	char *name = mem_strn(u->name.ptr, u->name.len);
-	bool opens;
-
-	secret_derive(t->o.identity->key, USER_SEAL_PURPOSE, key);
-	opens = u->sealed.len <= sizeof(secret) + SECRET_OVERHEAD &&
-		!secret_open(key, name, u->sealed.ptr, u->sealed.len, secret);
-	secret_wipe(key, sizeof(key));
-	secret_wipe(secret, sizeof(secret));
-	free(name);
-	return opens;
-}
-
 void serve_set_user(void *role, struct rpc_call *call, const void *request)
 {
 	const struct set_user_request *req = request;
@@ -126,18 +108,26 @@ void serve_set_user(void *role, struct rpc_call *call, const void *request)
 			   .sequence = req->origin.sequence },
 		.user = { req->deed, req->given, req->user },
 	};
+	msgpack_zone zone;
 
 	if (!require_cluster_key(call))
 		return;
+	if (!msgpack_zone_init(&zone, 512))
+		abort();
+	/* A local command is trusted without proving its key, so it may have
+	 * used that of another cluster. */
 	if (fault)
 		rpc_fail(call, -EINVAL, "%s", fault);
 	else if ((req->given & USER_GIVEN_KEYS) &&
-		 !secret_decrypts(role, &req->user))
+		 (req->user.sealed.len > USER_KEY_MAX + SECRET_OVERHEAD ||
+		  !keys_adopt_secret(role, USER_SEAL_PURPOSE, req->user.name,
+				     &zone, &r.user.user.sealed)))
 		rpc_fail(call, -EACCES,
 			 "the secret was encrypted with the key of another "
 			 "cluster: check cluster.key-file");
 	else
 		submit(role, call, &r, req->user.name, on_user_set);
+	msgpack_zone_destroy(&zone);
 }
 
 static void on_token_set(struct journal_req *journal,

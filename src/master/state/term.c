@@ -189,6 +189,8 @@ static void init_parts(struct term *t)
 	worker_wait_init(&t->worker_wait);
 	list_init(&t->poll.link);
 	mounts_init(&t->mounts, t->o.storage, t->o.identity->key);
+	t->mounts.credential = t->o.identity->credential;
+	t->began_ms = t->key_activated_ms = loop_now_ms(t->o.loop);
 	t->mount_changes = wall_ms(t);
 	loader_init(&t->loader, &loader);
 	syncer_init(&t->syncer, &t->loader);

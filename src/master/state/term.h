@@ -74,6 +74,9 @@ struct term {
 	struct commit_turns commit_turns;
 	struct worker_wait worker_wait;
 	unsigned calls; /* not yet answered */
+	/* By the loop's clock.  An earlier leader may have activated a cluster
+	 * key just before this term began. */
+	uint64_t began_ms, key_activated_ms;
 
 	/* private: shutdown */
 	uint64_t drain_until_ms;

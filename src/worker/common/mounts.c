@@ -16,7 +16,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/secret.h"
+#include "security/keyring.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -68,18 +68,20 @@ static void free_options(struct ufs_option *options, unsigned n)
 static int unseal(struct open_mounts *mounts, const struct mount_option *o,
 		  const char *key, char **out, struct err *err)
 {
-	uint8_t purpose[SECRET_KEY_LEN];
+	struct keyring ring;
 	int rv;
 
-	if (o->sealed.len < SECRET_OVERHEAD || !mounts->o.key)
+	if (o->sealed.len < SECRET_OVERHEAD ||
+	    !keyring_current(&ring, mounts->cluster->o.identity->credential,
+			     mounts->o.key))
 		return err_set(err, -EACCES,
 			       "cannot decrypt mount option %s: the worker has "
 			       "no cluster key, or the value is truncated",
 			       key);
 	*out = mem_alloc(o->sealed.len - SECRET_OVERHEAD + 1);
-	secret_derive(mounts->o.key, "options", purpose);
-	rv = secret_open(purpose, key, o->sealed.ptr, o->sealed.len, *out);
-	secret_wipe(purpose, sizeof(purpose));
+	rv = keyring_open(&ring, OPTION_SEAL_PURPOSE, key, o->sealed.ptr,
+			  o->sealed.len, *out);
+	keyring_wipe(&ring);
 	if (!rv)
 		return 0;
 	free(*out);

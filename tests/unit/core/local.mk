@@ -99,3 +99,6 @@ check_PROGRAMS += %D%/test_conflicts
 check_PROGRAMS += %D%/test_format
 %C%_test_format_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_format_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_keys
+%C%_test_keys_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_keys_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
