@@ -1,0 +1,166 @@
+"""`admin token`, `admin identity` and `admin tls`, and what they do to hosts
+that have joined."""
+
+import json
+import os
+
+import pytest
+
+import acached
+import released
+from quorum import Masters
+
+
+def refused(cluster, command, *argv, status=1):
+    p = cluster.admin(command, *argv, check=False)
+    assert p.returncode == status, (p.stdout, p.stderr)
+    return p.stderr
+
+
+def join(cluster, name, role, token, *more):
+    """Starts a role that has neither the key nor an address."""
+    node = acached.Node(cluster, name, None)
+    return join_again(node, role, token, *more)
+
+
+def join_again(node, role, token, *more):
+    env = node.cluster.env(ACACHED_TOKEN=token)
+    del env["ACACHED_CLUSTER_KEY_FILE"]
+    node.started = node.cluster.spawn("--role=" + role, "--state", node.state,
+                                      *more, env=env)
+    return node.wait_ready()
+
+
+def create(cluster, *argv):
+    return cluster.admin_json("token create", *argv)
+
+
+def test_tokens_are_created_listed_and_revoked(cluster):
+    cluster.master_node()
+    scoped = ("--role", "client", "--path", "/a/", "--path", "/b",
+              "--read-only", "--name", "team a", "--ttl", "2h")
+    assert "admin tls require" in refused(cluster, "token create", *scoped)
+    for wrong in ([], ["--role", "master"], ["--role=worker", "--path=/a"],
+                  ["--role=client", "--path="],
+                  ["--role=client", "--ttl=3600"]):
+        refused(cluster, "token create", *wrong, status=2)
+    assert not cluster.admin_json("upgrade")["finalized"]
+
+    assert cluster.admin_json("tls require")["required"]
+    p = cluster.admin("token create", *scoped)
+    text, = p.stdout.split()
+    assert "listens on loopback" in p.stderr
+    token, = cluster.admin_json("token list")
+    assert (token["paths"], token["read_only"], token["state"]) == \
+        (["/a", "/b"], True, "active")
+    assert token["expires_ms"] - token["created_ms"] == 2 * 3600 * 1000
+    assert "read-only /a /b" in cluster.admin("token").stdout
+    assert token["id"] in refused(cluster, "tls allow-old")
+    assert "no identity" in refused(cluster, "identity revoke", token["id"])
+
+    assert "was revoked" in cluster.admin("token revoke", "team a").stdout
+    assert "already" in cluster.admin("token revoke", text).stdout
+    assert not cluster.admin_json("tls allow-old")["required"]
+    assert '"sealed":"(sealed)"' in cluster.admin("journal dump").stdout
+    assert text[40:] not in cluster.log_text()
+
+
+def test_a_revoked_worker_leaves_and_its_data_can_be_recovered(cluster):
+    cluster.master_node()
+    source = os.path.join(cluster.dir, "source")
+    with open(source, "w") as f:
+        f.write("only on the worker")
+    token = create(cluster, "--role", "worker")
+    worker = join(cluster, "w", "worker", token["token"])
+    cluster.fs("copyFromLocal", source, "/file")
+    identity, = cluster.admin_json("identity list")
+    assert (identity["token_id"], identity["worker"]) == (token["id"], 1)
+
+    p = cluster.admin("identity revoke", identity["id"])
+    assert "worker 1 has left" in p.stdout
+    assert "unpersisted data of 1 file of 18B" in p.stderr
+    assert not cluster.workers()[1]["live"]
+
+    if worker.started.process.poll() is None:
+        worker.kill()
+    join_again(worker, "worker", create(cluster, "--role", "worker")["token"])
+    assert cluster.fs("cat", "/file").stdout == "only on the worker"
+
+
+def test_a_user_enrolls_without_ending_the_rollback(cluster):
+    cluster.master_node()
+    user = cluster.add_user("ann")
+    env = cluster.env(ACACHED_ACCESS_KEY=user["access_key"],
+                      ACACHED_SECRET_KEY=user["secret_key"])
+    del env["ACACHED_CLUSTER_KEY_FILE"]
+    ask = ("fs", "leader", "--master", cluster.master)
+    cluster.run(*ask, env=env)
+    assert not cluster.admin_json("upgrade")["finalized"]
+    cluster.admin("user set", "ann", "--rights", "none")
+    p = cluster.run(*ask, env=env, check=False)
+    assert "may neither read nor write" in p.stderr
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_tokens_survive_a_failover_and_a_restore(cluster):
+    masters = Masters(cluster).start_all()
+
+    def admin(*argv):
+        return json.loads(masters.run("admin", *argv, "--json").stdout)
+
+    admin("tls", "require")
+    kept, gone = (admin("token", "create", "--role=worker") for _ in range(2))
+    assert set(kept["masters"].split(",")) == set(cluster.master.split(","))
+    admin("token", "revoke", gone["id"])
+    masters.run("admin", "fsck")
+    masters[masters.leader()].kill()
+    join(cluster, "w", "worker", kept["token"])
+    with pytest.raises(acached.Failed, match="was revoked"):
+        join(cluster, "revoked", "worker", gone["token"])
+
+    tokens = admin("token", "list")
+    backup = os.path.join(cluster.dir, "backup")
+    masters.run("admin", "backup", backup)
+    cluster.kill_tree()
+    acached.Node(cluster, "restored", None).start(
+        "master", "--restore", backup, "--set",
+        "master.listen=" + cluster.master.split(",")[0])
+    assert admin("token", "list") == tokens
+    assert admin("tls")["required"]
+    join(cluster, "later", "worker", kept["token"])
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("release", ["a02107b", "080668f"])
+def test_old_processes_are_named_until_tls_is_required(cluster, release):
+    old, why = released.program(release)
+    if not old:
+        pytest.skip(why)
+
+    def doctor():
+        checks = cluster.admin_json("doctor", check=False)
+        return next(c for c in checks if c["check"] == "tls")
+
+    cluster.master_node()
+    cluster.worker_node("new")
+    assert doctor()["level"] == "ok"
+    new, cluster.program = cluster.program, old
+    cluster.worker_node("old")
+    mounted = cluster.fuse_node("mounted")
+    os.listdir(mounted.mountpoint)
+    cluster.program = new
+    found = doctor()
+    assert found["level"] == "warning"
+    assert "worker 2 on" in found["found"]
+    assert "a mountpoint on 127.0.0.1" in found["found"]
+    assert "worker 1" not in found["found"]
+    assert "--force" in refused(cluster, "tls require")
+    assert not cluster.admin_json("upgrade")["finalized"]
+
+    cluster.admin("tls require", "--force")
+    cluster.wait_workers(1)
+    assert doctor()["found"] == "TLS is required"
+    cluster.admin("tls allow-old")
+    cluster.wait_workers(2)
