@@ -82,7 +82,8 @@ enum principal_role {
  * - Any other caller gets its own rights again, which renews its credential.
  * - With `narrow`, the certificate is for a program on the caller's host.  It
  *   has the `paths`, `read_only`, `uid`, `gid` and `groups` of `to`, as far as
- *   they do not exceed the caller's own rights.
+ *   they do not exceed the caller's own rights.  It can be neither renewed nor
+ *   narrowed.  A user cannot narrow, and an administrator can only narrow.
  *
  * `chain` is the certificate and then its issuers, in DER.  `now_ms` is the
  * master's clock.
