@@ -106,9 +106,7 @@ static void on_answer(struct rpc_pending *p, int code,
 static void try_all(struct rpc_client *client, const struct rpc_method *methods,
 		    unsigned n)
 {
-	/* Backwards, because `checkpoint` postpones a later `backup`. */
-	while (n--) {
-		const struct rpc_method *m = &methods[n];
+	for (const struct rpc_method *m = methods; m < methods + n; m++) {
 		struct attempt *a;
 
 		if (!m->name)
@@ -131,6 +129,9 @@ int main(int argc, char **argv)
 		fprintf(stderr, "see try_calls.c for the arguments\n");
 		return 2;
 	}
+	/* A real master's `checkpoint` would delay `backup` for a minute. */
+	if (strcmp(argv[4], "admin") == 0)
+		identity.role = RPC_CLIENT;
 	identity.credential = strcmp(argv[4], "enrolling") == 0
 				      ? credential_of_token(argv[3])
 				      : credential_of_role(argv[3], argv[4]);
