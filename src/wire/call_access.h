@@ -31,11 +31,12 @@ enum {
 #define CALL_ACCESS_backup        BY_ADMIN_ONLY
 #define CALL_ACCESS_digest        BY_ADMIN_ONLY
 #define CALL_ACCESS_compare       BY_ADMIN_ONLY
-#define CALL_ACCESS_set_rule      BY_ADMIN_ONLY
 #define CALL_ACCESS_look_at       BY_ADMIN_ONLY
 #define CALL_ACCESS_decommission  BY_ADMIN_ONLY
 #define CALL_ACCESS_replication   BY_ADMIN_ONLY
 #define CALL_ACCESS_upgrade       BY_ADMIN_ONLY
+#define CALL_ACCESS_usage         BY_ADMIN_ONLY
+#define CALL_ACCESS_block_hosts   BY_ADMIN_ONLY
 #define CALL_ACCESS_activity      BY_ADMIN_ONLY
 #define CALL_ACCESS_users         BY_ADMIN_ONLY
 #define CALL_ACCESS_set_user      BY_ADMIN_ONLY
@@ -51,7 +52,6 @@ enum {
 #define CALL_ACCESS_master_keys   BY_ADMIN_ONLY
 #define CALL_ACCESS_raft          BY_ADMIN_ONLY
 #define CALL_ACCESS_checkpoint    BY_ADMIN_ONLY
-#define CALL_ACCESS_check         BY_ADMIN_ONLY
 
 /* Calls by which a process finds the cluster and gets its credential. */
 #define CALL_ACCESS_leader  BY_ANYONE
@@ -64,7 +64,6 @@ enum {
 #define CALL_ACCESS_register_worker BY_WORKER
 #define CALL_ACCESS_heartbeat       BY_WORKER
 #define CALL_ACCESS_holds           BY_WORKER
-#define CALL_ACCESS_file            BY_WORKER
 #define CALL_ACCESS_suspect         BY_WORKER
 #define CALL_ACCESS_permit          BY_WORKER
 #define CALL_ACCESS_moved           BY_WORKER
@@ -73,40 +72,41 @@ enum {
 #define CALL_ACCESS_draft_mounts    BY_WORKER
 #define CALL_ACCESS_spill_place     BY_WORKER
 #define CALL_ACCESS_spill_state     BY_WORKER
-#define CALL_ACCESS_mounts          BY_WORKER
 
-/* Calls to a master by clients and users.  The master also checks their
- * access to each path and id. */
-#define CALL_ACCESS_lookup      BY_ADMIN_ONLY
-#define CALL_ACCESS_getattr     BY_ADMIN_ONLY
-#define CALL_ACCESS_stat        BY_ADMIN_ONLY
-#define CALL_ACCESS_list        BY_ADMIN_ONLY
-#define CALL_ACCESS_paths       BY_ADMIN_ONLY
-#define CALL_ACCESS_renew       BY_ADMIN_ONLY
-#define CALL_ACCESS_xattrs      BY_ADMIN_ONLY
-#define CALL_ACCESS_space       BY_ADMIN_ONLY
-#define CALL_ACCESS_usage       BY_ADMIN_ONLY
-#define CALL_ACCESS_unstored    BY_ADMIN_ONLY
-#define CALL_ACCESS_block_hosts BY_ADMIN_ONLY
-#define CALL_ACCESS_tickets     BY_ADMIN_ONLY
-#define CALL_ACCESS_renew_locks BY_ADMIN_ONLY
-#define CALL_ACCESS_set_locks   BY_ADMIN_ONLY
-#define CALL_ACCESS_test_lock   BY_ADMIN_ONLY
-#define CALL_ACCESS_submit_job  BY_ADMIN_ONLY
-#define CALL_ACCESS_jobs        BY_ADMIN_ONLY
-#define CALL_ACCESS_cancel_job  BY_ADMIN_ONLY
-#define CALL_ACCESS_job_found   BY_ADMIN_ONLY
-#define CALL_ACCESS_free        BY_ADMIN_ONLY
-#define CALL_ACCESS_create      BY_ADMIN_ONLY
-#define CALL_ACCESS_rename      BY_ADMIN_ONLY
-#define CALL_ACCESS_rename_if   BY_ADMIN_ONLY
-#define CALL_ACCESS_link        BY_ADMIN_ONLY
-#define CALL_ACCESS_remove      BY_ADMIN_ONLY
-#define CALL_ACCESS_set_attr    BY_ADMIN_ONLY
-#define CALL_ACCESS_set_xattr   BY_ADMIN_ONLY
-#define CALL_ACCESS_plan_write  BY_ADMIN_ONLY
-#define CALL_ACCESS_commit      BY_ADMIN_ONLY
-#define CALL_ACCESS_persist     BY_ADMIN_ONLY
+/* Calls to a master by clients and users.  Each also needs a rule in
+ * master/access, which checks the paths and ids. */
+#define CALL_ACCESS_check       BY_READER
+#define CALL_ACCESS_set_rule    BY_READER
+#define CALL_ACCESS_file        (BY_WORKER | BY_READER)
+#define CALL_ACCESS_mounts      (BY_WORKER | BY_READER)
+#define CALL_ACCESS_lookup      BY_READER
+#define CALL_ACCESS_getattr     BY_READER
+#define CALL_ACCESS_stat        BY_READER
+#define CALL_ACCESS_list        BY_READER
+#define CALL_ACCESS_paths       BY_READER
+#define CALL_ACCESS_renew       BY_READER
+#define CALL_ACCESS_xattrs      BY_READER
+#define CALL_ACCESS_space       BY_READER
+#define CALL_ACCESS_unstored    BY_READER
+#define CALL_ACCESS_tickets     BY_READER
+#define CALL_ACCESS_renew_locks BY_READER
+#define CALL_ACCESS_set_locks   BY_READER
+#define CALL_ACCESS_test_lock   BY_READER
+#define CALL_ACCESS_submit_job  BY_READER
+#define CALL_ACCESS_jobs        BY_READER
+#define CALL_ACCESS_cancel_job  BY_READER
+#define CALL_ACCESS_job_found   BY_READER
+#define CALL_ACCESS_free        BY_READER
+#define CALL_ACCESS_create      BY_WRITER
+#define CALL_ACCESS_rename      BY_WRITER
+#define CALL_ACCESS_rename_if   BY_WRITER
+#define CALL_ACCESS_link        BY_WRITER
+#define CALL_ACCESS_remove      BY_WRITER
+#define CALL_ACCESS_set_attr    BY_WRITER
+#define CALL_ACCESS_set_xattr   BY_WRITER
+#define CALL_ACCESS_plan_write  BY_READER
+#define CALL_ACCESS_commit      BY_WRITER
+#define CALL_ACCESS_persist     BY_READER
 
 /* Calls to a worker by masters and administrators. */
 #define CALL_ACCESS_load           BY_ADMIN_ONLY
