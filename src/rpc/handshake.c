@@ -182,7 +182,9 @@ void handshake_refuse(struct conn *c, int code, const char *reason)
 	msgpack_packer body;
 	struct out *o = conn_begin(c, FRAME_REFUSED, 0, (uint32_t)-code, &body);
 
-	if (code != -EAGAIN)
+	/* A client's calls fail with the reason, and their caller reports it.
+	 */
+	if (c->server && code != -EAGAIN)
 		log_warn("connection refused",
 			 "peer=\"%s\" role=%s reason=\"%s\"", c->peer.address,
 			 rpc_role_name(c->peer.role), reason);

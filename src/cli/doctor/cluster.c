@@ -8,6 +8,7 @@
 #include "cli/doctor/doctor.h"
 #include "cli/health.h"
 #include "launch/node.h"
+#include "security/login.h"
 
 static bool is_loopback(const schema_str *address)
 {
@@ -144,6 +145,20 @@ bool doctor_health(const struct finding *cluster, size_t i, struct finding *f)
 	return true;
 }
 
+/* A token or a user may not ask for the report. */
+static void doctor_check_login(struct cli *cli, struct finding *f)
+{
+	if (cli_call(cli, client_leader(), NULL, NULL) == 0)
+		FOUND(f, GOOD, NULL,
+		      "the leader accepts %.150s; further checks need the "
+		      "cluster key",
+		      cli->login->source);
+	else
+		FOUND(f, BAD,
+		      "ask an administrator for a new token or new keys",
+		      "%.230s", cli->err.msg);
+}
+
 void doctor_cluster(struct cli *cli, struct finding *f)
 {
 	struct cli_health h;
@@ -159,6 +174,8 @@ void doctor_cluster(struct cli *cli, struct finding *f)
 		      "the leader and all workers respond, but the cluster is "
 		      "%s",
 		      cli_health_verdict(f->health));
+	else if (rv == -EACCES && cli->login && !cli->login->key)
+		doctor_check_login(cli, f);
 	else if (rv == -EACCES || rv == -EPERM || rv == -ENOKEY)
 		FOUND(f, BAD,
 		      "copy cluster.key from a master to this host, or set "

@@ -70,7 +70,8 @@ void doctor_key(struct cli *cli, struct finding *f)
 
 	if (access(file, F_OK) < 0)
 		FOUND(f, GOOD, NULL,
-		      "%.150s does not exist; the first start creates it",
+		      "%.150s does not exist; the first start creates it, "
+		      "unless the host joins with a token",
 		      file);
 	else if (secret_key_load(key, file, false, &err))
 		FOUND(f, BAD,

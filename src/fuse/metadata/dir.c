@@ -551,6 +551,10 @@ void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	const uint64_t id = fs_id(fs, ino);
 	struct request *r;
 
+	if (client_is_revoked(fs->o.client)) {
+		fuse_reply_err(req, EACCES);
+		return;
+	}
 	if (!fs->lists_at_open || !(fi->flags & O_NONBLOCK) ||
 	    listed_slot(fs, id)->id == id || !names_get_id(&fs->names, id)) {
 		reply_opendir(req, id, fi, NULL);

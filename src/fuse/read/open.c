@@ -163,6 +163,10 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	}
 	client_keep_ticket(fs->o.client, id,
 			   known && a.id == id ? a.ticket : 0);
+	if (client_is_revoked(fs->o.client)) {
+		fuse_reply_err(req, EACCES);
+		return;
+	}
 	prefetch_opened(fs->prefetch, id);
 	if (known && client_grant_open(fs->o.client, id)) {
 		metric_add(METRIC_opens_local, 1);

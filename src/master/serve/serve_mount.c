@@ -663,9 +663,54 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 	};
 }
 
+/* A value that cannot be decrypted stays as it is, so that the worker fails to
+ * open only that mount. */
+static void decrypt_options(const struct keyring *ring, msgpack_zone *zone,
+			    const schema_mount_option_array *options)
+{
+	struct mount_option *o = (struct mount_option *)(uintptr_t)options->at;
+	char *name, *value;
+
+	for (; o < options->at + options->n; o++) {
+		if (o->sealed.len < SECRET_OVERHEAD)
+			continue;
+		name = mem_strn(o->key.ptr, o->key.len);
+		value = msgpack_zone_malloc(zone, o->sealed.len);
+		if (value &&
+		    !keyring_open(ring, OPTION_SEAL_PURPOSE, name,
+				  o->sealed.ptr, o->sealed.len, value)) {
+			o->value =
+				(schema_str){ value,
+					      o->sealed.len - SECRET_OVERHEAD };
+			o->sealed = (schema_bytes){ 0 };
+		}
+		free(name);
+	}
+}
+
+/* For a worker without the cluster key.  It has its role from a certificate, so
+ * its connection is encrypted or local. */
+static void reply_decrypted(const struct term *t, struct rpc_call *call,
+			    const struct mounts_reply *reply)
+{
+	struct keyring ring;
+	msgpack_zone zone;
+
+	if (!msgpack_zone_init(&zone, 1024))
+		abort();
+	keyring_current(&ring, t->o.identity->credential, t->o.identity->key);
+	for (size_t i = 0; i < reply->mounts.n; i++)
+		decrypt_options(&ring, &zone, &reply->mounts.at[i].options);
+	keyring_wipe(&ring);
+	rpc_reply(call, reply);
+	msgpack_zone_destroy(&zone);
+}
+
 void serve_mounts(void *role, struct rpc_call *call, const void *request)
 {
 	const struct mounts_request *req = request;
+	const bool decrypts =
+		req->keys && rpc_call_principal(call)->role == PRINCIPAL_WORKER;
 	struct mounts_reply reply = { 0 };
 	struct mount_info *infos;
 	struct namespace_totals totals;
@@ -674,9 +719,9 @@ void serve_mounts(void *role, struct rpc_call *call, const void *request)
 	uint32_t at = 0;
 	size_t n = 0, i;
 
-	if (req->keys && !rpc_call_peer(call)->has_key) {
+	if (req->keys && !decrypts && !rpc_call_peer(call)->has_key) {
 		rpc_fail(call, -EACCES,
-			 "only holders of the cluster key may read storage "
+			 "only workers and administrators may read storage "
 			 "credentials");
 		return;
 	}
@@ -689,7 +734,10 @@ void serve_mounts(void *role, struct rpc_call *call, const void *request)
 	}
 	reply.mounts.at = infos;
 	reply.mounts.n = n;
-	rpc_reply(call, &reply);
+	if (decrypts)
+		reply_decrypted(t, call, &reply);
+	else
+		rpc_reply(call, &reply);
 	for (i = 0; i < n; i++) {
 		free((char *)(uintptr_t)infos[i].path.ptr);
 		free((void *)(uintptr_t)infos[i].options.at);

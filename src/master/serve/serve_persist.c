@@ -148,11 +148,9 @@ static bool is_worker(struct rpc_call *call)
 {
 	const struct rpc_peer *peer = rpc_call_peer(call);
 
-	if (peer->has_key && peer->role == RPC_WORKER)
+	if (peer->role == RPC_WORKER)
 		return true;
-	rpc_fail(
-		call, -EACCES,
-		"only workers that hold the cluster key may write to storages");
+	rpc_fail(call, -EACCES, "only workers may write to storages");
 	return false;
 }
 

@@ -28,8 +28,6 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	struct term *t = role;
 	size_t i;
 
-	if (!require_cluster_key(call))
-		return;
 	if (!is_our_cluster(t, req->cluster)) {
 		rpc_fail(call, -EPROTO, "the drafts belong to another cluster");
 		return;

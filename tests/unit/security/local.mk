@@ -4,3 +4,6 @@ check_PROGRAMS += %D%/test_token
 check_PROGRAMS += %D%/test_credential
 %C%_test_credential_LDADD = libtest.a $(SECURITY_LIBS) $(CMOCKA_LIBS)
 %C%_test_credential_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)
+check_PROGRAMS += %D%/test_login
+%C%_test_login_LDADD = libtest.a $(SECURITY_LIBS) $(CMOCKA_LIBS)
+%C%_test_login_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
