@@ -78,8 +78,6 @@ static void cli_take_login(struct cli *cli, struct login *login)
 {
 	cli->login = login;
 	cli->has_key = login && login->key;
-	if (cli->has_key)
-		memcpy(cli->key, login->key, sizeof(cli->key));
 }
 
 int cli_need_key(struct cli *cli)
@@ -113,6 +111,39 @@ struct rpc_identity cli_identity(const struct cli *cli)
 		.key = cli->login ? cli->login->key : NULL,
 		.credential = cli->login ? cli->login->credential : NULL,
 	};
+}
+
+static int cli_on_keys(void *keyring, const void *reply)
+{
+	const struct keys_reply *r = reply;
+	struct keyring *ring = keyring;
+	const int active = keyring_find(ring, r->key);
+
+	if (active >= 0)
+		ring->active = (unsigned)active;
+	return 0;
+}
+
+/* Of several keys, only the leader knows which is active. */
+int cli_seal(struct cli *cli, const char *purpose, const char *context,
+	     const char *secret, uint8_t *out)
+{
+	const struct client_keys ask = { .step = KEY_STEP_ADD };
+	struct keyring ring;
+	int rv = cli_need_key(cli);
+
+	if (rv)
+		return rv;
+	keyring_current(&ring, cli->login->credential, cli->login->key);
+	if (ring.n > 1)
+		rv = cli_call(cli, client_keys(&ask), cli_on_keys, &ring);
+	if (rv == -EOPNOTSUPP) /* The leader's release has only one key. */
+		rv = 0;
+	if (!rv)
+		keyring_seal(&ring, purpose, context, secret, strlen(secret),
+			     out);
+	keyring_wipe(&ring);
+	return rv;
 }
 
 static void make_loop(struct cli *cli)
@@ -184,7 +215,7 @@ void cli_close(struct cli *cli)
 		transport_real_close(cli->loop);
 		loop_uv_free(cli->loop);
 	}
-	secret_wipe(cli->key, sizeof(cli->key));
+
 	login_free(cli->login);
 	cli_take_login(cli, NULL);
 	mountpoints_free(cli->mountpoints);

@@ -132,6 +132,15 @@ static const struct cli_flag metrics_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag key_flags[] = {
+	{ 'f', "force", NULL,
+	  "go ahead although processes are not ready, and cut those off" },
+	{ 't', "timeout", "TIME",
+	  "with activate or retire, wait up to TIME for the cluster to become "
+	  "ready (default: 15s)" },
+	{ 0 },
+};
+
 static const struct cli_flag tls_flags[] = {
 	{ 'f', "force", NULL,
 	  "with require, cut off connected processes of old releases" },
@@ -284,6 +293,22 @@ const struct cli_command cli_admin_commands[] = {
 	  "cluster. Its entries are numbered, and each holds one or more "
 	  "records. dump prints one line per record.",
 	  NULL, journal_flags, 1, 1, cmd_journal },
+	{ "admin", "key", "[status|add|activate|retire|ca]",
+	  "rotate the cluster key or the CA while jobs run",
+	  "To rotate the cluster key, run add, copy the key file to every host "
+	  "that has it, and then run activate and retire. Each step refuses "
+	  "while a process is not ready for it, and is safe to repeat.\n"
+	  "status (the default) lists the leader's keys and CAs, and the "
+	  "processes that are not ready for the next step.\n"
+	  "add appends a new key to this host's key file.\n"
+	  "activate starts to use the newest key and the newest CA, and "
+	  "encrypts the stored secrets with that key. It also finalizes an "
+	  "upgrade, so you can no longer roll back to 0.2.0.\n"
+	  "retire makes the cluster refuse the older keys and CAs, which "
+	  "cannot be undone. On this host it moves the old key into a file of "
+	  "its own, because older backups need it.\n"
+	  "ca prints the certificates of the trusted CAs.",
+	  NULL, key_flags, 0, 1, cmd_key },
 	{ "admin", "logLevel", "",
 	  "show or change the log level of running processes",
 	  "Without --level, the command only shows the current levels. A "

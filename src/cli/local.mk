@@ -23,6 +23,7 @@ libcli_a_SOURCES += %D%/admin/cmd_config.c
 libcli_a_SOURCES += %D%/admin/cmd_decommission.c
 libcli_a_SOURCES += %D%/admin/cmd_fsck.c
 libcli_a_SOURCES += %D%/admin/cmd_journal.c
+libcli_a_SOURCES += %D%/admin/cmd_key.c
 libcli_a_SOURCES += %D%/admin/cmd_processes.c
 libcli_a_SOURCES += %D%/admin/cmd_quorum.c
 libcli_a_SOURCES += %D%/admin/cmd_remove_worker.c

@@ -296,6 +296,19 @@ static void describe_tls_policy(struct audited_call *d, const void *request)
 		add_detail(d, "force");
 }
 
+static void describe_keys(struct audited_call *d, const void *request)
+{
+	const struct keys_request *r = request;
+
+	if (!r->perform)
+		d->operation = NULL;
+	else
+		d->operation = r->step == KEY_STEP_RETIRE ? "retire_key"
+							  : "activate_key";
+	if (r->force)
+		add_detail(d, "force");
+}
+
 /* Every renewal and every command enrolls, so only a join is of interest. */
 static void describe_enroll(struct audited_call *d, const void *request)
 {
@@ -480,6 +493,7 @@ static const struct audited {
 	BY_DEFAULT(create_token),
 	BY_DEFAULT(revoke),
 	BY_DEFAULT(tls_policy),
+	BY_DEFAULT(keys),
 	BY_DEFAULT(enroll),
 	BY_DEFAULT(rename),
 	[MASTER_CALL_rename_if] = { describe_rename, true },

@@ -18,6 +18,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "runtime/core_dump.h"
 #include "runtime/lock.h"
 
 #define LOG_MODULE "rpc"
@@ -123,7 +124,7 @@ static void trust_copy_free(struct trust_copy *t)
 
 static struct credential *credential_of_kind(enum credential_kind kind)
 {
-	struct credential *c = mem_alloc(sizeof(*c));
+	struct credential *c = core_dump_secret_new(sizeof(*c));
 
 	c->kind = kind;
 	c->generation = 1;
@@ -171,8 +172,7 @@ void credential_free(struct credential *c)
 	free(c->key_file);
 	free(c->ca_cert_file);
 	free(c->ca_key_file);
-	secret_wipe(c, sizeof(*c));
-	free(c);
+	core_dump_secret_free(c, sizeof(*c));
 }
 
 EVP_PKEY *credential_private_key(struct credential *c)

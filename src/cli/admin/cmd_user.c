@@ -238,7 +238,6 @@ static void random_word(char *out, size_t len)
 static int set_keys(struct user_command *w, const char *name)
 {
 	const char *file = cli_flag_value(w->cli, 'k');
-	uint8_t purpose[SECRET_KEY_LEN];
 	size_t len;
 
 	if (file && user_keys_read(w->cli, &w->keys, file))
@@ -249,9 +248,9 @@ static int set_keys(struct user_command *w, const char *name)
 		w->secret_is_new = true;
 	}
 	len = strlen(w->keys.secret);
-	secret_derive(w->cli->key, USER_SEAL_PURPOSE, purpose);
-	secret_seal(purpose, name, w->keys.secret, len, w->sealed);
-	secret_wipe(purpose, sizeof(purpose));
+	if (cli_seal(w->cli, USER_SEAL_PURPOSE, name, w->keys.secret,
+		     w->sealed))
+		return w->cli->err.code;
 	w->user.access_key = text_str(w->keys.access_key);
 	w->user.sealed = (schema_bytes){ w->sealed, len + SECRET_OVERHEAD };
 	w->given |= USER_GIVEN_KEYS;

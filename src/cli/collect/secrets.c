@@ -19,17 +19,19 @@
 static void secrets_add_sealed(struct collection *c, const char *purpose,
 			       schema_str context, schema_bytes sealed)
 {
-	uint8_t key[SECRET_KEY_LEN];
+	const struct rpc_identity identity = cli_identity(c->cli);
+	struct keyring ring;
 	char *name, *plain;
 
 	if (sealed.len <= SECRET_OVERHEAD)
 		return;
 	name = mem_strn(context.ptr, context.len);
 	plain = mem_alloc(sealed.len);
-	secret_derive(c->cli->key, purpose, key);
-	if (secret_open(key, name, sealed.ptr, sealed.len, plain) == 0)
+	rpc_identity_keys(&identity, &ring);
+	if (keyring_open(&ring, purpose, name, sealed.ptr, sealed.len, plain) ==
+	    0)
 		redactor_add(&c->redactor, plain, sealed.len - SECRET_OVERHEAD);
-	secret_wipe(key, sizeof(key));
+	keyring_wipe(&ring);
 	secret_wipe(plain, sealed.len);
 	free(plain);
 	free(name);
@@ -43,7 +45,7 @@ static int secrets_on_mounts(void *collection, const void *reply)
 	for (size_t i = 0; i < r->mounts.n; i++) {
 		options = &r->mounts.at[i].options;
 		for (size_t k = 0; k < options->n; k++)
-			secrets_add_sealed(collection, "options",
+			secrets_add_sealed(collection, OPTION_SEAL_PURPOSE,
 					   options->at[k].key,
 					   options->at[k].sealed);
 	}

@@ -16,18 +16,15 @@
 
 enum { MAX_OPTION_FILE = 1 << 20 };
 
-static void encrypt_option(struct cli *cli, struct mount_option *o,
-			   const char *key, const char *value)
+static int encrypt_option(struct cli *cli, struct mount_option *o,
+			  const char *key, const char *value)
 {
-	const size_t len = strlen(value);
-	uint8_t purpose[SECRET_KEY_LEN];
-	void *sealed = mem_alloc(len + SECRET_OVERHEAD);
+	const size_t len = strlen(value) + SECRET_OVERHEAD;
+	void *sealed = mem_alloc(len);
 
-	secret_derive(cli->key, "options", purpose);
-	secret_seal(purpose, key, value, len, sealed);
-	secret_wipe(purpose, sizeof(purpose));
-	o->sealed = (schema_bytes){ sealed, len + SECRET_OVERHEAD };
+	o->sealed = (schema_bytes){ sealed, len };
 	o->value = (schema_str){ "", 0 };
+	return cli_seal(cli, OPTION_SEAL_PURPOSE, key, value, sealed);
 }
 
 static int take_number(struct cli *cli, const char *key, const char *value,
@@ -61,6 +58,7 @@ static int add_option(struct cli *cli, struct mount_options *to, char *key,
 {
 	struct mount_option *o;
 	char *value;
+	int rv;
 
 	to->at = mem_resize(to->at, to->n + 1, sizeof(*to->at));
 	o = &to->at[to->n++];
@@ -72,14 +70,12 @@ static int add_option(struct cli *cli, struct mount_options *to, char *key,
 		o->value = text_str(value_for_cluster(key, given));
 		return 0;
 	}
-	if (cli_need_key(cli))
-		return cli_failed(cli);
 	value = value_for_cluster(key, given);
-	encrypt_option(cli, o, key, value);
+	rv = encrypt_option(cli, o, key, value);
 	secret_wipe(value, strlen(value));
 	free(value);
 	memset(given, 'x', strlen(given));
-	return 0;
+	return rv ? cli_failed(cli) : 0;
 }
 
 /* Parses one "key=value".  Overwrites the value in `text` if it is a secret. */

@@ -487,7 +487,7 @@ WORDS = {
         "quorum": [], "report": [], "scrub": [], "status": [],
         "restart": ["/none"],
         "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"], "upgrade": [],
-        "user": [], "identity": [], "tls": [], "token": [],
+        "user": [], "identity": [], "tls": [], "token": [], "key": [],
     },
 }
 
