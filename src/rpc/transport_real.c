@@ -217,6 +217,10 @@ static void send_queued(struct connection *c)
 	int rv;
 
 	list_remove(&c->dirty);
+	if (c->state == SECURING) { /* only the hello has been sent */
+		send_queue_tell_sent(&c->out);
+		return;
+	}
 	c->out.tcp = !c->local;
 	rv = r->senders ? senders_flush(r->senders, &c->job,
 					!list_empty(&r->dirty))
@@ -467,7 +471,6 @@ static void real_start_tls(struct connection *c,
 {
 	if (!flush_before_switch(c))
 		return;
-	list_remove(&c->dirty);
 	c->state = SECURING;
 	c->out.tls = tls->stream;
 	c->step = (struct pacer_job){ .work = handshake_step,
