@@ -33,6 +33,10 @@ void handshake_tls_start(struct conn *c, const struct hello *h)
 				 "start");
 		return;
 	}
+	if (!tls_stream_is_available()) {
+		handshake_refuse(c, -EAGAIN, "the process is exiting");
+		return;
+	}
 	rv = credential_start_tls(c->credential, c->server, &ssl, &err);
 	if (rv) {
 		handshake_refuse(c, rv, err.msg);

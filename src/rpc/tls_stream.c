@@ -103,6 +103,11 @@ static void tls_bio_define(void)
 
 /* ---- the stream ---- */
 
+bool tls_stream_is_available(void)
+{
+	return OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
 struct tls_stream *tls_stream_new(SSL *ssl)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -237,6 +242,8 @@ int tls_stream_handshake(struct tls_stream *s, int fd)
 	ssize_t n = 0;
 	int rv = 0, sent;
 
+	if (!tls_stream_is_available())
+		return -ESHUTDOWN;
 	if (!SSL_is_init_finished(s->ssl)) {
 		if (!s->in.at)
 			n = tls_stream_receive(s, fd, TLS_STREAM_INPUT);

@@ -32,6 +32,11 @@ struct tls_stream;
 /* Records between two updates of the sending key.  Only tests change it. */
 extern uint64_t tls_stream_rekey_records;
 
+/* False once OpenSSL has been cleaned up, as in a program that uses libacached
+ * and is exiting.  Established streams still work, but a handshake would crash.
+ */
+bool tls_stream_is_available(void);
+
 /* Takes `ssl`, which is configured and in the connect or accept state. */
 struct tls_stream *tls_stream_new(struct ssl_st *ssl);
 void tls_stream_free(struct tls_stream *s);

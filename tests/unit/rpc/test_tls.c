@@ -6,6 +6,8 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <openssl/crypto.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -14,6 +16,7 @@
 
 #include "base/mem.h"
 #include "lib/rpc_pair.h"
+#include "lib/tempdir.h"
 #include "rpc/conn.h"
 #include "rpc/tls_stream.h"
 #include "runtime/loop_uv.h"
@@ -428,6 +431,29 @@ static void a_forked_child_leaves_the_connection_alone(void **state ATTR_UNUSED)
 	assert_reads();
 }
 
+/* libacached's thread goes on while a program's exit handlers run. */
+static void connections_outlive_the_cleanup_of_openssl(void **state)
+{
+	const pid_t child = fork();
+	int status;
+
+	if (child == 0) {
+		signal(SIGSEGV, SIG_DFL);
+		*state = (void *)PAIR_TLS;
+		setup(state);
+		tempdir_remove(f.pair.dir);
+		start();
+		status = call(FROM_FILE);
+		OPENSSL_cleanup();
+		status |= call(FROM_FILE);
+		f.pair.client = rpc_client_new(
+			f.pair.client_loop, f.pair.address, &f.pair.client_me);
+		_exit(status || call(FROM_FILE) != -EAGAIN);
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+}
+
 /* ---- negotiation ---- */
 
 static void stripping_tls_from_both_hellos_fails(void **state ATTR_UNUSED)
@@ -463,6 +489,30 @@ static void tcp_cannot_be_relayed_to_a_unix_socket(void **state ATTR_UNUSED)
 	enroll(&f.pair.client_me, PRINCIPAL_CLIENT);
 	start_with_relay();
 	assert_fails(-EPROTO, "relayed between TCP and a unix socket");
+}
+
+static size_t cut_to_one_byte(struct half *h, size_t len)
+{
+	return h->n ? 1 : len;
+}
+
+static void on_drained(void *owner)
+{
+	++*(int *)owner;
+}
+
+static void a_stalled_handshake_does_not_delay_a_stop(void **state ATTR_UNUSED)
+{
+	int drained = 0;
+
+	f.up.change = cut_to_one_byte;
+	start_with_relay();
+	ask(f.pair.client, &f.call, FAILS);
+	for (int i = 0; i < 1000 && !f.down.n; i++)
+		rpc_pair_settle(&f.pair);
+	rpc_server_drain(f.pair.server, on_drained, &drained);
+	rpc_pair_run(&f.pair, &drained, 1);
+	assert_int_equal(f.done, 0);
 }
 
 /* ---- old releases, which are identities without a credential ---- */
@@ -694,7 +744,8 @@ static void many_clients_connect_at_once(void **state ATTR_UNUSED)
 #define UNIX(fn) PAIR_TEST(fn, PAIR_UNIX, "(unix)")
 #define BOTH(fn) TCP(fn), UNIX(fn)
 
-TEST_MAIN(ON_TLS(only_clear_payloads_are_readable),
+TEST_MAIN(TEST(connections_outlive_the_cleanup_of_openssl),
+	  ON_TLS(only_clear_payloads_are_readable),
 	  TCP(a_changed_record_breaks_the_connection), ON_TLS(keys_are_updated),
 	  TCP(buffered_calls_are_read_after_a_pause),
 	  TCP(a_forked_child_leaves_the_connection_alone),
@@ -702,6 +753,7 @@ TEST_MAIN(ON_TLS(only_clear_payloads_are_readable),
 	  TCP(stripping_tls_from_the_first_hello_fails),
 	  TCP(a_server_refuses_clear_text_before_tls),
 	  TCP(a_client_refuses_clear_text_before_tls),
+	  TCP(a_stalled_handshake_does_not_delay_a_stop),
 	  UNIX(tcp_cannot_be_relayed_to_a_unix_socket),
 	  BOTH(an_old_client_is_served_until_tls_is_required),
 	  TCP(an_old_server_is_used_until_tls_is_required),
