@@ -6,7 +6,6 @@ import contextlib
 import errno
 import os
 import signal
-import socket
 import struct
 import threading
 
@@ -14,6 +13,7 @@ import pytest
 import s3_gateway
 from acached import wait_for
 from fileio import get, put
+from master_socket import MasterSocket
 from shared_storage import SharedBucket, SharedDirectory
 
 MIB = 1 << 20
@@ -124,13 +124,12 @@ def test_a_delete_with_if_match_keeps_another_writers_file(cluster):
 
 
 class Relay:
-    """A TCP proxy that can hold back what clients send."""
+    """A proxy for the master's unix socket, where requests are not encrypted.
+    It can hold back what clients send."""
 
-    def __init__(self, address):
-        host, port = address.rsplit(":", 1)
-        self.server = host, int(port)
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = "127.0.0.1:%d" % self.listener.getsockname()[1]
+    def __init__(self, cluster):
+        self.socket = MasterSocket(cluster)
+        self.listener, self.address = self.socket.listener, self.socket.address
         self.marker = None
         self.holds, self.released = threading.Event(), threading.Event()
         threading.Thread(target=self.accept, daemon=True).start()
@@ -139,7 +138,7 @@ class Relay:
         with contextlib.suppress(OSError):
             while True:
                 client = self.listener.accept()[0]
-                server = socket.create_connection(self.server)
+                server = self.socket.connect()
                 for ends in (client, server), (server, client):
                     threading.Thread(target=self.copy, args=ends,
                                      daemon=True).start()
@@ -160,7 +159,7 @@ def test_no_commit_escapes_stop_persist(cluster, pool):
     worker = cluster.worker_node("w")
     cluster.wait_workers(1)
     cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
-    relay = Relay(cluster.master)
+    relay = Relay(cluster)
     master, cluster.master = cluster.master, relay.address
     at = cluster.fuse_node("fuse", "-o", "writable").at
     cluster.master = master

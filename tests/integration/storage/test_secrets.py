@@ -1,13 +1,13 @@
 """Storage keys are nowhere to be found once they are given."""
 
 import os
-import re
 import socket
 import subprocess
 import threading
 
 import acached
 from exposure import exposed_texts
+from master_socket import MasterSocket
 from rgw import ACCESS_KEY, SECRET_KEY
 
 
@@ -96,12 +96,11 @@ def test_a_file_of_options_may_be_saved_in_any_form(cluster, bucket, workdir):
 
 
 class Relay:
-    """Passes connections of a loopback port on, and keeps what went by."""
+    """Records the traffic of the master's unix socket, which has no TLS."""
 
-    def __init__(self, port):
-        self.port, self.seen = port, b""
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = "127.0.0.1:%d" % self.listener.getsockname()[1]
+    def __init__(self, cluster):
+        self.socket, self.seen = MasterSocket(cluster), b""
+        self.listener, self.address = self.socket.listener, self.socket.address
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):
@@ -110,7 +109,7 @@ class Relay:
                 near, _ = self.listener.accept()
             except OSError:
                 return
-            far = socket.create_connection(("127.0.0.1", self.port))
+            far = self.socket.connect()
             for a, b in ((near, far), (far, near)):
                 threading.Thread(target=self.pump, args=(a, b),
                                  daemon=True).start()
@@ -125,15 +124,10 @@ class Relay:
             pass
 
 
-def master_port(c):
-    with open(os.path.join(c.state, "master", "address")) as f:
-        return int(re.search(r"127\.0\.0\.1:(\d+)", f.read()).group(1))
-
-
 def test_keys_are_sealed_on_the_wire(cluster, bucket, tree):
     bucket.upload(*tree)
     cluster.start()
-    relay = Relay(master_port(cluster))
+    relay = Relay(cluster)
     try:
         cluster.fs("mount", "/s3", bucket.uri, "--master", relay.address,
                    *acached.s3_options(bucket.proxy.endpoint))
