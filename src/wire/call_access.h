@@ -21,7 +21,6 @@ enum {
 #define CALL_ACCESS_unmount       BY_ADMIN_ONLY
 #define CALL_ACCESS_update_mount  BY_ADMIN_ONLY
 #define CALL_ACCESS_probe         BY_ADMIN_ONLY
-#define CALL_ACCESS_report        BY_ADMIN_ONLY
 #define CALL_ACCESS_journal_dump  BY_ADMIN_ONLY
 #define CALL_ACCESS_fsck_tree     BY_ADMIN_ONLY
 #define CALL_ACCESS_holdings      BY_ADMIN_ONLY
@@ -72,6 +71,7 @@ enum {
 #define CALL_ACCESS_draft_mounts    BY_WORKER
 #define CALL_ACCESS_spill_place     BY_WORKER
 #define CALL_ACCESS_spill_state     BY_WORKER
+#define CALL_ACCESS_report          BY_WORKER /* for `acached status` */
 
 /* Calls to a master by clients and users.  Each also needs a rule in
  * master/access, which checks the paths and ids. */
