@@ -19,6 +19,7 @@
 
 struct conn;
 struct credential_peer;
+struct throttle;
 
 /* A frame that came; valid during the call that shows it. */
 struct frame {
@@ -35,6 +36,9 @@ struct conn_ops {
 
 	/* May be NULL.  The hellos have been exchanged, and TLS starts. */
 	void (*securing)(void *owner);
+
+	/* May be NULL.  Returns the server's throttle for wrong secrets. */
+	struct throttle *(*throttle)(void *owner);
 
 	/* The handshake is done. */
 	void (*ready)(void *owner);
@@ -61,6 +65,7 @@ enum conn_phase {
 	CONN_PROOF,     /* ... and now its proof */
 	CONN_TLS,       /* or, instead of a proof, the TLS handshake */
 	CONN_TLS_HELLO, /* ... and then its hello inside TLS */
+	CONN_REFUSING,  /* the refusal of a wrong key is being delayed */
 	CONN_READY,
 	CONN_CLOSED
 };

@@ -385,6 +385,8 @@ void handshake_start(struct conn *c)
 
 int handshake_frame(struct conn *c, const struct frame *f)
 {
+	if (c->phase == CONN_REFUSING)
+		return 0;
 	if (c->phase == CONN_TLS_HELLO && handshake_tls_refuse_client(c))
 		return 0;
 	switch (f->e.kind) {

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "rpc/conn.h"
+#include "security/credential.h"
 
 /* Sends the client's hello, and limits the time. */
 void handshake_start(struct conn *c);
@@ -25,7 +26,7 @@ bool handshake_trusts(const struct peer_credentials *peer);
 size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 		       bool prove, uint8_t *out);
 
-/* ---- handshake.c, for the two other files ---- */
+/* ---- handshake.c, for the other files ---- */
 
 void handshake_send_hello(struct conn *c, bool prove);
 /* Sends the reason to the peer, logs it, and closes the connection. */
@@ -36,6 +37,14 @@ void handshake_finish(struct conn *c, const struct principal *principal);
 
 void handshake_key_send_proof(struct conn *c);
 void handshake_key_check_proof(struct conn *c, const struct envelope *e);
+
+/* ---- handshake_throttle.c ---- */
+
+/* Refuses a wrong cluster key or certificate with -EACCES, perhaps later. */
+void handshake_refuse_key(struct conn *c, const char *reason);
+/* The credential_psk_watcher of a connection that has a throttle. */
+bool handshake_throttle_psk(void *conn, const char *name,
+			    enum credential_psk_event event);
 
 /* ---- handshake_tls.c ---- */
 

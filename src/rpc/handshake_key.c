@@ -62,5 +62,5 @@ void handshake_key_check_proof(struct conn *c, const struct envelope *e)
 	if (good)
 		handshake_finish(c, &principal_admin);
 	else
-		handshake_refuse(c, -EACCES, "the cluster keys do not match");
+		handshake_refuse_key(c, "the cluster keys do not match");
 }

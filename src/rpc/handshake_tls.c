@@ -44,6 +44,8 @@ void handshake_tls_start(struct conn *c, const struct hello *h)
 	}
 	if (!tls.on_loop)
 		SSL_set_psk_find_session_callback(ssl, NULL);
+	else if (c->ops->throttle)
+		credential_watch_psk(ssl, handshake_throttle_psk, c);
 	if (c->server)
 		handshake_send_hello(c, true);
 	c->phase = CONN_TLS;
@@ -86,7 +88,10 @@ bool handshake_tls_refuse_client(struct conn *c)
 
 	if (c->verified)
 		return false;
-	handshake_refuse(c, why.code, why.msg);
+	if (why.code == -EACCES)
+		handshake_refuse_key(c, why.msg);
+	else
+		handshake_refuse(c, why.code, why.msg);
 	return true;
 }
 
@@ -127,7 +132,7 @@ static void handshake_tls_explain(struct conn *c, unsigned long error)
 	rv = credential_explain_failure(c->credential, tls_stream_ssl(c->tls),
 					&err);
 	ERR_clear_error();
-	if (c->server)
+	if (c->server && rv != -EAGAIN)
 		log_warn("connection refused",
 			 "peer=\"%s\" role=%s reason=\"%s\"", c->peer.address,
 			 rpc_role_name(c->peer.role), err.msg);

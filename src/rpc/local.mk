@@ -10,6 +10,7 @@ librpc_a_SOURCES = \
 	%D%/dial.c %D%/dial.h \
 	%D%/handshake.c %D%/handshake.h \
 	%D%/handshake_key.c \
+	%D%/handshake_throttle.c \
 	%D%/handshake_tls.c \
 	%D%/lanes.c %D%/lanes.h \
 	%D%/listener.c %D%/listener.h \

@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "rpc/bundle.h"
 #include "runtime/metrics.h"
+#include "runtime/secret.h"
+#include "runtime/throttle.h"
 
 #define LOG_MODULE "rpc"
 #include "runtime/log.h"
@@ -47,6 +49,7 @@ static void free_server(struct rpc_server *s)
 	}
 	old_peers_close(s);
 	out_pool_close(&s->outs);
+	throttle_free(s->throttle);
 	free(s);
 	if (closed)
 		closed(owner);
@@ -373,6 +376,18 @@ static void on_securing(void *owner)
 	a_stranger(s, &s->server->securing);
 }
 
+static struct throttle *session_throttle(void *owner)
+{
+	struct rpc_server *server = ((struct rpc_session *)owner)->server;
+	uint64_t seed;
+
+	if (!server->throttle) {
+		secret_random(&seed, sizeof(seed));
+		server->throttle = throttle_new(seed);
+	}
+	return server->throttle;
+}
+
 static void on_ready(void *owner)
 {
 	struct rpc_session *s = owner;
@@ -427,6 +442,7 @@ static void on_closed(void *owner, int code ATTR_UNUSED, const struct err *err)
 
 static const struct conn_ops session_ops = {
 	.securing = on_securing,
+	.throttle = session_throttle,
 	.ready = on_ready,
 	.frame = on_frame,
 	.hungry = is_hungry,

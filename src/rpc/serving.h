@@ -29,6 +29,7 @@ struct rpc_server {
 	struct list sessions;
 	uint64_t n_sessions;                 /* that there ever were */
 	struct strangers greeting, securing; /* before and in TLS */
+	struct throttle *throttle;           /* NULL until it is needed */
 	struct list old_peers; /* that have left, the oldest first */
 	unsigned n_old_peers;
 	struct list free_calls;

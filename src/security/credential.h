@@ -125,6 +125,20 @@ struct credential_peer;
  * credential has no certificate. */
 int credential_start_tls(struct credential *c, bool server, struct ssl_st **out,
 			 struct err *err) MUST_CHECK;
+
+enum credential_psk_event {
+	CREDENTIAL_PSK_OFFERED,
+	CREDENTIAL_PSK_WRONG, /* the name is unknown, or the key differs */
+	CREDENTIAL_PSK_PROVED,
+};
+
+/* Lets a server follow the pre-shared keys that a client tries, from inside the
+ * handshake.  If `watch` returns false for CREDENTIAL_PSK_OFFERED, the key is
+ * not checked, and the handshake fails with -EAGAIN at both ends. */
+typedef bool (*credential_psk_watcher)(void *owner, const char *name,
+				       enum credential_psk_event event);
+void credential_watch_psk(struct ssl_st *ssl, credential_psk_watcher watch,
+			  void *owner);
 /* Verifies the peer after the TLS handshake, which itself accepts any
  * certificate so that the peer can be told why it is refused.  No application
  * data may be sent or used before this succeeds, except that refusal.

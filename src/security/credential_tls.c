@@ -46,6 +46,10 @@ struct tls_session {
 	bool psk_was_offered;
 	struct credential_peer *psk_peer; /* NULL: the name is unknown */
 	struct err psk_refusal;
+	char psk_name[CREDENTIAL_PSK_NAME_MAX]; /* the last that was offered */
+	credential_psk_watcher watch;           /* or NULL */
+	void *watch_owner;
+	bool psk_was_declined; /* by `watch` */
 };
 
 /* OpenSSL requires one for pre-shared keys if it asks for certificates. */
@@ -187,12 +191,37 @@ static int tls_offer_psk(SSL *ssl, const EVP_MD *digest ATTR_UNUSED,
 	return 1;
 }
 
+static bool tls_report_psk(const struct tls_session *s,
+			   enum credential_psk_event event)
+{
+	return !s->watch || s->watch(s->watch_owner, s->psk_name, event);
+}
+
+/* A wrong key must count before the next client is served, so this does not
+ * wait for the connection to close. */
+static void tls_on_progress(const SSL *ssl, int where, int alert)
+{
+	const struct tls_session *s = tls_session_of(ssl);
+
+	if (where == SSL_CB_WRITE_ALERT && alert >> 8 == SSL3_AL_FATAL &&
+	    s->psk_peer)
+		tls_report_psk(s, CREDENTIAL_PSK_WRONG);
+}
+
+void credential_watch_psk(SSL *ssl, credential_psk_watcher watch, void *owner)
+{
+	struct tls_session *s = tls_session_of(ssl);
+
+	s->watch = watch;
+	s->watch_owner = owner;
+	SSL_set_info_callback(ssl, tls_on_progress);
+}
+
 /* A client may offer many names.  OpenSSL takes the first that is found. */
 static int tls_find_psk(SSL *ssl, const uint8_t *name, size_t name_len,
 			SSL_SESSION **session)
 {
 	struct tls_session *s = tls_session_of(ssl);
-	char text[CREDENTIAL_PSK_NAME_MAX] = "";
 	struct credential_peer *peer;
 	uint8_t psk[SECRET_KEY_LEN];
 	credential_psk_fn find;
@@ -207,17 +236,22 @@ static int tls_find_psk(SSL *ssl, const uint8_t *name, size_t name_len,
 	s->psk_refusal = (struct err){ 0 };
 	credential_peer_free(s->psk_peer);
 	s->psk_peer = NULL;
-	if (!find || !name_len || name_len >= sizeof(text) ||
+	if (!find || !name_len || name_len >= sizeof(s->psk_name) ||
 	    memchr(name, '\0', name_len))
 		return 1;
-	memcpy(text, name, name_len);
+	memcpy(s->psk_name, name, name_len);
+	s->psk_name[name_len] = '\0';
+	s->psk_was_declined = !tls_report_psk(s, CREDENTIAL_PSK_OFFERED);
+	if (s->psk_was_declined)
+		return 0;
 	peer = credential_peer_new();
-	if (find(owner, text, psk, &peer->principal, &peer->zone,
+	if (find(owner, s->psk_name, psk, &peer->principal, &peer->zone,
 		 &s->psk_refusal)) {
 		*session = tls_psk_session(ssl, psk);
 		s->psk_peer = peer;
 	} else {
 		credential_peer_free(peer);
+		tls_report_psk(s, CREDENTIAL_PSK_WRONG);
 	}
 	secret_wipe(psk, sizeof(psk));
 	return 1;
@@ -326,6 +360,12 @@ int credential_explain_failure(struct credential *c ATTR_UNUSED, SSL *ssl,
 		return err_set(err, -EACCES,
 			       "the secret of the token or user is wrong, or "
 			       "belongs to another cluster");
+	/* OpenSSL sends this alert if tls_find_psk() fails. */
+	if (s->psk_was_declined ||
+	    (s->offers_psk && reason == SSL_R_TLSV1_ALERT_INTERNAL_ERROR))
+		return err_set(err, -EAGAIN,
+			       "too many wrong secrets have come from the "
+			       "client's address: correct them, and try again");
 	return err_set(err, -EPROTO, "the TLS handshake failed: %s", text);
 }
 
@@ -524,6 +564,7 @@ static int tls_verify_psk(struct tls_session *s, const SSL *ssl,
 		*out = credential_peer_new();
 		(*out)->principal = principal_admin;
 	} else {
+		tls_report_psk(s, CREDENTIAL_PSK_PROVED);
 		*out = s->psk_peer;
 		s->psk_peer = NULL;
 	}

@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 
+import joined
 import s3_gateway
 import webhdfs
 from acached import wait_for
@@ -143,3 +144,46 @@ def test_a_mass_deletion_loses_no_line(cluster):
     cluster.stop()
     assert len(matching(cluster, operation="remove", result="ok")) == n + 1
     assert not matching(cluster, operation="lost")
+
+
+def test_tokens_identities_and_users_are_named(cluster):
+    cluster.master_node()
+    cluster.fs("mkdir", "-p", "/a/one", "/b")
+    cluster.admin("tls require")
+    writer = joined.token(cluster, "client", "--name", "team", "--path", "/a")
+    reader = joined.token(cluster, "client", "--name", "guest", "--read-only")
+    host = joined.mountpoint(cluster, "host", writer, "-o", "writable",
+                             "--set", "audit.opens=on")
+    os.close(os.open(host.at("a/f"), os.O_CREAT | os.O_RDONLY))
+    line(host, "fuse-*", path="/a/f")
+    os.rmdir(host.at("a/one"))
+    (identity,) = cluster.admin_json("identity list")["identities"]
+    line(cluster, operation="remove", path="/a/one", result="ok", via="fuse",
+         role="client", identity=identity["name"], identity_id=identity["id"],
+         token_id=identity["token"], caller="(uid %d)" % os.getuid())
+
+    for command in (("fs", "chmod", "777", "/b"), ("admin", "user", "list")):
+        assert joined.run(cluster, *command, check=False,
+                          ACACHED_TOKEN=reader).returncode
+    line(cluster, operation="set_attr", path="/b", detail="mode=0777",
+         result="refused", identity="guest")
+    line(cluster, operation="users", result="refused", identity="guest")
+
+    ann = cluster.add_user("ann", "--uid", "4001")
+    assert joined.run(cluster, "fs", "chmod", "--master", cluster.master, "777",
+                      "/b", check=False, ACACHED_ACCESS_KEY=ann["access_key"],
+                      ACACHED_SECRET_KEY=ann["secret_key"]).returncode
+    line(cluster, operation="set_attr", path="/b", result="refused",
+         role="user", user="ann", identity="ann")
+
+    cluster.admin("identity revoke", identity["id"])
+    cluster.admin("token revoke", identity["token"])
+    for fields in (
+            dict(operation="require_tls", role="admin"),
+            dict(operation="create_token",
+                 detail="role=client name=team path=/a"),
+            dict(operation="enroll", token_id=identity["token"]),
+            dict(operation="revoke_identity", detail="id=" + identity["id"]),
+            dict(operation="revoke_token", detail="id=" + identity["token"])):
+        line(cluster, result="ok", **fields)
+    assert writer not in json.dumps(lines_of(cluster, "master"))

@@ -11,6 +11,7 @@ import tempfile
 
 import pytest
 
+import joined
 import s3_gateway
 from acached import wait_for
 
@@ -136,3 +137,24 @@ def test_wrong_bearer_keys_are_throttled(gateway, listener, method, target,
     statuses, reply = until_throttled(lambda _: guess("127.0.4.1"))
     assert set(statuses) == {wrong} and reply.status == 429
     assert guess("127.0.4.2").status == wrong
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_commands_with_wrong_secrets_are_throttled_at_the_master(cluster):
+    cluster.master_node()
+    ann = cluster.add_user("ann")
+
+    def ls(secret):
+        return joined.run(cluster, "fs", "ls", "--master", cluster.master, "/",
+                          check=False, ACACHED_ACCESS_KEY=ann["access_key"],
+                          ACACHED_SECRET_KEY=secret)
+
+    def throttled():
+        assert "is wrong" in ls("a wrong secret").stderr
+        return any("throttling wrong secrets" in x for x in
+                   cluster.admin_json("logs", "-t", "master")["master"])
+
+    wait_for("the master throttles", throttled, 200, 0)
+    assert "is wrong" in ls("a wrong secret").stderr
+    assert ls(ann["secret_key"]).returncode == 0

@@ -16,3 +16,5 @@ check_PROGRAMS += %D%/test_tls
 %C%_test_tls_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_pacer
 %C%_test_pacer_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_wrong_secrets
+%C%_test_wrong_secrets_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)

@@ -1,0 +1,214 @@
+/* Tests the throttling of wrong keys in a server's handshakes. */
+
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/rpc_pair.h"
+#include "rpc/conn.h"
+#include "runtime/throttle.h"
+#include "security/credential.h"
+
+enum { RIGHT = 5, WRONG = 6, CROWD = 100, TRIES = 5000 };
+
+static struct fixture {
+	struct rpc_pair pair;
+	struct rpc_pending calls[CROWD];
+	int done, code;
+	unsigned lookups;
+} f;
+
+static void serve_leader(void *role ATTR_UNUSED, struct rpc_call *call,
+			 const void *request ATTR_UNUSED)
+{
+	rpc_reply(call, &(struct leader_reply){ 0 });
+}
+
+static bool find_psk(void *owner ATTR_UNUSED, const char *name,
+		     uint8_t psk[SECRET_KEY_LEN], struct principal *p,
+		     msgpack_zone *zone ATTR_UNUSED,
+		     struct err *refusal ATTR_UNUSED)
+{
+	f.lookups++;
+	memset(psk, RIGHT, SECRET_KEY_LEN);
+	*p = (struct principal){ .role = PRINCIPAL_ENROLLING };
+	return strncmp(name, "unknown", strlen("unknown")) != 0;
+}
+
+static int setup(void **state)
+{
+	static const rpc_handler handlers[] = { [MASTER_CALL_leader] =
+							serve_leader };
+	const struct rpc_service service = {
+		.name = "master",
+		.methods = rpc_master_methods,
+		.handlers = handlers,
+		.n_methods = ARRAY_SIZE(handlers),
+	};
+
+	memset(&f, 0, sizeof(f));
+	rpc_pair_init(&f.pair, PAIR_KIND(state));
+	if (f.pair.credential)
+		credential_accept_psk(f.pair.credential, find_psk, NULL);
+	rpc_pair_start(&f.pair, &service);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	rpc_pair_close(&f.pair);
+	return 0;
+}
+
+static void on_done(struct rpc_pending *p ATTR_UNUSED, int code,
+		    const void *reply ATTR_UNUSED)
+{
+	f.code = code;
+	f.done++;
+}
+
+/* Connects `n` clients at once, and returns the result of the last. */
+static int connect_as(const struct rpc_identity *me, int n)
+{
+	struct rpc_client *clients[CROWD];
+
+	f.done = 0;
+	for (int i = 0; i < n; i++) {
+		clients[i] =
+			rpc_client_new(f.pair.client_loop, f.pair.address, me);
+		f.calls[i] = (struct rpc_pending){ .fd = -1 };
+		rpc_call(clients[i], RPC_MASTER_METHOD(leader), &f.calls[i],
+			 &(struct leader_request){ 0 }, on_done);
+	}
+	rpc_pair_run(&f.pair, &f.done, n);
+	for (int i = 0; i < n; i++)
+		rpc_client_close(clients[i]);
+	return f.code;
+}
+
+static int connect_by_psk(const char *name, uint8_t byte, int n)
+{
+	struct rpc_identity me = { .role = RPC_CLIENT };
+	uint8_t psk[SECRET_KEY_LEN];
+	int code;
+
+	memset(psk, byte, sizeof(psk));
+	me.credential = credential_from_psk(name, psk);
+	code = connect_as(&me, n);
+	rpc_pair_settle(&f.pair);
+	credential_free(me.credential);
+	return code;
+}
+
+static uint64_t now_ms(void)
+{
+	return loop_now_ms(f.pair.client_loop);
+}
+
+/* The number of failures that a budget has allowed since `start_ms`. */
+static uint64_t allowed_since(uint64_t start_ms)
+{
+	return THROTTLE_ACCOUNT_BURST + 1 +
+	       (now_ms() - start_ms) / THROTTLE_ACCOUNT_INTERVAL_MS;
+}
+
+static void parallel_guesses_share_one_budget(void **state ATTR_UNUSED)
+{
+	const uint64_t start_ms = now_ms();
+
+	connect_by_psk("ann", WRONG, CROWD);
+	assert_in_range(f.lookups, THROTTLE_ACCOUNT_BURST,
+			allowed_since(start_ms));
+	assert_int_equal(connect_by_psk("bob", RIGHT, 1), 0);
+	assert_int_equal(connect_as(&f.pair.client_me, 1), 0);
+}
+
+static void a_throttled_client_is_told_to_retry(void **state ATTR_UNUSED)
+{
+	int code = -EACCES;
+
+	for (int i = 0; i < TRIES && code == -EACCES; i++)
+		code = connect_by_psk("ann", WRONG, 1);
+	assert_int_equal(code, -EAGAIN);
+	assert_non_null(strstr(f.calls[0].err.msg, "too many wrong secrets"));
+	while (code == -EAGAIN)
+		code = connect_by_psk("ann", RIGHT, 1);
+	assert_int_equal(code, 0);
+}
+
+static void unknown_names_do_not_lock_out_a_known_one(void **state ATTR_UNUSED)
+{
+	char name[32];
+	int i = 0;
+
+	assert_int_equal(connect_by_psk("bob", RIGHT, 1), 0);
+	do {
+		assert_true(i < TRIES);
+		snprintf(name, sizeof(name), "unknown%d", i++);
+	} while (connect_by_psk(name, WRONG, 10) == -EACCES);
+	assert_int_equal(f.code, -EAGAIN);
+	assert_int_equal(connect_by_psk("bob", RIGHT, 1), 0);
+}
+
+static void right_keys_are_never_throttled(void **state ATTR_UNUSED)
+{
+	assert_int_equal(connect_by_psk("ann", RIGHT, CROWD), 0);
+	assert_int_equal(f.lookups, CROWD);
+}
+
+static void on_nothing(void *owner ATTR_UNUSED)
+{
+}
+
+static void on_pool_idle(struct out_pool *pool ATTR_UNUSED)
+{
+}
+
+static void on_closed(void *owner ATTR_UNUSED, int code,
+		      const struct err *err ATTR_UNUSED)
+{
+	f.code = code;
+	f.done++;
+}
+
+/* An ordinary client would check the server's proof and leave.  This one takes
+ * its connection for a unix socket, so it waits for the server's verdict. */
+static int guess_cluster_key(void)
+{
+	static const uint8_t key[SECRET_KEY_LEN] = "of another cluster";
+	static const struct rpc_identity me = { .role = RPC_CLIENT,
+						.key = key };
+	static const struct conn_ops ops = { .ready = on_nothing,
+					     .closed = on_closed };
+	struct transport *t = f.pair.client_loop->transport;
+	struct out_pool pool;
+	struct conn c;
+
+	f.done = 0;
+	out_pool_init(&pool, on_pool_idle);
+	conn_init(&c, f.pair.client_loop, t->ops->connect(t, f.pair.address),
+		  NULL, "unix:pretended", &me, &pool, &ops, NULL);
+	rpc_pair_run(&f.pair, &f.done, 1);
+	conn_release(&c);
+	out_pool_close(&pool);
+	return f.code;
+}
+
+static void wrong_cluster_keys_are_refused_slowly(void **state ATTR_UNUSED)
+{
+	const uint64_t start_ms = now_ms(), tries = THROTTLE_ACCOUNT_BURST + 2;
+
+	for (uint64_t i = 0; i < tries; i++)
+		assert_int_equal(guess_cluster_key(), -EACCES);
+	assert_true(tries <= allowed_since(start_ms));
+	assert_int_equal(connect_as(&f.pair.client_me, 1), 0);
+}
+
+#define TLS(fn) PAIR_TEST(fn, PAIR_TLS, "(tls)")
+TEST_MAIN(TLS(parallel_guesses_share_one_budget),
+	  TLS(a_throttled_client_is_told_to_retry),
+	  TLS(unknown_names_do_not_lock_out_a_known_one),
+	  TLS(right_keys_are_never_throttled),
+	  PAIR_TEST(wrong_cluster_keys_are_refused_slowly, PAIR_TCP, "(tcp)"))
