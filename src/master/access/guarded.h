@@ -113,6 +113,7 @@ int guard_may_read_version(const struct guarded *g, uint64_t id);
 	G(file)          \
 	G(paths)         \
 	G(check)         \
+	G(mounts)        \
 	G(space)         \
 	G(tickets)       \
 	G(create)        \

@@ -130,24 +130,55 @@ void scoped_changes_leased(struct scoped_changes *s, const struct namespace *ns)
 	s->way = scoped_way(ns, s->scope);
 }
 
-bool scoped_changes_note(struct scoped_changes *s, const struct namespace *ns,
-			 const struct lease_set *held, const struct change *c)
+static enum scoped_verdict scoped_judge_now(struct scoped_changes *s,
+					    const struct namespace *ns,
+					    const struct change *c)
 {
-	const bool concerns = change_concerns(c, held);
-	enum scoped_verdict verdict;
+	const enum scoped_verdict verdict = scoped_judge(s, ns, c);
 
-	if (!concerns && !lease_set_has(held, c->dir))
-		return false;
-	verdict = scoped_judge(s, ns, c);
-	if (verdict == SCOPED_ABOVE)
-		verdict = scoped_judge_above(s, ns, c);
-	if (verdict == SCOPED_DROP || (!concerns && verdict != SCOPED_RESET))
-		return false;
-	if (verdict == SCOPED_RESET)
-		s->reset = c->position;
-	lease_set_add(&s->noted, scoped_key(c));
-	s->last = c->position;
-	return true;
+	return verdict == SCOPED_ABOVE ? scoped_judge_above(s, ns, c) : verdict;
+}
+
+/* A directory that is removed or moved also has a change of its own listing.
+ * That one is judged by the place where the directory was. */
+static enum scoped_verdict scoped_judge_in(struct scoped_changes *s,
+					   const struct namespace *ns,
+					   const struct namespace_result *res,
+					   const struct change *c)
+{
+	const enum scoped_verdict verdict = scoped_judge_now(s, ns, c);
+
+	if (c->id || (verdict != SCOPED_UNKNOWN && verdict != SCOPED_DROP))
+		return verdict;
+	for (size_t i = 0; i < res->n_changes; i++)
+		if (res->changes[i].gone && res->changes[i].id == c->dir)
+			return scoped_judge_now(s, ns, &res->changes[i]);
+	return verdict;
+}
+
+bool scoped_changes_note(struct scoped_changes *s, const struct namespace *ns,
+			 const struct lease_set *held,
+			 const struct namespace_result *res, uint64_t position)
+{
+	enum scoped_verdict verdict;
+	struct change c;
+	bool concerns;
+
+	for (size_t i = 0; i < res->n_changes; i++) {
+		c = res->changes[i];
+		c.position = position;
+		concerns = change_concerns(&c, held);
+		if (!concerns && !lease_set_has(held, c.dir))
+			continue;
+		verdict = scoped_judge_in(s, ns, res, &c);
+		if (verdict == SCOPED_RESET)
+			s->reset = position;
+		else if (verdict == SCOPED_DROP || !concerns)
+			continue;
+		lease_set_add(&s->noted, scoped_key(&c));
+		s->last = position;
+	}
+	return s->last == position || res->changed_all;
 }
 
 void scoped_changes_heard(struct scoped_changes *s, uint64_t heard)

@@ -28,10 +28,11 @@ void scoped_changes_free(struct scoped_changes *s);
 void scoped_changes_leased(struct scoped_changes *s,
 			   const struct namespace *ns);
 
-/* Call for each change, with its position, right after it is applied.  `held`
- * is as in change_concerns().  Returns whether the session must be told. */
+/* Call right after each command that has changes, with its position.  `held` is
+ * as in change_concerns().  Returns whether the session must be told. */
 bool scoped_changes_note(struct scoped_changes *s, const struct namespace *ns,
-			 const struct lease_set *held, const struct change *c);
+			 const struct lease_set *held,
+			 const struct namespace_result *res, uint64_t position);
 
 /* The session has received the changes up to this position. */
 void scoped_changes_heard(struct scoped_changes *s, uint64_t heard);

@@ -281,20 +281,18 @@ static void exempt_author(struct sessions *t, uint64_t author)
 	plan_reply(s);
 }
 
-static bool concerns_scoped(struct client_session *s,
-			    const struct namespace_result *res)
+static bool concerns_session(struct client_session *s,
+			     const struct namespace_result *res)
 {
 	const struct sessions_options *o = &s->t->o;
 	bool concerns = res->changed_all;
-	struct change c;
 
-	for (size_t i = 0; i < res->n_changes; i++) {
-		c = res->changes[i];
-		c.position = o->log->position;
-		concerns |= scoped_changes_note(s->scoped,
-						journal_namespace(o->journal),
-						leases_of(s), &c);
-	}
+	if (s->scoped)
+		return scoped_changes_note(s->scoped,
+					   journal_namespace(o->journal),
+					   leases_of(s), res, o->log->position);
+	for (size_t i = 0; !concerns && i < res->n_changes; i++)
+		concerns = change_concerns(&res->changes[i], leases_of(s));
 	return concerns;
 }
 
@@ -302,19 +300,12 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 {
 	struct client_session *s;
 	struct list *l;
-	bool concerns;
-	size_t i;
 
 	if (!res->n_changes && !res->changed_all)
 		return;
 	for (l = t->all.next; l != &t->all; l = l->next) {
 		s = list_entry(l, struct client_session, link);
-		concerns =
-			s->scoped ? concerns_scoped(s, res) : res->changed_all;
-		for (i = 0; !s->scoped && !concerns && i < res->n_changes; i++)
-			concerns =
-				change_concerns(&res->changes[i], leases_of(s));
-		if (concerns && !s->beginning)
+		if (concerns_session(s, res) && !s->beginning)
 			fall_behind(s);
 	}
 }

@@ -15,11 +15,11 @@
 /* openat2() answers EAGAIN when a rename passes by; it does not stay so. */
 enum { MAX_TRIES = 100 };
 
-static int open_kernel(int root_fd, const char *path, int flags)
+static int open_kernel(int root_fd, const char *path, int flags, uint64_t links)
 {
 	const struct open_how how = {
 		.flags = (uint64_t)(flags | O_CLOEXEC | O_NOFOLLOW),
-		.resolve = RESOLVE_BENEATH | RESOLVE_NO_MAGICLINKS,
+		.resolve = RESOLVE_BENEATH | links,
 	};
 	long fd;
 	int i;
@@ -64,14 +64,27 @@ int beneath_open_walk(int root_fd, const char *path, int flags)
 	return fd;
 }
 
+/* Tells a link that leads out (EACCES) from another one on the way (ENOTDIR),
+ * and from one at the end (ELOOP). */
+static int explain_link(int root_fd, const char *path, int flags)
+{
+	const int fd =
+		open_kernel(root_fd, path, O_PATH, RESOLVE_NO_MAGICLINKS);
+
+	if (fd >= 0)
+		close(fd);
+	return fd == -EACCES ? fd : beneath_open_walk(root_fd, path, flags);
+}
+
 int beneath_open(int root_fd, const char *path, int flags)
 {
 	int fd = kernel_is_disabled(KERNEL_OPENAT2)
 			 ? -ENOSYS
-			 : open_kernel(root_fd, path, flags);
+			 : open_kernel(root_fd, path, flags,
+				       RESOLVE_NO_SYMLINKS);
 
 	/* Old kernels say ENOSYS, some sandboxes EPERM. */
 	if (fd == -ENOSYS || fd == -EPERM)
-		fd = beneath_open_walk(root_fd, path, flags);
-	return fd;
+		return beneath_open_walk(root_fd, path, flags);
+	return fd == -ELOOP ? explain_link(root_fd, path, flags) : fd;
 }

@@ -3,7 +3,8 @@
  * magic link leads out of it, whoever changes the tree meanwhile.
  *
  * By openat2(2) (Linux 5.6); where that is missing or forbidden, component by
- * component, and then links on the way are refused even if they stay inside.
+ * component.  A link on the way is refused even if it stays inside, because it
+ * could lead from one client's scope to another's.
  * Calls block: for pool threads.
  */
 #pragma once

@@ -1,5 +1,18 @@
 MASTER_FIXTURE = %D%/master_fixture.c %D%/master_fixture.h
 JOBS_FIXTURE = %D%/jobs_fixture.c %D%/jobs_fixture.h
+ACCESS_FIXTURE = %D%/access_fixture.c %D%/access_fixture.h $(MASTER_FIXTURE)
+check_PROGRAMS += %D%/test_access_modes
+%C%_test_access_modes_SOURCES = %D%/test_access_modes.c $(ACCESS_FIXTURE)
+%C%_test_access_modes_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+%C%_test_access_modes_LDFLAGS = -Wl,--wrap=rpc_call_principal
+check_PROGRAMS += %D%/test_access_scopes
+%C%_test_access_scopes_SOURCES = %D%/test_access_scopes.c $(ACCESS_FIXTURE)
+%C%_test_access_scopes_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+%C%_test_access_scopes_LDFLAGS = -Wl,--wrap=rpc_call_principal
+check_PROGRAMS += %D%/test_access_sessions
+%C%_test_access_sessions_SOURCES = %D%/test_access_sessions.c $(ACCESS_FIXTURE)
+%C%_test_access_sessions_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+%C%_test_access_sessions_LDFLAGS = -Wl,--wrap=rpc_call_principal
 check_PROGRAMS += %D%/test_arena
 %C%_test_arena_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_entry

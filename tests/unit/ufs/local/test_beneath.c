@@ -55,13 +55,13 @@ static void check_both_ways(open_fn open_it)
 	assert_int_equal(try(open_it, "..", O_PATH), -EACCES);
 	assert_int_equal(try(open_it, "a/../../x", O_PATH), -EACCES);
 	assert_true(try(open_it, "a/top/etc", O_PATH) < 0);
+	assert_int_equal(try(open_it, "a/up/a/file", O_PATH), -ENOTDIR);
 }
 
 static void opens_inside_and_only_inside(void **state ATTR_UNUSED)
 {
 	check_both_ways(beneath_open);
 	assert_int_equal(try(beneath_open, "a/top/etc", O_PATH), -EACCES);
-	assert_int_equal(try(beneath_open, "a/up/a/file", O_PATH), 0);
 }
 
 static void so_does_the_way_of_older_kernels(void **state ATTR_UNUSED)
