@@ -513,9 +513,12 @@ static void audited_call_free(struct audited_call *d)
 	free(d);
 }
 
-static enum audit_result audit_result_of(int code)
+/* A caller that may only read is refused with -EROFS. */
+static enum audit_result audit_result_of(const struct rpc_call *call, int code)
 {
-	if (code == -EACCES || code == -EPERM)
+	if (code == -EACCES || code == -EPERM ||
+	    (code == -EROFS &&
+	     principal_is_restricted(rpc_call_principal(call))))
 		return AUDIT_REFUSED;
 	return code ? AUDIT_FAILED : AUDIT_OK;
 }
@@ -546,7 +549,7 @@ static void audit_write_line(const struct audited_call *d,
 		.to = d->to,
 		.detail = d->detail,
 		.acl = d->acl,
-		.result = audit_result_of(code),
+		.result = audit_result_of(call, code),
 		.code = code,
 		.took_us = loop_clock_us(rpc_call_loop(call)) - d->began_us,
 	};
@@ -564,7 +567,7 @@ static void on_outcome(void *owner, const struct rpc_call *call, int code)
 	struct audited_call *d = owner;
 
 	if (d->by_default || audit_takes_all(d->audit) ||
-	    audit_result_of(code) == AUDIT_REFUSED)
+	    audit_result_of(call, code) == AUDIT_REFUSED)
 		audit_write_line(d, call, code);
 	audited_call_free(d);
 }

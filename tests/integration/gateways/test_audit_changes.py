@@ -157,17 +157,17 @@ def test_tokens_identities_and_users_are_named(cluster):
     os.close(os.open(host.at("a/f"), os.O_CREAT | os.O_RDONLY))
     line(host, "fuse-*", path="/a/f")
     os.rmdir(host.at("a/one"))
-    (identity,) = cluster.admin_json("identity list")["identities"]
+    (identity,) = cluster.admin_json("identity list")
     line(cluster, operation="remove", path="/a/one", result="ok", via="fuse",
          role="client", identity=identity["name"], identity_id=identity["id"],
-         token_id=identity["token"], caller="(uid %d)" % os.getuid())
+         token_id=identity["token_id"], caller="(uid %d)" % os.getuid())
 
-    for command in (("fs", "chmod", "777", "/b"), ("admin", "user", "list")):
+    for command in (("fs", "chmod", "777", "/b"), ("admin", "token", "list")):
         assert joined.run(cluster, *command, check=False,
                           ACACHED_TOKEN=reader).returncode
     line(cluster, operation="set_attr", path="/b", detail="mode=0777",
          result="refused", identity="guest")
-    line(cluster, operation="users", result="refused", identity="guest")
+    line(cluster, operation="subjects", result="refused", identity="guest")
 
     ann = cluster.add_user("ann", "--uid", "4001")
     assert joined.run(cluster, "fs", "chmod", "--master", cluster.master, "777",
@@ -177,13 +177,14 @@ def test_tokens_identities_and_users_are_named(cluster):
          role="user", user="ann", identity="ann")
 
     cluster.admin("identity revoke", identity["id"])
-    cluster.admin("token revoke", identity["token"])
+    cluster.admin("token revoke", identity["token_id"])
     for fields in (
             dict(operation="require_tls", role="admin"),
             dict(operation="create_token",
                  detail="role=client name=team path=/a"),
-            dict(operation="enroll", token_id=identity["token"]),
+            dict(operation="enroll", token_id=identity["token_id"]),
             dict(operation="revoke_identity", detail="id=" + identity["id"]),
-            dict(operation="revoke_token", detail="id=" + identity["token"])):
+            dict(operation="revoke_token",
+                 detail="id=" + identity["token_id"])):
         line(cluster, result="ok", **fields)
     assert writer not in json.dumps(lines_of(cluster, "master"))
