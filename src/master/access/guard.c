@@ -29,10 +29,13 @@ bool guard_has_rule(unsigned number)
 	return number < ARRAY_SIZE(rules) && rules[number];
 }
 
-static uint64_t guard_applied(const struct guarded *g)
+/* Also renews g->ns: a call can outlast its term, after which a checkpoint may
+ * replace the namespace. */
+static uint64_t guard_applied(struct guarded *g)
 {
 	struct namespace_totals totals;
 
+	g->ns = journal_namespace(g->term->o.journal);
 	namespace_totals(g->ns, &totals);
 	return totals.applied;
 }
@@ -41,9 +44,10 @@ static int guard_renew_caller(struct guarded *g, struct err *err)
 {
 	const struct principal *p = rpc_call_principal(g->call);
 	const uint32_t needed = g->rule->rights;
-	const int rv = access_caller_init(&g->caller, g->ns, p, err);
+	int rv;
 
 	g->applied = guard_applied(g);
+	rv = access_caller_init(&g->caller, g->ns, p, err);
 	if (rv || (g->caller.rights & needed))
 		return rv;
 	return err_set(err, -EACCES,
@@ -127,7 +131,6 @@ void guard_admit(struct term *t, struct rpc_call *call, unsigned number,
 	g = mem_alloc(sizeof(*g));
 	g->term = t;
 	g->call = call;
-	g->ns = journal_namespace(t->o.journal);
 	g->rule = rules[number];
 	g->handler = handler;
 	memcpy(&g->request, request, method->request_size);

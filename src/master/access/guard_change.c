@@ -155,6 +155,27 @@ static void commit_prepare(struct guarded *g)
 	req->lock_session = lock_session_if_private(req->lock_session);
 }
 
+/* Whether the object is in a directory of the scope, or above it.  `path` is
+ * the object's, with a leading slash.  Other errors are left to the handler. */
+static bool commit_spills_in_scope(const struct guarded *g, const char *path)
+{
+	const struct commit_request *req = &g->request.commit;
+	struct path_at dir = { .dir = req->spilled.dir };
+	struct access_place place;
+	struct mount_view mount;
+
+	if (dir.dir)
+		return guard_is_gone(g, dir.dir) ||
+		       access_reach(g->ns, &g->caller, dir.dir, &place) !=
+			       -ESTALE;
+	if (access_reach(g->ns, &g->caller, req->ino, &place) ||
+	    namespace_mount(g->ns, place.entry.mount, &mount))
+		return true;
+	dir = (struct path_at){ mount.root,
+				{ path, (size_t)(strrchr(path, '/') - path) } };
+	return access_follow(g->ns, &g->caller, &dir, &place) != -ENOENT;
+}
+
 /* Committing a spilled object moves it to the file's name, so it must not be
  * any other object.  The names of spills are random, and listings hide them. */
 static int commit_check(struct guarded *g, struct err *err)
@@ -166,11 +187,13 @@ static int commit_check(struct guarded *g, struct err *err)
 		return 0;
 	if (path.len < SPILL_PATH_BYTES) {
 		memcpy(text + 1, path.ptr, path.len);
-		if (path_ok(text, 1 + path.len) && ufs_is_spill(text))
+		if (path_ok(text, 1 + path.len) && ufs_is_spill(text) &&
+		    commit_spills_in_scope(g, text))
 			return 0;
 	}
 	return err_set(err, -EINVAL,
-		       "the committed object was not uploaded by a worker");
+		       "the committed object is not one that a worker has "
+		       "uploaded for this caller");
 }
 
 static void commit_reply(struct guarded *g, const void *reply)

@@ -354,6 +354,27 @@ static void replies_carry_tickets_but_no_draft(void **state ATTR_UNUSED)
 	assert_int_equal(CALL(team, commit, ORIGIN_NEXT, .ino = ino), -EACCES);
 }
 
+#define SPILL ".acached-0123456789abcdef.spill"
+
+static int commit_spill(const char *path, uint64_t dir)
+{
+	const uint64_t ino = id_of("/m/a/own");
+
+	return CALL(team, commit, ORIGIN_NEXT, .ino = ino, .length = 10,
+		    .type = WRITE_THROUGH,
+		    .spilled = { bytes(path), dir, bytes("1") });
+}
+
+static void a_spill_comes_from_the_scope(void **state ATTR_UNUSED)
+{
+	add_teams();
+	assert_int_equal(commit_spill("secret/" SPILL, 0), -EINVAL);
+	assert_int_equal(commit_spill("a/../secret/" SPILL, 0), -EINVAL);
+	assert_int_equal(commit_spill("a/" SPILL, id_of("/m/secret")), -EINVAL);
+	assert_ok(commit_spill("a/" SPILL, 0));
+	assert_ok(commit_spill(SPILL, id_of("/m")));
+}
+
 static void old_versions_keep_their_tickets(void **state ATTR_UNUSED)
 {
 	struct actor *other = scoped("/secret", NULL),
@@ -435,5 +456,6 @@ TEST_MAIN(TEST_ACCESS(every_open_call_has_a_rule),
 	  TEST_ACCESS(origins_are_private),
 	  TEST_ACCESS(only_own_mounts_are_listed),
 	  TEST_ACCESS(replies_carry_tickets_but_no_draft),
+	  TEST_ACCESS(a_spill_comes_from_the_scope),
 	  TEST_ACCESS(old_versions_keep_their_tickets),
 	  TEST_ACCESS(jobs_belong_to_their_owner))
