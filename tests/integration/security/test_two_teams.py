@@ -1,5 +1,5 @@
-"""Two teams share a cluster.  Each is root on its own client-only host, and uses
-ordinary commands."""
+"""Two teams share a cluster.  Each is root on its own client-only host, and
+uses ordinary commands."""
 
 import os
 import subprocess
@@ -38,9 +38,16 @@ class Team:
         assert not (check and p.returncode), (command, p.stderr)
         return p
 
+    def check_file(self, command):
+        assert self.shell(command + self.file).stdout == content_of(self.name)
+
+    def load(self, cluster):
+        self.shell("acached fs load " + self.top)
+        acached.wait_for("it is cached", lambda: is_cached(cluster, self.file))
+
 
 def start(cluster, make_hosts, *worker_options):
-    """Returns the hosts, the master and the teams."""
+    """Returns the hosts and the teams."""
     hosts = make_hosts(3)
     for team in TEAMS:
         os.makedirs(os.path.join(cluster.storage, "teams", team))
@@ -93,9 +100,8 @@ def attempts(me, other):
 def test_neither_team_reaches_the_files_of_the_other(cluster, make_hosts):
     _, teams = start(cluster, make_hosts)
     for team in teams:
-        assert team.shell("cat $MNT" + team.file).stdout == content_of(team.name)
-        team.shell("acached fs load " + team.top)
-        acached.wait_for("it is cached", lambda t=team: is_cached(cluster, t.file))
+        team.check_file("cat $MNT")
+        team.load(cluster)
     for me, other in (teams, teams[::-1]):
         for command in attempts(me, other):
             p = me.shell(command, check=False)
@@ -104,8 +110,8 @@ def test_neither_team_reaches_the_files_of_the_other(cluster, make_hosts):
             assert "confidential" not in p.stdout + p.stderr, command
         assert me.shell("ls $MNT/teams").stdout == me.name + "\n"
         # Whether or not these succeed, they stay within the team's own paths.
-        for command in ("find $MNT", "acached fs ls -R /", "acached fs du /teams",
-                        "acached fs mount", "acached fs jobs",
+        for command in ("find $MNT", "acached fs ls -R /", "acached fs mount",
+                        "acached fs du /teams", "acached fs jobs",
                         "acached admin report", "acached fs free /"):
             p = me.shell(command, check=False)
             shown = p.stdout + p.stderr
@@ -113,11 +119,9 @@ def test_neither_team_reaches_the_files_of_the_other(cluster, make_hosts):
             assert name_of(other.name) not in shown, command
             assert cluster.storage not in shown, command
         assert is_cached(cluster, other.file)
-        me.shell("acached fs load " + me.top)
-        acached.wait_for("it is cached", lambda t=me: is_cached(cluster, t.file))
+        me.load(cluster)
     for team in teams:
-        assert team.shell("acached fs cat " + team.file).stdout == content_of(
-            team.name)
+        team.check_file("acached fs cat ")
 
 
 @pytest.mark.parametrize("encrypt", ["on", "off"])
@@ -127,7 +131,7 @@ def test_the_network_carries_no_name_or_content(cluster, make_hosts, encrypt):
                              "worker.encrypt-contents=" + encrypt)
     written = team.top + "/notes-of-the-week"
     with Capture(hosts.bridge) as capture:
-        assert team.shell("cat $MNT" + team.file).stdout == content_of(team.name)
+        team.check_file("cat $MNT")
         team.shell("ls -l $MNT%s; echo a written secret > $MNT%s" % (
             team.top, written))
         team.shell("acached fs persist " + written)
