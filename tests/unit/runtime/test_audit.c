@@ -171,9 +171,22 @@ static void endless_names_are_cut(void **state ATTR_UNUSED)
 	static char name[100000];
 
 	memset(name, 1, sizeof(name) - 1);
-	line_of((struct audit_event){ name, name, name, name, name, name, name,
-				      name, .took_us = 1 });
-	assert_in_range(strlen(f.text), 7 * 6 * 4096, 7 * 6 * 4096 + 300);
+	line_of((struct audit_event){ .via = name,
+				      .user = name,
+				      .role = name,
+				      .identity = name,
+				      .caller = name,
+				      .claimed = name,
+				      .agent = name,
+				      .from = name,
+				      .operation = name,
+				      .path = name,
+				      .to = name,
+				      .mountpoint = name,
+				      .detail = name,
+				      .acl = name,
+				      .took_us = 1 });
+	assert_in_range(strlen(f.text), 13 * 6 * 4096, 13 * 6 * 4096 + 400);
 	assert_non_null(strstr(f.text, "\\u0001...\",\"result\""));
 }
 
