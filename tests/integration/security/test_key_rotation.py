@@ -2,19 +2,24 @@
 compare every byte."""
 
 import contextlib
+import hashlib
 import json
 import os
 import shutil
 import subprocess
+import sys
 import threading
 
 import pytest
 
 import acached
 import readtree
+import released
 import runbooks
 from quorum import Masters
 from rgw import free_ports
+from webhdfs import request
+from webhdfs_auth import ask, basic, user_of
 
 MANUAL = runbooks.load("keys.md")
 # Runs in place of scp: all "hosts" are directories.
@@ -319,3 +324,130 @@ def test_a_rotation_survives_the_loss_of_the_leader(cluster, bucket, tree):
     for i in 0, 499, 500, 599:
         assert masters.run("fs", "cat", "/m%d/%s" % (i, names[0]), text=False)
     masters.run("admin", "fsck")
+
+
+@contextlib.contextmanager
+def writer(top):
+    """Writes and syncs files below `top` until the block ends, and yields the
+    contents that were acknowledged."""
+    stop, written, errors = threading.Event(), {}, []
+
+    def write():
+        while not stop.wait(0.01):
+            name, data = "w%d" % len(written), os.urandom(300_000)
+            try:
+                with open(os.path.join(top, name), "wb", 0) as f:
+                    f.write(data[:1000])
+                    os.fsync(f.fileno())
+                    f.write(data[1000:])
+                written[name] = hashlib.sha256(data).digest()
+            except OSError as e:
+                errors.append(repr(e))
+
+    thread = threading.Thread(target=write, daemon=True)
+    thread.start()
+    try:
+        yield written
+        before = len(written)
+        acached.wait_for("more writes",
+                         lambda: errors or len(written) > before + 100, 120)
+    finally:
+        stop.set()
+        thread.join(120)
+    assert not errors
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_writers_and_the_library_outlast_rotations(cluster):
+    site = Site(cluster)
+    site.start("node1")
+    site.start("node2")
+    os.mkdir(cluster.storage)
+    site.run("fs", "mount", "--writable", "/", "file://" + cluster.storage)
+    top = site.start("node3", "-o", "writable").mountpoint
+    program = subprocess.Popen(
+        [sys.executable, "-u", "-c", """if True:
+            import sys, library
+            handle = library.Library(library.beside(sys.argv[1]))
+            for line in sys.stdin:
+                print(len(handle.read_many(["/w0"])[0]))
+         """, cluster.program], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+        env=dict(site.env("node3"), PYTHONPATH=acached.HERE), text=True,
+        bufsize=1)
+    with program, writer(top) as written:
+        acached.wait_for("a first file", lambda: written)
+        for step in 3 * ("add", "activate", "retire") + ("status",):
+            print(file=program.stdin)
+            assert program.stdout.readline() == "300000\n"
+            site.key(step)
+            for name in ("node2", "node3") if step == "add" else ():
+                shutil.copy(site.etc("node1", "cluster.key"), site.etc(name))
+    site.run("fs", "persist", "/")
+    for name, digest in written.items():
+        with open(os.path.join(cluster.storage, name), "rb") as f:
+            assert hashlib.sha256(f.read()).digest() == digest, name
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_the_gateways_of_a_single_node_follow_a_rotation(cluster):
+    cluster.start("--set", "api.web=127.0.0.1:0", "--set",
+                  "api.webhdfs=127.0.0.1:0", "--set", "api.webhdfs-auth=secret")
+    login = basic("ann", cluster.add_user("ann")["secret_key"])
+
+    def delegation_token():
+        return ask(cluster.ready["api.webhdfs"], "GETDELEGATIONTOKEN",
+                   login).json["Token"]["urlString"]
+
+    def owner_of(token):
+        return user_of(cluster.ready["api.webhdfs"], delegation=token)
+
+    def bearer_status(key):
+        return request("GET", "http://%s/api/v1/jobs" % cluster.ready["api.web"],
+                       None, {"Authorization": "Bearer " + key}).status
+
+    old_token = delegation_token()
+    with open(cluster.admin_json("key add")["file"]) as f:
+        old_key, new_key = f.read().split()
+    cluster.admin("key activate")
+    assert owner_of(old_token) == "ann"
+    assert bearer_status(old_key) == bearer_status(new_key) == 200
+    assert "1 WebHDFS delegation token" in cluster.admin(
+        "key retire", "--timeout", "1ms", check=False).stderr
+    cluster.run("restart", cluster.state)
+    new_token = delegation_token()
+    cluster.admin("key retire", "--force")
+    acached.wait_for("the old key is refused",
+                     lambda: bearer_status(old_key) == 401)
+    assert owner_of(old_token) != "ann"
+    assert owner_of(new_token) == "ann"
+    assert bearer_status(new_key) == 200
+    cluster.stop()
+
+    acached.write_key(os.path.join(cluster.state, "cluster.key"), old_key)
+    master = cluster.spawn("--role=master", "--state", cluster.state)
+    assert master.process.wait(60) == 1
+    assert "was retired: copy the current key file" in master.tail()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_an_old_release_holds_up_a_rotation_and_is_then_refused(cluster):
+    old, why = released.program("080668f")
+    if not old:
+        pytest.skip(why)
+    cluster.master_node()
+    new, key = cluster.program, cluster.key
+    cluster.program, cluster.key = old, shutil.copy(key, key + ".old")
+    cluster.worker_node("old")
+    cluster.program, cluster.key = new, key
+    assert "old release" in cluster.admin("key add", check=False).stderr
+    cluster.admin("key add", "--force")
+    acached.wait_for("the leader has the new key", lambda: cluster.admin_json(
+        "key status")["next"] == "activate")
+    cluster.admin("key activate", "--force")
+    assert cluster.workers()[1]["live"]
+    cluster.admin("key retire", "--force")
+    cluster.wait_workers(0, 60)
+    assert "the cluster keys do not match" in cluster.log_text()
