@@ -124,8 +124,9 @@ static void trust_copy_free(struct trust_copy *t)
 
 static struct credential *credential_of_kind(enum credential_kind kind)
 {
-	struct credential *c = core_dump_secret_new(sizeof(*c));
+	struct credential *c = mem_alloc(sizeof(*c));
 
+	c->secrets = core_dump_secret_new(sizeof(*c->secrets));
 	c->kind = kind;
 	c->generation = 1;
 	c->trust = trust_copy_new(&(struct trust_state){ 0 });
@@ -148,7 +149,7 @@ struct credential *credential_from_psk(const char *name,
 	struct credential *c = credential_of_kind(CREDENTIAL_PSK);
 
 	snprintf(c->psk_name, sizeof(c->psk_name), "%s", name);
-	memcpy(c->psk, psk, sizeof(c->psk));
+	memcpy(c->secrets->psk, psk, sizeof(c->secrets->psk));
 	return c;
 }
 
@@ -172,7 +173,8 @@ void credential_free(struct credential *c)
 	free(c->key_file);
 	free(c->ca_cert_file);
 	free(c->ca_key_file);
-	core_dump_secret_free(c, sizeof(*c));
+	core_dump_secret_free(c->secrets, sizeof(*c->secrets));
+	free(c);
 }
 
 EVP_PKEY *credential_private_key(struct credential *c)
@@ -210,7 +212,7 @@ void credential_public_key(struct credential *c,
 void credential_replace_keys(struct credential *c, const struct keyring *ring,
 			     struct authorities *authorities)
 {
-	c->ring = *ring;
+	c->secrets->ring = *ring;
 	memset(c->key_ids, 0, sizeof(c->key_ids));
 	authorities_clear(&c->authorities);
 	c->authorities = *authorities;
@@ -229,11 +231,11 @@ static void credential_derive_lazily(struct credential *c)
 {
 	if (c->kind != CREDENTIAL_HOLDER || c->key_ids[0])
 		return;
-	for (unsigned i = 0; i < c->ring.n; i++) {
-		c->key_ids[i] = keyring_key_id(c->ring.keys[i]);
+	for (unsigned i = 0; i < c->secrets->ring.n; i++) {
+		c->key_ids[i] = keyring_key_id(c->secrets->ring.keys[i]);
 		if (!c->ca_cert_file)
 			c->authorities.at[c->authorities.n++] =
-				authority_derive(c->ring.keys[i]);
+				authority_derive(c->secrets->ring.keys[i]);
 	}
 }
 
@@ -244,7 +246,7 @@ void credential_view(struct credential *c, const struct key_rotation *state,
 {
 	const schema_u64_array keys =
 		c->kind == CREDENTIAL_HOLDER
-			? (schema_u64_array){ c->key_ids, c->ring.n }
+			? (schema_u64_array){ c->key_ids, c->secrets->ring.n }
 			: state->keys;
 
 	credential_derive_lazily(c);
@@ -277,13 +279,14 @@ static void credential_keys_locked(struct credential *c,
 	keyring_init(out, NULL);
 	if (has_rotated)
 		credential_derive_lazily(c);
-	for (unsigned i = 0; i < c->ring.n; i++) {
+	for (unsigned i = 0; i < c->secrets->ring.n; i++) {
 		if (has_rotated &&
 		    key_rotation_has_retired(state, c->key_ids[i]))
 			continue;
 		if (has_rotated && c->key_ids[i] == state->key)
 			out->active = out->n;
-		memcpy(out->keys[out->n++], c->ring.keys[i], SECRET_KEY_LEN);
+		memcpy(out->keys[out->n++], c->secrets->ring.keys[i],
+		       SECRET_KEY_LEN);
 	}
 }
 
@@ -389,7 +392,7 @@ X509 *credential_certificate(struct credential *c, const uint64_t *wanted,
 			issuer = authorities_find(&view.authorities, wanted[i]);
 	}
 	if (!key)
-		key = view.key ? view.key : c->key_ids[c->ring.n - 1];
+		key = view.key ? view.key : c->key_ids[c->secrets->ring.n - 1];
 	if (!issuer)
 		issuer = authorities_find(&view.authorities, view.authority);
 	if (!issuer)

@@ -117,7 +117,7 @@ static int credential_open(struct credential **out, const uint8_t *key,
 		key_files_digest(&f);
 		memcpy(c->files_digest, f.digest, sizeof(f.digest));
 	}
-	c->ring = f.ring;
+	c->secrets->ring = f.ring;
 	key_files_close(&f);
 	if (rv)
 		credential_free(c);
@@ -158,7 +158,8 @@ static bool credential_keep_in_use(struct credential *c, struct keyring *ring,
 			memmove(ring->keys[1], ring->keys[0],
 				(size_t)ring->n++ * SECRET_KEY_LEN);
 		memcpy(ring->keys[0],
-		       c->ring.keys[keyring_find(&c->ring, view.key)],
+		       c->secrets->ring
+			       .keys[keyring_find(&c->secrets->ring, view.key)],
 		       SECRET_KEY_LEN);
 		kept = true;
 	}
@@ -181,8 +182,8 @@ static bool credential_files_have_changed(struct credential *c,
 	credential_lock();
 	changed = memcmp(c->files_digest, f->digest, sizeof(f->digest)) != 0;
 	/* The digest of a key file alone is not computed at the start. */
-	if (changed && !c->ca_cert_file && f->ring.n == c->ring.n &&
-	    secret_equal(f->ring.keys, c->ring.keys,
+	if (changed && !c->ca_cert_file && f->ring.n == c->secrets->ring.n &&
+	    secret_equal(f->ring.keys, c->secrets->ring.keys,
 			 (size_t)f->ring.n * SECRET_KEY_LEN)) {
 		memcpy(c->files_digest, f->digest, sizeof(f->digest));
 		changed = false;
@@ -226,7 +227,7 @@ void credential_reload(struct credential *c)
 	if (!c->key_file && !c->ca_cert_file)
 		return;
 	credential_lock();
-	f.ring = c->ring;
+	f.ring = c->secrets->ring;
 	credential_unlock();
 	rv = key_files_read(&f, c, &err);
 	if (!rv && credential_files_have_changed(c, &f))

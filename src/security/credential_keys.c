@@ -58,7 +58,7 @@ size_t credential_list_keys(struct credential *c, msgpack_zone *zone,
 
 	credential_lock();
 	credential_view(c, &c->trust->state.keys, &view);
-	for (unsigned i = 0; i < c->ring.n; i++)
+	for (unsigned i = 0; i < c->secrets->ring.n; i++)
 		items[n++] = credential_stage_of(
 			c->key_ids[i], view.key,
 			credential_id_is_in(view.keys, view.n_keys,

@@ -39,13 +39,20 @@ struct credential_view {
 	struct authorities authorities; /* without references of its own */
 };
 
+/* These are kept out of core dumps.  LeakSanitizer does not scan such memory,
+ * so it must not hold pointers. */
+struct credential_secrets {
+	uint8_t psk[SECRET_KEY_LEN];
+	struct keyring ring; /* of a holder; protected by credential_lock() */
+};
+
 struct credential {
 	atomic_uint_least64_t generation;
 
 	/* These do not change. */
 	char *key_file, *ca_cert_file, *ca_key_file; /* or NULL */
 	char psk_name[CREDENTIAL_PSK_NAME_MAX];
-	uint8_t psk[SECRET_KEY_LEN];
+	struct credential_secrets *secrets;
 
 	/* The rest is protected by credential_lock(). */
 	enum credential_kind kind;
@@ -66,7 +73,6 @@ struct credential {
 	struct own_certificate certificates[4];
 
 	/* of a holder */
-	struct keyring ring;
 	uint64_t key_ids[SECRET_KEYS_MAX]; /* set by credential_view() */
 	uint8_t files_digest[SECRET_KEY_LEN];
 	struct err reload_error; /* logged only when it changes */

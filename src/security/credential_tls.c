@@ -187,7 +187,7 @@ static int tls_offer_psk(SSL *ssl, const EVP_MD *digest ATTR_UNUSED,
 
 	*name = (const uint8_t *)c->psk_name;
 	*name_len = strlen(c->psk_name);
-	*session = tls_psk_session(ssl, c->psk);
+	*session = tls_psk_session(ssl, c->secrets->psk);
 	return 1;
 }
 

@@ -404,8 +404,9 @@ def test_the_gateways_of_a_single_node_follow_a_rotation(cluster):
         return user_of(cluster.ready["api.webhdfs"], delegation=token)
 
     def bearer_status(key):
-        return request("GET", "http://%s/api/v1/jobs" % cluster.ready["api.web"],
-                       None, {"Authorization": "Bearer " + key}).status
+        url = "http://%s/api/v1/jobs" % cluster.ready["api.web"]
+        return request("GET", url, None,
+                       {"Authorization": "Bearer " + key}).status
 
     old_token = delegation_token()
     with open(cluster.admin_json("key add")["file"]) as f:
