@@ -14,6 +14,7 @@
 #define TOKENS_MAX           10000
 #define IDENTITIES_MAX       50000
 #define TOKEN_IDENTITIES_MAX 10000 /* per token */
+#define WORKER_IDENTITIES    10000 /* reserved for workers */
 #define TOKEN_PATHS_MAX      32
 #define TOKEN_PATHS_BYTES    4096 /* of all paths together */
 #define SUBJECT_NAME_MAX     128  /* bytes */

@@ -249,6 +249,8 @@ static int identity_add(struct namespace *ns, const struct enroll_record *r,
 	const struct subject_info info = { .id = r->identity,
 					   .token = r->token,
 					   .name = r->name };
+	const uint32_t reserved =
+		token->role == PRINCIPAL_WORKER ? 0 : WORKER_IDENTITIES;
 
 	if (!r->identity || !subject_name_ok(r->name))
 		return -EINVAL;
@@ -256,7 +258,7 @@ static int identity_add(struct namespace *ns, const struct enroll_record *r,
 		return -EKEYEXPIRED;
 	if (token->identities >= TOKEN_IDENTITIES_MAX)
 		return -EDQUOT;
-	if (table_of(ns)->n_identities >= IDENTITIES_MAX)
+	if (table_of(ns)->n_identities >= IDENTITIES_MAX - reserved)
 		return -EUSERS;
 	if (!tree_has_space(ns, SUBJECT_SPACE, 0))
 		return -ENOSPC;

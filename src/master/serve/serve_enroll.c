@@ -114,10 +114,10 @@ static void join_refuse(const struct join_op *op, int code)
 			TOKEN_IDENTITIES_MAX);
 	else if (code == -EUSERS)
 		rpc_fail(op->call, code,
-			 "the cluster has reached the limit of %d identities: "
-			 "an administrator must revoke tokens that are no "
-			 "longer used",
-			 IDENTITIES_MAX);
+			 "the cluster has reached the limit of %d identities, "
+			 "or %d for clients: an administrator must revoke "
+			 "tokens that are no longer used",
+			 IDENTITIES_MAX, IDENTITIES_MAX - WORKER_IDENTITIES);
 	else
 		rpc_fail(op->call, code, "cannot join: %s", err_text(code));
 }

@@ -38,7 +38,8 @@ static int apply(struct journal_record r)
 	return t.res.code;
 }
 
-static int create(uint64_t id, const char *path, uint64_t ttl_ms)
+static int create_for(enum principal_role role, uint64_t id, const char *path,
+		      uint64_t ttl_ms)
 {
 	const schema_bytes paths[] = { { path, path ? strlen(path) : 0 },
 				       { "/shared", 7 } };
@@ -46,11 +47,16 @@ static int create(uint64_t id, const char *path, uint64_t ttl_ms)
 	return apply((struct journal_record){
 		.type = JOURNAL_join_token,
 		.join_token = { .subject = { .id = id,
-					     .role = PRINCIPAL_CLIENT,
+					     .role = role,
 					     .name = { "team", 4 },
 					     .paths = { paths, path ? 2 : 0 } },
 				.sealed = { "the-secret", 10 },
 				.ttl_ms = ttl_ms } });
+}
+
+static int create(uint64_t id, const char *path, uint64_t ttl_ms)
+{
+	return create_for(PRINCIPAL_CLIENT, id, path, ttl_ms);
 }
 
 static int enroll(uint64_t token, uint64_t identity, bool join, uint32_t worker)
@@ -194,7 +200,8 @@ static void limits_hold_and_all_are_listed_in_order(void **state ATTR_UNUSED)
 	uint64_t n = 0, id = 0;
 
 	while (n < TOKENS_MAX)
-		assert_int_equal(create(spread(++n), NULL, 0), 0);
+		assert_int_equal(
+			create_for(PRINCIPAL_WORKER, spread(++n), NULL, 0), 0);
 	assert_int_equal(create(1, NULL, 0), -EDQUOT);
 	for (unsigned i = 0; i < IDENTITIES_MAX; i++)
 		assert_int_equal(
@@ -207,6 +214,17 @@ static void limits_hold_and_all_are_listed_in_order(void **state ATTR_UNUSED)
 	assert_int_equal(n, 0);
 	assert_int_equal(revoke_subject(spread(1)), 0);
 	assert_int_equal(join(spread(99), UINT64_MAX), 0);
+}
+
+static void clients_leave_room_for_workers(void **state ATTR_UNUSED)
+{
+	for (uint64_t id = 1; id <= 5; id++)
+		assert_int_equal(create(id, NULL, 0), 0);
+	assert_int_equal(create_for(PRINCIPAL_WORKER, 6, NULL, 0), 0);
+	for (unsigned i = 0; i < 40000; i++)
+		assert_int_equal(join(1 + i % 5, spread(1 + i)), 0);
+	assert_int_equal(join(1, 7), -EUSERS);
+	assert_int_equal(join(6, 7), 0);
 }
 
 static void random_records_keep_it_consistent(void **state ATTR_UNUSED)
@@ -238,4 +256,5 @@ TEST_MAIN(TEST_WITH(scoped_tokens_need_tls),
 	  TEST_WITH(a_token_is_revoked_with_its_identities),
 	  TEST_WITH(dead_subjects_are_forgotten),
 	  TEST_WITH(limits_hold_and_all_are_listed_in_order),
+	  TEST_WITH(clients_leave_room_for_workers),
 	  TEST_WITH(random_records_keep_it_consistent))
