@@ -47,15 +47,32 @@ static bool accepts_calls(void *owner)
 	return m->term && !m->stopped;
 }
 
+/* A token that the namespace lacks cannot be revoked, so it must not work.  It
+ * is newer than a restored backup, or was forgotten while a connection of it
+ * stayed open. */
+static bool knows_token(const struct master *m, uint64_t token)
+{
+	struct subject_view v;
+
+	return !token ||
+	       namespace_subject(journal_namespace(m->journal), token, &v);
+}
+
 static void dispatch(void *owner, struct rpc_call *call, const void *request,
 		     rpc_handler handler)
 {
+	const uint64_t token = rpc_call_principal(call)->token;
 	struct master *m = owner;
 
-	if (accepts_calls(m))
-		term_answer(m->term, call, request, handler);
-	else
+	if (!accepts_calls(m))
 		master_refuse(m, call);
+	else if (!knows_token(m, token))
+		rpc_fail(call, -EACCES,
+			 "the cluster no longer knows the token %016" PRIx64
+			 ": join again with a valid token",
+			 token);
+	else
+		term_answer(m->term, call, request, handler);
 }
 
 #define BY_TERM(number, name, req, rep)                                       \

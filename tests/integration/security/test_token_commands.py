@@ -122,6 +122,10 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
     tokens = admin("token", "list")
     backup = os.path.join(cluster.dir, "backup")
     masters.run("admin", "backup", backup)
+    newer = acached.Node(cluster, "newer", None)
+    mount = ("fuse", admin("token", "create", "--role=client")["token"],
+             newer.mountpoint)
+    join_again(newer, *mount)
     cluster.kill_tree()
     acached.Node(cluster, "restored", None).start(
         "master", "--restore", backup, "--set",
@@ -129,6 +133,10 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
     assert admin("token", "list") == tokens
     assert admin("tls")["required"]
     join(cluster, "later", "worker", kept["token"])
+    # Its certificate is still valid, but its token can no longer be revoked.
+    join_again(newer, *mount)
+    with pytest.raises(PermissionError):
+        os.listdir(newer.mountpoint)
 
 
 @pytest.mark.long

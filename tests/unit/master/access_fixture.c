@@ -86,9 +86,13 @@ void restart_master(void)
 
 struct actor *scoped(const char *first, const char *second)
 {
-	struct actor *a = actor_new((struct principal){
-		.role = PRINCIPAL_CLIENT, .token = 100 + n_actors });
+	struct actor *a =
+		actor_new((struct principal){ .role = PRINCIPAL_CLIENT });
+	static struct answer created; /* `last` stays as it is */
 
+	START(admin, &created, create_token, .subject.role = PRINCIPAL_CLIENT);
+	assert_ok(call_wait(&created));
+	a->principal.token = created.reply.create_token.subject.id;
 	a->paths[0] = bytes(first);
 	a->paths[1] = bytes(second ? second : "");
 	a->principal.paths = (schema_bytes_array){ a->paths, second ? 2 : 1 };

@@ -96,6 +96,10 @@ check_PROGRAMS += %D%/test_copy
 %C%_test_copy_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_rights
 %C%_test_rights_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_serve_enroll
+%C%_test_serve_enroll_SOURCES = %D%/test_serve_enroll.c $(ACCESS_FIXTURE)
+%C%_test_serve_enroll_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+%C%_test_serve_enroll_LDFLAGS = -Wl,--wrap=rpc_call_principal
 check_PROGRAMS += %D%/test_serve_tokens
 %C%_test_serve_tokens_SOURCES = %D%/test_serve_tokens.c $(MASTER_FIXTURE)
 %C%_test_serve_tokens_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
