@@ -354,6 +354,10 @@ static void on_refused(struct conn *c, const struct envelope *e)
 	int code = e->number < 10000 ? -(int)e->number : -EPROTO;
 	msgpack_zone zone;
 
+	/* Only an authenticated peer can judge our credential. */
+	if (!c->verified && (code == -EKEYREVOKED || code == -EKEYEXPIRED ||
+			     code == -EKEYREJECTED))
+		code = -EPROTO;
 	if (!msgpack_zone_init(&zone, 256))
 		abort();
 	if (failure_decode(&failure, e->body, e->body_len, &zone, NULL))

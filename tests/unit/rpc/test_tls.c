@@ -491,6 +491,24 @@ static void tcp_cannot_be_relayed_to_a_unix_socket(void **state ATTR_UNUSED)
 	assert_fails(-EPROTO, "relayed between TCP and a unix socket");
 }
 
+static size_t replace_by_refusal(struct half *h, size_t len ATTR_UNUSED)
+{
+	static const uint8_t refusal[] = {
+		0, 0,    0,           9, 0,    0,    0,  0, 0x95, FRAME_REFUSED,
+		0, 0xcc, EKEYREVOKED, 0, 0x91, 0xa1, 'x'
+	};
+
+	memcpy(h->seen + h->n, refusal, sizeof(refusal));
+	return sizeof(refusal);
+}
+
+static void a_revocation_in_clear_text_is_not_believed(void **state ATTR_UNUSED)
+{
+	f.down.change = replace_by_refusal;
+	start_with_relay();
+	assert_fails(-EPROTO, "refused this client: x");
+}
+
 static size_t cut_to_one_byte(struct half *h, size_t len)
 {
 	return h->n ? 1 : len;
@@ -753,6 +771,7 @@ TEST_MAIN(TEST(connections_outlive_the_cleanup_of_openssl),
 	  TCP(stripping_tls_from_the_first_hello_fails),
 	  TCP(a_server_refuses_clear_text_before_tls),
 	  TCP(a_client_refuses_clear_text_before_tls),
+	  TCP(a_revocation_in_clear_text_is_not_believed),
 	  TCP(a_stalled_handshake_does_not_delay_a_stop),
 	  UNIX(tcp_cannot_be_relayed_to_a_unix_socket),
 	  BOTH(an_old_client_is_served_until_tls_is_required),
