@@ -619,6 +619,17 @@ static void on_watch(void *owner ATTR_UNUSED, bool away ATTR_UNUSED)
 }
 
 /* Within the millisecond, as on one host. */
+/* The limit for masters, which hold long polls. */
+static void a_held_call_is_no_silence_at_a_short_limit(void **state ATTR_UNUSED)
+{
+	rpc_client_watch(f.pair.client, 300, on_watch, NULL);
+	open_id(ID_HOLD);
+	sim_run(f.pair.client_loop, 10000);
+	assert_int_equal(f.notices, 0);
+	answer_held();
+	rpc_pair_run(&f.pair, &f.done, 1);
+}
+
 static void who_answers_pings_at_once_is_there(void **state ATTR_UNUSED)
 {
 	const struct sim_net_faults at_once = { 0, 0, 0 };
@@ -701,6 +712,7 @@ TEST_MAIN(ON_ALL(a_call_is_answered),
 	  ON_ALL(a_client_may_be_closed_when_it_is_lost),
 	  ON_ALL(a_client_may_be_closed_while_it_connects),
 	  ON_ALL(who_is_away_may_be_closed),
+	  PAIR_TEST(a_held_call_is_no_silence_at_a_short_limit, PAIR_SIM, ""),
 	  PAIR_TEST(who_answers_pings_at_once_is_there, PAIR_SIM, ""),
 	  ON_ALL(a_notice_reaches_the_client),
 	  ON_ALL(draining_waits_for_calls_and_takes_no_more),
