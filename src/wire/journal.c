@@ -8,6 +8,19 @@ SCHEMA_ARRAY_DEFINE(found)
 	SCHEMA_STRUCT_DEFINE(name##_record, FIELDS)
 JOURNAL_RECORDS(RECORD_DEFINE)
 
+/* Omits an empty `expected`, which nearly all records have. */
+static void put_stamp(msgpack_packer *out, const struct journal_stamp *stamp)
+{
+	if (stamp->expected.n) {
+		schema_put_journal_stamp(out, stamp);
+		return;
+	}
+	msgpack_pack_array(out, 3);
+	schema_put_u64(out, &stamp->time_ms);
+	schema_put_u64(out, &stamp->client);
+	schema_put_u64(out, &stamp->sequence);
+}
+
 void schema_put_journal_record(msgpack_packer *out,
 			       const schema_journal_record *r)
 {
@@ -15,7 +28,7 @@ void schema_put_journal_record(msgpack_packer *out,
 
 	msgpack_pack_array(out, 3);
 	schema_put_u32(out, &number);
-	schema_put_journal_stamp(out, &r->stamp);
+	put_stamp(out, &r->stamp);
 	switch (r->type) {
 #define RECORD_PUT(number, name, FIELDS)                   \
 	case JOURNAL_##name:                               \

@@ -149,7 +149,9 @@ static void apply_any(bool writes)
 		&all[roll(ARRAY_SIZE(all) - (writes ? 0 : NEW_KINDS))];
 
 	t.now_ms += roll(2);
-	r->stamp = (struct journal_stamp){ t.now_ms, few % 3, ++t.sequence };
+	r->stamp = (struct journal_stamp){ .time_ms = t.now_ms,
+					   .client = few % 3,
+					   .sequence = ++t.sequence };
 	namespace_apply(t.ns, r, &t.res);
 }
 
