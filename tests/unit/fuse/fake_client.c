@@ -249,6 +249,11 @@ static void answer(struct cluster_call *call, struct fake *f)
 	}
 }
 
+bool client_is_revoked(const struct client *c ATTR_UNUSED)
+{
+	return false;
+}
+
 static struct fake *fake_new(struct client *c, void *of)
 {
 	struct fake *f = mem_alloc(sizeof(*f));
