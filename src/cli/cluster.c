@@ -8,10 +8,11 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
-#include "launch/find.h"
+#include "launch/find_mountpoint.h"
 #include "launch/process.h"
 #include "rpc/transport.h"
 #include "runtime/loop_uv.h"
+#include "security/local_login.h"
 
 /* How long a command waits for a master that does not answer. */
 #define WAIT_MS 30000
@@ -28,6 +29,32 @@ char *cli_state_dir(struct cli *cli)
 	dir = process_state_dir(&config);
 	config_close(&config);
 	return dir;
+}
+
+static int cli_check_one_mountpoint(struct cli *cli, const char *point)
+{
+	if (!cli->second_point || strcmp(cli->second_point->point, point) == 0)
+		return 0;
+	return err_set(&cli->err, -EXDEV,
+		       "without a key, a command works through one mountpoint, "
+		       "but its paths are below %s and %s: run it once for "
+		       "each",
+		       point, cli->second_point->point);
+}
+
+/* `m` is the mountpoint that `path` was given below, or NULL. */
+static int cli_note_path(struct cli *cli, const char *path,
+			 const struct mountpoint *m)
+{
+	const char *point = cli->login ? cli->login->point : NULL;
+
+	if (!cli->first_path && !cli->client) {
+		cli->first_path = mem_str(path);
+		cli->first_point = m;
+	} else if (m && m != cli->first_point) {
+		cli->second_point = m;
+	}
+	return point && m ? cli_check_one_mountpoint(cli, point) : 0;
 }
 
 /*
@@ -55,6 +82,8 @@ static int cli_path_of_uri(struct cli *cli, const char *uri, char **out)
 	path = mem_printf("acached:/%s", authority + len);
 	rv = find_path(cli->mountpoints, path, out, &m, &cli->err);
 	free(path);
+	if (!rv)
+		rv = cli_note_path(cli, *out, NULL);
 	return rv ? cli_failed(cli) : 0;
 }
 
@@ -69,6 +98,11 @@ int cli_path(struct cli *cli, const char *arg, char **out)
 		return cli_path_of_uri(cli, arg, out);
 	if (find_path(cli->mountpoints, arg, out, &m, &err))
 		return cli_misuse(cli, "%s", err.msg);
+	if (cli_note_path(cli, *out, m)) {
+		free(*out);
+		*out = NULL;
+		return cli_failed(cli);
+	}
 	if (m && !cli->master && !cli->state_dir && !cli->client)
 		cli->master = mem_str(m->masters);
 	return 0;
@@ -174,6 +208,76 @@ static void make_client(struct cli *cli, char *addresses)
 	cli->client = client_new(cli->loop, &options);
 }
 
+/* On success, replaces the masters in `found`. */
+static int cli_ask_mountpoint(struct cli *cli, const char *point,
+			      struct found_cluster *found, struct login **out,
+			      struct err *err)
+{
+	struct login *l = local_login_new(point);
+	struct local_certificate *request = local_login_request(l);
+	int rv = local_login_ask(l, request,
+				 cli->wait_ms ? cli->wait_ms : WAIT_MS, err);
+
+	if (!rv)
+		rv = local_login_install(l, request, err);
+	free(request);
+	if (rv) {
+		login_free(l);
+		return err_wrap(err, rv, "the mountpoint %s", point);
+	}
+	free(found->masters);
+	found->masters = mem_str(l->masters);
+	*out = l;
+	return 0;
+}
+
+static int cli_find_fs_login(struct cli *cli, const struct find_hints *hints,
+			     const struct find_target *target,
+			     struct found_cluster *found, struct login **login)
+{
+	const struct mountpoint *via;
+	struct err err;
+	const int without = find_program_login(hints, target, found, login,
+					       &via, &cli->err);
+	int rv;
+
+	if (!via)
+		return without;
+	if (cli_check_one_mountpoint(cli, via->point))
+		return cli->err.code;
+	rv = cli_ask_mountpoint(cli, via->point, found, login, &err);
+	if (rv == -EOPNOTSUPP)
+		return without;
+	return rv ? err_set(&cli->err, rv, "%s", err.msg) : 0;
+}
+
+static int cli_find_login(struct cli *cli, const struct find_hints *hints,
+			  struct found_cluster *found, struct login **login)
+{
+	struct find_target target = {
+		.at = cli->first_point,
+		.path = cli->first_path ? cli->first_path : "/",
+	};
+	const struct mountpoint *m;
+	int rv;
+
+	if (!cli->mountpoints)
+		cli->mountpoints = mountpoints_read(NULL);
+	target.table = cli->mountpoints;
+	if (cli->group && strcmp(cli->group, "fs") == 0)
+		return cli_find_fs_login(cli, hints, &target, found, login);
+	rv = find_login(hints, found, login, &cli->err);
+	m = rv && geteuid() != 0 && (!found->masters || found->lacks_secret)
+		    ? find_mountpoint(&target, found->masters)
+		    : NULL;
+	if (m && cli->group && strcmp(cli->group, "admin") == 0)
+		err_wrap(&cli->err, rv,
+			 "admin commands need the cluster key, and cannot work "
+			 "through the mountpoint %s",
+			 m->point);
+	return rv;
+}
+
 int cli_connect(struct cli *cli)
 {
 	const struct find_hints hints = {
@@ -189,7 +293,7 @@ int cli_connect(struct cli *cli)
 	if (cli->client)
 		return 0;
 	rv = login ? find_cluster(&hints, &found, &cli->err)
-		   : find_login(&hints, &found, &login, &cli->err);
+		   : cli_find_login(cli, &hints, &found, &login);
 	if (found.masters) {
 		free(cli->key_file);
 		cli->key_file = found.key_file;
@@ -223,6 +327,9 @@ void cli_close(struct cli *cli)
 	free(cli->cluster);
 	free(cli->values);
 	free(cli->authority);
+	free(cli->first_path);
+	cli->first_path = NULL;
+	cli->first_point = cli->second_point = NULL;
 	cli->authority = NULL;
 	cli->client = NULL;
 	cli->loop = NULL;

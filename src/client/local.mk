@@ -20,6 +20,7 @@ libclient_a_SOURCES = \
 	%D%/operations_namespace.c \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \
+	%D%/certify.c %D%/certify.h \
 	%D%/run.c \
 	%D%/checksums.c %D%/checksums.h \
 	%D%/writer.c %D%/writer.h %D%/writer_private.h \

@@ -4,7 +4,8 @@
  * Enrollment gets a certificate.  It proves the present certificate if there is
  * one, and else the token or the user's keys.  If the masters refuse the
  * certificate, it falls back to that secret, except after a revocation.  It has
- * its own connections, since the cluster's calls may be waiting for it.
+ * its own connections, since the cluster's calls may be waiting for it.  A
+ * program without a secret asks its mountpoint instead, on a thread.
  *
  * The poll follows the trust state.  Roles hold a long poll.  Programs ask at
  * intervals, because a call in flight costs the leader three pings a second,
@@ -22,7 +23,7 @@
 #include "base/mem.h"
 #include "cluster/cluster.h"
 #include "runtime/workpool.h"
-#include "security/login.h"
+#include "security/local_login.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
@@ -67,6 +68,12 @@ struct agent {
 	unsigned refused_by; /* masters that did not know the secret */
 	unsigned failures;   /* in a row */
 	int logged;          /* the code of the last logged failure */
+
+	/* For LOGIN_MOUNTPOINT.  The thread exists only during a request. */
+	struct local_certificate *request; /* in progress, or NULL */
+	struct workpool *asker;
+	struct task ask;
+	struct err ask_err;
 
 	struct cluster_call poll;
 	struct timer poll_timer;
@@ -339,6 +346,65 @@ static void enrollment_init(struct enrollment *e, struct agent *a)
 	free(addresses);
 }
 
+static ssize_t agent_ask(struct task *t)
+{
+	struct agent *a = container_of(t, struct agent, ask);
+
+	return local_login_ask(a->login, a->request, 0, &a->ask_err);
+}
+
+static void agent_close_asker(struct agent *a)
+{
+	if (a->asker)
+		workpool_close(a->asker);
+	a->asker = NULL;
+}
+
+static void agent_take_answer(struct agent *a, int code)
+{
+	if (!code)
+		code = local_login_install(a->login, a->request, &a->ask_err);
+	if (code == -EAGAIN) {
+		agent_start_timer(a, &a->enroll_timer, TICK_MS,
+				  on_enroll_timer);
+	} else if (code) {
+		agent_enroll_failed(a, code, &a->ask_err);
+	} else {
+		masters_suggest(&a->cluster->masters, a->login->masters);
+		agent_enrolled(a);
+	}
+}
+
+static void on_asked(struct task *t)
+{
+	struct agent *a = container_of(t, struct agent, ask);
+	const struct cluster_options *o = &a->cluster->o;
+
+	agent_close_asker(a);
+	if (!a->cluster->stopped)
+		agent_take_answer(a, (int)t->status);
+	free(a->request);
+	a->request = NULL;
+	o->release(o->owner);
+}
+
+/* The thread inherits the signal mask of the loop's thread. */
+static void agent_ask_mountpoint(struct agent *a)
+{
+	const struct cluster_options *o = &a->cluster->o;
+
+	if (a->request || a->cluster->stopped)
+		return;
+	if (workpool_new(&a->asker, "credential", 1)) {
+		a->asker = NULL;
+		agent_take_answer(a, -EAGAIN);
+		return;
+	}
+	a->request = local_login_request(a->login);
+	o->hold(o->owner);
+	workpool_submit(a->asker, o->loop, &a->ask, agent_ask, on_asked);
+}
+
 /* The public key identifies a join, so a repeated one needs no origin. */
 static void agent_enroll(struct agent *a)
 {
@@ -354,6 +420,10 @@ static void agent_enroll(struct agent *a)
 
 	if (a->enrollment || !list_empty(&a->enroll_timer.link))
 		return;
+	if (l->kind == LOGIN_MOUNTPOINT) {
+		agent_ask_mountpoint(a);
+		return;
+	}
 	credential_public_key(l->credential, public_key);
 	a->enrollment = e = mem_alloc(sizeof(*e));
 	enrollment_init(e, a);
@@ -387,6 +457,10 @@ static void on_trust(struct cluster_call *call, int code, const void *reply)
 		a->has_leader = !code;
 		credential_set_leader_reachable(c, a->has_leader);
 	}
+	/* A master without master.listen has another port after a restart. */
+	if (code && a->login->kind == LOGIN_MOUNTPOINT &&
+	    masters_are_local(&a->cluster->masters))
+		agent_enroll(a);
 	if (!code && r->trust.version != a->known) {
 		credential_set_trust(c, &r->trust);
 		agent_store(a);
@@ -465,6 +539,7 @@ void agent_stop(struct agent *a)
 	loop_timer_stop(&a->tick);
 	loop_timer_stop(&a->enroll_timer);
 	loop_timer_stop(&a->poll_timer);
+	agent_close_asker(a);
 	if (a->enrollment)
 		cluster_stop(&a->enrollment->cluster);
 }

@@ -24,6 +24,7 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "rpc/method.h"
+#include "runtime/address.h"
 #include "runtime/secret.h"
 
 #define SILENT_MS          300  /* silence after which a search starts */
@@ -404,6 +405,30 @@ void masters_close(struct masters *m)
 	for (i = 0; i < m->n; i++)
 		free_address(m->at[i]);
 	free(m->at);
+}
+
+void masters_suggest(struct masters *m, const char *addresses)
+{
+	char *one;
+
+	while ((one = address_list_next(&addresses))) {
+		bool known = false;
+
+		for (unsigned i = 0; i < m->n; i++)
+			known |= strcmp(m->at[i]->address, one) == 0;
+		if (known)
+			free(one);
+		else
+			add_address(m, one, false);
+	}
+}
+
+bool masters_are_local(const struct masters *m)
+{
+	for (unsigned i = 0; i < m->n; i++)
+		if (!is_loopback(m->at[i]->address))
+			return false;
+	return true;
 }
 
 struct rpc_client *masters_rpc(struct masters *m)

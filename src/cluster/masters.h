@@ -72,6 +72,12 @@ void masters_init(struct masters *m, const struct masters_options *o);
 void masters_disconnect(struct masters *m);
 void masters_close(struct masters *m);
 
+/* Adds the new ones of these comma-separated addresses.  They are dropped like
+ * discovered addresses. */
+void masters_suggest(struct masters *m, const char *addresses);
+/* Whether all addresses lead to this host. */
+bool masters_are_local(const struct masters *m);
+
 /* The connection to m->current. */
 struct rpc_client *masters_rpc(struct masters *m);
 /* The connection to the master with this id, leader or not.  Returns NULL if

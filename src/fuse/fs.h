@@ -16,7 +16,7 @@
  * Folders: session/ talks to the kernel; nodes/ has the tables that survive a
  * restart; read/, write/ and metadata/ have the handlers; coherence/ keeps
  * caches consistent with other hosts; dataset/ and prefetch/ implement
- * -o dataset and prefetch lists.
+ * -o dataset and prefetch lists; programs/ certifies programs without a key.
  *
  * Everything runs on the event loop's thread, except reads of granted files,
  * which a thread pool serves, and reads on additional loops (loops.h).
@@ -90,6 +90,7 @@ struct fs {
 	struct loops *loops;
 	struct control *control;
 	struct prefetch *prefetch;
+	struct certifier *certifier; /* NULL until a program asks */
 
 	/* Not with a snapshot: files that are written or followed. */
 	struct nodes nodes;

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -212,6 +213,30 @@ static int find_open_login(const struct find_hints *hints, const char *key_file,
 	return rv;
 }
 
+/* Whether a master admits this process by its uid. */
+static bool find_uid_suffices(const char *masters)
+{
+	char *first = address_list_next(&masters);
+	struct stat st;
+	const bool trusted = first && address_is_unix(first) &&
+			     stat(first + strlen("unix:"), &st) == 0 &&
+			     (geteuid() == 0 || geteuid() == st.st_uid);
+
+	free(first);
+	return trusted;
+}
+
+/* A token file of the configuration is usually readable only by the roles. */
+static bool find_lacks_secret(const struct find_hints *hints,
+			      const char *masters, enum login_kind kind,
+			      int code)
+{
+	if (kind == LOGIN_CLUSTER_KEY)
+		return code && !find_uid_suffices(masters);
+	return (code == -EACCES || code == -ENOENT) &&
+	       !hints->secrets.token_file;
+}
+
 int find_login(const struct find_hints *hints, struct found_cluster *out,
 	       struct login **login, struct err *err)
 {
@@ -232,6 +257,7 @@ int find_login(const struct find_hints *hints, struct found_cluster *out,
 		*login = NULL;
 		return found;
 	}
+	out->lacks_secret = find_lacks_secret(hints, out->masters, kind, rv);
 	if (!rv || (kind == LOGIN_CLUSTER_KEY && address_is_unix(out->masters)))
 		return 0;
 	return err_set(err, rv, "%s", failure.msg);

@@ -20,9 +20,13 @@ struct find_hints {
 };
 
 struct found_cluster {
-	char *masters;     /* comma-separated addresses */
-	char *key_file;    /* may not exist; NULL if none is configured */
-	bool by_state_dir; /* `masters` is the socket in a state directory */
+	char *masters;      /* comma-separated addresses */
+	char *key_file;     /* may not exist; NULL if none is configured */
+	bool by_state_dir;  /* `masters` is the socket in a state directory */
+	bool by_mountpoint; /* `masters` is from find_program_login() */
+	/* The program can read no secret, and the masters do not trust its uid.
+	 */
+	bool lacks_secret;
 };
 
 /*

@@ -3,6 +3,7 @@ liblaunch_a_SOURCES =
 liblaunch_a_SOURCES += %D%/account.c %D%/account.h
 liblaunch_a_SOURCES += %D%/command.c %D%/command.h
 liblaunch_a_SOURCES += %D%/find.c %D%/find.h
+liblaunch_a_SOURCES += %D%/find_mountpoint.c %D%/find_mountpoint.h
 liblaunch_a_SOURCES += %D%/fuse_abort.c %D%/fuse_abort.h
 liblaunch_a_SOURCES += %D%/fuse_fdstore.c %D%/fuse_fdstore.h
 liblaunch_a_SOURCES += %D%/fuse_mount.c %D%/fuse_mount.h

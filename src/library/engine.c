@@ -167,7 +167,9 @@ static void grow_descriptor_table(void)
 
 static void make_client(struct engine *e, uint64_t wait_ms)
 {
-	char *addresses = mem_str(e->masters), *one, *save;
+	char *addresses = mem_str(engine_is_local(e) ? e->login->masters
+						     : e->masters),
+	     *one, *save;
 	const char *list[MAX_MASTERS + 1] = { NULL };
 	const struct client_options options = {
 		.masters = list,

@@ -19,6 +19,7 @@ struct engine {
 	struct client *client;
 	char *masters;       /* comma-separated addresses */
 	struct login *login; /* NULL: only the uid, on Unix sockets */
+	dev_t device; /* of the mountpoint, if the certificate is from one */
 	/* Engine thread only: */
 	struct list open; /* struct acached_file */
 	struct list idle; /* struct fetch_op of fetch.c, kept for reuse */
@@ -33,6 +34,12 @@ struct engine {
 	struct task pause;         /* during fork() */
 	sem_t paused, resume;
 };
+
+/* Whether the engine has its certificate from a mountpoint. */
+static inline bool engine_is_local(const struct engine *e)
+{
+	return e->login && e->login->point;
+}
 
 /* Call with engine_lock() held.  Does not wait for the cluster.  Takes `login`,
  * even on failure.  Returns NULL and sets *err if threads or descriptors have

@@ -32,7 +32,7 @@
 
 struct acached_file {
 	struct acached *cluster;
-	char *masters;
+	struct library_route route;
 	struct attr attr;
 
 	/* engine_process() of `engine`.  After a fork, the fields below still
@@ -94,7 +94,7 @@ static void inherit_window(struct acached_file *f)
 static void file_free(struct acached_file *f)
 {
 	memory_put(f->window);
-	free(f->masters);
+	library_route_close(&f->route);
 	free(f);
 }
 
@@ -161,20 +161,25 @@ int acached_open(struct acached *c, const char *path, struct acached_file **out)
 	struct fetch_item item = { 0 };
 	struct acached_file *f;
 	struct engine *e;
+	struct library_route route;
 	struct err err;
 	int rv = library_resolve(c, mounts, path, &e, &item.path);
 
 	*out = NULL;
+	if (!rv)
+		library_route_init(&route, mounts, path, e);
 	library_mounts_put(mounts);
 	if (rv)
 		return rv;
 	fetch_all(e, FETCH_OPEN, &item, 1, &err);
 	free(item.path);
-	if (item.code)
+	if (item.code) {
+		library_route_close(&route);
 		return library_fail(item.code, &err, NULL);
+	}
 	f = mem_alloc(sizeof(*f));
 	f->cluster = c;
-	f->masters = mem_str(e->masters);
+	f->route = route;
 	f->attr = item.attr;
 	f->process = engine_process();
 	f->engine = e;
@@ -215,7 +220,7 @@ static int file_adopt(struct acached_file *f)
 
 	if (atomic_load(&f->process) == engine_process())
 		return 0;
-	rv = library_engine(f->cluster, f->masters, &e);
+	rv = library_engine(f->cluster, &f->route, &e);
 	if (rv)
 		return rv;
 	engine_lock();

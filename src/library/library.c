@@ -11,12 +11,18 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "launch/find.h"
+#include "launch/find_mountpoint.h"
+#include "security/local_login.h"
+
+#define DEFAULT_WAIT_MS 30000
 
 /*
  * If the options specify a cluster, it serves all paths.  Otherwise a path
  * below a mountpoint is served by that mountpoint's masters, and any other path
  * by the default cluster.
+ *
+ * A program without a secret has one engine for each mountpoint that it uses,
+ * and for each account under which it does so.
  */
 struct acached {
 	char *masters, *state_dir, *config_file; /* as given, or NULL */
@@ -28,6 +34,7 @@ struct acached {
 	struct list engines;   /* linked by engine->owner_link */
 	struct list inherited; /* the engines of parent processes */
 	char *default_masters; /* NULL until they are located */
+	bool has_no_default;   /* so the mountpoints supply the masters */
 	struct mountpoint_snapshot *mounts;
 };
 
@@ -156,16 +163,23 @@ struct mountpoint_snapshot *library_mounts(struct acached *c)
 
 /* ---- engines ---- */
 
-/* Call with engine_lock() held. */
+/* Call with engine_lock() held.  Finds an engine with a secret if `via` is
+ * NULL, and else one with a certificate from that mountpoint. */
 static struct engine *find_engine(const struct list *engines,
-				  const char *masters)
+				  const char *masters,
+				  const struct mountpoint *via)
 {
 	struct engine *e;
 	struct list *at;
 
 	for (at = engines->next; masters && at != engines; at = at->next) {
 		e = list_entry(at, struct engine, owner_link);
-		if (strcmp(e->masters, masters) == 0)
+		if (strcmp(e->masters, masters) != 0 ||
+		    engine_is_local(e) != (via != NULL))
+			continue;
+		if (!via || (strcmp(e->login->point, via->point) == 0 &&
+			     e->device == via->device &&
+			     e->login->account == local_login_account()))
 			return e;
 	}
 	return NULL;
@@ -184,20 +198,69 @@ static int add_engine(struct acached *c, const char *masters,
 
 /* A forked child continues with its parent's certificate.  The token may have
  * expired by now, and a DataLoader forks anew in every epoch. */
-static struct login *inherit_login(struct acached *c, const char *masters)
+static struct login *inherit_login(struct acached *c, const char *masters,
+				   const struct mountpoint *via)
 {
-	struct engine *e = find_engine(&c->inherited, masters);
+	struct engine *e = find_engine(&c->inherited, masters, via);
 
 	if (!e)
 		return NULL;
 	list_remove(&e->owner_link);
-	return e->login && e->login->psk ? e->login : NULL;
+	return e->login && (e->login->psk || via) ? e->login : NULL;
 }
 
-/* Call with engine_lock() held.  If `masters` is NULL, uses the cluster from
- * the options, or else the default cluster. */
-static int get_engine(struct acached *c, const char *masters,
-		      struct engine **out, struct err *err)
+/* Call with engine_lock() held.  It is released while the mountpoint is asked.
+ */
+static int ask_mountpoint(struct acached *c, const char *point,
+			  struct login **out, struct err *err)
+{
+	struct login *l = local_login_new(point);
+	struct local_certificate *request = local_login_request(l);
+	int rv;
+
+	engine_unlock();
+	rv = local_login_ask(l, request,
+			     c->wait_ms ? c->wait_ms : DEFAULT_WAIT_MS, err);
+	engine_lock();
+	if (!rv)
+		rv = local_login_install(l, request, err);
+	free(request);
+	*out = rv ? NULL : l;
+	if (!rv)
+		return 0;
+	login_free(l);
+	return err_wrap(err, rv == -EAGAIN ? -ETIMEDOUT : rv,
+			"cannot authenticate with the mountpoint %s", point);
+}
+
+/* Call with engine_lock() held. */
+static int get_local_engine(struct acached *c, const struct mountpoint *via,
+			    struct engine **out, struct err *err)
+{
+	struct login *login;
+	int rv;
+
+	*out = find_engine(&c->engines, via->masters, via);
+	if (*out)
+		return 0;
+	login = inherit_login(c, via->masters, via);
+	rv = login ? 0 : ask_mountpoint(c, via->point, &login, err);
+	*out = find_engine(&c->engines, via->masters, via);
+	if (*out) { /* Another thread was faster. */
+		login_free(login);
+		return 0;
+	}
+	if (!rv)
+		rv = add_engine(c, via->masters, login, out, err);
+	if (!rv)
+		(*out)->device = via->device;
+	return rv;
+}
+
+/* Call with engine_lock() held.  Reads the configuration and the secrets. */
+static int locate_engine(struct acached *c, const char *masters,
+			 const struct find_target *target, struct engine **out,
+			 struct err *err)
 {
 	const struct find_hints hints = {
 		.masters = masters ? masters : c->masters,
@@ -206,25 +269,34 @@ static int get_engine(struct acached *c, const char *masters,
 		.secrets = { c->token, c->token_file, c->access_key,
 			     c->secret_key },
 	};
-	const char *known = masters ? masters : c->default_masters;
+	const struct mountpoint *via;
 	struct found_cluster found;
 	struct login *login;
-	int rv;
+	struct err failure;
+	int rv = find_program_login(&hints, target, &found, &login, &via, err);
+	int asked;
 
-	*out = find_engine(&c->engines, known);
-	if (*out)
-		return 0;
-	login = inherit_login(c, known);
-	if (login)
-		return add_engine(c, known, login, out, err);
-	rv = find_login(&hints, &found, &login, err);
 	if (rv == -ENOENT) /* It would suggest that the file is missing. */
 		rv = found.masters ? -ENOKEY : -ENOTCONN;
-	if (!rv && !masters) {
+	if ((!rv || via) && !masters) {
 		free(c->default_masters);
-		c->default_masters = mem_str(found.masters);
+		c->has_no_default = found.by_mountpoint;
+		c->default_masters =
+			found.by_mountpoint ? NULL : mem_str(found.masters);
 	}
-	*out = rv ? NULL : find_engine(&c->engines, found.masters);
+	asked = via ? get_local_engine(c, via, out, &failure) : -EOPNOTSUPP;
+	if (asked != -EOPNOTSUPP) {
+		found_cluster_close(&found);
+		return asked ? err_set(err, asked, "%s", failure.msg) : 0;
+	}
+	/* After an upgrade of the mountpoint, the next call can succeed. */
+	if (via && !rv)
+		rv = err_set(err, -EACCES,
+			     "the cluster key is required: the mountpoint %s "
+			     "or its masters run an older release, which "
+			     "issues no certificates",
+			     via->point);
+	*out = rv ? NULL : find_engine(&c->engines, found.masters, NULL);
 	if (*out)
 		login_free(login);
 	else if (!rv)
@@ -233,14 +305,77 @@ static int get_engine(struct acached *c, const char *masters,
 	return rv;
 }
 
-int library_engine(struct acached *c, const char *masters, struct engine **out)
+/* Call with engine_lock() held.  If `masters` is NULL, uses the cluster from
+ * the options, or else the default cluster. */
+static int get_engine(struct acached *c, const char *masters,
+		      const struct find_target *target, struct engine **out,
+		      struct err *err)
 {
+	const char *known = masters ? masters : c->default_masters;
+	const struct mountpoint *m = NULL;
+	struct login *login;
+
+	*out = find_engine(&c->engines, known, NULL);
+	if (!*out && (known || c->has_no_default))
+		m = find_mountpoint(target, known);
+	if (m && !known) {
+		known = m->masters;
+		*out = find_engine(&c->engines, known, NULL);
+	}
+	if (m && !*out)
+		*out = find_engine(&c->engines, m->masters, m);
+	if (*out)
+		return 0;
+	login = inherit_login(c, known, NULL);
+	if (login)
+		return add_engine(c, known, login, out, err);
+	return locate_engine(c, masters, target, out, err);
+}
+
+void library_route_init(struct library_route *r,
+			const struct mountpoint_snapshot *m, const char *path,
+			const struct engine *engine)
+{
+	struct find_target target = { .table = m->table };
+	const struct mountpoint *via = NULL;
+	char *inside = NULL;
+
+	*r = (struct library_route){ .masters = mem_str(engine->masters) };
+	if (engine_is_local(engine)) {
+		r->point = mem_str(engine->login->point);
+		return;
+	}
+	/* A child that drops its privileges loses the key. */
+	if (find_path(m->table, path, &inside, &target.at, NULL) == 0) {
+		target.path = inside;
+		via = find_mountpoint(&target, engine->masters);
+	}
+	r->point = via ? mem_str(via->point) : NULL;
+	free(inside);
+}
+
+void library_route_close(struct library_route *r)
+{
+	free(r->masters);
+	free(r->point);
+}
+
+int library_engine(struct acached *c, const struct library_route *route,
+		   struct engine **out)
+{
+	struct mountpoint_snapshot *m = library_mounts(c);
+	const struct find_target target = {
+		.table = m->table,
+		.at = route->point ? mountpoints_find(m->table, route->point)
+				   : NULL,
+		.path = "/",
+	};
 	struct err err;
 	int rv;
 
 	engine_lock();
-	reset_after_fork(c);
-	rv = get_engine(c, masters, out, &err);
+	rv = get_engine(c, route->masters, &target, out, &err);
+	put_mounts(m);
 	engine_unlock();
 	return rv ? library_fail(rv, &err, NULL) : 0;
 }
@@ -280,9 +415,9 @@ int library_resolve(struct acached *c, const struct mountpoint_snapshot *m,
 	if (rv)
 		return library_fail(rv, &err, NULL);
 	engine_lock();
-	rv = get_engine(c,
-			at && !c->masters && !c->state_dir ? at->masters : NULL,
-			engine, &err);
+	rv = get_engine(
+		c, at && !c->masters && !c->state_dir ? at->masters : NULL,
+		&(struct find_target){ m->table, at, *out }, engine, &err);
 	engine_unlock();
 	if (!rv)
 		return 0;

@@ -20,9 +20,22 @@ void library_mounts_put(struct mountpoint_snapshot *m);
 int library_resolve(struct acached *c, const struct mountpoint_snapshot *m,
 		    const char *path, struct engine **engine, char **out);
 
-/* Finds or creates this process's engine for `masters`.  Objects inherited
+/* What an open file or listing needs to find an engine again after fork(). */
+struct library_route {
+	char *masters;
+	char *point; /* the mountpoint to ask if there is no key, or NULL */
+};
+
+/* For the `engine` that library_resolve() has found for `path`. */
+void library_route_init(struct library_route *r,
+			const struct mountpoint_snapshot *m, const char *path,
+			const struct engine *engine);
+void library_route_close(struct library_route *r);
+
+/* Finds or creates this process's engine for the route.  Objects inherited
  * across fork() use it to replace their parent's engine. */
-int library_engine(struct acached *c, const char *masters, struct engine **out);
+int library_engine(struct acached *c, const struct library_route *route,
+		   struct engine **out);
 
 /* Converts an internal error code to the negative errno of the public API. */
 int library_errno(int code);

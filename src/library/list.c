@@ -12,7 +12,8 @@
 
 struct acached_list {
 	struct acached *cluster;
-	char *masters, *path;
+	struct library_route route;
+	char *path;
 	uint64_t id, after; /* ids of the directory and the page's last entry */
 
 	struct list_item {
@@ -93,7 +94,7 @@ static int next_page(struct acached_list *l)
 		.list = l,
 	};
 	struct engine *e;
-	int rv = library_engine(l->cluster, l->masters, &e);
+	int rv = library_engine(l->cluster, &l->route, &e);
 
 	if (rv)
 		return rv;
@@ -108,10 +109,13 @@ int acached_list(struct acached *c, const char *path, struct acached_list **out)
 	struct fetch_item dir = { 0 };
 	struct acached_list *l;
 	struct engine *e;
+	struct library_route route;
 	struct err err;
 	int rv = library_resolve(c, mounts, path, &e, &dir.path);
 
 	*out = NULL;
+	if (!rv)
+		library_route_init(&route, mounts, path, e);
 	library_mounts_put(mounts);
 	if (rv)
 		return rv;
@@ -121,11 +125,12 @@ int acached_list(struct acached *c, const char *path, struct acached_list **out)
 				   err_text(-ENOTDIR));
 	if (dir.code) {
 		free(dir.path);
+		library_route_close(&route);
 		return library_fail(dir.code, &err, NULL);
 	}
 	l = mem_alloc(sizeof(*l));
 	l->cluster = c;
-	l->masters = mem_str(e->masters);
+	l->route = route;
 	l->path = dir.path;
 	l->id = dir.attr.id;
 	rv = next_page(l);
@@ -156,7 +161,7 @@ void acached_list_close(struct acached_list *l)
 		return;
 	free(l->at);
 	free(l->names);
-	free(l->masters);
+	library_route_close(&l->route);
 	free(l->path);
 	free(l);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 
 #include "base/mem.h"
 
@@ -75,6 +76,8 @@ static bool lies_in(const char *path, const char *point)
 /* A line of the table; `ours.point` is set if it is one of acached. */
 struct entry {
 	char *point;
+	unsigned long id, parent; /* of the mount */
+	bool hidden;              /* set only for ours */
 	struct mountpoint ours;
 };
 
@@ -84,29 +87,82 @@ struct mountpoints {
 	FILE *file; /* what it was read from; NULL: it could not be opened */
 };
 
-static void add_entry(struct mountpoints *t, const char *point,
-		      const char *type, const char *source)
+/* Takes the rest of our line: "ID PARENT MAJOR:MINOR ROOT POINT OPTIONS ...".
+ * ROOT is the directory that a bind mount shows. */
+static void take_details(struct mountpoint *m, char *line)
 {
+	const char *owner = strstr(strrchr(line, ' '), ",user_id=");
+	char *field[6], *save, *minor, *path;
+	unsigned major;
+
+	m->owner = owner ? (uid_t)strtoul(strchr(owner, '=') + 1, NULL, 10) : 0;
+	for (size_t i = 0; i < ARRAY_SIZE(field); i++)
+		if (!(field[i] = strtok_r(i ? NULL : line, " ", &save)))
+			return;
+	major = (unsigned)strtoul(field[2], &minor, 10);
+	m->device =
+		makedev(major, (unsigned)strtoul(minor + !!*minor, NULL, 10));
+	m->read_only = strncmp(field[5], "rw", 2) != 0;
+	if (strcmp(field[3], "/") == 0)
+		return;
+	unescape(field[3]);
+	path = mem_printf("%s%s", m->path[1] ? m->path : "", field[3]);
+	free(m->path);
+	m->path = path;
+}
+
+static void add_entry(struct mountpoints *t, char *line)
+{
+	char *copy = mem_str(line), *point, *type, *source, *rest;
 	struct entry *e;
 
-	t->at = mem_resize(t->at, t->n + 1, sizeof(*t->at));
-	e = &t->at[t->n++];
-	*e = (struct entry){ .point = mem_str(point) };
-	if (strcmp(type, MOUNTPOINT_TYPE) == 0 &&
-	    mountpoint_parse_source(source, &e->ours, NULL) == 0)
-		e->ours.point = mem_str(point);
+	if (mountpoint_split_line(copy, &point, &type, &source)) {
+		t->at = mem_resize(t->at, t->n + 1, sizeof(*t->at));
+		e = &t->at[t->n++];
+		*e = (struct entry){ .point = mem_str(point) };
+		e->id = strtoul(line, &rest, 10);
+		e->parent = strtoul(rest, NULL, 10);
+		if (strcmp(type, MOUNTPOINT_TYPE) == 0 &&
+		    mountpoint_parse_source(source, &e->ours, NULL) == 0) {
+			e->ours.point = mem_str(point);
+			take_details(&e->ours, line);
+		}
+	}
+	free(copy);
+}
+
+/* Whether a later mount on an ancestor directory covers the entry. */
+static bool is_below_cover(const struct mountpoints *t, const struct entry *e)
+{
+	for (size_t depth = 0; e && depth < t->n; depth++) {
+		const struct entry *parent = NULL;
+
+		for (const struct entry *o = t->at; o < t->at + t->n; o++) {
+			if (o != e && o->id == e->parent)
+				parent = o;
+			else if (o->parent == e->parent &&
+				 strlen(o->point) < strlen(e->point) &&
+				 lies_in(e->point, o->point))
+				return true;
+		}
+		e = parent;
+	}
+	return false;
 }
 
 struct mountpoints *mountpoints_read(const char *mountinfo)
 {
 	FILE *f = fopen(mountinfo ? mountinfo : "/proc/self/mountinfo", "re");
 	struct mountpoints *t = mem_alloc(sizeof(*t));
-	char *line = NULL, *point, *type, *source;
+	char *line = NULL;
 	size_t size = 0;
 
 	while (f && getline(&line, &size, f) > 0)
-		if (mountpoint_split_line(line, &point, &type, &source))
-			add_entry(t, point, type, source);
+		add_entry(t, line);
+	for (struct entry *e = t->at; t->n && e < t->at + t->n; e++)
+		e->hidden = e->ours.point &&
+			    (mountpoints_find(t, e->point) != &e->ours ||
+			     is_below_cover(t, e));
 	free(line);
 	t->file = f;
 	return t;
@@ -139,6 +195,23 @@ const struct mountpoint *mountpoints_find(const struct mountpoints *t,
 	return found && found->ours.point ? &found->ours : NULL;
 }
 
+const struct mountpoint *mountpoints_next(const struct mountpoints *t,
+					  size_t *at)
+{
+	while (*at < t->n) {
+		const struct entry *e = &t->at[(*at)++];
+
+		if (e->ours.point && !e->hidden)
+			return &e->ours;
+	}
+	return NULL;
+}
+
+bool mountpoint_shows(const struct mountpoint *m, const char *path)
+{
+	return lies_in(path, m->path);
+}
+
 void mountpoints_free(struct mountpoints *t)
 {
 	size_t i;
@@ -162,6 +235,7 @@ int mountpoint_of(const char *path, const char *mountinfo,
 
 	*out = (struct mountpoint){ 0 };
 	if (m) {
+		*out = *m;
 		out->point = mem_str(m->point);
 		out->masters = mem_str(m->masters);
 		out->path = mem_str(m->path);

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "base/err.h"
 
@@ -18,6 +19,10 @@ struct mountpoint {
 	char *point;   /* where it is mounted */
 	char *masters; /* addresses, with commas between */
 	char *path;    /* of the namespace, that it shows */
+	/* These are set only in a table, and by mountpoint_of(). */
+	dev_t device; /* the same for all its bind mounts */
+	uid_t owner;  /* who has mounted it */
+	bool read_only;
 };
 
 /* Takes "MASTERS:/PATH" apart; -EINVAL if it has no such shape.  `m->point` is
@@ -51,3 +56,10 @@ bool mountpoints_changed(const struct mountpoints *t);
 /* As mountpoint_of(), NULL if it is not ours; it is the table's. */
 const struct mountpoint *mountpoints_find(const struct mountpoints *t,
 					  const char *path);
+
+/* Returns the next acached mountpoint that no other mount covers, or NULL.  Set
+ * *at to 0 first. */
+const struct mountpoint *mountpoints_next(const struct mountpoints *t,
+					  size_t *at);
+/* Whether this path of the namespace is m->path or below it. */
+bool mountpoint_shows(const struct mountpoint *m, const char *path);

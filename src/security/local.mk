@@ -7,6 +7,7 @@ libsecurity_a_SOURCES += %D%/credential_keys.c
 libsecurity_a_SOURCES += %D%/credential_state.h
 libsecurity_a_SOURCES += %D%/credential_tls.c
 libsecurity_a_SOURCES += %D%/keyring.c %D%/keyring.h
+libsecurity_a_SOURCES += %D%/local_login.c %D%/local_login.h
 libsecurity_a_SOURCES += %D%/login.c %D%/login.h
 libsecurity_a_SOURCES += %D%/ticket.c %D%/ticket.h
 libsecurity_a_SOURCES += %D%/ticket_needs.c %D%/ticket_needs.h

@@ -499,5 +499,6 @@ void login_free(struct login *l)
 	free(l->source);
 	free(l->name);
 	free(l->file);
+	free(l->point);
 	core_dump_secret_free(l, sizeof(*l));
 }

@@ -15,7 +15,12 @@
 #define LOGIN_ACCESS_KEY_ENV "ACACHED_ACCESS_KEY"
 #define LOGIN_SECRET_KEY_ENV "ACACHED_SECRET_KEY"
 
-enum login_kind { LOGIN_CLUSTER_KEY, LOGIN_TOKEN, LOGIN_USER };
+enum login_kind {
+	LOGIN_CLUSTER_KEY,
+	LOGIN_TOKEN,
+	LOGIN_USER,
+	LOGIN_MOUNTPOINT, /* see local_login.h */
+};
 
 /* What the process is, which decides the secrets that it can use. */
 enum login_use {
@@ -50,11 +55,14 @@ struct login {
 	/* Proves the token or the user's keys.  NULL for the cluster key, and
 	 * if the token is gone and only the stored credential is left. */
 	struct credential *psk;
-	char *masters;       /* from a token, comma-separated; or NULL */
+	char *masters;       /* from a token or mountpoint; or NULL */
 	uint8_t cluster[16]; /* from a token, or zero */
 	char *source;        /* for messages, such as "the token in FILE" */
 	char *name;          /* of this process, such as "worker on HOST" */
 	char *file;          /* where the credential is stored, or NULL */
+	/* For LOGIN_MOUNTPOINT: the mountpoint, and local_login_account(). */
+	char *point;
+	uint64_t account;
 
 	/* private */
 	uint64_t fingerprint; /* of the secret that `file` belongs to */

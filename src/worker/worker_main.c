@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -384,12 +385,28 @@ static int open_store(struct worker_process *p, struct err *err)
 	return store_open(&p->store, &o, err);
 }
 
+/* Programs of all local users need the socket for short-circuit reads, and
+ * authenticate on it.  Only the lock file is readable for them, and holding it
+ * would keep the next worker from starting. */
+static void expose_socket(const char *dir)
+{
+	char *lock = mem_printf("%s/lock", dir);
+	struct stat st;
+
+	if (chmod(lock, 0600) < 0 || stat(dir, &st) < 0 ||
+	    ((st.st_mode & 07777) == 0700 && chmod(dir, 0711) < 0))
+		log_warn("other users may not reach the worker's socket",
+			 "dir=%s error=\"%s\"", dir, err_text(-errno));
+	free(lock);
+}
+
 /* Its socket, then what is configured, or a loopback port of the kernel's. */
 static void list_addresses(struct worker_process *p)
 {
 	char **configured = p->env->config->worker_listen;
 	unsigned n = 0;
 
+	expose_socket(p->env->dir);
 	p->socket = mem_printf("unix:%s/sock", p->env->dir);
 	p->listen[n++] = p->socket;
 	while (configured && *configured && n < LISTEN_MAX)

@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "cli/text.h"
+#include "launch/find.h"
 #include "runtime/mountpoint.h"
 #include "wire/file_cached.h"
 
@@ -33,8 +34,19 @@ static bool is_inaccessible(struct cli *cli, const char *masters)
 	bool closed;
 
 	if (strncmp(masters, "unix:", 5) != 0) {
-		cli->master = mem_str(masters);
-		return cli_connect(cli) != 0;
+		const struct find_hints hints = {
+			.masters = masters,
+			.config_file = cli->config_file,
+			.secrets.token_file = cli->token_file,
+		};
+		struct found_cluster found;
+		struct login *login;
+		struct err err;
+
+		closed = find_login(&hints, &found, &login, &err) != 0;
+		login_free(login);
+		found_cluster_close(&found);
+		return closed;
 	}
 	sock = mem_strn(masters + 5, (size_t)(end - masters - 5));
 	closed = access(sock, R_OK | W_OK) < 0 && errno == EACCES;

@@ -2,6 +2,9 @@
  * Runs `fs du`, `fs load` and `fs explain` for users who can read a mountpoint
  * but have no access to its cluster.  These variants only open and read files
  * on the mountpoint, so the kernel enforces the file permissions.
+ *
+ * Unlike a certificate from the mountpoint (security/local_login.h), they also
+ * work with older mountpoints, and without a network path to the cluster.
  */
 
 #pragma once

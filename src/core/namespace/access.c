@@ -10,6 +10,22 @@
 #include "core/namespace/tree.h"
 #include "core/namespace/users.h"
 
+/* The rules for changes know one owner, so a program with another uid than the
+ * user's may only read. */
+static void access_add_user(struct access_caller *c, const struct user_info *u)
+{
+	c->rights &= u->rights;
+	if (u->uid == 0)
+		return;
+	if (c->checks_modes && c->user.uid != u->uid)
+		c->rights &= ~(uint32_t)USER_WRITE;
+	c->checks_local = c->checks_modes;
+	c->local = c->user;
+	c->checks_modes = true;
+	c->user = (struct access_user){ u->uid, u->gid, u->groups.at,
+					u->groups.n };
+}
+
 int access_caller_init(struct access_caller *c, const struct namespace *ns,
 		       const struct principal *p, struct err *err)
 {
@@ -21,17 +37,21 @@ int access_caller_init(struct access_caller *c, const struct namespace *ns,
 		.user = { p->uid, p->gid, p->groups.at, p->groups.n },
 		.rights = USER_READ | USER_WRITE,
 	};
-	if (p->role == PRINCIPAL_USER) {
+	if (p->role == PRINCIPAL_USER || p->user) {
 		if (!namespace_user(ns, p->name, &u) ||
 		    user_subject_id(&u) != p->user)
 			return err_set(err, -EACCES,
 				       "the user %.*s was removed or has new "
 				       "keys: ask an administrator for a key",
 				       (int)p->name.len, p->name.ptr);
+	}
+	if (p->role == PRINCIPAL_USER) {
 		c->checks_modes = u.uid != 0;
 		c->user = (struct access_user){ u.uid, u.gid, u.groups.at,
 						u.groups.n };
 		c->rights = u.rights;
+	} else if (p->user) {
+		access_add_user(c, &u);
 	}
 	if (p->read_only)
 		c->rights &= ~(uint32_t)USER_WRITE;
@@ -50,7 +70,9 @@ bool access_permits_attr(const struct namespace *ns,
 		return true;
 	if (a->flags & ATTR_HAS_XATTRS)
 		acl = namespace_access_acl(ns, a->id);
-	return access_is_granted(&c->user, a, acl, wanted);
+	return access_is_granted(&c->user, a, acl, wanted) &&
+	       (!c->checks_local ||
+		access_is_granted(&c->local, a, acl, wanted));
 }
 
 bool access_permits(const struct namespace *ns, const struct access_caller *c,
@@ -271,7 +293,7 @@ int access_check_former(const struct namespace *ns,
 		return -ESTALE;
 	if (!c->checks_modes)
 		return 0;
-	if (c->user.uid != e->uid &&
+	if (!access_owns(c, e->uid) &&
 	    (e->has_acl || access_follow(ns, c, &at, &place) ||
 	     place.missing > 1))
 		return -EACCES;

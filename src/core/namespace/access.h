@@ -26,6 +26,11 @@ struct access_caller {
 	schema_bytes_array paths; /* the scope */
 	bool checks_modes;        /* it has a uid other than 0 */
 	struct access_user user;
+	/* A program on a mountpoint that has a user's keys needs the
+	 * permissions of both that user and its own account, which is then
+	 * `local`. */
+	bool checks_local;
+	struct access_user local;
 	uint32_t rights; /* enum user_rights */
 };
 
@@ -44,7 +49,8 @@ static inline bool access_reaches_all(const struct access_caller *c)
 /* Whether the caller has the rights of the owner. */
 static inline bool access_owns(const struct access_caller *c, uint32_t uid)
 {
-	return !c->checks_modes || c->user.uid == uid;
+	return !c->checks_modes || (c->user.uid == uid &&
+				    (!c->checks_local || c->local.uid == uid));
 }
 
 /* Whether the entry's own mode and ACL grant all of `wanted`. */

@@ -13,8 +13,10 @@
 #include <sys/ioctl.h>
 
 #include "base/mem.h"
+#include "fuse/programs/certifier.h"
 #include "fuse/request.h"
 #include "wire/file_cached.h"
+#include "wire/local_certificate.h"
 
 /* The result collected so far; stored in the request's `text`. */
 struct cached_query {
@@ -111,8 +113,7 @@ static void workers_answer(struct request *r, const void *reply)
 
 void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 	      void *arg ATTR_UNUSED, struct fuse_file_info *fi ATTR_UNUSED,
-	      unsigned flags, const void *in ATTR_UNUSED,
-	      size_t in_size ATTR_UNUSED, size_t out_size)
+	      unsigned flags, const void *in, size_t in_size, size_t out_size)
 {
 	static const struct request_ops ops = {
 		"ioctl",
@@ -121,8 +122,10 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 		NULL,
 	};
 
-	if (cmd != (unsigned)FILE_CACHED_IOCTL || flags & FUSE_IOCTL_DIR ||
-	    out_size < sizeof(struct file_cached))
+	if (cmd == (unsigned)LOCAL_CERTIFICATE_IOCTL && flags & FUSE_IOCTL_DIR)
+		certifier_serve(req, ino, in, in_size);
+	else if (cmd != (unsigned)FILE_CACHED_IOCTL || flags & FUSE_IOCTL_DIR ||
+		 out_size < sizeof(struct file_cached))
 		fuse_reply_err(req, ENOTTY);
 	else
 		request_start(request_new(req, &ops, ino, NULL));

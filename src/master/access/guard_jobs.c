@@ -17,7 +17,7 @@
 
 static bool jobs_is_user(const struct guarded *g)
 {
-	return rpc_call_principal(g->call)->role == PRINCIPAL_USER;
+	return rpc_call_principal(g->call)->user != 0;
 }
 
 static int jobs_require_admin_right(const struct guarded *g, const char *action,

@@ -56,8 +56,8 @@ static bool job_owner_same(const struct principal *a, const struct principal *b)
 		return false;
 	if (a->role == PRINCIPAL_USER)
 		return schema_str_same(&a->name, &b->name) && a->uid == b->uid;
-	return a->token == b->token && a->has_uid == b->has_uid &&
-	       a->uid == b->uid;
+	return a->token == b->token && a->user == b->user &&
+	       a->has_uid == b->has_uid && a->uid == b->uid;
 }
 
 bool job_owner_is(const struct namespace *ns, uint64_t job,

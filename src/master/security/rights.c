@@ -110,14 +110,14 @@ int rights_of(struct rights *out, const struct namespace *ns,
 		out->principal = principal_admin;
 		return 0;
 	}
-	if (caller->user)
-		return rights_of_user(out, ns, caller, err);
 	/* It names the mountpoint's identity, whose rights are wider. */
-	if (caller->has_uid)
+	if (caller->has_uid && caller->role != PRINCIPAL_USER)
 		return err_set(
 			err, -EACCES,
 			"a local program's certificate cannot be renewed "
 			"or narrowed: ask the mountpoint for a new one");
+	if (caller->user)
+		return rights_of_user(out, ns, caller, err);
 	return rights_of_subject(out, ns, caller, now_ms, err);
 }
 
@@ -170,18 +170,13 @@ int rights_narrow(struct rights *r, const struct principal *to, struct err *err)
 		.role = PRINCIPAL_CLIENT, .paths = to->paths });
 	struct principal *p = &r->principal;
 
-	/* A principal has one uid, so the program would escape either the
-	 * user's permissions or its own. */
-	if (p->has_uid)
-		return err_set(err, -EACCES,
-			       "a user's credential cannot be passed on to "
-			       "local programs: give them the user's keys");
 	if (fault)
 		return err_set(err, -EINVAL, "%s", fault);
 	if (to->groups.n > RIGHTS_GROUPS_MAX)
 		return err_set(err, -E2BIG,
 			       "a local program can have at most %d groups",
 			       RIGHTS_GROUPS_MAX);
+	/* `user` stays, so that the user's permissions apply as well. */
 	p->role = PRINCIPAL_CLIENT;
 	p->read_only |= to->read_only;
 	p->has_uid = true;

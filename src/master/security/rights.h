@@ -37,7 +37,6 @@ int rights_of(struct rights *out, const struct namespace *ns,
 	      struct err *err) MUST_CHECK;
 
 /* Reduces the rights to those of a local program (ENROLL_REQUEST).  The result
- * also points into `to`.  Fails with -EACCES if none would be left, or if they
- * are a user's. */
+ * also points into `to`.  Fails with -EACCES if none would be left. */
 int rights_narrow(struct rights *r, const struct principal *to,
 		  struct err *err) MUST_CHECK;

@@ -19,7 +19,9 @@ struct draft_writer draft_writer_of(const struct rpc_call *call)
 		.token = p->token,
 		.user = p->user,
 		/* A user's uid may change while it writes. */
-		.uid = p->has_uid && !p->user ? (uint64_t)p->uid + 1 : 0,
+		.uid = p->has_uid && p->role != PRINCIPAL_USER
+			       ? (uint64_t)p->uid + 1
+			       : 0,
 		.known = true,
 	};
 }

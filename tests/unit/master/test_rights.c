@@ -151,6 +151,7 @@ static void set_user(enum user_action action, uint32_t given, uint32_t rights)
 static void a_user_gets_its_current_rights(void **state ATTR_UNUSED)
 {
 	struct principal ann = { .role = PRINCIPAL_USER, .name = { "ann", 3 } };
+	struct principal local;
 	struct user_info u;
 
 	set_user(USER_ADD, USER_GIVEN_KEYS, 0);
@@ -158,7 +159,13 @@ static void a_user_gets_its_current_rights(void **state ATTR_UNUSED)
 	ann.user = user_subject_id(&u);
 	assert_int_equal(get(&ann), 0);
 	assert_true(r.principal.has_uid && !r.principal.read_only);
-	assert_string_equal(narrow(&ann, "/"), "EACCES");
+	assert_string_not_equal(narrow(&ann, "/a"), "EACCES");
+	/* A local program keeps the user's limits, and cannot become the user.
+	 */
+	local = r.principal;
+	assert_int_equal(local.role, PRINCIPAL_CLIENT);
+	assert_int_equal(local.user, ann.user);
+	assert_int_equal(get(&local), -EACCES);
 	set_user(USER_CHANGE, USER_GIVEN_RIGHTS, USER_READ);
 	assert_int_equal(get(&ann), 0);
 	assert_true(r.principal.read_only);
