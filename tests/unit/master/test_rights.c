@@ -82,7 +82,7 @@ static const char *narrow(const struct principal *caller, const char *path)
 	assert_true(r.principal.has_uid && r.principal.uid == 1000);
 	assert_int_equal(r.principal.token, caller->token);
 	assert_int_equal(r.principal.identity, caller->identity);
-	assert_int_equal(r.principal.user, 0);
+	assert_int_equal(r.principal.user, caller->user);
 	text[0] = '\0';
 	for (size_t i = 0; i < r.principal.paths.n; i++)
 		snprintf(text + strlen(text), sizeof(text) - strlen(text),
