@@ -128,3 +128,8 @@ uint64_t ticket_check(struct ticket_signer *s, enum ticket_right right,
 			return current;
 	return 0;
 }
+
+bool ticket_keys_are_rotating(const struct ticket_signer *s)
+{
+	return s && s->n_keys > 1;
+}

@@ -33,3 +33,6 @@ uint64_t ticket_make(struct ticket_signer *s, enum ticket_right right,
  * ticket_make(), which differs from `ticket` if that has an older key. */
 uint64_t ticket_check(struct ticket_signer *s, enum ticket_right right,
 		      uint64_t id, uint64_t ticket) MUST_CHECK;
+
+/* Whether more than one ticket key is accepted.  Accepts NULL. */
+bool ticket_keys_are_rotating(const struct ticket_signer *s);

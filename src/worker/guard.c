@@ -120,6 +120,7 @@ static void guard_serve_report(struct worker *w, struct rpc_call *call,
 			       unsigned number, const void *request,
 			       const struct ticket_needs *needs)
 {
+	struct ticket_signer *signer = guard_signer(w, call);
 	struct release_request release;
 	struct stale_request stale;
 	struct guard_report r;
@@ -129,7 +130,7 @@ static void guard_serve_report(struct worker *w, struct rpc_call *call,
 			 REPORT_FILES_MAX);
 		return;
 	}
-	guard_check_report(guard_signer(w, call), needs, &r);
+	guard_check_report(signer, needs, &r);
 	if (number == WORKER_CALL_release) {
 		release = *(const struct release_request *)request;
 		release.opened = r.allowed[0];
@@ -138,7 +139,10 @@ static void guard_serve_report(struct worker *w, struct rpc_call *call,
 	} else {
 		stale = *(const struct stale_request *)request;
 		stale.in_use = r.allowed[0];
-		serve_stale(&w->fetcher, call, &stale, r.changed);
+		/* A version that another client keeps open must be named by
+		 * this one too, or its ticket is not renewed. */
+		serve_stale(&w->fetcher, call, &stale, r.changed,
+			    ticket_keys_are_rotating(signer));
 	}
 	free(r.ids);
 	free(r.tickets);

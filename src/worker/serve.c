@@ -246,7 +246,7 @@ static void forward_stale(void *role, struct rpc_call *call,
 			  const void *request)
 {
 	serve_stale(&((struct worker *)role)->fetcher, call, request,
-		    (schema_ticket_array){ 0 });
+		    (schema_ticket_array){ 0 }, false);
 }
 
 static const rpc_handler unguarded_handlers[] = {

@@ -136,7 +136,8 @@ void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure)
 /* Lists outdated versions, except those that a client has recently reported as
  * open. */
 void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
-		 const struct stale_request *req, schema_ticket_array tickets)
+		 const struct stale_request *req, schema_ticket_array tickets,
+		 bool all)
 {
 	const uint64_t soon_ms = loop_now_ms(fetcher->loop) + KEEP_MS * 3 / 4;
 	uint64_t ids[STALE_PAGE];
@@ -152,7 +153,7 @@ void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
 		if (!slot)
 			break;
 		v = slot->value;
-		if (v->stale && (!v->open || v->until_ms < soon_ms))
+		if (v->stale && (all || !v->open || v->until_ms < soon_ms))
 			ids[reply.ids.n++] = v->file;
 	}
 	reply.next = at;

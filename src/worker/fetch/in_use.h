@@ -48,8 +48,10 @@ bool in_use_is_stale(const struct fetcher *fetcher, uint64_t file);
 /* Forgets all versions, at shutdown or after joining another cluster. */
 void in_use_forget(struct fetcher *fetcher);
 
-/* `tickets` is for the reply. */
+/* `tickets` is for the reply.  With `all`, it also lists the outdated versions
+ * that a client has just reported as open. */
 void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
-		 const struct stale_request *req, schema_ticket_array tickets);
+		 const struct stale_request *req, schema_ticket_array tickets,
+		 bool all);
 void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
 		   const struct readers_request *req);
