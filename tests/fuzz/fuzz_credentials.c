@@ -1,6 +1,7 @@
 /*
  * Fuzzes the readers of files that hold secrets: AWS profiles, option files,
- * and the keys of users and of the cluster.  Each reader gets every input.
+ * tokens, stored credentials, and the keys of users and of the cluster.  Each
+ * reader gets every input.
  */
 
 #include <assert.h>
@@ -14,6 +15,8 @@
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "runtime/log.h"
+#include "security/keyring.h"
+#include "security/login.h"
 #include "ufs/s3/s3_profile.h"
 
 static void try_profile(char *path)
@@ -49,13 +52,40 @@ static void try_user_keys(struct cli *cli, const char *path)
 		assert(keys.access_key[0] && keys.secret[0]);
 }
 
+static void try_key_ring(const char *path)
+{
+	struct keyring ring;
+	struct err err;
+
+	if (!keyring_load(&ring, path, &err))
+		assert(ring.n >= 1 && ring.n <= SECRET_KEYS_MAX);
+}
+
+/* The input is the role's stored credential, and may be its token file too. */
+static void try_login(const char *token_file)
+{
+	const struct login_options o = { .use = LOGIN_FOR_WORKER,
+					 .given.token_file = token_file,
+					 .dir = scratch_dir() };
+	struct login *login;
+	struct err err;
+
+	if (login_open(&login, &o, NULL, &err))
+		assert(err.msg[0]);
+	else
+		assert(login->credential && login->masters);
+	login_free(login);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static const struct cli_command command = { .name = "mount" };
+	static struct login login = { .key = login.key_bytes };
 	static FILE *discard;
-	char *path = mem_str(scratch_write("credentials", data, size));
+	char *path = mem_str(scratch_write("credential", data, size));
 	struct cli cli = { .group = "fs",
 			   .command = &command,
+			   .login = &login,
 			   .has_key = true };
 	uint8_t key[SECRET_KEY_LEN];
 	struct err err;
@@ -67,6 +97,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_profile(path);
 	try_options(&cli, path);
 	try_user_keys(&cli, path);
+	try_key_ring(path);
+	try_login(path);
+	try_login("/nonexistent/token");
 	if (secret_key_load(key, path, false, &err))
 		assert(err.msg[0]);
 	free(path);
@@ -82,6 +115,7 @@ void fuzz_seeds(fuzz_seed_fn give)
 	GIVE_TEXT(give, "options",
 		  "\xef\xbb\xbf# c\r\naws.secretKey=abc  # c\r\numask = 022\r\n"
 		  "\"x.file\"='a'\r\nendpoint=http://u:1/?a=b\r\n");
+	GIVE_TEXT(give, "stored", "acached-credential 1f a:1,b:2\n\x90");
 	GIVE_TEXT(give, "cluster-key",
 		  "0123456789abcdef0123456789ABCDEF"
 		  "0123456789abcdef0123456789abcdef\n");
