@@ -31,6 +31,12 @@ struct throttle {
 	struct throttle_table successes; /* when each account last succeeded */
 };
 
+/* Or else a source could displace its own bucket by trying many accounts. */
+_Static_assert((THROTTLE_PENALTY * THROTTLE_ACCOUNT_INTERVAL_MS) <
+		       (THROTTLE_SOURCE_BURST - 1) *
+			       THROTTLE_SOURCE_INTERVAL_MS,
+	       "a spent source must outlast a penalty");
+
 struct throttle_budget {
 	uint64_t burst, interval_ms;
 };
@@ -151,6 +157,13 @@ static void throttle_charge(struct throttle *t, uint64_t key,
 		slot->time_ms = full_ms;
 }
 
+uint64_t throttle_source_wait_ms(const struct throttle *t,
+				 const struct throttle_attempt *a)
+{
+	return throttle_budget_wait_ms(t, throttle_source_key(t, a->address),
+				       &source_budget, a->now_ms);
+}
+
 uint64_t throttle_wait_ms(const struct throttle *t,
 			  const struct throttle_attempt *a)
 {
@@ -158,8 +171,11 @@ uint64_t throttle_wait_ms(const struct throttle *t,
 	const uint64_t account = throttle_account_key(t, source, a->account);
 	const uint64_t wait_ms =
 		throttle_budget_wait_ms(t, account, &account_budget, a->now_ms);
+	const struct throttle_slot *failed =
+		throttle_find(&t->failures, account);
 
-	if (wait_ms || throttle_find(&t->successes, account))
+	if (wait_ms || !failed || failed->time_ms <= a->now_ms ||
+	    throttle_find(&t->successes, account))
 		return wait_ms;
 	return throttle_budget_wait_ms(t, source, &source_budget, a->now_ms);
 }
@@ -167,10 +183,13 @@ uint64_t throttle_wait_ms(const struct throttle *t,
 bool throttle_note_failure(struct throttle *t, const struct throttle_attempt *a)
 {
 	const uint64_t source = throttle_source_key(t, a->address);
+	const uint64_t account = throttle_account_key(t, source, a->account);
+	const bool penalty = throttle_source_wait_ms(t, a) &&
+			     !throttle_find(&t->successes, account);
 
 	throttle_charge(t, source, &source_budget, a->now_ms);
-	throttle_charge(t, throttle_account_key(t, source, a->account),
-			&account_budget, a->now_ms);
+	for (int i = 0; i < (penalty ? THROTTLE_PENALTY : 1); i++)
+		throttle_charge(t, account, &account_budget, a->now_ms);
 	if (a->now_ms < t->next_report_ms || !throttle_wait_ms(t, a))
 		return false;
 	t->next_report_ms = a->now_ms + REPORT_MS;

@@ -6,8 +6,10 @@
  *
  * - One for each account at a source.  A job that keeps sending a wrong secret
  *   exhausts only this one, so the other users of its host are not affected.
- * - One for the source, which stops a client that tries many accounts.  It does
- *   not apply to accounts that have authenticated from that source before.
+ * - One for the source, which slows a client that tries many accounts.  While
+ * it is spent, each account gets one failure and then a long pause.  So a right
+ *   secret still passes behind a proxy.  There is no such pause for accounts
+ *   that have authenticated from that source before.
  *
  * The size is fixed.  When a table is full, the entries with the fewest recent
  * failures are forgotten.  No I/O, clock or lock: the caller passes the time.
@@ -23,6 +25,8 @@ enum {
 	THROTTLE_ACCOUNT_INTERVAL_MS = 1000,
 	THROTTLE_SOURCE_BURST = 60,
 	THROTTLE_SOURCE_INTERVAL_MS = 200,
+	/* What a failure costs its account if the source's budget is spent. */
+	THROTTLE_PENALTY = 10,
 };
 
 struct throttle;
@@ -43,6 +47,10 @@ struct throttle_attempt {
  * attempt without checking it, or else a right guess would still stand out. */
 uint64_t throttle_wait_ms(const struct throttle *t,
 			  const struct throttle_attempt *a);
+
+/* Returns 0 unless the source's budget is spent. */
+uint64_t throttle_source_wait_ms(const struct throttle *t,
+				 const struct throttle_attempt *a);
 
 /* Record the result of a check that throttle_wait_ms() has allowed.  A success
  * does not refill a budget.  throttle_note_failure() returns true if the source

@@ -13,10 +13,8 @@ static struct throttle_attempt attempts_of(const struct api_request *req,
 					  loop_now_ms(req->api->loop) };
 }
 
-int attempts_check(struct api_request *req, const char *account)
+static int attempts_refuse(struct api_request *req, uint64_t wait_ms)
 {
-	const struct throttle_attempt a = attempts_of(req, account);
-	const uint64_t wait_ms = throttle_wait_ms(req->api->throttle, &a);
 	const unsigned wait_s = (unsigned)((wait_ms + 999) / 1000);
 
 	if (!wait_ms)
@@ -27,6 +25,21 @@ int attempts_check(struct api_request *req, const char *account)
 		       "too many wrong secrets have come from %s; correct the "
 		       "credentials there, and try again in %u s",
 		       req->head.peer, wait_s);
+}
+
+int attempts_check(struct api_request *req, const char *account)
+{
+	const struct throttle_attempt a = attempts_of(req, account);
+
+	return attempts_refuse(req, throttle_wait_ms(req->api->throttle, &a));
+}
+
+int attempts_check_source(struct api_request *req)
+{
+	const struct throttle_attempt a = attempts_of(req, "");
+
+	return attempts_refuse(req,
+			       throttle_source_wait_ms(req->api->throttle, &a));
 }
 
 void attempts_note_failure(struct api_request *req, const char *account)

@@ -14,5 +14,9 @@
  * then refuses the request, which already has its Retry-After header. */
 int attempts_check(struct api_request *req, const char *account) MUST_CHECK;
 
+/* The same for a secret that has proved wrong, before that is noted.  It tells
+ * a client that tries many accounts to slow down. */
+int attempts_check_source(struct api_request *req) MUST_CHECK;
+
 void attempts_note_failure(struct api_request *req, const char *account);
 void attempts_note_success(struct api_request *req, const char *account);

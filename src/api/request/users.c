@@ -342,8 +342,12 @@ static void finish_basic_auth(const struct users_waiter *w, int code)
 		code = attempts_check(req, w->word);
 	if (!code)
 		code = verify_basic(w);
-	if (code == -EKEYREJECTED && !w->counted)
-		attempts_note_failure(req, w->word);
+	if (code == -EKEYREJECTED) {
+		if (attempts_check_source(req))
+			code = ERR_THROTTLED;
+		if (!w->counted)
+			attempts_note_failure(req, w->word);
+	}
 	w->done(req, code);
 }
 
@@ -402,14 +406,14 @@ static int authenticate_bearer(struct api_request *req, const char *word)
 					    .secret = "" };
 
 	req->claimed = holder.name;
-	if (attempts_check(req, holder.name))
-		return ERR_THROTTLED;
+	/* A cluster key cannot be guessed, so the right one always passes. */
 	if (!is_cluster_key(req->api, word)) {
+		if (attempts_check(req, holder.name))
+			return ERR_THROTTLED;
 		attempts_note_failure(req, holder.name);
 		return err_set(&req->err, -EKEYREJECTED,
 			       "the bearer token is not this cluster's key");
 	}
-	attempts_note_success(req, holder.name);
 	req->user = &holder;
 	return 0;
 }

@@ -112,6 +112,18 @@ static void dispatch_request(struct s3_request *s)
 		s3_locate(s, s->at.bucket, s->at.key, &s->at, on_located);
 }
 
+static void gateway_refuse_keys(struct s3_request *s, enum s3_error error,
+				const char *why)
+{
+	const int rv = attempts_check_source(&s->base);
+
+	attempts_note_failure(&s->base, s->auth.access_key);
+	if (rv)
+		s3_fail_code(s, rv);
+	else
+		s3_fail(s, error, "%s", why);
+}
+
 static void on_user(struct api_request *req, int code, const struct user *user)
 {
 	struct s3_request *s = s3_of(req);
@@ -121,16 +133,16 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 	    attempts_check(req, s->auth.access_key))
 		code = ERR_THROTTLED;
 	if (code == -ENOENT) {
-		attempts_note_failure(req, s->auth.access_key);
-		s3_fail(s, S3_InvalidAccessKeyId,
+		gateway_refuse_keys(
+			s, S3_InvalidAccessKeyId,
 			"no user has this access key; create a user with "
 			"`acached admin user add NAME`");
 	} else if (code) {
 		s3_fail_code(s, code);
 	} else if (!s3_signature_verify(&s->auth, &req->head, signer_of(s),
 					user->secret)) {
-		attempts_note_failure(req, s->auth.access_key);
-		s3_fail(s, S3_SignatureDoesNotMatch,
+		gateway_refuse_keys(
+			s, S3_SignatureDoesNotMatch,
 			"the signature does not match the request; check the "
 			"secret key, and that no proxy changes the path or a "
 			"signed header such as Host");

@@ -109,12 +109,12 @@ def test_guessing_is_throttled_and_others_go_on(gateway, ask, source, wrong,
     wait_for("the audit log has it", logged, 60, 0.05)
 
 
-def test_many_names_are_throttled_but_not_a_known_user(gateway):
-    source = "127.0.3.1"
-    assert by_web(gateway, source, gateway.ann).status == 200
-    until_throttled(lambda i: by_web(gateway, source, dict(
+@pytest.mark.parametrize("ask, source", [(by_s3, "127.0.3.1"),
+                                         (by_web, "127.0.3.3")])
+def test_many_names_are_throttled_but_not_their_neighbours(gateway, ask, source):
+    until_throttled(lambda i: ask(gateway, source, dict(
         access_key="name%d" % i, secret_key="password")))
-    assert by_s3(gateway, source, gateway.ann).status == 200
+    assert ask(gateway, source, gateway.ann).status == 200
 
 
 def test_a_throttled_user_gets_in_again(gateway):
@@ -137,6 +137,17 @@ def test_wrong_bearer_keys_are_throttled(gateway, listener, method, target,
     statuses, reply = until_throttled(lambda _: guess("127.0.4.1"))
     assert set(statuses) == {wrong} and reply.status == 429
     assert guess("127.0.4.2").status == wrong
+
+
+def test_wrong_bearer_keys_do_not_lock_out_the_cluster_key(gateway):
+    def ask(key):
+        return send(gateway, "127.0.4.3", "api.web", "GET", "/api/v1/jobs",
+                    {"Authorization": "Bearer " + key})
+
+    with open(os.path.join(gateway.cluster.state, "cluster.key")) as f:
+        key = f.read().strip()
+    until_throttled(lambda _: ask("0" * 64))
+    assert ask(key).status == 200
 
 
 @pytest.mark.long

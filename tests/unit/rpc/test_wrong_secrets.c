@@ -150,6 +150,7 @@ static void unknown_names_do_not_lock_out_a_known_one(void **state ATTR_UNUSED)
 	} while (connect_by_psk(name, WRONG, 10) == -EACCES);
 	assert_int_equal(f.code, -EAGAIN);
 	assert_int_equal(connect_by_psk("bob", RIGHT, 1), 0);
+	assert_int_equal(connect_by_psk("ann", RIGHT, 1), 0);
 }
 
 static void right_keys_are_never_throttled(void **state ATTR_UNUSED)

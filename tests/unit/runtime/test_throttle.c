@@ -91,15 +91,38 @@ static void one_failing_job_affects_nobody_else(void **state ATTR_UNUSED)
 	}
 }
 
-static void many_accounts_exhaust_the_source(void **state ATTR_UNUSED)
+static void many_accounts_lock_out_nobody(void **state ATTR_UNUSED)
 {
+	char account[16];
+
+	begin();
+	for (int i = 0; i < 300; i++, now_ms += 100) {
+		guess_accounts("10.0.0.1", 100);
+		snprintf(account, sizeof(account), "new%d", i);
+		assert_true(attempt("10.0.0.1", account, true));
+	}
+}
+
+static void an_exhausted_source_gets_few_guesses(void **state ATTR_UNUSED)
+{
+	enum { NAMES = 200, SECONDS = 5 * THROTTLE_PENALTY };
+	const unsigned of_source = THROTTLE_SOURCE_BURST +
+				   SECONDS * 1000 / THROTTLE_SOURCE_INTERVAL_MS;
+	unsigned checked = 0;
+
 	begin();
 	assert_true(attempt("10.0.0.1", "known", true));
-	assert_int_equal(guess_accounts("10.0.0.1", 1000),
-			 THROTTLE_SOURCE_BURST);
+	for (int i = 0; i < 10 * SECONDS; i++, now_ms += 100)
+		checked += guess_accounts("10.0.0.1", NAMES);
+	assert_in_range(checked, NAMES,
+			NAMES * (SECONDS / THROTTLE_PENALTY + 1) + of_source);
+
+	guess_accounts("10.0.0.1", 2 * NAMES);
+	assert_int_equal(guess("10.0.0.1", "new", 100), 1);
 	assert_false(attempt("10.0.0.1", "new", true));
-	assert_true(attempt("10.0.0.1", "known", true));
 	assert_true(attempt("10.0.0.2", "new", true));
+	assert_int_equal(guess("10.0.0.1", "known", 2), 2);
+	assert_true(attempt("10.0.0.1", "known", true));
 	now_ms += THROTTLE_SOURCE_INTERVAL_MS;
 	assert_true(attempt("10.0.0.1", "new", true));
 }
@@ -142,6 +165,7 @@ static void a_million_sources_displace_no_offender(void **state ATTR_UNUSED)
 TEST_MAIN(TEST(guesses_get_a_burst_and_then_a_rate),
 	  TEST(a_success_does_not_allow_more_guesses),
 	  TEST(one_failing_job_affects_nobody_else),
-	  TEST(many_accounts_exhaust_the_source),
+	  TEST(many_accounts_lock_out_nobody),
+	  TEST(an_exhausted_source_gets_few_guesses),
 	  TEST(a_source_has_many_spellings),
 	  TEST(a_million_sources_displace_no_offender))
