@@ -344,11 +344,11 @@ void authority_put(struct authority *a)
 	free(a);
 }
 
+/* Only the key identifies a CA: its renewed certificate may have another name.
+ */
 bool authority_has_signed(const struct authority *a, X509 *certificate)
 {
-	const bool has_signed = X509_NAME_cmp(X509_get_issuer_name(certificate),
-					      a->name) == 0 &&
-				X509_verify(certificate, a->key) == 1;
+	const bool has_signed = X509_verify(certificate, a->key) == 1;
 
 	ERR_clear_error();
 	return has_signed;

@@ -535,7 +535,8 @@ static FILE *append_to(const char *name, const char *suffix)
 	return file;
 }
 
-/* Appends a self-signed certificate and its key to NAME.crt and NAME.key. */
+/* Appends a self-signed certificate and its key to NAME.crt and NAME.key.  Its
+ * subject is NAME. */
 static void add_ca(const char *name, EVP_PKEY *key, const char *constraints)
 {
 	FILE *certificates = append_to(name, "crt");
@@ -547,7 +548,7 @@ static void add_ca(const char *name, EVP_PKEY *key, const char *constraints)
 	assert_true(
 		X509_set_version(x, X509_VERSION_3) &&
 		X509_NAME_add_entry_by_txt(X509_get_subject_name(x), "CN",
-					   MBSTRING_ASC, (const uint8_t *)"Org",
+					   MBSTRING_ASC, (const uint8_t *)name,
 					   -1, -1, 0) &&
 		X509_set_issuer_name(x, X509_get_subject_name(x)) &&
 		X509_gmtime_adj(X509_getm_notBefore(x), 0) &&
@@ -608,6 +609,23 @@ static void an_own_ca_is_replaced_without_a_restart(void **state ATTR_UNUSED)
 	publish(c);
 	assert_true(connects(c, f.master));
 	assert_refused(old, f.master, -EACCES, "CAs do not match");
+}
+
+static void a_renewed_ca_may_have_another_subject(void **state ATTR_UNUSED)
+{
+	EVP_PKEY *key = EVP_EC_gen("P-256");
+	struct credential *behind, *c;
+
+	assert_true(EVP_PKEY_up_ref(key));
+	add_ca("ca", key, "CA:TRUE");
+	add_ca("renewed", key, "CA:TRUE");
+	f.master = holder("master", "1", "ca");
+	behind = holder("behind", "1", "ca");
+	c = host((struct principal){ 0 });
+	assert_int_equal(rename(path_of("renewed.crt"), path_of("ca.crt")), 0);
+	credential_reload(f.master);
+	assert_true(connects(c, f.master));
+	assert_true(connects(behind, f.master));
 }
 
 static void assert_bad_ca(const char *name, int code, const char *words)
@@ -681,5 +699,6 @@ TEST_MAIN(TEST_WITH(key_holders_connect_at_any_clock_difference),
 	  TEST_WITH(stored_values_move_to_the_active_key),
 	  TEST_WITH(an_own_ca_replaces_the_derived_one),
 	  TEST_WITH(an_own_ca_is_replaced_without_a_restart),
+	  TEST_WITH(a_renewed_ca_may_have_another_subject),
 	  TEST_WITH(unusable_ca_files_are_explained),
 	  TEST_WITH(a_forked_child_can_connect))
