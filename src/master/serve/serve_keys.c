@@ -48,7 +48,9 @@ struct key_op {
 	struct keyring ring; /* while a batch is submitted */
 	unsigned pending;    /* records of the batch */
 	bool is_last_batch;
-	int code; /* of the first failure */
+	bool force;
+	int code;             /* of the first failure */
+	uint64_t missing_key; /* if that is -ENOKEY */
 };
 
 struct batch_record {
@@ -312,6 +314,13 @@ static void key_op_end(struct key_op *op, int code)
 		rpc_fail(op->call, code,
 			 "another command has changed the keys meanwhile: see "
 			 "`acached admin key status`");
+	} else if (code == -ENOKEY) {
+		rpc_fail(op->call, code,
+			 "a stored secret may need the old key %016" PRIx64
+			 ", which the leader on %s lacks: put it back as the "
+			 "first line of that host's key file; --force retires "
+			 "it anyway",
+			 op->missing_key, p->term->o.host);
 	} else if (code) {
 		refuse_security_record(op->call, code);
 	} else {
@@ -374,6 +383,25 @@ static void key_op_add_to_batch(struct key_op *op, struct journal_record *r)
 		       key_op_on_record);
 }
 
+/* A secret that the leader cannot decrypt may need an old key that it lacks.
+ * Retiring that key would lose the secret for good. */
+static void key_op_check_old_keys(struct key_op *op)
+{
+	const struct keys_reply *r = &op->plan.reply;
+
+	if (r->step != KEY_STEP_RETIRE || op->force)
+		return;
+	for (size_t i = 0; i < r->items.n && !op->code; i++) {
+		const struct key_info *key = &r->items.at[i];
+
+		if (key->stage == KEY_OLD && !key->is_authority &&
+		    keyring_find(&op->ring, key->id) < 0) {
+			op->missing_key = key->id;
+			op->code = -ENOKEY;
+		}
+	}
+}
+
 static void key_op_reseal(void *arg, const struct reseal_record *secret)
 {
 	static const char *const purposes[] = {
@@ -391,9 +419,11 @@ static void key_op_reseal(void *arg, const struct reseal_record *secret)
 		keyring_reseal(&op->ring, purposes[secret->owner], context,
 			       secret->sealed.ptr, secret->sealed.len, sealed);
 
-	if (rv == -EBADMSG)
+	if (rv == -EBADMSG) {
 		log_warn("a stored secret is encrypted with an unknown key",
 			 "of=%s name=%s", purposes[secret->owner], context);
+		key_op_check_old_keys(op);
+	}
 	if (!rv) {
 		r.reseal.was = (schema_bytes){ secret->sealed.ptr, NONCE_LEN };
 		r.reseal.sealed.ptr = sealed;
@@ -493,6 +523,7 @@ void serve_keys(void *role, struct rpc_call *call, const void *request)
 	}
 	op = mem_alloc(sizeof(*op));
 	op->call = call;
+	op->force = req->force;
 	plan_init(&op->plan, t, req);
 	reply = &op->plan.reply;
 	if (req->perform && req->step == reply->step && reply->key &&

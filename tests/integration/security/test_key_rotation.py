@@ -326,6 +326,33 @@ def test_a_rotation_survives_the_loss_of_the_leader(cluster, bucket, tree):
     masters.run("admin", "fsck")
 
 
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_key_that_a_secret_may_need_is_not_retired(cluster):
+    site = Site(cluster)
+
+    def restart_with(*keys):
+        site.nodes["node1"].kill()
+        acached.write_key(site.etc("node1", "cluster.key"), "\n".join(keys))
+        site.start("node1")
+
+    site.start("node1")
+    with open(site.key("add")["file"]) as f:
+        old, new = f.read().split()
+    site.key("activate", "--force", "--timeout", "2m")
+    # This leaves a secret under the old key, as an interrupted activation does.
+    restart_with(old)
+    user = json.loads(site.run("admin", "user", "add", "ann", "--json").stdout)
+    restart_with(new)
+    assert "put it back" in site.refusal("admin", "key", "retire")
+
+    restart_with(old, new)
+    assert site.key("retire", "--force")["encrypted_secrets"] == 1
+    site.run("fs", "ls", "/", env=cluster.env(
+        ACACHED_ACCESS_KEY=user["access_key"], ACACHED_MASTER=cluster.master,
+        ACACHED_SECRET_KEY=user["secret_key"]))
+
+
 @contextlib.contextmanager
 def writer(top):
     """Writes and syncs files below `top` until the block ends, and yields the
