@@ -115,11 +115,13 @@ struct acached_options {
  *	4. the addresses in the token
  *	5. options->state_dir
  *	6. the default state directory
+ *	7. a mountpoint of this host that shows the path
  *
- * The credential is the first of: the options; ACACHED_TOKEN;
- *ACACHED_ACCESS_KEY and ACACHED_SECRET_KEY; the cluster key; cluster.token-file
- *or cluster.user-key-file in the configuration file.  It is renewed
- *automatically.
+ * The credential is the first of: the options; the variable ACACHED_TOKEN; the
+ * variables ACACHED_ACCESS_KEY and ACACHED_SECRET_KEY; the cluster key;
+ * cluster.token-file or cluster.user-key-file in the configuration file; a
+ * certificate from the mountpoint, for the caller's uid and groups.  It is
+ * renewed automatically.
  *
  * This function never blocks: the first call that needs the cluster locates it
  * and connects.  Returns 0, or -EINVAL if an option is unknown to this version.

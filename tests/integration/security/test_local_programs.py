@@ -9,6 +9,7 @@ import pickle
 import shutil
 import struct
 import subprocess
+import sys
 import time
 import traceback
 
@@ -209,7 +210,7 @@ def test_each_mountpoint_gives_its_own_rights(host, cluster):
         "-o", "root_squash").mountpoint
     by_worker = joined.mountpoint(
         cluster, "worker", joined.token(cluster, "worker"), "-o", "dataset",
-        path="/b").mountpoint
+        path="/b/").mountpoint
     everyone = {"a/open", "a/not-team"}
     assert host.readable(by_client, ANN) == everyone | {"a/ann"}
     assert host.readable(by_client, 0) == everyone
@@ -356,3 +357,32 @@ def test_an_old_mountpoint_leaves_the_key_required(host, cluster):
         return lib.read_many([top + "/a/open"])
 
     assert in_child(stat) == [-errno.ENOKEY]
+
+
+PYTHON_JOB = """
+import functools, multiprocessing, acached
+
+def head(cluster, path):
+    return bytes(cluster.read_many([path])[0][:5]).decode()
+
+if __name__ == "__main__":
+    with multiprocessing.get_context("spawn").Pool(2) as pool:
+        print(*pool.map(functools.partial(head, acached.Cluster()),
+                        ["/a/ann", "/b/open"]))
+"""
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_python_needs_no_key_in_spawned_workers(host, cluster, workdir):
+    cluster.start("--ufs", host.uri)
+    site = shutil.copytree(os.path.join(acached.TOP, "contrib/python/src"),
+                           workdir + "/site")
+    so = shutil.copy(library.beside(cluster.program), site)
+    with open(site + "/job.py", "w") as f:
+        f.write(PYTHON_JOB)
+    p = subprocess.run(
+        [sys.executable, site + "/job.py"], user=ANN, group=ANN, cwd="/",
+        extra_groups=[], env=joined.env(cluster, HOME="/", LIBACACHED=so),
+        capture_output=True, text=True, timeout=120, check=False)
+    assert p.stdout == "a/ann b/ope\n", p.stderr
