@@ -83,7 +83,7 @@ enum principal_role {
  * - With `narrow`, the certificate is for a program on the caller's host.  It
  *   has the `paths`, `read_only`, `uid`, `gid` and `groups` of `to`, as far as
  *   they do not exceed the caller's own rights.  It can be neither renewed nor
- *   narrowed.  A user cannot narrow, and an administrator can only narrow.
+ *   narrowed.  It keeps the caller's `user`.  An administrator can only narrow.
  *
  * `chain` is the certificate and then its issuers, in DER.  `now_ms` is the
  * master's clock.
