@@ -111,7 +111,7 @@ def test_guessing_is_throttled_and_others_go_on(gateway, ask, source, wrong,
 
 @pytest.mark.parametrize("ask, source", [(by_s3, "127.0.3.1"),
                                          (by_web, "127.0.3.3")])
-def test_many_names_are_throttled_but_not_their_neighbours(gateway, ask, source):
+def test_many_names_are_throttled_but_not_neighbours(gateway, ask, source):
     until_throttled(lambda i: ask(gateway, source, dict(
         access_key="name%d" % i, secret_key="password")))
     assert ask(gateway, source, gateway.ann).status == 200
