@@ -7,9 +7,9 @@
  * its own connections, since the cluster's calls may be waiting for it.  A
  * program without a secret asks its mountpoint instead, on a thread.
  *
- * The poll follows the trust state.  Roles hold a long poll.  Programs ask at
- * intervals, because a call in flight costs the leader three pings a second,
- * and there may be one program for each core of the cluster.
+ * The poll follows the trust state.  Roles hold a long poll, and their other
+ * calls notice a dead leader.  Programs may make no other calls, so they ask at
+ * intervals.
  *
  * File work reloads the key files and stores the credential, on a thread.
  */
@@ -480,6 +480,7 @@ static void on_poll_timer(struct timer *t)
 	};
 	const struct cluster_call_options how = {
 		.once = true,
+		.long_poll = req.wait_ms > 0,
 		.answer_ms = req.wait_ms + ANSWER_MS,
 	};
 

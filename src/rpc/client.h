@@ -39,6 +39,9 @@ struct rpc_pending {
 	uint32_t lane;
 	/* It may share a request with others of this turn: rpc/bundle.h. */
 	bool bundled;
+	/* The server holds it on purpose, so it causes no pings.  It needs a
+	 * deadline, since it may not notice a dead server otherwise. */
+	bool long_poll;
 	int fd;        /* a descriptor that came: the caller's; or -1 */
 	bool answered; /* by the peer: the code is its own, not ours */
 	struct err err;

@@ -5,6 +5,7 @@
  * A silent server is pinged, and its connection is closed after 15 seconds. The
  * owner can be notified much sooner with rpc_client_watch().  A connection
  * that is silent because a host has changed its IP address is closed at once.
+ * Long polls do not count as calls here, so an idle process sends no pings.
  */
 #include "rpc/client_private.h"
 
@@ -110,6 +111,16 @@ static void lane_tick(struct rpc_client *c, struct rpc_lane *lane)
 		conn_send_bare(&lane->conn, FRAME_PING, 0);
 }
 
+static bool expects_reply(const struct rpc_client *c)
+{
+	const struct list *l;
+
+	for (l = c->pending.next; l != &c->pending; l = l->next)
+		if (!list_entry(l, const struct rpc_pending, link)->long_poll)
+			return true;
+	return false;
+}
+
 /* Runs while calls are in flight.  Pings a silent peer, and closes the
  * connection if it stays silent.  Silence is counted in ticks and not in time,
  * so that a process that was suspended first reads the data that has arrived.
@@ -121,7 +132,7 @@ static void on_keepalive(struct timer *t)
 	unsigned i;
 
 	c->keeping = false;
-	if (list_empty(&c->pending) && !c->away)
+	if (!expects_reply(c) && !c->away)
 		return;
 	rpc_keepalive_start(c);
 	c->refs++; /* a callback may close it */
