@@ -300,6 +300,8 @@ static void a_lightly_loaded_loop_starts_no_sender(void **state ATTR_UNUSED)
 static void senders_send_every_byte_in_its_place(void **state ATTR_UNUSED)
 {
 	struct rpc_pair *p = &f.pair;
+	/* TLS copies each byte several times, which sanitizers make slow. */
+	const int reads = p->credential ? 200 : 600;
 	struct rpc_client *c[CLIENTS];
 
 	transport_real_spread(p->server_loop, CLIENTS - 1, 0);
@@ -307,7 +309,7 @@ static void senders_send_every_byte_in_its_place(void **state ATTR_UNUSED)
 	for (int i = 0; i < CLIENTS; i++)
 		c[i] = rpc_client_new(p->client_loop, p->address,
 				      &p->client_me);
-	for (int i = 0; i < 600; i++) {
+	for (int i = 0; i < reads; i++) {
 		ask(c[i % CLIENTS], i % 7 ? SENT : DECLINED,
 		    i % 9 ? 20000 : MIB);
 		if (i % 100 == 99)

@@ -372,6 +372,42 @@ static void a_changed_record_breaks_the_connection(void **state ATTR_UNUSED)
 	assert_true(f.call.data_got < FILE_LEN / 2);
 }
 
+/* The next reply must not take the place of the missing bytes. */
+static void a_file_that_shrinks_breaks_the_connection(void **state ATTR_UNUSED)
+{
+	struct rpc_pending next = { 0 };
+
+	start();
+	assert_reads();
+	assert_int_equal(ftruncate(f.file, FILE_LEN - 10), 0);
+	f.done = 0;
+	ask(f.pair.client, &f.call, FROM_FILE);
+	ask(f.pair.client, &next, FAILS);
+	rpc_pair_run(&f.pair, &f.done, 2);
+	assert_int_equal(f.call.err.code, -ECONNRESET);
+	assert_true(f.call.data_got <= FILE_LEN - 10);
+	assert_int_equal(next.err.code, -ECONNRESET);
+}
+
+static void cancel_read(struct rpc_pending *p, size_t got ATTR_UNUSED)
+{
+	rpc_cancel(p);
+}
+
+static void a_cancelled_payload_is_skipped(void **state ATTR_UNUSED)
+{
+	start();
+	f.call = (struct rpc_pending){ .data = f.got,
+				       .data_len = FILE_LEN,
+				       .progress = cancel_read };
+	ask(f.pair.client, &f.call, FROM_FILE);
+	rpc_pair_run(&f.pair, &f.done, 1);
+	assert_int_equal(f.code, -ECANCELED);
+	assert_true(f.call.data_got < FILE_LEN);
+	assert_reads();
+	assert_int_equal(f.lost, 0);
+}
+
 static void keys_are_updated(void **state ATTR_UNUSED)
 {
 	const uint64_t limit = tls_stream_rekey_records;
@@ -765,6 +801,8 @@ static void many_clients_connect_at_once(void **state ATTR_UNUSED)
 TEST_MAIN(TEST(connections_outlive_the_cleanup_of_openssl),
 	  ON_TLS(only_clear_payloads_are_readable),
 	  TCP(a_changed_record_breaks_the_connection), ON_TLS(keys_are_updated),
+	  ON_TLS(a_file_that_shrinks_breaks_the_connection),
+	  ON_TLS(a_cancelled_payload_is_skipped),
 	  TCP(buffered_calls_are_read_after_a_pause),
 	  TCP(a_forked_child_leaves_the_connection_alone),
 	  TCP(stripping_tls_from_both_hellos_fails),
