@@ -425,17 +425,22 @@ static void keys_are_updated(void **state ATTR_UNUSED)
 	assert_true(f.up.n - before > plain); /* by the KeyUpdate message */
 }
 
-/* The server stops reading at 4,096 calls, with more in its TLS buffers. */
+/* The server stops reading at 4,096 calls.  The last calls fill more than one
+ * record, but the socket is emptied at once, so only the TLS stream has them.
+ */
 static void buffered_calls_are_read_after_a_pause(void **state ATTR_UNUSED)
 {
 	struct rpc_pending *calls = mem_array(MANY, sizeof(*calls));
-	const int n = 4100;
+	const int early = 4090, n = early + 1200;
 
 	start();
 	assert_reads();
 	f.done = 0;
-	for (int i = 0; i < n; i++)
+	for (int i = 0; i < n; i++) {
+		if (i == early)
+			rpc_pair_run(&f.pair, &f.n_held, early);
 		ask(f.pair.client, &calls[i], HELD);
+	}
 	rpc_pair_run(&f.pair, &f.n_held, 4096);
 	for (int i = 0; i < n; i++) {
 		if (i == 4096)
