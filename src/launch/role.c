@@ -58,7 +58,9 @@ static void keep_addresses(const char *dir, const char *addresses)
 {
 	char *file = mem_printf("%s/address", dir);
 	char *fresh = mem_printf("%s.new", file);
-	FILE *f = fopen(fresh, "we");
+	const int fd =
+		open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
 	const char *p;
 
 	for (p = addresses; f && *p; p++)

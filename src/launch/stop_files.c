@@ -4,6 +4,7 @@
 #include "launch/stop_files.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,10 +24,13 @@ static char *path_of(const char *dir, const char *name)
 }
 
 /* Replaces the file atomically.  On failure, removes the old file too. */
-static int replace_file(const char *dir, const char *name, const char *text)
+static int replace_file(const char *dir, const char *name, const char *text,
+			mode_t mode)
 {
 	char *path = path_of(dir, name), *fresh = mem_printf("%s.new", path);
-	FILE *f = fopen(fresh, "we");
+	const int fd =
+		open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
+	FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
 	int rv = 0;
 
 	if (f)
@@ -73,7 +77,8 @@ int stop_request_write(const char *dir, uint64_t limit_ms, struct err *err)
 	int rv;
 
 	snprintf(text, sizeof(text), "%" PRIu64 "\n", limit_ms);
-	rv = replace_file(dir, REQUEST, text);
+	/* Root may write it for a worker that runs under another account. */
+	rv = replace_file(dir, REQUEST, text, 0644);
 	return rv ? err_set(err, rv, "%s/worker/" REQUEST ": %s", dir,
 			    err_text(rv))
 		  : 0;
@@ -97,7 +102,8 @@ void stop_status_write(const char *dir, const struct stop_status *s)
 				s->known, s->pending, s->files, s->bytes,
 				s->cluster_files, s->cluster_bytes, s->why);
 
-	(void)replace_file(dir, STATUS, text);
+	/* `why` may name files, and anyone can search the directory. */
+	(void)replace_file(dir, STATUS, text, 0600);
 	free(text);
 }
 

@@ -91,7 +91,8 @@ struct mountpoints {
  * ROOT is the directory that a bind mount shows. */
 static void take_details(struct mountpoint *m, char *line)
 {
-	const char *owner = strstr(strrchr(line, ' '), ",user_id=");
+	const char *shared = strrchr(line, ' ') + 1; /* by its bind mounts */
+	const char *owner = strstr(shared, ",user_id=");
 	char *field[6], *save, *minor, *path;
 	unsigned major;
 
@@ -102,7 +103,8 @@ static void take_details(struct mountpoint *m, char *line)
 	major = (unsigned)strtoul(field[2], &minor, 10);
 	m->device =
 		makedev(major, (unsigned)strtoul(minor + !!*minor, NULL, 10));
-	m->read_only = strncmp(field[5], "rw", 2) != 0;
+	m->read_only = strncmp(field[5], "rw", 2) != 0 ||
+		       strncmp(shared, "rw", 2) != 0;
 	if (strcmp(field[3], "/") == 0)
 		return;
 	unescape(field[3]);
@@ -210,6 +212,43 @@ const struct mountpoint *mountpoints_next(const struct mountpoints *t,
 bool mountpoint_shows(const struct mountpoint *m, const char *path)
 {
 	return lies_in(path, m->path);
+}
+
+/* Whether the read-only mount `ro` seems meant to keep programs from writing
+ * below `path` through the writable mount `rw`, which shows that path. */
+static bool mountpoint_restricts(const struct mountpoint *ro,
+				 const struct mountpoint *rw, const char *path)
+{
+	if (mountpoint_shows(ro, path))
+		return mountpoint_shows(rw, ro->path);
+	return lies_in(ro->path, path) && lies_in(ro->point, rw->point);
+}
+
+/* Covered mounts count too: in a user namespace, anyone can cover a mount. */
+static bool mountpoints_restrict(const struct mountpoints *t,
+				 const struct mountpoint *rw, const char *path)
+{
+	for (size_t i = 0; i < t->n; i++) {
+		const struct mountpoint *m = &t->at[i].ours;
+
+		if (m->point && m->device == rw->device && m->read_only &&
+		    mountpoint_restricts(m, rw, path))
+			return true;
+	}
+	return false;
+}
+
+bool mountpoints_allow_writes(const struct mountpoints *t, dev_t device,
+			      const char *path)
+{
+	const struct mountpoint *m;
+
+	for (size_t at = 0; (m = mountpoints_next(t, &at));)
+		if (m->device == device && !m->read_only &&
+		    mountpoint_shows(m, path) &&
+		    !mountpoints_restrict(t, m, path))
+			return true;
+	return false;
 }
 
 void mountpoints_free(struct mountpoints *t)

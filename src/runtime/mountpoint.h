@@ -63,3 +63,9 @@ const struct mountpoint *mountpoints_next(const struct mountpoints *t,
 					  size_t *at);
 /* Whether this path of the namespace is m->path or below it. */
 bool mountpoint_shows(const struct mountpoint *m, const char *path);
+/* Whether the mounts of `device` let a program write everywhere below `path`, a
+ * path of the namespace.  The table does not say which mounts the program can
+ * reach, so a read-only mount overrides a writable one that shows as much or
+ * more. */
+bool mountpoints_allow_writes(const struct mountpoints *t, dev_t device,
+			      const char *path);

@@ -386,8 +386,9 @@ static int open_store(struct worker_process *p, struct err *err)
 }
 
 /* Programs of all local users need the socket for short-circuit reads, and
- * authenticate on it.  Only the lock file is readable for them, and holding it
- * would keep the next worker from starting. */
+ * authenticate on it.  They must not open the lock file, since holding it would
+ * keep the next worker from starting.  Create other files here with mode 0600.
+ */
 static void expose_socket(const char *dir)
 {
 	char *lock = mem_printf("%s/lock", dir);

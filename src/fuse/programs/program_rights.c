@@ -32,18 +32,15 @@ static bool program_proc_is_ours(void)
 static bool program_sees_writable(const struct program_rights *r)
 {
 	struct mountpoints *table;
-	const struct mountpoint *m;
 	struct mountpoint own;
-	bool writable = false;
+	bool writable;
 	char file[40];
 
 	if (!r->writable_point || mountpoint_of(r->writable_point, NULL, &own))
 		return false;
 	snprintf(file, sizeof(file), "/proc/%d/mountinfo", (int)r->thread);
 	table = mountpoints_read(file);
-	for (size_t at = 0; !writable && (m = mountpoints_next(table, &at));)
-		writable = m->device == own.device && !m->read_only &&
-			   mountpoint_shows(m, r->path);
+	writable = mountpoints_allow_writes(table, own.device, r->path);
 	mountpoints_free(table);
 	mountpoint_close(&own);
 	return writable;

@@ -176,6 +176,21 @@ def test_a_child_that_drops_privileges_loses_the_key(host, cluster):
     assert in_child(parent) == [content("a/open"), content("a/ann")]
 
 
+def test_others_get_only_the_workers_socket_and_address(host, cluster):
+    before = os.umask(0)
+    try:
+        cluster.start("--ufs", host.uri)
+    finally:
+        os.umask(before)
+    assert read_or_errno(cluster.at("a/root")) == content("a/root")
+    cluster.stop()
+    top = os.path.join(cluster.state, "worker")
+    others = {e.name: e.stat().st_mode & 0o077 for e in os.scandir(top)
+              if e.name != "sock"}
+    assert "stop-status" in others
+    assert {n: m for n, m in others.items() if m} in ({}, {"address": 0o044})
+
+
 def test_a_container_gets_only_what_its_bind_mount_shows(host, cluster,
                                                          workdir):
     cluster.start_writable()
@@ -190,6 +205,12 @@ def test_a_container_gets_only_what_its_bind_mount_shows(host, cluster,
             content("a/open"), -errno.ENOENT]
         host.run("fs", "mkdir", data + "/" + mode, status=int(mode == "ro"))
 
+    def partly_read_only():
+        enter_container(["--bind", "-o", "ro", cluster.at("a"),
+                         cluster.at("a")])
+        host.run("fs", "mkdir", "/a/nested", status=1)
+
+    in_child(partly_read_only)
     in_child(lambda: contained("ro"))
     in_child(lambda: contained("rw"))
     assert os.path.isdir(cluster.at("a/rw"))

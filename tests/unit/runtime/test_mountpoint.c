@@ -1,8 +1,11 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 
+#include "base/mem.h"
 #include "lib/tempdir.h"
 #include "runtime/mountpoint.h"
 
@@ -74,7 +77,55 @@ static void a_source_without_a_path_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(mountpoint_parse_source(":/x", &f.m, NULL), -EINVAL);
 }
 
-TEST_MAIN(TEST_WITH(a_path_below_a_mountpoint_finds_it),
+/* `more` has further lines, after a writable mountpoint /m. */
+static bool is_writable(const char *more, const char *path)
+{
+	char *text =
+		mem_printf("22 1 254:0 / / rw - ext4 /dev/vda rw\n"
+			   "60 22 0:50 / /m rw - fuse.acached h:1:/ rw\n%s",
+			   more);
+	struct mountpoints *t =
+		mountpoints_read(tempdir_file(f.dir, "mountinfo", text));
+	const bool writable = mountpoints_allow_writes(t, makedev(0, 50), path);
+
+	mountpoints_free(t);
+	free(text);
+	return writable;
+}
+
+#define BIND(ids, root, point, mode) \
+	ids " 0:50 " root " " point " " mode " - fuse.acached h:1:/ rw\n"
+#define COVER(ids, point) ids " 0:60 / " point " rw - tmpfs none rw\n"
+
+static void a_read_only_bind_mount_forbids_writes(void **state ATTR_UNUSED)
+{
+	const char *inside = BIND("61 60", "/a", "/m/a", "ro");
+	const char *covered =
+		BIND("61 60", "/a", "/m/a", "ro") COVER("62 61", "/m/a");
+	const char *beside = BIND("61 22", "/a", "/data", "ro");
+	const char *output = BIND("61 22", "/a", "/in", "ro")
+		BIND("62 22", "/a/out", "/out", "rw");
+
+	assert_true(is_writable("", "/"));
+	assert_false(is_writable(COVER("61 60", "/m"), "/"));
+	/* After `mount -o remount,ro` in another mount namespace. */
+	assert_false(is_writable("61 60 0:50 / /m rw - fuse.acached h:1:/ ro\n",
+				 "/"));
+	assert_false(is_writable(inside, "/"));
+	assert_false(is_writable(inside, "/a/b"));
+	assert_true(is_writable(inside, "/b"));
+	assert_false(is_writable(covered, "/"));
+	assert_false(is_writable(beside, "/a"));
+	assert_true(is_writable(beside, "/"));
+	assert_false(is_writable(BIND("61 22", "/", "/data", "ro"), "/"));
+	assert_false(is_writable(output, "/a"));
+	assert_true(is_writable(output, "/a/out"));
+	assert_true(is_writable("61 22 0:51 / /n ro - fuse.acached h:1:/ ro\n",
+				"/"));
+}
+
+TEST_MAIN(TEST_WITH(a_read_only_bind_mount_forbids_writes),
+	  TEST_WITH(a_path_below_a_mountpoint_finds_it),
 	  TEST_WITH(the_topmost_mount_counts),
 	  TEST_WITH(other_paths_are_nobodys),
 	  TEST_WITH(a_source_without_a_path_is_refused))
