@@ -296,8 +296,8 @@ const struct cli_command cli_admin_commands[] = {
 	{ "admin", "key", "[status|add|activate|retire|ca]",
 	  "rotate the cluster key or the CA while jobs run",
 	  "To rotate the cluster key, run add, copy the key file to every host "
-	  "that has it, and then run activate and retire. Each step refuses "
-	  "while a process is not ready for it, and is safe to repeat.\n"
+	  "that has it, and then run activate and retire. These two refuse "
+	  "while a process is not ready. Each step is safe to repeat.\n"
 	  "status (the default) lists the leader's keys and CAs, and the "
 	  "processes that are not ready for the next step.\n"
 	  "add appends a new key to this host's key file.\n"
