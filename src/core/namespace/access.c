@@ -35,6 +35,7 @@ int access_caller_init(struct access_caller *c, const struct namespace *ns,
 		.paths = p->paths,
 		.checks_modes = p->has_uid && p->uid != 0,
 		.user = { p->uid, p->gid, p->groups.at, p->groups.n },
+		.drops_set_ids = p->token != 0,
 		.rights = USER_READ | USER_WRITE,
 	};
 	if (p->role == PRINCIPAL_USER || p->user) {

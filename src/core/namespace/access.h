@@ -31,6 +31,10 @@ struct access_caller {
 	 * `local`. */
 	bool checks_local;
 	struct access_user local;
+	/* A host with a token can claim any uid.  It must not make a
+	 * set-user-ID or set-group-ID program, which a file:// storage would
+	 * offer to the accounts on the hosts of masters and workers. */
+	bool drops_set_ids;
 	uint32_t rights; /* enum user_rights */
 };
 

@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/acl.h"
 #include "core/namespace/tree.h"
 #include "core/ownership.h"
 
 #define MODE_SET_IDS 06000U
+#define MODE_SET_GID 02000U
 
 /* One record that is being checked. */
 struct change_check {
@@ -194,6 +196,8 @@ static int change_check_create(struct change_check *k, struct create_record *r)
 		return 0;
 	if (p->missing > 1 && !r->parents)
 		return change_refuse_missing(p);
+	if (k->caller->drops_set_ids && !mode_is_dir(r->mode))
+		r->mode &= ~MODE_SET_IDS;
 	rv = change_creates_root(k, r) ? 0 : change_may_add_name(k, p);
 	if (rv || !k->caller->checks_modes)
 		return rv;
@@ -325,6 +329,40 @@ static int change_check_set_attr(struct change_check *k,
 	}
 }
 
+static void change_drop_set_ids(struct change_check *k,
+				struct set_attr_record *r)
+{
+	const uint32_t mode = k->first.entry.mode;
+
+	if (!k->caller->drops_set_ids ||
+	    !(r->given & (GIVEN_MODE | GIVEN_UID | GIVEN_GID)))
+		return;
+	k->first_matters = true;
+	if (!mode_is_file(mode))
+		return;
+	if (!(r->given & GIVEN_MODE) && (mode & MODE_SET_IDS)) {
+		r->given |= GIVEN_MODE;
+		r->mode = mode;
+	}
+	r->mode &= ~MODE_SET_IDS;
+}
+
+/* An ACL can make the file executable.  The kernel clears set-group-ID then,
+ * which this record cannot do. */
+static int change_check_acl_of_set_gid(struct change_check *k)
+{
+	const struct inode_view *v = &k->first.entry;
+
+	k->first_matters |= k->caller->drops_set_ids;
+	if (!mode_is_file(v->mode) || !(v->mode & MODE_SET_GID) ||
+	    (!k->caller->drops_set_ids &&
+	     (!k->caller->checks_modes || change_is_member(k, v->gid))))
+		return 0;
+	return err_set(k->err, -EPERM,
+		       "the file is set-group-ID: clear that with `chmod g-s` "
+		       "before you change its ACL");
+}
+
 static bool change_has_prefix(schema_bytes name, const char *prefix)
 {
 	return name.len >= strlen(prefix) &&
@@ -334,9 +372,11 @@ static bool change_has_prefix(schema_bytes name, const char *prefix)
 static int change_check_set_xattr(struct change_check *k, schema_bytes name)
 {
 	const struct inode_view *v = &k->first.entry;
-	const int rv = change_may_touch(k, &k->first);
+	int rv = change_may_touch(k, &k->first);
 
 	k->first_matters = k->caller->checks_modes;
+	if (!rv && change_has_prefix(name, ACL_ACCESS_NAME))
+		rv = change_check_acl_of_set_gid(k);
 	if (rv || !k->caller->checks_modes)
 		return rv;
 	if (change_has_prefix(name, "system.posix_acl_"))
@@ -351,6 +391,20 @@ static int change_check_set_xattr(struct change_check *k, schema_bytes name)
 	return change_permits(k, v, ACCESS_WRITE) ? 0 : -EACCES;
 }
 
+/* A commit cannot clear these bits, so the writer must do that first, unless it
+ * could set them itself.  `cp -p` sets them before it closes the file. */
+static bool change_may_keep_set_ids(const struct change_check *k)
+{
+	const struct access_caller *c = k->caller;
+	const struct inode_view *v = &k->first.entry;
+	const bool in_group = !c->checks_modes || change_is_member(k, v->gid);
+	const uint32_t cleared =
+		v->mode ^ ownership_mode_after_write(v->mode, in_group);
+
+	return !cleared || (!c->drops_set_ids && access_owns(c, v->uid) &&
+			    (in_group || !(cleared & MODE_SET_GID)));
+}
+
 static int change_check_commit(struct change_check *k,
 			       const struct commit_record *r)
 {
@@ -363,17 +417,17 @@ static int change_check_commit(struct change_check *k,
 		return -EINVAL;
 	if (!access_may_write(k->ns, k->caller, v))
 		return -EACCES;
-	/* A commit cannot clear these bits, so the writer must do that first.
-	 */
-	if (ownership_mode_after_write(v->mode, change_is_member(k, v->gid)) ==
-	    v->mode)
+	if (change_may_keep_set_ids(k))
 		return 0;
-	return change_require_owner(k,
-				    "write a set-user-ID or set-group-ID file");
+	return err_set(k->err, -EPERM,
+		       "the file is set-user-ID or set-group-ID: clear that "
+		       "with `chmod ug-s` before you write it");
 }
 
 static int change_check(struct change_check *k, struct journal_record *r)
 {
+	int rv;
+
 	switch (r->type) {
 	case JOURNAL_create:
 		return change_check_create(k, &r->create);
@@ -384,7 +438,10 @@ static int change_check(struct change_check *k, struct journal_record *r)
 	case JOURNAL_remove:
 		return change_check_remove(k, &r->remove);
 	case JOURNAL_set_attr:
-		return change_check_set_attr(k, &r->set_attr);
+		rv = change_check_set_attr(k, &r->set_attr);
+		if (!rv)
+			change_drop_set_ids(k, &r->set_attr);
+		return rv;
 	case JOURNAL_set_xattr:
 		return change_check_set_xattr(k, r->set_xattr.xattr.name);
 	case JOURNAL_commit:
@@ -411,8 +468,9 @@ int access_check_change(const struct namespace *ns,
 	if (rv)
 		return rv;
 	r->stamp.expected.at = expected;
-	r->stamp.expected.n =
-		access_reaches_all(c) ? 0 : expected_now(ns, r, expected);
+	r->stamp.expected.n = access_reaches_all(c) && !c->drops_set_ids
+				      ? 0
+				      : expected_now(ns, r, expected);
 	if (!k.first_matters)
 		change_ignore_entry(expected);
 	if (!k.second_matters)

@@ -23,6 +23,8 @@ int access_check_paths(const struct namespace *ns,
  * allowed, adjusts the record:
  * - A new entry gets the caller's uid, and one of its groups.
  * - Set-group-ID is cleared where the kernel would clear it.
+ * - With `drops_set_ids`, a file whose mode or owner is set loses both set-ID
+ *   bits.
  * - With a uid, REMOVE_ALL removes only a file or an empty directory, because
  *   the permissions below it are not known.
  * - The stamp's `expected` is set, and points to `expected`.

@@ -118,7 +118,7 @@ const struct guard_rule guard_rule_submit_job = {
 
 static bool jobs_owns(const struct guarded *g, uint64_t job)
 {
-	return job_owner_is(g->ns, job, rpc_call_principal(g->call));
+	return job_owner_is(&g->term->jobs, job, rpc_call_principal(g->call));
 }
 
 static bool jobs_may_see(const struct guarded *g, uint64_t job)

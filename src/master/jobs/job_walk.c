@@ -73,7 +73,7 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 		.path = mem_copy(info->path.ptr, info->path.len),
 		.path_len = info->path.len,
 	};
-	w->owner = job_owner_load(tree(w), job->id);
+	w->owner = job_owner_load(job->jobs, job->id);
 	w->n_roots = o->only_path ? 0 : namespace_job_paths(tree(w), job->id);
 	w->has_list = w->n_roots > 0;
 	if (!w->has_list)

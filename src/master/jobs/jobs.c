@@ -8,6 +8,7 @@
  * begins nothing more and waits for what is under way.  Meanwhile the journal
  * says of the one that it was cancelled, and of the other that it runs.
  */
+#include "master/jobs/job_owner.h"
 #include "master/jobs/kind.h"
 
 #include <assert.h>
@@ -256,6 +257,7 @@ void jobs_init(struct jobs *j, const struct jobs_options *o)
 {
 	*j = (struct jobs){ .o = *o };
 	list_init(&j->running);
+	list_init(&j->held_owners);
 }
 
 void jobs_stop(struct jobs *j)
@@ -263,6 +265,7 @@ void jobs_stop(struct jobs *j)
 	struct list *link;
 
 	j->stopping = true;
+	job_owners_release(j);
 	for (link = j->running.next; link != &j->running; link = link->next)
 		job_schedule(list_entry(link, struct running_job, link));
 }

@@ -33,6 +33,7 @@ struct job_found {
 struct jobs {
 	struct jobs_options o;
 	struct list running;
+	struct list held_owners; /* see job_owner.h */
 	unsigned n_running;
 	unsigned in_flight; /* pieces of work of all of them */
 	bool stopping;

@@ -129,8 +129,10 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf,
 	metric_set(METRIC_journal_index, index);
 	metric_set(METRIC_journal_bytes, j->n.bytes);
 	recent_add(&j->recent, index, buf->base, buf->len);
+	j->applying = true;
 	if (apply_entry(j, buf->base, buf->len, mine ? &mine->reqs : NULL))
 		journal_broken(j);
+	j->applying = false;
 	if (mine) {
 		journal_finish_all(&mine->reqs, ERR_NOT_LEADER);
 		batch_free(mine);

@@ -156,6 +156,10 @@ struct journal_req {
 	struct list link;
 };
 
+/* Whether every submitted record has been applied.  A record that the leader
+ * submits now is then applied to the namespace as it is. */
+bool journal_is_drained(const struct journal *j);
+
 /* Encodes the record at once; the stamp's time is set here. */
 void journal_submit(struct journal *j, struct journal_record *record,
 		    struct journal_req *req,

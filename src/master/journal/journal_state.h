@@ -28,6 +28,7 @@ struct journal {
 	/* writing */
 	struct list batches; /* to be proposed, oldest first */
 	struct batch *flying;
+	bool applying; /* an entry, of which some records may remain */
 	struct raft_apply apply; /* its */
 	struct task flush;
 	bool flushing; /* `flush` is posted */

@@ -109,6 +109,11 @@ unsigned journal_waiting(const struct journal *j)
 				 ->entry.n;
 }
 
+bool journal_is_drained(const struct journal *j)
+{
+	return !j->flying && !j->applying && list_empty(&j->batches);
+}
+
 /* Its commands, as group_commit.h counts them: a full entry has enough. */
 static unsigned commands_of(const struct batch *b)
 {

@@ -27,6 +27,7 @@
 #include "master/serve/serve.h"
 
 enum { RETRY_MS = 50, RETRY_LIMIT_MS = 30000, SETTLING_MS = 5000 };
+enum { DRAIN_RETRY_MS = 2, DRAIN_LIMIT_MS = 10000 };
 
 /* The values from which the reply is built. */
 struct entry_outcome {
@@ -328,6 +329,37 @@ static void on_committed(struct journal_req *req,
 	on_changed(req, res);
 }
 
+/* The stamp's `expected` needs the newest format, and an ordinary account must
+ * not finalize an upgrade.  Until then, such a record is submitted without it,
+ * when no other record can be applied first.  Returns true if it was put off or
+ * has failed. */
+static bool awaits_drained_journal(struct entry_op *op)
+{
+	struct term *t = op->term;
+	struct journal_stamp *stamp = &op->record.stamp;
+
+	if (!stamp->expected.n || namespace_is_upgraded(tree(t)))
+		return false;
+	stamp->expected.n = 0;
+	if (t->state != TERM_SERVES) {
+		rpc_fail_err(op->call, -ESHUTDOWN, NULL);
+	} else if (journal_is_drained(t->o.journal)) {
+		return false;
+	} else if (loop_now_ms(t->o.loop) - op->arrived_ms < DRAIN_LIMIT_MS) {
+		loop_timer_start(t->o.loop, &op->again, DRAIN_RETRY_MS,
+				 on_retry);
+		return true;
+	} else {
+		rpc_fail(op->call, -EBUSY,
+			 "until the upgrade is finalized, a change without the "
+			 "cluster key needs a pause in other changes: use a "
+			 "mountpoint, or ask an administrator to run `acached "
+			 "admin upgrade finalize`");
+	}
+	free(op);
+	return true;
+}
+
 /* If the command has been applied before, fetches its result from the journal.
  * That is not authorized again, so it must not be applied if the result is
  * forgotten meanwhile. */
@@ -340,8 +372,9 @@ static bool submit_if_repeated(struct entry_op *op)
 		return false;
 	if (op->restricted)
 		stamp->expected = expected_never();
-	journal_submit(op->term->o.journal, &op->record, &op->journal,
-		       on_changed);
+	if (!awaits_drained_journal(op))
+		journal_submit(op->term->o.journal, &op->record, &op->journal,
+			       on_changed);
 	return true;
 }
 
@@ -387,6 +420,8 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
 	}
+	if (awaits_drained_journal(op))
+		return;
 	if (r->type == JOURNAL_commit &&
 	    !workers_begin_commit(&t->workers, &r->commit.staged,
 				  &op->counted)) {

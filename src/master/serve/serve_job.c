@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "core/namespace/rules.h"
 #include "master/jobs/job_owner.h"
 #include "master/serve/serve.h"
@@ -21,6 +22,7 @@ struct submit_op {
 	struct term *term;
 	struct rpc_call *call;
 	struct journal_req journal;
+	msgpack_sbuffer owner;
 };
 
 static void on_submitted(struct journal_req *journal,
@@ -28,14 +30,20 @@ static void on_submitted(struct journal_req *journal,
 {
 	struct submit_op *op = container_of(journal, struct submit_op, journal);
 	const struct submit_job_reply reply = { res->id };
+	const schema_bytes owner = { op->owner.data, op->owner.size };
+	struct jobs *jobs = &op->term->jobs;
 
 	if (res->code) {
 		rpc_fail(op->call, res->code, "cannot start the job: %s",
 			 err_text(res->code));
 	} else {
-		jobs_start(&op->term->jobs, res->id);
+		if (owner.len && !res->repeated &&
+		    !namespace_job_owner(tree(op->term), res->id).len)
+			job_owner_hold(jobs, res->id, owner);
+		jobs_start(jobs, res->id);
 		rpc_reply(op->call, &reply);
 	}
+	msgpack_sbuffer_destroy(&op->owner);
 	free(op);
 }
 
@@ -44,7 +52,6 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	const struct submit_job_request *req = request;
 	struct journal_record r = { .type = JOURNAL_job };
 	struct term *t = role;
-	msgpack_sbuffer owner = { 0 };
 	struct submit_op *op;
 	struct err err;
 
@@ -65,10 +72,10 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	r.job.paths = req->paths;
 	r.job.verify = req->verify;
 	r.job.load = req->load;
-	job_owner_encode(rpc_call_principal(call), &owner);
-	r.job.owner = (schema_bytes){ owner.data, owner.size };
+	job_owner_encode(rpc_call_principal(call), &op->owner);
+	if (namespace_is_upgraded(tree(t)))
+		r.job.owner = (schema_bytes){ op->owner.data, op->owner.size };
 	journal_submit(t->o.journal, &r, &op->journal, on_submitted);
-	msgpack_sbuffer_destroy(&owner);
 }
 
 void serve_jobs(void *role, struct rpc_call *call, const void *request)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/acl.h"
+#include "core/namespace/format.h"
 
 enum { ALICE = 1001, BOB = 1002 };
 
@@ -197,7 +198,7 @@ static void a_queued_rename_cannot_redirect_a_change(void **state ATTR_UNUSED)
 	make("/d", S_IFDIR | 0777, 0);
 	make("/d/hers/f", S_IFREG | 0600, ALICE);
 	make("/d/his/f", S_IFREG | 0600, BOB);
-	assert_ok(stat_as(bob, "/m"));
+	assert_ok(stat_as(bob, "/d"));
 	START(bob, &swap, rename, ORIGIN_NEXT, at("/d/his"), at("/d/hers"),
 	      .exchange = true);
 	assert_int_equal(chmod_as(bob, "/d/his/f", 0666), -EACCES);
@@ -235,6 +236,75 @@ static void a_walk_has_its_owners_permissions(void **state ATTR_UNUSED)
 			      str("distributedCp"), bytes("/m/d"),
 			      .paths = { words, 3 }),
 			 -EACCES);
+}
+
+static void an_account_does_not_finalize_an_upgrade(void **state)
+{
+	struct actor *alice = local(ALICE);
+	uint64_t job;
+
+	make("/home", S_IFDIR | 0777, 0);
+	assert_ok(create_as(alice, "/home/d", S_IFDIR | 0755));
+	f.sequence--; /* the same request again */
+	assert_ok(create_as(alice, "/home/d", S_IFDIR | 0755));
+	assert_ok(CALL(alice, submit_job, ORIGIN_NEXT, str("loadMetadata"),
+		       bytes("/home")));
+	job = last.reply.submit_job.id;
+	assert_ok(CALL(alice, jobs, job));
+	assert_int_equal(CALL(local(BOB), jobs, job), -ENOENT);
+	a_queued_rename_cannot_redirect_a_change(state);
+	assert_false(namespace_is_upgraded(master_namespace(f.master.master)));
+}
+
+/* user::rwx group::r-x other::r-x */
+static const char executable_acl[] = "\2\0\0\0"
+				     "\1\0\7\0\377\377\377\377"
+				     "\4\0\5\0\377\377\377\377"
+				     "\40\0\5\0\377\377\377\377";
+
+static int make_executable_by_acl(struct actor *a, const char *path)
+{
+	return xattr_as(
+		a, path, ACL_ACCESS_NAME,
+		(schema_bytes){ executable_acl, sizeof(executable_acl) - 1 });
+}
+
+static void no_program_runs_with_a_foreign_group(void **state ATTR_UNUSED)
+{
+	struct actor *bob = local(BOB);
+	uint64_t ino;
+
+	make("/m/d", S_IFDIR | 02777, ALICE);
+	assert_ok(create_as(bob, "/m/d/f", S_IFREG | 02644));
+	assert_int_equal(make_executable_by_acl(bob, "/m/d/f"), -EPERM);
+	ino = make("/m/d/run", S_IFREG | 02755, BOB);
+	assert_int_equal(CALL(bob, commit, ORIGIN_NEXT, .ino = ino), -EPERM);
+	bob->group = ALICE;
+	assert_ok(CALL(bob, commit, ORIGIN_NEXT, .ino = ino));
+	assert_ok(make_executable_by_acl(bob, "/m/d/f"));
+}
+
+/* A file:// storage would get the program with its owner and mode. */
+static void a_token_makes_no_set_id_program(void **state ATTR_UNUSED)
+{
+	struct actor *host = scoped("/m/a", NULL);
+	const uint64_t ino = make("/m/a/run", S_IFREG | 04755, ALICE);
+
+	assert_ok(create_as(host, "/m/a/f", S_IFREG | 06755));
+	assert_int_equal(attr_at("/m/a/f").mode, S_IFREG | 0755);
+	assert_ok(chmod_as(host, "/m/a/f", 06750));
+	assert_int_equal(attr_at("/m/a/f").mode, S_IFREG | 0750);
+	assert_ok(chmod_as(host, "/m/a", 02775));
+	assert_int_equal(attr_at("/m/a").mode, S_IFDIR | 02775);
+
+	assert_int_equal(CALL(host, commit, ORIGIN_NEXT, .ino = ino), -EPERM);
+	assert_ok(chown_as(host, "/m/a/run", GIVEN_UID, 0));
+	assert_int_equal(attr_at("/m/a/run").mode, S_IFREG | 0755);
+	assert_ok(CALL(host, commit, ORIGIN_NEXT, .ino = ino));
+
+	assert_ok(CALL(host, commit, ORIGIN_NEXT,
+		       .ino = make("/m/a/data", S_IFREG | 02664, 0)));
+	assert_int_equal(make_executable_by_acl(host, "/m/a/data"), -EPERM);
 }
 
 static void a_removed_file_keeps_its_mode(void **state ATTR_UNUSED)
@@ -284,14 +354,19 @@ static void a_user_has_its_present_account(void **state ATTR_UNUSED)
 	assert_int_equal(stat_as(carol, "/m"), -EACCES);
 }
 
-TEST_MAIN(TEST_ACCESS(search_and_read_are_needed),
-	  TEST_ACCESS(a_directory_that_is_not_loaded_yet_is_checked),
-	  TEST_ACCESS(modes_above_the_scope_do_not_count),
-	  TEST_ACCESS(acls_count),
-	  TEST_ACCESS(new_entries_belong_to_the_caller),
-	  TEST_ACCESS(only_owners_change_attributes),
-	  TEST_ACCESS(names_need_write_and_obey_the_sticky_bit),
-	  TEST_ACCESS(a_queued_rename_cannot_redirect_a_change),
-	  TEST_ACCESS(a_walk_has_its_owners_permissions),
-	  TEST_ACCESS(a_removed_file_keeps_its_mode),
-	  TEST_ACCESS(a_user_has_its_present_account))
+TEST_MAIN(
+	TEST_ACCESS(search_and_read_are_needed),
+	TEST_ACCESS(a_directory_that_is_not_loaded_yet_is_checked),
+	TEST_ACCESS(modes_above_the_scope_do_not_count),
+	TEST_ACCESS(acls_count), TEST_ACCESS(new_entries_belong_to_the_caller),
+	TEST_ACCESS(only_owners_change_attributes),
+	TEST_ACCESS(names_need_write_and_obey_the_sticky_bit),
+	TEST_ACCESS(a_queued_rename_cannot_redirect_a_change),
+	TEST_ACCESS(a_walk_has_its_owners_permissions),
+	cmocka_unit_test_setup_teardown(an_account_does_not_finalize_an_upgrade,
+					access_setup_unfinalized,
+					access_teardown),
+	TEST_ACCESS(no_program_runs_with_a_foreign_group),
+	TEST_ACCESS(a_token_makes_no_set_id_program),
+	TEST_ACCESS(a_removed_file_keeps_its_mode),
+	TEST_ACCESS(a_user_has_its_present_account))
