@@ -146,6 +146,39 @@ static void on_draft_progress(struct draft *d)
 	merge_continue(container_of(d, struct merge, onto));
 }
 
+static void on_write_ticket(struct cluster_call *call, int code,
+			    const void *reply)
+{
+	struct merge *m = container_of(call, struct merge, call);
+	const struct tickets_reply *r = reply;
+
+	if (!code && r->tickets.n && !r->tickets.at[0].mac)
+		code = err_set(&call->err, -EACCES,
+			       "the credential does not give access to the "
+			       "file, which may have been moved");
+	else if (!code)
+		code = err_set(&call->err, -ESTALE, "the file was removed");
+	merge_end(m, code, &call->err);
+}
+
+/* The edits of a removed file are discarded without an error.  To a restricted
+ * client, a file that has left its scope looks removed too, but the leader
+ * issues a write ticket only for one that really is. */
+static void merge_confirm_removed(struct merge *m)
+{
+	struct cluster *c = &m->from->client->cluster;
+	const struct ticket ticket = { .id = m->from->s.ino,
+				       .right = TICKET_WRITE };
+
+	if (ticket_table_is_unused(c->tickets.table))
+		merge_end(m, -ESTALE, &m->call.err);
+	else
+		cluster_send(c, &m->call, &(struct cluster_call_options){ 0 },
+			     RPC_MASTER_METHOD(tickets),
+			     &(struct tickets_request){ { &ticket, 1 } },
+			     on_write_ticket);
+}
+
 static void on_planned(struct cluster_call *call, int code, const void *reply)
 {
 	struct merge *m = container_of(call, struct merge, call);
@@ -153,8 +186,12 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 	const struct plan_write_reply *r = reply;
 	struct writer_state s;
 
+	if (code == -ENOENT || code == -ESTALE) {
+		merge_confirm_removed(m);
+		return;
+	}
 	if (code) {
-		merge_end(m, code == -ENOENT ? -ESTALE : code, &call->err);
+		merge_end(m, code, &call->err);
 		return;
 	}
 	s = draft_first_state(&r->attr, &r->plan);

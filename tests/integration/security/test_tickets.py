@@ -1,8 +1,10 @@
 """Clients with a scoped token read and write through tickets, as those with the
 cluster key do without them."""
 
+import contextlib
 import os
 import signal
+import struct
 import subprocess
 import sys
 
@@ -17,6 +19,7 @@ SIZE = 300000
 FETCHED = "acached_tickets_fetched_total"
 REFUSED = "acached_tickets_refused_total"
 FILES = 20
+READ = 1  # enum ticket_right
 
 
 class Team:
@@ -115,6 +118,26 @@ def test_removed_open_files_survive_a_new_fuse_process(team, replace):
         assert read_uncached(written.fileno()) == team.content(1)
 
 
+def test_a_merge_tells_a_moved_file_from_a_removed_one(team):
+    """A mountpoint's writes to a removed file are discarded without an error.
+    Those to a file that has left its scope must not be."""
+    a = team.mountpoint("a", "-o", "writable")
+    fs = team.cluster.fs
+    with open(a.at("team/0"), "r+b", buffering=0) as moved, \
+            open(a.at("team/1"), "r+b", buffering=0) as removed:
+        fs("mv", "/team/0", "/other")
+        fs("rm", "/team/1")
+        # Without a ticket for its base, a draft is merged at the commit.
+        forget_tickets(a, only=READ)
+        removed.write(b"x")
+        os.fsync(removed.fileno())
+        moved.write(b"x")
+        with pytest.raises(PermissionError):
+            os.fsync(moved.fileno())
+        with contextlib.suppress(PermissionError):
+            moved.close()
+
+
 @pytest.mark.long
 @pytest.mark.timeout(300)
 def test_a_snapshot_keeps_the_tickets_that_the_table_has_lost(team):
@@ -128,7 +151,7 @@ def test_a_snapshot_keeps_the_tickets_that_the_table_has_lost(team):
     assert a.metrics("fuse")[FETCHED] == 0
 
 
-def forget_tickets(node):
+def forget_tickets(node, only=None):
     """Empties the table in the mountpoint's memory file, as an overflow does.
     See src/fuse/session/memory_file.h."""
     fds = "/proc/%d/fd" % node.child("fuse")
@@ -138,9 +161,12 @@ def forget_tickets(node):
         os.stat(p).st_size > 640 << 20}.values()
     with open(memory, "r+b") as f:
         f.seek((640 << 20) + 8)
-        assert any(f.read((24 << 20) - 8))
-        f.seek((640 << 20) + 8)
-        f.write(bytes((24 << 20) - 8))
+        entries = struct.iter_unpack("16xI4x", f.read((24 << 20) - 24))
+        lost = [i for i, (right,) in enumerate(entries)
+                if right and only in (None, right)]
+        assert lost
+        for i in lost:
+            os.pwrite(f.fileno(), bytes(24), (640 << 20) + 8 + 24 * i)
 
 
 @pytest.mark.long
