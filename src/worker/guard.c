@@ -245,6 +245,10 @@ static int guard_check_rule(struct worker *w, const struct rpc_call *call,
 		return guard_check_draft(w, call, REQUEST(draft_write)->draft,
 					 REQUEST(draft_write)->ino, err);
 	case WORKER_CALL_draft_copy:
+		if (REQUEST(draft_copy)->from.workers.n > DURABLE_MAX)
+			return err_set(err, -EINVAL,
+				       "a draft has at most %d workers",
+				       DURABLE_MAX);
 		return guard_check_draft(w, call,
 					 REQUEST(draft_copy)->from.draft,
 					 REQUEST(draft_copy)->ino, err);

@@ -283,6 +283,20 @@ static void a_draft_is_only_for_its_writer(void **state ATTR_UNUSED)
 	assert_false(st.open);
 }
 
+/* The worker would call each of them in turn, even after a cancellation. */
+static void a_copy_names_few_sources(void **state ATTR_UNUSED)
+{
+	static const uint32_t workers[DURABLE_MAX + 1];
+	const struct draft_copy_request copy = {
+		.ino = 1,
+		.from = { DRAFT, 1, { workers, ARRAY_SIZE(workers) } },
+		.tickets = SHOWS(ticket_for(&alice, TICKET_WRITE, 1)),
+	};
+	struct draft_copy_reply copied;
+
+	assert_int_equal(CALL(draft_copy, &copy, &copied), -EINVAL);
+}
+
 static void a_draft_keeps_its_file_after_a_restart(void **state ATTR_UNUSED)
 {
 	struct draft_write_request req = first_write(&alice, DRAFT, 1);
@@ -368,6 +382,7 @@ TEST_MAIN(GUARD_TEST(a_ticket_is_for_one_file_and_right),
 	  GUARD_TEST(a_huge_report_is_refused),
 	  GUARD_TEST(a_grant_is_read_only), GUARD_TEST(a_draft_needs_tickets),
 	  GUARD_TEST(a_draft_is_only_for_its_writer),
+	  GUARD_TEST(a_copy_names_few_sources),
 	  GUARD_TEST(a_draft_keeps_its_file_after_a_restart),
 	  GUARD_TEST(the_master_names_the_base_draft),
 	  GUARD_TEST(an_error_names_no_path_or_draft))
