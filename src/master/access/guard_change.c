@@ -265,6 +265,11 @@ static int persist_check(struct guarded *g, struct err *err)
 		return 0;
 	}
 	rv = access_follow_file(g->ns, &g->caller, &req->at, &g->place);
+	/* A writer takes -ESTALE to mean that nothing is left to wait for. */
+	if (rv == -ESTALE && !req->at.path.len)
+		return err_set(err, -EACCES,
+			       "the credential does not give access to the "
+			       "file, which may have been moved");
 	if (!rv)
 		rv = guard_require_inside(g, err);
 	if (rv || !req->all || g->place.missing ||
