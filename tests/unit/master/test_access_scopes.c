@@ -352,6 +352,7 @@ static void replies_carry_tickets_but_no_draft(void **state ATTR_UNUSED)
 	/* Its writer must not take the file for removed, and drop the data. */
 	assert_ok(rename_as(admin, "/m/a/new", "/m/secret/new"));
 	assert_int_equal(CALL(team, commit, ORIGIN_NEXT, .ino = ino), -EACCES);
+	assert_int_equal(CALL(team, persist, .at.dir = ino), -EACCES);
 }
 
 #define SPILL ".acached-0123456789abcdef.spill"
