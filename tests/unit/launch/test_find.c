@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-#include "launch/find.h"
+#include "launch/find_mountpoint.h"
 #include "lib/tempdir.h"
 
 static struct fixture {
@@ -160,7 +161,29 @@ static void other_relative_paths_are_refused(void **state ATTR_UNUSED)
 		-EINVAL);
 }
 
-TEST_MAIN(TEST_WITH(explicit_masters_take_precedence),
+/* With fusermount3, any account can mount something that looks like ours. */
+static void another_accounts_mountpoint_is_not_chosen(void **state ATTR_UNUSED)
+{
+	struct find_target target = { .path = "/sets/a" };
+	const struct mountpoint *m;
+	char text[256];
+
+	snprintf(text, sizeof(text),
+		 "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n"
+		 "30 20 0:50 / /mnt ro - fuse.acached h:1:/sets ro,user_id=0\n"
+		 "31 20 0:51 / /fake rw - fuse.acached h:1:/ rw,user_id=%u\n",
+		 geteuid() + 1000);
+	mountpoints_free(f.mountpoints);
+	f.mountpoints =
+		mountpoints_read(tempdir_file(f.dir, "mountinfo", text));
+	target.table = f.mountpoints;
+	m = find_mountpoint(&target, NULL);
+	assert_non_null(m);
+	assert_string_equal(m->point, "/mnt");
+}
+
+TEST_MAIN(TEST_WITH(another_accounts_mountpoint_is_not_chosen),
+	  TEST_WITH(explicit_masters_take_precedence),
 	  TEST_WITH(a_master_of_this_host_is_found_by_its_socket),
 	  TEST_WITH(configured_masters_come_with_their_key),
 	  TEST_WITH(a_missing_cluster_is_explained),
