@@ -99,6 +99,7 @@ static int credential_open(struct credential **out, const uint8_t *key,
 {
 	struct credential *c = credential_new_holder();
 	struct key_files f = { 0 };
+	struct stat st;
 	int rv = 0;
 
 	c->key_file = key ? NULL : mem_str(key_file);
@@ -116,6 +117,12 @@ static int credential_open(struct credential **out, const uint8_t *key,
 	if (!rv && c->ca_cert_file) {
 		key_files_digest(&f);
 		memcpy(c->files_digest, f.digest, sizeof(f.digest));
+	}
+	/* Reloading a pipe would block, or take the program's input. */
+	if (c->key_file && stat(c->key_file, &st) == 0 &&
+	    !S_ISREG(st.st_mode)) {
+		free(c->key_file);
+		c->key_file = NULL;
 	}
 	c->secrets->ring = f.ring;
 	key_files_close(&f);

@@ -208,7 +208,8 @@ static int login_by_cluster_key(struct login *l, const struct login_options *o,
 {
 	const struct config *c = o->config;
 	const char *file = once_path(o->key_file);
-	int rv;
+	struct keyring ring;
+	int rv = 0;
 
 	if (!file)
 		return err_set(
@@ -220,14 +221,22 @@ static int login_by_cluster_key(struct login *l, const struct login_options *o,
 				: "; or set " LOGIN_TOKEN_ENV
 				  ", or " LOGIN_ACCESS_KEY_ENV
 				  " and " LOGIN_SECRET_KEY_ENV);
-	rv = secret_key_load(l->key_bytes, file, o->create_key, err);
+	/* An existing file is read only once, since it may be a pipe. */
+	if (o->create_key && access(file, F_OK) < 0)
+		rv = secret_key_load(l->key_bytes, file, true, err);
+	if (!rv)
+		rv = credential_from_key_file(
+			&l->credential, file,
+			c ? c->cluster_ca_cert_file : NULL,
+			c ? c->cluster_ca_key_file : NULL, err);
 	if (rv)
 		return rv;
+	credential_keys(l->credential, &ring);
+	memcpy(l->key_bytes, keyring_oldest(&ring), sizeof(l->key_bytes));
+	keyring_wipe(&ring);
 	l->key = l->key_bytes;
 	l->source = mem_printf("the cluster key in %s", o->key_file);
-	return credential_from_key_file(&l->credential, file,
-					c ? c->cluster_ca_cert_file : NULL,
-					c ? c->cluster_ca_key_file : NULL, err);
+	return 0;
 }
 
 /* Wipes `psk`. */

@@ -127,6 +127,30 @@ static void a_bad_token_never_falls_back_to_the_key(void **state ATTR_UNUSED)
 	assert_null(strstr(f.err.msg, "nonsense"));
 }
 
+static void a_key_in_a_pipe_is_read_only_once(void **state ATTR_UNUSED)
+{
+	char text[2 * SECRET_KEY_LEN];
+	int ends[2];
+
+	memset(text, '1', sizeof(text));
+	assert_int_equal(pipe(ends), 0);
+	assert_int_equal(write(ends[1], text, sizeof(text)), sizeof(text));
+	close(ends[1]);
+	free(f.key_file);
+	f.key_file = mem_printf("/dev/fd/%d", ends[0]);
+	assert_int_equal(kind_for(LOGIN_FOR_PROGRAM, NULL), LOGIN_CLUSTER_KEY);
+	assert_int_equal(f.login->key[0], 0x11);
+
+	/* The program reuses the descriptor for input of its own. */
+	close(ends[0]);
+	assert_int_equal(pipe(ends), 0);
+	assert_int_equal(write(ends[1], "input", 5), 5);
+	close(ends[1]);
+	credential_reload(f.login->credential);
+	assert_int_equal(read(ends[0], text, sizeof(text)), 5);
+	close(ends[0]);
+}
+
 static bool has_public_key(const uint8_t *expected)
 {
 	uint8_t key[CREDENTIAL_PUBLIC_KEY_LEN];
@@ -175,6 +199,7 @@ int main(void)
 		T(the_most_specific_place_wins),
 		T(a_command_on_a_master_uses_the_key),
 		T(a_bad_token_never_falls_back_to_the_key),
+		T(a_key_in_a_pipe_is_read_only_once),
 		T(an_identity_lasts_until_another_token),
 		T(a_truncated_credential_is_replaced),
 	};
