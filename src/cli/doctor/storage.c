@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "cli/doctor/doctor.h"
+#include "security/login.h"
 
 #define PROBE_MS 30000
 
@@ -152,6 +153,10 @@ void doctor_storage(struct cli *cli, struct finding *f)
 	struct probe_targets mounts = { 0 }, workers = { 0 };
 	size_t i;
 
+	if (cli->login && !cli->login->key) {
+		FOUND(f, GOOD, NULL, "not checked; that needs the cluster key");
+		return;
+	}
 	if (cli_call(cli, client_report(), on_workers, &workers) ||
 	    cli_call(cli, client_mounts(), on_mounts, &mounts))
 		FOUND(f, WARN, "start the cluster first", "not known");

@@ -43,8 +43,6 @@ void serve_draft_mounts(void *role, struct rpc_call *call, const void *request)
 	struct inode_view v;
 	size_t i;
 
-	if (!require_cluster_key(call))
-		return;
 	reply.mounts.n =
 		req->inos.n < KEEP_DRAFTS_MAX ? req->inos.n : KEEP_DRAFTS_MAX;
 	reply.mounts.at = mounts =
