@@ -123,6 +123,18 @@ def test_a_missing_library_is_explained(start_script):
     assert "/none.so" in output and "ldconfig" in output
 
 
+def test_unused_options_are_null_for_an_older_library(package, monkeypatch):
+    seen = []
+    real = package._cluster.COptions
+
+    def record(*fields):
+        seen.append(real(*fields))
+        return seen[-1]
+    monkeypatch.setattr(package._cluster, "COptions", record)
+    package.Cluster("localhost:1")
+    assert not any(bytes(seen[0])[real.token.offset:])
+
+
 def test_a_batch_has_each_file_or_error_in_its_place(client, files):
     assert client.read_many(files) == list(files.values())
     assert client.read_many([*files] * 5) == [*files.values()] * 5

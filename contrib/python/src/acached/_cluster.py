@@ -41,11 +41,12 @@ class Cluster:
             raise ValueError("wait must be more than 0 seconds")
         self._arguments = (masters, state_dir, config_file, wait, token,
                            token_file, access_key, secret_key)
+        # An older libacached accepts these fields only if they are NULL.
+        secrets = (encode(value) if value else None
+                   for value in (token, token_file, access_key, secret_key))
         options = COptions(encode(masters or ""), encode(state_dir or ""),
                            encode(config_file or ""),
-                           math.ceil(min(wait * 1000, FOR_EVER_MS)),
-                           encode(token or ""), encode(token_file or ""),
-                           encode(access_key or ""), encode(secret_key or ""))
+                           math.ceil(min(wait * 1000, FOR_EVER_MS)), *secrets)
         handle = Handle(library().acached_disconnect)
         call(library().acached_connect, c.byref(options), c.sizeof(options),
              c.byref(handle))
