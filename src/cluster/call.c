@@ -158,9 +158,19 @@ static void time_out(struct cluster_call *call)
 
 static void attempt(struct cluster_call *call);
 
+/* Whether a worker turned the previous attempt away.  One that reaches no
+ * master holds each attempt for seconds first, and so would always seem slow.
+ */
+static bool was_turned_away(const struct cluster_call *call)
+{
+	return call->how.target != CLUSTER_MASTER && call->heard &&
+	       call->err.code == -ESHUTDOWN;
+}
+
 /* `wait_ms` has passed.  A server that is connected and merely slow may finish
  * the call, and a new wait starts if it becomes unavailable later.  But if each
- * attempt has its own timeout, the current attempt is the last. */
+ * attempt has its own timeout, or the previous one was turned away, the current
+ * attempt is the last. */
 static void on_limit(struct timer *t)
 {
 	struct cluster_call *call = container_of(t, struct cluster_call, limit);
@@ -170,7 +180,7 @@ static void on_limit(struct timer *t)
 	} else if (!rpc_client_is_ready(call->pending.client)) {
 		call->expired = true;
 		rpc_cancel(&call->pending);
-	} else if (!call->how.answer_ms) {
+	} else if (!call->how.answer_ms && !was_turned_away(call)) {
 		call->deadline_ms = 0;
 	}
 }

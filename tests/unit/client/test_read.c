@@ -241,6 +241,25 @@ static void a_worker_that_stays_away_ends_the_wait(void **state ATTR_UNUSED)
 			       "waited 30000 ms for a worker: unix:/w0"));
 }
 
+/* Such a worker holds each read for a while, and then turns it away. */
+static void a_worker_without_a_master_ends_the_wait(void **state ATTR_UNUSED)
+{
+	struct fake_node *w = &f.fake.worker[0];
+
+	read_and_compare(5, 0, 10, 10);
+	w->hold = true;
+	start_read(5, 4, 10);
+	fake_run(&f.fake, 4000);
+	for (int i = 0; i < 9 && !f.done; i++) {
+		rpc_fail(w->held, -ESHUTDOWN, "cannot reach any master");
+		w->held = NULL;
+		fake_run(&f.fake, 4000);
+	}
+	assert_int_equal(f.done, 1);
+	assert_int_equal(f.n, -ETIMEDOUT);
+	assert_non_null(strstr(f.read.err.msg, "cannot reach any master"));
+}
+
 /* Others would fetch what it has. */
 static void a_home_that_is_back_in_a_second_is_waited_for(
 	void **state ATTR_UNUSED)
@@ -631,6 +650,7 @@ TEST_MAIN(TEST_WITH(what_a_copy_lacks_is_read_at_home),
 	  TEST_WITH(a_worker_that_restarts_is_waited_for),
 	  TEST_WITH(it_comes_back_while_no_master_is_there),
 	  TEST_WITH(a_worker_that_stays_away_ends_the_wait),
+	  TEST_WITH(a_worker_without_a_master_ends_the_wait),
 	  TEST_WITH(all_workers_are_soon_told_of_a_long_file),
 	  TEST_WITH(a_home_that_is_back_in_a_second_is_waited_for),
 	  TEST_WITH(without_the_home_the_next_one_serves),
