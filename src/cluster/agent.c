@@ -278,18 +278,12 @@ static void agent_enrolled(struct agent *a)
 	agent_set_state(a, joined ? AGENT_STORING : AGENT_READY);
 }
 
-/* A skewed clock prevents a first certificate, since its peers would seem
- * invalid later.  It does not prevent a renewal, which running jobs need. */
 static int agent_install(struct agent *a, const struct enroll_reply *reply,
 			 struct err *err)
 {
 	const struct login *l = a->login;
-	int rv = credential_role(l->credential)
-			 ? 0
-			 : login_check_clock(reply->now_ms, err);
+	const int rv = credential_install(l->credential, reply, err);
 
-	if (!rv)
-		rv = credential_install(l->credential, reply, err);
 	if (rv || l->use != LOGIN_FOR_WORKER ||
 	    credential_role(l->credential) == PRINCIPAL_WORKER)
 		return rv;

@@ -22,7 +22,6 @@
 #include "runtime/io.h"
 #include "runtime/once.h"
 #include "runtime/textfile.h"
-#include "security/credential_state.h"
 #include "security/token.h"
 
 #define LOG_MODULE "client"
@@ -478,22 +477,6 @@ int login_open(struct login **out, const struct login_options *o,
 		login_free(l);
 	*out = rv ? NULL : l;
 	return rv;
-}
-
-int login_check_clock(uint64_t master_ms, struct err *err)
-{
-	const uint64_t now_ms = certificate_now_ms();
-	const uint64_t skew_ms =
-		now_ms > master_ms ? now_ms - master_ms : master_ms - now_ms;
-
-	if (skew_ms <= CREDENTIAL_SKEW_MS)
-		return 0;
-	return err_set(err, -EKEYREJECTED,
-		       "this host's clock is %" PRIu64
-		       " minutes %s the master's: synchronize the clocks, for "
-		       "example with NTP",
-		       (skew_ms + 30000) / 60000,
-		       now_ms > master_ms ? "ahead of" : "behind");
 }
 
 void login_free(struct login *l)

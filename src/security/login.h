@@ -85,10 +85,6 @@ int login_open(struct login **out, const struct login_options *o,
 	       enum login_kind *kind, struct err *err) MUST_CHECK;
 void login_free(struct login *l); /* accepts NULL */
 
-/* Fails with -EKEYREJECTED if this host's clock is too far from the master's.
- */
-int login_check_clock(uint64_t master_ms, struct err *err) MUST_CHECK;
-
 /* Writes the credential to l->file, durably.  It blocks. */
 int login_store(const struct login *l, struct err *err) MUST_CHECK;
 
