@@ -310,18 +310,20 @@ static const rpc_handler worker_handlers[] = {
 
 void fake_process_start(struct fake_process *p)
 {
-	const struct rpc_service master = { "master",
-					    rpc_master_methods,
-					    master_handlers,
-					    ARRAY_SIZE(master_handlers),
-					    p,
-					    NULL };
-	const struct rpc_service worker = { "worker",
-					    rpc_worker_methods,
-					    worker_handlers,
-					    ARRAY_SIZE(worker_handlers),
-					    p,
-					    NULL };
+	const struct rpc_service master = {
+		.name = "master",
+		.methods = rpc_master_methods,
+		.handlers = master_handlers,
+		.n_methods = ARRAY_SIZE(master_handlers),
+		.role = p,
+	};
+	const struct rpc_service worker = {
+		.name = "worker",
+		.methods = rpc_worker_methods,
+		.handlers = worker_handlers,
+		.n_methods = ARRAY_SIZE(worker_handlers),
+		.role = p,
+	};
 	const struct rpc_identity me = { .role = p->id ? RPC_WORKER
 						       : RPC_MASTER };
 
