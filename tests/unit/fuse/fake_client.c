@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "client/certify.h"
 #include "client/operations.h"
 
 struct client {
@@ -354,6 +355,15 @@ uint64_t client_keep_ticket(struct client *c ATTR_UNUSED,
 			    uint64_t id ATTR_UNUSED, uint64_t saved)
 {
 	return saved;
+}
+
+void client_certify(struct client *c ATTR_UNUSED,
+		    struct cluster_call *call ATTR_UNUSED,
+		    schema_bytes public_key ATTR_UNUSED,
+		    const struct principal *to ATTR_UNUSED,
+		    cluster_done_fn done ATTR_UNUSED)
+{
+	abort(); /* No program of these tests asks for a certificate. */
 }
 
 void client_cancel(struct cluster_call *call)
