@@ -17,7 +17,9 @@
 	E(-ENOENT, ENOENT, "the name does not exist")                          \
 	E(-ENOTDIR, ENOTDIR, "a path component is not a directory")            \
 	E(-EISDIR, EISDIR, "the path is a directory")                          \
-	E(-EACCES, EACCES, "the storage denies access to acached")             \
+	E(-EACCES, EACCES, "the storage or the cluster denies access")         \
+	E(ERR_NO_TICKET, EACCES, "a worker denies access to the file")         \
+	E(ERR_THROTTLED, EACCES, "too many wrong secrets (only at gateways)")  \
 	E(-EPERM, EPERM, "the storage forbids the operation")                  \
 	E(-ENAMETOOLONG, ENAMETOOLONG, "a name is over 255 bytes")             \
 	E(-ELOOP, ELOOP, "too many symbolic links")                            \
