@@ -10,7 +10,7 @@
  * times out.  The first reply that names a leader ends the search.  Otherwise
  * the search repeats with exponential backoff, as long as calls keep failing.
  *
- * A search also starts if a master is silent for 300 to 450 ms while a call is
+ * A search also starts if a master is silent for 300 to 600 ms while a call is
  * waiting for it.  The call stays with that master until a leader of a later
  * term is reported, so a leader that is merely slow keeps its calls.
  */

@@ -80,9 +80,9 @@ void rpc_client_on_lost(struct rpc_client *c, void (*fn)(void *owner),
 /*
  * Notices soon whether the peer is there: a call in flight and not a byte heard
  * for `silent_ms`, or up to 300 ms longer, and `fn` comes with true; the calls
- * go on.  It is pinged first, so a held call is no silence.  From then on it is
- * looked for, and `fn` comes with false when it is heard of.  For peers whose
- * work another can do meanwhile.
+ * go on.  After the first 300 ms it is pinged.  From then on it is looked for,
+ * and `fn` comes with false when it is heard of.  For peers whose work another
+ * can do meanwhile.
  */
 void rpc_client_watch(struct rpc_client *c, uint64_t silent_ms,
 		      void (*fn)(void *owner, bool away), void *owner);

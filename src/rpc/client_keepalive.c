@@ -19,9 +19,9 @@
 /* After this much silence, check whether an IP address has changed. */
 #define MOVED_MS 600
 
-/* The longest tick of a client that uses rpc_client_watch(), and the interval
- * of its attempts to connect. */
-#define WATCH_MS 300
+/* The shorter tick of a client that uses rpc_client_watch(). */
+#define WATCH_MS   300
+#define GONE_TICKS (SILENT_TICKS * KEEPALIVE_MS / WATCH_MS)
 
 static void on_keepalive(struct timer *t);
 
@@ -36,7 +36,7 @@ static unsigned times_heard(const struct rpc_client *c)
 
 static uint64_t tick_ms(const struct rpc_client *c)
 {
-	return c->watch ? c->watch_ms : KEEPALIVE_MS;
+	return c->watch ? WATCH_MS : KEEPALIVE_MS;
 }
 
 void rpc_keepalive_start(struct rpc_client *c)
@@ -82,16 +82,13 @@ static bool has_received(const struct rpc_client *c)
 
 static void watched_tick(struct rpc_client *c)
 {
-	const uint64_t silent_ms = (uint64_t)c->silent * c->watch_ms;
-
 	if (c->silent == c->away_ticks)
 		set_unreachable(c, true);
 	if (c->closed)
 		return;
-	if (!c->first.connected && silent_ms % WATCH_MS < c->watch_ms)
+	if (!c->first.connected)
 		rpc_client_connect(c);
-	else if (silent_ms >= (uint64_t)SILENT_TICKS * KEEPALIVE_MS &&
-		 c->first.ready)
+	else if (c->silent >= GONE_TICKS && c->first.ready)
 		close_silent(c);
 	else if (c->silent && c->first.ready)
 		conn_send_bare(&c->first.conn, FRAME_PING, 0);
@@ -156,11 +153,7 @@ static void on_keepalive(struct timer *t)
 void rpc_client_watch(struct rpc_client *c, uint64_t silent_ms,
 		      void (*fn)(void *owner, bool away), void *owner)
 {
-	/* At least two ticks: one to send a ping, and one for its answer. */
-	c->watch_ms = silent_ms > WATCH_MS ? WATCH_MS : WATCH_MS / 2;
-	c->away_ticks = silent_ms > WATCH_MS
-				? (int)((silent_ms + WATCH_MS - 1) / WATCH_MS)
-				: 2;
+	c->away_ticks = (int)((silent_ms + WATCH_MS - 1) / WATCH_MS);
 	c->watch = fn;
 	c->watch_owner = owner;
 }

@@ -51,7 +51,6 @@ struct rpc_client {
 	int silent;     /* consecutive ticks without data */
 
 	void (*watch)(void *owner, bool away); /* or NULL */
-	uint64_t watch_ms;                     /* the length of a tick */
 	int away_ticks;                        /* silent ticks before `away` */
 	void *watch_owner;
 	bool away;

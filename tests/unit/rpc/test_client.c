@@ -618,17 +618,6 @@ static void on_watch(void *owner ATTR_UNUSED, bool away ATTR_UNUSED)
 	f.notices++;
 }
 
-/* The limit for masters, which hold long polls. */
-static void a_held_call_is_no_silence_at_a_short_limit(void **state ATTR_UNUSED)
-{
-	rpc_client_watch(f.pair.client, 300, on_watch, NULL);
-	open_id(ID_HOLD);
-	sim_run(f.pair.client_loop, 10000);
-	assert_int_equal(f.notices, 0);
-	answer_held();
-	rpc_pair_run(&f.pair, &f.done, 1);
-}
-
 static void on_polled(struct rpc_pending *p ATTR_UNUSED, int code,
 		      const void *reply ATTR_UNUSED)
 {
@@ -648,12 +637,13 @@ static void a_long_poll_causes_no_pings(void **state ATTR_UNUSED)
 	heard_ms = rpc_client_heard_ms(f.pair.client);
 	sim_run(f.pair.client_loop, 30000);
 	assert_int_equal(rpc_client_heard_ms(f.pair.client), heard_ms);
+	assert_int_equal(f.notices, 0);
 
 	/* Another call is still watched. */
 	open_id(ID_HOLD);
 	sim_run(f.pair.client_loop, 1000);
 	assert_true(rpc_client_heard_ms(f.pair.client) > heard_ms);
-	assert_int_equal(f.notices, 0);
+	assert_true(f.notices > 0);
 	answer_held();
 	rpc_pair_run(&f.pair, &f.done, 2);
 }
@@ -741,7 +731,6 @@ TEST_MAIN(ON_ALL(a_call_is_answered),
 	  ON_ALL(a_client_may_be_closed_when_it_is_lost),
 	  ON_ALL(a_client_may_be_closed_while_it_connects),
 	  ON_ALL(who_is_away_may_be_closed),
-	  PAIR_TEST(a_held_call_is_no_silence_at_a_short_limit, PAIR_SIM, ""),
 	  PAIR_TEST(a_long_poll_causes_no_pings, PAIR_SIM, ""),
 	  PAIR_TEST(who_answers_pings_at_once_is_there, PAIR_SIM, ""),
 	  ON_ALL(a_notice_reaches_the_client),
