@@ -121,10 +121,17 @@ void client_put(struct client *c)
 	free(c);
 }
 
+void client_stop(struct client *c)
+{
+	cluster_stop(&c->cluster);
+	peer_set_forget(&c->cluster.set);
+}
+
 void client_close(struct client *c)
 {
 	c->closed = true;
-	cluster_stop(&c->cluster);
+	if (!c->cluster.stopped)
+		cluster_stop(&c->cluster);
 	reads_cancel(c);
 	client_grants_close(c);
 	open_drafts_end(c);

@@ -33,6 +33,9 @@ struct client_options {
 
 /* All strings are copied; the key must stay. */
 struct client *client_new(struct loop *loop, const struct client_options *o);
+/* Closes all connections, and fails present and future calls with -ECANCELED.
+ * The client stays valid until client_close(). */
+void client_stop(struct client *c);
 void client_close(struct client *c); /* fails what is in flight: -ECANCELED */
 /* In a child that was forked while the client was in use: closes the granted
  * descriptors, and no more; those of the parent stay. */

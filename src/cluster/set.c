@@ -48,13 +48,18 @@ static void free_workers(struct worker_set *set)
 	set->n = 0;
 }
 
-void peer_set_close(struct peer_set *s)
+void peer_set_forget(struct peer_set *s)
 {
 	peer_set_disconnect(s);
-	replica_hints_close(&s->copies);
-	map_close(&s->by_id);
 	free_workers(&s->live);
 	free_workers(&s->before);
+}
+
+void peer_set_close(struct peer_set *s)
+{
+	peer_set_forget(s);
+	replica_hints_close(&s->copies);
+	map_close(&s->by_id);
 }
 
 /* ---- membership ---- */

@@ -33,6 +33,8 @@ struct peer_set {
 void peer_set_init(struct peer_set *s, struct peer_env *env);
 /* Closes the connections, but keeps the placement of blocks. */
 void peer_set_disconnect(struct peer_set *s);
+/* Also returns to the state in which no workers are known. */
+void peer_set_forget(struct peer_set *s);
 void peer_set_close(struct peer_set *s);
 
 /* Replaces the set.  `self` is this process's worker id, or 0.  A worker that

@@ -1,11 +1,12 @@
 /*
  * The background threads of libacached: starts and stops them, runs jobs on
- * them, and keeps them safe across fork().
+ * them, and keeps them safe across fork() and exit().
  */
 #include "library/engine.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <openssl/crypto.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -28,6 +29,7 @@ enum {
 	MAX_MASTERS = 16,
 	MAX_GRANTS = 1 << 14,
 	SIGNAL_GRACE_S = 1, /* how long a call keeps waiting after a signal */
+	EXIT_WAIT_S = 2,    /* how long exit() waits for the threads */
 };
 
 /* ---- fork ---- */
@@ -107,6 +109,56 @@ static void after_fork_in_child(void)
 		loop_uv_abandon(e->loop);
 	}
 	atomic_fetch_add(&forks, 1);
+	mutex_unlock(&lock);
+}
+
+/* ---- exit ---- */
+
+static atomic_bool exiting;
+
+bool engine_is_exiting(void)
+{
+	return atomic_load(&exiting);
+}
+
+static void on_disconnected(struct timer *t)
+{
+	sem_post(&container_of(t, struct engine, exit_timer)->disconnected);
+}
+
+/* The timer gives the connections a loop iteration to free their TLS state. */
+static void on_exit_task(struct task *t)
+{
+	struct engine *e = container_of(t, struct engine, exit);
+
+	client_stop(e->client);
+	loop_timer_start(e->loop, &e->exit_timer, 1, on_disconnected);
+}
+
+/*
+ * exit() frees OpenSSL's global state while our threads still run, so they must
+ * stop using it first.  They keep failing jobs, because a later exit handler
+ * may wait for one.  The waits are bounded, in case exit() was called from a
+ * signal handler that has interrupted the holder of a lock.
+ */
+static void before_openssl_cleanup(void)
+{
+	struct timespec until;
+	struct engine *e;
+	struct list *at;
+
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += EXIT_WAIT_S;
+	atomic_store(&exiting, true);
+	if (pthread_mutex_timedlock(&lock.os, &until))
+		return;
+	for (at = engines.next; at != &engines; at = at->next) {
+		e = list_entry(at, struct engine, link);
+		loop_post(e->loop, &e->exit, on_exit_task);
+		while (sem_timedwait(&e->disconnected, &until) &&
+		       errno == EINTR)
+			;
+	}
 	mutex_unlock(&lock);
 }
 
@@ -209,6 +261,7 @@ static void prepare_process(void)
 	log_set_level(LOG_LEVEL_NONE);
 	lock_must(pthread_atfork(before_fork, after_fork_in_parent,
 				 after_fork_in_child));
+	OPENSSL_atexit(before_openssl_cleanup);
 }
 
 struct engine *engine_new(const char *masters, struct login *login,
@@ -231,6 +284,8 @@ struct engine *engine_new(const char *masters, struct login *login,
 	list_init(&e->idle);
 	sem_init(&e->paused, 0, 0);
 	sem_init(&e->resume, 0, 0);
+	sem_init(&e->disconnected, 0, 0);
+	list_init(&e->exit_timer.link);
 	/* No disk threads: the calling threads read granted files. */
 	lock_must(workpool_new(&e->disk, "disk", 0));
 	make_client(e, wait_ms);
@@ -261,6 +316,7 @@ void engine_free(struct engine *e)
 		workpool_close(e->thread);
 	}
 	loop_timer_stop(&e->in_use_timer);
+	loop_timer_stop(&e->exit_timer);
 	client_close(e->client);
 	transport_real_close(e->loop);
 	loop_uv_free(e->loop);
@@ -269,7 +325,9 @@ void engine_free(struct engine *e)
 		free(link);
 	sem_destroy(&e->paused);
 	sem_destroy(&e->resume);
-	login_free(e->login);
+	sem_destroy(&e->disconnected);
+	if (!engine_is_exiting()) /* It would use OpenSSL. */
+		login_free(e->login);
 	free(e->masters);
 	free(e);
 }

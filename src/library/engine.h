@@ -33,6 +33,9 @@ struct engine {
 	struct timer in_use_timer; /* reports open files to workers */
 	struct task pause;         /* during fork() */
 	sem_t paused, resume;
+	struct task exit; /* during exit() */
+	struct timer exit_timer;
+	sem_t disconnected;
 };
 
 /* Whether the engine has its certificate from a mountpoint. */
@@ -49,6 +52,10 @@ struct engine *engine_new(const char *masters, struct login *login,
 /* Stops the thread and frees the engine.  Call with engine_lock() held, when no
  * job is running. */
 void engine_free(struct engine *e);
+
+/* Whether exit() has cleaned OpenSSL up.  All calls to the cluster fail then.
+ */
+bool engine_is_exiting(void);
 
 /* A number that changes in the child at each fork().  An object created under
  * another number was inherited from a parent. */

@@ -54,7 +54,9 @@ const char *acached_error(void)
 
 int library_errno(int code)
 {
-	return code == -ECANCELED ? -EINTR : -err_errno(code);
+	if (code != -ECANCELED)
+		return -err_errno(code);
+	return engine_is_exiting() ? -ESHUTDOWN : -EINTR;
 }
 
 int library_fail(int code, const struct err *err, const char *what)
@@ -315,6 +317,8 @@ static int get_engine(struct acached *c, const char *masters,
 	const struct mountpoint *m = NULL;
 	struct login *login;
 
+	if (engine_is_exiting())
+		return err_set(err, -ECANCELED, "the process is exiting");
 	*out = find_engine(&c->engines, known, NULL);
 	if (!*out && (known || c->has_no_default))
 		m = find_mountpoint(target, known);

@@ -116,6 +116,34 @@ def test_the_package_has_the_version_of_the_program_and_type_hints(
     assert (site / "acached" / "py.typed").exists()
 
 
+def test_a_slow_exit_does_not_crash_after_the_cleanup_of_openssl(
+        cluster, tmp_path, start_script):
+    """exit() cleans OpenSSL up, and may then spend seconds in destructors.  The
+    library's thread runs its timers meanwhile."""
+    (tmp_path / "f").write_text("text")
+    cluster.start("--ufs", "file://%s" % tmp_path, "--set",
+                  "master.listen=127.0.0.1:0", mountpoint=False)
+    assert output_of(start_script("""
+import acached, ctypes, errno, os, sys, time
+cluster = acached.Cluster(sys.argv[1])
+file = cluster.open("/f")
+print(cluster.stat("/f").size)
+ctypes.CDLL("libcrypto.so.3").OPENSSL_cleanup()
+time.sleep(3.5)
+for call in (cluster.read, cluster.stat):
+    try:
+        call("/other")
+    except OSError as e:
+        print(errno.errorcode[e.errno])
+file.close()
+cluster.close()
+print("closed", flush=True)
+os._exit(0)
+""", cluster.ready["master"], ACACHED_CLUSTER_KEY_FILE=os.path.join(
+        cluster.state, "cluster.key"))) == [
+            "4", "ESHUTDOWN", "ESHUTDOWN", "closed"]
+
+
 def test_a_missing_library_is_explained(start_script):
     output, = output_of(start_script(
         "import acached\ntry: acached.Cluster()\n"
