@@ -100,6 +100,10 @@ def attempts(me, other):
 def test_neither_team_reaches_the_files_of_the_other(cluster, make_hosts):
     _, teams = start(cluster, make_hosts)
     for team in teams:
+        bucket = os.path.join(cluster.dir, team.name + "-bucket")
+        os.mkdir(bucket)
+        cluster.fs("mount", team.top + "/bucket", "file://" + bucket)
+        assert bucket in team.shell("acached fs mount").stdout
         team.check_file("cat $MNT")
         team.load(cluster)
     for me, other in (teams, teams[::-1]):
@@ -117,7 +121,7 @@ def test_neither_team_reaches_the_files_of_the_other(cluster, make_hosts):
             shown = p.stdout + p.stderr
             assert other.top not in shown, command
             assert name_of(other.name) not in shown, command
-            assert cluster.storage not in shown, command
+            assert other.name + "-bucket" not in shown, command
         assert is_cached(cluster, other.file)
         me.load(cluster)
     for team in teams:
