@@ -235,6 +235,8 @@ static bool locks_are_valid(const struct set_locks_request *req)
 void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
 		     const struct set_locks_request *req)
 {
+	const uint64_t ino = req->ino; /* The answer frees `req`. */
+
 	if (k->stopped) {
 		rpc_fail_err(call, -ESHUTDOWN, NULL);
 	} else if (!locks_are_valid(req)) {
@@ -246,7 +248,7 @@ void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
 			   (struct waiting_call){ .call = call, .set = req });
 	} else {
 		answer_set(k, call, req);
-		wake(k, req->ino);
+		wake(k, ino);
 	}
 }
 
