@@ -70,6 +70,11 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	return c;
 }
 
+const char *client_host(const struct client *c)
+{
+	return c->cluster.host;
+}
+
 bool client_is_revoked(const struct client *c)
 {
 	return cluster_is_revoked(&c->cluster);

@@ -41,6 +41,7 @@ void client_close(struct client *c); /* fails what is in flight: -ECANCELED */
  * descriptors, and no more; those of the parent stay. */
 void client_abandon(struct client *c);
 
+const char *client_host(const struct client *c); /* client_options.host */
 /* Whether the credential was revoked, so that all calls fail with -EACCES. */
 bool client_is_revoked(const struct client *c);
 

@@ -257,7 +257,7 @@ struct client_operation client_space(const struct client *c, uint64_t ino)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(space),
-		.request.space = { ino, str_of(c->cluster.host) },
+		.request.space = { ino, str_of(client_host(c)) },
 	};
 }
 

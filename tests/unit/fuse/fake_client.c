@@ -250,6 +250,11 @@ static void answer(struct cluster_call *call, struct fake *f)
 	}
 }
 
+const char *client_host(const struct client *c ATTR_UNUSED)
+{
+	return "here";
+}
+
 bool client_is_revoked(const struct client *c ATTR_UNUSED)
 {
 	return false;

@@ -29,19 +29,25 @@ static struct writer {
 	struct store_edit edit;
 	char got[sizeof(bytes)];
 	bool reading;
+	bool waiting; /* for its read, before its next write */
 } writers[WRITERS];
 
 static unsigned n_drafts, n_busy, n_shared, n_read;
 
 static void write_next(struct writer *w, uint64_t offset);
+static void go_on(struct writer *w);
 
 static void on_read(struct store_draft_req *req, int code)
 {
+	struct writer *w = container_of(req, struct writer, read);
+
 	assert_true(code == -ENODATA ||
 		    (!code && memcmp(req->buf, bytes, req->len) == 0));
-	container_of(req, struct writer, read)->reading = false;
+	w->reading = false;
 	n_read += !code;
 	n_busy--;
+	if (w->waiting)
+		go_on(w);
 }
 
 /* Bases the new draft on the next writer's, if the store can share its log. */
@@ -87,6 +93,17 @@ static void on_written(struct store_draft_req *req, int code)
 		n_busy++;
 		store_draft_read(f.store, &w->read, on_read);
 	}
+	/* On a busy machine, every read could else come after its drop. */
+	w->waiting = n_read == 0;
+	if (!w->waiting)
+		go_on(w);
+}
+
+static void go_on(struct writer *w)
+{
+	struct store_draft_req *req = &w->req;
+
+	w->waiting = false;
 	req->file = req->draft;
 	if (req->edit_seq < EDITS)
 		write_next(w, req->length);
