@@ -108,7 +108,8 @@ def test_the_configuration_can_ask_for_core_dumps(cores, clusters):
     for pid in (c.started[0].pid, *map(c.child, ROLES)):
         assert protection(pid) == (resource.RLIM_INFINITY, 0x33)
     crash(c.child("api"))
-    assert secrets_in_core(cores, key_file) >= {"key", "environment"}
+    # The memory that holds the cluster key is never dumped.
+    assert "environment" in secrets_in_core(cores, key_file)
 
 
 OWN_MEMORY = r"""
