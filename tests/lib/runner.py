@@ -476,8 +476,10 @@ class Run:
         report = os.path.join(BUILD, "log", name + ".xml")
         marks = {"quick": ["not slow", "not long"], "normal": ["not long"],
                  "long": []}[self.mode]
-        argv = [sys.executable, "tests/lib/apart.py", sys.executable, "-m",
-                "pytest", "-p", "no:cacheprovider", "-q", "-rfE",
+        stalls = [sys.executable, "tests/lib/stalls.py"] \
+            if self.args.stall else []
+        argv = [sys.executable, "tests/lib/apart.py", *stalls, sys.executable,
+                "-m", "pytest", "-p", "no:cacheprovider", "-q", "-rfE",
                 "--durations=5", "--timeout=300", "--junitxml=" + report,
                 "-m", " and ".join(marks), *more, "tests/integration"]
         if self.patterns and "integration" not in self.stages:
@@ -611,6 +613,7 @@ def main():
     p = argparse.ArgumentParser(prog="tests/run")
     p.add_argument("--quick", action="store_true")
     p.add_argument("--long", action="store_true")
+    p.add_argument("--stall", action="store_true")
     p.add_argument("--no-install", action="store_true")
     p.add_argument("names", nargs="*", metavar="NAME")
     args = p.parse_args()
