@@ -215,6 +215,7 @@ class Client(asyncio.Protocol):
         self.buffer = b""
         self.body_left = 0  # of the request
         self.busy = False
+        self.lingering = False  # discards input until the client closes
         self.kind = "other"
         self.entry = None  # the current request's entry in state.log
         self.rule = None
@@ -242,6 +243,8 @@ class Client(asyncio.Protocol):
             self.server.transport.resume_reading()
 
     def data_received(self, data):
+        if self.lingering:
+            return
         if self.body_left and not self.kept:
             n = min(self.body_left, len(data))
             self.body_left -= n
@@ -331,9 +334,10 @@ class Client(asyncio.Protocol):
         self.entry[3] = rule.status
         self.transport.write(head + (b"" if self.method == b"HEAD" else xml))
         if close:
-            self.body_left = 0
-            self.buffer = b""
-            self.transport.close()
+            # Closing with unread input would reset the connection, and the
+            # client could lose the reply.  Real servers linger too.
+            self.lingering = True
+            self.transport.write_eof()
         else:
             self.busy = False
             self.next_request()
@@ -414,7 +418,7 @@ class Client(asyncio.Protocol):
     def server_lost(self):
         """The server closed: close too, once the client has the whole body."""
         self.server = None
-        if self.body and self.body.kept is not None:
+        if self.lingering or self.body and self.body.kept is not None:
             return
         if not self.transport.is_closing():
             self.transport.close()

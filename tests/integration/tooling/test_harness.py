@@ -75,6 +75,16 @@ def test_a_refusal_is_injected_as_often_as_asked(bucket):
     assert bucket.proxy.counts()["injected"] == {"status": 2}
 
 
+def test_a_refusal_reaches_a_client_that_is_still_sending(bucket):
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    body = bytes(32 << 20)  # more than the socket buffers hold
+    with socket.create_connection(("127.0.0.1", bucket.proxy.port), 60) as s:
+        s.sendall(b"PUT /b/k HTTP/1.1\r\nContent-Length: %d\r\n\r\n" %
+                  len(body) + body)
+        reply = s.makefile("rb").read()
+    assert reply.startswith(b"HTTP/1.1 403") and reply.endswith(b"</Error>")
+
+
 def test_latency_delays_one_kind_only(bucket):
     bucket.put("k", b"x")
     bucket.proxy.inject({"fault": "latency", "ms": 300})
@@ -292,6 +302,22 @@ def test_what_runs_apart_sees_no_dead_mountpoint(where, clusters):
     assert p.returncode == 0 and "/proc" in p.stdout
     assert c.mountpoint not in p.stdout
     assert acached.is_mounted(c.mountpoint)  # here it is as it was
+
+
+STALLS = os.path.join(acached.HERE, "stalls.py")
+WAIT_FOR_A_PAUSE = """
+import os, subprocess, sys
+child = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(60)"])
+while "(tracing stop)" not in open("/proc/%d/status" % child.pid).read():
+    assert child.poll() is None
+sys.exit(7)
+"""
+
+
+def test_threads_are_paused_only_in_a_pid_namespace_of_their_own(where):
+    command = [sys.executable, STALLS, sys.executable, "-c", WAIT_FOR_A_PAUSE]
+    assert subprocess.run([sys.executable, APART, *command]).returncode == 7
+    assert subprocess.run(command, env={}).returncode == 2
 
 
 def test_a_file_formatted_otherwise_is_seen(workdir, monkeypatch):
