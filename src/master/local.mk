@@ -97,6 +97,7 @@ libmaster_a_SOURCES += %D%/persist/flush.c
 libmaster_a_SOURCES += %D%/persist/health.c
 libmaster_a_SOURCES += %D%/persist/order.c %D%/persist/order.h
 libmaster_a_SOURCES += %D%/persist/persister.c %D%/persist/persister.h
+libmaster_a_SOURCES += %D%/persist/probes.c
 libmaster_a_SOURCES += %D%/persist/queues.c
 libmaster_a_SOURCES += %D%/persist/state.h
 libmaster_a_SOURCES += %D%/persist/unstored.c

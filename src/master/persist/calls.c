@@ -108,6 +108,11 @@ struct known_worker *calls_choose(struct persister *p,
 	return best;
 }
 
+void calls_avoid(struct persister *p, uint32_t worker)
+{
+	executor_of(p, worker)->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
+}
+
 /* ---- calls ---- */
 
 /* The worker cannot use the new token before it has renewed its lease. */
@@ -184,7 +189,7 @@ static void on_executed(struct rpc_pending *pending, int code,
 		err_set(&err, r->trouble < 4096 ? -(int)r->trouble : -EIO,
 			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");
 	if (err.code)
-		call->executor->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
+		calls_avoid(p, call->executor->id);
 	else
 		metric_add(METRIC_persisted_bytes, call->bytes);
 	while ((link = list_pop_front(&call->ops))) {

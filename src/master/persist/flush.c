@@ -6,6 +6,8 @@
  * file depends on a stopping worker if that worker has its draft and no other
  * running worker does.  Changes without data, such as renames and deletes, can
  * run on any worker.  They depend on it only if no other worker keeps running.
+ * Another worker counts as running only if it replies to a probe that was sent
+ * after the call (probes.c).
  *
  * One walk over the backlogs serves all stopping workers.  It counts the
  * changes that depend on each, schedules the queued ones for write-back at
@@ -42,6 +44,7 @@ enum {
 struct flush_tally {
 	uint64_t pending, viable; /* all changes; those that may succeed */
 	uint64_t files, bytes;
+	uint64_t undecided; /* changes that await the result of a probe */
 	unsigned expedited;
 	uint32_t failing_mount;
 };
@@ -51,6 +54,7 @@ struct stopping_worker {
 	bool all;
 	uint64_t since;
 	uint64_t progress_ms;
+	uint64_t probe_round;  /* earlier probes do not count */
 	struct rpc_call *call; /* NULL after the reply */
 	/* The deadline for the reply.  Without a call: when this state
 	 * expires. */
@@ -70,22 +74,42 @@ static struct stopping_worker *next_worker(const struct persister *p,
 	return slot ? slot->value : NULL;
 }
 
-static bool keeps_running(const struct persister *p, uint32_t worker)
+static enum presence presence_of(struct persister *p,
+				 const struct stopping_worker *w,
+				 uint32_t worker)
 {
-	const struct known_worker *k = workers_get(p->o.workers, worker);
+	struct known_worker *k = workers_get(p->o.workers, worker);
 
-	return k && k->live && !map_get(&p->flushes.by_worker, worker);
+	if (!k || !k->live || k->fenced ||
+	    map_get(&p->flushes.by_worker, worker))
+		return PRESENCE_ABSENT;
+	return probes_check(p, k, w->probe_round);
 }
 
-static bool any_keeps_running(const struct persister *p)
+/* Whether any worker keeps running after `w` has stopped. */
+static enum presence any_presence(struct persister *p,
+				  const struct stopping_worker *w)
 {
 	const struct workers *all = p->o.workers;
+	enum presence found = PRESENCE_ABSENT;
 	unsigned i;
 
-	for (i = 0; i < all->n_live; i++)
-		if (!map_get(&p->flushes.by_worker, all->live[i].id))
-			return true;
-	return false;
+	for (i = 0; i < all->n_live && found == PRESENCE_ABSENT; i++)
+		found = presence_of(p, w, all->live[i].id);
+	return found;
+}
+
+/* Whether one of a draft's workers keeps running after `w` has stopped. */
+static enum presence holder_presence(struct persister *p,
+				     const struct stopping_worker *w,
+				     const schema_u32_array *holders)
+{
+	enum presence found = PRESENCE_ABSENT;
+	size_t i;
+
+	for (i = 0; i < holders->n && found == PRESENCE_ABSENT; i++)
+		found = presence_of(p, w, holders->at[i]);
+	return found;
 }
 
 /* ---- the walk ---- */
@@ -134,13 +158,15 @@ static void expedite_entry(struct persister *p, struct flush_tally *t,
 		number_add(&p->flushes.claims, b->ino);
 }
 
+/* `others` tells whether another worker could persist the entry. */
 static void count_entry(struct persister *p, struct stopping_worker *w,
-			const struct backlog_view *b,
+			enum presence others, const struct backlog_view *b,
 			const struct inode_view *v)
 {
 	struct scheduled_op *s = map_get(&p->by_ino, b->ino);
 
-	if (!w || !w->counted)
+	w->tally.undecided += others == PRESENCE_UNKNOWN;
+	if (others != PRESENCE_ABSENT)
 		return;
 	w->tally.files += v->staged.draft != 0;
 	w->tally.bytes += v->staged.draft ? v->length : 0;
@@ -155,9 +181,10 @@ static void count_entry(struct persister *p, struct stopping_worker *w,
 /* The context of one slice of the walk. */
 struct flush_slice {
 	struct persister *p;
-	/* If no worker keeps running, the stopping worker that waits for all
-	 * changes without data.  Otherwise NULL. */
+	/* The stopping worker that waits for all changes without data, unless
+	 * another worker keeps running.  May be NULL. */
 	struct stopping_worker *last;
+	enum presence others;
 };
 
 /* Returns the draft with the entry's data.  For a hard link, that is the draft
@@ -180,23 +207,27 @@ static void visit_entry(void *owner, const struct backlog_view *b,
 	struct persister *p = slice->p;
 	const struct staged staged = draft_of(p, v);
 	const schema_u32_array *holders = &staged.workers;
+	struct stopping_worker *w;
 	size_t i;
 
 	if (!staged.draft) {
-		count_entry(p, slice->last, b, v);
+		if (slice->last)
+			count_entry(p, slice->last, slice->others, b, v);
 		return;
 	}
-	for (i = 0; i < holders->n; i++)
-		if (keeps_running(p, holders->at[i]))
-			return;
-	for (i = 0; i < holders->n; i++)
-		count_entry(p, map_get(&p->flushes.by_worker, holders->at[i]),
-			    b, v);
+	for (i = 0; i < holders->n; i++) {
+		w = map_get(&p->flushes.by_worker, holders->at[i]);
+		if (w && w->counted)
+			count_entry(p, w, holder_presence(p, w, holders), b, v);
+	}
 }
 
 /* Visits renames and removals, any of which may block a pending file. */
-static void visit_ops(struct persister *p, struct stopping_worker *last)
+static void visit_ops(const struct flush_slice *slice)
 {
+	struct persister *p = slice->p;
+	struct stopping_worker *last =
+		slice->others == PRESENCE_ABSENT ? slice->last : NULL;
 	struct scheduled_op *s;
 	struct map_slot *slot;
 	size_t at = 0;
@@ -205,6 +236,8 @@ static void visit_ops(struct persister *p, struct stopping_worker *last)
 		s = slot->value;
 		if (s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS)
 			continue;
+		if (slice->others == PRESENCE_UNKNOWN)
+			slice->last->tally.undecided++;
 		if (last ||
 		    (!s->order.blocked && order_blocks_others(&s->order)))
 			op_await(s, false);
@@ -215,6 +248,11 @@ static void visit_ops(struct persister *p, struct stopping_worker *last)
 }
 
 /* ---- replies ---- */
+
+static uint64_t pending_of(const struct stopping_worker *w)
+{
+	return w->tally.pending + w->tally.undecided;
+}
 
 static const char *cause_of(const struct persister *p,
 			    const struct stopping_worker *w)
@@ -236,7 +274,7 @@ static void send_reply(struct persister *p, struct stopping_worker *w)
 	const char *why = cause_of(p, w);
 	const struct flush_worker_reply reply = {
 		.since = w->since,
-		.pending = w->tally.pending,
+		.pending = pending_of(w),
 		.files = w->tally.files,
 		.bytes = w->tally.bytes,
 		.cluster_files = all.files,
@@ -283,7 +321,7 @@ static bool fence_before_reply(struct persister *p, struct stopping_worker *w)
 {
 	struct known_worker *k = workers_get(p->o.workers, w->id);
 
-	if (!w->all || w->drained || w->tally.pending || w->tally.files)
+	if (!w->all || w->drained || pending_of(w) || w->tally.files)
 		return false;
 	k->fenced = true;
 	p->flushes.next_walk_ms =
@@ -315,8 +353,6 @@ static struct stopping_worker *last_worker(const struct persister *p)
 	struct stopping_worker *w, *last = NULL;
 	size_t at = 0;
 
-	if (any_keeps_running(p))
-		return NULL;
 	while ((w = next_worker(p, &at)))
 		if (w->counted && (!last || w->id < last->id))
 			last = w;
@@ -348,17 +384,19 @@ void flushes_update(struct persister *p)
 	if (!f->walk.stage && !begin_walk(p))
 		return;
 	slice.last = last_worker(p);
+	slice.others =
+		slice.last ? any_presence(p, slice.last) : PRESENCE_ABSENT;
 	if (!backlog_walk(&f->walk, persister_tree(p), visit_entry, &slice)) {
 		persister_wake(p);
 		return;
 	}
-	visit_ops(p, slice.last);
+	visit_ops(&slice);
 	f->next_walk_ms =
 		now_ms + (f->walk.visited + p->ops.used) / ENTRIES_PER_MS;
 	while ((w = next_worker(p, &at))) {
 		if (w->counted && fence_before_reply(p, w))
 			continue;
-		if (w->counted && (!w->tally.pending || now_ms >= w->until_ms))
+		if (w->counted && (!pending_of(w) || now_ms >= w->until_ms))
 			send_reply(p, w);
 		else if (w->call)
 			schedule_walk(p, w);
@@ -403,6 +441,9 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 			 "superseded by a newer call from the worker");
 	if (!req->since || !w->progress_ms)
 		w->progress_ms = persister_now_ms(p);
+	/* A slow probe outlasts the call that caused it. */
+	if (!w->tally.undecided)
+		w->probe_round = probes_new_round(p);
 	namespace_totals(persister_tree(p), &totals);
 	w->all = req->all;
 	w->since = req->since ? req->since : totals.applied;

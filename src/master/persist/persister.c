@@ -304,6 +304,7 @@ void persister_stop(struct persister *p)
 	flushes_stop(p);
 	unstored_stop(p);
 	calls_cancel_all(p);
+	probes_cancel_all(p);
 	health_stop();
 }
 
@@ -317,4 +318,5 @@ void persister_close(struct persister *p)
 {
 	queues_close(p);
 	calls_close(p);
+	probes_close(p);
 }

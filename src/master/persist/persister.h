@@ -14,6 +14,7 @@
  * - calls.c chooses the worker, and manages its fencing lease.
  * - waits.c serves clients that wait for changes to be persisted.
  * - flush.c persists the data of a stopping worker.
+ * - probes.c checks that the workers which it leaves data to are running.
  * - health.c reports stalls and their causes.
  * - unstored.c finds entries that will never reach the storage.
  *
@@ -109,6 +110,11 @@ struct persister {
 		uint64_t next_walk_ms;
 		struct number_list claims; /* inos for the next round */
 	} flushes;
+
+	struct probes {
+		struct map by_worker; /* struct worker_probe */
+		uint64_t round;
+	} probes;
 
 	struct health {
 		struct backlog_walk walk;

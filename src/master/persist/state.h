@@ -174,6 +174,8 @@ void op_forget(struct scheduled_op *s);
  * all if there is no draft.  Returns NULL if none is live. */
 struct known_worker *calls_choose(struct persister *p,
 				  const struct staged *staged);
+/* Makes calls_choose() prefer other workers for a while. */
+void calls_avoid(struct persister *p, uint32_t worker);
 /* Sends `req` to the worker, and takes over the list of the operations that it
  * describes.  Sets the request's fencing token, and turns the operation number
  * in `req->tag` into a cluster-specific tag. */
@@ -227,6 +229,23 @@ void flushes_update(struct persister *p);
 /* Like claims_collect(), for the entries that stopping workers wait for. */
 void flushes_collect_claims(struct persister *p, struct persist_round *r);
 void flushes_stop(struct persister *p);
+
+/* probes.c */
+
+enum presence {
+	PRESENCE_ABSENT,
+	PRESENCE_UNKNOWN, /* the persister is woken when it is known */
+	PRESENCE_RUNNING,
+};
+
+/* Returns a number that stands for the present moment in probes_check(). */
+uint64_t probes_new_round(struct persister *p);
+/* Returns whether the worker has replied to a probe that was sent in `round` or
+ * later.  Sends one if necessary. */
+enum presence probes_check(struct persister *p, struct known_worker *k,
+			   uint64_t round);
+void probes_cancel_all(struct persister *p);
+void probes_close(struct persister *p);
 
 /* unstored.c */
 

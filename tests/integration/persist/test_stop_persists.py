@@ -109,10 +109,16 @@ def test_a_supervised_master_waits_despite_two_signals(cluster, bucket):
     assert "unpersisted data" not in cluster.log_text()
 
 
-def test_only_the_last_worker_with_a_replica_waits(cluster, bucket):
+def two_workers(cluster):
+    """Each gets a replica of every written file."""
     cluster.master_node("--set", "replication.durable=2")
-    first, second = (cluster.worker_node(name) for name in "ab")
+    workers = [cluster.worker_node(name) for name in "ab"]
     cluster.wait_workers(2)
+    return workers
+
+
+def test_only_the_last_worker_with_a_replica_waits(cluster, bucket):
+    first, second = two_workers(cluster)
     cluster.fs("mount", "--writable", "/m", bucket.uri,
                *s3_options(bucket.proxy.endpoint))
     cluster.fs("setWriteType", "/m", "must_cache")
@@ -122,6 +128,20 @@ def test_only_the_last_worker_with_a_replica_waits(cluster, bucket):
     cluster.run("stop", "--persist", second.state)
     assert bucket.s3.get_object(
         Bucket=bucket.name, Key="f")["Body"].read() == DATA
+
+
+@pytest.mark.parametrize("failure", ["SIGKILL", "SIGSTOP"])
+def test_a_stop_does_not_rely_on_a_worker_that_just_failed(cluster, failure):
+    """The master still lists that worker as live."""
+    first, second = two_workers(cluster)
+    os.mkdir(cluster.storage)
+    cluster.fs("mount", "--writable", "--write-type", "must_cache", "/m",
+               "file://" + cluster.storage)
+    copy_in(cluster, "/m/f")
+    assert sorted(cluster.fs_json("stat", "/m/f")["holders"]) == [1, 2]
+    second.signal(signal.Signals[failure])
+    p = cluster.run("stop", "--persist", first.state)
+    assert not p.stderr and stored(cluster, "f") == DATA
 
 
 @pytest.mark.slow
