@@ -108,14 +108,16 @@ class Top:
 def test_top_shows_the_sources_of_reads_and_the_busiest_files(served):
     c, names = served.cluster, served.names[1:]
     hot = names[4]
-    with Top(c, "--json", "--interval", "0.3", "--lines", "3") as top:
+    options = ("--json", "--interval", "0.3", "--lines", "3")
+    ticks = []
+
+    def over(n=len(names)):
+        ticks.append(json.loads(top.next()))
+        return sum(t["opens"] for t in ticks) >= n
+
+    with Top(c, *options) as top:
         json.loads(top.next())
         served.read_all()
-        ticks = []
-
-        def over(n=len(names)):
-            ticks.append(json.loads(top.next()))
-            return sum(t["opens"] for t in ticks) >= n
         # An open and its GET may fall into different intervals.
         objects = served.proxy.counts()["objects"]
         acached.wait_for("all are opened and fetched", lambda: over() and sum(
@@ -125,8 +127,10 @@ def test_top_shows_the_sources_of_reads_and_the_busiest_files(served):
         assert sum(t["misses"] for t in cold) > len(names) // 2
         assert sum(t["s3"]["bytes"] for t in cold) > 0
         assert cold[-1]["workers"] == cold[-1]["mountpoints"] == 1
-        c.fs("load", "/s3")
+    c.fs("load", "/s3")
 
+    # The unread lines of the first command may still count cold reads.
+    with Top(c, *options) as top:
         def quiet():
             t = json.loads(top.next())
             return not t["opens"] and not t["ufs"]["reads"]
