@@ -11,6 +11,7 @@ import subprocess
 import acached
 import data
 import pytest
+from cli_output import messages
 
 
 def text_of(c, *words):
@@ -75,7 +76,7 @@ def test_a_directory_that_cannot_be_listed_is_left_out(cluster, tree):
         p = cluster.fs(*command, "/", check=False)
         assert p.returncode == 3, (command, p.stderr)
         assert "/ddd" in p.stderr and "File name too long" in p.stderr
-        assert len(p.stderr.splitlines()) == 1, p.stderr
+        assert len(messages(p.stderr)) == 1, p.stderr
         if command[0] == "ls":
             assert all("/" + n + "\n" in p.stdout for n in names)
         if command[0] == "load":

@@ -12,6 +12,7 @@ import subprocess
 import pytest
 
 import acached
+from cli_output import messages
 
 MIB = 1 << 20
 ODD = [b"a b", b"-dash", b"100%s", b"new\nline", b"\xff\xfe", b"n" * 255]
@@ -40,7 +41,7 @@ class Site:
         p = self.fs(*words, check=False)
         assert p.returncode == status, p
         assert message in p.stderr, p.stderr
-        assert p.stderr.count("\n") == 1, p.stderr
+        assert len(messages(p.stderr)) == 1, p.stderr
 
     def names(self, path):
         return sorted(e["path"] for e in self.c.fs_json("ls", "-R", path))
@@ -113,6 +114,11 @@ def make_tree(top):
     return os.fsdecode(top)
 
 
+def digest(path):
+    with open(path, "rb") as f:
+        return hashlib.md5(f.read()).hexdigest()
+
+
 def content(top):
     found = {}
     for where, dirs, files in os.walk(top):
@@ -123,8 +129,7 @@ def content(top):
             elif os.path.isdir(path):
                 found[name] = "directory"
             else:
-                with open(path, "rb") as f:
-                    found[name] = hashlib.md5(f.read()).hexdigest()
+                found[name] = digest(path)
     return found
 
 
@@ -347,8 +352,9 @@ def test_a_tree_moves_to_another_mount(site, command):
     run = mode_and_time(site.a + "/t/run")
     site.fs("setWriteType", "/b", "must_cache")
     site.fs(command, "/a/t", "/b")
-    assert {n: v for n, v in content(site.b + "/t").items() if len(v) == 32} \
-        == {n: v for n, v in want.items() if len(v) == 32}
+    # Links may still be on their way to the storage, under temporary names.
+    files = {n: v for n, v in want.items() if len(v) == 32}
+    assert {n: digest(site.b + "/t/" + n) for n in files} == files
     assert site.names("/a") == []
     site.fs("persist", "/a", "/b")
     assert (content(site.a), content(site.b + "/t")) == ({}, want)
@@ -446,6 +452,8 @@ def test_an_interrupted_copy_leaves_no_half_file(apart, number):
     s = apart
     big = s.file("big", os.urandom(MIB) * 24)
     shutil.copy(big, s.a)
+    # A copy notices a signal within 0.1 s, and must not finish before that.
+    os.truncate(big, 64 << 30)
     out = s.here + "/out"
     os.mkdir(out)
     s.worker.signal(signal.SIGSTOP)
