@@ -392,7 +392,8 @@ def test_explain_names_a_fetch_that_failed(patient):
 
 
 def test_explain_names_damage(patient):
-    patient.wait_cached()
+    # Unlike a read, a load waits until the worker has written its index.
+    patient.cluster.fs("load", patient.there)
     patient.cluster.kill_tree()
     size = os.path.getsize(patient.source)
     acached.wait_for("the end of the worker",
