@@ -151,14 +151,21 @@ def test_a_snapshot_keeps_the_tickets_that_the_table_has_lost(team):
     assert a.metrics("fuse")[FETCHED] == 0
 
 
+def is_memory_file(path):
+    """The process may close its other descriptors meanwhile."""
+    with contextlib.suppress(FileNotFoundError):
+        return "memfd:" in os.readlink(path) and \
+            os.stat(path).st_size > 640 << 20
+    return False
+
+
 def forget_tickets(node, only=None):
     """Empties the table in the mountpoint's memory file, as an overflow does.
     See src/fuse/session/memory_file.h."""
     fds = "/proc/%d/fd" % node.child("fuse")
     memory, = {os.stat(p).st_ino: p for p in (
         os.path.join(fds, fd) for fd in os.listdir(fds))
-        if "memfd:" in os.path.realpath(p) and
-        os.stat(p).st_size > 640 << 20}.values()
+        if is_memory_file(p)}.values()
     with open(memory, "r+b") as f:
         f.seek((640 << 20) + 8)
         entries = struct.iter_unpack("16xI4x", f.read((24 << 20) - 24))
