@@ -28,10 +28,12 @@ class Capture:
 
     def record(self):
         while True:
+            # Only a timeout that began after the stop shows an empty queue.
+            stopping = self.stopping
             try:
                 self.data += self.socket.recv(1 << 17)
             except TimeoutError:
-                if self.stopping:
+                if stopping:
                     return
 
     def __enter__(self):
