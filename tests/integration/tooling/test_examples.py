@@ -24,10 +24,7 @@ import sys
 sys.path.insert(0, %r)
 import mainjob
 mainjob.PICTURES = %r
-mainjob.MainJob.train = lambda job, epochs: [
-    dict(epoch="epoch %%d" %% n, samples=len(job.names), seconds=1, waiting=0,
-         s3=job.proxy.counts()) for n in range(1)] + [
-    job.proxy.process.wait(300)]
+mainjob.MainJob.train = lambda job, epochs: job.proxy.process.wait(300)
 sys.exit(mainjob.main())
 """
 
