@@ -656,6 +656,7 @@ static void start(struct process *p)
 		o.join = o.seeds;
 	p->master = master_start(&o);
 	p->events.master = p->master;
+	loop_uv_update_clock(p->loop);
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_leader);
 	loop_timer_start(p->loop, &p->reload_timer, RELOAD_MS, on_reload_timer);
 }

@@ -551,6 +551,7 @@ static int start(struct worker_process *p, struct err *err)
 	};
 	int rv;
 
+	loop_uv_update_clock(p->loop); /* Opening the store can take minutes. */
 	o.spill_dir = p->spill_dir = mem_printf("%s/spills", p->env->dir);
 	p->identity.role = RPC_WORKER;
 	p->identity.key = p->env->login->key;

@@ -293,6 +293,23 @@ def test_hosts_start_in_any_order(cluster, other_host, tree, role):
         acached.read_all(cluster.at("d"), tree[0])
 
 
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_worker_that_loads_slowly_still_waits_for_its_master(cluster):
+    """A FIFO holds the worker up for longer than it waits for a master."""
+    cluster.master_node()
+    node = acached.Node(cluster, "w", None)
+    uuid = os.path.join(node.state, "worker", "uuid")
+    os.makedirs(os.path.dirname(uuid))
+    os.mkfifo(uuid)
+    node.start("worker", wait=False)
+    with open(uuid, "wb") as f:
+        assert not node.started.seen.wait(3.5)
+        f.write(os.urandom(16))
+    node.wait_ready()
+    assert "no master answers" not in node.started.tail()
+
+
 @pytest.fixture
 def small_disk(cluster):
     """Puts the state directory on a small disk.  fill() fills it, and
