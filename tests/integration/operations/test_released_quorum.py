@@ -56,9 +56,13 @@ def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how):
         site.run("fs", "persist", "/s3/" + path)
 
     def stored():
-        return {o["Key"]: s3.get_object(Bucket=kept.BUCKET,
-                                        Key=o["Key"])["Body"].read()
-                for o in s3.list_objects_v2(Bucket=kept.BUCKET)["Contents"]}
+        listed = s3.list_objects_v2(Bucket=kept.BUCKET)["Contents"]
+        try:
+            return {o["Key"]: s3.get_object(Bucket=kept.BUCKET,
+                                            Key=o["Key"])["Body"].read()
+                    for o in listed}
+        except s3.exceptions.NoSuchKey:  # A removal was just persisted.
+            return None
 
     acached.wait_for("the storage has all changes",
                      lambda: stored() == kept.files(), 90, 0.5)

@@ -198,7 +198,7 @@ def test_config_files_may_be_process_substitutions(cluster, tree):
     script = """p=$1; shift
         "$p" --config <(echo log.level: debug) \\
             --option-file <(echo uid=1234) "$@" &&
-        kill $(cat "$0/acached.pid") && while kill -0 $(cat "$0/acached.pid")
+        pid=$(cat "$0/acached.pid") && kill $pid && while kill -0 $pid
             do sleep 0.1; done 2>/dev/null
         echo uid=2345 | "$p" --option-file - "$@"
     """
