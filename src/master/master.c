@@ -236,6 +236,8 @@ static void on_broken(void *owner, const struct err *err)
 	m->o.broken(m->o.owner, err);
 }
 
+static void tell_ready(struct master *m, int code, const struct err *err);
+
 static void on_message(void *owner, struct raft_message *message)
 {
 	struct master *m = owner;
@@ -245,6 +247,9 @@ static void on_message(void *owner, struct raft_message *message)
 	    journal_follows(m->journal, message->server_id))
 		m->removed = false;
 	journal_receive(m->journal, message);
+	/* A master that joins may have learned that it votes. */
+	if (m->serves && !m->told && !m->stopped)
+		tell_ready(m, 0, NULL);
 }
 
 static uint64_t follows(void *owner, raft_id leader)
@@ -349,13 +354,21 @@ static void send_message(void *owner, const struct raft_message *message)
 	peers_send(m->peers, message);
 }
 
-/* Not before the masters that it should be with were asked whether it is. */
+/* With `join`, the configured masters must have been asked first.  A new member
+ * follows a leader before it has any entry, and so before it knows the members
+ * or the namespace.  It has both when it finds itself among the voters. */
+static bool may_tell_ready(const struct master *m)
+{
+	return (!m->o.join || m->join_heard) &&
+	       (!m->o.joins || roster_self_votes(&m->roster));
+}
+
 static void tell_ready(struct master *m, int code, const struct err *err)
 {
 	if (!code && !m->serves && m->o.join && !m->o.joins)
 		join_begin(&m->join);
 	m->serves |= !code;
-	if (m->told || (!code && m->o.join && !m->join_heard))
+	if (m->told || (!code && !may_tell_ready(m)))
 		return;
 	m->told = true;
 	m->o.ready(m->o.owner, code, err);
@@ -831,6 +844,11 @@ bool master_is_alone(const struct master *m)
 	if (journal_waits_for_space(m->journal) && m->locator.book.n)
 		return false;
 	return !m->o.join && roster_is_single(&m->roster);
+}
+
+bool master_expects_leader(const struct master *m)
+{
+	return m->term || m->leader || m->join.found_leader || m->o.empty;
 }
 
 enum master_need master_need(const struct master *m)

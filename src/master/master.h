@@ -38,6 +38,10 @@ int master_health(const struct master *m, struct err *err);
 /* It needs no other master to lead. */
 bool master_is_alone(const struct master *m);
 
+/* Whether a start that is not ready yet only needs more time: there is a
+ * leader, or this master creates the cluster. */
+bool master_expects_leader(const struct master *m);
+
 struct namespace *master_namespace(struct master *m);
 
 /* Whether the only master of a cluster is needed by workers that stop. */

@@ -39,6 +39,9 @@
 #define AUDIT_MS    2000 /* for its last lines */
 #define READY_MS    3000 /* with others; then it is ready without a leader */
 
+/* The limit in place of READY_MS if master_expects_leader(). */
+#define CATCH_UP_MS 15000
+
 /* After SIGTERM, for a worker to say that it stops too. */
 #define LINGER_MS 300
 
@@ -73,6 +76,7 @@ struct process {
 	struct http_admin http;
 	struct events events;
 	struct timer patience; /* with masters that do not answer */
+	unsigned waited_ms;    /* for that timer, in total */
 	struct err unheard;
 	int signal_fd;
 	struct watch *signals;
@@ -295,10 +299,20 @@ static void on_waits(void *owner, const struct err *err)
 static void on_no_leader(struct timer *t)
 {
 	struct process *p = container_of(t, struct process, patience);
+	struct err err;
 	char *what;
 
-	if (master_is_alone(p->master)) { /* its log is long */
+	p->waited_ms += READY_MS;
+	if (master_is_alone(p->master) || /* its log is long */
+	    (p->waited_ms < CATCH_UP_MS && master_expects_leader(p->master))) {
 		loop_timer_start(p->loop, t, READY_MS, on_no_leader);
+		return;
+	}
+	if (master_health(p->master, &err) == 0) {
+		role_warn(p->env, "this master is still catching up and cannot "
+				  "vote yet; `acached admin quorum` shows the "
+				  "progress");
+		say_ready(p);
 		return;
 	}
 	what = mem_printf(

@@ -64,6 +64,8 @@ static void on_joined(struct rpc_pending *p, int code,
 	struct join *j = container_of(p, struct join, pending);
 
 	if (code) {
+		if (code == -EADDRINUSE || code == -EBUSY)
+			j->found_leader = false;
 		attempt_failed(j, code, &p->err);
 		return;
 	}
@@ -180,6 +182,7 @@ static void on_quorum(struct rpc_pending *p, int code, const void *reply)
 		attempt_failed(j, ERR_NOT_LEADER, &err);
 		return;
 	}
+	j->found_leader = true;
 	req.address = join_address(j, reply);
 	disconnect(j);
 	send_call(j, leader, RPC_MASTER_METHOD(join), &req, on_joined);

@@ -26,6 +26,10 @@ struct join {
 	/* Called after each failed attempt that will be retried. */
 	void (*waits)(void *owner, const struct err *err);
 
+	/* Read by the owner: a member has named a leader, and that leader has
+	 * not refused this master. */
+	bool found_leader;
+
 	/* private */
 	bool busy, stopped;
 	unsigned next; /* index in `any` */

@@ -25,6 +25,16 @@ bool member_responds(const struct roster *r,
 	       peers_silent_ms(r->peers, member->id) < SILENT_MS;
 }
 
+bool roster_self_votes(const struct roster *r)
+{
+	struct journal_member member;
+
+	for (unsigned i = 0; journal_member(r->journal, i, &member); i++)
+		if (member.self)
+			return member.votes;
+	return false;
+}
+
 bool roster_is_single(const struct roster *r)
 {
 	struct journal_member other;

@@ -27,5 +27,8 @@ const char *member_addresses(const struct roster *r,
 bool member_responds(const struct roster *r,
 		     const struct journal_member *member);
 
+/* Whether this master's own configuration lists it as a voter. */
+bool roster_self_votes(const struct roster *r);
+
 /* Whether the quorum has no other member. */
 bool roster_is_single(const struct roster *r);

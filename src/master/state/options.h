@@ -52,7 +52,7 @@ struct master_options {
 	uint64_t (*wall_ms)(void *owner);
 	bool (*has_space)(void *owner); /* see struct journal_options */
 	/* Called once: with 0 when this master leads or follows a leader, with
-	 * an error if it never will. */
+	 * an error if it never will.  If it `joins`, it must also vote. */
 	void (*ready)(void *owner, int code, const struct err *err);
 	/* Optional.  The master has a namespace, from its log or from another
 	 * master.  Called repeatedly. */

@@ -187,6 +187,25 @@ static void a_wiped_master_replaces_its_old_member(void **state ATTR_UNUSED)
 	assert_int_equal(digest(2), digest(0));
 }
 
+/* The leader's first message has no entries, so it does not name the members.
+ */
+static void a_joining_master_is_ready_when_it_votes(void **state ATTR_UNUSED)
+{
+	unsigned ms;
+
+	sim_master_crash(&f.q.at[2]);
+	sim_disk_free(f.q.at[2].disk);
+	f.q.at[2].disk = sim_disk_new();
+	f.q.at[2].id = 9;
+	join(2, 0);
+	for (ms = 0; ms < CATCH_UP_MS && !f.q.at[2].ready; ms++)
+		sim_run(f.loop, 1);
+	assert_true(f.q.at[2].ready);
+	assert_int_equal(voters(2), MASTERS);
+	assert_int_equal(voters(0), MASTERS);
+	assert_int_equal(digest(2), digest(0));
+}
+
 static void a_stopping_leader_transfers_leadership(void **state ATTR_UNUSED)
 {
 	unsigned ms;
@@ -411,6 +430,7 @@ TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_removed_master_is_notified),
 	  TEST_WITH(a_master_joins_through_any_member),
 	  TEST_WITH(a_wiped_master_replaces_its_old_member),
+	  TEST_WITH(a_joining_master_is_ready_when_it_votes),
 	  TEST_WITH(a_stopping_leader_transfers_leadership),
 	  TEST_WITH(a_disk_that_fails_ends_its_master_only),
 	  TEST_WITH(a_lagging_member_in_a_later_term_votes),
