@@ -62,7 +62,7 @@ static int info(struct cli *cli)
 	struct quorum_view q = { 0 };
 	size_t i;
 
-	if (quorum_view_fetch(cli, &q))
+	if (quorum_view_fetch_settled(cli, &q))
 		return cli_failed(cli);
 	if (cli->json) {
 		cli_print_json(cli, json_pack("{s:o, s:O}", "term",
@@ -90,7 +90,7 @@ int cmd_master_info(struct cli *cli, int argc ATTR_UNUSED,
 	const char *address, *comma = "";
 	size_t i;
 
-	if (quorum_view_fetch(cli, &q)) {
+	if (quorum_view_fetch_settled(cli, &q)) {
 		json_decref(all);
 		return cli_failed(cli);
 	}
@@ -281,6 +281,19 @@ static int on_leader(void *arg, const void *reply)
 	return 0;
 }
 
+/* Whether the leader confirms that there is no such member.  Keeps cli->err. */
+static bool quorum_lacks(struct cli *cli, uint64_t id)
+{
+	const struct err err = cli->err;
+	struct quorum_view q = { 0 };
+	const bool lacks = quorum_view_fetch_current(cli, &q) == 0 &&
+			   !quorum_view_member(&q, id);
+
+	quorum_view_free(&q);
+	cli->err = err;
+	return lacks;
+}
+
 /* The leader gets the member's id, which stays valid if addresses change while
  * the call is retried. */
 static int quorum_change(struct cli *cli, const char *master,
@@ -289,7 +302,7 @@ static int quorum_change(struct cli *cli, const char *master,
 {
 	struct quorum_view q = { 0 };
 	char id[17] = "";
-	uint64_t member;
+	uint64_t member = 0;
 	int rv = *master ? quorum_view_fetch_current(cli, &q) : 0;
 
 	if (!rv && *master) {
@@ -298,8 +311,12 @@ static int quorum_change(struct cli *cli, const char *master,
 			snprintf(id, sizeof(id), "%016" PRIx64, member);
 	}
 	quorum_view_free(&q);
-	if (!rv)
-		rv = cli_call(cli, operation(id), fn, cli);
+	if (rv)
+		return cli_failed(cli);
+	rv = cli_call(cli, operation(id), fn, cli);
+	/* A removal that is retried at a new leader may be done already. */
+	if (rv == -ENOENT && fn == on_removed && quorum_lacks(cli, member))
+		rv = on_removed(cli, &(struct remove_member_reply){ member });
 	return rv ? cli_failed(cli) : CLI_DONE;
 }
 

@@ -13,7 +13,9 @@
 #include "runtime/address_match.h"
 #include "show/cluster.h"
 
-#define TIMEOUT_MS 2000
+#define TIMEOUT_MS  2000
+#define ELECTION_MS 5000 /* allows for split votes and slow disks */
+#define POLL_MS     50
 
 void quorum_view_free(struct quorum_view *q)
 {
@@ -107,6 +109,21 @@ int quorum_view_fetch(struct cli *cli, struct quorum_view *q)
 		quorum_view_free(&theirs);
 	}
 	return 0;
+}
+
+int quorum_view_fetch_settled(struct cli *cli, struct quorum_view *q)
+{
+	int rv = quorum_view_fetch(cli, q);
+	const uint64_t start_ms = rv ? 0 : loop_now_ms(cli->loop);
+
+	while (!rv && !q->leader && !cli->quit &&
+	       loop_now_ms(cli->loop) - start_ms < ELECTION_MS) {
+		cli_wait(cli, POLL_MS);
+		rv = quorum_view_fetch(cli, q);
+	}
+	if (rv)
+		quorum_view_free(q);
+	return rv;
 }
 
 int quorum_view_fetch_current(struct cli *cli, struct quorum_view *q)

@@ -27,7 +27,10 @@ struct quorum_view {
 /* Fetches the view of any master, then that of the leader if it can be reached.
  * Every master knows the members, but only the leader knows their state. */
 int quorum_view_fetch(struct cli *cli, struct quorum_view *q);
-/* The same, but waits for a leader.  A master that knows none may have an
+/* The same, but waits a few seconds for an election to end.  Without a
+ * majority, the result is the view of a master that knows no leader. */
+int quorum_view_fetch_settled(struct cli *cli, struct quorum_view *q);
+/* The same, but fails without a leader.  A master that knows none may have an
  * outdated view, which must not decide a change. */
 int quorum_view_fetch_current(struct cli *cli, struct quorum_view *q);
 /* Fetches the view of the master at `address`, which need not be a member. */
