@@ -107,6 +107,16 @@ static void bucket_list_respond(struct s3_request *s)
 	s3_respond_xml(s, &t, "ListAllMyBucketsResult");
 }
 
+/* Whether the user's permissions caused the error.  The master and the storages
+ * also return -EACCES.  Clears the denial, because more checks follow. */
+static bool take_denial(struct api_request *req, int code)
+{
+	const bool denied = code == -EACCES && req->denial.path;
+
+	req->denial.path = NULL;
+	return denied;
+}
+
 static void on_top_page(struct api_request *req, int code,
 			const struct list_reply *page);
 static void on_top_checked(struct api_request *req, int code);
@@ -130,7 +140,8 @@ static void on_top_checked(struct api_request *req, int code)
 {
 	struct bucket_list *c = s3_of(req)->state;
 
-	if (code && code != -EACCES && code != -ENOENT && code != -ESTALE) {
+	if (code && !take_denial(req, code) && code != -ENOENT &&
+	    code != -ESTALE) {
 		s3_fail_code(s3_of(req), code);
 		return;
 	}
@@ -178,7 +189,7 @@ static void on_root(struct api_request *req, int code,
 	struct s3_request *s = s3_of(req);
 	struct bucket_list *c = s->state;
 
-	if (code == -EACCES) {
+	if (take_denial(req, code)) {
 		bucket_list_respond(s);
 	} else if (code) {
 		s3_fail_code(s, code);
@@ -207,6 +218,14 @@ static void bucket_list_next_mount(struct s3_request *s)
 			   on_root);
 }
 
+/* Whether a mount has just been removed, or has a path that the gateways
+ * refuse, such as one with a reserved name. */
+static bool is_no_bucket(int code)
+{
+	return code == -ENOENT || code == -ENOTDIR || code == -ELOOP ||
+	       code == -EINVAL || code == -ENAMETOOLONG;
+}
+
 static void on_mount(struct api_request *req, int code,
 		     const struct files_found *found)
 {
@@ -214,6 +233,15 @@ static void on_mount(struct api_request *req, int code,
 	struct bucket_list *c = s->state;
 	struct listed_bucket *b = &c->buckets[c->next_mount++];
 
+	if (code && !take_denial(req, code) && !is_no_bucket(code)) {
+		/* The lookup's own message names a path that the user may not
+		 * be allowed to see. */
+		s3_fail(s, s3_error_of(code),
+			"cannot look up a mount: %s; retry, or run `acached "
+			"admin doctor`",
+			err_text(code));
+		return;
+	}
 	if (code)
 		b->name = "";
 	else
