@@ -41,8 +41,8 @@ enum {
 	CONNECTIONS = 8192, /* per service */
 	MAX_GRANTS = 1 << 17,
 	THREADS = 4,
-	STOP_MS = 500,  /* timeout of a clean shutdown */
-	AUDIT_MS = 300, /* additional time to flush the audit log */
+	STOP_MS = 500,   /* timeout of a clean shutdown */
+	AUDIT_MS = 3000, /* additional time to flush the audit log */
 	STOP_POLL_MS = 2,
 };
 

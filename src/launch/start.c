@@ -41,7 +41,7 @@ enum {
 #define LOADING_MS 3600000
 
 #define UFS_DRAIN_MS  1000
-#define API_DRAIN_MS  900
+#define API_DRAIN_MS  4000 /* covers its wait for the audit log */
 #define FUSE_DRAIN_MS 5000
 #define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
 
@@ -50,6 +50,7 @@ enum {
  * locks if no fuse process renews them for 4 s. */
 #define STALL_MS          6000
 #define SERVER_RESTART_MS 60000
+#define API_RESTART_MS    900
 #define API_TRIAL_MS      30000
 #define FUSE_STALL_MS     2000
 #define FUSE_TRIAL_MS     20000
@@ -382,7 +383,8 @@ static void plan_api(struct launch *l, struct supervised *child)
 {
 	child->ready_ms = 0;
 	child->trial_ms = API_TRIAL_MS;
-	child->drain_ms = child->restart_ms = API_DRAIN_MS;
+	child->drain_ms = API_DRAIN_MS;
+	child->restart_ms = API_RESTART_MS;
 	child->restart_signal = SIGTERM;
 	if (l->api_lock < 0)
 		child->initial = CHILD_OVER;

@@ -5,6 +5,7 @@ import base64
 import json
 import os
 import stat
+import subprocess
 import urllib.parse
 
 import pytest
@@ -175,6 +176,24 @@ def test_level_all_logs_everything_and_flushes_at_the_stop(cluster):
     assert "hush" not in text_of(cluster, "master")
     assert matching(cluster, "api", operation="GetObject", path="/data/b",
                     user="boss", bytes_out=5)
+
+
+def test_the_stop_of_a_gateway_waits_for_a_slow_disk(cluster):
+    """The disk is a full pipe, which is drained only after a while."""
+    path = os.path.join(cluster.state, "audit/api.jsonl")
+    master = cluster.master_node("--set", "api.s3=0")
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    os.mkfifo(path, 0o600)
+    with open(os.open(path, os.O_RDWR | os.O_NONBLOCK), "r+b", 0) as disk:
+        filling = disk.write(bytes(4 << 20))
+        assert webhdfs.request(
+            "GET", "http://%s/" % master.ready["api.s3"]).status == 403
+        master.started.process.terminate()
+        with pytest.raises(subprocess.TimeoutExpired):
+            master.started.process.wait(1.2)
+        assert disk.read(filling) == bytes(filling)
+        assert master.started.process.wait(30) == 0
+        assert b'"result":"refused"' in (disk.read(4096) or b"")
 
 
 def test_level_none_writes_no_log(cluster):
