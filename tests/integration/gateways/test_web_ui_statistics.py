@@ -118,8 +118,10 @@ def test_each_column_sorts_the_whole_directory(clusters):
         web.get("files", 400, path="/s", **query)
 
     secret = c.add_user("rita", "--uid", 4001)["secret_key"]
-    assert "usage" not in web.of("rita", secret).get(
-        "files", path="/s")["entries"][2]
+    closed = web.of("rita", secret).when(
+        "files", "the master has answered", lambda d: not d["entries"][2].get(
+            "usage", {}).get("counting"), path="/s")["entries"][2]
+    assert "usage" not in closed
 
 
 @pytest.mark.long
