@@ -494,12 +494,21 @@ static void on_removed(struct journal_change *c, int code)
 	op_free(op);
 }
 
-/* The leader is to be removed, so it has transferred leadership.  The caller
- * retries at the new leader, which does the removal. */
+/* The leader is to be removed, so it has tried to transfer leadership.  The
+ * caller retries: at the new leader, which does the removal, or here if no
+ * other master could take over yet. */
 static void on_left(struct journal_transfer *h, int code)
 {
-	fail(container_of(h, struct member_op, leader_transfer),
-	     code ? code : ERR_NOT_LEADER);
+	struct member_op *op =
+		container_of(h, struct member_op, leader_transfer);
+
+	if (code != -ETIMEDOUT && code != -ENOENT && code != -EBUSY) {
+		fail(op, code ? code : ERR_NOT_LEADER);
+		return;
+	}
+	rpc_fail(op->call, ERR_NOT_LEADER,
+		 "cannot remove the leader: no other master has taken over");
+	op_free(op);
 }
 
 void serve_remove_member(void *role, struct rpc_call *call, const void *request)
@@ -521,7 +530,7 @@ void serve_remove_member(void *role, struct rpc_call *call, const void *request)
 	op->leader_transfer = (struct journal_transfer){ .done = on_left };
 	rv = journal_transfer_leadership(t->o.journal, &op->leader_transfer);
 	if (rv)
-		fail(op, rv);
+		on_left(&op->leader_transfer, rv);
 }
 
 /* ---- leadership transfer ---- */

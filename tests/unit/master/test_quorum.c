@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "master/journal/journal_state.h"
+#include "rpc/method.h"
 
 static void all_members_have_the_same_tree(void **state ATTR_UNUSED)
 {
@@ -420,6 +421,41 @@ static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
 	assert_non_null(master(1)->term);
 }
 
+static void on_removal(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
+		       const void *reply ATTR_UNUSED)
+{
+}
+
+/* The followers cannot catch up in time, so the transfer of leadership fails.
+ * Clients retry after ERR_NOT_LEADER. */
+static void the_removal_of_a_leader_outlasts_slow_disks(
+	void **state ATTR_UNUSED)
+{
+	const struct rpc_identity identity = { .role = RPC_CLIENT, .key = key };
+	const struct remove_member_request req = {
+		.member = { "0000000000000001", 16 },
+	};
+	struct rpc_client *client =
+		rpc_client_new(f.loop, sim_address(1), &identity);
+	struct journal_record r = { .type = JOURNAL_mount };
+	struct rpc_pending pending = { .fd = -1 };
+	struct command c = { 0 };
+
+	sim_disk_delay(f.q.at[1].disk, 2000);
+	sim_disk_delay(f.q.at[2].disk, 2000);
+	r.mount.path = (schema_str){ "/a", 2 };
+	r.mount.uri = (schema_str){ URI, strlen(URI) };
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 10);
+	rpc_call(client, RPC_MASTER_METHOD(remove_member), &pending, &req,
+		 on_removal);
+	sim_run(f.loop, 1500);
+	assert_int_equal(pending.err.code, ERR_NOT_LEADER);
+	assert_non_null(strstr(pending.err.msg, "no other master has taken"));
+	sim_run(f.loop, CATCH_UP_MS);
+	rpc_client_close(client);
+}
+
 TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_crashed_leader_is_replaced),
 	  TEST_WITH(a_follower_far_behind_gets_a_checkpoint),
@@ -439,4 +475,5 @@ TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_reelected_leader_does_not_count_a_download),
 	  TEST_WITH(a_briefly_full_disk_does_not_prevent_a_join),
 	  TEST_WITH(a_leader_starts_its_term_on_full_disks),
-	  TEST_WITH(leadership_goes_to_a_responsive_master))
+	  TEST_WITH(leadership_goes_to_a_responsive_master),
+	  TEST_WITH(the_removal_of_a_leader_outlasts_slow_disks))
