@@ -331,6 +331,16 @@ bool sessions_has_lease(const struct sessions *t, uint64_t session,
 	return s && lease_set_has(&s->held, key);
 }
 
+size_t sessions_count(const struct sessions *t)
+{
+	const struct list *l;
+	size_t n = 0;
+
+	for (l = t->all.next; l != &t->all; l = l->next)
+		n += !list_entry(l, struct client_session, link)->beginning;
+	return n;
+}
+
 uint64_t sessions_position(const struct sessions *t)
 {
 	return t->o.log->position;

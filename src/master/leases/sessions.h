@@ -54,6 +54,9 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key);
 bool sessions_has_lease(const struct sessions *t, uint64_t session,
 			uint64_t key);
 
+/* The number of sessions that are in the journal, and so can hold leases. */
+size_t sessions_count(const struct sessions *t);
+
 /* The position of the last command. */
 uint64_t sessions_position(const struct sessions *t);
 /* Whether every session has received the changes up to `position` that affect

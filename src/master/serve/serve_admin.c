@@ -72,7 +72,7 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("files_with_holders",
 	       holders_files_held(&t->workers.o.reports->holders));
 	NUMBER("workers_live", t->workers.n_live);
-	NUMBER("lease_sessions", t->sessions.by_id.used);
+	NUMBER("lease_sessions", sessions_count(&t->sessions));
 	NUMBER("sync_mounts", sync.mounts);
 	NUMBER("sync_rounds", sync.rounds);
 	NUMBER("sync_requests", sync.found.pages);

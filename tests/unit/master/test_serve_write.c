@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "master/state/state.h"
+
 static struct attr attr;
 static struct write_plan plan;
 static struct applied applied;
@@ -391,6 +393,20 @@ static void begin_silent_session(uint64_t session, const char *dir)
 	assert_int_equal(await(), 0);
 }
 
+/* Until then, it gets no leases. */
+static void a_session_counts_once_it_is_journalled(void **state ATTR_UNUSED)
+{
+	const struct sessions *all = &f.master.master->term->sessions;
+
+	sim_disk_delay(f.master.disk, 200);
+	ask(RPC_MASTER_METHOD(renew), &(struct renew_request){ .session = 7 });
+	sim_run(f.loop, 100);
+	assert_int_equal(all->by_id.used, 1);
+	assert_int_equal(sessions_count(all), 0);
+	assert_int_equal(await(), 0);
+	assert_int_equal(sessions_count(all), 1);
+}
+
 static bool is_answered_at_once(const char *path, uint64_t session)
 {
 	begin_create(path, S_IFREG, session);
@@ -469,6 +485,7 @@ static void a_client_that_keeps_losing_gets_a_turn(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(
+	TEST_WITH(a_session_counts_once_it_is_journalled),
 	TEST_WITH(a_client_that_keeps_losing_gets_a_turn),
 	TEST_WITH(the_removal_of_one_version_spares_a_later_one),
 	TEST_WITH(a_name_in_the_storage_is_not_created_again),
