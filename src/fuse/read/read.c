@@ -122,8 +122,9 @@ static ssize_t read_granted(struct task *t)
 	if (n < 0 || (rd->exact && (size_t)n < rd->len)) {
 		n = -EIO;
 	} else {
-		fuse_reply_buf(rd->req, buf, (size_t)n);
+		/* First, so that the reader finds its read in the metrics. */
 		count_local((size_t)n);
+		fuse_reply_buf(rd->req, buf, (size_t)n);
 	}
 	buffer_put(buf, rd->len);
 	return n;
