@@ -145,16 +145,24 @@ def forget_pages(top, names):
         os.close(fd)
 
 
-def cut_connections(minors):
-    """Ends FUSE connections: who waits for an answer gets an error.  A process
-    that waits for itself cannot even be killed before that."""
+def fuse_minors(path):
+    return {minor for _, minor, kind in mounts_below(path)
+            if kind.startswith("fuse")}
+
+
+def cut_connections(path):
+    """Aborts the FUSE connections below `path`, so that waiting requests fail.
+    A process that waits for itself cannot even be killed before that."""
     top = tempfile.mkdtemp(prefix="fusectl-")
     subprocess.run(["mount", "-t", "fusectl", "none", top],
                    stderr=subprocess.DEVNULL)
-    for minor in minors:
+    for minor in fuse_minors(path):
         try:
             with open(os.path.join(top, str(minor), "abort"), "w") as f:
-                f.write("1")
+                # If the mount has just gone, its number may already belong to
+                # the mount of another test.
+                if minor in fuse_minors(path):
+                    f.write("1")
         except OSError:
             pass
     subprocess.run(["umount", top], stderr=subprocess.DEVNULL)
@@ -165,9 +173,8 @@ def clear_mounts(path):
     """Unmounts all below `path`; FUSE connections are cut first, so that
     nothing hangs on them."""
     mounts = mounts_below(path)
-    fuse = [minor for _, minor, kind in mounts if kind.startswith("fuse")]
-    if fuse:
-        cut_connections(fuse)
+    if any(kind.startswith("fuse") for _, _, kind in mounts):
+        cut_connections(path)
     for where, _, _ in mounts:
         subprocess.run(["umount", "-l", where], stderr=subprocess.DEVNULL)
 
@@ -524,6 +531,9 @@ class Cluster:
         self.started = []
         if any(codes):
             raise Failed("exit codes %s after SIGTERM\n%s" % (codes, logs))
+        # A fork of a role may notice only a moment later that it is not needed.
+        with contextlib.suppress(AssertionError):
+            wait_for("forks end", lambda: not any(map(is_fork, self.pids())), 3)
         left = self.pids()
         if left:
             raise Failed("left after SIGTERM: %s" %
