@@ -135,8 +135,7 @@ def test_masters_are_replaced_and_managed_by_name(named, tree):
         "node1:7000") not in (None, old["node1:7000"]), 60)
     wait_in_step(named)
     assert sorted(named.members()) == sorted(old)
-    assert quorum("transfer", "node1").stdout == \
-        "node1:7000 is now the leader\n"
+    named.transfer("first", typed="node1")
     assert named.mounts() == {"/kept"}
 
     wait_in_step(named)

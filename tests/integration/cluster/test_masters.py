@@ -2,6 +2,7 @@
 replaced."""
 
 import json
+import math
 import os
 import shutil
 import signal
@@ -162,8 +163,7 @@ def test_a_master_with_an_empty_disk_rejoins_at_its_old_address(masters, tree):
     masters.write("/meanwhile", tree[0])
     masters.start("third", "--join", masters["second"].address)
     masters.wait_voters(3)
-    masters.run("admin", "quorum", "transfer", third.address)
-    assert masters.leader() == "third"
+    masters.transfer("third")
     assert masters.mounts() == {"/meanwhile"}
     # Its state is now on its own disk.
     third.kill()
@@ -181,8 +181,13 @@ def test_masters_are_removed_but_not_too_many(masters, tree):
     def remove(name):
         return masters.run("admin", "quorum", "remove", masters[name].address,
                            check=False)
-    acached.wait_for("one master is known to be away",
-                     lambda: masters.quorum()[dead].get("heard_ms", 0) > 2000)
+
+    def is_missed():
+        """Only the leader's view has "behind".  A leader that was elected since
+        the kill may never have heard from the dead master."""
+        state = masters.quorum()[dead]
+        return "behind" in state and state.get("heard_ms", math.inf) > 2000
+    acached.wait_for("one master is known to be away", is_missed)
     p = remove(alive)
     assert p.returncode == 1
     assert "2 masters that would remain, only 1 responds" in p.stderr

@@ -55,7 +55,7 @@ def test_operations_are_linearizable_under_network_faults(
         m.get("behind") == 0 and m.get("heard_ms", 1000) < 500
         for m in masters.quorum().values()), 30)
     for name in masters.nodes:  # and check that every master has all changes
-        masters.run("admin", "quorum", "transfer", masters[name].address)
+        masters.transfer(name)
         clients.history.read(lambda: masters.mounts())
     assert clients.history.faults() == []
 
