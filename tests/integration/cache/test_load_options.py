@@ -3,6 +3,7 @@ that is too small."""
 
 import os
 import re
+import signal
 import subprocess
 import time
 
@@ -61,13 +62,20 @@ def test_invalid_options_are_reported_and_no_job_starts(cluster, workdir):
 
 def test_files_that_do_not_fit_are_skipped(cluster, workdir):
     c = start(cluster, workdir, 12, 5 * MIB, capacity="40M")
-    p = c.fs("load", "/", check=False)
+    # The command warns only while the job runs, so the worker holds it up.
+    worker = c.child("worker")
+    os.kill(worker, signal.SIGSTOP)
+    p = subprocess.Popen([c.program, "fs", "load", "--state", c.state, "/"],
+                         env=c.env(), stdout=subprocess.PIPE,
+                         stderr=subprocess.PIPE, text=True)
+    assert ("warning: the files need 60.00MB, but the workers have space for "
+            "only 34.75MB") in p.stderr.readline()
+    os.kill(worker, signal.SIGCONT)
+    output, errors = p.communicate(timeout=60)
     assert p.returncode == 3
-    assert re.search("warning: the files need 60.00MB, but the workers have "
-                     "space for only 34.75MB", p.stderr)
-    left = int(re.search(r"(\d+) skipped: ", p.stderr).group(1))
-    assert left == 6, p.stderr
-    assert "%d of 12 files" % (12 - left) in p.stdout
+    left = int(re.search(r"(\d+) skipped: ", errors).group(1))
+    assert left == 6, errors
+    assert "%d of 12 files" % (12 - left) in output
     assert "(50%)" in c.fs("du", "/").stdout
     metrics = c.admin_json("metrics")
     assert sum(v for name, v in flat(metrics) if "evictions" in name) == 0

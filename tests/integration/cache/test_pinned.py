@@ -110,6 +110,8 @@ def test_a_later_pin_holds_and_a_never_cache_policy_is_obeyed(
         assert got["kept"] == 0 and got["not"] == 5, got
         assert "never cached, as" in why
 
+    # The gauge of a restarted worker is 0 until its first heartbeat.
+    acached.wait_for("the pins are counted", lambda: pinned_bytes(cluster))
     cluster.fs("unpin", "/s3/kept")
     acached.wait_for("the worker has heard of it",
                      lambda: pinned_bytes(cluster) == 0, 10)

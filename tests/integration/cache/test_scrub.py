@@ -92,7 +92,9 @@ def test_what_rots_while_stopped_is_not_served(cached):
     cached.start("--ufs", "file://" + cached.source, mountpoint=False)
     for name in SIZES:
         assert cat(cached, name) == original(cached, name)
-    assert cached.log_text().count('event="cached file is corrupt') == 4
+    # The scrubber may have dropped a file, and not have logged that yet.
+    acached.wait_for("each file is logged once", lambda: cached.log_text(
+        ).count('event="cached file is corrupt') == len(SIZES))
 
 
 @pytest.mark.parametrize("words", [

@@ -7,6 +7,7 @@ import re
 import signal
 import threading
 import time
+import urllib.parse
 
 import pytest
 
@@ -128,8 +129,9 @@ def test_workers_share_what_is_cached(several, bucket, workdir, workers,
     s.proxy.reset()
     acached.read_all(s.mounts[1].at("s3"), top)  # on another host
     assert s.proxy.gets() == 0
-    per = [w.metrics()["acached_cache_used_bytes"] for w in s.workers]
-    assert all(b >= len(names) * 100000 / workers / 3 for b in per), per
+    wait_for("each worker has cached its share", lambda: all(
+        w.metrics()["acached_cache_used_bytes"] >=
+        len(names) * 100000 / workers / 3 for w in s.workers))
     report = s.cluster.workers()
     assert len(report) == workers
     now_ms = time.time() * 1000
@@ -205,11 +207,22 @@ def test_a_third_worker_takes_its_share_from_its_peers(several, bucket,
     third = s.add_worker()
     s.cluster.wait_workers(3)
     assert s.cluster.report()["epoch"] > epoch
-    s.add_mount(host=2)
-    acached.read_all(s.mounts[1].at("s3"), top)
+    mounted = s.add_mount(host=2).at("s3")
+
+    def has_its_share():
+        """While the new worker is slow, hedged reads go past it."""
+        acached.read_all(mounted, top)
+        files = s.cluster.workers()[3]["numbers"]["files"]
+        if files >= len(names) / 6:
+            return files
+        acached.forget_pages(mounted, names)
+        return None
+
+    moved = wait_for("the third worker has its share", has_its_share)
     assert s.proxy.gets() == 0
-    moved = third.metrics()['acached_reads_total{source="peer"}']
-    assert len(names) / 6 <= moved <= len(names) / 2
+    assert moved <= len(names) / 2
+    assert 0 < third.metrics()['acached_reads_total{source="peer"}'] <= \
+        len(names) / 2
     # Nothing else moved, and the old mountpoint is told of the new set.
     assert total(s.workers[:2], 'acached_reads_total{source="peer"}') == before
     acached.read_all(s.mounts[0].at("s3"), top)
@@ -410,7 +423,10 @@ def check_it_is_back(s, top, names):
     for name in names:
         assert read_file(os.path.join(mounted, name)) == \
             read_file(os.path.join(top, name))
-    assert s.proxy.gets() == 0
+    # It may still be serving reads of other files that were sent to it before.
+    fetched = {urllib.parse.unquote(target).split("/", 2)[2]
+               for _, target, *_ in s.proxy.log("get")}
+    assert not fetched & set(names)
 
 
 def test_load_asks_the_home_of_each_block(several, bucket, workdir):

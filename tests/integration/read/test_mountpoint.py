@@ -16,7 +16,8 @@ import urllib.request
 import acached
 import data
 import pytest
-from fuse_counters import cost_of, glob_one, metrics, requests, settle
+from fuse_counters import (cost_of, glob_one, metrics, requests, settle,
+                           wait_sessions)
 from process import die_with_parent
 
 
@@ -51,6 +52,8 @@ def test_up_calls_a_file_costs(cluster, local):
     top, names = local("--set", "fuse.attr-ttl=60s")
     size = sum(os.path.getsize(os.path.join(top, n)) for n in names)
     filled = [n for n in names if os.path.getsize(os.path.join(top, n))]
+    cluster.fs("ls", "-R", "/")  # The first listing invalidates the root.
+    wait_sessions(cluster, 1)  # Without a lease, the kernel caches no names.
     subprocess.run(["ls", "-lR", cluster.mountpoint], check=True,
                    stdout=subprocess.DEVNULL)
 
@@ -76,6 +79,7 @@ def test_what_lies_side_by_side_is_asked_for_at_once(cluster, workdir):
                   "--set", "master.http=127.0.0.1:0")
     # Known to the master, but not to the mountpoint.
     assert cluster.fs("ls", "-R", "/").stdout.count("\n") > 600
+    wait_sessions(cluster, 1)
     random.Random(3).shuffle(names)
     before = metrics(cluster, "master")["acached_rpcs_total"]
     assert read_like_c(cluster.mountpoint, names) == 600000
@@ -92,6 +96,7 @@ def test_a_listing_costs_few_requests(cluster, workdir, tree):
             f.write("x")
     cluster.start("--ufs", "file://" + top, "--set", "fuse.http=127.0.0.1:0",
                   "--set", "fuse.attr-ttl=60s")
+    wait_sessions(cluster, 1)
 
     def ls():
         out = subprocess.run(["ls", "-l", cluster.mountpoint], check=True,
