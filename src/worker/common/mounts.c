@@ -265,7 +265,7 @@ static void mounts_ask(struct open_mounts *mounts)
 	if (mounts->asking)
 		return;
 	mounts->asking = true;
-	mounts->asked_ms = loop_now_ms(mounts->loop);
+	mounts->calls++;
 	mounts->changed = false;
 	cluster_send(mounts->cluster, &mounts->call,
 		     &(struct cluster_call_options){ 0 },
@@ -311,7 +311,7 @@ bool mount_refresh(struct open_mounts *mounts, struct mount_wait *wait,
 	const uint64_t now_ms = loop_now_ms(mounts->loop);
 	/* For this mount, and the answer is still to come. */
 	const bool asking =
-		mounts->asking && refused->checked_ms >= mounts->asked_ms;
+		mounts->asking && refused->checked_call == mounts->calls;
 
 	if (map_get(&mounts->by_id, refused->id) != refused) {
 		mount_get(mounts, wait, refused->id);
@@ -322,6 +322,7 @@ bool mount_refresh(struct open_mounts *mounts, struct mount_wait *wait,
 	refused->checked_ms = now_ms;
 	wait->id = refused->id;
 	mount_await(mounts, wait);
+	refused->checked_call = mounts->calls;
 	return true;
 }
 

@@ -14,7 +14,9 @@ struct open_mount {
 	struct ufs *ufs;
 	unsigned users;
 	uint64_t digest; /* of the URI and the options */
-	uint64_t checked_ms;
+	/* When the master was last asked for newer credentials, and the number
+	 * of that call. */
+	uint64_t checked_ms, checked_call;
 	bool writable; /* acached itself may move its files. */
 	bool gone;     /* replaced by a newer one with the same id */
 };
@@ -50,8 +52,8 @@ struct open_mounts {
 	struct map by_id;
 	struct list waiting;
 	bool asking;
-	uint64_t asked_ms;
-	bool changed; /* Mounts changed during the call: repeat it. */
+	uint64_t calls; /* to the master so far */
+	bool changed;   /* Mounts changed during the call: repeat it. */
 	struct cluster_call call;
 };
 

@@ -292,8 +292,8 @@ static void keys_that_are_refused_are_not_asked_for_ever(
 	assert_int_equal(f.mounts_asked, asked + 1);
 }
 
-/* The master is asked again meanwhile, for a reason that is not this mount's.
- */
+/* The master is asked again in the same millisecond, for a reason that is not
+ * this mount's. */
 static void keys_that_were_just_asked_for_are_not_awaited(
 	void **state ATTR_UNUSED)
 {
@@ -301,9 +301,10 @@ static void keys_that_were_just_asked_for_are_not_awaited(
 	unsigned reads;
 
 	read_slowly(&r);
+	sim_net_set(f.net, &(struct sim_net_faults){ 0 });
 	reads = slow.reads;
 	slow.req->done(slow.req, -EACCES);
-	run(100);
+	run(0);
 	assert_int_equal(slow.reads, reads + 1);
 	/* As if a heartbeat had reported a change to the mounts. */
 	open_mounts_note_changes(&f.nodes[0].worker->mounts,
