@@ -42,8 +42,10 @@
 /* The limit in place of READY_MS if master_expects_leader(). */
 #define CATCH_UP_MS 15000
 
-/* After SIGTERM, for a worker to say that it stops too. */
-#define LINGER_MS 300
+/* After SIGTERM: the time for a worker to say that it stops too, if there are
+ * changes to persist. */
+#define LINGER_MS      3000
+#define LINGER_POLL_MS 300
 
 /* For a restart: the time to transfer leadership and answer the calls in
  * flight.  Clients retry the rest, and the journal is durable at any time. */
@@ -83,6 +85,7 @@ struct process {
 	bool said_ready, stopping;
 	struct timer
 		linger; /* from SIGTERM to the stop, for stopping workers */
+	unsigned lingered_ms; /* of that time, while no worker was stopping */
 	struct timer
 		restart; /* delays and then limits the stop for a restart */
 	uint64_t finish_until_ms;
@@ -127,13 +130,17 @@ static void stop(struct process *p, int status)
 static void on_linger(struct timer *t)
 {
 	struct process *p = container_of(t, struct process, linger);
+	const enum master_need need = master_need(p->master);
 
-	if (master_need(p->master) != MASTER_NEEDED) {
+	if (need == MASTER_MAY_BE_NEEDED)
+		p->lingered_ms += LINGER_POLL_MS;
+	if (need == MASTER_UNNEEDED ||
+	    (need == MASTER_MAY_BE_NEEDED && p->lingered_ms >= LINGER_MS)) {
 		stop(p, EXIT_SUCCESS);
 		return;
 	}
 	role_delay_stop(p->env);
-	loop_timer_start(p->loop, &p->linger, LINGER_MS, on_linger);
+	loop_timer_start(p->loop, &p->linger, LINGER_POLL_MS, on_linger);
 }
 
 static void on_restart_timeout(struct timer *t)
@@ -188,7 +195,8 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 		return;
 	if (!p->stopping && list_empty(&p->linger.link) &&
 	    master_need(p->master) != MASTER_UNNEEDED)
-		loop_timer_start(p->loop, &p->linger, LINGER_MS, on_linger);
+		loop_timer_start(p->loop, &p->linger, LINGER_POLL_MS,
+				 on_linger);
 	else
 		stop(p, EXIT_SUCCESS);
 }

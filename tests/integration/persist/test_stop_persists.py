@@ -8,6 +8,7 @@ import os
 import random
 import re
 import signal
+import subprocess
 
 import pytest
 
@@ -83,6 +84,22 @@ def test_a_signal_to_all_processes_at_once_persists(cluster, separate):
         # Its supervisor may have stopped it already.
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
+    assert not any(s.process.wait(60) for s in cluster.started)
+    assert stored(cluster, "f") == DATA
+
+
+def test_a_master_waits_for_a_worker_that_is_slow_to_stop(cluster):
+    os.mkdir(cluster.storage)
+    master = cluster.master_node()
+    worker = cluster.worker_node("w")
+    cluster.fs("mount", "--writable", "/m", "file://" + cluster.storage)
+    copy_in(cluster, "/m/f")
+    worker.signal(signal.SIGSTOP)
+    for node in worker, master:
+        node.signal(signal.SIGTERM)
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        master.started.process.wait(0.7)
+    worker.signal(signal.SIGCONT)
     assert not any(s.process.wait(60) for s in cluster.started)
     assert stored(cluster, "f") == DATA
 
