@@ -221,6 +221,17 @@ static int check_persisted(struct cli *cli, const char *dir)
 		       st.why[0] ? ": " : "", st.why);
 }
 
+/* Like query_unpersisted(), for totals that decide the exit status.  Uses the
+ * connection of persist_cluster(). */
+static int require_unpersisted(struct cli *cli, struct unpersisted *u)
+{
+	const int rv = cli_call_within(cli, STALL_MS, client_stat("/", false),
+				       on_root, u);
+	const struct err cause = cli->err;
+
+	return rv ? err_set(&cli->err, rv, "not stopped: %s", cause.msg) : 0;
+}
+
 /* Writers on other nodes may have committed since the cluster was persisted. */
 static int check_cluster_persisted(struct cli *cli, struct unpersisted u)
 {
@@ -243,10 +254,14 @@ static int stop_node(struct cli *cli, const struct local_node *n,
 {
 	const bool servers = ends_servers(n, point);
 	struct stop_status st;
-	int rv;
+	int rv = 0;
 
-	if (servers)
+	if (cli_flag(cli, 'p') && runs(n, "master"))
+		rv = require_unpersisted(cli, u);
+	else if (servers)
 		*u = query_unpersisted(cli, n);
+	if (rv)
+		return rv;
 	rv = point ? stop_mountpoint(cli, n, point)
 		   : node_end(n->dir, NODE_MASTER, &cli->err);
 	if (servers && runs(n, "worker") && !stop_status_read(n->dir, &st) &&

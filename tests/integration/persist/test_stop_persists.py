@@ -3,8 +3,10 @@ remains unpersisted."""
 
 import concurrent.futures
 import contextlib
+import fcntl
 import json
 import os
+import pathlib
 import random
 import re
 import signal
@@ -231,8 +233,9 @@ def test_stop_persist_refuses_to_leave_a_file_in_no_mount(cluster):
     assert cluster.fs("cat", "/nowhere", text=False).stdout == DATA
 
 
-def test_stop_persist_of_a_master_fails_after_a_late_commit(cluster, bucket):
-    cluster.master_node()
+def stall_the_first_upload(cluster, bucket):
+    """Leaves the must_cache file /m/early to persist.  Returns the master."""
+    master = cluster.master_node()
     cluster.worker_node("w")
     cluster.wait_workers(1)
     cluster.fs("mount", "--writable", "/m", bucket.uri,
@@ -240,6 +243,11 @@ def test_stop_persist_of_a_master_fails_after_a_late_commit(cluster, bucket):
     cluster.fs("setWriteType", "/m", "must_cache")
     copy_in(cluster, "/m/early")
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
+    return master
+
+
+def test_stop_persist_of_a_master_fails_after_a_late_commit(cluster, bucket):
+    stall_the_first_upload(cluster, bucket)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         stopped = pool.submit(cluster.run, "stop", "--persist", cluster.state,
                               check=False)
@@ -251,6 +259,32 @@ def test_stop_persist_of_a_master_fails_after_a_late_commit(cluster, bucket):
     assert "the master has stopped before 1 file" in p.stderr
     listed = bucket.s3.list_objects_v2(Bucket=bucket.name)["Contents"]
     assert [o["Key"] for o in listed] == ["early"]
+
+
+def test_stop_persist_waits_for_a_slow_master_to_report_a_late_commit(
+        cluster, bucket):
+    master = stall_the_first_upload(cluster, bucket)
+    # A full pipe holds the command at its warning about the late file, which
+    # is just before its last request.
+    reading, writing = os.pipe()
+    os.write(writing, b"\n" * fcntl.fcntl(writing, fcntl.F_GETPIPE_SZ))
+    stop = subprocess.Popen(
+        [cluster.program, "stop", "--persist", cluster.state],
+        env=cluster.env(), stderr=writing)
+    os.close(writing)
+    with open(reading, "rb", buffering=0) as errors:
+        wait_for("the command persists the first file", bucket.proxy.held, 60)
+        copy_in(cluster, "/m/late")
+        bucket.proxy.release()
+        wchan = pathlib.Path("/proc/%d/wchan" % stop.pid)
+        wait_for("the command warns", lambda: "pipe_w" in wchan.read_text())
+        master.signal(signal.SIGSTOP)
+        errors.read(1 << 20)
+        with pytest.raises(subprocess.TimeoutExpired):
+            stop.wait(1.3)
+        master.signal(signal.SIGCONT)
+        assert stop.wait(60) == 1
+        assert b"the master has stopped before 1 file" in errors.readall()
 
 
 def test_a_timeout_of_zero_stops_at_once(cluster):
