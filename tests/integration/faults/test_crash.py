@@ -135,7 +135,9 @@ def test_children_end_with_their_supervisor(served):
     supervisor = c.started[0].pid
     assert len(pids) == 4 and supervisor in pids
     os.kill(supervisor, signal.SIGKILL)
-    acached.wait_for("the children are gone", lambda: not c.pids())
+    # An exiting process leaves c.pids() before it releases its lock file.
+    acached.wait_for("the children are gone",
+                     lambda: not any(map(acached.alive, pids)) and not c.pids())
     c.started[0].process.wait()
     c.started = []
     # the mountpoint it left is dead, and the next start clears it

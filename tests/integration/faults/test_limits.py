@@ -102,9 +102,10 @@ def test_a_full_disk_is_put_out_of_service(cluster, bucket, workdir):
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
     acached.read_all(cluster.at("s3"), top)
     acached.read_all(cluster.at("s3"), top, "--shuffle", 1)
-    said = [line for line in cluster.log_text().splitlines()
-            if disk in line and re.search(r"level=(warn|error)", line)]
-    assert said, "nothing was logged about %s" % disk
+    # Readers have their bytes before the disk refuses them.
+    said = acached.wait_for("a warning about " + disk, lambda: [
+        line for line in cluster.log_text().splitlines()
+        if disk in line and re.search(r"level=(warn|error)", line)])
     assert len(said) < 10, "%d lines about one disk" % len(said)
     cluster.stop()
 

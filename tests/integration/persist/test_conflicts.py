@@ -37,6 +37,9 @@ def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
     for name in ("appended", "edited", "overwritten"):
         put(m.at(name), b"first ")
     m.cluster.fs("persist", "/m")
+    # Otherwise an upload could follow the fsync before the other writer does.
+    for name in ("appended", "edited"):
+        m.cluster.fs("setWriteType", "/m/" + name, "must_cache")
     write_around_theirs(m, "appended", os.O_APPEND, sync=True)
     write_around_theirs(m, "edited", 0, sync=True)
     write_around_theirs(m, "overwritten", os.O_TRUNC)
@@ -92,11 +95,14 @@ def test_a_conflict_below_a_renamed_directory(clusters, bucket):
     os.mkdir(m.at("d"))
     put(m.at("d", "log"), b"first ")
     m.cluster.fs("persist", "/m")
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
     fd = os.open(m.at("d", "log"), os.O_WRONLY | os.O_APPEND)
     os.write(fd, b"ours")
+    os.fsync(fd)  # The worker has read the old bytes.
     bucket.put("d/log", b"theirs")
     os.close(fd)
     os.rename(m.at("d"), m.at("e"))
+    bucket.proxy.clear()
     m.cluster.fs("persist", "/m")
     assert m.stored() == {"e/log": b"theirs",
                           "e/log.conflict-ID": b"first ours"}

@@ -196,7 +196,9 @@ def test_a_stop_ends_at_its_time_limit(cluster, bucket):
     bucket.proxy.inject({"fault": "stall", "kind": "put"})
     copy_in(cluster, "/m/f")
     cluster.stop(40)
-    assert re.search(r"stopping with unpersisted data.* files=1 ",
+    # With this limit, the master has only 0.6 s to spare for its reply.
+    assert re.search(r"stopping with unpersisted data.* files=1 |"
+                     r"stopping and may have unpersisted data.* drafts=1 ",
                      cluster.log_text())
 
 
