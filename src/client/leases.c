@@ -178,6 +178,14 @@ bool leases_ttl_is_running(const struct leases *l, uint64_t key)
 	       now_ms(l) < l->keys[lease_slot(key)].ttl_until_ms;
 }
 
+bool leases_ttl_may_linger(const struct leases *l, uint64_t key)
+{
+	const uint64_t until_ms = l->keys[lease_slot(key)].ttl_until_ms;
+
+	return leases_ttl_is_running(l, key) ||
+	       (until_ms && now_ms(l) < until_ms + LEASE_MS);
+}
+
 void leases_transfer_ttl(struct leases *l, uint64_t from, uint64_t to)
 {
 	raise_to(&l->keys[lease_slot(to)].ttl_until_ms,

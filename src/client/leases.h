@@ -82,6 +82,10 @@ uint64_t leases_issue_attr_ttl(struct leases *l, uint64_t key,
 			       struct lease_stamp stamp);
 /* Whether a TTL from leases_issue_ttl() may still be running. */
 bool leases_ttl_is_running(const struct leases *l, uint64_t key);
+/* Whether such a TTL expired less than LEASE_MS ago, or is running.  The kernel
+ * starts a TTL only when the calling program gets the CPU, so on a busy machine
+ * it may still use the entry. */
+bool leases_ttl_may_linger(const struct leases *l, uint64_t key);
 /* Whether other clients have recently removed entries or replaced versions in
  * the directory.  Their next change would have to wait for any TTL that is
  * issued there. */

@@ -1,6 +1,7 @@
 /*
  * Deliberate bugs that tests/integration/write/test_contract.py must detect, to
- * prove that its model checks what it claims to check.
+ * prove that its model checks what it claims to check.  "names-expire-late"
+ * instead imitates a busy machine.
  *
  * acached_planted is acached linked with these replacements (--wrap).  The
  * environment variable PLANTED_BUG names the one that is active.
@@ -18,6 +19,7 @@
 	__typeof__(function) __real_##function, __wrap_##function
 
 WRAPS(fuse_reply_attr);
+WRAPS(fuse_reply_entry);
 WRAPS(leases_is_valid);
 WRAPS(locks_run);
 WRAPS(writer_new);
@@ -38,6 +40,16 @@ int __wrap_fuse_reply_attr(fuse_req_t req, const struct stat *attr,
 	if (is_planted("removed-file-keeps-its-link") && !st.st_nlink)
 		st.st_nlink = 1;
 	return __real_fuse_reply_attr(req, &st, timeout);
+}
+
+/* The kernel starts a TTL only when the calling program gets the CPU again. */
+int __wrap_fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
+{
+	struct fuse_entry_param late = *e;
+
+	if (is_planted("names-expire-late") && late.entry_timeout > 0)
+		late.entry_timeout += 4;
+	return __real_fuse_reply_entry(req, &late);
 }
 
 bool __wrap_leases_is_valid(const struct leases *l, uint64_t key,

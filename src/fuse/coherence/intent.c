@@ -62,6 +62,25 @@ static enum intent intent_of_open(unsigned long long flags)
 	return flags & O_CREAT ? INTENT_OTHER : INTENT_READING;
 }
 
+static enum intent intent_of_call(const struct syscall_info *call)
+{
+	switch (call->number) {
+#ifdef SYS_open
+	case SYS_open:
+		return intent_of_open(call->args[1]);
+	case SYS_creat:
+#endif
+	case SYS_truncate:
+		return INTENT_WRITING;
+	case SYS_openat:
+		return intent_of_open(call->args[2]);
+	case SYS_execve:
+		return INTENT_READING;
+	default:
+		return INTENT_OTHER;
+	}
+}
+
 enum intent intent_of(pid_t thread)
 {
 	enum intent instead;
@@ -69,21 +88,7 @@ enum intent intent_of(pid_t thread)
 
 	if (!read_call(thread, &call, &instead))
 		return instead;
-	switch (call.number) {
-#ifdef SYS_open
-	case SYS_open:
-		return intent_of_open(call.args[1]);
-	case SYS_creat:
-#endif
-	case SYS_truncate:
-		return INTENT_WRITING;
-	case SYS_openat:
-		return intent_of_open(call.args[2]);
-	case SYS_execve:
-		return INTENT_READING;
-	default:
-		return INTENT_OTHER;
-	}
+	return intent_of_call(&call);
 }
 
 /* Linux shows the inode number since 5.14. */
@@ -105,24 +110,38 @@ static bool is_descriptor_of(pid_t thread, int fd, uint64_t ino)
 }
 
 /* AT_EMPTY_PATH also allows a path, which would lead to another inode. */
+static enum intent intent_of_stat_at(pid_t thread, int fd,
+				     unsigned long long flags, uint64_t ino)
+{
+	if (!(flags & AT_EMPTY_PATH))
+		return INTENT_STAT;
+	return is_descriptor_of(thread, fd, ino) ? INTENT_FSTAT : INTENT_OTHER;
+}
+
 enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 {
-	unsigned long long flags = 0;
 	enum intent instead;
 	struct syscall_info call;
 
 	if (!read_call(thread, &call, &instead))
 		return instead;
-	if (call.number == SYS_fstat)
+	switch (call.number) {
+	case SYS_fstat:
 		return INTENT_FSTAT;
-	if (call.number == SYS_statx)
-		flags = call.args[2];
-#ifdef SYS_newfstatat
-	if (call.number == SYS_newfstatat)
-		flags = call.args[3];
+#ifdef SYS_stat
+	case SYS_stat:
+	case SYS_lstat:
+		return INTENT_STAT;
 #endif
-	if ((flags & AT_EMPTY_PATH) &&
-	    is_descriptor_of(thread, (int)call.args[0], ino))
-		return INTENT_FSTAT;
-	return INTENT_OTHER;
+#ifdef SYS_newfstatat
+	case SYS_newfstatat:
+		return intent_of_stat_at(thread, (int)call.args[0],
+					 call.args[3], ino);
+#endif
+	case SYS_statx:
+		return intent_of_stat_at(thread, (int)call.args[0],
+					 call.args[2], ino);
+	default:
+		return intent_of_call(&call);
+	}
 }

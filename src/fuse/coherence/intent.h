@@ -27,6 +27,8 @@ enum intent {
 	INTENT_WRITING,
 	/* Only from intent_of_getattr(): fstat on a descriptor of the file. */
 	INTENT_FSTAT,
+	/* Only from intent_of_getattr(): stat or lstat of a path. */
+	INTENT_STAT,
 };
 
 enum intent intent_of(pid_t thread);

@@ -120,6 +120,18 @@ static void stale_probe_fail(struct request *r, int code)
 	stale_reply_attr(r, NULL, removed || code == ERR_CHANGED);
 }
 
+/* A stat or a read-only open is refused even if the TTL should have expired,
+ * because the kernel may have started it late, and it retries these calls. */
+static bool stale_refuses_getattr(struct request *r, enum intent intent)
+{
+	if (intent == INTENT_FSTAT)
+		return false;
+	if (intent != INTENT_STAT && intent != INTENT_READING)
+		return !stale_must_serve(r->req, r->node);
+	leases_invalidate(r->fs->leases, request_id(r));
+	return stale_refuse(r->req, r->node);
+}
+
 /* A commit also makes a version id stale, so ask for the file by its ino. */
 bool stale_getattr(struct request *r)
 {
@@ -132,13 +144,12 @@ bool stale_getattr(struct request *r)
 	if (!stale_is_handled(r->fs, r->node, &last))
 		return false;
 	if (!stale_is_open(r->fs, r->node) &&
-	    leases_ttl_is_running(r->fs->leases, request_id(r)))
+	    leases_ttl_may_linger(r->fs->leases, request_id(r)))
 		intent = intent_of_getattr(fuse_req_ctx(r->req)->pid,
 					   attr_ino(&last));
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
 		r->ops->ask(r);
-	} else if (intent != INTENT_FSTAT &&
-		   !stale_must_serve(r->req, r->node)) {
+	} else if (stale_refuses_getattr(r, intent)) {
 		fuse_reply_err(r->req, ESTALE);
 	} else if (!S_ISREG(last.mode)) {
 		stale_reply_attr(r, NULL, true);

@@ -9,6 +9,8 @@ import signal
 
 import contract
 import pytest
+from fileio import get, put
+from fuse_counters import wait_sessions
 
 STEPS = 250
 WRITE_TYPES = ["async_through", "cache_through", "through"]
@@ -71,20 +73,46 @@ def test_the_contract_holds_for_many_seeds(cluster, disturbed, seeds):
                 range(int(first), int(last) + 1), disturbed)
 
 
-@pytest.mark.parametrize("bug", [
-    "removed-file-keeps-its-link", "leases-never-end",
-    "exclusive-lock-is-shared", "o-trunc-keeps-old-bytes",
-    "append-overwrites-other-hosts"])
-def test_the_model_finds_a_planted_bug(cluster, monkeypatch, bug):
-    """The mountpoints run tests/lib/planted_bugs.c."""
+def plant(cluster, monkeypatch, bug):
+    """Makes the cluster run tests/lib/planted_bugs.c."""
     cluster.program = os.path.join(os.path.dirname(cluster.program), "tests",
                                    "lib", "acached_planted")
     assert os.path.exists(cluster.program), "make tests/lib/acached_planted"
     env = cluster.env
     monkeypatch.setattr(cluster, "env",
                         lambda **more: env(PLANTED_BUG=bug, **more))
+
+
+@pytest.mark.parametrize("bug", [
+    "removed-file-keeps-its-link", "leases-never-end",
+    "exclusive-lock-is-shared", "o-trunc-keeps-old-bytes",
+    "append-overwrites-other-hosts"])
+def test_the_model_finds_a_planted_bug(cluster, monkeypatch, bug):
+    plant(cluster, monkeypatch, bug)
     nodes = start_nodes(cluster)
     with pytest.raises(contract.Violation) as violation:
         for seed in range(1, 40):
             run_seed(nodes, seed)
     print(str(violation.value).splitlines()[0])
+
+
+def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(
+        cluster, monkeypatch):
+    """Each file has its own directory, because the kernel gets no TTL in one
+    that another host has just changed."""
+    plant(cluster, monkeypatch, "names-expire-late")
+    a, b, _ = start_nodes(cluster)
+    wait_sessions(cluster, 3)
+
+    def looked_up(directory):
+        os.mkdir(a.at(directory))
+        put(a.at(directory, "f"), b"old")
+        assert os.stat(b.at(directory, "f")).st_size == 3
+        return a.at(directory, "f"), b.at(directory, "f")
+
+    here, there = looked_up("overwritten")
+    put(here, b"newer")
+    assert os.stat(there).st_size == 5 and get(there) == b"newer"
+    here, there = looked_up("removed")
+    os.unlink(here)
+    assert not os.path.exists(there)
