@@ -27,9 +27,11 @@
 #define POLL_TIMEOUT_MS 1000
 #define READ_MS         1000 /* polling interval for an open version */
 #define UNKNOWN_MS      30000 /* a silent worker may have a reader for this long */
-#define INVALIDATION_WAIT_MS \
-	500         /* longest delay of a poll by a silent mountpoint */
-#define LOADS_MAX 3 /* attempts per version */
+#define LOADS_MAX       3     /* attempts per version */
+
+/* The longest delay of a poll by a silent mountpoint.  The rest of
+ * REPLACED_HURRIED_MS is left for the load. */
+#define INVALIDATION_WAIT_MS 1500
 
 /* A version up to this size is loaded if it may be open.  A larger one is
  * loaded only if a client has reported it open after it was replaced. */

@@ -6,6 +6,8 @@
 #include <errno.h>
 
 #include "master/retention/replaced.h"
+#include "master/state/state.h"
+#include "master/state/term.h"
 
 #define SIZE    (5 * MIB) /* three blocks */
 #define NAME_MS 3000      /* as CLIENT_IN_USE_MS */
@@ -107,6 +109,33 @@ static void an_open_file_is_loaded_before_an_overwrite(void **state ATTR_UNUSED)
 	persist(w.path);
 	assert_true(bucket_has("a", &w));
 	keep_open(&old, 60000);
+	assert_readable(&old);
+}
+
+static bool not_received(void *owner ATTR_UNUSED, uint64_t position ATTR_UNUSED)
+{
+	return false;
+}
+
+/* Only the invalidation makes a mountpoint report a file that it has just
+ * opened for writing. */
+static void a_mountpoint_that_stalls_for_a_second_keeps_its_version(
+	void **state ATTR_UNUSED)
+{
+	struct invalidation_progress *progress =
+		&f.master.master->term->retention.replaced.invalidations;
+	const struct invalidation_progress real = *progress;
+	const struct written old = put_object("a", SIZE);
+	const struct release_request req = { .in_use = { &old.id, 1 } };
+	struct written w;
+
+	progress->has_received = not_received;
+	w = write_file(old.path, MIB, ON(1), WRITE_CACHE_THROUGH);
+	run(1000);
+	ask(1, RPC_WORKER_METHOD(release), &req, NULL, 0);
+	*progress = real;
+	persist(w.path);
+	assert_true(bucket_has("a", &w));
 	assert_readable(&old);
 }
 
@@ -253,6 +282,7 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(an_earlier_version_in_a_draft_is_readable),
 	  TEST_WITH(an_open_file_is_loaded_before_its_removal),
 	  TEST_WITH(an_open_file_is_loaded_before_an_overwrite),
+	  TEST_WITH(a_mountpoint_that_stalls_for_a_second_keeps_its_version),
 	  TEST_WITH(an_open_file_is_loaded_before_a_rename_over_it),
 	  TEST_WITH(an_open_file_is_loaded_before_a_directory_move),
 	  TEST_WITH(a_closed_file_is_not_loaded),
