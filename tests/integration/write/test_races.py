@@ -159,10 +159,11 @@ def test_a_file_has_no_links_once_another_host_has_removed_it(dirs, flags):
         put(os.path.join(a, name), b"old")
     fds = {name: os.open(os.path.join(b, name), flags)
            for name in os.listdir(b)}
-    os.unlink(a + "/removed")
     put(a + "/new", b"new")
     os.rename(a + "/new", a + "/renamed over")
     put(a + "/written", b"new")
+    # Last, because O_PATH does not keep its bytes for more than a few seconds.
+    os.unlink(a + "/removed")
     assert {name: os.fstat(fd).st_nlink for name, fd in fds.items()} == \
         {"removed": 0, "renamed over": 0, "written": 1}
     again = "/proc/self/fd/%d" % fds["removed"]

@@ -274,9 +274,9 @@ def test_an_append_with_o_sync_is_read_after_that_of_another_host(two):
 APPENDER = """
 import os, random, sys, time
 fd = os.open(sys.argv[1], os.O_RDWR | os.O_APPEND | os.O_SYNC)
-end = time.monotonic() + 4
-while time.monotonic() < end:
-    os.write(fd, b"x" * random.choice((64, 64, 1024, 6400)))
+end, written = time.monotonic() + 4, 0
+while time.monotonic() < end or written < 20000:
+    written += os.write(fd, b"x" * random.choice((64, 64, 1024, 6400)))
 """
 
 
