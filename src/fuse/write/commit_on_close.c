@@ -5,9 +5,12 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "fuse/write/write_handle.h"
@@ -16,6 +19,8 @@ enum {
 	SHELL_FDS = 10,
 	/* /proc blocks for a process in execve(2) until its close returns. */
 	SCAN_TIMEOUT_MS = 500,
+	/* A scan that only lacks CPU time gets this many more timeouts. */
+	SCAN_EXTENSIONS = 5,
 };
 
 /* A scan of a process's descriptors, which runs on a thread pool. */
@@ -26,6 +31,8 @@ struct fd_scan {
 	pid_t pid;
 	fs_done_fn done; /* NULL: the scan timed out, and the close continued */
 	void *arg;
+	_Atomic pid_t thread; /* that runs the scan, or 0 */
+	unsigned extensions;
 	struct task task;
 	struct timer timeout;
 };
@@ -80,12 +87,13 @@ static bool identify(const char *path, struct statx *out)
  * in /proc shows. */
 static ssize_t scan_on_pool(struct task *t)
 {
-	const struct fd_scan *l = container_of(t, struct fd_scan, task);
+	struct fd_scan *l = container_of(t, struct fd_scan, task);
 	struct statx ours, its;
 	struct stat link;
 	char path[48];
 	int fd;
 
+	atomic_store(&l->thread, gettid());
 	if (!identify(l->fs->o.mountpoint, &ours))
 		return false;
 	for (fd = 0; fd < SHELL_FDS; fd++) {
@@ -99,10 +107,36 @@ static ssize_t scan_on_pool(struct task *t)
 	return false;
 }
 
+/* Whether the scan's thread waits for a lock in the kernel, or its state is
+ * unknown. */
+static bool scan_is_blocked(struct fd_scan *l)
+{
+	const pid_t thread = atomic_load(&l->thread);
+	const char *name_end = NULL;
+	char path[48], line[64];
+	FILE *f;
+
+	if (!thread)
+		return false;
+	snprintf(path, sizeof(path), "/proc/self/task/%d/stat", thread);
+	f = fopen(path, "re");
+	if (!f)
+		return true;
+	if (fgets(line, sizeof(line), f))
+		name_end = strrchr(line, ')');
+	fclose(f);
+	return !name_end || strncmp(name_end, ") D", 3) == 0;
+}
+
 static void on_scan_timeout(struct timer *t)
 {
 	struct fd_scan *l = container_of(t, struct fd_scan, timeout);
 
+	if (l->extensions++ < SCAN_EXTENSIONS && !scan_is_blocked(l)) {
+		loop_timer_start(l->fs->loop, t, SCAN_TIMEOUT_MS,
+				 on_scan_timeout);
+		return;
+	}
 	fs_commit(l->fs, l->node, l->done, l->arg);
 	l->done = NULL;
 }
