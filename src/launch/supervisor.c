@@ -584,6 +584,15 @@ static void kill_due(struct supervisor *s)
 	}
 }
 
+/* Whether the child starts at its `start_ms`.  That time may have come since
+ * start_due() looked at the clock. */
+static bool start_is_scheduled(struct supervisor *s, const struct child *c,
+			       uint64_t now)
+{
+	return c->state == CHILD_WAITING && !s->stopping &&
+	       (c->start_ms > now || may_start(s, c));
+}
+
 /* Until the next start or kill. */
 static int timeout(struct supervisor *s)
 {
@@ -595,7 +604,7 @@ static int timeout(struct supervisor *s)
 		at = until;
 		if (c->pid > 0 && c->kill_ms)
 			at = c->kill_ms;
-		else if (c->state == CHILD_WAITING && c->start_ms > now)
+		else if (start_is_scheduled(s, c, now))
 			at = c->start_ms;
 		if (c->state == CHILD_STARTING && !c->slow &&
 		    slow_at(s, c) < at)

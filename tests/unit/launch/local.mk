@@ -14,6 +14,7 @@ check_PROGRAMS += %D%/test_spawn
 %C%_test_spawn_LDADD = libtest.a $(LAUNCH_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_supervisor
 %C%_test_supervisor_LDADD = libtest.a $(LAUNCH_LIBS) $(CMOCKA_LIBS)
+%C%_test_supervisor_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_gettime,--wrap=poll
 EXTRA_%C%_test_supervisor_DEPENDENCIES = %D%/supervised$(EXEEXT)
 EXTRA_PROGRAMS += %D%/supervised
 %C%_supervised_LDADD = $(LAUNCH_LIBS)

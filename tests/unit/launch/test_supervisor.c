@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +30,38 @@ static struct fixture {
 	unsigned endings;
 	bool over;
 	bool leave_running; /* do not end it when it is ready */
+
+	/* If not 0, the clock is simulated, and each reading takes so long. */
+	unsigned step_ms;
+	uint64_t clock_ms;
 } f;
+
+int __real_clock_gettime(clockid_t clock, struct timespec *t);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t);
+int __real_poll(struct pollfd *fds, nfds_t n, int ms);
+int __wrap_poll(struct pollfd *fds, nfds_t n, int ms);
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
+{
+	if (!f.step_ms)
+		return __real_clock_gettime(clock, t);
+	f.clock_ms += f.step_ms;
+	t->tv_sec = (time_t)(f.clock_ms / 1000);
+	t->tv_nsec = (long)(f.clock_ms % 1000) * 1000000;
+	return 0;
+}
+
+/* On the simulated clock, the pause before a restart takes no real time. */
+int __wrap_poll(struct pollfd *fds, nfds_t n, int ms)
+{
+	if (!f.step_ms)
+		return __real_poll(fds, n, ms);
+	assert_in_range(ms, 0, 60000); /* A start or a deadline is pending. */
+	if (ms > 1000)
+		return __real_poll(fds, n, ms);
+	f.clock_ms += (unsigned)ms;
+	return __real_poll(fds, n, 0);
+}
 
 static void on_ready(void *owner ATTR_UNUSED, const char *addresses)
 {
@@ -188,6 +220,17 @@ static void it_gives_up_in_the_end(void **state ATTR_UNUSED)
 	assert_string_equal(f.err.msg, "a was killed by signal 6");
 }
 
+/* Some of the step sizes end a pause between the supervisor's decision not to
+ * start the child yet and its calculation of how long to wait. */
+static void a_restart_is_not_missed_if_time_passes(void **state ATTR_UNUSED)
+{
+	add("a", "crash-always");
+	for (f.step_ms = 40; f.step_ms < 80; f.step_ms += 8) {
+		assert_int_equal(supervisor_run(&f.o, &f.err), -ECHILD);
+		assert_string_equal(f.err.msg, "a was killed by signal 6");
+	}
+}
+
 static void one_that_never_is_ready_is_given_up(void **state ATTR_UNUSED)
 {
 	struct supervised *hangs = add("a", "hang");
@@ -271,6 +314,7 @@ TEST_MAIN(TEST_WITH(the_last_started_is_ended_first),
 	  TEST_WITH(a_first_start_that_fails_says_why),
 	  TEST_WITH(a_program_that_is_not_there_says_so),
 	  TEST_WITH(it_gives_up_in_the_end),
+	  TEST_WITH(a_restart_is_not_missed_if_time_passes),
 	  TEST_WITH(one_that_never_is_ready_is_given_up),
 	  TEST_WITH(a_command_runs_once_after_its_role),
 	  TEST_WITH(a_role_waits_for_another),
