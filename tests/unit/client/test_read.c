@@ -52,19 +52,24 @@ static void start_read(uint64_t id, uint64_t offset, size_t len)
 	assert_int_equal(f.done, 0);
 }
 
-/* Reads, and looks at every byte. */
-static void read_and_compare(uint64_t id, uint64_t offset, size_t len,
-			     size_t want)
+/* Checks that the read has ended, and compares every byte. */
+static void compare_read(uint64_t offset, size_t want)
 {
 	size_t i;
 
-	start_read(id, offset, len);
-	fake_run(&f.fake, 2000);
 	assert_int_equal(f.done, 1);
 	assert_int_equal(f.n, want);
 	assert_memory_equal(f.buf, f.fake.content + offset, want);
 	for (i = want; i < sizeof(f.buf); i++)
 		assert_int_equal(f.buf[i], 0xee);
+}
+
+static void read_and_compare(uint64_t id, uint64_t offset, size_t len,
+			     size_t want)
+{
+	start_read(id, offset, len);
+	fake_run(&f.fake, 2000);
+	compare_read(offset, want);
 }
 
 static void on_open(struct client_open *open, int code)
@@ -405,8 +410,13 @@ static void a_cut_in_mid_read_is_repaired(void **state ATTR_UNUSED)
 	int i;
 
 	sim_net_set(f.fake.net, &faults);
-	for (i = 0; i < 100; i++)
-		read_and_compare(5, (uint64_t)i * 300, 5000, 5000);
+	for (i = 0; i < 100; i++) {
+		start_read(5, (uint64_t)i * 300, 5000);
+		/* The backoff grows with each cut in a row. */
+		for (int s = 0; s < 30 && !f.done; s += 2)
+			fake_run(&f.fake, 2000);
+		compare_read((uint64_t)i * 300, 5000);
+	}
 	assert_true(fake_reads(&f.fake) > 100 * 2);
 }
 
