@@ -43,9 +43,10 @@ bool raw_matches_pattern(uint64_t at, const char *data, size_t len)
 	return true;
 }
 
+/* The socket has no timeout: a call with one fails with EINTR after the thread
+ * was stopped.  The tests have their own watchdog. */
 static int dial(void)
 {
-	const struct timeval timeout = { .tv_sec = 60 };
 	struct sockaddr_in sa = { .sin_family = AF_INET };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
@@ -53,8 +54,6 @@ static int dial(void)
 	sa.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
 	if (fd < 0 || connect(fd, (struct sockaddr *)&sa, sizeof(sa)))
 		abort();
-	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
-	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
 	return fd;
 }
 

@@ -47,7 +47,7 @@ static struct fixture {
 	void (*client)(void);
 	struct task client_done;
 	bool client_runs;
-	struct timer watchdog, stop;
+	struct timer watchdog, stop, tick;
 	int stop_at; /* exchanges that are live */
 
 	int live, over, complete;
@@ -308,6 +308,19 @@ static int descriptors(void)
 	return n;
 }
 
+static void on_tick(struct timer *t ATTR_UNUSED)
+{
+	loop_uv_stop(f.loop);
+}
+
+/* loop_uv_run_once() would wait for an event even after it has run a timer. */
+static void run_briefly(void)
+{
+	loop_timer_start(f.loop, &f.tick, 1, on_tick);
+	loop_uv_run(f.loop);
+	loop_timer_stop(&f.tick);
+}
+
 /* Runs until the client has finished and all its connections are closed. */
 static void run(void (*client)(void))
 {
@@ -324,7 +337,7 @@ static void run(void (*client)(void))
 	loop_timer_stop(&f.watchdog);
 	loop_timer_start(f.loop, &f.watchdog, 10000, on_watchdog);
 	while (f.live || descriptors() > before)
-		loop_uv_run_once(f.loop);
+		run_briefly();
 	loop_timer_stop(&f.watchdog);
 }
 
