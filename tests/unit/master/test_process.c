@@ -140,7 +140,8 @@ static void end_client(void)
 {
 	rpc_client_close(f.client);
 	loop_timer_start(f.loop, &f.look, 10, on_look);
-	run();
+	run(); /* A call that the close cancels ends this early. */
+	loop_timer_stop(&f.look);
 	transport_real_close(f.loop);
 	loop_uv_free(f.loop);
 }
