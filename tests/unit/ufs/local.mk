@@ -62,6 +62,7 @@ check_PROGRAMS += \
 %C%_s3_test_s3_answer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_credentials_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_s3_test_s3_credentials_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=loop_now_ms
 %C%_s3_test_s3_endpoint_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_issuer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -123,7 +123,7 @@ static void get(struct get *g)
 	assert_int_equal(g->calls, 1);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup_timeouts(unsigned connect_ms, unsigned stall_s)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .loop = loop_uv_new() };
@@ -132,12 +132,22 @@ static int setup(void **state ATTR_UNUSED)
 		.loop = f.loop,
 		.max_in_flight = MAX_IN_FLIGHT,
 		.first_in_flight = FIRST_IN_FLIGHT,
-		.connect_timeout_ms = 2000,
-		.stall_s = STALL_S,
+		.connect_timeout_ms = connect_ms,
+		.stall_s = stall_s,
 	});
 	snprintf(f.url, sizeof(f.url), "http://127.0.0.1:%d/a//b/../c%%20d?x=",
 		 http_fake_port(f.server));
 	return 0;
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	return setup_timeouts(60000, 60);
+}
+
+static int setup_short(void **state ATTR_UNUSED)
+{
+	return setup_timeouts(2000, STALL_S);
 }
 
 static int teardown(void **state ATTR_UNUSED)
@@ -640,6 +650,9 @@ static void proxies_of_the_environment_are_not_used(void **state ATTR_UNUSED)
 	assert_int_equal(g.rv, 0);
 }
 
+#define TEST_TIMEOUT(fn) \
+	cmocka_unit_test_setup_teardown(fn, setup_short, teardown)
+
 TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(what_was_not_told_is_not_there),
 	  TEST_WITH(the_url_goes_out_as_it_is),
@@ -651,15 +664,15 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(a_name_is_resolved_by_few_requests),
 	  TEST_WITH(broken_connections_may_be_tried_again),
 	  TEST_WITH(a_refused_connection_may_be_tried_again),
-	  TEST_WITH(silence_is_a_timeout),
-	  TEST_WITH(silence_in_a_body_is_a_timeout),
-	  TEST_WITH(what_comes_while_the_loop_is_late_is_no_silence),
+	  TEST_TIMEOUT(silence_is_a_timeout),
+	  TEST_TIMEOUT(silence_in_a_body_is_a_timeout),
+	  TEST_TIMEOUT(what_comes_while_the_loop_is_late_is_no_silence),
 	  TEST_WITH(a_body_that_is_refused_ends_the_request),
 	  TEST_WITH(cancelling_in_the_body_ends_the_request),
 	  TEST_WITH(requests_are_cancelled_in_flight_and_in_line),
 	  TEST_WITH(a_resolver_that_hangs_holds_up_nobody),
-	  TEST_WITH(looking_up_a_name_is_no_silence),
-	  TEST_WITH(an_address_that_is_dead_is_a_timeout),
+	  TEST_TIMEOUT(looking_up_a_name_is_no_silence),
+	  TEST_TIMEOUT(an_address_that_is_dead_is_a_timeout),
 	  TEST_WITH(a_request_may_be_made_in_the_callback),
 	  TEST_WITH(the_client_may_end_in_the_last_callback),
 	  TEST_WITH(the_client_may_end_after_a_cancellation),

@@ -28,7 +28,16 @@ static struct fixture {
 	char url[64];
 	int code, calls;
 	time_t now;
+	uint64_t frozen_ms; /* the loop's time; 0: it runs */
 } f;
+
+uint64_t __real_loop_now_ms(const struct loop *l);
+uint64_t __wrap_loop_now_ms(const struct loop *l);
+
+uint64_t __wrap_loop_now_ms(const struct loop *l)
+{
+	return f.frozen_ms ? f.frozen_ms : __real_loop_now_ms(l);
+}
 
 static time_t wall(void)
 {
@@ -415,6 +424,7 @@ static void expired_keys_are_waited_for(void **state ATTR_UNUSED)
 
 static void a_refusal_of_the_issuer_is_the_requests(void **state ATTR_UNUSED)
 {
+	f.frozen_ms = loop_now_ms(f.real);
 	load_container();
 	answer("403 No", "<Code>AccessDenied</Code>");
 	assert_int_equal(wait_for_keys(), -EACCES);
@@ -429,6 +439,7 @@ static void refused_keys_are_renewed_once_in_a_while(void **state ATTR_UNUSED)
 {
 	unsigned number;
 
+	f.frozen_ms = loop_now_ms(f.real);
 	load_container();
 	issue("one", 3600);
 	assert_int_equal(wait_for_keys(), 0);
