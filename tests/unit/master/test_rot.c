@@ -129,13 +129,12 @@ static void copy_file(const char *name)
 	char *from = mem_printf("%s/%s", f.good, name);
 	char *to = mem_printf("%s/%s", f.dir, name);
 	int in = open(from, O_RDONLY), out;
-	struct stat st;
+	ssize_t n;
 
 	out = open(to, O_WRONLY | O_CREAT | O_TRUNC, 0600);
-	assert_int_equal(fstat(in, &st), 0);
-	assert_int_equal(
-		copy_file_range(in, NULL, out, NULL, (size_t)st.st_size, 0),
-		st.st_size);
+	while ((n = copy_file_range(in, NULL, out, NULL, INT_MAX, 0)) > 0)
+		;
+	assert_int_equal(n, 0);
 	close(in);
 	close(out);
 	free(from);
