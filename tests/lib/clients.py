@@ -89,8 +89,8 @@ class Client:
                 host.argv(argv) if host else argv, cwd=self.dir.name,
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
                 env={**plain, "HOME": self.dir.name, "TMPDIR": self.dir.name,
-                     "PYTHONPATH": ":".join(map(home, names)),
-                     "AWS_DEFAULT_REGION": "us-east-1", **(env or {})},
+                     "AWS_DEFAULT_REGION": "us-east-1", **(env or {}),
+                     "PYTHONPATH": ":".join(map(home, names))},
                 text=True, preexec_fn=die_with_parent, start_new_session=True)
         if duckdb:
             self.run(DUCKDB, httpfs=glob.glob(home(
