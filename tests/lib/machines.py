@@ -73,6 +73,9 @@ class Machine(acached.Cluster):
         shutil.copy(os.path.join(acached.HERE, "systemctl"), at("opt/bin"))
         shutil.copytree(SYSTEMD, at("opt/units"))
         fstab.make_helper(at("sbin"), "/opt/bin")
+        for library in os.environ.get("LD_PRELOAD", "").split():  # stalls.py
+            os.makedirs(os.path.dirname(self.dir + library), exist_ok=True)
+            shutil.copy(library, self.dir + library)
 
     def path(self, path):
         """Returns the path by which a test reaches a file of this machine."""

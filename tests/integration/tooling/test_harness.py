@@ -304,20 +304,24 @@ def test_what_runs_apart_sees_no_dead_mountpoint(where, clusters):
     assert acached.is_mounted(c.mountpoint)  # here it is as it was
 
 
-STALLS = os.path.join(acached.HERE, "stalls.py")
-WAIT_FOR_A_PAUSE = """
-import os, subprocess, sys
-child = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(60)"])
-while "(tracing stop)" not in open("/proc/%d/status" % child.pid).read():
-    assert child.poll() is None
-sys.exit(7)
+COUNT_PAUSES = """
+import os, resource
+def waits():
+    return resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw
+fd = os.open("/dev/null", os.O_WRONLY)
+before = waits()
+for _ in range(1000):
+    os.write(fd, b"x")
+print(waits() - before)
 """
 
 
-def test_threads_are_paused_only_in_a_pid_namespace_of_their_own(where):
-    command = [sys.executable, STALLS, sys.executable, "-c", WAIT_FOR_A_PAUSE]
-    assert subprocess.run([sys.executable, APART, *command]).returncode == 7
-    assert subprocess.run(command, env={}).returncode == 2
+def test_stalls_pause_a_role():
+    p = subprocess.run(
+        [sys.executable, os.path.join(acached.HERE, "stalls.py"),
+         sys.executable, "-c", COUNT_PAUSES, "--child=worker"],
+        capture_output=True, text=True, check=True)
+    assert int(p.stdout) >= 2
 
 
 def test_a_file_formatted_otherwise_is_seen(workdir, monkeypatch):

@@ -1,0 +1,86 @@
+/*
+ * A library for LD_PRELOAD that pauses the roles of acached at random, just
+ * before or after they send, sync or wait.  See stalls.py.
+ */
+
+#define _GNU_SOURCE
+
+#include <dlfcn.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+#include <time.h>
+#include <unistd.h>
+
+#define LONGEST_PAUSE_US 200000
+/* Each thread is paused for at most this share of the time. */
+#define PAUSED_PERCENT 15
+/* An idle thread saves up its share for this long. */
+#define SAVED_US 2000000
+
+static bool is_role;
+
+__attribute__((constructor)) static void stalls_init(int argc, char **argv)
+{
+	int i;
+
+	for (i = 1; i < argc; i++)
+		is_role |= !strncmp(argv[i], "--child=", strlen("--child="));
+}
+
+/* Pauses the calling thread in one call out of `odds`.  Preserves errno. */
+static void stalls_pause(unsigned odds)
+{
+	static __thread uint64_t next_us;
+	static __thread unsigned seed;
+	const int saved_errno = errno;
+	struct timespec t;
+	uint64_t now_us, pause_us;
+
+	if (!is_role)
+		return;
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	now_us = (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+	if (!seed)
+		seed = (unsigned)t.tv_nsec;
+	if (now_us < next_us || (unsigned)rand_r(&seed) % odds)
+		return;
+	pause_us = (unsigned)rand_r(&seed) % LONGEST_PAUSE_US;
+	if (rand_r(&seed) % 2)
+		pause_us /= 5;
+	if (next_us + SAVED_US < now_us)
+		next_us = now_us - SAVED_US;
+	next_us += pause_us * 100 / PAUSED_PERCENT;
+	usleep((useconds_t)pause_us);
+	errno = saved_errno;
+}
+
+#define WRAP(type, name, odds, parameters, arguments)   \
+	type name parameters                            \
+	{                                               \
+		static __thread __typeof__(name) *real; \
+		type result;                            \
+                                                        \
+		if (!real)                              \
+			real = dlsym(RTLD_NEXT, #name); \
+		stalls_pause(odds);                     \
+		result = real arguments;                \
+		stalls_pause(2 * (odds));               \
+		return result;                          \
+	}
+
+WRAP(int, fsync, 4, (int fd), (fd))
+WRAP(int, fdatasync, 4, (int fd), (fd))
+WRAP(ssize_t, write, 24, (int fd, const void *buf, size_t n), (fd, buf, n))
+WRAP(ssize_t, writev, 24, (int fd, const struct iovec *v, int n), (fd, v, n))
+WRAP(ssize_t, sendmsg, 24, (int fd, const struct msghdr *m, int flags),
+     (fd, m, flags))
+WRAP(ssize_t, send, 24, (int fd, const void *buf, size_t n, int flags),
+     (fd, buf, n, flags))
+WRAP(int, epoll_wait, 48, (int fd, struct epoll_event *v, int n, int ms),
+     (fd, v, n, ms))
