@@ -51,18 +51,28 @@ bool members_have_work(const struct journal *j)
 	return !list_empty(&j->changes);
 }
 
+/* A spare gets no entries, so it need not respond.  A standby that has died may
+ * still lag by little, and libraft would wait for it for seconds. */
+static bool may_promote(struct journal *j, const struct raft_server *s)
+{
+	raft_index matched = 0;
+
+	if (s->role != RAFT_STANDBY)
+		return s->role == RAFT_SPARE;
+	if (j->o.silent_ms &&
+	    j->o.silent_ms(j->o.owner, s->id) > JOURNAL_ELECTION_MS)
+		return false;
+	return raft_match_index(&j->raft, s->id, &matched) == 0 &&
+	       matched + PROMOTE_MAX_LAG >= raft_last_index(&j->raft);
+}
+
 /* Advances a non-voting member by one role: from spare to standby, and from
  * standby to voter. */
 static void promote(struct journal *j, const struct raft_server *s)
 {
-	const raft_index last = raft_last_index(&j->raft);
 	const raft_id id = s->id;
 	int role = s->role == RAFT_SPARE ? RAFT_STANDBY : RAFT_VOTER;
-	raft_index matched = 0;
 
-	if (role == RAFT_VOTER && (raft_match_index(&j->raft, id, &matched) ||
-				   matched + PROMOTE_MAX_LAG < last))
-		return;
 	/* This replaces the configuration, so `s` becomes invalid. */
 	if (raft_assign(&j->raft, &j->change, id, role, NULL) == 0 &&
 	    role == RAFT_VOTER)
@@ -131,7 +141,7 @@ void members_advance(struct journal *j)
 		return;
 	}
 	for (i = 0; i < conf->n; i++)
-		if (conf->servers[i].role != RAFT_VOTER) {
+		if (may_promote(j, &conf->servers[i])) {
 			promote(j, &conf->servers[i]);
 			return;
 		}

@@ -134,6 +134,12 @@ static void one_address_of_any_member_will_do(void **state ATTR_UNUSED)
 {
 	static struct question q;
 
+	/* The first entry for new followers may wait for a heartbeat. */
+	know_only(0);
+	mount(&q, "/first");
+	answered_within(&q, 100);
+	close_cluster();
+
 	know_only(2);
 	mount(&q, "/a");
 	answered_within(&q, 40);

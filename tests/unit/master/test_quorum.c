@@ -207,6 +207,24 @@ static void a_joining_master_is_ready_when_it_votes(void **state ATTR_UNUSED)
 	assert_int_equal(digest(2), digest(0));
 }
 
+/* Member 1 comes first in the configuration.  It lags by so few entries that
+ * only its silence shows that it is dead. */
+static void a_dead_joiner_does_not_block_the_next(void **state ATTR_UNUSED)
+{
+	assert_int_equal(change(1, false), 0);
+	assert_int_equal(change(2, false), 0);
+	sim_master_crash(&f.q.at[1]);
+	assert_int_equal(mount_at("/a"), 0);
+	sim_run(f.loop, 1000);
+	assert_int_equal(change(1, true), 0);
+	assert_int_equal(change(2, true), 0);
+	sim_run(f.loop, ELECT_MS);
+	assert_int_equal(voters(0), 2);
+	start(1);
+	sim_run(f.loop, CATCH_UP_MS);
+	assert_int_equal(voters(0), MASTERS);
+}
+
 static void a_stopping_leader_transfers_leadership(void **state ATTR_UNUSED)
 {
 	unsigned ms;
@@ -467,6 +485,7 @@ TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_master_joins_through_any_member),
 	  TEST_WITH(a_wiped_master_replaces_its_old_member),
 	  TEST_WITH(a_joining_master_is_ready_when_it_votes),
+	  TEST_WITH(a_dead_joiner_does_not_block_the_next),
 	  TEST_WITH(a_stopping_leader_transfers_leadership),
 	  TEST_WITH(a_disk_that_fails_ends_its_master_only),
 	  TEST_WITH(a_lagging_member_in_a_later_term_votes),
