@@ -54,7 +54,8 @@ struct stopping_worker {
 	bool all;
 	uint64_t since;
 	uint64_t progress_ms;
-	uint64_t probe_round;  /* earlier probes do not count */
+	struct probe_rounds rounds;
+	bool undecided; /* the last reply awaited the result of a probe */
 	struct rpc_call *call; /* NULL after the reply */
 	/* The deadline for the reply.  Without a call: when this state
 	 * expires. */
@@ -83,7 +84,7 @@ static enum presence presence_of(struct persister *p,
 	if (!k || !k->live || k->fenced ||
 	    map_get(&p->flushes.by_worker, worker))
 		return PRESENCE_ABSENT;
-	return probes_check(p, k, w->probe_round);
+	return probes_check(p, k, &w->rounds);
 }
 
 /* Whether any worker keeps running after `w` has stopped. */
@@ -287,6 +288,7 @@ static void send_reply(struct persister *p, struct stopping_worker *w)
 	rpc_reply(w->call, &reply);
 	w->call = NULL;
 	w->waits = reply.pending;
+	w->undecided = w->tally.undecided != 0;
 	w->until_ms = persister_now_ms(p) + STOPPING_MS;
 }
 
@@ -442,8 +444,10 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 	if (!req->since || !w->progress_ms)
 		w->progress_ms = persister_now_ms(p);
 	/* A slow probe outlasts the call that caused it. */
-	if (!w->tally.undecided)
-		w->probe_round = probes_new_round(p);
+	if (!req->since || !w->undecided)
+		w->rounds.answered = probes_new_round(p);
+	if (!req->since || !w->rounds.failed)
+		w->rounds.failed = w->rounds.answered;
 	namespace_totals(persister_tree(p), &totals);
 	w->all = req->all;
 	w->since = req->since ? req->since : totals.applied;

@@ -68,7 +68,7 @@ static void probe_send(struct worker_probe *probe)
 }
 
 enum presence probes_check(struct persister *p, struct known_worker *k,
-			   uint64_t round)
+			   const struct probe_rounds *from)
 {
 	struct worker_probe *probe = map_get(&p->probes.by_worker, k->id);
 
@@ -78,7 +78,8 @@ enum presence probes_check(struct persister *p, struct known_worker *k,
 		probe->worker = k;
 		map_put(&p->probes.by_worker, k->id, probe);
 	}
-	if (probe->ended_round >= round)
+	if (probe->ended_round >=
+	    (probe->answered ? from->answered : from->failed))
 		return probe->answered ? PRESENCE_RUNNING : PRESENCE_ABSENT;
 	if (!probe->calling)
 		probe_send(probe);

@@ -238,12 +238,18 @@ enum presence {
 	PRESENCE_RUNNING,
 };
 
+/* The earliest rounds whose probes count.  A failure may count for longer than
+ * a reply, because it only causes more to be persisted. */
+struct probe_rounds {
+	uint64_t answered, failed;
+};
+
 /* Returns a number that stands for the present moment in probes_check(). */
 uint64_t probes_new_round(struct persister *p);
-/* Returns whether the worker has replied to a probe that was sent in `round` or
- * later.  Sends one if necessary. */
+/* Returns the result of the worker's last probe, if that counts.  Otherwise
+ * sends a new one. */
 enum presence probes_check(struct persister *p, struct known_worker *k,
-			   uint64_t round);
+			   const struct probe_rounds *from);
 void probes_cancel_all(struct persister *p);
 void probes_close(struct persister *p);
 
