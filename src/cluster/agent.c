@@ -32,6 +32,9 @@
 #define ANSWER_MS 10000 /* for a reply that the leader does not delay */
 /* A follower may not know a new token yet, so another master is asked. */
 #define NEXT_MASTER_MS 200
+/* The known masters may all be followers, so a token gets this many attempts at
+ * least.  The pauses of the additional ones double. */
+#define TOKEN_ATTEMPTS 4
 #define RETRY_FIRST_MS 1000 /* after a failed enrollment */
 #define RETRY_MAX_MS   30000
 #define LONG_POLL_MS   30000
@@ -65,9 +68,9 @@ struct agent {
 	struct enrollment *enrollment; /* in progress, or NULL */
 	struct timer enroll_timer;     /* no enrollment starts while it runs */
 	bool by_secret;                /* the next one uses login->psk */
-	unsigned refused_by; /* masters that did not know the secret */
-	unsigned failures;   /* in a row */
-	int logged;          /* the code of the last logged failure */
+	unsigned refused_by;           /* attempts whose secret was refused */
+	unsigned failures;             /* in a row */
+	int logged;                    /* the code of the last logged failure */
 
 	/* For LOGIN_MOUNTPOINT.  The thread exists only during a request. */
 	struct local_certificate *request; /* in progress, or NULL */
@@ -223,6 +226,7 @@ static bool agent_try_otherwise(struct agent *a, int code)
 	/* -ENOENT: the masters have forgotten an identity that was idle. */
 	const bool is_outdated =
 		code == -EACCES || code == -EKEYEXPIRED || code == -ENOENT;
+	uint64_t pause_ms = NEXT_MASTER_MS;
 
 	if (a->state == AGENT_REVOKED)
 		return false;
@@ -231,10 +235,15 @@ static bool agent_try_otherwise(struct agent *a, int code)
 		agent_enroll(a);
 		return true;
 	}
-	if (code != -EACCES || a->state != AGENT_ENROLLING ||
-	    ++a->refused_by >= a->cluster->masters.n)
+	if (code != -EACCES || a->state != AGENT_ENROLLING)
 		return false;
-	agent_start_timer(a, &a->enroll_timer, NEXT_MASTER_MS, on_enroll_timer);
+	if (++a->refused_by >= a->cluster->masters.n) {
+		if (a->login->kind != LOGIN_TOKEN ||
+		    a->refused_by >= TOKEN_ATTEMPTS)
+			return false;
+		pause_ms <<= a->refused_by - 1;
+	}
+	agent_start_timer(a, &a->enroll_timer, pause_ms, on_enroll_timer);
 	return true;
 }
 

@@ -385,6 +385,19 @@ def test_hosts_join_and_read_through_a_failover(cluster):
 
 
 @long
+def test_a_new_token_works_at_once_at_a_follower(cluster):
+    """A follower learns of the commit with the leader's next message."""
+    masters = Masters(cluster).start_all()
+    leader = masters[masters.leader()]
+    follower = next(n for n in masters.nodes.values() if n is not leader)
+    for _ in range(20):
+        token = masters.run("admin", "token", "create", "--role",
+                            "client").stdout.strip()
+        joined.run(cluster, "fs", "ls", "/", ACACHED_TOKEN=token,
+                   ACACHED_MASTER=follower.address)
+
+
+@long
 def test_fstab_a_pipe_and_the_environment_supply_the_token(cluster):
     start_master(cluster)
     token = joined.token(cluster, "worker")
