@@ -178,10 +178,24 @@ static int persist_cluster(struct cli *cli, const struct local_node *n,
 	return rv ? err_set(&cli->err, rv, "not stopped: %s", cause.msg) : 0;
 }
 
+/* Like query_unpersisted(), for totals that decide the exit status.  Uses the
+ * connection of persist_cluster(). */
+static int require_unpersisted(struct cli *cli, struct unpersisted *u)
+{
+	const int rv = cli_call_within(cli, STALL_MS, client_stat("/", false),
+				       on_root, u);
+	const struct err cause = cli->err;
+
+	return rv ? err_set(&cli->err, rv, "not stopped: %s", cause.msg) : 0;
+}
+
 /* Handles --persist before the stop.  The worker gets a stop request, so that
- * it also persists the files that mountpoints commit while they stop. */
+ * it also persists the files that mountpoints commit while they stop.  That
+ * comes last, because a request that is left behind would apply to a later
+ * stop.  Sets *u if the node has a master. */
 static int prepare_persist(struct cli *cli, const struct local_node *n,
-			   const char *point, uint64_t limit_ms)
+			   const char *point, uint64_t limit_ms,
+			   struct unpersisted *u)
 {
 	int rv = 0;
 
@@ -192,6 +206,8 @@ static int prepare_persist(struct cli *cli, const struct local_node *n,
 			"stops; use `acached fs persist` instead");
 	if (runs(n, "master"))
 		rv = persist_cluster(cli, n, limit_ms);
+	if (!rv && runs(n, "master"))
+		rv = require_unpersisted(cli, u);
 	if (!rv && runs(n, "worker"))
 		rv = stop_request_write(n->dir, limit_ms, &cli->err);
 	return rv;
@@ -221,17 +237,6 @@ static int check_persisted(struct cli *cli, const char *dir)
 		       st.why[0] ? ": " : "", st.why);
 }
 
-/* Like query_unpersisted(), for totals that decide the exit status.  Uses the
- * connection of persist_cluster(). */
-static int require_unpersisted(struct cli *cli, struct unpersisted *u)
-{
-	const int rv = cli_call_within(cli, STALL_MS, client_stat("/", false),
-				       on_root, u);
-	const struct err cause = cli->err;
-
-	return rv ? err_set(&cli->err, rv, "not stopped: %s", cause.msg) : 0;
-}
-
 /* Writers on other nodes may have committed since the cluster was persisted. */
 static int check_cluster_persisted(struct cli *cli, struct unpersisted u)
 {
@@ -254,14 +259,10 @@ static int stop_node(struct cli *cli, const struct local_node *n,
 {
 	const bool servers = ends_servers(n, point);
 	struct stop_status st;
-	int rv = 0;
+	int rv;
 
-	if (cli_flag(cli, 'p') && runs(n, "master"))
-		rv = require_unpersisted(cli, u);
-	else if (servers)
+	if (servers && !(cli_flag(cli, 'p') && runs(n, "master")))
 		*u = query_unpersisted(cli, n);
-	if (rv)
-		return rv;
 	rv = point ? stop_mountpoint(cli, n, point)
 		   : node_end(n->dir, NODE_MASTER, &cli->err);
 	if (servers && runs(n, "worker") && !stop_status_read(n->dir, &st) &&
@@ -281,7 +282,7 @@ static int stop(struct cli *cli, const char *dir, const char *point,
 	const bool unused = rv == -ENOENT;
 
 	if (!rv && persist)
-		rv = prepare_persist(cli, &n, point, limit_ms);
+		rv = prepare_persist(cli, &n, point, limit_ms, &u);
 	if (!rv)
 		rv = stop_node(cli, &n, point, &u);
 	if (unused)
