@@ -121,12 +121,16 @@ static void stale_probe_fail(struct request *r, int code)
 }
 
 /* A stat or a read-only open is refused even if the TTL should have expired,
- * because the kernel may have started it late, and it retries these calls. */
-static bool stale_refuses_getattr(struct request *r, enum intent intent)
+ * because the kernel may have started it late, and it retries these calls.
+ * That is not safe for a directory: a path from a removed working directory may
+ * lead through several stale ones, and the kernel retries only once. */
+static bool stale_refuses_getattr(struct request *r, const struct attr *last,
+				  enum intent intent)
 {
 	if (intent == INTENT_FSTAT)
 		return false;
-	if (intent != INTENT_STAT && intent != INTENT_READING)
+	if (S_ISDIR(last->mode) ||
+	    (intent != INTENT_STAT && intent != INTENT_READING))
 		return !stale_must_serve(r->req, r->node);
 	leases_invalidate(r->fs->leases, request_id(r));
 	return stale_refuse(r->req, r->node);
@@ -149,7 +153,7 @@ bool stale_getattr(struct request *r)
 					   attr_ino(&last));
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
 		r->ops->ask(r);
-	} else if (stale_refuses_getattr(r, intent)) {
+	} else if (stale_refuses_getattr(r, &last, intent)) {
 		fuse_reply_err(r->req, ESTALE);
 	} else if (!S_ISREG(last.mode)) {
 		stale_reply_attr(r, NULL, true);

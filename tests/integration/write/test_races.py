@@ -151,6 +151,20 @@ def test_a_removed_directory_is_empty_and_takes_no_names(dirs):
     os.close(fd)
 
 
+def test_a_path_may_lead_through_two_removed_directories(dirs):
+    """O_PATH holds a directory as a working directory does.  The kernel retries
+    a call only once, so only one of the two may answer ESTALE."""
+    a, b, _ = dirs
+    os.makedirs(a + "/d/e")
+    fd = os.open(b + "/d/e", os.O_PATH)
+    os.rmdir(a + "/d/e")
+    os.rmdir(a + "/d")
+    assert os.stat("..", dir_fd=fd).st_nlink == 0
+    with pytest.raises(FileNotFoundError):
+        os.open("../x", os.O_RDONLY, dir_fd=fd)
+    os.close(fd)
+
+
 @pytest.mark.parametrize("flags", [os.O_RDONLY, os.O_RDWR, os.O_PATH],
                          ids=["reading", "writing", "path"])
 def test_a_file_has_no_links_once_another_host_has_removed_it(dirs, flags):
