@@ -11,6 +11,7 @@ cached file.  The storage no longer exists, so every byte that a test reads must
 come from the state directory.
 """
 
+import fcntl
 import hashlib
 import os
 import random
@@ -66,6 +67,13 @@ def build(top, log, *commands):
 def program(commit):
     """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
     top = os.path.join(acached.TOP, "build", "released", commit)
+    os.makedirs(top, exist_ok=True)
+    with open(top + ".lock", "w") as lock:  # Parallel lanes share the build.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return build_release(commit, top)
+
+
+def build_release(commit, top):
     built = os.path.join(top, "acached")
     if os.path.exists(built):
         return built, ""
@@ -73,7 +81,6 @@ def program(commit):
                             capture_output=True, check=False)
     if source.returncode:
         return None, "no commit %s in this checkout" % commit
-    os.makedirs(top, exist_ok=True)
     subprocess.run(["tar", "-x", "-C", top], input=source.stdout, check=True)
     build(top, top + ".log", "autoreconf -fi", "./configure --quiet",
           "make -j%d acached" % os.cpu_count())
