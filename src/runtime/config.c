@@ -294,7 +294,7 @@ static int check_twice(const struct config *c, struct err *err)
 		CONFIG_AT_master_http,   CONFIG_AT_worker_http,
 		CONFIG_AT_fuse_http,     CONFIG_AT_api_s3,
 		CONFIG_AT_api_webhdfs,   CONFIG_AT_api_web,
-		CONFIG_AT_api_http
+		CONFIG_AT_api_http,      CONFIG_AT_csi_http
 	};
 	const char *text, *port;
 	size_t i, j;

@@ -13,6 +13,11 @@
 	  "Directory for all state that must survive a restart. If empty, "    \
 	  "/var/lib/acached for root and $XDG_STATE_HOME/acached for other "   \
 	  "users.")                                                            \
+	K("host.name", name, host_name, "",                                    \
+	  "a name of letters, digits and ._-",                                 \
+	  "Name by which workers and clients recognize that they run on "      \
+	  "the same host. In containers, set it to the name of the node. "     \
+	  "If empty, the system's host name.")                                 \
 	K("cluster.key-file", path, cluster_key_file, "", "an absolute path",  \
 	  "File with the secret key that all processes of a cluster use to "   \
 	  "authenticate each other. If empty, cluster.key in the state "       \
@@ -223,6 +228,24 @@
 	  "a price in dollars, such as 0.09",                                  \
 	  "Price of reading one GB from a storage, for the cost estimate in "  \
 	  "the web UI. S3 does not charge for transfers within a region.")     \
+	K("csi.socket", path, csi_socket, "", "an absolute path",              \
+	  "Unix socket on which the CSI driver listens. If empty, csi.sock "   \
+	  "in the state directory.")                                           \
+	K("csi.registration-dir", path, csi_registration_dir, "",              \
+	  "an absolute path",                                                  \
+	  "The kubelet's plugins_registry directory, in which the CSI "        \
+	  "driver registers itself. If empty, it does not register.")          \
+	K("csi.driver-name", name, csi_driver_name, "acached",                 \
+	  "a name of letters, digits and ._-",                                 \
+	  "Name of the CSI driver, by which volumes and storage classes "      \
+	  "refer to it.")                                                      \
+	K("csi.max-mountpoints", count, csi_max_mountpoints, "32",             \
+	  "auto, or 1 to 1024",                                                \
+	  "Maximum number of mountpoints that the CSI driver runs on a "       \
+	  "node. Pods that use the same volume share one. auto means 32.")     \
+	K("csi.http", endpoint, csi_http, "", "HOST:PORT",                     \
+	  "Address on which the CSI driver or its standby serves /metrics "    \
+	  "and the health probes over HTTP. Disabled if empty.")               \
 	K("http.cert-file", path, http_cert_file, "", "an absolute path",      \
 	  "PEM file with the certificate chain for HTTPS. If set, the "        \
 	  "gateways, the web UI and the metrics listeners use HTTPS. It "      \
@@ -231,7 +254,7 @@
 	  "PEM file with the private key for http.cert-file.")                 \
 	K("http.plain", choices, http_plain, "",                               \
 	  "api.s3, api.webhdfs, api.web, api.http, master.http, worker.http, " \
-	  "fuse.http",                                                         \
+	  "fuse.http, csi.http",                                               \
 	  "A list of the listeners that keep using plain HTTP although "       \
 	  "http.cert-file is set.")                                            \
 	K("audit.level", choice, audit_level, "changes", "none, changes, all", \

@@ -44,6 +44,21 @@ static int parse_domain(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
+/* The limit is that of DNS names, and of node names in Kubernetes. */
+static int parse_name(const char *text, const char *accepts ATTR_UNUSED,
+		      void *field, const char **why)
+{
+	if (text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789._-"
+			      "ABCDEFGHIJKLMNOPQRSTUVWXYZ")])
+		return -EINVAL;
+	if (strlen(text) > 253) {
+		*why = "a name has at most 253 characters";
+		return -EINVAL;
+	}
+	set_string(field, text);
+	return 0;
+}
+
 /* Whether `word` is one of `list`, which is separated by ", ". */
 static bool is_in(const char *word, const char *list)
 {
@@ -549,6 +564,7 @@ const struct config_kind config_kind_endpoint = { parse_endpoint,
 						  clear_string };
 const struct config_kind config_kind_door = { parse_door, clear_string };
 const struct config_kind config_kind_domain = { parse_domain, clear_string };
+const struct config_kind config_kind_name = { parse_name, clear_string };
 const struct config_kind config_kind_endpoints = { parse_endpoints,
 						   clear_list };
 const struct config_kind config_kind_worker_endpoints = {

@@ -163,6 +163,7 @@ void doctor_ports(struct cli *cli, struct finding *f)
 		(char *[]){ c.master_http, NULL },
 		(char *[]){ c.worker_http, NULL },
 		(char *[]){ c.fuse_http, NULL },
+		(char *[]){ c.csi_http, NULL },
 		(char *[]){ c.api_s3, c.api_webhdfs, c.api_web, c.api_http,
 			    NULL },
 	};
