@@ -52,7 +52,7 @@ static int parse_name(const char *text, const char *accepts ATTR_UNUSED,
 			      "ABCDEFGHIJKLMNOPQRSTUVWXYZ")])
 		return -EINVAL;
 	if (strlen(text) > 253) {
-		*why = "a name has at most 253 characters";
+		*why = "is longer than 253 characters";
 		return -EINVAL;
 	}
 	set_string(field, text);
