@@ -398,6 +398,20 @@ void script_check(unsigned steps, enum script_promise promise)
 	free(got);
 }
 
+void script_repeat_drops(unsigned steps)
+{
+	const struct script_step *step;
+	struct store_draft_state st;
+	unsigned i;
+
+	for (i = 0; i <= steps && i < script.n_steps; i++) {
+		step = &script.steps[i];
+		if (step->kind == STEP_DROP &&
+		    store_draft_state(f.store, step->draft, &st) && st.damaged)
+			assert_int_equal(script_step(i), 0);
+	}
+}
+
 void script_drop_all(void)
 {
 	struct store_draft_req req = { 0 };

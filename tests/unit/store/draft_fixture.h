@@ -39,3 +39,7 @@ enum script_promise { SCRIPT_ACKNOWLEDGED, SCRIPT_SYNCED };
 void script_check(unsigned steps, enum script_promise promise);
 /* Drops all drafts, and asserts that they leave no files and use no space. */
 void script_drop_all(void);
+/* A drop is not synced, so a power cut can bring back a dropped draft's log
+ * without its data.  Drops such drafts of the first `steps` steps again, as a
+ * worker does once it learns that they are persisted. */
+void script_repeat_drops(unsigned steps);

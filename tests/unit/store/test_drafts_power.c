@@ -71,6 +71,7 @@ static void cut_at(size_t calls, const size_t *ended, uint64_t seed)
 	powercut_build(f.dir, calls, seed);
 	store_start();
 	script_check(steps, SCRIPT_SYNCED);
+	script_repeat_drops(steps);
 	for (i = 0; seed % 4 == 0 && i < STEPS; i++)
 		assert_int_equal(script_step(i), 0);
 	store_stop();
