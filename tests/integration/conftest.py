@@ -36,8 +36,8 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "long: only in tests/run --long")
 
 
-# Tests that tests/run --quick skips to stay within four minutes: the slowest
-# ones, and those that a quicker test covers nearly as well.
+# Tests that tests/run --quick skips: the slowest ones, and
+# those that a quicker test covers nearly as well.
 SLOW = ("test_a_cold_epoch_waits_less_for_s3",
         "test_what_was_loaded_is_seen_at_once",
         "test_backing_files_that_are_not_what_the_index_says_are_named",
