@@ -44,6 +44,13 @@
 	METRIC_OF_GATEWAY(M, HISTOGRAM, api_us, "acached_api_request_seconds", \
 			  face, "", help)
 
+/* Rows for the results of one call of the CSI driver. */
+#define METRIC_CSI_CALL(M, method, help)                             \
+	M(COUNTER, csi_##method##_ok, "acached_csi_calls_total",     \
+	  "method=\"" #method "\",result=\"ok\"", help)              \
+	M(COUNTER, csi_##method##_failed, "acached_csi_calls_total", \
+	  "method=\"" #method "\",result=\"failed\"", "")
+
 /* kind, field, name, labels (or ""), help.  Rows of one name stand together. */
 #define METRICS(M)                                                             \
 	M(COUNTER, opens_local, "acached_opens_total", "mode=\"local\"",       \
@@ -437,7 +444,23 @@
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \
-	  "Latency of FUSE read requests.")
+	  "Latency of FUSE read requests.")                                    \
+	METRIC_CSI_CALL(M, NodePublishVolume,                                  \
+			"Calls that the CSI driver has answered. A call that " \
+			"was cancelled or timed out has failed.")              \
+	METRIC_CSI_CALL(M, NodeUnpublishVolume, "")                            \
+	METRIC_CSI_CALL(M, NodeGetVolumeStats, "")                             \
+	METRIC_CSI_CALL(M, CreateVolume, "")                                   \
+	METRIC_CSI_CALL(M, DeleteVolume, "")                                   \
+	METRIC_CSI_CALL(M, ControllerExpandVolume, "")                         \
+	METRIC_CSI_CALL(M, other, "")                                          \
+	M(GAUGE, csi_registered, "acached_csi_registered", "",                 \
+	  "1 while the kubelet has accepted the CSI driver's registration.")   \
+	M(GAUGE, csi_mountpoints, "acached_csi_mountpoints", "",               \
+	  "Mountpoints that the CSI driver or its standby holds.")             \
+	M(GAUGE, csi_peer_connected, "acached_csi_peer_connected", "",         \
+	  "1 while the CSI driver and its standby are connected to each "      \
+	  "other.")
 
 enum metric {
 #define METRIC_ENUM(kind, field, name, labels, help) METRIC_##field,
