@@ -416,7 +416,7 @@ static void agent_enroll(struct agent *a)
 	const struct enroll_request req = {
 		.public_key = { public_key, sizeof(public_key) },
 		.join = a->by_secret && agent_is_role(a) &&
-			l->kind == LOGIN_TOKEN,
+			l->kind == LOGIN_TOKEN && !l->transient,
 		.name = { l->name, strlen(l->name) },
 	};
 	struct enrollment *e;

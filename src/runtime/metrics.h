@@ -458,6 +458,12 @@
 	  "1 while the kubelet has accepted the CSI driver's registration.")   \
 	M(GAUGE, csi_mountpoints, "acached_csi_mountpoints", "",               \
 	  "Mountpoints that the CSI driver or its standby holds.")             \
+	M(GAUGE, csi_unprotected, "acached_csi_unprotected_mountpoints", "",   \
+	  "Mountpoints that would break if this CSI driver or standby died, "  \
+	  "because the other one does not hold them.")                         \
+	M(COUNTER, csi_lost, "acached_csi_lost_mountpoints_total", "",         \
+	  "Mountpoints whose FUSE connection the CSI driver found broken. "    \
+	  "Pods that used them must be recreated.")                            \
 	M(GAUGE, csi_peer_connected, "acached_csi_peer_connected", "",         \
 	  "1 while the CSI driver and its standby are connected to each "      \
 	  "other.")

@@ -60,6 +60,9 @@ struct login {
 	char *source;        /* for messages, such as "the token in FILE" */
 	char *name;          /* of this process, such as "worker on HOST" */
 	char *file;          /* where the credential is stored, or NULL */
+	/* A role uses its token directly, as a program does, and creates no
+	 * identity.  The caller may set it. */
+	bool transient;
 	/* For LOGIN_MOUNTPOINT: the mountpoint, and local_login_account(). */
 	char *point;
 	uint64_t account;
