@@ -12,6 +12,7 @@
 #include "launch/process.h"
 #include "rpc/transport.h"
 #include "runtime/loop_uv.h"
+#include "runtime/this_host.h"
 #include "security/local_login.h"
 
 /* How long a command waits for a master that does not answer. */
@@ -191,7 +192,7 @@ static void make_loop(struct cli *cli)
 static void make_client(struct cli *cli, char *addresses)
 {
 	const char *list[17] = { NULL };
-	char *one, *save;
+	char host[THIS_HOST_SIZE], *one, *save;
 	unsigned n = 0;
 	struct client_options options = {
 		.masters = list,
@@ -199,8 +200,10 @@ static void make_client(struct cli *cli, char *addresses)
 		/* With the cluster key, a command has nothing to renew. */
 		.login = cli->has_key ? NULL : cli->login,
 		.wait_ms = cli->wait_ms ? cli->wait_ms : WAIT_MS,
+		.host = host,
 	};
 
+	this_host_load_name(cli->config_file, host);
 	for (one = strtok_r(addresses, ",", &save);
 	     one && n + 1 < ARRAY_SIZE(list); one = strtok_r(NULL, ",", &save))
 		list[n++] = one;

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <glob.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -47,11 +46,10 @@ static void add(const struct search *s, enum process_kind kind, char *name,
 	};
 }
 
-bool process_worker_is_here(const struct worker_info *w)
+bool process_worker_is_here(const struct cli *cli, const struct worker_info *w)
 {
-	char name[HOST_NAME_MAX + 1] = "";
+	const char *name = client_host(cli->client);
 
-	gethostname(name, sizeof(name) - 1);
 	return schema_str_same(&w->host, &(schema_str){ name, strlen(name) });
 }
 
@@ -73,11 +71,11 @@ char *process_worker_tcp_addresses(const struct worker_info *w)
 
 /* Returns the worker's socket if that is on this machine, or else the list of
  * its TCP addresses. */
-static char *address_of(const struct worker_info *w)
+static char *address_of(const struct cli *cli, const struct worker_info *w)
 {
 	char *first;
 
-	if (w->addresses.n && process_worker_is_here(w)) {
+	if (w->addresses.n && process_worker_is_here(cli, w)) {
 		first = mem_strn(w->addresses.at[0].ptr,
 				 w->addresses.at[0].len);
 		if (address_is_unix(first) && access(first + 5, F_OK) == 0)
@@ -97,7 +95,8 @@ static int on_workers(void *arg, const void *reply)
 		if (r->workers.at[i].live)
 			add(s, PROCESS_WORKER,
 			    mem_printf("worker:%u", r->workers.at[i].id),
-			    r->workers.at[i].id, address_of(&r->workers.at[i]));
+			    r->workers.at[i].id,
+			    address_of(s->cli, &r->workers.at[i]));
 	return 0;
 }
 

@@ -35,8 +35,8 @@ void processes_free(struct processes *all);
 char *process_api_address(struct cli *cli);
 
 /* The workers of all hosts may have the same socket path, so a worker may be
- * called at its socket only if this returns true. */
-bool process_worker_is_here(const struct worker_info *w);
+ * called at its socket only if this returns true.  `cli` is connected. */
+bool process_worker_is_here(const struct cli *cli, const struct worker_info *w);
 /* Returns a comma-separated list, which the caller frees.  It has a loopback
  * address only if there is no other, because another worker may listen there.
  */

@@ -2,10 +2,11 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/config.h"
 #include "runtime/secret.h"
+#include "runtime/this_host.h"
 
 static void hold(void *owner)
 {
@@ -33,7 +34,7 @@ static void on_notice(void *owner, uint32_t worker, unsigned number,
 struct client *client_new(struct loop *loop, const struct client_options *o)
 {
 	struct client *c = mem_alloc(sizeof(*c));
-	char host[256] = "localhost";
+	char host[THIS_HOST_SIZE];
 	const struct cluster_options cluster = {
 		.loop = loop,
 		.identity = &c->identity,
@@ -48,7 +49,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 		.notice = on_notice,
 	};
 
-	gethostname(host, sizeof(host) - 1);
+	this_host_name(config_in_use(), host);
 	c->loop = loop;
 	c->identity = o->identity;
 	if (!c->identity.joined)

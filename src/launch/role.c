@@ -17,6 +17,7 @@
 #include "launch/service.h"
 #include "runtime/audit.h"
 #include "runtime/secret.h"
+#include "runtime/this_host.h"
 #include "security/login.h"
 
 #define LOG_MODULE "role"
@@ -147,16 +148,16 @@ uint64_t role_lease_session(const struct role_env *env)
 {
 	struct {
 		char boot[40];
-		char host[256]; /* machines cloned while they ran share a boot
-				 */
+		/* Machines that were cloned while they ran share a boot ID. */
+		char host[THIS_HOST_SIZE];
 		uint64_t device, inode;
 	} of = { 0 };
 	const int fd =
 		open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
 	struct stat st;
 
+	this_host_name(env->config, of.host);
 	if (fd >= 0 && read(fd, of.boot, sizeof(of.boot)) > 0 &&
-	    gethostname(of.host, sizeof(of.host)) == 0 &&
 	    stat(env->dir, &st) == 0) {
 		of.device = st.st_dev;
 		of.inode = st.st_ino;

@@ -217,7 +217,7 @@ static void grow_descriptor_table(void)
 	close(any);
 }
 
-static void make_client(struct engine *e, uint64_t wait_ms)
+static void make_client(struct engine *e, const char *host, uint64_t wait_ms)
 {
 	char *addresses = mem_str(engine_is_local(e) ? e->login->masters
 						     : e->masters),
@@ -233,6 +233,7 @@ static void make_client(struct engine *e, uint64_t wait_ms)
 		.wait_ms = wait_ms,
 		.disk = e->disk,
 		.max_grants = max_grants(),
+		.host = host,
 	};
 	unsigned n = 0;
 
@@ -265,7 +266,7 @@ static void prepare_process(void)
 }
 
 struct engine *engine_new(const char *masters, struct login *login,
-			  uint64_t wait_ms, struct err *err)
+			  const char *host, uint64_t wait_ms, struct err *err)
 {
 	struct engine *e = mem_alloc(sizeof(*e));
 
@@ -288,7 +289,7 @@ struct engine *engine_new(const char *masters, struct login *login,
 	list_init(&e->exit_timer.link);
 	/* No disk threads: the calling threads read granted files. */
 	lock_must(workpool_new(&e->disk, "disk", 0));
-	make_client(e, wait_ms);
+	make_client(e, host, wait_ms);
 	grow_descriptor_table();
 	loop_timer_start(e->loop, &e->in_use_timer, CLIENT_IN_USE_MS,
 			 on_in_use_timer);

@@ -48,7 +48,7 @@ static inline bool engine_is_local(const struct engine *e)
  * even on failure.  Returns NULL and sets *err if threads or descriptors have
  * run out. */
 struct engine *engine_new(const char *masters, struct login *login,
-			  uint64_t wait_ms, struct err *err);
+			  const char *host, uint64_t wait_ms, struct err *err);
 /* Stops the thread and frees the engine.  Call with engine_lock() held, when no
  * job is running. */
 void engine_free(struct engine *e);

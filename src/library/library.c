@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "launch/find_mountpoint.h"
+#include "runtime/this_host.h"
 #include "security/local_login.h"
 
 #define DEFAULT_WAIT_MS 30000
@@ -191,7 +192,10 @@ static struct engine *find_engine(const struct list *engines,
 static int add_engine(struct acached *c, const char *masters,
 		      struct login *login, struct engine **out, struct err *err)
 {
-	*out = engine_new(masters, login, c->wait_ms, err);
+	char host[THIS_HOST_SIZE];
+
+	this_host_load_name(c->config_file, host);
+	*out = engine_new(masters, login, host, c->wait_ms, err);
 	if (!*out)
 		return err->code;
 	list_push_back(&c->engines, &(*out)->owner_link);

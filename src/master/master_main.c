@@ -26,6 +26,7 @@
 #include "runtime/loop_uv.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
+#include "runtime/this_host.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 
@@ -68,7 +69,7 @@ struct process {
 	char *raft_dir, *members_file, *workers_file;
 	struct checkpoints *checkpoints;
 	struct arena arena;
-	char host[256];
+	char host[THIS_HOST_SIZE];
 	char *socket;
 	const char *listen[LISTEN_MAX + 1];
 	const char *own[2];
@@ -670,7 +671,7 @@ static void start(struct process *p)
 	memcpy(o.uuid, member->uuid, sizeof(o.uuid));
 	raft_disk_on_failure(p->disk, on_broken, p);
 	p->own[0] = p->env->state_dir;
-	gethostname(p->host, sizeof(p->host) - 1);
+	this_host_name(p->env->config, p->host);
 	list_addresses(p);
 	o.seeds = p->seeds = list_seeds(c);
 	/* master.join may name only this master's own predecessor. */

@@ -31,6 +31,7 @@ libruntime_a_SOURCES += %D%/resolver.c %D%/resolver.h
 libruntime_a_SOURCES += %D%/secret.c %D%/secret.h
 libruntime_a_SOURCES += %D%/task.h
 libruntime_a_SOURCES += %D%/textfile.c %D%/textfile.h
+libruntime_a_SOURCES += %D%/this_host.c %D%/this_host.h
 libruntime_a_SOURCES += %D%/throttle.c %D%/throttle.h
 libruntime_a_SOURCES += %D%/timers.c %D%/timers.h
 libruntime_a_SOURCES += %D%/watch.c %D%/watch.h

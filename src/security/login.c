@@ -22,10 +22,14 @@
 #include "runtime/io.h"
 #include "runtime/once.h"
 #include "runtime/textfile.h"
+#include "runtime/this_host.h"
 #include "security/token.h"
+#include "wire/tokens.h"
 
 #define LOG_MODULE "client"
 #include "runtime/log.h"
+
+#define POINT_SHOWN_MIN 16 /* bytes of a mountpoint's path in its name */
 
 #define STORED_NAME   "credential"
 #define STORED_MAGIC  "acached-credential "
@@ -426,13 +430,27 @@ static int login_by_stored(struct login *l, const struct stored *s,
 
 /* ---- the interface ---- */
 
+/* The masters truncate a long name, which would cut off the host. */
+static char *login_mountpoint_name(const char *point, const char *host)
+{
+	const size_t rest = strlen("mountpoint ... on ") + strlen(host);
+	const size_t len = strlen(point);
+	const size_t room = rest + POINT_SHOWN_MIN < SUBJECT_NAME_MAX
+				    ? SUBJECT_NAME_MAX - rest
+				    : POINT_SHOWN_MIN;
+
+	if (len <= room + strlen("..."))
+		return mem_printf("mountpoint %s on %s", point, host);
+	return mem_printf("mountpoint ...%s on %s", point + len - room, host);
+}
+
 static char *login_process_name(const struct login_options *o)
 {
-	char host[256] = "localhost";
+	char host[THIS_HOST_SIZE];
 
-	gethostname(host, sizeof(host) - 1);
+	this_host_name(o->config, host);
 	if (o->mountpoint)
-		return mem_printf("mountpoint %s on %s", o->mountpoint, host);
+		return login_mountpoint_name(o->mountpoint, host);
 	if (o->dir)
 		return mem_printf("%s on %s", strrchr(o->dir, '/') + 1, host);
 	return mem_printf("program %d on %s", (int)getpid(), host);

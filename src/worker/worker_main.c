@@ -23,6 +23,7 @@
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/secret.h"
+#include "runtime/this_host.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 #include "worker/persist/flush.h"
@@ -74,7 +75,7 @@ struct worker_process {
 	struct store *store;
 	struct rpc_identity identity;
 	uint8_t uuid[16];
-	char host[256];
+	char host[THIS_HOST_SIZE];
 	char *socket;
 	const char *listen[LISTEN_MAX + 1];
 	const char *own[2];
@@ -559,7 +560,7 @@ static int start(struct worker_process *p, struct err *err)
 	p->identity.clear_payloads =
 		strcmp(p->env->config->worker_encrypt_contents, "off") == 0;
 	p->own[0] = p->env->state_dir;
-	gethostname(p->host, sizeof(p->host) - 1);
+	this_host_name(p->env->config, p->host);
 	list_addresses(p);
 	p->http.health = health;
 	p->http.owner = p;

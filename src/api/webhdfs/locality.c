@@ -31,7 +31,7 @@ struct locality {
 	char *name;                           /* self.name */
 	bool warned; /* that the certificate does not name this host */
 	struct client_gateway self;
-	char host[HOST_NAME_MAX + 1];
+	char host[HOST_NAME_MAX + 1]; /* the system's name, for redirects */
 	schema_str ips[GATEWAY_IPS_MAX];
 	struct cluster_call call;
 	struct timer pause;
@@ -136,7 +136,7 @@ struct locality *locality_new(const struct webhdfs *gateway)
 	gethostname(p->host, sizeof(p->host) - 1);
 	p->self = (struct client_gateway){
 		.address = gateway->address,
-		.host = p->host,
+		.host = client_host(p->api->client),
 		.socket = mem_printf("unix:%s/worker/sock",
 				     p->api->env->state_dir),
 		.ips.at = p->ips,

@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "cli/collect/collect.h"
+#include "runtime/this_host.h"
 
 /* Those that a host does not have are skipped. */
 static const struct host_file {
@@ -33,13 +34,14 @@ static const struct host_file {
 static void host_add_versions(struct collection *c)
 {
 	struct utsname host = { 0 };
-	char *text;
+	char name[THIS_HOST_SIZE], *text;
 
 	uname(&host);
+	this_host_load_name(c->cli->config_file, name);
 	text = mem_printf("acached %s\nhost %s\nkernel %s %s %s\nmachine %s, "
 			  "%ld CPUs, pages of %ld bytes\ncollected by uid %u\n",
-			  PACKAGE_VERSION, host.nodename, host.sysname,
-			  host.release, host.version, host.machine,
+			  PACKAGE_VERSION, name, host.sysname, host.release,
+			  host.version, host.machine,
 			  sysconf(_SC_NPROCESSORS_ONLN), sysconf(_SC_PAGESIZE),
 			  geteuid());
 	collection_add(c, "versions.txt", text, strlen(text));

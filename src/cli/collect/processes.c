@@ -97,7 +97,7 @@ static void processes_add_worker(struct collection *c,
 				 const struct worker_info *w)
 {
 	char *name = mem_printf("worker-%" PRIu32, w->id), *tcp;
-	const bool has_socket = w->live && process_worker_is_here(w) &&
+	const bool has_socket = w->live && process_worker_is_here(c->cli, w) &&
 				w->addresses.n &&
 				is_unix_socket(w->addresses.at[0]);
 	struct collect_process *local =

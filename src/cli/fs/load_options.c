@@ -5,12 +5,12 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/text.h"
 #include "runtime/textfile.h"
+#include "runtime/this_host.h"
 
 #define MAX_HOSTS ((size_t)1 << 20) /* maximum size of a host file in bytes */
 
@@ -66,13 +66,13 @@ static int take_hosts(struct cli *cli, int option, int file_option,
 
 static int take_local_host(struct cli *cli, schema_str *hosts)
 {
-	char name[256] = "";
+	char name[THIS_HOST_SIZE];
 
 	if (hosts->len)
 		return cli_misuse(
 			cli,
 			"--local cannot be used with --hosts or --host-file");
-	gethostname(name, sizeof(name) - 1);
+	this_host_load_name(cli->config_file, name);
 	add_host(hosts, name);
 	return 0;
 }

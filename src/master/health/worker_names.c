@@ -61,7 +61,7 @@ static void names_load(struct worker_names *names)
 		struct worker_name name = { "", "" };
 
 		if (id && id <= UINT32_MAX &&
-		    sscanf(rest, "%127s %127s", name.host, name.address) >= 1)
+		    sscanf(rest, "%255s %127s", name.host, name.address) >= 1)
 			*names_entry(names, (uint32_t)id) = name;
 	}
 	fclose(f);

@@ -15,7 +15,7 @@
 struct worker_names;
 
 struct worker_name {
-	char host[128], address[128]; /* "" if unknown */
+	char host[256], address[128]; /* "" if unknown */
 };
 
 /* Reads `file`, and blocks meanwhile.  If it is NULL, nothing is stored. */
