@@ -51,6 +51,7 @@ AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
 PKG_CHECK_MODULES([NFS], [libnfs >= 4 libnfs < 6], [have_nfs=yes], [have_nfs=no])
 AM_CONDITIONAL([HAVE_NFS], [test "$have_nfs" = yes])
 
+ACACHED_CSI
 ACACHED_WARNINGS
 ACACHED_SANITIZERS
 

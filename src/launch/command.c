@@ -43,7 +43,7 @@ static const struct {
 	const char *help; /* NULL: not for people */
 } rows[] = {
 	{ "role", OPT_ROLE, "LIST",
-	  "roles to run: any of master, worker, fuse" },
+	  "any of master, worker, fuse; or one of the others" },
 	{ "config", OPT_CONFIG, "FILE",
 	  "configuration file; see acached.conf(5)" },
 	{ "set", OPT_SET, "KEY=VALUE",
@@ -98,6 +98,12 @@ void command_help(FILE *out)
 	fprintf(out, "  %-26s %s\n", "", "noatime; see acached(1)");
 }
 
+bool command_is_csi_role(const char *role)
+{
+	return strcmp(role, ROLE_CSI) == 0 ||
+	       strcmp(role, ROLE_CSI_STANDBY) == 0;
+}
+
 /* Prints `before``name``after` if it begins with `word`. */
 static void candidate(FILE *out, const char *word, const char *before,
 		      const char *name, const char *after)
@@ -126,8 +132,9 @@ static void complete_roles(FILE *out, const struct command_roles *roles,
 	unsigned i;
 
 	for (i = 0; i < roles->n; i++)
-		candidate(out, word, *done ? done : before, roles->names[i],
-			  "");
+		if (!comma || !command_is_csi_role(roles->names[i]))
+			candidate(out, word, *done ? done : before,
+				  roles->names[i], "");
 	free(done);
 }
 
@@ -173,7 +180,7 @@ static char *absolute(const char *path)
 static int take_roles(struct command *c, const struct command_roles *roles,
 		      const char *list, struct err *err)
 {
-	bool wanted[COMMAND_MAX_ROLES] = { false };
+	unsigned wanted = 0; /* a bit for each of `roles` */
 	size_t len;
 	unsigned i;
 
@@ -186,13 +193,20 @@ static int take_roles(struct command *c, const struct command_roles *roles,
 		if (i == roles->n)
 			return err_set(err, -EINVAL, "no such role: \"%.*s\"",
 				       (int)len, list);
-		wanted[i] = true;
+		wanted |= 1u << i;
 		if (list[len] == '\0')
 			break;
 	}
-	for (i = 0, c->n_roles = 0; i < roles->n; i++)
-		if (wanted[i])
-			c->roles[c->n_roles++] = roles->names[i];
+	for (i = 0, c->n_roles = 0; i < roles->n; i++) {
+		if (!(wanted & 1u << i))
+			continue;
+		if (command_is_csi_role(roles->names[i]) && wanted != 1u << i)
+			return err_set(
+				err, -EINVAL,
+				"the %s role cannot be combined with others",
+				roles->names[i]);
+		c->roles[c->n_roles++] = roles->names[i];
+	}
 	return 0;
 }
 
@@ -369,6 +383,10 @@ static int check(const struct command *c, struct err *err)
 {
 	if (c->n_roles == 0)
 		return err_set(err, -EINVAL, "--role is required");
+	if (command_is_csi_role(c->roles[0]) && (c->background || c->takeover))
+		return err_set(err, -EINVAL, "%s does not apply to the %s role",
+			       c->background ? "--background" : "--takeover",
+			       c->roles[0]);
 	if (c->ufs && !command_has_role(c, "master"))
 		return err_set(
 			err, -EINVAL,

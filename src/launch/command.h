@@ -54,6 +54,8 @@ int command_parse(struct command *c, const struct command_roles *roles,
 void command_close(struct command *c);
 
 bool command_has_role(const struct command *c, const char *role);
+/* Whether it is the CSI driver or its standby, which run alone. */
+bool command_is_csi_role(const char *role);
 
 /* The file, if `set` is KEY=FILE for the cluster key, a token or a user's keys;
  * else NULL. */

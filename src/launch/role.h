@@ -92,6 +92,12 @@ int master_main(const struct role_env *env);
 int worker_main(const struct role_env *env);
 int fuse_main(const struct role_env *env);
 
+/* The CSI driver and its standby.  Each runs alone, and has no login. */
+#define ROLE_CSI         "csi"
+#define ROLE_CSI_STANDBY "csi-standby"
+int csi_main(const struct role_env *env);
+int csi_standby_main(const struct role_env *env);
+
 /* No role of the command line: the child that a master or a worker gets beside
  * it if a gateway or the web UI is configured. */
 #define ROLE_API "api"

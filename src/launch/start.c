@@ -45,6 +45,9 @@ enum {
 #define FUSE_DRAIN_MS 5000
 #define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
 
+#define CSI_LOCK_MS      30000
+#define CSI_LOCK_STEP_MS 50
+
 /* Limits of a handover; struct supervised explains them.  A master or worker
  * may be idle for 3 s while it waits for a leader.  A mountpoint loses its file
  * locks if no fuse process renews them for 4 s. */
@@ -583,6 +586,42 @@ static int run_supervisor(struct launch *l, int rv, struct err *err)
 	return rv ? EXIT_FAILED : 0;
 }
 
+/* A pod that was deleted by force may still run when its successor starts. */
+static int lock_csi_role(struct launch *l, const char *role, struct err *err)
+{
+	char *dir = launch_role_dir(l, role);
+	int rv = process_make_dir(l->state_dir, 0755, err);
+
+	if (rv == 0)
+		rv = process_lock(dir, &l->locks[0], err);
+	if (rv == -EBUSY)
+		log_warn("waiting for another process to exit", "why=%s",
+			 err->msg);
+	for (unsigned ms = 0; rv == -EBUSY && ms < CSI_LOCK_MS;
+	     ms += CSI_LOCK_STEP_MS) {
+		usleep(CSI_LOCK_STEP_MS * 1000);
+		rv = process_lock(dir, &l->locks[0], err);
+	}
+	free(dir);
+	return rv;
+}
+
+/* These roles have no credential, supervisor or handover.  They share a state
+ * directory, so neither writes acached.pid. */
+static int start_csi_role(struct launch *l, start_role_fn run)
+{
+	const char *role = l->c->roles[0];
+	struct err err = { 0 };
+
+	log_configure(l->config.log_level, l->config.log_format, role);
+	if (lock_csi_role(l, role, &err)) {
+		process_failed(err.msg);
+		return EXIT_FAILED;
+	}
+	process_init(role);
+	return call_role(l, role, run, -1, NULL);
+}
+
 static int start(struct launch *l, start_role_fn run)
 {
 	const char *alone = only_role(l);
@@ -722,7 +761,9 @@ int start_roles(const struct command *c, start_role_fn run)
 	launch_read_secrets(c);
 	service_inherit();
 	if (load(&l, once_path(c->config), &err) == 0) {
-		status = start(&l, run);
+		status = command_is_csi_role(c->roles[0])
+				 ? start_csi_role(&l, run)
+				 : start(&l, run);
 	} else {
 		process_say("", err.msg);
 		status = EXIT_MISUSED;

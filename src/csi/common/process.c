@@ -1,0 +1,108 @@
+#include "csi/common/process.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "http/admin.h"
+#include "rpc/transport.h"
+#include "runtime/loop_uv.h"
+#include "runtime/watch.h"
+
+#define LOG_MODULE "csi"
+#include "runtime/log.h"
+
+static struct {
+	const struct role_env *env;
+	const struct csi_process_hooks *hooks;
+	struct loop *loop;
+	struct watch *signals;
+	struct http_admin admin;
+} process;
+
+void csi_process_exit(void)
+{
+	log_info("stopped", "pid=%d", (int)getpid());
+	_exit(EXIT_SUCCESS);
+}
+
+void csi_process_fail(const struct err *err)
+{
+	log_error("cannot start", "why=%s", err->msg);
+	_exit(EXIT_FAILURE);
+}
+
+/* Further signals stay blocked: an early exit could break the mountpoints. */
+static void csi_process_on_signal(void *owner ATTR_UNUSED, int fd,
+				  unsigned events ATTR_UNUSED)
+{
+	struct signalfd_siginfo info;
+
+	if (read(fd, &info, sizeof(info)) != sizeof(info))
+		return;
+	watch_set(process.signals, 0);
+	log_info("stopping", "signal=%u", info.ssi_signo);
+	role_note_signal(info.ssi_signo);
+	process.hooks->stop();
+}
+
+static int csi_process_watch_signals(struct err *err)
+{
+	sigset_t set;
+	int fd;
+
+	sigemptyset(&set);
+	sigaddset(&set, SIGTERM);
+	sigaddset(&set, SIGINT);
+	sigprocmask(SIG_BLOCK, &set, NULL);
+	fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	if (fd < 0)
+		return err_set(err, -errno, "signalfd: %m");
+	process.signals =
+		watch_new(process.loop, fd, csi_process_on_signal, NULL);
+	watch_set(process.signals, WATCH_READ);
+	return 0;
+}
+
+static int csi_process_health(void *owner ATTR_UNUSED, struct err *err)
+{
+	if (role_phase() == ROLE_STOPPING)
+		return err_set(err, -ESHUTDOWN, "the process is stopping");
+	return process.hooks->check(err);
+}
+
+struct loop *csi_process_start(const struct role_env *env,
+			       const struct csi_process_hooks *hooks)
+{
+	struct err err = { 0 };
+
+	process.env = env;
+	process.hooks = hooks;
+	process.loop = loop_uv_new();
+	if (csi_process_watch_signals(&err))
+		csi_process_fail(&err);
+	transport_real_init(process.loop);
+	process.admin.health = csi_process_health;
+	process.admin.tls =
+		(struct http_tls_options){ env->config, "csi.http", false };
+	if (http_admin_start(&process.admin, process.loop,
+			     env->config->csi_http, &err))
+		csi_process_fail(&err);
+	return process.loop;
+}
+
+void csi_process_run(const char *addresses)
+{
+	const struct http *http = process.admin.http;
+	char *all = http ? mem_printf("%s%scsi.http=%s", addresses,
+				      *addresses ? " " : "", http_address(http))
+			 : mem_str(addresses);
+
+	role_ready(process.env, all);
+	free(all);
+	loop_uv_run(process.loop);
+	_exit(EXIT_FAILURE);
+}

@@ -1,0 +1,11 @@
+/*
+ * The Controller service, which creates and deletes the directories of volumes.
+ * It needs no privilege.
+ */
+#pragma once
+
+#include "csi/common/driver.h"
+
+/* Adds the service to d->grpc.  The loop is not running yet. */
+int csi_controller_start(const struct csi_driver *d,
+			 struct err *err) MUST_CHECK;

@@ -1,0 +1,1 @@
+libcsi_a_SOURCES += %D%/mountpoints.h

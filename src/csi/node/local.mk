@@ -1,0 +1,1 @@
+libcsi_a_SOURCES += %D%/node.c %D%/node.h
