@@ -30,11 +30,14 @@ BuildRequires:  pkgconfig(libcurl) >= 7.88
 BuildRequires:  pkgconfig(libisal)
 BuildRequires:  pkgconfig(liblz4)
 BuildRequires:  pkgconfig(libmicrohttpd)
+BuildRequires:  pkgconfig(libnghttp2) >= 1.43
+BuildRequires:  pkgconfig(libprotobuf-c) >= 1.3
 BuildRequires:  pkgconfig(libuv) >= 1.44
 BuildRequires:  pkgconfig(libxxhash)
 BuildRequires:  (pkgconfig(msgpack-c) >= 4.0 or pkgconfig(msgpack) >= 4.0)
 BuildRequires:  pkgconfig(raft) >= 0.22
 BuildRequires:  pkgconfig(yaml-0.1)
+BuildRequires:  protobuf-c-compiler
 BuildRequires:  python3-devel >= 3.11
 BuildRequires:  systemd-rpm-macros
 BuildRequires:  uthash-devel
@@ -79,7 +82,7 @@ Reads the files of an acached cluster from Python, without a mountpoint.
 %setup -q
 
 %build
-%configure --without-cmocka --docdir=%{_docdir}/%{name} \
+%configure --without-cmocka --enable-csi --docdir=%{_docdir}/%{name} \
     --with-systemd-unit-dir=%{_unitdir} --with-mount-helper-dir=%{_sbindir}
 %make_build
 
