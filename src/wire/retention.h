@@ -53,13 +53,17 @@
 
 /* Returns the numbers for statfs(2).  `capacity` and `used` are totals over the
  * caches of all live workers.  `available` is how many bytes a writer on `host`
- * can write below `ino` now, without waiting for anything to be persisted. */
+ * can write below `ino` now, without waiting for anything to be persisted.
+ * Unless `quota` is 0, it applies to `ino`, and `unpersisted` bytes count
+ * against it. */
 #define SPACE_REQUEST(F) F(u64, ino) F(str, host)
 #define SPACE_REPLY(F)    \
 	F(u64, capacity)  \
 	F(u64, used)      \
 	F(u64, available) \
-	F(u64, inodes)
+	F(u64, inodes)    \
+	F(u64, quota)     \
+	F(u64, unpersisted)
 
 /* Names in heartbeat_request.numbers: the bytes that a worker's drafts use, and
  * the bytes that are available for more drafts. */

@@ -324,13 +324,28 @@ static void space_ask(struct request *r)
 		r, client_space(r->fs->o.client, r->node ? request_id(r) : 0));
 }
 
+/* Only unpersisted bytes count as used.  Cached ones make way for new files, so
+ * they would show every directory that has been read as full. */
+static void space_apply_quota(struct space_reply *s)
+{
+	const uint64_t left =
+		s->quota > s->unpersisted ? s->quota - s->unpersisted : 0;
+
+	s->capacity = s->quota > STATFS_BLOCK ? s->quota : STATFS_BLOCK;
+	s->used = s->unpersisted;
+	if (s->available > left)
+		s->available = left;
+}
+
 /* On a writable mountpoint, the available space is what a writer can get. */
 static void space_answer(struct request *r, const void *reply)
 {
 	struct space_reply s = *(const struct space_reply *)reply;
 
 	if (!r->fs->o.writable)
-		s.available = s.capacity;
+		s.available = s.quota ? s.quota : s.capacity;
+	if (s.quota)
+		space_apply_quota(&s);
 	statfs_reply(r, &s);
 }
 
@@ -340,7 +355,7 @@ static void space_fail(struct request *r, int code)
 {
 	if (code == -EOPNOTSUPP)
 		request_start(request_new(r->req, &statfs_ops, 0, NULL));
-	else if (code == -ENOENT && r->node)
+	else if ((code == -ENOENT || code == -ENOTDIR) && r->node)
 		request_start(request_new(r->req, r->ops, 0, NULL));
 	else
 		fs_reply_error(r->req, 0, "statfs", code, &r->call.err);
@@ -355,12 +370,13 @@ void fs_statfs(fuse_req_t req, fuse_ino_t ino)
 		space_fail,
 	};
 	struct fs *fs = fs_of(req);
+	/* A read-only mountpoint shows the quota of its root everywhere. */
+	const fuse_ino_t node = fs->o.writable ? ino : FUSE_ROOT_ID;
 
 	if (fs->statfs->f_bsize &&
-	    (!fs->statfs_node || fs->statfs_node == ino) &&
+	    (!fs->statfs_node || fs->statfs_node == node) &&
 	    loop_now_ms(fs->loop) - fs->statfs_ms < STATFS_TTL_MS)
 		fuse_reply_statfs(req, fs->statfs);
-	else /* Only the space for writing depends on the node. */
-		request_start(request_new(req, &space_ops,
-					  fs->o.writable ? ino : 0, NULL));
+	else
+		request_start(request_new(req, &space_ops, node, NULL));
 }

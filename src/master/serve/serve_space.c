@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/rules.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/serve.h"
@@ -125,6 +126,17 @@ static uint64_t available_for(const struct term *t, schema_str host,
 	return durable > 1 && other < local ? other : local;
 }
 
+static void space_add_quota(struct space_reply *reply,
+			    const struct namespace *ns, uint64_t id)
+{
+	struct rules rules;
+
+	if (namespace_rules(ns, id, &rules) || !rules.quota)
+		return;
+	reply->quota = rules.quota;
+	reply->unpersisted = backlog_below(ns, rules.quota_dir).bytes;
+}
+
 void serve_space(void *role, struct rpc_call *call, const void *request)
 {
 	const struct space_request *req = request;
@@ -145,10 +157,12 @@ void serve_space(void *role, struct rpc_call *call, const void *request)
 		reply.used += t->workers.at[i]->used;
 	}
 	/* fstatfs(2) works on a removed file too. */
-	if (namespace_get_ino(ns, req->ino, &v) == 0)
+	if (namespace_get_ino(ns, req->ino, &v) == 0) {
 		plan = write_plan_of(ns, &v, plan.durable);
-	else
+		space_add_quota(&reply, ns, v.id);
+	} else {
 		v.mount = 0;
+	}
 	reply.available = available_for(t, req->host, use_of_mount(ns, v.mount),
 					plan.durable);
 	if (plan.quota && plan.quota < reply.available)
