@@ -148,9 +148,10 @@ static const struct cli_flag tls_flags[] = {
 };
 
 static const struct cli_flag token_flags[] = {
-	{ 'r', "role", "worker|client",
+	{ 'r', "role", "worker|client|provisioner",
 	  "worker for a host that caches data, and may access all paths; "
-	  "client for a mountpoint, the library or commands" },
+	  "client for a mountpoint, the library or commands; provisioner for a "
+	  "client that may also set quotas below its paths" },
 	{ 'n', "name", "NAME", "name the token in lists and audit logs" },
 	{ 'p', "path", "PATH",
 	  "limit a client to PATH and its descendants; may be repeated" },

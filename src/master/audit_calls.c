@@ -266,7 +266,7 @@ static void describe_create_token(struct audited_call *d, const void *request)
 	const struct create_token_request *r = request;
 	const struct subject_info *s = &r->subject;
 
-	add_detail(d, "role=%s", principal_role_name(s->role));
+	add_detail(d, "role=%s", subject_role_name(s));
 	if (s->read_only)
 		add_detail(d, "read_only");
 	if (r->ttl_ms)

@@ -24,15 +24,24 @@ bool subject_is_scoped(const struct subject_info *s)
 	return s->paths.n || s->read_only;
 }
 
+const char *subject_role_name(const struct subject_info *s)
+{
+	return s->provisioner ? "provisioner" : principal_role_name(s->role);
+}
+
 const char *subject_validate_token(const struct subject_info *s)
 {
 	size_t bytes = 0;
 
 	if (s->role != PRINCIPAL_WORKER && s->role != PRINCIPAL_CLIENT)
-		return "the role of a token must be worker or client";
+		return "the role of a token must be worker, client or "
+		       "provisioner";
 	if (s->role == PRINCIPAL_WORKER && subject_is_scoped(s))
 		return "a worker serves all paths, so only a client's token "
 		       "can have paths or be read-only";
+	if (s->provisioner && (!s->paths.n || s->read_only))
+		return "a provisioner's token needs the path below which it "
+		       "creates volumes, and cannot be read-only";
 	if (!subject_name_ok(s->name))
 		return "a name can have at most 128 printable ASCII characters";
 	if (s->paths.n > TOKEN_PATHS_MAX)

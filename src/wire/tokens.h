@@ -24,8 +24,8 @@
 #define TOKEN_SEAL_PURPOSE "tokens"
 
 /*
- * A subject.  An identity has the role, paths and `read_only` of its token.
- * Times are in ms since 1970, by the leader's clock.
+ * A subject.  An identity has the role and the rights of its token.  Times are
+ * in ms since 1970, by the leader's clock.
  *
  * - `token`: the token by which an identity joined; 0 for a token.
  * - `role`: PRINCIPAL_WORKER or PRINCIPAL_CLIENT.
@@ -34,6 +34,7 @@
  * - `revoked_ms`: 0 unless it was revoked.
  * - `identities`: how many have joined by this token.
  * - `worker`: the id of the worker that has registered as this identity, or 0.
+ * - `provisioner`: a client that may also set quotas strictly below its paths.
  */
 #define SUBJECT_INFO(F)       \
 	F(u64, id)            \
@@ -47,10 +48,11 @@
 	F(u64, used_ms)       \
 	F(u64, revoked_ms)    \
 	F(u32, identities)    \
-	F(u32, worker)
+	F(u32, worker)        \
+	F(bool, provisioner)
 
 /*
- * Creates a token with the role, name, paths and `read_only` of `subject`.  It
+ * Creates a token with the role, name and rights of `subject`.  It
  * expires after `ttl_ms`, or never if that is 0.  `text` is the token as a host
  * is given it (security/token.h).  `masters` are the addresses in it, as a
  * comma-separated list; the request may override them.
@@ -118,9 +120,11 @@ enum tls_action { TLS_STATUS, TLS_REQUIRE, TLS_ALLOW_OLD };
 
 struct subject_info;
 
-/* Validates the role, name, paths and `read_only`.  Returns an error message,
- * or NULL if they are valid. */
+/* Validates the role, name and rights.  Returns an error message, or NULL if
+ * they are valid. */
 const char *subject_validate_token(const struct subject_info *s);
 bool subject_name_ok(schema_str name);
+/* Returns "worker", "client" or "provisioner". */
+const char *subject_role_name(const struct subject_info *s);
 /* Whether it has paths or is read-only. */
 bool subject_is_scoped(const struct subject_info *s);

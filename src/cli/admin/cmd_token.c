@@ -12,6 +12,9 @@
 #include "runtime/address.h"
 #include "security/token.h"
 
+/* The choices of --role, in the order of its help. */
+enum token_role { TOKEN_WORKER, TOKEN_CLIENT, TOKEN_PROVISIONER };
+
 struct token_command {
 	struct cli *cli;
 	struct subject_info token;
@@ -95,9 +98,11 @@ static int token_take_options(struct token_command *c)
 	if (role == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
 	if (role == CLI_NO_CHOICE)
-		return cli_misuse(
-			cli, "create needs --role worker or --role client");
-	c->token.role = role == 0 ? PRINCIPAL_WORKER : PRINCIPAL_CLIENT;
+		return cli_misuse(cli, "create needs --role worker, --role "
+				       "client or --role provisioner");
+	c->token.role =
+		role == TOKEN_WORKER ? PRINCIPAL_WORKER : PRINCIPAL_CLIENT;
+	c->token.provisioner = role == TOKEN_PROVISIONER;
 	c->token.read_only = cli_flag(cli, 'R');
 	for (unsigned i = 0; !status && i < cli->n_values; i++) {
 		const struct cli_value *v = &cli->values[i];

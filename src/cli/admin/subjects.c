@@ -59,11 +59,10 @@ json_t *subject_json(const struct subject_info *s)
 	for (size_t i = 0; i < s->paths.n; i++)
 		json_array_append_new(paths, TEXT_JSON(s->paths.at[i]));
 	o = json_pack("{so so ss so sb ss so so so}", "id", id_json(s->id),
-		      "name", TEXT_JSON(s->name), "role",
-		      principal_role_name(s->role), "paths", paths, "read_only",
-		      s->read_only, "state", subject_state(s), "created_ms",
-		      time_json(s->created_ms), "used_ms",
-		      time_json(s->used_ms), "revoked_ms",
+		      "name", TEXT_JSON(s->name), "role", subject_role_name(s),
+		      "paths", paths, "read_only", s->read_only, "state",
+		      subject_state(s), "created_ms", time_json(s->created_ms),
+		      "used_ms", time_json(s->used_ms), "revoked_ms",
 		      time_json(s->revoked_ms));
 	if (s->token) {
 		json_object_set_new(o, "token_id", id_json(s->token));
@@ -159,16 +158,16 @@ static void list_print_time(FILE *out, json_int_t ms)
 }
 
 static void list_print_item(const struct subject_list *l, const json_t *o,
-			    int name_width)
+			    int name_width, int role_width)
 {
 	const json_t *paths = json_object_get(o, "paths"), *path;
 	const char *name = field_text(o, "name");
 	FILE *out = l->cli->out;
 	size_t i;
 
-	fprintf(out, "%s  %-*s  %-6s  %-7s  ", field_text(o, "id"), name_width,
-		*name ? TEXT_PATH(name) : "-", field_text(o, "role"),
-		field_text(o, "state"));
+	fprintf(out, "%s  %-*s  %-*s  %-7s  ", field_text(o, "id"), name_width,
+		*name ? TEXT_PATH(name) : "-", role_width,
+		field_text(o, "role"), field_text(o, "state"));
 	list_print_time(out, field_number(o, l->identities ? "created_ms"
 							   : "expires_ms"));
 	if (l->identities)
@@ -187,19 +186,26 @@ static void list_print_item(const struct subject_list *l, const json_t *o,
 	fputs(json_array_size(paths) ? "\n" : " /\n", out);
 }
 
+static int list_column_width(const struct subject_list *l, const char *field,
+			     size_t width)
+{
+	for (size_t i = 0; i < l->n; i++)
+		if (strlen(field_text(l->items[i], field)) > width)
+			width = strlen(field_text(l->items[i], field));
+	return (int)width;
+}
+
 static void list_print(const struct subject_list *l)
 {
-	size_t width = strlen("NAME");
+	const int name_width = list_column_width(l, "name", strlen("NAME"));
+	const int role_width = list_column_width(l, "role", strlen("worker"));
 
-	for (size_t i = 0; i < l->n; i++)
-		if (strlen(field_text(l->items[i], "name")) > width)
-			width = strlen(field_text(l->items[i], "name"));
-	fprintf(l->cli->out, "%-16s  %-*s  ROLE    STATE    %s  ACCESS\n", "ID",
-		(int)width, "NAME",
+	fprintf(l->cli->out, "%-16s  %-*s  %-*s  STATE    %s  ACCESS\n", "ID",
+		name_width, "NAME", role_width, "ROLE",
 		l->identities ? "JOINED            TOKEN           "
 			      : "EXPIRES           IDENTITIES");
 	for (size_t i = 0; i < l->n; i++)
-		list_print_item(l, l->items[i], (int)width);
+		list_print_item(l, l->items[i], name_width, role_width);
 }
 
 static int subjects_list(struct cli *cli, bool identities)

@@ -40,7 +40,8 @@ struct stored_subject {
 	uint32_t identities, worker;
 	uint16_t paths_len;
 	uint8_t name_len, sealed_len;
-	uint32_t role, read_only;
+	uint32_t role;
+	uint16_t read_only, provisioner;
 	char bytes[];
 };
 
@@ -132,6 +133,7 @@ static struct stored_subject *subject_add(struct namespace *ns,
 		.sealed_len = (uint8_t)sealed.len,
 		.role = info->role,
 		.read_only = info->read_only,
+		.provisioner = info->provisioner,
 	};
 	char *to;
 
@@ -388,6 +390,7 @@ static bool subject_get_view(const struct namespace *ns,
 		.revoked_ms = s->revoked_ms,
 		.identities = s->identities,
 		.worker = s->worker,
+		.provisioner = token->provisioner,
 	};
 	out->sealed = (schema_bytes){ s->bytes + s->name_len, s->sealed_len };
 	out->kept_ms = s->kept_ms;

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/subjects.h"
 #include "master/jobs/job_owner.h"
 #include "wire/copy_job.h"
 
@@ -248,6 +249,30 @@ static void set_rule_prepare(struct guarded *g)
 	origin->client = guard_private_id(g, GUARD_ID_RULE, origin->client);
 }
 
+/* A local program has its mountpoint's token, but not this right. */
+static bool set_rule_is_by_provisioner(const struct guarded *g)
+{
+	const struct principal *p = rpc_call_principal(g->call);
+	struct subject_view token;
+
+	return p->token && !p->has_uid &&
+	       namespace_subject(g->ns, p->token, &token) &&
+	       token.info.provisioner && !token.info.revoked_ms;
+}
+
+static int set_rule_check_quota(const struct guarded *g, struct err *err)
+{
+	if (!set_rule_is_by_provisioner(g))
+		return err_set(err, -EACCES,
+			       "only an administrator may set a quota, or a "
+			       "token with --role provisioner");
+	if (g->place.scope != SCOPE_BELOW)
+		return err_set(err, -EACCES,
+			       "a provisioner may set quotas only below the "
+			       "paths of its token");
+	return 0;
+}
+
 /* The other policies divide the cache among its tenants. */
 static int set_rule_check(struct guarded *g, struct err *err)
 {
@@ -258,6 +283,8 @@ static int set_rule_check(struct guarded *g, struct err *err)
 		return rv;
 	if (req->given == GIVEN_PIN)
 		return jobs_require_admin_right(g, "pin or unpin", err);
+	if (req->given == GIVEN_QUOTA)
+		return set_rule_check_quota(g, err);
 	if (req->given != GIVEN_WRITE_TYPE)
 		return err_set(err, -EACCES,
 			       "only an administrator may set a TTL, a quota "

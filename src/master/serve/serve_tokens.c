@@ -142,7 +142,9 @@ static void create_submit(struct create_op *op,
 					     .name = req->subject.name,
 					     .paths = req->subject.paths,
 					     .read_only =
-						     req->subject.read_only },
+						     req->subject.read_only,
+					     .provisioner =
+						     req->subject.provisioner },
 				.sealed = { sealed, sizeof(sealed) },
 				.ttl_ms = req->ttl_ms },
 	};
