@@ -4,12 +4,14 @@
  */
 #pragma once
 
+#include "core/mount_group.h"
 #include "wire/messages.h"
 
 struct access_user {
 	uint32_t uid, gid;
 	const uint32_t *groups; /* supplementary groups */
 	size_t n_groups;
+	struct mount_group mount_group; /* of the mountpoint that it uses */
 };
 
 /* Whether `gid` is the primary group or a supplementary one. */

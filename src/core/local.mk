@@ -15,6 +15,7 @@ libcore_a_SOURCES += %D%/namespace/former.c %D%/namespace/former.h
 libcore_a_SOURCES += %D%/acl.c %D%/acl.h
 libcore_a_SOURCES += %D%/health.c %D%/health.h
 libcore_a_SOURCES += %D%/namespace/worker_ids.c %D%/namespace/worker_ids.h
+libcore_a_SOURCES += %D%/mount_group.c %D%/mount_group.h
 libcore_a_SOURCES += %D%/ownership.c %D%/ownership.h
 libcore_a_SOURCES += %D%/path_walk.c %D%/path_walk.h
 libcore_a_SOURCES += %D%/temp_name.c %D%/temp_name.h

@@ -81,15 +81,16 @@ static struct timespec timespec_of(uint64_t ns)
 				  (long)time_ns_rest(ns, TIME_NS_S) };
 }
 
-static void fill_stat(const struct attr *a, struct stat *st)
+static void fill_stat(const struct fs *fs, const struct attr *a,
+		      struct stat *st)
 {
 	*st = (struct stat){
 		.st_ino = attr_ino(a),
-		.st_mode = a->mode,
+		.st_mode = mount_group_shown_mode(&fs->o.mount_group, a->mode),
 		.st_nlink =
 			1 + a->other_names, /* subdirectories do not count */
 		.st_uid = a->uid,
-		.st_gid = a->gid,
+		.st_gid = mount_group_shown_gid(&fs->o.mount_group, a->gid),
 		.st_size = (off_t)a->length,
 		.st_blksize = READ_SIZE,
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
@@ -102,7 +103,7 @@ static void fill_stat(const struct attr *a, struct stat *st)
 
 void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
 {
-	fill_stat(a, st);
+	fill_stat(fs, a, st);
 	if (S_ISREG(a->mode) && !fs->o.snapshot &&
 	    !names_get_id(&fs->names, a->id))
 		names_put(&fs->names, a->id, "", 0, a,
@@ -147,7 +148,7 @@ static void stat_node(struct fs *fs, const struct node *n, struct stat *st)
 {
 	const struct attr a = node_attr(n);
 
-	fill_stat(&a, st);
+	fill_stat(fs, &a, st);
 	if (node_is_removed(n))
 		st->st_nlink = 0;
 	pages_hide_length(fs, n);

@@ -29,6 +29,7 @@
 #include "base/map.h"
 #include "client/client.h"
 #include "client/names.h"
+#include "core/mount_group.h"
 #include "fuse/coherence/estale_retry.h"
 #include "fuse/dataset/snapshot.h"
 #include "fuse/nodes/nodes.h"
@@ -60,6 +61,7 @@ struct fs_options {
 	bool writable;    /* -o writable */
 	bool root_squash; /* root acts as nobody */
 	bool acl;         /* the kernel checks ACLs */
+	struct mount_group mount_group;
 	/* Of all that is written here; WRITE_INHERITED: as the master plans. */
 	enum write_type write_type;
 	uint64_t commit_interval_ms; /* of background commits; 0: none */

@@ -28,6 +28,7 @@
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "http/admin.h"
+#include "launch/fuse_mount.h"
 #include "launch/role.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
@@ -260,6 +261,14 @@ static bool has_xattrs(const struct role_env *env)
 	       !has_option(env, "noxattr");
 }
 
+static struct mount_group mount_group_of(const struct role_env *env)
+{
+	struct mount_group g = { .writable = env->writable };
+
+	g.is_set = env->options && fuse_mount_group(env->options, &g.gid);
+	return g;
+}
+
 /* The memory file is empty until a process has served the mountpoint: till then
  * a snapshot is that of an earlier one. */
 static void open_snapshot(struct server *s)
@@ -422,6 +431,7 @@ int fuse_main(const struct role_env *env)
 		.writable = env->writable,
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
+		.mount_group = mount_group_of(env),
 		.write_type = (enum write_type)env->write_type,
 		.commit_interval_ms = env->config->fuse_commit_interval,
 	};

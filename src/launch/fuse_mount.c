@@ -28,6 +28,7 @@
 #define FIRST_LOGIN_UID 1000 /* Lower ones are service accounts. */
 
 #define WRITE_TYPE_WORD "write_type="
+#define GROUP_WORD      "mount_group="
 
 static const struct word {
 	const char *name;
@@ -107,15 +108,53 @@ static int take_write_type(struct fuse_mount *m, const char *word,
 	return 0;
 }
 
+static void add_role_word(struct fuse_mount *m, const char *word)
+{
+	char *more = mem_printf("%s%s%s", m->words, *m->words ? "," : "", word);
+
+	free(m->words);
+	m->words = more;
+}
+
+/* The highest number means "no group" to the kernel. */
+static int take_group(struct fuse_mount *m, const char *word, struct err *err)
+{
+	const char *digits = word + strlen(GROUP_WORD);
+
+	if (!*digits || digits[strspn(digits, "0123456789")] ||
+	    strtoull(digits, NULL, 10) >= UINT32_MAX)
+		return err_set(
+			err, -EINVAL,
+			"-o %s: not a group ID; expected a number from 0 "
+			"to %u",
+			word, UINT32_MAX - 1);
+	add_role_word(m, word);
+	return 0;
+}
+
+bool fuse_mount_group(const char *role_words, uint32_t *gid)
+{
+	const char *at = role_words;
+	bool found = false;
+
+	while ((at = strstr(at, GROUP_WORD))) {
+		at += strlen(GROUP_WORD);
+		*gid = (uint32_t)strtoull(at, NULL, 10);
+		found = true;
+	}
+	return found;
+}
+
 static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 {
 	const struct word *w;
-	char *more;
 
 	if (strncmp(word, "x-", 2) == 0 || strncmp(word, "comment=", 8) == 0)
 		return 0;
 	if (strncmp(word, WRITE_TYPE_WORD, strlen(WRITE_TYPE_WORD)) == 0)
 		return take_write_type(m, word, err);
+	if (strncmp(word, GROUP_WORD, strlen(GROUP_WORD)) == 0)
+		return take_group(m, word, err);
 	for (w = words; w < words + ARRAY_SIZE(words); w++)
 		if (strcmp(w->name, word) == 0)
 			break;
@@ -124,19 +163,16 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 			err, -EINVAL,
 			"-o %s: unknown mount option; expected "
 			"nonempty, xattr, dataset, general, writable, "
-			"write_type=TYPE, root_squash, acl, noxattr, noexec, "
-			"noatime, or a generic option of mount(8)",
+			"write_type=TYPE, root_squash, acl, mount_group=GID, "
+			"noxattr, noexec, noatime, or a generic option of "
+			"mount(8)",
 			word);
 	m->flags = (m->flags & ~w->clears) | w->flag;
 	m->nonempty |= w->nonempty;
 	m->read_only |= w->read_only;
 	m->allow_other |= w->allow_other;
-	if (w->role) {
-		more = mem_printf("%s%s%s", m->words, *m->words ? "," : "",
-				  word);
-		free(m->words);
-		m->words = more;
-	}
+	if (w->role)
+		add_role_word(m, word);
 	return 0;
 }
 

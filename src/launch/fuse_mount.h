@@ -10,6 +10,7 @@
 #include <stdbool.h>
 
 #include "base/err.h"
+#include <stdint.h>
 
 struct fuse_mount {
 	char *point;  /* absolute, without symbolic links */
@@ -26,6 +27,9 @@ struct fuse_mount {
 /* Reads -o WORD,WORD...; a word that is not known is refused. */
 int fuse_mount_options(struct fuse_mount *m, const char *options,
 		       struct err *err) MUST_CHECK;
+
+/* Finds the last mount_group=GID in m->words. */
+bool fuse_mount_group(const char *role_words, uint32_t *gid);
 
 /* By -o writable alone: `rw` and `defaults`, which mount(8) adds by itself,
  * mean nothing.  `ro` outweighs it, as in `mount -r` of a line of fstab. */

@@ -31,20 +31,26 @@ enum principal_role {
  *   user, the master takes these three from its current account instead.
  * - `user`: for a user, a number that changes when its keys do.  Otherwise 0.
  * - `users_change`: users_reply.change when the credential was issued.
+ * - `has_mount_group`: for a program on a mountpoint with -o mount_group, modes
+ *   and ACLs count as that mountpoint shows them (core/mount_group.h).
+ * - `checks_root`: the program has uid 0 but no capabilities, so modes apply.
  */
-#define PRINCIPAL(F)          \
-	F(u32, role)          \
-	F(str, name)          \
-	F(u64, identity)      \
-	F(u64, token)         \
-	F(bytes_array, paths) \
-	F(bool, read_only)    \
-	F(bool, has_uid)      \
-	F(u32, uid)           \
-	F(u32, gid)           \
-	F(u32_array, groups)  \
-	F(u64, user)          \
-	F(u64, users_change)
+#define PRINCIPAL(F)             \
+	F(u32, role)             \
+	F(str, name)             \
+	F(u64, identity)         \
+	F(u64, token)            \
+	F(bytes_array, paths)    \
+	F(bool, read_only)       \
+	F(bool, has_uid)         \
+	F(u32, uid)              \
+	F(u32, gid)              \
+	F(u32_array, groups)     \
+	F(u64, user)             \
+	F(u64, users_change)     \
+	F(bool, has_mount_group) \
+	F(u32, mount_group)      \
+	F(bool, checks_root)
 
 /*
  * Everything that a process needs to verify its peers without a master.
@@ -81,9 +87,10 @@ enum principal_role {
  *   token's holder becomes a new identity called `name`.
  * - Any other caller gets its own rights again, which renews its credential.
  * - With `narrow`, the certificate is for a program on the caller's host.  It
- *   has the `paths`, `read_only`, `uid`, `gid` and `groups` of `to`, as far as
- *   they do not exceed the caller's own rights.  It can be neither renewed nor
- *   narrowed.  It keeps the caller's `user`.  An administrator can only narrow.
+ *   has the `paths`, `read_only`, `uid`, `gid`, `groups` and `mount_group` of
+ *   `to`, as far as they do not exceed the caller's own rights.  It can be
+ *   neither renewed nor narrowed.  It keeps the caller's `user`.  An
+ *   administrator can only narrow.
  *
  * `chain` is the certificate and then its issuers, in DER.  `now_ms` is the
  * master's clock.

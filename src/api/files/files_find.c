@@ -61,8 +61,9 @@ static int check_access(struct api_request *req, const struct attr *a,
 			unsigned access)
 {
 	const struct user *u = req->user;
-	const struct access_user who = { u->uid, u->gid, u->groups,
-					 u->n_groups };
+	const struct access_user who = {
+		u->uid, u->gid, u->groups, u->n_groups, { 0 }
+	};
 	const struct xattr *acl = files_xattr(xattrs, ACL_ACCESS_NAME);
 	const char *where;
 

@@ -22,8 +22,9 @@ static void access_add_user(struct access_caller *c, const struct user_info *u)
 	c->checks_local = c->checks_modes;
 	c->local = c->user;
 	c->checks_modes = true;
-	c->user = (struct access_user){ u->uid, u->gid, u->groups.at,
-					u->groups.n };
+	c->user = (struct access_user){
+		u->uid, u->gid, u->groups.at, u->groups.n, { 0 }
+	};
 }
 
 int access_caller_init(struct access_caller *c, const struct namespace *ns,
@@ -33,8 +34,13 @@ int access_caller_init(struct access_caller *c, const struct namespace *ns,
 
 	*c = (struct access_caller){
 		.paths = p->paths,
-		.checks_modes = p->has_uid && p->uid != 0,
-		.user = { p->uid, p->gid, p->groups.at, p->groups.n },
+		.checks_modes = p->has_uid && (p->uid != 0 || p->checks_root),
+		.user = { p->uid,
+			  p->gid,
+			  p->groups.at,
+			  p->groups.n,
+			  { p->has_mount_group, !p->read_only,
+			    p->mount_group } },
 		.drops_set_ids = p->token != 0,
 		.rights = USER_READ | USER_WRITE,
 	};
@@ -48,8 +54,9 @@ int access_caller_init(struct access_caller *c, const struct namespace *ns,
 	}
 	if (p->role == PRINCIPAL_USER) {
 		c->checks_modes = u.uid != 0;
-		c->user = (struct access_user){ u.uid, u.gid, u.groups.at,
-						u.groups.n };
+		c->user = (struct access_user){
+			u.uid, u.gid, u.groups.at, u.groups.n, { 0 }
+		};
 		c->rights = u.rights;
 	} else if (p->user) {
 		access_add_user(c, &u);

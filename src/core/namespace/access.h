@@ -24,7 +24,7 @@ enum { ACCESS_SEARCH = 1, ACCESS_WRITE = 2, ACCESS_READ = 4 };
 
 struct access_caller {
 	schema_bytes_array paths; /* the scope */
-	bool checks_modes;        /* it has a uid other than 0 */
+	bool checks_modes;        /* it has a uid, and is not privileged */
 	struct access_user user;
 	/* A program on a mountpoint that has a user's keys needs the
 	 * permissions of both that user and its own account, which is then

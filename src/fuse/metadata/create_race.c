@@ -128,6 +128,7 @@ static void race_identify(const struct request *r, struct caller *caller)
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);
 
 	caller_init(caller, who->pid, who->uid, who->gid);
+	caller->who.mount_group = r->fs->o.mount_group;
 	if (r->fs->o.root_squash && who->uid == NOBODY && !caller->groups_known)
 		caller->groups_known = caller->capabilities_known = true;
 }
@@ -159,13 +160,16 @@ static void race_decide(struct request *r, const struct attr *a,
 	struct client_set_attr set = { .at = { a->id, "" },
 				       .given = GIVEN_MODE,
 				       .mode = a->mode };
+	struct attr dir = c->dir, file = *a;
 	struct caller caller;
 	enum verdict verdict;
 
+	dir.mode = mount_group_shown_mode(&r->fs->o.mount_group, dir.mode);
+	file.mode = mount_group_shown_mode(&r->fs->o.mount_group, file.mode);
 	race_identify(r, &caller);
-	verdict = caller_may_reuse(&caller, a, &c->dir, level);
+	verdict = caller_may_reuse(&caller, &file, &dir, level);
 	if (verdict == VERDICT_ALLOWED)
-		verdict = caller_may_open(&caller, a, acl, r->fi.flags);
+		verdict = caller_may_open(&caller, &file, acl, r->fi.flags);
 	if (r->fi.flags & O_TRUNC)
 		set.mode = caller_mode_after_truncation(&caller, a);
 	if (verdict == VERDICT_DENIED) {

@@ -58,7 +58,8 @@ static struct client_operation make_operation(const struct request *r)
 		.at = name_of(r),
 		.mode = r->kind,
 		.uid = who->uid,
-		.gid = who->gid,
+		/* With -o mount_group, each directory is set-group-ID. */
+		.gid = mount_group_shown_gid(&r->fs->o.mount_group, who->gid),
 		.umask = who->umask,
 		.target = r->more,
 		.writing = r->plus,

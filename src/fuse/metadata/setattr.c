@@ -2,9 +2,9 @@
  * The handler for SETATTR: truncate, chmod, chown and utimes.
  *
  * The steps run in this order, each only if needed: open a write handle,
- * truncate, commit, and send the remaining attributes to the master.  An mtime
- * that is set on a file with uncommitted edits is sent with their commit.
- * Access times are not stored.
+ * truncate, commit, convert a mode for -o mount_group, and send the remaining
+ * attributes to the master.  An mtime that is set on a file with uncommitted
+ * edits is sent with their commit.  Access times are not stored.
  */
 
 #include <errno.h>
@@ -27,7 +27,8 @@ enum setattr_step {
 	TRUNCATE,
 	INVALIDATE,
 	COMMIT,
-	SEND_TO_MASTER,
+	FIND_STORED_MODE,
+	CONVERT_MODE,
 	REPLY
 };
 
@@ -167,6 +168,36 @@ static bool needs_commit(struct request *r, struct setattr_state *s)
 	return (s->set.given & GIVEN_TIME) || (s->truncates && s->by_path);
 }
 
+/* Also sends the attributes to the master. */
+static void setattr_convert_mode(struct request *r, const struct attr *stored)
+{
+	struct setattr_state *s = r->more;
+
+	s->set.mode = mount_group_mode_to_store(
+		&r->fs->o.mount_group, stored->mode, stored->gid, s->set.mode);
+	s->step = REPLY;
+	send_to_master(r, &s->set);
+}
+
+/* The stored mode matters only for a chmod with -o mount_group. */
+static void setattr_find_stored_mode(struct request *r)
+{
+	const struct known_name *k = name_cache_attrs(r->fs, request_id(r));
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const struct setattr_state *s = r->more;
+	struct attr stored = { 0 };
+
+	if (n && node_is_removed(n)) {
+		stored = node_attr(n);
+	} else if (k) {
+		stored = k->attr;
+	} else if (r->fs->o.mount_group.is_set && (s->set.given & GIVEN_MODE)) {
+		request_call(r, client_plan_write(request_id(r)));
+		return;
+	}
+	setattr_convert_mode(r, &stored);
+}
+
 static void setattr_answer(struct request *r, const void *reply)
 {
 	struct setattr_state *s = r->more;
@@ -195,8 +226,12 @@ static void setattr_answer(struct request *r, const void *reply)
 		else
 			request_go_on(request_hold(r), 0);
 		break;
-	case SEND_TO_MASTER:
-		send_to_master(r, &s->set);
+	case FIND_STORED_MODE:
+		setattr_find_stored_mode(r);
+		break;
+	case CONVERT_MODE:
+		setattr_convert_mode(
+			r, &((const struct plan_write_reply *)reply)->attr);
 		break;
 	case REPLY:
 		reply_with_result(r, reply);
@@ -219,7 +254,7 @@ static void setattr_fail(struct request *r, int code)
 {
 	struct node *n = NULL;
 
-	if (((struct setattr_state *)r->more)->step == REPLY &&
+	if (((struct setattr_state *)r->more)->step >= CONVERT_MODE &&
 	    stale_is_reported(r, code) && stale_must_serve(r->req, r->node))
 		n = stale_unlinked_node(r->fs, r->node);
 	if (n) {
@@ -246,6 +281,7 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 						setattr_answer, setattr_fail };
 	struct request *r = change_new(req, &ops, ino, NULL);
 	struct setattr_state *s = mem_alloc(sizeof(*s));
+	const struct mount_group *group = &r->fs->o.mount_group;
 
 	s->set = (struct client_set_attr){
 		.given = (to_set & FUSE_SET_ATTR_MODE ? GIVEN_MODE : 0) |
@@ -259,6 +295,9 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 				    ? fs_time_ns()
 				    : time_of(&st->st_mtim),
 	};
+	/* cp -a and tar set the group that they were shown. */
+	if (group->is_set && s->set.gid == group->gid)
+		s->set.given &= ~(unsigned)GIVEN_GID;
 	s->truncates = to_set & FUSE_SET_ATTR_SIZE;
 	s->by_path = !fi;
 	s->size = (uint64_t)st->st_size;

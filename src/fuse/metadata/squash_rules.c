@@ -16,7 +16,8 @@
 
 struct rights squash_rights(const struct attr *a, schema_bytes acl)
 {
-	static const struct access_user nobody = { NOBODY, NOBODY, NULL, 0 };
+	static const struct access_user nobody = { .uid = NOBODY,
+						   .gid = NOBODY };
 	struct rights r = { a->mode, a->uid, a->gid, 0 };
 
 	/* The user has one group, so rights granted singly also

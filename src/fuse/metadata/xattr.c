@@ -7,15 +7,13 @@
  */
 #include "fuse/metadata/xattr.h"
 
-#include <endian.h>
 #include <errno.h>
-#include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
 
 #include "base/mem.h"
+#include "core/acl.h"
 #include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/change.h"
@@ -81,32 +79,28 @@ static void reply_list(struct request *r, const struct xattrs_reply *all)
 	free(list);
 }
 
-/* Only this mountpoint knows of a chmod after the file was removed. */
-static void reply_removed_acl(struct request *r, schema_bytes value,
-			      uint32_t mode)
+static void reply_access_acl(struct request *r, schema_bytes value)
 {
-	struct posix_acl_xattr_header *head = mem_copy(value.ptr, value.len);
-	struct posix_acl_xattr_entry *e = (void *)(head + 1);
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const bool is_valid = acl_is_valid(value.ptr, value.len);
+	void *acl = mem_copy(value.ptr, value.len);
 
-	for (; (char *)(e + 1) <= (char *)head + value.len; e++) {
-		if (le16toh(e->e_tag) == ACL_USER_OBJ)
-			e->e_perm = htole16(mode >> 6 & 7);
-		else if (le16toh(e->e_tag) == ACL_MASK)
-			e->e_perm = htole16(mode >> 3 & 7);
-		else if (le16toh(e->e_tag) == ACL_OTHER)
-			e->e_perm = htole16(mode & 7);
-	}
-	xattr_reply(r->req, r->size, head, value.len);
-	free(head);
+	/* Only this mountpoint knows of a chmod after the file was removed. */
+	if (is_valid && n && node_is_removed(n))
+		acl_set_mode(acl, value.len, n->s.mode);
+	if (is_valid)
+		mount_group_show_acl(&r->fs->o.mount_group, r->kind, acl,
+				     value.len);
+	xattr_reply(r->req, r->size, acl, value.len);
+	free(acl);
 }
 
 static void xattrs_answer(struct request *r, const void *reply)
 {
 	const struct xattr *x = r->text ? xattr_find(reply, r->text) : NULL;
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
 
-	if (x && n && node_is_removed(n) && !strcmp(r->text, ACL_ACCESS))
-		reply_removed_acl(r, x->value, n->s.mode);
+	if (x && !strcmp(r->text, ACL_ACCESS))
+		reply_access_acl(r, x->value);
 	else if (x)
 		xattr_reply(r->req, r->size, x->value.ptr, x->value.len);
 	else if (r->text)
@@ -277,15 +271,47 @@ static void set_fail(struct request *r, int code)
 		fs_reply_error(r->req, r->node, "setxattr", code, &r->call.err);
 }
 
+static const struct request_ops set_ops = { "setxattr", set_ask, set_answer,
+					    set_fail };
+
+/* With -o mount_group, an access ACL is first converted, for which the stored
+ * mode (in r->offset) and the stored ACL are fetched. */
+static void convert_on_xattrs(struct request *r, const void *reply)
+{
+	const struct xattr *x = xattr_find(reply, ACL_ACCESS);
+	const schema_bytes stored = x ? x->value : (schema_bytes){ 0 };
+
+	mount_group_acl_to_store(&r->fs->o.mount_group, (uint32_t)r->offset,
+				 stored.ptr, stored.len,
+				 r->text + sizeof(ACL_ACCESS), r->size);
+	r->ops = &set_ops;
+	set_ask(r);
+}
+
+static void convert_on_attr(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "setxattr", xattrs_ask,
+						 convert_on_xattrs, set_fail };
+
+	r->offset = ((const struct plan_write_reply *)reply)->attr.mode;
+	r->ops = &next;
+	xattrs_ask(r);
+}
+
+static void convert_ask(struct request *r)
+{
+	request_call(r, client_plan_write(request_id(r)));
+}
+
 static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 			schema_bytes value, enum xattr_how how)
 {
-	static const struct request_ops ops = {
-		"setxattr",
-		set_ask,
-		set_answer,
-		set_fail,
-	};
+	static const struct request_ops convert_ops = { "setxattr", convert_ask,
+							convert_on_attr,
+							set_fail };
+	const bool converts = fs_of(req)->o.mount_group.is_set &&
+			      !strcmp(name, ACL_ACCESS) &&
+			      acl_is_valid(value.ptr, value.len);
 	const size_t at = strlen(name) + 1;
 	struct request *r;
 
@@ -293,7 +319,7 @@ static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 		fuse_reply_err(req, EOPNOTSUPP);
 		return;
 	}
-	r = change_new(req, &ops, node, name);
+	r = change_new(req, converts ? &convert_ops : &set_ops, node, name);
 	r->text = mem_resize(r->text, at + value.len, 1);
 	memcpy(r->text + at, value.ptr, value.len);
 	r->size = value.len;

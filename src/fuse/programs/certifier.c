@@ -228,6 +228,8 @@ static void certification_on_quorum(struct cluster_call *call, int code,
 		.uid = who->uid,
 		.gid = who->gid,
 		.groups = { who->groups, who->n_groups },
+		.has_mount_group = c->fs->o.mount_group.is_set,
+		.mount_group = c->fs->o.mount_group.gid,
 	};
 
 	if (!certification_goes_on(c, code))

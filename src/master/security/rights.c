@@ -183,5 +183,8 @@ int rights_narrow(struct rights *r, const struct principal *to, struct err *err)
 	p->uid = to->uid;
 	p->gid = to->gid;
 	p->groups = to->groups;
+	p->has_mount_group = to->has_mount_group;
+	p->mount_group = to->mount_group;
+	p->checks_root = to->checks_root;
 	return rights_narrow_paths(r, to->paths, err);
 }

@@ -12,8 +12,11 @@
 enum { ANN = 4001, BOB = 4002, TEAM = 4100 };
 
 static const uint32_t team = TEAM;
-static const struct caller hidden = { .who = { BOB, BOB, NULL, 0 } };
-static const struct caller member = { { BOB, BOB, &team, 1 }, 0, true, true };
+static const struct caller hidden = { .who = { .uid = BOB, .gid = BOB } };
+static const struct caller member = { { BOB, BOB, &team, 1, { 0 } },
+				      0,
+				      true,
+				      true };
 
 static enum verdict opens(const struct caller *c, uint32_t mode, int flags)
 {

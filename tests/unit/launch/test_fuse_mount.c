@@ -72,6 +72,22 @@ static int parse(const char *options)
 	return fuse_mount_options(&f.m, options, &f.err);
 }
 
+static void a_mount_group_is_a_number(void **state ATTR_UNUSED)
+{
+	uint32_t gid;
+
+	assert_int_equal(parse("acl"), 0);
+	assert_false(fuse_mount_group(f.m.words, &gid));
+	assert_int_equal(parse("mount_group=0,acl,mount_group=4294967294"), 0);
+	assert_true(fuse_mount_group(f.m.words, &gid));
+	assert_int_equal(gid, 4294967294);
+	assert_int_equal(parse("mount_group="), -EINVAL);
+	assert_int_equal(parse("mount_group=-1"), -EINVAL);
+	assert_int_equal(parse("mount_group=4294967295"), -EINVAL);
+	assert_int_equal(parse("mount_group=staff"), -EINVAL);
+	says("-o mount_group=staff: not a group ID");
+}
+
 static void the_later_of_two_flags_counts(void **state ATTR_UNUSED)
 {
 	assert_int_equal(parse("sync,noatime,lazytime,nosymfollow,nodiratime"),
@@ -160,6 +176,7 @@ static void what_others_mounted_is_refused(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(words_are_flags_or_the_roles),
+	  TEST_WITH(a_mount_group_is_a_number),
 	  TEST_WITH(the_later_of_two_flags_counts),
 	  TEST_WITH(only_writable_makes_it_writable),
 	  TEST_WITH(a_mountpoint_is_seen_from_the_root),
