@@ -166,6 +166,31 @@ static bool looks_like_key(const char *name)
 	return false;
 }
 
+static bool is_number(const char *text, const char **end)
+{
+	*end = text + strspn(text, "0123456789");
+	return *end != text;
+}
+
+/* Kubernetes gives every pod these variables for each service NAME of its
+ * namespace: NAME_SERVICE_HOST, NAME_SERVICE_PORT[_...], NAME_PORT=tcp://...,
+ * and NAME_PORT_7000_TCP[_...]. */
+static bool describes_service(const char *name, const char *value)
+{
+	const char *at = name, *end;
+
+	if (strstr(name, "_SERVICE_HOST") || strstr(name, "_SERVICE_PORT"))
+		return true;
+	while ((at = strstr(at, "_PORT"))) {
+		at += strlen("_PORT");
+		if (!*at)
+			return strstr(value, "://") != NULL;
+		if (*at == '_' && is_number(at + 1, &end) && *end == '_')
+			return true;
+	}
+	return false;
+}
+
 /* One NAME=VALUE; those that are none of ours are left alone. */
 static int load_variable(struct config *c, const char *variable,
 			 struct err *err)
@@ -188,7 +213,8 @@ static int load_variable(struct config *c, const char *variable,
 	}
 	if (key < CONFIG_N_KEYS)
 		rv = assign(c, key, variable + len + 1, name, err);
-	else if (looks_like_key(name + sizeof(ENV_PREFIX) - 1))
+	else if (looks_like_key(name + sizeof(ENV_PREFIX) - 1) &&
+		 !describes_service(name, variable + len + 1))
 		rv = err_set(
 			err, -EINVAL,
 			"environment variable %s matches no configuration "

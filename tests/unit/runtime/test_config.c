@@ -29,6 +29,7 @@ static int teardown(void **state ATTR_UNUSED)
 	unsetenv("ACACHED_WORKER_CAPACITY");
 	unsetenv("ACACHED_WORKER_CAPACTY");
 	unsetenv("ACACHED_MASTER");
+	unsetenv("ACACHED_MASTER_PORT");
 	config_close(&f.c);
 	tempdir_remove(f.dir);
 	return 0;
@@ -288,6 +289,21 @@ static void other_variables_are_left_alone(void **state ATTR_UNUSED)
 	loads();
 }
 
+static void the_variables_of_kubernetes_services_are_ignored(
+	void **state ATTR_UNUSED)
+{
+	setenv("ACACHED_MASTER_SERVICE_HOST", "10.0.0.1", 1);
+	setenv("ACACHED_MASTER_SERVICE_PORT", "7000", 1);
+	setenv("ACACHED_API_SERVICE_PORT_S3", "9000", 1);
+	setenv("ACACHED_MASTER_PORT", "tcp://10.0.0.1:7000", 1);
+	setenv("ACACHED_WORKER_0_PORT_7001_UDP", "udp://10.0.0.1:7001", 1);
+	setenv("ACACHED_CSI_PORT_80_TCP_ADDR", "10.0.0.1", 1);
+	loads();
+	setenv("ACACHED_MASTER_PORT", "7000", 1);
+	assert_int_equal(load(NULL, NULL), -EINVAL);
+	says("environment variable ACACHED_MASTER_PORT matches no");
+}
+
 static void a_bad_value_is_refused_with_its_line(void **state ATTR_UNUSED)
 {
 	refuses("log:\n  level: loud\n",
@@ -441,7 +457,8 @@ static void a_port_has_one_use_however_it_is_written(void **state ATTR_UNUSED)
 	assert_int_equal(load("api.s3=0", "api.web=0"), 0);
 }
 
-TEST_MAIN(TEST_WITH(a_port_alone_is_one_of_the_loopback_address),
+TEST_MAIN(TEST_WITH(the_variables_of_kubernetes_services_are_ignored),
+	  TEST_WITH(a_port_alone_is_one_of_the_loopback_address),
 	  TEST_WITH(a_port_has_one_use_however_it_is_written),
 	  TEST_WITH(nothing_given_is_every_default),
 	  TEST_WITH(keys_may_be_nested_dotted_or_both),
