@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
@@ -111,7 +112,46 @@ static void a_quota_may_leave_fewer_cores(void **state ATTR_UNUSED)
 	assert_int_equal(cores_usable(f.root), 1);
 }
 
-TEST_MAIN(TEST_WITH(a_quota_may_leave_fewer_cores),
+static void a_quota_of_version_1_counts(void **state ATTR_UNUSED)
+{
+	const char *quota = "sys/fs/cgroup/cpu,cpuacct/a/cpu.cfs_quota_us";
+	const unsigned all = cores_usable(f.root);
+
+	write_file("proc/self/cgroup", "3:cpuset:/\n2:cpu,cpuacct:/pods/a\n");
+	write_file("proc/self/mountinfo",
+		   "7 6 0:3 /pods /sys/fs/cgroup/cpu,cpuacct ro master:1 - "
+		   "cgroup cgroup rw,cpu,cpuacct\n"
+		   "8 6 0:4 / /sys/fs/cgroup/cpuset ro - cgroup cgroup "
+		   "rw,cpuset\n");
+	write_file("sys/fs/cgroup/cpu,cpuacct/a/cpu.cfs_period_us", "100000\n");
+	write_file(quota, "-1\n");
+	assert_int_equal(cores_usable(f.root), all);
+	write_file(quota, "50000\n");
+	assert_int_equal(cores_usable(f.root), 1);
+}
+
+static void a_container_finds_itself_in_the_hosts_hierarchy(
+	void **state ATTR_UNUSED)
+{
+	char pids[32];
+
+	snprintf(pids, sizeof(pids), "0\n%d\n", (int)getpid());
+	write_file("proc/self/cgroup", "0::/\n");
+	write_file("proc/self/mountinfo",
+		   "7 6 0:3 / /sys/fs/cgroup ro - cgroup2 cgroup rw\n"
+		   "8 7 0:3 /../.. /sys/fs/cgroup rw - cgroup2 cgroup rw\n");
+	write_file("sys/fs/cgroup/pods/a/cgroup.procs", "0\n");
+	write_file("sys/fs/cgroup/pods/a/memory.max", "1073741824\n");
+	write_file("sys/fs/cgroup/pods/b/cgroup.procs", pids);
+	write_file("sys/fs/cgroup/pods/b/memory.max", "3221225472\n");
+	assert_int_equal(memory_limit(f.root), 3 * GIB);
+	write_file("sys/fs/cgroup/pods/memory.max", "2147483648\n");
+	assert_int_equal(memory_limit(f.root), 2 * GIB);
+}
+
+TEST_MAIN(TEST_WITH(a_quota_of_version_1_counts),
+	  TEST_WITH(a_container_finds_itself_in_the_hosts_hierarchy),
+	  TEST_WITH(a_quota_may_leave_fewer_cores),
 	  TEST_WITH(the_machines_with_its_swap),
 	  TEST_WITH(a_control_group_may_leave_less),
 	  TEST_WITH(the_budget_follows_a_group_of_version_1),
