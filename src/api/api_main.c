@@ -258,6 +258,13 @@ static void start_service(struct api_process *p, struct service_listener *l)
 	free(key);
 }
 
+static enum http_state probe_state(void *health, struct err *why)
+{
+	if (process.stops_pending)
+		return HTTP_DRAINING;
+	return api_health(health, why) ? HTTP_UNREADY : HTTP_READY;
+}
+
 static void start_services(struct api_process *p)
 {
 	const struct config *c = p->api.env->config;
@@ -285,6 +292,7 @@ static void start_services(struct api_process *p)
 	if (c->api_http[0])
 		api_health_start(&p->health, p->api.loop, p->api.client);
 	p->admin.health = api_health;
+	p->admin.state = probe_state;
 	p->admin.owner = &p->health;
 	p->admin.tls = (struct http_tls_options){ c, "api.http",
 						  p->api.env->starts > 0 };

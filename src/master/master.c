@@ -838,6 +838,20 @@ int master_health(const struct master *m, struct err *err)
 	return 0;
 }
 
+int master_readiness(const struct master *m, struct err *err)
+{
+	const int rv = master_health(m, err);
+
+	if (rv || m->term)
+		return rv;
+	if (!roster_self_votes(&m->roster))
+		return err_set(err, -EAGAIN, "this master does not vote yet");
+	if (!journal_has_caught_up(m->journal))
+		return err_set(err, -EAGAIN,
+			       "this master is catching up with the leader");
+	return 0;
+}
+
 bool master_is_alone(const struct master *m)
 {
 	/* The members are unknown until the journal has started. */

@@ -35,6 +35,10 @@ const char *master_address(const struct master *m, unsigned i);
 /* 0: a master leads, this one or one that it follows. */
 int master_health(const struct master *m, struct err *err);
 
+/* 0: it is healthy, votes and has caught up, so that it can stand in for any
+ * other master of the majority. */
+int master_readiness(const struct master *m, struct err *err);
+
 /* It needs no other master to lead. */
 bool master_is_alone(const struct master *m);
 

@@ -219,14 +219,27 @@ static int health(void *owner, struct err *err)
 		       : err_set(err, -EAGAIN, "the master is still starting");
 }
 
+static enum http_state probe_state(void *owner, struct err *why)
+{
+	const struct process *p = owner;
+
+	if (p->stopping || role_phase() > ROLE_SERVING)
+		return HTTP_DRAINING;
+	if (master_readiness(p->master, why) == 0)
+		return HTTP_READY;
+	return p->said_ready ? HTTP_UNREADY : HTTP_STARTING;
+}
+
 static int start_http(struct process *p, struct err *err)
 {
-	int rv = events_open(&p->events, p->env->config->master_events_key_file,
-			     &p->http.more, err);
+	int rv = events_open(&p->events, p->loop,
+			     p->env->config->master_events_key_file, &p->http,
+			     err);
 
 	if (rv)
 		return rv;
 	p->http.health = health;
+	p->http.state = probe_state;
 	p->http.owner = p;
 	p->http.tls = (struct http_tls_options){ p->env->config, "master.http",
 						 p->env->starts > 0 };
@@ -686,8 +699,7 @@ static void start(struct process *p)
 
 static void close_all(struct process *p)
 {
-	http_admin_stop(&p->http);
-	events_close(&p->events);
+	http_admin_loop_ended(&p->http);
 	audit_close(p->audit, AUDIT_MS);
 	loop_post(p->ufs_loop, &p->ufs_stop, on_ufs_stop);
 	workpool_close(p->ufs_thread);
@@ -699,6 +711,8 @@ static void close_all(struct process *p)
 	close(p->signal_fd);
 	raft_disk_close(p->disk);
 	checkpoints_close(p->checkpoints);
+	http_admin_stop(&p->http);
+	events_close(&p->events);
 	free(p->socket);
 	free(p->seeds);
 	free(p->raft_dir);
@@ -721,11 +735,12 @@ int master_main(const struct role_env *env)
 	if (!rv)
 		rv = open_loops(p, &err);
 	if (!rv)
-		rv = open_disk(p, &err);
-	if (!rv)
 		rv = start_http(p, &err);
+	if (!rv)
+		rv = open_disk(p, &err);
 	if (rv) {
 		log_error("master not started", "error=\"%s\"", err.msg);
+		http_admin_stop(&p->http);
 		return EXIT_FAILURE;
 	}
 	p->audit = role_open_audit(env, "master");

@@ -93,7 +93,7 @@ struct worker_process {
 	int status;            /* how the process ends */
 	struct timer patience; /* with masters that do not answer */
 	struct err unheard;    /* what asking them last came to */
-	bool ready, refused;
+	bool ready, refused, registered;
 };
 
 /* ---- the end ---- */
@@ -239,6 +239,34 @@ static int health(void *owner, struct err *err)
 		return err_set(err, -EIO,
 			       "all cache directories are out of service");
 	return 0;
+}
+
+/* A worker that has registered once stays ready while no master answers, since
+ * it still serves its cache. */
+static enum http_state probe_state(void *owner, struct err *why)
+{
+	const struct worker_process *p = owner;
+
+	if (p->stopping || role_phase() > ROLE_SERVING)
+		return HTTP_DRAINING;
+	if (!p->ready)
+		return HTTP_STARTING;
+	if (p->registered && !p->refused)
+		return health(owner, why) ? HTTP_UNREADY : HTTP_READY;
+	err_set(why, -EAGAIN, "the worker is not registered: %s",
+		p->unheard.code ? p->unheard.msg : "no master answers");
+	return HTTP_UNREADY;
+}
+
+static int start_http(struct worker_process *p, struct err *err)
+{
+	p->http.health = health;
+	p->http.state = probe_state;
+	p->http.owner = p;
+	p->http.tls = (struct http_tls_options){ p->env->config, "worker.http",
+						 p->env->starts > 0 };
+	return http_admin_start(&p->http, p->loop, p->env->config->worker_http,
+				err);
 }
 
 static int open_signals(struct worker_process *p, struct err *err)
@@ -508,6 +536,7 @@ static void on_registered(void *owner)
 	struct worker_process *p = owner;
 
 	p->refused = false;
+	p->registered = true;
 	say_ready(p);
 }
 
@@ -550,7 +579,6 @@ static int start(struct worker_process *p, struct err *err)
 		.unheard = on_unheard,
 		.owner = p,
 	};
-	int rv;
 
 	loop_uv_update_clock(p->loop); /* Opening the store can take minutes. */
 	o.spill_dir = p->spill_dir = mem_printf("%s/spills", p->env->dir);
@@ -562,19 +590,13 @@ static int start(struct worker_process *p, struct err *err)
 	p->own[0] = p->env->state_dir;
 	this_host_name(p->env->config, p->host);
 	list_addresses(p);
-	p->http.health = health;
-	p->http.owner = p;
-	p->http.tls = (struct http_tls_options){ p->env->config, "worker.http",
-						 p->env->starts > 0 };
-	rv = http_admin_start(&p->http, p->loop, p->env->config->worker_http,
-			      err);
-	return rv ? rv : worker_start(&p->worker, &o, err);
+	return worker_start(&p->worker, &o, err);
 }
 
 static void close_all(struct worker_process *p)
 {
 	loop_timer_stop(&p->patience);
-	http_admin_stop(&p->http);
+	http_admin_loop_ended(&p->http);
 	while (p->all_stopped && p->n_mount_pools)
 		workpool_close(p->mount_pools[--p->n_mount_pools].pool);
 	if (p->all_stopped)
@@ -584,6 +606,7 @@ static void close_all(struct worker_process *p)
 	if (p->all_stopped)
 		worker_free(p->worker);
 	buffer_pool_stop();
+	http_admin_stop(&p->http);
 	watch_free(p->signals);
 	close(p->signal_fd);
 }
@@ -605,6 +628,8 @@ int worker_main(const struct role_env *env)
 	if (!rv)
 		rv = open_loop(p, &err);
 	if (!rv)
+		rv = start_http(p, &err);
+	if (!rv)
 		rv = load_uuid(p, &err);
 	if (!rv)
 		rv = open_store(p, &err);
@@ -612,6 +637,7 @@ int worker_main(const struct role_env *env)
 		rv = start(p, &err);
 	if (rv) {
 		log_error("cannot start the worker", "error=\"%s\"", err.msg);
+		http_admin_stop(&p->http);
 		return EXIT_FAILURE;
 	}
 	check_reachable(p);

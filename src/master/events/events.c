@@ -30,8 +30,11 @@ struct event_request {
 	struct http_exchange *ex; /* NULL once the exchange has ended */
 	char *body;
 	size_t len;
-	bool forwarding; /* `pending` is in flight */
+	bool forwarding; /* The master's loop is using the rest. */
+	struct task task;
+	struct s3_event *event;
 	struct rpc_pending pending;
+	struct err result;
 };
 
 static void answer(struct http_exchange *ex, unsigned status, const char *what)
@@ -46,6 +49,7 @@ static void event_request_free(struct event_request *p)
 {
 	if (p->ex || p->forwarding)
 		return;
+	free(p->event);
 	free(p->body);
 	free(p);
 }
@@ -77,22 +81,35 @@ static struct rpc_client *find_leader(struct events *e)
 	return e->leader;
 }
 
+/* Runs on the loop of the HTTP listener. */
+static void on_result(struct task *t)
+{
+	struct event_request *p = container_of(t, struct event_request, task);
+
+	p->forwarding = false;
+	s3_event_close(p->event);
+	if (p->ex && p->result.code)
+		answer(p->ex, 503, p->result.msg);
+	else if (p->ex)
+		answer(p->ex, 200, "ok");
+	event_request_free(p);
+}
+
 static void on_forwarded(struct rpc_pending *pending, int code,
 			 const void *reply ATTR_UNUSED)
 {
 	struct event_request *p =
 		container_of(pending, struct event_request, pending);
 
-	p->forwarding = false;
-	if (p->ex && code)
-		answer(p->ex, 503, pending->err.msg);
-	else if (p->ex)
-		answer(p->ex, 200, "ok");
-	event_request_free(p);
+	p->result = pending->err;
+	p->result.code = code;
+	loop_post(p->e->http->loop, &p->task, on_result);
 }
 
-static void forward_event(struct event_request *p, const struct s3_event *event)
+static void forward_event(struct task *t)
 {
+	struct event_request *p = container_of(t, struct event_request, task);
+	const struct s3_event *event = p->event;
 	const struct look_at_request req = {
 		.bucket = { event->bucket, strlen(event->bucket) },
 		.keys = { event->keys, event->n },
@@ -101,16 +118,15 @@ static void forward_event(struct event_request *p, const struct s3_event *event)
 	struct rpc_client *leader = find_leader(p->e);
 
 	if (!leader) {
-		answer(p->ex, 503, "there is no leader");
+		err_set(&p->result, ERR_NOT_LEADER, "there is no leader");
+		loop_post(p->e->http->loop, t, on_result);
 		return;
 	}
 	metric_add(METRIC_events, 1);
 	p->pending = (struct rpc_pending){
-		.deadline_ms =
-			loop_now_ms(p->e->master->o.loop) + CALL_TIMEOUT_MS,
+		.deadline_ms = loop_now_ms(p->e->loop) + CALL_TIMEOUT_MS,
 		.fd = -1,
 	};
-	p->forwarding = true;
 	rpc_call(leader, RPC_MASTER_METHOD(look_at), &p->pending, &req,
 		 on_forwarded);
 }
@@ -119,17 +135,16 @@ static void forward_event(struct event_request *p, const struct s3_event *event)
 
 static void on_body(struct event_request *p)
 {
-	struct s3_event *event = mem_alloc(sizeof(*event));
 	struct err err;
 
-	if (s3_event_parse(event, p->body, p->len, &err)) {
+	p->event = mem_alloc(sizeof(*p->event));
+	if (s3_event_parse(p->event, p->body, p->len, &err)) {
 		log_warn("event rejected", "error=\"%s\"", err.msg);
 		answer(p->ex, 400, err.msg);
-	} else {
-		forward_event(p, event);
-		s3_event_close(event);
+		return;
 	}
-	free(event);
+	p->forwarding = true;
+	loop_post(p->e->loop, &p->task, forward_event);
 }
 
 static size_t on_piece(void *owner, struct http_exchange *ex, const char *data,
@@ -176,11 +191,7 @@ static bool events_authenticate(struct events *e, struct http_exchange *ex)
 {
 	struct throttle_attempt a = { http_client_host(ex), "", 0 };
 
-	if (!e->master) {
-		answer(ex, 503, "the master is still starting");
-		return false;
-	}
-	a.now_ms = loop_now_ms(e->master->o.loop);
+	a.now_ms = loop_now_ms(e->http->loop);
 	if (throttle_wait_ms(e->throttle, &a)) {
 		http_field(ex, "Retry-After", "1");
 		answer(ex, 429,
@@ -225,16 +236,15 @@ static void serve_events(void *owner, struct http_exchange *ex)
 
 /* ---- lifecycle ---- */
 
-int events_open(struct events *e, const char *key_file,
-		struct http_route *route, struct err *err)
+int events_open(struct events *e, struct loop *loop, const char *key_file,
+		struct http_admin *http, struct err *err)
 {
 	struct textfile f;
 	uint64_t seed;
 	char *line;
 	int rv;
 
-	*e = (struct events){ 0 };
-	*route = (struct http_route){ 0 };
+	*e = (struct events){ .loop = loop, .http = http };
 	if (!key_file || !*key_file)
 		return 0;
 	rv = textfile_open(&f, key_file, KEY_FILE_MAX, err);
@@ -255,7 +265,7 @@ int events_open(struct events *e, const char *key_file,
 			key_file, KEY_MIN);
 	secret_random(&seed, sizeof(seed));
 	e->throttle = throttle_new(seed);
-	*route = (struct http_route){ "POST /events", serve_events, e };
+	http->more = (struct http_route){ "POST /events", serve_events, e };
 	return 0;
 }
 

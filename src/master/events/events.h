@@ -5,11 +5,12 @@
  * The sender must present the key in master.events-key-file, as ?key=... or as
  * "Authorization: Bearer ...".  Every master accepts events and forwards them
  * to the leader.  Status 200 is sent once the metadata is up to date; after 503
- * the sender must retry.  Runs on the master's loop.
+ * the sender must retry.  Requests are read and answered on the loop of the
+ * HTTP listener, and forwarded on the master's.
  */
 #pragma once
 
-#include "http/http.h"
+#include "http/admin.h"
 #include "rpc/client.h"
 
 struct master;
@@ -18,6 +19,8 @@ struct events {
 	struct master *master; /* NULL until it has started */
 
 	/* private */
+	struct loop *loop; /* the master's */
+	const struct http_admin *http;
 	char *key;
 	struct throttle *throttle; /* of wrong keys */
 	struct rpc_client *leader; /* or NULL */
@@ -25,9 +28,9 @@ struct events {
 	bool stopped;
 };
 
-/* Without a key file the endpoint is disabled, and `route` gets no path. */
-int events_open(struct events *e, const char *key_file,
-		struct http_route *route, struct err *err) MUST_CHECK;
+/* Sets the route http->more.  Without a key file the endpoint is disabled. */
+int events_open(struct events *e, struct loop *loop, const char *key_file,
+		struct http_admin *http, struct err *err) MUST_CHECK;
 /* Stops forwarding events.  The loop must still be running. */
 void events_stop(struct events *e);
 void events_close(struct events *e);

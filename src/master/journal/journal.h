@@ -94,6 +94,9 @@ void journal_fetched(struct journal *j, int code, const struct err *err);
  * raft_uv had received it: entries in one batch. */
 void journal_receive(struct journal *j, struct raft_message *m);
 
+/* Whether a follower has applied nearly all that its leader has committed. */
+bool journal_has_caught_up(const struct journal *j);
+
 /* The members of the quorum, as this one knows them. */
 struct journal_member {
 	raft_id id;

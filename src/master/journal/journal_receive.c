@@ -23,6 +23,9 @@
 
 #include "base/mem.h"
 
+/* Entries by which a follower of a busy leader may lag. */
+#define CAUGHT_UP_LAG 64
+
 #define ALIGN 8 /* of entries in a batch */
 
 static void *check_alloc(void *p)
@@ -130,11 +133,24 @@ static void receive_vote_request(struct journal *j, struct raft_message *m)
 	j->raft.configuration = own;
 }
 
+bool journal_has_caught_up(const struct journal *j)
+{
+	struct raft *r = (struct raft *)(uintptr_t)&j->raft; /* not modified */
+
+	return j->leader_commit &&
+	       raft_last_applied(r) + CAUGHT_UP_LAG >= j->leader_commit;
+}
+
 void journal_receive(struct journal *j, struct raft_message *m)
 {
 	if (m->type == RAFT_APPEND_ENTRIES &&
-	    m->append_entries.term >= raft_current_term(&j->raft))
+	    m->append_entries.term >= raft_current_term(&j->raft)) {
 		j->heard_ms = journal_clock_ms(j);
+		j->leader_commit = m->append_entries.leader_commit;
+	} else if (m->type == RAFT_INSTALL_SNAPSHOT &&
+		   m->install_snapshot.last_index > j->leader_commit) {
+		j->leader_commit = m->install_snapshot.last_index;
+	}
 	if (j->broken || !j->receive || is_early_vote(j, m) ||
 	    only_voter_ignores(j, m))
 		journal_message_free(m);

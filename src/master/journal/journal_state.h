@@ -46,7 +46,8 @@ struct journal {
 	raft_io_tick_cb tick;
 	raft_term snapshot_term; /* of the one that was read last */
 	uint64_t started_ms;
-	uint64_t heard_ms; /* a leader, last */
+	uint64_t heard_ms;        /* a leader, last */
+	raft_index leader_commit; /* as a leader has last reported it */
 
 	/* checkpoints */
 	struct {

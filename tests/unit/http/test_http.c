@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <signal.h>
 #include <stdio.h>
@@ -432,6 +433,77 @@ static void every_role_shows_metrics_and_health(void **state ATTR_UNUSED)
 	http_admin_stop(&f.admin);
 }
 
+static enum http_state ask_state(void *owner, struct err *why)
+{
+	return ask_health(owner, why) ? HTTP_UNREADY : HTTP_READY;
+}
+
+/* Asks without running the role's loop. */
+static void ask_blocking(const char *path)
+{
+	char *request = mem_printf("GET %s HTTP/1.0\r\n\r\n", path);
+	ssize_t n;
+
+	hang_up();
+	dial(http_address(f.admin.http));
+	assert_int_equal(fcntl(f.fd, F_SETFL, 0), 0);
+	say_bytes(request, strlen(request));
+	free(request);
+	for (f.len = 0;
+	     (n = read(f.fd, f.got + f.len, sizeof(f.got) - 1 - f.len)) > 0;)
+		f.len += (size_t)n;
+	f.got[f.len] = '\0';
+}
+
+static void expect_probe(const char *path, const char *status, const char *body)
+{
+	ask_blocking(path);
+	assert_memory_equal(f.got + strlen("HTTP/1.1 "), status, 3);
+	assert_memory_equal(strstr(f.got, "\r\n\r\n") + 4, body, strlen(body));
+}
+
+/* A probe may get an earlier state if this thread is slow. */
+static void await_probe(const char *path, const char *body)
+{
+	char *request = mem_printf("GET %s HTTP/1.0\r\n\r\n", path);
+
+	f.got[0] = '\0';
+	for (unsigned i = 0; i < 100 && !strstr(f.got, body); i++) {
+		hang_up();
+		dial(http_address(f.admin.http));
+		ask(request, body);
+	}
+	free(request);
+	assert_non_null(strstr(f.got, body));
+}
+
+static void probes_are_answered_without_the_loop(void **state ATTR_UNUSED)
+{
+	f.admin.state = ask_state;
+	f.admin.stuck_ms = 1;
+	assert_int_equal(
+		http_admin_start(&f.admin, f.loop, "127.0.0.1:0", NULL), 0);
+	expect_probe("/livez", "200", "starting\n");
+	expect_probe("/readyz", "503", "starting\n");
+	f.sick = -EIO;
+	await_probe("/readyz", "\nunready the worker is away\n");
+	starts_with("HTTP/1.1 503 ");
+	await_probe("/livez", "\nunready the worker is away\n");
+	starts_with("HTTP/1.1 200 ");
+	f.sick = 0;
+	await_probe("/readyz", "\nready\n");
+	starts_with("HTTP/1.1 200 ");
+	expect_probe("/livez", "503", "stuck ");
+	expect_probe("/healthz", "503", "stuck ");
+	await_probe("/livez", "\nready\n");
+	http_admin_loop_ended(&f.admin);
+	expect_probe("/livez", "200", "draining\n");
+	expect_probe("/readyz", "503", "draining\n");
+	hang_up();
+	http_admin_stop(&f.admin);
+	loop_turn(f.loop);
+}
+
 static void without_an_address_nobody_listens(void **state ATTR_UNUSED)
 {
 	assert_int_equal(http_admin_start(&f.admin, f.loop, "", NULL), 0);
@@ -439,7 +511,8 @@ static void without_an_address_nobody_listens(void **state ATTR_UNUSED)
 	http_admin_stop(&f.admin);
 }
 
-TEST_MAIN(TEST_WITH(a_page_is_served),
+TEST_MAIN(TEST_WITH(probes_are_answered_without_the_loop),
+	  TEST_WITH(a_page_is_served),
 	  TEST_WITH(a_connection_serves_one_request_after_another),
 	  TEST_WITH(head_has_no_body), TEST_WITH(an_answer_may_come_later),
 	  TEST_WITH(a_chunked_body_is_read_and_dropped),
