@@ -26,6 +26,8 @@
 #define SILENT_MS      900 /* the same for a connected worker that is silent */
 /* Failures further apart than this count as separate outages. */
 #define FRESH_MS 3000
+/* A lost connection ends the state sooner. */
+#define STOPPING_MS 120000
 
 void peer_init(struct peer *p, struct peer_env *env, uint32_t id)
 {
@@ -129,6 +131,12 @@ bool peer_is_local(const struct peer *p)
 	       strncmp(p->addresses[p->current], "unix:", 5) == 0;
 }
 
+bool peer_is_stopping(const struct peer *p)
+{
+	return p->stopping_ms &&
+	       loop_now_ms(p->env->loop) < p->stopping_ms + STOPPING_MS;
+}
+
 /* ---- the connection ---- */
 
 static void on_notice(void *owner, unsigned number, const void *notice)
@@ -143,7 +151,7 @@ static void on_lost(void *owner)
 	struct peer *p = owner;
 
 	p->refused = 0;
-	p->missing_ms = 0;
+	p->missing_ms = p->stopping_ms = 0;
 	if (p->env->lost)
 		p->env->lost(p->env->owner, p->id);
 }
@@ -172,7 +180,7 @@ void peer_forget(struct peer *p)
 {
 	disconnect(p);
 	p->away = false;
-	p->missing_ms = 0;
+	p->missing_ms = p->stopping_ms = 0;
 }
 
 void peer_close(struct peer *p)

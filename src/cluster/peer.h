@@ -43,6 +43,9 @@ struct peer {
 	uint32_t id;
 	bool away; /* unreachable */
 
+	/* When it last asked writers to move their drafts; 0: it has not. */
+	uint64_t stopping_ms;
+
 	/* Maintained by cluster/set.c. */
 	struct list link;
 	bool live;
@@ -82,6 +85,9 @@ bool peer_has_address(const struct peer *p);
 bool peer_is_on_host(const struct peer *p, const char *address);
 /* Whether the address in use is a unix socket on this host. */
 bool peer_is_local(const struct peer *p);
+
+/* Whether the worker has recently said that it is stopping. */
+bool peer_is_stopping(const struct peer *p);
 
 /* The connection for the next call.  It may change, so do not store it. */
 struct rpc_client *peer_rpc(struct peer *p);

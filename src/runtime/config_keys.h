@@ -142,6 +142,10 @@
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "Maximum time that a stopping worker spends persisting files that "  \
 	  "no other worker holds. If 0, the worker stops immediately.")        \
+	K("worker.stop-evacuate", choice, worker_stop_evacuate, "off",         \
+	  "on, off",                                                           \
+	  "Whether a stopping worker also moves its unpersisted files, and "   \
+	  "the files that are being written, to other workers.")               \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
 	  "Maximum number of event loops (threads) that verify and send "      \
 	  "cached data. auto means one for each CPU core that the worker's "   \
