@@ -47,6 +47,7 @@ dist_storagedoc_DATA += %D%/storage/s3.md
 developmentdocdir = $(docdir)/development
 dist_developmentdoc_DATA = %D%/development/HACKING.md
 dist_developmentdoc_DATA += %D%/development/architecture.md
+dist_developmentdoc_DATA += %D%/development/csi.md
 dist_developmentdoc_DATA += %D%/development/journal-format.md
 dist_developmentdoc_DATA += %D%/development/protocol.md
 

@@ -9,7 +9,6 @@
  * calls that were cut off.
  */
 #include <errno.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -23,6 +22,7 @@
 #include "csi/registration.h"
 #include "launch/process.h"
 #include "runtime/metrics.h"
+#include "runtime/this_host.h"
 
 #define LOG_MODULE "csi"
 #include "runtime/log.h"
@@ -31,6 +31,7 @@ enum { DRAIN_MS = 2000, DRAIN_POLL_MS = 10 };
 
 static struct {
 	struct csi_driver driver;
+	char node_id[THIS_HOST_SIZE];
 	bool serves_node;
 	char *socket;
 	struct grpc_listener *listener;
@@ -149,16 +150,6 @@ static int csi_listen(const struct role_env *env, struct err *err)
 				      c->csi_registration_dir, csi.socket, err);
 }
 
-static const char *csi_node_id(const struct config *c)
-{
-	static char name[HOST_NAME_MAX + 1];
-
-	if (c->host_name[0])
-		return c->host_name;
-	gethostname(name, sizeof(name) - 1);
-	return name;
-}
-
 int csi_main(const struct role_env *env)
 {
 	static const struct csi_process_hooks hooks = { csi_check, csi_stop };
@@ -170,7 +161,8 @@ int csi_main(const struct role_env *env)
 		csi_process_fail(&err);
 	d->env = env;
 	d->name = env->config->csi_driver_name;
-	d->node_id = csi_node_id(env->config);
+	this_host_name(env->config, csi.node_id);
+	d->node_id = csi.node_id;
 	d->loop = csi_process_start(env, &hooks);
 	d->grpc = grpc_server_new(d->loop, csi_on_result);
 	/* The Node service is last, because it takes the mountpoints back from

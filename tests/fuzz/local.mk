@@ -109,6 +109,14 @@ check_PROGRAMS += %D%/replay_certificate
 %C%_replay_certificate_LDADD = $(SECURITY_LIBS)
 %C%_replay_certificate_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
 
+if CSI
+check_PROGRAMS += %D%/replay_grpc
+%C%_replay_grpc_SOURCES = %D%/fuzz_grpc.c $(FUZZ_REPLAY)
+%C%_replay_grpc_CPPFLAGS = $(AM_CPPFLAGS) $(CSI_CFLAGS) -DFUZZER='"grpc"'
+%C%_replay_grpc_LDADD = libtest.a $(CSI_LIBS)
+$(%C%_replay_grpc_OBJECTS): $(CSI_SCHEMA).h
+endif
+
 if FUZZERS
 noinst_PROGRAMS += %D%/fuzz_s3_chunks %D%/fuzz_s3_request
 noinst_PROGRAMS += %D%/fuzz_frame %D%/fuzz_messages %D%/fuzz_journal
@@ -183,6 +191,14 @@ noinst_PROGRAMS += %D%/fuzz_certificate
 %C%_fuzz_certificate_SOURCES = %D%/fuzz_certificate.c %D%/no_checksum.c
 %C%_fuzz_certificate_LDADD = $(%C%_replay_certificate_LDADD)
 %C%_fuzz_certificate_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
+
+if CSI
+noinst_PROGRAMS += %D%/fuzz_grpc
+%C%_fuzz_grpc_CPPFLAGS = $(AM_CPPFLAGS) $(CSI_CFLAGS)
+%C%_fuzz_grpc_LDADD = $(%C%_replay_grpc_LDADD)
+%C%_fuzz_grpc_LDFLAGS = $(FUZZER_LINK)
+$(%C%_fuzz_grpc_OBJECTS): $(CSI_SCHEMA).h
+endif
 endif
 
 EXTRA_DIST += %D%/corpus

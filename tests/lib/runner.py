@@ -37,7 +37,7 @@ TAIL = 60  # lines of a log that failed
 MADE = {"build", ".git", ".deps", ".dirstamp", "__pycache__", "autom4te.cache",
         "build-aux", "aclocal.m4", "configure", "Makefile", "Makefile.in",
         "config.h", "config.h.in", "config.status", "config.log", "stamp-h1",
-        "bench-results"}
+        "bench-results", "generated"}
 
 # The folders of tests that `make check` knows, and the stage of each.
 FOLDERS = (("tests/lint/", "lint"), ("tests/unit/", "unit"),
