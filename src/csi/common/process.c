@@ -74,6 +74,14 @@ static int csi_process_health(void *owner ATTR_UNUSED, struct err *err)
 	return process.hooks->check(err);
 }
 
+static enum http_state csi_process_state(void *owner ATTR_UNUSED,
+					 struct err *why)
+{
+	if (role_phase() == ROLE_STOPPING)
+		return HTTP_DRAINING;
+	return process.hooks->check(why) ? HTTP_UNREADY : HTTP_READY;
+}
+
 struct loop *csi_process_start(const struct role_env *env,
 			       const struct csi_process_hooks *hooks)
 {
@@ -86,6 +94,7 @@ struct loop *csi_process_start(const struct role_env *env,
 		csi_process_fail(&err);
 	transport_real_init(process.loop);
 	process.admin.health = csi_process_health;
+	process.admin.state = csi_process_state;
 	process.admin.tls =
 		(struct http_tls_options){ env->config, "csi.http", false };
 	if (http_admin_start(&process.admin, process.loop,

@@ -19,7 +19,7 @@ static const char head[] =
 	"\n"
 	"Every acached process keeps the metrics below. Read them with\n"
 	"`acached admin metrics`, or scrape `/metrics` at the address set by\n"
-	"`master.http`, `worker.http`, `fuse.http` or `api.http`.\n"
+	"`master.http`, `worker.http`, `fuse.http`, `api.http` or `csi.http`.\n"
 	"\n"
 	"Every role exports all metrics; those that belong to another role "
 	"stay at 0.\n"
