@@ -1,4 +1,7 @@
 # What is installed besides the program.
+EXTRA_DIST += .dockerignore
+EXTRA_DIST += %D%/container/Containerfile
+EXTRA_DIST += %D%/container/install-packages
 EXTRA_DIST += %D%/install-deps
 EXTRA_DIST += %D%/mount.fuse.acached.in
 EXTRA_DIST += %D%/python/build-wheel
