@@ -400,6 +400,14 @@ static void on_no_master(struct timer *t)
 	start_session(s);
 }
 
+static enum http_state probe_state(void *owner ATTR_UNUSED,
+				   struct err *why ATTR_UNUSED)
+{
+	if (server.unmounted || role_phase() > ROLE_SERVING)
+		return HTTP_DRAINING;
+	return server.session ? HTTP_READY : HTTP_STARTING;
+}
+
 int fuse_main(const struct role_env *env)
 {
 	const unsigned loops = env->config->fuse_loops;
@@ -440,6 +448,7 @@ int fuse_main(const struct role_env *env)
 	start_rpc(s);
 	s->fs_options.audit =
 		audit_opens_new(env, s->loop, s->fs_options.client);
+	s->admin.state = probe_state;
 	s->admin.tls = (struct http_tls_options){ env->config, "fuse.http",
 						  env->starts > 0 };
 	if (http_admin_start(&s->admin, s->loop, env->config->fuse_http, &err))
