@@ -69,7 +69,7 @@ enum edit_kind {
  *
  * `spills` means that the draft is spilling, and that the worker no longer has
  * the bytes before offset `released`.  `spilled` is set once the upload is
- * complete.
+ * complete.  `stopping` asks the writer to move its drafts to another worker.
  */
 #define DRAFT_WRITE_REQUEST(F) \
 	F(u64, draft)          \
@@ -87,7 +87,8 @@ enum edit_kind {
 	F(u64, length)       \
 	F(bool, spills)      \
 	F(u64, released)     \
-	F(spilled, spilled)
+	F(spilled, spilled)  \
+	F(bool, stopping)
 
 /* Reads the content of a draft as of edit `mark`, whether synced or not.  The
  * reply carries up to 4 MiB of checksum-verified raw payload, which is short
@@ -107,11 +108,12 @@ enum edit_kind {
 
 /* A writer reports its `open` drafts every DRAFT_OPEN_MS.  It reports a draft
  * as `closed` as soon as no commit of it can be in flight.  A draft that has
- * not been reported for DRAFT_SILENT_MS counts as closed. */
+ * not been reported for DRAFT_SILENT_MS counts as closed.  `stopping` is as in
+ * `draft_write`. */
 #define DRAFT_OPEN_MS        10000
 #define DRAFT_SILENT_MS      600000
 #define DRAFT_USE_REQUEST(F) F(u64_array, open) F(u64_array, closed)
-#define DRAFT_USE_REPLY(F)   F(bool, taken)
+#define DRAFT_USE_REPLY(F)   F(bool, taken) F(bool, stopping)
 
 /* Replicates a draft.  The worker fetches the content as of edit `from.mark`
  * from one of `from.workers`, and syncs it under the same draft id and sequence

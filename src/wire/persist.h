@@ -131,6 +131,7 @@ enum unstored_reason {
  * files that no other running worker has, and all other changes too if this is
  * the last worker.  It replies when they are persisted, or after one second.
  * `all` includes must_cache files.  `since` works as in the call `persist`.
+ * With `evacuate`, the leader also copies the worker's drafts to other workers.
  *
  * Reply:
  * - `pending`: the number of changes that the worker is still waiting for.
@@ -139,11 +140,13 @@ enum unstored_reason {
  * - `idle_ms`: the time since the pending changes last made progress.
  * - `failing`: every pending change has failed, or is blocked by one that has.
  *   `why` gives a cause.
+ * - `others`: with `evacuate`, another worker may be able to take its drafts.
  */
 #define FLUSH_WORKER_REQUEST(F) \
 	F(u32, worker)          \
 	F(bool, all)            \
-	F(u64, since)
+	F(u64, since)           \
+	F(bool, evacuate)
 #define FLUSH_WORKER_REPLY(F) \
 	F(u64, since)         \
 	F(u64, pending)       \
@@ -153,7 +156,8 @@ enum unstored_reason {
 	F(u64, cluster_bytes) \
 	F(u64, idle_ms)       \
 	F(bool, failing)      \
-	F(str, why)
+	F(str, why)           \
+	F(bool, others)
 
 /*
  * Renews a worker's fencing lease.

@@ -135,6 +135,8 @@ static void begin_to_stop(struct worker_process *p)
 	o.all = stop_request_take(p->env->state_dir, &limit_ms);
 	if (o.all)
 		o.limit_ms = limit_ms ? limit_ms : UINT64_MAX;
+	if (strcmp(p->env->config->worker_stop_evacuate, "on") == 0)
+		o.evacuate = &p->worker->drafts;
 	p->stopping = true;
 	executor_refuse(&p->worker->executor, false);
 	p->flush = flush_start(&p->worker->env, &o);

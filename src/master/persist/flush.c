@@ -268,6 +268,18 @@ static const char *cause_of(const struct persister *p,
 	return p->health.refusal ? "the journal rejects new records" : "";
 }
 
+/* Whether a worker that takes drafts may keep running after `w` has stopped. */
+static bool has_successor(struct persister *p, const struct stopping_worker *w)
+{
+	const struct workers *all = p->o.workers;
+
+	for (unsigned i = 0; i < all->n_live; i++)
+		if (all->live[i].weight &&
+		    presence_of(p, w, all->live[i].id) != PRESENCE_ABSENT)
+			return true;
+	return false;
+}
+
 static void send_reply(struct persister *p, struct stopping_worker *w)
 {
 	const struct backlog_totals all =
@@ -283,6 +295,8 @@ static void send_reply(struct persister *p, struct stopping_worker *w)
 		.idle_ms = persister_now_ms(p) - w->progress_ms,
 		.failing = w->tally.pending && !w->tally.viable,
 		.why = { why, strlen(why) },
+		.others = workers_get(p->o.workers, w->id)->evacuating &&
+			  has_successor(p, w),
 	};
 
 	rpc_reply(w->call, &reply);

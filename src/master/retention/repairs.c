@@ -78,14 +78,17 @@ static bool is_listed(const struct inode_view *v, uint32_t worker)
 /* The state of a worker, in order of preference. */
 enum worker_standing { IN_SERVICE, LEAVING, UNREACHABLE, STANDINGS };
 
+static enum worker_standing standing_of_known(const struct known_worker *k)
+{
+	if (!k || !k->live)
+		return UNREACHABLE;
+	return workers_weight(k) && !k->evacuating ? IN_SERVICE : LEAVING;
+}
+
 static enum worker_standing standing_of(const struct repairs *all,
 					uint32_t worker)
 {
-	const struct known_worker *k = workers_get(all->workers, worker);
-
-	if (!k || !k->live)
-		return UNREACHABLE;
-	return workers_weight(k) ? IN_SERVICE : LEAVING;
+	return standing_of_known(workers_get(all->workers, worker));
 }
 
 static unsigned count_replicas(const struct repairs *all,
@@ -105,14 +108,13 @@ static unsigned count_replicas(const struct repairs *all,
 static bool lacks_replicas(const struct repairs *all,
 			   const struct inode_view *v)
 {
-	const struct worker_set set = workers_set(all->workers);
 	const unsigned have = count_replicas(all, v, IN_SERVICE);
 	unsigned staying = 0, i;
 
 	if (have >= all->copies)
 		return false;
-	for (i = 0; i < set.n; i++)
-		staying += set.workers[i].weight > 0;
+	for (i = 0; i < all->workers->n; i++)
+		staying += standing_of_known(all->workers->at[i]) == IN_SERVICE;
 	return !have || have < staying;
 }
 
@@ -321,7 +323,8 @@ static uint32_t choose_target(const struct repair *r,
 	unsigned i, others = 0;
 
 	for (i = 0; i < n; i++)
-		if (!is_listed(v, order[i]))
+		if (!is_listed(v, order[i]) &&
+		    !workers_get(r->all->workers, order[i])->evacuating)
 			order[others++] = order[i];
 	return others ? order[r->failures % others] : 0;
 }

@@ -170,10 +170,17 @@ void serve_permit(void *role, struct rpc_call *call, const void *request)
 
 void serve_flush_worker(void *role, struct rpc_call *call, const void *request)
 {
+	const struct flush_worker_request *req = request;
 	struct term *t = role;
+	struct known_worker *k = workers_get(&t->workers, req->worker);
 
-	if (is_worker(call))
-		persister_flush(&t->persister, call, request);
+	if (!is_worker(call))
+		return;
+	if (req->evacuate && k && !k->evacuating) {
+		k->evacuating = true;
+		durable_schedule_scan(&t->retention.durable, 0);
+	}
+	persister_flush(&t->persister, call, req);
 }
 
 struct moved_op {

@@ -213,6 +213,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->live = k->reporting = true;
 	k->removed = false;
 	k->fenced &= k->life == req->life;
+	k->evacuating &= k->life == req->life;
 	k->life = req->life;
 	seen(k);
 	heard = reports_last_number(w->o.reports, id, req->life);

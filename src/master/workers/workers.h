@@ -60,6 +60,8 @@ struct known_worker {
 	/* That process ends by `stop --persist`, and would not persist further
 	 * commits (persist/flush.c). */
 	bool fenced;
+	/* That process is stopping, and wants its drafts on other workers. */
+	bool evacuating;
 	/* Commits of its drafts that were submitted before that, and are not
 	 * applied yet. */
 	unsigned commits;

@@ -9,6 +9,11 @@
  * attempts fail, no master replies, or there is no progress.  The timeout for
  * progress grows with the remaining bytes, as a storage reports no progress
  * while it completes a large file.
+ *
+ * An evacuation goes further while another worker keeps running.  The leader
+ * copies committed drafts there (master/retention/repairs.h), and writers move
+ * their open ones (client/draft_move.c).  It then waits, whatever the storage
+ * does, until no file depends on this worker and no writer uses it.
  */
 
 #include "worker/persist/flush.h"
@@ -20,6 +25,7 @@
 
 #include "base/mem.h"
 #include "store/drafts.h"
+#include "worker/write/drafts.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -34,12 +40,15 @@ enum {
 	FAILING_PART = 20,
 	MASTERLESS_PART = 12,
 	IDLE_PART = 6,
+	EVACUATION_MASTERLESS_PART = 3,
 	UNLIMITED_MS = 300000, /* divided instead if there is no limit */
 	SILENT_BYTES_PER_MS = 8 << 10,
 
 	/* Timeout for a worker without drafts, which loses little by not
 	 * waiting. */
 	BRIEF_ANSWER_MS = 1500,
+	/* A new leader may not know the other workers for this long. */
+	OTHERS_MS = 3000,
 };
 
 struct flush {
@@ -52,6 +61,8 @@ struct flush {
 	uint64_t begun_ms, since;
 	/* Time of the last reply, and of the last one without failures. */
 	uint64_t answered_ms, not_failing_ms;
+	uint64_t sent_ms;   /* of the last call */
+	uint64_t others_ms; /* of the last reply with `others`; 0: none */
 	unsigned passes;
 	bool waited;           /* Some reply has reported pending work. */
 	const char *cut_short; /* the reason to end now, or NULL */
@@ -77,6 +88,9 @@ static void flush_log(const struct flush *f)
 {
 	const struct stop_status *s = &f->status;
 
+	if (f->o.evacuate && drafts_have_writers(f->o.evacuate, UINT64_MAX))
+		log_warn("worker is stopping while files are being written",
+			 "fix=\"%s\"", "start it again within 30 s");
 	if (!s->known && count_drafts(f))
 		log_warn("worker is stopping and may have unpersisted data",
 			 "drafts=%" PRIu64 " why=\"%s\" fix=\"keep its "
@@ -117,9 +131,11 @@ static void on_retry(struct timer *t)
 static void flush_unanswered(struct flush *f, int code)
 {
 	const uint64_t now_ms = loop_now_ms(f->env->loop);
+	const unsigned part =
+		f->o.evacuate ? EVACUATION_MASTERLESS_PART : MASTERLESS_PART;
 
 	if (code != -EOPNOTSUPP && (count_drafts(f) || f->status.pending) &&
-	    now_ms < f->answered_ms + part_ms(f, MASTERLESS_PART)) {
+	    now_ms < f->answered_ms + part_ms(f, part)) {
 		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
 		return;
 	}
@@ -144,6 +160,8 @@ static void flush_apply_reply(struct flush *f,
 		 r->why.len ? r->why.ptr : "");
 	f->since = r->since;
 	f->answered_ms = loop_now_ms(f->env->loop);
+	if (r->others)
+		f->others_ms = f->answered_ms;
 	if (!r->failing)
 		f->not_failing_ms = f->answered_ms;
 	if (r->pending && !f->waited)
@@ -151,6 +169,16 @@ static void flush_apply_reply(struct flush *f,
 			 "files=%" PRIu64 " bytes=%" PRIu64 " changes=%" PRIu64,
 			 r->files, r->bytes, r->pending);
 	f->waited |= r->pending != 0;
+}
+
+/* A writer that was active after the call may have committed files that the
+ * reply does not count. */
+static bool flush_is_evacuating(const struct flush *f)
+{
+	return f->o.evacuate && f->others_ms &&
+	       f->answered_ms < f->others_ms + OTHERS_MS &&
+	       (f->status.files ||
+		drafts_have_writers(f->o.evacuate, f->sent_ms));
 }
 
 static void on_flushed(struct cluster_call *call, int code, const void *reply)
@@ -165,6 +193,10 @@ static void on_flushed(struct cluster_call *call, int code, const void *reply)
 		flush_end(f, f->cut_short);
 	} else if (code) {
 		flush_unanswered(f, code);
+	} else if (flush_is_evacuating(f)) {
+		if (!r->pending)
+			f->since = 0;
+		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
 	} else if (!r->pending && r->files && ++f->passes < PASSES) {
 		f->since = 0;
 		flush_send(f);
@@ -187,8 +219,12 @@ static void on_flushed(struct cluster_call *call, int code, const void *reply)
 
 static void flush_send(struct flush *f)
 {
-	const struct flush_worker_request req = { f->env->id, f->o.all,
-						  f->since };
+	const struct flush_worker_request req = {
+		.worker = f->env->id,
+		.all = f->o.all,
+		.since = f->since,
+		.evacuate = f->o.evacuate != NULL,
+	};
 	const struct cluster_call_options how = {
 		.once = true,
 		.answer_ms =
@@ -201,6 +237,7 @@ static void flush_send(struct flush *f)
 		return;
 	}
 	f->calling = true;
+	f->sent_ms = loop_now_ms(f->env->loop);
 	cluster_send(f->env->cluster, &f->call, &how,
 		     RPC_MASTER_METHOD(flush_worker), &req, on_flushed);
 }
@@ -233,6 +270,8 @@ struct flush *flush_start(struct worker_env *env, const struct flush_options *o)
 	f->o = *o;
 	f->begun_ms = f->answered_ms = f->not_failing_ms =
 		loop_now_ms(env->loop);
+	if (o->evacuate)
+		o->evacuate->evacuating = true;
 	if (!o->limit_ms)
 		f->cut_short = "worker.stop-timeout is 0";
 	loop_timer_start(env->loop, &f->tick, TICK_MS, on_tick);

@@ -10,11 +10,15 @@
 #include "launch/stop_files.h"
 #include "worker/common/env.h"
 
+struct drafts;
 struct flush;
 
 struct flush_options {
 	uint64_t limit_ms; /* UINT64_MAX: no limit */
 	bool all;          /* Persist must_cache files too. */
+	/* Unless NULL, these drafts also move to other workers, including those
+	 * that are being written. */
+	struct drafts *evacuate;
 	void *owner;
 	/* Called every second, and at the end. */
 	void (*status)(void *owner, const struct stop_status *status);

@@ -165,6 +165,10 @@ void serve_draft_write(struct drafts *drafts, struct rpc_call *call,
 	}
 	if (!drafts_check_bound(drafts, call))
 		return;
+	if (drafts->evacuating && drafts->stopped) {
+		rpc_fail(call, -ESHUTDOWN, "the worker is shutting down");
+		return;
+	}
 	for (i = 0; i < req->edits.n; i++)
 		bytes += req->edits.at[i].bytes.len;
 	rpc_call_is_bulk(call, bytes);
@@ -695,10 +699,13 @@ static void on_stored(struct store_draft_req *req, int code)
 
 static void change_reply(struct draft_change *c)
 {
-	const struct draft_write_reply written = { .mark = c->req.edit_seq,
-						   .length = c->req.length };
 	struct worker_draft *d = c->draft;
 	struct drafts *drafts = d->drafts;
+	const struct draft_write_reply written = {
+		.mark = c->req.edit_seq,
+		.length = c->req.length,
+		.stopping = drafts->evacuating,
+	};
 
 	d->touched_ms = loop_now_ms(drafts->loop);
 	if (c->copy || !d->open)

@@ -23,6 +23,8 @@
 /* Concurrent removals; few, so that syncs do not queue behind them. */
 #define ENDING_MAX        4
 #define LOW_SPACE_PERCENT 50
+/* A live writer renews its drafts more often than this. */
+#define LIVE_WRITER_MS (DRAFT_OPEN_MS + 3000)
 
 /* Background work on a draft: updating its closed flag, or removing it. */
 struct draft_task {
@@ -64,7 +66,7 @@ static void set_open(struct worker_draft *d)
 	d->open = true;
 	d->dropped = false;
 	list_remove(&d->leaving);
-	d->renewed_ms = loop_now_ms(d->drafts->loop);
+	d->renewed_ms = d->drafts->writer_ms = loop_now_ms(d->drafts->loop);
 	list_remove(&d->renewed);
 	list_push_back(&d->drafts->open, &d->renewed);
 	arm_writer_timeout(d->drafts);
@@ -73,7 +75,7 @@ static void set_open(struct worker_draft *d)
 static void set_closed(struct worker_draft *d)
 {
 	d->open = false;
-	d->touched_ms = loop_now_ms(d->drafts->loop);
+	d->touched_ms = d->drafts->writer_ms = loop_now_ms(d->drafts->loop);
 	list_remove(&d->renewed);
 	draft_retention_queue(d->drafts, d->id);
 }
@@ -120,7 +122,9 @@ void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
 		spill_closed(drafts, req->closed.at[i]);
 		draft_mark_closed(drafts, req->closed.at[i]);
 	}
-	rpc_reply(call, &(struct draft_use_reply){ true });
+	rpc_reply(call,
+		  &(struct draft_use_reply){ .taken = true,
+					     .stopping = drafts->evacuating });
 }
 
 static struct worker_draft *draft_new(struct drafts *drafts, uint64_t id)
@@ -429,6 +433,18 @@ struct draft_state *drafts_list(const struct drafts *drafts, size_t *n)
 	while ((slot = map_next(all, &at)))
 		*n += drafts_get(drafts, slot->key, &states[*n]);
 	return states;
+}
+
+bool drafts_have_writers(const struct drafts *drafts, uint64_t since_ms)
+{
+	const struct list *all = &drafts->open;
+
+	return drafts->writer_ms >= since_ms || spills_count(drafts) ||
+	       (!list_empty(all) &&
+		list_entry(all->prev, struct worker_draft, renewed)
+					->renewed_ms +
+				LIVE_WRITER_MS >
+			loop_now_ms(drafts->loop));
 }
 
 bool drafts_are_low_on_space(const struct drafts *drafts)

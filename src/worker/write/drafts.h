@@ -61,6 +61,8 @@ struct drafts {
 	struct draft_shares shares;
 	struct spills spills;
 	struct draft_retention retention;
+	uint64_t writer_ms; /* when a writer last used or closed a draft */
+	bool evacuating;    /* Replies ask writers to move to other workers. */
 	bool stopped;
 };
 
@@ -103,6 +105,9 @@ bool drafts_get(const struct drafts *drafts, uint64_t draft,
 		struct draft_state *out);
 /* Returns an array of all drafts, which the caller frees. */
 struct draft_state *drafts_list(const struct drafts *drafts, size_t *n);
+/* Returns whether a live writer has a draft open, or has used one at the loop
+ * time `since_ms` or later. */
+bool drafts_have_writers(const struct drafts *drafts, uint64_t since_ms);
 /* Returns whether writers are waiting for free space, or soon will be. */
 bool drafts_are_low_on_space(const struct drafts *drafts);
 /* Removes a draft that is no longer needed, unless it is open.  If `as` is not

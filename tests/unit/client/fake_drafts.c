@@ -264,7 +264,7 @@ static void serve_draft_use(void *role, struct rpc_call *call,
 	for (size_t i = 0; i < req->closed.n; i++)
 		if ((d = draft_of(role, req->closed.at[i])))
 			d->closed = true;
-	rpc_reply(call, &(struct draft_use_reply){ true });
+	rpc_reply(call, &(struct draft_use_reply){ .taken = true });
 }
 
 static void serve_draft_copy(void *role, struct rpc_call *call,

@@ -121,7 +121,7 @@ static void serve_draft_use(void *role, struct rpc_call *call,
 			    const void *request)
 {
 	const struct draft_use_request *req = request;
-	const struct draft_use_reply reply = { true };
+	const struct draft_use_reply reply = { .taken = true };
 	struct fake_worker *w = role;
 
 	w->kept_open += req->open.n;
