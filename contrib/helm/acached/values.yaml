@@ -22,6 +22,8 @@ imagePullSecrets: []
 # Replaces FULL.  It cannot be changed after the installation.
 fullnameOverride: ""
 clusterDomain: cluster.local
+# Also listens on IPv6.  Set it if that is the first address family of your pods.
+ipv6: false
 
 # ---- Storages ----
 
@@ -167,6 +169,11 @@ master:
   podLabels: {}
   podAnnotations: {}
 
+# The container beside each master that applies these values, and the hooks.
+setup:
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
 worker:
   # The size of the cache in `hostPath`, such as 500G, or a share of that disk.
   # The kubelet evicts pods if its disk fills up.
@@ -217,6 +224,8 @@ csi:
 
 # The standby holds the mountpoints of its node while the driver is replaced, so
 # Helm never replaces its pods.  Delete them yourself, while the driver is ready.
+# After a change of its image or of the pod settings in `csi`, Helm 4's `--wait`
+# waits until you have done so.
 standby:
   # The complete name of an image.  If empty, a running standby keeps its image
   # in `helm upgrade`: `--wait` would wait for its pods otherwise.
@@ -252,11 +261,12 @@ prometheus:
   podMonitor: {enabled: false, interval: 15s, labels: {}}
   rules: {enabled: false, labels: {}}
 
-# Admits only the release's own pods to the ports of masters and workers.  The
-# lists have NetworkPolicyPeers.  Outgoing traffic is not restricted.
+# Admits only the release's own pods, and the namespaces of its claims, to the
+# ports of masters and workers.  The lists have NetworkPolicyPeers.  Outgoing
+# traffic is not restricted.
 networkPolicy:
   enabled: false
-  # Further pods that use the cluster with a token, without a volume.
+  # Further pods that use the library or `acached fs`.
   clientsFrom: []
   # Who may reach the gateways and the web UI.  If empty, everyone.
   gatewaysFrom: []

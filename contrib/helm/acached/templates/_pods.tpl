@@ -1,0 +1,144 @@
+{{/* The labels and annotations of a pod.  Takes (list ROOT COMPONENT VALUES ANNOTATIONS). */}}
+{{- define "acached.podMetadata" -}}
+{{- $values := index . 2 -}}
+labels:
+  {{- merge (include "acached.selector" (list (first .) (index . 1)) | fromYaml) $values.podLabels | toYaml | nindent 2 }}
+{{- with merge (index . 3) $values.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* What all pods have in common.  Takes (list ROOT VALUES). */}}
+{{- define "acached.podSpec" -}}
+{{- $values := last . -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- with (first .).Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+nodeSelector:
+  {{- merge (dict "kubernetes.io/os" "linux") $values.nodeSelector | toYaml | nindent 2 }}
+{{- range $field := list "tolerations" "affinity" "priorityClassName" }}
+{{- with get $values $field }}
+{{ dict $field . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "acached.nonRootPod" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "acached.container" -}}
+image: {{ include "acached.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The kubelet creates host paths for root.  Takes (list ROOT VOLUME_MOUNTS RESOURCES). */}}
+{{- define "acached.chownContainer" -}}
+{{- $root := first . -}}
+- name: chown
+  image: {{ include "acached.image" $root | quote }}
+  imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+  terminationMessagePolicy: FallbackToLogsOnError
+  command: [chown, "10001:10001"{{ range index . 1 }}, {{ quote .mountPath }}{{ end }}]
+  securityContext:
+    runAsNonRoot: false
+    runAsUser: 0
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: {drop: [ALL], add: [CHOWN]}
+  resources: {{ last . | toJson }}
+  volumeMounts:
+    {{- index . 1 | toYaml | nindent 4 }}
+{{- end }}
+
+{{- define "acached.probes" -}}
+startupProbe:
+  httpGet: {path: /livez, port: metrics}
+  periodSeconds: 1
+  timeoutSeconds: 5
+  failureThreshold: 300
+livenessProbe:
+  httpGet: {path: /livez, port: metrics}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {path: /readyz, port: metrics}
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 2
+{{- end }}
+
+{{- define "acached.hostNameEnv" -}}
+- name: ACACHED_HOST_NAME
+  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{{- end }}
+
+{{/* The volume with /etc/acached/acached.conf.  Takes (list ROOT ROLE). */}}
+{{- define "acached.configVolume" -}}
+- name: config
+  configMap:
+    name: {{ include "acached.fullName" (first .) }}-config
+    items: [{key: {{ last . }}.conf, path: acached.conf}]
+{{- end }}
+
+{{/* Access to the Kubernetes API, for single containers of a pod. */}}
+{{- define "acached.apiVolume" -}}
+- name: kubernetes-api
+  projected:
+    sources:
+      - serviceAccountToken: {path: token}
+      - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+      - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+{{- end }}
+
+{{- define "acached.apiMount" -}}
+- {name: kubernetes-api, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+{{- end }}
+
+{{/* What masters and workers need to access the storages. */}}
+{{- define "acached.storageEnv" -}}
+{{- with .Values.serviceAccount.roleArn }}
+- {name: AWS_ROLE_ARN, value: {{ quote . }}}
+- {name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /var/run/secrets/acached/token}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "acached.storageMounts" -}}
+{{- if or .Values.serviceAccount.roleArn .Values.serviceAccount.projectToken }}
+- {name: storage-token, mountPath: /var/run/secrets/acached, readOnly: true}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "acached.storageVolumes" -}}
+{{- if or .Values.serviceAccount.roleArn .Values.serviceAccount.projectToken }}
+- name: storage-token
+  projected:
+    sources:
+      - serviceAccountToken: {path: token, audience: {{ quote .Values.serviceAccount.audience }}}
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
