@@ -29,6 +29,7 @@ enum option_id {
 	OPT_RESTORE,
 	OPT_BACKGROUND,
 	OPT_TAKEOVER,
+	OPT_MANAGED,
 	OPT_INHERIT,
 	OPT_CHILD,
 	OPT_STARTS,
@@ -72,6 +73,7 @@ static const struct {
 	  "run as a daemon; return when it is ready or fails" },
 	{ "takeover", OPT_TAKEOVER, NULL,
 	  "take the roles over from the process that runs them" },
+	{ "volume", OPT_MANAGED, NULL, NULL },
 	{ "inherit", OPT_INHERIT, "FD", NULL },
 	{ "child", OPT_CHILD, "ROLE", NULL },
 	{ "starts", OPT_STARTS, "N", NULL },
@@ -282,6 +284,9 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 		return 0;
 	case OPT_TAKEOVER:
 		c->takeover = true;
+		return 0;
+	case OPT_MANAGED:
+		c->managed = true;
 		return 0;
 	case OPT_INHERIT:
 		c->inherit_fd = (int)strtol(value, NULL, 10);
@@ -533,6 +538,8 @@ char **command_child_argv(const struct command *c, const char *role,
 		append(&argv, &n, mem_printf("--restore=%s", c->restore));
 	if (strcmp(role, "fuse") != 0)
 		return argv;
+	if (c->managed)
+		append(&argv, &n, mem_str("--volume"));
 	if (c->mount_options[0] != '\0')
 		append(&argv, &n, mem_printf("-o%s", c->mount_options));
 	append(&argv, &n, mem_str("--"));

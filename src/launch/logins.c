@@ -175,7 +175,9 @@ int launch_login(struct launch *l, const char *role, struct login **out,
 {
 	const int rv = launch_open_login(l, role, false, out, err);
 
-	if (!rv)
-		launch_take_masters(l, *out);
-	return rv;
+	if (rv)
+		return rv;
+	(*out)->transient = l->c->managed;
+	launch_take_masters(l, *out);
+	return 0;
 }

@@ -15,6 +15,7 @@
 #include "launch/fuse_mount.h"
 #include "launch/handover/handover.h"
 #include "launch/handover/state.h"
+#include "launch/managed.h"
 #include "launch/node.h"
 #include "launch/process.h"
 #include "launch/service.h"
@@ -88,6 +89,8 @@ static int load(struct launch *l, const char *config_file, struct err *err)
 
 	if (rv)
 		return rv;
+	if (c->managed)
+		log_set_volume(c->path);
 	core_dump_allow(strcmp(l->config.debug_core_dumps, "on") == 0);
 	l->state_dir = process_state_dir(&l->config);
 	l->key_file = process_key_file(&l->config, l->state_dir);
@@ -205,6 +208,11 @@ static int take_mountpoint(struct launch *l, struct err *err)
 {
 	int rv;
 
+	if (l->c->managed && l->c->takeover) {
+		l->taken_over = true;
+		return managed_resume(&l->mount, &l->memory_fd, l->state_dir,
+				      err);
+	}
 	l->taken_over = fuse_fdstore_take(&l->mount, &l->memory_fd);
 	if (l->taken_over)
 		return 0;
@@ -284,6 +292,8 @@ static void end_mount(void *owner)
 	int *lock = &l->locks[l->c->n_roles - 1]; /* fuse is the last role */
 	const bool unmounted = fuse_mount_is_gone(&l->mount);
 
+	if (l->c->managed)
+		return;
 	fuse_fdstore_clear();
 	fuse_mount_detach(&l->mount);
 	l->detached = true;
@@ -294,8 +304,12 @@ static void end_mount(void *owner)
 	}
 }
 
-static void on_ready(void *owner ATTR_UNUSED, const char *addresses)
+static void on_ready(void *owner, const char *addresses)
 {
+	const struct launch *l = owner;
+
+	if (l->c->managed)
+		managed_note_ready(&l->mount, l->memory_fd, l->state_dir);
 	process_ready(addresses);
 }
 
@@ -578,7 +592,9 @@ static int run_supervisor(struct launch *l, int rv, struct err *err)
 		return 0;
 	if (rv == 0)
 		rv = end_mountpoints(l, err);
-	if (rv)
+	if (rv && l->c->managed)
+		managed_note_failure(err->msg);
+	else if (rv)
 		process_failed(err->msg);
 	/* A process in another PID namespace may have our process ID. */
 	if (!l->c->takeover || l->handover.listen_fd >= 0)

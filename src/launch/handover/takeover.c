@@ -181,7 +181,7 @@ static int takeover_load(struct launch *l, struct message *m, struct err *err)
 {
 	int rv = state_check(m, err);
 
-	if (!rv && l->c->mountpoint &&
+	if (!rv && l->c->mountpoint && !l->c->managed &&
 	    strcmp(l->mount.source, message_get(m, "source")) != 0)
 		rv = err_set(
 			err, -EINVAL,
