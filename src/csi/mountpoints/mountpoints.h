@@ -1,8 +1,8 @@
 /*
  * The FUSE mountpoints of a node's CSI volumes.
  *
- * There is one mountpoint for each combination of token, path and options, at
- * STATE/mountpoints/KEY/mnt.  A volume is a bind mount of it.  This module
+ * There is one mountpoint for each combination of token, directory and options,
+ * at STATE/mountpoints/KEY/mnt.  A volume is a bind mount of it.  This module
  * knows nothing of bind mounts: its user stops a mountpoint that has none.
  *
  * The driver and the standby each have one instance, and both hold the
@@ -33,7 +33,8 @@ struct csi_mountpoint {
 	char key[CSI_KEY_LEN + 1];
 	const char *point; /* absolute, without symbolic links */
 	const char *path;  /* of the namespace */
-	dev_t device;      /* of the mountpoint and of all its bind mounts */
+	const char *options;
+	dev_t device; /* of the mountpoint and of all its bind mounts */
 };
 
 enum csi_mountpoints_role { CSI_DRIVER, CSI_STANDBY };
@@ -76,11 +77,6 @@ struct csi_mountpoint_spec {
 	const char *path;    /* absolute and normalized */
 	const char *options; /* as for -o, in a fixed order; may be "" */
 };
-
-/* Computes the key of the mountpoint for `spec`.  Fails with -EINVAL if the
- * token, path or options are malformed. */
-int csi_mountpoint_key(const struct csi_mountpoint_spec *spec,
-		       char key[CSI_KEY_LEN + 1], struct err *err) MUST_CHECK;
 
 /*
  * Asks the cluster whether the token may access the path, and starts the
