@@ -1,0 +1,239 @@
+"""The chart's setup on the real node: keys, tokens, storages, the number of
+masters, and uninstalling."""
+
+import base64
+import contextlib
+import json
+import os
+import shutil
+
+import iam
+import pytest
+import rgw
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+
+KEYS = {"AWS_ACCESS_KEY_ID": rgw.ACCESS_KEY + "\n",
+        "AWS_SECRET_ACCESS_KEY": rgw.SECRET_KEY + "\n"}
+
+
+@pytest.fixture
+def node(own_node):
+    return own_node
+
+
+def secret(node, name, key, namespace="default"):
+    data = (node.get("Secret", name, namespace) or {}).get("data", {})
+    return base64.b64decode(data.get(key, "")).decode()
+
+
+def ask(release, *argv):
+    """The JSON of a command, or None while the cluster does not answer."""
+    with contextlib.suppress(AssertionError):
+        return json.loads(release.acached(*argv, "--json"))
+
+
+def wait_for_masters(release, count):
+    """Returns the IDs of the masters, by pod."""
+    def members():
+        masters = (ask(release, "admin", "quorum") or {}).get("masters", [])
+        roles = sorted(m["role"] for m in masters)
+        return roles == ["follower"] * (count - 1) + ["leader"] and \
+            {m["address"].split(".")[0]: m["id"] for m in masters}
+    release.wait_ready()
+    return release.node.wait("%d masters" % count, members)
+
+
+def cluster_id(release):
+    return release.node.wait(
+        "a report", lambda: ask(release, "admin", "report"))["cluster"]
+
+
+def run_job(node, volume, script, **options):
+    job = node.job(volume, ["sh", "-ec", script], **options)
+    output = job.wait_succeeded()
+    job.delete()
+    return output
+
+
+def stored(bucket, key):
+    return bucket.s3.get_object(Bucket=bucket.name, Key=key)["Body"].read()
+
+
+def lose_disk(release, ordinal):
+    node, name = release.node, "acached-master-%d" % ordinal
+    claim = node.get("PersistentVolumeClaim", "journal-" + name)
+    volume = node.get("PersistentVolume", claim["spec"]["volumeName"])["spec"]
+    directory = node.path((volume.get("local") or volume["hostPath"])["path"])
+    os.rename(directory + "/state", directory + "/lost")
+    node.delete("Pod", name)
+    shutil.rmtree(directory + "/lost")
+
+
+def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
+    bucket.put("a", b"hello")
+    release = node.install(bucket, {"master.replicas": 3})
+    before = wait_for_masters(release, 3)
+    cluster = cluster_id(release)
+    assert ask(release, "admin", "tls")["required"]
+    assert run_job(node, release.claim, "cat /data/a") == "hello"
+
+    key = secret(node, "acached-key", "cluster.key")
+    assert len(key) == 64
+    assert key not in node.helm("get", "all", "acached")
+    search = ("grep -rlsF -D skip -e %s /etc/acached* /run/acached /run/secrets "
+              "/proc/self/environ /var/lib/acached || true" % key)
+    for pod in release.pods():
+        assert bool(pod.sh(search)) == ("master" in pod.name), pod
+        assert not pod.sh("ls /run/secrets/kubernetes.io 2>/dev/null || true")
+    for account in ("master", "worker", "hook"):
+        for name in ("acached-key", "acached-s3-keys", "other"):
+            node.kubectl("auth", "can-i", "get", "secret/" + name,
+                         "--as=system:serviceaccount:default:acached-" + account,
+                         fails=account != "master" or name == "other")
+    address = node.get("Service", "acached-webhdfs")["spec"]["clusterIP"]
+    release.acached("admin", "user", "add", "ada", "--uid", "1000")
+    assert node.http(address, 9870, "/webhdfs/v1/a?op=OPEN&user.name=ada")[0] \
+        in (401, 403)
+
+    lose_disk(release, 0)
+    after = wait_for_masters(release, 3)
+    assert [pod for pod in before if before[pod] != after[pod]] == \
+        ["acached-master-0"]
+    assert cluster_id(release) == cluster
+    assert "ada" in release.pods("master")[0].run("acached", "admin", "user", "list")
+
+
+def test_an_upgrade_changes_the_number_of_masters(node, bucket):
+    """Without a StorageClass, so the chart keeps the journals on the node."""
+    node.delete("StorageClass", "local")
+    release = node.install(bucket)
+    assert node.get("PersistentVolume", "acached.journal.0")
+    cluster = cluster_id(release)
+    for count in (3, 1, 3):
+        release.upgrade({"master.replicas": count})
+        wait_for_masters(release, count)
+        assert cluster_id(release) == cluster
+    release.rollback()
+    wait_for_masters(release, 1)
+    run_job(node, release.claim, "echo x >/data/x")
+
+    lose_disk(release, 0)
+    release.pods("master")[0].wait_event("the only master has lost its journal")
+
+
+def test_mistakes_are_reported_and_corrected(node, bucket):
+    bucket.put("a", b"hello")
+    release = node.release(bucket, {"storage.secret": "keys"}, "r" * 53, "n" * 63)
+    assert "the Secret keys does not exist" in release.install(wait=False, fails=True)
+    master = release.pods("master")[0]
+    master.wait_event("storage.secret: the Secret keys does not exist")
+    claim = node.list("PersistentVolumeClaim", release.namespace,
+                      release.labels("volume"))[0]["metadata"]["name"]
+    job = node.job(claim, ["cat", "/data/a"], namespace=release.namespace)
+    job.wait_event("the Secret keys does not exist")
+
+    node.secret("keys", {**KEYS, "AWS_SECRET_ACCESS_KEY": "x"}, release.namespace)
+    master.wait_event("SignatureDoesNotMatch")
+    node.secret("keys", KEYS, release.namespace)
+    assert job.wait_succeeded() == "hello"
+
+    output = release.upgrade({"storages.b": {
+        **release.values["storage"], "uri": "s3://missing"}}, fails=True)
+    assert "storages.b: cannot mount s3://missing" in output
+    assert "NoSuchBucket" in output
+    release.upgrade({"storages.b.uri": bucket.uri})
+    assert "/b/a" in release.acached("fs", "ls", "/b")
+    release.upgrade({"storages.b": None})
+    assert [m["path"] for m in ask(release, "fs", "mount")] == ["/"]
+
+
+def test_volumes_of_teams_and_a_second_release(node, bucket):
+    bucket.put("teams/a/x", b"ours")
+    node.create_namespace("team")
+    release = node.install(bucket, {"volumes": {
+        "a": {"namespace": "team", "path": "/teams/a", "tokenSecret": "token"},
+        "new": {"namespace": "team", "path": "/teams/a \"new\" one"}}})
+    assert run_job(node, "a", "cat /data/x", namespace="team") == "ours"
+    run_job(node, "new", "echo y >/data/y", namespace="team")
+    token = secret(node, "token", "token", "team")
+
+    def list_with_token(path, **options):
+        return release.pod("worker").run(
+            "env", "ACACHED_TOKEN=" + token, "acached", "fs", "ls", path, **options)
+
+    assert "/teams/a/x" in list_with_token("/teams/a")
+    list_with_token('/teams/a "new" one', fails=True)
+    assert "volumes.a: Kubernetes cannot change" in release.upgrade(
+        {"volumes.a.path": "/teams"}, fails=True)
+    release.upgrade({"volumes.a": None})
+    node.wait("the token is revoked",
+              lambda: "revoked" in list_with_token("/teams/a", fails=None))
+
+    standby = release.pod("standby").uid
+    release.upgrade(node.add_tag("next"))
+    assert release.pod("csi").image().endswith(":next")
+    assert release.pod("standby").uid == standby
+
+    second = node.install(bucket, {"storage.uri": bucket.uri + "/teams/a"},
+                          namespace="team")
+    assert cluster_id(second) != cluster_id(release)
+    assert run_job(node, "acached", "cat /data/x", namespace="team") == "ours"
+
+
+class AnyToken(dict):
+    """For Iam.earlier: accepts every web identity token, and records it."""
+
+    def __contains__(self, token):
+        self[token] = None
+        return True
+
+
+def test_credentials_come_from_the_service_account(node, bucket):
+    bucket.put("a", b"hello")
+    with contextlib.closing(iam.Iam(rgw.ACCESS_KEY, rgw.SECRET_KEY)) as sts:
+        sts.earlier = AnyToken()
+        release = node.install(bucket, {
+            "storage.secret": "",
+            "storage.options": {"aws.stsEndpoint": node.url_for_pods(sts.url)},
+            "serviceAccount.roleArn": "arn:aws:iam::1:role/cache"})
+        assert run_job(node, release.claim, "cat /data/a") == "hello"
+    claims = [json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+              for token in sts.earlier]
+    assert {(c["sub"], *c["aud"]) for c in claims} == {
+        ("system:serviceaccount:default:acached-" + role, "sts.amazonaws.com")
+        for role in ("master", "worker")}
+
+
+def test_uninstalling_loses_nothing(node, bucket):
+    bucket.put("cached", b"c" * 100000)
+    release = node.install(bucket, {"storage.writeType": "must_cache",
+                                    "hooks.uninstall.timeoutSeconds": 20})
+    cluster, key = cluster_id(release), secret(node, "acached-key", "cluster.key")
+    job = node.job(release.claim).wait_ready()
+    job.sh("cd /data; cat cached >/dev/null; mkdir -m 700 empty private; "
+           "ln -s cached link; echo one >private/one; chmod 600 private/one")
+    assert "still use its volumes: default/" + job.name in \
+        release.uninstall(fails=True)
+    job.delete()
+
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403,
+                         "code": "AccessDenied"})
+    output = release.uninstall(fails=True)
+    assert "cannot persist all files" in output and "AccessDenied" in output
+    release.rollback("1")
+    release.uninstall("--no-hooks")
+    node.wait("no pod is left", lambda: not [
+        pod for pod in node.list("Pod") if "job-name" not in pod["metadata"]["labels"]])
+
+    bucket.proxy.clear()
+    bucket.proxy.reset()
+    release.install()
+    assert cluster_id(release) == cluster
+    assert secret(node, "acached-key", "cluster.key") == key
+    assert run_job(node, release.claim, "cd /data; echo two >two; "
+                   "cat private/one; cat link | wc -c").split() == ["one", "100000"]
+    assert not bucket.proxy.gets()
+    release.uninstall()
+    assert stored(bucket, "private/one") == b"one\n"
+    assert stored(bucket, "two") == b"two\n"
