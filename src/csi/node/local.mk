@@ -1,1 +1,10 @@
+libcsi_a_SOURCES += %D%/mountinfo.c %D%/mountinfo.h
 libcsi_a_SOURCES += %D%/node.c %D%/node.h
+libcsi_a_SOURCES += %D%/preload.c %D%/preload.h
+libcsi_a_SOURCES += %D%/probe.c %D%/probe.h
+libcsi_a_SOURCES += %D%/publish.c
+libcsi_a_SOURCES += %D%/service.c %D%/service.h
+libcsi_a_SOURCES += %D%/stats.c
+libcsi_a_SOURCES += %D%/sweeper.c %D%/sweeper.h
+libcsi_a_SOURCES += %D%/target.c %D%/target.h
+libcsi_a_SOURCES += %D%/unpublish.c

@@ -1,0 +1,186 @@
+/*
+ * Implements target.h.
+ *
+ * mount(2) makes a read-only bind mount in two steps, and the second does not
+ * propagate to other namespaces.  So the mount is cloned, gets its flags while
+ * it is detached, and is attached last.
+ */
+#include "csi/node/target.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include "csi/node/mountinfo.h"
+
+#define LOG_MODULE "csi"
+#include "runtime/log.h"
+
+/* From linux/mount.h, which conflicts with the headers of some C libraries. */
+enum {
+	MOUNT_API_CLONE = 1,
+	MOUNT_API_FROM_EMPTY_PATH = 4,
+	MOUNT_API_READ_ONLY = 1,
+	MOUNT_API_NOSUID = 2,
+	MOUNT_API_NODEV = 4,
+};
+
+struct mount_api_attributes {
+	uint64_t set, clear, propagation, user_namespace;
+};
+
+/* The kernel answers from its cache, also if nobody serves the file system. */
+static int target_stat(int dir, const char *path, struct statx *st)
+{
+	const int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW |
+			  AT_NO_AUTOMOUNT | AT_EMPTY_PATH;
+
+	return statx(dir, path, flags, STATX_MNT_ID, st) ? -errno : 0;
+}
+
+static enum target_state target_classify(const struct mountinfo *t,
+					 const struct mountinfo_entry *top)
+{
+	const struct mountinfo_entry *e = top;
+
+	for (size_t i = 0; i < t->n && e && !strcmp(e->point, top->point);
+	     i++) {
+		if (e->is_acached)
+			return e == top ? TARGET_VOLUME : TARGET_COVERED;
+		e = mountinfo_find(t, e->parent);
+	}
+	return TARGET_FOREIGN;
+}
+
+int target_inspect(const char *path, struct target *out, struct err *err)
+{
+	const struct mountinfo_entry *top;
+	struct mountinfo table;
+	struct statx st;
+	int rv = target_stat(AT_FDCWD, path, &st);
+
+	*out = (struct target){ .state = TARGET_UNMOUNTED };
+	if (rv == -ENOENT || rv == -ENOTDIR || rv == -ENAMETOOLONG)
+		return 0;
+	if (rv)
+		return err_set(err, rv, "%s: %s", path, err_text(rv));
+	if (!(st.stx_attributes & STATX_ATTR_MOUNT_ROOT))
+		return 0;
+	rv = mountinfo_read(&table, MOUNTINFO_OWN);
+	top = mountinfo_find(&table, st.stx_mnt_id);
+	if (rv)
+		err_set(err, rv, MOUNTINFO_OWN ": %s", err_text(rv));
+	else if (!top)
+		rv = err_set(err, -EAGAIN,
+			     "%s: another process is unmounting it; try again",
+			     path);
+	else
+		*out = (struct target){ target_classify(&table, top),
+					top->device, top->read_only };
+	mountinfo_close(&table);
+	return rv;
+}
+
+/* The mount leaves its source's peer group.  Otherwise a mount on top of one
+ * volume would appear on all that share the source. */
+static int target_set_flags(int tree, bool read_only, struct err *err)
+{
+	const struct mount_api_attributes a = {
+		.set = MOUNT_API_NOSUID | MOUNT_API_NODEV |
+		       (read_only ? MOUNT_API_READ_ONLY : 0),
+		.propagation = MS_PRIVATE,
+	};
+
+	if (!syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &a, sizeof(a)))
+		return 0;
+	return err_set(err, -errno, "mount_setattr: %m%s",
+		       errno == ENOSYS ? "; the node needs Linux 6.1 or later"
+				       : "");
+}
+
+/* Without this check, a pod could write into the directory below a mountpoint
+ * that somebody has unmounted. */
+static int target_check_source(int tree, const struct target_source *source,
+			       struct err *err)
+{
+	struct statx st;
+
+	if (target_stat(tree, "", &st) == 0 &&
+	    makedev(st.stx_dev_major, st.stx_dev_minor) == source->device)
+		return 0;
+	return err_set(err, -ESTALE,
+		       "the mountpoint %s is no longer mounted; try again",
+		       source->point);
+}
+
+static int target_attach(int tree, const char *path, struct err *err)
+{
+	const bool created = mkdir(path, 0750) == 0;
+	struct statx st;
+	int rv;
+
+	if (!created && errno != EEXIST)
+		return err_set(err, -errno,
+			       "cannot create the target %s: %m; check that "
+			       "the driver's pod mounts the kubelet's "
+			       "directory at the same path",
+			       path);
+	if (target_stat(AT_FDCWD, path, &st) == 0 && !S_ISDIR(st.stx_mode))
+		return err_set(err, -ENOTDIR,
+			       "the target %s is not a directory: remove it",
+			       path);
+	if (!syscall(SYS_move_mount, tree, "", AT_FDCWD, path,
+		     MOUNT_API_FROM_EMPTY_PATH))
+		return 0;
+	rv = err_set(err, -errno, "cannot mount at %s: %m%s", path,
+		     errno == ENOSPC ? "; raise the sysctl fs.mount-max" : "");
+	if (created)
+		rmdir(path);
+	return rv;
+}
+
+int target_publish(const char *path, const struct target_source *source,
+		   struct err *err)
+{
+	const int tree = (int)syscall(SYS_open_tree, AT_FDCWD, source->point,
+				      MOUNT_API_CLONE | O_CLOEXEC);
+	int rv;
+
+	if (tree < 0)
+		return err_set(err, errno == ENOENT ? -ESTALE : -errno,
+			       "cannot bind the mountpoint %s: %m",
+			       source->point);
+	rv = target_check_source(tree, source, err);
+	if (!rv)
+		rv = target_set_flags(tree, source->read_only, err);
+	if (!rv)
+		rv = target_attach(tree, path, err);
+	close(tree);
+	return rv;
+}
+
+int target_unpublish(const char *path, struct err *err)
+{
+	struct target t;
+	int rv;
+
+	/* A lazy unmount does not fail because of an open file or a submount.
+	 */
+	while (!(rv = target_inspect(path, &t, err)) &&
+	       (t.state == TARGET_VOLUME || t.state == TARGET_COVERED))
+		if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW))
+			return err_set(err, -errno, "cannot unmount %s: %m",
+				       path);
+	if (rv)
+		return rv;
+	/* This also removes the mount's copies in private namespaces. */
+	if (rmdir(path) && errno != ENOENT && errno != ENOTDIR)
+		log_warn("cannot remove the target of a volume",
+			 "target=%s why=\"%s\"", path, err_text(-errno));
+	return 0;
+}
