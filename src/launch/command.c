@@ -29,6 +29,7 @@ enum option_id {
 	OPT_RESTORE,
 	OPT_BACKGROUND,
 	OPT_TAKEOVER,
+	OPT_STAY,
 	OPT_MANAGED,
 	OPT_INHERIT,
 	OPT_CHILD,
@@ -73,6 +74,8 @@ static const struct {
 	  "run as a daemon; return when it is ready or fails" },
 	{ "takeover", OPT_TAKEOVER, NULL,
 	  "take the roles over from the process that runs them" },
+	{ "stay", OPT_STAY, NULL,
+	  "stay idle while another process has the worker" },
 	{ "volume", OPT_MANAGED, NULL, NULL },
 	{ "inherit", OPT_INHERIT, "FD", NULL },
 	{ "child", OPT_CHILD, "ROLE", NULL },
@@ -212,6 +215,17 @@ static int take_roles(struct command *c, const struct command_roles *roles,
 	return 0;
 }
 
+static int take_child(struct command *c, const struct command_roles *roles,
+		      const char *name, struct err *err)
+{
+	c->child = name;
+	if (strcmp(name, ROLE_API) != 0 && strcmp(name, ROLE_IDLE) != 0)
+		return take_roles(c, roles, name, err);
+	c->roles[0] = name;
+	c->n_roles = 1;
+	return 0;
+}
+
 static void add_mount_options(struct command *c, const char *words)
 {
 	char *all = mem_printf("%s%s%s", c->mount_options,
@@ -285,6 +299,9 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 	case OPT_TAKEOVER:
 		c->takeover = true;
 		return 0;
+	case OPT_STAY:
+		c->stay = true;
+		return 0;
 	case OPT_MANAGED:
 		c->managed = true;
 		return 0;
@@ -292,12 +309,7 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 		c->inherit_fd = (int)strtol(value, NULL, 10);
 		return 0;
 	case OPT_CHILD:
-		c->child = value;
-		if (strcmp(value, ROLE_API) != 0)
-			return take_roles(c, roles, value, err);
-		c->roles[0] = ROLE_API;
-		c->n_roles = 1;
-		return 0;
+		return take_child(c, roles, value, err);
 	case OPT_STARTS:
 		c->starts = (unsigned)strtoul(value, NULL, 10);
 		return 0;
@@ -392,6 +404,11 @@ static int check(const struct command *c, struct err *err)
 		return err_set(err, -EINVAL, "%s does not apply to the %s role",
 			       c->background ? "--background" : "--takeover",
 			       c->roles[0]);
+	if (c->stay && (!c->takeover || c->background || c->n_roles > 1 ||
+			!command_has_role(c, "worker")))
+		return err_set(err, -EINVAL,
+			       "--stay requires --takeover and --role=worker, "
+			       "without other roles or --background");
 	if (c->ufs && !command_has_role(c, "master"))
 		return err_set(
 			err, -EINVAL,

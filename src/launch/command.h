@@ -30,6 +30,7 @@ struct command {
 	bool alone;              /* the other masters are gone for good */
 	bool background;
 	bool takeover;  /* from the process that runs the same roles */
+	bool stay;      /* wait for the role while another process has it */
 	bool managed;   /* --volume: by the CSI driver; see managed.h */
 	int inherit_fd; /* has the state of a handover; 0: there is none */
 	const char *mountpoint, *path; /* NULL, "/" */

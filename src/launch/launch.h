@@ -31,6 +31,7 @@ struct handover {
 	enum handover_step step;
 	int listen_fd, peer_fd; /* or -1 */
 	struct release current, next;
+	bool stays; /* For HANDOVER_GIVEN: wait to get the role back. */
 	/* For HANDOVER_REPORT: the release that was replaced. */
 	char *old_release;
 	unsigned old_version;
@@ -57,6 +58,8 @@ struct launch {
 
 /* The caller frees the path. */
 char *launch_role_dir(const struct launch *l, const char *role);
+/* Locks the directories of the roles, or fails with -EBUSY. */
+int launch_take_state(struct launch *l, struct err *err) MUST_CHECK;
 bool launch_wants_api(const struct launch *l);
 /* Leaves l->api_lock at -1 if another command runs the gateways. */
 int launch_lock_api(struct launch *l, struct err *err) MUST_CHECK;

@@ -11,6 +11,7 @@ liblaunch_a_SOURCES += %D%/handover/handover.c %D%/handover/handover.h
 liblaunch_a_SOURCES += %D%/handover/message.c %D%/handover/message.h
 liblaunch_a_SOURCES += %D%/handover/restart.c
 liblaunch_a_SOURCES += %D%/handover/state.c %D%/handover/state.h
+liblaunch_a_SOURCES += %D%/handover/stay.c
 liblaunch_a_SOURCES += %D%/handover/takeover.c
 liblaunch_a_SOURCES += %D%/handover/version.c %D%/handover/version.h
 liblaunch_a_SOURCES += %D%/launch.h

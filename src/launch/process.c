@@ -167,7 +167,10 @@ static int lock(int fd, const char *dir, struct err *err)
 			return err_set(err, -errno, "%s: cannot be locked: %m",
 				       dir);
 		pid = read_pid(fd);
-		if (is_alive(pid) || waited >= DEAD_HOLDER_WAIT_MS)
+		/* Process 1 may be that of another container, which is ending.
+		 */
+		if ((is_alive(pid) && !(pid == 1 && process_is_init())) ||
+		    waited >= DEAD_HOLDER_WAIT_MS)
 			return err_set(err, -EBUSY,
 				       "%s is in use by process %d", dir,
 				       (int)pid);
@@ -377,6 +380,22 @@ void process_open_standard(void)
 	while (fd >= 0 && fd <= STDERR_FILENO);
 	if (fd >= 0)
 		close(fd);
+}
+
+bool process_is_init(void)
+{
+	return getpid() == 1;
+}
+
+static void exit_at_once(int signal ATTR_UNUSED)
+{
+	_exit(0);
+}
+
+void process_exit_on_signals(void)
+{
+	signal(SIGTERM, exit_at_once);
+	signal(SIGINT, exit_at_once);
 }
 
 void process_init(const char *role)

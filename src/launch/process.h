@@ -65,5 +65,11 @@ void process_failed(const char *why);
  * file of ours must not take their place, and get what is printed. */
 void process_open_standard(void);
 
+/* Whether this is the first process of a container. */
+bool process_is_init(void);
+/* Makes SIGTERM and SIGINT end the process with status 0 while they are not
+ * blocked.  Linux drops signals for which process 1 has no handler. */
+void process_exit_on_signals(void);
+
 /* Signals, descriptors and name of every process of ours. */
 void process_init(const char *role);

@@ -102,3 +102,7 @@ int csi_standby_main(const struct role_env *env);
  * it if a gateway or the web UI is configured. */
 #define ROLE_API "api"
 int api_main(const struct role_env *env);
+
+/* Nor is this: the child of a command with --stay that waits for its role. */
+#define ROLE_IDLE "idle"
+int worker_idle_main(const struct role_env *env);

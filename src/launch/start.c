@@ -46,6 +46,9 @@ enum {
 #define FUSE_DRAIN_MS 5000
 #define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
 
+/* Saving the state may be slow, and a container has its own grace period. */
+#define CONTAINER_DRAIN_MS 120000
+
 #define CSI_LOCK_MS      30000
 #define CSI_LOCK_STEP_MS 50
 
@@ -165,8 +168,7 @@ int launch_lock_api(struct launch *l, struct err *err)
 	return 0;
 }
 
-/* The state directory, the locks of its folders and the key. */
-static int take_state(struct launch *l, struct err *err)
+int launch_take_state(struct launch *l, struct err *err)
 {
 	unsigned i;
 	char *dir;
@@ -368,6 +370,7 @@ static struct supervised *plan_child(struct launch *l, const char *name,
 		.starts = continues,
 		.initial = continues ? CHILD_SUSPENDED : CHILD_WAITING,
 		.ready_ms = LOADING_MS,
+		.drain_ms = process_is_init() ? CONTAINER_DRAIN_MS : 0,
 		.trial_ms = LOADING_MS,
 		.stall_ms = STALL_MS,
 		.restart_signal = ROLE_RESTART_SIGNAL,
@@ -515,13 +518,16 @@ static int run_role(struct launch *l, const char *role, start_role_fn run,
 		    int ctl_fd)
 {
 	char *dir = launch_role_dir(l, role);
+	const bool idle = strcmp(role, ROLE_IDLE) == 0;
 	static struct login *login;
 	struct err err = { 0 };
 
 	process_init(role);
-	if (ctl_fd >= 0)
+	if (ctl_fd >= 0 && !idle)
 		takeover_fence(dir);
 	free(dir);
+	if (idle)
+		return call_role(l, role, run, -1, NULL);
 	if (launch_login(l, role, &login, &err) == 0)
 		return call_role(l, role, run, ctl_fd, login);
 	log_error("cannot load the credential", "why=\"%s\"", err.msg);
@@ -572,13 +578,15 @@ static int end_mountpoints(const struct launch *l, struct err *err)
 	return node_end(l->state_dir, NODE_MOUNTPOINT, err);
 }
 
-/* The role that needs no supervisor, or NULL. */
+/* The role that needs no supervisor, or NULL.  In a container, the supervisor
+ * reaps orphans, and restarts a role sooner than the kubelet would. */
 static const char *only_role(const struct launch *l)
 {
 	const struct command *c = l->c;
 
 	return c->n_roles == 1 && !c->mountpoint && !c->ufs &&
-			       !launch_wants_api(l)
+			       !launch_wants_api(l) && !c->stay &&
+			       !process_is_init()
 		       ? c->roles[0]
 		       : NULL;
 }
@@ -649,19 +657,22 @@ static int start(struct launch *l, start_role_fn run)
 	if (rv == 0 && l->c->background)
 		rv = go_to_background(l, alone ? alone : "acached", &err);
 	log_configure(l->config.log_level, l->config.log_format, alone);
-	release_init_own(&l->handover.current, l->c);
+	if (!l->handover.current.path)
+		release_init_own(&l->handover.current, l->c);
 	if (rv == 0 && l->c->mountpoint)
 		launch_find_masters(l);
 	if (l->c->mountpoint)
 		l->mount.source = source_of(l);
-	if (rv == 0 && l->c->takeover)
+	if (rv == 0 && l->c->stay)
+		rv = stay_acquire_role(l, &err);
+	else if (rv == 0 && l->c->takeover)
 		rv = takeover_request(l, &err);
 	if (l->handover.step == HANDOVER_TAKE) {
 		plan(l, true);
 		return run_supervisor(l, 0, &err);
 	}
-	if (rv == 0)
-		rv = take_state(l, &err);
+	if (rv == 0 && !l->c->stay)
+		rv = launch_take_state(l, &err);
 	if (rv == 0)
 		handover_listen(l);
 	if (rv == 0 && alone)
@@ -759,6 +770,23 @@ static int start_inherited(struct launch *l)
 
 /* ---- entry points ---- */
 
+/* After each takeover, a command with --stay starts anew, but takes nothing
+ * over: that would undo the upgrade.  Returns the exit status. */
+static int finish(struct launch *l, int status, start_role_fn run)
+{
+	struct command again = *l->c;
+
+	again.takeover = false;
+	again.inherit_fd = 0;
+	while (l->handover.stays) {
+		stay_release_role(l);
+		l->c = &again;
+		status = start(l, run);
+	}
+	unload(l);
+	return status;
+}
+
 int start_roles(const struct command *c, start_role_fn run)
 {
 	struct err err = { 0 };
@@ -767,11 +795,10 @@ int start_roles(const struct command *c, start_role_fn run)
 
 	process_init(NULL);
 	init(&l, c);
-	if (c->inherit_fd) {
-		status = start_inherited(&l);
-		unload(&l);
-		return status;
-	}
+	if (c->stay || process_is_init())
+		process_exit_on_signals();
+	if (c->inherit_fd)
+		return finish(&l, start_inherited(&l), run);
 	once_read(c->config);
 	once_read(c->option_file);
 	launch_read_secrets(c);
@@ -784,8 +811,7 @@ int start_roles(const struct command *c, start_role_fn run)
 		process_say("", err.msg);
 		status = EXIT_MISUSED;
 	}
-	unload(&l);
-	return status;
+	return finish(&l, status, run);
 }
 
 int start_child(const struct command *c, start_role_fn run)

@@ -469,10 +469,18 @@ static void reap(struct supervisor *s)
 {
 	struct child *c;
 	int status;
+	pid_t pid;
 
 	for (c = s->children; c < end_of(s); c++)
 		if (c->pid > 0 && waitpid(c->pid, &status, WNOHANG) == c->pid)
 			on_end(s, c, status);
+	/* Process 1 inherits orphans.  A callback waits for its own children.
+	 */
+	while (getpid() == 1 && !s->in_callback &&
+	       (pid = waitpid(-1, &status, WNOHANG)) > 0)
+		for (c = s->children; c < end_of(s); c++)
+			if (c->pid == pid)
+				on_end(s, c, status);
 }
 
 static void on_signals(struct supervisor *s)

@@ -111,7 +111,7 @@ static int handover_admit(struct launch *l, struct supervisor *s, bool ready,
 	else if (message_is(&m, "restart"))
 		rv = restart_admit(l, s, &m, err);
 	else if (message_is(&m, "takeover"))
-		rv = takeover_admit(l, s, err);
+		rv = takeover_admit(l, s, &m, err);
 	else
 		rv = err_set(err, -EOPNOTSUPP, "unknown request \"%s\"",
 			     message_get(&m, "type"));

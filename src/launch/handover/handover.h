@@ -53,12 +53,24 @@ void handover_end_alone(void *launch);
 
 /* Receives the state of the process that runs the same roles in our state
  * directory, and sets the step HANDOVER_TAKE.  Returns 0 without a step if no
- * such process listens. */
+ * such process listens.  With --stay, returns -EAGAIN if it is not ready. */
 int takeover_request(struct launch *l, struct err *err) MUST_CHECK;
 /* Makes this process the only one that runs the role with directory `dir`. */
 void takeover_fence(const char *dir);
 
+/* For --stay.  Waits until the role is locked, or the step is HANDOVER_TAKE. */
+int stay_acquire_role(struct launch *l, struct err *err) MUST_CHECK;
+/* Closes what the supervisor held for the role that it has given away. */
+void stay_release_role(struct launch *l);
+
 /* ---- private to handover/ ---- */
+
+/* Identifies worker.http among all network namespaces.  The caller frees it. */
+char *stay_probe_address(const struct launch *l);
+void stay_note_taker(const struct launch *l, const char *probe_address);
+/* The first does nothing without --stay. */
+void stay_start_idle(const struct launch *l);
+void stay_stop_idle(void);
 
 /* `s` is NULL in a role without a supervisor. */
 int handover_await(struct supervisor *s, int fd, struct message *m,
@@ -85,7 +97,7 @@ int restart_run(struct launch *l, struct supervisor *s,
 void restart_report(struct launch *l);
 
 int takeover_admit(struct launch *l, struct supervisor *s,
-		   struct err *err) MUST_CHECK;
+		   const struct message *request, struct err *err) MUST_CHECK;
 int takeover_give(struct launch *l, struct supervisor *s,
 		  struct err *err) MUST_CHECK;
 int takeover_take(struct launch *l, struct supervisor *s,

@@ -117,7 +117,8 @@ static int takeover_make_fences(const struct launch *l, struct err *err)
 
 /* ---- the giver ---- */
 
-int takeover_admit(struct launch *l, struct supervisor *s, struct err *err)
+int takeover_admit(struct launch *l, struct supervisor *s,
+		   const struct message *request, struct err *err)
 {
 	struct message m = { 0 };
 	int rv;
@@ -132,6 +133,7 @@ int takeover_admit(struct launch *l, struct supervisor *s, struct err *err)
 	rv = takeover_make_fences(l, err);
 	if (rv)
 		return rv;
+	stay_note_taker(l, message_get(request, "text"));
 	state_save_roles(l, &m);
 	rv = message_send(l->handover.peer_fd, &m);
 	message_close(&m);
@@ -157,16 +159,19 @@ int takeover_give(struct launch *l, struct supervisor *s, struct err *err)
 		if (supervisor_child(s, i).state != CHILD_OVER)
 			supervisor_suspend(s, i);
 	message_send_text(l->handover.peer_fd, "stopped", "");
+	stay_start_idle(l);
 	rv = takeover_await(l, s, "ready", SILENCE_MS, err);
 	if (!rv) {
 		log_info("another process has taken over", "state_dir=%s",
 			 l->state_dir);
 		message_send_text(l->handover.peer_fd, "done", "");
 		l->handover.step = HANDOVER_GIVEN;
+		l->handover.stays = l->c->stay && supervisor_is_serving(s);
 		fuse_fdstore_clear();
 		supervisor_leave(s, NULL);
 		return 0;
 	}
+	stay_stop_idle();
 	handover_fall_back(l);
 	for (i = 0; i < l->n_children; i++)
 		if (supervisor_child(s, i).state == CHILD_SUSPENDED)
@@ -204,6 +209,7 @@ static int takeover_load(struct launch *l, struct message *m, struct err *err)
 int takeover_request(struct launch *l, struct err *err)
 {
 	char *dir = launch_role_dir(l, l->c->roles[0]);
+	char *probe_address = stay_probe_address(l);
 	const int fd = message_connect(dir);
 	struct message m = { 0 };
 	int rv = 0;
@@ -216,11 +222,13 @@ int takeover_request(struct launch *l, struct err *err)
 		rv = err_set(err, fd, "%s", err_text(fd));
 	if (fd >= 0 && !rv) {
 		l->handover.peer_fd = fd;
-		message_send_text(fd, "takeover", "");
+		message_send_text(fd, "takeover", probe_address);
 		rv = takeover_expect(message_receive(fd, &m, ANSWER_MS), &m,
 				     "state", "old", err);
 		if (!rv)
 			rv = takeover_load(l, &m, err);
+		else if (l->c->stay)
+			rv = -EAGAIN;
 		if (rv)
 			message_send_text(fd, "error", err->msg);
 		else
@@ -231,6 +239,7 @@ int takeover_request(struct launch *l, struct err *err)
 	message_close(&m);
 	if (rv)
 		err_wrap(err, rv, "cannot take over %s", dir);
+	free(probe_address);
 	free(dir);
 	return rv;
 }
