@@ -224,12 +224,12 @@ csi:
 
 # The standby holds the mountpoints of its node while the driver is replaced, so
 # Helm never replaces its pods.  Delete them yourself, while the driver is ready.
-# After a change of its image or of the pod settings in `csi`, Helm 4's `--wait`
-# waits until you have done so.
+# If their DaemonSet has changed, `--wait` of Helm 4 waits until you have done so.
 standby:
-  # The complete name of an image.  If empty, a running standby keeps its image
-  # in `helm upgrade`: `--wait` would wait for its pods otherwise.
-  image: ""
+  # Whether `helm upgrade` gives that DaemonSet the new image and settings.  If
+  # false, it follows only csi.nodeSelector, csi.tolerations and csi.affinity, so
+  # other upgrades need no manual step.  `helm template` always renders them all.
+  upgrade: false
 
 # The directory of each node in which releases keep their state and their default
 # cache, in a subdirectory each.  It outlives `helm uninstall`.

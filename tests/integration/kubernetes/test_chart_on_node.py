@@ -171,9 +171,13 @@ def test_volumes_of_teams_and_a_second_release(node, bucket):
               lambda: "revoked" in list_with_token("/teams/a", fails=None))
 
     standby = release.pod("standby").uid
-    release.upgrade(node.add_tag("next"))
+    assert "standby.upgrade=true" in release.upgrade(
+        {**node.add_tag("next"), "csi.resources.limits.memory": "1Gi"})
     assert release.pod("csi").image().endswith(":next")
+    release.upgrade({"standby.upgrade": True}, wait=False)
     assert release.pod("standby").uid == standby
+    release.pod("standby").delete()
+    assert release.pod("standby").image().endswith(":next")
 
     second = node.install(bucket, {"storage.uri": bucket.uri + "/teams/a"},
                           namespace="team")

@@ -83,15 +83,3 @@ namespace: {{ $root.Release.Namespace | quote }}
 labels:
   {{- include "acached.labels" (list $root (last .)) | nindent 2 }}
 {{- end }}
-
-{{/*
-Helm 4 waits until all pods of a DaemonSet have its newest template, even with
-OnDelete.  So a standby that works keeps its image, unless the values name one.
-*/}}
-{{- define "acached.standbyImage" -}}
-{{- $running := lookup "apps/v1" "DaemonSet" .Release.Namespace (print (include "acached.fullName" .) "-standby") }}
-{{- if .Values.standby.image }}{{ .Values.standby.image }}
-{{- else if dig "status" "numberReady" 0 $running }}{{ (first $running.spec.template.spec.containers).image }}
-{{- else }}{{ include "acached.image" . }}
-{{- end }}
-{{- end }}

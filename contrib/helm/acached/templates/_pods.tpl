@@ -9,12 +9,12 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* What all pods have in common.  Takes (list ROOT VALUES). */}}
+{{/* What all pods have in common.  Takes (list ROOT VALUES); VALUES may override imagePullSecrets. */}}
 {{- define "acached.podSpec" -}}
 {{- $values := last . -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-{{- with (first .).Values.imagePullSecrets }}
+{{- with dig "imagePullSecrets" (first .).Values.imagePullSecrets $values }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -140,5 +140,33 @@ readinessProbe:
 {{- end }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* The settings of the driver's pods, other than where they run, as JSON. */}}
+{{- define "acached.driverSettings" -}}
+{{- $settings := pick .Values.csi "resources" "priorityClassName" "podLabels" "podAnnotations" }}
+{{- merge (dict "image" (include "acached.image" .) "pullPolicy" .Values.image.pullPolicy "imagePullSecrets" .Values.imagePullSecrets) $settings | toJson }}
+{{- end }}
+
+{{/*
+Helm 4 waits until all pods of a DaemonSet have its newest template, even with
+OnDelete.  So a standby that runs keeps its settings, unless standby.upgrade is set.
+*/}}
+{{- define "acached.standbySettings" -}}
+{{- $name := print (include "acached.fullName" .) "-standby" }}
+{{- $standby := lookup "apps/v1" "DaemonSet" .Release.Namespace $name }}
+{{- $runs := dig "status" "numberReady" 0 $standby }}
+{{- if and $standby (not $runs) }}
+{{- /* It is not ready while the driver is down. */}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- if eq (dig "metadata" "generateName" "" .) (print $name "-") }}
+{{- range .status.containerStatuses }}{{ if .started }}{{ $runs = true }}{{ end }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $previous := dig "metadata" "annotations" "acached/settings" "" $standby }}
+{{- if and $runs $previous (not .Values.standby.upgrade) }}{{ $previous }}
+{{- else }}{{ include "acached.driverSettings" . }}
 {{- end }}
 {{- end }}

@@ -16,18 +16,21 @@ spec:
   volumeLifecycleModes: [Persistent, Ephemeral]
 {{- range $component := list "csi" "standby" }}
 {{- $isDriver := eq $component "csi" }}
-{{- $image := include "acached.image" $ }}
+{{- $settings := include (ternary "acached.driverSettings" "acached.standbySettings" $isDriver) $ }}
+{{- $pod := merge (pick $csi "nodeSelector" "tolerations" "affinity") (fromJson $settings) }}
 {{- $annotations := dict }}
 {{- if $isDriver }}
 {{- $_ := set $annotations "acached/config" (include "acached.config" (list $ "csi") | sha256sum) }}
-{{- else }}
-{{- $image = include "acached.standbyImage" $ }}
 {{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   {{- include "acached.metadata" (list $ $component $component) | nindent 2 }}
+  {{- if not $isDriver }}
+  annotations:
+    acached/settings: {{ quote $settings }}
+  {{- end }}
 spec:
   updateStrategy:
     {{- if $isDriver }}
@@ -42,16 +45,16 @@ spec:
       {{- include "acached.selector" (list $ $component) | nindent 6 }}
   template:
     metadata:
-      {{- include "acached.podMetadata" (list $ $component $csi $annotations) | nindent 6 }}
+      {{- include "acached.podMetadata" (list $ $component $pod $annotations) | nindent 6 }}
     spec:
-      {{- include "acached.podSpec" (list $ $csi) | nindent 6 }}
+      {{- include "acached.podSpec" (list $ $pod) | nindent 6 }}
       hostPID: true
       # Each of the two waits until the other one holds the mountpoints.
       terminationGracePeriodSeconds: {{ ternary 60 300 $isDriver }}
       containers:
         - name: {{ $component }}
-          image: {{ quote $image }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          image: {{ quote $pod.image }}
+          imagePullPolicy: {{ $pod.pullPolicy }}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {privileged: true, runAsUser: 0, runAsGroup: 0, readOnlyRootFilesystem: true}
           args:
@@ -67,7 +70,7 @@ spec:
           ports:
             - {name: metrics, containerPort: 7100}
           {{- include "acached.probes" $ | nindent 10 }}
-          resources: {{ toJson $csi.resources }}
+          resources: {{ toJson $pod.resources }}
           volumeMounts:
             - {name: config, mountPath: /etc/acached, readOnly: true}
             - {name: state, mountPath: {{ quote $state }}, mountPropagation: Bidirectional}
