@@ -99,8 +99,8 @@ def memory_has(pid, needle):
 def test_secrets_stay_neither_in_the_log_nor_in_memory(cluster):
     driver = csi.Driver(cluster).start("--set", "log.level=debug")
     secret = os.urandom(2000).hex()
-    with pytest.raises(csi.CallFailed):
-        driver.call("NodePublishVolume", secrets={"password": secret})
+    driver.refuses("INVALID_ARGUMENT", "NodePublishVolume",
+                   secrets={"password": secret})
     assert "call failed" in driver.log()
     assert secret[:20] not in driver.log()
     assert memory_has(driver.pid, driver.socket.encode())
