@@ -8,6 +8,7 @@ acached's dependencies downloaded but not installed, so tests need no network.
 """
 
 import glob
+import hashlib
 import os
 import re
 import signal
@@ -34,7 +35,9 @@ def dependencies():
 
 
 def image(suite):
-    return os.path.join(CACHE, "booted-" + suite)
+    """An image has the dependencies downloaded, so they are in its name."""
+    digest = hashlib.sha256(" ".join(dependencies()).encode()).hexdigest()
+    return os.path.join(CACHE, "booted-%s-%s" % (suite, digest[:12]))
 
 
 def create_image(suite):
