@@ -228,6 +228,7 @@ static int cli_ask_mountpoint(struct cli *cli, const char *point,
 		login_free(l);
 		return err_wrap(err, rv, "the mountpoint %s", point);
 	}
+	local_login_ask_host(l);
 	free(found->masters);
 	found->masters = mem_str(l->masters);
 	*out = l;

@@ -1,5 +1,6 @@
 #include "client/internal.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +8,7 @@
 #include "runtime/config.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
+#include "security/login.h"
 
 static void hold(void *owner)
 {
@@ -31,6 +33,19 @@ static void on_notice(void *owner, uint32_t worker, unsigned number,
 		client_grants_let_go(owner, worker, notice);
 }
 
+/* A program in a container is on the host of its mountpoint. */
+static void client_find_host(const struct client_options *o,
+			     char out[THIS_HOST_SIZE])
+{
+	const char *name =
+		o->login && o->login->host ? o->login->host : o->host;
+
+	if (name)
+		snprintf(out, THIS_HOST_SIZE, "%s", name);
+	else
+		this_host_name(config_in_use(), out);
+}
+
 struct client *client_new(struct loop *loop, const struct client_options *o)
 {
 	struct client *c = mem_alloc(sizeof(*c));
@@ -40,7 +55,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 		.identity = &c->identity,
 		.login = o->login,
 		.masters = o->masters,
-		.host = o->host ? o->host : host,
+		.host = host,
 		.wait_ms = o->wait_ms ? o->wait_ms : CLIENT_WAIT_MS,
 		.owner = c,
 		.hold = hold,
@@ -49,7 +64,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 		.notice = on_notice,
 	};
 
-	this_host_name(config_in_use(), host);
+	client_find_host(o, host);
 	c->loop = loop;
 	c->identity = o->identity;
 	if (!c->identity.joined)

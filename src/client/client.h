@@ -107,6 +107,7 @@ struct client_open {
 	uint64_t id;
 	uint64_t length;
 	bool complete; /* when done: it is known to be cached whole */
+	bool near;     /* when done: by a worker on this host */
 	client_open_fn done;
 	struct err err;
 

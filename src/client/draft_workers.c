@@ -55,7 +55,7 @@ uint32_t draft_next_worker(const struct draft *d)
 
 		if (!w->weight || !is_candidate(d, w->id))
 			continue;
-		if (peer_is_local(peer_set_get(set, w->id)))
+		if (peer_is_near(peer_set_get(set, w->id)))
 			return w->id;
 		if (is_among(w->id, base->workers, base->n_workers))
 			with_base = w->id;

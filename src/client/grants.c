@@ -384,6 +384,13 @@ void client_grant_late(struct client *c, const struct client_read *read)
 
 /* ---- opening ---- */
 
+static bool is_near(const struct client *c, uint32_t worker)
+{
+	const struct peer *p = peer_set_get(&c->cluster.set, worker);
+
+	return p && peer_is_near(p);
+}
+
 static void on_open_answer(struct cluster_call *call, int code,
 			   const void *reply)
 {
@@ -409,6 +416,7 @@ static void on_open_answer(struct cluster_call *call, int code,
 	if (r && !code)
 		open->length = r->length;
 	open->complete = r && !code && r->complete;
+	open->near = open->complete && is_near(open->client, call->worker);
 	open->err = call->err;
 	open->done(open, code);
 }
@@ -418,7 +426,7 @@ static void on_held(struct task *t)
 	struct client_open *open = container_of(t, struct client_open, task);
 	struct client *c = open->client;
 
-	open->complete = true;
+	open->complete = open->near = true;
 	open->done(open, 0);
 	client_put(c);
 }
@@ -441,11 +449,13 @@ static void prepare_open(struct cluster_call *call)
 		.grant = c->max_grants > 0 &&
 			 peer_is_local(
 				 peer_set_get(&c->cluster.set, call->worker)),
+		.near = peer_set_near(&c->cluster.set),
 	};
 
 	cluster_encode(call, &req);
 	/* Of who cannot grant it the open is only told. */
-	if (!req.grant && c->cluster.set.live.n > 1) {
+	if (!(c->max_grants && is_near(c, call->worker)) &&
+	    c->cluster.set.live.n > 1) {
 		loop_timer_stop(&open->limit);
 		loop_timer_start(c->loop, &open->limit, TELL_OPEN_MS,
 				 on_open_late);

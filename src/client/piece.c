@@ -179,6 +179,7 @@ static void prepare_primary(struct cluster_call *call)
 		.epoch = call->epoch,
 		.instead_of = call->instead_of,
 		.checks = !p->checksum_failed,
+		.near = peer_set_near(&p->client->cluster.set),
 	};
 
 	p->wanted = piece_len(p->client, req.offset, p->len - p->got);

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "cluster/agent.h"
+#include "security/login.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
@@ -172,6 +173,7 @@ void cluster_init(struct cluster *c, const struct cluster_options *o)
 		.loop = o->loop,
 		.identity = o->identity,
 		.host = c->host,
+		.probes_sockets = o->login && o->login->point,
 		.health_changed = on_health_changed,
 		.lost = o->lost,
 		.notice = o->notice,

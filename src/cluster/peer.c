@@ -4,8 +4,10 @@
 #include "cluster/peer.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "rpc/server.h"
@@ -76,6 +78,18 @@ static void join_tcp_addresses(const schema_str_array *all, bool here,
 		strcpy(out, loopback);
 }
 
+bool peer_has_socket(const struct peer *p)
+{
+	return p->n_addresses && address_is_unix(p->addresses[0]);
+}
+
+static bool peer_socket_is_hidden(const struct peer *p)
+{
+	return p->env->probes_sockets && peer_has_socket(p) &&
+	       faccessat(AT_FDCWD, p->addresses[0] + strlen("unix:"), W_OK,
+			 AT_EACCESS) < 0;
+}
+
 void peer_set_addresses(struct peer *p, schema_str host,
 			const schema_str_array *addresses, uint64_t node)
 {
@@ -101,7 +115,7 @@ void peer_set_addresses(struct peer *p, schema_str host,
 	free_addresses(p->addresses, p->n_addresses);
 	p->addresses = usable;
 	p->n_addresses = n;
-	p->current = 0;
+	p->current = peer_socket_is_hidden(p) ? n - 1 : 0;
 	p->node = node;
 }
 
@@ -135,6 +149,11 @@ bool peer_is_stopping(const struct peer *p)
 {
 	return p->stopping_ms &&
 	       loop_now_ms(p->env->loop) < p->stopping_ms + STOPPING_MS;
+}
+
+bool peer_is_near(const struct peer *p)
+{
+	return p->env->probes_sockets ? peer_has_socket(p) : peer_is_local(p);
 }
 
 /* ---- the connection ---- */
@@ -200,15 +219,23 @@ static bool should_retry_first(const struct peer *p)
 				       moved >= GO_BACK_BUSY_MS);
 }
 
+static void peer_retry_first(struct peer *p)
+{
+	if (peer_socket_is_hidden(p)) {
+		p->moved_ms = loop_now_ms(p->env->loop);
+		return;
+	}
+	p->current = 0;
+	p->refused = 0;
+	disconnect(p);
+}
+
 struct rpc_client *peer_rpc(struct peer *p)
 {
 	const struct peer_env *env = p->env;
 
-	if (p->current > 0 && should_retry_first(p)) {
-		p->current = 0;
-		p->refused = 0;
-		disconnect(p);
-	}
+	if (p->current > 0 && should_retry_first(p))
+		peer_retry_first(p);
 	if (p->rpc)
 		return p->rpc;
 	p->rpc = rpc_client_new(env->loop,

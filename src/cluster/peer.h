@@ -28,6 +28,9 @@ struct peer_env {
 	struct loop *loop;
 	const struct rpc_identity *identity;
 	const char *host; /* this host; NULL: never use unix sockets */
+	/* The process may be in a container without the workers' sockets, so a
+	 * socket is tried only if its file is accessible. */
+	bool probes_sockets;
 	/* Called when p->away has changed.  NULL disables health checks. */
 	void (*health_changed)(struct peer *p);
 	/* May be NULL.  Called when the connection is lost or replaced.  The
@@ -85,6 +88,10 @@ bool peer_has_address(const struct peer *p);
 bool peer_is_on_host(const struct peer *p, const char *address);
 /* Whether the address in use is a unix socket on this host. */
 bool peer_is_local(const struct peer *p);
+/* Whether the worker has this host's name, and a unix socket. */
+bool peer_has_socket(const struct peer *p);
+/* Like peer_is_local(), but also true if a container hides that socket. */
+bool peer_is_near(const struct peer *p);
 
 /* Whether the worker has recently said that it is stopping. */
 bool peer_is_stopping(const struct peer *p);

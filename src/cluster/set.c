@@ -94,6 +94,7 @@ static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
 
 	for (at = s->peers.next; at != &s->peers; at = at->next)
 		list_entry(at, struct peer, link)->live = false;
+	s->near = 0;
 	for (size_t i = 0; i < all->n; i++) {
 		info = &all->at[i];
 		if (!info->id)
@@ -103,6 +104,8 @@ static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
 			p = add_peer(s, info->id);
 		p->live = info->live;
 		peer_set_addresses(p, info->host, &info->addresses, info->node);
+		if (p->live && peer_has_socket(p))
+			s->near = p->id;
 	}
 	/* Stop probing workers that have left the set. */
 	for (at = s->peers.next; at != &s->peers; at = at->next) {
@@ -337,7 +340,7 @@ struct peer *peer_set_choose_replica(struct peer_set *s, struct block_id block)
 		n = add_peer_to(s, ids[i], all, n, REPLICA_HINTS_MAX + 1);
 	n = without_suspects(all, n);
 	for (i = 0; i < n; i++)
-		if (peer_is_local(all[i]))
+		if (peer_is_near(all[i]))
 			return all[i];
 	if (n < 2)
 		return n ? all[0] : NULL;
@@ -377,6 +380,13 @@ uint32_t peer_set_on_host(const struct peer_set *s, const char *address)
 			return p->id;
 	}
 	return 0;
+}
+
+uint32_t peer_set_near(const struct peer_set *s)
+{
+	const struct peer *p = s->near ? peer_set_get(s, s->near) : NULL;
+
+	return p && peer_is_near(p) ? p->id : 0;
 }
 
 uint32_t peer_set_home_before(const struct peer_set *s, struct block_id block)

@@ -27,6 +27,7 @@ struct peer_set {
 	struct list waiting;     /* struct peer_set_wait */
 	struct timer wait_timer; /* runs while a waiter has a timeout */
 	unsigned round_robin;    /* round-robin counter for choosing replicas */
+	uint32_t near;           /* a live worker on this host, or 0 */
 };
 
 /* `env` must stay valid. */
@@ -93,6 +94,8 @@ void peer_set_record_hints(struct peer_set *s, struct block_id block,
 			   unsigned waits, bool has);
 /* Returns a live, reachable worker on the host of `address`, or 0. */
 uint32_t peer_set_on_host(const struct peer_set *s, const char *address);
+/* Returns a live worker on this host, or 0. */
+uint32_t peer_set_near(const struct peer_set *s);
 /* The block's home worker before the last change of the set.  Returns 0 if that
  * change was more than a minute ago. */
 uint32_t peer_set_home_before(const struct peer_set *s, struct block_id block);

@@ -362,9 +362,10 @@ void fs_ops(struct fuse_lowlevel_ops *ops, bool xattr)
 	ops->removexattr = NULL;
 }
 
-static void on_control(void *owner, unsigned pipe, int fd, bool new)
+static void on_control(void *owner, unsigned pipe, int fd, const char *dir,
+		       bool new)
 {
-	prefetch_list(((struct fs *)owner)->prefetch, pipe, fd, new);
+	prefetch_list(((struct fs *)owner)->prefetch, pipe, fd, dir, new);
 }
 
 static void on_list_closed(void *owner, unsigned pipe)
@@ -382,11 +383,17 @@ static void open_control(struct fs *fs)
 		.closed = on_list_closed,
 		.owner = fs,
 	};
+	const struct control_options control = {
+		.client = fs->o.client,
+		.mountpoint = fs->o.mountpoint,
+		.memory = fs->o.memory,
+		.opened = on_control,
+		.owner = fs,
+	};
 
 	fs->prefetch = prefetch_new(fs->loop, &o);
 	if (fs->o.mountpoint)
-		fs->control =
-			control_new(fs->loop, fs->o.mountpoint, on_control, fs);
+		fs->control = control_new(fs->loop, &control);
 }
 
 /*

@@ -30,6 +30,7 @@ libfuse_a_SOURCES += %D%/metadata/xattr_virtual.c
 libfuse_a_SOURCES += %D%/nodes/node.c %D%/nodes/node.h
 libfuse_a_SOURCES += %D%/nodes/nodes.c %D%/nodes/nodes.h
 libfuse_a_SOURCES += %D%/nodes/open_files.c %D%/nodes/open_files.h
+libfuse_a_SOURCES += %D%/prefetch/bind_root.c %D%/prefetch/bind_root.h
 libfuse_a_SOURCES += %D%/prefetch/control_file.c %D%/prefetch/control_file.h
 libfuse_a_SOURCES += %D%/prefetch/prefetch.c %D%/prefetch/prefetch.h
 libfuse_a_SOURCES += %D%/programs/certifier.c %D%/programs/certifier.h

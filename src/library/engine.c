@@ -330,6 +330,7 @@ void engine_free(struct engine *e)
 	if (!engine_is_exiting()) /* It would use OpenSSL. */
 		login_free(e->login);
 	free(e->masters);
+	free(e->shown);
 	free(e);
 }
 

@@ -19,7 +19,10 @@ struct engine {
 	struct client *client;
 	char *masters;       /* comma-separated addresses */
 	struct login *login; /* NULL: only the uid, on Unix sockets */
-	dev_t device; /* of the mountpoint, if the certificate is from one */
+	/* If the certificate is from a mountpoint: its device, and the path of
+	 * the namespace that it shows. */
+	dev_t device;
+	char *shown;
 	/* Engine thread only: */
 	struct list open; /* struct acached_file */
 	struct list idle; /* struct fetch_op of fetch.c, kept for reuse */

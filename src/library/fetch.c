@@ -4,8 +4,9 @@
  * The library's background thread (the engine) looks up the paths at the
  * master, with a limited number of lookups in flight, and then opens each file
  * at its worker.  For a file cached on this host the worker returns a grant (a
- * descriptor), which the calling thread reads.  The engine's thread reads all
- * other files from their workers.
+ * descriptor), which the calling thread reads.  In a container, that thread
+ * opens the file on the mountpoint instead (mountpoint_file.h).  The engine's
+ * thread reads all other files from their workers.
  *
  * Failures: if a file is replaced meanwhile, its path is revalidated against
  * the storage and the fetch restarts.  If a descriptor cannot be read, the data
@@ -146,7 +147,8 @@ static void op_end(struct fetch_op *op, int code, const struct err *err)
 	batch_schedule(b);
 }
 
-/* Hands the item to the calling thread, which reads it from its grant. */
+/* Hands the item to the calling thread, which reads it from its grant, or else
+ * through the mountpoint. */
 static void op_hand_to_caller(struct fetch_op *op)
 {
 	struct fetch_batch *b = op->batch;
@@ -247,14 +249,18 @@ static void op_read_first(struct fetch_op *op)
 
 /* ---- opening ---- */
 
-static void op_opened(struct fetch_op *op)
+/* `near`: the file is cached on this host. */
+static void op_opened(struct fetch_op *op, bool near)
 {
 	struct fetch_item *item = op->item;
 
 	if (!item->by_worker)
 		item->grant = client_grant_get(op->batch->engine->client,
 					       item->attr.id);
-	if (!item->grant)
+	if (!item->grant && near && !item->by_worker &&
+	    engine_is_local(op->batch->engine))
+		op_hand_to_caller(op);
+	else if (!item->grant)
 		op_read_first(op);
 	else if (op->batch->what == FETCH_OPEN)
 		op_end(op, 0, NULL);
@@ -271,7 +277,7 @@ static void on_open(struct client_open *open, int code)
 	else if (code)
 		op_end(op, code, &open->err);
 	else
-		op_opened(op);
+		op_opened(op, open->near);
 }
 
 static void op_open(struct fetch_op *op)
@@ -280,7 +286,7 @@ static void op_open(struct fetch_op *op)
 	struct client *c = op->batch->engine->client;
 
 	if (client_grant_open(c, item->attr.id)) {
-		op_opened(op);
+		op_opened(op, true);
 		return;
 	}
 	op->at = OP_OPEN;
@@ -482,17 +488,49 @@ static void batch_advance(struct task *t)
 
 /* ---- the calling thread ---- */
 
+static bool open_on_mountpoint(const struct fetch_batch *b,
+			       struct fetch_item *item)
+{
+	struct mountpoint_file *f =
+		mountpoint_file_open(b->engine, item->path, &item->attr);
+
+	if (f && mountpoint_file_read(f, NULL, 0, 0))
+		item->local = f;
+	else
+		mountpoint_file_close(f);
+	return item->local != NULL;
+}
+
+static bool read_on_mountpoint(const struct fetch_batch *b,
+			       const struct fetch_item *item, void *buf)
+{
+	struct mountpoint_file *f =
+		mountpoint_file_open(b->engine, item->path, &item->attr);
+	const bool ok = f && mountpoint_file_read(f, buf, item->attr.length, 0);
+
+	mountpoint_file_close(f);
+	return ok;
+}
+
 /* Returns false if the data has to be read from the worker instead. */
-static bool read_granted(struct fetch_item *item)
+static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 {
 	const size_t len = item->attr.length;
-	void *buf = item->buf ? item->buf : memory_get(len);
-	ssize_t n = buf ? io_read_at(client_grant_fd(item->grant), buf, len, 0)
-			: -ENOMEM;
+	void *buf;
+	bool ok;
 
-	client_grant_put(item->grant);
-	item->grant = NULL;
-	if (n == (ssize_t)len) {
+	if (b->what == FETCH_OPEN)
+		return open_on_mountpoint(b, item);
+	buf = item->buf ? item->buf : memory_get(len);
+	if (item->grant) {
+		ok = buf && io_read_at(client_grant_fd(item->grant), buf, len,
+				       0) == (ssize_t)len;
+		client_grant_put(item->grant);
+		item->grant = NULL;
+	} else {
+		ok = buf && read_on_mountpoint(b, item, buf);
+	}
+	if (ok) {
 		item->buf = buf;
 		item->got = len;
 		return true;
@@ -516,7 +554,7 @@ static void read_granted_items(struct fetch_batch *b)
 		return;
 	list_init(&failed_grants);
 	while ((link = list_pop_front(&granted))) {
-		if (read_granted(list_entry(link, struct fetch_item, link)))
+		if (read_granted(b, list_entry(link, struct fetch_item, link)))
 			n++;
 		else
 			list_push_back(&failed_grants, link);

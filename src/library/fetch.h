@@ -5,6 +5,7 @@
 #pragma once
 
 #include "library/engine.h"
+#include "library/mountpoint_file.h"
 
 /* How much to fetch of each file. */
 enum fetch_what {
@@ -30,6 +31,7 @@ struct fetch_item {
 	/* FETCH_OPEN: a descriptor of the file, if it is cached on this host.
 	 * The caller releases it. */
 	struct client_grant *grant;
+	struct mountpoint_file *local; /* the same in a container */
 
 	/* private */
 	struct list link;

@@ -5,7 +5,7 @@
  * by its worker.  Any number of threads can read it at once, without the engine
  * (the library's background thread).  An idle grant is returned, because the
  * worker cannot reuse the space while it is held; the next read requests it
- * again.
+ * again.  In a container, such a file is read through the mountpoint instead.
  *
  * All other reads go through the engine.  Small sequential reads are served
  * from a read-ahead window, which is filled by one read and grows each time.
@@ -34,6 +34,7 @@ struct acached_file {
 	struct acached *cluster;
 	struct library_route route;
 	struct attr attr;
+	struct mountpoint_file *local; /* or NULL; a forked child keeps it */
 
 	/* engine_process() of `engine`.  After a fork, the fields below still
 	 * describe the parent until file_adopt() resets them. */
@@ -184,6 +185,7 @@ int acached_open(struct acached *c, const char *path, struct acached_file **out)
 	f->process = engine_process();
 	f->engine = e;
 	f->grant = item.grant;
+	f->local = item.local;
 	f->window = item.buf;
 	f->window_len = f->window_size = item.got;
 	loop_post(e->loop, &f->open, on_open);
@@ -197,6 +199,7 @@ void acached_close(struct acached_file *f)
 
 	if (!f)
 		return;
+	mountpoint_file_close(f->local);
 	if (f->process == engine_process()) {
 		loop_post(f->engine->loop, &f->close, on_close);
 		return;
@@ -387,7 +390,8 @@ int64_t acached_read(struct acached_file *f, void *buf, size_t len,
 		len = (size_t)left;
 	if (n || len == 0)
 		return n;
-	if (read_granted(f, buf, len, offset))
+	if (read_granted(f, buf, len, offset) ||
+	    (f->local && mountpoint_file_read(f->local, buf, len, offset)))
 		return (int64_t)len;
 	if (atomic_flag_test_and_set(&f->window_taken))
 		return read_by_engine(f, buf, len, offset);

@@ -227,6 +227,8 @@ static int ask_mountpoint(struct acached *c, const char *point,
 	engine_unlock();
 	rv = local_login_ask(l, request,
 			     c->wait_ms ? c->wait_ms : DEFAULT_WAIT_MS, err);
+	if (!rv)
+		local_login_ask_host(l);
 	engine_lock();
 	if (!rv)
 		rv = local_login_install(l, request, err);
@@ -258,9 +260,11 @@ static int get_local_engine(struct acached *c, const struct mountpoint *via,
 	}
 	if (!rv)
 		rv = add_engine(c, via->masters, login, out, err);
-	if (!rv)
-		(*out)->device = via->device;
-	return rv;
+	if (rv)
+		return rv;
+	(*out)->device = via->device;
+	(*out)->shown = mem_str(via->path);
+	return 0;
 }
 
 /* Call with engine_lock() held.  Reads the configuration and the secrets. */

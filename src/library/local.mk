@@ -7,6 +7,7 @@ liblibrary_a_SOURCES += %D%/library.c %D%/library.h
 liblibrary_a_SOURCES += %D%/list.c
 liblibrary_a_SOURCES += %D%/many.c
 liblibrary_a_SOURCES += %D%/memory.c %D%/memory.h
+liblibrary_a_SOURCES += %D%/mountpoint_file.c %D%/mountpoint_file.h
 liblibrary_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)
 
 acachedincludedir = $(includedir)/acached

@@ -12,6 +12,7 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/core_dump.h"
+#include "wire/local_reads.h"
 
 #define RETRY_FIRST_MS 20
 #define RETRY_MAX_MS   500
@@ -118,6 +119,19 @@ int local_login_ask(const struct login *l, struct local_certificate *request,
 		poll(NULL, 0,
 		     (int)backoff_ms(retries, RETRY_FIRST_MS, RETRY_MAX_MS));
 	}
+}
+
+void local_login_ask_host(struct login *l)
+{
+	const int fd = open(l->point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct local_host host = { "" };
+
+	if (fd < 0)
+		return;
+	if (ioctl(fd, LOCAL_HOST_IOCTL, &host) == 0 && host.name[0])
+		l->host = mem_strn(host.name,
+				   strnlen(host.name, sizeof(host.name)));
+	close(fd);
 }
 
 int local_login_install(struct login *l, const struct local_certificate *reply,

@@ -508,6 +508,7 @@ void login_free(struct login *l)
 	free(l->masters);
 	free(l->source);
 	free(l->name);
+	free(l->host);
 	free(l->file);
 	free(l->point);
 	core_dump_secret_free(l, sizeof(*l));

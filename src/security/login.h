@@ -66,6 +66,7 @@ struct login {
 	/* For LOGIN_MOUNTPOINT: the mountpoint, and local_login_account(). */
 	char *point;
 	uint64_t account;
+	char *host; /* that mountpoint's host.name, or NULL */
 
 	/* private */
 	uint64_t fingerprint; /* of the secret that `file` belongs to */

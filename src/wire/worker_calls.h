@@ -21,13 +21,15 @@
  *   the worker can request with the notice `let_go`.
  * - `again`: the file is already open, and the client only wants the
  *   descriptor.  This does not count as an open.
+ * - `near`: as in `read`.
  * - `copies`: the replicas of the first block, as in the reply to `read`.
  */
-#define OPEN_REQUEST(F) \
-	F(u64, id)      \
-	F(bool, grant)  \
-	F(bool, again)  \
-	F(u64_array, tickets)
+#define OPEN_REQUEST(F)       \
+	F(u64, id)            \
+	F(bool, grant)        \
+	F(bool, again)        \
+	F(u64_array, tickets) \
+	F(u32, near)
 #define OPEN_REPLY(F)     \
 	F(u64, length)    \
 	F(bool, granted)  \
@@ -50,6 +52,8 @@
  *   flight to this worker.
  * - `checks`: the caller verifies the data against `sums` if the reply has any,
  *   so the worker may skip its own verification.
+ * - `near`: the id of a worker on the caller's host, or 0.  In containers the
+ *   two have different IP addresses.
  *
  * Reply:
  * - `source`: an enum read_source.
@@ -63,18 +67,19 @@
  * - `sums`: one CRC32C for each READ_SUM_BYTES of the data.
  */
 #define READ_SUM_BYTES (UINT64_C(128) << 10)
-#define READ_REQUEST(F)    \
-	F(u64, id)         \
-	F(u64, offset)     \
-	F(u32, len)        \
-	F(u64, epoch)      \
-	F(bool, peer)      \
-	F(u32, instead_of) \
-	F(u32, asker)      \
-	F(u32, range)      \
-	F(bool, sent)      \
-	F(bool, checks)    \
-	F(u64_array, tickets)
+#define READ_REQUEST(F)       \
+	F(u64, id)            \
+	F(u64, offset)        \
+	F(u32, len)           \
+	F(u64, epoch)         \
+	F(bool, peer)         \
+	F(u32, instead_of)    \
+	F(u32, asker)         \
+	F(u32, range)         \
+	F(bool, sent)         \
+	F(bool, checks)       \
+	F(u64_array, tickets) \
+	F(u32, near)
 #define READ_REPLY(F)        \
 	F(u32, source)       \
 	F(u32_array, copies) \

@@ -2,6 +2,29 @@
 #include "fuse/nodes/node.h"
 
 #include <assert.h>
+#include <time.h>
+
+static uint64_t node_now_us(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+void node_note_change(struct node *n)
+{
+	n->changed_us = node_now_us();
+}
+
+uint64_t node_unchanged_us(const struct node *n)
+{
+	if (n->write_handle || n->s.memory || node_is_removed(n) ||
+	    node_is_dirty(n) || node_was_emptied(n) ||
+	    n->pages != NODE_PAGES_VALID)
+		return 0;
+	return node_now_us() - n->changed_us;
+}
 
 void node_mark_removed(struct node *n)
 {
@@ -12,6 +35,7 @@ void node_set_content(struct node *n, enum node_content to)
 {
 	assert(to == NODE_CLEAN || n->s.memory);
 	n->content = to;
+	node_note_change(n);
 }
 
 void node_set_base(struct node *n, enum node_base to)
@@ -19,6 +43,7 @@ void node_set_base(struct node *n, enum node_base to)
 	assert(to == NODE_BASE_VERSION || n->s.memory);
 	assert(to != NODE_BASE_TRUNCATING || n->base == NODE_BASE_VERSION);
 	n->base = to;
+	node_note_change(n);
 }
 
 static enum node_pages pages_state(bool outdated, bool invalidating)
@@ -46,6 +71,7 @@ void node_pages_event(struct node *n, enum node_pages_event event)
 		n->pages = NODE_PAGES_VALID;
 		break;
 	}
+	node_note_change(n);
 }
 
 void node_encode_flags(struct node *n)
@@ -72,4 +98,5 @@ void node_decode_flags(struct node *n)
 		  : f->truncating ? NODE_BASE_TRUNCATING
 				  : NODE_BASE_EMPTY;
 	n->pages = pages_state(f->outdated, false);
+	node_note_change(n);
 }

@@ -111,7 +111,8 @@ struct node {
 	unsigned n_authors;
 
 	/* private */
-	uint32_t place; /* index in the stored table */
+	uint64_t changed_us; /* see node_note_change() */
+	uint32_t place;      /* index in the stored table */
 	struct list link;
 };
 
@@ -119,6 +120,12 @@ void node_mark_removed(struct node *n);
 void node_set_content(struct node *n, enum node_content to);
 void node_set_base(struct node *n, enum node_base to);
 void node_pages_event(struct node *n, enum node_pages_event event);
+
+/* Records that the node's bytes may have changed.  The functions here do so. */
+void node_note_change(struct node *n);
+/* For how long reads have returned exactly the bytes of n->s.version.  Returns
+ * 0 if they may return others now. */
+uint64_t node_unchanged_us(const struct node *n);
 
 /* Convert the enums to and from n->s.flags.  A running invalidation is not
  * stored, because it ends with the process. */

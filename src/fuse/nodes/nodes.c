@@ -201,6 +201,7 @@ void nodes_move(struct nodes *t, struct node *n, uint64_t version,
 	unindex_node(t, n);
 	n->s.version = version;
 	n->s.version_length = length;
+	node_note_change(n);
 	index_node(t, n);
 }
 

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "fuse/prefetch/bind_root.h"
+#include "fuse/session/memory_file.h"
 #include "runtime/watch.h"
 
 #define LOG_MODULE "fuse"
@@ -20,14 +23,17 @@
 #define DIR_NAME  ".acached"
 #define FILE_NAME "prefetch"
 
-/* The directory's node id; the pipes have the following ones.  The master never
- * assigns ids this high. */
+/* The directory's node id; the pipes have the following ones, and then come the
+ * directories in bind mounts.  The master never assigns ids this high. */
 #define DIR_NODE UINT64_C(0xffffffffffff0000)
 
 enum {
 	PIPES = 64,
+	BIND_DIRS = 1024,
 	DIR_TTL_S = 1,
 };
+
+#define BIND_DIR_NODE (DIR_NODE + 1 + PIPES)
 
 struct control {
 	struct loop *loop;
@@ -36,6 +42,16 @@ struct control {
 	void *owner;
 	bool used[PIPES];
 	unsigned last;
+	/* The `dir` of control_fn for each pipe.  It is in the memory file, so
+	 * that a list goes on after a restart.  NULL if that has failed. */
+	char (*pipe_dirs)[PATH_MAX];
+
+	/* The namespace paths that contain the nodes from BIND_DIR_NODE on. The
+	 * kernel looks `.acached` up anew in each path walk, so a node is
+	 * needed only briefly, and the oldest is reused. */
+	struct bind_roots bind_roots;
+	char *bind_dirs[BIND_DIRS];
+	unsigned next_bind_dir;
 };
 
 /* A child process that opens pipes. */
@@ -50,15 +66,25 @@ struct pipe_opener {
 	char *path;
 };
 
-struct control *control_new(struct loop *loop, const char *mountpoint,
-			    control_fn opened, void *owner)
+static void reply_bind_dir(struct bind_roots *b, fuse_req_t req,
+			   const char *path);
+
+struct control *control_new(struct loop *loop, const struct control_options *o)
 {
 	struct control *c = mem_alloc(sizeof(*c));
 
 	c->loop = loop;
-	c->mountpoint = mountpoint;
-	c->opened = opened;
-	c->owner = owner;
+	c->mountpoint = o->mountpoint;
+	c->opened = o->opened;
+	c->owner = o->owner;
+	c->pipe_dirs = memory_file_map(o->memory, MEMORY_PREFETCH,
+				       PIPES * sizeof(*c->pipe_dirs));
+	c->bind_roots = (struct bind_roots){
+		.loop = loop,
+		.client = o->client,
+		.mountpoint = o->mountpoint,
+		.found = reply_bind_dir,
+	};
 	return c;
 }
 
@@ -154,7 +180,8 @@ static void on_opened(void *owner, int sock, unsigned events ATTR_UNUSED)
 		return;
 	}
 	if (fd >= 0)
-		c->opened(c->owner, o->next, fd, o->new);
+		c->opened(c->owner, o->next, fd,
+			  c->pipe_dirs ? c->pipe_dirs[o->next] : "", o->new);
 	else
 		control_closed(c, o->next);
 	o->next++;
@@ -202,11 +229,17 @@ void control_take_over(struct control *c)
 
 /* ---- FUSE requests ---- */
 
+static bool is_directory(fuse_ino_t node)
+{
+	return node == DIR_NODE ||
+	       (node >= BIND_DIR_NODE && node < BIND_DIR_NODE + BIND_DIRS);
+}
+
 static void fill_stat(struct stat *st, fuse_ino_t node)
 {
 	*st = (struct stat){
 		.st_ino = node,
-		.st_mode = node == DIR_NODE ? S_IFDIR | 0555 : S_IFIFO | 0666,
+		.st_mode = is_directory(node) ? S_IFDIR | 0555 : S_IFIFO | 0666,
 		.st_nlink = 1,
 	};
 }
@@ -224,7 +257,29 @@ static bool reply_entry(fuse_req_t req, fuse_ino_t node, double ttl_s)
 	return true;
 }
 
-static bool reply_pipe(struct control *c, fuse_req_t req)
+static void reply_bind_dir(struct bind_roots *b, fuse_req_t req,
+			   const char *path)
+{
+	struct control *c = container_of(b, struct control, bind_roots);
+	unsigned i = 0;
+
+	if (!path || strlen(path) >= PATH_MAX || !c->pipe_dirs) {
+		fuse_reply_err(req, ENOENT);
+		return;
+	}
+	while (i < BIND_DIRS &&
+	       !(c->bind_dirs[i] && strcmp(c->bind_dirs[i], path) == 0))
+		i++;
+	if (i == BIND_DIRS) {
+		i = c->next_bind_dir++ % BIND_DIRS;
+		free(c->bind_dirs[i]);
+		c->bind_dirs[i] = mem_str(path);
+	}
+	/* Other threads may not have that bind mount. */
+	reply_entry(req, BIND_DIR_NODE + i, 0);
+}
+
+static bool reply_pipe(struct control *c, fuse_req_t req, const char *dir)
 {
 	unsigned i, pipe;
 
@@ -234,9 +289,23 @@ static bool reply_pipe(struct control *c, fuse_req_t req)
 			continue;
 		if (!open_pipes(c, pipe, pipe + 1, true))
 			break;
+		if (c->pipe_dirs)
+			snprintf(c->pipe_dirs[pipe], PATH_MAX, "%s", dir);
 		return reply_entry(req, DIR_NODE + 1 + pipe, 0);
 	}
 	fuse_reply_err(req, EAGAIN);
+	return true;
+}
+
+/* After a restart the node is unknown, and ESTALE repeats the path walk. */
+static bool reply_in_bind_dir(struct control *c, fuse_req_t req,
+			      fuse_ino_t parent, const char *name)
+{
+	const char *dir = c ? c->bind_dirs[parent - BIND_DIR_NODE] : NULL;
+
+	if (dir && strcmp(name, FILE_NAME) == 0)
+		return reply_pipe(c, req, dir);
+	fuse_reply_err(req, dir ? ENOENT : ESTALE);
 	return true;
 }
 
@@ -246,10 +315,12 @@ bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,
 	char *end;
 	unsigned long pipe;
 
-	if (parent != DIR_NODE)
+	if (!is_directory(parent))
 		return false;
+	if (parent != DIR_NODE)
+		return reply_in_bind_dir(c, req, parent, name);
 	if (c && strcmp(name, FILE_NAME) == 0)
-		return reply_pipe(c, req);
+		return reply_pipe(c, req, "");
 	pipe = strtoul(name, &end, 10);
 	if (strlen(name) == 2 && !*end && pipe < PIPES)
 		return reply_entry(req, DIR_NODE + 1 + pipe, 0);
@@ -260,13 +331,17 @@ bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,
 bool control_lookup_missing(struct control *c, fuse_req_t req,
 			    fuse_ino_t parent, const char *name)
 {
-	return c && parent == FUSE_ROOT_ID && strcmp(name, DIR_NAME) == 0 &&
-	       reply_entry(req, DIR_NODE, DIR_TTL_S);
+	if (!c || strcmp(name, DIR_NAME) != 0)
+		return false;
+	if (parent == FUSE_ROOT_ID)
+		return reply_entry(req, DIR_NODE, DIR_TTL_S);
+	bind_root_find(&c->bind_roots, req, parent);
+	return true;
 }
 
 static bool is_ours(fuse_ino_t ino)
 {
-	return ino >= DIR_NODE && ino <= DIR_NODE + PIPES;
+	return ino >= DIR_NODE && ino < BIND_DIR_NODE + BIND_DIRS;
 }
 
 bool control_is_own_node(fuse_ino_t node, const char *name)

@@ -13,24 +13,37 @@
  * a child process opens the pipe and passes the descriptor back.
  *
  * `.acached` appears in no listing, and a real entry of that name takes
- * precedence.  Runs on the event loop's thread.
+ * precedence.  A program that has a bind mount of a subdirectory also finds it
+ * there, and its paths are then relative to that directory.
+ *
+ * Runs on the event loop's thread.
  */
 #pragma once
 
 #include <stdbool.h>
 
+#include "client/client.h"
 #include "fuse/session/session.h"
 
 struct control;
 
 /* `fd` is the non-blocking reading end of a pipe.  The owner closes it and then
  * calls control_closed().  If `new`, a program is about to open the writing
- * end. Otherwise the pipe is from before a restart, and may have no writer. */
-typedef void (*control_fn)(void *owner, unsigned pipe, int fd, bool new);
+ * end. Otherwise the pipe is from before a restart, and may have no writer.
+ * `dir` is the namespace path of the bind mount through which it was opened, or
+ * "" for the mountpoint itself. */
+typedef void (*control_fn)(void *owner, unsigned pipe, int fd, const char *dir,
+			   bool new);
 
-/* `mountpoint` must stay valid. */
-struct control *control_new(struct loop *loop, const char *mountpoint,
-			    control_fn opened, void *owner);
+struct control_options {
+	struct client *client;
+	const char *mountpoint; /* must stay valid */
+	int memory;             /* the session's memory file */
+	control_fn opened;
+	void *owner;
+};
+
+struct control *control_new(struct loop *loop, const struct control_options *o);
 void control_closed(struct control *c, unsigned pipe);
 /* After a restart of the fuse process, reopens the pipes that programs may
  * still have open. */
@@ -40,8 +53,9 @@ void control_take_over(struct control *c);
  * directory.  The master does not know these nodes. */
 bool control_is_own_node(fuse_ino_t node, const char *name);
 
-/* Each replies and returns true if the request is for the control file or its
- * directory.  The reply is EAGAIN if all pipes are in use or being reopened. */
+/* Each replies, now or later, and returns true if the request is for the
+ * control file or its directory.  The reply is EAGAIN if all pipes are in use
+ * or being reopened. */
 bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,
 		    const char *name);
 /* Call when the namespace has no entry of that name. */

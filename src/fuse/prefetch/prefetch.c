@@ -73,6 +73,7 @@ struct prefetch_list {
 	struct list link;
 	unsigned pipe;
 	int fd;
+	char *dir; /* the namespace path that its paths are relative to */
 	struct watch *watch;
 	uint64_t begun_ms, read_ms; /* its start, and its latest open */
 	bool connected;             /* A program has opened the pipe. */
@@ -246,7 +247,7 @@ static void take_line(struct prefetch_list *o, const char *line)
 	list_push_back(&o->files, &a->link);
 	o->n++;
 	o->resolving++;
-	path = mem_printf("%s/%s", p->o.path[1] ? p->o.path : "", name);
+	path = mem_printf("%s/%s", o->dir[1] ? o->dir : "", name);
 	client_run(p->o.client, &a->name, client_stat(path, false),
 		   on_resolved);
 	free(path);
@@ -280,6 +281,7 @@ static void prefetch_list_end(struct prefetch_list *o)
 	watch_free(o->watch);
 	close(o->fd);
 	p->o.closed(p->o.owner, o->pipe);
+	free(o->dir);
 	free(o);
 }
 
@@ -378,13 +380,15 @@ static void on_tick(struct timer *t)
 		loop_timer_start(p->loop, t, TICK_MS, on_tick);
 }
 
-void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new)
+void prefetch_list(struct prefetch *p, unsigned pipe, int fd, const char *dir,
+		   bool new)
 {
 	struct prefetch_list *o = mem_alloc(sizeof(*o));
 
 	o->p = p;
 	o->pipe = pipe;
 	o->fd = fd;
+	o->dir = mem_str(dir[0] ? dir : p->o.path);
 	o->watch = watch_new(p->loop, fd, on_readable, o);
 	o->begun_ms = o->read_ms = loop_now_ms(p->loop);
 	list_init(&o->files);

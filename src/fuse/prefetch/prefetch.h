@@ -39,8 +39,10 @@ struct prefetch *prefetch_new(struct loop *loop,
 
 /* Reads a list from the pipe `fd`, and closes `fd` before calling closed().  If
  * `new`, a program is about to open the pipe; otherwise one may have
- * it open. */
-void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new);
+ * it open.  Its paths are relative to the namespace path `dir`, or to the
+ * mountpoint if that is "". */
+void prefetch_list(struct prefetch *p, unsigned pipe, int fd, const char *dir,
+		   bool new);
 
 /* Call before the process exits for a successor.  A child process keeps the
  * pipes open for a few seconds, so that their writers get no SIGPIPE. */

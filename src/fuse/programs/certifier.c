@@ -228,6 +228,7 @@ static void certification_on_quorum(struct cluster_call *call, int code,
 		.uid = who->uid,
 		.gid = who->gid,
 		.groups = { who->groups, who->n_groups },
+		.checks_root = c->rights.checks_root,
 		.has_mount_group = c->fs->o.mount_group.is_set,
 		.mount_group = c->fs->o.mount_group.gid,
 	};

@@ -15,7 +15,7 @@
 #include "fuse/metadata/squash_rules.h"
 #include "runtime/mountpoint.h"
 
-/* The masters check no modes for uid 0. */
+/* The masters check either all modes for uid 0, or none. */
 #define ROOT_CAPABILITIES \
 	(1U << CAP_CHOWN | 1U << CAP_DAC_OVERRIDE | 1U << CAP_FOWNER)
 
@@ -62,11 +62,8 @@ int program_rights_find(struct program_rights *r, struct err *err)
 			       "it cannot see the groups of this process: run "
 			       "the mountpoint in the host's PID namespace, or "
 			       "use a token or a user's keys");
-	if (r->uid == 0 &&
-	    (r->caller.capabilities & ROOT_CAPABILITIES) != ROOT_CAPABILITIES)
-		return err_set(err, -EACCES,
-			       "root needs CAP_CHOWN, CAP_DAC_OVERRIDE and "
-			       "CAP_FOWNER for this: run the program as "
-			       "another user");
+	r->checks_root =
+		r->uid == 0 && (r->caller.capabilities & ROOT_CAPABILITIES) !=
+				       ROOT_CAPABILITIES;
 	return 0;
 }

@@ -17,6 +17,7 @@ struct program_rights {
 
 	struct caller caller; /* after root squash */
 	bool read_only;
+	bool checks_root; /* It is root, but cannot override modes. */
 };
 
 /* Blocks.  Fails with -EACCES.  Call caller_close() in any case. */

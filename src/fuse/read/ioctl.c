@@ -1,10 +1,10 @@
 /*
- * The ioctl that reports how much of an open file is cached
- * (wire/file_cached.h).
+ * Dispatches ioctls, and serves those of wire/file_cached.h and
+ * wire/local_reads.h.
  *
- * It queries each live worker in turn, because the master learns of newly
- * cached blocks only after a delay.  A worker that does not reply promptly
- * counts as having nothing.
+ * FILE_CACHED_IOCTL queries each live worker in turn, because the master learns
+ * of newly cached blocks only after a delay.  A worker that does not reply
+ * promptly counts as having nothing.
  */
 
 #include <errno.h>
@@ -17,6 +17,7 @@
 #include "fuse/request.h"
 #include "wire/file_cached.h"
 #include "wire/local_certificate.h"
+#include "wire/local_reads.h"
 
 /* The result collected so far; stored in the request's `text`. */
 struct cached_query {
@@ -111,6 +112,31 @@ static void workers_answer(struct request *r, const void *reply)
 	ask_next_worker(r);
 }
 
+static void ioctl_reply_host(fuse_req_t req)
+{
+	struct local_host out = { "" };
+
+	snprintf(out.name, sizeof(out.name), "%s",
+		 client_host(fs_of(req)->o.client));
+	fuse_reply_ioctl(req, 0, &out, sizeof(out));
+}
+
+/* A node without an entry has always stood for one version.  Unless the
+ * mountpoint is writable, an open node can only grow (tail.h). */
+static void ioctl_reply_version(fuse_req_t req, fuse_ino_t node)
+{
+	const struct fs *fs = fs_of(req);
+	const struct node *n = nodes_get(&fs->nodes, node);
+	struct local_version out = {
+		.unchanged_us = n ? node_unchanged_us(n) : UINT64_MAX,
+		.is_final = !fs->o.writable,
+	};
+
+	if (out.unchanged_us && !open_files_count(&fs->open, node).writers)
+		out.id = fs_id(fs, node);
+	fuse_reply_ioctl(req, 0, &out, sizeof(out));
+}
+
 void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 	      void *arg ATTR_UNUSED, struct fuse_file_info *fi ATTR_UNUSED,
 	      unsigned flags, const void *in, size_t in_size, size_t out_size)
@@ -124,6 +150,11 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 
 	if (cmd == (unsigned)LOCAL_CERTIFICATE_IOCTL && flags & FUSE_IOCTL_DIR)
 		certifier_serve(req, ino, in, in_size);
+	else if (cmd == (unsigned)LOCAL_HOST_IOCTL && flags & FUSE_IOCTL_DIR)
+		ioctl_reply_host(req);
+	else if (cmd == (unsigned)LOCAL_VERSION_IOCTL &&
+		 !(flags & FUSE_IOCTL_DIR))
+		ioctl_reply_version(req, ino);
 	else if (cmd != (unsigned)FILE_CACHED_IOCTL || flags & FUSE_IOCTL_DIR ||
 		 out_size < sizeof(struct file_cached))
 		fuse_reply_err(req, ENOTTY);

@@ -32,6 +32,7 @@ struct open_call {
 	struct rpc_call *call;
 	struct file *file;
 	struct file_wait info;
+	uint32_t near; /* of the request */
 };
 
 static void answer_unknown(struct open_call *o, int code, const struct err *err)
@@ -42,9 +43,9 @@ static void answer_unknown(struct open_call *o, int code, const struct err *err)
 	const struct open_reply reply = {
 		.length = o->file->length,
 		.complete = o->file->length == 0,
-		.copies = { copies,
-			    broadcast_recommend_workers(reads->replicas, first,
-							o->call, copies) },
+		.copies = { copies, broadcast_recommend_workers(
+					    reads->replicas, first, o->call,
+					    o->near, copies) },
 	};
 
 	/* An empty file lacks nothing, which is how clients count it too. */
@@ -81,13 +82,14 @@ static void on_open_cancel(void *owner)
 /* Nothing of it is here: its length comes from the master, who is asked what
  * the read that follows needs to know too. */
 static void open_unknown(struct reads *reads, struct rpc_call *call,
-			 uint64_t id)
+			 const struct open_request *req)
 {
 	struct open_call *o = mem_alloc(sizeof(*o));
 
 	o->reads = reads;
 	o->call = call;
-	o->file = file_get(reads->fetcher, id);
+	o->near = req->near;
+	o->file = file_get(reads->fetcher, req->id);
 	o->info.done = on_info;
 	list_init(&o->info.link);
 	env_hold(reads->env);
@@ -185,9 +187,9 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 	struct open_reply reply = {
 		.length = st->size,
 		.complete = st->complete,
-		.copies = { copies,
-			    broadcast_recommend_workers(reads->replicas, first,
-							call, copies) },
+		.copies = { copies, broadcast_recommend_workers(
+					    reads->replicas, first, call,
+					    req->near, copies) },
 	};
 	int fd = -1;
 
@@ -237,7 +239,7 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		open_here(reads, call, req, &st);
 		return;
 	}
-	open_unknown(reads, call, req->id);
+	open_unknown(reads, call, req);
 }
 
 /* ---- release ---- */

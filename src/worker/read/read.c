@@ -56,7 +56,7 @@ struct read_call {
 	uint64_t caller; /* the same for all connections of a client */
 	uint64_t id, offset, epoch;
 	size_t len, done; /* bytes wanted, and those in `buf` */
-	uint32_t instead_of;
+	uint32_t instead_of, near;
 	bool peer;      /* the caller is a worker: he gets what is here */
 	bool checks;    /* he is on another host, and compares checksums */
 	bool passes;    /* he passes it on, and what is missing is fetched */
@@ -171,6 +171,7 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->checks = req->checks && !rpc_call_peer(call)->local;
 	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
+	r->near = req->near;
 	r->ahead = !req->peer && !req->instead_of;
 	if (!r->peer)
 		r->run = readahead_note_read(reads->fetcher, r->id, r->offset,
@@ -566,7 +567,7 @@ static struct read_reply begin_answer(struct read_call *r,
 					    : broadcast_recommend_workers(
 						      r->reads->replicas,
 						      reader_block(r), r->call,
-						      copies) },
+						      r->near, copies) },
 		.waits = r->reads->replicas->reads,
 		.unsettled = r->unsettled,
 		.rest_cached = is_rest_cached(r),

@@ -77,24 +77,37 @@ static bool is_shared(struct hot_replicas *replicas, struct block_id block,
 	return now_ms < s->until_ms;
 }
 
+/* Returns a live, reachable worker on the client's host, or 0. */
+static uint32_t broadcast_worker_beside(const struct peer_set *set,
+					const struct rpc_peer *client,
+					uint32_t near)
+{
+	const uint32_t by_address = peer_set_on_host(set, client->address);
+	const struct peer *p =
+		near && !by_address ? peer_set_get_live(set, near) : NULL;
+
+	return p && !p->away ? near : by_address;
+}
+
 unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
 				     struct block_id block,
-				     const struct rpc_call *call, uint32_t *out)
+				     const struct rpc_call *call, uint32_t near,
+				     uint32_t *out)
 {
 	const struct peer_set *set = &replicas->cluster->set;
 	const struct rpc_peer *peer = rpc_call_peer(call);
 	const uint64_t reader = rpc_call_caller(call);
 	const uint32_t self = replicas->env->id;
+	const bool local = peer->local || near == self;
 	unsigned n = hot_replicas_list_replicas(replicas, block, out);
 
 	if (n || !self || set->live.n < 2)
 		return n;
 	if (placement_home(&set->live, block) != self)
-		out[0] = peer->local && is_large(replicas, block.file) ? self
-								       : 0;
-	else if (is_shared(replicas, block, reader) && !peer->local &&
+		out[0] = local && is_large(replicas, block.file) ? self : 0;
+	else if (is_shared(replicas, block, reader) && !local &&
 		 is_large(replicas, block.file))
-		out[0] = peer_set_on_host(set, peer->address);
+		out[0] = broadcast_worker_beside(set, peer, near);
 	else
 		return 0;
 	return out[0] != 0;

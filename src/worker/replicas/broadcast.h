@@ -32,10 +32,11 @@ void broadcasts_close(struct hot_replicas *replicas);
 
 /* Lists the workers to recommend to a client that opens or reads the block, and
  * returns their number.  These are the workers with a replica, or else the
- * worker on the client's host if the client should join a broadcast. */
+ * worker on the client's host if the client should join a broadcast.
+ * `near` is that of the request. */
 unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
 				     struct block_id block,
-				     const struct rpc_call *call,
+				     const struct rpc_call *call, uint32_t near,
 				     uint32_t *out);
 /* The worker `asker` requests a range, and becomes the end of its chain.
  * Returns the worker to read it from, or 0 for this one. */

@@ -3,6 +3,7 @@
 import os
 
 import acached
+import fuse_counters
 import joined
 
 LONGEST = ".".join(["n" * 63] * 3 + ["x" * 61])
@@ -42,3 +43,21 @@ def test_an_identity_names_its_host_after_a_long_path(cluster):
                       "--set=host.name=gpu-17.example.org")
     assert "d/mnt on gpu-17.example.org" in cluster.admin(
         "identity list", "--json").stdout
+
+
+def test_a_mountpoint_keeps_its_lease_session_in_another_container(
+        cluster, make_hosts):
+    hosts = make_hosts(2)
+    os.makedirs(cluster.storage)
+    cluster.master_node("--ufs", "file://" + cluster.storage,
+                        listen=hosts.gateway + ":0")
+    node = cluster.fuse_node("f", "--set=host.name=n", "--set=fuse.http=",
+                             host=hosts[0])
+    os.listdir(node.mountpoint)
+    fuse_counters.wait_sessions(cluster, 1)
+    node.kill()
+    acached.clear_mounts(node.mountpoint)
+    node.host = hosts[1]
+    node.restart()
+    os.listdir(node.mountpoint)
+    assert cluster.report()["numbers"]["lease_sessions"] <= 1

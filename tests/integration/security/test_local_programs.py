@@ -204,7 +204,7 @@ def test_a_container_gets_only_what_its_bind_mount_shows(host, cluster,
         assert lib.read_many([data + "/open", "/b/open"]) == [
             content("a/open"), -errno.ENOENT]
         host.run("fs", "mkdir", data + "/" + mode, status=int(mode == "ro"))
-        assert "root needs" in host.run(
+        assert "permission" in host.run(
             "fs", "cat", data + "/ann", uid=0, status=1,
             before=["setpriv", "--bounding-set=-dac_override"]).stderr
 

@@ -78,6 +78,22 @@ static void a_unix_socket_is_used_only_on_its_host(void **state ATTR_UNUSED)
 	assert_false(peer_is_local(peer_set_get(&f.set, 3)));
 }
 
+static void a_hidden_socket_is_skipped_but_its_worker_is_near(
+	void **state ATTR_UNUSED)
+{
+	f.env.probes_sockets = true;
+	f.addresses[0] = (schema_str){ "unix:/no/such/sock", 18 };
+	f.infos[1].host = (schema_str){ "here", 4 };
+	learn(1, 0);
+	assert_false(peer_is_local(peer_set_get(&f.set, 2)));
+	assert_true(peer_is_near(peer_set_get(&f.set, 2)));
+	assert_false(peer_is_near(peer_set_get(&f.set, 1)));
+	assert_int_equal(peer_set_near(&f.set), 2);
+	f.infos[1].live = false;
+	learn(2, 0);
+	assert_int_equal(peer_set_near(&f.set), 0);
+}
+
 static void a_departed_worker_is_known_but_not_live(void **state ATTR_UNUSED)
 {
 	learn(1, 0);
@@ -267,6 +283,7 @@ static void each_wait_for_a_set_has_its_own_timeout(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_unix_socket_is_used_only_on_its_host),
+	  TEST_WITH(a_hidden_socket_is_skipped_but_its_worker_is_near),
 	  TEST_WITH(a_departed_worker_is_known_but_not_live),
 	  TEST_WITH(the_previous_home_is_remembered_for_a_minute),
 	  TEST_WITH(a_new_worker_knows_the_previous_homes),
