@@ -258,7 +258,7 @@ static void op_opened(struct fetch_op *op, bool near)
 		item->grant = client_grant_get(op->batch->engine->client,
 					       item->attr.id);
 	if (!item->grant && near && !item->by_worker &&
-	    engine_is_local(op->batch->engine))
+	    mountpoint_file_is_faster(op->batch->engine, &item->attr))
 		op_hand_to_caller(op);
 	else if (!item->grant)
 		op_read_first(op);
@@ -501,17 +501,6 @@ static bool open_on_mountpoint(const struct fetch_batch *b,
 	return item->local != NULL;
 }
 
-static bool read_on_mountpoint(const struct fetch_batch *b,
-			       const struct fetch_item *item, void *buf)
-{
-	struct mountpoint_file *f =
-		mountpoint_file_open(b->engine, item->path, &item->attr);
-	const bool ok = f && mountpoint_file_read(f, buf, item->attr.length, 0);
-
-	mountpoint_file_close(f);
-	return ok;
-}
-
 /* Returns false if the data has to be read from the worker instead. */
 static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 {
@@ -528,7 +517,8 @@ static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 		client_grant_put(item->grant);
 		item->grant = NULL;
 	} else {
-		ok = buf && read_on_mountpoint(b, item, buf);
+		ok = buf && mountpoint_file_read_whole(b->engine, item->path,
+						       &item->attr, buf);
 	}
 	if (ok) {
 		item->buf = buf;

@@ -14,6 +14,10 @@
 #include "runtime/io.h"
 #include "wire/local_reads.h"
 
+/* Below this size, the FUSE requests for a checked read take longer than TCP.
+ */
+#define FASTER_FROM_BYTES (128u << 10)
+
 /* What is known of the version that the descriptor reads. */
 enum mountpoint_file_state {
 	VERSION_UNCHECKED,
@@ -26,6 +30,7 @@ struct mountpoint_file {
 	int fd;
 	uint64_t version;
 	uint64_t opened_us; /* just before open(2) */
+	uint64_t ino, size; /* as the kernel has them */
 	_Atomic enum mountpoint_file_state state;
 };
 
@@ -35,6 +40,21 @@ static uint64_t mountpoint_file_now_us(void)
 
 	clock_gettime(CLOCK_MONOTONIC, &t);
 	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+/* On a read-only mountpoint, the bytes of an open file never change.  If its
+ * current version is its first, no older one has its inode number.  So the
+ * kernel's attributes suffice for reading it whole. */
+static bool mountpoint_file_needs_no_check(const struct engine *e,
+					   const struct attr *a)
+{
+	return e->login->is_read_only && (!a->ino || a->ino == a->id);
+}
+
+bool mountpoint_file_is_faster(const struct engine *e, const struct attr *a)
+{
+	return engine_is_local(e) && (a->length >= FASTER_FROM_BYTES ||
+				      mountpoint_file_needs_no_check(e, a));
 }
 
 static int mountpoint_file_open_path(const struct engine *e, const char *path)
@@ -52,14 +72,17 @@ static int mountpoint_file_open_path(const struct engine *e, const char *path)
 	return fd;
 }
 
-/* Another mount may cover the file.  This makes no FUSE request. */
-static bool mountpoint_file_is_on(int fd, dev_t device)
+/* Fails if another mount covers the file.  It makes no FUSE request. */
+static bool mountpoint_file_stat(struct mountpoint_file *f, dev_t device)
 {
 	struct statx st;
 
-	return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE,
-		     &st) == 0 &&
-	       S_ISREG(st.stx_mode) &&
+	if (statx(f->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC,
+		  STATX_TYPE | STATX_INO | STATX_SIZE, &st) < 0)
+		return false;
+	f->ino = st.stx_ino;
+	f->size = st.stx_size;
+	return S_ISREG(st.stx_mode) &&
 	       makedev(st.stx_dev_major, st.stx_dev_minor) == device;
 }
 
@@ -72,7 +95,7 @@ struct mountpoint_file *mountpoint_file_open(const struct engine *e,
 	f->version = a->id;
 	f->opened_us = mountpoint_file_now_us();
 	f->fd = mountpoint_file_open_path(e, path);
-	if (f->fd >= 0 && mountpoint_file_is_on(f->fd, e->device))
+	if (f->fd >= 0 && mountpoint_file_stat(f, e->device))
 		return f;
 	mountpoint_file_close(f);
 	return NULL;
@@ -119,4 +142,20 @@ void mountpoint_file_close(struct mountpoint_file *f)
 	if (f && f->fd >= 0)
 		close(f->fd);
 	free(f);
+}
+
+bool mountpoint_file_read_whole(const struct engine *e, const char *path,
+				const struct attr *a, void *buf)
+{
+	struct mountpoint_file *f = mountpoint_file_open(e, path, a);
+	bool ok;
+
+	if (!f)
+		return false;
+	if (mountpoint_file_needs_no_check(e, a) && f->ino == a->id &&
+	    f->size == a->length)
+		f->state = VERSION_RIGHT;
+	ok = mountpoint_file_read(f, buf, a->length, 0);
+	mountpoint_file_close(f);
+	return ok;
 }

@@ -20,6 +20,10 @@
 
 struct mountpoint_file;
 
+/* Whether the mountpoint is faster for this file than TCP to a worker on the
+ * same host.  It does not block. */
+bool mountpoint_file_is_faster(const struct engine *e, const struct attr *a);
+
 /* `e` has its certificate from a mountpoint, and `path` is a path of the
  * namespace without links.  Returns NULL on failure. */
 struct mountpoint_file *mountpoint_file_open(const struct engine *e,
@@ -30,3 +34,8 @@ struct mountpoint_file *mountpoint_file_open(const struct engine *e,
 bool mountpoint_file_read(struct mountpoint_file *f, void *buf, size_t len,
 			  uint64_t offset);
 void mountpoint_file_close(struct mountpoint_file *f); /* accepts NULL */
+
+/* Reads all a->length bytes of a file.  If it was replaced a moment ago, they
+ * may be the whole new version. */
+bool mountpoint_file_read_whole(const struct engine *e, const char *path,
+				const struct attr *a, void *buf);

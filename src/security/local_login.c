@@ -124,13 +124,14 @@ int local_login_ask(const struct login *l, struct local_certificate *request,
 void local_login_ask_host(struct login *l)
 {
 	const int fd = open(l->point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	struct local_host host = { "" };
+	struct local_host host = { 0 };
 
 	if (fd < 0)
 		return;
 	if (ioctl(fd, LOCAL_HOST_IOCTL, &host) == 0 && host.name[0])
 		l->host = mem_strn(host.name,
 				   strnlen(host.name, sizeof(host.name)));
+	l->is_read_only = host.is_read_only;
 	close(fd);
 }
 

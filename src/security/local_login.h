@@ -28,8 +28,8 @@ struct local_certificate *local_login_request(const struct login *l);
  */
 int local_login_ask(const struct login *l, struct local_certificate *request,
 		    uint64_t wait_ms, struct err *err) MUST_CHECK;
-/* Sets l->host, if the mountpoint tells it.  Like local_login_ask(), it blocks
- * and does not use OpenSSL. */
+/* Sets l->host and l->is_read_only, if the mountpoint tells them.  Like
+ * local_login_ask(), it blocks and does not use OpenSSL. */
 void local_login_ask_host(struct login *l);
 /* Takes the certificate, and sets l->masters. */
 int local_login_install(struct login *l, const struct local_certificate *reply,

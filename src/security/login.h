@@ -66,7 +66,8 @@ struct login {
 	/* For LOGIN_MOUNTPOINT: the mountpoint, and local_login_account(). */
 	char *point;
 	uint64_t account;
-	char *host; /* that mountpoint's host.name, or NULL */
+	char *host;        /* that mountpoint's host.name, or NULL */
+	bool is_read_only; /* that mountpoint, for all programs */
 
 	/* private */
 	uint64_t fingerprint; /* of the secret that `file` belongs to */

@@ -9,9 +9,11 @@
 #include <stdint.h>
 #include <sys/ioctl.h>
 
-/* On a directory: the mountpoint's host.name. */
+/* On a directory. */
 struct local_host {
-	char name[256];
+	char name[256];        /* the mountpoint's host.name */
+	uint32_t is_read_only; /* for all programs */
+	uint32_t reserved;
 };
 
 #define LOCAL_HOST_IOCTL _IOR('A', 3, struct local_host)

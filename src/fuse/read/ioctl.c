@@ -114,7 +114,7 @@ static void workers_answer(struct request *r, const void *reply)
 
 static void ioctl_reply_host(fuse_req_t req)
 {
-	struct local_host out = { "" };
+	struct local_host out = { .is_read_only = !fs_of(req)->o.writable };
 
 	snprintf(out.name, sizeof(out.name), "%s",
 		 client_host(fs_of(req)->o.client));

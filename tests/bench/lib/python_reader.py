@@ -18,8 +18,9 @@ from world import READER_S, TOP, Problem
 
 
 class PythonReader:
-    def __init__(self, world, name):
-        self.name = name
+    def __init__(self, world, name, wrap=list):
+        """`wrap` turns the reader's command into the one to run."""
+        self.name, self.wrap = name, wrap
         self.log = world.path(name + ".log")
         self.env = dict(
             os.environ, LIBACACHED=library.beside(world.program),
@@ -36,9 +37,9 @@ class PythonReader:
         program = os.path.join(TOP, "tests", "bench", "readers", self.name)
         with open(self.log, "w") as log:
             self.process = subprocess.Popen(
-                [sys.executable, "-B", program], env=self.env, text=True,
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
-                preexec_fn=die_with_parent, start_new_session=True)
+                self.wrap([sys.executable, "-B", program]), env=self.env,
+                text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                stderr=log, preexec_fn=die_with_parent, start_new_session=True)
 
     def stop(self):
         """Kills the reader and its children.  The next job starts a new one."""
