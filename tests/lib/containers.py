@@ -203,7 +203,8 @@ class Site:
 
     def worker(self, host, volume, *more):
         return Container(self.cluster, host, volume, "worker",
-                         "--takeover", "--stay", "--master", self.cluster.master,
+                         "--takeover", "--stay",
+                         "--master", self.cluster.master,
                          "--set", "worker.advertise=$(POD_IP)",
                          "--set", "worker.stop-evacuate=on", *more).start()
 

@@ -130,7 +130,8 @@ def test_webhdfs_asks_for_a_secret(minimal):
 
 def test_an_upgrade_does_not_replace_the_standby(minimal):
     changed = render({"master.replicas": 5, "config": {"log.level": "debug"}})
-    standby, driver = (("DaemonSet", "acached-" + n) for n in ("standby", "csi"))
+    standby = "DaemonSet", "acached-standby"
+    driver = "DaemonSet", "acached-csi"
     assert minimal[standby]["spec"]["updateStrategy"] == {"type": "OnDelete"}
     assert changed[standby] == minimal[standby]
     assert changed[driver] != minimal[driver]
@@ -147,13 +148,13 @@ def test_text_arrives_unchanged(everything):
     assert volume["claimRef"] == {"namespace": "123", "name": "true"}
     assert everything["ServiceAccount", "acached-worker"]["metadata"][
         "annotations"] == {"a/b": ODD}
-    assert pod_specs(everything)["acached-worker"]["containers"][0]["image"] == \
-        "registry:5000/x/acached:20270101"
+    worker = pod_specs(everything)["acached-worker"]["containers"][0]
+    assert worker["image"] == "registry:5000/x/acached:20270101"
 
 
 def effective_config(program, *argv):
-    text = subprocess.check_output([program, "admin", "config", "--json", *argv],
-                                   env={})
+    text = subprocess.check_output(
+        [program, "admin", "config", "--json", *argv], env={})
     return {key: row["value"] for key, row in json.loads(text).items()}
 
 
@@ -181,7 +182,8 @@ def test_the_alerts_are_those_of_contrib(everything):
     with open(acached.TOP + "/contrib/prometheus/acached-alerts.yml") as f:
         text = f.read().replace('job="acached"',
                                 'job="acached",cluster="acached"')
-    assert everything["PrometheusRule", "acached"]["spec"] == yaml.safe_load(text)
+    rules = everything["PrometheusRule", "acached"]["spec"]
+    assert rules == yaml.safe_load(text)
     for endpoint in everything["PodMonitor", "acached"]["spec"][
             "podMetricsEndpoints"]:
         assert {"job", "cluster", "role"} <= {
@@ -249,9 +251,10 @@ def options_of(data, uri="s3://b", options=None):
 
 
 KEYS = {"aws.accessKeyId": "ID", "aws.secretKey": "s/+=#x"}
-PROFILES = """[other]\naws_access_key_id=no\naws_secret_access_key=no\r
-# a comment\r\n[%s]\r\naws_access_key_id = ID\r\naws_secret_access_key = s/+=#x\r
-"""
+PROFILES = (
+    "[other]\naws_access_key_id=no\naws_secret_access_key=no\r\n"
+    "# a comment\r\n[%s]\r\naws_access_key_id = ID\r\n"
+    "aws_secret_access_key = s/+=#x\r\n")
 
 
 @pytest.mark.parametrize("data", [

@@ -81,15 +81,15 @@ def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
     key = secret(node, "acached-key", "cluster.key")
     assert len(key) == 64
     assert key not in node.helm("get", "all", "acached")
-    search = ("grep -rlsF -D skip -e %s /etc/acached* /run/acached /run/secrets "
-              "/proc/self/environ /var/lib/acached || true" % key)
+    search = ("grep -rlsF -D skip -e %s /etc/acached* /run/acached "
+              "/run/secrets /proc/self/environ /var/lib/acached || true" % key)
     for pod in release.pods():
         assert bool(pod.sh(search)) == ("master" in pod.name), pod
         assert not pod.sh("ls /run/secrets/kubernetes.io 2>/dev/null || true")
     for account in ("master", "worker", "hook"):
+        user = "system:serviceaccount:default:acached-" + account
         for name in ("acached-key", "acached-s3-keys", "other"):
-            node.kubectl("auth", "can-i", "get", "secret/" + name,
-                         "--as=system:serviceaccount:default:acached-" + account,
+            node.kubectl("auth", "can-i", "get", "secret/" + name, "--as", user,
                          fails=account != "master" or name == "other")
     address = node.get("Service", "acached-webhdfs")["spec"]["clusterIP"]
     release.acached("admin", "user", "add", "ada", "--uid", "1000")
@@ -101,7 +101,8 @@ def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
     assert [pod for pod in before if before[pod] != after[pod]] == \
         ["acached-master-0"]
     assert cluster_id(release) == cluster
-    assert "ada" in release.pods("master")[0].run("acached", "admin", "user", "list")
+    master = release.pods("master")[0]
+    assert "ada" in master.run("acached", "admin", "user", "list")
 
 
 def test_an_upgrade_changes_the_number_of_masters(node, bucket):
@@ -124,8 +125,10 @@ def test_an_upgrade_changes_the_number_of_masters(node, bucket):
 
 def test_mistakes_are_reported_and_corrected(node, bucket):
     bucket.put("a", b"hello")
-    release = node.release(bucket, {"storage.secret": "keys"}, "r" * 53, "n" * 63)
-    assert "the Secret keys does not exist" in release.install(wait=False, fails=True)
+    release = node.release(bucket, {"storage.secret": "keys"},
+                           "r" * 53, "n" * 63)
+    output = release.install(wait=False, fails=True)
+    assert "the Secret keys does not exist" in output
     master = release.pods("master")[0]
     master.wait_event("storage.secret: the Secret keys does not exist")
     claim = node.list("PersistentVolumeClaim", release.namespace,
@@ -133,7 +136,8 @@ def test_mistakes_are_reported_and_corrected(node, bucket):
     job = node.job(claim, ["cat", "/data/a"], namespace=release.namespace)
     job.wait_event("the Secret keys does not exist")
 
-    node.secret("keys", {**KEYS, "AWS_SECRET_ACCESS_KEY": "x"}, release.namespace)
+    node.secret("keys", {**KEYS, "AWS_SECRET_ACCESS_KEY": "x"},
+                release.namespace)
     master.wait_event("SignatureDoesNotMatch")
     node.secret("keys", KEYS, release.namespace)
     assert job.wait_succeeded() == "hello"
@@ -159,8 +163,8 @@ def test_volumes_of_teams_and_a_second_release(node, bucket):
     token = secret(node, "token", "token", "team")
 
     def list_with_token(path, **options):
-        return release.pod("worker").run(
-            "env", "ACACHED_TOKEN=" + token, "acached", "fs", "ls", path, **options)
+        return release.pod("worker").run("env", "ACACHED_TOKEN=" + token,
+                                         "acached", "fs", "ls", path, **options)
 
     assert "/teams/a/x" in list_with_token("/teams/a")
     list_with_token('/teams/a "new" one', fails=True)
@@ -213,7 +217,8 @@ def test_uninstalling_loses_nothing(node, bucket):
     bucket.put("cached", b"c" * 100000)
     release = node.install(bucket, {"storage.writeType": "must_cache",
                                     "hooks.uninstall.timeoutSeconds": 20})
-    cluster, key = cluster_id(release), secret(node, "acached-key", "cluster.key")
+    cluster = cluster_id(release)
+    key = secret(node, "acached-key", "cluster.key")
     job = node.job(release.claim).wait_ready()
     job.sh("cd /data; cat cached >/dev/null; mkdir -m 700 empty private; "
            "ln -s cached link; echo one >private/one; chmod 600 private/one")
@@ -228,15 +233,17 @@ def test_uninstalling_loses_nothing(node, bucket):
     release.rollback("1")
     release.uninstall("--no-hooks")
     node.wait("no pod is left", lambda: not [
-        pod for pod in node.list("Pod") if "job-name" not in pod["metadata"]["labels"]])
+        pod for pod in node.list("Pod")
+        if "job-name" not in pod["metadata"]["labels"]])
 
     bucket.proxy.clear()
     bucket.proxy.reset()
     release.install()
     assert cluster_id(release) == cluster
     assert secret(node, "acached-key", "cluster.key") == key
-    assert run_job(node, release.claim, "cd /data; echo two >two; "
-                   "cat private/one; cat link | wc -c").split() == ["one", "100000"]
+    output = run_job(node, release.claim, "cd /data; echo two >two; "
+                     "cat private/one; cat link | wc -c")
+    assert output.split() == ["one", "100000"]
     assert not bucket.proxy.gets()
     release.uninstall()
     assert stored(bucket, "private/one") == b"one\n"
