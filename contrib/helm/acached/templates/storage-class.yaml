@@ -22,6 +22,9 @@ parameters:
   {{- end }}
   csi.storage.k8s.io/provisioner-secret-name: {{ $name }}-provisioner
   csi.storage.k8s.io/provisioner-secret-namespace: {{ quote $.Release.Namespace }}
+  # The chart has no resizer, but a volume cannot get this Secret later.
+  csi.storage.k8s.io/controller-expand-secret-name: {{ $name }}-provisioner
+  csi.storage.k8s.io/controller-expand-secret-namespace: {{ quote $.Release.Namespace }}
   csi.storage.k8s.io/node-publish-secret-name: {{ $name }}-class
   csi.storage.k8s.io/node-publish-secret-namespace: {{ quote $.Release.Namespace }}
 {{- end }}
@@ -84,6 +87,8 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, update]}
   - {apiGroups: [""], resources: [events], verbs: [create, update, patch]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [get, list, watch]}
+  # For other classes of this driver, with WaitForFirstConsumer.
+  - {apiGroups: [""], resources: [nodes], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
