@@ -76,6 +76,9 @@ struct csi_mountpoint_spec {
 	const char *token;
 	const char *path;    /* absolute and normalized */
 	const char *options; /* as for -o, in a fixed order; may be "" */
+	/* The pod's namespace, or NULL.  A new mountpoint counts towards its
+	 * share of csi.max-mountpoints. */
+	const char *tenant;
 };
 
 /*
@@ -86,7 +89,7 @@ struct csi_mountpoint_spec {
  *     -EACCES            the token is refused, or does not cover the path
  *     -ENOENT, -ENOTDIR  the path is not a directory
  *     -ETIMEDOUT         the cluster is unreachable, or the start is too slow
- *     -EMFILE            csi.max-mountpoints is reached
+ *     -EMFILE            csi.max-mountpoints, or the tenant's share, is reached
  *     -ESHUTDOWN         the driver is stopping
  *
  * Other codes are possible.  A failure leaves no new mountpoint behind.

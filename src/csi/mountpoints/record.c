@@ -40,6 +40,7 @@ void record_close(struct record *r)
 	free(r->point);
 	free(r->path);
 	free(r->options);
+	free(r->tenant);
 	*r = (struct record){ 0 };
 }
 
@@ -71,6 +72,7 @@ bool record_read(struct record *r)
 {
 	r->path = record_read_file(r, "path");
 	r->options = record_read_file(r, "options");
+	r->tenant = record_read_file(r, "tenant");
 	return r->path && r->options;
 }
 
@@ -125,6 +127,8 @@ int record_write(const struct record *r, const char *token, struct err *err)
 		rv = record_write_file(r, "path", r->path);
 	if (!rv)
 		rv = record_write_file(r, "options", r->options);
+	if (!rv && r->tenant)
+		rv = record_write_file(r, "tenant", r->tenant);
 	if (!rv)
 		rv = managed_write_version(r->dir);
 	return rv ? err_set(err, rv, "cannot create %s: %s", r->dir,

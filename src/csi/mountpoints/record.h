@@ -5,6 +5,7 @@
  *     token     for --token-file
  *     path      the namespace path, without a newline
  *     options   for -o, likewise
+ *     tenant    whose share it counts towards, likewise; may be missing
  *
  * It is also the state directory of the mountpoint's command.  Nothing is
  * synced, since no mountpoint survives a reboot.  Drivers and standbys of all
@@ -20,6 +21,7 @@
 struct record {
 	char *dir, *point;
 	char *path, *options; /* NULL until they are set or read */
+	char *tenant;         /* or NULL */
 };
 
 /* Whether `name` has the form of a key. */
@@ -28,7 +30,7 @@ bool record_is_key(const char *name);
 void record_init(struct record *r, const char *top, const char *key);
 void record_close(struct record *r);
 
-/* Reads the path and the options.  Returns false if one is missing. */
+/* Reads the strings.  Returns false if the path or the options are missing. */
 bool record_read(struct record *r);
 
 /* Whether any process runs the mountpoint's command. */

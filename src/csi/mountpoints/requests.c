@@ -42,7 +42,7 @@ struct request {
 	char key[CSI_KEY_LEN + 1];
 
 	/* For an ensure. */
-	char *token, *path, *options;
+	char *token, *path, *options, *tenant;
 	uint8_t token_digest[32];
 	struct csi_token_client *client;
 	struct cluster_call call;
@@ -76,6 +76,7 @@ static void request_finish(struct request *q, int code,
 	free(q->token);
 	free(q->path);
 	free(q->options);
+	free(q->tenant);
 	free(q);
 }
 
@@ -203,6 +204,7 @@ void csi_mountpoints_ensure(struct csi_mountpoints *m,
 	q->token = mem_str(spec->token);
 	q->path = mem_str(spec->path);
 	q->options = mem_str(spec->options);
+	q->tenant = spec->tenant ? mem_str(spec->tenant) : NULL;
 	if (request_check_running(m, &r->err) || ensure_check(q, &r->err) ||
 	    csi_token_client_open(&q->client, m->loop, m->config, q->token,
 				  LEADER_MS, &r->err))
@@ -212,26 +214,50 @@ void csi_mountpoints_ensure(struct csi_mountpoints *m,
 		   client_stat(q->path, false), ensure_on_lookup);
 }
 
-/* A mountpoint that is being stopped will make room. */
-static int ensure_create(struct request *q)
+/* A tenant gets three quarters of what the others leave free, rounded up.  A
+ * mountpoint that is being stopped will make room, so it does not count. */
+static int ensure_check_limits(const struct request *q, struct err *err)
 {
-	const struct csi_mountpoint_spec spec = { q->token, q->path,
-						  q->options };
-	struct csi_mountpoints *m = q->table;
-	size_t staying = 0;
+	const struct csi_mountpoints *m = q->table;
+	const struct table_entry *e;
+	size_t staying = 0, own = 0;
 
-	for (size_t i = 0; i < m->n; i++)
-		staying += m->entries[i]->state.phase != PLAN_STOPPING &&
-			   m->entries[i]->state.phase != PLAN_REMOVING;
+	for (size_t i = 0; i < m->n; i++) {
+		e = m->entries[i];
+		if (e->state.phase == PLAN_STOPPING ||
+		    e->state.phase == PLAN_REMOVING)
+			continue;
+		staying++;
+		own += q->tenant && e->record.tenant &&
+		       strcmp(e->record.tenant, q->tenant) == 0;
+	}
 	if (staying >= m->max)
-		return err_set(&q->r->err, -EMFILE,
+		return err_set(err, -EMFILE,
 			       "this node has reached its limit of %u "
 			       "mountpoints; raise csi.max-mountpoints, or let "
 			       "pods share a token, path and options",
 			       m->max);
-	if (m->n < m->max)
-		table_create(m, q->key, &spec);
+	if (own >= 3 * (m->max - staying))
+		return err_set(
+			err, -EMFILE,
+			"the pod's namespace has %zu mountpoints on this "
+			"node, which is its share of %u; raise "
+			"csi.max-mountpoints, or let pods share a token, "
+			"path and options",
+			own, m->max);
 	return 0;
+}
+
+static int ensure_create(struct request *q)
+{
+	const struct csi_mountpoint_spec spec = { q->token, q->path, q->options,
+						  q->tenant };
+	struct csi_mountpoints *m = q->table;
+	const int rv = ensure_check_limits(q, &q->r->err);
+
+	if (!rv && m->n < m->max)
+		table_create(m, q->key, &spec);
+	return rv;
 }
 
 static bool ensure_is_served(const struct table_entry *e)

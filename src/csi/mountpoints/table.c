@@ -260,6 +260,7 @@ void table_create(struct csi_mountpoints *m, const char *key,
 	struct table_entry *e = table_add(m, key, spec->path, spec->options);
 
 	e->state.phase = PLAN_PREPARING;
+	e->record.tenant = spec->tenant ? mem_str(spec->tenant) : NULL;
 	e->token = mem_str(spec->token);
 	e->working = true;
 	workpool_submit(m->pool, m->loop, &e->task, table_write_record,

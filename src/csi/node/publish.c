@@ -39,7 +39,8 @@ struct publish {
 	enum publish_state state;
 	struct csi_volume volume;
 	char *token;
-	char *point; /* source.point */
+	const char *tenant; /* in the request, so valid until the answer */
+	char *point;        /* source.point */
 	struct target found;
 	struct target_source source;
 	struct err err;
@@ -172,9 +173,8 @@ static void publish_on_mountpoint_probed(struct probe *probe, int code,
 		return;
 	if (code == -EACCES) {
 		err_set(&p->err, code,
-			"%s: the cluster has revoked the identity of this "
-			"node's mountpoint; put a new token into the volume's "
-			"Secret, or delete the pods that use the old one",
+			"%s: the cluster refuses this node's mountpoint; put a "
+			"new token into the volume's Secret",
 			p->volume.path);
 		publish_finish(p, GRPC_PERMISSION_DENIED);
 	} else if (code) {
@@ -220,6 +220,7 @@ static void publish_get_mountpoint(struct publish *p)
 		.token = p->token,
 		.path = p->volume.path,
 		.options = p->volume.options,
+		.tenant = p->tenant,
 	};
 
 	csi_mountpoints_ensure(p->change.service->mountpoints, &p->ensure,
@@ -320,6 +321,9 @@ static int publish_parse(struct publish *p,
 	rv = csi_volume_parse(&p->volume, req->volume_context,
 			      req->n_volume_context, req->volume_capability,
 			      &p->err);
+	/* The kubelet sets this, and overwrites an attribute of that name. */
+	p->tenant = csi_pair_find(req->volume_context, req->n_volume_context,
+				  "csi.storage.k8s.io/pod.namespace");
 	p->source.read_only = req->readonly || p->volume.read_only;
 	return rv ? rv
 		  : csi_volume_token(req->secrets, req->n_secrets, &p->token,
