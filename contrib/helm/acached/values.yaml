@@ -42,7 +42,8 @@ storage:
   # Changes of the Secret take effect within 10 s.  Leave this empty for a
   # public bucket, or if credentials come from `serviceAccount`.
   secret: ""
-  # Where the storage appears in the namespace.
+  # Where the storage appears in the namespace.  No path in these values may
+  # contain a star.
   path: /
   # Web servers are always read-only.
   writable: true
@@ -142,10 +143,13 @@ config: {}
 clusterKey:
   # A Secret with the key cluster.key: 64 hexadecimal digits.  If empty, the
   # masters create the Secret FULL-key.  Keep a copy of it with your backups.
+  # To rotate the key, append a line with a new one to the Secret, in place of
+  # `acached admin key add`; see doc/keys.md.
   existingSecret: ""
 
 master:
-  # 1, 3 or 5.  `helm upgrade` can change it.
+  # 1, 3 or 5.  `helm upgrade` can change it.  A new cluster starts once all of
+  # them have a node and a volume.
   replicas: 3
   # The volumes of the journals.  They outlive `helm uninstall`, and `helm
   # upgrade` cannot change these values.

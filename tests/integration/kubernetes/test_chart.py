@@ -214,6 +214,7 @@ def test_the_schema_names_the_path_of_each_mistake():
         "storage.path": "/a/../b", "gateways.s3.enabled": "yes",
         "storage.options.umask": 18, "volumes.a": {"namespace": "b"},
         "csi.kubeletDir": "kubelet", "claim.profile": "fast",
+        "claim.path": "/teams/*", "storageClass.path": "/*",
         "worker.resources.limits.memory": "2GB", "storage.secret": "My Keys"}
     p = helm("template", "x", values={**mistakes, "image.tga": "1", "mastr": 1})
     assert p.returncode
@@ -223,6 +224,7 @@ def test_the_schema_names_the_path_of_each_mistake():
 
 @pytest.mark.parametrize("values, message", [
     ({"storage.uri": ""}, "storage.uri: a storage is required"),
+    ({"storage.uri": "https://ada:x@host/"}, "storage.uri: values are not"),
     ({"config.log.levl": "debug"}, "config.log.levl: unknown"),
     ({"csi.config.log.level": "loud"}, "csi.config.log.level: \"loud\""),
     ({"config.worker.dirs": "/a=1G"}, "config.worker.dirs: the chart sets"),

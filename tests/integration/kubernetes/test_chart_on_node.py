@@ -8,6 +8,7 @@ import os
 import shutil
 
 import iam
+import kubernetes
 import pytest
 import rgw
 
@@ -60,19 +61,63 @@ def stored(bucket, key):
     return bucket.s3.get_object(Bucket=bucket.name, Key=key)["Body"].read()
 
 
-def lose_disk(release, ordinal):
-    node, name = release.node, "acached-master-%d" % ordinal
-    claim = node.get("PersistentVolumeClaim", "journal-" + name)
-    volume = node.get("PersistentVolume", claim["spec"]["volumeName"])["spec"]
-    directory = node.path((volume.get("local") or volume["hostPath"])["path"])
+def lose_disk(node, ordinal):
+    directory = journal_of(node, ordinal)
     os.rename(directory + "/state", directory + "/lost")
-    node.delete("Pod", name)
+    node.delete("Pod", "acached-master-%d" % ordinal)
     shutil.rmtree(directory + "/lost")
+
+
+def journal_of(node, ordinal):
+    claim = node.get("PersistentVolumeClaim",
+                     "journal-acached-master-%d" % ordinal)
+    volume = node.get("PersistentVolume", claim["spec"]["volumeName"])["spec"]
+    return node.path((volume.get("local") or volume["hostPath"])["path"])
+
+
+def wait_until_uninstalled(node):
+    node.wait("no pod is left", lambda: not [
+        pod for pod in node.list("Pod")
+        if "job-name" not in pod["metadata"]["labels"]])
+
+
+CLIENT = """
+import sys, boto3, requests
+WEBHDFS = "http://acached-webhdfs:9870/webhdfs/v1/dir/b?op=OPEN&user.name=ada"
+WEB = "http://acached-web:19999/api/v1/cluster"
+login = "ada", sys.argv[2]
+for n in range(6):
+    s3 = boto3.client("s3", "us-east-1", endpoint_url="http://acached-s3:9000",
+                      aws_access_key_id=sys.argv[1],
+                      aws_secret_access_key=sys.argv[2])
+    print(s3.get_object(Bucket="dir", Key="b")["Body"].read().decode())
+    print(requests.get(WEBHDFS, auth=login).text)
+    assert "acached-master-2" in requests.get(WEB, auth=login).text
+    for url in (WEBHDFS, WEB):
+        assert requests.get(url).status_code in (401, 403)
+"""
+
+
+def check_gateways(node, release):
+    """Each connection to a service leads to a random master."""
+    ada = ask(release, "admin", "user", "add", "ada", "--uid", "1000")
+    job = node.job(command=["python3", "-c", CLIENT, ada["access_key"],
+                            ada["secret_key"]])
+    assert job.wait_succeeded().split() == ["world"] * 12
+    job.delete()
 
 
 def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
     bucket.put("a", b"hello")
-    release = node.install(bucket, {"master.replicas": 3})
+    bucket.put("dir/b", b"world")
+    node.secret("keys", {
+        **KEYS, "AWS_ENDPOINT_URL": node.url_for_pods(bucket.proxy.endpoint)})
+    release = kubernetes.Release(node, "acached", "default", {
+        "image": {"repository": kubernetes.REPOSITORY,
+                  "tag": kubernetes.FIRST_TAG},
+        "storage": {"uri": bucket.uri, "secret": "keys"},
+        "extraEnv": kubernetes.NO_CLOUD})
+    release.install(wait=False)
     before = wait_for_masters(release, 3)
     cluster = cluster_id(release)
     assert ask(release, "admin", "tls")["required"]
@@ -88,21 +133,33 @@ def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
         assert not pod.sh("ls /run/secrets/kubernetes.io 2>/dev/null || true")
     for account in ("master", "worker", "hook"):
         user = "system:serviceaccount:default:acached-" + account
-        for name in ("acached-key", "acached-s3-keys", "other"):
+        for name in ("acached-key", "keys", "other"):
             node.kubectl("auth", "can-i", "get", "secret/" + name, "--as", user,
                          fails=account != "master" or name == "other")
-    address = node.get("Service", "acached-webhdfs")["spec"]["clusterIP"]
-    release.acached("admin", "user", "add", "ada", "--uid", "1000")
-    assert node.http(address, 9870, "/webhdfs/v1/a?op=OPEN&user.name=ada")[0] \
-        in (401, 403)
+    for text in (key, rgw.SECRET_KEY, secret(node, "acached-volume", "token"),
+                 secret(node, "acached-worker", "token")):
+        assert text not in node.report(lines=10000)
+    check_gateways(node, release)
 
-    lose_disk(release, 0)
+    lose_disk(node, 0)
     after = wait_for_masters(release, 3)
     assert [pod for pod in before if before[pod] != after[pod]] == \
         ["acached-master-0"]
     assert cluster_id(release) == cluster
     master = release.pods("master")[0]
     assert "ada" in master.run("acached", "admin", "user", "list")
+
+    # Without its Secret -state and its journal, the first master knows nothing.
+    release.uninstall()
+    wait_until_uninstalled(node)
+    node.delete("Secret", "acached-state")
+    shutil.rmtree(journal_of(node, 0) + "/state")
+    release.install()
+    wait_for_masters(release, 3)
+    for master in release.pods("master"):
+        assert "created the cluster" not in master.logs("init")
+    assert cluster_id(release) == cluster
+    assert run_job(node, release.claim, "cat /data/a") == "hello"
 
 
 def test_an_upgrade_changes_the_number_of_masters(node, bucket):
@@ -111,16 +168,40 @@ def test_an_upgrade_changes_the_number_of_masters(node, bucket):
     release = node.install(bucket)
     assert node.get("PersistentVolume", "acached.journal.0")
     cluster = cluster_id(release)
-    for count in (3, 1, 3):
+    for count in (5, 3, 1):
         release.upgrade({"master.replicas": count})
         wait_for_masters(release, count)
         assert cluster_id(release) == cluster
     release.rollback()
-    wait_for_masters(release, 1)
+    wait_for_masters(release, 3)
     run_job(node, release.claim, "echo x >/data/x")
 
-    lose_disk(release, 0)
-    release.pods("master")[0].wait_event("the only master has lost its journal")
+
+def test_the_key_and_the_journal_of_one_master(node, bucket):
+    release = node.install(bucket)
+    cluster = cluster_id(release)
+    old = secret(node, "acached-key", "cluster.key")
+    node.delete("Secret", "acached-key")
+    node.wait("the key is restored",
+              lambda: secret(node, "acached-key", "cluster.key") == old)
+
+    assert "Read-only" in release.acached("admin", "key", "add", fails=True)
+    new = os.urandom(32).hex()
+    node.patch("Secret", "acached-key",
+               stringData={"cluster.key": old + "\n" + new})
+    node.wait("the new key is active", lambda: "are active" in release.acached(
+        "admin", "key", "activate", fails=None))
+    release.acached("admin", "key", "retire", "--timeout", "2m")
+    node.patch("Secret", "acached-key", stringData={"cluster.key": new})
+    release.pod("master").delete()
+    assert cluster_id(release) == cluster
+    run_job(node, release.claim, "echo x >/data/x")
+    release.acached("fs", "persist", "/x")
+    assert stored(bucket, "x") == b"x\n"
+
+    lose_disk(node, 0)
+    master, = node.wait("the master is back", lambda: release.pods("master"))
+    master.wait_event("the only master has lost its journal")
 
 
 def test_mistakes_are_reported_and_corrected(node, bucket):
@@ -145,7 +226,8 @@ def test_mistakes_are_reported_and_corrected(node, bucket):
     output = release.upgrade({"storages.b": {
         **release.values["storage"], "uri": "s3://missing"}}, fails=True)
     assert "storages.b: cannot mount s3://missing" in output
-    assert "NoSuchBucket" in output
+    assert output.count("NoSuchBucket") == 1
+    assert "NoSuchBucket" in release.upgrade({}, fails=True)
     release.upgrade({"storages.b.uri": bucket.uri})
     assert "/b/a" in release.acached("fs", "ls", "/b")
     release.upgrade({"storages.b": None})
@@ -232,9 +314,7 @@ def test_uninstalling_loses_nothing(node, bucket):
     assert "cannot persist all files" in output and "AccessDenied" in output
     release.rollback("1")
     release.uninstall("--no-hooks")
-    node.wait("no pod is left", lambda: not [
-        pod for pod in node.list("Pod")
-        if "job-name" not in pod["metadata"]["labels"]])
+    wait_until_uninstalled(node)
 
     bucket.proxy.clear()
     bucket.proxy.reset()
@@ -248,3 +328,5 @@ def test_uninstalling_loses_nothing(node, bucket):
     release.uninstall()
     assert stored(bucket, "private/one") == b"one\n"
     assert stored(bucket, "two") == b"two\n"
+    wait_until_uninstalled(node)
+    assert not [path for path, kind in node.mounts() if "acached" in kind]

@@ -26,7 +26,7 @@ rules:
   - {apiGroups: [""], resources: [secrets, events], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: {{ compact $read | uniq | toJson }}}
   - {apiGroups: [""], resources: [secrets], verbs: [patch], resourceNames: {{ toJson $write }}}
-  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-setup]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-setup, {{ $name }}-status]}
   - {apiGroups: [""], resources: [configmaps], verbs: [patch], resourceNames: [{{ $name }}-status]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

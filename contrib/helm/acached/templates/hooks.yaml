@@ -3,8 +3,9 @@
 {{- $checksum := include "acached.setup" . | sha256sum }}
 {{- $jobs := dict }}
 {{- if $hooks.check.enabled }}
-{{- $previous := dig "data" "checksum" "" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-setup")) }}
-{{- $_ := set $jobs "check" (eq $previous $checksum | ternary "post-install" "post-install,post-upgrade") }}
+{{- $status := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-status")) }}
+{{- $isApplied := and (eq (get $status "checksum") $checksum) (eq (get $status "failures") "0") }}
+{{- $_ := set $jobs "check" ($isApplied | ternary "post-install" "post-install,post-upgrade") }}
 {{- end }}
 {{- if $hooks.uninstall.enabled }}{{ $_ := set $jobs "uninstall" "pre-delete" }}{{ end }}
 {{- range $job, $when := $jobs }}

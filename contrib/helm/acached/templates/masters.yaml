@@ -34,7 +34,6 @@ $(POD_NAME).{{ include "acached.mastersDomain" . }},$(POD_IP)
 
 {{- define "acached.masterMounts" -}}
 - {name: journal, mountPath: /var/lib/acached}
-- {name: run, mountPath: /run/acached}
 - {name: config, mountPath: /etc/acached, readOnly: true}
 {{- include "acached.storageMounts" . }}
 {{- end }}
@@ -55,6 +54,8 @@ env:
   - {name: CREATE_KEY, value: {{ empty .Values.clusterKey.existingSecret | quote }}}
   {{- include "acached.storageEnv" . | trim | nindent 2 }}
 volumeMounts:
+  - {name: run, mountPath: /run/acached}
+  - {name: setup, mountPath: /run/acached-setup}
   {{- include "acached.apiMount" . | nindent 2 }}
   {{- include "acached.masterMounts" . | nindent 2 }}
 {{- end }}
@@ -143,6 +144,8 @@ spec:
                 command: [timeout, "25", sh, -c, "until [ -e /run/acached/may-stop ]; do sleep 0.1; done"]
           resources: {{ toJson $master.resources }}
           volumeMounts:
+            # Read-only, since a key that is added here would vanish with the pod.
+            - {name: run, mountPath: /run/acached, readOnly: true}
             {{- include "acached.masterMounts" . | nindent 12 }}
             {{- if $gateways.tlsSecret }}
             - {name: https, mountPath: /etc/acached-https, readOnly: true}
@@ -155,8 +158,9 @@ spec:
               exec: {command: [acached-setup, leave]}
           resources: {{ toJson .Values.setup.resources }}
       volumes:
-        # The cluster key, and the temporary files of acached-setup.
+        # A copy of the cluster key.
         - {name: run, emptyDir: {medium: Memory}}
+        - {name: setup, emptyDir: {medium: Memory}}
         {{- include "acached.configVolume" (list . "master") | nindent 8 }}
         {{- include "acached.apiVolume" . | nindent 8 }}
         {{- with $gateways.tlsSecret }}
@@ -178,11 +182,15 @@ spec:
 {{- if $nodes }}
 {{- range until (int $master.replicas) }}
 {{- $node := index $nodes (mod . (len $nodes)) }}
+{{- $volume := printf "%s.journal.%d" (include "acached.id" $) . }}
+{{- if eq (dig "status" "phase" "" (lookup "v1" "PersistentVolume" "" $volume)) "Released" }}
+{{- fail (printf "master.persistence: the claim of the journal volume %s was deleted. To use that journal again, run `kubectl patch pv %s --type=json -p '[{\"op\": \"remove\", \"path\": \"/spec/claimRef/uid\"}]'`" $volume $volume) }}
+{{- end }}
 ---
 apiVersion: v1
 kind: PersistentVolume
 metadata:
-  name: {{ include "acached.id" $ }}.journal.{{ . }}
+  name: {{ $volume }}
   labels:
     {{- include "acached.labels" (list $ "master") | nindent 4 }}
   annotations:
