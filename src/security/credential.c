@@ -688,6 +688,20 @@ uint32_t credential_role(struct credential *c)
 	return role;
 }
 
+bool credential_own_principal(struct credential *c, msgpack_zone *zone,
+			      struct principal *out)
+{
+	struct claims claims = { 0 };
+	bool found;
+
+	credential_lock();
+	found = c->kind == CREDENTIAL_ENROLLED && c->certificates[0].x509 &&
+		certificate_claims(c->certificates[0].x509, zone, &claims);
+	credential_unlock();
+	*out = claims.principal;
+	return found;
+}
+
 int credential_install(struct credential *c, const struct enroll_reply *reply,
 		       struct err *err)
 {

@@ -38,6 +38,10 @@ void credential_free(struct credential *c);
 
 /* The role in the credential's own certificate; 0 while it has none. */
 uint32_t credential_role(struct credential *c);
+/* Gets the principal in an enrolled process's own certificate, with strings in
+ * `zone`.  Returns false while it has none. */
+bool credential_own_principal(struct credential *c, msgpack_zone *zone,
+			      struct principal *out);
 /* Whether it has only a pre-shared key. */
 bool credential_is_psk(struct credential *c);
 

@@ -2,8 +2,10 @@
 #include "csi/common/token_client.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
+#include "core/scope.h"
 #include "security/login.h"
 
 /* A closed client ends its calls and TLS handshakes in the background, and does
@@ -48,6 +50,23 @@ int csi_token_client_open(struct csi_token_client **out, struct loop *loop,
 struct client *csi_token_client_get(const struct csi_token_client *t)
 {
 	return t->client;
+}
+
+bool csi_token_client_is_above(const struct csi_token_client *t,
+			       const char *path)
+{
+	const schema_bytes bytes = { path, strlen(path) };
+	struct principal p;
+	msgpack_zone zone;
+	size_t depth;
+	bool is_above;
+
+	if (!msgpack_zone_init(&zone, MSGPACK_ZONE_CHUNK_SIZE))
+		abort();
+	is_above = credential_own_principal(t->login->credential, &zone, &p) &&
+		   scope_locate(p.paths, bytes, &depth) == SCOPE_BELOW;
+	msgpack_zone_destroy(&zone);
+	return is_above;
 }
 
 static void token_client_free(struct timer *timer)
