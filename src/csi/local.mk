@@ -21,6 +21,7 @@ libcsi_a_SOURCES += %D%/grpc/headers.c %D%/grpc/headers.h
 libcsi_a_SOURCES += %D%/grpc/listener.c %D%/grpc/listener.h
 libcsi_a_SOURCES += %D%/grpc/server.c
 libcsi_a_SOURCES += %D%/grpc/session.c %D%/grpc/session.h
+libcsi_a_SOURCES += %D%/grpc/strings.c %D%/grpc/strings.h
 libcsi_a_SOURCES += %D%/identity.c %D%/identity.h
 libcsi_a_SOURCES += %D%/registration.c %D%/registration.h
 libcsi_a_SOURCES += %D%/standby_main.c

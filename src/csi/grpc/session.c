@@ -20,6 +20,7 @@
 #include "base/utf8.h"
 #include "csi/grpc/headers.h"
 #include "csi/grpc/private.h"
+#include "csi/grpc/strings.h"
 #include "runtime/secret.h"
 
 #define NO_DEADLINE UINT64_MAX
@@ -332,6 +333,23 @@ static int grpc_on_data(nghttp2_session *http2, uint8_t flags ATTR_UNUSED,
 	return 0;
 }
 
+/* Returns false if it has failed the call. */
+static bool grpc_stream_check_strings(struct grpc_stream *st)
+{
+	const ProtobufCMessageDescriptor *type = st->route.method->request;
+	const char *field =
+		type ? grpc_find_nul(type, st->request, st->request_len) : NULL;
+	char *why;
+
+	if (!field)
+		return true;
+	why = mem_printf(
+		"the request's field %s has a NUL character: remove it", field);
+	grpc_stream_fail(st, GRPC_INVALID_ARGUMENT, why);
+	free(why);
+	return false;
+}
+
 /* The client has sent its whole request. */
 static void grpc_stream_start_call(struct grpc_stream *st)
 {
@@ -347,6 +365,8 @@ static void grpc_stream_start_call(struct grpc_stream *st)
 				 "too many calls are in progress; try again");
 		return;
 	}
+	if (!grpc_stream_check_strings(st))
+		return;
 	st->call = grpc_call_start(server, st, st->route, st->request,
 				   st->request_len);
 	grpc_stream_drop_request(st);

@@ -83,6 +83,20 @@ def test_calls_overlap_on_one_connection_and_bad_ones_do_no_harm(cluster):
         assert odd.details() == 'the method "/100%/ä" is not implemented'
 
 
+def test_a_nul_does_not_shorten_a_string(cluster):
+    """Otherwise a pod could pose as another namespace, with an attribute that
+    differs from the kubelet's own only after the NUL."""
+    driver = csi.Driver(cluster).start()
+    for field, value in (
+            ("volume_context", {"csi.storage.k8s.io/pod.namespace\0": "other"}),
+            ("volume_context", {"a": "", "b": "x" * 300, "path": "/a\0/b"}),
+            ("volume_capability", csi.capability(flags=["ro", "\0"])),
+            ("volume_id", "v\0")):
+        assert field + " has a NUL" in driver.refuses(
+            "INVALID_ARGUMENT", "NodePublishVolume", readonly=True,
+            **{field: value})
+
+
 def memory_has(pid, needle):
     """Searches the writable memory of a process."""
     with open("/proc/%d/maps" % pid) as maps, \

@@ -199,6 +199,11 @@ static void bad_requests_fail_alone(void **state ATTR_UNUSED)
 		{ "/s/Hold", NULL, "\0\0\0\0\0\0\0\0\0\0", 10, GRPC_INTERNAL },
 		{ "/s/Hold", NULL, "\0\0\0\0\2\x0a\x09", 7, GRPC_INTERNAL },
 		{ "/s/Hold", NULL, "\0\0\x20\0\1", 5, GRPC_RESOURCE_EXHAUSTED },
+		/* Unknown fields of each wire type, and a string with a NUL. */
+		{ "/s/Hold", NULL,
+		  "\0\0\0\0\x17"
+		  "\x18\x80\1\x19zzzzzzzz\x1a\1z\x1dzzzz\x12\1\0",
+		  28, GRPC_INVALID_ARGUMENT },
 	};
 	unsigned stream = 1;
 
@@ -214,6 +219,14 @@ static void bad_requests_fail_alone(void **state ATTR_UNUSED)
 	}
 	assert_int_equal(t.served, 0);
 	start_call(stream, NULL);
+	assert_int_equal(t.served, 1);
+}
+
+static void an_unknown_field_may_have_any_bytes(void **state ATTR_UNUSED)
+{
+	frames_add_headers(&t.in, 1, "/s/Hold", NULL);
+	frames_add_message(&t.in, 1, "\x1a\3\x12\1\0\x12\0", 7);
+	exchange();
 	assert_int_equal(t.served, 1);
 }
 
@@ -290,7 +303,9 @@ TEST_MAIN(TEST_WITH(calls_are_answered_in_any_order),
 	  TEST_WITH(a_deadline_cancels_the_call),
 	  TEST_WITH(a_reset_or_a_disconnect_cancels_calls),
 	  TEST_WITH(a_call_that_is_reset_at_once_is_not_served),
-	  TEST_WITH(bad_requests_fail_alone), TEST_WITH(streams_are_limited),
+	  TEST_WITH(bad_requests_fail_alone),
+	  TEST_WITH(an_unknown_field_may_have_any_bytes),
+	  TEST_WITH(streams_are_limited),
 	  TEST_WITH(cancelled_calls_count_until_answered),
 	  TEST_WITH(the_memory_of_requests_is_limited),
 	  TEST_WITH(draining_refuses_only_new_calls),
