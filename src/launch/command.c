@@ -45,7 +45,7 @@ static const struct {
 	const char *help; /* NULL: not for people */
 } rows[] = {
 	{ "role", OPT_ROLE, "LIST",
-	  "any of master, worker, fuse; or one of the others" },
+	  "any of master, worker, fuse; or csi; or csi-standby" },
 	{ "config", OPT_CONFIG, "FILE",
 	  "configuration file; see acached.conf(5)" },
 	{ "set", OPT_SET, "KEY=VALUE",
@@ -100,7 +100,8 @@ void command_help(FILE *out)
 		"mount options: dataset, writable, write_type=TYPE,");
 	fprintf(out, "  %-26s %s\n", "",
 		"root_squash, acl, xattr, noxattr, nonempty, noexec,");
-	fprintf(out, "  %-26s %s\n", "", "noatime; see acached(1)");
+	fprintf(out, "  %-26s %s\n", "",
+		"noatime, mount_group=GID; see acached(1)");
 }
 
 bool command_is_csi_role(const char *role)
