@@ -52,20 +52,26 @@ def promtool(*argv):
 
 
 def test_each_alert_has_a_description_and_a_runbook():
-    sections = {re.sub(r"[^a-z -]", "", title.lower()).replace(" ", "-")
-                for title in re.findall(r"^### (.*)", read(os.path.join(
-                    acached.TOP, "doc/operations.md")), re.M)}
+    def sections(page):
+        return {re.sub(r"[^a-z -]", "", title.lower()).replace(" ", "-")
+                for title in re.findall(r"^###? (.*)", read(os.path.join(
+                    acached.TOP, "doc", page)), re.M)}
+
     reported = read(os.path.join(acached.TOP, "doc/monitoring.md"))
     assert set(re.findall(r"`(Acached\w+)`", reported)) == set(alerts())
     for name, rule in alerts().items():
         output = rule["annotations"]
         assert output["summary"] and output["description"], name
-        assert output["runbook"].split("operations.md#")[1] in sections, name
+        page, section = output["runbook"].split("#")
+        assert section in sections(page), name
 
 
 # WELL is a healthy cluster, sampled every minute for an hour.  For each alert,
 # CASES has the deviation that must fire it and a near miss that must not.
-ROLES = {"m1": "master", "m2": "master", "w": "worker", "f": "fuse", "a": "api"}
+ROLES = {"m1": "master", "m2": "master", "w": "worker", "f": "fuse", "a": "api",
+         "d": "csi", "s": "standby"}
+REGISTERED, CONNECTED = "acached_csi_registered", "acached_csi_peer_connected"
+UNPROTECTED = "acached_csi_unprotected_mountpoints"
 WELL = {
     **{(i, "up"): "1x60" for i in ROLES},
     ("m1", "acached_master_leads"): "1x60",
@@ -74,6 +80,11 @@ WELL = {
     ("m2", "acached_workers"): "0x60",
     ("w", 'acached_ufs_requests_total status="2xx"'): "0+100x60",
     ("a", 'acached_api_requests_total status="2xx"'): "0+100x60",
+    ("w", CONNECTED): "0x60",
+    ("s", REGISTERED): "0x60",
+    ("d", REGISTERED): "1x60",
+    ("d", CONNECTED): "1x60",
+    ("s", CONNECTED): "1x60",
 }
 BRIEFLY = "1x58 0 1"
 DOWN = 'acached_cluster_health verdict="down"'
@@ -128,7 +139,18 @@ CASES = {
         {("a", 'acached_audit_lines_total result="lost"'): "0x55 9x5"},
         {("a", 'acached_audit_lines_total result="lost"'): "9x60",
          ("a", 'acached_audit_lines_total result="written"'): "0+9x60"}),
+    "AcachedCsiDriverDown": (
+        {("d", REGISTERED): "1x30 0x30"},
+        # An upgrade of the driver.
+        {("d", REGISTERED): "1x57 0x3", ("s", CONNECTED): "1x57 0x3"}),
+    "AcachedCsiStandbyDown": (
+        {("d", CONNECTED): "1x30 0x30"},
+        {("d", CONNECTED): "1x57 0x3", ("d", UNPROTECTED): "0x57 2x3"}),
 }
+# A pod that no longer exists is not a target, so only its peer can tell.
+DRIVER_GONE = {("s", CONNECTED): "1x30 0x30", ("s", UNPROTECTED): "0x30 2x30",
+               **{("d", metric): "1x30 stale"
+                  for metric in ("up", REGISTERED, CONNECTED)}}
 NO_LEADER = ["AcachedNoLeader", "AcachedClusterDown"]
 ALL_MASTERS_DOWN = {
     **{(m, "up"): "1x57 0x3" for m in ("m1", "m2")},
@@ -161,6 +183,11 @@ def test_each_alert_fires_alone_and_not_early(workdir):
     assert set(CASES) == set(alerts())
     tests = [rule_test("well", {}, []),
              rule_test("no master", ALL_MASTERS_DOWN, NO_LEADER),
+             rule_test("no driver", DRIVER_GONE, ["AcachedCsiDriverDown"]),
+             rule_test("silent driver", {("d", "up"): "1x30 0x30"},
+                       ["AcachedCsiDriverDown"]),
+             rule_test("unprotected", {("d", UNPROTECTED): "0x30 1x30"},
+                       ["AcachedCsiStandbyDown"]),
              rule_test("stalled for one sample", {
                  ("m1", 'acached_persist_stalled cause="no_answer"'): "0x59 1",
                  ("m1", 'acached_persist_stalled cause="lost"'): "0x60"},
@@ -246,7 +273,8 @@ def queries():
              for p in panels for t in p.get("targets", [])}
     for query in list(found) + [r["expr"] for r in alerts().values()]:
         found.update(re.findall(r"\w+{[^}]*}", query))
-    return found
+    # The cluster has no CSI driver, but every role exports all metrics.
+    return {re.sub('role="(csi|standby)"', 'role="worker"', q) for q in found}
 
 
 @pytest.mark.slow

@@ -229,3 +229,38 @@ groups:
             Run `acached admin logs` to find the cause. Free space in audit.dir,
             or move it to a faster disk.
           runbook: operations.md#get-debug-logs-and-metrics
+
+      # The last two are for Kubernetes.  The chart's PodMonitor sets the label
+      # `node`, and the roles `csi` and `standby`.
+      - alert: AcachedCsiDriverDown
+        expr: |
+          count by (cluster, node) (up{job="acached",role="csi"} == 0
+            or acached_csi_registered{job="acached",role="csi"} == 0
+            or acached_csi_peer_connected{job="acached",role="standby"} == 0)
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Node {{ $labels.node }} of cluster {{ $labels.cluster }} has no
+            working CSI driver. Pods with volumes cannot start or be deleted
+            there.
+          description: >-
+            Check the events and the log of the driver's pod on that node. Do
+            not delete the standby's pod, which serves the running pods.
+          runbook: development/csi.md#registration
+
+      - alert: AcachedCsiStandbyDown
+        expr: |
+          count by (cluster, node) (
+            acached_csi_peer_connected{job="acached",role="csi"} == 0
+              or acached_csi_unprotected_mountpoints{job="acached",role="csi"} > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Node {{ $labels.node }} of cluster {{ $labels.cluster }} has no
+            working standby. Its volumes break if the CSI driver exits.
+          description: >-
+            Check the events and the log of the standby's pod on that node. Do
+            not upgrade or delete the driver's pod until the standby is ready.
+          runbook: development/csi.md#mountpoints-and-the-standby
