@@ -447,11 +447,31 @@ static void fs_store_tickets(const struct fs_options *o)
 		client_store_tickets(o->client, memory, MEMORY_TICKETS_BYTES);
 }
 
+void fs_set_root(struct fs *fs, uint64_t id)
+{
+	fs->root = id;
+	if (fs->stored_root)
+		*fs->stored_root = id;
+}
+
+/* The directory may have been renamed, so a successor must not look its path up
+ * again. */
+static void fs_open_root(struct fs *fs)
+{
+	if (strcmp(fs->o.path, "/") == 0) {
+		fs->root = fs->o.root ? fs->o.root : FUSE_ROOT_ID;
+		return;
+	}
+	fs->stored_root =
+		memory_file_map(fs->o.memory, MEMORY_ROOT, sizeof(fs->root));
+	fs_set_root(fs, fs->o.root || !fs->stored_root ? fs->o.root
+						       : *fs->stored_root);
+}
+
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 {
-	*fs = (struct fs){ .loop = loop, .o = *o, .root = o->root };
-	if (!fs->root && strcmp(o->path, "/") == 0)
-		fs->root = FUSE_ROOT_ID;
+	*fs = (struct fs){ .loop = loop, .o = *o };
+	fs_open_root(fs);
 	/* Handles of another process of this mountpoint are none of ours. */
 	secret_random(&fs->last_handle, sizeof(fs->last_handle));
 	fs_store_tickets(o);

@@ -77,7 +77,8 @@ enum {
 struct fs {
 	struct loop *loop;
 	struct fs_options o;
-	uint64_t root; /* node 1; 0: not known yet */
+	uint64_t root;         /* node 1; 0: not known yet */
+	uint64_t *stored_root; /* for the next process; may be NULL */
 
 	uint64_t last_handle;
 	struct map dirs;       /* struct dir, by handle */
@@ -162,6 +163,8 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 		   struct lease_stamp stamp);
 /* The time of day. */
 uint64_t fs_time_ns(void);
+/* Sets the master's id of node 1; 0 makes the next request look it up. */
+void fs_set_root(struct fs *fs, uint64_t id);
 /* The master's id of a node; 0: node 1 is not known yet. */
 uint64_t fs_id(const struct fs *fs, fuse_ino_t node);
 /* What the node's file is called in all its versions: attr.ino.  Only the id of

@@ -82,7 +82,7 @@ static void on_reply(struct cluster_call *call, int code, const void *reply)
 	if (code == -ESTALE && r->node == FUSE_ROOT_ID && !r->retried &&
 	    r->fs->o.path[1]) {
 		r->retried = true; /* the directory was made anew? */
-		r->fs->root = 0;
+		fs_set_root(r->fs, 0);
 		begin(r);
 	} else if (code) {
 		fail(r, code);
@@ -124,7 +124,7 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 	if (!code && !S_ISDIR(stat->attr.mode))
 		code = -ENOTDIR;
 	if (!code)
-		r->fs->root = stat->attr.id;
+		fs_set_root(r->fs, stat->attr.id);
 	if (still_wanted(r)) {
 		if (code)
 			fail(r, code);

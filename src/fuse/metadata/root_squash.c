@@ -137,7 +137,7 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 		check_end(c, fuse_errno(code));
 		return;
 	}
-	c->fs->root = p->attr.id;
+	fs_set_root(c->fs, p->attr.id);
 	check_next(c);
 }
 

@@ -16,6 +16,7 @@
 #define MEMORY_LONG_REQUESTS (INT64_C(64) << 20)
 #define MEMORY_NODES         (INT64_C(256) << 20)
 #define MEMORY_TICKETS       (INT64_C(640) << 20)
+#define MEMORY_ROOT          (INT64_C(700) << 20)
 #define MEMORY_PREFETCH      (INT64_C(704) << 20)
 #define MEMORY_LOCKS         (INT64_C(768) << 20)
 #define MEMORY_AUTHORS       (INT64_C(896) << 20)
