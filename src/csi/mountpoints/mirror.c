@@ -136,6 +136,10 @@ static struct table_entry *mirror_find_as_driver(struct csi_mountpoints *m,
 {
 	struct table_entry *e = table_find(m, key);
 
+	if (e && e->state.phase == PLAN_UNMOUNTED) {
+		e->state.phase = PLAN_ACTIVE;
+		e->info.device = device;
+	}
 	if (e && e->state.phase != PLAN_REMOVING && e->info.device == device)
 		return e;
 	/* Our own mountpoint has replaced the standby's already. */

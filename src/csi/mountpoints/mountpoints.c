@@ -97,6 +97,16 @@ static int csi_mountpoints_make_dir(struct csi_mountpoints *m,
 	return process_make_dir(m->top, 0700, err);
 }
 
+static void csi_mountpoints_protect(void)
+{
+	const int rv = server_protect_parent();
+
+	if (rv)
+		log_info("cannot exempt this process from the OOM killer",
+			 "why=\"%s\" fix=\"%s\"", err_text(rv),
+			 "give it CAP_SYS_RESOURCE");
+}
+
 int csi_mountpoints_new(struct csi_mountpoints **out, struct loop *loop,
 			enum csi_mountpoints_role role,
 			const struct config *config, const char *state_dir,
@@ -114,6 +124,7 @@ int csi_mountpoints_new(struct csi_mountpoints **out, struct loop *loop,
 	m->node.is_driver = role == CSI_DRIVER;
 	list_init(&m->requests);
 	list_init(&m->timer.link);
+	csi_mountpoints_protect();
 	rv = csi_mountpoints_make_dir(m, state_dir, err);
 	if (!rv && role == CSI_DRIVER &&
 	    workpool_new(&m->pool, "mountpoints", THREADS))

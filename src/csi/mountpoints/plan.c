@@ -36,6 +36,8 @@ enum plan_action plan_next(const struct plan_node *n,
 	const bool stopping = m->phase == PLAN_STOPPING;
 	const enum plan_action lost = stopping ? PLAN_REMOVE : PLAN_REMOVE_LOST;
 
+	if (m->phase == PLAN_UNMOUNTED && n->peer != PLAN_PEER_PENDING)
+		return PLAN_REMOVE;
 	if (m->phase != PLAN_ACTIVE && !stopping)
 		return PLAN_WAIT;
 	if (stopping && m->overdue)
@@ -65,7 +67,7 @@ bool plan_may_exit(const struct plan_node *n, const struct plan_mountpoint *m)
 	if (m->phase == PLAN_REMOVING)
 		return !serves && m->failures > 0;
 	if (m->phase != PLAN_ACTIVE)
-		return false;
+		return m->phase == PLAN_UNMOUNTED;
 	if (!m->holds && !serves)
 		return true;
 	if (!m->peer_holds)

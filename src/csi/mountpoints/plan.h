@@ -20,8 +20,7 @@
 
 enum plan_peer {
 	PLAN_PEER_NONE,    /* it does not run */
-	PLAN_PEER_PENDING, /* it may hold descriptors that it has not sent yet
-			    */
+	PLAN_PEER_PENDING, /* it may have more descriptors to send */
 	PLAN_PEER_LISTED,
 };
 
@@ -40,6 +39,9 @@ struct plan_node {
 enum plan_phase {
 	PLAN_PREPARING, /* its directory is being written */
 	PLAN_CREATING,  /* its first server is starting */
+	/* It was found on the disk without its mount.  Its bind mounts may
+	 * still work, if the standby holds it. */
+	PLAN_UNMOUNTED,
 	PLAN_ACTIVE,
 	PLAN_STOPPING, /* a server must commit what is dirty */
 	PLAN_REMOVING,

@@ -20,10 +20,12 @@
 #include "base/mem.h"
 #include "launch/managed.h"
 #include "launch/spawn.h"
+#include "runtime/io.h"
 #include "runtime/memory.h"
 #include "runtime/watch.h"
 
 #define PID_DIGITS 10
+#define OOM_FILE   "/proc/self/oom_score_adj"
 
 extern char **environ;
 
@@ -52,6 +54,34 @@ bool descriptors_are_broken(const struct descriptors *d)
 	struct pollfd p = { .fd = d->device };
 
 	return poll(&p, 1, 0) > 0 && (p.revents & (POLLERR | POLLNVAL));
+}
+
+/* ---- the OOM killer ---- */
+
+static char server_oom_score[16]; /* empty: the servers inherit ours */
+
+static int server_set_oom_score(const char *score)
+{
+	const int fd = open(OOM_FILE, O_WRONLY | O_CLOEXEC);
+	int rv;
+
+	if (fd < 0)
+		return -errno;
+	rv = io_write(fd, score, strlen(score));
+	close(fd);
+	return rv;
+}
+
+int server_protect_parent(void)
+{
+	const int fd = open(OOM_FILE, O_RDONLY | O_CLOEXEC);
+	ssize_t n;
+
+	if (fd < 0)
+		return -errno;
+	n = io_read_at(fd, server_oom_score, sizeof(server_oom_score) - 1, 0);
+	close(fd);
+	return n < 0 ? (int)n : server_set_oom_score("-1000");
 }
 
 /* ---- the command line and the environment ---- */
@@ -162,8 +192,7 @@ struct server_launch {
 	struct descriptors held;
 };
 
-/* Other threads may have held locks at the fork, so it makes only system calls.
- */
+/* It makes only system calls: other threads may have held locks at the fork. */
 static _Noreturn void server_exec(const struct server_launch *l)
 {
 	const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -177,6 +206,8 @@ static _Noreturn void server_exec(const struct server_launch *l)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != l->parent || fchdir(l->dir) < 0)
 		_exit(EXIT_FAILURE);
+	if (server_oom_score[0])
+		server_set_oom_score(server_oom_score);
 	for (int i = PID_DIGITS; i-- > 0; pid /= 10)
 		l->pid_digits[i] = (char)('0' + pid % 10);
 	dup2(null, STDIN_FILENO);

@@ -11,8 +11,7 @@
 #include "runtime/config.h"
 #include "runtime/loop.h"
 
-/* What keeps a mountpoint alive without any server.  Both are -1, or neither.
- */
+/* They keep a mountpoint alive without a server.  Both are -1, or neither. */
 struct descriptors {
 	int device; /* /dev/fuse */
 	int memory; /* the fuse process's memory file */
@@ -23,6 +22,11 @@ struct descriptors {
 void descriptors_close(struct descriptors *d);
 /* Whether the kernel has ended the connection.  False for none. */
 bool descriptors_are_broken(const struct descriptors *d);
+
+/* Exempts this process from the OOM killer, which may otherwise kill its whole
+ * cgroup and so close its descriptors.  Servers get the previous score.  Call
+ * it once.  Returns 0 or -errno. */
+int server_protect_parent(void) MUST_CHECK;
 
 struct server;
 

@@ -61,8 +61,8 @@ struct table_entry *table_add(struct csi_mountpoints *m, const char *key,
 	return e;
 }
 
-/* A record without a mount is left by a reboot, or by a driver that died while
- * it created or removed the mountpoint. */
+/* A record without a mount is left by a reboot, by an administrator's umount,
+ * or by a driver that died while it created or removed the mountpoint. */
 int table_load(struct csi_mountpoints *m, struct err *err)
 {
 	DIR *dir = opendir(m->top);
@@ -75,13 +75,15 @@ int table_load(struct csi_mountpoints *m, struct err *err)
 		if (!record_is_key(d->d_name))
 			continue;
 		e = table_add(m, d->d_name, NULL, NULL);
-		if (record_read(&e->record)) {
-			e->info.path = e->record.path;
-			e->info.options = e->record.options;
-			e->info.device = record_device(&e->record);
-		}
-		if (!e->info.device)
+		if (!record_read(&e->record)) {
 			e->state.phase = PLAN_REMOVING;
+			continue;
+		}
+		e->info.path = e->record.path;
+		e->info.options = e->record.options;
+		e->info.device = record_device(&e->record);
+		if (!e->info.device)
+			e->state.phase = PLAN_UNMOUNTED;
 	}
 	closedir(dir);
 	return 0;

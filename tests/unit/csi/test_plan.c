@@ -86,6 +86,19 @@ static void a_mountpoint_is_lost_only_if_no_process_can_hold_it(
 	assert_int_equal(plan_next(&driver, &ours), PLAN_REMOVE_LOST);
 }
 
+static void an_unmounted_one_waits_for_the_list_of_the_standby(
+	void **state ATTR_UNUSED)
+{
+	const struct plan_mountpoint found = { .phase = PLAN_UNMOUNTED };
+
+	assert_int_equal(plan_next(&driver, &found), PLAN_REMOVE);
+	driver.peer = PLAN_PEER_NONE;
+	assert_int_equal(plan_next(&driver, &found), PLAN_REMOVE);
+	driver.peer = PLAN_PEER_PENDING;
+	assert_int_equal(plan_next(&driver, &found), PLAN_WAIT);
+	assert_true(plan_may_exit(&driver, &found));
+}
+
 static void a_stop_needs_a_ready_server_to_commit(void **state ATTR_UNUSED)
 {
 	theirs.phase = PLAN_STOPPING;
@@ -133,6 +146,7 @@ TEST_MAIN(TEST_WITH(the_standby_serves_only_if_the_driver_does_not),
 	  TEST_WITH(a_leaving_driver_takes_nothing_back),
 	  TEST_WITH(only_takeovers_wait_long_or_for_each_other),
 	  TEST_WITH(a_mountpoint_is_lost_only_if_no_process_can_hold_it),
+	  TEST_WITH(an_unmounted_one_waits_for_the_list_of_the_standby),
 	  TEST_WITH(a_stop_needs_a_ready_server_to_commit),
 	  TEST_WITH(the_driver_exits_when_the_standby_has_promised_to_stay),
 	  TEST_WITH(the_standby_exits_when_a_staying_driver_has_everything))
