@@ -11,11 +11,14 @@ matter to a test.  COMMAND gets its own copy of /etc/hosts.  Where there can be
 no namespaces, COMMAND runs without, and a line says why.
 """
 
+import contextlib
 import os
+import select
 import signal
 import subprocess
 import sys
 
+import kubernetes_host
 from process import die_with_parent
 
 UNSHARE = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
@@ -48,6 +51,19 @@ def missing():
         "no namespaces here: " + tried.stderr.strip()
 
 
+def end_namespaces(child):
+    """The kernel removes everything but the cgroups of Kubernetes nodes."""
+    inside = None
+    if child.poll() is None:
+        with contextlib.suppress(OSError, ValueError), \
+                open("/proc/{0}/task/{0}/children".format(child.pid)) as f:
+            inside = os.pidfd_open(int(f.read()))
+        child.kill()
+    if inside is not None:  # PID 1 ends after all others.
+        select.select([inside], [], [], 10)
+    kubernetes_host.remove_abandoned_cgroups()
+
+
 def main(argv):
     if not argv or argv[0] == "--help":
         print(__doc__.strip())
@@ -60,13 +76,15 @@ def main(argv):
     child = subprocess.Popen(apart(argv), preexec_fn=die_with_parent)
 
     def end(number, _frame):
-        child.kill()
         sys.exit(128 + number)
 
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, end)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # COMMAND gets it too
-    status = child.wait()
+    try:
+        status = child.wait()
+    finally:
+        end_namespaces(child)
     return status if status >= 0 else 128 - status
 
 
