@@ -174,6 +174,11 @@ class Pod:
     def delete(self, wait=True, grace=None):
         self.node.delete("Pod", self.name, self.namespace, wait, grace)
 
+    def is_gone(self):
+        """Whether its name is free, or belongs to a successor."""
+        pod = self.get()
+        return not pod or pod["metadata"]["uid"] != self.uid
+
 
 class Release:
     """An installation of the chart.  Its components are master, worker, csi

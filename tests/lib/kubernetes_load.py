@@ -236,11 +236,11 @@ class Load:
         assert not report["errors"], "\n".join(report["errors"])
         return report
 
-    def advance(self):
+    def advance(self, steps=3):
         """Waits until each activity has begun and completed further steps."""
         before = self.report()["steps"]
         self.node.wait("%s advances" % self.name, lambda: all(
-            count >= before[name] + 4
+            count > before[name] + steps
             for name, count in self.report()["steps"].items()))
 
     @property

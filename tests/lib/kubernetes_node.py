@@ -443,7 +443,7 @@ class Node:
 
     # Diagnosis
 
-    def report(self, lines=40):
+    def report(self, lines=60):
         """The pods, the latest events, and the end of every container's log."""
         events = sorted(self.list("Event"),
                         key=lambda e: int(e["metadata"]["resourceVersion"]))

@@ -1,0 +1,29 @@
+"""The short form of what a job on Kubernetes must survive.  It measures no
+time; test_kubernetes_upgrades.py does."""
+
+import pytest
+from kubernetes_load import READERS, WRITERS, Load
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_a_job_survives_an_upgrade_and_a_killed_driver(own_node, bucket):
+    node = own_node
+    release = node.install(bucket)
+    old_driver, standby = release.pod("csi"), release.pod("standby")
+    # A mountpoint that is not served for 4 s loses its locks, so none is held.
+    with Load(node, release.claim, bucket,
+              activities=READERS + WRITERS) as load:
+        release.upgrade(node.add_tag("second"))
+        release.wait_ready()
+        driver = release.pod("csi")
+        assert driver.uid != old_driver.uid
+        assert driver.image().endswith(":second")
+        assert release.pod("standby").uid == standby.uid
+        load.advance()
+
+        assert driver.kill() >= 1
+        load.advance()
+        node.wait("the driver is back",
+                  lambda: driver.restarts() and driver.is_ready())
+    load.verify_storage()
