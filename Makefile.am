@@ -74,6 +74,8 @@ doc: tests/unit/wire/test_doc$(EXEEXT) \
 
 EXTRA_DIST += .ci/run \
 	examples/acached_sampler.py \
+	examples/kubernetes examples/kubernetes_job.py \
+	examples/kubernetes_train.py \
 	examples/local-cluster examples/mainjob.py examples/quickstart \
 	examples/pipeline.py examples/pipeline_spark.py \
 	examples/pipeline_train.py examples/prepare examples/spark \
