@@ -50,7 +50,8 @@ def wait_until_serving(release, component):
     release.node.wait("only the %s pod serves" % component, lambda: (
         any(map(serves, release.pods(component))) and
         not any(map(serves, release.pods(other)))), 400)
-    return release.pod(component)
+    # The standby is not ready without a driver.
+    return release.pod("csi") if component == "csi" else None
 
 
 def wait_for_leader(release):
