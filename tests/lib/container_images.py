@@ -11,7 +11,6 @@ Everything else in this module works without a network.
 
 import contextlib
 import fcntl
-import glob
 import hashlib
 import io
 import json
@@ -31,6 +30,7 @@ RECIPES = os.path.join(TOP, "contrib", "container")
 CONTAINERFILE = os.path.join(RECIPES, "Containerfile")
 CACHE = os.path.join(os.environ.get("DEB_CACHE", "/var/cache/acached-build"),
                      "images")
+BUILDAH_STATE = "/var/lib/containers"
 PUBLIC_ARCHIVE = "http://deb.debian.org/debian"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 OCI = "application/vnd.oci.image."
@@ -53,9 +53,9 @@ def run(*argv):
 def buildah(*argv):
     """Runs buildah on our own image store.  Its mounts end with it."""
     return run("unshare", "--mount", "sh", "-c",
-               'mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /var/lib && '
-               'exec "$@"', "sh", "buildah", "--root", CACHE + "/store",
-               "--runroot", "/run/store", "--storage-driver", "overlay", *argv)
+               'mount --mkdir -t tmpfs tmpfs "$0" && exec "$@"', BUILDAH_STATE,
+               "buildah", "--root", CACHE + "/store", "--runroot",
+               BUILDAH_STATE + "/run", "--storage-driver", "overlay", *argv)
 
 
 @contextlib.contextmanager
@@ -194,9 +194,7 @@ def fill_cache(source=False):
 def small_context():
     """A build context that has only contrib/container."""
     with tempfile.TemporaryDirectory() as context:
-        recipes = shutil.copytree(RECIPES, context + "/contrib/container")
-        if not glob.glob(recipes + "/acached-*"):
-            open(recipes + "/acached-none", "w").close()
+        shutil.copytree(RECIPES, context + "/contrib/container")
         yield context
 
 

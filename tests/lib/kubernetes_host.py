@@ -110,14 +110,12 @@ def locked(directory, flags=0):
 
 
 def remove_abandoned_cgroups():
-    """Removes those whose guard was killed too.  Returns whether all went."""
-    gone = True
+    """Removes those whose guard was killed too."""
     for parent in cgroup_parents():
-        with locked(parent):
+        with contextlib.suppress(OSError), locked(parent):
             for path in glob.glob("%s/%s*" % (parent, CGROUP_PREFIX)):
                 with contextlib.suppress(OSError), locked(path, fcntl.LOCK_NB):
-                    gone &= remove_cgroup(path)
-    return gone
+                    remove_cgroup(path)
 
 
 def create_cgroup(path, locks):
@@ -195,16 +193,30 @@ def mount_cgroups():
             os.symlink(name, CGROUP_ROOT + "/" + alias)
 
 
-def mount_file_systems(directory):
-    call("mount", "-t", "proc", "proc", "/proc")
-    call("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
+def bind(fd, path):
+    """Mounts an open directory, whose name may be hidden by now."""
+    os.makedirs(path, exist_ok=True)
+    call("mount", "--no-canonicalize", "--bind", "/proc/1/fd/%d" % fd, path)
+    os.close(fd)
+
+
+def mount_file_systems(directory, needed):
+    sources = {}
     for path in ("/var/lib", "/var/log"):
         os.makedirs(directory + path)
-        call("mount", "--bind", directory + path, path)
+        sources[path] = os.open(directory + path, os.O_PATH)
+    hidden = [path for path in needed
+              if any(is_within(path, top) for top in REPLACED)]
+    for path in [*hidden, directory]:
+        sources[path] = os.open(path, os.O_PATH)
+    call("mount", "-t", "proc", "proc", "/proc")
+    call("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
     mount_cgroups()
     for path in filter(os.path.isdir, READ_ONLY):
         call("mount", "--rbind", path, path)
         call("mount", "-o", "remount,bind,ro", path)
+    for path, fd in sources.items():
+        bind(fd, path)
     copies = {"/proc/sys/" + name: read("/proc/sys/" + name)
               for name in GLOBAL_SYSCTLS}
     copies["/etc/hosts"] = "127.0.0.1 localhost\n%s %s\n" % (ADDRESS, NAME)
@@ -218,7 +230,7 @@ def mount_file_systems(directory):
 def init(directory, *needed):
     pid = os.readlink("/proc/self")  # This is still the test's /proc.
     detach_foreign_mounts([directory, "/var/lib", "/var/log", "/tmp", *needed])
-    mount_file_systems(directory)
+    mount_file_systems(directory, needed)
     socket.sethostname(NAME)
     subprocess.run(["ip", "-batch", "-"], check=True, text=True, input="""
         link set lo up
@@ -280,11 +292,6 @@ class Host:
         self.listeners = []
 
     def start(self):
-        for path in [self.dir, *self.needed]:
-            if any(is_within(path, top) for top in REPLACED):
-                raise RuntimeError(
-                    "%s would be hidden, because the node has its own %s: use "
-                    "another directory" % (path, ", ".join(REPLACED)))
         with open(self.dir + "/host.log", "w") as log:
             self.guard = subprocess.Popen(
                 [sys.executable, "-B", os.path.abspath(__file__), "guard",
@@ -348,4 +355,5 @@ class Host:
 
 
 if __name__ == "__main__":
-    {"guard": guard, "init": init}[sys.argv[1]](*sys.argv[2:])
+    sys.exit({"check": missing, "guard": guard, "init": init}[sys.argv[1]](
+        *sys.argv[2:]))

@@ -3,6 +3,7 @@ this machine."""
 
 import glob
 import os
+import signal
 import subprocess
 import sys
 
@@ -24,6 +25,21 @@ print(node.host.cgroup, flush=True)
 time.sleep(600)
 """
 
+BELOW = """
+import os, sys
+from kubernetes_host import Host, call, read, write
+top = sys.argv[1]
+call("mount", "-t", "tmpfs", "tmpfs", top)
+os.mkdir(top + "/node")
+os.mkdir(top + "/source")
+write(top + "/source/file", "text")
+host = Host(top + "/node", [top + "/source"], os.environ)
+host.start()
+call(*host.command(["cp", top + "/source/file", top + "/node"]))
+host.stop()
+assert read(top + "/node/file") == read(top + "/source/file")
+"""
+
 
 def machine_state():
     return ([read("/proc/sys/" + name)
@@ -33,25 +49,38 @@ def machine_state():
             subprocess.check_output(["ip", "-brief", "link"]))
 
 
-def test_a_killed_test_leaves_nothing(workdir, program):
+@pytest.mark.parametrize("apart", [False, True])
+def test_a_killed_test_leaves_nothing(workdir, program, apart):
+    """In the namespaces of tests/run, the node's guard dies with the test."""
     if kubernetes.missing():
         pytest.skip("no Kubernetes test node: " + kubernetes.missing())
     before = machine_state()
     with subprocess.Popen(
+            [sys.executable, "-B", "apart.py"] * apart +
             [sys.executable, "-Bc", OWNER, workdir, program], text=True,
             cwd=os.path.dirname(kubernetes.__file__),
             stdout=subprocess.PIPE) as owner:
         cgroup = owner.stdout.readline().strip()
         processes = acached.descendants(owner.pid)
         during = machine_state()
-        owner.kill()
+        os.kill(next(pid for pid in [*processes, owner.pid] if acached.argv_of(
+            pid)[1:2] == ["-Bc"]), signal.SIGKILL)
     assert cgroup and len(processes) > 10
     assert during == before
     acached.wait_for("all processes end",
                      lambda: not any(map(acached.alive, processes)), 120)
     for parent in kubernetes_host.cgroup_parents():
         assert not glob.glob(parent + "/" + cgroup)
-    assert not os.path.exists(workdir + "/var")
+    assert apart or not os.path.exists(workdir + "/var")
+
+
+@pytest.mark.parametrize("top", ["/var/lib", "/opt", "/run"])
+def test_the_host_sees_its_files_wherever_they_are(top):
+    """It replaces these directories, or mounts them read-only."""
+    if kubernetes_host.missing():
+        pytest.skip("no Kubernetes test node: " + kubernetes_host.missing())
+    subprocess.run(["unshare", "--mount", sys.executable, "-Bc", BELOW, top],
+                   cwd=os.path.dirname(kubernetes.__file__), check=True)
 
 
 def test_pods_have_dns_tokens_volumes_and_s3(node, bucket):
