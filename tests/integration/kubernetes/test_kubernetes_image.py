@@ -1,5 +1,7 @@
 """The container image, built from source as a user builds it."""
 
+import shutil
+
 import container_images
 import pytest
 
@@ -8,17 +10,22 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
 NAME = "localhost/acached:source"
 
 
-def test_the_image_is_built_from_source_and_serves(own_node, bucket):
-    node = own_node
+@pytest.fixture
+def archive(workdir):
     if not container_images.is_cached(container_images.offline_base_name()):
         pytest.skip("no base image: contrib/install-deps --test "
                     "--package-tests")
-    archive = node.dir + "/var/source.tar"
+    path = workdir + "/source.tar"
     # Optimizing would take four times as long.
-    container_images.build_from_source(archive, NAME, CFLAGS="-O0")
+    container_images.build_from_source(path, NAME, CFLAGS="-O0")
+    return path
+
+
+def test_the_image_is_built_from_source_and_serves(archive, own_node, bucket):
+    node = own_node
     config = container_images.describe(archive)[1]["config"]
     assert config["User"] == "10001:10001"
-    node.import_image(archive)
+    node.import_image(shutil.move(archive, node.dir))
 
     bucket.put("hello", b"from the bucket")
     release = node.install(bucket, {"image.tag": "source"})
