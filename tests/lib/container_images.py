@@ -116,11 +116,11 @@ def is_cached(name):
     return os.path.exists(marker(name))
 
 
-def image_from(name, source, destination):
-    """Makes an image that has only `source`: a file, or a tar archive."""
+def image_from(name, archive):
+    """Makes an image that has only the files of a tar archive."""
     container = buildah("from", "scratch")
     try:
-        buildah("add", container, source, destination)
+        buildah("add", container, archive, "/")
         buildah("config", "--env", "PATH=" + PATH, container)
         buildah("commit", container, name)
     finally:
@@ -136,7 +136,7 @@ def bootstrap(name, suites, *options):
             '--customize-hook=rm -f "$1/etc/resolv.conf" "$1/etc/hostname"',
             suite(), work + "/root.tar",
             *("deb %s %s main" % (archive_uri(), s) for s in suites))
-        image_from(name, work + "/root.tar", "/")
+        image_from(name, work + "/root.tar")
 
 
 def create_base(name):
@@ -239,15 +239,16 @@ def build(path, name, program):
     """Writes the product's image, with a binary that is already built."""
     stored = "localhost/built:" + uuid.uuid4().hex
     with locked(), small_context() as context:
+        os.mkdir(context + "/built")
+        shutil.copy(program, context + "/built/acached")
         try:
-            image_from(stored + "-program", os.path.realpath(program),
-                       "/acached")
-            bud(stored, context, BASE=base_name(), LIBRARIES=libraries_name(),
-                BUILD=stored + "-program")
+            bud(stored, context, "--build-context=build=%s/built" % context,
+                "--build-context=libraries=container-image://" +
+                libraries_name(), BASE=base_name())
             export(stored, path, name)
         finally:
             with contextlib.suppress(RuntimeError):
-                buildah("rmi", stored, stored + "-program")
+                buildah("rmi", stored)
 
 
 def build_from_source(path, name, **arguments):
