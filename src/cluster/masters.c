@@ -155,11 +155,14 @@ static bool is_member(const struct quorum_reply *r, uint64_t id)
 }
 
 /* Whether to give up the address at which a member was known, because the
- * masters now report another one.  Names are resolved again anyway. */
+ * masters now report another one.  Names are resolved again anyway, but the
+ * answer may be stale, and the other reported addresses are not. */
 static bool has_moved(const struct master_address *a, const char *reported)
 {
 	const size_t len = strlen(a->address);
 
+	if (a->configured && a->silent && !rpc_client_is_ready(a->rpc))
+		return strcmp(a->address, reported) != 0;
 	if (a->configured)
 		return a->silent && (strncmp(a->address, reported, len) != 0 ||
 				     (reported[len] && reported[len] != ','));

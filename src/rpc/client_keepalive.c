@@ -18,6 +18,9 @@
 #define SILENT_TICKS 3 /* silent ticks before the connection is closed */
 /* After this much silence, check whether an IP address has changed. */
 #define MOVED_MS 600
+/* After this much, reconnect to a master whose host is gone.  Its address may
+ * be that of a load balancer, which now leads to another host. */
+#define MASTER_GONE_MS 2000
 
 /* The shorter tick of a client that uses rpc_client_watch(). */
 #define WATCH_MS   300
@@ -141,6 +144,9 @@ static void on_keepalive(struct timer *t)
 		c->silent++;
 	if (c->first.connected && (uint64_t)c->silent * tick_ms(c) >= MOVED_MS)
 		conn_close_if_moved(&c->first.conn);
+	if (c->first.connected && c->watch && c->expected_role == RPC_MASTER &&
+	    (uint64_t)c->silent * WATCH_MS >= MASTER_GONE_MS)
+		conn_close_if_unacknowledged(&c->first.conn);
 	if (c->watch)
 		watched_tick(c);
 	else if (c->silent == SILENT_TICKS)

@@ -98,6 +98,15 @@ void conn_close_if_moved(struct conn *c)
 	conn_close(c, -ECONNRESET, "its IP address or this host's has changed");
 }
 
+void conn_close_if_unacknowledged(struct conn *c)
+{
+	const struct transport_ops *ops = c->loop->transport->ops;
+
+	if (c->phase != CONN_CLOSED && ops->is_retransmitting &&
+	    ops->is_retransmitting(c->connection))
+		conn_close(c, -ECONNRESET, "its host does not respond");
+}
+
 /* What came is no frame that we accept. */
 static void bad_frame(struct conn *c, const char *reason)
 {

@@ -145,6 +145,9 @@ void conn_resume(struct conn *c);
 /* Closes a connection whose peer is silent if either host has changed its IP
  * address.  Call it repeatedly. */
 void conn_close_if_moved(struct conn *c);
+/* The same, if the peer's host does not acknowledge our packets.  That of a
+ * slow or suspended process does. */
+void conn_close_if_unacknowledged(struct conn *c);
 
 /* closed() comes with this code and sentence.  No effect if it is closed. */
 void conn_close(struct conn *c, int code, const char *fmt, ...)

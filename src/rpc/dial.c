@@ -22,6 +22,10 @@
 /* After one candidate has refused, the others get this long.  That is enough
  * for one retransmitted SYN. */
 #define STRAGGLER_MS 1500
+/* An address that has not answered for this long is also tried from a new port.
+ * A load balancer sends all retransmissions of a SYN to the same server, which
+ * may be gone. */
+#define REDIAL_MS    1200
 #define RESOLVE_MS   8000  /* for a first answer; less than the handshake's */
 #define FAILURE_MS   60000 /* how long a failure is remembered */
 #define FAILURES_MAX 16384
@@ -40,6 +44,7 @@ struct dial_attempt {
 	struct dial *dial;
 	struct dial_result to;
 	int fd; /* -1: it has failed */
+	uint64_t begun_ms;
 	struct watch *watch;
 };
 
@@ -103,16 +108,28 @@ void dialer_forget_failure(struct dialer *d, const char *addresses,
 
 /* ---- choosing a candidate ---- */
 
+/* Whether the attempt makes another one to its address pointless. */
+static bool dial_attempt_suffices(const struct dial_attempt *a)
+{
+	return a->fd < 0 || a->dial->code == -ECONNREFUSED ||
+	       loop_now_ms(a->dial->dialer->loop) < a->begun_ms + REDIAL_MS;
+}
+
 static void dial_consider(const struct dial *d, const struct dial_target *t,
 			  union ip_address ip, struct dial_choice *c)
 {
+	const struct dial_attempt *a;
 	uint64_t failed_ms;
 
 	socket_set_port(&ip, t->address.port);
-	for (unsigned i = 0; i < d->n_attempts; i++)
-		if (ip_address_equal(&d->attempts[i].to.remote, &ip))
-			return;
 	failed_ms = dial_failed_ms(d, &ip);
+	for (a = d->attempts; a < d->attempts + d->n_attempts; a++) {
+		if (!ip_address_equal(&a->to.remote, &ip))
+			continue;
+		if (dial_attempt_suffices(a))
+			return;
+		failed_ms = a->begun_ms; /* Untried addresses come first. */
+	}
 	if (d->n_attempts == ATTEMPTS_MAX ||
 	    (c->found && failed_ms >= c->failed_ms))
 		return;
@@ -199,13 +216,32 @@ static void dial_on_connected(void *owner, int fd, unsigned events ATTR_UNUSED)
 	dial_step(d);
 }
 
+/* A third attempt to an address replaces the second.  The first keeps running,
+ * in case the network is only slow. */
+static struct dial_attempt *dial_take_slot(struct dial *d,
+					   const union ip_address *remote)
+{
+	struct dial_attempt *a;
+	unsigned found = 0;
+
+	for (a = d->attempts; a < d->attempts + d->n_attempts; a++) {
+		if (!ip_address_equal(&a->to.remote, remote) || !found++)
+			continue;
+		watch_free(a->watch);
+		close(a->fd);
+		d->n_connecting--;
+		return a;
+	}
+	return &d->attempts[d->n_attempts++];
+}
+
 static void dial_attempt(struct dial *d, const struct dial_result *to)
 {
-	struct dial_attempt *a = &d->attempts[d->n_attempts++];
+	struct dial_attempt *a = dial_take_slot(d, &to->remote);
 	int rv;
 
 	*a = (struct dial_attempt){ .dial = d, .to = *to };
-	d->last_ms = loop_now_ms(d->dialer->loop);
+	a->begun_ms = d->last_ms = loop_now_ms(d->dialer->loop);
 	d->next_ms = d->last_ms + STAGGER_MS;
 	rv = socket_connect_ip(&to->remote, &a->fd);
 	if (rv && rv != -EINPROGRESS) {

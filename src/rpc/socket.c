@@ -416,3 +416,12 @@ ssize_t socket_receive(int sock, bool local, void *to, size_t len, int *fd)
 		*fd = take_fds(&m);
 	return n;
 }
+
+bool socket_is_retransmitting(int fd)
+{
+	struct tcp_info info;
+	socklen_t len = sizeof(info);
+
+	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+	       info.tcpi_unacked && info.tcpi_retransmits >= 2;
+}

@@ -56,3 +56,6 @@ void socket_peer(int fd, struct peer_credentials *out);
 /* Like recv(); a descriptor that came over a local one is the caller's, *fd is
  * -1 if there was none. */
 ssize_t socket_receive(int sock, bool local, void *to, size_t len, int *fd);
+
+/* Whether TCP has retransmitted twice or more without an acknowledgment. */
+bool socket_is_retransmitting(int fd);

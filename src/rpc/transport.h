@@ -110,6 +110,9 @@ struct transport_ops {
 	 * connection was made.  Call it repeatedly while the server is silent.
 	 */
 	bool (*has_moved)(struct connection *c);
+	/* Whether the peer's host has acknowledged nothing of what was sent
+	 * repeatedly.  May be NULL. */
+	bool (*is_retransmitting)(struct connection *c);
 
 	/* The rest is NULL for a network without TLS. */
 

@@ -609,6 +609,11 @@ static bool real_has_moved(struct connection *c)
 				&c->dialed);
 }
 
+static bool real_is_retransmitting(struct connection *c)
+{
+	return c->state == OPEN && socket_is_retransmitting(c->fd);
+}
+
 static void real_start(struct connection *c,
 		       const struct connection_events *events, void *owner)
 {
@@ -696,6 +701,7 @@ static const struct transport_ops real_ops = {
 	.describe = real_describe,
 	.confirm = real_confirm,
 	.has_moved = real_has_moved,
+	.is_retransmitting = real_is_retransmitting,
 	.start_tls = real_start_tls,
 	.stop_tls = real_stop_tls,
 	.send_clear_payloads = real_send_clear_payloads,
