@@ -203,8 +203,39 @@ int draft_check_edit(struct draft *d, const struct edit *operation)
 	return take_failure(d);
 }
 
+/* `before` was the last edit until the operation was added. */
+static void draft_extend_span(struct draft *d, const struct edit *operation,
+			      uint64_t before)
+{
+	const uint64_t start = operation->offset;
+	const uint64_t end = start + operation->bytes.len;
+	struct draft_span *span = &d->span;
+
+	if (before == d->s.committed)
+		*span = (struct draft_span){ before, before, start, start };
+	if (span->last != before || operation->kind != EDIT_WRITE ||
+	    start > span->end || end < span->start)
+		return;
+	span->last = d->s.last;
+	span->start = start < span->start ? start : span->start;
+	span->end = end > span->end ? end : span->end;
+}
+
+uint64_t draft_first_edits(const struct draft *d, struct edit *as_one)
+{
+	const struct draft_span *span = &d->span;
+
+	if (span->after != d->s.committed || span->last == span->after)
+		return 0;
+	*as_one = (struct edit){ .kind = EDIT_WRITE,
+				 .offset = span->start,
+				 .len = span->end - span->start };
+	return span->last;
+}
+
 void draft_add(struct draft *d, const struct edit *operation)
 {
+	const uint64_t before = d->s.last;
 	const uint64_t end = operation->offset + operation->bytes.len;
 
 	if (operation->kind == EDIT_RESIZE
@@ -216,6 +247,7 @@ void draft_add(struct draft *d, const struct edit *operation)
 		draft_drop_copy_target(d);
 	d->want = WANT_NOTHING;
 	writer_memory_add(d->memory, &d->s, operation, d->frozen);
+	draft_extend_span(d, operation, before);
 	draft_send(d);
 }
 

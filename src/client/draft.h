@@ -47,6 +47,12 @@ enum draft_spill {
 	SPILL_COMPLETE, /* a sync has completed the upload; no more writes */
 };
 
+/* The edits after the commit of edit number `after`, up to number `last`, are
+ * writes that cover exactly the bytes from `start` to `end`. */
+struct draft_span {
+	uint64_t after, last, start, end;
+};
+
 struct draft {
 	struct client *client;
 	struct writer_memory *memory;
@@ -66,6 +72,9 @@ struct draft {
 	uint32_t excluded[DRAFT_EXCLUDED_MAX]; /* workers that have failed */
 	unsigned n_excluded, restarts;
 	uint64_t workerless_ms; /* when the wait for any worker began, or 0 */
+	bool moving; /* away from a stopping worker; see draft_move() */
+	uint64_t move_awaited_ms; /* since when an operation has waited, or 0 */
+	uint64_t unmovable;       /* a draft whose copy took too long */
 	struct peer_set_wait set_wait;
 	struct timer watch;
 	/* Not saved, because the worker repeats it in every reply. */
@@ -75,6 +84,7 @@ struct draft {
 	bool resumed;
 	uint64_t written_end;   /* the end offset of the data written so far */
 	struct spilled spilled; /* the draft owns its strings */
+	struct draft_span span; /* not saved */
 };
 
 /* The initial state of a writer that starts from this version. */
@@ -88,6 +98,13 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 /* Reports the draft as closed to its workers, unless a commit is pending. */
 void draft_close(struct draft *d);
 
+/* Moves the draft away from workers that are stopping.  Call it between
+ * operations, and run none while it returns true.  `awaited`: one is queued. */
+bool draft_move(struct draft *d, bool awaited);
+/* The worker has said that it is stopping.  Its drafts get `on_progress` soon,
+ * if that is news or `remind` is set. */
+void drafts_note_stopping(struct client *c, uint32_t worker, bool remind);
+
 /* Goal: the memory has space for one more operation. */
 int draft_reach_space(struct draft *d) MUST_CHECK;
 /* Whether draft_reach_space() would return -EINPROGRESS.  An error is kept for
@@ -97,6 +114,9 @@ bool draft_is_congested(struct draft *d);
  * change data that has spilled.  The draft can then never be committed. */
 int draft_check_edit(struct draft *d, const struct edit *operation) MUST_CHECK;
 void draft_add(struct draft *d, const struct edit *operation);
+/* Describes the first uncommitted edits as one write, without its data, and
+ * returns the number of the last of them.  Returns 0 if that is impossible. */
+uint64_t draft_first_edits(const struct draft *d, struct edit *as_one);
 
 /* Goal: each of the draft's workers has acknowledged all edits. */
 int draft_reach_acked(struct draft *d) MUST_CHECK;

@@ -1,7 +1,8 @@
 /*
  * Declarations shared by the files that send a writer's edits to workers:
  * draft.c (the interface in draft.h), draft_workers.c (choosing and dropping
- * workers) and draft_send.c (the calls to them).
+ * workers), draft_send.c (the calls to them) and draft_move.c (leaving a worker
+ * that is stopping).
  */
 #pragma once
 
@@ -35,6 +36,7 @@ void draft_set_spill(struct draft *d, enum draft_spill to);
 bool draft_worker_is_up(const struct draft *d, uint32_t worker);
 /* The best worker that the draft does not use yet, or 0.  It prefers a worker
  * on this host, then one that has the base version, then the placement order.
+ * A worker that is stopping is the last choice.
  */
 uint32_t draft_next_worker(const struct draft *d);
 /* Chooses the workers for a new draft, or starts to wait for one. */
@@ -79,3 +81,9 @@ void draft_send(struct draft *d);
 /* Copies the synced draft to another worker if it has too few replicas.
  * Returns true while such a copy is in progress. */
 bool draft_add_replica(struct draft *d);
+/* Begins to copy the draft, whose workers have all edits, to `worker`. */
+void draft_copy_to(struct draft *d, uint32_t worker);
+
+/* ---- draft_move.c ---- */
+
+bool draft_worker_is_stopping(const struct draft *d, uint32_t worker);

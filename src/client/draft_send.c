@@ -144,6 +144,8 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 	list_remove(&c->link);
 	f = draft_feed_of(d, c->worker);
 	f->calls--;
+	if (!code && r->stopping)
+		drafts_note_stopping(d->client, c->worker, false);
 	if (code) {
 		on_refused(d, c, code);
 	} else if (c->syncs && !d->s.baseless &&
@@ -258,15 +260,15 @@ void draft_send(struct draft *d)
 		draft_watch_workers(d);
 }
 
-static void on_copied(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_copied(struct cluster_call *call, int code, const void *reply)
 {
 	struct draft_call *c = container_of(call, struct draft_call, call);
+	const struct draft_copy_reply *r = reply;
 	struct draft *d = c->draft;
 	struct draft_feed *f;
 
 	list_remove(&c->link);
-	if (d && code) {
+	if (d && (code || r->length != d->s.length)) {
 		draft_drop_copy_target(d);
 	} else if (d) {
 		d->copy_target = 0;
@@ -281,22 +283,29 @@ static void on_copied(struct cluster_call *call, int code,
 		draft_continue(d);
 }
 
-bool draft_add_replica(struct draft *d)
+void draft_copy_to(struct draft *d, uint32_t worker)
 {
 	const struct draft_location place = draft_location_now(d);
 	const struct draft_copy_request req = {
 		.ino = d->s.ino, .from = location_to_wire(&place)
 	};
 
+	d->copy_target = worker;
+	start_call(d, worker, RPC_WORKER_METHOD(draft_copy), &req, on_copied)
+		->last = d->s.last;
+}
+
+bool draft_add_replica(struct draft *d)
+{
+	uint32_t worker;
+
 	if (d->copy_target)
 		return true;
-	if (place.n_workers >= d->s.durable || d->s.baseless ||
+	if (d->s.place.n_workers >= d->s.durable || d->s.baseless ||
 	    d->spill != SPILL_NONE || d->n_excluded == DRAFT_EXCLUDED_MAX)
 		return false;
-	d->copy_target = draft_next_worker(d);
-	if (d->copy_target)
-		start_call(d, d->copy_target, RPC_WORKER_METHOD(draft_copy),
-			   &req, on_copied)
-			->last = d->s.last;
-	return d->copy_target != 0;
+	worker = draft_next_worker(d);
+	if (worker)
+		draft_copy_to(d, worker);
+	return worker != 0;
 }

@@ -36,14 +36,15 @@ bool draft_worker_is_up(const struct draft *d, uint32_t worker)
 	return p && !p->away && peer_has_address(p);
 }
 
-static bool is_candidate(const struct draft *d, uint32_t worker)
+static bool is_candidate(const struct draft *d, uint32_t worker, bool stopping)
 {
 	return draft_worker_is_up(d, worker) &&
+	       draft_worker_is_stopping(d, worker) == stopping &&
 	       !is_among(worker, d->s.place.workers, d->s.place.n_workers) &&
 	       !is_among(worker, d->excluded, d->n_excluded);
 }
 
-uint32_t draft_next_worker(const struct draft *d)
+static uint32_t best_worker(const struct draft *d, bool stopping)
 {
 	const struct peer_set *set = &d->client->cluster.set;
 	const struct draft_location *base = &d->s.version_place;
@@ -53,7 +54,7 @@ uint32_t draft_next_worker(const struct draft *d)
 	for (i = 0; i < set->live.n; i++) {
 		const struct placement_worker *w = &set->live.workers[i];
 
-		if (!w->weight || !is_candidate(d, w->id))
+		if (!w->weight || !is_candidate(d, w->id, stopping))
 			continue;
 		if (peer_is_near(peer_set_get(set, w->id)))
 			return w->id;
@@ -65,9 +66,16 @@ uint32_t draft_next_worker(const struct draft *d)
 	n = placement_order(&set->live, (struct block_id){ d->s.ino, 0 }, order,
 			    CANDIDATES);
 	for (i = 0; i < n; i++)
-		if (is_candidate(d, order[i]))
+		if (is_candidate(d, order[i], stopping))
 			return order[i];
 	return 0;
+}
+
+uint32_t draft_next_worker(const struct draft *d)
+{
+	const uint32_t worker = best_worker(d, false);
+
+	return worker ? worker : best_worker(d, true);
 }
 
 static void exclude_worker(struct draft *d, uint32_t worker)

@@ -4,6 +4,7 @@ libclient_a_SOURCES = \
 	%D%/mount_secrets.h \
 	%D%/client.c %D%/client.h \
 	%D%/draft.c %D%/draft.h %D%/draft_private.h \
+	%D%/draft_move.c \
 	%D%/draft_send.c \
 	%D%/draft_workers.c \
 	%D%/grants.c \

@@ -6,6 +6,8 @@
  * from the writer's worker, one page at a time.  The data of each write is read
  * from the final content of the writer's draft.  That is correct even where a
  * later edit has overwritten the data, because that edit is replayed too.
+ * Leading writes that cover one range are replayed as one, without the list,
+ * which a worker lacks if it has received the draft as a copy.
  */
 #include "client/merge.h"
 
@@ -202,9 +204,13 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 	/* A draft needs at least one edit. */
 	draft_add(&m->onto,
 		  &(struct edit){ .kind = EDIT_RESIZE, .offset = s.length });
-	m->listed = own->committed;
+	m->edits = mem_alloc(sizeof(*m->edits));
+	m->listed = draft_first_edits(m->from, m->edits);
+	if (m->listed)
+		m->n_edits = 1;
+	else
+		m->listed = own->committed;
 	if (state_only_appends(own)) {
-		m->edits = mem_alloc(sizeof(*m->edits));
 		m->edits->offset = own->committed_length;
 		m->edits->len = own->length - own->committed_length;
 		m->n_edits = 1;

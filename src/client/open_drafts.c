@@ -36,13 +36,15 @@ static void notify_if_finished(struct open_drafts *o)
 
 /* Errors are ignored.  A worker eventually treats a draft that is no longer
  * reported as closed. */
-static void on_reported(struct cluster_call *call, int code ATTR_UNUSED,
-			const void *reply ATTR_UNUSED)
+static void on_reported(struct cluster_call *call, int code, const void *reply)
 {
 	struct draft_use_call *u =
 		container_of(call, struct draft_use_call, call);
 	struct open_drafts *o = &u->client->drafts;
+	const struct draft_use_reply *r = reply;
 
+	if (!code && r->stopping)
+		drafts_note_stopping(u->client, call->worker, u->awaited);
 	o->calls -= u->awaited;
 	free(u);
 	notify_if_finished(o);

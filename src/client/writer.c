@@ -199,6 +199,15 @@ static void complete_first_op(struct writer *w, ssize_t result)
 	writer_commit_free_reply(reply);
 }
 
+/* A draft moves only while no operation is in the middle of using it. */
+static bool writer_is_moving(struct writer *w)
+{
+	return w->activity == WRITER_ADVANCING && !w->reads &&
+	       w->phase == OP_STARTING && w->step == COMMIT_STEP_NONE &&
+	       w->outcome == OUTCOME_OK &&
+	       draft_move(&w->draft, !list_empty(&w->ops));
+}
+
 void writer_advance(struct writer *w)
 {
 	struct writer_op *op;
@@ -207,7 +216,7 @@ void writer_advance(struct writer *w)
 	if (w->activity != WRITER_IDLE)
 		return;
 	set_activity(w, WRITER_ADVANCING);
-	while (!list_empty(&w->ops)) {
+	while (!writer_is_moving(w) && !list_empty(&w->ops)) {
 		op = writer_first_op(w);
 		if (op->verb == WRITER_READ)
 			rv = start_read(w, op);

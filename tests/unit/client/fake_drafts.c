@@ -219,7 +219,8 @@ static void serve_draft_write(void *role, struct rpc_call *call,
 	if (req->seal)
 		d->sealed = d->mark;
 	rpc_reply(call, &(struct draft_write_reply){ .mark = d->mark,
-						     .length = d->now.len });
+						     .length = d->now.len,
+						     .stopping = p->stopping });
 }
 
 static void serve_draft_read(void *role, struct rpc_call *call,
@@ -259,12 +260,19 @@ static void serve_draft_use(void *role, struct rpc_call *call,
 			    const void *request)
 {
 	const struct draft_use_request *req = request;
+	const struct fake_process *p = role;
 	struct fake_draft *d;
 
 	for (size_t i = 0; i < req->closed.n; i++)
 		if ((d = draft_of(role, req->closed.at[i])))
 			d->closed = true;
-	rpc_reply(call, &(struct draft_use_reply){ .taken = true });
+	rpc_reply(call, &(struct draft_use_reply){ .taken = true,
+						   .stopping = p->stopping });
+}
+
+static void on_copy_cancelled(void *call)
+{
+	rpc_fail_err(call, -ECANCELED, NULL);
 }
 
 static void serve_draft_copy(void *role, struct rpc_call *call,
@@ -275,10 +283,20 @@ static void serve_draft_copy(void *role, struct rpc_call *call,
 	struct fake_process *p = role;
 	const struct fake_draft *source = draft_of(
 		&p->cluster->worker[from->workers.at[0] - 1], from->draft);
-	struct fake_draft *d = draft_new(p, from->draft);
+	struct fake_draft *d;
 
 	p->copies++;
-	assert_int_equal(source->sealed, from->mark);
+	if (p->holds_copies) {
+		rpc_call_on_cancel(call, on_copy_cancelled, call);
+		return;
+	}
+	if (source->mark != from->mark) { /* The writer has given up. */
+		rpc_fail_err(call, -ENODATA, NULL);
+		return;
+	}
+	assert_true(p->cluster->unsynced_copies ||
+		    source->sealed == from->mark);
+	d = draft_new(p, from->draft);
 	content_set(&d->now, &source->now);
 	d->base_mark = d->mark = d->sealed = from->mark;
 	rpc_reply(call, &(struct draft_copy_reply){ d->now.len });

@@ -33,7 +33,9 @@ struct fake_process {
 	uint32_t id;               /* 0: the master */
 	char address[16];
 	struct fake_draft *drafts;
-	int refusal; /* the error that draft_write returns, or 0 */
+	int refusal;       /* the error that draft_write returns, or 0 */
+	bool stopping;     /* its replies say so */
+	bool holds_copies; /* draft_copy runs until it is cancelled */
 	unsigned writes, copies;
 };
 
@@ -43,6 +45,7 @@ struct fake_cluster {
 	struct fake_process master, worker[FAKE_WORKERS];
 	unsigned n_workers; /* in the worker set */
 	struct write_plan plan;
+	bool unsynced_copies; /* are expected, because a worker stops */
 
 	/* The file.  Only its current version can be read. */
 	uint64_t version;

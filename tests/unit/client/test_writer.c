@@ -692,6 +692,156 @@ static void appends_of_hosts_that_are_killed_come_once_each(
 	}
 }
 
+/* ---- a worker that is stopping ---- */
+
+/* An idle writer learns of it from its next keep-alive. */
+static void begin_to_stop(struct fake_process *p)
+{
+	p->stopping = f.unsynced_copies = true;
+	sim_run(f.loop, DRAFT_OPEN_MS + 1000);
+}
+
+static void stop_for_good(struct fake_process *p)
+{
+	begin_to_stop(p);
+	for (const struct fake_draft *d = p->drafts; d; d = d->next)
+		assert_true(d->closed);
+	fake_process_stop(p);
+	fake_process_forget(p);
+}
+
+static void write_range(struct host *h, uint64_t offset, uint64_t mib)
+{
+	for (uint64_t i = 0; i < mib; i++)
+		edit(h, WRITER_WRITE, offset + i * MIB, MIB);
+}
+
+static void drafts_leave_a_stopping_worker(void **state ATTR_UNUSED)
+{
+	f.n_workers = 3;
+	open_file(&a, true);
+	append(&a, MIB);
+	stop_for_good(&f.worker[0]);
+	assert_int_equal(f.worker[1].copies, 0);
+	append(&a, 8 * MIB);
+	stop_for_good(&f.worker[1]);
+	assert_int_equal(f.worker[2].copies, 1);
+	append(&a, 10);
+	commit_model(&a);
+}
+
+static void the_last_worker_keeps_its_drafts(void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	begin_to_stop(&f.worker[0]);
+	append(&a, MIB);
+	commit_model(&a);
+}
+
+static void a_replica_moves_to_a_worker_that_has_just_joined(
+	void **state ATTR_UNUSED)
+{
+	f.n_workers = f.plan.durable = 2;
+	open_file(&a, true);
+	append(&a, 10);
+	commit_model(&a);
+	f.n_workers = 3;
+	f.worker[0].stopping = true;
+	for (int i = 0; i < 5; i++) {
+		append(&a, 10);
+		commit_model(&a);
+		assert_int_equal(f.sealed_on, 2);
+	}
+	stop_for_good(&f.worker[0]);
+}
+
+/* No worker could read the base of a new draft. */
+static void a_removed_file_moves_with_its_content(void **state ATTR_UNUSED)
+{
+	char text[4] = "";
+
+	f.n_workers = 2;
+	open_file(&a, true);
+	put(&a, WRITER_WRITE, 0, "ab");
+	assert_int_equal(commit(&a), 0);
+	f.removed = true;
+	f.version++;
+	put(&a, WRITER_WRITE, 2, "c");
+	stop_for_good(&f.worker[0]);
+	assert_int_equal(run(&a, WRITER_READ, 0, 100, text), 3);
+	assert_string_equal(text, "abc");
+}
+
+static void commit_with_other_host(void)
+{
+	open_file(&b, false);
+	put(&b, WRITER_WRITE, 1, "b");
+	assert_int_equal(commit(&b), 0);
+	a.model.bytes[1] = 'b';
+	commit_model(&a);
+	assert_true(a.merged);
+}
+
+static void a_moved_draft_can_be_merged(void **state ATTR_UNUSED)
+{
+	f.n_workers = 2;
+	open_file(&a, false);
+	write_range(&a, 100, 8);
+	edit(&a, WRITER_WRITE, 50, 60);
+	stop_for_good(&f.worker[0]);
+	edit(&a, WRITER_WRITE, 10, 10);
+	edit(&a, WRITER_RESIZE, 7 * MIB, 0);
+	commit_with_other_host();
+}
+
+static void scattered_edits_move_after_their_commit(void **state ATTR_UNUSED)
+{
+	f.n_workers = 2;
+	open_file(&a, false);
+	write_range(&a, 100, 4);
+	write_range(&a, 5 * MIB, 4);
+	begin_to_stop(&f.worker[0]);
+	commit_with_other_host();
+	stop_for_good(&f.worker[0]);
+}
+
+static void a_slow_copy_delays_a_writer_once(void **state ATTR_UNUSED)
+{
+	uint64_t begin_ms;
+
+	f.n_workers = 2;
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	f.worker[1].holds_copies = true;
+	begin_to_stop(&f.worker[0]);
+	begin_ms = loop_now_ms(f.loop);
+	for (int i = 0; i < 3; i++) {
+		append(&a, MIB);
+		commit_model(&a);
+	}
+	assert_in_range(loop_now_ms(f.loop) - begin_ms, 5000, 6000);
+	assert_int_equal(f.worker[1].writes, 0);
+}
+
+static void any_edits_survive_moves_kills_and_cuts(void **state ATTR_UNUSED)
+{
+	sim_net_set(f.net, &(struct sim_net_faults){ 1, 3, 20000 });
+	f.n_workers = 3;
+	f.unsynced_copies = true;
+	for (unsigned round = 0; round < 12; round++) {
+		f.plan.durable = 1 + round % 2;
+		open_file(&a, !below(3));
+		for (int i = 0; i < 60; i++) {
+			f.worker[below(3)].stopping = !below(3);
+			do_something(&a);
+		}
+		commit_model(&a);
+		close_file(&a);
+	}
+	assert_true(f.worker[1].copies);
+}
+
 TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(sequential_writes_are_sent_in_whole_pages),
 	  TEST_WITH(an_empty_file_needs_no_worker),
@@ -718,4 +868,12 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_file_that_its_storage_has_replaced_is_not_committed),
 	  TEST_WITH(writes_that_wait_keep_their_bytes_and_order),
 	  TEST_WITH(any_edits_survive_kills_and_cuts),
-	  TEST_WITH(appends_of_hosts_that_are_killed_come_once_each))
+	  TEST_WITH(appends_of_hosts_that_are_killed_come_once_each),
+	  TEST_WITH(drafts_leave_a_stopping_worker),
+	  TEST_WITH(the_last_worker_keeps_its_drafts),
+	  TEST_WITH(a_replica_moves_to_a_worker_that_has_just_joined),
+	  TEST_WITH(a_removed_file_moves_with_its_content),
+	  TEST_WITH(a_moved_draft_can_be_merged),
+	  TEST_WITH(scattered_edits_move_after_their_commit),
+	  TEST_WITH(a_slow_copy_delays_a_writer_once),
+	  TEST_WITH(any_edits_survive_moves_kills_and_cuts))
