@@ -13,6 +13,7 @@ dist_doc_DATA += %D%/errors.md
 dist_doc_DATA += %D%/gateways.md
 dist_doc_DATA += %D%/installation.md
 dist_doc_DATA += %D%/kernels.md
+dist_doc_DATA += %D%/kubernetes.md
 dist_doc_DATA += %D%/kubernetes-volumes.md
 dist_doc_DATA += %D%/library.md
 dist_doc_DATA += %D%/limits.md

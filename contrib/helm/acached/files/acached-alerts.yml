@@ -247,7 +247,7 @@ groups:
           description: >-
             Check the events and the log of the driver's pod on that node. Do
             not delete the standby's pod, which serves the running pods.
-          runbook: development/csi.md#registration
+          runbook: kubernetes.md#troubleshooting
 
       - alert: AcachedCsiStandbyDown
         expr: |
@@ -263,4 +263,4 @@ groups:
           description: >-
             Check the events and the log of the standby's pod on that node. Do
             not upgrade or delete the driver's pod until the standby is ready.
-          runbook: development/csi.md#mountpoints-and-the-standby
+          runbook: kubernetes.md#the-standby
