@@ -5,7 +5,9 @@ Run as a program, this file is the job of a Pod."""
 
 import contextlib
 import fcntl
+import itertools
 import json
+import mmap
 import os
 import select
 import signal
@@ -37,8 +39,8 @@ class Container:
 class Pod:
     """The verifying jobs of handover.py on a volume.  They have their own
     process: a child that closed their files before it ran a server would wait
-    for itself.  `mode` is "read", "write", or "lock", which also holds a file
-    lock and so fails after a pause of 4 s."""
+    for itself.  `mode` is "read", "write", "bulk" for BulkJobs, or "lock",
+    which also holds a file lock and so fails after a pause of 4 s."""
 
     def __init__(self, top, mode="write"):
         self.process = subprocess.Popen(
@@ -65,12 +67,35 @@ class Pod:
         assert self.process.wait(90) == 0
 
 
+class BulkJobs(handover.Jobs):
+    """Their checkpoints are larger than a writer's buffer."""
+
+    def replace(self):
+        path = os.path.join(self.top, "checkpoint")
+        directory = os.open(self.top, os.O_RDONLY)
+        for i in itertools.count():
+            want = self.DATA[i:] + self.DATA[:i]
+            with open(path + ".tmp", "wb", buffering=0) as f:
+                for _ in range(12):
+                    assert f.write(want) == len(want)
+            yield
+            os.replace(path + ".tmp", path)
+            assert "checkpoint" in os.listdir(directory)
+            yield
+            with open(path, "rb") as f, \
+                    mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as pages:
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                assert pages[:] == want * 12
+            yield
+
+
 def run_job(top, mode):
+    kind = BulkJobs if mode == "bulk" else handover.Jobs
     with contextlib.ExitStack() as stack:
         if mode == "lock":
             fcntl.flock(stack.enter_context(open(top + "/job.lock", "wb")),
                         fcntl.LOCK_EX)
-        jobs = stack.enter_context(handover.Jobs(top, writes=mode != "read"))
+        jobs = stack.enter_context(kind(top, writes=mode != "read"))
         while sys.stdin.readline():
             jobs.advance()
             print(json.dumps(max(jobs.pause.values())), flush=True)

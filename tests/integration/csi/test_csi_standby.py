@@ -275,7 +275,7 @@ def test_either_is_killed_at_random_moments(site, kernel_resends):
     seed = int(os.environ.get("CHECKER_SEED", random.getrandbits(32)))
     print("CHECKER_SEED=%d" % seed)
     dice = random.Random(seed)
-    with Pod(site.publish("a")) as pod, watch_for_two_servers(site):
+    with Pod(site.publish("a"), "bulk") as pod, watch_for_two_servers(site):
         for _ in range(20):
             for _ in range(dice.randrange(1, 4)):
                 if dice.random() < 0.5:
@@ -425,6 +425,23 @@ def test_a_frozen_server_is_replaced_only_when_it_has_died(site):
         assert not supervisors(standby)
         driver.kill()
         pod.advance()
+
+
+@long
+def test_the_next_driver_completes_a_stop(site):
+    driver = site.start().driver
+    write(site.publish("a") + "/kept", b"acknowledged")
+    site.wait_protected()
+    os.kill(fuse_children(driver)[0], signal.SIGSTOP)
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(site.unpublish, "a")
+        wait_logged(driver, "shutting down")
+        driver.kill()
+    wait_for("the standby steps in", lambda: fuse_children(site.standby))
+    driver.restart()
+    site.wait_empty()
+    site.wait_protected(0)
+    assert read(site.publish("b"), "kept") == b"acknowledged"
 
 
 @long
