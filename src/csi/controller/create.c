@@ -110,8 +110,10 @@ static int create_take_parameters(struct create_job *c,
 	if (create_take_id(c, r, err) ||
 	    (text && csi_volume_bool("deleteData", text, &delete_data, err)) ||
 	    csi_volume_parse(&volume, c->context, c->n_context, NULL, err))
-		return err_wrap(err, -EINVAL,
-				"the parameters of the StorageClass");
+		return err_wrap(
+			err, -EINVAL,
+			"the parameters of the StorageClass (deleteData "
+			"and the volume's attributes)");
 	request = mem_printf("%s\n%d\n%s", volume.options, volume.preload,
 			     r->name);
 	volume_marker_make(c->marker, c->job.id, delete_data, request);

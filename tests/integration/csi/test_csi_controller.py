@@ -148,9 +148,9 @@ def test_other_directories_are_left_alone(cluster, p):
     client = joined.token(cluster, "client", "--path", "/volumes")
     assert "provisioner" in p.refuses("PERMISSION_DENIED", "v", token=client)
     for bad in ({"path": "/volumes/.."}, {"path": "/volumes/" + "x" * 87},
-                {"deleteData": "maybe"}, {"deletedata": "true"}, {"size": -1},
-                {"token": "none"}):
+                {"deleteData": "maybe"}, {"size": -1}, {"token": "none"}):
         p.refuses("INVALID_ARGUMENT", "v", **bad)
+    assert "deleteData" in p.refuses("INVALID_ARGUMENT", "v", deletedata="true")
     assert p.names() == ["moved", "theirs"]
 
     names = ["..", "../other", "a/b", "a b", "ä", "x" * 128, "x" * 129]
