@@ -57,6 +57,7 @@ struct fs_options {
 	uint64_t
 		lease_session; /* the same for each process of the mountpoint */
 	bool successor;        /* another process has served it before */
+	bool is_volume;        /* of Kubernetes pods */
 
 	bool writable;    /* -o writable */
 	bool root_squash; /* root acts as nobody */

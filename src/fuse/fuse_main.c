@@ -435,6 +435,7 @@ int fuse_main(const struct role_env *env)
 		.device = env->fuse_fd,
 		.lease_session = role_lease_session(env),
 		.successor = env->starts > 0,
+		.is_volume = env->is_volume,
 		.mountpoint = env->mountpoint,
 		.writable = env->writable,
 		.root_squash = has_option(env, "root_squash"),

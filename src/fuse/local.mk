@@ -19,6 +19,7 @@ libfuse_a_SOURCES += %D%/metadata/confirm_create.c %D%/metadata/confirm_create.h
 libfuse_a_SOURCES += %D%/metadata/create_race.c %D%/metadata/create_race.h
 libfuse_a_SOURCES += %D%/metadata/dir.c
 libfuse_a_SOURCES += %D%/metadata/entries.c
+libfuse_a_SOURCES += %D%/metadata/kubelet.c %D%/metadata/kubelet.h
 libfuse_a_SOURCES += %D%/metadata/link.c
 libfuse_a_SOURCES += %D%/metadata/meta.c
 libfuse_a_SOURCES += %D%/metadata/open_access.c %D%/metadata/open_access.h

@@ -49,6 +49,7 @@ struct role_env {
 	const char *options; /* -o that mount(2) does not know: "xattr"; "" */
 	bool writable;       /* the kernel has mounted it so */
 	unsigned write_type; /* an enum write_type, by -o write_type */
+	bool is_volume;      /* --volume; see managed.h */
 };
 
 /* The role serves.  `addresses`: "key=ADDRESS ..." for the `ready` line; they

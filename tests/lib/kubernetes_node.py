@@ -110,6 +110,7 @@ class Node:
                                          self.environment)
         self.path = self.host.path
         self.expose = self.host.expose
+        self.kubelet_settings = {}  # for its next start
         self.daemons = {}
         self.numbers = itertools.count()
         self.tls = None
@@ -268,7 +269,8 @@ class Node:
             "imageGCHighThresholdPercent": 100,
             "localStorageCapacityIsolation": False,
             # Secrets and volume statistics are refreshed sooner than usual.
-            "syncFrequency": "15s", "volumeStatsAggPeriod": "10s"})
+            "syncFrequency": "15s", "volumeStatsAggPeriod": "10s",
+            **self.kubelet_settings})
         self.spawn("kubelet", *flags(config=config, kubeconfig=self.kubeconfig,
                                      node_ip=ADDRESS))
 

@@ -8,6 +8,7 @@
 #include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/coherence/tail.h"
+#include "fuse/metadata/kubelet.h"
 
 enum {
 	STATFS_TTL_MS = 1000,
@@ -193,7 +194,9 @@ static void getattr_fail(struct request *r, int code)
 		return;
 	}
 	if (!a) {
-		fs_reply_error(r->req, r->node, "getattr", code, &r->call.err);
+		if (!kubelet_fail_getattr(r->req, code))
+			fs_reply_error(r->req, r->node, "getattr", code,
+				       &r->call.err);
 		return;
 	}
 	fs_stat(r->fs, a, &st);

@@ -1,6 +1,7 @@
 """The Node service of the CSI driver with a cluster that is unreachable, with
 stalled mountpoints, at scale, and while the driver is killed."""
 
+import errno
 import os
 import random
 import signal
@@ -53,6 +54,26 @@ def test_an_unreachable_cluster_is_named_and_delays_no_deletion(volumes, fault):
         publish.result()
     assert timed(volumes.unpublish, running)[1] < 8
     volumes.wait_clean()
+
+
+def test_stat_fails_as_the_kubelet_expects_of_a_broken_mount(volumes):
+    """Otherwise it does not unmount a subPath, and the pod stays."""
+    def error_of(path):
+        try:
+            os.stat(path)
+        except OSError as e:
+            return e.errno
+        return None
+
+    target, removed = volumes.publish(), volumes.publish(path="/team-a/other")
+    volumes.cluster.fs("rm", "-R", "/team-a/other")
+    assert wait_for("stat fails", lambda: error_of(removed)) == errno.ESTALE
+    volumes.master.signal(signal.SIGKILL)
+    assert wait_for("stat fails", lambda: error_of(target), 120) == \
+        errno.EHOSTDOWN
+    in_pod = subprocess.run(["unshare", "--pid", "--fork", "stat", target],
+                            capture_output=True, text=True, check=False)
+    assert "timed out" in in_pod.stderr
 
 
 def test_a_cancelled_publish_mounts_nothing_later(volumes):

@@ -15,6 +15,7 @@ import yaml
 
 import acached
 import kubernetes
+from kubernetes_node import ApiError
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -160,13 +161,19 @@ def test_users_groups_and_sub_paths(node, job, shared_bucket):
 
 def test_the_kubelet_has_statistics(node, release, job):
     def statistics():
-        summary = json.loads(node.request(
-            "GET", "/api/v1/nodes/%s/proxy/stats/summary" % node.name))
+        try:
+            summary = json.loads(node.request(
+                "GET", "/api/v1/nodes/%s/proxy/stats/summary" % node.name))
+        except ApiError:  # The kubelet has only just started.
+            return {}
         return {pod["podRef"]["name"]: volume for pod in summary["pods"]
                 for volume in pod.get("volume", []) if volume["name"] == "data"}
 
     release.acached("fs", "mkdir", "/a/limited")
     release.acached("fs", "setQuota", "/a/limited", "64M")
+    # Without this, the kubelet collects no statistics of any file system.
+    node.kubelet_settings["localStorageCapacityIsolation"] = True
+    node.restart_kubelet()
     whole, limited = job("a"), job(inline(path="/a/limited"))
     node.wait("both are listed", lambda: len(statistics()) == 2)
     found = statistics()
@@ -231,6 +238,7 @@ def test_pods_end_after_their_directory_or_token_is_gone(node, release, job):
         "--path", "/a")}, "a")
     pods = [job("a", mount={"subPath": "doomed/sub"}),
             job(inline(path="/a/doomed")),
+            job(inline(path="/a/doomed"), mount={"subPath": "."}),
             job(inline(path="/a/doomed"), mount={"subPath": "sub"}),
             job(inline("brief", path="/a"), mount={"subPath": "data"})]
     for pod in pods:
@@ -258,6 +266,9 @@ def test_an_unreachable_cluster_is_named_and_pods_end(node, release, job):
     running = {
         "idle": job("a"),
         "subPath": job("a", mount={"subPath": "data"}),
+        "subPath of a file": job("frozen", mount={"subPath": "one"}),
+        "subPath of a dataset": job(inline(path="/a", profile="dataset"),
+                                    mount={"subPath": "data"}),
         "reading": job(inline(path="/a/data"),
                        "while :; do cat /data/one /data/$$ || sleep 1; done "
                        ">/dev/null 2>&1"),
