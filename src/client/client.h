@@ -107,7 +107,9 @@ struct client_open {
 	uint64_t id;
 	uint64_t length;
 	bool complete; /* when done: it is known to be cached whole */
-	bool near;     /* when done: by a worker on this host */
+	/* When done: it is cached whole on this host, but a container hides the
+	 * socket through which the worker could grant it. */
+	bool near;
 	client_open_fn done;
 	struct err err;
 

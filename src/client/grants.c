@@ -391,6 +391,13 @@ static bool is_near(const struct client *c, uint32_t worker)
 	return p && peer_is_near(p);
 }
 
+static bool is_socket_hidden(const struct client *c, uint32_t worker)
+{
+	const struct peer *p = peer_set_get(&c->cluster.set, worker);
+
+	return p && peer_is_near(p) && !peer_is_local(p);
+}
+
 static void on_open_answer(struct cluster_call *call, int code,
 			   const void *reply)
 {
@@ -416,7 +423,8 @@ static void on_open_answer(struct cluster_call *call, int code,
 	if (r && !code)
 		open->length = r->length;
 	open->complete = r && !code && r->complete;
-	open->near = open->complete && is_near(open->client, call->worker);
+	open->near =
+		open->complete && is_socket_hidden(open->client, call->worker);
 	open->err = call->err;
 	open->done(open, code);
 }
@@ -426,7 +434,8 @@ static void on_held(struct task *t)
 	struct client_open *open = container_of(t, struct client_open, task);
 	struct client *c = open->client;
 
-	open->complete = open->near = true;
+	open->complete = true;
+	open->near = false;
 	open->done(open, 0);
 	client_put(c);
 }

@@ -189,8 +189,7 @@ static int start_thread(struct engine *e)
 	return rv;
 }
 
-/* Grants may use a quarter of the process's descriptor limit. */
-static unsigned max_grants(void)
+unsigned engine_max_descriptors(void)
 {
 	struct rlimit files;
 
@@ -211,7 +210,7 @@ static void grow_descriptor_table(void)
 
 	if (any < 0)
 		return;
-	high = fcntl(any, F_DUPFD_CLOEXEC, (int)max_grants());
+	high = fcntl(any, F_DUPFD_CLOEXEC, (int)engine_max_descriptors());
 	if (high >= 0)
 		close(high);
 	close(any);
@@ -232,7 +231,7 @@ static void make_client(struct engine *e, const char *host, uint64_t wait_ms)
 		.login = e->login,
 		.wait_ms = wait_ms,
 		.disk = e->disk,
-		.max_grants = max_grants(),
+		.max_grants = engine_max_descriptors(),
 		.host = host,
 	};
 	unsigned n = 0;

@@ -56,6 +56,10 @@ struct engine *engine_new(const char *masters, struct login *login,
  * job is running. */
 void engine_free(struct engine *e);
 
+/* How many descriptors of cached files the library may keep: a quarter of the
+ * process's limit. */
+unsigned engine_max_descriptors(void);
+
 /* Whether exit() has cleaned OpenSSL up.  All calls to the cluster fail then.
  */
 bool engine_is_exiting(void);

@@ -249,7 +249,7 @@ static void op_read_first(struct fetch_op *op)
 
 /* ---- opening ---- */
 
-/* `near`: the file is cached on this host. */
+/* `near` is that of struct client_open. */
 static void op_opened(struct fetch_op *op, bool near)
 {
 	struct fetch_item *item = op->item;
@@ -286,7 +286,7 @@ static void op_open(struct fetch_op *op)
 	struct client *c = op->batch->engine->client;
 
 	if (client_grant_open(c, item->attr.id)) {
-		op_opened(op, true);
+		op_opened(op, false);
 		return;
 	}
 	op->at = OP_OPEN;
@@ -488,19 +488,6 @@ static void batch_advance(struct task *t)
 
 /* ---- the calling thread ---- */
 
-static bool open_on_mountpoint(const struct fetch_batch *b,
-			       struct fetch_item *item)
-{
-	struct mountpoint_file *f =
-		mountpoint_file_open(b->engine, item->path, &item->attr);
-
-	if (f && mountpoint_file_read(f, NULL, 0, 0))
-		item->local = f;
-	else
-		mountpoint_file_close(f);
-	return item->local != NULL;
-}
-
 /* Returns false if the data has to be read from the worker instead. */
 static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 {
@@ -508,8 +495,11 @@ static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 	void *buf;
 	bool ok;
 
-	if (b->what == FETCH_OPEN)
-		return open_on_mountpoint(b, item);
+	if (b->what == FETCH_OPEN) {
+		item->local = mountpoint_file_open(b->engine, item->path,
+						   &item->attr);
+		return item->local != NULL;
+	}
 	buf = item->buf ? item->buf : memory_get(len);
 	if (item->grant) {
 		ok = buf && io_read_at(client_grant_fd(item->grant), buf, len,

@@ -34,6 +34,9 @@ struct mountpoint_file {
 	_Atomic enum mountpoint_file_state state;
 };
 
+/* The results of mountpoint_file_open().  A forked child inherits them. */
+static atomic_uint n_open;
+
 static uint64_t mountpoint_file_now_us(void)
 {
 	struct timespec t;
@@ -86,19 +89,21 @@ static bool mountpoint_file_stat(struct mountpoint_file *f, dev_t device)
 	       makedev(st.stx_dev_major, st.stx_dev_minor) == device;
 }
 
-struct mountpoint_file *mountpoint_file_open(const struct engine *e,
-					     const char *path,
-					     const struct attr *a)
+/* On success the caller closes f->fd. */
+static bool mountpoint_file_init(struct mountpoint_file *f,
+				 const struct engine *e, const char *path,
+				 const struct attr *a)
 {
-	struct mountpoint_file *f = mem_alloc(sizeof(*f));
-
 	f->version = a->id;
 	f->opened_us = mountpoint_file_now_us();
+	atomic_init(&f->state, VERSION_UNCHECKED);
 	f->fd = mountpoint_file_open_path(e, path);
-	if (f->fd >= 0 && mountpoint_file_stat(f, e->device))
-		return f;
-	mountpoint_file_close(f);
-	return NULL;
+	if (f->fd < 0)
+		return false;
+	if (mountpoint_file_stat(f, e->device))
+		return true;
+	close(f->fd);
+	return false;
 }
 
 /* Asks whether the descriptor has read the right version since `since_us`. */
@@ -137,25 +142,43 @@ bool mountpoint_file_read(struct mountpoint_file *f, void *buf, size_t len,
 	return after != VERSION_WRONG;
 }
 
+struct mountpoint_file *mountpoint_file_open(const struct engine *e,
+					     const char *path,
+					     const struct attr *a)
+{
+	struct mountpoint_file *f = mem_alloc(sizeof(*f));
+
+	if (atomic_fetch_add(&n_open, 1) >= engine_max_descriptors() ||
+	    !mountpoint_file_init(f, e, path, a))
+		f->fd = -1;
+	else if (mountpoint_file_read(f, NULL, 0, 0))
+		return f;
+	mountpoint_file_close(f);
+	return NULL;
+}
+
 void mountpoint_file_close(struct mountpoint_file *f)
 {
-	if (f && f->fd >= 0)
+	if (!f)
+		return;
+	if (f->fd >= 0)
 		close(f->fd);
+	atomic_fetch_sub(&n_open, 1);
 	free(f);
 }
 
 bool mountpoint_file_read_whole(const struct engine *e, const char *path,
 				const struct attr *a, void *buf)
 {
-	struct mountpoint_file *f = mountpoint_file_open(e, path, a);
+	struct mountpoint_file f;
 	bool ok;
 
-	if (!f)
+	if (!mountpoint_file_init(&f, e, path, a))
 		return false;
-	if (mountpoint_file_needs_no_check(e, a) && f->ino == a->id &&
-	    f->size == a->length)
-		f->state = VERSION_RIGHT;
-	ok = mountpoint_file_read(f, buf, a->length, 0);
-	mountpoint_file_close(f);
+	if (mountpoint_file_needs_no_check(e, a) && f.ino == a->id &&
+	    f.size == a->length)
+		f.state = VERSION_RIGHT;
+	ok = mountpoint_file_read(&f, buf, a->length, 0);
+	close(f.fd);
 	return ok;
 }

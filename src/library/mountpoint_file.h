@@ -25,12 +25,13 @@ struct mountpoint_file;
 bool mountpoint_file_is_faster(const struct engine *e, const struct attr *a);
 
 /* `e` has its certificate from a mountpoint, and `path` is a path of the
- * namespace without links.  Returns NULL on failure. */
+ * namespace without links.  Returns NULL on failure, if the mountpoint shows
+ * another version than `a`, or if engine_max_descriptors() files are open. */
 struct mountpoint_file *mountpoint_file_open(const struct engine *e,
 					     const char *path,
 					     const struct attr *a);
-/* Returns whether `buf` now has these bytes of the version `a`.  With a `len`
- * of 0 it only checks the version.  After one failure all reads fail. */
+/* Returns whether `buf` now has these bytes of the version `a`.  After one
+ * failure all reads fail. */
 bool mountpoint_file_read(struct mountpoint_file *f, void *buf, size_t len,
 			  uint64_t offset);
 void mountpoint_file_close(struct mountpoint_file *f); /* accepts NULL */

@@ -140,15 +140,17 @@ class ContainerNode:
             masters or self.cluster.master, *options, path=path, host=driver)
 
     def job_argv(self, argv, sub_path="", read_only=False, uid=JOB_UID,
-                 fuse=None):
-        """Runs `argv` with the volume, and without the cluster's directory."""
+                 fuse=None, sees_socket=False):
+        """Runs `argv` with the volume.  The cluster's directory, which has the
+        worker's socket, is hidden unless `sees_socket`."""
+        hide = ["mount", "-t", "tmpfs", "none", self.cluster.dir]
         fuse = fuse or self.fuse
         then = without_privileges(uid)
         container = Container(self.hosts[2], then=then, setup=[
             ["mount", "--bind", "-o", "ro" if read_only else "rw",
              fuse.at(sub_path), self.volume],
             ["umount", "-l", fuse.mountpoint],
-            ["mount", "-t", "tmpfs", "none", self.cluster.dir]])
+            *[hide] * (not sees_socket)])
         return ["nsenter", "--mount", "--target", str(fuse.pid),
                 *container.argv(argv)]
 

@@ -23,7 +23,9 @@ SHORT_CIRCUIT = 'acached_read_bytes_total{source="local"}'
 FILES = {"plain/0": LARGE, "plain/1": 1000, "library/0": LARGE,
          "edited/0": LARGE, "mapped/0": LARGE, "mapped/1": 10, "own/0": 10,
          "other/0": 10, "names/0": 10, "listed/0": 1000, "listed/1": 1000,
-         "replaced/general": LARGE, "replaced/dataset": LARGE}
+         "replaced/general": LARGE, "replaced/dataset": LARGE,
+         "shared/0": LARGE, "closed/sub/0": 10,
+         **{"many/%d" % i: 128 << 10 for i in range(20)}}
 PRIVATE = ("own/0", "mapped/1")
 CONNECT = "c = acached.Cluster()"
 
@@ -47,6 +49,8 @@ def make_files(top):
         os.chown(path, WORKER_UID, WORKER_UID)
         os.chmod(path, 0o600 if name in PRIVATE else 0o666)
         os.utime(path, (1e9, 1e9))
+    os.chown(top + "/closed", WORKER_UID, WORKER_UID)
+    os.chmod(top + "/closed", 0o700)
 
 
 def is_cached(node, name):
@@ -65,7 +69,8 @@ def node(program):
         made = ContainerNode(cluster, network, top + "/storage").start(
             "-o", "writable", path="/team")
         fuse_counters.settle(made.storage)
-        for directory in "plain", "library", "edited", "mapped", "replaced":
+        for directory in ("plain", "library", "edited", "mapped", "replaced",
+                          "shared", "many"):
             cluster.fs("load", "/team/" + directory)
         yield made
     finally:
@@ -151,6 +156,53 @@ def test_the_library_has_only_the_rights_of_the_volume(node):
             assert job("c.read('/team/other/0')") == -errno.ENOENT
             assert job("c.read(DATA + '/0')") == -errno.EACCES
             assert job("read('0')") == -errno.EACCES
+
+
+def test_the_library_needs_no_right_above_a_sub_path(node):
+    with node.job(sub_path="closed/sub") as job:
+        assert job("read('0')") == content("closed/sub/0")
+        assert job(CONNECT, "c.read(DATA + '/0')") == content("closed/sub/0")
+
+
+def hold_open(job, times):
+    """Opens the files in many/ with a limit of 64 descriptors.  Returns how
+    many descriptors are then on the volume."""
+    assert job(
+        "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))",
+        CONNECT, "files = [c.open('%s/%d' % (DATA, i % 20)) for i in "
+        + "range(%d)]" % (20 * times), "[f.pread(4, 100000) for f in files]"
+    ) == [content("many/%d" % i)[100000:100004] for i in range(20)] * times
+    return job("device = os.stat(DATA).st_dev",
+               "sum(os.path.isfile(n) and os.stat(n).st_dev == device "
+               "for n in range(64))")
+
+
+def test_the_library_leaves_the_program_most_of_its_descriptors(node):
+    with node.job(sub_path="many") as job:
+        assert hold_open(job, 4) == 16
+        job("[f.close() for f in files]")
+        assert hold_open(job, 1) == 16
+
+
+def test_with_the_workers_socket_the_library_avoids_the_mountpoint(node):
+    with node.job(sub_path="many", uid=WORKER_UID, sees_socket=True) as job:
+        assert hold_open(job, 1) == 0
+
+
+@pytest.mark.skipif(not kernels.has("PASSTHROUGH"), reason="needs passthrough")
+def test_root_cannot_change_a_cached_file_through_passthrough(node):
+    with node.job(sub_path="shared", uid=0) as job:
+        def opens_with_passthrough():
+            before = counted(node, PASSTHROUGH)
+            job("f = None; f = open(DATA + '/0', 'rb', buffering=0)", "0")
+            return counted(node, PASSTHROUGH) > before
+
+        acached.wait_for("passthrough", opens_with_passthrough)
+        for path in "'/proc/self/fd/%d' % f.fileno()", "DATA + '/0'":
+            job("import mmap; w = os.open(%s, os.O_RDWR)" % path,
+                "m = mmap.mmap(w, 0); m[:4] = b'edit'; m.flush()", "0")
+            assert job("os.pread(f.fileno(), 4, 0)") == content("shared/0")[:4]
+        assert job("m[:4]") == b"edit"
 
 
 def test_the_library_never_shows_the_mountpoints_other_bytes(node):
