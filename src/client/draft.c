@@ -107,6 +107,7 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 
 void draft_close(struct draft *d)
 {
+	d->moving = false;
 	if (d->copy_target)
 		draft_drop_copy_target(d);
 	draft_reset(d);

@@ -75,6 +75,7 @@ struct draft {
 	bool moving; /* away from a stopping worker; see draft_move() */
 	uint64_t move_awaited_ms; /* since when an operation has waited, or 0 */
 	uint64_t unmovable;       /* a draft whose copy took too long */
+	uint32_t failed_target;   /* of a move, and still excluded; or 0 */
 	struct peer_set_wait set_wait;
 	struct timer watch;
 	/* Not saved, because the worker repeats it in every reply. */

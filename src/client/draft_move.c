@@ -35,8 +35,10 @@ void drafts_note_stopping(struct client *c, uint32_t worker, bool remind)
 	cluster_refresh(&c->cluster);
 	for (struct list *l = all->next; l != all; l = l->next) {
 		d = list_entry(l, struct draft, link);
-		if (draft_feed_of(d, worker))
-			draft_watch_workers(d);
+		if (!draft_feed_of(d, worker))
+			continue;
+		draft_readmit_target(d);
+		draft_watch_workers(d);
 	}
 }
 
@@ -132,18 +134,21 @@ static bool move_advance(struct draft *d)
 	return true;
 }
 
-/* The target is not excluded, because the next commit would then start a new
- * draft, which needs the same slow copy for its base. */
+/* After an exclusion, the next commit starts a new draft, which needs the same
+ * slow copy for its base.  So the target is excluded only if it could otherwise
+ * be chosen for a replica. */
 static void move_give_up(struct draft *d)
 {
 	const uint32_t target = d->copy_target;
 
-	if (target) {
+	d->moving = false;
+	if (target && d->s.durable > 1) {
+		draft_drop_copy_target(d);
+	} else if (target) {
 		draft_cancel_calls(d, target);
 		draft_report_closed(d, target);
 	}
 	d->unmovable = d->s.place.draft;
-	d->moving = false;
 	d->move_awaited_ms = 0;
 }
 

@@ -49,6 +49,8 @@ struct draft_feed *draft_feed_of(struct draft *d, uint32_t worker);
 bool draft_drop_worker(struct draft *d, uint32_t worker);
 /* Abandons the copy to d->copy_target. */
 void draft_drop_copy_target(struct draft *d);
+/* Makes the worker to which a move has last failed a candidate again. */
+void draft_readmit_target(struct draft *d);
 
 /* Cancels the calls to one worker, or to all if it is 0.  Edits that have not
  * been acknowledged will be sent again. */

@@ -82,6 +82,18 @@ static void exclude_worker(struct draft *d, uint32_t worker)
 {
 	if (d->n_excluded < DRAFT_EXCLUDED_MAX)
 		d->excluded[d->n_excluded++] = worker;
+	if (d->failed_target == worker)
+		d->failed_target = 0;
+}
+
+void draft_readmit_target(struct draft *d)
+{
+	for (unsigned i = 0; i < d->n_excluded; i++)
+		if (d->excluded[i] == d->failed_target) {
+			d->excluded[i] = d->excluded[--d->n_excluded];
+			break;
+		}
+	d->failed_target = 0;
 }
 
 void draft_add_worker(struct draft *d, uint32_t worker, uint64_t has)
@@ -200,8 +212,13 @@ void draft_drop_copy_target(struct draft *d)
 	const uint32_t worker = d->copy_target;
 
 	draft_cancel_calls(d, worker);
-	draft_report_closed(d, worker);
 	exclude_worker(d, worker);
+	/* A move may try this worker again.  A report of the draft as closed
+	 * could overtake that copy, and the worker would then delete it. */
+	if (d->moving)
+		d->failed_target = worker;
+	else
+		draft_report_closed(d, worker);
 }
 
 void draft_fail(struct draft *d, int code)

@@ -13,7 +13,8 @@
  * An evacuation goes further while another worker keeps running.  The leader
  * copies committed drafts there (master/retention/repairs.h), and writers move
  * their open ones (client/draft_move.c).  It then waits, whatever the storage
- * does, until no file depends on this worker and no writer uses it.
+ * does, until no file depends on this worker and no writer uses it.  Even the
+ * last worker waits for its spills, which would not survive a restart.
  */
 
 #include "worker/persist/flush.h"
@@ -175,8 +176,11 @@ static void flush_apply_reply(struct flush *f,
  * reply does not count. */
 static bool flush_is_evacuating(const struct flush *f)
 {
-	return f->o.evacuate && f->others_ms &&
-	       f->answered_ms < f->others_ms + OTHERS_MS &&
+	if (!f->o.evacuate)
+		return false;
+	if (spills_count(f->o.evacuate))
+		return true;
+	return f->others_ms && f->answered_ms < f->others_ms + OTHERS_MS &&
 	       (f->status.files ||
 		drafts_have_writers(f->o.evacuate, f->sent_ms));
 }

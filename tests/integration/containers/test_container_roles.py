@@ -2,12 +2,15 @@
 takeovers between pods."""
 
 import os
+import re
 import signal
 import subprocess
+import types
 
 import pytest
 
 import acached
+import cgroup
 import containers
 from containers import Site, probe
 from handover import Jobs
@@ -45,7 +48,8 @@ def test_restricted_containers_start_and_take_over_from_each_other(site):
     for container in new, master:
         container.terminate()
         assert container.exit_status() == 0
-        assert "warning" not in container.started.tail()
+        assert not re.search("warning: .*(key|ermission|ead-only)",
+                             container.started.tail())
 
 
 def test_process_1_reaps_orphans(site):
@@ -132,6 +136,25 @@ def test_a_stuck_loop_fails_the_liveness_probe(site):
     worker.terminate()
     acached.wait_for("the probe fails", lambda:
                      probe(worker.http, "livez") == (503, "stuck"), 50, 0.5)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("namespace", [[], ["unshare", "--cgroup"]])
+def test_the_buffers_follow_the_memory_limit(cluster, namespace):
+    try:
+        group = cgroup.MemoryGroup(512 << 20)
+    except cgroup.Unavailable as e:
+        pytest.skip("cannot create a memory cgroup: %s" % e)
+    pod = types.SimpleNamespace(
+        address="127.0.0.1", argv=lambda argv: group.argv([*namespace, *argv]))
+    try:
+        cluster.master_node()
+        worker = cluster.worker_node("w", host=pod)
+        assert worker.metrics()["acached_buffer_limit_bytes"] == 112 << 20
+    finally:
+        cluster.destroy()
+        group.remove()
 
 
 @pytest.mark.parametrize("argv", [

@@ -5,6 +5,7 @@ import contextlib
 import os
 import random
 import shutil
+import signal
 import time
 
 import pytest
@@ -79,6 +80,52 @@ def test_an_idle_writer_moves_too(cluster, worker, mount):
         assert worker.started.process.wait(60) == 0
         shutil.rmtree(worker.state)
     assert cluster.fs("cat", "/f", text=False).stdout == LARGE[::-1]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("victim", ["source", "target"])
+def test_a_worker_is_killed_during_a_move(cluster, worker, mount, victim):
+    """The copy cannot finish, because its target is suspended."""
+    with open(mount.at("f"), "wb", buffering=0) as f:
+        f.write(LARGE)
+        target = cluster.worker_node("other")
+        with open(mount.at("idle"), "wb", buffering=0) as idle:
+            idle.write(LARGE)
+            os.fsync(idle.fileno())
+            target.signal(signal.SIGSTOP)
+            worker.started.process.terminate()
+            wait_state(worker.ready["worker.http"], "draining")
+            f.write(LARGE)
+            killed = worker if victim == "source" else target
+            killed.kill()
+            killed.restart()
+            target.signal(signal.SIGCONT)
+            if victim == "target":
+                assert worker.started.process.wait(100) == 0
+                shutil.rmtree(worker.state)
+            idle.write(b"end")
+        f.write(b"end")
+    assert cluster.fs("cat", "/f", text=False).stdout == LARGE * 2 + b"end"
+    assert cluster.fs("cat", "/idle", text=False).stdout == LARGE + b"end"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_the_last_worker_waits_for_a_spill(cluster):
+    os.makedirs(cluster.storage)
+    cluster.master_node("--set", "block.size=4M")
+    worker = cluster.worker_node("w", *EVACUATE, "--set", "worker.capacity=16M")
+    cluster.fs("mount", "--writable", "--write-type", "through", "/",
+               "file://" + cluster.storage)
+    mount = cluster.fuse_node("f", "-o", "writable")
+    with open(mount.at("f"), "wb", buffering=0) as f:
+        f.write(LARGE * 3)
+        worker.started.process.terminate()
+        wait_state(worker.ready["worker.http"], "draining")
+        f.write(LARGE * 3)
+    assert worker.started.process.wait(60) == 0
+    assert read(os.path.join(cluster.storage, "f")) == LARGE * 6
 
 
 @pytest.mark.long

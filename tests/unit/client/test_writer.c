@@ -824,6 +824,22 @@ static void a_slow_copy_delays_a_writer_once(void **state ATTR_UNUSED)
 	assert_int_equal(f.worker[1].writes, 0);
 }
 
+static void a_failed_move_is_tried_again(void **state ATTR_UNUSED)
+{
+	f.n_workers = 2;
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	f.worker[1].holds_copies = true;
+	begin_to_stop(&f.worker[0]);
+	fake_process_stop(&f.worker[1]);
+	sim_run(f.loop, 5000);
+	f.worker[1].holds_copies = false;
+	fake_process_start(&f.worker[1]);
+	sim_run(f.loop, DRAFT_OPEN_MS);
+	stop_for_good(&f.worker[0]);
+	commit_model(&a);
+}
+
 static void any_edits_survive_moves_kills_and_cuts(void **state ATTR_UNUSED)
 {
 	sim_net_set(f.net, &(struct sim_net_faults){ 1, 3, 20000 });
@@ -876,4 +892,5 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_moved_draft_can_be_merged),
 	  TEST_WITH(scattered_edits_move_after_their_commit),
 	  TEST_WITH(a_slow_copy_delays_a_writer_once),
+	  TEST_WITH(a_failed_move_is_tried_again),
 	  TEST_WITH(any_edits_survive_moves_kills_and_cuts))
