@@ -142,7 +142,9 @@ class KubernetesJob(mainjob.MainJob):
             self.release.claim)
         self.pod = self.node.job(self.release.claim, [
             "python3", "-B", "/source/examples/kubernetes_train.py", "/data",
-            LAST_EPOCH_FILE], "training").wait_ready()
+            LAST_EPOCH_FILE], "training",
+            container={"resources": {"requests": {"cpu": "500m"}}})
+        self.pod.wait_ready()
         self.node.wait("the training has begun", lambda:
                        self.position()["samples"] >= len(self.names) // 4)
 
@@ -206,7 +208,7 @@ class KubernetesJob(mainjob.MainJob):
 
 def show_table(epochs: list[Line]) -> None:
     print("\n%5s %9s %10s %8s %17s" % ("epoch", "pictures", "samples/s", "loss",
-                                       "slowest batch, s"))
+                                       "slowest read, s"))
     for e in epochs:
         print("%5d %9d %10.1f %8.3f %17.1f" % (
             e["epoch"], e["samples"], e["samples"] / e["seconds"], e["loss"],

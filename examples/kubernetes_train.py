@@ -14,6 +14,7 @@ import hashlib
 import io
 import itertools
 import json
+import multiprocessing
 import os
 import sys
 import time
@@ -30,6 +31,9 @@ from train import net
 SIZE = 32
 BATCH = 32
 
+# The epoch's slowest read in seconds, shared with the loader's processes.
+slowest_read = multiprocessing.Value("d", 0.0)
+
 
 def open_pictures(volume: str) -> ImageFolder:
     top = os.path.join(volume, "pictures")
@@ -37,8 +41,12 @@ def open_pictures(volume: str) -> ImageFolder:
         checksums = json.load(f)
 
     def load(path: str) -> Any:
+        began = time.monotonic()
         with open(path, "rb") as f:
             data = f.read()
+        seconds = time.monotonic() - began
+        with slowest_read.get_lock():
+            slowest_read.value = max(slowest_read.value, seconds)
         if hashlib.sha256(data).hexdigest() != \
                 checksums[os.path.relpath(path, top)]:
             raise ValueError(path + " differs from its source")
@@ -73,8 +81,8 @@ def main(volume: str, last_epoch_file: str) -> None:
     os.mkdir(volume + "/run")
     with open(volume + "/run/log", "w") as log:
         for epoch in itertools.count(1):
-            samples, loss_sum, longest = 0, 0.0, 0.0
-            began = before = time.monotonic()
+            samples, loss_sum, began = 0, 0.0, time.monotonic()
+            slowest_read.value = 0.0
             for images, labels in loader:
                 optimizer.zero_grad()
                 loss = torch.nn.functional.cross_entropy(model(images), labels)
@@ -83,10 +91,8 @@ def main(volume: str, last_epoch_file: str) -> None:
                 samples += len(labels)
                 loss_sum += loss.item() * len(labels)
                 report(log, epoch=epoch, samples=samples)
-                longest = max(longest, time.monotonic() - before)
-                before = time.monotonic()
             report(log, epoch=epoch, samples=samples, loss=loss_sum / samples,
-                   seconds=time.monotonic() - began, longest=longest,
+                   seconds=time.monotonic() - began, longest=slowest_read.value,
                    checkpoint=save(model, "%s/run/%d.pt" % (volume, epoch)))
             if os.path.exists(last_epoch_file):
                 break
