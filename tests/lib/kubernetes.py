@@ -20,7 +20,7 @@ import acached
 import container_images
 import kubernetes_node
 import rgw
-from kubernetes_host import read
+from kubernetes_host import frozen, read
 from kubernetes_node import PATIENCE_S, has_condition
 
 missing = kubernetes_node.missing
@@ -152,23 +152,11 @@ class Pod:
 
     def kill(self):
         """kill -9 of all its processes at once.  Returns their number."""
-        state = self.cgroup("freezer") + "/freezer.state"
-
-        def set_state(wanted):
-            with open(state, "w") as f:
-                f.write(wanted)
-            return read(state).strip() == wanted
-
-        try:
-            # A process that waits for another one of the pod may never freeze.
-            with contextlib.suppress(AssertionError):
-                acached.wait_for("a frozen pod", lambda: set_state("FROZEN"), 1)
+        with frozen(self.cgroup("freezer")):
             pids = self.pids()
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-        finally:
-            set_state("THAWED")
         return len(pids)
 
     def delete(self, wait=True, grace=None):

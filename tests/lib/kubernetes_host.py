@@ -29,6 +29,9 @@ SERVICE_NETWORK = "10.201.0.0/24"
 POD_NETWORK = "10.202.0.0/22"
 CGROUP_PREFIX = "acached-node-"
 CGROUP_ROOT = "/sys/fs/cgroup"
+# With cgroup v2, only a cgroup without children may have processes.
+V2_LEAF = "/daemons"
+V2_CONTROLLERS = ("cpu", "cpuset", "memory", "pids")
 CLONE_NEWNET, MNT_DETACH = 0x40000000, 2
 # The kubelet insists on setting these, and they have no namespace.
 GLOBAL_SYSCTLS = ("kernel/keys/root_maxbytes", "kernel/keys/root_maxkeys",
@@ -66,7 +69,30 @@ def v1_hierarchies():
     return {controllers: path for _, controllers, path in rows if controllers}
 
 
+def has_cgroup_v2():
+    return os.path.exists(CGROUP_ROOT + "/cgroup.controllers")
+
+
+def enable_controllers(path):
+    write(path + "/cgroup.subtree_control",
+          " ".join("+" + name for name in V2_CONTROLLERS))
+
+
+def missing_in_cgroup_v2():
+    absent = set(V2_CONTROLLERS).difference(
+        read(CGROUP_ROOT + "/cgroup.controllers").split())
+    if absent:
+        return "it needs the cgroup controllers " + ", ".join(sorted(absent))
+    # Only the machine's real root lacks this file, and may have processes.
+    if os.path.exists(CGROUP_ROOT + "/cgroup.type") and \
+            read(CGROUP_ROOT + "/cgroup.procs"):
+        return "it needs a %s without processes of its own" % CGROUP_ROOT
+    return None
+
+
 def cgroup_parents():
+    if has_cgroup_v2():
+        return [CGROUP_ROOT]
     found = ("%s/%s%s" % (CGROUP_ROOT, controllers.removeprefix("name="),
                           path.rstrip("/"))
              for controllers, path in v1_hierarchies().items())
@@ -77,9 +103,8 @@ def missing():
     """Why this machine cannot have a host, or None."""
     if os.geteuid() != 0:
         return "it needs root"
-    if os.path.exists(CGROUP_ROOT + "/cgroup.controllers"):
-        return ("it needs cgroup v1, and this machine has only v2 (boot with "
-                "systemd.unified_cgroup_hierarchy=0)")
+    if has_cgroup_v2() and (why := missing_in_cgroup_v2()):
+        return why
     if not cgroup_parents() or not all(os.access(path, os.W_OK)
                                        for path in cgroup_parents()):
         return "it needs writable cgroups in " + CGROUP_ROOT
@@ -123,12 +148,34 @@ def create_cgroup(path, locks):
     with locked(parent):
         os.mkdir(path)
         locks.enter_context(locked(path))
+    if has_cgroup_v2():
+        enable_controllers(parent)
+        os.mkdir(path + V2_LEAF)
+        return
     for name in ("/cpuset.cpus", "/cpuset.mems"):
         if os.path.exists(path + name):
             write(path + name, read(parent + name))
     # By default, the whole host would get the CPU time of one process.
     if os.path.exists(path + "/cpu.shares"):
         write(path + "/cpu.shares", "4096")
+
+
+@contextlib.contextmanager
+def frozen(cgroup):
+    """A process that waits for another one of the cgroup may never freeze, so
+    this waits for at most a second."""
+    control, on, off, state, done = (
+        ("/cgroup.freeze", "1", "0", "/cgroup.events", "frozen 1")
+        if has_cgroup_v2() else
+        ("/freezer.state", "FROZEN", "THAWED", "/freezer.state", "FROZEN"))
+    write(cgroup + control, on)
+    try:
+        deadline = time.monotonic() + 1
+        while done not in read(cgroup + state) and time.monotonic() < deadline:
+            time.sleep(0.01)
+        yield
+    finally:
+        write(cgroup + control, off)
 
 
 def in_cgroups(paths, argv):
@@ -145,10 +192,14 @@ def guard(directory, cgroup, *needed):
         try:
             for path in cgroups:
                 create_cgroup(path, locks)
-            child = subprocess.Popen(in_cgroups(cgroups, [
-                "setpriv", "--pdeathsig=KILL", "unshare", "-mnpuiC", "--fork",
-                "--kill-child", sys.executable, "-B", __file__, "init",
-                directory, *needed]), stdin=subprocess.DEVNULL)
+            argv = ["setpriv", "--pdeathsig=KILL", "unshare", "-mnpui",
+                    "--fork", "--kill-child", sys.executable, "-B", __file__,
+                    "init", directory, *needed]
+            if has_cgroup_v2():
+                argv = in_cgroups([cgroups[0] + V2_LEAF], argv)
+            child = subprocess.Popen(
+                in_cgroups(cgroups, ["unshare", "--cgroup", *argv]),
+                stdin=subprocess.DEVNULL)
             os.close(1)  # The test sees the end of its pipe if init fails.
             sys.stdin.read()
         finally:
@@ -182,7 +233,12 @@ def detach_foreign_mounts(needed):
 
 
 def mount_cgroups():
+    is_v2 = has_cgroup_v2()
     call("mount", "-t", "sysfs", "sysfs", "/sys")
+    if is_v2:
+        call("mount", "-t", "cgroup2", "cgroup2", CGROUP_ROOT)
+        enable_controllers(CGROUP_ROOT)
+        return
     call("mount", "-t", "tmpfs", "tmpfs", CGROUP_ROOT)
     for controllers in v1_hierarchies():
         name = controllers.removeprefix("name=")
@@ -316,15 +372,16 @@ class Host:
 
     def command(self, argv):
         """The command that runs `argv` on the host."""
+        leaf = self.cgroup + V2_LEAF * has_cgroup_v2()
         return in_cgroups(
-            [parent + "/" + self.cgroup for parent in cgroup_parents()],
+            [parent + "/" + leaf for parent in cgroup_parents()],
             ["nsenter", "--target", str(self.init), "-m", "-n", "-p", "-u",
              "-i", "-C", *argv])
 
     def cgroup_of(self, controller):
         return next(
             parent + "/" + self.cgroup for parent in cgroup_parents()
-            if controller in parent.split("/")[4].split(","))
+            if has_cgroup_v2() or controller in parent.split("/")[4].split(","))
 
     def path(self, path):
         """The name under which this process can open a file of the host."""

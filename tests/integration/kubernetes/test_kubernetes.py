@@ -2,10 +2,13 @@
 time; test_kubernetes_upgrades.py does."""
 
 import pytest
+from kubernetes_host import has_cgroup_v2
 from kubernetes_load import READERS, WRITERS, Load
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(has_cgroup_v2(), reason="the Kubernetes test node is "
+                    "experimental with cgroup v2; only --long runs it there")
 @pytest.mark.timeout(900)
 def test_a_job_survives_an_upgrade_and_a_killed_driver(own_node, bucket):
     node = own_node

@@ -59,7 +59,8 @@ def test_the_example_says_what_the_machine_lacks():
         pytest.skip("this needs namespaces")
     p = subprocess.run(
         ["unshare", "--mount", "sh", "-c",
-         'mount -t cgroup2 none /sys/fs/cgroup && exec "$0"',
+         'mount -t tmpfs none /sys/fs/cgroup && exec "$0"',
          EXAMPLES + "/kubernetes"], capture_output=True, text=True, check=False)
     assert p.returncode == 1 and not p.stdout
-    assert "cannot run the Kubernetes node: it needs cgroup v1" in p.stderr
+    assert "cannot run the Kubernetes node: it needs writable cgroups" in \
+        p.stderr
