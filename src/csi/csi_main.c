@@ -89,6 +89,12 @@ static int csi_check(struct err *err)
 	return csi_registration_check(csi.registration, err);
 }
 
+static void csi_list_volumes(struct volume_metrics *v)
+{
+	if (csi.serves_node)
+		csi_node_list_volumes(v);
+}
+
 static void csi_on_drain_poll(struct timer *t)
 {
 	struct loop *loop = csi.driver.loop;
@@ -152,7 +158,8 @@ static int csi_listen(const struct role_env *env, struct err *err)
 
 int csi_main(const struct role_env *env)
 {
-	static const struct csi_process_hooks hooks = { csi_check, csi_stop };
+	static const struct csi_process_hooks hooks = { csi_check, csi_stop,
+							csi_list_volumes };
 	struct csi_driver *d = &csi.driver;
 	struct err err = { 0 };
 

@@ -15,6 +15,7 @@ libcsi_a_SOURCES += %D%/common/driver.c %D%/common/driver.h
 libcsi_a_SOURCES += %D%/common/process.c %D%/common/process.h
 libcsi_a_SOURCES += %D%/common/token_client.c %D%/common/token_client.h
 libcsi_a_SOURCES += %D%/common/volume.c %D%/common/volume.h
+libcsi_a_SOURCES += %D%/common/volume_metrics.c %D%/common/volume_metrics.h
 libcsi_a_SOURCES += %D%/csi_main.c
 libcsi_a_SOURCES += %D%/grpc/grpc.h %D%/grpc/private.h
 libcsi_a_SOURCES += %D%/grpc/headers.c %D%/grpc/headers.h

@@ -24,8 +24,9 @@ static void csi_standby_stop(void)
 
 int csi_standby_main(const struct role_env *env)
 {
-	static const struct csi_process_hooks hooks = { csi_standby_check,
-							csi_standby_stop };
+	static const struct csi_process_hooks hooks = {
+		.check = csi_standby_check, .stop = csi_standby_stop
+	};
 	struct loop *loop = csi_process_start(env, &hooks);
 	struct err err = { 0 };
 

@@ -219,8 +219,7 @@ static void serve_metrics(void *server ATTR_UNUSED, struct http_exchange *ex)
 {
 	char *text = metrics_text();
 
-	http_answer(ex, 200, "text/plain; version=0.0.4; charset=utf-8", text,
-		    strlen(text));
+	http_answer(ex, 200, HTTP_METRICS_TYPE, text, strlen(text));
 }
 
 /* ---- the thread ---- */
@@ -252,7 +251,8 @@ static int admin_listen(struct http_admin *a, const char *address,
 			struct err *err)
 {
 	const struct http_route routes[] = {
-		{ "/metrics", serve_metrics, a->server },
+		{ "/metrics", a->metrics ? a->metrics : serve_metrics,
+		  a->metrics_owner },
 		{ "/healthz", serve_healthz, a->server },
 		{ "/livez", serve_livez, a->server },
 		{ "/readyz", serve_readyz, a->server },

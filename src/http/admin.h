@@ -14,6 +14,8 @@
 
 #include "http/http.h"
 
+#define HTTP_METRICS_TYPE "text/plain; version=0.0.4; charset=utf-8"
+
 enum http_state { HTTP_STARTING, HTTP_READY, HTTP_UNREADY, HTTP_DRAINING };
 
 /* 0: serves.  Else the sentence says what is wrong, for a monitor. */
@@ -31,6 +33,9 @@ struct http_admin {
 	void *owner;
 	/* A page of the role's own, or zeros.  Its handler runs on `loop`. */
 	struct http_route more;
+	/* If set, it serves /metrics instead, also on `loop`. */
+	http_serve_fn metrics;
+	void *metrics_owner;
 	struct http_tls_options tls;
 	unsigned stuck_ms; /* of a loop that counts as stuck; 0: 20 s */
 

@@ -29,6 +29,11 @@
 #define STEP_MS    20
 
 static const char *const servers[] = { "master", "worker", ROLE_API };
+static const char *const csi_roles[] = { ROLE_CSI, ROLE_CSI_STANDBY };
+
+/* Has the state directory of each CSI mountpoint (csi/mountpoints/record.h). */
+#define VOLUMES_DIR    "/mountpoints/"
+#define VOLUME_KEY_LEN 24
 
 static void sleep_step(void)
 {
@@ -120,10 +125,10 @@ static int compare_mountpoints(const void *a, const void *b)
 		      y->mountpoint ? y->mountpoint : "");
 }
 
-static int read_mountpoints(struct local_node *n)
+static int read_mountpoints(struct local_node *n, const char *dir)
 {
 	const size_t first = n->n;
-	char *all = process_role_dir(n->dir, "fuse", NULL), *folder, *point;
+	char *all = process_role_dir(dir, "fuse", NULL), *folder, *point;
 	DIR *d = opendir(all);
 	int rv = d || errno == ENOENT ? 0 : -errno;
 	struct dirent *e;
@@ -132,7 +137,7 @@ static int read_mountpoints(struct local_node *n)
 		if (e->d_name[0] == '.')
 			continue;
 		folder = mem_printf("%s/%s", all, e->d_name);
-		point = mountpoint_of_folder(n->dir, folder);
+		point = mountpoint_of_folder(dir, folder);
 		rv = add_role(n, "fuse", folder, point);
 		/* The service account cannot inspect root's mountpoints. */
 		if (rv == -EACCES && first > 0)
@@ -150,7 +155,8 @@ static int read_mountpoints(struct local_node *n)
 
 static bool is_state_dir(const char *dir)
 {
-	static const char *const parts[] = { "master", "worker", "fuse" };
+	static const char *const parts[] = { "master", "worker", "fuse",
+					     ROLE_CSI, ROLE_CSI_STANDBY };
 	bool found = false;
 	unsigned i;
 	char *path;
@@ -176,8 +182,68 @@ int node_read(struct local_node *out, const char *dir, struct err *err)
 		rv = add_role(out, servers[i],
 			      process_role_dir(dir, servers[i], NULL), NULL);
 	if (rv == 0)
-		rv = read_mountpoints(out);
+		rv = read_mountpoints(out, dir);
 	return rv ? err_set(err, rv, "%s: %s", dir, err_text(rv)) : 0;
+}
+
+static bool is_volume_key(const char *name)
+{
+	return strspn(name, "0123456789abcdef") == VOLUME_KEY_LEN &&
+	       !name[VOLUME_KEY_LEN];
+}
+
+static int read_volumes(struct local_node *n)
+{
+	char *top = mem_printf("%s" VOLUMES_DIR, n->dir), *dir;
+	DIR *d = opendir(top);
+	int rv = d || errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
+	const size_t first = n->n;
+	struct dirent *e;
+
+	while (d && rv == 0 && (e = readdir(d))) {
+		if (!is_volume_key(e->d_name))
+			continue;
+		dir = mem_printf("%s%s", top, e->d_name);
+		rv = read_mountpoints(n, dir);
+		free(dir);
+	}
+	if (d)
+		closedir(d);
+	free(top);
+	if (n->n > first)
+		qsort(n->roles + first, n->n - first, sizeof(*n->roles),
+		      compare_mountpoints);
+	return rv;
+}
+
+int node_read_all(struct local_node *out, const char *dir, struct err *err)
+{
+	int rv = node_read(out, dir, err);
+	const size_t first = out->n;
+
+	if (rv)
+		return rv;
+	for (size_t i = 0; i < ARRAY_SIZE(csi_roles) && rv == 0; i++)
+		rv = add_role(out, csi_roles[i],
+			      process_role_dir(dir, csi_roles[i], NULL), NULL);
+	if (rv == 0)
+		rv = read_volumes(out);
+	for (size_t i = first; i < out->n; i++)
+		out->roles[i].csi = true;
+	/* The service account cannot inspect root's driver. */
+	if (rv == 0 || (rv == -EACCES && first > 0))
+		return 0;
+	return err_set(err, rv, "%s: %s", dir, err_text(rv));
+}
+
+bool node_has_csi(const struct local_node *n)
+{
+	return n->n && n->roles[n->n - 1].csi;
+}
+
+bool node_is_only_csi(const struct local_node *n)
+{
+	return n->n && n->roles[0].csi;
 }
 
 void node_close(struct local_node *n)
@@ -266,28 +332,51 @@ bool node_is_named(const char *dir)
 	return found;
 }
 
+/* Truncates the state directory of a CSI mountpoint to that of its driver. */
+static void volume_to_driver_dir(char *dir)
+{
+	const size_t len = strlen(dir), skip = strlen(VOLUMES_DIR);
+	char *tail;
+
+	if (len <= skip + VOLUME_KEY_LEN)
+		return;
+	tail = dir + len - skip - VOLUME_KEY_LEN;
+	if (strncmp(tail, VOLUMES_DIR, skip) == 0 && is_volume_key(tail + skip))
+		*tail = '\0';
+}
+
+static bool is_role_name(const char *name)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(servers); i++)
+		if (strcmp(name, servers[i]) == 0)
+			return true;
+	for (size_t i = 0; i < ARRAY_SIZE(csi_roles); i++)
+		if (strcmp(name, csi_roles[i]) == 0)
+			return true;
+	return false;
+}
+
 /* Truncates "DIR/master/lock" or "DIR/fuse/HASH/lock" in place to the state
  * directory DIR.  Returns false if `path` is not a role's lock file. */
 static bool lock_to_state_dir(char *path)
 {
 	char *slash = strrchr(path, '/');
-	unsigned i;
 
 	if (!slash || strcmp(slash, "/lock") != 0)
 		return false;
 	*slash = '\0';
 	slash = strrchr(path, '/');
-	for (i = 0; slash && i < ARRAY_SIZE(servers); i++)
-		if (strcmp(slash + 1, servers[i]) == 0) {
-			*slash = '\0';
-			return true;
-		}
+	if (slash && is_role_name(slash + 1)) {
+		*slash = '\0';
+		return true;
+	}
 	if (slash)
 		*slash = '\0';
 	slash = strrchr(path, '/');
 	if (!slash || strcmp(slash, "/fuse") != 0)
 		return false;
 	*slash = '\0';
+	volume_to_driver_dir(path);
 	return true;
 }
 

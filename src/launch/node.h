@@ -17,10 +17,11 @@
 #include "base/err.h"
 
 struct node_role {
-	const char *name; /* "master", "worker", "api", "fuse" */
+	const char *name; /* "master", "worker", "api", "fuse", or a CSI role */
 	char *folder;
 	char *mountpoint; /* fuse: path in the mount table; NULL if unmounted */
 	bool runs; /* false for a dead mountpoint that is still mounted */
+	bool csi; /* the CSI driver, its standby, or one of their mountpoints */
 	pid_t pid; /* of the command */
 	time_t since;
 };
@@ -36,6 +37,12 @@ struct local_node {
  * to another user.  Call node_close() even after an error. */
 int node_read(struct local_node *out, const char *dir,
 	      struct err *err) MUST_CHECK;
+/* Like node_read(), but then also lists the CSI driver, its standby and their
+ * mountpoints.  Only Kubernetes may stop or replace those. */
+int node_read_all(struct local_node *out, const char *dir,
+		  struct err *err) MUST_CHECK;
+bool node_has_csi(const struct local_node *n);
+bool node_is_only_csi(const struct local_node *n);
 void node_close(struct local_node *n);
 
 /* Returns the role that serves the mountpoint `point`, or NULL. */

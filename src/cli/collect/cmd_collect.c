@@ -92,7 +92,7 @@ static void collect_connect(struct collection *c, const struct config *config)
 	struct cli *cli = c->cli;
 	char *dir = cli_state_dir(cli);
 
-	if (node_read(&c->node, dir, &cli->err) &&
+	if (node_read_all(&c->node, dir, &cli->err) &&
 	    (cli->state_dir || !cli->master))
 		collection_miss(c, "the processes of this host", "%s",
 				cli->err.msg);

@@ -159,6 +159,19 @@ static void doctor_check_login(struct cli *cli, struct finding *f)
 		      "%.230s", cli->err.msg);
 }
 
+/* Whether nothing but CSI roles runs in the state directory. */
+static bool is_csi_pod(struct cli *cli)
+{
+	char *dir = cli_state_dir(cli);
+	struct local_node node;
+	const bool is =
+		node_read_all(&node, dir, NULL) == 0 && node_is_only_csi(&node);
+
+	node_close(&node);
+	free(dir);
+	return is;
+}
+
 void doctor_cluster(struct cli *cli, struct finding *f)
 {
 	struct cli_health h;
@@ -176,6 +189,9 @@ void doctor_cluster(struct cli *cli, struct finding *f)
 		      cli_health_verdict(f->health));
 	else if (rv == -EACCES && cli->login && !cli->login->key)
 		doctor_check_login(cli, f);
+	else if (rv && !cli->has_key && is_csi_pod(cli))
+		FOUND(f, WARN, "run this command in a master's pod",
+		      "not checked, because the CSI driver has no credential");
 	else if (rv == -EACCES || rv == -EPERM || rv == -ENOKEY)
 		FOUND(f, BAD,
 		      "copy cluster.key from a master to this host, or set "

@@ -24,6 +24,7 @@ static const struct check {
 	{ "state", doctor_state },
 	{ "cache", doctor_cache },
 	{ "mountpoints", doctor_mountpoints },
+	{ "csi", doctor_csi },
 	{ "cluster", doctor_cluster },
 	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },

@@ -37,6 +37,7 @@ void doctor_descriptors(struct cli *cli, struct finding *f);
 void doctor_clock(struct cli *cli, struct finding *f);
 void doctor_memory(struct cli *cli, struct finding *f);
 void doctor_mountpoints(struct cli *cli, struct finding *f);
+void doctor_csi(struct cli *cli, struct finding *f);
 void doctor_passthrough(struct cli *cli, struct finding *f);
 
 /* What is configured on it. */

@@ -2,25 +2,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/statfs.h>
 #include <sys/sysmacros.h>
 #include <sys/timex.h>
 #include <sys/utsname.h>
-#include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "cli/doctor/doctor.h"
+#include "cli/mountpoint_probe.h"
 #include "runtime/kernel.h"
 #include "runtime/mountpoint.h"
-
-/* In which the process of a mountpoint that lives answers. */
-#define ANSWER_MS 3000
 
 void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
@@ -136,29 +130,6 @@ static void add_broken(struct finding *f, const char *point, const char *how)
 	      "%.113s%.110s %s", names, point, how);
 }
 
-/*
- * Asks the process behind a mountpoint, which a look at the path alone does
- * not: 0, or errno; ETIMEDOUT if it does not answer.  In a child, since nothing
- * but a signal that kills ends the wait.
- */
-static int ask_mountpoint(const char *point)
-{
-	const struct timespec pause = { .tv_nsec = 10000000 };
-	const pid_t child = fork();
-	int status = 0, waited_ms;
-	struct statfs fs;
-
-	if (child == 0)
-		_exit(statfs(point, &fs) < 0 ? errno : 0);
-	for (waited_ms = 0; waited_ms < ANSWER_MS; waited_ms += 10) {
-		if (child < 0 || waitpid(child, &status, WNOHANG) == child)
-			return child < 0 ? errno : WEXITSTATUS(status);
-		nanosleep(&pause, NULL);
-	}
-	kill(child, SIGKILL);
-	return ETIMEDOUT;
-}
-
 void doctor_mountpoints(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
 	FILE *file = fopen("/proc/self/mountinfo", "re");
@@ -173,10 +144,10 @@ void doctor_mountpoints(struct cli *cli ATTR_UNUSED, struct finding *f)
 		    strcmp(type, MOUNTPOINT_TYPE) != 0)
 			continue;
 		ours++;
-		code = ask_mountpoint(point);
-		if (code == ENOTCONN || code == ECONNABORTED)
+		code = mountpoint_probe(point);
+		if (code == -ENOTCONN)
 			add_broken(f, point, "is dead");
-		else if (code == ETIMEDOUT)
+		else if (code == -ETIMEDOUT)
 			add_broken(f, point, "does not respond");
 		else if (f->level == GOOD)
 			FOUND(f, GOOD, NULL,

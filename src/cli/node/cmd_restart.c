@@ -191,7 +191,7 @@ static int restart_select(struct restart_command *c, const char *arg,
 		free(dir);
 		return CLI_DONE;
 	}
-	status = nodes_find(c->cli, arg, true, all);
+	status = nodes_find(c->cli, arg, NODES_TO_CHANGE, all);
 	if (status || !all->dirs[0] || !all->dirs[1])
 		return status;
 	if (!all->certain)

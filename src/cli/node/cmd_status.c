@@ -19,6 +19,7 @@
 #include "cli/sample.h"
 #include "cli/text.h"
 #include "launch/role.h"
+#include "runtime/mountpoint.h"
 
 /* The exit status if the local processes respond, but their cluster is down.
  * It differs from CLI_PARTLY, because restarting them would not help. */
@@ -106,17 +107,38 @@ static void print_numbers(struct cli *cli, const struct node_role *r,
 	}
 }
 
+/* Returns the namespace path that a mountpoint of the CSI driver shows, or NULL
+ * for other roles.  The caller frees it. */
+static char *volume_path(const struct node_role *r)
+{
+	struct mountpoint m;
+	char *path;
+
+	if (!r->csi || !r->mountpoint || mountpoint_of(r->mountpoint, NULL, &m))
+		return NULL;
+	path = mem_str(m.path);
+	mountpoint_close(&m);
+	return path;
+}
+
 static void print_role(struct cli *cli, const struct node_role *r,
 		       const struct sample_numbers *n)
 {
 	const char *name = r->mountpoint ? r->mountpoint : r->name;
+	char *path = volume_path(r);
 	char since[40];
 	struct tm tm;
 
 	fputs("  ", cli->out);
 	text_name(cli->out, name, strlen(name));
+	if (path)
+		fprintf(cli->out, " (volume %s)", TEXT_PATH(path));
+	free(path);
 	if (!r->runs) {
-		fputs(": dead; start acached on it again, or stop it\n",
+		fputs(r->csi ? ": dead; unless the CSI driver or its standby "
+			       "resumes it, recreate the pods that use it\n"
+			     : ": dead; start acached on it again, or stop "
+			       "it\n",
 		      cli->out);
 		return;
 	}
@@ -134,6 +156,7 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 			 const struct sample_numbers *n)
 {
 	json_t *o = json_object();
+	char *path = volume_path(r);
 
 	json_object_set_new(o, "state", text_json(dir, strlen(dir)));
 	json_object_set_new(o, "role", json_string(r->name));
@@ -141,6 +164,9 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 		json_object_set_new(
 			o, "mountpoint",
 			text_json(r->mountpoint, strlen(r->mountpoint)));
+	if (path)
+		json_object_set_new(o, "path", text_json(path, strlen(path)));
+	free(path);
 	json_object_set_new(o, "runs", json_boolean(r->runs));
 	if (!r->runs)
 		return o;
@@ -226,18 +252,38 @@ static void show_node(struct status_command *s, const struct local_node *n)
 	json_decref(health);
 }
 
+/* Shows a mountpoint that responds, but whose process we cannot see. */
+static void show_foreign_mountpoint(struct status_command *s)
+{
+	s->run++;
+	if (s->json)
+		json_array_append_new(
+			s->json, json_pack("{s:s, s:o, s:b, s:b}", "role",
+					   "fuse", "mountpoint",
+					   text_json(s->mountpoint,
+						     strlen(s->mountpoint)),
+					   "runs", true, "answers", true));
+	else
+		fprintf(s->cli->out,
+			"%s: responds; its process belongs to another user or "
+			"container\n",
+			TEXT_PATH(s->mountpoint));
+}
+
 int cmd_status(struct cli *cli, int argc, char **argv)
 {
 	struct status_command s = { .cli = cli };
 	struct local_nodes all;
 	struct local_node n;
 	char **dir;
-	int rv = nodes_find(cli, argc ? argv[0] : NULL, false, &all);
+	int rv = nodes_find(cli, argc ? argv[0] : NULL, NODES_TO_SHOW, &all);
 
 	s.mountpoint = all.mountpoint;
 	s.json = rv == 0 && cli->json ? json_array() : NULL;
+	if (rv == 0 && s.mountpoint && !all.dirs[0])
+		show_foreign_mountpoint(&s);
 	for (dir = all.dirs; rv == 0 && *dir; dir++) {
-		if (node_read(&n, *dir, &cli->err))
+		if (node_read_all(&n, *dir, &cli->err))
 			rv = cli_failed(cli);
 		else
 			show_node(&s, &n);

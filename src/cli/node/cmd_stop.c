@@ -315,7 +315,7 @@ int cmd_stop(struct cli *cli, int argc, char **argv)
 				  "--timeout %s: want a time such as 90s, 30m, "
 				  "12h, or a number of milliseconds",
 				  limit);
-	rv = nodes_find(cli, argc ? argv[0] : NULL, true, &all);
+	rv = nodes_find(cli, argc ? argv[0] : NULL, NODES_TO_CHANGE, &all);
 	if (!rv && !all.dirs[0])
 		print_stopped(cli, "", false, (struct unpersisted){ 0 });
 	else if (!rv && !all.certain && all.dirs[1])

@@ -26,6 +26,10 @@ static json_t *node_ask_cluster(const struct cli *cli,
 
 	own.master = masters;
 	cli_health_ask(&own, client_health(), NULL, NULL, &answer);
+	if (!own.has_key && node_is_only_csi(node))
+		err_set(&own.err, own.err.code,
+			"the CSI driver has no credential; run `acached "
+			"status` in a master's pod");
 	health = answer.health ? json_incref(answer.health)
 			       : json_pack("{s:s, s:[], s:o}", "verdict",
 					   "unknown", "reasons", "error",

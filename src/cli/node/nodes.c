@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cli/mountpoint_probe.h"
 #include "launch/fuse_mount.h"
 #include "runtime/mountpoint.h"
 
@@ -54,34 +55,117 @@ static char *likely_dir(struct cli *cli, const char *masters)
 	return mem_strn(masters + 5, (size_t)(end - masters - 5));
 }
 
+/* Returns the role of `n` that serves `m`, which may be a bind mount. */
+static const struct node_role *role_serving(const struct local_node *n,
+					    const struct mountpoints *table,
+					    const struct mountpoint *m)
+{
+	const struct node_role *r = node_mountpoint(n, m->point);
+	const struct mountpoint *other;
+
+	for (size_t at = 0; !r && (other = mountpoints_next(table, &at));)
+		if (other->device == m->device)
+			r = node_mountpoint(n, other->point);
+	return r;
+}
+
+static int refuse_csi(struct cli *cli, const char *what)
+{
+	return cli_fail(cli,
+			"%s belongs to the CSI driver, which Kubernetes stops "
+			"and replaces; delete or upgrade the pod instead",
+			what);
+}
+
+static int check_role_may_change(struct cli *cli, const struct node_role *r,
+				 const char *point)
+{
+	if (r->csi)
+		return refuse_csi(cli, point);
+	if (strcmp(r->mountpoint, point) == 0)
+		return CLI_DONE;
+	return cli_fail(cli,
+			"%s is a bind mount of %s; give that path to act on "
+			"the mountpoint and all its bind mounts",
+			point, r->mountpoint);
+}
+
+/* For a mountpoint whose state directory we cannot find. */
+static int judge_by_probe(struct cli *cli, const char *point,
+			  enum nodes_purpose purpose)
+{
+	const int rv = mountpoint_probe(point);
+
+	if (rv == -ENOTCONN)
+		return cli_fail(
+			cli,
+			"%s: this mountpoint is dead; start acached on "
+			"it again, or remove it with `umount -l`; if it "
+			"is a Kubernetes volume, recreate the pod",
+			point);
+	if (rv == -ETIMEDOUT)
+		return cli_fail(cli,
+				"%s: this mountpoint or its cluster does not "
+				"respond; run "
+				"`acached status` as root where its process "
+				"runs, or in the CSI driver's pod",
+				point);
+	if (rv == 0 && purpose == NODES_TO_SHOW)
+		return CLI_DONE;
+	if (rv && rv != -EACCES)
+		return cli_fail(cli, "%s: %s", point, err_text(rv));
+	return cli_fail(cli,
+			"%s: the process of this mountpoint belongs to another "
+			"user or container; run the command there",
+			point);
+}
+
 /* Searches all state directories for the one that serves the mountpoint. */
 static int find_by_mountpoint(struct cli *cli, const struct mountpoint *m,
+			      enum nodes_purpose purpose,
 			      struct local_nodes *out)
 {
+	struct mountpoints *table = mountpoints_read(NULL);
 	char *first = likely_dir(cli, m->masters);
 	char **all = node_find(first, false), **at;
+	const struct node_role *r;
 	struct local_node n;
+	int rv = CLI_DONE;
 
-	out->mountpoint = mem_str(m->point);
 	for (at = all; *at && !out->dirs; at++) {
-		if (node_read(&n, *at, NULL) == 0 &&
-		    node_mountpoint(&n, m->point))
+		r = node_read_all(&n, *at, NULL) ? NULL
+						 : role_serving(&n, table, m);
+		if (r) {
 			out->dirs = one_dir(*at);
+			out->mountpoint = mem_str(r->mountpoint);
+			if (purpose == NODES_TO_CHANGE)
+				rv = check_role_may_change(cli, r, m->point);
+		}
 		node_close(&n);
 	}
+	mountpoints_free(table);
 	free_dirs(all);
 	free(first);
 	if (out->dirs)
-		return CLI_DONE;
-	return cli_fail(cli,
-			"%s: this mountpoint is dead or belongs to another "
-			"user; if it is dead, start acached on it again, or "
-			"remove it with `umount -l`",
-			m->point);
+		return rv;
+	out->dirs = mem_array(1, sizeof(*out->dirs));
+	out->mountpoint = mem_str(m->point);
+	return judge_by_probe(cli, m->point, purpose);
+}
+
+/* Fails if only the CSI driver uses `dir`.  Other roles in it may change. */
+static int check_dir_may_change(struct cli *cli, const char *dir)
+{
+	struct local_node n;
+	const bool only_csi =
+		node_read_all(&n, dir, NULL) == 0 && node_is_only_csi(&n);
+
+	node_close(&n);
+	return only_csi ? refuse_csi(cli, dir) : CLI_DONE;
 }
 
 static int find_by_argument(struct cli *cli, const char *arg,
-			    struct local_nodes *out)
+			    enum nodes_purpose purpose, struct local_nodes *out)
 {
 	struct fuse_mount at = { .fd = -1 };
 	struct mountpoint m;
@@ -92,7 +176,7 @@ static int find_by_argument(struct cli *cli, const char *arg,
 	if (fuse_mount_resolve(&at, arg, NULL))
 		return cli_fail(cli, "%s: no such directory", arg);
 	if (mountpoint_of(at.point, NULL, &m) == 0) {
-		rv = find_by_mountpoint(cli, &m, out);
+		rv = find_by_mountpoint(cli, &m, purpose, out);
 		mountpoint_close(&m);
 		fuse_mount_close(&at);
 		return rv;
@@ -113,13 +197,14 @@ static int find_by_argument(struct cli *cli, const char *arg,
 }
 
 /* Drops the directories in which nothing runs. */
-static void keep_used(char **dirs)
+static void keep_used(char **dirs, enum nodes_purpose purpose)
 {
 	char **from, **to = dirs;
 	struct local_node n;
 
 	for (from = dirs; *from; from++) {
-		if (node_read(&n, *from, NULL) == 0 && n.n)
+		if (node_read_all(&n, *from, NULL) == 0 && n.n &&
+		    (purpose == NODES_TO_SHOW || !node_is_only_csi(&n)))
 			*to++ = *from;
 		else
 			free(*from);
@@ -128,27 +213,37 @@ static void keep_used(char **dirs)
 	*to = NULL;
 }
 
-int nodes_find(struct cli *cli, const char *arg, bool own,
-	       struct local_nodes *out)
+static void find_without_argument(struct cli *cli, enum nodes_purpose purpose,
+				  struct local_nodes *out)
 {
+	char *dir = cli_state_dir(cli);
 	struct local_node n;
-	char *dir;
 
-	*out = (struct local_nodes){ 0 };
-	if (arg)
-		return find_by_argument(cli, arg, out);
-	dir = cli_state_dir(cli);
 	out->certain = is_named(cli);
 	if (out->certain) {
 		out->dirs = one_dir(dir);
 	} else {
 		out->certain = node_read(&n, dir, NULL) == 0 && n.n;
 		node_close(&n);
-		out->dirs = node_find(dir, own);
-		keep_used(out->dirs);
+		out->dirs = node_find(dir, purpose == NODES_TO_CHANGE);
+		keep_used(out->dirs, purpose);
 	}
 	free(dir);
-	return CLI_DONE;
+}
+
+int nodes_find(struct cli *cli, const char *arg, enum nodes_purpose purpose,
+	       struct local_nodes *out)
+{
+	int rv = CLI_DONE;
+
+	*out = (struct local_nodes){ 0 };
+	if (arg)
+		rv = find_by_argument(cli, arg, purpose, out);
+	else
+		find_without_argument(cli, purpose, out);
+	if (!rv && purpose == NODES_TO_CHANGE && out->dirs && out->dirs[0])
+		rv = check_dir_may_change(cli, out->dirs[0]);
+	return rv;
 }
 
 void nodes_free(struct local_nodes *n)

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "http/admin.h"
+#include "rpc/server.h"
 #include "rpc/transport.h"
 #include "runtime/loop_uv.h"
 #include "runtime/watch.h"
@@ -21,6 +22,7 @@ static struct {
 	struct loop *loop;
 	struct watch *signals;
 	struct http_admin admin;
+	struct rpc_server *commands;
 } process;
 
 void csi_process_exit(void)
@@ -82,6 +84,20 @@ static enum http_state csi_process_state(void *owner ATTR_UNUSED,
 	return process.hooks->check(why) ? HTTP_UNREADY : HTTP_READY;
 }
 
+/* For `acached status`, `admin doctor` and `admin collect`. */
+static void csi_process_listen_for_commands(void)
+{
+	static const struct rpc_service service = { .name = "CSI driver" };
+	static const struct rpc_identity identity = { .role = RPC_FUSE };
+	char *address = mem_printf("unix:%s/sock", process.env->dir);
+	struct err err = { 0 };
+
+	process.commands = rpc_server_new(process.loop, &service, &identity);
+	if (rpc_server_listen(process.commands, address, NULL, &err))
+		log_warn("cannot listen for commands", "why=\"%s\"", err.msg);
+	free(address);
+}
+
 struct loop *csi_process_start(const struct role_env *env,
 			       const struct csi_process_hooks *hooks)
 {
@@ -93,6 +109,10 @@ struct loop *csi_process_start(const struct role_env *env,
 	if (csi_process_watch_signals(&err))
 		csi_process_fail(&err);
 	transport_real_init(process.loop);
+	csi_process_listen_for_commands();
+	if (hooks->list_volumes)
+		volume_metrics_init(&process.admin, process.loop,
+				    hooks->list_volumes);
 	process.admin.health = csi_process_health;
 	process.admin.state = csi_process_state;
 	process.admin.tls =

@@ -1,9 +1,10 @@
 /*
  * What the processes of the driver and the standby have in common: the event
- * loop, signals, and the listener of csi.http.
+ * loop, signals, the listener of csi.http, and the socket for commands.
  */
 #pragma once
 
+#include "csi/common/volume_metrics.h"
 #include "launch/role.h"
 #include "runtime/loop.h"
 
@@ -13,6 +14,8 @@ struct csi_process_hooks {
 	/* Called once, for the first SIGTERM or SIGINT.  It must lead to
 	 * csi_process_exit(). */
 	void (*stop)(void);
+	/* For /metrics.  NULL in the standby, so that nothing counts twice. */
+	volume_metrics_list_fn list_volumes;
 };
 
 /* Call it before any thread starts.  Returns the loop, which has the transport

@@ -1,7 +1,12 @@
 /* Starts and stops the Node service, and describes it to the kubelet. */
 #include "csi/node/node.h"
 
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
 #include "csi/node/service.h"
+#include "launch/process.h"
 
 #define MOUNT_THREADS 4
 
@@ -84,6 +89,23 @@ int csi_node_start(const struct csi_driver *d, struct err *err)
 int csi_node_check(struct err *err)
 {
 	return csi_mountpoints_check(node.mountpoints, err);
+}
+
+void csi_node_list_volumes(struct volume_metrics *v)
+{
+	const struct csi_mountpoint *m;
+	char *state_dir, *role_dir;
+
+	for (size_t at = 0;
+	     (m = csi_mountpoints_next(node.mountpoints, &at));) {
+		/* A mountpoint is in its own state directory. */
+		state_dir = mem_strn(
+			m->point, (size_t)(strrchr(m->point, '/') - m->point));
+		role_dir = process_role_dir(state_dir, "fuse", m->point);
+		volume_metrics_ask(v, m->key, role_dir);
+		free(role_dir);
+		free(state_dir);
+	}
 }
 
 static void node_on_left(void *owner ATTR_UNUSED)

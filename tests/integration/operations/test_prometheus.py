@@ -72,6 +72,7 @@ ROLES = {"m1": "master", "m2": "master", "w": "worker", "f": "fuse", "a": "api",
          "d": "csi", "s": "standby"}
 REGISTERED, CONNECTED = "acached_csi_registered", "acached_csi_peer_connected"
 UNPROTECTED = "acached_csi_unprotected_mountpoints"
+VOLUME_UP = 'acached_csi_volume_up volume="k"'
 WELL = {
     **{(i, "up"): "1x60" for i in ROLES},
     ("m1", "acached_master_leads"): "1x60",
@@ -146,6 +147,8 @@ CASES = {
     "AcachedCsiStandbyDown": (
         {("d", CONNECTED): "1x30 0x30"},
         {("d", CONNECTED): "1x57 0x3", ("d", UNPROTECTED): "0x57 2x3"}),
+    "AcachedVolumeDown": (
+        {("d", VOLUME_UP): "1x30 0x30"}, {("d", VOLUME_UP): BRIEFLY}),
 }
 # A pod that no longer exists is not a target, so only its peer can tell.
 DRIVER_GONE = {("s", CONNECTED): "1x30 0x30", ("s", UNPROTECTED): "0x30 2x30",
@@ -273,8 +276,10 @@ def queries():
              for p in panels for t in p.get("targets", [])}
     for query in list(found) + [r["expr"] for r in alerts().values()]:
         found.update(re.findall(r"\w+{[^}]*}", query))
-    # The cluster has no CSI driver, but every role exports all metrics.
-    return {re.sub('role="(csi|standby)"', 'role="worker"', q) for q in found}
+    # The cluster has no CSI driver, but every role exports all metrics,
+    # except for the one that test_csi_operator.py checks.
+    return {re.sub('role="(csi|standby)"', 'role="worker"', q) for q in found
+            if "acached_csi_volume_up" not in q}
 
 
 @pytest.mark.slow

@@ -230,7 +230,7 @@ groups:
             or move it to a faster disk.
           runbook: operations.md#get-debug-logs-and-metrics
 
-      # The last two are for Kubernetes.  The chart's PodMonitor sets the label
+      # The last three are for Kubernetes.  The chart's PodMonitor sets the label
       # `node`, and the roles `csi` and `standby`.
       - alert: AcachedCsiDriverDown
         expr: |
@@ -264,3 +264,16 @@ groups:
             Check the events and the log of the standby's pod on that node. Do
             not upgrade or delete the driver's pod until the standby is ready.
           runbook: kubernetes.md#the-standby
+
+      - alert: AcachedVolumeDown
+        expr: acached_csi_volume_up{job="acached"} == 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            The fuse process of volume {{ $labels.volume }} on node
+            {{ $labels.node }} is not responding.
+          description: >-
+            Run `acached status` in the CSI driver's pod on that node to see the
+            volume's path and process, and check the log of that pod.
+          runbook: kubernetes-volumes.md#inspect-the-volumes-of-a-node
