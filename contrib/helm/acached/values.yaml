@@ -214,9 +214,11 @@ csi:
   kubeletDir: /var/lib/kubelet
   # How many nodes are upgraded at a time: a number or a percentage.
   maxUnavailable: 10%
-  # All mountpoints of a node run in this pod.
+  # All mountpoints of a node run in this pod.  On a busy node the CPU request
+  # decides how fast they resume after a failure.  Set no CPU limit.  A memory
+  # limit must cover 4 MiB for each file that is being written.
   resources:
-    requests: {cpu: 50m, memory: 128Mi}
+    requests: {cpu: 250m, memory: 128Mi}
   config: {}
   nodeSelector: {}
   tolerations:

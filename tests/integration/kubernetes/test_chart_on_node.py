@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import shutil
+import ssl
 
 import iam
 import kubernetes
@@ -330,3 +331,61 @@ def test_uninstalling_loses_nothing(node, bucket):
     assert stored(bucket, "two") == b"two\n"
     wait_until_uninstalled(node)
     assert not [path for path, kind in node.mounts() if "acached" in kind]
+
+
+def test_a_failed_installation_and_a_deleted_namespace(node, bucket):
+    node.delete("StorageClass", "local")
+    values = {"storage.writeType": "must_cache"}
+    release = node.release(bucket, values, namespace="cache")
+    output = release.install("--set=storage.uri=s3://missing", wait=False,
+                             fails=True)
+    assert "storage: cannot mount s3://missing" in output
+    assert output.count("NoSuchBucket") == 1
+    release.uninstall()
+    release.install()
+    run_job(node, release.claim, "echo x >/data/x", namespace="cache")
+    key = secret(node, "acached-key", "cluster.key", "cache")
+
+    release.uninstall("--no-hooks")
+    node.delete("Namespace", "cache")
+    release = node.release(bucket, values, namespace="cache")
+    node.wait("the journal's volume is released", lambda: node.get(
+        "PersistentVolume",
+        "acached.cache.journal.0")["status"]["phase"] == "Released")
+    node.sh(release.install(fails=True).split("`")[1])
+    release.install("--no-hooks", wait=False)
+    master, = node.wait("a master", lambda: release.pods("master"))
+    master.wait_event("restore it from your backup")
+    node.secret("acached-key", {"cluster.key": key}, "cache")
+    assert run_job(node, release.claim, "cat /data/x", namespace="cache") == \
+        "x\n"
+
+
+def test_own_key_disks_https_and_a_changed_secret(node, bucket):
+    with open(node.certificate) as certificate, open(node.key) as key:
+        node.secret("https", {"tls.crt": certificate.read(),
+                              "tls.key": key.read()})
+    node.secret("own", {"cluster.key": os.urandom(32).hex()})
+    os.makedirs(node.path("/var/lib/disk"))
+    release = node.install(bucket, {
+        "clusterKey.existingSecret": "own", "gateways.tlsSecret": "https",
+        "worker.disks": [{"path": "/var/lib/disk", "capacity": "200Mi"}],
+        "worker.resources.limits.memory": "256Mi",
+        "networkPolicy.enabled": True, "storage.writeType": "must_cache"})
+    assert not node.get("Secret", "acached-key")
+    assert os.listdir(node.path("/var/lib/disk/acached"))
+    tls = ssl.create_default_context(cafile=node.certificate)
+    tls.check_hostname = False
+    for name, port, path in (("s3", 9000, "/"), ("web", 19999, "/"),
+                             ("webhdfs", 9870, "/webhdfs/v1/?op=LISTSTATUS")):
+        address = node.get("Service", "acached-" + name)["spec"]["clusterIP"]
+        assert node.http(address, port, path, tls=tls)[0] in (401, 403)
+
+    run_job(node, release.claim, "echo x >/data/x")
+    before = ask(release, "fs", "mount")
+    node.patch("Secret", "acached-s3-keys", stringData={"s3.attempts": "7"})
+    node.wait("the mount has the new option",
+              lambda: "s3.attempts" in release.acached("fs", "mount", "--json"))
+    assert ask(release, "fs", "mount")[0]["id"] == before[0]["id"]
+    release.uninstall()
+    assert stored(bucket, "x") == b"x\n"
