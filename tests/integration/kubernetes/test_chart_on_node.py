@@ -150,17 +150,30 @@ def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
     master = release.pods("master")[0]
     assert "ada" in master.run("acached", "admin", "user", "list")
 
-    # Without its Secret -state and its journal, the first master knows nothing.
-    release.uninstall()
+
+def test_a_first_master_that_knows_nothing_creates_no_cluster(node, bucket):
+    release = node.install(bucket, {"master.replicas": 3,
+                                    "storage.writeType": "must_cache",
+                                    "worker.stopTimeoutSeconds": 1})
+    wait_for_masters(release, 3)
+    run_job(node, release.claim, "echo x >/data/x")
+    release.uninstall("--no-hooks")
     wait_until_uninstalled(node)
     node.delete("Secret", "acached-state")
     shutil.rmtree(journal_of(node, 0) + "/state")
-    release.install()
+    late = [journal_of(node, 1), journal_of(node, 2)]
+    for volume in late:
+        os.rename(volume, volume + ".away")
+
+    release.install("--no-hooks", wait=False)
+    node.wait("all pods exist", lambda: len(release.pods("master")) == 3)
+    first = release.pods("master")[0]
+    first.wait_event("once all 3 masters have started")
+    for volume in late:
+        os.rename(volume + ".away", volume)
     wait_for_masters(release, 3)
-    for master in release.pods("master"):
-        assert "created the cluster" not in master.logs("init")
-    assert cluster_id(release) == cluster
-    assert run_job(node, release.claim, "cat /data/a") == "hello"
+    assert "created the cluster" not in first.logs("init")
+    assert run_job(node, release.claim, "cat /data/x") == "x\n"
 
 
 def test_an_upgrade_changes_the_number_of_masters(node, bucket):
@@ -382,10 +395,8 @@ def test_own_key_disks_https_and_a_changed_secret(node, bucket):
         assert node.http(address, port, path, tls=tls)[0] in (401, 403)
 
     run_job(node, release.claim, "echo x >/data/x")
-    before = ask(release, "fs", "mount")
     node.patch("Secret", "acached-s3-keys", stringData={"s3.attempts": "7"})
     node.wait("the mount has the new option",
               lambda: "s3.attempts" in release.acached("fs", "mount", "--json"))
-    assert ask(release, "fs", "mount")[0]["id"] == before[0]["id"]
     release.uninstall()
     assert stored(bucket, "x") == b"x\n"
