@@ -6,7 +6,6 @@ import os
 import random
 import signal
 import subprocess
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -243,7 +242,7 @@ def test_nothing_is_left_of_100_volumes_with_the_driver_killed(volumes,
     """Without a standby each kill breaks the volumes, so none is used then."""
     seed = random.randrange(1 << 32)
     print("seed", seed)
-    rng, finished = random.Random(seed), threading.Event()
+    rng = random.Random(seed)
     if has_standby:
         standby = csi.Standby(volumes.driver).start()
         wait_for("the standby is ready", lambda: standby.probe()[0] == 200)
@@ -260,22 +259,21 @@ def test_nothing_is_left_of_100_volumes_with_the_driver_killed(volumes,
             write("%s/pod-%d" % (target, number), b"%d" % number)
         until_answered(volumes.unpublish, target)
 
-    def kill_at_random():
-        kills = 0
-        while not finished.wait(rng.uniform(0.02, 1.5)):
-            volumes.driver.kill()
-            volumes.driver.restart()
-            kills += 1
-        return kills
-
-    with ThreadPoolExecutor(1) as killer, ThreadPoolExecutor(4) as kubelet:
-        kills = killer.submit(kill_at_random)
-        try:
-            list(kubelet.map(pod, range(100)))
-        finally:
-            finished.set()
-    print("kills:", kills.result())
-    assert kills.result() >= 3
+    # The driver dies with the thread that has started it, so this one kills.
+    # Kills by time alone would stop all progress on a busy machine.
+    kills = due = 0
+    with ThreadPoolExecutor(4) as kubelet:
+        pods = [kubelet.submit(pod, number) for number in range(100)]
+        while (gone := sum(p.done() for p in pods)) < len(pods):
+            time.sleep(rng.uniform(0, 0.3))
+            if gone >= due:
+                volumes.driver.kill()
+                volumes.driver.restart()
+                kills, due = kills + 1, gone + rng.randrange(8)
+    for one in pods:
+        one.result()
+    print("kills:", kills)
+    assert kills >= 3
     volumes.wait_clean()
     if has_standby:
         target = volumes.publish()
