@@ -519,6 +519,7 @@ void workers_init(struct workers *w, const struct workers_options *o)
 		.loop = o->loop,
 		.identity = o->identity,
 		.host = o->host,
+		.probes_sockets = true,
 	};
 	loop_timer_start(o->loop, &w->check, CHECK_MS, on_check);
 }

@@ -79,6 +79,18 @@ def check_new_pod(node, release, load):
     load.advance()
 
 
+def test_masters_do_not_try_the_socket_of_their_nodes_worker(release, job):
+    """Their pods do not have it, so each attempt would fail a persist call."""
+    def attempts():
+        return sum(pod.logs().count("worker/sock: No such file")
+                   for pod in release.pods("master"))
+
+    before = attempts()
+    with job() as load:
+        load.advance(steps=20)
+    assert attempts() == before
+
+
 def test_upgrade_and_rollback(node, release, job):
     standby = release.pod("standby")
     with job() as load:
@@ -135,7 +147,7 @@ def test_the_pod_of_the_worker_is_deleted(node, release, job, shared_bucket):
         assert release.pod("worker").ip() != address
         load.advance(steps=INPUTS)
         check_new_pod(node, release, load)
-        assert not shared_bucket.proxy.gets()
+        assert not shared_bucket.proxy.log("get")
 
 
 def test_the_pod_of_the_leader_is_deleted(node, release, job):
