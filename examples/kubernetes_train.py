@@ -32,7 +32,7 @@ SIZE = 32
 BATCH = 32
 
 # The epoch's slowest read in seconds, shared with the loader's processes.
-slowest_read = multiprocessing.Value("d", 0.0)
+slowest_read: Any = multiprocessing.Value("d", 0.0)
 
 
 def open_pictures(volume: str) -> ImageFolder:
