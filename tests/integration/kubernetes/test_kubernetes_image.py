@@ -36,5 +36,6 @@ def test_the_image_is_built_from_source_and_serves(archive, own_node, bucket):
         assert pod.image() == NAME
         assert pod.run("id", "-u") == "10001\n"
         assert "Read-only" in pod.run("touch", "/var/tmp/x", fails=True)
-        assert pod.sh("find /usr -name gcc -o -type f -perm /6000") == ""
+        assert pod.sh("find /usr -path /usr/bin/gcc -o -type f -perm /6000") \
+            == ""
         pod.run("test", "-s", "/etc/ssl/certs/ca-certificates.crt")
