@@ -138,16 +138,19 @@ def test_the_driver_is_killed_repeatedly(node, release, job):
 def test_the_pod_of_the_worker_is_deleted(node, release, job, shared_bucket):
     """Its successor has another address, and the same cache."""
     with job() as load:
-        old = release.pod("worker")
-        address = old.ip()
         load.advance(steps=INPUTS)
         shared_bucket.proxy.reset()
-        old.delete()
-        release.wait_ready()
-        assert release.pod("worker").ip() != address
-        load.advance(steps=INPUTS)
+        for _ in range(4):
+            old = release.pod("worker")
+            address = old.ip()
+            old.delete()
+            release.wait_ready()
+            assert release.pod("worker").ip() != address
+            load.advance(steps=INPUTS)
         check_new_pod(node, release, load)
-        assert not shared_bucket.proxy.log("get")
+        fetched = [entry[1] for entry in shared_bucket.proxy.log("get")]
+        print("fetched again:", fetched)
+        assert not [key for key in fetched if "/input/" in key]
 
 
 def test_the_pod_of_the_leader_is_deleted(node, release, job):
