@@ -1,6 +1,7 @@
 """Volumes survive the end of the CSI driver or of its standby."""
 
 import errno
+import glob
 import os
 import random
 import signal
@@ -398,6 +399,43 @@ def test_a_tenant_cannot_keep_the_driver_from_becoming_ready(site):
         site.wait_protected(3)
     with pytest.raises(PermissionError):
         read_data(revoked)
+
+
+@long
+def test_a_running_volume_outlives_the_ttl_of_its_token(site):
+    def wait_renewed():
+        [file] = glob.glob(site.top + "/*/fuse/*/credential")
+        before = read(file)
+        wait_for("a new certificate", lambda: read(file) != before, 60)
+
+    site.master.kill()
+    site.master.argv += ["--set", "master.listen=" + site.cluster.master,
+                         "--set", "cluster.credential-life=10s"]
+    site.master.restart()
+    driver = site.start().driver
+    token = site.new_token("--path", "/team", "--name", "short", "--ttl", "20s")
+    top = site.publish("a", token=token)
+    with Pod(top) as pod:
+        site.wait_protected()
+        wait_for("the token has expired", lambda: "expired" in
+                 site.cluster.admin("token list").stdout, 60)
+        for end in driver.stop, driver.kill:
+            end()
+            pod.advance()
+            wait_renewed()
+            driver.restart()
+            site.wait_protected()
+            wait_renewed()
+            pod.advance()
+            read_data(top)
+        site.publish("a", token=token)
+        assert "expired" in driver.refuses(
+            "PERMISSION_DENIED", "NodePublishVolume",
+            **site.request("new", token=token))
+    site.cluster.admin("token revoke", "short")
+    wait_for("the volume is refused", lambda: "refuses" in driver.call(
+        "NodeGetVolumeStats", volume_id="a",
+        volume_path=top)["volume_condition"]["message"])
 
 
 @long
