@@ -149,7 +149,7 @@ def test_the_pod_of_the_worker_is_deleted(node, release, job, shared_bucket):
             load.advance(steps=INPUTS)
         check_new_pod(node, release, load)
         fetched = [entry[1] for entry in shared_bucket.proxy.log("get")]
-        print("fetched again:", fetched)
+        # A file that was being written may have to be fetched again.
         assert not [key for key in fetched if "/input/" in key]
 
 
