@@ -97,6 +97,8 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 		d->feeds[i].sent = d->feeds[i].acked =
 			s->released > s->before_draft ? s->released
 						      : s->before_draft;
+	if (s->last > s->committed)
+		d->span = writer_memory_load_span(m);
 	list_init(&d->calls);
 	list_init(&d->set_wait.link);
 	list_init(&d->watch.link);
@@ -249,6 +251,7 @@ void draft_add(struct draft *d, const struct edit *operation)
 	d->want = WANT_NOTHING;
 	writer_memory_add(d->memory, &d->s, operation, d->frozen);
 	draft_extend_span(d, operation, before);
+	writer_memory_save_span(d->memory, &d->span);
 	draft_send(d);
 }
 

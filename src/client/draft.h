@@ -47,12 +47,6 @@ enum draft_spill {
 	SPILL_COMPLETE, /* a sync has completed the upload; no more writes */
 };
 
-/* The edits after the commit of edit number `after`, up to number `last`, are
- * writes that cover exactly the bytes from `start` to `end`. */
-struct draft_span {
-	uint64_t after, last, start, end;
-};
-
 struct draft {
 	struct client *client;
 	struct writer_memory *memory;
@@ -85,7 +79,7 @@ struct draft {
 	bool resumed;
 	uint64_t written_end;   /* the end offset of the data written so far */
 	struct spilled spilled; /* the draft owns its strings */
-	struct draft_span span; /* not saved */
+	struct draft_span span;
 };
 
 /* The initial state of a writer that starts from this version. */

@@ -31,6 +31,12 @@ struct writer_memory {
 	_Atomic uint64_t current;
 	struct writer_state states[2];
 	struct kept_edit edits[RING_EDITS];
+	/* In what was padding, so the layout is unchanged.  The rest is valid
+	 * unless `last` is 0. */
+	struct {
+		_Atomic uint64_t last;
+		uint64_t after, start, end;
+	} span;
 	_Alignas(64) char ring[RING_BYTES];
 };
 
@@ -38,6 +44,10 @@ _Static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY,
 	       "WRITER_MEMORY is too small");
 _Static_assert(offsetof(struct writer_memory, edits) <= WRITER_HEAD,
 	       "WRITER_HEAD is too small for the state");
+_Static_assert(offsetof(struct writer_memory, ring) -
+			       offsetof(struct writer_memory, span) <
+		       64,
+	       "the span has moved the ring");
 
 struct writer_memory *writer_memory_init(void *bytes)
 {
@@ -131,6 +141,7 @@ void writer_memory_add(struct writer_memory *m, struct writer_state *s,
 {
 	assert(writer_memory_has_space(m, s));
 	assert(operation->bytes.len <= WRITE_BYTES_MAX);
+	atomic_store(&m->span.last, 0);
 	if (operation->kind == EDIT_WRITE)
 		add_write(m, s, operation->offset, operation->bytes, sent);
 	else
@@ -151,6 +162,26 @@ void writer_memory_release(struct writer_memory *m, struct writer_state *s,
 	if (s->released == s->last)
 		s->end = s->length % FILE_PAGE;
 	writer_memory_save(m, s);
+}
+
+void writer_memory_save_span(struct writer_memory *m,
+			     const struct draft_span *span)
+{
+	assert(atomic_load(&m->span.last) == 0);
+	m->span.after = span->after;
+	m->span.start = span->start;
+	m->span.end = span->end;
+	atomic_store_explicit(&m->span.last, span->last, memory_order_release);
+}
+
+struct draft_span writer_memory_load_span(const struct writer_memory *m)
+{
+	const uint64_t last = atomic_load(&m->span.last);
+
+	if (!last)
+		return (struct draft_span){ 0 };
+	return (struct draft_span){ m->span.after, last, m->span.start,
+				    m->span.end };
 }
 
 bool writer_memory_last_may_grow(const struct writer_memory *m,

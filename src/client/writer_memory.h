@@ -16,6 +16,12 @@
 
 struct writer_memory;
 
+/* The edits after the commit of edit number `after`, up to number `last`, are
+ * writes that cover exactly the bytes from `start` to `end`. */
+struct draft_span {
+	uint64_t after, last, start, end;
+};
+
 /* `bytes` has WRITER_MEMORY bytes.  writer_memory_load() returns false if they
  * hold no saved state with this layout. */
 struct writer_memory *writer_memory_init(void *bytes);
@@ -32,6 +38,12 @@ void writer_memory_add(struct writer_memory *m, struct writer_state *s,
 /* Frees the edits up to and including number `edit`, and saves the state. */
 void writer_memory_release(struct writer_memory *m, struct writer_state *s,
 			   uint64_t edit);
+
+/* The span is saved apart from the state.  Adding an operation or discarding
+ * the memory after WRITER_HEAD leaves an empty one, whose `last` is 0. */
+void writer_memory_save_span(struct writer_memory *m,
+			     const struct draft_span *span);
+struct draft_span writer_memory_load_span(const struct writer_memory *m);
 
 /* Whether the next write could be coalesced with the last edit, which must
  * still be in memory. */

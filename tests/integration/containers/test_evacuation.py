@@ -112,6 +112,54 @@ def test_a_worker_is_killed_during_a_move(cluster, worker, mount, victim):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.parametrize("when", ["before", "during", "after"])
+def test_the_fuse_process_restarts_around_a_move(cluster, worker, mount, when):
+    def restart_if(now):
+        if when == now:
+            cluster.run("restart", mount.state)
+
+    with open(mount.at("large"), "wb", buffering=0) as large, \
+            open(mount.at("synced"), "wb", buffering=0) as synced:
+        large.write(LARGE)
+        synced.write(LARGE)
+        os.fsync(synced.fileno())
+        synced.write(LARGE)
+        target = cluster.worker_node("other")
+        restart_if("before")
+        if when == "during":
+            target.signal(signal.SIGSTOP)
+        worker.started.process.terminate()
+        wait_state(worker.ready["worker.http"], "draining")
+        large.write(LARGE)
+        restart_if("during")
+        target.signal(signal.SIGCONT)
+        assert worker.started.process.wait(60) == 0
+        shutil.rmtree(worker.state)
+        restart_if("after")
+        large.write(b"end")
+        synced.write(b"end")
+    for name in "/large", "/synced":
+        assert cluster.fs("cat", name, text=False).stdout == LARGE * 2 + b"end"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_moved_file_is_merged_after_a_restart(cluster, worker, mount):
+    put(mount.at("f"), LARGE * 2)
+    rival = cluster.fuse_node("rival", "-o", "writable")
+    with open(mount.at("f"), "r+b", buffering=0) as f:
+        f.write(LARGE[::-1])
+        cluster.worker_node("other")
+        stop_for_good(worker)
+        cluster.run("restart", mount.state)
+        with open(rival.at("f"), "ab") as g:
+            g.write(b"end")
+    assert cluster.fs("cat", "/f", text=False).stdout == \
+        LARGE[::-1] + LARGE + b"end"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
 def test_the_last_worker_waits_for_a_spill(cluster):
     os.makedirs(cluster.storage)
     cluster.master_node("--set", "block.size=4M")
