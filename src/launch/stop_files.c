@@ -14,9 +14,10 @@
 
 #include "base/mem.h"
 
-#define REQUEST "stop-request"
-#define STATUS  "stop-status"
-#define FRESH_S 5
+#define REQUEST    "stop-request"
+#define STATUS     "stop-status"
+#define SPILL_LOCK "spill-lock"
+#define FRESH_S    5
 
 static char *path_of(const char *dir, const char *name)
 {
@@ -136,6 +137,39 @@ bool stop_status_is_fresh(const char *dir)
 
 	return stat_file(dir, STATUS, &st) == 0 &&
 	       llabs((long long)(time(NULL) - st.st_mtime)) <= FRESH_S;
+}
+
+int stop_spill_lock_open(const char *dir)
+{
+	char *path = path_of(dir, SPILL_LOCK);
+	const int fd =
+		open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	const int rv = fd < 0 ? -errno : fd;
+
+	free(path);
+	return rv;
+}
+
+/* Unlike a process's lock, that of an open file is also visible to the other
+ * threads of a worker without a supervisor. */
+void stop_spill_lock_set(int fd, bool held)
+{
+	const struct flock whole = { .l_type = held ? F_WRLCK : F_UNLCK };
+
+	if (fd >= 0)
+		(void)fcntl(fd, F_OFD_SETLK, &whole);
+}
+
+bool stop_spill_lock_is_held(const char *dir)
+{
+	struct flock whole = { .l_type = F_WRLCK };
+	FILE *f = open_file(dir, SPILL_LOCK);
+	const bool held = f && fcntl(fileno(f), F_OFD_GETLK, &whole) == 0 &&
+			  whole.l_type != F_UNLCK;
+
+	if (f)
+		fclose(f);
+	return held;
 }
 
 void stop_files_clear(const char *dir)

@@ -3,7 +3,8 @@
  *
  * A signal carries no arguments and has no reply, so they exchange a request
  * file and a status file in the worker's directory.  Neither file has to
- * survive a crash.  `dir` is always the state directory.
+ * survive a crash.  A lock on a third file holds off handovers.  `dir` is
+ * always the state directory.
  */
 #pragma once
 
@@ -37,5 +38,12 @@ int stop_status_read(const char *dir, struct stop_status *out);
 /* Whether the status was written within the last 5 seconds. */
 bool stop_status_is_fresh(const char *dir);
 
-/* Removes both files.  The worker calls this when it starts. */
+/* The worker holds the spill lock while it spills a file, since the upload
+ * would not survive a handover.  Returns a descriptor, or a negative errno. */
+int stop_spill_lock_open(const char *dir);
+/* Never blocks.  Has no effect if `fd` is negative. */
+void stop_spill_lock_set(int fd, bool held);
+bool stop_spill_lock_is_held(const char *dir);
+
+/* Removes the request and the status.  The worker calls this when it starts. */
 void stop_files_clear(const char *dir);

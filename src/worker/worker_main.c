@@ -69,6 +69,7 @@ struct worker_process {
 	} mount_pools[MOUNT_POOLS];
 	unsigned n_mount_pools;
 	char *spill_dir;
+	int spill_lock;  /* see stop_files.h; negative: none */
 	uint64_t memory; /* our part of memory.limit */
 	struct store_dir *dirs;
 	unsigned n_dirs;
@@ -595,6 +596,25 @@ static int start(struct worker_process *p, struct err *err)
 	return worker_start(&p->worker, &o, err);
 }
 
+static void on_spills_changed(void *owner, bool running)
+{
+	const struct worker_process *p = owner;
+
+	stop_spill_lock_set(p->spill_lock, running);
+}
+
+static void watch_spills(struct worker_process *p)
+{
+	p->spill_lock = stop_spill_lock_open(p->env->state_dir);
+	if (p->spill_lock < 0)
+		log_warn("cannot create the spill lock",
+			 "dir=%s error=\"%s\" effect=\"%s\"", p->env->dir,
+			 err_text(p->spill_lock),
+			 "a handover will abort spills");
+	p->worker->drafts.spills.on_change = on_spills_changed;
+	p->worker->drafts.spills.owner = p;
+}
+
 static void close_all(struct worker_process *p)
 {
 	loop_timer_stop(&p->patience);
@@ -642,6 +662,7 @@ int worker_main(const struct role_env *env)
 		http_admin_stop(&p->http);
 		return EXIT_FAILURE;
 	}
+	watch_spills(p);
 	check_reachable(p);
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_master);
 	loop_uv_run(p->loop);

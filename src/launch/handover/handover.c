@@ -15,6 +15,7 @@
 #include "launch/handover/state.h"
 #include "launch/process.h"
 #include "launch/role.h"
+#include "launch/stop_files.h"
 #include "runtime/lock.h"
 #include "runtime/workpool.h"
 
@@ -78,10 +79,11 @@ void handover_finish(struct launch *l, int code, const struct err *err)
 {
 	struct handover *h = &l->handover;
 
-	if (code) {
+	/* A peer with --stay repeats its request many times a second. */
+	if (code && code != -EAGAIN)
 		log_warn("handover failed", "error=\"%s\"", err->msg);
+	if (code)
 		message_send_text(h->peer_fd, "error", err->msg);
-	}
 	close(h->peer_fd);
 	h->peer_fd = -1;
 	release_close(&h->next);
@@ -108,6 +110,12 @@ static int handover_admit(struct launch *l, struct supervisor *s, bool ready,
 		rv = err_set(err, -EAGAIN,
 			     "the process is starting or stopping; try again "
 			     "when it is ready");
+	else if (command_has_role(l->c, "worker") &&
+		 stop_spill_lock_is_held(l->state_dir))
+		rv = err_set(err, -EAGAIN,
+			     "the worker is uploading a file that is larger "
+			     "than the cache, and a handover would fail its "
+			     "writer; try again when that file is closed");
 	else if (message_is(&m, "restart"))
 		rv = restart_admit(l, s, &m, err);
 	else if (message_is(&m, "takeover"))

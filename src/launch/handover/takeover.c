@@ -228,7 +228,7 @@ int takeover_request(struct launch *l, struct err *err)
 		if (!rv)
 			rv = takeover_load(l, &m, err);
 		else if (l->c->stay)
-			rv = -EAGAIN;
+			rv = err->code = -EAGAIN;
 		if (rv)
 			message_send_text(fd, "error", err->msg);
 		else

@@ -42,6 +42,20 @@ const struct draft_writer *spill_writer(const struct drafts *drafts,
 	return s ? &s->writer : NULL;
 }
 
+static void spills_report(const struct spills *spills)
+{
+	const struct spill *s;
+	const struct list *l;
+	bool running = false;
+
+	for (l = spills->all.next; l != &spills->all; l = l->next) {
+		s = list_entry(l, struct spill, link);
+		running |= !s->closed && s->state != SPILL_FAILED;
+	}
+	if (spills->on_change)
+		spills->on_change(spills->owner, running);
+}
+
 /* ---- ending a spill ---- */
 
 void spill_release_draft(struct spill *s)
@@ -112,6 +126,7 @@ void spill_fail(struct spill *s, int code, const char *why)
 			 s->note->path, s->copied, why);
 	}
 	s->state = SPILL_FAILED;
+	spills_report(&s->drafts->spills);
 	if (s->note)
 		s->note->given_up = true;
 	if (s->putting)
@@ -127,6 +142,7 @@ static void spill_close(struct spill *s, const char *why)
 	if (s->state != SPILL_COMPLETE)
 		spill_fail(s, -EIO, why);
 	s->closed = true;
+	spills_report(&s->drafts->spills);
 	spill_settle(s);
 }
 
@@ -172,6 +188,7 @@ bool spill_begin(struct drafts *drafts, const struct draft_write_request *req,
 	list_init(&s->calls);
 	list_init(&s->writer_timeout.link);
 	list_push_back(&drafts->spills.all, &s->link);
+	spills_report(&drafts->spills);
 	spill_upload_start(s, st.ino);
 	return true;
 }

@@ -22,6 +22,9 @@ struct spills {
 	struct list notes; /* struct spill_note that await clean-up */
 	unsigned uploading;
 	bool stopped;
+	/* Unless NULL, is told whether a restart would now fail a writer. */
+	void (*on_change)(void *owner, bool running);
+	void *owner;
 };
 
 void spills_open(struct drafts *drafts);
