@@ -72,8 +72,8 @@
 	  "new master creates a new cluster; it needs --bootstrap for that "   \
 	  "if master.addresses names several hosts.")                          \
 	K("master.http", endpoint, master_http, "", "HOST:PORT",               \
-	  "Address on which the master serves /metrics and /healthz over "     \
-	  "HTTP. Disabled if empty.")                                          \
+	  "Address on which the master serves /metrics, /healthz, /livez "     \
+	  "and /readyz over HTTP. Disabled if empty.")                         \
 	K("master.events-key-file", path, master_events_key_file, "",          \
 	  "an absolute path",                                                  \
 	  "File with a secret of at least 16 characters. S3 event "            \
@@ -151,11 +151,11 @@
 	  "cached data. auto means one for each CPU core that the worker's "   \
 	  "affinity and cgroup quota allow.")                                  \
 	K("worker.http", endpoint, worker_http, "", "HOST:PORT",               \
-	  "Address on which the worker serves /metrics and /healthz over "     \
-	  "HTTP. Disabled if empty.")                                          \
+	  "Address on which the worker serves /metrics, /healthz, /livez "     \
+	  "and /readyz over HTTP. Disabled if empty.")                         \
 	K("fuse.http", endpoint, fuse_http, "", "HOST:PORT",                   \
-	  "Address on which the fuse process serves /metrics and /healthz "    \
-	  "over HTTP. Disabled if empty.")                                     \
+	  "Address on which the fuse process serves /metrics, /healthz, "      \
+	  "/livez and /readyz over HTTP. Disabled if empty.")                  \
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How long the kernel may cache names and attributes. Up to 5s, "     \
@@ -219,7 +219,8 @@
 	  "loopback address. Disabled if empty.")                              \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
 	  "Address on which the process that runs the gateways and the web "   \
-	  "UI serves /metrics and /healthz over HTTP. Disabled if empty.")     \
+	  "UI serves /metrics, /healthz, /livez and /readyz over HTTP. "       \
+	  "Disabled if empty.")                                                \
 	K("api.price-read", price, api_price_read, "0.0004",                   \
 	  "a price in dollars, such as 0.0004",                                \
 	  "Price of 1,000 GET or HEAD requests to a storage, for the cost "    \
