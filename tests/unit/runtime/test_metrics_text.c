@@ -33,6 +33,14 @@ static const char head[] =
 	"| name | type | labels | description |\n"
 	"|---|---|---|---|\n";
 
+/* Not in the table, because only the CSI driver's HTTP listener adds it. */
+#define VOLUME_UP "acached_csi_volume_up"
+
+static const char tail[] =
+	"\n"
+	"The CSI driver's `/metrics` also has the gauge `" VOLUME_UP "`, and\n"
+	"the [metrics of its volumes](monitoring.md#metrics-of-volumes).\n";
+
 enum kind { COUNTER, GAUGE, HISTOGRAM };
 
 static const char *const kinds[] = { "counter", "gauge", "histogram" };
@@ -103,6 +111,7 @@ static void the_document_is_the_table(void **state ATTR_UNUSED)
 		print_labels(f, r);
 		fprintf(f, " | %s |\n", r->help);
 	}
+	fputs(tail, f);
 	fclose(f);
 	committed_compare("doc/metrics.md", text);
 	free(text);
@@ -120,7 +129,7 @@ static bool is_metric(const char *name, size_t len)
 		    (len == n || (r->kind == HISTOGRAM && name[n] == '_')))
 			return true;
 	}
-	return false;
+	return len == strlen(VOLUME_UP) && memcmp(name, VOLUME_UP, len) == 0;
 }
 
 static void no_document_names_another(void **state ATTR_UNUSED)
