@@ -270,8 +270,12 @@ static void serve_draft_use(void *role, struct rpc_call *call,
 						   .stopping = p->stopping });
 }
 
-static void on_copy_cancelled(void *call)
+static void on_copy_cancelled(void *owner)
 {
+	struct fake_process *p = owner;
+	struct rpc_call *call = p->held_copy;
+
+	p->held_copy = NULL;
 	rpc_fail_err(call, -ECANCELED, NULL);
 }
 
@@ -287,7 +291,9 @@ static void serve_draft_copy(void *role, struct rpc_call *call,
 
 	p->copies++;
 	if (p->holds_copies) {
-		rpc_call_on_cancel(call, on_copy_cancelled, call);
+		assert_null(p->held_copy);
+		p->held_copy = call;
+		rpc_call_on_cancel(call, on_copy_cancelled, p);
 		return;
 	}
 	if (source->mark != from->mark) { /* The writer has given up. */
@@ -355,6 +361,8 @@ void fake_process_stop(struct fake_process *p)
 	if (p->server)
 		rpc_server_close(p->server);
 	p->server = NULL;
+	if (p->held_copy) /* A closed server cancels no call. */
+		on_copy_cancelled(p);
 }
 
 void fake_process_forget(struct fake_process *p)
