@@ -12,7 +12,9 @@
  *
  * A search also starts if a master is silent for 300 to 600 ms while a call is
  * waiting for it.  The call stays with that master until a leader of a later
- * term is reported, so a leader that is merely slow keeps its calls.
+ * term is reported, so a leader that is merely slow keeps its calls.  But if
+ * there is no connection, and the leader replies at another address, the calls
+ * go there.
  */
 #include "cluster/masters.h"
 
@@ -106,6 +108,17 @@ static unsigned find_address(const struct masters *m, uint64_t id)
 	return i;
 }
 
+static unsigned index_of(const struct masters *m,
+			 const struct master_address *a)
+{
+	unsigned i;
+
+	for (i = 0; i < m->n && m->at[i] != a; i++)
+		;
+	assert(i < m->n);
+	return i;
+}
+
 /* ---- connections ---- */
 
 static void on_lost(void *owner)
@@ -188,26 +201,36 @@ static void add_member(struct masters *m, uint64_t id, const char *address)
 		rpc_client_expect(a->rpc, RPC_MASTER, id);
 }
 
-/* Does nothing if the member responds at another address. */
-static void learn_member(struct masters *m, const struct member_info *info,
-			 const struct master_address *by)
+/* Does nothing if the member responds at another address, such as `by`. */
+static void locate_member(struct masters *m, uint64_t id, const char *address,
+			  const struct master_address *by)
 {
-	const schema_str text =
-		info->addresses.len ? info->addresses : info->address;
-	const unsigned i = find_address(m, info->id);
-	char *address = mem_strn(text.ptr, text.len);
-	const bool usable =
-		text.len && (is_loopback(by->address) || !is_loopback(address));
+	const unsigned i = find_address(m, id);
 
-	if (usable && i < m->n && m->at[i] != by &&
-	    has_moved(m->at[i], address)) {
+	if (i < m->n && m->at[i] != by && has_moved(m->at[i], address)) {
 		if (m->at[i]->configured)
 			m->at[i]->id = 0;
 		else
 			remove_address(m, i);
 	}
-	if (usable && find_address(m, info->id) == m->n)
-		add_member(m, info->id, address);
+	if (find_address(m, id) == m->n)
+		add_member(m, id, address);
+}
+
+static void learn_member(struct masters *m, const struct member_info *info,
+			 const struct master_address *by)
+{
+	const schema_str text =
+		info->addresses.len ? info->addresses : info->address;
+	char *address = mem_strn(text.ptr, text.len);
+
+	if (text.len && (is_loopback(by->address) || !is_loopback(address))) {
+		locate_member(m, info->id, address, by);
+		if (info->id == m->reported_leader && !m->reported_address) {
+			m->reported_address = address;
+			return;
+		}
+	}
 	free(address);
 }
 
@@ -218,6 +241,9 @@ static void learn_members(struct masters *m, struct master_address *by,
 	unsigned i;
 
 	by->id = r->self;
+	free(m->reported_address);
+	m->reported_address = NULL;
+	m->reported_leader = r->leader;
 	for (i = m->n; i-- > 0;)
 		if (!m->at[i]->configured && m->at[i] != by &&
 		    !is_member(r, m->at[i]->id))
@@ -259,6 +285,9 @@ static void learn_leader(struct masters *m, const struct master_address *by,
 	if (m->known && r->term <= m->term) {
 		if (by == current && r->leader == by->id)
 			end_search(m); /* the leader is merely slow */
+		else if (r->term == m->term && r->leader == by->id &&
+			 current->silent && !rpc_client_is_ready(current->rpc))
+			follow(m, index_of(m, by)); /* it has another address */
 		return;
 	}
 	leader = current->id == r->leader ? m->current
@@ -343,6 +372,10 @@ static void on_round(struct timer *t)
 		end_search(m);
 		return;
 	}
+	/* Our connection may have looked alive when the leader was reported at
+	 * a new address.  The others hold their next reply for a later term. */
+	if (m->reported_address)
+		locate_member(m, m->reported_leader, m->reported_address, NULL);
 	for (i = 0; i < m->n; i++)
 		if (!m->at[i]->silent)
 			query(m->at[i], true);
@@ -408,6 +441,7 @@ void masters_close(struct masters *m)
 	for (i = 0; i < m->n; i++)
 		free_address(m->at[i]);
 	free(m->at);
+	free(m->reported_address);
 }
 
 void masters_suggest(struct masters *m, const char *addresses)

@@ -64,6 +64,10 @@ struct masters {
 	struct timer round;         /* starts the next round of the search */
 	struct timer members_timer; /* refreshes the member list */
 	bool stopped;
+
+	/* The leader in the last reply, and its addresses there or NULL. */
+	uint64_t reported_leader;
+	char *reported_address;
 };
 
 /* The addresses are copied. */

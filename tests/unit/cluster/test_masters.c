@@ -449,6 +449,29 @@ static void a_silent_master_is_waited_for_while_it_leads(
 }
 
 /* The others have not noticed yet. */
+/* As when its name still resolves to the address of a deleted pod. */
+static void a_leader_is_followed_to_its_other_address(void **state ATTR_UNUSED)
+{
+	const struct member_info members[] = {
+		{ .id = 2, .address = { "unix:/m1", 8 } },
+		{ .id = 3, .address = { "unix:/m0", 8 } },
+	};
+
+	f.quorum.members.at = members;
+	f.quorum.members.n = ARRAY_SIZE(members);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
+	sim_net_part(f.net, f.loop, f.masters[2].loop, true);
+	elect(2);
+	ask(false);
+	sim_run(f.loop, 1000);
+	assert_int_equal(f.done, 0);
+	sim_net_part(f.net, f.loop, f.masters[2].loop, false);
+	sim_run(f.loop, 2000);
+	assert_int_equal(f.done, 1);
+	assert_int_equal(f.code, 0);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
+}
+
 static void a_master_silent_from_the_start_is_left_too(void **state ATTR_UNUSED)
 {
 	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
@@ -595,6 +618,7 @@ static void a_removed_member_may_still_reply(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(a_removed_member_may_still_reply),
 	  TEST_WITH(a_silent_master_is_left_when_another_leads),
 	  TEST_WITH(a_silent_master_is_waited_for_while_it_leads),
+	  TEST_WITH(a_leader_is_followed_to_its_other_address),
 	  TEST_WITH(a_master_silent_from_the_start_is_left_too),
 	  TEST_WITH(a_master_of_another_cluster_is_no_reason_to_wait),
 	  TEST_WITH(calls_wait_for_an_election_together),
