@@ -226,7 +226,8 @@ static void learn_member(struct masters *m, const struct member_info *info,
 
 	if (text.len && (is_loopback(by->address) || !is_loopback(address))) {
 		locate_member(m, info->id, address, by);
-		if (info->id == m->reported_leader && !m->reported_address) {
+		if (info->id == m->reported_leader && info->id != by->id &&
+		    !m->reported_address) {
 			m->reported_address = address;
 			return;
 		}

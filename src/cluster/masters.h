@@ -65,7 +65,9 @@ struct masters {
 	struct timer members_timer; /* refreshes the member list */
 	bool stopped;
 
-	/* The leader in the last reply, and its addresses there or NULL. */
+	/* The leader in the last reply, and its addresses there.  They are NULL
+	 * if the leader itself replied, since the address that we used works.
+	 */
 	uint64_t reported_leader;
 	char *reported_address;
 };
