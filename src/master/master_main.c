@@ -384,6 +384,7 @@ static int open_signals(struct process *p, struct err *err)
 static void on_turn(void *owner ATTR_UNUSED, uint64_t wall_us, uint64_t cpu_us)
 {
 	metric_observe_us(METRIC_turn_us, wall_us);
+	metric_observe_us(METRIC_turn_cpu_us, cpu_us);
 	if (wall_us > metric_value(METRIC_longest_turn_us))
 		metric_set(METRIC_longest_turn_us, wall_us);
 	if (cpu_us > metric_value(METRIC_longest_cpu_us))

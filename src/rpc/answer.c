@@ -37,6 +37,9 @@ static void send_answer(struct rpc_call *call, struct out *o)
 	} else {
 		if (peer->lz4 && !peer->local) /* else it only costs time */
 			out_compress(o);
+		if (call->method)
+			metric_add_for(METRIC_call_bytes_sent,
+				       call->method->name, o->len);
 		conn_send(&s->conn, o);
 	}
 	call_done(call);
@@ -173,6 +176,7 @@ bool rpc_offer_file(struct rpc_call *call, const void *reply,
 	o->write.file_len = offer->len;
 	o->write.open = open_offered;
 	o->write.sent = on_offer_sent;
+	metric_add_for(METRIC_call_bytes_sent, call->method->name, o->len);
 	conn_send(conn, o);
 	return true;
 }

@@ -8,6 +8,7 @@
 #include "rpc/bundle.h"
 #include "rpc/client_private.h"
 #include "rpc/method.h"
+#include "runtime/metrics.h"
 #include "wire/compressed.h"
 
 #define ZONE_SIZE 4096
@@ -167,6 +168,8 @@ static int on_reply(struct rpc_lane *lane, struct frame *f, struct err *err)
 
 	if (!p) /* cancelled or late */
 		return 0;
+	metric_add_for(METRIC_call_bytes_received, p->method->name,
+		       f->e.body_len);
 	if (f->e.extra & FRAME_COMPRESSED) {
 		rv = compressed_get(&f->e, &c->zone);
 		if (rv)
@@ -564,6 +567,8 @@ static void submit(struct rpc_client *c, struct rpc_pending *p, struct out *o)
 		post_end(p);
 		return;
 	}
+	metric_add_for(METRIC_calls_made, p->method->name, 1);
+	metric_add_for(METRIC_call_bytes_sent, p->method->name, o->len);
 	if (!c->first.connected)
 		rpc_client_connect(c);
 	if (c->first.ready)

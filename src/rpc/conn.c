@@ -158,6 +158,7 @@ static void dispatch(struct conn *c, struct frame *f)
 			err_set(&err, rv, "unexpected frame type %u",
 				f->e.kind);
 	} else if (f->e.kind == FRAME_PING) {
+		metric_add_for(METRIC_calls_served, "ping", 1);
 		conn_send_bare(c, FRAME_PONG, f->e.id);
 	} else if (f->e.kind != FRAME_PONG) {
 		rv = c->ops->frame(c->owner, f, &err);

@@ -266,6 +266,7 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 	int rv;
 
 	call->id = f->e.id;
+	call->method = NULL;
 	call->on_held = NULL;
 	call->deadline_ms =
 		f->e.extra ? loop_now_ms(s->server->loop) + f->e.extra : 0;
@@ -277,6 +278,9 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 			 service->name, f->e.number);
 		return 0;
 	}
+	call->method = method;
+	metric_add_for(METRIC_calls_served, method->name, 1);
+	metric_add_for(METRIC_call_bytes_received, method->name, f->e.body_len);
 	rv = rpc_method_permit(method, s->conn.peer.principal, err);
 	if (rv) {
 		call_report_refusal(call, method);
@@ -288,7 +292,6 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 			 service->name);
 		return 0;
 	}
-	call->method = method;
 	rv = method->decode_request(call->request, call->body, call->body_len,
 				    &call->zone, err);
 	if (rv)

@@ -66,7 +66,7 @@ struct rpc_session {
 struct rpc_call {
 	struct list link;
 	struct rpc_session *session;
-	const struct rpc_method *method;
+	const struct rpc_method *method; /* NULL for an unknown call */
 	uint32_t id;
 	msgpack_zone zone;
 	uint8_t *body;

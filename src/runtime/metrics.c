@@ -10,9 +10,10 @@
 
 #include "base/defs.h"
 
-enum kind { COUNTER, GAUGE, HISTOGRAM };
+enum kind { COUNTER, GAUGE, HISTOGRAM, FAMILY };
 
-static const char *const kind_names[] = { "counter", "gauge", "histogram" };
+static const char *const kind_names[] = { "counter", "gauge", "histogram",
+					  "counter" };
 
 static const struct row {
 	enum kind kind;
@@ -43,6 +44,15 @@ static struct {
 	_Atomic uint64_t sum_us;
 	_Atomic uint64_t bucket[ARRAY_SIZE(bounds)]; /* not cumulative */
 } cells[METRIC_COUNT];
+
+/* The counters of all families: a hash table from which nothing is removed. */
+enum { SERIES_MAX = 2048 };
+
+static struct series {
+	_Atomic uint64_t key; /* see series_key(); 0: free */
+	const char *_Atomic label;
+	_Atomic uint64_t value;
+} series[SERIES_MAX];
 
 static void add(_Atomic uint64_t *to, uint64_t n)
 {
@@ -83,6 +93,49 @@ uint64_t metric_value(enum metric m)
 	return get(&cells[m].value);
 }
 
+/* An address leaves the upper 16 bits free. */
+static uint64_t series_key(enum metric m, const char *label)
+{
+	return (uint64_t)m << 48 ^ (uintptr_t)label;
+}
+
+/* Finds or adds a counter.  Returns NULL if the table is full. */
+static struct series *series_get(enum metric m, const char *label)
+{
+	const uint64_t key = series_key(m, label);
+	const uint64_t hash = key * UINT64_C(0x9e3779b97f4a7c15) >> 48;
+
+	assert(rows[m].kind == FAMILY);
+	for (unsigned i = 0; i < SERIES_MAX; i++) {
+		struct series *s = &series[(hash + i) % SERIES_MAX];
+		uint64_t found = get(&s->key);
+
+		if (!found &&
+		    atomic_compare_exchange_strong(&s->key, &found, key)) {
+			atomic_store(&s->label, label);
+			return s;
+		}
+		if (found == key)
+			return s;
+	}
+	return NULL;
+}
+
+void metric_add_for(enum metric m, const char *value, uint64_t n)
+{
+	struct series *s = series_get(m, value);
+
+	if (s)
+		add(&s->value, n);
+}
+
+uint64_t metric_value_for(enum metric m, const char *value)
+{
+	const struct series *s = series_get(m, value);
+
+	return s ? get(&s->value) : 0;
+}
+
 static void put_series(FILE *out, const char *name, const char *suffix,
 		       const char *labels, const char *more)
 {
@@ -118,6 +171,18 @@ static void put_histogram(FILE *out, const struct row *r, enum metric m)
 	fprintf(out, "%" PRIu64 "\n", n);
 }
 
+static void put_family(FILE *out, const struct row *r, enum metric m)
+{
+	for (const struct series *s = series; s < series + SERIES_MAX; s++) {
+		const char *label = atomic_load(&s->label);
+
+		if (label && get(&s->key) == series_key(m, label))
+			fprintf(out, "%s{%.*s=\"%s\"} %" PRIu64 "\n", r->name,
+				(int)strcspn(r->labels, "="), r->labels, label,
+				get(&s->value));
+	}
+}
+
 char *metrics_text(void)
 {
 	const struct row *r, *before = NULL;
@@ -134,10 +199,12 @@ char *metrics_text(void)
 				r->help, r->name, kind_names[r->kind]);
 		if (r->kind == HISTOGRAM) {
 			put_histogram(out, r, (enum metric)m);
-			continue;
+		} else if (r->kind == FAMILY) {
+			put_family(out, r, (enum metric)m);
+		} else {
+			put_series(out, r->name, "", r->labels, "");
+			fprintf(out, "%" PRIu64 "\n", get(&cells[m].value));
 		}
-		put_series(out, r->name, "", r->labels, "");
-		fprintf(out, "%" PRIu64 "\n", get(&cells[m].value));
 	}
 	if (fclose(out))
 		abort();

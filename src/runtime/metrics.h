@@ -221,6 +221,20 @@
 	M(COUNTER, read_waits, "acached_buffer_waits_total", "by=\"read\"",    \
 	  "")                                                                  \
 	M(COUNTER, rpcs, "acached_rpcs_total", "", "RPC calls served.")        \
+	M(FAMILY, calls_served, "acached_rpc_calls_served_total",              \
+	  "call=\"NAME\"",                                                     \
+	  "RPC calls served, by their name in the protocol. A keep-alive "     \
+	  "probe counts as ping.")                                             \
+	M(FAMILY, calls_made, "acached_rpc_calls_made_total", "call=\"NAME\"", \
+	  "RPC calls made to other processes.")                                \
+	M(FAMILY, call_bytes_sent, "acached_rpc_sent_bytes_total",             \
+	  "call=\"NAME\"",                                                     \
+	  "Bytes of the requests and replies that this process has sent, "     \
+	  "after compression and without file contents.")                      \
+	M(FAMILY, call_bytes_received, "acached_rpc_received_bytes_total",     \
+	  "call=\"NAME\"",                                                     \
+	  "Bytes of the requests and replies that this process has "           \
+	  "received, before decompression and without file contents.")         \
 	M(COUNTER, rpc_errors, "acached_rpc_errors_total", "",                 \
 	  "RPC calls that returned an error.")                                 \
 	M(COUNTER, rpc_bundles, "acached_rpc_bundles_total", "",               \
@@ -251,6 +265,9 @@
 	M(HISTOGRAM, turn_us, "acached_master_turn_seconds", "",               \
 	  "Duration of those iterations of the master's event loop that "      \
 	  "took at least 0.5 ms.")                                             \
+	M(HISTOGRAM, turn_cpu_us, "acached_master_turn_cpu_seconds", "",       \
+	  "CPU time of the same iterations. Unlike their duration, it does "   \
+	  "not include waits for a processor or a disk.")                      \
 	M(GAUGE, longest_turn_us, "acached_master_longest_turn_microseconds",  \
 	  "clock=\"wall\"",                                                    \
 	  "Longest iteration of the master's event loop, in wall-clock time "  \
@@ -479,6 +496,11 @@ void metric_add(enum metric m, uint64_t n);
 void metric_set(enum metric m, uint64_t value);     /* gauges */
 void metric_observe_us(enum metric m, uint64_t us); /* histograms */
 uint64_t metric_value(enum metric m); /* of a histogram: how many */
+
+/* A FAMILY is a counter with one label, whose values appear as they are used.
+ * `value` is compared by its address, and must be a constant string. */
+void metric_add_for(enum metric m, const char *value, uint64_t n);
+uint64_t metric_value_for(enum metric m, const char *value);
 
 /* The Prometheus text of all of them; the caller frees it. */
 char *metrics_text(void);

@@ -50,6 +50,24 @@ static void a_histogram_counts_what_is_at_most_a_bound(void **state ATTR_UNUSED)
 	assert_true(text_has("acached_fill_seconds_count 3\n"));
 }
 
+static void a_family_has_a_counter_for_each_label(void **state ATTR_UNUSED)
+{
+	static const char list[] = "list", stat[] = "stat";
+
+	metric_add_for(METRIC_calls_served, list, 2);
+	metric_add_for(METRIC_calls_served, stat, 1);
+	metric_add_for(METRIC_calls_served, list, 3);
+	metric_add_for(METRIC_calls_made, list, 7);
+	assert_int_equal(metric_value_for(METRIC_calls_served, list), 5);
+	assert_true(
+		text_has("acached_rpc_calls_served_total{call=\"list\"} 5\n"));
+	assert_true(
+		text_has("acached_rpc_calls_served_total{call=\"stat\"} 1\n"));
+	assert_true(
+		text_has("acached_rpc_calls_made_total{call=\"list\"} 7\n"));
+	assert_false(text_has("acached_rpc_calls_made_total{call=\"stat\"}"));
+}
+
 /* Prometheus refuses a second TYPE line of one name. */
 static void every_name_is_introduced_once(void **state ATTR_UNUSED)
 {
@@ -73,4 +91,5 @@ static void every_name_is_introduced_once(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(a_counter_adds_up), TEST(a_gauge_is_what_it_was_set_to),
 	  TEST(a_histogram_counts_what_is_at_most_a_bound),
+	  TEST(a_family_has_a_counter_for_each_label),
 	  TEST(every_name_is_introduced_once))

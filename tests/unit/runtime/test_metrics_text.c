@@ -41,9 +41,10 @@ static const char tail[] =
 	"The CSI driver's `/metrics` also has the gauge `" VOLUME_UP "`, and\n"
 	"the [metrics of its volumes](monitoring.md#metrics-of-volumes).\n";
 
-enum kind { COUNTER, GAUGE, HISTOGRAM };
+enum kind { COUNTER, GAUGE, HISTOGRAM, FAMILY };
 
-static const char *const kinds[] = { "counter", "gauge", "histogram" };
+static const char *const kinds[] = { "counter", "gauge", "histogram",
+				     "counter" };
 
 static const struct row {
 	enum kind kind;
