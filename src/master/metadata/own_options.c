@@ -11,6 +11,9 @@
 
 #define PREFIX   "acached."
 #define INTERVAL "acached.sync.interval"
+#define REQUESTS "acached.background-requests"
+
+#define REQUESTS_MAX 1000000
 
 static bool str_equals(const schema_str *s, const char *text)
 {
@@ -39,6 +42,19 @@ static int read_interval(const schema_str *value, uint64_t *out)
 	return rv;
 }
 
+static bool read_requests(const schema_str *value, unsigned *out)
+{
+	*out = 0;
+	if (str_equals(value, "unlimited"))
+		return true;
+	for (size_t i = 0; i < value->len && *out <= REQUESTS_MAX; i++) {
+		if (value->ptr[i] < '0' || value->ptr[i] > '9')
+			return false;
+		*out = 10 * *out + (unsigned)(value->ptr[i] - '0');
+	}
+	return *out >= 1 && *out <= REQUESTS_MAX;
+}
+
 static int read_option(const struct mount_option *o, struct own_options *out,
 		       struct err *err)
 {
@@ -47,6 +63,9 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 	if (str_equals(&o->key, INTERVAL)) {
 		if (read_interval(&o->value, &out->sync_interval_ms))
 			expected = "never, 0 or a duration such as 5m";
+	} else if (str_equals(&o->key, REQUESTS)) {
+		if (!read_requests(&o->value, &out->background_requests))
+			expected = "unlimited or a number from 1 to 1000000";
 	} else if (str_equals(&o->key, WRITABLE_OPTION)) {
 		out->writable = str_equals(&o->value, "true");
 		if (!out->writable && !str_equals(&o->value, "false"))
@@ -60,7 +79,8 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		return err_set(
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
-			", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
+			", " REQUESTS ", " WRITABLE_OPTION
+			" and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}
 	if (!expected)
