@@ -331,6 +331,24 @@ bool sessions_has_lease(const struct sessions *t, uint64_t session,
 	return s && lease_set_has(&s->held, key);
 }
 
+bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir)
+{
+	const struct client_session *s;
+	const struct list *l;
+
+	for (l = t->all.next; l != &t->all; l = l->next) {
+		s = list_entry(l, struct client_session, link);
+		if (s->inherited || lease_set_has(&s->held, dir))
+			return true;
+	}
+	return false;
+}
+
+/* No client gives leases back yet. */
+void sessions_recall(struct sessions *t ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+{
+}
+
 size_t sessions_count(const struct sessions *t)
 {
 	const struct list *l;

@@ -54,6 +54,14 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key);
 bool sessions_has_lease(const struct sessions *t, uint64_t session,
 			uint64_t key);
 
+/* Whether any session may hold a lease on the directory.  After a failover that
+ * is true of every directory, until the sessions have reported their leases. */
+bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir);
+/* Asks the holders to give back their leases on the directory, which takes up
+ * to a few seconds.  A client declines if it has used the directory in the last
+ * 30 s or has a file open in it, and so does every client of release 0.2.0. */
+void sessions_recall(struct sessions *t, uint64_t dir);
+
 /* The number of sessions that are in the journal, and so can hold leases. */
 size_t sessions_count(const struct sessions *t);
 
