@@ -37,6 +37,7 @@
  * - `life`: a random number that identifies this run of the worker process.
  * - `holds`: the worker also sends block reports to followers.
  * - `node`: see WORKER_INFO.
+ * - `policy_version`: from the last heartbeat reply to this run, or 0.
  *
  * Reply:
  * - `cluster`: the 16-byte cluster id.  Data cached for another cluster is
@@ -53,7 +54,8 @@
 	F(u64, used)               \
 	F(u64, life)               \
 	F(bool, holds)             \
-	F(u64, node)
+	F(u64, node)               \
+	F(u64, policy_version)
 #define REGISTER_WORKER_REPLY(F) \
 	F(u32, id)               \
 	F(u64, epoch)            \
@@ -78,7 +80,8 @@
  * `number` increases by one with each acknowledged report.  An unacknowledged
  * report is sent again, together with newer changes.  A master that has missed
  * a report sets `report` to request a full one.  `mounts` in the reply changes
- * whenever the mount table does.
+ * whenever the mount table does.  `policy_version` identifies the current path
+ * policies if the worker has received all their updates, and is 0 otherwise.
  *
  * `blocks` has the lists of `added` files, in the same report or a later one.
  * `activity` has the worker's counters, by enum activity_counter.
@@ -103,7 +106,8 @@
 	F(u64, epoch)           \
 	F(bool, report)         \
 	F(bool, register_again) \
-	F(u64, mounts)
+	F(u64, mounts)          \
+	F(u64, policy_version)
 
 /* A name in heartbeat_request.numbers: the worker's cache directories that are
  * full or out of service. */

@@ -185,6 +185,8 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 	}
 	hb->no_master_logged = false;
 	env_note_epoch(hb->env, r->epoch);
+	if (!r->register_again)
+		hb->policy_version = r->policy_version;
 	if (r->report)
 		block_report_resume(changes, 0);
 	if (r->register_again)
@@ -242,6 +244,7 @@ static void register_self(struct heartbeat *hb)
 		.life = hb->life,
 		.holds = true,
 		.node = hb->o.node,
+		.policy_version = hb->policy_version,
 	};
 	schema_str *addresses;
 	struct store_totals t;

@@ -62,6 +62,7 @@ struct heartbeat {
 	uint64_t life;        /* random id of this run of the worker */
 	bool changes_pending; /* Unreported changes exist. */
 	struct report_targets targets;
+	uint64_t policy_version; /* see HEARTBEAT_REPLY */
 
 	bool leaving; /* No heartbeat follows the one that announces this. */
 	bool leave_reported;       /* The latest heartbeat has announced it. */
