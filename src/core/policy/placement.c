@@ -1,125 +1,125 @@
+/*
+ * Weighted rendezvous hashing.
+ *
+ * A worker's score for a block is weight / -log2(u), where u in (0, 1] is a
+ * hash of both.  The greatest score wins, with a probability in proportion to
+ * the weight.  The *distance* -log2(u) is an integer in units of 2^-32, and
+ * scores are compared by cross-multiplication.  That defines the mapping, which
+ * must never change: all releases in a cluster have to agree on it.
+ *
+ * The logarithm is slow, so it is avoided in two steps.  placement_scan.h skips
+ * the workers that cannot be among the best.  The others are compared by a
+ * lower and an upper bound, and exactly only if those overlap.  Floating-point
+ * numbers are used only for bounds, with margins far above their rounding
+ * errors, so they cannot change a result.
+ */
+
 #include "core/policy/placement.h"
 
-#include <stdbool.h>
+#include <float.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
+#include "core/policy/placement_scan.h"
 
-/*
- * A worker's score for a block is weight / -log2(u), where u in (0, 1] is a
- * hash of both: the greatest wins with a chance in proportion to its weight.
- * The distance -log2(u) is in units of 2^-32, at least 1; scores are compared
- * by multiplying crosswise, so nothing is rounded.
- */
-#define ONE        (UINT64_C(1) << 32)
-#define MOST_ORDER 16
-
-/* log2(1 + f) is between f and f + this. */
-#define LOG_EXCESS (ONE * 87 / 1000)
+#define ONE       (UINT64_C(1) << 32)
+#define ORDER_MAX 16
+#define MARGIN    1e-9
 
 struct rank {
-	uint32_t id;
-	uint64_t weight;
-	uint64_t distance;
+	const struct placement_worker *worker;
+	uint64_t hash;
+	double low, high; /* bounds of distance * ln(2) / weight */
 };
 
-static void put_le(unsigned char *to, uint64_t n, unsigned bytes)
-{
-	for (; bytes--; n >>= 8)
-		*to++ = (unsigned char)n;
-}
-
-static uint64_t hash(struct block_id block, uint32_t worker)
-{
-	unsigned char key[16];
-
-	put_le(key, block.file, 8);
-	put_le(key + 8, block.index, 4);
-	put_le(key + 12, worker, 4);
-	return XXH3_64bits(key, sizeof(key));
-}
-
-/* -log2(h / 2^64), if log2 of the mantissa were as small as can be. */
-static uint64_t distance_above(uint64_t h)
-{
-	const unsigned zeros = (unsigned)__builtin_clzll(h);
-	const uint64_t fraction = h << zeros << 1 >> 32;
-
-	return (zeros + 1) * ONE - fraction;
-}
-
-/* -log2(h / 2^64), by squaring: a bit of the logarithm each time. */
+/* -log2(h / 2^64), rounded up.  Each squaring yields one bit. */
 static uint64_t distance(uint64_t h)
 {
 	const unsigned zeros = (unsigned)__builtin_clzll(h);
-	uint64_t x = h << zeros; /* 1 to 2, the point behind the first bit */
+	uint64_t x = h << zeros; /* 1 to 2, with 63 fractional bits */
 	uint64_t log = 0;
-	unsigned bit;
 
-	for (bit = 32; bit-- > 0;) {
+	for (unsigned bit = 0; bit < 32; bit++) {
 		const __uint128_t square = (__uint128_t)x * x;
+		const uint64_t high = (uint64_t)(square >> 64);
+		const uint64_t carry = high >> 63;
 
-		x = (uint64_t)(square >> 63);
-		if (square >> 127) {
-			log |= UINT64_C(1) << bit;
-			x = (uint64_t)(square >> 64);
-		}
+		log = log << 1 | carry;
+		x = high + ((carry - 1) & (high + ((uint64_t)square >> 63)));
 	}
 	return (zeros + 1) * ONE - log;
 }
 
-static bool better(const struct rank *a, const struct rank *b)
+static bool is_exactly_better(const struct rank *a, const struct rank *b)
 {
-	const __uint128_t x = (__uint128_t)a->weight * b->distance;
-	const __uint128_t y = (__uint128_t)b->weight * a->distance;
+	const __uint128_t x =
+		(__uint128_t)a->worker->weight * distance(b->hash);
+	const __uint128_t y =
+		(__uint128_t)b->worker->weight * distance(a->hash);
 
-	return x > y || (x == y && a->id < b->id);
+	return x > y || (x == y && a->worker->id < b->worker->id);
 }
 
-/* Its rank; false if that is sure to be behind `bar`. */
-static bool rank_of(struct rank *r, const struct placement_worker *w,
-		    struct block_id block, const struct rank *bar)
+static bool is_better(const struct rank *a, const struct rank *b)
 {
-	uint64_t h = hash(block, w->id), above;
+	return a->high < b->low ||
+	       (a->low <= b->high && is_exactly_better(a, b));
+}
 
-	if (!h)
-		h = 1;
-	r->id = w->id;
-	r->weight = w->weight;
-	if (bar) {
-		above = distance_above(h);
-		r->distance = above > LOG_EXCESS ? above - LOG_EXCESS : 1;
-		if (!better(r, bar))
-			return false;
+/* With x = 1 - u:  x <= 2x / (2 - x) <= -ln(u) <= x (2 - x) / (2 - 2x).  The
+ * upper bound adds 2 units for the rounding of distance(). */
+static struct rank rank_of(const struct placement_key *key,
+			   const struct placement_worker *w)
+{
+	const uint64_t hash = placement_hash(key, w->id);
+	const double x = placement_gap(hash) * 0x1p-32, y = x + 0x1p-32;
+	const double scale = 0x1p32 / (double)w->weight;
+
+	return (struct rank){
+		.worker = w,
+		.hash = hash ? hash : 1,
+		.low = 2 * x / (2 - x) * scale * (1 - MARGIN),
+		.high = y < 1 ? (y * (2 - y) / (2 - 2 * y) + 0x1p-31) * scale *
+					(1 + MARGIN)
+			      : DBL_MAX,
+	};
+}
+
+unsigned placement_order_with(placement_scan_fn *scan,
+			      const struct worker_set *set,
+			      struct block_id block, uint32_t *out,
+			      unsigned max)
+{
+	const struct placement_key key = placement_key(block);
+	struct rank best[ORDER_MAX], r;
+	unsigned n = 0, i, at;
+
+	if (max > ORDER_MAX)
+		max = ORDER_MAX;
+	for (i = 0; max && i < set->n; i++) {
+		if (n == max)
+			i = scan(&key, set, i, best[n - 1].high);
+		if (i == set->n)
+			break;
+		if (!set->workers[i].weight)
+			continue;
+		r = rank_of(&key, &set->workers[i]);
+		if (n < max)
+			n++;
+		else if (!is_better(&r, &best[n - 1]))
+			continue;
+		for (at = n - 1; at > 0 && is_better(&r, &best[at - 1]); at--)
+			best[at] = best[at - 1];
+		best[at] = r;
 	}
-	r->distance = distance(h);
-	if (!r->distance)
-		r->distance = 1;
-	return !bar || better(r, bar);
+	for (i = 0; i < n; i++)
+		out[i] = best[i].worker->id;
+	return n;
 }
 
 unsigned placement_order(const struct worker_set *set, struct block_id block,
 			 uint32_t *out, unsigned max)
 {
-	struct rank best[MOST_ORDER], r;
-	unsigned n = 0, i, at;
-
-	if (max > MOST_ORDER)
-		max = MOST_ORDER;
-	for (i = 0; max && i < set->n; i++) {
-		if (!set->workers[i].weight ||
-		    !rank_of(&r, &set->workers[i], block,
-			     n == max ? &best[n - 1] : NULL))
-			continue;
-		if (n < max)
-			n++;
-		for (at = n - 1; at > 0 && better(&r, &best[at - 1]); at--)
-			best[at] = best[at - 1];
-		best[at] = r;
-	}
-	for (i = 0; i < n; i++)
-		out[i] = best[i].id;
-	return n;
+	return placement_order_with(placement_scanner(placement_best_isa()),
+				    set, block, out, max);
 }
 
 uint32_t placement_home(const struct worker_set *set, struct block_id block)
@@ -128,4 +128,26 @@ uint32_t placement_home(const struct worker_set *set, struct block_id block)
 
 	placement_order(set, block, &home, 1);
 	return home;
+}
+
+bool placement_is_home(const struct worker_set *set, struct block_id block,
+		       const struct placement_worker *worker)
+{
+	placement_scan_fn *scan = placement_scanner(placement_best_isa());
+	const struct placement_key key = placement_key(block);
+	const struct placement_worker *w;
+	struct rank own, other;
+
+	if (!worker->weight)
+		return false;
+	own = rank_of(&key, worker);
+	for (unsigned i = 0; (i = scan(&key, set, i, own.high)) < set->n; i++) {
+		w = &set->workers[i];
+		if (!w->weight || w->id == worker->id)
+			continue;
+		other = rank_of(&key, w);
+		if (is_better(&other, &own))
+			return false;
+	}
+	return true;
 }

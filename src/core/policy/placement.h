@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct block_id {
@@ -31,6 +32,11 @@ struct worker_set {
 
 /* The worker that serialises the block; 0 if there is none. */
 uint32_t placement_home(const struct worker_set *set, struct block_id block);
+
+/* Whether `worker`, which is in the set, is the block's home.  Much faster than
+ * placement_home() if it is not. */
+bool placement_is_home(const struct worker_set *set, struct block_id block,
+		       const struct placement_worker *worker);
 
 /* Up to `max` workers (16 at most), best first, the home at their head; how
  * many. */

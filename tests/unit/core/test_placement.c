@@ -1,8 +1,12 @@
 #include "lib/test.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-#include "core/policy/placement.h"
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "core/policy/placement_scan.h"
 
 #define BLOCKS 20000
 
@@ -149,7 +153,133 @@ static void golden_picks(void **state ATTR_UNUSED)
 		assert_int_equal(placement_home(&set, block(i)), homes[i]);
 }
 
-TEST_MAIN(TEST(the_order_of_the_array_does_not_matter),
+/* ---- the definition of the mapping, as release 0.1.0 computes it ---- */
+
+struct score {
+	struct placement_worker worker;
+	uint64_t distance;
+};
+
+static uint64_t defined_hash(struct block_id b, uint32_t worker)
+{
+	const uint64_t second = (uint64_t)worker << 32 | b.index;
+	unsigned char key[16];
+
+	for (unsigned i = 0; i < 16; i++)
+		key[i] =
+			(unsigned char)((i < 8 ? b.file : second) >> i % 8 * 8);
+	return XXH3_64bits(key, sizeof(key));
+}
+
+static uint64_t defined_distance(struct block_id b, uint32_t worker)
+{
+	const uint64_t h = defined_hash(b, worker);
+	const unsigned zeros = (unsigned)__builtin_clzll(h);
+	uint64_t x = h << zeros, log = 0;
+
+	for (unsigned bit = 32; bit-- > 0;) {
+		const __uint128_t square = (__uint128_t)x * x;
+
+		x = (uint64_t)(square >> 63);
+		if (square >> 127) {
+			log |= UINT64_C(1) << bit;
+			x = (uint64_t)(square >> 64);
+		}
+	}
+	return ((uint64_t)(zeros + 1) << 32) - log;
+}
+
+static int by_score(const void *first, const void *second)
+{
+	const struct score *a = first, *b = second;
+	const __uint128_t x = (__uint128_t)a->worker.weight * b->distance;
+	const __uint128_t y = (__uint128_t)b->worker.weight * a->distance;
+
+	if (x != y)
+		return x > y ? -1 : 1;
+	return (a->worker.id > b->worker.id) - (a->worker.id < b->worker.id);
+}
+
+#define MOST 1000
+
+static void check_against_definition(const struct worker_set *s,
+				     struct block_id b)
+{
+	static const unsigned lengths[] = { 1, 2, 8, 16 };
+	static struct score all[MOST];
+	uint32_t got[16];
+	unsigned n = 0, k;
+
+	for (const struct placement_worker *w = s->workers;
+	     w < s->workers + s->n; w++)
+		if (w->weight)
+			all[n++] = (struct score){ *w,
+						   defined_distance(b, w->id) };
+	qsort(all, n, sizeof(*all), by_score);
+	for (k = 0; k < n && k < 3; k++)
+		assert_int_equal(placement_is_home(s, b, &all[k].worker),
+				 k == 0);
+	for (unsigned isa = 0; isa <= placement_best_isa(); isa++)
+		for (unsigned l = 0; l < 4; l++) {
+			k = placement_order_with(placement_scanner(isa), s, b,
+						 got, lengths[l]);
+			assert_int_equal(k, n < lengths[l] ? n : lengths[l]);
+			while (k-- > 0)
+				assert_int_equal(got[k], all[k].worker.id);
+		}
+}
+
+static uint64_t random_bits(void)
+{
+	static uint64_t count;
+
+	return defined_hash((struct block_id){ .file = ++count }, 0);
+}
+
+static uint64_t weight_of_kind(unsigned kind, struct block_id b, uint32_t id)
+{
+	const uint64_t r = random_bits();
+
+	switch (kind) {
+	case 0: /* equal */
+		return UINT64_C(1) << 40;
+	case 1: /* the same disks, with different free space */
+		return (UINT64_C(7) << 40) + (r >> 30);
+	case 2: /* any magnitude */
+		return r >> r % 64;
+	case 3: /* tiny, or none */
+		return r % 3;
+	case 4: /* all scores are tied */
+		return defined_distance(b, id) * 1000;
+	default: /* tied, or closer than a double can tell */
+		return (defined_distance(b, id) << 26) + r % 3;
+	}
+}
+
+static void each_implementation_keeps_the_mapping(void **state ATTR_UNUSED)
+{
+	static struct placement_worker w[MOST];
+
+	for (unsigned round = 0; round < 900; round++) {
+		const struct block_id b = { random_bits() >> round % 64,
+					    (uint32_t)random_bits() >>
+						    round % 32 };
+		const struct worker_set s = {
+			.workers = w,
+			.n = round % 25 ? 1 + round / 6 % 70 : MOST - round % 8,
+		};
+		const uint32_t first = (uint32_t)random_bits() >> round % 31;
+
+		for (unsigned i = 0; i < s.n; i++) {
+			w[i].id = first + i * 7919 % 1009;
+			w[i].weight = weight_of_kind(round % 6, b, w[i].id);
+		}
+		check_against_definition(&s, b);
+	}
+}
+
+TEST_MAIN(TEST(each_implementation_keeps_the_mapping),
+	  TEST(the_order_of_the_array_does_not_matter),
 	  TEST(shares_are_those_of_the_weights),
 	  TEST(a_worker_that_goes_moves_only_its_share),
 	  TEST(more_weight_only_attracts),
