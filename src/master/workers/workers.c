@@ -23,12 +23,7 @@ static void send_drops(struct known_worker *k);
 
 struct known_worker *workers_get(const struct workers *w, uint32_t id)
 {
-	size_t i;
-
-	for (i = 0; i < w->n; i++)
-		if (w->at[i]->id == id)
-			return w->at[i];
-	return NULL;
+	return map_get(&w->by_id, id);
 }
 
 uint64_t workers_weight(const struct known_worker *k)
@@ -177,6 +172,7 @@ static struct known_worker *worker_new(struct workers *w, uint32_t id)
 	list_init(&k->again.link);
 	w->at = mem_resize(w->at, w->n + 1, sizeof(struct known_worker *));
 	w->at[w->n++] = k;
+	map_put(&w->by_id, id, k);
 	return k;
 }
 
@@ -515,6 +511,7 @@ static void send_drops(struct known_worker *k)
 void workers_init(struct workers *w, const struct workers_options *o)
 {
 	*w = (struct workers){ .o = *o };
+	map_init(&w->by_id);
 	w->env = (struct peer_env){
 		.loop = o->loop,
 		.identity = o->identity,
@@ -555,6 +552,7 @@ void workers_close(struct workers *w)
 		free(k->drops);
 		free(k);
 	}
+	map_close(&w->by_id);
 	free(w->at);
 	free(w->live);
 }

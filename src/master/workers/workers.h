@@ -12,6 +12,7 @@
  */
 #pragma once
 
+#include "base/map.h"
 #include "cluster/peer.h"
 #include "core/namespace/namespace.h"
 #include "core/policy/placement.h"
@@ -83,6 +84,7 @@ struct workers {
 	uint64_t epoch;
 	struct known_worker **at;
 	size_t n;
+	struct map by_id;              /* the same workers */
 	struct placement_worker *live; /* those that are */
 	unsigned n_live;
 	struct timer check;
