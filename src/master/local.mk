@@ -120,6 +120,7 @@ libmaster_a_SOURCES += %D%/quorum/transfer.c %D%/quorum/transfer.h
 libmaster_a_SOURCES += %D%/retention/durable.c %D%/retention/durable.h
 libmaster_a_SOURCES += %D%/retention/ended_log.c %D%/retention/ended_log.h
 libmaster_a_SOURCES += %D%/retention/inode_reclaimer.c %D%/retention/inode_reclaimer.h
+libmaster_a_SOURCES += %D%/retention/readers.c %D%/retention/readers.h
 libmaster_a_SOURCES += %D%/retention/reclaimable.c %D%/retention/reclaimable.h
 libmaster_a_SOURCES += %D%/retention/repairs.c %D%/retention/repairs.h
 libmaster_a_SOURCES += %D%/retention/replaced.c %D%/retention/replaced.h

@@ -248,6 +248,12 @@
 	  "Connections closed because of a malformed RPC frame.")              \
 	M(GAUGE, inodes, "acached_inodes", "",                                 \
 	  "Files and directories in the master's namespace.")                  \
+	M(COUNTER, pages_by_leader, "acached_bulk_listing_pages_total",        \
+	  "by=\"leader\"",                                                     \
+	  "Pages of storage listings for sync, loads and other tree walks, "   \
+	  "by the process that requested them from the storage.")              \
+	M(COUNTER, pages_by_workers, "acached_bulk_listing_pages_total",       \
+	  "by=\"worker\"", "")                                                 \
 	M(COUNTER, sync_rounds, "acached_sync_rounds_total", "",               \
 	  "Completed metadata sync rounds. A round compares a mount with "     \
 	  "its storage.")                                                      \

@@ -60,18 +60,19 @@ enum {
 #define CALL_ACCESS_workers (BY_WORKER | BY_READER)
 
 /* Calls to a master by workers. */
-#define CALL_ACCESS_register_worker BY_WORKER
-#define CALL_ACCESS_heartbeat       BY_WORKER
-#define CALL_ACCESS_holds           BY_WORKER
-#define CALL_ACCESS_suspect         BY_WORKER
-#define CALL_ACCESS_permit          BY_WORKER
-#define CALL_ACCESS_moved           BY_WORKER
-#define CALL_ACCESS_flush_worker    BY_WORKER
-#define CALL_ACCESS_keep            BY_WORKER
-#define CALL_ACCESS_draft_mounts    BY_WORKER
-#define CALL_ACCESS_spill_place     BY_WORKER
-#define CALL_ACCESS_spill_state     BY_WORKER
-#define CALL_ACCESS_report          BY_WORKER /* for `acached status` */
+#define CALL_ACCESS_register_worker  BY_WORKER
+#define CALL_ACCESS_heartbeat        BY_WORKER
+#define CALL_ACCESS_holds            BY_WORKER
+#define CALL_ACCESS_suspect          BY_WORKER
+#define CALL_ACCESS_permit           BY_WORKER
+#define CALL_ACCESS_moved            BY_WORKER
+#define CALL_ACCESS_flush_worker     BY_WORKER
+#define CALL_ACCESS_keep             BY_WORKER
+#define CALL_ACCESS_draft_mounts     BY_WORKER
+#define CALL_ACCESS_announce_readers BY_WORKER
+#define CALL_ACCESS_spill_place      BY_WORKER
+#define CALL_ACCESS_spill_state      BY_WORKER
+#define CALL_ACCESS_report           BY_WORKER /* for `acached status` */
 
 /* Calls to a master by clients and users.  Each also needs a rule in
  * master/access, which checks the paths and ids. */
@@ -117,6 +118,7 @@ enum {
 #define CALL_ACCESS_busiest        BY_ADMIN_ONLY
 #define CALL_ACCESS_heed           BY_ADMIN_ONLY
 #define CALL_ACCESS_worker_probe   BY_ADMIN_ONLY
+#define CALL_ACCESS_list_storage   BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out      BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out_if   BY_ADMIN_ONLY
 #define CALL_ACCESS_drafts_spare   BY_ADMIN_ONLY

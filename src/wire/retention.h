@@ -70,11 +70,28 @@
 #define NUMBER_DRAFT_BYTES "draft_bytes"
 #define NUMBER_DRAFT_FREE  "draft_free"
 
-/* Call numbers 58, 69 and 75. */
+/*
+ * A worker names the file versions that may be open on its clients, so that the
+ * leader includes it when it polls for their `readers`.  It omits those whose
+ * first block it is the home of, and may omit those that it caches.  While a
+ * version stays open, the worker names it again after ANNOUNCE_MS.
+ *
+ * `incomplete` means that the leader may have missed earlier announcements.  A
+ * worker sets it after each registration.  The leader polls a worker that has
+ * never made this call about every version.
+ */
+#define ANNOUNCE_MS 10000
+#define ANNOUNCE_READERS_REQUEST(F) \
+	F(u32, worker) F(u64_array, ids) F(bool, incomplete)
+#define ANNOUNCE_READERS_REPLY(F) F(bool, taken)
+
+/* Call numbers 58, 69, 75 and 130. */
 #define RETENTION_LEADER_CALLS(C)                                     \
 	C(58, keep, KEEP_REQUEST, KEEP_REPLY)                         \
 	C(75, draft_mounts, DRAFT_MOUNTS_REQUEST, DRAFT_MOUNTS_REPLY) \
-	C(69, space, SPACE_REQUEST, SPACE_REPLY)
+	C(69, space, SPACE_REQUEST, SPACE_REPLY)                      \
+	C(130, announce_readers, ANNOUNCE_READERS_REQUEST,            \
+	  ANNOUNCE_READERS_REPLY)
 
 /* A hint from the leader that these drafts, or any drafts if `all` is set, may
  * have become reclaimable.  The worker confirms that with the call `keep`. */

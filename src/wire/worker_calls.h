@@ -317,6 +317,40 @@
 #define WORKER_PROBE_REQUEST(F) F(u32, mount)
 #define WORKER_PROBE_REPLY(F)   F(bool, empty)
 
+/* A name in a storage, as its driver reports it (struct ufs_entry). */
+#define STORAGE_ENTRY(F)  \
+	F(bytes, name)    \
+	F(u32, mode)      \
+	F(u32, uid)       \
+	F(u32, gid)       \
+	F(u64, length)    \
+	F(u64, mtime_ns)  \
+	F(bytes, version) \
+	F(bytes, target)
+
+/*
+ * Lists one page of the directory `path` in a mount's storage, for the leader.
+ * Fails with -EINVAL for a kind of storage that only the leader may list.
+ *
+ * - `token`: empty for the first page, and then that of the previous reply,
+ *   if that had `more`.  It is valid only on the same worker.
+ * - `current`: first get the mount's current options from the leader.
+ * - `skipped`: the number of names that cannot be shown.
+ * - `options`: a digest of the URI and the options that the worker has used.
+ */
+#define LIST_STORAGE_REQUEST(F) \
+	F(u32, mount)           \
+	F(bytes, path)          \
+	F(bytes, token)         \
+	F(u32, limit)           \
+	F(bool, current)
+#define LIST_STORAGE_REPLY(F)           \
+	F(storage_entry_array, entries) \
+	F(bool, more)                   \
+	F(bytes, token)                 \
+	F(u32, skipped)                 \
+	F(u64, options)
+
 #define WORKER_CALLS(C)                                                 \
 	C(1, open, OPEN_REQUEST, OPEN_REPLY)                            \
 	C(2, read, READ_REQUEST, READ_REPLY)                            \
@@ -335,6 +369,7 @@
 	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)      \
 	C(17, stale, STALE_REQUEST, STALE_REPLY)                        \
 	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)   \
+	C(46, list_storage, LIST_STORAGE_REQUEST, LIST_STORAGE_REPLY)   \
 	DRAFT_CALLS(C)                                                  \
 	PERSIST_WORKER_CALLS(C)                                         \
 	RETENTION_WORKER_CALLS(C)

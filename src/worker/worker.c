@@ -94,6 +94,7 @@ static void on_registered(void *owner, const uint8_t *cluster)
 	if (w->o.registered)
 		w->o.registered(w->o.owner);
 	draft_retention_registered(&w->drafts);
+	announcer_registered(&w->fetcher.in_use.announcer);
 }
 
 static void on_unheard(void *owner, int code, const struct err *err)
@@ -109,8 +110,10 @@ static void on_store_changed(void *owner, uint64_t file, enum store_change what)
 	struct worker *w = owner;
 
 	history_note_store_change(&w->fetcher, file, what);
-	if (what == STORE_REMOVED)
-		hot_replicas_note_removed(&w->replicas, file);
+	if (what != STORE_REMOVED)
+		return;
+	hot_replicas_note_removed(&w->replicas, file);
+	in_use_note_uncached(&w->fetcher, file);
 }
 
 static void free_addresses(char **addresses)
@@ -164,6 +167,7 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 
 	open_mounts_note_changes(&w->mounts, reply->mounts);
 	drafts_heartbeat(&w->drafts);
+	announcer_heartbeat(&w->fetcher.in_use.announcer);
 }
 
 /* ---- events of the fetch and write modules ---- */

@@ -79,18 +79,15 @@ static void send_notice(struct timer *t)
 static struct reclaim_notice *notice_for(struct reclaimable *s,
 					 struct known_worker *worker)
 {
-	struct reclaim_notice *notice;
-	size_t i;
+	struct reclaim_notice *notice = map_get(&s->notices, worker->id);
 
-	for (i = 0; i < s->n; i++)
-		if (s->at[i]->worker == worker)
-			return s->at[i];
+	if (notice)
+		return notice;
 	notice = mem_alloc(sizeof(*notice));
 	notice->owner = s;
 	notice->worker = worker;
 	list_init(&notice->timer.link);
-	s->at = mem_resize(s->at, s->n + 1, sizeof(struct reclaim_notice *));
-	s->at[s->n++] = notice;
+	map_put(&s->notices, worker->id, notice);
 	return notice;
 }
 
@@ -140,11 +137,12 @@ void reclaimable_init(struct reclaimable *s, struct workers *workers)
 
 void reclaimable_stop(struct reclaimable *s)
 {
-	size_t i;
+	const struct map_slot *slot;
+	size_t at = 0;
 
 	s->stopped = true;
-	for (i = 0; i < s->n; i++)
-		loop_timer_stop(&s->at[i]->timer);
+	while ((slot = map_next(&s->notices, &at)))
+		loop_timer_stop(&((struct reclaim_notice *)slot->value)->timer);
 }
 
 bool reclaimable_idle(const struct reclaimable *s)
@@ -154,11 +152,12 @@ bool reclaimable_idle(const struct reclaimable *s)
 
 void reclaimable_close(struct reclaimable *s)
 {
-	size_t i;
+	const struct map_slot *slot;
+	size_t at = 0;
 
-	for (i = 0; i < s->n; i++) {
-		free(s->at[i]->drafts);
-		free(s->at[i]);
+	while ((slot = map_next(&s->notices, &at))) {
+		free(((struct reclaim_notice *)slot->value)->drafts);
+		free(slot->value);
 	}
-	free(s->at);
+	map_close(&s->notices);
 }

@@ -7,12 +7,12 @@
  */
 #pragma once
 
+#include "base/map.h"
 #include "master/workers/workers.h"
 
 struct reclaimable {
 	struct workers *workers;
-	struct reclaim_notice **at; /* one per worker that was ever notified */
-	size_t n;
+	struct map notices; /* struct reclaim_notice, by worker */
 	unsigned calls;
 	bool stopped;
 };

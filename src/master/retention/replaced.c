@@ -2,8 +2,8 @@
  * Keeps overwritten and removed file versions readable while they are open
  * (replaced.h).
  *
- * In each round, all workers are polled in parallel for readers of these
- * versions.  Most have none, and are forgotten after REPLACED_MS.  An open
+ * The workers that can know are polled for readers of these versions
+ * (readers.h).  Most have none, and are forgotten after REPLACED_MS.  An open
  * version is loaded by the workers that hashing assigns to its blocks, and is
  * polled every second until it is closed.  A mountpoint reports an open version
  * to the workers as soon as it learns of the replacement, so the first poll
@@ -22,12 +22,11 @@
 #include "base/mem.h"
 #include "core/namespace/subtree.h"
 
-#define VERSIONS_MAX    (1 << 18) /* further versions are not remembered */
-#define ROUND_MAX       10000     /* versions */
-#define POLL_TIMEOUT_MS 1000
-#define READ_MS         1000 /* polling interval for an open version */
-#define UNKNOWN_MS      30000 /* a silent worker may have a reader for this long */
-#define LOADS_MAX       3     /* attempts per version */
+#define VERSIONS_MAX (1 << 18) /* further versions are not remembered */
+#define POLL_SLICE   500       /* polls started per loop iteration */
+#define READ_MS      1000      /* polling interval for an open version */
+#define UNKNOWN_MS   30000 /* a silent worker may have a reader for this long */
+#define LOADS_MAX    3     /* attempts per version */
 
 /* The longest delay of a poll by a silent mountpoint.  The rest of
  * REPLACED_HURRIED_MS is left for the load. */
@@ -37,7 +36,7 @@
  * loaded only if a client has reported it open after it was replaced. */
 #define SMALL_BYTES (UINT64_C(256) << 20)
 
-enum readers { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
+enum evidence { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
 
 struct old_version {
 	struct list link;
@@ -48,7 +47,8 @@ struct old_version {
 	uint64_t named_ms; /* when it was last known to be open, or ended_ms */
 	uint64_t due_ms;   /* of the next poll */
 	uint64_t until_ms; /* it is remembered at least until then */
-	enum readers readers; /* the result of the current round */
+	struct reader_poll poll;
+	enum evidence readers; /* the result of the last poll */
 	bool holds[HOLDS];
 
 	unsigned tries;   /* attempts to load it */
@@ -56,7 +56,7 @@ struct old_version {
 	bool loaded;      /* none of those calls has failed */
 };
 
-/* A call to one worker.  `version` is set for a load, and NULL for a poll. */
+/* A `load` call to one worker. */
 struct replaced_call {
 	struct rpc_pending pending;
 	struct replaced *r;
@@ -172,6 +172,7 @@ static void version_forget(struct replaced *r, struct old_version *v)
 	}
 	list_remove(&v->link);
 	map_remove(&r->by_id, v->info->id);
+	reader_poll_close(&v->poll);
 	free(v->info);
 	free(v->entry);
 	free(v);
@@ -255,9 +256,9 @@ static bool wants_load(const struct old_version *v)
 
 /* ---- polling for readers ---- */
 
-static void on_round(struct timer *t);
+static void on_polls_due(struct timer *t);
 
-static void plan_round(struct replaced *r)
+static void schedule_polls(struct replaced *r)
 {
 	const struct old_version *first;
 	uint64_t at_ms = UINT64_MAX;
@@ -270,12 +271,14 @@ static void plan_round(struct replaced *r)
 		if (first->due_ms < at_ms)
 			at_ms = first->due_ms;
 	}
-	if (r->stopped || r->unanswered || at_ms == UINT64_MAX ||
-	    (!list_empty(&r->round.link) && r->round.at_ms <= at_ms))
+	if (r->stopped || readers_are_busy(&r->readers) ||
+	    at_ms == UINT64_MAX ||
+	    (!list_empty(&r->timer.link) && r->timer.at_ms <= at_ms))
 		return;
-	loop_timer_stop(&r->round);
-	loop_timer_start(r->workers->o.loop, &r->round,
-			 at_ms > now_ms(r) ? at_ms - now_ms(r) : 0, on_round);
+	loop_timer_stop(&r->timer);
+	loop_timer_start(r->workers->o.loop, &r->timer,
+			 at_ms > now_ms(r) ? at_ms - now_ms(r) : 0,
+			 on_polls_due);
 }
 
 static void version_queue(struct replaced *r, struct old_version *v,
@@ -287,16 +290,15 @@ static void version_queue(struct replaced *r, struct old_version *v,
 	};
 
 	v->due_ms = now_ms(r) + waits_ms[queue];
-	v->readers = READERS_NONE;
 	list_push_back(&r->queues[queue], &v->link);
 }
 
-/* Decides what to do with a version at the end of a round. */
+/* Decides what to do with a version after a poll. */
 static void version_answered(struct replaced *r, struct old_version *v)
 {
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
 	const bool unknown =
-		r->round_failed && now_ms(r) < v->named_ms + UNKNOWN_MS;
+		v->poll.failed && now_ms(r) < v->named_ms + UNKNOWN_MS;
 	/* In a large cluster, workers may come and go without a break. */
 	const bool unreported = now_ms(r) < r->keep_until_ms &&
 				now_ms(r) < v->named_ms + UNKNOWN_MS;
@@ -331,39 +333,17 @@ static void version_answered(struct replaced *r, struct old_version *v)
 			      age_ms < READ_MS ? QUEUE_UNREAD : QUEUE_READ);
 }
 
-static void round_end(struct replaced *r)
+static void on_polled(struct readers *readers, struct reader_poll *poll)
 {
-	struct list *link;
+	struct replaced *r = container_of(readers, struct replaced, readers);
+	struct old_version *v = container_of(poll, struct old_version, poll);
 
-	while (!r->stopped && (link = list_pop_front(&r->asked)))
-		version_answered(r, list_entry(link, struct old_version, link));
-	plan_round(r);
-}
-
-static void on_readers(struct rpc_pending *p, int code, const void *reply)
-{
-	struct replaced_call *c =
-		container_of(p, struct replaced_call, pending);
-	const struct readers_reply *open = reply;
-	struct replaced *r = c->r;
-	struct old_version *v;
-	size_t i;
-
-	if (!p->answered) {
-		r->round_failed = true;
-		if (code != -ETIMEDOUT)
-			peer_unreached(&c->worker->peer, p, code);
-	}
-	free(c);
-	for (i = 0; !code && i < open->ids.n && i < open->named_ms.n; i++) {
-		v = map_get(&r->by_id, open->ids.at[i]);
-		if (v && open->named_ms.at[i] < now_ms(r) - v->ended_ms)
-			v->readers = READERS_CERTAIN;
-		else if (v && !v->readers)
-			v->readers = READERS_PERHAPS;
-	}
-	if (--r->unanswered == 0)
-		round_end(r);
+	v->readers = poll->reported_ms > v->ended_ms ? READERS_CERTAIN
+		     : poll->open                    ? READERS_PERHAPS
+						     : READERS_NONE;
+	list_remove(&v->link);
+	version_answered(r, v);
+	schedule_polls(r);
 }
 
 static bool is_too_early(const struct replaced *r, const struct old_version *v)
@@ -373,39 +353,34 @@ static bool is_too_early(const struct replaced *r, const struct old_version *v)
 					      v->position);
 }
 
-static void on_round(struct timer *t)
+/* Returns the first version of the queue if its poll is due, or NULL. */
+static struct old_version *next_due(struct replaced *r, struct list *queue)
 {
-	struct replaced *r = container_of(t, struct replaced, round);
-	const struct worker_set set = workers_set(r->workers);
-	uint64_t *ids = mem_resize(NULL, ROUND_MAX, sizeof(*ids));
-	struct readers_request req = { .ids.at = ids };
-	struct replaced_call *c;
 	struct old_version *v;
-	unsigned i;
 
-	for (i = 0; i < QUEUES; i++)
-		while (req.ids.n < ROUND_MAX && !list_empty(&r->queues[i])) {
-			v = list_entry(r->queues[i].next, struct old_version,
-				       link);
-			if (v->due_ms <= now_ms(r) && is_too_early(r, v))
-				v->due_ms = now_ms(r) + 1;
-			if (v->due_ms > now_ms(r))
-				break;
+	if (list_empty(queue))
+		return NULL;
+	v = list_entry(queue->next, struct old_version, link);
+	if (v->due_ms <= now_ms(r) && is_too_early(r, v))
+		v->due_ms = now_ms(r) + 1;
+	return v->due_ms <= now_ms(r) ? v : NULL;
+}
+
+static void on_polls_due(struct timer *t)
+{
+	struct replaced *r = container_of(t, struct replaced, timer);
+	struct old_version *v;
+	unsigned n = 0;
+
+	for (unsigned q = 0; q < QUEUES; q++)
+		for (; n < POLL_SLICE && !readers_are_busy(&r->readers) &&
+		       (v = next_due(r, &r->queues[q]));
+		     n++) {
 			list_remove(&v->link);
 			list_push_back(&r->asked, &v->link);
-			ids[req.ids.n++] = v->info->id;
+			readers_poll(&r->readers, &v->poll);
 		}
-	r->round_failed = set.n == 0;
-	for (i = 0; req.ids.n && i < set.n; i++) {
-		r->unanswered++;
-		c = call_new(r, set.workers[i].id, NULL);
-		c->pending.deadline_ms = now_ms(r) + POLL_TIMEOUT_MS;
-		rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(readers),
-			 &c->pending, &req, on_readers);
-	}
-	free(ids);
-	if (!r->unanswered)
-		round_end(r);
+	schedule_polls(r);
 }
 
 /* ---- entry points and lifecycle ---- */
@@ -429,6 +404,7 @@ void replaced_add(struct replaced *r, const struct file_info *ended,
 	v->ended_ms = v->named_ms = now_ms(r);
 	v->until_ms = v->ended_ms + REPLACED_MS;
 	v->position = r->invalidations.position(r->invalidations.owner);
+	reader_poll_init(&v->poll, &r->readers, ended->id);
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
 		adjust_count(&r->drafts, ended->staged.draft, 1);
@@ -438,7 +414,7 @@ void replaced_add(struct replaced *r, const struct file_info *ended,
 		set_hold(r, v, HOLD_PATIENT, true);
 		version_queue(r, v, QUEUE_NEW);
 	}
-	plan_round(r);
+	schedule_polls(r);
 }
 
 void replaced_resume(struct replaced *r, const struct ended_log *log)
@@ -479,6 +455,7 @@ void replaced_add_tree(struct replaced *r, uint64_t root)
 void replaced_workers_changed(struct replaced *r)
 {
 	r->keep_until_ms = now_ms(r) + REPLACED_MS;
+	readers_workers_changed(&r->readers);
 }
 
 void replaced_crowded(struct replaced *r)
@@ -498,18 +475,20 @@ void replaced_init(struct replaced *r, struct workers *workers,
 	for (i = 0; i < QUEUES; i++)
 		list_init(&r->queues[i]);
 	list_init(&r->asked);
-	list_init(&r->round.link);
+	list_init(&r->timer.link);
+	readers_init(&r->readers, workers, on_polled);
 }
 
 void replaced_stop(struct replaced *r)
 {
 	r->stopped = true;
-	loop_timer_stop(&r->round);
+	loop_timer_stop(&r->timer);
+	readers_stop(&r->readers);
 }
 
 bool replaced_idle(const struct replaced *r)
 {
-	return !r->unanswered && !r->loads;
+	return readers_idle(&r->readers) && !r->loads;
 }
 
 static void forget_all(struct replaced *r, struct list *versions)
@@ -529,6 +508,7 @@ void replaced_close(struct replaced *r)
 		forget_all(r, &r->queues[i]);
 	for (i = 0; i < HOLDS; i++)
 		map_close(&r->paths[i]);
+	readers_close(&r->readers);
 	map_close(&r->drafts);
 	map_close(&r->by_id);
 }

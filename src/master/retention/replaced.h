@@ -15,6 +15,7 @@
 #include "base/map.h"
 #include "core/namespace/persist_ops.h"
 #include "master/retention/ended_log.h"
+#include "master/retention/readers.h"
 #include "master/retention/reclaimable.h"
 
 /* Reports whether the mountpoints have received the invalidations up to a
@@ -53,11 +54,10 @@ struct replaced {
 	struct map drafts, paths[HOLDS];
 
 	struct list queues[QUEUES];
-	struct list asked; /* the versions in the current round of polling */
-	unsigned unanswered;
-	bool round_failed; /* a worker has not answered */
-	struct timer round;
-	unsigned loads; /* calls in flight */
+	struct list asked; /* the versions whose polls are in progress */
+	struct readers readers;
+	struct timer timer; /* for the next polls */
+	unsigned loads;     /* calls in flight */
 	uint64_t crowded_until_ms;
 	uint64_t keep_until_ms; /* No version is forgotten before then. */
 	bool stopped;

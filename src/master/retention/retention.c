@@ -166,6 +166,11 @@ static void restaged(struct retention *k, uint64_t id)
 		take_workers(d, &v.staged.workers);
 }
 
+static uint64_t count_drafted(const struct retention *k)
+{
+	return backlog_below(tree(k), NAMESPACE_ROOT).files;
+}
+
 /* Such a record does not list the versions that it removes. */
 static bool removes_a_tree(const struct journal_record *record,
 			   const struct namespace_result *res)
@@ -193,8 +198,9 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 
 	if (res->ended)
 		replaced_add(&k->replaced, res->ended, res->ended_entry);
-	if (removes_a_tree(record, res))
+	if (removes_a_tree(record, res) && count_drafted(k) < k->drafted)
 		reclaimable_notify_all(&k->reclaimable);
+	k->drafted = count_drafted(k);
 	/* With the other write types, the writer waits for the storage. */
 	if (record->type == JOURNAL_commit &&
 	    (record->commit.type == WRITE_ASYNC_THROUGH ||
@@ -274,6 +280,7 @@ void retention_init(struct retention *k, struct journal *journal,
 	durable_init(&k->durable, journal, workers, durable);
 	index_new_ops(k);
 	k->seen = persist_ops_totals(tree(k));
+	k->drafted = count_drafted(k);
 }
 
 void retention_stop(struct retention *k)

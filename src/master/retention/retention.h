@@ -28,7 +28,8 @@ struct retention {
 	struct map
 		ops; /* persist operations that refer to a draft, by number */
 	struct persist_ops_totals seen; /* as of the last record */
-	struct map drafts;              /* that they refer to, or used to */
+	uint64_t drafted;      /* likewise: files whose data is in a draft */
+	struct map drafts;     /* that they refer to, or used to */
 	struct list persisted; /* drafts with no operation left, oldest first */
 };
 

@@ -1,5 +1,6 @@
 /* Serves the `keep` call, with which a worker finds out which of its drafts
- * (the bytes of written files) it may delete or turn into cached files. */
+ * (the bytes of written files) it may delete or turn into cached files, and
+ * `announce_readers`. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -50,4 +51,13 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 	free(unneeded);
 	free(cached);
+}
+
+void serve_announce_readers(void *role, struct rpc_call *call,
+			    const void *request)
+{
+	struct term *t = role;
+
+	readers_announced(&t->retention.replaced.readers, request);
+	rpc_reply(call, &(struct announce_readers_reply){ true });
 }

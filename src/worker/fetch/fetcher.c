@@ -34,7 +34,7 @@ void fetcher_stop_readahead(struct fetcher *fetcher)
 void fetcher_close(struct fetcher *fetcher)
 {
 	files_close(fetcher);
-	in_use_forget(fetcher);
+	in_use_close(fetcher);
 	shares_close(&fetcher->fetches.shares);
 	history_close(&fetcher->history);
 }

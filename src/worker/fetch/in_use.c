@@ -8,6 +8,9 @@
  * they do.  An outdated version cannot be fetched again, so it is never evicted
  * while open.  If no client has it open, it is evicted first.
  *
+ * The leader polls the holders of a replaced version for its readers.  So a
+ * reader of a version that is cached here needs no announcement (announcer.h).
+ *
  * This state exists only in memory.  After a restart the master reports the
  * outdated versions again, and clients report their open files.
  */
@@ -105,6 +108,15 @@ static void set_eviction(struct fetcher *fetcher, const struct used_version *v)
 				     : STORE_EVICTS_FIRST);
 }
 
+/* Whether the leader counts this worker among the version's holders. */
+static bool is_holder(struct fetcher *fetcher, uint64_t file)
+{
+	struct store_file_state st;
+
+	return !in_use_is_stale(fetcher, file) &&
+	       !store_file_state(fetcher->store, file, &st) && st.present;
+}
+
 void in_use_renew(struct fetcher *fetcher, uint64_t file)
 {
 	struct used_version *v = renew(fetcher, file);
@@ -113,6 +125,11 @@ void in_use_renew(struct fetcher *fetcher, uint64_t file)
 	v->open = true;
 	if (v->stale)
 		set_eviction(fetcher, v);
+	/* A substitute for the first block's home may have cached that block
+	 * too recently for a block report. */
+	if (!is_holder(fetcher, file) ||
+	    store_present(fetcher->store, file, 0, 1))
+		announcer_note(&fetcher->in_use.announcer, file);
 }
 
 void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure)
@@ -131,6 +148,7 @@ void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure)
 	v->stale = true;
 	v->sure = sure;
 	set_eviction(fetcher, v);
+	in_use_note_uncached(fetcher, file);
 }
 
 /* Lists outdated versions, except those that a client has recently reported as
@@ -170,6 +188,8 @@ void in_use_note_open(struct fetcher *fetcher, uint64_t file)
 {
 	fetcher->in_use.opens[open_slot(file)] =
 		(struct in_use_recent_open){ file, loop_now_ms(fetcher->loop) };
+	if (!is_holder(fetcher, file))
+		announcer_note(&fetcher->in_use.announcer, file);
 }
 
 /* Returns whether a client may have it open without having reported that
@@ -183,6 +203,23 @@ static bool was_just_opened(const struct fetcher *fetcher, uint64_t file)
 
 	return (o->file == file && o->at_ms + UNREPORTED_MS > now_ms) ||
 	       (h && h->open_ms && h->open_loop_ms + UNREPORTED_MS > now_ms);
+}
+
+/* Returns the time since a client has reported the version as open, or
+ * UINT64_MAX. */
+static uint64_t report_age_ms(const struct fetcher *fetcher, uint64_t file)
+{
+	const struct used_version *v = map_get(&fetcher->in_use.by_file, file);
+
+	return v && v->open ? loop_now_ms(fetcher->loop) + KEEP_MS - v->until_ms
+			    : UINT64_MAX;
+}
+
+void in_use_note_uncached(struct fetcher *fetcher, uint64_t file)
+{
+	if (report_age_ms(fetcher, file) < READERS_MS ||
+	    was_just_opened(fetcher, file))
+		announcer_note(&fetcher->in_use.announcer, file);
 }
 
 /* The master asks only about replaced versions, and loads them next. */
@@ -204,15 +241,11 @@ void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
 {
 	uint64_t *ids = mem_array(req->ids.n + 1, sizeof(*ids)), ago_ms;
 	uint32_t *named_ms = mem_array(req->ids.n + 1, sizeof(*named_ms));
-	const struct used_version *v;
 	size_t i, n = 0;
 
 	for (i = 0; i < req->ids.n; i++) {
 		ids[n] = req->ids.at[i];
-		v = map_get(&fetcher->in_use.by_file, ids[n]);
-		ago_ms = v && v->open ? loop_now_ms(fetcher->loop) + KEEP_MS -
-						v->until_ms
-				      : UINT64_MAX;
+		ago_ms = report_age_ms(fetcher, ids[n]);
 		if (ago_ms < READERS_MS)
 			named_ms[n++] = (uint32_t)ago_ms;
 		else if (was_just_opened(fetcher, ids[n]))
@@ -273,6 +306,7 @@ void in_use_init(struct fetcher *fetcher)
 	map_init(&fetcher->in_use.by_file);
 	list_init(&fetcher->in_use.all);
 	list_init(&fetcher->in_use.timer.link);
+	announcer_init(&fetcher->in_use.announcer, fetcher->env);
 }
 
 void in_use_forget(struct fetcher *fetcher)
@@ -285,4 +319,10 @@ void in_use_forget(struct fetcher *fetcher)
 		free(list_entry(link, struct used_version, link));
 	map_close(&fetcher->in_use.by_file);
 	map_init(&fetcher->in_use.by_file);
+}
+
+void in_use_close(struct fetcher *fetcher)
+{
+	in_use_forget(fetcher);
+	announcer_close(&fetcher->in_use.announcer);
 }

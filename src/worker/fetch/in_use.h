@@ -14,6 +14,7 @@
 #include "rpc/server.h"
 #include "runtime/loop.h"
 #include "wire/messages.h"
+#include "worker/fetch/announcer.h"
 
 struct fetcher;
 
@@ -29,6 +30,7 @@ struct in_use {
 	struct in_use_recent_open {
 		uint64_t file, at_ms;
 	} opens[IN_USE_OPENS];
+	struct announcer announcer;
 };
 
 void in_use_init(struct fetcher *fetcher);
@@ -40,13 +42,17 @@ void in_use_renew(struct fetcher *fetcher, uint64_t file);
 /* The version is outdated; `sure` means that the master has confirmed this.
  * Its cached bytes are removed once no client has it open. */
 void in_use_mark_stale(struct fetcher *fetcher, uint64_t file, bool sure);
+/* The version has left the cache, so the leader no longer counts this worker
+ * among its holders. */
+void in_use_note_uncached(struct fetcher *fetcher, uint64_t file);
 /* A fetch has found different bytes in the storage, or none.  The version
  * counts as outdated unless the master checks and disagrees. */
 void in_use_suspect(struct fetcher *fetcher, uint64_t file);
 /* Returns whether the version is outdated and awaits removal. */
 bool in_use_is_stale(const struct fetcher *fetcher, uint64_t file);
-/* Forgets all versions, at shutdown or after joining another cluster. */
+/* Forgets all versions, after joining another cluster. */
 void in_use_forget(struct fetcher *fetcher);
+void in_use_close(struct fetcher *fetcher);
 
 /* `tickets` is for the reply.  With `all`, it also lists the outdated versions
  * that a client has just reported as open. */

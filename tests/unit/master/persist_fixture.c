@@ -25,8 +25,10 @@ static struct node {
 	struct rpc_client *client;
 	uint64_t draft_memory;
 	bool stopped, blind;
-} nodes[N_WORKERS];
+	const char *other_uri;
+} nodes[WORKERS_MAX];
 
+static unsigned n_nodes;
 static uint64_t last_draft;
 static struct attr attr;
 static struct persist_reply persisted;
@@ -43,6 +45,11 @@ struct loop *worker_loop(unsigned i)
 	return nodes[i].loop;
 }
 
+struct rpc_client *worker_client(unsigned i)
+{
+	return nodes[i].client;
+}
+
 static uint64_t wall_ms(void)
 {
 	return UINT64_C(1700000000000);
@@ -53,14 +60,24 @@ void worker_blind(unsigned i)
 	nodes[i].blind = true;
 }
 
+void worker_misdirect(unsigned i, const char *uri)
+{
+	nodes[i].other_uri = uri;
+}
+
 static int open_bucket(struct ufs **out, const struct ufs_env *env,
 		       const char *uri, struct err *err)
 {
 	unsigned i;
 
-	for (i = 0; i < N_WORKERS; i++)
-		if (nodes[i].blind && nodes[i].loop == env->loop)
+	for (i = 0; i < n_nodes; i++) {
+		if (nodes[i].loop != env->loop)
+			continue;
+		if (nodes[i].blind)
 			return err_set(err, -ENODEV, "it is not on this host");
+		if (nodes[i].other_uri)
+			uri = nodes[i].other_uri;
+	}
 	return fake_ufs_open(out, env, uri, err);
 }
 
@@ -143,19 +160,27 @@ void master_again(void)
 	assert_true(f.master.ready);
 }
 
-static void begin_cluster(void)
+void add_workers(unsigned n)
 {
-	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
-					       .value = str("true") };
-	unsigned i;
+	for (; n > 0; n--) {
+		const unsigned i = n_nodes++;
 
-	for (i = 0; i < N_WORKERS; i++) {
+		assert_in_range(i, 0, WORKERS_MAX - 1);
 		nodes[i] = (struct node){ .dir = tempdir_make() };
 		nodes[i].uuid[0] = (uint8_t)(i + 1);
 		snprintf(nodes[i].address, sizeof(nodes[i].address),
 			 "worker%u:1", i);
 		worker_up(i);
 	}
+}
+
+static void begin_cluster(void)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+
+	n_nodes = 0;
+	add_workers(N_WORKERS);
 	assert_int_equal(mount_with("/m", URI, &writable, 1), 0);
 }
 
@@ -179,7 +204,7 @@ int teardown_workers(void **state)
 	unsigned i;
 
 	fake_ufs_hold(f.bucket, false);
-	for (i = 0; i < N_WORKERS; i++) {
+	for (i = 0; i < n_nodes; i++) {
 		if (nodes[i].loop)
 			worker_down(&nodes[i]);
 		tempdir_remove(nodes[i].dir);
@@ -255,7 +280,7 @@ void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 		.edits = { &edit, 1 },
 		.seal = true,
 	};
-	uint32_t ids[N_WORKERS];
+	uint32_t ids[WORKERS_MAX];
 	struct commit_request req = {
 		.origin = origin(),
 		.ino = ino,
@@ -266,7 +291,7 @@ void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	unsigned i;
 
 	fake_ufs_bytes(content, 0, buf, length);
-	for (i = 0; i < N_WORKERS; i++) {
+	for (i = 0; i < n_nodes; i++) {
 		if (!(workers & 1u << i))
 			continue;
 		call_ok(nodes[i].client, RPC_WORKER_METHOD(draft_write), &write,

@@ -11,7 +11,8 @@
 
 #include "wire/messages.h"
 
-#define N_WORKERS 2
+#define N_WORKERS   2 /* at the start */
+#define WORKERS_MAX 30
 
 /* Workers, as bits. */
 enum { FIRST = 1, SECOND = 2, BOTH = 3 };
@@ -26,11 +27,15 @@ int setup_directories(void **state);
 int teardown_workers(void **state);
 
 void run(uint64_t ms);
+void add_workers(unsigned n);
 struct loop *worker_loop(unsigned i);
+struct rpc_client *worker_client(unsigned i);
 void worker_up(unsigned i);
 void worker_crash(unsigned i);
 /* Makes the worker unable to open the bucket, unless it already has. */
 void worker_blind(unsigned i);
+/* Makes it open another bucket instead, unless it already has opened one. */
+void worker_misdirect(unsigned i, const char *uri);
 /* Restarts the worker with this much memory for its draft tables. */
 void worker_limit_drafts(unsigned i, uint64_t memory);
 void master_again(void); /* crashes and restarts the master */
