@@ -41,16 +41,20 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 # Benches, see doc/development/HACKING.md; nothing is measured by make check.
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...]
+#              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
 # bench-readme also writes the tables into doc/performance.md.
 .PHONY: bench bench-readme doc
 run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	--program ./acached --out bench-results $${QUICK:+--size=quick} \
 	$${PROFILE:+--profile} $${STORAGES:+"--storages=$$STORAGES"} \
+	$${NODES:+--nodes=$$NODES} $${FILES:+--files=$$FILES} \
+	$${MASTERS:+--masters=$$MASTERS} $${EVENTS:+--events=$$EVENTS} \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}
 bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT) \
 	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT) \
 	tests/bench/bare_tls$(EXEEXT) tests/bench/reconnect$(EXEEXT) \
+	tests/bench/emulator/emulator$(EXEEXT) \
 	libacached.so.$(PACKAGE_VERSION)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)

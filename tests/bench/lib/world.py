@@ -55,7 +55,15 @@ SIZES = {name: {n: of[i] for n, of in {
     # hosts that read one file at the same moment
     "broadcast_hosts": (16, 16, 3), "broadcast_mb": (32, 16, 1),
     # deaths of a master that leads
-    "deaths": (50, 20, 2)}.items()}
+    "deaths": (50, 20, 2),
+    # the clusters of `scale`, and the one of `scale_check`
+    "nodes": ((100, 1000), (100,), (5, 50)), "masters": (3, 3, 3),
+    "cached_files": (10000000, 100000, 5000),
+    "real_nodes": (100, 20, 3), "real_files": (20000, 5000, 1000),
+    # their events; none means all
+    "events": ((), (), ()), "idle_s": (10, 3, 1), "event_s": (120, 60, 120),
+    "restarted_workers": (20, 5, 2), "loaded_per_worker": (200, 100, 40),
+    "listed_files": (20000, 5000, 2000)}.items()}
     for i, name in enumerate(("full", "quick", "tiny"))}
 
 

@@ -1,0 +1,189 @@
+"""The cluster of the benchmarks `scale` and `scale_check`: real masters, a fake
+bucket, emulated mountpoints, and workers that are emulated or real."""
+
+import os
+import select
+import subprocess
+import urllib.parse
+
+import acached
+import pages
+import quorum
+from process import die_with_parent
+from world import Problem
+
+FILE_BYTES = 4096  # must match emulator.h
+DIR_FILES = 1000
+NODES_PER_PROCESS = 250  # A process has a limited number of descriptors.
+HANG_S = 3600
+
+
+class BucketHandler(pages.Handler):
+    def do_GET(self):
+        path, _, query = self.path.partition("?")
+        query = urllib.parse.parse_qs(query)
+        if "max-keys" in query:
+            self.answer(200, self.listing(query))
+            return
+        self.wfile.write(
+            b"HTTP/1.1 206 -\r\nContent-Length: %d\r\nETag: \"%s\"\r\n"
+            b"Content-Range: bytes 0-%d/%d\r\n\r\n%s" % (
+                FILE_BYTES, b"%032x" % self.etag(int(path[-10:-4])),
+                FILE_BYTES - 1, FILE_BYTES, bytes(FILE_BYTES)))
+
+    @staticmethod
+    def etag(i):
+        return (i + 1) * 0x9e3779b97f4a7c15f39cc0605cedc835 % (1 << 128)
+
+    def listing(self, query):
+        trees = self.server.trees
+        prefix = query.get("prefix", [""])[0]
+        top, *below = prefix.split("/")
+        if not prefix:
+            return "".join(pages.PREFIX % (t + "/") for t in trees)
+        if top not in trees or len(below) not in (1, 2) or below[-1]:
+            return ""
+        dirs, files = trees[top]
+        if len(below) == 2:
+            return self.page(query, files, lambda i: pages.ROW % (
+                "%simage-%06d.png" % (prefix, i), FILE_BYTES, self.etag(i)))
+        if "delimiter" not in query:  # A test for the prefix's existence.
+            return pages.ROW % (prefix + "00000/image-000000.png", FILE_BYTES,
+                                self.etag(0))
+        return self.page(query, dirs,
+                         lambda i: pages.PREFIX % ("%s%05d/" % (prefix, i)))
+
+
+class Bucket(pages.Pages):
+    """Has TREE/00000/image-000000.png and so on, filled with zeros.  `trees`
+    gives the number of directories in each tree, and of files in each."""
+
+    request_queue_size = 1024
+
+    def __init__(self, trees):
+        super().__init__()
+        self.RequestHandlerClass = BucketHandler
+        self.trees = trees
+
+    def handle_error(self, request, client_address):
+        """Stopped workers reset their connections."""
+
+
+class Emulators:
+    """Processes of tests/bench/emulator.  Each node belongs to one of them."""
+
+    def __init__(self, world, cluster, role, nodes):
+        self.log = os.path.join(cluster.dir, role + ".log")
+        argv = [os.path.join(world.tools, "emulator", "emulator"), cluster.dir,
+                cluster.key, *cluster.master.split(",")]
+        with open(self.log, "ab") as log:
+            self.processes = [subprocess.Popen(
+                argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+                bufsize=0, env=cluster.env(), preexec_fn=die_with_parent)
+                for _ in range(-(-nodes // NODES_PER_PROCESS))]
+
+    def answer(self, p):
+        ready = select.select([p.stdout], [], [], HANG_S)[0]
+        line = ready and p.stdout.readline()
+        if not line:
+            with open(self.log, errors="replace") as f:
+                raise Problem("an emulator has failed: " + f.read()[-600:])
+        return int(line)
+
+    def on_node(self, command, node):
+        p = self.processes[node % len(self.processes)]
+        p.stdin.write(b"%s %d\n" % (command.encode(), node))
+        return self.answer(p)
+
+    def on_all(self, command):
+        """Returns the sum of the answers.  Each process gets its share as two
+        further arguments."""
+        for i, p in enumerate(self.processes):
+            p.stdin.write(b"%s %d %d\n" % (command.encode(), i,
+                                           len(self.processes)))
+        return sum(self.answer(p) for p in self.processes)
+
+    def close(self):
+        for p in self.processes:
+            p.kill()
+            p.communicate()
+
+
+class EmulatedWorkers(Emulators):
+    def __init__(self, world, cluster, nodes):
+        super().__init__(world, cluster, "workers", nodes)
+
+    def start(self, node):
+        self.on_node("start", node)
+
+    def stop(self, node):
+        self.on_node("stop", node)
+
+    def kill(self, node):
+        self.on_node("kill", node)
+
+
+class RealWorkers:
+    def __init__(self, world, cluster, nodes):
+        self.cluster = cluster
+        self.nodes = {}
+
+    def start(self, node):
+        """At the address and with the host name that an emulated one has."""
+        if node in self.nodes:
+            self.nodes[node].restart()
+            return
+        n = self.nodes[node] = acached.Node(self.cluster, "worker%d" % node,
+                                            None)
+        n.start("worker", "--set", "host.name=node%04d" % node,
+                "--set", "worker.capacity=64MiB", "--set",
+                "worker.listen=127.1.%d.%d:0" % (node // 250, node % 250 + 1))
+        n.argv = ["worker.listen=" + n.ready["worker"]
+                  if a.startswith("worker.listen=") else a for a in n.argv]
+
+    def stop(self, node):
+        process = self.nodes[node].started.process
+        process.terminate()
+        process.wait(acached.PATIENCE_S)
+
+    def kill(self, node):
+        self.nodes[node].kill()
+
+    def close(self):
+        """The cluster ends them."""
+
+
+class ScaleCluster:
+    """Has the bucket at /s3, and a writable local directory at /out."""
+
+    def __init__(self, world, nodes, masters, trees, workers=EmulatedWorkers):
+        self.nodes = nodes
+        self.trees = trees
+        self.cluster = acached.Cluster(world.path("scale"), world.program)
+        self.masters = quorum.Masters(self.cluster, masters)
+        self.bucket = Bucket(trees)
+        self.workers = workers(world, self.cluster, nodes)
+        self.mountpoints = Emulators(world, self.cluster, "mountpoints", nodes)
+
+    def start_masters(self):
+        os.makedirs(self.cluster.storage)
+        for name in ("removed", "replaced"):
+            with open(os.path.join(self.cluster.storage, name), "wb") as f:
+                f.write(bytes(FILE_BYTES))
+        self.masters.start_all()
+        self.fs("mount", "--writable", "/out", "file://" + self.cluster.storage)
+        self.fs("mount", "/s3", "s3://scale",
+                *acached.s3_options(self.bucket.endpoint))
+
+    def fs(self, *argv):
+        return self.masters.run("fs", *argv, seconds=HANG_S)
+
+    def files(self, tree):
+        dirs, files = self.trees[tree]
+        return dirs * files
+
+    def close(self):
+        self.workers.close()
+        self.mountpoints.close()
+        self.cluster.remove()
+        self.bucket.close()

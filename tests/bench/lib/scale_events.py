@@ -1,0 +1,279 @@
+"""The events of the benchmarks `scale` and `scale_check`.  They run in order on
+one cluster, and each gives a row with its cost for the leader."""
+
+import contextlib
+import os
+import time
+import types
+
+import acached
+import scale_meter as meter
+from profile_of import profiled
+from report import show
+from scale_cluster import DIR_FILES, HANG_S, EmulatedWorkers, ScaleCluster
+from scale_meter import Interval, Sample
+
+KEYS = ("case", "nodes", "system")
+WRITES = 20
+PAGE = 1000  # entries of a listing
+
+
+class Events:
+    def __init__(self, world, cluster, system):
+        self.world = world
+        self.c = cluster
+        self.system = system
+        self.live = cluster.nodes  # the expected number of workers
+        self.held = 0  # the expected number of cached files
+        self.idle_cost = None
+        self.last = None  # the interval of the last row
+        self.rows = []
+
+    # ---- measuring ----
+
+    def running_masters(self):
+        return [n for n in self.c.masters.nodes.values()
+                if n.started.process.poll() is None]
+
+    def leader(self):
+        return acached.wait_for("a leader", lambda: next(
+            (n for n in self.running_masters()
+             if n.metrics("master")["acached_master_leads"]), None), 120, 0.1)
+
+    def has_all_workers(self):
+        return self.leader().metrics("master")["acached_workers"] == self.live
+
+    def has_all_files(self, node):
+        return node.metrics("master")["acached_held_files"] >= self.held
+
+    def is_settled(self):
+        return self.has_all_workers() and \
+            self.c.mountpoints.on_node("settled", 0)
+
+    def add_row(self, case, interval, finished=True, **more):
+        row = {"case": case, "nodes": self.c.nodes, "system": self.system,
+               **meter.costs(interval, self.idle_cost), **more}
+        row["shown"] = "%s s CPU, %s ms, %s MB, %s calls%s" % (
+            *(show(float(row[k])) for k in (
+                "CPU s", "longest iteration ms", "sent MB", "calls")),
+            "" if finished else ", UNFINISHED")
+        row["finished"] = "yes" if finished else "NO"
+        self.rows.append(row)
+        self.last = interval
+        self.world.say("%d nodes, %s: %s (%s)%s" % (
+            self.c.nodes, case, row["shown"], row["most calls"],
+            "".join(", %s %s" % (k, show(v)) for k, v in more.items())))
+
+    def profiled(self, case, nodes):
+        return profiled(self.world, types.SimpleNamespace(
+            name="scale-" + self.system, pids=lambda: [n.pid for n in nodes]),
+            "%d %s" % (self.c.nodes, case))
+
+    @contextlib.contextmanager
+    def event(self, case, finished=None, limit_s=None):
+        """Measures the body and all the work that follows it.  The body may put
+        more columns into the dictionary that it gets.  An event during which
+        the leader changes counts as unfinished."""
+        leader, more = self.leader(), {}
+        with self.profiled(case, [leader]):
+            before = Sample(leader)
+            yield more
+            quiet = meter.wait_until_quiet(
+                leader, self.idle_cost, finished or self.is_settled,
+                limit_s or self.world.sizes.event_s)
+            interval = Interval(before, Sample(leader))
+        self.add_row(case, interval, quiet and self.leader() is leader, **more)
+
+    # ---- the setup ----
+
+    def start(self):
+        self.c.start_masters()
+        with self.event("start of all nodes", limit_s=HANG_S):
+            for node in range(self.c.nodes):
+                self.c.workers.start(node)
+            for node in range(self.c.nodes):
+                self.c.mountpoints.on_node("mount", node)
+
+    def fill(self, by_load):
+        self.held = self.c.files("data")
+        with self.event("listing of the storage"):
+            for tree in self.c.trees:
+                self.c.fs("loadMetadata", "-R", "/s3/" + tree)
+        if not by_load:
+            assert self.c.workers.on_all("place /s3/data") == self.held
+        with self.event("first block reports", lambda: all(
+                map(self.has_all_files, self.running_masters())), HANG_S):
+            if by_load:
+                self.c.fs("load", "/s3/data")
+            else:
+                assert self.c.workers.on_all("adopt -") == self.held
+        self.c.fs("load", "/out")
+        meter.wait_until_quiet(self.leader(), None, self.is_settled,
+                               self.world.sizes.event_s)
+
+    def idle(self):
+        leader = self.leader()
+        with self.profiled("idle", [leader]):
+            before = Sample(leader)
+            time.sleep(self.world.sizes.idle_s)
+            idle = Interval(before, Sample(leader))
+        calls = idle.by_label(meter.SERVED, meter.MADE)
+        self.add_row("idle", idle, **{
+            "% of a core": 100 * idle.cpu_s / idle.seconds,
+            "calls/s": sum(calls.values()) / idle.seconds,
+            "periodic calls": meter.names_of(calls)})
+        self.idle_cost = idle
+
+    # ---- the events ----
+
+    def policy(self):
+        with self.event("policy change, one directory"):
+            self.c.fs("setReplication", "--min", "2", "/s3/data/00000")
+        with self.event("policy change, all files"):
+            self.c.fs("setTtl", "/s3/data", "7d")
+
+    def join(self):
+        with self.event("join"):
+            self.c.workers.start(self.c.nodes)
+            self.live += 1
+
+    def loss(self):
+        with self.event("loss"):
+            self.c.workers.kill(self.c.nodes)
+            self.live -= 1
+
+    def restart(self):
+        n = self.world.sizes.restarted_workers
+        with self.event("rolling restart") as more:
+            more["restarted"] = n
+            before = self.emulated_count("fills")
+            for node in range(n):
+                self.c.workers.stop(node)
+                self.c.workers.start(node)
+                acached.wait_for("the worker is back", self.has_all_workers,
+                                 HANG_S, 0.1)
+        if before is not None:
+            self.note("files moved", self.emulated_count("fills") - before)
+
+    def emulated_count(self, counter):
+        if isinstance(self.c.workers, EmulatedWorkers):
+            return self.c.workers.on_all(counter + " -")
+        return None
+
+    def note(self, column, value):
+        self.rows[-1][column] = value
+        self.world.say("    %s: %s" % (column, value))
+
+    def most_in_flight(self):
+        """Waits until the reads from a paused storage stop growing."""
+        seen = [0]
+
+        def is_steady():
+            seen.append(self.emulated_count("in-flight"))
+            return seen[-1] and seen[-3:] == [seen[-1]] * 3
+        acached.wait_for("a load reads the storage", is_steady, HANG_S,
+                         meter.WINDOW_S)
+        return seen[-1]
+
+    def load(self):
+        with self.event("load") as more:
+            more["files"] = self.c.files("cold")
+            if self.emulated_count("pause") is not None:
+                self.c.fs("load", "--submit", "/s3/cold")
+                more["reads in flight"] = self.most_in_flight()
+                self.emulated_count("resume")
+            self.c.fs("load", "/s3/cold")
+
+    def remove(self):
+        with self.event("removal of one file"):
+            self.c.fs("rm", "/out/removed")
+        source = os.path.join(self.c.cluster.dir, "new")
+        with open(source, "w") as f:
+            f.write("new")
+        with self.event("replacement of one file"):
+            self.c.fs("copyFromLocal", "-f", source, "/out/replaced")
+
+    def list(self):
+        files = self.c.files("job")
+        with self.event("all hosts list one directory") as more:
+            more["files"] = files
+            listed = self.c.mountpoints.on_all("list /s3/job/00000")
+            assert listed == files * self.c.nodes
+        self.note("sends of each page",
+                  self.last.by_label(meter.SERVED)["list"] / (files // PAGE))
+
+    def write(self):
+        """The mountpoints have listed the parent of the directory."""
+        self.c.mountpoints.on_all("list /")
+        before = self.c.mountpoints.on_all("invalidations -")
+        with self.event("writes beside mountpoints") as more:
+            more["writes"] = WRITES
+            self.c.fs("mkdir", *("/out/d%d" % i for i in range(WRITES)))
+        self.note("invalidations",
+                  self.c.mountpoints.on_all("invalidations -") - before)
+
+    def failover(self):
+        """Ends when all workers and mountpoints have found the new leader."""
+        old = self.leader()
+        others = [n for n in self.running_masters() if n is not old]
+        if not others:
+            return
+        with self.profiled("failover", others):
+            before = {n: Sample(n) for n in others}
+            old.kill()
+            new = self.leader()
+            quiet = meter.wait_until_quiet(
+                new, self.idle_cost, lambda: self.has_all_workers() and
+                Interval(before[new], Sample(new)).by_label(
+                    meter.SERVED)["renew"] >= self.c.nodes,
+                self.world.sizes.event_s)
+            interval = Interval(before[new], Sample(new))
+        self.add_row("failover", interval, quiet and self.leader() is new,
+                     **{"total CPU s": interval.cpu_s})
+
+    def master(self):
+        """Restarts the master that the failover has killed, or else the leader.
+        Ends when it knows all cached files again."""
+        node = next((n for n in self.c.masters.nodes.values()
+                     if n not in self.running_masters()), None)
+        if not node:
+            node = self.leader()
+            node.kill()
+        before = Sample()
+        node.restart(wait=False)
+        with self.profiled("master restart", [node]):
+            node.ready = node.started.wait_ready(HANG_S)
+            ready = Interval(before, Sample(node))
+            quiet = meter.wait_until_quiet(
+                node, self.idle_cost, lambda: self.has_all_files(node),
+                self.world.sizes.event_s)
+            interval = Interval(before, Sample(node))
+        self.add_row("master restart", interval, quiet, **{
+            "ready s": ready.seconds, "ready CPU s": ready.cpu_s})
+
+
+EVENTS = ("policy", "join", "loss", "restart", "load", "remove", "list",
+          "write", "failover", "master")
+
+
+def run(world, nodes, files, system, workers=EmulatedWorkers, by_load=False):
+    """Returns the rows of one cluster.  With `by_load`, a load job fills the
+    caches, which real workers need."""
+    sizes = world.sizes
+    cold = nodes * sizes.loaded_per_worker
+    trees = {"data": (-(-files // DIR_FILES), DIR_FILES),
+             "cold": (-(-cold // DIR_FILES), DIR_FILES),
+             "job": (1, sizes.listed_files)}
+    chosen = set(sizes.events or EVENTS)
+    if "loss" in chosen:  # It loses the worker that has joined.
+        chosen.add("join")
+    with contextlib.closing(ScaleCluster(world, nodes, sizes.masters, trees,
+                                         workers)) as cluster:
+        events = Events(world, cluster, system)
+        events.start()
+        events.fill(by_load)
+        events.idle()
+        for name in EVENTS:
+            if name in chosen:
+                getattr(events, name)()
+        return events.rows
