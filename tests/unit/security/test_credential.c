@@ -654,9 +654,17 @@ static void unusable_ca_files_are_explained(void **state ATTR_UNUSED)
 	assert_bad_ca("weak", -EACCES, "chmod 600");
 }
 
-static void *use_credential(void *stop)
+struct credential_user {
+	pthread_barrier_t started;
+	bool stop;
+};
+
+static void *use_credential(void *arg)
 {
-	while (!__atomic_load_n((bool *)stop, __ATOMIC_RELAXED))
+	struct credential_user *user = arg;
+
+	pthread_barrier_wait(&user->started);
+	while (!__atomic_load_n(&user->stop, __ATOMIC_RELAXED))
 		credential_requires_tls(f.master);
 	return NULL;
 }
@@ -664,13 +672,17 @@ static void *use_credential(void *stop)
 static void a_forked_child_can_connect(void **state ATTR_UNUSED)
 {
 	struct credential *c = holder("command", "1", NULL);
-	bool stop = false;
+	struct credential_user user = { .stop = false };
 	pthread_t thread;
 	int status;
 
 	assert_true(connects(c, f.master));
-	assert_int_equal(pthread_create(&thread, NULL, use_credential, &stop),
+	assert_int_equal(pthread_barrier_init(&user.started, NULL, 2), 0);
+	assert_int_equal(pthread_create(&thread, NULL, use_credential, &user),
 			 0);
+	/* A starting thread holds locks of ASan's allocator, which has no fork
+	 * handlers.  A child that inherits them hangs in malloc(). */
+	pthread_barrier_wait(&user.started);
 	for (int i = 0; i < 10; i++) {
 		const pid_t child = fork();
 
@@ -681,8 +693,9 @@ static void a_forked_child_can_connect(void **state ATTR_UNUSED)
 		assert_int_equal(waitpid(child, &status, 0), child);
 		assert_int_equal(status, 0);
 	}
-	__atomic_store_n(&stop, true, __ATOMIC_RELAXED);
+	__atomic_store_n(&user.stop, true, __ATOMIC_RELAXED);
 	assert_int_equal(pthread_join(thread, NULL), 0);
+	pthread_barrier_destroy(&user.started);
 }
 
 TEST_MAIN(TEST_WITH(key_holders_connect_at_any_clock_difference),
