@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -18,6 +19,9 @@
 
 #include "base/mem.h"
 #include "master/journal/image_file.h"
+
+/* From this size on, freeing a file's pages and blocks would stall the loop. */
+#define LARGE_BYTES (16 << 20)
 
 struct files {
 	struct checkpoints c;
@@ -171,13 +175,41 @@ static void find_before(struct files *f, void *arg,
 		*before = index;
 }
 
+static void *close_removed(void *fd)
+{
+	close(*(int *)fd);
+	free(fd);
+	return NULL;
+}
+
+/* The kernel frees a removed file when its last descriptor is closed, which a
+ * thread does for a large one. */
+static void remove_file(const struct files *f, const char *name)
+{
+	struct stat st;
+	pthread_t thread;
+	int *fd;
+
+	if (fstatat(f->dir_fd, name, &st, 0) < 0 || st.st_size < LARGE_BYTES) {
+		unlinkat(f->dir_fd, name, 0);
+		return;
+	}
+	fd = mem_alloc(sizeof(*fd));
+	*fd = openat(f->dir_fd, name, O_RDONLY | O_CLOEXEC);
+	unlinkat(f->dir_fd, name, 0);
+	if (pthread_create(&thread, NULL, close_removed, fd) == 0)
+		pthread_detach(thread);
+	else
+		close_removed(fd);
+}
+
 static void remove_others(struct files *f, void *arg, const char *name,
 			  uint64_t index, bool part)
 {
 	const uint64_t *before = arg;
 
 	if (part || (index != f->index && index != *before))
-		unlinkat(f->dir_fd, name, 0);
+		remove_file(f, name);
 }
 
 /* One of another master that was never used may have a higher index. */

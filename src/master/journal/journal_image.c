@@ -16,6 +16,9 @@
 #define RETRY_MS 1000
 #define LATE_MS  30000 /* raft tries by itself, and says nothing */
 
+/* What a small entry costs in memory and at a restart, as bytes of log. */
+#define ENTRY_COST_BYTES 512
+
 /* What is kept of the log before a checkpoint, so that who was away for a while
  * needs no checkpoint. */
 static unsigned trailing(const struct journal *j)
@@ -25,15 +28,36 @@ static unsigned trailing(const struct journal *j)
 	return n ? n : 1;
 }
 
+/*
+ * The bytes of log after which a checkpoint is due: 1 MiB for every 8 MiB of
+ * the namespace.  So checkpoints write a constant multiple of the log's bytes.
+ * A longer log would cost memory, since Raft keeps it there, and a restart
+ * would take longer to replay it than to load the checkpoint.
+ */
+static uint64_t interval_bytes(const struct journal *j)
+{
+	const void *image;
+	const uint64_t bytes = namespace_image(j->ns, &image) >> 23 << 20;
+
+	return bytes > j->o.checkpoint_bytes ? bytes : j->o.checkpoint_bytes;
+}
+
+/* The number of entries after which one is due, however small they are. */
+static unsigned interval_entries(const struct journal *j)
+{
+	const unsigned n = (unsigned)(interval_bytes(j) / ENTRY_COST_BYTES);
+
+	return n > JOURNAL_CHECKPOINT_ENTRIES ? n : JOURNAL_CHECKPOINT_ENTRIES;
+}
+
 /* Whether it is time for raft to take a snapshot. */
 void journal_watch_growth(struct journal *j)
 {
 	bool due = j->checkpoint == IDLE &&
 		   loop_now_ms(j->o.loop) >= j->not_before_ms &&
-		   (j->wanted || j->n.bytes >= j->o.checkpoint_bytes);
+		   (j->wanted || j->n.bytes >= interval_bytes(j));
 
-	raft_set_snapshot_threshold(&j->raft,
-				    due ? 1 : JOURNAL_CHECKPOINT_ENTRIES);
+	raft_set_snapshot_threshold(&j->raft, due ? 1 : interval_entries(j));
 	if (due)
 		raft_set_snapshot_trailing(&j->raft, trailing(j));
 }

@@ -176,7 +176,7 @@ int journal_recover_alone(struct journal *j, const char *address);
 
 /* journal_image.c */
 
-#define JOURNAL_CHECKPOINT_ENTRIES 65536 /* at most between two checkpoints */
+#define JOURNAL_CHECKPOINT_ENTRIES 65536 /* between small checkpoints */
 
 /* Whether it is time for raft to take a snapshot. */
 void journal_watch_growth(struct journal *j);

@@ -333,6 +333,53 @@ static void checkpoints_bound_the_log(void **state ATTR_UNUSED)
 	assert_true(f.applied < 60); /* the rest came by the image */
 }
 
+/* Bypasses the log. */
+static void grow_namespace(size_t bytes)
+{
+	static char uri[4000] = "file:///";
+	struct namespace *ns = journal_namespace(f.journal);
+	struct journal_record r = { .type = JOURNAL_mount };
+	struct namespace_result res;
+	const void *image;
+	char path[16];
+
+	memset(uri + strlen(uri), 'x', sizeof(uri) - 1 - strlen(uri));
+	for (int i = 0; namespace_image(ns, &image) < bytes; i++) {
+		snprintf(path, sizeof(path), "/%d", i);
+		r.mount.path = str(path);
+		r.mount.uri = str(uri);
+		namespace_apply(ns, &r, &res);
+		assert_int_equal(res.code, 0);
+	}
+}
+
+static void a_large_namespace_is_checkpointed_less_often(
+	void **state ATTR_UNUSED)
+{
+	static char path[4000] = "no mount: the record is refused";
+	struct journal_numbers n;
+	struct command c;
+
+	stop();
+	f.checkpoint_bytes = 2000;
+	start();
+	grow_namespace(8 << 20);
+	for (size_t i = strlen(path); i + 1 < sizeof(path); i++)
+		path[i] = (char)('!' + (i * i * 2654435761U >> 13) % 90);
+	do {
+		mount(&c, path);
+		sim_run(f.loop, 100);
+		journal_numbers(f.journal, &n);
+		assert_int_equal(n.checkpoints, 0);
+	} while (n.bytes < (1 << 20) - 2 * sizeof(path));
+	for (int i = 0; i < 10; i++) {
+		mount(&c, path);
+		sim_run(f.loop, 100);
+	}
+	journal_numbers(f.journal, &n);
+	assert_int_equal(n.checkpoints, 1);
+}
+
 static void a_failed_checkpoint_keeps_the_log_and_is_tried_again(
 	void **state ATTR_UNUSED)
 {
@@ -589,6 +636,7 @@ TEST_MAIN(TEST_WITH(a_new_cluster_has_its_uuid_and_block_size),
 	  TEST_WITH(a_restart_gives_the_same_tree),
 	  TEST_WITH(a_retry_after_a_restart_is_applied_once),
 	  TEST_WITH(checkpoints_bound_the_log),
+	  TEST_WITH(a_large_namespace_is_checkpointed_less_often),
 	  TEST_WITH(a_failed_checkpoint_keeps_the_log_and_is_tried_again),
 	  TEST_WITH(an_entry_that_cannot_be_written_stops_the_master),
 	  TEST_WITH(a_start_that_cannot_write_is_tried_again),
