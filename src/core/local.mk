@@ -21,6 +21,7 @@ libcore_a_SOURCES += %D%/path_walk.c %D%/path_walk.h
 libcore_a_SOURCES += %D%/temp_name.c %D%/temp_name.h
 libcore_a_SOURCES += %D%/namespace/arena.c %D%/namespace/arena.h
 libcore_a_SOURCES += %D%/namespace/backlog.c
+libcore_a_SOURCES += %D%/namespace/slots.c
 libcore_a_SOURCES += %D%/namespace/check_written.c
 libcore_a_SOURCES += %D%/namespace/commit.c
 libcore_a_SOURCES += %D%/namespace/departed.c %D%/namespace/departed.h

@@ -24,6 +24,7 @@
 #include "runtime/address.h"
 #include "runtime/audit.h"
 #include "runtime/loop_uv.h"
+#include "runtime/memory.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
@@ -33,7 +34,8 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define ARENA_MOST  (UINT64_C(32) << 30) /* an upper bound; sparse */
+#define ARENA_USUAL (UINT64_C(32) << 30) /* address space; sparse */
+#define ARENA_MOST  (UINT64_C(4) << 40)
 #define ARENA_LEAST (UINT64_C(512) << 20)
 #define LISTEN_MAX  16
 #define UFS_THREADS 8
@@ -483,17 +485,30 @@ static int open_raft(struct process *p, struct err *err)
 	return rv;
 }
 
-/* As much as the system's limits let us have. */
+/* Twice the host's memory, so that the namespace never reaches the end.  It
+ * would then refuse records that a master on a larger host applies. */
+static uint64_t arena_size_wanted(void)
+{
+	const uint64_t memory = memory_limit("");
+	uint64_t size = ARENA_USUAL;
+
+	while (size / 2 < memory && size < ARENA_MOST)
+		size *= 2;
+	return size;
+}
+
+/* As much of that as the system's limits let us have. */
 static int map_arena(struct process *p, struct err *err)
 {
-	uint64_t size = ARENA_MOST;
+	const uint64_t wanted = arena_size_wanted();
+	uint64_t size = wanted;
 	int rv = arena_map(&p->arena, size, err);
 
 	while (rv == -ENOMEM && size > ARENA_LEAST) {
 		size /= 2;
 		rv = arena_map(&p->arena, size, err);
 	}
-	if (!rv && size < ARENA_MOST)
+	if (!rv && size < wanted)
 		log_warn("address space is limited",
 			 "namespace_bytes_max=%" PRIu64, size);
 	if (!rv)

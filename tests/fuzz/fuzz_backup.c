@@ -56,7 +56,7 @@ static uint32_t *valid_image(size_t *len)
 	const void *image;
 
 	if (!arena) {
-		arena = mmap(NULL, ARENA_MAX + ARENA_SIZE, PROT_NONE,
+		arena = mmap(NULL, ARENA_ZONE_BYTES + ARENA_SIZE, PROT_NONE,
 			     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1,
 			     0);
 		if (mprotect(arena, ARENA_SIZE, PROT_READ | PROT_WRITE))

@@ -1,7 +1,8 @@
 /*
  * Deliberate bugs that tests/integration/write/test_contract.py must detect, to
  * prove that its model checks what it claims to check.  "names-expire-late" and
- * "descriptor-scan-is-slow" instead imitate a busy machine.
+ * "descriptor-scan-is-slow" instead imitate a busy machine, and "high-slots"
+ * a namespace of two billion entries.
  *
  * acached_planted is acached linked with these replacements (--wrap).  The
  * environment variable PLANTED_BUG names the one that is active.
@@ -18,6 +19,7 @@
 #include "client/locks.h"
 #include "client/writer.h"
 #include "fuse/session/session.h"
+#include "lib/skip_slots.h"
 
 #define WRAPS(function) \
 	__typeof__(function) __real_##function, __wrap_##function
@@ -26,6 +28,7 @@ WRAPS(fuse_reply_attr);
 WRAPS(fuse_reply_entry);
 WRAPS(leases_is_valid);
 WRAPS(locks_run);
+WRAPS(namespace_apply);
 WRAPS(statx);
 WRAPS(writer_new);
 WRAPS(writer_run);
@@ -100,4 +103,17 @@ void __wrap_writer_run(struct writer *w, struct writer_op *op)
 	    op->verb == WRITER_APPEND)
 		op->verb = WRITER_WRITE;
 	__real_writer_run(w, op);
+}
+
+/* Once the namespace is upgraded, its next slots straddle 2^31. */
+void __wrap_namespace_apply(struct namespace *ns,
+			    const struct journal_record *record,
+			    struct namespace_result *res)
+{
+	const uint32_t first = (UINT32_C(1) << 31) - 4;
+
+	__real_namespace_apply(ns, record, res);
+	if (ns->image->version >= TREE_UPGRADED && ns->image->n_slots < first &&
+	    is_planted("high-slots"))
+		skip_slots(ns, first);
 }

@@ -106,11 +106,12 @@ void tree_learn_list(struct tree *t, const char *dir, bool first, bool last,
 		     int want, const char *const *found)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
-	struct found f[64];
-	char *text[64];
+	struct found f[1000];
+	char *text[ARRAY_SIZE(f)];
 	size_t n;
 
 	for (n = 0; found[n]; n++) {
+		assert_true(n < ARRAY_SIZE(f));
 		text[n] = strdup(found[n]);
 		f[n] = parse(text[n]);
 	}

@@ -4,9 +4,6 @@
 #include "core/namespace/index.h"
 #include "core/namespace/link_ops.h"
 
-/* Directories that one mount may make. */
-#define SLOTS_SPARE 4096
-
 bool tree_is_mount_point(const struct namespace *ns, uint32_t slot)
 {
 	const uint32_t ref = attrs_of(ns, inode_at(ns, slot))->mount;
@@ -22,18 +19,6 @@ bool tree_leads_to_mount(const struct namespace *ns, uint32_t slot)
 {
 	return is_dir(ns, slot) && (tree_is_mount_point(ns, slot) ||
 				    dir_of(ns, slot)->mounts_below);
-}
-
-bool tree_has_space(const struct namespace *ns, uint64_t bytes, uint64_t ids)
-{
-	const struct image *im = ns->image;
-	const uint64_t files = im->n_inodes - im->n_directories;
-
-	if (im->n_slots + ids + SLOTS_SPARE >
-	    (uint64_t)MAX_SEGMENTS * SEGMENT_SLOTS)
-		return false;
-	return im->arena.used + bytes + (files + ids) * sizeof(*ns->stale) <=
-	       ns->room;
 }
 
 uint32_t tree_child(const struct namespace *ns, uint32_t dir, const void *name,

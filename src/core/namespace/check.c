@@ -75,12 +75,11 @@ static void check_slots(const struct namespace *ns, struct sums *s)
 	uint64_t children = 1 + check_cut(ns, s);
 	uint32_t slot;
 
-	for (slot = 0; slot < ns->image->n_slots; slot += SEGMENT_SLOTS)
-		s->bytes += arena_round(SEGMENT_SLOTS * sizeof(*i));
-	for (slot = ROOT_SLOT; slot < ns->image->n_slots; slot++) {
+	s->bytes += slots_bytes(ns);
+	for (slot = ROOT_SLOT; slot; slot = slot_after(ns, slot)) {
 		i = inode_at(ns, slot);
 		if (i->data)
-			s->bytes += arena_round(inode_data_size(ns, i));
+			s->bytes += arena_round(inode_data_size(ns, slot));
 		if (!i->attrs)
 			continue;
 		s->inodes++;
@@ -243,7 +242,7 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	     "the count of directories is wrong");
 	want(&s, s.inodes + im->n_free + im->n_retired + 1 == im->n_slots, 0,
 	     "some inode slots are neither used nor free");
-	want(&s, s.bytes == im->arena.live, 0,
+	want(&s, s.bytes == arena_live(&ns->arena), 0,
 	     "some namespace memory is neither used nor free");
 	return s.n_found;
 }

@@ -187,7 +187,7 @@ uint64_t check_written(const struct namespace *ns,
 	if (!ns->image->writing)
 		return 0;
 	w = writing_of(ns);
-	for (uint32_t slot = ROOT_SLOT; slot < ns->image->n_slots; slot++)
+	for (uint32_t slot = ROOT_SLOT; slot; slot = slot_after(ns, slot))
 		if (inode_at(ns, slot)->attrs && own_of(ns, slot))
 			check_own(&f, slot);
 	check_backlogs(&f);

@@ -31,15 +31,21 @@ static size_t packed_size(schema_bytes b)
 	return (b.len > 127 ? 2 : 1) + b.len;
 }
 
-static uint32_t pack(struct namespace *ns, schema_bytes name,
+static struct packed *packed_of(const struct namespace *ns, uint32_t slot)
+{
+	return arena_at_in(&ns->arena, slot_zone(ns, slot),
+			   inode_at(ns, slot)->data);
+}
+
+static uint32_t pack(struct namespace *ns, uint32_t slot, schema_bytes name,
 		     const struct content *c)
 {
 	const schema_bytes none = { NULL, 0 };
 	const schema_bytes target = mode_is_link(c->mode) ? c->target : none;
 	size_t size = sizeof(struct packed) + packed_size(name) +
 		      version_size(c->version) + packed_size(target);
-	uint32_t ref = arena_alloc(&ns->arena, size);
-	struct packed *p = at_ref(ns, ref);
+	uint32_t ref = arena_alloc_in(&ns->arena, slot_zone(ns, slot), size);
+	struct packed *p = arena_at_in(&ns->arena, slot_zone(ns, slot), ref);
 
 	put_bytes(version_put(put_bytes(p->bytes, name), c->version), target);
 	return ref;
@@ -47,44 +53,69 @@ static uint32_t pack(struct namespace *ns, schema_bytes name,
 
 schema_bytes inode_name(const struct namespace *ns, uint32_t slot)
 {
-	const struct packed *p = at_ref(ns, inode_at(ns, slot)->data);
+	const struct packed *p = packed_of(ns, slot);
 	schema_bytes name;
 
 	get_bytes(p->bytes, &name);
 	return name;
 }
 
-size_t inode_data_size(const struct namespace *ns, const struct inode *i)
+size_t inode_data_size(const struct namespace *ns, uint32_t slot)
 {
-	const struct packed *p = at_ref(ns, i->data);
+	const struct packed *p = packed_of(ns, slot);
 	struct stored_version version;
 	schema_bytes target;
 
-	inode_strings(ns, i, &version, &target);
+	inode_strings(ns, slot, &version, &target);
 	return (size_t)((const unsigned char *)target.ptr + target.len -
 			(const unsigned char *)p);
 }
 
-void inode_strings(const struct namespace *ns, const struct inode *i,
+void inode_strings(const struct namespace *ns, uint32_t slot,
 		   struct stored_version *version, schema_bytes *target)
 {
-	const struct packed *p = at_ref(ns, i->data);
+	const struct packed *p = packed_of(ns, slot);
 	schema_bytes name;
 
 	version->bytes = get_bytes(p->bytes, &name);
 	get_bytes(version_end(*version), target);
 }
 
+/* Returns the ref of the packed bytes of `from` in the zone of `to`.  If that
+ * is another zone, they are moved there. */
+static uint32_t take_data(struct namespace *ns, uint32_t from, uint32_t to)
+{
+	const unsigned was = slot_zone(ns, from), zone = slot_zone(ns, to);
+	const uint32_t old = inode_at(ns, from)->data;
+	const size_t size = inode_data_size(ns, from);
+	uint32_t ref;
+
+	if (was == zone)
+		return old;
+	ref = arena_alloc_in(&ns->arena, zone, size);
+	memcpy(arena_at_in(&ns->arena, zone, ref), packed_of(ns, from), size);
+	arena_free_in(&ns->arena, was, old, size);
+	return ref;
+}
+
+void inode_swap_data(struct namespace *ns, uint32_t a, uint32_t b)
+{
+	const uint32_t for_b = take_data(ns, a, b);
+
+	inode_at(ns, a)->data = take_data(ns, b, a);
+	inode_at(ns, b)->data = for_b;
+}
+
 uint8_t inode_seen(const struct namespace *ns, uint32_t slot)
 {
-	const struct packed *p = at_ref(ns, inode_at(ns, slot)->data);
+	const struct packed *p = packed_of(ns, slot);
 
 	return p->seen;
 }
 
 void inode_set_seen(struct namespace *ns, uint32_t slot, uint8_t sweep)
 {
-	struct packed *p = at_ref(ns, inode_at(ns, slot)->data);
+	struct packed *p = packed_of(ns, slot);
 
 	p->seen = sweep;
 }
@@ -227,20 +258,11 @@ struct content inode_content(const struct namespace *ns, uint32_t slot,
 	};
 	struct stored_version version;
 
-	inode_strings(ns, i, &version, &c.target);
+	inode_strings(ns, slot, &version, &c.target);
 	c.version = version_text(version, buf);
+	/* The packed bytes may move to another zone while `c` is in use. */
+	c.version.ptr = memmove(buf, c.version.ptr, c.version.len);
 	return c;
-}
-
-static uint32_t slot_unused(struct namespace *ns)
-{
-	const uint32_t slot = ns->image->n_slots++;
-	uint32_t *segment = &ns->image->segment[slot >> SEGMENT_BITS];
-
-	if (!*segment)
-		*segment = arena_alloc(&ns->arena,
-				       SEGMENT_SLOTS * sizeof(struct inode));
-	return slot;
 }
 
 static uint32_t slot_new(struct namespace *ns)
@@ -259,9 +281,12 @@ static uint32_t slot_new(struct namespace *ns)
 	return slot_unused(ns);
 }
 
-static void drop_name(struct namespace *ns, struct inode *i)
+static void drop_name(struct namespace *ns, uint32_t slot)
 {
-	arena_free(&ns->arena, i->data, inode_data_size(ns, i));
+	struct inode *i = inode_at(ns, slot);
+
+	arena_free_in(&ns->arena, slot_zone(ns, slot), i->data,
+		      inode_data_size(ns, slot));
 	i->data = 0;
 }
 
@@ -284,7 +309,7 @@ static void slot_free(struct namespace *ns, uint32_t slot)
 	if (im->n_tombs <= TOMBS)
 		return;
 	i = inode_at(ns, im->first_tomb);
-	drop_name(ns, i);
+	drop_name(ns, im->first_tomb);
 	im->first_tomb = i->next_free;
 	im->n_tombs--;
 }
@@ -304,7 +329,7 @@ uint32_t inode_new(struct namespace *ns, uint32_t parent, schema_bytes name,
 	struct inode *i = inode_at(ns, slot);
 
 	i->parent = parent;
-	i->data = pack(ns, name, c);
+	i->data = pack(ns, slot, name, c);
 	i->attrs = attrs_get(ns, c);
 	i->mtime_ns = c->mtime_ns;
 	i->length = 0;
@@ -340,11 +365,11 @@ static void repack(struct namespace *ns, uint32_t slot, const struct content *c)
 {
 	struct inode *i = inode_at(ns, slot);
 	const uint32_t old = i->data;
-	const size_t size = inode_data_size(ns, i);
+	const size_t size = inode_data_size(ns, slot);
 	const uint8_t seen = inode_seen(ns, slot);
 
-	i->data = pack(ns, inode_name(ns, slot), c);
-	arena_free(&ns->arena, old, size);
+	i->data = pack(ns, slot, inode_name(ns, slot), c);
+	arena_free_in(&ns->arena, slot_zone(ns, slot), old, size);
 	inode_set_seen(ns, slot, seen);
 }
 
@@ -383,6 +408,7 @@ uint32_t inode_succeed(struct namespace *ns, uint32_t slot)
 
 	is_stale(ns, slot);
 	*inode_at(ns, next) = *old;
+	inode_at(ns, next)->data = take_data(ns, slot, next);
 	inode_at(ns, next)->generation = 0;
 	inode_set_seen(ns, next, 0);
 	*old = left;
@@ -428,16 +454,16 @@ void inode_rename(struct namespace *ns, uint32_t slot, uint32_t parent,
 {
 	struct inode *i = inode_at(ns, slot);
 	struct content c = { .mode = attrs_of(ns, i)->mode };
-	const size_t size = inode_data_size(ns, i);
+	const size_t size = inode_data_size(ns, slot);
 	const uint32_t old = i->data;
 	struct stored_version version;
 	char text[VERSION_MAX];
 
-	inode_strings(ns, i, &version, &c.target);
+	inode_strings(ns, slot, &version, &c.target);
 	c.version = version_text(version, text);
-	i->data = pack(ns, name, &c);
+	i->data = pack(ns, slot, name, &c);
 	i->parent = parent;
-	arena_free(&ns->arena, old, size);
+	arena_free_in(&ns->arena, slot_zone(ns, slot), old, size);
 }
 
 int inode_lookup(const struct namespace *ns, uint64_t id, uint32_t *slot)
@@ -446,7 +472,7 @@ int inode_lookup(const struct namespace *ns, uint64_t id, uint32_t *slot)
 	const struct inode *i;
 
 	*slot = (uint32_t)id;
-	if (*slot == 0 || *slot >= ns->image->n_slots)
+	if (!slot_exists(ns, *slot))
 		return -ENOENT;
 	i = inode_at(ns, *slot);
 	if (generation > i->generation)
@@ -462,7 +488,7 @@ int inode_find_ino(const struct namespace *ns, uint64_t ino, uint32_t *slot)
 	const struct inode *i;
 
 	*slot = (uint32_t)ino;
-	if (*slot == 0 || *slot >= ns->image->n_slots)
+	if (!slot_exists(ns, *slot))
 		return -ENOENT;
 	i = inode_at(ns, *slot);
 	if (generation > i->generation)

@@ -180,7 +180,7 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 	schema_bytes target;
 	bool alike;
 
-	inode_strings(ns, i, &version, &target);
+	inode_strings(ns, slot, &version, &target);
 	alike = ((attrs_of(ns, i)->mode ^ c->mode) & MODE_TYPE) == 0 &&
 		i->length == c->length &&
 		(!mode_is_link(c->mode) || same_bytes(target, c->target));

@@ -289,7 +289,7 @@ static uint64_t check_entries(struct table_check *c)
 	const struct namespace *ns = c->ns;
 	uint64_t n = 0;
 
-	for (uint32_t slot = ROOT_SLOT; slot < ns->image->n_slots; slot++) {
+	for (uint32_t slot = ROOT_SLOT; slot; slot = slot_after(ns, slot)) {
 		if (!inode_at(ns, slot)->attrs ||
 		    !own_has(ns, slot, OWN_LINKED | OWN_LINKS_BELOW))
 			continue;

@@ -33,13 +33,12 @@ static struct namespace *handle(void *arena, size_t size)
 	size -= sizeof(*ns) + n_times * sizeof(uint64_t) +
 		n_departures * DEPARTURE_SIZE;
 	size &= ~(size_t)63;
-	if (size > ARENA_MAX)
-		size = ARENA_MAX;
 	ns = (void *)((unsigned char *)arena + size);
 	memset(ns, 0, sizeof(*ns));
 	ns->image = arena;
 	ns->arena.base = arena;
 	ns->arena.state = &ns->image->arena;
+	ns->arena.zones = &ns->image->zones;
 	ns->room = size - RESERVE;
 	ns->cursor = &ns->cursor_space;
 	ns->first_times = (uint64_t *)(void *)(ns + 1);
@@ -72,25 +71,16 @@ struct namespace *namespace_create(void *arena, size_t size)
 size_t namespace_image(const struct namespace *ns, const void **image)
 {
 	*image = ns->arena.base;
-	return ns->image->arena.used;
+	return arena_length(&ns->arena);
 }
 
 /* Whether the totals can be those of a tree of `len` bytes. */
-static bool totals_ok(const struct image *im, size_t len)
+static bool totals_ok(const struct namespace *ns, size_t len)
 {
-	const uint64_t segments =
-		(im->n_slots + (uint64_t)SEGMENT_SLOTS - 1) >> SEGMENT_BITS;
-	uint64_t i;
+	const struct image *im = ns->image;
 
-	if (im->arena.used != len || im->arena.live > len ||
-	    im->n_slots <= ROOT_SLOT || segments > MAX_SEGMENTS)
+	if (!arena_is_valid(&ns->arena, len) || !slots_are_valid(ns))
 		return false;
-	for (i = 0; i < segments; i++)
-		if (!im->segment[i] ||
-		    (uint64_t)im->segment[i] * 8 +
-				    SEGMENT_SLOTS * sizeof(struct inode) >
-			    len)
-			return false;
 	return (uint64_t)im->n_inodes + im->n_free + im->n_retired + 1 ==
 		       im->n_slots &&
 	       im->n_directories <= im->n_inodes && im->n_tombs <= im->n_free &&
@@ -98,16 +88,16 @@ static bool totals_ok(const struct image *im, size_t len)
 	       (im->version > TREE_UNWRITTEN) == (im->writing != 0) &&
 	       (im->version >= TREE_UPGRADED ||
 		(im->version == TREE_USERS) == (im->users != 0)) &&
-	       (uint64_t)im->users * 8 < len &&
-	       (!im->writing ||
-		(uint64_t)im->writing * 8 + sizeof(struct writing) <= len);
+	       (!im->users || arena_contains(&ns->arena, 0, im->users, 1)) &&
+	       (!im->writing || arena_contains(&ns->arena, 0, im->writing,
+					       sizeof(struct writing)));
 }
 
-static bool root_ok(const struct namespace *ns, size_t len)
+static bool root_ok(const struct namespace *ns)
 {
-	const uint64_t attrs_at = (uint64_t)inode_at(ns, ROOT_SLOT)->attrs * 8;
-
-	return attrs_at + sizeof(struct attrs) <= len && is_dir(ns, ROOT_SLOT);
+	return arena_contains(&ns->arena, 0, inode_at(ns, ROOT_SLOT)->attrs,
+			      sizeof(struct attrs)) &&
+	       is_dir(ns, ROOT_SLOT);
 }
 
 int namespace_open(struct namespace **out, void *arena, size_t size,
@@ -127,10 +117,6 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 			       "byte order or format (its format is %u; "
 			       "this release supports up to %u)",
 			       im->version, TREE_VERSION);
-	if (!totals_ok(im, image_len))
-		return err_set(err, -EBADMSG,
-			       "the namespace checkpoint is damaged: "
-			       "its totals are inconsistent");
 	if (size < LEAST_ARENA || image_len > size - LEAST_ARENA / 2)
 		return err_set(
 			err, -ENOSPC,
@@ -138,7 +124,11 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 			"into the %zu bytes reserved for it",
 			image_len, size);
 	ns = handle(arena, size);
-	if (!root_ok(ns, image_len))
+	if (!totals_ok(ns, image_len))
+		return err_set(err, -EBADMSG,
+			       "the namespace checkpoint is damaged: "
+			       "its totals are inconsistent");
+	if (!root_ok(ns))
 		return err_set(err, -EBADMSG,
 			       "the namespace checkpoint is damaged: "
 			       "it has no root directory");
@@ -371,7 +361,7 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->length = dir ? 0 : i->length;
 	out->mtime_ns = dir ? dir_time(ns, slot) : i->mtime_ns;
 	out->name = inode_name(ns, slot);
-	inode_strings(ns, i, &out->version, &out->target);
+	inode_strings(ns, slot, &out->version, &out->target);
 	out->mount = m ? m->id : 0;
 	out->is_mount_point = m && m->root == slot;
 	out->complete_ms = dir ? dir_of(ns, slot)->complete_ms : 0;
@@ -472,7 +462,7 @@ static int seek_after(const struct namespace *ns, uint32_t slot, uint64_t after,
 	const struct inode *i;
 
 	if (after) {
-		if (a == 0 || a >= ns->image->n_slots)
+		if (!slot_exists(ns, a))
 			return -ESTALE;
 		i = inode_at(ns, a);
 		if (i->parent != slot || !i->data ||
@@ -647,5 +637,5 @@ void namespace_totals(const struct namespace *ns, struct namespace_totals *out)
 
 uint64_t namespace_digest(const struct namespace *ns)
 {
-	return XXH3_64bits(ns->arena.base, ns->image->arena.used);
+	return XXH3_64bits(ns->arena.base, arena_length(&ns->arena));
 }

@@ -37,7 +37,7 @@ struct namespace;
 
 /*
  * `arena` is zeroed, aligned to 2 MiB, at least 16 MiB, and as large as the
- * tree may get, of which 32 GiB are used at most; untouched pages cost nothing.
+ * tree may get; untouched pages cost nothing.
  * The handle lies at its end, outside the image: there is nothing to free, and
  * a namespace ends with its arena.  What is freed is used again for what is of
  * the same size; a full one refuses to learn until it is opened in a larger.

@@ -31,7 +31,7 @@ static void follow_version(struct namespace *ns, uint32_t slot,
 
 	if (is_dir(ns, slot))
 		return;
-	inode_strings(ns, inode_at(ns, slot), &known, &target);
+	inode_strings(ns, slot, &known, &target);
 	if (version_is(known, version))
 		return;
 	if (was.len && version.len && version_is(known, was))

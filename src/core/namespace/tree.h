@@ -9,6 +9,9 @@
  * A file takes 32 bytes for its inode, 4 to 8 in its directory's index, and its
  * name and version, packed, with 4 bytes more, rounded up to 8: 76 for 16
  * characters and an ETag.
+ *
+ * Inodes and their packed bytes lie in the zone (arena.h) that their slot
+ * determines, and everything else in zone 0.
  */
 
 #pragma once
@@ -35,6 +38,8 @@
 #define SEGMENT_BITS   13
 #define SEGMENT_SLOTS  (1U << SEGMENT_BITS)
 #define MAX_SEGMENTS   32768
+#define ZONE_BITS      26 /* which leaves 512 bytes of a zone for each slot */
+#define ZONE_SLOTS     (1U << ZONE_BITS)
 #define TOMBS          16384 /* removed inodes whose slot and name are kept */
 #define BUCKETS        1024
 #define DEDUP_CLIENTS  1024
@@ -43,6 +48,10 @@
 #define ROOT_SLOT      1
 #define INDEX_DEPTH    16
 #define CHANGES_MAX    1024 /* of one command that are told one by one */
+
+/* Before and after the namespace is upgraded (format.h). */
+#define UNZONED_SLOTS_MAX (MAX_SEGMENTS * SEGMENT_SLOTS)
+#define SLOTS_MAX         ((ARENA_ZONES - 1) * ZONE_SLOTS)
 
 #define TARGET_MAX 4095 /* bytes of a link's */
 
@@ -248,6 +257,10 @@ struct image {
 	uint32_t sessions, n_sessions; /* struct lease_session */
 	uint32_t writing;              /* struct writing; 0: not yet */
 	uint32_t users;                /* users.c; 0: there never was one */
+
+	uint32_t zoned_from; /* the first slot outside zone 0; 0: none yet */
+	uint32_t zoned_segments; /* like `segment`, for the slots from there */
+	struct arena_zones zones;
 };
 
 /* A place in an index, before an entry or at the end; lost by any change. */
@@ -294,10 +307,27 @@ static inline void *at_ref(const struct namespace *ns, uint32_t ref)
 	return arena_at(&ns->arena, ref);
 }
 
+static inline unsigned slot_zone(const struct namespace *ns, uint32_t slot)
+{
+	const uint32_t from = ns->image->zoned_from;
+
+	return from && slot >= from ? slot >> ZONE_BITS : 0;
+}
+
+/* Where the ref of the slot's segment is kept. */
+static inline uint32_t *slot_segment(const struct namespace *ns, uint32_t slot)
+{
+	uint32_t *table = slot_zone(ns, slot)
+				  ? at_ref(ns, ns->image->zoned_segments)
+				  : ns->image->segment;
+
+	return &table[slot >> SEGMENT_BITS];
+}
+
 static inline struct inode *inode_at(const struct namespace *ns, uint32_t slot)
 {
-	struct inode *segment =
-		at_ref(ns, ns->image->segment[slot >> SEGMENT_BITS]);
+	struct inode *segment = arena_at_in(&ns->arena, slot_zone(ns, slot),
+					    *slot_segment(ns, slot));
 
 	return segment + (slot & (SEGMENT_SLOTS - 1));
 }
@@ -347,6 +377,21 @@ bool tree_is_mount_point(const struct namespace *ns, uint32_t slot);
 /* Whether `slot` is a mount point or leads to one. */
 bool tree_leads_to_mount(const struct namespace *ns, uint32_t slot);
 
+/* slots.c.  Slots in a segment that was never allocated count as retired. */
+
+/* Returns a slot that no inode has had. */
+uint32_t slot_unused(struct namespace *ns);
+/* Whether inode_at() may be called for it. */
+bool slot_exists(const struct namespace *ns, uint32_t slot);
+/* Iterates over the slots that exist, from ROOT_SLOT on; 0 after the last. */
+uint32_t slot_after(const struct namespace *ns, uint32_t slot);
+/* The bytes that the segments take. */
+uint64_t slots_bytes(const struct namespace *ns);
+/* For an image that was read from a file: whether it contains its segments. */
+bool slots_are_valid(const struct namespace *ns);
+/* Whether `bytes` more may be allocated, and `ids` more become stale. */
+bool tree_has_space(const struct namespace *ns, uint64_t bytes, uint64_t ids);
+
 /* inode.c */
 
 /* What an inode is made of, but its name. */
@@ -359,7 +404,7 @@ struct content {
 
 schema_bytes inode_name(const struct namespace *ns, uint32_t slot);
 /* Its version and, for a link, its target. */
-void inode_strings(const struct namespace *ns, const struct inode *i,
+void inode_strings(const struct namespace *ns, uint32_t slot,
 		   struct stored_version *version, schema_bytes *target);
 
 /* A new inode, in no index; of a directory an empty one. */
@@ -380,6 +425,9 @@ void inode_set_attrs(struct namespace *ns, uint32_t slot,
 void inode_rename(struct namespace *ns, uint32_t slot, uint32_t parent,
 		  schema_bytes name);
 
+/* Exchanges the names, versions and targets of two inodes. */
+void inode_swap_data(struct namespace *ns, uint32_t a, uint32_t b);
+
 /* 0, -ENOENT or -ESTALE; the slot. */
 int inode_lookup(const struct namespace *ns, uint64_t id, uint32_t *slot);
 
@@ -387,7 +435,7 @@ uint8_t inode_seen(const struct namespace *ns, uint32_t slot);
 void inode_set_seen(struct namespace *ns, uint32_t slot, uint8_t sweep);
 
 /* What the bytes of an inode take. */
-size_t inode_data_size(const struct namespace *ns, const struct inode *i);
+size_t inode_data_size(const struct namespace *ns, uint32_t slot);
 size_t rival_size(const struct rival *r);
 
 /* change.c: children of a directory; indexes and counts are kept right. */
@@ -420,9 +468,6 @@ void reclaim(struct namespace *ns, uint32_t n);
 /* Whether an inode lies in what was cut off. */
 bool is_cut_off(const struct namespace *ns, uint32_t slot);
 int reclaim_apply(struct namespace *ns, const struct reclaim_record *r);
-
-/* Whether `bytes` more may be allocated, and `ids` more become stale. */
-bool tree_has_space(const struct namespace *ns, uint64_t bytes, uint64_t ids);
 
 /* dir_time.c: what a directory's time is, and what changes it. */
 

@@ -76,7 +76,7 @@ static void swap_names(struct namespace *ns, uint32_t a, uint32_t b)
 	index_replace(ns, &at_b, b, a);
 	index_replace(ns, &at_a, 0, b);
 	SWAP(uint32_t, inode_at(ns, a)->parent, inode_at(ns, b)->parent);
-	SWAP(uint32_t, inode_at(ns, a)->data, inode_at(ns, b)->data);
+	inode_swap_data(ns, a, b);
 	/* Cached listings have the two ids as cursors. */
 	note_new_name(ns, inode_at(ns, a)->parent);
 	note_new_name(ns, inode_at(ns, b)->parent);

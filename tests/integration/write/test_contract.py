@@ -84,6 +84,18 @@ def plant(cluster, monkeypatch, bug):
                         lambda **more: env(PLANTED_BUG=bug, **more))
 
 
+def test_the_contract_holds_beyond_two_billion_entries(cluster, monkeypatch):
+    plant(cluster, monkeypatch, "high-slots")
+    nodes = start_nodes(cluster)
+    cluster.admin("upgrade", "finalize")
+    check_seeds(cluster, nodes, [1])
+    put(nodes[0].at("last"), b"high")
+    cluster.fs("persist", "/")
+    assert cluster.fs_json("stat", "/last")["id"] & 0xffffffff > 1 << 31
+    cluster.admin("fsck")
+    assert get(nodes[1].at("last")) == b"high"
+
+
 @pytest.mark.parametrize("bug", [
     "removed-file-keeps-its-link", "leases-never-end",
     "exclusive-lock-is-shared", "o-trunc-keeps-old-bytes",

@@ -300,7 +300,7 @@ static inline void begin(unsigned seed, bool flat)
 	memset(&m, 0, sizeof(m));
 	m.random = seed;
 	m.storage.flat = flat;
-	tree_open(&t, TREE_ARENA);
+	tree_open(&t, 2 * TREE_ARENA);
 	assert_int_equal(APPLY(mount, { "/m", 2 }, { "x://", 4 },
 			       .options = { &writable, 1 }),
 			 0);

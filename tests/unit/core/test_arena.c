@@ -8,14 +8,16 @@
 static struct {
 	struct arena arena;
 	struct arena_state state;
+	struct arena_zones zones;
 } f;
 
 static int setup(void **state ATTR_UNUSED)
 {
 	memset(&f, 0, sizeof(f));
-	f.arena.base = calloc(1, 4 << 20);
+	f.arena.base = calloc(1, 256 << 20);
 	assert_non_null(f.arena.base);
 	f.arena.state = &f.state;
+	f.arena.zones = &f.zones;
 	f.state.used = 64;
 	return 0;
 }
@@ -91,6 +93,35 @@ static void pieces_never_overlap(void **state ATTR_UNUSED)
 	assert_int_equal(f.state.live, 0);
 }
 
-TEST_MAIN(TEST(classes_are_tight),
+/* Zones take turns, so their extents alternate in the image. */
+static void pieces_of_several_zones_never_overlap(void **state ATTR_UNUSED)
+{
+	enum { N = 200, ZONES = 3 };
+	static unsigned char want[3 << 20];
+	size_t size[N];
+	uint32_t ref[N];
+	unsigned seed = 1;
+
+	for (unsigned i = 0; i < N; i++) {
+		seed = seed * 1103515245 + 12345;
+		size[i] = i % 50 ? (seed >> 8) % 300000 + 1 : sizeof(want);
+		ref[i] = arena_alloc_in(&f.arena, i % ZONES, size[i]);
+		memset(arena_at_in(&f.arena, i % ZONES, ref[i]), (int)i,
+		       size[i]);
+	}
+	assert_true(arena_is_valid(&f.arena, arena_length(&f.arena)));
+	for (unsigned i = 0; i < N; i++) {
+		memset(want, (int)i, size[i]);
+		assert_true(
+			arena_contains(&f.arena, i % ZONES, ref[i], size[i]));
+		assert_false(memcmp(arena_at_in(&f.arena, i % ZONES, ref[i]),
+				    want, size[i]));
+		arena_free_in(&f.arena, i % ZONES, ref[i], size[i]);
+	}
+	assert_int_equal(arena_live(&f.arena), 0);
+}
+
+TEST_MAIN(TEST_WITH(pieces_of_several_zones_never_overlap),
+	  TEST(classes_are_tight),
 	  TEST_WITH(what_is_freed_is_used_again_and_zeroed),
 	  TEST_WITH(pieces_never_overlap))

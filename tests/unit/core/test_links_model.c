@@ -7,6 +7,8 @@
 
 #include "links_fixture.h"
 
+#include "lib/skip_slots.h"
+
 #define EACH_WANTED(o) \
 	for (struct object *o = m.wanted.at; o < m.wanted.at + m.wanted.n; o++)
 
@@ -202,13 +204,20 @@ static void run(unsigned seed)
 
 	tree_close(&t);
 	begin(seed, seed % 2);
+	if (seed % 8 == 1) { /* The names of a file lie in different zones. */
+		namespace_apply(
+			t.ns,
+			&(struct journal_record){ .type = JOURNAL_upgrade },
+			&t.res);
+		skip_slots(t.ns, 32 * ZONE_SLOTS - 5);
+	}
 	for (unsigned i = 0; i < ACTIONS; i++) {
 		act(seed / 2 % 3 * 10);
 		check_tree();
 		if (i % 40 == 0)
 			namespace_check(t.ns);
 	}
-	tree_reopen(&t, TREE_ARENA);
+	tree_reopen(&t, t.size);
 	persist_all();
 	for (size_t i = ARRAY_SIZE(dirs); i-- > 0;)
 		list(dirs[i]);
