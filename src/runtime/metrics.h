@@ -368,6 +368,20 @@
 	M(GAUGE, leads, "acached_master_leads", "",                            \
 	  "1 if this master is the leader, otherwise 0. The sum over all "     \
 	  "masters is 1, except briefly when the leader changes.")             \
+	M(COUNTER, entries_by_leader, "acached_master_listed_entries_total",   \
+	  "as=\"leader\"",                                                     \
+	  "Directory entries that this master has sent to clients, in "        \
+	  "listings and with lookups.")                                        \
+	M(COUNTER, entries_by_follower, "acached_master_listed_entries_total", \
+	  "as=\"follower\"", "")                                               \
+	M(COUNTER, referrals, "acached_master_referrals_total", "",            \
+	  "Requests for directory entries that the leader has referred to "    \
+	  "a follower.")                                                       \
+	M(GAUGE, leased_dirs, "acached_master_leased_directories", "",         \
+	  "Directories in the leader's table of leases.")                      \
+	M(COUNTER, invalidations, "acached_master_invalidations_total", "",    \
+	  "Changes of the namespace, counted once for each mountpoint or "     \
+	  "gateway that they concern.")                                        \
 	M(COUNTER, terms, "acached_master_terms_total", "",                    \
 	  "Times that this master became the leader.")                         \
 	M(GAUGE, masters_differ, "acached_masters_differ", "",                 \

@@ -84,6 +84,7 @@ enum {
 #define CALL_ACCESS_getattr     BY_READER
 #define CALL_ACCESS_stat        BY_READER
 #define CALL_ACCESS_list        BY_READER
+#define CALL_ACCESS_page        BY_READER
 #define CALL_ACCESS_paths       BY_READER
 #define CALL_ACCESS_renew       BY_READER
 #define CALL_ACCESS_xattrs      BY_READER

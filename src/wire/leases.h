@@ -9,6 +9,10 @@
  * It replies to the client that made the change only when every lease holder
  * has acknowledged the invalidation or has expired.
  *
+ * The attributes of a directory are covered by the lease on that directory,
+ * which the reply that has them grants too, or by a page of its parent.  So a
+ * change of a directory's time does not concern the users of its siblings.
+ *
  * A *position* is a number that increases with each command in the journal, and
  * is the same on every master.  The field `leased` of a reply is the position
  * at which the reply was valid.  If it is 0, the reply has no lease and no
@@ -25,7 +29,8 @@
 
 /* An invalidation of replies from before `position`.  The entry `id` in the
  * directory `dir` has new attributes or, if `gone` is set, no longer has its
- * name.  An `id` of 0 means that the directory has new names. */
+ * name.  An `id` of 0 means that the directory has new names or, with `gone`,
+ * that the lease on it ends, which happens only at the client's request. */
 #define CHANGE(F)     \
 	F(u64, dir)   \
 	F(u64, id)    \
@@ -39,17 +44,32 @@
  * returns the invalidations up to `position`.  If `all` is set the list is
  * incomplete, and the client must discard all cached replies.
  *
- * A new leader sets `tell_held` to ask which leases the client holds.  The next
- * request then carries a struct lease_set in `held`.  Unless `leave_ms` is 0,
- * the session ends after that time.  Fails with -EOPNOTSUPP if a master in the
- * cluster is too old to support leases.
+ * A new leader asks which leases the client holds.  While `report` is not 0,
+ * each request repeats that number, and lists up to LEASE_BATCH more
+ * directories in `leased`, with one enum lease_cover each in `covers`.
+ * `reported` marks the last batch.  After `tell_held`, the request also carries
+ * all leases as a struct lease_set in `held`, unless one batch is enough.
+ * Release 0.2.0 knows only `tell_held` and `held`.
+ *
+ * The client offers up to LEASE_BATCH leases back in `unused`, among them those
+ * of `recalled` that it does not need.  The leader ends each with a change,
+ * unless the directory or one of its entries is among the inos in `open`.
+ *
+ * Unless `leave_ms` is 0, the session ends after that time.  Fails with
+ * -EOPNOTSUPP if a master in the cluster is too old to support leases.
  */
-#define RENEW_REQUEST(F) \
-	F(u64, session)  \
-	F(u64, heard)    \
-	F(u64, done)     \
-	F(bytes, held)   \
-	F(u32, leave_ms)
+#define RENEW_REQUEST(F)     \
+	F(u64, session)      \
+	F(u64, heard)        \
+	F(u64, done)         \
+	F(bytes, held)       \
+	F(u32, leave_ms)     \
+	F(u64, report)       \
+	F(u64_array, leased) \
+	F(bytes, covers)     \
+	F(bool, reported)    \
+	F(u64_array, unused) \
+	F(u64_array, open)
 /* `late` means that a mount has fallen out of sync with its storage.  The
  * client must then revalidate cached replies when they expire, even if their
  * `change` counter is still current. */
@@ -58,7 +78,20 @@
 	F(change_array, changes) \
 	F(bool, all)             \
 	F(bool, tell_held)       \
-	F(bool, late)
+	F(bool, late)            \
+	F(u64, report)           \
+	F(u64_array, recalled)
+
+enum { LEASE_BATCH = 1024, LEASE_OPEN_MAX = 8192 };
+
+/* What a lease on a directory covers.  Each includes those before it. */
+enum lease_cover {
+	/* Its attributes, the names that it has, and the attributes of those
+	 * entries that are not directories. */
+	COVER_ENTRIES,
+	COVER_NAMES, /* the absence of other names */
+	COVER_PAGES, /* the attributes of its subdirectories */
+};
 
 /* Returns the lease key for the listing of a directory, which also covers the
  * absence of names.  The key for its existing entries is the directory's id. */
@@ -76,7 +109,8 @@ static inline unsigned lease_slot(uint64_t key)
 	return (unsigned)(key * UINT64_C(0x9e3779b97f4a7c15) >> 48);
 }
 
-/* The leases of one session, as a bitmap with a fixed size of 8 KiB. */
+/* The leases of one session, as a bitmap with a fixed size of 8 KiB.  Here a
+ * directory's id also covers the attributes of its subdirectories. */
 struct lease_set {
 	uint8_t bits[LEASE_SLOTS / 8];
 };

@@ -17,6 +17,14 @@
 	F(u32, cached)        \
 	F(u64, cursor)
 
+/* Tells the caller to get directory entries with a `page` call to the follower
+ * `member`, at one of the comma-separated `addresses`.  The reply's lease and
+ * `change` hold for those entries.  A `member` of 0 means no referral. */
+#define REFERRAL(F)       \
+	F(u64, member)    \
+	F(str, addresses) \
+	F(u64, position)
+
 /* How much of a file is cached, according to the workers' block reports.  The
  * blocks of a fully cached file may be on different workers. */
 enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
@@ -54,11 +62,13 @@ enum difference_kind {
  *
  * Request:
  * - `next`: also return up to this many of the known entries that follow the
- *   name, without version and holders.
+ *   name, without version and holders.  With a session, directories are left
+ *   out.
  * - `session`: the caller's lease session (wire/leases.h).  With a session, a
  *   missing name is reported as an id of 0.
  * - `writer`: the caller may be about to create the name, with `write_type` (0
  *   to inherit it).
+ * - `refer`: the caller accepts a referral in place of `next`.
  *
  * Reply:
  * - `change`: a counter of all changes to the namespace.  Names and attributes
@@ -68,19 +78,21 @@ enum difference_kind {
  * - `unchecked`: for a `writer`, the storage is down.  The id is 0, but the
  *   name may exist, so the reply must not be cached.
  */
-#define LOOKUP_REQUEST(F) \
-	F(u64, parent)    \
-	F(bytes, name)    \
-	F(u32, next)      \
-	F(u64, session)   \
-	F(bool, writer)   \
-	F(u32, write_type)
+#define LOOKUP_REQUEST(F)  \
+	F(u64, parent)     \
+	F(bytes, name)     \
+	F(u32, next)       \
+	F(u64, session)    \
+	F(bool, writer)    \
+	F(u32, write_type) \
+	F(bool, refer)
 #define LOOKUP_REPLY(F)       \
 	F(attr, attr)         \
 	F(u64, change)        \
 	F(dirent_array, next) \
 	F(u64, leased)        \
-	F(bool, unchecked)
+	F(bool, unchecked)    \
+	F(referral, referral)
 
 /* Returns the attributes of a version, or -ESTALE if it no longer exists. */
 #define GETATTR_REQUEST(F) F(u64, id) F(u64, session)
@@ -131,6 +143,7 @@ enum difference_kind {
  *   empty.
  * - `writer`: while the storage is down, return the known entries of a
  *   directory with ATTR_UNCHECKED.
+ * - `refer`: the caller accepts a referral in place of `entries` and `more`.
  */
 #define LIST_REQUEST(F)      \
 	F(u64, id)           \
@@ -142,20 +155,42 @@ enum difference_kind {
 	F(bytes, after_name) \
 	F(bool, with_rules)  \
 	F(u64, session)      \
-	F(bool, writer)
+	F(bool, writer)      \
+	F(bool, refer)
 /* `mtime_ns` is the directory's modification time, or 0 if not reported.
  * `partly_cached` has a value as in `stat` for each entry, but omits zeros at
  * its end. */
-#define LIST_REPLY(F)            \
+#define LIST_REPLY(F)               \
+	F(dirent_array, entries)    \
+	F(bool, more)               \
+	F(u64, id)                  \
+	F(u64, parent)              \
+	F(u64, change)              \
+	F(rules_array, rules)       \
+	F(u64, leased)              \
+	F(u64, mtime_ns)            \
+	F(u64_array, partly_cached) \
+	F(referral, referral)
+
+/*
+ * Gets the entries that a referral stands for, from a follower.  It answers
+ * when it has applied the journal up to the referral's `position`.  The other
+ * fields are as in `list`.  Only the leader knows the workers, so no entry has
+ * `holders` or `cached`, and none is LOST.
+ *
+ * Fails with -EAGAIN if the follower stays behind, has lost contact with its
+ * leader, or does not have the complete directory.  After any error the caller
+ * asks the leader, without `refer`.
+ */
+#define PAGE_REQUEST(F)      \
+	F(u64, position)     \
+	F(u64, id)           \
+	F(u64, after)        \
+	F(bytes, after_name) \
+	F(u32, limit)
+#define PAGE_REPLY(F)            \
 	F(dirent_array, entries) \
-	F(bool, more)            \
-	F(u64, id)               \
-	F(u64, parent)           \
-	F(u64, change)           \
-	F(rules_array, rules)    \
-	F(u64, leased)           \
-	F(u64, mtime_ns)         \
-	F(u64_array, partly_cached)
+	F(bool, more)
 
 /*
  * Returns what a worker needs to fetch a file version.  An obsolete version

@@ -113,6 +113,7 @@ void serve_raft(void *role, struct rpc_call *call, const void *req);
 void serve_checkpoint(void *role, struct rpc_call *call, const void *req);
 void serve_quorum(void *role, struct rpc_call *call, const void *req);
 void serve_holds(void *role, struct rpc_call *call, const void *req);
+void serve_page(void *role, struct rpc_call *call, const void *req);
 void serve_master_keys(void *role, struct rpc_call *call, const void *request);
 
 /* Call just before a secret that a command has encrypted is journalled.  If it

@@ -665,3 +665,9 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 	resolve_start(&op->resolve, &t->loader, req->path.ptr, req->path.len,
 		      false, on_list_resolved);
 }
+
+void serve_page(void *role ATTR_UNUSED, struct rpc_call *call,
+		const void *request ATTR_UNUSED)
+{
+	rpc_fail_err(call, -EAGAIN, NULL);
+}
