@@ -100,6 +100,7 @@ libmaster_a_SOURCES += %D%/persist/persister.c %D%/persist/persister.h
 libmaster_a_SOURCES += %D%/persist/probes.c
 libmaster_a_SOURCES += %D%/persist/queues.c
 libmaster_a_SOURCES += %D%/persist/state.h
+libmaster_a_SOURCES += %D%/persist/slots.c
 libmaster_a_SOURCES += %D%/persist/unstored.c
 libmaster_a_SOURCES += %D%/persist/waits.c
 

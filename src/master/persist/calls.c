@@ -29,6 +29,7 @@
 enum {
 	TOKEN_TERM_SHIFT = 24, /* bits of the counter in a fencing token */
 	AVOID_MS = 10000, /* how long to prefer other workers after a failure */
+	SAMPLE = 8, /* workers compared for an operation without a draft */
 };
 
 /* A worker in its role of executing persist operations. */
@@ -79,33 +80,58 @@ static struct op_executor *executor_of(struct persister *p, uint32_t worker)
 	return c;
 }
 
+/* The least busy of the workers that were considered so far. */
+struct executor_choice {
+	struct known_worker *best;
+	uint64_t cost;
+	unsigned considered;
+};
+
+static void consider(struct persister *p, struct executor_choice *choice,
+		     struct known_worker *k)
+{
+	const struct op_executor *c;
+	uint64_t cost;
+
+	if (!k || !k->live)
+		return;
+	c = executor_of(p, k->id);
+	cost = c->n_calls;
+	/* Among workers that have failed, prefer the earliest failure. */
+	if (persister_now_ms(p) < c->avoid_until_ms)
+		cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
+	if (!choice->considered++ || cost < choice->cost) {
+		choice->cost = cost;
+		choice->best = k;
+	}
+}
+
+/* The sample moves on only if all its workers are busy.  So occasional
+ * operations go to a worker that already has its fencing lease. */
+static struct known_worker *choose_from_sample(struct persister *p)
+{
+	const struct workers *all = p->o.workers;
+	struct executor_choice choice = { 0 };
+	size_t i;
+
+	for (i = 0; i < all->n && choice.considered < SAMPLE; i++)
+		consider(p, &choice, all->at[(p->next_executor + i) % all->n]);
+	if (choice.cost)
+		p->next_executor = (p->next_executor + i) % all->n;
+	return choice.best;
+}
+
 struct known_worker *calls_choose(struct persister *p,
 				  const struct staged *staged)
 {
-	const struct workers *all = p->o.workers;
-	const size_t n = staged->draft ? staged->workers.n : all->n;
-	struct known_worker *k, *best = NULL;
-	uint64_t cost, least = UINT64_MAX;
-	const struct op_executor *c;
-	size_t i;
+	struct executor_choice choice = { 0 };
 
-	for (i = 0; i < n; i++) {
-		k = staged->draft ? workers_get(all, staged->workers.at[i])
-				  : all->at[i];
-		if (!k || !k->live)
-			continue;
-		c = executor_of(p, k->id);
-		cost = c->n_calls;
-		/* Among workers that have failed, prefer the earliest
-		 * failure. */
-		if (persister_now_ms(p) < c->avoid_until_ms)
-			cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
-		if (cost < least) {
-			least = cost;
-			best = k;
-		}
-	}
-	return best;
+	if (!staged->draft)
+		return choose_from_sample(p);
+	for (size_t i = 0; i < staged->workers.n; i++)
+		consider(p, &choice,
+			 workers_get(p->o.workers, staged->workers.at[i]));
+	return choice.best;
 }
 
 void calls_avoid(struct persister *p, uint32_t worker)
@@ -202,7 +228,7 @@ static void on_executed(struct rpc_pending *pending, int code,
 	}
 	list_remove(&call->link);
 	call->executor->n_calls--;
-	call->storage->calls--;
+	slots_release(&call->storage->slots, call->executor->id);
 	p->calls--;
 	free(call);
 	persister_wake(p);
@@ -242,7 +268,7 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	}
 	list_push_back(&c->calls, &call->link);
 	c->n_calls++;
-	call->storage->calls++;
+	slots_take(&call->storage->slots, k->id);
 	p->calls++;
 
 	namespace_totals(persister_tree(p), &totals);

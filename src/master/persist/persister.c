@@ -237,6 +237,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	*p = (struct persister){ .o = *o };
 	list_init(&p->storages);
 	list_init(&p->waits);
+	list_init(&p->active_waits);
 	list_init(&p->searches);
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
@@ -267,12 +268,25 @@ static void forget_unmounted(struct persister *p)
 	free(gone);
 }
 
+static void configure_storages(struct persister *p)
+{
+	struct persist_storage *st;
+	struct list *l;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		slots_configure(&st->slots, persister_tree(p), st->mount);
+	}
+}
+
 void persister_applied(struct persister *p, const struct journal_record *r)
 {
 	if (p->stopped)
 		return;
 	if (r->type == JOURNAL_unmount)
 		forget_unmounted(p);
+	if (r->type == JOURNAL_mount)
+		configure_storages(p);
 	persister_log_conflicts(p);
 	queues_add_new(p, false);
 	persister_wake(p);

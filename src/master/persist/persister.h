@@ -11,6 +11,7 @@
  * - claims.c decides when a changed entry is claimed.
  * - order.h decides which operations may start.
  * - queues.c decides which of those starts next.
+ * - slots.c limits the calls of each storage, and to each worker.
  * - calls.c chooses the worker, and manages its fencing lease.
  * - waits.c serves clients that wait for changes to be persisted.
  * - flush.c persists the data of a stopping worker.
@@ -80,7 +81,9 @@ struct persister {
 	struct list storages; /* struct persist_storage */
 	struct map executors; /* struct op_executor, by worker */
 	unsigned calls;       /* calls to workers in flight */
+	size_t next_executor; /* where calls_choose() begins, in workers.at */
 	struct list waits;    /* struct persist_wait */
+	struct list active_waits; /* those that no single operation ends */
 
 	struct claims {
 		/* Time of the next search for mounts with a backlog. */
@@ -207,6 +210,8 @@ struct persist_wait {
 	/* private */
 	struct persister *p;
 	struct list link;
+	/* In `active_waits`, or in the `waits` of an operation. */
+	struct list update_link;
 	/* What may still be pending: inos of entries, and numbers of move and
 	 * delete operations. */
 	struct number_list entries, ops;

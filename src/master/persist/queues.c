@@ -4,7 +4,7 @@
  * Normally an operation is blocked until the earlier operations that it
  * overlaps have ended.  It then waits in a queue of its storage for a free call
  * slot, runs on a worker, and has its result journalled.  Each storage has its
- * own call slots, so one that hangs does not delay the others.
+ * own call slots (slots.c), so one that hangs does not delay the others.
  *
  * A failed operation is retried with exponential backoff.  While retries keep
  * failing, only a few of them run at a time for each storage, and new
@@ -37,18 +37,15 @@
 #include "runtime/log.h"
 
 enum {
-	CALLS_PER_WORKER =
-		64, /* concurrent calls per storage and live worker */
-	CALLS_MAX = 1024,
 	START_SLICE = 500, /* operations started per loop iteration */
 	/* Urgent operations ignore the limit on calls, so one operation passes
 	 * its urgency on to at most this many. */
 	URGENT_BLOCKERS = 64,
 
-	/* Entries of a mount are claimed until BACKLOG_MAX of its operations
-	 * are waiting.  The limit is lifted while none has ended for
-	 * STALLED_MS. */
-	BACKLOG_MAX = 2 * PERSIST_BATCH,
+	/* Entries of a mount are claimed until its operations fill all slots
+	 * and one more round, and are at least BACKLOG_MIN.  The limit is
+	 * lifted while none has ended for STALLED_MS. */
+	BACKLOG_MIN = 2 * PERSIST_BATCH,
 	STALLED_MS = 5000,
 
 	PAUSE_MS = 100, /* first backoff, and the gap between failing retries */
@@ -94,6 +91,8 @@ struct persist_storage *persist_storage_get(struct persister *p, uint32_t mount)
 		return st;
 	st = mem_alloc(sizeof(*st));
 	st->mount = mount;
+	slots_init(&st->slots);
+	slots_configure(&st->slots, persister_tree(p), mount);
 	list_init(&st->watched);
 	for (i = 0; i < QUEUES; i++)
 		list_init(&st->queues[i]);
@@ -104,6 +103,7 @@ struct persist_storage *persist_storage_get(struct persister *p, uint32_t mount)
 static void persist_storage_free(struct persist_storage *st)
 {
 	list_remove(&st->link);
+	slots_close(&st->slots);
 	free(st->why);
 	free(st);
 }
@@ -111,10 +111,14 @@ static void persist_storage_free(struct persist_storage *st)
 size_t queues_free_slots(const struct persister *p, uint32_t mount)
 {
 	const struct persist_storage *st = persist_storage_find(p, mount);
+	size_t limit;
 
 	if (!st || persister_now_ms(p) >= st->progress_ms + STALLED_MS)
-		return BACKLOG_MAX;
-	return st->backlog < BACKLOG_MAX ? BACKLOG_MAX - st->backlog : 0;
+		return BACKLOG_MIN;
+	limit = slots_limit(&st->slots, p->o.workers->n_live) + PERSIST_BATCH;
+	if (limit < BACKLOG_MIN)
+		limit = BACKLOG_MIN;
+	return st->backlog < limit ? limit - st->backlog : 0;
 }
 
 /* ---- state transitions ---- */
@@ -209,6 +213,7 @@ void queues_add_new(struct persister *p, bool inherited)
 		list_init(&s->link);
 		list_init(&s->pause.link);
 		list_init(&s->watch);
+		list_init(&s->waits);
 		if (!s->storage->ops++)
 			s->storage->progress_ms = persister_now_ms(p);
 		p->last_op = v.number;
@@ -372,6 +377,7 @@ void op_resume(struct scheduled_op *s)
 	free((void *)(uintptr_t)s->end.was.ptr);
 	s->end = (struct persist_op_end){ 0 };
 	s->has_end = false;
+	waits_wake(s);
 	if (persist_ops_get(persister_tree(s->p), s->number, &v) &&
 	    persist_ops_condition(persister_tree(s->p), &v, &condition,
 				  &tag_op))
@@ -402,6 +408,7 @@ void op_forget(struct scheduled_op *s)
 {
 	struct persister *p = s->p;
 
+	waits_wake(s);
 	map_remove(&p->ops, s->number);
 	if (map_get(&p->by_ino, s->ino) == s)
 		map_remove(&p->by_ino, s->ino);
@@ -598,20 +605,23 @@ static void op_start(struct scheduled_op *s)
 			  0);
 		return;
 	}
-	if (!req.give_up && is_held(s, &v))
-		return;
 	if (s->kind == PERSIST_OP_PUT && !req.give_up)
 		req.staged = v.staged;
+	/* After many failures allow any worker, because those with the draft
+	 * may be unable to reach the storage. */
+	k = calls_choose(p, s->failures < YIELD_AFTER_FAILURES ? &req.staged
+							       : &any);
+	if (req.staged.draft && !s->urgent &&
+	    slots_park(&s->storage->slots, k->id, s))
+		return;
+	if (!req.give_up && is_held(s, &v))
+		return;
 	list_init(&ops);
 	list_push_back(&ops, &s->link);
 	if (is_batchable(s))
 		req.others = (schema_bytes_array){
 			others, collect_deletes(p, s->storage, &ops, others)
 		};
-	/* After many failures allow any worker, because those with the draft
-	 * may be unable to reach the storage. */
-	k = calls_choose(p, s->failures < YIELD_AFTER_FAILURES ? &req.staged
-							       : &any);
 	calls_begin(p, k, &ops, &req);
 }
 
@@ -619,16 +629,19 @@ static void op_start(struct scheduled_op *s)
 static struct scheduled_op *queues_next(struct persister *p,
 					struct persist_storage *st)
 {
-	const unsigned calls = CALLS_PER_WORKER * p->o.workers->n_live;
-	const bool full = st->calls >= calls || st->calls >= CALLS_MAX;
+	const bool full = st->slots.calls >=
+			  slots_limit(&st->slots, p->o.workers->n_live);
 	const bool awaited = !list_empty(&p->waits);
 	const uint64_t from_ms[QUEUES] = {
 		[QUEUE_RETRIES] = st->next_retry_ms,
 		[QUEUE_DELETES] = awaited ? 0 : st->next_deletes_ms,
 	};
+	struct scheduled_op *parked;
 	unsigned q;
 
 	for (q = 0; q < QUEUES && (q == QUEUE_URGENT || !full); q++) {
+		if (q == QUEUE_FILES && (parked = slots_unpark(&st->slots)))
+			return parked;
 		if (list_empty(&st->queues[q]))
 			continue;
 		if (persister_now_ms(p) < from_ms[q]) {
@@ -657,7 +670,8 @@ void queues_run(struct persister *p)
 			op_start(s);
 		if (n == START_SLICE)
 			persister_wake(p);
-		if (!st->ops && !st->calls && !claims_has_backlog(p, st->mount))
+		if (!st->ops && !st->slots.calls &&
+		    !claims_has_backlog(p, st->mount))
 			persist_storage_free(st);
 	}
 }

@@ -15,7 +15,7 @@
 enum persist_state {
 	PERSIST_BLOCKED, /* by an earlier operation */
 	PERSIST_PAUSED,  /* while the timer `pause` runs */
-	PERSIST_QUEUED,  /* in a queue of its storage */
+	PERSIST_QUEUED,  /* in a queue or a lane of its storage */
 	PERSIST_RUNNING, /* in flight on a worker */
 	PERSIST_ENDED,   /* its result is waiting to be journalled */
 };
@@ -50,6 +50,14 @@ struct claim_pass {
 	uint64_t claimed;            /* by this pass */
 };
 
+/* The calls that a storage has in flight (slots.c). */
+struct persist_slots {
+	unsigned calls;
+	unsigned configured; /* the mount's limit, or 0 */
+	struct map lanes;    /* struct persist_lane, by worker */
+	struct list open_lanes;
+};
+
 /* The state of a mount that has persist operations or a backlog. */
 struct persist_storage {
 	struct list link;
@@ -59,7 +67,7 @@ struct persist_storage {
 	/* Unblocked operations that have neither failed nor ended. */
 	uint64_t backlog;
 	uint64_t failing;
-	unsigned calls;
+	struct persist_slots slots;
 	/* When an operation last ended, or the first was added. */
 	uint64_t progress_ms;
 	uint64_t next_retry_ms, next_deletes_ms;
@@ -89,6 +97,7 @@ struct scheduled_op {
 	enum persist_state state;
 	struct list link; /* in a queue, a call, `ended` or a round */
 	struct timer pause;
+	struct list waits; /* those that depend on nothing else */
 	/* No earlier attempt can take effect after this time. */
 	uint64_t clear_ms;
 	struct persist_call *call; /* while it runs */
@@ -168,10 +177,28 @@ void op_resume(struct scheduled_op *s);
 /* Frees an operation that is no longer in the namespace. */
 void op_forget(struct scheduled_op *s);
 
+/* slots.c */
+
+void slots_init(struct persist_slots *s);
+/* Reads the mount's limit.  Call whenever its options have changed. */
+void slots_configure(struct persist_slots *s, const struct namespace *ns,
+		     uint32_t mount);
+void slots_close(struct persist_slots *s);
+/* Returns how many calls may be in flight, not counting urgent ones. */
+unsigned slots_limit(const struct persist_slots *s, unsigned live_workers);
+/* Bracket a call to the worker. */
+void slots_take(struct persist_slots *s, uint32_t worker);
+void slots_release(struct persist_slots *s, uint32_t worker);
+/* Parks the operation and returns true if the worker has no free slot. */
+bool slots_park(struct persist_slots *s, uint32_t worker,
+		struct scheduled_op *op);
+/* Returns a parked operation whose worker has a free slot now, or NULL. */
+struct scheduled_op *slots_unpark(struct persist_slots *s);
+
 /* calls.c */
 
 /* Returns the least busy live worker that has the draft, or the least busy of
- * all if there is no draft.  Returns NULL if none is live. */
+ * a few if there is no draft.  Returns NULL if none is live. */
 struct known_worker *calls_choose(struct persister *p,
 				  const struct staged *staged);
 /* Makes calls_choose() prefer other workers for a while. */
@@ -275,6 +302,8 @@ void persister_each_conflict(
 /* Replies to the waits that are complete, and expedites the operations of the
  * others. */
 void waits_update(struct persister *p);
+/* The operation has a result: waits_update() looks at its waits again. */
+void waits_wake(struct scheduled_op *s);
 /* Like claims_collect(), for the entries that clients wait for. */
 void waits_collect_claims(struct persister *p, struct persist_round *r);
 void waits_stop(struct persister *p);

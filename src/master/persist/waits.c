@@ -7,6 +7,10 @@
  * one.  This is cheap however long the list is, and the reply is sent in the
  * loop iteration after the last operation ends.
  *
+ * Most waits are for one file.  Once only one operation is left, such a wait is
+ * not looked at until that ends, so an event costs the same however many
+ * writers wait.
+ *
  * The listed entries are scheduled for write-back before all others.  If there
  * are only a few, their operations also overtake all others.  After one second
  * the call returns and reports the changes that are still pending.
@@ -225,6 +229,7 @@ static void list_pending(struct persist_wait *w, const struct inode_view *v)
 static void wait_end(struct persist_wait *w, const struct persist_reply *reply)
 {
 	list_remove(&w->link);
+	list_remove(&w->update_link);
 	loop_timer_stop(&w->limit);
 	free(w->entries.at);
 	free(w->ops.at);
@@ -350,6 +355,41 @@ static void list_again(struct persist_wait *w)
 	list_pending(w, &v);
 }
 
+/* Returns the operation whose end is all that the wait needs, or NULL. */
+static struct scheduled_op *only_op(const struct persist_wait *w)
+{
+	struct backlog_view b;
+
+	if (w->entries.n + w->ops.n != 1 || w->links.n)
+		return NULL;
+	if (w->ops.n)
+		return map_get(&w->p->ops, w->ops.at[0]);
+	if (!backlog_get(persister_tree(w->p), w->entries.at[0], &b) ||
+	    b.backlog != BACKLOG_CLAIMED)
+		return NULL;
+	return map_get(&w->p->by_ino, b.ino);
+}
+
+static void sleep_on_only_op(struct persist_wait *w)
+{
+	struct scheduled_op *s = only_op(w);
+
+	if (!s)
+		return;
+	list_remove(&w->update_link);
+	list_push_back(&s->waits, &w->update_link);
+}
+
+void waits_wake(struct scheduled_op *s)
+{
+	struct list *link;
+
+	while ((link = list_pop_front(&s->waits))) {
+		list_push_back(&s->p->active_waits, link);
+		persister_wake(s->p);
+	}
+}
+
 static void wait_update(struct persist_wait *w)
 {
 	struct number_list *entries = &w->entries, *ops = &w->ops;
@@ -367,19 +407,21 @@ static void wait_update(struct persist_wait *w)
 	if (!entries->n && !ops->n)
 		follow_links(w);
 	if ((!entries->n && !ops->n) ||
-	    (w->by_writer && conflicts_error(persister_tree(w->p), w->ino)))
+	    (w->by_writer && conflicts_error(persister_tree(w->p), w->ino))) {
 		reply_with_progress(w);
-	else if (is_urgent(w))
+	} else if (is_urgent(w)) {
 		expedite_all(w);
+		sleep_on_only_op(w);
+	}
 }
 
 void waits_update(struct persister *p)
 {
 	struct list *l, *next;
 
-	for (l = p->waits.next; l != &p->waits; l = next) {
+	for (l = p->active_waits.next; l != &p->active_waits; l = next) {
 		next = l->next;
-		wait_update(list_entry(l, struct persist_wait, link));
+		wait_update(list_entry(l, struct persist_wait, update_link));
 	}
 }
 
@@ -407,6 +449,7 @@ void persister_wait(struct persister *p, struct persist_wait *w)
 	if (namespace_get_ino(persister_tree(p), w->ino, &v) == 0)
 		list_pending(w, &v);
 	list_push_back(&p->waits, &w->link);
+	list_push_back(&p->active_waits, &w->update_link);
 	loop_timer_start(p->o.loop, &w->limit, WAIT_MS, on_wait_timeout);
 	persister_wake(p);
 	wait_update(w);
@@ -446,13 +489,13 @@ void waits_collect_claims(struct persister *p, struct persist_round *r)
 	struct persist_wait *w;
 	struct list *l;
 
-	for (l = p->waits.next; l != &p->waits; l = l->next) {
-		w = list_entry(l, struct persist_wait, link);
+	for (l = p->active_waits.next; l != &p->active_waits; l = l->next) {
+		w = list_entry(l, struct persist_wait, update_link);
 		if (is_urgent(w))
 			wait_collect_claims(w, r);
 	}
-	for (l = p->waits.next; l != &p->waits; l = l->next) {
-		w = list_entry(l, struct persist_wait, link);
+	for (l = p->active_waits.next; l != &p->active_waits; l = l->next) {
+		w = list_entry(l, struct persist_wait, update_link);
 		if (!is_urgent(w))
 			wait_collect_claims(w, r);
 	}

@@ -1,0 +1,156 @@
+/* Tests how many persist operations are in flight, with a real master and up to
+ * 30 real workers. */
+
+#include "persist_fixture.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "master/state/state.h"
+#include "master/state/term.h"
+
+enum { PER_WORKER = 64, LANE = 1024 };
+
+static struct persister *persister(void)
+{
+	return &f.master.master->term->persister;
+}
+
+static const char *name_of(unsigned i)
+{
+	static char name[16];
+
+	snprintf(name, sizeof(name), "f%u", i);
+	return name;
+}
+
+/* New names need no request to the storage once their directory is listed. */
+static void hold_storage(void)
+{
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_hold(f.bucket, true);
+}
+
+static void release_storage(void)
+{
+	fake_ufs_hold(f.bucket, false);
+	persist("");
+}
+
+static void on_answer(struct rpc_pending *p, int code,
+		      const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+	free(p);
+}
+
+static void send_to_master(const struct rpc_method *method, const void *req)
+{
+	struct rpc_pending *p = mem_alloc(sizeof(*p));
+
+	p->fd = -1;
+	rpc_call(f.client, method, p, req, on_answer);
+}
+
+/* Creates empty files, which any worker can persist. */
+static void create_many(unsigned first, unsigned n)
+{
+	struct create_request req = { .mode = S_IFREG | 0644 };
+	char path[32];
+
+	for (unsigned i = first; i < first + n; i++) {
+		snprintf(path, sizeof(path), "/m/%s", name_of(i));
+		req.origin = (struct origin){ 100 + i, 1 };
+		req.at = (struct path_at){ NAMESPACE_ROOT, bytes(path) };
+		send_to_master(RPC_MASTER_METHOD(create), &req);
+	}
+	run(SOON_MS);
+}
+
+static void ten_times_the_workers_persist_ten_times_as_much(
+	void **state ATTR_UNUSED)
+{
+	add_workers(1);
+	hold_storage();
+	create_many(0, 2000);
+	assert_int_equal(bucket()->writing, 3 * PER_WORKER);
+	add_workers(27);
+	assert_int_equal(bucket()->writing, 30 * PER_WORKER);
+	release_storage();
+}
+
+static void limit_requests(const char *limit)
+{
+	const struct mount_option options[] = {
+		{ .key = str(WRITABLE_OPTION), .value = str("true") },
+		{ .key = str("acached.background-requests"),
+		  .value = str(limit) },
+	};
+	const struct mount_request req = {
+		.origin = { 9, ++f.sequence },
+		.path = str("/m"),
+		.uri = str(URI),
+		.options = { options, ARRAY_SIZE(options) },
+	};
+
+	send_to_master(RPC_MASTER_METHOD(mount), &req);
+	run(100);
+}
+
+static void a_mount_can_limit_its_requests(void **state ATTR_UNUSED)
+{
+	limit_requests("5");
+	hold_storage();
+	create_many(0, 20);
+	assert_int_equal(bucket()->writing, 5);
+	limit_requests("7");
+	assert_int_equal(bucket()->writing, 7);
+	release_storage();
+}
+
+/* Writes more files on the first worker than it may upload at a time, and then
+ * ten on the second. */
+static void write_beyond_one_lane(void)
+{
+	enum { N = LANE + 20 };
+
+	add_workers(15);
+	hold_storage();
+	for (unsigned i = 0; i < N + 10; i++)
+		commit(create(name_of(i), S_IFREG | 0644, true), i, 1,
+		       i < N ? FIRST : SECOND, WRITE_ASYNC_THROUGH);
+	run(SOON_MS);
+}
+
+static void a_busy_worker_does_not_block_the_others(void **state ATTR_UNUSED)
+{
+	write_beyond_one_lane();
+	assert_int_equal(persister()->calls, LANE + 10);
+	release_storage();
+	assert_stored(name_of(LANE + 19), LANE + 19, 1);
+}
+
+static void waiting_writers_are_not_polled(void **state ATTR_UNUSED)
+{
+	struct persist_request req = { 0 };
+
+	hold_storage();
+	for (unsigned i = 0; i < 20; i++) {
+		req.at.dir = write_file(name_of(i), i, 1, FIRST);
+		send_to_master(RPC_MASTER_METHOD(persist), &req);
+	}
+	run(50);
+	assert_int_equal(bucket()->writing, 20);
+	assert_false(list_empty(&persister()->waits));
+	assert_true(list_empty(&persister()->active_waits));
+	fake_ufs_hold(f.bucket, false);
+	run(50);
+	assert_true(list_empty(&persister()->waits));
+}
+
+TEST_MAIN(FLAT(ten_times_the_workers_persist_ten_times_as_much),
+	  FLAT(a_mount_can_limit_its_requests),
+	  FLAT(a_busy_worker_does_not_block_the_others),
+	  FLAT(waiting_writers_are_not_polled))
