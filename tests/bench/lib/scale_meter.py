@@ -61,9 +61,9 @@ class Interval:
         if longest > self.before.metrics.get(LONGEST, 0):
             return longest / 1000
         turns = self.by_label(TURNS)
-        return min(longest / 1000, *(
+        return min([longest / 1000, *(
             max(0.5, float(bound) * 1000) for bound, n in turns.items()
-            if n == turns["+Inf"]))
+            if n == turns["+Inf"])])
 
 
 def wait_until_quiet(node, idle, finished, limit_s):
