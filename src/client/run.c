@@ -24,6 +24,15 @@ ORIGIN_IS_FIRST(submit_job);
 ORIGIN_IS_FIRST(unmount);
 ORIGIN_IS_FIRST(update_mount);
 
+/* How long the leader delays its reply to a call that is always in flight. */
+static uint64_t client_held_ms(const struct rpc_method *method)
+{
+	if (method == RPC_MASTER_METHOD(renew) ||
+	    method == RPC_MASTER_METHOD(renew_locks))
+		return LEASE_MS / 5;
+	return method == RPC_MASTER_METHOD(announce_face) ? GATEWAY_HOLD_MS : 0;
+}
+
 void client_run(struct client *c, struct cluster_call *call,
 		struct client_operation operation, cluster_done_fn done)
 {
@@ -31,6 +40,7 @@ void client_run(struct client *c, struct cluster_call *call,
 		.target = operation.worker ? CLUSTER_WORKER : CLUSTER_MASTER,
 		.worker = operation.worker,
 		.endless = operation.endless,
+		.held_ms = client_held_ms(operation.method),
 		.data = operation.data,
 		.data_len = operation.data_len,
 	};

@@ -7,9 +7,8 @@
  * its own connections, since the cluster's calls may be waiting for it.  A
  * program without a secret asks its mountpoint instead, on a thread.
  *
- * The poll follows the trust state.  Roles hold a long poll, and their other
- * calls notice a dead leader.  Programs may make no other calls, so they ask at
- * intervals.
+ * A long poll follows the trust state.  Programs pause between two polls, so
+ * that a short command makes only one.
  *
  * File work reloads the key files and stores the credential, on a thread.
  */
@@ -479,11 +478,11 @@ static void on_poll_timer(struct timer *t)
 	struct credential *c = a->login->credential;
 	uint64_t ids[CREDENTIAL_IDS_MAX];
 	struct trust_request req = {
-		.wait_ms = agent_is_role(a) && a->has_leader ? LONG_POLL_MS : 0,
+		.wait_ms = a->has_leader ? LONG_POLL_MS : 0,
 	};
 	const struct cluster_call_options how = {
 		.once = true,
-		.long_poll = req.wait_ms > 0,
+		.held_ms = req.wait_ms,
 		.answer_ms = req.wait_ms + ANSWER_MS,
 	};
 

@@ -635,7 +635,7 @@ void cluster_send(struct cluster *c, struct cluster_call *call,
 	call->pending.progress = NULL;
 	call->pending.lane = 0;
 	call->pending.bundled = false;
-	call->pending.long_poll = how->long_poll;
+	call->pending.held_ms = how->held_ms;
 	list_init(&call->retry.link);
 	list_init(&call->limit.link);
 	list_init(&call->set_wait.link);

@@ -35,7 +35,7 @@ struct cluster_call_options {
 	uint64_t file, offset; /* for CLUSTER_HOME: any byte of the block */
 	bool once;             /* do not retry if the server is unavailable */
 	bool endless;          /* retry without a time limit */
-	bool long_poll;        /* see rpc_pending; needs `answer_ms` */
+	uint64_t held_ms;      /* of a long poll; see struct rpc_pending */
 	uint64_t answer_ms;    /* timeout of each attempt */
 	void *data;            /* buffer for the reply's raw payload */
 	size_t data_len;       /* its size */

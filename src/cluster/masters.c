@@ -30,6 +30,7 @@
 #include "runtime/secret.h"
 
 #define SILENT_MS          300  /* silence after which a search starts */
+#define HOLDING_MS         900  /* the same for a master that holds a query */
 #define QUERY_MS           6000 /* masters wait 5 s for a leader */
 #define BACKOFF_FIRST_MS   10
 #define BACKOFF_MAX_MS     500
@@ -253,18 +254,34 @@ static void learn_members(struct masters *m, struct master_address *by,
 		learn_member(m, &r->members.at[i], by);
 }
 
+/* A master that holds our query looks silent between two pings. */
+static bool is_holding_query(const struct master_address *a)
+{
+	return a->querying && rpc_client_is_ready(a->rpc) &&
+	       loop_now_ms(a->masters->o.loop) - rpc_client_heard_ms(a->rpc) <
+		       HOLDING_MS;
+}
+
+/* A silent master would otherwise be pinged forever. */
+static void disconnect_if_silent(struct master_address *a)
+{
+	const struct masters *m = a->masters;
+
+	if (a->silent && (a != m->at[m->current] || !m->known) &&
+	    !is_holding_query(a))
+		disconnect(a);
+}
+
 static void end_search(struct masters *m)
 {
-	unsigned i;
-
 	m->searching = false;
 	m->rounds = 0;
 	m->found_ms = loop_now_ms(m->o.loop);
 	loop_timer_stop(&m->round);
-	/* A silent master would otherwise be pinged forever. */
-	for (i = 0; i < m->n; i++)
-		if (m->at[i]->silent && (i != m->current || !m->known))
-			disconnect(m->at[i]);
+	for (unsigned i = 0; i < m->n; i++) {
+		m->at[i]->query.held_ms = QUERY_MS; /* No call waits for it. */
+		disconnect_if_silent(m->at[i]);
+	}
 }
 
 static void follow(struct masters *m, unsigned which)
@@ -330,10 +347,11 @@ static void on_query_reply(struct rpc_pending *p, int code, const void *reply)
 	} else if (p->answered || rpc_is_refusal(code)) {
 		m->reports_leader =
 			false; /* let each call get the error itself */
-	} else {
+	} else if (code != -ECANCELED) {
 		a->id = 0; /* a different master may have this address next */
-		if (code != -ECANCELED)
-			m->last_error = p->err;
+		m->last_error = p->err;
+		if (!m->searching)
+			disconnect_if_silent(a);
 	}
 	m->o.release(m->o.owner);
 }
@@ -346,6 +364,7 @@ static void query(struct master_address *a, bool wait)
 	const struct quorum_request req = { .wait = wait,
 					    .term = a->masters->term };
 
+	a->query.held_ms = 0;
 	if (a->querying)
 		return;
 	a->querying = true;

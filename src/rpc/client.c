@@ -543,6 +543,7 @@ static struct out *begin(struct rpc_client *c, const struct rpc_method *method,
 		p->sent_by = &c->first;
 	p->sent_by->calls++;
 	p->method = method;
+	p->sent_ms = loop_now_ms(c->loop);
 	p->done = done;
 	p->data_got = 0;
 	p->fd = -1;

@@ -39,11 +39,13 @@ struct rpc_pending {
 	uint32_t lane;
 	/* It may share a request with others of this turn: rpc/bundle.h. */
 	bool bundled;
-	/* The server holds it on purpose, so it causes no pings.  It needs a
-	 * deadline, since it may not notice a dead server otherwise. */
-	bool long_poll;
-	int fd;        /* a descriptor that came: the caller's; or -1 */
-	bool answered; /* by the peer: the code is its own, not ours */
+	/* For a long poll: how long the server may delay the reply on purpose.
+	 * The call causes no pings during that time.  It may be changed while
+	 * the call is in flight. */
+	uint64_t held_ms;
+	uint64_t sent_ms; /* set by rpc_call() */
+	int fd;           /* a descriptor that came: the caller's; or -1 */
+	bool answered;    /* by the peer: the code is its own, not ours */
 	struct err err;
 	rpc_done_fn done;
 

@@ -5,7 +5,8 @@
  * A silent server is pinged, and its connection is closed after 15 seconds. The
  * owner can be notified much sooner with rpc_client_watch().  A connection
  * that is silent because a host has changed its IP address is closed at once.
- * Long polls do not count as calls here, so an idle process sends no pings.
+ * A long poll counts as a call only once it is overdue, so an idle process
+ * sends no pings.
  */
 #include "rpc/client_private.h"
 
@@ -46,6 +47,7 @@ void rpc_keepalive_start(struct rpc_client *c)
 {
 	c->keeping = true;
 	c->heard = times_heard(c);
+	loop_timer_stop(&c->keepalive);
 	loop_timer_start(c->loop, &c->keepalive, tick_ms(c), on_keepalive);
 }
 
@@ -111,14 +113,24 @@ static void lane_tick(struct rpc_client *c, struct rpc_lane *lane)
 		conn_send_bare(&lane->conn, FRAME_PING, 0);
 }
 
-static bool expects_reply(const struct rpc_client *c)
+/* The time until silence means that a reply is late.  UINT64_MAX: no call is in
+ * flight. */
+static uint64_t ms_until_reply_is_due(const struct rpc_client *c)
 {
-	const struct list *l;
+	const uint64_t now_ms = loop_now_ms(c->loop);
+	uint64_t soonest_ms = UINT64_MAX;
 
-	for (l = c->pending.next; l != &c->pending; l = l->next)
-		if (!list_entry(l, const struct rpc_pending, link)->long_poll)
-			return true;
-	return false;
+	for (struct list *l = c->pending.next; l != &c->pending; l = l->next) {
+		const struct rpc_pending *p =
+			list_entry(l, struct rpc_pending, link);
+		const uint64_t due_ms = p->sent_ms + p->held_ms + tick_ms(c);
+
+		if (!p->held_ms || !c->first.ready || due_ms <= now_ms)
+			return 0;
+		if (due_ms - now_ms < soonest_ms)
+			soonest_ms = due_ms - now_ms;
+	}
+	return soonest_ms;
 }
 
 /* Runs while calls are in flight.  Pings a silent peer, and closes the
@@ -128,12 +140,19 @@ static bool expects_reply(const struct rpc_client *c)
 static void on_keepalive(struct timer *t)
 {
 	struct rpc_client *c = container_of(t, struct rpc_client, keepalive);
+	const uint64_t due_in_ms = c->away ? 0 : ms_until_reply_is_due(c);
 	bool received = has_received(c);
 	unsigned i;
 
 	c->keeping = false;
-	if (!expects_reply(c) && !c->away)
+	if (due_in_ms == UINT64_MAX)
 		return;
+	if (due_in_ms) {
+		c->heard = times_heard(c);
+		c->silent = 0;
+		loop_timer_start(c->loop, t, due_in_ms, on_keepalive);
+		return;
+	}
 	rpc_keepalive_start(c);
 	c->refs++; /* a callback may close it */
 	for (i = 0; c->n_lanes > 1 && i < c->n_lanes; i++)

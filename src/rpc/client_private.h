@@ -46,7 +46,8 @@ struct rpc_client {
 	struct rpc_identity beside; /* the identity sent on further lanes */
 
 	struct timer keepalive; /* runs while calls are in flight */
-	bool keeping;
+	bool keeping; /* It ticks, rather than waits for a long poll to be due.
+		       */
 	unsigned heard; /* times_heard() when it was started */
 	int silent;     /* consecutive ticks without data */
 

@@ -8,12 +8,14 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/cluster.h"
 #include "lib/sim.h"
 #include "lib/sim_net.h"
 #include "rpc/server.h"
+#include "runtime/metrics.h"
 
 #define N_MASTERS 3
 
@@ -448,6 +450,50 @@ static void a_silent_master_is_waited_for_while_it_leads(
 	assert_int_equal(f.masters[0].calls, 2);
 }
 
+static unsigned count_pings(void)
+{
+	char *text = metrics_text();
+	const char *at = strstr(text, "served_total{call=\"ping\"} ");
+	const unsigned n =
+		at ? (unsigned)strtoul(strchr(at, ' '), NULL, 10) : 0;
+
+	free(text);
+	return n;
+}
+
+/* The followers hold the queries of the search beyond its end. */
+static void a_finished_search_causes_no_pings(void **state ATTR_UNUSED)
+{
+	unsigned pings;
+
+	elect(0);
+	ask(false);
+	sim_run(f.loop, 20);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
+	ask(false);
+	sim_run(f.loop, 1000);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
+	sim_run(f.loop, 2000);
+	assert_int_equal(f.done, 1);
+	assert_non_null(f.masters[1].waits);
+	pings = count_pings();
+	sim_run(f.loop, 2500);
+	assert_int_equal(count_pings(), pings);
+}
+
+/* Workers send block reports only to masters whose ids they know. */
+static void a_replaced_leader_stays_a_known_member(void **state ATTR_UNUSED)
+{
+	elect(0);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
+	elect(2);
+	ask(false);
+	sim_run(f.loop, 1000);
+	assert_int_equal(f.done, 1);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
+	assert_non_null(masters_member(&f.cluster.masters, 1));
+}
+
 /* The others have not noticed yet. */
 /* As when its name still resolves to the address of a deleted pod. */
 static void a_leader_is_followed_to_its_other_address(void **state ATTR_UNUSED)
@@ -615,7 +661,9 @@ static void a_removed_member_may_still_reply(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-TEST_MAIN(TEST_WITH(a_removed_member_may_still_reply),
+TEST_MAIN(TEST_WITH(a_finished_search_causes_no_pings),
+	  TEST_WITH(a_replaced_leader_stays_a_known_member),
+	  TEST_WITH(a_removed_member_may_still_reply),
 	  TEST_WITH(a_silent_master_is_left_when_another_leads),
 	  TEST_WITH(a_silent_master_is_waited_for_while_it_leads),
 	  TEST_WITH(a_leader_is_followed_to_its_other_address),

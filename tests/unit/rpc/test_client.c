@@ -627,7 +627,7 @@ static void on_polled(struct rpc_pending *p ATTR_UNUSED, int code,
 
 static void a_long_poll_causes_no_pings(void **state ATTR_UNUSED)
 {
-	struct rpc_pending poll = { .long_poll = true };
+	struct rpc_pending poll = { .held_ms = 60000 };
 	uint64_t heard_ms;
 
 	rpc_client_watch(f.pair.client, 300, on_watch, NULL);
@@ -646,6 +646,21 @@ static void a_long_poll_causes_no_pings(void **state ATTR_UNUSED)
 	assert_true(f.notices > 0);
 	answer_held();
 	rpc_pair_run(&f.pair, &f.done, 2);
+}
+
+static void an_overdue_long_poll_is_watched(void **state ATTR_UNUSED)
+{
+	struct rpc_pending poll = { .held_ms = 2000 };
+
+	rpc_client_watch(f.pair.client, 300, on_watch, NULL);
+	rpc_call(f.pair.client, RPC_WORKER_METHOD(open), &poll,
+		 &(struct open_request){ .id = ID_HOLD }, on_polled);
+	sim_run(f.pair.client_loop, 2250);
+	assert_int_equal(f.notices, 0);
+	sim_run(f.pair.client_loop, 100);
+	assert_true(f.notices > 0);
+	answer_held();
+	rpc_pair_run(&f.pair, &f.done, 1);
 }
 
 /* Within the millisecond, as on one host. */
@@ -731,6 +746,7 @@ TEST_MAIN(ON_ALL(a_call_is_answered),
 	  ON_ALL(a_client_may_be_closed_when_it_is_lost),
 	  ON_ALL(a_client_may_be_closed_while_it_connects),
 	  ON_ALL(who_is_away_may_be_closed),
+	  PAIR_TEST(an_overdue_long_poll_is_watched, PAIR_SIM, ""),
 	  PAIR_TEST(a_long_poll_causes_no_pings, PAIR_SIM, ""),
 	  PAIR_TEST(who_answers_pings_at_once_is_there, PAIR_SIM, ""),
 	  ON_ALL(a_notice_reaches_the_client),

@@ -439,7 +439,7 @@ static void buffered_calls_are_read_after_a_pause(void **state ATTR_UNUSED)
 	for (int i = 0; i < n; i++) {
 		if (i == early)
 			rpc_pair_run(&f.pair, &f.n_held, early);
-		calls[i].long_poll = true; /* a ping would wake the server */
+		calls[i].held_ms = 60000; /* a ping would wake the server */
 		ask(f.pair.client, &calls[i], HELD);
 	}
 	rpc_pair_run(&f.pair, &f.n_held, 4096);
