@@ -149,6 +149,40 @@
 	F(bool, complete) \
 	F(bool, full)
 
+/*
+ * Does what `load` does, for a batch of files at once, and replies when all
+ * have ended.  Fails with ERR_WRONG_EPOCH unless `epoch` is the worker's.
+ *
+ * Item:
+ * - `file`, `holders`: the reply of the master's call `file`, to save that
+ * call.
+ * - `check`: fetch nothing, and only tell whether the blocks are cached. `file`
+ *   then has only an id and a length.
+ *
+ * A worker fetches a file in requests of LOAD_REQUEST_BYTES.  It has
+ * `requests_per_file` of them in flight; 0 means LOAD_REQUESTS_PER_FILE, which
+ * is also the maximum.
+ *
+ * There is one result for each item.  `error` is 0 or the negated error code.
+ * If the file is `complete`, `blocks` counts the whole blocks that are cached.
+ */
+#define LOAD_HOLDERS           4
+#define LOAD_REQUEST_BYTES     (UINT64_C(4) << 20)
+#define LOAD_REQUESTS_PER_FILE 4
+#define LOAD_ITEM(F) \
+	F(file_info, file) F(u32_array, holders) F(u32, copies) F(bool, check)
+#define LOAD_RESULT(F) \
+	F(u32, error)  \
+	F(str, message) F(bool, complete) F(bool, full) F(u32, blocks)
+#define LOAD_FILES_REQUEST(F)     \
+	F(load_item_array, files) \
+	F(u64, epoch)             \
+	F(u32_array, workers)     \
+	F(u64, job)               \
+	F(u64, bandwidth)         \
+	F(u32, requests_per_file)
+#define LOAD_FILES_REPLY(F) F(load_result_array, results)
+
 /* Drops files from the cache.  `stale` means that the storage no longer has
  * these versions; clients that have one open keep reading its cached data. */
 #define DROP_REQUEST(F)   \
@@ -370,6 +404,7 @@
 	C(17, stale, STALE_REQUEST, STALE_REPLY)                        \
 	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)   \
 	C(46, list_storage, LIST_STORAGE_REQUEST, LIST_STORAGE_REPLY)   \
+	C(43, load_files, LOAD_FILES_REQUEST, LOAD_FILES_REPLY)         \
 	DRAFT_CALLS(C)                                                  \
 	PERSIST_WORKER_CALLS(C)                                         \
 	RETENTION_WORKER_CALLS(C)

@@ -38,6 +38,7 @@ libworker_a_SOURCES += %D%/heartbeat/report_targets.c %D%/heartbeat/report_targe
 libworker_a_SOURCES += %D%/heartbeat/tiers.c %D%/heartbeat/tiers.h
 libworker_a_SOURCES += %D%/load/job_limit.c %D%/load/job_limit.h
 libworker_a_SOURCES += %D%/load/load.c
+libworker_a_SOURCES += %D%/load/load_order.c %D%/load/load_order.h
 libworker_a_SOURCES += %D%/load/loads.h
 libworker_a_SOURCES += %D%/load/throttle.c %D%/load/throttle.h
 libworker_a_SOURCES += %D%/persist/conflict.c

@@ -47,6 +47,7 @@ void job_file_try(struct job_file *f)
 	}
 	f->id = v.file_id;
 	f->entry = v.id;
+	f->mount = v.mount;
 	f->length = v.length;
 	f->try(f);
 }

@@ -15,7 +15,8 @@ struct job_file {
 	struct running_job *job;
 	struct list link;    /* in job->at_work */
 	uint64_t id, length; /* of the version in this attempt */
-	uint64_t entry;      /* the id of its name; hard links share `id` */
+	uint32_t mount;
+	uint64_t entry; /* the id of its name; hard links share `id` */
 
 	/* private */
 	void (*try)(struct job_file *f);

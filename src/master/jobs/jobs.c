@@ -22,7 +22,7 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define TURN 256 /* calls of next() before others have a turn */
+#define TURN 1024 /* calls of next() per loop iteration, for all jobs */
 
 static const struct job_kind *const kinds[] = {
 	&job_copy,
@@ -142,12 +142,21 @@ unsigned job_share(const struct running_job *job, unsigned all)
 	return all > n ? all / n : 1;
 }
 
-/* For one piece of work always: its end has the job go on. */
-static bool has_room(const struct running_job *job)
+unsigned job_worker_share(const struct running_job *job)
 {
-	return !job->in_flight ||
-	       (job->in_flight < job_share(job, JOBS_PARALLEL) &&
-		job->jobs->in_flight < JOBS_PARALLEL);
+	const unsigned n_live = job->jobs->o.workers->n_live;
+	const unsigned all = JOBS_PER_WORKER * (n_live ? n_live : 1);
+
+	return job_share(job, all < JOBS_PER_CLUSTER ? all : JOBS_PER_CLUSTER);
+}
+
+/* For one piece of work always: its end has the job go on. */
+static bool has_room(struct running_job *job)
+{
+	if (!job->in_flight)
+		return true;
+	return job->kind->has_room ? job->kind->has_room(job)
+				   : job->in_flight < job_worker_share(job);
 }
 
 /* Begins work as far as there is room; whether all of the phase has begun. */
@@ -156,7 +165,7 @@ static bool begin_work(struct running_job *job)
 	unsigned i;
 	int rv;
 
-	for (i = 0; i < TURN && has_room(job); i++) {
+	for (i = 0; i < job_share(job, TURN) && has_room(job); i++) {
 		rv = job->kind->next(job);
 		if (rv == -EAGAIN)
 			return false;
@@ -222,13 +231,11 @@ void job_schedule(struct running_job *job)
 void job_work_begin(struct running_job *job)
 {
 	job->in_flight++;
-	job->jobs->in_flight++;
 }
 
 void job_work_end(struct running_job *job)
 {
 	job->in_flight--;
-	job->jobs->in_flight--;
 	job_schedule(job);
 }
 

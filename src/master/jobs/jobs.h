@@ -8,17 +8,20 @@
 #pragma once
 
 #include "master/metadata/loader.h"
-#include "master/workers/workers.h"
+#include "master/workers/load_dispatcher.h"
 
-/* Files that all jobs together work on at a time: at 40 ms a file, thousands a
- * second.  Each job has an equal part, and one at least. */
-#define JOBS_PARALLEL 256
+/* The pieces of work that all jobs together have in flight, unless their kind
+ * has a limit of its own: so many for each live worker, and in the whole
+ * cluster.  Each job has an equal part, and one at least. */
+#define JOBS_PER_WORKER  256
+#define JOBS_PER_CLUSTER 65536
 
 struct jobs_options {
 	struct loop *loop;
 	struct journal *journal;
 	struct loader *loader;
 	struct workers *workers;
+	struct load_dispatcher *dispatcher;
 	unsigned durable; /* replication.durable */
 };
 
@@ -35,7 +38,6 @@ struct jobs {
 	struct list running;
 	struct list held_owners; /* see job_owner.h */
 	unsigned n_running;
-	unsigned in_flight; /* pieces of work of all of them */
 	bool stopping;
 	struct job_found found[JOBS_FOUND]; /* of the last ones, by id */
 };

@@ -33,6 +33,11 @@ struct job_kind {
 	 * only during the call. */
 	void (*begin)(struct running_job *job, const struct job_info *info);
 
+	/* Whether next() may be called while work is in flight.  It is asked
+	 * again after job_work_end().  NULL: up to job_worker_share() pieces.
+	 */
+	bool (*has_room)(struct running_job *job);
+
 	/* Does the next piece of work, or starts it and brackets it with
 	 * job_work_begin() and job_work_end().  Returns 1 if there may be more,
 	 * 0 at the end of the phase, or -EAGAIN if job_schedule() will be
@@ -77,11 +82,11 @@ struct running_job {
 	struct err err; /* the first failure */
 
 	struct list at_work; /* the struct job_file in progress */
+	unsigned in_flight;  /* pieces of work; see job_work_begin() */
 
 	/* private to jobs.c */
 	struct list link;
-	unsigned in_flight; /* pieces of work in flight */
-	bool all_begun;     /* all work of this phase has been started */
+	bool all_begun; /* all work of this phase has been started */
 	bool cancelled;
 	bool ended; /* its end record has been submitted */
 	bool over;  /* that record has been applied, or has failed */
@@ -105,3 +110,5 @@ void job_keep_found(struct running_job *job, const struct loader_found *found);
 
 /* This job's equal share, at least 1, of a limit that all jobs share. */
 unsigned job_share(const struct running_job *job, unsigned all);
+/* Its share of JOBS_PER_WORKER for each live worker. */
+unsigned job_worker_share(const struct running_job *job);

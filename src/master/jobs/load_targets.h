@@ -4,9 +4,7 @@
  */
 #pragma once
 
-#include "master/workers/workers.h"
-
-#define LOAD_REPLICAS_MAX 16 /* the limit of placement_order() */
+#include "master/workers/load_dispatcher.h"
 
 struct load_targets {
 	const struct workers *workers;

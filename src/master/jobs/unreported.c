@@ -2,12 +2,15 @@
 #include "master/jobs/unreported.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 
 /* The next heartbeat may have been sent before the file was cached.  The one
  * after it is built only once that has been answered. */
 #define HEARTBEATS_AWAITED 2
+
+#define PRUNE_FILES 16384 /* per call of unreported_prune() */
 
 struct unreported_file {
 	uint64_t file;
@@ -31,15 +34,18 @@ static bool is_awaited(const struct unreported_file *f, const struct workers *w)
 	return !holders_is_complete(&known->holders, f->file, f->worker);
 }
 
-size_t unreported_prune(struct unreported *u, const struct workers *w)
+/* A file that is still awaited hides later ones only for two heartbeats. */
+static void drop_oldest(struct unreported *u, const struct workers *w,
+			size_t most)
 {
-	size_t i, left = 0;
+	while (most-- && u->first < u->n && !is_awaited(&u->at[u->first], w))
+		u->first++;
+}
 
-	for (i = 0; i < u->n; i++)
-		if (is_awaited(&u->at[i], w))
-			u->at[left++] = u->at[i];
-	u->n = left;
-	return left;
+bool unreported_prune(struct unreported *u, const struct workers *w)
+{
+	drop_oldest(u, w, PRUNE_FILES);
+	return u->first < u->n;
 }
 
 void unreported_add(struct unreported *u, const struct workers *w,
@@ -49,9 +55,14 @@ void unreported_add(struct unreported *u, const struct workers *w,
 	const struct unreported_file f = { file, k ? k->heartbeats : 0, worker,
 					   blocks };
 
+	drop_oldest(u, w, 2);
 	if (!is_awaited(&f, w))
 		return;
-	if (u->n == u->capacity && unreported_prune(u, w) >= u->capacity / 2) {
+	if (u->n == u->capacity && u->first > u->n / 2) {
+		u->n -= u->first;
+		memmove(u->at, u->at + u->first, u->n * sizeof(*u->at));
+		u->first = 0;
+	} else if (u->n == u->capacity) {
 		u->capacity = u->capacity ? 2 * u->capacity : 64;
 		u->at = mem_resize(u->at, u->capacity, sizeof(*u->at));
 	}
@@ -60,7 +71,7 @@ void unreported_add(struct unreported *u, const struct workers *w,
 
 void unreported_clear(struct unreported *u)
 {
-	u->n = 0;
+	u->first = u->n = 0;
 }
 
 void unreported_close(struct unreported *u)

@@ -14,7 +14,7 @@
 /* All zeros is empty. */
 struct unreported {
 	struct unreported_file *at;
-	size_t n, capacity;
+	size_t first, n, capacity; /* those before `first` are dropped */
 };
 
 /* The worker has just replied that it has its blocks of the file.
@@ -22,7 +22,8 @@ struct unreported {
  */
 void unreported_add(struct unreported *u, const struct workers *w,
 		    uint64_t file, uint32_t worker, uint32_t blocks);
-/* Drops the files that are no longer awaited, and returns how many are left. */
-size_t unreported_prune(struct unreported *u, const struct workers *w);
+/* Drops some of the files that are no longer awaited.  Returns true if any are
+ * left. */
+bool unreported_prune(struct unreported *u, const struct workers *w);
 void unreported_clear(struct unreported *u);
 void unreported_close(struct unreported *u);

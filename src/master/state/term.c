@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "master/metadata/own_options.h"
 #include "runtime/metrics.h"
 
 #define LOG_MODULE "master"
@@ -30,6 +31,11 @@ static struct namespace *tree(const struct term *t)
 static struct namespace *tree_of(void *owner)
 {
 	return tree(owner);
+}
+
+static unsigned storage_limit(void *owner, uint32_t mount)
+{
+	return own_options_of(tree(owner), mount).background_requests;
 }
 
 static uint64_t wall_ms(void *owner)
@@ -175,6 +181,7 @@ static void init_parts(struct term *t)
 		.journal = t->o.journal,
 		.loader = &t->loader,
 		.workers = &t->workers,
+		.dispatcher = &t->dispatcher,
 		.durable = t->o.durable,
 	};
 	const struct sessions_options sessions = {
@@ -198,6 +205,7 @@ static void init_parts(struct term *t)
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
+	load_dispatcher_init(&t->dispatcher, &t->workers, storage_limit, t);
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
@@ -284,6 +292,7 @@ void term_answer(struct term *t, struct rpc_call *call, const void *req,
 static bool is_quiet(const struct term *t)
 {
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
+	       load_dispatcher_idle(&t->dispatcher) &&
 	       lock_keeper_idle(&t->locks) &&
 	       policy_updater_idle(&t->policy_updater) &&
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
@@ -314,6 +323,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	t->ended_owner = owner;
 	t->drain_until_ms = loop_now_ms(t->o.loop) + drain_ms;
 	jobs_stop(&t->jobs);
+	load_dispatcher_stop(&t->dispatcher);
 	persister_stop(&t->persister);
 	policy_updater_stop(&t->policy_updater);
 	retention_stop(&t->retention);
@@ -346,6 +356,7 @@ void term_free(struct term *t)
 	policy_updater_close(&t->policy_updater);
 	persister_close(&t->persister);
 	retention_close(&t->retention);
+	load_dispatcher_close(&t->dispatcher);
 	workers_close(&t->workers);
 	replicator_close(&t->replicator);
 	loader_close(&t->loader);

@@ -66,6 +66,7 @@ struct term {
 	struct gateways gateways;
 	struct policy_updater policy_updater;
 	struct expiry expiry;
+	struct load_dispatcher dispatcher;
 	struct jobs jobs;
 	struct reclaimer reclaimer;
 	struct replicator replicator;

@@ -1,9 +1,9 @@
 /*
  * Enforces the bandwidth limit of a load job on this worker.
  *
- * All `load` calls of a job share one limiter.  Each charges the bytes that it
+ * All files of a job share one limiter.  Each charges the bytes that it
  * fetches, and all wait in FIFO order until those bytes are within the rate.
- * The limiter exists while the job has a call here, so the last call waits
+ * The limiter exists while the job has a file here, so the last file waits
  * until no delay is left.
  *
  * Runs on the worker's loop.

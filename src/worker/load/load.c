@@ -1,100 +1,69 @@
 /*
- * Serves the `load` call: caches all blocks of a file that have their home or a
- * requested replica on this worker.
+ * Caches all blocks of one file that have their home or a requested replica on
+ * this worker (load_order.h).
  *
- * After looking up the file and the set of workers, the loader goes through the
+ * After looking up the file if necessary, the loader goes through the
  * file.  It keeps a few fetches in flight, and waits until each is in the
  * store.  With a bandwidth limit it waits for the limiter first (job_limit.h),
  * and keeps only a fraction of a second's bytes in flight.  A job without a
  * limit yields to readers instead (throttle.h).
  *
- * Failures: a fetch error becomes the reply.  If a fetched range is not cached,
- * the load ends and is reported as incomplete.  If the reason is that the file
- * has just changed, a job gets -EAGAIN instead, so that it waits longer.
+ * Failures: a fetch error becomes the result.  If a fetched range is not
+ * cached, the load ends and is reported as incomplete.  If the reason is that
+ * the file has just changed, a job gets -EAGAIN instead, so that it waits
+ * longer.
  */
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/load/loads.h"
+#include "worker/load/load_order.h"
 
-/* One call of load. */
 struct file_load {
+	struct list link; /* in order->files */
+	struct load_order *order;
+	const struct load_item *item;
 	struct loads *loads;
-	struct rpc_call *call;
 	struct file *file;
 	uint64_t at; /* present up to here, as far as it is ours */
-	uint64_t fetched, epoch;
-	unsigned copies; /* that there shall be of each block, one at least */
+	uint64_t fetched;
 	bool complete;
-	/* Who takes part, if not all do: their ids as they came, and those of
-	 * them that there are. */
-	uint32_t *ids;
-	size_t n_ids;
-	struct placement_worker *chosen;
-	unsigned n_chosen;
 	struct job_limit *limit; /* NULL: no limit */
 	struct job_limit_wait turn;
 	bool yields;
 	bool background; /* It belongs to a load job. */
 	struct throttle_slot yielding;
 	struct file_wait info;
-	struct peer_set_wait set;
 	struct fetch_wait cached;
 };
 
-enum { LOAD_AHEAD = 4 }; /* units under way at once */
+_Static_assert(LOAD_REQUEST_BYTES == FETCH_UNIT,
+	       "the master counts a file's requests by this size");
 
 #define MOMENTS 4 /* a second */
-
-/* Calls that come less than this after each other are one load. */
-#define LOAD_GAP_MS 10000
 
 static void load_step(struct file_load *l);
 static void load_go_on(struct file_load *l);
 
-void load_begin(struct loads *loads)
-{
-	if (!loads->calls &&
-	    (!loads->number ||
-	     loop_now_ms(loads->loop) > loads->ended_ms + LOAD_GAP_MS))
-		loads->number++;
-	loads->calls++;
-}
-
-void load_end(struct loads *loads)
-{
-	loads->calls--;
-	loads->ended_ms = loop_now_ms(loads->loop);
-}
-
-static void loader_end(struct file_load *l)
+static void loader_end(struct file_load *l, const struct file_loaded *loaded)
 {
 	struct loads *loads = l->loads;
 
+	list_remove(&l->link);
 	load_end(loads);
 	throttle_release(loads, &l->yielding);
 	if (l->limit)
 		job_limit_put(&loads->limits, l->limit);
-	if (l->file) {
-		l->file->replicate_from = 0;
-		file_put(l->file);
-	}
-	free(l->ids);
-	free(l->chosen);
+	l->file->replicate_from = 0;
+	file_put(l->file);
+	load_order_finish(l->order, l->item, loaded);
 	free(l);
-	env_release(loads->env);
 }
 
 static void load_fail(struct file_load *l, int code, const struct err *err)
 {
-	if (err && err->msg[0])
-		rpc_fail_err(l->call, code, err);
-	else
-		rpc_fail(l->call, code, "load: %s", err_text(code));
-	loader_end(l);
+	loader_end(l, &(struct file_loaded){ .code = code, .err = err });
 }
 
 /* What came last was not cached for want of room. */
@@ -117,22 +86,24 @@ static bool load_is_too_early(const struct file_load *l)
 
 static void load_answer(struct file_load *l)
 {
-	const struct load_reply reply = {
-		.bytes = l->file->length,
+	const struct file_loaded loaded = {
+		.length = l->file->length,
 		.fetched = l->fetched,
 		.complete = l->complete,
 		.full = !l->complete && load_is_full(l),
 	};
+	struct err err;
 
-	if (!l->complete && l->background && load_is_too_early(l))
-		rpc_fail(l->call, -EAGAIN,
-			 "%s: changed in the storage within the last 2 s, so "
-			 "it cannot be cached yet; load it again later, or "
-			 "check that the storage's clock is not ahead",
-			 l->file->path);
-	else
-		rpc_reply(l->call, &reply);
-	loader_end(l);
+	if (l->complete || !l->background || !load_is_too_early(l)) {
+		loader_end(l, &loaded);
+		return;
+	}
+	err_set(&err, -EAGAIN,
+		"%s: changed in the storage within the last 2 s, so it cannot "
+		"be cached yet; load it again later, or check that the "
+		"storage's clock is not ahead",
+		l->file->path);
+	load_fail(l, -EAGAIN, &err);
 }
 
 static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
@@ -151,66 +122,21 @@ static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 		load_answer(l);
 }
 
-/* Whether we are to have the block.  If so, *first is who has it before us, or
- * 0. */
-static bool is_ours(const struct file_load *l, struct block_id block,
-		    uint32_t *first)
-{
-	const struct worker_set *live = &l->loads->cluster->set.live;
-	const uint32_t self = l->loads->env->id;
-	const struct worker_set chosen = { live->epoch, l->chosen,
-					   l->n_chosen };
-	uint32_t order[16];
-	unsigned i, n;
-
-	*first = 0;
-	if (!self || !live->n)
-		return true; /* as far as is known */
-	n = placement_order(l->n_ids ? &chosen : live, block, order,
-			    l->copies < ARRAY_SIZE(order) ? l->copies
-							  : ARRAY_SIZE(order));
-	for (i = 0; i < n && order[i] != self; i++)
-		;
-	if (i)
-		*first = order[0];
-	return i < n;
-}
-
-/* The next byte from `at` on that is ours to cache and not there. */
 static uint64_t load_next(const struct file_load *l, uint64_t at)
 {
-	const uint64_t size = l->file->length,
-		       block = l->loads->env->block_size;
-	struct block_id id = { .file = l->file->id };
-	uint32_t first;
-	uint64_t end;
-
-	while (at < size) {
-		id.index = block ? (uint32_t)(at / block) : 0;
-		end = block && size - at > block - at % block
-			      ? at + block - at % block
-			      : size;
-		if (is_ours(l, id, &first))
-			at += store_present(l->loads->store, id.file, at,
-					    end - at);
-		else
-			at = end;
-		if (at < end)
-			break;
-	}
-	return at;
+	return load_order_next_missing(l->order, l->item, l->file->length, at);
 }
 
 /* Units that may be under way. */
 static unsigned load_units(const struct file_load *l)
 {
+	const unsigned most = l->order->requests_per_file;
 	const uint64_t n =
-		l->limit ? l->limit->limiter.rate / MOMENTS / FETCH_UNIT
-			 : LOAD_AHEAD;
+		l->limit ? l->limit->limiter.rate / MOMENTS / FETCH_UNIT : most;
 
 	if (l->yields && throttle_has_readers(l->loads))
 		return 1;
-	return n < 1 ? 1 : n < LOAD_AHEAD ? (unsigned)n : LOAD_AHEAD;
+	return n < 1 ? 1 : n < most ? (unsigned)n : most;
 }
 
 static struct fetch *load_fetch(struct file_load *l, uint64_t at)
@@ -222,7 +148,8 @@ static struct fetch *load_fetch(struct file_load *l, uint64_t at)
 	};
 	struct fetch *fetch;
 
-	is_ours(l, id, &l->file->replicate_from);
+	load_order_wants(l->order, id, l->item->copies,
+			 &l->file->replicate_from);
 	fetch = l->background
 			? fetch_start_background(l->file, at, at + FETCH_UNIT)
 			: fetch_start(l->file, at, at + FETCH_UNIT, 0);
@@ -318,47 +245,6 @@ static void load_go_on(struct file_load *l)
 	}
 }
 
-/* Those of the ids that there are. */
-static void load_choose(struct file_load *l)
-{
-	const struct worker_set *live = &l->loads->cluster->set.live;
-	unsigned i;
-	size_t k;
-
-	if (!l->n_ids)
-		return;
-	l->chosen = mem_array(live->n + 1, sizeof(*l->chosen));
-	for (i = 0; i < live->n; i++)
-		for (k = 0; k < l->n_ids; k++)
-			if (live->workers[i].id == l->ids[k])
-				l->chosen[l->n_chosen++] = live->workers[i];
-}
-
-/* The file and the set are known: we know what is ours. */
-static void load_start(struct file_load *l)
-{
-	const uint64_t ours = l->loads->cluster->set.live.epoch;
-	struct err err;
-
-	if (l->epoch && l->epoch < ours)
-		load_fail(l,
-			  err_set(&err, ERR_WRONG_EPOCH,
-				  "the set of workers has changed: its epoch "
-				  "is %" PRIu64 ", not %" PRIu64,
-				  ours, l->epoch),
-			  &err);
-	else {
-		load_choose(l);
-		load_step(l);
-	}
-}
-
-static void on_load_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
-			const struct err *err ATTR_UNUSED)
-{
-	load_start(container_of(wait, struct file_load, set));
-}
-
 static void on_load_info(struct file_wait *wait, int code,
 			 const struct err *err)
 {
@@ -366,66 +252,45 @@ static void on_load_info(struct file_wait *wait, int code,
 
 	if (code)
 		load_fail(l, code, err);
-	else if (env_wait_for_epoch(l->loads->env, &l->set, l->epoch))
-		load_start(l);
+	else
+		load_step(l);
 }
 
-static void on_load_cancel(void *owner)
+void file_load_cancel_first(struct load_order *o)
 {
-	struct file_load *l = owner;
+	struct file_load *l = list_entry(o->files.next, struct file_load, link);
 
 	list_remove(&l->info.link);
-	list_remove(&l->set.link);
 	list_remove(&l->cached.link);
 	list_remove(&l->turn.link);
 	load_fail(l, -ECANCELED, NULL);
 }
 
-void serve_load(struct loads *loads, struct rpc_call *call,
-		const struct load_request *req)
+void file_load_start(struct load_order *o, const struct load_item *item,
+		     struct file *file)
 {
 	struct file_load *l = mem_alloc(sizeof(*l));
+	struct loads *loads = o->loads;
 
+	l->order = o;
+	l->item = item;
 	l->loads = loads;
-	l->call = call;
-	l->epoch = req->epoch;
-	l->copies = req->copies ? req->copies : 1;
-	l->n_ids = req->workers.n;
-	l->ids = mem_copy(req->workers.at, l->n_ids * sizeof(*l->ids));
-	if (req->bandwidth)
-		l->limit = job_limit_get(&loads->limits, loads->loop, req->job,
-					 req->bandwidth);
-	l->background = l->cached.background = req->job != 0;
-	l->yields = req->job && !req->bandwidth;
+	l->file = file;
+	list_push_back(&o->files, &l->link);
+	if (o->bandwidth)
+		l->limit = job_limit_get(&loads->limits, loads->loop, o->job,
+					 o->bandwidth);
+	l->background = l->cached.background = o->job != 0;
+	l->yields = o->job && !o->bandwidth;
 	l->yielding.begin = on_yielded;
 	list_init(&l->yielding.link);
 	l->turn.done = on_load_turn;
 	list_init(&l->turn.link);
 	l->complete = true;
-	l->set.done = on_load_set;
-	list_init(&l->set.link);
 	list_init(&l->info.link);
 	list_init(&l->cached.link);
-	l->file = file_get(loads->fetcher, req->id);
-	/* Who could name a path could have any object cached as this file. */
-	if (rpc_call_peer(call)->has_key)
-		file_take_info(l->file, &req->file, req->epoch);
 	l->info.done = on_load_info;
-	env_hold(loads->env);
 	load_begin(loads);
-	rpc_call_on_cancel(call, on_load_cancel, l);
-	if (file_await_info(l->file, &l->info))
-		on_load_info(&l->info, 0, NULL);
-}
-
-void loads_init(struct loads *loads, struct worker_env *env,
-		struct fetcher *fetcher, uint64_t max_fetching)
-{
-	loads->env = env;
-	loads->loop = env->loop;
-	loads->store = env->store;
-	loads->cluster = env->cluster;
-	loads->fetcher = fetcher;
-	loads->max_fetching = max_fetching;
-	throttle_open(loads);
+	if (file_await_info(file, &l->info))
+		load_step(l);
 }

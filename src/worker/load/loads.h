@@ -2,7 +2,8 @@
  * The load module preloads files into this worker's cache, for `acached fs
  * load` and for other jobs of the master.
  *
- *	load.c       the `load` call
+ *	load_order.h the calls `load_files` and `load`
+ *	load.c       fetches one file
  *	job_limit.h  the bandwidth limit of a job
  *	throttle.h   gives client reads priority over jobs that have no limit
  *
@@ -42,3 +43,5 @@ void load_end(struct loads *loads);
 
 void serve_load(struct loads *loads, struct rpc_call *call,
 		const struct load_request *req);
+void serve_load_files(struct loads *loads, struct rpc_call *call,
+		      const struct load_files_request *req);

@@ -17,29 +17,66 @@ void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
 
 /* The worker's side. */
 
-static void serve_load(void *role, struct rpc_call *call, const void *request)
+static struct load_result load_one(struct fake_worker *w, uint64_t id,
+				   const struct file_info *info)
 {
-	const struct load_request *req = request;
-	struct load_reply reply = { .complete = true };
-	struct fake_worker *w = role;
+	struct load_result r = { .complete = true };
 
 	w->loads++;
-	w->with_info += req->file.id == req->id && req->file.path.len;
+	w->with_info += info->id == id && info->path.len;
 	if (w->parts > 0) {
 		w->parts--;
-		reply.complete = false;
+		r.complete = false;
 	}
 	if (w->failing > 0) {
 		w->failing--;
-		rpc_fail(call, w->failure ? w->failure : -EIO, "as told");
+		r.error = (uint32_t)(w->failure ? -w->failure : EIO);
+		r.message = str("as told");
+	} else if (!w->hold) {
+		map_put(&w->has, id, w);
+	}
+	return r;
+}
+
+static void serve_load(void *role, struct rpc_call *call, const void *request)
+{
+	const struct load_request *req = request;
+	struct fake_worker *w = role;
+	const struct load_result r = load_one(w, req->id, &req->file);
+
+	if (r.error) {
+		rpc_fail(call, -(int)r.error, "as told");
 	} else if (w->hold) {
 		w->held[w->n_held++] = call;
 		if (w->n_held > w->most_held)
 			w->most_held = w->n_held;
 	} else {
-		map_put(&w->has, req->id, w);
-		rpc_reply(call, &reply);
+		rpc_reply(call, &(struct load_reply){ .complete = r.complete });
 	}
+}
+
+static void serve_load_files(void *role, struct rpc_call *call,
+			     const void *request)
+{
+	const struct load_files_request *req = request;
+	struct load_result results[LOAD_BATCH] = { 0 };
+	struct fake_worker *w = role;
+
+	if (w->is_old || w->hold) {
+		rpc_fail(call, -EOPNOTSUPP, "no such call");
+		return;
+	}
+	for (size_t i = 0; i < req->files.n; i++) {
+		const struct file_info *file = &req->files.at[i].file;
+
+		if (req->files.at[i].check)
+			results[i].complete =
+				!w->incomplete && map_get(&w->has, file->id);
+		else
+			results[i] = load_one(w, file->id, file);
+	}
+	rpc_reply(call,
+		  &(struct load_files_reply){ { results, req->files.n } });
 }
 
 static void serve_drop(void *role, struct rpc_call *call, const void *request)
@@ -133,6 +170,7 @@ static const rpc_handler handlers[] = {
 	[WORKER_CALL_draft_write] = serve_draft_write,
 	[WORKER_CALL_draft_use] = serve_draft_use,
 	[WORKER_CALL_load] = serve_load,
+	[WORKER_CALL_load_files] = serve_load_files,
 	[WORKER_CALL_drop] = serve_drop,
 	[WORKER_CALL_explain] = serve_explain,
 	[WORKER_CALL_heed] = serve_heed,

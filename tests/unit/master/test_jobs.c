@@ -284,8 +284,8 @@ static void a_bounded_number_is_loaded_at_a_time(void **state ATTR_UNUSED)
 	w->hold = true;
 	job = submit("load", "/data", false);
 	sim_run(f.loop, SECOND_MS);
-	assert_int_equal(w->n_held, JOBS_PARALLEL);
-	assert_int_equal(w->with_info, JOBS_PARALLEL);
+	assert_int_equal(w->n_held, LOAD_WINDOW_OLD);
+	assert_int_equal(w->with_info, LOAD_WINDOW_OLD);
 	look_at(job);
 	assert_string_equal(f.state, "running");
 	assert_int_equal(f.files, FILES);
@@ -295,7 +295,7 @@ static void a_bounded_number_is_loaded_at_a_time(void **state ATTR_UNUSED)
 		rpc_reply(w->held[--w->n_held], &reply);
 	wait_for(job);
 	assert_int_equal(f.done, FILES);
-	assert_int_equal(w->most_held, JOBS_PARALLEL);
+	assert_int_equal(w->most_held, LOAD_WINDOW_OLD);
 }
 
 /* As a list of a million paths makes two hundred. */
@@ -312,7 +312,8 @@ static void jobs_share_what_is_loaded_at_a_time(void **state ATTR_UNUSED)
 	jobs[1] = submit("load", "/data", false);
 	small = submit("load", "/data/1/1/f", false);
 	sim_run(f.loop, SECOND_MS);
-	assert_in_range(w->n_held, JOBS_PARALLEL + 2, JOBS_PARALLEL + 3);
+	assert_in_range(w->n_held, LOAD_WINDOW_OLD + 2,
+			LOAD_WINDOW_OLD * 3 / 2 + 1);
 	w->hold = false;
 	rpc_reply(w->held[--w->n_held], &reply); /* that of the small one */
 	wait_for(small);
@@ -370,7 +371,7 @@ static void a_cancelled_job_ends_when_nothing_is_under_way(
 		rpc_reply(w->held[--w->n_held], &reply);
 	wait_for(job);
 	assert_string_equal(f.state, "cancelled");
-	assert_int_equal(w->loads, JOBS_PARALLEL);
+	assert_int_equal(w->loads, LOAD_WINDOW_OLD);
 }
 
 static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
@@ -395,7 +396,7 @@ static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
 	assert_int_equal(cancel(job), 0);
 	assert_int_equal(cancel(job), -ENOENT);
 	sim_run(f.loop, SECOND_MS);
-	assert_int_equal(w->loads, JOBS_PARALLEL);
+	assert_int_equal(w->loads, LOAD_WINDOW_OLD);
 }
 
 static void a_job_goes_on_after_the_master_has_crashed(void **state ATTR_UNUSED)

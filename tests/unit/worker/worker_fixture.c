@@ -54,9 +54,12 @@ static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
 			    const void *request)
 {
 	const struct heartbeat_request *req = request;
-	const struct heartbeat_reply reply = { f.epoch, f.report,
-					       f.register_again,
-					       f.mount_changes };
+	const struct heartbeat_reply reply = {
+		.epoch = f.epoch,
+		.report = f.report,
+		.register_again = f.register_again,
+		.mounts = f.mount_changes,
+	};
 
 	f.heartbeats++;
 	f.fulls += req->full;

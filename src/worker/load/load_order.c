@@ -1,0 +1,340 @@
+/*
+ * Serves the calls `load_files` and `load`, which is a batch of one file.
+ *
+ * The call first waits until this worker knows the caller's set of workers.
+ * All its files then start at once (load.c), and the reply is sent when the
+ * last has ended.
+ *
+ * Failures: an outdated epoch or a cancellation fails the whole call.  Any
+ * other error is the result of one file.
+ */
+#include "worker/load/load_order.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+#define REPLICAS_MAX 16 /* the limit of placement_order() */
+
+/* Calls that come less than this after each other are one load. */
+#define LOAD_GAP_MS 10000
+
+void loads_init(struct loads *loads, struct worker_env *env,
+		struct fetcher *fetcher, uint64_t max_fetching)
+{
+	loads->env = env;
+	loads->loop = env->loop;
+	loads->store = env->store;
+	loads->cluster = env->cluster;
+	loads->fetcher = fetcher;
+	loads->max_fetching = max_fetching;
+	throttle_open(loads);
+}
+
+void load_begin(struct loads *loads)
+{
+	if (!loads->calls &&
+	    (!loads->number ||
+	     loop_now_ms(loads->loop) > loads->ended_ms + LOAD_GAP_MS))
+		loads->number++;
+	loads->calls++;
+}
+
+void load_end(struct loads *loads)
+{
+	loads->calls--;
+	loads->ended_ms = loop_now_ms(loads->loop);
+}
+
+/* Which blocks belong here. */
+
+static int compare_ids(const void *a, const void *b)
+{
+	const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+	return (x > y) - (x < y);
+}
+
+static void order_choose_workers(struct load_order *o)
+{
+	const struct worker_set *live = &o->loads->cluster->set.live;
+	uint32_t *ids;
+
+	if (!o->ids.n)
+		return;
+	ids = mem_copy(o->ids.at, o->ids.n * sizeof(*ids));
+	qsort(ids, o->ids.n, sizeof(*ids), compare_ids);
+	o->chosen = mem_array(live->n + 1, sizeof(*o->chosen));
+	for (unsigned i = 0; i < live->n; i++)
+		if (bsearch(&live->workers[i].id, ids, o->ids.n, sizeof(*ids),
+			    compare_ids))
+			o->chosen[o->n_chosen++] = live->workers[i];
+	free(ids);
+}
+
+bool load_order_wants(const struct load_order *o, struct block_id block,
+		      unsigned copies, uint32_t *first)
+{
+	const struct worker_set *live = &o->loads->cluster->set.live;
+	const uint32_t self = o->loads->env->id;
+	const struct worker_set chosen = { .epoch = live->epoch,
+					   .workers = o->chosen,
+					   .n = o->n_chosen };
+	uint32_t order[REPLICAS_MAX];
+	unsigned i, n;
+
+	*first = 0;
+	if (!self || !live->n)
+		return true; /* as far as is known */
+	copies = copies < 1 ? 1 : copies < REPLICAS_MAX ? copies : REPLICAS_MAX;
+	n = placement_order(o->ids.n ? &chosen : live, block, order, copies);
+	for (i = 0; i < n && order[i] != self; i++)
+		;
+	if (i)
+		*first = order[0];
+	return i < n;
+}
+
+/* The end of the block that contains `at`. */
+static uint64_t block_end(const struct loads *loads, uint64_t length,
+			  uint64_t at)
+{
+	const uint64_t size = loads->env->block_size;
+
+	return size && length - at > size - at % size ? at + size - at % size
+						      : length;
+}
+
+uint64_t load_order_next_missing(const struct load_order *o,
+				 const struct load_item *item, uint64_t length,
+				 uint64_t at)
+{
+	const uint64_t size = o->loads->env->block_size;
+	struct block_id block = { .file = item->file.id };
+	uint32_t first;
+
+	while (at < length) {
+		const uint64_t end = block_end(o->loads, length, at);
+
+		block.index = size ? (uint32_t)(at / size) : 0;
+		at += store_present(o->loads->store, block.file, at, end - at);
+		if (at < end &&
+		    load_order_wants(o, block, item->copies, &first))
+			break;
+		at = end;
+	}
+	return at;
+}
+
+static uint32_t count_whole_blocks(const struct loads *loads, uint64_t file,
+				   uint64_t length)
+{
+	uint32_t n = 0;
+
+	for (uint64_t at = 0, end; at < length; at = end) {
+		end = block_end(loads, length, at);
+		n += store_present(loads->store, file, at, end - at) ==
+		     end - at;
+	}
+	return n;
+}
+
+/* The reply. */
+
+static void order_free(struct load_order *o, size_t n_results)
+{
+	struct loads *loads = o->loads;
+
+	for (size_t i = 0; i < n_results; i++)
+		free((char *)(uintptr_t)o->results[i].message.ptr);
+	free(o->results);
+	free(o->chosen);
+	free(o);
+	env_release(loads->env);
+}
+
+static void order_answer(struct load_order *o)
+{
+	const struct load_result *r = o->results;
+
+	if (o->items.at != &o->only)
+		rpc_reply(o->call,
+			  &(struct load_files_reply){ { r, o->items.n } });
+	else if (r->error)
+		rpc_fail(o->call, -(int)r->error, "%s", r->message.ptr);
+	else
+		rpc_reply(o->call,
+			  &(struct load_reply){ .bytes = o->length,
+						.fetched = o->fetched,
+						.complete = r->complete,
+						.full = r->full });
+	order_free(o, o->items.n);
+}
+
+static void order_release(struct load_order *o)
+{
+	if (--o->unfinished == 0)
+		order_answer(o);
+}
+
+void load_order_finish(struct load_order *o, const struct load_item *item,
+		       const struct file_loaded *loaded)
+{
+	struct load_result *r = &o->results[item - o->items.at];
+
+	r->error = (uint32_t)-loaded->code;
+	r->complete = loaded->complete;
+	r->full = loaded->full;
+	if (loaded->code)
+		r->message.ptr = loaded->err && loaded->err->msg[0]
+					 ? mem_str(loaded->err->msg)
+					 : mem_printf("load: %s",
+						      err_text(loaded->code));
+	r->message.len = loaded->code ? strlen(r->message.ptr) : 0;
+	if (loaded->complete)
+		r->blocks = count_whole_blocks(o->loads, item->file.id,
+					       loaded->length);
+	o->length = loaded->length;
+	o->fetched += loaded->fetched;
+	order_release(o);
+}
+
+/* The request. */
+
+/* The master's description is as good as a reply to `file`, unless a policy has
+ * changed while the call waited for the set of workers. */
+static void order_take_info(const struct load_order *o,
+			    const struct load_item *item, struct file *f)
+{
+	const uint64_t known_epoch = f->has_info ? f->epoch : 0;
+
+	/* A caller that could name a path could have any object cached as this
+	 * file. */
+	if (!rpc_call_peer(o->call)->has_key || !item->file.length ||
+	    o->rule_changes != o->loads->fetcher->files.rule_changes)
+		return;
+	file_take_info(f, &item->file, o->epoch);
+	if (!f->has_info || f->asking || known_epoch >= o->epoch ||
+	    o->epoch != o->loads->cluster->set.live.epoch)
+		return;
+	f->epoch = o->epoch;
+	for (f->n_holders = 0;
+	     f->n_holders < item->holders.n && f->n_holders < FILE_HOLDERS;
+	     f->n_holders++)
+		f->holders[f->n_holders] = (struct file_holder){
+			.worker = item->holders.at[f->n_holders],
+		};
+}
+
+static void order_start_item(struct load_order *o, const struct load_item *item)
+{
+	struct file_loaded checked = { .length = item->file.length };
+	struct file *f;
+
+	if (!item->check) {
+		f = file_get(o->loads->fetcher, item->file.id);
+		order_take_info(o, item, f);
+		file_load_start(o, item, f);
+		return;
+	}
+	if (checked.length > FILE_BYTES_MAX)
+		checked.code = -EFBIG;
+	else
+		checked.complete =
+			load_order_next_missing(o, item, checked.length, 0) ==
+			checked.length;
+	load_order_finish(o, item, &checked);
+}
+
+/* With another set of workers than the caller's, this worker would load or
+ * check other blocks than the caller expects. */
+static void order_start(struct load_order *o)
+{
+	const uint64_t ours = o->loads->cluster->set.live.epoch;
+	const bool is_batch = o->items.at != &o->only;
+
+	if (o->epoch && (o->epoch < ours || (is_batch && o->epoch != ours))) {
+		rpc_fail(o->call, ERR_WRONG_EPOCH,
+			 "the set of workers has changed: its epoch is %" PRIu64
+			 ", not %" PRIu64,
+			 ours, o->epoch);
+		order_free(o, 0);
+		return;
+	}
+	order_choose_workers(o);
+	o->unfinished = o->items.n + 1;
+	for (size_t i = 0; i < o->items.n; i++)
+		order_start_item(o, &o->items.at[i]);
+	order_release(o);
+}
+
+static void on_order_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
+			 const struct err *err ATTR_UNUSED)
+{
+	order_start(container_of(wait, struct load_order, set));
+}
+
+static void on_order_cancel(void *owner)
+{
+	struct load_order *o = owner;
+
+	list_remove(&o->set.link);
+	o->unfinished++;
+	while (!list_empty(&o->files))
+		file_load_cancel_first(o);
+	rpc_fail(o->call, -ECANCELED, "load: %s", err_text(-ECANCELED));
+	order_free(o, o->items.n);
+}
+
+static void order_begin(struct load_order *o, struct loads *loads,
+			struct rpc_call *call)
+{
+	o->loads = loads;
+	o->call = call;
+	o->results = mem_array(o->items.n + 1, sizeof(*o->results));
+	o->rule_changes = loads->fetcher->files.rule_changes;
+	if (!o->requests_per_file ||
+	    o->requests_per_file > LOAD_REQUESTS_PER_FILE)
+		o->requests_per_file = LOAD_REQUESTS_PER_FILE;
+	o->set.done = on_order_set;
+	list_init(&o->set.link);
+	list_init(&o->files);
+	env_hold(loads->env);
+	rpc_call_on_cancel(call, on_order_cancel, o);
+	if (env_wait_for_epoch(loads->env, &o->set, o->epoch))
+		order_start(o);
+}
+
+void serve_load_files(struct loads *loads, struct rpc_call *call,
+		      const struct load_files_request *req)
+{
+	struct load_order *o = mem_alloc(sizeof(*o));
+
+	o->items = req->files;
+	o->epoch = req->epoch;
+	o->ids = req->workers;
+	o->job = req->job;
+	o->bandwidth = req->bandwidth;
+	o->requests_per_file = req->requests_per_file;
+	order_begin(o, loads, call);
+}
+
+void serve_load(struct loads *loads, struct rpc_call *call,
+		const struct load_request *req)
+{
+	struct load_order *o = mem_alloc(sizeof(*o));
+
+	if (req->file.id == req->id)
+		o->only.file = req->file;
+	o->only.file.id = req->id;
+	o->only.copies = req->copies;
+	o->items = (schema_load_item_array){ &o->only, 1 };
+	o->epoch = req->epoch;
+	o->ids = req->workers;
+	o->job = req->job;
+	o->bandwidth = req->bandwidth;
+	order_begin(o, loads, call);
+}

@@ -1,0 +1,61 @@
+/*
+ * One `load` or `load_files` call on this worker.  load_order.c receives and
+ * answers it, and load.c fetches each of its files.
+ */
+#pragma once
+
+#include "worker/load/loads.h"
+
+struct load_order {
+	struct loads *loads;
+	uint64_t job, bandwidth; /* as in LOAD_REQUEST */
+	unsigned requests_per_file;
+	struct list files; /* struct file_load, while they are being fetched */
+
+	/* private to load_order.c */
+	struct rpc_call *call;
+	uint64_t epoch;
+	schema_load_item_array items; /* valid until the call is answered */
+	struct load_item only;        /* the item of a `load` call */
+	struct load_result *results;
+	uint64_t length, fetched; /* for the reply to `load` */
+	size_t unfinished;
+	schema_u32_array ids;            /* of the workers that take part, */
+	struct placement_worker *chosen; /* and those of them that are live */
+	unsigned n_chosen;
+	uint64_t rule_changes; /* as counted when the call arrived */
+	struct peer_set_wait set;
+};
+
+/* What became of one file. */
+struct file_loaded {
+	int code;
+	const struct err *err; /* may be NULL */
+	bool complete, full;
+	uint64_t length, fetched;
+};
+
+/* load_order.c */
+
+/* Whether this worker should have the block.  If so, *first is the block's home
+ * if that is another worker, and otherwise 0. */
+bool load_order_wants(const struct load_order *o, struct block_id block,
+		      unsigned copies, uint32_t *first);
+/* The first byte from `at` on that this worker should have and lacks, or the
+ * file's length. */
+uint64_t load_order_next_missing(const struct load_order *o,
+				 const struct load_item *item, uint64_t length,
+				 uint64_t at);
+/* Records the result of an item.  The last one answers the call and frees `o`.
+ */
+void load_order_finish(struct load_order *o, const struct load_item *item,
+		       const struct file_loaded *loaded);
+
+/* load.c */
+
+/* Fetches the item's file, and takes over the reference to it.  Calls
+ * load_order_finish(), perhaps before it returns. */
+void file_load_start(struct load_order *o, const struct load_item *item,
+		     struct file *file);
+/* Fails the first of o->files with -ECANCELED. */
+void file_load_cancel_first(struct load_order *o);
