@@ -177,4 +177,5 @@ libmaster_a_SOURCES += %D%/workers/load_dispatcher.c %D%/workers/load_dispatcher
 libmaster_a_SOURCES += %D%/workers/policy_updates.c %D%/workers/policy_updates.h
 libmaster_a_SOURCES += %D%/workers/replicator.c %D%/workers/replicator.h
 libmaster_a_SOURCES += %D%/workers/reports.c %D%/workers/reports.h
+libmaster_a_SOURCES += %D%/workers/slot_set.c %D%/workers/slot_set.h
 libmaster_a_SOURCES += %D%/workers/workers.c %D%/workers/workers.h

@@ -147,6 +147,22 @@ int namespace_ruled_by(const struct namespace *ns, uint64_t id,
 	return rv;
 }
 
+bool namespace_move_changes_rules(const struct namespace *ns,
+				  const struct change *c)
+{
+	uint64_t before[RULE_KINDS], after[RULE_KINDS];
+	struct inode_view v;
+
+	if (!ns->image->rules || !c->gone || namespace_get(ns, c->id, &v) ||
+	    v.parent == c->dir || namespace_ruled_by(ns, v.parent, after))
+		return false;
+	if (namespace_ruled_by(ns, c->dir, before))
+		return true;
+	/* The write type does not concern cached files. */
+	before[RULE_WRITE_TYPE] = after[RULE_WRITE_TYPE];
+	return memcmp(before, after, sizeof(before)) != 0;
+}
+
 /* ---- commands ---- */
 
 /* Returns the effective policies of a node, including inherited ones. */
@@ -296,6 +312,7 @@ bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
 	uint32_t bucket = (uint32_t)(*at >> 32), seen = (uint32_t)*at, ref, i;
 	const uint32_t end = (bucket / BUCKETS_PER_CALL + 1) * BUCKETS_PER_CALL;
 	const struct rule *r;
+	bool replicas;
 
 	for (; ns->image->rules && bucket < end; bucket++, seen = 0) {
 		ref = rule_table(ns)->bucket[bucket];
@@ -306,7 +323,12 @@ bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
 			out->ttl_end_ms = r->values.kinds & KIND(RULE_TTL)
 						  ? r->values.ttl_end_ms
 						  : 0;
-			if (i < seen || (!out->pinned && !out->ttl_end_ms) ||
+			replicas = r->values.kinds & KIND(RULE_REPLICAS);
+			out->min = replicas ? r->values.min : 0;
+			out->max = replicas ? r->values.max : 0;
+			if (i < seen ||
+			    (!out->pinned && !out->ttl_end_ms && !out->min &&
+			     !out->max) ||
 			    !rule_path(ns, ref, out->path, sizeof(out->path)))
 				continue;
 			*at = (uint64_t)bucket << 32 | (i + 1);

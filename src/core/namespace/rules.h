@@ -28,13 +28,14 @@ uint64_t namespace_ruled_ms(const struct namespace *ns);
 struct ruled_path {
 	char path[4097];
 	bool pinned;
+	uint32_t min, max;   /* replicas; 0: no limit is set here */
 	uint64_t ttl_end_ms; /* 0: it has no TTL */
 };
 
-/* Iterates over the paths that have a pin or a TTL, scanning a bounded part of
- * the table per call.  Returns true if it has found one. *at is 0 to start, and
- * is 0 again at the end.  Policies that change meanwhile may be missed or
- * repeated. */
+/* Iterates over the paths that have a pin, a TTL or replication limits,
+ * scanning a bounded part of the table per call.  Returns true if it has found
+ * one. *at is 0 to start, and is 0 again at the end.  Policies that change
+ * meanwhile may be missed or repeated. */
 bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
 			  struct ruled_path *out);
 
@@ -46,3 +47,8 @@ bool namespace_has_pin(const struct namespace *ns, uint64_t id, char *path,
 /* For each kind, gets the id of the inode whose policy applies, or 0. */
 int namespace_ruled_by(const struct namespace *ns, uint64_t id,
 		       uint64_t by[RULE_KINDS]) MUST_CHECK;
+
+/* For a change in the result of a rename: whether its entry has moved to a
+ * directory with other policies. */
+bool namespace_move_changes_rules(const struct namespace *ns,
+				  const struct change *c);

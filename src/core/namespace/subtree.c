@@ -65,3 +65,37 @@ void subtree_end(struct subtree *s)
 	free(s->dirs);
 	memset(s, 0, sizeof(*s));
 }
+
+void subtree_queue_add(struct subtree_queue *q, uint64_t root)
+{
+	if (q->n_roots == q->capacity) {
+		q->capacity = q->capacity ? 2 * q->capacity : 16;
+		q->roots = mem_resize(q->roots, q->capacity, sizeof(*q->roots));
+	}
+	q->roots[q->n_roots++] = root;
+}
+
+bool subtree_queue_next(struct subtree_queue *q, const struct namespace *ns,
+			struct inode_view *out)
+{
+	while (!subtree_next(&q->walk, ns, out)) {
+		q->root = 0;
+		if (!q->n_roots)
+			return false;
+		q->root = q->roots[--q->n_roots];
+		subtree_start(&q->walk, q->root);
+	}
+	return true;
+}
+
+bool subtree_queue_is_empty(const struct subtree_queue *q)
+{
+	return !q->root && !q->n_roots;
+}
+
+void subtree_queue_clear(struct subtree_queue *q)
+{
+	subtree_end(&q->walk);
+	free(q->roots);
+	memset(q, 0, sizeof(*q));
+}

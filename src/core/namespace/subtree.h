@@ -25,3 +25,19 @@ bool subtree_next(struct subtree *s, const struct namespace *ns,
 void subtree_skip(struct subtree *s);
 /* Frees the iterator.  The walk need not be finished. */
 void subtree_end(struct subtree *s);
+
+/* Walks several subtrees, one after another.  All zeros is empty. */
+struct subtree_queue {
+	struct subtree walk;
+	uint64_t root; /* of the current walk, or 0 */
+	uint64_t *roots;
+	size_t n_roots, capacity;
+};
+
+void subtree_queue_add(struct subtree_queue *q, uint64_t root);
+/* Gets the next entry.  Returns false when all subtrees have been walked. */
+bool subtree_queue_next(struct subtree_queue *q, const struct namespace *ns,
+			struct inode_view *out);
+bool subtree_queue_is_empty(const struct subtree_queue *q);
+/* Frees the memory, and leaves an empty queue. */
+void subtree_queue_clear(struct subtree_queue *q);

@@ -67,7 +67,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	reply.heard = workers_register(&t->workers, id, req);
 	remember_name(t->o.owner, id, req);
 	enroll_note_worker(t, rpc_call_principal(call), id);
-	policy_updater_registered(&t->policy_updater, id);
+	policy_updater_registered(&t->policy_updater, id, req->policy_version);
 	durable_registered(&t->retention.durable, id);
 	expiry_postpone(&t->expiry);
 	worker_wait_on_register(t);
@@ -136,9 +136,11 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	activity_record(t, req);
 	policy_updater_reported(&t->policy_updater, req);
 	replicator_reported(&t->replicator, &req->complete);
-	if (req->added.n + req->complete.n >= WORKERS_MANY_FILES)
+	if (req->added.n + req->complete.n >= REPORT_MANY_FILES)
 		expiry_postpone(&t->expiry);
 	reply.mounts = t->mount_changes;
+	reply.policy_version =
+		policy_updater_version(&t->policy_updater, req->worker);
 	rpc_reply(call, &reply);
 	worker_wait_on_heartbeat(t);
 }

@@ -60,6 +60,15 @@ static void on_workers_changed(void *owner)
 
 /* Reactions to applied records. */
 
+/* A rename can move entries under other policies. */
+static void renamed(struct term *t, const struct namespace_result *res)
+{
+	for (size_t i = 0; i < res->n_changes; i++)
+		if (namespace_move_changes_rules(tree(t), &res->changes[i]))
+			policy_updater_moved(&t->policy_updater,
+					     res->changes[i].id);
+}
+
 void term_applied(struct term *t, const struct journal_record *record,
 		  const struct namespace_result *res)
 {
@@ -91,6 +100,8 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if ((record->type == JOURNAL_rule || record->type == JOURNAL_expire) &&
 	    res->id)
 		policy_updater_changed(&t->policy_updater, res->id);
+	if (record->type == JOURNAL_rename)
+		renamed(t, res);
 	if (res->n_stale)
 		workers_drop_stale(&t->workers);
 }

@@ -9,17 +9,18 @@
 
 #include "base/mem.h"
 
-#define HOLDERS_MAX  64
-#define IDS_PER_CALL 1000
-#define SLICE        2000 /* inodes visited per loop iteration */
-#define DROP_MS      60000
-#define RETRY_MS     100
-#define TRIES        (WORKERS_DEAD_MS / RETRY_MS)
+#define IDS_PER_CALL     1000
+#define SLICE            2000 /* inodes visited per loop iteration */
+#define SENT_PER_SLICE   32   /* calls */
+#define CALLS_PER_WORKER 4    /* unfinished ones, on average */
+#define DROP_MS          60000
+#define RETRY_MS         100
+#define TRIES            (WORKERS_DEAD_MS / RETRY_MS)
 
 /* The files for one `drop` call to one worker. */
 struct drop_batch {
 	struct drop_below *d;
-	struct drop_batch *next;
+	struct list link; /* in `unsent` */
 	uint32_t worker;
 	struct rpc_pending pending;
 	struct timer retry;
@@ -29,25 +30,27 @@ struct drop_batch {
 	uint64_t ids[IDS_PER_CALL];
 };
 
-static void end_if_done(struct drop_below *d)
+static void on_drop_slice(struct task *task);
+
+static void schedule_slice(struct drop_below *d)
 {
-	if (d->unanswered || !d->all_sent)
+	if (d->posted)
 		return;
-	subtree_end(&d->walk);
-	d->done(d);
+	d->posted = true;
+	loop_post(d->loop, &d->task, on_drop_slice);
 }
 
 static void end_batch(struct drop_batch *b, int code)
 {
 	struct drop_below *d = b->d;
 
-	d->unanswered--;
+	d->unfinished--;
 	if (code) {
 		d->code = code;
 		d->err = b->pending.err;
 	}
 	free(b);
-	end_if_done(d);
+	schedule_slice(d);
 }
 
 static void on_retry(struct timer *t);
@@ -101,71 +104,96 @@ static void on_retry(struct timer *t)
 
 static void send_batch(struct drop_batch *b)
 {
-	struct drop_below *d = b->d;
-	struct known_worker *k = workers_get(d->workers, b->worker);
+	struct known_worker *k = workers_get(b->d->workers, b->worker);
 
-	if (!k || !k->live) {
-		free(b);
-		return;
-	}
-	d->unanswered++;
-	list_init(&b->retry.link);
-	call_worker(b, k);
+	if (k->live)
+		call_worker(b, k);
+	else
+		end_batch(b, 0);
+}
+
+static void queue_batch(struct drop_batch *b)
+{
+	b->d->unfinished++;
+	list_push_back(&b->d->unsent, &b->link);
 }
 
 static void add_to_batch(struct drop_below *d, uint32_t worker, uint64_t id)
 {
-	struct drop_batch **at = &d->filling, *b;
+	struct drop_batch *b = map_get(&d->filling, worker);
 
-	while (*at && (*at)->worker != worker)
-		at = &(*at)->next;
-	b = *at;
 	if (!b) {
-		*at = b = mem_alloc(sizeof(*b));
+		b = mem_alloc(sizeof(*b));
 		b->d = d;
 		b->worker = worker;
+		list_init(&b->retry.link);
+		map_put(&d->filling, worker, b);
 	}
 	b->ids[b->n++] = id;
-	if (b->n == IDS_PER_CALL) {
-		*at = b->next;
-		send_batch(b);
-	}
+	if (b->n == IDS_PER_CALL)
+		queue_batch(map_remove(&d->filling, worker));
+}
+
+static bool choose_below(struct drop_below *d, struct drop_choice *out)
+{
+	const struct workers_options *o = &d->workers->o;
+	struct inode_view v;
+
+	if (!subtree_next(&d->walk, o->tree(o->owner), &v))
+		return false;
+	out->file = v.file_id;
+	out->n = workers_holders(d->workers, v.file_id, out->workers,
+				 DROP_HOLDERS_MAX);
+	if (out->n && d->should_drop && !d->should_drop(d, &v))
+		out->n = 0;
+	return true;
+}
+
+static void end_walk(struct drop_below *d)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&d->filling, &at)))
+		queue_batch(slot->value);
+	map_close(&d->filling);
+	subtree_end(&d->walk);
+	d->walked = true;
+}
+
+static bool may_walk(const struct drop_below *d)
+{
+	return !d->walked &&
+	       d->unfinished <= CALLS_PER_WORKER * d->workers->n_live;
 }
 
 static void on_drop_slice(struct task *task)
 {
 	struct drop_below *d = container_of(task, struct drop_below, task);
-	const struct workers_options *o = &d->workers->o;
-	uint32_t holders[HOLDERS_MAX];
-	struct drop_batch *b;
-	struct inode_view v;
-	unsigned i, k, n;
+	struct drop_choice choice;
+	struct list *link;
 
-	for (i = 0; i < SLICE; i++) {
-		if (!subtree_next(&d->walk, o->tree(o->owner), &v))
-			break;
-		n = workers_holders(d->workers, v.file_id, holders,
-				    HOLDERS_MAX);
-		if (n && d->should_drop && !d->should_drop(d, &v))
-			continue;
-		for (k = 0; k < n; k++)
-			if (!d->only || d->only == holders[k])
-				add_to_batch(d, holders[k], v.file_id);
+	d->posted = false;
+	for (unsigned i = 0; i < SLICE && may_walk(d); i++) {
+		choice.n = 0;
+		if (!(d->choose ? d->choose : choose_below)(d, &choice))
+			end_walk(d);
+		for (unsigned k = 0; k < choice.n; k++)
+			if (!d->only || d->only == choice.workers[k])
+				add_to_batch(d, choice.workers[k], choice.file);
 	}
-	if (i == SLICE) {
-		loop_post(d->loop, &d->task, on_drop_slice);
-		return;
-	}
-	while ((b = d->filling)) {
-		d->filling = b->next;
-		send_batch(b);
-	}
-	d->all_sent = true;
-	end_if_done(d);
+	for (unsigned i = 0;
+	     i < SENT_PER_SLICE && (link = list_pop_front(&d->unsent)); i++)
+		send_batch(list_entry(link, struct drop_batch, link));
+	if (may_walk(d) || !list_empty(&d->unsent))
+		schedule_slice(d);
+	else if (d->walked && !d->unfinished && !d->posted)
+		d->done(d);
 }
 
 void drop_below_start(struct drop_below *d, uint64_t root)
 {
+	list_init(&d->unsent);
 	subtree_start(&d->walk, root);
-	loop_post(d->loop, &d->task, on_drop_slice);
+	schedule_slice(d);
 }

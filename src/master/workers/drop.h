@@ -2,12 +2,22 @@
  * Makes workers drop the cached files below a path.
  *
  * The subtree is walked one slice per loop iteration.  Each worker receives
- * batches of the files that it has reported.  Runs on the master's loop.
+ * batches of the files that it has reported, and the walk pauses while too many
+ * are unanswered.  Runs on the master's loop.
  */
 #pragma once
 
 #include "core/namespace/subtree.h"
 #include "master/workers/workers.h"
+
+#define DROP_HOLDERS_MAX 64
+
+/* A file, and the workers that are to drop it. */
+struct drop_choice {
+	uint64_t file;
+	uint32_t workers[DROP_HOLDERS_MAX];
+	unsigned n;
+};
 
 struct drop_below {
 	struct loop *loop;
@@ -18,6 +28,9 @@ struct drop_below {
 	bool retry_unreachable;
 	/* Whether to drop this file.  NULL drops all files. */
 	bool (*should_drop)(struct drop_below *d, const struct inode_view *v);
+	/* Unless NULL, replaces the walk: gets the next file, for which it may
+	 * leave `n` at 0.  Returns false at the end. */
+	bool (*choose)(struct drop_below *d, struct drop_choice *out);
 	/* Called once, and never before drop_below_start() returns. */
 	void (*done)(struct drop_below *d);
 
@@ -30,9 +43,10 @@ struct drop_below {
 	/* private */
 	struct subtree walk;
 	struct task task;
-	struct drop_batch *filling; /* one batch per worker */
-	unsigned unanswered;        /* calls in flight */
-	bool all_sent;
+	bool posted, walked;
+	struct map filling;  /* one batch per worker */
+	struct list unsent;  /* batches that are full, or the last ones */
+	unsigned unfinished; /* those, and the calls in flight */
 };
 
 /* The caller sets the public fields, and zeroes the others. */

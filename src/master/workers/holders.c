@@ -1,106 +1,69 @@
+/* Implements holders.h. */
+
 #include "master/workers/holders.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "master/workers/slot_set.h"
 
 #define HOLDERS_PART 32768U
-#define FILES_LOOKED (8 * HOLDERS_PART) /* by one call of holders_files() */
+#define SCAN_SLOTS   (8 * HOLDERS_PART) /* per call of holders_files() */
+#define SWEEP_SLOTS  4000               /* per call of holders_sweep() */
 
-/* One call of holders_sweep() looks at so much, in about a millisecond. */
-#define SWEPT_PARTS   8
-#define SWEPT_SEVERAL 4000
+/*
+ * An entry has the file's generation in its upper half, then a tag, then these
+ * flags.  A cell of the array is 0, one entry, or a pointer to a list, whose
+ * alignment leaves IS_ENTRY clear.
+ */
+enum { IS_ENTRY = 1, IS_COMPLETE = 2, TAG_SHIFT = 2 };
+
+struct entry_list {
+	size_t n; /* at least 2 */
+	uint64_t at[];
+};
+
+enum tag_state { TAG_FREE, TAG_CURRENT, TAG_UNCONFIRMED, TAG_VOID };
 
 struct holder_tag {
-	uint32_t worker; /* 0: the tag is void */
-	size_t files;    /* that carry it */
+	uint32_t worker;
+	enum tag_state state;
+	size_t entries;
+	/* The slots with such an entry.  Only a current tag's set is exact; the
+	 * others also keep the slots whose entries have been replaced. */
+	struct slot_set slots;
 };
 
-struct holder {
-	uint32_t tag;
-	bool complete;
-};
+/* ---- entries and cells ---- */
 
-/* Of the file with this generation in its slot. */
-struct only_holder {
-	uint32_t generation;
-	uint32_t complete : 1;
-	uint32_t tag      : 31; /* 0: nobody */
-};
-
-#define TAG_MAX 0x7fffffffU
-
-struct several {
-	unsigned n;
-	struct holder at[];
-};
-
-void holders_init(struct holders *h)
+static struct holder_tag *entry_tag(const struct holders *h, uint64_t entry)
 {
-	*h = (struct holders){ 0 };
-	map_init(&h->several);
-	map_init(&h->tag_by_worker);
+	return &h->tags[(uint32_t)entry >> TAG_SHIFT];
 }
 
-void holders_close(struct holders *h)
+static bool entry_is_of(uint64_t entry, uint64_t file)
 {
-	struct map_slot *slot;
-	size_t at = 0;
-
-	while ((slot = map_next(&h->several, &at)))
-		free(slot->value);
-	map_close(&h->several);
-	for (at = 0; at < h->n_parts; at++)
-		free(h->parts[at]);
-	free(h->parts);
-	map_close(&h->tag_by_worker);
-	free(h->tags);
+	return entry >> 32 == file >> 32;
 }
 
-/* 0: it has none. */
-static uint32_t tag_of(const struct holders *h, uint32_t worker)
+static struct entry_list *list_of(uint64_t cell)
 {
-	return (uint32_t)(uintptr_t)map_get(&h->tag_by_worker, worker);
+	return cell & IS_ENTRY ? NULL : (struct entry_list *)(uintptr_t)cell;
 }
 
-/* A void tag is used again when no file carries it. */
-static uint32_t tag_make(struct holders *h, uint32_t worker)
+/* Returns NULL if the slot's part has not been allocated. */
+static uint64_t *cell_find(const struct holders *h, uint32_t slot)
 {
-	uint32_t tag = tag_of(h, worker);
-
-	if (tag)
-		return tag;
-	for (tag = 1; tag < h->n_tags; tag++)
-		if (!h->tags[tag].worker && !h->tags[tag].files)
-			break;
-	if (tag >= h->n_tags) {
-		h->n_tags = tag + 1;
-		h->tags = mem_resize(h->tags, h->n_tags, sizeof(*h->tags));
-	}
-	h->tags[tag] = (struct holder_tag){ .worker = worker };
-	map_put(&h->tag_by_worker, worker, (void *)(uintptr_t)tag);
-	return tag;
-}
-
-static void tag_put(struct holders *h, uint32_t tag)
-{
-	h->tags[tag].files--;
-	h->n_void -= !h->tags[tag].worker;
-}
-
-/* The place for the only holder of a file; NULL: there is none yet. */
-static struct only_holder *place_of(const struct holders *h, uint64_t file)
-{
-	const uint32_t slot = (uint32_t)file, part = slot / HOLDERS_PART;
+	const uint32_t part = slot / HOLDERS_PART;
 
 	if (part >= h->n_parts || !h->parts[part])
 		return NULL;
 	return &h->parts[part][slot % HOLDERS_PART];
 }
 
-static struct only_holder *make_place(struct holders *h, uint64_t file)
+static uint64_t *cell_make(struct holders *h, uint32_t slot)
 {
-	const uint32_t part = (uint32_t)file / HOLDERS_PART;
+	const uint32_t part = slot / HOLDERS_PART;
 
 	if (part >= h->n_parts) {
 		h->parts = mem_resize(h->parts, part + 1, sizeof(*h->parts));
@@ -108,301 +71,396 @@ static struct only_holder *make_place(struct holders *h, uint64_t file)
 			h->parts[h->n_parts++] = NULL;
 	}
 	if (!h->parts[part])
-		h->parts[part] =
-			mem_array(HOLDERS_PART, sizeof(struct only_holder));
-	return place_of(h, file);
+		h->parts[part] = mem_array(HOLDERS_PART, sizeof(uint64_t));
+	return &h->parts[part][slot % HOLDERS_PART];
 }
 
-static void clear_only(struct holders *h, struct only_holder *o)
+/* The entries of a slot, valid until one is added or removed. */
+struct entries {
+	uint64_t *at;
+	size_t n;
+};
+
+static struct entries entries_of(const struct holders *h, uint32_t slot)
 {
-	tag_put(h, o->tag);
-	o->tag = 0;
-	h->n_only--;
+	uint64_t *cell = cell_find(h, slot);
+	struct entry_list *list = cell ? list_of(*cell) : NULL;
+
+	if (list)
+		return (struct entries){ list->at, list->n };
+	return (struct entries){ cell, cell && *cell };
 }
 
-/* NULL: it has none, or several. */
-static struct only_holder *only_of(const struct holders *h, uint64_t file)
+static bool entries_have_file(struct entries e, uint64_t file)
 {
-	struct only_holder *o = place_of(h, file);
-
-	return o && o->tag && o->generation == file >> 32 ? o : NULL;
+	for (size_t i = 0; i < e.n; i++)
+		if (entry_is_of(e.at[i], file))
+			return true;
+	return false;
 }
 
-/* The holders of a file, of which an only one is copied to *only. */
-static unsigned holders_of(const struct holders *h, uint64_t file,
-			   struct holder *only, const struct holder **out)
+static void entry_append(struct holders *h, uint32_t slot, uint64_t entry)
 {
-	const struct only_holder *o = only_of(h, file);
-	const struct several *s;
+	uint64_t *cell = cell_make(h, slot);
+	struct entry_list *list = list_of(*cell);
+	const size_t n = list ? list->n : 1;
 
-	if (o) {
-		*only = (struct holder){ o->tag, o->complete };
-		*out = only;
-		return 1;
-	}
-	s = map_get(&h->several, file);
-	*out = s ? s->at : NULL;
-	return s ? s->n : 0;
-}
-
-size_t holders_files_held(const struct holders *h)
-{
-	return h->n_only + h->several.used;
-}
-
-static unsigned holders_select(const struct holders *h, uint64_t file,
-			       bool only_complete, uint32_t *out, unsigned max)
-{
-	const struct holder *at;
-	struct holder only;
-	unsigned n = holders_of(h, file, &only, &at), i, k = 0;
-
-	for (i = 0; i < n && k < max; i++)
-		if (h->tags[at[i].tag].worker &&
-		    (at[i].complete || !only_complete))
-			out[k++] = h->tags[at[i].tag].worker;
-	return k;
-}
-
-unsigned holders_get(const struct holders *h, uint64_t file, uint32_t *out,
-		     unsigned max)
-{
-	return holders_select(h, file, false, out, max);
-}
-
-unsigned holders_get_complete(const struct holders *h, uint64_t file,
-			      uint32_t *out, unsigned max)
-{
-	return holders_select(h, file, true, out, max);
-}
-
-static const struct holder *holder_find(const struct holder *at, unsigned n,
-					uint32_t tag)
-{
-	for (; n > 0; n--, at++)
-		if (at->tag == tag)
-			return at;
-	return NULL;
-}
-
-bool holders_has(const struct holders *h, uint64_t file, uint32_t worker)
-{
-	const struct holder *at;
-	struct holder only;
-	unsigned n = holders_of(h, file, &only, &at);
-
-	return holder_find(at, n, tag_of(h, worker)) != NULL;
-}
-
-bool holders_is_complete(const struct holders *h, uint64_t file,
-			 uint32_t worker)
-{
-	const struct holder *at;
-	struct holder only;
-	unsigned n = holders_of(h, file, &only, &at);
-
-	at = holder_find(at, n, tag_of(h, worker));
-	return at && at->complete;
-}
-
-/* Takes `tag` and all void ones out of them; how many are left. */
-static unsigned drop_holders(struct holders *h, struct several *s, uint32_t tag)
-{
-	unsigned i, n = 0;
-
-	for (i = 0; i < s->n; i++)
-		if (s->at[i].tag != tag && h->tags[s->at[i].tag].worker)
-			s->at[n++] = s->at[i];
-		else
-			tag_put(h, s->at[i].tag);
-	s->n = n;
-	return n;
-}
-
-/* It takes the place of a void holder, so that restarts add none. */
-static void add_to_several(struct holders *h, uint64_t file, struct holder new)
-{
-	struct several *s = map_get(&h->several, file);
-	unsigned i, n = 0;
-
-	for (i = 0; s && i < s->n; i++)
-		if (s->at[i].tag == new.tag) {
-			s->at[i].complete = new.complete;
-			return;
-		}
-	if (s)
-		n = drop_holders(h, s, 0);
-	s = mem_resize(s, 1, sizeof(*s) + (n + 1) * sizeof(s->at[0]));
-	s->at[n] = new;
-	s->n = n + 1;
-	h->tags[new.tag].files++;
-	map_put(&h->several, file, s);
-}
-
-/* What is said last counts: who had all of it may have a part again. */
-static void holder_add(struct holders *h, uint64_t file, struct holder new)
-{
-	struct only_holder *o = place_of(h, file);
-
-	if (o && o->tag && !h->tags[o->tag].worker)
-		clear_only(h, o);
-	o = only_of(h, file);
-	if (!o && !map_get(&h->several, file)) {
-		o = make_place(h, file);
-		if (!o->tag) {
-			o->generation = (uint32_t)(file >> 32);
-			o->tag = TAG_MAX & new.tag;
-			h->tags[new.tag].files++;
-			h->n_only++;
-		} else {
-			o = NULL; /* another version's */
-		}
-	}
-	if (o && o->tag == new.tag) {
-		o->complete = new.complete;
+	h->n_files += !entries_have_file(entries_of(h, slot), entry);
+	if (!*cell) {
+		*cell = entry;
 		return;
 	}
-	if (o) {
-		add_to_several(h, file, (struct holder){ o->tag, o->complete });
-		clear_only(h, o);
+	list = mem_resize(list, 1, sizeof(*list) + (n + 1) * sizeof(entry));
+	if (n == 1) {
+		list->at[0] = *cell;
+		h->n_lists++;
 	}
-	add_to_several(h, file, new);
+	list->at[n] = entry;
+	list->n = n + 1;
+	*cell = (uintptr_t)list;
+}
+
+/* Removes entry `index` of the slot.  The others keep their order. */
+static void entry_remove(struct holders *h, uint32_t slot, size_t index)
+{
+	uint64_t *cell = cell_find(h, slot);
+	struct entry_list *list = list_of(*cell);
+	const uint64_t entry = list ? list->at[index] : *cell;
+	struct holder_tag *tag = entry_tag(h, entry);
+	struct entries rest;
+
+	if (list) {
+		for (list->n--; index < list->n; index++)
+			list->at[index] = list->at[index + 1];
+	} else {
+		*cell = 0;
+	}
+	if (list && list->n == 1) {
+		*cell = list->at[0];
+		free(list);
+		h->n_lists--;
+	}
+	rest = entries_of(h, slot);
+	h->n_files -= !entries_have_file(rest, entry);
+	tag->entries--;
+	for (size_t i = 0; i < rest.n; i++)
+		if (entry_tag(h, rest.at[i]) == tag)
+			return; /* the worker has another version */
+	slot_set_remove(&tag->slots, slot);
+}
+
+/* Returns the index of the worker's entry for the file, or `e.n`.  There is at
+ * most one, whatever the state of its tag. */
+static size_t entry_find(const struct holders *h, struct entries e,
+			 uint64_t file, uint32_t worker)
+{
+	size_t i;
+
+	for (i = 0; i < e.n; i++)
+		if (entry_is_of(e.at[i], file) &&
+		    entry_tag(h, e.at[i])->worker == worker)
+			break;
+	return i;
+}
+
+/* ---- tags ---- */
+
+/* Returns 0 if the worker has no current tag. */
+static uint32_t tag_of(const struct holders *h, uint32_t worker)
+{
+	return (uint32_t)(uintptr_t)map_get(&h->tag_by_worker, worker);
+}
+
+static uint32_t tag_make(struct holders *h, uint32_t worker)
+{
+	uint32_t tag = tag_of(h, worker);
+
+	if (tag)
+		return tag;
+	for (tag = 1; tag < h->n_tags && h->tags[tag].state != TAG_FREE; tag++)
+		;
+	if (tag >= h->n_tags) {
+		h->n_tags = tag + 1;
+		h->tags = mem_resize(h->tags, h->n_tags, sizeof(*h->tags));
+	}
+	h->tags[tag] = (struct holder_tag){
+		.worker = worker,
+		.state = TAG_CURRENT,
+	};
+	map_put(&h->tag_by_worker, worker, (void *)(uintptr_t)tag);
+	return tag;
+}
+
+static void tag_free(struct holder_tag *tag)
+{
+	slot_set_clear(&tag->slots);
+	tag->state = TAG_FREE;
+}
+
+/* ---- changes ---- */
+
+/* The last report counts: a complete file can become partial again. */
+static void holder_add(struct holders *h, uint64_t file, uint32_t worker,
+		       uint64_t flags)
+{
+	const uint32_t tag = tag_make(h, worker), slot = (uint32_t)file;
+	const uint64_t entry =
+		(file - slot) | (uint64_t)tag << TAG_SHIFT | flags | IS_ENTRY;
+	const struct entries e = entries_of(h, slot);
+	const size_t i = entry_find(h, e, file, worker);
+
+	if (i < e.n) {
+		entry_tag(h, e.at[i])->entries--;
+		e.at[i] = entry;
+	} else {
+		entry_append(h, slot, entry);
+	}
+	h->tags[tag].entries++;
+	slot_set_add(&h->tags[tag].slots, slot);
 }
 
 void holders_add(struct holders *h, uint64_t file, uint32_t worker)
 {
-	holder_add(h, file, (struct holder){ tag_make(h, worker), false });
+	holder_add(h, file, worker, 0);
 }
 
 void holders_complete(struct holders *h, uint64_t file, uint32_t worker)
 {
-	holder_add(h, file, (struct holder){ tag_make(h, worker), true });
-}
-
-/* Puts the holders that a file has without `tag` where so many belong. */
-static void remove_from_several(struct holders *h, uint64_t file, uint32_t tag)
-{
-	struct several *s = map_get(&h->several, file);
-
-	if (!s || drop_holders(h, s, tag) > 1)
-		return;
-	map_remove(&h->several, file);
-	if (s->n == 1) {
-		tag_put(h, s->at[0].tag);
-		holder_add(h, file, s->at[0]);
-	}
-	free(s);
+	holder_add(h, file, worker, IS_COMPLETE);
 }
 
 void holders_remove(struct holders *h, uint64_t file, uint32_t worker)
 {
-	struct only_holder *o = only_of(h, file);
+	const struct entries e = entries_of(h, (uint32_t)file);
+	const size_t i = entry_find(h, e, file, worker);
 
-	if (!o)
-		remove_from_several(h, file, tag_of(h, worker));
-	else if (o->tag == tag_of(h, worker))
-		clear_only(h, o);
+	if (i < e.n)
+		entry_remove(h, (uint32_t)file, i);
 }
 
-void holders_remove_worker(struct holders *h, uint32_t worker)
+void holders_forget(struct holders *h, uint64_t file)
+{
+	const uint32_t slot = (uint32_t)file;
+
+	for (size_t i = entries_of(h, slot).n; i-- > 0;)
+		if (entry_is_of(entries_of(h, slot).at[i], file))
+			entry_remove(h, slot, i);
+}
+
+void holders_begin_report(struct holders *h, uint32_t worker)
 {
 	const uint32_t tag = tag_of(h, worker);
 
 	if (!tag)
 		return;
 	map_remove(&h->tag_by_worker, worker);
-	h->tags[tag].worker = 0;
-	h->n_void += h->tags[tag].files;
+	h->tags[tag].state = TAG_UNCONFIRMED;
+}
+
+void holders_end_report(struct holders *h, uint32_t worker)
+{
+	for (uint32_t i = 1; i < h->n_tags; i++) {
+		struct holder_tag *tag = &h->tags[i];
+
+		if (tag->worker != worker || tag->state != TAG_UNCONFIRMED)
+			continue;
+		if (tag->entries) {
+			tag->state = TAG_VOID;
+			h->n_void_tags++;
+		} else {
+			tag_free(tag);
+		}
+	}
+}
+
+void holders_remove_worker(struct holders *h, uint32_t worker)
+{
+	holders_begin_report(h, worker);
+	holders_end_report(h, worker);
 	holders_sweep(h);
 }
 
-static void sweep_only(struct holders *h)
+static void sweep_slot(struct holders *h, const struct holder_tag *tag,
+		       uint32_t slot)
 {
-	struct only_holder *part;
-	size_t n, i;
-
-	for (n = 0; n < SWEPT_PARTS && n < h->n_parts; n++) {
-		part = h->parts[h->swept_part++ % h->n_parts];
-		for (i = 0; part && i < HOLDERS_PART; i++)
-			if (part[i].tag && !h->tags[part[i].tag].worker)
-				clear_only(h, &part[i]);
-	}
-}
-
-/* Entries of the map move; what is missed for that is met in the next round. */
-static void sweep_several(struct holders *h)
-{
-	uint64_t files[SWEPT_SEVERAL];
-	const struct map_slot *slot;
-	const struct several *s;
-	size_t looked = 0, n = 0;
-	unsigned i;
-
-	while (looked < SWEPT_SEVERAL && looked < h->several.used) {
-		slot = map_next(&h->several, &h->swept_place);
-		if (!slot) {
-			h->swept_place = 0;
+	for (size_t i = entries_of(h, slot).n; i-- > 0;) {
+		if (entry_tag(h, entries_of(h, slot).at[i]) != tag)
 			continue;
-		}
-		looked++;
-		s = slot->value;
-		for (i = 0; i < s->n && h->tags[s->at[i].tag].worker; i++)
-			;
-		if (i < s->n)
-			files[n++] = slot->key;
+		entry_remove(h, slot, i);
+		if (h->swept)
+			h->swept(h->owner, slot);
 	}
-	for (i = 0; i < n; i++)
-		remove_from_several(h, files[i], 0);
 }
 
 bool holders_sweep(struct holders *h)
 {
-	if (h->n_void)
-		sweep_only(h);
-	if (h->n_void)
-		sweep_several(h);
-	return h->n_void > 0;
+	unsigned swept = 0;
+	uint32_t slot;
+
+	for (uint32_t i = 1; h->n_void_tags && i < h->n_tags; i++) {
+		struct holder_tag *tag = &h->tags[i];
+
+		if (tag->state != TAG_VOID)
+			continue;
+		while (tag->entries && slot_set_take(&tag->slots, &slot)) {
+			sweep_slot(h, tag, slot);
+			if (++swept == SWEEP_SLOTS)
+				return true;
+		}
+		tag_free(tag);
+		h->n_void_tags--;
+	}
+	return false;
 }
 
-void holders_forget(struct holders *h, uint64_t file)
+bool holders_need_sweep(const struct holders *h)
 {
-	struct only_holder *o = only_of(h, file);
-	struct several *s = map_remove(&h->several, file);
-
-	if (o)
-		clear_only(h, o);
-	while (s && s->n > 0)
-		tag_put(h, s->at[--s->n].tag);
-	free(s);
+	return h->n_void_tags > 0;
 }
 
-/* A place is a slot, then, behind all slots, one in the map. */
+/* ---- queries ---- */
+
+static bool is_current(const struct holders *h, uint64_t entry)
+{
+	return entry_tag(h, entry)->state == TAG_CURRENT;
+}
+
+/* Returns the worker's confirmed entry for the file, or 0. */
+static uint64_t entry_get(const struct holders *h, uint64_t file,
+			  uint32_t worker)
+{
+	const struct entries e = entries_of(h, (uint32_t)file);
+	const size_t i = entry_find(h, e, file, worker);
+
+	return i < e.n && is_current(h, e.at[i]) ? e.at[i] : 0;
+}
+
+bool holders_has(const struct holders *h, uint64_t file, uint32_t worker)
+{
+	return entry_get(h, file, worker) != 0;
+}
+
+bool holders_is_complete(const struct holders *h, uint64_t file,
+			 uint32_t worker)
+{
+	return entry_get(h, file, worker) & IS_COMPLETE;
+}
+
+size_t holders_files_held(const struct holders *h)
+{
+	return h->n_files;
+}
+
+static unsigned holders_select(const struct holders *h, uint64_t file,
+			       uint64_t flags, uint32_t *out, unsigned max)
+{
+	const struct entries e = entries_of(h, (uint32_t)file);
+	unsigned n = 0;
+
+	for (size_t i = 0; i < e.n && n < max; i++)
+		if (entry_is_of(e.at[i], file) && is_current(h, e.at[i]) &&
+		    (e.at[i] & flags) == flags)
+			out[n++] = entry_tag(h, e.at[i])->worker;
+	return n;
+}
+
+unsigned holders_get(const struct holders *h, uint64_t file, uint32_t *out,
+		     unsigned max)
+{
+	return holders_select(h, file, 0, out, max);
+}
+
+unsigned holders_get_complete(const struct holders *h, uint64_t file,
+			      uint32_t *out, unsigned max)
+{
+	return holders_select(h, file, IS_COMPLETE, out, max);
+}
+
+unsigned holders_describe(const struct holders *h, uint64_t file,
+			  struct file_holder *out, unsigned max)
+{
+	const struct entries e = entries_of(h, (uint32_t)file);
+	const struct holder_tag *tag;
+	unsigned n = 0;
+
+	for (size_t i = 0; i < e.n && n < max; i++) {
+		tag = entry_tag(h, e.at[i]);
+		if (entry_is_of(e.at[i], file) && tag->state != TAG_VOID)
+			out[n++] = (struct file_holder){
+				.worker = tag->worker,
+				.complete = e.at[i] & IS_COMPLETE,
+				.confirmed = tag->state == TAG_CURRENT,
+			};
+	}
+	return n;
+}
+
+unsigned holders_versions(const struct holders *h, uint32_t slot,
+			  uint32_t worker, uint64_t *out, unsigned max)
+{
+	const struct entries e = entries_of(h, slot);
+	unsigned n = 0;
+
+	for (size_t i = 0; i < e.n && n < max; i++)
+		if (is_current(h, e.at[i]) &&
+		    (!worker || entry_tag(h, e.at[i])->worker == worker) &&
+		    !entries_have_file((struct entries){ out, n }, e.at[i]))
+			out[n++] = e.at[i] >> 32 << 32 | slot;
+	return n;
+}
+
+static bool next_slot(const struct holders *h, uint32_t worker, uint64_t *at,
+		      uint32_t *slot)
+{
+	const uint32_t tag = tag_of(h, worker);
+
+	if (worker)
+		return tag && slot_set_next(&h->tags[tag].slots, at, slot);
+	while (*at / HOLDERS_PART < h->n_parts && !h->parts[*at / HOLDERS_PART])
+		*at += HOLDERS_PART - *at % HOLDERS_PART;
+	*slot = (uint32_t)*at;
+	return (*at)++ / HOLDERS_PART < h->n_parts;
+}
+
 unsigned holders_files(const struct holders *h, uint32_t worker, uint64_t *at,
 		       uint64_t *out, unsigned max)
 {
-	const uint64_t slots = (uint64_t)h->n_parts * HOLDERS_PART;
-	const uint64_t end = *at + FILES_LOOKED;
-	const struct only_holder *o;
-	struct map_slot *slot;
-	unsigned n = 0;
-	uint32_t holder;
-	size_t place;
+	unsigned n = 0, found;
+	uint32_t slot;
 
-	for (; *at < slots && *at < end && n < max; ++*at) {
-		o = place_of(h, *at);
-		holder = o && o->tag ? h->tags[o->tag].worker : 0;
-		if (holder && (!worker || holder == worker))
-			out[n++] = (uint64_t)o->generation << 32 | *at;
-	}
-	place = (size_t)(*at - slots);
-	while (*at >= slots && *at < end && n < max) {
-		slot = map_next(&h->several, &place);
-		*at = slot ? slots + place : 0;
-		if (!slot)
+	for (unsigned i = 0; i < SCAN_SLOTS && n < max; i++) {
+		if (!next_slot(h, worker, at, &slot)) {
+			*at = 0;
 			break;
-		if (worker ? holders_has(h, slot->key, worker)
-			   : holders_get(h, slot->key, &holder, 1) > 0)
-			out[n++] = slot->key;
+		}
+		found = holders_versions(h, slot, worker, out + n, max - n);
+		if (n && n + found == max) { /* the slot may have more */
+			*at = slot;
+			break;
+		}
+		n += found;
 	}
 	return n;
+}
+
+/* ---- lifecycle ---- */
+
+void holders_init(struct holders *h)
+{
+	*h = (struct holders){ 0 };
+}
+
+void holders_close(struct holders *h)
+{
+	for (size_t i = 0; i < h->n_parts; i++) {
+		for (size_t k = 0;
+		     h->n_lists && h->parts[i] && k < HOLDERS_PART; k++)
+			free(list_of(h->parts[i][k]));
+		free(h->parts[i]);
+	}
+	free(h->parts);
+	for (uint32_t i = 1; i < h->n_tags; i++)
+		slot_set_clear(&h->tags[i].slots);
+	free(h->tags);
+	map_close(&h->tag_by_worker);
 }

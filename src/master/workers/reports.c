@@ -14,12 +14,20 @@
 #include "base/mem.h"
 #include "runtime/metrics.h"
 
-#define FORGET_MS   (UINT64_C(3600) * 1000)
-#define ORPHANS_MIN 64
-#define SILENT_MS   8000 /* a worker reports to each master within 4 s */
-#define MISSED_MAX  4096 /* missed TTLs that are remembered */
+#define FORGET_MS  (UINT64_C(3600) * 1000)
+#define EXPIRE_MS  1000 /* between checks for silent workers */
+#define SWEEP_MS   10
+#define SILENT_MS  8000 /* a worker reports to each master within 4 s */
+#define MISSED_MAX 4096 /* missed TTLs that are remembered */
 /* The leader handles them within this time after the worker returns. */
 #define MISSED_MS 60000
+
+/* A worker that has reported. */
+struct reporter {
+	uint64_t life, heard; /* id of its process; number of its last report */
+	uint64_t seen_ms;     /* loop time */
+	bool in_full_report;  /* its earlier entries are unconfirmed */
+};
 
 void reports_init(struct reports *r)
 {
@@ -29,11 +37,17 @@ void reports_init(struct reports *r)
 
 void reports_close(struct reports *r)
 {
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&r->reporters, &at)))
+		free(slot->value);
+	map_close(&r->reporters);
 	holders_close(&r->holders);
 	held_blocks_close(&r->blocks);
 	activity_close(&r->activity);
-	free(r->at);
-	free(r->orphans);
+	slot_set_clear(&r->orphans);
+	slot_set_clear(&r->deferred);
 	free(r->missed);
 }
 
@@ -51,49 +65,64 @@ void reports_clear(struct reports *r)
 
 static struct reporter *find_reporter(const struct reports *r, uint32_t worker)
 {
-	size_t i;
-
-	for (i = 0; i < r->n; i++)
-		if (r->at[i].worker == worker)
-			return &r->at[i];
-	return NULL;
+	return map_get(&r->reporters, worker);
 }
 
 static struct reporter *get_reporter(struct reports *r, uint32_t worker)
 {
 	struct reporter *w = find_reporter(r, worker);
 
-	if (w)
-		return w;
-	r->at = mem_resize(r->at, r->n + 1, sizeof(*r->at));
-	w = &r->at[r->n++];
-	*w = (struct reporter){ .worker = worker };
+	if (!w) {
+		w = mem_alloc(sizeof(*w));
+		map_put(&r->reporters, worker, w);
+	}
 	return w;
 }
 
 void reports_forget(struct reports *r, uint32_t worker)
 {
-	struct reporter *w = find_reporter(r, worker);
+	struct reporter *w = map_remove(&r->reporters, worker);
 
 	if (!w)
 		return;
 	holders_remove_worker(&r->holders, worker);
 	held_blocks_remove_worker(&r->blocks, worker);
-	*w = r->at[--r->n];
+	free(w);
 	update_metric(r);
 }
 
 void reports_expire(struct reports *r, uint64_t now_ms)
 {
-	size_t i;
+	const struct map_slot *slot;
+	const struct reporter *w;
+	size_t at = 0;
 
+	if (now_ms < r->sweep_ms)
+		return;
+	r->sweep_ms = now_ms + SWEEP_MS;
 	holders_sweep(&r->holders);
 	update_metric(r);
-	for (i = 0; i < r->n; i++)
-		if (now_ms - r->at[i].seen_ms >= FORGET_MS) {
-			reports_forget(r, r->at[i].worker);
+	if (now_ms < r->expire_ms)
+		return;
+	r->expire_ms = now_ms + EXPIRE_MS;
+	while ((slot = map_next(&r->reporters, &at))) {
+		w = slot->value;
+		if (now_ms - w->seen_ms >= FORGET_MS) {
+			reports_forget(r, (uint32_t)slot->key);
 			return;
 		}
+	}
+}
+
+static void begin_full_report(struct reports *r, uint32_t worker)
+{
+	struct reporter *w = find_reporter(r, worker);
+
+	if (!w)
+		return;
+	*w = (struct reporter){ .seen_ms = w->seen_ms, .in_full_report = true };
+	holders_begin_report(&r->holders, worker);
+	held_blocks_remove_worker(&r->blocks, worker);
 }
 
 uint64_t reports_last_number(struct reports *r, uint32_t worker, uint64_t life)
@@ -102,51 +131,55 @@ uint64_t reports_last_number(struct reports *r, uint32_t worker, uint64_t life)
 
 	if (w && w->heard && life && w->life == life)
 		return w->heard;
-	reports_forget(r, worker);
+	begin_full_report(r, worker);
 	return 0;
 }
 
 /* ---- orphans ---- */
 
-static bool is_orphan(const struct reports *r, const struct namespace *ns,
-		      uint64_t file)
+static bool is_gone(const struct namespace *ns, uint64_t file)
 {
 	struct inode_view v;
-	uint32_t holder;
 
-	return holders_get(&r->holders, file, &holder, 1) &&
-	       namespace_get(ns, file, &v);
-}
-
-/* Records an orphan.  Most resolve themselves, because the leader has the
- * worker drop the file or the namespace catches up.  Those are purged when the
- * array is full. */
-static void add_orphan(struct reports *r, const struct namespace *ns,
-		       uint64_t file)
-{
-	size_t i, kept = 0;
-
-	if (r->n_orphans == r->capacity) {
-		for (i = 0; i < r->n_orphans; i++)
-			if (is_orphan(r, ns, r->orphans[i]))
-				r->orphans[kept++] = r->orphans[i];
-		r->n_orphans = kept;
-		r->n_deferred = 0;
-		r->capacity = 2 * (kept > ORPHANS_MIN ? kept : ORPHANS_MIN);
-		r->orphans = mem_resize(r->orphans, r->capacity,
-					sizeof(*r->orphans));
-	}
-	r->orphans[r->n_orphans++] = file;
+	return namespace_get(ns, file, &v) != 0;
 }
 
 void reports_stale(struct reports *r, const struct namespace *ns,
 		   const uint64_t *files, size_t n)
 {
-	size_t i;
+	uint32_t holder;
 
-	for (i = 0; i < n; i++)
-		if (is_orphan(r, ns, files[i]))
-			add_orphan(r, ns, files[i]);
+	for (size_t i = 0; i < n; i++)
+		if (holders_get(&r->holders, files[i], &holder, 1) &&
+		    is_gone(ns, files[i]))
+			slot_set_add(&r->orphans, (uint32_t)files[i]);
+}
+
+unsigned reports_take_orphans(struct reports *r, const struct namespace *ns,
+			      uint64_t *out, unsigned max)
+{
+	unsigned n = 0, versions;
+	uint32_t slot;
+
+	if (!slot_set_take(&r->orphans, &slot))
+		return 0;
+	versions = holders_versions(&r->holders, slot, 0, out, max);
+	if (versions == max) /* there may be more */
+		slot_set_add(&r->deferred, slot);
+	for (unsigned i = 0; i < versions; i++)
+		if (is_gone(ns, out[i]))
+			out[n++] = out[i];
+	return n;
+}
+
+bool reports_resume_deferred(struct reports *r)
+{
+	if (r->orphans.n)
+		return !r->deferred.n;
+	slot_set_clear(&r->orphans);
+	r->orphans = r->deferred;
+	r->deferred = (struct slot_set){ 0 };
+	return true;
 }
 
 /* ---- TTLs that workers have missed ---- */
@@ -169,13 +202,17 @@ void reports_ttl_missed(struct reports *r, struct missed_ttl missed)
 
 void reports_ttl_ended(struct reports *r, uint64_t root, uint64_t now_ms)
 {
-	size_t i;
+	const struct map_slot *slot;
+	const struct reporter *w;
+	size_t at = 0;
 
-	for (i = 0; i < r->n; i++)
-		if (now_ms - r->at[i].seen_ms >= SILENT_MS)
-			reports_ttl_missed(r,
-					   (struct missed_ttl){ r->at[i].worker,
-								root, 0 });
+	while ((slot = map_next(&r->reporters, &at))) {
+		w = slot->value;
+		if (now_ms - w->seen_ms >= SILENT_MS)
+			reports_ttl_missed(
+				r, (struct missed_ttl){ (uint32_t)slot->key,
+							root, 0 });
+	}
 }
 
 /* A follower is not notified when the files have been dropped.  So the records
@@ -205,8 +242,8 @@ static void add_files(struct reports *r, const struct namespace *ns,
 
 	for (i = 0; i < files->n; i++) {
 		add(&r->holders, files->at[i], worker);
-		if (is_orphan(r, ns, files->at[i]))
-			add_orphan(r, ns, files->at[i]);
+		if (is_gone(ns, files->at[i]))
+			slot_set_add(&r->orphans, (uint32_t)files->at[i]);
 	}
 }
 
@@ -242,7 +279,7 @@ bool reports_apply(struct reports *r, const struct namespace *ns,
 	if (!req->worker) /* no worker has this id */
 		return false;
 	if (req->full)
-		reports_forget(r, req->worker);
+		begin_full_report(r, req->worker);
 	else if (!is_in_sequence(find_reporter(r, req->worker), req))
 		return false;
 	add_files(r, ns, req->worker, &req->added, holders_add);
@@ -251,6 +288,11 @@ bool reports_apply(struct reports *r, const struct namespace *ns,
 		holders_remove(&r->holders, req->removed.at[i], req->worker);
 	held_blocks_apply(&r->blocks, &r->holders, req);
 	w = get_reporter(r, req->worker);
+	if (w->in_full_report &&
+	    req->added.n + req->complete.n < REPORT_MANY_FILES) {
+		w->in_full_report = false;
+		holders_end_report(&r->holders, req->worker);
+	}
 	w->life = req->life;
 	w->heard = req->number;
 	w->seen_ms = now_ms;

@@ -17,14 +17,11 @@
 #include "master/workers/activity.h"
 #include "master/workers/held_blocks.h"
 #include "master/workers/holders.h"
+#include "master/workers/slot_set.h"
 #include "wire/messages.h"
 
-/* A worker that has reported. */
-struct reporter {
-	uint32_t worker;
-	uint64_t life, heard; /* id of its process; number of its last report */
-	uint64_t seen_ms;     /* loop time */
-};
+/* A report with so many files may be one part of a full report. */
+#define REPORT_MANY_FILES 10000
 
 /* A TTL that expired while a worker was unreachable.  The worker still caches
  * the files below `root`. */
@@ -38,12 +35,11 @@ struct reports {
 	struct holders holders;
 	struct held_blocks blocks;
 	struct activity activity; /* from the heartbeats, while leading */
-	struct reporter *at;
-	size_t n;
-	uint64_t *orphans; /* file ids */
-	size_t n_orphans, capacity;
-	/* The first orphans, deferred until their holders register. */
-	size_t n_deferred;
+	struct map reporters;     /* by worker id */
+	/* The slots that may have an orphan, and those with an orphan whose
+	 * holder has not registered. */
+	struct slot_set orphans, deferred;
+	uint64_t sweep_ms, expire_ms; /* when reports_expire() next does each */
 	struct missed_ttl *missed;
 	size_t n_missed;
 };
@@ -53,7 +49,7 @@ void reports_close(struct reports *r);
 
 /* Returns the number of the last report from the worker process `life`. 0 means
  * that it must send a full report; the reports of its earlier processes are
- * then discarded. */
+ * then unconfirmed (holders_begin_report()). */
 uint64_t reports_last_number(struct reports *r, uint32_t worker, uint64_t life);
 /* Applies a report.  Returns false if an earlier one is missing, so the worker
  * must send a full report. */
@@ -62,6 +58,15 @@ bool reports_apply(struct reports *r, const struct namespace *ns,
 /* Call with file versions that have been removed from the namespace. */
 void reports_stale(struct reports *r, const struct namespace *ns,
 		   const uint64_t *files, size_t n);
+
+/* Takes a slot from `orphans`, and gets up to `max` of its orphans.  Returns
+ * their number, which may be 0. */
+unsigned reports_take_orphans(struct reports *r, const struct namespace *ns,
+			      uint64_t *out, unsigned max);
+
+/* Makes the deferred orphans due again.  Returns false if that has to wait
+ * until `orphans` is empty. */
+bool reports_resume_deferred(struct reports *r);
 
 /* Records an expired TTL on `root` for each worker that has stopped
  * reporting. */
@@ -76,8 +81,8 @@ void reports_not_dropped(struct reports *r, const struct namespace *ns,
 
 /* Discards a worker's reports. */
 void reports_forget(struct reports *r, uint32_t worker);
-/* Discards the reports of a worker that has been silent for an hour.  Each call
- * also frees a slice of the discarded data. */
+/* Discards the reports of a worker that has been silent for an hour.  It also
+ * frees a slice of the discarded data.  Frequent calls are cheap. */
 void reports_expire(struct reports *r, uint64_t now_ms);
 /* Discards all reports. */
 void reports_clear(struct reports *r);

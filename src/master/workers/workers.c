@@ -11,13 +11,15 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define DROPS_A_CALL 1000
-#define DROP_MS      30000
-#define AGAIN_MS     1000
-#define HOLDERS_MAX  64
-#define CHECK_MS     500
-#define EPOCH_SHIFT  24      /* the lower part counts changes */
-#define DROPS_MAX    1000000 /* that are remembered for a lost worker */
+#define DROPS_A_CALL  1000
+#define DROP_MS       30000
+#define AGAIN_MS      1000
+#define HOLDERS_MAX   64
+#define VERSIONS_MAX  256 /* of one file */
+#define ORPHANS_SLICE 4000
+#define CHECK_MS      500
+#define EPOCH_SHIFT   24      /* the lower part counts changes */
+#define DROPS_MAX     1000000 /* that are remembered for a lost worker */
 
 static void send_drops(struct known_worker *k);
 
@@ -306,9 +308,8 @@ static void on_check(struct timer *t)
 			die(k);
 	}
 	reports_expire(w->o.reports, now_ms);
-	if (w->newcomers) /* the next heartbeat looks at all doubts again */
-		w->o.reports->n_deferred = 0;
-	w->newcomers = false;
+	if (w->newcomers) /* the next heartbeat looks at these orphans again */
+		w->newcomers = !reports_resume_deferred(w->o.reports);
 	loop_timer_start(w->o.loop, &w->check, CHECK_MS, on_check);
 }
 
@@ -350,20 +351,28 @@ static bool drop_file(struct workers *w, uint64_t file)
 	return n > dropped;
 }
 
+static void on_more_orphans(struct timer *t)
+{
+	workers_drop_stale(container_of(t, struct workers, orphans));
+}
+
 void workers_drop_stale(struct workers *w)
 {
 	const struct namespace *ns = w->o.tree(w->o.owner);
 	struct reports *r = w->o.reports;
-	struct inode_view v;
-	size_t i, kept = r->n_deferred;
+	uint64_t files[VERSIONS_MAX];
+	size_t i;
 
-	if (r->n_orphans == kept)
+	if (!r->orphans.n || !list_empty(&w->orphans.link))
 		return;
-	for (i = kept; i < r->n_orphans; i++)
-		if (namespace_get(ns, r->orphans[i], &v) &&
-		    drop_file(w, r->orphans[i]))
-			r->orphans[kept++] = r->orphans[i];
-	r->n_orphans = r->n_deferred = kept;
+	for (i = 0; i < ORPHANS_SLICE && r->orphans.n; i++)
+		for (unsigned n =
+			     reports_take_orphans(r, ns, files, VERSIONS_MAX);
+		     n-- > 0;)
+			if (drop_file(w, files[n]))
+				slot_set_add(&r->deferred, (uint32_t)files[n]);
+	if (r->orphans.n && !list_empty(&w->check.link))
+		loop_timer_start(w->o.loop, &w->orphans, 0, on_more_orphans);
 	for (i = 0; i < w->n; i++)
 		send_drops(w->at[i]);
 }
@@ -436,8 +445,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 					       .blocks = req->blocks,
 				       },
 				       k->seen_ms);
-	if (reply->report ||
-	    req->added.n + req->complete.n < WORKERS_MANY_FILES)
+	if (reply->report || req->added.n + req->complete.n < REPORT_MANY_FILES)
 		k->reporting = reply->report;
 	if (req->leaving) {
 		take_out(k);
@@ -518,6 +526,7 @@ void workers_init(struct workers *w, const struct workers_options *o)
 		.host = o->host,
 		.probes_sockets = true,
 	};
+	list_init(&w->orphans.link);
 	loop_timer_start(o->loop, &w->check, CHECK_MS, on_check);
 }
 
@@ -529,6 +538,7 @@ void workers_stop(struct workers *w)
 	size_t i;
 
 	loop_timer_stop(&w->check);
+	loop_timer_stop(&w->orphans);
 	for (i = 0; i < w->n; i++) {
 		k = w->at[i];
 		k->live = false;

@@ -22,8 +22,6 @@
 
 #define WORKERS_HEARTBEAT_MS 1000
 #define WORKERS_DEAD_MS      9000 /* noticed within 500 ms more */
-/* A report with so many files may be one of several. */
-#define WORKERS_MANY_FILES 10000
 
 struct workers_options {
 	struct loop *loop;
@@ -88,7 +86,8 @@ struct workers {
 	struct placement_worker *live; /* those that are */
 	unsigned n_live;
 	struct timer check;
-	bool newcomers; /* have registered since the last check */
+	struct timer orphans; /* continues workers_drop_stale() */
+	bool newcomers;       /* have registered since the last check */
 };
 
 void workers_init(struct workers *w, const struct workers_options *o);

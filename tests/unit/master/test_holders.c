@@ -249,7 +249,61 @@ static void a_worker_with_a_million_files_goes_in_slices(
 	}
 }
 
-TEST_MAIN(TEST_WITH(a_worker_with_a_million_files_goes_in_slices),
+static unsigned n_swept;
+
+static void on_swept(void *owner ATTR_UNUSED, uint32_t slot)
+{
+	assert_int_equal(slot % 10, 0);
+	n_swept++;
+}
+
+static void a_full_report_loses_only_what_it_omits(void **state ATTR_UNUSED)
+{
+	struct file_holder holder;
+	uint64_t file;
+
+	h.swept = on_swept;
+	for (file = 1; file <= 1000; file++)
+		holders_complete(&h, file, 1);
+	holders_begin_report(&h, 1);
+	assert_false(holders_sweep(&h));
+	assert_int_equal(get(7), 0);
+	assert_int_equal(holders_describe(&h, 7, &holder, 1), 1);
+	assert_true(holder.complete && !holder.confirmed);
+	for (file = 1; file <= 1000; file++)
+		if (file % 10)
+			holders_complete(&h, file, 1);
+	holders_end_report(&h, 1);
+	assert_int_equal(holders_describe(&h, 10, &holder, 1), 0);
+	assert_false(holders_sweep(&h));
+	assert_int_equal(n_swept, 100);
+	assert_int_equal(holders_files_held(&h), 900);
+}
+
+/* Each takes one call, however many files the other workers have. */
+static void listing_and_removing_visit_only_own_files(void **state ATTR_UNUSED)
+{
+	const uint64_t last = UINT32_MAX;
+	uint64_t at = 0, page[8];
+
+	for (uint64_t file = 1; file <= 300000; file++)
+		holders_complete(&h, file, 1);
+	holders_complete(&h, 5, 2);
+	holders_complete(&h, last, 2);
+	assert_int_equal(holders_files(&h, 2, &at, page, 8), 2);
+	assert_int_equal(at, 0);
+	assert_int_equal(page[1], last);
+	at = 300001;
+	assert_int_equal(holders_files(&h, 0, &at, page, 8), 1);
+	assert_int_equal(at, 0);
+	holders_remove_worker(&h, 2);
+	assert_false(holders_need_sweep(&h));
+	assert_int_equal(holders_files_held(&h), 300000);
+}
+
+TEST_MAIN(TEST_WITH(a_full_report_loses_only_what_it_omits),
+	  TEST_WITH(listing_and_removing_visit_only_own_files),
+	  TEST_WITH(a_worker_with_a_million_files_goes_in_slices),
 	  TEST_WITH(a_file_has_the_holders_that_said_so),
 	  TEST_WITH(who_has_all_of_it_is_known),
 	  TEST_WITH(one_that_has_it_no_more_goes),

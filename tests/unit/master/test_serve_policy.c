@@ -100,7 +100,7 @@ static void a_later_holder_is_notified_too(void **state ATTR_UNUSED)
 	assert_true(knows_pin(0, file));
 }
 
-static void register_life(int n, uint64_t life)
+static void register_life(int n, uint64_t life, uint64_t policy_version)
 {
 	const schema_str address = str(f.workers[n].address);
 	const struct register_worker_request req = {
@@ -109,6 +109,7 @@ static void register_life(int n, uint64_t life)
 		.host = str("elsewhere"),
 		.capacity = 1 << 30,
 		.life = life,
+		.policy_version = policy_version,
 	};
 
 	begin(&f.pending);
@@ -129,7 +130,7 @@ static void a_returning_worker_gets_all_its_policies(void **state ATTR_UNUSED)
 		.full = true,
 	};
 
-	register_life(0, 7);
+	register_life(0, 7, 0);
 	begin(&f.pending);
 	rpc_call(f.workers[0].master, RPC_MASTER_METHOD(heartbeat), &f.pending,
 		 &req, on_any);
@@ -138,9 +139,74 @@ static void a_returning_worker_gets_all_its_policies(void **state ATTR_UNUSED)
 	assert_int_equal(pin("/data", true), 0);
 	sim_run(f.loop, SECOND_MS);
 	assert_false(knows_pin(0, file));
-	register_life(0, 7);
+	register_life(0, 7, 0);
 	sim_run(f.loop, 100);
 	assert_true(knows_pin(0, file));
+}
+
+static uint64_t policy_version;
+
+static void on_version(struct rpc_pending *p, int code, const void *reply)
+{
+	if (!code)
+		policy_version =
+			((const struct heartbeat_reply *)reply)->policy_version;
+	on_any(p, code, reply);
+}
+
+/* Worker 0 sends a full report, and then `seconds` of heartbeats. */
+static void report_life(uint64_t file, unsigned seconds)
+{
+	for (unsigned i = 0; i <= seconds; i++) {
+		const struct heartbeat_request req = {
+			.worker = 1,
+			.capacity = 1 << 30,
+			.added = { &file, i == 0 },
+			.life = 7,
+			.number = i + 1,
+			.full = i == 0,
+		};
+
+		begin(&f.pending);
+		rpc_call(f.workers[0].master, RPC_MASTER_METHOD(heartbeat),
+			 &f.pending, &req, on_version);
+		assert_int_equal(await(), 0);
+		sim_run(f.loop, SECOND_MS);
+	}
+}
+
+static void restart_master(void)
+{
+	sim_master_crash(&f.master);
+	sim_master_start(&f.master);
+	sim_run(f.loop, 2000);
+}
+
+static void current_policies_are_not_sent_again(void **state ATTR_UNUSED)
+{
+	const uint64_t file = stat_path("/data/0/0/f", false);
+	uint64_t before;
+
+	register_life(0, 7, 0);
+	assert_int_equal(pin("/data", true), 0);
+	report_life(file, 2);
+	assert_int_equal(policy_version, 0); /* the change is recent */
+	report_life(file, MINUTE);
+	assert_int_not_equal(policy_version, 0);
+
+	before = f.workers[0].heeded + f.workers[0].others;
+	restart_master();
+	register_life(0, 7, policy_version);
+	report_life(file, 2);
+	assert_int_equal(f.workers[0].heeded + f.workers[0].others, before);
+
+	/* The worker misses a change. */
+	restart_master();
+	assert_int_equal(pin("/data", false), 0);
+	sim_run(f.loop, 2 * MINUTE * SECOND_MS);
+	register_life(0, 7, policy_version);
+	report_life(file, 0);
+	assert_false(knows_pin(0, file));
 }
 
 static void pinned_data_is_freed_only_by_force(void **state ATTR_UNUSED)
@@ -322,7 +388,8 @@ static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].drops, 0);
 }
 
-TEST_MAIN(TEST_WITH(a_holder_is_notified_of_a_change),
+TEST_MAIN(TEST_WITH(current_policies_are_not_sent_again),
+	  TEST_WITH(a_holder_is_notified_of_a_change),
 	  TEST_WITH(a_later_holder_is_notified_too),
 	  TEST_WITH(a_returning_worker_gets_all_its_policies),
 	  TEST_WITH(pinned_data_is_freed_only_by_force),
