@@ -388,6 +388,14 @@ int namespace_get(const struct namespace *ns, uint64_t id,
 	return rv;
 }
 
+int namespace_get_slot(const struct namespace *ns, uint32_t slot,
+		       struct inode_view *out)
+{
+	return slot_exists(ns, slot)
+		       ? namespace_get(ns, inode_id(ns, slot), out)
+		       : -ENOENT;
+}
+
 int namespace_get_ino(const struct namespace *ns, uint64_t ino,
 		      struct inode_view *out)
 {

@@ -132,6 +132,9 @@ struct inode_view {
 /* -ENOENT: there is none.  -ESTALE: that version, or the inode, is no more. */
 int namespace_get(const struct namespace *ns, uint64_t id,
 		  struct inode_view *out) MUST_CHECK;
+/* The entry that now has this slot, the lower half of an id. */
+int namespace_get_slot(const struct namespace *ns, uint32_t slot,
+		       struct inode_view *out) MUST_CHECK;
 /* The present version of the entry that has this `ino`, or has had this id
  * since it has that `ino`. */
 int namespace_get_ino(const struct namespace *ns, uint64_t ino,

@@ -1,25 +1,29 @@
 /*
  * Finds unpersisted files that have too few replicas (durable.h).
  *
- * A scan walks the backlogs of unpersisted files, one slice per loop iteration.
- * On the way it audits the workers that have registered since the last scan.
+ * The first scan walks the backlogs of unpersisted files.  Later walks visit
+ * the files of one worker.  Both advance by one slice per loop iteration.
  *
- * Failures: if a worker does not reply, another scan follows.
+ * Failures: if a worker does not reply to an audit, it is audited again.
  */
 #include "master/retention/durable.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "master/workers/slot_set.h"
 
 #define SLICE           1000 /* files per loop iteration */
+#define CALL_COST       20   /* a call takes as long as this many files */
+#define PRUNED          2 /* index entries that are checked for each new one */
 #define JOINED_MS       100 /* for the registration reply to reach the worker */
 #define RETRY_MS        2000
 #define LATE_MS         60000 /* allowed from the sync of a draft to its commit */
 #define CALL_TIMEOUT_MS 30000
 
-/* The scan order.  A file either moves between backlogs in this direction, or
- * is checked when it moves, so none is missed. */
+/* The scan order.  A file usually moves between backlogs in this direction, or
+ * is checked when it moves.  For the rare others, a scan that takes more than
+ * one slice is repeated once. */
 static const enum backlog stages[] = {
 	BACKLOG_NONE,
 	BACKLOG_HELD,
@@ -27,14 +31,20 @@ static const enum backlog stages[] = {
 	BACKLOG_CLAIMED,
 };
 
-/* The check that one worker has the drafts that are listed for it. */
-struct draft_audit {
-	struct known_worker *worker;
-	bool due;    /* the next scan audits it */
-	bool active; /* the current scan audits it */
-	bool late;   /* the scan after durable.late audits it again */
-	struct draft_info batch[SLICE];
-	size_t n;
+/* A worker that has registered, or is listed for an unpersisted file. */
+struct draft_holder {
+	struct durable *d;
+	uint32_t id;
+	enum worker_standing standing; /* when it was last looked at */
+	/* Its unpersisted files, and some that no longer are. */
+	struct slot_set files;
+	uint64_t pruned_at;
+
+	struct list link; /* in durable.walks */
+	uint64_t walk_at;
+	bool audit_due;    /* its next walk audits it */
+	bool audited;      /* its current walk does */
+	struct timer late; /* second audit, for late commits */
 
 	/* For a decommissioned worker. */
 	bool counting, counted;
@@ -43,8 +53,7 @@ struct draft_audit {
 
 struct draft_audit_call {
 	struct rpc_pending pending;
-	struct durable *d;
-	struct draft_audit *audit;
+	struct draft_holder *holder;
 };
 
 static const struct namespace *tree(const struct durable *d)
@@ -57,194 +66,319 @@ static struct loop *loop_of(const struct durable *d)
 	return d->repairs.workers->o.loop;
 }
 
-/* ---- audits ---- */
+/* ---- the index ---- */
 
-static struct draft_audit *audit_of(const struct durable *d, uint32_t worker)
+static struct draft_holder *holder_of(struct durable *d, uint32_t worker)
 {
-	size_t i;
+	struct draft_holder *h = map_get(&d->by_worker, worker);
 
-	for (i = 0; i < d->n_audits; i++)
-		if (d->audits[i]->worker->id == worker)
-			return d->audits[i];
-	return NULL;
+	if (!h) {
+		h = mem_alloc(sizeof(*h));
+		h->d = d;
+		h->id = worker;
+		h->standing = UNREACHABLE;
+		list_init(&h->link);
+		list_init(&h->late.link);
+		map_put(&d->by_worker, worker, h);
+	}
+	return h;
 }
 
-static void audit_call_worker(struct durable *d, struct draft_audit *a,
+/* Iterates over the workers.  *at is 0 to start. */
+static struct draft_holder *holder_next(const struct durable *d, size_t *at)
+{
+	const struct map_slot *slot = map_next(&d->by_worker, at);
+
+	return slot ? slot->value : NULL;
+}
+
+/* Returns NULL unless the worker is live. */
+static struct known_worker *holder_worker(const struct draft_holder *h)
+{
+	struct known_worker *k = workers_get(h->d->repairs.workers, h->id);
+
+	return k && k->live ? k : NULL;
+}
+
+/* Gets the file in the slot if its draft is still on this worker.  Otherwise
+ * removes it from the index. */
+static bool holder_get_file(struct draft_holder *h, uint32_t slot,
+			    struct inode_view *v)
+{
+	if (!namespace_get_slot(tree(h->d), slot, v) && v->staged.draft)
+		for (size_t i = 0; i < v->staged.workers.n; i++)
+			if (v->staged.workers.at[i] == h->id)
+				return true;
+	slot_set_remove(&h->files, slot);
+	return false;
+}
+
+/* Files are persisted and removed without notice, so each new entry pays for
+ * pruning some old ones. */
+static void index_file(struct durable *d, const struct inode_view *v)
+{
+	struct inode_view old;
+	struct draft_holder *h;
+	uint32_t slot;
+
+	for (size_t i = 0; v->staged.draft && i < v->staged.workers.n; i++) {
+		h = holder_of(d, v->staged.workers.at[i]);
+		if (!slot_set_add(&h->files, (uint32_t)v->id))
+			continue;
+		for (unsigned k = 0; k < PRUNED; k++)
+			if (slot_set_next(&h->files, &h->pruned_at, &slot))
+				holder_get_file(h, slot, &old);
+			else
+				h->pruned_at = 0;
+	}
+}
+
+/* ---- audits ---- */
+
+static void audit_call_worker(struct draft_holder *h,
 			      const struct drafts_lacking_request *req,
 			      rpc_done_fn done)
 {
 	struct draft_audit_call *c = mem_alloc(sizeof(*c));
 
-	c->d = d;
-	c->audit = a;
+	c->holder = h;
 	c->pending.fd = -1;
-	c->pending.deadline_ms = loop_now_ms(loop_of(d)) + CALL_TIMEOUT_MS;
-	rpc_call(peer_rpc(&a->worker->peer), RPC_WORKER_METHOD(drafts_lacking),
-		 &c->pending, req, done);
+	c->pending.deadline_ms = loop_now_ms(loop_of(h->d)) + CALL_TIMEOUT_MS;
+	rpc_call(peer_rpc(&holder_worker(h)->peer),
+		 RPC_WORKER_METHOD(drafts_lacking), &c->pending, req, done);
+}
+
+static void audit_call_end(struct rpc_pending *p, int code)
+{
+	struct draft_audit_call *c =
+		container_of(p, struct draft_audit_call, pending);
+	struct draft_holder *h = c->holder;
+
+	if (!p->answered)
+		peer_unreached(&workers_get(h->d->repairs.workers, h->id)->peer,
+			       p, code);
+	free(c);
 }
 
 static void on_audited(struct rpc_pending *p, int code, const void *reply)
 {
-	struct draft_audit_call *c =
-		container_of(p, struct draft_audit_call, pending);
+	struct draft_holder *h =
+		container_of(p, struct draft_audit_call, pending)->holder;
 	const struct drafts_lacking_reply *r = reply;
-	struct draft_audit *a = c->audit;
-	struct durable *d = c->d;
+	struct durable *d = h->d;
 	struct inode_view v;
-	size_t i;
 
 	d->auditing--;
-	for (i = 0; !code && i < r->lacking.n; i++)
+	for (size_t i = 0; !code && i < r->lacking.n; i++)
 		if (!namespace_get(tree(d), r->lacking.at[i].id, &v) &&
 		    v.staged.draft)
-			repairs_lacking(&d->repairs, &v, a->worker->id);
-	if (!p->answered)
-		peer_unreached(&a->worker->peer, p, code);
-	if (code && a->worker->live) {
-		a->due = true;
+			repairs_lacking(&d->repairs, &v, h->id);
+	audit_call_end(p, code);
+	if (code && holder_worker(h)) {
+		h->audit_due = true;
 		durable_schedule_scan(d, RETRY_MS);
 	}
-	free(c);
-}
-
-static void audit_send(struct durable *d, struct draft_audit *a)
-{
-	const struct drafts_lacking_request req = {
-		.drafts = { a->batch, a->n },
-	};
-
-	if (a->n && a->worker->live) {
-		d->auditing++;
-		audit_call_worker(d, a, &req, on_audited);
-	}
-	a->n = 0;
 }
 
 /* An error reply comes from a release without write support, which has no
  * drafts. */
 static void on_counted(struct rpc_pending *p, int code, const void *reply)
 {
-	struct draft_audit_call *c =
-		container_of(p, struct draft_audit_call, pending);
+	struct draft_holder *h =
+		container_of(p, struct draft_audit_call, pending)->holder;
 	const struct drafts_lacking_reply *r = reply;
 
-	c->d->counting--;
-	c->audit->counting = false;
-	c->audit->counted = p->answered;
-	c->audit->open_drafts = code ? 0 : r->open;
-	if (!p->answered)
-		peer_unreached(&c->audit->worker->peer, p, code);
-	free(c);
+	h->d->counting--;
+	h->counting = false;
+	h->counted = p->answered;
+	h->open_drafts = code ? 0 : r->open;
+	audit_call_end(p, code);
 }
 
-static bool is_draining(const struct draft_audit *a)
+static bool is_draining(const struct draft_holder *h)
 {
-	return a->worker->live && a->worker->retired;
+	const struct known_worker *k = holder_worker(h);
+
+	return k && k->retired;
 }
 
 static void count_open_drafts(struct durable *d)
 {
 	const struct drafts_lacking_request req = { .count = true };
-	struct draft_audit *a;
-	size_t i;
+	struct draft_holder *h;
+	size_t at = 0;
 
-	for (i = 0; i < d->n_audits && !d->stopped; i++) {
-		a = d->audits[i];
-		a->counted &= is_draining(a);
-		if (!is_draining(a) || a->counting)
+	while (!d->stopped && (h = holder_next(d, &at))) {
+		h->counted &= is_draining(h);
+		if (!is_draining(h) || h->counting)
 			continue;
-		a->counting = true;
+		h->counting = true;
 		d->counting++;
-		audit_call_worker(d, a, &req, on_counted);
+		audit_call_worker(h, &req, on_counted);
 	}
 }
 
 struct durable_state durable_state(struct durable *d)
 {
 	struct durable_state state = {
-		.settled = d->begun && !d->stage && !d->auditing &&
-			   list_empty(&d->scan.link),
+		.settled = d->begun && !d->auditing &&
+			   list_empty(&d->scan.link) &&
+			   list_empty(&d->slice.link),
 		.only = d->repairs.state,
 	};
-	size_t i;
+	const struct draft_holder *h;
+	size_t at = 0;
 
-	for (i = 0; i < d->n_audits; i++)
-		if (is_draining(d->audits[i])) {
-			state.settled &= d->audits[i]->counted;
-			state.open_drafts += d->audits[i]->open_drafts;
+	while ((h = holder_next(d, &at)))
+		if (is_draining(h)) {
+			state.settled &= h->counted;
+			state.open_drafts += h->open_drafts;
 		}
 	count_open_drafts(d);
 	return state;
 }
 
-/* ---- the scan ---- */
+/* ---- walks ---- */
 
-static void scan_file(struct durable *d, uint64_t ino)
+static void scan_backlogs(struct durable *d)
 {
-	struct inode_view v;
-	struct draft_audit *a;
-	size_t i;
-
-	if (namespace_get_ino(tree(d), ino, &v) || !v.staged.draft)
-		return;
-	repairs_check(&d->repairs, &v);
-	for (i = 0; i < v.staged.workers.n; i++) {
-		a = audit_of(d, v.staged.workers.at[i]);
-		if (!a || !a->active)
-			continue;
-		a->batch[a->n++] = (struct draft_info){
-			.draft = v.staged.draft,
-			.id = v.id,
-			.mark = v.staged.mark,
-		};
-		if (a->n == SLICE)
-			audit_send(d, a);
-	}
-}
-
-static void scan_slice(struct timer *t)
-{
-	struct durable *d = container_of(t, struct durable, scan);
 	struct backlog_view now;
-	size_t i;
+	struct inode_view v;
 
-	for (i = 0; !d->stage && i < d->n_audits; i++) {
-		d->audits[i]->active = d->audits[i]->due;
-		d->audits[i]->due = false;
-	}
-	d->stage += !d->stage;
 	/* The cursor's file may have moved to the end of its backlog meanwhile.
 	 */
 	if (d->at.ino && (!backlog_get(tree(d), d->at.ino, &now) ||
 			  now.since_ms != d->at.since_ms))
 		d->at.ino = 0;
-	for (i = 0; i < SLICE && d->stage < ARRAY_SIZE(stages); i++) {
-		if (backlog_next(tree(d), stages[d->stage], d->at.ino,
-				 &d->at)) {
-			scan_file(d, d->at.ino);
-		} else {
-			d->stage++;
+	for (unsigned i = 0; i < SLICE && d->stage; i++) {
+		if (!backlog_next(tree(d), stages[d->stage], d->at.ino,
+				  &d->at)) {
+			d->stage = (d->stage + 1) % ARRAY_SIZE(stages);
 			d->at.ino = 0;
+		} else if (!namespace_get_ino(tree(d), d->at.ino, &v)) {
+			d->visited++;
+			index_file(d, &v);
+			repairs_check(&d->repairs, &v);
 		}
 	}
-	if (d->stage < ARRAY_SIZE(stages)) {
-		loop_timer_start(loop_of(d), &d->scan, 1, scan_slice);
+}
+
+/* Checks the worker's next files, and returns the work done. */
+static unsigned holder_walk(struct draft_holder *h)
+{
+	struct draft_info batch[SLICE];
+	struct drafts_lacking_request req = { .drafts.at = batch };
+	struct durable *d = h->d;
+	struct inode_view v;
+	uint32_t slot;
+	unsigned i;
+
+	for (i = 0; i < SLICE && slot_set_next(&h->files, &h->walk_at, &slot);
+	     i++) {
+		if (!holder_get_file(h, slot, &v))
+			continue;
+		repairs_check(&d->repairs, &v);
+		batch[req.drafts.n++] = (struct draft_info){
+			.draft = v.staged.draft,
+			.id = v.id,
+			.mark = v.staged.mark,
+		};
+	}
+	d->visited += i;
+	if (i == SLICE)
+		list_push_back(&d->walks, &h->link);
+	else
+		h->walk_at = 0;
+	if (h->audited && req.drafts.n && holder_worker(h)) {
+		d->auditing++;
+		audit_call_worker(h, &req, on_audited);
+	}
+	h->audited &= i == SLICE;
+	return i + CALL_COST;
+}
+
+static void on_durable_slice(struct timer *t)
+{
+	struct durable *d = container_of(t, struct durable, slice);
+	struct list *link;
+
+	scan_backlogs(d);
+	for (unsigned cost = 0;
+	     !d->stage && cost < SLICE && (link = list_pop_front(&d->walks));)
+		cost += holder_walk(
+			list_entry(link, struct draft_holder, link));
+	if (d->stage || !list_empty(&d->walks))
+		loop_timer_start(loop_of(d), t, 1, on_durable_slice);
+	else
+		count_open_drafts(d);
+}
+
+static void on_second_scan(struct timer *t)
+{
+	struct durable *d = container_of(t, struct durable, second_scan);
+
+	if (d->stage) {
+		loop_timer_start(loop_of(d), t, LATE_MS, on_second_scan);
 		return;
 	}
-	d->stage = 0;
-	for (i = 0; i < d->n_audits; i++)
-		audit_send(d, d->audits[i]);
-	count_open_drafts(d);
-	if (d->again)
-		durable_schedule_scan(d, RETRY_MS);
-	d->again = false;
+	d->stage = 1;
+	loop_timer_stop(&d->slice);
+	on_durable_slice(&d->slice);
+}
+
+/* Starts a walk for each worker that has changed. */
+static void on_durable_scan(struct timer *t)
+{
+	struct durable *d = container_of(t, struct durable, scan);
+	const unsigned before = d->in_service;
+	enum worker_standing standing;
+	struct draft_holder *h;
+	bool had_too_few;
+	size_t at = 0;
+
+	d->in_service = 0;
+	while ((h = holder_next(d, &at)))
+		d->in_service +=
+			repairs_standing(&d->repairs, h->id) == IN_SERVICE;
+	/* With too few workers, any file may lack a replica. */
+	had_too_few = before < d->repairs.copies;
+	for (at = 0; (h = holder_next(d, &at));) {
+		standing = repairs_standing(&d->repairs, h->id);
+		if (standing == h->standing && !h->audit_due && !had_too_few)
+			continue;
+		h->standing = standing;
+		h->audited |= h->audit_due;
+		h->audit_due = false;
+		h->walk_at = 0;
+		list_remove(&h->link);
+		list_push_back(&d->walks, &h->link);
+	}
+	if (!d->indexed)
+		d->stage = 1;
+	loop_timer_stop(&d->slice);
+	on_durable_slice(&d->slice);
+	if (!d->indexed && d->stage)
+		loop_timer_start(loop_of(d), &d->second_scan, LATE_MS,
+				 on_second_scan);
+	d->indexed = true;
+}
+
+void durable_index(struct durable *d, uint64_t ino)
+{
+	struct inode_view v;
+
+	if (!namespace_get_ino(tree(d), ino, &v))
+		index_file(d, &v);
 }
 
 void durable_check(struct durable *d, uint64_t ino)
 {
 	struct inode_view v;
 
-	if (d->begun && !namespace_get_ino(tree(d), ino, &v))
+	if (namespace_get_ino(tree(d), ino, &v))
+		return;
+	index_file(d, &v);
+	if (d->begun)
 		repairs_check(&d->repairs, &v);
 }
 
@@ -253,43 +387,30 @@ void durable_schedule_scan(struct durable *d, uint64_t delay_ms)
 	if (delay_ms < JOINED_MS)
 		delay_ms = JOINED_MS;
 	d->begun = true;
-	d->again |= d->stage != 0;
-	if (d->stopped || d->stage ||
-	    (!list_empty(&d->scan.link) &&
-	     d->scan.at_ms <= loop_now_ms(loop_of(d)) + delay_ms))
+	if (d->stopped || (!list_empty(&d->scan.link) &&
+			   d->scan.at_ms <= loop_now_ms(loop_of(d)) + delay_ms))
 		return;
 	loop_timer_stop(&d->scan);
-	loop_timer_start(loop_of(d), &d->scan, delay_ms, scan_slice);
+	loop_timer_start(loop_of(d), &d->scan, delay_ms, on_durable_scan);
 }
 
 static void on_late(struct timer *t)
 {
-	struct durable *d = container_of(t, struct durable, late);
-	size_t i;
+	struct draft_holder *h = container_of(t, struct draft_holder, late);
 
-	for (i = 0; i < d->n_audits; i++) {
-		d->audits[i]->due |= d->audits[i]->late;
-		d->audits[i]->late = false;
-	}
-	durable_schedule_scan(d, 0);
+	h->audit_due = true;
+	durable_schedule_scan(h->d, 0);
 }
 
 void durable_registered(struct durable *d, uint32_t worker)
 {
-	struct draft_audit *a = audit_of(d, worker);
+	struct draft_holder *h = holder_of(d, worker);
 
-	if (!a) {
-		a = mem_alloc(sizeof(*a));
-		a->worker = workers_get(d->repairs.workers, worker);
-		d->audits = mem_resize(d->audits, d->n_audits + 1,
-				       sizeof(struct draft_audit *));
-		d->audits[d->n_audits++] = a;
-	}
-	a->due = a->late = true;
-	a->counted = false;
-	loop_timer_stop(&d->late);
+	h->audit_due = true;
+	h->counted = false;
+	loop_timer_stop(&h->late);
 	if (!d->stopped)
-		loop_timer_start(loop_of(d), &d->late, LATE_MS, on_late);
+		loop_timer_start(loop_of(d), &h->late, LATE_MS, on_late);
 	if (d->begun)
 		durable_schedule_scan(d, 0);
 }
@@ -302,14 +423,22 @@ void durable_init(struct durable *d, struct journal *journal,
 	*d = (struct durable){ 0 };
 	repairs_init(&d->repairs, journal, workers, copies);
 	list_init(&d->scan.link);
-	list_init(&d->late.link);
+	list_init(&d->slice.link);
+	list_init(&d->second_scan.link);
+	list_init(&d->walks);
 }
 
 void durable_stop(struct durable *d)
 {
+	struct draft_holder *h;
+	size_t at = 0;
+
 	d->stopped = true;
 	loop_timer_stop(&d->scan);
-	loop_timer_stop(&d->late);
+	loop_timer_stop(&d->slice);
+	loop_timer_stop(&d->second_scan);
+	while ((h = holder_next(d, &at)))
+		loop_timer_stop(&h->late);
 	repairs_stop(&d->repairs);
 }
 
@@ -320,10 +449,13 @@ bool durable_idle(const struct durable *d)
 
 void durable_close(struct durable *d)
 {
-	size_t i;
+	struct draft_holder *h;
+	size_t at = 0;
 
 	repairs_close(&d->repairs);
-	for (i = 0; i < d->n_audits; i++)
-		free(d->audits[i]);
-	free(d->audits);
+	while ((h = holder_next(d, &at))) {
+		slot_set_clear(&h->files);
+		free(h);
+	}
+	map_close(&d->by_worker);
 }

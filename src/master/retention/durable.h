@@ -1,10 +1,12 @@
 /*
  * Keeps unpersisted data on as many workers as `replication.durable` requires.
  *
- * When the worker set changes, all unpersisted files are scanned for missing
- * replicas.  A worker that has registered is also audited: it is asked whether
- * it still has the drafts that the namespace lists for it.  Missing replicas
- * and wrong lists are repaired (repairs.h).  Runs on the master's loop.
+ * A new leader scans all unpersisted files, and indexes them by worker.
+ * When a worker is lost, leaves or registers, only its files are checked for
+ * missing replicas.  A worker that has registered is also audited: it is asked
+ * whether it still has the drafts that the namespace lists for it.  Missing
+ * replicas and wrong lists are repaired (repairs.h).  Runs on the master's
+ * loop.
  */
 #pragma once
 
@@ -17,15 +19,19 @@ struct durable {
 		     */
 	bool stopped;
 
-	/* The scan of all unpersisted files. */
-	struct timer scan;
-	unsigned stage; /* the backlog being scanned, from 1; 0: no scan runs */
-	struct backlog_view at;
-	bool again; /* another scan must follow this one */
+	uint64_t visited; /* files, since the term began */
 
-	struct draft_audit **audits; /* one per worker that has registered */
-	size_t n_audits;
-	struct timer late;           /* second audit, for late commits */
+	struct timer scan; /* until the changes of workers are looked at */
+	struct timer slice, second_scan;
+	/* The first scan: the backlog being scanned, from 1; 0: no scan runs.
+	 */
+	unsigned stage;
+	struct backlog_view at;
+	bool indexed; /* the first scan has begun */
+
+	struct map by_worker; /* of struct draft_holder */
+	struct list walks;    /* workers whose files are being checked */
+	unsigned in_service;  /* workers, when they were last looked at */
 	unsigned auditing, counting; /* calls in flight */
 };
 
@@ -35,12 +41,14 @@ void durable_stop(struct durable *d);
 bool durable_idle(const struct durable *d);
 void durable_close(struct durable *d);
 
-/* Schedules a scan after a change of the workers.  The delay avoids copying the
- * data of a worker that is only restarting. */
+/* Schedules a check of the files of the workers that have changed.  The delay
+ * avoids copying the data of a worker that is only restarting. */
 void durable_schedule_scan(struct durable *d, uint64_t delay_ms);
 /* Schedules an audit: the worker may have lost drafts while it was down. */
 void durable_registered(struct durable *d, uint32_t worker);
-/* Checks one file for missing replicas. */
+/* Call when a commit or a repair has listed workers for a file. */
+void durable_index(struct durable *d, uint64_t ino);
+/* The same, and checks the file for missing replicas. */
 void durable_check(struct durable *d, uint64_t ino);
 
 /* The data that keeps decommissioned workers from being stopped. */

@@ -19,11 +19,20 @@
 #include "runtime/log.h"
 
 #define SLICE     1000 /* files per loop iteration */
-#define PARALLEL  16
+#define STEP_COST 10   /* a call or a record takes as long as so many files */
 #define RETRY_MS  2000 /* plus 1 ms per file under repair */
 #define ORDER_MAX 16
 
-enum repair_state { REPAIR_QUEUED, REPAIR_RUNS, REPAIR_FAILED };
+/* A waiting repair is in the queue, among the failed ones, or at a limit. */
+enum repair_state { REPAIR_WAITS, REPAIR_RUNS };
+
+enum copy_role { AS_SOURCE, AS_TARGET, COPY_ROLES };
+
+/* Limits the copies that one worker sends, or receives. */
+struct repair_limit {
+	unsigned used;
+	struct list waiting; /* repairs; empty unless all permits are used */
+};
 
 struct repair {
 	struct list link;
@@ -44,6 +53,8 @@ struct repair {
 		uint64_t files, bytes, failed;
 	} counted;
 
+	/* It holds a permit of each of these that is not NULL. */
+	struct repair_limit *permits[COPY_ROLES];
 	uint64_t copied_id;
 	uint32_t target;
 	struct rpc_pending pending;
@@ -75,9 +86,6 @@ static bool is_listed(const struct inode_view *v, uint32_t worker)
 
 /* ---- counting replicas ---- */
 
-/* The state of a worker, in order of preference. */
-enum worker_standing { IN_SERVICE, LEAVING, UNREACHABLE, STANDINGS };
-
 static enum worker_standing standing_of_known(const struct known_worker *k)
 {
 	if (!k || !k->live)
@@ -85,8 +93,8 @@ static enum worker_standing standing_of_known(const struct known_worker *k)
 	return workers_weight(k) && !k->evacuating ? IN_SERVICE : LEAVING;
 }
 
-static enum worker_standing standing_of(const struct repairs *all,
-					uint32_t worker)
+enum worker_standing repairs_standing(const struct repairs *all,
+				      uint32_t worker)
 {
 	return standing_of_known(workers_get(all->workers, worker));
 }
@@ -99,7 +107,7 @@ static unsigned count_replicas(const struct repairs *all,
 	size_t i;
 
 	for (i = 0; i < v->staged.workers.n; i++)
-		n += standing_of(all, v->staged.workers.at[i]) == standing;
+		n += repairs_standing(all, v->staged.workers.at[i]) == standing;
 	return n;
 }
 
@@ -113,7 +121,7 @@ static bool lacks_replicas(const struct repairs *all,
 
 	if (have >= all->copies)
 		return false;
-	for (i = 0; i < all->workers->n; i++)
+	for (i = 0; i < all->workers->n && staying <= have; i++)
 		staying += standing_of_known(all->workers->at[i]) == IN_SERVICE;
 	return !have || have < staying;
 }
@@ -154,10 +162,59 @@ static void repair_soon(struct repairs *all)
 
 static void repair_queue(struct repair *r)
 {
-	r->state = REPAIR_QUEUED;
+	r->state = REPAIR_WAITS;
 	list_remove(&r->link);
 	list_push_back(&r->all->queue, &r->link);
 	repair_soon(r->all);
+}
+
+/* Passes the permit to the first repair that waits for it. */
+static void permit_release(struct repair *r, enum copy_role role)
+{
+	struct repair_limit *limit = r->permits[role];
+	struct list *link = limit ? list_pop_front(&limit->waiting) : NULL;
+
+	r->permits[role] = NULL;
+	if (link) {
+		list_entry(link, struct repair, link)->permits[role] = limit;
+		list_push_front(&r->all->queue, link);
+		repair_soon(r->all);
+	} else if (limit) {
+		limit->used--;
+	}
+}
+
+static void permits_release(struct repair *r)
+{
+	permit_release(r, AS_TARGET);
+	permit_release(r, AS_SOURCE);
+}
+
+/* Returns false if the repair has to wait.  It takes the source's permit first,
+ * and never waits for that while it holds a target's. */
+static bool permit_take(struct repair *r, enum copy_role role, uint32_t worker)
+{
+	const uint64_t key = (uint64_t)role << 32 | worker;
+	struct repair_limit *limit = map_get(&r->all->limits, key);
+
+	if (!limit) {
+		limit = mem_alloc(sizeof(*limit));
+		list_init(&limit->waiting);
+		map_put(&r->all->limits, key, limit);
+	}
+	if (r->permits[role] == limit)
+		return true;
+	permit_release(r, AS_TARGET);
+	permit_release(r, role);
+	if (limit->used ==
+	    (role == AS_SOURCE ? REPAIRS_PER_SOURCE : REPAIRS_PER_TARGET)) {
+		r->state = REPAIR_WAITS;
+		list_push_back(&limit->waiting, &r->link);
+		return false;
+	}
+	limit->used++;
+	r->permits[role] = limit;
+	return true;
 }
 
 /* Discards reports about an earlier version. */
@@ -188,29 +245,51 @@ static struct repair *repair_of(struct repairs *all, const struct inode_view *v)
 
 static void repair_end(struct repair *r)
 {
+	permits_release(r);
 	repair_count(r, NULL);
 	list_remove(&r->link);
 	map_remove(&r->all->by_ino, r->ino);
 	free(r);
 }
 
+static void schedule_retry(struct repairs *all);
+
+static void on_retry_slice(struct timer *t)
+{
+	struct repairs *all = container_of(t, struct repairs, retry);
+
+	for (unsigned i = 0; i < SLICE && !list_empty(&all->retrying); i++)
+		repair_queue(
+			list_entry(all->retrying.next, struct repair, link));
+	if (!list_empty(&all->retrying))
+		loop_timer_start(loop_of(all), t, 0, on_retry_slice);
+	else if (!list_empty(&all->failed))
+		schedule_retry(all);
+}
+
 static void on_retry(struct timer *t)
 {
 	struct repairs *all = container_of(t, struct repairs, retry);
 
-	while (!list_empty(&all->failed))
-		repair_queue(list_entry(all->failed.next, struct repair, link));
+	list_take(&all->retrying, &all->failed);
+	on_retry_slice(t);
+}
+
+static void schedule_retry(struct repairs *all)
+{
+	if (!all->stopped && list_empty(&all->retry.link))
+		loop_timer_start(loop_of(all), &all->retry,
+				 RETRY_MS + all->by_ino.used, on_retry);
 }
 
 static void repair_later(struct repair *r)
 {
 	struct repairs *all = r->all;
 
-	r->state = REPAIR_FAILED;
+	permits_release(r);
+	r->state = REPAIR_WAITS;
 	list_push_back(&all->failed, &r->link);
-	if (!all->stopped && list_empty(&all->retry.link))
-		loop_timer_start(loop_of(all), &all->retry,
-				 RETRY_MS + all->by_ino.used, on_retry);
+	schedule_retry(all);
 }
 
 /* A failed step may have become unnecessary; the next step finds that out. */
@@ -219,6 +298,7 @@ static void repair_step_done(struct repair *r, int code)
 	struct repairs *all = r->all;
 
 	all->running--;
+	permits_release(r);
 	if (code)
 		repair_later(r);
 	else
@@ -250,7 +330,7 @@ static void repair_restage(struct repair *r, const struct inode_view *v,
 	for (standing = 0; standing < STANDINGS; standing++)
 		for (i = 0; i < v->staged.workers.n && *n < DURABLE_MAX; i++) {
 			worker = v->staged.workers.at[i];
-			if (standing_of(r->all, worker) == standing &&
+			if (repairs_standing(r->all, worker) == standing &&
 			    worker != added &&
 			    !is_among(worker, r->lacking, r->n_lacking))
 				workers[(*n)++] = worker;
@@ -288,7 +368,8 @@ static void on_copied(struct rpc_pending *p, int code,
 	}
 }
 
-static void repair_copy(struct repair *r, const struct inode_view *v,
+/* Returns false if the repair has to wait for a permit. */
+static bool repair_copy(struct repair *r, const struct inode_view *v,
 			uint32_t target)
 {
 	uint32_t from[DURABLE_MAX + 1];
@@ -299,16 +380,22 @@ static void repair_copy(struct repair *r, const struct inode_view *v,
 	size_t i;
 
 	for (i = 0; i < v->staged.workers.n && i < DURABLE_MAX; i++)
-		if (standing_of(r->all, v->staged.workers.at[i]) != UNREACHABLE)
+		if (repairs_standing(r->all, v->staged.workers.at[i]) !=
+		    UNREACHABLE)
 			from[req.from.workers.n++] = v->staged.workers.at[i];
 	if (!req.from.workers.n)
 		from[req.from.workers.n++] = target;
+	if (!permit_take(r, AS_SOURCE, from[0]) ||
+	    !permit_take(r, AS_TARGET, target))
+		return false;
+	r->offered = 0;
 	r->copied_id = v->id;
 	r->target = target;
 	/* No timeout: the call fails when the worker is declared lost. */
 	r->pending = (struct rpc_pending){ .fd = -1 };
 	rpc_call(peer_rpc(&workers_get(r->all->workers, target)->peer),
 		 RPC_WORKER_METHOD(draft_copy), &r->pending, &req, on_copied);
+	return true;
 }
 
 /* Follows the placement order of the first block, so that its home worker gets
@@ -329,8 +416,8 @@ static uint32_t choose_target(const struct repair *r,
 	return others ? order[r->failures % others] : 0;
 }
 
-/* Returns true if a step was started.  Otherwise `r` waits for a retry, or has
- * been freed. */
+/* Returns true if a step was started.  Otherwise `r` waits for a permit or a
+ * retry, or has been freed. */
 static bool repair_step(struct repair *r)
 {
 	struct repairs *all = r->all;
@@ -351,19 +438,17 @@ static bool repair_step(struct repair *r)
 		}
 	r->n_lacking = 0;
 	target = r->offered;
-	r->offered = 0;
-	if (is_listed(&v, target) || standing_of(all, target) == UNREACHABLE)
-		target = 0;
+	if (is_listed(&v, target) ||
+	    repairs_standing(all, target) == UNREACHABLE)
+		target = r->offered = 0;
 	if (!lacks_replicas(all, &v) || (!target && !has_source(all, &v))) {
 		repair_end(r);
 		return false;
 	}
 	if (!target)
 		target = choose_target(r, &v);
-	if (target) {
-		repair_copy(r, &v, target);
-		return true;
-	}
+	if (target)
+		return repair_copy(r, &v, target);
 	r->failures++;
 	repair_count(r, &v);
 	repair_later(r);
@@ -373,17 +458,21 @@ static bool repair_step(struct repair *r)
 static void run_queued_repairs(struct timer *t)
 {
 	struct repairs *all = container_of(t, struct repairs, next);
+	/* This bounds the journal records in flight. */
+	const unsigned limit = REPAIRS_PER_TARGET * (all->workers->n_live + 1);
 	struct list *link;
-	unsigned i;
+	unsigned cost = 0;
 
-	for (i = 0; i < SLICE && all->running < PARALLEL; i++) {
+	for (; cost < SLICE && all->running < limit; cost++) {
 		link = list_pop_front(&all->queue);
 		if (!link)
 			return;
-		if (repair_step(list_entry(link, struct repair, link)))
+		if (repair_step(list_entry(link, struct repair, link))) {
 			all->running++;
+			cost += STEP_COST;
+		}
 	}
-	if (i == SLICE)
+	if (cost >= SLICE)
 		repair_soon(all);
 }
 
@@ -431,6 +520,7 @@ void repairs_init(struct repairs *all, struct journal *journal,
 	list_init(&all->retry.link);
 	list_init(&all->queue);
 	list_init(&all->failed);
+	list_init(&all->retrying);
 }
 
 void repairs_stop(struct repairs *all)
@@ -453,4 +543,7 @@ void repairs_close(struct repairs *all)
 	while ((slot = map_next(&all->by_ino, &at)))
 		free(slot->value);
 	map_close(&all->by_ino);
+	for (at = 0; (slot = map_next(&all->limits, &at));)
+		free(slot->value);
+	map_close(&all->limits);
 }

@@ -6,7 +6,10 @@
  * it was the last, the file's persistence state becomes LOST.  A version with
  * too few replicas on live workers that are not being decommissioned is copied
  * to another worker.  Unreachable and decommissioned workers stay at the end of
- * the list.  Runs on the master's loop.
+ * the list.
+ *
+ * Each worker receives at most REPAIRS_PER_TARGET copies at once, and sends at
+ * most REPAIRS_PER_SOURCE.  Runs on the master's loop.
  */
 #pragma once
 
@@ -14,12 +17,20 @@
 #include "master/journal/journal.h"
 #include "master/workers/workers.h"
 
+#define REPAIRS_PER_TARGET 16
+#define REPAIRS_PER_SOURCE 64
+
+/* The state of a worker, in order of preference. */
+enum worker_standing { IN_SERVICE, LEAVING, UNREACHABLE, STANDINGS };
+
 struct repairs {
 	struct journal *journal;
 	struct workers *workers;
 	unsigned copies;
 	struct map by_ino;
+	struct map limits; /* of struct repair_limit, by role and worker */
 	struct list queue, failed;
+	struct list retrying; /* failed ones that are moving to the queue */
 	unsigned running;
 	struct timer next, retry;
 	bool stopped;
@@ -37,6 +48,9 @@ void repairs_init(struct repairs *all, struct journal *journal,
 void repairs_stop(struct repairs *all);
 bool repairs_idle(const struct repairs *all);
 void repairs_close(struct repairs *all);
+
+enum worker_standing repairs_standing(const struct repairs *all,
+				      uint32_t worker);
 
 /* Queues a repair if the file has too few replicas. */
 void repairs_check(struct repairs *all, const struct inode_view *v);

@@ -161,6 +161,7 @@ static void restaged(struct retention *k, uint64_t id)
 
 	if (namespace_get(tree(k), id, &v))
 		return;
+	durable_index(&k->durable, v.ino);
 	d = map_get(&k->drafts, v.staged.draft);
 	if (d)
 		take_workers(d, &v.staged.workers);
@@ -206,6 +207,8 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 	    (record->commit.type == WRITE_ASYNC_THROUGH ||
 	     record->commit.type == WRITE_MUST_CACHE))
 		durable_check(&k->durable, record->commit.ino);
+	else if (record->type == JOURNAL_commit)
+		durable_index(&k->durable, record->commit.ino);
 	if (record->type == JOURNAL_restage)
 		restaged(k, record->restage.id);
 }

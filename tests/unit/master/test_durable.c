@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "master/workers/workers.h"
+#include "master/state/state.h"
 
 #define SIZE    (600 * KIB)
 #define LOST_MS (WORKERS_DEAD_MS + 5000) /* its files are then replicated */
@@ -245,9 +245,70 @@ static void a_drain_reports_drafts_that_it_cannot_move(void **state ATTR_UNUSED)
 	assert_int_equal(staged_on(&w), ON(1) | ON(3));
 }
 
+static const struct durable *durable(void)
+{
+	return &f.master.master->term->retention.durable;
+}
+
+static void a_loss_visits_only_that_workers_files(void **state ATTR_UNUSED)
+{
+	char name[32];
+
+	cluster_begin(1, 32 * MIB);
+	for (int i = 0; i < 110; i++) {
+		snprintf(name, sizeof(name), "/data/%d", i);
+		write_file(name, 10, i < 100 ? ON(1) : ON(2), WRITE_MUST_CACHE);
+	}
+	run(70000); /* past the second audits */
+	const uint64_t before = durable()->visited;
+
+	sim_worker_stop(&f.workers[3]);
+	run(5000);
+	sim_worker_start(&f.workers[3]);
+	run(5000);
+	assert_int_equal(durable()->visited, before);
+	sim_worker_crash(&f.workers[2]);
+	run(LOST_MS);
+	assert_int_equal(durable()->visited, before + 10);
+}
+
+/* The most copies in flight while worker 1 is drained. */
+static unsigned most_repairs(unsigned targets)
+{
+	unsigned most = 0;
+	char name[32];
+
+	cluster_begin(1, 32 * MIB);
+	if (targets == 1)
+		sim_worker_stop(&f.workers[3]);
+	for (int i = 0; i < 100; i++) {
+		snprintf(name, sizeof(name), "/data/%d", i);
+		write_file(name, 10, ON(1), WRITE_MUST_CACHE);
+	}
+	for (unsigned i = 2; i <= 1 + targets; i++)
+		sim_net_part(f.net, f.workers[1].loop, f.workers[i].loop, true);
+	decommission(1);
+	run(500);
+	most = durable()->repairs.running;
+	for (unsigned i = 2; i <= 1 + targets; i++)
+		sim_net_part(f.net, f.workers[1].loop, f.workers[i].loop,
+			     false);
+	assert_within(120000, is_drained());
+	return most;
+}
+
+static void repairs_are_limited_per_worker(void **state)
+{
+	assert_int_equal(most_repairs(1), REPAIRS_PER_TARGET);
+	teardown(state);
+	assert_int_equal(most_repairs(2), 2 * REPAIRS_PER_TARGET);
+}
+
 #define TEST_ENDING(fn) cmocka_unit_test_teardown(fn, teardown)
 
-TEST_MAIN(TEST_ENDING(a_lost_worker_is_replaced),
+TEST_MAIN(TEST_ENDING(a_loss_visits_only_that_workers_files),
+	  TEST_ENDING(repairs_are_limited_per_worker),
+	  TEST_ENDING(a_lost_worker_is_replaced),
 	  TEST_ENDING(a_worker_restart_copies_nothing),
 	  TEST_ENDING(the_next_leader_restores_the_replicas),
 	  TEST_ENDING(a_lost_file_recovers_with_its_draft),
