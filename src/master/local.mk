@@ -176,6 +176,7 @@ libmaster_a_SOURCES += %D%/workers/load_calls.c %D%/workers/load_queue.h
 libmaster_a_SOURCES += %D%/workers/load_dispatcher.c %D%/workers/load_dispatcher.h
 libmaster_a_SOURCES += %D%/workers/policy_updates.c %D%/workers/policy_updates.h
 libmaster_a_SOURCES += %D%/workers/replicator.c %D%/workers/replicator.h
+libmaster_a_SOURCES += %D%/workers/report_pacer.c %D%/workers/report_pacer.h
 libmaster_a_SOURCES += %D%/workers/reports.c %D%/workers/reports.h
 libmaster_a_SOURCES += %D%/workers/slot_set.c %D%/workers/slot_set.h
 libmaster_a_SOURCES += %D%/workers/workers.c %D%/workers/workers.h

@@ -86,6 +86,9 @@ static void dispatch(void *owner, struct rpc_call *call, const void *request,
 	{                                                                     \
 		struct master *m = role;                                      \
                                                                               \
+		if ((number) == MASTER_CALL_heartbeat &&                      \
+		    heartbeat_waits(m, call, request, answer_##name))         \
+			return;                                               \
 		if (m->o.audit && accepts_calls(m))                           \
 			audit_call(m->o.audit, journal_namespace(m->journal), \
 				   number, call, request);                    \
@@ -698,6 +701,7 @@ struct master *master_start(const struct master_options *o)
 	m->started_ms = loop_now_ms(o->loop);
 	init_quorum(m);
 	reports_init(&m->reports);
+	report_pacer_init(&m->report_pacer, o->loop, worker_report_waits, m);
 	m->worker_names = worker_names_new(o->loop, o->pool, o->workers_file);
 	m->health = health_monitor_new(m);
 	change_log_init(&m->changes);
@@ -767,6 +771,7 @@ static void on_term_ended(void *owner)
 	m->term = NULL;
 	journal_stop(m->journal);
 	loop_timer_stop(&m->advertise);
+	report_pacer_stop(&m->report_pacer);
 	rpc_server_close(m->server);
 	m->idle_until_ms = loop_now_ms(m->o.loop) + IDLE_MS;
 	loop_timer_stop(&m->look);

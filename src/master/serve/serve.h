@@ -113,6 +113,11 @@ void serve_raft(void *role, struct rpc_call *call, const void *req);
 void serve_checkpoint(void *role, struct rpc_call *call, const void *req);
 void serve_quorum(void *role, struct rpc_call *call, const void *req);
 void serve_holds(void *role, struct rpc_call *call, const void *req);
+/* Returns true if the heartbeat's block report has to wait (report_pacer.h). */
+bool heartbeat_waits(struct master *m, struct rpc_call *call,
+		     const void *request, rpc_handler handler);
+/* Keeps a worker live while its report waits. */
+void worker_report_waits(void *master, uint32_t worker);
 void serve_page(void *role, struct rpc_call *call, const void *req);
 void serve_master_keys(void *role, struct rpc_call *call, const void *request);
 

@@ -124,6 +124,32 @@ void serve_register_worker(void *role, struct rpc_call *call,
 	journal_submit(t->o.journal, &r, &op->journal, on_registered);
 }
 
+bool heartbeat_waits(struct master *m, struct rpc_call *call,
+		     const void *request, rpc_handler handler)
+{
+	const struct heartbeat_request *req = request;
+	const struct paced_report report = {
+		call,
+		request,
+		handler,
+		req->worker,
+		req->added.n + req->complete.n + req->removed.n,
+	};
+
+	return m->term && !req->leaving &&
+	       report_pacer_defers(&m->report_pacer, report);
+}
+
+void worker_report_waits(void *master, uint32_t worker)
+{
+	const struct master *m = master;
+	struct known_worker *k =
+		m->term ? workers_get(&m->term->workers, worker) : NULL;
+
+	if (k && k->live)
+		k->seen_ms = loop_now_ms(m->o.loop);
+}
+
 void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 {
 	const struct heartbeat_request *req = request;
@@ -170,9 +196,17 @@ static void take_holds_leading(void *role, struct rpc_call *call,
 void serve_holds(void *role, struct rpc_call *call, const void *request)
 {
 	const struct holds_request *req = request;
+	const struct paced_report report = {
+		call,
+		request,
+		serve_holds,
+		req->worker,
+		req->added.n + req->complete.n + req->removed.n,
+	};
 	struct master *m = role;
 
-	if (!may_register(call))
+	if (!may_register(call) ||
+	    report_pacer_defers(&m->report_pacer, report))
 		return;
 	worker_names_set(m->worker_names, req->worker, req->host, req->address);
 	if (m->term)

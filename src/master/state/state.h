@@ -16,6 +16,7 @@
 #include "master/security/trust.h"
 #include "master/state/options.h"
 #include "master/state/term.h"
+#include "master/workers/report_pacer.h"
 
 #define LISTEN_MAX 16
 
@@ -38,6 +39,7 @@ struct master {
 	struct leader_lease lease;
 	struct trust_publisher trust;
 	struct reports reports; /* of the workers */
+	struct report_pacer report_pacer;
 	struct worker_names *worker_names;
 	struct health_monitor *health;
 	struct guard_peers *guard_peers; /* of master/access; or NULL */
