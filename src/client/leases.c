@@ -6,8 +6,10 @@
  * extends the lease to LEASE_MS after the call was sent, and lists changes.
  * The journal position of each change is recorded under the changed key, so
  * every reply from an earlier position becomes invalid, whatever the order of
- * arrival.  The next call acknowledges the changes.  If the kernel may still
- * cache an affected entry, the acknowledgement waits until its TTL has expired.
+ * arrival.  Keys are hashed, but a collision matters only within a directory
+ * that has changed.  The next call acknowledges the changes.  If the kernel may
+ * still cache an affected entry, the acknowledgement waits until its TTL has
+ * expired.
  *
  * If no reply arrives, the lease expires and all cached metadata is invalid
  * until the next reply.  That reply lists the missed changes, or invalidates
@@ -17,8 +19,10 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
+#include "client/held_leases.h"
 #include "client/operations.h"
 
 #define LOG_MODULE "client"
@@ -31,6 +35,11 @@ enum {
 	RETRY_MS = 1000,      /* after the master has rejected a renewal */
 	LEAVE_MS = 200,       /* timeout of the call that ends the session */
 	CONTENDED_MS = 10000, /* see leases_dir_is_contended() */
+
+	/* A lease is given back if it has been unused for so long. */
+	IDLE_MS = 6 * 3600 * 1000,
+	IDLE_IF_CHANGED_MS = 60000, /* and also if the table is half full */
+	IDLE_IF_RECALLED_MS = 5000,
 };
 
 /* Invalidation state, shared by all keys that hash to one slot. */
@@ -52,7 +61,7 @@ struct leases {
 
 	struct key_state all; /* applies to every key */
 	struct key_state *keys;
-	struct lease_set held;
+	struct held_leases held;
 	/* Added to the positions in stamps and key states.  It keeps them
 	 * increasing when the cluster's positions go back, which happens if the
 	 * end of its journal is lost. */
@@ -68,6 +77,13 @@ struct leases {
 	struct cluster_call call;
 	bool calling;   /* `call` is in flight; otherwise `pause` is running */
 	bool tell_held; /* the next call must include `held` */
+	/* While the leader wants the leases reported: its number for that, the
+	 * index at which the next batch starts, and the one after it. */
+	uint64_t report;
+	uint32_t report_from, report_next;
+	uint64_t unused[LEASE_BATCH]; /* leases for the next call to offer */
+	size_t n_unused;
+	uint32_t idle_from; /* where the search for idle leases goes on */
 	uint64_t sent_ms;
 	struct timer retry_timer;
 	void (*closed)(void *owner); /* not NULL while the session is closing */
@@ -91,18 +107,46 @@ static uint64_t ms_until(uint64_t at_ms, uint64_t now)
 
 /* ---- validity of cached replies ---- */
 
-struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
-				uint64_t leased, bool lasting)
+static struct lease_stamp make_stamp(const struct leases *l, uint32_t lease,
+				     uint64_t leased, bool lasting)
 {
-	if (leased)
-		lease_set_add(&l->held, dir);
-	if (leased && listing)
-		lease_set_add(&l->held, lease_listing(dir));
 	return (struct lease_stamp){
 		.position = leased ? leased + l->offset : 0,
-		.at_ms = now_ms(l) & INT64_MAX,
+		.at_ms = now_ms(l) & ((UINT64_C(1) << 42) - 1),
+		.lease = lease & (HELD_LEASES_MAX - 1),
 		.lasting = leased && lasting,
 	};
+}
+
+/* Returns LEASE_ANY if the reply has no lease, or the table no space for it. */
+static uint32_t hold(struct leases *l, uint64_t dir, enum lease_cover cover,
+		     uint64_t leased)
+{
+	return leased ? held_leases_add(&l->held, dir, cover,
+					leased + l->offset, now_ms(l))
+		      : LEASE_ANY;
+}
+
+struct lease_stamp leases_stamp(struct leases *l, uint64_t dir,
+				bool listing ATTR_UNUSED, uint64_t leased,
+				bool lasting)
+{
+	const uint32_t lease = hold(l, dir, COVER_PAGES, leased);
+
+	return make_stamp(l, lease, lease ? leased : 0, lasting);
+}
+
+struct lease_stamp leases_stamp_entry(struct leases *l, uint64_t dir,
+				      const struct attr *a, uint64_t leased,
+				      bool lasting)
+{
+	const uint32_t lease =
+		hold(l, dir, a->id ? COVER_ENTRIES : COVER_NAMES, leased);
+
+	if (!lease ||
+	    (S_ISDIR(a->mode) && !hold(l, a->id, COVER_ENTRIES, leased)))
+		leased = 0;
+	return make_stamp(l, lease, leased, lasting);
 }
 
 /* The time until which the reply is valid if no change is reported, or 0 if it
@@ -111,6 +155,7 @@ static uint64_t valid_until(const struct leases *l, uint64_t key,
 			    struct lease_stamp stamp, bool but_own)
 {
 	const struct key_state *k = &l->keys[lease_slot(key)];
+	struct held_lease *lease = &l->held.at[stamp.lease];
 	const uint64_t at_ms = stamp.at_ms,
 		       brief_ms = at_ms + l->o.kernel_ttl_ms;
 
@@ -119,9 +164,12 @@ static uint64_t valid_until(const struct leases *l, uint64_t key,
 		return 0;
 	if (l->unsupported)
 		return brief_ms;
-	if (stamp.position < (but_own ? k->by_others : k->changed) ||
-	    stamp.position < l->all.changed)
+	if (stamp.position < lease->since || stamp.position < l->all.changed)
 		return 0;
+	if (stamp.position < lease->changed &&
+	    stamp.position < (but_own ? k->by_others : k->changed))
+		return 0;
+	lease->used_ms = loop_now_ms(l->loop);
 	return (stamp.lasting && !l->late) || l->until_ms < brief_ms
 		       ? l->until_ms
 		       : brief_ms;
@@ -208,6 +256,58 @@ void leases_invalidate_all(struct leases *l)
 	l->all.invalidated_ms = now_ms(l);
 }
 
+/* ---- giving leases back ---- */
+
+/* Offers the lease if it has been unused for `idle_ms`.  The kernel may use an
+ * entry for a whole TTL without asking. */
+static void offer(struct leases *l, uint64_t dir, uint64_t idle_ms)
+{
+	struct held_lease *lease = held_leases_find(&l->held, dir);
+	const uint64_t now = loop_now_ms(l->loop);
+
+	if (l->n_unused == LEASE_BATCH)
+		return;
+	if (lease && (now < lease->used_ms + l->o.kernel_ttl_ms + idle_ms ||
+		      (lease->offered_ms && now < lease->offered_ms + idle_ms)))
+		return;
+	if (lease)
+		lease->offered_ms = now;
+	l->unused[l->n_unused++] = dir;
+}
+
+/* Looks at a part of the table each time. */
+static void offer_idle(struct leases *l)
+{
+	const uint64_t idle_ms = l->held.by_dir.used < HELD_LEASES_MAX / 2
+					 ? IDLE_MS
+					 : IDLE_IF_CHANGED_MS;
+	const struct held_lease *lease;
+
+	if (l->idle_from >= l->held.n)
+		l->idle_from = 0;
+	for (size_t i = 0; i < LEASE_BATCH && l->idle_from < l->held.n; i++) {
+		lease = &l->held.at[l->idle_from++];
+		if (lease->dir)
+			offer(l, lease->dir, idle_ms);
+	}
+}
+
+/* The leader drops the lease when we acknowledge this, which must wait for the
+ * TTLs that were issued under it. */
+static void end_lease(struct leases *l, uint64_t dir, uint64_t position)
+{
+	const struct held_lease *lease = held_leases_find(&l->held, dir);
+	uint64_t used_ms = l->held.at[LEASE_ANY].used_ms;
+
+	if (lease)
+		raise_to(&used_ms, lease->used_ms);
+	if (l->o.kernel_ttl_ms && l->o.kernel_ttl_ms <= LEASE_MS)
+		raise_to(&l->ack_due_ms,
+			 used_ms + l->o.kernel_ttl_ms + 2 * SLACK_MS);
+	held_leases_end(&l->held, dir, position);
+	l->o.relisted(l->o.owner, dir);
+}
+
 /* ---- changes ---- */
 
 static void on_ttls_expired(struct timer *t);
@@ -244,6 +344,13 @@ static void apply_change(struct leases *l, const struct change *c)
 	struct key_state *k = &l->keys[lease_slot(c->id)];
 	struct key_state *listing = &l->keys[lease_slot(lease_listing(c->dir))];
 
+	if (!c->id && c->gone) {
+		end_lease(l, c->dir, position);
+		return;
+	}
+	held_leases_note_change(&l->held, c->dir, position);
+	if (held_leases_find(&l->held, c->dir))
+		offer(l, c->dir, IDLE_IF_CHANGED_MS);
 	if (c->gone)
 		listing->contended_until_ms =
 			loop_now_ms(l->loop) + CONTENDED_MS;
@@ -260,9 +367,29 @@ static void apply_change(struct leases *l, const struct change *c)
 		raise_to(&l->ack_due_ms, k->ttl_until_ms);
 }
 
+/* Notes the leases on the entries that the reply describes.  Returns false if
+ * the table has no space for one. */
+static bool hold_applied(struct leases *l, const struct applied *a)
+{
+	bool held = true;
+	size_t i;
+
+	for (i = 0; i < a->changes.n; i++)
+		held &= hold(l, a->changes.at[i].dir, COVER_ENTRIES,
+			     a->position) != LEASE_ANY;
+	for (i = 0; i < a->attrs.n; i++)
+		if (S_ISDIR(a->attrs.at[i].mode))
+			held &= hold(l, a->attrs.at[i].id, COVER_ENTRIES,
+				     a->position) != LEASE_ANY;
+	return held;
+}
+
+/* The stamp serves for entries of several directories. */
 struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a)
 {
-	struct lease_stamp stamp = leases_stamp(l, 0, false, 0, false);
+	const bool leased = a->changes.n && hold_applied(l, a);
+	const struct lease_stamp stamp =
+		make_stamp(l, LEASE_ANY, leased ? a->position : 0, true);
 	const struct change *c;
 	uint64_t position;
 	size_t i;
@@ -270,13 +397,13 @@ struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a)
 	for (i = 0; i < a->changes.n; i++) {
 		c = &a->changes.at[i];
 		position = c->position + l->offset;
+		held_leases_note_change(&l->held, c->dir, position);
 		if (!c->id || c->gone)
 			raise_to(&l->keys[lease_slot(lease_listing(c->dir))]
 					  .changed,
 				 position);
 		if (c->id)
 			raise_to(&l->keys[lease_slot(c->id)].changed, position);
-		stamp = leases_stamp(l, c->dir, false, a->position, true);
 	}
 	if (a->all) {
 		leases_invalidate_all(l);
@@ -305,6 +432,11 @@ static void apply_reply(struct leases *l, const struct renew_reply *r)
 	l->received = r->position;
 	l->until_ms = l->sent_ms + LEASE_MS - 2 * SLACK_MS;
 	l->tell_held = r->tell_held;
+	l->report_from = r->report == l->report ? l->report_next : 0;
+	l->report = r->report;
+	for (i = 0; i < r->recalled.n; i++)
+		offer(l, r->recalled.at[i], IDLE_IF_RECALLED_MS);
+	offer_idle(l);
 	l->late = r->late;
 	l->unsupported = l->refused = false;
 	acknowledge(l);
@@ -328,16 +460,58 @@ static void send_renew(struct leases *l, struct renew_request req,
 	client_run(l->o.client, &l->call, operation, done);
 }
 
+/* What the arrays of a request point to. */
+struct renew_space {
+	struct lease_set held;
+	uint64_t leased[LEASE_BATCH], open[LEASE_OPEN_MAX];
+	uint8_t covers[LEASE_BATCH];
+};
+
+static void add_report(struct leases *l, struct renew_request *req,
+		       struct renew_space *space)
+{
+	size_t n;
+
+	if (l->report) {
+		l->report_next = l->report_from;
+		n = held_leases_list(&l->held, &l->report_next, space->leased,
+				     space->covers);
+		req->report = l->report;
+		req->leased = (schema_u64_array){ space->leased, n };
+		req->covers = (schema_bytes){ space->covers, n };
+		req->reported = l->report_next == l->held.n;
+	}
+	if (l->tell_held && !req->reported) {
+		held_leases_to_set(&l->held, &space->held);
+		req->held = (schema_bytes){ &space->held, sizeof(space->held) };
+	}
+}
+
+static void add_unused(struct leases *l, struct renew_request *req,
+		       struct renew_space *space)
+{
+	size_t n = 0;
+
+	if (l->n_unused && l->o.list_open)
+		n = l->o.list_open(l->o.owner, space->open, LEASE_OPEN_MAX);
+	if (n <= LEASE_OPEN_MAX) {
+		req->unused = (schema_u64_array){ l->unused, l->n_unused };
+		req->open = (schema_u64_array){ space->open, n };
+	}
+	l->n_unused = 0;
+}
+
 static void renew(struct leases *l)
 {
-	const struct renew_request req = {
+	struct renew_request req = {
 		.session = l->o.session,
 		.heard = l->received,
 		.done = l->done,
-		.held = { l->held.bits,
-			  l->tell_held ? sizeof(l->held.bits) : 0 },
 	};
+	struct renew_space space;
 
+	add_report(l, &req, &space);
+	add_unused(l, &req, &space);
 	send_renew(l, req, on_renewed);
 }
 
@@ -353,6 +527,7 @@ static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
 
 	loop_timer_stop(&l->retry_timer);
 	l->closed(l->o.owner);
+	held_leases_close(&l->held);
 	free(l->keys);
 	free(l);
 }
@@ -407,10 +582,13 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o)
 	l->loop = loop;
 	l->o = *o;
 	l->keys = mem_array(LEASE_SLOTS, sizeof(*l->keys));
+	held_leases_init(&l->held);
 	list_init(&l->ack_timer.link);
 	list_init(&l->retry_timer.link);
 	if (o->successor && o->kernel_ttl_ms <= LEASE_MS)
 		l->all.ttl_until_ms = now_ms(l) + o->kernel_ttl_ms + SLACK_MS;
+	if (o->successor)
+		l->held.at[LEASE_ANY].used_ms = now_ms(l);
 	renew(l);
 	return l;
 }

@@ -10,6 +10,10 @@
  * the affected entries have expired.  Stale metadata is therefore never used,
  * even if this process is killed or stalls.
  *
+ * A lease that has not been used for hours is given back.  So is one that has
+ * not been used for a short time, if its directory changes or the leader
+ * recalls it.  The replies under it become invalid.
+ *
  * If the masters are too old to support leases, a reply is valid for
  * `kernel_ttl_ms`. Call all functions on the client's loop.
  */
@@ -34,6 +38,9 @@ struct leases_options {
 	/* Called when the names in directory `dir` have changed.  If `dir` is
 	 * 0, any directory may have changed. */
 	void (*relisted)(void *owner, uint64_t dir);
+	/* Optional.  Copies the inos of up to `max` open files and directories,
+	 * whose leases must stay.  Returns how many are open. */
+	size_t (*list_open)(void *owner, uint64_t *inos, size_t max);
 	void *owner;
 };
 
@@ -47,7 +54,8 @@ void leases_close(struct leases *l, bool kernel_cache_gone,
 /* Stored with each cached reply.  A zeroed stamp is invalid. */
 struct lease_stamp {
 	uint64_t position;
-	uint64_t at_ms   : 63; /* when the reply arrived */
+	uint64_t at_ms   : 42; /* when the reply arrived */
+	uint64_t lease   : 21; /* which one it depends on (held_leases.h) */
 	uint64_t lasting : 1;  /* if 0, valid for `kernel_ttl_ms` at most */
 };
 
@@ -57,8 +65,16 @@ struct lease_stamp {
 struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 				uint64_t leased, bool lasting);
 
+/* The same for a reply about one entry of `dir`, or a missing one if a->id is
+ * 0. It holds for the entries in a lookup's `next` too, except for directories.
+ */
+struct lease_stamp leases_stamp_entry(struct leases *l, uint64_t dir,
+				      const struct attr *a, uint64_t leased,
+				      bool lasting);
+
 /* Whether the reply with this stamp is still valid for `key`.  A key is the id
- * of an entry, or lease_listing() of a directory. */
+ * of an entry, or lease_listing() of a directory.  This counts as a use of the
+ * lease. */
 bool leases_is_valid(const struct leases *l, uint64_t key,
 		     struct lease_stamp stamp);
 /* Whether `key`, or a key in the same hash slot, is known to have changed after

@@ -10,6 +10,7 @@ libclient_a_SOURCES = \
 	%D%/grants.c \
 	%D%/in_use.c \
 	%D%/internal.h \
+	%D%/held_leases.c %D%/held_leases.h \
 	%D%/leases.c %D%/leases.h \
 	%D%/merge.c %D%/merge.h \
 	%D%/names.c %D%/names.h \

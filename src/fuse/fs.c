@@ -422,6 +422,18 @@ static bool on_changed(void *owner, uint64_t id)
 	return expired;
 }
 
+static size_t list_open(void *owner, uint64_t *inos, size_t max)
+{
+	const struct fs *fs = owner;
+	size_t n = fs_dirs_list_open(fs, inos, max), at = 0;
+	const struct map_slot *slot;
+
+	for (; (slot = map_next(&fs->open.by_id, &at)); n++)
+		if (n < max)
+			inos[n] = fs_ino(fs, slot->key);
+	return n;
+}
+
 static void open_leases(struct fs *fs)
 {
 	const struct leases_options o = {
@@ -431,6 +443,7 @@ static void open_leases(struct fs *fs)
 		.successor = fs->o.successor,
 		.changed = on_changed,
 		.relisted = fs_dirs_changed,
+		.list_open = list_open,
 		.owner = fs,
 	};
 

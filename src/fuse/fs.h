@@ -199,6 +199,9 @@ void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_dirs_init(struct fs *fs);
 bool fs_dirs_is_open(const struct fs *fs, fuse_ino_t node);
+/* Copies the ids of up to `max` open directories.  Returns how many are open.
+ */
+size_t fs_dirs_list_open(const struct fs *fs, uint64_t *ids, size_t max);
 /* The request looks up something that is no directory. */
 void fs_dirs_note_lookup(fuse_req_t req);
 /* As leases_options.relisted. */

@@ -66,6 +66,11 @@ libmaster_a_SOURCES += %D%/journal/restore.c %D%/journal/restore.h
 
 libmaster_a_SOURCES += %D%/leases/change_log.c %D%/leases/change_log.h
 libmaster_a_SOURCES += %D%/leases/commit_turns.c %D%/leases/commit_turns.h
+libmaster_a_SOURCES += %D%/leases/held_replies.c
+libmaster_a_SOURCES += %D%/leases/lease_table.c %D%/leases/lease_table.h
+libmaster_a_SOURCES += %D%/leases/session.h
+libmaster_a_SOURCES += %D%/leases/session_changes.c
+libmaster_a_SOURCES += %D%/leases/session_leases.c
 libmaster_a_SOURCES += %D%/leases/locks.c %D%/leases/locks.h
 libmaster_a_SOURCES += %D%/leases/sessions.c %D%/leases/sessions.h
 

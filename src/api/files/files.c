@@ -41,7 +41,23 @@ void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,
 {
 	if (f->leases && leased && lasting)
 		names_put(&f->names, dir, name.ptr, name.len, a,
-			  leases_stamp(f->leases, dir, false, leased, true));
+			  leases_stamp_entry(f->leases, dir, a, leased, true));
+}
+
+void files_cache_page(struct api_files *f, uint64_t dir,
+		      const struct list_reply *page)
+{
+	struct lease_stamp stamp;
+	const struct dirent *e;
+
+	if (!f->leases || !page->leased || !page->change)
+		return;
+	stamp = leases_stamp(f->leases, dir, true, page->leased, true);
+	for (size_t i = 0; i < page->entries.n; i++) {
+		e = &page->entries.at[i];
+		names_put(&f->names, dir, e->name.ptr, e->name.len, &e->attr,
+			  stamp);
+	}
 }
 
 void files_invalidate(struct api_files *f, uint64_t id)

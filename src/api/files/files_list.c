@@ -137,12 +137,11 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 	char name[FILES_NAME_MAX + 1] = "";
 	const struct dirent *e;
 
+	files_cache_page(f, c->dir, reply);
 	page.entries = (schema_dirent_array){ shown, 0 };
 	for (size_t i = 0; i < reply->entries.n; i++) {
 		e = &reply->entries.at[i];
 		name_copy(name, e->name);
-		files_cache_put(f, c->dir, e->name, &e->attr, reply->leased,
-				reply->change);
 		if (!c->all && temp_name_is_reserved(e->name.ptr, e->name.len))
 			remove_if_leftover(f, c->dir, e);
 		else if (strcmp(name, c->after) > 0)

@@ -47,6 +47,9 @@ const struct attr *files_cached(const struct api_files *f, uint64_t dir,
  * `lasting`: the reply had a `change`, so the master will invalidate it. */
 void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,
 		     const struct attr *a, uint64_t leased, bool lasting);
+/* The same for all entries of a page. */
+void files_cache_page(struct api_files *f, uint64_t dir,
+		      const struct list_reply *page);
 /* Invalidates an id that proved stale before the master reported it. */
 void files_invalidate(struct api_files *f, uint64_t id);
 

@@ -171,7 +171,8 @@ static void clear(struct namespace *ns, uint32_t top)
 void tree_clear(struct namespace *ns, uint32_t dir)
 {
 	dir = links_split(ns, dir);
-	ns->changed_all |= dir_of(ns, dir)->n_children > 0;
+	if (dir_of(ns, dir)->n_children)
+		note_subtree(ns, dir);
 	clear(ns, dir);
 	if (ns->image->sliced)
 		reclaim(ns, RECLAIM_AT_ONCE);

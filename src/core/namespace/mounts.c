@@ -214,7 +214,8 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 			inode_set_attrs(ns, slot, c);
 		res->id = m->id;
 		res->updated = true;
-		ns->changed_all = true; /* how old answers may be, perhaps */
+		note_attrs(ns, slot);
+		note_subtree(ns, slot); /* the sync interval may differ */
 		return 0;
 	}
 	if (r->update)
@@ -287,7 +288,9 @@ static void remove_mount_point(struct namespace *ns, uint32_t slot,
 		 !tree_is_mount_point(ns, slot));
 	dir_time_changed(ns, slot, time_ms);
 	dir_of(ns, slot)->complete_ms = 0;
-	ns->changed_all = true; /* nothing keeps its names in step any more */
+	/* Its names are no longer kept in sync with the storage. */
+	if (attrs_of(ns, inode_at(ns, slot))->mount)
+		note_subtree(ns, slot);
 }
 
 int unmount_apply(struct namespace *ns, const struct unmount_record *r,

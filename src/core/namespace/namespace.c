@@ -276,6 +276,7 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	ns->n_stale = 0;
 	ns->n_changes = 0;
 	ns->changed_all = false;
+	ns->n_subtrees = 0;
 	ns->has_ended = false;
 	if (client)
 		known = dedup_find(ns, client, record->stamp.sequence);
@@ -291,7 +292,9 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	res->n_stale = ns->n_stale;
 	res->changes = ns->changes;
 	res->n_changes = ns->n_changes;
-	res->changed_all = ns->changed_all;
+	res->changed_all = ns->changed_all || ns->n_subtrees;
+	res->subtrees = ns->subtrees;
+	res->n_subtrees = ns->changed_all ? 0 : ns->n_subtrees;
 	res->ended = ns->has_ended ? &ns->ended : NULL;
 	res->ended_entry = &ns->ended_entry;
 	if (client && res->code != -EAGAIN)

@@ -72,6 +72,10 @@ struct namespace_result {
 	const struct change *changes; /* without their position */
 	size_t n_changes;
 	bool changed_all;
+	/* If there are any, `changed_all` applies only below these directories.
+	 */
+	const uint64_t *subtrees;
+	size_t n_subtrees;
 	/* The version of a file that a commit, a removal or a rename over it
 	 * has ended, and where its bytes were; or NULL.  Valid as long. */
 	const struct file_info *ended;

@@ -103,3 +103,11 @@ void note_new_name(struct namespace *ns, uint32_t dir)
 {
 	note_change(ns, (struct change){ .dir = inode_id(ns, dir) });
 }
+
+void note_subtree(struct namespace *ns, uint32_t dir)
+{
+	if (ns->n_subtrees < SUBTREES_MAX)
+		ns->subtrees[ns->n_subtrees++] = inode_id(ns, dir);
+	else
+		ns->changed_all = true;
+}

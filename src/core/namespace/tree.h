@@ -47,6 +47,7 @@
 #define DEDUP_RESULTS  64
 #define ROOT_SLOT      1
 #define INDEX_DEPTH    16
+#define SUBTREES_MAX   64
 #define CHANGES_MAX    1024 /* of one command that are told one by one */
 
 /* Before and after the namespace is upgraded (format.h). */
@@ -289,6 +290,8 @@ struct namespace
 	struct change changes[CHANGES_MAX];
 	size_t n_changes;
 	bool changed_all;
+	uint64_t subtrees[SUBTREES_MAX]; /* see note_subtree() */
+	size_t n_subtrees;
 	bool has_ended;
 	struct file_info ended;
 	struct file_strings ended_strings;
@@ -528,6 +531,8 @@ int session_apply(struct namespace *ns, const struct session_record *r);
 void note_gone(struct namespace *ns, uint32_t slot);
 void note_attrs(struct namespace *ns, uint32_t slot);
 void note_new_name(struct namespace *ns, uint32_t dir);
+/* Anything below the directory may have changed. */
+void note_subtree(struct namespace *ns, uint32_t dir);
 
 /* users.c */
 int user_apply(struct namespace *ns, const struct user_record *r);

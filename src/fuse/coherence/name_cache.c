@@ -94,6 +94,7 @@ static void update_name(void *arg, uint64_t dir, struct known_name *k)
 		   k->stamp.position < m->stamp.position) {
 		k->named = named;
 		k->stamp.position = m->stamp.position;
+		k->stamp.lease = m->stamp.lease; /* it may have been moved */
 		k->attr = *m->attr;
 		k->attr.version.ptr = k->attr.target.ptr = NULL;
 	}

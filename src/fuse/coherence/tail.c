@@ -128,8 +128,8 @@ static void tail_on_attr(struct cluster_call *call, int code, const void *reply)
 	t->state = TAIL_WATCHING;
 	if (!code && p->leased)
 		names_put(&fs->names, p->attr.id, "", 0, &p->attr,
-			  leases_stamp(fs->leases, p->parent, false, p->leased,
-				       true));
+			  leases_stamp_entry(fs->leases, p->parent, &p->attr,
+					     p->leased, true));
 }
 
 static bool tail_should_ask(const struct tail *t, uint64_t version)

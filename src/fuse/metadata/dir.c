@@ -136,6 +136,16 @@ bool fs_dirs_is_open(const struct fs *fs, fuse_ino_t node)
 	return false;
 }
 
+size_t fs_dirs_list_open(const struct fs *fs, uint64_t *ids, size_t max)
+{
+	const struct map_slot *slot;
+	size_t at = 0, n = 0;
+
+	while (n < max && (slot = map_next(&fs->dirs, &at)))
+		ids[n++] = ((const struct dir *)slot->value)->id;
+	return fs->dirs.used;
+}
+
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
 		   struct fuse_file_info *fi)
 {

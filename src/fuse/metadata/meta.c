@@ -81,8 +81,8 @@ static void lookup_answer(struct request *r, const void *reply)
 	const uint64_t parent = request_id(r);
 	const struct known_name k = {
 		.attr = p->attr,
-		.stamp = leases_stamp(r->fs->leases, parent, !p->attr.id,
-				      p->leased, p->change != 0),
+		.stamp = leases_stamp_entry(r->fs->leases, parent, &p->attr,
+					    p->leased, p->change != 0),
 	};
 	const enum intent intent =
 		p->unchecked ? intent_of(fuse_req_ctx(r->req)->pid)
@@ -105,8 +105,9 @@ static void lookup_answer(struct request *r, const void *reply)
 	}
 	for (i = 0; p->change && i < p->next.n; i++) {
 		d = &p->next.at[i];
-		names_put(names, parent, d->name.ptr, d->name.len, &d->attr,
-			  k.stamp);
+		if (!S_ISDIR(d->attr.mode)) /* release 0.2.0 sends those too */
+			names_put(names, parent, d->name.ptr, d->name.len,
+				  &d->attr, k.stamp);
 	}
 	/* One of our own changes may have overtaken the answer. */
 	if (k.attr.id || !r->fs->o.writable ||
@@ -165,8 +166,8 @@ static void getattr_answer(struct request *r, const void *reply)
 	const struct getattr_reply *p = reply;
 	const struct known_name k = {
 		.attr = p->attr,
-		.stamp = leases_stamp(r->fs->leases, p->parent, false,
-				      p->leased, true),
+		.stamp = leases_stamp_entry(r->fs->leases, p->parent, &p->attr,
+					    p->leased, true),
 	};
 
 	if (p->leased)

@@ -134,7 +134,7 @@ static void list_reply_above(struct guarded *g)
 	}
 	r.entries = (schema_dirent_array){ entries, n };
 	r.rules = (schema_rules_array){ rules, req->with_rules ? n : 0 };
-	r.leased = lease_on(g->term, req->session, r.id, true);
+	r.leased = lease_on(g->term, req->session, r.id, COVER_PAGES);
 	if (req->after && !last.len)
 		rpc_fail_err(g->call, -ESTALE, NULL);
 	else

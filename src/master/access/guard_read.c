@@ -83,7 +83,8 @@ static void getattr_reply(struct guarded *g, const void *reply)
 	if (r.parent != g->place.dir.id) {
 		r.parent = g->place.dir.id;
 		r.leased = sessions_lease(&g->term->sessions,
-					  g->request.getattr.session, r.parent);
+					  g->request.getattr.session, r.parent,
+					  COVER_ENTRIES);
 	}
 	rpc_reply(g->call, &r);
 }

@@ -70,15 +70,9 @@ void change_log_catch_up(struct change_log *log, const struct namespace *ns)
 	advance(log, ns, 0);
 }
 
-bool change_concerns(const struct change *c, const struct lease_set *held)
-{
-	return !held ||
-	       lease_set_has(held, c->id ? c->dir : lease_listing(c->dir));
-}
-
-size_t change_log_since(const struct change_log *log, uint64_t heard,
-			uint64_t session, const struct lease_set *held,
-			struct change *out, size_t max, bool *all)
+size_t change_log_between(const struct change_log *log, uint64_t heard,
+			  uint64_t until, uint64_t session, struct change *out,
+			  size_t max, bool *all)
 {
 	const struct change *at;
 	size_t back, n = 0;
@@ -88,7 +82,7 @@ size_t change_log_since(const struct change_log *log, uint64_t heard,
 		at = &log->ring[(log->n - back) % CHANGE_LOG_SIZE];
 		if (at->position <= heard)
 			break;
-		if (!change_concerns(at, held) ||
+		if (at->position > until ||
 		    log->authors[at - log->ring] == session)
 			continue;
 		if (n == max) {

@@ -1,6 +1,5 @@
 /*
- * A ring buffer of the most recent namespace changes, from which clients'
- * metadata caches are invalidated.
+ * A ring buffer of the most recent namespace changes.
  *
  * Changes are ordered by position, a counter of the namespace (wire/leases.h).
  * Every master keeps the log, so a new leader can send a client just the
@@ -35,14 +34,10 @@ void change_log_set_author(struct change_log *log, uint64_t author);
  * command. */
 void change_log_catch_up(struct change_log *log, const struct namespace *ns);
 
-/* Whether the change affects one of these leases.  NULL stands for all leases.
- */
-bool change_concerns(const struct change *c, const struct lease_set *held);
-
-/* Copies the changes after position `heard` that affect `held` into `out`,
+/* Copies the changes after position `heard` and up to `until` into `out`,
  * newest first, and returns their number.  Omits the changes of `session`
  * itself.  Sets *all if the result is incomplete, because changes have left the
  * ring or exceed `max`; the client must then invalidate everything. */
-size_t change_log_since(const struct change_log *log, uint64_t heard,
-			uint64_t session, const struct lease_set *held,
-			struct change *out, size_t max, bool *all);
+size_t change_log_between(const struct change_log *log, uint64_t heard,
+			  uint64_t until, uint64_t session, struct change *out,
+			  size_t max, bool *all);

@@ -6,37 +6,17 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/access.h"
-#include "master/leases/change_log.h"
 
 struct scoped_changes {
 	schema_bytes_array scope;
-	uint64_t way; /* see scoped_way() */
-
-	/* Positions in the change log. */
-	uint64_t from, last;    /* `noted` has the changes between these */
-	uint64_t reset;         /* of the last change that voids the cache */
-	struct lease_set noted; /* by scoped_key() */
-	schema_bytes paths[];   /* followed by their bytes */
-};
-
-enum scoped_verdict {
-	SCOPED_DROP,
-	SCOPED_KEEP,
-	SCOPED_RESET,
-	SCOPED_ABOVE,   /* it may have changed the way to the scope */
-	SCOPED_UNKNOWN, /* its directory is gone */
+	uint64_t way;         /* see scoped_way() */
+	schema_bytes paths[]; /* followed by their bytes */
 };
 
 static uint64_t scoped_mix(uint64_t hash, uint64_t value)
 {
 	hash = (hash ^ value) * UINT64_C(0x9e3779b97f4a7c15);
 	return hash ^ hash >> 32;
-}
-
-static uint64_t scoped_key(const struct change *c)
-{
-	return scoped_mix(scoped_mix(c->position, c->dir), c->id);
 }
 
 /* A digest of the ids on the paths of the scope. */
@@ -60,8 +40,7 @@ static uint64_t scoped_way(const struct namespace *ns, schema_bytes_array scope)
 }
 
 struct scoped_changes *scoped_changes_new(const struct namespace *ns,
-					  schema_bytes_array scope,
-					  uint64_t position)
+					  schema_bytes_array scope)
 {
 	size_t size = sizeof(struct scoped_changes);
 	struct scoped_changes *s;
@@ -77,13 +56,18 @@ struct scoped_changes *scoped_changes_new(const struct namespace *ns,
 	}
 	s->scope = (schema_bytes_array){ s->paths, scope.n };
 	s->way = scoped_way(ns, scope);
-	s->from = s->last = position;
 	return s;
 }
 
 void scoped_changes_free(struct scoped_changes *s)
 {
 	free(s);
+}
+
+enum scope_place scoped_changes_place(const struct scoped_changes *s,
+				      const struct namespace *ns, uint64_t id)
+{
+	return access_locate(ns, s->scope, id);
 }
 
 static enum scoped_verdict scoped_judge(const struct scoped_changes *s,
@@ -156,58 +140,29 @@ static enum scoped_verdict scoped_judge_in(struct scoped_changes *s,
 	return verdict;
 }
 
-bool scoped_changes_note(struct scoped_changes *s, const struct namespace *ns,
-			 const struct lease_set *held,
-			 const struct namespace_result *res, uint64_t position)
+enum scoped_verdict scoped_changes_judge(struct scoped_changes *s,
+					 const struct namespace *ns,
+					 const struct namespace_result *res,
+					 const struct change *c)
 {
-	enum scoped_verdict verdict;
-	struct change c;
-	bool concerns;
+	const enum scoped_verdict verdict = scoped_judge_in(s, ns, res, c);
 
-	for (size_t i = 0; i < res->n_changes; i++) {
-		c = res->changes[i];
-		c.position = position;
-		concerns = change_concerns(&c, held);
-		if (!concerns && !lease_set_has(held, c.dir))
-			continue;
-		verdict = scoped_judge_in(s, ns, res, &c);
-		if (verdict == SCOPED_RESET)
-			s->reset = position;
-		else if (verdict == SCOPED_DROP || !concerns)
-			continue;
-		lease_set_add(&s->noted, scoped_key(&c));
-		s->last = position;
-	}
-	return s->last == position || res->changed_all;
+	return verdict == SCOPED_UNKNOWN ? SCOPED_KEEP : verdict;
 }
 
-void scoped_changes_heard(struct scoped_changes *s, uint64_t heard)
-{
-	if (heard < s->last || s->from == s->last)
-		return;
-	memset(&s->noted, 0, sizeof(s->noted));
-	s->from = s->last;
-}
-
-void scoped_changes_filter(const struct scoped_changes *s,
-			   const struct namespace *ns, uint64_t heard,
-			   struct change *changes, struct renew_reply *reply)
+size_t scoped_changes_filter(const struct scoped_changes *s,
+			     const struct namespace *ns, struct change *changes,
+			     size_t n, bool *all)
 {
 	enum scoped_verdict verdict;
-	size_t n = 0;
+	size_t kept = 0;
 
-	reply->all |= heard < s->reset;
-	for (size_t i = 0; i < reply->changes.n && !reply->all; i++) {
-		if (changes[i].position <= s->from)
-			verdict = scoped_judge(s, ns, &changes[i]);
-		else if (lease_set_has(&s->noted, scoped_key(&changes[i])))
-			verdict = SCOPED_KEEP;
-		else
-			verdict = SCOPED_DROP;
+	for (size_t i = 0; i < n && !*all; i++) {
+		verdict = scoped_judge(s, ns, &changes[i]);
 		if (verdict == SCOPED_KEEP)
-			changes[n++] = changes[i];
+			changes[kept++] = changes[i];
 		else if (verdict != SCOPED_DROP)
-			reply->all = true;
+			*all = true;
 	}
-	reply->changes.n = reply->all ? 0 : n;
+	return kept;
 }

@@ -2,10 +2,11 @@
  * Selects the invalidations for a lease session that has a scope
  * (core/scope.h).
  *
- * A session's leases are a bitmap, which has collisions and which a client can
- * fill.  Without this filter the session would learn of changes in other
- * scopes, and their writers would wait for it.  Each change is judged when it
- * is applied, because its directory may be gone when the reply is sent.
+ * A session holds leases on the directories above its scope, and after a
+ * failover on any that its client claims.  Without this filter it would learn
+ * of changes in other scopes, and their writers would wait for it.  Each change
+ * is judged when it is applied, because its directory may be gone when the
+ * reply is sent.
  *
  * The session is told to discard its whole cache if a directory leaves its
  * scope, since it misses the changes there from then on.  The same happens if a
@@ -13,33 +14,41 @@
  */
 #pragma once
 
-#include "core/namespace/namespace.h"
+#include "core/namespace/access.h"
 
 struct scoped_changes;
 
-/* Copies the scope.  Changes up to `position` have not been noted. */
+enum scoped_verdict {
+	SCOPED_DROP,
+	SCOPED_KEEP,
+	SCOPED_RESET, /* the session must discard its cache */
+	/* The rest occur only within scoped_changes.c. */
+	SCOPED_ABOVE,   /* it may have changed the way to the scope */
+	SCOPED_UNKNOWN, /* its directory is gone */
+};
+
+/* Copies the scope. */
 struct scoped_changes *scoped_changes_new(const struct namespace *ns,
-					  schema_bytes_array scope,
-					  uint64_t position);
+					  schema_bytes_array scope);
 /* Accepts NULL. */
 void scoped_changes_free(struct scoped_changes *s);
+
+/* Where an existing entry lies. */
+enum scope_place scoped_changes_place(const struct scoped_changes *s,
+				      const struct namespace *ns, uint64_t id);
 
 /* Call when the session gets a lease that it did not hold. */
 void scoped_changes_leased(struct scoped_changes *s,
 			   const struct namespace *ns);
 
-/* Call right after each command that has changes, with its position.  `held` is
- * as in change_concerns().  Returns whether the session must be told. */
-bool scoped_changes_note(struct scoped_changes *s, const struct namespace *ns,
-			 const struct lease_set *held,
-			 const struct namespace_result *res, uint64_t position);
+/* Judges a change of the command that has just been applied. */
+enum scoped_verdict scoped_changes_judge(struct scoped_changes *s,
+					 const struct namespace *ns,
+					 const struct namespace_result *res,
+					 const struct change *c);
 
-/* The session has received the changes up to this position. */
-void scoped_changes_heard(struct scoped_changes *s, uint64_t heard);
-
-/* Removes from a reply the changes that the session must not get, and sets
- * `all` if it must discard its cache.  `changes` is the reply's array, with the
- * changes after position `heard`. */
-void scoped_changes_filter(const struct scoped_changes *s,
-			   const struct namespace *ns, uint64_t heard,
-			   struct change *changes, struct renew_reply *reply);
+/* Removes from `n` older changes those that the session must not get, and
+ * returns how many remain.  Sets *all if it must discard its cache. */
+size_t scoped_changes_filter(const struct scoped_changes *s,
+			     const struct namespace *ns, struct change *changes,
+			     size_t n, bool *all);

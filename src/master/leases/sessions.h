@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "master/journal/journal.h"
 #include "master/leases/change_log.h"
+#include "master/leases/lease_table.h"
 #include "master/metadata/sync.h"
 #include "rpc/server.h"
 
@@ -30,10 +31,22 @@ struct sessions {
 	struct sessions_options o;
 	struct map by_id;
 	struct list all;
-	struct list behind;   /* sessions with unacknowledged changes */
-	struct list answers;  /* held replies, the oldest first */
-	struct timer release; /* sends those that no longer need to wait */
-	unsigned records;     /* journal requests in flight */
+	size_t n_begun;     /* sessions that the journal has */
+	struct list behind; /* sessions with unacknowledged changes */
+	unsigned records;   /* journal requests in flight */
+
+	struct lease_table table;
+	struct client_session **holders; /* by their number; HOLDERS_MAX */
+	struct holder_set concerned;     /* by the last command */
+	struct holder_set unreported;    /* they may hold every lease */
+	uint64_t report;                 /* renew_reply.report in this term */
+	struct timer sweep;
+	bool sweep_wanted;
+
+	struct list returning; /* sessions that give leases back */
+	struct journal_req tick;
+	bool ticking;
+
 	bool stopped;
 };
 
@@ -48,18 +61,23 @@ void sessions_close(struct sessions *t); /* stopped and idle */
 void sessions_renew(struct sessions *t, struct rpc_call *call,
 		    const struct renew_request *req);
 
-/* Gives a session the lease on `key`.  Returns the position for the reply, or 0
- * if there is no such session. */
-uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key);
+/* Gives a session a lease on a directory, for a reply that does not have the
+ * directory's own attributes.  Returns the position for the reply, or 0 if
+ * there is no such session. */
+uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t dir,
+			enum lease_cover cover);
+/* The same for a reply with the name and the attributes of one entry. */
+uint64_t sessions_lease_entry(struct sessions *t, uint64_t session,
+			      const struct inode_view *v);
 bool sessions_has_lease(const struct sessions *t, uint64_t session,
-			uint64_t key);
+			uint64_t dir);
 
 /* Whether any session may hold a lease on the directory.  After a failover that
  * is true of every directory, until the sessions have reported their leases. */
 bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir);
 /* Asks the holders to give back their leases on the directory, which takes up
  * to a few seconds.  A client declines if it has used the directory in the last
- * 30 s or has a file open in it, and so does every client of release 0.2.0. */
+ * 5 s or has a file open in it, and so does every client of release 0.2.0. */
 void sessions_recall(struct sessions *t, uint64_t dir);
 
 /* The number of sessions that are in the journal, and so can hold leases. */

@@ -164,10 +164,12 @@ uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v);
  * `heartbeat` unless it is NULL. */
 void activity_record(struct term *t, const struct heartbeat_request *heartbeat);
 
-/* Grants the session a lease on the entries of a directory and, if `listing`,
- * on its listing.  Grants none if every access must be revalidated against the
- * storage.  Returns the change log position for the reply; 0: no lease. */
-uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir, bool listing);
+/* Like sessions_lease() and sessions_lease_entry(), but these grant no lease if
+ * every access must be revalidated against the storage. */
+uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
+		  enum lease_cover cover);
+uint64_t lease_on_entry(struct term *t, uint64_t session,
+			const struct inode_view *v);
 
 /* Most neighbouring entries that a reply carries beside the requested one. */
 #define NEXT_MAX 32

@@ -133,10 +133,10 @@ static void describe(const struct entry_op *op, struct entry_outcome *o,
 	}
 	o->attr = attr_of(t, &v, version);
 	if (type == JOURNAL_create && S_ISDIR(v.mode))
-		lease_on(t, op->session, v.id, true);
+		lease_on(t, op->session, v.id, COVER_NAMES);
 	else if (type == JOURNAL_create)
 		o->plan = write_plan_of(tree(t), &v, t->o.durable);
-	o->applied.position = lease_on(t, op->session, v.parent, false);
+	o->applied.position = lease_on_entry(t, op->session, &v);
 }
 
 static void reply(struct entry_op *op, const struct entry_outcome *o)
@@ -183,7 +183,7 @@ static size_t attrs_of_changes(const struct entry_op *op,
 {
 	char version[VERSION_MAX];
 	struct inode_view v;
-	const struct term *t = op->term;
+	struct term *t = op->term;
 	size_t found = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -191,6 +191,7 @@ static size_t attrs_of_changes(const struct entry_op *op,
 		    namespace_get(tree(t), changes[i].id, &v) ||
 		    !sessions_has_lease(&t->sessions, op->session, v.parent))
 			continue;
+		sessions_lease_entry(&t->sessions, op->session, &v);
 		out[found] = attr_of(t, &v, version);
 		out[found++].version = (schema_bytes){ 0 };
 	}

@@ -118,16 +118,28 @@ void serve_renew(void *role, struct rpc_call *call, const void *request)
 	sessions_renew(&((struct term *)role)->sessions, call, request);
 }
 
-uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir, bool listing)
+static bool may_lease(struct term *t, uint64_t session, uint64_t dir)
 {
 	struct inode_view v;
 
-	if (!session || namespace_get(tree(t), dir, &v) ||
-	    !freshness_interval(&t->loader, v.mount))
-		return 0;
-	if (listing)
-		sessions_lease(&t->sessions, session, lease_listing(dir));
-	return sessions_lease(&t->sessions, session, dir);
+	return session && !namespace_get(tree(t), dir, &v) &&
+	       freshness_interval(&t->loader, v.mount);
+}
+
+uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
+		  enum lease_cover cover)
+{
+	return may_lease(t, session, dir)
+		       ? sessions_lease(&t->sessions, session, dir, cover)
+		       : 0;
+}
+
+uint64_t lease_on_entry(struct term *t, uint64_t session,
+			const struct inode_view *v)
+{
+	return may_lease(t, session, v->parent)
+		       ? sessions_lease_entry(&t->sessions, session, v)
+		       : 0;
 }
 
 /* lookup */
@@ -140,20 +152,23 @@ struct lookup {
 	struct revalidation revalidation;
 };
 
-/* For who will look them up soon. */
-static size_t names_behind(struct term *t, const struct inode_view *v,
-			   struct dirent *out, size_t max)
+/* The entries that the caller may look up next.  A lease would not cover the
+ * attributes of directories among them. */
+static size_t names_behind(struct term *t, const struct lookup_request *req,
+			   const struct inode_view *v, struct dirent *out)
 {
 	struct inode_view at = *v;
 	char version[VERSION_MAX];
-	size_t n;
+	size_t n = 0;
 
-	for (n = 0; n < max; n++) {
+	for (size_t i = 0; i < most_next(req->next); i++) {
 		if (namespace_next(tree(t), v->parent, at.id, &at))
 			break;
+		if (req->session && S_ISDIR(at.mode))
+			continue;
 		out[n] = (struct dirent){ .name = at.name,
 					  .attr = attr_of(t, &at, version) };
-		out[n].attr.version.len = 0;
+		out[n++].attr.version.len = 0;
 	}
 	return n;
 }
@@ -167,11 +182,11 @@ static void reply_lookup(struct term *t, struct rpc_call *call,
 	struct lookup_reply reply = {
 		.attr = attr_of(t, v, version),
 		.change = change_of(t, v->parent),
-		.leased = lease_on(t, req->session, v->parent, false),
+		.leased = lease_on_entry(t, req->session, v),
 	};
 
 	reply.next.at = names;
-	reply.next.n = names_behind(t, v, names, most_next(req->next));
+	reply.next.n = names_behind(t, req, v, names);
 	rpc_reply(call, &reply);
 }
 
@@ -186,7 +201,8 @@ static void fail_lookup(struct term *t, struct rpc_call *call,
 	if (code == -ENOENT &&
 	    namespace_child(tree(t), req->parent, req->name.ptr, req->name.len,
 			    &v) == -ENOENT)
-		none.leased = lease_on(t, req->session, req->parent, true);
+		none.leased =
+			lease_on(t, req->session, req->parent, COVER_NAMES);
 	if (none.leased)
 		rpc_reply(call, &none);
 	else
@@ -308,7 +324,7 @@ void serve_getattr(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	reply.attr = attr_of(t, &v, version);
-	reply.leased = sessions_lease(&t->sessions, req->session, v.parent);
+	reply.leased = sessions_lease_entry(&t->sessions, req->session, &v);
 	reply.parent = v.parent;
 	rpc_reply(call, &reply);
 }
@@ -511,7 +527,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		.change = dir->mount && !dir->complete_ms && !req->known
 				  ? 0
 				  : change_of(t, dir->id),
-		.leased = lease_on(t, req->session, dir->id, true),
+		.leased = lease_on(t, req->session, dir->id, COVER_PAGES),
 	};
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];

@@ -131,7 +131,8 @@ static void on_lookup(struct cluster_call *call, int code, const void *reply)
 
 	emulator_check(code, &call->err);
 	emulator_check(r->attr.id ? 0 : -ENOENT, NULL);
-	leases_stamp(m->leases, m->dir, false, r->leased, r->change != 0);
+	leases_stamp_entry(m->leases, m->dir, &r->attr, r->leased,
+			   r->change != 0);
 	m->dir = r->attr.id;
 	mountpoint_resolve(m);
 }

@@ -10,7 +10,7 @@ import time
 
 import acached
 import pytest
-from fuse_counters import wait_sessions
+from fuse_counters import metrics, wait_sessions
 from quorum import Masters
 
 
@@ -119,6 +119,29 @@ def test_a_mountpoint_has_one_session_and_gives_it_back(cluster):
     node.started.process.terminate()
     node.started.process.wait(20)
     wait_sessions(cluster, 0, seconds=3)
+
+
+def test_a_frozen_mountpoint_delays_no_writer_elsewhere(cluster):
+    def invalidations():
+        return metrics(cluster, "master")["acached_master_invalidations_total"]
+
+    cluster.master_node()
+    node = cluster.fuse_node("reader")
+    wait_sessions(cluster, 1)
+    for path in "/out/a", "/out/b/c":
+        cluster.fs("mkdir", "-p", path)
+    assert os.listdir(node.at("out/b")) == ["c"]
+    before = invalidations()
+    node.signal(signal.SIGSTOP)
+    try:
+        cluster.fs("mkdir", "-p", "/out/a/new/tree")
+        cluster.fs("rm", "-R", "/out/a/new")
+        assert invalidations() == before
+    finally:
+        node.signal(signal.SIGCONT)
+    mtime = os.stat(node.at("out/a")).st_mtime_ns
+    cluster.fs("mkdir", "/out/a/newer")
+    assert os.stat(node.at("out/a")).st_mtime_ns > mtime
 
 
 class Watcher(threading.Thread):

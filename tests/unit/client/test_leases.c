@@ -17,6 +17,7 @@
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
 #include "master/state/state.h"
+#include "runtime/metrics.h"
 
 #define URI "fake://bucket"
 
@@ -40,6 +41,7 @@ static struct fixture {
 	uint64_t data;     /* the directory at which the bucket is mounted */
 	uint64_t told;     /* the last entry invalidated at the holder */
 	uint64_t relisted; /* the last directory invalidated */
+	uint64_t open; /* the ino of a file that the holder has open, or 0 */
 
 	struct cluster_call call;
 	bool done;
@@ -70,6 +72,13 @@ static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir)
 	f.relisted = dir;
 }
 
+static size_t list_open(void *owner ATTR_UNUSED, uint64_t *inos,
+			size_t max ATTR_UNUSED)
+{
+	inos[0] = f.open;
+	return f.open != 0;
+}
+
 static void start_holder(bool successor)
 {
 	struct leases_options o = {
@@ -78,6 +87,7 @@ static void start_holder(bool successor)
 		.successor = successor,
 		.changed = on_changed,
 		.relisted = on_relisted,
+		.list_open = list_open,
 	};
 
 	sim_net_join(f.net, f.holder_loop);
@@ -137,8 +147,8 @@ static void on_lookup(struct cluster_call *call, int code, const void *reply)
 	assert_int_equal(code, 0);
 	k->id = r->attr.id;
 	k->key = k->id ? k->id : lease_listing(k->dir);
-	k->stamp = leases_stamp(f.leases, k->dir, !k->id, r->leased,
-				r->change != 0);
+	k->stamp = leases_stamp_entry(f.leases, k->dir, &r->attr, r->leased,
+				      r->change != 0);
 }
 
 static struct kept look_up(uint64_t dir, const char *name)
@@ -448,6 +458,238 @@ static void more_changes_than_the_log_has_are_not_missed(
 	assert_false(holds(a));
 }
 
+/* ---- whom a change concerns ---- */
+
+static void make(const char *path, uint32_t type)
+{
+	command(client_create(&(struct client_create){
+		.at = { 1, path }, .mode = type | 0755, .parents = true }));
+}
+
+/* How many sessions the creation of a file concerns. */
+static uint64_t concerned_by(const char *path)
+{
+	const uint64_t before = metric_value(METRIC_invalidations);
+
+	make(path, S_IFREG);
+	sim_run(f.loop, 10);
+	return metric_value(METRIC_invalidations) - before;
+}
+
+static void on_page(struct cluster_call *call, int code, const void *reply)
+{
+	const struct list_reply *r = reply;
+
+	on_done(call, code, reply);
+	assert_int_equal(code, 0);
+	f.kept.key = lease_listing(r->id);
+	f.kept.stamp = leases_stamp(f.leases, r->id, true, r->leased, true);
+}
+
+static struct kept list(uint64_t dir)
+{
+	client_run(
+		f.holder, &f.call,
+		client_list(&(struct client_list){ .id = dir, .session = 7 }),
+		on_page);
+	await();
+	return f.kept;
+}
+
+static uint64_t id_of(const char *path)
+{
+	struct master *m = f.masters.at[sim_quorum_elect(&f.masters)].master;
+	struct inode_view v;
+	size_t rest;
+
+	assert_int_equal(namespace_find(master_namespace(m), path, strlen(path),
+					&v, &rest),
+			 0);
+	return v.id;
+}
+
+static struct sessions *sessions(void)
+{
+	return &f.masters.at[sim_quorum_elect(&f.masters)]
+			.master->term->sessions;
+}
+
+static void users_of_siblings_are_not_concerned(void **state ATTR_UNUSED)
+{
+	struct kept mine;
+	uint64_t out;
+
+	make("out/a", S_IFDIR);
+	make("out/b/f", S_IFREG);
+	out = look_up(1, "out").id;
+	look_up(out, "missing");
+	mine = look_up(look_up(out, "b").id, "f");
+	assert_int_equal(concerned_by("out/a/1"), 0);
+	kill_leader();
+	sim_quorum_elect(&f.masters);
+	sim_run(f.loop, 1000);
+	assert_int_equal(concerned_by("out/a/2"), 0);
+	assert_true(holds(mine));
+	assert_int_equal(concerned_by("out/b/1"), 1);
+}
+
+static void a_directory_time_is_invalidated_once_per_use(
+	void **state ATTR_UNUSED)
+{
+	struct kept out, page;
+
+	make("out", S_IFDIR);
+	out = look_up(1, "out");
+	assert_int_equal(concerned_by("out/1"), 1);
+	assert_false(holds(out));
+	assert_int_equal(concerned_by("out/2"), 0);
+	out = look_up(1, "out");
+	assert_int_equal(concerned_by("out/3"), 1);
+	assert_false(holds(out));
+
+	page = list(1);
+	page.key = out.id;
+	assert_true(holds(page));
+	assert_int_equal(concerned_by("out/4"), 1);
+	assert_false(holds(page));
+	assert_int_equal(concerned_by("out/5"), 0);
+}
+
+static void a_listing_is_invalidated_once_per_use(void **state ATTR_UNUSED)
+{
+	struct kept page;
+
+	make("out", S_IFDIR);
+	page = list(id_of("/out"));
+	assert_int_equal(concerned_by("out/1"), 1);
+	assert_false(holds(page));
+	assert_int_equal(concerned_by("out/2"), 0);
+	page = list(id_of("/out"));
+	assert_int_equal(concerned_by("out/3"), 1);
+	assert_false(holds(page));
+}
+
+/* The removed name has a TTL, which delays the acknowledgement. */
+static void a_lease_that_is_granted_again_outlasts_the_acknowledgement(
+	void **state ATTR_UNUSED)
+{
+	struct cluster_call rename;
+	struct kept file, out, page;
+
+	make("out/f", S_IFREG);
+	out = look_up(1, "out");
+	list(out.id);
+	file = look_up(out.id, "f");
+	leases_issue_ttl(f.leases, file.key, file.stamp);
+	client_run(f.writer, &rename,
+		   client_rename((struct client_at){ 1, "out/f" },
+				 (struct client_at){ 1, "out/g" },
+				 CLIENT_RENAME_OVER),
+		   on_done);
+	sim_run(f.loop, AT_ONCE_MS);
+	page = list(out.id);
+	out = look_up(1, "out");
+	assert_true(await() > AT_ONCE_MS);
+	assert_true(holds(page) && holds(out));
+	make("out/h", S_IFREG);
+	assert_false(holds(page));
+	assert_false(holds(out));
+}
+
+static void a_removed_tree_concerns_only_its_users(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a");
+	struct kept deep;
+
+	make("x/theirs/f", S_IFREG);
+	make("x/old/d/e/f", S_IFREG);
+	make("y/new", S_IFDIR);
+	deep = look_up(id_of("/x/old/d/e"), "f");
+	command(client_remove((struct client_at){ 1, "x/theirs" }, REMOVE_ALL));
+	command(client_rename((struct client_at){ 1, "x/old/d" },
+			      (struct client_at){ 1, "y/new/d" },
+			      CLIENT_RENAME_OVER));
+	assert_true(holds(a) && holds(deep));
+	command(client_remove((struct client_at){ 1, "y/new" }, REMOVE_ALL));
+	assert_false(holds(deep));
+}
+
+/* It needs a filter first, and then two batches. */
+static void many_leases_are_reported_to_a_new_leader(void **state ATTR_UNUSED)
+{
+	struct kept last;
+	char name[32];
+
+	for (unsigned i = 0; i < LEASE_BATCH + 10; i++) {
+		snprintf(name, sizeof(name), "many/%u/f", i);
+		fake_ufs_put(f.bucket, name, 1);
+	}
+	replace("many/0/f");
+	command(client_list(&(struct client_list){ .path = "/data/many" }));
+	for (unsigned i = 0; i < LEASE_BATCH + 10; i++) {
+		snprintf(name, sizeof(name), "%u", i);
+		last = look_up(id_of("/data/many"), name);
+	}
+	last = look_up(last.id, "f");
+	kill_leader();
+	while (holder_set_next(&sessions()->table.filtered, 0) < 0)
+		sim_run(f.loop, 1);
+	assert_true(sessions_dir_is_leased(sessions(), last.dir));
+	sim_run(f.loop, 3000);
+	assert_int_equal(holder_set_next(&sessions()->table.filtered, 0), -1);
+	assert_true(sessions_dir_is_leased(sessions(), last.dir));
+	assert_false(sessions_dir_is_leased(sessions(), id_of("/data/other")));
+	assert_true(holds(last));
+	snprintf(name, sizeof(name), "many/%u/f", LEASE_BATCH + 9);
+	replace(name);
+	assert_false(holds(last));
+}
+
+/* ---- the end of leases ---- */
+
+static bool is_leased_after_recall(uint64_t dir)
+{
+	sessions_recall(sessions(), dir);
+	sim_run(f.loop, 3000);
+	return sessions_dir_is_leased(sessions(), dir);
+}
+
+static void a_recall_ends_a_lease_that_is_not_in_use(void **state ATTR_UNUSED)
+{
+	const struct kept other = look_up(f.data, "other"),
+			  a = look_up(f.data, "a");
+	struct kept c = look_up(other.id, "c");
+
+	assert_true(is_leased_after_recall(other.id));
+	sim_run(f.loop, 10000);
+	f.open = c.id;
+	assert_true(is_leased_after_recall(other.id));
+	sim_run(f.loop, 10000);
+	f.open = 0;
+	assert_false(is_leased_after_recall(other.id));
+	assert_false(holds(c));
+	assert_false(holds(other));
+	assert_true(holds(a));
+
+	/* The new lease has the index of the old one. */
+	assert_true(holds(look_up(other.id, "c")));
+	assert_false(holds(c));
+	c = f.kept;
+	replace("other/c");
+	assert_false(holds(c));
+}
+
+static void a_change_ends_an_idle_lease(void **state ATTR_UNUSED)
+{
+	const struct kept b = look_up(f.data, "b");
+
+	sim_run(f.loop, 62000);
+	replace("a");
+	sim_run(f.loop, 1000);
+	assert_false(sessions_dir_is_leased(sessions(), f.data));
+	assert_false(holds(b));
+}
+
 /* Under any fault: once a change is acknowledged, the old reply is invalid and
  * its kernel TTL has expired. */
 static void no_fault_lets_an_old_answer_outlive_a_change(
@@ -505,4 +747,12 @@ TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
 	  TEST_WITH(a_successor_honours_earlier_ttls),
 	  TEST_WITH(an_unmount_invalidates_everything_below),
 	  TEST_WITH(more_changes_than_the_log_has_are_not_missed),
+	  TEST_WITH(users_of_siblings_are_not_concerned),
+	  TEST_WITH(a_directory_time_is_invalidated_once_per_use),
+	  TEST_WITH(a_listing_is_invalidated_once_per_use),
+	  TEST_WITH(a_lease_that_is_granted_again_outlasts_the_acknowledgement),
+	  TEST_WITH(a_removed_tree_concerns_only_its_users),
+	  TEST_WITH(many_leases_are_reported_to_a_new_leader),
+	  TEST_WITH(a_recall_ends_a_lease_that_is_not_in_use),
+	  TEST_WITH(a_change_ends_an_idle_lease),
 	  TEST_WITH(no_fault_lets_an_old_answer_outlive_a_change))

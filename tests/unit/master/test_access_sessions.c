@@ -10,6 +10,8 @@ enum { SESSION = 7 };
 static struct actor *team;
 static struct answer renewal, change;
 static uint64_t heard;
+/* Its client gets leases by listing, instead of claiming all in a filter. */
+static bool exact;
 
 /* Polls once, and acknowledges everything that came before. */
 static const struct renew_reply *renew(void)
@@ -18,13 +20,20 @@ static const struct renew_reply *renew(void)
 
 	memset(&everything, 0xff, sizeof(everything));
 	START(team, &renewal, renew, SESSION, heard, heard,
-	      { &everything, sizeof(everything) });
+	      { &everything, exact ? 0 : sizeof(everything) });
 	assert_ok(call_wait(&renewal));
 	heard = renewal.reply.renew.position;
 	return &renewal.reply.renew;
 }
 
-/* Its client claims to hold every lease. */
+static void list_everything(void)
+{
+	static const char *const dirs[] = { "/", "/m", "/m/a", "/m/a/dir" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(dirs); i++)
+		assert_ok(CALL(team, list, id_of(dirs[i]), .session = SESSION));
+}
+
 static void begin_session(void)
 {
 	make("/m/a/dir/f", S_IFREG | 0644, 0);
@@ -33,6 +42,8 @@ static void begin_session(void)
 	heard = 0;
 	renew();
 	renew();
+	if (exact)
+		list_everything();
 }
 
 /* Lets `change` complete, which has to wait for the session.  Returns the first
@@ -172,9 +183,25 @@ static void locks_stay_in_their_scope(void **state ATTR_UNUSED)
 	assert_ok(CALL(team, set_locks, session, 4, own.ino, { &own, 1 }));
 }
 
+static int exact_setup(void **state)
+{
+	exact = true;
+	return access_setup(state);
+}
+
+/* These come last, because `exact` stays set. */
+#define TEST_EXACT(fn)                                                      \
+	{                                                                   \
+#fn "_with_exact_leases", fn, exact_setup, access_teardown, \
+			NULL                                                \
+	}
+
 TEST_MAIN(TEST_ACCESS(other_scopes_are_neither_shown_nor_delayed),
 	  TEST_ACCESS(changes_in_a_removed_directory_arrive),
 	  TEST_ACCESS(the_cache_is_reset_if_the_scope_loses_a_directory),
 	  TEST_ACCESS(nobody_can_acknowledge_for_another),
 	  TEST_ACCESS(a_client_that_never_acknowledges_loses_its_session),
-	  TEST_ACCESS(locks_stay_in_their_scope))
+	  TEST_ACCESS(locks_stay_in_their_scope),
+	  TEST_EXACT(other_scopes_are_neither_shown_nor_delayed),
+	  TEST_EXACT(changes_in_a_removed_directory_arrive),
+	  TEST_EXACT(the_cache_is_reset_if_the_scope_loses_a_directory))
