@@ -191,5 +191,8 @@ struct client_file {
 /* Programs have these files open: the workers that have them keep what they
  * have of these versions, though there may be others by now. */
 void client_in_use(struct client *c, const struct client_file *files, size_t n);
+/* The caller depends on the ids of all entries below `dir`, so the leader must
+ * not forget them.  Call it as often as client_in_use(). */
+void client_keep_tree(struct client *c, uint64_t dir);
 /* These were opened without client_open(), and would else look cold. */
 void client_opened(struct client *c, const struct client_file *files, size_t n);

@@ -118,6 +118,7 @@ static void report_files(struct client *c, const struct client_file *files,
 void client_in_use(struct client *c, const struct client_file *files, size_t n)
 {
 	report_files(c, files, n, REPORT_IN_USE);
+	keep_entries_report(c, files, n);
 }
 
 void client_opened(struct client *c, const struct client_file *files, size_t n)

@@ -67,6 +67,7 @@ struct client {
 	uint64_t late_ms;
 
 	struct open_drafts drafts;
+	unsigned keep_reports; /* in flight, of keep_entries.c */
 };
 
 void client_put(struct client *c);
@@ -80,6 +81,12 @@ void reads_cancel(struct client *c);
 /* Keeps and renews the tickets for writing these files, whose ids are inos. */
 void in_use_report_writing(struct client *c, const struct client_file *files,
 			   size_t n);
+
+/* ---- keep_entries.c ---- */
+
+/* Tells the leader that these files are open. */
+void keep_entries_report(struct client *c, const struct client_file *files,
+			 size_t n);
 
 /* ---- open_drafts.c ---- */
 

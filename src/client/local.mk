@@ -9,6 +9,7 @@ libclient_a_SOURCES = \
 	%D%/draft_workers.c \
 	%D%/grants.c \
 	%D%/in_use.c \
+	%D%/keep_entries.c \
 	%D%/internal.h \
 	%D%/held_leases.c %D%/held_leases.h \
 	%D%/leases.c %D%/leases.h \

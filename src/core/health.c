@@ -55,6 +55,9 @@ static const struct fault_kind {
 					"check the leader's log, and free "
 					"space on the disk of its state "
 					"directory" },
+	[FAULT_NAMESPACE_FULL] = { "namespace_full",
+				   "raise master.memory-limit on all masters, "
+				   "or free or remove files" },
 	[FAULT_WORKER_LOST] = { "worker_lost",
 				"start it, or remove it with `acached admin "
 				"removeWorker ID`",
@@ -244,6 +247,14 @@ static void health_assess_masters(const struct health_facts *facts,
 		finding_set(&out->faults[FAULT_CHECKPOINTS_FAILING],
 			    "the leader cannot write checkpoints, so its "
 			    "journal keeps growing");
+	if (facts->namespace_full)
+		finding_set(&out->faults[FAULT_NAMESPACE_FULL],
+			    "the namespace has reached its memory limit, and "
+			    "no entry can be forgotten");
+	if (facts->namespace_full && facts->upgrade_pending)
+		out->faults[FAULT_NAMESPACE_FULL].fix =
+			"run `acached admin upgrade finalize`, or raise "
+			"master.memory-limit";
 }
 
 static void health_assess_workers(const struct health_facts *facts,

@@ -35,6 +35,7 @@ enum health_fault {
 	FAULT_MASTER_JOINING,
 	FAULT_JOURNAL_FULL,
 	FAULT_CHECKPOINTS_FAILING,
+	FAULT_NAMESPACE_FULL,
 	FAULT_WORKER_LOST,
 	FAULT_CACHE_DIR_FAILED,
 	FAULT_FILES_LOST,
@@ -85,7 +86,9 @@ struct health_facts {
 		*mounts; /* those without a fault may be absent */
 	size_t n_mounts;
 	bool journal_full, checkpoints_failing; /* on the leader */
-	bool persist_stalled;                   /* on any mount */
+	bool namespace_full;  /* listings are refused at the memory limit */
+	bool upgrade_pending; /* so that nothing can be forgotten */
+	bool persist_stalled; /* on any mount */
 	uint64_t lost_files;
 };
 

@@ -397,6 +397,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.times = &m->times,
 		.member = m->o.member,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
+		.memory_limit = m->o.memory_limit,
 		.durable = m->o.durable,
 		.wall_ms = wall_ms,
 		.owner = m,

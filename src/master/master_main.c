@@ -686,6 +686,8 @@ static void start(struct process *p)
 		.advertise = (const char *const *)c->master_advertise,
 		.host = p->host,
 		.negative_ttl_ms = c->master_negative_ttl,
+		.memory_limit =
+			memory_for_namespace(c->master_memory_limit, ""),
 		.durable = (unsigned)(c->replication_durable[0] - '0'),
 		.audit = p->audit,
 		.owner = p,

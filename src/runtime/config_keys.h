@@ -80,6 +80,12 @@
 	  "notifications that are posted to master.http must present this "    \
 	  "secret; see doc/storage/s3.md. If empty, notifications are not "    \
 	  "accepted.")                                                         \
+	K("master.memory-limit", namespace_memory, master_memory_limit,        \
+	  "auto", "auto, or a size of 8M or more",                             \
+	  "Memory for the namespace. Near the limit, the leader forgets "      \
+	  "files that it can list again. A master can need three times as "    \
+	  "much in all. auto means a third of the memory of the machine or "   \
+	  "cgroup.")                                                           \
 	K("master.negative-ttl", duration, master_negative_ttl, "5s",          \
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How long the master remembers that a name does not exist in the "   \

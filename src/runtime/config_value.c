@@ -242,8 +242,8 @@ static int parse_least(const char *text, const char *accepts ATTR_UNUSED,
 	return bytes_from(text, "off", field, why);
 }
 
-static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
-			void *field, const char **why)
+static int parse_auto_size(const char *text, uint64_t least, void *field,
+			   const char **why, const char *too_small)
 {
 	struct config_size size = { 0 };
 	int rv = strcmp(text, "auto") ? size_from(text, &size, why) : 0;
@@ -252,12 +252,27 @@ static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
 		return rv;
 	if (size.percent)
 		return -EINVAL;
-	if (size.bytes && size.bytes < MEMORY_LEAST) {
-		*why = "is too small for the fetch and read buffers";
+	if (size.bytes && size.bytes < least) {
+		*why = too_small;
 		return -EINVAL;
 	}
 	*(uint64_t *)field = size.bytes;
 	return 0;
+}
+
+static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
+			void *field, const char **why)
+{
+	return parse_auto_size(text, MEMORY_LEAST, field, why,
+			       "is too small for the fetch and read buffers");
+}
+
+static int parse_namespace_memory(const char *text,
+				  const char *accepts ATTR_UNUSED, void *field,
+				  const char **why)
+{
+	return parse_auto_size(text, MEMORY_NAMESPACE_LEAST, field, why,
+			       "is too small for the namespace's tables");
 }
 
 static int parse_endpoint(const char *text, const char *accepts ATTR_UNUSED,
@@ -583,4 +598,7 @@ const struct config_kind config_kind_block = { parse_block, NULL };
 const struct config_kind config_kind_rate = { parse_rate, NULL };
 const struct config_kind config_kind_least = { parse_least, NULL };
 const struct config_kind config_kind_memory = { parse_memory, NULL };
+const struct config_kind config_kind_namespace_memory = {
+	parse_namespace_memory, NULL
+};
 const struct config_kind config_kind_dirs = { parse_dirs, clear_dirs };

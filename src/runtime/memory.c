@@ -65,3 +65,8 @@ struct memory_budget memory_budget(uint64_t limit, const char *root)
 		.mountpoint = limit / 8,
 	};
 }
+
+uint64_t memory_for_namespace(uint64_t limit, const char *root)
+{
+	return limit ? limit : memory_limit(root) / 3;
+}

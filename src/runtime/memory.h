@@ -25,3 +25,12 @@ struct memory_budget {
 
 /* Divides memory.limit.  0 is "auto": a quarter of memory_limit(root). */
 struct memory_budget memory_budget(uint64_t limit, const char *root);
+
+/* The least value of master.memory-limit. */
+#define MEMORY_NAMESPACE_LEAST (UINT64_C(8) << 20)
+
+/* Resolves master.memory-limit.  0 is "auto": a third of memory_limit(root).
+ * Another third is for a second copy of the namespace, either the pages that
+ * change while a checkpoint is written or a checkpoint that is being installed.
+ * The rest is for the leader's soft state and for other processes. */
+uint64_t memory_for_namespace(uint64_t limit, const char *root);

@@ -254,6 +254,18 @@
 	  "by the process that requested them from the storage.")              \
 	M(COUNTER, pages_by_workers, "acached_bulk_listing_pages_total",       \
 	  "by=\"worker\"", "")                                                 \
+	M(GAUGE, namespace_bytes, "acached_namespace_bytes", "",               \
+	  "Memory of the leader's namespace that counts against "              \
+	  "master.memory-limit.")                                              \
+	M(GAUGE, namespace_limit_bytes, "acached_namespace_limit_bytes", "",   \
+	  "The leader's master.memory-limit.")                                 \
+	M(COUNTER, namespace_forgotten, "acached_namespace_forgotten_total",   \
+	  "",                                                                  \
+	  "Entries that this master has forgotten as the leader, to stay "     \
+	  "below its memory limit.")                                           \
+	M(COUNTER, namespace_refusals, "acached_namespace_refusals_total", "", \
+	  "Listings, lookups and changes that were refused at the "            \
+	  "namespace's memory limit.")                                         \
 	M(COUNTER, sync_rounds, "acached_sync_rounds_total", "",               \
 	  "Completed metadata sync rounds. A round compares a mount with "     \
 	  "its storage.")                                                      \
@@ -355,6 +367,8 @@
 	  "fault=\"journal_full\"", "")                                        \
 	M(GAUGE, fault_checkpoints_failing, "acached_cluster_faults",          \
 	  "fault=\"checkpoints_failing\"", "")                                 \
+	M(GAUGE, fault_namespace_full, "acached_cluster_faults",               \
+	  "fault=\"namespace_full\"", "")                                      \
 	M(GAUGE, fault_worker_lost, "acached_cluster_faults",                  \
 	  "fault=\"worker_lost\"", "")                                         \
 	M(GAUGE, fault_cache_dir_failed, "acached_cluster_faults",             \

@@ -52,6 +52,9 @@ enum {
 #define CALL_ACCESS_raft          BY_ADMIN_ONLY
 #define CALL_ACCESS_checkpoint    BY_ADMIN_ONLY
 
+/* Likewise; for the memory limit. */
+#define CALL_ACCESS_keep_entries BY_READER
+
 /* Calls by which a process finds the cluster and gets its credential. */
 #define CALL_ACCESS_leader  BY_ANYONE
 #define CALL_ACCESS_quorum  BY_ANYONE

@@ -279,6 +279,11 @@ SCHEMA_ARRAY(found)
 	F(bytes, was)    \
 	F(bytes, sealed)
 
+/* Forgets entries that a listing of the storage can bring back, to save memory
+ * (core/namespace/forget_ids.h).  Their directories are no longer known in
+ * full.  Entries that have changed since the leader chose them stay. */
+#define FORGET_IDS_RECORD(F) F(u64_array, ids)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -314,7 +319,8 @@ SCHEMA_ARRAY(found)
 	R(32, revoke, REVOKE_RECORD)             \
 	R(33, tls_policy, TLS_POLICY_RECORD)     \
 	R(34, keys, KEYS_RECORD)                 \
-	R(35, reseal, RESEAL_RECORD)
+	R(35, reseal, RESEAL_RECORD)             \
+	R(36, forget_ids, FORGET_IDS_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

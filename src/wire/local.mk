@@ -29,6 +29,7 @@ libwire_a_SOURCES += %D%/common.h
 libwire_a_SOURCES += %D%/handshake.h
 libwire_a_SOURCES += %D%/jobs.h
 libwire_a_SOURCES += %D%/keys.h
+libwire_a_SOURCES += %D%/memory.h
 libwire_a_SOURCES += %D%/metadata.h
 libwire_a_SOURCES += %D%/mounts.h
 libwire_a_SOURCES += %D%/policies.h

@@ -99,6 +99,7 @@ void sim_master_start(struct sim_master *s)
 	o.block_size = s->block_size ? s->block_size : (uint64_t)256 << 20;
 	o.key = s->key;
 	o.durable = s->durable;
+	o.memory_limit = s->memory_limit;
 	if (s->member) {
 		snprintf(s->address, sizeof(s->address), "%s",
 			 sim_address(s->place ? s->place : s->member));

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "core/namespace/arena_pool.h"
+
 #define FINE     512 /* classes are 8 bytes apart up to here, */
 #define QUARTERS 4   /* then so many to a power of two */
 
@@ -38,6 +40,11 @@ static bool zone_exists(const struct arena *a, unsigned zone)
 static struct arena_state *zone_state(const struct arena *a, unsigned zone)
 {
 	return zone ? &arena_zone(a, zone)->state : a->state;
+}
+
+struct arena_state *arena_zone_state(const struct arena *a, unsigned zone)
+{
+	return zone_exists(a, zone) ? zone_state(a, zone) : NULL;
 }
 
 /* Appends an extent for the zone's header to the image. */
@@ -104,7 +111,7 @@ uint32_t arena_alloc_in(struct arena *a, unsigned zone, size_t size)
 	ref = s->free[c];
 	if (ref) {
 		s->free[c] = *(uint32_t *)arena_at_in(a, zone, ref);
-	} else {
+	} else if (!(ref = arena_pool_take(a, zone, rounded))) {
 		if (rounded >= 4096)
 			s->used = (s->used + 63) & ~UINT64_C(63);
 		if (a->zones->n_extents)
@@ -128,6 +135,8 @@ void arena_free_in(struct arena *a, unsigned zone, uint32_t ref, size_t size)
 	s = zone_state(a, zone);
 	assert(s->live >= rounded);
 	s->live -= rounded;
+	if (arena_pool_put(a, zone, ref, rounded))
+		return;
 	*(uint32_t *)arena_at_in(a, zone, ref) = s->free[c];
 	s->free[c] = ref;
 }

@@ -3,8 +3,8 @@
  *
  * An allocation is named by a `ref`, its offset in units of 8 bytes, and never
  * moves; 0 is none.  Sizes are rounded up to size classes with a free list
- * each; nothing is split or joined.  The same calls give the same refs and the
- * same bytes, padding too.
+ * each; only arena_pool.h splits and joins blocks.  The same calls give the
+ * same refs and the same bytes, padding too.
  *
  * A ref has 32 bits, so it reaches 32 GiB.  A larger arena has several *zones*,
  * each with its own refs and free lists.  Functions without a zone argument use
@@ -101,6 +101,9 @@ void arena_free_in(struct arena *a, unsigned zone, uint32_t ref, size_t size);
 
 /* What an allocation of `size` takes. */
 size_t arena_round(size_t size);
+
+/* Returns NULL if the zone has not been used. */
+struct arena_state *arena_zone_state(const struct arena *a, unsigned zone);
 
 /* The length of the image. */
 uint64_t arena_length(const struct arena *a);

@@ -1,5 +1,6 @@
 /* Whether a tree is consistent; every byte of the arena accounted for. */
 
+#include "core/namespace/arena_pool.h"
 #include "core/namespace/index.h"
 #include "core/namespace/link_table.h"
 #include "core/namespace/written.h"
@@ -75,7 +76,7 @@ static void check_slots(const struct namespace *ns, struct sums *s)
 	uint64_t children = 1 + check_cut(ns, s);
 	uint32_t slot;
 
-	s->bytes += slots_bytes(ns);
+	s->bytes += slots_bytes(ns) + arena_pool_overhead(&ns->arena);
 	for (slot = ROOT_SLOT; slot; slot = slot_after(ns, slot)) {
 		i = inode_at(ns, slot);
 		if (i->data)

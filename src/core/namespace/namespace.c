@@ -11,6 +11,7 @@
 #include "base/path.h"
 #include "core/namespace/departed.h"
 #include "core/namespace/expected.h"
+#include "core/namespace/forget_ids.h"
 #include "core/namespace/index.h"
 #include "core/namespace/link_ops.h"
 
@@ -179,6 +180,31 @@ static void raise_format(struct namespace *ns, const struct journal_record *r)
 		ns->image->version = TREE_UPGRADED;
 }
 
+static int apply_security(struct namespace *ns, const struct journal_record *r,
+			  struct namespace_result *res)
+{
+	switch (r->type) {
+	case JOURNAL_user:
+		return user_apply(ns, &r->user);
+	case JOURNAL_token:
+		return token_apply(ns, &r->token, res);
+	case JOURNAL_join_token:
+		return join_token_apply(ns, &r->join_token, res);
+	case JOURNAL_enroll:
+		return enroll_apply(ns, &r->enroll);
+	case JOURNAL_revoke:
+		return revoke_apply(ns, &r->revoke);
+	case JOURNAL_keys:
+		return keys_apply(ns, &r->keys);
+	case JOURNAL_reseal:
+		return reseal_apply(ns, &r->reseal);
+	case JOURNAL_tls_policy:
+		return tls_policy_apply(ns, &r->tls_policy, res);
+	default:
+		return -EINVAL;
+	}
+}
+
 static int apply(struct namespace *ns, const struct journal_record *r,
 		 struct namespace_result *res)
 {
@@ -221,24 +247,19 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return moved_apply(ns, &r->moved);
 	case JOURNAL_settle:
 		return settle_apply(ns, &r->settle);
-	case JOURNAL_user:
-		return user_apply(ns, &r->user);
-	case JOURNAL_token:
-		return token_apply(ns, &r->token, res);
 	case JOURNAL_link:
 		return link_apply(ns, &r->link, res);
+	case JOURNAL_forget_ids:
+		return forget_ids_apply(ns, &r->forget_ids, res);
+	case JOURNAL_user:
+	case JOURNAL_token:
 	case JOURNAL_join_token:
-		return join_token_apply(ns, &r->join_token, res);
 	case JOURNAL_enroll:
-		return enroll_apply(ns, &r->enroll);
 	case JOURNAL_revoke:
-		return revoke_apply(ns, &r->revoke);
 	case JOURNAL_keys:
-		return keys_apply(ns, &r->keys);
 	case JOURNAL_reseal:
-		return reseal_apply(ns, &r->reseal);
 	case JOURNAL_tls_policy:
-		return tls_policy_apply(ns, &r->tls_policy, res);
+		return apply_security(ns, r, res);
 	case JOURNAL_upgrade:
 		return 0;
 	case JOURNAL_compare:

@@ -96,6 +96,17 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 	}
 }
 
+/* The leader must not forget the ids that the snapshot has. */
+static void keep_snapshot_tree(struct fs *fs)
+{
+	struct snapshot_entry root;
+
+	if (snapshot_get(fs->o.snapshot, SNAPSHOT_ROOT, &root) && root.attr.id)
+		client_keep_tree(fs->o.client, root.attr.id);
+	else if (fs->root)
+		client_keep_tree(fs->o.client, fs->root);
+}
+
 static void on_round(struct timer *t)
 {
 	struct retainer *retainer = container_of(t, struct retainer, round);
@@ -116,6 +127,7 @@ static void on_round(struct timer *t)
 		client_run(client, &retainer->call, client_workers(),
 			   on_workers);
 	retainer->calling = true;
+	keep_snapshot_tree(retainer->fs);
 	loop_timer_start(retainer->fs->loop, t, CLIENT_IN_USE_MS, on_round);
 }
 

@@ -130,3 +130,37 @@ const struct guard_rule guard_rule_test_lock = {
 	.check = test_lock_check,
 	.rechecks = true,
 };
+
+/* Copies the ids that are inside the caller's scope to `to`. */
+static schema_u64_array keep_reachable(const struct guarded *g,
+				       schema_u64_array ids, uint64_t *to)
+{
+	struct access_place p;
+	size_t n = 0;
+
+	for (size_t i = 0; i < ids.n; i++)
+		if (access_reach(g->ns, &g->caller, ids.at[i], &p) == 0 &&
+		    scope_is_inside(p.scope))
+			to[n++] = ids.at[i];
+	return (schema_u64_array){ to, n };
+}
+
+static int keep_entries_check(struct guarded *g, struct err *err ATTR_UNUSED)
+{
+	struct keep_entries_request *req = &g->request.keep_entries;
+	uint64_t *kept;
+
+	if (req->files.n > KEEP_ENTRIES_MAX || req->trees.n > KEEP_ENTRIES_MAX)
+		return -EINVAL;
+	kept = mem_array(req->files.n + req->trees.n + 1, sizeof(*kept));
+	req->files = keep_reachable(g, req->files, kept);
+	req->trees = keep_reachable(g, req->trees, kept + req->files.n);
+	free(g->owned);
+	g->owned = kept;
+	return 0;
+}
+
+const struct guard_rule guard_rule_keep_entries = {
+	.rights = GUARD_ANY_RIGHT,
+	.check = keep_entries_check,
+};

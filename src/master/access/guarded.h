@@ -115,6 +115,7 @@ int guard_may_read_version(const struct guarded *g, uint64_t id);
 	G(check)         \
 	G(mounts)        \
 	G(space)         \
+	G(keep_entries)  \
 	G(tickets)       \
 	G(create)        \
 	G(rename)        \

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "core/namespace/worker_ids.h"
 #include "master/health/worker_names.h"
 #include "runtime/metrics.h"
@@ -232,6 +233,9 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	facts.n_masters = monitor_masters(h, journal.index, masters);
 	facts.journal_full = journal.disk_full;
 	facts.checkpoints_failing = h->checkpoints_failing;
+	facts.namespace_full = memory_limit_is_exhausted(&t->loader.memory);
+	facts.upgrade_pending =
+		!namespace_is_upgraded(journal_namespace(t->o.journal));
 	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
 	facts.lost_files = persist.lost;
 	/* Leave out the causes of a stall that are reasons of their own. */

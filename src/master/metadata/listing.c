@@ -9,9 +9,10 @@
 #include "core/namespace/persist_ops.h"
 
 enum {
-	RECORDS = 2,    /* in the journal or on their way */
-	PAGE = 1000,    /* names that are asked for at once */
-	WALK = 2000,    /* children that are looked at in a turn */
+	RECORDS = 2, /* in the journal or on their way */
+	PAGE = 1000, /* names that are asked for at once */
+	WALK = 2000, /* children that are looked at in a turn */
+	MEMORY_RETRY_MS = 20,
 	SEEN_PARTS = 64 /* so that no table grows for long */
 };
 
@@ -23,6 +24,7 @@ struct listing {
 	struct storage *storage; /* of `req`, kept between its pages */
 	struct storage_req req;
 	struct task task;
+	struct timer memory_retry;
 	struct err err;
 	int code;       /* why it fails; it ends when nothing is under way */
 	uint32_t mount; /* whose storage is asked */
@@ -33,7 +35,7 @@ struct listing {
 	size_t at;      /* entries of the page that are done */
 	bool paged;     /* a page has come and is not done */
 	bool asking;    /* `req` is under way */
-	bool posted;    /* `task` is posted */
+	bool posted;    /* `task` is posted, or `memory_retry` runs */
 	bool listed;    /* the last page is done */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
@@ -57,6 +59,7 @@ struct listing {
 struct learning {
 	struct journal_req req;
 	struct listing *g;
+	size_t entries;
 };
 
 static void listing_step(struct listing *g);
@@ -144,6 +147,7 @@ static void on_applied(struct journal_req *req,
 	struct learning *n = container_of(req, struct learning, req);
 	struct listing *g = n->g;
 
+	g->l->memory.arriving -= n->entries;
 	free(n);
 	loader_learned(g->l, g->dir);
 	g->journalled--;
@@ -157,6 +161,8 @@ static void listing_submit(struct listing *g, struct journal_record *r)
 	struct learning *n = mem_alloc(sizeof(*n));
 
 	n->g = g;
+	n->entries = r->type == JOURNAL_learn ? r->learn.found.n : 0;
+	g->l->memory.arriving += n->entries;
 	g->journalled++;
 	journal_submit(g->l->o.journal, r, &n->req, on_applied);
 }
@@ -365,10 +371,41 @@ static void on_task(struct task *t)
 	listing_step(g);
 }
 
+static void on_memory_retry(struct timer *t)
+{
+	struct listing *g = container_of(t, struct listing, memory_retry);
+
+	g->posted = false;
+	listing_step(g);
+}
+
+/* Whether more of the page may be journalled.  If not, the listing has failed
+ * or tries again.  One that nobody waits for does not wait itself. */
+static bool listing_has_memory(struct listing *g)
+{
+	struct err err;
+	int rv;
+
+	if (!g->req.page.n || (g->known && !g->found.new))
+		return true;
+	rv = memory_limit_admit_listing(&g->l->memory, &err);
+	if (rv == -ENOSPC) {
+		listing_fail(g, rv, err.msg);
+	} else if (rv && list_empty(&g->waiters)) {
+		listing_fail(g, -ECANCELED, "no memory for a listing prefetch");
+	} else if (rv && !g->posted) {
+		g->posted = true;
+		loop_timer_start(g->l->o.loop, &g->memory_retry,
+				 MEMORY_RETRY_MS, on_memory_retry);
+	}
+	return rv == 0;
+}
+
 /* Goes on, or ends when nothing is on its way any more. */
 static void listing_step(struct listing *g)
 {
-	while (!g->code && g->paged && g->journalled < RECORDS)
+	while (!g->code && g->paged && g->journalled < RECORDS &&
+	       listing_has_memory(g))
 		learn_some(g);
 	if (!g->code && !g->paged && !g->listed && !g->asking &&
 	    !loader_is_late(g->l, g->dir))
@@ -441,6 +478,7 @@ static struct listing *listing_new(struct loader *l, uint64_t dir)
 	g->dir = dir;
 	list_init(&g->waiters);
 	list_init(&g->late);
+	list_init(&g->memory_retry.link);
 	map_init(&g->fresh);
 	map_init(&g->doubtful);
 	for (i = 0; i < SEEN_PARTS; i++)
@@ -464,9 +502,12 @@ static void listing_start(struct listing *g, unsigned pages)
 		loop_post(l->o.loop, &g->task, on_task);
 		return;
 	}
-	g->known = namespace_get(tree(g), g->dir, &v) == 0 && v.complete_ms;
-	if (!g->known)
+	g->known = namespace_get(tree(g), g->dir, &v) == 0 && v.complete_ms &&
+		   !last_use_has(&l->use, g->dir, USE_FORGETTING);
+	if (!g->known) {
+		loader_note_loading(l, g->dir);
 		begin_sweep(g);
+	}
 	l->n_lists++;
 	g->asking = true;
 	g->begun = g->asked = ++l->n_asked;

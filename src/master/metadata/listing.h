@@ -36,6 +36,10 @@ uint64_t listing_oldest(const struct loader *l);
 /* All listings under way fail, as soon as what they wait for has come. */
 void listing_stop_all(struct loader *l);
 
+/* Call before entries of the directory are loaded.  Returns false if some of
+ * its known entries are about to be forgotten. */
+bool loader_note_loading(struct loader *l, uint64_t dir);
+
 /* Where a directory lies; its path has room for LOADER_PATH. */
 #define LOADER_PATH 8192
 int loader_storage(struct loader *l, uint64_t dir, char *path, uint32_t *mount,

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/forget_ids.h"
 #include "core/namespace/persist_ops.h"
 
 enum {
@@ -64,6 +65,8 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	list_ahead_init(&l->ahead);
 	skipped_init(&l->skipped);
 	freshness_init(&l->fresh);
+	memory_limit_init(&l->memory, o->loop, o->journal, o->memory_limit);
+	last_use_init(&l->use, o->loop);
 }
 
 void loader_stop(struct loader *l)
@@ -109,6 +112,7 @@ void loader_close(struct loader *l)
 	list_ahead_close(&l->ahead);
 	skipped_close(&l->skipped);
 	freshness_close(&l->fresh);
+	last_use_close(&l->use);
 }
 
 static struct namespace *tree(const struct loader *l)
@@ -155,6 +159,13 @@ int loader_storage(struct loader *l, uint64_t dir, char *path, uint32_t *mount,
 	return mounts_storage(l->o.mounts, tree(l), v.mount, out, err);
 }
 
+bool loader_note_loading(struct loader *l, uint64_t dir)
+{
+	if (!namespace_count_children(tree(l), dir))
+		last_use_set(&l->use, dir, USE_WAS_EMPTY);
+	return last_use_note(&l->use, dir);
+}
+
 bool loader_remounted(const struct loader *l, uint64_t dir, uint32_t mount)
 {
 	struct inode_view v;
@@ -165,7 +176,7 @@ bool loader_remounted(const struct loader *l, uint64_t dir, uint32_t mount)
 bool loader_is_away(int code)
 {
 	return code && code != -ENOENT && code != -ENOTDIR && code != -ESTALE &&
-	       code != -EACCES && code != -ESHUTDOWN;
+	       code != -EACCES && code != -ESHUTDOWN && code != -ENOSPC;
 }
 
 /* Single names. */
@@ -293,9 +304,14 @@ static void stat_found(struct stat_op *s)
 	f->name.len = s->len;
 	wanted = listing_note(s->l, s->dir, s->hash, s->asked, true);
 	known = namespace_child(tree(s->l), s->dir, s->name, s->len, &v) == 0;
-	news = namespace_is_news(tree(s->l), s->dir, f);
+	news = !loader_note_loading(s->l, s->dir) ||
+	       namespace_is_news(tree(s->l), s->dir, f);
 	if (!wanted && !news) {
 		stat_end(s, 0);
+		return;
+	}
+	if (!known && memory_limit_admit_change(&s->l->memory, &s->err)) {
+		stat_end(s, s->err.code);
 		return;
 	}
 	s->found.new = !known;
@@ -557,6 +573,11 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	note_interest(l, dir, name, len);
 	stat_ask(s);
 	return false;
+}
+
+bool loader_note_used(struct loader *l, const struct inode_view *v)
+{
+	return last_use_note(&l->use, S_ISDIR(v->mode) ? v->id : v->parent);
 }
 
 void loader_note_written(struct loader *l, uint64_t dir)

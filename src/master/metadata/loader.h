@@ -12,8 +12,10 @@
 #include "master/journal/journal.h"
 #include "master/metadata/freshness.h"
 #include "master/metadata/hidden.h"
+#include "master/metadata/last_use.h"
 #include "master/metadata/list_ahead.h"
 #include "master/metadata/listing_prefetch.h"
+#include "master/metadata/memory_limit.h"
 #include "master/metadata/mounts.h"
 #include "master/metadata/moving.h"
 #include "master/metadata/negative.h"
@@ -27,6 +29,7 @@ struct loader_options {
 	struct journal *journal;
 	struct mounts *mounts;
 	uint64_t negative_ttl_ms;
+	uint64_t memory_limit; /* see memory_limit_init() */
 	uint64_t (*wall_ms)(void *owner);
 	void *owner;
 };
@@ -48,6 +51,8 @@ struct loader {
 	struct list_ahead ahead;
 	struct skipped skipped;
 	struct freshness fresh;
+	struct memory_limit memory;
+	struct last_use use;
 	uint64_t n_lists, n_stats; /* asked of under-storage */
 	uint64_t n_asked;          /* requests, to know their order */
 	bool stopped;
@@ -101,6 +106,12 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 /* Whether a failure means that the storage is away, or says nothing of use; a
  * directory may also be gone, or none that we may read. */
 bool loader_is_away(int code);
+
+/* A request depends on this entry or, if it is a directory, on its known
+ * entries.  That keeps them from being forgotten for some seconds.  Returns
+ * false if it is too late: the request must then start over after
+ * USE_RETRY_MS. */
+bool loader_note_used(struct loader *l, const struct inode_view *v) MUST_CHECK;
 
 /* Somebody has made a name in it.  While that goes on, a directory that was
  * listed within a minute is asked only for names that are looked for again and

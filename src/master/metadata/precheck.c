@@ -25,6 +25,7 @@ enum precheck_item {
 	/* The source's name in the target of a rename with `into`. */
 	NAME_INSIDE = 4,
 	EMPTINESS = 8,
+	NEW_NAME = 16, /* whether the storage supports it */
 };
 
 static void precheck_advance(struct precheck *g);
@@ -120,7 +121,21 @@ static bool is_absent(const struct precheck *g, const struct inode_view *dir,
 	return loader_absent(g->loader, dir, name.ptr, name.len);
 }
 
-/* Returns true if a lookup was started.  Otherwise `v->id` is the id of the
+static void on_retry(struct timer *t)
+{
+	precheck_advance(container_of(t, struct precheck, retry));
+}
+
+/* The record must not find that a name is free because it was forgotten. */
+static bool waits_for_forgetting(struct precheck *g, const struct inode_view *v)
+{
+	if (loader_note_used(g->loader, v))
+		return false;
+	loop_timer_start(g->loader->o.loop, &g->retry, USE_RETRY_MS, on_retry);
+	return true;
+}
+
+/* Returns true if it has to wait.  Otherwise `v->id` is the id of the
  * entry at the path, or 0 if there is none. */
 static bool load_path(struct precheck *g, enum precheck_item item,
 		      const struct path_at *at, struct inode_view *v)
@@ -132,6 +147,8 @@ static bool load_path(struct precheck *g, enum precheck_item item,
 	const bool optional = undecided && creates_name(g, item, at, name) &&
 			      may_go_unchecked(g, v);
 
+	if (rv != -ESTALE && waits_for_forgetting(g, v))
+		return true;
 	if (!undecided || is_absent(g, v, name, optional)) {
 		v->id = rv ? 0 : v->id;
 		return false;
@@ -223,7 +240,11 @@ static void on_move_checked(struct storage_req *r)
 	const struct err err = r->err;
 
 	storage_req_close(r);
-	g->done(g, r->writes ? r->code : 0, &err);
+	g->checked |= NEW_NAME;
+	if (r->writes && r->code)
+		g->done(g, r->code, &err);
+	else
+		precheck_advance(g);
 }
 
 /* Returns the storage path of `name` in the entry `id`, or of the entry itself
@@ -300,9 +321,11 @@ static void precheck_advance(struct precheck *g)
 {
 	const struct journal_record *r = g->record;
 
-	if (!load_missing(g) &&
-	    !(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
-	    !(r->type == JOURNAL_link && check_link(g, &r->link)))
+	if (load_missing(g))
+		return;
+	if ((g->checked & NEW_NAME) ||
+	    (!(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
+	     !(r->type == JOURNAL_link && check_link(g, &r->link))))
 		g->done(g, 0, NULL);
 }
 
@@ -312,5 +335,6 @@ void precheck_start(struct precheck *g, struct loader *l,
 				 const struct err *err))
 {
 	*g = (struct precheck){ .done = done, .loader = l, .record = record };
+	list_init(&g->retry.link);
 	precheck_advance(g);
 }

@@ -25,7 +25,8 @@ struct precheck {
 	const struct journal_record *record;
 	struct loader_wait wait;
 	struct storage_req check;
-	unsigned checked; /* bit set of the checks that are complete */
+	struct timer retry; /* while entries on a path are being forgotten */
+	unsigned checked;   /* bit set of the checks that are complete */
 	unsigned checking;
 };
 

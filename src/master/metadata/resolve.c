@@ -61,6 +61,11 @@ static void on_name(struct loader_wait *w, int code, const struct err *err)
 		resolve_step(r);
 }
 
+static void on_retry(struct timer *t)
+{
+	resolve_step(container_of(t, struct resolve, retry));
+}
+
 static void resolve_step(struct resolve *r)
 {
 	struct namespace *ns = journal_namespace(r->loader->o.journal);
@@ -68,6 +73,11 @@ static void resolve_step(struct resolve *r)
 	int rv = namespace_find(ns, r->path, r->len, &r->at, &rest);
 	bool fresh;
 
+	if (rv != -EINVAL && !loader_note_used(r->loader, &r->at)) {
+		loop_timer_start(r->loader->o.loop, &r->retry, USE_RETRY_MS,
+				 on_retry);
+		return;
+	}
 	if (rv == 0 && r->refresh && r->at.mount && !r->at.is_mount_point) {
 		r->refresh = false;
 		loader_stat(r->loader, r->at.parent, r->at.name.ptr,
@@ -108,6 +118,7 @@ void resolve_start(struct resolve *r, struct loader *l, const void *path,
 		   size_t len, bool refresh, resolve_fn done)
 {
 	r->loader = l;
+	list_init(&r->retry.link);
 	r->refresh = refresh;
 	r->writer = false;
 	r->done = done;

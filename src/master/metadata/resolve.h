@@ -23,6 +23,7 @@ struct resolve {
 	struct loader *loader;
 	struct loader_wait wait;
 	struct task task;
+	struct timer retry; /* while entries on the path are being forgotten */
 	struct err err;
 	int code;
 	bool refresh;

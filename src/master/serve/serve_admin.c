@@ -86,6 +86,9 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("persist_steps_failing", persist.failing);
 	NUMBER("unpersisted_age_seconds", persist.age_s);
 	NUMBER("persist_stalled", persist.stalls != 0);
+	NUMBER("namespace_bytes", memory_limit_used(&t->loader.memory));
+	NUMBER("namespace_limit_bytes", t->loader.memory.bytes);
+	NUMBER("namespace_forgotten", t->forgetter.forgotten);
 	return n;
 }
 

@@ -402,6 +402,23 @@ static bool authorize(struct entry_op *op, bool paths_only)
 	return false;
 }
 
+/* A removal frees memory, and a commit saves data that was already accepted.
+ * Returns false if it has failed the call and freed `op`. */
+static bool has_memory(struct entry_op *op)
+{
+	const struct journal_record *r = &op->record;
+	struct err err;
+
+	if (r->type == JOURNAL_remove || r->type == JOURNAL_commit ||
+	    namespace_has_applied(tree(op->term), r->stamp.client,
+				  r->stamp.sequence) ||
+	    !memory_limit_admit_change(&op->term->loader.memory, &err))
+		return true;
+	rpc_fail_err(op->call, err.code, &err);
+	free(op);
+	return false;
+}
+
 static void on_precheck(struct precheck *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, precheck);
@@ -421,7 +438,7 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
 	}
-	if (awaits_drained_journal(op))
+	if (!has_memory(op) || awaits_drained_journal(op))
 		return;
 	if (r->type == JOURNAL_commit &&
 	    !workers_begin_commit(&t->workers, &r->commit.staged,
@@ -643,6 +660,11 @@ void serve_plan_write(void *role, struct rpc_call *call, const void *request)
 		rpc_fail_err(call, rv, NULL);
 		return;
 	}
+	if (forgetter_defers(
+		    &t->forgetter, v.parent, false,
+		    (struct deferred_call){ serve_plan_write, t, call, req }))
+		return;
+	last_use_note(&t->loader.use, v.id); /* it is about to be open */
 	reply.attr = attr_of(t, &v, version);
 	reply.plan = write_plan_of(tree(t), &v, t->o.durable);
 	rpc_reply(call, &reply);

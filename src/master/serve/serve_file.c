@@ -72,6 +72,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	if (!rv)
 		rv = add_file(t, &infos, &v);
 	if (!rv) {
+		last_use_note(&t->loader.use, v.parent);
 		add_next(t, &infos, &v, req->next);
 	} else if (replaced) {
 		infos.at[infos.n++] = *replaced;

@@ -142,6 +142,16 @@ uint64_t lease_on_entry(struct term *t, uint64_t session,
 		       : 0;
 }
 
+/* Whether the call has to wait because entries of `dir` are being forgotten. */
+static bool is_deferred(struct term *t, uint64_t dir, bool by_id,
+			rpc_handler handler, struct rpc_call *call,
+			const void *req)
+{
+	return forgetter_defers(
+		&t->forgetter, dir, by_id,
+		(struct deferred_call){ handler, t, call, req });
+}
+
 /* lookup */
 
 struct lookup {
@@ -285,6 +295,9 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 	if (!rv)
 		rv = namespace_child(tree(t), req->parent, req->name.ptr,
 				     req->name.len, &v);
+	if (!namespace_get(tree(t), req->parent, &dir) &&
+	    is_deferred(t, dir.id, true, serve_lookup, call, req))
+		return;
 	if (rv == 0 && freshness_is_stale(&t->loader, &v)) {
 		op = lookup_op(t, call, req);
 		freshness_revalidate(&t->loader, &v, &op->revalidation,
@@ -323,6 +336,9 @@ void serve_getattr(void *role, struct rpc_call *call, const void *request)
 		rpc_fail_err(call, rv, NULL);
 		return;
 	}
+	if (is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent, true,
+			serve_getattr, call, req))
+		return;
 	reply.attr = attr_of(t, &v, version);
 	reply.leased = sessions_lease_entry(&t->sessions, req->session, &v);
 	reply.parent = v.parent;
@@ -456,6 +472,9 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 					      req->path.len, &v);
 	const bool old = rv == 0 && freshness_is_stale(&t->loader, &v);
 
+	if (rv == 0 && is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent, false,
+				   serve_stat, call, req))
+		return;
 	if (rv == 0 && !old) {
 		reply_stat(t, call, &v);
 		return;
@@ -576,6 +595,8 @@ static void on_listed(struct loader_wait *w, int code, const struct err *err)
 
 	if (!code || code == OUTAGE_UNCHECKED)
 		code = namespace_get(tree(op->term), op->dir, &dir);
+	if (!code)
+		last_use_note(&op->term->loader.use, dir.id);
 	if (code)
 		rpc_fail_err(op->call, code, err);
 	else
@@ -662,13 +683,17 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 	struct list_op *op;
 	int rv;
 
-	if (req->refresh)
-		sessions_hold_answer(&t->sessions, call);
 	if (req->id)
 		rv = namespace_get(tree(t), req->id, &dir);
 	else
 		rv = resolve_known(&t->loader, req->path.ptr, req->path.len,
 				   &dir);
+	if (rv == 0 && S_ISDIR(dir.mode) &&
+	    is_deferred(t, dir.id, req->id || req->session, serve_list, call,
+			req))
+		return;
+	if (req->refresh)
+		sessions_hold_answer(&t->sessions, call);
 	if (rv == 0) {
 		list_dir(t, call, req, NULL, &dir);
 		return;

@@ -79,6 +79,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 	sessions_applied(&t->sessions, res);
 	retention_applied(&t->retention, record, res);
 	reclaimer_run(&t->reclaimer);
+	forgetter_applied(&t->forgetter, record, res);
 	persister_applied(&t->persister, record);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
@@ -168,6 +169,7 @@ static void init_parts(struct term *t)
 		.journal = t->o.journal,
 		.mounts = &t->mounts,
 		.negative_ttl_ms = t->o.negative_ttl_ms,
+		.memory_limit = t->o.memory_limit,
 		.wall_ms = wall_ms,
 		.owner = t,
 	};
@@ -254,6 +256,18 @@ static void begin_persisting(struct term *t)
 	persister_init(&t->persister, &o);
 }
 
+static void begin_forgetting(struct term *t)
+{
+	const struct forgetter_options o = {
+		.loader = &t->loader,
+		.sessions = &t->sessions,
+		.workers = &t->workers,
+		.locks = &t->locks,
+	};
+
+	forgetter_init(&t->forgetter, &o);
+}
+
 static void cut_off(struct term *t)
 {
 	t->state = TERM_ENDED;
@@ -270,6 +284,7 @@ struct term *term_begin(const struct term_options *o)
 	t->o = *o;
 	init_parts(t);
 	begin_persisting(t);
+	begin_forgetting(t);
 	worker_wait_begin(t);
 	probe_mounts(t);
 	syncer_update(&t->syncer);
@@ -304,7 +319,7 @@ static bool is_quiet(const struct term *t)
 {
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
 	       load_dispatcher_idle(&t->dispatcher) &&
-	       lock_keeper_idle(&t->locks) &&
+	       lock_keeper_idle(&t->locks) && forgetter_idle(&t->forgetter) &&
 	       policy_updater_idle(&t->policy_updater) &&
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
 	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
@@ -344,6 +359,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	gateways_stop(&t->gateways);
 	expiry_stop(&t->expiry);
 	reclaimer_stop(&t->reclaimer);
+	forgetter_stop(&t->forgetter);
 	replicator_stop(&t->replicator);
 	if (drain_ms) {
 		t->state = TERM_DRAINS;
@@ -362,6 +378,7 @@ bool term_idle(const struct term *t)
 
 void term_free(struct term *t)
 {
+	forgetter_close(&t->forgetter);
 	sessions_close(&t->sessions);
 	lock_keeper_close(&t->locks);
 	policy_updater_close(&t->policy_updater);

@@ -14,6 +14,7 @@
 #include "master/leases/commit_turns.h"
 #include "master/leases/locks.h"
 #include "master/leases/sessions.h"
+#include "master/memory/forgetter.h"
 #include "master/metadata/loader.h"
 #include "master/metadata/mounts.h"
 #include "master/metadata/sync.h"
@@ -39,7 +40,8 @@ struct term_options {
 	const struct command_times *times;
 	uint64_t member; /* this master */
 	uint64_t negative_ttl_ms;
-	unsigned durable; /* replicas of unpersisted data; 0 means 1 */
+	uint64_t memory_limit; /* of the namespace, in bytes; 0: none */
+	unsigned durable;      /* replicas of unpersisted data; 0 means 1 */
 	uint64_t (*wall_ms)(void *owner);
 	void *owner;
 };
@@ -69,6 +71,7 @@ struct term {
 	struct load_dispatcher dispatcher;
 	struct jobs jobs;
 	struct reclaimer reclaimer;
+	struct forgetter forgetter;
 	struct replicator replicator;
 	struct persister persister;
 	struct retention retention;

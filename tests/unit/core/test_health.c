@@ -129,6 +129,9 @@ static void make_healthy(size_t n_workers)
 	  DEGRADED,                                                            \
 	  "persist_stalled: written data is not being persisted to its "       \
 	  "storage\n")                                                         \
+	R(the_namespace_is_full, facts.namespace_full = true, DEGRADED,        \
+	  "namespace_full: the namespace has reached its memory limit, and "   \
+	  "no entry can be forgotten\n")                                       \
 	R(a_storage_fails, mount.storage_failing = true, DEGRADED,             \
 	  "storage_failing: requests fail at the storage of /data\n")
 // clang-format on

@@ -1,0 +1,92 @@
+/* The table of last uses (last_use.h).  An element has the flags in its low
+ * bits.  Above them is the second of the term by whose end the use had
+ * happened, counted from 1. */
+
+#include "master/metadata/last_use.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+enum { FLAG_BITS = 3, FLAGS = (1 << FLAG_BITS) - 1, PART_SLOTS = 1 << 14 };
+
+void last_use_init(struct last_use *u, struct loop *loop)
+{
+	*u = (struct last_use){ .loop = loop, .began_ms = loop_now_ms(loop) };
+}
+
+void last_use_close(struct last_use *u)
+{
+	for (size_t i = 0; i < u->n_parts; i++)
+		free(u->parts[i]);
+	free(u->parts);
+}
+
+static uint32_t element_get(const struct last_use *u, uint64_t id)
+{
+	const size_t part = (uint32_t)id / PART_SLOTS;
+
+	return part < u->n_parts && u->parts[part]
+		       ? u->parts[part][id % PART_SLOTS]
+		       : 0;
+}
+
+static void element_put(struct last_use *u, uint64_t id, uint32_t value)
+{
+	const size_t part = (uint32_t)id / PART_SLOTS;
+
+	if (element_get(u, id) == value)
+		return;
+	if (part >= u->n_parts)
+		u->parts = mem_resize(u->parts, part + 1, sizeof(*u->parts));
+	while (u->n_parts <= part)
+		u->parts[u->n_parts++] = NULL;
+	if (!u->parts[part])
+		u->parts[part] = mem_array(PART_SLOTS, sizeof(**u->parts));
+	u->parts[part][id % PART_SLOTS] = value;
+}
+
+bool last_use_note(struct last_use *u, uint64_t id)
+{
+	const uint64_t second = (loop_now_ms(u->loop) - u->began_ms) / 1000 + 1;
+	const uint32_t flags = element_get(u, id) & FLAGS;
+
+	element_put(u, id, (uint32_t)second << FLAG_BITS | flags);
+	return !(flags & USE_FORGETTING);
+}
+
+uint32_t last_use_second(const struct last_use *u, uint64_t id)
+{
+	return element_get(u, id) >> FLAG_BITS;
+}
+
+uint64_t last_use_age_ms(const struct last_use *u, uint64_t id)
+{
+	const uint64_t second = last_use_second(u, id);
+	const uint64_t used_ms = u->began_ms + second * 1000;
+	const uint64_t now_ms = loop_now_ms(u->loop);
+
+	if (!second)
+		return UINT64_MAX;
+	return now_ms > used_ms ? now_ms - used_ms : 0;
+}
+
+void last_use_set(struct last_use *u, uint64_t id, enum use_flag flag)
+{
+	element_put(u, id, element_get(u, id) | flag);
+}
+
+void last_use_unset(struct last_use *u, uint64_t id, enum use_flag flag)
+{
+	element_put(u, id, element_get(u, id) & ~(uint32_t)flag);
+}
+
+bool last_use_has(const struct last_use *u, uint64_t id, enum use_flag flag)
+{
+	return element_get(u, id) & flag;
+}
+
+void last_use_clear(struct last_use *u, uint64_t id)
+{
+	element_put(u, id, 0);
+}

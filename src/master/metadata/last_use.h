@@ -1,0 +1,57 @@
+/*
+ * When the leader last saw each directory being used, and each file being open.
+ * This decides what may be forgotten, and in which order
+ * (master/memory/forgetter.h).
+ *
+ * The table is indexed by the slot of an inode, and takes at most 4 bytes for
+ * each.  A new inode inherits the state of its slot until that is cleared,
+ * which can only make it look more used.  The state starts empty in each term.
+ * Runs on the master's loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "runtime/loop.h"
+
+enum use_flag {
+	/* A client has asked about the directory by its id, so a kernel may
+	 * hold the ids of the directory and of its subdirectories. */
+	USE_BY_ID = 1,
+	/* The directory had no known entries at some time in this term, so no
+	 * earlier leader has given out the ids of its present ones. */
+	USE_WAS_EMPTY = 2,
+	/* A record that forgets entries of the directory, or the directory
+	 * itself, is on its way into the journal. */
+	USE_FORGETTING = 4,
+};
+
+/* How often a request that waits for USE_FORGETTING to end checks again. */
+#define USE_RETRY_MS 2
+
+struct last_use {
+	struct loop *loop;
+	uint64_t began_ms;
+	uint32_t **parts;
+	size_t n_parts;
+};
+
+void last_use_init(struct last_use *u, struct loop *loop);
+void last_use_close(struct last_use *u);
+
+/* Records a use now.  Returns false if the directory has USE_FORGETTING: the
+ * caller must then not rely on its known entries. */
+bool last_use_note(struct last_use *u, uint64_t id);
+/* The second of the term in which the last use was, from 1 on; 0: none. */
+uint32_t last_use_second(const struct last_use *u, uint64_t id);
+/* The time since the last use, rounded down by up to a second; UINT64_MAX if
+ * there was none in this term. */
+uint64_t last_use_age_ms(const struct last_use *u, uint64_t id);
+
+void last_use_set(struct last_use *u, uint64_t id, enum use_flag flag);
+void last_use_unset(struct last_use *u, uint64_t id, enum use_flag flag);
+bool last_use_has(const struct last_use *u, uint64_t id, enum use_flag flag);
+/* The entry is gone. */
+void last_use_clear(struct last_use *u, uint64_t id);

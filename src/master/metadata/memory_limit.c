@@ -1,0 +1,111 @@
+/* Compares the namespace's memory with its limit (memory_limit.h). */
+
+#include "master/metadata/memory_limit.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "core/namespace/forget_ids.h"
+#include "core/namespace/format.h"
+#include "runtime/metrics.h"
+
+enum {
+	ENTRY_BYTES = 128, /* assumed for an entry that is not applied yet */
+	EXCESS_WEIGHT = 4,
+};
+
+void memory_limit_init(struct memory_limit *m, struct loop *loop,
+		       struct journal *journal, uint64_t bytes)
+{
+	const struct namespace_memory now =
+		namespace_memory(journal_namespace(journal));
+
+	if (!bytes || bytes > now.most)
+		bytes = now.most;
+	*m = (struct memory_limit){
+		.loop = loop,
+		.journal = journal,
+		.bytes = bytes,
+		.image_allowed = now.image > bytes ? now.image : bytes,
+	};
+	memory_limit_update(m, false);
+}
+
+/* The image outgrows the limit only if its free space is in pieces that are too
+ * small.  That growth counts several times, which ends it soon.  An image that
+ * was larger before, under another limit, cannot shrink and is not blamed. */
+uint64_t memory_limit_used(const struct memory_limit *m)
+{
+	const struct namespace_memory now =
+		namespace_memory(journal_namespace(m->journal));
+	const uint64_t excess =
+		now.image > m->image_allowed ? now.image - m->image_allowed : 0;
+
+	return now.live + EXCESS_WEIGHT * excess;
+}
+
+static uint64_t mark_bytes(const struct memory_limit *m, enum memory_mark mark)
+{
+	return m->bytes / 100 * mark;
+}
+
+bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark)
+{
+	return memory_limit_used(m) >= mark_bytes(m, mark);
+}
+
+void memory_limit_update(struct memory_limit *m, bool forgotten)
+{
+	const uint64_t used = memory_limit_used(m);
+
+	if (forgotten || !m->was_high)
+		m->relieved_ms = loop_now_ms(m->loop);
+	m->was_high = used >= mark_bytes(m, MEMORY_NO_LISTINGS);
+	metric_set(METRIC_namespace_bytes, used);
+	metric_set(METRIC_namespace_limit_bytes, m->bytes);
+}
+
+static bool can_forget(const struct memory_limit *m)
+{
+	return namespace_is_upgraded(journal_namespace(m->journal));
+}
+
+bool memory_limit_is_exhausted(const struct memory_limit *m)
+{
+	return m->was_high &&
+	       (!can_forget(m) ||
+		loop_now_ms(m->loop) - m->relieved_ms >= MEMORY_PATIENCE_MS);
+}
+
+static int memory_limit_refuse(const struct memory_limit *m, struct err *err)
+{
+	metric_add(METRIC_namespace_refusals, 1);
+	return err_set(err, -ENOSPC,
+		       "the master's namespace has reached its memory limit of "
+		       "%" PRIu64 " MiB, and %s",
+		       m->bytes >> 20,
+		       can_forget(m)
+			       ? "its entries are cached, changed or in use: "
+				 "raise master.memory-limit, or free or remove "
+				 "files"
+			       : "cannot forget entries until the upgrade is "
+				 "finalized: run `acached admin upgrade "
+				 "finalize`, or raise master.memory-limit");
+}
+
+int memory_limit_admit_listing(const struct memory_limit *m, struct err *err)
+{
+	if (memory_limit_is_exhausted(m))
+		return memory_limit_refuse(m, err);
+	return memory_limit_used(m) + m->arriving * ENTRY_BYTES <
+			       mark_bytes(m, MEMORY_NO_LISTINGS)
+		       ? 0
+		       : -EAGAIN;
+}
+
+int memory_limit_admit_change(const struct memory_limit *m, struct err *err)
+{
+	return memory_limit_reached(m, MEMORY_NO_CHANGES)
+		       ? memory_limit_refuse(m, err)
+		       : 0;
+}

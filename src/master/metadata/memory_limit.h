@@ -1,0 +1,65 @@
+/*
+ * The limit on the namespace's memory (master.memory-limit): measures the use,
+ * and decides whether a listing or a change may add to it.
+ *
+ * As the use approaches the limit, the leader first forgets entries
+ * (master/memory/forgetter.h).  Then listings wait for that, and are refused if
+ * nothing is forgotten.  At the limit, lookups of unknown names and changes are
+ * refused too.
+ *
+ * Only the leader's limit counts.  No journal record depends on it, so masters
+ * with different limits keep the same tree.  Runs on the master's loop.
+ */
+#pragma once
+
+#include "master/journal/journal.h"
+
+/* Percentages of the limit. */
+enum memory_mark {
+	MEMORY_ENOUGH_FORGOTTEN = 75,
+	MEMORY_FORGET_FILES = 80,
+	MEMORY_FORGET_DIRECTORIES = 85,
+	MEMORY_NO_LISTINGS = 90,
+	MEMORY_NO_CHANGES = 100,
+};
+
+/* How long listings wait while nothing is forgotten. */
+#define MEMORY_PATIENCE_MS 30000
+
+struct memory_limit {
+	struct loop *loop;
+	struct journal *journal;
+	uint64_t bytes; /* the limit */
+	/* Entries of listings that are on their way into the journal. */
+	uint64_t arriving;
+
+	/* private */
+	uint64_t image_allowed;
+	/* When the use was last below MEMORY_NO_LISTINGS, or has last fallen
+	 * because entries were forgotten. */
+	uint64_t relieved_ms;
+	bool was_high;
+};
+
+/* With `bytes` of 0, only the size of the arena limits the namespace. */
+void memory_limit_init(struct memory_limit *m, struct loop *loop,
+		       struct journal *journal, uint64_t bytes);
+
+/* The bytes that count against the limit. */
+uint64_t memory_limit_used(const struct memory_limit *m);
+bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark);
+
+/* Call after each applied record.  `forgotten`: it has removed entries to save
+ * memory. */
+void memory_limit_update(struct memory_limit *m, bool forgotten);
+
+/* Whether listings are being refused. */
+bool memory_limit_is_exhausted(const struct memory_limit *m);
+
+/* Whether a listing may journal more entries: 0, -EAGAIN if it should ask again
+ * shortly, or -ENOSPC with a message for the user. */
+int memory_limit_admit_listing(const struct memory_limit *m,
+			       struct err *err) MUST_CHECK;
+/* Likewise for one name or one change: 0 or -ENOSPC. */
+int memory_limit_admit_change(const struct memory_limit *m,
+			      struct err *err) MUST_CHECK;

@@ -1,0 +1,75 @@
+"""A bucket with several times more names than the master has memory for."""
+
+import os
+import subprocess
+
+import pytest
+
+from pages import A_DIR, Pages
+
+LIMIT = 8 << 20  # about 80,000 of these names
+N = 250000
+
+
+@pytest.fixture
+def pages():
+    server = Pages(N)
+    yield server
+    server.close()
+
+
+def start(cluster, pages):
+    cluster.start("--set", "master.memory-limit=%d" % LIMIT)
+    cluster.fs("mount", "/s3", "s3://bucket", "--option", "s3.anonymous=true",
+               "--option", "s3.endpoint=" + pages.endpoint)
+
+
+def number(cluster, name):
+    report = cluster.admin("report").stdout
+    return next(int(line.split()[1]) for line in report.splitlines()
+                if line.startswith(name + ":"))
+
+
+def names_in(directory):
+    return ["%05d/image-%06d.png" % (directory, i) for i in range(A_DIR)]
+
+
+def test_find_completes_within_the_limit(cluster, pages):
+    local = os.path.join(cluster.dir, "local")
+    os.makedirs(local)
+    data = os.urandom(1000)
+    for name in ("open", "other"):
+        with open(os.path.join(local, name), "wb") as f:
+            f.write(data)
+    start(cluster, pages)
+    cluster.admin("upgrade", "finalize")
+    cluster.fs("mount", "/local", "file://" + local)
+    # What a shell's working directory is to the mountpoint.
+    idle = os.open(cluster.at("s3/t/00000"), os.O_PATH)
+    unread = os.open(cluster.at("local/open"), os.O_RDONLY)
+    try:
+        found = subprocess.run(
+            ["find", cluster.at("s3/t"), "-type", "f", "-printf", r"%P\n"],
+            capture_output=True, text=True, timeout=300, check=False)
+        assert (found.returncode, found.stderr) == (0, "")
+        assert sorted(found.stdout.split()) == [
+            name for d in range(N // A_DIR) for name in names_in(d)]
+        assert number(cluster, "namespace_forgotten") > N // 2
+        assert number(cluster, "namespace_bytes") < LIMIT
+        assert os.stat("image-000007.png", dir_fd=idle).st_size == 100007
+        assert len(os.listdir("/proc/self/fd/%d" % idle)) == A_DIR
+        assert os.read(unread, 2000) == data
+    finally:
+        os.close(idle)
+        os.close(unread)
+
+
+def test_a_refusal_names_its_fix(cluster, pages):
+    start(cluster, pages)
+    refused = cluster.fs("ls", "/s3/p", check=False)
+    assert refused.returncode != 0
+    assert "memory limit of 8 MiB" in refused.stderr
+    assert "admin upgrade finalize" in refused.stderr
+    assert "namespace_full" in cluster.admin("report", "--json",
+                                             check=False).stdout
+    assert os.stat(cluster.at("s3/p/0000007")).st_size == 1

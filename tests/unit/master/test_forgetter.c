@@ -1,0 +1,329 @@
+/* A master at its memory limit: what it forgets, what it keeps, and what it
+ * refuses. */
+#include "master_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "master/state/state.h"
+
+enum { LIMIT = 8 << 20, FILES = 1000, DIRS = 90 };
+
+/* Long names fill the namespace with fewer entries: about 45,000. */
+#define PAD "-padding-padding-padding-padding-padding-padding"
+#define END PAD PAD
+
+static struct term *term(void)
+{
+	return f.master.master->term;
+}
+
+static struct namespace *tree(void)
+{
+	return journal_namespace(term()->o.journal);
+}
+
+static void on_any(struct rpc_pending *p, int code,
+		   const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+#define CALL(name, ...)                                             \
+	(begin(),                                                   \
+	 rpc_call(f.client, RPC_MASTER_METHOD(name), &f.pending,    \
+		  &(struct name##_request){ __VA_ARGS__ }, on_any), \
+	 await())
+
+static const char *dir_path(int dir)
+{
+	static char path[32];
+
+	snprintf(path, sizeof(path), "/m/%05d", dir);
+	return path;
+}
+
+static void put_tree(int dirs, int files)
+{
+	char path[256];
+
+	for (int i = 0; i < dirs * files; i++) {
+		snprintf(path, sizeof(path), "%05d/%04d" END, i / files,
+			 i % files);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+}
+
+static void restart(uint64_t limit)
+{
+	sim_master_stop(&f.master);
+	f.master.memory_limit = limit;
+	sim_master_start(&f.master);
+	sim_run(f.loop, 2000);
+}
+
+static void start_limited(bool finalized)
+{
+	restart(LIMIT);
+	assert_int_equal(mount("/m"), 0);
+	if (finalized)
+		assert_int_equal(CALL(upgrade, .finalize = true), 0);
+}
+
+/* 0 if the path is not known. */
+static uint64_t id_of(const char *path)
+{
+	struct inode_view v;
+	size_t rest;
+
+	return namespace_find(tree(), path, strlen(path), &v, &rest) ? 0 : v.id;
+}
+
+static uint32_t known_files(int dir)
+{
+	return namespace_count_children(tree(), id_of(dir_path(dir)));
+}
+
+/* Returns the first error. */
+static int walk(int from, int to)
+{
+	for (int dir = from; dir < to; dir++) {
+		if (list(dir_path(dir)))
+			return f.code;
+		assert_int_equal(f.n, FILES);
+		assert_in_range(namespace_memory(tree()).image, 0,
+				LIMIT + LIMIT / 8);
+	}
+	return 0;
+}
+
+static void the_least_recently_used_go_first(void **state ATTR_UNUSED)
+{
+	int dir = 0;
+
+	put_tree(DIRS, FILES);
+	start_limited(true);
+	while (memory_limit_used(&term()->loader.memory) < LIMIT / 100 * 76) {
+		assert_int_equal(walk(dir, dir + 1), 0);
+		sim_run(f.loop, 1000);
+		dir++;
+	}
+	assert_int_equal(walk(0, 1), 0);
+	sim_run(f.loop, 10000);
+	assert_int_equal(term()->forgetter.forgotten, 0);
+	for (; !term()->forgetter.forgotten; dir++)
+		assert_int_equal(walk(dir, dir + 1), 0);
+	sim_run(f.loop, 1000);
+	assert_int_equal(known_files(0), FILES);
+	assert_int_equal(known_files(1), 0);
+	assert_int_equal(known_files(dir - 1), FILES);
+
+	assert_int_equal(walk(0, DIRS), 0);
+	assert_true(term()->forgetter.forgotten > DIRS * FILES / 3);
+	namespace_check(tree());
+}
+
+static void entries_in_use_stay(void **state ATTR_UNUSED)
+{
+	uint64_t cached, open, dataset, seen;
+
+	put_tree(DIRS, FILES);
+	start_limited(true);
+	assert_int_equal(walk(0, 4), 0);
+	cached = id_of("/m/00000/0007" END);
+	open = id_of("/m/00001/0007" END);
+	dataset = id_of("/m/00002");
+	seen = id_of("/m/00003");
+	holders_add(&f.master.master->reports.holders, cached, 1);
+	assert_int_equal(CALL(keep_entries, { &open, 1 }, { &dataset, 1 }), 0);
+	assert_int_equal(CALL(list, .id = seen), 0);
+
+	assert_int_equal(walk(4, DIRS), 0);
+	assert_int_equal(getattr(cached), 0);
+	assert_int_equal(known_files(0), 1);
+	assert_int_equal(getattr(open), 0);
+	assert_int_equal(known_files(1), 1);
+	assert_int_equal(known_files(2), FILES);
+	assert_int_equal(known_files(3), 0);
+	assert_int_equal(CALL(list, .id = seen), 0);
+	assert_int_equal(known_files(3), FILES);
+}
+
+static void a_listing_goes_on_after_its_entries_were_forgotten(
+	void **state ATTR_UNUSED)
+{
+	struct list_request req = { .path = bytes("/m/00000"),
+				    .after_name = bytes("0009" END) };
+
+	put_tree(DIRS, FILES);
+	start_limited(true);
+	assert_int_equal(list_after("/m/00000", 0, 10, false), 0);
+	req.after = f.id;
+	assert_int_equal(walk(1, DIRS), 0);
+	assert_int_equal(known_files(0), 0);
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &f.pending, &req, on_list);
+	assert_int_equal(await(), 0);
+	assert_int_equal(f.n, FILES - 10);
+	assert_memory_equal(f.names[0], "0010-", 5);
+}
+
+static int create_dir(const char *path)
+{
+	return CALL(create, .origin = { 9, ++f.sequence },
+		    .at = { NAMESPACE_ROOT, bytes(path) },
+		    .mode = S_IFDIR | 0755);
+}
+
+/* Runs the master until it has submitted a record for /m/00000. */
+static void run_until_forgetting(void)
+{
+	const uint64_t dir = id_of("/m/00000");
+
+	sim_disk_delay(f.master.disk, 50);
+	for (int i = 0; !last_use_has(&term()->loader.use, dir, USE_FORGETTING);
+	     i++) {
+		assert_true(i < 30000);
+		sim_run(f.loop, 1);
+	}
+}
+
+static void fill_writable_mount(void)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+
+	put_tree(DIRS, FILES);
+	restart(LIMIT);
+	assert_int_equal(mount_with("/m", URI, &writable, 1), 0);
+	for (int dir = 0;
+	     !memory_limit_reached(&term()->loader.memory, MEMORY_FORGET_FILES);
+	     dir++)
+		assert_int_equal(walk(dir, dir + 1), 0);
+	run_until_forgetting();
+}
+
+static void a_name_that_is_being_forgotten_is_not_free(void **state ATTR_UNUSED)
+{
+	fill_writable_mount();
+	assert_int_equal(create_dir("/m/00000/0007" END), -EEXIST);
+}
+
+static void no_id_is_given_out_while_it_is_being_forgotten(
+	void **state ATTR_UNUSED)
+{
+	fill_writable_mount();
+	assert_int_equal(stat_path("/m/00000/0007" END, false), 0);
+	sim_run(f.loop, 1000);
+	assert_int_equal(getattr(f.id), 0);
+}
+
+static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
+{
+	enum { TOPS = 70 };
+	char path[256];
+
+	for (int i = 0; i < TOPS * FILES; i++) {
+		snprintf(path, sizeof(path), "%05d/%04d" END "/f", i / FILES,
+			 i % FILES);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	start_limited(true);
+	assert_int_equal(walk(0, 2), 0);
+	assert_int_equal(CALL(list, .id = id_of("/m/00000")), 0);
+	assert_int_equal(walk(2, TOPS), 0);
+	assert_int_equal(known_files(0), FILES);
+	assert_int_equal(known_files(1), 0);
+	assert_int_equal(stat_path("/m/00001/0007" END "/f", false), 0);
+}
+
+static void on_recorded(struct journal_req *req ATTR_UNUSED,
+			const struct namespace_result *res)
+{
+	assert_int_equal(res->code, 0);
+}
+
+static void submit(struct journal_record *r)
+{
+	struct journal_req req;
+
+	journal_submit(term()->o.journal, r, &req, on_recorded);
+	sim_run(f.loop, 1000);
+}
+
+static void nothing_goes_before_all_workers_have_reported(
+	void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	start_limited(true);
+	submit(&(struct journal_record){ .type = JOURNAL_worker,
+					 .worker.uuid =
+						 bytes("0123456789abcdef") });
+	assert_int_equal(walk(0, DIRS), -ENOSPC);
+	assert_non_null(strstr(f.text, "raise master.memory-limit"));
+	assert_int_equal(term()->forgetter.forgotten, 0);
+
+	submit(&(struct journal_record){ .type = JOURNAL_decommission,
+					 .decommission.worker = 1 });
+	assert_int_equal(walk(0, DIRS), 0);
+}
+
+static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	start_limited(true);
+	assert_int_equal(walk(0, 2), 0);
+	submit(&(struct journal_record){
+		.type = JOURNAL_job,
+		.job = { .kind = str("load"), .path = bytes("/m/00000") } });
+	assert_int_equal(walk(2, DIRS), 0);
+	assert_int_equal(known_files(0), FILES);
+	assert_int_equal(known_files(1), 0);
+}
+
+static void forgetting_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	start_limited(false);
+	assert_int_equal(walk(0, DIRS), -ENOSPC);
+	assert_non_null(strstr(f.text, "admin upgrade finalize"));
+	sim_run(f.loop, 20000);
+	assert_int_equal(known_files(0), FILES);
+
+	assert_int_equal(CALL(upgrade, .finalize = true), 0);
+	sim_run(f.loop, 1000);
+	assert_int_equal(walk(0, DIRS), 0);
+}
+
+static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	assert_int_equal(mount("/m"), 0);
+	assert_int_equal(create_dir("/old"), 0);
+	for (int dir = 0; dir < DIRS; dir++)
+		assert_int_equal(list(dir_path(dir)), 0);
+	restart(LIMIT);
+	assert_int_equal(create_dir("/new"), -ENOSPC);
+	assert_non_null(strstr(f.text, "memory limit of 8 MiB"));
+	fake_ufs_put(f.bucket, "new", 1);
+	assert_int_equal(stat_path("/m/new", true), -ENOSPC);
+	assert_int_equal(stat_path("/m/00000/0007" END, true), 0);
+	assert_int_equal(list_after("/m/00000", 0, 0, true), 0);
+	assert_int_equal(CALL(remove, .origin = { 9, ++f.sequence },
+			      .at = { NAMESPACE_ROOT, bytes("/old") },
+			      .what = REMOVE_ALL),
+			 0);
+}
+
+TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
+	  TEST_WITH(entries_in_use_stay),
+	  TEST_WITH(a_listing_goes_on_after_its_entries_were_forgotten),
+	  TEST_WITH(a_name_that_is_being_forgotten_is_not_free),
+	  TEST_WITH(no_id_is_given_out_while_it_is_being_forgotten),
+	  TEST_WITH(directories_go_if_no_client_has_their_ids),
+	  TEST_WITH(nothing_goes_before_all_workers_have_reported),
+	  TEST_WITH(nothing_goes_below_a_running_job),
+	  TEST_WITH(forgetting_does_not_finalize_an_upgrade),
+	  TEST_WITH(beyond_the_limit_reads_and_removals_go_on))
