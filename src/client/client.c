@@ -78,6 +78,8 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	c->disk = o->disk;
 	c->max_grants = o->disk ? o->max_grants : 0;
 	map_init(&c->grants);
+	map_init(&c->in_use.recent);
+	map_init(&c->in_use.older);
 	list_init(&c->lru);
 	list_init(&c->sweep.link);
 	list_init(&c->opened);
@@ -138,6 +140,7 @@ void client_put(struct client *c)
 	if (--c->refs > 0)
 		return;
 	map_close(&c->grants);
+	in_use_free_placements(c);
 	cluster_close(&c->cluster);
 	free(c);
 }

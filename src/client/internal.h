@@ -66,6 +66,12 @@ struct client {
 	struct client_grant_ask late;
 	uint64_t late_ms;
 
+	/* The workers of the files that were reported as open, by file id. */
+	struct {
+		struct map recent, older;
+		uint64_t aged_ms;
+	} in_use;
+
 	struct open_drafts drafts;
 	unsigned keep_reports; /* in flight, of keep_entries.c */
 };
@@ -81,6 +87,7 @@ void reads_cancel(struct client *c);
 /* Keeps and renews the tickets for writing these files, whose ids are inos. */
 void in_use_report_writing(struct client *c, const struct client_file *files,
 			   size_t n);
+void in_use_free_placements(struct client *c);
 
 /* ---- keep_entries.c ---- */
 

@@ -183,7 +183,7 @@ static void say_in_use(void)
 	ranked = 0;
 	client_in_use(f.fake.client, &file, 1);
 	fake_run(&f.fake, 100);
-	assert_in_range(ranked, 1, 100);
+	assert_in_range(ranked, 0, 100);
 }
 
 static void all_workers_are_soon_told_of_a_long_file(void **state ATTR_UNUSED)
@@ -201,6 +201,23 @@ static void all_workers_are_soon_told_of_a_long_file(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 10 * FAKE_BLOCK);
 	say_in_use();
 	assert_true(w[0].in_use == 2 && w[1].in_use == 2 && w[2].in_use == 1);
+}
+
+static void open_files_are_placed_once(void **state ATTR_UNUSED)
+{
+	static struct client_file files[5000];
+
+	f.fake.n_workers = 3;
+	read_and_compare(5, 0, 10, 10);
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		files[i] = (struct client_file){ 100 + i, 2 * FAKE_BLOCK };
+	ranked = 0;
+	for (int i = 0; i < 6; i++) {
+		client_in_use(f.fake.client, files, ARRAY_SIZE(files));
+		fake_run(&f.fake, CLIENT_IN_USE_MS);
+	}
+	assert_int_equal(ranked, 2 * ARRAY_SIZE(files));
+	assert_true(f.fake.worker[0].in_use > 6 * 2000);
 }
 
 static void a_worker_that_restarts_is_waited_for(void **state ATTR_UNUSED)
@@ -662,6 +679,7 @@ TEST_MAIN(TEST_WITH(what_a_copy_lacks_is_read_at_home),
 	  TEST_WITH(a_worker_that_stays_away_ends_the_wait),
 	  TEST_WITH(a_worker_without_a_master_ends_the_wait),
 	  TEST_WITH(all_workers_are_soon_told_of_a_long_file),
+	  TEST_WITH(open_files_are_placed_once),
 	  TEST_WITH(a_home_that_is_back_in_a_second_is_waited_for),
 	  TEST_WITH(without_the_home_the_next_one_serves),
 	  TEST_WITH(a_home_that_says_nothing_costs_a_second_once),
