@@ -393,11 +393,11 @@ static void send_primary_too(struct read_piece *p)
  * worker is the home worker, since any other may be fetching from its peers. */
 static bool should_hedge(const struct read_piece *p, const struct peer *primary)
 {
-	const struct worker_set *live = &p->client->cluster.set.live;
+	const struct peer_set *set = &p->client->cluster.set;
 
 	return peer_is_suspect(primary) ||
 	       (p->wanted <= SHORT &&
-		placement_home(live, piece_block(p)) == primary->id);
+		peer_set_home(set, piece_block(p)) == primary->id);
 }
 
 static void on_hedge_timer(struct timer *t)
@@ -434,7 +434,7 @@ static void piece_request(struct read_piece *p)
 	const struct peer_set *set = &p->client->cluster.set;
 	const struct peer *home;
 
-	home = peer_set_get(set, placement_home(&set->live, piece_block(p)));
+	home = peer_set_get(set, peer_set_home(set, piece_block(p)));
 	p->wanted = piece_len(p->client, p->offset + p->got, p->len - p->got);
 	p->n_tried = 0;
 	if (home && peer_is_suspect(home)) {

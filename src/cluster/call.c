@@ -523,7 +523,7 @@ static struct peer *choose_for_block(struct cluster_call *call, uint32_t *home)
 	if (!call->unreached && !call->skip_replicas)
 		p = peer_set_choose_replica(set, block_of(call));
 	call->sent_to_replica =
-		p && p->id != placement_home(&set->live, block_of(call));
+		p && p->id != peer_set_home(set, block_of(call));
 	if (p)
 		*home = p->id;
 	else

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "cluster/agent.h"
+#include "cluster/worker_table.h"
 #include "security/login.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
@@ -18,11 +19,29 @@
 
 /* ---- the set of workers ---- */
 
-static void apply_worker_set(struct cluster *c, const struct workers_reply *set)
+static bool apply_worker_set(struct cluster *c, const struct workers_reply *set)
 {
-	peer_set_learn(&c->set, set, c->self);
+	if (!peer_set_learn(&c->set, set, c->self))
+		return false;
 	if (c->o.learned)
 		c->o.learned(c->o.owner, set);
+	return true;
+}
+
+static void on_workers(struct cluster_call *call, int code, const void *reply);
+
+/* `epoch` is that of our set, or 0 to get the whole set. */
+static void ask_leader(struct cluster *c, uint64_t epoch)
+{
+	const struct workers_request req = {
+		.epoch = epoch,
+		.deltas = true,
+		.digest = c->set.digest,
+	};
+
+	c->refreshing = true;
+	cluster_send(c, &c->refresh_call, &(struct cluster_call_options){ 0 },
+		     RPC_MASTER_METHOD(workers), &req, on_workers);
 }
 
 static void on_workers(struct cluster_call *call, int code, const void *reply)
@@ -34,20 +53,16 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 	c->refreshing = false;
 	c->refresh_err = err;
 	c->refresh_err.code = code;
-	if (!code)
-		apply_worker_set(c, reply);
-	peer_set_end_waits(&c->set, code, &err);
+	if (!code && !apply_worker_set(c, reply))
+		ask_leader(c, 0);
+	else
+		peer_set_end_waits(&c->set, code, &err);
 }
 
 void cluster_refresh(struct cluster *c)
 {
-	const struct workers_request req = { .epoch = c->set.live.epoch };
-
-	if (c->refreshing || c->stopped)
-		return;
-	c->refreshing = true;
-	cluster_send(c, &c->refresh_call, &(struct cluster_call_options){ 0 },
-		     RPC_MASTER_METHOD(workers), &req, on_workers);
+	if (!c->refreshing && !c->stopped)
+		ask_leader(c, c->set.live.workers ? c->set.live.epoch : 0);
 }
 
 static void on_known_set(struct cluster_call *call, int code, const void *reply)
@@ -56,21 +71,20 @@ static void on_known_set(struct cluster_call *call, int code, const void *reply)
 	struct cluster *c = call->cluster;
 
 	c->refreshing = false;
-	if (!code && r->epoch > c->set.live.epoch) {
-		apply_worker_set(c, &(struct workers_reply){
-					    .epoch = r->epoch,
-					    .workers = r->workers,
-					    .block_size = r->block_size,
-				    });
+	if (!code && r->epoch > c->set.live.epoch &&
+	    apply_worker_set(c, &KNOWN_SET_AS(workers_reply, r)))
 		peer_set_end_waits(&c->set, 0, NULL);
-	} else {
+	else
 		cluster_refresh(c);
-	}
 }
 
 void cluster_refresh_from(struct cluster *c, uint32_t worker)
 {
-	const struct known_set_request req = { .epoch = c->set.live.epoch };
+	const struct known_set_request req = {
+		.epoch = c->set.live.epoch,
+		.deltas = true,
+		.digest = c->set.digest,
+	};
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER,
 		.worker = worker,

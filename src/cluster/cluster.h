@@ -36,6 +36,7 @@ struct cluster_options {
 	 * is called when a call starts, and `release` after its callback. */
 	void (*hold)(void *owner), (*release)(void *owner);
 	/* The remaining callbacks may be NULL. */
+	/* `set` has been applied, and may be a delta. */
 	void (*learned)(void *owner, const struct workers_reply *set);
 	void (*away)(void *owner, uint32_t worker); /* became unreachable */
 	void (*led)(void *owner);                   /* a new leader was found */

@@ -8,6 +8,8 @@ libcluster_a_SOURCES = \
 	%D%/masters.c %D%/masters.h \
 	%D%/peer.c %D%/peer.h \
 	%D%/set.c %D%/set.h \
+	%D%/set_update.c \
 	%D%/ticket_table.c %D%/ticket_table.h \
-	%D%/tickets.c %D%/tickets.h
+	%D%/tickets.c %D%/tickets.h \
+	%D%/worker_table.c %D%/worker_table.h
 libcluster_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

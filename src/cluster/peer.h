@@ -49,9 +49,10 @@ struct peer {
 	/* When it last asked writers to move their drafts; 0: it has not. */
 	uint64_t stopping_ms;
 
-	/* Maintained by cluster/set.c. */
+	/* Maintained by struct peer_set. */
 	struct list link;
-	bool live;
+	bool live, restarting;
+	uint64_t weight, hash; /* see worker_entry_hash() */
 	unsigned asked; /* this process's block calls in flight to the worker */
 	/* The length of the worker's read queue, as reported at `waits_ms`. */
 	unsigned waits;

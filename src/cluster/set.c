@@ -1,5 +1,5 @@
-/* Stores the current set of workers, and chooses the worker to read a block
- * from. */
+/* Looks up workers in the current set, and chooses the worker to read a block
+ * from.  set_update.c changes the set. */
 
 #include "cluster/set.h"
 
@@ -18,9 +18,20 @@
 /* How long a queue length reported by a worker is trusted. */
 #define WAITS_MS 1000
 
+/* Each read needs its block's home several times, and a block is read in many
+ * pieces.  So recent results are kept, in a direct-mapped table. */
+#define RECENT_BITS 11
+
+struct recent_home {
+	uint64_t file;
+	uint32_t index, home;
+	uint64_t live_version;
+};
+
 void peer_set_init(struct peer_set *s, struct peer_env *env)
 {
 	*s = (struct peer_set){ .env = env, .block_size = BLOCK_SIZE };
+	s->recent = mem_array(1 << RECENT_BITS, sizeof(*s->recent));
 	list_init(&s->peers);
 	map_init(&s->by_id);
 	list_init(&s->waiting);
@@ -34,6 +45,7 @@ void peer_set_disconnect(struct peer_set *s)
 
 	map_close(&s->by_id);
 	map_init(&s->by_id);
+	s->digest = 0;
 	while ((link = list_pop_front(&s->peers))) {
 		p = list_entry(link, struct peer, link);
 		peer_close(p);
@@ -41,24 +53,11 @@ void peer_set_disconnect(struct peer_set *s)
 	}
 }
 
-static void free_workers(struct worker_set *set)
-{
-	free((void *)(uintptr_t)set->workers);
-	set->workers = NULL;
-	set->n = 0;
-}
-
-void peer_set_forget(struct peer_set *s)
-{
-	peer_set_disconnect(s);
-	free_workers(&s->live);
-	free_workers(&s->before);
-}
-
 void peer_set_close(struct peer_set *s)
 {
 	peer_set_forget(s);
 	replica_hints_close(&s->copies);
+	free(s->recent);
 	map_close(&s->by_id);
 }
 
@@ -74,99 +73,6 @@ struct peer *peer_set_get_live(const struct peer_set *s, uint32_t id)
 	struct peer *p = peer_set_get(s, id);
 
 	return p && p->live ? p : NULL;
-}
-
-static struct peer *add_peer(struct peer_set *s, uint32_t id)
-{
-	struct peer *p = mem_alloc(sizeof(*p));
-
-	peer_init(p, s->env, id);
-	list_push_back(&s->peers, &p->link);
-	map_put(&s->by_id, id, p);
-	return p;
-}
-
-static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
-{
-	const struct worker_info *info;
-	struct list *at;
-	struct peer *p;
-
-	for (at = s->peers.next; at != &s->peers; at = at->next)
-		list_entry(at, struct peer, link)->live = false;
-	s->near = 0;
-	for (size_t i = 0; i < all->n; i++) {
-		info = &all->at[i];
-		if (!info->id)
-			continue;
-		p = peer_set_get(s, info->id);
-		if (!p)
-			p = add_peer(s, info->id);
-		p->live = info->live;
-		peer_set_addresses(p, info->host, &info->addresses, info->node);
-		if (p->live && peer_has_socket(p))
-			s->near = p->id;
-	}
-	/* Stop probing workers that have left the set. */
-	for (at = s->peers.next; at != &s->peers; at = at->next) {
-		p = list_entry(at, struct peer, link);
-		if (!p->live && p->away)
-			peer_forget(p);
-	}
-}
-
-/* `without` is a worker to leave out, or 0. */
-static struct worker_set make_set(uint64_t epoch,
-				  const schema_worker_info_array *all,
-				  uint32_t without)
-{
-	struct placement_worker *workers =
-		mem_array(all->n + 1, sizeof(*workers));
-	struct worker_set set = { .epoch = epoch, .workers = workers };
-
-	for (size_t i = 0; i < all->n; i++) {
-		const struct worker_info *info = &all->at[i];
-
-		if (info->live && info->id && info->id != without)
-			workers[set.n++] = (struct placement_worker){
-				.id = info->id,
-				.weight = info->capacity,
-			};
-	}
-	return set;
-}
-
-static bool same_workers(const struct worker_set *a, const struct worker_set *b)
-{
-	unsigned i;
-
-	for (i = 0; i < a->n && i < b->n; i++)
-		if (a->workers[i].id != b->workers[i].id ||
-		    a->workers[i].weight != b->workers[i].weight)
-			return false;
-	return a->n == b->n;
-}
-
-void peer_set_learn(struct peer_set *s, const struct workers_reply *reply,
-		    uint32_t self)
-{
-	struct worker_set fresh = make_set(reply->epoch, &reply->workers, 0);
-	bool first = !s->live.workers;
-
-	learn_peers(s, &reply->workers);
-	if (reply->block_size)
-		s->block_size = reply->block_size;
-	if (first) {
-		s->before = make_set(0, &reply->workers, self);
-		s->changed_ms = loop_now_ms(s->env->loop);
-	} else if (same_workers(&s->live, &fresh)) {
-		free_workers(&s->live);
-	} else {
-		free_workers(&s->before);
-		s->before = s->live;
-		s->changed_ms = loop_now_ms(s->env->loop);
-	}
-	s->live = fresh;
 }
 
 /* ---- waiting for a new set ---- */
@@ -228,6 +134,26 @@ void peer_set_end_waits(struct peer_set *s, int code, const struct err *err)
 
 /* ---- choosing a worker for a block ---- */
 
+uint32_t peer_set_home(const struct peer_set *s, struct block_id block)
+{
+	const uint64_t golden = UINT64_C(0x9e3779b97f4a7c15);
+	const uint64_t hash = (block.file * golden + block.index) * golden;
+	struct recent_home *r = &s->recent[hash >> (64 - RECENT_BITS)];
+
+	if (r->live_version != s->live_version || r->file != block.file ||
+	    r->index != block.index)
+		*r = (struct recent_home){ block.file, block.index,
+					   placement_home(&s->live, block),
+					   s->live_version };
+	return r->home;
+}
+
+uint32_t peer_set_lasting_home(const struct peer_set *s, struct block_id block)
+{
+	return s->homes.n == s->live.n ? peer_set_home(s, block)
+				       : placement_home(&s->homes, block);
+}
+
 struct peer *peer_set_choose(const struct peer_set *s, struct block_id block,
 			     unsigned unreached, uint32_t *home)
 {
@@ -235,7 +161,7 @@ struct peer *peer_set_choose(const struct peer_set *s, struct block_id block,
 	struct peer *p;
 	unsigned n, i;
 
-	*home = placement_home(&s->live, block);
+	*home = peer_set_home(s, block);
 	p = *home ? peer_set_get(s, *home) : NULL;
 	if (!p || !p->away)
 		return p;
@@ -335,7 +261,7 @@ struct peer *peer_set_choose_replica(struct peer_set *s, struct block_id block)
 
 	if (!n_ids)
 		return NULL;
-	n = add_peer_to(s, placement_home(&s->live, block), all, 0, 1);
+	n = add_peer_to(s, peer_set_home(s, block), all, 0, 1);
 	for (i = 0; i < n_ids; i++)
 		n = add_peer_to(s, ids[i], all, n, REPLICA_HINTS_MAX + 1);
 	n = without_suspects(all, n);
@@ -361,7 +287,7 @@ void peer_set_record_hints(struct peer_set *s, struct block_id block,
 		p->waits = waits;
 		p->waits_ms = now_ms;
 	}
-	if (worker == placement_home(&s->live, block) ||
+	if (worker == peer_set_home(s, block) ||
 	    (copies->n == 1 && copies->at[0] == worker))
 		replica_hints_learn(&s->copies, block, copies->at, copies->n,
 				    now_ms);

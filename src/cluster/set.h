@@ -2,9 +2,9 @@
  * The set of workers as one process knows it: which workers are live, which of
  * them serves each block, and the connection to each.
  *
- * The set is replaced as a whole, and each revision has a number, its epoch.
- * cluster.c requests it from the master, or from a worker that has a newer one.
- * Connections are kept when the set is replaced.
+ * Each revision of the set has a number, its epoch.  cluster.c requests the
+ * changes from the master, or from a worker that has a newer set
+ * (worker_table.h). Connections are kept when the set changes.
  */
 #pragma once
 
@@ -17,11 +17,17 @@ struct peer_set {
 	struct worker_set live;   /* .workers is NULL until the set is known */
 	struct worker_set before; /* the set before the last change */
 	uint64_t changed_ms;      /* the time of that change */
+	/* The live workers and those that are restarting. */
+	struct worker_set homes;
+	/* These grow when the ids or weights in `live` or `homes` change. */
+	uint64_t live_version, homes_version;
+	uint64_t digest; /* see worker_table.h */
 	uint64_t block_size;
 	struct replica_hints copies;
 
 	/* private */
 	struct peer_env *env;
+	struct recent_home *recent;
 	struct list peers;
 	struct map by_id;        /* id -> struct peer */
 	struct list waiting;     /* struct peer_set_wait */
@@ -38,9 +44,11 @@ void peer_set_disconnect(struct peer_set *s);
 void peer_set_forget(struct peer_set *s);
 void peer_set_close(struct peer_set *s);
 
-/* Replaces the set.  `self` is this process's worker id, or 0.  A worker that
- * has just joined assumes that the previous set was the same without it. */
-void peer_set_learn(struct peer_set *s, const struct workers_reply *reply,
+/* Applies a whole set or a delta.  Returns false, and changes nothing, if the
+ * delta does not lead to its digest.  `self` is this process's worker id, or 0.
+ * A worker that has just joined assumes that the previous set was the same
+ * without it. */
+bool peer_set_learn(struct peer_set *s, const struct workers_reply *reply,
 		    uint32_t self);
 
 /* A wait for the next worker set.  The caller owns the struct. */
@@ -63,6 +71,11 @@ void peer_set_end_waits(struct peer_set *s, int code, const struct err *err);
 struct peer *peer_set_get(const struct peer_set *s, uint32_t id);
 /* The same, but only for a live worker. */
 struct peer *peer_set_get_live(const struct peer_set *s, uint32_t id);
+/* The first live worker in the block's placement order, or 0.  Recent results
+ * are cached. */
+uint32_t peer_set_home(const struct peer_set *s, struct block_id block);
+/* The block's home once all restarting workers are back, or 0. */
+uint32_t peer_set_lasting_home(const struct peer_set *s, struct block_id block);
 /*
  * Chooses the worker for a block: the first reachable one in the block's
  * placement order.  If all are unreachable, `unreached` (the number of failed

@@ -180,6 +180,7 @@ libmaster_a_SOURCES += %D%/state/worker_wait.c %D%/state/worker_wait.h
 
 libmaster_a_SOURCES += %D%/workers/activity.c %D%/workers/activity.h
 libmaster_a_SOURCES += %D%/workers/drop.c %D%/workers/drop.h
+libmaster_a_SOURCES += %D%/workers/epochs.c %D%/workers/epochs.h
 libmaster_a_SOURCES += %D%/workers/gateways.c %D%/workers/gateways.h
 libmaster_a_SOURCES += %D%/workers/held_blocks.c %D%/workers/held_blocks.h
 libmaster_a_SOURCES += %D%/workers/holders.c %D%/workers/holders.h

@@ -152,6 +152,11 @@
 	  "on, off",                                                           \
 	  "Whether a stopping worker also moves its unpersisted files, and "   \
 	  "the files that are being written, to other workers.")               \
+	K("worker.restart-grace", duration, worker_restart_grace, "2m",        \
+	  "a duration such as 500ms, 5s, 2m or 1h",                            \
+	  "How long a stopped worker remains the home of its blocks. If it "   \
+	  "starts again within this time, no cached data moves. If 0, its "    \
+	  "blocks get new homes as soon as it stops.")                         \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
 	  "Maximum number of event loops (threads) that verify and send "      \
 	  "cached data. auto means one for each CPU core that the worker's "   \

@@ -336,6 +336,10 @@ struct tier_space space_of_locked(const struct dir *d);
  * ids of grants to recall are added to `ask`, for space_recall_grants(). */
 int space_make_locked(struct dir *d, const struct evict_node *n,
 		      struct space need, struct list *gone, struct buffer *ask);
+/* Like space_make_locked(), but evicts only files in d->first_to_go. */
+int space_make_spare_locked(struct dir *d, const struct evict_node *n,
+			    struct space need, struct list *gone,
+			    struct buffer *ask);
 /* Like evictor_victim(), but starts with the files in d->first_to_go. */
 struct evict_node *space_victim_locked(struct dir *d,
 				       const struct evict_node *n,

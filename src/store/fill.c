@@ -92,8 +92,11 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 
 	f->dir = d;
 	f->room = room_for_locked(f, d);
-	n = f->pinned ? NULL : n;
 	over = g ? rules_over_locked(d->store, g, f->room.bytes) : 0;
+	if (f->req->spare_space_only)
+		return over ? ERR_NOT_ADMITTED
+			    : space_make_spare_locked(d, n, f->room, gone, ask);
+	n = f->pinned ? NULL : n;
 	if (g)
 		g->lacked = over ? f->room.bytes : 0;
 	if (over) {
@@ -154,6 +157,7 @@ static void find_rules_locked(struct store *s, struct fill *f,
 		rules_get_locked(e, &rules);
 	/* Else it is among those that go for others, and could for itself. */
 	f->pinned = rules.pinned && (!e || e->eviction == STORE_EVICTS_NEVER);
+	f->pinned &= !f->req->spare_space_only;
 	f->never = rules.never;
 	f->group = rules_group_locked(s, &rules);
 	if (!e && f->group)

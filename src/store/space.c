@@ -147,6 +147,7 @@ struct search {
 	struct dir *dir;
 	const struct evict_node *n;
 	struct quota_group *group; /* not NULL: of this one only */
+	bool spare_only;           /* only those in dir->first_to_go */
 };
 
 /* The next of them after `after`, or the first; NULL: there are no more. */
@@ -158,7 +159,10 @@ static struct entry *next_victim(const struct search *s, struct entry *after)
 
 	if (!s->group) {
 		v = space_victim_locked(s->dir, s->n, v);
-		return v ? entry_of(v) : NULL;
+		if (!v || (s->spare_only &&
+			   entry_of(v)->eviction != STORE_EVICTS_FIRST))
+			return NULL;
+		return entry_of(v);
 	}
 	v = after ? &after->member->node : NULL;
 	for (i = 0; i < MAX_SKIPPED; i++) {
@@ -250,17 +254,31 @@ static int make_locked(const struct search *s, struct space lacks,
 	return 0;
 }
 
-int space_make_locked(struct dir *d, const struct evict_node *n,
-		      struct space need, struct list *gone, struct buffer *ask)
+static int make_in_dir_locked(const struct search *s, struct space need,
+			      struct list *gone, struct buffer *ask)
 {
-	const struct search search = { d, n, NULL };
-	const struct space lacks = lacking_locked(d, need);
+	const struct space lacks = lacking_locked(s->dir, need);
 
 	if (!lacks.bytes && !lacks.files)
 		return 0;
-	if (need.bytes + DIR_SLACK > d->capacity)
+	if (need.bytes + DIR_SLACK > s->dir->capacity)
 		return ERR_NOT_ADMITTED;
-	return make_locked(&search, lacks, lacks.bytes, gone, ask);
+	return make_locked(s, lacks, lacks.bytes, gone, ask);
+}
+
+int space_make_locked(struct dir *d, const struct evict_node *n,
+		      struct space need, struct list *gone, struct buffer *ask)
+{
+	return make_in_dir_locked(&(struct search){ d, n, NULL, false }, need,
+				  gone, ask);
+}
+
+int space_make_spare_locked(struct dir *d, const struct evict_node *n,
+			    struct space need, struct list *gone,
+			    struct buffer *ask)
+{
+	return make_in_dir_locked(&(struct search){ d, n, NULL, true }, need,
+				  gone, ask);
 }
 
 int space_make_in_group_locked(struct dir *d, struct quota_group *g,
@@ -268,7 +286,7 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 			       struct space need, struct list *gone,
 			       struct buffer *ask)
 {
-	const struct search search = { d, n, g };
+	const struct search search = { d, n, g, false };
 	const struct space lacks = lacking_locked(d, need);
 	struct space goes = lacks;
 

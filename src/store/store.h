@@ -110,6 +110,8 @@ struct store_req {
 	size_t len;
 	uint64_t load;            /* fill: as evict_node has it */
 	struct store_rules rules; /* fill: of a file that is new */
+	/* fill: evicts only files that are to be evicted first anyway. */
+	bool spare_space_only;
 	/* For store_try_open_range(): the receiver verifies the checksums. */
 	bool sums_sent;
 	struct err err;

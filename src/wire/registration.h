@@ -15,7 +15,11 @@
 /* A worker.  `addresses` lists where it can be reached, unix sockets
  * ("unix:PATH") first.  In replies that are used for block placement, a
  * decommissioned worker has a `capacity` of 0.  `node` is what it says in the
- * handshake, or 0. */
+ * handshake, or 0.
+ *
+ * Only replies for block placement have the last three fields.  `changed` is
+ * the epoch of the entry's last change.  `restarting` means that the worker is
+ * not live, but remains the home of its blocks, for at most `restart_ms`. */
 #define WORKER_INFO(F)            \
 	F(u32, id)                \
 	F(str_array, addresses)   \
@@ -26,7 +30,10 @@
 	F(bool, live)             \
 	F(tier_info_array, tiers) \
 	F(bool, decommissioned)   \
-	F(u64, node)
+	F(u64, node)              \
+	F(u64, changed)           \
+	F(u64, restart_ms)        \
+	F(bool, restarting)
 
 /*
  * Registers a worker with the leader.
@@ -36,7 +43,8 @@
  *   the same worker id.
  * - `life`: a random number that identifies this run of the worker process.
  * - `holds`: the worker also sends block reports to followers.
- * - `node`: see WORKER_INFO.
+ * - `node`, `restart_ms`: see WORKER_INFO.
+ * - `weight`: the weight that the worker has in its own copy of the set, or 0.
  * - `policy_version`: from the last heartbeat reply to this run, or 0.
  *
  * Reply:
@@ -55,7 +63,9 @@
 	F(u64, life)               \
 	F(bool, holds)             \
 	F(u64, node)               \
-	F(u64, policy_version)
+	F(u64, policy_version)     \
+	F(u64, restart_ms)         \
+	F(u64, weight)
 #define REGISTER_WORKER_REPLY(F) \
 	F(u32, id)               \
 	F(u64, epoch)            \
@@ -130,13 +140,26 @@
 	F(str, address)
 #define HOLDS_REPLY(F) F(bool, report)
 
-/* Returns the set of workers.  A caller uses this when it finds that its epoch,
- * the version number of the set, is out of date. */
-#define WORKERS_REQUEST(F) F(u64, epoch)
+/*
+ * Returns the set of workers.  A caller uses this when it finds that its epoch,
+ * the version number of the set, is out of date.
+ *
+ * With `deltas`, the caller also gives the `digest` of its set, and accepts a
+ * `delta`: only the entries that have changed since its `epoch`.  If they do
+ * not lead to the reply's `digest`, it asks again with epoch 0, and gets the
+ * whole set.  Without `deltas`, the leader also sends the workers' statistics.
+ *
+ * A worker whose id is at most `last_id`, and that is not in the set, is not
+ * live.  Higher ids were assigned later.
+ */
+#define WORKERS_REQUEST(F) F(u64, epoch) F(bool, deltas) F(u64, digest)
 #define WORKERS_REPLY(F)              \
 	F(u64, epoch)                 \
 	F(worker_info_array, workers) \
-	F(u64, block_size)
+	F(u64, block_size)            \
+	F(bool, delta)                \
+	F(u64, digest)                \
+	F(u32, last_id)
 
 /*
  * Compares a worker's cache with the master's block locations.  Among `ids`,

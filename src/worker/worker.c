@@ -42,8 +42,9 @@ static void on_workers_learned(void *owner, const struct workers_reply *reply)
 {
 	struct worker *w = owner;
 
-	if (known_set_update(&w->heartbeat, reply))
-		pins_workers_changed(&w->replicas);
+	if (!known_set_update(&w->heartbeat, reply))
+		return;
+	pins_workers_changed(&w->replicas);
 	hot_replicas_workers_changed(&w->replicas);
 }
 
@@ -177,6 +178,13 @@ static void on_cache_changed(void *owner)
 	heartbeat_note_change(&((struct worker *)owner)->heartbeat);
 }
 
+static void on_filled(void *owner, struct block_id block, bool is_stand_in_copy)
+{
+	hot_replicas_note_filled(&((struct worker *)owner)->replicas, block,
+				 is_stand_in_copy);
+	on_cache_changed(owner);
+}
+
 static void on_policy_changed(void *owner, uint64_t file,
 			      const struct rules *rules)
 {
@@ -265,7 +273,7 @@ static void init_read_path(struct worker *w)
 		.mounts = &w->mounts,
 		.scan_rate = w->o.scan_rate,
 		.owner = w,
-		.cached = on_cache_changed,
+		.cached = on_filled,
 		.policy_changed = on_policy_changed,
 		.draft_damaged = on_draft_damaged,
 		.draft_touched = get_draft_touched,
@@ -345,6 +353,7 @@ static void start_heartbeat(struct worker *w)
 		.host = w->o.host,
 		.addresses = w->advertised,
 		.node = w->identity.node,
+		.restart_ms = w->o.restart_ms,
 		.owner = w,
 		.registered = on_registered,
 		.unheard = on_unheard,

@@ -46,8 +46,9 @@ struct worker_options {
 	uint64_t max_kept;     /* bytes not cached, kept a while */
 	uint64_t max_filling;  /* bytes that wait for disks */
 	uint64_t max_ahead;    /* bytes kept for who reads soon */
-	uint64_t scan_rate; /* bytes per second (fetch/scans.h); 0: no limit */
-	unsigned lanes;     /* connections that one client may use; 0: one */
+	uint64_t scan_rate;  /* bytes per second (fetch/scans.h); 0: no limit */
+	uint64_t restart_ms; /* see WORKER_INFO */
+	unsigned lanes;      /* connections that one client may use; 0: one */
 	/* May be NULL: the master knows us, from now on or again. */
 	void (*registered)(void *owner);
 	/* May be NULL: each master failed so, with nobody answering; it is

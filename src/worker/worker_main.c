@@ -577,6 +577,7 @@ static int start(struct worker_process *p, struct err *err)
 		.own = p->own,
 		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
+		.restart_ms = p->env->config->worker_restart_grace,
 		.lanes = p->loops > LANES_LEAST ? p->loops : LANES_LEAST,
 		.registered = on_registered,
 		.unheard = on_unheard,

@@ -168,7 +168,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	reply.policy_version =
 		policy_updater_version(&t->policy_updater, req->worker);
 	rpc_reply(call, &reply);
-	worker_wait_on_heartbeat(t);
+	worker_wait_on_heartbeat(t, req->worker, req->epoch);
 }
 
 static void take_holds(struct reports *r, struct journal *j, uint64_t now_ms,
@@ -250,23 +250,20 @@ struct worker_info *describe_workers(const struct workers *w,
 	return infos;
 }
 
-static void reply_workers(const struct term *t, struct rpc_call *call)
+/* For commands, and for processes of older releases. */
+static void reply_with_statistics(const struct workers *w,
+				  struct rpc_call *call, uint64_t block_size)
 {
-	struct workers_reply reply = { 0 };
-	struct namespace_totals totals;
-	struct worker_info *infos;
 	schema_str *strings;
-	size_t i;
+	struct worker_info *infos = describe_workers(w, &strings);
+	const struct workers_reply reply = {
+		.epoch = w->epoch,
+		.workers = { infos, w->n },
+		.block_size = block_size,
+	};
 
-	namespace_totals(journal_namespace(t->o.journal), &totals);
-	infos = describe_workers(&t->workers, &strings);
-	/* By this all place blocks. */
-	for (i = 0; i < t->workers.n; i++)
-		infos[i].capacity = workers_weight(t->workers.at[i]);
-	reply.epoch = t->workers.epoch;
-	reply.workers.at = infos;
-	reply.workers.n = t->workers.n;
-	reply.block_size = totals.block_size;
+	for (size_t i = 0; i < w->n; i++)
+		infos[i].capacity = workers_weight(w->at[i]);
 	rpc_reply(call, &reply);
 	free(strings);
 	free(infos);
@@ -274,6 +271,21 @@ static void reply_workers(const struct term *t, struct rpc_call *call)
 
 void serve_workers(void *role, struct rpc_call *call, const void *request)
 {
-	if (!wait_for_workers(role, call, request, serve_workers))
-		reply_workers(role, call);
+	const struct workers_request *req = request;
+	struct namespace_totals totals;
+	struct workers_reply reply;
+	struct worker_info *infos;
+	struct term *t = role;
+
+	if (wait_for_workers(t, call, request, serve_workers))
+		return;
+	namespace_totals(journal_namespace(t->o.journal), &totals);
+	if (!req->deltas) {
+		reply_with_statistics(&t->workers, call, totals.block_size);
+		return;
+	}
+	infos = worker_table_answer(&t->workers.table, req, &reply);
+	reply.block_size = totals.block_size;
+	rpc_reply(call, &reply);
+	free(infos);
 }

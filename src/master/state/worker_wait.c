@@ -10,6 +10,7 @@
 #include "master/state/term.h"
 
 #define TIMEOUT_MS 3000 /* three heartbeats */
+#define FETCH_MS   1000
 
 struct delayed_call {
 	struct list link;
@@ -52,6 +53,8 @@ static bool in_progress(const struct worker_wait *w)
 
 static void end_registration(struct term *t)
 {
+	if (t->state == TERM_SERVES)
+		workers_give_up_missing(&t->workers);
 	t->worker_wait.registering = false;
 	durable_schedule_scan(&t->retention.durable, 0);
 	replicator_schedule_scan(&t->replicator, 0);
@@ -77,6 +80,7 @@ void worker_wait_begin(struct term *t)
 
 	namespace_totals(journal_namespace(t->o.journal), &totals);
 	w->known = totals.workers;
+	w->next = 1;
 	w->registering = totals.workers > 0;
 	if (w->registering)
 		loop_timer_start(t->o.loop, &w->timeout, TIMEOUT_MS,
@@ -94,17 +98,105 @@ void worker_wait_end(struct term *t)
 	resume_calls(t, &t->worker_wait.commands);
 }
 
-void worker_wait_on_register(struct term *t)
+static bool is_awaited(const struct term *t, uint32_t id)
 {
-	if (t->workers.n_live >= t->worker_wait.known)
+	const struct worker_wait *w = &t->worker_wait;
+	const struct worker_entry *e = worker_table_get(&t->workers.table, id);
+
+	if (workers_get(&t->workers, id))
+		return false;
+	if (!w->has_heartbeat || w->inherited_epoch < w->newest_epoch)
+		return true;
+	if (e)
+		return e->info.live;
+	return id > w->inherited_last_id &&
+	       !namespace_worker_retired(journal_namespace(t->o.journal), id);
+}
+
+static void check_registration(struct term *t)
+{
+	struct worker_wait *w = &t->worker_wait;
+
+	if (!w->registering)
+		return;
+	while (w->next <= w->known && !is_awaited(t, w->next))
+		w->next++;
+	if (w->next > w->known)
 		end_registration(t);
 }
 
-void worker_wait_on_heartbeat(struct term *t)
+static void check_stages(struct term *t)
 {
+	check_registration(t);
 	if (in_progress(&t->worker_wait) && !t->worker_wait.registering &&
 	    workers_have_reported(&t->workers))
 		worker_wait_end(t);
+}
+
+static void on_previous_set(struct rpc_pending *p, int code, const void *reply);
+
+static void fetch_previous_set(struct term *t)
+{
+	struct worker_wait *w = &t->worker_wait;
+	struct known_worker *k = workers_get(&t->workers, w->source);
+	const struct known_set_request whole = { 0 };
+
+	if (w->fetching || w->inherited_epoch >= w->newest_epoch || !k ||
+	    !k->live)
+		return;
+	w->source = 0;
+	w->fetching = true;
+	w->fetch = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(t->o.loop) + FETCH_MS,
+		.fd = -1,
+	};
+	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(known_set), &w->fetch,
+		 &whole, on_previous_set);
+}
+
+/* After a failure, the next worker with that epoch is asked. */
+static void on_previous_set(struct rpc_pending *p, int code, const void *reply)
+{
+	struct term *t = container_of(p, struct term, worker_wait.fetch);
+	struct worker_wait *w = &t->worker_wait;
+	const struct known_set_reply *set = reply;
+
+	w->fetching = false;
+	if (!w->registering)
+		return;
+	if (!code && set->epoch > w->inherited_epoch) {
+		workers_inherit(&t->workers, &KNOWN_SET_AS(workers_reply, set));
+		w->inherited_epoch = set->epoch;
+		w->inherited_last_id = set->last_id;
+		w->next = 1;
+	}
+	fetch_previous_set(t);
+	check_stages(t);
+}
+
+void worker_wait_on_register(struct term *t)
+{
+	check_registration(t);
+}
+
+void worker_wait_on_heartbeat(struct term *t, uint32_t worker, uint64_t epoch)
+{
+	struct worker_wait *w = &t->worker_wait;
+
+	/* A worker that is new to the journal may have another cluster's set.
+	 */
+	if (w->registering && worker <= w->known) {
+		if (workers_is_earlier_term(&t->workers, epoch) &&
+		    epoch >= w->newest_epoch) {
+			if (epoch > w->newest_epoch)
+				w->next = 1;
+			w->newest_epoch = epoch;
+			w->source = worker;
+			fetch_previous_set(t);
+		}
+		w->has_heartbeat = true;
+	}
+	check_stages(t);
 }
 
 bool wait_for_workers(struct term *t, struct rpc_call *call,

@@ -4,8 +4,10 @@
  * A new leader starts with no registered workers, and a client must not mistake
  * a partial worker set for the whole one.  The wait has two stages:
  *
- * 1. Calls for the worker set wait until all workers that the journal knows
- *    have registered.
+ * 1. Calls for the worker set wait until the workers that were live under the
+ *    previous leader have registered.  The leader fetches that set from the
+ *    worker with the newest epoch.  If no worker has one, it waits for all
+ *    workers in the journal that are not decommissioned.
  * 2. Commands and jobs that depend on what is cached also wait for the workers'
  *    block reports.
  *
@@ -15,14 +17,24 @@
  */
 #pragma once
 
+#include "rpc/client.h"
 #include "rpc/server.h"
 #include "runtime/timers.h"
 
 struct term;
 
 struct worker_wait {
-	bool registering;     /* stage 1 is in progress */
-	uint64_t known;       /* number of workers in the journal */
+	bool registering;   /* stage 1 is in progress */
+	uint64_t known;     /* number of workers in the journal */
+	uint32_t next;      /* No worker with a lower id is awaited. */
+	bool has_heartbeat; /* from any worker */
+	/* The previous leader's set: the newest epoch of which a worker has
+	 * told, and the one that was inherited, with its last id. */
+	uint64_t newest_epoch, inherited_epoch;
+	uint32_t inherited_last_id;
+	uint32_t source; /* the worker to fetch it from next, or 0 */
+	bool fetching;
+	struct rpc_pending fetch;
 	struct timer timeout; /* runs until stage 2 ends */
 	struct list calls;    /* waiting for stage 1 */
 	struct list commands; /* waiting for stage 2 */
@@ -34,9 +46,10 @@ void worker_wait_begin(struct term *t);
 /* Ends both stages: resumes the jobs and the waiting calls. */
 void worker_wait_end(struct term *t);
 
-/* Call after each registration, and after each heartbeat. */
+/* Call after each registration, and after each heartbeat.  `epoch` is that of
+ * the worker's set. */
 void worker_wait_on_register(struct term *t);
-void worker_wait_on_heartbeat(struct term *t);
+void worker_wait_on_heartbeat(struct term *t, uint32_t worker, uint64_t epoch);
 
 /* Return true if the call has to wait for stage 1 or stage 2, respectively.
  * `handler` is then called again with the same arguments. */

@@ -214,12 +214,12 @@ static const struct known_worker *find_local_worker(
 	const struct gateways *all_gateways,
 	const struct announce_face_request *req)
 {
-	const struct registered_gateway *gw =
-		map_get(&all_gateways->by_worker, req->worker);
+	const struct known_worker *k =
+		workers_get(all_gateways->workers, req->worker);
 	size_t i;
 
-	if (gw && is_local_worker(gw->worker, req))
-		return gw->worker;
+	if (k && is_local_worker(k, req))
+		return k;
 	for (i = 0; i < all_gateways->workers->n; i++)
 		if (is_local_worker(all_gateways->workers->at[i], req))
 			return all_gateways->workers->at[i];
@@ -356,7 +356,9 @@ static struct gateway_choice choose_any(struct gateways *all_gateways,
 
 	for (l = all_gateways->all.next; l != &all_gateways->all; l = l->next) {
 		gw = list_entry(l, struct registered_gateway, link);
-		if (!gw->worker->retired)
+		/* Only one on the client's host can be nearer than the first.
+		 */
+		if (!gw->worker->retired && (!best.gw || is_on_host_of(a, gw)))
 			consider(&best, a, gw);
 	}
 	if (best.gw) {

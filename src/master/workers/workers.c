@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "master/workers/epochs.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -18,7 +18,6 @@
 #define VERSIONS_MAX  256 /* of one file */
 #define ORPHANS_SLICE 4000
 #define CHECK_MS      500
-#define EPOCH_SHIFT   24      /* the lower part counts changes */
 #define DROPS_MAX     1000000 /* that are remembered for a lost worker */
 
 static void send_drops(struct known_worker *k);
@@ -30,31 +29,7 @@ struct known_worker *workers_get(const struct workers *w, uint32_t id)
 
 uint64_t workers_weight(const struct known_worker *k)
 {
-	return k->retired ? 0 : k->capacity;
-}
-
-/* The set has changed. */
-static void new_epoch(struct workers *w)
-{
-	size_t i;
-
-	w->epoch++;
-	w->live = mem_resize(w->live, w->n ? w->n : 1, sizeof(*w->live));
-	w->n_live = 0;
-	for (i = 0; i < w->n; i++)
-		if (w->at[i]->live)
-			w->live[w->n_live++] = (struct placement_worker){
-				w->at[i]->id,
-				workers_weight(w->at[i]),
-			};
-	metric_set(METRIC_workers_live, w->n_live);
-	if (w->o.changed)
-		w->o.changed(w->o.owner);
-}
-
-struct worker_set workers_set(const struct workers *w)
-{
-	return (struct worker_set){ w->epoch, w->live, w->n_live };
+	return k->retired ? 0 : k->weight;
 }
 
 unsigned workers_holders(const struct workers *w, uint64_t file, uint32_t *out,
@@ -172,6 +147,7 @@ static struct known_worker *worker_new(struct workers *w, uint32_t id)
 	k->w = w;
 	peer_init(&k->peer, &w->env, id);
 	list_init(&k->again.link);
+	list_init(&k->new_drops);
 	w->at = mem_resize(w->at, w->n + 1, sizeof(struct known_worker *));
 	w->at[w->n++] = k;
 	map_put(&w->by_id, id, k);
@@ -184,16 +160,22 @@ static void seen(struct known_worker *k)
 	k->seen_wall_ms = k->w->o.wall_ms(k->w->o.owner);
 }
 
-void workers_lead(struct workers *w, uint64_t begun)
+/* The weight that the worker had before this registration, or 0. */
+static uint64_t former_weight(const struct known_worker *k,
+			      const struct register_worker_request *req)
 {
-	w->epoch = begun << EPOCH_SHIFT;
+	const struct worker_entry *e = worker_table_get(&k->w->table, k->id);
+
+	if (k->weight)
+		return k->weight;
+	return e ? e->info.capacity : req->weight;
 }
 
 uint64_t workers_register(struct workers *w, uint32_t id,
 			  const struct register_worker_request *req)
 {
 	struct known_worker *k = workers_get(w, id);
-	uint64_t heard;
+	uint64_t heard, weight;
 	bool changed;
 
 	if (!k) {
@@ -202,8 +184,11 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 		if (!req->holds) /* it told only who led before us */
 			reports_forget(w->o.reports, id);
 	}
-	changed = !k->live || !same_addresses(k, req) ||
-		  k->capacity != req->capacity;
+	weight = epochs_steady_weight(former_weight(k, req), req->capacity);
+	changed = !k->live || !same_addresses(k, req) || k->weight != weight ||
+		  k->restart_ms != req->restart_ms;
+	k->weight = weight;
+	k->restart_ms = req->restart_ms;
 	set_addresses(k, req);
 	k->retired = namespace_worker_retired(w->o.tree(w->o.owner), id);
 	k->capacity = req->capacity;
@@ -216,7 +201,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	seen(k);
 	heard = reports_last_number(w->o.reports, id, req->life);
 	if (changed)
-		new_epoch(w);
+		epochs_publish(k, false);
 	else if (w->o.changed)
 		w->o.changed(w->o.owner);
 	log_info("worker registered",
@@ -260,37 +245,40 @@ void workers_retire(struct workers *w, uint32_t id, bool retired)
 {
 	struct known_worker *k = workers_get(w, id);
 
+	if (retired)
+		epochs_end_restart(w, id);
 	if (!k || k->retired == retired)
 		return;
 	k->retired = retired;
-	new_epoch(w);
+	epochs_publish(k, false);
 	log_info(retired ? "worker decommissioned" : "worker recommissioned",
 		 "worker=%" PRIu32 " epoch=%" PRIu64, id, w->epoch);
 }
 
 /* What it has reported is kept: it may be back soon. */
-static void take_out(struct known_worker *k)
+static void take_out(struct known_worker *k, bool restarting)
 {
 	k->live = false;
 	peer_forget(&k->peer);
 	loop_timer_stop(&k->again);
-	new_epoch(k->w);
+	epochs_publish(k, restarting);
 }
 
 void workers_expel(struct workers *w, uint32_t id)
 {
 	struct known_worker *k = workers_get(w, id);
 
+	epochs_end_restart(w, id);
 	if (!k || !k->live)
 		return;
-	take_out(k);
+	take_out(k, false);
 	log_warn("worker revoked", "worker=%" PRIu32 " epoch=%" PRIu64, id,
 		 w->epoch);
 }
 
 static void die(struct known_worker *k)
 {
-	take_out(k);
+	take_out(k, false);
 	log_warn("worker lost", "worker=%" PRIu32 " silent_ms=%" PRIu64, k->id,
 		 loop_now_ms(k->w->o.loop) - k->seen_ms);
 }
@@ -307,6 +295,7 @@ static void on_check(struct timer *t)
 		if (k->live && now_ms - k->seen_ms >= WORKERS_DEAD_MS)
 			die(k);
 	}
+	epochs_expire_restarts(w);
 	reports_expire(w->o.reports, now_ms);
 	if (w->newcomers) /* the next heartbeat looks at these orphans again */
 		w->newcomers = !reports_resume_deferred(w->o.reports);
@@ -327,6 +316,8 @@ static void drop_later(struct known_worker *k, uint64_t id)
 		k->drops = mem_resize(k->drops, k->room, sizeof(*k->drops));
 	}
 	k->drops[k->n_drops++] = id;
+	if (list_empty(&k->new_drops))
+		list_push_back(&k->w->with_new_drops, &k->new_drops);
 }
 
 /* Whether one that has not registered has the file too: that is for later. */
@@ -361,6 +352,7 @@ void workers_drop_stale(struct workers *w)
 	const struct namespace *ns = w->o.tree(w->o.owner);
 	struct reports *r = w->o.reports;
 	uint64_t files[VERSIONS_MAX];
+	struct list *link;
 	size_t i;
 
 	if (!r->orphans.n || !list_empty(&w->orphans.link))
@@ -373,8 +365,8 @@ void workers_drop_stale(struct workers *w)
 				slot_set_add(&r->deferred, (uint32_t)files[n]);
 	if (r->orphans.n && !list_empty(&w->check.link))
 		loop_timer_start(w->o.loop, &w->orphans, 0, on_more_orphans);
-	for (i = 0; i < w->n; i++)
-		send_drops(w->at[i]);
+	while ((link = list_pop_front(&w->with_new_drops)))
+		send_drops(list_entry(link, struct known_worker, new_drops));
 }
 
 static void take_tiers(struct known_worker *k,
@@ -428,9 +420,10 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
 	k->dirs_failed = number_named(&req->numbers, NUMBER_DIRS_FAILED, 0);
 	take_tiers(k, &req->tiers);
-	if (k->capacity != req->capacity) {
-		k->capacity = req->capacity;
-		new_epoch(w);
+	k->capacity = req->capacity;
+	if (k->weight != epochs_steady_weight(k->weight, k->capacity)) {
+		k->weight = k->capacity;
+		epochs_publish(k, false);
 		reply->epoch = w->epoch;
 	}
 	reply->report = !reports_apply(w->o.reports, w->o.tree(w->o.owner),
@@ -448,7 +441,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	if (reply->report || req->added.n + req->complete.n < REPORT_MANY_FILES)
 		k->reporting = reply->report;
 	if (req->leaving) {
-		take_out(k);
+		take_out(k, k->restart_ms && !k->retired);
 		reply->epoch = w->epoch;
 		log_info("worker is leaving",
 			 "worker=%" PRIu32 " epoch=%" PRIu64, k->id, w->epoch);
@@ -520,6 +513,8 @@ void workers_init(struct workers *w, const struct workers_options *o)
 {
 	*w = (struct workers){ .o = *o };
 	map_init(&w->by_id);
+	worker_table_init(&w->table);
+	list_init(&w->with_new_drops);
 	w->env = (struct peer_env){
 		.loop = o->loop,
 		.identity = o->identity,
@@ -563,6 +558,7 @@ void workers_close(struct workers *w)
 		free(k);
 	}
 	map_close(&w->by_id);
+	worker_table_close(&w->table);
 	free(w->at);
 	free(w->live);
 }

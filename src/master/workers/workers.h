@@ -14,6 +14,7 @@
 
 #include "base/map.h"
 #include "cluster/peer.h"
+#include "cluster/worker_table.h"
 #include "core/namespace/namespace.h"
 #include "core/policy/placement.h"
 #include "core/policy/tiers.h"
@@ -48,6 +49,7 @@ struct known_worker {
 	char *host;
 	uint64_t node; /* see struct rpc_identity */
 	uint64_t capacity, used;
+	uint64_t restart_ms;              /* see WORKER_INFO */
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
 	struct tier_info tiers[N_TIERS];  /* as it has said */
@@ -69,7 +71,9 @@ struct known_worker {
 	struct peer peer;
 
 	/* private */
-	uint64_t *drops; /* ids it shall drop */
+	uint64_t weight;       /* see workers_weight() */
+	struct list new_drops; /* in workers.with_new_drops */
+	uint64_t *drops;       /* ids it shall drop */
 	size_t n_drops, room, sent;
 	struct rpc_pending pending;
 	struct timer again;
@@ -82,9 +86,12 @@ struct workers {
 	uint64_t epoch;
 	struct known_worker **at;
 	size_t n;
-	struct map by_id;              /* the same workers */
-	struct placement_worker *live; /* those that are */
-	unsigned n_live;
+	struct map by_id;          /* the same workers */
+	struct worker_table table; /* the set as it is published */
+	/* The live workers, followed by those that are restarting. */
+	struct placement_worker *live;
+	unsigned n_live, n_restarting;
+	struct list with_new_drops;
 	struct timer check;
 	struct timer orphans; /* continues workers_drop_stale() */
 	bool newcomers;       /* have registered since the last check */
@@ -98,6 +105,14 @@ void workers_close(struct workers *w);
 /* This master leads from now on, see journal_numbers.begun: call it before the
  * others. */
 void workers_lead(struct workers *w, uint64_t begun);
+
+/* Whether the epoch is one of an earlier leader. */
+bool workers_is_earlier_term(const struct workers *w, uint64_t epoch);
+/* Continues from the whole set of the previous leader.  It lists workers as
+ * live that have not registered yet, so the table must not be published until
+ * workers_give_up_missing() has taken those out. */
+void workers_inherit(struct workers *w, const struct workers_reply *set);
+void workers_give_up_missing(struct workers *w);
 
 /* `id` is what the journal gave it.  The number of the last report that needs
  * not be sent again, for the reply. */
@@ -127,10 +142,16 @@ void workers_end_commit(struct workers *w, const struct staged *staged,
 
 /* NULL: none of this id. */
 struct known_worker *workers_get(const struct workers *w, uint32_t id);
-/* For placement: its capacity; 0 of one that gets no blocks. */
+/* For placement: about its capacity, or 0 if it gets no blocks. */
 uint64_t workers_weight(const struct known_worker *k);
 /* The live ones. */
 struct worker_set workers_set(const struct workers *w);
+/* The live workers and those that are restarting: the set that gives blocks
+ * their lasting homes. */
+struct worker_set workers_homes(const struct workers *w);
+/* Whether the worker has stopped, but is still expected back.  Its cached files
+ * need no new replicas meanwhile. */
+bool workers_is_restarting(const struct workers *w, uint32_t id);
 /* Live holders of a file. */
 unsigned workers_holders(const struct workers *w, uint64_t file, uint32_t *out,
 			 unsigned max);

@@ -37,16 +37,25 @@ void env_release(struct worker_env *env)
 bool env_is_home(const struct worker_env *env, struct block_id block,
 		 uint32_t instead_of)
 {
-	const struct worker_set *set = &env->cluster->set.live;
+	const struct peer_set *set = &env->cluster->set;
 	const uint32_t self = env->id;
-	uint32_t order[2] = { 0 };
-	unsigned n;
+	uint32_t order[2], home;
 
-	if (!self || !set->n)
+	if (!self)
 		return true;
-	n = placement_order(set, block, order, 2);
-	return n == 0 || order[0] == self ||
-	       (n == 2 && order[0] == instead_of && order[1] == self);
+	home = peer_set_home(set, block);
+	if (!home || home == self)
+		return true;
+	return home == instead_of &&
+	       placement_order(&set->live, block, order, 2) == 2 &&
+	       order[1] == self;
+}
+
+bool env_is_lasting_home(const struct worker_env *env, struct block_id block)
+{
+	const uint32_t home = peer_set_lasting_home(&env->cluster->set, block);
+
+	return !env->id || !home || home == env->id;
 }
 
 void env_note_epoch(struct worker_env *env, uint64_t epoch)

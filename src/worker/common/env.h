@@ -42,6 +42,9 @@ void env_release(struct worker_env *env);
  */
 bool env_is_home(const struct worker_env *env, struct block_id block,
 		 uint32_t instead_of);
+/* The same, but false if this worker only stands in for a home that is
+ * restarting or unreachable. */
+bool env_is_lasting_home(const struct worker_env *env, struct block_id block);
 
 /* The epoch numbers the versions of the set of workers.  Refreshes the set if
  * `epoch` is newer than ours. */

@@ -60,7 +60,7 @@ bool broadcast_fetch_start(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	const uint32_t home =
-		placement_home(&fetcher->cluster->set.live, fetch_block(fetch));
+		peer_set_home(&fetcher->cluster->set, fetch_block(fetch));
 
 	if (fetch->broadcast != BROADCAST_NOT_TRIED || fetch->is_home ||
 	    fetch->instead_of || !fetcher->env->id ||
@@ -77,7 +77,7 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 	const enum broadcast_state state = fetch->broadcast;
 	const struct read_reply *r = reply;
 	const uint32_t home =
-		placement_home(&fetcher->cluster->set.live, fetch_block(fetch));
+		peer_set_home(&fetcher->cluster->set, fetch_block(fetch));
 
 	fetch->state = FETCH_LOCATING;
 	fetch->unsettled |= !code && r->unsettled;

@@ -38,7 +38,8 @@ struct fetcher_options {
 
 	void *owner;
 	/* A range has been written to the store. */
-	void (*cached)(void *owner);
+	void (*cached)(void *owner, struct block_id block,
+		       bool is_stand_in_copy);
 	/* The master has sent the current policy of a known file. */
 	void (*policy_changed)(void *owner, uint64_t file,
 			       const struct rules *rules);

@@ -473,9 +473,19 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 	return OUTCOME_CACHED;
 }
 
+/* Whether the range is cached only for a home that is expected back.  The cache
+ * may soon have the only copy of a replaced version. */
+static bool is_standing_in(const struct fetch *fetch)
+{
+	return !fetch->load && !fetch->file->replaced &&
+	       !env_is_lasting_home(fetch->file->fetcher->env,
+				    fetch_block(fetch));
+}
+
 void fetch_arrived(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
+	struct store_file_state st;
 	enum outcome outcome;
 
 	fetch->state = FETCH_ARRIVED;
@@ -505,7 +515,11 @@ void fetch_arrived(struct fetch *fetch)
 		.len = fetch->len,
 		.load = fetch->load,
 		.rules = fetch->file->rules,
+		.spare_space_only = is_standing_in(fetch),
 	};
+	fetch->is_stand_in_copy =
+		fetch->fill.spare_space_only &&
+		store_file_state(fetcher->store, fetch->file->id, &st) != 0;
 	store_fill(fetcher->store, &fetch->fill, on_filled);
 }
 
@@ -546,7 +560,8 @@ static void on_filled(struct store_req *req, ssize_t result)
 		store_drop(fetcher->store, f->id);
 	else
 		history_note_file(f, OUTCOME_CACHED, 0);
-	fetcher->o.cached(fetcher->o.owner);
+	fetcher->o.cached(fetcher->o.owner, fetch_block(fetch),
+			  fetch->is_stand_in_copy);
 	fetch_end(fetch, 0, NULL);
 }
 

@@ -58,6 +58,8 @@ struct fetch {
 	 * might not alter its version.  Such a range is not cached, unless the
 	 * version has been replaced. */
 	bool is_home, unsettled;
+	/* The file is new here, and cached only as a stand-in for its home. */
+	bool is_stand_in_copy;
 	uint64_t load;        /* number of the load that needs it, or 0 */
 	enum outcome outcome; /* in FETCH_KEPT: why the range is not cached */
 

@@ -94,8 +94,7 @@ static struct peer *next_peer(const struct fetcher *fetcher,
 		return NULL;
 	p = usable_peer(fetcher, fetch, f->replicate_from);
 	if (!p)
-		p = usable_peer(fetcher, fetch,
-				placement_home(&set->live, block));
+		p = usable_peer(fetcher, fetch, peer_set_home(set, block));
 	for (i = 0; i < f->n_holders && !p; i++)
 		if (f->holders[i].lacks != block.index + 1)
 			p = usable_peer(fetcher, fetch, f->holders[i].worker);

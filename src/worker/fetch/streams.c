@@ -203,8 +203,8 @@ static void stream_notify_home(const struct readahead_stream *s)
 	struct cluster *cluster = s->file->fetcher->cluster;
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
-		.worker = placement_home(&cluster->set.live,
-					 readahead_block(s->file, s->asked)),
+		.worker = peer_set_home(&cluster->set,
+					readahead_block(s->file, s->asked)),
 		.once = true,
 		.answer_ms = IDLE_UNCACHED_MS,
 	};

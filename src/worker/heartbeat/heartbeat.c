@@ -238,12 +238,16 @@ static void on_registered(struct cluster_call *call, int code,
 
 static void register_self(struct heartbeat *hb)
 {
+	const struct worker_entry *own =
+		worker_table_get(&hb->known_set, hb->cluster->self);
 	struct register_worker_request req = {
 		.uuid = { hb->o.uuid, 16 },
 		.host = str_of(hb->o.host),
 		.life = hb->life,
 		.holds = true,
 		.node = hb->o.node,
+		.restart_ms = hb->o.restart_ms,
+		.weight = own ? own->info.capacity : 0,
 		.policy_version = hb->policy_version,
 	};
 	schema_str *addresses;
@@ -337,6 +341,7 @@ void heartbeat_start(struct heartbeat *hb, struct worker_env *env,
 	hb->cluster = env->cluster;
 	hb->o = *o;
 	report_targets_init(&hb->targets);
+	worker_table_init(&hb->known_set);
 	while (!hb->life)
 		secret_random(&hb->life, sizeof(hb->life));
 	hb->heartbeat_ms = HEARTBEAT_MS;
@@ -354,6 +359,6 @@ void heartbeat_close(struct heartbeat *hb)
 {
 	if (!hb->env) /* never started */
 		return;
-	known_set_free(&hb->known_set);
+	worker_table_close(&hb->known_set);
 	report_targets_close(&hb->targets);
 }

@@ -5,13 +5,14 @@
  *	heartbeat.c       registration, heartbeats, leaving the cluster
  *	block_report.h    the changes that one master has not acknowledged
  *	report_targets.h  block reports to all masters, followers included
- *	known_set.c       the workers, for clients that cannot reach a master
+ *	known_set.c       the set of workers, for clients and a new leader
  *	tiers.h           statistics of the cache tiers
  *
  * Runs on the worker's loop.
  */
 #pragma once
 
+#include "cluster/worker_table.h"
 #include "rpc/server.h"
 #include "worker/common/env.h"
 #include "worker/heartbeat/report_targets.h"
@@ -21,6 +22,7 @@ struct heartbeat_options {
 	const char *host;
 	char *const *addresses; /* the advertised ones; NULL-terminated */
 	uint64_t node;          /* see struct rpc_identity */
+	uint64_t restart_ms;    /* see WORKER_INFO */
 
 	void *owner;
 	/* A registration has succeeded.  `cluster` is the cluster's id of 16
@@ -68,7 +70,8 @@ struct heartbeat {
 	bool leave_reported;       /* The latest heartbeat has announced it. */
 	void (*left)(void *owner); /* see heartbeat_leave() */
 
-	struct known_set_reply known_set; /* owns its arrays and strings */
+	struct worker_table known_set;
+	uint64_t homes_version; /* of the cluster's set, as last handled */
 
 	/* The store's counters, as far as they have been added to the
 	 * metrics. */
@@ -94,8 +97,7 @@ void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses);
 /* Another master has become the leader: contacts it at once. */
 void heartbeat_note_new_leader(struct heartbeat *hb);
 /* Saves the set of workers that the master has sent, for the `known_set` call.
- * Returns whether its epoch is new. */
+ * Returns whether blocks have got new homes; a restart does not count. */
 bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply);
-void known_set_free(struct known_set_reply *known);
 void serve_known_set(struct heartbeat *hb, struct rpc_call *call,
 		     const struct known_set_request *req);

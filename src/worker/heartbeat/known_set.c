@@ -1,97 +1,54 @@
 /*
- * Serves the `known_set` call: the list of workers as this worker last learned
- * it.  With it, clients find the other workers while no master is available.
+ * Serves the `known_set` call: the set of workers as this worker last learned
+ * it.  Clients get their updates here after a refusal of their epoch, and a new
+ * leader learns the set of its predecessor.
  */
 
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "base/mem.h"
 #include "worker/heartbeat/heartbeat.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
 
-static schema_str copy_str(schema_str s)
-{
-	return (schema_str){ mem_strn(s.ptr, s.len), s.len };
-}
-
-static void free_str(schema_str s)
-{
-	free((char *)(uintptr_t)s.ptr);
-}
-
-void known_set_free(struct known_set_reply *known)
-{
-	const struct worker_info *info = known->workers.at;
-	size_t i;
-
-	for (; info < known->workers.at + known->workers.n; info++) {
-		for (i = 0; i < info->addresses.n; i++)
-			free_str(info->addresses.at[i]);
-		free((schema_str *)(uintptr_t)info->addresses.at);
-		free_str(info->host);
-	}
-	free((struct worker_info *)(uintptr_t)known->workers.at);
-	*known = (struct known_set_reply){ 0 };
-}
-
-/* What is needed to reach a worker. */
-static struct worker_info copy_info(const struct worker_info *from)
-{
-	schema_str *addresses =
-		mem_array(from->addresses.n + 1, sizeof(*addresses));
-	size_t i;
-
-	for (i = 0; i < from->addresses.n; i++)
-		addresses[i] = copy_str(from->addresses.at[i]);
-	return (struct worker_info){
-		.id = from->id,
-		.addresses = { addresses, from->addresses.n },
-		.host = copy_str(from->host),
-		.capacity = from->capacity,
-		.used = from->used,
-		.last_heartbeat_ms = from->last_heartbeat_ms,
-		.live = from->live,
-		.node = from->node,
-	};
-}
-
 bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply)
 {
-	struct worker_info *infos =
-		mem_array(reply->workers.n + 1, sizeof(*infos));
-	struct known_set_reply *known = &hb->known_set;
-	const struct worker_set *live = &hb->cluster->set.live;
-	const bool is_new = reply->epoch != known->epoch;
+	const struct peer_set *set = &hb->cluster->set;
 	uint64_t capacity = 0;
-	size_t i;
 
-	for (i = 0; i < live->n; i++)
-		capacity += live->workers[i].weight;
-	store_set_cluster_capacity(hb->store, capacity);
-	if (is_new)
+	if (reply->epoch != hb->known_set.epoch)
 		log_info("workers changed", "epoch=%" PRIu64 " live=%u",
-			 reply->epoch, hb->cluster->set.live.n);
-	for (i = 0; i < reply->workers.n; i++)
-		infos[i] = copy_info(&reply->workers.at[i]);
-	known_set_free(known);
-	*known = (struct known_set_reply){
-		.epoch = reply->epoch,
-		.workers = { infos, reply->workers.n },
-		.block_size = hb->env->block_size,
-	};
-	return is_new;
+			 reply->epoch, set->live.n);
+	worker_table_learn(&hb->known_set, reply);
+	if (hb->homes_version == set->homes_version)
+		return false;
+	hb->homes_version = set->homes_version;
+	for (unsigned i = 0; i < set->homes.n; i++)
+		capacity += set->homes.workers[i].weight;
+	store_set_cluster_capacity(hb->store, capacity);
+	return true;
 }
 
 void serve_known_set(struct heartbeat *hb, struct rpc_call *call,
-		     const struct known_set_request *req ATTR_UNUSED)
+		     const struct known_set_request *req)
 {
-	if (hb->known_set.epoch)
-		rpc_reply(call, &hb->known_set);
-	else
+	const struct workers_request wanted = {
+		.epoch = req->epoch,
+		.deltas = req->deltas,
+		.digest = req->digest,
+	};
+	struct workers_reply set;
+	struct worker_info *infos;
+
+	if (!hb->known_set.epoch) {
 		rpc_fail(
 			call, ERR_NO_WORKER,
 			"this worker has not received the list of workers yet");
+		return;
+	}
+	infos = worker_table_answer(&hb->known_set, &wanted, &set);
+	set.block_size = hb->env->block_size;
+	rpc_reply(call, &KNOWN_SET_AS(known_set_reply, &set));
+	free(infos);
 }

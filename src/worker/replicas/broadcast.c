@@ -103,7 +103,7 @@ unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
 
 	if (n || !self || set->live.n < 2)
 		return n;
-	if (placement_home(&set->live, block) != self)
+	if (peer_set_home(set, block) != self)
 		out[0] = local && is_large(replicas, block.file) ? self : 0;
 	else if (is_shared(replicas, block, reader) && !local &&
 		 is_large(replicas, block.file))

@@ -40,11 +40,11 @@ static void start_tick(struct hot_replicas *replicas);
  * none. */
 static bool is_ours(const struct hot_replicas *replicas, struct block_id block)
 {
-	const struct worker_set *live = &replicas->cluster->set.live;
+	const struct peer_set *set = &replicas->cluster->set;
 
-	return replicas->env->id && live->n > 1 &&
+	return replicas->env->id && set->live.n > 1 &&
 	       !in_use_is_stale(replicas->fetcher, block.file) &&
-	       placement_home(live, block) == replicas->env->id;
+	       peer_set_home(set, block) == replicas->env->id;
 }
 
 /* Creates plans for our blocks that are used enough.  Returns whether any block

@@ -110,6 +110,10 @@ bool hot_replicas_has_block(const struct hot_replicas *replicas,
  * it has cached. */
 bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
 				 uint64_t file);
+/* A range of the block was cached.  A file that this worker caches only as a
+ * stand-in is reclaimable, until one of its blocks has its home here. */
+void hot_replicas_note_filled(struct hot_replicas *replicas,
+			      struct block_id block, bool is_stand_in_copy);
 /* The file has left the store. */
 void hot_replicas_note_removed(struct hot_replicas *replicas, uint64_t file);
 /* The set of workers has changed: replicas whose home is now here become

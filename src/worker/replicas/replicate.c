@@ -71,8 +71,8 @@ bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
 		return false;
 	for (; block_range(replicas, block.index, st.size, &at, &end);
 	     block.index++)
-		if (env_is_home(replicas->env, block, 0) &&
-		    store_has_any(replicas->store, file, at, end - at))
+		if (store_has_any(replicas->store, file, at, end - at) &&
+		    env_is_lasting_home(replicas->env, block))
 			return true;
 	return false;
 }
@@ -118,6 +118,25 @@ void hot_replicas_note_removed(struct hot_replicas *replicas, uint64_t file)
 	map_remove(&replicas->kept, file);
 }
 
+/* Makes a replica an ordinary cached file. */
+static void adopt_replica(struct hot_replicas *replicas, uint64_t file)
+{
+	map_remove(&replicas->kept, file);
+	if (!in_use_is_stale(replicas->fetcher, file))
+		store_set_eviction(replicas->store, file,
+				   STORE_EVICTS_BY_POLICY);
+}
+
+void hot_replicas_note_filled(struct hot_replicas *replicas,
+			      struct block_id block, bool is_stand_in_copy)
+{
+	if (is_stand_in_copy)
+		hold_replica(replicas, block.file, REPLICA_RECLAIMABLE);
+	else if (map_get(&replicas->kept, block.file) &&
+		 env_is_lasting_home(replicas->env, block))
+		adopt_replica(replicas, block.file);
+}
+
 void hot_replicas_workers_changed(struct hot_replicas *replicas)
 {
 	struct map *kept = &replicas->kept;
@@ -128,12 +147,8 @@ void hot_replicas_workers_changed(struct hot_replicas *replicas)
 	while ((slot = map_next(kept, &at)))
 		if (hot_replicas_has_home_block(replicas, slot->key))
 			own[n++] = slot->key;
-	while (n > 0) {
-		map_remove(kept, own[--n]);
-		if (!in_use_is_stale(replicas->fetcher, own[n]))
-			store_set_eviction(replicas->store, own[n],
-					   STORE_EVICTS_BY_POLICY);
-	}
+	while (n > 0)
+		adopt_replica(replicas, own[--n]);
 	free(own);
 }
 
@@ -151,7 +166,7 @@ static void replica_fill_end(struct replica_fill *c, int code,
 
 	load_end(replicas->loads);
 	c->file->replicate_from = 0;
-	if (reply.complete && !env_is_home(replicas->env, block, 0))
+	if (reply.complete && !env_is_lasting_home(replicas->env, block))
 		hold_replica(replicas, block.file, REPLICA_IN_USE);
 	if (!code)
 		rpc_reply(c->call, &reply);

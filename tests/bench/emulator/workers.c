@@ -68,6 +68,7 @@ void workers_start(unsigned node)
 		.uuid = n->uuid,
 		.host = n->host,
 		.open_ufs = storage_open,
+		.restart_ms = 120000, /* the default of worker.restart-grace */
 		.lanes = LANES,
 	};
 	struct err err;

@@ -396,6 +396,53 @@ def test_workers_that_are_stopped_keep_nobody_waiting(several, bucket, workdir,
     assert during[-1] < 7  # Who waited until they are lost would take 8 s.
 
 
+def restart_worker(s, worker, meanwhile):
+    """Stops and starts it, and waits until all workers know that it is back.
+    Returns its last metrics before the stop."""
+    counted = worker.metrics()
+    worker.started.process.terminate()
+    assert worker.started.process.wait(20) == 0
+    s.cluster.started.remove(worker.started)
+    meanwhile()
+    worker.restart()
+    s.cluster.wait_workers(len(s.workers))
+    learned = 'event="workers changed" epoch=%d ' % s.cluster.report()["epoch"]
+    wait_for("the workers know the set", lambda:
+             s.cluster.log_text().count(learned) >= len(s.workers))
+    return counted
+
+
+def test_a_rolling_restart_moves_no_data(several, bucket, workdir, capsys):
+    """A cache has space for its own third of the files, but not for half of
+    them."""
+    top, names = put_files(bucket, workdir, n=60)
+    s = several().start(0)
+    for i in range(3):
+        s.workers.append(s.cluster.worker_node(
+            "worker%d" % i, "--set", "worker.capacity=3000K",
+            "--set", "worker.evictor=lru"))
+    s.cluster.wait_workers(3)
+    mounted = s.add_mount().at("s3")
+
+    def read_all():
+        acached.forget_pages(mounted, names)
+        acached.read_all(mounted, top)
+
+    s.cluster.fs("load", "/s3")
+    s.proxy.reset()
+    counted = [restart_worker(s, w, read_all) for w in s.workers]
+    during = s.proxy.gets()
+    s.proxy.reset()
+    acached.read_all(s.add_mount().at("s3"), top)
+    counted += [w.metrics() for w in s.workers]
+    copied = sum(m['acached_read_bytes_total{source="peer"}'] for m in counted)
+    print_line(capsys, "rolling restart, %d files: %d GETs during it, %d "
+               "after it, %d bytes copied" % (
+                   len(names), during, s.proxy.gets(), copied))
+    assert (s.proxy.gets(), copied) == (0, 0)
+    assert during <= len(names)  # each while its home was down
+
+
 def test_a_report_waits_once_for_all_that_are_gone(clusters, capsys):
     c = clusters()
     c.master_node()

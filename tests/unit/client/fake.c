@@ -103,7 +103,7 @@ static void serve_known_set(void *role, struct rpc_call *call,
 			    const void *request ATTR_UNUSED)
 {
 	struct fake_node *n = role;
-	struct known_set_reply reply;
+	struct known_set_reply reply = { 0 };
 	struct set set;
 
 	if (!n->fake->workers_know) {

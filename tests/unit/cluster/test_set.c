@@ -6,9 +6,11 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/set.h"
+#include "cluster/worker_table.h"
 #include "lib/sim.h"
 
 #define N 3
@@ -21,6 +23,7 @@ static struct fixture {
 	schema_str addresses[2];
 	struct worker_info infos[N];
 	int waited, code;
+	unsigned placed; /* calls of placement_home() */
 } f;
 
 static void on_health_changed(struct peer *p ATTR_UNUSED)
@@ -33,7 +36,7 @@ static void learn(uint64_t epoch, uint32_t self)
 					     .workers = { f.infos, N },
 					     .block_size = 4096 };
 
-	peer_set_learn(&f.set, &reply, self);
+	assert_true(peer_set_learn(&f.set, &reply, self));
 }
 
 static int setup(void **state ATTR_UNUSED)
@@ -282,7 +285,73 @@ static void each_wait_for_a_set_has_its_own_timeout(void **state ATTR_UNUSED)
 	assert_int_equal(f.waited, 2);
 }
 
-TEST_MAIN(TEST_WITH(a_unix_socket_is_used_only_on_its_host),
+uint32_t __real_placement_home(const struct worker_set *set,
+			       struct block_id block);
+uint32_t __wrap_placement_home(const struct worker_set *set,
+			       struct block_id block);
+
+uint32_t __wrap_placement_home(const struct worker_set *set,
+			       struct block_id block)
+{
+	f.placed++;
+	return __real_placement_home(set, block);
+}
+
+static void a_home_is_computed_once_for_each_set(void **state ATTR_UNUSED)
+{
+	struct block_id block = { .file = 5 };
+	uint32_t home;
+
+	learn(1, 0);
+	for (unsigned i = 0; i < 100; i++) {
+		block.index = i % 10;
+		assert_int_equal(peer_set_choose(&f.set, block, 0, &home)->id,
+				 __real_placement_home(&f.set.live, block));
+	}
+	learn(2, 0); /* the same workers */
+	assert_int_equal(peer_set_home(&f.set, block), home);
+	assert_int_equal(f.placed, 10);
+
+	f.infos[home - 1].live = false;
+	f.infos[home - 1].restarting = true;
+	learn(3, 0);
+	assert_int_not_equal(peer_set_home(&f.set, block), home);
+	assert_int_equal(peer_set_lasting_home(&f.set, block), home);
+}
+
+static void a_delta_applies_only_to_its_own_base(void **state ATTR_UNUSED)
+{
+	struct workers_request req = { .epoch = 1, .deltas = true };
+	struct workers_reply reply;
+	struct worker_info *infos;
+	struct worker_table table;
+
+	learn(1, 0);
+	req.digest = f.set.digest;
+	worker_table_init(&table);
+	table.epoch = 2;
+	f.infos[0].capacity *= 2; /* its epoch does not tell */
+	f.infos[1].live = false;
+	f.infos[1].changed = 2;
+	for (unsigned i = 0; i < N; i++)
+		worker_table_put(&table, &f.infos[i]);
+	infos = worker_table_answer(&table, &req, &reply);
+	assert_false(peer_set_learn(&f.set, &reply, 0));
+	assert_true(f.set.live.epoch == 1 && f.set.live.n == N);
+	free(infos);
+
+	worker_table_get(&table, 1)->info.changed = 2;
+	infos = worker_table_answer(&table, &req, &reply);
+	assert_int_equal(reply.workers.n, 2);
+	assert_true(peer_set_learn(&f.set, &reply, 0));
+	assert_true(f.set.live.epoch == 2 && f.set.live.n == N - 1);
+	free(infos);
+	worker_table_close(&table);
+}
+
+TEST_MAIN(TEST_WITH(a_home_is_computed_once_for_each_set),
+	  TEST_WITH(a_delta_applies_only_to_its_own_base),
+	  TEST_WITH(a_unix_socket_is_used_only_on_its_host),
 	  TEST_WITH(a_hidden_socket_is_skipped_but_its_worker_is_near),
 	  TEST_WITH(a_departed_worker_is_known_but_not_live),
 	  TEST_WITH(the_previous_home_is_remembered_for_a_minute),

@@ -4,6 +4,8 @@
 
 #include <errno.h>
 
+#include "core/policy/placement.h"
+
 /* Two workers: who is not the home asks the home, and keeps nothing. */
 static void the_home_is_asked_before_under_storage(void **state ATTR_UNUSED)
 {
@@ -201,6 +203,48 @@ static void who_stands_in_keeps_what_it_fetches(void **state ATTR_UNUSED)
 	}
 }
 
+/* Reads a new file whose home is `home`, of the first two workers, at the
+ * first. */
+static uint64_t read_new_file_of(uint32_t home, uint64_t *next)
+{
+	const struct placement_worker both[] = { { 1, f.capacity },
+						 { 2, f.capacity } };
+	const struct worker_set set = { .workers = both, .n = 2 };
+
+	while (placement_home(&set, (struct block_id){ .file = *next }) != home)
+		++*next;
+	put_file(*next, 300 * KIB);
+	assert_int_equal(read_file(*next), 300 * KIB);
+	return (*next)++;
+}
+
+static void a_stand_in_evicts_nothing_of_its_own(void **state ATTR_UNUSED)
+{
+	uint64_t own[3], other, next = 1;
+	unsigned i;
+
+	node_stop(0);
+	f.capacity = 3 * 300 * KIB + 250 * KIB; /* for three files */
+	node_start(0);
+	f.restarting[1] = true;
+	f.epoch++;
+	run(3000);
+	own[0] = read_new_file_of(1, &next);
+	own[1] = read_new_file_of(1, &next);
+	other = read_new_file_of(2, &next);
+	assert_int_equal(in_store(other), 300 * KIB); /* in free space */
+	own[2] = read_new_file_of(1, &next);
+	assert_int_equal(in_store(other), 0);
+	assert_int_equal(in_store(read_new_file_of(2, &next)), 0);
+	for (i = 0; i < 3; i++)
+		assert_int_equal(in_store(own[i]), 300 * KIB);
+
+	f.restarting[1] = false; /* it has not returned */
+	f.epoch++;
+	run(3000);
+	assert_int_equal(in_store(read_new_file_of(2, &next)), 300 * KIB);
+}
+
 /* An under-storage whose files have all just changed. */
 static struct ufs_ops unsettled_ops;
 static const struct ufs_ops *settled_ops;
@@ -318,6 +362,7 @@ TEST_MAIN(TEST_WITH(the_home_is_asked_before_under_storage),
 	  TEST_WITH(a_peer_that_says_nothing_costs_a_second_once),
 	  TEST_WITH(a_peer_that_takes_long_for_a_file_is_not_away),
 	  TEST_WITH(who_stands_in_keeps_what_it_fetches),
+	  TEST_WITH(a_stand_in_evicts_nothing_of_its_own),
 	  TEST_WITH(what_is_unsettled_is_not_given_to_a_peer_to_cache),
 	  TEST_WITH(what_is_unsettled_stays_so_when_it_is_passed_on),
 	  TEST_WITH(a_home_that_is_gone_is_no_obstacle))

@@ -95,6 +95,7 @@ static void serve_workers(void *role ATTR_UNUSED, struct rpc_call *call,
 			.host = { "host", 4 },
 			.capacity = f.capacity,
 			.live = f.live[i],
+			.restarting = f.restarting[i],
 		};
 	}
 	rpc_reply(call, &reply);

@@ -52,7 +52,7 @@ struct fixture {
 	struct rpc_identity master_identity;
 	uint8_t cluster[16];
 	uint64_t epoch;
-	bool live[N_WORKERS];
+	bool live[N_WORKERS], restarting[N_WORKERS];
 	bool report, register_again; /* asked for with the next heartbeat */
 	bool has_follower;           /* masters tell of it */
 	bool forgetful;       /* a report is never known when one registers */

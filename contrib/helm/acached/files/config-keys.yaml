@@ -58,6 +58,7 @@ chart:
   worker.capacity: use the value worker.capacity
   worker.stop-timeout: use worker.stopTimeoutSeconds
   worker.stop-evacuate: ""
+  worker.restart-grace: ""
   worker.http: ""
   fuse.http: ""
   api.s3: use gateways.s3
