@@ -27,6 +27,10 @@ check_PROGRAMS += %D%/test_mountpoint
 check_PROGRAMS += %D%/test_parallel
 %C%_test_parallel_LDFLAGS = -Wl,--wrap=pthread_create
 %C%_test_parallel_LDADD = $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_record_cache
+%C%_test_record_cache_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+%C%_test_record_cache_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fallocate \
+	-Wl,--wrap=statfs
 check_PROGRAMS += %D%/test_secret
 %C%_test_secret_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_textfile
