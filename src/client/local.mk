@@ -14,6 +14,7 @@ libclient_a_SOURCES = \
 	%D%/held_leases.c %D%/held_leases.h \
 	%D%/leases.c %D%/leases.h \
 	%D%/merge.c %D%/merge.h \
+	%D%/name_prefetch.c %D%/name_prefetch.h \
 	%D%/names.c %D%/names.h \
 	%D%/open_drafts.c \
 	%D%/locks.c %D%/locks.h \

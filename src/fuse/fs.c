@@ -40,7 +40,8 @@ uint64_t fs_length(const struct fs *fs, uint64_t id)
 
 bool fs_known(const struct fs *fs, uint64_t id, struct attr *out)
 {
-	const struct known_name *k = names_get_id(&fs->names, id);
+	struct known_name room;
+	const struct known_name *k = names_get_id(&fs->names, id, &room);
 	const struct attr *a = k ? &k->attr : open_files_get(&fs->open, id);
 	struct snapshot_entry e;
 
@@ -105,7 +106,7 @@ void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
 {
 	fill_stat(fs, a, st);
 	if (S_ISREG(a->mode) && !fs->o.snapshot &&
-	    !names_get_id(&fs->names, a->id))
+	    !names_has_id(&fs->names, a->id))
 		names_put(&fs->names, a->id, "", 0, a,
 			  (struct lease_stamp){ 0 });
 }
@@ -448,6 +449,12 @@ static void open_leases(struct fs *fs)
 	};
 
 	fs->leases = leases_new(fs->loop, &o);
+	fs->name_prefetch = name_prefetch_new(&(struct name_prefetch_options){
+		.client = o.client,
+		.leases = fs->leases,
+		.session = o.session,
+		.names = &fs->names,
+	});
 }
 
 /* The next process needs them for open files that the leader no longer has. */
@@ -499,7 +506,7 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	fs->o.loops.client = o->client;
 	fs->loops = loops_new(loop, &fs->o.loops);
 	open_control(fs);
-	names_init(&fs->names);
+	names_init(&fs->names, &o->names);
 	fs->names.keeps_replaced = true;
 	retries_init(&fs->retries, loop);
 	if (!o->snapshot)
@@ -512,6 +519,8 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 
 void fs_leave(struct fs *fs, bool unmounted, void (*left)(void *fs))
 {
+	name_prefetch_free(fs->name_prefetch);
+	fs->name_prefetch = NULL;
 	if (fs->leases)
 		leases_close(fs->leases, unmounted, left);
 	else

@@ -28,7 +28,7 @@
 
 #include "base/map.h"
 #include "client/client.h"
-#include "client/names.h"
+#include "client/name_prefetch.h"
 #include "core/mount_group.h"
 #include "fuse/coherence/estale_retry.h"
 #include "fuse/dataset/snapshot.h"
@@ -66,6 +66,8 @@ struct fs_options {
 	/* Of all that is written here; WRITE_INHERITED: as the master plans. */
 	enum write_type write_type;
 	uint64_t commit_interval_ms; /* of background commits; 0: none */
+
+	struct region_options names; /* the space of the name cache */
 
 	struct snapshot *snapshot; /* NULL but for -o dataset */
 	struct audit_opens *audit; /* NULL unless audit.opens is on */
@@ -107,6 +109,7 @@ struct fs {
 
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */
+	struct name_prefetch *name_prefetch; /* NULL without leases */
 	struct retries retries;
 	struct deferred_opens deferred_opens;
 	struct locks *locks; /* of a writable mountpoint (lock.h) */

@@ -408,6 +408,18 @@ static enum http_state probe_state(void *owner ATTR_UNUSED,
 	return server.session ? HTTP_READY : HTTP_STARTING;
 }
 
+static struct region_options names_space(const struct role_env *env)
+{
+	const uint64_t share =
+		memory_budget(env->config->memory_limit, "").mountpoint / 2;
+
+	return (struct region_options){
+		.memory = share > NAMES_MEMORY ? share : NAMES_MEMORY,
+		.disk = env->config->metadata_cache_disk,
+		.dir = env->dir,
+	};
+}
+
 int fuse_main(const struct role_env *env)
 {
 	const unsigned loops = env->config->fuse_loops;
@@ -443,6 +455,7 @@ int fuse_main(const struct role_env *env)
 		.mount_group = mount_group_of(env),
 		.write_type = (enum write_type)env->write_type,
 		.commit_interval_ms = env->config->fuse_commit_interval,
+		.names = names_space(env),
 	};
 	open_snapshot(s);
 	start_client(s);

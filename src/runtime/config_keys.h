@@ -302,6 +302,12 @@
 	  "7/8 of it and each fuse process 1/8, whatever else runs on the "    \
 	  "host. auto means a quarter of the memory of the machine or "        \
 	  "cgroup, at least 64M and at most 2G.")                              \
+	K("metadata.cache-disk", least, metadata_cache_disk, "8G",             \
+	  "a size in K, M or G, or off",                                       \
+	  "Disk space that each fuse process, gateway and worker may take in " \
+	  "the state directory, for cached names and file locations that do "  \
+	  "not fit into its memory. A file needs about 130 bytes. The space "  \
+	  "is taken on demand, and at most 32G is used.")                      \
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
 	  "Block size of a new cluster. It is recorded in the journal and "    \
 	  "cannot be changed later.")                                          \

@@ -151,6 +151,15 @@
 	M(COUNTER, hops, "acached_reads_elsewhere_total", "",                  \
 	  "Reads sent to another worker because the block's home worker was "  \
 	  "unreachable.")                                                      \
+	M(GAUGE, metadata_bytes, "acached_metadata_cache_bytes", "",           \
+	  "Size of the name cache of a client, or of the file locations that " \
+	  "a worker has prefetched, in memory and on disk.")                   \
+	M(COUNTER, metadata_prefetched, "acached_metadata_prefetched_total",   \
+	  "",                                                                  \
+	  "Names or file locations that were fetched before their first use.") \
+	M(COUNTER, metadata_evictions, "acached_metadata_evictions_total", "", \
+	  "Names or file locations that were evicted because that cache was "  \
+	  "full. See metadata.cache-disk.")                                    \
 	M(COUNTER, tickets_fetched, "acached_tickets_fetched_total", "",       \
 	  "Tickets that this client had to request from the leader, because "  \
 	  "a "                                                                 \

@@ -198,16 +198,26 @@ enum difference_kind {
  * location, and `live` is false.  `holders` are the live workers, in the set of
  * `epoch`, that are known to cache blocks of it.  The reply also describes up
  * to `next` of the files that follow it in its directory.
+ *
+ * `others` requests up to FILE_OTHERS_MAX further files.  The reply has them in
+ * the same order, but leaves out ids that are not the current version of a
+ * regular file, and those that do not fit.  `other_holders` has FILE_HOLDERS
+ * workers for each, padded with zeros.
  */
+#define FILE_HOLDERS    4
+#define FILE_OTHERS_MAX 2048
 #define FILE_REQUEST(F) \
 	F(u64, id)      \
-	F(u32, next)
-#define FILE_REPLY(F)         \
-	F(file_info, file)    \
-	F(bool, live)         \
-	F(u32_array, holders) \
-	F(u64, epoch)         \
-	F(file_info_array, next)
+	F(u32, next)    \
+	F(u64_array, others)
+#define FILE_REPLY(F)              \
+	F(file_info, file)         \
+	F(bool, live)              \
+	F(u32_array, holders)      \
+	F(u64, epoch)              \
+	F(file_info_array, next)   \
+	F(file_info_array, others) \
+	F(u32_array, other_holders)
 
 /* Reports that a file seems to have changed or disappeared in the storage.  The
  * master checks it again. */

@@ -23,6 +23,7 @@ libworker_a_SOURCES += %D%/fetch/files.c %D%/fetch/files.h
 libworker_a_SOURCES += %D%/fetch/history.c %D%/fetch/history.h
 libworker_a_SOURCES += %D%/fetch/announcer.c %D%/fetch/announcer.h
 libworker_a_SOURCES += %D%/fetch/in_use.c %D%/fetch/in_use.h
+libworker_a_SOURCES += %D%/fetch/info_cache.c %D%/fetch/info_cache.h
 libworker_a_SOURCES += %D%/fetch/memory.c %D%/fetch/memory.h
 libworker_a_SOURCES += %D%/fetch/prefetch.c %D%/fetch/prefetch.h
 libworker_a_SOURCES += %D%/fetch/readahead.c %D%/fetch/readahead.h

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "runtime/address.h"
+#include "runtime/memory.h"
 #include "worker/fetch/sources.h"
 #include "worker/state.h"
 
@@ -268,10 +269,14 @@ static void init_common(struct worker *w)
 
 static void init_read_path(struct worker *w)
 {
+	const uint64_t memory = w->o.memory ? w->o.memory : MEMORY_USUAL;
 	const struct fetcher_options fetcher = {
 		.budget = &w->budget,
 		.mounts = &w->mounts,
 		.scan_rate = w->o.scan_rate,
+		.info_space = { .memory = memory / 16,
+				.disk = w->o.info_disk,
+				.dir = w->o.info_dir },
 		.owner = w,
 		.cached = on_filled,
 		.policy_changed = on_policy_changed,

@@ -35,6 +35,9 @@ struct worker_options {
 	const char *const *own; /* as ufs_env has it */
 	/* Directory for the notes of write/spill_note.h; NULL: never spill. */
 	const char *spill_dir;
+	/* Directory and size of the file of fetch/info_cache.h; NULL: none. */
+	const char *info_dir;
+	uint64_t info_disk;
 	/* How under-storage is opened; NULL: ufs_open(). */
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err);

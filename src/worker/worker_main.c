@@ -575,6 +575,8 @@ static int start(struct worker_process *p, struct err *err)
 		.pool = p->ufs_pool,
 		.mount_pool = mount_pool,
 		.own = p->own,
+		.info_dir = p->env->dir,
+		.info_disk = p->env->config->metadata_cache_disk,
 		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
 		.restart_ms = p->env->config->worker_restart_grace,

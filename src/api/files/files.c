@@ -26,9 +26,10 @@ struct cached_xattrs {
 /* ---- names ---- */
 
 const struct attr *files_cached(const struct api_files *f, uint64_t dir,
-				const char *name, size_t len)
+				schema_bytes name, struct known_name *room)
 {
-	const struct known_name *k = names_get(&f->names, dir, name, len);
+	const struct known_name *k =
+		names_get(&f->names, dir, name.ptr, name.len, room);
 
 	return k && f->leases &&
 			       leases_is_valid(f->leases, k->attr.id, k->stamp)
@@ -169,7 +170,7 @@ void files_xattrs(struct api_request *req, const struct attr *attr,
 {
 	const struct api_files *f = req->api->files;
 	const schema_xattr_array *known = files_cached_xattrs(f, attr);
-	const struct known_name *name;
+	struct known_name name;
 	struct xattrs_call *c;
 
 	if (known) {
@@ -181,9 +182,8 @@ void files_xattrs(struct api_request *req, const struct attr *attr,
 	c->id = attr->id;
 	c->done = done;
 	c->arg = arg;
-	name = names_get_id(&f->names, attr->id);
-	if (name)
-		c->stamp = name->stamp;
+	if (names_get_id(&f->names, attr->id, &name))
+		c->stamp = name.stamp;
 	api_request_hold(req);
 	client_run(req->api->client, &c->call, client_xattrs(attr->id),
 		   on_xattrs);
@@ -221,13 +221,24 @@ struct api_files *files_new(struct api *api)
 		.relisted = on_relisted,
 		.owner = api,
 	};
+	const struct region_options space = {
+		.memory = 2 * NAMES_MEMORY,
+		.disk = api->env->config->metadata_cache_disk,
+		.dir = api->env->dir,
+	};
 	struct api_files *f = mem_alloc(sizeof(*f));
 
 	f->api = api;
 	f->session = o.session;
 	f->leases = leases_new(api->loop, &o);
-	names_init(&f->names);
+	names_init(&f->names, &space);
 	f->names.with_bytes = true;
+	f->prefetch = name_prefetch_new(&(struct name_prefetch_options){
+		.client = o.client,
+		.leases = f->leases,
+		.session = o.session,
+		.names = &f->names,
+	});
 	map_init(&f->xattrs);
 	list_init(&f->xattrs_by_age);
 	list_init(&f->downloads);
@@ -239,6 +250,8 @@ void files_stop(struct api_files *files, void (*closed)(void *api))
 {
 	struct leases *leases = files->leases;
 
+	name_prefetch_free(files->prefetch);
+	files->prefetch = NULL;
 	files->leases = NULL;
 	files->session = 0;
 	leases_close(leases, true, closed);

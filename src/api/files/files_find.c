@@ -319,6 +319,8 @@ static void on_walk_reply(struct cluster_call *call, int code,
 		files_cache_put(f, w->found.parent.id, walk_name(w),
 				&entry->attr, entry->leased,
 				entry->attr.id && entry->change);
+		name_prefetch_note_lookup(f->prefetch, w->found.parent.id,
+					  entry);
 		code = walk_take_entry(w, &entry->attr);
 	}
 	walk_continue(w, code);
@@ -389,11 +391,12 @@ static int walk_step(struct files_walk *w)
 	const struct api_files *f = w->request->api->files;
 	const schema_xattr_array *xattrs;
 	const struct attr *a;
+	struct known_name room;
 	schema_bytes name;
 
 	switch (w->stage) {
 	case FIND_ROOT:
-		a = files_cached(f, FILES_ROOT, "", 0);
+		a = files_cached(f, FILES_ROOT, (schema_bytes){ "", 0 }, &room);
 		return a ? walk_take_root(w, a)
 			 : walk_call_master(
 				   w, client_getattr(FILES_ROOT, f->session));
@@ -401,7 +404,7 @@ static int walk_step(struct files_walk *w)
 		if (path_walk_at_dotdot(&w->at))
 			return walk_up(w);
 		name = walk_name(w);
-		a = files_cached(f, w->found.parent.id, name.ptr, name.len);
+		a = files_cached(f, w->found.parent.id, name, &room);
 		return a ? walk_take_entry(w, a) : walk_look_up(w, name);
 	default:
 		xattrs = xattrs_for_check(w->request, walk_subject(w),

@@ -9,7 +9,7 @@
 
 #include "api/files/files.h"
 #include "base/map.h"
-#include "client/names.h"
+#include "client/name_prefetch.h"
 
 enum { FILES_ROOT = 1, FILES_NAME_MAX = 255, FILES_LISTINGS = 64 };
 
@@ -25,6 +25,7 @@ struct api_files {
 	struct leases *leases; /* NULL after files_stop(): nothing is cached */
 	uint64_t session;      /* 0 after files_stop() */
 	struct names names;
+	struct name_prefetch *prefetch; /* NULL after files_stop() */
 
 	struct map xattrs;         /* struct cached_xattrs, by the entry's id */
 	struct list xattrs_by_age; /* oldest first */
@@ -39,10 +40,10 @@ struct api_files {
 	size_t download_bytes; /* total size of their buffers */
 };
 
-/* Returns the cached entry, valid until the loop runs its next task, or NULL.
- * The empty name means `dir` itself. */
+/* Returns the cached entry, or NULL.  It lies in `room`, and is valid until the
+ * loop runs its next task.  The empty name means `dir` itself. */
 const struct attr *files_cached(const struct api_files *f, uint64_t dir,
-				const char *name, size_t len);
+				schema_bytes name, struct known_name *room);
 /* Caches an entry from a reply.  `leased` is the reply's field of that name.
  * `lasting`: the reply had a `change`, so the master will invalidate it. */
 void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,

@@ -32,11 +32,12 @@ static bool entry_is_valid(const struct fs *fs, uint64_t dir,
 }
 
 const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
-					   const char *name)
+					   const char *name,
+					   struct known_name *out)
 {
 	static const struct known_name missing;
 	const struct known_name *k =
-		names_get(&fs->names, dir, name, strlen(name));
+		names_get(&fs->names, dir, name, strlen(name), out);
 
 	if (k && k->attr.id)
 		return entry_is_valid(fs, dir, k) ? k : NULL;
@@ -46,11 +47,19 @@ const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
 	return fs->o.writable && is_complete(fs, dir) ? &missing : NULL;
 }
 
-const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id)
+const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id,
+					  struct known_name *out)
 {
-	const struct known_name *k = names_get_id(&fs->names, id);
+	const struct known_name *k = names_get_id(&fs->names, id, out);
 
 	return k && k->stamp.position && entry_is_valid(fs, 0, k) ? k : NULL;
+}
+
+bool name_cache_has_attrs(const struct fs *fs, uint64_t id)
+{
+	struct known_name k;
+
+	return name_cache_attrs(fs, id, &k) != NULL;
 }
 
 void name_cache_note_listing(struct fs *fs, uint64_t dir,
@@ -102,11 +111,11 @@ static void update_name(void *arg, uint64_t dir, struct known_name *k)
 
 static void update_entry(struct entry_update *m, uint64_t id)
 {
-	const struct known_name *k;
+	struct known_name k;
 
 	names_each_of(&m->fs->names, id, update_name, m);
-	k = names_get_id(&m->fs->names, id);
-	if (m->attr && (!k || k->stamp.position < m->stamp.position))
+	if (m->attr && (!names_get_id(&m->fs->names, id, &k) ||
+			k.stamp.position < m->stamp.position))
 		names_put(&m->fs->names, id, "", 0, m->attr, m->stamp);
 }
 
@@ -189,13 +198,11 @@ static void mark_removed(void *arg ATTR_UNUSED, uint64_t dir ATTR_UNUSED,
 
 void name_cache_note_removed(struct fs *fs, uint64_t id)
 {
-	const struct known_name *k = names_get_id(&fs->names, id);
-	struct attr a;
+	struct known_name k;
 
-	if (!k || S_ISREG(k->attr.mode))
+	if (!names_get_id(&fs->names, id, &k) || S_ISREG(k.attr.mode))
 		return;
-	a = k->attr;
-	names_put(&fs->names, id, "", 0, &a, (struct lease_stamp){ 0 });
+	names_put(&fs->names, id, "", 0, &k.attr, (struct lease_stamp){ 0 });
 	names_each_of(&fs->names, id, mark_removed, NULL);
 }
 

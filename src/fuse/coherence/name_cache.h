@@ -12,11 +12,14 @@
 #include "fuse/fs.h"
 
 /* Returns the valid cached entry for the name; an id of 0 means that the name
- * does not exist.  NULL is a cache miss. */
+ * does not exist.  NULL is a cache miss.  `out` is room for the result. */
 const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
-					   const char *name);
+					   const char *name,
+					   struct known_name *out);
 /* The same for the attributes of a version. */
-const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id);
+const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id,
+					  struct known_name *out);
+bool name_cache_has_attrs(const struct fs *fs, uint64_t id);
 
 /* Call when a listing has put all names of the directory into the cache. */
 void name_cache_note_listing(struct fs *fs, uint64_t dir,

@@ -237,7 +237,7 @@ static void revalidate(struct node_revalidation *f)
 	     (f->truncates || node_was_emptied(n) || node_is_removed(n))) ||
 	    ((has_write_handle || !f->writes) &&
 	     (f->calls >= CALLS_MAX ||
-	      (!unsure && name_cache_attrs(f->fs, f->version))))) {
+	      (!unsure && name_cache_has_attrs(f->fs, f->version))))) {
 		revalidation_end(f, 0);
 		return;
 	}

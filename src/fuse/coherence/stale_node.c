@@ -73,7 +73,8 @@ bool stale_refuses_open(fuse_req_t req, fuse_ino_t node)
 {
 	struct fs *fs = fs_of(req);
 	const uint64_t id = fs_id(fs, node);
-	const struct known_name *k = names_get_id(&fs->names, id);
+	struct known_name room;
+	const struct known_name *k = names_get_id(&fs->names, id, &room);
 
 	return fs->leases && k && (k->attr.flags & ATTR_WRITABLE) &&
 	       leases_changed_since(fs->leases, id, k->stamp) &&

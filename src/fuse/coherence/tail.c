@@ -144,7 +144,7 @@ static bool tail_should_ask(const struct tail *t, uint64_t version)
 	/* Without readers, the next regular commit is soon enough. */
 	if (tail_has_edits(t) && opens.all == opens.writers)
 		return false;
-	return !name_cache_attrs(t->fs, version) &&
+	return !name_cache_has_attrs(t->fs, version) &&
 	       !fs_has_backing(t->fs, t->node);
 }
 

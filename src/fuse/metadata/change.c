@@ -62,8 +62,9 @@ static void on_changed(struct request *r, int code, const void *reply)
  * report our own changes, and the reply would come too late for its readers. */
 static void announce_readers(struct fs *fs, const struct path_at *at)
 {
-	const struct known_name *k =
-		names_get(&fs->names, at->dir, at->path.ptr, at->path.len);
+	struct known_name room;
+	const struct known_name *k = names_get(
+		&fs->names, at->dir, at->path.ptr, at->path.len, &room);
 
 	if (k && k->attr.id)
 		stale_announce_readers(fs, k->attr.id);

@@ -523,7 +523,8 @@ static void reply_opendir(fuse_req_t req, uint64_t id,
 static void opendir_answer(struct request *r, const void *reply)
 {
 	const struct list_reply *p = reply;
-	const struct known_name *k = names_get_id(&r->fs->names, p->id);
+	struct known_name room;
+	const struct known_name *k = names_get_id(&r->fs->names, p->id, &room);
 
 	if (k && p->change && p->mtime_ns && k->attr.mtime_ns != p->mtime_ns &&
 	    leases_is_valid(r->fs->leases, p->id, k->stamp) &&
@@ -566,7 +567,7 @@ void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	if (!fs->lists_at_open || !(fi->flags & O_NONBLOCK) ||
-	    listed_slot(fs, id)->id == id || !names_get_id(&fs->names, id)) {
+	    listed_slot(fs, id)->id == id || !names_has_id(&fs->names, id)) {
 		reply_opendir(req, id, fi, NULL);
 		return;
 	}

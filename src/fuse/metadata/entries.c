@@ -32,7 +32,8 @@ static struct client_at name_of(const struct request *r)
 static void invalidate_name(const struct request *r, uint64_t dir,
 			    const char *name)
 {
-	const struct known_name *k = name_cache_lookup(r->fs, dir, name);
+	struct known_name room;
+	const struct known_name *k = name_cache_lookup(r->fs, dir, name, &room);
 
 	if (k)
 		leases_invalidate(r->fs->leases,
@@ -263,15 +264,12 @@ struct rename_state {
 static void note_renamed(struct request *r, uint64_t dir, const char *name,
 			 uint64_t id)
 {
-	const struct known_name *k = name_cache_attrs(r->fs, id);
-	struct attr a;
+	struct known_name k;
 
-	if (k) {
-		a = k->attr;
-		name_cache_set(r->fs, dir, name, &a, r->stamp);
-	} else {
+	if (name_cache_attrs(r->fs, id, &k))
+		name_cache_set(r->fs, dir, name, &k.attr, r->stamp);
+	else
 		name_cache_invalidate(r->fs, dir, name);
-	}
 }
 
 static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
@@ -288,8 +286,9 @@ static void rename_on_loan_end(struct timer *t)
  * one that was renamed, because another host has just changed that name. */
 static bool renamed_another(const struct request *r, uint64_t from, uint64_t id)
 {
+	struct known_name room;
 	const struct known_name *k =
-		names_get(&r->fs->names, from, r->text, strlen(r->text));
+		names_get(&r->fs->names, from, r->text, strlen(r->text), &room);
 
 	return k && k->attr.id && k->attr.id != id &&
 	       r->fs->o.ttl_ms <= LEASE_MS &&
@@ -415,8 +414,9 @@ static void source_ask(struct request *r)
 	const uint64_t dir =
 		fs_id(r->fs, ((struct rename_state *)r->more)->from);
 	const size_t len = strlen(r->text);
+	struct known_name room;
 	const struct known_name *k =
-		names_get(&r->fs->names, dir, r->text, len);
+		names_get(&r->fs->names, dir, r->text, len, &room);
 
 	if (!write_handles_exist(r->fs))
 		rename_ask(r);

@@ -38,24 +38,22 @@ static enum intent retry_intent(fuse_req_t req, const struct attr *a)
 static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 			 const struct known_name *k, enum intent intent)
 {
-	/* `k` may be overwritten when other attributes are remembered. */
-	const struct known_name found = *k;
 	struct fuse_entry_param e = { 0 };
 	struct fs *fs = fs_of(req);
 
-	if (found.attr.id && intent == INTENT_WRITING)
-		fs_reserve_node(fs, fuse_req_ctx(req)->pid, &found.attr);
-	if (found.attr.id) {
-		if (!S_ISDIR(found.attr.mode))
+	if (k->attr.id && intent == INTENT_WRITING)
+		fs_reserve_node(fs, fuse_req_ctx(req)->pid, &k->attr);
+	if (k->attr.id) {
+		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
-		fs_entry(fs, fs_id(fs, parent), &found.attr, found.stamp, &e);
+		fs_entry(fs, fs_id(fs, parent), &k->attr, k->stamp, &e);
 	}
-	if (S_ISREG(found.attr.mode) && (found.attr.flags & ATTR_WRITABLE) &&
+	if (S_ISREG(k->attr.mode) && (k->attr.flags & ATTR_WRITABLE) &&
 	    retry_is_running(&fs->retries, fuse_req_ctx(req)->pid))
 		e.entry_timeout = 0; /* estale_retry.h */
 	retry_note_lookup(&fs->retries, fuse_req_ctx(req)->pid, parent, e.ino,
-			  found.attr.target);
-	if (found.attr.id)
+			  k->attr.target);
+	if (k->attr.id)
 		fuse_reply_entry(req, &e);
 	else if (!control_lookup_missing(fs->control, req, parent, name))
 		fuse_reply_err(req, ENOENT);
@@ -115,6 +113,7 @@ static void lookup_answer(struct request *r, const void *reply)
 		names_put(names, parent, r->text, strlen(r->text), &k.attr,
 			  k.stamp);
 	reply_lookup(r->req, r->node, r->text, &k, intent);
+	name_prefetch_note_lookup(r->fs->name_prefetch, parent, p);
 }
 
 static void lookup_fail(struct request *r, int code)
@@ -141,8 +140,9 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		lookup_answer,
 		lookup_fail,
 	};
-	const struct known_name *k =
-		name_cache_lookup(fs_of(req), fs_id(fs_of(req), parent), name);
+	struct known_name room;
+	const struct known_name *k = name_cache_lookup(
+		fs_of(req), fs_id(fs_of(req), parent), name, &room);
 	const enum intent intent =
 		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
 
@@ -215,7 +215,9 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		getattr_fail,
 	};
 	const struct fs *fs = fs_of(req);
-	const struct known_name *k = name_cache_attrs(fs, fs_id(fs, ino));
+	struct known_name room;
+	const struct known_name *k =
+		name_cache_attrs(fs, fs_id(fs, ino), &room);
 
 	if (k)
 		fs_reply_attr(req, ino, &k->attr, k->stamp);

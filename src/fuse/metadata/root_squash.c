@@ -145,7 +145,7 @@ static void check_next(struct squash_check_state *c)
 {
 	const struct subject *s = &c->subjects[c->known];
 	struct client *client = c->fs->o.client;
-	const struct known_name *k;
+	struct known_name k;
 	uint64_t id;
 
 	if (c->known == c->n) {
@@ -160,8 +160,8 @@ static void check_next(struct squash_check_state *c)
 		client_run(client, &c->call,
 			   client_lookup(id, s->name, strlen(s->name), 0, 0),
 			   on_lookup);
-	else if ((k = name_cache_attrs(c->fs, id)))
-		take_attr(c, &k->attr);
+	else if (name_cache_attrs(c->fs, id, &k))
+		take_attr(c, &k.attr);
 	else
 		client_run(client, &c->call, client_getattr(id, 0), on_getattr);
 }

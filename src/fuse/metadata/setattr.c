@@ -117,7 +117,9 @@ static void leave_out_same(struct client_set_attr *set, const struct attr *a)
 
 static void send_to_master(struct request *r, struct client_set_attr *set)
 {
-	const struct known_name *k = name_cache_attrs(r->fs, request_id(r));
+	struct known_name room;
+	const struct known_name *k =
+		name_cache_attrs(r->fs, request_id(r), &room);
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 	const uint32_t mode = mode_after_change(r);
 
@@ -182,7 +184,9 @@ static void setattr_convert_mode(struct request *r, const struct attr *stored)
 /* The stored mode matters only for a chmod with -o mount_group. */
 static void setattr_find_stored_mode(struct request *r)
 {
-	const struct known_name *k = name_cache_attrs(r->fs, request_id(r));
+	struct known_name room;
+	const struct known_name *k =
+		name_cache_attrs(r->fs, request_id(r), &room);
 	const struct node *n = nodes_get(&r->fs->nodes, r->node);
 	const struct setattr_state *s = r->more;
 	struct attr stored = { 0 };

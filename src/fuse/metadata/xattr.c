@@ -184,8 +184,10 @@ static void read_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 		attr_fail,
 	};
 	const struct fs *fs = fs_of(req);
+	struct known_name room;
 	const struct known_name *k =
-		fs->leases ? name_cache_attrs(fs, fs_id(fs, node)) : NULL;
+		fs->leases ? name_cache_attrs(fs, fs_id(fs, node), &room)
+			   : NULL;
 	struct request *r =
 		request_new(req, k ? &with_xattrs : &ops, node, name);
 

@@ -52,7 +52,8 @@ void deferred_open_count(struct fs *fs, uint64_t id, bool cached)
 
 bool deferred_open_defer(struct fs *fs, uint64_t id)
 {
-	const struct known_name *k = names_get_id(&fs->names, id);
+	struct known_name room;
+	const struct known_name *k = names_get_id(&fs->names, id, &room);
 	struct deferred_open_slot *slot = slot_of(fs, id);
 
 	if (!k || !k->warm || !k->stamp.position ||

@@ -245,12 +245,15 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 	static const struct request_ops ops = { "getattr", refresh_ask,
 						getattr_answer, getattr_fail };
 	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
-	const struct known_name *k = names_get_id(&fs_of(req)->names, ino);
+	struct known_name room;
+	const struct known_name *k =
+		names_get_id(&fs_of(req)->names, ino, &room);
 	const bool stays =
 		n && pages_take_unreported_size(fs_of(req), ino) && fi;
 	const struct attr nothing = { 0 };
 
-	if (n && n->write_handle && name_cache_attrs(fs_of(req), n->s.version))
+	if (n && n->write_handle &&
+	    name_cache_has_attrs(fs_of(req), n->s.version))
 		pages_note_size_reported(fs_of(req), ino,
 					 fuse_req_ctx(req)->pid);
 	if (k && k->removed)
@@ -260,7 +263,7 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
 	else if (n && n->write_handle && !stays &&
 		 !write_handle_is_dirty(n->write_handle) &&
-		 !name_cache_attrs(fs_of(req), n->s.version))
+		 !name_cache_has_attrs(fs_of(req), n->s.version))
 		request_start(change_new(req, &ops, ino, NULL));
 	else
 		fs_getattr(req, ino, fi);
@@ -366,7 +369,7 @@ static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	r = change_new(req, &read_ops, ino, NULL);
 	if (!is_cached(fi) && (uint64_t)off + size > n->s.size &&
 	    !write_handle_is_dirty(n->write_handle) &&
-	    !name_cache_attrs(r->fs, n->s.version))
+	    !name_cache_has_attrs(r->fs, n->s.version))
 		r->ops = &refreshing;
 	r->fi = *fi;
 	r->offset = (uint64_t)off;

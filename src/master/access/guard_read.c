@@ -181,6 +181,7 @@ const struct guard_rule guard_rule_xattrs = {
 static int file_check(struct guarded *g, struct err *err ATTR_UNUSED)
 {
 	g->request.file.next = 0;
+	g->request.file.others.n = 0;
 	return access_reach(g->ns, &g->caller, g->request.file.id, &g->place);
 }
 

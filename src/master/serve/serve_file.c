@@ -8,8 +8,6 @@
 #include "base/mem.h"
 #include "master/serve/serve.h"
 
-#define FILE_HOLDERS 4 /* most workers listed as having the file cached */
-
 static struct namespace *tree(const struct term *t)
 {
 	return journal_namespace(t->o.journal);
@@ -54,6 +52,70 @@ static void add_next(struct term *t, struct file_infos *infos,
 			return;
 }
 
+/* The `others` of a reply.  Their strings are copied to `text`. */
+struct other_files {
+	struct file_info at[FILE_OTHERS_MAX];
+	uint32_t holders[FILE_OTHERS_MAX * FILE_HOLDERS];
+	size_t n, used;
+	uint32_t text[REPLY_BYTES / sizeof(uint32_t)];
+};
+
+enum { OTHER_OVERHEAD = 100 }; /* most encoded bytes apart from the strings */
+
+static const void *others_copy(struct other_files *o, const void *from,
+			       size_t len)
+{
+	void *to = o->text + o->used;
+
+	o->used += (len + sizeof(*o->text) - 1) / sizeof(*o->text);
+	return len ? memcpy(to, from, len) : NULL;
+}
+
+static void others_add(struct term *t, struct other_files *o, uint64_t id)
+{
+	uint32_t *holders = &o->holders[o->n * FILE_HOLDERS];
+	struct file_info *f = &o->at[o->n];
+	struct file_strings strings;
+	struct inode_view v;
+
+	if (namespace_get(tree(t), id, &v) || v.id != v.file_id ||
+	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings))
+		return;
+	f->rules = rules_of(t, &v);
+	f->path.ptr = others_copy(o, f->path.ptr, f->path.len);
+	f->next_path.ptr = others_copy(o, f->next_path.ptr, f->next_path.len);
+	f->version.ptr = others_copy(o, f->version.ptr, f->version.len);
+	f->staged.workers.at =
+		others_copy(o, f->staged.workers.at,
+			    f->staged.workers.n * sizeof(uint32_t));
+	memset(holders, 0, FILE_HOLDERS * sizeof(*holders));
+	workers_holders(&t->workers, id, holders, FILE_HOLDERS);
+	o->n++;
+}
+
+static bool others_have_room(const struct other_files *o)
+{
+	return o->used * sizeof(*o->text) + o->n * OTHER_OVERHEAD +
+		       2 * sizeof(struct file_strings) <=
+	       sizeof(o->text);
+}
+
+static void reply_with_others(struct term *t, struct rpc_call *call,
+			      struct file_reply *reply, schema_u64_array ids)
+{
+	struct other_files *o = mem_resize(NULL, 1, sizeof(*o));
+
+	o->n = o->used = 0;
+	for (size_t i = 0;
+	     i < ids.n && i < FILE_OTHERS_MAX && others_have_room(o); i++)
+		others_add(t, o, ids.at[i]);
+	reply->others = (schema_file_info_array){ o->at, o->n };
+	reply->other_holders =
+		(schema_u32_array){ o->holders, o->n * FILE_HOLDERS };
+	rpc_reply(call, reply);
+	free(o);
+}
+
 void serve_file(void *role, struct rpc_call *call, const void *request)
 {
 	const struct file_request *req = request;
@@ -88,7 +150,10 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	reply.holders.n =
 		workers_holders(&t->workers, req->id, holders, FILE_HOLDERS);
 	reply.epoch = t->workers.epoch;
-	rpc_reply(call, &reply);
+	if (req->others.n)
+		reply_with_others(t, call, &reply, req->others);
+	else
+		rpc_reply(call, &reply);
 }
 
 /* paths */

@@ -12,7 +12,8 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 	fetcher->budget = o->budget;
 	fetcher->mounts = o->mounts;
 	fetcher->o = *o;
-	list_init(&fetcher->files.idle);
+	files_init(fetcher);
+	info_cache_init(&fetcher->infos, env, &o->info_space);
 	list_init(&fetcher->streams.all);
 	in_use_init(fetcher);
 	fetches_open(fetcher);
@@ -27,6 +28,7 @@ void fetcher_forget_files(struct fetcher *fetcher)
 
 void fetcher_stop_readahead(struct fetcher *fetcher)
 {
+	info_cache_stop(&fetcher->infos);
 	prefetch_stop(fetcher);
 	streams_stop(fetcher);
 }
@@ -34,6 +36,7 @@ void fetcher_stop_readahead(struct fetcher *fetcher)
 void fetcher_close(struct fetcher *fetcher)
 {
 	files_close(fetcher);
+	info_cache_close(&fetcher->infos);
 	in_use_close(fetcher);
 	shares_close(&fetcher->fetches.shares);
 	history_close(&fetcher->history);

@@ -3,6 +3,7 @@
  * other workers or from the storage, on demand or ahead of readers.
  *
  *	files.h            metadata of the files being fetched
+ *	info_cache.h       the same, prefetched for many files at once
  *	fetches.h          ranges in flight, shared by all their readers
  *	memory.h           admission against the memory budget
  *	sources.h          choice of a peer, a draft or the storage
@@ -25,6 +26,7 @@
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
 #include "worker/fetch/in_use.h"
+#include "worker/fetch/info_cache.h"
 #include "worker/fetch/memory.h"
 #include "worker/fetch/prefetch.h"
 #include "worker/fetch/readahead.h"
@@ -35,6 +37,7 @@ struct fetcher_options {
 	struct budget *budget;
 	struct open_mounts *mounts;
 	uint64_t scan_rate; /* bytes per second, see scans.h; 0: no limit */
+	struct region_options info_space; /* see info_cache.h */
 
 	void *owner;
 	/* A range has been written to the store. */
@@ -60,6 +63,7 @@ struct fetcher {
 	struct fetcher_options o;
 
 	struct file_table files;
+	struct info_cache infos;
 	struct fetches fetches;
 	struct read_end read_ends[READ_ENDS]; /* hashed by file and offset */
 	struct streams streams;

@@ -2,10 +2,11 @@
  * Looks up and caches the metadata that is needed to fetch a file.
  *
  * The first user of a file triggers one lookup at the master, which later users
- * share.  The reply also lists the workers that cache part of the file.  The
- * lookup is repeated when the set of workers or a policy has changed, and when
- * the bytes are not found, as they may have moved.  An entry stays while it is
- * in use, and afterwards as one of the latest MAX_IDLE.
+ * share, unless the info was prefetched (info_cache.h).  Concurrent lookups of
+ * several files share a call.  The reply also lists the workers that cache part
+ * of the file.  The lookup is repeated when the set of workers or a policy has
+ * changed, and when the bytes are not found, as they may have moved.  An entry
+ * stays while it is in use, and afterwards as one of the latest MAX_IDLE.
  *
  * Failures: an error of the master goes to the waiters.  If only the list of
  * workers was needed, they read from the storage instead.
@@ -25,8 +26,19 @@
  * workers' copies is asked one by one. */
 #define NEXT 16
 
+/* Calls in flight for each queue, and the most files in one call. */
+#define LOOKUP_CALLS 2
+#define LOOKUP_FILES 128
+
 /* How long a failure is told to who asks again. */
 #define FAILED_MS 250
+
+void files_init(struct fetcher *fetcher)
+{
+	list_init(&fetcher->files.idle);
+	for (size_t i = 0; i < ARRAY_SIZE(fetcher->files.lookups); i++)
+		list_init(&fetcher->files.lookups[i].files);
+}
 
 struct store_rules file_rules(const struct rules *policy)
 {
@@ -153,6 +165,7 @@ static int learn(struct file *f, const struct file_info *info, struct err *err)
 static void learn_holders(struct file *f, const struct file_reply *r)
 {
 	f->epoch = r->epoch;
+	f->was_home = false;
 	for (f->n_holders = 0;
 	     f->n_holders < r->holders.n && f->n_holders < FILE_HOLDERS;
 	     f->n_holders++)
@@ -177,7 +190,7 @@ static void learn_again(struct file *f, const struct file_reply *r)
 		learn_place(f, &r->file);
 }
 
-static void ask_again(struct file *f);
+static void ask_master(struct file *f);
 
 /* Who needs the answer to a later question goes on waiting, for that. */
 static void tell_all(struct file *f, int code, const struct err *err)
@@ -191,7 +204,7 @@ static void tell_all(struct file *f, int code, const struct err *err)
 		wait = list_entry(link, struct file_wait, link);
 		if (wait->fresh > answered) {
 			list_push_back(&f->waiting, link);
-			ask_again(f);
+			ask_master(f);
 			continue;
 		}
 		wait->fresh = 0;
@@ -199,121 +212,236 @@ static void tell_all(struct file *f, int code, const struct err *err)
 	}
 }
 
-/* A question to the master about a file. */
-struct file_ask {
+/* ---- lookups at the master ---- */
+
+/* One call.  It holds a reference to each of its files. */
+struct file_lookup {
 	struct cluster_call call;
-	struct file *file;
-	uint64_t rule_changes; /* as they were counted when it was put */
+	struct lookup_queue *queue;
+	uint64_t rule_changes; /* as they were counted when it was sent */
+	size_t n;
+	struct file *files[];
 };
 
-/* Who waits for the answer has had it. */
-static void ask_over(struct file_ask *ask)
+/* Files that will be wanted soon, unless they are known. */
+static void learn_next(struct fetcher *fetcher, const struct file_reply *r,
+		       uint64_t rule_changes)
 {
-	file_put(ask->file);
-	free(ask);
-}
-
-static void on_file(struct cluster_call *call, int code, const void *reply)
-{
-	struct file_ask *ask = container_of(call, struct file_ask, call);
-	struct file *f = ask->file, *next;
-	const struct file_reply *r = reply;
+	struct file *next;
 	struct err err;
-	size_t i;
 
-	code = env_master_error(call, code);
-	if (!code && !f->has_info)
-		code = learn(f, &r->file, &call->err);
-	else if (code == -ENOENT)
-		code = -ESTALE; /* it had this id once */
-	if (!code) {
-		learn_holders(f, r);
-		f->replaced |= !r->live;
-	}
-	/* Files that will be wanted soon, if none knows better. */
-	for (i = 0; !code && i < r->next.n; i++) {
-		if (map_get(&f->fetcher->files.by_id, r->next.at[i].id))
+	for (size_t i = 0; i < r->next.n; i++) {
+		if (map_get(&fetcher->files.by_id, r->next.at[i].id))
 			continue;
-		next = file_get(f->fetcher, r->next.at[i].id);
+		next = file_get(fetcher, r->next.at[i].id);
 		(void)learn(next, &r->next.at[i], &err);
-		next->rule_changes = ask->rule_changes;
+		next->rule_changes = rule_changes;
 		file_put(next);
 	}
-	f->rule_changes = ask->rule_changes;
-	f->asking = false;
-	tell_all(f, code, &call->err);
-	ask_over(ask);
 }
 
-/* Of a file whose info is here. */
-static void on_holders(struct cluster_call *call, int code, const void *reply)
+static int learn_first(struct file *f, const struct file_reply *r,
+		       uint64_t rule_changes, struct err *err)
 {
-	struct file_ask *ask = container_of(call, struct file_ask, call);
-	struct file *f = ask->file;
-	const struct file_reply *r = reply;
+	const int rv = learn(f, &r->file, err);
 
-	/* A policy update that arrived meanwhile may be newer than this
-	 * reply. */
-	if (!code && ask->rule_changes == f->fetcher->files.rule_changes) {
-		f->rules = file_rules(&r->file.rules);
-		f->fetcher->o.policy_changed(f->fetcher->o.owner, f->id,
-					     &r->file.rules);
-	}
-	f->rule_changes = ask->rule_changes;
-	if (!code)
+	if (rv)
+		return rv;
+	learn_holders(f, r);
+	f->replaced |= !r->live;
+	learn_next(f->fetcher, r, rule_changes);
+	return 0;
+}
+
+static void learn_rules(struct file *f, const struct rules *rules)
+{
+	f->rules = file_rules(rules);
+	f->fetcher->o.policy_changed(f->fetcher->o.owner, f->id, rules);
+}
+
+/* Completes the lookup of one file, and drops the lookup's reference. */
+static void file_answer(struct file *f, const struct file_lookup *l, int code,
+			const struct file_reply *r)
+{
+	struct err err;
+
+	if (code)
+		err = l->call.err;
+	if (!code && !f->has_info) {
+		code = learn_first(f, r, l->rule_changes, &err);
+	} else if (!code) {
+		/* A policy update that arrived meanwhile may be newer. */
+		if (l->rule_changes == f->fetcher->files.rule_changes)
+			learn_rules(f, &r->file.rules);
 		learn_again(f, r);
-	else
+	} else if (f->has_info) {
 		f->epoch = f->fetcher->cluster->set.live.epoch;
+	}
+	f->rule_changes = l->rule_changes;
 	f->asking = false;
+	/* ENOENT: it had this id once. */
+	tell_all(f, code == -ENOENT ? -ESTALE : code, &err);
+	file_put(f);
+}
+
+static void on_lookup(struct cluster_call *call, int code, const void *reply);
+
+static void lookup_send(struct lookup_queue *q, struct file *const *files,
+			size_t n)
+{
+	struct fetcher *fetcher = files[0]->fetcher;
+	const bool again = files[0]->has_info;
+	const struct cluster_call_options how = { .once = again };
+	struct file_lookup *l =
+		mem_alloc(sizeof(*l) + n * sizeof(struct file *));
+	uint64_t ids[LOOKUP_FILES];
+	const struct file_request req = {
+		.id = files[0]->id,
+		.next = !again && fetcher->cluster->set.live.n < 2 ? NEXT : 0,
+		.others = { ids + 1, n - 1 },
+	};
+
+	l->queue = q;
+	l->rule_changes = fetcher->files.rule_changes;
+	for (; l->n < n; l->n++) {
+		l->files[l->n] = files[l->n];
+		ids[l->n] = files[l->n]->id;
+	}
+	q->in_flight++;
+	cluster_send(fetcher->cluster, &l->call, &how, RPC_MASTER_METHOD(file),
+		     &req, on_lookup);
+}
+
+static void lookups_start(struct lookup_queue *q)
+{
+	struct file *files[LOOKUP_FILES];
+	size_t n;
+
+	while (q->in_flight < LOOKUP_CALLS && !list_empty(&q->files)) {
+		for (n = 0; n < LOOKUP_FILES && !list_empty(&q->files); n++)
+			files[n] = list_entry(list_pop_front(&q->files),
+					      struct file, link);
+		lookup_send(q, files, n);
+	}
+}
+
+/* A file that the reply leaves out gets a call of its own.  It may be an old
+ * version, or the master may be of release 0.2.0. */
+static void lookup_answer_others(const struct file_lookup *l,
+				 const struct file_reply *r)
+{
+	struct file_reply one;
+	size_t at = 0;
+
+	for (size_t i = 1; i < l->n; i++) {
+		if (!r || at == r->others.n ||
+		    r->others.at[at].id != l->files[i]->id) {
+			lookup_send(l->queue, &l->files[i], 1);
+			continue;
+		}
+		one = (struct file_reply){
+			.file = r->others.at[at],
+			.live = true,
+			.holders = file_other_holders(r, at),
+			.epoch = r->epoch,
+		};
+		at++;
+		file_answer(l->files[i], l, 0, &one);
+	}
+}
+
+/* No master has answered.  The queued files fail too, so that none waits for
+ * longer than one call. */
+static void lookup_fail_all(const struct file_lookup *l, int code)
+{
+	struct list queued, *link;
+
+	list_take(&queued, &l->queue->files);
+	for (size_t i = 0; i < l->n; i++)
+		file_answer(l->files[i], l, code, NULL);
+	while ((link = list_pop_front(&queued)))
+		file_answer(list_entry(link, struct file, link), l, code, NULL);
+}
+
+static void on_lookup(struct cluster_call *call, int code, const void *reply)
+{
+	struct file_lookup *l = container_of(call, struct file_lookup, call);
+
 	code = env_master_error(call, code);
-	tell_all(f, code == -ENOENT ? -ESTALE : code, &call->err);
-	ask_over(ask);
+	if (code && !call->heard) {
+		lookup_fail_all(l, code);
+	} else {
+		file_answer(l->files[0], l, code, reply);
+		lookup_answer_others(l, code ? NULL : reply);
+	}
+	l->queue->in_flight--;
+	lookups_start(l->queue);
+	free(l);
 }
 
 /* Unless that is being done. */
-static void ask_master(struct file *f, const struct file_request *req,
-		       const struct cluster_call_options *how,
-		       cluster_done_fn done)
+static void ask_master(struct file *f)
 {
-	struct file_ask *ask;
+	struct lookup_queue *q = &f->fetcher->files.lookups[f->has_info];
 
 	if (f->asking)
 		return;
 	f->asking = true;
 	f->asks++;
 	f->users++;
-	ask = mem_alloc(sizeof(*ask));
-	ask->file = f;
-	ask->rule_changes = f->fetcher->files.rule_changes;
-	cluster_send(f->fetcher->cluster, &ask->call, how,
-		     RPC_MASTER_METHOD(file), req, done);
+	list_push_back(&q->files, &f->link);
+	lookups_start(q);
 }
 
-static void ask_again(struct file *f)
+/* Returns whether the info, the policy and the holders were prefetched.  A
+ * location that is already known is kept, as it may be newer. */
+static bool take_prefetched(struct file *f)
 {
-	const struct file_request req = { .id = f->id };
-	const struct cluster_call_options how = { .once = true };
+	struct fetcher *fetcher = f->fetcher;
+	struct cached_info c;
+	struct err err;
 
-	ask_master(f, &req, &how, on_holders);
+	if (f->asking || f->staged.draft)
+		return false;
+	if (!info_cache_get(&fetcher->infos, f->id, &c)) {
+		info_cache_note_miss(&fetcher->infos, f->id);
+		return false;
+	}
+	if (f->has_info)
+		learn_rules(f, &c.file.rules);
+	else if (learn(f, &c.file, &err))
+		return false;
+	learn_holders(f, &(struct file_reply){ .holders = c.holders,
+					       .epoch = c.epoch });
+	f->was_home = true;
+	f->rule_changes = fetcher->files.rule_changes;
+	return true;
 }
 
 void file_refresh_info(struct file *f, struct file_wait *wait)
 {
+	info_cache_invalidate(&f->fetcher->infos, f->id);
 	wait->fresh = f->asks + 1;
 	list_push_back(&f->waiting, &wait->link);
-	ask_again(f);
+	ask_master(f);
 }
 
-bool file_await_holders(struct file *f, struct file_wait *wait)
+static bool holders_are_current(const struct file *f, bool exact)
 {
-	const struct cluster *c = f->fetcher->cluster;
+	const struct worker_set *set = &f->fetcher->cluster->set.live;
 
-	if (c->stopped ||
-	    (f->rule_changes == f->fetcher->files.rule_changes &&
-	     (f->epoch >= c->set.live.epoch || c->set.live.n < 2)))
+	return f->rule_changes == f->fetcher->files.rule_changes &&
+	       (f->epoch >= set->epoch || set->n < 2 ||
+		(f->was_home && !exact));
+}
+
+bool file_await_holders(struct file *f, bool exact, struct file_wait *wait)
+{
+	if (f->fetcher->cluster->stopped || holders_are_current(f, exact) ||
+	    (take_prefetched(f) && holders_are_current(f, exact)))
 		return true;
 	list_push_back(&f->waiting, &wait->link);
-	ask_again(f);
+	ask_master(f);
 	return false;
 }
 
@@ -334,16 +462,10 @@ void file_take_info(struct file *f, const struct file_info *info,
 
 bool file_await_info(struct file *f, struct file_wait *wait)
 {
-	const struct cluster_call_options how = { 0 };
-	const struct file_request req = {
-		.id = f->id,
-		.next = f->fetcher->cluster->set.live.n < 2 ? NEXT : 0,
-	};
-
-	if (f->has_info)
+	if (f->has_info || take_prefetched(f))
 		return true;
 	list_push_back(&f->waiting, &wait->link);
-	ask_master(f, &req, &how, on_file);
+	ask_master(f);
 	return false;
 }
 
@@ -371,6 +493,7 @@ struct file *file_find(const struct fetcher *fetcher, uint64_t id)
 void files_note_policy_change(struct fetcher *fetcher)
 {
 	fetcher->files.rule_changes++;
+	info_cache_invalidate_all(&fetcher->infos);
 	fetches_forget_never_cached(fetcher);
 }
 
@@ -391,6 +514,7 @@ void file_drop(struct fetcher *fetcher, uint64_t id)
 {
 	struct file *f = map_get(&fetcher->files.by_id, id);
 
+	info_cache_invalidate(&fetcher->infos, id);
 	if (!f)
 		return;
 	map_remove(&fetcher->files.by_id, id);
@@ -408,6 +532,7 @@ void files_forget(struct fetcher *fetcher)
 	struct map_slot *slot;
 	size_t at = 0, n = 0;
 
+	info_cache_invalidate_all(&fetcher->infos);
 	while ((slot = map_next(&fetcher->files.by_id, &at)))
 		ids[n++] = slot->key;
 	while (n > 0)

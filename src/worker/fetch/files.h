@@ -14,16 +14,16 @@
 
 struct fetcher;
 
-#define FILE_HOLDERS 4
-#define FILE_STAGED  (2 * DURABLE_MAX)
+#define FILE_STAGED (2 * DURABLE_MAX)
 
 struct file {
 	struct fetcher *fetcher;
-	struct list link; /* in files.idle while there are no users */
+	/* In files.idle while there are no users, or in a lookup_queue. */
+	struct list link;
 	uint64_t id;
 	unsigned users;
 	unsigned ahead; /* prefetch calls that keep its ranges in memory */
-	bool asking;    /* A lookup at the master is in flight. */
+	bool asking;    /* A lookup at the master is queued or in flight. */
 	bool dropped;   /* Ranges still in flight are not cached. */
 	/* The info.  The id names one version, so the content never changes.
 	 * Its location changes when the file is persisted or renamed. */
@@ -58,6 +58,7 @@ struct file {
 	} holders[FILE_HOLDERS];
 	unsigned n_holders;
 	uint64_t epoch;
+	bool was_home; /* This worker is known to have been its home then. */
 	/* First source to try while making a replica; or 0. */
 	uint32_t replicate_from;
 	struct list waiting; /* struct file_wait */
@@ -80,7 +81,16 @@ struct file_wait {
 	void (*done)(struct file_wait *wait, int code, const struct err *err);
 };
 
+/* Files that wait to share the next call to the master. */
+struct lookup_queue {
+	struct list files;
+	unsigned in_flight; /* calls */
+};
+
 struct file_table {
+	/* For files without info and with it.  Only the first kind waits for a
+	 * master that is unavailable. */
+	struct lookup_queue lookups[2];
 	struct map by_id;
 	struct list idle; /* files without users, oldest first */
 	size_t n_idle;
@@ -88,6 +98,7 @@ struct file_table {
 	uint64_t rule_changes;
 };
 
+void files_init(struct fetcher *fetcher);
 /* Converts a path policy into the part that the store needs. */
 struct store_rules file_rules(const struct rules *policy);
 /* Returns the file's entry, creating it if necessary.  It stays valid until
@@ -108,8 +119,9 @@ void file_take_info(struct file *f, const struct file_info *info,
 bool file_await_info(struct file *f, struct file_wait *wait);
 /* Returns true if the holders are current for our set of workers, and no policy
  * has changed since the last lookup.  Otherwise `wait` completes when a new
- * lookup succeeds or fails. */
-bool file_await_holders(struct file *f, struct file_wait *wait);
+ * lookup succeeds or fails.  Unless `exact` is set, the holders of a file whose
+ * home was here stay current: no other worker has had a reason to cache it. */
+bool file_await_holders(struct file *f, bool exact, struct file_wait *wait);
 /* For bytes that were not found at the recorded location.  `wait` completes
  * when a lookup that is sent after this call succeeds or fails. */
 void file_refresh_info(struct file *f, struct file_wait *wait);

@@ -51,7 +51,8 @@ static void source_missed(struct fetch *fetch, const struct err *err);
 void source_start(struct fetch *fetch)
 {
 	fetch->holders.done = on_holders;
-	if (file_await_holders(fetch->file, &fetch->holders))
+	if (file_await_holders(fetch->file, fetch_is_background(fetch),
+			       &fetch->holders))
 		source_next(fetch);
 }
 

@@ -18,6 +18,9 @@ check_PROGRAMS += %D%/test_locks
 check_PROGRAMS += %D%/test_writer
 %C%_test_writer_SOURCES = %D%/test_writer.c %D%/fake_drafts.c %D%/fake_drafts.h
 %C%_test_writer_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_name_prefetch
+%C%_test_name_prefetch_LDADD = libtest.a libclient.a $(MASTER_LIBS) \
+	$(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_names
 %C%_test_names_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
 %C%_test_names_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

@@ -5,11 +5,14 @@
 
 #include "client/names.h"
 
+enum { MEMORY = 1 << 20 };
+
 static struct names n;
+static struct known_name room;
 
 static int setup(void **state ATTR_UNUSED)
 {
-	names_init(&n);
+	names_init(&n, &(struct region_options){ .memory = MEMORY });
 	return 0;
 }
 
@@ -31,21 +34,22 @@ static void put(uint64_t parent, const char *name, uint64_t id,
 /* Its id, or 0. */
 static uint64_t get(uint64_t parent, const char *name)
 {
-	const struct known_name *k = names_get(&n, parent, name, strlen(name));
+	const struct known_name *k =
+		names_get(&n, parent, name, strlen(name), &room);
 
 	return k ? k->attr.id : 0;
 }
 
 static void a_name_is_what_was_put_last(void **state ATTR_UNUSED)
 {
-	assert_null(names_get(&n, 1, "a", 1));
+	assert_null(names_get(&n, 1, "a", 1, &room));
 	put(1, "a", 10, 5);
 	put(1, "a", 11, 6);
 	assert_int_equal(get(1, "a"), 11);
-	assert_null(names_get_id(&n, 10));
-	assert_ptr_equal(names_get_id(&n, 11), names_get(&n, 1, "a", 1));
-	assert_int_equal(names_get(&n, 1, "a", 1)->stamp.position, 6);
-	assert_null(names_get(&n, 1, "a", 1)->attr.version.ptr);
+	assert_null(names_get_id(&n, 10, &room));
+	assert_true(names_has_id(&n, 11));
+	assert_int_equal(names_get(&n, 1, "a", 1, &room)->stamp.position, 6);
+	assert_null(names_get(&n, 1, "a", 1, &room)->attr.version.ptr);
 }
 
 static void directories_do_not_share_names(void **state ATTR_UNUSED)
@@ -60,44 +64,85 @@ static void directories_do_not_share_names(void **state ATTR_UNUSED)
 	assert_int_equal(get(1, ""), 0);
 }
 
-/* More names than places: the newest are all known. */
-static void a_name_that_lost_its_place_is_asked_for(void **state ATTR_UNUSED)
+static void put_numbered(uint64_t parent, unsigned i)
 {
-	enum { MANY = 2 * NAMES_SLOTS };
 	char name[32];
-	uint64_t id;
-	int i;
 
-	for (i = 1; i <= MANY; i++) {
-		snprintf(name, sizeof(name), "%d", i);
-		put(7, name, (uint64_t)i, 5);
+	snprintf(name, sizeof(name), "image-%06u.png", i);
+	put(parent, name, 100 + i, 5);
+}
+
+static void the_newest_names_stay(void **state ATTR_UNUSED)
+{
+	enum { MANY = 30000, BYTES_EACH = 125 };
+
+	for (unsigned i = 1; i <= MANY; i++)
+		put_numbered(7, i);
+	assert_false(names_has_id(&n, 101));
+	assert_int_equal(get(7, "image-000001.png"), 0);
+	for (unsigned i = MANY - MEMORY / BYTES_EACH; i <= MANY; i++)
+		assert_true(names_has_id(&n, 100 + i));
+	assert_int_equal(get(7, "image-030000.png"), 100 + MANY);
+}
+
+static void a_directory_is_complete_until_a_name_is_evicted(
+	void **state ATTR_UNUSED)
+{
+	const struct lease_stamp stamp = { .position = 5 };
+
+	put(1, "a", 10, 5);
+	put_numbered(2, 0);
+	names_set_complete(&n, 1, stamp);
+	for (unsigned i = 1; get(1, "a"); i++) {
+		assert_int_equal(names_complete(&n, 1).position, 5);
+		put_numbered(2, i);
 	}
-	for (i = 1; i <= MANY; i++) {
-		snprintf(name, sizeof(name), "%d", i);
-		id = get(7, name);
-		assert_int_equal(id, i > MANY - NAMES_SLOTS ? i : 0);
-		assert_ptr_equal(names_get_id(&n, (uint64_t)i),
-				 names_get(&n, 7, name, strlen(name)));
+	assert_int_equal(names_complete(&n, 1).position, 0);
+}
+
+/* Otherwise the rest of a listing could evict it, and it would seem missing. */
+static void a_name_that_is_put_again_is_not_evicted(void **state ATTR_UNUSED)
+{
+	for (unsigned i = 0; i < 30000; i += 100) {
+		put(1, "a", 10, 5);
+		for (unsigned k = 0; k < 100; k++)
+			put_numbered(1, i + k);
+		assert_int_equal(get(1, "a"), 10);
 	}
 }
 
-static void a_directory_is_complete_until_a_name_makes_room(
-	void **state ATTR_UNUSED)
+static void every_attribute_is_kept(void **state ATTR_UNUSED)
 {
-	char name[16];
-	unsigned i;
+	const struct attr a = { 1,           2, 3,  4,  5,  6,  { "etag", 4 },
+				{ "to", 2 }, 9, 10, 11, 12, 13, 14 };
+	const struct attr *got = &room.attr;
 
+	n.with_bytes = true;
+	put(1, "a", 1, 5);
+	names_put(&n, 1, "a", 1, &a, (struct lease_stamp){ .position = 6 });
+	assert_non_null(names_get_id(&n, 1, &room));
+	assert_true(got->length == 2 && got->mode == 3 && got->uid == 4 &&
+		    got->gid == 5 && got->mtime_ns == 6 && got->ino == 9 &&
+		    got->ctime_ns == 10 && got->persistence == 11 &&
+		    got->flags == 12 && got->other_names == 13 &&
+		    got->ticket == 14);
+	assert_memory_equal(got->version.ptr, "etag", 4);
+	assert_memory_equal(got->target.ptr, "to", 2);
+}
+
+static void an_update_that_does_not_fit_invalidates(void **state ATTR_UNUSED)
+{
 	put(1, "a", 10, 5);
-	names_set_complete(&n, 1, (struct lease_stamp){ .position = 5 });
-	for (i = 2; i < NAMES_SLOTS; i++) {
-		snprintf(name, sizeof(name), "%u", i);
-		put(2, name, 100 + i, 5);
-	}
-	assert_int_equal(names_complete(&n, 1).position, 5);
-	assert_int_equal(names_complete(&n, 2).position, 0);
-	put(2, "last", 11, 5);
-	assert_int_equal(get(1, "a"), 0);
-	assert_int_equal(names_complete(&n, 1).position, 0);
+	names_renew(&n, 10, &(struct attr){ .id = 20, .ino = 10 });
+	assert_int_equal(names_get_id(&n, 20, &room)->stamp.position, 0);
+}
+
+static void a_replaced_entry_can_stay(void **state ATTR_UNUSED)
+{
+	n.keeps_replaced = true;
+	put(1, "a", 10, 5);
+	put(1, "a", 11, 6);
+	assert_int_equal(names_get_id(&n, 10, &room)->stamp.position, 0);
 }
 
 static void names_go_on_with_the_next_version(void **state ATTR_UNUSED)
@@ -106,13 +151,17 @@ static void names_go_on_with_the_next_version(void **state ATTR_UNUSED)
 	put(10, "", 10, 6);
 	names_renew(&n, 10, &(struct attr){ .id = 20, .length = 7 });
 	assert_int_equal(get(1, "a"), 20);
-	assert_int_equal(names_get(&n, 1, "a", 1)->stamp.position, 5);
-	assert_null(names_get_id(&n, 10));
-	assert_int_equal(names_get_id(&n, 20)->attr.length, 7);
+	assert_int_equal(names_get(&n, 1, "a", 1, &room)->stamp.position, 5);
+	assert_null(names_get_id(&n, 10, &room));
+	assert_int_equal(names_get_id(&n, 20, &room)->attr.length, 7);
 }
 
-TEST_MAIN(TEST_WITH(a_directory_is_complete_until_a_name_makes_room),
+TEST_MAIN(TEST_WITH(a_directory_is_complete_until_a_name_is_evicted),
 	  TEST_WITH(names_go_on_with_the_next_version),
 	  TEST_WITH(a_name_is_what_was_put_last),
 	  TEST_WITH(directories_do_not_share_names),
-	  TEST_WITH(a_name_that_lost_its_place_is_asked_for))
+	  TEST_WITH(the_newest_names_stay),
+	  TEST_WITH(a_name_that_is_put_again_is_not_evicted),
+	  TEST_WITH(every_attribute_is_kept),
+	  TEST_WITH(an_update_that_does_not_fit_invalidates),
+	  TEST_WITH(a_replaced_entry_can_stay))

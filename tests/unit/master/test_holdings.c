@@ -181,7 +181,7 @@ static void on_file(struct rpc_pending *p, int code, const void *reply)
 
 static void ask_file(uint64_t id, uint32_t next)
 {
-	const struct file_request req = { id, next };
+	const struct file_request req = { .id = id, .next = next };
 
 	assert_int_equal(call(f.worker, RPC_MASTER_METHOD(file), &req, on_file),
 			 0);
@@ -199,6 +199,35 @@ static void a_file_is_told_with_those_behind_it(void **state ATTR_UNUSED)
 	assert_int_equal(f.n_ids, 1);
 	ask_file(f.files[0], 4294967295U);
 	assert_int_equal(f.n_ids, FILES);
+}
+
+static void on_others(struct rpc_pending *p, int code, const void *reply)
+{
+	const struct file_reply *r = reply;
+
+	assert_int_equal(code, 0);
+	assert_int_equal(r->others.n, 2);
+	assert_int_equal(r->other_holders.n, 2 * FILE_HOLDERS);
+	assert_int_equal(r->others.at[0].id, f.files[2]);
+	assert_memory_equal(r->others.at[0].path.ptr, "f2", 2);
+	assert_int_equal(r->others.at[1].id, f.files[1]);
+	assert_memory_equal(r->others.at[1].path.ptr, "f1", 2);
+	on_any(p, code, reply);
+}
+
+static void other_files_are_described_if_they_exist(void **state ATTR_UNUSED)
+{
+	const uint64_t ids[] = { 0,
+				 f.files[2],
+				 NAMESPACE_ROOT,
+				 UINT32_MAX,
+				 f.files[3] + (UINT64_C(1) << 32),
+				 f.files[1] };
+	const struct file_request req = { .id = f.files[0],
+					  .others = { ids, ARRAY_SIZE(ids) } };
+
+	assert_int_equal(
+		call(f.worker, RPC_MASTER_METHOD(file), &req, on_others), 0);
 }
 
 static void a_directory_among_them_is_passed_over(void **state ATTR_UNUSED)
@@ -292,6 +321,7 @@ static void the_tree_is_checked(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_file_is_told_with_those_behind_it),
+	  TEST_WITH(other_files_are_described_if_they_exist),
 	  TEST_WITH(a_directory_among_them_is_passed_over),
 	  TEST_WITH(what_a_worker_told_is_known),
 	  TEST_WITH(what_it_did_not_tell_and_what_is_no_file_differs),

@@ -26,6 +26,9 @@ check_PROGRAMS += %D%/test_budget
 %C%_test_budget_SOURCES = %D%/test_budget.c $(WORKER_FIXTURE) $(SLOW_DISK)
 %C%_test_budget_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 %C%_test_budget_LDFLAGS = -Wl,--wrap=store_fill
+check_PROGRAMS += %D%/test_file_lookups
+%C%_test_file_lookups_SOURCES = %D%/test_file_lookups.c $(WORKER_FIXTURE)
+%C%_test_file_lookups_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_fetches
 %C%_test_fetches_SOURCES = %D%/test_fetches.c $(WORKER_FIXTURE) $(SLOW_DISK)
 %C%_test_fetches_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

@@ -47,7 +47,8 @@ static void count(unsigned *counts, const schema_u64_array *ids)
 	size_t i;
 
 	for (i = 0; i < ids->n; i++)
-		counts[ids->at[i]]++;
+		if (ids->at[i] < N_FILES)
+			counts[ids->at[i]]++;
 }
 
 static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
@@ -80,9 +81,10 @@ static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
 static void serve_workers(void *role ATTR_UNUSED, struct rpc_call *call,
 			  const void *request ATTR_UNUSED)
 {
-	struct worker_info infos[N_WORKERS];
+	const unsigned n = N_WORKERS + f.absent_workers;
+	struct worker_info *infos = mem_array(n, sizeof(*infos));
 	struct workers_reply reply = { .epoch = f.epoch,
-				       .workers = { infos, N_WORKERS } };
+				       .workers = { infos, n } };
 	schema_str addresses[N_WORKERS];
 	unsigned i;
 
@@ -98,7 +100,12 @@ static void serve_workers(void *role ATTR_UNUSED, struct rpc_call *call,
 			.restarting = f.restarting[i],
 		};
 	}
+	for (; i < n; i++)
+		infos[i] = (struct worker_info){ .id = i + 1,
+						 .capacity = f.capacity,
+						 .live = true };
 	rpc_reply(call, &reply);
+	free(infos);
 }
 
 static void serve_mounts(void *role ATTR_UNUSED, struct rpc_call *call,
@@ -150,14 +157,17 @@ void say_file(struct file_info *out, uint64_t id)
 					strlen(f.files[id].next_path) };
 }
 
-static void serve_file(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_file(void *role, struct rpc_call *call, const void *request)
 {
 	const struct file_request *req = request;
 	struct file_reply reply = { .live = true };
 	struct file_info next[N_FILES];
 	uint64_t id;
 
+	if (f.file) {
+		f.file(role, call, request);
+		return;
+	}
 	f.files_asked++;
 	if (f.file_code || req->id >= N_FILES || !f.files[req->id].content) {
 		rpc_fail(call, f.file_code ? f.file_code : -ESTALE, "no file");

@@ -53,6 +53,7 @@ struct fixture {
 	uint8_t cluster[16];
 	uint64_t epoch;
 	bool live[N_WORKERS], restarting[N_WORKERS];
+	unsigned absent_workers; /* further ones that are live but do not run */
 	bool report, register_again; /* asked for with the next heartbeat */
 	bool has_follower;           /* masters tell of it */
 	bool forgetful;       /* a report is never known when one registers */
@@ -68,6 +69,7 @@ struct fixture {
 	int file_code;            /* what call file answers, if not 0 */
 	rpc_handler keep;         /* answers that call; NULL: all is needed */
 	rpc_handler tickets;      /* answers that call */
+	rpc_handler file;         /* answers that call; NULL: from `files` */
 	bool tells_next;          /* of the files behind it too */
 
 	struct {

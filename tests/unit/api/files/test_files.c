@@ -39,6 +39,7 @@ static struct fixture {
 	struct fake_ufs *bucket;
 	struct sim_quorum masters;
 	struct client *other; /* a second client, which makes the changes */
+	struct config config;
 	struct role_env env;
 	struct api api;
 	struct fake_request req;
@@ -210,6 +211,7 @@ static int setup(void **state ATTR_UNUSED)
 	f.bucket = fake_ufs_new(URI, 1);
 	sim_quorum_init(&f.masters, 1, f.api.loop, f.net, key);
 	f.other = new_client();
+	f.env.config = &f.config;
 	f.api.env = &f.env;
 	f.api.client = new_client();
 	f.api.files = files_new(&f.api);
