@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "ufs/ufs_temporary.h"
 #include "wire/frame.h"
 #include "worker/state.h"
 
@@ -68,19 +69,23 @@ static void reply_with_page(struct storage_listing *l, uint64_t options)
 	const struct ufs_req *list = &l->list;
 	struct storage_entry *all =
 		mem_array(list->n_entries + 1, sizeof(*all));
-	const struct list_storage_reply reply = {
-		.entries = { all, list->n_entries },
+	struct list_storage_reply reply = {
+		.entries.at = all,
 		.more = list->more,
 		.token = bytes_of(list->token),
 		.skipped = list->skipped,
 		.options = options,
 	};
 	size_t bytes = reply.token.len;
+	struct storage_entry *e;
 
 	for (size_t i = 0; i < list->n_entries; i++) {
-		all[i] = storage_entry_of(&list->entries[i]);
-		bytes += ENTRY_BYTES + all[i].name.len + all[i].version.len +
-			 all[i].target.len;
+		if (ufs_is_spill(list->entries[i].name))
+			continue;
+		e = &all[reply.entries.n++];
+		*e = storage_entry_of(&list->entries[i]);
+		bytes += ENTRY_BYTES + e->name.len + e->version.len +
+			 e->target.len;
 	}
 	if (bytes > REPLY_BYTES)
 		rpc_fail(l->call, -EMSGSIZE,

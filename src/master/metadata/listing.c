@@ -37,6 +37,7 @@ struct listing {
 	bool asking;    /* `req` is under way */
 	bool posted;    /* `task` is posted, or `memory_retry` runs */
 	bool listed;    /* the last page is done */
+	bool bulk;      /* for a tree walk */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
 	uint64_t begun; /* that of the first page */
@@ -118,6 +119,8 @@ static void listing_end(struct listing *g)
 	    !v.is_mount_point && (v.flags & ATTR_WRITABLE) && v.complete_ms)
 		g->code = g->err.code = 0;
 	map_remove(&g->l->listings, g->dir);
+	if (g->storage && g->bulk)
+		storage_bulk(g->storage)->running--;
 	if (g->storage)
 		storage_put(g->storage);
 	storage_req_close(&g->req);
@@ -240,6 +243,10 @@ static void learn_some(struct listing *g)
 static void take_page(struct listing *g)
 {
 	loader_doubt(g->l, g->dir);
+	if (g->req.first)
+		g->skipped = 0;
+	if (g->req.first && !g->known)
+		g->found.new = 0;
 	g->skipped += g->req.skipped;
 	if (!g->req.more)
 		skipped_set(&g->l->skipped, g->dir, g->skipped);
@@ -332,6 +339,15 @@ static void end_walk(struct listing *g)
 	listing_submit(g, &r);
 }
 
+/* A worker's view of the storage could lag behind, so the leader confirms that
+ * names are gone. */
+static void list_again_on_leader(struct listing *g)
+{
+	storage_list_rewind(&g->req);
+	g->listed = false;
+	g->after = 0;
+}
+
 /* Some of the children. */
 static void listing_walk(struct listing *g)
 {
@@ -347,6 +363,10 @@ static void listing_walk(struct listing *g)
 		g->after = v.id;
 		if (!is_seen(g, &v))
 			names[n++] = v.name;
+	}
+	if (n && g->req.worker) {
+		list_again_on_leader(g);
+		return;
 	}
 	g->found.gone += n;
 	if (n)
@@ -487,6 +507,16 @@ static struct listing *listing_new(struct loader *l, uint64_t dir)
 	return g;
 }
 
+/* The first complete listing of a directory removes the known names that it
+ * lacks.  So a worker may make it only if there are none. */
+static bool may_share(struct listing *g)
+{
+	struct inode_view child;
+
+	return g->known ||
+	       namespace_next(tree(g), g->dir, 0, &child) == -ENOENT;
+}
+
 static void listing_start(struct listing *g, unsigned pages)
 {
 	struct loader *l = g->l;
@@ -513,7 +543,13 @@ static void listing_start(struct listing *g, unsigned pages)
 	g->begun = g->asked = ++l->n_asked;
 	storage_get(s);
 	g->storage = s;
-	storage_list(s, &g->req, path, PAGE, on_page);
+	if (!g->bulk) {
+		storage_list(s, &g->req, path, PAGE, on_page);
+		return;
+	}
+	storage_bulk(s)->running++;
+	storage_list_bulk(s, &g->req, may_share(g) ? l->o.sharer : NULL,
+			  g->mount, path, PAGE, on_page);
 }
 
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
@@ -523,14 +559,11 @@ void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
 		listing_start(listing_new(l, dir), pages);
 }
 
-void loader_list(struct loader *l, uint64_t dir, bool fresh,
-		 struct loader_wait *w,
-		 void (*done)(struct loader_wait *w, int code,
-			      const struct err *err))
+static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
+			  struct loader_wait *w)
 {
 	struct listing *g = map_get(&l->listings, dir);
 
-	w->done = done;
 	if (hidden_intercept(l, dir, NULL, 0, w))
 		return;
 	if (g && (fresh || g->code)) {
@@ -543,6 +576,25 @@ void loader_list(struct loader *l, uint64_t dir, bool fresh,
 		return;
 	}
 	g = listing_new(l, dir);
+	g->bulk = bulk;
 	list_push_back(&g->waiters, &w->link);
 	listing_start(g, UINT_MAX);
+}
+
+void loader_list(struct loader *l, uint64_t dir, bool fresh,
+		 struct loader_wait *w,
+		 void (*done)(struct loader_wait *w, int code,
+			      const struct err *err))
+{
+	w->done = done;
+	listing_await(l, dir, fresh, false, w);
+}
+
+void loader_list_bulk(struct loader *l, uint64_t dir, bool fresh,
+		      struct loader_wait *w,
+		      void (*done)(struct loader_wait *w, int code,
+				   const struct err *err))
+{
+	w->done = done;
+	listing_await(l, dir, fresh, true, w);
 }

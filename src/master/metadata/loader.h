@@ -28,6 +28,7 @@ struct loader_options {
 	struct loop *loop;
 	struct journal *journal;
 	struct mounts *mounts;
+	struct storage_sharer *sharer; /* of bulk listings; may be NULL */
 	uint64_t negative_ttl_ms;
 	uint64_t memory_limit; /* see memory_limit_init() */
 	uint64_t (*wall_ms)(void *owner);
@@ -93,6 +94,12 @@ void loader_list(struct loader *l, uint64_t dir, bool fresh,
 		 struct loader_wait *w,
 		 void (*done)(struct loader_wait *w, int code,
 			      const struct err *err));
+/* The same for a tree walk.  A worker may make the listing, which can take
+ * longer if that worker fails. */
+void loader_list_bulk(struct loader *l, uint64_t dir, bool fresh,
+		      struct loader_wait *w,
+		      void (*done)(struct loader_wait *w, int code,
+				   const struct err *err));
 
 /* Asks for one name and journals the answer, unless a page of a listing has it
  * first.  0: it is there, and the namespace knows; -ENOENT: it is not.  Joins a

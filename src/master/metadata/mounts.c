@@ -132,7 +132,18 @@ int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 	look = (struct storage_look){ v.uid, v.gid, v.umask };
 	rv = mounts_open(m, &v.uri, options, v.n_options, &look, out, err);
 	free(options);
-	if (!rv)
-		map_put(&m->by_id, id, *out);
-	return rv;
+	if (rv)
+		return rv;
+	storage_bulk(*out)->limit = own_options_of(ns, id).background_requests;
+	map_put(&m->by_id, id, *out);
+	return 0;
+}
+
+const struct storage_bulk *mounts_bulk(struct mounts *m,
+				       const struct namespace *ns, uint32_t id)
+{
+	struct storage *s;
+
+	return !id || mounts_storage(m, ns, id, &s, NULL) ? NULL
+							  : storage_bulk(s);
 }

@@ -37,3 +37,8 @@ int mounts_open(struct mounts *m, const schema_str *uri,
 		const struct mount_option *options, size_t n,
 		const struct storage_look *look, struct storage **out,
 		struct err *err) MUST_CHECK;
+
+/* The bulk listings of a mount's storage, valid for this loop iteration; NULL
+ * if the storage cannot be opened. */
+const struct storage_bulk *mounts_bulk(struct mounts *m,
+				       const struct namespace *ns, uint32_t id);

@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/path.h"
+#include "runtime/metrics.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
@@ -17,6 +19,7 @@ struct storage {
 	struct storage_env env;
 	struct storage_look look;
 	unsigned refs; /* master's loop */
+	struct storage_bulk bulk;
 	char *uri;
 	struct ufs_option *options;
 	unsigned n_options;
@@ -51,6 +54,11 @@ void storage_get(struct storage *s)
 	s->refs++;
 }
 
+struct storage_bulk *storage_bulk(struct storage *s)
+{
+	return &s->bulk;
+}
+
 /* Values may be keys: not left in freed memory. */
 static void free_option(struct ufs_option *o)
 {
@@ -77,69 +85,109 @@ static void on_close(struct task *t)
 
 void storage_put(struct storage *s)
 {
-	if (--s->refs == 0)
-		loop_post(s->env.ufs_loop, &s->task, on_close);
+	if (--s->refs)
+		return;
+	if (s->bulk.attachment)
+		s->bulk.attachment->release(s->bulk.attachment);
+	loop_post(s->env.ufs_loop, &s->task, on_close);
 }
 
 /* Pages. */
 
-static uint32_t mode_of(const struct storage *s, const struct ufs_stat *st)
+static uint32_t mode_of(const struct storage *s, const struct storage_entry *e)
 {
-	uint32_t type = st->mode & S_IFMT, bits = st->mode & 07777;
+	uint32_t type = e->mode & S_IFMT, bits = e->mode & 07777;
 
 	if (!type)
 		type = S_IFREG;
-	/* Who tells no owner tells no permissions; a file's own may be 0. */
-	if (!bits && st->uid == UINT32_MAX)
+	/* A storage without owners has no permissions.  Otherwise a file's
+	 * permissions may really be 0. */
+	if (!bits && e->uid == UINT32_MAX)
 		bits = type == S_IFDIR ? 0755 : type == S_IFLNK ? 0777 : 0644;
 	return type | (bits & ~s->look.umask);
 }
 
-static schema_bytes keep(char **to, const void *from, size_t len)
+static schema_bytes keep(char **to, schema_bytes from)
 {
-	schema_bytes b = { *to, len };
+	schema_bytes b = { *to, from.len };
 
-	if (len)
-		memcpy(*to, from, len);
-	*to += len;
+	if (from.len)
+		memcpy(*to, from.ptr, from.len);
+	*to += from.len;
 	return b;
 }
 
-static size_t length_of(const struct ufs_entry *e)
+static struct storage_page page_new(const struct storage *s,
+				    const struct storage_entry *entries,
+				    size_t n)
 {
-	return strlen(e->name) + e->stat.version.len +
-	       (e->stat.target ? strlen(e->stat.target) : 0);
+	struct storage_page page = { mem_array(n + 1, sizeof(*page.at)), n,
+				     NULL };
+	const struct storage_entry *e;
+	size_t i, len = 1;
+	struct found *f;
+	char *to;
+
+	for (i = 0; i < n; i++)
+		len += entries[i].name.len + entries[i].version.len +
+		       entries[i].target.len;
+	page.bytes = to = mem_alloc(len);
+	for (i = 0; i < n; i++) {
+		e = &entries[i];
+		f = &page.at[i];
+		f->name = keep(&to, e->name);
+		f->version = keep(&to, e->version);
+		f->target = keep(&to, e->target);
+		f->mode = mode_of(s, e);
+		f->uid = e->uid == UINT32_MAX ? s->look.uid : e->uid;
+		f->gid = e->gid == UINT32_MAX ? s->look.gid : e->gid;
+		f->length = e->length;
+		f->mtime_ns = e->mtime_ns;
+	}
+	return page;
 }
 
 static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		      size_t n)
 {
-	const struct storage *s = r->storage;
+	struct storage_entry *shown = mem_array(n + 1, sizeof(*shown));
 	const struct ufs_stat *st;
-	size_t i, len = 0;
-	struct found *f;
-	char *to;
+	size_t n_shown = 0;
 
-	for (i = 0; i < n; i++)
-		len += length_of(&entries[i]);
-	r->page.at = mem_array(n ? n : 1, sizeof(*r->page.at));
-	r->page.bytes = to = mem_alloc(len ? len : 1);
-	r->page.n = 0;
-	for (i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++) {
 		if (ufs_is_spill(entries[i].name))
 			continue;
-		f = &r->page.at[r->page.n++];
 		st = &entries[i].stat;
-		f->name = keep(&to, entries[i].name, strlen(entries[i].name));
-		f->version = keep(&to, st->version.bytes, st->version.len);
-		f->target = keep(&to, st->target,
-				 st->target ? strlen(st->target) : 0);
-		f->mode = mode_of(s, st);
-		f->uid = st->uid == UINT32_MAX ? s->look.uid : st->uid;
-		f->gid = st->gid == UINT32_MAX ? s->look.gid : st->gid;
-		f->length = st->size;
-		f->mtime_ns = st->mtime_ns;
+		shown[n_shown++] = (struct storage_entry){
+			.name = { entries[i].name, strlen(entries[i].name) },
+			.mode = st->mode,
+			.uid = st->uid,
+			.gid = st->gid,
+			.length = st->size,
+			.mtime_ns = st->mtime_ns,
+			.version = { st->version.bytes, st->version.len },
+			.target = { st->target,
+				    st->target ? strlen(st->target) : 0 },
+		};
 	}
+	r->page = page_new(r->storage, shown, n_shown);
+	free(shown);
+}
+
+bool storage_page_of(const struct storage *s,
+		     const schema_storage_entry_array *entries,
+		     struct storage_page *out)
+{
+	const struct storage_entry *e;
+
+	for (size_t i = 0; i < entries->n; i++) {
+		e = &entries->at[i];
+		if (!path_name_ok(e->name.ptr, e->name.len) ||
+		    e->version.len >= sizeof(struct ufs_version))
+			return false;
+	}
+	*out = page_new(s, entries->at, entries->n);
+	return true;
 }
 
 void storage_page_free(struct storage_page *p)
@@ -151,11 +199,24 @@ void storage_page_free(struct storage_page *p)
 
 /* Requests. */
 
+static void count_bulk_page(struct storage_req *r)
+{
+	struct storage_bulk *b = &r->storage->bulk;
+
+	metric_add(r->worker ? METRIC_pages_by_workers : METRIC_pages_by_leader,
+		   1);
+	b->page_names = (15 * b->page_names + (unsigned)r->page.n) / 16;
+	if (!r->worker && r->sharer && r->can_be_shared)
+		r->sharer->listed(r->sharer, r);
+}
+
 static void on_answer(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct storage *s = r->storage;
 
+	if (r->mount && !r->code)
+		count_bulk_page(r);
 	r->done(r);
 	storage_put(s);
 }
@@ -211,6 +272,7 @@ static bool open_storage(struct storage_req *r)
 		return false;
 	}
 	r->writes = s->ufs->ops->write != NULL;
+	r->can_be_shared = ufs_listing_can_be_shared(s->ufs->ops);
 	return true;
 }
 
@@ -286,6 +348,7 @@ static void begin(struct storage *s, struct storage_req *r, const char *path,
 	*r = (struct storage_req){ 0 };
 	r->storage = s;
 	r->done = done;
+	r->first = true;
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
 	storage_get(s);
@@ -333,11 +396,72 @@ void storage_list_root(struct storage *s, struct storage_req *r,
 	loop_post(s->env.ufs_loop, &r->task, go_list_root);
 }
 
+static void start_over(struct storage_req *r)
+{
+	ufs_req_close(&r->ufs);
+	r->first = true;
+	r->worker = 0;
+	r->starts_over = false;
+}
+
+/* A worker's token may be invalid on the leader. */
+static void list_on_leader(struct storage_req *r)
+{
+	if (r->worker)
+		start_over(r);
+	loop_post(r->storage->env.ufs_loop, &r->task, go_list);
+}
+
+void storage_list_bulk(struct storage *s, struct storage_req *r,
+		       struct storage_sharer *sharer, uint32_t mount,
+		       const char *path, unsigned limit,
+		       void (*done)(struct storage_req *r))
+{
+	begin(s, r, path, done);
+	r->ufs.limit = limit;
+	r->sharer = sharer;
+	r->mount = mount;
+	if (!sharer || !s->bulk.workers || !sharer->list(sharer, r))
+		list_on_leader(r);
+}
+
 void storage_list_more(struct storage_req *r)
 {
 	storage_page_free(&r->page);
 	storage_get(r->storage);
-	loop_post(r->storage->env.ufs_loop, &r->task, go_list);
+	r->first = false;
+	if (r->starts_over)
+		start_over(r);
+	if (!r->worker || !r->sharer->list(r->sharer, r))
+		list_on_leader(r);
+}
+
+void storage_list_rewind(struct storage_req *r)
+{
+	r->starts_over = true;
+}
+
+void storage_shared_page(struct storage_req *r, const struct storage_page *page,
+			 const struct list_storage_reply *reply)
+{
+	ufs_req_close(&r->ufs);
+	if (reply->token.len)
+		r->ufs.token = mem_strn(reply->token.ptr, reply->token.len);
+	r->page = *page;
+	r->more = reply->more;
+	r->skipped = reply->skipped;
+	answer(r, 0);
+}
+
+void storage_shared_failed(struct storage_req *r)
+{
+	list_on_leader(r);
+}
+
+void storage_shared_abort(struct storage_req *r, int code)
+{
+	r->more = false;
+	answer(r, err_set(&r->err, code, "%s", err_text(code)));
 }
 
 void storage_req_close(struct storage_req *r)

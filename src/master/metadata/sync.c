@@ -16,9 +16,14 @@
 #include "runtime/log.h"
 
 enum {
-	AHEAD = 4,         /* concurrent listings per mount */
-	PAUSE_MS = 20,     /* between batches of listings: 200 per second */
-	SLICE = 256,       /* names visited per loop iteration */
+	/* Concurrent listings per mount: at least AHEAD, and more if workers
+	 * share them. */
+	AHEAD = 4,
+	AHEAD_PER_WORKER = 2,
+	PAUSE_MS = 20, /* between batches of listings: 50 per second */
+	/* Names visited per loop iteration, for each concurrent listing. */
+	SLICE_EACH = 64,
+	SLICE_MAX = 4096,
 	NEXT_MS = 1,       /* delay before the next slice */
 	MAX_FAILURES = 16, /* failed listings that abort a round */
 	RETRY_MS = 10000   /* first backoff after a round with failures */
@@ -78,7 +83,6 @@ static void begin_round(struct mount_sync *m)
 				      .refresh = true,
 				      .recursive = true,
 				      .known_of = m->mount,
-				      .ahead = AHEAD,
 				      .go_on = on_listed };
 	tree_walk_start(&m->walk, v.root);
 	m->walking = true;
@@ -144,6 +148,15 @@ static bool is_aborted(const struct mount_sync *m)
 	return m->stopping || m->failures >= MAX_FAILURES;
 }
 
+static unsigned concurrent_listings(const struct mount_sync *m)
+{
+	const struct storage_bulk *b =
+		mounts_bulk(m->s->loader->o.mounts, tree(m->s), m->mount);
+	const unsigned shared = b ? AHEAD_PER_WORKER * b->workers : 0;
+
+	return shared > AHEAD ? shared : AHEAD;
+}
+
 /* Runs one slice of the round.  Returns true if the round is over. */
 static bool run_slice(struct mount_sync *m)
 {
@@ -151,7 +164,8 @@ static bool run_slice(struct mount_sync *m)
 	unsigned i;
 	int rv;
 
-	for (i = 0; i < SLICE; i++) {
+	m->walk.ahead = concurrent_listings(m);
+	for (i = 0; i < SLICE_EACH * m->walk.ahead && i < SLICE_MAX; i++) {
 		rv = tree_walk_next(&m->walk, &v);
 		if (rv == 0 || rv == -EAGAIN)
 			return rv == 0;

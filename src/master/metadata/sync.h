@@ -2,12 +2,12 @@
  * Background sync: periodically compares each mount that has the option
  * acached.sync.interval with its storage.
  *
- * A *round* lists all completely listed directories of the mount again, a few
- * at a time and at a limited rate.  The differences are journalled, so new
- * names appear and the blocks of changed or deleted files are dropped.  A round
- * starts when nine tenths of the interval have passed since the previous one
- * began, or earlier if that one took long.  Clients therefore usually find the
- * metadata fresh and need not wait (freshness.h).
+ * A *round* lists all completely listed directories of the mount again, at a
+ * rate that grows with the number of workers.  The differences are journalled,
+ * so new names appear and the blocks of changed or deleted files are dropped.
+ * A round starts when nine tenths of the interval have passed since the
+ * previous one began, or earlier if that one took long.  Clients therefore
+ * usually find the metadata fresh and need not wait (freshness.h).
  *
  * A round is aborted after repeated storage failures, and retried with
  * exponential backoff.  A new leader starts with a round.  Mounts with no

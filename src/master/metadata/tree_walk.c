@@ -1,3 +1,14 @@
+/*
+ * Walks a tree depth first, and lists directories ahead of the walk.
+ *
+ * A *scan* runs ahead at each depth.  It reads the listed directories of that
+ * depth in the order of the walk, and starts listings of their subdirectories.
+ * Each depth has its own window of directories that the walk has not entered
+ * yet, so the listings in flight do not depend on the shape of the tree.
+ *
+ * The scans are only an optimization.  The walk lists a directory itself if
+ * they have missed it, and discards those that it has not met.
+ */
 #include "master/metadata/tree_walk.h"
 
 #include <assert.h>
@@ -7,25 +18,50 @@
 
 #include "base/mem.h"
 
-#define LISTED_MAX 64 /* ahead of the walk, in all */
+enum {
+	/* A walk may have this many listings without the help of workers. */
+	OWN_LISTINGS = 16,
+	LISTINGS_PER_WORKER = 8,
+	/* Limits the names in flight for one storage, because they queue for
+	 * the journal together with the commands of clients. */
+	NAMES_IN_FLIGHT = 1 << 17,
 
-struct tree_walk_level {
-	uint64_t dir;
-	uint64_t after;  /* walked up to here, */
-	uint64_t walked; /* so many */
-	uint64_t ahead;  /* looked at, to list ahead, up to here, */
-	uint64_t looked; /* so many */
-	bool listed;
-	bool looked_all;
+	WINDOW = 4,        /* times the limit on listings, at each depth */
+	SCAN_DEPTHS = 16,  /* above and below the walk */
+	SCAN_NAMES = 4096, /* scanned at a time while the walk waits */
+	SCAN_SPEED = 16,   /* names scanned for each that is walked */
+
+	LONGEST_PATH = 65536, /* in an error message */
 };
 
-/* A directory that is being listed, or was, for the walk. */
-struct listing_ahead {
-	struct loader_wait wait;
+/* A position in a directory. */
+struct walk_cursor {
+	uint64_t after; /* the last child */
+	uint64_t count;
+};
+
+/* A directory that the walk is in, or is expected to enter. */
+struct walk_dir {
 	struct tree_walk *w;
-	bool done;
-	int code;
-	struct err err;
+	uint64_t id;
+	uint32_t mount;
+	size_t depth;
+	struct walk_cursor walked, scanned;
+	struct list ahead; /* its subdirectories that are not entered yet */
+	struct list ahead_link; /* in `ahead` of its parent */
+	struct list scan_link;  /* in `unscanned` of its level */
+
+	enum { DIR_UNLISTED, DIR_LISTING, DIR_LISTED } state;
+	bool discarded; /* It is freed when its listing ends. */
+	struct loader_wait wait;
+	struct err *err; /* NULL unless the listing has failed */
+};
+
+/* One depth of the tree. */
+struct tree_walk_level {
+	struct walk_dir *entered; /* if the walk is at least this deep */
+	struct list unscanned;    /* in the order of the walk */
+	size_t n_ahead;
 };
 
 static struct namespace *tree(const struct tree_walk *w)
@@ -33,54 +69,95 @@ static struct namespace *tree(const struct tree_walk *w)
 	return journal_namespace(w->loader->o.journal);
 }
 
-static void push(struct tree_walk *w, uint64_t dir)
+static struct tree_walk_level *level_at(struct tree_walk *w, size_t depth)
 {
-	if (w->n == w->room) {
-		w->room = w->room ? 2 * w->room : 16;
-		w->levels = mem_resize(w->levels, w->room, sizeof(*w->levels));
+	while (w->n_levels <= depth) {
+		w->levels = mem_resize(w->levels, w->n_levels + 1,
+				       sizeof(struct tree_walk_level *));
+		w->levels[w->n_levels] = mem_alloc(sizeof(**w->levels));
+		list_init(&w->levels[w->n_levels++]->unscanned);
 	}
-	w->levels[w->n++] = (struct tree_walk_level){ .dir = dir };
+	return w->levels[depth];
 }
 
-void tree_walk_start(struct tree_walk *w, uint64_t root)
+/* ---- directories ---- */
+
+static struct walk_dir *walk_dir_new(struct tree_walk *w, uint64_t id,
+				     size_t depth)
 {
-	w->levels = NULL;
-	w->n = w->room = 0;
-	w->listing = 0;
-	w->code = 0;
-	w->found = (struct loader_found){ 0 };
-	map_init(&w->listings);
-	push(w, root);
+	struct walk_dir *d = mem_alloc(sizeof(*d));
+
+	d->w = w;
+	d->id = id;
+	d->depth = depth;
+	list_init(&d->ahead);
+	list_init(&d->ahead_link);
+	list_init(&d->scan_link);
+	return d;
 }
 
-bool tree_walk_busy(const struct tree_walk *w)
+static void walk_dir_free(struct walk_dir *d)
 {
-	return w->listing > 0;
+	free(d->err);
+	free(d);
+}
+
+/* Takes the directory out of the window of its depth. */
+static void leave_window(struct walk_dir *d)
+{
+	list_remove(&d->ahead_link);
+	map_remove(&d->w->expected, d->id);
+	d->w->levels[d->depth]->n_ahead--;
+}
+
+/* Discards a directory that is in no window, and all that is ahead below it. */
+static void walk_dir_discard(struct walk_dir *top)
+{
+	struct list rest, *link;
+	struct walk_dir *d;
+
+	list_init(&rest);
+	list_push_back(&rest, &top->ahead_link);
+	while ((link = list_pop_front(&rest))) {
+		d = list_entry(link, struct walk_dir, ahead_link);
+		while ((link = list_pop_front(&d->ahead))) {
+			leave_window(
+				list_entry(link, struct walk_dir, ahead_link));
+			list_push_back(&rest, link);
+		}
+		list_remove(&d->scan_link);
+		d->discarded = true;
+		if (d->state != DIR_LISTING)
+			walk_dir_free(d);
+	}
 }
 
 static void on_listed(struct loader_wait *wait, int code, const struct err *err)
 {
-	struct listing_ahead *a =
-		container_of(wait, struct listing_ahead, wait);
+	struct walk_dir *d = container_of(wait, struct walk_dir, wait);
+	struct tree_walk *w = d->w;
 
-	a->done = true;
-	a->code = code;
-	if (code)
-		a->err = *err;
-	loader_found_add(&a->w->found, &wait->found);
-	a->w->listing--;
-	a->w->go_on(a->w);
+	d->state = DIR_LISTED;
+	if (code) {
+		d->err = mem_copy(err, sizeof(*err));
+		d->err->code = code;
+		list_remove(&d->scan_link);
+	}
+	loader_found_add(&w->found, &wait->found);
+	if (d->discarded)
+		walk_dir_free(d);
+	w->listing--;
+	w->go_on(w);
 }
 
-static void begin_listing(struct tree_walk *w, uint64_t dir)
+static void begin_listing(struct walk_dir *d)
 {
-	struct listing_ahead *a = mem_alloc(sizeof(*a));
+	struct tree_walk *w = d->w;
 
-	a->w = w;
-	map_put(&w->listings, dir, a);
+	d->state = DIR_LISTING;
 	w->listing++;
-	loader_list(w->loader, dir, w->refresh && !w->known_of, &a->wait,
-		    on_listed);
+	loader_list_bulk(w->loader, d->id, w->refresh && !w->known_of, &d->wait,
+			 on_listed);
 }
 
 static bool must_list(const struct tree_walk *w, const struct inode_view *v)
@@ -92,110 +169,184 @@ static bool must_list(const struct tree_walk *w, const struct inode_view *v)
 
 static bool may_enter(struct tree_walk *w, const struct inode_view *v)
 {
-	return S_ISDIR(v->mode) && (!w->may_enter || w->may_enter(w, v));
+	return w->recursive && S_ISDIR(v->mode) &&
+	       (!w->known_of || v->mount == w->known_of) &&
+	       (!w->may_enter || w->may_enter(w, v));
 }
 
-static unsigned most_listings(const struct tree_walk *w)
+/* ---- listing ahead ---- */
+
+/* The listings that all walks together should have in flight to a storage. */
+static unsigned width_of(const struct storage_bulk *b)
 {
-	return w->ahead ? w->ahead : TREE_WALK_AHEAD;
+	const unsigned by_names = NAMES_IN_FLIGHT / (b->page_names + 1);
+	const unsigned by_workers = LISTINGS_PER_WORKER * b->workers;
+	const unsigned width = by_names < by_workers ? by_names : by_workers;
+
+	return width > OWN_LISTINGS ? width : OWN_LISTINGS;
 }
 
-/* Lists the next directories of the innermost level that is listed itself. */
-static void look_ahead(struct tree_walk *w)
+static bool may_list_ahead(const struct tree_walk *w,
+			   const struct storage_bulk *b)
 {
-	struct tree_walk_level *level;
+	if ((w->ahead && w->listing >= w->ahead) ||
+	    (b->limit && b->running >= b->limit))
+		return false;
+	return w->listing < OWN_LISTINGS || b->running < width_of(b);
+}
+
+static void expect_dir(struct walk_dir *parent, const struct inode_view *v)
+{
+	struct tree_walk *w = parent->w;
+	struct walk_dir *d = walk_dir_new(w, v->id, parent->depth + 1);
+	struct tree_walk_level *level = level_at(w, d->depth);
+
+	d->mount = v->mount;
+	map_put(&w->expected, d->id, d);
+	list_push_back(&parent->ahead, &d->ahead_link);
+	list_push_back(&level->unscanned, &d->scan_link);
+	level->n_ahead++;
+	if (must_list(w, v))
+		begin_listing(d);
+}
+
+/* Scans up to *names children.  Returns true if it has reached the end. */
+static bool scan_dir(struct walk_dir *d, unsigned *names)
+{
+	static const struct storage_bulk unmounted;
+	struct tree_walk *w = d->w;
+	const struct tree_walk_level *below = level_at(w, d->depth + 1);
+	const struct storage_bulk *b =
+		mounts_bulk(w->loader->o.mounts, tree(w), d->mount);
 	struct inode_view v;
 
-	level = w->n ? &w->levels[w->n - 1] : NULL;
-	if (level && !level->listed)
-		level = w->n > 1 ? level - 1 : NULL;
-	if (!level || !w->recursive)
-		return;
-	if (level->looked < level->walked) {
-		level->looked = level->walked;
-		level->ahead = level->after;
+	if (!b)
+		b = &unmounted;
+	if (d->scanned.count < d->walked.count)
+		d->scanned = d->walked;
+	for (; *names && may_list_ahead(w, b) &&
+	       below->n_ahead < (size_t)WINDOW * width_of(b);
+	     --*names) {
+		if (namespace_next(tree(w), d->id, d->scanned.after, &v))
+			return true;
+		d->scanned.after = v.id;
+		d->scanned.count++;
+		if (may_enter(w, &v) && !map_get(&w->expected, v.id))
+			expect_dir(d, &v);
 	}
-	while (!level->looked_all && w->listing < most_listings(w) &&
-	       w->listings.used < LISTED_MAX) {
-		if (namespace_next(tree(w), level->dir, level->ahead, &v)) {
-			level->looked_all = true;
-			return;
+	return false;
+}
+
+/* Shallow directories come first, because the deeper ones depend on them. */
+static void scan_ahead(struct tree_walk *w, unsigned names)
+{
+	size_t depth = w->depth > SCAN_DEPTHS ? w->depth - SCAN_DEPTHS : 0;
+	struct list *unscanned;
+	struct walk_dir *d;
+
+	for (; w->recursive && depth < w->n_levels &&
+	       depth < w->depth + SCAN_DEPTHS;
+	     depth++) {
+		unscanned = &w->levels[depth]->unscanned;
+		while (!list_empty(unscanned)) {
+			d = list_entry(unscanned->next, struct walk_dir,
+				       scan_link);
+			if (d->state == DIR_LISTING || !scan_dir(d, &names))
+				break;
+			list_remove(&d->scan_link);
 		}
-		level->ahead = v.id;
-		level->looked++;
-		if (may_enter(w, &v) && must_list(w, &v) &&
-		    !map_get(&w->listings, v.id))
-			begin_listing(w, v.id);
 	}
 }
 
-#define LONGEST_PATH 65536 /* that an error names */
+/* ---- the walk ---- */
 
-/* Keeps why `dir` could not be listed, after its path. */
-static void keep_error(struct tree_walk *w, uint64_t dir, const struct err *why)
+static void enter_dir(struct tree_walk *w, uint64_t id)
+{
+	struct tree_walk_level *level = level_at(w, w->depth);
+	struct walk_dir *d = map_get(&w->expected, id);
+
+	if (d)
+		leave_window(d);
+	if (d && d->depth != w->depth) { /* It has been renamed. */
+		walk_dir_discard(d);
+		d = NULL;
+	}
+	if (!d) {
+		d = walk_dir_new(w, id, w->depth);
+		list_push_front(&level->unscanned, &d->scan_link);
+	}
+	level->entered = d;
+	w->depth++;
+	w->just_entered = true;
+}
+
+static void leave_dir(struct tree_walk *w)
+{
+	walk_dir_discard(w->levels[--w->depth]->entered);
+}
+
+/* Lists the directory, unless that was done ahead and is still known. */
+static void list_entered(struct walk_dir *d)
+{
+	struct inode_view v;
+
+	if (d->state == DIR_LISTING || d->err ||
+	    namespace_get(tree(d->w), d->id, &v))
+		return;
+	d->mount = v.mount;
+	if (must_list(d->w, &v) && (d->state == DIR_UNLISTED || !v.complete_ms))
+		begin_listing(d);
+}
+
+/* Keeps the error of the directory's listing, after its path. */
+static int keep_error(struct tree_walk *w, const struct walk_dir *d)
 {
 	char *path = mem_alloc(LONGEST_PATH);
 
-	w->err = *why;
-	if (namespace_path(tree(w), dir, path, LONGEST_PATH) > 0)
-		err_wrap(&w->err, why->code, "%s", path);
+	w->err = *d->err;
+	if (namespace_path(tree(w), d->id, path, LONGEST_PATH) > 0)
+		err_wrap(&w->err, d->err->code, "%s", path);
 	free(path);
+	return d->err->code;
 }
 
-/* Whether the directory is listed now; else it is under way, or w->code. */
-static bool list_first(struct tree_walk *w, struct tree_walk_level *top)
+void tree_walk_start(struct tree_walk *w, uint64_t root)
 {
-	struct listing_ahead *a;
-	struct inode_view v;
-
-	if (top->listed)
-		return true;
-	a = map_get(&w->listings, top->dir);
-	if (a && !a->done)
-		return false;
-	if (!a) {
-		if (namespace_get(tree(w), top->dir, &v) || !must_list(w, &v)) {
-			top->listed = true;
-			return true;
-		}
-		begin_listing(w, top->dir);
-		return false;
-	}
-	map_remove(&w->listings, top->dir);
-	top->listed = true;
-	w->code = a->code;
-	if (a->code)
-		keep_error(w, top->dir, &a->err);
-	free(a);
-	return !w->code;
+	w->levels = NULL;
+	w->n_levels = w->depth = 0;
+	w->listing = 0;
+	w->found = (struct loader_found){ 0 };
+	map_init(&w->expected);
+	enter_dir(w, root);
 }
 
 int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 {
-	struct tree_walk_level *top;
+	struct walk_dir *d;
 	int rv;
 
-	while (w->n) {
-		top = &w->levels[w->n - 1];
-		if (!list_first(w, top)) {
-			look_ahead(w);
-			rv = w->code;
-			w->code = 0;
-			if (rv)
-				w->n--; /* what is known is old or a part */
-			return rv ? rv : -EAGAIN;
+	while (w->depth) {
+		d = w->levels[w->depth - 1]->entered;
+		if (w->just_entered)
+			list_entered(d);
+		w->just_entered = false;
+		scan_ahead(w,
+			   d->state == DIR_LISTING ? SCAN_NAMES : SCAN_SPEED);
+		if (d->state == DIR_LISTING)
+			return -EAGAIN;
+		if (d->err) { /* Its known entries are old or incomplete. */
+			rv = keep_error(w, d);
+			leave_dir(w);
+			return rv;
 		}
-		if (namespace_next(tree(w), top->dir, top->after, out)) {
-			w->n--;
+		if (namespace_next(tree(w), d->id, d->walked.after, out)) {
+			leave_dir(w);
 			continue;
 		}
-		top->after = out->id;
-		top->walked++;
-		if (w->recursive && may_enter(w, out) &&
-		    (!w->known_of || out->mount == w->known_of)) {
-			look_ahead(w);
-			push(w, out->id);
-		}
+		d->walked.after = out->id;
+		d->walked.count++;
+		if (may_enter(w, out))
+			enter_dir(w, out->id);
 		return 1;
 	}
 	return w->listing ? -EAGAIN : 0;
@@ -206,16 +357,19 @@ const char *tree_walk_error(const struct tree_walk *w)
 	return w->err.msg;
 }
 
+bool tree_walk_busy(const struct tree_walk *w)
+{
+	return w->listing > 0;
+}
+
 void tree_walk_close(struct tree_walk *w)
 {
-	struct map_slot *slot;
-	size_t at = 0;
-
 	assert(w->listing == 0);
-	while ((slot = map_next(&w->listings, &at)))
-		free(slot->value);
-	map_close(&w->listings);
+	while (w->depth)
+		leave_dir(w);
+	while (w->n_levels)
+		free(w->levels[--w->n_levels]);
 	free(w->levels);
 	w->levels = NULL;
-	w->n = 0;
+	map_close(&w->expected);
 }

@@ -3,14 +3,13 @@
  * known in full.
  *
  * Depth first, in the namespace's order, a bounded part at a time.  The
- * directories that come next are listed ahead, several at once: a tree of many
- * directories takes as long as a few of them.  Master's loop.
+ * directories that come next are listed ahead: 16 at a time, or 8 for each
+ * worker that shares the storage's listings (storage.h).  Runs on the master's
+ * loop.
  */
 #pragma once
 
 #include "master/metadata/loader.h"
-
-#define TREE_WALK_AHEAD 16 /* listings at once, unless told otherwise */
 
 struct tree_walk_level;
 
@@ -21,7 +20,7 @@ struct tree_walk {
 	/* Only what lies in this mount, and lists again only what was known in
 	 * full; 0: all. */
 	uint32_t known_of;
-	unsigned ahead; /* listings at once; 0: TREE_WALK_AHEAD */
+	unsigned ahead; /* the most listings in flight; 0: the default */
 	/* May be called: there is more to take, or an error, or a listing has
 	 * ended. */
 	void (*go_on)(struct tree_walk *w);
@@ -32,11 +31,12 @@ struct tree_walk {
 	struct loader_found found; /* by all listings that have ended */
 
 	/* private */
-	struct tree_walk_level *levels;
-	size_t n, room;
-	struct map listings; /* begun and not yet walked into, by directory */
-	unsigned listing;    /* of them under way */
-	int code;
+	struct tree_walk_level **levels;
+	size_t n_levels;
+	size_t depth; /* directories that the walk is in */
+	bool just_entered;
+	struct map expected; /* directories ahead of the walk, by id */
+	unsigned listing;    /* listings in flight */
 	struct err err;
 };
 

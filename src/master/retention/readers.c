@@ -16,7 +16,7 @@
 enum {
 	POLL_TIMEOUT_MS = 1000,
 	IDS_PER_CALL = 10000,
-	QUESTIONS_MAX = 200000,
+	QUESTIONS_MAX = 1 << 21, /* 8 bytes each */
 	HOLDERS_MAX = 64,
 
 	/* A worker knows of a reader for up to this long after it has last

@@ -168,6 +168,7 @@ static void init_parts(struct term *t)
 		.loop = t->o.loop,
 		.journal = t->o.journal,
 		.mounts = &t->mounts,
+		.sharer = &t->listers.sharer,
 		.negative_ttl_ms = t->o.negative_ttl_ms,
 		.memory_limit = t->o.memory_limit,
 		.wall_ms = wall_ms,
@@ -219,6 +220,7 @@ static void init_parts(struct term *t)
 	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
 	load_dispatcher_init(&t->dispatcher, &t->workers, storage_limit, t);
+	listers_init(&t->listers, &t->workers);
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
@@ -272,6 +274,7 @@ static void cut_off(struct term *t)
 {
 	t->state = TERM_ENDED;
 	worker_wait_end(t);
+	listers_stop(&t->listers);
 	workers_stop(&t->workers);
 	loader_stop(&t->loader);
 }
@@ -324,7 +327,7 @@ static bool is_quiet(const struct term *t)
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
 	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
 	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
-	       sessions_idle(&t->sessions);
+	       sessions_idle(&t->sessions) && listers_idle(&t->listers);
 }
 
 static void on_drain_poll(struct timer *timer)

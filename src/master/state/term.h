@@ -24,6 +24,7 @@
 #include "master/retention/retention.h"
 #include "master/state/worker_wait.h"
 #include "master/workers/gateways.h"
+#include "master/workers/listers.h"
 #include "master/workers/policy_updates.h"
 #include "master/workers/replicator.h"
 #include "master/workers/workers.h"
@@ -65,6 +66,7 @@ struct term {
 	struct sessions sessions;
 	struct lock_keeper locks;
 	struct workers workers;
+	struct listers listers;
 	struct gateways gateways;
 	struct policy_updater policy_updater;
 	struct expiry expiry;
