@@ -11,6 +11,7 @@
 
 #define SCAN_MS       1000  /* each scan covers a quarter of the policies */
 #define RETRY_MS      10000 /* after a failure of a worker or of the journal */
+#define OVERDUE_MS    60000 /* Such a TTL is not postponed any more. */
 #define REPORT_GAP_MS 10000 /* allowed between two parts of a block report */
 
 static const struct namespace *tree(const struct expiry *e)
@@ -27,18 +28,25 @@ static void schedule_scan(struct expiry *e, uint64_t ms)
 		loop_timer_start(e->loop, &e->scan, ms, on_scan);
 }
 
+/* Workers whose files are not all known drop theirs later. */
+static void note_absent_workers(struct expiry *e, uint64_t root)
+{
+	const struct workers *w = e->workers;
+
+	for (size_t i = 0; root && i < w->n; i++)
+		if (!w->at[i]->live || w->at[i]->reporting)
+			reports_ttl_missed(
+				w->o.reports,
+				(struct missed_ttl){ w->at[i]->id, root, 0 });
+}
+
 static void on_expired(struct journal_req *req,
 		       const struct namespace_result *res)
 {
 	struct expiry *e = container_of(req, struct expiry, req);
-	const struct workers *w = e->workers;
-	size_t i;
 
-	for (i = 0; i < w->n && !res->code && res->id && !e->stopped; i++)
-		if (!w->at[i]->live)
-			reports_ttl_missed(w->o.reports,
-					   (struct missed_ttl){ w->at[i]->id,
-								res->id, 0 });
+	if (!res->code && !e->stopped)
+		note_absent_workers(e, res->id);
 	/* -ENOENT: the TTL was changed meanwhile. */
 	schedule_scan(e, res->code && res->code != -ENOENT ? RETRY_MS : 0);
 }
@@ -114,7 +122,7 @@ static bool drop_missed(struct expiry *e)
 
 	for (i = r->n_missed; i-- > 0;) {
 		k = workers_get(e->workers, r->missed[i].worker);
-		if (!k || !k->live)
+		if (!k || !k->live || k->reporting)
 			continue;
 		e->root = r->missed[i].root;
 		r->missed[i] = r->missed[--r->n_missed];
@@ -134,14 +142,15 @@ static bool drop_missed(struct expiry *e)
 	return false;
 }
 
-/* Scans the next part of the policies for an expired TTL. */
-static bool find_expired(struct expiry *e)
+/* Scans the next part of the policies for a TTL that expired at least
+ * `ago_ms` ago. */
+static bool find_expired(struct expiry *e, uint64_t ago_ms)
 {
 	const struct workers_options *o = &e->workers->o;
 	const uint64_t now_ms = o->wall_ms(o->owner);
 
 	while (namespace_next_ruled(tree(e), &e->at, &e->ttl))
-		if (e->ttl.ttl_end_ms && e->ttl.ttl_end_ms <= now_ms)
+		if (e->ttl.ttl_end_ms && e->ttl.ttl_end_ms + ago_ms <= now_ms)
 			return true;
 	return false;
 }
@@ -149,14 +158,16 @@ static bool find_expired(struct expiry *e)
 static void on_scan(struct timer *timer)
 {
 	struct expiry *e = container_of(timer, struct expiry, scan);
+	const uint64_t now_ms = loop_now_ms(e->loop);
+	const bool postponed = now_ms < e->not_before_ms;
 	struct inode_view v;
 	size_t rest;
 
-	if (loop_now_ms(e->loop) < e->not_before_ms) {
+	if (postponed && now_ms < e->began_ms + OVERDUE_MS) {
 		schedule_scan(e, SCAN_MS);
 		return;
 	}
-	if (!find_expired(e)) {
+	if (!find_expired(e, postponed ? OVERDUE_MS : 0)) {
 		if (!drop_missed(e))
 			schedule_scan(e, SCAN_MS);
 		return;
@@ -167,6 +178,8 @@ static void on_scan(struct timer *timer)
 			   &rest) == 0 &&
 	    namespace_ruled_by(tree(e), v.id, e->ruled_by) == 0)
 		e->root = v.id;
+	if (postponed)
+		note_absent_workers(e, e->root);
 	e->drop = (struct drop_below){
 		.loop = e->loop,
 		.workers = e->workers,
@@ -183,6 +196,7 @@ void expiry_init(struct expiry *e, struct loop *loop, struct journal *journal,
 		.loop = loop,
 		.journal = journal,
 		.workers = workers,
+		.began_ms = loop_now_ms(loop),
 	};
 	list_init(&e->scan.link);
 	expiry_postpone(e);

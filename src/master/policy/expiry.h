@@ -20,6 +20,7 @@ struct expiry {
 
 	struct timer scan;
 	uint64_t not_before_ms; /* loop time; see expiry_postpone() */
+	uint64_t began_ms;      /* loop time */
 	uint64_t at;            /* cursor in the policies */
 	bool busy;              /* an expiry is in progress */
 	struct ruled_path ttl;
@@ -33,7 +34,8 @@ struct expiry {
 void expiry_init(struct expiry *e, struct loop *loop, struct journal *journal,
 		 struct workers *workers);
 /* Postpones expiry after a worker has registered or reported many files.  Its
- * block report may be incomplete, and unreported files would stay cached. */
+ * block report may be incomplete, and unreported files would stay cached.  In a
+ * large cluster that is always so, and no TTL waits for more than a minute. */
 void expiry_postpone(struct expiry *e);
 /* Starts no further expiry; one may still be in progress. */
 void expiry_stop(struct expiry *e);

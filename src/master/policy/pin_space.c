@@ -9,8 +9,9 @@
 
 #include "base/mem.h"
 
-#define SLICE     2000 /* inodes visited per loop iteration */
-#define PATH_SIZE 16384
+#define SLICE       2000 /* inodes visited per loop iteration */
+#define ESTIMATE_MS 3600000
+#define PATH_SIZE   16384
 
 static const struct namespace *tree(const struct pin_space *p)
 {
@@ -102,6 +103,12 @@ static bool count_pinned(struct pin_space *p)
 	return true;
 }
 
+static bool fits_by_estimate(const struct pin_space *p)
+{
+	return loop_now_ms(p->loop) < p->estimate->until_ms &&
+	       p->estimate->bytes + p->below <= p->capacity;
+}
+
 static void count_slice(struct task *task);
 
 static void schedule_slice(struct pin_space *p)
@@ -127,10 +134,18 @@ static void count_slice(struct task *task)
 			schedule_slice(p);
 		return;
 	}
-	if (count_pinned(p)) {
+	p->walks_pins = p->walks_pins || !fits_by_estimate(p);
+	if (p->walks_pins && count_pinned(p)) {
 		schedule_slice(p);
 		return;
 	}
+	if (!p->walks_pins)
+		p->pinned = p->estimate->bytes;
+	else if (!p->tiers)
+		*p->estimate =
+			(struct pin_estimate){ p->pinned, loop_now_ms(p->loop) +
+								  ESTIMATE_MS };
+	p->estimate->bytes += p->below;
 	subtree_end(&p->old);
 	free(p->path);
 	p->done(p);

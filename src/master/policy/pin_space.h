@@ -4,6 +4,9 @@
  * It sums the bytes below the path, listing directories from the storage where
  * needed, and the bytes that are already pinned elsewhere.  Each file counts
  * once per replica.  The work is spread over iterations of the master's loop.
+ *
+ * The other pins are not walked if a recent measurement shows that there is
+ * enough space.  A pin is never refused on the basis of that estimate.
  */
 #pragma once
 
@@ -12,12 +15,21 @@
 #include "master/metadata/tree_walk.h"
 #include "master/workers/workers.h"
 
+/* An upper bound for the pinned bytes, except for files that have been added
+ * below a pin since it was measured.  All zeros means unknown. */
+struct pin_estimate {
+	uint64_t bytes;
+	uint64_t until_ms; /* loop time */
+};
+
 struct pin_space {
 	/* Set by the caller. */
 	struct loop *loop;
 	struct journal *journal;
 	struct loader *loader;
-	uint32_t tiers; /* bit mask of the tiers that count; 0: all */
+	uint32_t tiers;    /* bit mask of the tiers that count; 0: all */
+	uint64_t capacity; /* of those tiers */
+	struct pin_estimate *estimate; /* is used and updated */
 	/* Called once, never before pin_space_measure() returns. */
 	void (*done)(struct pin_space *p);
 
@@ -25,6 +37,7 @@ struct pin_space {
 	uint64_t below, pinned;
 
 	/* private */
+	bool walks_pins;
 	char *path;
 	uint64_t root;
 	struct tree_walk new;

@@ -52,6 +52,9 @@ static void on_rule_set(struct journal_req *journal,
 	struct rule_op *op = container_of(journal, struct rule_op, journal);
 	struct set_rule_reply reply = { 0 };
 
+	if (op->req->given &
+	    (GIVEN_MIN | GIVEN_MAX)) /* pins change their size */
+		op->term->pin_estimate = (struct pin_estimate){ 0 };
 	if (res->code == -ERANGE)
 		reject_replica_limits(op);
 	else if (res->code == -ENOTDIR)
@@ -125,6 +128,9 @@ static void on_rule_resolved(struct resolve *r, int code, const struct err *err)
 			.journal = op->term->o.journal,
 			.loader = &op->term->loader,
 			.tiers = op->req->rules.tiers,
+			.capacity = pin_capacity(&op->term->workers,
+						 op->req->rules.tiers),
+			.estimate = &op->term->pin_estimate,
 			.done = on_space_measured,
 		};
 		pin_space_measure(&op->space, &r->at);

@@ -20,6 +20,7 @@
 #include "master/metadata/sync.h"
 #include "master/persist/persister.h"
 #include "master/policy/expiry.h"
+#include "master/policy/pin_space.h"
 #include "master/retention/inode_reclaimer.h"
 #include "master/retention/retention.h"
 #include "master/state/worker_wait.h"
@@ -70,6 +71,7 @@ struct term {
 	struct gateways gateways;
 	struct policy_updater policy_updater;
 	struct expiry expiry;
+	struct pin_estimate pin_estimate;
 	struct load_dispatcher dispatcher;
 	struct jobs jobs;
 	struct reclaimer reclaimer;

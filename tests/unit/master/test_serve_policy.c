@@ -388,7 +388,41 @@ static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].drops, 0);
 }
 
-TEST_MAIN(TEST_WITH(current_policies_are_not_sent_again),
+static void restarts_do_not_postpone_a_ttl_forever(void **state ATTR_UNUSED)
+{
+	const uint64_t file = stat_path("/data/0/0/f", false);
+
+	worker_register(0);
+	worker_register(1);
+	pass(1, 0, file);
+	assert_int_equal(say("/data/0", GIVEN_TTL, (struct rules){ 0 }, 5000),
+			 0);
+	for (int i = 0; i < 15; i++) {
+		worker_register(1);
+		pass(5, 0, 0);
+	}
+	assert_int_equal(f.workers[0].drops, 1);
+}
+
+/* A pinned file grows, which only a walk of that pin can notice. */
+static void a_pin_that_clearly_fits_walks_no_other(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "grows/a", 1);
+	worker_register(0);
+	worker_register(1);
+	assert_int_equal(pin("/data/grows", true), 0);
+	fake_ufs_put(f.bucket, "grows/a", UINT64_C(1) << 31);
+	stat_path("/data/grows/a", true);
+	assert_int_equal(pin("/data/0", true), 0);
+	sim_run(f.loop, 61 * MINUTE * SECOND_MS);
+	worker_register(0);
+	worker_register(1);
+	assert_int_equal(pin("/data/1", true), -ENOSPC);
+}
+
+TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
+	  TEST_WITH(a_pin_that_clearly_fits_walks_no_other),
+	  TEST_WITH(current_policies_are_not_sent_again),
 	  TEST_WITH(a_holder_is_notified_of_a_change),
 	  TEST_WITH(a_later_holder_is_notified_too),
 	  TEST_WITH(a_returning_worker_gets_all_its_policies),
