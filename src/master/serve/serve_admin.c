@@ -79,7 +79,8 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("sync_new", sync.found.new);
 	NUMBER("sync_changed", sync.found.changed);
 	NUMBER("sync_gone", sync.found.gone);
-	NUMBER("files_with_too_few_copies", t->replicator.state.rule_files);
+	NUMBER("files_with_too_few_copies",
+	       replicator_state(&t->replicator).rule_files);
 	NUMBER("unpersisted_files", persist.files);
 	NUMBER("unpersisted_bytes", persist.bytes);
 	NUMBER("persist_steps", persist.ops);

@@ -85,23 +85,23 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 {
 	const struct replication_request *req = request;
 	struct term *t = role;
-	const struct replicator_state *s = &t->replicator.state;
 
 	if (wait_for_reports(role, call, request, serve_replication))
 		return;
 	if (req->rebalance)
 		replicator_rebalance(&t->replicator, req->rate);
+	const struct replicator_state s = replicator_state(&t->replicator);
 	const struct durable_state unpersisted =
 		durable_state(&t->retention.durable);
 	const struct replication_reply reply = {
-		.settled = s->settled && unpersisted.settled,
-		.looked = !t->replicator.scanning,
-		.rule_files = s->rule_files,
-		.retire_files = s->retire_files,
-		.retire_bytes = s->retire_bytes,
-		.move_files = s->move_files,
-		.move_bytes = s->move_bytes,
-		.failed = s->failed,
+		.settled = s.settled && unpersisted.settled,
+		.looked = s.counted,
+		.rule_files = s.rule_files,
+		.retire_files = s.retire_files,
+		.retire_bytes = s.retire_bytes,
+		.move_files = s.move_files,
+		.move_bytes = s.move_bytes,
+		.failed = s.failed,
 		.unpersisted_files = unpersisted.only.files,
 		.unpersisted_bytes = unpersisted.only.bytes,
 		.unpersisted_failed = unpersisted.only.failed,

@@ -161,7 +161,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	workers_heartbeat(&t->workers, req, &reply);
 	activity_record(t, req);
 	policy_updater_reported(&t->policy_updater, req);
-	replicator_reported(&t->replicator, &req->complete);
+	replicator_reported(&t->replicator, req);
 	if (req->added.n + req->complete.n >= REPORT_MANY_FILES)
 		expiry_postpone(&t->expiry);
 	reply.mounts = t->mount_changes;

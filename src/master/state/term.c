@@ -54,7 +54,7 @@ static void on_workers_changed(void *owner)
 	replaced_workers_changed(&t->retention.replaced);
 	if (t->worker_wait.registering)
 		return;
-	replicator_schedule_scan(&t->replicator, RESTART_MS);
+	replicator_workers_changed(&t->replicator);
 	durable_schedule_scan(&t->retention.durable, RESTART_MS);
 }
 
@@ -63,10 +63,14 @@ static void on_workers_changed(void *owner)
 /* A rename can move entries under other policies. */
 static void renamed(struct term *t, const struct namespace_result *res)
 {
-	for (size_t i = 0; i < res->n_changes; i++)
-		if (namespace_move_changes_rules(tree(t), &res->changes[i]))
-			policy_updater_moved(&t->policy_updater,
-					     res->changes[i].id);
+	for (size_t i = 0; i < res->n_changes; i++) {
+		const struct change *c = &res->changes[i];
+
+		if (!namespace_move_changes_rules(tree(t), c))
+			continue;
+		policy_updater_moved(&t->policy_updater, c->id);
+		replicator_moved(&t->replicator, c->id);
+	}
 }
 
 void term_applied(struct term *t, const struct journal_record *record,
@@ -83,14 +87,15 @@ void term_applied(struct term *t, const struct journal_record *record,
 	persister_applied(&t->persister, record);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
-	if (record->type == JOURNAL_decommission)
+	if (record->type == JOURNAL_decommission) {
 		workers_retire(&t->workers, record->decommission.worker,
 			       !record->decommission.back);
-	if (record->type == JOURNAL_decommission)
 		durable_schedule_scan(&t->retention.durable, 0);
-	if (record->type == JOURNAL_decommission ||
-	    record->type == JOURNAL_rule)
-		replicator_schedule_scan(&t->replicator, 0);
+		replicator_retry(&t->replicator);
+	}
+	if (record->type == JOURNAL_rule &&
+	    (record->rule.given & (GIVEN_MIN | GIVEN_MAX)))
+		replicator_policy_changed(&t->replicator, res->id);
 	if (record->type == JOURNAL_mount || record->type == JOURNAL_unmount) {
 		mounts_forget(&t->mounts, (uint32_t)res->id);
 		freshness_forget(&t->loader.fresh, (uint32_t)res->id);
@@ -184,12 +189,6 @@ static void init_parts(struct term *t)
 		.reports = t->o.reports,
 		.changed = on_workers_changed,
 	};
-	const struct replicator_options replicator = {
-		.loop = t->o.loop,
-		.workers = &t->workers,
-		.tree = tree_of,
-		.owner = t,
-	};
 	const struct jobs_options jobs = {
 		.loop = t->o.loop,
 		.journal = t->o.journal,
@@ -217,10 +216,10 @@ static void init_parts(struct term *t)
 	syncer_init(&t->syncer, &t->loader);
 	sessions_init(&t->sessions, &sessions);
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
-	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
 	load_dispatcher_init(&t->dispatcher, &t->workers, storage_limit, t);
 	listers_init(&t->listers, &t->workers);
+	replicator_init(&t->replicator, &t->workers, &t->dispatcher);
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
@@ -387,9 +386,9 @@ void term_free(struct term *t)
 	policy_updater_close(&t->policy_updater);
 	persister_close(&t->persister);
 	retention_close(&t->retention);
+	replicator_close(&t->replicator);
 	load_dispatcher_close(&t->dispatcher);
 	workers_close(&t->workers);
-	replicator_close(&t->replicator);
 	loader_close(&t->loader);
 	mounts_end(&t->mounts);
 	free(t);

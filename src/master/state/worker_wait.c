@@ -57,7 +57,7 @@ static void end_registration(struct term *t)
 		workers_give_up_missing(&t->workers);
 	t->worker_wait.registering = false;
 	durable_schedule_scan(&t->retention.durable, 0);
-	replicator_schedule_scan(&t->replicator, 0);
+	replicator_workers_changed(&t->replicator);
 	resume_calls(t, &t->worker_wait.calls);
 }
 

@@ -1,530 +1,419 @@
 /*
- * Scans the cached files for missing or surplus replicas, and sends `load` and
- * `drop` calls to workers.
+ * Turns changes of workers, policies and block reports into checks of the
+ * affected files (replicator.h).
  */
 
 #include "master/workers/replicator.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/rules.h"
 
-#define LOG_MODULE "master"
-#include "runtime/log.h"
+#define SLICE          2000 /* files or inodes per walk and loop iteration */
+#define POLICIES_SLICE 200
+#define POLL_MS        200
+#define REPORTS_MS     600000 /* a new leader waits so long for full reports */
 
-#define SLICE        2000 /* files scanned per loop iteration: about 1 ms */
-#define SOON_MS      200  /* delay that lets related changes accumulate */
-#define RETRY_MS     5000 /* delay after a failed copy */
-#define RESCAN_MS    60000
-#define PARALLEL     32 /* files */
-#define HOLDERS_MAX  64
-#define REPLICAS_MAX 16 /* the most replicas that a policy can require */
-#define DROP_MS      5000
+/* How a worker's replicas count. */
+enum replica_standing { REPLICAS_ABSENT, REPLICAS_COUNT, REPLICAS_LEAVE };
 
-enum replica_need {
-	NEED_NOTHING,
-	NEED_MORE_REPLICAS,  /* a policy requires more replicas */
-	NEED_EVACUATION,     /* only decommissioned workers have the file */
-	NEED_MOVE_HOME,      /* rebalancing must move it to its home worker */
-	NEED_FEWER_REPLICAS, /* a policy allows fewer replicas */
+/* A worker, and the walk over its files after its standing has changed. */
+struct worker_walk {
+	struct list link;
+	uint32_t worker;
+	enum replica_standing standing;
+	uint64_t at;
 };
 
-struct replica_task {
-	uint64_t file, length;
-	uint32_t replicas; /* number of replicas */
-	enum replica_need need;
-};
-
-static void schedule_timer(struct replicator *r, uint64_t ms);
-
-/* ---- what a file needs ---- */
-
-static uint64_t block_size(const struct replicator *r)
+static struct holders *holders_of(const struct replicator *r)
 {
-	struct namespace_totals t;
-
-	namespace_totals(r->o.tree(r->o.owner), &t);
-	return t.block_size;
+	return &r->workers->o.reports->holders;
 }
 
-static bool has_rules(const struct replicator *r)
+static const struct namespace *tree(const struct replicator *r)
 {
-	return namespace_ruled_ms(r->o.tree(r->o.owner)) > 0;
+	return r->workers->o.tree(r->workers->o.owner);
 }
 
-static bool has_retired(const struct replicator *r)
+/* Whether a change of holders can create a need. */
+static bool holders_matter(const struct replicator *r)
 {
-	const struct worker_set set = workers_set(r->o.workers);
-	unsigned i;
-
-	for (i = 0; i < set.n; i++)
-		if (!set.workers[i].weight)
-			return true;
-	return false;
+	return r->phase == REPLICATOR_RUNS && (r->has_policies || r->n_retired);
 }
 
-/* Returns the number of replicas that policies require of a file, capped at the
- * number of workers in service.  Sets `*max` to the number that they allow, or
- * 0 for no limit. */
-static unsigned required_replicas(const struct replicator *r, uint64_t file,
-				  unsigned *max)
+static bool has_walks(const struct replicator *r)
 {
-	const struct worker_set set = workers_set(r->o.workers);
-	unsigned in_service = 0, i, min;
-	struct rules rules;
-
-	*max = 0;
-	for (i = 0; i < set.n; i++)
-		in_service += set.workers[i].weight > 0;
-	if (namespace_rules(r->o.tree(r->o.owner), file, &rules))
-		return 0;
-	*max = rules.max;
-	min = rules.min < REPLICAS_MAX ? rules.min : REPLICAS_MAX;
-	return min < in_service ? min : in_service;
+	return r->workers_changed || r->search.runs || r->walks_all ||
+	       !list_empty(&r->walks) ||
+	       !subtree_queue_is_empty(&r->subtrees) ||
+	       holders_need_sweep(holders_of(r));
 }
 
-/* Block reports do not specify which blocks of a file a worker has.  So only
- * complete replicas satisfy a policy or a decommission.  Otherwise the workers
- * are asked to load their blocks, which costs nothing if they already have
- * them. */
-static bool has_replica(const struct replicator *r, const struct inode_view *v,
-			uint32_t worker)
-{
-	const struct holders *h = &r->o.workers->o.reports->holders;
+static void on_replicator_slice(struct timer *t);
 
-	return v->length > block_size(r)
-		       ? holders_has(h, v->id, worker)
-		       : holders_is_complete(h, v->id, worker);
+static void schedule_slice(struct replicator *r)
+{
+	if (r->phase == REPLICATOR_RUNS && has_walks(r) &&
+	    list_empty(&r->slice.link))
+		loop_timer_start(r->workers->o.loop, &r->slice, 0,
+				 on_replicator_slice);
 }
 
-/* Whether the home worker of any block but the first has no part of the
- * file. */
-static bool lacks_a_home(const struct replicator *r, const struct inode_view *v)
-{
-	const struct worker_set set = workers_set(r->o.workers);
-	const uint64_t size = block_size(r);
-	struct block_id block = { .file = v->id, .index = 1 };
+/* ---- walks ---- */
 
-	for (; size && block.index * size < v->length; block.index++)
-		if (!has_replica(r, v, placement_home(&set, block)))
-			return true;
-	return false;
+static void search_begin(struct replicator *r, unsigned min)
+{
+	if (!r->search.runs || min < r->search.min)
+		r->search.min = min;
+	r->search.runs = true;
+	r->search.at = 0;
 }
 
-static enum replica_need find_need(const struct replicator *r,
-				   const struct inode_view *v,
-				   uint32_t *replicas)
+static void search_policies(struct replicator *r)
 {
-	const struct worker_set set = workers_set(r->o.workers);
-	const struct block_id first = { .file = v->id };
-	unsigned max, wanted = required_replicas(r, v->id, &max);
-	const uint32_t home = placement_home(&set, first);
-	uint32_t at[HOLDERS_MAX];
-	unsigned n = workers_holders(r->o.workers, v->id, at, HOLDERS_MAX), i;
-	bool at_home = false, retired = false;
-	unsigned whole = 0;
+	struct ruled_path policy;
+	struct inode_view v;
+	size_t rest;
 
-	*replicas = 0;
-	for (i = 0; i < n; i++) {
-		if (!has_replica(r, v, at[i]))
-			continue;
-		if (workers_get(r->o.workers, at[i])->retired) {
-			retired = true;
+	for (unsigned i = 0; r->search.runs && i < POLICIES_SLICE; i++) {
+		if (!namespace_next_ruled(tree(r), &r->search.at, &policy)) {
+			r->search.runs = r->search.at != 0;
 			continue;
 		}
-		++*replicas;
-		whole += holders_is_complete(&r->o.workers->o.reports->holders,
-					     v->id, at[i]);
-		at_home |= at[i] == home;
-	}
-	if (!home || !v->length || v->id != v->file_id)
-		return NEED_NOTHING;
-	if (whole < wanted)
-		return NEED_MORE_REPLICAS;
-	if (!whole && retired)
-		return NEED_EVACUATION;
-	/* If a single worker has only a part of the file, the rest was never
-	 * read. */
-	if (r->rebalancing.rate && *replicas &&
-	    (!at_home || ((whole || *replicas > 1) && lacks_a_home(r, v))))
-		return NEED_MOVE_HOME;
-	return max && *replicas > max && v->length <= block_size(r)
-		       ? NEED_FEWER_REPLICAS
-		       : NEED_NOTHING;
-}
-
-static void update_totals(struct replicator *r, const struct replica_task *f,
-			  bool more)
-{
-	struct replicator_state *s = &r->state;
-	const uint64_t one = more ? 1 : UINT64_MAX;
-	const uint64_t bytes = more ? f->length : 0 - f->length;
-
-	switch (f->need) {
-	case NEED_MORE_REPLICAS:
-		s->rule_files += one;
-		break;
-	case NEED_EVACUATION:
-		s->retire_files += one;
-		s->retire_bytes += bytes;
-		break;
-	case NEED_MOVE_HOME:
-		s->move_files += one;
-		s->move_bytes += bytes;
-		break;
-	case NEED_FEWER_REPLICAS:
-	case NEED_NOTHING:
-		break;
+		if ((!policy.min && !policy.max) || policy.min < r->search.min)
+			continue;
+		r->has_policies = true;
+		if (!namespace_find(tree(r), policy.path, strlen(policy.path),
+				    &v, &rest))
+			subtree_queue_add(&r->subtrees, v.id);
 	}
 }
 
-/* ---- copying ---- */
-
-/* A file that is being replicated, with one call per target worker. */
-struct replication {
-	struct replicator *r;
-	struct replica_task file;
-	unsigned unanswered;
-	bool failed;
-	struct replica_call {
-		struct replication *job;
-		uint32_t worker;
-		struct rpc_pending pending;
-	} calls[];
-};
-
-static void copy_next(struct replicator *r);
-
-static void on_loaded(struct rpc_pending *pending, int code, const void *reply)
+static void walk_subtrees(struct replicator *r)
 {
-	struct replica_call *call =
-		container_of(pending, struct replica_call, pending);
-	struct replication *job = call->job;
-	const struct load_reply *loaded = reply;
-	struct replicator *r = job->r;
+	struct inode_view v;
 
-	if (!pending->answered)
-		peer_unreached(&workers_get(r->o.workers, call->worker)->peer,
-			       pending, code);
-	job->failed |= code || !loaded->complete;
-	if (--job->unanswered > 0)
-		return;
-	if (job->failed)
-		r->state.failed++;
-	else
-		update_totals(r, &job->file, false);
-	free(job);
-	r->in_flight--;
-	copy_next(r);
+	for (unsigned i = 0;
+	     i < SLICE && subtree_queue_next(&r->subtrees, tree(r), &v); i++) {
+		r->visited++;
+		if (S_ISREG(v.mode))
+			replica_queue_check(&r->queue, (uint32_t)v.file_id);
+	}
 }
 
-/* Lists the workers that are among the first `copies` in the placement order of
- * any block.  Returns their number. */
-static unsigned list_targets(const struct replicator *r,
-			     const struct replica_task *f, unsigned copies,
-			     uint32_t *out)
+/* Visits up to `max` files of a worker, or of all if it is 0.  Returns their
+ * number. */
+static unsigned walk_files(struct replicator *r, uint32_t worker, uint64_t *at,
+			   unsigned max)
 {
-	const struct worker_set set = workers_set(r->o.workers);
-	const uint64_t size = block_size(r);
-	struct block_id block = { .file = f->file };
-	uint32_t order[REPLICAS_MAX];
-	unsigned n = 0, i, k, k_max;
-	uint64_t at = 0;
+	uint64_t files[SLICE];
+	const unsigned n = holders_files(holders_of(r), worker, at, files, max);
 
-	do {
-		k_max = placement_order(&set, block, order, copies);
-		for (k = 0; k < k_max; k++) {
-			for (i = 0; i < n && out[i] != order[k]; i++)
-				;
-			if (i == n)
-				out[n++] = order[k];
-		}
-		block.index++;
-		at += size;
-	} while (size && at < f->length && n < set.n);
+	r->visited += n;
+	for (unsigned i = 0; i < n; i++)
+		replica_queue_check(&r->queue, (uint32_t)files[i]);
 	return n;
 }
 
-static void copy_file(struct replicator *r, const struct replica_task *f)
+/* The workers take turns, so that all their drains begin at once. */
+static void walk_workers(struct replicator *r)
 {
-	unsigned max, wanted = required_replicas(r, f->file, &max);
-	const struct load_request req = {
-		.id = f->file,
-		.epoch = r->o.workers->epoch,
-		.copies = wanted ? wanted : 1,
-	};
-	uint32_t *to = mem_array(r->o.workers->n + 1, sizeof(*to));
-	const unsigned n = list_targets(r, f, req.copies, to);
-	struct replication *job;
-	unsigned i;
+	struct worker_walk *w;
+	struct list *link;
 
-	if (n) {
-		job = mem_alloc(sizeof(*job) + n * sizeof(job->calls[0]));
-		job->r = r;
-		job->file = *f;
-		job->unanswered = n;
-		r->in_flight++;
-		for (i = 0; i < n; i++) {
-			job->calls[i] = (struct replica_call){
-				.job = job,
-				.worker = to[i],
-				.pending = { .fd = -1 },
-			};
-			rpc_call(peer_rpc(&workers_get(r->o.workers, to[i])
-						   ->peer),
-				 RPC_WORKER_METHOD(load),
-				 &job->calls[i].pending, &req, on_loaded);
-		}
+	for (unsigned n = 0; n < SLICE && (link = list_pop_front(&r->walks));) {
+		w = list_entry(link, struct worker_walk, link);
+		n += 1 + walk_files(r, w->worker, &w->at, SLICE - n);
+		if (w->at)
+			list_push_back(&r->walks, link);
 	}
-	free(to);
 }
 
-static void on_dropped(struct rpc_pending *pending, int code,
-		       const void *reply ATTR_UNUSED)
+static void walk_all_begin(struct replicator *r)
 {
-	struct replica_call *call =
-		container_of(pending, struct replica_call, pending);
-	struct replicator *r = call->job->r;
-
-	r->state.failed += code != 0;
-	free(call->job);
-	r->in_flight--;
-	copy_next(r);
+	r->walks_all = r->queue.context.rebalancing;
+	r->all_at = 0;
 }
 
-static void send_drop(struct replicator *r, const struct replica_task *f,
-		      uint32_t worker)
-{
-	const struct drop_request req = { .ids = { &f->file, 1 } };
-	struct replication *job =
-		mem_alloc(sizeof(*job) + sizeof(job->calls[0]));
+/* ---- changes of the workers ---- */
 
-	job->r = r;
-	job->calls[0] = (struct replica_call){
-		.job = job,
-		.worker = worker,
-		.pending = { .deadline_ms = loop_now_ms(r->o.loop) + DROP_MS,
-			     .fd = -1 },
-	};
-	r->in_flight++;
-	rpc_call(peer_rpc(&workers_get(r->o.workers, worker)->peer),
-		 RPC_WORKER_METHOD(drop), &job->calls[0].pending, &req,
-		 on_dropped);
+static enum replica_standing standing_of(const struct replicator *r,
+					 uint32_t worker)
+{
+	const struct known_worker *k = workers_get(r->workers, worker);
+
+	if (k && k->live)
+		return k->retired ? REPLICAS_LEAVE : REPLICAS_COUNT;
+	return replicas_are_expected(r->workers, worker) ? REPLICAS_COUNT
+							 : REPLICAS_ABSENT;
 }
 
-/* Keeps the replicas that come first in the placement order, because clients
- * ask those workers first. */
-static void drop_surplus(struct replicator *r, const struct replica_task *f)
+static void add_worker(struct replicator *r, uint32_t worker)
 {
-	const struct worker_set set = workers_set(r->o.workers);
-	const struct holders *h = &r->o.workers->o.reports->holders;
-	uint32_t order[REPLICAS_MAX];
-	unsigned n, i, kept = 0, max;
+	struct worker_walk *w;
 
-	required_replicas(r, f->file, &max);
-	n = placement_order(&set, (struct block_id){ .file = f->file }, order,
-			    REPLICAS_MAX);
-	for (i = 0; i < n; i++)
-		if (holders_is_complete(h, f->file, order[i]) && ++kept > max)
-			send_drop(r, f, order[i]);
+	if (map_get(&r->by_worker, worker))
+		return;
+	w = mem_alloc(sizeof(*w));
+	w->worker = worker;
+	list_init(&w->link);
+	map_put(&r->by_worker, worker, w);
 }
 
-/* Whether the next file must wait for the rate limit of rebalancing. */
-static bool is_rate_limited(struct replicator *r, const struct replica_task *f)
+/* Returns whether the worker's standing has changed. */
+static bool update_standing(struct replicator *r, struct worker_walk *w)
 {
-	const uint64_t now_ms = loop_now_ms(r->o.loop);
-	const uint64_t delay_ms =
-		rate_limiter_delay_ms(&r->rebalancing, now_ms);
+	const enum replica_standing standing = standing_of(r, w->worker);
 
-	if (f->need != NEED_MOVE_HOME || !r->rebalancing.rate)
+	if (w->standing == standing)
 		return false;
-	if (delay_ms) {
-		schedule_timer(r, delay_ms);
-		return true;
+	w->standing = standing;
+	/* The walk misses the files of an unfinished report, which the sweep
+	 * finds, and new replicas that the worker has not reported. */
+	if (standing == REPLICAS_ABSENT) {
+		holders_end_report(holders_of(r), w->worker);
+		replica_queue_check_postponed(&r->queue);
 	}
-	rate_limiter_charge(&r->rebalancing, now_ms, f->length);
-	return false;
+	if (standing == REPLICAS_LEAVE || holders_matter(r)) {
+		w->at = 0;
+		list_remove(&w->link);
+		list_push_back(&r->walks, &w->link);
+	}
+	return true;
 }
 
-static void settle(struct replicator *r)
+static void on_workers_poll(struct timer *t)
 {
-	r->state.settled = true;
-	r->rebalancing.rate = 0;
-	if (has_rules(r)) /* replicas may get evicted */
-		schedule_timer(r, RESCAN_MS);
+	replicator_workers_changed(container_of(t, struct replicator, poll));
 }
 
-static void copy_next(struct replicator *r)
+static void update_workers(struct replicator *r)
 {
-	struct inode_view v;
-	struct replica_task f;
+	const struct worker_set homes = workers_homes(r->workers);
+	const unsigned before = r->queue.context.in_service;
+	const struct map_slot *slot;
+	unsigned in_service = 0;
+	bool changed = false;
+	size_t at = 0;
 
-	if (r->outdated && !r->scanning)
-		r->n = 0; /* other files may be more urgent now */
-	while (!r->stopped && !r->scanning && r->n && r->in_flight < PARALLEL) {
-		f = r->files[r->n - 1];
-		if (is_rate_limited(r, &f))
-			return;
-		r->n--;
-		/* The file may be gone by now, or may no longer need this. */
-		if (namespace_get(r->o.tree(r->o.owner), f.file, &v) ||
-		    find_need(r, &v, &f.replicas) != f.need)
-			update_totals(r, &f, false);
-		else if (f.need == NEED_FEWER_REPLICAS)
-			drop_surplus(r, &f);
-		else
-			copy_file(r, &f);
+	r->workers_changed = false;
+	r->n_retired = 0;
+	for (unsigned i = 0; i < homes.n; i++) {
+		const struct known_worker *k =
+			workers_get(r->workers, homes.workers[i].id);
+
+		add_worker(r, homes.workers[i].id);
+		in_service += k && k->live && workers_weight(k);
+		r->n_retired += k && k->live && k->retired;
 	}
-	if (r->stopped || r->scanning || r->n || r->in_flight)
-		return;
-	/* Remaining work must not wait for the next periodic scan. */
-	if ((r->changed || r->state.failed) &&
-	    r->timer.at_ms > loop_now_ms(r->o.loop) + RETRY_MS)
-		loop_timer_stop(&r->timer);
-	if (r->changed)
-		schedule_timer(r, SOON_MS);
-	else if (r->state.failed)
-		schedule_timer(r, RETRY_MS);
-	else
-		settle(r);
+	r->queue.context.in_service = in_service;
+	while ((slot = map_next(&r->by_worker, &at))) {
+		struct worker_walk *w = slot->value;
+
+		/* A drain starts over if it had no worker to copy to. */
+		if (w->standing == REPLICAS_LEAVE && !before && in_service)
+			w->standing = REPLICAS_ABSENT;
+		changed |= update_standing(r, w);
+		/* Nothing tells when such a worker is no longer expected. */
+		if (replicas_are_expected(r->workers, w->worker) &&
+		    !workers_is_restarting(r->workers, w->worker) &&
+		    list_empty(&r->poll.link))
+			loop_timer_start(r->workers->o.loop, &r->poll, POLL_MS,
+					 on_workers_poll);
+	}
+	/* Policies that required more replicas than there were workers. */
+	if (r->has_policies && in_service > before && before < REPLICAS_MAX)
+		search_begin(r, before + 1);
+	if (changed || in_service > before)
+		replica_queue_retry(&r->queue);
+	if (changed)
+		walk_all_begin(r);
 }
 
-/* ---- scanning ---- */
-
-/* Sorts the most urgent files last, because they are taken from the end. */
-static int by_urgency(const void *a, const void *b)
+static void on_replicator_slice(struct timer *t)
 {
-	const struct replica_task *x = a, *y = b;
+	struct replicator *r = container_of(t, struct replicator, slice);
 
-	if (x->need != y->need)
-		return x->need < y->need ? 1 : -1;
-	if (x->replicas != y->replicas)
-		return x->replicas < y->replicas ? 1 : -1;
-	return (x->file < y->file) - (x->file > y->file);
+	if (r->workers_changed)
+		update_workers(r);
+	holders_sweep(holders_of(r));
+	search_policies(r);
+	walk_subtrees(r);
+	walk_workers(r);
+	if (r->walks_all) {
+		walk_files(r, 0, &r->all_at, SLICE);
+		r->walks_all = r->all_at != 0;
+	}
+	schedule_slice(r);
 }
 
-static void check_file(struct replicator *r, uint64_t file)
+static void on_swept(void *owner, uint32_t slot)
 {
-	struct replica_task f = { .file = file };
-	struct inode_view v;
+	struct replicator *r = owner;
 
-	if (namespace_get(r->o.tree(r->o.owner), file, &v) || !S_ISREG(v.mode))
-		return;
-	f.length = v.length;
-	f.need = find_need(r, &v, &f.replicas);
-	if (f.need == NEED_NOTHING)
-		return;
-	if (r->n == r->capacity) {
-		r->capacity = r->capacity ? 2 * r->capacity : 256;
-		r->files = mem_resize(r->files, r->capacity, sizeof(*r->files));
-	}
-	r->files[r->n++] = f;
-	update_totals(r, &f, true);
+	if (holders_matter(r))
+		replica_queue_check(&r->queue, slot);
 }
 
-static void on_scan_timer(struct timer *t)
+/* Before all workers have reported, replicas would seem to be missing. */
+static void on_reports_poll(struct timer *t)
 {
-	struct replicator *r = container_of(t, struct replicator, timer);
-	uint64_t files[SLICE];
-	unsigned i, n;
+	struct replicator *r = container_of(t, struct replicator, poll);
+	struct loop *loop = r->workers->o.loop;
 
-	if (!r->scanning && (r->in_flight || (r->n && !r->outdated))) {
-		copy_next(r); /* resume after the rate limit's delay */
-		return;
-	}
-	if (!r->scanning) {
-		r->scanning = true;
-		r->changed = !workers_have_reported(r->o.workers);
-		r->outdated = false;
-		r->at = r->n = 0;
-		r->state = (struct replicator_state){ 0 };
-	}
-	n = holders_files(&r->o.workers->o.reports->holders, 0, &r->at, files,
-			  SLICE);
-	for (i = 0; i < n; i++)
-		check_file(r, files[i]);
-	if (r->at) {
-		schedule_timer(r, 1);
+	if (!workers_have_reported(r->workers) &&
+	    loop_now_ms(loop) < r->await_until_ms) {
+		loop_timer_start(loop, t, POLL_MS, on_reports_poll);
 		return;
 	}
-	r->scanning = false;
-	if (r->n) {
-		qsort(r->files, r->n, sizeof(*r->files), by_urgency);
-		log_info("replicas are missing",
-			 "files=%zu below_minimum=%" PRIu64
-			 " on_retired_workers=%" PRIu64 " not_at_home=%" PRIu64,
-			 r->n, r->state.rule_files, r->state.retire_files,
-			 r->state.move_files);
+	/* The search covers the files of the workers in service. */
+	update_workers(r);
+	search_begin(r, 0);
+	r->phase = REPLICATOR_RUNS;
+	holders_of(r)->swept = on_swept;
+	holders_of(r)->owner = r;
+	schedule_slice(r);
+}
+
+void replicator_workers_changed(struct replicator *r)
+{
+	struct loop *loop = r->workers->o.loop;
+
+	if (r->phase == REPLICATOR_NEW) {
+		r->phase = REPLICATOR_AWAITS_REPORTS;
+		r->await_until_ms = loop_now_ms(loop) + REPORTS_MS;
+		loop_timer_start(loop, &r->poll, 0, on_reports_poll);
 	}
-	copy_next(r);
+	r->workers_changed = true;
+	schedule_slice(r);
 }
 
-static void schedule_timer(struct replicator *r, uint64_t ms)
+/* ---- other events ---- */
+
+void replicator_policy_changed(struct replicator *r, uint64_t id)
 {
-	if (!r->stopped && list_empty(&r->timer.link))
-		loop_timer_start(r->o.loop, &r->timer, ms, on_scan_timer);
+	r->has_policies = true;
+	replicator_moved(r, id);
+	replica_queue_retry(&r->queue);
 }
 
-static void schedule_rescan(struct replicator *r, uint64_t delay_ms)
+void replicator_moved(struct replicator *r, uint64_t id)
 {
-	r->changed = true;
-	r->state.settled = false;
-	if (r->scanning || r->in_flight)
+	if (!id || !r->has_policies || r->phase != REPLICATOR_RUNS)
 		return;
-	loop_timer_stop(&r->timer); /* it may have a longer delay */
-	schedule_timer(r, delay_ms);
+	subtree_queue_add(&r->subtrees, id);
+	schedule_slice(r);
 }
 
-void replicator_schedule_scan(struct replicator *r, uint64_t delay_ms)
+static bool is_counted(const struct replicator *r)
 {
-	r->begun = r->outdated = true;
-	schedule_rescan(r, delay_ms);
+	return r->phase == REPLICATOR_RUNS && !has_walks(r) &&
+	       replica_queue_has_checked(&r->queue);
 }
 
-void replicator_reported(struct replicator *r, const schema_u64_array *files)
+static void check_each(struct replicator *r, const schema_u64_array *files,
+		       void (*check)(struct replica_queue *q, uint32_t slot))
 {
-	size_t i;
+	r->visited += files->n;
+	for (size_t i = 0; i < files->n; i++)
+		check(&r->queue, (uint32_t)files->at[i]);
+}
 
-	if (r->stopped || !r->begun || (!has_rules(r) && !has_retired(r)))
+void replicator_reported(struct replicator *r,
+			 const struct heartbeat_request *req)
+{
+	const struct known_worker *k = workers_get(r->workers, req->worker);
+
+	/* Rebalancing ends when it has nothing left to do. */
+	if (r->queue.context.rebalancing && is_counted(r) &&
+	    !r->queue.backlogs[NEED_MOVE_HOME].files.n)
+		replica_queue_rebalance(&r->queue, 0);
+	schedule_slice(r);
+	if (!k || !holders_matter(r))
 		return;
-	if (files->n > SLICE) {
-		schedule_rescan(r, SOON_MS);
-		return;
+	/* Without policies, only a decommissioned worker can gain a need. */
+	if (r->has_policies || k->retired) {
+		check_each(r, &req->complete, replica_queue_check);
+		check_each(r, &req->added,
+			   k->retired ? replica_queue_check
+				      : replica_queue_postpone);
 	}
-	for (i = 0; i < files->n; i++)
-		check_file(r, files->at[i]);
-	copy_next(r);
+	check_each(r, &req->removed, replica_queue_postpone);
+}
+
+void replicator_retry(struct replicator *r)
+{
+	replica_queue_retry(&r->queue);
 }
 
 void replicator_rebalance(struct replicator *r, uint64_t rate)
 {
-	r->rebalancing = (struct rate_limiter){ .rate = rate };
-	replicator_schedule_scan(r, 0);
+	const bool was_rebalancing = r->queue.context.rebalancing;
+
+	replica_queue_rebalance(&r->queue, rate);
+	if (!rate || !was_rebalancing)
+		walk_all_begin(r);
+	replicator_workers_changed(r);
+}
+
+struct replicator_state replicator_state(const struct replicator *r)
+{
+	const struct need_backlog *b = r->queue.backlogs;
+	struct replicator_state s = {
+		.counted = is_counted(r),
+		.rule_files = b[NEED_MORE_REPLICAS].files.n,
+		.retire_files = b[NEED_EVACUATION].files.n,
+		.retire_bytes = b[NEED_EVACUATION].bytes,
+		.move_files = b[NEED_MOVE_HOME].files.n,
+		.move_bytes = b[NEED_MOVE_HOME].bytes,
+	};
+
+	s.settled = s.counted && workers_have_reported(r->workers);
+	for (unsigned kind = 0; kind < NEED_NOTHING; kind++) {
+		s.failed += b[kind].failed.n;
+		s.settled &= !b[kind].files.n;
+	}
+	return s;
 }
 
 /* ---- lifecycle ---- */
 
-void replicator_init(struct replicator *r, const struct replicator_options *o)
+void replicator_init(struct replicator *r, struct workers *workers,
+		     struct load_dispatcher *dispatcher)
 {
-	*r = (struct replicator){ .o = *o };
-	list_init(&r->timer.link);
+	*r = (struct replicator){ .workers = workers };
+	replica_queue_init(&r->queue, workers, dispatcher);
+	list_init(&r->walks);
+	list_init(&r->slice.link);
+	list_init(&r->poll.link);
 }
 
 void replicator_stop(struct replicator *r)
 {
-	r->stopped = true;
-	loop_timer_stop(&r->timer);
+	if (r->phase == REPLICATOR_RUNS)
+		holders_of(r)->swept = NULL;
+	r->phase = REPLICATOR_STOPPED;
+	loop_timer_stop(&r->slice);
+	loop_timer_stop(&r->poll);
+	replica_queue_stop(&r->queue);
 }
 
 bool replicator_idle(const struct replicator *r)
 {
-	return !r->in_flight;
+	return replica_queue_idle(&r->queue);
 }
 
 void replicator_close(struct replicator *r)
 {
-	free(r->files);
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&r->by_worker, &at)))
+		free(slot->value);
+	map_close(&r->by_worker);
+	subtree_queue_clear(&r->subtrees);
+	replica_queue_close(&r->queue);
 }

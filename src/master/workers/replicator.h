@@ -7,75 +7,90 @@
  * which hashing assigns to it, lacks it.  Replicas beyond a policy's maximum
  * are dropped.
  *
- * After a change, all cached files are scanned, one slice per loop iteration.
- * The workers that should have a replica are then asked to load it, starting
- * with the files that have the fewest.  They fetch the data from other workers,
- * or from the storage if no worker has it.
+ * This module finds the files that an event can affect, and replica_queue.h
+ * checks and copies them:
  *
- * This state is not journalled: a new leader starts over.  Runs on the master's
- * loop.
+ *	a worker is lost, returns or is decommissioned   its files
+ *	a worker has restarted                           its files
+ *	a block report                                   the files in it
+ *	a replication policy changes, or a rename        that subtree
+ *	a new leader                                     the subtrees with such
+ *a policy, and the files of decommissioned workers rebalancing all cached files
+ *
+ * Without a replication policy or a decommissioned worker, only rebalancing
+ * visits any file.  This state is not journalled.  Runs on the master's loop.
  */
 #pragma once
 
-#include "base/rate_limiter.h"
-#include "master/workers/workers.h"
+#include "core/namespace/subtree.h"
+#include "master/workers/replica_queue.h"
 
-struct replicator_options {
-	struct loop *loop;
-	struct workers *workers;
-	struct namespace *(*tree)(void *owner);
-	void *owner;
+enum replicator_phase {
+	REPLICATOR_NEW,
+	REPLICATOR_AWAITS_REPORTS,
+	REPLICATOR_RUNS,
+	REPLICATOR_STOPPED,
 };
 
 struct replicator {
-	struct replicator_options o;
-	/* Set by the first replicator_schedule_scan() of the term, which comes
-	 * when the workers have registered again.
-	 */
-	bool begun;
-	bool stopped;
+	struct replica_queue queue;
+	uint64_t visited; /* inodes and files, since the term began */
 
-	/* The scan of all cached files. */
-	struct timer timer;
-	bool scanning;
-	bool changed; /* cached files have changed since the scan began */
-	/* Workers or policies have changed, so the order of `files` is
-	 * outdated. */
-	bool outdated;
-	uint64_t at;                /* cursor in the holders */
-	struct replica_task *files; /* the scan's results, most urgent last */
-	size_t n, capacity;
-
-	unsigned in_flight; /* files in flight */
-	/* Limits the bytes that rebalancing moves.  A rate of 0 turns it
-	 * off. */
-	struct rate_limiter rebalancing;
-
-	/* The results of the last scan, minus the work completed since. */
-	struct replicator_state {
-		/* All work is done, and nothing has changed since. */
-		bool settled;
-		/* Files with fewer replicas than a policy requires. */
-		uint64_t rule_files;
-		uint64_t retire_files,
-			retire_bytes; /* only on decommissioned workers */
-		uint64_t move_files, move_bytes; /* not on their home worker */
-		/* How many of these files could not be copied. */
-		uint64_t failed;
-	} state;
+	/* private */
+	struct workers *workers;
+	enum replicator_phase phase;
+	uint64_t await_until_ms;
+	struct timer slice, poll;
+	bool has_policies; /* a replication policy exists, or has existed */
+	bool workers_changed;
+	unsigned n_retired;   /* live workers that are decommissioned */
+	struct map by_worker; /* of struct worker_walk */
+	struct list walks;    /* those in progress */
+	struct subtree_queue subtrees;
+	/* The search for policies that require at least `min` replicas. */
+	struct {
+		bool runs;
+		unsigned min;
+		uint64_t at;
+	} search;
+	/* The walk over all cached files, for rebalancing. */
+	bool walks_all;
+	uint64_t all_at;
 };
 
-void replicator_init(struct replicator *r, const struct replicator_options *o);
-/* Starts no more calls.  Those in flight end when the workers are stopped. */
+struct replicator_state {
+	bool settled; /* all work is done */
+	bool counted; /* the following numbers are complete */
+	/* Files with fewer replicas than a policy requires. */
+	uint64_t rule_files;
+	uint64_t retire_files,
+		retire_bytes;            /* only on decommissioned workers */
+	uint64_t move_files, move_bytes; /* not on their home worker */
+	uint64_t failed; /* how many of these files could not be copied */
+};
+
+void replicator_init(struct replicator *r, struct workers *workers,
+		     struct load_dispatcher *dispatcher);
+/* Starts no more calls, and cancels the copies in flight. */
 void replicator_stop(struct replicator *r);
 bool replicator_idle(const struct replicator *r);
 void replicator_close(struct replicator *r);
 
-/* Schedules a scan after a change of workers or policies.  The delay avoids
- * copying the data of a worker that is only restarting. */
-void replicator_schedule_scan(struct replicator *r, uint64_t delay_ms);
-/* Call when workers report that they have cached these files completely. */
-void replicator_reported(struct replicator *r, const schema_u64_array *files);
+/* Call when the workers have registered with a new leader, and after each later
+ * change of the workers. */
+void replicator_workers_changed(struct replicator *r);
+/* Call when a replication policy has been set or removed.  `id` is the entry at
+ * its path, or 0. */
+void replicator_policy_changed(struct replicator *r, uint64_t id);
+/* Call when a rename has given an entry other policies. */
+void replicator_moved(struct replicator *r, uint64_t id);
+/* Call with each block report, after it has been applied. */
+void replicator_reported(struct replicator *r,
+			 const struct heartbeat_request *req);
+/* Retries the failed copies now. */
+void replicator_retry(struct replicator *r);
 /* Moves blocks to their home workers at `rate` bytes per second, until none is
  * left to move.  A rate of 0 stops rebalancing. */
 void replicator_rebalance(struct replicator *r, uint64_t rate);
+
+struct replicator_state replicator_state(const struct replicator *r);

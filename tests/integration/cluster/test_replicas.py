@@ -211,6 +211,26 @@ def test_the_minimum_number_of_replicas_is_maintained(cluster, workdir, capsys):
     c.compare()
 
 
+def test_a_directory_that_moves_under_a_policy_gets_it(cluster, workdir):
+    source = os.path.join(workdir, "source")
+    data.make_tree(os.path.join(source, "new"), files=10, sizes=(1000,))
+    os.mkdir(os.path.join(source, "kept"))
+    cluster.master_node()
+    for name in "worker1", "worker2":
+        cluster.worker_node(name)
+    cluster.wait_workers(2)
+    cluster.fs("mount", "--writable", "/data", "file://" + source)
+    cluster.fs("setReplication", "--min", "2", "/data/kept")
+    cluster.fs("load", "/data/new")
+
+    def held():
+        return sum(w["numbers"]["files"] for w in cluster.report()["workers"])
+
+    assert held() == 10
+    cluster.fs("mv", "/data/new", "/data/kept/new")
+    wait_for("two replicas of each", lambda: held() == 20, 30)
+
+
 def test_a_worker_is_decommissioned_and_comes_back(cluster, workdir):
     c = Cached(cluster, workdir, 3)
     c.remove_storage()

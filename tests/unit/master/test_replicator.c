@@ -103,7 +103,7 @@ static void files_only_on_a_decommissioned_worker_are_copied(
 static void failed_copies_are_counted_and_retried(void **state_ ATTR_UNUSED)
 {
 	load_all();
-	f.workers[1].parts = 5;
+	f.workers[1].failing = 5;
 	assert_int_equal(decommission(f.workers[0].id, false), 0);
 	run_with_reports(2);
 	query_state(false, 0);

@@ -1,0 +1,171 @@
+/* Implements replica_needs.h. */
+
+#include "master/workers/replica_needs.h"
+
+#include <sys/stat.h>
+
+#include "core/namespace/rules.h"
+
+#define HOLDERS_MAX  64
+#define VERSIONS_MAX 64
+#define RESTART_MS   3000
+
+/* The holders of one file, on workers that are live or restarting. */
+struct replica_census {
+	struct file_holder at[HOLDERS_MAX]; /* only those in service */
+	unsigned n;
+	unsigned reachable; /* of them: live, and confirmed by a report */
+	bool has_live_replica;
+};
+
+static const struct holders *holders_of(const struct need_context *c)
+{
+	return &c->workers->o.reports->holders;
+}
+
+static const struct namespace *tree(const struct need_context *c)
+{
+	return c->workers->o.tree(c->workers->o.owner);
+}
+
+bool replicas_are_expected(const struct workers *w, uint32_t worker)
+{
+	const struct known_worker *k = workers_get(w, worker);
+
+	return workers_is_restarting(w, worker) ||
+	       (k && !k->live && !k->retired &&
+		loop_now_ms(w->o.loop) - k->seen_ms < RESTART_MS);
+}
+
+static bool find_cached_version(const struct need_context *c, uint32_t slot,
+				struct inode_view *v)
+{
+	uint64_t versions[VERSIONS_MAX];
+	const unsigned n = holders_versions(holders_of(c), slot, 0, versions,
+					    VERSIONS_MAX);
+
+	for (unsigned i = 0; i < n; i++)
+		if (!namespace_get(tree(c), versions[i], v))
+			return S_ISREG(v->mode) && v->length &&
+			       v->id == v->file_id;
+	return false;
+}
+
+/* A file of several blocks is spread over workers, so any part of it makes a
+ * holder.  Only complete replicas satisfy a policy or a decommission.
+ * Otherwise the workers are asked to load their blocks, which costs nothing if
+ * they already have them. */
+static void take_census(const struct need_context *c, struct replica_need *need,
+			struct replica_census *census)
+{
+	const unsigned n = holders_describe(holders_of(c), need->id, census->at,
+					    HOLDERS_MAX);
+
+	census->n = census->reachable = 0;
+	census->has_live_replica = false;
+	for (unsigned i = 0; i < n; i++) {
+		const struct file_holder holder = census->at[i];
+		const struct known_worker *k =
+			workers_get(c->workers, holder.worker);
+		const bool live = k && k->live;
+
+		if (need->blocks == 1 && !holder.complete)
+			continue;
+		if (live && k->retired) {
+			need->source = k->id;
+			continue;
+		}
+		if (!live && !replicas_are_expected(c->workers, holder.worker))
+			continue;
+		census->at[census->n++] = holder;
+		census->reachable += live && holder.confirmed;
+		census->has_live_replica |= live && holder.complete;
+		need->replicas += holder.complete;
+	}
+}
+
+static bool census_has(const struct replica_census *census, uint32_t worker)
+{
+	for (unsigned i = 0; i < census->n; i++)
+		if (census->at[i].worker == worker)
+			return true;
+	return false;
+}
+
+/* Whether the home worker of some block has no part of the file. */
+static bool lacks_a_home(const struct need_context *c,
+			 struct replica_need *need,
+			 const struct replica_census *census)
+{
+	const struct worker_set set = workers_homes(c->workers);
+	struct block_id block = { .file = need->id };
+	uint32_t home;
+
+	need->home = placement_home(&set, block);
+	if (!census_has(census, need->home))
+		return true;
+	/* If a single worker has only a part of the file, the rest was never
+	 * read. */
+	if (!need->replicas && census->n == 1)
+		return false;
+	for (block.index = 1; block.index < need->blocks; block.index++) {
+		home = placement_home(&set, block);
+		if (!census_has(census, home) &&
+		    !holders_has(holders_of(c), need->id, home))
+			return true;
+	}
+	return false;
+}
+
+struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
+{
+	struct replica_need need = { .kind = NEED_NOTHING, .blocks = 1 };
+	struct replica_census census;
+	struct namespace_totals totals;
+	struct inode_view v;
+	struct rules rules;
+
+	if (!find_cached_version(c, slot, &v) ||
+	    namespace_rules(tree(c), v.id, &rules))
+		return need;
+	namespace_totals(tree(c), &totals);
+	need.id = v.id;
+	need.length = v.length;
+	need.mount = v.mount;
+	if (totals.block_size)
+		need.blocks += (v.length - 1) / totals.block_size;
+	need.max = rules.max;
+	need.min = rules.min < REPLICAS_MAX ? rules.min : REPLICAS_MAX;
+	if (need.min > c->in_service)
+		need.min = c->in_service;
+	if (!c->in_service)
+		return need;
+	take_census(c, &need, &census);
+	if (need.source && !census.has_live_replica)
+		need.kind = NEED_EVACUATION;
+	else if (need.replicas < need.min)
+		need.kind = NEED_MORE_REPLICAS;
+	else if (c->rebalancing && census.n && lacks_a_home(c, &need, &census))
+		need.kind = NEED_MOVE_HOME;
+	else if (need.max && census.reachable > need.max && need.blocks == 1)
+		need.kind = NEED_FEWER_REPLICAS;
+	return need;
+}
+
+/* Keeps the replicas that come first in the placement order, because clients
+ * ask those workers first. */
+unsigned replica_need_surplus(const struct need_context *c,
+			      const struct replica_need *need,
+			      uint32_t out[REPLICAS_MAX])
+{
+	const struct worker_set set = workers_set(c->workers);
+	const unsigned n = placement_order(
+		&set, (struct block_id){ .file = need->id }, out, REPLICAS_MAX);
+	unsigned kept = 0, surplus = 0;
+
+	for (unsigned i = 0; i < n; i++)
+		if (holders_is_complete(holders_of(c), need->id, out[i]) &&
+		    ++kept > need->max)
+			out[surplus++] = out[i];
+	return surplus;
+}
