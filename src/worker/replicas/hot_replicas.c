@@ -32,6 +32,11 @@
 /* A worker that had no free space gets no replica for this long. */
 #define FULL_MS 60000
 
+struct fresh_neighbours {
+	const struct neighbour **at;
+	unsigned n;
+};
+
 static void start_tick(struct hot_replicas *replicas);
 
 /* ---- plans ---- */
@@ -147,38 +152,70 @@ static bool has_some(const struct file *f, uint32_t worker)
 	return false;
 }
 
+/* Appends a worker to `out` if it has a replica or could take one. */
+static void list_worker(const struct hot_replicas *replicas,
+			struct replica_plan *p, const struct neighbour *n,
+			struct replicas_worker *out, unsigned *n_out)
+{
+	const struct peer *peer =
+		peer_set_get_live(&replicas->cluster->set, n->id);
+	const struct planned_replica *at = plan_find_replica(p, n->id);
+
+	if (!peer || !peer->weight ||
+	    (!at && loop_now_ms(replicas->loop) < n->full_until_ms))
+		return;
+	out[(*n_out)++] = (struct replicas_worker){
+		.id = n->id,
+		.waits = !at && has_some(p->file, n->id) ? 0 : n->waits,
+		.heat = at ? at->uses : 0,
+		.holds = at != NULL,
+	};
+}
+
+static bool is_fresh(const struct hot_replicas *replicas,
+		     const struct neighbour *n)
+{
+	return n->heard_ms &&
+	       loop_now_ms(replicas->loop) < n->heard_ms + FRESH_MS;
+}
+
+/* Finds the workers whose load is known, once for all plans. */
+static struct fresh_neighbours find_fresh(const struct hot_replicas *replicas)
+{
+	const struct worker_set *live = &replicas->cluster->set.live;
+	struct fresh_neighbours fresh = { 0 };
+	const struct neighbour *n;
+
+	if (list_empty(&replicas->plans))
+		return fresh;
+	fresh.at = mem_array(live->n + 1, sizeof(struct neighbour *));
+	for (unsigned i = 0; i < live->n; i++) {
+		n = map_get(&replicas->neighbours, live->workers[i].id);
+		if (n && is_fresh(replicas, n))
+			fresh.at[fresh.n++] = n;
+	}
+	return fresh;
+}
+
 /* Lists the workers that have a replica or could take one, and returns their
  * number.  Each block starts at a different worker, which spreads the replicas
  * when all workers are idle. */
 static unsigned list_workers(struct hot_replicas *replicas,
 			     struct replica_plan *p,
+			     struct fresh_neighbours fresh,
 			     struct replicas_worker *out)
 {
-	const uint64_t now_ms = loop_now_ms(replicas->loop);
-	const struct worker_set *live = &replicas->cluster->set.live;
-	const unsigned first =
-		(unsigned)((p->block.file + p->block.index) % live->n);
-	const struct placement_worker *other;
+	const uint64_t first = p->block.file + p->block.index;
 	const struct neighbour *n;
-	const struct planned_replica *at;
 	unsigned i, k = 0;
 
-	for (i = 0; i < live->n; i++) {
-		other = &live->workers[(first + i) % live->n];
-		if (other->id == replicas->env->id || !other->weight)
-			continue;
-		n = neighbour_get(replicas, other->id);
-		at = plan_find_replica(p, n->id);
-		if (at || (n->heard_ms && now_ms < n->heard_ms + FRESH_MS &&
-			   now_ms >= n->full_until_ms))
-			out[k++] = (struct replicas_worker){
-				.id = n->id,
-				.waits = !at && has_some(p->file, n->id)
-						 ? 0
-						 : n->waits,
-				.heat = at ? at->uses : 0,
-				.holds = at != NULL,
-			};
+	for (i = 0; i < fresh.n; i++)
+		list_worker(replicas, p, fresh.at[(first + i) % fresh.n], out,
+			    &k);
+	for (i = 0; i < p->n; i++) {
+		n = neighbour_get(replicas, p->at[i].worker);
+		if (!is_fresh(replicas, n))
+			list_worker(replicas, p, n, out, &k);
 	}
 	return k;
 }
@@ -234,14 +271,14 @@ static void forget_lost(const struct hot_replicas *replicas,
 }
 
 static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
-			 uint64_t now_ms)
+			 struct fresh_neighbours fresh, uint64_t now_ms)
 {
 	struct replicas_worker *all;
 	enum replicas_why why;
 	unsigned i, n, wanted;
 
-	all = mem_array(replicas->cluster->set.live.n + 1, sizeof(*all));
-	n = list_workers(replicas, p, all);
+	all = mem_array(fresh.n + p->n + 1, sizeof(*all));
+	n = list_workers(replicas, p, fresh, all);
 	p->state.copies = p->n + 1;
 	p->state.live = n < PLAN_REPLICAS_MAX ? n + 1 : PLAN_REPLICAS_MAX + 1;
 	p->state.heat = heat_uses(&replicas->heat, p->block, now_ms);
@@ -269,7 +306,7 @@ static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
 }
 
 static void decide(struct hot_replicas *replicas, struct replica_plan *p,
-		   uint64_t now_ms)
+		   struct fresh_neighbours fresh, uint64_t now_ms)
 {
 	forget_lost(replicas, p);
 	if (!hot_replicas_has_block(replicas, p->block))
@@ -279,7 +316,7 @@ static void decide(struct hot_replicas *replicas, struct replica_plan *p,
 			    /* The lookup has failed; a new plan retries it. */
 			    p);
 	else if (!p->n_pending && p->file->has_info)
-		decide_known(replicas, p, now_ms);
+		decide_known(replicas, p, fresh, now_ms);
 }
 
 /* ---- the timer ---- */
@@ -289,6 +326,7 @@ static void on_tick(struct timer *t)
 	struct hot_replicas *replicas =
 		container_of(t, struct hot_replicas, tick);
 	const uint64_t now_ms = loop_now_ms(replicas->loop);
+	struct fresh_neighbours fresh;
 	struct list *l, *next;
 	struct replica_plan *p;
 	bool warm;
@@ -296,15 +334,17 @@ static void on_tick(struct timer *t)
 	replicas->ticking = false;
 	if (replicas->env->stopping)
 		return;
+	fresh = find_fresh(replicas);
 	for (l = replicas->plans.next; l != &replicas->plans; l = next) {
 		next = l->next;
 		p = list_entry(l, struct replica_plan, link);
 		if (is_ours(replicas, p->block))
-			decide(replicas, p, now_ms);
+			decide(replicas, p, fresh, now_ms);
 		else if (!p->n_pending)
 			/* The block has another home now. */
 			plan_remove(replicas, p);
 	}
+	free(fresh.at);
 	warm = plan_hot(replicas, now_ms);
 	if (!list_empty(&replicas->plans))
 		neighbours_poll(replicas);
