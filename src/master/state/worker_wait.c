@@ -10,6 +10,7 @@
 #include "master/state/term.h"
 
 #define TIMEOUT_MS 3000 /* three heartbeats */
+#define QUIET_MS   500
 #define FETCH_MS   1000
 
 struct delayed_call {
@@ -63,7 +64,17 @@ static void end_registration(struct term *t)
 
 static void on_timeout(struct timer *timer)
 {
-	worker_wait_end(container_of(timer, struct term, worker_wait.timeout));
+	struct term *t = container_of(timer, struct term, worker_wait.timeout);
+	const uint64_t now_ms = loop_now_ms(t->o.loop);
+
+	/* In a large cluster, workers may still be queueing to connect.  Each
+	 * that came after the wait would be a change for everyone. */
+	if (t->worker_wait.registering &&
+	    now_ms < t->worker_wait.registered_ms + QUIET_MS &&
+	    now_ms < t->began_ms + WORKERS_DEAD_MS)
+		loop_timer_start(t->o.loop, timer, QUIET_MS, on_timeout);
+	else
+		worker_wait_end(t);
 }
 
 void worker_wait_init(struct worker_wait *w)
@@ -176,6 +187,7 @@ static void on_previous_set(struct rpc_pending *p, int code, const void *reply)
 
 void worker_wait_on_register(struct term *t)
 {
+	t->worker_wait.registered_ms = loop_now_ms(t->o.loop);
 	check_registration(t);
 }
 

@@ -11,9 +11,9 @@
  * 2. Commands and jobs that depend on what is cached also wait for the workers'
  *    block reports.
  *
- * Both stages end after three heartbeat intervals at the latest.  If the term
- * ends first, waiting calls fail with ERR_NOT_LEADER.  Runs on the master's
- * loop.
+ * Both stages end after three heartbeat intervals, or after nine if workers
+ * keep registering.  If the term ends first, waiting calls fail with
+ * ERR_NOT_LEADER. Runs on the master's loop.
  */
 #pragma once
 
@@ -24,10 +24,11 @@
 struct term;
 
 struct worker_wait {
-	bool registering;   /* stage 1 is in progress */
-	uint64_t known;     /* number of workers in the journal */
-	uint32_t next;      /* No worker with a lower id is awaited. */
-	bool has_heartbeat; /* from any worker */
+	bool registering;       /* stage 1 is in progress */
+	uint64_t known;         /* number of workers in the journal */
+	uint64_t registered_ms; /* time of the latest registration */
+	uint32_t next;          /* No worker with a lower id is awaited. */
+	bool has_heartbeat;     /* from any worker */
 	/* The previous leader's set: the newest epoch of which a worker has
 	 * told, and the one that was inherited, with its last id. */
 	uint64_t newest_epoch, inherited_epoch;
