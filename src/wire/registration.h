@@ -122,6 +122,9 @@
 /* A name in heartbeat_request.numbers: the worker's cache directories that are
  * full or out of service. */
 #define NUMBER_DIRS_FAILED "dirs_failed"
+/* Another one, which is sent only before a handover.  The worker stays live,
+ * but counts as restarting if its successor does not register in time. */
+#define NUMBER_HANDOVER "handover"
 
 /* A block report to a follower, so that it knows the block locations when it
  * becomes the leader.  Reports are numbered separately for each master.

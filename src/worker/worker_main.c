@@ -168,7 +168,9 @@ static void on_finish_poll(struct timer *t)
 {
 	struct worker_process *p =
 		container_of(t, struct worker_process, finish);
-	const bool idle = executor_is_idle(&p->worker->executor);
+	const bool idle =
+		executor_is_idle(&p->worker->executor) &&
+		heartbeat_handover_is_announced(&p->worker->heartbeat);
 	const uint64_t now_ms = loop_now_ms(p->loop);
 
 	if (p->stopping)
@@ -200,6 +202,7 @@ static void begin_to_restart(struct worker_process *p)
 	if (p->stopping || p->sync_pool)
 		return;
 	log_info("worker is restarting", "dirs=%u", p->n_dirs);
+	heartbeat_announce_handover(&p->worker->heartbeat);
 	if (workpool_new(&p->sync_pool, "sync", 1))
 		on_cache_dirs_synced(&p->sync);
 	else

@@ -194,7 +194,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->capacity = req->capacity;
 	k->used = req->used;
 	k->live = k->reporting = true;
-	k->removed = false;
+	k->removed = k->hands_over = false;
 	k->fenced &= k->life == req->life;
 	k->evacuating &= k->life == req->life;
 	k->life = req->life;
@@ -261,7 +261,7 @@ static void take_out(struct known_worker *k, bool restarting)
 	k->live = false;
 	peer_forget(&k->peer);
 	loop_timer_stop(&k->again);
-	epochs_publish(k, restarting);
+	epochs_publish(k, restarting && k->restart_ms && !k->retired);
 }
 
 void workers_expel(struct workers *w, uint32_t id)
@@ -278,7 +278,7 @@ void workers_expel(struct workers *w, uint32_t id)
 
 static void die(struct known_worker *k)
 {
-	take_out(k, false);
+	take_out(k, k->hands_over);
 	log_warn("worker lost", "worker=%" PRIu32 " silent_ms=%" PRIu64, k->id,
 		 loop_now_ms(k->w->o.loop) - k->seen_ms);
 }
@@ -419,6 +419,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->draft_free =
 		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
 	k->dirs_failed = number_named(&req->numbers, NUMBER_DIRS_FAILED, 0);
+	k->hands_over = number_named(&req->numbers, NUMBER_HANDOVER, 0);
 	take_tiers(k, &req->tiers);
 	k->capacity = req->capacity;
 	if (k->weight != epochs_steady_weight(k->weight, k->capacity)) {
@@ -441,7 +442,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	if (reply->report || req->added.n + req->complete.n < REPORT_MANY_FILES)
 		k->reporting = reply->report;
 	if (req->leaving) {
-		take_out(k, k->restart_ms && !k->retired);
+		take_out(k, true);
 		reply->epoch = w->epoch;
 		log_info("worker is leaving",
 			 "worker=%" PRIu32 " epoch=%" PRIu64, k->id, w->epoch);

@@ -71,6 +71,7 @@ struct known_worker {
 	struct peer peer;
 
 	/* private */
+	bool hands_over;       /* see NUMBER_HANDOVER */
 	uint64_t weight;       /* see workers_weight() */
 	struct list new_drops; /* in workers.with_new_drops */
 	uint64_t *drops;       /* ids it shall drop */

@@ -98,7 +98,7 @@ static void heartbeat_leave_end(struct heartbeat *hb)
 
 static schema_named_number_array heartbeat_numbers(
 	struct heartbeat *hb, const struct store_totals *totals,
-	struct named_number out[3])
+	struct named_number out[4])
 {
 	struct store_draft_totals t;
 
@@ -109,7 +109,8 @@ static schema_named_number_array heartbeat_numbers(
 					t.free_drafts ? t.free : 0 };
 	out[2] = (struct named_number){ str_of(NUMBER_DIRS_FAILED),
 					totals->dirs_failed };
-	return (schema_named_number_array){ out, 3 };
+	out[3] = (struct named_number){ str_of(NUMBER_HANDOVER), 1 };
+	return (schema_named_number_array){ out, hb->handover ? 4 : 3 };
 }
 
 static void heartbeat_send(struct heartbeat *hb)
@@ -118,7 +119,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct report_target *master = hb->targets.leader;
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
-	struct named_number numbers[3];
+	struct named_number numbers[4];
 	uint64_t activity[ACTIVITY_COUNTERS];
 	struct store_totals t;
 	uint64_t *ids;
@@ -140,6 +141,8 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.life = hb->life;
 	req.leaving = hb->leaving;
 	hb->leave_reported = hb->leaving;
+	if (hb->handover == HANDOVER_DUE)
+		hb->handover = HANDOVER_SENT;
 	ids = block_report_next(&master->changes, &changes);
 	req.number = changes.number;
 	req.full = changes.full;
@@ -169,6 +172,8 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 	bool taken = !code && !r->report && !r->register_again;
 
 	hb->calling = false;
+	if (hb->handover == HANDOVER_SENT)
+		hb->handover = HANDOVER_TOLD;
 	block_report_answered(changes, taken);
 	block_lists_answered(&hb->targets.leader->lists, taken);
 	if (hb->leaving) {
@@ -287,8 +292,8 @@ static void heartbeat_schedule(struct heartbeat *hb, uint64_t ms)
 {
 	if (!hb->stopped && !hb->leaving)
 		loop_timer_start(hb->loop, &hb->next_beat,
-				 hb->leader_changed ? 0 : ms, on_beat);
-	hb->leader_changed = false;
+				 hb->is_urgent ? 0 : ms, on_beat);
+	hb->is_urgent = false;
 }
 
 void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses)
@@ -297,13 +302,31 @@ void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses)
 	hb->addresses_changed = true;
 }
 
-void heartbeat_note_new_leader(struct heartbeat *hb)
+static void heartbeat_hurry(struct heartbeat *hb)
 {
-	hb->leader_changed = true;
+	hb->is_urgent = true;
 	if (hb->calling || hb->stopped || hb->leaving)
 		return;
 	loop_timer_stop(&hb->next_beat);
 	heartbeat_schedule(hb, 0);
+}
+
+void heartbeat_note_new_leader(struct heartbeat *hb)
+{
+	heartbeat_hurry(hb);
+}
+
+void heartbeat_announce_handover(struct heartbeat *hb)
+{
+	hb->handover = HANDOVER_DUE;
+	hb->handover_until_ms = loop_now_ms(hb->loop) + LEAVE_MS;
+	heartbeat_hurry(hb);
+}
+
+bool heartbeat_handover_is_announced(const struct heartbeat *hb)
+{
+	return hb->handover == HANDOVER_TOLD || !hb->env->id ||
+	       loop_now_ms(hb->loop) >= hb->handover_until_ms;
 }
 
 void heartbeat_note_change(struct heartbeat *hb)

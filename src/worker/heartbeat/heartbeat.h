@@ -54,8 +54,8 @@ struct heartbeat {
 	bool calling;
 	struct timer next_beat;
 	bool stopped;
-	/* The leader has changed since the call in flight was sent. */
-	bool leader_changed;
+	/* The next call follows the one in flight at once. */
+	bool is_urgent;
 	bool addresses_changed; /* since the last registration */
 	unsigned tries;         /* failed registrations */
 	unsigned unheard;       /* consecutive ones that got no reply */
@@ -69,6 +69,15 @@ struct heartbeat {
 	bool leaving; /* No heartbeat follows the one that announces this. */
 	bool leave_reported;       /* The latest heartbeat has announced it. */
 	void (*left)(void *owner); /* see heartbeat_leave() */
+
+	/* The announcement of a handover, and the end of the wait for it. */
+	enum {
+		HANDOVER_NONE,
+		HANDOVER_DUE,
+		HANDOVER_SENT,
+		HANDOVER_TOLD
+	} handover;
+	uint64_t handover_until_ms;
 
 	struct worker_table known_set;
 	uint64_t homes_version; /* of the cluster's set, as last handled */
@@ -88,6 +97,11 @@ void heartbeat_start(struct heartbeat *hb, struct worker_env *env,
  * other workers before we refuse them.  `left` is called when the master
  * confirms, or after a short timeout. */
 void heartbeat_leave(struct heartbeat *hb, void (*left)(void *owner));
+/* Tells the master that a new process is about to replace this one, so that the
+ * worker keeps its blocks even if that takes long. */
+void heartbeat_announce_handover(struct heartbeat *hb);
+/* Whether that heartbeat has ended, or a short timeout has passed. */
+bool heartbeat_handover_is_announced(const struct heartbeat *hb);
 void heartbeat_stop(struct heartbeat *hb);
 void heartbeat_close(struct heartbeat *hb);
 /* The cache has changed: sends the next heartbeat early. */

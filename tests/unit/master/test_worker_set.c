@@ -265,6 +265,22 @@ static void a_worker_that_stays_away_loses_its_blocks(void **state ATTR_UNUSED)
 	assert_sizes(N - 2, N - 2);
 }
 
+static void a_slow_handover_counts_as_a_restart(void **state ATTR_UNUSED)
+{
+	const struct named_number handover = {
+		{ NUMBER_HANDOVER, strlen(NUMBER_HANDOVER) }, 1
+	};
+
+	call(RPC_MASTER_METHOD(heartbeat),
+	     &(struct heartbeat_request){ .worker = 3,
+					  .capacity = CAPACITY,
+					  .numbers = { &handover, 1 } });
+	assert_int_equal(refresh(), 0);
+	sim_run(f.loop, 10000); /* all workers are silent */
+	refresh();
+	assert_sizes(0, 1);
+}
+
 static void remove_worker(uint32_t id)
 {
 	call(RPC_MASTER_METHOD(decommission),
@@ -350,6 +366,21 @@ static void a_worker_that_misses_the_failover_may_be_restarting(
 	assert_sizes(N - 1, N);
 }
 
+static void the_wait_lasts_while_workers_arrive(void **state ATTR_UNUSED)
+{
+	for (uint32_t id = 1; id <= N; id++)
+		f.workers[id].runs = false;
+	fail_over(0);
+	assert_false(ask_for_set());
+	for (uint32_t id = 1; id <= N; id++) {
+		assert_false(f.has_set);
+		join(id);
+		sim_run(f.loop, 2 * WAIT_MS / N);
+	}
+	assert_true(f.has_set);
+	assert_int_equal(f.entries, 0);
+}
+
 static void on_old_set(struct rpc_pending *p ATTR_UNUSED, int code,
 		       const void *reply)
 {
@@ -377,10 +408,12 @@ static void an_older_release_gets_the_whole_set(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(only_changed_entries_are_sent),
 	  TEST_WITH(a_restart_changes_no_home),
 	  TEST_WITH(a_worker_that_stays_away_loses_its_blocks),
+	  TEST_WITH(a_slow_handover_counts_as_a_restart),
 	  TEST_WITH(removing_a_worker_ends_its_restart),
 	  TEST_WITH(a_failover_continues_the_deltas),
 	  TEST_WITH(workers_that_left_are_not_waited_for),
 	  TEST_WITH(a_removed_worker_is_not_waited_for),
 	  TEST_WITH(live_workers_are_waited_for),
 	  TEST_WITH(a_worker_that_misses_the_failover_may_be_restarting),
+	  TEST_WITH(the_wait_lasts_while_workers_arrive),
 	  TEST_WITH(an_older_release_gets_the_whole_set))

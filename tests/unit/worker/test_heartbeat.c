@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "worker/state.h"
+
 static void a_worker_registers_and_tells_all(void **state ATTR_UNUSED)
 {
 	assert_int_equal(f.registered, 1);
@@ -11,6 +13,19 @@ static void a_worker_registers_and_tells_all(void **state ATTR_UNUSED)
 	run(10000);
 	assert_in_range(f.heartbeats, 11, 14);
 	assert_int_equal(f.fulls, 1);
+}
+
+static void a_handover_is_announced_at_once(void **state ATTR_UNUSED)
+{
+	struct heartbeat *hb = &f.nodes[0].worker->heartbeat;
+
+	run(3000);
+	assert_int_equal(f.handovers, 0);
+	heartbeat_announce_handover(hb);
+	assert_false(heartbeat_handover_is_announced(hb));
+	run(20);
+	assert_int_equal(f.handovers, 1);
+	assert_true(heartbeat_handover_is_announced(hb));
 }
 
 static void what_changes_is_told_once(void **state ATTR_UNUSED)
@@ -431,6 +446,7 @@ static void a_stop_with_the_master_away(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_worker_registers_and_tells_all),
 	  TEST_WITH(what_changes_is_told_once),
+	  TEST_WITH(a_handover_is_announced_at_once),
 	  TEST_WITH(what_comes_during_a_report_is_told_soon),
 	  TEST_WITH(what_went_and_came_again_is_there),
 	  TEST_WITH(all_is_told_when_asked),

@@ -63,6 +63,11 @@ static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
 	};
 
 	f.heartbeats++;
+	for (size_t i = 0; i < req->numbers.n; i++)
+		f.handovers += schema_str_same(
+			&req->numbers.at[i].name,
+			&(schema_str){ NUMBER_HANDOVER,
+				       strlen(NUMBER_HANDOVER) });
 	f.fulls += req->full;
 	f.report = f.register_again = false;
 	if (req->full)

@@ -60,6 +60,7 @@ struct fixture {
 	uint64_t life, heard; /* of the last report */
 	uint32_t holders[N_FILES]; /* told of; 0: none */
 	unsigned registered, heartbeats, fulls, mounts_asked, files_asked;
+	unsigned handovers; /* heartbeats that announce one */
 	unsigned suspected[N_FILES];
 	int suspect_code; /* what call suspect answers, if not 0 */
 	bool same;        /* or that the version is still there */
