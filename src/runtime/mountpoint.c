@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/sysmacros.h>
 
+#include "base/crc32c.h"
+#include "base/map.h"
 #include "base/mem.h"
 
 int mountpoint_parse_source(const char *source, struct mountpoint *m,
@@ -79,6 +81,8 @@ struct entry {
 	unsigned long id, parent; /* of the mount */
 	bool hidden;              /* set only for ours */
 	struct mountpoint ours;
+	const struct entry
+		*same_checksum; /* the previous one; see entry_index */
 };
 
 struct mountpoints {
@@ -133,23 +137,72 @@ static void add_entry(struct mountpoints *t, char *line)
 	free(copy);
 }
 
-/* Whether a later mount on an ancestor directory covers the entry. */
-static bool is_below_cover(const struct mountpoints *t, const struct entry *e)
-{
-	for (size_t depth = 0; e && depth < t->n; depth++) {
-		const struct entry *parent = NULL;
+/* Finds the entries of a table, which has thousands on a Kubernetes node. */
+struct entry_index {
+	struct map by_id;
+	struct map by_point; /* checksum of a path -> its last entry */
+};
 
-		for (const struct entry *o = t->at; o < t->at + t->n; o++) {
-			if (o != e && o->id == e->parent)
-				parent = o;
-			else if (o->parent == e->parent &&
-				 strlen(o->point) < strlen(e->point) &&
-				 lies_in(e->point, o->point))
+/* The entries at the first `len` bytes of `path`, from the top one down.
+ * Returns the one after `above`, or the first if that is NULL. */
+static const struct entry *index_next_at(const struct entry_index *index,
+					 const char *path, size_t len,
+					 const struct entry *above)
+{
+	const struct entry *e =
+		above ? above->same_checksum
+		      : map_get(&index->by_point, crc32c(0, path, len));
+
+	while (e && (strncmp(e->point, path, len) != 0 || e->point[len]))
+		e = e->same_checksum;
+	return e;
+}
+
+/* Whether another child of the entry's parent is on an ancestor directory. */
+static bool is_below_sibling(const struct entry_index *index,
+			     const struct entry *e)
+{
+	for (size_t len = 1; e->point[len]; len++) {
+		const struct entry *o = NULL;
+
+		if (len > 1 && e->point[len] != '/')
+			continue;
+		while ((o = index_next_at(index, e->point, len, o)))
+			if (o->parent == e->parent && o->id != e->parent)
 				return true;
-		}
-		e = parent;
 	}
 	return false;
+}
+
+/* Whether a later mount on the same or an ancestor directory covers it. */
+static bool is_covered(const struct entry_index *index, const struct entry *e)
+{
+	if (index_next_at(index, e->point, strlen(e->point), NULL) != e)
+		return true;
+	for (size_t depth = 0; e && depth < index->by_id.used; depth++) {
+		if (is_below_sibling(index, e))
+			return true;
+		e = e->parent == e->id ? NULL
+				       : map_get(&index->by_id, e->parent);
+	}
+	return false;
+}
+
+static void mountpoints_mark_hidden(struct mountpoints *t)
+{
+	struct entry_index index = { 0 };
+	struct entry *e;
+
+	for (e = t->at; t->n && e < t->at + t->n; e++) {
+		map_put(&index.by_id, e->id, e);
+		e->same_checksum =
+			map_put(&index.by_point,
+				crc32c(0, e->point, strlen(e->point)), e);
+	}
+	for (e = t->at; t->n && e < t->at + t->n; e++)
+		e->hidden = e->ours.point && is_covered(&index, e);
+	map_close(&index.by_id);
+	map_close(&index.by_point);
 }
 
 struct mountpoints *mountpoints_read(const char *mountinfo)
@@ -161,10 +214,7 @@ struct mountpoints *mountpoints_read(const char *mountinfo)
 
 	while (f && getline(&line, &size, f) > 0)
 		add_entry(t, line);
-	for (struct entry *e = t->at; t->n && e < t->at + t->n; e++)
-		e->hidden = e->ours.point &&
-			    (mountpoints_find(t, e->point) != &e->ours ||
-			     is_below_cover(t, e));
+	mountpoints_mark_hidden(t);
 	free(line);
 	t->file = f;
 	return t;
