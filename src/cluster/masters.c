@@ -36,6 +36,7 @@
 #define BACKOFF_MAX_MS     500
 #define WANTED_MS          2000  /* search this long after a failed call */
 #define MEMBERS_REFRESH_MS 60000 /* between refreshes of the member list */
+#define MEMBERS_RETRY_MS   4000  /* the same, after a master's id was lost */
 
 static void start_search(struct masters *m);
 
@@ -331,6 +332,15 @@ static uint64_t jitter(struct masters *m, uint64_t ms)
 	return ms / 2 + m->random % (ms / 2 + 1);
 }
 
+static void on_members_timer(struct timer *t);
+
+static void refresh_members_in(struct masters *m, uint64_t ms)
+{
+	loop_timer_stop(&m->members_timer);
+	loop_timer_start(m->o.loop, &m->members_timer, jitter(m, ms),
+			 on_members_timer);
+}
+
 static void on_query_reply(struct rpc_pending *p, int code, const void *reply)
 {
 	struct master_address *a =
@@ -350,6 +360,8 @@ static void on_query_reply(struct rpc_pending *p, int code, const void *reply)
 	} else if (code != -ECANCELED) {
 		a->id = 0; /* a different master may have this address next */
 		m->last_error = p->err;
+		if (!m->stopped)
+			refresh_members_in(m, MEMBERS_RETRY_MS);
 		if (!m->searching)
 			disconnect_if_silent(a);
 	}
@@ -422,8 +434,7 @@ static void on_members_timer(struct timer *t)
 
 	if (m->known)
 		query(m->at[m->current], false);
-	loop_timer_start(m->o.loop, t, jitter(m, MEMBERS_REFRESH_MS),
-			 on_members_timer);
+	refresh_members_in(m, MEMBERS_REFRESH_MS);
 }
 
 /* ---- the interface ---- */
@@ -520,9 +531,7 @@ void masters_answered(struct masters *m, const struct rpc_client *rpc)
 		end_search(m);
 	}
 	if (list_empty(&m->members_timer.link))
-		loop_timer_start(m->o.loop, &m->members_timer,
-				 jitter(m, MEMBERS_REFRESH_MS),
-				 on_members_timer);
+		refresh_members_in(m, MEMBERS_REFRESH_MS);
 }
 
 bool masters_await_leader(struct masters *m)

@@ -494,6 +494,23 @@ static void a_replaced_leader_stays_a_known_member(void **state ATTR_UNUSED)
 	assert_non_null(masters_member(&f.cluster.masters, 1));
 }
 
+static void a_master_that_was_down_is_soon_known_again(void **state ATTR_UNUSED)
+{
+	elect(0);
+	ask(false);
+	sim_run(f.loop, 20);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
+	master_stop(1);
+	ask(false);
+	sim_run(f.loop, 1000);
+	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
+	sim_run(f.loop, 1000);
+	assert_int_equal(f.done, 1);
+	master_start(1);
+	sim_run(f.loop, 10000);
+	assert_non_null(masters_member(&f.cluster.masters, 2));
+}
+
 /* The others have not noticed yet. */
 /* As when its name still resolves to the address of a deleted pod. */
 static void a_leader_is_followed_to_its_other_address(void **state ATTR_UNUSED)
@@ -661,7 +678,8 @@ static void a_removed_member_may_still_reply(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-TEST_MAIN(TEST_WITH(a_finished_search_causes_no_pings),
+TEST_MAIN(TEST_WITH(a_master_that_was_down_is_soon_known_again),
+	  TEST_WITH(a_finished_search_causes_no_pings),
 	  TEST_WITH(a_replaced_leader_stays_a_known_member),
 	  TEST_WITH(a_removed_member_may_still_reply),
 	  TEST_WITH(a_silent_master_is_left_when_another_leads),
