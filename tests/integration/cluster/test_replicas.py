@@ -90,14 +90,14 @@ def sent(hosts):
     return [int(links[h.veth].split()[0]) for h in hosts.all]
 
 
-def busiest_share(hosts, readers):
-    """Over the next 64 MiB that are read: the busiest link's share of the
-    bytes, and the throughput in MiB/s."""
+def gain_over_one_link(hosts, readers):
+    """Over the next 64 MiB that are read: the bytes that readers get for each
+    byte on the busiest link, and the throughput in MiB/s."""
     before, first, start = sent(hosts), readers.bytes, time.monotonic()
     wait_for("reads go on", lambda: readers.bytes >= first + 64 * MIB, 60)
-    rate = (readers.bytes - first) / MIB / (time.monotonic() - start)
-    each = [b - a for a, b in zip(before, sent(hosts))]
-    return max(each) / sum(each), rate
+    read = readers.bytes - first
+    busiest = max(b - a for a, b in zip(before, sent(hosts)))
+    return read / busiest, read / MIB / (time.monotonic() - start)
 
 
 @pytest.fixture
@@ -110,8 +110,8 @@ def four_hosts(make_hosts):
 
 def test_a_hot_file_is_read_from_replicas(
         cluster, four_hosts, program, workdir, monkeypatch, capsys):
-    """The links limit the readers.  If none carries over 40 % of the bytes, the
-    cluster can deliver 2.5 times the rate of one link."""
+    """The links limit the readers.  They must get 2.5 times the bytes that
+    the busiest link carries, including repeated reads and other overhead."""
     source = os.path.join(workdir, "source")
     os.mkdir(source)
     data.fill(os.path.join(source, "hot"), SIZE, 1)
@@ -142,8 +142,8 @@ def test_a_hot_file_is_read_from_replicas(
                  90, 0.5)
         took = time.monotonic() - start
         for _ in range(10):  # Readers learn of the replicas one by one.
-            share, all_of_them = busiest_share(four_hosts, readers)
-            if share < 0.4:
+            gain, all_of_them = gain_over_one_link(four_hosts, readers)
+            if gain >= 2.5:
                 break
         # Over a saturated link, a worker may reply too late for a command.
         why = wait_for("the report", lambda: replicas(cluster)[1], 60)[0]
@@ -152,10 +152,9 @@ def test_a_hot_file_is_read_from_replicas(
         readers.end()
     with capsys.disabled():
         print("\n    %d clients, links of %s: %.1f MiB/s with 1 copy, %.1f "
-              "with %d, which took %.0f s; the busiest link has %.0f %%\n    %s"
-              % (CLIENTS, RATE, one, all_of_them, HOSTS, took, 100 * share,
-                 why))
-    assert share < 0.4
+              "with %d, which took %.0f s; %.1f times the busiest link\n    %s"
+              % (CLIENTS, RATE, one, all_of_them, HOSTS, took, gain, why))
+    assert gain >= 2.5
     wait_for("the copies are spare", lambda: replicas(cluster)[0] == 1, 120, 1)
     wait_for("explain says so", explains("a spare copy"), 30)
 

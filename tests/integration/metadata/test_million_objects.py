@@ -115,7 +115,7 @@ def list_a_million(cluster, pages):
     assert kib["VmHWM"] <= kib["VmRSS"] + 32 * 1024, kib
 
 
-def test_a_million_objects_are_compared(clusters, pages):
+def test_a_million_objects_are_compared_and_removed(clusters, pages):
     assert_short_turns(clusters, lambda c: compare_a_million(c, pages))
 
 
@@ -141,6 +141,13 @@ def compare_a_million(cluster, pages):
     assert same["files"] == N
     assert same["new"] == same["changed"] == same["gone"] == 0
     assert same["requests"] == N // 1000
+    cluster.fs("unmount", "/s3")
+
+    def inodes():
+        (metrics,) = cluster.admin_json("metrics", "--target",
+                                        "master").values()
+        return metrics["acached_inodes"]
+    acached.wait_for("the entries are freed", lambda: inodes() == 1, 120, 0.2)
 
 
 @pytest.mark.timeout(1800)
