@@ -10,6 +10,7 @@ TITLE = ("Scale: the leader's CPU time, longest loop iteration, bytes sent "
 KEYS = scale_events.KEYS
 ONCE = True
 SHORT_ITERATIONS = ("join", "loss", "rolling restart", "load",
+                    "removal of all files",
                     "policy change, one directory", "policy change, all files")
 LIMITS = [("idle", "% of a core", 20),
           *((case, "longest iteration ms", 50) for case in SHORT_ITERATIONS),

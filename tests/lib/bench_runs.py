@@ -16,9 +16,9 @@ def rows_of(result, **want):
             if all(r.get(k) == v for k, v in want.items())]
 
 
-def run_tiny(name, out):
+def run_tiny(name, out, *options):
     subprocess.run(
         [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
          "--rounds", "1", "--systems", "native,acached", "--out", str(out),
-         name], timeout=HANG_S, check=True)
+         *options, name], timeout=HANG_S, check=True)
     return json.loads((out / (name + ".json")).read_text())

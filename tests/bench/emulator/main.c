@@ -86,20 +86,35 @@ void node_host_name(unsigned node, char out[32])
 	snprintf(out, 32, "node%04u", node);
 }
 
+/* `range` is FIRST or FIRST-LAST.  The processes take the nodes in turn. */
+static void command_each_node(void (*fn)(unsigned node), const char *range,
+			      unsigned share, unsigned shares)
+{
+	char *end;
+	const unsigned first = (unsigned)strtoul(range, &end, 10);
+	const unsigned last =
+		*end ? (unsigned)strtoul(end + 1, NULL, 10) : first;
+
+	for (unsigned node = first; node <= last; node++)
+		if (node % shares == share)
+			fn(node);
+}
+
+/* A line has the command, its argument, this process's number, and the number
+ * of processes. */
 static void command_run(const char *line)
 {
 	char name[16] = "", word[256] = "";
-	unsigned share = 0, shares = 1, node;
+	unsigned share = 0, shares = 1;
 
 	/* NOLINTNEXTLINE(cert-err34-c): only the benchmark sends commands. */
 	sscanf(line, "%15s %255s %u %u", name, word, &share, &shares);
-	node = (unsigned)strtoul(word, NULL, 10);
 	if (!strcmp(name, "start"))
-		workers_start(node);
+		command_each_node(workers_start, word, share, shares);
 	else if (!strcmp(name, "stop"))
-		workers_stop(node);
+		command_each_node(workers_stop, word, share, shares);
 	else if (!strcmp(name, "kill"))
-		workers_kill(node);
+		command_each_node(workers_kill, word, share, shares);
 	else if (!strcmp(name, "place"))
 		place_files(word, share, shares);
 	else if (!strcmp(name, "adopt"))
@@ -111,7 +126,7 @@ static void command_run(const char *line)
 	else if (!strcmp(name, "in-flight"))
 		command_count(storage_count_in_flight());
 	else if (!strcmp(name, "mount"))
-		mountpoints_start(node);
+		command_each_node(mountpoints_start, word, share, shares);
 	else if (!strcmp(name, "list"))
 		mountpoints_list(word);
 	else if (!strcmp(name, "invalidations"))

@@ -90,17 +90,11 @@ class Emulators:
                 raise Problem("an emulator has failed: " + f.read()[-600:])
         return int(line)
 
-    def on_node(self, command, node):
-        p = self.processes[node % len(self.processes)]
-        p.stdin.write(b"%s %d\n" % (command.encode(), node))
-        return self.answer(p)
-
-    def on_all(self, command):
-        """Returns the sum of the answers.  Each process gets its share as two
-        further arguments."""
+    def run(self, command, argument="-"):
+        """Runs a command in all processes, and adds up their answers."""
         for i, p in enumerate(self.processes):
-            p.stdin.write(b"%s %d %d\n" % (command.encode(), i,
-                                           len(self.processes)))
+            p.stdin.write(("%s %s %d %d\n" % (
+                command, argument, i, len(self.processes))).encode())
         return sum(self.answer(p) for p in self.processes)
 
     def close(self):
@@ -113,14 +107,14 @@ class EmulatedWorkers(Emulators):
     def __init__(self, world, cluster, nodes):
         super().__init__(world, cluster, "workers", nodes)
 
-    def start(self, node):
-        self.on_node("start", node)
+    def start(self, nodes):
+        self.run("start", "%d-%d" % (nodes[0], nodes[-1]))
 
     def stop(self, node):
-        self.on_node("stop", node)
+        self.run("stop", node)
 
     def kill(self, node):
-        self.on_node("kill", node)
+        self.run("kill", node)
 
 
 class RealWorkers:
@@ -128,7 +122,11 @@ class RealWorkers:
         self.cluster = cluster
         self.nodes = {}
 
-    def start(self, node):
+    def start(self, nodes):
+        for node in nodes:
+            self.start_one(node)
+
+    def start_one(self, node):
         """At the address and with the host name that an emulated one has."""
         if node in self.nodes:
             self.nodes[node].restart()
@@ -170,7 +168,9 @@ class ScaleCluster:
         for name in ("removed", "replaced"):
             with open(os.path.join(self.cluster.storage, name), "wb") as f:
                 f.write(bytes(FILE_BYTES))
-        self.masters.start_all()
+        # The default limit is a third of the machine's memory.
+        self.masters.start_all(*("--set", "master.memory-limit=1T")
+                               if self.files("data") > 20000000 else ())
         self.fs("mount", "--writable", "/out", "file://" + self.cluster.storage)
         self.fs("mount", "/s3", "s3://scale",
                 *acached.s3_options(self.bucket.endpoint))

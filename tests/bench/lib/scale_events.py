@@ -14,8 +14,8 @@ from scale_cluster import DIR_FILES, HANG_S, EmulatedWorkers, ScaleCluster
 from scale_meter import Interval, Sample
 
 KEYS = ("case", "nodes", "system")
+WAVE = 100  # nodes that start together
 WRITES = 20
-PAGE = 1000  # entries of a listing
 
 
 class Events:
@@ -23,7 +23,7 @@ class Events:
         self.world = world
         self.c = cluster
         self.system = system
-        self.live = cluster.nodes  # the expected number of workers
+        self.live = 0  # the expected number of workers
         self.held = 0  # the expected number of cached files
         self.idle_cost = None
         self.last = None  # the interval of the last row
@@ -43,12 +43,15 @@ class Events:
     def has_all_workers(self):
         return self.leader().metrics("master")["acached_workers"] == self.live
 
+    def wait_for_workers(self):
+        acached.wait_for("%d live workers" % self.live, self.has_all_workers,
+                         HANG_S, 0.1)
+
     def has_all_files(self, node):
         return node.metrics("master")["acached_held_files"] >= self.held
 
     def is_settled(self):
-        return self.has_all_workers() and \
-            self.c.mountpoints.on_node("settled", 0)
+        return self.has_all_workers() and self.c.mountpoints.run("settled")
 
     def add_row(self, case, interval, finished=True, **more):
         row = {"case": case, "nodes": self.c.nodes, "system": self.system,
@@ -89,10 +92,14 @@ class Events:
     def start(self):
         self.c.start_masters()
         with self.event("start of all nodes", limit_s=HANG_S):
-            for node in range(self.c.nodes):
-                self.c.workers.start(node)
-            for node in range(self.c.nodes):
-                self.c.mountpoints.on_node("mount", node)
+            waves = [range(first, min(first + WAVE, self.c.nodes))
+                     for first in range(0, self.c.nodes, WAVE)]
+            for wave in waves:
+                self.c.workers.start(wave)
+                self.live = wave.stop
+                self.wait_for_workers()
+            for wave in waves:
+                self.c.mountpoints.run("mount", "%d-%d" % (wave[0], wave[-1]))
 
     def fill(self, by_load):
         self.held = self.c.files("data")
@@ -100,13 +107,13 @@ class Events:
             for tree in self.c.trees:
                 self.c.fs("loadMetadata", "-R", "/s3/" + tree)
         if not by_load:
-            assert self.c.workers.on_all("place /s3/data") == self.held
+            assert self.c.workers.run("place", "/s3/data") == self.held
         with self.event("first block reports", lambda: all(
                 map(self.has_all_files, self.running_masters())), HANG_S):
             if by_load:
                 self.c.fs("load", "/s3/data")
             else:
-                assert self.c.workers.on_all("adopt -") == self.held
+                assert self.c.workers.run("adopt") == self.held
         self.c.fs("load", "/out")
         meter.wait_until_quiet(self.leader(), None, self.is_settled,
                                self.world.sizes.event_s)
@@ -134,7 +141,7 @@ class Events:
 
     def join(self):
         with self.event("join"):
-            self.c.workers.start(self.c.nodes)
+            self.c.workers.start([self.c.nodes])
             self.live += 1
 
     def loss(self):
@@ -149,15 +156,14 @@ class Events:
             before = self.emulated_count("fills")
             for node in range(n):
                 self.c.workers.stop(node)
-                self.c.workers.start(node)
-                acached.wait_for("the worker is back", self.has_all_workers,
-                                 HANG_S, 0.1)
+                self.c.workers.start([node])
+                self.wait_for_workers()
         if before is not None:
             self.note("files moved", self.emulated_count("fills") - before)
 
     def emulated_count(self, counter):
         if isinstance(self.c.workers, EmulatedWorkers):
-            return self.c.workers.on_all(counter + " -")
+            return self.c.workers.run(counter)
         return None
 
     def note(self, column, value):
@@ -197,20 +203,20 @@ class Events:
         files = self.c.files("job")
         with self.event("all hosts list one directory") as more:
             more["files"] = files
-            listed = self.c.mountpoints.on_all("list /s3/job/00000")
+            listed = self.c.mountpoints.run("list", "/s3/job/00000")
             assert listed == files * self.c.nodes
-        self.note("sends of each page",
-                  self.last.by_label(meter.SERVED)["list"] / (files // PAGE))
+        sent = self.last.by_label("acached_master_listed_entries_total")
+        self.note("sends of each page", sent["leader"] / files)
 
     def write(self):
         """The mountpoints have listed the parent of the directory."""
-        self.c.mountpoints.on_all("list /")
-        before = self.c.mountpoints.on_all("invalidations -")
+        self.c.mountpoints.run("list", "/")
+        before = self.c.mountpoints.run("invalidations")
         with self.event("writes beside mountpoints") as more:
             more["writes"] = WRITES
             self.c.fs("mkdir", *("/out/d%d" % i for i in range(WRITES)))
         self.note("invalidations",
-                  self.c.mountpoints.on_all("invalidations -") - before)
+                  self.c.mountpoints.run("invalidations") - before)
 
     def failover(self):
         """Ends when all workers and mountpoints have found the new leader."""
@@ -251,9 +257,16 @@ class Events:
         self.add_row("master restart", interval, quiet, **{
             "ready s": ready.seconds, "ready CPU s": ready.cpu_s})
 
+    def delete(self):
+        """Ends when the leader has freed the entries."""
+        leader = self.leader()
+        with self.event("removal of all files", lambda: leader.metrics(
+                "master")["acached_inodes"] < DIR_FILES):
+            self.c.fs("unmount", "/s3")
+
 
 EVENTS = ("policy", "join", "loss", "restart", "load", "remove", "list",
-          "write", "failover", "master")
+          "write", "failover", "master", "delete")
 
 
 def run(world, nodes, files, system, workers=EmulatedWorkers, by_load=False):

@@ -57,12 +57,12 @@ SIZES = {name: {n: of[i] for n, of in {
     # deaths of a master that leads
     "deaths": (50, 20, 2),
     # the clusters of `scale`, and the one of `scale_check`
-    "nodes": ((100, 1000), (100,), (5, 50)), "masters": (3, 3, 3),
+    "nodes": ((100, 1000), (100,), (20,)), "masters": (3, 3, 3),
     "cached_files": (10000000, 100000, 5000),
     "real_nodes": (100, 20, 3), "real_files": (20000, 5000, 1000),
     # their events; none means all
     "events": ((), (), ()), "idle_s": (10, 3, 1), "event_s": (120, 60, 120),
-    "restarted_workers": (20, 5, 2), "loaded_per_worker": (200, 100, 40),
+    "restarted_workers": (20, 5, 2), "loaded_per_worker": (200, 200, 50),
     "listed_files": (20000, 5000, 2000)}.items()}
     for i, name in enumerate(("full", "quick", "tiny"))}
 

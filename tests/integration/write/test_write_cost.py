@@ -26,7 +26,7 @@ def test_a_change_is_one_call_without_a_lookup_first(clusters):
         began, before = time.monotonic(), counts()
         for i in range(100):
             steps(node.at("d/%d" % i))
-        more = {k: v - before[k] for k, v in counts().items()}
+        more = {k: v - before.get(k, 0) for k, v in counts().items()}
         beats = 20 + 30 * (time.monotonic() - began)  # the worker's heartbeats
         return (more["calls"] - beats) / 100, more
 
