@@ -170,14 +170,14 @@ static bool needed_subdirectory(const struct needed *n,
 
 bool needed_entry(const struct needed *n, const struct inode_view *v)
 {
-	uint32_t holder;
+	struct file_holder holder; /* also one that is restarting */
 
 	if (is_needed_root(n, v->id))
 		return true;
 	if (S_ISDIR(v->mode))
 		return needed_subdirectory(n, v);
 	return last_use_age_ms(&n->loader->use, v->id) < NEEDED_REPORT_MS ||
-	       holders_get(&n->workers->o.reports->holders, v->id, &holder,
-			   1) ||
+	       holders_describe(&n->workers->o.reports->holders, v->id, &holder,
+				1) ||
 	       map_get(&n->locks->files, v->ino);
 }
