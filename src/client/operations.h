@@ -309,6 +309,15 @@ struct client_load {
  * submit_job_reply.  Fails with -EINVAL if the options are invalid. */
 struct client_operation client_load(const struct client_load *l);
 
+/* Like client_load(), for a long list (wire/path_list.h): struct
+ * submit_list_reply.  `l` has no paths.  Fails with -EOPNOTSUPP if the masters
+ * cannot take such a list. */
+struct client_operation client_load_list(const struct client_load *l,
+					 struct list_size size);
+/* Sends the parts of that list, in order from 0.  The reply is empty. */
+struct client_operation client_add_job_paths(uint64_t job, uint32_t part,
+					     schema_bytes packed);
+
 /* Starts a job that loads the names and attributes of a directory from its
  * storage: struct submit_job_reply. */
 struct client_operation client_load_metadata(const char *path, bool recursive);
@@ -572,6 +581,7 @@ struct client_operation {
 	union {
 		struct origin origin;
 		struct activity_request activity;
+		struct add_job_paths_request add_job_paths;
 		struct announce_face_request announce_face;
 		struct backup_request backup;
 		struct block_hosts_request block_hosts;

@@ -21,6 +21,25 @@ struct client_operation client_load(const struct client_load *l)
 	};
 }
 
+struct client_operation client_load_list(const struct client_load *l,
+					 struct list_size size)
+{
+	struct client_operation op = client_load(l);
+
+	op.method = RPC_MASTER_METHOD(submit_list); /* has the same fields */
+	op.request.submit_job.list = size;
+	return op;
+}
+
+struct client_operation client_add_job_paths(uint64_t job, uint32_t part,
+					     schema_bytes packed)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(add_job_paths),
+		.request.add_job_paths = { job, part, packed },
+	};
+}
+
 struct client_operation client_load_metadata(const char *path, bool recursive)
 {
 	return (struct client_operation){

@@ -55,6 +55,7 @@ libcore_a_SOURCES += %D%/policy/ghosts.c %D%/policy/ghosts.h
 libcore_a_SOURCES += %D%/namespace/index.c %D%/namespace/index.h
 libcore_a_SOURCES += %D%/namespace/inode.c
 libcore_a_SOURCES += %D%/namespace/jobs.c
+libcore_a_SOURCES += %D%/namespace/job_list.c %D%/namespace/job_list.h
 libcore_a_SOURCES += %D%/namespace/keys.c %D%/namespace/keys.h
 libcore_a_SOURCES += %D%/policy/latency.c %D%/policy/latency.h
 libcore_a_SOURCES += %D%/namespace/learn.c

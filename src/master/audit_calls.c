@@ -479,6 +479,7 @@ static const struct audited {
 	BY_DEFAULT(unmount),
 	BY_DEFAULT(set_rule),
 	BY_DEFAULT(submit_job),
+	[MASTER_CALL_submit_list] = { describe_submit_job, true },
 	BY_DEFAULT(cancel_job),
 	BY_DEFAULT(free),
 	BY_DEFAULT(decommission),

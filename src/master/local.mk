@@ -11,6 +11,7 @@ libmaster_a_SOURCES += %D%/access/guard_read.c
 libmaster_a_SOURCES += %D%/access/guard_sessions.c
 libmaster_a_SOURCES += %D%/access/guard_tickets.c
 libmaster_a_SOURCES += %D%/jobs/job_owner.c %D%/jobs/job_owner.h
+libmaster_a_SOURCES += %D%/jobs/job_paths.c %D%/jobs/job_paths.h
 libmaster_a_SOURCES += %D%/leases/scoped_changes.c %D%/leases/scoped_changes.h
 libmaster_a_SOURCES += %D%/audit_calls.c %D%/audit_calls.h
 libmaster_a_SOURCES += %D%/master.c %D%/master.h
@@ -26,6 +27,7 @@ libmaster_a_SOURCES += %D%/inspect/forked_task.c %D%/inspect/forked_task.h
 libmaster_a_SOURCES += %D%/inspect/fsck.c %D%/inspect/fsck.h
 
 libmaster_a_SOURCES += %D%/jobs/copy.c %D%/jobs/copy.h
+libmaster_a_SOURCES += %D%/jobs/admission.c %D%/jobs/admission.h
 libmaster_a_SOURCES += %D%/jobs/copy_draft.c %D%/jobs/copy_draft.h
 libmaster_a_SOURCES += %D%/jobs/copy_entry.c
 libmaster_a_SOURCES += %D%/jobs/job_file.c %D%/jobs/job_file.h

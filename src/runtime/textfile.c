@@ -1,9 +1,9 @@
 /*
  * Reads a text file that a user wrote, in UTF-8 or UTF-16.
  *
- * The whole file is read into memory.  UTF-16 is recognized by a byte-order
- * mark or by its NUL bytes, and converted to UTF-8.  Lines are then split in
- * place.
+ * The whole file is read into memory, or one chunk of whole lines at a time.
+ * UTF-16 is recognized by a byte-order mark or by its NUL bytes, and converted
+ * to UTF-8.  Lines are then split in place.
  */
 #include "runtime/textfile.h"
 
@@ -19,7 +19,9 @@
 #include "runtime/permission.h"
 #include "runtime/secret.h"
 
-enum { FIRST_SIZE = 4096 };
+enum { FIRST_SIZE = 4096, CHUNK_SIZE = 1 << 20 };
+
+enum encoding { UTF8, UTF16_LITTLE, UTF16_BIG };
 
 #define BOM "\xef\xbb\xbf"
 
@@ -120,22 +122,21 @@ static void decode_utf16(struct textfile *f, bool big)
 
 /* Without a byte-order mark, assumes that the first character is below U+0100,
  * so that one of its two bytes is 0 in UTF-16. */
-static void decode(struct textfile *f)
+static enum encoding find_encoding(const char *t, size_t len)
 {
-	const char *t = f->text;
-
-	if (f->len < 2)
-		return;
+	if (len < 2)
+		return UTF8;
 	if (memcmp(t, "\xff\xfe", 2) == 0 || (t[0] && !t[1]))
-		decode_utf16(f, false);
-	else if (memcmp(t, "\xfe\xff", 2) == 0 || (!t[0] && t[1]))
-		decode_utf16(f, true);
+		return UTF16_LITTLE;
+	if (memcmp(t, "\xfe\xff", 2) == 0 || (!t[0] && t[1]))
+		return UTF16_BIG;
+	return UTF8;
 }
 
 static int check_text(const struct textfile *f, struct err *err)
 {
 	const char *nul = memchr(f->text, '\0', f->len), *at;
-	unsigned line = 1;
+	unsigned line = f->line + 1;
 
 	if (!nul)
 		return 0;
@@ -156,22 +157,18 @@ static void fix_line_ends(struct textfile *f)
 		*at = '\n';
 }
 
-int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
+/* Turns the bytes that were read into lines.  f->line counts earlier lines. */
+static int prepare(struct textfile *f, enum encoding encoding, struct err *err)
 {
 	int rv;
 
-	*f = (struct textfile){ 0 };
-	rv = read_all(f, fd, max, err);
-	if (!rv) {
-		decode(f);
-		rv = check_text(f, err);
-	}
-	if (rv) {
-		textfile_close(f);
+	if (encoding != UTF8)
+		decode_utf16(f, encoding == UTF16_BIG);
+	rv = check_text(f, err);
+	if (rv)
 		return rv;
-	}
 	fix_line_ends(f);
-	if (strncmp(f->text, BOM, strlen(BOM)) == 0) {
+	if (!f->line && strncmp(f->text, BOM, strlen(BOM)) == 0) {
 		f->len -= strlen(BOM);
 		memmove(f->text, f->text + strlen(BOM), f->len + 1);
 	}
@@ -179,22 +176,130 @@ int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
 	return 0;
 }
 
+int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
+{
+	int rv;
+
+	*f = (struct textfile){ 0 };
+	rv = read_all(f, fd, max, err);
+	if (!rv)
+		rv = prepare(f, find_encoding(f->text, f->len), err);
+	if (rv)
+		textfile_close(f);
+	return rv;
+}
+
+/* Returns a descriptor, or an error. */
+static int open_input(const char *path, struct err *err)
+{
+	const int fd = strcmp(path, "-") == 0
+			       ? STDIN_FILENO
+			       : open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd >= 0)
+		return fd;
+	return permission_explain_file(
+		err, err_set(err, -errno, "%s: %m", path), path);
+}
+
+/* Returns `rv`, and names the file in an error. */
+static int close_input(const char *path, int fd, int rv, struct err *err)
+{
+	const bool is_stdin = strcmp(path, "-") == 0;
+
+	if (!is_stdin)
+		close(fd);
+	return rv < 0 ? err_wrap(err, rv, "%s",
+				 is_stdin ? "standard input" : path)
+		      : rv;
+}
+
 int textfile_open(struct textfile *f, const char *path, size_t max,
 		  struct err *err)
 {
-	const bool is_stdin = strcmp(path, "-") == 0;
-	int fd, rv;
+	const int fd = open_input(path, err);
 
 	*f = (struct textfile){ 0 };
-	fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
-		return permission_explain_file(
-			err, err_set(err, -errno, "%s: %m", path), path);
-	rv = textfile_read(f, fd, max, err);
-	if (!is_stdin)
-		close(fd);
-	return rv ? err_wrap(err, rv, "%s", is_stdin ? "standard input" : path)
-		  : 0;
+		return fd;
+	return close_input(path, fd, textfile_read(f, fd, max, err), err);
+}
+
+/* Reads until `raw` has CHUNK_SIZE bytes, or the file ends. */
+static int fill_chunk(int fd, char *raw, size_t *len, struct err *err)
+{
+	ssize_t n = 1;
+
+	while (n && *len < CHUNK_SIZE) {
+		n = read(fd, raw + *len, CHUNK_SIZE - *len);
+		if (n < 0 && errno != EINTR)
+			return err_set(err, -errno, "%m");
+		*len += n > 0 ? (size_t)n : 0;
+	}
+	return 0;
+}
+
+/* The length of a full chunk up to and including its last `c`, or 0. */
+static size_t chunk_through(const char *raw, enum encoding encoding, char c)
+{
+	const size_t unit = encoding == UTF8 ? 1 : 2;
+	const char wanted[2] = { encoding == UTF16_BIG ? '\0' : c,
+				 encoding == UTF16_BIG ? c : '\0' };
+	size_t len = CHUNK_SIZE;
+
+	while (len && memcmp(raw + len - unit, wanted, unit) != 0)
+		len -= unit;
+	return len;
+}
+
+/* Moves the whole lines of `raw` into `f`. */
+static int take_chunk(struct textfile *f, char *raw, size_t *len,
+		      enum encoding encoding, struct err *err)
+{
+	size_t n =
+		*len < CHUNK_SIZE ? *len : chunk_through(raw, encoding, '\n');
+
+	if (!n)
+		n = chunk_through(raw, encoding, '\r');
+	if (!n)
+		return err_set(err, -EINVAL,
+			       "not a text file: line %u is longer than 1 MiB",
+			       f->line + 1);
+	replace_text(f, mem_array(n + 1, 1), n + 1);
+	memcpy(f->text, raw, n);
+	f->len = n;
+	*len -= n;
+	memmove(raw, raw + n, *len);
+	return prepare(f, encoding, err);
+}
+
+int textfile_each_line(const char *path, int (*fn)(void *arg, char *line),
+		       void *arg, struct err *err)
+{
+	const int fd = open_input(path, err);
+	struct textfile f = { 0 };
+	enum encoding encoding;
+	char *raw, *line;
+	size_t len = 0;
+	int rv;
+
+	if (fd < 0)
+		return fd;
+	raw = mem_array(CHUNK_SIZE, 1);
+	rv = fill_chunk(fd, raw, &len, err);
+	encoding = find_encoding(raw, len);
+	while (!rv && len) {
+		const bool is_last = len < CHUNK_SIZE;
+
+		rv = take_chunk(&f, raw, &len, encoding, err);
+		while (!rv && (line = textfile_line(&f)))
+			rv = fn(arg, line);
+		if (!rv && !is_last)
+			rv = fill_chunk(fd, raw, &len, err);
+	}
+	textfile_close(&f);
+	free(raw);
+	return close_input(path, fd, rv, err);
 }
 
 void textfile_close(struct textfile *f)

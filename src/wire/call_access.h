@@ -79,39 +79,41 @@ enum {
 
 /* Calls to a master by clients and users.  Each also needs a rule in
  * master/access, which checks the paths and ids. */
-#define CALL_ACCESS_check       BY_READER
-#define CALL_ACCESS_set_rule    BY_READER
-#define CALL_ACCESS_file        (BY_WORKER | BY_READER)
-#define CALL_ACCESS_mounts      (BY_WORKER | BY_READER)
-#define CALL_ACCESS_lookup      BY_READER
-#define CALL_ACCESS_getattr     BY_READER
-#define CALL_ACCESS_stat        BY_READER
-#define CALL_ACCESS_list        BY_READER
-#define CALL_ACCESS_page        BY_READER
-#define CALL_ACCESS_paths       BY_READER
-#define CALL_ACCESS_renew       BY_READER
-#define CALL_ACCESS_xattrs      BY_READER
-#define CALL_ACCESS_space       BY_READER
-#define CALL_ACCESS_unstored    BY_READER
-#define CALL_ACCESS_tickets     BY_READER
-#define CALL_ACCESS_renew_locks BY_READER
-#define CALL_ACCESS_set_locks   BY_READER
-#define CALL_ACCESS_test_lock   BY_READER
-#define CALL_ACCESS_submit_job  BY_READER
-#define CALL_ACCESS_jobs        BY_READER
-#define CALL_ACCESS_cancel_job  BY_READER
-#define CALL_ACCESS_job_found   BY_READER
-#define CALL_ACCESS_free        BY_READER
-#define CALL_ACCESS_create      BY_WRITER
-#define CALL_ACCESS_rename      BY_WRITER
-#define CALL_ACCESS_rename_if   BY_WRITER
-#define CALL_ACCESS_link        BY_WRITER
-#define CALL_ACCESS_remove      BY_WRITER
-#define CALL_ACCESS_set_attr    BY_WRITER
-#define CALL_ACCESS_set_xattr   BY_WRITER
-#define CALL_ACCESS_plan_write  BY_READER
-#define CALL_ACCESS_commit      BY_WRITER
-#define CALL_ACCESS_persist     BY_READER
+#define CALL_ACCESS_check         BY_READER
+#define CALL_ACCESS_set_rule      BY_READER
+#define CALL_ACCESS_file          (BY_WORKER | BY_READER)
+#define CALL_ACCESS_mounts        (BY_WORKER | BY_READER)
+#define CALL_ACCESS_lookup        BY_READER
+#define CALL_ACCESS_getattr       BY_READER
+#define CALL_ACCESS_stat          BY_READER
+#define CALL_ACCESS_list          BY_READER
+#define CALL_ACCESS_page          BY_READER
+#define CALL_ACCESS_paths         BY_READER
+#define CALL_ACCESS_renew         BY_READER
+#define CALL_ACCESS_xattrs        BY_READER
+#define CALL_ACCESS_space         BY_READER
+#define CALL_ACCESS_unstored      BY_READER
+#define CALL_ACCESS_tickets       BY_READER
+#define CALL_ACCESS_renew_locks   BY_READER
+#define CALL_ACCESS_set_locks     BY_READER
+#define CALL_ACCESS_test_lock     BY_READER
+#define CALL_ACCESS_submit_job    BY_READER
+#define CALL_ACCESS_submit_list   BY_READER
+#define CALL_ACCESS_add_job_paths BY_READER
+#define CALL_ACCESS_jobs          BY_READER
+#define CALL_ACCESS_cancel_job    BY_READER
+#define CALL_ACCESS_job_found     BY_READER
+#define CALL_ACCESS_free          BY_READER
+#define CALL_ACCESS_create        BY_WRITER
+#define CALL_ACCESS_rename        BY_WRITER
+#define CALL_ACCESS_rename_if     BY_WRITER
+#define CALL_ACCESS_link          BY_WRITER
+#define CALL_ACCESS_remove        BY_WRITER
+#define CALL_ACCESS_set_attr      BY_WRITER
+#define CALL_ACCESS_set_xattr     BY_WRITER
+#define CALL_ACCESS_plan_write    BY_READER
+#define CALL_ACCESS_commit        BY_WRITER
+#define CALL_ACCESS_persist       BY_READER
 
 /* Calls to a worker by masters and administrators. */
 #define CALL_ACCESS_load           BY_ADMIN_ONLY

@@ -51,7 +51,9 @@
  * wire/copy_job.h.  If `paths` (at most 512 KiB) is given, the job works on
  * those, and `path` is only its label.  `verify` reads the loaded data back
  * from the workers' disks and checks its checksums.  Fails with -EINVAL and an
- * explanation if the `load` options cannot be satisfied.
+ * explanation if the `load` options cannot be satisfied, and with -EBUSY if the
+ * caller has too many jobs (master/jobs/admission.h).  `list` is for the call
+ * submit_list.
  */
 #define SUBMIT_JOB_REQUEST(F) \
 	F(origin, origin)     \
@@ -60,8 +62,28 @@
 	F(bool, recursive)    \
 	F(bytes_array, paths) \
 	F(bool, verify)       \
-	F(load_options, load)
+	F(load_options, load) \
+	F(list_size, list)
 #define SUBMIT_JOB_REPLY(F) F(u64, id)
+
+/*
+ * The call submit_list is submit_job for a long list of paths
+ * (wire/path_list.h), which the caller then sends with add_job_paths.  `list`
+ * declares its size.
+ *
+ * A long list needs the journal format of release 0.3.0.  If the upgrade is not
+ * finalized, the call fails with -EOPNOTSUPP, unless an administrator sets
+ * `may_finalize` and all masters have that release.  The reply then has
+ * `finalized` set.
+ */
+#define LIST_SIZE(F)         F(u32, parts) F(u32, paths) F(bool, may_finalize)
+#define SUBMIT_LIST_REPLY(F) F(u64, id) F(bool, finalized)
+
+/* Adds the next part of a job's long list.  `part` counts from 0, and repeating
+ * one changes nothing.  Fails with -ENOENT if the job was cancelled, and with
+ * -EINVAL if the part is malformed or does not match the declared size. */
+#define ADD_JOB_PATHS_REQUEST(F) F(u64, id) F(u32, part) F(bytes, packed)
+#define ADD_JOB_PATHS_REPLY(F)   F(bool, done)
 
 /* Returns one job, or all jobs if `id` is 0. */
 #define JOBS_REQUEST(F) F(u64, id)

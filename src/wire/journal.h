@@ -82,7 +82,8 @@ SCHEMA_ARRAY(found)
 	F(bytes_array, names)
 
 /* `paths`, `verify`, `load` as in SUBMIT_JOB_REQUEST.  `owner` is the encoded
- * principal of a restricted caller, and is otherwise empty. */
+ * principal of a restricted caller, and is otherwise empty.  `list_parts` and
+ * `list_paths` declare a long list (core/namespace/job_list.h). */
 #define JOB_RECORD(F)         \
 	F(str, kind)          \
 	F(bytes, path)        \
@@ -90,7 +91,12 @@ SCHEMA_ARRAY(found)
 	F(bytes_array, paths) \
 	F(bool, verify)       \
 	F(load_options, load) \
-	F(bytes, owner)
+	F(bytes, owner)       \
+	F(u32, list_parts)    \
+	F(u32, list_paths)
+
+/* As in ADD_JOB_PATHS_REQUEST. */
+#define JOB_PATHS_RECORD(F) F(u64, job) F(u32, part) F(bytes, packed)
 
 /* `state` as in JOB_INFO. */
 #define JOB_END_RECORD(F)  \
@@ -320,7 +326,8 @@ SCHEMA_ARRAY(found)
 	R(33, tls_policy, TLS_POLICY_RECORD)     \
 	R(34, keys, KEYS_RECORD)                 \
 	R(35, reseal, RESEAL_RECORD)             \
-	R(36, forget_ids, FORGET_IDS_RECORD)
+	R(36, forget_ids, FORGET_IDS_RECORD)     \
+	R(38, job_paths, JOB_PATHS_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -32,6 +32,7 @@ libwire_a_SOURCES += %D%/keys.h
 libwire_a_SOURCES += %D%/memory.h
 libwire_a_SOURCES += %D%/metadata.h
 libwire_a_SOURCES += %D%/mounts.h
+libwire_a_SOURCES += %D%/path_list.c %D%/path_list.h
 libwire_a_SOURCES += %D%/policies.h
 libwire_a_SOURCES += %D%/registration.h
 libwire_a_SOURCES += %D%/statistics.h

@@ -8,147 +8,32 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/fs/load_list.h"
 #include "cli/fs/load_options.h"
 #include "cli/fs/via_mountpoint.h"
 #include "cli/jobs.h"
 #include "cli/text.h"
-#include "runtime/textfile.h"
 
-/* Of a list, each job takes as many paths as one call may carry. */
-#define BATCH_BYTES ((size_t)256 << 10)
-#define BATCH_PATHS 5000
-#define MAX_LIST    ((size_t)4 << 30)
-
-/* What is to be loaded: a path, or several, in batches. */
+/* What is to be loaded: a path, or a list of them. */
 struct load {
 	struct cli *cli;
-	char *name;          /* the path, or the file with the list */
-	bool is_list;        /* from a file, or the matches of a wildcard */
-	bool detach;         /* do not wait for the jobs */
-	schema_bytes *paths; /* those in the list, each to be freed */
-	size_t n_paths;
+	char *name;             /* the path, or the file with the list */
+	bool is_list;           /* from a file, or the matches of a wildcard */
+	bool detach;            /* do not wait for the jobs */
+	struct load_list *list; /* NULL unless `is_list` */
 	struct load_options how;
-	uint64_t *ids; /* of the jobs, one for each batch */
-	size_t n_ids;
+	struct load_ids ids;
 };
 
 static void load_close(struct load *l)
 {
-	size_t i;
-
-	for (i = 0; i < l->n_paths; i++)
-		free((void *)(uintptr_t)l->paths[i].ptr);
-	free(l->paths);
+	load_list_free(l->list);
 	load_options_free(&l->how);
-	free(l->ids);
+	free(l->ids.at);
 	free(l->name);
 }
 
-/* The list. */
-
-static int add_path(struct load *l, const char *word)
-{
-	char *path;
-	const int rv = cli_path(l->cli, word, &path);
-
-	if (rv)
-		return rv;
-	l->paths = mem_resize(l->paths, l->n_paths + 1, sizeof(*l->paths));
-	l->paths[l->n_paths++] = text_bytes(path);
-	return 0;
-}
-
-/* A path as it is: names may begin and end in blanks.  Windows copies paths in
- * quotes. */
-static int add_line(struct load *l, char *line)
-{
-	const size_t len = strlen(line);
-
-	if (line[strspn(line, " \t")] == '\0' || line[0] == '#')
-		return 0;
-	if (len > 2 && line[0] == '"' && line[1] == '/' &&
-	    line[len - 1] == '"') {
-		line[len - 1] = '\0';
-		line++;
-	}
-	return add_path(l, line);
-}
-
-static int read_list(struct load *l)
-{
-	struct textfile f;
-	struct err err;
-	char *line;
-	int rv = 0;
-
-	if (textfile_open(&f, l->name, MAX_LIST, &err))
-		return cli_fail(l->cli, "%s", err.msg);
-	while (!rv && (line = textfile_line(&f)))
-		rv = add_line(l, line);
-	textfile_close(&f);
-	if (!rv && l->n_paths == 0)
-		rv = cli_fail(l->cli, "%s: the list contains no paths",
-			      l->name);
-	return rv;
-}
-
-/* How many paths from `first` on one job takes. */
-static size_t batch(const struct load *l, size_t first)
-{
-	size_t bytes = 0, n = 0;
-
-	while (first + n < l->n_paths && n < BATCH_PATHS) {
-		bytes += l->paths[first + n].len + 8;
-		if (n && bytes > BATCH_BYTES)
-			break;
-		n++;
-	}
-	return n;
-}
-
-/* The name of batch `k` of `n`, by which it is found again. */
-static char *batch_name(const struct load *l, size_t k, size_t n)
-{
-	return mem_printf("%s#%zu/%zu", l->name, k, n);
-}
-
-/* Jobs. */
-
-static int submit_one(struct load *l, const char *name,
-		      const schema_bytes *paths, size_t n)
-{
-	const struct client_load load = {
-		.path = name,
-		.paths = { paths, n },
-		.verify = cli_flag(l->cli, 'v'),
-		.how = l->how,
-	};
-	uint64_t id = 0;
-	int rv = jobs_submit(l->cli, client_load(&load), &id);
-
-	if (rv)
-		return rv;
-	l->ids = mem_resize(l->ids, l->n_ids + 1, sizeof(*l->ids));
-	l->ids[l->n_ids++] = id;
-	return 0;
-}
-
-static int submit_list(struct load *l)
-{
-	size_t first, n = 0, k = 0, size;
-	char *name;
-	int rv = 0;
-
-	for (first = 0; first < l->n_paths; first += batch(l, first))
-		n++;
-	for (first = 0; first < l->n_paths && !rv; first += size) {
-		size = batch(l, first);
-		name = batch_name(l, ++k, n);
-		rv = submit_one(l, name, l->paths + first, size);
-		free(name);
-	}
-	return rv;
-}
+/* Submitting. */
 
 static bool is_running_load(const struct job_info *j)
 {
@@ -176,7 +61,7 @@ static int warn_of_overlap(void *arg, const void *reply)
 	for (i = 0; i < r->jobs.n && !found; i++) {
 		j = &r->jobs.at[i];
 		path = mem_strn(j->path.ptr, j->path.len);
-		found = is_running_load(j) && j->id < l->ids[0] &&
+		found = is_running_load(j) && j->id < l->ids.at[0] &&
 			(is_within(path, l->name) || is_within(l->name, path));
 		if (found)
 			cli_warn(l->cli,
@@ -188,43 +73,60 @@ static int warn_of_overlap(void *arg, const void *reply)
 	return 0;
 }
 
+static int start_jobs(struct load *l)
+{
+	const struct client_load load = {
+		.path = l->name,
+		.verify = cli_flag(l->cli, 'v'),
+		.how = l->how,
+	};
+	int rv;
+
+	if (l->is_list) {
+		rv = l->cli->pattern ? 0 : load_list_read(l->list);
+		return rv ? rv
+			  : load_list_submit(l->list, load, !l->detach,
+					     &l->ids);
+	}
+	l->ids = (struct load_ids){ mem_alloc(sizeof(*l->ids.at)), 1 };
+	rv = jobs_submit(l->cli, client_load(&load), l->ids.at);
+	if (!rv)
+		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
+	return rv ? cli_failed_at(l->cli, l->name) : 0;
+}
+
 static int submit(struct load *l)
 {
 	struct jobs_seen seen;
 	int rv = load_options_read(l->cli, &l->how);
 
-	if (!rv && l->is_list && !l->n_paths)
-		rv = read_list(l);
-
+	if (!rv)
+		rv = start_jobs(l);
 	if (rv)
 		return rv;
-	rv = l->is_list ? submit_list(l) : submit_one(l, l->name, NULL, 0);
-	if (!rv && !l->is_list)
-		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
-	seen = (struct jobs_seen){ .ids = l->ids, .n = l->n_ids };
-	if (!rv && !l->detach)
-		rv = jobs_watch(l->cli, &seen);
-	if (rv)
+	seen = (struct jobs_seen){ .ids = l->ids.at, .n = l->ids.n };
+	if (!l->detach && jobs_watch(l->cli, &seen))
 		return cli_failed_at(l->cli, l->name);
 	if (!l->detach)
 		return jobs_finish(l->cli, l->name, &seen);
-	if (l->n_ids > 1)
+	if (l->ids.n > 1)
 		cli_warn(l->cli,
 			 "the load is split into %zu jobs, of which only the "
 			 "first is printed; use --progress to follow them all",
-			 l->n_ids);
+			 l->ids.n);
 	if (l->cli->json)
-		return cli_print_json(l->cli, json_pack("{s:I}", "id",
-							(json_int_t)l->ids[0]));
+		return cli_print_json(
+			l->cli,
+			json_pack("{s:I}", "id", (json_int_t)l->ids.at[0]));
 	if (cli_flag(l->cli, OPT_ASYNC))
 		fprintf(l->cli->out,
 			"Submitted distLoad job successfully, jobControlId = "
 			"%llu\n",
-			(unsigned long long)l->ids[0]);
+			(unsigned long long)l->ids.at[0]);
 	else
 		fprintf(l->cli->out,
 			"Load '%s' is successfully submitted. JobId: %llu\n",
-			TEXT_PATH(l->name), (unsigned long long)l->ids[0]);
+			TEXT_PATH(l->name), (unsigned long long)l->ids.at[0]);
 	return CLI_DONE;
 }
 
@@ -265,14 +167,15 @@ static int on_jobs(void *arg, const void *reply)
 	char *name;
 	size_t i, k;
 
-	l->ids = mem_array(n + 1, sizeof(*l->ids));
+	l->ids.at = mem_array(n + 1, sizeof(*l->ids.at));
 	for (k = 1; k <= n; k++) {
-		name = l->is_list ? batch_name(l, k, n) : mem_str(l->name);
+		name = l->is_list ? load_list_job_name(l->name, k, n)
+				  : mem_str(l->name);
 		for (i = r->jobs.n; i > 0; i--)
 			if (is_named(&r->jobs.at[i - 1], name))
 				break;
 		if (i)
-			l->ids[l->n_ids++] = r->jobs.at[i - 1].id;
+			l->ids.at[l->ids.n++] = r->jobs.at[i - 1].id;
 		free(name);
 	}
 	return 0;
@@ -376,10 +279,10 @@ static int progress(struct load *l)
 	if (format == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
 	rv = find_jobs(l);
-	if (!rv && l->n_ids == 0)
+	if (!rv && l->ids.n == 0)
 		return cli_fail(l->cli, "Cannot find load job for path %s",
 				l->name);
-	seen = (struct jobs_seen){ .ids = l->ids, .n = l->n_ids };
+	seen = (struct jobs_seen){ .ids = l->ids.at, .n = l->ids.n };
 	if (!rv)
 		rv = jobs_look(l->cli, &seen);
 	if (rv)
@@ -400,11 +303,11 @@ static int on_running_jobs(void *arg, const void *reply)
 	struct load *l = arg;
 	size_t i;
 
-	l->ids = mem_array(r->jobs.n + 1, sizeof(*l->ids));
+	l->ids.at = mem_array(r->jobs.n + 1, sizeof(*l->ids.at));
 	for (i = 0; i < r->jobs.n; i++)
 		if (is_running_load(&r->jobs.at[i]) &&
 		    is_named(&r->jobs.at[i], l->name))
-			l->ids[l->n_ids++] = r->jobs.at[i].id;
+			l->ids.at[l->ids.n++] = r->jobs.at[i].id;
 	return 0;
 }
 
@@ -414,8 +317,9 @@ static int stop_jobs(struct load *l)
 	int rv = cli_call(l->cli, client_jobs(0),
 			  l->is_list ? on_jobs : on_running_jobs, l);
 
-	for (i = 0; i < l->n_ids && !rv; i++) {
-		rv = cli_call(l->cli, client_cancel_job(l->ids[i]), NULL, NULL);
+	for (i = 0; i < l->ids.n && !rv; i++) {
+		rv = cli_call(l->cli, client_cancel_job(l->ids.at[i]), NULL,
+			      NULL);
 		stopped += rv == 0;
 		rv = rv == -ENOENT ? 0 : rv; /* it has ended */
 	}
@@ -461,10 +365,12 @@ int cmd_load(struct cli *cli, int argc, char **argv)
 		l.name = mem_str(cli->pattern);
 	else
 		rv = cli_path(cli, argv[0], &l.name);
-	for (int i = 0; cli->pattern && i < argc && !rv; i++)
-		rv = add_path(&l, argv[i]);
 	if (!rv && !l.name)
 		rv = cli_fail(cli, "%s: %m", index);
+	if (!rv && l.is_list)
+		l.list = load_list_new(cli, l.name);
+	for (int i = 0; cli->pattern && i < argc && !rv; i++)
+		rv = load_list_add(l.list, argv[i]);
 	if (!rv)
 		rv = asks ? progress(&l) : stops ? stop_jobs(&l) : submit(&l);
 	load_close(&l);

@@ -2,6 +2,7 @@
 
 #include "core/namespace/arena_pool.h"
 #include "core/namespace/index.h"
+#include "core/namespace/job_list.h"
 #include "core/namespace/link_table.h"
 #include "core/namespace/written.h"
 
@@ -170,7 +171,9 @@ static void check_rest(const struct namespace *ns, struct sums *s)
 		s->bytes += arena_round(sizeof(*j));
 		s->bytes += arena_round((size_t)j->kind_len + j->path_len +
 					j->state_len + j->error_len);
-		if (j->paths)
+		if (job_has_list(j))
+			s->bytes += job_list_bytes(ns, j);
+		else if (j->paths)
 			s->bytes += arena_round(j->paths_size);
 		if (j->load) {
 			l = at_ref(ns, j->load);

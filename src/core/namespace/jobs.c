@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/namespace/job_list.h"
 #include "core/namespace/tree.h"
 
 #define KIND_LIMIT   64
@@ -11,7 +12,6 @@
 #define ERROR_LIMIT  512          /* a longer one is cut */
 #define PATHS_LIMIT  (512U << 10) /* bytes of all paths of a job */
 #define HOSTS_LIMIT  (64U << 10)  /* of the hosts that a load names */
-#define MAX_RUNNING  1024
 #define MOST_WORKERS 0x7fffffffU
 #define KEEP_ENDED   256
 
@@ -134,7 +134,7 @@ static void view_job(const struct namespace *ns, const struct job *j,
 	};
 }
 
-static struct job *find_job(const struct namespace *ns, uint64_t id)
+struct job *job_find(const struct namespace *ns, uint64_t id)
 {
 	struct job *j;
 	uint32_t ref;
@@ -149,7 +149,7 @@ static struct job *find_job(const struct namespace *ns, uint64_t id)
 
 schema_bytes namespace_job_owner(const struct namespace *ns, uint64_t job)
 {
-	const struct job *j = find_job(ns, job);
+	const struct job *j = job_find(ns, job);
 	const struct job_load *l;
 
 	if (!j || !j->load)
@@ -161,7 +161,7 @@ schema_bytes namespace_job_owner(const struct namespace *ns, uint64_t job)
 
 uint32_t namespace_job_paths(const struct namespace *ns, uint64_t job)
 {
-	const struct job *j = find_job(ns, job);
+	const struct job *j = job_find(ns, job);
 
 	return j ? j->n_paths : 0;
 }
@@ -169,7 +169,7 @@ uint32_t namespace_job_paths(const struct namespace *ns, uint64_t job)
 int namespace_job_path(const struct namespace *ns, uint64_t job,
 		       uint32_t *place, schema_bytes *out)
 {
-	const struct job *j = find_job(ns, job);
+	const struct job *j = job_find(ns, job);
 	const unsigned char *at;
 	uint32_t len;
 
@@ -219,7 +219,10 @@ static void set_paths(struct namespace *ns, struct job *j,
 
 static void drop_paths(struct namespace *ns, struct job *j)
 {
-	arena_free(&ns->arena, j->paths, j->paths_size);
+	if (job_has_list(j))
+		job_list_free(ns, j);
+	else
+		arena_free(&ns->arena, j->paths, j->paths_size);
 	j->paths = j->paths_size = j->n_paths = 0;
 }
 
@@ -247,11 +250,11 @@ int job_apply(struct namespace *ns, const struct job_record *r,
 	struct job *j;
 
 	if (r->kind.len == 0 || r->kind.len > KIND_LIMIT || r->path.len == 0 ||
-	    r->path.len > PATH_LIMIT || paths < 0 ||
+	    r->path.len > PATH_LIMIT || paths < 0 || !job_list_is_valid(r) ||
 	    r->load.hosts.len > HOSTS_LIMIT ||
 	    r->load.excluded.len > HOSTS_LIMIT || r->owner.len > PATHS_LIMIT)
 		return -EINVAL;
-	if (ns->image->n_running >= MAX_RUNNING)
+	if (ns->image->n_running >= NAMESPACE_JOBS_MAX)
 		return -EBUSY;
 	if (!tree_has_space(ns,
 			    16384 + 2 * ((size_t)paths + r->load.hosts.len +
@@ -267,6 +270,8 @@ int job_apply(struct namespace *ns, const struct job_record *r,
 	j->recursive = r->recursive;
 	j->verify = r->verify;
 	set_paths(ns, j, &r->paths, (size_t)paths);
+	if (r->list_parts)
+		job_list_create(ns, j, r);
 	set_load(ns, j, &r->load, r->owner);
 	set_text(ns, j, r->kind, r->path, (schema_str){ "running", 7 },
 		 (schema_str){ NULL, 0 });
@@ -303,7 +308,7 @@ int job_end_apply(struct namespace *ns, const struct job_end_record *r,
 		  uint64_t time_ms, struct namespace_result *res)
 {
 	struct job_info was;
-	struct job *j = find_job(ns, r->job);
+	struct job *j = job_find(ns, r->job);
 
 	if (!j)
 		return -ENOENT;

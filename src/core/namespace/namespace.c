@@ -1,6 +1,7 @@
 /* The namespace's face: the image, applying, looking. */
 
 #include "core/namespace/namespace.h"
+#include "core/namespace/job_list.h"
 
 #include <errno.h>
 #include <string.h>
@@ -227,6 +228,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return forget_apply(ns, &r->forget, time_ms);
 	case JOURNAL_job:
 		return job_apply(ns, &r->job, time_ms, res);
+	case JOURNAL_job_paths:
+		return job_paths_apply(ns, &r->job_paths);
 	case JOURNAL_job_end:
 		return job_end_apply(ns, &r->job_end, time_ms, res);
 	case JOURNAL_worker:

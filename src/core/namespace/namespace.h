@@ -229,6 +229,8 @@ int namespace_mount(const struct namespace *ns, uint32_t id,
 void namespace_mount_option(const struct namespace *ns, uint32_t mount,
 			    uint32_t i, struct mount_option *out);
 
+#define NAMESPACE_JOBS_MAX 1024 /* that run at once */
+
 /* Jobs, in the order of their ids: those that run and the last 256 that have
  * ended. */
 int namespace_next_job(const struct namespace *ns, uint64_t after,

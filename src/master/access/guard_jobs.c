@@ -92,20 +92,28 @@ static int submit_job_check_copy(struct guarded *g, struct err *err)
 }
 
 /* The walk checks each path of a list, and counts a hidden one as missing. */
+static int submit_job_check_load(struct guarded *g, struct err *err)
+{
+	const struct submit_job_request *req = &g->request.submit_job;
+
+	if (jobs_kind_is(req, "load"))
+		return jobs_is_user(g)
+			       ? jobs_require_admin_right(g, "load files", err)
+			       : 0;
+	if (jobs_kind_is(req, "loadMetadata"))
+		return 0;
+	return err_set(err, -EINVAL, "unknown kind of job \"%.*s\"",
+		       (int)req->kind.len, req->kind.ptr);
+}
+
 static int submit_job_check(struct guarded *g, struct err *err)
 {
 	const struct submit_job_request *req = &g->request.submit_job;
-	int rv = 0;
+	int rv;
 
 	if (jobs_kind_is(req, COPY_JOB) || jobs_kind_is(req, MOVE_JOB))
 		return submit_job_check_copy(g, err);
-	if (jobs_kind_is(req, "load"))
-		rv = jobs_is_user(g)
-			     ? jobs_require_admin_right(g, "load files", err)
-			     : 0;
-	else if (!jobs_kind_is(req, "loadMetadata"))
-		rv = err_set(err, -EINVAL, "unknown kind of job \"%.*s\"",
-			     (int)req->kind.len, req->kind.ptr);
+	rv = submit_job_check_load(g, err);
 	return rv || req->paths.n ? rv : jobs_follow_inside(g, req->path, err);
 }
 
@@ -115,7 +123,14 @@ const struct guard_rule guard_rule_submit_job = {
 	.check = submit_job_check,
 };
 
-/* ---- jobs, job_found, cancel_job ---- */
+/* Its request has the same fields as that of `submit_job`. */
+const struct guard_rule guard_rule_submit_list = {
+	.rights = USER_READ,
+	.prepare = submit_job_prepare,
+	.check = submit_job_check_load,
+};
+
+/* ---- jobs, job_found, add_job_paths, cancel_job ---- */
 
 static bool jobs_owns(const struct guarded *g, uint64_t job)
 {
@@ -170,6 +185,18 @@ static int job_found_check(struct guarded *g, struct err *err ATTR_UNUSED)
 const struct guard_rule guard_rule_job_found = {
 	.rights = GUARD_ANY_RIGHT,
 	.check = job_found_check,
+};
+
+static int add_job_paths_check(struct guarded *g, struct err *err ATTR_UNUSED)
+{
+	if (!jobs_owns(g, g->request.add_job_paths.id))
+		g->request.add_job_paths.id = NO_JOB;
+	return 0;
+}
+
+const struct guard_rule guard_rule_add_job_paths = {
+	.rights = USER_READ,
+	.check = add_job_paths_check,
 };
 
 static void cancel_job_prepare(struct guarded *g)

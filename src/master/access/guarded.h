@@ -128,6 +128,8 @@ int guard_may_read_version(const struct guarded *g, uint64_t id);
 	G(persist)       \
 	G(unstored)      \
 	G(submit_job)    \
+	G(submit_list)   \
+	G(add_job_paths) \
 	G(jobs)          \
 	G(job_found)     \
 	G(cancel_job)    \

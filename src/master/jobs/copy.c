@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "master/metadata/own_options.h"
 #include "wire/copy_job.h"
 
 #define POLL_MS 50 /* polling interval while a copy is being persisted */
@@ -134,26 +135,35 @@ int copy_job_source_path(const struct copy_job *c, uint64_t id,
 	return 0;
 }
 
-/* Whether the entry must wait for its parent directory, or for cache space.
- * Partly written files cannot be persisted, so too many of them would deadlock.
- */
-static bool must_wait(const struct copy_job *c, const struct inode_view *v)
+static uint64_t cache_capacity(struct copy_job *c)
 {
 	const struct worker_set set = workers_set(c->job.jobs->o.workers);
-	uint64_t bytes = 0, capacity = 0;
-	const struct job_file *f;
-	const struct list *l;
-	unsigned i;
 
-	for (l = c->job.at_work.next; l != &c->job.at_work; l = l->next) {
-		f = list_entry(l, struct job_file, link);
-		if (f->id == v->parent)
-			return true;
-		bytes += f->length;
+	if (c->capacity_epoch != set.epoch) {
+		c->capacity_epoch = set.epoch;
+		c->cache_capacity = 0;
+		for (unsigned i = 0; i < set.n; i++)
+			c->cache_capacity += set.workers[i].weight;
 	}
-	for (i = 0; i < set.n; i++)
-		capacity += set.workers[i].weight;
-	return bytes && bytes + v->length > capacity / SPACE_SHARE;
+	return c->cache_capacity;
+}
+
+/* Whether the entry must wait for its parent directory, for the limit of its
+ * storage, or for cache space.  Partly written files cannot be persisted, so
+ * too many of them would deadlock. */
+static bool must_wait(struct copy_job *c, const struct inode_view *v)
+{
+	const struct running_job *job = &c->job;
+	const unsigned limit =
+		own_options_of(tree(c), v->mount).background_requests;
+
+	if (map_get(&job->directories_at_work, v->parent))
+		return true;
+	if (limit &&
+	    job->in_flight >= job_share(job, limit / LOAD_REQUESTS_PER_FILE))
+		return true;
+	return job->bytes_at_work &&
+	       job->bytes_at_work + v->length > cache_capacity(c) / SPACE_SHARE;
 }
 
 static int entries_next(struct copy_job *c)

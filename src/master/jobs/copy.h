@@ -32,6 +32,7 @@ struct copy_job {
 	uint64_t held; /* ino of the next entry, if it had to wait; or 0 */
 	struct copied *copied; /* each directory precedes its contents */
 	size_t n_copied, capacity, at;
+	uint64_t cache_capacity, capacity_epoch; /* of the workers then */
 	struct timer poll;
 };
 

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 
@@ -34,6 +35,14 @@ void job_file_start(struct running_job *job, const struct inode_view *v,
 	job_file_try(f);
 }
 
+/* Takes the version of the last attempt out of the job's totals. */
+static void job_file_uncount(struct job_file *f)
+{
+	f->job->bytes_at_work -= f->length;
+	if (map_get(&f->job->directories_at_work, f->id) == f)
+		map_remove(&f->job->directories_at_work, f->id);
+}
+
 void job_file_try(struct job_file *f)
 {
 	const struct jobs *jobs = f->job->jobs;
@@ -45,6 +54,10 @@ void job_file_try(struct job_file *f)
 		job_file_end(f, 0, NULL);
 		return;
 	}
+	job_file_uncount(f);
+	f->job->bytes_at_work += v.length;
+	if (S_ISDIR(v.mode))
+		map_put(&f->job->directories_at_work, v.file_id, f);
 	f->id = v.file_id;
 	f->entry = v.id;
 	f->mount = v.mount;
@@ -95,6 +108,7 @@ void job_file_end(struct job_file *f, int code, const char *text)
 		job->files_failed++;
 		job_keep_error(job, code, text);
 	}
+	job_file_uncount(f);
 	list_remove(&f->link);
 	free(f);
 	job_work_end(job);

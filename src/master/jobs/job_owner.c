@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "master/jobs/admission.h"
 
 SCHEMA_MESSAGE(principal)
 SCHEMA_MESSAGE_DEFINE(principal)
@@ -125,6 +126,16 @@ bool job_owner_is(const struct jobs *j, uint64_t job, const struct principal *p)
 
 	job_owner_free(o);
 	return same;
+}
+
+uint64_t job_owner_client(const struct jobs *j, uint64_t job)
+{
+	struct job_owner *o = job_owner_load(j, job);
+	const uint64_t client =
+		o && o->is_valid ? job_client_of_owner(&o->principal) : 0;
+
+	job_owner_free(o);
+	return client;
 }
 
 static bool job_owner_caller(const struct job_owner *o,

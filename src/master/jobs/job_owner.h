@@ -33,6 +33,9 @@ void job_owner_free(struct job_owner *o);
 bool job_owner_is(const struct jobs *j, uint64_t job,
 		  const struct principal *p);
 
+/* The job's client, as in admission.h; 0 if it has no owner. */
+uint64_t job_owner_client(const struct jobs *j, uint64_t job);
+
 /* Checks that the path is in the owner's scope, and that the owner reaches it.
  * Fails with -ENOENT or -EACCES.  Always succeeds if `o` is NULL. */
 int job_owner_check_path(const struct job_owner *o, const struct namespace *ns,

@@ -1,7 +1,6 @@
 /* Resolves a job's paths, then walks them one after another (job_walk.h). */
 #include "master/jobs/job_walk.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,25 +9,27 @@
 
 #include "base/mem.h"
 #include "master/jobs/job_owner.h"
+#include "master/metadata/own_options.h"
 #include "master/metadata/resolve.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define RESOLVE_AHEAD 64 /* concurrent lookups, shared by all jobs */
+#define RESOLVE_AHEAD 256 /* concurrent lookups, shared by all jobs */
+/* Paths that all jobs together resolve, or skip, in one call. */
+#define STEP_PATHS 1024
 
-/* A resolved path. */
-struct job_root {
-	uint64_t id; /* 0: not found */
-	bool is_file;
-};
+#define ROOT_PENDING 0
+#define ROOT_MISSING UINT64_MAX
 
 /* The lookup of one path. */
 struct root_op {
 	struct job_walk *walk;
-	struct job_root *root;
+	uint64_t *root;
+	uint64_t id;
 	char *path;
 	struct resolve resolve;
+	struct loader_wait listing;
 };
 
 static struct namespace *tree(const struct job_walk *w)
@@ -70,104 +71,159 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 			  .recursive = o->recursive,
 			  .go_on = on_tree,
 			  .may_enter = may_enter },
-		.path = mem_copy(info->path.ptr, info->path.len),
-		.path_len = info->path.len,
 	};
 	w->owner = job_owner_load(job->jobs, job->id);
-	w->n_roots = o->only_path ? 0 : namespace_job_paths(tree(w), job->id);
-	w->has_list = w->n_roots > 0;
-	if (!w->has_list)
-		w->n_roots = 1;
-	w->roots = mem_array(w->n_roots, sizeof(*w->roots));
+	job_paths_open(&w->paths, job, info, o->only_path);
+	w->roots = mem_array(w->paths.n, sizeof(*w->roots));
 }
 
 /* Paths. */
 
-static int check_path(const struct root_op *op)
+static void leave_out_path(struct job_walk *w, uint64_t *root,
+			   schema_bytes path, int code, const char *cause)
 {
-	return job_owner_check_path(
-		op->walk->owner, tree(op->walk),
-		(schema_bytes){ op->path, strlen(op->path) });
+	const bool named = w->paths.n > 1;
+	struct err why;
+
+	*root = ROOT_MISSING;
+	w->missing++;
+	w->job->left_out++;
+	if (w->job->err.code)
+		return;
+	err_set(&why, code, "%.*s%s%s", named ? (int)path.len : 0,
+		(const char *)path.ptr, named ? ": " : "", cause);
+	job_keep_error(w->job, code, why.msg);
+}
+
+static void root_op_end(struct root_op *op)
+{
+	op->walk->resolving--;
+	job_schedule(op->walk->job);
+	free(op->path);
+	free(op);
+}
+
+/* After a failure, the walk lists the directory again and reports the error. */
+static void on_root_listed(struct loader_wait *wait, int code ATTR_UNUSED,
+			   const struct err *err ATTR_UNUSED)
+{
+	struct root_op *op = container_of(wait, struct root_op, listing);
+
+	*op->root = op->id;
+	root_op_end(op);
+}
+
+/* The walk would list the directories of a list one after another. */
+static bool lists_ahead(const struct job_walk *w, const struct inode_view *v)
+{
+	return w->paths.n > 1 && !w->tree.refresh && S_ISDIR(v->mode) &&
+	       v->mount && !v->complete_ms;
 }
 
 static void on_resolved(struct resolve *r, int code, const struct err *err)
 {
 	struct root_op *op = container_of(r, struct root_op, resolve);
+	const schema_bytes path = { op->path, strlen(op->path) };
 	struct job_walk *w = op->walk;
-	int refusal = check_path(op);
-	struct err why;
+	int refusal = job_owner_check_path(w->owner, tree(w), path);
 
 	if (!refusal && !code && is_forbidden(w, &r->at, true))
 		refusal = -EACCES;
-	if (refusal || code) {
-		code = refusal ? refusal : code;
-		err_set(&why, code, "%s%s%s", w->n_roots > 1 ? op->path : "",
-			w->n_roots > 1 ? ": " : "",
-			refusal ? err_text(refusal) : err->msg);
-		job_keep_error(w->job, code, why.msg);
-		w->missing++;
-		w->job->left_out++;
+	if (refusal) {
+		leave_out_path(w, op->root, path, refusal, err_text(refusal));
+	} else if (code) {
+		leave_out_path(w, op->root, path, code, err->msg);
+	} else if (lists_ahead(w, &r->at)) {
+		op->id = r->at.id;
+		loader_list(w->job->jobs->o.loader, op->id, false, &op->listing,
+			    on_root_listed);
+		return;
 	} else {
-		op->root->id = r->at.id;
-		op->root->is_file = !S_ISDIR(r->at.mode);
-		if (op->root->is_file)
+		*op->root = r->at.id;
+		if (!S_ISDIR(r->at.mode))
 			loader_found_add(&w->found, &r->found);
 	}
-	w->resolving--;
-	free(op->path);
-	free(op);
-	job_schedule(w->job);
+	root_op_end(op);
 }
 
-static void resolve_next(struct job_walk *w)
+static bool may_resolve(const struct job_walk *w)
 {
-	struct root_op *op = mem_alloc(sizeof(*op));
-	schema_bytes path = { w->path, w->path_len };
+	const unsigned limit =
+		w->storage_limit && w->storage_limit < RESOLVE_AHEAD
+			? w->storage_limit
+			: RESOLVE_AHEAD;
 
+	return w->next_path < w->paths.n &&
+	       w->resolving < job_share(w->job, limit);
+}
+
+/* Resolves the next path, or starts to.  Returns false if it has to wait. */
+static bool resolve_next(struct job_walk *w)
+{
+	struct loader *loader = w->job->jobs->o.loader;
+	struct inode_view v = { 0 };
+	struct root_op *op;
+	schema_bytes path;
+	uint64_t *root;
+	int rv;
+
+	if (!may_resolve(w) || !job_paths_next(&w->paths, &path))
+		return false;
+	root = &w->roots[w->next_path++];
+	rv = job_owner_check_path(w->owner, tree(w), path);
+	if (rv) {
+		leave_out_path(w, root, path, rv, err_text(rv));
+		return true;
+	}
+	rv = resolve_known(loader, path.ptr, path.len, &v);
+	if (!rv && !w->tree.refresh && S_ISREG(v.mode) &&
+	    !is_forbidden(w, &v, true)) {
+		*root = v.id;
+		return true;
+	}
+	w->storage_limit = own_options_of(tree(w), v.mount).background_requests;
+	op = mem_alloc(sizeof(*op));
 	op->walk = w;
-	op->root = &w->roots[w->next_path++];
-	if (w->has_list &&
-	    namespace_job_path(tree(w), w->job->id, &w->path_place, &path))
-		assert(w->n_roots == 1);
+	op->root = root;
 	op->path = mem_strn(path.ptr, path.len);
 	w->resolving++;
-	if (check_path(op))
-		on_resolved(&op->resolve, -EACCES, NULL);
-	else
-		resolve_start(&op->resolve, w->job->jobs->o.loader, path.ptr,
-			      path.len, w->tree.refresh, on_resolved);
+	resolve_start(&op->resolve, loader, path.ptr, path.len, w->tree.refresh,
+		      on_resolved);
+	return true;
 }
 
 /* The walk. */
 
-/* Moves to the first existing root at or after index `i`. */
-static void go_to_root(struct job_walk *w, uint32_t i)
+static void close_tree(struct job_walk *w)
 {
 	w->found = job_walk_found(w);
 	if (w->tree_open)
 		tree_walk_close(&w->tree);
 	w->tree_open = false;
-	w->file_taken = false;
-	while (i < w->n_roots && !w->roots[i].id)
-		i++;
-	w->at_root = i;
-	if (i == w->n_roots || w->roots[i].is_file)
-		return;
-	tree_walk_start(&w->tree, w->roots[i].id);
-	w->tree_open = true;
 }
 
-/* Like tree_walk_next(), but the root may also be a file. */
+/* Like tree_walk_next(), but the root may also be a file.  Moves on to the next
+ * root at the end of this one. */
 static int next_of_root(struct job_walk *w, struct inode_view *out)
 {
-	const struct job_root *root = &w->roots[w->at_root];
+	const uint64_t root = w->roots[w->at_root];
+	int rv;
 
-	if (!root->is_file)
-		return tree_walk_next(&w->tree, out);
-	if (w->file_taken)
-		return 0;
-	w->file_taken = true;
-	return namespace_get(tree(w), root->id, out) ? 0 : 1;
+	if (!w->tree_open) {
+		rv = root != ROOT_MISSING && !namespace_get(tree(w), root, out);
+		if (!rv || !S_ISDIR(out->mode)) {
+			w->at_root++;
+			return rv;
+		}
+		tree_walk_start(&w->tree, root);
+		w->tree_open = true;
+	}
+	rv = tree_walk_next(&w->tree, out);
+	if (rv == 0) {
+		close_tree(w);
+		w->at_root++;
+	}
+	return rv;
 }
 
 static void leave_out_directory(struct job_walk *w, int code)
@@ -194,41 +250,31 @@ static void leave_out_forbidden(struct job_walk *w, const struct inode_view *v)
 	job_keep_error(w->job, -EACCES, why.msg);
 }
 
-/* Starts more lookups.  Returns true when all have finished. */
-static bool find_roots(struct job_walk *w)
-{
-	while (w->next_path < w->n_roots &&
-	       w->resolving < job_share(w->job, RESOLVE_AHEAD))
-		resolve_next(w);
-	return w->next_path == w->n_roots && w->resolving == 0;
-}
-
+/* Each call resolves more paths than it walks, so the lookups stay ahead. */
 int job_walk_next(struct job_walk *w, struct inode_view *out)
 {
-	int rv;
+	resolve_next(w);
+	for (unsigned i = job_share(w->job, STEP_PATHS); i > 0; i--) {
+		const bool has_resolved = resolve_next(w);
+		int rv;
 
-	if (!w->resolved) {
-		if (!find_roots(w))
-			return -EAGAIN;
-		w->resolved = true;
-		go_to_root(w, 0);
-	}
-	while (w->at_root < w->n_roots) {
-		rv = next_of_root(w, out);
-		if (rv == 1 && is_forbidden(w, out, false)) {
-			/* There may be millions, so let other work run. */
-			leave_out_forbidden(w, out);
-			job_schedule(w->job);
-			return -EAGAIN;
+		if (w->at_root == w->paths.n)
+			return 0;
+		if (w->roots[w->at_root] == ROOT_PENDING) {
+			if (!has_resolved)
+				return -EAGAIN;
+			continue;
 		}
-		if (rv == 1 || rv == -EAGAIN)
+		rv = next_of_root(w, out);
+		if (rv == 1 && is_forbidden(w, out, false))
+			leave_out_forbidden(w, out);
+		else if (rv == 1 || rv == -EAGAIN)
 			return rv;
-		if (rv)
+		else if (rv)
 			leave_out_directory(w, rv);
-		else
-			go_to_root(w, w->at_root + 1);
 	}
-	return 0;
+	job_schedule(w->job);
+	return -EAGAIN;
 }
 
 struct loader_found job_walk_found(const struct job_walk *w)
@@ -244,7 +290,8 @@ void job_walk_restart(struct job_walk *w)
 {
 	w->again = true;
 	w->job->left_out = w->missing;
-	go_to_root(w, 0);
+	close_tree(w);
+	w->at_root = 0;
 }
 
 bool job_walk_close(struct job_walk *w)
@@ -255,6 +302,6 @@ bool job_walk_close(struct job_walk *w)
 		tree_walk_close(&w->tree);
 	job_owner_free(w->owner);
 	free(w->roots);
-	free(w->path);
+	job_paths_close(&w->paths);
 	return true;
 }

@@ -1,14 +1,14 @@
 /*
  * Iterates over the files and directory trees that a job's paths name.
  *
- * The paths are resolved first, several at a time; unknown names are looked up
- * in the storage.  A path that is not found, or a directory that cannot be
- * listed, is counted in the job's `left_out`, and the walk continues.  So is an
- * entry that the job's owner may not read (job_owner.h).
+ * The paths are resolved ahead of the walk, several at a time; unknown names
+ * are looked up in the storage.  A path that is not found, or a directory that
+ * cannot be listed, is counted in the job's `left_out`, and the walk continues.
+ * So is an entry that the job's owner may not read (job_owner.h).
  */
 #pragma once
 
-#include "master/jobs/kind.h"
+#include "master/jobs/job_paths.h"
 #include "master/metadata/tree_walk.h"
 
 struct job_walk {
@@ -17,21 +17,16 @@ struct job_walk {
 	struct tree_walk tree;   /* of the directory at `at_root` */
 	bool tree_open;
 
-	struct job_root *roots; /* the resolved paths, in order */
-	uint32_t n_roots;
-	bool resolved; /* all paths have been looked up */
+	struct job_paths paths;
+	uint64_t *roots; /* the id of each path, ROOT_PENDING or ROOT_MISSING */
 	uint32_t at_root;
-	bool file_taken; /* the root is a file, and the walk has passed it */
-	bool again;      /* the walk has been restarted */
+	bool again;                /* the walk has been restarted */
 	struct loader_found found; /* totals of the finished roots */
 
-	char *path; /* if the job has no list of paths */
-	size_t path_len;
-	bool has_list;
-	uint32_t next_path;  /* index of the next path to resolve */
-	uint32_t path_place; /* its cursor for namespace_job_path() */
-	unsigned resolving;  /* lookups in flight */
-	uint64_t missing;    /* paths that were not found */
+	uint32_t next_path;     /* index of the next path to resolve */
+	unsigned resolving;     /* lookups in flight */
+	unsigned storage_limit; /* of the last lookup's mount, or 0 */
+	uint64_t missing;       /* paths that were not found */
 };
 
 struct job_walk_options {

@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/job_list.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -73,6 +74,8 @@ static struct running_job *find_job(const struct jobs *j, uint64_t id)
 static void job_free(struct running_job *job)
 {
 	list_remove(&job->link);
+	list_remove(&job->claim.link);
+	map_close(&job->directories_at_work);
 	job->jobs->n_running--;
 	free(job);
 }
@@ -228,6 +231,14 @@ void job_schedule(struct running_job *job)
 
 /* For the kinds. */
 
+void job_cancel(struct running_job *job)
+{
+	job->cancelled = true;
+	if (job->kind->cancel)
+		job->kind->cancel(job);
+	job_schedule(job);
+}
+
 void job_work_begin(struct running_job *job)
 {
 	job->in_flight++;
@@ -264,6 +275,7 @@ void jobs_init(struct jobs *j, const struct jobs_options *o)
 {
 	*j = (struct jobs){ .o = *o };
 	list_init(&j->running);
+	list_init(&j->claims);
 	list_init(&j->held_owners);
 }
 
@@ -282,7 +294,20 @@ bool jobs_idle(const struct jobs *j)
 	return list_empty(&j->running);
 }
 
-static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
+static void job_claim(struct running_job *job, uint64_t client)
+{
+	const struct namespace *ns = journal_namespace(job->jobs->o.journal);
+	const uint32_t parts = namespace_job_parts(ns, job->id);
+
+	job->claim.client = client;
+	if (parts)
+		job->claim.list_bytes =
+			path_list_cost(parts, namespace_job_paths(ns, job->id));
+	list_push_back(&job->jobs->claims, &job->claim.link);
+}
+
+static void start_job(struct jobs *j, const struct job_info *info, bool resumed,
+		      uint64_t client)
 {
 	const struct job_kind *kind = find_kind(&info->kind);
 	struct running_job *job;
@@ -301,22 +326,32 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
 	job->id = info->id;
 	job->resumed = resumed;
 	list_init(&job->at_work);
+	map_init(&job->directories_at_work);
 	list_push_back(&j->running, &job->link);
 	j->n_running++;
+	job_claim(job, client);
 	log_info("job started", "job=%" PRIu64 " kind=%s path=%.*s", job->id,
 		 kind->name, (int)info->path.len, (const char *)info->path.ptr);
 	kind->begin(job, info);
 	job_schedule(job);
 }
 
-void jobs_start(struct jobs *j, uint64_t id)
+void jobs_start(struct jobs *j, uint64_t id, uint64_t client)
 {
 	struct job_info info;
 
 	if (namespace_next_job(journal_namespace(j->o.journal), id - 1,
 			       &info) == 0 &&
 	    info.id == id)
-		start_job(j, &info, false);
+		start_job(j, &info, false, client);
+}
+
+void jobs_wake(struct jobs *j, uint64_t id)
+{
+	struct running_job *job = find_job(j, id);
+
+	if (job && !job->ended)
+		job_schedule(job);
 }
 
 void jobs_resume(struct jobs *j)
@@ -325,7 +360,7 @@ void jobs_resume(struct jobs *j)
 
 	while (namespace_next_job(journal_namespace(j->o.journal), info.id,
 				  &info) == 0)
-		start_job(j, &info, true);
+		start_job(j, &info, true, job_owner_client(j, info.id));
 }
 
 void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,
@@ -339,10 +374,7 @@ void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,
 	struct journal_record r;
 
 	if (job && !job->ended) {
-		job->cancelled = true;
-		if (job->kind->cancel)
-			job->kind->cancel(job);
-		job_schedule(job);
+		job_cancel(job);
 		r = end_record(job);
 	} else {
 		r = end_record(&other);

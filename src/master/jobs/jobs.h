@@ -36,6 +36,7 @@ struct job_found {
 struct jobs {
 	struct jobs_options o;
 	struct list running;
+	struct list claims;      /* see admission.h */
 	struct list held_owners; /* see job_owner.h */
 	unsigned n_running;
 	bool stopping;
@@ -52,8 +53,11 @@ bool jobs_idle(const struct jobs *j);
 /* Whether a job can begin as it is asked for, or -EINVAL. */
 int jobs_check(const struct jobs *j, const struct submit_job_request *req,
 	       struct err *err);
-/* Begins a job that the journal has; nothing if it runs or has ended. */
-void jobs_start(struct jobs *j, uint64_t id);
+/* Begins a job that the journal has; nothing if it runs or has ended.  `client`
+ * is as in admission.h. */
+void jobs_start(struct jobs *j, uint64_t id, uint64_t client);
+/* A part of the job's long list has arrived. */
+void jobs_wake(struct jobs *j, uint64_t id);
 /* Begins all that the journal says run: after a restart. */
 void jobs_resume(struct jobs *j);
 /* The job begins nothing more, and `done` comes when the journal says that it

@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "master/jobs/jobs.h"
+#include "master/jobs/admission.h"
 
 struct running_job;
 
@@ -81,11 +81,14 @@ struct running_job {
 	uint64_t room;  /* cache space, if the files do not fit; see JOB_INFO */
 	struct err err; /* the first failure */
 
-	struct list at_work; /* the struct job_file in progress */
-	unsigned in_flight;  /* pieces of work; see job_work_begin() */
+	struct list at_work;            /* the struct job_file in progress */
+	uint64_t bytes_at_work;         /* the sum of their lengths */
+	struct map directories_at_work; /* those of directories, by id */
+	unsigned in_flight; /* pieces of work; see job_work_begin() */
 
 	/* private to jobs.c */
 	struct list link;
+	struct job_claim claim;
 	bool all_begun; /* all work of this phase has been started */
 	bool cancelled;
 	bool ended; /* its end record has been submitted */
@@ -97,6 +100,9 @@ struct running_job {
 
 /* Schedules another call of next() or close() in a later loop iteration. */
 void job_schedule(struct running_job *job);
+
+/* Starts no more work, and ends the job as "cancelled". */
+void job_cancel(struct running_job *job);
 
 /* Bracket a piece of asynchronous work. */
 void job_work_begin(struct running_job *job);

@@ -145,6 +145,11 @@ static void on_file_cached(struct load_stream *s, const struct file_load *load,
 			       worker, blocks);
 }
 
+static void on_hungry(struct load_stream *s)
+{
+	job_schedule(&container_of(s, struct load_job, stream)->job);
+}
+
 static const struct worker_set *stream_targets(struct load_stream *s,
 					       schema_u32_array *ids)
 {
@@ -229,6 +234,7 @@ static void load_begin(struct running_job *job, const struct job_info *info)
 	l->stream = (struct load_stream){
 		.done = on_file_done,
 		.cached = on_file_cached,
+		.hungry = on_hungry,
 		.targets = stream_targets,
 		.job = job->id,
 		.bandwidth = info->load.bandwidth,

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/forget_ids.h"
+#include "core/namespace/job_list.h"
 #include "core/namespace/worker_ids.h"
 #include "master/metadata/own_options.h"
 
@@ -106,7 +107,8 @@ static void find_job_roots(struct needed *n)
 		if (job.ended_ms)
 			continue;
 		n_paths = namespace_job_paths(tree(n), job.id);
-		if (n_paths > JOB_PATHS_MAX) {
+		if (n_paths > JOB_PATHS_MAX ||
+		    namespace_job_parts(tree(n), job.id)) {
 			map_put(&n->job_roots, NAMESPACE_ROOT, n);
 			return;
 		}

@@ -16,8 +16,9 @@ struct own_options {
 	 * SYNC_NEVER. */
 	uint64_t sync_interval_ms;
 	/* acached.background-requests: the most requests that the whole cluster
-	 * has in flight to the storage for one kind of background work: jobs,
-	 * persisting, or listing.  The default is 0, for no limit. */
+	 * has in flight to the storage for one kind of background work: loads,
+	 * copy jobs, persisting, or listing.  The default is 0, for no limit.
+	 */
 	unsigned background_requests;
 	bool writable;              /* WRITABLE_OPTION */
 	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */

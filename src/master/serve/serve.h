@@ -74,6 +74,8 @@ void serve_choose_face(void *role, struct rpc_call *call, const void *req);
 void serve_block_hosts(void *role, struct rpc_call *call, const void *req);
 
 void serve_submit_job(void *role, struct rpc_call *call, const void *req);
+void serve_submit_list(void *role, struct rpc_call *call, const void *req);
+void serve_add_job_paths(void *role, struct rpc_call *call, const void *req);
 void serve_jobs(void *role, struct rpc_call *call, const void *req);
 void serve_cancel_job(void *role, struct rpc_call *call, const void *req);
 void serve_job_found(void *role, struct rpc_call *call, const void *req);

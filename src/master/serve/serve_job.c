@@ -3,10 +3,13 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "core/namespace/job_list.h"
 #include "core/namespace/rules.h"
+#include "master/jobs/admission.h"
 #include "master/jobs/job_owner.h"
 #include "master/serve/serve.h"
 #include "master/workers/drop.h"
@@ -23,45 +26,60 @@ struct submit_op {
 	struct rpc_call *call;
 	struct journal_req journal;
 	msgpack_sbuffer owner;
+	struct job_claim claim; /* until the job has its own */
+	bool is_list, finalizes;
 };
 
 static void on_submitted(struct journal_req *journal,
 			 const struct namespace_result *res)
 {
 	struct submit_op *op = container_of(journal, struct submit_op, journal);
-	const struct submit_job_reply reply = { res->id };
 	const schema_bytes owner = { op->owner.data, op->owner.size };
 	struct jobs *jobs = &op->term->jobs;
 
-	if (res->code) {
+	list_remove(&op->claim.link);
+	if (res->code == -EBUSY) {
+		rpc_fail(op->call, res->code,
+			 "cannot start the job: %d jobs are running, which is "
+			 "the limit; wait until some have ended, or stop some",
+			 NAMESPACE_JOBS_MAX);
+	} else if (res->code) {
 		rpc_fail(op->call, res->code, "cannot start the job: %s",
 			 err_text(res->code));
 	} else {
 		if (owner.len && !res->repeated &&
 		    !namespace_job_owner(tree(op->term), res->id).len)
 			job_owner_hold(jobs, res->id, owner);
-		jobs_start(jobs, res->id);
-		rpc_reply(op->call, &reply);
+		jobs_start(jobs, res->id, op->claim.client);
+		if (op->is_list)
+			rpc_reply(op->call, &(struct submit_list_reply){
+						    res->id, op->finalizes });
+		else
+			rpc_reply(op->call,
+				  &(struct submit_job_reply){ res->id });
 	}
 	msgpack_sbuffer_destroy(&op->owner);
 	free(op);
 }
 
-void serve_submit_job(void *role, struct rpc_call *call, const void *request)
+/* `list` is all zeros unless the job has a long list. */
+static void submit(struct term *t, struct rpc_call *call,
+		   const struct submit_job_request *req, struct list_size list)
 {
-	const struct submit_job_request *req = request;
 	struct journal_record r = { .type = JOURNAL_job };
-	struct term *t = role;
-	struct submit_op *op;
+	struct submit_op *op = mem_alloc(sizeof(*op));
 	struct err err;
 
-	if (wait_for_reports(role, call, request, serve_submit_job))
-		return;
-	if (jobs_check(&t->jobs, req, &err)) {
+	op->claim.client = job_client_of_peer(rpc_call_peer(call));
+	op->claim.list_bytes = path_list_cost(list.parts, list.paths);
+	if (jobs_check(&t->jobs, req, &err) ||
+	    job_claim_admit(&t->jobs, &op->claim, &err)) {
 		rpc_fail_err(call, err.code, &err);
+		free(op);
 		return;
 	}
-	op = mem_alloc(sizeof(*op));
+	op->is_list = list.parts > 0;
+	op->finalizes = op->is_list && !namespace_is_upgraded(tree(t));
 	op->term = t;
 	op->call = call;
 	r.stamp.client = req->origin.client;
@@ -72,10 +90,129 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	r.job.paths = req->paths;
 	r.job.verify = req->verify;
 	r.job.load = req->load;
+	r.job.list_parts = list.parts;
+	r.job.list_paths = list.paths;
 	job_owner_encode(rpc_call_principal(call), &op->owner);
 	if (namespace_is_upgraded(tree(t)))
 		r.job.owner = (schema_bytes){ op->owner.data, op->owner.size };
 	journal_submit(t->o.journal, &r, &op->journal, on_submitted);
+}
+
+void serve_submit_job(void *role, struct rpc_call *call, const void *request)
+{
+	if (!wait_for_reports(role, call, request, serve_submit_job))
+		submit(role, call, request, (struct list_size){ 0 });
+}
+
+static int check_list(const struct term *t, const struct rpc_call *call,
+		      const struct submit_job_request *req, struct err *err)
+{
+	const struct list_size *list = &req->list;
+
+	if (!list->parts || list->paths < list->parts || req->paths.n)
+		return err_set(
+			err, -EINVAL,
+			"a list needs at least one part, and a path in each");
+	if (path_list_cost(list->parts, list->paths) > PATH_LIST_COST_MAX)
+		return err_set(
+			err, -E2BIG,
+			"the list needs more than %u MiB in the masters; "
+			"split it",
+			(unsigned)(PATH_LIST_COST_MAX >> 20));
+	if (namespace_is_upgraded(tree(t)))
+		return 0;
+	if (!list->may_finalize)
+		return err_set(err, -EOPNOTSUPP,
+			       "a long list needs a finalized upgrade");
+	if (principal_is_restricted(rpc_call_principal(call)))
+		return err_set(
+			err, -EPERM,
+			"a list of this length needs the new journal "
+			"format; split it into lists of a million paths, "
+			"or have an administrator run `acached admin "
+			"upgrade finalize`");
+	return 0;
+}
+
+/* Its request has the same fields as that of `submit_job`. */
+void serve_submit_list(void *role, struct rpc_call *call, const void *request)
+{
+	const struct submit_job_request *req = request;
+	struct err err;
+
+	if (wait_for_reports(role, call, request, serve_submit_list))
+		return;
+	if (check_list(role, call, req, &err))
+		rpc_fail_err(call, err.code, &err);
+	else
+		submit(role, call, req, req->list);
+}
+
+struct add_paths_op {
+	struct term *term;
+	struct rpc_call *call;
+	uint64_t job;
+	struct journal_req journal;
+};
+
+/* A job that has run to its end had its whole list, so this is a retry. */
+static void answer_without_list(struct term *t, struct rpc_call *call,
+				uint64_t job)
+{
+	const schema_str cancelled = { "cancelled", strlen("cancelled") };
+	struct job_info info;
+
+	if (!namespace_next_job(tree(t), job - 1, &info) && info.id == job &&
+	    info.ended_ms && !schema_str_same(&info.state, &cancelled))
+		rpc_reply(call, &(struct add_job_paths_reply){ true });
+	else
+		rpc_fail(call, -ENOENT,
+			 "the job was stopped before its whole list had been "
+			 "sent");
+}
+
+static void on_paths_added(struct journal_req *journal,
+			   const struct namespace_result *res)
+{
+	struct add_paths_op *op =
+		container_of(journal, struct add_paths_op, journal);
+
+	if (res->code == -ENOENT) {
+		answer_without_list(op->term, op->call, op->job);
+	} else if (res->code) {
+		rpc_fail(op->call, res->code, "cannot add paths to the job: %s",
+			 err_text(res->code));
+	} else {
+		jobs_wake(&op->term->jobs, op->job);
+		rpc_reply(op->call, &(struct add_job_paths_reply){ true });
+	}
+	free(op);
+}
+
+void serve_add_job_paths(void *role, struct rpc_call *call, const void *request)
+{
+	const struct add_job_paths_request *req = request;
+	struct journal_record r = {
+		.type = JOURNAL_job_paths,
+		.job_paths = { req->id, req->part, req->packed },
+	};
+	struct add_paths_op *op;
+	struct term *t = role;
+
+	/* Even a refused record would finalize an upgrade. */
+	if (!namespace_job_parts(tree(t), req->id)) {
+		answer_without_list(t, call, req->id);
+		return;
+	}
+	if (req->packed.len > PATH_LIST_PART_BYTES) {
+		rpc_fail(call, -EINVAL, "a part of the list is too long");
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
+	op->term = t;
+	op->call = call;
+	op->job = req->id;
+	journal_submit(t->o.journal, &r, &op->journal, on_paths_added);
 }
 
 void serve_jobs(void *role, struct rpc_call *call, const void *request)
@@ -85,12 +222,12 @@ void serve_jobs(void *role, struct rpc_call *call, const void *request)
 	struct job_info *infos = NULL, info;
 	struct term *t = role;
 	size_t n = 0, room = 0;
-	uint64_t at = 0;
+	uint64_t at = req->id ? req->id - 1 : 0;
 
 	while (namespace_next_job(tree(t), at, &info) == 0) {
 		at = info.id;
 		if (req->id && req->id != info.id)
-			continue;
+			break;
 		if (info.ended_ms) /* and what it has learned is seen */
 			sessions_hold_answer(&t->sessions, call);
 		jobs_progress(&t->jobs, &info);

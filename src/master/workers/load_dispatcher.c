@@ -446,6 +446,8 @@ static void queue_send(struct load_queue *q, struct load_call *filled)
 	q->storage_requests += call->storage_requests;
 	q->storage->requests += call->storage_requests;
 	load_call_send(call);
+	if (q->n_parts < QUEUE_LONG && q->stream->hungry)
+		q->stream->hungry(q->stream);
 }
 
 static unsigned queue_cancel_calls(struct load_queue *q)

@@ -84,6 +84,9 @@ struct load_stream {
 	 * the number of whole blocks that it has, or 0 if that is unknown. */
 	void (*cached)(struct load_stream *s, const struct file_load *file,
 		       uint32_t worker, uint32_t blocks);
+	/* May be NULL.  A queue has been sent, so load_stream_has_room() may
+	 * have become true.  It must not call a function of this header. */
+	void (*hungry)(struct load_stream *s);
 	/* May be NULL, for all live workers.  Returns the workers that take
 	 * part now, and in *ids their ids unless they are all. */
 	const struct worker_set *(*targets)(struct load_stream *s,
@@ -118,7 +121,7 @@ void load_stream_close(struct load_stream *s);
 
 /* Whether more files should be submitted: some worker's queue is short, and the
  * stream is within its share of the leader's memory.  If not, ask again after a
- * done().  This is advice; submitting always succeeds. */
+ * done() or hungry().  This is advice; submitting always succeeds. */
 bool load_stream_has_room(struct load_stream *s);
 void load_stream_submit(struct load_stream *s, struct file_load *file);
 /* Ends all files soon, including those that are submitted later. */

@@ -290,6 +290,30 @@ def test_what_is_damaged_on_disk_is_found_and_loaded_again(served, loaded):
     assert served.proxy.gets() == 0
 
 
+def test_a_long_list_is_one_job(cluster, workdir):
+    """Its 5 MB are more than the command keeps in memory."""
+    top = os.path.join(workdir, "top")
+    os.mkdir(top)
+    names = [c * 250 for c in "ab"]
+    for name in names:
+        with open(os.path.join(top, name), "w") as f:
+            f.write("1")
+        os.utime(f.name, (1000, 1000))  # what is new is not cached
+    cluster.start("--ufs", "file://" + top)
+    index = os.path.join(workdir, "index")
+    with open(index, "w") as f:
+        f.writelines("/%s\n" % names[i % 2] for i in range(20000))
+    job = cluster.fs_json("load", "--index", index)
+    assert job["jobs"] > 1 and job["files_done"] == 20000
+    cluster.admin("upgrade finalize")
+    assert cluster.fs("load", "--submit", "--index", index).stderr == ""
+
+    def progress():
+        return cluster.fs_json("load", "--progress", "--index", index)
+    acached.wait_for("the load", lambda: progress()["state"] == "done")
+    assert "jobs" not in progress() and progress()["files_done"] == 20000
+
+
 def cpu_s(pid):
     with open("/proc/%d/stat" % pid) as f:
         words = f.read().rpartition(")")[2].split()

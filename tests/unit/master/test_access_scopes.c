@@ -90,6 +90,29 @@ static void an_ancestor_never_changes(void **state ATTR_UNUSED)
 	assert_int_equal(last.reply.space.inodes, 0);
 }
 
+static void only_the_owner_adds_to_a_list(void **state ATTR_UNUSED)
+{
+	const schema_bytes packed = { "\0\x09/m/secret", 11 };
+	struct actor *other = scoped("/m/z", NULL);
+	uint64_t job;
+
+	add_teams();
+	assert_ok(CALL(admin, submit_list, ORIGIN_NEXT, str("load"),
+		       bytes("list"), .list = { 1, 1, true }));
+	assert_int_equal(
+		CALL(team, add_job_paths, last.reply.submit_list.id, 0, packed),
+		-ENOENT);
+	assert_ok(CALL(team, submit_list, ORIGIN_NEXT, str("load"),
+		       bytes("list"), .list = { 1, 1 }));
+	job = last.reply.submit_list.id;
+	assert_int_equal(CALL(other, add_job_paths, job, 0, packed), -ENOENT);
+	assert_ok(CALL(team, add_job_paths, job, 0, packed));
+	sim_run(f.loop, 1000);
+	assert_ok(CALL(team, jobs, job));
+	assert_int_equal(last.reply.jobs.jobs.at[0].files, 0);
+	assert_int_equal(last.reply.jobs.jobs.at[0].failed, 1);
+}
+
 /* Makes call number `i` about `p`.  Returns false if there is no such call. */
 static bool try_at(unsigned i, struct path_at p)
 {
@@ -448,6 +471,7 @@ static void jobs_belong_to_their_owner(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_ACCESS(every_open_call_has_a_rule),
 	  TEST_ACCESS(ancestors_hold_only_the_way),
 	  TEST_ACCESS(an_ancestor_never_changes),
+	  TEST_ACCESS(only_the_owner_adds_to_a_list),
 	  TEST_ACCESS(hidden_entries_look_missing),
 	  TEST_ACCESS(a_file_is_no_way_to_a_scope),
 	  TEST_ACCESS(changes_work_below_the_root_only),

@@ -121,6 +121,52 @@ static void blanks_and_quotes_are_cut_off(void **state ATTR_UNUSED)
 	assert_string_equal(textfile_trim(g), "\xc3\xa0");
 }
 
-TEST_MAIN(TEST_WITH(lines_end_in_any_way), TEST_WITH(encodings_are_told_apart),
+#define LONG_LINES 120000 /* more than 1 MiB */
+
+static int expect_number(void *arg, char *line)
+{
+	unsigned *next = arg;
+	char text[16];
+
+	snprintf(text, sizeof(text), "/%08u", (*next)++);
+	assert_string_equal(line, text);
+	return 0;
+}
+
+/* Writes numbered lines and then `last`, with `zeros` zero bytes after each
+ * byte.  Returns the result of reading them. */
+static int read_long_file(const char *line_end, unsigned zeros, char last)
+{
+	const char *path = tempdir_file(dir, "f", "");
+	FILE *out = fopen(path, "w");
+	unsigned next = 0;
+	char text[16];
+	int rv;
+
+	for (unsigned i = 0; i < LONG_LINES; i++) {
+		snprintf(text, sizeof(text), "/%08u%s", i,
+			 i + 1 < LONG_LINES ? line_end : "");
+		for (const char *c = text; *c; c++)
+			fwrite((char[]){ *c, 0 }, 1 + zeros, 1, out);
+	}
+	fwrite((char[]){ last, 0 }, 1 + zeros, 1, out);
+	fclose(out);
+	rv = textfile_each_line(path, expect_number, &next, &err);
+	assert_true(rv || next == LONG_LINES);
+	return rv;
+}
+
+static void a_long_file_is_read_in_chunks(void **state ATTR_UNUSED)
+{
+	assert_int_equal(read_long_file("\r\n", 1, '\n'), 0);
+	assert_int_equal(read_long_file("\r", 0, '\r'), 0);
+	assert_int_equal(read_long_file("\n", 0, '\0'), -EINVAL);
+	assert_non_null(strstr(err.msg, "line 120000 contains a NUL"));
+	assert_int_equal(read_long_file("", 0, '\n'), -EINVAL);
+	assert_non_null(strstr(err.msg, "line 1 is longer"));
+}
+
+TEST_MAIN(TEST_WITH(a_long_file_is_read_in_chunks),
+	  TEST_WITH(lines_end_in_any_way), TEST_WITH(encodings_are_told_apart),
 	  TEST_WITH(a_nul_is_refused_with_its_line),
 	  TEST_WITH(blanks_and_quotes_are_cut_off))

@@ -2,6 +2,9 @@
 
 #include "worker_fixture.h"
 
+#include <errno.h>
+#include <string.h>
+
 #include "runtime/metrics.h"
 #include "worker/state.h"
 
@@ -47,6 +50,57 @@ static void a_load_with_the_info_asks_no_master(void **state ATTR_UNUSED)
 	assert_int_equal(asks_of_load(1, 1, f.epoch), 0);
 	assert_int_equal(asks_of_load(2, 1, f.epoch), 1);
 	assert_int_equal(asks_of_load(3, 3, 0), 1);
+}
+
+static struct load_result results[3];
+
+static void on_batch(struct rpc_pending *p ATTR_UNUSED, int code,
+		     const void *reply)
+{
+	const struct load_files_reply *r = reply;
+
+	assert_int_equal(code, 0);
+	assert_int_equal(r->results.n, ARRAY_SIZE(results));
+	memcpy(results, r->results.at, sizeof(results));
+}
+
+static void load_batch(const struct load_item *items)
+{
+	const struct load_files_request req = {
+		.files = { items, ARRAY_SIZE(results) },
+		.epoch = f.epoch,
+	};
+	struct rpc_pending pending = { .fd = -1 };
+
+	memset(results, 0xff, sizeof(results));
+	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(load_files), &pending,
+		 &req, on_batch);
+	run(3000);
+}
+
+static void a_batch_has_a_result_for_each_file(void **state ATTR_UNUSED)
+{
+	const unsigned asked = f.files_asked;
+	struct load_item items[3] = { 0 };
+
+	for (unsigned i = 0; i < 3; i++) {
+		put_file(i + 1, 100 * KIB);
+		say_file(&items[i].file, i + 1);
+	}
+	items[2].check = true;
+	load_batch(items);
+	assert_true(results[0].complete && results[1].complete);
+	assert_false(results[2].complete || results[2].error);
+	assert_int_equal(in_store(3), 0);
+	assert_int_equal(f.files_asked, asked);
+	assert_int_equal(read_file(2), 100 * KIB);
+
+	items[0].check = true;
+	items[1].file = (struct file_info){ .id = 9 };
+	f.file_code = -ESTALE;
+	load_batch(items);
+	assert_true(results[0].complete && results[0].blocks == 1);
+	assert_int_equal(results[1].error, ESTALE);
 }
 
 static void a_file_that_does_not_fit_is_not_loaded(void **state ATTR_UNUSED)
@@ -283,5 +337,6 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(a_load_that_yields_can_be_cancelled),
 	  TEST_WITH(a_reader_may_fetch_what_a_load_waits_for),
 	  TEST_WITH(who_is_not_named_loads_nothing),
+	  TEST_WITH(a_batch_has_a_result_for_each_file),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
 	  TEST_WITH(a_load_replaces_what_is_not_used))

@@ -1,0 +1,371 @@
+/* Reads, keeps and submits a list of paths to load (load_list.h). */
+#include "cli/fs/load_list.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/jobs.h"
+#include "cli/progress.h"
+#include "runtime/textfile.h"
+#include "wire/path_list.h"
+
+#define PARTS_IN_MEMORY 16
+#define PARTS_MAX       (PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM)
+
+/* If the list is split, each job takes as many paths as one call may carry. */
+#define BATCH_BYTES ((size_t)256 << 10)
+#define BATCH_PATHS 5000
+/* The jobs that masters of release 0.2.0 remember, and that they run. */
+#define BATCHES_FOLLOWED 256
+#define BATCHES_RUNNING  1024
+
+struct batch_size {
+	size_t paths, bytes;
+};
+
+struct load_list {
+	struct cli *cli;
+	const char *name;
+	uint32_t n_paths, n_parts; /* the latter without the open part */
+	uint32_t part_len[PARTS_MAX];
+	uint8_t *in_memory[PARTS_IN_MEMORY];
+	int spool; /* the temporary file with the other parts, or -1 */
+	struct path_list_cursor cursor;
+	uint8_t part[PATH_LIST_PART_BYTES]; /* open, or last read back */
+	size_t n_batches;                   /* if the list is split */
+	struct batch_size last_batch;
+};
+
+struct load_list *load_list_new(struct cli *cli, const char *name)
+{
+	struct load_list *list = mem_alloc(sizeof(*list));
+
+	list->cli = cli;
+	list->name = name;
+	list->spool = -1;
+	return list;
+}
+
+void load_list_free(struct load_list *list)
+{
+	if (!list)
+		return;
+	for (size_t i = 0; i < PARTS_IN_MEMORY; i++)
+		free(list->in_memory[i]);
+	if (list->spool >= 0)
+		close(list->spool);
+	free(list);
+}
+
+char *load_list_job_name(const char *name, size_t k, size_t n)
+{
+	return mem_printf("%s#%zu/%zu", name, k, n);
+}
+
+/* Keeping the parts. */
+
+static const char *spool_dir(void)
+{
+	const char *dir = getenv("TMPDIR");
+
+	return dir && *dir ? dir : "/tmp";
+}
+
+static int spool_failed(struct load_list *list, ssize_t result)
+{
+	return err_set(
+		&list->cli->err, -EIO,
+		"cannot keep the list in a temporary file in %s: %s; set "
+		"TMPDIR to a directory with free space",
+		spool_dir(), strerror(result < 0 ? errno : ENOSPC));
+}
+
+static off_t spool_offset(uint32_t index)
+{
+	return (off_t)(index - PARTS_IN_MEMORY) * (off_t)PATH_LIST_PART_ROOM;
+}
+
+static int spool_write(struct load_list *list, size_t len)
+{
+	ssize_t n;
+
+	if (list->spool < 0) {
+		char *path = mem_printf("%s/acached-list-XXXXXX", spool_dir());
+
+		list->spool = mkostemp(path, O_CLOEXEC);
+		if (list->spool >= 0)
+			unlink(path);
+		n = list->spool < 0 ? spool_failed(list, -1) : 0;
+		free(path);
+		if (n)
+			return (int)n;
+	}
+	n = pwrite(list->spool, list->part, len, spool_offset(list->n_parts));
+	return n == (ssize_t)len ? 0 : spool_failed(list, n);
+}
+
+static int close_part(struct load_list *list)
+{
+	const size_t len = list->cursor.at;
+	int rv = 0;
+
+	if (list->n_parts < PARTS_IN_MEMORY)
+		list->in_memory[list->n_parts] = mem_copy(list->part, len);
+	else
+		rv = spool_write(list, len);
+	list->part_len[list->n_parts++] = (uint32_t)len;
+	list->cursor.at = list->cursor.len = 0;
+	return rv;
+}
+
+/* The part is valid until the next call. */
+static int get_part(struct load_list *list, uint32_t index, schema_bytes *out)
+{
+	ssize_t n;
+
+	*out = (schema_bytes){ list->part, list->part_len[index] };
+	if (index < PARTS_IN_MEMORY) {
+		out->ptr = list->in_memory[index];
+		return 0;
+	}
+	n = pread(list->spool, list->part, out->len, spool_offset(index));
+	return n == (ssize_t)out->len ? 0 : spool_failed(list, n);
+}
+
+/* Reading. */
+
+static bool batch_has_room(const struct batch_size *b, size_t len)
+{
+	return b->paths < BATCH_PATHS && b->bytes + len + 8 <= BATCH_BYTES;
+}
+
+static void batch_add(struct batch_size *b, size_t len)
+{
+	b->paths++;
+	b->bytes += len + 8;
+}
+
+static int append_path(struct load_list *list, schema_bytes path)
+{
+	int rv = 0;
+
+	if (path.len > PATH_LIST_PATH_BYTES)
+		return err_set(&list->cli->err, -ENAMETOOLONG,
+			       "path %" PRIu32 " is longer than %d bytes",
+			       list->n_paths + 1, PATH_LIST_PATH_BYTES);
+	while (!rv && !path_list_put(&list->cursor, list->part, path))
+		rv = close_part(list);
+	if (rv)
+		return rv;
+	if (path_list_cost(list->n_parts + 1, list->n_paths + 1) >
+	    PATH_LIST_COST_MAX)
+		return err_set(&list->cli->err, -E2BIG,
+			       "the list is too long: its first %" PRIu32
+			       " paths reach the limit of %" PRIu64
+			       " MiB in the masters; split it, or list "
+			       "directories instead of their files",
+			       list->n_paths, PATH_LIST_COST_MAX >> 20);
+	if (!list->n_paths++ || !batch_has_room(&list->last_batch, path.len)) {
+		list->n_batches++;
+		list->last_batch = (struct batch_size){ 0 };
+	}
+	batch_add(&list->last_batch, path.len);
+	return 0;
+}
+
+int load_list_add(struct load_list *list, const char *word)
+{
+	char *path;
+	int rv = cli_path(list->cli, word, &path);
+
+	if (rv)
+		return rv;
+	rv = append_path(list, (schema_bytes){ path, strlen(path) });
+	free(path);
+	return rv ? cli_failed_at(list->cli, list->name) : 0;
+}
+
+/* A path is taken as it is, since names may begin and end in blanks.  Windows
+ * copies paths in quotes. */
+static int add_line(void *arg, char *line)
+{
+	const size_t len = strlen(line);
+
+	if (line[strspn(line, " \t")] == '\0' || line[0] == '#')
+		return 0;
+	if (len > 2 && line[0] == '"' && line[1] == '/' &&
+	    line[len - 1] == '"') {
+		line[len - 1] = '\0';
+		line++;
+	}
+	return load_list_add(arg, line);
+}
+
+int load_list_read(struct load_list *list)
+{
+	struct err err;
+	const int rv = textfile_each_line(list->name, add_line, list, &err);
+
+	if (rv < 0)
+		return cli_fail(list->cli, "%s", err.msg);
+	if (!rv && !list->n_paths)
+		return cli_fail(list->cli, "%s: the list contains no paths",
+				list->name);
+	return rv;
+}
+
+/* Submitting. */
+
+static void add_id(struct load_ids *ids, uint64_t id)
+{
+	ids->at = mem_resize(ids->at, ids->n + 1, sizeof(*ids->at));
+	ids->at[ids->n++] = id;
+}
+
+/* The paths of one job of a list that is split. */
+struct batch {
+	struct batch_size size;
+	schema_bytes paths[BATCH_PATHS];
+	char text[BATCH_BYTES];
+};
+
+static int submit_batch(struct load_list *list, struct client_load how,
+			struct batch *b, struct load_ids *ids)
+{
+	char *name =
+		load_list_job_name(list->name, ids->n + 1, list->n_batches);
+	uint64_t id = 0;
+	int rv;
+
+	how.path = name;
+	how.paths = (schema_bytes_array){ b->paths, b->size.paths };
+	rv = jobs_submit(list->cli, client_load(&how), &id);
+	if (!rv)
+		add_id(ids, id);
+	b->size = (struct batch_size){ 0 };
+	free(name);
+	return rv;
+}
+
+static int submit_batches(struct load_list *list, struct client_load how,
+			  struct load_ids *ids)
+{
+	struct path_list_cursor *c = &list->cursor;
+	struct batch *b = mem_alloc(sizeof(*b));
+	schema_bytes part;
+	int rv = 0;
+
+	for (uint32_t i = 0; i < list->n_parts && !rv; i++) {
+		rv = get_part(list, i, &part);
+		c->at = c->len = 0;
+		while (!rv && path_list_next(c, part) == 1) {
+			if (!batch_has_room(&b->size, c->len))
+				rv = submit_batch(list, how, b, ids);
+			b->paths[b->size.paths] = (schema_bytes){
+				memcpy(b->text + b->size.bytes, c->path,
+				       c->len),
+				c->len,
+			};
+			batch_add(&b->size, c->len);
+		}
+	}
+	if (!rv)
+		rv = submit_batch(list, how, b, ids);
+	free(b);
+	return rv;
+}
+
+static int on_list_submitted(void *arg, const void *reply)
+{
+	*(struct submit_list_reply *)arg =
+		*(const struct submit_list_reply *)reply;
+	return 0;
+}
+
+static int send_parts(struct load_list *list, uint64_t job)
+{
+	struct progress progress;
+	schema_bytes part;
+	int rv = 0;
+
+	progress_init(&progress, list->cli);
+	for (uint32_t i = 0; i < list->n_parts && !rv; i++) {
+		progress_print(&progress,
+			       "sending %" PRIu32 " paths: %" PRIu32 " %%",
+			       list->n_paths, 100 * i / list->n_parts);
+		rv = get_part(list, i, &part);
+		if (!rv)
+			rv = cli_call(list->cli,
+				      client_add_job_paths(job, i, part), NULL,
+				      NULL);
+	}
+	progress_clear(&progress);
+	return rv;
+}
+
+static int submit_whole(struct load_list *list, struct client_load how,
+			struct load_ids *ids)
+{
+	char *name = load_list_job_name(list->name, 1, 1);
+	const struct list_size size = {
+		.parts = list->n_parts,
+		.paths = list->n_paths,
+		.may_finalize = list->n_batches > BATCHES_FOLLOWED,
+	};
+	struct submit_list_reply reply;
+	int rv;
+
+	how.path = name;
+	rv = cli_call(list->cli, client_load_list(&how, size),
+		      on_list_submitted, &reply);
+	free(name);
+	if (rv)
+		return rv;
+	if (reply.finalized)
+		cli_warn(list->cli,
+			 "a list of this length needs the new journal format, "
+			 "so "
+			 "the masters can no longer be rolled back to 0.2.0");
+	add_id(ids, reply.id);
+	return send_parts(list, reply.id);
+}
+
+/* A part of the list is of no use, and the user would not know which it is. */
+static void cancel_all(struct load_list *list, const struct load_ids *ids)
+{
+	const struct err cause = list->cli->err;
+	int rv = 0;
+
+	for (size_t i = 0; i < ids->n && (!rv || rv == -ENOENT); i++)
+		rv = cli_call(list->cli, client_cancel_job(ids->at[i]), NULL,
+			      NULL);
+	list->cli->err = cause;
+}
+
+int load_list_submit(struct load_list *list, struct client_load how, bool waits,
+		     struct load_ids *ids)
+{
+	const size_t most = waits ? BATCHES_FOLLOWED : BATCHES_RUNNING;
+	int rv = close_part(list);
+
+	if (!rv)
+		rv = list->n_batches > 1 ? submit_whole(list, how, ids)
+					 : -EOPNOTSUPP;
+	if (rv == -EOPNOTSUPP && !ids->n && list->n_batches <= most)
+		rv = submit_batches(list, how, ids);
+	else if (rv == -EOPNOTSUPP && !ids->n)
+		err_set(&list->cli->err, rv,
+			"the list has %" PRIu32
+			" paths, but a master of release 0.2.0 takes at most "
+			"%zu; split the list, or upgrade all masters",
+			list->n_paths, most * BATCH_PATHS);
+	if (!rv)
+		return 0;
+	cancel_all(list, ids);
+	return cli_failed_at(list->cli, list->name);
+}

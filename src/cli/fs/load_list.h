@@ -1,0 +1,41 @@
+/*
+ * The list of paths of `fs load --index`, or of a wildcard, and its submission.
+ *
+ * The list is encoded as it is read (wire/path_list.h).  Beyond a few MiB it is
+ * kept in a temporary file, so the command's memory does not grow with it.
+ * Nothing is submitted before all of it has been read and found valid.
+ *
+ * Its jobs are named "NAME#K/N".  N is 1, unless the masters cannot take a long
+ * list as one job, and it is split.
+ *
+ * Functions that return an int print the failure, and return an exit status.
+ */
+#pragma once
+
+#include "cli/cli.h"
+
+struct load_list;
+
+/* The jobs of one command. */
+struct load_ids {
+	uint64_t *at;
+	size_t n;
+};
+
+/* `name` must stay valid. */
+struct load_list *load_list_new(struct cli *cli, const char *name);
+/* Accepts NULL. */
+void load_list_free(struct load_list *list);
+
+/* Adds a path as the user has written it. */
+int load_list_add(struct load_list *list, const char *word);
+/* Adds the lines of the file `name`, or of standard input if that is "-". */
+int load_list_read(struct load_list *list);
+
+/* Starts the jobs, and appends their ids.  `how` has no paths yet.  `waits`:
+ * the command will follow the jobs to their end. */
+int load_list_submit(struct load_list *list, struct client_load how, bool waits,
+		     struct load_ids *ids);
+
+/* The name of job `k` of `n`, which the caller frees. */
+char *load_list_job_name(const char *name, size_t k, size_t n);

@@ -1,0 +1,356 @@
+/* Tests how a load's requests are spread over many workers: batches, the limits
+ * per worker and per storage, and workers that are slow or lost. */
+
+#include "jobs_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#define NODES 20
+#define LARGE (LOAD_REQUESTS_PER_FILE * LOAD_REQUEST_BYTES)
+
+/* A worker that counts the requests that it would have in flight. */
+static struct node {
+	char address[32];
+	struct loop *loop;
+	struct rpc_server *server;
+	struct rpc_client *master;
+	struct rpc_pending pending;
+	uint32_t id;
+	bool holds, silent;
+	struct held_call {
+		struct rpc_call *call;
+		size_t files;
+	} held[LOAD_WINDOW];
+	unsigned n_held, requests;
+	unsigned calls, files;
+} nodes[NODES];
+static unsigned n_nodes;
+
+static void answer(struct rpc_call *call, size_t files)
+{
+	struct load_result results[LOAD_BATCH] = { 0 };
+
+	for (size_t i = 0; i < files; i++)
+		results[i].complete = true;
+	rpc_reply(call, &(struct load_files_reply){ { results, files } });
+}
+
+static void serve_load_files(void *role, struct rpc_call *call,
+			     const void *request)
+{
+	const struct load_files_request *req = request;
+	struct node *n = role;
+
+	n->calls++;
+	for (size_t i = 0; i < req->files.n; i++) {
+		const struct load_item *item = &req->files.at[i];
+
+		assert_true(item->check || item->file.path.len);
+		n->files += !item->check;
+		if (n->holds)
+			n->requests += item->file.length == LARGE
+					       ? req->requests_per_file
+					       : 1;
+	}
+	if (n->holds)
+		n->held[n->n_held++] = (struct held_call){ call, req->files.n };
+	else
+		answer(call, req->files.n);
+}
+
+static void release(struct node *n)
+{
+	for (; n->n_held; n->n_held--)
+		answer(n->held[n->n_held - 1].call,
+		       n->held[n->n_held - 1].files);
+	n->requests = 0;
+}
+
+static void on_registered(struct rpc_pending *p, int code, const void *reply)
+{
+	assert_int_equal(code, 0);
+	container_of(p, struct node, pending)->id =
+		((const struct register_worker_reply *)reply)->id;
+	on_any(p, code, reply);
+}
+
+static void add_node(bool holds)
+{
+	static const rpc_handler handlers[] = {
+		[WORKER_CALL_load_files] = serve_load_files,
+	};
+	struct node *n = &nodes[n_nodes++];
+	const struct rpc_service service = {
+		.name = "worker",
+		.methods = rpc_worker_methods,
+		.handlers = handlers,
+		.n_methods = ARRAY_SIZE(handlers),
+		.role = n,
+	};
+	const uint8_t uuid[16] = { 0, (uint8_t)n_nodes };
+	schema_str address;
+	const struct register_worker_request req = {
+		.uuid = { uuid, sizeof(uuid) },
+		.addresses = { &address, 1 },
+		.host = str("elsewhere"),
+		.capacity = UINT64_C(1) << 40,
+	};
+
+	*n = (struct node){ .holds = holds, .loop = sim_new_beside(f.loop) };
+	snprintf(n->address, sizeof(n->address), "node%u:1", n_nodes);
+	address = str(n->address);
+	sim_net_join(f.net, n->loop);
+	n->server = rpc_server_new(n->loop, &service, &f.workers[0].me);
+	assert_int_equal(rpc_server_listen(n->server, n->address, NULL, NULL),
+			 0);
+	n->master = rpc_client_new(n->loop, SIM_MASTER_TCP, &f.workers[0].me);
+	begin(&n->pending);
+	rpc_call(n->master, RPC_MASTER_METHOD(register_worker), &n->pending,
+		 &req, on_registered);
+	await();
+}
+
+/* Lets one second pass, in which the nodes send a heartbeat. */
+static void tick(void)
+{
+	for (struct node *n = nodes; n < nodes + n_nodes; n++) {
+		const struct heartbeat_request req = {
+			.worker = n->id,
+			.capacity = UINT64_C(1) << 40,
+		};
+
+		if (n->silent)
+			continue;
+		begin(&n->pending);
+		rpc_call(n->master, RPC_MASTER_METHOD(heartbeat), &n->pending,
+			 &req, on_any);
+		await();
+	}
+	sim_run(f.loop, SECOND_MS);
+}
+
+static unsigned requests_in_flight(void)
+{
+	unsigned sum = 0;
+
+	for (unsigned i = 0; i < n_nodes; i++)
+		sum += nodes[i].requests;
+	return sum;
+}
+
+static void assert_finishes(uint64_t job, unsigned files)
+{
+	for (unsigned i = 0; i < n_nodes; i++) {
+		nodes[i].holds = false;
+		release(&nodes[i]);
+	}
+	for (unsigned i = 0; i < 30 && (look_at(job), f.state[0] == 'r'); i++)
+		tick();
+	assert_string_equal(f.state, "done");
+	assert_int_equal(f.files, files);
+	assert_int_equal(f.done, files);
+}
+
+static int nodes_teardown(void **state)
+{
+	for (struct node *n = nodes; n < nodes + n_nodes; n++) {
+		release(n);
+		rpc_client_close(n->master);
+		rpc_server_close(n->server);
+		sim_run(f.loop, 10);
+		sim_net_leave(f.net, n->loop);
+		sim_free(n->loop);
+	}
+	n_nodes = 0;
+	return teardown(state);
+}
+
+static void put_files(unsigned n, uint64_t size)
+{
+	char name[32];
+
+	for (unsigned i = 0; i < n; i++) {
+		snprintf(name, sizeof(name), "set/%05u", i);
+		fake_ufs_put(f.bucket, name, size);
+	}
+}
+
+static uint64_t start_load(void)
+{
+	const uint64_t job = submit("load", "/data/set", true);
+
+	tick();
+	return job;
+}
+
+static void limit_storage(const char *requests)
+{
+	const struct mount_option option = {
+		.key = str("acached.background-requests"),
+		.value = str(requests),
+	};
+	const struct update_mount_request req = {
+		.origin = { 9, ++f.sequence },
+		.path = str("/data"),
+		.options = { &option, 1 },
+	};
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(update_mount), &f.pending, &req,
+		 on_any);
+	await();
+}
+
+static void requests_grow_with_the_workers(void **state ATTR_UNUSED)
+{
+	unsigned with_two;
+	uint64_t job;
+
+	put_files(5000, LARGE);
+	while (n_nodes < 2)
+		add_node(true);
+	job = start_load();
+	with_two = requests_in_flight();
+	assert_int_equal(with_two, 2 * LOAD_WINDOW);
+	assert_finishes(job, 5000);
+	nodes[0].holds = nodes[1].holds = true;
+	while (n_nodes < 20)
+		add_node(true);
+	job = start_load();
+	assert_in_range(requests_in_flight(), 8 * with_two, 20 * LOAD_WINDOW);
+	assert_finishes(job, 5000);
+}
+
+static void small_files_fill_the_window_too(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	put_files(2 * LOAD_WINDOW, 10);
+	add_node(true);
+	job = start_load();
+	assert_int_equal(nodes[0].requests, LOAD_WINDOW);
+	assert_finishes(job, 2 * LOAD_WINDOW);
+}
+
+static void a_call_carries_many_files(void **state ATTR_UNUSED)
+{
+	unsigned calls = 0, files = 0;
+
+	put_files(4000, 10);
+	while (n_nodes < 10)
+		add_node(false);
+	assert_finishes(start_load(), 4000);
+	for (unsigned i = 0; i < n_nodes; i++) {
+		calls += nodes[i].calls;
+		files += nodes[i].files;
+	}
+	assert_int_equal(files, 4000);
+	/* Each file is loaded, and then checked. */
+	assert_in_range(calls, 1, 2 * 4000 / (LOAD_BATCH * 3 / 4));
+}
+
+static void a_stuck_worker_delays_only_its_files(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	put_files(3000, LARGE);
+	add_node(true);
+	add_node(false);
+	job = start_load();
+	look_at(job);
+	assert_int_equal(nodes[0].requests, LOAD_WINDOW);
+	assert_int_equal(f.done, nodes[1].files);
+	assert_in_range(f.done, 1400, 1600);
+
+	/* When it is lost, the other gets its queue too. */
+	nodes[0].silent = true;
+	for (unsigned i = 0; i < WORKERS_DEAD_MS / SECOND_MS + 3; i++)
+		tick();
+	assert_int_equal(nodes[1].files, 3000);
+	assert_finishes(job, 3000);
+}
+
+static void a_new_worker_gets_its_share_of_the_queues(void **state ATTR_UNUSED)
+{
+	const unsigned sent = LOAD_WINDOW / LOAD_REQUESTS_PER_FILE;
+	uint64_t job;
+
+	put_files(2 * sent, LARGE);
+	add_node(true);
+	job = start_load();
+	add_node(false);
+	assert_finishes(job, 2 * sent);
+	assert_int_equal(nodes[0].files + nodes[1].files, 2 * sent);
+	assert_in_range(nodes[1].files, sent / 3, sent * 2 / 3);
+}
+
+static void jobs_share_a_worker(void **state ATTR_UNUSED)
+{
+	uint64_t first, second;
+
+	put_files(1000, LARGE);
+	add_node(true);
+	first = start_load();
+	second = start_load();
+	release(&nodes[0]);
+	tick();
+	assert_int_equal(nodes[0].requests, LOAD_WINDOW);
+	release(&nodes[0]);
+	tick();
+	look_at(second);
+	assert_int_equal(f.done, LOAD_WINDOW / LOAD_REQUESTS_PER_FILE);
+	assert_finishes(first, 1000);
+	assert_finishes(second, 1000);
+}
+
+static void assert_limited_to(const char *text, unsigned limit)
+{
+	limit_storage(text);
+	assert_int_equal(f.code, 0);
+	for (unsigned round = 0; round < 3; round++) {
+		for (unsigned i = 0; i < n_nodes; i++)
+			release(&nodes[i]);
+		tick();
+		assert_int_equal(requests_in_flight(), limit);
+	}
+}
+
+static void a_storage_limits_the_whole_cluster(void **state ATTR_UNUSED)
+{
+	uint64_t first, second;
+
+	limit_storage("0");
+	assert_int_equal(f.code, -EINVAL);
+	limit_storage("1");
+	put_files(600, LARGE);
+	while (n_nodes < 5)
+		add_node(true);
+	first = start_load();
+	second = start_load();
+	assert_limited_to("1", 1);
+	assert_limited_to("7", 7);
+	assert_limited_to("100", 100);
+
+	/* A stuck worker keeps only its own share. */
+	for (unsigned i = 1; i < n_nodes; i++) {
+		nodes[i].holds = false;
+		release(&nodes[i]);
+	}
+	tick();
+	look_at(second);
+	assert_in_range(f.done, 450, 550);
+	assert_finishes(first, 600);
+	assert_finishes(second, 600);
+}
+
+#define TEST_NODES(test) \
+	cmocka_unit_test_setup_teardown(test, setup, nodes_teardown)
+
+TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
+	  TEST_NODES(small_files_fill_the_window_too),
+	  TEST_NODES(a_call_carries_many_files),
+	  TEST_NODES(a_stuck_worker_delays_only_its_files),
+	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
+	  TEST_NODES(jobs_share_a_worker),
+	  TEST_NODES(a_storage_limits_the_whole_cluster))
