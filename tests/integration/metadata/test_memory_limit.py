@@ -8,12 +8,11 @@ import pytest
 from pages import A_DIR, Pages
 
 LIMIT = 8 << 20  # about 80,000 of these names
-N = 250000
 
 
 @pytest.fixture
 def pages():
-    server = Pages(N)
+    server = Pages(150000)
     yield server
     server.close()
 
@@ -34,7 +33,11 @@ def names_in(directory):
     return ["%05d/image-%06d.png" % (directory, i) for i in range(A_DIR)]
 
 
-def test_find_completes_within_the_limit(cluster, pages):
+@pytest.mark.parametrize("n", [
+    150000,
+    pytest.param(500000, marks=[pytest.mark.long, pytest.mark.timeout(600)])])
+def test_find_completes_within_the_limit(cluster, pages, n):
+    pages.n = n
     local = os.path.join(cluster.dir, "local")
     os.makedirs(local)
     data = os.urandom(1000)
@@ -53,11 +56,11 @@ def test_find_completes_within_the_limit(cluster, pages):
             capture_output=True, text=True, timeout=300, check=False)
         assert (found.returncode, found.stderr) == (0, "")
         assert sorted(found.stdout.split()) == [
-            name for d in range(N // A_DIR) for name in names_in(d)]
-        assert number(cluster, "namespace_forgotten") > N // 2
+            name for d in range(n // A_DIR) for name in names_in(d)]
+        assert number(cluster, "namespace_forgotten") > n - 100000
         assert number(cluster, "namespace_bytes") < LIMIT
-        assert os.stat("image-000007.png", dir_fd=idle).st_size == 100007
         assert len(os.listdir("/proc/self/fd/%d" % idle)) == A_DIR
+        assert os.stat("image-000007.png", dir_fd=idle).st_size == 100007
         assert os.read(unread, 2000) == data
     finally:
         os.close(idle)
