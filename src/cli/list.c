@@ -50,7 +50,8 @@ static int list_pages(struct cli *cli, const char *path,
 {
 	struct client_list page = { .path = path,
 				    .entries = entries,
-				    .rules = p.rules != NULL };
+				    .rules = p.rules != NULL,
+				    .cache_state = true };
 	int rv = 0;
 
 	p.more = true;

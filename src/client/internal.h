@@ -1,7 +1,8 @@
 /*
  * Declarations shared by the files of client/.
  *
- * run.c sends operations.  read.c splits reads into pieces (piece.c).  grants.c
+ * run.c sends operations, and referrals.c follows the leader's referrals.
+ *  read.c splits reads into pieces (piece.c).  grants.c
  * caches the file descriptors of short-circuit reads.  in_use.c reports open
  * files to workers.  writer.c writes files, with draft.c and merge.c, and
  * open_drafts.c reports their drafts to workers.
@@ -12,6 +13,7 @@
 
 #include "base/map.h"
 #include "client/client.h"
+#include "client/referrals.h"
 #include "cluster/cluster.h"
 #include "core/policy/latency.h"
 
@@ -74,6 +76,7 @@ struct client {
 
 	struct open_drafts drafts;
 	unsigned keep_reports; /* in flight, of keep_entries.c */
+	struct referrals referrals;
 };
 
 void client_put(struct client *c);

@@ -12,6 +12,7 @@ libclient_a_SOURCES = \
 	%D%/keep_entries.c \
 	%D%/internal.h \
 	%D%/held_leases.c %D%/held_leases.h \
+	%D%/referrals.c %D%/referrals.h \
 	%D%/leases.c %D%/leases.h \
 	%D%/merge.c %D%/merge.h \
 	%D%/name_prefetch.c %D%/name_prefetch.h \

@@ -91,6 +91,10 @@ struct client_list {
 	enum client_entries entries;
 	bool rules;  /* include the policies of each entry */
 	bool writer; /* see LIST_REQUEST */
+	/* Include what only the leader knows: `holders`, `cached`,
+	 * `partly_cached`, and which files are LOST.  Without this and `rules`,
+	 * a follower may send the entries. */
+	bool cache_state;
 	uint64_t session;
 };
 
@@ -574,6 +578,7 @@ struct client_operation {
 	const struct rpc_method *method;
 	uint32_t worker; /* the server; 0: the leader */
 	bool now;        /* fail fast if the worker does not reply */
+	bool may_refer;  /* a follower may send the entries of this listing */
 	bool endless;    /* wait for a master until cancelled */
 	bool changes;    /* a mutation: the request starts with its origin */
 	void *data;      /* buffer for the reply's raw payload, or NULL */

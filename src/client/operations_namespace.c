@@ -58,6 +58,7 @@ struct client_operation client_list(const struct client_list *l)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(list),
+		.may_refer = !l->cache_state && !l->rules,
 		.request.list = {
 			.id = l->id,
 			.path = bytes_of(l->path),

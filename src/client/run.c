@@ -45,6 +45,8 @@ void client_run(struct client *c, struct cluster_call *call,
 		.data_len = operation.data_len,
 	};
 
+	if (!operation.worker && referrals_run(c, call, &operation, done))
+		return;
 	if (operation.now) {
 		how.target = CLUSTER_WORKER_NOW;
 		how.once = true;

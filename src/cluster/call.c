@@ -361,7 +361,7 @@ static void on_unavailable(struct cluster_call *call, int code)
 		call->err = call->cluster->refresh_err;
 		finish(call, -ESTALE, NULL);
 		return;
-	} else {
+	} else if (call->how.target != CLUSTER_FOLLOWER) {
 		note_worker_failure(call, code);
 	}
 	if (call->how.once)
@@ -584,7 +584,9 @@ static void attempt(struct cluster_call *call)
 
 	if (!is_admitted(call))
 		return;
-	if (call->how.target != CLUSTER_MASTER) {
+	if (call->how.target == CLUSTER_FOLLOWER) {
+		rpc = call->how.follower;
+	} else if (call->how.target != CLUSTER_MASTER) {
 		rpc = find_worker(call);
 	} else if (call->how.once || !masters_await_leader(&c->masters)) {
 		rpc = masters_rpc(&c->masters);
@@ -604,7 +606,8 @@ static void attempt(struct cluster_call *call)
 	if (call->how.prepare)
 		call->how.prepare(call);
 	call->wait = CLUSTER_WAIT_ANSWER;
-	if (!rpc_client_is_ready(rpc) || call->how.answer_ms)
+	if (call->how.target != CLUSTER_FOLLOWER &&
+	    (!rpc_client_is_ready(rpc) || call->how.answer_ms))
 		start_limit(call);
 	rpc_call_encoded(rpc, call->method, &call->pending, call->request,
 			 call->request_len, on_reply);

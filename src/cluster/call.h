@@ -23,6 +23,7 @@ typedef void (*cluster_done_fn)(struct cluster_call *call, int code,
 /* The server of a call. */
 enum cluster_target {
 	CLUSTER_MASTER,
+	CLUSTER_FOLLOWER, /* a given master; needs `once` and `answer_ms` */
 	CLUSTER_WORKER,
 	CLUSTER_WORKER_NOW, /* fails at once if known to be unreachable */
 	CLUSTER_HOME,       /* a block's home worker, or its substitute */
@@ -33,12 +34,14 @@ struct cluster_call_options {
 	enum cluster_target target;
 	uint32_t worker;       /* for CLUSTER_WORKER and CLUSTER_WORKER_NOW */
 	uint64_t file, offset; /* for CLUSTER_HOME: any byte of the block */
-	bool once;             /* do not retry if the server is unavailable */
-	bool endless;          /* retry without a time limit */
-	uint64_t held_ms;      /* of a long poll; see struct rpc_pending */
-	uint64_t answer_ms;    /* timeout of each attempt */
-	void *data;            /* buffer for the reply's raw payload */
-	size_t data_len;       /* its size */
+	struct rpc_client *follower; /* for CLUSTER_FOLLOWER */
+	void *context;               /* for the caller's use */
+	bool once;          /* do not retry if the server is unavailable */
+	bool endless;       /* retry without a time limit */
+	uint64_t held_ms;   /* of a long poll; see struct rpc_pending */
+	uint64_t answer_ms; /* timeout of each attempt */
+	void *data;         /* buffer for the reply's raw payload */
+	size_t data_len;    /* its size */
 	/* Called before each attempt, when call->worker, ->instead_of and
 	 * ->epoch are set.  It may encode a new request and set
 	 * call->pending.data. */

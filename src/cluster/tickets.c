@@ -75,6 +75,7 @@ void cluster_tickets_encode(const struct cluster_call *call,
 	schema_u64_array tickets;
 
 	if (call->how.target == CLUSTER_MASTER ||
+	    call->how.target == CLUSTER_FOLLOWER ||
 	    ticket_table_is_unused(call->cluster->tickets.table) ||
 	    !ticket_needs_of(method->number, request, &needs)) {
 		method->encode_request(request, out);
@@ -370,6 +371,9 @@ static void collect_from_master(struct cluster *c, unsigned call,
 	case MASTER_CALL_list:
 		collect_entries(c, &REPLY(list)->entries);
 		break;
+	case MASTER_CALL_page:
+		collect_entries(c, &REPLY(page)->entries);
+		break;
 	case MASTER_CALL_create:
 		collect_change(c, NULL, &REPLY(create)->applied);
 		collect_plan(c, &REPLY(create)->attr, &REPLY(create)->plan);
@@ -409,7 +413,8 @@ void cluster_tickets_collect(const struct cluster_call *call, const void *reply)
 {
 	const unsigned number = call->method->number;
 
-	if (call->how.target == CLUSTER_MASTER)
+	if (call->how.target == CLUSTER_MASTER ||
+	    call->how.target == CLUSTER_FOLLOWER)
 		collect_from_master(call->cluster, number, reply);
 	else if (number == WORKER_CALL_release)
 		collect_reported(call->cluster, &REPLY(release)->tickets);

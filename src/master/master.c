@@ -709,6 +709,7 @@ struct master *master_start(const struct master_options *o)
 	ended_log_init(&m->ended);
 	list_init(&m->past);
 	list_init(&m->leader_waits);
+	list_init(&m->page_calls);
 	list_init(&m->look.link);
 	open_server(m);
 	open_locator(m);

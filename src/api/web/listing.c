@@ -314,6 +314,7 @@ static void listing_fetch(struct web_request *r, const char *after)
 		.after = after != NULL,
 		.limit = l->sorts ? PAGE_MAX : (uint32_t)l->limit,
 		.rules = true,
+		.cache_state = true,
 	};
 
 	api_request_run(&r->base, client_list(&list), listing_on_page);

@@ -35,7 +35,7 @@ static uint64_t guard_applied(struct guarded *g)
 {
 	struct namespace_totals totals;
 
-	g->ns = journal_namespace(g->term->o.journal);
+	g->ns = journal_namespace(g->master->journal);
 	namespace_totals(g->ns, &totals);
 	return totals.applied;
 }
@@ -129,6 +129,7 @@ void guard_admit(struct term *t, struct rpc_call *call, unsigned number,
 		return;
 	}
 	g = mem_alloc(sizeof(*g));
+	g->master = t->o.owner;
 	g->term = t;
 	g->call = call;
 	g->rule = rules[number];

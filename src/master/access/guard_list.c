@@ -1,5 +1,5 @@
 /*
- * The guard's rule for `list`.
+ * The guard's rules for `list` and `page`.
  *
  * The guard itself lists a directory above the caller's scope.  It looks up
  * only the names that lead to the scope, so neither the time that this takes
@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/subjects.h"
+#include "master/serve/serve_page.h"
 
 static void list_prepare(struct guarded *g)
 {
@@ -228,3 +230,51 @@ const struct guard_rule guard_rule_list = {
 	.rechecks = true,
 	.reply = list_reply,
 };
+
+/* ---- a page from a follower ---- */
+
+/* The caller need not come from the leader, so nothing is left unchecked.  A
+ * directory above the scope is as hidden as one outside. */
+static int page_check(struct guarded *g, struct err *err ATTR_UNUSED)
+{
+	const uint64_t token = rpc_call_principal(g->call)->token;
+	struct subject_view subject;
+	int rv;
+
+	if (token && !namespace_subject(g->ns, token, &subject))
+		return -EACCES;
+	rv = access_reach(g->ns, &g->caller, g->request.list.id, &g->place);
+	if (rv)
+		return rv;
+	return scope_is_inside(g->place.scope) ? list_check_place(g) : -ESTALE;
+}
+
+static void page_show(void *g, struct attr *a)
+{
+	guard_show_attr(g, a, SCOPE_BELOW);
+}
+
+static void page_guard(struct master *m, struct rpc_call *call,
+			 const struct page_request *req)
+{
+	static const struct guard_rule rule = {
+		.rights = USER_READ,
+		.check = page_check,
+	};
+	struct guarded g = {
+		.master = m,
+		.call = call,
+		.rule = &rule,
+		.request.list.id = req->id,
+	};
+
+	if (!principal_is_restricted(rpc_call_principal(call)))
+		page_answer(m, call, req, NULL, NULL);
+	else if (guard_check(&g))
+		page_answer(m, call, req, page_show, &g);
+}
+
+void serve_page(void *role, struct rpc_call *call, const void *request)
+{
+	page_wait(role, call, request, page_guard);
+}

@@ -64,7 +64,7 @@ static struct guard_peer *guard_peer_of(struct guarded *g)
 {
 	const uint64_t connection =
 		rpc_session_number(rpc_call_session(g->call));
-	struct master *m = g->term->o.owner;
+	struct master *m = g->master;
 	struct guard_peer *peer;
 
 	if (!m->guard_peers)
@@ -100,7 +100,7 @@ uint64_t guard_private_id(struct guarded *g, enum guard_id_kind kind,
 
 uint64_t guard_ticket(struct guarded *g, enum ticket_right right, uint64_t id)
 {
-	const struct rpc_identity *me = g->term->o.identity;
+	const struct rpc_identity *me = &g->master->identity;
 	struct guard_peer *peer = guard_peer_of(g);
 	uint64_t generation;
 

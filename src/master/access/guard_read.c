@@ -41,8 +41,10 @@ static void lookup_reply(struct guarded *g, const void *reply)
 
 	if (r.attr.id)
 		guard_show_attr(g, &r.attr, g->place.scope);
-	if (r.next.n && !lookup_may_list(g))
+	if ((r.next.n || r.referral.member) && !lookup_may_list(g)) {
 		r.next.n = 0;
+		r.referral = (struct referral){ 0 };
+	}
 	for (size_t i = 0; i < r.next.n; i++) {
 		next[i] = r.next.at[i];
 		guard_show_attr(g, &next[i].attr, SCOPE_BELOW);

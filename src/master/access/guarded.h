@@ -37,7 +37,8 @@ enum guard_state {
 
 /* Freed when the call is answered. */
 struct guarded {
-	struct term *term;
+	struct master *master;
+	struct term *term; /* NULL in a `page` call, which a follower serves */
 	struct rpc_call *call;
 	const struct namespace *ns;
 	const struct guard_rule *rule;

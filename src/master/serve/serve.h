@@ -159,6 +159,8 @@ unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
 /* The result points into `v` and `version`, and is valid as long as both. */
 struct attr attr_of(const struct term *t, const struct inode_view *v,
 		    char version[VERSION_MAX]);
+/* The same without the leader's knowledge of workers: it is never LOST. */
+struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX]);
 struct rules rules_of(const struct term *t, const struct inode_view *v);
 /* The bytes of a file that are in blocks which a live worker has entirely. */
 uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v);

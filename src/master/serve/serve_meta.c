@@ -11,11 +11,12 @@
 #include "core/namespace/persist_ops.h"
 #include "core/namespace/rules.h"
 #include "master/serve/serve.h"
+#include "master/serve/serve_page.h"
+#include "runtime/metrics.h"
 
 #define PATH_BYTES 16384
 
-#define LIST_MAX      1000 /* entries a reply */
-#define ENTRY_HOLDERS 3    /* named for each of them */
+#define ENTRY_HOLDERS 3 /* named for each of them */
 #define STAT_HOLDERS  1000
 
 /* No worker that has its only copies is there.  Those that have not come back
@@ -59,13 +60,8 @@ static uint64_t sum_cached_blocks(const struct term *t,
 	return 0;
 }
 
-struct attr attr_of(const struct term *t, const struct inode_view *v,
-		    char version[VERSION_MAX])
+struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 {
-	struct inode_view primary;
-	const bool lost = v->persistence != PERSISTED &&
-			  is_lost(t, &content_of(t, v, &primary)->staged);
-
 	return (struct attr){
 		.id = v->file_id,
 		.length = v->length,
@@ -77,10 +73,22 @@ struct attr attr_of(const struct term *t, const struct inode_view *v,
 		.target = v->target,
 		.ino = v->file_ino == v->file_id ? 0 : v->file_ino,
 		.ctime_ns = v->ctime_ns == v->mtime_ns ? 0 : v->ctime_ns,
-		.persistence = lost ? LOST : v->persistence,
+		.persistence = v->persistence,
 		.flags = v->flags,
 		.other_names = v->other_names,
 	};
+}
+
+struct attr attr_of(const struct term *t, const struct inode_view *v,
+		    char version[VERSION_MAX])
+{
+	struct attr a = stored_attr(v, version);
+	struct inode_view primary;
+
+	if (v->persistence != PERSISTED &&
+	    is_lost(t, &content_of(t, v, &primary)->staged))
+		a.persistence = LOST;
+	return a;
 }
 
 static struct namespace *tree(const struct term *t)
@@ -188,6 +196,7 @@ static void reply_lookup(struct term *t, struct rpc_call *call,
 			 const struct inode_view *v)
 {
 	struct dirent names[NEXT_MAX];
+	struct inode_view dir;
 	char version[VERSION_MAX];
 	struct lookup_reply reply = {
 		.attr = attr_of(t, v, version),
@@ -197,6 +206,12 @@ static void reply_lookup(struct term *t, struct rpc_call *call,
 
 	reply.next.at = names;
 	reply.next.n = names_behind(t, req, v, names);
+	if (reply.next.n && req->refer &&
+	    !namespace_get(tree(t), req->parent, &dir))
+		reply.referral = page_refer(t, call, &dir, 0);
+	if (reply.referral.member)
+		reply.next.n = 0;
+	metric_add(METRIC_entries_by_leader, reply.next.n);
 	rpc_reply(call, &reply);
 }
 
@@ -523,22 +538,18 @@ static size_t fill_entry(const struct term *t, const struct inode_view *v,
 {
 	struct inode_view primary;
 
-	e->name = v->name;
-	e->cursor = v->file_id == v->id ? 0 : v->id;
-	e->attr = attr_of(t, v, space->version);
+	*e = dirent_of(v, attr_of(t, v, space->version));
 	e->holders.at = space->holders;
 	e->holders.n = workers_having(
 		&t->workers, content_of(t, v, &primary), space->holders,
 		S_ISREG(v->mode) ? ENTRY_HOLDERS : 0, &e->cached);
-	return 120 + v->name.len + e->attr.version.len + v->target.len;
+	return dirent_bytes(e);
 }
 
 static void reply_list(struct term *t, struct rpc_call *call,
 		       const struct list_request *req,
 		       const struct inode_view *dir)
 {
-	size_t max =
-		req->limit && req->limit < LIST_MAX ? req->limit : LIST_MAX;
 	struct list_reply reply = {
 		.id = dir->id,
 		.parent = dir->parent,
@@ -552,20 +563,17 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	struct dirent entries[LIST_MAX];
 	struct rules rules[LIST_MAX];
 	uint64_t partly_cached[LIST_MAX];
-	uint64_t after = req->after;
 	struct inode_view v;
 	size_t n = 0, bytes = 0;
-	int rv;
+	int rv = page_first(tree(t), dir->id, req->after, req->after_name, &v);
 
-	for (;;) {
-		if (n == 0 && req->after_name.len)
-			rv = namespace_next_name(tree(t), dir->id,
-						 req->after_name.ptr,
-						 req->after_name.len, &v);
-		else
-			rv = namespace_next(tree(t), dir->id, after, &v);
-		if (rv || n == max || bytes > REPLY_BYTES)
-			break;
+	if (!rv && req->refer && !req->with_rules)
+		reply.referral = page_refer(t, call, dir, v.id);
+	if (reply.referral.member) {
+		rpc_reply(call, &reply);
+		return;
+	}
+	while (!rv && n < page_limit(req->limit) && bytes <= REPLY_BYTES) {
 		bytes += fill_entry(t, &v, &entries[n], &spaces[n]);
 		partly_cached[n] = sum_cached_blocks(t, &v, &entries[n].cached);
 		if (partly_cached[n])
@@ -573,12 +581,13 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		if (req->with_rules)
 			rules[n] = rules_of(t, &v);
 		n++;
-		after = v.id;
+		rv = namespace_next(tree(t), dir->id, v.id, &v);
 	}
 	if (rv && rv != -ENOENT && n == 0) {
 		rpc_fail_err(call, rv, NULL);
 		return;
 	}
+	metric_add(METRIC_entries_by_leader, n);
 	reply.entries.at = entries;
 	reply.entries.n = n;
 	reply.partly_cached.at = partly_cached;
@@ -705,10 +714,4 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 	op = list_op(t, call, req);
 	resolve_start(&op->resolve, &t->loader, req->path.ptr, req->path.len,
 		      false, on_list_resolved);
-}
-
-void serve_page(void *role ATTR_UNUSED, struct rpc_call *call,
-		const void *request ATTR_UNUSED)
-{
-	rpc_fail_err(call, -EAGAIN, NULL);
 }

@@ -53,6 +53,8 @@ struct master {
 	bool fscking;             /* a namespace check is running */
 	bool removing;            /* a member is being removed; one at a time */
 	struct list leader_waits; /* calls, of serve_quorum.c */
+	struct list page_calls;   /* of serve_page.c */
+	struct timer page_turn;   /* runs while there are any */
 
 	/* written only by master.c */
 	struct list past; /* ended terms with requests still in flight */

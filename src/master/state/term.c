@@ -382,6 +382,7 @@ void term_free(struct term *t)
 {
 	forgetter_close(&t->forgetter);
 	sessions_close(&t->sessions);
+	page_demand_close(&t->page_demand);
 	lock_keeper_close(&t->locks);
 	policy_updater_close(&t->policy_updater);
 	persister_close(&t->persister);

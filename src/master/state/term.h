@@ -13,6 +13,7 @@
 #include "master/jobs/jobs.h"
 #include "master/leases/commit_turns.h"
 #include "master/leases/locks.h"
+#include "master/leases/page_demand.h"
 #include "master/leases/sessions.h"
 #include "master/memory/forgetter.h"
 #include "master/metadata/loader.h"
@@ -65,6 +66,7 @@ struct term {
 	struct loader loader;
 	struct syncer syncer;
 	struct sessions sessions;
+	struct page_demand page_demand;
 	struct lock_keeper locks;
 	struct workers workers;
 	struct listers listers;

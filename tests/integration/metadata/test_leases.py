@@ -9,8 +9,9 @@ import threading
 import time
 
 import acached
+import joined
 import pytest
-from fuse_counters import metrics, wait_sessions
+from fuse_counters import wait_sessions
 from quorum import Masters
 
 
@@ -123,9 +124,9 @@ def test_a_mountpoint_has_one_session_and_gives_it_back(cluster):
 
 def test_a_frozen_mountpoint_delays_no_writer_elsewhere(cluster):
     def invalidations():
-        return metrics(cluster, "master")["acached_master_invalidations_total"]
+        return master.metrics("master")["acached_master_invalidations_total"]
 
-    cluster.master_node()
+    master = cluster.master_node("--set", "master.http=127.0.0.1:0")
     node = cluster.fuse_node("reader")
     wait_sessions(cluster, 1)
     for path in "/out/a", "/out/b/c":
@@ -142,6 +143,34 @@ def test_a_frozen_mountpoint_delays_no_writer_elsewhere(cluster):
     mtime = os.stat(node.at("out/a")).st_mtime_ns
     cluster.fs("mkdir", "/out/a/newer")
     assert os.stat(node.at("out/a")).st_mtime_ns > mtime
+
+
+def test_followers_send_the_pages_that_many_mountpoints_want(cluster):
+    """The mountpoints have a token, so they need the followers' tickets."""
+    def sent(role):
+        name = 'acached_master_listed_entries_total{as="%s"}' % role
+        return sum(n.metrics("master")[name] for n in masters.nodes.values())
+
+    names = ["%04d" % i for i in range(1500)]
+    os.makedirs(os.path.join(cluster.storage, "d"))
+    for name in names:
+        with open(os.path.join(cluster.storage, "d", name), "w") as f:
+            f.write(name)
+    masters = Masters(cluster).start_all()
+    masters.write("/data", cluster.storage)
+    cluster.worker_node("w")
+    cluster.run("admin", "tls", "require", "--master", cluster.master)
+    token = cluster.run("admin", "token", "create", "--master", cluster.master,
+                        "--role", "client", "--path", "/data/d").stdout.strip()
+    nodes = [joined.mountpoint(cluster, "m%d" % i, token, "-o", profile)
+             for i, profile in enumerate(["general"] * 3 + ["dataset"] * 2)]
+    masters.run("fs", "ls", "/data/d")
+    before = sent("leader")
+    for node in nodes:
+        assert sorted(os.listdir(node.at("data/d"))) == names
+        assert read(node.at("data/d/1234")) == b"1234"
+    assert sent("leader") - before <= 3 * len(names)
+    assert sent("follower") >= 2 * len(names)
 
 
 class Watcher(threading.Thread):

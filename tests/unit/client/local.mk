@@ -11,6 +11,9 @@ check_PROGRAMS += %D%/test_operations
 check_PROGRAMS += %D%/test_hedged_reads
 %C%_test_hedged_reads_SOURCES = %D%/test_hedged_reads.c %D%/fake.c %D%/fake.h
 %C%_test_hedged_reads_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_referrals
+%C%_test_referrals_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+%C%_test_referrals_LDFLAGS = -Wl,--wrap=rpc_call_principal
 check_PROGRAMS += %D%/test_leases
 %C%_test_leases_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_locks
