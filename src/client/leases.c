@@ -127,8 +127,7 @@ static uint32_t hold(struct leases *l, uint64_t dir, enum lease_cover cover,
 		      : LEASE_ANY;
 }
 
-struct lease_stamp leases_stamp(struct leases *l, uint64_t dir,
-				bool listing ATTR_UNUSED, uint64_t leased,
+struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, uint64_t leased,
 				bool lasting)
 {
 	const uint32_t lease = hold(l, dir, COVER_PAGES, leased);

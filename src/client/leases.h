@@ -59,11 +59,10 @@ struct lease_stamp {
 	uint64_t lasting : 1;  /* if 0, valid for `kernel_ttl_ms` at most */
 };
 
-/* Returns the stamp for a reply about directory `dir` that has just arrived.
- * `leased` is the reply's field of that name.  `listing` is true if the reply
- * also describes which names the directory has, not only single entries. */
-struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
-				uint64_t leased, bool lasting);
+/* Returns the stamp for a page of directory `dir` that has just arrived.
+ * `leased` is the reply's field of that name. */
+struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, uint64_t leased,
+				bool lasting);
 
 /* The same for a reply about one entry of `dir`, or a missing one if a->id is
  * 0. It holds for the entries in a lookup's `next` too, except for directories.

@@ -118,7 +118,7 @@ static size_t store_page(struct name_prefetch *p, uint64_t dir,
 			 const struct list_reply *page)
 {
 	const struct lease_stamp stamp =
-		leases_stamp(p->o.leases, dir, true, page->leased, true);
+		leases_stamp(p->o.leases, dir, page->leased, true);
 	const struct dirent *e;
 	struct known_name k;
 	size_t added = 0;

@@ -53,7 +53,7 @@ void files_cache_page(struct api_files *f, uint64_t dir,
 
 	if (!f->leases || !page->leased || !page->change)
 		return;
-	stamp = leases_stamp(f->leases, dir, true, page->leased, true);
+	stamp = leases_stamp(f->leases, dir, page->leased, true);
 	for (size_t i = 0; i < page->entries.n; i++) {
 		e = &page->entries.at[i];
 		names_put(&f->names, dir, e->name.ptr, e->name.len, &e->attr,

@@ -214,7 +214,6 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 			inode_set_attrs(ns, slot, c);
 		res->id = m->id;
 		res->updated = true;
-		note_attrs(ns, slot);
 		note_subtree(ns, slot); /* the sync interval may differ */
 		return 0;
 	}

@@ -212,5 +212,5 @@ void name_cache_note_empty_dir(struct fs *fs, uint64_t dir,
 	if (!a->all)
 		names_set_complete(
 			&fs->names, dir,
-			leases_stamp(fs->leases, dir, true, a->position, true));
+			leases_stamp(fs->leases, dir, a->position, true));
 }

@@ -324,8 +324,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 	bool renamable = false;
 	char *name;
 
-	d->stamp = leases_stamp(fs->leases, p->id, true, p->leased,
-				p->change != 0);
+	d->stamp = leases_stamp(fs->leases, p->id, p->leased, p->change != 0);
 	fs->lists_at_open = d->stamp.lasting;
 	for (i = 0; i < p->entries.n; i++)
 		names += p->entries.at[i].name.len + 1;

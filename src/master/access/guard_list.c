@@ -255,7 +255,7 @@ static void page_show(void *g, struct attr *a)
 }
 
 static void page_guard(struct master *m, struct rpc_call *call,
-			 const struct page_request *req)
+		       const struct page_request *req)
 {
 	static const struct guard_rule rule = {
 		.rights = USER_READ,

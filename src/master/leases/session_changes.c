@@ -203,6 +203,7 @@ static void apply_unlisted(struct sessions *t,
 			   const struct namespace_result *res)
 {
 	struct holder_set holders;
+	struct inode_view v;
 
 	holders.words = 0;
 	holder_set_merge(&holders,
@@ -212,6 +213,11 @@ static void apply_unlisted(struct sessions *t,
 				    &holders);
 		lease_table_collect(&t->table, res->subtrees[i], LEASE_BELOW,
 				    &holders);
+		/* A page of the parent has the flags of a mount's root. */
+		if (!namespace_get(sessions_tree(t), res->subtrees[i], &v))
+			apply_change(t, res,
+				     &(struct change){ .dir = v.parent,
+						       .id = v.id });
 	}
 	for (int h = 0; (h = holder_set_next(&holders, (unsigned)h)) >= 0; h++)
 		reset_session(t->holders[h]);

@@ -116,7 +116,7 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 	const struct list_reply *page = reply;
 
 	emulator_check(code, &call->err);
-	leases_stamp(m->leases, m->dir, true, page->leased, page->change != 0);
+	leases_stamp(m->leases, m->dir, page->leased, page->change != 0);
 	command_count(page->entries.n);
 	if (page->more)
 		mountpoint_list(m, &page->entries.at[page->entries.n - 1]);

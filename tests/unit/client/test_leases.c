@@ -483,7 +483,7 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 	on_done(call, code, reply);
 	assert_int_equal(code, 0);
 	f.kept.key = lease_listing(r->id);
-	f.kept.stamp = leases_stamp(f.leases, r->id, true, r->leased, true);
+	f.kept.stamp = leases_stamp(f.leases, r->id, r->leased, true);
 }
 
 static struct kept list(uint64_t dir)

@@ -63,7 +63,8 @@ static void on_lookup(struct cluster_call *call, int code, const void *reply)
 	on_done(call, code, reply);
 	f.id = r->attr.id;
 	names_put(&f.names, f.dir, f.name, strlen(f.name), &r->attr,
-		  leases_stamp(f.leases, f.dir, !f.id, r->leased, r->change));
+		  leases_stamp_entry(f.leases, f.dir, &r->attr, r->leased,
+				     r->change));
 	name_prefetch_note_lookup(f.prefetch, f.dir, r);
 }
 

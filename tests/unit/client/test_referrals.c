@@ -508,7 +508,7 @@ static void expect_invalidation(void)
 	struct lease_stamp stamp;
 
 	assert_int_equal(await(last_host), 0);
-	stamp = leases_stamp(f.leases, f.dir, true, last_host->leased, true);
+	stamp = leases_stamp(f.leases, f.dir, last_host->leased, true);
 	assert_true(leases_is_valid(f.leases, last_host->first.id, stamp));
 	set_owner("team/d/00", 5, 0644);
 	assert_false(leases_is_valid(f.leases, last_host->first.id, stamp));
