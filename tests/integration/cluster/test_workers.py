@@ -412,14 +412,17 @@ def restart_worker(s, worker, meanwhile):
     return counted
 
 
-def test_a_rolling_restart_moves_no_data(several, bucket, workdir, capsys):
-    """A cache has space for its own third of the files, but not for half of
+@pytest.mark.parametrize("replicas", [
+    1, pytest.param(2, marks=[pytest.mark.long, pytest.mark.timeout(600)])])
+def test_a_rolling_restart_moves_no_data(several, bucket, workdir, replicas,
+                                         capsys):
+    """A cache has space for its own third of the replicas, but not for half of
     them."""
     top, names = put_files(bucket, workdir, n=60)
     s = several().start(0)
     for i in range(3):
         s.workers.append(s.cluster.worker_node(
-            "worker%d" % i, "--set", "worker.capacity=3000K",
+            "worker%d" % i, "--set", "worker.capacity=%dK" % (3000 * replicas),
             "--set", "worker.evictor=lru"))
     s.cluster.wait_workers(3)
     mounted = s.add_mount().at("s3")
@@ -428,7 +431,13 @@ def test_a_rolling_restart_moves_no_data(several, bucket, workdir, capsys):
         acached.forget_pages(mounted, names)
         acached.read_all(mounted, top)
 
-    s.cluster.fs("load", "/s3")
+    def files():
+        return sum(w["numbers"]["files"] for w in s.cluster.workers().values())
+
+    read_all()
+    if replicas > 1:
+        s.cluster.fs("setReplication", "--min", replicas, "/s3")
+    wait_for("all replicas", lambda: files() == replicas * len(names))
     s.proxy.reset()
     counted = [restart_worker(s, w, read_all) for w in s.workers]
     during = s.proxy.gets()
@@ -440,7 +449,10 @@ def test_a_rolling_restart_moves_no_data(several, bucket, workdir, capsys):
                "after it, %d bytes copied" % (
                    len(names), during, s.proxy.gets(), copied))
     assert (s.proxy.gets(), copied) == (0, 0)
-    assert during <= len(names)  # each while its home was down
+    if replicas > 1:
+        assert (during, files()) == (0, replicas * len(names))
+    else:
+        assert during <= len(names)  # each while its home was down
 
 
 def test_a_report_waits_once_for_all_that_are_gone(clusters, capsys):
