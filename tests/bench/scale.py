@@ -18,7 +18,7 @@ LIMITS = [("idle", "% of a core", 20),
           ("removal of one file", "calls", 20),
           ("replacement of one file", "calls", 40),
           ("all hosts list one directory", "sends of each page", 3),
-          ("writes beside mountpoints", "invalidations", 0),
+          ("writes beside mountpoints", "invalidations each", 1),
           ("failover", "total CPU s", 3),
           ("master restart", "ready s", 5)]
 

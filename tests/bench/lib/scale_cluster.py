@@ -134,7 +134,7 @@ class RealWorkers:
         n = self.nodes[node] = acached.Node(self.cluster, "worker%d" % node,
                                             None)
         n.start("worker", "--set", "host.name=node%04d" % node,
-                "--set", "worker.capacity=64MiB", "--set",
+                "--set", "worker.capacity=64M", "--set",
                 "worker.listen=127.1.%d.%d:0" % (node // 250, node % 250 + 1))
         n.argv = ["worker.listen=" + n.ready["worker"]
                   if a.startswith("worker.listen=") else a for a in n.argv]

@@ -209,14 +209,15 @@ class Events:
         self.note("sends of each page", sent["leader"] / files)
 
     def write(self):
-        """The mountpoints have listed the parent of the directory."""
+        """The mountpoints have listed the parent of the directory, so they know
+        its time, which the first write changes."""
         self.c.mountpoints.run("list", "/")
         before = self.c.mountpoints.run("invalidations")
         with self.event("writes beside mountpoints") as more:
             more["writes"] = WRITES
             self.c.fs("mkdir", *("/out/d%d" % i for i in range(WRITES)))
-        self.note("invalidations",
-                  self.c.mountpoints.run("invalidations") - before)
+        after = self.c.mountpoints.run("invalidations")
+        self.note("invalidations each", (after - before) / self.c.nodes)
 
     def failover(self):
         """Ends when all workers and mountpoints have found the new leader."""
