@@ -5,6 +5,7 @@ import contextlib
 import os
 import time
 import types
+from concurrent.futures import ThreadPoolExecutor
 
 import acached
 import scale_meter as meter
@@ -170,25 +171,26 @@ class Events:
         self.rows[-1][column] = value
         self.world.say("    %s: %s" % (column, value))
 
-    def most_in_flight(self):
+    def most_in_flight(self, command):
         """Waits until the reads from a paused storage stop growing."""
         seen = [0]
 
         def is_steady():
             seen.append(self.emulated_count("in-flight"))
-            return seen[-1] and seen[-3:] == [seen[-1]] * 3
+            return command.done() or seen[-1] and seen[-3:] == [seen[-1]] * 3
         acached.wait_for("a load reads the storage", is_steady, HANG_S,
                          meter.WINDOW_S)
         return seen[-1]
 
     def load(self):
-        with self.event("load") as more:
+        with self.event("load") as more, ThreadPoolExecutor() as pool:
             more["files"] = self.c.files("cold")
-            if self.emulated_count("pause") is not None:
-                self.c.fs("load", "--submit", "/s3/cold")
-                more["reads in flight"] = self.most_in_flight()
+            is_paused = self.emulated_count("pause") is not None
+            command = pool.submit(self.c.fs, "load", "/s3/cold")
+            if is_paused:
+                more["reads in flight"] = self.most_in_flight(command)
                 self.emulated_count("resume")
-            self.c.fs("load", "/s3/cold")
+            command.result()
 
     def remove(self):
         with self.event("removal of one file"):
@@ -206,7 +208,8 @@ class Events:
             listed = self.c.mountpoints.run("list", "/s3/job/00000")
             assert listed == files * self.c.nodes
         sent = self.last.by_label("acached_master_listed_entries_total")
-        self.note("sends of each page", sent["leader"] / files)
+        if sent["leader"]:  # An older master does not count them.
+            self.note("sends of each page", sent["leader"] / files)
 
     def write(self):
         """The mountpoints have listed the parent of the directory, so they know
