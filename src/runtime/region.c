@@ -99,10 +99,15 @@ bool region_grow(struct region *r)
 		return false;
 	if (r->fd < 0)
 		r->fd = open_unnamed(r->o.dir);
-	if (r->fd < 0 || fallocate(r->fd, 0, (off_t)offset, (off_t)step) ||
-	    mmap(at, step, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED,
-		 r->fd, (off_t)offset) == MAP_FAILED)
+	if (r->fd < 0 || fallocate(r->fd, 0, (off_t)offset, (off_t)step))
 		return false;
+	if (mmap(at, step, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED,
+		 r->fd, (off_t)offset) == MAP_FAILED) {
+		/* The failure may have unmapped this part of the reservation,
+		 * so its addresses are no longer ours. */
+		r->o.disk = offset;
+		return false;
+	}
 	madvise(at, step, MADV_RANDOM);
 	r->size += step;
 	return true;

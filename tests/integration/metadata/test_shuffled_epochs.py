@@ -7,6 +7,7 @@ FILES in the environment sets the size of the long test.
 import array
 import os
 import random
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -39,17 +40,22 @@ def path_in_flat(i):
     return "p/%07d" % i
 
 
-def epoch(cluster, order, path_of):
+def epoch(cluster, order, path_of, readers):
     """Returns the number of calls."""
     before = calls_to_master(cluster)
     top = cluster.at("s3") + "/"
+
+    def read_share(reader):
+        for i in order[reader::readers]:
+            os.close(os.open(top + path_of(i), os.O_RDONLY))
+
     random.shuffle(order)
-    for i in order:
-        os.close(os.open(top + path_of(i), os.O_RDONLY))
+    with ThreadPoolExecutor(readers) as pool:
+        list(pool.map(read_share, range(readers)))
     return calls_to_master(cluster) - before
 
 
-def run_two_epochs(cluster, files, path_of):
+def run_two_epochs(cluster, files, path_of, readers):
     server = Pages(files)
     try:
         cluster.start("--set", "memory.limit=%dM" % (MEMORY_LIMIT >> 20),
@@ -60,8 +66,8 @@ def run_two_epochs(cluster, files, path_of):
                    "s3.endpoint=" + server.endpoint)
         cluster.fs("loadMetadata", "-R", "/s3/" + path_of(0)[0], seconds=1500)
         order = array.array("I", range(files))
-        first = epoch(cluster, order, path_of)
-        second = epoch(cluster, order, path_of)
+        first = epoch(cluster, order, path_of, readers)
+        second = epoch(cluster, order, path_of, readers)
     finally:
         server.close()
     memory = anonymous_bytes(cluster.child("fuse"))
@@ -77,11 +83,13 @@ def run_two_epochs(cluster, files, path_of):
 
 
 def test_a_shuffled_epoch_makes_few_calls(cluster):
-    run_two_epochs(cluster, 10000, path_in_tree)
+    # With more readers, the count would depend on the speed of the master.
+    run_two_epochs(cluster, 10000, path_in_tree, readers=1)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("path_of", [path_in_tree, path_in_flat])
 def test_five_million_files_make_few_calls(cluster, path_of):
-    run_two_epochs(cluster, int(os.environ.get("FILES", 5000000)), path_of)
+    run_two_epochs(cluster, int(os.environ.get("FILES", 5000000)), path_of,
+                   readers=16)
