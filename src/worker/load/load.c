@@ -38,8 +38,9 @@ struct file_load {
 	struct fetch_wait cached;
 };
 
-_Static_assert(LOAD_REQUEST_BYTES == FETCH_UNIT,
-	       "the master counts a file's requests by this size");
+#if LOAD_REQUEST_BYTES != FETCH_UNIT
+#error "the master counts the requests of a file by LOAD_REQUEST_BYTES"
+#endif
 
 #define MOMENTS 4 /* a second */
 

@@ -128,9 +128,9 @@ def test_a_usage_error_creates_no_destination(place):
     assert place.names() == ["f"]
 
 
-def test_a_load_in_several_jobs_says_so(place):
-    # One job takes 256 KiB of paths.
+def test_a_load_of_many_matches_is_one_job(place):
+    # One call takes 256 KiB of paths.
     deep = "/".join(["d" * 250] * 7)
     place.put(*["%s/%d" % (deep, i) for i in range(160)])
     p = place.fs("distributedLoad", "--async", "@/%s/*" % deep)
-    assert "split into 2 jobs" in p.stderr
+    assert "jobControlId" in p.stdout and not p.stderr

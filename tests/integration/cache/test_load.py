@@ -305,6 +305,8 @@ def test_a_long_list_is_one_job(cluster, workdir):
         f.writelines("/%s\n" % names[i % 2] for i in range(20000))
     job = cluster.fs_json("load", "--index", index)
     assert job["jobs"] > 1 and job["files_done"] == 20000
+    assert "split into %d jobs" % job["jobs"] in cluster.fs(
+        "load", "--submit", "--index", index).stderr
     cluster.admin("upgrade finalize")
     assert cluster.fs("load", "--submit", "--index", index).stderr == ""
 
