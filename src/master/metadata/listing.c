@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
@@ -38,6 +39,7 @@ struct listing {
 	bool posted;    /* `task` is posted, or `memory_retry` runs */
 	bool listed;    /* the last page is done */
 	bool bulk;      /* for a tree walk */
+	bool disputed;  /* a worker's page differs from a known file */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
 	uint64_t begun; /* that of the first page */
@@ -192,6 +194,15 @@ static void begin_sweep(struct listing *g)
 
 /* ---- pages ---- */
 
+/* A worker's view of the storage could lag behind, so the leader confirms that
+ * names are gone, and that files have changed. */
+static void list_again_on_leader(struct listing *g)
+{
+	storage_list_rewind(&g->req);
+	g->listed = g->disputed = false;
+	g->after = 0;
+}
+
 /* Whether there is nothing to journal of it. */
 static bool is_no_news(struct listing *g, const struct found *f)
 {
@@ -205,10 +216,15 @@ static bool is_no_news(struct listing *g, const struct found *f)
 		g->found.new ++;
 		return false;
 	}
-	listing_see(g, hash);
 	is_new = namespace_child(tree(g), g->dir, f->name.ptr, f->name.len,
 				 &v) != 0;
 	same = !namespace_is_news(tree(g), g->dir, f);
+	if (g->req.worker && !is_new && !same &&
+	    !(S_ISDIR(v.mode) && S_ISDIR(f->mode))) {
+		g->disputed = true;
+		return true;
+	}
+	listing_see(g, hash);
 	g->found.new += is_new && !same;
 	g->found.changed += !is_new && !same;
 	return same && !map_get(&g->doubtful, hash);
@@ -228,6 +244,8 @@ static void learn_some(struct listing *g)
 	}
 	g->paged = g->at < p->n;
 	g->listed = !g->paged && !g->req.more;
+	if (!g->paged && g->disputed)
+		list_again_on_leader(g);
 	r.learn.dir = g->dir;
 	r.learn.found.at = p->at + from;
 	r.learn.found.n = n;
@@ -337,15 +355,6 @@ static void end_walk(struct listing *g)
 	r.learn.whole = true;
 	g->complete = true;
 	listing_submit(g, &r);
-}
-
-/* A worker's view of the storage could lag behind, so the leader confirms that
- * names are gone. */
-static void list_again_on_leader(struct listing *g)
-{
-	storage_list_rewind(&g->req);
-	g->listed = false;
-	g->after = 0;
 }
 
 /* Some of the children. */
@@ -566,6 +575,8 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 
 	if (hidden_intercept(l, dir, NULL, 0, w))
 		return;
+	if (g && !bulk)
+		storage_list_hurry(&g->req);
 	if (g && (fresh || g->code)) {
 		list_push_back(&g->late, &w->link);
 		return;

@@ -441,6 +441,15 @@ void storage_list_rewind(struct storage_req *r)
 	r->starts_over = true;
 }
 
+void storage_list_hurry(struct storage_req *r)
+{
+	if (r->hurried)
+		return;
+	r->hurried = true;
+	if (r->call)
+		r->sharer->hurry(r);
+}
+
 void storage_shared_page(struct storage_req *r, const struct storage_page *page,
 			 const struct list_storage_reply *reply)
 {

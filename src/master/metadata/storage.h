@@ -83,7 +83,8 @@ struct storage_req {
 	struct storage_sharer *sharer;
 	uint32_t mount; /* 0 unless it is a bulk listing */
 	uint64_t worker_life;
-	bool can_be_shared, starts_over;
+	void *call; /* the sharer's call in flight, or NULL */
+	bool can_be_shared, starts_over, hurried;
 	struct storage *storage;
 	char *path, *to;
 	bool both_ways;
@@ -118,6 +119,9 @@ void storage_list_bulk(struct storage *s, struct storage_req *r,
 void storage_list_more(struct storage_req *r);
 /* Makes the next storage_list_more() start over, on the leader. */
 void storage_list_rewind(struct storage_req *r);
+/* A client waits for the listing, so the leader takes it over if its worker is
+ * slow. */
+void storage_list_hurry(struct storage_req *r);
 /* Releases what a finished request holds, the page too. */
 void storage_req_close(struct storage_req *r);
 void storage_page_free(struct storage_page *p);
@@ -130,6 +134,8 @@ struct storage_sharer {
 	/* The leader has got a page from a storage that workers might list. */
 	void (*listed)(struct storage_sharer *sharer,
 		       const struct storage_req *r);
+	/* r->hurried has been set while r->call is in flight. */
+	void (*hurry)(struct storage_req *r);
 };
 
 /* Copies a worker's entries into a page.  Returns false if one is invalid. */

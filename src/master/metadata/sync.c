@@ -17,9 +17,12 @@
 
 enum {
 	/* Concurrent listings per mount: at least AHEAD, and more if workers
-	 * share them. */
+	 * share them.  Sync repeats forever, and the leader compares every
+	 * name, so only a limit that the mount configures can exceed AHEAD_MAX.
+	 */
 	AHEAD = 4,
 	AHEAD_PER_WORKER = 2,
+	AHEAD_MAX = 64,
 	PAUSE_MS = 20, /* between batches of listings: 50 per second */
 	/* Names visited per loop iteration, for each concurrent listing. */
 	SLICE_EACH = 64,
@@ -154,6 +157,8 @@ static unsigned concurrent_listings(const struct mount_sync *m)
 		mounts_bulk(m->s->loader->o.mounts, tree(m->s), m->mount);
 	const unsigned shared = b ? AHEAD_PER_WORKER * b->workers : 0;
 
+	if (shared > AHEAD_MAX && !b->limit)
+		return AHEAD_MAX;
 	return shared > AHEAD ? shared : AHEAD;
 }
 

@@ -30,6 +30,9 @@ enum {
 	WORKERS_MIN = 2,
 
 	PAGE_TIMEOUT_MS = 5000,
+	/* The same while a client waits.  After 2 s the storage would count as
+	 * unreachable (metadata/freshness.c). */
+	HURRIED_TIMEOUT_MS = 500,
 	/* Pages shrink when many are in flight, so that a run of unexpectedly
 	 * large directories cannot swamp the leader. */
 	NAMES_REQUESTED_MAX = 1 << 19,
@@ -72,6 +75,7 @@ struct lister_call {
 	struct storage *storage;
 	struct lister *lister;
 	struct storage_req *req;
+	struct timer hurried;
 	uint32_t mount;
 	uint64_t reference; /* the digest that a check expects */
 };
@@ -168,6 +172,19 @@ static struct lister *next_lister(const struct listers *l,
 
 /* ---- calls ---- */
 
+static void on_hurried_timeout(struct timer *t)
+{
+	rpc_cancel(&container_of(t, struct lister_call, hurried)->pending);
+}
+
+static void hurry_call(struct storage_req *r)
+{
+	struct lister_call *c = r->call;
+
+	loop_timer_start(c->l->workers->o.loop, &c->hurried, HURRIED_TIMEOUT_MS,
+			 on_hurried_timeout);
+}
+
 static void lister_call_send(const struct lister_call *what,
 			     const struct list_storage_request *req,
 			     rpc_done_fn done)
@@ -176,6 +193,9 @@ static void lister_call_send(const struct lister_call *what,
 
 	c->pending.fd = -1;
 	c->pending.deadline_ms = now_ms(c->l) + PAGE_TIMEOUT_MS;
+	list_init(&c->hurried.link);
+	if (c->req)
+		c->req->call = c;
 	c->l->calls++;
 	storage_get(c->storage);
 	rpc_call(peer_rpc(&c->lister->worker->peer),
@@ -187,6 +207,7 @@ static void lister_call_end(struct lister_call *c, int code)
 	if (!c->pending.answered && code != -ECANCELED && code != -ETIMEDOUT &&
 	    !c->l->stopped)
 		peer_unreached(&c->lister->worker->peer, &c->pending, code);
+	loop_timer_stop(&c->hurried);
 	c->l->calls--;
 	storage_put(c->storage);
 	free(c);
@@ -341,7 +362,7 @@ static void note_failure(struct lister_call *c, int code)
 {
 	struct lister *w = c->lister;
 
-	if (w->state != LISTER_ACTIVE || code == -ENOENT)
+	if (w->state != LISTER_ACTIVE || code == -ENOENT || code == -ECANCELED)
 		return;
 	if (!code || !c->pending.answered || ++w->errors == ERRORS_MAX)
 		lister_dismiss(c->l, shared_storage_of(c->storage), w);
@@ -354,6 +375,7 @@ static void on_page(struct rpc_pending *p, int code, const void *reply)
 	struct lister *w = c->lister;
 	struct storage_page page;
 
+	c->req->call = NULL;
 	if (c->l->stopped) {
 		storage_shared_abort(c->req, -ESHUTDOWN);
 	} else if (!code && is_usable(w) && r->options == w->options &&
@@ -411,13 +433,15 @@ static bool list_on_worker(struct storage_sharer *sharer, struct storage_req *r)
 	r->worker = call.lister->worker->id;
 	r->worker_life = call.lister->life;
 	lister_call_send(&call, &req, on_page);
+	if (r->hurried)
+		hurry_call(r);
 	return true;
 }
 
 void listers_init(struct listers *l, struct workers *workers)
 {
 	*l = (struct listers){
-		.sharer = { list_on_worker, on_leader_listed },
+		.sharer = { list_on_worker, on_leader_listed, hurry_call },
 		.workers = workers,
 	};
 }

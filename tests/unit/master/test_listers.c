@@ -161,6 +161,28 @@ static void the_sync_grows_with_the_workers(void **state ATTR_UNUSED)
 	assert_in_range(most_listings_of_sync(), 30 * 2, 30 * 2 + 1);
 }
 
+/* Makes the bucket appear to have this many more listers. */
+static void pretend_listers(unsigned n)
+{
+	const struct namespace *ns = journal_namespace(term()->o.journal);
+	struct storage *storage;
+	struct inode_view root;
+
+	assert_int_equal(namespace_get(ns, id_of(""), &root), 0);
+	assert_int_equal(
+		mounts_storage(&term()->mounts, ns, root.mount, &storage, NULL),
+		0);
+	storage_bulk(storage)->workers += n;
+}
+
+static void the_sync_has_a_default_ceiling(void **state ATTR_UNUSED)
+{
+	begin_sharing(200, 1);
+	mount_with_option("acached.sync.interval", "5s");
+	pretend_listers(1000);
+	assert_in_range(most_listings_of_sync(), 64, 65);
+}
+
 static void a_mount_can_limit_its_listings(void **state ATTR_UNUSED)
 {
 	mount_with_option("acached.background-requests", "5");
@@ -218,6 +240,60 @@ static void a_worker_cannot_make_names_vanish(void **state ATTR_UNUSED)
 	fake_ufs_free(replica);
 }
 
+static void a_worker_cannot_bring_back_an_old_version(void **state ATTR_UNUSED)
+{
+	struct fake_ufs *replica = fake_ufs_new("fake://replica", 1);
+
+	put_tree(replica, 200, 1);
+	fake_ufs_set_distant(replica);
+	worker_misdirect(0, "fake://replica");
+	worker_misdirect(1, "fake://replica");
+	begin_sharing(200, 1);
+	fake_ufs_put(replica, "010/1/f0", 50);
+	fake_ufs_put(replica, "010/2/f0", 2);
+	fake_ufs_put(f.bucket, "010/2/f0", 2);
+	assert_int_equal(walk_all(), 201);
+	assert_int_equal(walk.found.changed, 1);
+	assert_int_equal(pages_by_leader(), 2);
+	worker_crash(0);
+	worker_crash(1);
+	fake_ufs_free(replica);
+}
+
+static unsigned listed;
+
+static void on_listed(struct loader_wait *w ATTR_UNUSED, int code,
+		      const struct err *err ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+	listed++;
+}
+
+/* After 2 s, the client would be served cached metadata of any age. */
+static void a_client_does_not_wait_for_a_silent_worker(void **state ATTR_UNUSED)
+{
+	struct loader_wait bulk[2], client[2];
+	uint64_t dirs[2];
+
+	begin_sharing(100, 1);
+	dirs[0] = id_of("001/1");
+	dirs[1] = id_of("001/2");
+	listed = 0;
+	for (unsigned i = 0; i < N_WORKERS; i++)
+		sim_net_part(f.net, worker_loop(i), f.master.loop, true);
+	for (unsigned i = 0; i < 2; i++)
+		loader_list_bulk(&term()->loader, dirs[i], true, &bulk[i],
+				 on_listed);
+	run(1000);
+	assert_int_equal(listed, 0);
+	for (unsigned i = 0; i < 2; i++)
+		loader_list(&term()->loader, dirs[i], i, &client[i], on_listed);
+	run(1000);
+	assert_int_equal(listed, 4);
+	for (unsigned i = 0; i < N_WORKERS; i++)
+		sim_net_part(f.net, worker_loop(i), f.master.loop, false);
+}
+
 /* Walks directories of three pages, until some are half listed. */
 static void walk_partly(void)
 {
@@ -253,9 +329,12 @@ static void the_leader_can_stop_while_workers_list(void **state ATTR_UNUSED)
 
 TEST_MAIN(FLAT(ten_times_the_workers_list_ten_times_as_much),
 	  FLAT(the_sync_grows_with_the_workers),
+	  FLAT(the_sync_has_a_default_ceiling),
 	  FLAT(a_mount_can_limit_its_listings),
 	  FLAT(a_file_system_is_listed_by_the_leader),
 	  FLAT(workers_with_another_view_list_nothing),
 	  FLAT(a_worker_cannot_make_names_vanish),
+	  FLAT(a_worker_cannot_bring_back_an_old_version),
+	  FLAT(a_client_does_not_wait_for_a_silent_worker),
 	  FLAT(the_leader_takes_over_from_workers),
 	  FLAT(the_leader_can_stop_while_workers_list))
