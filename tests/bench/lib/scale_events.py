@@ -208,7 +208,7 @@ class Events:
             listed = self.c.mountpoints.run("list", "/s3/job/00000")
             assert listed == files * self.c.nodes
         sent = self.last.by_label("acached_master_listed_entries_total")
-        if sent["leader"]:  # An older master does not count them.
+        if sent:  # An older master does not count them.
             self.note("sends of each page", sent["leader"] / files)
 
     def write(self):
