@@ -59,7 +59,7 @@ static struct worker_info copy_info(const struct worker_info *from)
 		.node = from->node,
 		.changed = from->changed,
 		.restart_ms = from->restart_ms,
-		.restarting = from->restarting,
+		.restarting = from->restarting && !from->live,
 	};
 }
 

@@ -326,7 +326,8 @@ static bool is_quiet(const struct term *t)
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
 	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
 	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
-	       sessions_idle(&t->sessions) && listers_idle(&t->listers);
+	       sessions_idle(&t->sessions) && listers_idle(&t->listers) &&
+	       !t->worker_wait.fetching;
 }
 
 static void on_drain_poll(struct timer *timer)

@@ -310,6 +310,18 @@ static void a_failover_continues_the_deltas(void **state ATTR_UNUSED)
 	assert_sizes(N - 1, N - 1);
 }
 
+static void an_inherited_entry_is_not_both_live_and_restarting(
+	void **state ATTR_UNUSED)
+{
+	for (size_t i = 0; i < f.table.n; i++)
+		f.table.at[i]->info.restarting = true;
+	fail_over(0);
+	worker_table_close(&f.table);
+	worker_table_init(&f.table);
+	refresh();
+	assert_false(peer_set_get(&f.set, N)->restarting);
+}
+
 static void workers_that_left_are_not_waited_for(void **state ATTR_UNUSED)
 {
 	leave(3);
@@ -411,6 +423,7 @@ TEST_MAIN(TEST_WITH(only_changed_entries_are_sent),
 	  TEST_WITH(a_slow_handover_counts_as_a_restart),
 	  TEST_WITH(removing_a_worker_ends_its_restart),
 	  TEST_WITH(a_failover_continues_the_deltas),
+	  TEST_WITH(an_inherited_entry_is_not_both_live_and_restarting),
 	  TEST_WITH(workers_that_left_are_not_waited_for),
 	  TEST_WITH(a_removed_worker_is_not_waited_for),
 	  TEST_WITH(live_workers_are_waited_for),
