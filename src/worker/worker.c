@@ -186,6 +186,11 @@ static void on_filled(void *owner, struct block_id block, bool is_stand_in_copy)
 	on_cache_changed(owner);
 }
 
+static void on_loaded(void *owner, uint64_t file)
+{
+	hot_replicas_note_loaded(&((struct worker *)owner)->replicas, file);
+}
+
 static void on_policy_changed(void *owner, uint64_t file,
 			      const struct rules *rules)
 {
@@ -274,6 +279,7 @@ static void init_read_path(struct worker *w)
 		.budget = &w->budget,
 		.mounts = &w->mounts,
 		.scan_rate = w->o.scan_rate,
+		.restart_ms = w->o.restart_ms,
 		.info_space = { .memory = memory / 16,
 				.disk = w->o.info_disk,
 				.dir = w->o.info_dir },
@@ -292,7 +298,7 @@ static void init_read_path(struct worker *w)
 
 	fetcher_init(&w->fetcher, &w->env, &fetcher);
 	loads_init(&w->loads, &w->env, &w->fetcher,
-		   w->budget.limits.max_fetching);
+		   w->budget.limits.max_fetching, on_loaded, w);
 	hot_replicas_init(&w->replicas, &w->env, &w->fetcher, &w->loads);
 	reads_init(&w->reads, &w->env, &reads);
 }

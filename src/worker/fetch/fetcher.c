@@ -38,7 +38,7 @@ void fetcher_close(struct fetcher *fetcher)
 	files_close(fetcher);
 	info_cache_close(&fetcher->infos);
 	in_use_close(fetcher);
-	shares_close(&fetcher->fetches.shares);
+	fetches_close(fetcher);
 	history_close(&fetcher->history);
 }
 

@@ -36,7 +36,8 @@
 struct fetcher_options {
 	struct budget *budget;
 	struct open_mounts *mounts;
-	uint64_t scan_rate; /* bytes per second, see scans.h; 0: no limit */
+	uint64_t scan_rate;  /* bytes per second, see scans.h; 0: no limit */
+	uint64_t restart_ms; /* how long an unreachable home is expected back */
 	struct region_options info_space; /* see info_cache.h */
 
 	void *owner;

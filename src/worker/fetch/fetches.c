@@ -473,13 +473,44 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 	return OUTCOME_CACHED;
 }
 
+/* A period in which readers have come here because they cannot reach a home. */
+struct home_outage {
+	uint64_t began_ms, noted_ms;
+};
+
+/* Notes that a reader cannot reach this live worker.  Returns whether that has
+ * lasted longer than a restart may. */
+static bool note_unreachable_home(struct fetcher *fetcher, uint32_t home)
+{
+	const uint64_t now_ms = loop_now_ms(fetcher->loop);
+	struct home_outage *o = map_get(&fetcher->fetches.outages, home);
+
+	if (!o) {
+		o = mem_alloc(sizeof(*o));
+		o->began_ms = now_ms;
+		map_put(&fetcher->fetches.outages, home, o);
+	} else if (now_ms - o->noted_ms > fetcher->o.restart_ms) {
+		o->began_ms = now_ms;
+	}
+	o->noted_ms = now_ms;
+	return now_ms - o->began_ms >= fetcher->o.restart_ms;
+}
+
 /* Whether the range is cached only for a home that is expected back.  The cache
  * may soon have the only copy of a replaced version. */
 static bool is_standing_in(const struct fetch *fetch)
 {
-	return !fetch->load && !fetch->file->replaced &&
-	       !env_is_lasting_home(fetch->file->fetcher->env,
-				    fetch_block(fetch));
+	struct fetcher *fetcher = fetch->file->fetcher;
+	const struct peer_set *set = &fetcher->cluster->set;
+	const struct block_id block = fetch_block(fetch);
+	uint32_t home;
+
+	if (fetch->load || fetch->file->replaced ||
+	    env_is_lasting_home(fetcher->env, block))
+		return false;
+	home = peer_set_lasting_home(set, block);
+	return !peer_set_get_live(set, home) || home != fetch->instead_of ||
+	       !note_unreachable_home(fetcher, home);
 }
 
 void fetch_arrived(struct fetch *fetch)
@@ -535,16 +566,23 @@ static void on_filled(struct store_req *req, ssize_t result)
 	struct fetch *fetch = container_of(req, struct fetch, fill);
 	const struct file *f = fetch->file;
 	struct fetcher *fetcher = f->fetcher;
+	const bool lacks_spare_space =
+		req->spare_space_only &&
+		(result == -ENOSPC || result == ERR_NOT_ADMITTED);
 	struct store_totals t;
 
-	if (result == -ENOSPC && f->rules.pinned && !fetcher->env->stopping &&
-	    fetch->fills++ < FILLS_MAX) {
+	if (result == -ENOSPC && f->rules.pinned && !lacks_spare_space &&
+	    !fetcher->env->stopping && fetch->fills++ < FILLS_MAX) {
 		loop_timer_start(fetcher->loop, &fetch->again, FILL_MS,
 				 on_fill_retry);
 		return;
 	}
 	fetcher->fetches.filling -= fetch->len;
 	fetcher->fetches.disk_ms = loop_now_ms(fetcher->loop);
+	if (lacks_spare_space) { /* A load may still cache the range. */
+		fetch_keep(fetch, OUTCOME_NOT_HOME);
+		return;
+	}
 	if (result == ERR_NOT_ADMITTED) {
 		fetch_keep(fetch, OUTCOME_NOT_ADMITTED);
 		return;
@@ -592,6 +630,18 @@ void fetches_open(struct fetcher *fetcher)
 	list_init(&fetcher->fetches.delayed);
 	list_init(&fetcher->fetches.active);
 	list_init(&fetcher->fetches.kept);
+	map_init(&fetcher->fetches.outages);
+}
+
+void fetches_close(struct fetcher *fetcher)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&fetcher->fetches.outages, &at)))
+		free(slot->value);
+	map_close(&fetcher->fetches.outages);
+	shares_close(&fetcher->fetches.shares);
 }
 
 void fetches_stop(struct fetcher *fetcher)

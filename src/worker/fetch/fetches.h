@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "base/map.h"
 #include "core/policy/placement.h"
 #include "store/store.h"
 #include "wire/messages.h"
@@ -130,6 +131,7 @@ struct fetches {
 	uint64_t disk_ms;
 	uint64_t sending;   /* bytes held by replies being sent */
 	struct timer retry; /* runs while fetches wait for memory */
+	struct map outages; /* struct home_outage, by worker */
 	bool short_of_memory;
 	bool stopped; /* New fetches are cancelled at once. */
 };
@@ -176,3 +178,4 @@ void fetches_forget_never_cached(struct fetcher *fetcher);
 void fetches_open(struct fetcher *fetcher);
 /* Cancels all current and future fetches, and discards the uncached ranges. */
 void fetches_stop(struct fetcher *fetcher);
+void fetches_close(struct fetcher *fetcher);

@@ -23,7 +23,8 @@
 #define LOAD_GAP_MS 10000
 
 void loads_init(struct loads *loads, struct worker_env *env,
-		struct fetcher *fetcher, uint64_t max_fetching)
+		struct fetcher *fetcher, uint64_t max_fetching,
+		void (*loaded)(void *owner, uint64_t file), void *owner)
 {
 	loads->env = env;
 	loads->loop = env->loop;
@@ -31,6 +32,8 @@ void loads_init(struct loads *loads, struct worker_env *env,
 	loads->cluster = env->cluster;
 	loads->fetcher = fetcher;
 	loads->max_fetching = max_fetching;
+	loads->loaded = loaded;
+	loads->owner = owner;
 	throttle_open(loads);
 }
 

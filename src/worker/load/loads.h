@@ -22,6 +22,9 @@ struct loads {
 	struct cluster *cluster;
 	struct fetcher *fetcher;
 	uint64_t max_fetching; /* bytes of all fetches in flight, at most */
+	/* The load of a file has ended, with any result. */
+	void (*loaded)(void *owner, uint64_t file);
+	void *owner;
 
 	/* Calls that follow each other closely count as one load. */
 	uint64_t number;   /* of the latest load */
@@ -33,7 +36,8 @@ struct loads {
 
 /* `loads` must be zeroed. */
 void loads_init(struct loads *loads, struct worker_env *env,
-		struct fetcher *fetcher, uint64_t max_fetching);
+		struct fetcher *fetcher, uint64_t max_fetching,
+		void (*loaded)(void *owner, uint64_t file), void *owner);
 
 /* Bracket a call that preloads data.  Its fetches carry `number`, which lets
  * the store prefer their bytes to those that were not used since the load

@@ -62,7 +62,7 @@ struct hot_replicas {
 	struct broadcasts broadcast;
 };
 
-enum held_replica { REPLICA_IN_USE = 1, REPLICA_RECLAIMABLE };
+enum held_replica { REPLICA_IN_USE = 1, REPLICA_RECLAIMABLE, REPLICA_LOADED };
 
 /* `replicas` must be zeroed. */
 void hot_replicas_init(struct hot_replicas *replicas, struct worker_env *env,
@@ -114,6 +114,10 @@ bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
  * stand-in is reclaimable, until one of its blocks has its home here. */
 void hot_replicas_note_filled(struct hot_replicas *replicas,
 			      struct block_id block, bool is_stand_in_copy);
+/* A load of the file has ended.  What it has loaded for a restarting home is
+ * evicted like any other file, but is pinned only if that home does not return.
+ */
+void hot_replicas_note_loaded(struct hot_replicas *replicas, uint64_t file);
 /* The file has left the store. */
 void hot_replicas_note_removed(struct hot_replicas *replicas, uint64_t file);
 /* The set of workers has changed: replicas whose home is now here become

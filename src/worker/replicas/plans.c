@@ -164,6 +164,9 @@ void hot_replicas_explain(const struct hot_replicas *replicas, uint64_t file,
 		describe(replicas, p, out, 0);
 	else if (kept == REPLICA_IN_USE)
 		snprintf(out, HOT_REPLICAS_TEXT, "a copy, as many read it");
+	else if (kept == REPLICA_LOADED)
+		snprintf(out, HOT_REPLICAS_TEXT,
+			 "a copy, loaded while its home worker was restarting");
 	else if (kept == REPLICA_RECLAIMABLE)
 		snprintf(out, HOT_REPLICAS_TEXT,
 			 "a spare copy: the first to go when room is needed");

@@ -60,8 +60,10 @@ bool hot_replicas_has_block(const struct hot_replicas *replicas,
 
 /* ---- replicas held for other workers ---- */
 
-bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
-				 uint64_t file)
+/* Whether a cached block of the file satisfies `test`. */
+static bool has_block_where(const struct hot_replicas *replicas, uint64_t file,
+			    bool (*test)(const struct worker_env *env,
+					 struct block_id block))
 {
 	struct block_id block = { .file = file };
 	struct store_file_state st;
@@ -72,9 +74,15 @@ bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
 	for (; block_range(replicas, block.index, st.size, &at, &end);
 	     block.index++)
 		if (store_has_any(replicas->store, file, at, end - at) &&
-		    env_is_lasting_home(replicas->env, block))
+		    test(replicas->env, block))
 			return true;
 	return false;
+}
+
+bool hot_replicas_has_home_block(const struct hot_replicas *replicas,
+				 uint64_t file)
+{
+	return has_block_where(replicas, file, env_is_lasting_home);
 }
 
 /* Returns whether another block of the file is in use here.  The store evicts
@@ -135,6 +143,20 @@ void hot_replicas_note_filled(struct hot_replicas *replicas,
 	else if (map_get(&replicas->kept, block.file) &&
 		 env_is_lasting_home(replicas->env, block))
 		adopt_replica(replicas, block.file);
+}
+
+static bool is_home_for_now(const struct worker_env *env, struct block_id block)
+{
+	return env_is_home(env, block, 0);
+}
+
+void hot_replicas_note_loaded(struct hot_replicas *replicas, uint64_t file)
+{
+	const struct peer_set *set = &replicas->cluster->set;
+
+	if (set->homes.n > set->live.n &&
+	    has_block_where(replicas, file, is_home_for_now))
+		hold_replica(replicas, file, REPLICA_LOADED);
 }
 
 void hot_replicas_workers_changed(struct hot_replicas *replicas)

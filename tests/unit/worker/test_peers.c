@@ -203,9 +203,8 @@ static void who_stands_in_keeps_what_it_fetches(void **state ATTR_UNUSED)
 	}
 }
 
-/* Reads a new file whose home is `home`, of the first two workers, at the
- * first. */
-static uint64_t read_new_file_of(uint32_t home, uint64_t *next)
+/* Creates a file whose home is `home`, of the first two workers. */
+static uint64_t new_file_of(uint32_t home, uint64_t *next)
 {
 	const struct placement_worker both[] = { { 1, f.capacity },
 						 { 2, f.capacity } };
@@ -214,8 +213,30 @@ static uint64_t read_new_file_of(uint32_t home, uint64_t *next)
 	while (placement_home(&set, (struct block_id){ .file = *next }) != home)
 		++*next;
 	put_file(*next, 300 * KIB);
-	assert_int_equal(read_file(*next), 300 * KIB);
 	return (*next)++;
+}
+
+/* Also reads it at the first worker. */
+static uint64_t read_new_file_of(uint32_t home, uint64_t *next)
+{
+	const uint64_t id = new_file_of(home, next);
+
+	assert_int_equal(read_file(id), 300 * KIB);
+	return id;
+}
+
+static void start_with_space_for_three_files(void)
+{
+	node_stop(0);
+	f.capacity = 3 * 300 * KIB + 250 * KIB;
+	node_start(0);
+}
+
+static void set_second_restarting(bool restarting)
+{
+	f.restarting[1] = restarting;
+	f.epoch++;
+	run(3000);
 }
 
 static void a_stand_in_evicts_nothing_of_its_own(void **state ATTR_UNUSED)
@@ -223,12 +244,8 @@ static void a_stand_in_evicts_nothing_of_its_own(void **state ATTR_UNUSED)
 	uint64_t own[3], other, next = 1;
 	unsigned i;
 
-	node_stop(0);
-	f.capacity = 3 * 300 * KIB + 250 * KIB; /* for three files */
-	node_start(0);
-	f.restarting[1] = true;
-	f.epoch++;
-	run(3000);
+	start_with_space_for_three_files();
+	set_second_restarting(true);
 	own[0] = read_new_file_of(1, &next);
 	own[1] = read_new_file_of(1, &next);
 	other = read_new_file_of(2, &next);
@@ -239,10 +256,95 @@ static void a_stand_in_evicts_nothing_of_its_own(void **state ATTR_UNUSED)
 	for (i = 0; i < 3; i++)
 		assert_int_equal(in_store(own[i]), 300 * KIB);
 
-	f.restarting[1] = false; /* it has not returned */
-	f.epoch++;
-	run(3000);
+	set_second_restarting(false); /* it has not returned */
 	assert_int_equal(in_store(read_new_file_of(2, &next)), 300 * KIB);
+}
+
+static void load_file(uint64_t id)
+{
+	struct load_reply reply;
+
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(load),
+				     &(struct load_request){ .id = id }, &reply,
+				     sizeof(reply)),
+			 0);
+	assert_true(reply.complete);
+}
+
+/* The master also loads a version that is being read before it is replaced. */
+static void a_stand_in_loads_what_it_had_no_spare_space_for(
+	void **state ATTR_UNUSED)
+{
+	uint64_t other, next = 1;
+
+	start_with_space_for_three_files();
+	set_second_restarting(true);
+	for (unsigned i = 0; i < 3; i++)
+		read_new_file_of(1, &next);
+	other = read_new_file_of(2, &next);
+	assert_int_equal(in_store(other), 0);
+	load_file(other);
+}
+
+static void a_load_keeps_the_spare_copy_of_a_stand_in(void **state ATTR_UNUSED)
+{
+	uint64_t other, next = 1;
+
+	start_with_space_for_three_files();
+	set_second_restarting(true);
+	read_new_file_of(1, &next);
+	read_new_file_of(1, &next);
+	other = read_new_file_of(2, &next);
+	load_file(other);
+	read_new_file_of(2, &next);
+	assert_int_equal(in_store(other), 300 * KIB);
+}
+
+static bool stays(uint64_t id)
+{
+	struct store_file_state st;
+
+	assert_int_equal(store_file_state(f.nodes[0].store, id, &st), 0);
+	return st.stays;
+}
+
+static void a_load_pins_nothing_at_a_stand_in(void **state ATTR_UNUSED)
+{
+	uint64_t next = 1;
+	const uint64_t own = new_file_of(1, &next);
+	const uint64_t other = new_file_of(2, &next);
+
+	f.files[own].rules.pinned = f.files[other].rules.pinned = true;
+	set_second_restarting(true);
+	load_file(own);
+	load_file(other);
+	f.restarting[1] = false;
+	node_start(1);
+	assert_true(stays(own));
+	assert_false(stays(other));
+	node_stop(1); /* for good */
+	set_second_restarting(false);
+	assert_true(stays(other));
+}
+
+static void a_stand_in_evicts_for_a_home_that_stays_unreachable(
+	void **state ATTR_UNUSED)
+{
+	uint64_t next = 1;
+
+	start_with_space_for_three_files();
+	node_start(1);
+	for (unsigned i = 0; i < 3; i++)
+		read_new_file_of(1, &next);
+	instead_of = 2;
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(in_store(read_new_file_of(2, &next)), 0);
+		run(40000); /* of a restart's 60 s */
+	}
+	assert_int_equal(in_store(read_new_file_of(2, &next)), 300 * KIB);
+	run(70000); /* the next outage starts anew */
+	assert_int_equal(in_store(read_new_file_of(2, &next)), 0);
+	instead_of = 0;
 }
 
 /* An under-storage whose files have all just changed. */
@@ -363,6 +465,10 @@ TEST_MAIN(TEST_WITH(the_home_is_asked_before_under_storage),
 	  TEST_WITH(a_peer_that_takes_long_for_a_file_is_not_away),
 	  TEST_WITH(who_stands_in_keeps_what_it_fetches),
 	  TEST_WITH(a_stand_in_evicts_nothing_of_its_own),
+	  TEST_WITH(a_stand_in_loads_what_it_had_no_spare_space_for),
+	  TEST_WITH(a_load_keeps_the_spare_copy_of_a_stand_in),
+	  TEST_WITH(a_load_pins_nothing_at_a_stand_in),
+	  TEST_WITH(a_stand_in_evicts_for_a_home_that_stays_unreachable),
 	  TEST_WITH(what_is_unsettled_is_not_given_to_a_peer_to_cache),
 	  TEST_WITH(what_is_unsettled_stays_so_when_it_is_passed_on),
 	  TEST_WITH(a_home_that_is_gone_is_no_obstacle))

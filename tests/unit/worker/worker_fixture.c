@@ -322,6 +322,7 @@ void node_start(unsigned i)
 		.max_filling = f.max_filling,
 		.max_ahead = f.max_ahead,
 		.scan_rate = f.scan_rate,
+		.restart_ms = 60000,
 	};
 	struct err err;
 
