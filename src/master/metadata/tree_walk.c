@@ -117,8 +117,7 @@ static void walk_dir_discard(struct walk_dir *top)
 	struct walk_dir *d;
 
 	list_init(&rest);
-	list_push_back(&rest, &top->ahead_link);
-	while ((link = list_pop_front(&rest))) {
+	for (link = &top->ahead_link; link; link = list_pop_front(&rest)) {
 		d = list_entry(link, struct walk_dir, ahead_link);
 		while ((link = list_pop_front(&d->ahead))) {
 			leave_window(
