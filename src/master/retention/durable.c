@@ -21,9 +21,9 @@
 #define LATE_MS         60000 /* allowed from the sync of a draft to its commit */
 #define CALL_TIMEOUT_MS 30000
 
-/* The scan order.  A file usually moves between backlogs in this direction, or
- * is checked when it moves.  For the rare others, a scan that takes more than
- * one slice is repeated once. */
+/* The scan order.  A file that moves between backlogs in the other direction is
+ * checked when it moves.  A record may change more files than it lists, so a
+ * scan that takes more than one slice is repeated once. */
 static const enum backlog stages[] = {
 	BACKLOG_NONE,
 	BACKLOG_HELD,
@@ -330,19 +330,13 @@ static void on_second_scan(struct timer *t)
 static void on_durable_scan(struct timer *t)
 {
 	struct durable *d = container_of(t, struct durable, scan);
-	const unsigned before = d->in_service;
+	const bool had_too_few = d->repairs.had_too_few_workers;
 	enum worker_standing standing;
 	struct draft_holder *h;
-	bool had_too_few;
 	size_t at = 0;
 
-	d->in_service = 0;
-	while ((h = holder_next(d, &at)))
-		d->in_service +=
-			repairs_standing(&d->repairs, h->id) == IN_SERVICE;
-	/* With too few workers, any file may lack a replica. */
-	had_too_few = before < d->repairs.copies;
-	for (at = 0; (h = holder_next(d, &at));) {
+	d->repairs.had_too_few_workers = false;
+	while ((h = holder_next(d, &at))) {
 		standing = repairs_standing(&d->repairs, h->id);
 		if (standing == h->standing && !h->audit_due && !had_too_few)
 			continue;
@@ -382,6 +376,15 @@ void durable_check(struct durable *d, uint64_t ino)
 		repairs_check(&d->repairs, &v);
 }
 
+void durable_changed(struct durable *d, const struct namespace_result *res)
+{
+	struct inode_view v;
+
+	for (size_t i = 0; d->stage && i < res->n_changes; i++)
+		if (!namespace_get(tree(d), res->changes[i].id, &v))
+			durable_check(d, v.ino);
+}
+
 void durable_schedule_scan(struct durable *d, uint64_t delay_ms)
 {
 	if (delay_ms < JOINED_MS)
@@ -413,6 +416,17 @@ void durable_registered(struct durable *d, uint32_t worker)
 		loop_timer_start(loop_of(d), &h->late, LATE_MS, on_late);
 	if (d->begun)
 		durable_schedule_scan(d, 0);
+}
+
+/* The record before this one may have had the opposite effect, so that the
+ * worker's standing is the same as at the last scan. */
+void durable_decommissioned(struct durable *d, uint32_t worker)
+{
+	struct draft_holder *h = holder_of(d, worker);
+
+	h->standing = STANDINGS;
+	h->counted = false;
+	durable_schedule_scan(d, 0);
 }
 
 /* ---- lifecycle ---- */

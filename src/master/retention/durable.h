@@ -29,9 +29,8 @@ struct durable {
 	struct backlog_view at;
 	bool indexed; /* the first scan has begun */
 
-	struct map by_worker; /* of struct draft_holder */
-	struct list walks;    /* workers whose files are being checked */
-	unsigned in_service;  /* workers, when they were last looked at */
+	struct map by_worker;        /* of struct draft_holder */
+	struct list walks;           /* workers whose files are being checked */
 	unsigned auditing, counting; /* calls in flight */
 };
 
@@ -46,6 +45,10 @@ void durable_close(struct durable *d);
 void durable_schedule_scan(struct durable *d, uint64_t delay_ms);
 /* Schedules an audit: the worker may have lost drafts while it was down. */
 void durable_registered(struct durable *d, uint32_t worker);
+/* Call when a worker has been decommissioned or recommissioned. */
+void durable_decommissioned(struct durable *d, uint32_t worker);
+/* Call with the result of each applied record. */
+void durable_changed(struct durable *d, const struct namespace_result *res);
 /* Call when a commit or a repair has listed workers for a file. */
 void durable_index(struct durable *d, uint64_t ino);
 /* The same, and checks the file for missing replicas. */

@@ -113,8 +113,7 @@ static unsigned count_replicas(const struct repairs *all,
 
 /* The goal is capped by the number of workers in service, but is at least one.
  */
-static bool lacks_replicas(const struct repairs *all,
-			   const struct inode_view *v)
+static bool lacks_replicas(struct repairs *all, const struct inode_view *v)
 {
 	const unsigned have = count_replicas(all, v, IN_SERVICE);
 	unsigned staying = 0, i;
@@ -123,7 +122,10 @@ static bool lacks_replicas(const struct repairs *all,
 		return false;
 	for (i = 0; i < all->workers->n && staying <= have; i++)
 		staying += standing_of_known(all->workers->at[i]) == IN_SERVICE;
-	return !have || have < staying;
+	if (!have || have < staying)
+		return true;
+	all->had_too_few_workers = true;
+	return false;
 }
 
 static bool has_source(const struct repairs *all, const struct inode_view *v)
@@ -135,11 +137,24 @@ static bool has_source(const struct repairs *all, const struct inode_view *v)
 
 static void run_queued_repairs(struct timer *t);
 
+/* Whether a worker in service is listed, and is not known to lack the draft. */
+static bool has_staying_replica(const struct repair *r,
+				const struct inode_view *v)
+{
+	const schema_u32_array *listed = &v->staged.workers;
+
+	for (size_t i = 0; i < listed->n; i++)
+		if (repairs_standing(r->all, listed->at[i]) == IN_SERVICE &&
+		    !is_among(listed->at[i], r->lacking, r->n_lacking))
+			return true;
+	return false;
+}
+
 /* Updates repairs.state for the file `v`; NULL removes its contribution. */
 static void repair_count(struct repair *r, const struct inode_view *v)
 {
 	struct repairs_state *s = &r->all->state;
-	const bool counts = v && !count_replicas(r->all, v, IN_SERVICE) &&
+	const bool counts = v && !has_staying_replica(r, v) &&
 			    count_replicas(r->all, v, LEAVING);
 
 	s->files -= r->counted.files;
@@ -492,6 +507,7 @@ void repairs_lacking(struct repairs *all, const struct inode_view *v,
 	if (r->n_lacking < DURABLE_MAX &&
 	    !is_among(worker, r->lacking, r->n_lacking))
 		r->lacking[r->n_lacking++] = worker;
+	repair_count(r, v);
 }
 
 void repairs_reported(struct repairs *all, const struct inode_view *v,

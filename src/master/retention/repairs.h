@@ -34,6 +34,9 @@ struct repairs {
 	unsigned running;
 	struct timer next, retry;
 	bool stopped;
+	/* Set when a file gets no repair because too few workers are in
+	 * service. The owner clears it, and checks all files again. */
+	bool had_too_few_workers;
 
 	struct repairs_state {
 		uint64_t files, bytes; /* only on decommissioned workers */

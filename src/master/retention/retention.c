@@ -211,6 +211,10 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 		durable_index(&k->durable, record->commit.ino);
 	if (record->type == JOURNAL_restage)
 		restaged(k, record->restage.id);
+	if (record->type == JOURNAL_decommission)
+		durable_decommissioned(&k->durable,
+				       record->decommission.worker);
+	durable_changed(&k->durable, res);
 }
 
 /* ---- the workers' `keep` calls ---- */

@@ -245,6 +245,39 @@ static void a_drain_reports_drafts_that_it_cannot_move(void **state ATTR_UNUSED)
 	assert_int_equal(staged_on(&w), ON(1) | ON(3));
 }
 
+static void a_drain_resumes_after_a_brief_recommission(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	decommission(1);
+	assert_within(5000, is_drained());
+	const struct decommission_request back = { .origin = next_origin(),
+						   .worker = 1,
+						   .back = true };
+	struct written w = draft_file("/data/a", SIZE, ON(1));
+
+	close_draft(&w);
+	assert_int_equal(
+		ask(0, RPC_MASTER_METHOD(decommission), &back, NULL, 0), 0);
+	commit(&w, WRITE_MUST_CACHE);
+	decommission(1);
+	assert_within(5000, is_drained());
+	assert_int_not_equal(drafted_on(&w) & ~ON(1), 0);
+}
+
+static void a_file_written_during_a_restart_gets_its_replica(
+	void **state ATTR_UNUSED)
+{
+	cluster_begin(2, 32 * MIB);
+	sim_worker_stop(&f.workers[3]);
+	run(70000); /* past the second audits */
+	sim_worker_stop(&f.workers[2]);
+	const struct written w =
+		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
+
+	sim_worker_start(&f.workers[2]);
+	assert_within(5000, staged_on(&w) == (ON(1) | ON(2)));
+}
+
 static const struct durable *durable(void)
 {
 	return &f.master.master->term->retention.durable;
@@ -308,6 +341,8 @@ static void repairs_are_limited_per_worker(void **state)
 
 TEST_MAIN(TEST_ENDING(a_loss_visits_only_that_workers_files),
 	  TEST_ENDING(repairs_are_limited_per_worker),
+	  TEST_ENDING(a_drain_resumes_after_a_brief_recommission),
+	  TEST_ENDING(a_file_written_during_a_restart_gets_its_replica),
 	  TEST_ENDING(a_lost_worker_is_replaced),
 	  TEST_ENDING(a_worker_restart_copies_nothing),
 	  TEST_ENDING(the_next_leader_restores_the_replicas),
