@@ -9,9 +9,10 @@
 
 #include "base/mem.h"
 
-#define SLICE       2000 /* inodes visited per loop iteration */
-#define ESTIMATE_MS 3600000
-#define PATH_SIZE   16384
+#define SLICE        2000 /* inodes visited per loop iteration */
+#define EXACT_SLICES 5    /* of the other pins, before the estimate is used */
+#define ESTIMATE_MS  3600000
+#define PATH_SIZE    16384
 
 static const struct namespace *tree(const struct pin_space *p)
 {
@@ -127,6 +128,7 @@ static void on_listed(struct tree_walk *w)
 static void count_slice(struct task *task)
 {
 	struct pin_space *p = container_of(task, struct pin_space, slice);
+	bool estimated;
 
 	p->posted = false;
 	if (p->counting) {
@@ -134,12 +136,12 @@ static void count_slice(struct task *task)
 			schedule_slice(p);
 		return;
 	}
-	p->walks_pins = p->walks_pins || !fits_by_estimate(p);
-	if (p->walks_pins && count_pinned(p)) {
+	estimated = p->slices++ == EXACT_SLICES && fits_by_estimate(p);
+	if (!estimated && count_pinned(p)) {
 		schedule_slice(p);
 		return;
 	}
-	if (!p->walks_pins)
+	if (estimated)
 		p->pinned = p->estimate->bytes;
 	else if (!p->tiers)
 		*p->estimate =

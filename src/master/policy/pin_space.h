@@ -5,8 +5,9 @@
  * needed, and the bytes that are already pinned elsewhere.  Each file counts
  * once per replica.  The work is spread over iterations of the master's loop.
  *
- * The other pins are not walked if a recent measurement shows that there is
- * enough space.  A pin is never refused on the basis of that estimate.
+ * The walk over the other pins ends after 10,000 inodes if a recent measurement
+ * shows that there is enough space.  A pin is never refused on the basis of
+ * that estimate.
  */
 #pragma once
 
@@ -37,7 +38,7 @@ struct pin_space {
 	uint64_t below, pinned;
 
 	/* private */
-	bool walks_pins;
+	unsigned slices; /* of the walk over the other pins */
 	char *path;
 	uint64_t root;
 	struct tree_walk new;

@@ -405,14 +405,30 @@ static void restarts_do_not_postpone_a_ttl_forever(void **state ATTR_UNUSED)
 }
 
 /* A pinned file grows, which only a walk of that pin can notice. */
-static void a_pin_that_clearly_fits_walks_no_other(void **state ATTR_UNUSED)
+static void pin_files_and_grow_one(unsigned files)
 {
-	fake_ufs_put(f.bucket, "grows/a", 1);
+	char name[32];
+
+	for (unsigned i = 0; i < files; i++) {
+		snprintf(name, sizeof(name), "grows/%u", i);
+		fake_ufs_put(f.bucket, name, 1);
+	}
 	worker_register(0);
 	worker_register(1);
 	assert_int_equal(pin("/data/grows", true), 0);
-	fake_ufs_put(f.bucket, "grows/a", UINT64_C(1) << 31);
-	stat_path("/data/grows/a", true);
+	fake_ufs_put(f.bucket, "grows/0", UINT64_C(1) << 31);
+	stat_path("/data/grows/0", true);
+}
+
+static void small_pins_are_always_measured(void **state ATTR_UNUSED)
+{
+	pin_files_and_grow_one(1);
+	assert_int_equal(pin("/data/0", true), -ENOSPC);
+}
+
+static void a_pin_that_clearly_fits_walks_no_large_one(void **state ATTR_UNUSED)
+{
+	pin_files_and_grow_one(10001);
 	assert_int_equal(pin("/data/0", true), 0);
 	sim_run(f.loop, 61 * MINUTE * SECOND_MS);
 	worker_register(0);
@@ -421,7 +437,8 @@ static void a_pin_that_clearly_fits_walks_no_other(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
-	  TEST_WITH(a_pin_that_clearly_fits_walks_no_other),
+	  TEST_WITH(small_pins_are_always_measured),
+	  TEST_WITH(a_pin_that_clearly_fits_walks_no_large_one),
 	  TEST_WITH(current_policies_are_not_sent_again),
 	  TEST_WITH(a_holder_is_notified_of_a_change),
 	  TEST_WITH(a_later_holder_is_notified_too),
