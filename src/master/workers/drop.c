@@ -143,7 +143,7 @@ static bool choose_below(struct drop_below *d, struct drop_choice *out)
 		return false;
 	out->file = v.file_id;
 	out->n = workers_holders(d->workers, v.file_id, out->workers,
-				 DROP_HOLDERS_MAX);
+				 FILE_HOLDERS_MAX);
 	if (out->n && d->should_drop && !d->should_drop(d, &v))
 		out->n = 0;
 	return true;

@@ -10,12 +10,10 @@
 #include "core/namespace/subtree.h"
 #include "master/workers/workers.h"
 
-#define DROP_HOLDERS_MAX 64
-
 /* A file, and the workers that are to drop it. */
 struct drop_choice {
 	uint64_t file;
-	uint32_t workers[DROP_HOLDERS_MAX];
+	uint32_t workers[FILE_HOLDERS_MAX];
 	unsigned n;
 };
 

@@ -16,6 +16,9 @@
 
 #include "base/map.h"
 
+/* A large file is spread over all workers. */
+#define FILE_HOLDERS_MAX 4096
+
 struct holders {
 	/* Unless NULL, called for each entry that holders_sweep() frees: a
 	 * worker has lost a file in this slot.  It must not change the table.

@@ -24,7 +24,6 @@
 #define RETRY_FIRST_MS  10 /* first backoff after a failed call */
 #define RETRY_MAX_MS    1000
 #define NOTIFY_MS       1000 /* renames within this time share a notification */
-#define HOLDERS_MAX     64
 #define VERSIONS_MAX    16
 /* A file that is reported within this time after a change may have outdated
  * policies. */
@@ -196,9 +195,9 @@ static void updates_send(struct worker_updates *w)
 /* A holder that has not registered yet will not have the current version. */
 static void queue_for_holders(struct policy_updater *u, uint64_t file)
 {
-	uint32_t holders[HOLDERS_MAX];
+	uint32_t holders[FILE_HOLDERS_MAX];
 	const unsigned n =
-		holders_get(holders_of(u), file, holders, HOLDERS_MAX);
+		holders_get(holders_of(u), file, holders, FILE_HOLDERS_MAX);
 	struct worker_updates *w;
 
 	for (unsigned i = 0; i < n; i++) {

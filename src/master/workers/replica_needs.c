@@ -6,13 +6,12 @@
 
 #include "core/namespace/rules.h"
 
-#define HOLDERS_MAX  64
 #define VERSIONS_MAX 64
 #define RESTART_MS   3000
 
 /* The holders of one file, on workers that are live or restarting. */
 struct replica_census {
-	struct file_holder at[HOLDERS_MAX]; /* only those in service */
+	struct file_holder at[FILE_HOLDERS_MAX]; /* only those in service */
 	unsigned n;
 	unsigned reachable; /* of them: live, and confirmed by a report */
 	bool has_live_replica;
@@ -59,7 +58,7 @@ static void take_census(const struct need_context *c, struct replica_need *need,
 			struct replica_census *census)
 {
 	const unsigned n = holders_describe(holders_of(c), need->id, census->at,
-					    HOLDERS_MAX);
+					    FILE_HOLDERS_MAX);
 
 	census->n = census->reachable = 0;
 	census->has_live_replica = false;
@@ -138,14 +137,13 @@ struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 	need.min = rules.min < REPLICAS_MAX ? rules.min : REPLICAS_MAX;
 	if (need.min > c->in_service)
 		need.min = c->in_service;
-	if (!c->in_service)
-		return need;
 	take_census(c, &need, &census);
 	if (need.source && !census.has_live_replica)
 		need.kind = NEED_EVACUATION;
 	else if (need.replicas < need.min)
 		need.kind = NEED_MORE_REPLICAS;
-	else if (c->rebalancing && census.n && lacks_a_home(c, &need, &census))
+	else if (c->rebalancing && c->in_service && census.n &&
+		 lacks_a_home(c, &need, &census))
 		need.kind = NEED_MOVE_HOME;
 	else if (need.max && census.reachable > need.max && need.blocks == 1)
 		need.kind = NEED_FEWER_REPLICAS;

@@ -258,6 +258,8 @@ static void on_copied(struct load_stream *s, struct file_load *load,
 	 * confirm a file of several blocks, which would be checked forever. */
 	if (!failed && copy->is_one_block)
 		replica_queue_postpone(b->queue, slot);
+	else if (!failed && copy->drain)
+		slot_set_add(&b->queue->spread, slot);
 	file_end(b, slot, load->length, failed);
 	free(copy);
 }
@@ -433,6 +435,7 @@ static void on_postponed(struct timer *t)
 		loop_timer_start(q->loop, t, DUE_POLL_MS, on_postponed);
 		return;
 	}
+	q->hurries = false;
 	slot_set_clear(&q->due);
 	q->due = q->postponed;
 	q->postponed = (struct slot_set){ 0 };
@@ -449,6 +452,13 @@ void replica_queue_postpone(struct replica_queue *q, uint32_t slot)
 
 void replica_queue_check_postponed(struct replica_queue *q)
 {
+	uint32_t slot;
+
+	if (q->stopped)
+		return;
+	while (slot_set_take(&q->spread, &slot))
+		slot_set_add(&q->postponed, slot);
+	q->hurries = true;
 	loop_timer_stop(&q->postpone);
 	on_postponed(&q->postpone);
 }
@@ -465,7 +475,7 @@ void replica_queue_rebalance(struct replica_queue *q, uint64_t rate)
 
 bool replica_queue_has_checked(const struct replica_queue *q)
 {
-	return !q->unchecked.n;
+	return !q->unchecked.n && !q->due.n && !q->hurries;
 }
 
 /* ---- lifecycle ---- */
@@ -508,7 +518,7 @@ void replica_queue_close(struct replica_queue *q)
 	struct slot_set *const sets[] = {
 		&q->unchecked,       &q->postponed, &q->due,
 		&q->active,          &q->changed,   &q->moves.waiting,
-		&q->surplus.waiting,
+		&q->surplus.waiting, &q->spread,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(sets); i++)

@@ -51,6 +51,10 @@ struct replica_queue {
 	struct loop *loop;
 	struct slot_set unchecked, postponed;
 	struct slot_set due; /* postponed files whose time has come */
+	bool hurries;        /* `postponed` is due as soon as `due` is empty */
+	/* Evacuated files of several blocks, whose copies no report confirms.
+	 */
+	struct slot_set spread;
 	/* Files in flight, and those of them to be checked again afterwards. */
 	struct slot_set active, changed;
 	struct replica_lane missing[REPLICA_URGENCY], moves, surplus;

@@ -18,7 +18,12 @@
 #define REPORTS_MS     600000 /* a new leader waits so long for full reports */
 
 /* How a worker's replicas count. */
-enum replica_standing { REPLICAS_ABSENT, REPLICAS_COUNT, REPLICAS_LEAVE };
+enum replica_standing {
+	REPLICAS_ABSENT,
+	REPLICAS_COUNT,
+	REPLICAS_EXPECTED, /* for policies, but not for a drain */
+	REPLICAS_LEAVE,
+};
 
 /* A worker, and the walk over its files after its standing has changed. */
 struct worker_walk {
@@ -147,7 +152,7 @@ static enum replica_standing standing_of(const struct replicator *r,
 
 	if (k && k->live)
 		return k->retired ? REPLICAS_LEAVE : REPLICAS_COUNT;
-	return replicas_are_expected(r->workers, worker) ? REPLICAS_COUNT
+	return replicas_are_expected(r->workers, worker) ? REPLICAS_EXPECTED
 							 : REPLICAS_ABSENT;
 }
 
@@ -163,25 +168,39 @@ static void add_worker(struct replicator *r, uint32_t worker)
 	map_put(&r->by_worker, worker, w);
 }
 
-/* Returns whether the worker's standing has changed. */
+static void walk_begin(struct replicator *r, struct worker_walk *w)
+{
+	w->at = 0;
+	list_remove(&w->link);
+	list_push_back(&r->walks, &w->link);
+}
+
+/* Returns whether the worker's standing has changed, other than by a restart.
+ */
 static bool update_standing(struct replicator *r, struct worker_walk *w)
 {
 	const enum replica_standing standing = standing_of(r, w->worker);
+	const enum replica_standing before = w->standing;
 
-	if (w->standing == standing)
-		return false;
 	w->standing = standing;
+	if (before == standing ||
+	    (before == REPLICAS_EXPECTED && standing == REPLICAS_COUNT))
+		return false;
+	if (before == REPLICAS_COUNT && standing == REPLICAS_EXPECTED) {
+		if (r->n_retired) {
+			replica_queue_check_postponed(&r->queue);
+			walk_begin(r, w);
+		}
+		return false;
+	}
 	/* The walk misses the files of an unfinished report, which the sweep
 	 * finds, and new replicas that the worker has not reported. */
 	if (standing == REPLICAS_ABSENT) {
 		holders_end_report(holders_of(r), w->worker);
 		replica_queue_check_postponed(&r->queue);
 	}
-	if (standing == REPLICAS_LEAVE || holders_matter(r)) {
-		w->at = 0;
-		list_remove(&w->link);
-		list_push_back(&r->walks, &w->link);
-	}
+	if (standing == REPLICAS_LEAVE || holders_matter(r))
+		walk_begin(r, w);
 	return true;
 }
 
@@ -213,9 +232,6 @@ static void update_workers(struct replicator *r)
 	while ((slot = map_next(&r->by_worker, &at))) {
 		struct worker_walk *w = slot->value;
 
-		/* A drain starts over if it had no worker to copy to. */
-		if (w->standing == REPLICAS_LEAVE && !before && in_service)
-			w->standing = REPLICAS_ABSENT;
 		changed |= update_standing(r, w);
 		/* Nothing tells when such a worker is no longer expected. */
 		if (replicas_are_expected(r->workers, w->worker) &&
@@ -346,6 +362,7 @@ void replicator_reported(struct replicator *r,
 
 void replicator_retry(struct replicator *r)
 {
+	replica_queue_check_postponed(&r->queue);
 	replica_queue_retry(&r->queue);
 }
 

@@ -14,8 +14,11 @@
  *	a worker has restarted                           its files
  *	a block report                                   the files in it
  *	a replication policy changes, or a rename        that subtree
- *	a new leader                                     the subtrees with such
- *a policy, and the files of decommissioned workers rebalancing all cached files
+ *	a new leader                                     see below
+ *	rebalancing                                      all cached files
+ *
+ * A new leader checks the subtrees with such a policy, and the files of
+ * decommissioned workers.
  *
  * Without a replication policy or a decommissioned worker, only rebalancing
  * visits any file.  This state is not journalled.  Runs on the master's loop.
@@ -87,7 +90,7 @@ void replicator_moved(struct replicator *r, uint64_t id);
 /* Call with each block report, after it has been applied. */
 void replicator_reported(struct replicator *r,
 			 const struct heartbeat_request *req);
-/* Retries the failed copies now. */
+/* Retries the failed copies now, and restores evicted replicas. */
 void replicator_retry(struct replicator *r);
 /* Moves blocks to their home workers at `rate` bytes per second, until none is
  * left to move.  A rate of 0 stops rebalancing. */

@@ -35,9 +35,10 @@ uint64_t workers_weight(const struct known_worker *k)
 unsigned workers_holders(const struct workers *w, uint64_t file, uint32_t *out,
 			 unsigned max)
 {
-	uint32_t all[HOLDERS_MAX];
+	uint32_t all[FILE_HOLDERS_MAX];
 	unsigned n = holders_get(&w->o.reports->holders, file, all,
-				 HOLDERS_MAX),
+				 max > HOLDERS_MAX ? FILE_HOLDERS_MAX
+						   : HOLDERS_MAX),
 		 i, k = 0;
 	const struct known_worker *worker;
 

@@ -357,6 +357,61 @@ static void failures_are_retried_with_a_backoff(void **state ATTR_UNUSED)
 	assert_int_equal(copied, nodes[0].has.used);
 }
 
+static bool is_drained(void)
+{
+	return replicator_state(&term()->replicator).settled;
+}
+
+static void a_drain_needs_another_worker(void **state ATTR_UNUSED)
+{
+	cluster_load(2, 2 * FEW);
+	loads = LOADS_FAIL;
+	decommission(&nodes[0]);
+	pass(2);
+	node_stop(&nodes[1]);
+	pass(GRACE_MS / SECOND_MS + 10);
+	assert_false(is_drained());
+	assert_int_equal(replicator_state(&term()->replicator).failed,
+			 nodes[0].has.used);
+	loads = LOADS_SUCCEED;
+	node_start(&nodes[1]);
+	pass(4);
+	assert_true(is_drained());
+	assert_int_equal(nodes[1].has.used, 2 * FEW);
+}
+
+static void a_drain_does_not_rely_on_a_stopped_worker(void **state ATTR_UNUSED)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	cluster_load(3, 2 * FEW);
+	decommission(&nodes[0]);
+	pass(70);
+	node_stop(&nodes[1]);
+	pass(4);
+	assert_true(is_drained());
+	while ((slot = map_next(&nodes[0].has, &at)))
+		assert_non_null(map_get(&nodes[2].has, slot->key));
+}
+
+static void a_repeated_drain_restores_evicted_files(void **state ATTR_UNUSED)
+{
+	size_t at = 0;
+
+	cluster_load(2, 2 * FEW);
+	decommission(&nodes[0]);
+	pass(70);
+	const uint64_t file = map_next(&nodes[0].has, &at)->key;
+
+	map_remove(&nodes[1].has, file);
+	node_report(&nodes[1],
+		    (struct heartbeat_request){ .removed = { &file, 1 } });
+	decommission(&nodes[0]);
+	pass(2);
+	assert_non_null(map_get(&nodes[1].has, file));
+}
+
 /* The files in flight for a policy, or while half of the workers are drained.
  */
 static uint64_t in_flight(void **state, unsigned workers, bool drain)
@@ -400,4 +455,7 @@ TEST_MAIN(SCALE_TEST(without_policies_no_event_visits_a_file),
 	  SCALE_TEST(a_rolling_restart_copies_nothing),
 	  SCALE_TEST(an_evicted_replica_is_restored),
 	  SCALE_TEST(failures_are_retried_with_a_backoff),
+	  SCALE_TEST(a_drain_needs_another_worker),
+	  SCALE_TEST(a_drain_does_not_rely_on_a_stopped_worker),
+	  SCALE_TEST(a_repeated_drain_restores_evicted_files),
 	  SCALE_TEST(copies_in_flight_grow_with_the_workers))
