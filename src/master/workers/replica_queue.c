@@ -264,6 +264,11 @@ static void on_copied(struct load_stream *s, struct file_load *load,
 	free(copy);
 }
 
+static void on_stream_hungry(struct load_stream *s)
+{
+	schedule_slice(container_of(s, struct need_backlog, stream)->queue);
+}
+
 static bool lane_has_room(struct replica_queue *q, struct replica_lane *lane,
 			  enum need_kind kind)
 {
@@ -488,6 +493,7 @@ void replica_queue_init(struct replica_queue *q, struct workers *workers,
 	for (unsigned kind = 0; kind < NEED_NOTHING; kind++) {
 		q->backlogs[kind].queue = q;
 		q->backlogs[kind].stream.done = on_copied;
+		q->backlogs[kind].stream.hungry = on_stream_hungry;
 		load_stream_open(&q->backlogs[kind].stream, dispatcher);
 	}
 	list_init(&q->drains);
