@@ -58,6 +58,11 @@ check_PROGRAMS += %D%/replay_listing
 %C%_replay_listing_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"listing"'
 %C%_replay_listing_LDADD = $(MASTER_LIBS)
 
+check_PROGRAMS += %D%/replay_path_list
+%C%_replay_path_list_SOURCES = %D%/fuzz_path_list.c $(FUZZ_REPLAY)
+%C%_replay_path_list_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"path_list"'
+%C%_replay_path_list_LDADD = $(WIRE_LIBS)
+
 check_PROGRAMS += %D%/replay_site_files
 %C%_replay_site_files_SOURCES = %D%/fuzz_site_files.c $(FUZZ_FILES) $(FUZZ_REPLAY)
 %C%_replay_site_files_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"site_files"'
@@ -146,6 +151,10 @@ noinst_PROGRAMS += %D%/fuzz_delegation
 noinst_PROGRAMS += %D%/fuzz_listing
 %C%_fuzz_listing_LDADD = $(%C%_replay_listing_LDADD)
 %C%_fuzz_listing_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_path_list
+%C%_fuzz_path_list_LDADD = $(WIRE_LIBS)
+%C%_fuzz_path_list_LDFLAGS = $(FUZZER_LINK)
 
 noinst_PROGRAMS += %D%/fuzz_site_files
 %C%_fuzz_site_files_SOURCES = %D%/fuzz_site_files.c $(FUZZ_FILES)
