@@ -23,7 +23,8 @@ COLUMNS = {
 ADMINISTRATION = set("""
     mount unmount update_mount set_user users create_token revoke tls_policy
     backup checkpoint journal_dump raft join remove_member hand_over upgrade
-    decommission log_lines settings carry_out carry_out_if drop""".split())
+    decommission log_lines settings carry_out carry_out_if drop load
+    load_files""".split())
 WORKERS_WORK = set("register_worker heartbeat holds permit copy".split())
 CHANGES = set("""
     create rename rename_if link remove set_attr set_xattr commit

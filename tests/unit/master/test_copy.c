@@ -93,6 +93,53 @@ static void workers_copy_each_file_by_one_call(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->reads, 0);
 }
 
+static void limit_storage(const char *requests)
+{
+	const struct mount_option option = {
+		.key = str("acached.background-requests"),
+		.value = str(requests),
+	};
+	const struct update_mount_request req = {
+		.origin = { 9, ++f.sequence },
+		.path = str("/data"),
+		.options = { &option, 1 },
+	};
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(update_mount), &f.pending, &req,
+		 on_any);
+	assert_int_equal(await(), 0);
+}
+
+/* Returns how many files a copy starts while no worker answers. */
+static unsigned files_in_flight(const char *to)
+{
+	uint64_t job;
+	unsigned n;
+
+	f.workers[0].hold = f.workers[1].hold = true;
+	job = copy(COPY_JOB, "/data", to);
+	sim_run(f.loop, 3 * SECOND_MS);
+	n = f.workers[0].n_held + f.workers[1].n_held;
+	release(&f.workers[0]);
+	release(&f.workers[1]);
+	wait_for(job);
+	assert_string_equal(f.state, "done");
+	return n;
+}
+
+static void copies_have_limits_per_worker_and_storage(void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	assert_int_equal(files_in_flight("/one"), JOBS_PER_WORKER);
+	worker_register(1);
+	assert_int_equal(files_in_flight("/two"), FILES);
+	limit_storage("40");
+	assert_int_equal(files_in_flight("/few"), 40 / LOAD_REQUESTS_PER_FILE);
+	limit_storage("1");
+	assert_int_equal(files_in_flight("/single"), 1);
+}
+
 static void a_copy_into_itself_is_rejected(void **state ATTR_UNUSED)
 {
 	assert_int_equal(try_copy(COPY_JOB, "/data", "/data/x", "keep"),
@@ -274,6 +321,7 @@ static void a_move_resumes_after_any_stop(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
+	  TEST_WITH(copies_have_limits_per_worker_and_storage),
 	  TEST_WITH(a_copy_into_itself_is_rejected),
 	  TEST_WITH(an_existing_file_is_replaced_only_on_request),
 	  TEST_WITH(another_worker_is_asked_after_one_has_failed),
