@@ -84,9 +84,7 @@ static int start_jobs(struct load *l)
 
 	if (l->is_list) {
 		rv = l->cli->pattern ? 0 : load_list_read(l->list);
-		return rv ? rv
-			  : load_list_submit(l->list, load, !l->detach,
-					     &l->ids);
+		return rv ? rv : load_list_submit(l->list, load, &l->ids);
 	}
 	l->ids = (struct load_ids){ mem_alloc(sizeof(*l->ids.at)), 1 };
 	rv = jobs_submit(l->cli, client_load(&load), l->ids.at);

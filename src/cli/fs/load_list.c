@@ -20,9 +20,8 @@
 /* If the list is split, each job takes as many paths as one call may carry. */
 #define BATCH_BYTES ((size_t)256 << 10)
 #define BATCH_PATHS 5000
-/* The jobs that masters of release 0.2.0 remember, and that they run. */
-#define BATCHES_FOLLOWED 256
-#define BATCHES_RUNNING  1024
+/* The masters remember no more finished jobs, so more cannot be followed. */
+#define BATCHES_MAX 256
 
 struct batch_size {
 	size_t paths, bytes;
@@ -315,7 +314,6 @@ static int submit_whole(struct load_list *list, struct client_load how,
 	const struct list_size size = {
 		.parts = list->n_parts,
 		.paths = list->n_paths,
-		.may_finalize = list->n_batches > BATCHES_FOLLOWED,
 	};
 	struct submit_list_reply reply;
 	int rv;
@@ -326,11 +324,6 @@ static int submit_whole(struct load_list *list, struct client_load how,
 	free(name);
 	if (rv)
 		return rv;
-	if (reply.finalized)
-		cli_warn(list->cli,
-			 "a list of this length needs the new journal format, "
-			 "so "
-			 "the masters can no longer be rolled back to 0.2.0");
 	add_id(ids, reply.id);
 	return send_parts(list, reply.id);
 }
@@ -347,23 +340,24 @@ static void cancel_all(struct load_list *list, const struct load_ids *ids)
 	list->cli->err = cause;
 }
 
-int load_list_submit(struct load_list *list, struct client_load how, bool waits,
+int load_list_submit(struct load_list *list, struct client_load how,
 		     struct load_ids *ids)
 {
-	const size_t most = waits ? BATCHES_FOLLOWED : BATCHES_RUNNING;
 	int rv = close_part(list);
 
 	if (!rv)
 		rv = list->n_batches > 1 ? submit_whole(list, how, ids)
 					 : -EOPNOTSUPP;
-	if (rv == -EOPNOTSUPP && !ids->n && list->n_batches <= most)
+	if (rv == -EOPNOTSUPP && !ids->n && list->n_batches <= BATCHES_MAX)
 		rv = submit_batches(list, how, ids);
 	else if (rv == -EOPNOTSUPP && !ids->n)
 		err_set(&list->cli->err, rv,
-			"the list has %" PRIu32
-			" paths, but a master of release 0.2.0 takes at most "
-			"%zu; split the list, or upgrade all masters",
-			list->n_paths, most * BATCH_PATHS);
+			"the list of %" PRIu32 " paths is too long for the "
+			"journal format of release 0.2.0, which takes %d paths "
+			"or about 60 MiB; split it, or run `acached admin "
+			"upgrade finalize`, after which the masters cannot be "
+			"rolled back",
+			list->n_paths, BATCHES_MAX * BATCH_PATHS);
 	if (!rv)
 		return 0;
 	cancel_all(list, ids);

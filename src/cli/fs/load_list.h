@@ -32,9 +32,8 @@ int load_list_add(struct load_list *list, const char *word);
 /* Adds the lines of the file `name`, or of standard input if that is "-". */
 int load_list_read(struct load_list *list);
 
-/* Starts the jobs, and appends their ids.  `how` has no paths yet.  `waits`:
- * the command will follow the jobs to their end. */
-int load_list_submit(struct load_list *list, struct client_load how, bool waits,
+/* Starts the jobs, and appends their ids.  `how` has no paths yet. */
+int load_list_submit(struct load_list *list, struct client_load how,
 		     struct load_ids *ids);
 
 /* The name of job `k` of `n`, which the caller frees. */

@@ -34,9 +34,14 @@ void job_paths_open(struct job_paths *p, struct running_job *job,
 
 static void on_silence(struct timer *t)
 {
-	struct running_job *job =
-		container_of(t, struct job_paths, silence)->job;
+	const struct job_paths *p = container_of(t, struct job_paths, silence);
+	struct running_job *job = p->job;
+	uint32_t place = p->place;
+	schema_bytes part;
 
+	/* The part may have come while the job was too busy to take it. */
+	if (namespace_job_part(tree(p), job->id, &place, &part) != -EAGAIN)
+		return;
 	job->err.code = 0;
 	job_keep_error(job, -ETIMEDOUT,
 		       "the command ended before it had sent the whole list; "

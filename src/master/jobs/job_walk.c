@@ -16,8 +16,10 @@
 #include "runtime/log.h"
 
 #define RESOLVE_AHEAD 256 /* concurrent lookups, shared by all jobs */
-/* Paths that all jobs together resolve, or skip, in one call. */
-#define STEP_PATHS 1024
+/* All jobs together take this many steps before they yield to the loop.  A step
+ * is one entry or skipped path, or STEP_BYTES of a path that is resolved. */
+#define TURN_STEPS 1024
+#define STEP_BYTES 256
 
 #define ROOT_PENDING 0
 #define ROOT_MISSING UINT64_MAX
@@ -82,7 +84,7 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 static void leave_out_path(struct job_walk *w, uint64_t *root,
 			   schema_bytes path, int code, const char *cause)
 {
-	const bool named = w->paths.n > 1;
+	const bool named = w->paths.n > 1 && path.len;
 	struct err why;
 
 	*root = ROOT_MISSING;
@@ -170,6 +172,7 @@ static bool resolve_next(struct job_walk *w)
 	if (!may_resolve(w) || !job_paths_next(&w->paths, &path))
 		return false;
 	root = &w->roots[w->next_path++];
+	w->steps += (unsigned)(path.len / STEP_BYTES);
 	rv = job_owner_check_path(w->owner, tree(w), path);
 	if (rv) {
 		leave_out_path(w, root, path, rv, err_text(rv));
@@ -177,7 +180,7 @@ static bool resolve_next(struct job_walk *w)
 	}
 	rv = resolve_known(loader, path.ptr, path.len, &v);
 	if (!rv && !w->tree.refresh && S_ISREG(v.mode) &&
-	    !is_forbidden(w, &v, true)) {
+	    !is_forbidden(w, &v, true) && loader_note_used(loader, &v)) {
 		*root = v.id;
 		return true;
 	}
@@ -202,20 +205,39 @@ static void close_tree(struct job_walk *w)
 	w->tree_open = false;
 }
 
+/* Gets the current root, or the newest version if it is a file that has changed
+ * since it was resolved.  Returns false if there is none. */
+static bool get_root(struct job_walk *w, struct inode_view *out)
+{
+	uint64_t *root = &w->roots[w->at_root];
+
+	if (*root == ROOT_MISSING)
+		return false;
+	if (!namespace_get_ino(tree(w), *root, out) ||
+	    (namespace_was_replaced(tree(w), *root) &&
+	     !namespace_get_slot(tree(w), (uint32_t)*root, out) &&
+	     !S_ISDIR(out->mode))) {
+		*root = out->id;
+		return true;
+	}
+	leave_out_path(w, root, (schema_bytes){ "", 0 }, -ENOENT,
+		       "a path was removed or replaced while the job ran");
+	return false;
+}
+
 /* Like tree_walk_next(), but the root may also be a file.  Moves on to the next
  * root at the end of this one. */
 static int next_of_root(struct job_walk *w, struct inode_view *out)
 {
-	const uint64_t root = w->roots[w->at_root];
 	int rv;
 
 	if (!w->tree_open) {
-		rv = root != ROOT_MISSING && !namespace_get(tree(w), root, out);
+		rv = get_root(w, out);
 		if (!rv || !S_ISDIR(out->mode)) {
 			w->at_root++;
 			return rv;
 		}
-		tree_walk_start(&w->tree, root);
+		tree_walk_start(&w->tree, out->id);
 		w->tree_open = true;
 	}
 	rv = tree_walk_next(&w->tree, out);
@@ -253,11 +275,15 @@ static void leave_out_forbidden(struct job_walk *w, const struct inode_view *v)
 /* Each call resolves more paths than it walks, so the lookups stay ahead. */
 int job_walk_next(struct job_walk *w, struct inode_view *out)
 {
-	resolve_next(w);
-	for (unsigned i = job_share(w->job, STEP_PATHS); i > 0; i--) {
+	const unsigned most = job_share(w->job, TURN_STEPS);
+
+	for (bool first = true; w->steps < most; first = false) {
 		const bool has_resolved = resolve_next(w);
 		int rv;
 
+		w->steps++;
+		if (first)
+			resolve_next(w);
 		if (w->at_root == w->paths.n)
 			return 0;
 		if (w->roots[w->at_root] == ROOT_PENDING) {
@@ -273,6 +299,7 @@ int job_walk_next(struct job_walk *w, struct inode_view *out)
 		else if (rv)
 			leave_out_directory(w, rv);
 	}
+	w->steps = 0;
 	job_schedule(w->job);
 	return -EAGAIN;
 }

@@ -4,7 +4,8 @@
  * The paths are resolved ahead of the walk, several at a time; unknown names
  * are looked up in the storage.  A path that is not found, or a directory that
  * cannot be listed, is counted in the job's `left_out`, and the walk continues.
- * So is an entry that the job's owner may not read (job_owner.h).
+ * So is an entry that the job's owner may not read (job_owner.h), and a path
+ * whose entry is removed while the job runs.
  */
 #pragma once
 
@@ -26,6 +27,7 @@ struct job_walk {
 	uint32_t next_path;     /* index of the next path to resolve */
 	unsigned resolving;     /* lookups in flight */
 	unsigned storage_limit; /* of the last lookup's mount, or 0 */
+	unsigned steps;         /* since the walk last yielded */
 	uint64_t missing;       /* paths that were not found */
 };
 

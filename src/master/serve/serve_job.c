@@ -2,6 +2,7 @@
  * drop what they have cached below a path. */
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,7 +28,7 @@ struct submit_op {
 	struct journal_req journal;
 	msgpack_sbuffer owner;
 	struct job_claim claim; /* until the job has its own */
-	bool is_list, finalizes;
+	bool is_list;
 };
 
 static void on_submitted(struct journal_req *journal,
@@ -52,14 +53,47 @@ static void on_submitted(struct journal_req *journal,
 			job_owner_hold(jobs, res->id, owner);
 		jobs_start(jobs, res->id, op->claim.client);
 		if (op->is_list)
-			rpc_reply(op->call, &(struct submit_list_reply){
-						    res->id, op->finalizes });
+			rpc_reply(op->call,
+				  &(struct submit_list_reply){ .id = res->id });
 		else
 			rpc_reply(op->call,
 				  &(struct submit_job_reply){ res->id });
 	}
 	msgpack_sbuffer_destroy(&op->owner);
 	free(op);
+}
+
+/* Nothing is forgotten while a list runs, so it must fit as things are.  It
+ * leaves the last part of the limit to changes. */
+static int check_list_memory(const struct term *t, uint32_t parts,
+			     struct err *err)
+{
+	const struct memory_limit *m = &t->loader.memory;
+	const uint64_t used = memory_limit_used(m);
+
+	if (!parts || used + parts * PATH_LIST_PART_ROOM <=
+			      m->bytes / 100 * MEMORY_NO_LISTINGS)
+		return 0;
+	return err_set(err, -ENOSPC,
+		       "the list does not fit into the master's memory, of "
+		       "which %" PRIu64 " of %" PRIu64 " MiB are in use; split "
+		       "the list, or raise master.memory-limit",
+		       used >> 20, m->bytes >> 20);
+}
+
+/* A retry passes, since the journal answers it with the job that it started. */
+static int admit(struct term *t, const struct submit_job_request *req,
+		 struct list_size list, struct job_claim *claim,
+		 struct err *err)
+{
+	int rv;
+
+	list_init(&claim->link);
+	if (namespace_has_applied(tree(t), req->origin.client,
+				  req->origin.sequence))
+		return 0;
+	rv = check_list_memory(t, list.parts, err);
+	return rv ? rv : job_claim_admit(&t->jobs, claim, err);
 }
 
 /* `list` is all zeros unless the job has a long list. */
@@ -73,13 +107,12 @@ static void submit(struct term *t, struct rpc_call *call,
 	op->claim.client = job_client_of_peer(rpc_call_peer(call));
 	op->claim.list_bytes = path_list_cost(list.parts, list.paths);
 	if (jobs_check(&t->jobs, req, &err) ||
-	    job_claim_admit(&t->jobs, &op->claim, &err)) {
+	    admit(t, req, list, &op->claim, &err)) {
 		rpc_fail_err(call, err.code, &err);
 		free(op);
 		return;
 	}
 	op->is_list = list.parts > 0;
-	op->finalizes = op->is_list && !namespace_is_upgraded(tree(t));
 	op->term = t;
 	op->call = call;
 	r.stamp.client = req->origin.client;
@@ -104,7 +137,7 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 		submit(role, call, request, (struct list_size){ 0 });
 }
 
-static int check_list(const struct term *t, const struct rpc_call *call,
+static int check_list(const struct term *t,
 		      const struct submit_job_request *req, struct err *err)
 {
 	const struct list_size *list = &req->list;
@@ -119,18 +152,10 @@ static int check_list(const struct term *t, const struct rpc_call *call,
 			"the list needs more than %u MiB in the masters; "
 			"split it",
 			(unsigned)(PATH_LIST_COST_MAX >> 20));
-	if (namespace_is_upgraded(tree(t)))
-		return 0;
-	if (!list->may_finalize)
+	if (!namespace_is_upgraded(tree(t)))
 		return err_set(err, -EOPNOTSUPP,
-			       "a long list needs a finalized upgrade");
-	if (principal_is_restricted(rpc_call_principal(call)))
-		return err_set(
-			err, -EPERM,
-			"a list of this length needs the new journal "
-			"format; split it into lists of a million paths, "
-			"or have an administrator run `acached admin "
-			"upgrade finalize`");
+			       "a long list needs the new journal format; run "
+			       "`acached admin upgrade finalize`");
 	return 0;
 }
 
@@ -142,7 +167,7 @@ void serve_submit_list(void *role, struct rpc_call *call, const void *request)
 
 	if (wait_for_reports(role, call, request, serve_submit_list))
 		return;
-	if (check_list(role, call, req, &err))
+	if (check_list(role, req, &err))
 		rpc_fail_err(call, err.code, &err);
 	else
 		submit(role, call, req, req->list);
@@ -198,6 +223,7 @@ void serve_add_job_paths(void *role, struct rpc_call *call, const void *request)
 	};
 	struct add_paths_op *op;
 	struct term *t = role;
+	struct err err;
 
 	/* Even a refused record would finalize an upgrade. */
 	if (!namespace_job_parts(tree(t), req->id)) {
@@ -206,6 +232,10 @@ void serve_add_job_paths(void *role, struct rpc_call *call, const void *request)
 	}
 	if (req->packed.len > PATH_LIST_PART_BYTES) {
 		rpc_fail(call, -EINVAL, "a part of the list is too long");
+		return;
+	}
+	if (check_list_memory(t, 1, &err)) {
+		rpc_fail_err(call, err.code, &err);
 		return;
 	}
 	op = mem_alloc(sizeof(*op));

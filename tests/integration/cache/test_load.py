@@ -316,6 +316,39 @@ def test_a_long_list_is_one_job(cluster, workdir):
     assert "jobs" not in progress() and progress()["files_done"] == 20000
 
 
+def write_unlike_paths(path, n):
+    """Each has 4,000 bytes, and shares only one with the previous one."""
+    with open(path, "w") as f:
+        f.writelines("/%d%s\n" % (i % 2, "/abcdefghi" * 400) for i in range(n))
+
+
+def test_a_list_too_long_to_split_does_not_finalize(cluster, workdir):
+    cluster.start()
+    index = os.path.join(workdir, "index")
+    write_unlike_paths(index, 17000)
+    for more in ([], ["--submit"]):
+        p = cluster.fs("load", *more, "--index", index, check=False)
+        assert p.returncode and "`acached admin upgrade finalize`" in p.stderr
+    assert not cluster.admin_json("upgrade")["finalized"]
+    assert "Cannot find load job" in cluster.fs(
+        "load", "--progress", "--index", index, check=False).stderr
+
+
+@pytest.mark.long
+@pytest.mark.timeout(120)
+def test_a_list_over_the_limit_is_refused(cluster, workdir):
+    cluster.start()
+    cluster.admin("upgrade finalize")
+    index = os.path.join(workdir, "index")
+    write_unlike_paths(index, 270000)
+    p = cluster.fs("load", "--index", index, check=False,
+                   env=cluster.env(TMPDIR=workdir))
+    os.truncate(index, 0)
+    assert p.returncode and "limit of 1024 MiB" in p.stderr
+    assert "Cannot find load job" in cluster.fs(
+        "load", "--progress", "--index", index, check=False).stderr
+
+
 def cpu_s(pid):
     with open("/proc/%d/stat" % pid) as f:
         words = f.read().rpartition(")")[2].split()

@@ -6,7 +6,10 @@
 #include <string.h>
 
 #include "master/access/guard.h"
+#include "master/jobs/kind.h"
+#include "master/state/state.h"
 #include "wire/call_access.h"
+#include "wire/path_list.h"
 
 #define NO_ID UINT64_C(999999)
 
@@ -97,8 +100,9 @@ static void only_the_owner_adds_to_a_list(void **state ATTR_UNUSED)
 	uint64_t job;
 
 	add_teams();
+	assert_ok(CALL(admin, upgrade, .finalize = true));
 	assert_ok(CALL(admin, submit_list, ORIGIN_NEXT, str("load"),
-		       bytes("list"), .list = { 1, 1, true }));
+		       bytes("list"), .list = { 1, 1 }));
 	assert_int_equal(
 		CALL(team, add_job_paths, last.reply.submit_list.id, 0, packed),
 		-ENOENT);
@@ -111,6 +115,57 @@ static void only_the_owner_adds_to_a_list(void **state ATTR_UNUSED)
 	assert_ok(CALL(team, jobs, job));
 	assert_int_equal(last.reply.jobs.jobs.at[0].files, 0);
 	assert_int_equal(last.reply.jobs.jobs.at[0].failed, 1);
+}
+
+/* Watches how many paths the only job skips in one loop iteration. */
+static struct {
+	struct task task;
+	struct jobs *jobs;
+	uint64_t skipped, most;
+	unsigned turns_left;
+} watch;
+
+static void on_watch(struct task *t)
+{
+	const struct running_job *running =
+		list_entry(watch.jobs->running.next, struct running_job, link);
+
+	if (running->left_out - watch.skipped > watch.most)
+		watch.most = running->left_out - watch.skipped;
+	watch.skipped = running->left_out;
+	if (--watch.turns_left)
+		loop_post(watch.jobs->o.loop, t, on_watch);
+}
+
+static void hidden_paths_keep_iterations_short(void **state ATTR_UNUSED)
+{
+	enum { GROUPS = 20, GROUP = 500 };
+	static uint8_t packed[PATH_LIST_PART_BYTES];
+	struct path_list_cursor c = { 0 };
+	struct running_job *running;
+
+	for (unsigned i = 0; i < GROUPS * GROUP; i++)
+		assert_true(path_list_put(
+			&c, packed,
+			bytes(i % GROUP ? "/m/secret" : "/m/a/own")));
+	add_teams();
+	assert_string_equal(list_as(team, "/m/a"), "own sub");
+	assert_ok(CALL(admin, upgrade, .finalize = true));
+	assert_ok(CALL(team, submit_list, ORIGIN_NEXT, str("load"),
+		       bytes("list"), .list = { 2, GROUPS * GROUP + 1 }));
+	watch.jobs = &f.master.master->term->jobs;
+	running =
+		list_entry(watch.jobs->running.next, struct running_job, link);
+	running->all_begun = true; /* holds it until the watch starts */
+	job_work_begin(running);
+	assert_ok(CALL(team, add_job_paths, running->id, 0, { packed, c.at }));
+	running->all_begun = false;
+	job_work_end(running);
+	watch.turns_left = 100;
+	loop_post(watch.jobs->o.loop, &watch.task, on_watch);
+	sim_run(f.loop, 1);
+	assert_int_equal(watch.skipped, GROUPS * (GROUP - 1));
+	assert_in_range(watch.most, 1, 2048);
 }
 
 /* Makes call number `i` about `p`.  Returns false if there is no such call. */
@@ -472,6 +527,7 @@ TEST_MAIN(TEST_ACCESS(every_open_call_has_a_rule),
 	  TEST_ACCESS(ancestors_hold_only_the_way),
 	  TEST_ACCESS(an_ancestor_never_changes),
 	  TEST_ACCESS(only_the_owner_adds_to_a_list),
+	  TEST_ACCESS(hidden_paths_keep_iterations_short),
 	  TEST_ACCESS(hidden_entries_look_missing),
 	  TEST_ACCESS(a_file_is_no_way_to_a_scope),
 	  TEST_ACCESS(changes_work_below_the_root_only),

@@ -28,13 +28,13 @@ static void on_list(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-static int submit_list(struct list_size size)
+static int submit_list(uint32_t parts, uint32_t paths)
 {
 	const struct submit_job_request req = {
 		.origin = { 9, ++f.sequence },
 		.kind = str("load"),
 		.path = bytes("a list"),
-		.list = size,
+		.list = { .parts = parts, .paths = paths },
 	};
 
 	begin(&f.pending);
@@ -66,11 +66,19 @@ static int add_part(uint32_t part, unsigned n_paths)
 	return add_bytes(part, (schema_bytes){ packed, c.at });
 }
 
+static void finalize(void)
+{
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
+		 &(struct upgrade_request){ .finalize = true }, on_any);
+	assert_int_equal(await(), 0);
+}
+
 static void start_list(void)
 {
 	worker_register(0);
-	assert_int_equal(submit_list((struct list_size){ PARTS, FILES, true }),
-			 0);
+	finalize();
+	assert_int_equal(submit_list(PARTS, FILES), 0);
 	assert_int_equal(add_part(0, PART_PATHS), 0);
 }
 
@@ -160,34 +168,123 @@ static void an_abandoned_list_ends_its_job(void **state ATTR_UNUSED)
 	assert_int_equal(add_part(1, PART_PATHS), -ENOENT);
 }
 
-static void only_a_request_to_finalize_ends_rollbacks(void **state ATTR_UNUSED)
+/* The job asks for its second part, and then has no room for a long time. */
+static void a_busy_job_does_not_give_up_its_list(void **state ATTR_UNUSED)
+{
+	struct running_job *running;
+
+	start_list();
+	sim_run(f.loop, SECOND_MS);
+	running = list_entry(f.master.master->term->jobs.running.next,
+			     struct running_job, link);
+	running->all_begun = true;
+	job_work_begin(running);
+	assert_int_equal(add_part(1, PART_PATHS), 0);
+	assert_int_equal(add_part(2, PART_PATHS), 0);
+	sim_run(f.loop, JOB_PATHS_WAIT_MS + 2 * SECOND_MS);
+	running->all_begun = false;
+	job_work_end(running);
+	worker_register(0);
+	wait_for(job);
+	assert_string_equal(f.state, "done");
+}
+
+/* Changes the first file of the list after the job has looked it up. */
+static void load_list_after_change(bool removed)
+{
+	const struct stat_request req = { .path = bytes("/data/0/0/f"),
+					  .refresh = true };
+
+	start_list();
+	sim_run(f.loop, SECOND_MS);
+	if (removed)
+		fake_ufs_remove(f.bucket, "0/0/f");
+	else
+		fake_ufs_put(f.bucket, "0/0/f", 20);
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_any);
+	assert_int_equal(await(), removed ? -ENOENT : 0);
+	assert_int_equal(add_part(1, PART_PATHS), 0);
+	assert_int_equal(add_part(2, PART_PATHS), 0);
+	wait_for(job);
+}
+
+static void a_changed_file_of_a_list_is_loaded(void **state ATTR_UNUSED)
+{
+	load_list_after_change(false);
+	assert_string_equal(f.state, "done");
+	assert_int_equal(f.done, FILES);
+	assert_non_null(
+		map_get(&f.workers[0].has, stat_path("/data/0/0/f", false)));
+}
+
+static void a_removed_file_of_a_list_fails(void **state ATTR_UNUSED)
+{
+	load_list_after_change(true);
+	assert_string_equal(f.state, "failed");
+	assert_int_equal(f.failed, 1);
+	assert_int_equal(f.done, FILES - 1);
+}
+
+static void a_list_never_finalizes_an_upgrade(void **state ATTR_UNUSED)
 {
 	worker_register(0);
-	assert_int_equal(submit_list((struct list_size){ 1, 1, false }),
-			 -EOPNOTSUPP);
+	assert_int_equal(submit_list(1, 1), -EOPNOTSUPP);
 	job = 1;
 	assert_int_equal(add_part(0, 1), -ENOENT);
 	assert_false(namespace_is_upgraded(tree()));
-	assert_int_equal(submit_list((struct list_size){ 1, 1, true }), 0);
-	assert_true(namespace_is_upgraded(tree()));
-	assert_int_equal(submit_list((struct list_size){ 1, 1, false }), 0);
+	finalize();
+	assert_int_equal(submit_list(1, 1), 0);
+}
+
+static struct memory_limit *memory(void)
+{
+	return &f.master.master->term->loader.memory;
 }
 
 static void lists_are_refused_before_they_are_sent(void **state ATTR_UNUSED)
 {
 	const uint32_t most = PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM;
-	const struct list_size large = { most - 1, most, true };
 
 	worker_register(0);
-	assert_int_equal(submit_list((struct list_size){ most, most, true }),
-			 -E2BIG);
-	assert_int_equal(submit_list((struct list_size){ 2, 1, true }),
-			 -EINVAL);
-	assert_int_equal(submit_list(large), 0);
-	assert_int_equal(submit_list(large), -EBUSY);
+	finalize();
+	memory()->bytes = 4 * PATH_LIST_COST_MAX;
+	assert_int_equal(submit_list(most, most), -E2BIG);
+	assert_int_equal(submit_list(2, 1), -EINVAL);
+	assert_int_equal(submit_list(most - 1, most), 0);
+	assert_int_equal(submit_list(most - 1, most), -EBUSY);
 	assert_non_null(strstr(f.pending.err.msg, "split the list"));
 	wait_for(submit("load", "/data/1/1/f", false));
 	assert_string_equal(f.state, "done");
+}
+
+static void a_retry_at_the_limit_finds_its_job(void **state ATTR_UNUSED)
+{
+	const uint32_t parts = PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM - 1;
+	uint64_t first;
+
+	worker_register(0);
+	finalize();
+	memory()->bytes = 4 * PATH_LIST_COST_MAX;
+	assert_int_equal(submit_list(parts, parts), 0);
+	first = job;
+	f.sequence--;
+	assert_int_equal(submit_list(parts, parts), 0);
+	assert_int_equal(job, first);
+}
+
+static void lists_stay_within_the_memory_limit(void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	finalize();
+	memory()->bytes =
+		memory_limit_used(memory()) + 64 * PATH_LIST_PART_ROOM;
+	assert_int_equal(submit_list(64, 64), -ENOSPC);
+	assert_non_null(strstr(f.pending.err.msg, "master.memory-limit"));
+	assert_int_equal(submit_list(PARTS, FILES), 0);
+	assert_int_equal(add_part(0, PART_PATHS), 0);
+	memory()->bytes = memory_limit_used(memory());
+	assert_int_equal(add_part(1, PART_PATHS), -ENOSPC);
 }
 
 static void one_client_gets_half_of_the_slots(void **state ATTR_UNUSED)
@@ -215,15 +312,14 @@ static void one_client_gets_half_of_the_slots(void **state ATTR_UNUSED)
 
 static void the_leader_counts_a_clients_jobs(void **state ATTR_UNUSED)
 {
-	const struct list_size one = { 1, 1, true };
-
 	worker_register(0);
+	finalize();
 	for (unsigned i = 0; i < NAMESPACE_JOBS_MAX / 2; i++)
-		assert_int_equal(submit_list(one), 0);
-	assert_int_equal(submit_list(one), -EBUSY);
+		assert_int_equal(submit_list(1, 1), 0);
+	assert_int_equal(submit_list(1, 1), -EBUSY);
 	assert_int_equal(add_part(0, 1), 0);
 	wait_for(job);
-	assert_int_equal(submit_list(one), 0);
+	assert_int_equal(submit_list(1, 1), 0);
 }
 
 TEST_MAIN(cmocka_unit_test(paths_survive_their_encoding),
@@ -231,7 +327,12 @@ TEST_MAIN(cmocka_unit_test(paths_survive_their_encoding),
 	  TEST_WITH(the_next_list_reuses_the_memory),
 	  TEST_WITH(wrong_parts_are_refused),
 	  TEST_WITH(an_abandoned_list_ends_its_job),
-	  TEST_WITH(only_a_request_to_finalize_ends_rollbacks),
+	  TEST_WITH(a_busy_job_does_not_give_up_its_list),
+	  TEST_WITH(a_changed_file_of_a_list_is_loaded),
+	  TEST_WITH(a_removed_file_of_a_list_fails),
+	  TEST_WITH(a_list_never_finalizes_an_upgrade),
+	  TEST_WITH(a_retry_at_the_limit_finds_its_job),
+	  TEST_WITH(lists_stay_within_the_memory_limit),
 	  TEST_WITH(lists_are_refused_before_they_are_sent),
 	  cmocka_unit_test(one_client_gets_half_of_the_slots),
 	  TEST_WITH(the_leader_counts_a_clients_jobs))
