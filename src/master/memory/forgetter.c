@@ -81,14 +81,14 @@ static bool may_forget(struct forgetter *f, const struct inode_view *v)
 		!sessions_dir_is_leased(f->sessions, v->id));
 }
 
-/* A lease that is still held after a recall is in use. */
+/* A lease that is still held after a recall is in use, or the recall came too
+ * early for the client.  So it is recalled again, but not waited for. */
 static void forgetter_recall(struct forgetter *f)
 {
 	last_use_set(&f->loader->use, f->dir, USE_BY_ID);
-	if (f->dir_was_recalled)
-		return;
 	sessions_recall(f->sessions, f->dir);
-	candidates_add_recalled(&f->candidates, f->dir);
+	if (!f->dir_was_recalled)
+		candidates_add_recalled(&f->candidates, f->dir);
 }
 
 /* Collects ids from f->dir.  Returns false if it has to go on in the next
