@@ -284,7 +284,7 @@ static void leave_dir(struct tree_walk *w)
 	walk_dir_discard(w->levels[--w->depth]->entered);
 }
 
-/* Lists the directory, unless that was done ahead and is still known. */
+/* Lists the directory, unless that was done ahead and it stays known. */
 static void list_entered(struct walk_dir *d)
 {
 	struct inode_view v;
@@ -293,6 +293,8 @@ static void list_entered(struct walk_dir *d)
 	    namespace_get(tree(d->w), d->id, &v))
 		return;
 	d->mount = v.mount;
+	if (last_use_has(&d->w->loader->use, d->id, USE_FORGETTING))
+		v.complete_ms = 0;
 	if (must_list(d->w, &v) && (d->state == DIR_UNLISTED || !v.complete_ms))
 		begin_listing(d);
 }
