@@ -60,7 +60,7 @@ static bool is_dataset_root(const struct needed *n, uint64_t id)
 
 struct worker_check {
 	const struct needed *needed;
-	bool missing;
+	size_t reported, reporting, absent;
 };
 
 static void check_worker(void *owner, uint32_t id, bool decommissioned)
@@ -69,8 +69,24 @@ static void check_worker(void *owner, uint32_t id, bool decommissioned)
 	const struct known_worker *k = workers_get(c->needed->workers, id);
 	const uint64_t seen_ms = k ? k->seen_ms : c->needed->began_ms;
 
-	if (k ? k->reporting : !decommissioned)
-		c->missing |= now_ms(c->needed) - seen_ms < NEEDED_REPORT_MS;
+	if (k && !k->reporting)
+		c->reported++;
+	else if (k && k->live)
+		c->reporting++;
+	else if (k || !decommissioned)
+		c->absent += now_ms(c->needed) - seen_ms < NEEDED_REPORT_MS;
+}
+
+/* A large cluster nearly always lacks a worker.  To keep its cache is not worth
+ * refusing listings, unless most of the cluster is still starting. */
+static bool may_ignore_absent(const struct worker_check *c)
+{
+	const struct needed *n = c->needed;
+
+	return c->absent <= c->reported &&
+	       now_ms(n) - n->began_ms >= NEEDED_WORKER_MS &&
+	       memory_limit_reached(&n->loader->memory,
+				    MEMORY_FORGET_DIRECTORIES);
 }
 
 /* The reports of a worker that was lost in this term still count. */
@@ -79,7 +95,7 @@ static bool knows_cached_files(const struct needed *n)
 	struct worker_check c = { .needed = n };
 
 	worker_ids_each(tree(n), check_worker, &c);
-	return !c.missing;
+	return !c.reporting && (!c.absent || may_ignore_absent(&c));
 }
 
 /* ---- jobs ---- */

@@ -30,6 +30,9 @@
 /* How long the report of an open file or a data set counts, and how long a
  * missing worker is expected to report its cached files. */
 #define NEEDED_REPORT_MS 600000
+/* The same for a missing worker if memory is short.  This must be less than
+ * MEMORY_PATIENCE_MS. */
+#define NEEDED_WORKER_MS 20000
 
 struct needed {
 	struct loader *loader;
