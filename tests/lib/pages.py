@@ -26,14 +26,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         prefix = query.get("prefix", [""])[0]
         if prefix == "p/":
             self.answer(200, self.page(query, server.n, lambda i: ROW % (
-                "p/%07d" % i, 1, i)))
+                "p/%07d%s" % (i, server.suffix), 1, i)))
         elif prefix == "t/":
             self.answer(200, self.page(
                 query, server.n // A_DIR, lambda i: PREFIX % ("t/%05d/" % i)
                 if "delimiter" in query else ROW % ("t/%05d/f" % i, 1, i)))
         elif prefix.startswith("t/"):
             self.answer(200, self.page(query, A_DIR, lambda i: ROW % (
-                "%simage-%06d.png" % (prefix, i), 100000 + i,
+                "%simage-%06d.png%s" % (prefix, i, server.suffix), 100000 + i,
                 random.getrandbits(128))))
         elif prefix == "" and "delimiter" in query:
             self.answer(200, PREFIX % "p/" + PREFIX % "t/")
@@ -65,9 +65,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Pages(http.server.ThreadingHTTPServer):
     daemon_threads = True
 
-    def __init__(self, n=0):
+    def __init__(self, n=0, suffix=""):
         super().__init__(("127.0.0.1", 0), Handler)
         self.n = n
+        self.suffix = suffix  # of the names of files
         self.requests = 0
         self.endpoint = "http://127.0.0.1:%d" % self.server_port
         threading.Thread(target=self.serve_forever, daemon=True).start()

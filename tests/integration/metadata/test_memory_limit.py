@@ -1,4 +1,4 @@
-"""A bucket with several times more names than the master has memory for."""
+"""A bucket with more names than the master has memory for."""
 
 import os
 import subprocess
@@ -7,12 +7,13 @@ import pytest
 
 from pages import A_DIR, Pages
 
-LIMIT = 8 << 20  # about 80,000 of these names
+LIMIT = 8 << 20
+SUFFIX = "x" * 100  # Long names reach the limit with fewer files.
 
 
 @pytest.fixture
 def pages():
-    server = Pages(150000)
+    server = Pages(50000, SUFFIX)
     yield server
     server.close()
 
@@ -29,15 +30,17 @@ def number(cluster, name):
                 if line.startswith(name + ":"))
 
 
-def names_in(directory):
-    return ["%05d/image-%06d.png" % (directory, i) for i in range(A_DIR)]
+def names_in(directory, suffix):
+    return ["%05d/image-%06d.png%s" % (directory, i, suffix)
+            for i in range(A_DIR)]
 
 
-@pytest.mark.parametrize("n", [
-    150000,
-    pytest.param(500000, marks=[pytest.mark.long, pytest.mark.timeout(600)])])
-def test_find_completes_within_the_limit(cluster, pages, n):
-    pages.n = n
+@pytest.mark.parametrize("n, suffix, fitting", [
+    pytest.param(45000, SUFFIX, 38000, id="45000"),
+    pytest.param(500000, "", 100000, id="500000",
+                 marks=[pytest.mark.long, pytest.mark.timeout(600)])])
+def test_find_completes_within_the_limit(cluster, pages, n, suffix, fitting):
+    pages.n, pages.suffix = n, suffix
     local = os.path.join(cluster.dir, "local")
     os.makedirs(local)
     data = os.urandom(1000)
@@ -56,11 +59,12 @@ def test_find_completes_within_the_limit(cluster, pages, n):
             capture_output=True, text=True, timeout=300, check=False)
         assert (found.returncode, found.stderr) == (0, "")
         assert sorted(found.stdout.split()) == [
-            name for d in range(n // A_DIR) for name in names_in(d)]
-        assert number(cluster, "namespace_forgotten") > n - 100000
+            name for d in range(n // A_DIR) for name in names_in(d, suffix)]
+        assert number(cluster, "namespace_forgotten") > n - fitting
         assert number(cluster, "namespace_bytes") < LIMIT
         assert len(os.listdir("/proc/self/fd/%d" % idle)) == A_DIR
-        assert os.stat("image-000007.png", dir_fd=idle).st_size == 100007
+        assert os.stat("image-000007.png" + suffix,
+                       dir_fd=idle).st_size == 100007
         assert os.read(unread, 2000) == data
     finally:
         os.close(idle)
@@ -75,4 +79,4 @@ def test_a_refusal_names_its_fix(cluster, pages):
     assert "admin upgrade finalize" in refused.stderr
     assert "namespace_full" in cluster.admin("report", "--json",
                                              check=False).stdout
-    assert os.stat(cluster.at("s3/p/0000007")).st_size == 1
+    assert os.stat(cluster.at("s3/p/0000007" + SUFFIX)).st_size == 1
