@@ -398,6 +398,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.member = m->o.member,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
 		.memory_limit = m->o.memory_limit,
+		.memory_ceiling = m->o.memory_ceiling,
 		.durable = m->o.durable,
 		.wall_ms = wall_ms,
 		.owner = m,

@@ -688,6 +688,8 @@ static void start(struct process *p)
 		.negative_ttl_ms = c->master_negative_ttl,
 		.memory_limit =
 			memory_for_namespace(c->master_memory_limit, ""),
+		.memory_ceiling =
+			memory_namespace_ceiling(c->master_memory_limit, ""),
 		.durable = (unsigned)(c->replication_durable[0] - '0'),
 		.audit = p->audit,
 		.owner = p,

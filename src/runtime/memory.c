@@ -70,3 +70,8 @@ uint64_t memory_for_namespace(uint64_t limit, const char *root)
 {
 	return limit ? limit : memory_limit(root) / 3;
 }
+
+uint64_t memory_namespace_ceiling(uint64_t limit, const char *root)
+{
+	return limit ? limit : memory_limit(root) / 4 * 3;
+}

@@ -100,6 +100,7 @@ void sim_master_start(struct sim_master *s)
 	o.key = s->key;
 	o.durable = s->durable;
 	o.memory_limit = s->memory_limit;
+	o.memory_ceiling = s->memory_ceiling;
 	if (s->member) {
 		snprintf(s->address, sizeof(s->address), "%s",
 			 sim_address(s->place ? s->place : s->member));

@@ -26,6 +26,7 @@ struct sim_master {
 	unsigned durable;          /* replication.durable; 0: one */
 	uint64_t checkpoint_bytes; /* 0: the default */
 	uint64_t memory_limit;     /* of the namespace; 0: none */
+	uint64_t memory_ceiling;   /* see memory_limit_init() */
 	uint64_t clock_back_ms;    /* its wall clock is so much behind */
 	unsigned member; /* of several: 1, 2, ...; its address is sim_address()
 			  */

@@ -65,7 +65,8 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	list_ahead_init(&l->ahead);
 	skipped_init(&l->skipped);
 	freshness_init(&l->fresh);
-	memory_limit_init(&l->memory, o->loop, o->journal, o->memory_limit);
+	memory_limit_init(&l->memory, o->loop, o->journal, o->memory_limit,
+			  o->memory_ceiling);
 	last_use_init(&l->use, o->loop);
 }
 

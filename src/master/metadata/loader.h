@@ -30,7 +30,7 @@ struct loader_options {
 	struct mounts *mounts;
 	struct storage_sharer *sharer; /* of bulk listings; may be NULL */
 	uint64_t negative_ttl_ms;
-	uint64_t memory_limit; /* see memory_limit_init() */
+	uint64_t memory_limit, memory_ceiling; /* see memory_limit_init() */
 	uint64_t (*wall_ms)(void *owner);
 	void *owner;
 };

@@ -14,19 +14,42 @@ enum {
 	EXCESS_WEIGHT = 4,
 };
 
+static bool can_forget(const struct memory_limit *m)
+{
+	return namespace_is_upgraded(journal_namespace(m->journal));
+}
+
+/* The limit changes at the start of a term, and when the upgrade is finalized.
+ */
+static void choose_limit(struct memory_limit *m)
+{
+	const uint64_t bytes = can_forget(m) ? m->finalized_bytes : m->ceiling;
+	uint64_t image;
+
+	if (bytes == m->bytes)
+		return;
+	image = namespace_memory(journal_namespace(m->journal)).image;
+	m->bytes = bytes;
+	m->image_allowed = image > bytes ? image : bytes;
+	m->was_high = false;
+}
+
 void memory_limit_init(struct memory_limit *m, struct loop *loop,
-		       struct journal *journal, uint64_t bytes)
+		       struct journal *journal, uint64_t bytes,
+		       uint64_t ceiling)
 {
 	const struct namespace_memory now =
 		namespace_memory(journal_namespace(journal));
 
 	if (!bytes || bytes > now.most)
 		bytes = now.most;
+	if (ceiling > now.most)
+		ceiling = now.most;
 	*m = (struct memory_limit){
 		.loop = loop,
 		.journal = journal,
-		.bytes = bytes,
-		.image_allowed = now.image > bytes ? now.image : bytes,
+		.finalized_bytes = bytes,
+		.ceiling = ceiling > bytes ? ceiling : bytes,
 	};
 	memory_limit_update(m, false);
 }
@@ -56,18 +79,15 @@ bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark)
 
 void memory_limit_update(struct memory_limit *m, bool forgotten)
 {
-	const uint64_t used = memory_limit_used(m);
+	uint64_t used;
 
+	choose_limit(m);
+	used = memory_limit_used(m);
 	if (forgotten || !m->was_high)
 		m->relieved_ms = loop_now_ms(m->loop);
 	m->was_high = used >= mark_bytes(m, MEMORY_NO_LISTINGS);
 	metric_set(METRIC_namespace_bytes, used);
 	metric_set(METRIC_namespace_limit_bytes, m->bytes);
-}
-
-static bool can_forget(const struct memory_limit *m)
-{
-	return namespace_is_upgraded(journal_namespace(m->journal));
 }
 
 bool memory_limit_is_exhausted(const struct memory_limit *m)
@@ -105,7 +125,8 @@ int memory_limit_admit_listing(const struct memory_limit *m, struct err *err)
 
 int memory_limit_admit_change(const struct memory_limit *m, struct err *err)
 {
-	return memory_limit_reached(m, MEMORY_NO_CHANGES)
-		       ? memory_limit_refuse(m, err)
-		       : 0;
+	const uint64_t most =
+		memory_limit_is_exhausted(m) ? m->bytes : m->ceiling;
+
+	return memory_limit_used(m) >= most ? memory_limit_refuse(m, err) : 0;
 }

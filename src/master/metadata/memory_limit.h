@@ -20,7 +20,6 @@ enum memory_mark {
 	MEMORY_FORGET_FILES = 80,
 	MEMORY_FORGET_DIRECTORIES = 85,
 	MEMORY_NO_LISTINGS = 90,
-	MEMORY_NO_CHANGES = 100,
 };
 
 /* How long listings wait while nothing is forgotten. */
@@ -29,11 +28,12 @@ enum memory_mark {
 struct memory_limit {
 	struct loop *loop;
 	struct journal *journal;
-	uint64_t bytes; /* the limit */
+	uint64_t bytes; /* the limit that applies now */
 	/* Entries of listings that are on their way into the journal. */
 	uint64_t arriving;
 
 	/* private */
+	uint64_t finalized_bytes, ceiling;
 	uint64_t image_allowed;
 	/* When the use was last below MEMORY_NO_LISTINGS, or has last fallen
 	 * because entries were forgotten. */
@@ -41,9 +41,16 @@ struct memory_limit {
 	bool was_high;
 };
 
-/* With `bytes` of 0, only the size of the arena limits the namespace. */
+/*
+ * With `bytes` of 0, only the size of the arena limits the namespace.
+ *
+ * Nothing can be forgotten until the upgrade is finalized.  If `ceiling` is
+ * higher than `bytes`, it is the limit until then.  Afterwards, changes may
+ * still use it as long as forgetting makes progress.
+ */
 void memory_limit_init(struct memory_limit *m, struct loop *loop,
-		       struct journal *journal, uint64_t bytes);
+		       struct journal *journal, uint64_t bytes,
+		       uint64_t ceiling);
 
 /* The bytes that count against the limit. */
 uint64_t memory_limit_used(const struct memory_limit *m);

@@ -45,9 +45,10 @@ struct master_options {
 	const char *const *advertise; /* see rpc_server_addresses() */
 	const char *host;             /* this machine's name */
 	uint64_t negative_ttl_ms;
-	uint64_t memory_limit; /* of the namespace, in bytes; 0: none */
-	unsigned durable;      /* replication.durable; 0 means 1 */
-	struct audit *audit;   /* runtime/audit.h; or NULL */
+	uint64_t memory_limit;   /* of the namespace, in bytes; 0: none */
+	uint64_t memory_ceiling; /* see memory_limit_init() */
+	unsigned durable;        /* replication.durable; 0 means 1 */
+	struct audit *audit;     /* runtime/audit.h; or NULL */
 
 	void *owner; /* passed to the callbacks */
 	uint64_t (*wall_ms)(void *owner);

@@ -176,6 +176,7 @@ static void init_parts(struct term *t)
 		.sharer = &t->listers.sharer,
 		.negative_ttl_ms = t->o.negative_ttl_ms,
 		.memory_limit = t->o.memory_limit,
+		.memory_ceiling = t->o.memory_ceiling,
 		.wall_ms = wall_ms,
 		.owner = t,
 	};

@@ -43,8 +43,9 @@ struct term_options {
 	const struct command_times *times;
 	uint64_t member; /* this master */
 	uint64_t negative_ttl_ms;
-	uint64_t memory_limit; /* of the namespace, in bytes; 0: none */
-	unsigned durable;      /* replicas of unpersisted data; 0 means 1 */
+	uint64_t memory_limit;   /* of the namespace, in bytes; 0: none */
+	uint64_t memory_ceiling; /* see memory_limit_init() */
+	unsigned durable;        /* replicas of unpersisted data; 0 means 1 */
 	uint64_t (*wall_ms)(void *owner);
 	void *owner;
 };

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "master/metadata/tree_walk.h"
 #include "master/state/state.h"
 
 enum { LIMIT = 8 << 20, FILES = 1000, DIRS = 90 };
@@ -220,6 +221,30 @@ static void no_id_is_given_out_while_it_is_being_forgotten(
 	assert_int_equal(getattr(f.id), 0);
 }
 
+static void on_walk(struct tree_walk *w ATTR_UNUSED)
+{
+}
+
+/* A job can start while a record that does not know of it is in flight. */
+static void a_walk_misses_nothing_that_is_being_forgotten(
+	void **state ATTR_UNUSED)
+{
+	struct tree_walk w = { .go_on = on_walk };
+	struct inode_view v;
+	int n = 0, rv;
+
+	fill_writable_mount();
+	w.loader = &term()->loader;
+	tree_walk_start(&w, id_of("/m/00000"));
+	for (int i = 0; (rv = tree_walk_next(&w, &v)); i++) {
+		assert_true(i < 30000 && (rv == 1 || rv == -EAGAIN));
+		n += rv == 1;
+		sim_run(f.loop, 1);
+	}
+	tree_walk_close(&w);
+	assert_int_equal(n, FILES);
+}
+
 static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
 {
 	enum { TOPS = 70 };
@@ -270,6 +295,24 @@ static void nothing_goes_before_all_workers_have_reported(
 	assert_int_equal(walk(0, DIRS), 0);
 }
 
+static void one_absent_worker_does_not_stop_listings(void **state ATTR_UNUSED)
+{
+	const schema_str address = str("unix:/not/here");
+	struct journal_record r = { .type = JOURNAL_worker };
+
+	put_tree(DIRS, FILES);
+	start_limited(true);
+	r.worker.uuid = bytes("the absent one..");
+	submit(&r);
+	r.worker.uuid = bytes("the present one.");
+	submit(&r);
+	workers_register(&term()->workers, 2,
+			 &(struct register_worker_request){
+				 .addresses = { &address, 1 } });
+	workers_get(&term()->workers, 2)->reporting = false;
+	assert_int_equal(walk(0, DIRS), 0);
+}
+
 static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
@@ -297,6 +340,24 @@ static void forgetting_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
 	assert_int_equal(walk(0, DIRS), 0);
 }
 
+static void the_default_limit_waits_for_the_upgrade(void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	f.master.memory_ceiling = 4 * LIMIT;
+	start_limited(false);
+	for (int dir = 0; dir < DIRS; dir++)
+		assert_int_equal(list(dir_path(dir)), 0);
+	assert_true(memory_limit_used(&term()->loader.memory) > LIMIT);
+	sim_run(f.loop, 2 * MEMORY_PATIENCE_MS);
+	assert_int_equal(create_dir("/before"), 0);
+
+	restart(LIMIT); /* so that forgetting does not begin at once */
+	assert_int_equal(CALL(upgrade, .finalize = true), 0);
+	assert_int_equal(create_dir("/after"), 0);
+	sim_run(f.loop, MEMORY_PATIENCE_MS);
+	assert_true(memory_limit_used(&term()->loader.memory) < LIMIT);
+}
+
 static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
@@ -322,8 +383,11 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(a_listing_goes_on_after_its_entries_were_forgotten),
 	  TEST_WITH(a_name_that_is_being_forgotten_is_not_free),
 	  TEST_WITH(no_id_is_given_out_while_it_is_being_forgotten),
+	  TEST_WITH(a_walk_misses_nothing_that_is_being_forgotten),
 	  TEST_WITH(directories_go_if_no_client_has_their_ids),
 	  TEST_WITH(nothing_goes_before_all_workers_have_reported),
+	  TEST_WITH(one_absent_worker_does_not_stop_listings),
 	  TEST_WITH(nothing_goes_below_a_running_job),
 	  TEST_WITH(forgetting_does_not_finalize_an_upgrade),
+	  TEST_WITH(the_default_limit_waits_for_the_upgrade),
 	  TEST_WITH(beyond_the_limit_reads_and_removals_go_on))

@@ -87,6 +87,9 @@ static void a_container_sees_its_group_as_the_root(void **state ATTR_UNUSED)
 	write_file("proc/self/cgroup", "0::/\n");
 	write_file("sys/fs/cgroup/memory.max", "1073741824\n");
 	assert_int_equal(memory_limit(f.root), GIB);
+	assert_int_equal(memory_for_namespace(0, f.root), GIB / 3);
+	assert_int_equal(memory_namespace_ceiling(0, f.root), GIB / 4 * 3);
+	assert_int_equal(memory_namespace_ceiling(GIB / 8, f.root), GIB / 8);
 }
 
 static void nothing_is_known_without_proc(void **state ATTR_UNUSED)
