@@ -345,6 +345,10 @@ void client_in_use(struct client *c ATTR_UNUSED,
 {
 }
 
+void client_keep_tree(struct client *c ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+{
+}
+
 void client_opened(struct client *c ATTR_UNUSED,
 		   const struct client_file *files ATTR_UNUSED,
 		   size_t n ATTR_UNUSED)
