@@ -113,18 +113,22 @@ static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 }
 
 /* Returns the number of names that were not cached yet.  A change may have
- * overtaken the page. */
+ * overtaken the page.  Its lease does not cover subdirectories. */
 static size_t store_page(struct name_prefetch *p, uint64_t dir,
 			 const struct list_reply *page)
 {
-	const struct lease_stamp stamp =
-		leases_stamp(p->o.leases, dir, page->leased, true);
+	struct lease_stamp stamp = { 0 };
 	const struct dirent *e;
 	struct known_name k;
 	size_t added = 0;
 
 	for (size_t i = 0; i < page->entries.n; i++) {
 		e = &page->entries.at[i];
+		if (S_ISDIR(e->attr.mode))
+			continue;
+		if (!stamp.position)
+			stamp = leases_stamp_entry(p->o.leases, dir, &e->attr,
+						   page->leased, true);
 		if (!leases_is_valid(p->o.leases, e->attr.id, stamp) ||
 		    (names_peek(p->o.names, dir, e->name, &k) &&
 		     k.attr.id == e->attr.id && k.stamp.lasting &&
@@ -172,8 +176,7 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 	free(fetch);
 }
 
-/* Lookups of subdirectories do not count: a page makes their times our concern,
- * and so would delay their writers. */
+/* Lookups of subdirectories do not count, because a page saves none of them. */
 void name_prefetch_note_lookup(struct name_prefetch *p, uint64_t dir,
 			       const struct lookup_reply *reply)
 {

@@ -546,6 +546,13 @@ static size_t fill_entry(const struct term *t, const struct inode_view *v,
 	return dirent_bytes(e);
 }
 
+/* A client fetches known entries ahead of its lookups of files.  That must not
+ * delay the writers in subdirectories, which it may never use. */
+static enum lease_cover cover_of(const struct list_request *req)
+{
+	return req->known ? COVER_ENTRIES : COVER_PAGES;
+}
+
 static void reply_list(struct term *t, struct rpc_call *call,
 		       const struct list_request *req,
 		       const struct inode_view *dir)
@@ -557,7 +564,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		.change = dir->mount && !dir->complete_ms && !req->known
 				  ? 0
 				  : change_of(t, dir->id),
-		.leased = lease_on(t, req->session, dir->id, COVER_PAGES),
+		.leased = lease_on(t, req->session, dir->id, cover_of(req)),
 	};
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];

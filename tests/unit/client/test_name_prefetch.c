@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "client/name_prefetch.h"
 #include "client/operations.h"
@@ -232,6 +233,41 @@ static void a_small_cache_gets_few_pages(void **state ATTR_UNUSED)
 	assert_in_range(pages(), 1, f.lookups / 30);
 }
 
+static void make(const char *path, uint32_t type)
+{
+	run(client_create(&(struct client_create){
+		    .at = { 1, path }, .mode = type | 0755, .parents = true }),
+	    on_done);
+}
+
+static void a_page_delays_no_writer_in_a_subdirectory(void **state ATTR_UNUSED)
+{
+	static const char *const files[] = { "out/1", "out/2", "out/3",
+					     "out/4" };
+	uint64_t out, before;
+
+	names_init(&f.names, &(struct region_options){ .memory = 1 << 20 });
+	make("out/sub", S_IFDIR);
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		make(files[i], S_IFREG);
+	out = look_up(1, "out");
+	for (size_t i = 0; i < 3; i++)
+		look_up(out, files[i] + strlen("out/"));
+	reset_counts();
+
+	before = metric_value(METRIC_invalidations);
+	make("out/sub/new", S_IFREG);
+	assert_int_equal(metric_value(METRIC_invalidations), before);
+	look_up(out, "4");
+	assert_int_equal(f.lookups, 0);
+	look_up(out, "sub");
+	assert_int_equal(f.lookups, 1);
+
+	run(client_remove((struct client_at){ 1, "out/4" }, REMOVE_ALL),
+	    on_done);
+	assert_int_equal(look_up(out, "4"), 0);
+}
+
 static void it_may_be_freed_with_a_page_in_flight(void **state ATTR_UNUSED)
 {
 	const struct lookup_reply found = { .attr.id = 99,
@@ -246,4 +282,5 @@ static void it_may_be_freed_with_a_page_in_flight(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(each_directory_costs_a_few_calls),
 	  TEST_WITH(a_flat_directory_is_fetched_as_it_is_used),
 	  TEST_WITH(a_small_cache_gets_few_pages),
+	  TEST_WITH(a_page_delays_no_writer_in_a_subdirectory),
 	  TEST_WITH(it_may_be_freed_with_a_page_in_flight))
