@@ -14,7 +14,8 @@ enum {
 	PAGE = 1000, /* names that are asked for at once */
 	WALK = 2000, /* children that are looked at in a turn */
 	MEMORY_RETRY_MS = 20,
-	SEEN_PARTS = 64 /* so that no table grows for long */
+	ENTRY_BYTES = 112, /* assumed for a new entry, without its name */
+	SEEN_PARTS = 64    /* so that no table grows for long */
 };
 
 struct listing {
@@ -62,7 +63,7 @@ struct listing {
 struct learning {
 	struct journal_req req;
 	struct listing *g;
-	size_t entries;
+	size_t bytes; /* that it is expected to add to the namespace */
 };
 
 static void listing_step(struct listing *g);
@@ -152,7 +153,7 @@ static void on_applied(struct journal_req *req,
 	struct learning *n = container_of(req, struct learning, req);
 	struct listing *g = n->g;
 
-	g->l->memory.arriving -= n->entries;
+	g->l->memory.arriving -= n->bytes;
 	free(n);
 	loader_learned(g->l, g->dir);
 	g->journalled--;
@@ -166,8 +167,10 @@ static void listing_submit(struct listing *g, struct journal_record *r)
 	struct learning *n = mem_alloc(sizeof(*n));
 
 	n->g = g;
-	n->entries = r->type == JOURNAL_learn ? r->learn.found.n : 0;
-	g->l->memory.arriving += n->entries;
+	for (size_t i = 0; r->type == JOURNAL_learn && i < r->learn.found.n;
+	     i++)
+		n->bytes += ENTRY_BYTES + r->learn.found.at[i].name.len;
+	g->l->memory.arriving += n->bytes;
 	g->journalled++;
 	journal_submit(g->l->o.journal, r, &n->req, on_applied);
 }

@@ -9,10 +9,7 @@
 #include "core/namespace/format.h"
 #include "runtime/metrics.h"
 
-enum {
-	ENTRY_BYTES = 128, /* assumed for an entry that is not applied yet */
-	EXCESS_WEIGHT = 4,
-};
+enum { EXCESS_WEIGHT = 4 };
 
 static bool can_forget(const struct memory_limit *m)
 {
@@ -117,7 +114,7 @@ int memory_limit_admit_listing(const struct memory_limit *m, struct err *err)
 {
 	if (memory_limit_is_exhausted(m))
 		return memory_limit_refuse(m, err);
-	return memory_limit_used(m) + m->arriving * ENTRY_BYTES <
+	return memory_limit_used(m) + m->arriving <
 			       mark_bytes(m, MEMORY_NO_LISTINGS)
 		       ? 0
 		       : -EAGAIN;

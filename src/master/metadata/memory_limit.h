@@ -29,7 +29,7 @@ struct memory_limit {
 	struct loop *loop;
 	struct journal *journal;
 	uint64_t bytes; /* the limit that applies now */
-	/* Entries of listings that are on their way into the journal. */
+	/* Estimated bytes of the entries that listings have submitted. */
 	uint64_t arriving;
 
 	/* private */
