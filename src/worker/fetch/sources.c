@@ -15,6 +15,7 @@
  *   storage has no file or another version: the master is asked whether they
  *   have a new location, or are about to get one.  If not, the file has
  *   changed.  All its fetches fail with ESTALE, and the master revalidates it.
+ * - The storage refuses the path: the master is asked likewise.
  * - Any other error from the storage fails the fetch.
  */
 
@@ -288,6 +289,14 @@ static bool is_miss(int code)
 	return code == ERR_CHANGED || code == -ENOENT || code == -ENOTDIR;
 }
 
+/* After a rename, the old path may lead to a symbolic link, or to another entry
+ * that we cannot open. */
+static bool may_have_moved(int code)
+{
+	return is_miss(code) || code == -ELOOP || code == -EACCES ||
+	       code == -EPERM || code == -EISDIR || code == -ENXIO;
+}
+
 /* Records the failure in the file's state, and fails the fetch. */
 static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 {
@@ -342,7 +351,7 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 	if (again)
 		return;
 	err.code = code;
-	if (is_miss(code))
+	if (may_have_moved(code))
 		source_missed(fetch, &err);
 	else if (code)
 		ufs_failed(fetch, code, &err);
@@ -468,9 +477,14 @@ static void on_info_refreshed(struct file_wait *wait, int code,
 				  !fetch->cancelled &&
 				  fetch->tried.misses < MISSES_MAX;
 	const struct file *f = fetch->file;
+	const bool still_refused = !fetch->tried.staged &&
+				   !is_miss(fetch->tried.missed->code) &&
+				   f->moves == fetch->tried.moves;
+	const bool needs_master =
+		fetch->tried.staged ||
+		(code != -ESTALE && (fetch->tried.writable || f->prefetched));
 
-	if (code && !fetch->tried.staged &&
-	    (code == -ESTALE || !fetch->tried.writable)) {
+	if (still_refused || (code && !needs_master)) {
 		source_accept_miss(fetch);
 	} else if (code) {
 		fetch_failed(fetch, code, err);

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from fileio import get, put
 from fuse_counters import metrics
 from pages import A_DIR, Pages
 
@@ -93,3 +94,19 @@ def test_a_shuffled_epoch_makes_few_calls(cluster):
 def test_five_million_files_make_few_calls(cluster, path_of):
     run_two_epochs(cluster, int(os.environ.get("FILES", 5000000)), path_of,
                    readers=16)
+
+
+@pytest.mark.parametrize("renamed", ["d/f", "d"])
+def test_a_link_at_an_outdated_location_is_no_error(cluster, renamed):
+    """The worker still has the old path, where the storage now refuses to
+    follow a symbolic link."""
+    os.makedirs(os.path.join(cluster.storage, "d"))
+    for name in "af":
+        put(os.path.join(cluster.storage, "d", name), name.encode())
+    cluster.start_writable()
+    # With one file's location, the worker learns that of the next.
+    get(cluster.at("d", os.listdir(cluster.at("d"))[0]))
+    os.rename(cluster.at(renamed), cluster.at(renamed + ".1"))
+    os.symlink(cluster.at(renamed + ".1"), cluster.at(renamed))
+    cluster.fs("persist", "/")
+    assert get(cluster.at("d/f")) == b"f"

@@ -183,6 +183,32 @@ static void an_outdated_location_is_corrected(void **state ATTR_UNUSED)
 	read_own(10, 12);
 }
 
+static void serve_no_leader(void *role ATTR_UNUSED, struct rpc_call *call,
+			    const void *request ATTR_UNUSED)
+{
+	rpc_fail(call, -ESHUTDOWN, "the master is stopping");
+}
+
+/* Its reader retries on ESHUTDOWN, but ESTALE would reach the program. */
+static void a_moved_file_waits_for_a_master(void **state ATTR_UNUSED)
+{
+	struct reading r;
+
+	start(1, 300);
+	open_shuffled(4);
+	fake_ufs_put(f.ufs, "dir/file-1", LENGTH); /* another file */
+	f.files[1].content = fake_ufs_put(f.ufs, "moved", LENGTH);
+	f.files[1].path = "moved";
+	f.file = serve_no_leader;
+	read_begin(&r, 0, d.own[10], 0, LENGTH);
+	run(10000);
+	assert_int_equal(r.code, -ESHUTDOWN);
+	r.id = 1;
+	read_end(&r);
+	f.file = serve_data_set;
+	read_own(10, 11);
+}
+
 /* Each is in a range of its own. */
 static void open_scattered(void)
 {
@@ -223,6 +249,7 @@ TEST_MAIN(TEST_WITH(one_worker_asks_per_range),
 	  TEST_WITH(a_new_set_of_workers_causes_no_calls),
 	  TEST_WITH(a_new_policy_is_fetched_per_range),
 	  TEST_WITH(an_outdated_location_is_corrected),
+	  TEST_WITH(a_moved_file_waits_for_a_master),
 	  TEST_WITH(concurrent_lookups_share_a_call),
 	  TEST_WITH(an_old_master_is_asked_for_each_file),
 	  TEST_WITH(a_worker_stops_during_a_scan))
