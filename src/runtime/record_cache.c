@@ -52,15 +52,17 @@ static uint32_t ref_of(const struct record_cache *c, const void *record)
 
 void record_cache_init(struct record_cache *c, const struct region_options *o)
 {
-	const size_t most = RING_BYTES_MAX - o->memory;
+	const size_t memory =
+		o->memory < RING_BYTES_MAX ? o->memory : RING_BYTES_MAX;
+	const size_t most = RING_BYTES_MAX - memory;
 	const size_t disk = o->disk < most ? o->disk : most;
 	const struct region_options buckets = {
-		.memory = o->memory / BUCKETS_SHARE,
+		.memory = memory / BUCKETS_SHARE,
 		.disk = disk / BUCKETS_SHARE,
 		.dir = o->dir,
 	};
 	const struct region_options ring = {
-		.memory = o->memory - buckets.memory,
+		.memory = memory - buckets.memory,
 		.disk = disk - buckets.disk,
 		.dir = o->dir,
 	};

@@ -17,11 +17,12 @@ enum {
 	ALIGN = 64 << 10, /* a multiple of every page size */
 	STEP = 4 << 20,
 	ZFS_MAGIC = 0x2fc12fc1,
-	/* The journal or the data cache may share the disk, so this fraction of
-	 * it is left free, but no more than SPARE_MAX. */
-	SPARE_DIVISOR = 20,
+	/* This fraction of the disk is left free, but no more than SPARE_MAX.
+	 * The journal needs room for a checkpoint of the whole namespace, and
+	 * a kubelet evicts pods if less than 10 or 15 % are free. */
+	SPARE_DIVISOR = 6,
 };
-#define SPARE_MAX (UINT64_C(4) << 30)
+#define SPARE_MAX (UINT64_C(64) << 30)
 
 static size_t align_up(size_t size)
 {

@@ -129,9 +129,21 @@ static void a_full_disk_gives_a_smaller_cache(void **state ATTR_UNUSED)
 
 static void the_end_of_the_disk_is_left_to_others(void **state ATTR_UNUSED)
 {
-	f.free_percent = 5;
+	f.free_percent = 16;
 	add(0, 20000, false);
 	assert_in_range(count_stored(20000), 1, MIB / STORED);
+}
+
+/* References would overflow beyond 32 GiB. */
+static void a_huge_share_of_memory_is_cut(void **state ATTR_UNUSED)
+{
+	const struct region_options o = { .memory = (size_t)64 << 30,
+					  .disk = (size_t)8 << 30,
+					  .dir = f.dir };
+
+	record_cache_close(&f.cache);
+	record_cache_init(&f.cache, &o);
+	assert_true(f.cache.ring.size + f.cache.ring.o.disk < (size_t)32 << 30);
 }
 
 static void no_file_is_made_in_memory(void **state ATTR_UNUSED)
@@ -159,5 +171,6 @@ static void unused_prefetches_are_thrashing(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(it_grows_into_a_file_up_to_its_limit),
 	  TEST_WITH(a_full_disk_gives_a_smaller_cache),
 	  TEST_WITH(the_end_of_the_disk_is_left_to_others),
+	  TEST_WITH(a_huge_share_of_memory_is_cut),
 	  TEST_WITH(no_file_is_made_in_memory),
 	  TEST_WITH(unused_prefetches_are_thrashing))
