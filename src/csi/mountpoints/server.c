@@ -108,8 +108,9 @@ static bool has_prefix(const char *s, const char *prefix)
 /* Listeners and secrets are not inherited. */
 static bool server_inherits_key(const char *key)
 {
-	static const char *const prefixes[] = { "host.", "fuse.", "audit.",
-						"debug.", "log." };
+	static const char *const prefixes[] = {
+		"host.", "fuse.", "audit.", "debug.", "log.", "metadata."
+	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++)
 		if (has_prefix(key, prefixes[i]))

@@ -133,8 +133,11 @@ def test_one_namespace_cannot_use_up_the_mountpoints(volumes):
 
     csi.Standby(volumes.driver).start()
     volumes.driver.stop()
-    volumes.driver.start("--set", "csi.max-mountpoints=4")
+    volumes.driver.start("--set", "csi.max-mountpoints=4",
+                         "--set", "metadata.cache-disk=1G")
     first, *_ = [volumes.publish(**pod("greedy", i)) for i in range(3)]
+    assert any("--set=metadata.cache-disk=1G" in acached.argv_of(pid)
+               for pid in volumes.processes())
     volumes.driver.stop()
     volumes.driver.restart()
     assert "namespace has 3 mountpoints" in volumes.refuses(
