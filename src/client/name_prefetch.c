@@ -112,6 +112,18 @@ static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 		   on_page);
 }
 
+/* Whether the cache has this entry, or a later reply about its name. */
+static bool is_cached(const struct name_prefetch *p, uint64_t dir,
+		      const struct dirent *e, struct lease_stamp stamp)
+{
+	struct known_name k;
+
+	return names_peek(p->o.names, dir, e->name, &k) &&
+	       (k.stamp.position > stamp.position ||
+		(k.attr.id == e->attr.id && k.stamp.lasting &&
+		 leases_is_valid(p->o.leases, k.attr.id, k.stamp)));
+}
+
 /* Returns the number of names that were not cached yet.  A change may have
  * overtaken the page.  Its lease does not cover subdirectories. */
 static size_t store_page(struct name_prefetch *p, uint64_t dir,
@@ -119,7 +131,6 @@ static size_t store_page(struct name_prefetch *p, uint64_t dir,
 {
 	struct lease_stamp stamp = { 0 };
 	const struct dirent *e;
-	struct known_name k;
 	size_t added = 0;
 
 	for (size_t i = 0; i < page->entries.n; i++) {
@@ -130,9 +141,7 @@ static size_t store_page(struct name_prefetch *p, uint64_t dir,
 			stamp = leases_stamp_entry(p->o.leases, dir, &e->attr,
 						   page->leased, true);
 		if (!leases_is_valid(p->o.leases, e->attr.id, stamp) ||
-		    (names_peek(p->o.names, dir, e->name, &k) &&
-		     k.attr.id == e->attr.id && k.stamp.lasting &&
-		     leases_is_valid(p->o.leases, k.attr.id, k.stamp)))
+		    is_cached(p, dir, e, stamp))
 			continue;
 		names_put_ahead(p->o.names, dir, e, stamp);
 		added++;

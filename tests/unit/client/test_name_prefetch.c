@@ -268,6 +268,24 @@ static void a_page_delays_no_writer_in_a_subdirectory(void **state ATTR_UNUSED)
 	assert_int_equal(look_up(out, "4"), 0);
 }
 
+/* A lookup can see a change before its invalidation arrives, and before a page
+ * that was made earlier. */
+static void a_page_does_not_undo_a_newer_lookup(void **state ATTR_UNUSED)
+{
+	const struct attr newer = { .id = 1 << 30 };
+	struct known_name k;
+	uint64_t dir;
+
+	start(FILES, NAMES_MEMORY);
+	look_up_file(0);
+	dir = look_up(f.root, "d0");
+	assert_non_null(names_get(&f.names, dir, "f00000", 6, &k));
+	k.stamp.position++;
+	names_put(&f.names, dir, "f00000", 6, &newer, k.stamp);
+	epoch(FILES);
+	assert_int_equal(look_up_file(0), newer.id);
+}
+
 static void it_may_be_freed_with_a_page_in_flight(void **state ATTR_UNUSED)
 {
 	const struct lookup_reply found = { .attr.id = 99,
@@ -283,4 +301,5 @@ TEST_MAIN(TEST_WITH(each_directory_costs_a_few_calls),
 	  TEST_WITH(a_flat_directory_is_fetched_as_it_is_used),
 	  TEST_WITH(a_small_cache_gets_few_pages),
 	  TEST_WITH(a_page_delays_no_writer_in_a_subdirectory),
+	  TEST_WITH(a_page_does_not_undo_a_newer_lookup),
 	  TEST_WITH(it_may_be_freed_with_a_page_in_flight))
