@@ -27,6 +27,7 @@ dist_doc_DATA += %D%/posix.md
 dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/s3-gateway.md
 dist_doc_DATA += %D%/security.md
+dist_doc_DATA += %D%/sizing.md
 dist_doc_DATA += %D%/tokens.md
 dist_doc_DATA += %D%/keys.md
 dist_doc_DATA += %D%/training.md
