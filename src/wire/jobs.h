@@ -72,12 +72,10 @@
  * declares its size.
  *
  * A long list needs the journal format of release 0.3.0.  If the upgrade is not
- * finalized, the call fails with -EOPNOTSUPP, unless an administrator sets
- * `may_finalize` and all masters have that release.  The reply then has
- * `finalized` set.
+ * finalized, the call fails with -EOPNOTSUPP.
  */
-#define LIST_SIZE(F)         F(u32, parts) F(u32, paths) F(bool, may_finalize)
-#define SUBMIT_LIST_REPLY(F) F(u64, id) F(bool, finalized)
+#define LIST_SIZE(F)         F(u32, parts) F(u32, paths)
+#define SUBMIT_LIST_REPLY(F) F(u64, id)
 
 /* Adds the next part of a job's long list.  `part` counts from 0, and repeating
  * one changes nothing.  Fails with -ENOENT if the job was cancelled, and with

@@ -199,8 +199,9 @@
  * also starts moving blocks to their home workers at `rate` bytes per second; a
  * rate of 0 stops that.
  *
- * - `settled`: a full scan has finished since the last change, and no transfer
- *   is in progress.
+ * - `settled`: all workers have reported, the files that earlier changes affect
+ *   have been checked, and no cached file is left to copy or drop.  Unpersisted
+ *   files may remain; see `unpersisted_files`.
  * - `looked`: the counts are complete.
  * - `rule_files`: files with fewer replicas than their policy requires.
  * - `retire_files`: files that only decommissioned workers cache.

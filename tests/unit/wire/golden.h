@@ -55,8 +55,12 @@ static inline void golden_compare(const char *name, const msgpack_sbuffer *b)
 {
 	char *hex = golden_hex(b), *want = golden_line(name);
 
-	if (!want || strcmp(hex, want) != 0)
-		fail_msg("golden.txt should have:\n%s %s", name, hex);
+	if (!want || strcmp(hex, want) != 0) {
+		/* cmocka would cut a long message off. */
+		printf("# golden.txt should have:\n# %s %s\n", name, hex);
+		fflush(stdout);
+		fail_msg("the bytes of %s differ from golden.txt", name);
+	}
 	free(hex);
 	free(want);
 }
