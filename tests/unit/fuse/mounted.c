@@ -46,6 +46,7 @@ static void serve(const struct mounted *m)
 		.path = m->path ? m->path : "/",
 		.ttl_ms = m->ttl_ms,
 		.memory = m->memory,
+		.names.memory = 32 << 20,
 	};
 	const struct session_options so = {
 		.device = m->device,

@@ -424,6 +424,8 @@ static void every_role_shows_metrics_and_health(void **state ATTR_UNUSED)
 	    "acached_fuse_read_seconds_count 0\n");
 	starts_with("HTTP/1.1 200 ");
 	assert_non_null(strstr(f.got, "version=0.0.4"));
+	hang_up(); /* More metrics follow. */
+	dial(http_address(f.admin.http));
 	ask("GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n", "\r\n\r\nok\n");
 	starts_with("HTTP/1.1 200 ");
 	f.sick = -EIO;

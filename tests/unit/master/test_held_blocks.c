@@ -59,10 +59,11 @@ static void each_block_of_a_live_worker_counts_once(void **state ATTR_UNUSED)
 static void a_job_waits_only_for_unreported_blocks(void **state ATTR_UNUSED)
 {
 	struct known_worker k = { .id = 1, .live = true }, *known = &k;
-	const struct workers w = { .o.reports = &reports,
-				   .at = &known,
-				   .n = 1 };
+	struct workers w = { .o.reports = &reports, .at = &known, .n = 1 };
 	struct unreported u = { 0 };
+
+	map_init(&w.by_id);
+	map_put(&w.by_id, k.id, &k);
 
 	reports_init(&reports);
 	report(1, (uint32_t[]){ 4 }, 1);
@@ -78,6 +79,7 @@ static void a_job_waits_only_for_unreported_blocks(void **state ATTR_UNUSED)
 	k.heartbeats += 2;
 	assert_int_equal(unreported_prune(&u, &w), 0);
 	unreported_close(&u);
+	map_close(&w.by_id);
 	reports_close(&reports);
 }
 

@@ -242,13 +242,19 @@ static struct memory_limit *memory(void)
 	return &f.master.master->term->loader.memory;
 }
 
+/* The limit may exceed the size of the test's arena. */
+static void set_memory_limit(uint64_t bytes)
+{
+	memory()->bytes = memory()->finalized_bytes = bytes;
+}
+
 static void lists_are_refused_before_they_are_sent(void **state ATTR_UNUSED)
 {
 	const uint32_t most = PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM;
 
 	worker_register(0);
 	finalize();
-	memory()->bytes = 4 * PATH_LIST_COST_MAX;
+	set_memory_limit(4 * PATH_LIST_COST_MAX);
 	assert_int_equal(submit_list(most, most), -E2BIG);
 	assert_int_equal(submit_list(2, 1), -EINVAL);
 	assert_int_equal(submit_list(most - 1, most), 0);
@@ -265,7 +271,7 @@ static void a_retry_at_the_limit_finds_its_job(void **state ATTR_UNUSED)
 
 	worker_register(0);
 	finalize();
-	memory()->bytes = 4 * PATH_LIST_COST_MAX;
+	set_memory_limit(4 * PATH_LIST_COST_MAX);
 	assert_int_equal(submit_list(parts, parts), 0);
 	first = job;
 	f.sequence--;
@@ -277,13 +283,13 @@ static void lists_stay_within_the_memory_limit(void **state ATTR_UNUSED)
 {
 	worker_register(0);
 	finalize();
-	memory()->bytes =
-		memory_limit_used(memory()) + 64 * PATH_LIST_PART_ROOM;
+	set_memory_limit(memory_limit_used(memory()) +
+			 64 * PATH_LIST_PART_ROOM);
 	assert_int_equal(submit_list(64, 64), -ENOSPC);
 	assert_non_null(strstr(f.pending.err.msg, "master.memory-limit"));
 	assert_int_equal(submit_list(PARTS, FILES), 0);
 	assert_int_equal(add_part(0, PART_PATHS), 0);
-	memory()->bytes = memory_limit_used(memory());
+	set_memory_limit(memory_limit_used(memory()));
 	assert_int_equal(add_part(1, PART_PATHS), -ENOSPC);
 }
 
