@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -164,6 +165,41 @@ static void call_unanswered(struct persist_call *call, int code,
 				       : err_text(code));
 }
 
+/* The versions that the copy of a failed move has read and created. */
+struct move_copy {
+	size_t was_len, version_len;
+	char was[VERSION_MAX], version[VERSION_MAX];
+};
+
+/*
+ * An object store moves a file by a copy and a delete.  If only the response to
+ * the delete is lost, the next attempt finds no source and reports no version.
+ * The file's next conditional put would then take our own copy for another
+ * writer's.  So remember the copy, unless a later attempt may have repeated it.
+ *
+ * `end` is NULL if the worker has not replied.
+ */
+static void note_failed_move(struct scheduled_op *s,
+			     const struct persist_op_end *end,
+			     uint64_t clear_ms)
+{
+	const bool copied = end && end->was.len && end->version.len &&
+			    end->was.len <= VERSION_MAX &&
+			    end->version.len <= VERSION_MAX;
+
+	if (s->kind != PERSIST_OP_MOVE || !(copied || clear_ms))
+		return;
+	free(s->copy);
+	s->copy = NULL;
+	if (!copied)
+		return;
+	s->copy = mem_alloc(sizeof(*s->copy));
+	s->copy->was_len = end->was.len;
+	s->copy->version_len = end->version.len;
+	memcpy(s->copy->was, end->was.ptr, end->was.len);
+	memcpy(s->copy->version, end->version.ptr, end->version.len);
+}
+
 /* For an operation without a condition, the worker does not check what earlier
  * attempts have left.  If they may have changed the stored version, record that
  * in the result, so that the conditions of later operations allow for it
@@ -184,6 +220,11 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 	    !persist_ops_condition(ns, &v, &condition, &tag_op)) {
 		end.mode = v.mode;
 		end.length = v.length;
+	}
+	if (s->copy && end.result == PERSIST_OP_DONE && !end.version.len) {
+		end.was = (schema_bytes){ s->copy->was, s->copy->was_len };
+		end.version = (schema_bytes){ s->copy->version,
+					      s->copy->version_len };
 	}
 	op_ended(s, &end, clear_ms);
 }
@@ -221,10 +262,12 @@ static void on_executed(struct rpc_pending *pending, int code,
 	while ((link = list_pop_front(&call->ops))) {
 		s = list_entry(link, struct scheduled_op, link);
 		s->call = NULL;
-		if (err.code)
+		if (err.code) {
+			note_failed_move(s, code ? NULL : &r->end, clear_ms);
 			op_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
-		else
+		} else {
 			record_result(s, r->end, clear_ms);
+		}
 	}
 	list_remove(&call->link);
 	call->executor->n_calls--;

@@ -401,6 +401,7 @@ static void op_free(struct scheduled_op *s, order_fn freed)
 	s->storage->ops--;
 	free((void *)(uintptr_t)s->end.version.ptr);
 	free((void *)(uintptr_t)s->end.was.ptr);
+	free(s->copy);
 	free(s);
 }
 

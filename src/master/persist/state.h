@@ -118,6 +118,7 @@ struct scheduled_op {
 	unsigned failures;
 	uint32_t error; /* errno of the last failure; `why` is its message */
 	char *why;
+	struct move_copy *copy; /* made by a failed attempt; or NULL */
 
 	bool has_end;
 	struct persist_op_end end; /* owns its version strings */

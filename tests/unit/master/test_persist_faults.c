@@ -398,6 +398,25 @@ static void a_replaced_put_whose_answer_was_lost_causes_no_conflict(
 	expect_stored_without_conflict(2);
 }
 
+/* The copy succeeds, and the response to the delete is lost. */
+static void a_move_whose_last_answer_was_lost_causes_no_conflict(
+	void **state ATTR_UNUSED)
+{
+	write_file("b", 1, 100, FIRST);
+	persist("");
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = 100, .max_ms = 100 });
+	move("b", "a");
+	while (!bucket_has("a"))
+		run(10);
+	assert_true(bucket_has("b"));
+	fake_ufs_lose(f.bucket, 1);
+	run(SOON_MS + FENCED_MS);
+	persist("");
+	write_conditionally(2, id_of("a"));
+	expect_stored_without_conflict(2);
+}
+
 TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
 	  FLAT(many_failing_ops_do_not_flood_a_storage),
 	  FLAT(another_holder_takes_over_and_tidies_up),
@@ -415,6 +434,7 @@ TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
 	  FLAT(a_suspended_worker_resurrects_no_deleted_file),
 	  FLAT(later_ops_wait_while_the_lease_of_a_put_may_be_valid),
 	  DIRS(a_chmod_whose_answer_was_lost_causes_no_conflict),
+	  FLAT(a_move_whose_last_answer_was_lost_causes_no_conflict),
 	  FLAT(a_replaced_put_whose_answer_was_lost_causes_no_conflict),
 	  FLAT(a_new_leader_finishes_what_the_last_began),
 	  FLAT(a_request_without_an_answer_is_given_time_to_land),
