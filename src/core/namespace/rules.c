@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/namespace/format.h"
 #include "core/namespace/link_table.h"
 #include "core/namespace/rule_tree.h"
 #include "core/namespace/written.h"
@@ -135,6 +136,14 @@ uint64_t namespace_ruled_ms(const struct namespace *ns)
 	return ns->image->ruled_ms;
 }
 
+/* Without `writing`, no rename can move a file of a storage. */
+uint64_t namespace_rules_version(const struct namespace *ns)
+{
+	return namespace_is_upgraded(ns) || !ns->image->writing
+		       ? ns->image->ruled_ms
+		       : 0;
+}
+
 int namespace_ruled_by(const struct namespace *ns, uint64_t id,
 		       uint64_t by[RULE_KINDS])
 {
@@ -147,20 +156,32 @@ int namespace_ruled_by(const struct namespace *ns, uint64_t id,
 	return rv;
 }
 
+/* Whether the cached files of two directories inherit different policies. */
+static bool rules_differ(const struct namespace *ns, uint32_t one,
+			 uint32_t other)
+{
+	uint64_t a[RULE_KINDS], b[RULE_KINDS];
+	struct rule_values values;
+
+	if (!ns->image->rules || one == other)
+		return false;
+	find_effective(ns, one, &values, a);
+	find_effective(ns, other, &values, b);
+	/* The write type does not concern cached files. */
+	a[RULE_WRITE_TYPE] = b[RULE_WRITE_TYPE];
+	return memcmp(a, b, sizeof(a)) != 0;
+}
+
 bool namespace_move_changes_rules(const struct namespace *ns,
 				  const struct change *c)
 {
-	uint64_t before[RULE_KINDS], after[RULE_KINDS];
 	struct inode_view v;
+	uint32_t from, to;
 
 	if (!ns->image->rules || !c->gone || namespace_get(ns, c->id, &v) ||
-	    v.parent == c->dir || namespace_ruled_by(ns, v.parent, after))
+	    inode_lookup(ns, v.parent, &to))
 		return false;
-	if (namespace_ruled_by(ns, c->dir, before))
-		return true;
-	/* The write type does not concern cached files. */
-	before[RULE_WRITE_TYPE] = after[RULE_WRITE_TYPE];
-	return memcmp(before, after, sizeof(before)) != 0;
+	return inode_lookup(ns, c->dir, &from) || rules_differ(ns, from, to);
 }
 
 /* ---- commands ---- */
@@ -283,6 +304,9 @@ void rules_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	const uint32_t ref = rule_of(ns, slot);
 	uint32_t up, waiting;
 
+	if (namespace_is_upgraded(ns) &&
+	    rules_differ(ns, inode_at(ns, slot)->parent, dir))
+		ns->image->ruled_ms = ns->now_ms;
 	if (!ref)
 		return;
 	/* Policies that were left at the new path are replaced. */

@@ -106,7 +106,8 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if ((record->type == JOURNAL_rule || record->type == JOURNAL_expire) &&
 	    res->id)
 		policy_updater_changed(&t->policy_updater, res->id);
-	if (record->type == JOURNAL_rename)
+	/* The end of a persist operation can undo a rename after a conflict. */
+	if (record->type == JOURNAL_rename || record->type == JOURNAL_persist)
 		renamed(t, res);
 	if (res->n_stale)
 		workers_drop_stale(&t->workers);

@@ -277,7 +277,9 @@ void policy_updater_registered(struct policy_updater *u, uint32_t worker,
 			       uint64_t version)
 {
 	struct worker_updates *w = map_get(&u->by_worker, worker);
-	const uint64_t current = namespace_ruled_ms(tree(u));
+	const bool is_current = version &&
+				version == namespace_rules_version(tree(u)) &&
+				!changed_recently(u);
 
 	if (!w) {
 		w = mem_alloc(sizeof(*w));
@@ -291,7 +293,7 @@ void policy_updater_registered(struct policy_updater *u, uint32_t worker,
 	loop_timer_stop(&w->retry);
 	w->retries = 0;
 	w->report = REPORT_CURRENT;
-	if (current && (version != current || changed_recently(u))) {
+	if (namespace_ruled_ms(tree(u)) && !is_current) {
 		w->report = REPORT_OUTDATED;
 		w->scanning = w->others = true;
 		w->cursor = 0;
@@ -348,7 +350,7 @@ uint64_t policy_updater_version(const struct policy_updater *u, uint32_t worker)
 	if (!w || has_updates(w) || w->sent || w->report == REPORT_OUTDATED ||
 	    !subtree_queue_is_empty(&u->changed) || changed_recently(u))
 		return 0;
-	return namespace_ruled_ms(tree(u));
+	return namespace_rules_version(tree(u));
 }
 
 /* ---- lifecycle ---- */

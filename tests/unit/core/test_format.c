@@ -9,6 +9,7 @@
 
 #include "core/namespace/format.h"
 #include "core/namespace/persist_ops.h"
+#include "core/namespace/rules.h"
 #include "lib/tree.h"
 
 /* An operator mounts a storage again to change its options. */
@@ -83,5 +84,50 @@ static void a_delete_is_conditional_only_after_the_upgrade(
 	}
 }
 
-TEST_MAIN(cmocka_unit_test(a_remount_does_not_finalize_an_upgrade),
+/* Release 0.2.0 does not record when a rename changes a file's policies. */
+static void policies_have_a_version_only_after_the_upgrade(
+	void **state ATTR_UNUSED)
+{
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record mount = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
+	struct journal_record pin = {
+		.type = JOURNAL_rule,
+		.rule = { { "/w/d", 4 }, GIVEN_PIN, { .pinned = true } },
+	};
+	struct journal_record move = {
+		.type = JOURNAL_rename,
+		.rename = { .from = { NAMESPACE_ROOT, { "/w/f", 4 } },
+			    .to = { NAMESPACE_ROOT, { "/w/d/f", 6 } } },
+	};
+	struct journal_record upgrade = { .type = JOURNAL_upgrade };
+	uint64_t before;
+	struct tree t;
+
+	for (unsigned upgraded = 0; upgraded < 2; upgraded++) {
+		tree_open(&t, TREE_ARENA);
+		tree_apply(&t, &mount, 0);
+		if (upgraded)
+			tree_apply(&t, &upgrade, 0);
+		tree_learn(&t, "/w", true, true, 0, "f=v1", "d/");
+		tree_learn(&t, "/w/d", true, true, 0, "g=v1");
+		tree_apply(&t, &pin, 0);
+		before = namespace_ruled_ms(t.ns);
+		t.now_ms++;
+		tree_apply(&t, &move, 0);
+		assert_int_equal(namespace_ruled_ms(t.ns) != before, upgraded);
+		assert_int_equal(namespace_rules_version(t.ns) != 0, upgraded);
+		tree_close(&t);
+	}
+}
+
+TEST_MAIN(cmocka_unit_test(policies_have_a_version_only_after_the_upgrade),
+	  cmocka_unit_test(a_remount_does_not_finalize_an_upgrade),
 	  cmocka_unit_test(a_delete_is_conditional_only_after_the_upgrade))

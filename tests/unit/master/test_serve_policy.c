@@ -209,6 +209,58 @@ static void current_policies_are_not_sent_again(void **state ATTR_UNUSED)
 	assert_false(knows_pin(0, file));
 }
 
+static void make_writable(void)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+	const struct mount_request req = {
+		.origin = { 9, ++f.sequence },
+		.path = str("/data"),
+		.uri = str(URI),
+		.options = { &writable, 1 },
+	};
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(mount), &f.pending, &req, on_any);
+	assert_int_equal(await(), 0);
+}
+
+static void move(const char *from, const char *to)
+{
+	const struct rename_request req = {
+		.origin = { 9, ++f.sequence },
+		.from = { NAMESPACE_ROOT, bytes(from) },
+		.to = { NAMESPACE_ROOT, bytes(to) },
+	};
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(rename), &f.pending, &req, on_any);
+	assert_int_equal(await(), 0);
+}
+
+static void a_rename_is_notified_after_a_failover(void **state ATTR_UNUSED)
+{
+	const uint64_t file = stat_path("/data/0/0/f", false);
+
+	make_writable();
+	register_life(0, 7, 0);
+	assert_int_equal(pin("/data/0", true), 0);
+	report_life(file, MINUTE + 2);
+	assert_true(knows_pin(0, file));
+	assert_int_not_equal(policy_version, 0);
+
+	f.workers[0].deaf = true;
+	move("/data/0/0/f", "/data/1/f");
+	restart_master();
+	sim_run(f.loop, 2 * MINUTE * SECOND_MS);
+	f.workers[0].deaf = false;
+	f.workers[0].others = 0;
+	register_life(0, 7, policy_version);
+	report_life(file, 0);
+	assert_false(knows_pin(0, file));
+	assert_int_not_equal(f.workers[0].others, 0);
+}
+
 static void pinned_data_is_freed_only_by_force(void **state ATTR_UNUSED)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
@@ -440,6 +492,7 @@ TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
 	  TEST_WITH(small_pins_are_always_measured),
 	  TEST_WITH(a_pin_that_clearly_fits_walks_no_large_one),
 	  TEST_WITH(current_policies_are_not_sent_again),
+	  TEST_WITH(a_rename_is_notified_after_a_failover),
 	  TEST_WITH(a_holder_is_notified_of_a_change),
 	  TEST_WITH(a_later_holder_is_notified_too),
 	  TEST_WITH(a_returning_worker_gets_all_its_policies),
