@@ -40,7 +40,7 @@ struct listing {
 	bool posted;    /* `task` is posted, or `memory_retry` runs */
 	bool listed;    /* the last page is done */
 	bool bulk;      /* for a tree walk */
-	bool disputed;  /* a worker's page differs from a known file */
+	bool disputed;  /* a worker's page differs from the namespace */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
 	uint64_t begun; /* that of the first page */
@@ -198,7 +198,7 @@ static void begin_sweep(struct listing *g)
 /* ---- pages ---- */
 
 /* A worker's view of the storage could lag behind, so the leader confirms that
- * names are gone, and that files have changed. */
+ * names of a known directory are new or gone, and that files have changed. */
 static void list_again_on_leader(struct listing *g)
 {
 	storage_list_rewind(&g->req);
@@ -211,7 +211,7 @@ static bool is_no_news(struct listing *g, const struct found *f)
 {
 	uint64_t hash = negative_hash(g->dir, f->name.ptr, f->name.len);
 	struct inode_view v;
-	bool is_new, same;
+	bool is_new, same, no_news;
 
 	if (map_get(&g->fresh, hash))
 		return true;
@@ -222,15 +222,16 @@ static bool is_no_news(struct listing *g, const struct found *f)
 	is_new = namespace_child(tree(g), g->dir, f->name.ptr, f->name.len,
 				 &v) != 0;
 	same = !namespace_is_news(tree(g), g->dir, f);
-	if (g->req.worker && !is_new && !same &&
-	    !(S_ISDIR(v.mode) && S_ISDIR(f->mode))) {
+	no_news = same && !map_get(&g->doubtful, hash);
+	if (g->req.worker && !no_news &&
+	    (is_new || !S_ISDIR(v.mode) || !S_ISDIR(f->mode))) {
 		g->disputed = true;
 		return true;
 	}
 	listing_see(g, hash);
 	g->found.new += is_new && !same;
 	g->found.changed += !is_new && !same;
-	return same && !map_get(&g->doubtful, hash);
+	return no_news;
 }
 
 /* The next entries of the page become a record, if they are news. */

@@ -260,6 +260,27 @@ static void a_worker_cannot_bring_back_an_old_version(void **state ATTR_UNUSED)
 	fake_ufs_free(replica);
 }
 
+static void a_worker_cannot_bring_back_a_name(void **state ATTR_UNUSED)
+{
+	struct fake_ufs *replica = fake_ufs_new("fake://replica", 1);
+
+	put_tree(replica, 200, 2);
+	fake_ufs_set_distant(replica);
+	worker_misdirect(0, "fake://replica");
+	worker_misdirect(1, "fake://replica");
+	begin_sharing(200, 2);
+	fake_ufs_put(replica, "010/1/removed", 1);
+	fake_ufs_put(replica, "011/removed/f", 1);
+	fake_ufs_put(replica, "012/1/new", 1);
+	fake_ufs_put(f.bucket, "012/1/new", 1);
+	assert_int_equal(walk_all(), 401);
+	assert_int_equal(walk.found.new, 1);
+	assert_int_equal(pages_by_leader(), 3);
+	worker_crash(0);
+	worker_crash(1);
+	fake_ufs_free(replica);
+}
+
 static unsigned listed;
 
 static void on_listed(struct loader_wait *w ATTR_UNUSED, int code,
@@ -335,6 +356,7 @@ TEST_MAIN(FLAT(ten_times_the_workers_list_ten_times_as_much),
 	  FLAT(workers_with_another_view_list_nothing),
 	  FLAT(a_worker_cannot_make_names_vanish),
 	  FLAT(a_worker_cannot_bring_back_an_old_version),
+	  FLAT(a_worker_cannot_bring_back_a_name),
 	  FLAT(a_client_does_not_wait_for_a_silent_worker),
 	  FLAT(the_leader_takes_over_from_workers),
 	  FLAT(the_leader_can_stop_while_workers_list))
