@@ -46,6 +46,7 @@ struct child {
 	bool killed;      /* by that */
 	bool slow;        /* its start, and that was told */
 	bool asked;       /* to end */
+	bool disk_failed; /* It has died of SIGBUS (runtime/region.h). */
 	uint64_t down_ms; /* when it ceased to be ready */
 	unsigned starts, failures, deaths, retries;
 	uint64_t deaths_since_ms;
@@ -135,21 +136,38 @@ static void on_delay(struct child *c)
 	service_extend_timeout();
 }
 
+/* Inserts it after all other options, so that it overrides them.  There must be
+ * room for it. */
+static void add_last_option(char **argv, char *option)
+{
+	size_t at = 0, n = 0;
+
+	while (argv[n])
+		n++;
+	while (at < n && strcmp(argv[at], "--") != 0)
+		at++;
+	memmove(argv + at + 1, argv + at, (n - at) * sizeof(*argv));
+	argv[at] = option;
+}
+
 /* argv with --starts=N, to be freed with its last word. */
 static char **argv_of(const struct child *c, char **starts)
 {
+	static char no_disk[] = "--set=metadata.cache-disk=off";
 	char **argv;
 	size_t n = 0;
 
 	while (c->spec->argv[n])
 		n++;
-	argv = mem_array(n + 2, sizeof(*argv));
+	argv = mem_array(n + 3, sizeof(*argv));
 	memcpy(argv, c->spec->argv, n * sizeof(*argv));
 	*starts = mem_printf("--starts=%u", c->spec->starts + c->starts);
 	if (is_command(c))
 		return argv;
 	memmove(argv + 2, argv + 1, (n - 1) * sizeof(*argv));
 	argv[1] = *starts;
+	if (c->disk_failed)
+		add_last_option(argv, no_disk);
 	return argv;
 }
 
@@ -387,6 +405,13 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 	describe(c, status, how, sizeof(how));
 	log_warn("child died", "child=%s how=\"%s\" last_error=\"%s\"",
 		 c->spec->name, how, c->reason);
+	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGBUS) {
+		c->disk_failed = true;
+		log_warn("the disk of the state directory may be failing",
+			 "child=%s effect=\"it restarts with "
+			 "metadata.cache-disk off\"",
+			 c->spec->name);
+	}
 	if (was_ready)
 		c->down_ms = supervisor_now_ms();
 	c->state = CHILD_WAITING;

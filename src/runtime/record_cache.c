@@ -80,6 +80,13 @@ void record_cache_close(struct record_cache *c)
 	region_close(&c->buckets);
 }
 
+/* The time of the last check is not part of the cache's contents. */
+static void check_regions(const struct record_cache *c)
+{
+	region_check((struct region *)(uintptr_t)&c->ring);
+	region_check((struct region *)(uintptr_t)&c->buckets);
+}
+
 /* ---- the indexes ---- */
 
 /* The greatest power of two that is at most the number of buckets. */
@@ -155,10 +162,12 @@ void record_cache_link(struct record_cache *c, void *record, unsigned index,
 void *record_cache_find(const struct record_cache *c, unsigned index,
 			uint32_t hash, const void *previous)
 {
-	uint32_t ref = previous ? header_of(previous)->next[index]
-				: *chain_of(c, index, hash);
 	struct header *h;
+	uint32_t ref;
 
+	check_regions(c);
+	ref = previous ? header_of(previous)->next[index]
+		       : *chain_of(c, index, hash);
 	for (; ref; ref = h->next[index]) {
 		h = header_at(c, ref);
 		if (h->hash[index] == hash)
@@ -217,6 +226,7 @@ void *record_cache_add(struct record_cache *c, size_t size, bool prefetched)
 	struct header *h;
 
 	assert(size <= RECORD_BYTES_MAX);
+	check_regions(c);
 	make_room(c, bytes);
 	h = memset(c->ring.base + c->head, 0, bytes);
 	h->bytes = (uint16_t)bytes;

@@ -1,14 +1,17 @@
 /* Reserves the address range of a region, and maps parts of a file into it. */
 #include "runtime/region.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -112,4 +115,28 @@ bool region_grow(struct region *r)
 	madvise(at, step, MADV_RANDOM);
 	r->size += step;
 	return true;
+}
+
+/* The range lies beyond the file, so the call waits for nothing.  It still
+ * reports the write errors of the whole file. */
+static bool has_failed_writes(const struct region *r)
+{
+	return sync_file_range(r->fd, (off_t)r->o.disk, ALIGN,
+			       SYNC_FILE_RANGE_WAIT_BEFORE) &&
+	       (errno == EIO || errno == ENOSPC || errno == EDQUOT ||
+		errno == EROFS);
+}
+
+void region_check(struct region *r)
+{
+	struct timespec now;
+	uint64_t ns;
+
+	if (r->fd < 0)
+		return;
+	clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+	ns = (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+	if (ns != r->checked_ns && has_failed_writes(r))
+		raise(SIGBUS);
+	r->checked_ns = ns;
 }

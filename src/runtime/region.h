@@ -7,12 +7,17 @@
  * the disk when the process ends.  Disk blocks are allocated before they are
  * mapped: a full disk stops the growth, and causes no SIGBUS.
  *
+ * An I/O error in the file ends the process with SIGBUS, because the contents
+ * are then unreliable.  The supervisor starts the successor without such files.
+ * The library must therefore not use a file.
+ *
  * Not thread-safe.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 struct region_options {
 	size_t memory; /* bytes of ordinary memory */
@@ -29,7 +34,8 @@ struct region {
 
 	/* private */
 	struct region_options o;
-	int fd; /* -1 until the file is needed */
+	int fd;              /* -1 until the file is needed */
+	uint64_t checked_ns; /* see region_check() */
 };
 
 /* The size starts at o->memory; untouched pages cost nothing. */
@@ -39,3 +45,7 @@ void region_close(struct region *r);
 /* Adds up to 4 MiB.  Returns false at the limit, or if the disk is nearly
  * full. */
 bool region_grow(struct region *r);
+/* Raises SIGBUS if the kernel has failed to write a page, which it would later
+ * read back with outdated contents.  Call it before reading.  It asks the
+ * kernel at most once per clock tick. */
+void region_check(struct region *r);

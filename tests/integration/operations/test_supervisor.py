@@ -37,6 +37,24 @@ def test_a_killed_child_comes_back(running, role):
     running.stop()
 
 
+def test_a_bus_error_turns_the_disk_cache_of_names_off(running):
+    """A failing state disk would otherwise crash each successor too."""
+    def uses_disk(role):
+        return ("--set=metadata.cache-disk=off"
+                not in acached.argv_of(running.child(role)))
+
+    for role in ("worker", "fuse"):
+        running.wait_restarted(role, running.kill(role), 10)
+        acached.read_all(running.mountpoint, running.top)
+        assert uses_disk(role)
+        old = running.child(role)
+        os.kill(old, signal.SIGBUS)
+        running.wait_restarted(role, old, 10)
+        acached.read_all(running.mountpoint, running.top)
+        assert not uses_disk(role)
+    running.stop()
+
+
 def test_a_child_may_be_killed_often(running, capsys):
     """It is back within a second, which a busy machine may keep some starts
     from, but not all."""

@@ -30,7 +30,7 @@ check_PROGRAMS += %D%/test_parallel
 check_PROGRAMS += %D%/test_record_cache
 %C%_test_record_cache_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 %C%_test_record_cache_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fallocate \
-	-Wl,--wrap=statfs
+	-Wl,--wrap=statfs -Wl,--wrap=sync_file_range
 check_PROGRAMS += %D%/test_secret
 %C%_test_secret_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_textfile

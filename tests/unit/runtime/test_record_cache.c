@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/vfs.h>
 
@@ -19,11 +20,13 @@ static struct fixture {
 	long fs_type;
 	uint64_t free_percent;
 	size_t allocatable; /* bytes until fallocate() fails */
+	int write_error;    /* that the kernel reports for the file */
 } f;
 
 int __real_fallocate(int fd, int mode, off_t offset, off_t len);
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t len);
 int __wrap_statfs(const char *path, struct statfs *st);
+int __wrap_sync_file_range(int fd, off_t offset, off_t len, unsigned flags);
 
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t len)
 {
@@ -43,6 +46,13 @@ int __wrap_statfs(const char *path ATTR_UNUSED, struct statfs *st)
 			       .f_blocks = 10240,
 			       .f_bavail = 10240 * f.free_percent / 100 };
 	return 0;
+}
+
+int __wrap_sync_file_range(int fd ATTR_UNUSED, off_t offset ATTR_UNUSED,
+			   off_t len ATTR_UNUSED, unsigned flags ATTR_UNUSED)
+{
+	errno = f.write_error;
+	return f.write_error ? -1 : 0;
 }
 
 static int setup(void **state ATTR_UNUSED)
@@ -168,7 +178,41 @@ static void unused_prefetches_are_thrashing(void **state ATTR_UNUSED)
 	assert_false(record_cache_is_thrashing(&f.cache));
 }
 
-TEST_MAIN(TEST_WITH(it_grows_into_a_file_up_to_its_limit),
+static volatile sig_atomic_t bus_errors;
+
+static void on_bus_error(int number ATTR_UNUSED)
+{
+	bus_errors++;
+}
+
+/* Whether a lookup raises SIGBUS once the kernel reports this error. */
+static bool is_fatal(int error)
+{
+	void (*before)(int) = signal(SIGBUS, on_bus_error);
+
+	bus_errors = 0;
+	f.write_error = error;
+	f.cache.ring.checked_ns = 0; /* as after a clock tick */
+	record_cache_find(&f.cache, 0, hash(0), NULL);
+	signal(SIGBUS, before);
+	f.write_error = 0;
+	return bus_errors > 0;
+}
+
+/* The kernel would read the page back with its previous contents. */
+static void a_failed_write_is_not_ignored(void **state ATTR_UNUSED)
+{
+	add(0, 100, false);
+	assert_false(is_fatal(EIO)); /* there is no file yet */
+	add(100, 20000, false);
+	assert_false(is_fatal(0));
+	assert_false(is_fatal(ENOSYS));
+	assert_true(is_fatal(EIO));
+	assert_true(is_fatal(ENOSPC));
+}
+
+TEST_MAIN(TEST_WITH(a_failed_write_is_not_ignored),
+	  TEST_WITH(it_grows_into_a_file_up_to_its_limit),
 	  TEST_WITH(a_full_disk_gives_a_smaller_cache),
 	  TEST_WITH(the_end_of_the_disk_is_left_to_others),
 	  TEST_WITH(a_huge_share_of_memory_is_cut),
