@@ -151,18 +151,6 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 	return rv;
 }
 
-static bool is_writable(const struct mount_info *m)
-{
-	const schema_str key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) };
-	const schema_str yes = { "true", 4 };
-	size_t i;
-
-	for (i = 0; i < m->options.n; i++)
-		if (schema_str_same(&m->options.at[i].key, &key))
-			return schema_str_same(&m->options.at[i].value, &yes);
-	return false;
-}
-
 static void mount_free(struct open_mount *m)
 {
 	m->ufs->ops->close(m->ufs);
@@ -198,7 +186,6 @@ static void mount_learn(struct open_mounts *mounts,
 	}
 	m = mem_alloc(sizeof(*m));
 	*m = (struct open_mount){ .id = info->id, .ufs = ufs, .digest = d };
-	m->writable = is_writable(info);
 	map_put(&mounts->by_id, m->id, m);
 	if (old)
 		mount_retire(old);

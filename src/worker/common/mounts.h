@@ -17,8 +17,7 @@ struct open_mount {
 	/* When the master was last asked for newer credentials, and the number
 	 * of that call. */
 	uint64_t checked_ms, checked_call;
-	bool writable; /* acached itself may move its files. */
-	bool gone;     /* replaced by a newer one with the same id */
+	bool gone; /* replaced by a newer one with the same id */
 };
 
 struct mount_wait {

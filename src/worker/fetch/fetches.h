@@ -91,7 +91,7 @@ struct fetch {
 		unsigned moves;  /* file->moves at that time */
 		unsigned misses; /* locations that failed */
 		bool at_next;    /* `path` is the file's next_path */
-		bool staged, writable;
+		bool staged;
 		struct err *missed;
 	} tried;
 

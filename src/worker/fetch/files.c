@@ -141,7 +141,6 @@ static void learn_place(struct file *f, const struct file_info *info)
 		f->staged.workers[n] = workers->at[n];
 	f->staged.n_workers = n;
 	f->changing = info->changing;
-	f->prefetched = false;
 	free(f->next_path);
 	f->next_path = info->next_path.len ? mem_strn(info->next_path.ptr,
 						      info->next_path.len)
@@ -412,8 +411,6 @@ static bool take_prefetched(struct file *f)
 		learn_rules(f, &c.file.rules);
 	else if (learn(f, &c.file, &err))
 		return false;
-	else
-		f->prefetched = true;
 	learn_holders(f, &(struct file_reply){ .holders = c.holders,
 					       .epoch = c.epoch });
 	f->was_home = true;

@@ -41,8 +41,6 @@ struct file {
 		uint32_t workers[FILE_STAGED];
 		unsigned n_workers;
 	} staged;
-	/* The location is from info_cache.h, so it may be very old. */
-	bool prefetched;
 	bool changing; /* as in file_info */
 	/* An old version, whose moves the master does not track. */
 	bool replaced;

@@ -15,6 +15,7 @@
  *   storage has no file or another version: the master is asked whether they
  *   have a new location, or are about to get one.  If not, the file has
  *   changed.  All its fetches fail with ESTALE, and the master revalidates it.
+ *   If no master answers, the fetch fails with that error instead.
  * - The storage refuses the path: the master is asked likewise.
  * - Any other error from the storage fails the fetch.
  */
@@ -221,7 +222,6 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 	fetch->tried.version = f->version;
 	fetch->tried.moves = f->moves;
 	fetch->tried.staged = false;
-	fetch->tried.writable = m->writable;
 	fetch->ufs = (struct ufs_req){
 		.path = fetch->tried.path,
 		.offset = fetch->offset + fetch->kept,
@@ -480,11 +480,8 @@ static void on_info_refreshed(struct file_wait *wait, int code,
 	const bool still_refused = !fetch->tried.staged &&
 				   !is_miss(fetch->tried.missed->code) &&
 				   f->moves == fetch->tried.moves;
-	const bool needs_master =
-		fetch->tried.staged ||
-		(code != -ESTALE && (fetch->tried.writable || f->prefetched));
 
-	if (still_refused || (code && !needs_master)) {
+	if (still_refused || (code == -ESTALE && !fetch->tried.staged)) {
 		source_accept_miss(fetch);
 	} else if (code) {
 		fetch_failed(fetch, code, err);

@@ -403,6 +403,26 @@ static void a_worker_that_reaches_no_master_says_so(void **state ATTR_UNUSED)
 	assert_int_equal(read_some(1, 0, 10), 10);
 }
 
+/* Only the master knows whether it was renamed.  Its reader retries on
+ * ESHUTDOWN, but ESTALE would reach the program. */
+static void a_missing_file_is_not_stale_without_a_master(
+	void **state ATTR_UNUSED)
+{
+	struct reading r;
+
+	put_file(1, 32768 * KIB);
+	assert_int_equal(read_some(1, 0, 10), 10);
+	fake_ufs_remove(f.ufs, "dir/file-1");
+	master_end();
+	read_begin(&r, 0, 1, 30000 * KIB, 10);
+	run(15000);
+	read_end(&r);
+	assert_int_equal(r.code, -ESHUTDOWN);
+	master_begin();
+	run(5000);
+	assert_int_equal(read_some(1, 30000 * KIB, 10), -ESTALE);
+}
+
 static void an_old_epoch_is_told_so(void **state ATTR_UNUSED)
 {
 	put_file(1, 300 * KIB);
@@ -478,6 +498,7 @@ TEST_MAIN(TEST_WITH(a_small_file_is_fetched_once_and_whole),
 	  TEST_WITH(what_is_cached_needs_nobody_else),
 	  TEST_WITH(what_is_not_cached_waits_for_the_master),
 	  TEST_WITH(a_worker_that_reaches_no_master_says_so),
+	  TEST_WITH(a_missing_file_is_not_stale_without_a_master),
 	  TEST_WITH(an_old_epoch_is_told_so),
 	  TEST_WITH(the_set_is_told_as_it_is_known),
 	  TEST_WITH(a_read_too_long_is_refused))
