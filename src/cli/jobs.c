@@ -77,16 +77,23 @@ static int on_jobs(void *arg, const void *reply)
 
 int jobs_look(struct cli *cli, struct jobs_seen *seen)
 {
+	const struct jobs_seen asked = *seen;
+	size_t missing;
 	int rv;
 
-	*seen = (struct jobs_seen){ .ids = seen->ids, .n = seen->n };
+	*seen = asked.earlier ? *asked.earlier : (struct jobs_seen){ 0 };
+	seen->ids = asked.ids;
+	seen->n = asked.n;
+	seen->earlier = asked.earlier;
+	missing = seen->found + seen->n;
 	rv = cli_call(cli, client_jobs(seen->n == 1 ? seen->ids[0] : 0),
 		      on_jobs, seen);
-	if (!rv && seen->found < seen->n)
+	missing -= seen->found;
+	if (!rv && missing)
 		rv = err_set(
 			&cli->err, -ENOENT,
 			"%zu of %zu jobs are no longer known to the master",
-			seen->n - seen->found, seen->n);
+			missing, seen->n);
 	return rv;
 }
 

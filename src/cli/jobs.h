@@ -8,6 +8,9 @@
 struct jobs_seen {
 	const uint64_t *ids;
 	size_t n;
+	/* NULL, or the totals of jobs that have ended before these.  They are
+	 * included in the members below. */
+	const struct jobs_seen *earlier;
 
 	size_t found, running, cancelled, unfinished;
 	uint64_t files_done, files, bytes_done, bytes, failed;

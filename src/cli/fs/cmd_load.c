@@ -73,7 +73,8 @@ static int warn_of_overlap(void *arg, const void *reply)
 	return 0;
 }
 
-static int start_jobs(struct load *l)
+/* Unless the command detaches, this waits for the jobs and fills `seen`. */
+static int run_jobs(struct load *l, struct jobs_seen *seen)
 {
 	const struct client_load load = {
 		.path = l->name,
@@ -84,12 +85,17 @@ static int start_jobs(struct load *l)
 
 	if (l->is_list) {
 		rv = l->cli->pattern ? 0 : load_list_read(l->list);
-		return rv ? rv : load_list_submit(l->list, load, &l->ids);
+		return rv ? rv
+			  : load_list_submit(l->list, load, &l->ids,
+					     l->detach ? NULL : seen);
 	}
 	l->ids = (struct load_ids){ mem_alloc(sizeof(*l->ids.at)), 1 };
 	rv = jobs_submit(l->cli, client_load(&load), l->ids.at);
 	if (!rv)
 		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
+	*seen = (struct jobs_seen){ .ids = l->ids.at, .n = 1 };
+	if (!rv && !l->detach)
+		rv = jobs_watch(l->cli, seen);
 	return rv ? cli_failed_at(l->cli, l->name) : 0;
 }
 
@@ -99,12 +105,9 @@ static int submit(struct load *l)
 	int rv = load_options_read(l->cli, &l->how);
 
 	if (!rv)
-		rv = start_jobs(l);
+		rv = run_jobs(l, &seen);
 	if (rv)
 		return rv;
-	seen = (struct jobs_seen){ .ids = l->ids.at, .n = l->ids.n };
-	if (!l->detach && jobs_watch(l->cli, &seen))
-		return cli_failed_at(l->cli, l->name);
 	if (!l->detach)
 		return jobs_finish(l->cli, l->name, &seen);
 	if (l->ids.n > 1)

@@ -20,8 +20,11 @@
 /* If the list is split, each job takes as many paths as one call may carry. */
 #define BATCH_BYTES ((size_t)256 << 10)
 #define BATCH_PATHS 5000
-/* The masters remember no more finished jobs, so more cannot be followed. */
-#define BATCHES_MAX 256
+/* The masters remember only JOBS_REMEMBERED finished jobs.  More are followed
+ * in rounds, which leave room for the jobs of others. */
+#define JOBS_REMEMBERED 256
+#define ROUND_JOBS      128
+#define SLOT_WAIT_MS    1000
 
 struct batch_size {
 	size_t paths, bytes;
@@ -38,6 +41,9 @@ struct load_list {
 	uint8_t part[PATH_LIST_PART_BYTES]; /* open, or last read back */
 	size_t n_batches;                   /* if the list is split */
 	struct batch_size last_batch;
+	bool follows;           /* the command waits for the jobs */
+	bool has_waited;        /* for a job slot */
+	struct jobs_seen ended; /* the totals of the finished rounds */
 };
 
 struct load_list *load_list_new(struct cli *cli, const char *name)
@@ -233,17 +239,94 @@ struct batch {
 	char text[BATCH_BYTES];
 };
 
+/* Waits for the jobs that were submitted since the last call. */
+static int follow_round(struct load_list *list, const struct load_ids *ids)
+{
+	struct jobs_seen seen = {
+		.ids = ids->at + list->ended.found,
+		.n = ids->n - list->ended.found,
+		.earlier = &list->ended,
+	};
+	const int rv = jobs_watch(list->cli, &seen);
+
+	if (rv)
+		return rv;
+	list->ended = seen;
+	list->ended.ids = ids->at;
+	list->ended.n = ids->n;
+	list->ended.earlier = NULL;
+	return 0;
+}
+
+static void warn_of_waiting(struct load_list *list)
+{
+	if (list->has_waited)
+		return;
+	list->has_waited = true;
+	cli_warn(list->cli,
+		 "keep this command running, since it can start only some of "
+		 "the list's %zu jobs at a time; after `acached admin upgrade "
+		 "finalize`, a list is one job",
+		 list->n_batches);
+	fflush(list->cli->errors);
+}
+
+static int load_stopped(struct load_list *list, const struct load_ids *ids)
+{
+	return err_set(
+		&list->cli->err, -ECANCELED,
+		"the load was stopped after %zu of its %zu jobs had started",
+		ids->n, list->n_batches);
+}
+
+/* Waits for a free job slot for as long as the list's own jobs hold some. */
+static int submit_when_free(struct load_list *list,
+			    const struct client_load *how,
+			    const struct load_ids *ids, uint64_t *id)
+{
+	struct jobs_seen own = { .ids = ids->at,
+				 .n = ids->n,
+				 .running = ids->n };
+	int rv;
+
+	while ((rv = jobs_submit(list->cli, client_load(how), id)) == -EBUSY &&
+	       own.running) {
+		warn_of_waiting(list);
+		cli_wait(list->cli, SLOT_WAIT_MS);
+		rv = jobs_look(list->cli, &own);
+		if (rv && rv != -ENOENT) /* ended jobs may be forgotten */
+			break;
+		if (own.cancelled)
+			return load_stopped(list, ids);
+	}
+	return rv;
+}
+
+static bool round_is_full(const struct load_list *list,
+			  const struct load_ids *ids)
+{
+	return list->follows && list->n_batches > JOBS_REMEMBERED &&
+	       ids->n - list->ended.found == ROUND_JOBS;
+}
+
 static int submit_batch(struct load_list *list, struct client_load how,
 			struct batch *b, struct load_ids *ids)
 {
 	char *name =
 		load_list_job_name(list->name, ids->n + 1, list->n_batches);
 	uint64_t id = 0;
-	int rv;
+	int rv = 0;
 
+	if (round_is_full(list, ids)) {
+		warn_of_waiting(list);
+		rv = follow_round(list, ids);
+	}
+	if (list->ended.cancelled)
+		rv = load_stopped(list, ids);
 	how.path = name;
 	how.paths = (schema_bytes_array){ b->paths, b->size.paths };
-	rv = jobs_submit(list->cli, client_load(&how), &id);
+	if (!rv)
+		rv = submit_when_free(list, &how, ids, &id);
 	if (!rv)
 		add_id(ids, id);
 	b->size = (struct batch_size){ 0 };
@@ -334,32 +417,29 @@ static void cancel_all(struct load_list *list, const struct load_ids *ids)
 	const struct err cause = list->cli->err;
 	int rv = 0;
 
-	for (size_t i = 0; i < ids->n && (!rv || rv == -ENOENT); i++)
+	for (size_t i = list->ended.found; i < ids->n && (!rv || rv == -ENOENT);
+	     i++)
 		rv = cli_call(list->cli, client_cancel_job(ids->at[i]), NULL,
 			      NULL);
 	list->cli->err = cause;
 }
 
 int load_list_submit(struct load_list *list, struct client_load how,
-		     struct load_ids *ids)
+		     struct load_ids *ids, struct jobs_seen *seen)
 {
 	int rv = close_part(list);
 
+	list->follows = seen != NULL;
 	if (!rv)
 		rv = list->n_batches > 1 ? submit_whole(list, how, ids)
 					 : -EOPNOTSUPP;
-	if (rv == -EOPNOTSUPP && !ids->n && list->n_batches <= BATCHES_MAX)
+	if (rv == -EOPNOTSUPP && !ids->n)
 		rv = submit_batches(list, how, ids);
-	else if (rv == -EOPNOTSUPP && !ids->n)
-		err_set(&list->cli->err, rv,
-			"the list of %" PRIu32 " paths is too long for the "
-			"journal format of release 0.2.0, which takes %d paths "
-			"or about 60 MiB; split it, or run `acached admin "
-			"upgrade finalize`, after which the masters cannot be "
-			"rolled back",
-			list->n_paths, BATCHES_MAX * BATCH_PATHS);
-	if (!rv)
-		return 0;
-	cancel_all(list, ids);
-	return cli_failed_at(list->cli, list->name);
+	if (rv) {
+		cancel_all(list, ids);
+	} else if (seen) {
+		rv = follow_round(list, ids);
+		*seen = list->ended;
+	}
+	return rv ? cli_failed_at(list->cli, list->name) : 0;
 }

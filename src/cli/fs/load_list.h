@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "cli/cli.h"
+#include "cli/jobs.h"
 
 struct load_list;
 
@@ -32,9 +32,11 @@ int load_list_add(struct load_list *list, const char *word);
 /* Adds the lines of the file `name`, or of standard input if that is "-". */
 int load_list_read(struct load_list *list);
 
-/* Starts the jobs, and appends their ids.  `how` has no paths yet. */
+/* Starts the jobs, and appends their ids.  `how` has no paths yet.  Unless
+ * `seen` is NULL, it also follows them to their end, and puts their totals
+ * there. */
 int load_list_submit(struct load_list *list, struct client_load how,
-		     struct load_ids *ids);
+		     struct load_ids *ids, struct jobs_seen *seen);
 
 /* The name of job `k` of `n`, which the caller frees. */
 char *load_list_job_name(const char *name, size_t k, size_t n);

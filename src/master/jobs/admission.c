@@ -64,7 +64,7 @@ int job_claim_admit(struct jobs *j, struct job_claim *claim, struct err *err)
 			"cannot start the job: %u jobs are running, which "
 			"is the limit; " HOW_TO_FREE,
 			all.jobs);
-	if (own.jobs + all.jobs >= NAMESPACE_JOBS_MAX)
+	if (!claim->may_take_all && own.jobs + all.jobs >= NAMESPACE_JOBS_MAX)
 		return err_set(
 			err, -EBUSY,
 			"cannot start the job: this client runs %u jobs, "

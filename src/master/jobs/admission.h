@@ -3,7 +3,9 @@
  *
  * Running jobs share two limits: their number, and the memory of their long
  * lists.  Of each, a client may hold only as much as remains free.  So one
- * client gets at most half, and something is always left for the next.
+ * client gets at most half, and something is always left for the next.  Only
+ * ordinary jobs that are submitted with the cluster key may take every slot, as
+ * in release 0.2.0, whose command splits a list into that many.
  *
  * A client is a join token, a user, or a host from which the cluster key is
  * used.  The journal does not record hosts, so after a failover those jobs
@@ -22,6 +24,7 @@ struct job_claim {
 	struct list link; /* in jobs->claims; list_remove() releases it */
 	uint64_t client;  /* 0: unknown */
 	uint64_t list_bytes;
+	bool may_take_all; /* of the job slots */
 };
 
 uint64_t job_client_of_peer(const struct rpc_peer *peer);

@@ -106,6 +106,9 @@ static void submit(struct term *t, struct rpc_call *call,
 
 	op->claim.client = job_client_of_peer(rpc_call_peer(call));
 	op->claim.list_bytes = path_list_cost(list.parts, list.paths);
+	op->claim.may_take_all =
+		!list.parts &&
+		!principal_is_restricted(rpc_call_principal(call));
 	if (jobs_check(&t->jobs, req, &err) ||
 	    admit(t, req, list, &op->claim, &err)) {
 		rpc_fail_err(call, err.code, &err);

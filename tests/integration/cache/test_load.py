@@ -4,6 +4,7 @@ import json
 import os
 import pty
 import re
+import signal
 import subprocess
 import threading
 import time
@@ -322,16 +323,47 @@ def write_unlike_paths(path, n):
         f.writelines("/%d%s\n" % (i % 2, "/abcdefghi" * 400) for i in range(n))
 
 
-def test_a_list_too_long_to_split_does_not_finalize(cluster, workdir):
-    cluster.start()
+def start_with_split_list(cluster, workdir, jobs):
+    """Returns a list for that many jobs.  Its paths are so long that each job
+    takes only 69 of them."""
+    top = os.path.join(workdir, "top")
+    os.mkdir(top)
+    path = ("/" + "d" * 249) * 15 + "/f"
+    os.makedirs(os.path.dirname(top + path))
+    with open(top + path, "w") as f:
+        f.write("1")
+    os.utime(f.name, (1000, 1000))  # what is new is not cached
+    cluster.start("--ufs", "file://" + top)
     index = os.path.join(workdir, "index")
-    write_unlike_paths(index, 17000)
-    for more in ([], ["--submit"]):
-        p = cluster.fs("load", *more, "--index", index, check=False)
-        assert p.returncode and "`acached admin upgrade finalize`" in p.stderr
+    with open(index, "w") as f:
+        f.writelines(path + "\n" for _ in range(69 * jobs))
+    return index
+
+
+def test_more_jobs_than_the_masters_remember(cluster, workdir):
+    index = start_with_split_list(cluster, workdir, 260)
+    job = cluster.fs_json("load", "--index", index)
+    assert (job["state"], job["jobs"]) == ("done", 260)
+    assert job["files_done"] == job["files"] == 69 * 260
     assert not cluster.admin_json("upgrade")["finalized"]
-    assert "Cannot find load job" in cluster.fs(
-        "load", "--progress", "--index", index, check=False).stderr
+
+
+@pytest.mark.long
+@pytest.mark.timeout(120)
+def test_more_jobs_than_may_run(cluster, workdir):
+    index = start_with_split_list(cluster, workdir, 1100)
+    worker = cluster.child("worker")
+    os.kill(worker, signal.SIGSTOP)  # so that no job ends
+    with subprocess.Popen(
+            [cluster.program, "fs", "load", "--state", cluster.state,
+             "--submit", "--index", index],
+            env=cluster.env(), stderr=subprocess.PIPE, text=True) as p:
+        warning = p.stderr.readline()
+        os.kill(worker, signal.SIGCONT)
+        assert "keep this command running" in warning
+        assert "split into 1100 jobs" in p.stderr.read()
+    assert p.returncode == 0
+    assert not cluster.admin_json("upgrade")["finalized"]
 
 
 @pytest.mark.long

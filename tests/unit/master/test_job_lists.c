@@ -316,6 +316,15 @@ static void one_client_gets_half_of_the_slots(void **state ATTR_UNUSED)
 	}
 }
 
+/* Release 0.2.0 took a list of 5 million lines as that many jobs. */
+static void the_cluster_key_gets_all_slots(void **state ATTR_UNUSED)
+{
+	for (unsigned i = 0; i <= NAMESPACE_JOBS_MAX / 2; i++)
+		submit("load", "/data/1/1/f", false);
+	assert_int_equal(f.master.master->term->jobs.n_running,
+			 NAMESPACE_JOBS_MAX / 2 + 1);
+}
+
 static void the_leader_counts_a_clients_jobs(void **state ATTR_UNUSED)
 {
 	worker_register(0);
@@ -341,4 +350,5 @@ TEST_MAIN(cmocka_unit_test(paths_survive_their_encoding),
 	  TEST_WITH(lists_stay_within_the_memory_limit),
 	  TEST_WITH(lists_are_refused_before_they_are_sent),
 	  cmocka_unit_test(one_client_gets_half_of_the_slots),
+	  TEST_WITH(the_cluster_key_gets_all_slots),
 	  TEST_WITH(the_leader_counts_a_clients_jobs))
