@@ -271,6 +271,8 @@ static int load_next(struct running_job *job)
 				 on_reports_due);
 		return 0;
 	}
+	if (l->phase != COUNT)
+		load_stream_expect_files(&l->stream);
 	rv = job_walk_next(&l->walk, &v);
 	if (rv != 1 || !S_ISREG(v.mode))
 		return rv;

@@ -4,11 +4,12 @@
  * A file has one part for each worker that should have some of its blocks.
  * Parts wait in a queue for each stream, worker and mount.  A queue is sent as
  * soon as it has a full batch.  A shorter one waits until a loop iteration
- * passes in which no file is submitted, so batches fill up exactly when the
- * leader is busy.
+ * passes in which no file is submitted or expected, so batches fill up exactly
+ * when the leader is busy.
  *
- * All sending happens in load_turn(), which handles a bounded number of parts
- * in each loop iteration.  No step visits all workers or all queues.
+ * Calls are sent and their results are handled only in load_turn(), which takes
+ * a bounded number of parts in each loop iteration.  No step visits all workers
+ * or all queues.
  *
  * When the worker set changes, nothing is done at once.  A part of an older
  * epoch is checked when it reaches the head of its queue, and its file is
@@ -20,12 +21,16 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 
-#define TURN_PARTS  1024
-#define FLUSH_MS    100
-#define BATCH_BYTES (UINT64_C(32) << 20)
+#define TURN_PARTS 1024
+#define CALL_COST  8 /* a call is as much work as this many parts */
+/* The longest wait for a full batch.  Filling one for each worker takes longer
+ * in a larger cluster. */
+#define FLUSH_MS(workers) (100 + (workers) / 2)
+#define BATCH_BYTES       (UINT64_C(32) << 20)
 /* A window is at least this many calls, so that the slowest file of one does
  * not leave the worker idle. */
 #define WINDOW_CALLS 4
@@ -161,19 +166,43 @@ static void queue_make_ready(struct load_queue *q)
 	post_turn(q->stream->dispatcher);
 }
 
+static unsigned room_in(unsigned limit, unsigned used)
+{
+	return used < limit ? limit - used : 0;
+}
+
+static unsigned worker_window(const struct load_queue *q)
+{
+	return load_worker_is_old(q) ? LOAD_WINDOW_OLD : LOAD_WINDOW;
+}
+
+static unsigned queue_window(const struct load_queue *q)
+{
+	return (unsigned)at_least_one(worker_window(q) / q->worker->n_queues);
+}
+
+/* Otherwise each small call would be replaced by another small one for ever. */
+static bool queue_awaits_room(const struct load_queue *q)
+{
+	const unsigned window = queue_window(q);
+
+	return !is_cancelled(q->stream) && !load_worker_is_old(q) &&
+	       room_in(window, q->requests) <
+		       least(LOAD_BATCH, window / WINDOW_CALLS);
+}
+
 /* The queue has got parts, or room for more calls. */
 static void queue_wake(struct load_queue *q)
 {
 	struct load_dispatcher *d = q->stream->dispatcher;
 
-	if (q->state == QUEUE_WAITING)
+	if (q->state == QUEUE_WAITING || queue_awaits_room(q))
 		return;
 	if (q->n_parts >= LOAD_BATCH || is_cancelled(q->stream)) {
 		queue_make_ready(q);
 	} else if (q->state == QUEUE_IDLE) {
-		if (list_empty(&d->filling))
-			d->flush_ms =
-				loop_now_ms(d->workers->o.loop) + FLUSH_MS;
+		q->flush_ms = loop_now_ms(d->workers->o.loop) +
+			      FLUSH_MS(d->workers->n_live);
 		list_push_back(&d->filling, &q->link);
 		q->state = QUEUE_FILLING;
 		post_turn(d);
@@ -333,21 +362,14 @@ struct allowance {
 	bool storage_is_full; /* other queues have taken what is missing */
 };
 
-static unsigned room_in(unsigned limit, unsigned used)
-{
-	return used < limit ? limit - used : 0;
-}
-
 static struct allowance queue_allowance(const struct load_queue *q)
 {
 	const struct load_dispatcher *d = q->stream->dispatcher;
-	const unsigned window =
-		load_worker_is_old(q) ? LOAD_WINDOW_OLD : LOAD_WINDOW;
 	const unsigned limit = d->storage_limit(d->owner, q->mount);
-	unsigned share = (unsigned)at_least_one(window / q->worker->n_queues);
+	unsigned share = queue_window(q);
 	struct allowance a = {
 		.requests = (unsigned)least(room_in(share, q->requests),
-					    at_least_one(share / WINDOW_CALLS)),
+					    worker_window(q) / WINDOW_CALLS),
 		.storage_requests = UINT_MAX,
 		.requests_per_file = LOAD_REQUESTS_PER_FILE,
 		.bytes = BATCH_BYTES,
@@ -461,12 +483,13 @@ static unsigned queue_cancel_calls(struct load_queue *q)
 		struct load_call *call = list_entry(l, struct load_call, link);
 
 		n += call->n_parts;
-		rpc_cancel(&call->pending);
+		if (!call->results)
+			rpc_cancel(&call->pending);
 	}
 	return n;
 }
 
-/* Sends one call, or fails one part.  Returns the number of parts handled. */
+/* Sends one call, or fails one part.  Returns the work done, in parts. */
 static unsigned queue_step(struct load_queue *q)
 {
 	struct allowance a = queue_allowance(q);
@@ -484,7 +507,8 @@ static unsigned queue_step(struct load_queue *q)
 	if (failure.code)
 		part_finish(q->stream, queue_pop(q), &failure);
 	if (call.n_parts || failure.code) {
-		if (q->n_parts && call.n_parts == LOAD_BATCH)
+		if (q->n_parts && q->n_parts < LOAD_BATCH &&
+		    call.n_parts == LOAD_BATCH)
 			queue_wake(q);
 		else if (q->n_parts)
 			queue_make_ready(q);
@@ -496,31 +520,7 @@ static unsigned queue_step(struct load_queue *q)
 		storage_wake(q->storage);
 	if (!q->n_parts && list_empty(&q->calls))
 		queue_free(q);
-	return n + call.n_parts + 1;
-}
-
-static void load_turn(struct task *t)
-{
-	struct load_dispatcher *d =
-		container_of(t, struct load_dispatcher, turn);
-	struct list *link;
-
-	if (!d->submitted || loop_now_ms(d->workers->o.loop) >= d->flush_ms)
-		while (!list_empty(&d->filling))
-			queue_make_ready(list_entry(d->filling.next,
-						    struct load_queue, link));
-	d->submitted = false;
-	for (unsigned n = 0;
-	     n < TURN_PARTS && (link = list_pop_front(&d->ready));) {
-		struct load_queue *q =
-			list_entry(link, struct load_queue, link);
-
-		q->state = QUEUE_IDLE;
-		n += queue_step(q);
-	}
-	d->turn_posted = false;
-	if (!list_empty(&d->ready) || !list_empty(&d->filling))
-		post_turn(d);
+	return n + (call.n_parts ? call.n_parts + CALL_COST : 1);
 }
 
 /* Replies. */
@@ -534,6 +534,7 @@ static void call_free(struct load_call *call)
 	q->requests -= call->requests;
 	q->storage_requests -= call->storage_requests;
 	q->storage->requests -= call->storage_requests;
+	free(call->results);
 	free(call);
 	storage_wake(q->storage);
 	if (q->n_parts)
@@ -544,8 +545,34 @@ static void call_free(struct load_call *call)
 
 void load_call_finish(struct load_call *call, const struct part_result *results)
 {
+	struct load_dispatcher *d = call->queue->stream->dispatcher;
+	size_t size = call->n_parts * sizeof(*results);
+	char *text;
+
+	for (unsigned i = 0; i < call->n_parts; i++)
+		size += results[i].message.len;
+	call->results = mem_alloc(size);
+	text = (char *)(call->results + call->n_parts);
+	for (unsigned i = 0; i < call->n_parts; i++) {
+		const schema_str message = results[i].message;
+
+		call->results[i] = results[i];
+		if (message.len)
+			call->results[i].message.ptr =
+				memcpy(text, message.ptr, message.len);
+		text += message.len;
+	}
+	list_push_back(&d->answered, &call->answered_link);
+	post_turn(d);
+}
+
+/* Frees an answered call.  Returns the work done, in parts. */
+static unsigned call_end(struct load_call *call)
+{
 	struct load_stream *s = call->queue->stream;
 	const bool is_outdated = call->epoch != s->dispatcher->workers->epoch;
+	const struct part_result *result = call->results;
+	const unsigned work = call->n_parts + 1;
 	struct list *link;
 
 	while ((link = list_pop_front(&call->parts))) {
@@ -553,9 +580,10 @@ void load_call_finish(struct load_call *call, const struct part_result *results)
 			list_entry(link, struct load_part, link);
 
 		part->file->is_outdated |= is_outdated;
-		part_finish(s, part, results++);
+		part_finish(s, part, result++);
 	}
 	call_free(call);
+	return work;
 }
 
 void load_call_requeue(struct load_call *call)
@@ -570,6 +598,48 @@ void load_call_requeue(struct load_call *call)
 	}
 	queue_set_length(q, q->n_parts + call->n_parts);
 	call_free(call);
+}
+
+/* One loop iteration. */
+
+static void flush_filling(struct load_dispatcher *d)
+{
+	const uint64_t now = loop_now_ms(d->workers->o.loop);
+
+	while (!list_empty(&d->filling)) {
+		struct load_queue *q =
+			list_entry(d->filling.next, struct load_queue, link);
+
+		if (d->expects_files && now < q->flush_ms)
+			break;
+		queue_make_ready(q);
+	}
+	d->expects_files = false;
+}
+
+static void load_turn(struct task *t)
+{
+	struct load_dispatcher *d =
+		container_of(t, struct load_dispatcher, turn);
+	struct list *link;
+
+	for (unsigned n = 0;
+	     n < TURN_PARTS && (link = list_pop_front(&d->answered));)
+		n += call_end(
+			list_entry(link, struct load_call, answered_link));
+	flush_filling(d);
+	for (unsigned n = 0;
+	     n < TURN_PARTS && (link = list_pop_front(&d->ready));) {
+		struct load_queue *q =
+			list_entry(link, struct load_queue, link);
+
+		q->state = QUEUE_IDLE;
+		n += queue_step(q);
+	}
+	d->turn_posted = false;
+	if (!list_empty(&d->answered) || !list_empty(&d->ready) ||
+	    !list_empty(&d->filling))
+		post_turn(d);
 }
 
 /* Streams. */
@@ -613,9 +683,14 @@ void load_stream_submit(struct load_stream *s, struct file_load *file)
 		list_push_back(&d->streams, &s->link);
 		d->n_streams++;
 	}
-	d->submitted = true;
+	d->expects_files = true;
 	file->is_outdated = false;
 	file_place(s, file);
+}
+
+void load_stream_expect_files(struct load_stream *s)
+{
+	s->dispatcher->expects_files = true;
 }
 
 void load_stream_cancel(struct load_stream *s)
@@ -645,6 +720,7 @@ void load_dispatcher_init(struct load_dispatcher *d, struct workers *workers,
 	map_init(&d->by_mount);
 	list_init(&d->ready);
 	list_init(&d->filling);
+	list_init(&d->answered);
 	list_init(&d->streams);
 }
 

@@ -35,10 +35,11 @@ struct load_dispatcher {
 	struct map by_mount;  /* struct load_storage */
 	struct list ready;    /* queues that should be sent */
 	struct list filling;  /* queues that wait for a full batch */
+	struct list answered; /* calls whose results are not handled yet */
 	struct list streams;  /* those that have files */
 	unsigned n_streams;
-	bool submitted;    /* a file has come since the last turn */
-	uint64_t flush_ms; /* when `filling` is sent at the latest */
+	bool expects_files; /* some came or were announced since the last turn
+			     */
 	bool stopped, turn_posted;
 	struct task turn;
 	struct load_scratch *scratch;
@@ -124,5 +125,8 @@ void load_stream_close(struct load_stream *s);
  * done() or hungry().  This is advice; submitting always succeeds. */
 bool load_stream_has_room(struct load_stream *s);
 void load_stream_submit(struct load_stream *s, struct file_load *file);
+/* Says that the user is still looking for files in this loop iteration, so that
+ * short batches wait for them. */
+void load_stream_expect_files(struct load_stream *s);
 /* Ends all files soon, including those that are submitted later. */
 void load_stream_cancel(struct load_stream *s);

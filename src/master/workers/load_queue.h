@@ -35,6 +35,7 @@ struct load_queue {
 	 * or in no list if only a reply can let it go on. */
 	struct list link;
 	enum { QUEUE_IDLE, QUEUE_FILLING, QUEUE_READY, QUEUE_WAITING } state;
+	uint64_t flush_ms; /* when it leaves `filling` at the latest */
 	struct load_stream *stream;
 	uint32_t worker_id, mount;
 	struct load_worker *worker;
@@ -44,6 +45,14 @@ struct load_queue {
 	struct list calls;
 	unsigned requests, storage_requests; /* of the calls */
 	bool calls_cancelled;
+};
+
+/* One worker's result for one file. */
+struct part_result {
+	int code;
+	schema_str message;
+	bool complete, full;
+	uint32_t blocks;
 };
 
 /* One call to a worker. */
@@ -56,6 +65,11 @@ struct load_call {
 	unsigned requests_per_file;
 	uint64_t epoch;
 	struct rpc_pending pending;
+
+	/* Once it is answered: */
+	struct list answered_link; /* in the dispatcher's `answered` */
+	struct part_result
+		*results; /* with their messages, in one allocation */
 };
 
 /* Buffers for one placement and for one request. */
@@ -68,14 +82,6 @@ struct load_scratch {
 	uint32_t holders[LOAD_BATCH][LOAD_HOLDERS];
 };
 
-/* One worker's result for one file. */
-struct part_result {
-	int code;
-	schema_str message;
-	bool complete, full;
-	uint32_t blocks;
-};
-
 /* load_dispatcher.c */
 
 struct namespace *load_tree(const struct load_dispatcher *d);
@@ -83,7 +89,8 @@ uint64_t load_block_size(const struct load_dispatcher *d);
 /* `ids` is as in load_stream.targets, and may be NULL. */
 struct worker_set load_stream_targets(struct load_stream *s,
 				      schema_u32_array *ids);
-/* Frees an answered call.  `results` has one element for each of its parts. */
+/* Takes over an answered call, and a copy of `results`, which has one element
+ * for each of its parts. */
 void load_call_finish(struct load_call *call,
 		      const struct part_result *results);
 /* Frees a call that the worker does not know, and queues its parts again. */

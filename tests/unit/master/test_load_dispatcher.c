@@ -6,7 +6,10 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define NODES 20
+#include "master/jobs/kind.h"
+#include "master/state/state.h"
+
+#define NODES 50
 #define LARGE (LOAD_REQUESTS_PER_FILE * LOAD_REQUEST_BYTES)
 
 /* A worker that counts the requests that it would have in flight. */
@@ -237,17 +240,58 @@ static void a_call_carries_many_files(void **state ATTR_UNUSED)
 {
 	unsigned calls = 0, files = 0;
 
-	put_files(4000, 10);
-	while (n_nodes < 10)
+	/* One loop iteration submits less than a batch for each worker. */
+	put_files(6000, 10);
+	while (n_nodes < NODES)
 		add_node(false);
-	assert_finishes(start_load(), 4000);
+	assert_finishes(start_load(), 6000);
 	for (unsigned i = 0; i < n_nodes; i++) {
 		calls += nodes[i].calls;
 		files += nodes[i].files;
 	}
-	assert_int_equal(files, 4000);
+	assert_int_equal(files, 6000);
 	/* Each file is loaded, and then checked. */
-	assert_in_range(calls, 1, 2 * 4000 / (LOAD_BATCH * 3 / 4));
+	assert_in_range(calls, 1, 2 * 6000 / (LOAD_BATCH * 3 / 4));
+}
+
+static struct running_job *running(void)
+{
+	return list_entry(f.master.master->term->jobs.running.next,
+			  struct running_job, link);
+}
+
+static struct task sampler;
+static uint64_t samples, last_done, most_done;
+
+/* Runs once in each of the leader's loop iterations, until files are done. */
+static void sample(struct task *t)
+{
+	const uint64_t done = running()->files_done;
+
+	if (done - last_done > most_done)
+		most_done = done - last_done;
+	last_done = done;
+	if (done < running()->files && ++samples < 100)
+		loop_post(f.master.loop, t, sample);
+}
+
+static void replies_are_handled_a_few_at_a_time(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	put_files(4000, 10);
+	while (n_nodes < 5)
+		add_node(true);
+	job = start_load();
+	assert_int_equal(requests_in_flight(), 4000);
+	sim_stop(f.master.loop);
+	for (unsigned i = 0; i < n_nodes; i++)
+		release(&nodes[i]);
+	sim_run(f.loop, 10);
+	sim_continue(f.master.loop);
+	loop_post(f.master.loop, &sampler, sample);
+	assert_finishes(job, 4000);
+	assert_in_range(most_done, 1, 1024 + LOAD_BATCH);
 }
 
 static void a_stuck_worker_delays_only_its_files(void **state ATTR_UNUSED)
@@ -350,6 +394,7 @@ static void a_storage_limits_the_whole_cluster(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
 	  TEST_NODES(small_files_fill_the_window_too),
 	  TEST_NODES(a_call_carries_many_files),
+	  TEST_NODES(replies_are_handled_a_few_at_a_time),
 	  TEST_NODES(a_stuck_worker_delays_only_its_files),
 	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
 	  TEST_NODES(jobs_share_a_worker),
