@@ -26,6 +26,7 @@ void job_file_start(struct running_job *job, const struct inode_view *v,
 	memcpy(name, v->name.ptr, v->name.len);
 	f->job = job;
 	f->try = try;
+	f->ino = v->ino;
 	f->parent = v->parent;
 	f->name = name;
 	f->name_len = v->name.len;
@@ -46,11 +47,12 @@ static void job_file_uncount(struct job_file *f)
 void job_file_try(struct job_file *f)
 {
 	const struct jobs *jobs = f->job->jobs;
+	const struct namespace *ns = journal_namespace(jobs->o.journal);
 	struct inode_view v;
 
 	if (jobs->stopping || /* the connections to the workers are closed */
-	    namespace_child(journal_namespace(jobs->o.journal), f->parent,
-			    f->name, f->name_len, &v)) {
+	    (namespace_get_ino(ns, f->ino, &v) &&
+	     namespace_child(ns, f->parent, f->name, f->name_len, &v))) {
 		job_file_end(f, 0, NULL);
 		return;
 	}
@@ -58,6 +60,7 @@ void job_file_try(struct job_file *f)
 	f->job->bytes_at_work += v.length;
 	if (S_ISDIR(v.mode))
 		map_put(&f->job->directories_at_work, v.file_id, f);
+	f->ino = v.ino;
 	f->id = v.file_id;
 	f->entry = v.id;
 	f->mount = v.mount;

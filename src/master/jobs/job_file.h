@@ -1,8 +1,9 @@
 /*
  * Runs a job's operation on one file, with retries.
  *
- * Each attempt looks the file up by name, since it may have a new version, and
- * calls the try() callback of the job's kind (such as load or copy), which
+ * Each attempt looks the file up again, since it may have a new version or a
+ * new name.  If it has been replaced, the file that has its name is used.  It
+ * then calls the try() callback of the job's kind (such as load or copy), which
  * sends requests to workers.  When they have replied, that kind's code calls
  * exactly one of job_file_end(), job_file_try_later() and job_file_try().  If
  * the file no longer exists, the work ends without an error.
@@ -22,7 +23,8 @@ struct job_file {
 	void (*try)(struct job_file *f);
 	struct timer next_try;
 	unsigned tries; /* failed attempts */
-	uint64_t parent;
+	uint64_t ino;
+	uint64_t parent; /* with `name`, where the walk has met it */
 	const char *name;
 	size_t name_len;
 };

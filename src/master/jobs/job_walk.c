@@ -225,26 +225,68 @@ static bool get_root(struct job_walk *w, struct inode_view *out)
 	return false;
 }
 
+void job_walk_revisit(struct job_walk *w, const struct inode_view *v)
+{
+	struct inode_view at = *v;
+
+	if (!w->tree_open)
+		return;
+	while (at.parent != w->tree_root)
+		if (at.parent == at.id ||
+		    namespace_get(tree(w), at.parent, &at))
+			return;
+	if (w->n_revisits == w->revisits_capacity) {
+		w->revisits_capacity = 2 * w->revisits_capacity + 16;
+		w->revisits = mem_resize(w->revisits, w->revisits_capacity,
+					 sizeof(*w->revisits));
+	}
+	w->revisits[w->n_revisits++] = v->ino;
+}
+
+/* Returns false if the entry is gone, or if the owner does not reach it. */
+static bool get_revisit(struct job_walk *w, struct inode_view *out)
+{
+	char path[ACCESS_PATH_BYTES];
+	ssize_t len;
+
+	if (namespace_get_ino(tree(w), w->revisits[--w->n_revisits], out))
+		return false;
+	if (!w->owner)
+		return true;
+	len = namespace_path(tree(w), out->id, path, sizeof(path));
+	return len > 0 &&
+	       !job_owner_check_path(w->owner, tree(w),
+				     (schema_bytes){ path, (size_t)len });
+}
+
+static void end_root(struct job_walk *w)
+{
+	close_tree(w);
+	w->at_root += !w->n_revisits;
+}
+
 /* Like tree_walk_next(), but the root may also be a file.  Moves on to the next
- * root at the end of this one. */
+ * root at the end of this one and of its revisits. */
 static int next_of_root(struct job_walk *w, struct inode_view *out)
 {
 	int rv;
 
 	if (!w->tree_open) {
-		rv = get_root(w, out);
-		if (!rv || !S_ISDIR(out->mode)) {
-			w->at_root++;
+		const bool is_revisit = w->n_revisits > 0;
+
+		rv = is_revisit ? get_revisit(w, out) : get_root(w, out);
+		if (!rv || !S_ISDIR(out->mode) ||
+		    (is_revisit && is_forbidden(w, out, false))) {
+			end_root(w);
 			return rv;
 		}
 		tree_walk_start(&w->tree, out->id);
+		w->tree_root = out->id;
 		w->tree_open = true;
 	}
 	rv = tree_walk_next(&w->tree, out);
-	if (rv == 0) {
-		close_tree(w);
-		w->at_root++;
-	}
+	if (rv == 0)
+		end_root(w);
 	return rv;
 }
 
@@ -328,6 +370,7 @@ bool job_walk_close(struct job_walk *w)
 	if (w->tree_open)
 		tree_walk_close(&w->tree);
 	job_owner_free(w->owner);
+	free(w->revisits);
 	free(w->roots);
 	job_paths_close(&w->paths);
 	return true;

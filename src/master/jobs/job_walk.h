@@ -21,6 +21,9 @@ struct job_walk {
 	struct job_paths paths;
 	uint64_t *roots; /* the id of each path, ROOT_PENDING or ROOT_MISSING */
 	uint32_t at_root;
+	uint64_t tree_root; /* while `tree_open` */
+	uint64_t *revisits; /* inos that are walked before the next root */
+	size_t n_revisits, revisits_capacity;
 	bool again;                /* the walk has been restarted */
 	struct loader_found found; /* totals of the finished roots */
 
@@ -43,6 +46,9 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 /* Returns 1 with the next inode in *out, 0 at the end, or -EAGAIN if it has to
  * wait and will call job_schedule(). */
 int job_walk_next(struct job_walk *w, struct inode_view *out);
+/* If the renamed entry is in the tree that is being walked, it may now be
+ * behind the walk.  It is then walked later, so it may be returned twice. */
+void job_walk_revisit(struct job_walk *w, const struct inode_view *v);
 /* The changes that its storage listings have found so far. */
 struct loader_found job_walk_found(const struct job_walk *w);
 /* Restarts the walk for another phase.  Failed listings are tried again. */

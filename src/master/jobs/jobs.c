@@ -354,6 +354,21 @@ void jobs_wake(struct jobs *j, uint64_t id)
 		job_schedule(job);
 }
 
+void jobs_renamed(struct jobs *j, uint64_t id)
+{
+	struct inode_view v;
+
+	if (namespace_get(journal_namespace(j->o.journal), id, &v))
+		return;
+	for (struct list *l = j->running.next; l != &j->running; l = l->next) {
+		struct running_job *job =
+			list_entry(l, struct running_job, link);
+
+		if (job->kind->renamed && !job->ended)
+			job->kind->renamed(job, &v);
+	}
+}
+
 void jobs_resume(struct jobs *j)
 {
 	struct job_info info = { 0 };

@@ -48,6 +48,10 @@ struct job_kind {
 	 * the last phase.  NULL: there is only one. */
 	bool (*next_phase)(struct running_job *job);
 
+	/* An entry has been renamed, perhaps outside the job's paths.  May be
+	 * NULL. */
+	void (*renamed)(struct running_job *job, const struct inode_view *v);
+
 	/* Aborts the work in flight when the job is cancelled.  NULL: that work
 	 * runs to its end. */
 	void (*cancel)(struct running_job *job);

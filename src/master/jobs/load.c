@@ -21,6 +21,9 @@
  * after a worker crash, is loaded once more, unless so many are missing that
  * the cache must be too small.  If any file has failed, phase 3 is skipped, but
  * not phase 4.
+ *
+ * A rename can move a file behind the walk.  If that happens in phase 2, the
+ * check loads the file.  Entries that are renamed in phase 3 are walked again.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -53,6 +56,7 @@ struct load_job {
 	bool verify;    /* the check also verifies checksums */
 	uint64_t begun; /* cache space for the files started so far, in bytes */
 	uint64_t reloads;
+	uint64_t unmet; /* files that were counted, but not met for loading */
 	struct unreported unreported;
 	struct timer reports_due;
 };
@@ -64,6 +68,7 @@ struct load_file {
 	bool copying;   /* the first replica is loaded */
 	bool reloading; /* the check found it missing */
 	bool reloaded;
+	bool was_unmet; /* so it is not in `files_done` yet */
 };
 
 static struct load_job *load_of(const struct load_file *f)
@@ -90,6 +95,8 @@ static void file_loaded(struct load_file *f, const struct load_outcome *o)
 	} else if (f->reloading) {
 		f->reloading = false;
 		f->reloaded = true;
+		job->files_done += f->was_unmet;
+		job->bytes_done += f->was_unmet ? f->file.length : 0;
 		job_file_try(&f->file); /* checks it */
 	} else {
 		job->files_done++;
@@ -105,11 +112,13 @@ static void file_checked(struct load_file *f, const struct load_outcome *o)
 
 	if (o->complete) {
 		job_file_end(&f->file, 0, NULL);
-	} else if (f->reloaded || l->reloads >= most) {
+	} else if (f->reloaded || (!l->unmet && l->reloads >= most)) {
 		job_file_end(&f->file, -ENOSPC,
 			     "a file that was loaded is no longer cached");
 	} else {
-		l->reloads++;
+		f->was_unmet = l->unmet > 0;
+		l->unmet -= f->was_unmet;
+		l->reloads += !f->was_unmet;
 		f->reloading = true;
 		job_file_try(&f->file); /* loads it */
 	}
@@ -325,6 +334,8 @@ static bool load_next_phase(struct running_job *job)
 	if (l->phase < CHECK && job->files && !job->files_failed) {
 		if (l->phase == COUNT)
 			check_space(l);
+		else if (job->files_done < job->files)
+			l->unmet = job->files - job->files_done;
 		l->phase++;
 		job->verifying = l->phase == CHECK;
 		/* The check adds each file again, with its number of blocks. */
@@ -336,6 +347,14 @@ static bool load_next_phase(struct running_job *job)
 		return false;
 	l->phase = AWAIT_REPORTS;
 	return true;
+}
+
+static void load_renamed(struct running_job *job, const struct inode_view *v)
+{
+	struct load_job *l = container_of(job, struct load_job, job);
+
+	if (l->phase == CHECK)
+		job_walk_revisit(&l->walk, v);
 }
 
 static void load_cancel(struct running_job *job)
@@ -363,6 +382,7 @@ const struct job_kind job_load = {
 	.has_room = load_has_room,
 	.next = load_next,
 	.next_phase = load_next_phase,
+	.renamed = load_renamed,
 	.cancel = load_cancel,
 	.close = load_close,
 };

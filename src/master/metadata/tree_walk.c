@@ -14,6 +14,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
@@ -47,6 +48,10 @@ struct walk_dir {
 	uint32_t mount;
 	size_t depth;
 	struct walk_cursor walked, scanned;
+	/* Of the last child that was walked.  Its id would move the walk when
+	 * it is renamed, and end the walk if it was removed long ago. */
+	char *last_name;
+	size_t last_len;
 	struct list ahead; /* its subdirectories that are not entered yet */
 	struct list ahead_link; /* in `ahead` of its parent */
 	struct list scan_link;  /* in `unscanned` of its level */
@@ -98,6 +103,7 @@ static struct walk_dir *walk_dir_new(struct tree_walk *w, uint64_t id,
 
 static void walk_dir_free(struct walk_dir *d)
 {
+	free(d->last_name);
 	free(d->err);
 	free(d);
 }
@@ -311,6 +317,24 @@ static int keep_error(struct tree_walk *w, const struct walk_dir *d)
 	return d->err->code;
 }
 
+static int next_child(struct walk_dir *d, struct inode_view *out)
+{
+	const int rv = d->last_name ? namespace_next_name(tree(d->w), d->id,
+							  d->last_name,
+							  d->last_len, out)
+				    : namespace_next(tree(d->w), d->id, 0, out);
+
+	if (rv)
+		return rv;
+	if (out->name.len > d->last_len)
+		d->last_name = mem_resize(d->last_name, out->name.len, 1);
+	memcpy(d->last_name, out->name.ptr, out->name.len);
+	d->last_len = out->name.len;
+	d->walked.after = out->id;
+	d->walked.count++;
+	return 0;
+}
+
 void tree_walk_start(struct tree_walk *w, uint64_t root)
 {
 	w->levels = NULL;
@@ -340,12 +364,10 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 			leave_dir(w);
 			return rv;
 		}
-		if (namespace_next(tree(w), d->id, d->walked.after, out)) {
+		if (next_child(d, out)) {
 			leave_dir(w);
 			continue;
 		}
-		d->walked.after = out->id;
-		d->walked.count++;
 		if (may_enter(w, out))
 			enter_dir(w, out->id);
 		return 1;

@@ -66,6 +66,8 @@ static void renamed(struct term *t, const struct namespace_result *res)
 	for (size_t i = 0; i < res->n_changes; i++) {
 		const struct change *c = &res->changes[i];
 
+		if (c->gone)
+			jobs_renamed(&t->jobs, c->id);
 		if (!namespace_move_changes_rules(tree(t), c))
 			continue;
 		policy_updater_moved(&t->policy_updater, c->id);

@@ -122,6 +122,10 @@ static void serve_explain(void *role, struct rpc_call *call,
 	const struct explain_request *req = request;
 	struct fake_worker *w = role;
 
+	if (w->hold_checks) {
+		w->held[w->n_held++] = call;
+		return;
+	}
 	w->verified += req->verify;
 	if (req->verify && w->damaged > 0) {
 		w->damaged--;

@@ -41,9 +41,10 @@ struct fake_worker {
 	int parts;   /* loads that shall be of a part only */
 	int damaged; /* files that prove to be, when read again */
 	uint64_t verified;
-	bool incomplete; /* explain says so */
-	bool hold;       /* loads are not answered, and `is_old` is implied */
-	bool is_old;     /* it refuses load_files, so each file is one call */
+	bool incomplete;  /* explain says so */
+	bool hold;        /* loads are not answered, and `is_old` is implied */
+	bool hold_checks; /* nor are calls of explain */
+	bool is_old;      /* it refuses load_files, so each file is one call */
 	unsigned with_info; /* So many loads said what the file is. */
 	struct rpc_call *held[2 * LOAD_WINDOW_OLD];
 	unsigned n_held;
