@@ -124,20 +124,25 @@ void serve_register_worker(void *role, struct rpc_call *call,
 	journal_submit(t->o.journal, &r, &op->journal, on_registered);
 }
 
+/* For the requests of `heartbeat` and `holds`. */
+#define PACED_REPORT(call_, req, handler_)                                     \
+	((struct paced_report){                                                \
+		.call = (call_),                                               \
+		.request = (req),                                              \
+		.handler = (handler_),                                         \
+		.worker = (req)->worker,                                       \
+		.files =                                                       \
+			(req)->added.n + (req)->complete.n + (req)->removed.n, \
+	})
+
 bool heartbeat_waits(struct master *m, struct rpc_call *call,
 		     const void *request, rpc_handler handler)
 {
 	const struct heartbeat_request *req = request;
-	const struct paced_report report = {
-		call,
-		request,
-		handler,
-		req->worker,
-		req->added.n + req->complete.n + req->removed.n,
-	};
 
 	return m->term && !req->leaving &&
-	       report_pacer_defers(&m->report_pacer, report);
+	       report_pacer_defers(&m->report_pacer,
+				   PACED_REPORT(call, req, handler));
 }
 
 void worker_report_waits(void *master, uint32_t worker)
@@ -196,17 +201,11 @@ static void take_holds_leading(void *role, struct rpc_call *call,
 void serve_holds(void *role, struct rpc_call *call, const void *request)
 {
 	const struct holds_request *req = request;
-	const struct paced_report report = {
-		call,
-		request,
-		serve_holds,
-		req->worker,
-		req->added.n + req->complete.n + req->removed.n,
-	};
 	struct master *m = role;
 
 	if (!may_register(call) ||
-	    report_pacer_defers(&m->report_pacer, report))
+	    report_pacer_defers(&m->report_pacer,
+				PACED_REPORT(call, req, serve_holds)))
 		return;
 	worker_names_set(m->worker_names, req->worker, req->host, req->address);
 	if (m->term)
