@@ -428,12 +428,25 @@ static void start_search(struct masters *m)
 			 on_round);
 }
 
+/* Otherwise a new leader would begin with a TLS handshake for each mountpoint.
+ * Workers are connected for their block reports, and other clients are too
+ * many. */
+static void connect_to_followers(struct masters *m)
+{
+	for (unsigned i = 0; i < m->n; i++)
+		if (m->at[i]->id && i != m->current &&
+		    !rpc_client_is_ready(connection(m->at[i])))
+			rpc_client_ping(m->at[i]->rpc);
+}
+
 static void on_members_timer(struct timer *t)
 {
 	struct masters *m = container_of(t, struct masters, members_timer);
 
 	if (m->known)
 		query(m->at[m->current], false);
+	if (m->known && m->o.identity->role == RPC_FUSE)
+		connect_to_followers(m);
 	refresh_members_in(m, MEMBERS_REFRESH_MS);
 }
 

@@ -203,6 +203,8 @@ uint64_t rpc_client_heard_ms(const struct rpc_client *c)
 
 void rpc_client_ping(struct rpc_client *c)
 {
-	if (c->first.ready)
+	if (!c->first.connected)
+		rpc_client_connect(c);
+	else if (c->first.ready)
 		conn_send_bare(&c->first.conn, FRAME_PING, 0);
 }

@@ -481,6 +481,41 @@ static void a_finished_search_causes_no_pings(void **state ATTR_UNUSED)
 	assert_int_equal(count_pings(), pings);
 }
 
+static unsigned count_connected_masters(void)
+{
+	const struct masters *m = &f.cluster.masters;
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < m->n; i++)
+		n += m->at[i]->rpc && rpc_client_is_ready(m->at[i]->rpc);
+	return n;
+}
+
+static void only_mountpoints_connect_to_followers(void **state ATTR_UNUSED)
+{
+	const unsigned pings = count_pings();
+
+	elect(0);
+	ask(false);
+	sim_run(f.loop, 61000);
+	assert_int_equal(count_connected_masters(), 1);
+
+	close_cluster();
+	f.me.role = RPC_FUSE;
+	open_cluster(30000, 0);
+	ask(false);
+	sim_run(f.loop, 61000);
+	assert_int_equal(count_connected_masters(), N_MASTERS);
+
+	master_stop(1);
+	sim_run(f.loop, 61000);
+	assert_int_equal(count_connected_masters(), N_MASTERS - 1);
+	master_start(1);
+	sim_run(f.loop, 61000);
+	assert_int_equal(count_connected_masters(), N_MASTERS);
+	assert_int_equal(count_pings(), pings);
+}
+
 /* Workers send block reports only to masters whose ids they know. */
 static void a_replaced_leader_stays_a_known_member(void **state ATTR_UNUSED)
 {
@@ -680,6 +715,7 @@ static void a_removed_member_may_still_reply(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_master_that_was_down_is_soon_known_again),
 	  TEST_WITH(a_finished_search_causes_no_pings),
+	  TEST_WITH(only_mountpoints_connect_to_followers),
 	  TEST_WITH(a_replaced_leader_stays_a_known_member),
 	  TEST_WITH(a_removed_member_may_still_reply),
 	  TEST_WITH(a_silent_master_is_left_when_another_leads),
