@@ -17,6 +17,11 @@ from scale_meter import Interval, Sample
 KEYS = ("case", "nodes", "system")
 WAVE = 100  # nodes that start together
 WRITES = 20
+# For this long after a worker has registered, the leader asks it about each
+# removed file (src/master/retention/readers.h).
+UNSETTLED_S = 21
+# Mountpoints connect to the followers within this time (src/cluster/masters.c).
+FOLLOWERS_S = 61
 
 
 class Events:
@@ -29,6 +34,7 @@ class Events:
         self.idle_cost = None
         self.last = None  # the interval of the last row
         self.rows = []
+        self.registered_at = self.mounted_at = 0  # by time.monotonic()
 
     # ---- measuring ----
 
@@ -47,6 +53,11 @@ class Events:
     def wait_for_workers(self):
         acached.wait_for("%d live workers" % self.live, self.has_all_workers,
                          HANG_S, 0.1)
+        self.registered_at = time.monotonic()
+
+    def settle_until(self, at):
+        if self.world.sizes.settles:
+            time.sleep(max(0, at - time.monotonic()))
 
     def has_all_files(self, node):
         return node.metrics("master")["acached_held_files"] >= self.held
@@ -101,6 +112,7 @@ class Events:
                 self.wait_for_workers()
             for wave in waves:
                 self.c.mountpoints.run("mount", "%d-%d" % (wave[0], wave[-1]))
+        self.mounted_at = time.monotonic()
 
     def fill(self, by_load):
         self.held = self.c.files("data")
@@ -193,6 +205,7 @@ class Events:
             command.result()
 
     def remove(self):
+        self.settle_until(self.registered_at + UNSETTLED_S)
         with self.event("removal of one file"):
             self.c.fs("rm", "/out/removed")
         source = os.path.join(self.c.cluster.dir, "new")
@@ -228,6 +241,7 @@ class Events:
         others = [n for n in self.running_masters() if n is not old]
         if not others:
             return
+        self.settle_until(self.mounted_at + FOLLOWERS_S)
         with self.profiled("failover", others):
             before = {n: Sample(n) for n in others}
             old.kill()

@@ -62,6 +62,8 @@ SIZES = {name: {n: of[i] for n, of in {
     "real_nodes": (100, 20, 3), "real_files": (20000, 5000, 1000),
     # their events; none means all
     "events": ((), (), ()), "idle_s": (10, 3, 1), "event_s": (120, 60, 120),
+    # whether they wait for the aftermath of earlier events to end
+    "settles": (True, True, False),
     "restarted_workers": (20, 5, 2), "loaded_per_worker": (200, 200, 50),
     "listed_files": (20000, 5000, 2000)}.items()}
     for i, name in enumerate(("full", "quick", "tiny"))}
