@@ -19,7 +19,6 @@ librpc_a_SOURCES = \
 	%D%/pacer.c %D%/pacer.h \
 	%D%/process.c \
 	%D%/out.c %D%/out.h \
-	%D%/read_queue.c %D%/read_queue.h \
 	%D%/send_queue.c %D%/send_queue.h \
 	%D%/senders.c %D%/senders.h \
 	%D%/server.c %D%/server.h \

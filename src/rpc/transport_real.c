@@ -11,7 +11,6 @@
 #include "rpc/dial.h"
 #include "rpc/listener.h"
 #include "rpc/pacer.h"
-#include "rpc/read_queue.h"
 #include "rpc/senders.h"
 #include "rpc/socket.h"
 #include "rpc/tls_stream.h"
@@ -33,7 +32,6 @@ struct real {
 	struct dialer dialer;
 	struct senders *senders; /* NULL: the loop sends all itself */
 	struct pacer *pacer;
-	struct read_queue reads;
 	struct list connections, listeners;
 	struct list dirty; /* connections with something to send */
 };
@@ -77,7 +75,6 @@ struct connection {
 	/* Of a connection with TLS; the stream is out.tls. */
 	struct pacer_job step;
 	enum pacer_priority priority;
-	struct list unread;  /* in real.reads, while input waits there */
 	bool read_deferred;  /* input waits for the sender to return */
 	struct timer reread; /* for input that the socket no longer shows */
 	size_t clear_left;   /* see receive_clear() */
@@ -154,7 +151,6 @@ static void fail(struct connection *c, int code)
 		dialer_note_failure(&c->real->dialer, c->address,
 				    &c->dialed.remote);
 	list_remove(&c->dirty);
-	list_remove(&c->unread);
 	loop_timer_stop(&c->reread);
 	if (pacer_cancel(&c->step))
 		take_back(c);
@@ -173,8 +169,7 @@ static void set_watch(struct connection *c)
 
 	if (!c->lent && c->out.full)
 		events |= WATCH_WRITE;
-	if (c->state == OPEN && c->events && !c->paused && !c->read_deferred &&
-	    list_empty(&c->unread))
+	if (c->state == OPEN && c->events && !c->paused && !c->read_deferred)
 		events |= WATCH_READ;
 	if (c->state == SECURING && !c->lent)
 		events |= WATCH_READ;
@@ -246,7 +241,6 @@ static void flush_all(void *owner)
 		c = list_entry(link, struct connection, dirty);
 		send_queued(c);
 	}
-	read_queue_refill(&r->reads);
 }
 
 static void real_write(struct connection *c, struct connection_write *w)
@@ -397,25 +391,6 @@ static void read_some(struct connection *c)
 	}
 }
 
-static void on_read_turn(struct list *link)
-{
-	struct connection *c = list_entry(link, struct connection, unread);
-
-	read_some(c);
-	if (c->state == OPEN)
-		set_watch(c);
-}
-
-/* On a server, other hosts take turns.  Raft does not wait for them. */
-static void on_readable(struct connection *c)
-{
-	if (c->out.tls && c->priority != PACER_QUORUM &&
-	    !list_empty(&c->real->listeners))
-		read_queue_submit(&c->real->reads, &c->unread);
-	else
-		read_some(c);
-}
-
 static void on_reread(struct timer *t)
 {
 	read_some(container_of(t, struct connection, reread));
@@ -554,7 +529,7 @@ static void on_ready(void *owner, int fd, unsigned events)
 		send_queued(c);
 	}
 	if ((events & WATCH_READ) && c->state == OPEN)
-		on_readable(c);
+		read_some(c);
 	if (c->state == OPEN)
 		set_watch(c);
 }
@@ -589,7 +564,6 @@ static struct connection *connection_new(struct real *r, int fd)
 	list_init(&c->dirty);
 	send_queue_init(&c->out, fd);
 	list_init(&c->later);
-	list_init(&c->unread);
 	list_init(&c->reread.link);
 	c->job = (struct send_job){ .queue = &c->out, .done = on_returned };
 	list_push_back(&r->connections, &c->link);
@@ -742,7 +716,6 @@ void transport_real_init(struct loop *l)
 	r->loop = l;
 	r->resolver = resolver_new(l);
 	r->pacer = pacer_new(l);
-	read_queue_init(&r->reads, l, on_read_turn);
 	dialer_init(&r->dialer, l, r->resolver);
 	r->turn_end = turn_end_new(l, flush_all, r);
 	list_init(&r->connections);
@@ -778,7 +751,6 @@ void transport_real_close(struct loop *l)
 	} while (loop_turn(l));
 	assert(list_empty(&r->connections));
 	pacer_free(r->pacer);
-	read_queue_close(&r->reads);
 	dialer_close(&r->dialer);
 	resolver_free(r->resolver);
 	loop_turn(l); /* for answers that the resolver has posted */

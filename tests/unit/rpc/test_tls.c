@@ -18,7 +18,6 @@
 #include "lib/rpc_pair.h"
 #include "lib/tempdir.h"
 #include "rpc/conn.h"
-#include "rpc/read_queue.h"
 #include "rpc/tls_stream.h"
 #include "runtime/loop_uv.h"
 #include "security/credential.h"
@@ -28,8 +27,7 @@
 
 enum { FILE_LEN = 100000, TOKEN_ID = 42, MANY = 6000, STORM = 100 };
 /* The id in a read selects the server's behaviour. */
-enum { FROM_FILE = 1, DESCRIPTOR, FAILS, HELD, SLOW };
-enum { SLOW_CALLS_PER_SLICE = 10 };
+enum { FROM_FILE = 1, DESCRIPTOR, FAILS, HELD };
 
 /* One direction of the relay. */
 struct half {
@@ -55,32 +53,12 @@ static struct fixture {
 	enum principal_role principal;
 	struct rpc_call *held[MANY];
 	int n_held;
-	struct timer next_turn;
-	int slow_in_turn, most_slow_in_turn;
 
 	struct listener *relay;
 	struct half up, down;
 } f;
 
 /* ---- the two ends ---- */
-
-static void on_next_turn(struct timer *t ATTR_UNUSED)
-{
-	f.slow_in_turn = 0;
-}
-
-static void use_up_time(struct loop *loop)
-{
-	const uint64_t end_us =
-		loop_clock_us(loop) + READ_SLICE_US / SLOW_CALLS_PER_SLICE;
-
-	if (!f.slow_in_turn++)
-		loop_timer_start(loop, &f.next_turn, 0, on_next_turn);
-	if (f.slow_in_turn > f.most_slow_in_turn)
-		f.most_slow_in_turn = f.slow_in_turn;
-	while (loop_clock_us(loop) < end_us)
-		;
-}
 
 static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 		       const void *request)
@@ -91,8 +69,6 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 	f.served++;
 	f.peer = *rpc_call_peer(call);
 	f.principal = rpc_call_principal(call)->role;
-	if (req->id == SLOW)
-		use_up_time(f.pair.server_loop);
 	if (req->id == FROM_FILE)
 		rpc_reply_file(call, &reply, f.file, 0, FILE_LEN, NULL, NULL);
 	else if (req->id == DESCRIPTOR)
@@ -824,31 +800,6 @@ static void many_clients_connect_at_once(void **state ATTR_UNUSED)
 		rpc_client_close(clients[i]);
 }
 
-static void calls_of_many_clients_take_several_turns(void **state ATTR_UNUSED)
-{
-	static struct rpc_pending calls[STORM];
-	struct rpc_client *clients[STORM];
-
-	start();
-	connect_many(clients, calls);
-	rpc_pair_run(&f.pair, &f.done, STORM);
-	for (int i = 0; i < STORM; i++)
-		ask(clients[i], &calls[i], SLOW);
-	rpc_pair_run(&f.pair, &f.done, 2 * STORM);
-
-	/* The server closes connections that wait for their turn. */
-	for (int i = 0; i < STORM; i++)
-		ask(clients[i], &calls[i], SLOW);
-	loop_uv_run_once(f.pair.server_loop);
-	rpc_server_close(f.pair.server);
-	f.pair.server = NULL;
-	rpc_pair_run(&f.pair, &f.done, 3 * STORM);
-	rpc_pair_settle(&f.pair);
-	for (int i = 0; i < STORM; i++)
-		rpc_client_close(clients[i]);
-	assert_in_range(f.most_slow_in_turn, 1, 3 * SLOW_CALLS_PER_SLICE);
-}
-
 #define TCP(fn)  PAIR_TEST(fn, PAIR_TLS, "(tcp)")
 #define UNIX(fn) PAIR_TEST(fn, PAIR_UNIX, "(unix)")
 #define BOTH(fn) TCP(fn), UNIX(fn)
@@ -881,5 +832,4 @@ TEST_MAIN(TEST(connections_outlive_the_cleanup_of_openssl),
 	  BOTH(a_wrong_pre_shared_key_is_refused),
 	  TCP(an_unknown_pre_shared_key_is_refused),
 	  TCP(an_expired_pre_shared_key_is_explained),
-	  TCP(many_clients_connect_at_once),
-	  TCP(calls_of_many_clients_take_several_turns))
+	  TCP(many_clients_connect_at_once))
