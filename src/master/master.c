@@ -306,6 +306,15 @@ static bool all_know(void *owner, enum journal_type type)
 	return true;
 }
 
+static bool is_too_old(void *owner, raft_id member)
+{
+	const struct master *m = owner;
+	const uint32_t records = peers_records(m->peers, member);
+
+	return records && records < JOURNAL_upgrade &&
+	       namespace_is_upgraded(journal_namespace(m->journal));
+}
+
 static bool is_own_address(const struct master *m, const char *address)
 {
 	const char *list = own_addresses(m);
@@ -604,12 +613,14 @@ static void open_journal(struct master *m)
 		.answers = answers,
 		.has_space = has_space,
 		.all_know = all_know,
+		.is_too_old = is_too_old,
 		.silent_ms = silent_ms,
 		.checkpoints = m->o.checkpoints,
 		.arena = m->o.arena,
 		.checkpoint_bytes = m->o.checkpoint_bytes,
 		.wall_ms = wall_ms,
 		.block_size = m->o.block_size,
+		.newest_format = m->o.newest_format,
 		.owner = m,
 		.ready = on_leads,
 		.follows = on_follows,

@@ -678,6 +678,7 @@ static void start(struct process *p)
 		.workers_file = p->workers_file,
 		.arena = &p->arena,
 		.block_size = c->block_size.bytes,
+		.newest_format = true,
 		.key = p->env->login->key,
 		.credential = p->env->login->credential,
 		.credential_life_ms = c->cluster_credential_life,

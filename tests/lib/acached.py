@@ -333,6 +333,7 @@ class Cluster:
         self.started = []
         self.ready = {}
         self.logs = 0
+        self.planted = None
         self.separate = False
         self.key = None  # path of the cluster's key, for several nodes
         self.master = None  # its address for them, by master_node()
@@ -346,8 +347,17 @@ class Cluster:
         env[MARK] = self.mark
         if self.key:
             env["ACACHED_CLUSTER_KEY_FILE"] = self.key
+        if self.planted:
+            env["PLANTED_BUG"] = self.planted
         env.update(more)
         return env
+
+    def plant(self, bug):
+        """Makes further processes run tests/lib/acached_planted."""
+        self.program = os.path.join(os.path.dirname(self.program), "tests",
+                                    "lib", "acached_planted")
+        assert os.path.exists(self.program), "make tests/lib/acached_planted"
+        self.planted = bug
 
     # starting and ending
 

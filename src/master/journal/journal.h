@@ -40,6 +40,7 @@ struct journal_options {
 	/* What a new cluster gets. */
 	uint8_t uuid[16];
 	uint64_t block_size;
+	bool newest_format; /* else that of an upgrade that is not finalized */
 
 	void *owner; /* of these, and wall_ms's argument: */
 	/* 0, in each term in which this member leads: what others have led to
@@ -55,6 +56,9 @@ struct journal_options {
 	uint64_t (*silent_ms)(void *owner, raft_id member);
 	/* Whether every member can apply records of that type; NULL: yes. */
 	bool (*all_know)(void *owner, enum journal_type type);
+	/* Whether the member is known to be too old for the namespace's format.
+	 * It then gets no vote.  May be NULL. */
+	bool (*is_too_old)(void *owner, raft_id member);
 	/* With `alone`: whether a member, which raft has at `address`, may be
 	 * there all the same; may block. */
 	bool (*answers)(void *owner, raft_id member, const char *address);

@@ -279,6 +279,9 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		refuse(j, req, -EOPNOTSUPP);
 		return;
 	}
+	/* Both go into one entry, so a crash cannot separate them. */
+	if (record->type == JOURNAL_cluster && j->o.newest_format)
+		add_barrier(j, JOURNAL_upgrade);
 	add_barrier_for(j, record);
 	add_record(j, record, req);
 	journal_post_flush(j);

@@ -62,6 +62,9 @@ static bool may_promote(struct journal *j, const struct raft_server *s)
 	if (j->o.silent_ms &&
 	    j->o.silent_ms(j->o.owner, s->id) > JOURNAL_ELECTION_MS)
 		return false;
+	/* It stores the log, but exits when it applies it. */
+	if (j->o.is_too_old && j->o.is_too_old(j->o.owner, s->id))
+		return false;
 	return raft_match_index(&j->raft, s->id, &matched) == 0 &&
 	       matched + PROMOTE_MAX_LAG >= raft_last_index(&j->raft);
 }

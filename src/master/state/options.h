@@ -34,6 +34,7 @@ struct master_options {
 	const char *raft_dir; /* to dump entries no longer in memory; or NULL */
 	uint8_t uuid[16];
 	uint64_t block_size; /* of a new cluster */
+	bool newest_format;  /* see struct journal_options */
 
 	/* For TLS and for issuing certificates (security/credential.h); or
 	 * NULL. */

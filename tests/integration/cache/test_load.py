@@ -293,6 +293,7 @@ def test_what_is_damaged_on_disk_is_found_and_loaded_again(served, loaded):
 
 def test_a_long_list_is_one_job(cluster, workdir):
     """Its 5 MB are more than the command keeps in memory."""
+    cluster.plant("old-format")
     top = os.path.join(workdir, "top")
     os.mkdir(top)
     names = [c * 250 for c in "ab"]
@@ -333,6 +334,7 @@ def start_with_split_list(cluster, workdir, jobs):
     with open(top + path, "w") as f:
         f.write("1")
     os.utime(f.name, (1000, 1000))  # what is new is not cached
+    cluster.plant("old-format")
     cluster.start("--ufs", "file://" + top)
     index = os.path.join(workdir, "index")
     with open(index, "w") as f:
@@ -370,7 +372,6 @@ def test_more_jobs_than_may_run(cluster, workdir):
 @pytest.mark.timeout(120)
 def test_a_list_over_the_limit_is_refused(cluster, workdir):
     cluster.start()
-    cluster.admin("upgrade finalize")
     index = os.path.join(workdir, "index")
     write_unlike_paths(index, 270000)
     p = cluster.fs("load", "--index", index, check=False,

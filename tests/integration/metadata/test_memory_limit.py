@@ -48,7 +48,6 @@ def test_find_completes_within_the_limit(cluster, pages, n, suffix, fitting):
         with open(os.path.join(local, name), "wb") as f:
             f.write(data)
     start(cluster, pages)
-    cluster.admin("upgrade", "finalize")
     cluster.fs("mount", "/local", "file://" + local)
     # What a shell's working directory is to the mountpoint.
     idle = os.open(cluster.at("s3/t/00000"), os.O_PATH)
@@ -72,6 +71,7 @@ def test_find_completes_within_the_limit(cluster, pages, n, suffix, fitting):
 
 
 def test_a_refusal_names_its_fix(cluster, pages):
+    cluster.plant("old-format")
     start(cluster, pages)
     refused = cluster.fs("ls", "/s3/p", check=False)
     assert refused.returncode != 0

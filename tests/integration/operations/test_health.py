@@ -184,6 +184,7 @@ def read(path):
 
 
 def test_all_places_agree_about_the_basic_faults(cluster, make_hosts):
+    cluster.plant("old-format")
     site = health.Site(cluster, make_hosts(3))
     for row in (nothing_is_wrong,
                 a_stopped_worker_stays_lost_when_the_leader_dies,
@@ -267,6 +268,7 @@ def test_all_places_agree_about_the_other_faults_and_their_end(
 @pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_release_0_2_0_takes_over_after_a_removal_and_gets_a_verdict(cluster):
+    cluster.plant("old-format")
     release, why = released.program("080668f")
     if not release:
         pytest.skip(why)

@@ -36,6 +36,7 @@ def create(cluster, *argv):
 
 
 def test_tokens_are_created_listed_and_revoked(cluster):
+    cluster.plant("old-format")
     cluster.master_node()
     scoped = ("--role", "client", "--path", "/a/", "--path", "/b",
               "--read-only", "--name", "team a", "--ttl", "2h")
@@ -88,6 +89,7 @@ def test_a_revoked_worker_leaves_and_its_data_can_be_recovered(cluster):
 
 
 def test_a_user_enrolls_without_ending_the_rollback(cluster):
+    cluster.plant("old-format")
     cluster.master_node()
     user = cluster.add_user("ann")
     env = cluster.env(ACACHED_ACCESS_KEY=user["access_key"],
@@ -143,6 +145,7 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("release", ["a02107b", "080668f"])
 def test_old_processes_are_named_until_tls_is_required(cluster, release):
+    cluster.plant("old-format")
     old, why = released.program(release)
     if not old:
         pytest.skip(why)

@@ -74,20 +74,9 @@ def test_the_contract_holds_for_many_seeds(cluster, disturbed, seeds):
                 range(int(first), int(last) + 1), disturbed)
 
 
-def plant(cluster, monkeypatch, bug):
-    """Makes the cluster run tests/lib/planted_bugs.c."""
-    cluster.program = os.path.join(os.path.dirname(cluster.program), "tests",
-                                   "lib", "acached_planted")
-    assert os.path.exists(cluster.program), "make tests/lib/acached_planted"
-    env = cluster.env
-    monkeypatch.setattr(cluster, "env",
-                        lambda **more: env(PLANTED_BUG=bug, **more))
-
-
-def test_the_contract_holds_beyond_two_billion_entries(cluster, monkeypatch):
-    plant(cluster, monkeypatch, "high-slots")
+def test_the_contract_holds_beyond_two_billion_entries(cluster):
+    cluster.plant("high-slots")
     nodes = start_nodes(cluster)
-    cluster.admin("upgrade", "finalize")
     check_seeds(cluster, nodes, [1])
     put(nodes[0].at("last"), b"high")
     cluster.fs("persist", "/")
@@ -100,8 +89,8 @@ def test_the_contract_holds_beyond_two_billion_entries(cluster, monkeypatch):
     "removed-file-keeps-its-link", "leases-never-end",
     "exclusive-lock-is-shared", "o-trunc-keeps-old-bytes",
     "append-overwrites-other-hosts"])
-def test_the_model_finds_a_planted_bug(cluster, monkeypatch, bug):
-    plant(cluster, monkeypatch, bug)
+def test_the_model_finds_a_planted_bug(cluster, bug):
+    cluster.plant(bug)
     nodes = start_nodes(cluster)
     with pytest.raises(contract.Violation) as violation:
         for seed in range(1, 40):
@@ -109,11 +98,10 @@ def test_the_model_finds_a_planted_bug(cluster, monkeypatch, bug):
     print(str(violation.value).splitlines()[0])
 
 
-def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(
-        cluster, monkeypatch):
+def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(cluster):
     """Each file has its own directory, because the kernel gets no TTL in one
     that another host has just changed."""
-    plant(cluster, monkeypatch, "names-expire-late")
+    cluster.plant("names-expire-late")
     a, b, _ = start_nodes(cluster)
     wait_sessions(cluster, 3)
 
@@ -131,9 +119,8 @@ def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(
     assert not os.path.exists(there)
 
 
-def test_a_slow_look_at_a_shell_does_not_commit_its_redirect(
-        cluster, monkeypatch):
-    plant(cluster, monkeypatch, "descriptor-scan-is-slow")
+def test_a_slow_look_at_a_shell_does_not_commit_its_redirect(cluster):
+    cluster.plant("descriptor-scan-is-slow")
     a, b, _ = start_nodes(cluster)
     put(a.at("f"), b"old\n")
     subprocess.run(["sh", "-c", 'cat "$1" "$1" > "$0"', a.at("f"), b.at("f")],

@@ -8,6 +8,17 @@
 #include <sys/stat.h>
 
 #include "core/namespace/format.h"
+#include "master/quorum/peers.h"
+
+__typeof__(peers_records) __real_peers_records, __wrap_peers_records;
+
+static raft_id of_release_0_2_0; /* 0: no member */
+
+uint32_t __wrap_peers_records(const struct peers *p, raft_id id)
+{
+	return id == of_release_0_2_0 ? JOURNAL_token
+				      : __real_peers_records(p, id);
+}
 
 static void on_told(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
 		    const void *reply ATTR_UNUSED)
@@ -168,6 +179,27 @@ static void users_need_support_by_all_masters(void **state ATTR_UNUSED)
 	rpc_client_close(old);
 }
 
+/* As a voter, it could cost the quorum its majority when it exits. */
+static void a_master_that_cannot_read_the_format_gets_no_vote(
+	void **state ATTR_UNUSED)
+{
+	struct journal_record upgrade = { .type = JOURNAL_upgrade };
+	struct command c = { 0 };
+
+	journal_submit(master(0)->journal, &upgrade, &c.req, on_done);
+	sim_run(f.loop, 1000);
+	assert_int_equal(c.code, 0);
+	assert_int_equal(sim_quorum_change(&f.q, 2, false), 0);
+	of_release_0_2_0 = 3;
+	assert_int_equal(sim_quorum_change(&f.q, 2, true), 0);
+	sim_run(f.loop, 5000);
+	assert_int_equal(sim_quorum_voters(&f.q, 0), 2);
+	of_release_0_2_0 = 0;
+	sim_run(f.loop, 5000);
+	assert_int_equal(sim_quorum_voters(&f.q, 0), 3);
+}
+
 TEST_MAIN(TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
 	  TEST_WITH(the_format_stays_while_a_master_is_older),
+	  TEST_WITH(a_master_that_cannot_read_the_format_gets_no_vote),
 	  TEST_WITH(users_need_support_by_all_masters))
