@@ -34,6 +34,6 @@ struct memory_budget memory_budget(uint64_t limit, const char *root);
  * change while a checkpoint is written or a checkpoint that is being installed.
  * The rest is for the leader's soft state and for other processes. */
 uint64_t memory_for_namespace(uint64_t limit, const char *root);
-/* What the namespace may take before the upgrade is finalized: the same limit,
+/* The limit of a cluster that an earlier release created: the same limit,
  * but for "auto" three quarters of memory_limit(root). */
 uint64_t memory_namespace_ceiling(uint64_t limit, const char *root);

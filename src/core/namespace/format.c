@@ -3,11 +3,16 @@
 #include "core/namespace/format.h"
 
 #include "core/namespace/persist_ops.h"
-#include "core/namespace/tree.h"
+#include "core/namespace/written.h"
 
 bool namespace_is_upgraded(const struct namespace *ns)
 {
 	return ns->image->version >= TREE_UPGRADED;
+}
+
+bool namespace_began_upgraded(const struct namespace *ns)
+{
+	return namespace_is_upgraded(ns) && writing_of(ns)->upgraded.was_empty;
 }
 
 bool namespace_would_begin_writes(const struct namespace *ns,

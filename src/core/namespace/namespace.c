@@ -177,8 +177,11 @@ static void raise_format(struct namespace *ns, const struct journal_record *r)
 {
 	if (!ns->image->writing && journal_record_needs(r) >= JOURNAL_commit)
 		begin_writing(ns);
-	if (journal_record_needs(r) >= JOURNAL_upgrade)
-		ns->image->version = TREE_UPGRADED;
+	if (journal_record_needs(r) < JOURNAL_upgrade ||
+	    ns->image->version >= TREE_UPGRADED)
+		return;
+	ns->image->version = TREE_UPGRADED;
+	writing_of(ns)->upgraded.was_empty = ns->image->n_inodes == 1;
 }
 
 static int apply_security(struct namespace *ns, const struct journal_record *r,

@@ -168,6 +168,7 @@ struct upgraded {
 	uint32_t link_table; /* link_table.c; 0: no file has several names */
 	uint32_t subjects; /* subjects.c; 0: there was no token or TLS policy */
 	uint32_t keys;     /* keys.c; 0: there was no rotation */
+	uint32_t was_empty; /* the tree had only its root at the upgrade */
 };
 
 /* The root of all write-back state. */

@@ -134,7 +134,7 @@ static uint64_t recalled_max(const struct forgetter *f)
 {
 	const uint64_t part = has_reached(f, MEMORY_FORGET_DIRECTORIES) ? 2 : 8;
 
-	return f->loader->memory.bytes / part / ENTRY_BYTES + 1;
+	return f->loader->memory.target / part / ENTRY_BYTES + 1;
 }
 
 /* Returns false if there is no candidate left. */

@@ -58,44 +58,23 @@ static bool is_dataset_root(const struct needed *n, uint64_t id)
 
 /* ---- workers ---- */
 
-struct worker_check {
-	const struct needed *needed;
-	size_t reported, reporting, absent;
-};
-
 static void check_worker(void *owner, uint32_t id, bool decommissioned)
 {
-	struct worker_check *c = owner;
-	const struct known_worker *k = workers_get(c->needed->workers, id);
-	const uint64_t seen_ms = k ? k->seen_ms : c->needed->began_ms;
+	struct needed *n = owner;
+	const struct known_worker *k = workers_get(n->workers, id);
 
-	if (k && !k->reporting)
-		c->reported++;
-	else if (k && k->live)
-		c->reporting++;
-	else if (k || !decommissioned)
-		c->absent += now_ms(c->needed) - seen_ms < NEEDED_REPORT_MS;
+	if (decommissioned || (k && !k->reporting))
+		return;
+	if (reports_lack(n->workers->o.reports, id, now_ms(n)))
+		n->loader->memory.lacks_reports = true;
 }
 
-/* A large cluster nearly always lacks a worker.  To keep its cache is not worth
- * refusing listings, unless most of the cluster is still starting. */
-static bool may_ignore_absent(const struct worker_check *c)
+/* An absent worker cannot have cached a file that was listed in this term.  So
+ * forgetting goes on in a large cluster, which nearly always lacks a worker. */
+static bool may_be_cached_unreported(const struct needed *n, uint64_t dir)
 {
-	const struct needed *n = c->needed;
-
-	return c->absent <= c->reported &&
-	       now_ms(n) - n->began_ms >= NEEDED_WORKER_MS &&
-	       memory_limit_reached(&n->loader->memory,
-				    MEMORY_FORGET_DIRECTORIES);
-}
-
-/* The reports of a worker that was lost in this term still count. */
-static bool knows_cached_files(const struct needed *n)
-{
-	struct worker_check c = { .needed = n };
-
-	worker_ids_each(tree(n), check_worker, &c);
-	return !c.reporting && (!c.absent || may_ignore_absent(&c));
+	return n->loader->memory.lacks_reports &&
+	       !last_use_has(&n->loader->use, dir, USE_WAS_EMPTY);
 }
 
 /* ---- jobs ---- */
@@ -137,8 +116,10 @@ static void find_job_roots(struct needed *n)
 bool needed_refresh(struct needed *n)
 {
 	if (now_ms(n) - n->began_ms < NEEDED_WARM_UP_MS ||
-	    n->locks->unreported || !knows_cached_files(n))
+	    n->locks->unreported || !workers_have_reported(n->workers))
 		return false;
+	n->loader->memory.lacks_reports = false;
+	worker_ids_each(tree(n), check_worker, n);
 	find_job_roots(n);
 	return true;
 }
@@ -162,7 +143,8 @@ bool needed_directory(const struct needed *n, const struct inode_view *dir)
 
 	/* Without its storage, the directory could not be listed again. */
 	if (needed_is_busy(n, dir->id) ||
-	    outage_is_active(n->loader, dir->mount))
+	    outage_is_active(n->loader, dir->mount) ||
+	    may_be_cached_unreported(n, dir->id))
 		return true;
 	if (!n->job_roots.used && !n->datasets.used)
 		return false;

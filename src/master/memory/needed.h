@@ -6,6 +6,8 @@
  * needed as long as something may depend on its id:
  *
  * - a file that is cached, open or locked;
+ * - all entries from earlier terms, while the files of an absent worker are
+ *   unknown (reports_lack());
  * - all entries of a directory that was used in the last seconds, or that is
  *   being listed;
  * - all entries below the paths of a running job, or below the root of a
@@ -27,12 +29,8 @@
 #define NEEDED_IDLE_MS 5000
 /* After an election, clients have this long to report what they use. */
 #define NEEDED_WARM_UP_MS 10000
-/* How long the report of an open file or a data set counts, and how long a
- * missing worker is expected to report its cached files. */
+/* How long the report of an open file or a data set counts. */
 #define NEEDED_REPORT_MS 600000
-/* The same for a missing worker if memory is short.  This must be less than
- * MEMORY_PATIENCE_MS. */
-#define NEEDED_WORKER_MS 20000
 
 struct needed {
 	struct loader *loader;

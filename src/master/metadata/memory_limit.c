@@ -16,37 +16,25 @@ static bool can_forget(const struct memory_limit *m)
 	return namespace_is_upgraded(journal_namespace(m->journal));
 }
 
-/* The limit changes at the start of a term, and when the upgrade is finalized.
- */
-static void choose_limit(struct memory_limit *m)
-{
-	const uint64_t bytes = can_forget(m) ? m->finalized_bytes : m->ceiling;
-	uint64_t image;
-
-	if (bytes == m->bytes)
-		return;
-	image = namespace_memory(journal_namespace(m->journal)).image;
-	m->bytes = bytes;
-	m->image_allowed = image > bytes ? image : bytes;
-	m->was_high = false;
-}
-
 void memory_limit_init(struct memory_limit *m, struct loop *loop,
 		       struct journal *journal, uint64_t bytes,
 		       uint64_t ceiling)
 {
-	const struct namespace_memory now =
-		namespace_memory(journal_namespace(journal));
+	const struct namespace *ns = journal_namespace(journal);
+	const struct namespace_memory now = namespace_memory(ns);
 
 	if (!bytes || bytes > now.most)
 		bytes = now.most;
 	if (ceiling > now.most)
 		ceiling = now.most;
+	if (ceiling < bytes || namespace_began_upgraded(ns))
+		ceiling = bytes;
 	*m = (struct memory_limit){
 		.loop = loop,
 		.journal = journal,
-		.finalized_bytes = bytes,
-		.ceiling = ceiling > bytes ? ceiling : bytes,
+		.bytes = ceiling,
+		.target = bytes,
+		.image_allowed = now.image > ceiling ? now.image : ceiling,
 	};
 	memory_limit_update(m, false);
 }
@@ -66,7 +54,7 @@ uint64_t memory_limit_used(const struct memory_limit *m)
 
 static uint64_t mark_bytes(const struct memory_limit *m, enum memory_mark mark)
 {
-	return m->bytes / 100 * mark;
+	return (mark == MEMORY_NO_LISTINGS ? m->bytes : m->target) / 100 * mark;
 }
 
 bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark)
@@ -76,12 +64,11 @@ bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark)
 
 void memory_limit_update(struct memory_limit *m, bool forgotten)
 {
-	uint64_t used;
+	const uint64_t used = memory_limit_used(m);
 
-	choose_limit(m);
-	used = memory_limit_used(m);
-	if (forgotten || !m->was_high)
+	if (forgotten || !m->was_high || !m->could_forget)
 		m->relieved_ms = loop_now_ms(m->loop);
+	m->could_forget = can_forget(m);
 	m->was_high = used >= mark_bytes(m, MEMORY_NO_LISTINGS);
 	metric_set(METRIC_namespace_bytes, used);
 	metric_set(METRIC_namespace_limit_bytes, m->bytes);
@@ -94,20 +81,27 @@ bool memory_limit_is_exhausted(const struct memory_limit *m)
 		loop_now_ms(m->loop) - m->relieved_ms >= MEMORY_PATIENCE_MS);
 }
 
+static const char *refusal_cause(const struct memory_limit *m)
+{
+	if (!can_forget(m))
+		return "cannot forget entries until the upgrade is finalized: "
+		       "run `acached admin upgrade finalize`, or raise "
+		       "master.memory-limit";
+	if (m->lacks_reports)
+		return "an absent worker may have its files cached: start the "
+		       "worker, run `acached admin removeWorker`, or raise "
+		       "master.memory-limit";
+	return "its entries are cached, changed or in use: raise "
+	       "master.memory-limit, or free or remove files";
+}
+
 static int memory_limit_refuse(const struct memory_limit *m, struct err *err)
 {
 	metric_add(METRIC_namespace_refusals, 1);
 	return err_set(err, -ENOSPC,
 		       "the master's namespace has reached its memory limit of "
 		       "%" PRIu64 " MiB, and %s",
-		       m->bytes >> 20,
-		       can_forget(m)
-			       ? "its entries are cached, changed or in use: "
-				 "raise master.memory-limit, or free or remove "
-				 "files"
-			       : "cannot forget entries until the upgrade is "
-				 "finalized: run `acached admin upgrade "
-				 "finalize`, or raise master.memory-limit");
+		       m->bytes >> 20, refusal_cause(m));
 }
 
 int memory_limit_admit_listing(const struct memory_limit *m, struct err *err)
@@ -122,8 +116,6 @@ int memory_limit_admit_listing(const struct memory_limit *m, struct err *err)
 
 int memory_limit_admit_change(const struct memory_limit *m, struct err *err)
 {
-	const uint64_t most =
-		memory_limit_is_exhausted(m) ? m->bytes : m->ceiling;
-
-	return memory_limit_used(m) >= most ? memory_limit_refuse(m, err) : 0;
+	return memory_limit_used(m) >= m->bytes ? memory_limit_refuse(m, err)
+						: 0;
 }

@@ -14,7 +14,7 @@
 
 #include "master/journal/journal.h"
 
-/* Percentages of the limit. */
+/* Percentages of the target; the last one is of the limit. */
 enum memory_mark {
 	MEMORY_ENOUGH_FORGOTTEN = 75,
 	MEMORY_FORGET_FILES = 80,
@@ -28,25 +28,27 @@ enum memory_mark {
 struct memory_limit {
 	struct loop *loop;
 	struct journal *journal;
-	uint64_t bytes; /* the limit that applies now */
+	uint64_t bytes;  /* the limit */
+	uint64_t target; /* of forgetting; at most the limit */
 	/* Estimated bytes of the entries that listings have submitted. */
 	uint64_t arriving;
+	/* Entries are kept because a worker has not reported its files. */
+	bool lacks_reports;
 
 	/* private */
-	uint64_t finalized_bytes, ceiling;
 	uint64_t image_allowed;
 	/* When the use was last below MEMORY_NO_LISTINGS, or has last fallen
 	 * because entries were forgotten. */
 	uint64_t relieved_ms;
-	bool was_high;
+	bool was_high, could_forget;
 };
 
 /*
  * With `bytes` of 0, only the size of the arena limits the namespace.
  *
- * Nothing can be forgotten until the upgrade is finalized.  If `ceiling` is
- * higher than `bytes`, it is the limit until then.  Afterwards, changes may
- * still use it as long as forgetting makes progress.
+ * A cluster that an earlier release created may have more than `bytes` that
+ * cannot be forgotten.  If `ceiling` is higher, it is the limit of such a
+ * cluster, and `bytes` is only the target of forgetting.
  */
 void memory_limit_init(struct memory_limit *m, struct loop *loop,
 		       struct journal *journal, uint64_t bytes,

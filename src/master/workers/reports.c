@@ -27,6 +27,7 @@ struct reporter {
 	uint64_t life, heard; /* id of its process; number of its last report */
 	uint64_t seen_ms;     /* loop time */
 	bool in_full_report;  /* its earlier entries are unconfirmed */
+	bool has_reported_all; /* at some time */
 };
 
 void reports_init(struct reports *r)
@@ -79,6 +80,15 @@ static struct reporter *get_reporter(struct reports *r, uint32_t worker)
 	return w;
 }
 
+bool reports_lack(const struct reports *r, uint32_t worker, uint64_t now_ms)
+{
+	const struct reporter *w = find_reporter(r, worker);
+
+	if (w)
+		return !w->has_reported_all;
+	return !r->began_ms || now_ms - r->began_ms < FORGET_MS;
+}
+
 void reports_forget(struct reports *r, uint32_t worker)
 {
 	struct reporter *w = map_remove(&r->reporters, worker);
@@ -97,6 +107,8 @@ void reports_expire(struct reports *r, uint64_t now_ms)
 	const struct reporter *w;
 	size_t at = 0;
 
+	if (!r->began_ms)
+		r->began_ms = now_ms;
 	if (now_ms < r->sweep_ms)
 		return;
 	r->sweep_ms = now_ms + SWEEP_MS;
@@ -120,7 +132,9 @@ static void begin_full_report(struct reports *r, uint32_t worker)
 
 	if (!w)
 		return;
-	*w = (struct reporter){ .seen_ms = w->seen_ms, .in_full_report = true };
+	*w = (struct reporter){ .seen_ms = w->seen_ms,
+				.in_full_report = true,
+				.has_reported_all = w->has_reported_all };
 	holders_begin_report(&r->holders, worker);
 	held_blocks_remove_worker(&r->blocks, worker);
 }
@@ -288,10 +302,11 @@ bool reports_apply(struct reports *r, const struct namespace *ns,
 		holders_remove(&r->holders, req->removed.at[i], req->worker);
 	held_blocks_apply(&r->blocks, &r->holders, req);
 	w = get_reporter(r, req->worker);
-	if (w->in_full_report &&
-	    req->added.n + req->complete.n < REPORT_MANY_FILES) {
+	if (req->added.n + req->complete.n < REPORT_MANY_FILES) {
+		if (w->in_full_report)
+			holders_end_report(&r->holders, req->worker);
 		w->in_full_report = false;
-		holders_end_report(&r->holders, req->worker);
+		w->has_reported_all = true;
 	}
 	w->life = req->life;
 	w->heard = req->number;

@@ -40,6 +40,7 @@ struct reports {
 	 * holder has not registered. */
 	struct slot_set orphans, deferred;
 	uint64_t sweep_ms, expire_ms; /* when reports_expire() next does each */
+	uint64_t began_ms;            /* when it was first called; 0: never */
 	struct missed_ttl *missed;
 	size_t n_missed;
 };
@@ -78,6 +79,10 @@ void reports_ttl_missed(struct reports *r, struct missed_ttl missed);
  * dropped. */
 void reports_not_dropped(struct reports *r, const struct namespace *ns,
 			 uint32_t worker, const uint64_t *files, size_t n);
+
+/* Whether the files of the worker are unknown: no full report of it has
+ * arrived, and it may have been silent for less than an hour. */
+bool reports_lack(const struct reports *r, uint32_t worker, uint64_t now_ms);
 
 /* Discards a worker's reports. */
 void reports_forget(struct reports *r, uint32_t worker);

@@ -278,39 +278,94 @@ static void submit(struct journal_record *r)
 	sim_run(f.loop, 1000);
 }
 
-static void nothing_goes_before_all_workers_have_reported(
-	void **state ATTR_UNUSED)
+static void add_worker(const char *uuid)
+{
+	submit(&(struct journal_record){ .type = JOURNAL_worker,
+					 .worker.uuid = bytes(uuid) });
+}
+
+static void register_worker(uint32_t id)
+{
+	const schema_str address = str("unix:/not/here");
+
+	workers_register(&term()->workers, id,
+			 &(struct register_worker_request){
+				 .addresses = { &address, 1 } });
+}
+
+/* Worker 1 stays absent, and worker 2 reports to the restarted master. */
+static void restart_without_a_worker(int known_dirs)
 {
 	put_tree(DIRS, FILES);
-	start_limited(true);
-	submit(&(struct journal_record){ .type = JOURNAL_worker,
-					 .worker.uuid =
-						 bytes("0123456789abcdef") });
-	assert_int_equal(walk(0, DIRS), -ENOSPC);
-	assert_non_null(strstr(f.text, "raise master.memory-limit"));
+	assert_int_equal(mount("/m"), 0);
+	assert_int_equal(CALL(upgrade, .finalize = true), 0);
+	add_worker("the absent one..");
+	add_worker("the present one.");
+	for (int dir = 0; dir < known_dirs; dir++)
+		assert_int_equal(list(dir_path(dir)), 0);
+	restart(LIMIT);
+	register_worker(2);
+	workers_get(&term()->workers, 2)->reporting = false;
+}
+
+static void what_an_absent_worker_may_cache_stays(void **state ATTR_UNUSED)
+{
+	restart_without_a_worker(2);
+	assert_int_equal(walk(2, DIRS), 0);
+	assert_int_equal(known_files(0), FILES);
+	assert_int_equal(known_files(1), FILES);
+	assert_int_equal(known_files(2), 0);
+}
+
+static void a_refusal_names_an_absent_worker_as_its_cause(
+	void **state ATTR_UNUSED)
+{
+	restart_without_a_worker(DIRS);
+	sim_run(f.loop, MEMORY_PATIENCE_MS);
+	assert_int_equal(create_dir("/new"), -ENOSPC);
+	assert_non_null(strstr(f.text, "admin removeWorker"));
 	assert_int_equal(term()->forgetter.forgotten, 0);
 
 	submit(&(struct journal_record){ .type = JOURNAL_decommission,
 					 .decommission.worker = 1 });
-	assert_int_equal(walk(0, DIRS), 0);
+	sim_run(f.loop, 2 * NEEDED_IDLE_MS);
+	assert_int_equal(create_dir("/new"), 0);
 }
 
-static void one_absent_worker_does_not_stop_listings(void **state ATTR_UNUSED)
+static void an_absent_worker_is_given_up_after_an_hour(void **state ATTR_UNUSED)
 {
-	const schema_str address = str("unix:/not/here");
-	struct journal_record r = { .type = JOURNAL_worker };
+	restart_without_a_worker(DIRS);
+	f.master.master->reports.began_ms -= 3570000; /* 30 s are left */
+	sim_run(f.loop, 20000);
+	assert_int_equal(term()->forgetter.forgotten, 0);
+	sim_run(f.loop, 20000);
+	assert_int_not_equal(term()->forgetter.forgotten, 0);
+}
 
-	put_tree(DIRS, FILES);
-	start_limited(true);
-	r.worker.uuid = bytes("the absent one..");
-	submit(&r);
-	r.worker.uuid = bytes("the present one.");
-	submit(&r);
-	workers_register(&term()->workers, 2,
-			 &(struct register_worker_request){
-				 .addresses = { &address, 1 } });
-	workers_get(&term()->workers, 2)->reporting = false;
-	assert_int_equal(walk(0, DIRS), 0);
+/* As a new leader has the reports that it received as a follower. */
+static void the_report_of_an_absent_worker_counts(void **state ATTR_UNUSED)
+{
+	static uint64_t many[REPORT_MANY_FILES];
+	struct holds_request report = { .worker = 1,
+					.number = 1,
+					.full = true,
+					.added = { many, REPORT_MANY_FILES } };
+	struct reports *reports;
+
+	restart_without_a_worker(DIRS);
+	reports = &f.master.master->reports;
+	for (size_t i = 0; i < REPORT_MANY_FILES; i++)
+		many[i] = id_of("/m/00000/0007" END);
+	assert_true(
+		reports_apply(reports, tree(), &report, loop_now_ms(f.loop)));
+	sim_run(f.loop, 20000);
+	assert_int_equal(term()->forgetter.forgotten, 0);
+
+	report = (struct holds_request){ .worker = 1, .number = 2 };
+	assert_true(
+		reports_apply(reports, tree(), &report, loop_now_ms(f.loop)));
+	sim_run(f.loop, 20000);
+	assert_int_equal(known_files(0), 1);
 }
 
 static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
@@ -358,6 +413,53 @@ static void the_default_limit_waits_for_the_upgrade(void **state ATTR_UNUSED)
 	assert_true(memory_limit_used(&term()->loader.memory) < LIMIT);
 }
 
+static void keep_all_of_the_mount(void)
+{
+	const uint64_t root = id_of("/m");
+
+	assert_int_equal(CALL(keep_entries, .trees = { &root, 1 }), 0);
+}
+
+static void assert_nothing_is_refused(int dir, const char *name)
+{
+	char path[32];
+
+	keep_all_of_the_mount();
+	sim_run(f.loop, 2 * MEMORY_PATIENCE_MS);
+	assert_int_equal(term()->forgetter.forgotten, 0);
+	assert_int_equal(create_dir(name), 0);
+	snprintf(path, sizeof(path), "%05d/new", dir);
+	fake_ufs_put(f.bucket, path, 1);
+	assert_int_equal(list_after(dir_path(dir), 0, 0, true), 0);
+	assert_int_equal(known_files(dir), FILES + 1);
+}
+
+static void finalizing_does_not_lower_the_limit(void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	f.master.memory_ceiling = 4 * LIMIT;
+	start_limited(false);
+	for (int dir = 0; dir < DIRS; dir++)
+		assert_int_equal(list(dir_path(dir)), 0);
+	assert_true(memory_limit_used(&term()->loader.memory) > LIMIT);
+	keep_all_of_the_mount();
+	assert_int_equal(CALL(upgrade, .finalize = true), 0);
+	assert_nothing_is_refused(0, "/finalized");
+	restart(LIMIT);
+	assert_nothing_is_refused(1, "/restarted");
+}
+
+static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
+{
+	put_tree(DIRS, FILES);
+	assert_int_equal(CALL(upgrade, .finalize = true), 0);
+	f.master.memory_ceiling = 4 * LIMIT;
+	start_limited(true);
+	keep_all_of_the_mount();
+	assert_int_equal(walk(0, DIRS), -ENOSPC);
+	assert_non_null(strstr(f.text, "raise master.memory-limit"));
+}
+
 static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
@@ -385,9 +487,13 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(no_id_is_given_out_while_it_is_being_forgotten),
 	  TEST_WITH(a_walk_misses_nothing_that_is_being_forgotten),
 	  TEST_WITH(directories_go_if_no_client_has_their_ids),
-	  TEST_WITH(nothing_goes_before_all_workers_have_reported),
-	  TEST_WITH(one_absent_worker_does_not_stop_listings),
+	  TEST_WITH(what_an_absent_worker_may_cache_stays),
+	  TEST_WITH(a_refusal_names_an_absent_worker_as_its_cause),
+	  TEST_WITH(an_absent_worker_is_given_up_after_an_hour),
+	  TEST_WITH(the_report_of_an_absent_worker_counts),
 	  TEST_WITH(nothing_goes_below_a_running_job),
 	  TEST_WITH(forgetting_does_not_finalize_an_upgrade),
 	  TEST_WITH(the_default_limit_waits_for_the_upgrade),
+	  TEST_WITH(finalizing_does_not_lower_the_limit),
+	  TEST_WITH(a_new_cluster_has_the_lower_limit),
 	  TEST_WITH(beyond_the_limit_reads_and_removals_go_on))

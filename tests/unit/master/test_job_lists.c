@@ -245,7 +245,7 @@ static struct memory_limit *memory(void)
 /* The limit may exceed the size of the test's arena. */
 static void set_memory_limit(uint64_t bytes)
 {
-	memory()->bytes = memory()->finalized_bytes = bytes;
+	memory()->bytes = memory()->target = bytes;
 }
 
 static void lists_are_refused_before_they_are_sent(void **state ATTR_UNUSED)
