@@ -16,7 +16,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "master/access/guard.h"
 #include "master/audit_calls.h"
 #include "master/health/monitor.h"
@@ -277,42 +276,6 @@ static void on_followed(void *owner)
 	struct master *m = owner;
 
 	leader_lease_update(&m->lease);
-}
-
-static bool all_know(void *owner, enum journal_type type)
-{
-	const struct master *m = owner;
-	struct journal_member member;
-	uint32_t records;
-	unsigned i;
-
-	/* The journal's first record comes before it has returned. */
-	for (i = 0; m->journal && journal_member(m->journal, i, &member); i++) {
-		records = peers_records(m->peers, member.id);
-		/* A member that has not reported its release counts as new,
-		 * except for a record that would rule out a rollback. */
-		if (member.self ||
-		    (!records &&
-		     (type < JOURNAL_upgrade ||
-		      namespace_is_upgraded(journal_namespace(m->journal)))))
-			continue;
-		if (records < (uint32_t)type) {
-			log_warn("a master is too old for a command",
-				 "member=%016llx command=%s", member.id,
-				 journal_type_name(type));
-			return false;
-		}
-	}
-	return true;
-}
-
-static bool is_too_old(void *owner, raft_id member)
-{
-	const struct master *m = owner;
-	const uint32_t records = peers_records(m->peers, member);
-
-	return records && records < JOURNAL_upgrade &&
-	       namespace_is_upgraded(journal_namespace(m->journal));
 }
 
 static bool is_own_address(const struct master *m, const char *address)
@@ -612,8 +575,8 @@ static void open_journal(struct master *m)
 		.alone = m->o.alone,
 		.answers = answers,
 		.has_space = has_space,
-		.all_know = all_know,
-		.is_too_old = is_too_old,
+		.all_know = masters_all_know,
+		.is_too_old = master_is_too_old,
 		.silent_ms = silent_ms,
 		.checkpoints = m->o.checkpoints,
 		.arena = m->o.arena,

@@ -184,6 +184,10 @@ static inline size_t most_next(uint32_t wanted)
 	return wanted < NEXT_MAX ? wanted : NEXT_MAX;
 }
 
+/* For struct journal_options; `owner` is the struct master. */
+bool masters_all_know(void *owner, enum journal_type type);
+bool master_is_too_old(void *owner, raft_id member);
+
 /* Returns the workers in wire format.  The caller frees the result and
  * *strings. */
 struct worker_info *describe_workers(const struct workers *w,

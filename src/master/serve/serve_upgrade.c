@@ -1,5 +1,6 @@
 /* Serves the `upgrade` call: reports whether the cluster can still be rolled
- * back, and finalizes an upgrade (core/namespace/format.h). */
+ * back, and finalizes an upgrade (core/namespace/format.h).  Also tells the
+ * journal which masters are too old. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -12,6 +13,42 @@
 #include "runtime/log.h"
 
 #define MEMBERS_MAX 64
+
+bool masters_all_know(void *owner, enum journal_type type)
+{
+	const struct master *m = owner;
+	struct journal_member member;
+	uint32_t records;
+	unsigned i;
+
+	/* The journal's first record comes before it has returned. */
+	for (i = 0; m->journal && journal_member(m->journal, i, &member); i++) {
+		records = peers_records(m->peers, member.id);
+		/* A member that has not reported its release counts as new,
+		 * except for a record that would rule out a rollback. */
+		if (member.self ||
+		    (!records &&
+		     (type < JOURNAL_upgrade ||
+		      namespace_is_upgraded(journal_namespace(m->journal)))))
+			continue;
+		if (records < (uint32_t)type) {
+			log_warn("a master is too old for a command",
+				 "member=%016llx command=%s", member.id,
+				 journal_type_name(type));
+			return false;
+		}
+	}
+	return true;
+}
+
+bool master_is_too_old(void *owner, raft_id member)
+{
+	const struct master *m = owner;
+	const uint32_t records = peers_records(m->peers, member);
+
+	return records && records < JOURNAL_upgrade &&
+	       namespace_is_upgraded(journal_namespace(m->journal));
+}
 
 struct upgrade_op {
 	struct journal_req journal;
