@@ -68,9 +68,23 @@ void job_file_try(struct job_file *f)
 	f->try(f);
 }
 
+/* Files that have failed together are due together, so they take turns. */
 static void on_next_try(struct timer *t)
 {
-	job_file_try(container_of(t, struct job_file, next_try));
+	struct job_file *f = container_of(t, struct job_file, next_try);
+
+	list_push_back(&f->job->retries, &f->retry_link);
+	job_schedule(f->job);
+}
+
+void job_file_retry_due(struct running_job *job, unsigned most)
+{
+	struct list *link;
+
+	while (most-- && (link = list_pop_front(&job->retries)))
+		job_file_try(list_entry(link, struct job_file, retry_link));
+	if (!list_empty(&job->retries))
+		job_schedule(job);
 }
 
 static unsigned tries_for(int code)

@@ -22,7 +22,8 @@ struct job_file {
 	/* private */
 	void (*try)(struct job_file *f);
 	struct timer next_try;
-	unsigned tries; /* failed attempts */
+	struct list retry_link; /* in job->retries */
+	unsigned tries;         /* failed attempts */
 	uint64_t ino;
 	uint64_t parent; /* with `name`, where the walk has met it */
 	const char *name;
@@ -38,6 +39,8 @@ void job_file_try(struct job_file *f);
 /* Retries after one second, or fails the file with `code` and `text` after too
  * many attempts.  More attempts are allowed while a worker is unreachable. */
 void job_file_try_later(struct job_file *f, int code, const char *text);
+/* For jobs.c: starts up to `most` of the retries that are due. */
+void job_file_retry_due(struct running_job *job, unsigned most);
 /* Ends the piece of work and frees `f`.  A nonzero `code` counts the file as
  * failed; a success must be counted by the kind. */
 void job_file_end(struct job_file *f, int code, const char *text);

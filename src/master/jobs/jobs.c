@@ -8,8 +8,8 @@
  * begins nothing more and waits for what is under way.  Meanwhile the journal
  * says of the one that it was cancelled, and of the other that it runs.
  */
+#include "master/jobs/job_file.h"
 #include "master/jobs/job_owner.h"
-#include "master/jobs/kind.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -186,8 +186,11 @@ static void job_turn(struct running_job *job)
 
 	if (job->ended)
 		return;
+	job_file_retry_due(job, job_share(job, TURN));
 	if (stopping || job->cancelled) {
-		if (job->in_flight || !job->kind->close(job))
+		/* A retry that has just ended has posted another turn. */
+		if (job->in_flight || job->turn_posted ||
+		    !job->kind->close(job))
 			return;
 		if (stopping)
 			job_free(job);
@@ -326,6 +329,7 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed,
 	job->id = info->id;
 	job->resumed = resumed;
 	list_init(&job->at_work);
+	list_init(&job->retries);
 	map_init(&job->directories_at_work);
 	list_push_back(&j->running, &job->link);
 	j->n_running++;

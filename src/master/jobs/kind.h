@@ -92,6 +92,7 @@ struct running_job {
 
 	/* private to jobs.c */
 	struct list link;
+	struct list retries; /* struct job_file whose next attempt is due */
 	struct job_claim claim;
 	bool all_begun; /* all work of this phase has been started */
 	bool cancelled;

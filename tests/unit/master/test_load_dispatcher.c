@@ -260,22 +260,49 @@ static struct running_job *running(void)
 			  struct running_job, link);
 }
 
-static struct task sampler;
-static uint64_t samples, last_done, most_done;
+static struct sampler {
+	struct task task;
+	uint64_t (*count)(void);
+	uint64_t samples, last, most_added;
+} sampler;
 
-/* Runs once in each of the leader's loop iterations, until files are done. */
+/* Runs once in each of the leader's loop iterations, until 4,000 is reached. */
 static void sample(struct task *t)
 {
-	const uint64_t done = running()->files_done;
+	const uint64_t n = sampler.count();
 
-	if (done - last_done > most_done)
-		most_done = done - last_done;
-	last_done = done;
-	if (done < running()->files && ++samples < 100)
+	if (n - sampler.last > sampler.most_added)
+		sampler.most_added = n - sampler.last;
+	sampler.last = n;
+	if (n < 4000 && ++sampler.samples < 100)
 		loop_post(f.master.loop, t, sample);
 }
 
-static void replies_are_handled_a_few_at_a_time(void **state ATTR_UNUSED)
+static void continue_and_sample(uint64_t (*count)(void))
+{
+	sampler = (struct sampler){ .count = count };
+	sim_continue(f.master.loop);
+	loop_post(f.master.loop, &sampler.task, sample);
+	sim_run(f.loop, 10);
+	assert_int_equal(sampler.last, 4000);
+	assert_in_range(sampler.most_added, 1, 1024 + LOAD_BATCH);
+}
+
+static uint64_t files_done(void)
+{
+	return running()->files_done;
+}
+
+static uint64_t files_submitted(void)
+{
+	const struct list *streams = &running()->jobs->o.dispatcher->streams;
+
+	if (list_empty(streams))
+		return 0;
+	return list_entry(streams->next, struct load_stream, link)->n_files;
+}
+
+static void retries_and_replies_take_turns(void **state ATTR_UNUSED)
 {
 	uint64_t job;
 
@@ -284,14 +311,20 @@ static void replies_are_handled_a_few_at_a_time(void **state ATTR_UNUSED)
 		add_node(true);
 	job = start_load();
 	assert_int_equal(requests_in_flight(), 4000);
+	for (struct node *n = nodes; n < nodes + n_nodes; n++)
+		while (n->n_held)
+			rpc_fail(n->held[--n->n_held].call, -EIO, "as told");
+	sim_run(f.loop, 10);
+	sim_stop(f.master.loop);
+	sim_run(f.loop, SECOND_MS);
+	continue_and_sample(files_submitted);
+
 	sim_stop(f.master.loop);
 	for (unsigned i = 0; i < n_nodes; i++)
 		release(&nodes[i]);
 	sim_run(f.loop, 10);
-	sim_continue(f.master.loop);
-	loop_post(f.master.loop, &sampler, sample);
+	continue_and_sample(files_done);
 	assert_finishes(job, 4000);
-	assert_in_range(most_done, 1, 1024 + LOAD_BATCH);
 }
 
 static void a_stuck_worker_delays_only_its_files(void **state ATTR_UNUSED)
@@ -394,7 +427,7 @@ static void a_storage_limits_the_whole_cluster(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
 	  TEST_NODES(small_files_fill_the_window_too),
 	  TEST_NODES(a_call_carries_many_files),
-	  TEST_NODES(replies_are_handled_a_few_at_a_time),
+	  TEST_NODES(retries_and_replies_take_turns),
 	  TEST_NODES(a_stuck_worker_delays_only_its_files),
 	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
 	  TEST_NODES(jobs_share_a_worker),
