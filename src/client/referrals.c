@@ -2,9 +2,11 @@
  * Sends a listing or a lookup to the leader, and follows its referral
  * (referrals.h).
  *
- * If the follower fails or is slow, a listing goes to the leader again, and a
- * lookup is answered without the entries that follow it.  All steps use the
- * caller's struct cluster_call, so the caller can cancel at any time.
+ * If the follower fails or falls silent, a listing goes to the leader again,
+ * and a lookup is answered without the entries that follow it.  A follower that
+ * is only busy is waited for, because its queue would otherwise move to the
+ * leader.  All steps use the caller's struct cluster_call, so the caller can
+ * cancel at any time.
  */
 #include "client/referrals.h"
 
@@ -17,7 +19,8 @@
 #include "client/internal.h"
 
 enum {
-	FOLLOWER_MS = 2000, /* timeout of a `page` call */
+	SILENT_MS = 2000,    /* a follower that answers no ping is given up */
+	FOLLOWER_MS = 15000, /* timeout of a `page` call */
 	DECLINE_FIRST_MS = 1000,
 	DECLINE_MAX_MS = 300000,
 };
@@ -84,6 +87,13 @@ void referrals_stop(struct referrals *r)
 	r->addresses = NULL;
 }
 
+/* Closing the connection fails the calls in flight. */
+static void on_follower_silent(void *owner, bool silent)
+{
+	if (silent)
+		referrals_stop(owner);
+}
+
 static struct rpc_client *follower_rpc(struct client *c,
 				       const struct referral *to)
 {
@@ -98,6 +108,7 @@ static struct rpc_client *follower_rpc(struct client *c,
 	r->addresses = mem_strn(to->addresses.ptr, to->addresses.len);
 	r->rpc = rpc_client_new(c->loop, r->addresses, &c->identity);
 	rpc_client_expect(r->rpc, RPC_MASTER, to->member);
+	rpc_client_watch(r->rpc, SILENT_MS, on_follower_silent, r);
 	return r->rpc;
 }
 

@@ -13,7 +13,7 @@ check_PROGRAMS += %D%/test_hedged_reads
 %C%_test_hedged_reads_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_referrals
 %C%_test_referrals_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
-%C%_test_referrals_LDFLAGS = -Wl,--wrap=rpc_call_principal
+%C%_test_referrals_LDFLAGS = -Wl,--wrap=rpc_call_principal,--wrap=page_wait
 check_PROGRAMS += %D%/test_leases
 %C%_test_leases_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_locks

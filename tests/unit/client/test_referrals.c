@@ -16,6 +16,7 @@
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
+#include "master/serve/serve_page.h"
 #include "master/state/state.h"
 #include "runtime/metrics.h"
 #include "security/credential.h"
@@ -50,6 +51,7 @@ static struct fixture {
 	uint64_t dir;
 	struct leases *leases;      /* of the last host, or NULL */
 	struct principal principal; /* of the hosts */
+	uint64_t busy_ms;           /* delays a follower's next page */
 } f;
 
 static struct host *const last_host = &f.hosts[HOSTS - 1];
@@ -60,6 +62,23 @@ const struct principal *__wrap_rpc_call_principal(const struct rpc_call *call)
 {
 	return rpc_call_peer(call)->node == HOST_NODE ? &f.principal
 						      : &principal_admin;
+}
+
+void __real_page_wait(struct master *m, struct rpc_call *call,
+		      const struct page_request *req, page_turn_fn turn);
+void __wrap_page_wait(struct master *m, struct rpc_call *call,
+		      const struct page_request *req, page_turn_fn turn);
+
+void __wrap_page_wait(struct master *m, struct rpc_call *call,
+		      const struct page_request *req, page_turn_fn turn)
+{
+	__real_page_wait(m, call, req, turn);
+	if (!f.busy_ms)
+		return;
+	loop_timer_stop(&m->page_turn);
+	loop_timer_start(m->o.loop, &m->page_turn, f.busy_ms,
+			 m->page_turn.fire);
+	f.busy_ms = 0;
 }
 
 static struct client *client_on(struct loop *loop, uint64_t node)
@@ -334,6 +353,10 @@ static void an_unreachable_follower_delays_one_page(void **state ATTR_UNUSED)
 	sim_net_part(f.net, f.host_loop, follower_of(last_host)->loop, true);
 	referrals = metric_value(METRIC_referrals);
 	begin_listing(last_host, PAGE);
+	for (unsigned ms = 0; !last_host->done; ms++) {
+		assert_true(ms < 3000);
+		sim_run(f.loop, 1);
+	}
 	assert_int_equal(await(last_host), 0);
 	assert_int_equal(last_host->n, FILES);
 	assert_int_equal(metric_value(METRIC_referrals), referrals + 1);
@@ -343,6 +366,23 @@ static void an_unreachable_follower_delays_one_page(void **state ATTR_UNUSED)
 	sim_run(f.loop, 100);
 	client_cancel(&last_host->call);
 	assert_int_equal(await(last_host), -ECANCELED);
+}
+
+/* Returning to the leader would only move the queue there. */
+static void a_busy_follower_is_waited_for(void **state ATTR_UNUSED)
+{
+	uint64_t before;
+
+	all_list();
+	all_list();
+	before = by_leader();
+	f.busy_ms = 6000;
+	all_list();
+	assert_int_equal(by_leader(), before);
+	f.busy_ms = 16000;
+	all_list();
+	assert_true(by_leader() > before);
+	sim_run(f.loop, 2000);
 }
 
 static void on_direct(struct cluster_call *call, int code, const void *reply)
@@ -565,6 +605,7 @@ TEST_MAIN(TEST_WITH(the_leader_sends_each_page_twice),
 	  TEST_WITH(one_client_is_not_referred),
 	  TEST_WITH(the_entries_after_a_lookup_are_referred),
 	  TEST_WITH(an_unreachable_follower_delays_one_page),
+	  TEST_WITH(a_busy_follower_is_waited_for),
 	  TEST_WITH(a_follower_without_a_leader_refuses),
 	  TEST_WITH(a_follower_refuses_an_incomplete_directory),
 	  TEST_WITH(a_follower_checks_access_and_gives_tickets),
