@@ -87,11 +87,14 @@ void referrals_stop(struct referrals *r)
 	r->addresses = NULL;
 }
 
-/* Closing the connection fails the calls in flight. */
+/* Closing the connection fails the calls in flight.  A handshake may be waiting
+ * behind those of a thousand other hosts, and has its own timeout. */
 static void on_follower_silent(void *owner, bool silent)
 {
-	if (silent)
-		referrals_stop(owner);
+	struct referrals *r = owner;
+
+	if (silent && !rpc_client_is_securing(r->rpc))
+		referrals_stop(r);
 }
 
 static struct rpc_client *follower_rpc(struct client *c,

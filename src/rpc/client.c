@@ -614,6 +614,12 @@ bool rpc_client_is_ready(const struct rpc_client *c)
 	return c->first.ready;
 }
 
+bool rpc_client_is_securing(const struct rpc_client *c)
+{
+	return c->first.connected && (c->first.conn.phase == CONN_TLS ||
+				      c->first.conn.phase == CONN_TLS_HELLO);
+}
+
 bool rpc_client_is_idle(const struct rpc_client *c)
 {
 	return list_empty(&c->pending);

@@ -107,6 +107,8 @@ bool rpc_is_refusal(int code);
 
 /* Connected, and the handshake done: as far as we know, the peer is there. */
 bool rpc_client_is_ready(const struct rpc_client *c);
+/* The peer has sent its hello, and the TLS handshake is under way. */
+bool rpc_client_is_securing(const struct rpc_client *c);
 /* No call is in flight. */
 bool rpc_client_is_idle(const struct rpc_client *c);
 /* When the peer was last heard of, by loop_now_ms(). */
