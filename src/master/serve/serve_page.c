@@ -1,8 +1,9 @@
 /*
  * Refers clients to followers, and serves their `page` calls (serve_page.h).
  *
- * A follower queues these calls and answers a few in each loop iteration, so
- * that a thousand of them do not delay its part in the journal.
+ * A follower queues these calls and sends one full page in each loop iteration,
+ * so that a thousand of them delay neither its part in the journal nor the TLS
+ * handshakes of further clients.
  */
 #include "master/serve/serve_page.h"
 
@@ -22,8 +23,8 @@ enum {
 	/* A follower learns of a commit with the leader's next message, which
 	 * comes within 50 ms. */
 	CATCH_UP_MS = 250,
-	TURN_ENTRIES = 8 * LIST_MAX,
-	TURN_PAUSE_MS = 1,
+	TURN_ENTRIES = LIST_MAX,
+	TURN_PAUSE_MS = 1, /* while all calls wait for the journal */
 };
 
 int page_first(const struct namespace *ns, uint64_t dir, uint64_t after,
@@ -161,7 +162,8 @@ static void on_page_turn(struct timer *timer)
 		free(c);
 	}
 	if (!list_empty(&m->page_calls))
-		loop_timer_start(m->o.loop, timer, TURN_PAUSE_MS, on_page_turn);
+		loop_timer_start(m->o.loop, timer, entries ? 0 : TURN_PAUSE_MS,
+				 on_page_turn);
 }
 
 void page_wait(struct master *m, struct rpc_call *call,
