@@ -148,7 +148,6 @@ void client_put(struct client *c)
 void client_stop(struct client *c)
 {
 	cluster_stop(&c->cluster);
-	referrals_stop(&c->referrals);
 	peer_set_forget(&c->cluster.set);
 }
 
@@ -157,7 +156,6 @@ void client_close(struct client *c)
 	c->closed = true;
 	if (!c->cluster.stopped)
 		cluster_stop(&c->cluster);
-	referrals_stop(&c->referrals);
 	reads_cancel(c);
 	client_grants_close(c);
 	open_drafts_end(c);

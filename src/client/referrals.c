@@ -19,6 +19,7 @@
 #include "client/internal.h"
 
 enum {
+	CHECK_MS = 500,
 	SILENT_MS = 2000,    /* a follower that answers no ping is given up */
 	FOLLOWER_MS = 15000, /* timeout of a `page` call */
 	DECLINE_FIRST_MS = 1000,
@@ -30,6 +31,10 @@ struct referred {
 	cluster_done_fn done;
 	struct client_operation operation; /* its strings are in `strings` */
 	uint64_t reports;                  /* when the referral came */
+	/* While the follower is asked. */
+	struct cluster_call *call;
+	struct timer silence_check;
+	uint64_t heard_ms, silent_ms;
 	/* The leader's reply.  Its strings are in `reply_strings`. */
 	union {
 		struct list_reply list;
@@ -78,41 +83,26 @@ static void ask_leader(struct cluster_call *call, struct referred *r,
 
 /* ---- the follower ---- */
 
-void referrals_stop(struct referrals *r)
+/* The connection pings the follower while a call waits.  A handshake may be
+ * queued behind those of a thousand other hosts, and has its own timeout. */
+static void on_silence_check(struct timer *t)
 {
-	if (r->rpc)
-		rpc_client_close(r->rpc);
-	free(r->addresses);
-	r->rpc = NULL;
-	r->addresses = NULL;
-}
+	struct referred *r = container_of(t, struct referred, silence_check);
+	struct rpc_pending *pending = &r->call->pending;
+	const struct rpc_client *rpc = pending->client;
 
-/* Closing the connection fails the calls in flight.  A handshake may be waiting
- * behind those of a thousand other hosts, and has its own timeout. */
-static void on_follower_silent(void *owner, bool silent)
-{
-	struct referrals *r = owner;
-
-	if (silent && !rpc_client_is_securing(r->rpc))
-		referrals_stop(r);
-}
-
-static struct rpc_client *follower_rpc(struct client *c,
-				       const struct referral *to)
-{
-	struct referrals *r = &c->referrals;
-
-	if (r->rpc && r->member == to->member &&
-	    strlen(r->addresses) == to->addresses.len &&
-	    memcmp(r->addresses, to->addresses.ptr, to->addresses.len) == 0)
-		return r->rpc;
-	referrals_stop(r);
-	r->member = to->member;
-	r->addresses = mem_strn(to->addresses.ptr, to->addresses.len);
-	r->rpc = rpc_client_new(c->loop, r->addresses, &c->identity);
-	rpc_client_expect(r->rpc, RPC_MASTER, to->member);
-	rpc_client_watch(r->rpc, SILENT_MS, on_follower_silent, r);
-	return r->rpc;
+	if (r->call->wait != CLUSTER_WAIT_ANSWER) /* on_page() is due */
+		return;
+	if (rpc_client_heard_ms(rpc) != r->heard_ms && rpc_client_is_ready(rpc))
+		r->silent_ms = 0;
+	else if (!rpc_client_is_securing(rpc))
+		r->silent_ms += CHECK_MS;
+	r->heard_ms = rpc_client_heard_ms(rpc);
+	if (r->silent_ms >= SILENT_MS)
+		rpc_cancel(pending);
+	else
+		loop_timer_start(r->client->loop, t, CHECK_MS,
+				 on_silence_check);
 }
 
 /* An error about the directory says nothing against the follower. */
@@ -160,6 +150,7 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 	struct referred *r = call->how.context;
 	const struct page_reply *page = reply;
 
+	loop_timer_stop(&r->silence_check);
 	if (code == -ECANCELED) {
 		referred_finish(call, code, NULL);
 		return;
@@ -189,7 +180,8 @@ static void ask_follower(struct cluster_call *call, struct referred *r,
 {
 	const struct cluster_call_options how = {
 		.target = CLUSTER_FOLLOWER,
-		.follower = follower_rpc(r->client, to),
+		.follower =
+			masters_member(&r->client->cluster.masters, to->member),
 		.once = true,
 		.answer_ms = FOLLOWER_MS,
 		.context = r,
@@ -197,6 +189,15 @@ static void ask_follower(struct cluster_call *call, struct referred *r,
 
 	req.position = to->position;
 	r->reports = r->client->referrals.reports;
+	r->call = call;
+	list_init(&r->silence_check.link);
+	if (!how.follower) { /* no address of it is usable from this host */
+		on_page(call, -EHOSTUNREACH, NULL);
+		return;
+	}
+	r->heard_ms = rpc_client_heard_ms(how.follower);
+	loop_timer_start(r->client->loop, &r->silence_check, CHECK_MS,
+			 on_silence_check);
 	cluster_send(&r->client->cluster, call, &how, RPC_MASTER_METHOD(page),
 		     &req, on_page);
 }

@@ -9,9 +9,6 @@
 
 /* All zeros is the initial state. */
 struct referrals {
-	struct rpc_client *rpc; /* to the follower; or NULL */
-	uint64_t member;
-	char *addresses;
 	/* After a failure, referrals are declined for a time that doubles. */
 	uint64_t decline_until_ms, decline_ms;
 	/* The last renew_request.report, and how often leases were reported. */
@@ -23,6 +20,3 @@ struct referrals {
 bool referrals_run(struct client *c, struct cluster_call *call,
 		   const struct client_operation *operation,
 		   cluster_done_fn done);
-
-/* Closes the connection.  Call after cluster_stop(). */
-void referrals_stop(struct referrals *r);

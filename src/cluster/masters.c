@@ -263,13 +263,24 @@ static bool is_holding_query(const struct master_address *a)
 		       HOLDING_MS;
 }
 
+/* A mountpoint's calls to a follower are for pages, and have their own limit of
+ * silence. */
+static bool is_sending_pages(const struct master_address *a)
+{
+	const struct masters *m = a->masters;
+
+	return m->o.identity->role != RPC_WORKER && m->known &&
+	       a != m->at[m->current] &&
+	       rpc_client_count_calls(a->rpc) > a->querying;
+}
+
 /* A silent master would otherwise be pinged forever. */
 static void disconnect_if_silent(struct master_address *a)
 {
 	const struct masters *m = a->masters;
 
 	if (a->silent && (a != m->at[m->current] || !m->known) &&
-	    !is_holding_query(a))
+	    !is_holding_query(a) && !is_sending_pages(a))
 		disconnect(a);
 }
 

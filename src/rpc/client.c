@@ -620,6 +620,11 @@ bool rpc_client_is_securing(const struct rpc_client *c)
 				      c->first.conn.phase == CONN_TLS_HELLO);
 }
 
+size_t rpc_client_count_calls(const struct rpc_client *c)
+{
+	return c->calls.used;
+}
+
 bool rpc_client_is_idle(const struct rpc_client *c)
 {
 	return list_empty(&c->pending);

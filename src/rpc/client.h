@@ -109,6 +109,7 @@ bool rpc_is_refusal(int code);
 bool rpc_client_is_ready(const struct rpc_client *c);
 /* The peer has sent its hello, and the TLS handshake is under way. */
 bool rpc_client_is_securing(const struct rpc_client *c);
+size_t rpc_client_count_calls(const struct rpc_client *c); /* in flight */
 /* No call is in flight. */
 bool rpc_client_is_idle(const struct rpc_client *c);
 /* When the peer was last heard of, by loop_now_ms(). */

@@ -18,11 +18,10 @@
 	F(u64, cursor)
 
 /* Tells the caller to get directory entries with a `page` call to the follower
- * `member`, at one of the comma-separated `addresses`.  The reply's lease and
- * `change` hold for those entries.  A `member` of 0 means no referral. */
-#define REFERRAL(F)       \
-	F(u64, member)    \
-	F(str, addresses) \
+ * `member`.  The reply's lease and `change` hold for those entries.  A `member`
+ * of 0 means no referral. */
+#define REFERRAL(F)    \
+	F(u64, member) \
 	F(u64, position)
 
 /* How much of a file is cached, according to the workers' block reports.  The

@@ -87,7 +87,6 @@ static struct referral choose_follower(struct term *t, uint64_t connection)
 	metric_add(METRIC_referrals, 1);
 	return (struct referral){
 		.member = f->id,
-		.addresses = str_of(member_addresses(&m->roster, f)),
 		.position = sessions_position(&t->sessions),
 	};
 }

@@ -215,6 +215,7 @@ class Events:
             self.c.fs("copyFromLocal", "-f", source, "/out/replaced")
 
     def list(self):
+        self.settle_until(self.mounted_at + FOLLOWERS_S)
         files = self.c.files("job")
         with self.event("all hosts list one directory") as more:
             more["files"] = files

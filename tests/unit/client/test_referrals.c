@@ -40,6 +40,7 @@ struct host {
 	struct attr first;
 	uint64_t leased;
 	char last[16];
+	uint64_t follower; /* that it asked last */
 };
 
 static struct fixture {
@@ -93,6 +94,16 @@ static struct client *client_on(struct loop *loop, uint64_t node)
 	return client_new(loop, &o);
 }
 
+static void note_follower(struct host *h)
+{
+	const struct masters *m = &h->client->cluster.masters;
+
+	for (unsigned i = 0; i < m->n; i++)
+		if (h->call.how.target == CLUSTER_FOLLOWER &&
+		    h->call.how.follower == m->at[i]->rpc)
+			h->follower = m->at[i]->id;
+}
+
 static void on_done(struct cluster_call *call, int code,
 		    const void *reply ATTR_UNUSED)
 {
@@ -100,6 +111,7 @@ static void on_done(struct cluster_call *call, int code,
 
 	h->done = true;
 	h->code = code;
+	note_follower(h);
 }
 
 static int await(struct host *h)
@@ -198,8 +210,7 @@ static struct sim_master *follower_of(const struct host *h)
 {
 	for (struct sim_master *m = f.masters.at; m < f.masters.at + MASTERS;
 	     m++)
-		if (m->master &&
-		    m->master->o.member == h->client->referrals.member)
+		if (m->master && m->master->o.member == h->follower)
 			return m;
 	fail();
 	return NULL;
@@ -401,7 +412,8 @@ static int ask_directly(uint64_t dir)
 {
 	const struct cluster_call_options how = {
 		.target = CLUSTER_FOLLOWER,
-		.follower = last_host->client->referrals.rpc,
+		.follower = masters_member(&last_host->client->cluster.masters,
+					   last_host->follower),
 		.once = true,
 		.answer_ms = 1000,
 	};
