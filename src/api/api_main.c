@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -17,20 +18,20 @@
 
 #include "api/files/files.h"
 #include "api/health.h"
-#include "api/request/api.h"
+#include "api/loops.h"
+#include "api/request/attempts.h"
 #include "api/request/users.h"
 #include "base/mem.h"
-#include "client/writer.h"
 #include "codec/text.h"
 #include "http/admin.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
 #include "runtime/audit.h"
 #include "runtime/buffer.h"
+#include "runtime/cores.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/textfile.h"
-#include "runtime/throttle.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 
@@ -40,28 +41,27 @@
 enum {
 	CONNECTIONS = 8192, /* per service */
 	MAX_GRANTS = 1 << 17,
-	THREADS = 4,
+	THREADS = 4,     /* of the pool; each further loop adds one */
 	STOP_MS = 500,   /* timeout of a clean shutdown */
 	AUDIT_MS = 3000, /* additional time to flush the audit log */
-	STOP_POLL_MS = 2,
-};
-
-struct service_listener {
-	const struct api_service *service;
-	const char *address; /* "": the service is disabled */
-	struct http *http;
-	void *state;
+	/* Each loop has its own connections to the leader and the workers. */
+	AUTO_LOOPS_MAX = 8,
+	GROW_RETRY_MS = 10000,
 };
 
 static struct api_process {
-	struct api api;
+	struct api_loop first;
+	struct api_loop **loops; /* the first, and those that were added */
+	unsigned n_loops, max_loops;
+	uint64_t grow_after_ms;      /* after a loop has failed to start */
+	char keys[API_SERVICES][16]; /* of the services, such as "api.s3" */
+	struct client_options client;
 	struct rpc_identity identity;
-	struct service_listener listeners[3];
 	struct http_admin admin;
 	struct api_health health;
 	struct rpc_server *rpc; /* only the calls that every process serves */
 	struct watch *signals;
-	struct timer drain_poll, stop_timeout; /* used during shutdown */
+	struct timer stop_timeout;
 	unsigned stops_pending; /* shutdown tasks that have not finished */
 } process;
 
@@ -75,12 +75,12 @@ static void fail(const char *what, const struct err *err)
 
 static void exit_process(void)
 {
-	audit_close(process.api.audit, AUDIT_MS);
+	audit_close(process.first.api.audit, AUDIT_MS);
 	_exit(EXIT_SUCCESS);
 }
 
-/* Shutdown has two parallel tasks.  One releases the leases; the other waits
- * for the requests and then for the writers. */
+/* Shutdown has parallel tasks.  One releases the leases, and one for each loop
+ * waits for its requests and then for its writers. */
 static void on_stopped(void *api ATTR_UNUSED)
 {
 	if (--process.stops_pending == 0)
@@ -92,34 +92,24 @@ static void on_stop_timeout(struct timer *t ATTR_UNUSED)
 	exit_process();
 }
 
-static void on_drain_poll(struct timer *t)
-{
-	struct api *api = &process.api;
-
-	if (api->active_requests > 0 || api->uploads > 0)
-		loop_timer_start(api->loop, t, STOP_POLL_MS, on_drain_poll);
-	else
-		writers_finish(api->client, on_stopped, api);
-}
-
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
 	struct api_process *p = owner;
 	struct signalfd_siginfo info;
-	size_t i;
+	unsigned requests = 0;
 
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
-	log_info("api stopping", "requests=%u", p->api.active_requests);
+	for (unsigned i = 0; i < p->n_loops; i++)
+		requests += p->loops[i]->api.active_requests;
+	log_info("api stopping", "requests=%u", requests);
 	watch_set(p->signals, 0);
-	for (i = 0; i < ARRAY_SIZE(p->listeners); i++)
-		if (p->listeners[i].http)
-			http_stop(p->listeners[i].http);
-	loop_timer_start(p->api.loop, &p->stop_timeout, STOP_MS,
+	loop_timer_start(p->first.api.loop, &p->stop_timeout, STOP_MS,
 			 on_stop_timeout);
-	p->stops_pending = 2;
-	files_stop(p->api.files, on_stopped);
-	on_drain_poll(&p->drain_poll);
+	p->stops_pending = 1 + p->n_loops;
+	for (unsigned i = 0; i < p->n_loops; i++)
+		api_loop_stop(p->loops[i], &p->first, on_stopped);
+	files_stop(p->first.api.files, on_stopped);
 }
 
 /* ---- startup ---- */
@@ -139,7 +129,7 @@ static void watch_signals(struct api_process *p)
 		err_set(&err, -errno, "signalfd: %m");
 		fail("cannot start the api process", &err);
 	}
-	p->signals = watch_new(p->api.loop, fd, on_signal, p);
+	p->signals = watch_new(p->first.api.loop, fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 }
 
@@ -155,69 +145,95 @@ static unsigned share_of_descriptors(unsigned part, unsigned most)
 	return (unsigned)(files.rlim_cur / part);
 }
 
+static unsigned choose_max_loops(const struct config *c)
+{
+	const unsigned cores = cores_usable("");
+
+	if (c->api_loops)
+		return c->api_loops;
+	return cores < AUTO_LOOPS_MAX ? cores : AUTO_LOOPS_MAX;
+}
+
 static void start_client(struct api_process *p)
 {
-	struct client_options o = {
-		.masters = p->api.env->masters,
-		.login = p->api.env->login,
-		.max_grants = share_of_descriptors(4, MAX_GRANTS),
-	};
+	struct api *api = &p->first.api;
+	struct login *login = api->env->login;
 	struct err err = { 0 };
 
-	if (workpool_new(&p->api.pool, "disk", THREADS)) {
+	if (workpool_new(&api->pool, "disk", THREADS + p->max_loops - 1)) {
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start the api process", &err);
 	}
 	p->identity = (struct rpc_identity){
 		.role = RPC_CLIENT,
-		.key = o.login->key,
-		.credential = o.login->credential,
+		.key = login->key,
+		.credential = login->credential,
 	};
-	o.identity = p->identity;
-	o.disk = p->api.pool;
-	p->api.identity = &p->identity;
-	p->api.client = client_new(p->api.loop, &o);
-	p->api.users = users_new(&p->api);
+	p->client = (struct client_options){
+		.masters = api->env->masters,
+		.identity = p->identity,
+		.login = login,
+		.disk = api->pool,
+		.max_grants =
+			share_of_descriptors(4, MAX_GRANTS) / p->max_loops,
+	};
+	p->client.identity.joined = p->first.cluster;
+	api->identity = &p->identity;
+	api->client = client_new(api->loop, &p->client);
+	api->users = users_new(api);
+}
+
+/* Until a master has answered, a second client might join another cluster. */
+static void add_loop(void *owner)
+{
+	static const uint8_t unknown[sizeof(process.first.cluster)];
+	struct api_process *p = owner;
+	const uint64_t now_ms = loop_now_ms(p->first.api.loop);
+	struct err err = { 0 };
+
+	if (now_ms < p->grow_after_ms ||
+	    memcmp(p->first.cluster, unknown, sizeof(unknown)) == 0)
+		return;
+	p->loops[p->n_loops] = api_loop_start(&p->first, &p->client, &err);
+	if (p->loops[p->n_loops]) {
+		p->n_loops++;
+		return;
+	}
+	log_warn("cannot start another event loop", "why=\"%s\"", err.msg);
+	p->grow_after_ms = now_ms + GROW_RETRY_MS;
 }
 
 /* Listens for `acached admin`.  The services work without this socket. */
 static void start_rpc(struct api_process *p)
 {
 	const struct rpc_service service = { .name = "api" };
-	char *address = mem_printf("unix:%s/sock", p->api.env->dir);
+	char *address = mem_printf("unix:%s/sock", p->first.api.env->dir);
 	struct err err = { 0 };
 
-	p->rpc = rpc_server_new(p->api.loop, &service, &p->identity);
+	p->rpc = rpc_server_new(p->first.api.loop, &service, &p->identity);
 	if (rpc_server_listen(p->rpc, address, NULL, &err))
 		log_warn("cannot listen for commands", "why=\"%s\"", err.msg);
 	free(address);
 }
 
-static void on_request(void *owner, struct http_exchange *ex)
-{
-	const struct service_listener *l = owner;
-
-	l->service->serve(l->state, ex);
-}
-
 /* If the configured port is 0, returns the address at which this service
  * listened before the process was restarted, because clients still use it.
  * Otherwise returns NULL.  The caller frees the result. */
-static char *previous_address(const struct role_env *env,
-			      const struct service_listener *l)
+static char *previous_address(const struct role_env *env, const char *name,
+			      const char *configured)
 {
 	char *path, *key, *line, *address = NULL;
 	struct textfile file = { 0 };
 
-	if (!env->starts || strcmp(strrchr(l->address, ':'), ":0") != 0)
+	if (!env->starts || strcmp(strrchr(configured, ':'), ":0") != 0)
 		return NULL;
 	path = mem_printf("%s/address", env->dir);
-	key = mem_printf("api.%s=", l->service->name);
+	key = mem_printf("api.%s=", name);
 	if (textfile_open(&file, path, 4096, NULL) == 0)
 		while (!address && (line = textfile_line(&file)))
 			if (strncmp(line, key, strlen(key)) == 0 &&
-			    strncmp(line + strlen(key), l->address,
-				    strlen(l->address) - 1) == 0)
+			    strncmp(line + strlen(key), configured,
+				    strlen(configured) - 1) == 0)
 				address = mem_str(line + strlen(key));
 	textfile_close(&file);
 	free(key);
@@ -225,37 +241,41 @@ static char *previous_address(const struct role_env *env,
 	return address;
 }
 
-static void start_service(struct api_process *p, struct service_listener *l)
+static void start_service(struct api_process *p, struct api_server *s,
+			  const char *address)
 {
 	const struct http_route routes[] = {
-		{ l->service->route, on_request, l }, { 0 }
+		{ s->service->route, api_server_serve, s }, { 0 }
 	};
-	const struct role_env *env = p->api.env;
-	char *key = mem_printf("api.%s", l->service->name);
-	const struct http_limits limits = {
-		.connections = share_of_descriptors(
-			config_uses_https(env->config, key) ? 16 : 8,
-			CONNECTIONS),
-		.head_bytes = l->service->head_bytes,
+	const struct role_env *env = p->first.api.env;
+	char *key = p->keys[s - p->first.servers];
+	char *before = previous_address(env, s->service->name, address);
+	struct http_limits limits = {
+		.head_bytes = s->service->head_bytes,
 		.tls = { env->config, key, env->starts > 0 },
+		.loops = s->service->share ? p->max_loops : 1,
+		.grow = add_loop,
+		.owner = p,
 	};
-	char *before = previous_address(env, l);
 	struct err err = { 0 };
-	int rv = before ? http_start_with(&limits, &l->http, p->api.loop,
-					  before, routes, NULL)
-			: -ENOENT;
+	int rv = -ENOENT;
 
+	snprintf(key, sizeof(p->keys[0]), "api.%s", s->service->name);
+	limits.connections = share_of_descriptors(
+		config_uses_https(env->config, key) ? 16 : 8, CONNECTIONS);
+	if (before)
+		rv = http_start_with(&limits, &s->http, p->first.api.loop,
+				     before, routes, NULL);
 	free(before);
 	if (rv)
-		rv = http_start_with(&limits, &l->http, p->api.loop, l->address,
-				     routes, &err);
+		rv = http_start_with(&limits, &s->http, p->first.api.loop,
+				     address, routes, &err);
 	if (!rv)
-		l->state = l->service->open(&p->api, l->http, &err);
-	if (!l->state) {
+		s->state = s->service->open(&p->first.api, s->http, &err);
+	if (!s->state) {
 		err_wrap(&err, err.code, "%s", key);
 		fail("cannot start the api process", &err);
 	}
-	free(key);
 }
 
 static enum http_state probe_state(void *health, struct err *why)
@@ -267,40 +287,40 @@ static enum http_state probe_state(void *health, struct err *why)
 
 static void start_services(struct api_process *p)
 {
-	const struct config *c = p->api.env->config;
+	const struct config *c = p->first.api.env->config;
+	const struct api_service *services[API_SERVICES] = { &s3_service,
+							     &web_service,
+							     &webhdfs_service };
+	const char *addresses[API_SERVICES] = { c->api_s3, c->api_web,
+						c->api_webhdfs };
 	struct text ready = { 0 };
 	struct err err = { 0 };
-	struct service_listener *l;
-
-	p->listeners[0] = (struct service_listener){ .service = &s3_service,
-						     .address = c->api_s3 };
-	p->listeners[1] = (struct service_listener){ .service = &web_service,
-						     .address = c->api_web };
-	p->listeners[2] =
-		(struct service_listener){ .service = &webhdfs_service,
-					   .address = c->api_webhdfs };
+	struct api_server *s;
 
 	text_add(&ready, " ");
-	for (l = p->listeners; l < p->listeners + ARRAY_SIZE(p->listeners);
-	     l++) {
-		if (l->address[0] == '\0')
+	for (size_t i = 0; i < API_SERVICES; i++) {
+		s = &p->first.servers[i];
+		s->service = services[i];
+		if (addresses[i][0] == '\0')
 			continue;
-		start_service(p, l);
-		text_addf(&ready, "%sapi.%s=%s", ready.len > 1 ? " " : "",
-			  l->service->name, http_address(l->http));
+		start_service(p, s, addresses[i]);
+		text_addf(&ready, "%s%s=%s", ready.len > 1 ? " " : "",
+			  p->keys[i], http_address(s->http));
 	}
 	if (c->api_http[0])
-		api_health_start(&p->health, p->api.loop, p->api.client);
+		api_health_start(&p->health, p->first.api.loop,
+				 p->first.api.client);
 	p->admin.health = api_health;
 	p->admin.state = probe_state;
 	p->admin.owner = &p->health;
-	p->admin.tls = (struct http_tls_options){ c, "api.http",
-						  p->api.env->starts > 0 };
-	if (http_admin_start(&p->admin, p->api.loop, c->api_http, &err))
+	p->admin.tls =
+		(struct http_tls_options){ c, "api.http",
+					   p->first.api.env->starts > 0 };
+	if (http_admin_start(&p->admin, p->first.api.loop, c->api_http, &err))
 		fail("cannot start the api process", &err);
 	if (p->admin.http)
 		text_addf(&ready, " api.http=%s", http_address(p->admin.http));
-	role_ready(p->api.env, ready.at + 1);
+	role_ready(p->first.api.env, ready.at + 1);
 	text_close(&ready);
 }
 
@@ -310,19 +330,22 @@ int api_main(const struct role_env *env)
 	uint64_t seed;
 
 	secret_random(&seed, sizeof(seed));
-	p->api.env = env;
-	p->api.loop = loop_uv_new();
-	transport_real_init(p->api.loop);
+	p->max_loops = choose_max_loops(env->config);
+	p->loops = mem_array(p->max_loops, sizeof(struct api_loop *));
+	p->loops[p->n_loops++] = &p->first;
+	p->first.api.env = env;
+	p->first.api.loop = loop_uv_new();
+	transport_real_init(p->first.api.loop);
 	buffer_pool_start(
-		p->api.loop,
+		p->first.api.loop,
 		memory_budget(env->config->memory_limit, "").mountpoint);
 	watch_signals(p);
-	p->api.audit = role_open_audit(env, ROLE_API);
+	p->first.api.audit = role_open_audit(env, ROLE_API);
 	start_client(p);
-	p->api.throttle = throttle_new(seed);
-	p->api.files = files_new(&p->api);
+	p->first.api.attempts = attempts_new(seed);
+	p->first.api.files = files_new(&p->first.api);
 	start_rpc(p);
 	start_services(p);
-	loop_uv_run(p->api.loop);
+	loop_uv_run(p->first.api.loop);
 	return EXIT_FAILURE;
 }

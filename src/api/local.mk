@@ -2,6 +2,7 @@ noinst_LIBRARIES += libapi.a
 libapi_a_SOURCES =
 libapi_a_SOURCES += %D%/api_main.c
 libapi_a_SOURCES += %D%/health.c %D%/health.h
+libapi_a_SOURCES += %D%/loops.c %D%/loops.h
 libapi_a_SOURCES += %D%/files/change.c %D%/files/change.h
 libapi_a_SOURCES += %D%/files/download.c %D%/files/download.h
 libapi_a_SOURCES += %D%/files/files.c %D%/files/files.h

@@ -81,6 +81,7 @@ struct leases {
 	 * index at which the next batch starts, and the one after it. */
 	uint64_t report;
 	uint32_t report_from, report_next;
+	uint64_t epoch;               /* see leases_epoch() */
 	uint64_t unused[LEASE_BATCH]; /* leases for the next call to offer */
 	size_t n_unused;
 	uint32_t idle_from; /* where the search for idle leases goes on */
@@ -106,6 +107,11 @@ static uint64_t ms_until(uint64_t at_ms, uint64_t now)
 }
 
 /* ---- validity of cached replies ---- */
+
+uint64_t leases_epoch(const struct leases *l)
+{
+	return l->epoch;
+}
 
 static struct lease_stamp make_stamp(const struct leases *l, uint32_t lease,
 				     uint64_t leased, bool lasting)
@@ -148,10 +154,10 @@ struct lease_stamp leases_stamp_entry(struct leases *l, uint64_t dir,
 	return make_stamp(l, lease, leased, lasting);
 }
 
-/* The time until which the reply is valid if no change is reported, or 0 if it
+/* How long from `now` the reply is valid if no change is reported, or 0 if it
  * is already invalid. */
-static uint64_t valid_until(const struct leases *l, uint64_t key,
-			    struct lease_stamp stamp, bool but_own)
+static uint64_t valid_ms(const struct leases *l, uint64_t key,
+			 struct lease_stamp stamp, bool but_own, uint64_t now)
 {
 	const struct key_state *k = &l->keys[lease_slot(key)];
 	struct held_lease *lease = &l->held.at[stamp.lease];
@@ -162,22 +168,22 @@ static uint64_t valid_until(const struct leases *l, uint64_t key,
 	    l->closed)
 		return 0;
 	if (l->unsupported)
-		return brief_ms;
+		return ms_until(brief_ms, now);
 	if (stamp.position < lease->since || stamp.position < l->all.changed)
 		return 0;
 	if (stamp.position < lease->changed &&
 	    stamp.position < (but_own ? k->by_others : k->changed))
 		return 0;
-	lease->used_ms = loop_now_ms(l->loop);
-	return (stamp.lasting && !l->late) || l->until_ms < brief_ms
-		       ? l->until_ms
-		       : brief_ms;
+	lease->used_ms = now;
+	if ((stamp.lasting && !l->late) || l->until_ms < brief_ms)
+		return ms_until(l->until_ms, now);
+	return ms_until(brief_ms, now);
 }
 
 bool leases_is_valid(const struct leases *l, uint64_t key,
 		     struct lease_stamp stamp)
 {
-	return now_ms(l) < valid_until(l, key, stamp, false);
+	return valid_ms(l, key, stamp, false, now_ms(l)) > 0;
 }
 
 bool leases_changed_since(const struct leases *l, uint64_t key,
@@ -189,14 +195,14 @@ bool leases_changed_since(const struct leases *l, uint64_t key,
 bool leases_is_valid_ignoring_own(const struct leases *l, uint64_t key,
 				  struct lease_stamp stamp)
 {
-	return now_ms(l) < valid_until(l, key, stamp, true);
+	return valid_ms(l, key, stamp, true, now_ms(l)) > 0;
 }
 
 uint64_t leases_issue_attr_ttl(struct leases *l, uint64_t key,
 			       struct lease_stamp stamp)
 {
 	const uint64_t now = now_ms(l);
-	uint64_t ms = ms_until(valid_until(l, key, stamp, false), now);
+	uint64_t ms = valid_ms(l, key, stamp, false, now);
 
 	if (!ms || !l->o.kernel_ttl_ms)
 		return 0;
@@ -431,6 +437,7 @@ static void apply_reply(struct leases *l, const struct renew_reply *r)
 	l->received = r->position;
 	l->until_ms = l->sent_ms + LEASE_MS - 2 * SLACK_MS;
 	l->tell_held = r->tell_held;
+	l->epoch += r->tell_held || r->report;
 	l->report_from = r->report == l->report ? l->report_next : 0;
 	l->report = r->report;
 	for (i = 0; i < r->recalled.n; i++)
@@ -509,8 +516,10 @@ static void renew(struct leases *l)
 	};
 	struct renew_space space;
 
+	mutex_lock_optional(l->o.lock);
 	add_report(l, &req, &space);
 	add_unused(l, &req, &space);
+	mutex_unlock_optional(l->o.lock);
 	send_renew(l, req, on_renewed);
 }
 
@@ -558,8 +567,14 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 		leave(l);
 		return;
 	}
-	if (!code)
+	mutex_lock_optional(l->o.lock);
+	if (!code) {
 		apply_reply(l, reply);
+	} else if (code != -ECANCELED) {
+		l->unsupported = code == -EOPNOTSUPP;
+		l->until_ms = 0;
+	}
+	mutex_unlock_optional(l->o.lock);
 	if (!code || code == -ECANCELED) {
 		renew(l);
 		return;
@@ -568,8 +583,6 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 		log_info("cannot get directory leases", "error=\"%s\"",
 			 call->err.msg);
 	l->refused = true;
-	l->unsupported = code == -EOPNOTSUPP;
-	l->until_ms = 0;
 	loop_timer_start(l->loop, &l->retry_timer,
 			 l->unsupported ? LEASE_MS : RETRY_MS, on_retry);
 }

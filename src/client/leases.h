@@ -42,6 +42,10 @@ struct leases_options {
 	 * whose leases must stay.  Returns how many are open. */
 	size_t (*list_open)(void *owner, uint64_t *inos, size_t max);
 	void *owner;
+	/* Optional.  Any thread that holds it may check, stamp and invalidate
+	 * replies.  It is also held during `changed`, `relisted` and
+	 * `list_open`. */
+	struct mutex *lock;
 };
 
 struct leases *leases_new(struct loop *loop, const struct leases_options *o);
@@ -50,6 +54,12 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o);
  * frees `l`. */
 void leases_close(struct leases *l, bool kernel_cache_gone,
 		  void (*closed)(void *owner));
+
+/* Changes when a leader asks which leases are held.  A reply that another
+ * client receives may be overtaken by that question, and the leader would not
+ * know its lease.  So cache it only if this has not changed since its call was
+ * sent. */
+uint64_t leases_epoch(const struct leases *l);
 
 /* Stored with each cached reply.  A zeroed stamp is invalid. */
 struct lease_stamp {

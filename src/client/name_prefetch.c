@@ -90,10 +90,12 @@ static void on_page(struct cluster_call *call, int code, const void *reply);
 
 static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 {
-	const uint32_t price =
-		names_are_thrashing(p->o.names) ? PRICE_MAX : d->price;
 	struct page_fetch *fetch;
+	uint32_t price;
 
+	mutex_lock_optional(p->o.lock);
+	price = names_are_thrashing(p->o.names) ? PRICE_MAX : d->price;
+	mutex_unlock_optional(p->o.lock);
 	if (d->lookups < price || p->fetches.used == PAGES_IN_FLIGHT ||
 	    map_get(&p->fetches, d->id))
 		return;
@@ -133,6 +135,7 @@ static size_t store_page(struct name_prefetch *p, uint64_t dir,
 	const struct dirent *e;
 	size_t added = 0;
 
+	mutex_lock_optional(p->o.lock);
 	for (size_t i = 0; i < page->entries.n; i++) {
 		e = &page->entries.at[i];
 		if (S_ISDIR(e->attr.mode))
@@ -146,6 +149,7 @@ static size_t store_page(struct name_prefetch *p, uint64_t dir,
 		names_put_ahead(p->o.names, dir, e, stamp);
 		added++;
 	}
+	mutex_unlock_optional(p->o.lock);
 	metric_add(METRIC_metadata_prefetched, added);
 	return added;
 }

@@ -21,6 +21,8 @@ struct name_prefetch_options {
 	struct leases *leases;
 	uint64_t session; /* of the leases */
 	struct names *names;
+	/* Optional; taken around each use of `leases` and `names`. */
+	struct mutex *lock;
 };
 
 struct name_prefetch *name_prefetch_new(const struct name_prefetch_options *o);

@@ -11,6 +11,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -29,7 +30,7 @@ enum { FILE_MAX = 1 << 20, POLL_S = 1, STOP_S = 1, DIGEST_LEN = 32 };
 
 struct http_certificate {
 	char *cert_file, *key_file;
-	unsigned references;
+	atomic_uint references;
 	pthread_t thread;
 
 	struct mutex mutex;

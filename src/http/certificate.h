@@ -6,7 +6,8 @@
  * pair that is unreadable, mismatched or not valid now is reported in the log,
  * and the previous pair stays in use.
  *
- * Call these functions from one thread.
+ * Call http_certificate_get() from one thread, and not while another thread may
+ * put the last reference.  The other functions are thread-safe.
  */
 #pragma once
 

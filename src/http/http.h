@@ -83,11 +83,27 @@ struct http_limits {
 	size_t head_bytes;
 	/* With HTTPS, a connection needs three descriptors. */
 	struct http_tls_options tls;
+
+	/* If above 1, up to so many servers share the address, and each gets an
+	 * equal part of `connections`.  `grow` is called when a client connects
+	 * while each server has a connection.  It may call http_share(). */
+	unsigned loops;
+	void (*grow)(void *owner);
+	void *owner;
 };
 int http_start_with(const struct http_limits *limits, struct http **out,
 		    struct loop *loop, const char *address,
 		    const struct http_route *routes,
 		    struct err *err) MUST_CHECK;
+
+/* Creates a server like `first` for a loop that does not run yet.  Call it on
+ * the loop of `first`, whose `tls` options must still be valid. */
+int http_start_beside(const struct http *first, struct http **out,
+		      struct loop *loop, const struct http_route *routes,
+		      struct err *err) MUST_CHECK;
+/* Gives `other` a share of the connections from now on.  To stop them, stop
+ * `first`, and then post a task from its loop that stops `other`. */
+void http_share(struct http *first, struct http *other);
 
 /* Where it listens, "HOST:PORT". */
 const char *http_address(const struct http *h);

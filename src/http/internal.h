@@ -2,18 +2,21 @@
  * Private declarations of the HTTP server, which is built on libmicrohttpd
  * (MHD).
  *
- * http.c manages the server and its connections.  exchange.c handles one
- * request and its response.  timeouts.c disconnects idle and slow clients.
- * For HTTPS, tunnel.c accepts the connections and relays them to MHD.
+ * listener.c accepts connections.  http.c manages a server and its connections.
+ * exchange.c handles one request and its response.  timeouts.c disconnects idle
+ * and slow clients.  For HTTPS, tunnel.c relays each connection to MHD.
  */
 #pragma once
 
 #include <microhttpd.h>
 #include <netinet/in.h>
+#include <stdatomic.h>
 
 #include "base/list.h"
 #include "http/http.h"
 #include "http/tunnel.h"
+
+#define HTTP_ADDRESS_SIZE 80
 
 /* Connections that are waiting for a request, the longest-waiting first. */
 struct http_idle_list {
@@ -33,6 +36,10 @@ struct http_connection {
 
 struct http {
 	struct loop *loop;
+	struct http_limits limits; /* `connections` is this server's share */
+	struct http_listener *listener; /* NULL unless it is the first server */
+	/* Includes those that are on their way from the listener's loop. */
+	atomic_uint connections;
 	struct MHD_Daemon *daemon;
 	struct http_certificate *certificate; /* NULL for plain HTTP */
 	struct http_tunnels *tunnels;         /* likewise */
@@ -43,7 +50,7 @@ struct http {
 	struct http_idle_list idle_new, idle_keep_alive;
 	unsigned idle_max; /* limit for both lists together */
 	struct http_route *routes;
-	char address[80];
+	char address[HTTP_ADDRESS_SIZE];
 	bool running; /* inside MHD_run() */
 	bool woken;   /* Call MHD_run() again, regardless of its timeout. */
 
@@ -105,6 +112,10 @@ struct http_exchange {
 	 * its own with the connection, possibly while `fill` writes to it. */
 	char *chunk;
 };
+
+/* Takes over an accepted TCP socket, and closes it if that fails. */
+void http_adopt(struct http *h, int fd, const struct sockaddr *peer,
+		socklen_t len);
 
 /* Schedules a run of MHD, for events that it cannot detect by itself. */
 void http_wake(struct http *h);

@@ -6,6 +6,7 @@ libhttp_a_SOURCES = \
 	%D%/head.c \
 	%D%/http.c %D%/http.h \
 	%D%/internal.h \
+	%D%/listener.c %D%/listener.h \
 	%D%/timeouts.c \
 	%D%/tunnel.c %D%/tunnel.h \
 	%D%/strict.c %D%/strict.h

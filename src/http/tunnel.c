@@ -36,8 +36,6 @@ enum {
 	/* A whole TLS record, so that OpenSSL never holds back plain text. */
 	INBOUND_BYTES = 16 << 10,
 	OUTBOUND_BYTES = 64 << 10,
-	ACCEPTS_PER_TURN = 16,
-	ACCEPT_PAUSE_MS = 100, /* after running out of descriptors */
 };
 
 /* One direction of a tunnel.  An idle one has no buffer. */
@@ -61,20 +59,9 @@ struct http_tunnel {
 
 struct http_tunnels {
 	struct http_tunnels_options o;
-	struct watch *watch;
-	struct timer pause;
 	struct list open;
-	unsigned n;
 	struct map unattached; /* by the descriptor that the server has */
 };
-
-static void tunnels_update_watch(struct http_tunnels *all)
-{
-	const bool accepts =
-		all->n < all->o.limit && list_empty(&all->pause.link);
-
-	watch_set(all->watch, accepts ? WATCH_READ : 0);
-}
 
 /* ---- closing ---- */
 
@@ -103,8 +90,7 @@ static void tunnel_close(struct http_tunnel *t)
 		return;
 	loop_timer_stop(&t->linger);
 	list_remove(&t->link);
-	t->all->n--;
-	tunnels_update_watch(t->all);
+	atomic_fetch_sub(t->all->o.count, 1);
 	free(t);
 }
 
@@ -284,11 +270,10 @@ int http_tunnel_socket(const struct http_tunnel *t)
 	return t->tcp;
 }
 
-/* ---- accepting ---- */
+/* ---- opening ---- */
 
-/* Returns false if it fails; `tcp` is then still the caller's. */
-static bool tunnel_open(struct http_tunnels *all, int tcp,
-			const struct sockaddr *peer, socklen_t len)
+void http_tunnel_open(struct http_tunnels *all, int tcp,
+		      const struct sockaddr *peer, socklen_t len)
 {
 	const int type = SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, one = 1;
 	SSL *ssl = http_certificate_new_ssl(all->o.certificate);
@@ -298,7 +283,8 @@ static bool tunnel_open(struct http_tunnels *all, int tcp,
 	if (!ssl || !SSL_set_fd(ssl, tcp) ||
 	    socketpair(AF_UNIX, type, 0, pair)) {
 		SSL_free(ssl);
-		return false;
+		close(tcp);
+		return;
 	}
 	setsockopt(tcp, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
 	SSL_set_accept_state(ssl);
@@ -315,42 +301,11 @@ static bool tunnel_open(struct http_tunnels *all, int tcp,
 	watch_set(t->tcp_watch, WATCH_READ);
 	list_init(&t->linger.link);
 	list_push_back(&all->open, &t->link);
-	all->n++;
+	atomic_fetch_add(all->o.count, 1);
 	map_put(&all->unattached, (uint64_t)pair[1], t);
-	if (!all->o.accepted(all->o.owner, pair[1], peer, len) &&
+	if (!all->o.opened(all->o.owner, pair[1], peer, len) &&
 	    map_remove(&all->unattached, (uint64_t)pair[1]))
 		http_tunnel_detach(t);
-	return true;
-}
-
-static void tunnels_on_pause(struct timer *timer)
-{
-	tunnels_update_watch(container_of(timer, struct http_tunnels, pause));
-}
-
-static void tunnels_on_listener(void *owner, int fd,
-				unsigned events ATTR_UNUSED)
-{
-	struct http_tunnels *all = owner;
-	struct sockaddr_storage peer;
-	socklen_t len;
-	int tcp;
-
-	for (int i = 0; i < ACCEPTS_PER_TURN && all->n < all->o.limit; i++) {
-		len = sizeof(peer);
-		tcp = accept4(fd, (struct sockaddr *)&peer, &len,
-			      SOCK_NONBLOCK | SOCK_CLOEXEC);
-		if (tcp < 0 && errno != EAGAIN && errno != ECONNABORTED) {
-			loop_timer_stop(&all->pause);
-			loop_timer_start(all->o.loop, &all->pause,
-					 ACCEPT_PAUSE_MS, tunnels_on_pause);
-		}
-		if (tcp < 0)
-			break;
-		if (!tunnel_open(all, tcp, (struct sockaddr *)&peer, len))
-			close(tcp);
-	}
-	tunnels_update_watch(all);
 }
 
 struct http_tunnels *http_tunnels_new(const struct http_tunnels_options *o)
@@ -359,10 +314,7 @@ struct http_tunnels *http_tunnels_new(const struct http_tunnels_options *o)
 
 	all->o = *o;
 	list_init(&all->open);
-	list_init(&all->pause.link);
 	map_init(&all->unattached);
-	all->watch = watch_new(o->loop, o->listener, tunnels_on_listener, all);
-	tunnels_update_watch(all);
 	return all;
 }
 
@@ -376,9 +328,6 @@ void http_tunnels_free(struct http_tunnels *all)
 		t->detached = true;
 		tunnel_close(t);
 	}
-	loop_timer_stop(&all->pause);
-	watch_free(all->watch);
-	close(all->o.listener);
 	map_close(&all->unattached);
 	free(all);
 }

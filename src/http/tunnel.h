@@ -11,6 +11,7 @@
  */
 #pragma once
 
+#include <stdatomic.h>
 #include <sys/socket.h>
 
 #include "http/certificate.h"
@@ -22,12 +23,11 @@ struct http_tunnel;
 struct http_tunnels_options {
 	struct loop *loop;
 	struct http_certificate *certificate;
-	int listener;   /* a listening socket; http_tunnels_free() closes it */
-	unsigned limit; /* Further connections wait in the backlog. */
+	atomic_uint *count; /* is raised by one for the life of each tunnel */
 	/* Hands `fd` to MHD, which closes it even on failure.  On success it
 	 * calls http_tunnel_attach(), now or later. */
-	bool (*accepted)(void *owner, int fd, const struct sockaddr *peer,
-			 socklen_t len);
+	bool (*opened)(void *owner, int fd, const struct sockaddr *peer,
+		       socklen_t len);
 	void *owner;
 };
 
@@ -35,7 +35,11 @@ struct http_tunnels *http_tunnels_new(const struct http_tunnels_options *o);
 /* Ends all tunnels.  Call it after MHD has closed its connections. */
 void http_tunnels_free(struct http_tunnels *all);
 
-/* Returns the tunnel of a descriptor that `accepted` was given.  It stays valid
+/* Takes over an accepted TCP socket, and closes it if that fails. */
+void http_tunnel_open(struct http_tunnels *all, int tcp,
+		      const struct sockaddr *peer, socklen_t len);
+
+/* Returns the tunnel of a descriptor that `opened` was given.  It stays valid
  * until http_tunnel_detach(). */
 struct http_tunnel *http_tunnel_attach(struct http_tunnels *all, int fd);
 /* MHD is closing the connection.  What it has written is still sent. */

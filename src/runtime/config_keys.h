@@ -232,6 +232,10 @@
 	  "Address on which the process that runs the gateways and the web "   \
 	  "UI serves /metrics, /healthz, /livez and /readyz over HTTP. "       \
 	  "Disabled if empty.")                                                \
+	K("api.loops", count, api_loops, "auto", "auto, or 1 to 1024",         \
+	  "Maximum number of event loops (threads) over which the gateways "   \
+	  "spread their connections. auto means one for each CPU core, up "    \
+	  "to 8.")                                                             \
 	K("api.price-read", price, api_price_read, "0.0004",                   \
 	  "a price in dollars, such as 0.0004",                                \
 	  "Price of 1,000 GET or HEAD requests to a storage, for the cost "    \

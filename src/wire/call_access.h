@@ -148,6 +148,7 @@ enum {
 #define CALL_ACCESS_draft_edits BY_WRITER
 #define CALL_ACCESS_draft_use   BY_WRITER
 #define CALL_ACCESS_draft_copy  BY_WRITER
+#define CALL_ACCESS_draft_join  BY_ADMIN_ONLY
 
 /* Calls to any process. */
 #define CALL_ACCESS_metrics   BY_ADMIN_ONLY

@@ -70,6 +70,9 @@ enum edit_kind {
  * `spills` means that the draft is spilling, and that the worker no longer has
  * the bytes before offset `released`.  `spilled` is set once the upload is
  * complete.  `stopping` asks the writer to move its drafts to another worker.
+ *
+ * The worker tries to create all drafts with the same nonzero `group` in one
+ * cache directory, so that `draft_join` can join them.
  */
 #define DRAFT_WRITE_REQUEST(F) \
 	F(u64, draft)          \
@@ -81,7 +84,8 @@ enum edit_kind {
 	F(edit_array, edits)   \
 	F(bool, seal)          \
 	F(bool, may_spill)     \
-	F(u64_array, tickets)
+	F(u64_array, tickets)  \
+	F(u64, group)
 #define DRAFT_WRITE_REPLY(F) \
 	F(u64, mark)         \
 	F(u64, length)       \
@@ -121,6 +125,21 @@ enum edit_kind {
 #define DRAFT_COPY_REQUEST(F) F(u64, ino) F(staged, from) F(u64_array, tickets)
 #define DRAFT_COPY_REPLY(F)   F(u64, length)
 
+/*
+ * Creates a draft of the file `ino` that is the concatenation of other drafts,
+ * without copying their data, and syncs it.  Part i is the content of
+ * `parts[i]` as of edit `marks[i]`.  The new draft has one edit, and does not
+ * depend on the parts.
+ *
+ * Fails with -EXDEV unless the parts are synced, were written sequentially, and
+ * are in one cache directory of this worker.  Does not wait for free space.
+ * Release 0.2.0 cannot read such a draft, so the call is made only after the
+ * upgrade has been finalized.
+ */
+#define DRAFT_JOIN_REQUEST(F) \
+	F(u64, draft) F(u64, ino) F(u64_array, parts) F(u64_array, marks)
+#define DRAFT_JOIN_REPLY(F) F(u64, length)
+
 /* A worker asks the leader where to spill the file `ino`.  The reply names the
  * directory `dir`, and its `path` relative to the root of the mount's
  * storage. */
@@ -144,10 +163,11 @@ enum edit_kind {
 	C(59, spill_place, SPILL_PLACE_REQUEST, SPILL_PLACE_REPLY) \
 	C(60, spill_state, SPILL_STATE_REQUEST, SPILL_STATE_REPLY)
 
-/* Call numbers 19 to 27 are reserved for this table. */
+/* Call numbers 19 to 27, and 69, are reserved for this table. */
 #define DRAFT_CALLS(C)                                             \
 	C(19, draft_write, DRAFT_WRITE_REQUEST, DRAFT_WRITE_REPLY) \
 	C(20, draft_read, DRAFT_READ_REQUEST, DRAFT_READ_REPLY)    \
 	C(21, draft_edits, DRAFT_EDITS_REQUEST, DRAFT_EDITS_REPLY) \
 	C(22, draft_use, DRAFT_USE_REQUEST, DRAFT_USE_REPLY)       \
-	C(23, draft_copy, DRAFT_COPY_REQUEST, DRAFT_COPY_REPLY)
+	C(23, draft_copy, DRAFT_COPY_REQUEST, DRAFT_COPY_REPLY)    \
+	C(69, draft_join, DRAFT_JOIN_REQUEST, DRAFT_JOIN_REPLY)

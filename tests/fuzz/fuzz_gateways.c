@@ -22,6 +22,7 @@
 #include "lib/sim_quorum.h"
 
 #include "api/files/files.h"
+#include "api/request/attempts.h"
 #include "api/request/users.h"
 #include "codec/text.h"
 #include "fuzz/fuzz.h"
@@ -30,7 +31,6 @@
 #include "runtime/log.h"
 #include "runtime/loop_uv.h"
 #include "runtime/secret.h"
-#include "runtime/throttle.h"
 
 #define SECRET "0123456789abcdef"
 #define BASIC  "Ym9iOjAxMjM0NTY3ODlhYmNkZWY=" /* "bob:" SECRET */
@@ -162,7 +162,7 @@ static void start(void)
 	f.api.client = client_new(f.api.loop, &o);
 	add_user();
 	make_files();
-	f.api.throttle = throttle_new(1);
+	f.api.attempts = attempts_new(1);
 	f.api.users = users_new(&f.api);
 	f.api.files = files_new(&f.api);
 	for (size_t i = 0; i < ARRAY_SIZE(listeners); i++)

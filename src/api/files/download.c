@@ -138,7 +138,7 @@ static void download_fail(struct api_download *s, int code,
 
 static void part_free(struct download_part *p)
 {
-	p->download->request->api->files->download_bytes -= p->read.len;
+	p->download->request->api->files->shared->download_bytes -= p->read.len;
 	buffer_put(p->read.buf, p->read.len);
 	free(p);
 }
@@ -180,7 +180,8 @@ static void queue_read_ahead(struct api_download *s)
 	bool over_budget;
 
 	while (s->requested < s->d.len) {
-		over_budget = api->files->download_bytes >= ALL_AHEAD_MAX;
+		over_budget =
+			api->files->shared->download_bytes >= ALL_AHEAD_MAX;
 		if (!list_empty(&s->queue) &&
 		    (over_budget || s->requested - s->sent >= ahead))
 			return;
@@ -197,7 +198,7 @@ static void queue_read_ahead(struct api_download *s)
 		p->read.buf = buffer_get(p->read.len);
 		list_push_back(&s->queue, &p->link);
 		s->requested += len;
-		api->files->download_bytes += p->read.len;
+		api->files->shared->download_bytes += p->read.len;
 		api_request_hold(s->request);
 		client_read(api->client, &p->read, on_part);
 	}

@@ -24,10 +24,14 @@
  * in its path. */
 
 struct api_files *files_new(struct api *api);
-/* Releases the leases, so that other clients' changes do not wait for this
- * process.  Lookups still work, but call the master every time. */
+/* The state for another loop, which shares the cache of `first`. */
+struct api_files *files_share(struct api_files *first, struct api *api);
+/* Call it on the first loop.  Releases the leases, so that other clients'
+ * changes do not wait for this process.  Lookups still work, but call the
+ * master every time. */
 void files_stop(struct api_files *files, void (*closed)(void *api));
-/* Call after `closed` has run and all requests have ended. */
+/* Call after `closed` has run and all requests have ended, for the first loop
+ * last. */
 void files_free(struct api_files *files);
 
 struct files_query {

@@ -43,15 +43,14 @@ static int check_user_rights(struct api_request *req, bool reads, bool writes)
 		       lacking & USER_WRITE ? "write" : "read");
 }
 
-/* The extended attributes that check_access() needs; NULL if not cached. */
+/* The extended attributes that check_access() needs; NULL if not cached.
+ * Release them with files_put_xattrs(). */
 static const schema_xattr_array *xattrs_for_check(const struct api_request *req,
 						  const struct attr *a,
 						  unsigned access)
 {
-	static const schema_xattr_array none;
-
 	if (!access || req->user->uid == 0 || req->user->uid == a->uid)
-		return &none;
+		return &files_no_xattrs;
 	return files_cached_xattrs(req->api->files, a);
 }
 
@@ -114,6 +113,7 @@ void files_check(struct api_request *req, const struct attr *attr,
 
 	if (code || xattrs) {
 		on_check_xattrs(req, code, xattrs, &c);
+		files_put_xattrs(xattrs);
 		return;
 	}
 	c.path.ptr = api_request_own(req, mem_str(path));
@@ -147,6 +147,7 @@ struct files_walk {
 struct walk_call {
 	struct cluster_call call;
 	struct files_walk *walk;
+	uint64_t epoch; /* of the cache */
 };
 
 /* Refuses names that are too long or reserved, and "." and ".." unless `path`
@@ -312,15 +313,11 @@ static void on_walk_reply(struct cluster_call *call, int code,
 	} else if (code) {
 		err_wrap(&req->err, code, "%s", w->s.path);
 	} else if (w->stage == FIND_ROOT) {
-		files_cache_put(f, FILES_ROOT, (schema_bytes){ "", 0 },
-				&root->attr, root->leased, true);
+		files_cache_root(f, c->epoch, root);
 		code = walk_take_root(w, &root->attr);
 	} else {
-		files_cache_put(f, w->found.parent.id, walk_name(w),
-				&entry->attr, entry->leased,
-				entry->attr.id && entry->change);
-		name_prefetch_note_lookup(f->prefetch, w->found.parent.id,
-					  entry);
+		files_cache_lookup(f, c->epoch, w->found.parent.id,
+				   walk_name(w), entry);
 		code = walk_take_entry(w, &entry->attr);
 	}
 	walk_continue(w, code);
@@ -334,6 +331,7 @@ static int walk_call_master(struct files_walk *w,
 	struct walk_call *c = mem_alloc(sizeof(*c));
 
 	c->walk = w;
+	c->epoch = files_cache_epoch(w->request->api->files);
 	api_request_hold(w->request);
 	client_run(w->request->api->client, &c->call, operation, on_walk_reply);
 	return PENDING;
@@ -343,7 +341,7 @@ static int walk_look_up(struct files_walk *w, schema_bytes name)
 {
 	const struct client_operation lookup =
 		client_lookup(w->found.parent.id, name.ptr, name.len, 0,
-			      w->request->api->files->session);
+			      w->request->api->files->shared->session);
 
 	return walk_call_master(
 		w, w->s.creates
@@ -391,15 +389,17 @@ static int walk_step(struct files_walk *w)
 	const struct api_files *f = w->request->api->files;
 	const schema_xattr_array *xattrs;
 	const struct attr *a;
-	struct known_name room;
+	struct cached_entry room;
 	schema_bytes name;
+	int code;
 
 	switch (w->stage) {
 	case FIND_ROOT:
 		a = files_cached(f, FILES_ROOT, (schema_bytes){ "", 0 }, &room);
 		return a ? walk_take_root(w, a)
-			 : walk_call_master(
-				   w, client_getattr(FILES_ROOT, f->session));
+			 : walk_call_master(w,
+					    client_getattr(FILES_ROOT,
+							   f->shared->session));
 	case FIND_NAME:
 		if (path_walk_at_dotdot(&w->at))
 			return walk_up(w);
@@ -409,10 +409,12 @@ static int walk_step(struct files_walk *w)
 	default:
 		xattrs = xattrs_for_check(w->request, walk_subject(w),
 					  walk_access(w));
-		if (xattrs)
-			return walk_check(w, xattrs);
-		files_xattrs(w->request, walk_subject(w), on_walk_xattrs, w);
-		return PENDING;
+		code = xattrs ? walk_check(w, xattrs) : PENDING;
+		files_put_xattrs(xattrs);
+		if (code == PENDING)
+			files_xattrs(w->request, walk_subject(w),
+				     on_walk_xattrs, w);
+		return code;
 	}
 }
 

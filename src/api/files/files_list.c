@@ -31,6 +31,7 @@ struct page_call {
 	struct cluster_call call;
 	struct api_request *request;
 	uint64_t dir;
+	uint64_t epoch; /* of the cache */
 	uint32_t limit;
 	bool all; /* include internal names */
 	files_list_fn done;
@@ -87,25 +88,32 @@ static void remove_if_leftover(struct api_files *f, uint64_t dir,
 /* Whether this page continues the previous one, from one of its entries. */
 static bool is_next_page(const struct api_files *f, const struct page_call *c)
 {
-	const struct listed_page *l = &f->listings[c->dir % FILES_LISTINGS];
+	const struct listed_page *l =
+		&f->shared->listings[c->dir % FILES_LISTINGS];
+	bool is_next;
 
-	return l->dir == c->dir &&
-	       loop_now_ms(f->api->loop) < l->at_ms + NEXT_PAGE_MS &&
-	       strcmp(c->after, l->after) > 0 &&
-	       (l->more ? strcmp(c->after, l->last) <= 0
-			: strcmp(c->after, l->last) < 0);
+	mutex_lock(&f->shared->lock);
+	is_next = l->dir == c->dir &&
+		  loop_now_ms(f->api->loop) < l->at_ms + NEXT_PAGE_MS &&
+		  strcmp(c->after, l->after) > 0 &&
+		  (l->more ? strcmp(c->after, l->last) <= 0
+			   : strcmp(c->after, l->last) < 0);
+	mutex_unlock(&f->shared->lock);
+	return is_next;
 }
 
 static void note_page(struct api_files *f, const struct page_call *c,
 		      const struct list_reply *page)
 {
-	struct listed_page *l = &f->listings[c->dir % FILES_LISTINGS];
+	struct listed_page *l = &f->shared->listings[c->dir % FILES_LISTINGS];
 
+	mutex_lock(&f->shared->lock);
 	l->dir = c->dir;
 	l->at_ms = loop_now_ms(f->api->loop);
 	l->more = page->more;
 	name_copy(l->after, (schema_bytes){ c->after, strlen(c->after) });
 	name_copy(l->last, page->entries.at[page->entries.n - 1].name);
+	mutex_unlock(&f->shared->lock);
 }
 
 static void on_page(struct cluster_call *call, int code, const void *reply);
@@ -120,9 +128,10 @@ static void page_fetch(struct page_call *c, const char *after, bool continues)
 		.after = continues ? FILES_ROOT : 0,
 		.after_name = after,
 		.limit = c->limit,
-		.session = api->files->session,
+		.session = api->files->shared->session,
 	};
 
+	c->epoch = files_cache_epoch(api->files);
 	client_run(api->client, &c->call, client_list(&l), on_page);
 }
 
@@ -137,7 +146,7 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 	char name[FILES_NAME_MAX + 1] = "";
 	const struct dirent *e;
 
-	files_cache_page(f, c->dir, reply);
+	files_cache_page(f, c->epoch, c->dir, reply);
 	page.entries = (schema_dirent_array){ shown, 0 };
 	for (size_t i = 0; i < reply->entries.n; i++) {
 		e = &reply->entries.at[i];

@@ -5,6 +5,8 @@
  */
 #pragma once
 
+#include <limits.h>
+#include <stdatomic.h>
 #include <string.h>
 
 #include "api/files/files.h"
@@ -20,12 +22,19 @@ struct listed_page {
 	bool more;
 };
 
-struct api_files {
-	struct api *api;
-	struct leases *leases; /* NULL after files_stop(): nothing is cached */
-	uint64_t session;      /* 0 after files_stop() */
-	struct names names;
+/* What the loops of the process share.  They have one cache under one lease
+ * session, so more loops cost the masters no more lookups or renewals. */
+struct files_shared {
+	struct api
+		*first; /* Its loop renews the leases and prefetches names. */
 	struct name_prefetch *prefetch; /* NULL after files_stop() */
+	_Atomic uint64_t session;       /* 0 after files_stop() */
+	atomic_size_t download_bytes;   /* total size of the buffers */
+	atomic_uint uploads;
+
+	struct mutex lock;     /* protects the rest */
+	struct leases *leases; /* NULL after files_stop(): nothing is cached */
+	struct names names;
 
 	struct map xattrs;         /* struct cached_xattrs, by the entry's id */
 	struct list xattrs_by_age; /* oldest first */
@@ -33,27 +42,45 @@ struct api_files {
 
 	struct listed_page
 		listings[FILES_LISTINGS]; /* hashed by directory id */
-	unsigned removals;                /* of abandoned uploads, in flight */
+};
+
+/* The state of one loop. */
+struct api_files {
+	struct api *api;
+	struct files_shared *shared;
+	unsigned removals; /* of abandoned uploads, in flight */
 
 	struct list downloads; /* those that use client_read() */
 	struct timer in_use;   /* runs while `downloads` is not empty */
-	size_t download_bytes; /* total size of their buffers */
 };
 
-/* Returns the cached entry, or NULL.  It lies in `room`, and is valid until the
- * loop runs its next task.  The empty name means `dir` itself. */
+/* A copy of a cached entry. */
+struct cached_entry {
+	struct known_name name;
+	char bytes[2 * PATH_MAX]; /* its version and target */
+};
+
+/* Returns the cached entry, which lies in `room`, or NULL.  The empty name
+ * means `dir` itself. */
 const struct attr *files_cached(const struct api_files *f, uint64_t dir,
-				schema_bytes name, struct known_name *room);
-/* Caches an entry from a reply.  `leased` is the reply's field of that name.
- * `lasting`: the reply had a `change`, so the master will invalidate it. */
-void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,
-		     const struct attr *a, uint64_t leased, bool lasting);
+				schema_bytes name, struct cached_entry *room);
+
+/* Call it before a request whose reply will be cached; see leases_epoch(). */
+uint64_t files_cache_epoch(const struct api_files *f);
+/* Caches the master's reply about `name` in `dir`. */
+void files_cache_lookup(struct api_files *f, uint64_t epoch, uint64_t dir,
+			schema_bytes name, const struct lookup_reply *reply);
+void files_cache_root(struct api_files *f, uint64_t epoch,
+		      const struct getattr_reply *reply);
 /* The same for all entries of a page. */
-void files_cache_page(struct api_files *f, uint64_t dir,
+void files_cache_page(struct api_files *f, uint64_t epoch, uint64_t dir,
 		      const struct list_reply *page);
 /* Invalidates an id that proved stale before the master reported it. */
 void files_invalidate(struct api_files *f, uint64_t id);
 
+extern const schema_xattr_array files_no_xattrs;
 /* Returns the extended attributes, or NULL if they have to be fetched. */
 const schema_xattr_array *files_cached_xattrs(const struct api_files *f,
 					      const struct attr *a);
+/* Releases such a result.  Accepts NULL and files_no_xattrs. */
+void files_put_xattrs(const schema_xattr_array *xattrs);

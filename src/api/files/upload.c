@@ -23,6 +23,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "api/files/files_state.h"
 #include "api/files/owner.h"
 #include "api/request/users.h"
 #include "core/ownership.h"
@@ -93,6 +94,7 @@ static void upload_free(struct cluster_call *call, int code ATTR_UNUSED,
 	struct api_upload *u = container_of(call, struct api_upload, call);
 
 	u->api->uploads--;
+	u->api->files->shared->uploads--;
 	free(u);
 }
 
@@ -301,7 +303,8 @@ void upload_open(struct api_request *req, struct api_upload **out,
 	req->denial.path = NULL;
 	api_request_defer(req, upload_drop, u);
 	upload_step_begin(u, done);
-	if (++u->api->uploads > UPLOADS_MAX)
+	u->api->uploads++;
+	if (++u->api->files->shared->uploads > UPLOADS_MAX)
 		upload_step_end(u,
 				err_set(&req->err, -EAGAIN,
 					"this host has reached its limit of %d "

@@ -6,10 +6,13 @@
  * ordinary client of the cluster and has the cluster key, so permissions are
  * enforced here and not by the master.
  *
- * The process has one event loop.  All code in api/ runs on that loop's thread
- * unless its header states otherwise.
+ * The process has one or more event loops (api/loops.h), each with a struct
+ * api. A request stays on the loop of its connection.  All code in api/ runs on
+ * that loop's thread unless its header states otherwise.
  */
 #pragma once
+
+#include <stdatomic.h>
 
 #include "client/client.h"
 #include "http/http.h"
@@ -24,9 +27,9 @@ struct api {
 	struct audit *audit;       /* runtime/audit.h; NULL if disabled */
 	struct users *users;       /* api/request/users.h */
 	struct api_files *files;   /* api/files/files.h */
-	struct throttle *throttle; /* api/request/attempts.h */
+	struct attempts *attempts; /* api/request/attempts.h */
 	unsigned uploads;          /* including those still being cleaned up */
-	unsigned active_requests;
+	atomic_uint active_requests;
 };
 
 struct api_service {
@@ -38,6 +41,9 @@ struct api_service {
 	 * NULL with `err` set. */
 	void *(*open)(struct api *api, const struct http *server,
 		      struct err *err);
+	/* Called on the first loop, with the result of `open`.  Returns the
+	 * state for another loop.  NULL: only the first loop serves. */
+	void *(*share)(void *first, struct api *api);
 	void (*serve)(void *state, struct http_exchange *ex);
 };
 

@@ -1,16 +1,20 @@
 /*
  * Throttles wrong secrets at the gateways and the web UI (runtime/throttle.h).
- * All services of the process share the budgets.
+ * All services and loops of the process share the budgets.
  *
- * `account` is the user name or access key that the request claims.  Call
- * attempts_check(), verify the secret and record the result without returning
- * to the event loop in between.  Otherwise parallel guesses would all pass.
+ * `account` is the user name or access key that the request claims.  Other
+ * loops may spend its budget while a secret is verified.  So the verdict counts
+ * only after attempts_check() for a right secret, and attempts_note_failure()
+ * for a wrong one.  Otherwise parallel guesses would all pass.
  */
 #pragma once
 
 #include "api/request/request.h"
 
-/* Returns ERR_THROTTLED if the secret must not be verified now.  The service
+/* The budgets live as long as the process. */
+struct attempts *attempts_new(uint64_t seed);
+
+/* Returns ERR_THROTTLED if no secret may be accepted now.  The service
  * then refuses the request, which already has its Retry-After header. */
 int attempts_check(struct api_request *req, const char *account) MUST_CHECK;
 
@@ -18,5 +22,8 @@ int attempts_check(struct api_request *req, const char *account) MUST_CHECK;
  * a client that tries many accounts to slow down. */
 int attempts_check_source(struct api_request *req) MUST_CHECK;
 
-void attempts_note_failure(struct api_request *req, const char *account);
+/* Does attempts_check() and, if that passes, counts the failure, in one step.
+ */
+int attempts_note_failure(struct api_request *req,
+			  const char *account) MUST_CHECK;
 void attempts_note_success(struct api_request *req, const char *account);

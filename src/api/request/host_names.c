@@ -17,6 +17,7 @@ enum { REFRESH_MS = 60000, NAMES_MAX = 200000 };
 struct host_names {
 	struct loop *loop;
 	struct workpool *pool;
+	struct mutex lock;            /* protects `names` */
 	struct map names[HOST_KINDS]; /* by uid or gid */
 	struct map fresh[HOST_KINDS]; /* the pool owns it during `listing` */
 	struct task listing;
@@ -72,14 +73,18 @@ static void on_listed(struct task *t)
 {
 	struct host_names *h = container_of(t, struct host_names, listing);
 	const struct map_slot *slot;
+	struct map old;
 
 	for (int kind = 0; kind < HOST_KINDS; kind++) {
 		if (!h->fresh[kind].used)
 			continue;
-		for (size_t at = 0; (slot = map_next(&h->names[kind], &at));)
-			free(slot->value);
-		map_close(&h->names[kind]);
+		mutex_lock(&h->lock);
+		old = h->names[kind];
 		h->names[kind] = h->fresh[kind];
+		mutex_unlock(&h->lock);
+		for (size_t at = 0; (slot = map_next(&old, &at));)
+			free(slot->value);
+		map_close(&old);
 		map_init(&h->fresh[kind]);
 	}
 	loop_timer_start(h->loop, &h->refresh, REFRESH_MS, on_refresh);
@@ -98,6 +103,7 @@ struct host_names *host_names_new(struct loop *loop, struct workpool *pool)
 
 	h->loop = loop;
 	h->pool = pool;
+	mutex_init(&h->lock);
 	list_init(&h->refresh.link);
 	for (int kind = 0; kind < HOST_KINDS; kind++) {
 		map_init(&h->names[kind]);
@@ -108,21 +114,29 @@ struct host_names *host_names_new(struct loop *loop, struct workpool *pool)
 	return h;
 }
 
-const char *host_name_of(const struct host_names *h, enum host_kind kind,
-			 uint32_t id)
+char *host_name_of(struct host_names *h, enum host_kind kind, uint32_t id)
 {
-	return map_get(&h->names[kind], id);
+	char *name;
+
+	mutex_lock(&h->lock);
+	name = map_get(&h->names[kind], id);
+	name = name ? mem_str(name) : NULL;
+	mutex_unlock(&h->lock);
+	return name;
 }
 
-bool host_id_of(const struct host_names *h, enum host_kind kind,
-		const char *name, uint32_t *id)
+bool host_id_of(struct host_names *h, enum host_kind kind, const char *name,
+		uint32_t *id)
 {
 	const struct map_slot *slot;
+	size_t at = 0;
 
-	for (size_t at = 0; (slot = map_next(&h->names[kind], &at));)
-		if (strcmp(slot->value, name) == 0) {
-			*id = (uint32_t)slot->key;
-			return true;
-		}
-	return false;
+	mutex_lock(&h->lock);
+	while ((slot = map_next(&h->names[kind], &at)) &&
+	       strcmp(slot->value, name) != 0)
+		continue;
+	if (slot)
+		*id = (uint32_t)slot->key;
+	mutex_unlock(&h->lock);
+	return slot != NULL;
 }

@@ -20,9 +20,8 @@ struct host_names;
 /* The cache lives as long as the process. */
 struct host_names *host_names_new(struct loop *loop, struct workpool *pool);
 
-/* Returns NULL if the id has no name.  The name is valid until the loop runs
- * its next task. */
-const char *host_name_of(const struct host_names *h, enum host_kind kind,
-			 uint32_t id);
-bool host_id_of(const struct host_names *h, enum host_kind kind,
-		const char *name, uint32_t *id);
+/* These are thread-safe.  The first returns a copy, which the caller frees, or
+ * NULL if the id has no name. */
+char *host_name_of(struct host_names *h, enum host_kind kind, uint32_t id);
+bool host_id_of(struct host_names *h, enum host_kind kind, const char *name,
+		uint32_t *id);

@@ -6,6 +6,8 @@
  * waits for a call that starts after the request, so a user can be used as soon
  * as the command that created it has finished.  Each request gets its own copy
  * of its user, which later changes do not affect.
+ *
+ * All loops share the list, and the first one makes the calls.
  */
 
 #include "api/request/users.h"
@@ -38,6 +40,8 @@ struct cached_user {
 /* A request that waits for the user list to be reloaded. */
 struct users_waiter {
 	struct list link;
+	struct task task; /* takes it to the first loop, and back */
+	struct err err;   /* of the reload */
 	struct api_request *request;
 	/* If the reload failed, `code` is nonzero and request->err is set. */
 	void (*resume)(const struct users_waiter *w, int code);
@@ -48,11 +52,11 @@ struct users_waiter {
 	api_request_fn done;
 };
 
-struct users {
-	struct api *api;
+struct user_list {
+	struct api *api; /* of the first loop */
 	struct host_names *host;
 
-	uint64_t change; /* the master's change number for the cached list */
+	struct mutex lock; /* protects the next four fields */
 	struct cached_user *accounts;
 	size_t n;
 	struct user **sorted[2]; /* by enum users_by */
@@ -60,13 +64,20 @@ struct users {
 	 * uid and gid both equal it, which then names the group. */
 	struct map named[HOST_KINDS];
 
+	/* Used only on the first loop. */
+	uint64_t change; /* the master's change number for the cached list */
 	struct cluster_call call;
 	bool in_flight;
 	struct list waiting;         /* for the next call */
 	struct list waiting_current; /* for the call in flight */
 	struct timer poll_timer;
+};
 
-	struct map digits; /* ids formatted as names; freed by `forget` */
+/* The state of one loop. */
+struct users {
+	struct api *api;
+	struct user_list *list;
+	struct map names; /* returned by name_of(); freed by `forget` */
 	struct task forget;
 };
 
@@ -118,7 +129,7 @@ static int (*const compare_by[])(const void *, const void *) = {
 	[USERS_BY_KEY] = compare_keys,
 };
 
-static void index_users(struct users *us)
+static void index_users_locked(struct user_list *us)
 {
 	for (int kind = 0; kind < HOST_KINDS; kind++) {
 		map_close(&us->named[kind]);
@@ -140,21 +151,17 @@ static void index_users(struct users *us)
 	}
 }
 
-static void take_users(struct users *us, const struct users_reply *r)
+static void take_users(struct user_list *us, const struct users_reply *r)
 {
+	struct cached_user *accounts =
+		mem_array(r->users.n + 1, sizeof(*accounts));
 	struct keyring ring;
+	size_t n = 0;
 
-	if (us->n)
-		secret_wipe(us->accounts, us->n * sizeof(*us->accounts));
-	free(us->accounts);
-	us->accounts = mem_array(r->users.n + 1, sizeof(*us->accounts));
-	us->n = 0;
-	us->change = r->change;
 	rpc_identity_keys(us->api->identity, &ring);
 	for (size_t i = 0; i < r->users.n; i++)
-		if (cached_user_decrypt(&us->accounts[us->n], &r->users.at[i],
-					&ring))
-			us->n++;
+		if (cached_user_decrypt(&accounts[n], &r->users.at[i], &ring))
+			n++;
 		else
 			log_warn(
 				"ignoring a user",
@@ -164,10 +171,18 @@ static void take_users(struct users *us, const struct users_reply *r)
 				(int)r->users.at[i].name.len,
 				r->users.at[i].name.ptr);
 	keyring_wipe(&ring);
-	index_users(us);
+	us->change = r->change;
+	mutex_lock(&us->lock);
+	if (us->n)
+		secret_wipe(us->accounts, us->n * sizeof(*us->accounts));
+	free(us->accounts);
+	us->accounts = accounts;
+	us->n = n;
+	index_users_locked(us);
+	mutex_unlock(&us->lock);
 }
 
-static const struct user *find_cached_user(const struct users *us,
+static const struct user *find_user_locked(const struct user_list *us,
 					   enum users_by by, const char *word)
 {
 	const struct user wanted = { .name = word, .access_key = word };
@@ -179,26 +194,47 @@ static const struct user *find_cached_user(const struct users *us,
 	return found ? *found : NULL;
 }
 
-static const struct user *copy_for(struct api_request *req,
-				   const struct user *u)
+/* Returns a copy that is valid as long as the request, or NULL. */
+static const struct user *copy_user(struct api_request *req, enum users_by by,
+				    const char *word)
 {
-	return cached_user_bind(
-		api_request_own(req, mem_copy(u, sizeof(struct cached_user))));
+	struct user_list *us = req->api->users->list;
+	struct cached_user *copy;
+	const struct user *u;
+
+	mutex_lock(&us->lock);
+	u = find_user_locked(us, by, word);
+	copy = u ? mem_copy(u, sizeof(*copy)) : NULL;
+	mutex_unlock(&us->lock);
+	return copy ? cached_user_bind(api_request_own(req, copy)) : NULL;
 }
 
 /* ---- polling the master ---- */
 
-static void reload_users(struct users *us);
+static void reload_users(struct user_list *us);
 
 static void on_poll_timer(struct timer *t)
 {
-	reload_users(container_of(t, struct users, poll_timer));
+	reload_users(container_of(t, struct user_list, poll_timer));
+}
+
+/* Runs on the request's loop. */
+static void on_waiter_back(struct task *t)
+{
+	const struct users_waiter *w =
+		container_of(t, struct users_waiter, task);
+
+	if (w->err.code)
+		w->request->err = w->err;
+	w->resume(w, w->err.code);
+	api_request_release(w->request);
 }
 
 static void on_users(struct cluster_call *call, int code, const void *reply)
 {
-	struct users *us = container_of(call, struct users, call);
+	struct user_list *us = container_of(call, struct user_list, call);
 	const struct users_reply *r = reply;
+	struct users_waiter *w;
 	struct list *link;
 
 	if (!code && r->change != us->change)
@@ -208,13 +244,10 @@ static void on_users(struct cluster_call *call, int code, const void *reply)
 	while (code && (link = list_pop_front(&us->waiting)))
 		list_push_back(&us->waiting_current, link);
 	while ((link = list_pop_front(&us->waiting_current))) {
-		const struct users_waiter *w =
-			list_entry(link, struct users_waiter, link);
-
-		if (code)
-			w->request->err = call->err;
-		w->resume(w, code);
-		api_request_release(w->request);
+		w = list_entry(link, struct users_waiter, link);
+		w->err = call->err;
+		w->err.code = code;
+		loop_post(w->request->api->loop, &w->task, on_waiter_back);
 	}
 	us->in_flight = false;
 	if (!list_empty(&us->waiting))
@@ -224,7 +257,7 @@ static void on_users(struct cluster_call *call, int code, const void *reply)
 				 on_poll_timer);
 }
 
-static void reload_users(struct users *us)
+static void reload_users(struct user_list *us)
 {
 	if (us->in_flight)
 		return;
@@ -235,7 +268,17 @@ static void reload_users(struct users *us)
 		   on_users);
 }
 
-/* The strings in `wish` must be valid as long as its request. */
+/* Runs on the first loop. */
+static void on_waiter(struct task *t)
+{
+	struct users_waiter *w = container_of(t, struct users_waiter, task);
+	struct user_list *us = w->request->api->users->list;
+
+	list_push_back(&us->waiting, &w->link);
+	reload_users(us);
+}
+
+/* The strings in `prototype` must be valid as long as its request. */
 static void wait_for_master(const struct users_waiter *prototype)
 {
 	struct api_request *req = prototype->request;
@@ -243,24 +286,38 @@ static void wait_for_master(const struct users_waiter *prototype)
 		api_request_own(req, mem_copy(prototype, sizeof(*w)));
 
 	api_request_hold(req);
-	list_push_back(&req->api->users->waiting, &w->link);
-	reload_users(req->api->users);
+	loop_post(req->api->users->list->api->loop, &w->task, on_waiter);
+}
+
+static struct users *users_for_loop(struct user_list *list, struct api *api)
+{
+	struct users *users = mem_alloc(sizeof(*users));
+
+	users->api = api;
+	users->list = list;
+	map_init(&users->names);
+	return users;
 }
 
 struct users *users_new(struct api *api)
 {
-	struct users *us = mem_alloc(sizeof(*us));
+	struct user_list *us = mem_alloc(sizeof(*us));
 
 	us->api = api;
 	us->host = host_names_new(api->loop, api->pool);
-	map_init(&us->digits);
+	mutex_init(&us->lock);
 	for (int kind = 0; kind < HOST_KINDS; kind++)
 		map_init(&us->named[kind]);
 	list_init(&us->poll_timer.link);
 	list_init(&us->waiting);
 	list_init(&us->waiting_current);
 	reload_users(us);
-	return us;
+	return users_for_loop(us, api);
+}
+
+struct users *users_share(struct users *first, struct api *api)
+{
+	return users_for_loop(first->list, api);
 }
 
 static void finish_refresh(const struct users_waiter *w, int code)
@@ -277,8 +334,7 @@ void users_refresh(struct api_request *req, api_request_fn done)
 static void finish_find(const struct users_waiter *w, int code)
 {
 	struct api_request *req = w->request;
-	const struct user *u =
-		find_cached_user(req->api->users, w->by, w->word);
+	const struct user *u = copy_user(req, w->by, w->word);
 
 	if (!u && !code && w->by == USERS_BY_KEY)
 		code = err_set(&req->err, -ENOENT,
@@ -288,16 +344,16 @@ static void finish_find(const struct users_waiter *w, int code)
 			       "there is no user %s: create it with `acached "
 			       "admin user add %s`",
 			       w->word, w->word);
-	w->found(req, code, code ? NULL : copy_for(req, u));
+	w->found(req, code, code ? NULL : u);
 }
 
 void users_find(struct api_request *req, enum users_by by, const char *word,
 		users_fn done)
 {
-	const struct user *u = find_cached_user(req->api->users, by, word);
+	const struct user *u = copy_user(req, by, word);
 
 	if (u)
-		done(req, 0, copy_for(req, u));
+		done(req, 0, u);
 	else
 		wait_for_master(&(struct users_waiter){
 			.request = req,
@@ -312,23 +368,23 @@ void users_find(struct api_request *req, enum users_by by, const char *word,
 
 static const struct user *claimed_user(const struct users_waiter *w)
 {
-	const struct users *us = w->request->api->users;
-	const struct user *u = find_cached_user(us, USERS_BY_NAME, w->word);
+	const struct user *u = copy_user(w->request, USERS_BY_NAME, w->word);
 
-	return u ? u : find_cached_user(us, USERS_BY_KEY, w->word);
+	return u ? u : copy_user(w->request, USERS_BY_KEY, w->word);
 }
 
-/* Checks the secret against the cached users, and sets req->user. */
-static int verify_basic(const struct users_waiter *w)
+/* Checks the secret against `u`, which may be NULL, and sets req->user. */
+static int verify_basic(const struct users_waiter *w, const struct user *u)
 {
 	struct api_request *req = w->request;
-	const struct user *u = claimed_user(w);
 
 	if (!u || strlen(w->secret) != strlen(u->secret) ||
 	    !secret_equal(u->secret, w->secret, strlen(u->secret)))
 		return err_set(&req->err, -EKEYREJECTED,
 			       "wrong user name or secret");
-	req->user = copy_for(req, u);
+	if (!w->counted && attempts_check(req, w->word))
+		return ERR_THROTTLED;
+	req->user = u;
 	req->err = (struct err){ 0 };
 	attempts_note_success(req, w->word);
 	return 0;
@@ -338,15 +394,13 @@ static void finish_basic_auth(const struct users_waiter *w, int code)
 {
 	struct api_request *req = w->request;
 
-	if (!code && !w->counted)
-		code = attempts_check(req, w->word);
 	if (!code)
-		code = verify_basic(w);
+		code = verify_basic(w, claimed_user(w));
 	if (code == -EKEYREJECTED) {
 		if (attempts_check_source(req))
 			code = ERR_THROTTLED;
-		if (!w->counted)
-			attempts_note_failure(req, w->word);
+		if (!w->counted && attempts_note_failure(req, w->word))
+			code = ERR_THROTTLED;
 	}
 	w->done(req, code);
 }
@@ -360,6 +414,7 @@ static void authenticate_basic(struct api_request *req, const char *encoded,
 	struct text pair = { 0 };
 	const bool decoded = base64_decode(&pair, encoded, strlen(encoded));
 	char *colon = strchr(api_request_own(req, pair.at), ':');
+	const struct user *u;
 	int rv;
 
 	if (!decoded || !colon || strlen(pair.at) != pair.len) {
@@ -372,17 +427,19 @@ static void authenticate_basic(struct api_request *req, const char *encoded,
 	req->claimed = w.word = pair.at;
 	w.secret = colon + 1;
 	rv = attempts_check(req, w.word);
-	if (rv || !verify_basic(&w)) {
-		done(req, rv);
-		return;
-	}
+	u = claimed_user(&w);
+	if (!rv)
+		rv = verify_basic(&w, u);
 	/* The user may be new, or have new keys since the last poll.  If its
 	 * secret was compared, that counts now, because the delay alone tells
 	 * the client that the guess was wrong. */
-	w.counted = claimed_user(&w) != NULL;
-	if (w.counted)
-		attempts_note_failure(req, w.word);
-	wait_for_master(&w);
+	w.counted = u != NULL;
+	if (rv == -EKEYREJECTED && u && attempts_note_failure(req, w.word))
+		rv = ERR_THROTTLED;
+	if (rv == -EKEYREJECTED)
+		wait_for_master(&w);
+	else
+		done(req, rv);
 }
 
 static bool is_cluster_key(const struct api *api, const char *word)
@@ -408,9 +465,8 @@ static int authenticate_bearer(struct api_request *req, const char *word)
 	req->claimed = holder.name;
 	/* A cluster key cannot be guessed, so the right one always passes. */
 	if (!is_cluster_key(req->api, word)) {
-		if (attempts_check(req, holder.name))
+		if (attempts_note_failure(req, holder.name))
 			return ERR_THROTTLED;
-		attempts_note_failure(req, holder.name);
 		return err_set(&req->err, -EKEYREJECTED,
 			       "the bearer token is not this cluster's key");
 	}
@@ -456,41 +512,55 @@ bool user_is_in_group(const struct user *u, uint32_t gid)
 
 static void on_forget(struct task *t)
 {
-	struct users *us = container_of(t, struct users, forget);
+	struct users *users = container_of(t, struct users, forget);
 	const struct map_slot *slot;
 
-	for (size_t at = 0; (slot = map_next(&us->digits, &at));)
+	for (size_t at = 0; (slot = map_next(&users->names, &at));)
 		free(slot->value);
-	map_close(&us->digits);
-	map_init(&us->digits);
+	map_close(&users->names);
+	map_init(&users->names);
 }
 
-static const char *name_of(struct users *us, enum host_kind kind, uint32_t id)
+static const char *name_of(struct users *users, enum host_kind kind,
+			   uint32_t id)
 {
-	const struct user *u = map_get(&us->named[kind], id);
-	const char *name = u ? u->name : host_name_of(us->host, kind, id);
+	const uint64_t key = (uint64_t)kind << 32 | id;
+	char *name = map_get(&users->names, key);
+	struct user_list *us = users->list;
+	const struct user *u;
 
 	if (name)
 		return name;
-	if (!us->digits.used)
-		loop_post(us->api->loop, &us->forget, on_forget);
-	if (!map_get(&us->digits, id))
-		map_put(&us->digits, id, mem_printf("%u", id));
-	return map_get(&us->digits, id);
+	mutex_lock(&us->lock);
+	u = map_get(&us->named[kind], id);
+	name = u ? mem_str(u->name) : NULL;
+	mutex_unlock(&us->lock);
+	if (!name)
+		name = host_name_of(us->host, kind, id);
+	if (!name)
+		name = mem_printf("%u", id);
+	if (!users->names.used)
+		loop_post(users->api->loop, &users->forget, on_forget);
+	map_put(&users->names, key, name);
+	return name;
 }
 
-static bool id_of(struct users *us, enum host_kind kind, const char *name,
+static bool id_of(struct users *users, enum host_kind kind, const char *name,
 		  uint32_t *id)
 {
-	const struct user *u = find_cached_user(us, USERS_BY_NAME, name);
+	struct user_list *us = users->list;
 	unsigned long long number;
+	const struct user *u;
+	bool found;
 	char *end;
 
-	if (u && (kind == HOST_ACCOUNT || u->gid == u->uid)) {
+	mutex_lock(&us->lock);
+	u = find_user_locked(us, USERS_BY_NAME, name);
+	found = u && (kind == HOST_ACCOUNT || u->gid == u->uid);
+	if (found)
 		*id = u->uid;
-		return true;
-	}
-	if (host_id_of(us->host, kind, name, id))
+	mutex_unlock(&us->lock);
+	if (found || host_id_of(us->host, kind, name, id))
 		return true;
 	number = strtoull(name, &end, 10);
 	if (name[0] < '0' || name[0] > '9' || *end || number >= UINT32_MAX)

@@ -21,6 +21,8 @@ struct user {
 };
 
 struct users *users_new(struct api *api);
+/* The state for another loop, which shares the cached list of `first`. */
+struct users *users_share(struct users *first, struct api *api);
 
 enum users_by { USERS_BY_NAME, USERS_BY_KEY };
 

@@ -13,13 +13,13 @@
 #include <errno.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/random.h>
 
 #include "api/request/attempts.h"
 #include "api/request/users.h"
 #include "api/s3/expiry.h"
 #include "api/s3/routes.h"
 #include "base/crc32c.h"
+#include "runtime/secret.h"
 
 /* ---- helpers for operations ---- */
 
@@ -117,9 +117,8 @@ static void gateway_refuse_keys(struct s3_request *s, enum s3_error error,
 {
 	const int rv = attempts_check_source(&s->base);
 
-	attempts_note_failure(&s->base, s->auth.access_key);
-	if (rv)
-		s3_fail_code(s, rv);
+	if (attempts_note_failure(&s->base, s->auth.access_key) || rv)
+		s3_fail_code(s, ERR_THROTTLED);
 	else
 		s3_fail(s, error, "%s", why);
 }
@@ -128,10 +127,6 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 {
 	struct s3_request *s = s3_of(req);
 
-	/* Other requests may have failed while this one waited. */
-	if ((!code || code == -ENOENT) &&
-	    attempts_check(req, s->auth.access_key))
-		code = ERR_THROTTLED;
 	if (code == -ENOENT) {
 		gateway_refuse_keys(
 			s, S3_InvalidAccessKeyId,
@@ -146,6 +141,8 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 			"the signature does not match the request; check the "
 			"secret key, and that no proxy changes the path or a "
 			"signed header such as Host");
+	} else if (attempts_check(req, s->auth.access_key)) {
+		s3_fail_code(s, ERR_THROTTLED);
 	} else {
 		attempts_note_success(req, s->auth.access_key);
 		req->user = user;
@@ -223,25 +220,28 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 		users_find(req, USERS_BY_KEY, s->auth.access_key, on_user);
 }
 
+static void *gateway_share(void *first ATTR_UNUSED, struct api *api)
+{
+	struct s3_gateway *gateway = mem_alloc(sizeof(*gateway));
+
+	secret_random(&gateway->requests, sizeof(gateway->requests));
+	gateway->api = api;
+	gateway->domain = api->env->config->api_s3_domain;
+	return gateway;
+}
+
 static void *gateway_open(struct api *api,
 			  const struct http *server ATTR_UNUSED,
-			  struct err *err)
+			  struct err *err ATTR_UNUSED)
 {
-	static struct s3_gateway gateway;
-
-	if (getrandom(&gateway.requests, sizeof(gateway.requests), 0) < 0) {
-		err_set(err, -errno, "getrandom: %m");
-		return NULL;
-	}
-	gateway.api = api;
-	gateway.domain = api->env->config->api_s3_domain;
 	s3_expiry_start(api);
-	return &gateway;
+	return gateway_share(NULL, api);
 }
 
 const struct api_service s3_service = {
 	.name = "s3",
 	.route = "GET, HEAD, PUT, POST, DELETE /",
 	.open = gateway_open,
+	.share = gateway_share,
 	.serve = gateway_serve,
 };

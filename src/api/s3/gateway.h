@@ -14,6 +14,7 @@ struct s3_mount {
 	uint32_t id;
 };
 
+/* Each loop has its own. */
 struct s3_gateway {
 	struct api *api;
 	const char *domain; /* for virtual-hosted requests; "": disabled */

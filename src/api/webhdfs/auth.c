@@ -418,6 +418,7 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 		return NULL;
 	}
 	map_init(&auth->valid_tokens);
+	auth->cancellations = mem_alloc(sizeof(*auth->cancellations));
 	auth->identity = api->identity;
 	url = mem_printf("http://%s", address);
 	auth->on_loopback = url_is_private(url);
@@ -428,5 +429,15 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 			 "secret\"",
 			 address);
 	free(url);
+	return auth;
+}
+
+struct webhdfs_auth *webhdfs_auth_share(const struct webhdfs_auth *first,
+					struct api *api)
+{
+	struct webhdfs_auth *auth = mem_copy(first, sizeof(*auth));
+
+	auth->api = api;
+	map_init(&auth->valid_tokens);
 	return auth;
 }

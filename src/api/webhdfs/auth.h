@@ -24,6 +24,9 @@ struct webhdfs_auth;
  * (HOST:PORT).  It is never freed.  Returns NULL and sets `err` on failure. */
 struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 				      struct err *err);
+/* The same for another loop. */
+struct webhdfs_auth *webhdfs_auth_share(const struct webhdfs_auth *first,
+					struct api *api);
 
 /* Authenticates the request, and sets req->claimed and req->user.  With `doas`,
  * req->user is the impersonated user.  May add response headers. */

@@ -114,6 +114,7 @@ static void begin_round(struct webhdfs_auth *auth)
 	map_close(&auth->valid_tokens);
 	map_init(&auth->valid_tokens);
 	auth->round++;
+	auth->round_cancellations = atomic_load(auth->cancellations);
 	auth->round_began_ms = loop_now_ms(auth->api->loop);
 }
 
@@ -140,7 +141,8 @@ static void on_owner(struct api_request *req, int code,
 		return;
 	if (!rv && a->token.real_user[0])
 		req->agent = a->token.real_user;
-	if (loop_now_ms(req->api->loop) - auth->round_began_ms >= ROUND_MS)
+	if (loop_now_ms(req->api->loop) - auth->round_began_ms >= ROUND_MS ||
+	    atomic_load(auth->cancellations) != auth->round_cancellations)
 		begin_round(auth);
 	if (rv || !a->token.number ||
 	    map_get(&auth->valid_tokens, a->token.number)) {
@@ -337,7 +339,7 @@ static void on_cancelled(struct api_request *req, int code,
 		token_call_failed(req, code);
 		return;
 	}
-	begin_round(a->auth);
+	atomic_fetch_add(a->auth->cancellations, 1);
 	webhdfs_done(req, 0);
 }
 

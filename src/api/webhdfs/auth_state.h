@@ -4,6 +4,8 @@
  */
 #pragma once
 
+#include <stdatomic.h>
+
 #include "api/webhdfs/auth.h"
 #include "api/webhdfs/auth_spnego.h"
 #include "api/webhdfs/auth_token.h"
@@ -15,6 +17,7 @@
 
 enum auth_mode { AUTH_SIMPLE, AUTH_SECRET, AUTH_KERBEROS };
 
+/* Each loop has its own. */
 struct webhdfs_auth {
 	struct api *api;
 	enum auth_mode mode;
@@ -28,6 +31,10 @@ struct webhdfs_auth {
 	 * token is cancelled through this process. */
 	struct map valid_tokens;
 	uint64_t round, round_began_ms;
+	/* Counts those cancellations on all loops; and its value when this
+	 * round began. */
+	atomic_uint *cancellations;
+	unsigned round_cancellations;
 };
 
 /* Per-request authentication state; created by webhdfs_authenticate(). */

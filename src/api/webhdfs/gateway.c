@@ -134,18 +134,29 @@ static const struct webhdfs_op *find_operation(struct api_request *req)
 }
 
 /* Returns the oldest queued request for the path, or NULL. */
-static struct webhdfs_request *first_at(struct webhdfs *gateway,
-					const char *path)
+static struct webhdfs_request *first_at_locked(struct serial_queue *q,
+					       const char *path)
 {
 	struct webhdfs_request *w;
 
-	for (struct list *l = gateway->serial_queue.next;
-	     l != &gateway->serial_queue; l = l->next) {
+	for (struct list *l = q->requests.next; l != &q->requests;
+	     l = l->next) {
 		w = list_entry(l, struct webhdfs_request, serial_link);
-		if (strcmp(w->base.path, path) == 0)
+		if (strcmp(w->serial_path, path) == 0)
 			return w;
 	}
 	return NULL;
+}
+
+static void on_serial_turn(struct task *t)
+{
+	struct webhdfs_request *w =
+		container_of(t, struct webhdfs_request, serial_turn);
+
+	if (api_request_is_abandoned(&w->base))
+		webhdfs_throw(&w->base, THROW_IO, "the client disconnected");
+	else
+		w->op->serve(&w->base);
 }
 
 /* Starts the next request for the same path.  Only the request at the head of a
@@ -153,22 +164,31 @@ static struct webhdfs_request *first_at(struct webhdfs *gateway,
 static void start_next_serialized(void *request)
 {
 	struct webhdfs_request *w = request, *next;
+	struct serial_queue *q = w->gateway->serial_queue;
 
+	mutex_lock(&q->lock);
 	list_remove(&w->serial_link);
-	next = first_at(w->gateway, w->base.path);
-	if (next && api_request_is_abandoned(&next->base))
-		webhdfs_throw(&next->base, THROW_IO, "the client disconnected");
-	else if (next)
-		next->op->serve(&next->base);
+	next = first_at_locked(q, w->serial_path);
+	mutex_unlock(&q->lock);
+	if (next)
+		loop_post(next->base.api->loop, &next->serial_turn,
+			  on_serial_turn);
 }
 
 static void serve_operation(struct webhdfs_request *w)
 {
+	struct serial_queue *q = w->gateway->serial_queue;
+	bool waits = false;
+
 	if (w->op->serialized) {
-		list_push_back(&w->gateway->serial_queue, &w->serial_link);
+		w->serial_path = w->base.path;
 		api_request_defer(&w->base, start_next_serialized, w);
+		mutex_lock(&q->lock);
+		waits = first_at_locked(q, w->serial_path) != NULL;
+		list_push_back(&q->requests, &w->serial_link);
+		mutex_unlock(&q->lock);
 	}
-	if (!w->op->serialized || first_at(w->gateway, w->base.path) == w)
+	if (!waits)
 		w->op->serve(&w->base);
 }
 
@@ -233,6 +253,7 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 static void *gateway_open(struct api *api, const struct http *server,
 			  struct err *err)
 {
+	static struct serial_queue queue;
 	static struct webhdfs gateway;
 	const char *address = http_address(server);
 
@@ -240,10 +261,21 @@ static void *gateway_open(struct api *api, const struct http *server,
 		(struct webhdfs){ .api = api,
 				  .address = address,
 				  .certificate = http_certificate_of(server) };
-	list_init(&gateway.serial_queue);
+	mutex_init(&queue.lock);
+	list_init(&queue.requests);
+	gateway.serial_queue = &queue;
 	gateway.locality = locality_new(&gateway);
 	gateway.auth = webhdfs_auth_new(api, address, err);
 	return gateway.auth ? &gateway : NULL;
+}
+
+static void *gateway_share(void *first, struct api *api)
+{
+	struct webhdfs *gateway = mem_copy(first, sizeof(*gateway));
+
+	gateway->api = api;
+	gateway->auth = webhdfs_auth_share(gateway->auth, api);
+	return gateway;
 }
 
 const struct api_service webhdfs_service = {
@@ -251,5 +283,6 @@ const struct api_service webhdfs_service = {
 	.route = "GET, HEAD, PUT, POST, DELETE, OPTIONS /",
 	.head_bytes = 64 << 10, /* as in Hadoop: Kerberos tickets are long */
 	.open = gateway_open,
+	.share = gateway_share,
 	.serve = gateway_serve,
 };

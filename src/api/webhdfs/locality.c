@@ -17,6 +17,7 @@
 #include <limits.h>
 #include <net/if.h>
 #include <netdb.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -31,6 +32,7 @@ struct locality {
 	char *name;                           /* self.name */
 	bool warned; /* that the certificate does not name this host */
 	struct client_gateway self;
+	atomic_uint worker;           /* self.worker, for the other loops */
 	char host[HOST_NAME_MAX + 1]; /* the system's name, for redirects */
 	schema_str ips[GATEWAY_IPS_MAX];
 	struct cluster_call call;
@@ -109,6 +111,7 @@ static void on_announced(struct cluster_call *call, int code, const void *reply)
 	if (!code)
 		p->self.worker =
 			((const struct announce_face_reply *)reply)->worker;
+	atomic_store(&p->worker, p->self.worker);
 	if (!code && p->self.worker)
 		announce(&p->pause);
 	else
@@ -168,6 +171,9 @@ void locality_redirect(struct api_request *req, const struct attr *file,
 		       uint64_t offset)
 {
 	const struct locality *p = webhdfs_of(req)->gateway->locality;
+	const struct client_gateway self = { .host = p->self.host,
+					     .https = p->self.https,
+					     .worker = p->worker };
 
 	/* The Hadoop client sends excludedatanodes after it failed to use a
 	 * gateway.  It can evidently reach this one, so keep it here. */
@@ -176,7 +182,7 @@ void locality_redirect(struct api_request *req, const struct attr *file,
 		webhdfs_redirect(req, NULL);
 	else
 		api_request_run(req,
-				client_choose_gateway(&p->self, req->head.peer,
+				client_choose_gateway(&self, req->head.peer,
 						      file ? file->id : 0,
 						      offset),
 				on_chosen);

@@ -19,7 +19,13 @@
 
 #define WEBHDFS_PREFIX "/webhdfs/v1"
 
-/* The state of the gateway. */
+/* The requests of serialized operations on all loops, oldest first. */
+struct serial_queue {
+	struct mutex lock;
+	struct list requests;
+};
+
+/* The state of the gateway on one loop. */
 struct webhdfs {
 	struct api *api;
 	const char *address;                  /* the listening address */
@@ -27,8 +33,7 @@ struct webhdfs {
 	uint64_t block_size; /* the cluster's; set before any `serve` runs */
 	struct webhdfs_auth *auth;
 	struct locality *locality; /* for redirects to other gateways */
-	struct list serial_queue;  /* requests of serialized operations, oldest
-				      first */
+	struct serial_queue *serial_queue;
 };
 
 struct webhdfs_op {
@@ -47,8 +52,11 @@ struct webhdfs_request {
 	void *state;    /* see webhdfs_state() */
 	void *identity; /* the authentication state */
 
-	uint64_t version;        /* version ID to put in a redirect, or 0 */
+	uint64_t version; /* version ID to put in a redirect, or 0 */
+	/* For a serialized operation; base.path may change meanwhile. */
 	struct list serial_link; /* in gateway->serial_queue */
+	const char *serial_path;
+	struct task serial_turn;
 };
 
 static inline struct webhdfs_request *webhdfs_of(const struct api_request *req)

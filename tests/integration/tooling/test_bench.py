@@ -221,6 +221,12 @@ def test_gets_of_s3_are_compared_with_nginx(tmp_path):
     assert len(result["targets"]) == (0 if "nginx" in result["skipped"] else 2)
 
 
+@pytest.mark.long
+def test_gateways_are_compared_on_one_and_two_loops(tmp_path):
+    result = run_tiny("gateway_loops", tmp_path)
+    assert len(rows_of(result, loops=2)) == len(result["targets"]) == 6
+
+
 def test_all_hosts_at_once_are_compared_with_one(tmp_path):
     if rgw.missing_programs() or hosts.missing():
         pytest.skip("no S3 server, or no hosts")

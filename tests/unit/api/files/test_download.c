@@ -16,6 +16,7 @@ enum { ID = 7, MIB = 1 << 20, LENGTH = 64 * MIB + 5, MANY = 48 };
 static struct fixture {
 	struct api api;
 	struct api_files files;
+	struct files_shared shared;
 	struct fake_request req;
 	int open_code, failed, begun;
 	size_t in_use;
@@ -164,6 +165,7 @@ static int setup(void **state ATTR_UNUSED)
 	memset(&f, 0, sizeof(f));
 	f.api = (struct api){ .loop = sim_new(), .files = &f.files };
 	f.files.api = &f.api;
+	f.files.shared = &f.shared;
 	buffer_pool_start(f.api.loop, 0);
 	list_init(&f.files.downloads);
 	list_init(&f.files.in_use.link);
@@ -177,7 +179,7 @@ static int teardown(void **state ATTR_UNUSED)
 		assert_int_equal(f.reads[f.n_reads - 1]->err.code, -ECANCELED);
 		complete_last_read(0);
 	}
-	assert_int_equal(f.files.download_bytes, 0);
+	assert_int_equal(f.shared.download_bytes, 0);
 	assert_true(list_empty(&f.files.downloads));
 	fake_request_close(&f.req);
 	buffer_pool_stop();
@@ -233,7 +235,7 @@ static void downloads_share_a_memory_limit(void **state ATTR_UNUSED)
 		start(&req[i].base, 0, LENGTH);
 		take(&req[i], 0, 4 * MIB);
 	}
-	assert_in_range(f.files.download_bytes, 100 * MIB,
+	assert_in_range(f.shared.download_bytes, 100 * MIB,
 			(129 + MANY / 4) * MIB);
 	for (i = 0; i < MANY; i++)
 		hang_up(&req[i].base);

@@ -12,7 +12,7 @@
 
 #include "lib/sim_quorum.h"
 
-#include "api/files/files.h"
+#include "api/files/files_state.h"
 #include "base/time_ns.h"
 #include "core/acl.h"
 #include "fake_request.h"
@@ -266,6 +266,62 @@ static void a_warm_path_costs_no_call(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_version(f.found.attr.version.ptr,
 					  f.found.attr.version.len),
 			 fake_ufs_content(f.bucket, "a/b", &st.size));
+}
+
+/* Sends the request through a second loop of the process. */
+static void enter_second_loop(struct api *second)
+{
+	*second = (struct api){ .loop = f.api.loop, .env = &f.env };
+	second->client = new_client();
+	second->files = files_share(f.api.files, second);
+	f.req.base.api = second;
+}
+
+static void leave_second_loop(struct api *second)
+{
+	f.req.base.api = &f.api;
+	client_close(second->client);
+	files_free(second->files);
+}
+
+static void loops_share_the_cache_and_its_leases(void **state ATTR_UNUSED)
+{
+	struct api second;
+
+	enter_second_loop(&second);
+	assert_int_equal(find(&bob, "/d/e/f", R_OK), 0);
+	f.req.base.api = &f.api;
+	assert_int_equal(find(&bob, "/d/e/f", R_OK), 0);
+	assert_false(f.asked);
+	set_mode("d/e/f", 0600);
+	f.req.base.api = &second;
+	assert_int_equal(find(&bob, "/d/e/f", R_OK), -EACCES);
+	leave_second_loop(&second);
+}
+
+/* The next leader has not been told of the lease of such a reply. */
+static void a_reply_from_before_a_failover_is_not_cached(
+	void **state ATTR_UNUSED)
+{
+	const schema_bytes name = { "late", 4 };
+	struct lookup_reply reply = { .change = 1, .leased = INT64_MAX };
+	struct cached_entry room;
+	struct api second;
+	uint64_t epoch;
+
+	enter_second_loop(&second);
+	assert_int_equal(find(&bob, "/d/e/f", R_OK), 0);
+	reply.attr = f.found.attr;
+	epoch = files_cache_epoch(second.files);
+	sim_master_crash(&f.masters.at[0]);
+	sim_quorum_start(&f.masters, 0);
+	sim_run(f.api.loop, 10000);
+	files_cache_lookup(second.files, epoch, FILES_ROOT, name, &reply);
+	assert_null(files_cached(f.api.files, FILES_ROOT, name, &room));
+	epoch = files_cache_epoch(second.files);
+	files_cache_lookup(second.files, epoch, FILES_ROOT, name, &reply);
+	assert_non_null(files_cached(f.api.files, FILES_ROOT, name, &room));
+	leave_second_loop(&second);
 }
 
 static void acknowledged_changes_are_visible(void **state ATTR_UNUSED)
@@ -590,6 +646,8 @@ static void a_listing_ends_with_its_directory_or_client(
 }
 
 TEST_MAIN(TEST_WITH(a_warm_path_costs_no_call),
+	  TEST_WITH(loops_share_the_cache_and_its_leases),
+	  TEST_WITH(a_reply_from_before_a_failover_is_not_cached),
 	  TEST_WITH(acknowledged_changes_are_visible),
 	  TEST_WITH(a_change_of_the_root_is_visible),
 	  TEST_WITH(extended_attributes_are_kept_until_they_change),
