@@ -3,10 +3,8 @@
  *
  *	relay PORT-OF-SERVER CONTROL-FILE [TEXT OTHER]
  *
- * Prints its port, on 127.0.0.1, and serves until its input ends.  The control
- * file is a shared page of 64-bit words: the latency in microseconds, which may
- * be changed at any time, then for each kind of request (get, head, list, put,
- * other) how many there were and how many bytes their responses' bodies had.
+ * Prints its port, on 127.0.0.1, and serves until its input ends.  control.h
+ * describes the control file.
  *
  * TEXT in the head of a response becomes OTHER, which is as long: so a redirect
  * leads to another relay.
@@ -25,25 +23,14 @@
 #include <stdio.h>
 #include <strings.h>
 #include <sys/epoll.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "bench.h"
-
-enum { GET, HEAD, LIST, PUT, OTHER, KINDS };
+#include "control.h"
 
 enum {
 	CHUNK = 256 << 10,
 	EVENTS = 64,
-};
-
-struct control {
-	uint64_t latency_us;
-	struct {
-		uint64_t requests;
-		uint64_t bytes;
-	} kinds[KINDS];
 };
 
 /* One end of a connection: what came from it and has not gone to the other. */
@@ -73,12 +60,6 @@ static struct link *first_due, *last_due, *dead;
 static int polled;
 static uint16_t server_port;
 static const char *replaced, *replacement;
-
-static void fail(const char *what)
-{
-	perror(what);
-	exit(1);
-}
 
 /* Asks for what both ends can use now: bytes while there is room for them, and
  * room while there are bytes. */
@@ -356,34 +337,6 @@ static int64_t pass_due(void)
 	return -1;
 }
 
-static int listen_somewhere(void)
-{
-	struct sockaddr_in a = { .sin_family = AF_INET };
-	socklen_t size = sizeof(a);
-	int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-
-	a.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof(a)) ||
-	    listen(fd, 4096) || getsockname(fd, (struct sockaddr *)&a, &size))
-		fail("listen");
-	printf("%d\n", ntohs(a.sin_port));
-	fflush(stdout);
-	return fd;
-}
-
-static void map_control(const char *path)
-{
-	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-
-	if (fd < 0 || ftruncate(fd, BENCH_PAGE))
-		fail(path);
-	control = mmap(NULL, BENCH_PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd,
-		       0);
-	if (control == MAP_FAILED)
-		fail(path);
-	close(fd);
-}
-
 static void serve(int listener)
 {
 	struct epoll_event in = { .events = EPOLLIN };
@@ -427,7 +380,7 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	server_port = (uint16_t)atoi(argv[1]);
 	polled = epoll_create1(EPOLL_CLOEXEC);
-	map_control(argv[2]);
-	serve(listen_somewhere());
+	control = control_map(argv[2]);
+	serve(listen_on_loopback());
 	return 0;
 }

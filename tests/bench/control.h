@@ -1,0 +1,62 @@
+/*
+ * What relay.c and the S3 endpoint (s3/) share: a listening socket, and the
+ * control file through which a benchmark sets the latency and reads the counts
+ * (`Counted` in lib/world.py).
+ */
+#pragma once
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "bench.h"
+
+enum { GET, HEAD, LIST, PUT, OTHER, KINDS };
+
+struct control {
+	uint64_t latency_us; /* may change at any time */
+	struct {
+		uint64_t requests;
+		uint64_t bytes; /* in the bodies of the responses */
+	} kinds[KINDS];
+};
+
+static inline _Noreturn void fail(const char *what)
+{
+	perror(what);
+	exit(1);
+}
+
+static inline struct control *control_map(const char *path)
+{
+	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	void *page;
+
+	if (fd < 0 || ftruncate(fd, BENCH_PAGE))
+		fail(path);
+	page = mmap(NULL, BENCH_PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd,
+		    0);
+	if (page == MAP_FAILED)
+		fail(path);
+	close(fd);
+	return page;
+}
+
+/* Listens on a free port of 127.0.0.1, and prints that port. */
+static inline int listen_on_loopback(void)
+{
+	struct sockaddr_in a = { .sin_family = AF_INET };
+	socklen_t size = sizeof(a);
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+	a.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof(a)) ||
+	    listen(fd, 4096) || getsockname(fd, (struct sockaddr *)&a, &size))
+		fail("listen");
+	printf("%d\n", ntohs(a.sin_port));
+	fflush(stdout);
+	return fd;
+}

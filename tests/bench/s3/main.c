@@ -1,0 +1,338 @@
+/*
+ * endpoint: an S3 server in memory that costs little CPU time, so that the
+ * benchmarks measure its clients.
+ *
+ *	endpoint CONTROL-FILE
+ *
+ * Prints two ports of 127.0.0.1, and serves until its input ends.  Requests to
+ * the first port are counted, and their responses are delayed (control.h).  The
+ * second port does neither; it is for preparing data sets.
+ *
+ * This file has the connections, all in one thread.  A malformed request, a
+ * chunked one, or one that comes before the previous response, closes its
+ * connection.
+ */
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <openssl/evp.h>
+#include <signal.h>
+#include <sys/epoll.h>
+#include <sys/resource.h>
+#include <sys/sendfile.h>
+
+#include "../control.h"
+#include "api.h"
+
+enum {
+	HEAD_BYTES = 16 << 10,
+	CHUNK = 1 << 20, /* the most that a connection moves in one turn */
+	EVENTS = 64,
+};
+
+enum state { LISTENING, READING_HEAD, READING_BODY, DELAYED, SENDING };
+
+struct connection {
+	int fd;
+	enum state state;
+	uint32_t watched; /* epoll events */
+	struct control *control;
+
+	char head[HEAD_BYTES + 1];
+	size_t head_used;
+	struct request request;
+	EVP_MD_CTX *md5;
+	uint64_t body_at; /* in objects_fd() */
+	uint64_t body_left;
+
+	struct response response;
+	size_t text_sent;
+	uint64_t due_ns;
+	struct connection *next_due;
+};
+
+static int epoll_fd;
+static struct connection *first_due, *last_due;
+
+static void connection_watch(struct connection *c, uint32_t events)
+{
+	struct epoll_event ev = { .events = events, .data.ptr = c };
+
+	if (events != c->watched &&
+	    epoll_ctl(epoll_fd, EPOLL_CTL_MOD, c->fd, &ev))
+		fail("epoll_ctl");
+	c->watched = events;
+}
+
+static void connection_new(int fd, enum state state, struct control *control)
+{
+	struct connection *c = must(calloc(1, sizeof(*c)));
+	struct epoll_event ev = { .events = EPOLLIN, .data.ptr = c };
+
+	c->fd = fd;
+	c->state = state;
+	c->watched = EPOLLIN;
+	c->control = control;
+	c->md5 = must(EVP_MD_CTX_new());
+	if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &ev))
+		fail("epoll_ctl");
+}
+
+static void connection_reset(struct connection *c)
+{
+	object_put(c->request.body);
+	object_put(c->response.object);
+	free(c->response.text);
+	c->request.body = NULL;
+	c->response = (struct response){ 0 };
+	c->head_used = c->text_sent = 0;
+	c->state = READING_HEAD;
+}
+
+static void connection_free(struct connection *c)
+{
+	connection_reset(c);
+	EVP_MD_CTX_free(c->md5);
+	close(c->fd);
+	free(c);
+}
+
+static void connection_accept(const struct connection *listener)
+{
+	int fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK), on = 1;
+
+	if (fd < 0)
+		return;
+	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	connection_new(fd, READING_HEAD, listener->control);
+}
+
+/* Sends the next bytes of the response's object, as sendfile() does. */
+static ssize_t connection_send_object(struct connection *c)
+{
+	struct response *r = &c->response;
+	uint64_t *counted = &c->control->kinds[r->kind].bytes;
+	struct extent **e = r->object->extents;
+	uint64_t skipped = r->offset, n;
+	ssize_t sent;
+	off_t at;
+
+	for (; skipped >= (*e)->length; e++)
+		skipped -= (*e)->length;
+	at = (off_t)((*e)->offset + skipped);
+	n = (*e)->length - skipped;
+	n = n < r->length ? n : r->length;
+	n = n < CHUNK ? n : CHUNK;
+	/* The count must be complete by the time the client has the bytes. */
+	*counted += n;
+	sent = sendfile(c->fd, objects_fd(), &at, n);
+	*counted -= n - (uint64_t)(sent > 0 ? sent : 0);
+	if (sent > 0) {
+		r->offset += (uint64_t)sent;
+		r->length -= (uint64_t)sent;
+	}
+	return sent;
+}
+
+/* This and the following steps return false if the connection must close. */
+static bool connection_send(struct connection *c)
+{
+	struct response *r = &c->response;
+	ssize_t n = 0;
+
+	c->state = SENDING;
+	if (c->text_sent < r->text_length) {
+		n = send(c->fd, r->text + c->text_sent,
+			 r->text_length - c->text_sent,
+			 r->length ? MSG_MORE : 0);
+		c->text_sent += n > 0 ? (size_t)n : 0;
+	}
+	if (c->text_sent == r->text_length && r->length)
+		n = connection_send_object(c);
+	if (n < 0 && errno != EAGAIN)
+		return false;
+	if (c->text_sent == r->text_length && !r->length)
+		connection_reset(c);
+	connection_watch(c, c->state == SENDING ? EPOLLOUT : EPOLLIN);
+	return true;
+}
+
+static bool connection_answer(struct connection *c)
+{
+	struct control *control = c->control;
+	struct response *r = &c->response;
+
+	api_answer(&c->request, r);
+	control->kinds[r->kind].requests++;
+	control->kinds[r->kind].bytes += r->text_length - r->head_length;
+	if (!control->latency_us)
+		return connection_send(c);
+	c->state = DELAYED;
+	c->due_ns = bench_now_ns() + control->latency_us * 1000;
+	c->next_due = NULL;
+	if (first_due)
+		last_due->next_due = c;
+	else
+		first_due = c;
+	last_due = c;
+	return true;
+}
+
+static bool connection_take_body(struct connection *c, const char *bytes,
+				 size_t n)
+{
+	unsigned char digest[EVP_MAX_MD_SIZE];
+	unsigned length;
+
+	if (n > c->body_left)
+		return false;
+	if (pwrite(objects_fd(), bytes, n, (off_t)c->body_at) != (ssize_t)n)
+		fail("storing an object");
+	EVP_DigestUpdate(c->md5, bytes, n);
+	c->body_at += n;
+	c->body_left -= n;
+	if (c->body_left)
+		return true;
+	EVP_DigestFinal_ex(c->md5, digest, &length);
+	for (size_t i = 0; i < length; i++)
+		snprintf(c->request.body->etag + 2 * i, 3, "%02x", digest[i]);
+	return connection_answer(c);
+}
+
+static bool connection_read_body(struct connection *c)
+{
+	static char bytes[CHUNK];
+	ssize_t n = recv(c->fd, bytes, sizeof(bytes), 0);
+
+	if (n <= 0)
+		return n < 0 && errno == EAGAIN;
+	return connection_take_body(c, bytes, (size_t)n);
+}
+
+/* `bytes` came together with the head. */
+static bool connection_start_body(struct connection *c, const char *bytes,
+				  size_t n)
+{
+	static const char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
+	struct request *q = &c->request;
+	const char *length = request_header(q, "Content-Length");
+
+	c->body_left = length ? strtoull(length, NULL, 10) : 0;
+	if (c->body_left > (uint64_t)5 << 30) /* S3's limit */
+		return false;
+	if (!c->body_left && strcmp(q->method, "PUT") != 0)
+		return !n && connection_answer(c);
+	if (request_header(q, "Expect") &&
+	    send(c->fd, go_on, strlen(go_on), 0) != (ssize_t)strlen(go_on))
+		return false;
+	if (!EVP_DigestInit_ex(c->md5, EVP_md5(), NULL))
+		fail("MD5");
+	q->body = object_new(q->name);
+	c->body_at = object_extend(q->body, c->body_left);
+	c->state = READING_BODY;
+	return connection_take_body(c, bytes, n);
+}
+
+static bool connection_read_head(struct connection *c)
+{
+	ssize_t n = recv(c->fd, c->head + c->head_used,
+			 HEAD_BYTES - c->head_used, 0);
+	char *end;
+
+	if (n <= 0)
+		return n < 0 && errno == EAGAIN;
+	c->head_used += (size_t)n;
+	end = memmem(c->head, c->head_used, "\r\n\r\n", 4);
+	if (!end)
+		return c->head_used < HEAD_BYTES;
+	end[2] = 0;
+	if (!request_parse(&c->request, c->head) ||
+	    request_header(&c->request, "Transfer-Encoding"))
+		return false;
+	end += 4;
+	return connection_start_body(c, end,
+				     c->head_used - (size_t)(end - c->head));
+}
+
+static bool connection_on_event(struct connection *c)
+{
+	switch (c->state) {
+	case LISTENING:
+		connection_accept(c);
+		return true;
+	case READING_HEAD:
+		return connection_read_head(c);
+	case READING_BODY:
+		return connection_read_body(c);
+	case DELAYED:
+		/* The client has gone.  Sending will find that out. */
+		connection_watch(c, EPOLLONESHOT);
+		return true;
+	case SENDING:
+		return connection_send(c);
+	}
+	return false;
+}
+
+/* Sends the responses that are due.  Returns how long to wait for the next one,
+ * or NULL if none is delayed. */
+static const struct timespec *send_due(struct timespec *wait)
+{
+	while (first_due) {
+		struct connection *c = first_due;
+		uint64_t now = bench_now_ns();
+
+		if (c->due_ns > now) {
+			wait->tv_sec = (time_t)((c->due_ns - now) / 1000000000);
+			wait->tv_nsec = (long)((c->due_ns - now) % 1000000000);
+			return wait;
+		}
+		first_due = c->next_due;
+		if (!connection_send(c))
+			connection_free(c);
+	}
+	return NULL;
+}
+
+static void serve(void)
+{
+	for (;;) {
+		struct epoll_event ev[EVENTS];
+		struct timespec wait;
+		int n = epoll_pwait2(epoll_fd, ev, EVENTS, send_due(&wait),
+				     NULL);
+
+		for (int i = 0; i < n; i++) {
+			if (!ev[i].data.ptr)
+				return;
+			if (!connection_on_event(ev[i].data.ptr))
+				connection_free(ev[i].data.ptr);
+		}
+	}
+}
+
+int main(int argc, char **argv)
+{
+	static struct control unobserved;
+	struct epoll_event input = { .events = EPOLLIN };
+	struct control *control;
+	struct rlimit files;
+
+	if (argc != 2) {
+		fputs("usage: endpoint CONTROL-FILE\n", stderr);
+		return 2;
+	}
+	signal(SIGPIPE, SIG_IGN);
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+		files.rlim_cur = files.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &files);
+	}
+	epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, STDIN_FILENO, &input))
+		fail("standard input");
+	control = control_map(argv[1]);
+	connection_new(listen_on_loopback(), LISTENING, control);
+	connection_new(listen_on_loopback(), LISTENING, &unobserved);
+	serve();
+	/* Connections stay open until the end, and are not leaks. */
+	_exit(0);
+}
