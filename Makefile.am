@@ -42,7 +42,8 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
-# bench-readme also writes the tables into doc/performance.md.
+# bench-readme measures the tables of doc/performance.md and README.md, and writes
+# them there.
 .PHONY: bench bench-readme doc
 run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	--program ./acached --out bench-results $${QUICK:+--size=quick} \
@@ -55,11 +56,13 @@ bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT) \
 	tests/bench/bare_tls$(EXEEXT) tests/bench/reconnect$(EXEEXT) \
 	tests/bench/emulator/emulator$(EXEEXT) \
+	tests/bench/s3/endpoint$(EXEEXT) \
 	libacached.so.$(PACKAGE_VERSION)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)
-	$(run_bench) --readme $(top_srcdir)/doc/performance.md $(BENCH)
+	$(run_bench) --published --readme $(top_srcdir)/doc/performance.md \
+		--readme $(top_srcdir)/README.md $(BENCH)
 
 # The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the
 # keys of acached.conf(5) and of its example, from src/runtime/config_keys.h;

@@ -1,94 +1,126 @@
-"""One big file, in order and at random."""
+"""Benchmarks reading one large file, sequentially and at random."""
 
-from measure import (RAW, in_turns, measured, medians, pick, raw, target,
-                     value)
+import acached
+from measure import (RAW, best_of, in_turns, medians, pick, ratio, raw,
+                     repeated, target, together, warm)
 from report import show
-from systems import find
+from settle import settle
+from systems import RIVALS, find
 from world import MIB
 
 TITLE = "Reading one large file: throughput or latency, CPU time"
 KEYS = ("case", "system")
 NAME = "big.bin"
-CONNECTIONS = 8
+MS = 20
 COLD_READS = 100
+SEQUENTIAL, RANDOM = "sequential 1 MiB reads, ", "random 4 KiB reads, "
+COLD, DELAYED = SEQUENTIAL + "cold", SEQUENTIAL + "cold, 20 ms S3 latency"
+RESTARTED = SEQUENTIAL + "after a restart"
+DROPPED = SEQUENTIAL + "page cache dropped"
+# case: (added latency, connections of the raw client)
+COLD_CASES = {DELAYED: (MS, 32), COLD: (0, 8)}
+
+
+def add(world, rows, case, name, r):
+    rows.append({"case": case, "system": name, **r})
+    world.say("%s, %s: %s" % (name, case, shown(rows[-1])))
 
 
 class Turn:
     """One system in one round."""
 
-    def __init__(self, world, data, system, turn, rows):
-        self.world = world
-        self.data = data
-        self.system = system
-        self.turn = turn
-        self.rows = rows
+    def __init__(self, world, system, turn, rows):
+        self.world, self.system, self.rows = world, system, rows
+        self.seed = turn + 1
 
-    def stream(self):
-        return self.world.read("stream", self.system.top, NAME, MIB)
+    def stream(self, ms=0):
+        with self.world.relay.delayed(ms):
+            return self.world.read("stream", self.system.top, NAME, MIB)
 
     def random(self, count):
         return self.world.read("random", self.system.top, NAME, 4096, count,
-                               self.turn + 1)
+                               self.seed)
 
-    def add(self, case, name, r):
-        self.rows.append({"case": case, "system": name, "round": self.turn,
-                          **r})
-        self.world.say("%s, %s: %.1f MB/s, p50 %.1f us, %.0f us CPU per read" %
-                       (name, case, r["MB/s"], r["p50 us"], r["CPU us"]))
+    def row(self, case, action, prepare=None):
+        add(self.world, self.rows, case, self.system.name,
+            repeated(self.world, self.system, case, action, prepare))
 
-    def row(self, case, action):
-        self.add(case, self.system.name, measured(self.world, self.system,
-                                                  case, action))
+    def start(self):
+        self.system.start(self.world.big())
 
-    def run(self):
+    def drop(self):
+        self.world.drop_page_cache(self.system.stores())
+
+    def restart(self):
+        self.system.restart()
+        self.drop()
+
+    def run_cold(self):
+        if not self.world.brief:
+            self.row(RANDOM + "cold", lambda: self.random(COLD_READS),
+                     self.start)
+        for case, (ms, _) in COLD_CASES.items():
+            self.row(case, lambda: self.stream(ms), self.start)
+
+    def run_local(self):
         world, system = self.world, self.system
-        system.start(self.data)
-        if system.cold:
-            self.row("random 4 KiB reads, cold",
-                     lambda: self.random(COLD_READS))
-            system.start(self.data)
-            self.row("sequential 1 MiB reads, cold", self.stream)
-        else:
-            self.add("sequential 1 MiB reads, cold", RAW, raw(
-                world, world.big_parts(), self.data.top, CONNECTIONS))
+        reads = world.sizes.random_reads
+        (self.run_cold if system.cold else self.start)()
+        settle(world, system)
         self.stream()
-        self.row("sequential 1 MiB reads, warm", self.stream)
-        self.row("random 4 KiB reads, warm",
-                 lambda: self.random(world.sizes.random_reads))
-        if system.cold:
-            system.restart()
-            world.drop_page_cache(system.stores())
-            self.row("sequential 1 MiB reads, after a restart", self.stream)
-        world.drop_page_cache(system.stores())
-        self.row("sequential 1 MiB reads, page cache dropped", self.stream)
-        world.drop_page_cache(system.stores())
-        self.row("random 4 KiB reads, page cache dropped",
-                 lambda: self.random(world.sizes.random_reads // 10))
+        self.row(SEQUENTIAL + "warm", self.stream)
+        add(world, self.rows, RANDOM + "warm", system.name, warm(
+            world, system, RANDOM + "warm", lambda n: self.random(n * reads)))
+        if system.restarts:
+            self.row(RESTARTED, self.stream, self.restart)
+        self.row(DROPPED, self.stream, self.drop)
+        if not world.brief:
+            self.row(RANDOM + "page cache dropped", lambda: self.random(reads),
+                     self.drop)
+
+    def run_remote(self):
+        self.start()
+        self.stream()
+        self.row(SEQUENTIAL + "cached on another host", self.stream,
+                 lambda: acached.forget_pages(self.system.top, [NAME]))
 
 
 def shown(r):
     """A table's cell."""
-    if r["case"].startswith("random"):
+    if r["case"].startswith(RANDOM):
         return "p50 %s µs, %s µs CPU" % (show(r["p50 us"]), show(r["CPU us"]))
     return "%s MB/s, %s µs CPU/MiB" % (
         show(r["MB/s"]), show(r["CPU us"] * r["per s"] / r["MB/s"] * MIB / 1e6))
 
 
 def targets(rows):
-    said = "sequential 1 MiB reads, "
-    cold, again = (pick(rows, system="acached", case=said + case)
-                   for case in ("cold", "after a restart"))
-    return [target("S3 bytes / data", value(cold, "S3 bytes / data"), 1.02,
-                   True, case=said + "cold"),
-            target("GETs", value(again, "GETs"), 0, True,
-                   case=said + "after a restart")]
+    def ours(case):
+        return pick(rows, system="acached", case=case)
+
+    return [
+        together("cold large file ÷ best rival", *(
+            target(what, ratio(ours(case), best_of(rows, RIVALS, case=case),
+                               "MB/s"), 1.4)
+            for what, case in (("with 20 ms", DELAYED), ("without", COLD)))),
+        target("first read after a restart ÷ page cache dropped",
+               ratio(ours(RESTARTED), ours(DROPPED), "MB/s"), 0.8)]
 
 
 def bench(world):
     rows = []
-    data = world.big()
-    in_turns(world, find(world), lambda turn, system: Turn(
-        world, data, system, turn, rows).run())
+
+    def run_raw(_):
+        for case, (ms, connections) in COLD_CASES.items():
+            parts = world.big_parts()
+            with world.relay.delayed(ms):
+                add(world, rows, case, RAW,
+                    raw(world, world.big(), connections, parts))
+
+    def run(turn, system):
+        one = Turn(world, system, turn, rows)
+        (one.run_remote if system.remote else one.run_local)()
+
+    in_turns(world, find(world, remote=True), run, run_raw)
     rows = medians(rows, KEYS)
     for r in rows:
         r["shown"] = shown(r)

@@ -22,11 +22,10 @@ def rounds(world, cluster, hosts, proxy):
     size = world.sizes.broadcast_mb * MIB
     content = random.Random(1).randbytes(size)
     sha256 = hashlib.sha256(content).hexdigest()
-    s3 = world.server.client()
-    s3.create_bucket(Bucket="broadcast")
+    world.server.request("PUT", "broadcast")
     names = ["weights-%d" % i for i in range(3 * world.rounds)]
     for name in names:
-        s3.put_object(Bucket="broadcast", Key=name, Body=content)
+        world.server.request("PUT", "broadcast/" + name, content)
     readers = broadcast_readers.start(cluster, hosts, "broadcast",
                                       proxy.endpoint)
 

@@ -1,63 +1,61 @@
-"""PyTorch epochs: examples/train.py over pictures through each system."""
+"""Benchmarks real PyTorch epochs: examples/train.py trains on pictures.
 
-import json
+S3 has 20 ms of added latency.  In the rows with another host, the reading host
+has no worker, and its page cache is emptied before each epoch."""
+
 import os
-import subprocess
-import sys
 
-from mainjob import PICTURES
-from measure import in_turns, pick, target, value
+import acached
+from mainjob import PICTURES, is_usable
+from measure import in_turns, medians, pick, repeated, target, value
+from python_reader import PythonReader
 from readtree import files_of
-from process import die_with_parent
 from systems import find
-from world import TOP, Problem
 
-TITLE = "PyTorch epochs over an image data set"
+TITLE = "PyTorch epochs over pictures: samples/s, CPU time per sample"
 KEYS = ("case", "system")
-ONCE = True
-TRAIN = os.path.join(TOP, "examples", "train.py")
-EPOCHS = 2
+MS = 20
+COLD, WARM = "cold", "warm"
+REMOTE_COLD = "cold, worker on another host"
+REMOTE = "cached on another host"
 
 
-def epochs(world, system, pictures):
-    """A row an epoch; train.py ends one with a line."""
-    argv = [sys.executable, TRAIN, system.top, "--epochs", str(EPOCHS)]
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True,
-                          stderr=subprocess.PIPE,
-                          preexec_fn=die_with_parent) as p:
-        cpu, counts = sum(system.cpu().values()), world.relay.counts()["get"]
-        for line in p.stdout:
-            r = json.loads(line)
-            now, after = sum(system.cpu().values()), world.relay.counts()["get"]
-            yield {"per s": r["samples"] / r["seconds"],
-                   "seconds": r["seconds"], "waiting s": r["waiting"],
-                   "system CPU us": (now - cpu) * 1e6 / r["samples"],
-                   "GETs": after[0] - counts[0],
-                   "S3 bytes / data": (after[1] - counts[1]) / pictures.bytes}
-            cpu, counts = now, after
-        error = p.stderr.read()
-    if p.returncode:
-        raise Problem("train.py: " + error[-300:])
+def pictures(world):
+    names = [n for n in files_of(PICTURES)
+             if is_usable(os.path.join(PICTURES, n))]
+    return world.copied("pictures", PICTURES, names[::world.sizes.picture_step])
+
+
+def cases(system, data):
+    """Returns {case: the preparation for each of its epochs}."""
+    if system.remote:
+        return {REMOTE_COLD: lambda: system.start(data),
+                REMOTE: lambda: acached.forget_pages(system.top, data.names)}
+    found = {COLD: lambda: system.start(data)} if system.cold else {}
+    return {**found, WARM: lambda: None}
 
 
 def bench(world):
-    """Once: an epoch is long, and its sums are steady."""
-    rows = []
-    names = [n for n in files_of(PICTURES)
-             if not os.path.islink(os.path.join(PICTURES, n))]
-    data = world.copied("pictures", PICTURES,
-                        names[::world.sizes.picture_step])
+    rows, data = [], pictures(world)
 
-    def run(_, system):
-        system.start(data)
-        for n, r in enumerate(epochs(world, system, data)):
-            rows.append({"case": "epoch %d" % (n + 1), "system": system.name,
-                         **r, "shown": "%.0f samples/s, %.1f s data wait" % (
-                             r["per s"], r["waiting s"])})
-            world.say("%s, epoch %d: %.0f samples/s" % (
-                system.name, n + 1, r["per s"]))
+    def epoch(top, seed):
+        with world.relay.delayed(MS):
+            return trainer.read(data, top=top, seed=seed)
 
-    in_turns(world, find(world), run, rounds=1)
-    case = "epoch %d" % EPOCHS
+    def run(turn, system):
+        if not system.cold:
+            system.start(data)
+            epoch(system.top, turn)
+        for case, prepare in cases(system, data).items():
+            r = repeated(world, system, "epoch " + case,
+                         lambda: epoch(system.top, turn), prepare)
+            rows.append({"case": case, "system": system.name, **r})
+            world.say("%s, %s: %.0f samples/s" % (system.name, case,
+                                                  r["per s"]))
+
+    with PythonReader(world, "epoch.py") as trainer:
+        epoch(data.top, 0)  # PyTorch's first steps are slow.
+        in_turns(world, find(world, remote=True), run)
+    rows = medians(rows, KEYS)
     return rows, [target("GETs", value(pick(
-        rows, system="acached", case=case), "GETs"), 0, True, case=case)]
+        rows, system="acached", case=WARM), "GETs"), 0, True, case=WARM)]

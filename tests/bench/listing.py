@@ -8,7 +8,7 @@ import subprocess
 import time
 
 import many
-from measure import in_turns, measured, medians, pick, target, value
+from measure import in_turns, medians, pick, repeated, target, value
 from systems import Acached, Native, find
 from world import Problem, remove
 
@@ -49,51 +49,59 @@ def count(got, name, entries, dirs):
     return got
 
 
-def one_system(world, data, system, turn, rows):
+def walk(world, rows, system, label, action, prepare=None):
+    r = repeated(world, system, label, action, prepare)
+    rows.append({"case": label, "system": system.name, **r})
+    world.say("%s, %s: %.0f entries/s" % (system.name, label, r["per s"]))
+
+
+def one_system(world, data, system, rows):
     dirs = len({os.path.dirname(n) for n in data.names}) + 1  # "."
-    entries = len(data.names) + dirs
-    for name, argv in COMMANDS:
-        system.start(data)
-        for case in ("first", "second"):
-            label = "%s, %s run" % (name, case)
-            r = measured(world, system, label, lambda: count(
-                run(argv, system.top), name, entries, dirs))
-            rows.append({"case": label, "system": system.name, "round": turn,
-                         **r})
-            world.say("%s, %s: %.0f entries/s" % (system.name, label,
-                                                  r["per s"]))
+    for name, argv in COMMANDS[:1] if world.brief else COMMANDS:
+        def action():
+            return count(run(argv, system.top), name, len(data.names) + dirs,
+                         dirs)
+
+        if system.cold:
+            walk(world, rows, system, name + ", first run", action,
+                 lambda: system.start(data))
+        else:
+            system.start(data)
+            action()
+        walk(world, rows, system, name + ", second run", action)
 
 
-def listed_tree(world, system, top, files, turn, rows):
+def listed_tree(world, system, top, files, rows):
     dirs = len(os.listdir(top)) + 1
+    system.start_with("--ufs", "file://" + top)
+    system.cluster.fs("loadMetadata", "-R", "/")
 
-    def walk(who, where, name, argv, label):
-        r = measured(world, who, label, lambda: count(
-            run(argv, where), name, files + dirs, dirs))
-        rows.append({"case": label, "system": who.name, "round": turn, **r})
-        world.say("%s, %s: %.0f entries/s" % (who.name, label, r["per s"]))
+    def restart(profile):
+        system.stop()
+        system.start_cluster("-o", profile)
 
-    for profile in PROFILES:
-        system.start_with("--ufs", "file://" + top)
-        system.cluster.fs("loadMetadata", "-R", "/")
-        for name, argv in COMMANDS:
-            system.stop()
-            system.start_cluster("-o", profile)
+    for name, argv in COMMANDS:
+        def action(where):
+            return count(run(argv, where), name, files + dirs, dirs)
+
+        for profile in PROFILES:
             label = LISTED % (name, profile)
-            walk(system, system.top, name, argv, label)
-            walk(Native(world), top, name, argv, label)
+            walk(world, rows, system, label, lambda: action(system.top),
+                 lambda: restart(profile))
+            walk(world, rows, Native(world), label, lambda: action(top))
 
 
 def bench(world):
     rows = []
     data = world.tree()
-    in_turns(world, find(world), lambda turn, system: one_system(
-        world, data, system, turn, rows))
-    top, files = world.path("listed"), min(LISTED_FILES, world.sizes.many)
-    many.make(top, files)
-    in_turns(world, [Acached(world)], lambda turn, system: listed_tree(
-        world, system, top, files, turn, rows))
-    remove(top)
+    in_turns(world, find(world),
+             lambda _, system: one_system(world, data, system, rows))
+    if not world.brief:
+        top, files = world.path("listed"), min(LISTED_FILES, world.sizes.many)
+        many.make(top, files)
+        in_turns(world, [Acached(world)],
+                 lambda _, system: listed_tree(world, system, top, files, rows))
+        remove(top)
     rows = medians(rows, KEYS)
     cases = ["ls -lR, second run"] + [
         LISTED % (name, p) for p in PROFILES for name, _ in COMMANDS]

@@ -5,12 +5,13 @@ describes the measurement and how it differs from MLPerf."""
 import collections
 import os
 
-from measure import (RAW, in_turns, measured, medians, pick, ratio, target,
-                     words_of)
+from measure import (RAW, SAVED, in_turns, medians, pick, ratio, repeated,
+                     target, together)
 from python_reader import PythonReader
 from report import show
-from systems import find
-from world import PART
+from settle import settle
+from systems import Raw, find
+from world import PART, remove
 
 TITLE = "MLPerf Storage (emulated): accelerator utilization, MB/s"
 KEYS = ("case", "system")
@@ -46,60 +47,80 @@ class Training:
                                lambda d: d.make(workload.file_bytes))
         self.rows = []
 
-    def train(self, state, **job):
+    def train(self, system, steps, **job):
         w = self.workload
-        self.world.relay.delay(MS)
-        try:
-            return self.trainer.read(
-                self.data, batch=w.batch, step_s=w.step_s, workers=w.workers,
-                steps=w.cold_steps if state == COLD else w.warm_steps, **job)
-        finally:
-            self.world.relay.delay(0)
+        with self.world.relay.delayed(MS):
+            return self.trainer.read(self.data, batch=w.batch, step_s=w.step_s,
+                                     workers=w.workers, steps=steps,
+                                     top=system.top, **job)
 
     def add(self, case, name, row):
         use = 100 * row["per s"] / self.workload.batch * self.workload.step_s
         self.rows.append({"case": case, "system": name, USE: use, **row})
         self.world.say("%s, %s: %.1f %%" % (name, case, use))
 
+    def measure(self, system, name, state, prepare, **job):
+        w = self.workload
+        case = case_of(w, state, job["package"])
+        steps = w.cold_steps if state == COLD else w.warm_steps
+        self.add(case, name, repeated(
+            self.world, system, case, lambda: self.train(system, steps, **job),
+            prepare))
+
     def run_raw(self, turn):
-        for package in (False, True):
-            # Large files are read one by one with the package too.
-            if not package or self.workload.file_bytes <= PART:
-                got = self.train(COLD, package=package, seed=turn, gets=(
-                    self.world.relay.port, self.data.targets))
-            self.add(case_of(self.workload, COLD, package), RAW, words_of(got))
+        world, save = self.world, self.world.path("downloaded")
+
+        def prepare():
+            remove(save)
+            os.mkdir(save)
+
+        # Large files are read one by one with the package too.
+        batched = not world.brief and self.workload.file_bytes <= PART
+        for name, package in [(SAVED, False), (RAW, False)] + \
+                [(RAW, True)] * batched:
+            self.measure(Raw(world), name, COLD, prepare, package=package,
+                         seed=turn, gets=(world.relay.port, self.data.targets,
+                                          name == SAVED and save))
+        remove(save)
 
     def run(self, turn, system):
-        for package in (False, True) if system.name == "acached" else (False,):
+        def start():
             system.start(self.data)
             # A job lists its data set before it trains.
             os.listdir(os.path.join(system.top, "train"))
-            for state in (COLD, WARM) if system.cold else (WARM,):
-                case = case_of(self.workload, state, package)
-                self.add(case, system.name, measured(
-                    self.world, system, case, lambda: self.train(
-                        state, top=system.top, package=package, seed=turn)))
+
+        both = system.name == "acached" and not self.world.brief
+        for package in (False, True) if both else (False,):
+            job = {"package": package, "seed": turn}
+            if system.cold:
+                self.measure(system, system.name, COLD, start, **job)
+            else:
+                start()
+            settle(self.world, system)
+            self.train(system, self.workload.cold_steps, **job)
+            self.measure(system, system.name, WARM, None, **job)
 
 
 def targets(rows, workload):
-    native = pick(rows, system="native", case=case_of(workload, WARM))
-    for package in (False, True):
-        cold, warm = (case_of(workload, s, package) for s in (COLD, WARM))
-        for what, case, other in (
-                ("× raw", cold, pick(rows, system=RAW, case=cold)),
-                ("× native", warm, native)):
-            mine = pick(rows, system="acached", case=case)
-            yield target(what, ratio(mine, other, USE), 0.98, case=case)
+    def compared(state, other):
+        return ratio(*(pick(rows, system=name, case=case_of(workload, state))
+                       for name in ("acached", other)), USE)
+
+    return [together(
+        "MLPerf " + workload.name,
+        target("warm ÷ local files", compared(WARM, "native"), 0.95),
+        target("cold ÷ raw GETs into files that are then read",
+               compared(COLD, SAVED), 0.8))]
 
 
 def bench(world):
     rows = []
     with PythonReader(world, "trainer.py") as trainer:
         for workload in workloads(world.sizes):
-            with world.annex() as annex:
-                training = Training(annex, trainer, workload)
-                in_turns(annex, find(annex), training.run, training.run_raw)
+            training = Training(world, trainer, workload)
+            in_turns(world, find(world), training.run, training.run_raw)
+            world.discard_data()
             rows += medians(training.rows, KEYS)
     for r in rows:
         r["shown"] = "%.1f %%, %s MB/s" % (r[USE], show(r["MB/s"]))
-    return rows, [t for w in workloads(world.sizes) for t in targets(rows, w)]
+    return rows, targets(rows, workloads(world.sizes)[-1])

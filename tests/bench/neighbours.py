@@ -102,7 +102,7 @@ class Neighbours:
         self.their_halves = others
 
     def s3_pids(self):
-        return [*self.world.server.pids(), self.world.relay.process.pid]
+        return self.world.server.pids()
 
     def hits(self):
         """Reads our data set once and returns the hit rate in percent."""

@@ -6,7 +6,7 @@
  *	reader epochs TOP LIST THREADS SEED MILLISECONDS
  *	reader stream TOP NAME BLOCK
  *	reader random TOP NAME BLOCK COUNT SEED
- *	reader http   PORT METHOD TOP LIST THREADS SEED
+ *	reader http   PORT METHOD TOP LIST THREADS SEED [EXTRA]
  *
  * LIST has a name below TOP a line; for http a target to ask for and the
  * name, and perhaps an offset and a length, between tabs.  files opens,
@@ -17,7 +17,9 @@
  * 99th of a hundred operations.
  *
  * The method SAVE is a GET whose body is written to the file, unchecked.  A 307
- * is followed to its port of 127.0.0.1, over a connection of its own.
+ * is followed to its port of 127.0.0.1, over a connection of its own.  Each GET
+ * comes after EXTRA requests for its first byte, whose redirects are not
+ * followed.  They stand for the requests in which a client checks a version.
  *
  * epochs is files for a time, of a data set that is larger than the page cache:
  * the pages of each file are dropped when it was read, which is not timed.
@@ -71,6 +73,7 @@ static uint64_t end_ns; /* Epochs end then; it is 0 for other verbs. */
 static int top;
 static const char *method;
 static uint16_t server_port;
+static size_t extra_requests;
 
 static void fail(const char *what)
 {
@@ -403,10 +406,23 @@ static void save(const struct reader *r, const struct name *name, size_t n)
 	close(fd);
 }
 
+static void send_extra_requests(struct reader *r, const struct name *name)
+{
+	struct name first_byte = { .target = name->target, .length = 1 };
+
+	for (size_t i = 0; i < extra_requests; i++) {
+		exchange(r, server_port, &first_byte);
+		free(r->location);
+		r->location = NULL;
+	}
+}
+
 static void ask_one(struct reader *r, const struct name *name)
 {
-	size_t n = exchange(r, server_port, name);
+	size_t n;
 
+	send_extra_requests(r, name);
+	n = exchange(r, server_port, name);
 	if (r->location)
 		n = follow_redirect(r, name);
 	if (!strcmp(method, "PUT"))
@@ -568,7 +584,8 @@ int main(int argc, char **argv)
 		open_top(argv[2]);
 		read_blocks(argv[3], number(argv[4]), number(argv[5]),
 			    number(argv[6]));
-	} else if (!strcmp(verb, "http") && argc == 8) {
+	} else if (!strcmp(verb, "http") && (argc == 8 || argc == 9)) {
+		extra_requests = argc == 9 ? number(argv[8]) : 0;
 		server_port = (uint16_t)number(argv[2]);
 		method = argv[3];
 		open_top(argv[4]);

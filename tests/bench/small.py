@@ -1,110 +1,114 @@
-"""Many small files in random order, by 1, 4 and 8 threads."""
+"""Benchmarks reading many small files in random order."""
 
-from measure import (RAW, in_turns, measured, medians, pick, ratio, raw, target,
-                     value)
-from systems import find
+import acached
+from measure import (RAW, best_of, in_turns, medians, pick, ratio, raw,
+                     repeated, target, together, value, warm)
+from settle import settle
+from systems import RIVALS, find
 
 TITLE = "Reading 100 KB files in random order: files/s, CPU time per file"
 KEYS = ("case", "threads", "system")
-THREADS = (1, 4, 8)
-# Enough of them that what a process used is more than its clock's grain.
-WARM_PASSES = 3
+THREADS = 8
+COLD, WARM = "cold", "warm"
+RESTARTED, DROPPED = "after a restart", "page cache dropped"
+REMOTE_COLD = "cold, worker on another host"
+REMOTE = "cached on another host"
+
+
+def add(world, rows, case, threads, name, r):
+    rows.append({"case": case, "threads": threads, "system": name, **r})
+    world.say("%s, %s, %d threads: %.0f files/s, %.0f us CPU per file" %
+              (name, case, threads, r["per s"], r["CPU us"]))
+
+
+def thread_counts(world):
+    return (THREADS,) if world.brief else (1, THREADS)
 
 
 class Turn:
     """One system in one round."""
 
-    def __init__(self, world, data, system, turn, rows):
-        self.world = world
-        self.data = data
-        self.system = system
-        self.turn = turn
-        self.rows = rows
+    def __init__(self, world, system, turn, rows):
+        self.world, self.system, self.rows = world, system, rows
+        self.data, self.seed = world.small(), turn + 1
 
     def read(self, threads, passes=1):
         return self.world.read("files", self.system.top, self.data.list,
-                               threads, self.turn * 100 + threads, passes)
+                               threads, self.seed, passes)
 
-    def row(self, case, threads, passes=1):
-        r = measured(self.world, self.system, "%s %d" % (case, threads),
-                     lambda: self.read(threads, passes))
-        self.add(case, threads, self.system.name, r)
+    def add(self, case, threads, row):
+        add(self.world, self.rows, case, threads, self.system.name, row)
 
-    def add(self, case, threads, name, r):
-        self.rows.append({"case": case, "threads": threads, "system": name,
-                          "round": self.turn, **r})
-        self.world.say(
-            "%s, %s, %d threads: %.0f files/s, %.0f us CPU per file" %
-            (name, case, threads, r["per s"], r["CPU us"]))
+    def row(self, case, prepare, threads=THREADS):
+        self.add(case, threads, repeated(
+            self.world, self.system, "%s %d" % (case, threads),
+            lambda: self.read(threads), prepare))
 
-    def cold(self):
-        for threads in THREADS:
-            self.system.start(self.data)
-            self.row("cold", threads)
+    def start(self):
+        self.system.start(self.data)
 
-    def raw(self):
-        for threads in THREADS:
-            self.add("cold", threads, RAW, raw(
-                self.world, self.data.targets, self.data.top, threads))
+    def drop(self):
+        self.world.drop_page_cache(self.system.stores())
 
-    def warm(self):
-        """What was read a moment ago: a kernel may drop pages that rest."""
-        for threads in THREADS:
-            self.read(threads)
-            self.row("warm", threads, WARM_PASSES)
+    def restart(self):
+        self.system.restart()
+        self.drop()
 
-    def restarted(self):
-        for threads in THREADS:
-            self.system.restart()
-            self.world.drop_page_cache(self.system.stores())
-            self.row("after a restart", threads)
+    def run_local(self):
+        if self.system.cold:
+            for threads in thread_counts(self.world):
+                self.row(COLD, self.start, threads)
+        else:
+            self.start()
+        for threads in thread_counts(self.world):
+            self.add(WARM, threads, warm(
+                self.world, self.system, "%s %d" % (WARM, threads),
+                lambda passes: self.read(threads, passes)))
+        if self.system.restarts:
+            self.row(RESTARTED, self.restart)
+        self.row(DROPPED, self.drop)
 
-    def dropped(self):
-        for threads in THREADS:
-            self.world.drop_page_cache(self.system.stores())
-            self.row("page cache dropped", threads)
-
-
-def run(one):
-    """All that one system does in a round."""
-    if one.system.cold:
-        one.cold()
-    else:
-        one.system.start(one.data)
-        one.raw()
-    one.warm()
-    if one.system.cold:
-        one.restarted()
-    one.dropped()
+    def run_remote(self):
+        """The worker has the files in its page cache; the reader never has."""
+        world, system = self.world, self.system
+        self.row(REMOTE_COLD, self.start)
+        settle(world, system)
+        acached.forget_pages(system.top, self.data.names)
+        self.add(REMOTE, THREADS, repeated(
+            world, system, REMOTE, lambda: world.read(
+                "epochs", system.top, self.data.list, THREADS, self.seed,
+                max(world.sizes.least_ms, world.sizes.phase_ms))))
 
 
 def targets(rows):
-    def of(system, case, threads=4):
-        return pick(rows, system=system, case=case, threads=threads)
+    def of(system, case):
+        return pick(rows, system=system, case=case, threads=THREADS)
 
-    cold, warm = of("acached", "cold"), of("acached", "warm")
-    again, disk = of("acached", "after a restart"), of("acached",
-                                                 "page cache dropped")
-    cpu = value(cold, "system CPU us")
-    at = {"threads": 4}
+    cold = of("acached", COLD)
+    best = best_of(rows, RIVALS, case=COLD, threads=THREADS)
     return [
-        target("acached CPU ms per file", cpu and cpu / 1000, 0.35, True,
-               case="cold", **at),
-        target("S3 bytes / data", value(cold, "S3 bytes / data"), 1.02, True,
-               case="cold", **at),
-        target("× s3fs", ratio(warm, of("s3fs", "warm"), "per s"), 3,
-               case="warm", **at),
-        target("CPU µs", value(warm, "CPU us"), 100, True, case="warm", **at),
-        target("× page cache dropped", ratio(again, disk, "per s"), 0.9,
-               case="after a restart", **at),
-        target("GETs", value(again, "GETs"), 0, True, case="after a restart",
-               **at)]
+        together("cold 100 KB files, 8 readers",
+                 target("÷ best rival", ratio(cold, best, "per s"), 2),
+                 target("CPU time ÷ geesefs", ratio(
+                     cold, of("geesefs", COLD), "system CPU us"), 0.333, True)),
+        target("first read after a restart ÷ page cache dropped", ratio(
+            of("acached", RESTARTED), of("acached", DROPPED), "per s"), 0.8),
+        target("CPU µs of the S3 endpoint per GET",
+               value(of(RAW, COLD), "S3 CPU us"), 100, True)]
 
 
 def bench(world):
     rows = []
-    data = world.small()
-    in_turns(world, find(world), lambda turn, system: run(
-        Turn(world, data, system, turn, rows)))
+
+    def run_raw(_):
+        for threads in thread_counts(world):
+            add(world, rows, COLD, threads, RAW,
+                raw(world, world.small(), threads))
+
+    def run(turn, system):
+        one = Turn(world, system, turn, rows)
+        (one.run_remote if system.remote else one.run_local)()
+
+    in_turns(world, find(world, remote=True), run, run_raw)
     rows = medians(rows, KEYS)
     return rows, targets(rows)

@@ -1,5 +1,6 @@
 """Runs a benchmark at its smallest size and selects rows of its result."""
 
+import importlib
 import json
 import os
 import subprocess
@@ -9,6 +10,14 @@ import acached
 
 RUN = os.path.join(acached.TOP, "tests", "bench", "run")
 HANG_S = 900  # The longest run takes a minute or two.
+
+
+def bench_module(name):
+    """Imports a module of tests/bench/lib."""
+    path = os.path.join(os.path.dirname(RUN), "lib")
+    if path not in sys.path:
+        sys.path.append(path)
+    return importlib.import_module(name)
 
 
 def rows_of(result, **want):

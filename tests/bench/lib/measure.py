@@ -1,9 +1,20 @@
-"""One measurement, medians of several, and targets."""
+"""Measurements, their medians over rounds, and targets."""
 
+import collections
+import math
+import os
 import statistics
+import time
 
 from profile_of import profiled
-from world import FAILURES, KINDS, MIB
+from settle import settle
+from systems import Raw, cpu_of
+from world import FAILURES, MIB, remove
+
+RAW = Raw.name
+SAVED = "raw GETs into files"
+# Repeating ends after this long, even if preparing has taken most of the time.
+REPEAT_S = 60
 
 
 def words_of(got, system_cpu=0):
@@ -20,53 +31,122 @@ def words_of(got, system_cpu=0):
     return row
 
 
+def counters(system):
+    """The system's running totals, as {(group, name): value}."""
+    now = collections.Counter(
+        {("cpu", part): seconds for part, seconds in system.cpu().items()})
+    if (upcalls := system.upcalls()) is not None:
+        now["fuse", "requests"] = upcalls
+    for proxy in system.proxies():
+        now["proxy", "cpu"] += cpu_of(proxy.process.pid)
+        for kind, (requests, size) in proxy.counts().items():
+            now["requests", kind] += requests
+            now["bytes", kind] += size
+    return now
+
+
+class Passes:
+    """The sum of one or more passes of a measurement."""
+
+    def __init__(self, system):
+        self.system = system
+        self.results = []  # of the actions
+        self.used = collections.Counter()
+
+    def run(self, world, label, action):
+        before = counters(self.system)
+        with profiled(world, self.system, None if self.results else label):
+            self.results.append(action())
+        self.used.update({key: value - before[key] for key, value in
+                          counters(self.system).items()})
+
+    def total(self, field):
+        return sum(got[field] for got in self.results)
+
+    def group(self, wanted):
+        return {name: value for (group, name), value in self.used.items()
+                if group == wanted}
+
+    def row(self):
+        """Counts of requests are per pass, and CPU times per operation."""
+        got = {field: self.total(field) if not field.endswith("_us") else
+               statistics.median(r[field] for r in self.results)
+               for field in ("operations", "seconds", "cpu", "bytes", "p50_us",
+                             "p99_us") if field in self.results[0]}
+        n, passes, cpu = got["operations"], len(self.results), self.group("cpu")
+        row = {**words_of(got, sum(cpu.values())), "passes": passes}
+        if len(cpu) > 1:
+            row.update({part + " CPU us": seconds / n * 1e6
+                        for part, seconds in cpu.items()})
+        if fuse := self.group("fuse"):
+            row["FUSE requests"] = fuse["requests"] / n
+        if requests := self.group("requests"):
+            row.update({"GETs": requests["get"] / passes,
+                        "HEADs": requests["head"] / passes,
+                        "lists": requests["list"] / passes,
+                        "requests per operation": sum(requests.values()) / n,
+                        "S3 CPU us": self.used["proxy", "cpu"] / n * 1e6})
+            if got.get("bytes"):
+                fetched = self.used["bytes", "get"]
+                row["S3 bytes / data"] = fetched / got["bytes"]
+        memory = self.system.memory()
+        if memory["pss"]:
+            row.update({"RSS MB": memory["rss"] / MIB,
+                        "PSS MB": memory["pss"] / MIB})
+        return row
+
+
 def measured(world, system, label, action):
-    """What `action`, which gives words as the reader's, took of everybody;
-    `label` is for a profile."""
-    cpu, upcalls = system.cpu(), system.upcalls()
-    before = world.relay.counts() if system.cold else None
-    with profiled(world, system, label):
-        got = action()
-    n = got["operations"]
-    used = {part: seconds - cpu.get(part, 0)
-            for part, seconds in system.cpu().items()}
-    row = words_of(got, sum(used.values()))
-    if len(used) > 1:
-        row.update({part + " CPU us": seconds / n * 1e6
-                    for part, seconds in used.items()})
-    if upcalls is not None:
-        row["FUSE requests"] = (system.upcalls() - upcalls) / n
-    if before:
-        after = world.relay.counts()
-        of = {k: [a - b for a, b in zip(after[k], before[k])] for k in KINDS}
-        row["GETs"] = of["get"][0]
-        row["HEADs"], row["lists"] = of["head"][0], of["list"][0]
-        if got.get("bytes"):
-            row["S3 bytes / data"] = of["get"][1] / got["bytes"]
-    memory = system.memory()
-    if memory["pss"]:
-        row.update({"RSS MB": memory["rss"] / MIB,
-                    "PSS MB": memory["pss"] / MIB})
-    return row
+    """Returns the row for one call of `action`, which returns the same fields
+    as reader.c.  `label` names the profile."""
+    passes = Passes(system)
+    passes.run(world, label, action)
+    return passes.row()
 
 
-RAW = "raw GETs"
+def repeated(world, system, label, action, prepare=None):
+    """Like measured(), but repeats `action` until it has run for `least_ms`.
+    If there is a `prepare`, each pass starts with it and a settled machine."""
+    passes, deadline = Passes(system), time.monotonic() + REPEAT_S
+    while True:
+        if prepare:
+            prepare()
+            settle(world, system)
+        passes.run(world, label, action)
+        if passes.total("seconds") * 1000 >= world.sizes.least_ms or \
+                time.monotonic() > deadline:
+            return passes.row()
 
 
-def raw(world, targets, top, threads, seed=1):
-    """Bare GETs by the reader itself, which nothing can be faster than."""
-    before = world.relay.counts()["get"]
-    got = world.read("http", world.relay.port, "GET", top, targets, threads,
-                     seed)
-    after = world.relay.counts()["get"]
-    row = words_of(got)
-    row.update({"GETs": after[0] - before[0],
-                "S3 bytes / data": (after[1] - before[1]) / got["bytes"]})
+def warm(world, system, label, action):
+    """Measures reads from the page cache.  action(n) reads the data n times."""
+    settle(world, system)
+    # Some kernels reclaim idle pages, so the measurement follows at once.
+    once_ms = action(1)["seconds"] * 1000
+    n = max(1, math.ceil(world.sizes.least_ms / 4 / once_ms))
+    return repeated(world, system, label, lambda: action(n))
+
+
+def raw(world, data, connections, targets=None, save=False):
+    """Measures GETs by the reader itself, optionally into new local files."""
+    top = world.path("downloaded")
+
+    def prepare():
+        remove(top)
+        for directory in {os.path.dirname(name) for name in data.names}:
+            os.makedirs(os.path.join(top, directory), exist_ok=True)
+
+    row = repeated(world, Raw(world), RAW, lambda: world.read(
+        "http", world.relay.port, "SAVE" if save else "GET",
+        top if save else data.top, targets or data.targets, connections, 1),
+        prepare if save else None)
+    remove(top)
     return row
 
 
 def medians(rows, keys):
-    """Rows with equal `keys` become one, with the median of each number."""
+    """Rows with equal `keys` become one, with the median of each number.  Its
+    spread is half the range of the rates, relative to their median."""
     groups = {}
     for r in rows:
         groups.setdefault(tuple(r.get(k) for k in keys), []).append(r)
@@ -78,6 +158,11 @@ def medians(rows, keys):
             if field not in keys and field != "round":
                 one[field] = statistics.median(values)
         one["rounds"] = len(group)
+        if len(group) > 1 and one.get("per s"):
+            rates = [g["per s"] for g in group]
+            one["spread %"] = 50 * (max(rates) - min(rates)) / one["per s"]
+        if "seconds" in one:
+            one["shortest s"] = min(g["seconds"] for g in group)
         found.append(one)
     return found
 
@@ -140,6 +225,31 @@ def target(what, value, limit, at_most=False, **row):
     hit = value <= limit if at_most else value >= limit
     return {"target": what, "limit": ("<= %g" if at_most else ">= %g") % limit,
             "measured": value, "result": "hit" if hit else "MISS", "row": row}
+
+
+def together(what, *targets):
+    """One line for several targets.  It is a hit if all of them were measured
+    and are hits.  Returns None if none was measured."""
+    found = [t for t in targets if t]
+    if not found:
+        return None
+    missed = any(t["result"] == "MISS" for t in found)
+    return {"target": "%s: %s" % (what, "; ".join(t["target"] for t in found)),
+            "limit": "; ".join(t["limit"] for t in found),
+            "measured": [t["measured"] for t in found],
+            "result": "MISS" if missed else
+            "hit" if len(found) == len(targets) else "incomplete", "row": {}}
+
+
+def rate(row):
+    """A raw client may read in other pieces, so bytes count where known."""
+    return row.get("MB/s") or row.get("per s")
+
+
+def best_of(rows, names, **want):
+    """The fastest row with these values among the systems `names`, or None."""
+    found = (pick(rows, system=name, **want) for name in sorted(names))
+    return max((r for r in found if r and rate(r)), key=rate, default=None)
 
 
 def ratio(a, b, field):

@@ -22,8 +22,9 @@ def missing():
 @contextlib.contextmanager
 def profiled(world, system, label):
     """While it lasts, `system`'s processes are sampled, into a text file
-    beside the results; nothing if no profile was asked for."""
-    pids = system.pids() if world.profiles else []
+    beside the results; nothing if no profile was asked for, or `label` is
+    None."""
+    pids = system.pids() if world.profiles and label else []
     if not pids:
         yield
         return

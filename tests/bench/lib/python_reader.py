@@ -1,4 +1,5 @@
-"""Runs a reader from tests/bench/readers, with contrib/python importable.
+"""Runs a reader from tests/bench/readers, which can import contrib/python and
+examples.
 
 The reader receives one line of JSON per job and replies with the same JSON
 fields as reader.c.  One process runs many jobs, because importing PyTorch takes
@@ -24,7 +25,7 @@ class PythonReader:
         self.log = world.path(name + ".log")
         self.env = dict(
             os.environ, LIBACACHED=library.beside(world.program),
-            PYTHONPATH=os.path.join(TOP, "contrib", "python", "src"))
+            PYTHONPATH="%s/contrib/python/src:%s/examples" % (TOP, TOP))
         self.process = None
 
     def __enter__(self):

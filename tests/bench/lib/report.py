@@ -1,16 +1,14 @@
 """Formats results as Markdown: a full report with the internal targets, and
-summary tables without them for doc/performance.md."""
+summary tables without them for the manual."""
 
-import json
-import os
-
-from world import Problem
-
-BEGIN = "<!-- bench: written by make bench-readme -->"
-END = "<!-- bench: end -->"
+LEAST_S = 2
+LEAST_ROUNDS = 3
+ROUGH = "†"
 
 
 def show(value):
+    if isinstance(value, list):
+        return "; ".join(map(show, value))
     if not isinstance(value, float):
         return str(value)
     if abs(value) >= 100 or value == int(value):
@@ -43,74 +41,82 @@ def skipped(result):
                    for i in result["skipped"].items())
 
 
+def is_rough(result, row):
+    """Whether a row of a comparing benchmark rests on too little."""
+    return result["compares"] and (row.get("rounds", 1) < LEAST_ROUNDS or
+                                   row.get("shortest s", 0) < LEAST_S)
+
+
+def rough_note(result):
+    if not any(is_rough(result, r) for r in result["rows"]):
+        return ""
+    return "%s Measured for less than %d s, or in fewer than %d rounds.\n" % (
+        ROUGH, LEAST_S, LEAST_ROUNDS)
+
+
+def targets_table(results):
+    return table([
+        {"benchmark": r["bench"], "case": name_of(t["row"], r["keys"]), **t}
+        for r in results for t in r["targets"]])
+
+
 def full(result):
-    parts = ["# %s\n" % result["title"], about(result) + "\n"]
-    if result["skipped"]:
-        parts.append(skipped(result))
-    parts.append(table(sorted(result["rows"], key=lambda r: [
-        str(r.get(k, "")) for k in result["keys"]])))
-    if result["targets"]:
-        keys = [k for k in result["keys"] if k != "system"]
-        parts.append(table([{"case": name_of(t["row"], keys), **t}
-                            for t in result["targets"]]))
-    return "\n".join(parts)
+    rows = [{**r, ROUGH: ROUGH} if is_rough(result, r) else r
+            for r in sorted(result["rows"], key=lambda r: [
+                str(r.get(k, "")) for k in result["keys"]])]
+    parts = ["# %s\n" % result["title"], about(result) + "\n", skipped(result),
+             table(rows), rough_note(result),
+             result["targets"] and targets_table([result])]
+    return "\n".join(part for part in parts if part)
 
 
-def cell(row):
+def with_spread(result, row, text):
+    if "spread %" in row:
+        text += " (±%.0f %%)" % row["spread %"]
+    return text + " " + ROUGH if is_rough(result, row) else text
+
+
+def cell(result, row):
     """What one system does in one case, in a few words."""
-    if "shown" in row:
-        return row["shown"]
-    return "%s, %s µs" % (show(row["per s"]), show(float(row["CPU us"])))
+    return with_spread(result, row, row.get("shown") or "%s, %s µs" % (
+        show(row["per s"]), show(float(row["CPU us"]))))
 
 
 def name_of(row, keys):
     """A case as people say it."""
     words = []
     for k in keys:
+        if k == "system" or row.get(k) is None:
+            continue
         if k == "case":
-            words.append(str(row.get(k)))
+            words.append(str(row[k]))
         elif k in ("threads", "readers", "clients", "servers", "loops",
-                   "files") and row.get(k) is not None:
+                   "files"):
             words.append("%s %s" % (row[k], k if row[k] != 1 else k[:-1]))
-        elif row.get(k) is not None:
+        else:
             words.append("%s: %s" % (k, row[k]))
     return ", ".join(words)
 
 
 def wide(result):
     """A table with one row per case and one column per system."""
-    keys = [k for k in result["keys"] if k != "system"]
-    rows = result["rows"]
+    keys, rows = result["keys"], result["rows"]
     columns = list(dict.fromkeys(r["system"] for r in rows))
     lines = {}
     for r in sorted(rows, key=lambda r: r["system"] != "acached"):
-        lines.setdefault(name_of(r, keys), {})[r["system"]] = cell(r)
+        lines.setdefault(name_of(r, keys), {})[r["system"]] = cell(result, r)
     return table([{result["title"]: name, **{c: of.get(c, "") for c in columns}}
                   for name, of in lines.items()])
 
 
-def short(results):
+def notes(results):
+    """How the results were measured, with each distinct text once."""
     said = {}
     for r in results:
         said.setdefault(about(r) + "\n" + skipped(r), []).append(r["bench"])
-    return "\n".join([wide(r) for r in results] + [
-        "%s: %s" % (", ".join(names), text) for text, names in said.items()])
+    return ["%s: %s" % (", ".join(names), text) for text, names in said.items()
+            ] + sorted({rough_note(r) for r in results} - {""})
 
 
-def write_readme(path, out, names):
-    """Puts what lies in `out` between the markers of the file."""
-    results = []
-    for name in names:
-        where = os.path.join(out, name + ".json")
-        if os.path.exists(where):
-            with open(where) as f:
-                results.append(json.load(f))
-    with open(path) as f:
-        text = f.read()
-    if BEGIN not in text or END not in text:
-        raise Problem("%s lacks the marker lines %s and %s" % (
-            path, BEGIN, END))
-    before, _, rest = text.partition(BEGIN)
-    after = rest.partition(END)[2]
-    with open(path, "w") as f:
-        f.write(before + BEGIN + "\n\n" + short(results) + "\n" + END + after)
+def short(results):
+    return "\n".join([wide(r) for r in results] + notes(results))

@@ -5,6 +5,7 @@ A System is started with nothing cached, serves the files of one bucket below
 carry a mark, by which their CPU time and memory are found.
 """
 
+import concurrent.futures
 import os
 import re
 import shutil
@@ -15,6 +16,7 @@ import urllib.request
 import uuid
 
 import acached
+import alluxio
 import rgw
 from process import die_with_parent
 from world import Problem, remove
@@ -54,11 +56,14 @@ class System:
     program = None  # what must be found
     cold = True     # whether it starts with nothing cached
     rival = True    # whether the others go on without it
+    remote = False  # whether its cache is on another host than its reader
+    restarts = True  # whether restart() is measured
+    writes = True   # whether writing is measured
     write_delay_s = 1  # after which it has begun to write to S3, or goes on
 
     def __init__(self, world):
         self.world = world
-        self.dir = world.path(self.name, "")
+        self.dir = world.path(re.sub(r"\W+", "-", self.name), "")
         self.cache = os.path.join(self.dir, "cache")
         self.mountpoint = os.path.join(self.dir, "mnt")
         self.top = self.mountpoint
@@ -98,6 +103,8 @@ class System:
     def start_writable(self):
         """Serves an empty bucket, and takes writes."""
         self.read_only = []
+        self.destroy()
+        self.world.discard_data()
         self.start(self.world.data("written", [], lambda d: d.empty()))
 
     def write_back(self):
@@ -187,14 +194,25 @@ class System:
         """FUSE requests so far; None: it does not say."""
         return None
 
+    def proxies(self):
+        """The servers (world.Counted) that count its requests."""
+        return [self.world.relay] if self.cold else []
+
     def stores(self):
         """Directories whose pages are dropped to read from disk."""
         return [self.cache]
 
 
+class Raw(System):
+    """The reader itself sends GETs, and no other process takes part."""
+
+    name = "raw GETs"
+    rival = False
+
+
 class Native(System):
     name = "native"
-    cold = rival = False
+    cold = rival = restarts = False
 
     def start(self, data):
         self.top = data.top
@@ -217,6 +235,8 @@ class LocalCluster(acached.Cluster):
 class Acached(System):
     name = "acached"
     rival = False
+    write_delay_s = 0
+    write_options = "writable"
 
     @classmethod
     def missing(cls):
@@ -225,7 +245,7 @@ class Acached(System):
     def start(self, data):
         self.start_with("--ufs", "s3://" + data.bucket, *acached.s3_options(
             self.world.relay.endpoint),
-            *([] if self.read_only else ["-o", "writable"]))
+            *([] if self.read_only else ["-o", self.write_options]))
 
     def write_back(self):
         self.cluster.fs("persist", "/", seconds=900)
@@ -271,6 +291,65 @@ class Acached(System):
     def part_of(self, pid):
         argv = acached.argv_of(pid)
         return argv and self.cluster.role_of(pid, argv) or "supervisor"
+
+
+class OtherHost:
+    """Runs under another host name, so the worker's Unix socket is not used."""
+
+    address = "127.0.0.1"
+
+    @staticmethod
+    def argv(argv):
+        return ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"',
+                "other", *argv]
+
+
+class RemoteAcached(Acached):
+    """The reading host has no worker.  Contents are encrypted, by default."""
+
+    remote = True
+
+    def start(self, data):
+        cluster = self.new_cluster()
+        cluster.master_node("--ufs", "s3://" + data.bucket,
+                            *acached.s3_options(self.world.relay.endpoint))
+        cluster.worker_node("worker")
+        cluster.wait_workers(1)
+        fuse = cluster.fuse_node("fuse", host=OtherHost)
+        self.top, self.http = fuse.mountpoint, fuse.ready["fuse.http"]
+
+
+class Alluxio(System):
+    """One cluster serves the whole run, so that its JVMs stay compiled.  A cold
+    start mounts the bucket again, which drops its metadata and its blocks."""
+
+    name = "alluxio"
+    restarts = False
+    writes = False  # Its default write type needs two more JVMs.
+
+    @classmethod
+    def missing(cls):
+        return alluxio.missing()
+
+    @classmethod
+    def version(cls):
+        return alluxio.version()
+
+    def start(self, data):
+        services = self.world.services
+        if self.name not in services:
+            services[self.name] = alluxio.Cluster(self.world, self.env())
+        cluster = services[self.name]
+        self.mark, self.cache = cluster.env[acached.MARK], cluster.cache
+        self.top = cluster.serve(data.bucket, self.remote)
+
+    def destroy(self):
+        if self.name in self.world.services:
+            self.world.services[self.name].pause()
+
+
+class RemoteAlluxio(Alluxio):
+    remote = True
 
 
 class S3fs(System):
@@ -345,37 +424,45 @@ class JuiceFS(System):
 
     name = "juicefs"
     program = "juicefs"
-
-    def start(self, data):
-        self.names = self.world.path("juicefs-names", data.bucket + ".db")
-        super().start(data)
+    write_delay_s = 0
 
     def prepare(self, data):
+        own = self.world.data("juicefs-" + data.bucket, [], lambda d: d.empty())
+        self.names = os.path.join(own.top, "names.db")
         if os.path.exists(self.names):
             return
-        bucket = "juicefs-" + data.bucket
-        self.world.say("juicefs: importing the data set")
-        self.world.server.client().create_bucket(Bucket=bucket)
         subprocess.run(
             ["juicefs", "format", "--storage", "s3", "--bucket",
-             "%s/%s" % (self.world.relay.endpoint, bucket), "--access-key",
+             "%s/%s" % (self.world.relay.endpoint, own.bucket), "--access-key",
              rgw.ACCESS_KEY, "--secret-key", rgw.SECRET_KEY,
-             "sqlite3://" + self.names, bucket], check=True, env=self.env(),
+             "sqlite3://" + self.names, own.bucket], check=True, env=self.env(),
             capture_output=True, timeout=60)
+        if data.names:
+            self.world.say("juicefs: importing the data set")
+            self.import_files(data)
+
+    def import_files(self, data):
         self.serve()
-        subprocess.run(["cp", "-r", data.top + "/.", self.mountpoint],
-                       check=True, timeout=900)
+        for directory in {os.path.dirname(name) for name in data.names}:
+            os.makedirs(os.path.join(self.top, directory), exist_ok=True)
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(lambda name: shutil.copyfile(
+                os.path.join(data.top, name), os.path.join(self.top, name)),
+                data.names))
         self.stop()
         remove(self.cache)
 
     def serve(self):
+        # Without --hide-internal, the root has four control files.
         self.spawn("juicefs", "mount", "--cache-dir", self.cache,
-                   "--no-usage-report", "--metrics", "127.0.0.1:0",
-                   "sqlite3://" + self.names, self.mountpoint)
+                   "--hide-internal", "--no-usage-report", "--metrics",
+                   "127.0.0.1:0", "sqlite3://" + self.names, self.mountpoint)
         self.wait_mounted()
 
 
-ALL = (Native, Acached, S3fs, Rclone, JuiceFS, MountS3, Geesefs)
+ALL = (Native, Acached, Alluxio, S3fs, Rclone, JuiceFS, MountS3, Geesefs)
+# The other systems cannot read from the cache of another host.
+REMOTE = (RemoteAcached, RemoteAlluxio)
 RIVALS = {cls.name: cls for cls in ALL if cls.rival}
 
 
@@ -383,7 +470,7 @@ def available(world, classes):
     """Those wanted that are there; why others are not, in world.skipped."""
     found = []
     for cls in classes:
-        if world.wanted and cls.name not in world.wanted:
+        if not world.wants(cls.name):
             continue
         why = cls.missing()
         if why:
@@ -393,6 +480,7 @@ def available(world, classes):
     return found
 
 
-def find(world):
+def find(world, remote=False):
     """The systems to be measured, not started yet."""
-    return [cls(world) for cls in available(world, ALL)]
+    return [cls(world) for cls in available(
+        world, ALL + REMOTE if remote else ALL)]

@@ -1,9 +1,9 @@
-"""What all benches of a run share: the machine, an S3 server behind a relay
-that counts and delays (relay.c), data sets there and in a local directory, and
+"""The state that all benchmarks of a run share: an S3 endpoint that counts and
+delays requests (s3/main.c), data sets both there and in a local directory, and
 the reader (reader.c)."""
 
 import contextlib
-import copy
+import http.client
 import json
 import mmap
 import os
@@ -28,23 +28,25 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(
 
 # How much data: full, quick for a look in minutes, tiny for tests.
 SIZES = {name: {n: of[i] for n, of in {
+    # A measurement is repeated until it has lasted this long.
+    "least_ms": (2000, 2000, 0),
     # small files, random order
-    "files": (5000, 1500, 40), "dirs": (50, 50, 4),
+    "files": (3000, 1500, 40), "dirs": (30, 15, 4),
     "file_bytes": (100000, 100000, 100000),
-    "written_files": (10000, 2000, 40),
+    "written_files": (400, 400, 40),
     # with latency
     "latency_files": (2000, 1000, 40),
     # one big file
-    "big_mb": (1024, 256, 16), "random_reads": (20000, 5000, 100),
+    "big_mb": (512, 256, 16), "random_reads": (2000, 2000, 100),
     # of 10 bytes, to be listed
     "tree_files": (10000, 3000, 200),
     # for each load of metadata
     "load_ms": (3000, 1000, 100),
-    # of 6 900 pictures each such
-    "picture_step": (1, 4, 60),
+    # every nth of 6,882 pictures
+    "picture_step": (8, 16, 60),
     # steps of emulated training, and the size of a sample of U-Net3D
-    "retinanet_cold_steps": (240, 32, 1), "retinanet_warm_steps": (240, 64, 2),
-    "unet_cold_steps": (3, 1, 1), "unet_warm_steps": (40, 12, 2),
+    "retinanet_cold_steps": (48, 32, 1), "retinanet_warm_steps": (64, 64, 2),
+    "unet_cold_steps": (2, 1, 1), "unet_warm_steps": (16, 12, 2),
     "unet_bytes": (146600000, 146600000, 8500000),
     # tiny ones, all cached
     "many": (1000000, 100000, 2000),
@@ -78,20 +80,23 @@ FAILURES = (Problem, AssertionError, OSError, RuntimeError,
             subprocess.SubprocessError)
 
 
-class Relay:
-    """relay.c in front of an S3 server."""
+class Counted:
+    """A server with a control file (control.h), which counts and delays the
+    requests to its first port."""
 
-    def __init__(self, program, server, path, *rewritten):
-        self.path = path
+    def __init__(self, argv, control):
         self.process = subprocess.Popen(
-            [program, str(server), path, *rewritten], stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, preexec_fn=die_with_parent)
+            argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            preexec_fn=die_with_parent)
+        self.port = self.read_port()
+        with open(control, "r+b") as f:
+            self.page = mmap.mmap(f.fileno(), 4096)
+
+    def read_port(self):
         line = self.process.stdout.readline()
         if not line:
-            raise Problem("the relay did not start")
-        self.port = int(line)
-        with open(path, "r+b") as f:
-            self.page = mmap.mmap(f.fileno(), 4096)
+            raise Problem("%s did not start" % self.process.args[0])
+        return int(line)
 
     @property
     def endpoint(self):
@@ -99,6 +104,14 @@ class Relay:
 
     def delay(self, ms):
         self.page[:8] = struct.pack("=Q", int(ms * 1000))
+
+    @contextlib.contextmanager
+    def delayed(self, ms):
+        self.delay(ms)
+        try:
+            yield
+        finally:
+            self.delay(0)
 
     def counts(self):
         """{kind: (requests, bytes of bodies of responses)} since the start."""
@@ -110,6 +123,35 @@ class Relay:
         self.process.wait(10)
         self.process.stdout.close()
         self.page.close()
+
+
+class Relay(Counted):
+    """relay.c in front of another server."""
+
+    def __init__(self, program, server, control, *rewritten):
+        super().__init__([program, str(server), control, *rewritten], control)
+
+
+class Endpoint:
+    """The S3 server of s3/main.c.  Requests to `counted` are counted and
+    delayed; requests to `port` are not."""
+
+    def __init__(self, program, control):
+        self.counted = Counted([program, control], control)
+        self.port = self.counted.read_port()
+        self.endpoint = "http://127.0.0.1:%d" % self.port
+
+    def pids(self):
+        return [self.counted.process.pid]
+
+    def request(self, method, path, body=None):
+        connection = http.client.HTTPConnection("127.0.0.1", self.port,
+                                                timeout=READER_S)
+        with contextlib.closing(connection):
+            connection.request(method, "/" + path, body)
+            status = connection.getresponse().status
+        if status >= 300:
+            raise Problem("%s %s: status %d" % (method, path, status))
 
 
 class DataSet:
@@ -141,7 +183,7 @@ class DataSet:
 
     def empty(self):
         os.makedirs(self.top, exist_ok=True)
-        self.world.server.client().create_bucket(Bucket=self.bucket)
+        self.world.server.request("PUT", self.bucket)
         return self
 
     def copy(self, source):
@@ -160,7 +202,7 @@ class DataSet:
     def upload(self):
         """Straight to the server: this is nobody's request."""
         server = self.world.server
-        server.client().create_bucket(Bucket=self.bucket)
+        server.request("PUT", self.bucket)
         self.world.say("uploading %d files, %.0f MB" % (
             len(self.names), self.bytes / 1e6))
         self.write(self.targets, self.signed("PUT"))
@@ -173,38 +215,34 @@ class DataSet:
 class World:
     """One run of the driver."""
 
-    def __init__(self, scratch, program, tools, size, rounds, wanted):
+    def __init__(self, scratch, program, tools):
         self.scratch = scratch
         self.program = program
         self.tools = tools
-        self.size = size
-        self.sizes = types.SimpleNamespace(**SIZES[size])
-        self.rounds = rounds
-        self.wanted = wanted  # names of systems
         self.storages = []  # The bench of storages takes only these, if any.
+        self.brief = False  # whether to measure only the rows of the manual
         self.started = time.monotonic()
         self.skipped = {}  # system: why
         self.profiles = None  # a directory, if there shall be some
         self.made = {}
-        self._server = self._relay = None
+        self.services = {}  # name: an object to close() at the end of the run
+        self._server = None
+
+    def configure(self, size, rounds, wanted):
+        """Sets up the next benchmark."""
+        self.size = size
+        self.sizes = types.SimpleNamespace(**SIZES[size])
+        self.rounds = rounds
+        self.wanted = wanted  # names of systems; none means all
+        self.skipped = {}
+
+    def wants(self, name):
+        return not self.wanted or name in self.wanted
 
     def path(self, *parts):
         where = os.path.join(self.scratch, *parts)
         os.makedirs(os.path.dirname(where), exist_ok=True)
         return where
-
-    @contextlib.contextmanager
-    def annex(self):
-        """A world with an S3 server and a directory of its own, for data that
-        is too large to stay until the end of the run."""
-        annex = copy.copy(self)
-        annex.scratch, annex.made = self.path("x"), {}
-        annex._server = annex._relay = None
-        try:
-            yield annex
-        finally:
-            annex.close()
-            remove(annex.scratch)
 
     def failed(self, system, error):
         self.say("%s failed: %s" % (system.name, error))
@@ -217,25 +255,26 @@ class World:
     @property
     def server(self):
         if not self._server:
-            missing = rgw.missing_programs()
-            if missing:
-                raise Problem("%s: not installed (contrib/install-deps "
-                              "--bench)" % ", ".join(missing))
-            self.say("starting an S3 server (Ceph's gateway)")
-            self._server = rgw.Rgw(self.path("ceph")).start()
+            self._server = Endpoint(os.path.join(self.tools, "s3", "endpoint"),
+                                    self.path("endpoint.control"))
         return self._server
 
     @property
     def relay(self):
-        if not self._relay:
-            self._relay = Relay(os.path.join(self.tools, "relay"),
-                                self.server.port, self.path("relay.control"))
-        return self._relay
+        """The port of the S3 server that the measured systems use."""
+        return self.server.counted
 
     def data(self, bucket, names, make):
         if bucket not in self.made:
             self.made[bucket] = make(DataSet(self, bucket, names))
         return self.made[bucket]
+
+    def discard_data(self):
+        """Frees the memory and the disk space of all data sets."""
+        while self.made:
+            bucket, data = self.made.popitem()
+            self.server.request("DELETE", bucket)
+            remove(data.top)
 
     def small(self):
         names = ["d%02d/f%05d.bin" % (i % self.sizes.dirs, i)
@@ -303,10 +342,10 @@ class World:
         return got
 
     def close(self):
-        if self._relay:
-            self._relay.close()
+        for service in self.services.values():
+            service.close()
         if self._server:
-            self._server.stop()
+            self.relay.close()
 
 
 def drop_pages_below(top):

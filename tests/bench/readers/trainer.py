@@ -53,10 +53,12 @@ class Batches(FileDataset):
 
 class Gets(Dataset):
     """Sends signed GETs over persistent connections.  All ranges of a file are
-    requested at once, and if `batched` is set so are all files of a batch."""
+    requested at once, and if `batched` is set so are all files of a batch.
+    Given the directory `save`, it writes each file there and reads it back."""
 
-    def __init__(self, source, port, targets, batched):
+    def __init__(self, source, port, targets, save, batched):
         self.source, self.port, self.batched = source, port, batched
+        self.save = save
         with open(targets) as f:
             self.targets = [line.split("\t")[0] for line in f]
         self.idle = []
@@ -78,6 +80,11 @@ class Gets(Dataset):
         n = sum(connection.getresponse().readinto(self.buffer[at:at + PART])
                 for at, connection in asked.items())
         self.idle += asked.values()
+        if self.save:
+            with open(os.path.join(self.save, str(index)), "w+b") as f:
+                f.write(self.buffer[:n])
+                f.seek(0)
+                n = f.readinto(self.buffer)
         return self.source.check(index, self.buffer[:n])
 
     def __getitems__(self, indices):

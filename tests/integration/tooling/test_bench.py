@@ -14,13 +14,12 @@ import sys
 import acached
 import hosts
 import pytest
-import rgw
 import storages
 from bench_runs import HANG_S, RUN, rows_of, run_tiny
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2 * HANG_S)]
 BENCHES = {"serving": 5, "tls": 3,
-           "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
+           "small": 6, "latency": 1, "big": 9, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,
            "mountpoint": 1}
 
@@ -29,13 +28,11 @@ BENCHES = {"serving": 5, "tls": 3,
 def results(tmp_path_factory):
     program = acached.binary()
     tools = os.path.join(os.path.dirname(program), "tests", "bench")
-    if rgw.missing_programs():
-        pytest.skip("no S3 server")
     if not os.path.exists(os.path.join(tools, "relay")):
         pytest.skip("%s/relay: not built" % tools)
     top = tmp_path_factory.mktemp("bench")
     readme = top / "README.md"
-    readme.write_text("before\n<!-- bench: written by make bench-readme -->\n"
+    readme.write_text("before\n<!-- bench: small big -->\n"
                       "what was there\n<!-- bench: end -->\nafter\n")
     rival = top / "bin" / "geesefs"
     rival.parent.mkdir()
@@ -66,9 +63,9 @@ def test_every_bench_has_rows_of_all_its_cases(results):
 def test_a_cold_file_is_one_get_and_a_warm_one_none(results):
     small = results[0]["small"]
     assert [r["GETs"] for r in rows_of(small, system="acached",
-                                       case="cold")] == [40] * 3
+                                       case="cold")] == [40] * 2
     assert [r["GETs"] for r in rows_of(small, system="acached",
-                                       case="after a restart")] == [0] * 3
+                                       case="after a restart")] == [0]
     assert all(0.99 < r["S3 bytes / data"] < 1.01 for r in rows_of(
         small, system="raw GETs"))
 
@@ -80,9 +77,8 @@ def test_cpu_of_reader_and_daemons_is_seen(results):
 
 
 def test_latency_before_s3_is_felt(results):
-    rows = rows_of(results[0]["latency"], system="raw GETs",
-                   case="small files")
-    assert len(rows) == 4
+    rows = rows_of(results[0]["latency"], system="raw GETs")
+    assert [r["readers"] for r in rows] == [8, 64]
     for r in rows:
         assert r["p50 us"] >= 20000
         assert r["per s"] <= r["readers"] / 0.02
@@ -126,7 +122,6 @@ def test_a_load_is_compared_with_rclone_where_that_is(results, tmp_path):
     assert compared == result["versions"].get("rclone", "?")[0].isdigit()
 
 
-@pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
 def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
     result = run_tiny("python", tmp_path)
     assert len(result["targets"]) == 6
@@ -135,12 +130,11 @@ def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
         assert (row["FUSE requests"] >= 1) == ("mountpoint" in row["system"])
 
 
-@pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
 @pytest.mark.skipif(not importlib.util.find_spec("torch"),
                     reason="python3-torch is not installed")
 def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     result = run_tiny("mlperf", tmp_path)
-    assert [t["target"] for t in result["targets"]] == ["× raw", "× native"] * 4
+    assert [len(t["measured"]) for t in result["targets"]] == [2]
     assert all(0 < r["accelerator utilization %"] < 100 for r in result["rows"])
     for row in rows_of(result, system="acached"):
         assert (row["S3 bytes / data"] > 0.99) == ("cold" in row["case"])
@@ -150,7 +144,6 @@ def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     assert raw["seconds"] > 24 * 0.02
 
 
-@pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
 def test_weights_are_loaded_beside_a_download(tmp_path):
     pytest.importorskip("numpy")
     result = run_tiny("weights", tmp_path)
@@ -166,20 +159,16 @@ def test_each_storage_is_compared_with_its_raw_client(tmp_path):
         assert (name in result["skipped"]) == bool(storage.missing())
         if storage.missing():
             continue
-        assert [t["target"] for t in result["targets"]
-                if t["row"]["case"] == name] == ["× 64 raw connections",
-                                                 "× best raw"]
+        assert name in result["targets"][0]["target"]
         trips = 2 if storage.prefix == "hdfs" else 1
+        ours, plain, same = (r["requests per operation"]
+                             for r in rows_of(result, case=name))
+        assert trips <= plain < trips + 1 and abs(ours - same) <= 0.5
         for row in rows_of(result, case=name, system="raw GETs"):
-            assert trips <= row["requests per file"] < trips + 1
             assert row["p50 us"] >= trips * 20000
-        ours, = rows_of(result, case=name, system="acached")
-        assert ours["requests per file"] >= 1
 
 
 def test_writing_is_measured_beside_native(program, tmp_path):
-    if rgw.missing_programs():
-        pytest.skip("no S3 server")
     subprocess.run(
         [sys.executable, RUN, "--program", program, "--size", "tiny",
          "--rounds", "1", "--systems", "native,acached", "--out", str(tmp_path),
@@ -188,6 +177,7 @@ def test_writing_is_measured_beside_native(program, tmp_path):
     for system in ("native", "acached"):
         rows = rows_of(result, system=system)
         assert len(rows) == 8 and all(r["per s"] > 0 for r in rows)
+    assert len(result["targets"]) == 2  # The third needs geesefs.
 
 
 def test_the_readme_has_the_tables_between_its_markers(results):
@@ -228,8 +218,8 @@ def test_gateways_are_compared_on_one_and_two_loops(tmp_path):
 
 
 def test_all_hosts_at_once_are_compared_with_one(tmp_path):
-    if rgw.missing_programs() or hosts.missing():
-        pytest.skip("no S3 server, or no hosts")
+    if hosts.missing():
+        pytest.skip("no hosts")
     result = run_tiny("broadcast", tmp_path)
     assert [r["hosts"] for r in result["rows"]] == [1, 3]
     assert all(r["S3 bytes / data"] >= 1 for r in result["rows"])

@@ -1,0 +1,78 @@
+"""How the benchmarks add up passes and rounds, and what they publish."""
+
+import json
+import os
+import types
+
+import acached
+from bench_runs import bench_module
+
+measure, publish, report = map(bench_module, ("measure", "publish", "report"))
+
+
+def result_of(name, rates, seconds=2.0, commit="abc"):
+    """`rates` has the rate of each round, by system."""
+    rows = measure.medians(
+        [{"case": "cold", "system": system, "per s": rate, "CPU us": 1.0,
+          "seconds": seconds} for system, rounds in rates.items()
+         for rate in rounds], ("case", "system"))
+    return {"bench": name, "title": name, "keys": ["case", "system"],
+            "rows": rows, "compares": True, "rounds": 3, "size": "full",
+            "date": "today", "commit": commit, "machine": "a machine",
+            "skipped": {}, "targets": []}
+
+
+def test_short_passes_are_repeated_and_added_up():
+    world = types.SimpleNamespace(
+        size="tiny", profiles=None, sizes=types.SimpleNamespace(least_ms=2000))
+    system = types.SimpleNamespace(
+        cpu=dict, upcalls=lambda: None, proxies=list, memory=lambda: {"pss": 0})
+    prepared, seconds = [], iter((0.5, 0.5, 1.5, 9))
+    row = measure.repeated(
+        world, system, "", lambda: {"operations": 100, "seconds": next(seconds),
+                                    "cpu": 0.25}, lambda: prepared.append(1))
+    assert (row["passes"], len(prepared)) == (3, 3)
+    assert (row["seconds"], row["per s"], row["CPU us"]) == (2.5, 120, 2500)
+
+
+def test_tables_show_the_spread_and_flag_rough_rows():
+    rounds = {"acached": (90.0, 100.0, 130.0)}
+    text = report.short([result_of("small", rounds)])
+    assert "| 100, 1 µs (±20 %) |" in text and "†" not in text
+    for rough in (result_of("small", rounds, seconds=1.9),
+                  result_of("small", {"acached": (1.0, 2.0)})):
+        assert "%) † |" in report.short([rough])
+        assert "† Measured for less" in report.full(rough)
+
+
+def test_the_headline_names_lost_rows_and_mixes_no_commits(tmp_path):
+    def save(age, result):
+        path = tmp_path / (result["bench"] + ".json")
+        path.write_text(json.dumps(result))
+        os.utime(path, (0, 100 - age))
+
+    for name in publish.HEADLINE:
+        save(0, result_of(name, {
+            "acached": [100.0] * 3, "alluxio": [10.0] * 3,
+            "juicefs": [50.0] * 3,
+            "geesefs": [200.0 if name == "big" else 40.0] * 3}))
+    save(1, result_of("tls", {"acached": [1.0]}, commit="older"))
+    kept = "<!-- bench: tls -->\nkept\n<!-- bench: end -->\n"
+    page = tmp_path / "page.md"
+    page.write_text("<!-- bench: headline -->\nstale\n<!-- bench: end -->\n" +
+                    kept)
+    publish.write(page, tmp_path)
+    text = page.read_text()
+    assert "| cold | 100 (±0 %) | 10 (±0 %) | juicefs: 50 (±0 %) |" in text
+    assert "| big | cold | geesefs | 0.50 |" in text and "| small |" not in text
+    assert "stale" not in text and text.endswith(kept)
+
+
+def test_the_published_benchmarks_are_those_that_the_pages_show():
+    def names_in(path):
+        with open(os.path.join(acached.TOP, path)) as f:
+            return [name for block in publish.BLOCK.findall(f.read())
+                    for name in block[1].split()]
+
+    assert sorted(names_in("doc/performance.md")) == sorted(publish.PLAN)
+    assert names_in("README.md") == ["headline"]
