@@ -31,7 +31,9 @@ bool masters_all_know(void *owner, enum journal_type type)
 		     (type < JOURNAL_upgrade ||
 		      namespace_is_upgraded(journal_namespace(m->journal)))))
 			continue;
-		if (records < (uint32_t)type) {
+		/* One that cannot read the format applies no record at all. */
+		if (records < (uint32_t)type &&
+		    !master_is_too_old(owner, member.id)) {
 			log_warn("a master is too old for a command",
 				 "member=%016llx command=%s", member.id,
 				 journal_type_name(type));

@@ -194,6 +194,13 @@ static void a_master_that_cannot_read_the_format_gets_no_vote(
 	assert_int_equal(sim_quorum_change(&f.q, 2, true), 0);
 	sim_run(f.loop, 5000);
 	assert_int_equal(sim_quorum_voters(&f.q, 0), 2);
+
+	/* Nor does it hold up the records that it cannot apply anyway. */
+	c = (struct command){ 0 };
+	journal_submit(master(0)->journal, &upgrade, &c.req, on_done);
+	sim_run(f.loop, 1000);
+	assert_int_equal(c.calls, 1);
+	assert_int_equal(c.code, 0);
 	of_release_0_2_0 = 0;
 	sim_run(f.loop, 5000);
 	assert_int_equal(sim_quorum_voters(&f.q, 0), 3);
