@@ -46,7 +46,7 @@ class Turn:
             repeated(self.world, self.system, case, action, prepare))
 
     def start(self):
-        self.system.start(self.world.big())
+        self.system.start(self.world.big(self.system.divisor))
 
     def drop(self):
         self.world.drop_page_cache(self.system.stores())

@@ -16,7 +16,7 @@ CASE = "100 KB files"
 
 
 def bench(world):
-    rows, data = [], world.few()
+    rows = []
     counts = (READERS,) if world.brief else (8, READERS)
 
     def add(readers, name, r):
@@ -27,18 +27,20 @@ def bench(world):
     def run_raw(_):
         with world.relay.delayed(MS):
             for n in counts:
-                add(n, RAW, raw(world, data, n))
-                add(n, SAVED, raw(world, data, n, save=True))
+                add(n, RAW, raw(world, world.few(), n))
+                add(n, SAVED, raw(world, world.few(), n, save=True))
 
-    def read(turn, system, readers):
+    def read(turn, system, data, readers):
         with world.relay.delayed(MS):
             return world.read("files", system.top, data.list, readers, turn + 1,
                               1)
 
     def run(turn, system):
+        data = world.few(system.divisor)
         for n in counts:
             add(n, system.name, repeated(
-                world, system, "20 ms %d" % n, lambda: read(turn, system, n),
+                world, system, "20 ms %d" % n,
+                lambda: read(turn, system, data, n),
                 lambda: system.start(data)))
 
     in_turns(world, [s for s in find(world) if s.cold], run, run_raw)

@@ -55,7 +55,8 @@ def walk(world, rows, system, label, action, prepare=None):
     world.say("%s, %s: %.0f entries/s" % (system.name, label, r["per s"]))
 
 
-def one_system(world, data, system, rows):
+def one_system(world, system, rows):
+    data = world.tree(system.divisor)
     dirs = len({os.path.dirname(n) for n in data.names}) + 1  # "."
     for name, argv in COMMANDS[:1] if world.brief else COMMANDS:
         def action():
@@ -93,9 +94,8 @@ def listed_tree(world, system, top, files, rows):
 
 def bench(world):
     rows = []
-    data = world.tree()
     in_turns(world, find(world),
-             lambda _, system: one_system(world, data, system, rows))
+             lambda _, system: one_system(world, system, rows))
     if not world.brief:
         top, files = world.path("listed"), min(LISTED_FILES, world.sizes.many)
         many.make(top, files)

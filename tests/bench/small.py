@@ -30,7 +30,7 @@ class Turn:
 
     def __init__(self, world, system, turn, rows):
         self.world, self.system, self.rows = world, system, rows
-        self.data, self.seed = world.small(), turn + 1
+        self.data, self.seed = world.small(system.divisor), turn + 1
 
     def read(self, threads, passes=1):
         return self.world.read("files", self.system.top, self.data.list,

@@ -5,8 +5,10 @@ sections "Training Tuning" and "Cache Tuning" of docs/en/api/POSIX-API.md in
 Alluxio's repository, with heaps that fit a small machine.
 """
 
+import contextlib
 import glob
 import os
+import pathlib
 import select
 import shutil
 import signal
@@ -21,7 +23,6 @@ from world import Problem
 
 JARS = os.path.join(SERVERS, "alluxio")
 START_S = 180
-WARM_UP_PASSES = 2
 
 TRAINING = {
     "user.update.file.accesstime.disabled": "true",
@@ -35,7 +36,8 @@ TRAINING = {
     "user.metadata.cache.max.size": 200000,
 }
 MOUNT_OPTIONS = "kernel_cache,attr_timeout=7200,entry_timeout=7200"
-DAEMON = ("-Xmx1g", "-XX:MaxDirectMemorySize=2g", "-XX:+UseG1GC")
+DAEMON = ("-Xmx1g", "-XX:MaxDirectMemorySize=2g", "-XX:+UseG1GC",
+          "-XX:-UseDynamicNumberOfCompilerThreads")  # for compiler_cpu()
 COMMAND = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")  # starts sooner
 OPENED = ("java.io", "java.lang", "java.nio", "java.util", "jdk.internal.misc",
           "jdk.internal.ref", "sun.nio.ch")
@@ -78,6 +80,16 @@ def missing():
     if shutil.which("java") and version():
         return None
     return "alluxio is not installed"
+
+
+def compiler_cpu(pid):
+    """The CPU seconds of a JVM's compiler threads."""
+    ns = 0
+    for task in pathlib.Path("/proc/%d/task" % pid).glob("*"):
+        with contextlib.suppress(OSError):
+            if "Compiler" in (task / "comm").read_text():
+                ns += int((task / "schedstat").read_text().split()[0])
+    return ns / 1e9
 
 
 def is_listening(port):
@@ -208,13 +220,13 @@ class Cluster:
         return path
 
     def warm_up(self, mountpoint):
-        """Reads without measuring, until Java has compiled the hot code."""
+        """Reads without measuring, so that Java compiles the hot code."""
         self.world.say("alluxio: warming up")
-        data = self.world.small()
+        data = self.world.few()
         top = os.path.join(mountpoint, self.mount(data.bucket))
-        for seed in range(WARM_UP_PASSES):
-            self.world.read("files", top, data.list, 8, seed, 1)
-            acached.forget_pages(top, data.names)
+        self.world.read("files", top, data.list, 8, 1, 1)
+        self.world.read("epochs", top, data.list, 8, 1,
+                        5 * self.world.sizes.phase_ms)
 
     def has_blocks(self):
         return any(names for _, _, names in os.walk(self.cache))

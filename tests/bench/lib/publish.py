@@ -21,16 +21,16 @@ from world import Problem
 # and rclone does not sync what it writes.
 SYSTEMS = {"systems": ["native", "acached", "alluxio", "juicefs",
                        "mountpoint-s3", "geesefs"]}
+# For the benchmarks that alternate between their cases within a round.
+ONE_ROUND = {"size": "quick", "rounds": 1}
 # Options by benchmark.  All of them together may take 40 minutes on two cores.
 PLAN = {"small": SYSTEMS, "latency": SYSTEMS, "big": SYSTEMS,
         "listing": SYSTEMS, "epochs": SYSTEMS, "writing": SYSTEMS,
         "mlperf": {"systems": ["native", "acached"]},
         "storages": {"size": "quick"}, "mountpoint": {},
         "many": {"size": "quick"},
-        # These alternate between their cases within one round.
-        "loading": {"size": "quick", "rounds": 1},
-        "neighbours": {"size": "quick", "rounds": 1},
-        "gateway": {"size": "quick", "rounds": 1}, "tls": {"size": "quick"}}
+        "loading": ONE_ROUND, "neighbours": ONE_ROUND, "gateway": ONE_ROUND,
+        "tls": {"size": "quick"}}
 
 BLOCK = re.compile(
     r"(<!-- bench: (?!end)([\w ]+) -->\n).*?(<!-- bench: end -->)", re.S)

@@ -58,6 +58,7 @@ class System:
     rival = True    # whether the others go on without it
     remote = False  # whether its cache is on another host than its reader
     restarts = True  # whether restart() is measured
+    divisor = 1     # a slow system reads data sets that are so much smaller
     writes = True   # whether writing is measured
     write_delay_s = 1  # after which it has begun to write to S3, or goes on
 
@@ -324,6 +325,7 @@ class Alluxio(System):
     start mounts the bucket again, which drops its metadata and its blocks."""
 
     name = "alluxio"
+    divisor = 5
     restarts = False
     writes = False  # Its default write type needs two more JVMs.
 
@@ -346,6 +348,11 @@ class Alluxio(System):
     def destroy(self):
         if self.name in self.world.services:
             self.world.services[self.name].pause()
+
+    def cpu(self):
+        compiling = sum(map(alluxio.compiler_cpu, self.pids()))
+        return {"JIT compiler": compiling,
+                self.name: sum(super().cpu().values()) - compiling}
 
 
 class RemoteAlluxio(Alluxio):

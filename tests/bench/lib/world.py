@@ -43,7 +43,7 @@ SIZES = {name: {n: of[i] for n, of in {
     # for each load of metadata
     "load_ms": (3000, 1000, 100),
     # every nth of 6,882 pictures
-    "picture_step": (8, 16, 60),
+    "picture_step": (12, 16, 60),
     # steps of emulated training, and the size of a sample of U-Net3D
     "retinanet_cold_steps": (48, 32, 1), "retinanet_warm_steps": (64, 64, 2),
     "unet_cold_steps": (2, 1, 1), "unet_warm_steps": (16, 12, 2),
@@ -53,7 +53,7 @@ SIZES = {name: {n: of[i] for n, of in {
     # for fs load
     "loaded_files": (20000, 10000, 40),
     # turns of phases in a round, with and without what disturbs readers
-    "turns": (4, 4, 1), "phase_ms": (1000, 1000, 50),
+    "turns": (4, 3, 1), "phase_ms": (1000, 1000, 50),
     # hosts that read one file at the same moment
     "broadcast_hosts": (16, 16, 3), "broadcast_mb": (32, 16, 1),
     # deaths of a master that leads
@@ -276,21 +276,28 @@ class World:
             self.server.request("DELETE", bucket)
             remove(data.top)
 
-    def small(self):
-        names = ["d%02d/f%05d.bin" % (i % self.sizes.dirs, i)
-                 for i in range(self.sizes.files)]
-        return self.data("small", names,
-                         lambda d: d.make(self.sizes.file_bytes))
+    # These data sets have 1/`divisor` of the usual size (System.divisor).
 
-    def few(self):
-        names = ["d%02d/f%05d.bin" % (i % self.sizes.dirs, i)
-                 for i in range(self.sizes.latency_files)]
-        return self.data("few", names,
-                         lambda d: d.make(self.sizes.file_bytes))
+    def spread(self, bucket, files, dirs, size, divisor):
+        names = ["d%02d/f%05d.bin" % (i % max(1, dirs // divisor), i)
+                 for i in range(files // divisor)]
+        return self.data("%s-%d" % (bucket, divisor), names,
+                         lambda d: d.make(size))
 
-    def big(self):
-        return self.data("big", ["big.bin"],
-                         lambda d: d.make(self.sizes.big_mb * MIB))
+    def small(self, divisor=1):
+        return self.spread("small", self.sizes.files, self.sizes.dirs,
+                           self.sizes.file_bytes, divisor)
+
+    def few(self, divisor=1):
+        return self.spread("few", self.sizes.latency_files, self.sizes.dirs,
+                           self.sizes.file_bytes, divisor)
+
+    def tree(self, divisor=1):
+        return self.spread("tree", self.sizes.tree_files, 100, 10, divisor)
+
+    def big(self, divisor=1):
+        return self.data("big-%d" % divisor, ["big.bin"],
+                         lambda d: d.make(self.sizes.big_mb // divisor * MIB))
 
     def big_parts(self):
         """The same as ranges of 8 MiB, for a list of requests."""
@@ -301,11 +308,6 @@ class World:
         data.write(path, ["%s\t%d\t%d" % (line, at, PART)
                           for at in range(0, data.bytes, PART)])
         return path
-
-    def tree(self):
-        names = ["c%03d/f%06d.bin" % (i % 100, i)
-                 for i in range(self.sizes.tree_files)]
-        return self.data("tree", names, lambda d: d.make(10))
 
     def copied(self, bucket, source, names):
         return self.data(bucket, names, lambda d: d.copy(source))
