@@ -82,6 +82,7 @@ def lost_rows(results):
 def headline(results):
     epochs = results[0]
     return "\n".join(part for part in (
+        "A cold epoch reads from S3, with 20 ms of latency.\n",
         epochs_table(epochs), report.rough_note(epochs), lost_rows(results),
         textwrap.fill(report.about(epochs), 100) + "\n") if part)
 
