@@ -81,8 +81,14 @@ struct client_read {
 	uint64_t offset;
 	void *buf;
 	size_t len;
+	/* If `buf` is NULL, this supplies it when the first bytes arrive.  A
+	 * read then needs no memory while it waits, and can use a buffer that
+	 * is still in the CPU's cache. */
+	void *(*get_buffer)(struct client_read *read);
+	bool opens; /* It takes the place of client_open(). */
 	client_read_fn done;
 	struct err err;
+	bool missed; /* When done: a worker had to fetch some of the bytes. */
 	/* When done: the worker that has sent cached bytes of a long file, and
 	 * may be able to grant it by now; else 0. */
 	uint32_t cached_by;
@@ -95,6 +101,9 @@ struct client_read {
 void client_read(struct client *c, struct client_read *read,
 		 client_read_fn done);
 void client_read_cancel(struct client_read *read);
+/* Whether the file's first block is known to be served only by other hosts.
+ * Then client_open() cannot get a grant, and client_read.opens saves a call. */
+bool client_is_far(struct client *c, uint64_t id);
 
 /*
  * Tells the home worker that the file is being opened (heat, hit or miss) and

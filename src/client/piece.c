@@ -152,6 +152,7 @@ static void record_reply(struct read_piece *p, struct cluster_call *call,
 	latency_count(&p->client->latency[size_class(p)],
 		      loop_now_ms(p->client->loop) - sent_ms);
 	hedge_budget_earn(&p->client->hedge_budget, bytes);
+	p->missed |= reply->source != SOURCE_LOCAL;
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)
 		p->cached_by = call->worker;
@@ -168,6 +169,14 @@ static void record_reply(struct read_piece *p, struct cluster_call *call,
 
 /* ---- the primary request ---- */
 
+static void *primary_data(struct rpc_pending *pending)
+{
+	struct read_piece *p =
+		container_of(pending, struct read_piece, primary.pending);
+
+	return p->buffer(p) + p->got;
+}
+
 /* A client's first read is split before the block size is known, so the length
  * is limited again here. */
 static void prepare_primary(struct cluster_call *call)
@@ -180,11 +189,12 @@ static void prepare_primary(struct cluster_call *call)
 		.instead_of = call->instead_of,
 		.checks = !p->checksum_failed,
 		.near = peer_set_near(&p->client->cluster.set),
+		.opens = p->opens,
 	};
 
 	p->wanted = piece_len(p->client, req.offset, p->len - p->got);
 	req.len = p->wanted;
-	call->pending.data = p->buf + p->got;
+	call->pending.get_data = primary_data;
 	call->pending.data_len = p->wanted;
 	call->pending.lane = piece_lane(p);
 	call->pending.bundled = p->wanted <= BUNDLED;
@@ -218,10 +228,19 @@ static void use_hedge_data(struct read_piece *p)
 
 	p->hedge = NULL;
 	p->hedge_won = false;
-	memcpy(p->buf + p->got, s->buf, bytes);
+	memcpy(p->buffer(p) + p->got, s->buf, bytes);
 	free(s->buf);
 	free(s);
 	piece_received(p, bytes);
+}
+
+/* A worker of release 0.2.0 needs a separate report. */
+static void end_opening(struct read_piece *p, const struct read_reply *reply)
+{
+	if (p->opens && !reply->opened)
+		client_opened(p->client, &(struct client_file){ .id = p->file },
+			      1);
+	p->opens = false;
 }
 
 static void on_primary_reply(struct cluster_call *call, int code,
@@ -245,6 +264,7 @@ static void on_primary_reply(struct cluster_call *call, int code,
 		piece_end(p, code, &call->err);
 		return;
 	}
+	end_opening(p, reply);
 	if (!checksums_match(call, &((const struct read_reply *)reply)->sums)) {
 		p->checksum_failed = true;
 		piece_request(p);

@@ -18,12 +18,15 @@ struct read_piece {
 	void *owner;
 	uint64_t file, offset;
 	uint32_t len;
-	char *buf;
+	bool opens; /* see struct client_read */
+	/* Returns where the `len` bytes go, the same each time. */
+	char *(*buffer)(struct read_piece *p);
 	/* `got` is less than `len` only at the end of the file. */
 	void (*done)(struct read_piece *p, int code, const struct err *err);
 
 	size_t got;
 	uint32_t cached_by; /* see struct client_read */
+	bool missed;        /* the same */
 
 	/* private */
 	uint32_t wanted; /* length of the request in flight, from `got` on */

@@ -46,7 +46,45 @@ static struct read_state *state_new(struct client_read *read, unsigned n)
 	return s;
 }
 
+static char *read_buffer(struct client_read *read)
+{
+	if (!read->buf)
+		read->buf = read->get_buffer(read);
+	return read->buf;
+}
+
 /* ---- from workers ---- */
+
+static bool is_near(const struct peer *p)
+{
+	return p && peer_is_near(p);
+}
+
+bool client_is_far(struct client *c, uint64_t id)
+{
+	const struct peer_set *set = &c->cluster.set;
+	const struct block_id first = { .file = id };
+	uint32_t replicas[REPLICA_HINTS_MAX], home;
+	const struct peer *p =
+		set->live.n ? peer_set_choose(set, first, 0, &home) : NULL;
+	unsigned n;
+
+	if (!p || is_near(p))
+		return false;
+	n = replica_hints_get(&set->copies, first, loop_now_ms(c->loop),
+			      replicas);
+	while (n--)
+		if (is_near(peer_set_get(set, replicas[n])))
+			return false;
+	return true;
+}
+
+static char *piece_buffer(struct read_piece *p)
+{
+	const struct read_state *s = p->owner;
+
+	return read_buffer(s->read) + (p->offset - s->read->offset);
+}
 
 /* Up to the first piece that is short. */
 static ssize_t total(const struct read_state *s)
@@ -81,6 +119,7 @@ static void on_piece(struct read_piece *p, int code, const struct err *err)
 		s->code = code;
 		s->read->err = *err;
 	}
+	s->read->missed |= p->missed;
 	if (p->cached_by) {
 		s->read->cached_by = p->cached_by;
 		client_grant_late(s->client, s->read);
@@ -106,7 +145,8 @@ static void read_remote(struct client *c, struct client_read *read, size_t len)
 			.file = read->id,
 			.offset = offset,
 			.len = piece_len(c, offset, len),
-			.buf = (char *)read->buf + (offset - read->offset),
+			.opens = read->opens && i == 0,
+			.buffer = piece_buffer,
 			.done = on_piece,
 		};
 		offset += s->pieces[i].len;
@@ -177,6 +217,7 @@ void client_read(struct client *c, struct client_read *read,
 	read->client = c;
 	read->done = done;
 	read->cached_by = 0;
+	read->missed = false;
 	read->err.code = 0;
 	read->err.msg[0] = '\0';
 	if (clip(read) == 0) {
@@ -191,6 +232,7 @@ void client_read(struct client *c, struct client_read *read,
 	}
 	s = state_new(read, 0);
 	s->grant = grant;
+	read_buffer(read);
 	list_push_back(&c->reads, &s->link);
 	workpool_submit(c->disk, c->loop, &s->task, granted_work, on_granted);
 }

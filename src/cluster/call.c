@@ -635,6 +635,7 @@ void cluster_send(struct cluster *c, struct cluster_call *call,
 	call->deadline_ms = 0;
 	call->pending.data = how->data;
 	call->pending.data_len = how->data_len;
+	call->pending.get_data = NULL;
 	call->pending.progress = NULL;
 	call->pending.lane = 0;
 	call->pending.bundled = false;

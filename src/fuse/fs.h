@@ -213,6 +213,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 /* Answers an OPEN for reading; `unique` is that of session_unique(). */
 void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		   const struct fuse_file_info *fi, uint64_t unique);
+/* `opens`: the worker has not heard of the open yet (deferred_open.h). */
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
-	     struct fuse_file_info *fi);
+	     struct fuse_file_info *fi, bool opens);
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

@@ -148,7 +148,11 @@ static void *on_payload(void *owner, const struct frame *f)
 {
 	struct rpc_pending *p = find(owner, f->e.id);
 
-	return p && f->payload_len <= p->data_len ? p->data : NULL;
+	if (!p || f->payload_len > p->data_len)
+		return NULL;
+	if (p->get_data)
+		p->data = p->get_data(p);
+	return p->data;
 }
 
 static void on_progress(void *owner, const struct frame *f, size_t got)

@@ -32,6 +32,8 @@ struct rpc_pending {
 	void *data;           /* where the raw bytes of the reply go, or NULL */
 	size_t data_len;      /* room */
 	size_t data_got;      /* how many came */
+	/* May be NULL.  Returns `data` when its first bytes arrive. */
+	void *(*get_data)(struct rpc_pending *p);
 	/* May be NULL: the first `got` bytes of data have come. */
 	void (*progress)(struct rpc_pending *p, size_t got);
 	/* Calls with the same number take the same connection, and so keep

@@ -54,6 +54,7 @@
  *   so the worker may skip its own verification.
  * - `near`: the id of a worker on the caller's host, or 0.  In containers the
  *   two have different IP addresses.
+ * - `opens`: a program has opened the file, and no `open` call was sent.
  *
  * Reply:
  * - `source`: an enum read_source.
@@ -65,6 +66,7 @@
  * - `rest_cached`: the rest of the block is cached, so further reads may arrive
  *   in any order.
  * - `sums`: one CRC32C for each READ_SUM_BYTES of the data.
+ * - `opened`: the worker knows `opens`, which release 0.2.0 ignores.
  */
 #define READ_SUM_BYTES (UINT64_C(128) << 10)
 #define READ_REQUEST(F)       \
@@ -79,7 +81,8 @@
 	F(bool, sent)         \
 	F(bool, checks)       \
 	F(u64_array, tickets) \
-	F(u32, near)
+	F(u32, near)          \
+	F(bool, opens)
 #define READ_REPLY(F)        \
 	F(u32, source)       \
 	F(u32_array, copies) \
@@ -87,7 +90,8 @@
 	F(u32, ask)          \
 	F(bool, unsettled)   \
 	F(bool, rest_cached) \
-	F(u32_array, sums)
+	F(u32_array, sums)   \
+	F(bool, opened)
 
 /*
  * Reports a client's use of files.

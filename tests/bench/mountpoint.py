@@ -19,7 +19,7 @@ import acached
 from measure import medians, pick, ratio, target, words_of
 from profile_of import profiled
 from report import show
-from systems import cpu_of
+from systems import OtherHost, cpu_of
 from world import MIB, DataSet, remove
 
 TITLE = "Reading from a remote worker through a mountpoint"
@@ -36,17 +36,6 @@ COST, FIRST = "fuse and worker CPU us", "first loop CPU us"
 # The (case, fuse.loops) that are measured without and with encryption.
 JUDGED = [(SMALL, "auto"), (CROWD, 4), (LARGE, "auto")]
 RUNS = {"off": [*JUDGED, (LARGE, 1)], "on": JUDGED}
-
-
-class OtherHost:
-    """Runs under another host name, so the worker's Unix socket is not used."""
-
-    address = "127.0.0.1"
-
-    @staticmethod
-    def argv(argv):
-        return ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"',
-                "other", *argv]
 
 
 def cpu_by_thread(pid, main, others):

@@ -48,6 +48,21 @@ void deferred_open_count(struct fs *fs, uint64_t id, bool cached)
 			       cached && !passes && length <= DEFER_MAX);
 }
 
+void deferred_open_missed(struct fs *fs, uint64_t id)
+{
+	if (fs->o.snapshot)
+		prefetch_read(fs->prefetch, id, false);
+	else
+		names_set_warm(&fs->names, id, false);
+}
+
+/* For a longer file the `open` call costs little, and its reply names the
+ * replicas to read from. */
+static bool opens_by_reading(struct fs *fs, uint64_t id, uint64_t length)
+{
+	return length && length <= DEFER_MAX && client_is_far(fs->o.client, id);
+}
+
 /* ---- opens that are deferred ---- */
 
 bool deferred_open_defer(struct fs *fs, uint64_t id)
@@ -56,8 +71,11 @@ bool deferred_open_defer(struct fs *fs, uint64_t id)
 	const struct known_name *k = names_get_id(&fs->names, id, &room);
 	struct deferred_open_slot *slot = slot_of(fs, id);
 
-	if (!k || !k->warm || !k->stamp.position ||
+	if (!k || !k->stamp.position ||
 	    !leases_is_valid(fs->leases, id, k->stamp))
+		return false;
+	if (!k->warm && ((k->attr.flags & ATTR_WRITABLE) ||
+			 !opens_by_reading(fs, id, k->attr.length)))
 		return false;
 	if (slot->id)
 		deferred_open_release(fs, slot->id);
@@ -127,7 +145,7 @@ static void on_open(struct client_open *open, int code)
 			deferred_open_count(fs_of(req), open->id,
 					    open->complete);
 		fuse_req_interrupt_func(req, NULL, NULL);
-		fs_read(req, f->node, f->size, f->off, &f->fi);
+		fs_read(req, f->node, f->size, f->off, &f->fi, false);
 	}
 	free(f);
 }
@@ -144,13 +162,21 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	const uint64_t id = fs_id(fs, node);
 	const bool opens = counts_as_open(fs, id, off);
 	struct first_read *f;
+	uint64_t length;
 
 	if (opens)
 		dataset_keep_ticket(fs, id);
 	if (!opens || client_grant_open(fs->o.client, id)) {
 		if (opens)
 			deferred_open_count(fs, id, true);
-		fs_read(req, node, size, off, fi);
+		fs_read(req, node, size, off, fi, false);
+		return;
+	}
+	length = fs_length(fs, id);
+	if (opens_by_reading(fs, id, length)) {
+		if (fs->o.snapshot)
+			prefetch_read(fs->prefetch, id, true);
+		fs_read(req, node, size, off, fi, true);
 		return;
 	}
 	f = mem_alloc(sizeof(*f));
@@ -159,7 +185,7 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	f->fi = *fi;
 	f->node = node;
 	f->open.id = id;
-	f->open.length = fs_length(fs, id);
+	f->open.length = length;
 	if (!wait_init(&f->wait, fs->loop, req, on_cancel)) {
 		free(f);
 		return;
@@ -170,6 +196,8 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 
 void deferred_open_read_done(struct fs *fs, uint64_t id, uint64_t end)
 {
-	if (fs->o.snapshot && end >= fs_length(fs, id))
-		prefetch_released(fs->prefetch, id);
+	if (!fs->o.snapshot || end < fs_length(fs, id))
+		return;
+	dataset_keep_ticket(fs, id); /* The read may have renewed it. */
+	prefetch_released(fs->prefetch, id);
 }

@@ -14,6 +14,11 @@
  * it is on another host.  The kernel may serve such a file from its page cache
  * without any READ, so a call to the worker would be wasted.  If it is closed
  * without a READ, the open is reported to the worker within one second.
+ *
+ * A small file on another host cannot be granted, so its first `read` call also
+ * reports the open.  On a read-only mount even its first open is deferred.  A
+ * file that can be overwritten must be known to be cached, because the master
+ * retains an uncached version only for readers that its worker has announced.
  */
 #pragma once
 
@@ -46,6 +51,8 @@ void deferred_open_release(struct fs *fs, uint64_t id);
 /* The handler for READ.  Completes a deferred open, then calls fs_read(). */
 void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 			struct fuse_file_info *fi);
+/* Call if the read that reported an open did not find the file cached. */
+void deferred_open_missed(struct fs *fs, uint64_t id);
 /* Call when a worker has served a read up to `end`.  With -o dataset, reading
  * the last byte of a file counts as closing it. */
 void deferred_open_read_done(struct fs *fs, uint64_t id, uint64_t end);

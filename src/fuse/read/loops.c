@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "base/mem.h"
@@ -17,6 +18,21 @@ enum {
 	READY_CHECK_MS = 20,
 	STRETCH_BITS = 28, /* 256 MiB, the usual block */
 	PLACE_BITS = 10,
+	DEDICATED_FROM = 4, /* loops in use; then the first reads nothing */
+	GROUP_BYTES = 512 << 10, /* of new files that go to the same loop */
+	RETURN_MS = 10,          /* the delay of a successful read's `done` */
+};
+
+/* Tasks that one loop collects for another, to wake it only once. */
+struct outbox {
+	struct loop *from, *to;
+	struct list tasks;
+	struct timer timer; /* on `from`; runs while there are tasks */
+};
+
+struct batch {
+	struct task task;
+	struct list tasks;
 };
 
 struct read_loop {
@@ -26,11 +42,14 @@ struct read_loop {
 	/* Its client knows the workers, so no read waits for a master. */
 	atomic_bool ready;
 	struct timer ready_timer;
+	struct outbox work;    /* belongs to the first loop */
+	struct outbox returns; /* belongs to this loop */
 };
 
 struct loops {
 	struct loops_options o;
 	unsigned started, used, next_loop;
+	uint64_t group_bytes; /* given to `next_loop` so far */
 	uint64_t sampled_ms, cpu_ms;
 	struct loop_affinity {
 		uint64_t stretch;
@@ -51,6 +70,50 @@ struct loops *loops_new(struct loop *first, const struct loops_options *o)
 	l->at[0].cpu = CLOCK_THREAD_CPUTIME_ID;
 	atomic_init(&l->at[0].ready, true);
 	return l;
+}
+
+/* ---- passing tasks in batches ---- */
+
+static void outbox_init(struct outbox *o, struct loop *from, struct loop *to)
+{
+	o->from = from;
+	o->to = to;
+	list_init(&o->tasks);
+	list_init(&o->timer.link);
+}
+
+static void run_batch(struct task *t)
+{
+	struct batch *b = container_of(t, struct batch, task);
+	struct list *link;
+
+	while ((link = list_pop_front(&b->tasks))) {
+		t = list_entry(link, struct task, link);
+		t->run(t);
+	}
+	free(b);
+}
+
+static void outbox_flush(struct timer *t)
+{
+	struct outbox *o = container_of(t, struct outbox, timer);
+	struct batch *b = mem_alloc(sizeof(*b));
+
+	list_take(&b->tasks, &o->tasks);
+	loop_post(o->to, &b->task, run_batch);
+}
+
+/* The tasks run in the order in which they were added. */
+static void outbox_add(struct outbox *o, struct task *t, task_fn run,
+		       uint64_t within_ms)
+{
+	if (list_empty(&o->tasks) ||
+	    o->timer.at_ms > loop_now_ms(o->from) + within_ms) {
+		loop_timer_stop(&o->timer);
+		loop_timer_start(o->from, &o->timer, within_ms, outbox_flush);
+	}
+	t->run = run;
+	list_push_back(&o->tasks, &t->link);
 }
 
 /* ---- choosing a loop ---- */
@@ -86,6 +149,8 @@ static bool start_read_loop(const struct loops *l, struct read_loop *rl)
 	transport_real_init(rl->loop);
 	rl->client = client_twin(l->o.client, rl->loop, l->o.masters);
 	list_init(&rl->ready_timer.link);
+	outbox_init(&rl->work, rl->first, rl->loop);
+	outbox_init(&rl->returns, rl->loop, rl->first);
 	if (pthread_create(&thread, NULL, read_loop_main, rl))
 		return false;
 	pthread_setname_np(thread, "read");
@@ -119,6 +184,19 @@ static void adapt_to_load(struct loops *l)
 	l->sampled_ms += passed_ms;
 }
 
+static struct read_loop *loop_for_new_reader(struct loops *l, uint64_t length)
+{
+	const unsigned skipped = l->used >= DEDICATED_FROM;
+	const unsigned i = skipped + l->next_loop % (l->used - skipped);
+
+	l->group_bytes += length < GROUP_BYTES ? length : GROUP_BYTES;
+	if (l->group_bytes >= GROUP_BYTES) {
+		l->group_bytes = 0;
+		l->next_loop++;
+	}
+	return &l->at[i];
+}
+
 static struct read_loop *choose_loop(struct loops *l,
 				     const struct client_read *r)
 {
@@ -130,8 +208,8 @@ static struct read_loop *choose_loop(struct loops *l,
 		adapt_to_load(l);
 	/* A read at offset 0 is treated as a new reader. */
 	if (!p->on || p->stretch != stretch || r->offset == 0)
-		*p = (struct loop_affinity){ stretch,
-					     &l->at[l->next_loop++ % l->used] };
+		*p = (struct loop_affinity){ stretch, loop_for_new_reader(
+							      l, r->length) };
 	return atomic_load(&p->on->ready) ? p->on : &l->at[0];
 }
 
@@ -166,7 +244,8 @@ static void on_client_read(struct client_read *read, ssize_t n)
 	if (is_first(r->on))
 		task_returned(r);
 	else
-		loop_post(r->on->first, &r->work, on_work_back);
+		outbox_add(&r->on->returns, &r->work, on_work_back,
+			   n < 0 ? 0 : RETURN_MS);
 }
 
 static void on_work(struct task *t)
@@ -185,7 +264,7 @@ void loops_read(struct loops *l, struct loops_read *r)
 		return;
 	}
 	metric_add(METRIC_fuse_handed, 1);
-	loop_post(r->on->loop, &r->work, on_work);
+	outbox_add(&r->on->work, &r->work, on_work, 0);
 }
 
 static void on_cancel_back(struct task *t)
@@ -199,7 +278,7 @@ static void on_cancel(struct task *t)
 	struct loops_read *r = container_of(t, struct loops_read, cancel);
 
 	client_read_cancel(&r->read);
-	loop_post(r->on->first, t, on_cancel_back);
+	outbox_add(&r->on->returns, t, on_cancel_back, RETURN_MS);
 }
 
 void loops_cancel(struct loops_read *r)
@@ -209,5 +288,5 @@ void loops_cancel(struct loops_read *r)
 		return;
 	}
 	r->outstanding++;
-	loop_post(r->on->loop, &r->cancel, on_cancel);
+	outbox_add(&r->on->work, &r->cancel, on_cancel, 0);
 }

@@ -9,6 +9,16 @@
  * CPU load, by one for every half core.  Reads of the same 256 MiB of a file
  * stay on one loop, so that the worker sees one sequential reader.
  *
+ * The first loop bounds the rate of a large host, so it does as little as
+ * possible.  It reads nothing itself once four loops are in use.  It hands over
+ * the reads of one iteration together, and several small files to the same
+ * loop, which saves wake-ups and lets their calls share a frame.  The other
+ * loop replies to the kernel, and returns successful reads in batches.
+ *
+ * Ownership: from the hand-over until it is returned, `read` and `n` belong to
+ * the other loop, and everything else to the first.  A batch is passed with
+ * loop_post(), whose mutex orders the accesses.
+ *
  * Call all functions on the first loop.  The threads run until the process
  * exits.
  */
@@ -32,7 +42,8 @@ struct loops_read {
 	struct client_read read;
 	/* Called on any loop when `n` bytes have arrived. */
 	void (*arrived)(struct loops_read *r, size_t n);
-	/* Called last, on the first loop, with the result of client_read(). */
+	/* Called last, on the first loop, with the result of client_read().
+	 * After `arrived` that may take 10 ms. */
 	void (*done)(struct loops_read *r, ssize_t n);
 
 	/* private */

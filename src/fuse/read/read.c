@@ -6,9 +6,10 @@
  * read through client/.
  *
  * No READ waits for a buffer, or those that wait for a storage that hangs would
- * hold up all others.  A buffer beyond the pool's limit takes memory only from
- * its first byte until the answer (runtime/buffer.h), and each connection and
- * each thread fills one at a time.
+ * hold up all others.  A READ takes its buffer when the first byte arrives,
+ * even beyond the pool's limit, and each connection and each thread fills one
+ * at a time.  So the same few buffers are reused while they are in the CPU's
+ * cache.
  */
 
 #include <errno.h>
@@ -30,7 +31,6 @@ struct reading {
 	uint64_t id, length; /* of the version that it stands for */
 	int flags;           /* of open(2) */
 	bool exact; /* `len` ends within the file: that many must come */
-	void *buf;
 	size_t len;
 	uint64_t offset, began_us;
 
@@ -53,8 +53,22 @@ static uint64_t now_us(void)
 
 static void reading_free(struct reading *rd)
 {
-	buffer_put(rd->buf, rd->len);
+	if (rd->remote.read.buf)
+		buffer_put(rd->remote.read.buf, rd->len);
 	free(rd);
+}
+
+/* On any loop. */
+static void *get_buffer(struct client_read *read)
+{
+	return buffer_get(read->len);
+}
+
+static void count_remote(const struct reading *rd, bool cached)
+{
+	if (rd->remote.read.opens)
+		metric_add(cached ? METRIC_opens_remote : METRIC_opens_miss, 1);
+	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
 }
 
 /* On any loop. */
@@ -63,10 +77,11 @@ static void on_arrived(struct loops_read *r, size_t n)
 	struct reading *rd = container_of(r, struct reading, remote);
 	fuse_req_t req = wait_take(&rd->wait);
 
+	count_remote(rd, !r->read.missed);
 	if (req)
-		fuse_reply_buf(req, rd->buf, n);
-	buffer_put(rd->buf, rd->len);
-	rd->buf = NULL;
+		fuse_reply_buf(req, r->read.buf, n);
+	buffer_put(r->read.buf, rd->len);
+	r->read.buf = NULL;
 }
 
 static void on_read(struct loops_read *r, ssize_t n)
@@ -75,10 +90,13 @@ static void on_read(struct loops_read *r, ssize_t n)
 	fuse_req_t req = rd->wait.req;
 
 	wait_over(&rd->wait);
+	if (r->read.opens && (n < 0 || r->read.missed))
+		deferred_open_missed(rd->fs, rd->id);
 	deferred_open_read_done(rd->fs, rd->id, rd->offset + rd->len);
+	if (n < 0)
+		count_remote(rd, false);
 	if (req)
 		fs_reply_error(req, rd->node, "read", (int)n, &r->read.err);
-	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
 	reading_free(rd);
 }
 
@@ -89,11 +107,10 @@ static void on_read_cancel(struct wait *w)
 
 static void read_through_client(struct reading *rd)
 {
-	rd->buf = buffer_get(rd->len);
 	rd->remote.read.id = rd->id;
 	rd->remote.read.length = rd->length;
 	rd->remote.read.offset = rd->offset;
-	rd->remote.read.buf = rd->buf;
+	rd->remote.read.get_buffer = get_buffer;
 	rd->remote.read.len = rd->len;
 	if (!wait_init(&rd->wait, rd->fs->loop, rd->req, on_read_cancel)) {
 		reading_free(rd);
@@ -158,7 +175,7 @@ static bool read_hot(struct fs *fs, fuse_req_t req, struct client_grant *g,
 }
 
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
-	     struct fuse_file_info *fi)
+	     struct fuse_file_info *fi, bool opens)
 {
 	struct fs *fs = fs_of(req);
 	const uint64_t offset = (uint64_t)off, id = fs_id(fs, ino);
@@ -191,6 +208,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->exact = length != UINT64_MAX;
 	rd->began_us = now_us();
 	rd->grant = g;
+	rd->remote.read.opens = opens;
 	if (g)
 		workpool_submit(fs->o.disk, fs->loop, &rd->task, read_granted,
 				on_granted);

@@ -212,6 +212,30 @@ static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
 	send_reply(call, &(struct open_reply){ 0 }, fd);
 }
 
+static void note_open(struct reads *reads, uint64_t id,
+		      const struct store_file_state *st)
+{
+	store_touch(reads->store, id);
+	in_use_note_open(reads->fetcher, id);
+	history_note_open(reads->fetcher, id, st->complete, st->present > 0);
+	throttle_note_reader(reads->loads, THROTTLE_READ_MS);
+	busiest_note(reads, id);
+	scans_note_use(reads->fetcher, id);
+	hot_replicas_note_open(reads->replicas, id);
+}
+
+void reads_count_open(struct reads *reads, uint64_t id)
+{
+	struct store_file_state st = { 0 };
+	bool complete;
+
+	if (in_use_is_stale(reads->fetcher, id))
+		return;
+	complete = !store_file_state(reads->store, id, &st) && st.complete;
+	note_open(reads, id, &st);
+	metric_add(complete ? METRIC_opens_remote : METRIC_opens_miss, 1);
+}
+
 void serve_open(struct reads *reads, struct rpc_call *call,
 		const struct open_request *req)
 {
@@ -228,13 +252,7 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		grant_late(reads, call, req->id);
 		return;
 	}
-	store_touch(reads->store, req->id);
-	in_use_note_open(reads->fetcher, req->id);
-	history_note_open(reads->fetcher, req->id, st.complete, st.present > 0);
-	throttle_note_reader(reads->loads, THROTTLE_READ_MS);
-	busiest_note(reads, req->id);
-	scans_note_use(reads->fetcher, req->id);
-	hot_replicas_note_open(reads->replicas, req->id);
+	note_open(reads, req->id, &st);
 	if (rv == 0) {
 		open_here(reads, call, req, &st);
 		return;

@@ -159,6 +159,8 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 			return;
 		}
 	}
+	if (req->opens)
+		reads_count_open(reads, req->id);
 	r = mem_alloc(sizeof(*r));
 	r->reads = reads;
 	r->call = call;
@@ -571,6 +573,7 @@ static struct read_reply begin_answer(struct read_call *r,
 		.waits = r->reads->replicas->reads,
 		.unsettled = r->unsettled,
 		.rest_cached = is_rest_cached(r),
+		.opened = true,
 	};
 
 	reader_look_ahead(r);

@@ -53,6 +53,8 @@ void reads_close(struct reads *reads);
 
 void serve_open(struct reads *reads, struct rpc_call *call,
 		const struct open_request *req);
+/* Counts the open that a `read` call stands for. */
+void reads_count_open(struct reads *reads, uint64_t id);
 void serve_read(struct reads *reads, struct rpc_call *call,
 		const struct read_request *req);
 /* `tickets` is for the reply. */

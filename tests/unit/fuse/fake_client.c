@@ -393,6 +393,8 @@ static ssize_t fill(struct client_read *read)
 		return 0;
 	if (n > length - read->offset)
 		n = length - read->offset;
+	if (!read->buf)
+		read->buf = read->get_buffer(read);
 	fake_bytes(read->id, read->offset, read->buf, n);
 	return (ssize_t)n;
 }
@@ -416,6 +418,11 @@ void client_read(struct client *c, struct client_read *read,
 	if (read->id != FAKE_HELD)
 		loop_timer_start(c->loop, &f->timer,
 				 read->id == FAKE_SLOW ? 20 : 0, on_read);
+}
+
+bool client_is_far(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+{
+	return false;
 }
 
 void client_read_cancel(struct client_read *read)
