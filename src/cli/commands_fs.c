@@ -527,7 +527,10 @@ const struct cli_command cli_fs_commands[] = {
 	  "and new files that their writer has not closed. The command lists "
 	  "them in warnings and prints \"persisted only in part\", but still "
 	  "exits with 0. So before you delete a worker's data, use `acached "
-	  "stop --persist` instead.",
+	  "stop --persist` instead.\n"
+	  "For a mountpoint with -o async_close, run the command on its host "
+	  "and give a PATH below it. It then waits for the deferred commits "
+	  "too, and fails if one of them has failed.",
 	  EXIT_PATHS, persist_flags, 1, INT_MAX, cmd_persist },
 	{ "fs", "pin", "PATH [TIER...]", "protect cached data from eviction",
 	  "The command loads nothing; files are cached when they are read. "

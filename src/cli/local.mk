@@ -5,6 +5,7 @@ libcli_a_SOURCES += %D%/cluster.c
 libcli_a_SOURCES += %D%/commands.c %D%/commands.h
 libcli_a_SOURCES += %D%/commands_admin.c %D%/commands_fs.c
 libcli_a_SOURCES += %D%/health.c %D%/health.h
+libcli_a_SOURCES += %D%/deferred_wait.c %D%/deferred_wait.h
 libcli_a_SOURCES += %D%/help.c
 libcli_a_SOURCES += %D%/jobs.c %D%/jobs.h
 libcli_a_SOURCES += %D%/list.c %D%/list.h

@@ -76,6 +76,12 @@ bool writer_only_appends(const struct writer *w);
  * `upgraded` is the write plan's field of that name. */
 bool writer_may_commit_in_background(const struct writer *w, bool upgraded);
 
+/* Whether the next commit is expected to succeed without the storage: the write
+ * type does not wait for it, and no error is pending. */
+bool writer_may_defer_commit(const struct writer *w);
+/* While `hold` is set, a new commit syncs the edits and then waits. */
+void writer_hold_commits(struct writer *w, bool hold);
+
 enum writer_verb {
 	WRITER_WRITE, /* `len` bytes of `buf` at `offset`, 1 MiB at most */
 	/* The same, where `offset` is the end of the file.  If another host

@@ -378,8 +378,8 @@ int writer_commit_run(struct writer *w, struct writer_op *op)
 		if (s->length || s->lost)
 			rv = writer_draft_result(w, op,
 						 draft_reach_synced(&w->draft));
-		if (rv)
-			return rv;
+		if (rv || w->holds_commits)
+			return rv ? rv : -EINPROGRESS;
 		if (s->length && !state_replaces_file(s) &&
 		    (w->outcome == OUTCOME_CONFLICT || s->diverged)) {
 			set_step(w, COMMIT_STEP_MERGE);
@@ -413,6 +413,19 @@ struct commit_reply *writer_commit_finish(struct writer *w)
 	w->storage = (struct storage_wait){ 0 };
 	w->failed_merges = 0;
 	return reply;
+}
+
+void writer_hold_commits(struct writer *w, bool hold)
+{
+	w->holds_commits = hold;
+	if (!hold)
+		writer_advance(w);
+}
+
+bool writer_may_defer_commit(const struct writer *w)
+{
+	return !write_type_waits(w->draft.s.type) && !w->draft.s.lost &&
+	       !w->draft.failed;
 }
 
 /* A commit whose write-back is held would keep the file in the cache, so it is

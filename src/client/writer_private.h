@@ -52,6 +52,7 @@ struct writer {
 	unsigned reads;   /* in flight, and no longer in `ops` */
 	enum writer_activity activity;
 	enum op_phase phase;
+	bool holds_commits; /* see writer_hold_commits() */
 
 	/* These describe the first operation, if that is a commit. */
 	enum commit_step step;

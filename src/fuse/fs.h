@@ -60,6 +60,7 @@ struct fs_options {
 	bool is_volume;        /* of Kubernetes pods */
 
 	bool writable;    /* -o writable */
+	bool async_close; /* commits are deferred (write/deferred.h) */
 	bool root_squash; /* root acts as nobody */
 	bool acl;         /* the kernel checks ACLs */
 	struct mount_group mount_group;
@@ -105,6 +106,8 @@ struct fs {
 
 	/* Of a writable mountpoint. */
 	struct write_handles *write_handles;
+	struct deferred *deferred;
+	struct late_errors *late_errors;
 	struct workpool *slow; /* for what may wait for our own answers */
 
 	struct names names;

@@ -450,6 +450,7 @@ int fuse_main(const struct role_env *env)
 		.is_volume = env->is_volume,
 		.mountpoint = env->mountpoint,
 		.writable = env->writable,
+		.async_close = has_option(env, "async_close"),
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
 		.mount_group = mount_group_of(env),

@@ -99,9 +99,10 @@ void command_help(FILE *out)
 	fprintf(out, "  %-26s %s\n", "-o WORD[,WORD...]",
 		"mount options: dataset, writable, write_type=TYPE,");
 	fprintf(out, "  %-26s %s\n", "",
-		"root_squash, acl, xattr, noxattr, nonempty, noexec,");
+		"async_close, root_squash, acl, xattr, noxattr,");
 	fprintf(out, "  %-26s %s\n", "",
-		"noatime, mount_group=GID; see acached(1)");
+		"nonempty, noexec, noatime, mount_group=GID;");
+	fprintf(out, "  %-26s %s\n", "", "see acached(1)");
 }
 
 bool command_is_csi_role(const char *role)

@@ -44,6 +44,7 @@ static const struct word {
 	{ .name = "dataset", .role = true },
 	{ .name = "general", .role = true },
 	{ .name = "writable", .role = true },
+	{ .name = "async_close", .role = true },
 	{ .name = "root_squash", .role = true },
 	{ .name = "acl", .role = true },
 	{ .name = "ro", .read_only = true },
@@ -163,9 +164,9 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 			err, -EINVAL,
 			"-o %s: unknown mount option; expected "
 			"nonempty, xattr, dataset, general, writable, "
-			"write_type=TYPE, root_squash, acl, mount_group=GID, "
-			"noxattr, noexec, noatime, or a generic option of "
-			"mount(8)",
+			"write_type=TYPE, async_close, root_squash, acl, "
+			"mount_group=GID, noxattr, noexec, noatime, or a "
+			"generic option of mount(8)",
 			word);
 	m->flags = (m->flags & ~w->clears) | w->flag;
 	m->nonempty |= w->nonempty;
@@ -193,6 +194,10 @@ static int check_words(const struct fuse_mount *m, struct err *err)
 	if (m->write_type != WRITE_INHERITED && !strstr(m->words, "writable"))
 		return err_set(err, -EINVAL,
 			       "-o write_type: the mountpoint is read-only; "
+			       "add -o writable");
+	if (strstr(m->words, "async_close") && !strstr(m->words, "writable"))
+		return err_set(err, -EINVAL,
+			       "-o async_close: the mountpoint is read-only; "
 			       "add -o writable");
 	return 0;
 }

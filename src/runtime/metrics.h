@@ -503,6 +503,12 @@
 	  "fuse.loops threads, to use more cores.")                            \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
+	M(GAUGE, deferred_commits, "acached_fuse_deferred_commits", "",        \
+	  "Commits that -o async_close has deferred, and that have not "       \
+	  "ended yet.")                                                        \
+	M(COUNTER, late_errors, "acached_fuse_late_errors_total", "",          \
+	  "Deferred commits that failed after close had returned. `acached "   \
+	  "fs persist` on that host names the files.")                         \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \
 	  "Latency of FUSE read requests.")                                    \
 	METRIC_CSI_CALL(M, NodePublishVolume,                                  \

@@ -96,6 +96,7 @@ claim:
   profile: general
   writeType: ""
   preload: false
+  # For example [async_close], with which close does not wait for the sync.
   mountOptions: []
   # Also puts the token into a Secret of this name in the claim's namespace, for
   # inline volumes.

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cli/commands.h"
+#include "cli/deferred_wait.h"
 #include "cli/persist_wait.h"
 #include "cli/text.h"
 
@@ -32,15 +33,20 @@ static int persist_one(void *arg, const char *path)
 {
 	struct persist_command *p = arg;
 	struct unstored unstored;
+	unsigned failed = 0;
 	int rv = cli_connect(p->cli);
 
 	if (rv)
 		return rv;
 	if (p->limit_ms && !p->end_ms)
 		p->end_ms = loop_now_ms(p->cli->loop) + p->limit_ms;
-	rv = persist_wait(p->cli, path, true, p->end_ms);
+	rv = deferred_wait(p->cli, path, p->end_ms, &failed);
+	if (!rv)
+		rv = persist_wait(p->cli, path, true, p->end_ms);
 	if (!rv)
 		rv = persist_report_unstored(p->cli, path, &unstored);
+	if (!rv && failed)
+		rv = deferred_wait_fail(p->cli, failed);
 	if (!rv && (unstored.entries || unstored.waiting))
 		print_partial(p->cli, path, &unstored);
 	else if (!rv)

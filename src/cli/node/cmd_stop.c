@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cli/deferred_wait.h"
 #include "cli/node/nodes.h"
 #include "cli/persist_wait.h"
 #include "cli/text.h"
@@ -155,16 +156,22 @@ static int persist_cluster(struct cli *cli, const struct local_node *n,
 	char *own = mem_printf("unix:%s/sock", n->roles[0].folder);
 	const char *named = cli->master;
 	struct unstored unstored = { 0 };
+	uint64_t end_ms = 0;
+	unsigned failed = 0;
 	struct err cause;
 	int rv;
 
 	cli->master = own;
 	rv = cli_connect(cli);
+	if (!rv && limit_ms)
+		end_ms = loop_now_ms(cli->loop) + limit_ms;
 	if (!rv)
-		rv = persist_wait_unless_stalled(
-			cli, "/",
-			limit_ms ? loop_now_ms(cli->loop) + limit_ms : 0,
-			limit_ms ? 0 : STALL_MS);
+		rv = deferred_wait(cli, "/", end_ms, &failed);
+	if (!rv && failed)
+		rv = deferred_wait_fail(cli, failed);
+	if (!rv)
+		rv = persist_wait_unless_stalled(cli, "/", end_ms,
+						 limit_ms ? 0 : STALL_MS);
 	if (!rv)
 		rv = persist_report_unstored(cli, "/", &unstored);
 	if (!rv && unstored.stranded)

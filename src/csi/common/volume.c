@@ -40,6 +40,7 @@ enum {
 	OPTION_GENERAL = 1 << 9,
 	OPTION_READ_ONLY = 1 << 10,
 	OPTION_WRITABLE = 1 << 11,
+	OPTION_ASYNC_CLOSE = 1 << 12,
 };
 
 static const struct volume_option {
@@ -58,6 +59,7 @@ static const struct volume_option {
 	{ "general", OPTION_GENERAL, 0 },
 	{ "ro", OPTION_READ_ONLY, 0 },
 	{ "writable", OPTION_WRITABLE, 0 },
+	{ "async_close", OPTION_ASYNC_CLOSE, 0 },
 	{ "exec", 0, OPTION_NOEXEC },
 	{ "symfollow", 0, OPTION_NOSYMFOLLOW },
 	{ "async", 0, OPTION_SYNC },
@@ -347,8 +349,8 @@ static int volume_take_option(struct settings *s, char *word, struct err *err)
 	return err_set(err, -EINVAL,
 		       "the mount option \"%.*s\" is not allowed: remove it "
 		       "from mountOptions, which can have ro, noexec, "
-		       "nosymfollow, sync, dirsync, root_squash, acl, xattr "
-		       "and noxattr",
+		       "nosymfollow, sync, dirsync, async_close, root_squash, "
+		       "acl, xattr and noxattr",
 		       (int)strcspn(word, "="), word);
 }
 
@@ -415,6 +417,7 @@ static int volume_take_capability(struct settings *s,
 static int volume_check_conflicts(const struct settings *s, struct err *err)
 {
 	const unsigned not_with_dataset = OPTION_GENERAL | OPTION_WRITABLE |
+					  OPTION_ASYNC_CLOSE |
 					  OPTION_ROOT_SQUASH | OPTION_ACL;
 
 	if ((s->options & OPTION_ACL) && (s->options & OPTION_NOXATTR))
@@ -453,6 +456,8 @@ static char *volume_format_options(const struct settings *s, bool read_only)
 	if (!read_only && s->write_type != WRITE_INHERITED)
 		volume_add_option(&options, WRITE_TYPE_WORD,
 				  write_type_name(s->write_type));
+	if (!read_only && (s->options & OPTION_ASYNC_CLOSE))
+		volume_add_option(&options, "async_close", "");
 	for (size_t i = 0; i < ARRAY_SIZE(mount_options); i++)
 		if (s->options & OPTIONS_PASSED_ON & mount_options[i].sets)
 			volume_add_option(&options, mount_options[i].name, "");

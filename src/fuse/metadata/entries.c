@@ -1,7 +1,8 @@
 /*
  * Handlers for the FUSE requests that create, remove and rename directory
  * entries, each with one change at the master (change.h).  Also fsync of a
- * directory, which waits until its entries are persisted.
+ * directory, which waits for deferred commits, and with some write types until
+ * its entries are persisted.
  */
 
 #include <errno.h>
@@ -14,6 +15,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/confirm_create.h"
 #include "fuse/metadata/create_race.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
@@ -204,6 +206,7 @@ static void note_removed(struct fs *fs, uint64_t id)
 	struct node *n = nodes_of_version(&fs->nodes, id);
 
 	name_cache_note_removed(fs, id);
+	late_errors_note_removal(fs, id);
 	if (!n && a && !nodes_get(&fs->nodes, id))
 		n = nodes_add(&fs->nodes, id, a);
 	if (!n)
@@ -256,7 +259,8 @@ struct rename_state {
 	bool another;         /* the result of renamed_another() */
 	struct request *held; /* while `loan_end` runs */
 	struct timer loan_end;
-	char name[]; /* the new one */
+	struct late_scope moved; /* the files that get another path */
+	char name[];             /* the new one */
 };
 
 /* Records that the name now refers to the entry `id`.  If its attributes are
@@ -374,9 +378,21 @@ static void rename_ask(struct request *r)
 					       r->fs->o.write_type));
 }
 
-static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void synced_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
 	rename_ask(r);
+}
+
+/* A rename may publish other files too: those below a directory, or those that
+ * a manifest names.  So it waits for all deferred commits. */
+static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "rename", rename_ask,
+						 synced_answer, NULL };
+	const struct rename_state *m = r->more;
+
+	r->ops = &next;
+	deferred_sync(r->fs, &m->moved, request_go_on, request_hold(r));
 }
 
 /* A program that writes a file and renames it expects the new name to have the
@@ -387,13 +403,21 @@ static void commit_source(struct request *r, const struct attr *a)
 	static const struct request_ops next = { "rename", rename_ask,
 						 committed_answer, NULL };
 	const struct node *n = nodes_of_file(&r->fs->nodes, attr_ino(a));
+	struct rename_state *m = r->more;
 
+	m->moved = (struct late_scope){ .ino = attr_ino(a), .version = a->id };
+	if (S_ISDIR(a->mode))
+		m->moved.dirs[0] = a->id;
+	/* The target is not looked up, so its directory stands for it. */
+	if (m->how == CLIENT_RENAME_EXCHANGE)
+		m->moved.dirs[1] = fs_id(r->fs, m->to);
 	r->ops = &next;
+	deferred_start_all(r->fs);
 	if (n)
 		write_handle_commit_no_wait(r->fs, n->s.id, request_go_on,
 					    request_hold(r));
 	else
-		rename_ask(r);
+		committed_answer(r, NULL);
 }
 
 static void source_answer(struct request *r, const void *reply)
@@ -418,7 +442,7 @@ static void source_ask(struct request *r)
 	const struct known_name *k =
 		names_get(&r->fs->names, dir, r->text, len, &room);
 
-	if (!write_handles_exist(r->fs))
+	if (!write_handles_exist(r->fs) && !deferred_has_any(r->fs))
 		rename_ask(r);
 	else if (k && k->attr.id)
 		commit_source(r, &k->attr);
@@ -509,12 +533,28 @@ static void plan_answer(struct request *r, const void *reply)
 	request_call(r, client_persist(change_at(r), false, 0));
 }
 
+static void fsyncdir_synced(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "fsyncdir", plan_ask,
+						 plan_answer, fsyncdir_fail };
+
+	r->ops = &next;
+	plan_ask(r);
+}
+
+static void fsyncdir_sync(struct request *r)
+{
+	const struct late_scope below = { .dirs = { request_id(r) } };
+
+	deferred_sync(r->fs, &below, request_go_on, request_hold(r));
+}
+
 static void entries_fsyncdir(fuse_req_t req, fuse_ino_t ino,
 			     int datasync ATTR_UNUSED,
 			     struct fuse_file_info *fi ATTR_UNUSED)
 {
-	static const struct request_ops ops = { "fsyncdir", plan_ask,
-						plan_answer, fsyncdir_fail };
+	static const struct request_ops ops = { "fsyncdir", fsyncdir_sync,
+						fsyncdir_synced, NULL };
 
 	request_start(change_new(req, &ops, ino, NULL));
 }

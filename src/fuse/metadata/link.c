@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "fuse/coherence/name_cache.h"
 #include "fuse/metadata/confirm_create.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
@@ -71,15 +72,27 @@ static void link_ask(struct request *r)
 	change_call(r, client_link(from, to, r->fs->o.write_type));
 }
 
-static void link_committed(struct request *r, const void *reply ATTR_UNUSED)
+static void link_synced(struct request *r, const void *reply ATTR_UNUSED)
 {
 	link_ask(r);
+}
+
+static void link_committed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "link", link_ask, link_synced,
+						 NULL };
+	const struct late_scope file = { .ino = fs_ino(r->fs, r->offset),
+					 .version = fs_id(r->fs, r->offset) };
+
+	r->ops = &next;
+	deferred_sync(r->fs, &file, request_go_on, request_hold(r));
 }
 
 /* Programs publish a file by linking it, often before they close it.  So the
  * new name must never show less than what was written. */
 static void link_commit(struct request *r)
 {
+	deferred_start_all(r->fs);
 	write_handle_commit_no_wait(r->fs, write_handle_node(r->fs, r->offset),
 				    request_go_on, request_hold(r));
 }

@@ -2,9 +2,10 @@
  * The handler for SETATTR: truncate, chmod, chown and utimes.
  *
  * The steps run in this order, each only if needed: open a write handle,
- * truncate, commit, convert a mode for -o mount_group, and send the remaining
- * attributes to the master.  An mtime that is set on a file with uncommitted
- * edits is sent with their commit.  Access times are not stored.
+ * truncate, commit, defer the attributes for -o async_close, convert a mode for
+ * -o mount_group, and send the remaining attributes to the master.  An mtime
+ * that is set on a file with uncommitted edits is sent with their commit.
+ * Access times are not stored.
  */
 
 #include <errno.h>
@@ -19,6 +20,7 @@
 #include "fuse/coherence/revalidate.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/write/commit_on_close.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
@@ -27,6 +29,7 @@ enum setattr_step {
 	TRUNCATE,
 	INVALIDATE,
 	COMMIT,
+	DEFER,
 	FIND_STORED_MODE,
 	CONVERT_MODE,
 	REPLY
@@ -90,12 +93,7 @@ static void set_removed(struct request *r, struct node *n)
 		&((struct setattr_state *)r->more)->set;
 	const struct attr nothing = { 0 };
 
-	if (set->given & GIVEN_MODE)
-		n->s.mode = (n->s.mode & S_IFMT) | (set->mode & 07777);
-	if (set->given & GIVEN_UID)
-		n->s.uid = set->uid;
-	if (set->given & GIVEN_GID)
-		n->s.gid = set->gid;
+	node_set_attrs(n, set->given, set->mode, set->uid, set->gid);
 	if (set->given & GIVEN_TIME)
 		n->s.mtime_ns = set->mtime_ns;
 	n->s.ctime_ns = fs_time_ns();
@@ -170,6 +168,34 @@ static bool needs_commit(struct request *r, struct setattr_state *s)
 	return (s->set.given & GIVEN_TIME) || (s->truncates && s->by_path);
 }
 
+/* Returns true if nothing is left to send.  Set-ID bits, ACLs, root squash and
+ * -o mount_group all depend on the attributes that the master has. */
+static bool setattr_defer(struct request *r, struct client_set_attr *set)
+{
+	struct fs *fs = r->fs;
+	struct known_name room;
+	const struct known_name *k = name_cache_attrs(fs, request_id(r), &room);
+	struct node *n = nodes_get(&fs->nodes, r->node);
+	struct client_set_attr changed = *set;
+	struct attr shown;
+
+	if (!fs->o.async_close || fs->o.root_squash ||
+	    fs->o.mount_group.is_set || !k || !n || !node_is_dirty(n) ||
+	    (set->given & GIVEN_TIME) ||
+	    (fs->o.acl && (k->attr.flags & ATTR_HAS_XATTRS)) ||
+	    ((k->attr.mode | (set->given & GIVEN_MODE ? set->mode : 0)) &
+	     (S_ISUID | S_ISGID)))
+		return false;
+	nodes_update(&fs->nodes, n, &k->attr);
+	shown = node_attr(n);
+	leave_out_same(&changed, &shown);
+	if (changed.given &&
+	    !deferred_set_attrs(fs, n, &changed, fuse_req_ctx(r->req)->uid))
+		return false;
+	set->given = 0;
+	return true;
+}
+
 /* Also sends the attributes to the master. */
 static void setattr_convert_mode(struct request *r, const struct attr *stored)
 {
@@ -227,6 +253,14 @@ static void setattr_answer(struct request *r, const void *reply)
 		if (needs_commit(r, s))
 			write_handle_commit_no_wait(
 				r->fs, r->node, request_go_on, request_hold(r));
+		else
+			request_go_on(request_hold(r), 0);
+		break;
+	case DEFER: /* A change must not overtake a deferred one. */
+		if (s->set.given && !setattr_defer(r, &s->set) &&
+		    deferred_has_attrs(r->fs, r->node))
+			deferred_wait_file(r->fs, r->node, request_go_on,
+					   request_hold(r));
 		else
 			request_go_on(request_hold(r), 0);
 		break;

@@ -18,6 +18,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/change.h"
 #include "fuse/metadata/squash_rules.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 
 /* A writable mountpoint lists none of its own: cp -a would try to set them. */
@@ -305,15 +306,35 @@ static void convert_ask(struct request *r)
 	request_call(r, client_plan_write(request_id(r)));
 }
 
-static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
-			schema_bytes value, enum xattr_how how)
+static void set_begin(struct request *r, const void *reply ATTR_UNUSED)
 {
 	static const struct request_ops convert_ops = { "setxattr", convert_ask,
 							convert_on_attr,
 							set_fail };
-	const bool converts = fs_of(req)->o.mount_group.is_set &&
-			      !strcmp(name, ACL_ACCESS) &&
-			      acl_is_valid(value.ptr, value.len);
+	const void *value = r->text + strlen(r->text) + 1;
+	const bool converts = r->fs->o.mount_group.is_set &&
+			      !strcmp(r->text, ACL_ACCESS) &&
+			      acl_is_valid(value, r->size);
+
+	r->ops = converts ? &convert_ops : &set_ops;
+	r->ops->ask(r);
+}
+
+/* An ACL sets the mode too, so it must not overtake a deferred chmod. */
+static void set_await_attrs(struct request *r)
+{
+	if (!strcmp(r->text, ACL_ACCESS) && deferred_has_attrs(r->fs, r->node))
+		deferred_wait_file(r->fs, r->node, request_go_on,
+				   request_hold(r));
+	else
+		set_begin(r, NULL);
+}
+
+static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
+			schema_bytes value, enum xattr_how how)
+{
+	static const struct request_ops ops = { "setxattr", set_await_attrs,
+						set_begin, set_fail };
 	const size_t at = strlen(name) + 1;
 	struct request *r;
 
@@ -321,7 +342,7 @@ static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 		fuse_reply_err(req, EOPNOTSUPP);
 		return;
 	}
-	r = change_new(req, converts ? &convert_ops : &set_ops, node, name);
+	r = change_new(req, &ops, node, name);
 	r->text = mem_resize(r->text, at + value.len, 1);
 	memcpy(r->text + at, value.ptr, value.len);
 	r->size = value.len;

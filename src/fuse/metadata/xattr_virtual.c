@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/xattr.h"
+#include "fuse/write/deferred.h"
 
 enum {
 	XATTR_VERSION,
@@ -173,9 +174,12 @@ static void plan_answer(struct request *r, const void *reply)
 {
 	const struct plan_write_reply *p = reply;
 	const enum write_type own = r->fs->o.write_type;
+	enum persistence state = p->attr.persistence;
 
+	if (state == PERSISTED && deferred_has_file(r->fs, r->node))
+		state = TO_BE_PERSISTED;
 	if (r->kind == XATTR_PERSISTENCE)
-		reply_word(r, persistence_name(p->attr.persistence));
+		reply_word(r, persistence_name(state));
 	else
 		reply_word(r, write_type_name(own ? own : p->plan.type));
 }

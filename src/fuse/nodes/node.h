@@ -109,6 +109,13 @@ struct node {
 	 * count above NODE_AUTHORS means that any thread may have. */
 	pid_t authors[NODE_AUTHORS];
 	unsigned n_authors;
+	/* Its deferred commits (write/deferred.h): their number, and the one
+	 * that has not started. */
+	unsigned deferred_jobs;
+	struct deferred_job *queued_job;
+	/* The attributes (enum attr_given) that the master does not have yet.
+	 */
+	unsigned deferred_attrs;
 
 	/* private */
 	uint64_t changed_us; /* see node_note_change() */

@@ -147,14 +147,25 @@ static struct node *take_entry(struct nodes *t)
 	return NULL;
 }
 
+void node_set_attrs(struct node *n, unsigned given, uint32_t mode, uint32_t uid,
+		    uint32_t gid)
+{
+	if (given & GIVEN_MODE)
+		n->s.mode = (n->s.mode & ~07777U) | (mode & 07777);
+	if (given & GIVEN_UID)
+		n->s.uid = uid;
+	if (given & GIVEN_GID)
+		n->s.gid = gid;
+}
+
+/* A deferred change has set the node's ctime already. */
 static void take_attrs(struct node *n, const struct attr *a)
 {
 	struct node_state *s = &n->s;
 	const uint64_t ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 
-	s->mode = a->mode;
-	s->uid = a->uid;
-	s->gid = a->gid;
+	s->mode = (a->mode & ~07777U) | (s->mode & 07777);
+	node_set_attrs(n, ~n->deferred_attrs, a->mode, a->uid, a->gid);
 	s->other_names = (uint16_t)a->other_names;
 	if (a->id != s->version)
 		return;
@@ -162,8 +173,9 @@ static void take_attrs(struct node *n, const struct attr *a)
 		s->size = a->length;
 		s->mtime_ns = a->mtime_ns;
 	}
-	if (ctime_ns != s->master_ctime_ns)
-		s->ctime_ns = s->master_ctime_ns = ctime_ns;
+	if (ctime_ns != s->master_ctime_ns && !n->deferred_attrs)
+		s->ctime_ns = ctime_ns;
+	s->master_ctime_ns = ctime_ns;
 }
 
 struct node *nodes_add(struct nodes *t, uint64_t id, const struct attr *a)

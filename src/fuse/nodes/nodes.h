@@ -63,6 +63,10 @@ void nodes_move(struct nodes *t, struct node *n, uint64_t version,
  * and marks the cached pages as outdated. */
 void nodes_adopt(struct nodes *t, struct node *n, const struct attr *a);
 
+/* Sets the permission bits, owner and group that `given` selects (enum
+ * attr_given).  Does not save the node. */
+void node_set_attrs(struct node *n, unsigned given, uint32_t mode, uint32_t uid,
+		    uint32_t gid);
 /* Updates the node from attributes that the master returned for any version of
  * its file. */
 void nodes_update(struct nodes *t, struct node *n, const struct attr *a);

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "fuse/programs/certifier.h"
 #include "fuse/request.h"
+#include "fuse/write/deferred.h"
 #include "wire/file_cached.h"
 #include "wire/local_certificate.h"
 #include "wire/local_reads.h"
@@ -152,6 +153,9 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 		certifier_serve(req, ino, in, in_size);
 	else if (cmd == (unsigned)LOCAL_HOST_IOCTL && flags & FUSE_IOCTL_DIR)
 		ioctl_reply_host(req);
+	else if (cmd == (unsigned)DEFERRED_STATUS_IOCTL &&
+		 flags & FUSE_IOCTL_DIR)
+		deferred_reply_status(req);
 	else if (cmd == (unsigned)LOCAL_VERSION_IOCTL &&
 		 !(flags & FUSE_IOCTL_DIR))
 		ioctl_reply_version(req, ino);

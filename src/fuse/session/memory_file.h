@@ -20,6 +20,8 @@
 #define MEMORY_PREFETCH      (INT64_C(704) << 20)
 #define MEMORY_LOCKS         (INT64_C(768) << 20)
 #define MEMORY_AUTHORS       (INT64_C(896) << 20)
+#define MEMORY_DEFERRED      (INT64_C(960) << 20)
+#define MEMORY_LATE_ERRORS   (INT64_C(961) << 20)
 #define MEMORY_WRITERS       (INT64_C(1) << 30)
 
 #define MEMORY_TICKETS_BYTES (24 << 20) /* a million tickets */

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
 
 enum {
@@ -77,6 +78,21 @@ static bool is_bystander(const struct node *n, pid_t pid)
 	return is_thread_of(pid, pid);
 }
 
+/* A deferred commit covers the edits of all authors so far. */
+static void commit_or_defer(struct fs *fs, fuse_ino_t node, fs_done_fn done,
+			    void *arg)
+{
+	struct node *n = nodes_get(&fs->nodes, node);
+
+	if (!n || !deferred_close(fs, n)) {
+		fs_commit(fs, node, done, arg);
+		return;
+	}
+	n->n_authors = 0;
+	write_handle_save_authors(n);
+	done(arg, 0);
+}
+
 /* Uses cached attributes only, so it sends no request to this mountpoint. */
 static bool identify(const char *path, struct statx *out)
 {
@@ -137,7 +153,7 @@ static void on_scan_timeout(struct timer *t)
 				 on_scan_timeout);
 		return;
 	}
-	fs_commit(l->fs, l->node, l->done, l->arg);
+	commit_or_defer(l->fs, l->node, l->done, l->arg);
 	l->done = NULL;
 }
 
@@ -149,7 +165,7 @@ static void on_scanned(struct task *t)
 	if (l->done && t->status > 0)
 		l->done(l->arg, 0);
 	else if (l->done)
-		fs_commit(l->fs, l->node, l->done, l->arg);
+		commit_or_defer(l->fs, l->node, l->done, l->arg);
 	free(l);
 }
 
@@ -173,7 +189,7 @@ void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 			n->n_authors = NODE_AUTHORS + 1;
 			write_handle_save_authors(n);
 		}
-		fs_commit(fs, node, done, arg);
+		commit_or_defer(fs, node, done, arg);
 		return;
 	}
 	l = mem_alloc(sizeof(*l));

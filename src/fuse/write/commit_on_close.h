@@ -22,6 +22,6 @@
 void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid);
 
 /* The thread `pid` closes a writing descriptor.  Calls fs_commit(), or `done`
- * with 0 if this close must not commit. */
+ * with 0 if this close must not commit or its commit is deferred. */
 void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		     void *arg);

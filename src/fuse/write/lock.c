@@ -1,7 +1,8 @@
 /*
  * Handlers for the FUSE requests that take, test and release file locks.
  *
- * A request that may release or downgrade a lock first commits the file.  Then
+ * A request that may release or downgrade a lock first commits the file, and
+ * waits for all deferred commits, since the lock may protect other files.  Then
  * it tries the lock, and waits for it if the call is blocking.  Once it has the
  * lock, it revalidates the node through which the file is being written (if
  * that is another one), and then its own node.
@@ -26,6 +27,7 @@
 #include "fuse/coherence/revalidate.h"
 #include "fuse/session/memory_file.h"
 #include "fuse/session/wait.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
 
 /* The handlers that lock_ops() has wrapped. */
@@ -176,17 +178,24 @@ static void on_tried(struct lock_op *op, int code)
 		sleep_for_lock(op, 0);
 }
 
-static void on_committed(void *arg, int result)
+static void on_all_committed(void *arg, int result ATTR_UNUSED)
 {
 	struct pending_lock *k = arg;
 
-	k->failure = result < 0 ? result : 0;
 	if (k->type == LOCK_NONE)
 		run(k, k->op.verb, LOCK_NONE, on_unlocked);
 	else if (k->failure)
 		pending_lock_end(k, k->failure);
 	else
 		run(k, LOCKS_TRY, k->type, on_tried);
+}
+
+static void on_committed(void *arg, int result)
+{
+	struct pending_lock *k = arg;
+
+	k->failure = result < 0 ? result : 0;
+	deferred_sync(k->fs, &(struct late_scope){ 0 }, on_all_committed, k);
 }
 
 static void on_tested(struct lock_op *op, int code)

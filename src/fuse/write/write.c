@@ -22,6 +22,7 @@
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/revalidate.h"
 #include "fuse/write/commit_on_close.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "runtime/buffer.h"
@@ -174,6 +175,25 @@ static void open_begin(struct request *r)
 		open_privileged(r, NULL);
 }
 
+static void open_committed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "open", open_begin,
+						 open_privileged, NULL };
+
+	r->ops = &next;
+	open_begin(r);
+}
+
+/* Only a new write handle keeps the old content until the next close. */
+static void open_await_commit(struct request *r)
+{
+	if ((r->fi.flags & O_TRUNC) && deferred_has_file(r->fs, r->node))
+		deferred_wait_file(r->fs, r->node, request_go_on,
+				   request_hold(r));
+	else
+		open_committed(r, NULL);
+}
+
 static void refresh_ask(struct request *r)
 {
 	revalidate_node(r->fs, r->node, request_go_on, request_hold(r));
@@ -191,8 +211,8 @@ static void reader_answer(struct request *r, const void *reply ATTR_UNUSED)
 static void write_open(fuse_req_t req, fuse_ino_t ino,
 		       struct fuse_file_info *fi)
 {
-	static const struct request_ops writer = { "open", open_begin,
-						   open_privileged, NULL };
+	static const struct request_ops writer = { "open", open_await_commit,
+						   open_committed, NULL };
 	static const struct request_ops reader = { "open", refresh_ask,
 						   reader_answer, NULL };
 	const bool writes =
@@ -590,12 +610,20 @@ static void synced(struct request *r, const void *reply)
 		answer_done(r, reply);
 }
 
+static void fsync_committed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "fsync", NULL, synced, NULL };
+
+	r->ops = &next;
+	deferred_sync_file(r->fs, r->node, request_go_on, request_hold(r));
+}
+
 static void write_fsync(fuse_req_t req, fuse_ino_t ino,
 			int datasync ATTR_UNUSED,
 			struct fuse_file_info *fi ATTR_UNUSED)
 {
-	static const struct request_ops ops = { "fsync", commit_ask, synced,
-						NULL };
+	static const struct request_ops ops = { "fsync", commit_ask,
+						fsync_committed, NULL };
 
 	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
 	request_start(change_new(req, &ops, ino, NULL));

@@ -22,6 +22,7 @@
 #include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/session/memory_file.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/writeback.h"
 #include "fuse/write/writer_slots.h"
@@ -221,11 +222,20 @@ static void run_edit(struct write_handle_op *o)
 	writer_run(p->writer, &o->op);
 }
 
+/* A whole append may join a deferred commit, as it may a background commit. */
+static bool may_join_commit(const struct write_handle *p,
+			    const struct write_handle_work *work)
+{
+	return work->verb == WRITER_READ ||
+	       (work->verb == WRITER_APPEND && !work->may_continue &&
+		!lock_session(p->fs, p->node->s.ino));
+}
+
 void write_handle_run(struct fs *fs, fuse_ino_t node,
 		      const struct write_handle_work *work, fs_done_fn done,
 		      void *arg)
 {
-	const struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&fs->nodes, node);
 	const bool appends = work->verb == WRITER_APPEND;
 	struct write_handle *p = n ? n->write_handle : NULL;
 	struct write_handle_op *o;
@@ -234,6 +244,8 @@ void write_handle_run(struct fs *fs, fuse_ino_t node,
 		done(arg, p ? (int)work->len : -EIO);
 		return;
 	}
+	if (n->queued_job && !may_join_commit(p, work))
+		deferred_before_edit(n);
 	o = op_new(p, done, arg);
 	o->op.verb = work->verb;
 	o->op.offset = work->offset;
@@ -270,6 +282,22 @@ bool write_handle_is_committing(const struct write_handle *p)
 	return p->commits != 0;
 }
 
+bool write_handle_may_defer(const struct write_handle *p)
+{
+	return write_handle_is_dirty(p) && !p->logged &&
+	       writer_may_defer_commit(p->writer);
+}
+
+uint64_t write_handle_weight(const struct write_handle *p)
+{
+	return p->weight;
+}
+
+void write_handle_hold_commits(struct write_handle *p, bool hold)
+{
+	writer_hold_commits(p->writer, hold);
+}
+
 bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 {
 	const struct write_handle *p = n->write_handle;
@@ -294,6 +322,7 @@ static void take_version(struct write_handle_op *o)
 	struct node *n = o->write_handle->node;
 
 	name_cache_apply_commit(fs, n->s.version, o->op.committed);
+	late_errors_note_commit(fs, n->s.version, a->id);
 	nodes_move(&fs->nodes, n, a->id, a->length);
 	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 	node_set_base(n, NODE_BASE_VERSION);
@@ -356,6 +385,8 @@ static void commit(struct write_handle *p, bool skip_page_wait, fs_done_fn done,
 {
 	struct write_handle_op *o;
 
+	if (p)
+		deferred_before_commit(p->node);
 	if (!p || node_is_removed(p->node) || !write_handle_is_dirty(p)) {
 		done(arg, 0);
 		return;
@@ -369,13 +400,14 @@ static void commit(struct write_handle *p, bool skip_page_wait, fs_done_fn done,
 void write_handle_commit_in_background(struct fs *fs, fuse_ino_t node,
 				       bool upgraded)
 {
-	const struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&fs->nodes, node);
 	struct write_handle *p = n ? n->write_handle : NULL;
 	struct write_handle_op *o;
 
 	if (!p || node_is_removed(n) ||
 	    !writer_may_commit_in_background(p->writer, upgraded))
 		return;
+	deferred_before_commit(n);
 	if (p->commits || lock_session(fs, n->s.ino)) {
 		writeback_schedule(p->writeback);
 		return;
@@ -502,10 +534,16 @@ static void detach_from_node(struct fs *fs, struct node *n, bool dirty)
 
 static void write_handle_close(struct write_handle *p)
 {
-	if (p->node)
-		detach_from_node(p->fs, p->node,
-				 node_is_dirty(p->node) &&
+	struct node *n = p->node;
+
+	if (n) {
+		late_errors_note_close(p->fs, n->s.version,
+				       !node_is_removed(n) &&
+					       writer_has_edits(p->writer));
+		detach_from_node(p->fs, n,
+				 node_is_dirty(n) &&
 					 writer_is_dirty(p->writer));
+	}
 	writeback_free(p->writeback);
 	writer_close(p->writer);
 	set_weight(p, 0);
@@ -525,7 +563,7 @@ static void settle(struct write_handle *p)
 {
 	struct open_counts opens = { 0 };
 
-	if (p->ops)
+	if (p->ops || (p->node && p->node->deferred_jobs))
 		return;
 	if (p->node)
 		opens = open_files_count(&p->fs->open, p->node->s.id);
@@ -591,6 +629,8 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
 	write_handle_save_authors(n);
 	if (other)
 		nodes_adopt(&fs->nodes, n, a);
+	if (o.anew)
+		late_errors_note_truncation(fs, a->id);
 	n->s.memory = memory + 1;
 	n->s.size = writer_length(p->writer);
 	node_set_base(n, base_of(start));
@@ -678,6 +718,8 @@ int write_handles_init(struct fs *fs)
 	if (!fs->write_handles->authors)
 		return -errno;
 	rv = writer_slots_init(&fs->write_handles->memory, fs->o.memory);
+	if (!rv)
+		rv = deferred_init(fs);
 	if (rv)
 		return rv;
 	ids = all_nodes(fs, &count);
@@ -685,8 +727,10 @@ int write_handles_init(struct fs *fs)
 		n = nodes_get(&fs->nodes, ids[i]);
 		if (n->s.memory)
 			resume(fs, n);
-		write_handle_settle(n);
 	}
+	deferred_resume(fs);
+	for (i = 0; i < count; i++)
+		write_handle_settle(nodes_get(&fs->nodes, ids[i]));
 	free(ids);
 	writer_slots_sweep(&fs->write_handles->memory);
 	return 0;
@@ -731,6 +775,6 @@ void write_handles_finish(struct fs *fs, bool unmounted, void (*done)(void *fs))
 	fs->write_handles->finishing = count + 1;
 	for (i = 0; i < count; i++)
 		write_handle_commit_no_wait(fs, ids[i], on_finished, fs);
-	on_finished(fs, 0);
+	deferred_finish(fs, on_finished, fs);
 	free(ids);
 }

@@ -6,8 +6,8 @@
  * While a node has a write handle, all its reads go through it.  The handle
  * closes itself when the last writing descriptor is closed and everything is
  * committed; for a removed file, when the last descriptor of any kind is
- * closed.  Its memory survives a restart of the fuse process, and the next
- * process resumes it.
+ * closed.  A deferred commit (deferred.h) keeps it open.  Its memory survives a
+ * restart of the fuse process, and the next process resumes it.
  *
  * Every `done` callback may be called before the function returns.
  */
@@ -90,6 +90,13 @@ bool write_handle_await_background(struct write_handle *p, fs_done_fn done,
 				   void *arg);
 /* Makes the next background commit due now, if all edits are appends. */
 void write_handle_expedite(struct write_handle *p);
+
+/* For deferred.h.  A handle may defer if it is dirty and has had no error.  Its
+ * weight is an upper bound of the bytes in its buffer. */
+bool write_handle_may_defer(const struct write_handle *p);
+uint64_t write_handle_weight(const struct write_handle *p);
+/* As writer_hold_commits(). */
+void write_handle_hold_commits(struct write_handle *p, bool hold);
 
 /* Sets the mtime locally if the next commit can carry it; a later write still
  * overrides it.  False: the caller must send the time to the master. */

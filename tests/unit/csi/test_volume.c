@@ -151,6 +151,11 @@ static void capabilities_decide_the_options(void **state ATTR_UNUSED)
 	assert_string_equal(PARSE(.options = "noexec, acl,,allow_other"),
 			    "/|writable,acl,noexec|rw");
 	assert_string_equal(PARSE(.options = "noexec,ro,exec,rw"), "/||ro");
+	assert_string_equal(PARSE(.options = "async_close"),
+			    "/|writable,async_close|rw");
+	assert_string_equal(PARSE(.options = "async_close,ro"), "/||ro");
+	assert_has(PARSE(.options = "dataset,async_close"),
+		   "excludes async_close");
 	assert_has(PARSE(.block = true), "no block volumes");
 	assert_has(PARSE(.mode = 8), "access mode");
 	assert_has(PARSE(.group = "-1"), "numeric group");

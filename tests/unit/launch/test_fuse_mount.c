@@ -113,6 +113,10 @@ static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
 	assert_int_equal(parse("acl,noxattr"), -EINVAL);
 	assert_int_equal(parse("write_type=through"), -EINVAL);
 	says("add -o writable");
+	assert_int_equal(parse("async_close"), -EINVAL);
+	says("-o async_close: the mountpoint is read-only");
+	assert_int_equal(parse("defaults,async_close,writable,_netdev"), 0);
+	assert_string_equal(f.m.words, "async_close,writable");
 	assert_int_equal(parse("writable,write_type=fast"), -EINVAL);
 	says("-o write_type=fast: unknown write type; expected async_through");
 }

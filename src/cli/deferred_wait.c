@@ -1,0 +1,173 @@
+/* Implements deferred_wait.h by polling DEFERRED_STATUS_IOCTL. */
+#include "cli/deferred_wait.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/mountpoint_probe.h"
+#include "cli/text.h"
+#include "runtime/mountpoint.h"
+#include "wire/deferred_status.h"
+
+#define POLL_US 5000
+
+struct deferred_wait {
+	struct cli *cli;
+	const char *path;
+	uint64_t end_ms;
+	unsigned failed;
+	const struct mountpoint *at;
+	struct deferred_status status;
+};
+
+static bool is_within(const char *path, size_t len, const char *dir)
+{
+	const size_t n = strlen(dir);
+
+	return len >= n && memcmp(path, dir, n) == 0 &&
+	       (n == 1 || len == n || path[n] == '/');
+}
+
+/* Mountpoints of other clusters are not touched, since they may hang. */
+static bool deferred_wait_concerns(const struct deferred_wait *w,
+				   const struct mountpoint *m)
+{
+	const struct cli *cli = w->cli;
+
+	return !m->read_only &&
+	       (m == cli->first_point || m == cli->second_point ||
+		strcmp(m->masters, cli->cluster) == 0) &&
+	       (mountpoint_shows(m, w->path) ||
+		is_within(m->path, strlen(m->path), w->path));
+}
+
+/* Whether an earlier entry of the table is another mount of the same one. */
+static bool deferred_wait_has_seen(const struct deferred_wait *w,
+				   const struct mountpoint *m)
+{
+	const struct mountpoint *other;
+	size_t at = 0;
+
+	while ((other = mountpoints_next(w->cli->mountpoints, &at)) != m)
+		if (other->device == m->device &&
+		    deferred_wait_concerns(w, other))
+			return true;
+	return false;
+}
+
+static int deferred_wait_on_paths(void *arg, const void *reply)
+{
+	const schema_bytes_array *paths =
+		&((const struct paths_reply *)reply)->paths;
+	struct deferred_wait *w = arg;
+	const struct late_error_info *e = w->status.errors;
+
+	for (size_t i = 0; i < paths->n && i < w->status.n_errors; i++, e++) {
+		if (!paths->at[i].len && e->error == ESTALE)
+			cli_warn(w->cli,
+				 "a file that was closed on %s within the last "
+				 "hour has lost its writes, because it was "
+				 "changed in its storage meanwhile",
+				 TEXT_PATH(w->at->point));
+		if (!is_within(paths->at[i].ptr, paths->at[i].len, w->path))
+			continue;
+		w->failed++;
+		cli_warn(w->cli,
+			 "%s could not be committed after its close: %s; %s",
+			 TEXT_SHOWN(paths->at[i]), strerror((int)e->error),
+			 e->is_final ? "write it again, or remove it"
+				     : "the mountpoint keeps trying");
+	}
+	return 0;
+}
+
+static int deferred_wait_report(struct deferred_wait *w)
+{
+	uint64_t ids[LATE_ERRORS_MAX];
+	size_t n;
+
+	for (n = 0; n < w->status.n_errors && n < LATE_ERRORS_MAX; n++)
+		ids[n] = w->status.errors[n].id;
+	return n ? cli_call(w->cli, client_paths(ids, n),
+			    deferred_wait_on_paths, w)
+		 : 0;
+}
+
+/* A mountpoint of release 0.2.0 lacks the ioctl, and defers nothing. */
+static int deferred_wait_poll(struct deferred_wait *w, int fd)
+{
+	uint64_t last = UINT64_MAX;
+
+	while (ioctl(fd, DEFERRED_STATUS_IOCTL, &w->status) == 0) {
+		if (last == UINT64_MAX)
+			last = w->status.newest;
+		if (w->status.oldest > last)
+			return deferred_wait_report(w);
+		if (w->end_ms &&
+		    loop_clock_us(w->cli->loop) / 1000 >= w->end_ms)
+			return err_set(&w->cli->err, -ETIMEDOUT,
+				       "%s: timed out while %s was committing "
+				       "closed files",
+				       w->path, w->at->point);
+		usleep(POLL_US);
+	}
+	if (errno == ENOTTY || errno == ENOSYS)
+		return 0;
+	return err_set(&w->cli->err, -errno,
+		       "%s: cannot wait for the commits of closed files: %m",
+		       w->at->point);
+}
+
+/* A mountpoint that is dead, or that this user cannot enter, is skipped. */
+static int deferred_wait_at(struct deferred_wait *w)
+{
+	/* Without a leader the probe would blame the mountpoint. */
+	int rv = cli_call(w->cli, client_paths(NULL, 0), NULL, NULL), fd;
+
+	if (rv)
+		return rv;
+	if (mountpoint_probe(w->at->point) == -ETIMEDOUT) {
+		cli_warn(w->cli,
+			 "%s does not respond: if it has -o async_close, files "
+			 "that were closed there may not be persisted",
+			 TEXT_PATH(w->at->point));
+		return 0;
+	}
+	fd = open(w->at->point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return 0;
+	rv = deferred_wait_poll(w, fd);
+	close(fd);
+	return rv;
+}
+
+int deferred_wait(struct cli *cli, const char *path, uint64_t end_ms,
+		  unsigned *failed)
+{
+	struct deferred_wait *w = mem_alloc(sizeof(*w));
+	int rv = cli_connect(cli);
+	size_t at = 0;
+
+	w->cli = cli;
+	w->path = path;
+	w->end_ms = end_ms;
+	if (!cli->mountpoints)
+		cli->mountpoints = mountpoints_read(NULL);
+	while (!rv && (w->at = mountpoints_next(cli->mountpoints, &at)))
+		if (deferred_wait_concerns(w, w->at) &&
+		    !deferred_wait_has_seen(w, w->at))
+			rv = deferred_wait_at(w);
+	*failed += w->failed;
+	free(w);
+	return rv;
+}
+
+int deferred_wait_fail(struct cli *cli, unsigned failed)
+{
+	return err_set(&cli->err, -EIO, "%u closed %s not committed", failed,
+		       failed == 1 ? "file is" : "files are");
+}

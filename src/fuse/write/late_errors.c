@@ -1,0 +1,275 @@
+/*
+ * Implements late_errors.h with a table in the memory file.
+ *
+ * A mountpoint does not know the paths of its files, so it asks the master
+ * which of them are below a directory.  That reply also shows the versions that
+ * another host has replaced or removed, whose errors are then dropped.
+ */
+#include "fuse/write/late_errors.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "client/operations.h"
+#include "fuse/session/errors.h"
+#include "fuse/session/memory_file.h"
+#include "runtime/metrics.h"
+
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+/* A file that was replaced in its storage has no version that could be removed,
+ * so its error is dropped after this time. */
+#define REPLACED_MS (UINT64_C(3600) * 1000)
+
+enum { SCOPE_DIRS = 2 };
+
+struct late_error {
+	_Atomic uint64_t version; /* 0: the entry is free */
+	uint64_t ino, at_ms;      /* by the loop's clock, which is host-wide */
+	int32_t code;
+	bool is_final;
+};
+
+struct late_errors {
+	struct late_error *at; /* LATE_ERRORS_MAX, in the memory file */
+	unsigned n;
+	bool recent;
+	bool pruning; /* A query without a caller is in flight. */
+};
+
+/* A `paths` call for the directories of a scope, and then all failed files. */
+struct late_query {
+	struct fs *fs;
+	struct cluster_call call;
+	fs_done_fn done;
+	void *arg;
+	size_t n;
+	uint64_t ids[SCOPE_DIRS + LATE_ERRORS_MAX];
+};
+
+int late_errors_init(struct fs *fs)
+{
+	struct late_errors *t = mem_alloc(sizeof(*t));
+
+	fs->late_errors = t;
+	t->at = memory_file_map(fs->o.memory, MEMORY_LATE_ERRORS,
+				LATE_ERRORS_MAX * sizeof(*t->at));
+	if (!t->at)
+		return -errno;
+	for (unsigned i = 0; i < LATE_ERRORS_MAX; i++)
+		t->n += t->at[i].version != 0;
+	return 0;
+}
+
+unsigned late_errors_count(const struct fs *fs)
+{
+	return fs->late_errors->n;
+}
+
+bool late_errors_are_recent(const struct fs *fs)
+{
+	return fs->late_errors->recent;
+}
+
+static struct late_error *late_entry(const struct late_errors *t,
+				     uint64_t version)
+{
+	for (unsigned i = 0; i < LATE_ERRORS_MAX; i++)
+		if (t->at[i].version == version)
+			return &t->at[i];
+	return NULL;
+}
+
+static struct late_error *late_find(const struct fs *fs, uint64_t version)
+{
+	return fs->late_errors->n && version
+		       ? late_entry(fs->late_errors, version)
+		       : NULL;
+}
+
+static void late_drop(struct fs *fs, struct late_error *e)
+{
+	e->version = 0;
+	fs->late_errors->n--;
+}
+
+void late_errors_add(struct fs *fs, const struct node *n, int code,
+		     bool is_final)
+{
+	struct late_errors *t = fs->late_errors;
+	struct late_error *e = late_find(fs, n->s.version);
+
+	log_error("a deferred commit has failed",
+		  "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
+	metric_add(METRIC_late_errors, 1);
+	t->recent = true;
+	if (e) {
+		e->is_final |= is_final;
+		return;
+	}
+	e = late_entry(t, 0);
+	if (!e)
+		return;
+	e->ino = n->s.ino;
+	e->at_ms = loop_now_ms(fs->loop);
+	e->code = code;
+	e->is_final = is_final;
+	e->version = n->s.version;
+	t->n++;
+}
+
+void late_errors_note_commit(struct fs *fs, uint64_t version, uint64_t next)
+{
+	struct late_error *e = late_find(fs, version);
+
+	fs->late_errors->recent = false;
+	if (e && e->is_final) {
+		e->version = next;
+	} else if (e) {
+		log_info("a file is committed after a failed deferred commit",
+			 "ino=%" PRIu64, e->ino);
+		late_drop(fs, e);
+	}
+}
+
+void late_errors_note_truncation(struct fs *fs, uint64_t version)
+{
+	struct late_error *e = late_find(fs, version);
+
+	if (e)
+		e->is_final = false;
+}
+
+void late_errors_note_removal(struct fs *fs, uint64_t version)
+{
+	struct late_error *e = late_find(fs, version);
+
+	if (e)
+		late_drop(fs, e);
+}
+
+void late_errors_note_close(struct fs *fs, uint64_t version, bool lost)
+{
+	struct late_error *e = late_find(fs, version);
+
+	if (!e || e->is_final)
+		return;
+	if (!lost) {
+		late_drop(fs, e);
+		return;
+	}
+	e->is_final = true;
+	log_error("the writes to a closed file are lost",
+		  "ino=%" PRIu64 " error=\"%s\"", e->ino, err_text(e->code));
+}
+
+/* ---- scopes ---- */
+
+static bool path_is_below(schema_bytes path, schema_bytes dir)
+{
+	const char *text = path.ptr;
+
+	return dir.len && path.len > dir.len &&
+	       memcmp(text, dir.ptr, dir.len) == 0 &&
+	       (dir.len == 1 || text[dir.len] == '/');
+}
+
+/* For an error whose version the master no longer has. */
+static bool late_is_obsolete(const struct fs *fs, const struct late_error *e)
+{
+	const struct node *n = nodes_of_file(&fs->nodes, e->ino);
+
+	return !(n && n->write_handle) &&
+	       (fuse_errno(e->code) != ESTALE ||
+		loop_now_ms(fs->loop) > e->at_ms + REPLACED_MS);
+}
+
+static void late_on_paths(struct cluster_call *call, int code,
+			  const void *reply)
+{
+	struct late_query *q = container_of(call, struct late_query, call);
+	const struct paths_reply *r = reply;
+	const size_t n = code || r->paths.n != q->n ? 0 : q->n;
+	struct late_error *e;
+	schema_bytes path;
+
+	if (!code && !n)
+		code = -EPROTO;
+	for (size_t i = SCOPE_DIRS; i < n; i++) {
+		e = late_find(q->fs, q->ids[i]);
+		path = r->paths.at[i];
+		if (e && !path.len && late_is_obsolete(q->fs, e))
+			late_drop(q->fs, e);
+		else if (e && (path_is_below(path, r->paths.at[0]) ||
+			       path_is_below(path, r->paths.at[1])))
+			code = e->code;
+	}
+	q->done(q->arg, code);
+	free(q);
+}
+
+static void late_query_start(struct fs *fs, const struct late_scope *scope,
+			     fs_done_fn done, void *arg)
+{
+	const struct late_error *all = fs->late_errors->at;
+	struct late_query *q = mem_alloc(sizeof(*q));
+
+	q->fs = fs;
+	q->done = done;
+	q->arg = arg;
+	for (q->n = 0; q->n < SCOPE_DIRS; q->n++)
+		q->ids[q->n] = scope->dirs[q->n];
+	for (unsigned i = 0; i < LATE_ERRORS_MAX; i++)
+		if (all[i].version)
+			q->ids[q->n++] = all[i].version;
+	client_run(fs->o.client, &q->call, client_paths(q->ids, q->n),
+		   late_on_paths);
+}
+
+/* Later versions have higher ids, and may have come from another host. */
+void late_errors_check(struct fs *fs, const struct late_scope *scope,
+		       fs_done_fn done, void *arg)
+{
+	const struct late_errors *t = fs->late_errors;
+	const struct late_error *e;
+
+	for (e = t->at; t->n && e < t->at + LATE_ERRORS_MAX; e++) {
+		if (e->version && e->ino == scope->ino &&
+		    e->version >= scope->version) {
+			done(arg, e->code);
+			return;
+		}
+	}
+	if (t->n && (scope->dirs[0] || scope->dirs[1]))
+		late_query_start(fs, scope, done, arg);
+	else
+		done(arg, 0);
+}
+
+static void late_on_pruned(void *errors, int result ATTR_UNUSED)
+{
+	((struct late_errors *)errors)->pruning = false;
+}
+
+void late_errors_list(struct fs *fs, struct deferred_status *out)
+{
+	struct late_errors *t = fs->late_errors;
+	const struct late_error *e;
+
+	for (e = t->at; e < t->at + LATE_ERRORS_MAX; e++)
+		if (e->version)
+			out->errors[out->n_errors++] = (struct late_error_info){
+				e->version, (uint32_t)fuse_errno(e->code),
+				e->is_final
+			};
+	if (t->n && !t->pruning) {
+		t->pruning = true;
+		late_query_start(fs, &(struct late_scope){ 0 }, late_on_pruned,
+				 t);
+	}
+}
