@@ -546,8 +546,8 @@ static void write_handle_close(struct write_handle *p)
 	}
 	writeback_free(p->writeback);
 	writer_close(p->writer);
+	writer_slots_free(&p->fs->write_handles->memory, p->memory, p->weight);
 	set_weight(p, 0);
-	writer_slots_free(&p->fs->write_handles->memory, p->memory);
 	p->fs->write_handles->n--;
 	free(p);
 }

@@ -8,6 +8,10 @@
 #include "client/writer.h"
 #include "fuse/session/memory_file.h"
 
+#define WARM_BYTES (8 * (uint64_t)WRITER_MEMORY)
+/* A writer's state and its list of edits take at most this much. */
+#define OVERHEAD_BYTES (48 << 10)
+
 int writer_slots_init(struct writer_slots *m, int memory)
 {
 	m->bytes = memory_file_map(memory, MEMORY_WRITERS,
@@ -38,6 +42,7 @@ void writer_slots_trim(struct writer_slots *m, uint32_t number)
 
 	(void)madvise((char *)writer_slots_at(m, number) + head,
 		      WRITER_MEMORY - head, MADV_REMOVE);
+	m->touched[number] = 0;
 }
 
 void writer_slots_sweep(struct writer_slots *m)
@@ -57,6 +62,7 @@ bool writer_slots_alloc(struct writer_slots *m, uint32_t *number)
 {
 	if (m->n_warm) {
 		*number = m->warm[--m->n_warm];
+		m->warm_bytes -= m->touched[*number];
 		return true;
 	}
 	while (m->first_free < WRITER_SLOTS && m->used[m->first_free])
@@ -68,13 +74,23 @@ bool writer_slots_alloc(struct writer_slots *m, uint32_t *number)
 	return true;
 }
 
-void writer_slots_free(struct writer_slots *m, uint32_t number)
+void writer_slots_free(struct writer_slots *m, uint32_t number,
+		       uint64_t written)
 {
-	if (m->n_warm < WRITER_SLOTS_WARM) {
+	const uint32_t bytes = written < WRITER_MEMORY - OVERHEAD_BYTES
+				       ? (uint32_t)written + OVERHEAD_BYTES
+				       : WRITER_MEMORY;
+
+	if (bytes > m->touched[number])
+		m->touched[number] = bytes;
+	if (m->n_warm < WRITER_SLOTS_WARM &&
+	    m->warm_bytes + m->touched[number] <= WARM_BYTES) {
 		m->warm[m->n_warm++] = number;
+		m->warm_bytes += m->touched[number];
 		return;
 	}
 	give_back(m, number, 1);
+	m->touched[number] = 0;
 	m->used[number] = false;
 	if (number < m->first_free)
 		m->first_free = number;
