@@ -253,6 +253,9 @@
 	  "process.")                                                          \
 	M(GAUGE, senders, "acached_send_loops", "",                            \
 	  "Event loops (threads) started to verify and send cached data.")     \
+	M(COUNTER, link_pacings, "acached_link_pacings_total", "",             \
+	  "Times that this worker slowed its fastest connections, because "    \
+	  "another one got too little of its saturated network link.")         \
 	M(COUNTER, bad_frames, "acached_bad_frames_total", "",                 \
 	  "Connections closed because of a malformed RPC frame.")              \
 	M(GAUGE, inodes, "acached_inodes", "",                                 \
@@ -498,6 +501,19 @@
 	  "outcome=\"no_privilege\"", "")                                      \
 	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
 	  "outcome=\"file_system\"", "")                                       \
+	M(COUNTER, prefetch_read, "acached_prefetch_remote_files_total",       \
+	  "outcome=\"read\"",                                                  \
+	  "Files of prefetch lists that other hosts serve. They were copied "  \
+	  "into the fuse process and read, or copied and dropped unread, or "  \
+	  "found in the page cache.")                                          \
+	M(COUNTER, prefetch_unread, "acached_prefetch_remote_files_total",     \
+	  "outcome=\"unread\"", "")                                            \
+	M(COUNTER, prefetch_in_page_cache,                                     \
+	  "acached_prefetch_remote_files_total", "outcome=\"in_page_cache\"",  \
+	  "")                                                                  \
+	M(GAUGE, prefetch_bytes, "acached_prefetch_remote_bytes", "",          \
+	  "Memory of the fuse process for files of prefetch lists that other " \
+	  "hosts serve.")                                                      \
 	M(COUNTER, fuse_handed, "acached_fuse_handed_total", "",               \
 	  "FUSE reads that the main event loop passed to one of the "          \
 	  "fuse.loops threads, to use more cores.")                            \
