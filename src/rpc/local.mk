@@ -13,6 +13,7 @@ librpc_a_SOURCES = \
 	%D%/handshake_throttle.c \
 	%D%/handshake_tls.c \
 	%D%/lanes.c %D%/lanes.h \
+	%D%/link_share.c %D%/link_share.h \
 	%D%/listener.c %D%/listener.h \
 	%D%/method.c %D%/method.h \
 	%D%/old_peers.c \
@@ -24,6 +25,7 @@ librpc_a_SOURCES = \
 	%D%/server.c %D%/server.h \
 	%D%/serving.h \
 	%D%/socket.c %D%/socket.h \
+	%D%/tcp_flow.c %D%/tcp_flow.h \
 	%D%/tls_stream.c %D%/tls_stream.h \
 	%D%/transport.h \
 	%D%/transport_real.c

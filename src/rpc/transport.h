@@ -142,6 +142,9 @@ void transport_real_close(struct loop *l);
  * to `most` threads do it (rpc/senders.h).  0 ends that, and waits for them. */
 void transport_real_spread(struct loop *l, unsigned most,
 			   unsigned busy_percent);
+/* From now on, connections that send payloads share a saturated link fairly
+ * (rpc/link_share.h). */
+void transport_real_share_link(struct loop *l);
 /* In a child that was forked while the loop ran: closes the sockets, and no
  * more; the parent's connections go on. */
 void transport_real_abandon(struct loop *l);

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "rpc/dial.h"
+#include "rpc/link_share.h"
 #include "rpc/listener.h"
 #include "rpc/pacer.h"
 #include "rpc/senders.h"
@@ -32,6 +33,8 @@ struct real {
 	struct dialer dialer;
 	struct senders *senders; /* NULL: the loop sends all itself */
 	struct pacer *pacer;
+	struct link_share share;
+	bool shares_link;
 	struct list connections, listeners;
 	struct list dirty; /* connections with something to send */
 };
@@ -62,6 +65,7 @@ struct connection {
 	enum state state;
 	bool local, accepted, paused;
 	struct send_queue out;
+	struct link_flow flow;
 	int code; /* why it is closed */
 	struct task end;
 
@@ -124,6 +128,7 @@ static void release_socket(struct connection *c)
 	if (c->watch)
 		watch_free(c->watch);
 	c->watch = NULL;
+	link_flow_close(&c->flow);
 	if (c->fd >= 0)
 		close(c->fd);
 	c->fd = -1;
@@ -245,6 +250,9 @@ static void flush_all(void *owner)
 
 static void real_write(struct connection *c, struct connection_write *w)
 {
+	if (c->real->shares_link && c->state == OPEN && !c->local &&
+	    (w->len2 || w->file_len))
+		link_share_note_write(&c->real->share, &c->flow, c->fd);
 	if (c->lent) {
 		list_push_back(&c->later, &w->link);
 		return;
@@ -563,6 +571,7 @@ static struct connection *connection_new(struct real *r, int fd)
 	c->state = OPEN;
 	list_init(&c->dirty);
 	send_queue_init(&c->out, fd);
+	link_flow_init(&c->flow);
 	list_init(&c->later);
 	list_init(&c->reread.link);
 	c->job = (struct send_job){ .queue = &c->out, .done = on_returned };
@@ -716,6 +725,7 @@ void transport_real_init(struct loop *l)
 	r->loop = l;
 	r->resolver = resolver_new(l);
 	r->pacer = pacer_new(l);
+	link_share_init(&r->share, l);
 	dialer_init(&r->dialer, l, r->resolver);
 	r->turn_end = turn_end_new(l, flush_all, r);
 	list_init(&r->connections);
@@ -731,6 +741,11 @@ void transport_real_spread(struct loop *l, unsigned most, unsigned busy_percent)
 	if (r->senders)
 		senders_close(r->senders);
 	r->senders = most ? senders_new(l, most, busy_percent) : NULL;
+}
+
+void transport_real_share_link(struct loop *l)
+{
+	to_real(l->transport)->shares_link = true;
 }
 
 void transport_real_close(struct loop *l)
@@ -750,6 +765,7 @@ void transport_real_close(struct loop *l)
 			real_close(list_entry(c, struct connection, link));
 	} while (loop_turn(l));
 	assert(list_empty(&r->connections));
+	link_share_close(&r->share);
 	pacer_free(r->pacer);
 	dialer_close(&r->dialer);
 	resolver_free(r->resolver);

@@ -55,7 +55,6 @@ libworker_a_SOURCES += %D%/read/grants.c %D%/read/grants.h
 libworker_a_SOURCES += %D%/read/open.c
 libworker_a_SOURCES += %D%/read/read.c
 libworker_a_SOURCES += %D%/read/reads.c %D%/read/reads.h
-libworker_a_SOURCES += %D%/read/yield.c %D%/read/yield.h
 libworker_a_SOURCES += %D%/replicas/broadcast.c %D%/replicas/broadcast.h
 libworker_a_SOURCES += %D%/replicas/heat.c %D%/replicas/heat.h
 libworker_a_SOURCES += %D%/replicas/neighbours.c

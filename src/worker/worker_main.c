@@ -310,6 +310,7 @@ static int open_loop(struct worker_process *p, struct err *err)
 
 	p->loop = loop_uv_new();
 	transport_real_init(p->loop);
+	transport_real_share_link(p->loop);
 	p->memory = memory_budget(p->env->config->memory_limit, "").worker;
 	buffer_pool_start(p->loop, p->memory);
 	p->loops = p->env->config->worker_loops;

@@ -64,12 +64,6 @@ struct read_call {
 	uint64_t run;   /* bytes read in order before these */
 	uint64_t bytes; /* of reads.bytes, for this one */
 
-	/* For yield.h: the caller is a client on another host, or a worker
-	 * whose range ends with these bytes; and when the answer began to
-	 * leave. */
-	bool yields, ends_yield;
-	uint64_t answered_ms;
-
 	enum reader_state state;
 	bool skip_store;      /* it has bytes that it cannot read now */
 	bool offered;         /* That is tried once. */
@@ -88,7 +82,6 @@ struct read_call {
 
 	/* One for each thing that a reader waits for. */
 	struct list link; /* in reads.waiting */
-	struct yield_wait admitted;
 	struct store_req store;
 	struct rpc_offer offer;
 	struct store_range open_range;
@@ -98,7 +91,6 @@ struct read_call {
 };
 
 /* The way of a call, in this order. */
-static void on_admitted(struct yield_wait *wait);
 static void begin_readers(struct reads *reads);
 static void reader_step(struct read_call *r);
 static bool reader_offer(struct read_call *r);
@@ -121,7 +113,6 @@ static void on_cancel(void *owner)
 		return;
 	}
 	list_remove(&r->link);
-	list_remove(&r->admitted.link);
 	list_remove(&r->info.link);
 	list_remove(&r->set.link);
 	list_remove(&r->fetched.link);
@@ -179,7 +170,6 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 		r->run = readahead_note_read(reads->fetcher, r->id, r->offset,
 					     r->len);
 	list_init(&r->link);
-	list_init(&r->admitted.link);
 	list_init(&r->info.link);
 	list_init(&r->set.link);
 	list_init(&r->fetched.link);
@@ -188,22 +178,9 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	if (!r->peer) {
 		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
 		hot_replicas_note_read(reads->replicas, reader_block(r), call);
-		r->yields = !rpc_call_peer(call)->local;
-	} else if (rpc_call_peer(call)->role == RPC_WORKER) {
-		r->ends_yield = req->range <= req->len;
-		yield_begin(&reads->yield, r->id);
 	}
-	r->admitted.done = on_admitted;
-	if (!r->yields || yield_admits(&reads->yield, r->id, &r->admitted))
-		on_admitted(&r->admitted);
-}
-
-static void on_admitted(struct yield_wait *wait)
-{
-	struct read_call *r = container_of(wait, struct read_call, admitted);
-
-	list_push_back(&r->reads->waiting, &r->link);
-	begin_readers(r->reads);
+	list_push_back(&reads->waiting, &r->link);
+	begin_readers(reads);
 }
 
 /* In the order in which they came, as far as there is room for their bytes. One
@@ -577,7 +554,6 @@ static struct read_reply begin_answer(struct read_call *r,
 	};
 
 	reader_look_ahead(r);
-	r->answered_ms = loop_now_ms(r->reads->loop);
 	return reply;
 }
 
@@ -606,7 +582,6 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 		reader_fail(r, -ECANCELED, NULL);
 	} else {
 		r->state = READER_WAITS;
-		r->answered_ms = 0;
 		reader_step(r);
 	}
 }
@@ -673,11 +648,6 @@ static void reader_end(void *owner)
 	reads->bytes -= r->bytes;
 	if (!r->peer)
 		hot_replicas_note_read_end(reads->replicas);
-	if (r->yields && r->answered_ms)
-		yield_note_reply(&reads->yield, r->id,
-				 loop_now_ms(reads->loop) - r->answered_ms);
-	if (r->ends_yield)
-		yield_end(&reads->yield, r->id);
 	if (r->range_is_open)
 		store_close_range(&r->open_range);
 	if (r->sending)

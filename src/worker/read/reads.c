@@ -14,13 +14,11 @@ void reads_init(struct reads *reads, struct worker_env *env,
 	reads->loads = o->loads;
 	reads->replicas = o->replicas;
 	list_init(&reads->waiting);
-	yield_init(&reads->yield, reads->loop);
 }
 
 void reads_stop(struct reads *reads)
 {
 	grants_close(reads);
-	yield_stop(&reads->yield);
 }
 
 void reads_close(struct reads *reads)

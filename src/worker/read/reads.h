@@ -6,7 +6,6 @@
  *	read.c     the `read` call
  *	grants.h   descriptors passed to clients for short-circuit reads
  *	busiest.h  statistics of the most opened files
- *	yield.h    priority of replication over readers on a saturated link
  *
  * Runs on the worker's loop.
  */
@@ -16,7 +15,6 @@
 #include "worker/load/loads.h"
 #include "worker/read/busiest.h"
 #include "worker/read/grants.h"
-#include "worker/read/yield.h"
 #include "worker/replicas/hot_replicas.h"
 
 struct reads_options {
@@ -41,7 +39,6 @@ struct reads {
 	bool starting;       /* A caller up the stack is starting them. */
 	struct grant_table grants;
 	struct busiest busiest;
-	struct yield yield;
 };
 
 /* `reads` must be zeroed. */

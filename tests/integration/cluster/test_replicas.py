@@ -83,11 +83,19 @@ def replicas(cluster):
             output)
 
 
-def sent(hosts):
-    """The bytes that each host has sent over its link."""
+def link_counters(hosts, column):
     with open("/proc/net/dev") as f:
         links = dict(line.strip().split(":") for line in f if ":" in line)
-    return [int(links[h.veth].split()[0]) for h in hosts.all]
+    return [int(links[h.veth].split()[column]) for h in hosts.all]
+
+
+def sent(hosts):
+    """The bytes that each host has sent over its link."""
+    return link_counters(hosts, 0)
+
+
+def received(hosts):
+    return link_counters(hosts, 8)
 
 
 def gain_over_one_link(hosts, readers):
@@ -108,22 +116,73 @@ def four_hosts(make_hosts):
     return hosts
 
 
-def test_a_hot_file_is_read_from_replicas(
-        cluster, four_hosts, program, workdir, monkeypatch, capsys):
-    """The links limit the readers.  They must get 2.5 times the bytes that
-    the busiest link carries, including repeated reads and other overhead."""
+def cache_hot_file(cluster, hosts, workdir):
+    """Starts a worker on each host, caches /data/hot on one of them, and
+    returns its content."""
     source = os.path.join(workdir, "source")
     os.mkdir(source)
     data.fill(os.path.join(source, "hot"), SIZE, 1)
     with open(os.path.join(source, "hot"), "rb") as f:
         content = f.read()
-    cluster.master_node(listen=four_hosts.gateway + ":0")
-    for i in range(HOSTS):
-        cluster.worker_node("worker%d" % i, host=four_hosts[i])
-    cluster.wait_workers(HOSTS)
+    cluster.master_node(listen=hosts.gateway + ":0")
+    for i, host in enumerate(hosts.all):
+        cluster.worker_node("worker%d" % i, host=host)
+    cluster.wait_workers(len(hosts.all))
     cluster.fs("mount", "/data", "file://" + source)
     cluster.fs("setReplication", "--max", "1", "/data")
     cluster.fs("load", "/data")
+    return content
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_replica_crosses_a_saturated_link_beside_the_readers(
+        cluster, make_hosts, program, workdir, monkeypatch, capsys):
+    """Compares the bytes that the new replica's host receives with those that
+    the readers get meanwhile."""
+    hosts = make_hosts(2)
+    for h in hosts.all:
+        h.limit(RATE)
+    content = cache_hot_file(cluster, hosts, workdir)
+    monkeypatch.setenv("ACACHED_CLUSTER_KEY_FILE", cluster.key)
+    readers = Readers(library_of(program), cluster.master, "/data/hot", content)
+
+    def progress():
+        """The bytes that have crossed to the replica and to the readers."""
+        copied = received(hosts)[1 - holder]
+        return copied, sent(hosts)[holder] - copied
+
+    try:
+        wait_for("the link is saturated", lambda: readers.bytes > SIZE, 60)
+        holder = max(range(2), key=sent(hosts).__getitem__)
+        start = progress()[0]
+        cluster.fs("setReplication", "--max", "2", "/data")
+        marks = []
+        for goal in range(start + MIB // 16, start + SIZE, MIB // 2):
+            wait_for("the replica grows", lambda n=goal: progress()[0] >= n,
+                     60, 0.01)
+            marks.append(progress())
+    finally:
+        readers.end()
+
+    def share(a, b):
+        return (b[0] - a[0]) / max(1, sum(b) - sum(a))
+
+    overall = share(marks[0], marks[-1])
+    most = max(share(a, b) for a, b in zip(marks, marks[2:]))
+    with capsys.disabled():
+        print("\n    beside %d readers, the replica got %.0f %% of the link, "
+              "and at most %.0f %% during one MiB"
+              % (CLIENTS, 100 * overall, 100 * most))
+    assert overall > 0.7 / (CLIENTS + 1)
+    assert most < 0.6
+
+
+def test_a_hot_file_is_read_from_replicas(
+        cluster, four_hosts, program, workdir, monkeypatch, capsys):
+    """The links limit the readers.  They must get 2.5 times the bytes that
+    the busiest link carries, including repeated reads and other overhead."""
+    content = cache_hot_file(cluster, four_hosts, workdir)
     monkeypatch.setenv("ACACHED_CLUSTER_KEY_FILE", cluster.key)
 
     def explains(words):
