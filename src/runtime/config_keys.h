@@ -159,8 +159,9 @@
 	  "blocks get new homes as soon as it stops.")                         \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
 	  "Maximum number of event loops (threads) that verify and send "      \
-	  "cached data. auto means one for each CPU core that the worker's "   \
-	  "affinity and cgroup quota allow.")                                  \
+	  "cached data, and of those that fetch from HTTP storages. auto "     \
+	  "means one for each CPU core that the worker's affinity and cgroup " \
+	  "quota allow.")                                                      \
 	K("worker.http", endpoint, worker_http, "", "HOST:PORT",               \
 	  "Address on which the worker serves /metrics, /healthz, /livez "     \
 	  "and /readyz over HTTP. Disabled if empty.")                         \

@@ -19,6 +19,7 @@ libruntime_a_SOURCES += %D%/kernel.c %D%/kernel.h
 libruntime_a_SOURCES += %D%/lock.h
 libruntime_a_SOURCES += %D%/log.c %D%/log.h
 libruntime_a_SOURCES += %D%/loop.c %D%/loop.h
+libruntime_a_SOURCES += %D%/loop_pool.c %D%/loop_pool.h
 libruntime_a_SOURCES += %D%/loop_uv.c %D%/loop_uv.h
 libruntime_a_SOURCES += %D%/memory.c %D%/memory.h
 libruntime_a_SOURCES += %D%/metrics.c %D%/metrics.h

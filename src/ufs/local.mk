@@ -85,6 +85,7 @@ libufs_a_SOURCES += %D%/ufs.c %D%/ufs.h
 libufs_a_SOURCES += %D%/ufs_driver.h
 libufs_a_SOURCES += %D%/ufs_option.c %D%/ufs_option.h
 libufs_a_SOURCES += %D%/ufs_parts.c %D%/ufs_parts.h
+libufs_a_SOURCES += %D%/ufs_spread.c %D%/ufs_spread.h
 libufs_a_SOURCES += %D%/ufs_temporary.c %D%/ufs_temporary.h
 libufs_a_SOURCES += %D%/ufs_write.h
 libufs_a_SOURCES += %D%/web/ufs_web.c

@@ -255,6 +255,7 @@ static void init_common(struct worker *w)
 	const struct open_mounts_options mounts = {
 		.key = w->identity.key,
 		.pool = w->o.pool,
+		.fetch_loops = w->o.fetch_loops,
 		.mount_pool = w->o.mount_pool,
 		.owner = w->o.owner,
 		.own = w->o.own,

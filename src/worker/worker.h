@@ -32,6 +32,9 @@ struct worker_options {
 	 * that it does not take the threads of other mounts.  NULL means
 	 * `pool`. */
 	struct workpool *(*mount_pool)(void *owner, uint32_t mount);
+	/* May be NULL: further loops for reads from HTTP storages.  They must
+	 * run until worker_free() has returned. */
+	struct loop_pool *fetch_loops;
 	const char *const *own; /* as ufs_env has it */
 	/* Directory for the notes of write/spill_note.h; NULL: never spill. */
 	const char *spill_dir;

@@ -20,6 +20,7 @@
 #include "runtime/buffer.h"
 #include "runtime/cache_space.h"
 #include "runtime/cores.h"
+#include "runtime/loop_pool.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/secret.h"
@@ -61,7 +62,8 @@
 struct worker_process {
 	const struct role_env *env;
 	struct loop *loop;
-	unsigned loops; /* that may send */
+	unsigned loops;                /* that may send */
+	struct loop_pool *fetch_loops; /* NULL if there is only one loop */
 	struct workpool *ufs_pool;
 	struct {
 		uint32_t mount;
@@ -321,6 +323,14 @@ static int open_loop(struct worker_process *p, struct err *err)
 				      p->env->config->worker_loops
 					      ? SPREAD_CONFIGURED_PERCENT
 					      : SPREAD_PERCENT);
+	if (p->loops > 1)
+		p->fetch_loops = loop_pool_new(
+			p->loop,
+			&(struct loop_pool_options){
+				.name = "fetch",
+				.most = p->loops,
+				.always = p->env->config->worker_loops != 0,
+			});
 	p->signals = watch_new(p->loop, p->signal_fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 	rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
@@ -577,6 +587,7 @@ static int start(struct worker_process *p, struct err *err)
 		.uuid = p->uuid,
 		.host = p->host,
 		.pool = p->ufs_pool,
+		.fetch_loops = p->fetch_loops,
 		.mount_pool = mount_pool,
 		.own = p->own,
 		.info_dir = p->env->dir,
@@ -634,6 +645,8 @@ static void close_all(struct worker_process *p)
 	store_close(p->store);
 	if (p->all_stopped)
 		worker_free(p->worker);
+	if (p->fetch_loops) /* exit() frees the state of OpenSSL. */
+		loop_pool_stop(p->fetch_loops);
 	buffer_pool_stop();
 	http_admin_stop(&p->http);
 	watch_free(p->signals);

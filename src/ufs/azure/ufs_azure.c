@@ -56,8 +56,8 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 				     "of the account's access keys in full");
 	}
 	if (!rv)
-		rv = http_storage_open_with(&a->http, env->loop, &o, "azure",
-					    c->uri, err);
+		rv = http_storage_open_with(&a->http, env, &o, "azure", c->uri,
+					    err);
 	if (rv) {
 		azure_free(a);
 		return rv;

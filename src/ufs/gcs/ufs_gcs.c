@@ -76,8 +76,7 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 			err, -EINVAL,
 			"tokens are sent only over TLS; check gs.endpoint and "
 			"STORAGE_EMULATOR_HOST, or set gs.anonymous=true");
-	if (http_storage_open_with(&g->http, env->loop, o, "gs", g->config.uri,
-				   err))
+	if (http_storage_open_with(&g->http, env, o, "gs", g->config.uri, err))
 		return -EINVAL;
 	g->ufs = (struct ufs){ .ops = &ufs_gcs, .env = *env };
 	if (!tokens)

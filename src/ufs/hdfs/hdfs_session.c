@@ -216,8 +216,8 @@ int hdfs_session_open(struct ufs **out, const struct ufs_env *env,
 			       { .loop = env->loop, .pool = env->pool } };
 	if (hdfs_config_read(&s->config, &o, env->scheme, rest, err) ||
 	    (is_token_given(s) && session_load_token(s, err)) ||
-	    http_storage_open_with(&s->storage, env->loop, &o, "hdfs",
-				   s->config.uri, err)) {
+	    http_storage_open_with(&s->storage, env, &o, "hdfs", s->config.uri,
+				   err)) {
 		session_free(s);
 		return -EINVAL;
 	}

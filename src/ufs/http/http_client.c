@@ -1,6 +1,6 @@
 /*
- * A request waits in `queue` until there is a slot for it (http_slots.h), gets
- * a handle and is curl's, in `active`; curl calls its on_field() and on_body()
+ * A request waits until there is a slot for it (http_slots.h), gets a
+ * handle and is curl's, in `active`; curl calls its on_field() and on_body()
  * as its answer comes, and when it has ended http_finish() calls done().
  *
  * What ends it early: its owner (http_cancel()), or silence, which a timer
@@ -18,7 +18,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/background.h"
 #include "ufs/http/http_handle.h"
 #include "ufs/http/http_slots.h"
 #include "ufs/http/http_sockets.h"
@@ -32,7 +31,7 @@ enum {
 struct http_client {
 	struct loop *loop;
 	struct http_sockets sockets;
-	struct http_slots slots;
+	struct http_slots_user slots;
 	char *ca_file;
 	unsigned connect_timeout_ms, stall_s;
 	/* Until then the time for a name is not added to that for connecting:
@@ -41,7 +40,6 @@ struct http_client {
 	struct timer tick; /* runs while any request is active */
 	uint64_t tick_ms;  /* when it is due */
 
-	struct list queue;  /* of requests that wait for a slot */
 	struct list active; /* of requests that curl has */
 	struct list ended;  /* of requests that were cancelled or are silent */
 	struct list idle;   /* of handles */
@@ -95,13 +93,8 @@ static void http_start_queued(struct http_client *c)
 {
 	struct http_req *r;
 
-	while (!list_empty(&c->queue)) {
-		r = list_entry(c->queue.next, struct http_req, link);
-		if (!http_slots_take(&c->slots, !is_address(r->url)))
-			break;
-		list_remove(&r->link);
+	while ((r = http_slots_next(&c->slots)))
 		http_start(c, r);
-	}
 }
 
 /* Another may have its slot; and what it says of how many there may be. */
@@ -113,7 +106,6 @@ static void release_slot(struct http_client *c, const struct http_req *r,
 		.what = HTTP_INCONCLUSIVE,
 		.answered = status != 0,
 		.sent_ms = r->sent_ms,
-		.held = !list_empty(&c->queue),
 	};
 
 	if (rv ? r->retry : status == 429 || status >= 500)
@@ -124,7 +116,7 @@ static void release_slot(struct http_client *c, const struct http_req *r,
 		o.what = HTTP_ANSWERED;
 	if (o.what == HTTP_ANSWERED)
 		o.wait_us = http_handle_wait_us(r->handle);
-	http_slots_release(&c->slots, loop_now_ms(c->loop), &o);
+	http_slots_release(&c->slots, &o);
 }
 
 /* How long the server may be silent during this request. */
@@ -203,13 +195,13 @@ static void http_destroy(struct http_client *c)
 {
 	struct list *link;
 
-	assert(list_empty(&c->queue) && list_empty(&c->ended));
+	assert(list_empty(&c->ended));
 	while ((link = list_pop_front(&c->idle)))
 		http_handle_free(list_entry(link, struct http_handle, link));
 	http_sockets_close(&c->sockets);
 	loop_timer_stop(&c->tick);
 	curl_global_cleanup();
-	http_slots_close(&c->slots);
+	http_slots_leave(&c->slots);
 	free(c->ca_file);
 	free(c);
 }
@@ -231,10 +223,17 @@ static void http_work(struct http_client *c)
 	http_start_queued(c);
 }
 
+/* Whether a function or a task of the client is running or still to run. */
+static bool is_in_use(struct http_client *c)
+{
+	return c->busy || c->work_posted || http_slots_is_waking(&c->slots);
+}
+
 static void http_leave(struct http_client *c)
 {
 	http_work(c);
-	if (--c->busy == 0 && c->closing && !c->work_posted)
+	c->busy--;
+	if (c->closing && !is_in_use(c))
 		http_destroy(c);
 }
 
@@ -244,6 +243,14 @@ static void on_wake(struct http_sockets *s, int fd, int what)
 
 	c->busy++;
 	http_sockets_act(s, fd, what);
+	http_leave(c);
+}
+
+static void on_slot_ready(struct http_slots_user *u)
+{
+	struct http_client *c = container_of(u, struct http_client, slots);
+
+	c->busy++;
 	http_leave(c);
 }
 
@@ -305,21 +312,20 @@ struct http_client *http_client_new(const struct http_config *config)
 	c->connect_timeout_ms = config->connect_timeout_ms;
 	c->stall_s = config->stall_s;
 	c->ca_file = config->ca_file ? mem_str(config->ca_file) : NULL;
-	list_init(&c->queue);
 	list_init(&c->active);
 	list_init(&c->tick.link);
 	list_init(&c->ended);
 	list_init(&c->idle);
-	http_slots_init(&c->slots, config);
+	http_slots_join(&c->slots, config, on_slot_ready);
 	/* Fewer connections than there are requests would close what is about
 	 * to be used again. */
-	http_sockets_init(&c->sockets, c->loop, c->slots.limit.max, on_wake);
+	http_sockets_init(&c->sockets, c->loop, config->max_in_flight, on_wake);
 	return c;
 }
 
 void http_client_free(struct http_client *c)
 {
-	if (c->busy || c->work_posted)
+	if (is_in_use(c))
 		c->closing = true; /* http_leave() does it */
 	else
 		http_destroy(c);
@@ -334,31 +340,15 @@ static void run_work(struct task *t)
 	http_leave(c);
 }
 
-/* Returns whether `r` goes before the queued request, and counts that. */
-static bool queue_overtake(const struct http_req *r, struct http_req *queued)
-{
-	if (r->urgent || queued->urgent)
-		return !queued->urgent;
-	return !r->background && queued->background &&
-	       queued->overtaken++ < BACKGROUND_OVERTAKEN_MAX;
-}
-
 void http_submit(struct http_client *c, struct http_req *r)
 {
-	struct list *before = &c->queue;
-
-	while (before->prev != &c->queue &&
-	       queue_overtake(r,
-			      list_entry(before->prev, struct http_req, link)))
-		before = before->prev;
 	r->client = c;
-	r->overtaken = 0;
 	r->paused = r->delivered = false;
 	r->uploaded = 0;
 	r->handle = NULL;
 	r->cancelled = r->head_ended = r->stalled = r->connecting = false;
 	http_answer_clear(&r->answer);
-	list_push_back(before, &r->link);
+	http_slots_queue(&c->slots, r, !is_address(r->url));
 	if (!c->busy) /* else we may be inside of curl; http_leave() does it */
 		http_start_queued(c);
 }
@@ -384,7 +374,10 @@ void http_cancel(struct http_req *r)
 	if (r->cancelled)
 		return;
 	r->cancelled = true;
-	list_remove(&r->link);
+	if (r->handle)
+		list_remove(&r->link);
+	else
+		http_slots_withdraw(&c->slots, r);
 	list_push_back(&c->ended, &r->link);
 	if (!c->work_posted) {
 		c->work_posted = true;

@@ -24,6 +24,7 @@
 
 struct http_client;
 struct http_req;
+struct http_slots;
 
 struct http_config {
 	struct loop *loop;
@@ -39,6 +40,14 @@ struct http_config {
 	unsigned first_in_flight;
 	unsigned connect_timeout_ms;
 	unsigned stall_s;
+	struct http_slots **slots; /* as in struct ufs_env */
+};
+
+/* The state of a request that waits for a slot (http_slots.h). */
+struct http_slot_wait {
+	struct http_slots_user *user;
+	unsigned overtaken; /* by so many requests */
+	bool by_name, granted;
 };
 
 /* What a request that writes sends, in all its attempts. */
@@ -102,10 +111,10 @@ struct http_req {
 	bool paused;     /* by its owner */
 	bool head_ended; /* all header fields of the answer have come */
 	bool stalled; /* it is ended because it was silent for too long ... */
-	bool connecting;    /* ... and had no connection yet */
-	bool delivered;     /* All of an upload that publishes is curl's. */
-	uint64_t uploaded;  /* bytes */
-	unsigned overtaken; /* by so many requests, while it is queued */
+	bool connecting;   /* ... and had no connection yet */
+	bool delivered;    /* All of an upload that publishes is curl's. */
+	uint64_t uploaded; /* bytes */
+	struct http_slot_wait slot;
 	uint64_t sent_ms;
 	uint64_t moved_ms; /* when a byte of it came or went last */
 };

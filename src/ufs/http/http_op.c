@@ -61,7 +61,7 @@ int http_config_read(struct http_config *c, unsigned *attempts,
 	return 0;
 }
 
-int http_storage_open_with(struct http_storage *s, struct loop *loop,
+int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 			   const struct ufs_options *o, const char *prefix,
 			   const char *uri, struct err *err)
 {
@@ -71,7 +71,8 @@ int http_storage_open_with(struct http_storage *s, struct loop *loop,
 
 	if (http_config_read(&c, &attempts, o, prefix, err))
 		return -EINVAL;
-	c.loop = loop;
+	c.loop = env->loop;
+	c.slots = env->slots;
 	c.ca_file = ca && ca->value[0] ? ca->value : NULL;
 	c.name = uri;
 	if (c.ca_file && access(c.ca_file, R_OK))

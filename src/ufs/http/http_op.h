@@ -28,7 +28,7 @@ int http_config_read(struct http_config *c, unsigned *attempts,
 /* Calls http_storage_open() with those options.  Returns 0 or -EINVAL.
  * `prefix` (such as "gs") is also the log module.  `uri` is the mount's URI
  * without secrets, for errors and logs.  Neither string is copied. */
-int http_storage_open_with(struct http_storage *s, struct loop *loop,
+int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 			   const struct ufs_options *o, const char *prefix,
 			   const char *uri, struct err *err) MUST_CHECK;
 

@@ -1,38 +1,51 @@
 /*
- * Limits the number of concurrent HTTP requests to a storage.
+ * Limits the number of concurrent HTTP requests to a storage, and queues the
+ * others in order of priority.
  *
  * Each request takes a slot.  limit.h adapts the number of slots; this module
  * exports it as a metric and logs reductions.  A lower limit applies until the
  * server's host name has been resolved.
+ *
+ * Clients on several loops may share the slots and the queue, which are locked
+ * inside.  Each calls these functions on its own loop.
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "ufs/http/http_client.h"
 
-#include "ufs/http/limit.h"
-
-struct http_slots {
-	struct limit limit;
-
+/* One client's access to the slots. */
+struct http_slots_user {
 	/* private */
-	unsigned taken;
-	unsigned first; /* limit until the host name is resolved */
-	bool answered;  /* a response has arrived, so the name is resolved */
-	char *name;     /* of the storage */
-	uint64_t logged_ms;
+	struct http_slots *slots;
+	struct loop *loop;
+	void (*ready)(struct http_slots_user *u);
+	struct task wake;
+	/* Protected by the mutex of the slots. */
+	struct list granted; /* requests that have a slot, but are not sent */
+	bool waking;         /* `wake` is posted */
 };
 
-struct http_config;
+/* Joins the slots of c->slots, or else creates them.  `ready` is called when
+ * another client has freed a slot for one of this client's requests. */
+void http_slots_join(struct http_slots_user *u, const struct http_config *c,
+		     void (*ready)(struct http_slots_user *u));
+/* Returns whether a call of `ready` is still to come. */
+bool http_slots_is_waking(struct http_slots_user *u);
+/* The client must have no requests left, and must not be waking. */
+void http_slots_leave(struct http_slots_user *u);
 
-void http_slots_init(struct http_slots *s, const struct http_config *c);
-void http_slots_close(struct http_slots *s); /* no slot may be in use */
+/* Queues a request, by its `link`.  `by_name` is true if its URL has a host
+ * name rather than an IP address. */
+void http_slots_queue(struct http_slots_user *u, struct http_req *r,
+		      bool by_name);
+/* Takes back a request that http_slots_next() has not returned. */
+void http_slots_withdraw(struct http_slots_user *u, struct http_req *r);
+/* Gives the free slots to the queued requests of all clients.  Returns one of
+ * this client's requests that has a slot, or NULL.  Call it until it returns
+ * NULL after each queue, withdraw, release and `ready`. */
+struct http_req *http_slots_next(struct http_slots_user *u);
 
-/* Takes a slot, or returns false if the request must wait.  `by_name` is true
- * if its URL has a host name rather than an IP address. */
-bool http_slots_take(struct http_slots *s, bool by_name);
-
-/* The outcome of a request that was sent.  Times are from the loop's clock. */
+/* The outcome of a request that was sent. */
 struct http_outcome {
 	enum {
 		HTTP_ANSWERED,
@@ -40,11 +53,10 @@ struct http_outcome {
 		HTTP_REFUSED,
 		HTTP_INCONCLUSIVE
 	} what;
-	bool answered; /* a response began to arrive */
-	uint64_t sent_ms;
+	bool answered;    /* a response began to arrive */
+	uint64_t sent_ms; /* by the loop's clock */
 	uint32_t wait_us; /* time to the first byte of the response */
-	bool held;        /* other requests waited for a slot meanwhile */
 };
 
-void http_slots_release(struct http_slots *s, uint64_t now_ms,
+void http_slots_release(struct http_slots_user *u,
 			const struct http_outcome *o);

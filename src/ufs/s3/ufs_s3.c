@@ -116,6 +116,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	if (s3->config.metadata)
 		s3->ufs.ops = &s3_with_attrs;
 	s3->config.http.loop = env->loop;
+	s3->config.http.slots = env->slots;
 	s3->config.http.ca_file = s3->config.ca_file;
 	s3->config.http.name = s3->config.bucket;
 	http_storage_open(&s3->http, &s3->config.http, ufs_s3.scheme,

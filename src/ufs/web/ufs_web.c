@@ -105,6 +105,9 @@ static int take_list(struct web_mount *w, const char *list, struct err *err)
 {
 	if (!list)
 		return 0;
+	if (w->ufs.env.secondary) /* Each loop would keep the whole list. */
+		return err_set(err, UFS_DECLINED,
+			       "a mount with http.list uses one loop");
 	if (w->dav)
 		return err_set(
 			err, -EINVAL,
@@ -173,8 +176,7 @@ static int web_open(struct ufs **out, const struct ufs_env *env,
 	    take_root(w, env->scheme, root, err) ||
 	    take_credentials(w, &o, err) || take_options(w, &o, err) ||
 	    take_list(w, ufs_option_text(&o, "http.list", NULL), err) ||
-	    http_storage_open_with(&w->http, env->loop, &o, "http", w->uri,
-				   err)) {
+	    http_storage_open_with(&w->http, env, &o, "http", w->uri, err)) {
 		web_free(w);
 		return -EINVAL;
 	}

@@ -107,6 +107,9 @@ static void on_range(struct http_op *http, int rv)
 		web_read_end(op, rv ? rv : (ssize_t)http_op_read_length(http));
 	else if (http->req->offset >= (uint64_t)op->attrs.size)
 		web_read_end(op, 0);
+	else if (op->web->ufs.env
+			 .secondary) /* One download serves all loops. */
+		web_op_fail(op, UFS_DECLINED);
 	else
 		web_spool_read(op);
 }

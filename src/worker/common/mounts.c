@@ -128,8 +128,10 @@ static struct workpool *pool_for(struct open_mounts *mounts,
 }
 
 static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
-		    struct ufs **out, struct err *err)
+		    struct ufs_spread **out, struct err *err)
 {
+	const struct ufs_spread_options how = { mounts->o.fetch_loops,
+						mounts->o.open_ufs };
 	struct ufs_env env = {
 		.loop = mounts->loop,
 		.pool = pool_for(mounts, m),
@@ -144,8 +146,7 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 	env.options = options;
 	env.n_options = n;
 	if (!rv)
-		rv = (mounts->o.open_ufs ? mounts->o.open_ufs
-					 : ufs_open)(out, &env, uri, err);
+		rv = ufs_spread_open(out, &env, uri, &how, err);
 	free_options(options, n);
 	free(uri);
 	return rv;
@@ -153,7 +154,7 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 
 static void mount_free(struct open_mount *m)
 {
-	m->ufs->ops->close(m->ufs);
+	ufs_spread_close(m->spread);
 	free(m);
 }
 
@@ -173,11 +174,11 @@ static void mount_learn(struct open_mounts *mounts,
 	struct open_mount *old = map_get(&mounts->by_id, info->id), *m;
 	uint64_t d = digest_mount(info);
 	struct err err = { 0 };
-	struct ufs *ufs;
+	struct ufs_spread *spread;
 
 	if (old && old->digest == d)
 		return;
-	if (open_ufs(mounts, info, &ufs, &err)) {
+	if (open_ufs(mounts, info, &spread, &err)) {
 		log_warn("cannot open the storage of a mount",
 			 "path=%.*s error=\"%s\"", (int)info->path.len,
 			 info->path.ptr, err.msg);
@@ -185,7 +186,10 @@ static void mount_learn(struct open_mounts *mounts,
 		return;
 	}
 	m = mem_alloc(sizeof(*m));
-	*m = (struct open_mount){ .id = info->id, .ufs = ufs, .digest = d };
+	*m = (struct open_mount){ .id = info->id,
+				  .spread = spread,
+				  .ufs = ufs_spread_primary(spread),
+				  .digest = d };
 	map_put(&mounts->by_id, m->id, m);
 	if (old)
 		mount_retire(old);

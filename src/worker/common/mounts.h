@@ -6,12 +6,13 @@
  */
 #pragma once
 
-#include "ufs/ufs.h"
+#include "ufs/ufs_spread.h"
 #include "worker/common/env.h"
 
 struct open_mount {
 	uint32_t id;
-	struct ufs *ufs;
+	struct ufs_spread *spread; /* for reads of file contents */
+	struct ufs *ufs;           /* its primary instance */
 	unsigned users;
 	uint64_t digest; /* of the URI and the options */
 	/* When the master was last asked for newer credentials, and the number
@@ -33,6 +34,7 @@ struct mount_wait {
 struct open_mounts_options {
 	const uint8_t *key; /* decrypts secret mount options; may be NULL */
 	struct workpool *pool;
+	struct loop_pool *fetch_loops;
 	struct workpool *(*mount_pool)(void *owner, uint32_t mount);
 	void *owner;
 	const char *const *own;

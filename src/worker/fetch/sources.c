@@ -232,9 +232,9 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		.background = fetch_is_background(fetch),
 		.progress = on_ufs_progress,
 	};
-	m->ufs->ops->read(m->ufs, &fetch->ufs, on_ufs);
+	ufs_spread_read(m->spread, &fetch->ufs, on_ufs);
 	if (fetch->cancelled)
-		m->ufs->ops->cancel(m->ufs, &fetch->ufs);
+		ufs_spread_cancel(m->spread, &fetch->ufs);
 }
 
 /* Returns false if the storage reports a length other than the master's. */
@@ -258,7 +258,7 @@ void source_cancel(struct fetch *fetch)
 {
 	fetch->cancelled = true;
 	if (fetch->state == FETCH_FROM_UFS)
-		fetch->mount->ufs->ops->cancel(fetch->mount->ufs, &fetch->ufs);
+		ufs_spread_cancel(fetch->mount->spread, &fetch->ufs);
 	else if (fetch->state == FETCH_FROM_PEER)
 		rpc_cancel(&fetch->peer);
 }

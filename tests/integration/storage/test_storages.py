@@ -9,6 +9,7 @@ import contextlib
 import errno
 import http.server
 import os
+import pathlib
 import random
 import re
 import socket
@@ -77,6 +78,21 @@ def test_files_are_fetched_once(storage, proxy, cluster):
     proxy.reset()
     assert walk(bytes(top))[0] == wanted
     assert proxy.gets() == 0
+
+
+def test_fetches_use_several_loops(storage, proxy, cluster):
+    files = {"f%d" % size: random.Random(size).randbytes(size)
+             for size in (1, 100000, 9 * MIB + 1)}
+    storage.put_all({"loops/" + name: data for name, data in files.items()})
+    top = mounted(cluster.start("--set", "worker.loops=2"), "m",
+                  storage.mount("loops", proxy.port))
+    cluster.fs("load", "/m")
+    assert {name: (top / name).read_bytes() for name in files} == files
+    mark = storage.mark_of("loops/f100000") or "f100000"
+    assert sum(mark in entry[1] for entry in proxy.log("get")) == 1
+    threads = pathlib.Path("/proc/%d/task" % cluster.child("worker"))
+    assert "fetch/0\n" in {p.read_text() for p in threads.glob("*/comm")}
+    cluster.stop()
 
 
 def test_a_changed_file_is_never_mixed_with_the_old(storage, cluster):

@@ -34,6 +34,7 @@ check_PROGRAMS += \
 	%D%/s3/test_xml_repair \
 	%D%/test_ufs_option \
 	%D%/test_ufs_parts \
+	%D%/test_ufs_spread \
 	%D%/test_ufs_write \
 	%D%/web/test_ufs_web \
 	%D%/web/test_web_names \
@@ -74,6 +75,8 @@ check_PROGRAMS += \
 %C%_s3_test_ufs_s3_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_xml_repair_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_test_ufs_spread_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_test_ufs_spread_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_gettime
 %C%_test_ufs_parts_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_option_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_ufs_web_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -1,0 +1,150 @@
+/* Starts event loops as the CPU load grows, and balances jobs among them. */
+#include "runtime/loop_pool.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "runtime/loop_uv.h"
+
+enum {
+	SAMPLE_MS = 100,
+	/* In percent of a core: the load at which the owner begins to hand
+	 * over its jobs, the load at which it takes them back, and the load
+	 * that each further loop is started for. */
+	SPREAD_PERCENT = 70,
+	RETURN_PERCENT = 35,
+	LOOP_PERCENT = 50,
+};
+
+struct pool_loop {
+	struct loop *loop;
+	pthread_t thread;
+	clockid_t cpu;
+	unsigned jobs;
+	struct task stop;
+};
+
+struct loop_pool {
+	struct loop *owner;
+	struct loop_pool_options o;
+	unsigned started, used;
+	/* The last sample: its time, and the CPU time used until then. */
+	uint64_t sampled_ms, owner_us, loops_us;
+	struct pool_loop at[];
+};
+
+static uint64_t cpu_us(clockid_t clock)
+{
+	struct timespec t = { 0 };
+
+	clock_gettime(clock, &t);
+	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+struct loop_pool *loop_pool_new(struct loop *owner,
+				const struct loop_pool_options *o)
+{
+	struct loop_pool *p =
+		mem_alloc(sizeof(*p) + o->most * sizeof(p->at[0]));
+
+	p->owner = owner;
+	p->o = *o;
+	p->used = o->always ? o->most : 0;
+	p->sampled_ms = loop_now_ms(owner);
+	p->owner_us = cpu_us(CLOCK_THREAD_CPUTIME_ID);
+	return p;
+}
+
+static void *pool_loop_main(void *loop)
+{
+	loop_uv_run(loop);
+	return NULL;
+}
+
+/* Returns false if the process is out of descriptors or threads. */
+static bool pool_start_loop(struct loop_pool *p)
+{
+	struct pool_loop *l = &p->at[p->started];
+	char name[16];
+
+	l->loop = loop_uv_try_new();
+	if (!l->loop)
+		return false;
+	if (pthread_create(&l->thread, NULL, pool_loop_main, l->loop)) {
+		loop_uv_free(l->loop);
+		return false;
+	}
+	snprintf(name, sizeof(name), "%.8s/%u", p->o.name, p->started % 10000);
+	pthread_setname_np(l->thread, name);
+	pthread_getcpuclockid(l->thread, &l->cpu);
+	p->started++;
+	return true;
+}
+
+static void pool_adapt_to_load(struct loop_pool *p)
+{
+	const uint64_t passed_ms = loop_now_ms(p->owner) - p->sampled_ms;
+	uint64_t owner_us, loops_us = 0, loops_percent, percent, wanted;
+
+	if (passed_ms < SAMPLE_MS)
+		return;
+	owner_us = cpu_us(CLOCK_THREAD_CPUTIME_ID);
+	for (unsigned i = 0; i < p->started; i++)
+		loops_us += cpu_us(p->at[i].cpu);
+	loops_percent = (loops_us - p->loops_us) / passed_ms / 10;
+	percent = loops_percent + (owner_us - p->owner_us) / passed_ms / 10;
+	wanted = 1 + loops_percent / LOOP_PERCENT;
+	if (percent < (p->used ? RETURN_PERCENT : SPREAD_PERCENT))
+		wanted = 0;
+	p->used = wanted < p->o.most ? (unsigned)wanted : p->o.most;
+	p->sampled_ms += passed_ms;
+	p->owner_us = owner_us;
+	p->loops_us = loops_us;
+}
+
+struct loop *loop_pool_begin_job(struct loop_pool *p)
+{
+	struct pool_loop *best = NULL;
+
+	if (!p->o.always)
+		pool_adapt_to_load(p);
+	for (unsigned i = 0; i < p->used && i < p->started; i++)
+		if (!best || p->at[i].jobs < best->jobs)
+			best = &p->at[i];
+	if ((!best || best->jobs) && p->started < p->used && pool_start_loop(p))
+		best = &p->at[p->started - 1];
+	if (!best)
+		return NULL;
+	best->jobs++;
+	return best->loop;
+}
+
+void loop_pool_end_job(struct loop_pool *p, const struct loop *loop)
+{
+	for (unsigned i = 0; i < p->started; i++)
+		if (p->at[i].loop == loop)
+			p->at[i].jobs--;
+}
+
+static void on_stop(struct task *t)
+{
+	loop_uv_stop(container_of(t, struct pool_loop, stop)->loop);
+}
+
+void loop_pool_stop(struct loop_pool *p)
+{
+	for (unsigned i = 0; i < p->started; i++)
+		loop_post(p->at[i].loop, &p->at[i].stop, on_stop);
+	for (unsigned i = 0; i < p->started; i++)
+		lock_must(pthread_join(p->at[i].thread, NULL));
+}
+
+void loop_pool_free(struct loop_pool *p)
+{
+	for (unsigned i = 0; i < p->started; i++)
+		loop_uv_free(p->at[i].loop);
+	free(p);
+}

@@ -1,0 +1,32 @@
+/*
+ * Further event loops, each on its own thread, that take work off a busy loop.
+ *
+ * Handing work over costs two wake-ups, so the owner keeps it until its thread
+ * needs most of a core.  The number of loops in use then follows their CPU
+ * time: one for every half core.  Threads start on demand.
+ *
+ * Call all functions on the owner's loop.
+ */
+#pragma once
+
+#include "runtime/loop.h"
+
+struct loop_pool;
+
+struct loop_pool_options {
+	const char *name; /* of the threads; it is not copied */
+	unsigned most;    /* maximum number of loops */
+	bool always;      /* Use all loops regardless of the load. */
+};
+
+struct loop_pool *loop_pool_new(struct loop *owner,
+				const struct loop_pool_options *o);
+/* Runs the tasks that have been posted to the loops, and joins the threads. */
+void loop_pool_stop(struct loop_pool *p);
+/* After loop_pool_stop().  The loops must have no timers or watches left. */
+void loop_pool_free(struct loop_pool *p);
+
+/* Returns the loop that has the fewest jobs, and counts one more for it.
+ * Returns NULL if the owner should do the job itself. */
+struct loop *loop_pool_begin_job(struct loop_pool *p);
+void loop_pool_end_job(struct loop_pool *p, const struct loop *loop);

@@ -1,0 +1,299 @@
+/* Reads of one S3 storage on several loops, with real threads and sockets. */
+#include "lib/test.h"
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "lib/http_fake.h"
+#include "runtime/loop_uv.h"
+#include "ufs/ufs_spread.h"
+
+enum { LOOPS = 3, READS = 12 };
+
+#define HEAD                                                            \
+	"HTTP/1.1 206 Partial\r\nContent-Length: 10\r\nETag: \"v\"\r\n" \
+	"Content-Range: bytes 100-109/1000\r\n\r\n"
+#define BYTES   "0123456789"
+#define REFUSAL "HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n"
+
+struct read {
+	struct ufs_req req;
+	char buf[10];
+	size_t progress;
+	ssize_t result;
+};
+
+static struct fixture {
+	struct loop *loop;
+	pthread_t thread;
+	struct timer poll;
+	struct http_fake *server;
+	struct loop_pool *loops;
+	struct ufs_spread *spread;
+	struct read reads[READS];
+	unsigned done;
+	bool secondaries_fail;
+	atomic_uint secondaries;
+	/* The CPU time of the first thread, and of each other one. */
+	atomic_uint owner_s, others_s;
+} f;
+
+int __real_clock_gettime(clockid_t clock, struct timespec *t);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t);
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
+{
+	if (clock == CLOCK_THREAD_CPUTIME_ID)
+		*t = (struct timespec){ .tv_sec = f.owner_s };
+	else if (clock < 0)
+		*t = (struct timespec){ .tv_sec = f.others_s };
+	else
+		return __real_clock_gettime(clock, t);
+	return 0;
+}
+
+static int open_instance(struct ufs **out, const struct ufs_env *env,
+			 const char *uri, struct err *err)
+{
+	if (!pthread_equal(pthread_self(), f.thread)) {
+		f.secondaries++;
+		if (f.secondaries_fail)
+			return err_set(err, -ENOENT, "the key file is gone");
+	}
+	return ufs_open(out, env, uri, err);
+}
+
+static void open_storage(const char *uri, const struct ufs_option *options,
+			 unsigned n_options)
+{
+	const struct ufs_env env = { .loop = f.loop,
+				     .options = options,
+				     .n_options = n_options };
+	const struct ufs_spread_options o = { f.loops, open_instance };
+
+	assert_int_equal(ufs_spread_open(&f.spread, &env, uri, &o, NULL), 0);
+}
+
+static void open_s3(const char *max_requests)
+{
+	char endpoint[64];
+	const struct ufs_option options[] = {
+		{ "s3.endpoint", endpoint },
+		{ "s3.anonymous", "true" },
+		{ "s3.max-requests", max_requests },
+	};
+
+	snprintf(endpoint, sizeof(endpoint), "http://127.0.0.1:%d",
+		 http_fake_port(f.server));
+	open_storage("s3://bucket", options, ARRAY_SIZE(options));
+}
+
+static void on_poll(struct timer *t)
+{
+	loop_timer_start(f.loop, t, 1, on_poll);
+}
+
+#define RUN_UNTIL(condition)                                         \
+	do {                                                         \
+		const uint64_t end_ms = loop_now_ms(f.loop) + 60000; \
+		while (!(condition) && loop_now_ms(f.loop) < end_ms) \
+			loop_uv_run_once(f.loop);                    \
+		assert_true(condition);                              \
+	} while (0)
+
+static int setup(void **state ATTR_UNUSED)
+{
+	const struct loop_pool_options o = { "fetch", LOOPS, true };
+
+	signal(SIGPIPE, SIG_IGN);
+	memset(&f, 0, sizeof(f));
+	f.thread = pthread_self();
+	f.loop = loop_uv_new();
+	f.server = http_fake_new(f.loop);
+	f.loops = loop_pool_new(f.loop, &o);
+	on_poll(&f.poll);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	if (f.spread)
+		ufs_spread_close(f.spread);
+	loop_pool_stop(f.loops);
+	loop_pool_free(f.loops);
+	loop_timer_stop(&f.poll);
+	while (loop_has_posted(f.loop))
+		loop_turn(f.loop);
+	http_fake_free(f.server);
+	loop_uv_free(f.loop);
+	return 0;
+}
+
+static void on_progress(struct ufs_req *req, size_t n)
+{
+	struct read *r = container_of(req, struct read, req);
+
+	assert_true(pthread_equal(pthread_self(), f.thread));
+	assert_int_equal(req->stat.size, 1000);
+	assert_memory_equal(r->buf, BYTES, n);
+	r->progress = n;
+}
+
+static void on_done(struct ufs_req *req, ssize_t result)
+{
+	assert_true(pthread_equal(pthread_self(), f.thread));
+	container_of(req, struct read, req)->result = result;
+	f.done++;
+}
+
+static void start_read(unsigned i)
+{
+	static const struct ufs_version version = { .len = 1, .bytes = "v" };
+	struct read *r = &f.reads[i];
+
+	r->req = (struct ufs_req){
+		.path = "k",
+		.offset = 100,
+		.buf = r->buf,
+		.len = sizeof(r->buf),
+		.version = &version,
+		.progress = on_progress,
+	};
+	ufs_spread_read(f.spread, &r->req, on_done);
+}
+
+static void assert_read(unsigned i)
+{
+	assert_int_equal(f.reads[i].result, 10);
+	assert_int_equal(f.reads[i].req.stat.size, 1000);
+	assert_memory_equal(f.reads[i].buf, BYTES, 10);
+}
+
+static void all_loops_share_one_limit(void **state ATTR_UNUSED)
+{
+	open_s3("2");
+	for (unsigned i = 0; i < READS; i++)
+		start_read(i);
+	RUN_UNTIL(f.secondaries == LOOPS);
+	for (unsigned i = 0; i < READS; i++) {
+		RUN_UNTIL(http_fake_requests(f.server) >= i + 2 ||
+			  http_fake_requests(f.server) == READS);
+		assert_in_range(http_fake_waiting(f.server), 1, 2);
+		http_fake_answer(f.server, HEAD BYTES, false);
+		RUN_UNTIL(f.done == i + 1);
+	}
+	for (unsigned i = 0; i < READS; i++)
+		assert_read(i);
+}
+
+static void progress_is_reported_before_the_end(void **state ATTR_UNUSED)
+{
+	open_s3("2");
+	http_fake_answer(f.server, HEAD "0123", false);
+	start_read(0);
+	RUN_UNTIL(f.reads[0].progress == 4);
+	ufs_spread_cancel(f.spread, &f.reads[0].req);
+	ufs_spread_cancel(f.spread, &f.reads[0].req);
+	RUN_UNTIL(f.done == 1);
+	assert_int_equal(f.reads[0].result, -ECANCELED);
+}
+
+static void cancelled_reads_return_their_slots(void **state ATTR_UNUSED)
+{
+	open_s3("1");
+	for (unsigned i = 0; i < READS; i++)
+		start_read(i);
+	RUN_UNTIL(http_fake_requests(f.server) == 1);
+	for (unsigned i = 0; i < READS; i++)
+		ufs_spread_cancel(f.spread, &f.reads[i].req);
+	RUN_UNTIL(f.done == READS);
+	for (unsigned i = 0; i < READS; i++) {
+		assert_int_equal(f.reads[i].result, -ECANCELED);
+		/* The server may still answer the cancelled requests. */
+		http_fake_answer(f.server, HEAD BYTES, false);
+	}
+	http_fake_answer(f.server, HEAD BYTES, false);
+	start_read(0);
+	RUN_UNTIL(f.done == READS + 1);
+	assert_read(0);
+}
+
+static void the_primary_reads_if_no_secondary_opens(void **state ATTR_UNUSED)
+{
+	f.secondaries_fail = true;
+	open_s3("2");
+	for (unsigned i = 0; i < 2; i++) {
+		http_fake_answer(f.server, HEAD BYTES, false);
+		start_read(i);
+		RUN_UNTIL(f.done == i + 1);
+		assert_read(i);
+	}
+	assert_int_equal(f.secondaries, 1);
+}
+
+static void the_primary_repeats_a_refused_first_read(void **state ATTR_UNUSED)
+{
+	open_s3("2");
+	http_fake_answer(f.server, REFUSAL, false);
+	http_fake_answer(f.server, HEAD BYTES, false);
+	start_read(0);
+	RUN_UNTIL(f.done == 1);
+	assert_read(0);
+}
+
+static void errors_of_a_working_secondary_are_final(void **state ATTR_UNUSED)
+{
+	open_s3("2");
+	http_fake_answer(f.server, HEAD BYTES, false);
+	start_read(0);
+	RUN_UNTIL(f.done == 1);
+	http_fake_answer(f.server, REFUSAL, false);
+	start_read(1);
+	RUN_UNTIL(f.done == 2);
+	assert_int_equal(f.reads[1].result, -EACCES);
+	assert_non_null(strstr(f.reads[1].req.err.msg, "s3://bucket/k"));
+	assert_int_equal(http_fake_requests(f.server), 2);
+}
+
+/* Returns how many different loops get jobs after the next sample. */
+static unsigned loops_in_use(void)
+{
+	const uint64_t sample_ms = loop_now_ms(f.loop) + 100;
+	struct loop *loops[READS];
+	unsigned n = 0;
+
+	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
+	for (unsigned i = 0; i < READS; i++) {
+		loops[i] = loop_pool_begin_job(f.loops);
+		if (loops[i] && !n && i && loops[i] == loops[0])
+			n = i;
+	}
+	for (unsigned i = 0; i < READS && loops[i]; i++)
+		loop_pool_end_job(f.loops, loops[i]);
+	return n;
+}
+
+static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
+{
+	loop_pool_free(f.loops);
+	f.loops = loop_pool_new(
+		f.loop, &(struct loop_pool_options){ "fetch", LOOPS, false });
+	assert_int_equal(loops_in_use(), 0);
+	f.owner_s += 1000;
+	assert_int_equal(loops_in_use(), 1);
+	f.others_s += 1000;
+	assert_int_equal(loops_in_use(), LOOPS);
+	(void)loops_in_use(); /* The new threads begin with `others_s`. */
+	assert_int_equal(loops_in_use(), 0);
+}
+
+TEST_MAIN(TEST_WITH(all_loops_share_one_limit),
+	  TEST_WITH(progress_is_reported_before_the_end),
+	  TEST_WITH(cancelled_reads_return_their_slots),
+	  TEST_WITH(the_primary_reads_if_no_secondary_opens),
+	  TEST_WITH(the_primary_repeats_a_refused_first_read),
+	  TEST_WITH(errors_of_a_working_secondary_are_final),
+	  TEST_WITH(the_number_of_loops_follows_the_load))
