@@ -46,20 +46,29 @@ static int take_lock(struct dir *d, struct err *err)
 	return 0;
 }
 
+/* File systems refuse the flags that they do not know, which does no harm. */
+static void add_flag(struct dir *d, int flag)
+{
+	int flags;
+
+	if (ioctl(d->fd, FS_IOC_GETFLAGS, &flags) < 0 || flags & flag)
+		return;
+	flags |= flag;
+	(void)ioctl(d->fd, FS_IOC_SETFLAGS, &flags);
+}
+
 /*
  * ext4 puts files near their directory, and skips inodes deleted in the last
  * minutes one by one: a create costs a millisecond where many were.  The mark
  * of a top directory has it spread what is below over the disk.
+ *
+ * New files inherit the other flag.  Without it, the first read of each file,
+ * and one read per day, would write its inode.
  */
-static void spread_subdirs(struct dir *d)
+static void set_flags(struct dir *d)
 {
-	int flags;
-
-	if (ioctl(d->fd, FS_IOC_GETFLAGS, &flags) < 0 || flags & FS_TOPDIR_FL)
-		return;
-	flags |= FS_TOPDIR_FL;
-	/* Other file systems refuse, and need it not. */
-	(void)ioctl(d->fd, FS_IOC_SETFLAGS, &flags);
+	add_flag(d, FS_TOPDIR_FL);
+	add_flag(d, FS_NOATIME_FL);
 }
 
 static int open_path(struct dir *d, struct err *err)
@@ -69,7 +78,7 @@ static int open_path(struct dir *d, struct err *err)
 	d->fd = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (d->fd < 0)
 		return err_set(err, -errno, "%s: open: %m", d->path);
-	spread_subdirs(d);
+	set_flags(d);
 	d->in_memory = medium_is_memory(d->fd);
 	if (d->tier == TIER_AUTO)
 		d->tier = medium_tier(d->fd);

@@ -254,9 +254,9 @@ static int grant_locked(struct entry *e)
 
 /* The caller uses a file that could be granted if it were verified: if that
  * takes longer, it is for another time. */
-static int grant_verified(struct entry *e, bool check)
+static int grant_verified(struct entry *e)
 {
-	bool verified = read_verifies(e);
+	const bool verified = read_verifies(e);
 	struct dir *d = e->dir;
 	struct list gone;
 	int rv;
@@ -264,13 +264,12 @@ static int grant_verified(struct entry *e, bool check)
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
 	rv = e->doomed ? -EAGAIN : grant_locked(e);
-	check = check && !verified;
-	if (check)
+	if (!verified)
 		scrub_want_locked(e);
 	dir_put_locked(e, &gone);
 	mutex_unlock(&d->store->mutex);
 	dir_reap(d, &gone);
-	if (check)
+	if (!verified)
 		scrub_kick(d);
 	return rv;
 }
@@ -284,12 +283,13 @@ static int grant(struct store *s, uint64_t file, bool check)
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
 	rv = e ? grant_locked(e) : -EAGAIN;
-	unverified = e && !e->verified && entry_complete(e) && !e->fills;
+	unverified =
+		check && e && !e->verified && entry_complete(e) && !e->fills;
 	if (unverified)
 		e->users++;
 	mutex_unlock(&s->mutex);
 	if (unverified)
-		rv = grant_verified(e, check);
+		rv = grant_verified(e);
 	if (rv)
 		return rv;
 	/* The grant keeps the entry. */

@@ -191,8 +191,9 @@ void store_touch(struct store *s, uint64_t file);
  * evicted or not, and nothing in it changes.
  */
 int store_grant(struct store *s, uint64_t file);
-/* Like store_grant(), but does not verify the file in the background.  The
- * caller verifies it by reading all of it, or with store_open_range(). */
+/* Like store_grant(), but does not touch an unverified file: after a reboot
+ * even opening it waits for the disk.  The caller verifies it by reading all of
+ * it, or with store_open_range(). */
 int store_try_grant(struct store *s, uint64_t file);
 void store_release(struct store *s, uint64_t file);
 

@@ -84,6 +84,18 @@ static void a_file_opened_whole_can_be_granted(void **state ATTR_UNUSED)
 	store_release(f.store, 1);
 }
 
+static void trying_a_grant_verifies_no_file(void **state ATTR_UNUSED)
+{
+	struct store_file_state st;
+
+	fill(1, 100 * KIB);
+	store_stop();
+	store_start();
+	assert_int_equal(store_try_grant(f.store, 1), -EAGAIN);
+	assert_int_equal(store_file_state(f.store, 1, &st), 0);
+	assert_false(st.verified);
+}
+
 static void a_corrupt_range_cannot_be_opened(void **state ATTR_UNUSED)
 {
 	struct store_range range;
@@ -192,5 +204,6 @@ TEST_MAIN(TEST_WITH(whole_pages_are_always_verified),
 	  TEST_WITH(open_ranges_share_a_descriptor),
 	  TEST_WITH(a_cached_range_can_be_opened),
 	  TEST_WITH(a_file_opened_whole_can_be_granted),
+	  TEST_WITH(trying_a_grant_verifies_no_file),
 	  TEST_WITH(a_corrupt_range_cannot_be_opened),
 	  TEST_WITH(an_open_range_stays_readable))

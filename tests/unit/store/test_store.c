@@ -2,11 +2,29 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "lib/sim.h"
+
+static void backing_files_keep_no_access_time(void **state ATTR_UNUSED)
+{
+	int fd = open(f.parent, O_RDONLY | O_CLOEXEC), flags = 0;
+	const bool has_flags = ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
+			       (flags & FS_EXTENT_FL); /* ext4 */
+
+	close(fd);
+	if (!has_flags)
+		skip();
+	fill(1, KIB);
+	fd = open(backing_path(1), O_RDONLY | O_CLOEXEC);
+	assert_int_equal(ioctl(fd, FS_IOC_GETFLAGS, &flags), 0);
+	assert_true(flags & FS_NOATIME_FL);
+	close(fd);
+}
 
 static void what_was_filled_is_read(void **state ATTR_UNUSED)
 {
@@ -342,6 +360,7 @@ TEST_MAIN(TEST_WITH(what_was_filled_is_read),
 	  TEST_WITH(a_dropped_file_goes),
 	  TEST_WITH(a_dropped_file_counts_until_released),
 	  TEST_WITH(a_granted_file_that_is_damaged_is_asked_back),
+	  TEST_WITH(backing_files_keep_no_access_time),
 	  TEST_WITH(changes_are_told_once),
 	  TEST_WITH(whole_blocks_are_reported), TEST_WITH(the_state_of_a_file),
 	  TEST_WITH(a_directory_in_use_is_refused),
