@@ -264,6 +264,14 @@ def test_a_mountpoint_reads_without_ranges(nginx, proxy, cluster, workdir):
     cluster.stop()
 
 
+def test_several_loops_share_one_download(nginx, proxy, cluster, workdir):
+    mount = Mount(nginx.uri("whole", "large", port=proxy.port),
+                  {"http.spool-dir": workdir})
+    top = mounted(cluster.start("--set", "worker.loops=3"), "m", mount)
+    same = (top / "f").read_bytes() == LARGE
+    assert same and sum(not entry[2] for entry in proxy.log("get")) == 1
+
+
 # ---- lists of URLs ----
 
 def test_a_list_names_files_wherever_they_are(servers, nginx, cluster):
