@@ -53,6 +53,7 @@ struct draft {
 	struct writer_state s; /* the owner saves its own changes to this */
 	/* Never called from within a draft function.  May close the draft. */
 	void (*on_progress)(struct draft *d);
+	struct writer_affinity affinity; /* the owner may set it; not saved */
 	struct err err;
 	struct list link; /* in open_drafts.open */
 

@@ -36,7 +36,8 @@ void draft_set_spill(struct draft *d, enum draft_spill to);
 bool draft_worker_is_up(const struct draft *d, uint32_t worker);
 /* The best worker that the draft does not use yet, or 0.  It prefers a worker
  * on this host, then one that has the base version, then the placement order.
- * A worker that is stopping is the last choice.
+ * With an affinity, its worker takes the place of the one on this host.  A
+ * worker that is stopping is the last choice.
  */
 uint32_t draft_next_worker(const struct draft *d);
 /* Chooses the workers for a new draft, or starts to wait for one. */

@@ -191,6 +191,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct draft_feed *f)
 		.first = f->sent + 1 - s->before_draft,
 		.edits.at = edits,
 		.may_spill = may_spill(d, worker),
+		.group = d->affinity.group,
 	};
 	/* Hold back the last edit if it may still grow and there are others to
 	 * send. */

@@ -48,6 +48,7 @@ static uint32_t best_worker(const struct draft *d, bool stopping)
 {
 	const struct peer_set *set = &d->client->cluster.set;
 	const struct draft_location *base = &d->s.version_place;
+	const uint64_t group = d->affinity.group;
 	uint32_t order[CANDIDATES], with_base = 0;
 	unsigned i, n;
 
@@ -56,15 +57,17 @@ static uint32_t best_worker(const struct draft *d, bool stopping)
 
 		if (!w->weight || !is_candidate(d, w->id, stopping))
 			continue;
-		if (peer_is_near(peer_set_get(set, w->id)))
+		if (group ? w->id == d->affinity.worker
+			  : peer_is_near(peer_set_get(set, w->id)))
 			return w->id;
 		if (is_among(w->id, base->workers, base->n_workers))
 			with_base = w->id;
 	}
 	if (with_base)
 		return with_base;
-	n = placement_order(&set->live, (struct block_id){ d->s.ino, 0 }, order,
-			    CANDIDATES);
+	n = placement_order(&set->live,
+			    (struct block_id){ group ? group : d->s.ino, 0 },
+			    order, CANDIDATES);
 	for (i = 0; i < n; i++)
 		if (is_candidate(d, order[i], stopping))
 			return order[i];

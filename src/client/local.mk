@@ -30,6 +30,7 @@ libclient_a_SOURCES = \
 	%D%/checksums.c %D%/checksums.h \
 	%D%/writer.c %D%/writer.h %D%/writer_private.h \
 	%D%/writer_commit.c \
+	%D%/writer_join.c %D%/writer_join.h \
 	%D%/writer_state.c %D%/writer_state.h \
 	%D%/writer_memory.c %D%/writer_memory.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

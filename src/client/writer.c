@@ -300,6 +300,7 @@ struct writer *writer_new(struct client *c, const struct writer_options *o)
 		s.length = s.committed_length = 0;
 	w = writer_alloc(c, writer_memory_init(own ? own : o->memory), &s);
 	w->own_memory = own;
+	w->draft.affinity = o->affinity;
 	return w;
 }
 

@@ -25,6 +25,12 @@
 
 struct writer;
 
+/* Places the drafts of several writers together, even from different hosts. */
+struct writer_affinity {
+	uint64_t group;  /* a number that they share; 0: no affinity */
+	uint32_t worker; /* their first choice; or 0 */
+};
+
 struct writer_options {
 	/* WRITER_MEMORY bytes, uninitialized.  NULL: the writer allocates them.
 	 */
@@ -41,6 +47,7 @@ struct writer_options {
 	bool created;
 	/* This writer replaces one for which writer_owes_storage() is true. */
 	bool owes_storage;
+	struct writer_affinity affinity; /* see writer_join.h */
 };
 
 struct writer *writer_new(struct client *c, const struct writer_options *o);

@@ -62,6 +62,7 @@ static int read_record(const struct replay *p, uint64_t at,
 	ssize_t n;
 
 	r->pieces = NULL;
+	r->link = NULL;
 	n = io_read_at(p->fd, &r->head, sizeof(r->head), (off_t)at);
 	if (n != sizeof(r->head) || r->head.magic != DRAFT_MAGIC ||
 	    r->head.n_runs > RUNS_MAX || r->head.bytes > p->size ||
@@ -91,6 +92,13 @@ static void restore_write_position(struct log_files *f,
 		piece = &r->pieces[i];
 		if (piece->kind != STORE_WRITE || !piece->len)
 			continue;
+		if (piece->link) {
+			f->end.linked += piece->len;
+			f->links =
+				piece->link > f->links ? piece->link : f->links;
+			f->scattered = true;
+			continue;
+		}
 		f->next = piece->offset + piece->len;
 		f->sum = piece->sum;
 		if (piece->flags & PIECE_IN_DATA_FILE)
@@ -128,7 +136,8 @@ static void apply(struct replay *p, const struct loaded_record *found)
 
 static bool piece_is_possible(const struct piece *piece)
 {
-	if (piece->kind > STORE_ZERO || piece->len > UINT64_MAX - piece->offset)
+	if (piece->kind > STORE_ZERO || piece->flags & PIECE_CLIPPED ||
+	    piece->len > UINT64_MAX - piece->offset)
 		return false;
 	return piece->kind != STORE_WRITE || !piece->len ||
 	       (piece->len <= STORE_PAGE &&
@@ -160,7 +169,8 @@ static int check_bytes(struct log_reader *reader, const struct draft_record *r)
 	int rv = 0;
 
 	for (i = 0; i < r->head.n_pieces && !rv; i++)
-		if (r->pieces[i].kind == STORE_WRITE && r->pieces[i].len)
+		if (r->pieces[i].kind == STORE_WRITE && r->pieces[i].len &&
+		    !r->pieces[i].link)
 			rv = log_reader_check(reader, &r->pieces[i]);
 	return rv;
 }
@@ -293,7 +303,7 @@ static bool load_log(struct draft_log *log)
 }
 
 /* Parses DRAFT.SEQ.HEAD, and returns the number of parts found: 3 for a log, 2
- * for a data file, and fewer for an unrelated file. */
+ * for a data file or a linked file, and fewer for an unrelated file. */
 static int parse_name(const char *name, struct log_files *f)
 {
 	return sscanf(name, "%16" SCNx64 ".%" SCNx64 ".%" SCNx64, &f->draft,

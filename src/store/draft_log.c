@@ -57,6 +57,11 @@ void draft_log_path(const struct log_files *f, bool data, char path[LOG_PATH])
 			 f->head);
 }
 
+void draft_link_path(const char *data_path, unsigned link, char path[LOG_PATH])
+{
+	snprintf(path, LOG_PATH, "%.*s-%x", LOG_PATH - 10, data_path, link);
+}
+
 uint64_t record_size(const struct record_head *head)
 {
 	return sizeof(*head) + head->n_runs * sizeof(struct run) +
@@ -90,7 +95,7 @@ static uint64_t file_bytes(uint64_t len)
  * RECORD_CLOSES), because those are appended without reserving space. */
 static uint64_t disk_bytes(struct log_ends end)
 {
-	return file_bytes(end.data) +
+	return file_bytes(end.data) + file_bytes(end.linked) +
 	       file_bytes(end.log ? end.log + 2 * sizeof(struct record_head)
 				  : 0);
 }
@@ -186,6 +191,12 @@ static void place_in_order(struct log_files *next, struct draft_record *r,
 		piece = &r->pieces[i];
 		if (piece->kind != STORE_WRITE || !piece->len)
 			continue;
+		if (r->link) {
+			piece->link = next->links;
+			next->end.linked += piece->len;
+			next->scattered = true;
+			continue;
+		}
 		if (piece->offset == next->next && piece->offset % STORE_PAGE)
 			piece->seed = next->sum;
 		next->sum = piece->sum =
@@ -338,9 +349,28 @@ static void remove_file(const struct log_files *f, bool data)
 	(void)unlinkat(f->folder->dir->fd, path, 0);
 }
 
+static void link_path(const struct log_files *f, unsigned link,
+		      char path[LOG_PATH])
+{
+	char data[LOG_PATH];
+
+	draft_log_path(f, true, data);
+	draft_link_path(data, link, path);
+}
+
+static void remove_link(const struct log_files *f, unsigned link)
+{
+	char path[LOG_PATH];
+
+	link_path(f, link, path);
+	(void)unlinkat(f->folder->dir->fd, path, 0);
+}
+
 void draft_log_remove(struct log_files *f)
 {
 	remove_file(f, false);
+	for (; f->links; f->links--)
+		remove_link(f, f->links);
 	if (f->end.data || f->torn)
 		remove_file(f, true);
 	f->end = (struct log_ends){ 0 };
@@ -471,12 +501,29 @@ static int sync_files(struct append *a)
 	return rv;
 }
 
+/* The links are durable before the record that completes the draft is written.
+ * Their data is synced already, so a startup need not verify it. */
+static int add_link(const struct log_files *f, const struct draft_record *r)
+{
+	const int dir = f->folder->dir->fd;
+	char path[LOG_PATH];
+
+	link_path(f, f->links, path);
+	if (linkat(dir, r->link, dir, path, 0) < 0)
+		return -errno;
+	return r->head.flags & RECORD_REQUESTS_SYNC && really_syncs(f)
+		       ? sync_folder(f->folder)
+		       : 0;
+}
+
 static int write_files(struct append *a, const struct draft_record *r,
 		       const void *const *bytes)
 {
 	struct log_files *f = &a->next;
-	int rv;
+	int rv = r->link ? add_link(f, r) : 0;
 
+	if (rv)
+		return rv;
 	a->log = open_file(f, false, !a->files->end.log);
 	if (a->log < 0)
 		return a->log;
@@ -520,8 +567,11 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 	if (rv)
 		return rv;
 	a.next = *f;
+	a.next.links += r->link != NULL;
 	place(&a, r, bytes);
-	if (r->head.n_pieces)
+	/* Linked data takes no more space, although it is counted twice until
+	 * its part is dropped. */
+	if (r->head.n_pieces && !r->link)
 		rv = reserve_space(f, a.next.end, never_fits);
 	if (rv)
 		return rv;
@@ -534,6 +584,8 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 		/* A new log's name includes HEAD, so it is in a.next only. */
 		if (!f->end.log)
 			remove_file(&a.next, false);
+		if (r->link)
+			remove_link(f, a.next.links);
 		(void)truncate_files(f, f->failed ? f->acked : f->end);
 	}
 	if (f->charged != disk_bytes(f->end))

@@ -16,6 +16,9 @@
  * its data goes to the first HEAD bytes of the log, so that a small file needs
  * one sync instead of two.
  *
+ * A joined draft has no data of its own.  Its pieces refer to the files of its
+ * parts, to which it has hard links named DRAFT.SEQ-N.
+ *
  * A RECORD_SYNCED is appended after each sync.  At startup, the data of the
  * records after the last RECORD_SYNCED is verified, and the log ends before the
  * first record that fails.
@@ -73,11 +76,15 @@ struct draft_record {
 	struct record_head head;
 	struct run runs[RUNS_MAX];
 	struct piece *pieces;
+	/* When appending: the path of a file that becomes the log's next linked
+	 * file, or NULL. */
+	const char *link;
 };
 
-/* A byte offset in the log, and one in its data file. */
+/* A byte offset in the log, one in its data file, and the bytes in its linked
+ * files. */
 struct log_ends {
-	uint64_t log, data;
+	uint64_t log, data, linked;
 };
 
 /* A log and its data file.  Only one thread may use it at a time. */
@@ -92,6 +99,7 @@ struct log_files {
 	uint64_t charged; /* bytes counted against the directory's capacity */
 	uint64_t next;    /* A write at this offset continues checksum `sum`. */
 	uint32_t sum;
+	uint16_t links; /* the number of linked files */
 	bool scattered; /* The file was not written purely sequentially. */
 	bool torn;      /* The files may be longer than `end`. */
 	bool failed;    /* A sync has failed, so all further appends fail. */
@@ -101,6 +109,7 @@ struct log_files {
 
 /* draft_log.c */
 void draft_log_path(const struct log_files *f, bool data, char path[LOG_PATH]);
+void draft_link_path(const char *data_path, unsigned link, char path[LOG_PATH]);
 uint64_t record_size(const struct record_head *head); /* without the data */
 uint32_t record_sum(const struct draft_record *r, uint64_t at);
 #define DRAFT_MAGIC UINT32_C(0xd4af7106)
@@ -115,14 +124,15 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 /* Counts the current size of the files against the directory's capacity,
  * without evicting anything. */
 void draft_log_charge(struct log_files *f);
-/* Removes whichever of the two files still exist. */
+/* Removes whichever of its files still exist. */
 void draft_log_remove(struct log_files *f);
 
 /* draft_read.c: reads the pieces of one log. */
 struct log_reader {
 	int dir;
 	char paths[2][LOG_PATH]; /* the log, the data file */
-	int fds[2];
+	int fds[3];              /* those two, and a linked file */
+	uint16_t link;           /* the number of that linked file */
 	char *page;
 };
 

@@ -36,7 +36,7 @@ struct draft_read {
 void log_reader_open(struct log_reader *r, const struct log_files *f)
 {
 	*r = (struct log_reader){ .dir = f->folder->dir->fd,
-				  .fds = { -1, -1 } };
+				  .fds = { -1, -1, -1 } };
 	draft_log_path(f, false, r->paths[0]);
 	draft_log_path(f, true, r->paths[1]);
 }
@@ -51,20 +51,40 @@ void log_reader_close(struct log_reader *r)
 	buffer_put(r->page, STORE_PAGE);
 }
 
+/* Returns a descriptor of the file that has the piece's data, or a code. */
+static int log_reader_file(struct log_reader *r, const struct piece *piece)
+{
+	const bool in_data_file = piece->flags & PIECE_IN_DATA_FILE;
+	int *fd = &r->fds[piece->link ? 2 : in_data_file];
+	const char *path = r->paths[in_data_file];
+	char linked[LOG_PATH];
+
+	if (piece->link && (piece->link != r->link || *fd < 0)) {
+		if (*fd >= 0)
+			close(*fd);
+		*fd = -1;
+		r->link = piece->link;
+		draft_link_path(r->paths[1], piece->link, linked);
+		path = linked;
+	}
+	if (*fd < 0)
+		*fd = openat(r->dir, path, O_RDONLY | O_CLOEXEC);
+	if (*fd < 0)
+		return errno == ENOENT ? -EBADMSG : -errno;
+	return *fd;
+}
+
 /* Reads and verifies `n` pieces that are adjacent on disk. */
 static int read_pieces(struct log_reader *r, const struct piece *piece,
 		       size_t n, char *to)
 {
 	const size_t len = piece[n - 1].at + piece[n - 1].len - piece->at;
-	const bool in_data_file = piece->flags & PIECE_IN_DATA_FILE;
+	const int fd = log_reader_file(r, piece);
 	ssize_t got;
 
-	if (r->fds[in_data_file] < 0)
-		r->fds[in_data_file] = openat(r->dir, r->paths[in_data_file],
-					      O_RDONLY | O_CLOEXEC);
-	if (r->fds[in_data_file] < 0)
-		return errno == ENOENT ? -EBADMSG : -errno;
-	got = io_read_at(r->fds[in_data_file], to, len, (off_t)piece->at);
+	if (fd < 0)
+		return fd;
+	got = io_read_at(fd, to, len, (off_t)piece->at);
 	if (got != (ssize_t)len)
 		return got < 0 ? (int)got : -EBADMSG;
 	for (; n; n--, to += piece++->len)
@@ -90,6 +110,8 @@ static size_t count_adjacent(const struct piece *piece, size_t most,
 	for (n = 1; n < most; n++, piece++)
 		if (piece[1].kind != STORE_WRITE ||
 		    (piece[1].flags ^ piece->flags) & PIECE_IN_DATA_FILE ||
+		    piece[1].link != piece->link ||
+		    piece[1].flags & PIECE_CLIPPED ||
 		    piece[1].offset != piece->offset + piece->len ||
 		    piece[1].at != piece->at + piece->len ||
 		    piece[1].offset + piece[1].len > end)
@@ -111,7 +133,10 @@ static ssize_t read_work(struct task *t)
 		memset(buf, 0, r->req->len);
 	for (i = 0; i < r->layers.n && !rv; i += n) {
 		piece = &r->layers.at[i];
-		from = piece->offset > offset ? piece->offset : offset;
+		from = piece->flags & PIECE_CLIPPED
+			       ? (piece->offset / REGION + 1) * REGION
+			       : piece->offset;
+		from = from > offset ? from : offset;
 		to = piece->offset + piece->len;
 		to = to < end ? to : end;
 		n = 1;

@@ -45,7 +45,9 @@ static bool fits_quota_locked(struct entry *e, const struct store_rules *rules,
 	       rules->pinned;
 }
 
-/* Makes the file at `from` the backing file of `e`. */
+/* Makes the file at `from` the backing file of `e`.  That is refused if a
+ * joined draft links to it, because eviction may punch holes in a backing file.
+ */
 static int rename_to_backing_file(struct entry *e, const char *from)
 {
 	const int dir = e->dir->fd;
@@ -56,7 +58,8 @@ static int rename_to_backing_file(struct entry *e, const char *from)
 
 	if (fd < 0)
 		return -errno;
-	if (fstat(fd, &st) < 0 || (uint64_t)st.st_size < e->size ||
+	if (fstat(fd, &st) < 0 || st.st_nlink > 1 ||
+	    (uint64_t)st.st_size < e->size ||
 	    ((uint64_t)st.st_size > e->size &&
 	     (ftruncate(fd, (off_t)e->size) < 0 || fstat(fd, &st) < 0)))
 		rv = -EIO;

@@ -31,7 +31,14 @@
 
 #define PIECES_MAX (UINT32_MAX / 2) /* per log */
 
-enum job_kind { JOB_FILL, JOB_WRITE, JOB_CLOSE, JOB_DROP, JOB_ABANDON };
+enum job_kind {
+	JOB_FILL,
+	JOB_LINK,
+	JOB_WRITE,
+	JOB_CLOSE,
+	JOB_DROP,
+	JOB_ABANDON
+};
 
 struct draft_job {
 	struct list link; /* in its log's jobs */
@@ -43,9 +50,10 @@ struct draft_job {
 	struct branch *branch;
 
 	struct draft_record record;
-	const void **bytes; /* the data of each piece */
-	uint32_t allocated; /* allocated length of record.pieces and `bytes` */
-	uint64_t length;    /* of the content after these pieces */
+	const void **bytes;  /* the data of each piece */
+	uint32_t allocated;  /* allocated length of record.pieces and `bytes` */
+	uint64_t length;     /* of the content after these pieces */
+	char part[LOG_PATH]; /* see record.link */
 
 	/* Set if dropping a log's last branch turns it into a cached file. */
 	uint32_t *sums;
@@ -57,11 +65,21 @@ static void on_job_done(struct task *t);
 
 /* ---- starting a draft ---- */
 
+/* Rendezvous hashing of a group over the directories. */
+static uint64_t group_rank(const struct dir *d, uint64_t group)
+{
+	uint64_t x = group + (uint64_t)(d - d->store->dirs);
+
+	x *= UINT64_C(0x9e3779b97f4a7c15);
+	return (x ^ x >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+}
+
 /* Prefers the fastest directory in which drafts would take less than half the
  * capacity, and otherwise the one with the most space left for drafts. */
 static bool is_better_locked(const struct dir *d, const struct dir *than,
-			     uint64_t length)
+			     const struct store_draft_start *start)
 {
+	const uint64_t length = start->length;
 	const bool has_space = d->draft_bytes + length < d->capacity / 2;
 
 	if (d->service != than->service)
@@ -70,6 +88,9 @@ static bool is_better_locked(const struct dir *d, const struct dir *than,
 		return has_space;
 	if (has_space && d->tier != than->tier)
 		return d->tier < than->tier;
+	if (has_space && start->group)
+		return group_rank(d, start->group) >
+		       group_rank(than, start->group);
 	return d->capacity + than->draft_bytes >
 	       than->capacity + d->draft_bytes;
 }
@@ -91,7 +112,7 @@ static int choose_folder(struct store *s, const struct store_draft_start *start,
 			continue;
 		any = true;
 		if (d->capacity >= least &&
-		    (!best || is_better_locked(d, best, start->length)))
+		    (!best || is_better_locked(d, best, start)))
 			best = d;
 	}
 	mutex_unlock(&s->mutex);
@@ -143,6 +164,23 @@ static struct branch *share_base(struct store *s,
 	return b;
 }
 
+static struct branch *branch_in_new_log(struct store *s,
+					struct draft_folder *folder,
+					uint64_t draft)
+{
+	return branch_new(draft_log_new(folder, draft, s->drafts->next_seq++),
+			  draft, NULL, 0);
+}
+
+static void set_pending(struct store *s, struct branch *b,
+			const struct store_draft_start *start)
+{
+	b->ino = start->ino;
+	b->first = start->edit_seq;
+	b->first_length = start->length;
+	stored_draft_get(s, start->draft)->pending = b;
+}
+
 int store_draft_begin(struct store *s, const struct store_draft_start *start,
 		      struct err *err)
 {
@@ -155,15 +193,21 @@ int store_draft_begin(struct store *s, const struct store_draft_start *start,
 		rv = choose_folder(s, start, &folder, err);
 		if (rv)
 			return rv;
-		b = branch_new(draft_log_new(folder, start->draft,
-					     s->drafts->next_seq++),
-			       start->draft, NULL, 0);
+		b = branch_in_new_log(s, folder, start->draft);
 	}
-	b->ino = start->ino;
-	b->first = start->edit_seq;
-	b->first_length = start->length;
-	stored_draft_get(s, start->draft)->pending = b;
+	set_pending(s, b, start);
 	return needs_bytes;
+}
+
+void store_draft_begin_join(struct store *s,
+			    const struct store_draft_start *start)
+{
+	const struct branch *first =
+		stored_draft_branch_at(s, start->base, start->base_seq);
+
+	set_pending(
+		s, branch_in_new_log(s, first->log->named.folder, start->draft),
+		start);
 }
 
 /* ---- building the record of a job ---- */
@@ -278,6 +322,60 @@ static int plan_write(struct draft_job *job)
 	return check_memory(job);
 }
 
+/* Adds the part's pieces, with their checksums, after the content so far. */
+static void add_part(struct draft_job *job, const struct pieces *all,
+		     const struct view *view)
+{
+	const uint64_t start = job->length;
+	const struct piece *from;
+	struct piece *to;
+
+	for (const struct run *run = view->runs;
+	     run < view->runs + view->n_runs; run++)
+		for (uint32_t i = run->from; i < run->to && i < view->end;
+		     i++) {
+			from = &all->at[i];
+			if (from->kind != STORE_WRITE || !from->len)
+				continue;
+			to = add_piece(job, STORE_WRITE, start + from->offset,
+				       from->len);
+			to->at = from->at;
+			to->seed = from->seed;
+			to->sum = from->sum;
+		}
+}
+
+static int plan_link(struct draft_job *job)
+{
+	struct store_draft_req *req = job->req;
+	const struct branch *b = job->branch;
+	const struct branch *part =
+		stored_draft_branch_at(job->store, req->part, req->part_seq);
+	const struct store_edit cut = { .kind = STORE_RESIZE,
+					.offset = b->first_length };
+	bool in_data_file = false;
+	struct view view = { 0 };
+
+	if (part)
+		view = branch_view(part, req->part_seq);
+	if (!part || part->log->named.folder != b->log->named.folder ||
+	    part->synced_seq < req->part_seq || part->log->damaged ||
+	    part->log->failed || part->log->leaving ||
+	    !pieces_are_contiguous(&part->log->pieces, &view, &in_data_file,
+				   NULL))
+		return err_set(&req->err, -EXDEV,
+			       "a part is in another cache directory, or is "
+			       "not one synced and intact file");
+	draft_log_path(&part->log->named, in_data_file, job->part);
+	job->record.link = job->part;
+	add_part(job, &part->log->pieces, &view);
+	if (req->sync) {
+		add_edit(job, &cut, PIECE_LAST);
+		job->record.head.flags |= RECORD_REQUESTS_SYNC;
+	}
+	return check_memory(job);
+}
+
 /* Dropping the last branch of a log also removes the log's files. */
 static int plan_drop(struct draft_job *job)
 {
@@ -332,7 +430,7 @@ static int plan(struct draft_job *job)
 	if (b->n_runs)
 		job->length =
 			b->log->pieces.at[b->runs[b->n_runs - 1].to - 1].length;
-	return plan_write(job);
+	return job->kind == JOB_LINK ? plan_link(job) : plan_write(job);
 }
 
 /* ---- running a job ---- */
@@ -508,7 +606,7 @@ static void request(struct store *s, struct store_draft_req *req,
 
 	if (d && kind != JOB_CLOSE && kind != JOB_DROP)
 		b = d->pending;
-	if (!b && kind != JOB_FILL && kind != JOB_ABANDON)
+	if (!b && kind != JOB_FILL && kind != JOB_LINK && kind != JOB_ABANDON)
 		b = stored_draft_top(d);
 	req->done = done;
 	req->never_fits = false;
@@ -522,6 +620,12 @@ void store_draft_fill(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done)
 {
 	request(s, req, JOB_FILL, done);
+}
+
+void store_draft_link(struct store *s, struct store_draft_req *req,
+		      store_draft_fn done)
+{
+	request(s, req, JOB_LINK, done);
 }
 
 void store_draft_abandon(struct store *s, struct store_draft_req *req,

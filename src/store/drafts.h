@@ -47,6 +47,9 @@ struct store_draft_req {
 	void *buf;
 	size_t len; /* A read shortens it at the end of the content. */
 
+	/* For a link: another draft, and the edit that selects its content. */
+	uint64_t part, part_seq;
+
 	/* For a drop: the id under which to cache the content, or 0. */
 	uint64_t file;
 	struct store_rules rules;
@@ -72,6 +75,8 @@ struct store_draft_start {
 	bool dense; /* The content is not expected to have holes. */
 	/* The content is the draft's own, and moves to a larger directory. */
 	bool outgrown;
+	/* Drafts with the same value, unless it is 0, prefer one directory. */
+	uint64_t group;
 };
 
 /*
@@ -91,6 +96,17 @@ void store_draft_fill(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done);
 void store_draft_abandon(struct store *s, struct store_draft_req *req,
 			 store_draft_fn done);
+
+/* Like store_draft_begin(), for initial content that store_draft_link()
+ * supplies. `base` is its first part, which the store must have. */
+void store_draft_begin_join(struct store *s,
+			    const struct store_draft_start *start);
+/* Appends `part` to the initial content, by a hard link to its file.  The
+ * caller must not drop the part meanwhile.  The last part has `sync`, which
+ * makes the draft visible.  Fails with -EXDEV unless the part is synced, was
+ * written sequentially, and is in the directory of the first one. */
+void store_draft_link(struct store *s, struct store_draft_req *req,
+		      store_draft_fn done);
 
 /* Atomically appends those edits that the draft does not have yet.  They
  * survive a crash of the process, and with `sync` also a power cut.  Fails with

@@ -152,8 +152,11 @@ static void layers_add(struct layers *out, const struct piece *piece,
 	}
 	layer = &out->at[out->n++];
 	*layer = *piece;
-	if (piece->kind == STORE_WRITE)
+	if (piece->kind == STORE_WRITE) {
+		if (piece->offset / REGION < range.from / REGION)
+			layer->flags |= PIECE_CLIPPED;
 		return;
+	}
 	layer->offset = max_u64(piece->offset, range.from);
 	layer->len =
 		min_u64(piece->offset + piece->len, range.to) - layer->offset;
@@ -260,7 +263,7 @@ bool pieces_are_contiguous(const struct pieces *p, const struct view *view,
 			if (!written)
 				*in_data_file =
 					piece->flags & PIECE_IN_DATA_FILE;
-			if (piece->kind != STORE_WRITE ||
+			if (piece->kind != STORE_WRITE || piece->link ||
 			    piece->offset != written || piece->at != written ||
 			    *in_data_file !=
 				    (bool)(piece->flags & PIECE_IN_DATA_FILE) ||

@@ -20,6 +20,9 @@ enum piece_flags {
 	PIECE_LAST = 2,  /* completes an edit, or the initial content */
 	PIECE_IN_DATA_FILE =
 		4, /* Its data is in the data file, not in the log. */
+	/* Only in struct layers: it starts in the region before the one for
+	 * which it was found, and must be applied only to the latter. */
+	PIECE_CLIPPED = 8,
 };
 
 /* The layout is the same in memory and on disk. */
@@ -34,7 +37,10 @@ struct piece {
 	uint32_t seed, sum;
 	uint8_t kind; /* enum store_edit_kind */
 	uint8_t flags;
-	uint8_t zero[6];
+	/* If not 0, its data is in the log's linked file of that number.  Such
+	 * a piece may cross a page boundary. */
+	uint16_t link;
+	uint8_t zero[4];
 };
 
 /* Bytes of memory per piece, including its share of the index. */

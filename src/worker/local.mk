@@ -64,6 +64,7 @@ libworker_a_SOURCES += %D%/replicas/replicate.c
 libworker_a_SOURCES += %D%/replicas/hot_replicas.c %D%/replicas/hot_replicas.h
 libworker_a_SOURCES += %D%/write/draft.h
 libworker_a_SOURCES += %D%/write/draft_base.c %D%/write/draft_base.h
+libworker_a_SOURCES += %D%/write/draft_join.c
 libworker_a_SOURCES += %D%/write/draft_read.c
 libworker_a_SOURCES += %D%/write/draft_shares.c %D%/write/draft_shares.h
 libworker_a_SOURCES += %D%/write/draft_write.c

@@ -235,6 +235,7 @@ FORWARD(draft_read, drafts)
 FORWARD(draft_edits, drafts)
 FORWARD(draft_use, drafts)
 FORWARD(draft_copy, drafts)
+FORWARD(draft_join, drafts)
 
 static void forward_release(void *role, struct rpc_call *call,
 			    const void *request)
@@ -280,6 +281,7 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_draft_edits] = forward_draft_edits,
 	[WORKER_CALL_draft_use] = forward_draft_use,
 	[WORKER_CALL_draft_copy] = forward_draft_copy,
+	[WORKER_CALL_draft_join] = forward_draft_join,
 };
 
 /* ---- the entry of every call ---- */

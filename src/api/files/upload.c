@@ -177,11 +177,13 @@ static void start_writer(struct api_upload *u, const struct attr *attr,
 		plan.type = u->o.type;
 	u->type = plan.type;
 	take_attr(u, attr);
-	u->writer = writer_new(u->api->client, &(struct writer_options){
-						       .attr = attr,
-						       .plan = &plan,
-						       .anew = anew,
-					       });
+	u->writer =
+		writer_new(u->api->client, &(struct writer_options){
+						   .attr = attr,
+						   .plan = &plan,
+						   .anew = anew,
+						   .affinity = u->o.affinity,
+					   });
 	upload_step_end(u, 0);
 }
 

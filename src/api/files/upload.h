@@ -12,6 +12,7 @@
 #pragma once
 
 #include "api/files/files.h"
+#include "client/writer.h"
 
 struct api_upload;
 
@@ -42,6 +43,8 @@ struct upload_options {
 	enum upload_inherits inherits; /* as far as the user is permitted */
 	enum write_type type;          /* 0: use the path's policy */
 	bool internal; /* allow names with TEMP_NAME_RESERVED_PREFIX */
+	struct writer_affinity
+		affinity; /* for a future part of upload_join() */
 };
 
 /* Sets *out before `done` runs. */
@@ -65,6 +68,13 @@ void upload_body(struct api_upload *u, upload_filter_fn filter,
  * -ESTALE: that version no longer exists. */
 void upload_file(struct api_upload *u, const struct attr *from, uint64_t offset,
 		 uint64_t len, upload_filter_fn filter, api_request_fn done);
+
+/* Tries to fill an empty new file with the versions `parts`, which the user may
+ * read, without copying their data.  If that is not possible, the step succeeds
+ * too, and the file stays empty. */
+void upload_join(struct api_upload *u, const struct attr *parts, size_t n,
+		 api_request_fn done);
+bool upload_is_empty(const struct api_upload *u);
 
 /* Truncates the file or extends it with zeros.  Call it before appending. */
 void upload_resize(struct api_upload *u, uint64_t length, api_request_fn done);

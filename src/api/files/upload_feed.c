@@ -6,7 +6,7 @@
  * is busy and the buffer is full, no data is accepted, which applies
  * backpressure to the client or the source file.
  *
- * Each function of upload.h that supplies data completes in feed_continue(),
+ * Each function of upload.h that copies data completes in feed_continue(),
  * and only after the writer has replied.
  */
 #include "api/files/upload_state.h"
@@ -14,6 +14,8 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "client/writer_join.h"
 
 enum {
 	BUFFER_BYTES = 256 << 10,
@@ -257,6 +259,23 @@ void upload_file(struct api_upload *u, const struct attr *from, uint64_t offset,
 	f->n_read = f->n_fed = 0;
 	f->left = len;
 	feed_continue(f);
+}
+
+static void on_joined(void *upload)
+{
+	upload_step_end(upload, 0);
+}
+
+void upload_join(struct api_upload *u, const struct attr *parts, size_t n,
+		 api_request_fn done)
+{
+	upload_step_begin(u, done);
+	writer_join(u->writer, parts, n, on_joined, u);
+}
+
+bool upload_is_empty(const struct api_upload *u)
+{
+	return !writer_length(u->writer) && !(u->feed && u->feed->n_buffered);
 }
 
 void upload_resize(struct api_upload *u, uint64_t length, api_request_fn done)

@@ -209,6 +209,8 @@ void s3_store(struct s3_gateway_write *w, const struct s3_store *store,
 						   .how = w->how,
 						   .mode = S3_PRIVATE_MODE,
 						   .type = store->part_type,
+						   .affinity =
+							   store->part_affinity,
 						   .internal = true }
 			: s3_write_options(w, store->path);
 	int rv;

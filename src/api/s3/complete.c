@@ -2,7 +2,8 @@
  * The S3 operation CompleteMultipartUpload.
  *
  * The parts that the request lists are checked against the uploaded parts, and
- * copied into a new file.  Committing that file creates the object, and the
+ * joined into a new file, which takes over their data.  If that is not
+ * possible, they are copied.  Committing that file creates the object, and the
  * upload is then removed.  If the operation fails before the commit, the upload
  * is unchanged.
  *
@@ -132,7 +133,7 @@ static void complete_fail(struct api_request *req, int code)
 		s3_write_fail(s3_write_of(req), code);
 }
 
-/* ---- copying the parts (callbacks in reverse order) ---- */
+/* ---- joining or copying the parts (callbacks in reverse order) ---- */
 
 static void on_committed(struct api_request *req, int code)
 {
@@ -206,6 +207,65 @@ static void complete_copy_next(struct api_request *req, int code)
 		upload_commit(c->upload, s3_annotate_upload, on_committed);
 }
 
+static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
+			      struct s3_body_digest *checksum)
+{
+	const char *value = s3_meta_get(meta, s3_algorithm_field(a));
+
+	return value && s3_digest_from_base64(checksum, a, value);
+}
+
+static uint64_t part_length(const struct complete_op *c, size_t i)
+{
+	return c->m.scan.found[c->parts[i].found].attr.length;
+}
+
+/* Whether the object's checksum, if any, follows from those of its parts.  With
+ * `add`, also computes it. */
+static bool complete_combine_crcs(struct complete_op *c, bool add)
+{
+	const enum s3_algorithm a = c->checksum.algorithm;
+	struct s3_body_digest crc;
+
+	for (size_t i = 0; a && !c->composite && i < c->n_parts; i++) {
+		if (a >= S3_SHA1 ||
+		    !part_has_checksum(&c->m.metas[c->parts[i].found], a, &crc))
+			return false;
+		if (add)
+			s3_digester_add_crc(&c->checksum, &crc,
+					    part_length(c, i));
+	}
+	return true;
+}
+
+static void on_joined(struct api_request *req, int code)
+{
+	struct complete_op *c = complete_op_of(req);
+
+	if (!code && !upload_is_empty(c->upload)) {
+		complete_combine_crcs(c, true);
+		c->copied = c->n_parts;
+	}
+	on_step(req, code);
+}
+
+/* An object of one small part is cheaper to copy. */
+static void on_opened(struct api_request *req, int code)
+{
+	struct complete_op *c = complete_op_of(req);
+	struct attr *parts;
+
+	if (code || part_length(c, 0) < PART_MIN ||
+	    !complete_combine_crcs(c, false)) {
+		on_step(req, code);
+		return;
+	}
+	parts = api_request_own(req, mem_array(c->n_parts, sizeof(*parts)));
+	for (size_t i = 0; i < c->n_parts; i++)
+		parts[i] = c->m.scan.found[c->parts[i].found].attr;
+	upload_join(c->upload, parts, c->n_parts, on_joined);
+}
+
 static void on_matched(struct api_request *req, int code)
 {
 	const struct upload_options options =
@@ -215,18 +275,10 @@ static void on_matched(struct api_request *req, int code)
 		complete_fail(req, code);
 	else
 		upload_open(req, &complete_op_of(req)->upload, &options,
-			    on_step);
+			    on_opened);
 }
 
 /* ---- validating the parts ---- */
-
-static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
-			      struct s3_body_digest *checksum)
-{
-	const char *value = s3_meta_get(meta, s3_algorithm_field(a));
-
-	return value && s3_digest_from_base64(checksum, a, value);
-}
 
 /* Also checks the owner, because the user could move another user's file into
  * the upload through a mountpoint. */
@@ -277,11 +329,6 @@ static int complete_find_parts(struct complete_op *c)
 					checksum.len);
 	}
 	return 0;
-}
-
-static uint64_t part_length(const struct complete_op *c, size_t i)
-{
-	return c->m.scan.found[c->parts[i].found].attr.length;
 }
 
 static int complete_check_lengths(struct complete_op *c)

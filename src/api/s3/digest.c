@@ -84,6 +84,44 @@ void s3_digester_add(struct s3_digester *d, const void *data, size_t len)
 		d->crc = crc64nvme(d->crc, data, len);
 }
 
+/* Multiplies two polynomials modulo that of the CRC.  They are bit-reflected,
+ * so the highest bit is the coefficient of x^0. */
+static uint64_t crc_multiply(enum s3_algorithm algorithm, uint64_t a,
+			     uint64_t b)
+{
+	static const uint64_t polynomials[S3_ALGORITHMS] = {
+		[S3_CRC32] = 0xedb88320,
+		[S3_CRC32C] = 0x82f63b78,
+		[S3_CRC64NVME] = UINT64_C(0x9a6c9329ac4bc9b5),
+	};
+	uint64_t product = 0;
+
+	for (size_t bit = 8 * algorithms[algorithm].len; bit-- > 0;) {
+		if (a >> bit & 1)
+			product ^= b;
+		b = b >> 1 ^ (b & 1 ? polynomials[algorithm] : 0);
+	}
+	return product;
+}
+
+/* The CRC of A followed by B is crc(A) * x^(8 * len(B)) + crc(B). */
+void s3_digester_add_crc(struct s3_digester *d,
+			 const struct s3_body_digest *crc, uint64_t len)
+{
+	uint64_t power = 0, value = 0;
+
+	for (size_t i = 0; i < crc->len; i++) {
+		value = value << 8 | crc->bytes[i];
+		power = power << 8 | (i == 1 ? 0x80 : 0); /* x^8 */
+	}
+	for (; len; len >>= 1) {
+		if (len & 1)
+			d->crc = crc_multiply(d->algorithm, power, d->crc);
+		power = crc_multiply(d->algorithm, power, power);
+	}
+	d->crc ^= value;
+}
+
 struct s3_body_digest s3_digester_take(struct s3_digester *d)
 {
 	struct s3_body_digest out = { .len = algorithms[d->algorithm].len };

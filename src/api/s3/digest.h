@@ -44,6 +44,10 @@ enum s3_algorithm s3_checksum_named(const char *name);
 
 void s3_digester_open(struct s3_digester *d, enum s3_algorithm a);
 void s3_digester_add(struct s3_digester *d, const void *data, size_t len);
+/* The same for `len` bytes of which only the digest is known.  Only for a CRC.
+ */
+void s3_digester_add_crc(struct s3_digester *d,
+			 const struct s3_body_digest *crc, uint64_t len);
 /* Returns the digest of the data added so far, and resets the digester. */
 struct s3_body_digest s3_digester_take(struct s3_digester *d);
 void s3_digester_close(struct s3_digester *d);

@@ -10,6 +10,9 @@
  * its own privileges.  The directory is private to the user, and parts are
  * written into it like any other file.
  *
+ * All parts go to the worker next to the gateway that created the upload, so
+ * that it can join them without a copy.
+ *
  * Parts normally stay in the cache.  The key's write type may make writers wait
  * for the storage anyway.  In that case, parts that would fill more than half
  * of a worker's cache are written to the storage instead, so that an object can
@@ -29,7 +32,7 @@
 #include "api/s3/routes.h"
 #include "api/s3/tags.h"
 #include "base/time_ns.h"
-#include "client/writer.h"
+#include "client/writer_join.h"
 #include "runtime/secret.h"
 
 enum {
@@ -275,6 +278,9 @@ static void on_directory_made(struct api_request *req, int code,
 {
 	const struct create_reply *r = reply;
 
+	s3_meta_set(s3_of(req), &s3_write_of(req)->meta, S3_RECORD_WORKER,
+		    api_request_printf(req, "%" PRIu32,
+				       writers_local_worker(req->api->client)));
 	if (code)
 		on_recorded(req, code);
 	else
@@ -378,7 +384,7 @@ void s3_create_multipart(struct s3_request *s)
 		s3_fail_code(s, -EBADMSG);
 		return;
 	}
-	/* Prefetch the list of workers, which the first part will need. */
+	/* Prefetch the list of workers, for the record and the first part. */
 	(void)writers_min_capacity(s->base.api->client);
 	text_encode(&path, s->at.path, strlen(s->at.path), true);
 	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
@@ -490,6 +496,20 @@ static bool part_fits(struct api_request *req, const struct part_upload *p)
 	return !capacity || len <= capacity / 2 / p->number;
 }
 
+static struct writer_affinity part_affinity(const struct s3_multipart *m)
+{
+	const char *recorded = s3_meta_get(&m->record, S3_RECORD_WORKER);
+	uint64_t worker;
+
+	if (!recorded || !s3_number(recorded, &worker))
+		worker = 0;
+	return (struct writer_affinity){
+		.group = 1 +
+			 id_number(m->id, ID_DIGITS - TIME_DIGITS, TIME_DIGITS),
+		.worker = (uint32_t)worker,
+	};
+}
+
 static void part_store(struct api_request *req, int code)
 {
 	struct part_upload *p = s3_of(req)->state;
@@ -509,13 +529,15 @@ static void part_store(struct api_request *req, int code)
 	store.path = api_request_printf(req, "%s/%0*" PRIu64, p->m.directory,
 					PART_DIGITS, p->number);
 	p->store = store;
-	if (part_fits(req, p))
+	if (part_fits(req, p)) {
+		p->store.part_affinity = part_affinity(&p->m);
 		s3_store(&c->w, &p->store, on_part_stored);
-	else
+	} else {
 		files_find(req,
 			   &(struct files_query){ .path = s3_of(req)->at.path,
 						  .link = true },
 			   on_key_found);
+	}
 }
 
 static void on_upload_of_part(struct api_request *req, int code)

@@ -19,6 +19,8 @@
 #define S3_RECORD_PRIVATE   S3_RECORD_PREFIX "private" /* a flag */
 #define S3_RECORD_ALGORITHM S3_RECORD_PREFIX "algorithm"
 #define S3_RECORD_TYPE      S3_RECORD_PREFIX "type" /* checksum type */
+/* The id of the worker that should get all parts, or 0. */
+#define S3_RECORD_WORKER S3_RECORD_PREFIX "worker"
 
 enum { S3_PARTS_MAX = 10000 };
 

@@ -26,6 +26,7 @@ struct s3_store {
 	const char *path;
 	bool is_part; /* a multipart part, not an object */
 	enum write_type part_type;
+	struct writer_affinity part_affinity;
 	/* Copy this range of a file version.  NULL: use the request body. */
 	const struct attr *from;
 	uint64_t offset, len;

@@ -231,6 +231,7 @@ static void change_create(struct draft_change *c)
 		.base = c->base_staged.draft,
 		.base_seq = c->base_staged.mark,
 		.dense = !c->base_staged.draft,
+		.group = req->group,
 	};
 	change_prepare(c);
 }

@@ -126,6 +126,8 @@ void serve_draft_write(struct drafts *drafts, struct rpc_call *call,
 		       const struct draft_write_request *req);
 void serve_draft_copy(struct drafts *drafts, struct rpc_call *call,
 		      const struct draft_copy_request *req);
+void serve_draft_join(struct drafts *drafts, struct rpc_call *call,
+		      const struct draft_join_request *req);
 void serve_draft_read(struct drafts *drafts, struct rpc_call *call,
 		      const struct draft_read_request *req);
 void serve_draft_edits(struct drafts *drafts, struct rpc_call *call,

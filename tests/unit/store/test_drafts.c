@@ -7,6 +7,7 @@
 #include "draft_fixture.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -408,7 +409,140 @@ static void edits_after_a_torn_edit_never_reappear(void **s ATTR_UNUSED)
 	assert_int_equal(draft_compare(1, 2, 1, 0, 99), 20);
 }
 
+/* ---- joined drafts ---- */
+
+enum { JOINED = 100, PARTS = 3 };
+
+/* Drafts 1 to 3.  Pieces of the second cross the boundaries of regions, and the
+ * third is stored in its log. */
+static const uint64_t part_sizes[PARTS] = { MIB + 777, 2 * MIB, 5000 };
+
+/* Links the first `n` of the parts, which are written first. */
+static void join(unsigned n)
+{
+	struct store_draft_start start = {
+		.draft = JOINED, .ino = JOINED, .edit_seq = 1, .base = 1
+	};
+	struct store_draft_req req = { .draft = JOINED };
+	uint64_t seqs[PARTS];
+
+	for (unsigned i = 0; i < PARTS; i++) {
+		seqs[i] = put_all(i + 1, i + 1, part_sizes[i]);
+		start.length += part_sizes[i];
+	}
+	start.base_seq = seqs[0];
+	store_draft_begin_join(f.store, &start);
+	for (unsigned i = 0; i < n; i++) {
+		req.part = i + 1;
+		req.part_seq = seqs[i];
+		req.sync = i + 1 == PARTS;
+		assert_int_equal(draft_do(store_draft_link, &req), 0);
+	}
+}
+
+/* The caller frees the expected content. */
+static char *joined_content(size_t *len)
+{
+	char *all = mem_alloc(4 * MIB);
+
+	*len = 0;
+	for (unsigned i = 0; i < PARTS; *len += part_sizes[i++])
+		pattern(i + 1, 0, all + *len, part_sizes[i]);
+	return all;
+}
+
+static void assert_joined(uint64_t edit_seq, const char *want, size_t len)
+{
+	struct store_draft_req req = { .draft = JOINED,
+				       .edit_seq = edit_seq,
+				       .buf = mem_alloc(len) };
+
+	for (req.offset = 0; req.offset < len; req.offset += MIB / 2 + 1) {
+		req.len = len;
+		assert_int_equal(draft_do(store_draft_read, &req), 0);
+		assert_int_equal(req.len, len - req.offset);
+		assert_true(memcmp(req.buf, want + req.offset, req.len) == 0);
+	}
+	free(req.buf);
+}
+
+static size_t count_draft_files(void)
+{
+	char *all = mem_printf("%s/drafts-*/*", f.dir);
+	glob_t found = { 0 };
+	size_t n;
+
+	glob(all, 0, NULL, &found);
+	n = found.gl_pathc;
+	globfree(&found);
+	free(all);
+	return n;
+}
+
+static void a_joined_draft_outlives_its_parts(void **state ATTR_UNUSED)
+{
+	size_t len;
+	char *want = joined_content(&len);
+
+	join(PARTS);
+	for (uint64_t part = 1; part <= PARTS; part++) {
+		drop(part, state_of(part).edit_seq, part);
+		/* Eviction could punch holes into the shared file. */
+		assert_false(is_complete(part));
+	}
+	assert_joined(1, want, len);
+	store_crash();
+	store_start();
+	assert_joined(1, want, len);
+	assert_int_equal(state_of(JOINED).synced_seq, 1);
+	assert_in_range(draft_bytes(), len, len + 64 * KIB);
+	assert_false(store_draft_is_contiguous(f.store, JOINED, 1));
+	drop(JOINED, 1, 0);
+	assert_int_equal(count_draft_files(), 0);
+	assert_int_equal(draft_bytes(), 0);
+	free(want);
+}
+
+static void a_joined_draft_can_be_modified(void **state ATTR_UNUSED)
+{
+	const uint64_t at = 3 * MIB - 200 * KIB; /* up to a region's end */
+	size_t len;
+	char *want = joined_content(&len);
+
+	join(PARTS);
+	assert_int_equal(draft_put(JOINED, 2, 9, at, 200 * KIB, true), 0);
+	assert_joined(1, want, len);
+	pattern(9, at, want + at, 200 * KIB);
+	assert_joined(2, want, len);
+	restart();
+	assert_joined(2, want, len);
+	free(want);
+}
+
+static void an_unfinished_join_leaves_nothing(void **state ATTR_UNUSED)
+{
+	struct store_draft_req req = { .draft = JOINED,
+				       .part = 4,
+				       .part_seq = 1 };
+	struct store_draft_state st;
+
+	join(PARTS - 1);
+	assert_int_equal(draft_put(4, 1, 4, 0, 10, false), 0); /* not synced */
+	assert_int_equal(draft_do(store_draft_link, &req), -EXDEV);
+	store_crash();
+	store_start();
+	assert_false(store_draft_state(f.store, JOINED, &st));
+	assert_int_equal(draft_compare(2, state_of(2).edit_seq, 2, 0, 2 * MIB),
+			 2 * MIB);
+	for (uint64_t part = 1; part <= 4; part++)
+		drop(part, 0, 0);
+	assert_int_equal(count_draft_files(), 0);
+}
+
 TEST_MAIN(TEST_WITH(random_edits_match_the_model),
+	  TEST_WITH(a_joined_draft_outlives_its_parts),
+	  TEST_WITH(a_joined_draft_can_be_modified),
+	  TEST_WITH(an_unfinished_join_leaves_nothing),
 	  TEST_WITH(holes_cost_nothing),
 	  TEST_WITH(earlier_contents_stay_readable_after_many_edits),
 	  TEST_WITH(a_local_base_is_not_copied),
