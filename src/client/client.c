@@ -84,6 +84,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	list_init(&c->sweep.link);
 	list_init(&c->opened);
 	list_init(&c->tell.link);
+	local_reports_init(c);
 	open_drafts_init(c);
 	return c;
 }
@@ -122,6 +123,8 @@ struct client *client_twin(const struct client *c, struct loop *loop,
 	ticket_table_put(twin->cluster.tickets.table);
 	twin->cluster.tickets.table =
 		ticket_table_share(c->cluster.tickets.table);
+	local_files_put(twin->cluster.set.local);
+	twin->cluster.set.local = local_files_get(c->cluster.set.local);
 	return twin;
 }
 
@@ -141,6 +144,7 @@ void client_put(struct client *c)
 		return;
 	map_close(&c->grants);
 	in_use_free_placements(c);
+	local_files_put(c->cluster.set.local);
 	cluster_close(&c->cluster);
 	free(c);
 }
@@ -158,6 +162,7 @@ void client_close(struct client *c)
 		cluster_stop(&c->cluster);
 	reads_cancel(c);
 	client_grants_close(c);
+	local_reports_stop(c);
 	open_drafts_end(c);
 	client_put(c);
 }

@@ -128,10 +128,21 @@ struct client_open {
 	struct task task;
 	struct timer limit;
 	bool late; /* it is over */
+	bool asked_near, asked_home;
 };
 void client_open(struct client *c, struct client_open *open,
 		 client_open_fn done);
 void client_open_cancel(struct client_open *open);
+/* Whether client_open() would first ask the worker on this host for a local
+ * replica. */
+bool client_may_have_replica(const struct client *c, uint64_t id,
+			     uint64_t length);
+/* For a caller that skips client_open() because that is false.  The worker on
+ * this host learns of the open later, and so notices when asking pays again. */
+void client_opens_without_replica(struct client *c, uint64_t id,
+				  uint64_t length);
+/* Whether the last open has found or started a replica on this host. */
+bool client_reads_locally(const struct client *c, uint64_t id);
 
 /*
  * The granted descriptor of a file that lies whole and verified on this host,

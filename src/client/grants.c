@@ -28,6 +28,7 @@ struct client_grant {
 	dev_t device;
 	bool wanted;  /* by the worker, as soon as it is idle */
 	bool doubted; /* It is wanted for more than its room. */
+	bool replica; /* It is of a local replica. */
 	atomic_uint refs;
 };
 
@@ -119,11 +120,18 @@ static void evict(struct client *c)
 	}
 }
 
-void grants_add(struct client *c, uint64_t id, uint32_t worker, int fd)
+/* Takes the descriptor that the reply to an `open` has brought, if any. */
+static void grants_add(struct client *c, uint64_t id, struct cluster_call *call,
+		       const struct open_reply *reply)
 {
 	struct client_grant *g = map_get(&c->grants, id);
+	const uint32_t worker = call->worker;
+	const int fd = call->pending.fd;
 	struct stat st;
 
+	if (fd < 0)
+		return;
+	call->pending.fd = -1;
 	if (g && g->worker == worker) { /* two opens at once */
 		close(fd);
 		return;
@@ -141,6 +149,7 @@ void grants_add(struct client *c, uint64_t id, uint32_t worker, int fd)
 	g->id = id;
 	g->worker = worker;
 	g->fd = fd;
+	g->replica = reply->replica != LOCAL_REPLICA_OFF;
 	g->device = fstat(fd, &st) ? 0 : st.st_dev;
 	atomic_init(&g->refs, 1);
 	list_init(&g->opened);
@@ -185,10 +194,14 @@ static void tell_one(struct client *c)
 		g = list_entry(at, struct client_grant, opened);
 		if (g->worker != worker)
 			continue;
-		ids[req.opened.n++] = g->id;
+		if (g->replica)
+			local_replica_reopened(c, g->id);
+		else
+			ids[req.opened.n++] = g->id;
 		list_remove(at);
 	}
-	grants_tell(c, worker, &req);
+	if (req.opened.n)
+		grants_tell(c, worker, &req);
 }
 
 static void on_tell(struct timer *t)
@@ -198,6 +211,7 @@ static void on_tell(struct timer *t)
 	c->telling = false;
 	while (!list_empty(&c->opened))
 		tell_one(c);
+	local_reports_send(c);
 }
 
 /* What is opened without the worker would look cold to it. */
@@ -332,16 +346,13 @@ void client_grants_close(struct client *c)
 /* ---- for a file that is open already ---- */
 
 static void on_grant_answer(struct cluster_call *call, int code,
-			    const void *reply ATTR_UNUSED)
+			    const void *reply)
 {
 	struct client_grant_ask *ask =
 		container_of(call, struct client_grant_ask, call);
 
-	if (!code && call->pending.fd >= 0) {
-		grants_add(ask->client, ask->id, call->worker,
-			   call->pending.fd);
-		call->pending.fd = -1;
-	}
+	if (!code)
+		grants_add(ask->client, ask->id, call, reply);
 	ask->done(ask);
 }
 
@@ -398,19 +409,60 @@ static bool is_socket_hidden(const struct client *c, uint32_t worker)
 	return p && peer_is_near(p) && !peer_is_local(p);
 }
 
+static void open_at_home(struct client_open *open);
+
+static void on_near_answer(struct cluster_call *call, int code,
+			   const void *reply)
+{
+	struct client_open *open = container_of(call, struct client_open, call);
+	struct client *c = open->client;
+	const struct open_reply *r = reply;
+
+	if (code == -ECANCELED) {
+		open->err = call->err;
+		open->done(open, code);
+		return;
+	}
+	if (local_replica_answered(c, open->id, code, r)) {
+		grants_add(c, open->id, call, r);
+		open->length = r->length;
+		open->complete = true;
+		open->near = is_socket_hidden(c, call->worker);
+	} else if (!open->asked_home) {
+		open_at_home(open);
+		return;
+	}
+	open->done(open, 0);
+}
+
+/* Asks the worker on this host for a local replica, unless that is useless or
+ * has been done.  Returns whether it has asked. */
+static bool open_near(struct client_open *open)
+{
+	struct client *c = open->client;
+
+	if (open->asked_near || !c->cluster.set.live.workers)
+		return false;
+	open->asked_near = true;
+	if (!client_may_have_replica(c, open->id, open->length)) {
+		client_opens_without_replica(c, open->id, open->length);
+		return false;
+	}
+	local_replica_ask(c, &open->call, open->id, c->max_grants > 0,
+			  on_near_answer);
+	return true;
+}
+
 static void on_open_answer(struct cluster_call *call, int code,
 			   const void *reply)
 {
 	struct client_open *open = container_of(call, struct client_open, call);
 	const struct open_reply *r = reply;
 
-	if (!code && call->pending.fd >= 0) {
-		grants_add(open->client, open->id, call->worker,
-			   call->pending.fd);
-		call->pending.fd = -1;
-	}
-	if (!code)
+	if (!code) {
+		grants_add(open->client, open->id, call, r);
 		cluster_record_hints(call, &r->copies, 0, true);
+	}
 	loop_timer_stop(&open->limit);
 	if (open->late && code == -ECANCELED)
 		code = 0;
@@ -426,7 +478,9 @@ static void on_open_answer(struct cluster_call *call, int code,
 	open->near =
 		open->complete && is_socket_hidden(open->client, call->worker);
 	open->err = call->err;
-	open->done(open, code);
+	/* A client's first opens begin before it knows the workers. */
+	if (code || !r || r->granted || !open_near(open))
+		open->done(open, code);
 }
 
 static void on_held(struct task *t)
@@ -471,8 +525,7 @@ static void prepare_open(struct cluster_call *call)
 	}
 }
 
-void client_open(struct client *c, struct client_open *open,
-		 client_open_fn done)
+static void open_at_home(struct client_open *open)
 {
 	const struct cluster_call_options how = {
 		.target = CLUSTER_HOME,
@@ -480,6 +533,15 @@ void client_open(struct client *c, struct client_open *open,
 		.once = true,
 		.prepare = prepare_open,
 	};
+
+	open->asked_home = true;
+	cluster_send(&open->client->cluster, &open->call, &how,
+		     RPC_WORKER_METHOD(open), NULL, on_open_answer);
+}
+
+void client_open(struct client *c, struct client_open *open,
+		 client_open_fn done)
+{
 	struct client_grant *g;
 
 	open->client = c;
@@ -487,7 +549,8 @@ void client_open(struct client *c, struct client_open *open,
 	open->err.code = 0;
 	open->err.msg[0] = '\0';
 	open->call.wait = CLUSTER_WAIT_NOTHING;
-	open->late = false;
+	open->late = open->asked_near = open->asked_home = false;
+	open->complete = open->near = false;
 	list_init(&open->limit.link);
 	g = map_get(&c->grants, open->id);
 	if (g) {
@@ -496,8 +559,8 @@ void client_open(struct client *c, struct client_open *open,
 		loop_post(c->loop, &open->task, on_held);
 		return;
 	}
-	cluster_send(&c->cluster, &open->call, &how, RPC_WORKER_METHOD(open),
-		     NULL, on_open_answer);
+	if (!open_near(open))
+		open_at_home(open);
 }
 
 void client_open_cancel(struct client_open *open)

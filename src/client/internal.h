@@ -13,6 +13,7 @@
 
 #include "base/map.h"
 #include "client/client.h"
+#include "client/local_replicas.h"
 #include "client/referrals.h"
 #include "cluster/cluster.h"
 #include "core/policy/latency.h"
@@ -74,6 +75,7 @@ struct client {
 		uint64_t aged_ms;
 	} in_use;
 
+	struct local_reports local;
 	struct open_drafts drafts;
 	unsigned keep_reports; /* in flight, of keep_entries.c */
 	struct referrals referrals;
@@ -111,8 +113,6 @@ void open_drafts_close(struct client *c, uint32_t worker, uint64_t draft);
 /* ---- grants.c ---- */
 
 void client_grants_close(struct client *c);
-/* Takes `fd`. */
-void grants_add(struct client *c, uint64_t id, uint32_t worker, int fd);
 /* Files that are granted no longer, or are in use.  Not told again: if the
  * worker is gone, so is what it granted. */
 void grants_tell(struct client *c, uint32_t worker,

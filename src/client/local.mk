@@ -8,6 +8,7 @@ libclient_a_SOURCES = \
 	%D%/draft_send.c \
 	%D%/draft_workers.c \
 	%D%/grants.c \
+	%D%/local_replicas.c %D%/local_replicas.h \
 	%D%/in_use.c \
 	%D%/keep_entries.c \
 	%D%/internal.h \

@@ -227,6 +227,7 @@ void client_read(struct client *c, struct client_read *read,
 	}
 	grant = c->disk ? client_grant_get(c, read->id) : NULL;
 	if (!grant) {
+		local_replica_note_read(c, read, clip(read));
 		read_remote(c, read, clip(read));
 		return;
 	}

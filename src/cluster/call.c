@@ -409,6 +409,8 @@ static void retry_at_home(struct cluster_call *call)
 {
 	replica_hints_lost(&call->cluster->set.copies, block_of(call),
 			   call->worker);
+	if (call->cluster->set.local)
+		local_files_remove(call->cluster->set.local, call->how.file);
 	call->skip_replicas = true;
 	attempt(call);
 }

@@ -259,6 +259,9 @@ struct peer *peer_set_choose_replica(struct peer_set *s, struct block_id block)
 	unsigned n_ids = replica_hints_get(&s->copies, block, now_ms, ids);
 	unsigned n, i;
 
+	if (s->local && local_files_has(s->local, block.file) &&
+	    (a = peer_set_get_near(s)))
+		return a;
 	if (!n_ids)
 		return NULL;
 	n = add_peer_to(s, peer_set_home(s, block), all, 0, 1);
@@ -313,6 +316,14 @@ uint32_t peer_set_near(const struct peer_set *s)
 	const struct peer *p = s->near ? peer_set_get(s, s->near) : NULL;
 
 	return p && peer_is_near(p) ? p->id : 0;
+}
+
+struct peer *peer_set_get_near(const struct peer_set *s)
+{
+	struct peer *p = s->near ? peer_set_get_live(s, s->near) : NULL;
+
+	return p && peer_is_near(p) && !p->away && !peer_is_suspect(p) ? p
+								       : NULL;
 }
 
 uint32_t peer_set_home_before(const struct peer_set *s, struct block_id block)

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "base/map.h"
+#include "cluster/local_files.h"
 #include "cluster/peer.h"
 #include "cluster/replicas.h"
 #include "core/policy/placement.h"
@@ -23,7 +24,9 @@ struct peer_set {
 	uint64_t live_version, homes_version;
 	uint64_t digest; /* see worker_table.h */
 	uint64_t block_size;
+	unsigned n_far; /* live workers on other hosts */
 	struct replica_hints copies;
+	struct local_files *local; /* a client's, which owns it; else NULL */
 
 	/* private */
 	struct peer_env *env;
@@ -107,6 +110,8 @@ void peer_set_record_hints(struct peer_set *s, struct block_id block,
 			   unsigned waits, bool has);
 /* Returns a live, reachable worker on the host of `address`, or 0. */
 uint32_t peer_set_on_host(const struct peer_set *s, const char *address);
+/* Returns a worker on this host that is live and responds, or NULL. */
+struct peer *peer_set_get_near(const struct peer_set *s);
 /* Returns a live worker on this host, or 0. */
 uint32_t peer_set_near(const struct peer_set *s);
 /* The block's home worker before the last change of the set.  Returns 0 if that

@@ -57,11 +57,13 @@ static void review_peers(struct peer_set *s)
 {
 	struct peer *p;
 
-	s->near = 0;
+	s->near = s->n_far = 0;
 	for (struct list *at = s->peers.next; at != &s->peers; at = at->next) {
 		p = list_entry(at, struct peer, link);
 		if (p->live && peer_has_socket(p))
 			s->near = p->id;
+		else if (p->live)
+			s->n_far++;
 		if (!p->live && p->away)
 			peer_forget(p);
 	}

@@ -130,6 +130,10 @@
 	  "bytes per second, in K, M or G",                                    \
 	  "Maximum rate at which blocks move between tiers. The limit "        \
 	  "applies to each cache directory that is not in the slowest tier.")  \
+	K("worker.local-replicas", choice, worker_local_replicas, "on",        \
+	  "on, off",                                                           \
+	  "Whether the worker uses spare cache space for replicas of files "   \
+	  "that programs on its host read repeatedly from other workers.")     \
 	K("worker.scan-rate", rate, worker_scan_rate, "unlimited",             \
 	  "bytes per second, in K, M or G, or unlimited",                      \
 	  "Maximum rate at which the worker fetches files of directories "     \

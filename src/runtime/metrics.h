@@ -179,6 +179,11 @@
 	  "Disk space used in this worker's cache.")                           \
 	M(GAUGE, cache_pinned, "acached_cache_pinned_bytes", "",               \
 	  "Cache space used by pinned files.")                                 \
+	M(GAUGE, local_replicas, "acached_local_replicas", "",                 \
+	  "Files of other workers that this worker keeps in spare space, "     \
+	  "because its host reads them repeatedly.")                           \
+	M(GAUGE, local_replica_bytes, "acached_local_replica_bytes", "",       \
+	  "Cache space used by local replicas. It is freed first.")            \
 	M(GAUGE, drafts, "acached_drafts", "",                                 \
 	  "Drafts on this worker: files that are being written or are "        \
 	  "waiting to be persisted.")                                          \

@@ -245,6 +245,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->max_entries = UINT64_MAX;
 	d->fd = d->lock_fd = d->index_fd = -1;
 	d->evictor = policy->create();
+	d->replicas = evictor_retain.create();
 	atomic_init(&d->may_not_wait, true);
 	list_init(&d->entries);
 	list_init(&d->first_to_go);
@@ -317,6 +318,7 @@ void dir_close(struct dir *d)
 			       (d->sound || !d->n_unverified));
 	free_entries(d);
 	d->evictor->ops->destroy(d->evictor);
+	d->replicas->ops->destroy(d->replicas);
 	if (d->lock_fd >= 0)
 		close(d->lock_fd);
 	if (d->fd >= 0)

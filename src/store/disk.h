@@ -22,6 +22,7 @@
 #include "base/rate_limiter.h"
 #include "core/policy/evictor.h"
 #include "core/policy/tiers.h"
+#include "store/replicas.h"
 #include "store/store.h"
 
 #define PIECE \
@@ -72,6 +73,7 @@ struct entry {
 	bool send_failed;   /* Opening a range always reads its bytes. */
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t tiers;
+	uint16_t max_replicas;
 	/* The value from store_set_eviction(), and the effective value once the
 	 * path policy is applied. */
 	enum store_eviction requested_eviction, eviction;
@@ -88,6 +90,7 @@ struct quota_group {
 	uint64_t lacked; /* the bytes of the last fill, if it was over the share
 			  */
 	struct evictor *evictor;
+	struct list replicas; /* of its members, which are not in the evictor */
 };
 
 struct quota_member {
@@ -153,6 +156,7 @@ struct dir {
 	struct workpool *drafting;   /* NULL until a draft is written */
 	struct draft_folder *folder; /* for the current cluster's drafts */
 	struct evictor *evictor;
+	struct evictor *replicas; /* of the local replicas; always `retain` */
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct chore *reaper, *checker, *measurer;
 	struct mover *mover; /* of what comes up to it, and goes down from */
@@ -336,11 +340,18 @@ struct tier_space space_of_locked(const struct dir *d);
  * ids of grants to recall are added to `ask`, for space_recall_grants(). */
 int space_make_locked(struct dir *d, const struct evict_node *n,
 		      struct space need, struct list *gone, struct buffer *ask);
-/* Like space_make_locked(), but evicts only files in d->first_to_go. */
+/* Like space_make_locked(), but evicts only replicas, and files in
+ * d->first_to_go. */
 int space_make_spare_locked(struct dir *d, const struct evict_node *n,
 			    struct space need, struct list *gone,
 			    struct buffer *ask);
-/* Like evictor_victim(), but starts with the files in d->first_to_go. */
+/* Like space_make_locked(), but evicts only replicas, and leaves space free for
+ * other files.  If `gone` is NULL, only tells whether it would succeed. */
+int space_make_for_replica_locked(struct dir *d, const struct evict_node *n,
+				  struct space need, struct list *gone,
+				  struct buffer *ask);
+/* Like evictor_victim(), but starts with the replicas, and the files in
+ * d->first_to_go. */
 struct evict_node *space_victim_locked(struct dir *d,
 				       const struct evict_node *n,
 				       struct evict_node *after);
@@ -358,6 +369,22 @@ bool space_lacks_inodes(struct dir *d);
 /* Calls space_lacks_inodes() if the directory is close to d->max_entries. */
 void space_check_inodes(struct dir *d);
 
+/* replicas.c: `gone` and `ask` are as in space_make_locked(). */
+/* Like space_make_for_replica_locked(), within the quota of `g` or NULL. */
+int replicas_make_room_locked(struct dir *d, const struct quota_group *g,
+			      const struct evict_node *n, struct space need,
+			      struct list *gone, struct buffer *ask);
+/* Another file is about to take `bytes`: evicts replicas ahead of need. */
+void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
+				   struct list *gone, struct buffer *ask);
+/* Returns a replica of the group if `more` bytes exceed its share, or NULL. */
+struct entry *replicas_over_quota_locked(struct store *s, struct quota_group *g,
+					 uint64_t more);
+/* Evicts such replicas, even granted ones.  `g` may be NULL. */
+void replicas_leave_quota_locked(struct store *s, struct quota_group *g,
+				 uint64_t more, struct list *gone,
+				 struct buffer *ask);
+
 /* rules.c */
 /* Tells the policies of a file that has come into its directory, or goes. */
 void rules_list_locked(struct entry *e);
@@ -373,7 +400,7 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules);
 void rules_charge_locked(struct entry *e, uint64_t more);
 static inline bool rules_any(const struct entry *e)
 {
-	return e->pinned || e->never || e->member;
+	return e->pinned || e->never || e->member || e->max_replicas;
 }
 /* NULL: it has no quota. */
 struct quota_group *rules_group_locked(struct store *s,

@@ -36,8 +36,10 @@ static bool fits_quota_locked(struct entry *e, const struct store_rules *rules,
 {
 	struct store *s = e->dir->store;
 	struct quota_group *g = rules_group_locked(s, rules);
-	const uint64_t over = g ? rules_over_locked(s, g, e->used) : 0;
+	uint64_t over;
 
+	replicas_leave_quota_locked(s, g, e->used, gone, recalls);
+	over = g ? rules_over_locked(s, g, e->used) : 0;
 	return !over ||
 	       !space_make_in_group_locked(e->dir, g, over, NULL,
 					   (struct space){ 0 }, gone,

@@ -92,6 +92,9 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 
 	f->dir = d;
 	f->room = room_for_locked(f, d);
+	if (store_is_replica(f->req->file))
+		return replicas_make_room_locked(d, g, n, f->room, gone, ask);
+	replicas_leave_quota_locked(d->store, g, f->room.bytes, gone, ask);
 	over = g ? rules_over_locked(d->store, g, f->room.bytes) : 0;
 	if (f->req->spare_space_only)
 		return over ? ERR_NOT_ADMITTED
@@ -139,6 +142,8 @@ static int find_room_locked(struct store *s, struct fill *f,
 	if (f->pinned)
 		return find_pinned_room_locked(s, f, d, gone, ask);
 	first = rv = try_dir_locked(f, d, n, gone, ask);
+	if (store_is_replica(req->file))
+		return rv;
 	for (t = d->tier - 1; rv && t >= TIER_FASTEST && !in_parts(req); t--) {
 		d = tiers_home_locked(s, req->file, t);
 		if (d)
@@ -160,7 +165,7 @@ static void find_rules_locked(struct store *s, struct fill *f,
 	f->pinned &= !f->req->spare_space_only;
 	f->never = rules.never;
 	f->group = rules_group_locked(s, &rules);
-	if (!e && f->group)
+	if (!e && f->group && !store_is_replica(f->req->file))
 		evictor_missed(f->group->evictor, f->req->file);
 }
 

@@ -92,7 +92,8 @@ static void check_file(struct store_fsck *f, struct dir *d,
 
 	snprintf(path, sizeof(path), BACKING_PATH,
 		 (unsigned)(s->id % N_SUBDIRS), s->id, s->seq);
-	take_id(f, s->id);
+	if (!store_is_replica(s->id))
+		take_id(f, s->id);
 	if (fstatat(d->fd, path, &st, AT_SYMLINK_NOFOLLOW) < 0) {
 		wrong(f, "%s/%s: %s", d->path, path,
 		      errno == ENOENT ? "in the index, but missing"

@@ -39,8 +39,9 @@ struct header {
 
 enum { FILLED = 1, REMOVED, CLEAN, STARTED, RULES };
 
-/* Flags of RULES, whose `size` is the group and `used` its quota.  It comes
- * before the first FILLED of its file too, so that no crash parts them. */
+/* Flags of RULES, whose `size` is the group, `used` its quota, and `first` the
+ * limit on replicas.  It comes before the first FILLED of its file too, so that
+ * no crash parts them. */
 enum { PINNED = 1, NEVER = 2 };
 
 struct record {
@@ -111,6 +112,7 @@ static void queue_rules(struct buffer *b, const struct entry *e)
 		.flags = (uint8_t)((rules.pinned ? PINNED : 0) |
 				   (rules.never ? NEVER : 0)),
 		.tiers = rules.tiers,
+		.first = rules.max_replicas,
 		.seq = e->seq,
 		.file = e->node.id,
 		.size = rules.group,
@@ -451,6 +453,7 @@ static void read_rules(struct dir *d, const struct record *r)
 		.pinned = r->flags & PINNED,
 		.never = r->flags & NEVER,
 		.tiers = r->tiers,
+		.max_replicas = (uint16_t)r->first,
 		.group = r->size,
 		.quota = r->used,
 	};

@@ -22,6 +22,7 @@ libstore_a_SOURCES += %D%/mover.c
 libstore_a_SOURCES += %D%/pieces.c %D%/pieces.h
 libstore_a_SOURCES += %D%/read.c
 libstore_a_SOURCES += %D%/space.c
+libstore_a_SOURCES += %D%/replicas.c %D%/replicas.h
 libstore_a_SOURCES += %D%/rules.c
 libstore_a_SOURCES += %D%/scrub.c
 libstore_a_SOURCES += %D%/sparse.c %D%/sparse.h

@@ -41,6 +41,14 @@ static void add_to_evictors_locked(struct entry *e)
 {
 	struct dir *d = e->dir;
 
+	if (store_is_replica(e->node.id)) {
+		e->eviction = STORE_EVICTS_FIRST;
+		evictor_insert(d->replicas, &e->node);
+		if (e->member)
+			list_push_back(&e->member->group->replicas,
+				       &e->member->node.link);
+		return;
+	}
 	e->eviction = eviction_of(e);
 	if (e->eviction == STORE_EVICTS_FIRST) {
 		list_push_back(&d->first_to_go, &e->node.link);
@@ -58,6 +66,12 @@ static void add_to_evictors_locked(struct entry *e)
 
 static void remove_from_evictors_locked(struct entry *e)
 {
+	if (store_is_replica(e->node.id)) {
+		evictor_remove(e->dir->replicas, &e->node);
+		if (e->member)
+			list_remove(&e->member->node.link);
+		return;
+	}
 	if (e->eviction != STORE_EVICTS_BY_POLICY) {
 		list_remove(&e->node.link);
 		return;
@@ -86,6 +100,8 @@ void rules_charge_locked(struct entry *e, uint64_t more)
 		return;
 	if (e->pinned)
 		e->dir->store->totals.pinned += more;
+	if (store_is_replica(e->node.id))
+		e->dir->store->totals.replica_bytes += more;
 	if (e->member)
 		e->member->group->used += more;
 }
@@ -93,6 +109,7 @@ void rules_charge_locked(struct entry *e, uint64_t more)
 void rules_list_locked(struct entry *e)
 {
 	e->listed = true;
+	e->dir->store->totals.replicas += store_is_replica(e->node.id);
 	rules_charge_locked(e, e->used);
 	add_to_evictors_locked(e);
 }
@@ -101,6 +118,7 @@ void rules_unlist_locked(struct entry *e)
 {
 	remove_from_evictors_locked(e);
 	rules_charge_locked(e, -e->used);
+	e->dir->store->totals.replicas -= store_is_replica(e->node.id);
 	e->listed = false;
 }
 
@@ -118,6 +136,7 @@ struct quota_group *rules_group_locked(struct store *s,
 		g = mem_alloc(sizeof(*g));
 		g->id = rules->group;
 		g->evictor = s->policy->create();
+		list_init(&g->replicas);
 		map_put(&s->groups, g->id, g);
 	}
 	g->quota = rules->quota;
@@ -184,6 +203,7 @@ void rules_get_locked(const struct entry *e, struct store_rules *out)
 		.pinned = e->pinned,
 		.never = e->never,
 		.tiers = e->tiers,
+		.max_replicas = e->max_replicas,
 		.group = m ? m->group->id : 0,
 		.quota = m ? m->quota : 0,
 	};
@@ -196,6 +216,7 @@ void rules_put_locked(struct entry *e, const struct store_rules *rules)
 	e->pinned = rules->pinned;
 	e->never = rules->never;
 	e->tiers = rules->tiers;
+	e->max_replicas = rules->max_replicas;
 	if (!g) {
 		free(e->member);
 		e->member = NULL;
@@ -222,12 +243,14 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules)
 	struct store_rules was;
 
 	rules_get_locked(e, &was);
+	d->live_bytes -= index_record_bytes(e);
 	if (are_same(&was, rules)) {
 		/* Keep the file's position in the evictors. */
 		rules_put_locked(e, rules);
-		return was.quota != rules->quota;
+		d->live_bytes += index_record_bytes(e);
+		return was.quota != rules->quota ||
+		       was.max_replicas != rules->max_replicas;
 	}
-	d->live_bytes -= index_record_bytes(e);
 	rules_unlist_locked(e);
 	rules_put_locked(e, rules);
 	rules_list_locked(e);
@@ -240,11 +263,11 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules)
 static struct entry *surplus_locked(struct store *s, struct quota_group *g)
 {
 	struct evict_node *n = NULL;
-	struct entry *e;
+	struct entry *e = replicas_over_quota_locked(s, g, 0);
 	unsigned i;
 
-	if (!rules_over_locked(s, g, 0))
-		return NULL;
+	if (e || !rules_over_locked(s, g, 0))
+		return e;
 	for (i = 0; i < TRIM; i++) {
 		n = evictor_victim(g->evictor, NULL, n);
 		if (!n)
@@ -264,6 +287,7 @@ static void trim(struct store *s, const struct store_rules *rules)
 	struct dir *d = NULL;
 	struct list gone;
 	struct quota_group *g;
+	uint64_t granted = 0; /* only a replica can be */
 	struct entry *e;
 	unsigned i;
 
@@ -274,6 +298,7 @@ static void trim(struct store *s, const struct store_rules *rules)
 		e = g ? surplus_locked(s, g) : NULL;
 		if (e) {
 			d = e->dir;
+			granted = e->grants ? e->node.id : 0;
 			s->totals.evictions++;
 			s->totals.evicted_bytes += e->used;
 			dir_doom_locked(e, &gone);
@@ -282,6 +307,8 @@ static void trim(struct store *s, const struct store_rules *rules)
 		if (!e)
 			return;
 		dir_reap(d, &gone);
+		if (granted)
+			store_recall_grants(s, &granted, 1);
 	}
 }
 

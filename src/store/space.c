@@ -19,6 +19,9 @@
  * too. */
 #define ASK_AHEAD 16
 
+/* The part of a directory's bytes and inodes that replicas leave free. */
+#define REPLICAS_FREE_PART 16
+
 /* Inodes left alone, besides those of subdirectories to come: for files that
  * are being made, and a new index. */
 #define SPARE_INODES 16
@@ -119,8 +122,14 @@ struct evict_node *space_victim_locked(struct dir *d,
 				       const struct evict_node *n,
 				       struct evict_node *after)
 {
-	struct list *next = after ? after->link.next : d->first_to_go.next;
+	struct list *next;
 
+	if (!after || store_is_replica(after->id)) {
+		after = evictor_victim(d->replicas, NULL, after);
+		if (after)
+			return after;
+	}
+	next = after ? after->link.next : d->first_to_go.next;
 	if (after && entry_of(after)->eviction == STORE_EVICTS_BY_POLICY)
 		return evictor_victim(d->evictor, n, after);
 	if (n && next == &n->link)
@@ -157,6 +166,10 @@ static struct entry *next_victim(const struct search *s, struct entry *after)
 	const struct quota_member *m = NULL;
 	unsigned i;
 
+	if (s->n && store_is_replica(s->n->id)) {
+		v = evictor_victim(s->dir->replicas, s->n, v);
+		return v ? entry_of(v) : NULL;
+	}
 	if (!s->group) {
 		v = space_victim_locked(s->dir, s->n, v);
 		if (!v || (s->spare_only &&
@@ -258,12 +271,35 @@ static int make_in_dir_locked(const struct search *s, struct space need,
 			      struct list *gone, struct buffer *ask)
 {
 	const struct space lacks = lacking_locked(s->dir, need);
+	int rv = 0;
 
-	if (!lacks.bytes && !lacks.files)
-		return 0;
-	if (need.bytes + DIR_SLACK > s->dir->capacity)
-		return ERR_NOT_ADMITTED;
-	return make_locked(s, lacks, lacks.bytes, gone, ask);
+	if (lacks.bytes || lacks.files)
+		rv = need.bytes + DIR_SLACK > s->dir->capacity
+			     ? ERR_NOT_ADMITTED
+			     : make_locked(s, lacks, lacks.bytes, gone, ask);
+	if (!rv)
+		replicas_keep_headroom_locked(s->dir, need.bytes, gone, ask);
+	return rv;
+}
+
+int space_make_for_replica_locked(struct dir *d, const struct evict_node *n,
+				  struct space need, struct list *gone,
+				  struct buffer *ask)
+{
+	const struct search search = { d, n, NULL, false };
+	struct space lacks = lacking_locked(
+		d, (struct space){
+			   need.bytes + d->capacity / REPLICAS_FREE_PART,
+			   need.files + d->max_entries / REPLICAS_FREE_PART });
+	bool in_use;
+
+	/* Replacing as much as it needs takes nothing from other files. */
+	lacks.bytes -= less(lacks.bytes, need.bytes);
+	lacks.files -= less(lacks.files, need.files);
+	if (!gone)
+		return enough(&search, lacks, ask, &in_use) ? 0
+							    : ERR_NOT_ADMITTED;
+	return make_locked(&search, lacks, lacks.bytes, gone, ask);
 }
 
 int space_make_locked(struct dir *d, const struct evict_node *n,

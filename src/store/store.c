@@ -178,8 +178,11 @@ bool store_bind(struct store *s, const uint8_t cluster[16])
 void store_changed_locked(struct store *s, uint64_t file,
 			  enum store_change what)
 {
-	struct change *c = buffer_add(&s->changes, sizeof(*c));
+	struct change *c;
 
+	if (store_is_replica(file))
+		return;
+	c = buffer_add(&s->changes, sizeof(*c));
 	*c = (struct change){ .file = file, .what = what };
 }
 
@@ -473,7 +476,7 @@ void store_list_files(struct store *s,
 	mutex_lock(&s->mutex);
 	while ((slot = map_next(&s->files, &at))) {
 		e = slot->value;
-		if (!e->n_present)
+		if (!e->n_present || store_is_replica(slot->key))
 			continue;
 		c = buffer_add(&files, sizeof(*c));
 		c->file = slot->key;

@@ -92,6 +92,7 @@ struct store_rules {
 	bool never;
 	/* Where it is pinned: bits 1 << enum tier; 0: anywhere. */
 	uint8_t tiers;
+	uint16_t max_replicas; /* only stored; 0: no limit */
 	/* Files of one `group` together take at most this worker's part of
 	 * `quota`, bytes of the whole cluster; over that only others of them go
 	 * for one that comes.  0: there is no quota. */
@@ -264,7 +265,8 @@ struct store_totals {
 	uint64_t capacity,
 		used; /* bytes on disk: allocated blocks and inodes */
 	uint64_t files, granted;
-	uint64_t pinned; /* bytes on disk */
+	uint64_t pinned;                  /* bytes on disk */
+	uint64_t replicas, replica_bytes; /* see store/replicas.h */
 	uint64_t evictions, evicted_bytes, not_admitted;
 	unsigned dirs_failed;
 	uint64_t unverified; /* files the background check has yet to see */

@@ -51,6 +51,7 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 	struct dir *d;
 	enum tier t;
 
+	in_parts |= store_is_replica(fill->file);
 	for (t = TIER_FASTEST; t < last && !in_parts; t++) {
 		d = tiers_allow(fill->rules.tiers, t)
 			    ? tiers_home_locked(s, fill->file, t)
@@ -67,7 +68,8 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 
 static bool may_come_up(const struct entry *e)
 {
-	return entry_complete(e) && !e->pinned && !e->nominated && !e->moving;
+	return entry_complete(e) && !e->pinned && !e->nominated && !e->moving &&
+	       !store_is_replica(e->node.id);
 }
 
 /* The entry as it would be in `d`.  In memory its holes take room too. */
@@ -94,6 +96,18 @@ static void nominate_locked(struct dir *d, struct entry *e)
 	mover_kick_locked(d);
 }
 
+static void replica_touched_locked(struct store *s, uint64_t id,
+				   struct entry *e)
+{
+	struct dir *d =
+		e ? e->dir : tiers_home_locked(s, id, tiers_last_locked(s));
+
+	if (e)
+		evictor_touch(d->replicas, &e->node);
+	else if (d)
+		evictor_missed(d->replicas, id);
+}
+
 /* All faster directories are told of the want, one of them may have it. */
 void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
 {
@@ -103,6 +117,10 @@ void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
 	struct dir *d;
 	enum tier t;
 
+	if (store_is_replica(file)) {
+		replica_touched_locked(s, file, e);
+		return;
+	}
 	if (e) {
 		rules_touched_locked(e);
 		s->totals.tiers[below].touched += entry_complete(e);

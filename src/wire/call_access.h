@@ -150,6 +150,11 @@ enum {
 #define CALL_ACCESS_draft_copy  BY_WRITER
 #define CALL_ACCESS_draft_join  BY_ADMIN_ONLY
 
+/* Calls about local replicas. */
+#define CALL_ACCESS_describe_primary BY_WORKER
+#define CALL_ACCESS_check_primaries  BY_WORKER
+#define CALL_ACCESS_drop_replicas    BY_ADMIN_ONLY
+
 /* Calls to any process. */
 #define CALL_ACCESS_metrics   BY_ADMIN_ONLY
 #define CALL_ACCESS_log_level BY_ADMIN_ONLY

@@ -92,6 +92,7 @@
  * a report sets `report` to request a full one.  `mounts` in the reply changes
  * whenever the mount table does.  `policy_version` identifies the current path
  * policies if the worker has received all their updates, and is 0 otherwise.
+ * `revocations` changes when local replicas may have to be dropped.
  *
  * `blocks` has the lists of `added` files, in the same report or a later one.
  * `activity` has the worker's counters, by enum activity_counter.
@@ -117,7 +118,8 @@
 	F(bool, report)         \
 	F(bool, register_again) \
 	F(u64, mounts)          \
-	F(u64, policy_version)
+	F(u64, policy_version)  \
+	F(u64, revocations)
 
 /* A name in heartbeat_request.numbers: the worker's cache directories that are
  * full or out of service. */
@@ -125,6 +127,8 @@
 /* Another one, which is sent only before a handover.  The worker stays live,
  * but counts as restarting if its successor does not register in time. */
 #define NUMBER_HANDOVER "handover"
+/* Another one: it is 1 if the worker may have local replicas. */
+#define NUMBER_LOCAL_REPLICAS "local_replicas"
 
 /* A block report to a follower, so that it knows the block locations when it
  * becomes the leader.  Reports are numbered separately for each master.

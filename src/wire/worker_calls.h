@@ -23,18 +23,33 @@
  *   descriptor.  This does not count as an open.
  * - `near`: as in `read`.
  * - `copies`: the replicas of the first block, as in the reply to `read`.
+ * - `replica`: the client asks the worker on its own host for a local replica,
+ *   before it asks the home.  The reply has an enum local_replica, and `quiet`
+ *   as in `release`.
  */
 #define OPEN_REQUEST(F)       \
 	F(u64, id)            \
 	F(bool, grant)        \
 	F(bool, again)        \
 	F(u64_array, tickets) \
-	F(u32, near)
-#define OPEN_REPLY(F)     \
-	F(u64, length)    \
-	F(bool, granted)  \
-	F(bool, complete) \
-	F(u32_array, copies)
+	F(u32, near)          \
+	F(bool, replica)
+#define OPEN_REPLY(F)        \
+	F(u64, length)       \
+	F(bool, granted)     \
+	F(bool, complete)    \
+	F(u32_array, copies) \
+	F(u32, replica)      \
+	F(bool, quiet)
+
+enum local_replica {
+	/* An ordinary open.  Unless it is `complete`, the worker keeps no local
+	 * replicas. */
+	LOCAL_REPLICA_OFF,
+	LOCAL_REPLICA_NONE,    /* Open and read the file at its home. */
+	LOCAL_REPLICA_COPYING, /* Read it here, which makes the replica. */
+	LOCAL_REPLICA_PRESENT,
+};
 
 /*
  * Reads a byte range of a file version.  The data follows the reply as raw
@@ -103,6 +118,10 @@
  *   client repeats this every 3 s, because a worker retains the data of a
  *   replaced version for only 30 s.
  * - `writing`: the inos of files being written, only to renew their tickets.
+ * - `replicas`: `opened` are files of other workers instead, which were opened
+ *   on this worker's host without asking it for a local replica.  `quiet` in
+ *   the reply means that asking rarely pays, so the client should only report
+ *   small files in this way.
  *
  * The reply has `tickets` for those of `in_use` and `writing` that were shown
  * with an old ticket key, or that were refused; `mac` is then 0.
@@ -112,10 +131,12 @@
 	F(u64_array, opened)  \
 	F(u64_array, in_use)  \
 	F(u64_array, writing) \
-	F(u64_array, tickets)
-#define RELEASE_REPLY(F) \
-	F(u32, released) \
-	F(ticket_array, tickets)
+	F(u64_array, tickets) \
+	F(bool, replicas)
+#define RELEASE_REPLY(F)         \
+	F(u32, released)         \
+	F(ticket_array, tickets) \
+	F(bool, quiet)
 
 /* Lists the obsolete file versions that the worker will drop unless a client
  * reports them as `in_use` (see `release`).  It is for clients that use too
@@ -327,6 +348,24 @@
 
 #define LOST_REPLICA UINT32_MAX
 
+/* Asks the home of a file's first block what the caller needs to make a local
+ * replica.  Fails with -ENOENT unless the home has cached some of the file. */
+#define DESCRIBE_PRIMARY_REQUEST(F) F(u64, id)
+#define DESCRIBE_PRIMARY_REPLY(F)   F(file_info, file)
+
+/* Asks that home whether local replicas are still allowed.  `rules` has the
+ * quota and the limit on replicas of each file, or `never` if the home no
+ * longer caches it. */
+#define CHECK_PRIMARIES_REQUEST(F) F(u64_array, ids)
+#define CHECK_PRIMARIES_REPLY(F)   F(rules_array, rules)
+
+/* The leader has had the primary copies of files dropped.  The worker drops its
+ * local replicas of `ids`.  If the list would be long it is empty, and the
+ * worker checks its replicas in this range of inode slots with their homes. */
+#define DROP_REPLICAS_REQUEST(F) \
+	F(u64_array, ids) F(u32, first_slot) F(u32, last_slot)
+#define DROP_REPLICAS_REPLY(F) F(u64, files)
+
 /*
  * Prefetches the first `len` bytes of a file.  The worker holds data that it
  * cannot cache in memory until the caller cancels the call.  It replies when it
@@ -389,28 +428,32 @@
 	F(u32, skipped)                 \
 	F(u64, options)
 
-#define WORKER_CALLS(C)                                                 \
-	C(1, open, OPEN_REQUEST, OPEN_REPLY)                            \
-	C(2, read, READ_REQUEST, READ_REPLY)                            \
-	C(3, release, RELEASE_REQUEST, RELEASE_REPLY)                   \
-	C(4, load, LOAD_REQUEST, LOAD_REPLY)                            \
-	C(5, drop, DROP_REQUEST, DROP_REPLY)                            \
-	C(6, explain, EXPLAIN_REQUEST, EXPLAIN_REPLY)                   \
-	C(7, worker_report, WORKER_REPORT_REQUEST, WORKER_REPORT_REPLY) \
-	C(8, scrub, SCRUB_REQUEST, SCRUB_REPLY)                         \
-	C(9, known_set, KNOWN_SET_REQUEST, KNOWN_SET_REPLY)             \
-	C(10, fsck_store, FSCK_STORE_REQUEST, FSCK_STORE_REPLY)         \
-	C(11, busiest, BUSIEST_REQUEST, BUSIEST_REPLY)                  \
-	C(12, heed, HEED_REQUEST, HEED_REPLY)                           \
-	C(13, copy, COPY_REQUEST, COPY_REPLY)                           \
-	C(14, busy, BUSY_REQUEST, BUSY_REPLY)                           \
-	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)      \
-	C(17, stale, STALE_REQUEST, STALE_REPLY)                        \
-	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)   \
-	C(46, list_storage, LIST_STORAGE_REQUEST, LIST_STORAGE_REPLY)   \
-	C(43, load_files, LOAD_FILES_REQUEST, LOAD_FILES_REPLY)         \
-	DRAFT_CALLS(C)                                                  \
-	PERSIST_WORKER_CALLS(C)                                         \
+#define WORKER_CALLS(C)                                                        \
+	C(1, open, OPEN_REQUEST, OPEN_REPLY)                                   \
+	C(2, read, READ_REQUEST, READ_REPLY)                                   \
+	C(3, release, RELEASE_REQUEST, RELEASE_REPLY)                          \
+	C(4, load, LOAD_REQUEST, LOAD_REPLY)                                   \
+	C(5, drop, DROP_REQUEST, DROP_REPLY)                                   \
+	C(6, explain, EXPLAIN_REQUEST, EXPLAIN_REPLY)                          \
+	C(7, worker_report, WORKER_REPORT_REQUEST, WORKER_REPORT_REPLY)        \
+	C(8, scrub, SCRUB_REQUEST, SCRUB_REPLY)                                \
+	C(9, known_set, KNOWN_SET_REQUEST, KNOWN_SET_REPLY)                    \
+	C(10, fsck_store, FSCK_STORE_REQUEST, FSCK_STORE_REPLY)                \
+	C(11, busiest, BUSIEST_REQUEST, BUSIEST_REPLY)                         \
+	C(12, heed, HEED_REQUEST, HEED_REPLY)                                  \
+	C(13, copy, COPY_REQUEST, COPY_REPLY)                                  \
+	C(14, busy, BUSY_REQUEST, BUSY_REPLY)                                  \
+	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)             \
+	C(17, stale, STALE_REQUEST, STALE_REPLY)                               \
+	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)          \
+	C(46, list_storage, LIST_STORAGE_REQUEST, LIST_STORAGE_REPLY)          \
+	C(43, load_files, LOAD_FILES_REQUEST, LOAD_FILES_REPLY)                \
+	C(63, describe_primary, DESCRIBE_PRIMARY_REQUEST,                      \
+	  DESCRIBE_PRIMARY_REPLY)                                              \
+	C(64, check_primaries, CHECK_PRIMARIES_REQUEST, CHECK_PRIMARIES_REPLY) \
+	C(65, drop_replicas, DROP_REPLICAS_REQUEST, DROP_REPLICAS_REPLY)       \
+	DRAFT_CALLS(C)                                                         \
+	PERSIST_WORKER_CALLS(C)                                                \
 	RETENTION_WORKER_CALLS(C)
 
 /*

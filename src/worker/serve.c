@@ -74,15 +74,30 @@ static schema_str str_of(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
+#define LOCAL_REPLICA_TEXT                                                  \
+	"a local replica in spare space, because this host reads the file " \
+	"repeatedly"
+
+/* Returns the id of the local replica if that has more of the file. */
+static uint64_t explained_id(struct worker *w, uint64_t file)
+{
+	struct store_file_state own = { 0 }, replica = { 0 };
+
+	store_file_state(w->env.store, file, &own);
+	store_file_state(w->env.store, store_replica_id(file), &replica);
+	return replica.present > own.present ? store_replica_id(file) : file;
+}
+
 void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 {
 	const struct history_entry *r = history_get(&w->fetcher.history, id);
 	char open[HISTORY_TEXT], why[HISTORY_TEXT], copies[HOT_REPLICAS_TEXT];
 	struct store_file_state st = { .dir = "" };
+	const uint64_t stored = explained_id(w, id);
 	struct explain_reply reply = { 0 };
 
 	/* An empty file has nothing to cache. */
-	if (store_file_state(w->env.store, id, &st))
+	if (store_file_state(w->env.store, stored, &st))
 		st.complete = st.verified = file_is_empty(&w->fetcher, id);
 	reply.length = st.size;
 	reply.present = st.present;
@@ -91,7 +106,7 @@ void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 	reply.granted = st.granted;
 	reply.tier = str_of(st.dir[0] ? tier_name(st.tier) : "");
 	reply.dir = str_of(st.dir);
-	reply.blocks = list_blocks(w, id, st.size);
+	reply.blocks = list_blocks(w, stored, st.size);
 	history_last_open(&w->fetcher, id, open);
 	reply.last_open = str_of(open);
 	reply.last_open_ms = r ? r->open_ms : 0;
@@ -100,7 +115,7 @@ void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 	if (!st.complete)
 		reply.why = str_of(why);
 	hot_replicas_explain(&w->replicas, id, copies);
-	reply.copies = str_of(copies);
+	reply.copies = str_of(stored == id ? copies : LOCAL_REPLICA_TEXT);
 	rpc_reply(call, &reply);
 	free((uint64_t *)(uintptr_t)reply.blocks.at);
 }
@@ -164,6 +179,8 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 		{ str_of("bytes of them"), w->replicas.made_bytes },
 		{ str_of("copies that have cooled"), w->replicas.released },
 		{ str_of("copies kept for others"), w->replicas.kept.used },
+		{ str_of("local replicas"), t.replicas },
+		{ str_of("bytes of local replicas"), t.replica_bytes },
 		{ str_of("drafts"), drafts.drafts },
 		{ str_of("bytes of drafts"), drafts.bytes },
 	};
@@ -218,13 +235,15 @@ static void serve_scrub(void *role, struct rpc_call *call, const void *request)
 	}
 
 FORWARD(open, reads)
-FORWARD(read, reads)
 FORWARD(busiest, reads)
 FORWARD(load, loads)
 FORWARD(load_files, loads)
 FORWARD(known_set, heartbeat)
 FORWARD(copy, replicas)
 FORWARD(busy, replicas)
+FORWARD(describe_primary, local)
+FORWARD(check_primaries, local)
+FORWARD(drop_replicas, local)
 FORWARD(fetch_ahead, fetcher)
 FORWARD(readers, fetcher)
 FORWARD(carry_out, executor)
@@ -236,6 +255,15 @@ FORWARD(draft_edits, drafts)
 FORWARD(draft_use, drafts)
 FORWARD(draft_copy, drafts)
 FORWARD(draft_join, drafts)
+
+static void forward_read(void *role, struct rpc_call *call, const void *request)
+{
+	struct read_request req = *(const struct read_request *)request;
+	struct worker *w = role;
+
+	local_replicas_redirect(&w->local, &req);
+	serve_read(&w->reads, call, &req);
+}
 
 static void forward_release(void *role, struct rpc_call *call,
 			    const void *request)
@@ -267,6 +295,9 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_heed] = serve_heed,
 	[WORKER_CALL_copy] = forward_copy,
 	[WORKER_CALL_busy] = forward_busy,
+	[WORKER_CALL_describe_primary] = forward_describe_primary,
+	[WORKER_CALL_check_primaries] = forward_check_primaries,
+	[WORKER_CALL_drop_replicas] = forward_drop_replicas,
 	[WORKER_CALL_fetch_ahead] = forward_fetch_ahead,
 	[WORKER_CALL_carry_out] = forward_carry_out,
 	[WORKER_CALL_carry_out_if] = forward_carry_out, /* the same tables */

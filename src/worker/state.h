@@ -12,6 +12,7 @@
  *	fetch/      brings ranges into the cache, from peers or the storage
  *	load/       preloads files
  *	replicas/   places extra replicas of hot blocks
+ *	local/      keeps replicas of the files that this host reads
  *	read/       serves opens and reads
  *	write/      holds written data until it is persisted
  *	persist/    writes changes back to the storage
@@ -41,6 +42,7 @@ struct worker {
 	struct fetcher fetcher;
 	struct loads loads;
 	struct hot_replicas replicas;
+	struct local_replicas local;
 	struct reads reads;
 	struct drafts drafts;
 	struct executor executor;

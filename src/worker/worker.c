@@ -47,6 +47,7 @@ static void on_workers_learned(void *owner, const struct workers_reply *reply)
 		return;
 	pins_workers_changed(&w->replicas);
 	hot_replicas_workers_changed(&w->replicas);
+	w->local.check_due = true;
 }
 
 static void on_new_leader(void *owner)
@@ -169,6 +170,7 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 
 	open_mounts_note_changes(&w->mounts, reply->mounts);
 	drafts_heartbeat(&w->drafts);
+	local_replicas_heartbeat(&w->local, reply->revocations);
 	announcer_heartbeat(&w->fetcher.in_use.announcer);
 }
 
@@ -177,6 +179,11 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 static void on_cache_changed(void *owner)
 {
 	heartbeat_note_change(&((struct worker *)owner)->heartbeat);
+}
+
+static void on_arrived(void *owner, struct fetch *fetch)
+{
+	local_replicas_note_fetched(&((struct worker *)owner)->local, fetch);
 }
 
 static void on_filled(void *owner, struct block_id block, bool is_stand_in_copy)
@@ -285,6 +292,7 @@ static void init_read_path(struct worker *w)
 				.disk = w->o.info_disk,
 				.dir = w->o.info_dir },
 		.owner = w,
+		.arrived = on_arrived,
 		.cached = on_filled,
 		.policy_changed = on_policy_changed,
 		.draft_damaged = on_draft_damaged,
@@ -295,12 +303,15 @@ static void init_read_path(struct worker *w)
 		.fetcher = &w->fetcher,
 		.loads = &w->loads,
 		.replicas = &w->replicas,
+		.local = &w->local,
 	};
 
 	fetcher_init(&w->fetcher, &w->env, &fetcher);
 	loads_init(&w->loads, &w->env, &w->fetcher,
 		   w->budget.limits.max_fetching, on_loaded, w);
 	hot_replicas_init(&w->replicas, &w->env, &w->fetcher, &w->loads);
+	local_replicas_init(&w->local, &w->env, &w->fetcher,
+			    w->o.local_replicas);
 	reads_init(&w->reads, &w->env, &reads);
 }
 
@@ -511,6 +522,7 @@ static void worker_begin_stop(struct worker *w,
 	w->stopped = stopped;
 	w->stopped_owner = owner;
 	fetcher_stop_readahead(&w->fetcher);
+	local_replicas_stop(&w->local);
 	drafts_stop(&w->drafts);
 	executor_stop(&w->executor);
 }
@@ -540,6 +552,7 @@ void worker_free(struct worker *w)
 	guard_close(&w->guard);
 	drafts_close(&w->drafts);
 	hot_replicas_close(&w->replicas);
+	local_replicas_close(&w->local);
 	open_mounts_close(&w->mounts);
 	fetcher_close(&w->fetcher);
 	executor_close(&w->executor);

@@ -54,6 +54,7 @@ struct worker_options {
 	uint64_t max_ahead;    /* bytes kept for who reads soon */
 	uint64_t scan_rate;  /* bytes per second (fetch/scans.h); 0: no limit */
 	uint64_t restart_ms; /* see WORKER_INFO */
+	bool local_replicas; /* see local/local_replicas.h */
 	unsigned lanes;      /* connections that one client may use; 0: one */
 	/* May be NULL: the master knows us, from now on or again. */
 	void (*registered)(void *owner);

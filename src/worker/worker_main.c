@@ -595,6 +595,8 @@ static int start(struct worker_process *p, struct err *err)
 		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
 		.restart_ms = p->env->config->worker_restart_grace,
+		.local_replicas = strcmp(p->env->config->worker_local_replicas,
+					 "on") == 0,
 		.lanes = p->loops > LANES_LEAST ? p->loops : LANES_LEAST,
 		.registered = on_registered,
 		.unheard = on_unheard,

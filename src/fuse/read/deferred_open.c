@@ -33,7 +33,8 @@ void deferred_open_count(struct fs *fs, uint64_t id, bool cached)
 {
 	struct client_grant *g = client_grant_get(fs->o.client, id);
 	const uint64_t length = fs_length(fs, id), least = fs->o.passthrough;
-	const bool passes = g && least && length >= least;
+	const bool passes = (g || client_reads_locally(fs->o.client, id)) &&
+			    least && length >= least;
 
 	metric_add(g        ? METRIC_opens_local
 		   : cached ? METRIC_opens_remote
@@ -60,7 +61,9 @@ void deferred_open_missed(struct fs *fs, uint64_t id)
  * replicas to read from. */
 static bool opens_by_reading(struct fs *fs, uint64_t id, uint64_t length)
 {
-	return length && length <= DEFER_MAX && client_is_far(fs->o.client, id);
+	return length && length <= DEFER_MAX &&
+	       client_is_far(fs->o.client, id) &&
+	       !client_may_have_replica(fs->o.client, id, length);
 }
 
 /* ---- opens that are deferred ---- */
@@ -174,6 +177,7 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	}
 	length = fs_length(fs, id);
 	if (opens_by_reading(fs, id, length)) {
+		client_opens_without_replica(fs->o.client, id, length);
 		if (fs->o.snapshot)
 			prefetch_read(fs->prefetch, id, true);
 		fs_read(req, node, size, off, fi, true);

@@ -111,8 +111,10 @@ void term_applied(struct term *t, const struct journal_record *record,
 	/* The end of a persist operation can undo a rename after a conflict. */
 	if (record->type == JOURNAL_rename || record->type == JOURNAL_persist)
 		renamed(t, res);
-	if (res->n_stale)
+	if (res->n_stale) {
+		t->workers.revocations++;
 		workers_drop_stale(&t->workers);
+	}
 }
 
 /* Checks that a mounted storage is reachable, and logs a warning if not. */

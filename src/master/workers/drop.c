@@ -14,6 +14,7 @@
 #define SENT_PER_SLICE   32   /* calls */
 #define CALLS_PER_WORKER 4    /* unfinished ones, on average */
 #define DROP_MS          60000
+#define REPLICAS_MS      10000 /* The worker continues after this time. */
 #define RETRY_MS         100
 #define TRIES            (WORKERS_DEAD_MS / RETRY_MS)
 
@@ -25,7 +26,8 @@ struct drop_batch {
 	struct rpc_pending pending;
 	struct timer retry;
 	unsigned tries;
-	int code; /* of the last attempt */
+	int code;      /* of the last attempt */
+	bool replicas; /* It is a `drop_replicas` call instead. */
 	size_t n;
 	uint64_t ids[IDS_PER_CALL];
 };
@@ -102,14 +104,41 @@ static void on_retry(struct timer *t)
 		end_batch(b, b->code);
 }
 
+/* A worker that fails checks its replicas by itself later. */
+static void on_replicas_dropped(struct rpc_pending *p, int code ATTR_UNUSED,
+				const void *reply ATTR_UNUSED)
+{
+	end_batch(container_of(p, struct drop_batch, pending), 0);
+}
+
+static void call_for_replicas(struct drop_batch *b, struct known_worker *k)
+{
+	const struct drop_below *d = b->d;
+	const struct drop_replicas_request req = {
+		.ids = { d->dropped,
+			 d->n_dropped <= IDS_PER_CALL ? d->n_dropped : 0 },
+		.first_slot = d->first_slot,
+		.last_slot = d->last_slot,
+	};
+
+	b->pending = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(d->loop) + REPLICAS_MS,
+		.fd = -1,
+	};
+	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(drop_replicas),
+		 &b->pending, &req, on_replicas_dropped);
+}
+
 static void send_batch(struct drop_batch *b)
 {
 	struct known_worker *k = workers_get(b->d->workers, b->worker);
 
-	if (k->live)
-		call_worker(b, k);
-	else
+	if (!k->live)
 		end_batch(b, 0);
+	else if (b->replicas)
+		call_for_replicas(b, k);
+	else
+		call_worker(b, k);
 }
 
 static void queue_batch(struct drop_batch *b)
@@ -134,6 +163,23 @@ static void add_to_batch(struct drop_below *d, uint32_t worker, uint64_t id)
 		queue_batch(map_remove(&d->filling, worker));
 }
 
+static void note_dropped(struct drop_below *d, uint64_t file)
+{
+	const uint32_t slot = (uint32_t)file;
+
+	if (!d->dropped) {
+		d->dropped = mem_array(IDS_PER_CALL, sizeof(*d->dropped));
+		d->first_slot = slot;
+	}
+	if (d->n_dropped < IDS_PER_CALL)
+		d->dropped[d->n_dropped] = file;
+	d->n_dropped++;
+	if (slot < d->first_slot)
+		d->first_slot = slot;
+	if (slot > d->last_slot)
+		d->last_slot = slot;
+}
+
 static bool choose_below(struct drop_below *d, struct drop_choice *out)
 {
 	const struct workers_options *o = &d->workers->o;
@@ -146,6 +192,8 @@ static bool choose_below(struct drop_below *d, struct drop_choice *out)
 				 FILE_HOLDERS_MAX);
 	if (out->n && d->should_drop && !d->should_drop(d, &v))
 		out->n = 0;
+	if (out->n && !d->only)
+		note_dropped(d, v.file_id);
 	return true;
 }
 
@@ -167,6 +215,25 @@ static bool may_walk(const struct drop_below *d)
 	       d->unfinished <= CALLS_PER_WORKER * d->workers->n_live;
 }
 
+/* All primary copies have been dropped.  Local replicas follow. */
+static void end_primaries(struct drop_below *d)
+{
+	struct workers *w = d->workers;
+	struct drop_batch *b;
+
+	w->revocations++;
+	d->replicas_told = true;
+	for (size_t i = 0; d->n_dropped && i < w->n; i++) {
+		if (!w->at[i]->live || !w->at[i]->has_local_replicas)
+			continue;
+		b = mem_alloc(sizeof(*b));
+		b->d = d;
+		b->worker = w->at[i]->id;
+		b->replicas = true;
+		queue_batch(b);
+	}
+}
+
 static void on_drop_slice(struct task *task)
 {
 	struct drop_below *d = container_of(task, struct drop_below, task);
@@ -182,13 +249,17 @@ static void on_drop_slice(struct task *task)
 			if (!d->only || d->only == choice.workers[k])
 				add_to_batch(d, choice.workers[k], choice.file);
 	}
+	if (d->walked && !d->unfinished && !d->replicas_told)
+		end_primaries(d);
 	for (unsigned i = 0;
 	     i < SENT_PER_SLICE && (link = list_pop_front(&d->unsent)); i++)
 		send_batch(list_entry(link, struct drop_batch, link));
-	if (may_walk(d) || !list_empty(&d->unsent))
+	if (may_walk(d) || !list_empty(&d->unsent)) {
 		schedule_slice(d);
-	else if (d->walked && !d->unfinished && !d->posted)
+	} else if (d->replicas_told && !d->unfinished && !d->posted) {
+		free(d->dropped);
 		d->done(d);
+	}
 }
 
 void drop_below_start(struct drop_below *d, uint64_t root)

@@ -3,7 +3,8 @@
  *
  * The subtree is walked one slice per loop iteration.  Each worker receives
  * batches of the files that it has reported, and the walk pauses while too many
- * are unanswered.  Runs on the master's loop.
+ * are unanswered.  At the end, workers with local replicas, which the masters
+ * do not know, are told to drop those too.  Runs on the master's loop.
  */
 #pragma once
 
@@ -41,7 +42,11 @@ struct drop_below {
 	/* private */
 	struct subtree walk;
 	struct task task;
-	bool posted, walked;
+	bool posted, walked, replicas_told;
+	/* The dropped files: their number, the first of them, and their range
+	 * of inode slots. */
+	uint64_t n_dropped, *dropped;
+	uint32_t first_slot, last_slot;
 	struct map filling;  /* one batch per worker */
 	struct list unsent;  /* batches that are full, or the last ones */
 	unsigned unfinished; /* those, and the calls in flight */

@@ -43,6 +43,7 @@ void workers_lead(struct workers *w, uint64_t begun)
 
 	namespace_totals(w->o.tree(w->o.owner), &totals);
 	w->table.epoch = w->epoch = begun << EPOCH_SHIFT;
+	w->revocations = w->epoch; /* differs from the previous leader's */
 	w->table.last_id = (uint32_t)totals.workers;
 }
 

@@ -140,6 +140,7 @@ static void on_updated(struct rpc_pending *p, int code,
 			on_retry);
 		return;
 	}
+	w->u->workers->revocations++;
 	w->retries = 0;
 	updates_schedule(w);
 }

@@ -408,7 +408,8 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 {
 	struct known_worker *k = workers_get(w, req->worker);
 
-	*reply = (struct heartbeat_reply){ .epoch = w->epoch };
+	*reply = (struct heartbeat_reply){ .epoch = w->epoch,
+					   .revocations = w->revocations };
 	if (!k || !k->live) {
 		reply->register_again = true;
 		return;
@@ -420,6 +421,8 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->draft_free =
 		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
 	k->dirs_failed = number_named(&req->numbers, NUMBER_DIRS_FAILED, 0);
+	k->has_local_replicas =
+		number_named(&req->numbers, NUMBER_LOCAL_REPLICAS, 0);
 	k->hands_over = number_named(&req->numbers, NUMBER_HANDOVER, 0);
 	take_tiers(k, &req->tiers);
 	k->capacity = req->capacity;
@@ -488,6 +491,7 @@ static void on_dropped(struct rpc_pending *p, int code,
 		loop_timer_start(k->w->o.loop, &k->again, AGAIN_MS, on_again);
 		return;
 	}
+	k->w->revocations++;
 	k->n_drops -= sent;
 	memmove(k->drops, k->drops + sent, k->n_drops * sizeof(*k->drops));
 	send_drops(k);

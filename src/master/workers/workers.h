@@ -52,6 +52,7 @@ struct known_worker {
 	uint64_t restart_ms;              /* see WORKER_INFO */
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
+	bool has_local_replicas;          /* see NUMBER_LOCAL_REPLICAS */
 	struct tier_info tiers[N_TIERS];  /* as it has said */
 	unsigned n_tiers;
 	uint64_t seen_ms;      /* loop's time */
@@ -85,6 +86,9 @@ struct workers {
 	struct workers_options o;
 	struct peer_env env; /* of the workers' peers */
 	uint64_t epoch;
+	/* Grows when a worker has dropped files or updated their policies, and
+	 * when files become stale.  See HEARTBEAT_REPLY. */
+	uint64_t revocations;
 	struct known_worker **at;
 	size_t n;
 	struct map by_id;          /* the same workers */

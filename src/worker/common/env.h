@@ -21,6 +21,9 @@ struct worker_env {
 	uint32_t id;         /* 0 while the worker is not registered */
 	uint64_t block_size; /* in bytes; 0 until the first registration */
 
+	/* Clients have asked for local replicas, so there may be some. */
+	bool has_local_replicas;
+
 	bool stopping; /* Shutdown has begun: start no background work. */
 	bool drained;  /* The RPC server is closed, too. */
 	unsigned busy; /* operations whose callback has yet to run */

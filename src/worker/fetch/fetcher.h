@@ -41,6 +41,8 @@ struct fetcher_options {
 	struct region_options info_space; /* see info_cache.h */
 
 	void *owner;
+	/* All bytes of a fetch have arrived. */
+	void (*arrived)(void *owner, struct fetch *fetch);
 	/* A range has been written to the store. */
 	void (*cached)(void *owner, struct block_id block,
 		       bool is_stand_in_copy);

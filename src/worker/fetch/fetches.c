@@ -529,6 +529,7 @@ void fetch_arrived(struct fetch *fetch)
 	shares_done(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
 	fetch_wake(fetch, false, 0, NULL);
+	fetcher->o.arrived(fetcher->o.owner, fetch);
 	outcome = fetch_outcome(fetch);
 	if (outcome != OUTCOME_CACHED) {
 		fetch_keep(fetch, outcome);

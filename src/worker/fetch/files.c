@@ -47,6 +47,8 @@ struct store_rules file_rules(const struct rules *policy)
 	return (struct store_rules){
 		.pinned = policy->pinned,
 		.tiers = policy->pinned ? (uint8_t)policy->tiers : 0,
+		.max_replicas = policy->max < UINT16_MAX ? (uint16_t)policy->max
+							 : UINT16_MAX,
 		.group = policy->quota ? policy->quota_dir : 0,
 		.quota = policy->quota,
 	};

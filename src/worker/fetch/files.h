@@ -61,6 +61,10 @@ struct file {
 	bool was_home; /* This worker is known to have been its home then. */
 	/* First source to try while making a replica; or 0. */
 	uint32_t replicate_from;
+	/* For worker/local: relayed ranges are written to a local replica, as
+	 * allowed at this count of revocations. */
+	bool copies_locally, copies_own_blocks;
+	uint64_t copy_revocations;
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
 	/* For read-ahead: see streams.h and weights.h. */

@@ -56,6 +56,8 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 	metric_set(METRIC_cache_capacity, t->capacity);
 	metric_set(METRIC_cache_used, t->used);
 	metric_set(METRIC_cache_pinned, t->pinned);
+	metric_set(METRIC_local_replicas, t->replicas);
+	metric_set(METRIC_local_replica_bytes, t->replica_bytes);
 	metric_add(METRIC_damaged_files, t->corrupt - hb->damaged);
 	metric_add(METRIC_scrubbed_files,
 		   t->scrubbed_files - hb->scrubbed_files);
@@ -98,9 +100,10 @@ static void heartbeat_leave_end(struct heartbeat *hb)
 
 static schema_named_number_array heartbeat_numbers(
 	struct heartbeat *hb, const struct store_totals *totals,
-	struct named_number out[4])
+	struct named_number out[5])
 {
 	struct store_draft_totals t;
+	size_t n = 3;
 
 	store_measure_disks(hb->store);
 	store_draft_totals(hb->store, &t);
@@ -109,8 +112,12 @@ static schema_named_number_array heartbeat_numbers(
 					t.free_drafts ? t.free : 0 };
 	out[2] = (struct named_number){ str_of(NUMBER_DIRS_FAILED),
 					totals->dirs_failed };
-	out[3] = (struct named_number){ str_of(NUMBER_HANDOVER), 1 };
-	return (schema_named_number_array){ out, hb->handover ? 4 : 3 };
+	if (hb->handover)
+		out[n++] = (struct named_number){ str_of(NUMBER_HANDOVER), 1 };
+	if (hb->env->has_local_replicas || totals->replicas)
+		out[n++] = (struct named_number){ str_of(NUMBER_LOCAL_REPLICAS),
+						  1 };
+	return (schema_named_number_array){ out, n };
 }
 
 static void heartbeat_send(struct heartbeat *hb)
@@ -119,7 +126,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct report_target *master = hb->targets.leader;
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
-	struct named_number numbers[4];
+	struct named_number numbers[5];
 	uint64_t activity[ACTIVITY_COUNTERS];
 	struct store_totals t;
 	uint64_t *ids;

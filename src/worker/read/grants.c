@@ -52,11 +52,16 @@ int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 bool grant_release(struct reads *reads, struct rpc_session *s, uint64_t file)
 {
 	struct held *h = map_get(&reads->grants.sessions, key_of(s));
+	const uint64_t ids[] = { file, store_replica_id(file) };
+	bool held = false;
 
-	if (!h || !map_remove(&h->files, file))
-		return false;
-	store_release(reads->store, file);
-	return true;
+	for (size_t i = 0; h && i < ARRAY_SIZE(ids); i++) {
+		if (!map_remove(&h->files, ids[i]))
+			continue;
+		store_release(reads->store, ids[i]);
+		held = true;
+	}
+	return held;
 }
 
 static void free_held(struct reads *reads, struct held *h)
@@ -111,9 +116,9 @@ static void ask(struct held *h, const struct let_go *l)
 		if (!map_get(&h->files, l->ids[i]))
 			continue;
 		if (is_still_cached(l->reads, l->ids[i]))
-			ids[--first_cached] = l->ids[i];
+			ids[--first_cached] = store_file_id(l->ids[i]);
 		else
-			ids[n_gone++] = l->ids[i];
+			ids[n_gone++] = store_file_id(l->ids[i]);
 	}
 	if (n_gone)
 		notify(h, ids, n_gone, false);

@@ -24,7 +24,8 @@ struct grant_table {
  * Uses store_grant() with `check`, and store_try_grant() otherwise. */
 int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 	       bool check);
-/* Returns whether the session held a grant for the file. */
+/* Returns whether the session held a grant for the file, or for its local
+ * replica. */
 bool grant_release(struct reads *reads, struct rpc_session *s, uint64_t file);
 void grants_session_ended(struct reads *reads, struct rpc_session *s);
 /* Asks the clients to return these grants.  The store calls it from any

@@ -115,6 +115,11 @@ static void send_reply(struct rpc_call *call, struct open_reply *reply, int fd)
 
 static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
 {
+	/* The client reports this open to the home, which counts it. */
+	if (reply->replica) {
+		send_reply(call, reply, fd);
+		return;
+	}
 	metric_add(fd >= 0           ? METRIC_opens_local
 		   : reply->complete ? METRIC_opens_remote
 				     : METRIC_opens_miss,
@@ -177,11 +182,26 @@ static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
 	store_open_range(reads->store, &c->store, &c->open_range, on_checked);
 }
 
+/* `id` is the file's id in the store. */
+static void open_stored(struct reads *reads, struct rpc_call *call, uint64_t id,
+			bool grant, const struct store_file_state *st,
+			struct open_reply *reply)
+{
+	const bool small = st->size <= CHECK_MAX;
+	int fd = -1;
+
+	if (st->complete && grant && rpc_call_peer(call)->local)
+		fd = grant_take(reads, rpc_call_session(call), id, !small);
+	if (fd == -EAGAIN && small && !st->verified)
+		check_first(reads, call, id, reply);
+	else
+		answer(call, reply, fd);
+}
+
 static void open_here(struct reads *reads, struct rpc_call *call,
 		      const struct open_request *req,
 		      const struct store_file_state *st)
 {
-	const bool small = st->size <= CHECK_MAX;
 	const struct block_id first = { .file = req->id };
 	uint32_t copies[PLAN_REPLICAS_MAX];
 	struct open_reply reply = {
@@ -191,25 +211,65 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 					    reads->replicas, first, call,
 					    req->near, copies) },
 	};
-	int fd = -1;
 
-	if (st->complete && req->grant && rpc_call_peer(call)->local)
-		fd = grant_take(reads, rpc_call_session(call), req->id, !small);
-	if (fd == -EAGAIN && small && !st->verified)
-		check_first(reads, call, req->id, &reply);
+	open_stored(reads, call, req->id, req->grant, st, &reply);
+}
+
+/* ---- local replicas ---- */
+
+struct replica_open {
+	struct local_open open;
+	struct reads *reads;
+	struct rpc_call *call;
+	uint64_t id;
+	bool grant;
+};
+
+static void on_replica(struct local_open *open, enum local_replica result)
+{
+	struct replica_open *o = container_of(open, struct replica_open, open);
+	struct open_reply reply = {
+		.length = open->length,
+		.complete = result >= LOCAL_REPLICA_COPYING,
+		.replica = result,
+		.quiet = o->reads->local->quiet,
+	};
+	struct store_file_state st;
+
+	if (result == LOCAL_REPLICA_PRESENT &&
+	    !store_file_state(o->reads->store, o->id, &st))
+		open_stored(o->reads, o->call, o->id, o->grant, &st, &reply);
 	else
-		answer(call, &reply, fd);
+		rpc_reply(o->call, &reply);
+	free(o);
+}
+
+static void open_replica(struct reads *reads, struct rpc_call *call,
+			 const struct open_request *req)
+{
+	struct replica_open *o = mem_alloc(sizeof(*o));
+
+	o->reads = reads;
+	o->call = call;
+	o->id = store_replica_id(req->id);
+	o->grant = req->grant;
+	o->open.done = on_replica;
+	local_replicas_open(reads->local, &o->open, req->id);
 }
 
 /* For somebody who has it open: the descriptor, if it can be had by now. */
 static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
 {
-	const int fd =
-		rpc_call_peer(call)->local
-			? grant_take(reads, rpc_call_session(call), id, true)
-			: -1;
+	struct rpc_session *session = rpc_call_session(call);
+	const bool local = rpc_call_peer(call)->local;
+	struct open_reply reply = { 0 };
+	int fd = local ? grant_take(reads, session, id, true) : -1;
 
-	send_reply(call, &(struct open_reply){ 0 }, fd);
+	if (local && fd < 0 && reads->local->enabled) {
+		fd = grant_take(reads, session, store_replica_id(id), true);
+		reply.replica = LOCAL_REPLICA_PRESENT;
+	}
+	send_reply(call, &reply, fd);
 }
 
 static void note_open(struct reads *reads, uint64_t id,
@@ -252,6 +312,10 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		grant_late(reads, call, req->id);
 		return;
 	}
+	if (req->replica && !st.complete) {
+		open_replica(reads, call, req);
+		return;
+	}
 	note_open(reads, req->id, &st);
 	if (rv == 0) {
 		open_here(reads, call, req, &st);
@@ -270,6 +334,12 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 	struct store_file_state st;
 	size_t i;
 
+	if (req->replicas) {
+		local_replicas_note_opens(reads->local, req->opened);
+		reply.quiet = reads->local->quiet;
+		rpc_reply(call, &reply);
+		return;
+	}
 	for (i = 0; i < req->ids.n; i++)
 		reply.released += grant_release(reads, rpc_call_session(call),
 						req->ids.at[i]);

@@ -13,6 +13,7 @@
 
 #include "worker/fetch/fetcher.h"
 #include "worker/load/loads.h"
+#include "worker/local/local_replicas.h"
 #include "worker/read/busiest.h"
 #include "worker/read/grants.h"
 #include "worker/replicas/hot_replicas.h"
@@ -22,6 +23,7 @@ struct reads_options {
 	struct fetcher *fetcher;
 	struct loads *loads;           /* slowed down while clients read */
 	struct hot_replicas *replicas; /* counts the uses of each block */
+	struct local_replicas *local;
 };
 
 struct reads {
@@ -33,6 +35,7 @@ struct reads {
 	struct fetcher *fetcher;
 	struct loads *loads;
 	struct hot_replicas *replicas;
+	struct local_replicas *local;
 
 	uint64_t bytes;      /* requested by the `read` calls in progress */
 	struct list waiting; /* calls that would exceed the limit on `bytes` */

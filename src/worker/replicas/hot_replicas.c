@@ -21,6 +21,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "store/replicas.h"
 #include "worker/replicas/plans.h"
 
 #define LOG_MODULE "worker"
@@ -48,6 +49,7 @@ static bool is_ours(const struct hot_replicas *replicas, struct block_id block)
 	const struct peer_set *set = &replicas->cluster->set;
 
 	return replicas->env->id && set->live.n > 1 &&
+	       !store_is_replica(block.file) &&
 	       !in_use_is_stale(replicas->fetcher, block.file) &&
 	       peer_set_home(set, block) == replicas->env->id;
 }

@@ -4,6 +4,9 @@ WORKER_DRAFTS_FIXTURE = %D%/drafts_fixture.c %D%/drafts_fixture.h \
 	$(WORKER_FIXTURE)
 SLOW_DISK = %D%/slow_disk.c %D%/slow_disk.h
 check_PROGRAMS += %D%/test_heartbeat
+check_PROGRAMS += %D%/test_local_replicas
+%C%_test_local_replicas_SOURCES = %D%/test_local_replicas.c $(WORKER_FIXTURE)
+%C%_test_local_replicas_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_replicas
 %C%_test_replicas_SOURCES = %D%/test_replicas.c $(WORKER_FIXTURE)
 %C%_test_replicas_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

@@ -60,6 +60,7 @@ static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
 		.report = f.report,
 		.register_again = f.register_again,
 		.mounts = f.mount_changes,
+		.revocations = f.revocations,
 	};
 
 	f.heartbeats++;
@@ -77,6 +78,7 @@ static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
 			    req->number == f.heard);
 		f.heard = req->number;
 	}
+	f.reported += req->complete.n;
 	count(f.added, &req->added);
 	count(f.complete, &req->complete);
 	count(f.removed, &req->removed);
@@ -323,6 +325,7 @@ void node_start(unsigned i)
 		.max_ahead = f.max_ahead,
 		.scan_rate = f.scan_rate,
 		.restart_ms = 60000,
+		.local_replicas = f.local_replicas,
 	};
 	struct err err;
 

@@ -42,6 +42,7 @@ struct fixture {
 	uint64_t hdd_capacity; /* of a second, slower directory; 0: none */
 	uint64_t block_size;   /* told to who registers from now on */
 	const char *evictor;
+	bool local_replicas;
 	char ending[16]; /* of the names of all files */
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err); /* NULL: fake */
@@ -65,8 +66,10 @@ struct fixture {
 	int suspect_code; /* what call suspect answers, if not 0 */
 	bool same;        /* or that the version is still there */
 	unsigned added[N_FILES], complete[N_FILES], removed[N_FILES];
+	size_t reported;          /* ids in `complete`, whatever they are */
 	const char *mount_option; /* the value of one */
 	uint64_t mount_changes;   /* as told with a heartbeat */
+	uint64_t revocations;     /* likewise */
 	int file_code;            /* what call file answers, if not 0 */
 	rpc_handler keep;         /* answers that call; NULL: all is needed */
 	rpc_handler tickets;      /* answers that call */

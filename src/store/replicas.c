@@ -1,0 +1,162 @@
+/* Admits local replicas, and frees their space for other files (replicas.h). */
+
+#include "store/replicas.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "store/disk.h"
+
+/* Replicas are evicted while less than this part of a directory is free.  So a
+ * granted one is usually released before a primary copy needs its space. */
+#define HEADROOM_PART 32
+#define SHED_MAX      64 /* granted or busy replicas examined at once */
+
+int replicas_make_room_locked(struct dir *d, const struct quota_group *g,
+			      const struct evict_node *n, struct space need,
+			      struct list *gone, struct buffer *ask)
+{
+	if (g && rules_over_locked(d->store, g, need.bytes))
+		return ERR_NOT_ADMITTED;
+	return space_make_for_replica_locked(d, n, need, gone, ask);
+}
+
+bool store_admits_replica(struct store *s, uint64_t file, uint64_t size,
+			  const struct store_rules *rules)
+{
+	const struct evict_node n = { .id = store_replica_id(file),
+				      .size = size };
+	const struct space need = { size + INODE_SHARE + DISK_UNIT, 1 };
+	struct buffer ask = { 0 };
+	struct dir *d;
+	bool admits;
+
+	mutex_lock(&s->mutex);
+	d = tiers_home_locked(s, n.id, tiers_last_locked(s));
+	admits = d && n.id != STORE_NO_REPLICA && size <= STORE_FILE_MAX &&
+		 !replicas_make_room_locked(d, rules_group_locked(s, rules), &n,
+					    need, NULL, &ask);
+	mutex_unlock(&s->mutex);
+	space_recall_grants(s, &ask);
+	return admits;
+}
+
+/* ---- giving way ---- */
+
+static void replica_recall_locked(struct entry *e, struct buffer *ask)
+{
+	e->asked = true;
+	*(uint64_t *)buffer_add(ask, sizeof(uint64_t)) = e->node.id;
+}
+
+static void replica_evict_locked(struct entry *e, struct list *gone)
+{
+	e->dir->store->totals.evictions++;
+	e->dir->store->totals.evicted_bytes += e->used;
+	dir_doom_locked(e, gone);
+}
+
+void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
+				   struct list *gone, struct buffer *ask)
+{
+	const uint64_t limit = d->capacity - d->capacity / HEADROOM_PART;
+	const uint64_t used =
+		dir_used_locked(d) - d->leaving_bytes + bytes + DIR_SLACK;
+	struct evict_node *next = evictor_victim(d->replicas, NULL, NULL);
+	uint64_t freed = 0;
+	unsigned skipped = 0;
+	struct entry *e;
+
+	while (next && used > limit + freed && freed < 2 * bytes &&
+	       skipped < SHED_MAX) {
+		e = entry_of(next);
+		next = evictor_victim(d->replicas, NULL, next);
+		if (!entry_stays(e)) {
+			freed += e->used;
+			replica_evict_locked(e, gone);
+			continue;
+		}
+		skipped++;
+		if (e->grants && !e->asked)
+			replica_recall_locked(e, ask);
+	}
+}
+
+struct entry *replicas_over_quota_locked(struct store *s, struct quota_group *g,
+					 uint64_t more)
+{
+	if (list_empty(&g->replicas) || !rules_over_locked(s, g, more))
+		return NULL;
+	return list_entry(g->replicas.next, struct quota_member, node.link)
+		->entry;
+}
+
+void replicas_leave_quota_locked(struct store *s, struct quota_group *g,
+				 uint64_t more, struct list *gone,
+				 struct buffer *ask)
+{
+	uint64_t freed = 0;
+	struct entry *e;
+
+	while (g && freed < more &&
+	       (e = replicas_over_quota_locked(s, g, more))) {
+		freed += e->used;
+		if (e->grants)
+			replica_recall_locked(e, ask);
+		replica_evict_locked(e, gone);
+	}
+}
+
+/* ---- walks ---- */
+
+struct store_walk {
+	struct store *store;
+	unsigned dir;
+	struct place at; /* in that directory's entries, once it has begun */
+};
+
+struct store_walk *store_walk_begin(struct store *s)
+{
+	struct store_walk *w = mem_alloc(sizeof(*w));
+
+	w->store = s;
+	list_init(&w->at.link);
+	return w;
+}
+
+bool store_walk_next(struct store_walk *w, uint64_t *files, size_t max,
+		     size_t *n)
+{
+	struct store *s = w->store;
+	struct entry *e;
+	struct dir *d;
+
+	*n = 0;
+	mutex_lock(&s->mutex);
+	if (!s->totals.replicas)
+		w->dir = s->n_dirs;
+	while (max > 0 && w->dir < s->n_dirs) {
+		d = &s->dirs[w->dir];
+		e = dir_next_locked(d, list_empty(&w->at.link) ? &d->entries
+							       : &w->at.link);
+		list_remove(&w->at.link);
+		if (!e) {
+			w->dir++;
+			continue;
+		}
+		list_push_back(e->place.link.next, &w->at.link);
+		max--;
+		if (store_is_replica(e->node.id))
+			files[(*n)++] = store_file_id(e->node.id);
+	}
+	mutex_unlock(&s->mutex);
+	return w->dir < s->n_dirs;
+}
+
+void store_walk_end(struct store_walk *w)
+{
+	mutex_lock(&w->store->mutex);
+	list_remove(&w->at.link);
+	mutex_unlock(&w->store->mutex);
+	free(w);
+}

@@ -1,0 +1,248 @@
+/*
+ * Writes local replicas, and directs reads to them.
+ *
+ * A range that this worker relays to a client is written to the replica from
+ * the fetch's buffer.  Blocks whose home is here are not relayed, so they are
+ * copied within the store: passthrough needs the whole file in one place.
+ *
+ * Failures: a range that cannot be written is left out.  The next pass over the
+ * file relays it again.
+ */
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "worker/local/local_replicas.h"
+
+#define OWN_COPY_BYTES (UINT64_C(1) << 20) /* per step */
+
+/* Returns whether ranges of the file may be written to its replica now. */
+static bool copy_is_wanted(const struct local_replicas *l, const struct file *f)
+{
+	return f->copies_locally && !f->dropped && !f->replaced &&
+	       !l->env->stopping &&
+	       local_replicas_allowed(l, f->rules.never, f->max_replicas);
+}
+
+static void copy_write(struct local_replicas *l, const struct file *f,
+		       struct store_req *req, store_done_fn done)
+{
+	req->loop = l->env->loop;
+	req->file = store_replica_id(f->id);
+	req->file_size = f->length;
+	req->rules = (struct store_rules){ .group = f->rules.group,
+					   .quota = f->rules.quota };
+	store_fill(l->env->store, req, done);
+}
+
+/* A revocation may have missed the range that was just written. */
+static void copy_written(struct local_replicas *l, const struct file *f)
+{
+	if (!f->copies_locally)
+		store_drop(l->env->store, store_replica_id(f->id));
+	l->check_due |= f->copy_revocations != l->revocations;
+}
+
+/* ---- blocks that are cached here ---- */
+
+struct own_copy {
+	struct list link;
+	struct local_replicas *replicas;
+	struct file *file;
+	uint64_t at;
+	struct store_req req;
+	char *buf;
+};
+
+static void own_copy_continue(struct local_replicas *l);
+
+static void on_own_written(struct store_req *req, ssize_t n)
+{
+	struct own_copy *c = container_of(req, struct own_copy, req);
+
+	c->at = n < 0 ? c->file->length : c->at + req->len;
+	copy_written(c->replicas, c->file);
+	own_copy_continue(c->replicas);
+}
+
+static void on_own_read(struct store_req *req, ssize_t n)
+{
+	struct own_copy *c = container_of(req, struct own_copy, req);
+
+	if (n == (ssize_t)req->len)
+		copy_write(c->replicas, c->file, req, on_own_written);
+	else
+		on_own_written(req, -1);
+}
+
+/* Starts reading the next range that only the ordinary cached file has.
+ * Returns false if there is none. */
+static bool own_copy_read(struct own_copy *c)
+{
+	const struct worker_env *env = c->replicas->env;
+	const struct file *f = c->file;
+	uint64_t len = 0;
+
+	while (c->at < f->length && copy_is_wanted(c->replicas, f)) {
+		c->at += store_present(env->store, store_replica_id(f->id),
+				       c->at, f->length);
+		len = store_present(env->store, f->id, c->at, OWN_COPY_BYTES);
+		if (len)
+			break;
+		c->at = (c->at / env->block_size + 1) * env->block_size;
+	}
+	if (!len)
+		return false;
+	if (!c->buf)
+		c->buf = mem_resize(NULL, OWN_COPY_BYTES, 1);
+	c->req = (struct store_req){
+		.loop = env->loop,
+		.file = f->id,
+		.offset = c->at,
+		.buf = c->buf,
+		.len = len,
+	};
+	store_read(env->store, &c->req, on_own_read);
+	return true;
+}
+
+static void own_copy_continue(struct local_replicas *l)
+{
+	struct own_copy *c;
+
+	while (!list_empty(&l->own_copies)) {
+		c = list_entry(l->own_copies.next, struct own_copy, link);
+		if (own_copy_read(c))
+			return;
+		list_pop_front(&l->own_copies);
+		c->file->copies_own_blocks = false;
+		file_put(c->file);
+		free(c->buf);
+		free(c);
+	}
+	env_release(l->env);
+}
+
+static void own_copy_start(struct local_replicas *l, struct file *f)
+{
+	const bool idle = list_empty(&l->own_copies);
+	struct store_file_state st;
+	struct own_copy *c;
+
+	if (f->copies_own_blocks || !f->has_info || !l->env->block_size ||
+	    !copy_is_wanted(l, f) ||
+	    store_file_state(l->env->store, f->id, &st))
+		return;
+	f->copies_own_blocks = true;
+	c = mem_alloc(sizeof(*c));
+	c->replicas = l;
+	c->file = file_get(l->fetcher, f->id);
+	list_push_back(&l->own_copies, &c->link);
+	if (!idle)
+		return;
+	env_hold(l->env);
+	own_copy_continue(l);
+}
+
+/* ---- relayed ranges ---- */
+
+struct relayed_range {
+	struct local_replicas *replicas;
+	struct fetch *fetch;
+	struct store_req req;
+	bool is_first; /* The replica did not exist. */
+};
+
+static void on_relayed_written(struct store_req *req, ssize_t n)
+{
+	struct relayed_range *r = container_of(req, struct relayed_range, req);
+	struct local_replicas *l = r->replicas;
+	struct fetch *fetch = r->fetch;
+	struct file *f = fetch->file;
+
+	l->filling -= fetch->len;
+	copy_written(l, f);
+	if (n >= 0 && r->is_first)
+		own_copy_start(l, f);
+	/* Parts of a larger file stay in memory for a chain broadcast. */
+	if (n >= 0 && fetch->state == FETCH_KEPT && fetch->len == f->length)
+		fetch_forget(fetch);
+	fetch_put(fetch);
+	free(r);
+	env_release(l->env);
+}
+
+void local_replicas_note_fetched(struct local_replicas *l, struct fetch *fetch)
+{
+	const struct file *f = fetch->file;
+	struct store_file_state st;
+	struct relayed_range *r;
+
+	/* A slow disk must leave buffers for the primary copies. */
+	if (fetch->is_home || fetch->unsettled || !copy_is_wanted(l, f) ||
+	    l->filling + fetch->len > l->fetcher->fetches.max_filling / 2)
+		return;
+	r = mem_alloc(sizeof(*r));
+	r->replicas = l;
+	r->fetch = fetch;
+	r->is_first = store_file_state(l->env->store, store_replica_id(f->id),
+				       &st) != 0;
+	r->req.offset = fetch->offset;
+	r->req.buf = fetch->buf;
+	r->req.len = fetch->len;
+	l->filling += fetch->len;
+	fetch_get(fetch);
+	env_hold(l->env);
+	copy_write(l, f, &r->req, on_relayed_written);
+}
+
+void local_replicas_start_copy(struct local_replicas *l, struct file *f,
+			       uint64_t revocations)
+{
+	const bool was_copying = f->copies_locally;
+	struct store_file_state st;
+	struct fetch *fetch;
+
+	f->copies_locally = true;
+	f->copy_revocations = revocations;
+	if (!store_file_state(l->env->store, store_replica_id(f->id), &st))
+		own_copy_start(l, f);
+	/* Ranges that are still in memory will not be fetched again. */
+	for (struct list *at = f->fetches.next;
+	     !was_copying && at != &f->fetches; at = at->next) {
+		fetch = list_entry(at, struct fetch, link);
+		if (fetch->state == FETCH_KEPT)
+			local_replicas_note_fetched(l, fetch);
+	}
+}
+
+/* ---- reads ---- */
+
+/* If the replica is lost before the read ends, the read fails.  So it is used
+ * only for callers that then turn to the home. */
+void local_replicas_redirect(struct local_replicas *l, struct read_request *req)
+{
+	const struct worker_env *env = l->env;
+	const uint64_t replica = store_replica_id(req->id);
+	struct store_file_state st;
+	uint64_t len = req->len;
+
+	if (!l->enabled || req->instead_of || req->asker || !env->block_size ||
+	    store_file_state(env->store, replica, &st) ||
+	    req->offset >= st.size)
+		return;
+	if (len > st.size - req->offset)
+		len = st.size - req->offset;
+	if (store_present(env->store, replica, req->offset, len) < len ||
+	    env_is_home(env,
+			(struct block_id){
+				req->id,
+				(uint32_t)(req->offset / env->block_size) },
+			0))
+		return;
+	/* Read-ahead continues only while its reader takes what it fetched. */
+	if (streams_find_fetch(l->fetcher, req->id, req->offset))
+		return;
+	req->id = replica;
+	req->len = (uint32_t)len;
+}
