@@ -133,8 +133,9 @@ static bool could_use_replica(const struct client *c, uint64_t file,
 			      uint64_t length)
 {
 	const struct peer_set *set = &c->cluster.set;
+	const struct peer *near = peer_set_get_near(set);
 
-	return set->n_far && length && peer_set_get_near(set) &&
+	return set->n_far && length && near && !peer_is_suspect(near) &&
 	       loop_now_ms(c->loop) >= c->local.off_until_ms &&
 	       (length > set->block_size || !has_home_here(set, file));
 }

@@ -259,6 +259,8 @@ struct peer *peer_set_choose_replica(struct peer_set *s, struct block_id block)
 	unsigned n_ids = replica_hints_get(&s->copies, block, now_ms, ids);
 	unsigned n, i;
 
+	/* Even if it is suspect: a range that bypasses it would be missing in
+	 * the replica.  A hedged read covers the delay. */
 	if (s->local && local_files_has(s->local, block.file) &&
 	    (a = peer_set_get_near(s)))
 		return a;
@@ -322,8 +324,7 @@ struct peer *peer_set_get_near(const struct peer_set *s)
 {
 	struct peer *p = s->near ? peer_set_get_live(s, s->near) : NULL;
 
-	return p && peer_is_near(p) && !p->away && !peer_is_suspect(p) ? p
-								       : NULL;
+	return p && peer_is_near(p) && !p->away ? p : NULL;
 }
 
 uint32_t peer_set_home_before(const struct peer_set *s, struct block_id block)

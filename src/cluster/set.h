@@ -110,7 +110,7 @@ void peer_set_record_hints(struct peer_set *s, struct block_id block,
 			   unsigned waits, bool has);
 /* Returns a live, reachable worker on the host of `address`, or 0. */
 uint32_t peer_set_on_host(const struct peer_set *s, const char *address);
-/* Returns a worker on this host that is live and responds, or NULL. */
+/* Returns a worker on this host that is live and reachable, or NULL. */
 struct peer *peer_set_get_near(const struct peer_set *s);
 /* Returns a live worker on this host, or 0. */
 uint32_t peer_set_near(const struct peer_set *s);

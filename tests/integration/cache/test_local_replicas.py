@@ -225,6 +225,7 @@ def test_the_hit_ratio_of_a_larger_data_set_does_not_fall(two):
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_local_replicas_can_be_turned_off(two):
-    two.start(worker=("--set", "worker.local-replicas=off"))
+    two.start(sizes=[100000] * 60,
+              worker=("--set", "worker.local-replicas=off"))
     assert min(two.epoch() for _ in range(3)) > 0.45
     assert two.replicas() == 0
