@@ -70,7 +70,7 @@ bool local_files_count_read(struct local_files *t, uint64_t file,
 		c->file = file;
 		c->bytes = 0;
 	}
-	if ((c->bytes += bytes) <= length)
+	if (atomic_fetch_add(&c->bytes, bytes) + bytes <= length)
 		return false;
 	c->bytes = 0;
 	return true;
