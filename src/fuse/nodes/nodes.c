@@ -13,7 +13,7 @@
 #include "fuse/session/memory_file.h"
 
 /* The lower half of an id that no inode of the master has. */
-#define NO_SLOT (UINT64_C(1) << 31)
+#define NO_SLOT UINT64_C(0xffffffff)
 #define LAYOUT  (0x6e6f0000U + sizeof(struct node_state))
 
 /* In the memory file. */

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/namespace/tree.h"
 #include "fuse/nodes/nodes.h"
 #include "lib/sim.h"
 
@@ -131,6 +132,13 @@ static void the_next_process_finds_what_was_saved(void **state ATTR_UNUSED)
 	assert_int_not_equal(nodes_add(&t, 0, &a)->s.id, alias);
 }
 
+static void no_file_has_the_id_of_an_alias(void **state ATTR_UNUSED)
+{
+	const struct attr a = version(6, 0);
+
+	assert_true((uint32_t)nodes_add(&t, 0, &a)->s.id >= SLOTS_MAX);
+}
+
 static struct node *after_restart(uint64_t id)
 {
 	nodes_close(&t);
@@ -211,6 +219,7 @@ TEST_MAIN(TEST_WITH(a_late_reply_does_not_revert_a_node),
 	  TEST_WITH(readers_keep_their_node_and_version),
 	  TEST_WITH(a_node_with_a_writer_stays_bound),
 	  TEST_WITH(the_next_process_finds_what_was_saved),
+	  TEST_WITH(no_file_has_the_id_of_an_alias),
 	  TEST_WITH(states_survive_a_restart_except_invalidations),
 	  TEST(the_flags_of_release_0_2_0_keep_their_meaning),
 	  TEST_WITH(only_unused_nodes_are_evicted))
