@@ -377,10 +377,6 @@ static void on_list_closed(void *owner, unsigned pipe)
 static void open_control(struct fs *fs)
 {
 	const struct prefetch_options o = {
-		.client = fs->o.client,
-		.path = fs->o.path,
-		.mountpoint = fs->o.mountpoint,
-		.reads_only = fs->o.snapshot != NULL,
 		.closed = on_list_closed,
 		.owner = fs,
 	};
@@ -392,7 +388,7 @@ static void open_control(struct fs *fs)
 		.owner = fs,
 	};
 
-	fs->prefetch = prefetch_new(fs->loop, &o);
+	fs->prefetch = prefetch_new(fs, &o);
 	if (fs->o.mountpoint)
 		fs->control = control_new(fs->loop, &control);
 }

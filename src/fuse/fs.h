@@ -69,6 +69,7 @@ struct fs_options {
 	uint64_t commit_interval_ms; /* of background commits; 0: none */
 
 	struct region_options names; /* the space of the name cache */
+	uint64_t prefetch_memory;    /* bytes; at least 4 MiB if it has lists */
 
 	struct snapshot *snapshot; /* NULL but for -o dataset */
 	struct audit_opens *audit; /* NULL unless audit.opens is on */

@@ -313,6 +313,7 @@ static void start_session(struct server *s)
 		.owner = &s->fs,
 		.screen = s->fs_options.root_squash ? squash_screen : NULL,
 		.drained = s->fs_options.writable ? pages_note_drained : NULL,
+		.probed = prefetch_note_probe,
 		.mounted = on_mounted,
 		.ended = on_ended,
 	};
@@ -422,6 +423,8 @@ static struct region_options names_space(const struct role_env *env)
 
 int fuse_main(const struct role_env *env)
 {
+	const uint64_t buffers =
+		memory_budget(env->config->memory_limit, "").mountpoint;
 	const unsigned loops = env->config->fuse_loops;
 	struct server *s = &server;
 	struct err err = { 0 };
@@ -431,9 +434,7 @@ int fuse_main(const struct role_env *env)
 	list_init(&s->timer.link);
 	s->loop = loop_uv_new();
 	transport_real_init(s->loop);
-	buffer_pool_start(
-		s->loop,
-		memory_budget(env->config->memory_limit, "").mountpoint);
+	buffer_pool_start(s->loop, buffers);
 	s->signals = watch_new(s->loop, fd, on_signal, s);
 	watch_set(s->signals, WATCH_READ);
 	s->fs_options = (struct fs_options){
@@ -443,6 +444,7 @@ int fuse_main(const struct role_env *env)
 		.loops = { .masters = env->masters,
 			   .most = loops ? loops : cores_usable(""),
 			   .always = loops > 0 },
+		.prefetch_memory = buffers / 2,
 		.memory = env->memory_fd,
 		.device = env->fuse_fd,
 		.lease_session = role_lease_session(env),

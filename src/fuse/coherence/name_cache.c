@@ -47,6 +47,31 @@ const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
 	return fs->o.writable && is_complete(fs, dir) ? &missing : NULL;
 }
 
+struct known_name name_cache_put_lookup(struct fs *fs, uint64_t dir,
+					const char *name,
+					const struct lookup_reply *p)
+{
+	const struct known_name k = {
+		.attr = p->attr,
+		.stamp = leases_stamp_entry(fs->leases, dir, &p->attr,
+					    p->leased, p->change != 0),
+	};
+	const struct dirent *d;
+
+	for (size_t i = 0; p->change && i < p->next.n; i++) {
+		d = &p->next.at[i];
+		if (!S_ISDIR(d->attr.mode)) /* release 0.2.0 sends those too */
+			names_put(&fs->names, dir, d->name.ptr, d->name.len,
+				  &d->attr, k.stamp);
+	}
+	/* One of our own changes may have overtaken the answer. */
+	if (k.attr.id || !fs->o.writable ||
+	    leases_is_valid(fs->leases, lease_listing(dir), k.stamp))
+		names_put(&fs->names, dir, name, strlen(name), &k.attr,
+			  k.stamp);
+	return k;
+}
+
 const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id,
 					  struct known_name *out)
 {

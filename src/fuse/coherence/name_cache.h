@@ -11,6 +11,8 @@
 
 #include "fuse/fs.h"
 
+enum { NAME_CACHE_NEXT = 16 }; /* further names that a lookup requests */
+
 /* Returns the valid cached entry for the name; an id of 0 means that the name
  * does not exist.  NULL is a cache miss.  `out` is room for the result. */
 const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
@@ -21,6 +23,10 @@ const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id,
 					  struct known_name *out);
 bool name_cache_has_attrs(const struct fs *fs, uint64_t id);
 
+/* Stores the master's reply to a lookup, and returns the name's entry. */
+struct known_name name_cache_put_lookup(struct fs *fs, uint64_t dir,
+					const char *name,
+					const struct lookup_reply *p);
 /* Call when a listing has put all names of the directory into the cache. */
 void name_cache_note_listing(struct fs *fs, uint64_t dir,
 			     struct lease_stamp stamp);

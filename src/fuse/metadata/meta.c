@@ -14,7 +14,6 @@ enum {
 	STATFS_TTL_MS = 1000,
 	STATFS_BLOCK = 4096,
 	NAME_LEN = 255,
-	NEXT = 16, /* names behind one that is asked for */
 };
 
 /* Ids tell so many apart. */
@@ -63,8 +62,8 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 static void lookup_ask(struct request *r)
 {
 	const struct client_operation lookup =
-		client_lookup(request_id(r), r->text, strlen(r->text), NEXT,
-			      r->fs->o.lease_session);
+		client_lookup(request_id(r), r->text, strlen(r->text),
+			      NAME_CACHE_NEXT, r->fs->o.lease_session);
 
 	request_call(
 		r, r->fs->o.writable && !r->plus
@@ -75,18 +74,11 @@ static void lookup_ask(struct request *r)
 static void lookup_answer(struct request *r, const void *reply)
 {
 	const struct lookup_reply *p = reply;
-	struct names *names = &r->fs->names;
 	const uint64_t parent = request_id(r);
-	const struct known_name k = {
-		.attr = p->attr,
-		.stamp = leases_stamp_entry(r->fs->leases, parent, &p->attr,
-					    p->leased, p->change != 0),
-	};
 	const enum intent intent =
 		p->unchecked ? intent_of(fuse_req_ctx(r->req)->pid)
 			     : retry_intent(r->req, &p->attr);
-	const struct dirent *d;
-	size_t i;
+	struct known_name k;
 
 	/* A caller that has been preempted gets the time of another call to the
 	 * master to go to sleep.  In the end it counts as a reader. */
@@ -101,17 +93,7 @@ static void lookup_answer(struct request *r, const void *reply)
 		lookup_ask(r);
 		return;
 	}
-	for (i = 0; p->change && i < p->next.n; i++) {
-		d = &p->next.at[i];
-		if (!S_ISDIR(d->attr.mode)) /* release 0.2.0 sends those too */
-			names_put(names, parent, d->name.ptr, d->name.len,
-				  &d->attr, k.stamp);
-	}
-	/* One of our own changes may have overtaken the answer. */
-	if (k.attr.id || !r->fs->o.writable ||
-	    leases_is_valid(r->fs->leases, lease_listing(parent), k.stamp))
-		names_put(names, parent, r->text, strlen(r->text), &k.attr,
-			  k.stamp);
+	k = name_cache_put_lookup(r->fs, parent, r->text, p);
 	reply_lookup(r->req, r->node, r->text, &k, intent);
 	name_prefetch_note_lookup(r->fs->name_prefetch, parent, p);
 }

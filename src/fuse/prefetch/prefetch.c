@@ -1,12 +1,8 @@
 /*
- * Reads prefetch lists from their pipes, and has workers fetch the listed
- * files.
+ * Reads prefetch lists from their pipes, and follows their readers.
  *
- * A line is read whenever the list is below its limits.  The master resolves
- * the path.  Then the file's worker fetches it, and keeps it until we cancel
- * that call, which we do once the program has read the file.
- *
- * Failures are ignored: the program's own read reports them.
+ * A line is read whenever the list is below its limits.  files.c prefetches its
+ * file until the program has read it, or seems to have skipped it.
  */
 
 #include "fuse/prefetch/prefetch.h"
@@ -15,12 +11,12 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "client/operations.h"
+#include "fuse/fs.h"
+#include "fuse/prefetch/lists.h"
 #include "runtime/watch.h"
 #include "wire/prefetch_list.h"
 
@@ -31,17 +27,15 @@
  * multi-process data loaders with one batch per process.  Workers have their
  * own limits. */
 #define BYTES (UINT64_C(256) << 20)
-/* Only this much of each file is prefetched; read-ahead covers the rest. */
-#define FILE_BYTES (UINT64_C(16) << 20)
-
 enum {
-	FILES = 1024, /* prefetched but unread, per list */
-	CALLS = 2048, /* for all lists; a worker accepts 4,096 per client */
+	FILES = 1024,   /* prefetched but unread, per list */
+	CALLS = 2048,   /* for all lists; a worker accepts 4,096 per client */
+	READS_MAX = 16, /* of a pipe, in one go */
 	RESOLVING_MAX = 64, /* path lookups in flight, per list */
-	OPENED = 16384, /* recent opens that are remembered; a power of two */
 	STRAYS = 32, /* opens of unlisted files before a full list advances */
 	/* After WARM consecutive files were already cached, only one file in
-	 * SAMPLE is checked, until one is not cached. */
+	 * SAMPLE is checked, until one is not cached.  If as many needed no
+	 * pull either, the other lines are skipped. */
 	WARM = 256,
 	SAMPLE = 16,
 	TICK_MS = 500,
@@ -49,171 +43,18 @@ enum {
 	READING_MS = 10000, /* An opened file is held for at most this long. */
 	IDLE_MS = 60000,    /* A complete list ends if no file is opened. */
 	KEEP_MS = 5000,     /* A successor has reopened the pipes by then. */
-	LINE = 4096,
 };
 
-struct prefetch {
-	struct loop *loop;
-	struct prefetch_options o;
-	struct list lists;
-	struct map by_id;    /* struct prefetch_file */
-	struct list reading; /* opened files, oldest first */
-	unsigned calls;      /* fetch calls in flight */
-	struct timer tick;
-	bool ticking;
-	/* Recently opened files, hashed by id. */
-	struct opened {
-		uint64_t id, ms;
-	} * opened;
-};
-
-/* One list. */
-struct prefetch_list {
-	struct prefetch *p;
-	struct list link;
-	unsigned pipe;
-	int fd;
-	char *dir; /* the namespace path that its paths are relative to */
-	struct watch *watch;
-	uint64_t begun_ms, read_ms; /* its start, and its latest open */
-	bool connected;             /* A program has opened the pipe. */
-	bool complete;
-	bool over;
-
-	char buf[LINE]; /* read from the pipe, not yet parsed */
-	size_t len;
-	bool too_long; /* The current line is too long, and is skipped. */
-
-	struct list files; /* not opened yet, in order */
-	unsigned n, resolving;
-	uint64_t bytes;
-	unsigned warm;   /* consecutive files that were already cached */
-	unsigned strays; /* other files opened while it was full */
-	unsigned named, read, lost; /* lines; files opened; no such file */
-};
-
-/* A file of a list. */
-struct prefetch_file {
-	struct prefetch *p;
-	struct prefetch_list *list; /* NULL: opened, or the list has ended */
-	struct list link;           /* in list->files, or reading */
-	uint64_t opened_ms;
-	uint64_t len;
-	enum {
-		FILE_RESOLVING, /* the master is being asked */
-		FILE_FETCHING,  /* the worker fetches or keeps it */
-		FILE_DONE,      /* it is cached, or cannot be fetched */
-	} state;
-	bool gone; /* dropped; freed when its call completes */
-	struct cluster_call name;
-	struct client_ahead fetch;
-};
-
-static void prefetch_list_advance(struct prefetch_list *o);
-
-/* ---- the files of a list ---- */
-
-static void file_leave_list(struct prefetch_file *a)
-{
-	struct prefetch_list *o = a->list;
-
-	list_remove(&a->link);
-	if (!o)
-		return;
-	o->n--;
-	o->bytes -= a->len;
-	o->resolving -= a->state == FILE_RESOLVING;
-	a->list = NULL;
-}
-
-/* Drops the file from its list, and lets the worker release it. */
-static void file_drop(struct prefetch_file *a)
-{
-	struct prefetch *p = a->p;
-
-	file_leave_list(a);
-	if (map_get(&p->by_id, a->fetch.id) == a)
-		map_remove(&p->by_id, a->fetch.id);
-	a->gone = true;
-	if (a->state == FILE_RESOLVING)
-		client_cancel(&a->name);
-	else if (a->state == FILE_FETCHING)
-		client_ahead_cancel(&a->fetch);
-	else
-		free(a);
-}
-
-static void on_fetched(struct client_ahead *fetch)
-{
-	struct prefetch_file *a =
-		container_of(fetch, struct prefetch_file, fetch);
-	struct prefetch_list *o = a->list;
-
-	a->p->calls--;
-	a->state = FILE_DONE;
-	if (o)
-		o->warm = fetch->was_cached ? o->warm + 1 : 0;
-	if (a->gone) {
-		free(a);
-	} else if (o && fetch->was_cached && a->p->o.reads_only) {
-		file_drop(a);
-		prefetch_list_advance(o);
-	}
-}
-
-static struct opened *opened_slot(const struct prefetch *p, uint64_t id)
-{
-	return &p->opened[(id * UINT64_C(0x9e3779b97f4a7c15)) >> 50];
-}
-
-/* Whether it is a file that is still to be read, and not in a list already. */
-static bool is_wanted(const struct prefetch_list *o, const struct attr *a)
-{
-	const struct opened *last = opened_slot(o->p, a->id);
-
-	return S_ISREG(a->mode) && a->length > 0 &&
-	       (last->id != a->id || last->ms < o->begun_ms) &&
-	       !map_get(&o->p->by_id, a->id);
-}
-
-static void on_resolved(struct cluster_call *call, int code, const void *reply)
-{
-	struct prefetch_file *a =
-		container_of(call, struct prefetch_file, name);
-	const struct stat_reply *r = reply;
-	struct prefetch_list *o = a->list;
-
-	if (a->gone) {
-		free(a);
-		return;
-	}
-	o->resolving--;
-	a->state = FILE_DONE;
-	if (code)
-		o->lost++;
-	if (code || !is_wanted(o, &r->attr)) {
-		file_drop(a);
-		prefetch_list_advance(o);
-		return;
-	}
-	a->len = r->attr.length < FILE_BYTES ? r->attr.length : FILE_BYTES;
-	o->bytes += a->len;
-	a->fetch.id = r->attr.id;
-	a->fetch.len = a->len;
-	map_put(&a->p->by_id, r->attr.id, a);
-	a->state = FILE_FETCHING;
-	a->p->calls++;
-	client_fetch_ahead(a->p->o.client, &a->fetch, on_fetched);
-	prefetch_list_advance(o);
-}
+/* ---- the lines of a list ---- */
 
 /* Returns `line` relative to the mountpoint, or NULL if it contains "..". */
 static const char *relative_path(const struct prefetch *p, const char *line)
 {
-	const size_t len = strlen(p->o.mountpoint);
+	const char *mountpoint = p->fs->o.mountpoint;
+	const size_t len = strlen(mountpoint);
 	const char *at;
 
-	if (strncmp(line, p->o.mountpoint, len) == 0 && line[len] == '/')
+	if (strncmp(line, mountpoint, len) == 0 && line[len] == '/')
 		line += len;
 	for (at = line; *at; at += strcspn(at, "/")) {
 		at += strspn(at, "/");
@@ -227,30 +68,20 @@ static void take_line(struct prefetch_list *o, const char *line)
 {
 	const struct prefetch *p = o->p;
 	const char *name = relative_path(p, line);
-	struct prefetch_file *a;
-	char *path;
+	bool warm;
 
 	if (line[0] == PREFETCH_END && !line[1])
 		o->complete = true;
 	if (o->complete || !*line)
 		return;
 	o->named++;
-	if (o->warm >= WARM && o->named % SAMPLE)
+	warm = o->warm >= WARM && o->named % SAMPLE;
+	if (warm && o->near >= WARM)
 		return;
-	if (!name) {
+	if (!name)
 		o->lost++;
-		return;
-	}
-	a = mem_alloc(sizeof(*a));
-	a->p = o->p;
-	a->list = o;
-	list_push_back(&o->files, &a->link);
-	o->n++;
-	o->resolving++;
-	path = mem_printf("%s/%s", o->dir[1] ? o->dir : "", name);
-	client_run(p->o.client, &a->name, client_stat(path, false),
-		   on_resolved);
-	free(path);
+	else
+		prefetch_file_add(o, name, warm);
 }
 
 /* ---- a list ---- */
@@ -275,9 +106,10 @@ static void prefetch_list_end(struct prefetch_list *o)
 			 "files=%u read=%u unread=%u unknown=%u", o->named,
 			 o->read, o->n, o->lost);
 	while (!list_empty(&o->files))
-		file_drop(
+		prefetch_file_drop(
 			list_entry(o->files.next, struct prefetch_file, link));
 	list_remove(&o->link);
+	p->n_lists--;
 	watch_free(o->watch);
 	close(o->fd);
 	p->o.closed(p->o.owner, o->pipe);
@@ -320,10 +152,13 @@ static bool read_more(struct prefetch_list *o)
 	return n > 0;
 }
 
-/* Processes lines until a limit is reached.  Reentrant. */
-static void prefetch_list_advance(struct prefetch_list *o)
+/* Processes lines until a limit is reached. */
+void prefetch_list_advance(struct prefetch_list *o)
 {
-	while (!o->over && can_take_more(o) && (next_line(o) || read_more(o)))
+	unsigned reads = 0;
+
+	while (!o->over && can_take_more(o) &&
+	       (next_line(o) || (reads++ < READS_MAX && read_more(o))))
 		;
 	watch_set(o->watch, !o->over && can_take_more(o) ? WATCH_READ : 0);
 }
@@ -365,7 +200,7 @@ static void on_tick(struct timer *t)
 		a = list_entry(p->reading.next, struct prefetch_file, link);
 		if (now_ms - a->opened_ms < READING_MS)
 			break;
-		file_drop(a);
+		prefetch_file_drop(a);
 	}
 	for (l = p->lists.next; l != &p->lists; l = next) {
 		next = l->next;
@@ -388,11 +223,13 @@ void prefetch_list(struct prefetch *p, unsigned pipe, int fd, const char *dir,
 	o->p = p;
 	o->pipe = pipe;
 	o->fd = fd;
-	o->dir = mem_str(dir[0] ? dir : p->o.path);
+	o->dir = mem_str(dir[0] ? dir : p->fs->o.path);
 	o->watch = watch_new(p->loop, fd, on_readable, o);
 	o->begun_ms = o->read_ms = loop_now_ms(p->loop);
 	list_init(&o->files);
+	list_init(&o->unpulled);
 	list_push_back(&p->lists, &o->link);
+	p->n_lists++;
 	if (!new && !read_more(o) && !o->connected) {
 		prefetch_list_end(o);
 		return;
@@ -444,7 +281,7 @@ static void prefetch_list_stray(struct prefetch_list *o)
 		return;
 	o->strays = 0;
 	for (n = (o->n + 1) / 2; n > 0; n--)
-		file_drop(
+		prefetch_file_drop(
 			list_entry(o->files.next, struct prefetch_file, link));
 	prefetch_list_advance(o);
 }
@@ -457,7 +294,8 @@ void prefetch_opened(struct prefetch *p, uint64_t id)
 
 	if (list_empty(&p->lists))
 		return;
-	*opened_slot(p, id) = (struct opened){ id, loop_now_ms(p->loop) };
+	*prefetch_opened_slot(p, id) =
+		(struct opened){ id, loop_now_ms(p->loop) };
 	a = map_get(&p->by_id, id);
 	if (!a) {
 		for (l = p->lists.next; l != &p->lists; l = l->next)
@@ -471,8 +309,7 @@ void prefetch_opened(struct prefetch *p, uint64_t id)
 	o->strays = 0;
 	o->read++;
 	o->read_ms = a->opened_ms = loop_now_ms(p->loop);
-	file_leave_list(a);
-	list_push_back(&p->reading, &a->link);
+	prefetch_file_opened(a);
 	prefetch_list_advance(o);
 }
 
@@ -487,20 +324,23 @@ void prefetch_released(struct prefetch *p, uint64_t id)
 	struct prefetch_file *a = map_get(&p->by_id, id);
 
 	if (a && !a->list)
-		file_drop(a);
+		prefetch_file_drop(a);
 }
 
-struct prefetch *prefetch_new(struct loop *loop,
-			      const struct prefetch_options *o)
+struct prefetch *prefetch_new(struct fs *fs, const struct prefetch_options *o)
 {
 	struct prefetch *p = mem_alloc(sizeof(*p));
 
-	p->loop = loop;
+	p->fs = fs;
+	p->loop = fs->loop;
+	p->max_pulled = fs->o.prefetch_memory;
 	p->o = *o;
-	p->opened = mem_array(OPENED, sizeof(*p->opened));
+	p->opened = mem_array(PREFETCH_OPENED, sizeof(*p->opened));
 	list_init(&p->lists);
 	list_init(&p->reading);
 	list_init(&p->tick.link);
+	list_init(&p->pulled);
+	list_init(&p->pull_timer.link);
 	map_init(&p->by_id);
 	return p;
 }

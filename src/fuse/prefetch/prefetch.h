@@ -9,6 +9,11 @@
  * do.  When the program closes the control file or exits, the list is discarded
  * and its files are released.
  *
+ * The nearest files that other hosts serve are also pulled into this process
+ * (pull.h), so that neither their open nor their reads wait for the network.
+ * They are held by the id of their version, which the program's own lookup
+ * yields, so a replaced version is never served in place of its successor.
+ *
  * Runs on the event loop's thread.
  */
 #pragma once
@@ -16,26 +21,19 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/client.h"
+#include "fuse/session/session.h"
 
+struct fs;
 struct prefetch;
 
 struct prefetch_options {
-	struct client *client;
-	const char *path;       /* the namespace directory that is mounted */
-	const char *mountpoint; /* optional prefix of the paths in a list */
-	/* Set if opens and page cache hits are invisible (-o dataset).  A list
-	 * then does not wait for the reader at files that are
-	 * already cached. */
-	bool reads_only;
 	/* Called when a list has ended and its pipe was closed. */
 	void (*closed)(void *owner, unsigned pipe);
 	void *owner;
 };
 
-/* The options are copied, but the objects they point to must stay valid. */
-struct prefetch *prefetch_new(struct loop *loop,
-			      const struct prefetch_options *o);
+/* The options are copied. */
+struct prefetch *prefetch_new(struct fs *fs, const struct prefetch_options *o);
 
 /* Reads a list from the pipe `fd`, and closes `fd` before calling closed().  If
  * `new`, a program is about to open the pipe; otherwise one may have
@@ -51,5 +49,17 @@ void prefetch_keep_pipes(struct prefetch *p);
 /* Call when a program opens or closes the file `id`. */
 void prefetch_opened(struct prefetch *p, uint64_t id);
 void prefetch_released(struct prefetch *p, uint64_t id);
-/* With `reads_only`: call when a program starts to read the file. */
+/* With -o dataset, where opens and page cache hits are invisible: call when a
+ * program starts to read the file.  `cached`: a list may have passed over it.
+ */
 void prefetch_read(struct prefetch *p, uint64_t id, bool cached);
+
+/* Whether the file is being pulled or has been, and its open needs no call. */
+bool prefetch_has(const struct prefetch *p, uint64_t id);
+/* Returns true if a pull answers this READ, now or later.  It must end within
+ * the file. */
+bool prefetch_serve(struct prefetch *p, fuse_req_t req, fuse_ino_t node,
+		    size_t size, uint64_t offset,
+		    const struct fuse_file_info *fi);
+/* For session_options.probed. */
+void prefetch_note_probe(void *fs, fuse_ino_t node, bool cached);

@@ -51,15 +51,13 @@ void deferred_open_count(struct fs *fs, uint64_t id, bool cached)
 
 void deferred_open_missed(struct fs *fs, uint64_t id)
 {
-	if (fs->o.snapshot)
-		prefetch_read(fs->prefetch, id, false);
-	else
+	if (!fs->o.snapshot)
 		names_set_warm(&fs->names, id, false);
 }
 
 /* For a longer file the `open` call costs little, and its reply names the
  * replicas to read from. */
-static bool opens_by_reading(struct fs *fs, uint64_t id, uint64_t length)
+bool deferred_open_by_reading(struct fs *fs, uint64_t id, uint64_t length)
 {
 	return length && length <= DEFER_MAX &&
 	       client_is_far(fs->o.client, id) &&
@@ -77,8 +75,9 @@ bool deferred_open_defer(struct fs *fs, uint64_t id)
 	if (!k || !k->stamp.position ||
 	    !leases_is_valid(fs->leases, id, k->stamp))
 		return false;
-	if (!k->warm && ((k->attr.flags & ATTR_WRITABLE) ||
-			 !opens_by_reading(fs, id, k->attr.length)))
+	if (!k->warm && !prefetch_has(fs->prefetch, id) &&
+	    ((k->attr.flags & ATTR_WRITABLE) ||
+	     !deferred_open_by_reading(fs, id, k->attr.length)))
 		return false;
 	if (slot->id)
 		deferred_open_release(fs, slot->id);
@@ -169,17 +168,18 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 
 	if (opens)
 		dataset_keep_ticket(fs, id);
-	if (!opens || client_grant_open(fs->o.client, id)) {
+	if (!opens || client_grant_open(fs->o.client, id) ||
+	    prefetch_has(fs->prefetch, id)) {
 		if (opens)
 			deferred_open_count(fs, id, true);
 		fs_read(req, node, size, off, fi, false);
 		return;
 	}
 	length = fs_length(fs, id);
-	if (opens_by_reading(fs, id, length)) {
+	if (deferred_open_by_reading(fs, id, length)) {
 		client_opens_without_replica(fs->o.client, id, length);
 		if (fs->o.snapshot)
-			prefetch_read(fs->prefetch, id, true);
+			prefetch_read(fs->prefetch, id, false);
 		fs_read(req, node, size, off, fi, true);
 		return;
 	}

@@ -19,6 +19,9 @@
  * reports the open.  On a read-only mount even its first open is deferred.  A
  * file that can be overwritten must be known to be cached, because the master
  * retains an uncached version only for readers that its worker has announced.
+ *
+ * The worker has already counted the open of a file that a prefetch list has
+ * pulled (prefetch/pull.h), so that one is deferred and needs no call at all.
  */
 #pragma once
 
@@ -44,6 +47,8 @@ struct deferred_opens {
 
 /* Counts an open that a worker or an existing grant has served. */
 void deferred_open_count(struct fs *fs, uint64_t id, bool cached);
+/* Whether the file's first `read` call can take the place of `open`. */
+bool deferred_open_by_reading(struct fs *fs, uint64_t id, uint64_t length);
 /* Returns true, and records the open, if it needs no call to the worker. */
 bool deferred_open_defer(struct fs *fs, uint64_t id);
 void deferred_open_release(struct fs *fs, uint64_t id);

@@ -237,15 +237,16 @@ static void on_work_back(struct task *t)
 static void on_client_read(struct client_read *read, ssize_t n)
 {
 	struct loops_read *r = container_of(read, struct loops_read, read);
+	const bool can_wait = n >= 0 && r->arrived;
 
 	r->n = n;
-	if (n >= 0)
+	if (can_wait)
 		r->arrived(r, (size_t)n);
 	if (is_first(r->on))
 		task_returned(r);
 	else
 		outbox_add(&r->on->returns, &r->work, on_work_back,
-			   n < 0 ? 0 : RETURN_MS);
+			   can_wait ? RETURN_MS : 0);
 }
 
 static void on_work(struct task *t)

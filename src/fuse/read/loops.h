@@ -40,7 +40,7 @@ struct loops *loops_new(struct loop *first, const struct loops_options *o);
 /* The caller zeroes it, and keeps it allocated until `done`. */
 struct loops_read {
 	struct client_read read;
-	/* Called on any loop when `n` bytes have arrived. */
+	/* May be NULL.  Called on any loop when `n` bytes have arrived. */
 	void (*arrived)(struct loops_read *r, size_t n);
 	/* Called last, on the first loop, with the result of client_read().
 	 * After `arrived` that may take 10 ms. */

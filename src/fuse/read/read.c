@@ -191,6 +191,8 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	}
 	if (size > length - offset)
 		size = (size_t)(length - offset);
+	if (prefetch_serve(fs->prefetch, req, ino, size, offset, fi))
+		return;
 	g = client_grant_get(fs->o.client, id);
 	if (g && read_hot(fs, req, g, size, offset)) {
 		client_grant_put(g);

@@ -354,11 +354,13 @@ static void count(const struct fuse_in_header *head)
 		metric_add(METRIC_upcalls_resent, 1);
 }
 
-/* FORGETs have no answer; an INTERRUPT has one only if it comes too early. */
+/* FORGETs and NOTIFY_REPLY have no answer; an INTERRUPT has one only if it
+ * comes too early. */
 static bool is_answered(const struct fuse_in_header *head)
 {
 	return head->opcode != FUSE_FORGET &&
 	       head->opcode != FUSE_BATCH_FORGET &&
+	       head->opcode != FUSE_NOTIFY_REPLY &&
 	       head->opcode != FUSE_INTERRUPT;
 }
 
@@ -417,6 +419,15 @@ void session_handle(struct session *s, void *request, size_t len)
 	fuse_session_process_buf(s->fuse, &buf);
 }
 
+/* The kernel has sent as many of the requested bytes as it has cached. */
+static void note_probe(struct session *s, const struct fuse_in_header *head)
+{
+	const struct fuse_notify_retrieve_in *in = (const void *)(head + 1);
+
+	if (s->o.probed)
+		s->o.probed(s->o.owner, head->nodeid, in->size > 0);
+}
+
 /* A request, just read or replayed from the in-flight log. */
 static void process(struct session *s, void *request, size_t len)
 {
@@ -427,7 +438,9 @@ static void process(struct session *s, void *request, size_t len)
 		keep_init(s, request, len);
 	else if (is_answered(head))
 		atomic_fetch_add(&s->in_flight, 1);
-	if (!s->o.writable && is_write(head))
+	if (head->opcode == FUSE_NOTIFY_REPLY)
+		note_probe(s, head);
+	else if (!s->o.writable && is_write(head))
 		session_refuse(s, request, EROFS);
 	else if (len < head->len) /* the log had no space for it */
 		session_refuse(s, request, EIO);
@@ -600,6 +613,19 @@ void session_stop(struct session *s)
 	if (s->watch)
 		watch_free(s->watch);
 	s->watch = NULL;
+}
+
+bool session_probe_page(int device, fuse_ino_t node, uint64_t offset)
+{
+	const struct {
+		struct fuse_out_header head;
+		struct fuse_notify_retrieve_out retrieve;
+	} notice = {
+		{ .len = sizeof(notice), .error = FUSE_NOTIFY_RETRIEVE },
+		{ .nodeid = node, .offset = offset, .size = 1 },
+	};
+
+	return write(device, &notice, sizeof(notice)) >= 0;
 }
 
 /* No pages go if `off` is negative; with `len` 0 all from there on. */

@@ -49,6 +49,8 @@ struct session_options {
 		       size_t len);
 	/* May be NULL.  All requests that were queued have been read. */
 	void (*drained)(void *owner);
+	/* May be NULL.  The answer to session_probe_page(). */
+	void (*probed)(void *owner, fuse_ino_t node, bool cached);
 	void (*mounted)(void *owner); /* INIT was answered; may be NULL */
 	void (*ended)(void *owner);   /* the mountpoint is no more */
 };
@@ -85,6 +87,11 @@ void session_origin(fuse_req_t req, uint64_t unique, struct origin *out);
 bool session_maps_direct(fuse_req_t req);
 /* Whether the kernel has agreed to read backing files by itself. */
 bool session_has_passthrough(fuse_req_t req);
+
+/* Asks whether the page cache has the node's byte at `offset`.  Never waits.
+ * Returns false if the kernel does not know the node, or refuses.  Otherwise
+ * session_options.probed gets the answer. */
+bool session_probe_page(int device, fuse_ino_t node, uint64_t offset);
 
 /* Has the kernel ask for the attributes of a node before it uses them again;
  * false if it does not know the node.  Never waits, and leaves its pages. */
