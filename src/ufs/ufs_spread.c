@@ -215,15 +215,16 @@ static void spread_read_end(struct spread_read *r)
 
 	r->on->works |= result >= 0 || result == ERR_CHANGED ||
 			result == -ENOENT || r->progressed;
-	/* The caller may be using the bytes that it was told of. */
-	repeat = (!r->on->works || result == UFS_DECLINED) && !r->cancelled &&
-		 !r->progressed;
+	repeat = (!r->on->works || result == UFS_DECLINED) && !r->cancelled;
+	/* The same bytes arrive again, and progress must not go backwards. */
+	if (repeat && r->progressed)
+		req->progress = NULL;
 	if (!repeat) {
 		req->stat = r->copy.stat;
 		req->err = r->copy.err;
 	}
 	if (!repeat && result == UFS_DECLINED)
-		result = req->err.code = r->cancelled ? -ECANCELED : -EIO;
+		result = req->err.code = -ECANCELED;
 	loop_pool_end_job(s->o.loops, r->on->loop);
 	req->spread = NULL;
 	free(r);

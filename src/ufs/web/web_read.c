@@ -107,9 +107,8 @@ static void on_range(struct http_op *http, int rv)
 		web_read_end(op, rv ? rv : (ssize_t)http_op_read_length(http));
 	else if (http->req->offset >= (uint64_t)op->attrs.size)
 		web_read_end(op, 0);
-	else if (op->web->ufs.env
-			 .secondary) /* One download serves all loops. */
-		web_op_fail(op, UFS_DECLINED);
+	else if (op->web->ufs.env.secondary)
+		web_op_fail(op, UFS_DECLINED); /* All loops share one spool. */
 	else
 		web_spool_read(op);
 }

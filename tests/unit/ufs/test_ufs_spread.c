@@ -258,6 +258,52 @@ static void errors_of_a_working_secondary_are_final(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
+#define WHOLE                                                                 \
+	"HTTP/1.1 200 OK\r\nLast-Modified: Thu, 01 Jan 2015 00:00:00 GMT\r\n" \
+	"Content-Length: 10\r\n\r\n"
+
+static void on_growing_progress(struct ufs_req *req, size_t n)
+{
+	struct read *r = container_of(req, struct read, req);
+
+	assert_true(n >= r->progress);
+	r->progress = n;
+}
+
+/* The server ignores ranges, so the interrupted read cannot resume. */
+static void a_read_is_declined_after_its_first_bytes(void **state ATTR_UNUSED)
+{
+	const struct ufs_option option = { "http.recheck", "false" };
+	struct read *lookup = &f.reads[0], *r = &f.reads[1];
+	struct ufs *primary;
+	char uri[64];
+
+	snprintf(uri, sizeof(uri), "http://127.0.0.1:%d",
+		 http_fake_port(f.server));
+	open_storage(uri, &option, 1);
+	primary = ufs_spread_primary(f.spread);
+	http_fake_answer(f.server, WHOLE, false);
+	lookup->req.path = "k";
+	primary->ops->stat(primary, &lookup->req, on_done);
+	RUN_UNTIL(f.done == 1);
+
+	http_fake_answer(f.server, WHOLE "0123", true);
+	r->req = (struct ufs_req){
+		.path = "k",
+		.buf = r->buf,
+		.len = sizeof(r->buf),
+		.version = &lookup->req.stat.version,
+		.progress = on_growing_progress,
+	};
+	ufs_spread_read(f.spread, &r->req, on_done);
+	RUN_UNTIL(r->progress == 4);
+	http_fake_answer(f.server, WHOLE BYTES, false);
+	http_fake_answer(f.server, WHOLE BYTES, false);
+	RUN_UNTIL(f.done == 2);
+	assert_int_equal(r->result, 10);
+	assert_memory_equal(r->buf, BYTES, 10);
+}
+
 /* Returns how many different loops get jobs after the next sample. */
 static unsigned loops_in_use(void)
 {
@@ -296,4 +342,5 @@ TEST_MAIN(TEST_WITH(all_loops_share_one_limit),
 	  TEST_WITH(the_primary_reads_if_no_secondary_opens),
 	  TEST_WITH(the_primary_repeats_a_refused_first_read),
 	  TEST_WITH(errors_of_a_working_secondary_are_final),
+	  TEST_WITH(a_read_is_declined_after_its_first_bytes),
 	  TEST_WITH(the_number_of_loops_follows_the_load))
