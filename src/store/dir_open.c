@@ -47,14 +47,14 @@ static int take_lock(struct dir *d, struct err *err)
 }
 
 /* File systems refuse the flags that they do not know, which does no harm. */
-static void add_flag(struct dir *d, int flag)
+static void add_flag(int fd, int flag)
 {
 	int flags;
 
-	if (ioctl(d->fd, FS_IOC_GETFLAGS, &flags) < 0 || flags & flag)
+	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0 || flags & flag)
 		return;
 	flags |= flag;
-	(void)ioctl(d->fd, FS_IOC_SETFLAGS, &flags);
+	(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
 }
 
 /*
@@ -67,8 +67,8 @@ static void add_flag(struct dir *d, int flag)
  */
 static void set_flags(struct dir *d)
 {
-	add_flag(d, FS_TOPDIR_FL);
-	add_flag(d, FS_NOATIME_FL);
+	add_flag(d->fd, FS_TOPDIR_FL);
+	add_flag(d->fd, FS_NOATIME_FL);
 }
 
 static int open_path(struct dir *d, struct err *err)
@@ -148,6 +148,7 @@ static void find_subdirs(struct dir *d, bool sweep)
 		dir = fd < 0 ? NULL : fdopendir(fd);
 		if (!dir)
 			continue;
+		add_flag(fd, FS_NOATIME_FL); /* Older releases did not. */
 		d->has_subdir[i] = true;
 		d->n_subdirs++;
 		if (sweep)

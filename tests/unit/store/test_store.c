@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/fs.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,20 +11,36 @@
 
 #include "lib/sim.h"
 
+/* Returns 0 if the file system has no flags. */
+static int flags_of(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC), flags = 0;
+
+	(void)ioctl(fd, FS_IOC_GETFLAGS, &flags);
+	close(fd);
+	return flags;
+}
+
 static void backing_files_keep_no_access_time(void **state ATTR_UNUSED)
 {
-	int fd = open(f.parent, O_RDONLY | O_CLOEXEC), flags = 0;
-	const bool has_flags = ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
-			       (flags & FS_EXTENT_FL); /* ext4 */
+	char subdir[PATH_MAX];
+	int fd, flags;
 
-	close(fd);
-	if (!has_flags)
+	if (!(flags_of(f.parent) & FS_EXTENT_FL)) /* ext4 */
 		skip();
 	fill(1, KIB);
-	fd = open(backing_path(1), O_RDONLY | O_CLOEXEC);
-	assert_int_equal(ioctl(fd, FS_IOC_GETFLAGS, &flags), 0);
-	assert_true(flags & FS_NOATIME_FL);
+	assert_true(flags_of(backing_path(1)) & FS_NOATIME_FL);
+
+	/* Older releases made subdirectories without the flag. */
+	snprintf(subdir, sizeof(subdir), "%s", backing_path(1));
+	*strrchr(subdir, '/') = '\0';
+	store_stop();
+	flags = flags_of(subdir) & ~FS_NOATIME_FL;
+	fd = open(subdir, O_RDONLY | O_CLOEXEC);
+	assert_int_equal(ioctl(fd, FS_IOC_SETFLAGS, &flags), 0);
 	close(fd);
+	store_start();
+	assert_true(flags_of(subdir) & FS_NOATIME_FL);
 }
 
 static void what_was_filled_is_read(void **state ATTR_UNUSED)
