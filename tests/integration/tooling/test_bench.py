@@ -217,6 +217,15 @@ def test_gateways_are_compared_on_one_and_two_loops(tmp_path):
     assert len(rows_of(result, loops=2)) == len(result["targets"]) == 6
 
 
+@pytest.mark.skipif(bool(storages.find_all()["http"].missing()),
+                    reason="no web server")
+def test_cold_fetches_are_compared_on_one_and_several_loops(tmp_path):
+    result = run_tiny("fetching", tmp_path)
+    assert {r["loops"]: r["fetch CPU us"] > 0 for r in result["rows"]} == \
+        {1: False, 2: True, 4: True}
+    assert len(result["targets"]) == 1
+
+
 def test_all_hosts_at_once_are_compared_with_one(tmp_path):
     if hosts.missing():
         pytest.skip("no hosts")
