@@ -354,13 +354,15 @@ static int plan_link(struct draft_job *job)
 	const struct store_edit cut = { .kind = STORE_RESIZE,
 					.offset = b->first_length };
 	bool in_data_file = false;
+	struct store_draft_state st;
 	struct view view = { 0 };
 
 	if (part)
 		view = branch_view(part, req->part_seq);
 	if (!part || part->log->named.folder != b->log->named.folder ||
-	    part->synced_seq < req->part_seq || part->log->damaged ||
-	    part->log->failed || part->log->leaving ||
+	    !store_draft_state_at(job->store, req->part, req->part_seq, &st) ||
+	    st.synced_seq < req->part_seq || st.damaged || part->log->failed ||
+	    part->log->leaving ||
 	    !pieces_are_contiguous(&part->log->pieces, &view, &in_data_file,
 				   NULL))
 		return err_set(&req->err, -EXDEV,

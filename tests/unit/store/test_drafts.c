@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "runtime/log.h"
+#include "store/disk.h"
 
 static struct store_draft_state state_of(uint64_t draft)
 {
@@ -539,10 +540,23 @@ static void an_unfinished_join_leaves_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(count_draft_files(), 0);
 }
 
+static void nothing_is_joined_on_a_failed_disk(void **state ATTR_UNUSED)
+{
+	struct store_draft_req req = { .draft = JOINED,
+				       .part = PARTS,
+				       .sync = true };
+
+	join(PARTS - 1);
+	req.part_seq = state_of(PARTS).edit_seq;
+	dir_lost(f.store->dirs, &(struct err){ .code = -EIO, .msg = "failed" });
+	assert_int_equal(draft_do(store_draft_link, &req), -EXDEV);
+}
+
 TEST_MAIN(TEST_WITH(random_edits_match_the_model),
 	  TEST_WITH(a_joined_draft_outlives_its_parts),
 	  TEST_WITH(a_joined_draft_can_be_modified),
 	  TEST_WITH(an_unfinished_join_leaves_nothing),
+	  TEST_WITH(nothing_is_joined_on_a_failed_disk),
 	  TEST_WITH(holes_cost_nothing),
 	  TEST_WITH(earlier_contents_stay_readable_after_many_edits),
 	  TEST_WITH(a_local_base_is_not_copied),
