@@ -62,6 +62,7 @@ static void open_services(struct api_loop *l, const struct api_loop *first,
 	o.host = client_host(first->api.client);
 	transport_real_init(l->api.loop);
 	l->api.client = client_new(l->api.loop, &o);
+	client_inherit(l->api.client, first->api.client);
 	l->api.users = users_share(first->api.users, &l->api);
 	l->api.files = files_share(first->api.files, &l->api);
 	for (size_t i = 0; i < API_SERVICES; i++)
@@ -73,11 +74,15 @@ static void open_services(struct api_loop *l, const struct api_loop *first,
 /* Lets the thread be created before the things that cannot be undone. */
 static struct mutex setup_lock = { PTHREAD_MUTEX_INITIALIZER };
 
-static void *api_loop_main(void *loop)
+static void *api_loop_main(void *arg)
 {
+	struct api_loop *l = arg;
+
 	mutex_lock(&setup_lock);
 	mutex_unlock(&setup_lock);
-	loop_uv_run(loop);
+	/* Prefetch the list of workers, which multipart uploads need. */
+	(void)client_knows_workers(l->api.client);
+	loop_uv_run(l->api.loop);
 	return NULL;
 }
 
@@ -103,7 +108,7 @@ struct api_loop *api_loop_start(struct api_loop *first,
 	l->api.attempts = first->api.attempts;
 	rv = start_servers(l, first, err);
 	mutex_lock(&setup_lock);
-	if (!rv && (rv = -pthread_create(&thread, NULL, api_loop_main, loop)))
+	if (!rv && (rv = -pthread_create(&thread, NULL, api_loop_main, l)))
 		err_set(err, rv, "cannot start a thread: %s", err_text(rv));
 	if (!rv) {
 		pthread_setname_np(thread, "gateway");

@@ -106,6 +106,16 @@ bool client_knows_workers(struct client *c)
 	return c->cluster.set.live.workers != NULL;
 }
 
+void client_inherit(struct client *twin, const struct client *c)
+{
+	masters_inherit(&twin->cluster.masters, &c->cluster.masters);
+	ticket_table_put(twin->cluster.tickets.table);
+	twin->cluster.tickets.table =
+		ticket_table_share(c->cluster.tickets.table);
+	local_files_put(twin->cluster.set.local);
+	twin->cluster.set.local = local_files_get(c->cluster.set.local);
+}
+
 struct client *client_twin(const struct client *c, struct loop *loop,
 			   const char *const *masters)
 {
@@ -120,11 +130,7 @@ struct client *client_twin(const struct client *c, struct loop *loop,
 	struct client *twin = client_new(loop, &o);
 
 	memcpy(twin->joined, c->identity.joined, sizeof(twin->joined));
-	ticket_table_put(twin->cluster.tickets.table);
-	twin->cluster.tickets.table =
-		ticket_table_share(c->cluster.tickets.table);
-	local_files_put(twin->cluster.set.local);
-	twin->cluster.set.local = local_files_get(c->cluster.set.local);
+	client_inherit(twin, c);
 	return twin;
 }
 

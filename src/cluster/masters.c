@@ -515,6 +515,16 @@ void masters_suggest(struct masters *m, const char *addresses)
 	}
 }
 
+void masters_inherit(struct masters *m, const struct masters *from)
+{
+	for (unsigned i = 0; i < from->n; i++) {
+		const struct master_address *a = from->at[i];
+
+		if (!a->configured)
+			add_address(m, mem_str(a->address), false)->id = a->id;
+	}
+}
+
 bool masters_are_local(const struct masters *m)
 {
 	for (unsigned i = 0; i < m->n; i++)

@@ -81,6 +81,8 @@ void masters_close(struct masters *m);
 /* Adds the new ones of these comma-separated addresses.  They are dropped like
  * discovered addresses. */
 void masters_suggest(struct masters *m, const char *addresses);
+/* Adds the addresses that `from` has discovered.  `m` must be unused so far. */
+void masters_inherit(struct masters *m, const struct masters *from);
 /* Whether all addresses lead to this host. */
 bool masters_are_local(const struct masters *m);
 

@@ -11,6 +11,7 @@ import signal
 
 import pytest
 
+import quorum
 import s3_gateway
 from acached import wait_for
 from fileio import MIB
@@ -168,3 +169,22 @@ def test_a_stop_removes_the_unfinished_uploads_of_every_loop(gateway):
         os.kill(api, signal.SIGTERM)
         gateway.cluster.wait_restarted("api", api)
     assert unfinished() == []
+
+
+def test_a_new_loop_knows_the_masters_that_were_discovered(cluster):
+    masters = quorum.Masters(cluster).start_all()
+    user = json.loads(masters.run("admin", "user", "add", "boss", "--uid", "0",
+                                  "--json").stdout)
+    cluster.master = masters["first"].address
+    gateway = s3_gateway.Gateway.__new__(s3_gateway.Gateway)
+    gateway.cluster = cluster.worker_node("w", "--set", "api.s3=0",
+                                          "--set", "api.loops=2")
+
+    def connect():
+        return contextlib.closing(
+            http.client.HTTPConnection(gateway.address, timeout=60))
+
+    with connect() as before, connect() as after:
+        assert s3(gateway, before, "GET", "/", user=user).status == 200
+        masters["first"].kill()
+        assert s3(gateway, after, "GET", "/", user=user).status == 200
