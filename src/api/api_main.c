@@ -46,6 +46,8 @@ enum {
 	AUDIT_MS = 3000, /* additional time to flush the audit log */
 	/* Each loop has its own connections to the leader and the workers. */
 	AUTO_LOOPS_MAX = 8,
+	/* With fewer, a loop's share of the connections would be too small. */
+	LOOP_DESCRIPTORS = 256,
 	GROW_RETRY_MS = 10000,
 };
 
@@ -73,9 +75,10 @@ static void fail(const char *what, const struct err *err)
 
 /* ---- shutdown ---- */
 
+/* After a timeout, other loops may still use the audit log. */
 static void exit_process(void)
 {
-	audit_close(process.first.api.audit, AUDIT_MS);
+	audit_finish(process.first.api.audit, AUDIT_MS);
 	_exit(EXIT_SUCCESS);
 }
 
@@ -147,11 +150,14 @@ static unsigned share_of_descriptors(unsigned part, unsigned most)
 
 static unsigned choose_max_loops(const struct config *c)
 {
-	const unsigned cores = cores_usable("");
+	unsigned n = cores_usable("");
 
 	if (c->api_loops)
-		return c->api_loops;
-	return cores < AUTO_LOOPS_MAX ? cores : AUTO_LOOPS_MAX;
+		n = c->api_loops;
+	else if (n > AUTO_LOOPS_MAX)
+		n = AUTO_LOOPS_MAX;
+	n = share_of_descriptors(LOOP_DESCRIPTORS, n);
+	return n ? n : 1;
 }
 
 static void start_client(struct api_process *p)

@@ -448,22 +448,27 @@ struct audit *audit_open(const struct config *c, const char *state_dir,
 	return a;
 }
 
-void audit_close(struct audit *a, unsigned wait_ms)
+bool audit_finish(struct audit *a, unsigned wait_ms)
 {
 	const struct timespec due = time_in(CLOCK_REALTIME, wait_ms);
 
 	if (!a)
-		return;
+		return false;
 	mutex_lock(&a->mutex);
 	a->closing = true;
 	pthread_cond_signal(&a->changed);
 	mutex_unlock(&a->mutex);
 	if (pthread_timedjoin_np(a->thread, NULL, &due) == 0)
+		return true;
+	log_warn("the end of the audit log may be lost", "file=%s why=%s",
+		 a->path, "timed out waiting for the disk");
+	return false;
+}
+
+void audit_close(struct audit *a, unsigned wait_ms)
+{
+	if (audit_finish(a, wait_ms))
 		audit_free(a);
-	else
-		log_warn("the end of the audit log may be lost",
-			 "file=%s why=%s", a->path,
-			 "timed out waiting for the disk");
 }
 
 bool audit_takes_all(const struct audit *a)

@@ -30,6 +30,11 @@ struct audit *audit_open(const struct config *c, const char *state_dir,
  * writer thread is left running until the process exits.  `a` may be NULL. */
 void audit_close(struct audit *a, unsigned wait_ms);
 
+/* Like audit_close(), but frees nothing, so other threads may still call
+ * audit_write().  Their lines are lost.  Returns whether the thread has ended.
+ */
+bool audit_finish(struct audit *a, unsigned wait_ms);
+
 /* Whether audit.level is "all". */
 bool audit_takes_all(const struct audit *a);
 

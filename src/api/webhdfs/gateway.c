@@ -255,7 +255,8 @@ static void *gateway_open(struct api *api, const struct http *server,
 {
 	static struct serial_queue queue;
 	static struct webhdfs gateway;
-	const char *address = http_address(server);
+	/* Other loops still serve requests when `server` has been freed. */
+	const char *address = mem_str(http_address(server));
 
 	gateway =
 		(struct webhdfs){ .api = api,

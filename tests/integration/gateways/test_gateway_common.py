@@ -25,7 +25,7 @@ ANN, STAFF = 4001, 4050
 
 @pytest.fixture(scope="module")
 def gateway(program):
-    yield from s3_gateway.serve(program, "-o", "acl")
+    yield from s3_gateway.serve(program, "-o", "acl", "--set", "api.loops=2")
 
 
 @pytest.fixture(scope="module")
@@ -86,6 +86,13 @@ def begin_upload(gateway, name):
 
 def descriptors(pid):
     return len(os.listdir("/proc/%d/fd" % pid))
+
+
+def descriptors_with_both_loops(gateway, name):
+    """A loop keeps the descriptors that it opens for its first download."""
+    with contextlib.closing(begin(gateway, "/data/" + name)), \
+            contextlib.closing(begin(gateway, "/data/" + name)):
+        return descriptors(gateway.cluster.child("api"))
 
 
 def peak_memory(pid):
@@ -303,7 +310,7 @@ def test_a_download_outlives_its_worker(cluster, large):
 def test_a_client_that_hangs_up_leaks_nothing(gateway, large):
     write(gateway.at("data/spark/f"), large)
     api = gateway.cluster.child("api")
-    before = descriptors(api)
+    before = descriptors_with_both_loops(gateway, "spark/f")
     for _ in range(30):
         answer = begin(gateway, "/data/spark/f")
         assert answer.read(4096) == large[:4096]
@@ -350,7 +357,7 @@ def test_idle_connections_do_not_block_other_clients(gateway, n):
     """A gateway accepts at most 8,192 connections."""
     write(gateway.at("data/crowd/f"), b"served")
     api = gateway.cluster.child("api")
-    before = descriptors(api)
+    before = descriptors_with_both_loops(gateway, "crowd/f")
     kept = http.client.HTTPConnection(gateway.address, timeout=60)
 
     def get_by_kept():
