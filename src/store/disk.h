@@ -374,6 +374,9 @@ void space_check_inodes(struct dir *d);
 int replicas_make_room_locked(struct dir *d, const struct quota_group *g,
 			      const struct evict_node *n, struct space need,
 			      struct list *gone, struct buffer *ask);
+/* False for a replica whose space is about to be needed: it must stay
+ * evictable. */
+bool replicas_may_grant_locked(const struct entry *e);
 /* Another file is about to take `bytes`: evicts replicas ahead of need. */
 void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
 				   struct list *gone, struct buffer *ask);

@@ -21,6 +21,13 @@ int replicas_make_room_locked(struct dir *d, const struct quota_group *g,
 	return space_make_for_replica_locked(d, n, need, gone, ask);
 }
 
+/* The file is likely to be on an SSD of its home, from where it arrives faster
+ * than from a local hard disk. */
+static bool is_too_slow_locked(const struct dir *d)
+{
+	return d->tier == TIER_HDD && tiers_home_locked(d->store, 0, TIER_SSD);
+}
+
 bool store_admits_replica(struct store *s, uint64_t file, uint64_t size,
 			  const struct store_rules *rules)
 {
@@ -33,7 +40,8 @@ bool store_admits_replica(struct store *s, uint64_t file, uint64_t size,
 
 	mutex_lock(&s->mutex);
 	d = tiers_home_locked(s, n.id, tiers_last_locked(s));
-	admits = d && n.id != STORE_NO_REPLICA && size <= STORE_FILE_MAX &&
+	admits = d && !is_too_slow_locked(d) && n.id != STORE_NO_REPLICA &&
+		 size <= STORE_FILE_MAX &&
 		 !replicas_make_room_locked(d, rules_group_locked(s, rules), &n,
 					    need, NULL, &ask);
 	mutex_unlock(&s->mutex);
@@ -56,21 +64,34 @@ static void replica_evict_locked(struct entry *e, struct list *gone)
 	dir_doom_locked(e, gone);
 }
 
-void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
-				   struct list *gone, struct buffer *ask)
+/* Returns how far `more` bytes would reach into the headroom. */
+static uint64_t headroom_lack_locked(const struct dir *d, uint64_t more)
 {
 	const uint64_t limit = d->capacity - d->capacity / HEADROOM_PART;
 	const uint64_t used =
-		dir_used_locked(d) - d->leaving_bytes + bytes + DIR_SLACK;
-	struct evict_node *next = evictor_victim(d->replicas, NULL, NULL);
+		dir_used_locked(d) - d->leaving_bytes + more + DIR_SLACK;
+
+	return used > limit ? used - limit : 0;
+}
+
+bool replicas_may_grant_locked(const struct entry *e)
+{
+	return !store_is_replica(e->node.id) ||
+	       !headroom_lack_locked(e->dir, 0);
+}
+
+void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
+				   struct list *gone, struct buffer *ask)
+{
+	const uint64_t lack = headroom_lack_locked(d, bytes);
+	struct evict_node *n;
 	uint64_t freed = 0;
 	unsigned skipped = 0;
 	struct entry *e;
 
-	while (next && used > limit + freed && freed < 2 * bytes &&
-	       skipped < SHED_MAX) {
-		e = entry_of(next);
-		next = evictor_victim(d->replicas, NULL, next);
+	while (freed < lack && freed < 2 * bytes && skipped < SHED_MAX &&
+	       (n = evictor_victim(d->replicas, NULL, NULL))) {
+		e = entry_of(n);
 		if (!entry_stays(e)) {
 			freed += e->used;
 			replica_evict_locked(e, gone);
@@ -79,6 +100,9 @@ void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
 		skipped++;
 		if (e->grants && !e->asked)
 			replica_recall_locked(e, ask);
+		/* Files that stay open must not hide the others. */
+		evictor_remove(d->replicas, n);
+		evictor_insert(d->replicas, n);
 	}
 }
 

@@ -7,6 +7,7 @@
  * these ways:
  *
  * - It lies in the slowest tier, and leaves a sixteenth of its directory free.
+ *   A store with both SSDs and hard disks admits none.
  * - It replaces only replicas that are no longer read.
  * - It is evicted before all other files, in its directory and in its quota.
  * - The lists and changes for the masters leave it out.

@@ -247,6 +247,8 @@ static int grant_locked(struct entry *e)
 		return -EAGAIN;
 	if (!e->grants && d->granted_bytes + e->used > d->capacity / 2)
 		return -EBUSY;
+	if (!replicas_may_grant_locked(e))
+		return -EBUSY;
 	if (e->grants++ == 0) {
 		d->granted_bytes += e->used;
 		d->store->totals.granted++;
