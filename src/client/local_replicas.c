@@ -6,14 +6,16 @@
  * that is replaced while it is open.
  */
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "client/internal.h"
 
 #define REPORT_MS 500
-#define ANSWER_MS 1500  /* The worker may have to ask the home. */
-#define OFF_MS    10000 /* until a worker without replicas is asked again */
+#define ANSWER_MS 1500 /* The worker may have to ask the home. */
+/* Until a worker is asked again that keeps no replicas, or has not answered. */
+#define OFF_MS 10000
 
 /* A call that no caller waits for. */
 struct detached_call {
@@ -188,7 +190,7 @@ bool local_replica_answered(struct client *c, uint64_t file, int code,
 {
 	if (!code && reply->replica)
 		c->local.quiet = reply->quiet;
-	else if (!code && !reply->complete)
+	else if (code == -ETIMEDOUT || (!code && !reply->complete))
 		c->local.off_until_ms = loop_now_ms(c->loop) + OFF_MS;
 	if (code || !reply->complete) {
 		local_files_remove(c->cluster.set.local, file);

@@ -244,7 +244,6 @@ FORWARD(busy, replicas)
 FORWARD(describe_primary, local)
 FORWARD(check_primaries, local)
 FORWARD(drop_replicas, local)
-FORWARD(fetch_ahead, fetcher)
 FORWARD(readers, fetcher)
 FORWARD(carry_out, executor)
 FORWARD(drafts_spare, drafts)
@@ -261,8 +260,25 @@ static void forward_read(void *role, struct rpc_call *call, const void *request)
 	struct read_request req = *(const struct read_request *)request;
 	struct worker *w = role;
 
+	if (store_is_replica(req.id)) { /* No file has such an id. */
+		rpc_fail(call, -ESTALE, "read: %s", err_text(-ESTALE));
+		return;
+	}
 	local_replicas_redirect(&w->local, &req);
 	serve_read(&w->reads, call, &req);
+}
+
+static void forward_fetch_ahead(void *role, struct rpc_call *call,
+				const void *request)
+{
+	const struct fetch_ahead_request *req = request;
+	struct worker *w = role;
+
+	if (!req->window &&
+	    local_replicas_find(&w->local, req->id, 0, req->len))
+		rpc_reply(call, &(struct fetch_ahead_reply){ .cached = true });
+	else
+		serve_fetch_ahead(&w->fetcher, call, req);
 }
 
 static void forward_release(void *role, struct rpc_call *call,

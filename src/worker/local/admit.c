@@ -7,13 +7,16 @@
  * masters get no call from each host.
  *
  * Failures: if the home refuses or does not answer, no replica is started.
+ * After a timeout no home is asked for a while.  All homes may be waiting for
+ * an unreachable master, and each open would then wait too.
  */
 
 #include <errno.h>
 
 #include "worker/local/local_replicas.h"
 
-#define HOME_MS 500 /* for the home's answer */
+#define HOME_MS  500  /* for the home's answer */
+#define PAUSE_MS 5000 /* after a timeout */
 
 /* Asking this worker costs a client about an eighth of what a replica saves.
  * CREDIT_MAX useless opens in a row make the clients quiet, and CREDIT_ASK ends
@@ -124,6 +127,8 @@ static void on_described(struct cluster_call *call, int code, const void *reply)
 	/* A policy, a quota or the home's release will not change soon. */
 	if (!code || code == -EOPNOTSUPP)
 		sightings_defer(&l->sightings, o->file);
+	if (code == -ETIMEDOUT)
+		l->ask_from_ms = loop_now_ms(l->env->loop) + PAUSE_MS;
 	if (code == -ETIMEDOUT && home)
 		peer_suspect(home, o->sent_ms);
 	open_end(o, LOCAL_REPLICA_NONE);
@@ -142,7 +147,8 @@ static bool open_ask_home(struct local_open *o)
 	};
 	const struct peer *home = peer_set_get_live(set, how.worker);
 
-	if (!env->id || env->stopping || !home || peer_is_suspect(home))
+	if (!env->id || env->stopping || !home || peer_is_suspect(home) ||
+	    loop_now_ms(env->loop) < o->replicas->ask_from_ms)
 		return false;
 	o->sent_ms = loop_now_ms(env->loop);
 	o->revocations = o->replicas->revocations;

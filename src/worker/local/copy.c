@@ -218,31 +218,36 @@ void local_replicas_start_copy(struct local_replicas *l, struct file *f,
 
 /* ---- reads ---- */
 
-/* If the replica is lost before the read ends, the read fails.  So it is used
- * only for callers that then turn to the home. */
-void local_replicas_redirect(struct local_replicas *l, struct read_request *req)
+uint64_t local_replicas_find(const struct local_replicas *l, uint64_t file,
+			     uint64_t offset, uint64_t len)
 {
 	const struct worker_env *env = l->env;
-	const uint64_t replica = store_replica_id(req->id);
+	const uint64_t replica = store_replica_id(file);
 	struct store_file_state st;
-	uint64_t len = req->len;
+	struct block_id block = { .file = file };
 
-	if (!l->enabled || req->instead_of || req->asker || !env->block_size ||
-	    store_file_state(env->store, replica, &st) ||
-	    req->offset >= st.size)
-		return;
-	if (len > st.size - req->offset)
-		len = st.size - req->offset;
-	if (store_present(env->store, replica, req->offset, len) < len ||
-	    env_is_home(env,
-			(struct block_id){
-				req->id,
-				(uint32_t)(req->offset / env->block_size) },
-			0))
-		return;
+	if (!l->enabled || !env->block_size ||
+	    store_file_state(env->store, replica, &st) || offset >= st.size)
+		return 0;
+	if (len > st.size - offset)
+		len = st.size - offset;
+	block.index = (uint32_t)(offset / env->block_size);
+	/* A home must notice that its primary copy is missing. */
+	if (store_present(env->store, replica, offset, len) < len ||
+	    env_is_home(env, block, 0))
+		return 0;
+	return len;
+}
+
+void local_replicas_redirect(struct local_replicas *l, struct read_request *req)
+{
+	const uint64_t len =
+		local_replicas_find(l, req->id, req->offset, req->len);
+
 	/* Read-ahead continues only while its reader takes what it fetched. */
-	if (streams_find_fetch(l->fetcher, req->id, req->offset))
+	if (!len || req->asker ||
+	    streams_find_fetch(l->fetcher, req->id, req->offset))
 		return;
-	req->id = replica;
+	req->id = store_replica_id(req->id);
 	req->len = (uint32_t)len;
 }

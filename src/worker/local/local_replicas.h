@@ -34,6 +34,7 @@ struct local_replicas {
 	 * others.  At 0 clients are told to be `quiet` (see `release`). */
 	unsigned credit;
 	bool quiet;
+	uint64_t ask_from_ms; /* No home is asked before this time. */
 
 	uint64_t filling;       /* bytes that are being written to replicas */
 	struct list own_copies; /* struct own_copy; the first one is running */
@@ -42,6 +43,7 @@ struct local_replicas {
 	bool check_due;                   /* All replicas need another check. */
 	struct list checks;               /* struct replica_check */
 	struct replica_check *background; /* the one for `check_due`, or NULL */
+	uint64_t check_from_ms;           /* The next one starts no earlier. */
 };
 
 /* `l` must be zeroed.  Unless `enabled`, existing replicas are dropped. */
@@ -79,6 +81,10 @@ void local_replicas_start_copy(struct local_replicas *l, struct file *f,
 			       uint64_t revocations);
 /* All bytes of a fetch have arrived. */
 void local_replicas_note_fetched(struct local_replicas *l, struct fetch *fetch);
+/* Returns the length of the range up to the end of the file, or 0 unless it is
+ * to be read from the replica. */
+uint64_t local_replicas_find(const struct local_replicas *l, uint64_t file,
+			     uint64_t offset, uint64_t len);
 /* Changes the request so that it reads the replica, if that has the range. */
 void local_replicas_redirect(struct local_replicas *l,
 			     struct read_request *req);

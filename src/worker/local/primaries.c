@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "worker/fetch/broadcast_fetch.h"
 #include "worker/local/local_replicas.h"
 
 struct describe_call {
@@ -56,6 +57,9 @@ static struct file_info primary_info(const struct file *f)
 		.changing = f->changing,
 	};
 
+	/* Release 0.2.0 did not store the limit with the cached file. */
+	if (!info.rules.max)
+		info.rules.max = f->max_replicas;
 	if (f->must_cache)
 		info.rules.write_type = WRITE_MUST_CACHE;
 	return info;
@@ -85,12 +89,25 @@ static void on_cancel(void *owner)
 	on_info(&d->info, -ECANCELED, NULL);
 }
 
+/* Only a chain broadcast makes the home fetch for another worker.  So each host
+ * would get the missing part of a shorter file from the storage. */
+static bool can_supply(const struct worker_env *env, uint64_t file)
+{
+	struct store_file_state st;
+
+	return !store_file_state(env->store, file, &st) &&
+	       (st.complete || st.size >= BROADCAST_MIN_BYTES ||
+		store_present(env->store, file, 0, env->block_size) ==
+			env->block_size);
+}
+
 void serve_describe_primary(struct local_replicas *l, struct rpc_call *call,
 			    const struct describe_primary_request *req)
 {
 	struct describe_call *d;
 
-	if (primary_rules(l->fetcher, req->id).never) {
+	if (primary_rules(l->fetcher, req->id).never ||
+	    !can_supply(l->env, req->id)) {
 		rpc_fail(call, -ENOENT, "the file is not cached at its home");
 		return;
 	}

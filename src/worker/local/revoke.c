@@ -19,9 +19,14 @@
 #include "base/mem.h"
 #include "worker/local/local_replicas.h"
 
-#define SLICE    16384 /* cached files examined at once */
-#define PAUSE_MS 1000  /* after a slice of the paced check that made calls */
-#define HOME_MS  3000
+#define SLICE       1024 /* cached files examined at once */
+#define QUERY_FILES 256  /* per call */
+#define HOME_MS     3000
+
+/* The pace of the background check: a pause after each slice that has replicas,
+ * and the least time that a whole check occupies for each of its calls. */
+#define PAUSE_MS 64
+#define CALL_MS  10
 
 struct replica_check {
 	struct list link;
@@ -30,7 +35,8 @@ struct replica_check {
 	uint32_t first_slot, last_slot;
 	struct store_walk *walk;
 	bool more;
-	unsigned calls; /* in flight */
+	struct map filling; /* home -> struct home_query, not yet sent */
+	unsigned calls;     /* in flight */
 	uint64_t dropped;
 	struct timer next;
 };
@@ -39,13 +45,9 @@ struct replica_check {
 struct home_query {
 	struct cluster_call call;
 	struct replica_check *check;
-	size_t n;
-	uint64_t files[];
-};
-
-struct homed_file {
 	uint32_t home;
-	uint64_t file;
+	size_t n;
+	uint64_t files[QUERY_FILES];
 };
 
 static void on_slice(struct timer *t);
@@ -63,7 +65,12 @@ static bool replica_drop(struct local_replicas *l, uint64_t file)
 static void check_end(struct replica_check *c)
 {
 	struct local_replicas *l = c->replicas;
+	const struct map_slot *slot;
+	size_t at = 0;
 
+	while ((slot = map_next(&c->filling, &at)))
+		free(slot->value);
+	map_close(&c->filling);
 	if (c->call)
 		rpc_reply(c->call, &(struct drop_replicas_reply){ c->dropped });
 	else
@@ -74,14 +81,15 @@ static void check_end(struct replica_check *c)
 	free(c);
 }
 
-static void check_continue(struct replica_check *c, uint64_t pause_ms)
+static void check_continue(struct replica_check *c, bool pause)
 {
 	const struct worker_env *env = c->replicas->env;
 
 	if (!c->more || env->stopping)
 		check_end(c);
 	else
-		loop_timer_start(env->loop, &c->next, pause_ms, on_slice);
+		loop_timer_start(env->loop, &c->next,
+				 pause && !c->call ? PAUSE_MS : 0, on_slice);
 }
 
 static void check_apply(struct replica_check *c, uint64_t file,
@@ -113,28 +121,54 @@ static void on_checked(struct cluster_call *call, int code, const void *reply)
 	}
 	free(q);
 	if (--c->calls == 0)
-		check_continue(c, c->call ? 0 : PAUSE_MS);
+		check_continue(c, true);
 }
 
-static void check_ask(struct replica_check *c, const struct homed_file *files,
-		      size_t n)
+static void query_send(struct home_query *q)
 {
+	struct local_replicas *l = q->check->replicas;
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
-		.worker = files[0].home,
+		.worker = q->home,
 		.once = true,
 		.answer_ms = HOME_MS,
 	};
-	struct home_query *q = mem_alloc(sizeof(*q) + n * sizeof(q->files[0]));
 
-	q->check = c;
-	for (; q->n < n; q->n++)
-		q->files[q->n] = files[q->n].file;
-	c->calls++;
-	cluster_send(c->replicas->env->cluster, &q->call, &how,
+	q->check->calls++;
+	if (!q->check->call)
+		l->check_from_ms += CALL_MS;
+	cluster_send(l->env->cluster, &q->call, &how,
 		     RPC_WORKER_METHOD(check_primaries),
-		     &(struct check_primaries_request){ { q->files, n } },
+		     &(struct check_primaries_request){ { q->files, q->n } },
 		     on_checked);
+}
+
+/* A query is filled over many slices, so that calls stay few however many homes
+ * there are. */
+static void check_add(struct replica_check *c, uint32_t home, uint64_t file)
+{
+	struct home_query *q = map_get(&c->filling, home);
+
+	if (!q) {
+		q = mem_alloc(sizeof(*q));
+		q->check = c;
+		q->home = home;
+		map_put(&c->filling, home, q);
+	}
+	q->files[q->n++] = file;
+	if (q->n == QUERY_FILES)
+		query_send(map_remove(&c->filling, home));
+}
+
+static void check_send_rest(struct replica_check *c)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&c->filling, &at)))
+		query_send(slot->value);
+	map_close(&c->filling);
+	map_init(&c->filling);
 }
 
 /* Returns the home to ask about a replica, or 0. */
@@ -158,38 +192,23 @@ static uint32_t check_find_home(struct replica_check *c, uint64_t file)
 	return peer_set_get_live(set, home) ? home : 0;
 }
 
-static int by_home(const void *a, const void *b)
-{
-	const struct homed_file *x = a, *y = b;
-
-	return (x->home > y->home) - (x->home < y->home);
-}
-
 static void on_slice(struct timer *t)
 {
 	struct replica_check *c = container_of(t, struct replica_check, next);
-	uint64_t *files = mem_resize(NULL, SLICE, sizeof(*files));
-	struct homed_file *homed;
-	size_t found, n = 0, from = 0;
+	uint64_t files[SLICE];
+	uint32_t home;
+	size_t n;
 
-	c->more = store_walk_next(c->walk, files, SLICE, &found);
-	homed = mem_array(found + 1, sizeof(*homed));
-	for (size_t i = 0; i < found; i++) {
-		homed[n] = (struct homed_file){ check_find_home(c, files[i]),
-						files[i] };
-		n += homed[n].home != 0;
+	c->more = store_walk_next(c->walk, files, SLICE, &n);
+	for (size_t i = 0; i < n; i++) {
+		home = check_find_home(c, files[i]);
+		if (home)
+			check_add(c, home, files[i]);
 	}
-	qsort(homed, n, sizeof(*homed), by_home);
-	for (size_t i = 1; i <= n; i++) {
-		if (i < n && homed[i].home == homed[from].home)
-			continue;
-		check_ask(c, homed + from, i - from);
-		from = i;
-	}
-	free(homed);
-	free(files);
-	if (!n)
-		check_continue(c, 0);
+	if (!c->more)
+		check_send_rest(c);
+	if (!c->calls)
+		check_continue(c, n > 0);
 }
 
 static struct replica_check *check_start(struct local_replicas *l,
@@ -202,6 +221,7 @@ static struct replica_check *check_start(struct local_replicas *l,
 	c->first_slot = first_slot;
 	c->last_slot = last_slot;
 	c->walk = store_walk_begin(l->env->store);
+	map_init(&c->filling);
 	list_init(&c->next.link);
 	list_push_back(&l->checks, &c->link);
 	loop_timer_start(l->env->loop, &c->next, 0, on_slice);
@@ -210,14 +230,17 @@ static struct replica_check *check_start(struct local_replicas *l,
 
 void local_replicas_heartbeat(struct local_replicas *l, uint64_t revocations)
 {
+	const uint64_t now_ms = loop_now_ms(l->env->loop);
 	struct store_totals t;
 
 	/* A leader of release 0.2.0 does not count them. */
 	l->check_due |= !revocations || revocations != l->revocations;
 	l->revocations = revocations;
-	if (!l->check_due || l->background || l->env->stopping)
+	if (!l->check_due || l->background || now_ms < l->check_from_ms ||
+	    l->env->stopping)
 		return;
 	l->check_due = false;
+	l->check_from_ms = now_ms;
 	store_totals(l->env->store, &t);
 	if (t.replicas)
 		l->background = check_start(l, 0, UINT32_MAX);

@@ -416,6 +416,12 @@ static bool read_missing(struct read_call *r)
 	struct fetch *fetch;
 	uint64_t end;
 
+	/* The local replica has been evicted, or was found to be damaged. */
+	if (store_is_replica(r->id)) {
+		r->id = store_file_id(r->id);
+		r->skip_store = false;
+		return true;
+	}
 	/* Of a file that nobody has asked for here nothing is on its way. */
 	if (!f && r->peer && !r->passes && !r->done &&
 	    !file_is_known(r->reads->fetcher, r->id)) {

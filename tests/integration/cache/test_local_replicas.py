@@ -175,6 +175,22 @@ def test_a_file_that_stays_open_gets_a_replica(two):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
+@pytest.mark.parametrize("profile", ["general", "dataset"])
+def test_a_prefetch_list_makes_and_uses_replicas(two, profile):
+    two.start("-o", profile)
+
+    def read(i):
+        with open(two.mounts[i].at(".acached", "prefetch"), "wb", 0) as control:
+            control.write("".join("data/%s\n" % n for n in two.names).encode())
+            two.read_mountpoint(i)
+
+    two.replicate(read)
+    assert two.crossing(read) <= 0.05
+    assert two.total('acached_rpc_calls_made_total{call="fetch_ahead"}', "fuse")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
 def test_short_lived_library_processes_use_replicas(two, program):
     two.start()
 

@@ -5,6 +5,14 @@
 
 #include "worker_fixture.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
 #include "core/namespace/tree.h"
 #include "core/policy/placement.h"
 #include "core/policy/sightings.h"
@@ -220,7 +228,105 @@ static void a_file_that_its_home_lacks_gets_no_replica(void **state ATTR_UNUSED)
 	assert_int_equal(ask(id).replica, LOCAL_REPLICA_NONE);
 }
 
+static void a_partly_cached_file_gets_no_replica(void **state ATTR_UNUSED)
+{
+	const uint64_t id = (start_with(64 * MIB), next_id(0, HOME));
+	struct reading r;
+
+	put_file(id, 6 * MIB);
+	read_begin(&r, HOME, id, 0, 100);
+	run(200);
+	read_end(&r);
+	assert_int_equal(ask(id).replica, LOCAL_REPLICA_NONE);
+	assert_int_equal(ask(id).replica, LOCAL_REPLICA_NONE);
+}
+
+static struct rpc_call *lookups[8];
+static unsigned n_lookups;
+
+static void hold_lookup(void *role ATTR_UNUSED, struct rpc_call *call,
+			const void *request ATTR_UNUSED)
+{
+	assert_true(n_lookups < ARRAY_SIZE(lookups));
+	lookups[n_lookups++] = call;
+}
+
+static void only_one_open_waits_for_a_silent_master(void **state ATTR_UNUSED)
+{
+	uint64_t ids[2] = { 0 };
+
+	start_with(64 * MIB);
+	for (unsigned i = 0; i < 2; i++) {
+		put_file(ids[i] = next_id(ids[0], HOME), SIZE);
+		use(ids[i]);
+	}
+	restart(HOME); /* It forgets the metadata. */
+	f.file = hold_lookup;
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(ask(ids[i]).replica, LOCAL_REPLICA_NONE);
+	assert_int_equal(n_lookups, 1);
+	f.file = NULL;
+	rpc_fail(lookups[0], -EIO, "too late");
+	run(5000);
+	assert_int_equal(use(ids[1]), LOCAL_REPLICA_COPYING);
+}
+
+/* ---- using replicas ---- */
+
+static void a_prefetch_finds_the_replica(void **state ATTR_UNUSED)
+{
+	struct fetch_ahead_request req = { .len = 16 * MIB };
+	struct fetch_ahead_reply reply;
+
+	start_with(64 * MIB);
+	req.id = replicated(0);
+	assert_int_equal(call_worker(READER, RPC_WORKER_METHOD(fetch_ahead),
+				     &req, &reply, sizeof(reply)),
+			 0);
+	assert_true(reply.cached && !reply.fetched);
+}
+
+static void a_damaged_replica_is_read_from_the_home(void **state ATTR_UNUSED)
+{
+	uint64_t id;
+	glob_t found;
+	char *pattern;
+	int fd;
+
+	start_with(64 * MIB);
+	id = replicated(0);
+	pattern = mem_printf("%s/*/%016" PRIx64 ".*", f.nodes[READER].dir,
+			     store_replica_id(id));
+	assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+	fd = open(found.gl_pathv[0], O_WRONLY | O_CLOEXEC);
+	assert_int_equal(pwrite(fd, "damage", 6, 200000), 6);
+	close(fd);
+	globfree(&found);
+	free(pattern);
+	read_blocks(id, true);
+	assert_int_equal(numbers()->reads, 1);
+}
+
+static void a_caller_cannot_name_a_replica(void **state ATTR_UNUSED)
+{
+	struct read_request req = { .len = 1 };
+	struct read_reply reply;
+
+	start_with(64 * MIB);
+	req.id = store_replica_id(replicated(0));
+	assert_int_equal(call_worker(READER, RPC_WORKER_METHOD(read), &req,
+				     &reply, sizeof(reply)),
+			 -ESTALE);
+}
+
 /* ---- space ---- */
+
+static void a_hard_disk_below_an_ssd_gets_no_replica(void **state ATTR_UNUSED)
+{
+	f.hdd_capacity = 64 * MIB;
+	start_with(64 * MIB);
+	assert_false(has_replica(read_twice(0, (struct rules){ 0 })));
+}
 
 /* Reads 20 files twice into a cache that holds about 14. */
 static uint64_t overfill(void)
@@ -304,6 +410,12 @@ static void granted_replicas_are_recalled_ahead(void **state ATTR_UNUSED)
 			    &reply, 0),
 		0);
 	assert_int_equal(totals().granted, 0);
+
+	/* Another grant would make the next file evict a primary copy. */
+	assert_true(has_replica(req.id));
+	call_worker(READER, RPC_WORKER_METHOD(open), &req, &reply,
+		    sizeof(reply));
+	assert_false(reply.granted);
 }
 
 static void clients_are_quiet_while_asking_is_useless(void **state ATTR_UNUSED)
@@ -341,6 +453,17 @@ static void a_limit_on_replicas_is_obeyed(void **state ATTR_UNUSED)
 	assert_true(has_replica(id));
 	set_policy(id, (struct rules){ .max = 1 });
 	assert_false(has_replica(id));
+}
+
+static void a_limit_from_release_0_2_0_is_obeyed(void **state ATTR_UNUSED)
+{
+	const uint64_t id = (start_with(64 * MIB), next_id(0, HOME));
+
+	put_file(id, SIZE);
+	f.files[id].rules.max = 1;
+	use(id);
+	store_set_rules(f.nodes[HOME].store, id, &(struct store_rules){ 0 });
+	assert_int_equal(use(id), LOCAL_REPLICA_NONE);
 }
 
 static void replicas_count_towards_a_quota(void **state ATTR_UNUSED)
@@ -442,6 +565,36 @@ static void a_restart_makes_up_for_missed_drops(void **state ATTR_UNUSED)
 	assert_int_equal(use(kept), LOCAL_REPLICA_PRESENT);
 }
 
+static void on_filled(struct store_req *req ATTR_UNUSED, ssize_t n)
+{
+	assert_int_equal(n, 1);
+}
+
+static void a_check_spans_slices_and_calls(void **state ATTR_UNUSED)
+{
+	static struct store_req fills[1500];
+	static char byte = 1;
+	uint64_t kept;
+
+	start_with(64 * MIB);
+	kept = replicated(0);
+	for (size_t i = 0; i < ARRAY_SIZE(fills); i++) {
+		fills[i] = (struct store_req){
+			.loop = f.nodes[READER].loop,
+			.file = store_replica_id(1000 + i),
+			.file_size = 1,
+			.buf = &byte,
+			.len = 1,
+		};
+		store_fill(f.nodes[READER].store, &fills[i], on_filled);
+	}
+	run(1000);
+	assert_int_equal(totals().replicas, ARRAY_SIZE(fills) + 1);
+	revoke_and_wait();
+	assert_int_equal(totals().replicas, 1);
+	assert_true(has_replica(kept));
+}
+
 static void replicas_outlast_a_restart_of_their_home(void **state ATTR_UNUSED)
 {
 	uint64_t id;
@@ -507,18 +660,26 @@ TEST_MAIN(TEST_WITH(a_repeated_read_leaves_a_replica),
 	  TEST_WITH(the_master_hears_nothing_of_replicas),
 	  TEST_WITH(a_file_of_several_blocks_gets_a_whole_replica),
 	  TEST_WITH(a_file_that_its_home_lacks_gets_no_replica),
+	  TEST_WITH(a_partly_cached_file_gets_no_replica),
+	  TEST_WITH(only_one_open_waits_for_a_silent_master),
+	  TEST_WITH(a_prefetch_finds_the_replica),
+	  TEST_WITH(a_damaged_replica_is_read_from_the_home),
+	  TEST_WITH(a_caller_cannot_name_a_replica),
+	  TEST_WITH(a_hard_disk_below_an_ssd_gets_no_replica),
 	  TEST_WITH(a_full_cache_keeps_its_replicas),
 	  TEST_WITH(unread_replicas_give_way_to_new_ones),
 	  TEST_WITH(replicas_go_first_and_displace_nothing),
 	  TEST_WITH(granted_replicas_are_recalled_ahead),
 	  TEST_WITH(clients_are_quiet_while_asking_is_useless),
 	  TEST_WITH(a_limit_on_replicas_is_obeyed),
+	  TEST_WITH(a_limit_from_release_0_2_0_is_obeyed),
 	  TEST_WITH(replicas_count_towards_a_quota),
 	  TEST_WITH(a_new_quota_applies_to_replicas),
 	  TEST_WITH(a_replica_of_a_pinned_file_is_not_pinned),
 	  TEST_WITH(a_replica_ends_with_its_primary),
 	  TEST_WITH(the_leader_has_replicas_dropped_at_once),
 	  TEST_WITH(a_restart_makes_up_for_missed_drops),
+	  TEST_WITH(a_check_spans_slices_and_calls),
 	  TEST_WITH(replicas_outlast_a_restart_of_their_home),
 	  TEST_WITH(turning_them_off_drops_them),
 	  TEST_WITH(replica_ids_are_no_file_ids),
