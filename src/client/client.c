@@ -99,6 +99,16 @@ bool client_is_revoked(const struct client *c)
 	return cluster_is_revoked(&c->cluster);
 }
 
+bool client_is_restricted(const struct client *c)
+{
+	struct principal p = { 0 };
+
+	if (c->identity.key || !c->identity.credential)
+		return false;
+	p.role = credential_role(c->identity.credential);
+	return principal_is_restricted(&p);
+}
+
 bool client_knows_workers(struct client *c)
 {
 	if (!c->cluster.set.live.workers)

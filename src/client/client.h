@@ -44,6 +44,8 @@ void client_abandon(struct client *c);
 const char *client_host(const struct client *c); /* client_options.host */
 /* Whether the credential was revoked, so that all calls fail with -EACCES. */
 bool client_is_revoked(const struct client *c);
+/* Whether the masters check this client's access to files. */
+bool client_is_restricted(const struct client *c);
 
 /* Whether a read would need no master to find its worker.  If not, one is
  * asked. */
@@ -96,6 +98,7 @@ struct client_read {
 	/* When done: the worker that has sent cached bytes of a long file, and
 	 * may be able to grant it by now; else 0. */
 	uint32_t cached_by;
+	uint64_t epoch; /* When done: that of the client's set of workers. */
 
 	/* private */
 	struct client *client;
@@ -105,6 +108,9 @@ struct client_read {
 void client_read(struct client *c, struct client_read *read,
 		 client_read_fn done);
 void client_read_cancel(struct client_read *read);
+/* Call when a twin has completed `read`.  A client learns of a new set of
+ * workers from its reads, so one that leaves them to twins needs this. */
+void client_follow_twin(struct client *c, const struct client_read *read);
 /* Whether the file's first block is known to be served only by other hosts.
  * Then client_open() cannot get a grant, and client_read.opens saves a call. */
 bool client_is_far(struct client *c, uint64_t id);

@@ -28,6 +28,7 @@ static void finish(struct read_state *s, ssize_t n)
 	struct client *c = s->client;
 
 	read->state = NULL;
+	read->epoch = c->cluster.set.live.epoch;
 	free(s);
 	read->done(read, n);
 	client_put(c);
@@ -236,6 +237,24 @@ void client_read(struct client *c, struct client_read *read,
 	read_buffer(read);
 	list_push_back(&c->reads, &s->link);
 	workpool_submit(c->disk, c->loop, &s->task, granted_work, on_granted);
+}
+
+/* Asks a worker for the set, as the read would have done, so that no master is
+ * needed. */
+void client_follow_twin(struct client *c, const struct client_read *read)
+{
+	const struct peer_set *set = &c->cluster.set;
+	const struct block_id first = { .file = read->id };
+	const struct peer *p;
+	uint32_t home;
+
+	if (read->epoch <= set->live.epoch)
+		return;
+	p = set->live.n ? peer_set_choose(set, first, 0, &home) : NULL;
+	if (p)
+		cluster_refresh_from(&c->cluster, p->id);
+	else
+		cluster_refresh(&c->cluster);
 }
 
 void client_read_cancel(struct client_read *read)

@@ -77,7 +77,8 @@ bool deferred_open_defer(struct fs *fs, uint64_t id)
 		return false;
 	if (!k->warm && !prefetch_has(fs->prefetch, id) &&
 	    ((k->attr.flags & ATTR_WRITABLE) ||
-	     !deferred_open_by_reading(fs, id, k->attr.length)))
+	     !deferred_open_by_reading(fs, id, k->attr.length) ||
+	     client_is_restricted(fs->o.client)))
 		return false;
 	if (slot->id)
 		deferred_open_release(fs, slot->id);

@@ -19,6 +19,9 @@
  * reports the open.  On a read-only mount even its first open is deferred.  A
  * file that can be overwritten must be known to be cached, because the master
  * retains an uncached version only for readers that its worker has announced.
+ * So must any file of a restricted client: to one that may not write, all
+ * mounts look read-only, and the `open` call is what refuses a file it may not
+ * read.
  *
  * The worker has already counted the open of a file that a prefetch list has
  * pulled (prefetch/pull.h), so that one is deferred and needs no call at all.

@@ -230,6 +230,7 @@ static void on_work_back(struct task *t)
 {
 	struct loops_read *r = container_of(t, struct loops_read, work);
 
+	client_follow_twin(r->on->first_client, &r->read);
 	client_grant_late(r->on->first_client, &r->read);
 	task_returned(r);
 }

@@ -5,6 +5,7 @@ import os
 import data
 import pytest
 import readtree
+import scoped_tokens
 
 import acached
 
@@ -12,6 +13,7 @@ FILES = 30
 CALLS = 'acached_rpc_calls_made_total{call="%s"}'
 OPENS = 'acached_opens_total{mode="%s"}'
 READS = 'acached_fuse_upcalls_total{kind="read"}'
+TOLD = "acached_opens_told_total"
 HANDED = "acached_fuse_handed_total"
 
 
@@ -74,10 +76,29 @@ def test_a_small_file_takes_one_call_that_counts_as_its_open(remote, profile):
                          remote.cluster.fs("du", "/s3").stdout)
 
 
+def test_a_restricted_mountpoint_reports_a_first_open_at_once(remote,
+                                                              monkeypatch):
+    """It cannot tell whether others may overwrite the file."""
+    scoped_tokens.restrict_mountpoints(monkeypatch, "/s3")
+    remote.mount("--set", "fuse.loops=1")
+    assert remote.read(remote.names)[0][CALLS % "open"] >= FILES
+
+
 def test_with_four_loops_the_first_one_reads_nothing(remote):
+    """It still learns of a new worker, and reports open files to it."""
     def all_are_handed_over():
         fuse = remote.read(remote.names)[0]
         return fuse[HANDED] == fuse[READS] >= FILES
 
+    def opens_reach_the_new_worker():
+        remote.cluster.fs("free", "/s3")
+        remote.read(remote.names)
+        for name in remote.names:
+            os.close(os.open(remote.node.at("s3", name), os.O_RDONLY))
+        return new.metrics()[TOLD]
+
     remote.mount("--set", "fuse.loops=4")
     acached.wait_for("the other loops read all", all_are_handed_over)
+    new = remote.cluster.worker_node("new")
+    remote.cluster.wait_workers(2)
+    acached.wait_for("opens reach the new worker", opens_reach_the_new_worker)

@@ -255,6 +255,11 @@ const char *client_host(const struct client *c ATTR_UNUSED)
 	return "here";
 }
 
+bool client_is_restricted(const struct client *c ATTR_UNUSED)
+{
+	return false;
+}
+
 bool client_is_revoked(const struct client *c ATTR_UNUSED)
 {
 	return false;
@@ -423,6 +428,11 @@ void client_read(struct client *c, struct client_read *read,
 bool client_is_far(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED)
 {
 	return false;
+}
+
+void client_follow_twin(struct client *c ATTR_UNUSED,
+			const struct client_read *read ATTR_UNUSED)
+{
 }
 
 void client_read_cancel(struct client_read *read)
