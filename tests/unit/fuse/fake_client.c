@@ -430,6 +430,25 @@ bool client_is_far(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED)
 	return false;
 }
 
+bool client_may_have_replica(const struct client *c ATTR_UNUSED,
+			     uint64_t id ATTR_UNUSED,
+			     uint64_t length ATTR_UNUSED)
+{
+	return false;
+}
+
+void client_opens_without_replica(struct client *c ATTR_UNUSED,
+				  uint64_t id ATTR_UNUSED,
+				  uint64_t length ATTR_UNUSED)
+{
+}
+
+bool client_reads_locally(const struct client *c ATTR_UNUSED,
+			  uint64_t id ATTR_UNUSED)
+{
+	return false;
+}
+
 void client_follow_twin(struct client *c ATTR_UNUSED,
 			const struct client_read *read ATTR_UNUSED)
 {

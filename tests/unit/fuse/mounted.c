@@ -2,6 +2,7 @@
 
 #include "mounted.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,10 +17,37 @@
 
 #include "fake_client.h"
 #include "fuse/fs.h"
+#include "fuse/write/deferred.h"
 #include "lib/tempdir.h"
 #include "runtime/loop_uv.h"
 
 enum { TOO_LONG_S = 60 };
+
+/* The mountpoint is read-only.  These stubs keep the code for writing, which
+ * needs the real client, out of the tests. */
+
+bool deferred_has_file(const struct fs *fs ATTR_UNUSED,
+		       fuse_ino_t node ATTR_UNUSED)
+{
+	return false;
+}
+
+bool deferred_has_attrs(const struct fs *fs ATTR_UNUSED,
+			fuse_ino_t node ATTR_UNUSED)
+{
+	return false;
+}
+
+void deferred_wait_file(struct fs *fs ATTR_UNUSED, fuse_ino_t node ATTR_UNUSED,
+			fs_done_fn done ATTR_UNUSED, void *arg ATTR_UNUSED)
+{
+	abort();
+}
+
+void deferred_reply_status(fuse_req_t req)
+{
+	fuse_reply_err(req, ENOTTY);
+}
 
 /* What a test that hangs must leave behind as any other: nothing. */
 static struct mounted *the_one;
