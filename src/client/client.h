@@ -202,6 +202,7 @@ typedef void (*client_ahead_fn)(struct client_ahead *ahead);
 struct client_ahead {
 	uint64_t id, len;
 	bool was_cached; /* when done: nothing had to be fetched */
+	bool is_cached;  /* when done: the bytes are in the worker's cache */
 
 	/* private */
 	client_ahead_fn done;

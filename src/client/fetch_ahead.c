@@ -22,7 +22,8 @@ static void on_fetch_ahead_reply(struct cluster_call *call, int code,
 	struct client_ahead *a = container_of(call, struct client_ahead, call);
 	const struct fetch_ahead_reply *r = reply;
 
-	a->was_cached = !code && r->cached && !r->fetched;
+	a->is_cached = !code && r->cached;
+	a->was_cached = a->is_cached && !r->fetched;
 	a->done(a);
 }
 

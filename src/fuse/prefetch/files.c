@@ -132,7 +132,6 @@ static void on_fetched(struct client_ahead *fetch)
 		free(a);
 		return;
 	}
-	a->fetched = true;
 	a->warm = fetch->was_cached || a->pull_hit;
 	if (o)
 		o->warm = a->warm ? o->warm + 1 : 0;
@@ -217,9 +216,14 @@ void prefetch_file_add(struct prefetch_list *o, const char *name, bool warm)
 
 /* ---- pulls ---- */
 
-static bool is_writable(const struct prefetch_file *a)
+/* A restricted client cannot tell (deferred_open.h).  With -o dataset that does
+ * not matter, because the kernel reports no opens. */
+static bool may_be_overwritten(const struct prefetch_file *a)
 {
-	return a->name.attr.flags & ATTR_WRITABLE;
+	const struct fs_options *o = &a->p->fs->o;
+
+	return (a->name.attr.flags & ATTR_WRITABLE) ||
+	       (!o->snapshot && client_is_restricted(o->client));
 }
 
 static void on_pulled(void *owner, enum pull_result result)
@@ -240,7 +244,7 @@ static void on_pulled(void *owner, enum pull_result result)
 		else
 			file_drop_if_unseen(a);
 	} else if (a->state == FILE_FETCHING && pull_len(a) == a->len &&
-		   !is_writable(a)) { /* see prefetch_has() */
+		   !may_be_overwritten(a)) { /* see prefetch_has() */
 		client_ahead_cancel(&a->fetch);
 	}
 }
@@ -357,14 +361,17 @@ void prefetch_file_opened(struct prefetch_file *a)
 
 /* ---- opens and READs ---- */
 
-/* A version that can be overwritten must be known to be cached
- * (deferred_open.h).  The end of its `fetch_ahead` call says so too. */
+/* A version that can be overwritten must be known to be cached, all of it
+ * (deferred_open.h).  The reply to its `fetch_ahead` call can say so too. */
 bool prefetch_has(const struct prefetch *p, uint64_t id)
 {
 	const struct prefetch_file *a = map_get(&p->by_id, id);
 
-	return a && a->pull && pull_has_begun(a->pull) &&
-	       (!is_writable(a) || a->pull_hit || (!a->pulling && a->fetched));
+	if (!a || !a->pull || !pull_has_begun(a->pull))
+		return false;
+	return !may_be_overwritten(a) ||
+	       (!a->pulling && pull_len(a) == a->name.attr.length &&
+		(a->pull_hit || a->fetch.is_cached));
 }
 
 bool prefetch_serve(struct prefetch *p, fuse_req_t req, fuse_ino_t node,

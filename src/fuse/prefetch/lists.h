@@ -75,9 +75,8 @@ struct prefetch_file {
 		FILE_FETCHING,  /* the worker fetches or keeps it */
 		FILE_DONE,      /* it is cached, or cannot be fetched */
 	} state;
-	bool gone;    /* dropped; freed when its call completes */
-	bool warm;    /* its worker had cached it already, or probably has */
-	bool fetched; /* its `fetch_ahead` call has ended */
+	bool gone; /* dropped; freed when its call completes */
+	bool warm; /* its worker had cached it already, or probably has */
 	struct path_lookup name;
 	struct client_ahead fetch;
 

@@ -123,6 +123,19 @@ def test_a_replaced_file_is_not_served_from_a_list(cluster, workdir):
     assert r.metric(FILES % "unread") == 1
 
 
+def test_a_partly_copied_writable_file_is_opened_at_its_worker(cluster, workdir):
+    """The rest may be uncached, and is retained only for known readers."""
+    r = Remote(cluster, workdir, [3 * MIB], "--set", "memory.limit=64M",
+               mount=["--writable"])
+    acached.wait_for("the load", lambda: not cluster.fs(
+        "load", "/data", check=False).returncode, every=0.3)
+    with r.submit(r.names):
+        r.wait_received(MIB)
+        before = r.metric(CALLS % "open")
+        r.read(r.names)
+        assert r.metric(CALLS % "open") > before
+
+
 def test_readers_wait_for_a_file_that_is_on_its_way(cluster, workdir):
     """Meanwhile one of them is killed, and the list ends."""
     r = Remote(cluster, workdir, [100000] * 3, "-o", "dataset")
