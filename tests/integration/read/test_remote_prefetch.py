@@ -123,7 +123,7 @@ def test_a_replaced_file_is_not_served_from_a_list(cluster, workdir):
     assert r.metric(FILES % "unread") == 1
 
 
-def test_a_partly_copied_writable_file_is_opened_at_its_worker(cluster, workdir):
+def test_a_partly_copied_writable_file_is_opened_remotely(cluster, workdir):
     """The rest may be uncached, and is retained only for known readers."""
     r = Remote(cluster, workdir, [3 * MIB], "--set", "memory.limit=64M",
                mount=["--writable"])
