@@ -38,7 +38,7 @@ static bool deferred_wait_concerns(const struct deferred_wait *w,
 {
 	const struct cli *cli = w->cli;
 
-	return !m->read_only &&
+	return m->async_close && !m->read_only &&
 	       (m == cli->first_point || m == cli->second_point ||
 		strcmp(m->masters, cli->cluster) == 0) &&
 	       (mountpoint_shows(m, w->path) ||
@@ -97,7 +97,6 @@ static int deferred_wait_report(struct deferred_wait *w)
 		 : 0;
 }
 
-/* A mountpoint of release 0.2.0 lacks the ioctl, and defers nothing. */
 static int deferred_wait_poll(struct deferred_wait *w, int fd)
 {
 	uint64_t last = UINT64_MAX;
@@ -115,8 +114,6 @@ static int deferred_wait_poll(struct deferred_wait *w, int fd)
 				       w->path, w->at->point);
 		usleep(POLL_US);
 	}
-	if (errno == ENOTTY || errno == ENOSYS)
-		return 0;
 	return err_set(&w->cli->err, -errno,
 		       "%s: cannot wait for the commits of closed files: %m",
 		       w->at->point);
@@ -131,10 +128,11 @@ static int deferred_wait_at(struct deferred_wait *w)
 	if (rv)
 		return rv;
 	if (mountpoint_probe(w->at->point) == -ETIMEDOUT) {
-		cli_warn(w->cli,
-			 "%s does not respond: if it has -o async_close, files "
-			 "that were closed there may not be persisted",
-			 TEXT_PATH(w->at->point));
+		cli_warn(
+			w->cli,
+			"%s does not respond: files that were closed there may "
+			"not be persisted",
+			TEXT_PATH(w->at->point));
 		return 0;
 	}
 	fd = open(w->at->point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -5,7 +5,7 @@
 #include "cli/cli.h"
 
 /*
- * Waits at each writable mountpoint that shows some of `path`, and that the
+ * Waits at each such mountpoint that shows some of `path`, and that the
  * command's arguments name or that has the command's masters.  Prints a warning
  * for each file at or below `path` whose deferred commit has failed, and adds
  * their number to *failed.  Returns -ETIMEDOUT at the loop time `end_ms`,

@@ -25,9 +25,11 @@
 #include "fuse/fs.h"
 #include "fuse/metadata/root_squash.h"
 #include "fuse/read/readahead.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "http/admin.h"
+#include "launch/closed_files.h"
 #include "launch/fuse_mount.h"
 #include "launch/role.h"
 #include "rpc/server.h"
@@ -49,6 +51,7 @@ enum {
 	DRAIN_MS = 2000, /* then the next process is sent the rest again */
 	RESTART_DRAIN_MS = 100,
 	DRAIN_LOOK_MS = 2,
+	PROGRESS_LOOK_MS = 100,
 	DISK_THREADS = 4,
 	MAX_GRANTS = 1 << 17,
 	READAHEAD_KIB = 1024,
@@ -68,6 +71,8 @@ static struct server {
 	struct timer timer;
 	uint64_t drain_until_ms;
 	bool unmounted;
+	struct timer progress;    /* of deferred commits during a stop */
+	unsigned uncommitted;     /* their number, as last reported */
 	struct cluster_call call; /* the first one to a master */
 	struct timer patience;    /* with masters that do not answer it */
 } server;
@@ -90,8 +95,28 @@ static void on_left(void *fs ATTR_UNUSED)
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
 }
 
+static void report_uncommitted(struct server *s)
+{
+	s->uncommitted = deferred_uncommitted(&s->fs);
+	closed_files_note(s->env->dir, (int)s->uncommitted);
+}
+
+/* A stop waits for as long as closed files are being committed. */
+static void on_progress_look(struct timer *t)
+{
+	struct server *s = container_of(t, struct server, progress);
+
+	if (deferred_uncommitted(&s->fs) < s->uncommitted) {
+		report_uncommitted(s);
+		role_delay_stop(s->env);
+	}
+	loop_timer_start(s->loop, t, PROGRESS_LOOK_MS, on_progress_look);
+}
+
 static void on_committed(void *fs)
 {
+	if (server.fs_options.async_close)
+		report_uncommitted(&server);
 	fs_leave(fs, server.unmounted, on_left);
 }
 
@@ -106,6 +131,10 @@ static void leave(struct server *s)
 		_exit(EXIT_SUCCESS);
 	}
 	tails_stop(&s->fs);
+	if (s->fs_options.async_close) {
+		report_uncommitted(s);
+		on_progress_look(&s->progress);
+	}
 	if (s->fs_options.writable)
 		write_handles_finish(&s->fs, s->unmounted, on_committed);
 	else
@@ -319,6 +348,8 @@ static void start_session(struct server *s)
 	};
 	struct err err = { 0 };
 
+	closed_files_note(s->env->dir,
+			  s->fs_options.async_close ? CLOSED_FILES_UNKNOWN : 0);
 	fs_ops(&ops, has_xattrs(s->env));
 	fs_init(&s->fs, s->loop, &s->fs_options);
 	if (s->fs_options.snapshot) {
@@ -432,6 +463,7 @@ int fuse_main(const struct role_env *env)
 
 	s->env = env;
 	list_init(&s->timer.link);
+	list_init(&s->progress.link);
 	s->loop = loop_uv_new();
 	transport_real_init(s->loop);
 	buffer_pool_start(s->loop, buffers);
@@ -452,7 +484,7 @@ int fuse_main(const struct role_env *env)
 		.is_volume = env->is_volume,
 		.mountpoint = env->mountpoint,
 		.writable = env->writable,
-		.async_close = has_option(env, "async_close"),
+		.async_close = env->writable && has_option(env, "async_close"),
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
 		.mount_group = mount_group_of(env),

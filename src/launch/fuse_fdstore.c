@@ -32,6 +32,8 @@ static const char *memory_kind(const struct fuse_mount *m)
 
 	if (strstr(m->words, "dataset"))
 		return DATASET;
+	if (fuse_mount_is_writable(m) && strstr(m->words, "async_close"))
+		return acl ? PREFIX "async-acl-" : PREFIX "async-";
 	if (fuse_mount_is_writable(m))
 		return acl ? PREFIX "writable-acl-" : PREFIX "writable-";
 	return acl ? PREFIX "acl-" : MEMORY;

@@ -22,7 +22,6 @@
 #include "runtime/mountpoint.h"
 #include "wire/entries.h"
 
-#define MAX_READ  "1048576"
 #define ANSWER_MS 3000
 
 #define FIRST_LOGIN_UID 1000 /* Lower ones are service accounts. */
@@ -371,6 +370,12 @@ int fuse_mount_prepare(struct fuse_mount *m, struct err *err)
 	return rv ? rv : check_dir(m, err);
 }
 
+static const char *fuse_mount_max_read(const struct fuse_mount *m)
+{
+	return strstr(m->words, "async_close") ? MOUNTPOINT_MAX_READ_ASYNC_CLOSE
+					       : MOUNTPOINT_MAX_READ;
+}
+
 static int attach_as_root(struct fuse_mount *m, struct err *err)
 {
 	const unsigned long flags = MS_NOSUID | MS_NODEV | m->flags |
@@ -382,10 +387,9 @@ static int attach_as_root(struct fuse_mount *m, struct err *err)
 	if (m->fd < 0)
 		return err_set(err, -errno,
 			       "/dev/fuse: %m (is the fuse module loaded?)");
-	options =
-		mem_printf("fd=%d,rootmode=40000,user_id=%u,group_id=%u,"
-			   "default_permissions,allow_other,max_read=" MAX_READ,
-			   m->fd, getuid(), getgid());
+	options = mem_printf("fd=%d,rootmode=40000,user_id=%u,group_id=%u,"
+			     "default_permissions,allow_other,%s",
+			     m->fd, getuid(), getgid(), fuse_mount_max_read(m));
 	if (mount(m->source, m->point, MOUNTPOINT_TYPE, flags, options) < 0)
 		rv = err_set(err, -errno, "%s: mount: %m", m->point);
 	free(options);
@@ -456,16 +460,16 @@ static char *user_options(const struct fuse_mount *m)
 {
 	char *source = escaped_source(m), *options;
 
-	options = mem_printf(
-		"%s,nosuid,nodev,default_permissions,max_read=" MAX_READ
-		",subtype=acached,fsname=%s%s%s%s%s%s%s",
-		fuse_mount_is_writable(m) ? "rw" : "ro", source,
-		others_allowed() ? ",allow_other" : "",
-		m->flags & MS_NOEXEC ? ",noexec" : "",
-		m->flags & MS_NOATIME ? ",noatime" : "",
-		m->flags & MS_SYNCHRONOUS ? ",sync" : "",
-		m->flags & MS_DIRSYNC ? ",dirsync" : "",
-		m->flags & MS_NOSYMFOLLOW ? ",nosymfollow" : "");
+	options = mem_printf("%s,nosuid,nodev,default_permissions,%s"
+			     ",subtype=acached,fsname=%s%s%s%s%s%s%s",
+			     fuse_mount_is_writable(m) ? "rw" : "ro",
+			     fuse_mount_max_read(m), source,
+			     others_allowed() ? ",allow_other" : "",
+			     m->flags & MS_NOEXEC ? ",noexec" : "",
+			     m->flags & MS_NOATIME ? ",noatime" : "",
+			     m->flags & MS_SYNCHRONOUS ? ",sync" : "",
+			     m->flags & MS_DIRSYNC ? ",dirsync" : "",
+			     m->flags & MS_NOSYMFOLLOW ? ",nosymfollow" : "");
 	free(source);
 	return options;
 }

@@ -1,6 +1,7 @@
 noinst_LIBRARIES += liblaunch.a
 liblaunch_a_SOURCES =
 liblaunch_a_SOURCES += %D%/account.c %D%/account.h
+liblaunch_a_SOURCES += %D%/closed_files.c %D%/closed_files.h
 liblaunch_a_SOURCES += %D%/command.c %D%/command.h
 liblaunch_a_SOURCES += %D%/find.c %D%/find.h
 liblaunch_a_SOURCES += %D%/find_mountpoint.c %D%/find_mountpoint.h

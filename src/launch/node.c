@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/closed_files.h"
 #include "launch/process.h"
 #include "launch/role.h"
 #include "launch/stop_files.h"
@@ -528,10 +529,19 @@ static int send_sigterm(const struct node_role *r, struct stopping_command *e,
 	return signal_once(e, err);
 }
 
+static bool stop_makes_progress(const struct local_node *n)
+{
+	for (size_t i = 0; i < n->n; i++)
+		if (strcmp(n->roles[i].name, "fuse") == 0 &&
+		    closed_files_make_progress(n->roles[i].folder))
+			return true;
+	return stop_status_is_fresh(n->dir);
+}
+
 /* Waits until the command and the children that hold its locks have exited.
- * *left_ms is a timeout shared by all commands.  It is reset while the worker
- * of `dir` is still persisting files. */
-static int wait_for_end(const char *dir, struct stopping_command *e,
+ * *left_ms is a timeout shared by all commands.  It is reset while the node
+ * is still committing or persisting files. */
+static int wait_for_end(const struct local_node *n, struct stopping_command *e,
 			int *left_ms, struct err *err)
 {
 	struct pollfd p = { .fd = e->pid_fd, .events = POLLIN };
@@ -542,7 +552,7 @@ static int wait_for_end(const char *dir, struct stopping_command *e,
 		rv = signal_once(e, err);
 		if (rv)
 			return rv;
-		if (stop_status_is_fresh(dir))
+		if (stop_makes_progress(n))
 			*left_ms = END_MS;
 		if (e->pid_fd >= 0 && poll(&p, 1, STEP_MS) <= 0)
 			continue;
@@ -586,7 +596,7 @@ static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 			rv = send_sigterm(r, &ending[n_ending++], err);
 	for (i = 0; i < n_ending; i++) {
 		if (rv == 0)
-			rv = wait_for_end(dir, &ending[i], &left_ms, err);
+			rv = wait_for_end(&n, &ending[i], &left_ms, err);
 		if (ending[i].pid_fd >= 0)
 			close(ending[i].pid_fd);
 	}

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/closed_files.h"
 #include "launch/fuse_abort.h"
 #include "launch/fuse_fdstore.h"
 #include "launch/fuse_mount.h"
@@ -592,6 +593,20 @@ static const char *only_role(const struct launch *l)
 		       : NULL;
 }
 
+/* The CSI driver would take a failure for one of a start. */
+static int check_closed_files(const struct launch *l, struct err *err)
+{
+	char *dir;
+	int rv;
+
+	if (!l->c->mountpoint || l->c->managed)
+		return 0;
+	dir = launch_role_dir(l, "fuse");
+	rv = closed_files_check(dir, getpid(), l->mount.point, err);
+	free(dir);
+	return rv;
+}
+
 /* Supervises unless `rv` is an error already.  Returns the exit status. */
 static int run_supervisor(struct launch *l, int rv, struct err *err)
 {
@@ -601,6 +616,8 @@ static int run_supervisor(struct launch *l, int rv, struct err *err)
 		return 0;
 	if (rv == 0)
 		rv = end_mountpoints(l, err);
+	if (rv == 0)
+		rv = check_closed_files(l, err);
 	if (rv && l->c->managed)
 		managed_note_failure(err->msg);
 	else if (rv)

@@ -128,9 +128,14 @@ static void ask_to_end(struct child *c)
 	allow_drain(c);
 }
 
-static void on_delay(struct child *c)
+static bool is_over(struct supervisor *s, const struct child *c)
 {
-	if (!c->asked)
+	return c->spec->can_be_over && s->o->is_over(s->o->owner);
+}
+
+static void on_delay(struct supervisor *s, struct child *c)
+{
+	if (!c->asked && !is_over(s, c))
 		return;
 	allow_drain(c);
 	service_extend_timeout();
@@ -320,7 +325,7 @@ static void read_ctl(struct supervisor *s, struct child *c)
 		if (packet[0] == 'R' && c->state == CHILD_STARTING)
 			on_ready(c, packet + 1);
 		else if (packet[0] == 'D')
-			on_delay(c);
+			on_delay(s, c);
 		else if (packet[0] == 'E')
 			set_reason(c, packet + 1);
 		else if (packet[0] == 'W' && !s->announced)
@@ -461,11 +466,6 @@ static void on_trial_end(struct child *c, int status)
 	snprintf(c->failure, sizeof(c->failure), "%s%s%s", how,
 		 c->reason[0] ? ": " : "", c->reason);
 	c->state = CHILD_SUSPENDED;
-}
-
-static bool is_over(struct supervisor *s, const struct child *c)
-{
-	return c->spec->can_be_over && s->o->is_over(s->o->owner);
 }
 
 static void on_end(struct supervisor *s, struct child *c, int status)

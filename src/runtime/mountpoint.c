@@ -101,6 +101,7 @@ static void take_details(struct mountpoint *m, char *line)
 	unsigned major;
 
 	m->owner = owner ? (uid_t)strtoul(strchr(owner, '=') + 1, NULL, 10) : 0;
+	m->async_close = strstr(shared, "," MOUNTPOINT_MAX_READ_ASYNC_CLOSE);
 	for (size_t i = 0; i < ARRAY_SIZE(field); i++)
 		if (!(field[i] = strtok_r(i ? NULL : line, " ", &save)))
 			return;

@@ -15,6 +15,11 @@
 
 #define MOUNTPOINT_TYPE "fuse.acached"
 
+/* The kernel lists no mount options of ours, so -o async_close is marked by one
+ * more byte in this option.  Reads are limited to 1 MiB of pages anyway. */
+#define MOUNTPOINT_MAX_READ             "max_read=1048576"
+#define MOUNTPOINT_MAX_READ_ASYNC_CLOSE "max_read=1048577"
+
 struct mountpoint {
 	char *point;   /* where it is mounted */
 	char *masters; /* addresses, with commas between */
@@ -22,7 +27,7 @@ struct mountpoint {
 	/* These are set only in a table, and by mountpoint_of(). */
 	dev_t device; /* the same for all its bind mounts */
 	uid_t owner;  /* who has mounted it */
-	bool read_only;
+	bool read_only, async_close;
 };
 
 /* Takes "MASTERS:/PATH" apart; -EINVAL if it has no such shape.  `m->point` is

@@ -50,7 +50,6 @@ class Direct(Native):
 
 class AsyncClose(Acached):
     name = "acached (async_close)"
-    rival = True  # A --program without this option only loses these rows.
     cases = (SMALL, PARALLEL, TAR)
     write_options = "writable,async_close"
 

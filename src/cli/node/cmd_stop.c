@@ -17,6 +17,7 @@
 #include "cli/node/nodes.h"
 #include "cli/persist_wait.h"
 #include "cli/text.h"
+#include "launch/closed_files.h"
 #include "launch/fuse_mount.h"
 #include "launch/stop_files.h"
 
@@ -278,6 +279,30 @@ static int stop_node(struct cli *cli, const struct local_node *n,
 	return rv;
 }
 
+/* Checks the mountpoints that have stopped: all, or only `point`. */
+static int check_closed_files(struct cli *cli, const struct local_node *n,
+			      const char *point)
+{
+	const bool all = !point || ends_servers(n, point);
+	const struct node_role *r;
+	struct err why = { 0 };
+	int rv = 0;
+
+	for (size_t i = 0; i < n->n; i++) {
+		r = &n->roles[i];
+		if (!r->runs || (!all && r != node_mountpoint(n, point)) ||
+		    !closed_files_check(r->folder, r->pid,
+					r->mountpoint ? r->mountpoint : n->dir,
+					&why))
+			continue;
+		if (rv)
+			cli_warn(cli, "%s", why.msg);
+		else
+			rv = err_set(&cli->err, -EIO, "%s", why.msg);
+	}
+	return rv;
+}
+
 static int stop(struct cli *cli, const char *dir, const char *point,
 		uint64_t limit_ms)
 {
@@ -296,6 +321,8 @@ static int stop(struct cli *cli, const char *dir, const char *point,
 		rv = 0;
 	if (!rv)
 		clear_dead(&n, point);
+	if (!rv)
+		rv = check_closed_files(cli, &n, point);
 	if (!rv && persist && !unused)
 		rv = check_persisted(cli, dir);
 	if (!rv && persist && runs(&n, "master"))

@@ -168,8 +168,20 @@ static bool needs_commit(struct request *r, struct setattr_state *s)
 	return (s->set.given & GIVEN_TIME) || (s->truncates && s->by_path);
 }
 
+/* Whether the change may deny access to a group, or to other users. */
+static bool setattr_restricts(const struct client_set_attr *set,
+			      const struct attr *a)
+{
+	const uint32_t granted = a->mode & (S_IRWXG | S_IRWXO);
+
+	if ((set->given & GIVEN_MODE) && (granted & ~set->mode))
+		return true;
+	return granted && (set->given & GIVEN_GID) && set->gid != a->gid;
+}
+
 /* Returns true if nothing is left to send.  Set-ID bits, ACLs, root squash and
- * -o mount_group all depend on the attributes that the master has. */
+ * -o mount_group all depend on the attributes that the master has.  A
+ * restriction must hold on all hosts when its call returns. */
 static bool setattr_defer(struct request *r, struct client_set_attr *set)
 {
 	struct fs *fs = r->fs;
@@ -181,7 +193,7 @@ static bool setattr_defer(struct request *r, struct client_set_attr *set)
 
 	if (!fs->o.async_close || fs->o.root_squash ||
 	    fs->o.mount_group.is_set || !k || !n || !node_is_dirty(n) ||
-	    (set->given & GIVEN_TIME) ||
+	    (set->given & GIVEN_TIME) || setattr_restricts(set, &k->attr) ||
 	    (fs->o.acl && (k->attr.flags & ATTR_HAS_XATTRS)) ||
 	    ((k->attr.mode | (set->given & GIVEN_MODE ? set->mode : 0)) &
 	     (S_ISUID | S_ISGID)))

@@ -2,7 +2,8 @@
  * Implements deferred.h.  Each deferred commit is a job with up to two parts:
  * the attributes, which are one call to the master, and the commit of the
  * edits.  Both start together, but the writer holds its commit back until the
- * master has the attributes.  So content is never visible under an older mode.
+ * master has the attributes, or until that call times out.  The older
+ * attributes never grant more access (metadata/setattr.c).
  *
  * A node has at most one queued job, which later closes join, and any number of
  * started ones.  Only one of them has attributes.
@@ -19,6 +20,7 @@
 
 #include "base/mem.h"
 #include "fuse/coherence/name_cache.h"
+#include "fuse/session/errors.h"
 #include "fuse/session/memory_file.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/write_handle.h"
@@ -31,8 +33,7 @@ enum {
 	/* A batch starts after this delay, or when it has so many files. */
 	BATCH_MS = 100,
 	BATCH_FILES = 64,
-	/* Beyond so many jobs, or bytes in their writers' buffers, close waits.
-	 * A stop must be able to commit them within its time limit. */
+	/* Beyond so many jobs, or bytes in their buffers, close waits. */
 	JOBS_MAX = 256,
 	BYTES_MAX = 64 << 20,
 	/* A stop logs the jobs that are left after this time. */
@@ -87,19 +88,25 @@ static struct deferred_job *job_at(const struct list *link)
 
 /* ---- the end of a job ---- */
 
+static bool waiter_needs(const struct deferred_waiter *w,
+			 const struct deferred_job *job)
+{
+	return job->number <= w->number &&
+	       (!w->ino || job->node->s.ino == w->ino);
+}
+
 static bool waiter_is_ready(const struct deferred *d,
 			    const struct deferred_waiter *w)
 {
-	const struct list *l;
-
-	for (l = d->jobs.next; l != &d->jobs && job_at(l)->number <= w->number;
-	     l = l->next)
-		if (!w->ino || job_at(l)->node->s.ino == w->ino)
+	for (const struct list *l = d->jobs.next; l != &d->jobs; l = l->next)
+		if (waiter_needs(w, job_at(l)))
 			return false;
 	return true;
 }
 
-static void deferred_wake(struct deferred *d)
+/* Ends the waiters that are ready, and those that need the job `timed_out`. */
+static void deferred_wake(struct deferred *d,
+			  const struct deferred_job *timed_out)
 {
 	struct deferred_waiter *w;
 	struct list waiters, *l;
@@ -107,7 +114,10 @@ static void deferred_wake(struct deferred *d)
 	list_take(&waiters, &d->waiters);
 	while ((l = list_pop_front(&waiters))) {
 		w = list_entry(l, struct deferred_waiter, link);
-		if (waiter_is_ready(d, w)) {
+		if (timed_out && !d->finishing && waiter_needs(w, timed_out)) {
+			w->done(w->arg, -ETIMEDOUT);
+			free(w);
+		} else if (waiter_is_ready(d, w)) {
 			late_errors_check(d->fs, &w->scope, w->done, w->arg);
 			free(w);
 		} else {
@@ -129,7 +139,7 @@ static void job_end(struct task *t)
 	metric_set(METRIC_deferred_commits, --d->n);
 	job->node->deferred_jobs--;
 	write_handle_settle(job->node);
-	deferred_wake(d);
+	deferred_wake(d, NULL);
 }
 
 static void job_end_step(struct deferred_job *job)
@@ -157,6 +167,7 @@ static void job_on_attrs(struct cluster_call *call, int code, const void *reply)
 	struct deferred_job *job =
 		container_of(call, struct deferred_job, call);
 	const struct set_attr_reply *p = reply;
+	const bool timed_out = fuse_errno(code) == ETIMEDOUT;
 	struct fs *fs = job->fs;
 
 	if (!code) {
@@ -166,8 +177,13 @@ static void job_on_attrs(struct cluster_call *call, int code, const void *reply)
 	} else if (!call->heard) {
 		leases_invalidate_all(fs->leases);
 	}
-	if (code == -ETIMEDOUT || code == -ETIME || code == ERR_NOT_LEADER) {
+	if (timed_out || code == -ETIME) {
 		job_send_attrs(job);
+		if (timed_out) {
+			write_handle_hold_commits(job->node->write_handle,
+						  false);
+			deferred_wake(fs->deferred, job);
+		}
 		return;
 	}
 	if (code && code != -ESTALE && code != -ENOENT) { /* not if removed */
@@ -206,6 +222,8 @@ static void job_on_committed(void *arg, int result)
 	if (result < 0 && !node_is_removed(job->node))
 		late_errors_add(job->fs, job->node, result, false);
 	job->saved->parts &= ~PART_COMMIT;
+	if (fuse_errno(result) == ETIMEDOUT)
+		deferred_wake(job->fs->deferred, job);
 	job_end_step(job);
 }
 
@@ -377,6 +395,16 @@ bool deferred_has_any(const struct fs *fs)
 	return fs->deferred->n || late_errors_count(fs);
 }
 
+unsigned deferred_uncommitted(const struct fs *fs)
+{
+	unsigned n = late_errors_count(fs);
+	const struct list *jobs = &fs->deferred->jobs;
+
+	for (const struct list *l = jobs->next; l != jobs; l = l->next)
+		n += !node_is_removed(job_at(l)->node);
+	return n;
+}
+
 static void deferred_await(struct deferred *d, uint64_t ino,
 			   const struct late_scope *scope, fs_done_fn done,
 			   void *arg)
@@ -515,7 +543,7 @@ static void deferred_on_overdue(struct timer *t)
 
 	for (const struct list *l = d->jobs.next; l != &d->jobs; l = l->next)
 		log_error("a closed file is not committed yet, and is lost if "
-			  "the stop times out",
+			  "the stop makes no progress",
 			  "ino=%" PRIu64, job_at(l)->node->s.ino);
 }
 

@@ -45,9 +45,11 @@ bool deferred_has_file(const struct fs *fs, fuse_ino_t node);
 bool deferred_has_attrs(const struct fs *fs, fuse_ino_t node);
 /* Whether deferred_sync() might wait or fail. */
 bool deferred_has_any(const struct fs *fs);
+/* The number of deferred commits that have not ended, or have failed. */
+unsigned deferred_uncommitted(const struct fs *fs);
 
 /* Starts the commits that the node's file has deferred so far, and calls `done`
- * with 0 when they have ended. */
+ * with 0 when they have ended, or with -ETIMEDOUT when one times out. */
 void deferred_wait_file(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 			void *arg);
 /* The same, but `done` gets the file's late error, if it has one. */

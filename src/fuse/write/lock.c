@@ -178,10 +178,12 @@ static void on_tried(struct lock_op *op, int code)
 		sleep_for_lock(op, 0);
 }
 
-static void on_all_committed(void *arg, int result ATTR_UNUSED)
+static void on_all_committed(void *arg, int result)
 {
 	struct pending_lock *k = arg;
 
+	if (!k->failure && result < 0)
+		k->failure = result;
 	if (k->type == LOCK_NONE)
 		run(k, k->op.verb, LOCK_NONE, on_unlocked);
 	else if (k->failure)

@@ -717,7 +717,8 @@ int write_handles_init(struct fs *fs)
 				WRITER_SLOTS * sizeof(struct saved_authors));
 	if (!fs->write_handles->authors)
 		return -errno;
-	rv = writer_slots_init(&fs->write_handles->memory, fs->o.memory);
+	rv = writer_slots_init(&fs->write_handles->memory, fs->o.memory,
+			       fs->o.async_close);
 	if (!rv)
 		rv = deferred_init(fs);
 	if (rv)

@@ -8,12 +8,14 @@
 #include "client/writer.h"
 #include "fuse/session/memory_file.h"
 
-#define WARM_BYTES (8 * (uint64_t)WRITER_MEMORY)
+#define WARM_LARGE 8
+#define WARM_BYTES (WARM_LARGE * (uint64_t)WRITER_MEMORY)
 /* A writer's state and its list of edits take at most this much. */
 #define OVERHEAD_BYTES (48 << 10)
 
-int writer_slots_init(struct writer_slots *m, int memory)
+int writer_slots_init(struct writer_slots *m, int memory, bool for_batches)
 {
+	m->warm_max = for_batches ? WRITER_SLOTS_WARM : WARM_LARGE;
 	m->bytes = memory_file_map(memory, MEMORY_WRITERS,
 				   (size_t)WRITER_SLOTS * WRITER_MEMORY);
 	return m->bytes ? 0 : -errno;
@@ -83,7 +85,7 @@ void writer_slots_free(struct writer_slots *m, uint32_t number,
 
 	if (bytes > m->touched[number])
 		m->touched[number] = bytes;
-	if (m->n_warm < WRITER_SLOTS_WARM &&
+	if (m->n_warm < m->warm_max &&
 	    m->warm_bytes + m->touched[number] <= WARM_BYTES) {
 		m->warm[m->n_warm++] = number;
 		m->warm_bytes += m->touched[number];

@@ -4,8 +4,8 @@
  * writes survive a restart of the fuse process.
  *
  * The pages of a freed slot are returned to the system, except for some warm
- * slots that the next writers reuse.  There are enough of those for a batch of
- * small files (deferred.h), or for a few large ones.
+ * slots that the next writers reuse.  There are a few of those, or with
+ * `for_batches` enough for a batch of small files (deferred.h).
  */
 #pragma once
 
@@ -21,6 +21,7 @@ struct writer_slots {
 	char *bytes;
 	bool used[WRITER_SLOTS];
 	uint32_t warm[WRITER_SLOTS_WARM], n_warm; /* count as used */
+	uint32_t warm_max;
 	uint32_t touched[WRITER_SLOTS]; /* estimated bytes that have pages */
 	uint64_t warm_bytes;            /* their sum over the warm slots */
 	uint32_t first_free; /* All slots before this one are used. */
@@ -28,7 +29,8 @@ struct writer_slots {
 
 /* Returns 0 or -errno.  At startup, claim each slot that the previous process
  * was using, then sweep to release the pages of all others. */
-int writer_slots_init(struct writer_slots *m, int memory) MUST_CHECK;
+int writer_slots_init(struct writer_slots *m, int memory,
+		      bool for_batches) MUST_CHECK;
 void writer_slots_claim(struct writer_slots *m, uint32_t number);
 void writer_slots_sweep(struct writer_slots *m);
 

@@ -13,6 +13,7 @@ import subprocess
 import tarfile
 import tempfile
 import threading
+import time
 
 import acached
 import pytest
@@ -24,6 +25,7 @@ from two_mountpoints import Two, fuse_pid
 OPTIONS = "writable,async_close"
 DATA = noise(50000)
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
+LONG = [pytest.mark.long, pytest.mark.timeout(180)]
 numbers = itertools.count()
 
 
@@ -185,9 +187,18 @@ def test_attributes_are_deferred_and_stay_in_order(two):
 def test_the_attributes_of_an_open_file_do_not_wait_for_its_close(two, opened):
     fd = opened(two.a("f"), os.O_WRONLY | os.O_CREAT)
     os.write(fd, DATA)
-    os.fchmod(fd, 0o600)
-    wait_for("the mode", lambda: attributes(two.b("f"))[1] == 0o600, 10)
+    os.fchmod(fd, 0o666)
+    wait_for("the mode", lambda: attributes(two.b("f"))[1] == 0o666, 10)
     assert get(two.b("f")) == b""
+
+
+@pytest.mark.parametrize("call, args", [(os.fchmod, [0o600]),
+                                        (os.fchown, [-1, 34])])
+def test_a_restriction_is_not_deferred(two, opened, call, args):
+    fd = opened(two.a("f"), os.O_WRONLY | os.O_CREAT, 0o640)
+    os.write(fd, DATA)
+    call(fd, *args)
+    assert attributes(two.b("f"))[1:4] == attributes(two.a("f"))[1:4]
 
 
 def test_chmod_of_a_file_with_content_is_not_deferred(two):
@@ -288,7 +299,8 @@ def test_appends_join_a_deferred_commit(two):
     assert get(two.b("log")) == b"".join(b"%02d" % i for i in range(100))
 
 
-@pytest.mark.parametrize("n, size", [(256, 10), (32, 2 * MIB)])
+@pytest.mark.parametrize("n, size", [
+    (256, 10), pytest.param(32, 2 * MIB, marks=LONG)])
 def test_close_waits_when_too_much_is_deferred(two, n, size):
     two.cluster.fs("setWriteType", two.path(), "must_cache")
     wait_for("earlier commits", lambda: not deferred(two))
@@ -312,7 +324,18 @@ def test_fs_persist_waits_for_deferred_commits(two):
     assert get(two.stored("f")) == get(two.stored("g")) == DATA
 
 
-@pytest.mark.parametrize("how", ["kill", "restart"])
+def test_fs_persist_asks_no_mountpoint_without_the_option(two):
+    def probes():
+        return sum(v for k, v in two.nodes[1].metrics("fuse").items()
+                   if "statfs" in k)
+
+    before = probes()
+    two.cluster.fs("persist", two.b())
+    assert probes() == before
+
+
+@pytest.mark.parametrize("how", [
+    "kill", pytest.param("restart", marks=LONG)])
 def test_the_next_fuse_process_makes_the_deferred_commits(two, how):
     a = two.nodes[0]
     put(two.b("f"), b"old")
@@ -379,6 +402,63 @@ def test_the_process_ends_after_its_deferred_commits(two, how):
         assert node.started.process.poll() is None
     assert node.started.process.wait(20) == 0
     assert attributes(two.b("f")) == want and get(two.b("f")) == DATA
+
+
+def test_a_stop_fails_if_a_closed_file_is_lost(two):
+    node = two.cluster.fuse_node("lossy", "-o", OPTIONS)
+    fd = create(node.at(two.name, "f"))
+    os.write(fd, DATA)
+    two.cluster.fs("setQuota", two.path(), "10K")
+    os.close(fd)
+    p = two.cluster.run("stop", "--state", node.state, check=False)
+    assert p.returncode == 1 and "1 closed file was not committed" in p.stderr
+    assert node.started.process.wait(20) == 1
+    two.cluster.started.remove(node.started)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(180)
+def test_a_stop_without_progress_fails(clusters):
+    two = Two(*start(clusters()))
+    with commits_held(two):
+        put(two.a("f"), DATA)
+        p = two.cluster.run("stop", two.nodes[0].mountpoint, check=False)
+    assert p.returncode == 1 and "1 closed file was not committed" in p.stderr
+    assert two.nodes[0].started.process.wait(20) == 1
+
+
+@pytest.mark.long
+@pytest.mark.timeout(180)
+def test_an_unmount_waits_while_there_is_progress(clusters):
+    """Each step takes less than the limit of 15 s, and both together more."""
+    two = Two(*start(clusters()))
+    a = two.nodes[0]
+    put(two.b("emptied"), b"old")
+    emptied = os.open(two.a("emptied"), os.O_WRONLY | os.O_TRUNC)
+    with commits_held(two):
+        written = create(two.a("f"))
+        os.write(written, DATA)
+        with suspended(two.cluster.leader):
+            os.close(emptied)
+            os.close(written)
+            checked(libc.umount(a.mountpoint.encode()))
+            time.sleep(8)
+        time.sleep(9)
+    assert a.started.process.wait(30) == 0
+    assert get(two.b("f")) == DATA
+
+
+@pytest.mark.long
+@pytest.mark.timeout(180)
+def test_a_wait_for_deferred_commits_ends_without_a_master(clusters):
+    two = Two(*start(clusters()))
+    fd = create(two.a("f"))
+    directory = os.open(two.a(), os.O_RDONLY)
+    with suspended(two.cluster.leader):
+        want = extract(fd)
+        assert errno_of(os.fsync, directory) == "ETIMEDOUT"
+    os.close(directory)
+    wait_for("the commit", lambda: attributes(two.b("f")) == want, 60)
 
 
 @pytest.mark.slow
