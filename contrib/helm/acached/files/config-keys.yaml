@@ -21,6 +21,7 @@ user:
   fuse.commit-interval: []
   fuse.loops: []
   fuse.passthrough: []
+  api.loops: []
   api.upload-expiry: []
   api.s3-domain: []
   api.webhdfs-keytab: []
