@@ -5,14 +5,17 @@
  * An append assigns a location and a checksum to each piece (an edited range,
  * see pieces.h), evicts cached files to free space, and writes the record with
  * its data.  The kernel's write-back to the disk is started as data arrives, so
- * that a later sync has little left to do.
+ * that a later sync has little left to do.  The pages of a large file are
+ * dropped once they are on the disk.  O_DIRECT would need no pages, but would
+ * leave the disk idle between appends.
  *
  * Failures:
  * - No free space: nothing is written.
  * - A write fails: the files are truncated to the last complete record, and the
  *   append can be retried.
- * - A sync fails: the page cache may hold data that never reaches the disk.
- *   The files are truncated to the synced part, and accept no more appends.
+ * - A sync or a write-back fails: the page cache may hold data that never
+ *   reaches the disk.  The files are truncated to the synced part, and accept
+ * no more appends.
  */
 
 #include "store/draft_log.h"
@@ -28,9 +31,13 @@
 #include "store/file_io.h"
 
 #define FLUSH_BYTES (UINT64_C(4) << 20)
-/* Only this much of a sequentially written file goes through the page cache.
- * The rest would evict data that jobs read, and must reach the disk anyway. */
+/* Only this much of a sequentially written file stays in the page cache.  The
+ * rest would evict data that jobs read. */
 #define CACHED_BYTES (UINT64_C(8) << 20)
+/* An append waits for the write-back of all but the last so many bytes. */
+#define IN_FLIGHT_BYTES (UINT64_C(8) << 20)
+/* Pages are dropped in aligned units, as the kernel skips a partial folio. */
+#define DROP_UNIT (UINT64_C(2) << 20)
 /* Limit on unsynced bytes, which the next startup would have to verify. */
 #define SYNC_BYTES (UINT64_C(256) << 20)
 /* Shorter writes are coalesced, since a copy costs less than a system call. */
@@ -242,7 +249,6 @@ static void place(struct append *a, struct draft_record *r,
  * followed by `len` bytes of the caller's memory at `bytes`. */
 struct output {
 	int fd, code;
-	bool in_order; /* The file is the data file. */
 	uint64_t at;
 	const char *bytes;
 	size_t len;
@@ -253,11 +259,6 @@ static void output_write(struct output *o, const char *bytes, size_t len)
 {
 	size_t n;
 
-	if (o->in_order && o->at >= CACHED_BYTES && len && !o->code) {
-		o->code = file_write_through(o->fd, bytes, len, o->at);
-		o->at += len;
-		return;
-	}
 	for (; len && !o->code; bytes += n, len -= n, o->at += n) {
 		n = WRITE_MOST - o->at % WRITE_MOST;
 		n = n < len ? n : len;
@@ -298,9 +299,7 @@ static int write_record(struct append *a, const struct draft_record *r,
 			const void *const *bytes)
 {
 	struct output log = { .fd = a->log, .at = a->files->end.log };
-	struct output data = { .fd = a->data,
-			       .in_order = true,
-			       .at = a->files->end.data };
+	struct output data = { .fd = a->data, .at = a->files->end.data };
 	const struct piece *piece;
 	uint32_t i;
 	int rv;
@@ -463,6 +462,48 @@ static void start_write_back(int fd, uint64_t *flushed, uint64_t end)
 	*flushed = end;
 }
 
+/* Whether sync_file_range() has failed without looking at the file. */
+static bool is_unsupported(int error)
+{
+	return error == ENOSYS || error == EOPNOTSUPP || error == EINVAL ||
+	       error == EPERM;
+}
+
+/* Waits for the write-back of the data file before `end`, and drops those
+ * pages.  The wait consumes a write-back error, which a later sync would
+ * therefore not report. */
+static int drop_written_pages(struct append *a, uint64_t end)
+{
+	struct log_files *f = &a->next;
+	const uint64_t from =
+		f->dropped > CACHED_BYTES ? f->dropped : CACHED_BYTES;
+
+	end -= end % DROP_UNIT;
+	if (a->data < 0 || end <= from)
+		return 0;
+	if (sync_file_range(a->data, (off_t)from, (off_t)(end - from),
+			    SYNC_FILE_RANGE_WAIT_BEFORE) < 0 &&
+	    !is_unsupported(errno)) {
+		a->files->failed = true;
+		return -errno;
+	}
+	(void)posix_fadvise(a->data, (off_t)from, (off_t)(end - from),
+			    POSIX_FADV_DONTNEED);
+	f->dropped = end;
+	return 0;
+}
+
+static int write_behind(struct append *a)
+{
+	struct log_files *f = &a->next;
+
+	start_write_back(a->data, &f->flushed.data, f->end.data);
+	start_write_back(a->log, &f->flushed.log, f->end.log);
+	if (f->flushed.data < IN_FLIGHT_BYTES)
+		return 0;
+	return drop_written_pages(a, f->flushed.data - IN_FLIGHT_BYTES);
+}
+
 /* Appends a RECORD_SYNCED.  A failure is harmless: the next startup merely has
  * more data to verify. */
 static void append_synced_record(struct append *a)
@@ -496,6 +537,8 @@ static int sync_files(struct append *a)
 	if (really_syncs(f) &&
 	    (!f->synced.log || (has_data && !f->synced.data)))
 		rv = sync_names(f->folder);
+	if (!rv && really_syncs(f))
+		rv = drop_written_pages(a, f->end.data);
 	if (!rv)
 		append_synced_record(a);
 	return rv;
@@ -539,11 +582,7 @@ static int write_files(struct append *a, const struct draft_record *r,
 	    f->end.log + f->end.data >
 		    f->synced.log + f->synced.data + SYNC_BYTES)
 		return sync_files(a);
-	if (really_syncs(f)) {
-		start_write_back(a->data, &f->flushed.data, f->end.data);
-		start_write_back(a->log, &f->flushed.log, f->end.log);
-	}
-	return 0;
+	return really_syncs(f) ? write_behind(a) : 0;
 }
 
 /* Some file systems report a failed write only on close.  The error may concern

@@ -96,6 +96,7 @@ struct log_files {
 	struct log_ends flushed; /* Write-back was started up to here. */
 	/* Bytes before this may have been acknowledged as synced. */
 	struct log_ends acked;
+	uint64_t dropped; /* The data file's pages were dropped up to here. */
 	uint64_t charged; /* bytes counted against the directory's capacity */
 	uint64_t next;    /* A write at this offset continues checksum `sum`. */
 	uint32_t sum;

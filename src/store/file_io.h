@@ -13,6 +13,3 @@
 /* 0 or -errno. */
 int file_append(int fd, const void *buf, size_t len);
 int file_write_at(int fd, const void *buf, size_t len, uint64_t offset);
-/* The same, but its whole pages go to the disk at once and not into the page
- * cache, where the file system can do that. */
-int file_write_through(int fd, const void *buf, size_t len, uint64_t offset);

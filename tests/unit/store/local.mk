@@ -103,7 +103,7 @@ check_PROGRAMS += %D%/test_drafts_faults
 %C%_test_drafts_faults_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=openat,--wrap=renameat,--wrap=unlinkat,--wrap=ftruncate \
 	-Wl,--wrap=pwrite,--wrap=fsync,--wrap=fdatasync,--wrap=syncfs \
-	-Wl,--wrap=fstatfs
+	-Wl,--wrap=fstatfs,--wrap=sync_file_range,--wrap=posix_fadvise
 check_PROGRAMS += %D%/test_drafts_power
 %C%_test_drafts_power_SOURCES = %D%/test_drafts_power.c $(DRAFT_FIXTURE)
 %C%_test_drafts_power_SOURCES += %D%/powercut.c %D%/powercut.h
@@ -113,5 +113,3 @@ check_PROGRAMS += %D%/test_drafts_power
 check_PROGRAMS += %D%/test_drafts_threads
 %C%_test_drafts_threads_SOURCES = %D%/test_drafts_threads.c $(DRAFT_FIXTURE)
 %C%_test_drafts_threads_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
-check_PROGRAMS += %D%/test_file_io
-%C%_test_file_io_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)

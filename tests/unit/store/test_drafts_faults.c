@@ -7,6 +7,7 @@
 #include "draft_fixture.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -27,6 +28,9 @@ static atomic_uint fault_at; /* 0: never */
 static atomic_int fault;     /* an errno, or KILL */
 static atomic_bool stays;    /* All later calls fail too. */
 static atomic_bool fails_syncs, sync_failed, holds_folder;
+static atomic_int wait_error; /* the errno of a wait for write-back, or 0 */
+/* The ends of the last ranges that were waited for, and dropped. */
+static _Atomic uint64_t waited_to, dropped_to, dropped_bytes;
 
 static bool fails(void)
 {
@@ -98,6 +102,25 @@ WRAP(int, syncfs, int fd ATTR_UNUSED)
 	return 0;
 }
 
+WRAP(int, sync_file_range, int fd ATTR_UNUSED, off_t at, off_t len,
+     unsigned flags)
+{
+	if (!(flags & SYNC_FILE_RANGE_WAIT_BEFORE))
+		return 0;
+	waited_to = (uint64_t)(at + len);
+	errno = wait_error;
+	return wait_error ? -1 : 0;
+}
+
+WRAP(int, posix_fadvise, int fd ATTR_UNUSED, off_t at, off_t len, int advice)
+{
+	if (advice == POSIX_FADV_DONTNEED) {
+		dropped_to = (uint64_t)(at + len);
+		dropped_bytes += (uint64_t)len;
+	}
+	return 0;
+}
+
 WRAP(int, fstatfs, int fd ATTR_UNUSED, struct statfs *st)
 {
 	*st = (struct statfs){ 0 };
@@ -124,6 +147,8 @@ static void start(void)
 	store_start();
 	calls = file_syncs = folder_syncs = 0;
 	sync_failed = false;
+	waited_to = dropped_to = dropped_bytes = 0;
+	wait_error = 0;
 }
 
 static void end(void)
@@ -273,6 +298,52 @@ static void truncation_after_a_failed_sync_is_not_damage(void **s ATTR_UNUSED)
 	end();
 }
 
+/* Writes the MiB with this number, as the edit with the same number. */
+static int put_mib(uint64_t number, bool sync)
+{
+	return draft_put(1, number, 1, (number - 1) * MIB, MIB, sync);
+}
+
+static void a_large_draft_leaves_the_page_cache(void **state ATTR_UNUSED)
+{
+	prepare();
+	start();
+	for (unsigned i = 1; i <= 24; i++)
+		assert_int_equal(put_mib(i, false), 0);
+	assert_int_equal(waited_to, 16 * MIB);
+	assert_int_equal(dropped_to, 16 * MIB);
+	assert_int_equal(dropped_bytes, 8 * MIB);
+	assert_int_equal(file_syncs, 0);
+	wait_error = ENOSYS; /* as in some sandboxes */
+	assert_int_equal(put_mib(25, true), 0);
+	assert_int_equal(dropped_to, 24 * MIB);
+	assert_int_equal(dropped_bytes, 16 * MIB);
+	assert_int_equal(draft_compare(1, 25, 1, 15 * MIB, 2 * MIB), 2 * MIB);
+	end();
+}
+
+/* The kernel reports such an error only once. */
+static void a_failed_write_back_fails_the_next_sync(void **state ATTR_UNUSED)
+{
+	unsigned i = 1;
+
+	prepare();
+	start();
+	for (; i <= 4; i++)
+		assert_int_equal(put_mib(i, i == 4), 0);
+	wait_error = EIO;
+	for (; i < 20; i++)
+		assert_int_equal(put_mib(i, false), 0);
+	assert_int_equal(put_mib(20, false), -EIO);
+	wait_error = 0;
+	assert_int_equal(put_mib(20, true), -EIO);
+	store_stop();
+	store_start();
+	assert_int_equal(draft_compare(1, 4, 1, 3 * MIB, MIB), MIB);
+	assert_int_equal(draft_compare(1, 5, 1, 0, 99), -ENODATA);
+	end();
+}
+
 static void a_full_disk_evicts_cached_files(void **state ATTR_UNUSED)
 {
 	prepare();
@@ -337,5 +408,7 @@ TEST_MAIN(TEST(acknowledged_edits_survive_a_kill),
 	  TEST(synced_edits_survive_disk_errors),
 	  TEST(a_failed_sync_cannot_be_retried),
 	  TEST(truncation_after_a_failed_sync_is_not_damage),
+	  TEST(a_large_draft_leaves_the_page_cache),
+	  TEST(a_failed_write_back_fails_the_next_sync),
 	  TEST(a_full_disk_evicts_cached_files),
 	  TEST(small_files_sync_once_and_share_folder_syncs))
