@@ -7,7 +7,8 @@
  * metadata and the set of workers are looked up, and all missing ranges are
  * fetched in parallel (fetch/fetches.c).  The reply is sent from the fetch's
  * buffer before the fetch ends.  Bytes from several places are assembled in a
- * buffer of the call's own.
+ * buffer of the call's own.  A caller on this host gets read-ahead from the
+ * store's file once it has been written there, which saves a copy.
  *
  * Failures:
  *	the store   damaged or unreadable bytes are fetched again
@@ -58,7 +59,8 @@ struct read_call {
 	size_t len, done; /* bytes wanted, and those in `buf` */
 	uint32_t instead_of, near;
 	bool peer;      /* the caller is a worker: he gets what is here */
-	bool checks;    /* he is on another host, and compares checksums */
+	bool checks;    /* The caller compares checksums, if it gets any. */
+	bool local;     /* The caller is on this host. */
 	bool passes;    /* he passes it on, and what is missing is fetched */
 	bool ahead;     /* this is the place where his next reads come to */
 	uint64_t run;   /* bytes read in order before these */
@@ -93,7 +95,7 @@ struct read_call {
 /* The way of a call, in this order. */
 static void begin_readers(struct reads *reads);
 static void reader_step(struct read_call *r);
-static bool reader_offer(struct read_call *r);
+static bool reader_offer(struct read_call *r, bool with_sums);
 static void on_range_opened(struct store_req *req, ssize_t n);
 static void on_read(struct store_req *req, ssize_t n);
 static void on_info(struct file_wait *wait, int code, const struct err *err);
@@ -161,7 +163,8 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->len = req->len;
 	r->epoch = req->epoch;
 	r->peer = req->peer;
-	r->checks = req->checks && !rpc_call_peer(call)->local;
+	r->checks = req->checks;
+	r->local = rpc_call_peer(call)->local;
 	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
 	r->near = req->near;
@@ -262,19 +265,24 @@ static bool reader_take_buffer(struct read_call *r, bool all_here)
 
 /* ---- from the store ---- */
 
-/* Whether there is more to do at once. */
-static bool read_stored(struct read_call *r)
+static void prepare_store_request(struct read_call *r)
 {
-	struct store *s = r->reads->store;
-	ssize_t n;
-
 	r->store = (struct store_req){
 		.loop = r->reads->loop,
 		.file = r->id,
 		.offset = r->offset + r->done,
 		.len = r->len - r->done,
 	};
-	if (reader_offer(r))
+}
+
+/* Whether there is more to do at once. */
+static bool read_stored(struct read_call *r)
+{
+	struct store *s = r->reads->store;
+	ssize_t n;
+
+	prepare_store_request(r);
+	if (reader_offer(r, r->checks && !r->local))
 		return false;
 	if (!r->skip_open_range && r->done == 0 && r->len > OPEN_RANGE_MIN &&
 	    store_present(s, r->id, r->offset, r->len) == r->len) {
@@ -364,6 +372,13 @@ static bool may_fetch(struct read_call *r)
 	return true;
 }
 
+static void note_source(struct read_call *r, const struct fetch *fetch)
+{
+	r->unsettled |= fetch->unsettled;
+	if (fetch->source > r->source)
+		r->source = fetch->source;
+}
+
 /* Takes what has come, or waits for it; whether there is more to do at once. */
 static bool read_fetch(struct read_call *r, struct fetch *fetch)
 {
@@ -384,9 +399,7 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	}
 	bytes = fetch->buf + (at - fetch->offset);
 	fetch->use.read_ms = loop_now_ms(r->reads->loop);
-	r->unsettled |= fetch->unsettled;
-	if (fetch->source > r->source)
-		r->source = fetch->source;
+	note_source(r, fetch);
 	if (r->done == 0 && end == all && fetch_send_begin(fetch)) {
 		fetch->use.bytes += end - at;
 		r->sending = fetch;
@@ -399,6 +412,34 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	fetch->use.bytes += end - at;
 	r->done += end - at;
 	return true;
+}
+
+/* Returns whether the store's file is the cheaper source for bytes that `fetch`
+ * also has.  A Unix socket takes a file's pages without copying them.  That is
+ * a gain only if the caller verifies them, so that the worker need not read
+ * them.  Checksums cover whole pages. */
+static bool prefers_store(const struct read_call *r, const struct fetch *fetch)
+{
+	return fetch->state == FETCH_ENDED && r->local && r->checks &&
+	       !r->offered && !r->skip_store && r->offset % STORE_PAGE == 0 &&
+	       r->len % STORE_PAGE == 0 && r->len / STORE_PAGE <= MAX_SUMS &&
+	       r->offset + r->len <= fetch->end;
+}
+
+/* Serves bytes that read-ahead holds in memory.  Returns whether there is more
+ * to do at once. */
+static bool read_held(struct read_call *r, struct fetch *fetch)
+{
+	bool offered;
+
+	if (!prefers_store(r, fetch))
+		return read_fetch(r, fetch);
+	note_source(r, fetch);
+	prepare_store_request(r);
+	/* This may end the stream and free the fetch. */
+	offered = reader_offer(r, true);
+	r->offered = true;
+	return !offered;
 }
 
 static void reader_look_ahead(struct read_call *r)
@@ -506,7 +547,7 @@ static void reader_step(struct read_call *r)
 		held = streams_find_fetch(r->reads->fetcher, r->id,
 					  r->offset + r->done);
 		if (held)
-			more = read_fetch(r, held);
+			more = read_held(r, held);
 		else if (!r->skip_store &&
 			 store_present(r->reads->store, r->id,
 				       r->offset + r->done, 1) > 0)
@@ -593,7 +634,7 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 }
 
 /* Whether the bytes of `store` were offered. */
-static bool reader_offer(struct read_call *r)
+static bool reader_offer(struct read_call *r, bool with_sums)
 {
 	uint32_t copies[PLAN_REPLICAS_MAX], sums[MAX_SUMS];
 	struct read_reply reply;
@@ -610,7 +651,7 @@ static bool reader_offer(struct read_call *r)
 	};
 	reply = begin_answer(r, copies);
 	reply.sums.at = sums;
-	if (r->checks)
+	if (with_sums)
 		reply.sums.n =
 			store_sums(r->reads->store, &r->store, sums, MAX_SUMS);
 	r->store.sums_sent = reply.sums.n > 0;

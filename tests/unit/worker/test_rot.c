@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "runtime/log.h"
 #include "runtime/metrics.h"
 
@@ -107,6 +108,87 @@ static void it_is_refused_when_nobody_else_has_it(void **state ATTR_UNUSED)
 	}
 }
 
+/* The result of a read by a caller that compares checksums. */
+static struct {
+	struct rpc_pending pending;
+	size_t sums, mismatches;
+	uint32_t source;
+	bool correct;
+} checked;
+
+static void on_checked(struct rpc_pending *p, int code, const void *reply)
+{
+	const struct read_reply *r = reply;
+	const char *page = p->data;
+
+	assert_int_equal(code, 0);
+	checked.source = r->source;
+	checked.sums = r->sums.n;
+	for (size_t i = 0; i < r->sums.n; i++, page += READ_SUM_BYTES)
+		checked.mismatches +=
+			crc32c(0, page, READ_SUM_BYTES) != r->sums.at[i];
+}
+
+static void read_checked(uint64_t id, uint64_t offset)
+{
+	static char buf[MIB];
+	const struct read_request req = {
+		.id = id, .offset = offset, .len = MIB, .checks = true
+	};
+
+	memset(&checked, 0, sizeof(checked));
+	checked.pending.data = buf;
+	checked.pending.data_len = MIB;
+	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(read), &checked.pending,
+		 &req, on_checked);
+	run(100);
+	assert_int_equal(checked.pending.data_got, MIB);
+	checked.correct =
+		fake_ufs_compare(f.files[id].content, offset, buf, MIB) == MIB;
+}
+
+/* Leaves the file's bytes from 4 to 16 MiB in read-ahead buffers. */
+static void start_stream(uint64_t id)
+{
+	log_set_level(LOG_LEVEL_ERROR);
+	put_file(id, 40 * MIB);
+	for (uint64_t at = 0; at < 4 * MIB; at += MIB)
+		assert_int_equal(read_some(id, at, MIB), MIB);
+}
+
+static void read_ahead_is_sent_from_the_store_with_checksums(
+	void **state ATTR_UNUSED)
+{
+	start_stream(1);
+	read_checked(1, 4 * MIB);
+	assert_true(checked.correct);
+	assert_int_equal(checked.sums, MIB / READ_SUM_BYTES);
+	assert_int_equal(checked.mismatches, 0);
+	assert_int_equal(checked.source, SOURCE_UFS);
+
+	/* The caller sees damage, and repeats its read without `checks`. */
+	flip(1, 5 * MIB + 7);
+	read_checked(1, 5 * MIB);
+	assert_int_equal(checked.mismatches, !checked.correct);
+	assert_int_equal(read_some(1, 5 * MIB, MIB), MIB);
+
+	/* Parts of pages have no checksums, so they come from the buffer. */
+	flip(1, 6 * MIB + 5000);
+	read_checked(1, 6 * MIB + 4096);
+	assert_true(checked.correct);
+	assert_int_equal(checked.sums, 0);
+}
+
+static void read_ahead_that_has_left_the_store_is_sent_from_its_buffer(
+	void **state ATTR_UNUSED)
+{
+	start_stream(1);
+	store_drop(f.nodes[0].store, 1);
+	read_checked(1, 4 * MIB);
+	assert_true(checked.correct);
+	assert_int_equal(checked.sums, 0);
+}
+
 static struct open_reply opened;
 
 static void on_open(struct rpc_pending *p, int code, const void *reply)
@@ -181,5 +263,7 @@ static void a_scrub_is_called_for_and_counted(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(it_is_fetched_again),
 	  TEST_WITH(it_is_refused_when_nobody_else_has_it),
+	  TEST_WITH(read_ahead_is_sent_from_the_store_with_checksums),
+	  TEST_WITH(read_ahead_that_has_left_the_store_is_sent_from_its_buffer),
 	  TEST_WITH(it_is_not_granted_after_a_restart),
 	  TEST_WITH(a_scrub_is_called_for_and_counted))
