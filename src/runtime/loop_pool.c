@@ -17,6 +17,8 @@ enum {
 	SPREAD_PERCENT = 70,
 	RETURN_PERCENT = 35,
 	LOOP_PERCENT = 50,
+	/* The load at which the owner hands over long jobs. */
+	LONG_JOB_PERCENT = 25,
 };
 
 struct pool_loop {
@@ -31,6 +33,7 @@ struct loop_pool {
 	struct loop *owner;
 	struct loop_pool_options o;
 	unsigned started, used;
+	bool takes_long_jobs; /* even if `used` is 0 */
 	/* The last sample: its time, and the CPU time used until then. */
 	uint64_t sampled_ms, owner_us, loops_us;
 	struct pool_loop at[];
@@ -100,21 +103,26 @@ static void pool_adapt_to_load(struct loop_pool *p)
 	if (percent < (p->used ? RETURN_PERCENT : SPREAD_PERCENT))
 		wanted = 0;
 	p->used = wanted < p->o.most ? (unsigned)wanted : p->o.most;
+	p->takes_long_jobs = percent >= LONG_JOB_PERCENT;
 	p->sampled_ms += passed_ms;
 	p->owner_us = owner_us;
 	p->loops_us = loops_us;
 }
 
-struct loop *loop_pool_begin_job(struct loop_pool *p)
+struct loop *loop_pool_begin_job(struct loop_pool *p, bool is_long)
 {
 	struct pool_loop *best = NULL;
+	unsigned used;
 
 	if (!p->o.always)
 		pool_adapt_to_load(p);
-	for (unsigned i = 0; i < p->used && i < p->started; i++)
+	used = p->used;
+	if (!used && is_long && p->takes_long_jobs)
+		used = 1;
+	for (unsigned i = 0; i < used && i < p->started; i++)
 		if (!best || p->at[i].jobs < best->jobs)
 			best = &p->at[i];
-	if ((!best || best->jobs) && p->started < p->used && pool_start_loop(p))
+	if ((!best || best->jobs) && p->started < used && pool_start_loop(p))
 		best = &p->at[p->started - 1];
 	if (!best)
 		return NULL;

@@ -5,6 +5,9 @@
  * needs most of a core.  The number of loops in use then follows their CPU
  * time: one for every half core.  Threads start on demand.
  *
+ * Long jobs are handed over at a lower load.  Their wake-ups cost little in
+ * comparison, and they delay all other work of the owner.
+ *
  * Call all functions on the owner's loop.
  */
 #pragma once
@@ -28,5 +31,5 @@ void loop_pool_free(struct loop_pool *p);
 
 /* Returns the loop that has the fewest jobs, and counts one more for it.
  * Returns NULL if the owner should do the job itself. */
-struct loop *loop_pool_begin_job(struct loop_pool *p);
+struct loop *loop_pool_begin_job(struct loop_pool *p, bool is_long);
 void loop_pool_end_job(struct loop_pool *p, const struct loop *loop);

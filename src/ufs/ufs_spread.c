@@ -20,7 +20,10 @@
 #include "base/mem.h"
 #include "runtime/secret.h"
 
-enum { PAUSE_MS = 60000 };
+enum {
+	PAUSE_MS = 60000,
+	LONG_READ_BYTES = 2 << 20, /* Receiving them takes about 1 ms. */
+};
 
 struct secondary {
 	struct loop *loop;
@@ -161,7 +164,8 @@ void ufs_spread_read(struct ufs_spread *s, struct ufs_req *req,
 
 	if (s->o.loops && s->slots &&
 	    loop_now_ms(s->env.loop) >= s->paused_until_ms)
-		loop = loop_pool_begin_job(s->o.loops);
+		loop = loop_pool_begin_job(s->o.loops,
+					   req->len >= LONG_READ_BYTES);
 	if (!loop) {
 		s->primary->ops->read(s->primary, req, done);
 		return;

@@ -39,14 +39,25 @@ static struct fixture {
 	atomic_uint secondaries;
 	/* The CPU time of the first thread, and of each other one. */
 	atomic_uint owner_s, others_s;
+	unsigned owner_percent; /* a constant load, instead of `owner_s` */
 } f;
 
 int __real_clock_gettime(clockid_t clock, struct timespec *t);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *t);
 
+static struct timespec cpu_at_constant_load(void)
+{
+	const uint64_t us = loop_now_ms(f.loop) * 10 * f.owner_percent;
+
+	return (struct timespec){ .tv_sec = (time_t)(us / 1000000),
+				  .tv_nsec = (long)(us % 1000000 * 1000) };
+}
+
 int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
 {
-	if (clock == CLOCK_THREAD_CPUTIME_ID)
+	if (clock == CLOCK_THREAD_CPUTIME_ID && f.owner_percent)
+		*t = cpu_at_constant_load();
+	else if (clock == CLOCK_THREAD_CPUTIME_ID)
 		*t = (struct timespec){ .tv_sec = f.owner_s };
 	else if (clock < 0)
 		*t = (struct timespec){ .tv_sec = f.others_s };
@@ -313,7 +324,7 @@ static unsigned loops_in_use(void)
 
 	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
 	for (unsigned i = 0; i < READS; i++) {
-		loops[i] = loop_pool_begin_job(f.loops);
+		loops[i] = loop_pool_begin_job(f.loops, false);
 		if (loops[i] && !n && i && loops[i] == loops[0])
 			n = i;
 	}
@@ -336,6 +347,30 @@ static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
 	assert_int_equal(loops_in_use(), 0);
 }
 
+/* Returns whether the owner hands over a job at this load. */
+static bool hands_over(unsigned percent, bool is_long)
+{
+	const uint64_t sample_ms = loop_now_ms(f.loop) + 100;
+	struct loop_pool *pool;
+	bool handed;
+
+	f.owner_percent = percent;
+	pool = loop_pool_new(
+		f.loop, &(struct loop_pool_options){ "fetch", LOOPS, false });
+	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
+	handed = loop_pool_begin_job(pool, is_long) != NULL;
+	loop_pool_stop(pool);
+	loop_pool_free(pool);
+	return handed;
+}
+
+static void long_jobs_are_handed_over_at_a_lower_load(void **state ATTR_UNUSED)
+{
+	assert_false(hands_over(10, true));
+	assert_false(hands_over(45, false));
+	assert_true(hands_over(45, true));
+}
+
 TEST_MAIN(TEST_WITH(all_loops_share_one_limit),
 	  TEST_WITH(progress_is_reported_before_the_end),
 	  TEST_WITH(cancelled_reads_return_their_slots),
@@ -343,4 +378,5 @@ TEST_MAIN(TEST_WITH(all_loops_share_one_limit),
 	  TEST_WITH(the_primary_repeats_a_refused_first_read),
 	  TEST_WITH(errors_of_a_working_secondary_are_final),
 	  TEST_WITH(a_read_is_declined_after_its_first_bytes),
-	  TEST_WITH(the_number_of_loops_follows_the_load))
+	  TEST_WITH(the_number_of_loops_follows_the_load),
+	  TEST_WITH(long_jobs_are_handed_over_at_a_lower_load))
