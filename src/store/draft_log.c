@@ -14,8 +14,8 @@
  * - A write fails: the files are truncated to the last complete record, and the
  *   append can be retried.
  * - A sync or a write-back fails: the page cache may hold data that never
- *   reaches the disk.  The files are truncated to the synced part, and accept
- * no more appends.
+ *   reaches the disk.  The files are truncated to the synced part, and
+ *   accept no more appends.
  */
 
 #include "store/draft_log.h"
