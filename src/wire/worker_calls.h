@@ -26,14 +26,20 @@
  * - `replica`: the client asks the worker on its own host for a local replica,
  *   before it asks the home.  The reply has an enum local_replica, and `quiet`
  *   as in `release`.
+ * - `fetch`: with `grant`, for a file of up to OPEN_FETCH_MAX bytes that the
+ *   client is about to read.  If none of it is cached, the home may fetch and
+ *   cache it first.  The reply is then `granted` but not `complete`, as the
+ *   open was a miss.  Errors of the fetch are left to `read`.
  */
+#define OPEN_FETCH_MAX (UINT64_C(1) << 20)
 #define OPEN_REQUEST(F)       \
 	F(u64, id)            \
 	F(bool, grant)        \
 	F(bool, again)        \
 	F(u64_array, tickets) \
 	F(u32, near)          \
-	F(bool, replica)
+	F(bool, replica)      \
+	F(bool, fetch)
 #define OPEN_REPLY(F)        \
 	F(u64, length)       \
 	F(bool, granted)     \

@@ -36,9 +36,9 @@ void deferred_open_count(struct fs *fs, uint64_t id, bool cached)
 	const bool passes = (g || client_reads_locally(fs->o.client, id)) &&
 			    least && length >= least;
 
-	metric_add(g        ? METRIC_opens_local
-		   : cached ? METRIC_opens_remote
-			    : METRIC_opens_miss,
+	metric_add(!cached ? METRIC_opens_miss
+		   : g     ? METRIC_opens_local
+			   : METRIC_opens_remote,
 		   1);
 	if (g)
 		client_grant_put(g);

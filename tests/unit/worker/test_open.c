@@ -8,6 +8,9 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "runtime/metrics.h"
+#include "slow_disk.h"
+
 struct opening {
 	struct rpc_pending pending;
 	struct open_reply reply;
@@ -274,7 +277,127 @@ static void a_file_dropped_during_a_fetch_is_not_cached(
 	assert_false(open_file(1).complete);
 }
 
-TEST_MAIN(TEST_WITH(an_open_reports_length_and_completeness),
+/* ---- opens that fetch the file ---- */
+
+static void fetching_open_begin(struct opening *o, uint64_t id)
+{
+	const struct open_request req = { .id = id,
+					  .grant = true,
+					  .fetch = true };
+
+	*o = (struct opening){ .fd = -1 };
+	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(open), &o->pending, &req,
+		 on_opened);
+	run(100);
+}
+
+static void assert_opened_without_grant(const struct opening *o)
+{
+	assert_int_equal(o->calls, 1);
+	assert_int_equal(o->code, 0);
+	assert_int_equal(o->fd, -1);
+}
+
+static void a_fetching_open_is_a_granted_miss(void **state ATTR_UNUSED)
+{
+	const uint64_t misses = metric_value(METRIC_opens_miss);
+	const uint64_t bytes = metric_value(METRIC_bytes_ufs);
+	static char buf[200 * KIB];
+	struct opening o;
+
+	put_file(1, sizeof(buf));
+	fetching_open_begin(&o, 1);
+	assert_true(o.fd >= 0 && o.reply.granted && !o.reply.complete);
+	assert_int_equal(pread(o.fd, buf, sizeof(buf), 0), sizeof(buf));
+	assert_int_equal(
+		fake_ufs_compare(f.files[1].content, 0, buf, sizeof(buf)),
+		sizeof(buf));
+	close(o.fd);
+	assert_int_equal(numbers()->reads, 1);
+	assert_int_equal(metric_value(METRIC_opens_miss), misses + 1);
+	assert_int_equal(metric_value(METRIC_bytes_ufs), bytes + sizeof(buf));
+}
+
+static void an_open_fetches_no_large_or_uncacheable_file(
+	void **state ATTR_UNUSED)
+{
+	struct opening o;
+
+	put_file(1, OPEN_FETCH_MAX + 1);
+	put_file(2, 100 * KIB);
+	f.files[2].rules.never = true;
+	for (uint64_t id = 1; id <= 2; id++) {
+		fetching_open_begin(&o, id);
+		assert_opened_without_grant(&o);
+	}
+	assert_int_equal(numbers()->reads, 0);
+}
+
+static void an_open_does_not_wait_for_a_hung_storage(void **state ATTR_UNUSED)
+{
+	struct opening o;
+
+	put_file(1, 100 * KIB);
+	fake_ufs_hold(f.ufs, true);
+	fetching_open_begin(&o, 1);
+	assert_int_equal(o.calls, 0);
+	run(300);
+	assert_opened_without_grant(&o);
+	fake_ufs_hold(f.ufs, false);
+	assert_int_equal(read_file(1), 100 * KIB);
+	assert_int_equal(numbers()->reads, 1);
+}
+
+static void an_open_does_not_wait_for_a_slow_disk(void **state ATTR_UNUSED)
+{
+	struct opening o;
+
+	put_file(1, 100 * KIB);
+	slow_disk_hold();
+	fetching_open_begin(&o, 1);
+	assert_opened_without_grant(&o);
+	assert_int_equal(read_file(1), 100 * KIB);
+	assert_int_equal(numbers()->reads, 1);
+	slow_disk_release(1);
+}
+
+static void a_failed_fetch_is_left_to_the_read(void **state ATTR_UNUSED)
+{
+	struct opening o;
+	uint64_t old;
+
+	put_file(1, 100 * KIB);
+	old = f.files[1].content;
+	put_file(1, 100 * KIB);
+	f.files[1].content = old;
+	fetching_open_begin(&o, 1);
+	assert_opened_without_grant(&o);
+	assert_int_equal(read_some(1, 0, 10), -ESTALE);
+}
+
+static void a_cancelled_fetching_open_gets_no_grant(void **state ATTR_UNUSED)
+{
+	struct opening o;
+
+	put_file(1, 100 * KIB);
+	fake_ufs_hold(f.ufs, true);
+	fetching_open_begin(&o, 1);
+	rpc_cancel(&o.pending);
+	run(20);
+	fake_ufs_hold(f.ufs, false);
+	run(300);
+	assert_int_equal(o.code, -ECANCELED);
+	assert_int_equal(in_store(1), 100 * KIB);
+	assert_false(is_granted(1));
+}
+
+TEST_MAIN(TEST_WITH(a_fetching_open_is_a_granted_miss),
+	  TEST_WITH(an_open_fetches_no_large_or_uncacheable_file),
+	  TEST_WITH(an_open_does_not_wait_for_a_hung_storage),
+	  TEST_WITH(an_open_does_not_wait_for_a_slow_disk),
+	  TEST_WITH(a_failed_fetch_is_left_to_the_read),
+	  TEST_WITH(a_cancelled_fetching_open_gets_no_grant),
+	  TEST_WITH(an_open_reports_length_and_completeness),
 	  TEST_WITH(opening_a_removed_version_fails_as_stale),
 	  TEST_WITH(an_open_prefetches_metadata_of_the_next_files),
 	  TEST_WITH(with_two_workers_each_open_asks_the_master),
