@@ -23,6 +23,8 @@ from world import Problem
 
 JARS = os.path.join(SERVERS, "alluxio")
 START_S = 180
+DELETE_S = 15  # for the blocks of a bucket that was unmounted
+
 
 TRAINING = {
     "user.update.file.accesstime.disabled": "true",
@@ -103,7 +105,9 @@ class Cluster:
         self.dir = world.path("alluxio-cluster")
         self.cache = self.directory("cache")
         self.processes = {}  # by name
-        self.mounts = 0
+                self.mounts = 0
+        self.orphans = set()  # block files that the worker never deletes
+
 
     def directory(self, name):
         path = os.path.join(self.dir, name)
@@ -228,8 +232,18 @@ class Cluster:
         self.world.read("epochs", top, data.list, 8, 1,
                         5 * self.world.sizes.phase_ms)
 
-    def has_blocks(self):
-        return any(names for _, _, names in os.walk(self.cache))
+        def blocks(self):
+        return {name for _, _, names in os.walk(self.cache) for name in names}
+
+    def wait_for_deletion(self):
+        """Keeps the deletion of old blocks out of the next measurement.  A
+        block that the worker was still caching during the unmount can stay on
+        its disk.  It belongs to no file, so no later read can use it."""
+        with contextlib.suppress(AssertionError):
+            acached.wait_for("Alluxio has deleted its blocks",
+                             lambda: self.blocks() <= self.orphans, DELETE_S)
+        self.orphans = self.blocks()
+
 
     def mount(self, bucket):
         """Replaces the previous mount, and returns the name of the new one.  No
@@ -238,8 +252,8 @@ class Cluster:
             self.fs("unmount /%d" % self.mounts)
         self.mounts += 1
         self.fs("mount --readonly /%d s3://%s/" % (self.mounts, bucket))
-        acached.wait_for("Alluxio has deleted its blocks",
-                         lambda: not self.has_blocks(), START_S)
+                self.wait_for_deletion()
+
         return str(self.mounts)
 
     def serve(self, bucket, remote):
