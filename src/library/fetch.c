@@ -290,8 +290,10 @@ static void op_open(struct fetch_op *op)
 		return;
 	}
 	op->at = OP_OPEN;
-	op->open.id = item->attr.id;
-	op->open.length = item->attr.length;
+	op->open = (struct client_open){
+		.id = item->attr.id,
+		.length = item->attr.length,
+	};
 	client_open(c, &op->open, on_open);
 }
 
