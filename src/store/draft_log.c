@@ -462,11 +462,18 @@ static void start_write_back(int fd, uint64_t *flushed, uint64_t end)
 	*flushed = end;
 }
 
-/* Whether sync_file_range() has failed without looking at the file. */
-static bool is_unsupported(int error)
+/* Returns the error of a write-back, or 0.  A sandbox or a file system may
+ * refuse the call itself, with an errno that a write-back can also have.  It
+ * then also refuses a call without flags, which does nothing. */
+static int wait_for_write_back(int fd, uint64_t from, uint64_t end)
 {
-	return error == ENOSYS || error == EOPNOTSUPP || error == EINVAL ||
-	       error == EPERM;
+	int rv;
+
+	if (sync_file_range(fd, (off_t)from, (off_t)(end - from),
+			    SYNC_FILE_RANGE_WAIT_BEFORE) == 0)
+		return 0;
+	rv = -errno;
+	return rv == -ENOSYS || sync_file_range(fd, 0, 0, 0) < 0 ? 0 : rv;
 }
 
 /* Waits for the write-back of the data file before `end`, and drops those
@@ -477,15 +484,15 @@ static int drop_written_pages(struct append *a, uint64_t end)
 	struct log_files *f = &a->next;
 	const uint64_t from =
 		f->dropped > CACHED_BYTES ? f->dropped : CACHED_BYTES;
+	int rv;
 
 	end -= end % DROP_UNIT;
 	if (a->data < 0 || end <= from)
 		return 0;
-	if (sync_file_range(a->data, (off_t)from, (off_t)(end - from),
-			    SYNC_FILE_RANGE_WAIT_BEFORE) < 0 &&
-	    !is_unsupported(errno)) {
+	rv = wait_for_write_back(a->data, from, end);
+	if (rv) {
 		a->files->failed = true;
-		return -errno;
+		return rv;
 	}
 	(void)posix_fadvise(a->data, (off_t)from, (off_t)(end - from),
 			    POSIX_FADV_DONTNEED);

@@ -28,7 +28,8 @@ static atomic_uint fault_at; /* 0: never */
 static atomic_int fault;     /* an errno, or KILL */
 static atomic_bool stays;    /* All later calls fail too. */
 static atomic_bool fails_syncs, sync_failed, holds_folder;
-static atomic_int wait_error; /* the errno of a wait for write-back, or 0 */
+static atomic_int wait_error;     /* the errno of a wait for write-back, or 0 */
+static atomic_bool forbids_waits; /* as a seccomp filter may */
 /* The ends of the last ranges that were waited for, and dropped. */
 static _Atomic uint64_t waited_to, dropped_to, dropped_bytes;
 
@@ -105,6 +106,10 @@ WRAP(int, syncfs, int fd ATTR_UNUSED)
 WRAP(int, sync_file_range, int fd ATTR_UNUSED, off_t at, off_t len,
      unsigned flags)
 {
+	if (forbids_waits) {
+		errno = EPERM;
+		return -1;
+	}
 	if (!(flags & SYNC_FILE_RANGE_WAIT_BEFORE))
 		return 0;
 	waited_to = (uint64_t)(at + len);
@@ -149,6 +154,7 @@ static void start(void)
 	sync_failed = false;
 	waited_to = dropped_to = dropped_bytes = 0;
 	wait_error = 0;
+	forbids_waits = false;
 }
 
 static void end(void)
@@ -344,6 +350,24 @@ static void a_failed_write_back_fails_the_next_sync(void **state ATTR_UNUSED)
 	end();
 }
 
+static void a_forbidden_wait_is_not_a_failed_write_back(
+	void **state ATTR_UNUSED)
+{
+	unsigned i = 1;
+
+	prepare();
+	start();
+	forbids_waits = true;
+	for (; i < 24; i++)
+		assert_int_equal(put_mib(i, false), 0);
+	forbids_waits = false;
+	wait_error = EPERM; /* from a network file system */
+	assert_true(put_mib(i, false) < 0);
+	wait_error = 0;
+	assert_int_equal(put_mib(i, true), -EIO);
+	end();
+}
+
 static void a_full_disk_evicts_cached_files(void **state ATTR_UNUSED)
 {
 	prepare();
@@ -410,5 +434,6 @@ TEST_MAIN(TEST(acknowledged_edits_survive_a_kill),
 	  TEST(truncation_after_a_failed_sync_is_not_damage),
 	  TEST(a_large_draft_leaves_the_page_cache),
 	  TEST(a_failed_write_back_fails_the_next_sync),
+	  TEST(a_forbidden_wait_is_not_a_failed_write_back),
 	  TEST(a_full_disk_evicts_cached_files),
 	  TEST(small_files_sync_once_and_share_folder_syncs))
