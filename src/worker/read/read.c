@@ -426,12 +426,25 @@ static bool prefers_store(const struct read_call *r, const struct fetch *fetch)
 	       r->offset + r->len <= fetch->end;
 }
 
+/* After a checksum mismatch the caller repeats its read with `peer`, so that
+ * the store finds the damage.  The fetch's buffer would hide it. */
+static bool verifies_store(const struct read_call *r, const struct fetch *fetch)
+{
+	return fetch->state == FETCH_ENDED && r->local && r->peer &&
+	       !r->passes && !r->skip_store &&
+	       store_present(r->reads->store, r->id, r->offset + r->done, 1);
+}
+
 /* Serves bytes that read-ahead holds in memory.  Returns whether there is more
  * to do at once. */
 static bool read_held(struct read_call *r, struct fetch *fetch)
 {
 	bool offered;
 
+	if (verifies_store(r, fetch)) {
+		note_source(r, fetch);
+		return read_stored(r);
+	}
 	if (!prefers_store(r, fetch))
 		return read_fetch(r, fetch);
 	note_source(r, fetch);

@@ -129,13 +129,11 @@ static void on_checked(struct rpc_pending *p, int code, const void *reply)
 			crc32c(0, page, READ_SUM_BYTES) != r->sums.at[i];
 }
 
-static void read_checked(uint64_t id, uint64_t offset)
+static void read_mib(struct read_request req)
 {
 	static char buf[MIB];
-	const struct read_request req = {
-		.id = id, .offset = offset, .len = MIB, .checks = true
-	};
 
+	req.len = MIB;
 	memset(&checked, 0, sizeof(checked));
 	checked.pending.data = buf;
 	checked.pending.data_len = MIB;
@@ -143,8 +141,14 @@ static void read_checked(uint64_t id, uint64_t offset)
 		 &req, on_checked);
 	run(100);
 	assert_int_equal(checked.pending.data_got, MIB);
-	checked.correct =
-		fake_ufs_compare(f.files[id].content, offset, buf, MIB) == MIB;
+	checked.correct = fake_ufs_compare(f.files[req.id].content, req.offset,
+					   buf, MIB) == MIB;
+}
+
+static void read_checked(uint64_t id, uint64_t offset)
+{
+	read_mib((struct read_request){
+		.id = id, .offset = offset, .checks = true });
 }
 
 /* Leaves the file's bytes from 4 to 16 MiB in read-ahead buffers. */
@@ -177,6 +181,16 @@ static void read_ahead_is_sent_from_the_store_with_checksums(
 	read_checked(1, 6 * MIB + 4096);
 	assert_true(checked.correct);
 	assert_int_equal(checked.sums, 0);
+}
+
+static void damaged_read_ahead_is_dropped_on_request(void **state ATTR_UNUSED)
+{
+	start_stream(1);
+	flip(1, 5 * MIB + 7);
+	read_mib((struct read_request){
+		.id = 1, .offset = 5 * MIB, .peer = true });
+	assert_true(checked.correct);
+	assert_int_equal(store_present(f.nodes[0].store, 1, 5 * MIB, 1), 0);
 }
 
 static void read_ahead_that_has_left_the_store_is_sent_from_its_buffer(
@@ -264,6 +278,7 @@ static void a_scrub_is_called_for_and_counted(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(it_is_fetched_again),
 	  TEST_WITH(it_is_refused_when_nobody_else_has_it),
 	  TEST_WITH(read_ahead_is_sent_from_the_store_with_checksums),
+	  TEST_WITH(damaged_read_ahead_is_dropped_on_request),
 	  TEST_WITH(read_ahead_that_has_left_the_store_is_sent_from_its_buffer),
 	  TEST_WITH(it_is_not_granted_after_a_restart),
 	  TEST_WITH(a_scrub_is_called_for_and_counted))
