@@ -333,6 +333,55 @@ static void an_open_fetches_no_large_or_uncacheable_file(
 	assert_int_equal(numbers()->reads, 0);
 }
 
+static void assert_open_fetches_nothing(uint64_t id)
+{
+	const uint64_t reads = numbers()->reads;
+	struct opening o;
+
+	fetching_open_begin(&o, id);
+	assert_opened_without_grant(&o);
+	assert_int_equal(numbers()->reads, reads);
+}
+
+static void an_open_fetches_nothing_under_a_quota(void **state ATTR_UNUSED)
+{
+	put_file(1, 100 * KIB);
+	f.files[1].rules.quota_dir = 77;
+	f.files[1].rules.quota = 10 * MIB;
+	assert_open_fetches_nothing(1);
+}
+
+static void an_open_fills_the_cache_to_90_percent(void **state ATTR_UNUSED)
+{
+	struct opening o;
+
+	node_stop(0);
+	f.capacity = 4 * MIB;
+	node_start(0);
+	put_file(1, 3 * MIB);
+	put_file(2, 700 * KIB);
+	put_file(3, 300 * KIB);
+	read_file(1);
+	run(100);
+	assert_open_fetches_nothing(2);
+	fetching_open_begin(&o, 3);
+	assert_true(o.fd >= 0);
+	close(o.fd);
+}
+
+static void an_open_adds_nothing_to_a_disk_backlog(void **state ATTR_UNUSED)
+{
+	slow_disk_hold();
+	for (uint64_t id = 1; id <= 3; id++) {
+		put_file(id, 3 * MIB);
+		read_file(id);
+	}
+	put_file(4, 100 * KIB);
+	assert_open_fetches_nothing(4);
+	assert_int_equal(slow_disk_bytes(), 9 * MIB);
+	slow_disk_release(1);
+}
+
 static void an_open_does_not_wait_for_a_hung_storage(void **state ATTR_UNUSED)
 {
 	struct opening o;
@@ -393,6 +442,9 @@ static void a_cancelled_fetching_open_gets_no_grant(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_fetching_open_is_a_granted_miss),
 	  TEST_WITH(an_open_fetches_no_large_or_uncacheable_file),
+	  TEST_WITH(an_open_fetches_nothing_under_a_quota),
+	  TEST_WITH(an_open_fills_the_cache_to_90_percent),
+	  TEST_WITH(an_open_adds_nothing_to_a_disk_backlog),
 	  TEST_WITH(an_open_does_not_wait_for_a_hung_storage),
 	  TEST_WITH(an_open_does_not_wait_for_a_slow_disk),
 	  TEST_WITH(a_failed_fetch_is_left_to_the_read),
