@@ -264,7 +264,7 @@ def known_tests(where, which="TESTS"):
     another variable has."""
     make = subprocess.run(
         ["make", "-s", "-f", "Makefile", "-f", "-", "show-tests"], cwd=where,
-                input="show-tests:\n\t@echo show-tests: $(%s)\n" % which,
+        input="show-tests:\n\t@echo show-tests: $(%s)\n" % which,
         capture_output=True, text=True, check=True)
     # If make has to run configure again, its output comes first.
     return sorted(make.stdout.rpartition("show-tests:")[2].split())

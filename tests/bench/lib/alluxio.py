@@ -25,7 +25,6 @@ JARS = os.path.join(SERVERS, "alluxio")
 START_S = 180
 DELETE_S = 15  # for the blocks of a bucket that was unmounted
 
-
 TRAINING = {
     "user.update.file.accesstime.disabled": "true",
     "user.file.passive.cache.enabled": "false",
@@ -105,9 +104,8 @@ class Cluster:
         self.dir = world.path("alluxio-cluster")
         self.cache = self.directory("cache")
         self.processes = {}  # by name
-                self.mounts = 0
+        self.mounts = 0
         self.orphans = set()  # block files that the worker never deletes
-
 
     def directory(self, name):
         path = os.path.join(self.dir, name)
@@ -232,7 +230,7 @@ class Cluster:
         self.world.read("epochs", top, data.list, 8, 1,
                         5 * self.world.sizes.phase_ms)
 
-        def blocks(self):
+    def blocks(self):
         return {name for _, _, names in os.walk(self.cache) for name in names}
 
     def wait_for_deletion(self):
@@ -244,7 +242,6 @@ class Cluster:
                              lambda: self.blocks() <= self.orphans, DELETE_S)
         self.orphans = self.blocks()
 
-
     def mount(self, bucket):
         """Replaces the previous mount, and returns the name of the new one.  No
         name is used twice, so no client has cached anything below it."""
@@ -252,8 +249,7 @@ class Cluster:
             self.fs("unmount /%d" % self.mounts)
         self.mounts += 1
         self.fs("mount --readonly /%d s3://%s/" % (self.mounts, bucket))
-                self.wait_for_deletion()
-
+        self.wait_for_deletion()
         return str(self.mounts)
 
     def serve(self, bucket, remote):
