@@ -365,8 +365,15 @@ static void remove_link(const struct log_files *f, unsigned link)
 	(void)unlinkat(f->folder->dir->fd, path, 0);
 }
 
+void draft_log_release(struct log_files *f)
+{
+	held_file_release(&f->held_log);
+	held_file_release(&f->held_data);
+}
+
 void draft_log_remove(struct log_files *f)
 {
+	draft_log_release(f);
 	remove_file(f, false);
 	for (; f->links; f->links--)
 		remove_link(f, f->links);
@@ -566,6 +573,15 @@ static int add_link(const struct log_files *f, const struct draft_record *r)
 		       : 0;
 }
 
+/* Returns false if the edits must be synced at once instead. */
+static bool hold_files(struct append *a)
+{
+	struct log_files *f = a->files;
+
+	return held_file_hold(&f->held_log, a->log) &&
+	       (a->data < 0 || held_file_hold(&f->held_data, a->data));
+}
+
 static int write_files(struct append *a, const struct draft_record *r,
 		       const void *const *bytes)
 {
@@ -589,7 +605,10 @@ static int write_files(struct append *a, const struct draft_record *r,
 	    f->end.log + f->end.data >
 		    f->synced.log + f->synced.data + SYNC_BYTES)
 		return sync_files(a);
-	return really_syncs(f) ? write_behind(a) : 0;
+	if (!really_syncs(f))
+		return 0;
+	return r->head.n_pieces && !hold_files(a) ? sync_files(a)
+						  : write_behind(a);
 }
 
 /* Some file systems report a failed write only on close.  The error may concern
@@ -625,6 +644,8 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 	rv = write_files(&a, r, bytes);
 	rv = close_file(&a, a.data, close_file(&a, a.log, rv));
 	if (!rv) {
+		a.next.held_log = f->held_log;
+		a.next.held_data = f->held_data;
 		*f = a.next;
 	} else {
 		/* A new log's name includes HEAD, so it is in a.next only. */
@@ -634,6 +655,10 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 			remove_link(f, a.next.links);
 		(void)truncate_files(f, f->failed ? f->acked : f->end);
 	}
+	if (f->failed || f->synced.log == f->end.log)
+		draft_log_release(f);
+	else if (!f->end.data) /* A failed append may have removed it. */
+		held_file_release(&f->held_data);
 	if (f->charged != disk_bytes(f->end))
 		draft_log_charge(f);
 	if ((rv == -ENOSPC || rv == -EDQUOT) && r->head.n_pieces)

@@ -26,6 +26,7 @@
 #pragma once
 
 #include "store/disk.h"
+#include "store/held_file.h"
 #include "store/pieces.h"
 
 /* The folder that holds one cluster's drafts in one cache directory. */
@@ -99,6 +100,8 @@ struct log_files {
 	uint64_t dropped; /* The data file's pages were dropped up to here. */
 	uint64_t charged; /* bytes counted against the directory's capacity */
 	uint64_t next;    /* A write at this offset continues checksum `sum`. */
+	/* Both files stay open while they have unsynced edits. */
+	struct held_file held_log, held_data;
 	uint32_t sum;
 	uint16_t links; /* the number of linked files */
 	bool scattered; /* The file was not written purely sequentially. */
@@ -125,6 +128,8 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 /* Counts the current size of the files against the directory's capacity,
  * without evicting anything. */
 void draft_log_charge(struct log_files *f);
+/* Closes the files that are open between appends. */
+void draft_log_release(struct log_files *f);
 /* Removes whichever of its files still exist. */
 void draft_log_remove(struct log_files *f);
 

@@ -41,6 +41,7 @@ void draft_log_put(struct draft_log *log)
 	if (--log->users)
 		return;
 	drafts_of(log)->memory -= (uint64_t)log->pieces.n * PIECE_MEMORY;
+	draft_log_release(&log->files);
 	pieces_close(&log->pieces);
 	free(log);
 }

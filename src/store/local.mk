@@ -14,6 +14,7 @@ libstore_a_SOURCES += %D%/entry.c
 libstore_a_SOURCES += %D%/file_io.c %D%/file_io.h
 libstore_a_SOURCES += %D%/fill.c
 libstore_a_SOURCES += %D%/fsck.c
+libstore_a_SOURCES += %D%/held_file.c %D%/held_file.h
 libstore_a_SOURCES += %D%/index.c %D%/index.h
 libstore_a_SOURCES += %D%/open_range.c
 libstore_a_SOURCES += %D%/medium.c %D%/medium.h

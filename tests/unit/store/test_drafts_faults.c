@@ -8,10 +8,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/statfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -368,6 +372,57 @@ static void a_forbidden_wait_is_not_a_failed_write_back(
 	end();
 }
 
+static unsigned count_open_draft_files(void)
+{
+	char path[PATH_MAX];
+	unsigned count = 0;
+	glob_t fds;
+	ssize_t n;
+
+	assert_int_equal(glob("/proc/self/fd/*", 0, NULL, &fds), 0);
+	for (size_t i = 0; i < fds.gl_pathc; i++) {
+		n = readlink(fds.gl_pathv[i], path, sizeof(path) - 1);
+		path[n < 0 ? 0 : n] = '\0';
+		count += strstr(path, "/drafts-") != NULL;
+	}
+	globfree(&fds);
+	return count;
+}
+
+/* The kernel may forget the write-back error of a file that is closed. */
+static void unsynced_files_stay_open(void **state ATTR_UNUSED)
+{
+	prepare();
+	start();
+	assert_int_equal(put_mib(1, false), 0);
+	assert_int_equal(put_mib(2, false), 0);
+	assert_int_equal(count_open_draft_files(), 2);
+	assert_int_equal(put_mib(3, true), 0);
+	assert_int_equal(count_open_draft_files(), 0);
+	assert_int_equal(put_mib(4, false), 0);
+	assert_int_equal(count_open_draft_files(), 2);
+	end();
+	assert_int_equal(count_open_draft_files(), 0);
+}
+
+static void files_that_cannot_stay_open_are_synced(void **state ATTR_UNUSED)
+{
+	struct rlimit old, low;
+
+	prepare();
+	start();
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &old), 0);
+	low = (struct rlimit){ 80, old.rlim_max };
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &low), 0);
+	for (uint64_t draft = 1; draft <= 7; draft++) {
+		assert_int_equal(draft_put(draft, 1, 1, 0, 1000, false), 0);
+		assert_int_equal(file_syncs > 0, draft > 5);
+	}
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &old), 0);
+	assert_int_equal(count_open_draft_files(), 10);
+	end();
+}
+
 static void a_full_disk_evicts_cached_files(void **state ATTR_UNUSED)
 {
 	prepare();
@@ -435,5 +490,7 @@ TEST_MAIN(TEST(acknowledged_edits_survive_a_kill),
 	  TEST(a_large_draft_leaves_the_page_cache),
 	  TEST(a_failed_write_back_fails_the_next_sync),
 	  TEST(a_forbidden_wait_is_not_a_failed_write_back),
+	  TEST(unsynced_files_stay_open),
+	  TEST(files_that_cannot_stay_open_are_synced),
 	  TEST(a_full_disk_evicts_cached_files),
 	  TEST(small_files_sync_once_and_share_folder_syncs))
