@@ -17,6 +17,7 @@ user:
   worker.scrub-rate: []
   worker.scrub-interval: []
   worker.loops: []
+  worker.local-replicas: ["on", "off"]
   fuse.attr-ttl: []
   fuse.commit-interval: []
   fuse.loops: []
