@@ -649,7 +649,7 @@ static void an_open_goes_well_while_the_address_changes(
 	void **state ATTR_UNUSED)
 {
 	struct fake_node *n = &f.fake.worker[0];
-	struct client_open opens[MANY];
+	struct client_open opens[MANY] = { 0 };
 
 	fake_stop(n);
 	n->second = "unix:/w0b";
