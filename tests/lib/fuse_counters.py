@@ -41,11 +41,14 @@ def requests(cluster):
 
 
 def cost_of(cluster, what):
-    """The FUSE requests that `what()` caused, by kind, omitting zero counts."""
+    """The FUSE requests that `what()` caused, by kind, omitting zero counts.
+    RELEASEDIR is left out: the kernel sends it after closedir() has returned,
+    so it may stem from an earlier listing."""
     before = requests(cluster)
     what()
     after = requests(cluster)
-    return {k: v - before[k] for k, v in after.items() if v != before[k]}
+    return {k: v - before[k] for k, v in after.items()
+            if v != before[k] and k != "releasedir"}
 
 
 def wait_sessions(cluster, n, seconds=acached.PATIENCE_S):
