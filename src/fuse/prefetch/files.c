@@ -163,6 +163,7 @@ static void file_fetch(struct prefetch_file *a, int code)
 
 	o->resolving--;
 	a->state = FILE_DONE;
+	start_pulls_soon(p); /* Later files may have waited for this one. */
 	if (code)
 		o->lost++;
 	if (code || !is_wanted(o, attr)) {
@@ -175,8 +176,6 @@ static void file_fetch(struct prefetch_file *a, int code)
 	a->fetch.len = a->len;
 	map_put(&p->by_id, attr->id, a);
 	client_keep_ticket(p->fs->o.client, attr->id, attr->ticket);
-	list_push_back(&o->unpulled, &a->pull_link);
-	start_pulls_soon(p);
 	if (a->warm)
 		return;
 	a->state = FILE_FETCHING;
@@ -205,7 +204,7 @@ void prefetch_file_add(struct prefetch_list *o, const char *name, bool warm)
 	a->p = o->p;
 	a->list = o;
 	a->warm = warm;
-	list_init(&a->pull_link);
+	list_push_back(&o->unpulled, &a->pull_link);
 	list_push_back(&o->files, &a->link);
 	o->n++;
 	o->resolving++;
@@ -291,6 +290,9 @@ static bool pull_next(struct prefetch_list *o)
 	if (list_empty(&o->unpulled))
 		return false;
 	a = list_entry(o->unpulled.next, struct prefetch_file, pull_link);
+	/* Later files must not take the memory that this one needs. */
+	if (a->state == FILE_RESOLVING)
+		return false;
 	far = client_is_far(client, a->fetch.id);
 	if (far && !can_pull(o, pull_cost(a)))
 		return false;

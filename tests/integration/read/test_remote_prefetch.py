@@ -108,7 +108,7 @@ def test_a_list_stays_within_the_memory_limit(cluster, workdir):
             r.wait_received(min(i + 4, len(sizes)) * MIB)
             assert r.metric(HELD) <= 4 * MIB
             r.read([name])
-    assert r.metric(FILES % "read") >= len(sizes) - 4
+    assert r.metric(FILES % "read") == len(sizes)
 
 
 def test_a_replaced_file_is_not_served_from_a_list(cluster, workdir):
