@@ -10,7 +10,7 @@
 %{!?python3_sitelib:%global python3_sitelib %{_prefix}/lib/python3/dist-packages}
 
 Name:           acached
-Version:        0.3.0
+Version:        0.4.0
 Release:        1%{?dist}
 Summary:        Distributed cache between training jobs and their storage
 License:        Apache-2.0
@@ -139,5 +139,8 @@ fi
 %{python3_sitelib}/acached-%{version}.dist-info
 
 %changelog
+* Mon Dec 28 2026 acached maintainers <maintainers@example.org> - 0.4.0-1
+- Release 0.4.0.
+
 * Sat Dec 26 2026 acached maintainers <maintainers@example.org> - 0.3.0-1
 - Release 0.3.0.
