@@ -58,6 +58,8 @@ bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/emulator/emulator$(EXEEXT) \
 	tests/bench/s3/endpoint$(EXEEXT) \
 	libacached.so.$(PACKAGE_VERSION)
+# distcheck builds without cmocka, and so shows that the benchmarks need none.
+check-local: $(bench_needs)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)
