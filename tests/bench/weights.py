@@ -67,6 +67,7 @@ def targets(rows, cases):
 def bench(world):
     if not has(world, "numpy"):
         return [], []
+    importlib.import_module("tensors")  # It adds safetensors to the path.
     cases = ["mmap"] + ["safe_open"] * has(world, "safetensors")
     data = world.data("weights", [NAME], make)
     rows = []

@@ -1,4 +1,4 @@
-"""Fixtures: one S3 server a run, a bucket and a proxy a test, clusters that
+"""Fixtures: S3 servers, a bucket and a proxy for each test, and clusters that
 leave nothing behind."""
 
 import os
@@ -19,6 +19,8 @@ import hosts as net  # noqa: E402
 import lanes  # noqa: E402
 import process  # noqa: E402
 import rgw as ceph  # noqa: E402
+import suites  # noqa: E402
+from light_s3 import LightS3  # noqa: E402
 from served import Bucket, Served  # noqa: E402
 from tls_forwarder import TLS_FORWARDER  # noqa: E402
 
@@ -32,101 +34,16 @@ process.keep_freed_memory()
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "slow: not in tests/run --quick")
+    config.addinivalue_line("markers", "basic: set by suites.py")
+    config.addinivalue_line("markers", "full: not in the basic suite")
     config.addinivalue_line("markers", "long: only in tests/run --long")
 
 
-# Tests that tests/run --quick skips: the slowest ones, and
-# those that a quicker test covers nearly as well.
-SLOW = ("test_a_cold_epoch_waits_less_for_s3",
-        "test_what_was_loaded_is_seen_at_once",
-        "test_backing_files_that_are_not_what_the_index_says_are_named",
-        "test_it_is_right_while_files_come_and_go",
-        "test_a_journal_that_cannot_be_written_stops_the_master_only",
-        "test_a_full_disk_below_the_logs_stops_no_role",
-        "test_a_dump_shows_what_is_only_on_disk_too",
-        "test_what_is_wanted_comes_up_through_three_tiers",
-        "test_killed_while_files_move_nothing_is_fetched_again",
-        "test_a_scrub_finds_and_names_what_is_damaged",
-        "test_what_rots_while_stopped_is_not_served",
-        "test_hundreds_of_gets_are_in_flight_on_one_loop",
-        "test_a_child_may_be_killed_often",
-        "test_every_role_is_killed_many_times",
-        "test_the_child_dies_under_open_files_mappings_and_listings",
-        "test_three_thousand_keys_come_once_each_whatever_the_page",
-        "test_a_master_lists_a_hundred_thousand_keys_in_little_memory",
-        "test_a_hundred_thousand_keys_take_the_memory_of_a_page",
-        "test_what_could_not_be_loaded_is_counted",
-        "test_a_submitted_load_goes_on_by_itself",
-        "test_a_long_list_costs_no_more_a_line",
-        "test_more_empty_files_are_loaded_than_a_worker_remembers",
-        "test_keys_that_expire_are_renewed_in_use",
-        "test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not",
-        "test_a_million_objects_are_listed_while_others_are_served",
-        "test_a_million_objects_are_compared",
-        "test_a_mount_does_not_wait_for_the_storage_of_another",
-        "test_a_restarted_server_is_waited_for",
-        "test_ls_has_the_columns_of_alluxio",
-        "test_the_options_of_a_mount_change_while_it_is_read",
-        "test_progress_is_printed_as_alluxio_did",
-        "test_top_shows_the_sources_of_reads_and_the_busiest_files",
-        "test_metrics_are_those_of_each_process", "test_ls_sorts",
-        "test_du_has_the_columns_of_alluxio",
-        "test_each_command_of_the_table_has_help_json_and_statuses",
-        "test_a_worker_that_hangs_is_reported_and_not_waited_for",
-        "test_scrub_times_out_on_a_worker_that_hangs",
-        "test_a_load_is_stopped", "test_a_list_of_paths_is_loaded",
-        "test_what_is_damaged_on_disk_is_found_and_loaded_again",
-        "test_the_doctor_names",
-        "test_runbook",
-        "test_explain_names_the_want_of_workers",
-        "test_workers_share_what_is_cached",
-        "test_a_hot_file_is_read_from_replicas",
-        "test_sixty_four_readers_in_four_mountpoints",
-        "test_a_third_worker_takes_its_share_from_its_peers",
-        "test_a_worker_that_is_away_costs_one_hop",
-        "test_a_load_survives_a_crash",
-        "test_500_held_reads_leave_the_rest_alive",
-        "test_no_train_leaves_a_mountpoint_and_stop_ends_it",
-        "test_three_times_the_capacity_streams_through",
-        "test_hits_over_a_cache_of_60_percent",
-        "test_every_third_get_fails",
-        "test_a_good_cluster_has_nothing_wrong",
-        "test_a_refresh_is_seen_after_the_ttl",
-        "test_an_unknown_name_is_asked_for_once_a_negative_ttl",
-        "test_the_s3_server_is_killed_in_mid_epoch",
-        "test_a_git_repository",
-        "test_large_files_are_read_in_large_pieces",
-        "test_a_file_just_written_can_be_loaded",
-        "test_extended_attributes_if_asked_for",
-        "test_no_extended_attributes_if_not",
-        "test_programs_that_walk_trees",
-        "test_faults_are_healed_by_retries",
-        "test_stat_begins_as_the_old_system_printed_it",
-        "test_df_shows_the_room_of_the_workers",
-        "test_a_monitor_finds_metrics_and_health",
-        "test_up_calls_a_file_costs",
-        "test_stop_ends_one_that_runs",
-        "test_listings_fail_too",
-        "test_a_worker_that_is_killed_costs_no_error",
-        "test_links_are_followed_inside_of_the_namespace",
-        "test_an_unreachable_cluster_is_waited_for_up_to_wait_ms",
-        "test_everything_is_cached_afterwards",
-        "test_no_name_can_control_a_terminal",
-        "test_a_report_waits_once_for_all_that_are_gone",
-        "test_a_batch_returns_only_after_the_library_has_released_it",
-        "test_an_interrupted_run_leaves_nothing",
-        "test_hosts_start_in_any_order",
-        "test_a_restart_succeeds_while_the_storage_hangs",
-        "test_keys_that_may_list_some_prefixes",
-        "test_replicas_are_counted_once",
-        "test_load_progress_stays_on_one_line")
-
-
+@pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
 def pytest_collection_modifyitems(items):
     for item in items:
-        if item.originalname in SLOW:
-            item.add_marker(pytest.mark.slow)
+        if suites.is_basic(item):
+            item.add_marker(pytest.mark.basic)
         if item.get_closest_marker("long") and \
                 not item.get_closest_marker("timeout"):
             raise pytest.UsageError(item.name + ": tests/run would end it "
@@ -171,10 +88,23 @@ def rgw():
 
 
 @pytest.fixture
-def bucket(rgw, request):
-    if "rgw" not in rgw.daemons:
-        rgw.start_gateway()
-    made = Bucket(rgw, "t%x" % (abs(hash(request.node.nodeid)) % (1 << 40)))
+def s3_server(request):
+    """Ceph or the light S3 server, as suites.py decides."""
+    if suites.needs_ceph(request.node):
+        server = request.getfixturevalue("rgw")
+        if "rgw" not in server.daemons:
+            server.start_gateway()
+    else:
+        server = LightS3(os.environ.get("top_builddir") or
+                         os.path.dirname(acached.binary()))
+        request.addfinalizer(server.stop)
+    return server
+
+
+@pytest.fixture
+def bucket(s3_server, request):
+    made = Bucket(s3_server,
+                  "t%x" % (abs(hash(request.node.nodeid)) % (1 << 40)))
     try:
         yield made
     finally:
@@ -215,8 +145,8 @@ def program():
     found = acached.binary()
     if not found:
         pytest.fail("acached is not built: make, or set ACACHED")
-    if not os.path.exists("/dev/fuse"):
-        pytest.skip("no /dev/fuse on this machine")
+    if not os.access("/dev/fuse", os.R_OK | os.W_OK):
+        pytest.skip("/dev/fuse is missing, or this user may not open it")
     return found
 
 

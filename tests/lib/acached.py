@@ -175,8 +175,9 @@ def clear_mounts(path):
     mounts = mounts_below(path)
     if any(kind.startswith("fuse") for _, _, kind in mounts):
         cut_connections(path)
+    unmount = ["umount", "-l"] if os.geteuid() == 0 else ["fusermount3", "-uz"]
     for where, _, _ in mounts:
-        subprocess.run(["umount", "-l", where], stderr=subprocess.DEVNULL)
+        subprocess.run([*unmount, where], stderr=subprocess.DEVNULL)
 
 
 class Failed(AssertionError):

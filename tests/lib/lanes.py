@@ -19,7 +19,7 @@ DURATIONS = os.path.join(os.path.dirname(os.path.dirname(
 HEADING = """\
 # Seconds of wall time and of CPU time that each module takes in its lane.
 # tests/run starts the longest first, and leaves new figures in
-# build/log/durations.
+# build/log/*-integration.durations.
 """
 
 

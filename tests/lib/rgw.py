@@ -143,6 +143,20 @@ def boto_session():
     return boto3.session.Session()
 
 
+def boto_client(endpoint, connections=16, attempts=5):
+    import botocore.config
+
+    for k in [k for k in os.environ if k.startswith("AWS_")]:
+        del os.environ[k]
+    return boto_session().client(
+        "s3", endpoint_url=endpoint, aws_access_key_id=ACCESS_KEY,
+        aws_secret_access_key=SECRET_KEY, region_name="us-east-1",
+        config=botocore.config.Config(
+            s3={"addressing_style": "path"},
+            retries={"total_max_attempts": attempts},
+            max_pool_connections=connections))
+
+
 class Rgw:
     def __init__(self, path, keep=False):
         self.dir = os.path.abspath(path)
@@ -254,19 +268,9 @@ class Rgw:
                                    (what, self.dir))
             time.sleep(0.02)
 
-    def client(self, endpoint=None, connections=16, attempts=5):
+    def client(self, endpoint=None, **options):
         """A boto3 client, straight to the gateway unless told otherwise."""
-        import botocore.config
-
-        for k in [k for k in os.environ if k.startswith("AWS_")]:
-            del os.environ[k]
-        return boto_session().client(
-            "s3", endpoint_url=endpoint or self.endpoint,
-            aws_access_key_id=ACCESS_KEY, aws_secret_access_key=SECRET_KEY,
-            region_name="us-east-1", config=botocore.config.Config(
-                s3={"addressing_style": "path"},
-                retries={"total_max_attempts": attempts},
-                max_pool_connections=connections))
+        return boto_client(endpoint or self.endpoint, **options)
 
 
 def upload(s3, bucket, files, threads=8, progress=None):

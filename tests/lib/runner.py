@@ -10,27 +10,30 @@ import concurrent.futures
 import contextlib
 import filecmp
 import glob
+import importlib.util
 import os
 import re
 import shutil
 import subprocess
 import sys
 import tarfile
+import threading
 import time
 import xml.etree.ElementTree as ElementTree
 
 import lanes
+import suites
 from process import die_with_parent
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))))
 BUILD = os.path.join(TOP, "build")
 MIRROR = os.path.join(BUILD, "source")
-JOBS = str(os.cpu_count() or 2)
-# SIM_SEEDS by mode and stage.  Unit tests try every fault from 500 on.
-SEEDS = {"quick": {"unit": 100, "simulation": 100, "sanitizer": 10},
-         "normal": {"unit": 500, "simulation": 150, "sanitizer": 20},
-         "long": {"unit": 20000, "simulation": 20000, "sanitizer": 2000}}
+JOBS = str(len(os.sched_getaffinity(0)))
+# SIM_SEEDS by stage.  Unit tests try every fault from 500 on.
+SEEDS = {"unit": 500, "simulation": 150, "sanitizer": 20}
+LONG_SEEDS = {"unit": 20000, "simulation": 20000, "sanitizer": 2000}
+PROGRESS_S = 30
 TAIL = 60  # lines of a log that failed
 
 # What a build in the source tree leaves there.
@@ -43,9 +46,16 @@ MADE = {"build", ".git", ".deps", ".dirstamp", "__pycache__", "autom4te.cache",
 FOLDERS = (("tests/lint/", "lint"), ("tests/unit/", "unit"),
            ("tests/sim/", "simulation"), ("tests/fuzz/", "fuzz"),
            ("tests/integration/", "cli"))
-STAGES = ["format", "lint", "unit", "simulation", "fuzz", "cli", "integration",
-          "asan", "tsan", "distcheck", "fuzzing"]
 SANITIZERS = ("asan", "tsan")
+BASIC_STAGES = ("unit", "simulation", "fuzz", "cli")
+PYTEST_STAGES = ("integration", "failover")
+REST_STAGES = ("format", "lint", *SANITIZERS, "distcheck")
+STAGES = (*BASIC_STAGES, *PYTEST_STAGES, *REST_STAGES, "fuzzing")
+# The stages of each suite, and the marks that its integration tests must have.
+SUITES = {"basic": (BASIC_STAGES + PYTEST_STAGES, ["basic"]),
+          "rest": (PYTEST_STAGES + REST_STAGES, ["not basic", "not long"]),
+          "full": (BASIC_STAGES + PYTEST_STAGES + REST_STAGES, ["not long"]),
+          "long": (STAGES, [])}
 SANITIZER_ENV = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1",
     "LSAN_OPTIONS": "print_suppressions=0 suppressions=%s/tests/lsan.supp" %
@@ -54,7 +64,9 @@ SANITIZER_ENV = {
     "TSAN_OPTIONS": "die_after_fork=0 suppressions=%s/tests/tsan.supp" % MIRROR}
 
 # Most integration tests wait, so they run in more lanes than there are cores.
-LANES = min(2 * int(JOBS), 8)
+# A failover test has the real timeouts, and gets two cores to itself.
+LANES = {"integration": min(2 * int(JOBS), 8),
+         "failover": min(max(int(JOBS) // 2, 1), 8)}
 # -O2 would take longer.  At -Og gcc has false warnings; build/ci has none.
 SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
 # The options of each build.
@@ -88,6 +100,12 @@ class Results:
         else:
             self.failed.append(name + (": " + reason if reason else ""))
 
+    def fail_unexpected_skips(self):
+        for name, reason in list(self.skipped):
+            if not suites.is_expected_skip(name, reason):
+                self.skipped.remove((name, reason))
+                self.add("FAIL", name, "unexpected skip: " + reason)
+
 
 def say(text=""):
     print(text, flush=True)
@@ -99,6 +117,24 @@ def quietly(argv, log, cwd=TOP, env=None):
     with open(log, "wb") as out:
         return subprocess.run(argv, cwd=cwd, stdout=out, stderr=out, env=env,
                               stdin=subprocess.DEVNULL, check=False).returncode
+
+
+@contextlib.contextmanager
+def progress(describe):
+    """Prints the result of `describe()` now and then."""
+    done = threading.Event()
+
+    def report():
+        while not done.wait(PROGRESS_S):
+            say("   " + describe())
+
+    thread = threading.Thread(target=report)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
 
 
 def show_tail(log, lines=TAIL):
@@ -188,6 +224,11 @@ def compiler(name):
     return ("ccache " if shutil.which("ccache") else "") + cc
 
 
+def has_library(name):
+    return bool(shutil.which("pkg-config")) and subprocess.run(
+        ["pkg-config", "--exists", name], check=False).returncode == 0
+
+
 def configure(name):
     """Makes or updates build/NAME; True if it can be built in."""
     where = os.path.join(BUILD, name)
@@ -195,11 +236,15 @@ def configure(name):
     os.makedirs(where, exist_ok=True)
     argv = ["%s/configure" % MIRROR, "--enable-werror", "--quiet",
             *OPTIONS[name], "CC=" + compiler(name)]
-    wanted = " ".join(argv)
+    # The tests' optional libraries may be installed between two runs.
+    wanted = " ".join([*argv, *filter(has_library, ("cmocka", "libnfs"))])
     stamp = os.path.join(where, "configured-as")
     if os.path.exists(os.path.join(where, "Makefile")) and \
             os.path.exists(stamp) and open(stamp).read() == wanted:
         return True
+    if not shutil.which("autoreconf"):
+        say("autoreconf is missing: run contrib/install-deps --build as root")
+        return False
     if not os.path.exists(os.path.join(MIRROR, "configure")) and \
             quietly(["autoreconf", "-fi"], log, MIRROR):
         say("autoreconf failed:")
@@ -372,10 +417,10 @@ def distcheck(where):
 # stages
 
 class Run:
-    def __init__(self, args, names):
+    def __init__(self, args):
         self.args = args
-        self.mode = "quick" if args.quick else "long" if args.long else \
-            "normal"
+        names = args.names
+        self.suite = args.suite or ("full" if names else "basic")
         self.stages = [n for n in names if n in STAGES]
         self.patterns = [n for n in names if n not in STAGES]
         self.results = Results()
@@ -388,9 +433,7 @@ class Run:
         if self.stages or self.patterns:
             return stage in self.stages or (self.patterns and stage not in (
                 "format", "asan", "tsan", "distcheck", "fuzzing"))
-        if self.mode == "quick":
-            return stage not in ("asan", "tsan", "distcheck", "fuzzing")
-        return stage != "fuzzing" or self.mode == "long"
+        return stage in SUITES[self.suite][0]
 
     def matching(self, stage, tests):
         if stage in self.stages or not self.patterns:
@@ -428,10 +471,10 @@ class Run:
             show_tail(log)
 
     def seeds(self, stage):
-        env = {"SIM_SEEDS": str(SEEDS[self.mode].get(stage, 0))}
-        if self.mode == "long":
-            env["TEST_TIMEOUT_S"] = "7200"  # for many more seeds
-        return env
+        if self.suite == "long":
+            return {"SIM_SEEDS": str(LONG_SEEDS.get(stage, 0)),
+                    "TEST_TIMEOUT_S": "7200"}
+        return {"SIM_SEEDS": str(SEEDS.get(stage, 0))}
 
     def work_ahead(self, pool):
         """Starts what needs only processor time."""
@@ -453,6 +496,8 @@ class Run:
         def work():
             tests = [t for t in known_tests(self.ci)
                      if stage_of(t) == stage and t != CLANG_TIDY]
+            if not tests:
+                self.results.add("SKIP", stage, "libcmocka-dev is missing")
             # Many wait, for time-outs or disks.
             run_checks(self.ci, self.matching(stage, tests), self.results,
                        env=self.seeds(stage), jobs=str(2 * int(JOBS)))
@@ -471,19 +516,22 @@ class Run:
                        jobs=str(int(JOBS) + 1))
         return work
 
-    def pytest(self, name, more=(), out=None):
+    def pytest(self, stage, name, more=(), out=None):
         """Starts pytest in namespaces of its own; its results will be in
         build/log/NAME.xml."""
         report = os.path.join(BUILD, "log", name + ".xml")
-        marks = {"quick": ["not slow", "not long"], "normal": ["not long"],
-                 "long": []}[self.mode]
+        marks = [*SUITES[self.suite][1],
+                 "failover" if stage == "failover" else "not failover"]
+        # The other modules may import packages that are not installed.
+        paths = suites.BASIC_MODULES if self.suite == "basic" else [""]
         stalls = [sys.executable, "tests/lib/stalls.py"] \
             if self.args.stall else []
         argv = [sys.executable, "tests/lib/apart.py", *stalls, sys.executable,
                 "-m", "pytest", "-p", "no:cacheprovider", "-q", "-rfE",
                 "--durations=5", "--timeout=300", "--junitxml=" + report,
-                "-m", " and ".join(marks), *more, "tests/integration"]
-        if self.patterns and "integration" not in self.stages:
+                "-m", " and ".join(marks), *more,
+                *("tests/integration/" + path for path in paths)]
+        if self.patterns and stage not in self.stages:
             argv += ["-k", " or ".join(" and ".join(re.findall(r"\w+", p))
                                        for p in self.patterns)]
         if os.path.exists(report):
@@ -509,37 +557,45 @@ class Run:
                     case.find("error") is not None:
                 self.results.add("FAIL", test)
             elif skip is not None:
-                self.results.add("SKIP", test, skip.get("message", ""))
+                reason = skip.get("message", "")
+                # Each lane reports the modules that it could not import.
+                if (test, reason) not in self.results.skipped:
+                    self.results.add("SKIP", test, reason)
             else:
                 self.results.add("PASS", test)
 
-    def run_lanes(self):
-        """Runs the integration tests in parallel (lanes.py)."""
-        taken = os.path.join(BUILD, "log", "lanes")
+    def run_lanes(self, stage):
+        """Runs the stage's tests in parallel (lanes.py)."""
+        prefix = "%s-%s" % (self.suite, stage)
+        taken = os.path.join(BUILD, "log", prefix + ".modules")
         shutil.rmtree(taken, ignore_errors=True)
         os.makedirs(taken)
         running = {}
-        for name in ("lane%d" % i for i in range(LANES)):
+        for name in ("%s.%d" % (prefix, i) for i in range(LANES[stage])):
             with open(os.path.join(BUILD, "log", name), "wb") as out:
-                running[name] = self.pytest(name, ["--lanes=" + taken], out)
-        for name, process in running.items():
-            while process.poll() is None:
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    process.wait(60)
-                say("   %d of %d modules started" % (
-                    len(os.listdir(taken)), len(glob.glob(
-                        os.path.join(TOP, "tests/integration/*/test_*.py")))))
-            self.take_report(name, process.returncode)
+                running[name] = self.pytest(stage, name, ["--lanes=" + taken],
+                                            out)
+        with progress(lambda: "%d modules started" % len(os.listdir(taken))):
+            for name, process in running.items():
+                self.take_report(name, process.wait())
         for name in running:
             with open(os.path.join(BUILD, "log", name), errors="replace") as f:
                 say("-- %s\n%s" % (name, f.read()))
-        lanes.write_durations(taken, os.path.join(BUILD, "log", "durations"))
+        lanes.write_durations(
+            taken, os.path.join(BUILD, "log", prefix + ".durations"))
 
-    def integration(self):
-        if self.patterns and "integration" not in self.stages:
-            self.take_report("integration", self.pytest("integration").wait())
-            return
-        self.run_lanes()
+    def integration(self, stage):
+        def work():
+            missing = [m for m in ("pytest", "pytest_timeout", "boto3")
+                       if not importlib.util.find_spec(m)]
+            if missing:
+                self.results.add("SKIP", stage, "missing Python packages: " +
+                                 ", ".join(missing))
+            elif self.patterns and stage not in self.stages:
+                self.take_report(stage, self.pytest(stage, stage).wait())
+            else:
+                self.run_lanes(stage)
+        return work
 
     def fuzzing(self):
         """A minute of each fuzzer, from its corpus."""
@@ -569,7 +625,9 @@ class Run:
             return True
         started = time.monotonic()
         say("== build")
-        self.ci = build("ci", self.results)
+        with progress(lambda: "%d files compiled" % len(glob.glob(
+                os.path.join(BUILD, "ci/**/*.o"), recursive=True))):
+            self.ci = build("ci", self.results)
         self.results.seconds.append(("build", time.monotonic() - started,
                                      "ok" if self.ci else "failed"))
         return self.ci is not None
@@ -580,12 +638,14 @@ class Run:
         self.timed("format", self.format)
         if not self.build_ci():
             return self.report()
+        for stage in BASIC_STAGES:
+            self.timed(stage, self.checks(stage))
+        self.timed("failover", self.integration("failover"))
+        # From here on, compilers run beside the tests.
         with concurrent.futures.ProcessPoolExecutor(
                 1, initializer=take_lowest_priority) as pool:
             self.work_ahead(pool)
-            for stage in ("unit", "simulation", "fuzz", "cli"):
-                self.timed(stage, self.checks(stage))
-            self.timed("integration", self.integration)
+            self.timed("integration", self.integration("integration"))
             self.timed("lint", self.checks("lint"))
             for name in SANITIZERS:
                 self.timed(name, self.sanitized(name))
@@ -595,6 +655,8 @@ class Run:
 
     def report(self):
         r = self.results
+        if self.args.strict:
+            r.fail_unexpected_skips()
         say()
         for stage, seconds, summary in r.seconds:
             say("%-12s %7.1f s  %s" % (stage, seconds, summary))
@@ -610,16 +672,20 @@ class Run:
         return 1 if failed or not passed else 0
 
 
-def main():
+def parse_arguments(argv):
     p = argparse.ArgumentParser(prog="tests/run")
-    p.add_argument("--quick", action="store_true")
-    p.add_argument("--long", action="store_true")
-    p.add_argument("--stall", action="store_true")
-    p.add_argument("--no-install", action="store_true")
+    for option, suite in (("--quick", "basic"), ("--full", "full"),
+                          ("--rest", "rest"), ("--long", "long")):
+        p.add_argument(option, dest="suite", action="store_const", const=suite)
+    for option in ("--strict", "--stall", "--no-install"):
+        p.add_argument(option, action="store_true")
     p.add_argument("names", nargs="*", metavar="NAME")
-    args = p.parse_args()
+    return p.parse_intermixed_args(argv)
+
+
+def main():
     os.environ["CCACHE_DEPEND"] = "1"  # A miss then preprocesses once.
-    return Run(args, args.names).all()
+    return Run(parse_arguments(sys.argv[1:])).all()
 
 
 if __name__ == "__main__":

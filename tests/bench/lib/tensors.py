@@ -16,6 +16,8 @@ import time
 
 import numpy
 
+sys.path.append("/opt/acached-servers/safetensors")  # from contrib/install-deps
+
 # Tensor sizes in KiB of one transformer layer: norms, attention, feed-forward.
 LAYER = (4, 4, 8192, 2048, 2048, 8192, 22528, 22528, 22528)
 

@@ -13,13 +13,13 @@ RATE = "20mbit"
 
 
 def test_hosts_relay_a_cold_file_that_all_of_them_read(
-        cluster, make_hosts, rgw, bucket, capsys):
+        cluster, make_hosts, bucket, capsys):
     hosts = make_hosts(HOSTS)
     for h in hosts.all:
         h.limit(RATE)
     content = random.Random(1).randbytes(SIZE)
     bucket.put("weights", content)
-    proxy = S3Proxy(rgw.endpoint, host=hosts.gateway)
+    proxy = S3Proxy(bucket.server.endpoint, host=hosts.gateway)
     try:
         readers = broadcast_readers.start(cluster, hosts, bucket.name,
                                           proxy.endpoint)

@@ -178,6 +178,7 @@ def test_a_replica_crosses_a_saturated_link_beside_the_readers(
     assert most < 0.6
 
 
+@pytest.mark.full
 def test_a_hot_file_is_read_from_replicas(
         cluster, four_hosts, program, workdir, monkeypatch, capsys):
     """The links limit the readers.  They must get 2.5 times the bytes that

@@ -24,7 +24,7 @@ PLACES = ("loopback", "hosts")
 class Several:
     """A master, workers and mountpoints, each a process of its own."""
 
-    def __init__(self, cluster, rgw, bucket, place):
+    def __init__(self, cluster, bucket, place):
         self.cluster = cluster
         self.bucket = bucket
         self.hosts = None
@@ -32,7 +32,8 @@ class Several:
         self.made = []
         if place == "hosts":
             self.hosts = net.Hosts(4)
-            self.proxy = S3Proxy(rgw.endpoint, host=self.hosts.gateway)
+            self.proxy = S3Proxy(bucket.server.endpoint,
+                                 host=self.hosts.gateway)
             self.made.append(self.proxy)
         self.workers = []
         self.mounts = []
@@ -80,7 +81,7 @@ class Several:
 
 
 @pytest.fixture
-def several(cluster, rgw, bucket, request):
+def several(cluster, bucket, request):
     """several(place) gives a Several, closed after the processes' end."""
     made = []
 
@@ -88,7 +89,7 @@ def several(cluster, rgw, bucket, request):
         why = net.missing() if place == "hosts" else None
         if why:
             pytest.skip("hosts are not to be had: " + why)
-        made.append(Several(cluster, rgw, bucket, place))
+        made.append(Several(cluster, bucket, place))
         return made[-1]
 
     yield make

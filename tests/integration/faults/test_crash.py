@@ -60,6 +60,7 @@ def test_every_role_is_killed_many_times(served):
     served.read_all()
 
 
+@pytest.mark.usefixtures("rgw")
 def test_the_s3_server_is_killed_in_mid_epoch(served):
     reader = slow_epoch(served)
     served.bucket.server.kill_gateway()

@@ -365,6 +365,7 @@ def test_getstatus_and_unsupported_operations(cluster, fs):
     assert webhdfs.request("GET", "http://%s/" % fs.address).status == 404
 
 
+@pytest.mark.full
 def test_fsspec_writes_reads_and_manages_files(fs):
     pytest.importorskip("requests")
     module = pytest.importorskip("fsspec.implementations.webhdfs")

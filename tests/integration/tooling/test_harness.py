@@ -1,6 +1,5 @@
 """The test library does what the other tests take for granted."""
 
-import argparse
 import os
 import shutil
 import signal
@@ -335,7 +334,7 @@ def test_a_file_formatted_otherwise_is_seen(workdir, monkeypatch):
     for text, failed in (("int a;\n", 0), ("int   a ;\n", 1)):
         with open(file, "w") as f:
             f.write(text)
-        run = runner.Run(argparse.Namespace(quick=True, long=False), [])
+        run = runner.Run(runner.parse_arguments([]))
         run.format()
         assert (run.results.passed, len(run.results.failed)) == \
             (1 - failed, failed)

@@ -10,6 +10,7 @@ import sys
 import threading
 
 import acached
+import clients
 import pytest
 
 pytestmark = pytest.mark.slow
@@ -205,10 +206,13 @@ def test_four_mountpoints_share_a_ccache(cluster, workdir):
     hosts.assert_same_everywhere()
 
 
-@needs_module("torch", "safetensors")
+@needs_module("torch")
 def test_checkpoints_are_saved_by_temporary_file_and_rename(hosts):
-    prelude = ("import os, torch, safetensors.torch as st\n"
-               "state = lambda n: {'w': torch.arange(3e6) + n}\n")
+    clients.skip_without("safetensors")
+    prelude = ("import sys; sys.path.append(%r)\n"
+               "import os, torch, safetensors.torch as st\n"
+               "state = lambda n: {'w': torch.arange(3e6) + n}\n" %
+               clients.home("safetensors"))
     python(prelude + """
 for step in range(3):
     torch.save(state(step), "tmp.pt")
