@@ -8,6 +8,8 @@
 
 #include <errno.h>
 
+#include "runtime/timeout.h"
+
 /* OVERDUE_MS is long enough for a new leader to be elected. */
 enum { POLL_MS = 1000, OVERDUE_MS = 3000 };
 
@@ -51,7 +53,7 @@ int api_health(void *health, struct err *err)
 
 	if (h->last.code)
 		return err_set(err, h->last.code, "%s", h->last.msg);
-	if (h->in_flight && ms > OVERDUE_MS)
+	if (h->in_flight && ms > timeout_scaled(OVERDUE_MS))
 		return err_set(err, -ETIMEDOUT,
 			       "no master answers: no reply for %u s",
 			       (unsigned)(ms / 1000));

@@ -8,6 +8,7 @@
 
 #include "cli/node_cluster.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 #include "show/cluster.h"
 #include "show/health.h"
 
@@ -61,7 +62,7 @@ static void health_ask_without_leader(struct cli *cli, struct health_query *q)
 	    (!cli->client && (q->error.code != -ENOENT || cli->key_file)))
 		return;
 	if (cli->client)
-		cli_call_within(cli, QUORUM_MS, client_quorum(),
+		cli_call_within(cli, timeout_scaled(QUORUM_MS), client_quorum(),
 				health_on_quorum, q);
 	if (!out->health) {
 		out->health = health_json_without_leader(NULL, q->error.msg);
@@ -81,8 +82,9 @@ int cli_health_ask(struct cli *cli, struct client_operation report,
 	*out = (struct cli_health){ .masters = json_array() };
 	rv = node_cluster_connect(cli);
 	if (!rv)
-		rv = cli_call_within(cli, cli->wait_ms + NEW_LEADER_MS, report,
-				     health_on_report, &q);
+		rv = cli_call_within(
+			cli, cli->wait_ms + timeout_scaled(NEW_LEADER_MS),
+			report, health_on_report, &q);
 	if (!out->report) {
 		q.error = cli->err;
 		q.error.code = rv;

@@ -8,7 +8,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ANSWER_MS 3000
+#include "runtime/timeout.h"
+
+#define ANSWER_MS timeout_scaled(3000)
 #define STEP_MS   10
 
 /* The kernel never caches statfs().  If the user may not use the mountpoint, it
@@ -37,7 +39,8 @@ int mountpoint_probe(const char *point)
 		close(STDERR_FILENO);
 		_exit(mountpoint_probe_statfs(point));
 	}
-	for (int waited_ms = 0; waited_ms < ANSWER_MS; waited_ms += STEP_MS) {
+	for (unsigned waited_ms = 0; waited_ms < ANSWER_MS;
+	     waited_ms += STEP_MS) {
 		if (waitpid(child, &status, WNOHANG) == child)
 			return -WEXITSTATUS(status);
 		nanosleep(&step, NULL);

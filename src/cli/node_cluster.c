@@ -9,8 +9,9 @@
 #include "base/mem.h"
 #include "cli/text.h"
 #include "launch/find.h"
+#include "runtime/timeout.h"
 
-#define WAIT_MS 3000
+#define WAIT_MS timeout_scaled(3000)
 
 static int node_cluster_on_settings(void *arg, const void *reply)
 {

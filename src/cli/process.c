@@ -11,8 +11,9 @@
 #include "launch/role.h"
 #include "rpc/server.h"
 #include "runtime/address.h"
+#include "runtime/timeout.h"
 
-#define CALL_MS 3000
+#define CALL_MS timeout_scaled(3000)
 
 struct search {
 	struct cli *cli;

@@ -4,8 +4,9 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 
-#define ASK_MS 3000
+#define ASK_MS timeout_scaled(3000)
 
 void sample_open(struct sample *s, struct cli *cli)
 {

@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "client/held_leases.h"
 #include "client/operations.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "client"
 #include "runtime/log.h"
@@ -554,7 +555,7 @@ static void leave(struct leases *l)
 	};
 
 	send_renew(l, req, on_left);
-	loop_timer_start(l->loop, &l->retry_timer, LEAVE_MS,
+	loop_timer_start(l->loop, &l->retry_timer, timeout_scaled(LEAVE_MS),
 			 on_leave_unanswered);
 }
 

@@ -11,9 +11,11 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
+#include "runtime/timeout.h"
 
 #define REPORT_MS 500
-#define ANSWER_MS 1500 /* The worker may have to ask the home. */
+/* The worker may have to ask the home. */
+#define ANSWER_MS timeout_scaled(1500)
 /* Until a worker is asked again that keeps no replicas, or has not answered. */
 #define OFF_MS 10000
 

@@ -6,9 +6,9 @@
  * outlives the process, the next process takes over the locks, no matter when
  * this one was killed.  It can safely repeat an unfinished operation.
  *
- * If no master receives a renewal for LEASE_MS, the locks are lost and other
- * clients may acquire them.  They stay in the table, marked as lost, until the
- * program unlocks them.
+ * If no master receives a renewal for LEASE_MS times the leader's timeout
+ * scale, the locks are lost and other clients may acquire them.  They stay in
+ * the table, marked as lost, until the program unlocks them.
  *
  * Call all functions on the client's loop.
  */

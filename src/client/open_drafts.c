@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "client/draft.h"
 #include "client/internal.h"
+#include "runtime/timeout.h"
 
 enum {
 	CLOSED_MS = 20, /* delay for batching closed drafts */
@@ -72,7 +73,8 @@ static void report_drafts(struct client *c, struct draft_uses *uses, bool open)
 	struct draft_use_request req = { 0 };
 	schema_u64_array *list = open ? &req.open : &req.closed;
 	struct cluster_call_options how = { CLUSTER_WORKER,
-					    .answer_ms = ANSWER_MS };
+					    .answer_ms =
+						    timeout_scaled(ANSWER_MS) };
 	uint64_t ids[IDS_MAX];
 	struct draft_use_call *u;
 

@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
+#include "runtime/timeout.h"
 
 enum {
 	CHECK_MS = 500,
@@ -98,7 +99,7 @@ static void on_silence_check(struct timer *t)
 	else if (!rpc_client_is_securing(rpc))
 		r->silent_ms += CHECK_MS;
 	r->heard_ms = rpc_client_heard_ms(rpc);
-	if (r->silent_ms >= SILENT_MS)
+	if (r->silent_ms >= timeout_scaled(SILENT_MS))
 		rpc_cancel(pending);
 	else
 		loop_timer_start(r->client->loop, t, CHECK_MS,
@@ -183,7 +184,7 @@ static void ask_follower(struct cluster_call *call, struct referred *r,
 		.follower =
 			masters_member(&r->client->cluster.masters, to->member),
 		.once = true,
-		.answer_ms = FOLLOWER_MS,
+		.answer_ms = timeout_scaled(FOLLOWER_MS),
 		.context = r,
 	};
 

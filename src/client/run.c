@@ -8,8 +8,10 @@
 
 #include "client/internal.h"
 #include "client/operations.h"
+#include "runtime/timeout.h"
 
-#define NOW_MS 2000 /* timeout of an operation that must fail fast */
+/* Timeout of an operation that must fail fast. */
+#define NOW_MS timeout_scaled(2000)
 
 /* Every mutating request starts with its origin, so client_run() can set it
  * through `request.origin`. */

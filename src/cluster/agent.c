@@ -21,14 +21,16 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "cluster/cluster.h"
+#include "runtime/timeout.h"
 #include "runtime/workpool.h"
 #include "security/local_login.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
 
-#define TICK_MS   1000
-#define ANSWER_MS 10000 /* for a reply that the leader does not delay */
+#define TICK_MS 1000
+/* For a reply that the leader does not delay. */
+#define ANSWER_MS timeout_scaled(10000)
 /* A follower may not know a new token yet, so another master is asked. */
 #define NEXT_MASTER_MS 200
 /* The known masters may all be followers, so a token gets this many attempts at

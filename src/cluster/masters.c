@@ -28,10 +28,14 @@
 #include "rpc/method.h"
 #include "runtime/address.h"
 #include "runtime/secret.h"
+#include "runtime/timeout.h"
 
-#define SILENT_MS          300  /* silence after which a search starts */
-#define HOLDING_MS         900  /* the same for a master that holds a query */
-#define QUERY_MS           6000 /* masters wait 5 s for a leader */
+/* Silence after which a search starts. */
+#define SILENT_MS timeout_scaled(300)
+/* The same for a master that holds a query. */
+#define HOLDING_MS timeout_scaled(900)
+/* Masters wait 5 s for a leader. */
+#define QUERY_MS           (5000 + timeout_scaled(1000))
 #define BACKOFF_FIRST_MS   10
 #define BACKOFF_MAX_MS     500
 #define WANTED_MS          2000  /* search this long after a failed call */

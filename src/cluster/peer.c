@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "rpc/server.h"
 #include "runtime/address.h"
+#include "runtime/timeout.h"
 
 /* After falling back to another address, retry the first one after this time if
  * the connection is idle, or after the longer time even if it is busy. */
@@ -24,8 +25,9 @@
 
 /* A worker counts as unreachable after failing for this long.  That is enough
  * for a restart, so other workers do not needlessly fetch its blocks. */
-#define UNREACHABLE_MS 1000
-#define SILENT_MS      900 /* the same for a connected worker that is silent */
+#define UNREACHABLE_MS timeout_scaled(1000)
+/* The same for a connected worker that is silent. */
+#define SILENT_MS timeout_scaled(900)
 /* Failures further apart than this count as separate outages. */
 #define FRESH_MS 3000
 /* A lost connection ends the state sooner. */

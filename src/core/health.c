@@ -184,13 +184,16 @@ static void finding_set(struct health_finding *f, const char *text)
 /* ---- the rules ---- */
 
 /* A master has at most one fault, the most basic one. */
-static enum health_fault health_master_fault(const struct health_master *m)
+static enum health_fault health_master_fault(const struct health_facts *facts,
+					     const struct health_master *m)
 {
-	if (m->silent_ms >= HEALTH_SILENT_MS)
+	const uint64_t scale = facts->timeout_scale ? facts->timeout_scale : 1;
+
+	if (m->silent_ms >= scale * HEALTH_SILENT_MS)
 		return FAULT_MASTER_UNREACHABLE;
 	if (m->diverged)
 		return FAULT_MASTER_DIVERGED;
-	if (m->lag_ms >= HEALTH_LAG_MS)
+	if (m->lag_ms >= scale * HEALTH_LAG_MS)
 		return FAULT_MASTER_BEHIND;
 	return m->votes ? HEALTH_FAULTS : FAULT_MASTER_JOINING;
 }
@@ -219,7 +222,7 @@ static void health_assess_follower(const struct health_facts *facts,
 	finding_set(f, "no master leads");
 	for (size_t i = 0; i < facts->n_masters; i++) {
 		m = &facts->masters[i];
-		if (health_master_fault(m) == FAULT_MASTER_UNREACHABLE)
+		if (health_master_fault(facts, m) == FAULT_MASTER_UNREACHABLE)
 			finding_add_master(
 				&out->faults[FAULT_MASTER_UNREACHABLE], m);
 	}
@@ -233,7 +236,7 @@ static void health_assess_masters(const struct health_facts *facts,
 {
 	for (size_t i = 0; i < facts->n_masters; i++) {
 		const enum health_fault fault =
-			health_master_fault(&facts->masters[i]);
+			health_master_fault(facts, &facts->masters[i]);
 
 		if (fault != HEALTH_FAULTS)
 			finding_add_master(&out->faults[fault],

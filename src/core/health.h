@@ -80,6 +80,7 @@ struct health_facts {
 	const char *error; /* why the leader did not answer; may be NULL */
 	const struct health_master *masters;
 	size_t n_masters;
+	unsigned timeout_scale; /* for their silence and lag; 0: 1 */
 	const struct health_worker *workers;
 	size_t n_workers;
 	const struct health_mount

@@ -39,6 +39,7 @@
 #include "runtime/kernel.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
+#include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 
@@ -506,7 +507,8 @@ int fuse_main(const struct role_env *env)
 		start_session(s);
 	} else {
 		ask_master(s);
-		loop_timer_start(s->loop, &s->patience, READY_MS, on_no_master);
+		loop_timer_start(s->loop, &s->patience,
+				 timeout_scaled(READY_MS), on_no_master);
 	}
 	loop_uv_run(s->loop);
 	_exit(EXIT_FAILURE); /* nothing stops the loop */

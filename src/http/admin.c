@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "runtime/loop_uv.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 
 enum {
 	STUCK_MS = 20000,
@@ -298,7 +299,7 @@ int http_admin_start(struct http_admin *a, struct loop *loop,
 	s->admin = a;
 	s->role_loop = loop;
 	s->loop = a->loop = loop_uv_new();
-	s->stuck_ms = a->stuck_ms ? a->stuck_ms : STUCK_MS;
+	s->stuck_ms = a->stuck_ms ? a->stuck_ms : timeout_scaled(STUCK_MS);
 	err_set(&s->last.health, -EAGAIN, "the process is still starting");
 	list_init(&s->requests);
 	list_init(&s->patience.link);

@@ -20,9 +20,10 @@
 #include "launch/process.h"
 #include "launch/spawn.h"
 #include "runtime/mountpoint.h"
+#include "runtime/timeout.h"
 #include "wire/entries.h"
 
-#define ANSWER_MS 3000
+#define ANSWER_MS timeout_scaled(3000)
 
 #define FIRST_LOGIN_UID 1000 /* Lower ones are service accounts. */
 
@@ -311,7 +312,7 @@ static bool is_dead(const char *point)
 	if (pid < 0)
 		return false;
 	p.fd = (int)syscall(SYS_pidfd_open, pid, 0);
-	if (p.fd < 0 || poll(&p, 1, ANSWER_MS) <= 0)
+	if (p.fd < 0 || poll(&p, 1, (int)ANSWER_MS) <= 0)
 		kill(pid, SIGKILL);
 	if (p.fd >= 0)
 		close(p.fd);

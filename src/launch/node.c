@@ -24,9 +24,12 @@
 #include "launch/role.h"
 #include "launch/stop_files.h"
 #include "runtime/mountpoint.h"
+#include "runtime/timeout.h"
 
-#define END_MS     60000 /* longer than all roles take to drain */
-#define UNMOUNT_MS 5000  /* for a fuse process to exit after an unmount */
+/* Longer than all roles take to drain. */
+#define END_MS timeout_scaled(60000)
+/* For a fuse process to exit after an unmount. */
+#define UNMOUNT_MS timeout_scaled(5000)
 #define STEP_MS    20
 
 static const char *const servers[] = { "master", "worker", ROLE_API };
@@ -553,7 +556,7 @@ static int wait_for_end(const struct local_node *n, struct stopping_command *e,
 		if (rv)
 			return rv;
 		if (stop_makes_progress(n))
-			*left_ms = END_MS;
+			*left_ms = (int)END_MS;
 		if (e->pid_fd >= 0 && poll(&p, 1, STEP_MS) <= 0)
 			continue;
 		now = (struct node_role){ .folder = e->role->folder };
@@ -583,7 +586,7 @@ static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 			struct err *err)
 {
 	const struct node_role *r;
-	int left_ms = END_MS, rv;
+	int left_ms = (int)END_MS, rv;
 	size_t n_ending = 0, i;
 	struct stopping_command *ending;
 	struct local_node n;

@@ -22,10 +22,11 @@
 #include "launch/service.h"
 #include "runtime/log.h"
 #include "runtime/permission.h"
+#include "runtime/timeout.h"
 
-#define DEAD_HOLDER_WAIT_MS 5000
+#define DEAD_HOLDER_WAIT_MS timeout_scaled(5000)
 #define DEAD_HOLDER_STEP_MS 20
-#define END_MS              10000
+#define END_MS              timeout_scaled(10000)
 
 static int tell_fd = -1; /* to the process that was started; see background */
 
@@ -158,7 +159,7 @@ static bool is_alive(pid_t pid)
 
 static int lock(int fd, const char *dir, struct err *err)
 {
-	int waited;
+	unsigned waited;
 	pid_t pid;
 
 	for (waited = 0; flock(fd, LOCK_EX | LOCK_NB) < 0;
@@ -253,7 +254,7 @@ static void wait_for_end(pid_t pid)
 			      .events = POLLIN };
 
 	if (end.fd >= 0)
-		poll(&end, 1, END_MS);
+		poll(&end, 1, (int)END_MS);
 }
 
 /* In the process that was started: what the other says, then the end.  A line

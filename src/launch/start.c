@@ -23,6 +23,7 @@
 #include "launch/supervisor.h"
 #include "runtime/core_dump.h"
 #include "runtime/once.h"
+#include "runtime/timeout.h"
 #include "security/login.h"
 
 #define LOG_MODULE "start"
@@ -42,13 +43,15 @@ enum {
  * that it has: with many millions of files that takes minutes. */
 #define LOADING_MS 3600000
 
-#define UFS_DRAIN_MS  1000
-#define API_DRAIN_MS  4000 /* covers its wait for the audit log */
-#define FUSE_DRAIN_MS 5000
-#define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
+#define UFS_DRAIN_MS timeout_scaled(1000)
+/* Covers its wait for the audit log. */
+#define API_DRAIN_MS  timeout_scaled(4000)
+#define FUSE_DRAIN_MS timeout_scaled(5000)
+/* In its place, for what is dirty on a mountpoint. */
+#define COMMIT_MS timeout_scaled(15000)
 
 /* Saving the state may be slow, and a container has its own grace period. */
-#define CONTAINER_DRAIN_MS 120000
+#define CONTAINER_DRAIN_MS timeout_scaled(120000)
 
 #define CSI_LOCK_MS      30000
 #define CSI_LOCK_STEP_MS 50
@@ -56,13 +59,13 @@ enum {
 /* Limits of a handover; struct supervised explains them.  A master or worker
  * may be idle for 3 s while it waits for a leader.  A mountpoint loses its file
  * locks if no fuse process renews them for 4 s. */
-#define STALL_MS          6000
-#define SERVER_RESTART_MS 60000
-#define API_RESTART_MS    900
-#define API_TRIAL_MS      30000
-#define FUSE_STALL_MS     2000
-#define FUSE_TRIAL_MS     20000
-#define FUSE_RESTART_MS   1500
+#define STALL_MS          timeout_scaled(6000)
+#define SERVER_RESTART_MS timeout_scaled(60000)
+#define API_RESTART_MS    timeout_scaled(900)
+#define API_TRIAL_MS      timeout_scaled(30000)
+#define FUSE_STALL_MS     timeout_scaled(2000)
+#define FUSE_TRIAL_MS     timeout_scaled(20000)
+#define FUSE_RESTART_MS   timeout_scaled(1500)
 
 static void init(struct launch *l, const struct command *c)
 {
@@ -96,6 +99,7 @@ static int load(struct launch *l, const char *config_file, struct err *err)
 	if (c->managed)
 		log_set_volume(c->path);
 	core_dump_allow(strcmp(l->config.debug_core_dumps, "on") == 0);
+	timeout_set_scale(l->config.cluster_timeout_scale);
 	l->state_dir = process_state_dir(&l->config);
 	l->key_file = process_key_file(&l->config, l->state_dir);
 	l->masters = process_masters(&l->config, l->state_dir);

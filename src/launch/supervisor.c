@@ -20,20 +20,22 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "launch/service.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "supervisor"
 #include "runtime/log.h"
 
-#define READY_MS       60000
+#define READY_MS       timeout_scaled(60000)
 #define SLOW_MS        20000 /* a start that lasts so long is told of */
-#define DRAIN_MS       10000
+#define DRAIN_MS       timeout_scaled(10000)
 #define SETTLED_MS     1000 /* a child that served so long starts afresh */
 #define FIRST_PAUSE_MS 50
 #define LAST_PAUSE_MS  800
 #define MAX_FAILURES   6     /* starts in a row that did not become ready */
 #define MAX_DEATHS     60    /* of a ready child ... */
 #define DEATHS_MS      60000 /* ... in such a time */
-#define UNMOUNT_MS     2000  /* to notice by itself that it is over */
+/* To notice by itself that it is over. */
+#define UNMOUNT_MS timeout_scaled(2000)
 
 struct child {
 	const struct supervised *spec;

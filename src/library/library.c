@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "launch/find_mountpoint.h"
+#include "runtime/config.h"
 #include "runtime/this_host.h"
 #include "security/local_login.h"
 
@@ -194,6 +195,7 @@ static int add_engine(struct acached *c, const char *masters,
 {
 	char host[THIS_HOST_SIZE];
 
+	config_load_timeout_scale(c->config_file);
 	this_host_load_name(c->config_file, host);
 	*out = engine_new(masters, login, host, c->wait_ms, err);
 	if (!*out)

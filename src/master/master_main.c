@@ -28,6 +28,7 @@
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
+#include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 
@@ -40,19 +41,20 @@
 #define LISTEN_MAX  16
 #define UFS_THREADS 8
 #define AUDIT_MS    2000 /* for its last lines */
-#define READY_MS    3000 /* with others; then it is ready without a leader */
+/* With others; then it is ready without a leader. */
+#define READY_MS timeout_scaled(3000)
 
 /* The limit in place of READY_MS if master_expects_leader(). */
-#define CATCH_UP_MS 15000
+#define CATCH_UP_MS timeout_scaled(15000)
 
 /* After SIGTERM: the time for a worker to say that it stops too, if there are
  * changes to persist. */
-#define LINGER_MS      3000
+#define LINGER_MS      timeout_scaled(3000)
 #define LINGER_POLL_MS 300
 
 /* For a restart: the time to transfer leadership and answer the calls in
  * flight.  Clients retry the rest, and the journal is durable at any time. */
-#define RESTART_MS 500
+#define RESTART_MS timeout_scaled(500)
 /* Before that: the time for pending persist operations to finish. */
 #define FINISH_MS      500
 #define FINISH_POLL_MS 2

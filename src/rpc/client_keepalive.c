@@ -12,16 +12,19 @@
 
 #include <errno.h>
 
+#include "runtime/timeout.h"
+
 #define LOG_MODULE "rpc"
 #include "runtime/log.h"
 
 #define KEEPALIVE_MS 5000
-#define SILENT_TICKS 3 /* silent ticks before the connection is closed */
+/* Silent ticks before the connection is closed. */
+#define SILENT_TICKS (3 * (int)timeout_scale())
 /* After this much silence, check whether an IP address has changed. */
 #define MOVED_MS 600
 /* After this much, reconnect to a master whose host is gone.  Its address may
  * be that of a load balancer, which now leads to another host. */
-#define MASTER_GONE_MS 2000
+#define MASTER_GONE_MS timeout_scaled(2000)
 
 /* The shorter tick of a client that uses rpc_client_watch(). */
 #define WATCH_MS   300

@@ -9,13 +9,14 @@
 #include "rpc/auth.h"
 #include "rpc/out.h"
 #include "rpc/transport.h"
+#include "runtime/timeout.h"
 #include "wire/messages.h"
 #include "wire/version.h"
 
 #define CONN_FDS          4   /* descriptors that wait for their frame */
 #define CONN_HELLO_MAX    512 /* bytes of a hello */
 #define CONN_NONCE_LEN    32
-#define CONN_HANDSHAKE_MS 10000
+#define CONN_HANDSHAKE_MS timeout_scaled(10000)
 
 struct conn;
 struct credential_peer;

@@ -11,8 +11,12 @@
 #include "runtime/address.h"
 #include "runtime/config_value.h"
 #include "runtime/config_yaml.h"
+#include "runtime/timeout.h"
 
 #define ENV_PREFIX "ACACHED_"
+/* A second name for ACACHED_CLUSTER_TIMEOUT_SCALE, which release 0.3.0 refuses.
+ * A live rollback cannot remove a variable from the environment. */
+#define ENV_TIMEOUT_SCALE "ACACHED_TIMEOUT_SCALE"
 
 extern char **environ;
 
@@ -226,9 +230,13 @@ static int load_variable(struct config *c, const char *variable,
 
 static int load_environment(struct config *c, struct err *err)
 {
+	const char *scale = getenv(ENV_TIMEOUT_SCALE);
 	char **e;
 	int rv = 0;
 
+	if (scale)
+		rv = assign(c, CONFIG_AT_cluster_timeout_scale, scale,
+			    ENV_TIMEOUT_SCALE, err);
 	for (e = environ; e && *e && rv == 0; e++)
 		rv = load_variable(c, *e, err);
 	return rv;
@@ -422,6 +430,17 @@ void config_close(struct config *c)
 		free(c->sources[i].where);
 	}
 	*c = (struct config){ 0 };
+}
+
+void config_load_timeout_scale(const char *file)
+{
+	struct config c;
+
+	if (config_load(&c, file, NULL, NULL) &&
+	    config_load(&c, "/dev/null", NULL, NULL))
+		return;
+	timeout_set_scale(c.cluster_timeout_scale);
+	config_close(&c);
 }
 
 static const struct config *in_use;

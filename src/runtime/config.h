@@ -57,6 +57,7 @@ struct config_dirs {
 #define CONFIG_TYPE_choices          config_list
 #define CONFIG_TYPE_price            double   /* dollars */
 #define CONFIG_TYPE_count            unsigned /* 0: auto */
+#define CONFIG_TYPE_scale            unsigned
 
 enum config_key_index {
 #define CONFIG_INDEX(name, kind, field, dflt, accepts, help) CONFIG_AT_##field,
@@ -90,6 +91,10 @@ struct config {
 int config_load(struct config *c, const char *file, const char *const *sets,
 		struct err *err) MUST_CHECK;
 void config_close(struct config *c);
+
+/* Sets the timeout scale (timeout.h) of a command or of the library.  If `file`
+ * cannot be loaded, only the environment counts. */
+void config_load_timeout_scale(const char *file);
 
 /* The configuration with which this process runs, for who asks it over the
  * wire; NULL if it has none.  It is set once, before there are threads. */

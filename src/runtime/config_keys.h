@@ -47,6 +47,14 @@
 	  "72h", "a duration such as 30m or 24h",                              \
 	  "How long an expired certificate is still accepted while no "        \
 	  "master can renew it. Set this key on the masters.")                 \
+	K("cluster.timeout-scale", scale, cluster_timeout_scale, "1",          \
+	  "a whole number from 1 to 10",                                       \
+	  "Multiplies the timeouts after which a silent master, worker, "      \
+	  "client or child process counts as failed. Raise it on all hosts "   \
+	  "if busy hosts cause needless elections or lost workers. Real "      \
+	  "failures then take longer to detect. The environment variable "     \
+	  "ACACHED_TIMEOUT_SCALE sets it too, and older releases ignore "      \
+	  "that.")                                                             \
 	K("master.listen", endpoints, master_listen, "", "HOST:PORT, ...",     \
 	  "TCP addresses on which the master listens, in addition to its "     \
 	  "Unix socket. The port defaults to 7000. 0.0.0.0 means all IPv4 "    \

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "runtime/address.h"
 #include "runtime/memory.h"
+#include "runtime/timeout.h"
 
 enum { MAX_DIRS = 1024, MAX_LISTEN = 15 };
 
@@ -178,6 +179,19 @@ static int parse_count(const char *text, const char *accepts ATTR_UNUSED,
 
 	if (strcmp(text, "auto") != 0 &&
 	    (text[strspn(text, "0123456789")] || n < 1 || n > 1024))
+		return -EINVAL;
+	*(unsigned *)field = (unsigned)n;
+	return 0;
+}
+
+static int parse_scale(const char *text, const char *accepts ATTR_UNUSED,
+		       void *field, const char **why ATTR_UNUSED)
+{
+	const char *unit;
+	uint64_t n;
+
+	if (!split_number(text, &n, &unit) || *unit || n < 1 ||
+	    n > TIMEOUT_SCALE_MAX)
 		return -EINVAL;
 	*(unsigned *)field = (unsigned)n;
 	return 0;
@@ -592,6 +606,7 @@ const struct config_kind config_kind_addresses = { parse_addresses,
 const struct config_kind config_kind_choices = { parse_choices, clear_list };
 const struct config_kind config_kind_duration = { parse_duration, NULL };
 const struct config_kind config_kind_count = { parse_count, NULL };
+const struct config_kind config_kind_scale = { parse_scale, NULL };
 const struct config_kind config_kind_price = { parse_price, NULL };
 const struct config_kind config_kind_size = { parse_size, NULL };
 const struct config_kind config_kind_block = { parse_block, NULL };

@@ -16,7 +16,7 @@ struct config_kind {
 };
 
 extern const struct config_kind config_kind_count, config_kind_price,
-	config_kind_choices, config_kind_name;
+	config_kind_choices, config_kind_name, config_kind_scale;
 extern const struct config_kind config_kind_domain, config_kind_advertised,
 	config_kind_worker_endpoints;
 extern const struct config_kind config_kind_path, config_kind_endpoint,

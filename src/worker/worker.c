@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "runtime/address.h"
 #include "runtime/memory.h"
+#include "runtime/timeout.h"
 #include "worker/fetch/sources.h"
 #include "worker/state.h"
 
@@ -25,7 +26,7 @@
 
 /* For a master that is missing, and for its answer: who asks us goes on
  * waiting, or asks another. */
-#define MASTER_MS 5000
+#define MASTER_MS timeout_scaled(5000)
 
 /* ---- events of the cluster ---- */
 

@@ -25,6 +25,7 @@
 #include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
+#include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 #include "worker/persist/flush.h"
@@ -51,7 +52,7 @@
 #define LANES_LEAST 4
 
 /* How long `ready` waits for a master to know us. */
-#define READY_MS 3000
+#define READY_MS timeout_scaled(3000)
 
 /* Before a restart: the time for persist operations to finish, and then for the
  * cancelled ones to reply. */

@@ -6,6 +6,7 @@
 
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
+#include "runtime/timeout.h"
 
 #define ARENA_BYTES ((size_t)256 << 20)
 #define EPOCH_MS    UINT64_C(1700000000000)
@@ -63,6 +64,7 @@ void sim_master_start(struct sim_master *s)
 {
 	static const char *const listen[] = { SIM_MASTER_ADDRESS,
 					      SIM_MASTER_TCP, NULL };
+	const unsigned outer_scale = timeout_scale();
 	struct master_options o = {
 		.uuid = "simulated master",
 		.member = s->id       ? s->id
@@ -113,7 +115,10 @@ void sim_master_start(struct sim_master *s)
 		o.join = s->join;
 		o.joins = sim_disk_empty(s->disk);
 	}
+	sim_scale_timeouts(s->loop, s->timeout_scale);
+	timeout_set_scale(s->timeout_scale ? s->timeout_scale : outer_scale);
 	s->master = master_start(&o);
+	timeout_set_scale(outer_scale);
 }
 
 static void on_stopped(void *owner, bool clean)

@@ -28,6 +28,7 @@ struct sim_master {
 	uint64_t memory_limit;     /* of the namespace; 0: none */
 	uint64_t memory_ceiling;   /* see memory_limit_init() */
 	uint64_t clock_back_ms;    /* its wall clock is so much behind */
+	unsigned timeout_scale;    /* 0: that of the test program */
 	unsigned member; /* of several: 1, 2, ...; its address is sim_address()
 			  */
 	unsigned place;  /* it has moved to sim_address(place); 0: it has not */

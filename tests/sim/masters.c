@@ -81,6 +81,9 @@ static void slot_start(struct masters_sim *sim, unsigned i)
 	m->id = i + 1 + (raft_id)slot->life * ID_STEP;
 	m->joins = i > 0 || slot->life > 0;
 	m->checkpoint_bytes = sim->checkpoint_bytes;
+	if (sim->seed % 5 ==
+	    4) /* The scales differ, and change at a restart. */
+		m->timeout_scale = 1 + (i + m->starts) % 3;
 	sim_disk_lies(m->disk, lie);
 	sim_master_start(m);
 }

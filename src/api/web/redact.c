@@ -15,8 +15,9 @@
 
 #include "api/files/files.h"
 #include "base/utf8.h"
+#include "runtime/timeout.h"
 
-#define REDACT_TIMEOUT_MS 2000
+#define REDACT_TIMEOUT_MS timeout_scaled(2000)
 
 struct redaction {
 	struct web_request *request;

@@ -6,9 +6,10 @@
 
 #include "api/request/api.h"
 #include "client/operations.h"
+#include "runtime/timeout.h"
 #include "show/json.h"
 
-#define CALL_TIMEOUT_MS 2000
+#define CALL_TIMEOUT_MS timeout_scaled(2000)
 
 /* The process to call.  All zero selects the leader. */
 struct call_target {

@@ -16,11 +16,12 @@
 #include "base/mem.h"
 #include "cli/admin/quorum_view.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 #include "security/keyring.h"
 
 #define TIMEOUT_MS     15000 /* for the cluster to become ready */
 #define POLL_MS        250
-#define MASTER_MS      3000 /* for a follower's reply */
+#define MASTER_MS      timeout_scaled(3000) /* for a follower's reply */
 #define OBSTACLES_SAID 10
 
 struct key_command {

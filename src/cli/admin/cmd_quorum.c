@@ -12,10 +12,12 @@
 #include "cli/admin/quorum_view.h"
 #include "cli/text.h"
 #include "runtime/address.h"
+#include "runtime/timeout.h"
 
-#define SILENT_MS 2000 /* after this, a master counts as not responding */
+/* After this, a master counts as not responding. */
+#define SILENT_MS timeout_scaled(2000)
 /* How long `add` waits for the leader to hear from the master. */
-#define CONTACT_MS 10000
+#define CONTACT_MS timeout_scaled(10000)
 #define POLL_MS    100
 
 /* ---- info ---- */

@@ -9,10 +9,11 @@
 #include "cli/cli.h"
 #include "cli/health.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 #include "show/cluster.h"
 
 /* A worker that does not answer is part of the report. */
-#define WAIT_MS 5000
+#define WAIT_MS timeout_scaled(5000)
 
 static void print_strings(struct cli *cli, const char *what,
 			  const schema_str_array *a)

@@ -9,8 +9,9 @@
 #include "cli/commands.h"
 #include "cli/process.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 
-#define WAIT_MS 3000 /* for one that does not answer */
+#define WAIT_MS timeout_scaled(3000) /* for one that does not answer */
 
 struct asked {
 	struct cli *cli;

@@ -11,10 +11,12 @@
 #include "rpc/socket.h"
 #include "runtime/address.h"
 #include "runtime/address_match.h"
+#include "runtime/timeout.h"
 #include "show/cluster.h"
 
-#define TIMEOUT_MS  2000
-#define ELECTION_MS 5000 /* allows for split votes and slow disks */
+#define TIMEOUT_MS timeout_scaled(2000)
+/* Allows for split votes and slow disks. */
+#define ELECTION_MS timeout_scaled(5000)
 #define POLL_MS     50
 
 void quorum_view_free(struct quorum_view *q)

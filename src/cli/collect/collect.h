@@ -14,8 +14,10 @@
 #include "cli/collect/tarball.h"
 #include "cli/progress.h"
 #include "launch/node.h"
+#include "runtime/timeout.h"
 
-#define COLLECT_CALL_MS 5000 /* at most, for one call to a process */
+/* At most, for one call to a process. */
+#define COLLECT_CALL_MS timeout_scaled(5000)
 
 struct collection {
 	struct cli *cli;

@@ -10,8 +10,9 @@
 #include "base/mem.h"
 #include "cli/doctor/doctor.h"
 #include "cli/process.h"
+#include "runtime/timeout.h"
 
-#define TIMEOUT_MS 3000
+#define TIMEOUT_MS timeout_scaled(3000)
 
 static bool is_gateway_key(const char *key)
 {

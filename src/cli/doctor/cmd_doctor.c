@@ -4,9 +4,10 @@
 
 #include "cli/doctor/doctor.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 
 /* A cluster that does not answer at once is a finding. */
-#define WAIT_MS 3000
+#define WAIT_MS timeout_scaled(3000)
 
 static const struct check {
 	const char *name;

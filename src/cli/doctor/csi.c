@@ -8,8 +8,9 @@
 #include "cli/doctor/doctor.h"
 #include "launch/node.h"
 #include "launch/role.h"
+#include "runtime/timeout.h"
 
-#define TIMEOUT_MS 3000
+#define TIMEOUT_MS timeout_scaled(3000)
 
 static bool doctor_csi_responds(struct cli *cli, const struct node_role *r)
 {

@@ -10,9 +10,10 @@
 #include "cli/cli.h"
 #include "cli/fs/via_mountpoint.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 
 /* A worker that does not answer is part of the explanation. */
-#define EXPLAIN_WAIT_MS 5000
+#define EXPLAIN_WAIT_MS timeout_scaled(5000)
 
 /* A file and who may have it. */
 struct place {

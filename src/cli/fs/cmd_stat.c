@@ -11,9 +11,10 @@
 #include "cli/cli.h"
 #include "cli/fs/policy_text.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 
 /* A worker that does not answer is part of the explanation. */
-#define EXPLAIN_WAIT_MS 5000
+#define EXPLAIN_WAIT_MS timeout_scaled(5000)
 
 static void print_field(struct cli *cli, const char *name,
 			const schema_bytes *value)

@@ -20,9 +20,10 @@
 #include "launch/closed_files.h"
 #include "launch/fuse_mount.h"
 #include "launch/stop_files.h"
+#include "runtime/timeout.h"
 
 /* Kept short, so that an unresponsive master does not delay a stop. */
-#define QUERY_TIMEOUT_MS 1000
+#define QUERY_TIMEOUT_MS timeout_scaled(1000)
 
 /* Without --timeout, --persist gives up after failing for this long without
  * progress. */

@@ -8,8 +8,9 @@
 #include "cli/health.h"
 #include "cli/node_cluster.h"
 #include "cli/text.h"
+#include "runtime/timeout.h"
 
-#define WAIT_MS 3000
+#define WAIT_MS timeout_scaled(3000)
 
 static json_t *node_ask_cluster(const struct cli *cli,
 				const struct local_node *node,

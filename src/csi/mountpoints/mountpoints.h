@@ -20,12 +20,13 @@
 
 #include "runtime/config.h"
 #include "runtime/loop.h"
+#include "runtime/timeout.h"
 
 #define CSI_KEY_LEN 24 /* hexadecimal digits */
 
 /* The time limits of the two requests. */
-#define CSI_ENSURE_MS 15000
-#define CSI_STOP_MS   25000
+#define CSI_ENSURE_MS timeout_scaled(15000)
+#define CSI_STOP_MS   timeout_scaled(25000)
 
 struct csi_mountpoints;
 

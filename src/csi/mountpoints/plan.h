@@ -11,10 +11,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "runtime/timeout.h"
+
 /* The standby steps in for a connected driver that serves nothing this long. */
-#define PLAN_UNSERVED_MS 1000
+#define PLAN_UNSERVED_MS timeout_scaled(1000)
 /* A stopping driver waits this long for the next takeover to finish. */
-#define PLAN_HANDOVER_MS 15000
+#define PLAN_HANDOVER_MS timeout_scaled(15000)
 /* More takeovers at a time would only lengthen the pause of each. */
 #define PLAN_TAKEOVERS 8
 

@@ -13,6 +13,7 @@
 #include "launch/managed.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "csi"
 #include "runtime/log.h"
@@ -20,7 +21,7 @@
 /* A server that was ready this long has not failed to start. */
 #define SETTLED_MS 10000
 /* A server gives its fuse process up to 15 s to commit. */
-#define STOP_MS         20000
+#define STOP_MS         timeout_scaled(20000)
 #define REMOVE_RETRY_MS 5000
 
 #define ENTRY_FORMAT  "volume=%s key=%s"

@@ -19,12 +19,14 @@
 #include "csi/node/preload.h"
 #include "csi/node/service.h"
 #include "csi/node/target.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "csi"
 #include "runtime/log.h"
 
-#define PROBE_TARGET_MS     1000 /* a lost connection fails at once */
-#define PROBE_MOUNTPOINT_MS 15000
+/* A lost connection fails at once. */
+#define PROBE_TARGET_MS     timeout_scaled(1000)
+#define PROBE_MOUNTPOINT_MS timeout_scaled(15000)
 
 enum publish_state {
 	PUBLISH_QUEUED,

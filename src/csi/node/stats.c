@@ -10,8 +10,9 @@
 #include "base/mem.h"
 #include "csi/node/service.h"
 #include "csi/node/target.h"
+#include "runtime/timeout.h"
 
-#define PROBE_MS 5000
+#define PROBE_MS timeout_scaled(5000)
 
 struct stats {
 	struct node_service *service;

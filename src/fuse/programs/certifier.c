@@ -20,6 +20,7 @@
 #include "client/operations.h"
 #include "fuse/programs/program_rights.h"
 #include "runtime/address.h"
+#include "runtime/timeout.h"
 #include "wire/local_certificate.h"
 
 enum {
@@ -291,7 +292,7 @@ static void certification_start(struct certification *c, fuse_ino_t directory)
 	const uint64_t id = fs_id(c->fs, directory);
 
 	list_init(&c->deadline.link);
-	loop_timer_start(c->fs->loop, &c->deadline, ANSWER_MS,
+	loop_timer_start(c->fs->loop, &c->deadline, timeout_scaled(ANSWER_MS),
 			 certification_on_deadline);
 	if (directory == FUSE_ROOT_ID) {
 		certification_use_path(c, mem_str(c->fs->o.path));

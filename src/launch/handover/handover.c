@@ -17,6 +17,7 @@
 #include "launch/role.h"
 #include "launch/stop_files.h"
 #include "runtime/lock.h"
+#include "runtime/timeout.h"
 #include "runtime/workpool.h"
 
 #define LOG_MODULE "start"
@@ -103,7 +104,8 @@ static int handover_admit(struct launch *l, struct supervisor *s, bool ready,
 		return err_set(err, -EPERM,
 			       "only root and user %u may request a handover",
 			       (unsigned)geteuid());
-	rv = handover_await(s, l->handover.peer_fd, &m, REQUEST_MS);
+	rv = handover_await(s, l->handover.peer_fd, &m,
+			    timeout_scaled(REQUEST_MS));
 	if (rv)
 		err_set(err, rv, "no request was received: %s", err_text(rv));
 	else if (!ready)

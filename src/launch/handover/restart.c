@@ -15,6 +15,7 @@
 #include "launch/handover/state.h"
 #include "launch/handover/version.h"
 #include "launch/role.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "start"
 #include "runtime/log.h"
@@ -89,7 +90,9 @@ static int restart_dry_run(struct launch *l, struct supervisor *s,
 	int fd, rv, status = 0;
 	const pid_t pid = restart_spawn_dry_run(l, s, output_fd, &fd);
 
-	rv = pid < 0 ? pid : handover_await(s, fd, &reply, DRY_RUN_MS);
+	rv = pid < 0 ? pid
+		     : handover_await(s, fd, &reply,
+				      timeout_scaled(DRY_RUN_MS));
 	if (pid > 0) {
 		kill(-pid, SIGKILL); /* A script may have children. */
 		kill(pid, SIGKILL);
@@ -101,7 +104,7 @@ static int restart_dry_run(struct launch *l, struct supervisor *s,
 		err_set(err, rv, "%s: %s", next->path, err_text(rv));
 	else if (rv == -ETIMEDOUT)
 		err_set(err, rv, "%s did not answer within %d s", next->path,
-			DRY_RUN_MS / 1000);
+			timeout_scaled(DRY_RUN_MS) / 1000);
 	else if (rv)
 		rv = restart_explain_exit(next->path, status, output_fd, err);
 	else if (!message_is(&reply, "accept"))

@@ -24,6 +24,7 @@
 #include "launch/node.h"
 #include "launch/process.h"
 #include "launch/role.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "start"
 #include "runtime/log.h"
@@ -140,7 +141,7 @@ int takeover_admit(struct launch *l, struct supervisor *s,
 	if (rv)
 		return err_set(err, rv, "cannot send the state: %s",
 			       err_text(rv));
-	rv = takeover_await(l, s, "accept", ANSWER_MS, err);
+	rv = takeover_await(l, s, "accept", timeout_scaled(ANSWER_MS), err);
 	if (!rv)
 		l->handover.step = HANDOVER_GIVE;
 	return rv;
@@ -160,7 +161,7 @@ int takeover_give(struct launch *l, struct supervisor *s, struct err *err)
 			supervisor_suspend(s, i);
 	message_send_text(l->handover.peer_fd, "stopped", "");
 	stay_start_idle(l);
-	rv = takeover_await(l, s, "ready", SILENCE_MS, err);
+	rv = takeover_await(l, s, "ready", timeout_scaled(SILENCE_MS), err);
 	if (!rv) {
 		log_info("another process has taken over", "state_dir=%s",
 			 l->state_dir);
@@ -223,8 +224,9 @@ int takeover_request(struct launch *l, struct err *err)
 	if (fd >= 0 && !rv) {
 		l->handover.peer_fd = fd;
 		message_send_text(fd, "takeover", probe_address);
-		rv = takeover_expect(message_receive(fd, &m, ANSWER_MS), &m,
-				     "state", "old", err);
+		rv = takeover_expect(
+			message_receive(fd, &m, timeout_scaled(ANSWER_MS)), &m,
+			"state", "old", err);
 		if (!rv)
 			rv = takeover_load(l, &m, err);
 		else if (l->c->stay)
@@ -251,7 +253,7 @@ static int takeover_step(struct launch *l, struct supervisor *s,
 	int rv;
 
 	message_send_text(l->handover.peer_fd, type, "");
-	rv = takeover_await(l, s, reply, STOPPING_MS, err);
+	rv = takeover_await(l, s, reply, timeout_scaled(STOPPING_MS), err);
 	return rv == -EPIPE ? 0 : rv;
 }
 

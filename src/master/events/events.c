@@ -13,6 +13,7 @@
 #include "runtime/secret.h"
 #include "runtime/textfile.h"
 #include "runtime/throttle.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -124,7 +125,8 @@ static void forward_event(struct task *t)
 	}
 	metric_add(METRIC_events, 1);
 	p->pending = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(p->e->loop) + CALL_TIMEOUT_MS,
+		.deadline_ms = loop_now_ms(p->e->loop) +
+			       timeout_scaled(CALL_TIMEOUT_MS),
 		.fd = -1,
 	};
 	rpc_call(leader, RPC_MASTER_METHOD(look_at), &p->pending, &req,

@@ -15,6 +15,7 @@
 #include "core/namespace/worker_ids.h"
 #include "master/health/worker_names.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 
 enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
 
@@ -221,7 +222,8 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 {
 	struct term *t = h->m->term;
 	const struct persist_numbers persist = persister_numbers(&t->persister);
-	struct health_facts facts = { .source = HEALTH_FROM_LEADER };
+	struct health_facts facts = { .source = HEALTH_FROM_LEADER,
+				      .timeout_scale = timeout_scale() };
 	struct health_master masters[MEMBERS_MAX];
 	struct health_worker *workers;
 	struct health_mount *mounts;
@@ -255,6 +257,7 @@ static void monitor_assess_leaderless(struct health_monitor *h)
 {
 	struct health_master masters[MEMBERS_MAX];
 	struct health_facts facts = { .source = HEALTH_FROM_FOLLOWER,
+				      .timeout_scale = timeout_scale(),
 				      .masters = masters };
 	struct health_result result;
 

@@ -14,9 +14,11 @@
 
 #include "base/mem.h"
 #include "runtime/secret.h"
+#include "runtime/timeout.h"
 
 #define CANDIDATES 16
-#define USE_MS     2000 /* timeout of `draft_use`, whose result is ignored */
+/* Timeout of `draft_use`, whose result is ignored. */
+#define USE_MS timeout_scaled(2000)
 
 /* A `draft_use` call.  It may outlive the draft, so it counts as work of the
  * job. */

@@ -19,11 +19,15 @@
 #include "master/journal/arena.h"
 #include "master/journal/checkpoint.h"
 #include "master/journal/command_times.h"
+#include "runtime/timeout.h"
 #include "runtime/workpool.h"
 
 struct journal;
 
-#define JOURNAL_ELECTION_MS 500 /* without a leader; then one is elected */
+/* The time without a leader after which one is elected.  Of other members, only
+ * the minimum is known. */
+#define JOURNAL_ELECTION_MIN_MS 500
+#define JOURNAL_ELECTION_MS     timeout_scaled(JOURNAL_ELECTION_MIN_MS)
 
 struct journal_options {
 	struct loop *loop;
@@ -145,7 +149,7 @@ int journal_transfer_leadership(struct journal *j,
 /* Increases with each leader. */
 uint64_t journal_term(const struct journal *j);
 /* The term in which that member leads this one; 0: it does not.  For
- * JOURNAL_ELECTION_MS after each word of it, this one votes for no other,
+ * JOURNAL_ELECTION_MIN_MS after each word of it, this one votes for no other,
  * unless that was told by the leader to take over. */
 uint64_t journal_follows(const struct journal *j, raft_id leader);
 /* Whether this leader has started a leadership transfer in this term. */

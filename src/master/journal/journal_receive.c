@@ -103,7 +103,7 @@ static bool is_early_vote(const struct journal *j, const struct raft_message *m)
 {
 	return m->type == RAFT_REQUEST_VOTE &&
 	       !m->request_vote.disrupt_leader &&
-	       journal_clock_ms(j) - j->started_ms < JOURNAL_ELECTION_MS;
+	       journal_clock_ms(j) - j->started_ms < JOURNAL_ELECTION_MIN_MS;
 }
 
 /*

@@ -13,8 +13,10 @@
 
 #include <errno.h>
 
-#define TRANSFER_TIMEOUT_MS 1000
-#define SILENT_MS           500
+#include "runtime/timeout.h"
+
+#define TRANSFER_TIMEOUT_MS timeout_scaled(1000)
+#define SILENT_MS           timeout_scaled(500)
 
 static void on_transfer_timeout(struct timer *t)
 {

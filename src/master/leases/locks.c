@@ -19,11 +19,15 @@
 #include "base/mem.h"
 #include "core/lock_table.h"
 #include "runtime/secret.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
 enum { RENEW_WAIT_MS = LEASE_MS / 5, LOCK_SESSIONS_MAX = 16384 };
+
+/* Only the leader ends a session, so the client need not know this time. */
+#define SILENT_MS timeout_scaled(LEASE_MS)
 
 /* This bit is set in the random numbers of sessions, and in no counted one. */
 #define PRIVATE_NUMBER (UINT64_C(1) << 61)
@@ -129,8 +133,8 @@ static void fail_ended(struct rpc_call *call)
 {
 	rpc_fail(call, -ENOLCK,
 		 "the mountpoint's locks are lost: it did not reach a master "
-		 "for %d s",
-		 LEASE_MS / 1000);
+		 "for %u s",
+		 SILENT_MS / 1000);
 }
 
 static void answer_set(struct lock_keeper *k, struct rpc_call *call,
@@ -296,7 +300,7 @@ static void on_expired(struct timer *timer);
 static void expire_later(struct lock_session *s)
 {
 	struct loop *loop = s->k->loop;
-	const uint64_t at_ms = loop_clock_us(loop) / 1000 + LEASE_MS;
+	const uint64_t at_ms = loop_clock_us(loop) / 1000 + SILENT_MS;
 
 	if (!s->k->stopped)
 		loop_timer_start(loop, &s->timer, at_ms - loop_now_ms(loop),

@@ -26,6 +26,7 @@
 
 #include "base/mem.h"
 #include "master/persist/state.h"
+#include "runtime/timeout.h"
 
 enum {
 	WAIT_MS = 1000,
@@ -303,7 +304,7 @@ static void send_reply(struct persister *p, struct stopping_worker *w)
 	w->call = NULL;
 	w->waits = reply.pending;
 	w->undecided = w->tally.undecided != 0;
-	w->until_ms = persister_now_ms(p) + STOPPING_MS;
+	w->until_ms = persister_now_ms(p) + timeout_scaled(STOPPING_MS);
 }
 
 static void forget_expired(struct persister *p)

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -18,7 +19,7 @@
 #define FIRST_MS  60000  /* after a master becomes the leader */
 #define PERIOD_MS 600000 /* between rounds */
 #define LATE_MS   60000  /* a digest that takes longer is left out */
-#define SEND_MS   10000  /* timeout for sending a digest */
+#define SEND_MS   timeout_scaled(10000) /* timeout for sending a digest */
 
 /* ---- each master's digest ---- */
 

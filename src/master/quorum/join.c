@@ -11,8 +11,9 @@
 #include "rpc/method.h"
 #include "runtime/address.h"
 #include "runtime/address_match.h"
+#include "runtime/timeout.h"
 
-#define CALL_TIMEOUT_MS 3000
+#define CALL_TIMEOUT_MS timeout_scaled(3000)
 #define RETRY_MS        500
 
 static void on_retry(struct timer *t)

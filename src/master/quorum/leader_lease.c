@@ -6,8 +6,8 @@
 
 #include "base/mem.h"
 
-/* Shorter than the election timeout, to allow for clock drift. */
-#define FOLLOWED_MS (JOURNAL_ELECTION_MS * 9 / 10)
+/* Shorter than any follower's election timeout, to allow for clock drift. */
+#define FOLLOWED_MS (JOURNAL_ELECTION_MIN_MS * 9 / 10)
 #define POLL_MS     50
 #define MEMBERS_MAX 64
 #define ALWAYS      (UINT64_MAX / 2)

@@ -9,16 +9,17 @@
 
 #include "base/mem.h"
 #include "master/quorum/message.h"
+#include "runtime/timeout.h"
 #include "wire/journal.h"
 
 #define LOG_MODULE "raft"
 #include "runtime/log.h"
 
 #define PIECE           ((size_t)512 << 10) /* of a message, in one call */
-#define CALL_TIMEOUT_MS 10000
+#define CALL_TIMEOUT_MS timeout_scaled(10000)
 /* Reconnect after this long without a reply.  After an outage, TCP's
  * retransmission backoff could delay the old connection for seconds. */
-#define STUCK_MS 1000
+#define STUCK_MS timeout_scaled(1000)
 /* The same, if the member was found at another address. */
 #define MOVED_MS 200
 /* Each attempt to connect resolves the member's name.  After failures for

@@ -7,8 +7,9 @@
 #include <unistd.h>
 
 #include "rpc/socket.h"
+#include "runtime/timeout.h"
 
-#define WAIT_MS 2000
+#define WAIT_MS timeout_scaled(2000)
 
 static bool is_connected(int fd)
 {
@@ -16,7 +17,7 @@ static bool is_connected(int fd)
 	socklen_t len = sizeof(int);
 	int error = 0;
 
-	return poll(&p, 1, WAIT_MS) == 1 &&
+	return poll(&p, 1, (int)WAIT_MS) == 1 &&
 	       getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) == 0 &&
 	       error == 0;
 }

@@ -1,7 +1,10 @@
 /* Looks up the addresses and the liveness of the masters of the quorum. */
 #include "master/quorum/roster.h"
 
-#define SILENT_MS 2000 /* after this, a silent member counts as unreachable */
+#include "runtime/timeout.h"
+
+/* After this, a silent member counts as unreachable. */
+#define SILENT_MS timeout_scaled(2000)
 
 const char *member_address(const struct roster *r,
 			   const struct journal_member *member)

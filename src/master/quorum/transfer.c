@@ -7,12 +7,14 @@
 
 #include "base/mem.h"
 #include "rpc/method.h"
+#include "runtime/timeout.h"
 #include "runtime/workpool.h"
 #include "wire/messages.h"
 
-#define CALL_TIMEOUT_MS 3000
+#define CALL_TIMEOUT_MS timeout_scaled(3000)
 #define RETRY_MS        200
-#define STALL_MS        3000 /* without data; then the download is abandoned */
+/* Without data; then the download is abandoned. */
+#define STALL_MS timeout_scaled(3000)
 
 static void request_piece(struct transfer *t);
 

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 
 enum {
 	POLL_TIMEOUT_MS = 1000,
@@ -276,7 +277,7 @@ static void on_send(struct timer *t)
 	}
 	w->r->calls++;
 	w->pending = (struct rpc_pending){
-		.deadline_ms = now_ms(w->r) + POLL_TIMEOUT_MS,
+		.deadline_ms = now_ms(w->r) + timeout_scaled(POLL_TIMEOUT_MS),
 		.fd = -1,
 	};
 	rpc_call(peer_rpc(&w->known->peer), RPC_WORKER_METHOD(readers),

@@ -21,12 +21,14 @@
 
 #include "base/mem.h"
 #include "core/namespace/subtree.h"
+#include "runtime/timeout.h"
 
 #define VERSIONS_MAX (1 << 18) /* further versions are not remembered */
 #define POLL_SLICE   500       /* polls started per loop iteration */
 #define READ_MS      1000      /* polling interval for an open version */
-#define UNKNOWN_MS   30000 /* a silent worker may have a reader for this long */
-#define LOADS_MAX    3     /* attempts per version */
+/* A silent worker may have a reader for this long. */
+#define UNKNOWN_MS timeout_scaled(30000)
+#define LOADS_MAX  3 /* attempts per version */
 
 /* The longest delay of a poll by a silent mountpoint.  The rest of
  * REPLACED_HURRIED_MS is left for the load. */

@@ -8,8 +8,10 @@
 #include "base/mem.h"
 #include "master/journal/backup.h"
 #include "master/serve/serve.h"
+#include "runtime/timeout.h"
 
-#define KEEP_MS 3000 /* keeps the checkpoint until the download starts */
+/* Keeps the checkpoint until the download starts. */
+#define KEEP_MS timeout_scaled(3000)
 
 struct backup_op {
 	struct journal_save save;

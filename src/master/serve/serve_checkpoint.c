@@ -11,10 +11,11 @@
 
 #include "base/mem.h"
 #include "master/serve/serve.h"
+#include "runtime/timeout.h"
 
 /* How long a checkpoint is protected from deletion after each piece. */
 #define KEEP_MS        60000 /* for a master, which then has to load it */
-#define BACKUP_KEEP_MS 3000
+#define BACKUP_KEEP_MS timeout_scaled(3000)
 
 struct piece_read {
 	struct task task;

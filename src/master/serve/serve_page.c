@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "master/serve/serve.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 
 enum {
 	FOLLOWERS_MAX = 16,
@@ -61,7 +62,7 @@ static bool may_serve(const struct master *m, const struct journal_member *f,
 		      uint64_t index)
 {
 	return !f->self && f->votes && f->index + BEHIND_ENTRIES >= index &&
-	       peers_silent_ms(m->peers, f->id) < SILENT_MS &&
+	       peers_silent_ms(m->peers, f->id) < timeout_scaled(SILENT_MS) &&
 	       peers_records(m->peers, f->id) >= JOURNAL_upgrade &&
 	       *member_addresses(&m->roster, f);
 }
@@ -127,7 +128,8 @@ static bool is_in_contact(const struct master *m)
 		return false;
 	for (unsigned i = 0; journal_member(m->journal, i, &member); i++)
 		if (member.leads)
-			return peers_silent_ms(m->peers, member.id) < SILENT_MS;
+			return peers_silent_ms(m->peers, member.id) <
+			       timeout_scaled(SILENT_MS);
 	return false;
 }
 

@@ -14,12 +14,14 @@
 #include "base/mem.h"
 #include "master/metadata/own_options.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define RESTART_MS 3000 /* time allowed for a worker to restart */
-#define POLL_MS    10   /* while draining */
+/* Time allowed for a worker to restart. */
+#define RESTART_MS timeout_scaled(3000)
+#define POLL_MS    10 /* while draining */
 
 static struct namespace *tree(const struct term *t)
 {

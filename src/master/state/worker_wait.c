@@ -8,10 +8,11 @@
 
 #include "base/mem.h"
 #include "master/state/term.h"
+#include "runtime/timeout.h"
 
-#define TIMEOUT_MS 3000 /* three heartbeats */
+#define TIMEOUT_MS timeout_scaled(3000) /* three heartbeats */
 #define QUIET_MS   500
-#define FETCH_MS   1000
+#define FETCH_MS   timeout_scaled(1000)
 
 struct delayed_call {
 	struct list link;

@@ -12,8 +12,10 @@
 #include "base/map.h"
 #include "master/workers/workers.h"
 #include "rpc/server.h"
+#include "runtime/timeout.h"
 
-#define GATEWAYS_GRACE_MS 2000 /* from a reply to the next announcement */
+/* From a reply to the next announcement. */
+#define GATEWAYS_GRACE_MS timeout_scaled(2000)
 
 struct gateways {
 	struct workers *workers;

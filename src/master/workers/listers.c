@@ -19,6 +19,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
+#include "runtime/timeout.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -192,7 +193,7 @@ static void lister_call_send(const struct lister_call *what,
 	struct lister_call *c = mem_copy(what, sizeof(*what));
 
 	c->pending.fd = -1;
-	c->pending.deadline_ms = now_ms(c->l) + PAGE_TIMEOUT_MS;
+	c->pending.deadline_ms = now_ms(c->l) + timeout_scaled(PAGE_TIMEOUT_MS);
 	list_init(&c->hurried.link);
 	if (c->req)
 		c->req->call = c;

@@ -5,9 +5,10 @@
 #include <sys/stat.h>
 
 #include "core/namespace/rules.h"
+#include "runtime/timeout.h"
 
 #define VERSIONS_MAX 64
-#define RESTART_MS   3000
+#define RESTART_MS   timeout_scaled(3000)
 
 /* The holders of one file, on workers that are live or restarting. */
 struct replica_census {

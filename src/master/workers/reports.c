@@ -13,11 +13,13 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 
-#define FORGET_MS  (UINT64_C(3600) * 1000)
-#define EXPIRE_MS  1000 /* between checks for silent workers */
-#define SWEEP_MS   10
-#define SILENT_MS  8000 /* a worker reports to each master within 4 s */
+#define FORGET_MS (UINT64_C(3600) * 1000)
+#define EXPIRE_MS 1000 /* between checks for silent workers */
+#define SWEEP_MS  10
+/* A worker reports to each master within 4 s. */
+#define SILENT_MS  timeout_scaled(8000)
 #define MISSED_MAX 4096 /* missed TTLs that are remembered */
 /* The leader handles them within this time after the worker returns. */
 #define MISSED_MS 60000

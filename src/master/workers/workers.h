@@ -20,9 +20,11 @@
 #include "core/policy/tiers.h"
 #include "master/workers/reports.h"
 #include "rpc/method.h"
+#include "runtime/timeout.h"
 
 #define WORKERS_HEARTBEAT_MS 1000
-#define WORKERS_DEAD_MS      9000 /* noticed within 500 ms more */
+/* Noticed within 500 ms more. */
+#define WORKERS_DEAD_MS timeout_scaled(9000)
 
 struct workers_options {
 	struct loop *loop;

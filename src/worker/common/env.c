@@ -9,8 +9,10 @@
 #include <errno.h>
 #include <time.h>
 
+#include "runtime/timeout.h"
+
 /* How long a request waits for a newer set of workers. */
-#define EPOCH_TIMEOUT_MS 1000
+#define EPOCH_TIMEOUT_MS timeout_scaled(1000)
 
 uint64_t env_wall_ms(const struct worker_env *env)
 {

@@ -6,6 +6,7 @@
 
 #include "worker/fetch/broadcast_fetch.h"
 
+#include "runtime/timeout.h"
 #include "worker/fetch/fetcher.h"
 #include "worker/fetch/sources.h"
 
@@ -13,9 +14,9 @@
  * transfer time of one part. */
 #define PART (UINT64_C(128) << 10)
 
-#define PEER_TIMEOUT_MS \
-	10000 /* timeout for a worker that may itself be waiting */
-#define HOME_TIMEOUT_MS 30000
+/* Timeout for a worker that may itself be waiting. */
+#define PEER_TIMEOUT_MS timeout_scaled(10000)
+#define HOME_TIMEOUT_MS timeout_scaled(30000)
 
 static void on_part(struct rpc_pending *p, int code, const void *reply);
 

@@ -15,10 +15,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "store/drafts.h"
 #include "worker/fetch/fetcher.h"
 
-#define ANSWER_MS 15000
+#define ANSWER_MS timeout_scaled(15000)
 
 struct draft_reader {
 	struct fetcher *fetcher;

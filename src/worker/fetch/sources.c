@@ -27,6 +27,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "store/drafts.h"
 #include "worker/fetch/draft_reader.h"
 #include "worker/fetch/fetcher.h"
@@ -34,7 +35,7 @@
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
 
-#define PEER_MS 5000
+#define PEER_MS timeout_scaled(5000)
 
 /* After this many misses the fetch fails, and its readers retry. */
 #define MISSES_MAX 8

@@ -15,6 +15,7 @@
 #include "cluster/activity_counters.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
+#include "runtime/timeout.h"
 #include "store/drafts.h"
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/heartbeat/tiers.h"
@@ -27,7 +28,8 @@
 #define SOON_TRIES      40
 #define HEARTBEAT_MS    1000 /* until the master says otherwise */
 #define CHANGE_DELAY_MS 100  /* from a change to the heartbeat that tells it */
-#define LEAVE_MS        500  /* for the master to take note that we leave */
+/* For the master to take note that we leave. */
+#define LEAVE_MS timeout_scaled(500)
 
 static void heartbeat_schedule(struct heartbeat *hb, uint64_t ms);
 

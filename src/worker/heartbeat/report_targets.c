@@ -6,10 +6,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "worker/heartbeat/heartbeat.h"
 
 #define IDLE_REPORT_MS 3000 /* interval of empty reports */
-#define ANSWER_MS      5000
+#define ANSWER_MS      timeout_scaled(5000)
 
 void report_targets_init(struct report_targets *l)
 {

@@ -13,10 +13,11 @@
 
 #include <errno.h>
 
+#include "runtime/timeout.h"
 #include "worker/local/local_replicas.h"
 
-#define HOME_MS  500  /* for the home's answer */
-#define PAUSE_MS 5000 /* after a timeout */
+#define HOME_MS  timeout_scaled(500) /* for the home's answer */
+#define PAUSE_MS 5000                /* after a timeout */
 
 /* Asking this worker costs a client about an eighth of what a replica saves.
  * CREDIT_MAX useless opens in a row make the clients quiet, and CREDIT_ASK ends

@@ -17,11 +17,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "worker/local/local_replicas.h"
 
 #define SLICE       1024 /* cached files examined at once */
 #define QUERY_FILES 256  /* per call */
-#define HOME_MS     3000
+#define HOME_MS     timeout_scaled(3000)
 
 /* The pace of the background check: a pause after each slice that has replicas,
  * and the least time that a whole check occupies for each of its calls. */

@@ -25,6 +25,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "store/drafts.h"
 #include "worker/write/drafts.h"
 
@@ -136,7 +137,7 @@ static void flush_unanswered(struct flush *f, int code)
 		f->o.evacuate ? EVACUATION_MASTERLESS_PART : MASTERLESS_PART;
 
 	if (code != -EOPNOTSUPP && (count_drafts(f) || f->status.pending) &&
-	    now_ms < f->answered_ms + part_ms(f, part)) {
+	    now_ms < f->answered_ms + part_ms(f, part) * timeout_scale()) {
 		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
 		return;
 	}
@@ -180,7 +181,8 @@ static bool flush_is_evacuating(const struct flush *f)
 		return false;
 	if (spills_count(f->o.evacuate))
 		return true;
-	return f->others_ms && f->answered_ms < f->others_ms + OTHERS_MS &&
+	return f->others_ms &&
+	       f->answered_ms < f->others_ms + timeout_scaled(OTHERS_MS) &&
 	       (f->status.files ||
 		drafts_have_writers(f->o.evacuate, f->sent_ms));
 }
@@ -232,7 +234,7 @@ static void flush_send(struct flush *f)
 	const struct cluster_call_options how = {
 		.once = true,
 		.answer_ms =
-			BRIEF_ANSWER_MS +
+			timeout_scaled(BRIEF_ANSWER_MS) +
 			(count_drafts(f) ? part_ms(f, MASTERLESS_PART) : 0),
 	};
 
@@ -261,8 +263,8 @@ static void on_tick(struct timer *t)
 	f->o.status(f->o.owner, &f->status);
 	/* Wait briefly for the first reply, which reports what remains. */
 	if (loop_now_ms(f->env->loop) - f->begun_ms >= f->o.limit_ms &&
-	    (f->status.known ||
-	     loop_now_ms(f->env->loop) - f->begun_ms > BRIEF_ANSWER_MS))
+	    (f->status.known || loop_now_ms(f->env->loop) - f->begun_ms >
+					timeout_scaled(BRIEF_ANSWER_MS)))
 		cut_short(f, "the time limit for persisting has expired");
 }
 

@@ -6,11 +6,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "worker/replicas/hot_replicas.h"
 #include "worker/replicas/plans.h"
 
 #define OTHERS          8 /* workers without a replica that each round polls */
-#define POLL_TIMEOUT_MS 2000
+#define POLL_TIMEOUT_MS timeout_scaled(2000)
 
 struct neighbour *neighbour_get(struct hot_replicas *replicas, uint32_t id)
 {

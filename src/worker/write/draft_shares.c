@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "worker/write/draft.h"
 
 enum {
@@ -160,8 +161,9 @@ static void on_mounts(struct cluster_call *call, int code, const void *reply)
 /* Looks up the newest drafts first, as their writers may be waiting. */
 static void lookup_mounts(struct drafts *drafts)
 {
-	const struct cluster_call_options how = { .once = true,
-						  .answer_ms = ANSWER_MS };
+	const struct cluster_call_options how = {
+		.once = true, .answer_ms = timeout_scaled(ANSWER_MS)
+	};
 	struct draft_shares *all = shares_of(drafts);
 	uint64_t inos[KEEP_DRAFTS_MAX];
 	const struct shared_draft *d;

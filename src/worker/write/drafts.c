@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 #include "worker/write/draft.h"
 #include "worker/write/retention.h"
 
@@ -24,7 +25,7 @@
 #define ENDING_MAX        4
 #define LOW_SPACE_PERCENT 50
 /* A live writer renews its drafts more often than this. */
-#define LIVE_WRITER_MS (DRAFT_OPEN_MS + 3000)
+#define LIVE_WRITER_MS (DRAFT_OPEN_MS + timeout_scaled(3000))
 
 /* Background work on a draft: updating its closed flag, or removing it. */
 struct draft_task {

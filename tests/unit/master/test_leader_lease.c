@@ -108,5 +108,54 @@ static void a_paused_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
 	end_reading(&r);
 }
 
-TEST_MAIN(TEST_WITH(a_partitioned_leader_serves_no_stale_reads),
+/* Restarts the masters with these timeout scales, and makes master 0 lead. */
+static void restart_with_scales(unsigned of_leader, unsigned of_followers)
+{
+	unsigned i;
+
+	for (i = 0; i < MASTERS; i++) {
+		sim_master_stop(&f.q.at[i]);
+		f.q.at[i].timeout_scale = i ? of_followers : of_leader;
+		start(i);
+		sim_run(f.loop, CATCH_UP_MS);
+	}
+	i = leader();
+	if (i != 0) { /* It transfers the leadership to the first member. */
+		sim_master_stop(&f.q.at[i]);
+		start(i);
+		sim_run(f.loop, CATCH_UP_MS);
+	}
+	assert_int_equal(leader(), 0);
+}
+
+/* It still considers itself the leader long after the others have elected one.
+ */
+static void a_leader_with_longer_timeouts_serves_no_stale_reads(void **state)
+{
+	restart_with_scales(TIMEOUT_SCALE_MAX, 1);
+	a_partitioned_leader_serves_no_stale_reads(state);
+}
+
+static void a_leader_with_shorter_timeouts_serves_no_stale_reads(void **state)
+{
+	restart_with_scales(1, 2);
+	a_paused_leader_serves_no_stale_reads(state);
+}
+
+static void the_timeout_scale_delays_an_election(void **state ATTR_UNUSED)
+{
+	restart_with_scales(5, 5);
+	sim_stop(f.q.at[0].loop);
+	sim_run(f.loop, 2400);
+	assert_false(master(1)->term || master(2)->term);
+	sim_run(f.loop, 10000);
+	assert_true(master(1)->term || master(2)->term);
+	sim_continue(f.q.at[0].loop);
+	sim_run(f.loop, ELECT_MS);
+}
+
+TEST_MAIN(TEST_WITH(a_leader_with_longer_timeouts_serves_no_stale_reads),
+	  TEST_WITH(a_leader_with_shorter_timeouts_serves_no_stale_reads),
+	  TEST_WITH(the_timeout_scale_delays_an_election),
+	  TEST_WITH(a_partitioned_leader_serves_no_stale_reads),
 	  TEST_WITH(a_paused_leader_serves_no_stale_reads))

@@ -7,6 +7,7 @@ user:
   cluster.ca-key-file: []
   cluster.credential-life: []
   cluster.credential-grace: []
+  cluster.timeout-scale: []
   master.events-key-file: []
   master.memory-limit: []
   master.negative-ttl: []
