@@ -119,13 +119,31 @@ static void release_slot(struct http_client *c, const struct http_req *r,
 	http_slots_release(&c->slots, &o);
 }
 
-/* How long the server may be silent during this request. */
+/* How long the request may make no progress in its current phase. */
 static uint64_t silence_limit_ms(const struct http_client *c,
 				 const struct http_req *r)
 {
 	const uint64_t copies = r->upload ? r->upload->copies : 0;
+	const uint64_t ms = c->stall_s * UINT64_C(1000) * (1 + (copies >> 25));
 
-	return c->stall_s * UINT64_C(1000) * (1 + (copies >> 25));
+	if (r->handle->phase == HTTP_RESOLVING)
+		return NAME_MS + c->connect_timeout_ms;
+	if (r->handle->phase == HTTP_CONNECTING && c->connect_timeout_ms < ms)
+		return c->connect_timeout_ms;
+	return ms;
+}
+
+static void describe_silence(struct http_handle *h, uint64_t ms)
+{
+	if (h->phase == HTTP_CONNECTED)
+		snprintf(h->error, sizeof(h->error),
+			 "no data received for %u seconds",
+			 (unsigned)(ms / 1000));
+	else
+		snprintf(h->error, sizeof(h->error), "%s timed out after %u ms",
+			 h->phase == HTTP_RESOLVING ? "name lookup"
+						    : "connection",
+			 (unsigned)ms);
 }
 
 /* The result of a request that curl has ended; sets r->retry and r->error. */
@@ -136,14 +154,7 @@ static int to_result(const struct http_client *c, struct http_req *r,
 
 	if (r->stalled && code == CURLE_OK) {
 		code = CURLE_OPERATION_TIMEDOUT;
-		if (r->connecting)
-			snprintf(h->error, sizeof(h->error),
-				 "connection timed out after %u ms",
-				 c->connect_timeout_ms);
-		else
-			snprintf(h->error, sizeof(h->error),
-				 "no data received for %u seconds",
-				 (unsigned)(silence_limit_ms(c, r) / 1000));
+		describe_silence(h, silence_limit_ms(c, r));
 	}
 	if (code == CURLE_OK && !r->head_ended)
 		code = CURLE_PARTIAL_FILE; /* curl takes half a head for one */
@@ -255,22 +266,12 @@ static void on_slot_ready(struct http_slots_user *u)
 }
 
 /* Whether a request has been silent for too long. */
-static bool is_stalled(struct http_client *c, struct http_req *r, uint64_t now)
+static bool is_stalled(const struct http_client *c, const struct http_req *r,
+		       uint64_t now)
 {
-	const uint64_t silent = now - r->moved_ms;
-
-	if (r->answer.status)
-		return !r->paused && silent >= silence_limit_ms(c, r);
-	if (!http_handle_has_passed(r->handle, CURLINFO_NAMELOOKUP_TIME_T)) {
-		r->moved_ms = now; /* curl ends it in time */
+	if (r->answer.status && r->paused)
 		return false;
-	}
-	r->connecting = !http_handle_has_passed(r->handle,
-						CURLINFO_PRETRANSFER_TIME_T) &&
-			silent >= c->connect_timeout_ms;
-	if (r->connecting)
-		c->dead_address_ms = now + DEAD_ADDRESS_MS;
-	return r->connecting || silent >= silence_limit_ms(c, r);
+	return now - r->moved_ms >= silence_limit_ms(c, r);
 }
 
 /* Ends what has been silent for too long.  That it was not looked at, because
@@ -292,6 +293,8 @@ static void on_tick(struct timer *t)
 			r->moved_ms = now;
 		if (!is_stalled(c, r, now))
 			continue;
+		if (r->handle->phase == HTTP_CONNECTING)
+			c->dead_address_ms = now + DEAD_ADDRESS_MS;
 		r->stalled = true;
 		list_remove(link);
 		list_push_back(&c->ended, link);
@@ -346,7 +349,7 @@ void http_submit(struct http_client *c, struct http_req *r)
 	r->paused = r->delivered = false;
 	r->uploaded = 0;
 	r->handle = NULL;
-	r->cancelled = r->head_ended = r->stalled = r->connecting = false;
+	r->cancelled = r->head_ended = r->stalled = false;
 	http_answer_clear(&r->answer);
 	http_slots_queue(&c->slots, r, !is_address(r->url));
 	if (!c->busy) /* else we may be inside of curl; http_leave() does it */

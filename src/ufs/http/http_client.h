@@ -107,16 +107,15 @@ struct http_req {
 	struct list link;
 	struct http_client *client;
 	struct http_handle *handle;
-	bool cancelled;  /* by its owner */
-	bool paused;     /* by its owner */
-	bool head_ended; /* all header fields of the answer have come */
-	bool stalled; /* it is ended because it was silent for too long ... */
-	bool connecting;   /* ... and had no connection yet */
+	bool cancelled;    /* by its owner */
+	bool paused;       /* by its owner */
+	bool head_ended;   /* all header fields of the answer have come */
+	bool stalled;      /* it is ended because it was silent for too long */
 	bool delivered;    /* All of an upload that publishes is curl's. */
 	uint64_t uploaded; /* bytes */
 	struct http_slot_wait slot;
 	uint64_t sent_ms;
-	uint64_t moved_ms; /* when a byte of it came or went last */
+	uint64_t moved_ms; /* time of its last byte or change of phase */
 };
 
 struct http_client *http_client_new(const struct http_config *c);

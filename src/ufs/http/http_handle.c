@@ -48,6 +48,7 @@ static size_t on_header(char *data, size_t size, size_t n, void *owner)
 		http_answer_clear(&r->answer);
 		r->answer.status = atoi(line + strcspn(line, " "));
 		r->head_ended = false;
+		r->handle->answered_us = loop_clock_us(r->handle->loop);
 	} else if (end == 0) {
 		r->head_ended = true;
 	} else if ((value = strchr(line, ':'))) {
@@ -72,14 +73,44 @@ static size_t on_body(char *data, size_t size, size_t n, void *owner)
 	return r->cancelled ? 0 : size * n;
 }
 
+/* Each phase has a timeout of its own. */
+static void http_handle_enter(struct http_handle *h, enum http_phase phase)
+{
+	if (h->phase != phase)
+		h->req->moved_ms = loop_now_ms(h->loop);
+	h->phase = phase;
+}
+
+/* Curl starts over if it finds that a reused connection was closed. */
+static int on_resolve(void *resolver ATTR_UNUSED, void *reserved ATTR_UNUSED,
+		      void *owner)
+{
+	struct http_handle *h = owner;
+
+	if (h->phase == HTTP_CONNECTED)
+		http_handle_enter(h, HTTP_RESOLVING);
+	return 0;
+}
+
+/* Called for each address that curl tries. */
+static int on_socket(void *owner, curl_socket_t fd ATTR_UNUSED,
+		     curlsocktype purpose ATTR_UNUSED)
+{
+	http_handle_enter(owner, HTTP_CONNECTING);
+	return CURL_SOCKOPT_OK;
+}
+
 /* Called again if curl finds that a reused connection was closed. */
 static int on_connected(void *owner, char *to ATTR_UNUSED,
 			char *from ATTR_UNUSED, int to_port ATTR_UNUSED,
 			int from_port ATTR_UNUSED)
 {
-	struct http_req *r = ((struct http_handle *)owner)->req;
+	struct http_handle *h = owner;
+	struct http_req *r = h->req;
 	struct http_upload *u = r->upload;
 
+	http_handle_enter(h, HTTP_CONNECTED);
+	h->connected_us = h->answered_us = loop_clock_us(h->loop);
 	if (!u || !u->may_publish)
 		return CURL_PREREQFUNC_OK;
 	u->unsure |= r->delivered;
@@ -142,6 +173,8 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_long(e, CURLOPT_PATH_AS_IS, 1);
 	set_long(e, CURLOPT_BUFFERSIZE, RECEIVE_BUFFER);
 	set_long(e, CURLOPT_UPLOAD_BUFFERSIZE, SEND_BUFFER);
+	set_ptr(e, CURLOPT_RESOLVER_START_DATA, h);
+	set_ptr(e, CURLOPT_SOCKOPTDATA, h);
 	set_ptr(e, CURLOPT_PREREQDATA, h);
 	set_ptr(e, CURLOPT_READDATA, h);
 	set_ptr(e, CURLOPT_SEEKDATA, h);
@@ -157,6 +190,8 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	http_sockets_serve(s, e);
 	if (curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header) ||
 	    curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body) ||
+	    curl_easy_setopt(e, CURLOPT_RESOLVER_START_FUNCTION, on_resolve) ||
+	    curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket) ||
 	    curl_easy_setopt(e, CURLOPT_PREREQFUNCTION, on_connected) ||
 	    curl_easy_setopt(e, CURLOPT_READFUNCTION, on_send) ||
 	    curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_rewind))
@@ -211,6 +246,7 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 	}
 	h->error[0] = '\0';
 	h->req = r;
+	h->phase = HTTP_RESOLVING;
 	set_ptr(h->easy, CURLOPT_URL, r->url);
 	set_ptr(h->easy, CURLOPT_HTTPHEADER, h->fields);
 	set_method(h, r);
@@ -273,19 +309,7 @@ const char *http_handle_location(const struct http_handle *h)
 	return url;
 }
 
-bool http_handle_has_passed(const struct http_handle *h, CURLINFO point)
-{
-	curl_off_t us = 0;
-
-	curl_easy_getinfo(h->easy, point, &us);
-	return us > 0;
-}
-
 uint32_t http_handle_wait_us(const struct http_handle *h)
 {
-	curl_off_t sent = 0, came = 0;
-
-	curl_easy_getinfo(h->easy, CURLINFO_PRETRANSFER_TIME_T, &sent);
-	curl_easy_getinfo(h->easy, CURLINFO_STARTTRANSFER_TIME_T, &came);
-	return came > sent ? (uint32_t)(came - sent) : 0;
+	return (uint32_t)(h->answered_us - h->connected_us);
 }

@@ -14,10 +14,19 @@
 #include "ufs/http/http_client.h"
 #include "ufs/http/http_sockets.h"
 
+/* How far a request has come.  Curl's callbacks set it: the meaning of the
+ * CURLINFO_..._TIME_T values differs between its versions. */
+enum http_phase {
+	HTTP_RESOLVING,
+	HTTP_CONNECTING, /* including the TLS handshake */
+	HTTP_CONNECTED,
+};
+
 struct http_handle {
 	struct list link; /* for the owner's use */
 	CURL *easy;
 	char error[CURL_ERROR_SIZE]; /* curl's error message, or "" */
+	enum http_phase phase;
 
 	/* private */
 	struct loop *loop;
@@ -25,6 +34,7 @@ struct http_handle {
 	struct curl_slist *fields;
 	struct text line; /* the response header being parsed */
 	bool custom;      /* the last request set CURLOPT_CUSTOMREQUEST */
+	uint64_t connected_us, answered_us;
 };
 
 /* `ca_file` as in http_config. */
@@ -50,10 +60,6 @@ int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry);
  * handle's next request. */
 const char *http_handle_location(const struct http_handle *h);
 
-/* Returns whether the transfer has reached the phase `point`, which is a
- * CURLINFO_..._TIME_T constant. */
-bool http_handle_has_passed(const struct http_handle *h, CURLINFO point);
-
-/* Returns the microseconds from sending the request to the first byte of the
+/* Returns the microseconds from sending the request to the status line of the
  * response. */
 uint32_t http_handle_wait_us(const struct http_handle *h);

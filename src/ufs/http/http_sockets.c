@@ -11,6 +11,9 @@
 #include "base/mem.h"
 #include "runtime/watch.h"
 
+/* CURLMOPT_QUICK_EXIT.  The library may be newer than its headers were. */
+#define MULTI_QUICK_EXIT ((CURLMoption)21)
+
 /*
  * A curl socket and its watch.
  *
@@ -179,6 +182,9 @@ void http_sockets_init(struct http_sockets *s, struct loop *loop,
 	http_must(
 		curl_multi_setopt(s->multi, CURLMOPT_TIMERFUNCTION, set_timer));
 	http_must(curl_multi_setopt(s->multi, CURLMOPT_TIMERDATA, s));
+	/* Without it, curl 8.20 and later block the loop in their cleanup until
+	 * all name lookups end.  Older versions reject the option. */
+	curl_multi_setopt(s->multi, MULTI_QUICK_EXIT, 1L);
 }
 
 void http_sockets_close(struct http_sockets *s)

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,10 +42,12 @@ struct get {
 
 static const char *const no_headers[] = { NULL };
 
-/* The resolver, which curl asks on a thread: hangs.test takes for ever, and
- * others below .test as long as a test wants. */
+/* Lookups of hangs.test and slow.test wait until the test releases them.  Curl
+ * makes them on one thread, or on one for each address family. */
 
-static sem_t asked, released, ended;
+static struct held_name {
+	atomic_bool asked, released, ended;
+} hangs, slow;
 
 typedef int (*getaddrinfo_fn)(const char *node, const char *service,
 			      const struct addrinfo *hints,
@@ -55,17 +57,18 @@ __attribute__((visibility("default"))) /* libcurl's calls come here */
 int getaddrinfo(const char *node, const char *service,
 		const struct addrinfo *hints, struct addrinfo **res)
 {
-	struct timespec until;
+	struct held_name *name;
 	getaddrinfo_fn real;
 
 	*(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
 	if (node && strstr(node, ".test")) {
-		clock_gettime(CLOCK_REALTIME, &until);
-		until.tv_sec += 60; /* a test that fails ends, too */
-		sem_post(&asked);
-		sem_timedwait(&released, &until);
-		sem_post(&ended);
-		if (strcmp(node, "hangs.test") == 0)
+		name = strcmp(node, "hangs.test") == 0 ? &hangs : &slow;
+		name->asked = true;
+		/* A test that fails ends, too. */
+		for (int i = 0; i < 6000 && !name->released; i++)
+			usleep(10000);
+		name->ended = true;
+		if (name == &hangs)
 			return EAI_AGAIN;
 		node = "127.0.0.1";
 	}
@@ -406,6 +409,31 @@ static void silence_is_a_timeout(void **state ATTR_UNUSED)
 	assert_true(g.http.retry);
 }
 
+static void silence_on_a_reused_connection_is_a_timeout(
+	void **state ATTR_UNUSED)
+{
+	struct get answered = { 0 }, g = { 0 };
+
+	http_fake_answer(f.server, OK, false);
+	get(&answered);
+	get(&g);
+	assert_int_equal(g.rv, -ETIMEDOUT);
+	assert_string_equal(g.http.error, "no data received for 1 seconds");
+	assert_int_equal(http_fake_accepted(f.server), 1);
+}
+
+/* The name gives curl's own timeout 30 s more, so ours must end the request. */
+static void silence_in_a_tls_handshake_is_a_timeout(void **state ATTR_UNUSED)
+{
+	struct get g = { 0 };
+
+	snprintf(f.url, sizeof(f.url), "https://localhost:%d/",
+		 http_fake_port(f.server));
+	get(&g);
+	assert_int_equal(g.rv, -ETIMEDOUT);
+	assert_string_equal(g.http.error, "connection timed out after 1000 ms");
+}
+
 static unsigned tenths; /* of a second, in which the loop has run */
 
 static void count_tenth(struct timer *t)
@@ -513,21 +541,19 @@ static void a_resolver_that_hangs_holds_up_nobody(void **state ATTR_UNUSED)
 {
 	struct get g = { 0 };
 
-	sem_init(&asked, 0, 0);
-	sem_init(&released, 0, 0);
-	sem_init(&ended, 0, 0);
 	snprintf(f.url, sizeof(f.url), "http://hangs.test:1/");
 	submit(&g);
-	while (sem_trywait(&asked))
+	while (!hangs.asked)
 		pass(1);
 	http_cancel(&g.http);
 	loop_uv_run(f.loop);
 	assert_int_equal(g.rv, -ECANCELED);
 	http_client_free(f.client);
 	f.client = NULL;
-	assert_int_equal(sem_trywait(&ended), -1);
-	sem_post(&released);
-	sem_wait(&ended);
+	assert_false(hangs.ended);
+	hangs.released = true;
+	while (!hangs.ended)
+		pass(1);
 }
 
 /* As when the first name server is dead and the second one answers. */
@@ -536,25 +562,22 @@ static void looking_up_a_name_is_no_silence(void **state ATTR_UNUSED)
 	const uint64_t start = loop_now_ms(f.loop);
 	struct get g = { 0 };
 
-	sem_init(&asked, 0, 0);
-	sem_init(&released, 0, 0);
-	sem_init(&ended, 0, 0);
 	snprintf(f.url, sizeof(f.url), "http://slow.test:%d/",
 		 http_fake_port(f.server));
 	http_fake_answer(f.server, OK, false);
 	submit(&g);
-	while (sem_trywait(&asked))
+	while (!slow.asked)
 		pass(1);
 	/* longer than it may take to connect, and than it may be silent */
 	f.pending++; /* its end would stop pass() */
 	while (loop_now_ms(f.loop) < start + 2700)
 		pass(100);
 	f.pending--;
-	sem_post(&released);
+	slow.released = true;
 	assert_int_equal(g.calls, 0);
 	loop_uv_run(f.loop);
 	assert_int_equal(g.rv, 0);
-	assert_int_equal(sem_trywait(&ended), 0);
+	assert_true(slow.ended);
 }
 
 /* A listener whose queue is full takes no connection. */
@@ -665,6 +688,8 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(broken_connections_may_be_tried_again),
 	  TEST_WITH(a_refused_connection_may_be_tried_again),
 	  TEST_TIMEOUT(silence_is_a_timeout),
+	  TEST_TIMEOUT(silence_on_a_reused_connection_is_a_timeout),
+	  TEST_TIMEOUT(silence_in_a_tls_handshake_is_a_timeout),
 	  TEST_TIMEOUT(silence_in_a_body_is_a_timeout),
 	  TEST_TIMEOUT(what_comes_while_the_loop_is_late_is_no_silence),
 	  TEST_WITH(a_body_that_is_refused_ends_the_request),
