@@ -297,12 +297,12 @@ void fs_negotiate(void *session, struct fuse_conn_info *conn)
 {
 	const struct fs *fs = session_owner_of(session);
 
-	/* The page cache of a node never changes, so it need not be checked
-	 * against attributes; listings are dropped by opendir. */
-	conn->want &=
-		~(unsigned)(FUSE_CAP_WRITEBACK_CACHE |
-			    FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_SPLICE_READ |
-			    FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
+	/* Keep only these of libfuse's defaults, which change between its
+	 * versions.  AUTO_INVAL_DATA is not needed: the page cache of a node
+	 * never changes, and opendir drops listings. */
+	conn->want &= FUSE_CAP_ASYNC_DIO | FUSE_CAP_ATOMIC_O_TRUNC |
+		      FUSE_CAP_IOCTL_DIR | FUSE_CAP_HANDLE_KILLPRIV |
+		      FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
 	conn->want |= conn->capable &
 		      (FUSE_CAP_ASYNC_READ | FUSE_CAP_PARALLEL_DIROPS |
 		       FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO |

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <linux/fuse.h>
 #include <stdatomic.h>
 #include <string.h>
@@ -28,6 +29,17 @@
 #define INIT2_DIRECT_MMAP (1u << 4) /* FUSE_DIRECT_IO_ALLOW_MMAP, of flags2 */
 #define UNIQUE_RESENT     (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
 enum { NOTIFY_RESEND = 7, UNIQUE_INTERRUPT = 1 };
+
+/* Flags of the answer to INIT that the handlers or libfuse's parser rely on. */
+#define INIT_BINDING                                                 \
+	(FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC | \
+	 FUSE_DONT_MASK | FUSE_POSIX_ACL | FUSE_HANDLE_KILLPRIV_V2 | \
+	 FUSE_DO_READDIRPLUS | FUSE_READDIRPLUS_AUTO |               \
+	 FUSE_EXPLICIT_INVAL_DATA | FUSE_SETXATTR_EXT)
+/* Flags that only some versions of libfuse send, and that the handlers work
+ * with either way.  Only read-only mountpoints have HANDLE_KILLPRIV. */
+#define INIT_HARMLESS \
+	(FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV | FUSE_INIT_EXT)
 
 enum {
 	DRAIN = 64, /* requests in one go; then the loop's others */
@@ -67,9 +79,9 @@ struct session {
 	struct memory *memory;
 	struct in_flight_long *long_requests; /* NULL unless they are kept */
 	struct session_options o;
-	bool replaying;     /* INIT's answer is not the kernel's business */
-	bool refused;       /* it differs from what the kernel was told */
-	bool logs_requests; /* the kernel cannot resend */
+	bool replaying; /* INIT's answer is not the kernel's business */
+	struct fuse_init_out wanted; /* our answer to the replayed INIT */
+	bool logs_requests;          /* the kernel cannot resend */
 	const struct fuse_in_header *request; /* whose handler runs */
 	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
@@ -165,13 +177,16 @@ static bool kernel_resends(const struct session *s)
 	return !s->o.no_resend && kernel_offers(s, INIT2_HAS_RESEND);
 }
 
+/* The answer to INIT that the kernel got.  It holds until the unmount. */
+static const struct fuse_init_out *agreed(const struct session *s)
+{
+	return (const void *)(s->memory->answer +
+			      sizeof(struct fuse_out_header));
+}
+
 static bool has_passthrough(const struct session *s)
 {
-	const struct fuse_init_out *out =
-		(const void *)(s->memory->answer +
-			       sizeof(struct fuse_out_header));
-
-	return out->flags2 & INIT2_PASSTHROUGH;
+	return agreed(s)->flags2 & INIT2_PASSTHROUGH;
 }
 
 bool session_has_passthrough(fuse_req_t req)
@@ -204,12 +219,8 @@ static void ask_for_passthrough(const struct session *s, struct iovec *body)
 /* A mountpoint that was made without it stays so. */
 static bool maps_direct(const struct session *s)
 {
-	const struct fuse_init_out *out =
-		(const void *)(s->memory->answer +
-			       sizeof(struct fuse_out_header));
-
 	if (s->memory->answer_len)
-		return out->flags2 & INIT2_DIRECT_MMAP;
+		return agreed(s)->flags2 & INIT2_DIRECT_MMAP;
 	return !s->o.no_direct_mmap && kernel_offers(s, INIT2_DIRECT_MMAP);
 }
 
@@ -255,13 +266,13 @@ static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
 }
 
 /*
- * The first process keeps and sends the answer; a later one compares, and sends
- * it if its predecessor may not have: if it had, the kernel says ENOENT.
+ * The first process keeps and sends the answer; a later one sends it only
+ * if its predecessor may not have: if it had, the kernel says ENOENT.
  */
 static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 {
 	struct memory *m = s->memory;
-	char answer[INIT_MAX];
+	char answer[INIT_MAX] = { 0 };
 	const size_t head = sizeof(struct fuse_out_header);
 	size_t len;
 
@@ -269,12 +280,7 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	ask_for_direct_mmap(s, &iov[n - 1]);
 	ask_for_writing(s, &iov[n - 1]);
 	len = flatten(answer, sizeof(answer), iov, n);
-	if (m->answer_len &&
-	    (m->answer_len != len ||
-	     memcmp(m->answer + head, answer + head, len - head) != 0)) {
-		s->refused = true;
-		return (ssize_t)len;
-	}
+	memcpy(&s->wanted, answer + head, sizeof(s->wanted));
 	if (m->answer_len)
 		return (ssize_t)len;
 	if (writev(fd, iov, n) < 0 && !(s->replaying && errno == ENOENT))
@@ -480,6 +486,32 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
 }
 
+static uint64_t init_flags(const struct fuse_init_out *out)
+{
+	return (uint64_t)out->flags2 << 32 | out->flags;
+}
+
+/*
+ * Checks that we can serve the kernel on the terms that it already has.  Our
+ * answer need not equal the first one.  libfuse puts its own minor version into
+ * it, but parses requests by the kernel's, and most other fields are tuning.
+ */
+static int check_agreement(const struct session *s, struct err *err)
+{
+	const struct fuse_init_out *has = agreed(s), *wants = &s->wanted;
+	const uint64_t missing = init_flags(wants) & ~init_flags(has);
+	const uint64_t extra = init_flags(has) & ~init_flags(wants);
+
+	if (has->major == wants->major && has->max_write <= wants->max_write &&
+	    !(missing & INIT_BINDING) && !(extra & ~(uint64_t)INIT_HARMLESS))
+		return 0;
+	return err_set(err, -EPROTO,
+		       "the mountpoint was created with other options or by an "
+		       "incompatible version of acached (FUSE flags %#" PRIx64
+		       ", not %#" PRIx64 "): unmount it and mount it again",
+		       init_flags(has), init_flags(wants));
+}
+
 /* libfuse wants an INIT first; the kernel says it once. */
 static int replay_init(struct session *s, struct err *err)
 {
@@ -490,12 +522,7 @@ static int replay_init(struct session *s, struct err *err)
 	fuse_session_process_buf(s->fuse, &buf);
 	s->replaying = false;
 	s->logs_requests = !kernel_resends(s);
-	if (s->refused)
-		return err_set(
-			err, -EPROTO,
-			"the mountpoint was created by an incompatible "
-			"version of acached: unmount it and mount it again");
-	return 0;
+	return m->answer_len ? check_agreement(s, err) : 0;
 }
 
 static void replay_one(void *owner, void *request, size_t len)

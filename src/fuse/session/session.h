@@ -55,8 +55,8 @@ struct session_options {
 	void (*ended)(void *owner);   /* the mountpoint is no more */
 };
 
-/* Fails if what the kernel was told by our predecessor is not what we would
- * tell it: the mountpoint must then be made anew. */
+/* Fails if a predecessor agreed on features with the kernel that we cannot
+ * serve: the mountpoint must then be made anew. */
 int session_new(struct session **out, struct loop *loop,
 		const struct session_options *o, struct err *err) MUST_CHECK;
 
