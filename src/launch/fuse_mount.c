@@ -569,6 +569,19 @@ bool fuse_mount_is_gone(const struct fuse_mount *m)
 	return poll(&p, 1, 0) > 0 && (p.revents & (POLLERR | POLLNVAL));
 }
 
+/* A pipe without a reader reports POLLERR, as a cut connection does. */
+void fuse_mount_disconnect(struct fuse_mount *m)
+{
+	int ends[2];
+
+	close(m->fd);
+	m->fd = -1;
+	if (pipe2(ends, O_CLOEXEC) == 0) {
+		close(ends[0]);
+		m->fd = ends[1];
+	}
+}
+
 static void detach_as_user(const char *point)
 {
 	char *const argv[] = { (char *)(uintptr_t) "fusermount3",

@@ -48,6 +48,10 @@ int fuse_mount_attach(struct fuse_mount *m, struct err *err) MUST_CHECK;
 /* Whether somebody has unmounted it, or cut the connection. */
 bool fuse_mount_is_gone(const struct fuse_mount *m);
 
+/* Closes /dev/fuse, which cuts the connection even without fusectl.  A handover
+ * needs a descriptor, so m->fd becomes one that fuse_mount_is_gone(). */
+void fuse_mount_disconnect(struct fuse_mount *m);
+
 /* Takes it away from the tree, if it is still there; who has files open keeps
  * them as long as the descriptor lives. */
 void fuse_mount_detach(struct fuse_mount *m);

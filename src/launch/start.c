@@ -311,6 +311,16 @@ static void end_mount(void *owner)
 	}
 }
 
+/* Programs that wait for the mountpoint get an error. */
+static void abandon_mount(void *owner)
+{
+	struct launch *l = owner;
+
+	fuse_abort(l->abort_fd);
+	l->abort_fd = -1;
+	fuse_mount_disconnect(&l->mount);
+}
+
 static void on_ready(void *owner, const char *addresses)
 {
 	const struct launch *l = owner;
@@ -452,6 +462,7 @@ static int supervise(struct launch *l, struct err *err)
 		.warn = on_warning,
 		.is_over = mount_is_gone,
 		.ending = end_mount,
+		.abandon = abandon_mount,
 		.announced = l->c->inherit_fd != 0,
 		.begin = handover_continue,
 		.request = handover_serve,

@@ -99,9 +99,37 @@ static void stop(struct supervisor *s)
 	s->stop_at = (int)s->o->n - 1;
 }
 
+static bool others_remain(struct supervisor *s, const struct child *c)
+{
+	const struct child *other;
+
+	for (other = s->children; other < end_of(s); other++)
+		if (other != c && other->state != CHILD_OVER)
+			return true;
+	return false;
+}
+
+/* The role is not needed any more. */
+static void on_over(struct supervisor *s, struct child *c)
+{
+	log_info("role ended", "child=%s", c->spec->name);
+	c->state = CHILD_OVER;
+	s->o->ending(s->o->owner);
+	if (!others_remain(s, c))
+		stop(s);
+}
+
 /* The first reason counts: later ones are its consequences. */
 static void give_up(struct supervisor *s, struct child *c, const char *how)
 {
+	if (c->spec->can_be_over && s->announced && others_remain(s, c)) {
+		log_error("giving up on the mountpoint; the other roles go on",
+			  "how=\"%s\" last_error=\"%s\" fix=\"%s\"", how,
+			  c->reason, "mount it again with acached --role=fuse");
+		s->o->abandon(s->o->owner);
+		on_over(s, c);
+		return;
+	}
 	if (s->rv == 0) {
 		s->rv = err_set(s->err, -ECHILD, "%s %s%s%s", c->spec->name,
 				how, c->reason[0] ? ": " : "", c->reason);
@@ -427,26 +455,6 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 		give_up(s, c, "crashes too often");
 	else if (!was_ready && failed_enough(c, status))
 		give_up(s, c, how);
-}
-
-static bool nothing_left(struct supervisor *s)
-{
-	struct child *c;
-
-	for (c = s->children; c < end_of(s); c++)
-		if (c->state != CHILD_OVER)
-			return false;
-	return true;
-}
-
-/* The role is not needed any more. */
-static void on_over(struct supervisor *s, struct child *c)
-{
-	log_info("role ended", "child=%s", c->spec->name);
-	c->state = CHILD_OVER;
-	s->o->ending(s->o->owner);
-	if (nothing_left(s))
-		stop(s);
 }
 
 static void on_command_end(struct supervisor *s, struct child *c, int status)

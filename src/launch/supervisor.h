@@ -12,7 +12,8 @@
  * A child that dies is started again at once if it had served for a while, else
  * after a pause that doubles up to 0.8 s.  We give up when it fails to become
  * ready several times in a row, when it dies too often, or when its first start
- * ends with a status: that will not get better.
+ * ends with a status: that will not get better.  That ends all children, unless
+ * the command has been ready and the child can_be_over.
  *
  * For a handover (handover/handover.h), the owner can suspend a child, try
  * another binary in its place, and adopt children from before an execve(2).
@@ -91,6 +92,9 @@ struct supervisor_options {
 	bool (*is_over)(void *owner);
 	/* Before such a child is ended, or because it is over. */
 	void (*ending)(void *owner);
+	/* Before `ending`, if we give up on such a child and the others go on.
+	 */
+	void (*abandon)(void *owner);
 
 	bool announced; /* `ready` was reported before an execve(2). */
 	/* Optional.  `begin` is called first, and `request` whenever

@@ -2,6 +2,7 @@
  * and the execution of the new binary.  handover.h has the overview. */
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,20 +183,47 @@ static void restart_unlock_api(struct launch *l)
 	l->api_lock = -1;
 }
 
-/* Brings the old children back, the most recently replaced one first. */
+/* An update may have removed a library that our own binary needs. */
+static bool restart_old_binary_starts(void)
+{
+	char name[] = "acached", option[] = "--version";
+	char *const argv[] = { name, option, NULL };
+	const struct spawn how = { .program = "/proc/self/exe",
+				   .argv = argv,
+				   .out_fd = open("/dev/null",
+						  O_WRONLY | O_CLOEXEC),
+				   .err_fd = -1 };
+	const pid_t pid = spawn(&how);
+
+	if (how.out_fd >= 0)
+		close(how.out_fd);
+	return pid > 0 && spawn_wait(pid) == 0;
+}
+
+/* Brings the old children back, the most recently replaced one first.  If they
+ * cannot start, the new children that serve are kept. */
 static void restart_roll_back(struct launch *l, struct supervisor *s,
 			      bool had_api)
 {
+	const bool old_starts = restart_old_binary_starts();
 	struct child_status child;
 	unsigned i = l->n_children;
+	bool wanted;
 
+	if (!old_starts)
+		log_error("the old binary no longer starts",
+			  "effect=\"%s\" fix=\"%s\"",
+			  "roles that run the new binary keep it",
+			  "run acached restart again");
 	handover_fall_back(l);
 	while (i-- > 0) {
 		child = supervisor_child(s, i);
 		if (!child.on_trial && child.state != CHILD_SUSPENDED)
 			continue;
-		supervisor_suspend(s, i);
-		if (had_api || strcmp(l->children[i].name, ROLE_API) != 0)
+		wanted = had_api || strcmp(l->children[i].name, ROLE_API) != 0;
+		if (old_starts || !wanted)
+			supervisor_suspend(s, i);
+		if (wanted)
 			supervisor_resume(s, i);
 		else
 			supervisor_retire(s, i);
@@ -223,7 +251,7 @@ static int restart_exec(struct launch *l, struct supervisor *s, struct err *err)
 
 int restart_run(struct launch *l, struct supervisor *s, struct err *err)
 {
-	const bool had_api = l->api_lock >= 0;
+	const bool had_api = l->api_lock >= 0, was_detached = l->detached;
 	unsigned i;
 	int rv = 0;
 
@@ -235,6 +263,11 @@ int restart_run(struct launch *l, struct supervisor *s, struct err *err)
 	if (!rv)
 		rv = restart_exec(l, s, err);
 	restart_roll_back(l, s, had_api);
+	if (l->detached && !was_detached)
+		err_wrap(err, rv,
+			 "%s is no longer mounted (mount it again with acached "
+			 "--role=fuse)",
+			 l->mount.point);
 	return rv;
 }
 

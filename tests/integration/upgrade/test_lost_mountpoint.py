@@ -1,0 +1,84 @@
+"""A mountpoint that no process can take over ends alone."""
+
+import contextlib
+import glob
+import os
+import struct
+
+import acached
+import pytest
+from fileio import errno_of, get, put
+from handover import Installed
+
+# The flags of the answer to INIT, in struct memory of fuse/session/session.c.
+FLAGS_AT = 16 + 256 + 16 + 12
+POSIX_LOCKS, WRITEBACK_CACHE = 1 << 1, 1 << 16
+
+
+def flip_agreed_flag(cluster, flag):
+    """Makes the mountpoint look like that of an incompatible release."""
+    for path in glob.glob("/proc/%d/fd/*" % cluster.started[0].pid):
+        if "memfd:acached-fuse" in os.readlink(path):
+            with open(path, "r+b") as f:
+                (flags,) = struct.unpack("I", os.pread(f.fileno(), 4, FLAGS_AT))
+                os.pwrite(f.fileno(), struct.pack("I", flags ^ flag), FLAGS_AT)
+
+
+@contextlib.contextmanager
+def only_the_mountpoint_ends(cluster):
+    put(cluster.at("written"), b"kept")
+    # Programs that this test starts would wait to close an ordinary descriptor.
+    fd = os.open(cluster.mountpoint, os.O_PATH)
+    yield
+    assert errno_of(os.fstatvfs, fd) in ("ENOTCONN", "ECONNABORTED")
+    os.close(fd)
+    acached.wait_for("it is unmounted",
+                     lambda: not acached.is_mounted(cluster.mountpoint))
+    assert "giving up on the mountpoint" in cluster.log_text()
+    assert cluster.fs("cat", "/written").stdout == "kept"
+
+
+def restart_fails(cluster, cause):
+    p = cluster.run("restart", cluster.state, check=False)
+    assert p.returncode == 1 and cause in p.stderr, p.stderr
+    assert cluster.mountpoint + " is no longer mounted" in p.stderr
+
+
+def test_after_a_crash_it_can_be_mounted_again(cluster):
+    cluster.start_writable()
+    servers = cluster.child("master"), cluster.child("worker")
+    with only_the_mountpoint_ends(cluster):
+        flip_agreed_flag(cluster, POSIX_LOCKS)
+        killed = cluster.kill("fuse")
+        acached.wait_for("it has died", lambda: not acached.alive(killed))
+    assert (cluster.child("master"), cluster.child("worker")) == servers
+    cluster.spawn("--role=fuse", "--state", cluster.state,
+                  cluster.mountpoint).wait_ready()
+    assert get(cluster.at("written")) == b"kept"
+    cluster.stop()
+
+
+def test_a_restart_reports_it_and_can_be_repeated(cluster):
+    cluster.start_writable()
+    with only_the_mountpoint_ends(cluster):
+        flip_agreed_flag(cluster, WRITEBACK_CACHE)
+        restart_fails(cluster, "incompatible version")
+    assert "Restarted master, worker:" in cluster.run(
+        "restart", cluster.state).stdout
+    cluster.stop()
+
+
+def test_no_role_goes_back_to_a_binary_that_has_lost_a_library(cluster):
+    installed, lib = Installed(cluster), os.path.join(cluster.dir, "lib")
+    os.mkdir(lib)
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setenv("LD_LIBRARY_PATH", lib)
+        cluster.start_writable()
+    with only_the_mountpoint_ends(cluster):
+        for name in "libfuse3.so.3", "libfuse3.so.4":
+            put(os.path.join(lib, name), b"")
+        installed.install_script(
+            'case "$*" in *--child=fuse*) exit 9;; esac\n'
+            'LD_LIBRARY_PATH= exec %s "$@"' % cluster.program)
+        restart_fails(cluster, "exited with status 9")
+    cluster.stop()
