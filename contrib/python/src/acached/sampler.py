@@ -20,8 +20,10 @@ DataLoader worker opens it:
         for images, labels in loader:
             ...
 
-The wrapped sampler can be of any kind, and its order is unchanged.  If the
-files are not on an acached mountpoint, the wrapper has no effect.
+Wrapping never changes the samples or their order.  Training frameworks see the
+class and the attributes of the wrapped sampler, and it advances only when the
+loader asks for an index.  Nothing is prefetched if its order cannot be known in
+advance, or if the files are not on an acached mountpoint.
 
 This file depends only on PyTorch.  So instead of installing the package, you
 can copy it into your project; examples/acached_sampler.py is the same file.
@@ -29,15 +31,21 @@ can copy it into your project; examples/acached_sampler.py is the same file.
 
 from __future__ import annotations
 
-import collections
+import copy
+import functools
 import itertools
+import logging
 import os
 import stat
+import sys
+import types
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from torch.utils.data import Dataset, Sampler, Subset
+import torch
+from torch.utils.data import (BatchSampler, Dataset, RandomSampler, Sampler,
+                              Subset, SubsetRandomSampler)
 
 # How many paths are sent before the loader gets their indices.  This is more
 # than the mountpoint prefetches.
@@ -46,6 +54,11 @@ CHUNK = 64  # indices yielded to the loader before more paths are sent
 # Limit, in bytes, on paths that the mountpoint has not accepted yet.  Beyond
 # it, the mountpoint is not keeping up, and prefetching stops for this epoch.
 MAX_PENDING = 4 << 20
+
+# These packages treat a sampler differently if it has `set_epoch` or `sampler`.
+FRAMEWORKS = {"accelerate", "lightning", "lightning_fabric",
+              "pytorch_lightning", "torchdata", "transformers"}
+TORCHDATA = "torchdata.stateful_dataloader.sampler"
 
 
 def path_in(dataset: Any) -> Callable[[int], str]:
@@ -56,20 +69,24 @@ def path_in(dataset: Any) -> Callable[[int], str]:
     `dataset` is itself such a function, it is returned unchanged.
     """
     if isinstance(dataset, Subset):
-        inner, indices = path_in(dataset.dataset), dataset.indices
-        return lambda index: inner(indices[index])
+        return functools.partial(_subset_path, path_in(dataset.dataset),
+                                 dataset.indices)
     samples: Any = getattr(dataset, "samples", None)
     if samples is None and callable(dataset):
         return dataset  # type: ignore[no-any-return]
     if samples is None:
         raise TypeError("%s has no list `samples` of paths; pass a function "
                         "from index to path" % type(dataset).__name__)
+    return functools.partial(_sample_path, samples)
 
-    def path(index: int) -> str:
-        item = samples[index]
-        return os.fspath(item[0] if isinstance(item, (tuple, list)) else item)
 
-    return path
+def _subset_path(path: Callable[[int], str], indices: Any, index: int) -> str:
+    return path(indices[index])
+
+
+def _sample_path(samples: Any, index: int) -> str:
+    item = samples[index]
+    return os.fspath(item[0] if isinstance(item, (tuple, list)) else item)
 
 
 class Order:
@@ -134,50 +151,250 @@ class Order:
 os.register_at_fork(after_in_child=Order.close_all)
 
 
-class PrefetchSampler(Sampler[int]):
-    """Yields the indices of `sampler`, while acached prefetches their files."""
+def _twin(sampler: Any) -> Any:
+    """Copies a sampler, with a private copy of its random number generator."""
+    twin = copy.copy(sampler)
+    generator = getattr(sampler, "generator", None) or torch.default_generator
+    twin.generator = torch.Generator(generator.device)
+    twin.generator.set_state(generator.get_state())
+    return twin
 
-    def __init__(self, sampler: Sampler[int],
+
+def _replay(sampler: Any, source: Any) -> Any:
+    """Returns an independent iterator with the indices that `source` is about
+    to yield, or None.  Only library code runs twice, because a user's sampler
+    may have side effects."""
+    method = getattr(sampler.__class__, "__iter__", None)
+    if method is RandomSampler.__iter__ and sampler.replacement:
+        twin = _twin(sampler)
+        if sampler.generator is None:  # It takes a seed from the global one.
+            seed = torch.empty((), dtype=torch.int64)
+            seed.random_(generator=twin.generator)
+            twin.generator.manual_seed(int(seed))
+        return iter(twin)
+    torchdata = sys.modules.get(TORCHDATA)
+    if type(sampler) is getattr(torchdata, "RandomSampler", None):
+        source = copy.copy(source)  # It has the position of a resumed epoch.
+        source.sampler = _twin(sampler)
+        return source
+    if type(sampler) in (SubsetRandomSampler, getattr(
+            torchdata, "StatefulDistributedSampler", None)):
+        return iter(_twin(sampler))
+    return None
+
+
+def _rest_of_list(source: Any) -> Any:
+    """If `source` is going through a list, range or array, possibly with `yield
+    from`, returns an independent iterator over the rest of that."""
+    while isinstance(source, types.GeneratorType):
+        source = source.gi_yieldfrom
+    kind = type(source).__name__
+    if kind in ("list_iterator", "tuple_iterator", "range_iterator") or (
+            kind == "iterator" and
+            hasattr(source.__reduce__()[1][0], "__array_interface__")):
+        return copy.copy(source)
+    raise TypeError("its order is not known in advance; make its __iter__() "
+                    "return iter(indices) for a list of indices")
+
+
+@functools.lru_cache(maxsize=16)
+def _warn_once(message: str) -> None:
+    logging.getLogger("acached").warning(message)
+
+
+class _Epoch:
+    """Stands in for a sampler's iterator, and announces the coming indices.
+
+    Reading ahead in the iterator itself would change the state that checkpoints
+    save, and the sequence of random numbers.  So the announced indices come
+    from a second iterator, and no fault in that can change a sample.
+    """
+
+    _active = False  # whether announcements continue
+    _source: Any = None
+
+    def __init__(self, own: types.SimpleNamespace) -> None:
+        self._own = own
+        self._source = iter(own.sampler)
+        self._order: Order | None = None
+        self._coming: Any = None
+        self._lead = 0  # items that were announced, but not yet yielded
+        self._active = True
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> Any:
+        return self._source.__class__
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._source, name)
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        return iter, (copy.copy(self._source),)
+
+    def __iter__(self) -> _Epoch:
+        return self
+
+    def __next__(self) -> Any:
+        if self._active and self._order is None:
+            self._attempt(self._start_replay)
+        try:
+            item = next(self._source)
+        except StopIteration:
+            self._active = False  # The last batches still need the list.
+            raise
+        if self._active and self._lead % CHUNK == 0:
+            self._attempt(self._announce, item)
+        self._lead -= 1
+        return item
+
+    def __del__(self) -> None:
+        if self._active and self._order:  # The loader stopped before the end.
+            self._order.close()
+
+    def _attempt(self, step: Callable[..., None], *arguments: Any) -> None:
+        try:
+            step(*arguments)
+        except Exception as e:
+            self._active = False
+            _warn_once("acached does not prefetch for the sampler %s: %r" % (
+                type(self._own.sampler).__name__, e))
+
+    def _start_replay(self) -> None:
+        self._coming = _replay(self._own.sampler, self._source)
+
+    def _paths(self, item: Any) -> Iterator[str]:
+        for index in item if isinstance(item, list) else [item]:
+            yield os.fspath(self._own.path(index))
+
+    def _announce(self, item: Any) -> None:
+        """`item` is the index or batch that is about to be yielded."""
+        if self._order is None:
+            self._order = self._own.order = Order(next(self._paths(item)))
+        elif self._lead == 0:  # The sampler has begun another list.
+            self._coming = None
+        if self._order.fd < 0:
+            self._active = False
+            return
+        if self._coming is None:
+            self._coming = itertools.chain([item], _rest_of_list(self._source))
+        width = max(1, len(item)) if isinstance(item, list) else 1
+        wanted = max(AHEAD // width, 2 * CHUNK) - self._lead
+        for coming in itertools.islice(self._coming, max(0, wanted)):
+            for path in self._paths(coming):
+                self._order.tell(path)
+            self._lead += 1
+        self._order.flush()
+
+
+def _hide_from_frameworks(name: str) -> None:
+    """Fails if a framework is looking up `name`, which only the wrapper has.
+    For example, Accelerate calls a data set's set_epoch() only if the sampler
+    has none, while users may call set_epoch() on any PrefetchSampler."""
+    module = sys._getframe(2).f_globals.get("__name__", "")
+    if module.partition(".")[0] in FRAMEWORKS:
+        raise AttributeError(name)
+
+
+@functools.lru_cache(maxsize=None)
+def _wrapper_class(kind: Any) -> Any:
+    """Lightning rebuilds a sampler by calling type(sampler).  So each kind has
+    its own wrapper class, and calling that constructs a plain sampler."""
+    members: dict[str, Any] = {
+        "__new__": lambda _, *args, **options: kind(*args, **options)}
+    if hasattr(kind, "__getitem__"):
+        members["__getitem__"] = lambda self, i: self._acached.sampler[i]
+    return type(kind.__name__, (PrefetchSampler,), members)
+
+
+def _allocate(cls: Any, kind: Any) -> Any:
+    return object.__new__(cls or _wrapper_class(kind))
+
+
+class PrefetchSampler(Sampler[int]):
+    """Stands in for `sampler`, while acached prefetches the files of its
+    indices.  isinstance() and attributes refer to the wrapped sampler."""
+
+    # The wrapper's `sampler`, `path` and `order`.  As plain attributes, they
+    # would hide those of the wrapped sampler.
+    _acached: Any = None
+
+    def __new__(cls, sampler: Any = None, dataset: Any = None, *args: Any,
+                **options: Any) -> Any:
+        if cls is not PrefetchSampler:
+            return object.__new__(cls)
+        if isinstance(sampler, BatchSampler) and \
+                vars(sampler).get("sampler") is not None:
+            # Lightning tests for this exact type, which no wrapper can have.
+            # It would also repeat an assignment on the copy that it makes.
+            vars(sampler)["sampler"] = PrefetchSampler(sampler.sampler, dataset)
+            return sampler
+        return _allocate(None, sampler.__class__)
+
+    def __init__(self, sampler: Iterable[Any],
                  dataset: Dataset[Any] | Callable[[int], str]) -> None:
         """`dataset` is a data set that path_in() supports, or a function that
         maps an index to a file path."""
-        self.sampler = sampler
-        self.path = path_in(dataset)
-        self.order: Order | None = None
+        if type(sampler) is _wrapper_class(sampler.__class__):
+            sampler = vars(sampler)["_acached"].sampler  # Wrap it only once.
+        self.__setstate__({"sampler": sampler, "path": path_in(dataset)})
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> Any:
+        return self._acached.sampler.__class__ if self._acached else type(self)
+
+    def __getattr__(self, name: str) -> Any:
+        own = self._acached
+        if own is None:
+            raise AttributeError(name)
+        if hasattr(own.sampler, name) or name not in vars(own):
+            return getattr(own.sampler, name)
+        _hide_from_frameworks(name)
+        return getattr(own, name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        own = self._acached
+        if own and name in vars(own) and not hasattr(own.sampler, name):
+            setattr(own, name, value)
+        elif own and name not in vars(self) and (
+                hasattr(own.sampler, name) or hasattr(own.sampler, "__dict__")):
+            setattr(own.sampler, name, value)
+        else:
+            object.__setattr__(self, name, value)
 
     def __len__(self) -> int:
-        return len(self.sampler)
+        return len(self._acached.sampler)
+
+    def __bool__(self) -> bool:
+        return bool(self._acached.sampler)
 
     def __iter__(self) -> Iterator[int]:
-        self.order = None  # Discards the previous epoch's list.
-        source = iter(self.sampler)
-        for first in source:
-            self.order = Order(self.path(first))
-            source = itertools.chain([first], source)
-            break
-        if self.order is None or self.order.fd < 0:
-            yield from source
-            return
-        queued: collections.deque[int] = collections.deque()
-        while True:
-            for index in itertools.islice(source, AHEAD - len(queued)):
-                self.order.tell(self.path(index))
-                queued.append(index)
-            if not queued:
-                return
-            self.order.flush()
-            for _ in range(min(CHUNK, len(queued))):
-                try:
-                    yield queued.popleft()
-                except GeneratorExit:  # the loader stops before the end
-                    self.order.close()
-                    raise
+        self._acached.order = None  # Discards the previous epoch's list.
+        return _Epoch(self._acached)
 
-    def set_epoch(self, epoch: int) -> None:
-        """Forwards the epoch to a sampler that uses it (DistributedSampler)."""
-        if hasattr(self.sampler, "set_epoch"):
-            self.sampler.set_epoch(epoch)
+    @property
+    def set_epoch(self) -> Any:
+        """The sampler's set_epoch(), or else a function that does nothing."""
+        if hasattr(self._acached.sampler, "set_epoch"):
+            return self._acached.sampler.set_epoch
+        _hide_from_frameworks("set_epoch")
+        return lambda epoch: None
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        kind = self.__class__
+        cls = None if type(self) is _wrapper_class(kind) else type(self)
+        return _allocate, (cls, kind), self.__getstate__()
+
+    def __copy__(self) -> Any:
+        twin, state = object.__new__(type(self)), self.__getstate__()
+        twin.__setstate__({**state, "sampler": copy.copy(state["sampler"])})
+        return twin
 
     def __getstate__(self) -> dict[str, Any]:
         """A pickled copy opens its own prefetch list."""
-        return {**self.__dict__, "order": None}
+        return {**vars(self), **vars(self._acached), "_acached": None,
+                "order": None}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        own = {name: state.pop(name, None)
+               for name in ("sampler", "path", "order")}
+        self.__dict__.update(state, _acached=types.SimpleNamespace(**own))
