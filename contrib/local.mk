@@ -32,6 +32,7 @@ EXTRA_DIST += %D%/python/build-wheel
 EXTRA_DIST += %D%/python/pyproject.toml
 EXTRA_DIST += %D%/python/setup.py
 EXTRA_DIST += %D%/python/src/acached/__init__.py
+EXTRA_DIST += %D%/python/src/acached/_blockcache.py
 EXTRA_DIST += %D%/python/src/acached/_cluster.py
 EXTRA_DIST += %D%/python/src/acached/_file.py
 EXTRA_DIST += %D%/python/src/acached/_library.py

@@ -232,6 +232,11 @@ struct acached_list;
 int acached_list(struct acached *cluster, const char *path,
 		 struct acached_list **out);
 
+/* Like acached_list(), but the master first looks the path up in its storage,
+ * and lists it again.  Available since 0.4.0. */
+int acached_list_refreshed(struct acached *cluster, const char *path,
+			   struct acached_list **out);
+
 /*
  * Gets the next entry.  Returns 1 for an entry, 0 at the end of the directory,
  * or a negative errno value.  The order is unspecified, and "." and ".." are

@@ -385,6 +385,7 @@ static void op_stat(struct fetch_op *op, bool refresh)
 	}
 	dir = op->item->path[len] ? mem_strn(op->item->path, len) : NULL;
 	op->at = OP_STAT;
+	refresh |= op->item->refresh;
 	client_run(c, &op->stat,
 		   client_stat(dir ? dir : op->item->path, refresh), on_stat);
 	free(dir);

@@ -24,6 +24,7 @@ struct fetch_item {
 	 * memory_get(), and the caller owns it on success. */
 	void *buf;
 	uint64_t room;
+	bool refresh; /* the master checks the storage first */
 
 	int code;         /* 0, or a negative error code */
 	struct attr attr; /* `version` and `target` are empty */

@@ -29,6 +29,7 @@ struct list_job {
 	struct engine_job job;
 	struct cluster_call call;
 	struct acached_list *list;
+	bool refresh;
 	int code;
 };
 
@@ -75,6 +76,8 @@ static void begin_paging(struct engine_job *job)
 		.id = l->id,
 		.after = l->after,
 		.after_name = l->n ? l->at[l->n - 1].name : NULL,
+		.entries = p->refresh ? CLIENT_ENTRIES_REFRESHED
+				      : CLIENT_ENTRIES_ALL,
 	};
 
 	client_run(job->engine->client, &p->call, client_list(&page), on_page);
@@ -87,11 +90,12 @@ static void cancel_paging(struct engine_job *job)
 
 /* Fetches the next page.  The engine is looked up each time, because the
  * process may have forked. */
-static int next_page(struct acached_list *l)
+static int next_page(struct acached_list *l, bool refresh)
 {
 	struct list_job p = {
 		.job = { .begin = begin_paging, .cancel = cancel_paging },
 		.list = l,
+		.refresh = refresh,
 	};
 	struct engine *e;
 	int rv = library_engine(l->cluster, &l->route, &e);
@@ -102,11 +106,12 @@ static int next_page(struct acached_list *l)
 	return p.code ? library_fail(p.code, &p.call.err, l->path) : 0;
 }
 
-int acached_list(struct acached *c, const char *path, struct acached_list **out)
+static int list_start(struct acached *c, const char *path, bool refresh,
+		      struct acached_list **out)
 {
 	LIBRARY_DEFERS_CANCEL;
 	struct mountpoint_snapshot *mounts = library_mounts(c);
-	struct fetch_item dir = { 0 };
+	struct fetch_item dir = { .refresh = refresh };
 	struct acached_list *l;
 	struct engine *e;
 	struct library_route route;
@@ -133,7 +138,7 @@ int acached_list(struct acached *c, const char *path, struct acached_list **out)
 	l->route = route;
 	l->path = dir.path;
 	l->id = dir.attr.id;
-	rv = next_page(l);
+	rv = next_page(l, refresh);
 	if (rv)
 		acached_list_close(l);
 	else
@@ -141,11 +146,22 @@ int acached_list(struct acached *c, const char *path, struct acached_list **out)
 	return rv;
 }
 
+int acached_list(struct acached *c, const char *path, struct acached_list **out)
+{
+	return list_start(c, path, false, out);
+}
+
+int acached_list_refreshed(struct acached *c, const char *path,
+			   struct acached_list **out)
+{
+	return list_start(c, path, true, out);
+}
+
 int acached_list_next(struct acached_list *l, const char **name,
 		      struct acached_stat *out, size_t size)
 {
 	LIBRARY_DEFERS_CANCEL;
-	int rv = l->next == l->n && l->more ? next_page(l) : 0;
+	int rv = l->next == l->n && l->more ? next_page(l, false) : 0;
 
 	if (rv || l->next == l->n)
 		return rv;

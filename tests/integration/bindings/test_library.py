@@ -121,9 +121,9 @@ def test_only_public_symbols_are_exported(installed):
         declared = set(re.findall(r"\b(acached_\w+)\(", re.sub(
             r"/\*.*?\*/", "", f.read(), flags=re.S)))
     shared = installed.run("nm", "-D", "--defined-only", installed.so)
-    names = re.findall(r" [A-Z] (\S+)@@ACACHED_0$", shared, re.M)
+    names = re.findall(r" [A-Z] (\S+)@@ACACHED_0(?:\.4)?$", shared, re.M)
     assert set(names) == declared
-    assert len(shared.splitlines()) == len(declared) + 1  # the symbol version
+    assert len(shared.splitlines()) == len(declared) + 2  # the symbol versions
     static = installed.run("nm", "-g", "--defined-only", installed.archive)
     assert set(re.findall(r" [A-Z] (\S+)$", static, re.M)) == declared
 

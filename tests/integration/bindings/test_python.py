@@ -110,8 +110,9 @@ def wait_held(served, n):
 
 
 def test_the_package_has_the_version_of_the_program_and_type_hints(
-        site, cluster):
+        site, package, cluster):
     version = cluster.run("--version").stdout.split()[1]
+    assert package.__version__ == version
     assert (site / ("acached-%s.dist-info" % version)).is_dir()
     assert (site / "acached" / "py.typed").exists()
 

@@ -72,13 +72,15 @@ class Cluster:
              encode(path), c.byref(found), c.sizeof(found), path=path)
         return found.to_stat()
 
-    def listdir(self, path: Path) -> dict[str, Stat]:
+    def listdir(self, path: Path, *, refresh: bool = False) -> dict[str, Stat]:
         """Returns a directory's entries as a dict from name to attributes,
-        sorted by name.  Symbolic links among the entries are not followed."""
+        sorted by name.  Symbolic links among the entries are not followed.
+        With `refresh`, the master first lists the storage again."""
         cluster = alive(self._handle, "cluster")
         listing = Handle(library().acached_list_close, cluster)
-        call(library().acached_list, cluster, encode(path), c.byref(listing),
-             path=path)
+        call(library().acached_list_refreshed if refresh
+             else library().acached_list,
+             cluster, encode(path), c.byref(listing), path=path)
         name, found, entries = c.c_char_p(), CStat(), []
         while call(library().acached_list_next, listing, c.byref(name),
                    c.byref(found), c.sizeof(found), path=path):
@@ -87,7 +89,7 @@ class Cluster:
 
     def open(self, path: Path) -> File:
         """Opens a file in binary mode.  For text, use io.TextIOWrapper."""
-        return File(RawFile(alive(self._handle, "cluster"), path))
+        return File(RawFile(self, path))
 
     def read(self, path: Path) -> bytes:
         """Reads one whole file."""

@@ -7,7 +7,7 @@ import errno
 import io
 import operator
 import os
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ._library import (CStat, Handle, Path, Stat, alive, call, encode, library,
                        new_bytes)
@@ -15,18 +15,22 @@ from ._library import (CStat, Handle, Path, Stat, alive, call, encode, library,
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
+    from ._cluster import Cluster
+
 
 class RawFile(io.RawIOBase):
     """An unbuffered file that reads directly into the caller's buffer."""
 
     mode = "rb"
 
-    def __init__(self, cluster: Handle, path: Path) -> None:
+    def __init__(self, owner: Cluster, path: Path) -> None:
+        cluster = alive(owner._handle, "cluster")
         handle, attributes = Handle(library().acached_close, cluster), CStat()
         call(library().acached_open, cluster, encode(path), c.byref(handle),
              path=path)
         call(library().acached_fstat, handle, c.byref(attributes),
              c.sizeof(attributes))
+        self.cluster = owner
         self.name = os.fsdecode(path)
         self.stat = attributes.to_stat()
         self._handle: Handle | None = handle
@@ -81,6 +85,11 @@ class File(io.BufferedReader):
 
     raw: RawFile
 
+    def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
+        """A pickled copy opens the same version at the same position."""
+        return _reopen, (self.raw.cluster, self.raw.name, self.raw.stat.version,
+                         self.tell())
+
     @property
     def size(self) -> int:
         return self.raw.stat.size
@@ -93,3 +102,13 @@ class File(io.BufferedReader):
         """Reads at `offset` without moving the file position, so threads can
         share the file.  Returns fewer bytes only at the end of the file."""
         return self.raw.pread(size, offset)
+
+
+def _reopen(cluster: Cluster, path: str, version: int, position: int) -> File:
+    file = cluster.open(path)
+    if file.stat().version != version:
+        file.close()
+        raise OSError(errno.ESTALE, "the file was replaced after it was "
+                      "opened; open it again", path)
+    file.seek(position)
+    return file

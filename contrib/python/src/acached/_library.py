@@ -77,6 +77,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "acached_fstat": (c.c_int, POINTER, POINTER, SIZE),
     "acached_close": (None, POINTER),
     "acached_list": (c.c_int, POINTER, c.c_char_p, POINTER),
+    "acached_list_refreshed": (c.c_int, POINTER, c.c_char_p, POINTER),
     "acached_list_next": (c.c_int, POINTER, POINTER, POINTER, SIZE),
     "acached_list_close": (None, POINTER),
     "acached_error": (c.c_char_p,),
@@ -100,8 +101,9 @@ def library() -> c.CDLL:
         raise ImportError(f"{e}: install acached and run ldconfig, or set "
                           f"LIBACACHED to the path of {SONAME}") from None
     for name, (result, *arguments) in PROTOTYPES.items():
-        function = getattr(loaded, name)
-        function.restype, function.argtypes = result, arguments
+        # A function that an older library lacks fails only when it is used.
+        if function := getattr(loaded, name, None):
+            function.restype, function.argtypes = result, arguments
     return loaded
 
 

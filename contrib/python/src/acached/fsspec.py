@@ -2,18 +2,24 @@
 
 A URL has no host: acached://images/1.png and acached:///images/1.png both mean
 /images/1.png in the namespace.  This module caches nothing, not even listings.
+
+fsspec's base class treats most errors as missing files.  The methods here raise
+them, so that an outage never looks like a smaller data set.
 """
 
 from __future__ import annotations
 
 import datetime
 import errno
+import fnmatch
 import os
 import posixpath
+from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 from fsspec import AbstractFileSystem
 
+from ._blockcache import CachedFile, RawCachedFile
 from ._cluster import Cluster
 from ._file import File
 from ._library import Path, Stat
@@ -30,6 +36,25 @@ def _describe(path: str, stat: Stat) -> dict[str, Any]:
     return {"name": path, "type": kind, "size": stat.size, "mode": stat.mode,
             "mtime": stat.mtime_ns / 1e9, "uid": stat.uid, "gid": stat.gid,
             "version": stat.version}
+
+
+def _may_contain(directory: str, pattern: str) -> bool:
+    """Returns False only if no path below `directory` can match `pattern`."""
+    for name, wanted in zip(filter(None, directory.split("/")),
+                            filter(None, pattern.split("/"))):
+        if "**" in wanted or "[" in wanted:  # fsspec's versions differ in "[".
+            break
+        if not fnmatch.fnmatchcase(name, wanted):
+            return False
+    return True
+
+
+def _local_version(path: Any) -> tuple[int, int] | None:
+    """Returns a value that changes when a local regular file is written."""
+    if not isinstance(path, (str, os.PathLike)) or os.path.islink(path) or \
+            not os.path.isfile(path):
+        return None
+    return os.path.getsize(path), os.stat(path).st_mtime_ns
 
 
 class AcachedFileSystem(AbstractFileSystem):
@@ -87,20 +112,97 @@ class AcachedFileSystem(AbstractFileSystem):
         target = self._find_stat(path) if stat.is_symlink() else None
         return _describe(path, target if target and target.is_file() else stat)
 
-    def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
+    def ls(self, path: str, detail: bool = True, refresh: bool = False,
+           **options: Any) -> list[Any]:
         path = self._strip_protocol(path)
         try:
+            listed = self.cluster.listdir(NAMESPACE + path, refresh=refresh)
             entries = [self._describe_entry(posixpath.join(path, name), stat)
-                       for name, stat
-                       in self.cluster.listdir(NAMESPACE + path).items()]
+                       for name, stat in listed.items()]
         except NotADirectoryError:
             entries = [self.info(path)]
         return entries if detail else [entry["name"] for entry in entries]
 
-    def _open(self, path: str, mode: str = "rb", **options: Any) -> File:
+    def _list_for_walk(self, path: str, siblings: set[str] | None,
+                       refresh: bool) -> list[Any] | None:
+        """Returns None for a missing directory, unless it may have been renamed
+        since its parent was listed with the directories `siblings`."""
+        try:
+            return self.ls(path, refresh=refresh)
+        except OSError as e:
+            if e.errno not in ABSENT:
+                raise
+        if siblings is not None and any(
+                entry["type"] == "directory" and entry["name"] not in siblings
+                for entry in self._list_for_walk(posixpath.dirname(path), None,
+                                                 refresh) or []):
+            raise OSError(errno.ESTALE, "the directory may have been renamed "
+                          "during the walk; try again", path)
+        return None
+
+    def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True,
+             on_error: str | Callable[[OSError], object] | None = None, *,
+             detail: bool = False, refresh: bool = False, _pattern: str = "",
+             **options: Any) -> Iterator[tuple[str, Any, Any]]:
+        """By default, raises every error except that a directory is missing.
+        find(), glob(), du() and all recursive calls are built on this."""
+        def visit(top: str, depth: int,
+                  siblings: set[str] | None) -> Iterator[tuple[str, Any, Any]]:
+            try:
+                entries = self.ls(top, refresh=refresh) if on_error else \
+                    self._list_for_walk(top, siblings, refresh)
+            except OSError as e:
+                if callable(on_error):
+                    on_error(e)
+                elif on_error in (None, "raise"):
+                    raise
+                return
+            if entries is None:
+                return
+            dirs: Any = {}
+            files: Any = {}
+            for entry in entries:  # A file lists itself, with the name "".
+                group = dirs if entry["type"] == "directory" else files
+                group[entry["name"][len(top):].lstrip("/")] = entry
+            known = {entry["name"] for entry in dirs.values()}
+            if not detail:
+                dirs, files = list(dirs), list(files)
+            if topdown:
+                yield top, dirs, files
+            for name in dirs if maxdepth is None or depth < maxdepth else ():
+                below = posixpath.join(top, name)
+                if _may_contain(below, _pattern):
+                    yield from visit(below, depth + 1, known)
+            if not topdown:
+                yield top, dirs, files
+
+        return visit(self._strip_protocol(path), 1, None)
+
+    def glob(self, path: str, *arguments: Any, **options: Any) -> Any:
+        """Skips the directories that cannot match, and so their errors."""
+        return super().glob(path, *arguments, **options,
+                            _pattern=self._strip_protocol(path))
+
+    def get_file(self, rpath: str, lpath: Any = None, *arguments: Any,
+                 **options: Any) -> None:
+        """Removes an incomplete copy, which simplecache:: would serve."""
+        before = _local_version(lpath)
+        try:
+            super().get_file(rpath, lpath, *arguments, **options)
+        except BaseException:
+            if _local_version(lpath) not in (None, before):
+                os.remove(lpath)
+            raise
+
+    def _open(self, path: str, mode: str = "rb", block_size: int | None = None,
+              **options: Any) -> File:
         if mode != "rb":
             self._refuse()
-        return self.cluster.open(NAMESPACE + self._strip_protocol(path))
+        path = self._strip_protocol(path)
+        if options.get("cache_type") == "none":  # blockcache:: passes this.
+            return CachedFile(RawCachedFile(self.cluster, NAMESPACE + path),
+                              path, block_size or self.blocksize)
+        return self.cluster.open(NAMESPACE + path)
 
     def cat_file(self, path: str, start: int | None = None,
                  end: int | None = None, **options: Any) -> bytes:

@@ -1,0 +1,174 @@
+"""The acached:// file system with Debian's fsspec and with a current one."""
+
+import os
+import subprocess
+import sys
+import textwrap
+
+import acached
+import clients
+import library
+import pytest
+
+PRELUDE = """
+import errno, os, pickle, fsspec
+from pathlib import Path
+from acached.fsspec import AcachedFileSystem
+
+fsspec.register_implementation("acached", AcachedFileSystem, clobber=True)
+fs = fsspec.filesystem("acached")
+
+def errno_of(call, *args, **options):
+    try:
+        return "no error", call(*args, **options)
+    except OSError as e:
+        return e.errno
+
+def store(name, data):
+    Path("storage", name).parent.mkdir(parents=True, exist_ok=True)
+    Path("new").write_bytes(data)
+    os.replace("new", "storage/" + name)
+    return data
+
+def cached(kind, path, **options):
+    return fsspec.open(kind + "::acached://" + path,
+                       **{kind: {"cache_storage": kind, **options}})
+"""
+
+
+@pytest.fixture(params=["debian", "current"])
+def run(request, program, cluster, tmp_path):
+    """Runs a script beside `storage`, which is the root of the namespace."""
+    python = sys.executable
+    if request.param == "current":
+        clients.skip_without("frameworks")
+        python = clients.home("frameworks/env/bin/python")
+    (tmp_path / "storage").mkdir()
+    cluster.start("--ufs", "file://%s/storage" % tmp_path, mountpoint=False)
+    env = dict(os.environ, LIBACACHED=library.beside(program),
+               PYTHONPATH=os.path.join(acached.TOP, "contrib/python/src"),
+               ACACHED_MASTER="unix:%s/master/sock" % cluster.state)
+    return lambda script: subprocess.run(
+        [python, "-Bc", PRELUDE + textwrap.dedent(script)], env=env,
+        cwd=tmp_path, check=True, timeout=120)
+
+
+def deny(bucket, kind):
+    """The storage refuses requests, as it does when its keys have expired."""
+    bucket.proxy.inject({"fault": "status", "kind": kind, "status": 403,
+                         "code": "AccessDenied"})
+
+
+def test_a_directory_that_cannot_be_listed_is_an_error(run, cluster, bucket):
+    for key in "a/1", "b/2":
+        bucket.put(key, b"x")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    run("fs.ls('/s3'), fs.cat('/s3/a/*')")
+    deny(bucket, "any")
+    run("""
+        calls = '''fs.find("/s3"); fs.glob("/s3/*/*"); fs.glob("/s3/**")
+                fs.glob("/s3/[ab]/?"); fs.du("/s3"); list(fs.walk("/s3"))
+                list(fs.walk("/s3", topdown=False)); fs.cat("/s3/*/*")
+                fs.cat("/s3", recursive=True); fs.expand_path("/s3", True)
+                fs.get("/s3", "copy", True); list(fs.get_mapper("/s3"))
+                fsspec.open_files("acached://s3/*/*"); fs.exists("/s3/b/2")
+                fs.lexists("/s3/b/2"); fs.isdir("/s3/b/2"); fs.isfile("/s3/b/2")
+                cached("blockcache", "s3/a/1").fs.find("/s3")
+                fs.ls("/s3/a", refresh=True)'''
+        for call in calls.replace(";", "\\n").split("\\n"):
+            assert errno_of(eval, call, globals()) == errno.EACCES, call
+    """)
+
+
+def test_a_walk_skips_only_what_is_absent_or_unwanted(run, cluster, bucket):
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    deny(bucket, "any")
+    run("""
+        for name in "set/a/1", "set/b/2", "set/c/3":
+            store(name, b"x")
+        assert len(fs.find("/", on_error="omit", refresh=True)) == 3
+        errors = []
+        assert len(list(fs.walk("/", on_error=errors.append))) == 5
+        assert [e.errno for e in errors] == [errno.EACCES]
+        assert fs.glob("/se*/a/*") == fs.find("/set/a/1") == ["/set/a/1"]
+        assert fs.find("/none") == fs.glob("/set/a/1/x/*") == []
+        assert list(fs.walk("/set", 1)) == [("/set", ["a", "b", "c"], [])]
+        assert list(fs.walk("/set", topdown=False))[-1][0] == "/set"
+
+        walk = fs.walk("/set", refresh=True)
+        next(walk)[1].remove("b")
+        os.rename("storage/set/c", "removed")
+        assert list(walk) == [("/set/a", [], ["1"])]
+        walk = fs.walk("/set", refresh=True)
+        next(walk)
+        os.rename("storage/set/b", "storage/set/renamed")
+        assert errno_of(list, walk) == errno.ESTALE
+    """)
+
+
+def test_refresh_shows_changes_in_the_storage(run):
+    run("""
+        assert fs.ls("/") == []
+        store("d/1", b"x")
+        assert fs.ls("/d", False, refresh=True) == ["/d/1"]
+        store("d/2", b"x")
+        os.remove("storage/d/1")
+        assert fs.ls("/d", False) == ["/d/1"]
+        assert fs.ls("/d", False, refresh=True) == ["/d/2"]
+        store("d/2", b"longer")
+        assert fs.ls("/d/2", refresh=True)[0]["size"] == 6
+    """)
+
+
+def test_a_pickled_file_keeps_its_position_and_version(run):
+    run("""
+        store("f", b"0123456789")
+        for opened in fs.open("/f"), cached("blockcache", "f"):
+            with opened as file:
+                file.read(3)
+                saved = pickle.dumps(file)
+                assert pickle.loads(saved).read() == file.read() == b"3456789"
+        store("f", b"other")
+        fs.ls("/", refresh=True)
+        assert errno_of(pickle.loads, saved) == errno.ESTALE
+    """)
+
+
+def test_blockcache_keeps_the_blocks_of_one_version(run):
+    run("""
+        store("empty", b"")
+        with cached("blockcache", "empty") as file:
+            assert file.read() == b""
+        for check in False, True:
+            name = str(check)
+            old = store(name, os.urandom(2 * fs.blocksize))
+            fs.ls("/", refresh=True)
+            for _ in range(2):
+                with cached("blockcache", name, check_files=check) as file:
+                    file.seek(-9, os.SEEK_END)
+                    assert file.read() == old[-9:] and file.cache.blocks == {1}
+            new = store(name, old[::-1])
+            fs.ls("/", refresh=True)
+            for _ in range(2):
+                with cached("blockcache", name, check_files=check) as file:
+                    assert file.read(5) + file.read() == new
+            assert file.closed and os.path.isfile(file.name)  # the local copy
+    """)
+
+
+def test_a_failed_read_leaves_nothing_in_a_local_cache(run, cluster, bucket):
+    bucket.put("f", b"x" * (9 << 20))
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    script = """
+        def read(kind):
+            with cached(kind, "s3/f") as file:
+                return file.read() == b"x" * (9 << 20)
+
+        for kind in "blockcache", "simplecache", "filecache":
+            assert errno_of(read, kind) == %s, kind
+    """
+    run("fs.open('/s3/f').close()")
+    deny(bucket, "get")
+    run(script % "errno.EACCES")
+    bucket.proxy.clear()
+    run(script % "('no error', True)")
