@@ -4,7 +4,8 @@
  * The first pass removes files.  Each is looked up with the user's permissions,
  * and the removals are pipelined so that the journal can group-commit them.
  * The second pass handles directories, one key at a time: those that the keys
- * name, and those that have become empty (prune.h).
+ * name, and those that have become empty (prune.h).  It takes the keys in
+ * descending order, so that a directory comes after everything below it.
  *
  * Deleting a missing key succeeds, unless the request has a condition.  The key
  * "a" never removes a directory, and "a/" removes only a directory.  A
@@ -25,6 +26,7 @@ enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20, REMOVALS_MAX = 32 };
 
 struct delete_key {
 	const char *key;
+	size_t position;             /* in the request */
 	const char *etags;           /* from If-Match or <ETag>, or NULL */
 	struct s3_location location; /* has no path if the key is invalid */
 	bool is_removed;             /* by this request */
@@ -197,6 +199,13 @@ static void directories_next(struct api_request *req, int code ATTR_UNUSED)
 		prune_above(req);
 }
 
+static int keys_descending(const void *a, const void *b)
+{
+	const struct delete_key *x = a, *y = b;
+
+	return strcmp(y->key, x->key);
+}
+
 /* ---- files ---- */
 
 static void files_next(struct api_request *req, int code);
@@ -275,6 +284,7 @@ static void files_next(struct api_request *req, int code ATTR_UNUSED)
 		return;
 	}
 	d->at = 0;
+	qsort(d->keys, d->n_keys, sizeof(*d->keys), keys_descending);
 	directories_next(req, 0);
 }
 
@@ -294,6 +304,7 @@ void s3_delete_object(struct s3_request *s)
 
 	d->respond = single_respond;
 	d->keys = api_request_own(&s->base, mem_alloc(sizeof(*d->keys)));
+	d->keys->key = s->at.key;
 	d->keys[d->n_keys++].location = s->at;
 	if (s3_write_check_matching(&d->prune.w)) {
 		s3_fail_code(s, -EBADMSG);
@@ -305,11 +316,19 @@ void s3_delete_object(struct s3_request *s)
 
 /* ---- DeleteObjects ---- */
 
+static int keys_by_position(const void *a, const void *b)
+{
+	const struct delete_key *x = a, *y = b;
+
+	return (x->position > y->position) - (x->position < y->position);
+}
+
 static void batch_respond(struct delete_op *d)
 {
 	const struct delete_key *k;
 	struct text t = { 0 };
 
+	qsort(d->keys, d->n_keys, sizeof(*d->keys), keys_by_position);
 	s3_xml_begin(&t, "DeleteResult");
 	for (k = d->keys; k < d->keys + d->n_keys; k++) {
 		if (k->location.path)
@@ -341,7 +360,7 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 	if (strcmp(e->path, "Delete/Quiet") == 0)
 		d->quiet = strcmp(e->text, "true") == 0;
 	else if (strcmp(e->path, "Delete/Object") == 0)
-		d->n_keys++;
+		k->position = d->n_keys++;
 	if (strncmp(e->path, inside, strlen(inside)) != 0)
 		return;
 	name = e->path + strlen(inside);

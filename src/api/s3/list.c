@@ -228,6 +228,22 @@ static void on_page(struct api_request *req, int code,
 	walk_continue(s);
 }
 
+/* A directory that was created by a PUT is an object of its own, a marker.  It
+ * outlives the keys below it, so a recursive delete must find it listed. */
+static void on_directory_xattrs(struct api_request *req, int code,
+				const schema_xattr_array *xattrs, void *arg)
+{
+	struct s3_walk *w = arg;
+
+	if (code) {
+		on_page(req, code, NULL);
+		return;
+	}
+	if (xattrs && files_xattr(xattrs, S3_META_XATTR))
+		s3_walk_add_marker(w);
+	files_list(req, w->directory, w->after.at, w->limit, on_page);
+}
+
 static void on_checked(struct api_request *req, int code)
 {
 	struct object_listing *l = s3_of(req)->state;
@@ -237,11 +253,12 @@ static void on_checked(struct api_request *req, int code)
 			 "cannot list %s (use a delimiter or another prefix to "
 			 "skip it)",
 			 l->path);
-	if (code)
-		on_page(req, code, NULL);
+	if (!code && l->walk.first &&
+	    l->walk.directory->flags & ATTR_HAS_XATTRS)
+		files_xattrs(req, l->walk.directory, on_directory_xattrs,
+			     &l->walk);
 	else
-		files_list(req, l->walk.directory, l->walk.after.at,
-			   l->walk.limit, on_page);
+		on_directory_xattrs(req, code, NULL, &l->walk);
 }
 
 static void on_followed(struct api_request *req, int code,

@@ -263,9 +263,10 @@ void s3_locate_source(struct s3_request *s, const char *source,
 		code = s3_refuse(s, S3_NoSuchVersion,
 				 "object versioning is not supported; omit "
 				 "versionId from x-amz-copy-source");
+	/* As in S3, a plus sign stands for a space. */
 	len = text_decode(bucket,
 			  version ? (size_t)(version - bucket) : strlen(bucket),
-			  false);
+			  true);
 	bucket[len] = '\0';
 	key = strlen(bucket) == len ? strchr(bucket + (bucket[0] == '/'), '/')
 				    : NULL;

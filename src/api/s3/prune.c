@@ -9,6 +9,7 @@
 
 #include "api/files/change.h"
 #include "api/request/users.h"
+#include "core/acl.h"
 
 static struct s3_prune *prune_of(struct api_request *req)
 {
@@ -17,18 +18,48 @@ static struct s3_prune *prune_of(struct api_request *req)
 
 static void prune_next(struct api_request *req, int code);
 
+static bool has_acl(const struct s3_prune *p, const schema_xattr_array *xattrs,
+		    const char *name)
+{
+	const struct xattr *x = files_xattr(xattrs, name);
+
+	return x && x->value.len == p->acl_len &&
+	       memcmp(x->value.ptr, p->acl, p->acl_len) == 0;
+}
+
+/* Whether `xattrs` has only what a new directory inherits.  Changes p->acl. */
+static bool xattrs_are_inherited(struct s3_prune *p,
+				 const schema_xattr_array *xattrs)
+{
+	if (xattrs->n == 0)
+		return true;
+	if (!p->acl || !has_acl(p, xattrs, ACL_DEFAULT_NAME))
+		return false;
+	if (!acl_is_extended(p->acl_len))
+		return xattrs->n == 1;
+	acl_set_mode(p->acl, p->acl_len, p->found->attr.mode);
+	return xattrs->n == 2 && has_acl(p, xattrs, ACL_ACCESS_NAME);
+}
+
 /* Whether writing a key, or listing the storage, would recreate the directory
  * with the same attributes. */
-static bool directory_is_implied(const struct api_request *req,
-				 const struct files_found *f)
+static bool directory_is_implied(struct api_request *req,
+				 const schema_xattr_array *xattrs)
 {
-	const struct attr *dir = &f->attr;
+	struct s3_prune *p = prune_of(req);
+	const struct attr *dir = &p->found->attr, *parent = &p->found->parent;
+	const uint32_t plain = S_IFDIR | S3_DIRECTORY_MODE;
+	/* A key's new parent gets this mode, and a PUT of "dir/" masks it. */
+	const uint32_t inherited =
+		S_IFDIR | (parent->mode & S_ISGID) |
+		(p->acl ? acl_mode(p->acl, p->acl_len) : S3_DIRECTORY_MODE);
 
-	return S_ISDIR(dir->mode) && !(dir->flags & ATTR_HAS_XATTRS) &&
-	       (dir->uid == req->user->uid || dir->uid == f->parent.uid) &&
-	       (dir->gid == req->user->gid || dir->gid == f->parent.gid) &&
-	       (dir->mode == (S_IFDIR | S3_DIRECTORY_MODE) ||
-		dir->mode == f->parent.mode);
+	return (dir->uid == req->user->uid || dir->uid == parent->uid) &&
+	       (dir->gid == req->user->gid || dir->gid == parent->gid) &&
+	       (dir->mode == plain || dir->mode == inherited ||
+		dir->mode == (inherited & (plain | S_ISGID)) ||
+		dir->mode == parent->mode) &&
+	       xattrs_are_inherited(p, xattrs);
 }
 
 /* An effective policy is set on the path itself or on an ancestor, so comparing
@@ -61,22 +92,53 @@ static void on_listed(struct api_request *req, int code, const void *reply)
 				on_rules);
 }
 
+static void on_own_xattrs(struct api_request *req, int code,
+			  const schema_xattr_array *xattrs, void *arg)
+{
+	struct s3_prune *p = arg;
+
+	if (code || !directory_is_implied(req, xattrs))
+		p->done(req, 0);
+	else
+		api_request_run(req,
+				client_list(&(struct client_list){
+					.id = p->found->attr.id,
+					.limit = 1,
+					.entries = CLIENT_ENTRIES_KNOWN,
+				}),
+				on_listed);
+}
+
+static void on_parent_xattrs(struct api_request *req, int code,
+			     const schema_xattr_array *xattrs, void *arg)
+{
+	const struct xattr *x =
+		code ? NULL : files_xattr(xattrs, ACL_DEFAULT_NAME);
+	struct s3_prune *p = arg;
+
+	if (!x || !acl_is_valid(x->value.ptr, x->value.len)) {
+		p->done(req, 0);
+		return;
+	}
+	p->acl_len = x->value.len;
+	p->acl = api_request_own(req, mem_alloc(p->acl_len));
+	memcpy(p->acl, x->value.ptr, p->acl_len);
+	files_xattrs(req, &p->found->attr, on_own_xattrs, p);
+}
+
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *f)
 {
 	struct s3_prune *p = prune_of(req);
 
 	p->found = f;
-	if (code || !directory_is_implied(req, f))
+	p->acl = NULL;
+	if (code || !S_ISDIR(f->attr.mode))
 		p->done(req, 0);
+	else if (f->attr.flags & ATTR_HAS_XATTRS)
+		files_xattrs(req, &f->parent, on_parent_xattrs, p);
 	else
-		api_request_run(req,
-				client_list(&(struct client_list){
-					.id = f->attr.id,
-					.limit = 1,
-					.entries = CLIENT_ENTRIES_KNOWN,
-				}),
-				on_listed);
+		on_own_xattrs(req, 0, &(schema_xattr_array){ 0 }, p);
 }
 
 /* Continues with the parent of p->path, unless its removal failed with

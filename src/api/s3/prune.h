@@ -5,8 +5,8 @@
  * empty parent directories, up to but excluding the bucket's directory.
  *
  * A directory is kept if it has state that writing a new key would not restore:
- * extended attributes (as after a PUT of the directory), a policy such as a
- * pin, or a non-default owner or mode.
+ * extended attributes (as after a PUT of the directory) other than inherited
+ * ACLs, a policy such as a pin, or a non-default owner or mode.
  */
 #pragma once
 
@@ -19,6 +19,8 @@ struct s3_prune {
 	/* private */
 	const char *path; /* the directory being examined */
 	const struct files_found *found;
+	unsigned char *acl; /* a copy of its parent's default ACL */
+	size_t acl_len;
 	api_request_fn done;
 };
 

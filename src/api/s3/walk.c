@@ -198,6 +198,12 @@ static void level_request_entries(struct s3_walk *w, struct walk_level *l)
 	l->asked = true;
 }
 
+void s3_walk_add_marker(struct s3_walk *w)
+{
+	if (w->level->wanted)
+		page_add(w, &w->level->attr);
+}
+
 void s3_walk_listed(struct s3_walk *w, const struct list_reply *page)
 {
 	struct walk_level *l = w->level;

@@ -5,7 +5,7 @@
  * orders differ: "a-b" sorts after the name "a", but before the key "a/x".
  *
  * The keys are regular files, symbolic links to regular files, and directories
- * that contain no other key (with a trailing slash).
+ * (with a trailing slash) that contain no other key or are markers.
  *
  * The walk does no I/O: s3_walk_next() returns a request for the metadata that
  * it needs, and the caller supplies that.  However large the directories are,
@@ -73,6 +73,10 @@ void s3_walk_open(struct s3_walk *w, const struct s3_query *q,
 void s3_walk_close(struct s3_walk *w);
 
 enum s3_walk_step s3_walk_next(struct s3_walk *w);
+
+/* Makes the directory of an S3_WALK_LIST step with `first` a key, even if it
+ * contains other keys.  Call this before s3_walk_listed(). */
+void s3_walk_add_marker(struct s3_walk *w);
 
 /* The page may be short, but must not be empty if more entries follow.  NULL
  * means that the directory no longer exists. */

@@ -8,6 +8,7 @@ import zlib
 import pytest
 import s3_gateway
 from acached import wait_for
+from fileio import ACCESS, DEFAULT, acl
 from s3_writes import Folder, audited
 from s3_gateway import BUCKET, refusal
 
@@ -53,6 +54,60 @@ def test_an_explicitly_created_or_modified_directory_stays(folder, gateway):
     assert folder.names() == kept
     folder.s3.delete_object(**folder.key("marked/"))
     assert folder.names() == kept[1:]
+
+
+def listed(folder, prefix, **more):
+    pages = folder.s3.get_paginator("list_objects_v2").paginate(
+        Bucket=BUCKET, Prefix=folder.key(prefix)["Key"], **more)
+    return [o["Key"].partition("/")[2] for page in pages
+            for o in page.get("Contents", [])]
+
+
+def delete_at_once(folder, keys):
+    objects = [{"Key": folder.key(key)["Key"]} for key in keys]
+    assert folder.s3.delete_objects(
+        Bucket=BUCKET, Delete={"Objects": objects})["Deleted"] == objects
+
+
+TREE = ["out/", "out/a-b", "out/a/", "out/a/1", "out/b/c/", "out/b/c/d/2",
+        "out/e/"]
+
+
+@pytest.mark.parametrize("parent", ["plain", "setgid", "acl"])
+def test_deleting_the_listed_keys_leaves_nothing(folder, parent):
+    if parent == "setgid":
+        os.chmod(folder.path(), 0o2777)
+    if parent == "acl":
+        os.setxattr(folder.path(), DEFAULT, acl(4001, 7))
+    for batches in [TREE], zip(TREE), zip(reversed(TREE)):
+        for key in TREE:
+            folder.put(key, b"")
+        for prefix, page in ("out", 1), ("out/", 2), ("", 1000):
+            assert listed(folder, prefix, MaxKeys=page) == TREE
+        assert listed(folder, "out/", Delimiter="/") == ["out/", "out/a-b"]
+        for keys in batches:
+            delete_at_once(folder, keys)
+        assert folder.names() == []
+
+
+def test_a_batch_removes_nested_directories_of_another_user(folder, gateway,
+                                                            alice):
+    for key in "a/", "a/b/", "a/b/1":
+        gateway.client(alice).put_object(**folder.key(key))
+    delete_at_once(folder, listed(folder, "a/"))
+    assert folder.names() == []
+
+
+def test_a_directory_stays_if_its_acl_is_not_the_inherited_one(folder):
+    os.setxattr(folder.path(), DEFAULT, acl(4001, 5))
+    kept = ["access", "default", "removed"]
+    for name in kept:
+        folder.put(name + "/k")
+    os.setxattr(folder.path("access"), ACCESS, acl(4002, 5))
+    os.setxattr(folder.path("default"), DEFAULT, acl(4002, 5))
+    os.removexattr(folder.path("removed"), ACCESS)
+    delete_at_once(folder, listed(folder, ""))
+    assert folder.names() == kept
 
 
 def test_a_directory_stays_for_keys_that_only_its_storage_knows(folder, gateway,

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 import rgw
 import s3_gateway
-from clients import Client
+from clients import Client, home
 from tls_forwarder import TLS_FORWARDER
 from s3_gateway import BUCKET
 
@@ -88,6 +88,25 @@ def test_rclone_copies_checks_syncs_and_purges(gateway, source):
     assert "2001-09-" in rclone("lsl", "gateway:data/rclone/large")
     rclone("purge", "gateway:data/rclone")
     assert_nothing_left(gateway, "rclone")
+
+
+@pytest.mark.parametrize("client", ["s5cmd", "rclone"])
+def test_a_move_tells_a_space_from_a_plus_sign(gateway, client):
+    names = ["a b", "a+b", "a%20b", "a%2Bb", "c d+/e&f=\u00fc;#"]
+    for name in names:
+        gateway.s3.put_object(Bucket=BUCKET, Key="from/" + name, Body=name)
+    if client == "s5cmd":
+        runner(gateway, home("s5cmd/env/bin/s5cmd"))(
+            "--endpoint-url", gateway.url, "mv", "s3://data/from/*",
+            "s3://data/to/")
+    else:
+        runner(gateway, "rclone")("move", "--retries=1", "gateway:data/from",
+                                  "gateway:data/to")
+    for name in names:
+        moved = {"Bucket": BUCKET, "Key": "to/" + name}
+        assert gateway.s3.get_object(**moved)["Body"].read().decode() == name
+        gateway.s3.delete_object(**moved)
+    assert_nothing_left(gateway, "from", "to")
 
 
 @pytest.fixture

@@ -164,6 +164,25 @@ def test_s3a_writes_what_webhdfs_reads(two, spark, workdir):
         "secret.key": two.user["secret_key"]}) == [list(range(100))] * 2
     assert two.fs.names("/lake/table") == [
         "_SUCCESS", "part=0", "part=1", "part=2"]
+    # "keep" is the default from Hadoop 3.4 on.
+    for markers in "delete", "keep":
+        assert spark.run("""
+            def at(name):
+                return sc._jvm.org.apache.hadoop.fs.Path("s3a://lake/" + name)
+
+            settings = sc._jsc.hadoopConfiguration()
+            settings.set("fs.s3a.directory.marker.retention", markers)
+            lake = sc._jvm.org.apache.hadoop.fs.FileSystem.newInstance(
+                at("").toUri(), settings)
+            for name in "out", "out/sub", "old", "old/sub":
+                lake.mkdirs(at(name))
+                lake.create(at(name + "/a b+c")).close()
+            result = [lake.delete(at("out"), True), lake.exists(at("out")),
+                      lake.rename(at("old"), at("new")), lake.exists(at("old")),
+                      lake.exists(at("new/sub/a b+c")),
+                      lake.delete(at("new"), True)]
+        """, markers=markers) == [True, False, True, False, True, True]
+        assert two.fs.names("/lake") == ["table"]
     two.cluster.fs("persist", "/lake")
     two.cluster.fs("unmount", "/lake")
 

@@ -19,6 +19,7 @@ static struct node {
 	size_t parent;
 	uint32_t mode;
 	bool leads_to_file; /* for a link */
+	bool is_marker;     /* for a directory */
 	char key[KEY_SIZE]; /* a directory's ends in a slash */
 	char name[8];
 } nodes[NODES];
@@ -54,7 +55,8 @@ static void add_node(size_t parent)
 					  S_IFREG, S_IFLNK, S_IFIFO };
 	struct node n = { .parent = parent,
 			  .mode = modes[pick(7)],
-			  .leads_to_file = pick(2) };
+			  .leads_to_file = pick(2),
+			  .is_marker = pick(3) == 0 };
 
 	random_word(n.name, 1 + pick(3), false);
 	for (size_t i = 1; i < n_nodes; i++)
@@ -83,7 +85,7 @@ static void make_tree(unsigned tries)
 		for (j = 1; S_ISDIR(n->mode) && j < n_nodes; j++)
 			if (nodes[j].parent == i && !S_ISFIFO(nodes[j].mode) &&
 			    (!S_ISLNK(nodes[j].mode) || nodes[j].leads_to_file))
-				is_key = false;
+				is_key = n->is_marker;
 		if (is_key)
 			memcpy(keys[n_keys++], n->key, KEY_SIZE);
 	}
@@ -118,6 +120,8 @@ static void answer_list(struct s3_walk *w)
 	size_t n = 0;
 
 	assert_string_equal(w->key.at, nodes[w->directory->id].key);
+	if (w->first && nodes[w->directory->id].is_marker)
+		s3_walk_add_marker(w);
 	for (size_t i = 1; i < n_nodes; i++)
 		if (nodes[i].parent == w->directory->id &&
 		    strcmp(nodes[i].name, w->after.at) > 0)
