@@ -415,9 +415,15 @@ def test_a_refresh_is_seen_after_the_ttl(cluster, local):
 
 
 def test_a_monitor_finds_metrics_and_health(cluster, local):
-    local()
-    os.listdir(cluster.mountpoint)
-    assert metrics(cluster)["acached_fuse_read_seconds_count"] >= 0
+    top, _ = local("--set", "fuse.passthrough=off")
+    data = os.urandom(8 << 20)  # The open itself fetches a small file.
+    with open(os.path.join(top, "large"), "wb") as f:
+        f.write(data)
+    settle(top)
+    assert metrics(cluster)["acached_fuse_read_seconds_count"] == 0
+    with open(cluster.at("large"), "rb") as f:
+        assert f.read() == data
+    assert metrics(cluster)["acached_fuse_read_seconds_count"] > 0
     with open(glob_one(cluster.state, "fuse", "address")) as f:
         at = re.search(r"fuse\.http=(\S+)", f.read()).group(1)
     with urllib.request.urlopen("http://%s/healthz" % at, timeout=30) as r:

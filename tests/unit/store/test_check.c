@@ -25,7 +25,7 @@ static void unclean_files_are_not_granted_until_checked(
 	assert_int_equal(store_grant(f.store, 1), -EAGAIN);
 	sim_run(f.loop, 0);
 	assert_int_equal(totals().unverified, 0);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	store_release(f.store, 1);
 }
 
@@ -62,13 +62,13 @@ static void after_a_clean_stop_nothing_is_lent_unseen(void **state ATTR_UNUSED)
 	assert_int_equal(store_grant(f.store, 1), -EAGAIN);
 	assert_int_equal(store_grant(f.store, 2), -EAGAIN);
 	sim_run(f.loop, 0);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	store_release(f.store, 1);
 	assert_int_equal(store_grant(f.store, 2), -EAGAIN);
 	assert_int_equal(totals().corrupt, 1);
 	/* Who reads all of it sees all of it. */
 	assert_int_equal(read_all(3, MIB), MIB);
-	close(store_grant(f.store, 3));
+	assert_int_equal(close(store_grant(f.store, 3)), 0);
 	store_release(f.store, 3);
 }
 
@@ -146,8 +146,8 @@ static void new_files_need_no_check(void **state ATTR_UNUSED)
 	fill(1, 4096);
 	store_crash();
 	store_start();
-	fill(2, 4096);
-	close(store_grant(f.store, 2));
+	fill(2, 3 * MIB); /* too large to be checked by the grant itself */
+	assert_int_equal(close(store_grant(f.store, 2)), 0);
 	store_release(f.store, 2);
 }
 
@@ -159,7 +159,7 @@ static void a_half_filled_file_is_checked_and_completed(
 	store_start();
 	assert_int_equal(fill_range(1, 2 * MIB + 1, MIB, MIB + 1), MIB + 1);
 	sim_run(f.loop, 0);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	store_release(f.store, 1);
 	assert_int_equal(read_all(1, 2 * MIB + 1), 2 * MIB + 1);
 }

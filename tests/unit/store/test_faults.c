@@ -323,7 +323,7 @@ static void granted_files_of_a_failed_disk_can_be_let_go(
 	void **state ATTR_UNUSED)
 {
 	fill(1, 100 * KIB);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	fail_from_now(PWRITE, 0, EIO);
 	fill(2, 100 * KIB);
 	assert_int_equal(totals().granted, 1);

@@ -61,7 +61,7 @@ static void a_clean_stop_keeps_the_trust(void **state ATTR_UNUSED)
 	assert_int_equal(read_range(2, 5 * MIB + 3, MIB, 4 * MIB), 2 * MIB);
 	assert_int_equal(read_range(2, 5 * MIB + 3, 5 * MIB, 9), 3);
 	assert_int_equal(read_all(3, 4096), -ENOENT);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	store_release(f.store, 1);
 }
 

@@ -42,7 +42,7 @@ static void it_finds_what_nobody_reads(void **state ATTR_UNUSED)
 		fill(i, 300 * KIB + i);
 	fill(10, 3 * MIB + 5);
 	fill_range(11, 3 * MIB, MIB, MIB);
-	close(store_grant(f.store, 3));
+	assert_int_equal(close(store_grant(f.store, 3)), 0);
 	flip_bit(backing_path(3), 299 * KIB);
 	flip_bit(backing_path(10), 3 * MIB + 4);
 	flip_bit(backing_path(11), MIB);

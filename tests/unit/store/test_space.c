@@ -162,7 +162,7 @@ static void granted_files_stay_and_are_asked_for(void **state ATTR_UNUSED)
 	restart_with(8 * MIB, "lru");
 	for (i = 0; i < 3; i++) {
 		fill(i, MIB);
-		close(store_grant(f.store, i));
+		assert_int_equal(close(store_grant(f.store, i)), 0);
 	}
 	for (i = 10; i < 40; i++) {
 		assert_int_equal(fill(i, MIB), MIB);
@@ -209,7 +209,7 @@ static void space_held_by_grants_alone_is_enospc(void **state ATTR_UNUSED)
 {
 	restart_with(4 * MIB, "lru");
 	fill(1, 1900 * KIB);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	assert_int_equal(fill(2, 3 * MIB), -ENOSPC);
 	assert_int_equal(f.failures, 0);
 	store_release(f.store, 1);

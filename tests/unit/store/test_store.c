@@ -152,7 +152,7 @@ static void only_complete_files_are_granted(void **state ATTR_UNUSED)
 	fill_range(1, 2 * MIB, 0, MIB);
 	assert_int_equal(store_grant(f.store, 1), -EAGAIN);
 	fill_range(1, 2 * MIB, MIB, MIB);
-	close(store_grant(f.store, 1));
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
 	store_release(f.store, 1);
 }
 

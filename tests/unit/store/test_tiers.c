@@ -249,7 +249,7 @@ static void room_that_holders_keep_is_waited_for(void **state ATTR_UNUSED)
 
 	fill_small(0, 200);
 	for (i = 0; i < 15; i++)
-		close(store_grant(f.store, i));
+		assert_int_equal(close(store_grant(f.store, i)), 0);
 	for (i = 150; i < 170; i++) {
 		store_touch(f.store, i);
 		store_touch(f.store, i);
