@@ -27,6 +27,7 @@
  *
  *	-ENOTCONN   No cluster was found.
  *	-ENOKEY     No cluster key, token or user's key was found.
+ *	-ENOTSUP    OpenSSL lacks a required algorithm, as in FIPS mode.
  *	-ETIMEDOUT  A master or worker stayed unreachable (see `wait_ms`).
  *	-EACCES     The cluster or its storage denied access, or the credential
  *	            has expired or was revoked.

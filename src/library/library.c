@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "launch/find_mountpoint.h"
 #include "runtime/config.h"
+#include "runtime/crypto.h"
 #include "runtime/this_host.h"
 #include "security/local_login.h"
 
@@ -343,6 +344,8 @@ static int get_engine(struct acached *c, const char *masters,
 	login = inherit_login(c, known, NULL);
 	if (login)
 		return add_engine(c, known, login, out, err);
+	if (crypto_check(err))
+		return err->code;
 	return locate_engine(c, masters, target, out, err);
 }
 

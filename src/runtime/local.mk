@@ -13,6 +13,7 @@ libruntime_a_SOURCES += %D%/config_value.c %D%/config_value.h
 libruntime_a_SOURCES += %D%/config_yaml.c %D%/config_yaml.h
 libruntime_a_SOURCES += %D%/core_dump.c %D%/core_dump.h
 libruntime_a_SOURCES += %D%/cores.c %D%/cores.h
+libruntime_a_SOURCES += %D%/crypto.c %D%/crypto.h
 libruntime_a_SOURCES += %D%/environment.c %D%/environment.h
 libruntime_a_SOURCES += %D%/io.c %D%/io.h
 libruntime_a_SOURCES += %D%/kernel.c %D%/kernel.h

@@ -9,6 +9,7 @@
 
 #include "base/crc32c.h"
 #include "base/crc64nvme.h"
+#include "runtime/crypto.h"
 
 static const struct {
 	const char *name, *field, *element;
@@ -16,7 +17,7 @@ static const struct {
 	const EVP_MD *(*hash)(void); /* NULL for a CRC */
 } algorithms[S3_ALGORITHMS] = {
 	[S3_NO_DIGEST] = { "", "", "", 0, NULL },
-	[S3_MD5] = { "MD5", "", "", 16, EVP_md5 },
+	[S3_MD5] = { "MD5", "", "", 16, crypto_checksum_md5 },
 	[S3_CRC32] = { "CRC32", "x-amz-checksum-crc32", "ChecksumCRC32", 4,
 		       NULL },
 	[S3_CRC32C] = { "CRC32C", "x-amz-checksum-crc32c", "ChecksumCRC32C", 4,
@@ -24,7 +25,7 @@ static const struct {
 	[S3_CRC64NVME] = { "CRC64NVME", "x-amz-checksum-crc64nvme",
 			   "ChecksumCRC64NVME", 8, NULL },
 	[S3_SHA1] = { "SHA1", "x-amz-checksum-sha1", "ChecksumSHA1", 20,
-		      EVP_sha1 },
+		      crypto_checksum_sha1 },
 	[S3_SHA256] = { "SHA256", "x-amz-checksum-sha256", "ChecksumSHA256", 32,
 			EVP_sha256 },
 };
@@ -56,7 +57,7 @@ enum s3_algorithm s3_checksum_named(const char *name)
 	return S3_NO_DIGEST;
 }
 
-/* OpenSSL fails here only if it runs out of memory or lacks a provider. */
+/* After crypto_check(), OpenSSL fails here only for lack of memory. */
 static void must(int ok)
 {
 	if (ok != 1)

@@ -9,6 +9,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "runtime/crypto.h"
 
 enum { CHUNK = 512, MD5_BYTES = 16 };
 
@@ -32,8 +33,8 @@ struct hdfs_checksum *hdfs_checksum_new(uint64_t block_size)
 	c->file = EVP_MD_CTX_new();
 	c->block = EVP_MD_CTX_new();
 	if (c->file && c->block &&
-	    EVP_DigestInit_ex(c->file, EVP_md5(), NULL) &&
-	    EVP_DigestInit_ex(c->block, EVP_md5(), NULL))
+	    EVP_DigestInit_ex(c->file, crypto_checksum_md5(), NULL) &&
+	    EVP_DigestInit_ex(c->block, crypto_checksum_md5(), NULL))
 		return c;
 	checksum_free(c);
 	return NULL;

@@ -8,6 +8,7 @@
 #include "cli/commands.h"
 #include "cli/fs/content.h"
 #include "cli/text.h"
+#include "runtime/crypto.h"
 
 /* In the order of --algorithm's words. */
 enum { MD5, SHA256, CRC32C };
@@ -30,7 +31,8 @@ static void begin(struct sum *s)
 	s->digest = EVP_MD_CTX_new();
 	if (!s->digest ||
 	    !EVP_DigestInit_ex(s->digest,
-			       s->algorithm == MD5 ? EVP_md5() : EVP_sha256(),
+			       s->algorithm == MD5 ? crypto_checksum_md5()
+						   : EVP_sha256(),
 			       NULL))
 		abort();
 }

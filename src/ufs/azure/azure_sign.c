@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
+#include "runtime/crypto.h"
 #include "runtime/secret.h"
 #include "ufs/http/http_write.h"
 
@@ -178,7 +179,7 @@ bool azure_md5_matches(const char *md5, const void *bytes, size_t len)
 	unsigned char digest[EVP_MAX_MD_SIZE], base64[2 * EVP_MAX_MD_SIZE];
 	unsigned n;
 
-	if (!EVP_Digest(bytes, len, digest, &n, EVP_md5(), NULL))
+	if (!EVP_Digest(bytes, len, digest, &n, crypto_checksum_md5(), NULL))
 		return false;
 	EVP_EncodeBlock(base64, digest, (int)n);
 	return strcmp(md5, (const char *)base64) == 0;

@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "runtime/crypto.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 
@@ -217,7 +218,7 @@ bool http_step_add_md5(struct http_step *s)
 	unsigned len;
 
 	if (!EVP_Digest(s->upload.body, (size_t)s->upload.len, md5, &len,
-			EVP_md5(), NULL))
+			crypto_checksum_md5(), NULL))
 		return false;
 	EVP_EncodeBlock(text, md5, (int)len);
 	http_step_add(s, "Content-MD5", "%s", text);

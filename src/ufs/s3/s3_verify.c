@@ -8,6 +8,7 @@
 
 #include "base/crc32c.h"
 #include "base/crc64nvme.h"
+#include "runtime/crypto.h"
 #include "ufs/s3/s3_answer.h"
 #include "ufs/ufs.h"
 
@@ -129,7 +130,7 @@ static int check_md5(const uint8_t wanted[MD5_LEN], const void *bytes,
 {
 	unsigned char got[EVP_MAX_MD_SIZE];
 
-	if (EVP_Digest(bytes, len, got, NULL, EVP_md5(), NULL) != 1)
+	if (EVP_Digest(bytes, len, got, NULL, crypto_checksum_md5(), NULL) != 1)
 		return err_set(
 			err, -EIO,
 			"MD5 is disabled on this host: set s3.verify=crc32c");

@@ -22,6 +22,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "runtime/crypto.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 
@@ -165,7 +166,7 @@ static bool predict_etag(const struct s3_write *x, char etag[64])
 			       sscanf(x->etags[i] + 2 * k, "%2hhx",
 				      &all[i * MD5_LEN + k]) == 1;
 	good = good && EVP_Digest(all, x->n_etags * MD5_LEN, md5, NULL,
-				  EVP_md5(), NULL);
+				  crypto_checksum_md5(), NULL);
 	free(all);
 	for (k = 0; good && k < MD5_LEN; k++)
 		snprintf(etag + 2 * k, 3, "%02x", md5[k]);
