@@ -252,6 +252,14 @@ int find_login(const struct find_hints *hints, struct found_cluster *out,
 	if (kind == LOGIN_TOKEN && (found || out->by_state_dir)) {
 		free(out->masters);
 		out->masters = mem_str(rv ? "" : (*login)->masters);
+		if (!rv && !out->masters[strspn(out->masters, ",")]) {
+			rv = err_set(&failure, -EINVAL,
+				     "%s names no master: give the masters' "
+				     "addresses too",
+				     (*login)->source);
+			login_free(*login);
+			*login = NULL;
+		}
 	} else if (found) {
 		login_free(*login);
 		*login = NULL;

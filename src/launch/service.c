@@ -148,7 +148,10 @@ void service_drop_fds(const char *prefix)
 
 const char *service_stored_name(unsigned i)
 {
-	return i < n_kept ? kept[i].name : NULL;
+	for (unsigned at = 0; at < n_kept; at++)
+		if (kept[at].fd < 0 && i-- == 0)
+			return kept[at].name;
+	return NULL;
 }
 
 void service_note_stored(const char *name)

@@ -35,6 +35,6 @@ int service_take_fd(const char *name);
 void service_drop_fds(const char *prefix);
 
 /* Carry the names in the store across an execve(2).  The first returns NULL
- * after the last name. */
+ * after the last name, and omits descriptors that were passed but not taken. */
 const char *service_stored_name(unsigned i);
 void service_note_stored(const char *name);

@@ -3,6 +3,7 @@
 
 #include "runtime/once.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -15,7 +16,10 @@
 #include "base/mem.h"
 #include "runtime/secret.h"
 
-enum { MAX_FILES = 4, FIRST_FD = 200 };
+#define LOG_MODULE "role"
+#include "runtime/log.h"
+
+enum { MAX_FILES = 4, MAX_BYTES = 16 << 20, FIRST_FD = 200 };
 
 static struct once {
 	char *path; /* as the user gave it */
@@ -34,6 +38,14 @@ static bool is_read_once(const char *path)
 	return strcmp(path, "-") == 0 || strncmp(path, "/dev/", 5) == 0 ||
 	       strncmp(path, "/proc/self/", 11) == 0 ||
 	       (stat(path, &st) == 0 && S_ISFIFO(st.st_mode));
+}
+
+static _Noreturn void once_fail(const struct once *o, int error)
+{
+	log_error(
+		"cannot copy a pipe or device into memory: use a regular file",
+		"path=%s error=%s", o->path, err_text(-error));
+	_exit(EXIT_FAILURE);
 }
 
 void once_read(const char *path)
@@ -55,6 +67,8 @@ void once_read(const char *path)
 			    .mode = st.st_mode & 0777,
 			    .fd = -1 };
 	while ((n = read(fd, part, sizeof(part))) > 0) {
+		if (o->len >= MAX_BYTES)
+			once_fail(o, EFBIG);
 		o->text = mem_resize(o->text, o->len + (size_t)n, 1);
 		memcpy(o->text + o->len, part, (size_t)n);
 		o->len += (size_t)n;
@@ -80,7 +94,7 @@ static void make_copy(struct once *o)
 	for (; o->fd >= 0 && done < o->len && n > 0; done += (size_t)n)
 		n = write(o->fd, o->text + done, o->len - done);
 	if (o->fd < 0 || n < 0 || fchmod(o->fd, o->mode) < 0)
-		abort(); /* no memory */
+		once_fail(o, errno);
 	secret_wipe(o->text, o->len);
 	free(o->text);
 	moved = duplicate(o, o->fd);

@@ -4,7 +4,7 @@
  *
  * Such a file can be read only once, and only by this process.  So it is read
  * at start-up and kept in memory with its original mode, where child processes
- * can open it too.
+ * can open it too.  If that fails, the process exits with a message.
  *
  * Not thread-safe.
  */

@@ -16,6 +16,9 @@
 
 #include "base/mem.h"
 
+#define LOG_MODULE "role"
+#include "runtime/log.h"
+
 enum {
 	ALIGN = 64 << 10, /* a multiple of every page size */
 	STEP = 4 << 20,
@@ -50,8 +53,12 @@ void region_init(struct region *r, const struct region_options *o)
 		r->o.disk = 0;
 		r->base = region_reserve(r->size);
 	}
-	if (!r->base || mprotect(r->base, r->size, PROT_READ | PROT_WRITE))
-		abort(); /* as in base/mem.h */
+	if (!r->base || mprotect(r->base, r->size, PROT_READ | PROT_WRITE)) {
+		log_error("cannot reserve memory for the metadata cache: lower "
+			  "memory.limit, or raise ulimit -v",
+			  "bytes=%zu", r->size);
+		_exit(EXIT_FAILURE);
+	}
 }
 
 void region_close(struct region *r)

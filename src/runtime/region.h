@@ -38,7 +38,8 @@ struct region {
 	uint64_t checked_ns; /* see region_check() */
 };
 
-/* The size starts at o->memory; untouched pages cost nothing. */
+/* The size starts at o->memory; untouched pages cost nothing.  Exits with a
+ * message if the address space is too small, so call it at a role's start. */
 void region_init(struct region *r, const struct region_options *o);
 void region_close(struct region *r);
 

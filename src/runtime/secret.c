@@ -261,16 +261,15 @@ void secret_derive(const uint8_t key[SECRET_KEY_LEN], const char *purpose,
 		   uint8_t out[SECRET_KEY_LEN])
 {
 	static const uint8_t salt[SECRET_KEY_LEN]; /* none, says RFC 5869 */
-	uint8_t extracted[SECRET_KEY_LEN], info[64];
-	size_t len = strlen(purpose);
+	uint8_t extracted[SECRET_KEY_LEN];
+	const size_t len = strlen(purpose);
+	char *info = mem_str(purpose);
 
-	if (len >= sizeof(info))
-		abort();
 	secret_mac(salt, key, SECRET_KEY_LEN, extracted);
-	memcpy(info, purpose, len);
 	info[len] = 1; /* the first block, and all that is needed */
 	secret_mac(extracted, info, len + 1, out);
 	secret_wipe(extracted, sizeof(extracted));
+	free(info);
 }
 
 static void must(int ok)

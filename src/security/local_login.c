@@ -88,7 +88,8 @@ static int local_login_ask_once(const struct login *l,
 	if (number)
 		return local_login_explain(number, "ask", err);
 	r->masters[sizeof(r->masters) - 1] = '\0';
-	if (r->len > sizeof(r->body) || (!r->code && !r->masters[0]))
+	if (r->len > sizeof(r->body) ||
+	    (!r->code && !r->masters[strspn(r->masters, ",")]))
 		return err_set(err, -EACCES, "its reply is malformed");
 	if (!r->code)
 		return 0;

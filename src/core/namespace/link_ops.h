@@ -43,9 +43,9 @@ uint32_t links_split(struct namespace *ns, uint32_t slot) MUST_CHECK;
 /* For a name that acached deletes or replaces in the storage.  If its object is
  * the only stored copy of the file, it is first moved to another name. */
 uint32_t links_unlink(struct namespace *ns, uint32_t slot) MUST_CHECK;
-/* Checks that links_unlink() is possible: returns -ENOSPC, or -EAGAIN if too
- * many moves are pending.  With `cache_only`, checks that links_split() would
- * leave every file readable: returns -EAGAIN until other names are
- * persisted. */
+/* Checks that links_unlink() is possible: returns -ENOSPC, -ENAMETOOLONG, or
+ * -EAGAIN if too many moves are pending.  With `cache_only`, checks that
+ * links_split() would leave every file readable: returns -EAGAIN until other
+ * names are persisted. */
 int links_may_unlink(const struct namespace *ns, uint32_t slot,
 		     bool cache_only);

@@ -271,14 +271,18 @@ uint32_t links_unlink(struct namespace *ns, uint32_t slot)
 
 int links_may_unlink(const struct namespace *ns, uint32_t top, bool cache_only)
 {
+	struct storage_path path;
 	uint64_t space = 0;
 	uint32_t heir;
 
 	for (uint32_t slot = 0; (slot = next_linked(ns, top, slot));) {
 		heir = link_primary(ns, slot) == slot ? find_heir(ns, slot, top)
 						      : 0;
-		if (heir && needs_move(ns, slot, heir))
-			space += persist_op_space(ns, heir);
+		if (!heir || !needs_move(ns, slot, heir))
+			continue;
+		if (!cache_only && !storage_path_of(ns, slot, &path))
+			return -ENAMETOOLONG;
+		space += persist_op_space(ns, heir);
 	}
 	if (!space)
 		return 0;

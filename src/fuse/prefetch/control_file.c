@@ -130,6 +130,11 @@ static void open_all(struct pipe_opener *o, int sock)
 		number[0] = (char)('0' + i / 10);
 		number[1] = (char)('0' + i % 10);
 		fd = open(o->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+		/* Another file system may cover the mountpoint. */
+		if (fd >= 0 && fcntl(fd, F_GETPIPE_SZ) < 0) {
+			close(fd);
+			fd = -1;
+		}
 		if (!send_fd(sock, fd))
 			break;
 		if (fd >= 0)

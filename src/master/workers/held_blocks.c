@@ -109,6 +109,14 @@ static const struct block_holder *held_blocks_live_holder(
 	return w && w->live ? w : NULL;
 }
 
+/* A storage may report any length, but block numbers have 32 bits. */
+static uint8_t *block_bitmap_new(struct held_file_size file)
+{
+	const uint64_t last = file.length / file.block_size;
+
+	return mem_alloc((last < UINT32_MAX ? last : UINT32_MAX) / 8 + 1);
+}
+
 /* Returns the bytes of the blocks that are not yet in the bitmap `seen`, and
  * adds those blocks to it. */
 static uint64_t whole_blocks_add(const struct whole_blocks *blocks,
@@ -155,7 +163,7 @@ uint64_t held_blocks_bytes(struct held_blocks *h, const struct holders *holders,
 		if (!blocks)
 			continue;
 		if (!seen)
-			seen = mem_alloc(file.length / file.block_size / 8 + 1);
+			seen = block_bitmap_new(file);
 		bytes += whole_blocks_add(blocks, file, seen);
 	}
 	free(seen);

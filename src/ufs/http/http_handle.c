@@ -247,7 +247,10 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 	h->error[0] = '\0';
 	h->req = r;
 	h->phase = HTTP_RESOLVING;
-	set_ptr(h->easy, CURLOPT_URL, r->url);
+	/* A storage's page token can make the URL longer than curl accepts.
+	 * The request then fails with CURLE_URL_MALFORMAT. */
+	if (curl_easy_setopt(h->easy, CURLOPT_URL, r->url) != CURLE_OK)
+		set_ptr(h->easy, CURLOPT_URL, "");
 	set_ptr(h->easy, CURLOPT_HTTPHEADER, h->fields);
 	set_method(h, r);
 	set_ptr(h->easy, CURLOPT_HEADERDATA, r);

@@ -41,6 +41,29 @@ static void limits_have_their_errors(void **state ATTR_UNUSED)
 	move("/m/f", "/m/g", 0);
 }
 
+/* A rename may make the path of a persisted file too long for a move. */
+static void a_linked_file_beyond_the_longest_path_is_not_removed(
+	void **state ATTR_UNUSED)
+{
+	char path[5000] = "/m/d", *end = path + 4, name[300];
+
+	APPLY(0, upgrade, 0);
+	sprintf(name, "%0250d/", 0);
+	for (unsigned i = 0; i < 16; i++) {
+		tree_learn(&t, path, true, true, 0, name);
+		end += sprintf(end, "/%0250d", 0);
+	}
+	tree_learn(&t, path, true, true, 0, "f=1");
+	sprintf(end, "/f");
+	APPLY(0, link, .from = at(path), .to = at("/m/link"));
+	sprintf(name, "/m/%0250d", 1);
+	move("/m/d", name, 0);
+	remove_entry(name, REMOVE_ALL, -ENAMETOOLONG);
+	move(name, "/m/d", 0);
+	remove_entry("/m/d", REMOVE_ALL, 0);
+	persist_all();
+}
+
 static void the_renames_of_one_mount_leave_some_for_another(
 	void **s ATTR_UNUSED)
 {
@@ -182,6 +205,7 @@ static void a_large_backlog_slows_nothing_down(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(limits_have_their_errors),
+	  TEST_WITH(a_linked_file_beyond_the_longest_path_is_not_removed),
 	  TEST_WITH(the_renames_of_one_mount_leave_some_for_another),
 	  TEST_WITH(a_quota_limits_unpersisted_bytes),
 	  TEST_WITH(a_whole_window_of_retries_changes_nothing),

@@ -56,6 +56,20 @@ static void each_block_of_a_live_worker_counts_once(void **state ATTR_UNUSED)
 	reports_close(&reports);
 }
 
+static void a_file_may_have_any_length(void **state ATTR_UNUSED)
+{
+	const struct held_file_size file = { FILE_ID, INT64_MAX, BLOCK };
+	const struct worker_set set = { 1, workers, 1 };
+
+	reports_init(&reports);
+	workers[0].id = 1;
+	report(1, (uint32_t[]){ 0, UINT32_MAX }, 2);
+	assert_int_equal(held_blocks_bytes(&reports.blocks, &reports.holders,
+					   &set, file),
+			 2 * BLOCK);
+	reports_close(&reports);
+}
+
 static void a_job_waits_only_for_unreported_blocks(void **state ATTR_UNUSED)
 {
 	struct known_worker k = { .id = 1, .live = true }, *known = &k;
@@ -84,4 +98,5 @@ static void a_job_waits_only_for_unreported_blocks(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(each_block_of_a_live_worker_counts_once),
+	  TEST(a_file_may_have_any_length),
 	  TEST(a_job_waits_only_for_unreported_blocks))
