@@ -62,6 +62,7 @@ libmaster_a_SOURCES += %D%/journal/raft_restore.c %D%/journal/raft_restore.h
 libmaster_a_SOURCES += %D%/journal/raft_truncate.c %D%/journal/raft_truncate.h
 libmaster_a_SOURCES += %D%/journal/raft_disk.c %D%/journal/raft_disk.h
 libmaster_a_SOURCES += %D%/journal/raft_files.c %D%/journal/raft_files.h
+libmaster_a_SOURCES += %D%/journal/raft_format.c %D%/journal/raft_format.h
 libmaster_a_SOURCES += %D%/journal/raft_meta.c %D%/journal/raft_meta.h
 libmaster_a_SOURCES += %D%/journal/recent.c %D%/journal/recent.h
 libmaster_a_SOURCES += %D%/journal/restore.c %D%/journal/restore.h

@@ -18,6 +18,7 @@
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/raft_disk.h"
+#include "master/journal/raft_format.h"
 #include "master/journal/restore.h"
 #include "master/master.h"
 #include "rpc/transport.h"
@@ -472,7 +473,7 @@ static int restore_backup(struct process *p, struct err *err)
 /* raft's files lie by themselves. */
 static int open_raft(struct process *p, struct err *err)
 {
-	const char *dir = p->raft_dir = mem_printf("%s/raft", p->env->dir);
+	const char *dir = p->raft_dir;
 	int rv = restore_backup(p, err);
 
 	if (rv)
@@ -573,6 +574,11 @@ static int open_disk(struct process *p, struct err *err)
 {
 	int rv = map_arena(p, err);
 
+	p->raft_dir = mem_printf("%s/raft", p->env->dir);
+	if (!rv)
+		rv = raft_format_check_files(p->raft_dir, err);
+	if (!rv) /* in memory, so that a slow or full disk does not matter */
+		rv = raft_format_check_library("/dev/shm", err);
 	if (!rv)
 		rv = checkpoints_open(&p->checkpoints, p->env->dir, err);
 	if (!rv)

@@ -14,13 +14,13 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "master/journal/raft_format.h"
 #include "master/journal/raft_meta.h"
 #include "runtime/io.h"
 
 #define LOG_MODULE "raft"
 #include "runtime/log.h"
 
-#define FORMAT   1 /* of libraft's files */
 #define SECTOR   512
 #define BLOCK    4096
 #define NAME_LEN 256
@@ -325,7 +325,7 @@ static bool walk_batches(const struct bytes *b, size_t *at, size_t *len)
 {
 	*at = 0;
 	*len = 0;
-	if (b->len < 8 || get64(b->at) != FORMAT)
+	if (b->len < 8 || get64(b->at) != RAFT_FILES_FORMAT)
 		return used_length(b) == 0;
 	for (*at = 8; check_batch(b->at + *at, b->len - *at, len); *at += *len)
 		;
@@ -459,7 +459,7 @@ static int check_meta(const struct listing *l, const char *name,
 
 	if (rv)
 		return rv;
-	if (b.len < META_HEADER || get64(b.at) != FORMAT ||
+	if (b.len < META_HEADER || get64(b.at) != RAFT_FILES_FORMAT ||
 	    b.len != META_HEADER + get64(b.at + 24) ||
 	    raft_crc(b.at + 16, b.len - 16) != get64(b.at + 8))
 		rv = damaged(l, name, 0, "damaged snapshot", err);
@@ -595,7 +595,7 @@ static bool read_segment(const struct listing *l, const char *name, entry_fn fn,
 
 	if (read_file(l, name, &b, &err))
 		return true; /* removed, or renamed when it was closed */
-	if (b.len >= 8 && get64(b.at) == FORMAT)
+	if (b.len >= 8 && get64(b.at) == RAFT_FILES_FORMAT)
 		for (at = 8; more && check_batch(b.at + at, b.len - at, &len);
 		     at += len)
 			more = read_batch(b.at + at, fn, owner);

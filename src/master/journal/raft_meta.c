@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "master/journal/raft_format.h"
 #include "runtime/io.h"
 
 #define SUM_NAME  "metadata.sum"
@@ -72,7 +73,7 @@ static int load_both(int dir, struct metadata m[2], uint32_t sums[2])
 /* What a beginning leaves, before there are sums. */
 static bool is_first(const struct metadata m[2], const uint32_t sums[2])
 {
-	return sums[1] == 0 && le64toh(m[0].format) == 1 &&
+	return sums[1] == 0 && le64toh(m[0].format) == RAFT_FILES_FORMAT &&
 	       le64toh(m[0].version) == 1 && le64toh(m[0].term) == 1 &&
 	       m[0].vote == 0;
 }
@@ -128,7 +129,7 @@ static int store(int dir, const struct sums *s)
 static int expect_in(int dir, uint64_t term, uint64_t vote)
 {
 	struct sums s = { .magic = SUM_MAGIC };
-	struct metadata m[2], next = { .format = htole64(1) };
+	struct metadata m[2], next = { .format = htole64(RAFT_FILES_FORMAT) };
 	uint64_t version[2];
 	int newest, rv = load_both(dir, m, s.before);
 

@@ -10,10 +10,11 @@
 #include <string.h>
 
 #include "master/journal/raft_files.h"
+#include "master/journal/raft_format.h"
 #include "runtime/io.h"
 
-#define FORMAT 1 /* of libraft's files, and of a configuration */
-#define TERM   1
+#define CONFIGURATION_FORMAT 1
+#define TERM                 1
 /* Ms since 1970; only distinguishes snapshots of the same index. */
 #define TIME 1
 
@@ -42,10 +43,10 @@ static int make_snapshot(int dir, raft_id member, uint64_t index)
 {
 	const struct raft_marker marker = raft_marker(index);
 	struct snapshot_meta m = {
-		.format = htole64(FORMAT),
+		.format = htole64(RAFT_FILES_FORMAT),
 		.index = htole64(index),
 		.len = htole64(sizeof(m.conf)),
-		.conf = { .format = FORMAT,
+		.conf = { .format = CONFIGURATION_FORMAT,
 			  .n = htole64(1),
 			  .id = htole64(member),
 			  .role = RAFT_VOTER },
@@ -66,7 +67,7 @@ static int make_snapshot(int dir, raft_id member, uint64_t index)
 int raft_restore_files(int dir, raft_id member, uint64_t index)
 {
 	/* Format, version, term, and no vote. */
-	const uint64_t metadata[4] = { htole64(FORMAT), htole64(1),
+	const uint64_t metadata[4] = { htole64(RAFT_FILES_FORMAT), htole64(1),
 				       htole64(TERM), 0 };
 	int rv = io_make_file(dir, "metadata1", metadata, sizeof(metadata));
 

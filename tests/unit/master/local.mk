@@ -95,6 +95,10 @@ check_PROGRAMS += %D%/test_serve_check
 %C%_test_serve_check_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_checkpoint
 %C%_test_checkpoint_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_raft_format
+%C%_test_raft_format_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=raft_uv_init
+%C%_test_raft_format_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+
 check_PROGRAMS += %D%/test_raft_disk
 %C%_test_raft_disk_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_jobs
