@@ -486,9 +486,9 @@ const struct cli_command cli_admin_commands[] = {
 	  "so that you can roll back.\n"
 	  "status (the default) shows whether a rollback is still possible. "
 	  "finalize switches to the new format, and cannot be undone. It "
-	  "fails unless all masters run this release. Among other things, "
-	  "the new format lets acached detect that another program has "
-	  "changed a file in the storage before acached overwrites it.",
+	  "fails unless all masters run this release. Nothing else ends the "
+	  "option to roll back to 0.3.0. admin doctor names the features that "
+	  "wait for the new format.",
 	  NULL, cli_no_flags, 0, 1, cmd_upgrade },
 	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",
 	  "manage the users of the gateways and the web UI",

@@ -73,6 +73,7 @@ libcli_a_SOURCES += %D%/doctor/host.c
 libcli_a_SOURCES += %D%/doctor/passthrough.c
 libcli_a_SOURCES += %D%/doctor/storage.c
 libcli_a_SOURCES += %D%/doctor/tls.c
+libcli_a_SOURCES += %D%/doctor/upgrade.c
 libcli_a_SOURCES += %D%/fs/cmd_acl.c
 libcli_a_SOURCES += %D%/fs/cmd_capacity.c
 libcli_a_SOURCES += %D%/fs/cmd_cat.c

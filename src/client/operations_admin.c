@@ -3,6 +3,8 @@
 
 #include "client/operations_private.h"
 
+#include "wire/format.h"
+
 /* Users. */
 
 struct client_operation client_users(uint64_t known)
@@ -200,7 +202,7 @@ struct client_operation client_upgrade(bool finalize)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(upgrade),
-		.request.upgrade = { finalize },
+		.request.upgrade.format = finalize ? FORMAT_NEWEST : 0,
 	};
 }
 

@@ -21,6 +21,7 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "core/acl.h"
+#include "core/namespace/format.h"
 #include "core/temp_name.h"
 #include "rpc/handshake.h"
 #include "wire/copy_job.h"
@@ -206,7 +207,7 @@ static void describe_upgrade(struct audited_call *d, const void *request)
 {
 	const struct upgrade_request *r = request;
 
-	if (!r->finalize)
+	if (!r->finalize && !r->format)
 		d->operation = NULL;
 }
 
@@ -624,4 +625,21 @@ void audit_refusal(struct audit *a, const struct namespace *tree,
 		d->operation = method->name;
 	d->by_default = true;
 	rpc_call_on_outcome(call, on_outcome, d);
+}
+
+void audit_finalized(struct audit *a, const struct namespace *tree,
+		     const struct journal_record *record)
+{
+	const schema_str reason = format_reason(record);
+	struct audited_call d = { .tree = tree };
+
+	add_detail(&d, "format=%u because %.*s", namespace_format(tree),
+		   SHOWN(reason));
+	if (record->type == JOURNAL_link)
+		d.path = path_of(&d, record->link.to);
+	audit_write(a, &(struct audit_event){ .via = "master",
+					      .operation = "upgrade_finalized",
+					      .path = d.path,
+					      .detail = d.detail });
+	free(d.path);
 }

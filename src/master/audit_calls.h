@@ -21,3 +21,7 @@ void audit_call(struct audit *a, const struct namespace *tree, unsigned number,
 void audit_refusal(struct audit *a, const struct namespace *tree,
 		   const struct rpc_method *method, struct rpc_call *call,
 		   const void *request);
+
+/* Call on every master after `record` has finalized an upgrade of `tree`. */
+void audit_finalized(struct audit *a, const struct namespace *tree,
+		     const struct journal_record *record);

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "master/access/guard.h"
 #include "master/audit_calls.h"
 #include "master/health/monitor.h"
@@ -229,6 +230,20 @@ static void on_applied(void *owner, const struct journal_record *record,
 		trust_publisher_update(&m->trust);
 	if (m->term)
 		term_applied(m->term, record, res);
+}
+
+static void on_finalized(void *owner, const struct journal_record *record)
+{
+	const struct master *m = owner;
+	const struct namespace *ns = journal_namespace(m->journal);
+	const struct format_step *step = format_last_step(namespace_format(ns));
+	const schema_str reason = format_reason(record);
+
+	log_info("upgrade finalized",
+		 "rollback=impossible to=%s format=%u reason=\"%.*s\"",
+		 step->old_release, step->format, (int)reason.len, reason.ptr);
+	if (m->o.audit)
+		audit_finalized(m->o.audit, ns, record);
 }
 
 static void on_broken(void *owner, const struct err *err)
@@ -590,6 +605,7 @@ static void open_journal(struct master *m)
 		.send = send_message,
 		.fetch = fetch,
 		.applied = on_applied,
+		.finalized = on_finalized,
 		.times = &m->times,
 		.broken = on_broken,
 	};

@@ -1,7 +1,7 @@
 #include "wire/journal.h"
 
 SCHEMA_STRUCT_DEFINE(journal_stamp, JOURNAL_STAMP)
-SCHEMA_STRUCT_DEFINE(found, FOUND)
+SCHEMA_STRUCT_DEFINE(found, FOUND_ENTRY)
 SCHEMA_ARRAY_DEFINE(found)
 
 #define RECORD_DEFINE(number, name, FIELDS) \

@@ -24,7 +24,7 @@
 
 /* Something that under-storage has: `name` in its directory, `mode` with type
  * bits.  A known name with another version, length or type gets a new id. */
-#define FOUND(F)          \
+#define FOUND_ENTRY(F)    \
 	F(bytes, name)    \
 	F(u32, mode)      \
 	F(u32, uid)       \
@@ -35,7 +35,7 @@
 	F(bytes, target)
 
 SCHEMA_STRUCT(journal_stamp, JOURNAL_STAMP)
-SCHEMA_STRUCT(found, FOUND)
+SCHEMA_STRUCT(found, FOUND_ENTRY)
 SCHEMA_ARRAY(found)
 
 /* First of all records: what is fixed for the life of the cluster. */
@@ -243,9 +243,10 @@ SCHEMA_ARRAY(found)
 	F(u64, number)  \
 	F(u64, life_ms)
 
-/* Gives the tree the newest format (core/namespace/format.h), as every later
- * type of record does too.  `reserved` is 0. */
-#define UPGRADE_RECORD(F) F(u32, reserved)
+/* These raise the format to FORMAT_0_3 and to FORMAT_0_4 (wire/format.h).
+ * `reason` is only logged; release 0.3.0 ignores it.  `reserved` is 0. */
+#define UPGRADE_RECORD(F)  F(u32, reserved) F(str, reason)
+#define FINALIZE_RECORD(F) F(str, reason)
 
 /* Creates a token, as the call create_token asks for it (wire/tokens.h).  The
  * leader chooses its id and its secret, which `sealed` has encrypted. */
@@ -327,7 +328,8 @@ SCHEMA_ARRAY(found)
 	R(34, keys, KEYS_RECORD)                 \
 	R(35, reseal, RESEAL_RECORD)             \
 	R(36, forget_ids, FORGET_IDS_RECORD)     \
-	R(38, job_paths, JOB_PATHS_RECORD)
+	R(38, job_paths, JOB_PATHS_RECORD)       \
+	R(39, finalize, FINALIZE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

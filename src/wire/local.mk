@@ -3,6 +3,7 @@ libwire_a_SOURCES =
 libwire_a_SOURCES += %D%/compressed.c %D%/compressed.h
 libwire_a_SOURCES += %D%/file_cached.h
 libwire_a_SOURCES += %D%/frame.c %D%/frame.h
+libwire_a_SOURCES += %D%/format.c %D%/format.h
 libwire_a_SOURCES += %D%/journal.c %D%/journal.h
 libwire_a_SOURCES += %D%/leases.h
 libwire_a_SOURCES += %D%/local_certificate.h

@@ -107,16 +107,21 @@
 #define HAND_OVER_REQUEST(F) F(str, member)
 #define HAND_OVER_REPLY(F)   F(str, leader)
 
-/* Returns the format version of the namespace.  With `finalize`, first upgrades
- * it to the newest format.  The upgrade is refused if some masters run an
- * `older` release, or have been `silent` since the leader started; the reply
- * lists their addresses. */
-#define UPGRADE_REQUEST(F) F(bool, finalize)
-#define UPGRADE_REPLY(F)    \
-	F(u32, format)      \
-	F(bool, finalized)  \
-	F(str_array, older) \
-	F(str_array, silent)
+/*
+ * Returns the cluster's format (wire/format.h), after raising it to `format`
+ * unless that is 0.  The format stays if the request is above the `newest` that
+ * the leader knows, or if some masters run an `older` release or have been
+ * `silent` since the leader started; the reply lists their addresses.
+ *
+ * Release 0.3.0 has only `finalize` and `finalized`, which refer to its format.
+ */
+#define UPGRADE_REQUEST(F) F(bool, finalize) F(u32, format)
+#define UPGRADE_REPLY(F)     \
+	F(u32, format)       \
+	F(bool, finalized)   \
+	F(str_array, older)  \
+	F(str_array, silent) \
+	F(u32, newest)
 
 /* Takes a checkpoint, which the call `checkpoint` can then read by `index`.
  * The checkpoint followed by the bytes of `end` is a backup of the cluster

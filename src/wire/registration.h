@@ -113,13 +113,15 @@
 	F(bool, leaving)               \
 	F(block_list_array, blocks)    \
 	F(u64_array, activity)
+/* `format` is the cluster's (wire/format.h), or 0 up to release 0.3.0. */
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \
 	F(bool, report)         \
 	F(bool, register_again) \
 	F(u64, mounts)          \
 	F(u64, policy_version)  \
-	F(u64, revocations)
+	F(u64, revocations)     \
+	F(u32, format)
 
 /* A name in heartbeat_request.numbers: the worker's cache directories that are
  * full or out of service. */

@@ -169,6 +169,10 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 {
 	struct worker *w = owner;
 
+	if (reply->format > w->env.format) {
+		w->env.format = reply->format;
+		log_info("cluster format", "format=%u", reply->format);
+	}
 	open_mounts_note_changes(&w->mounts, reply->mounts);
 	drafts_heartbeat(&w->drafts);
 	local_replicas_heartbeat(&w->local, reply->revocations);

@@ -113,7 +113,7 @@ void __wrap_namespace_apply(struct namespace *ns,
 	const uint32_t first = (UINT32_C(1) << 31) - 4;
 
 	__real_namespace_apply(ns, record, res);
-	if (ns->image->version >= TREE_UPGRADED && ns->image->n_slots < first &&
+	if (ns->image->version >= FORMAT_0_3 && ns->image->n_slots < first &&
 	    is_planted("high-slots"))
 		skip_slots(ns, first);
 }

@@ -1,5 +1,5 @@
 /* A part of acached_planted (planted_bugs.c).  With PLANTED_BUG=old-format, a
- * new cluster is like one that an earlier release has created: its upgrade is
+ * new cluster is like one that release 0.2.0 has created: its upgrade is
  * not finalized. */
 
 #include <stdlib.h>

@@ -6,10 +6,11 @@
 
 #include "cli/cli.h"
 #include "cli/text.h"
+#include "wire/format.h"
 
 struct upgrade_command {
 	struct cli *cli;
-	bool finalized;
+	bool finalized, leader_is_older;
 };
 
 static json_t *upgrade_masters_json(const schema_str_array *masters)
@@ -23,10 +24,19 @@ static json_t *upgrade_masters_json(const schema_str_array *masters)
 
 static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 {
-	fprintf(out, "format %u: %s\n", r->format,
-		r->finalized
-			? "finalized; masters of 0.2.0 cannot read it"
-			: "not finalized; a rollback to 0.2.0 is possible");
+	const struct format_step *next = format_next_step(r->format);
+
+	if (next)
+		fprintf(out,
+			"format %u: not finalized; a rollback to %s is "
+			"possible\n",
+			r->format, next->old_release);
+	else
+		fprintf(out,
+			"format %u: finalized; masters of %s cannot read it\n",
+			r->format, format_last_step(r->format)->old_release);
+	if (r->newest < FORMAT_NEWEST)
+		fputs("the leader runs an older release\n", out);
 	for (size_t i = 0; i < r->older.n; i++)
 		fprintf(out, "master %s runs an older release\n",
 			TEXT_SHOWN(r->older.at[i]));
@@ -40,12 +50,13 @@ static int upgrade_on_reply(void *arg, const void *reply)
 	const struct upgrade_reply *r = reply;
 	struct upgrade_command *c = arg;
 
-	c->finalized = r->finalized;
+	c->finalized = r->format >= FORMAT_NEWEST;
+	c->leader_is_older = r->newest < FORMAT_NEWEST;
 	if (c->cli->json)
 		cli_print_json(
 			c->cli,
 			json_pack("{s:i, s:b, s:o, s:o}", "format",
-				  (int)r->format, "finalized", r->finalized,
+				  (int)r->format, "finalized", c->finalized,
 				  "older", upgrade_masters_json(&r->older),
 				  "silent", upgrade_masters_json(&r->silent)));
 	else
@@ -64,8 +75,8 @@ int cmd_upgrade(struct cli *cli, int argc, char **argv)
 		return cli_misuse(
 			cli, "expected status or finalize, not \"%s\"", action);
 	rv = cli_call(cli, client_upgrade(finalize), upgrade_on_reply, &c);
-	if (rv == -EOPNOTSUPP)
-		rv = err_set(&cli->err, rv,
+	if (rv == -EOPNOTSUPP || (finalize && c.leader_is_older))
+		rv = err_set(&cli->err, -EOPNOTSUPP,
 			     "the leader runs an older release: upgrade all "
 			     "masters first");
 	else if (!rv && finalize && !c.finalized)

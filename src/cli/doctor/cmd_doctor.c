@@ -29,11 +29,17 @@ static const struct check {
 	{ "cluster", doctor_cluster },
 	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },
+	{ "upgrade", doctor_upgrade },
 	{ "passthrough", doctor_passthrough },
 	{ "api", doctor_api },
 };
 
 static const char *const levels[] = { "ok", "warning", "problem" };
+
+static bool needs_leader(const struct check *c)
+{
+	return c->look == doctor_tls || c->look == doctor_upgrade;
+}
 
 static json_t *to_json(const char *check, const struct finding *f)
 {
@@ -89,7 +95,7 @@ int cmd_doctor(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 	cli->wait_ms = WAIT_MS;
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };
-		if (checks[i].look != doctor_tls || has_leader)
+		if (has_leader || !needs_leader(&checks[i]))
 			checks[i].look(cli, &f);
 		has_leader |= f.leader_answered;
 		bad += show_health(cli, all, &f);

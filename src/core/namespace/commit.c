@@ -56,7 +56,7 @@ static uint32_t commit_growth(const struct namespace *ns, uint32_t slot,
 	const struct inode *i = inode_at(ns, slot);
 	uint32_t appends = own_of(ns, slot)->flags >> ATTR_APPENDS_SHIFT;
 
-	if (!namespace_is_upgraded(ns))
+	if (!namespace_has_format(ns, FORMAT_0_3))
 		return 0;
 	if (!i->length ||
 	    ((r->flags & COMMIT_EXTENDS) && r->base && r->length >= i->length))

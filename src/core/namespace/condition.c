@@ -15,7 +15,7 @@
 
 static bool takes_conditions(const struct namespace *ns, uint32_t slot)
 {
-	return namespace_is_upgraded(ns) && mount_of(ns, slot) &&
+	return namespace_has_format(ns, FORMAT_0_3) && mount_of(ns, slot) &&
 	       mode_is_file(mode_of(ns, slot));
 }
 

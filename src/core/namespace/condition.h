@@ -13,7 +13,7 @@
  * condition when it starts an attempt.  The condition must therefore track the
  * versions that our own earlier operations give to the stored file.
  *
- * Conditions exist only in the upgraded format (format.h).
+ * Conditions exist only from FORMAT_0_3 on.
  */
 
 #pragma once

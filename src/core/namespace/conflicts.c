@@ -38,7 +38,7 @@ struct conflict_name {
 
 static struct conflict_log *log_of(const struct namespace *ns)
 {
-	const uint32_t ref = namespace_is_upgraded(ns)
+	const uint32_t ref = namespace_has_format(ns, FORMAT_0_3)
 				     ? writing_of(ns)->upgraded.conflicts
 				     : 0;
 

@@ -233,7 +233,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 	if (!stays)
 		rules_remove(ns, t.slot);
 	if (!stays && may_be_stored(ns, t.slot) && r->only &&
-	    namespace_is_upgraded(ns) && has_final_version(ns, t.slot))
+	    namespace_has_format(ns, FORMAT_0_3) &&
+	    has_final_version(ns, t.slot))
 		persist_op_delete_version(ns, t.slot);
 	else if (!stays && may_be_stored(ns, t.slot))
 		persist_op_delete(ns, t.slot,

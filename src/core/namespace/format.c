@@ -5,14 +5,20 @@
 #include "core/namespace/persist_ops.h"
 #include "core/namespace/written.h"
 
-bool namespace_is_upgraded(const struct namespace *ns)
+uint32_t namespace_format(const struct namespace *ns)
 {
-	return ns->image->version >= TREE_UPGRADED;
+	return ns->image->version;
+}
+
+bool namespace_has_format(const struct namespace *ns, uint32_t format)
+{
+	return namespace_format(ns) >= format;
 }
 
 bool namespace_began_upgraded(const struct namespace *ns)
 {
-	return namespace_is_upgraded(ns) && writing_of(ns)->upgraded.was_empty;
+	return namespace_has_format(ns, FORMAT_0_3) &&
+	       writing_of(ns)->upgraded.was_empty;
 }
 
 bool namespace_would_begin_writes(const struct namespace *ns,

@@ -1,28 +1,21 @@
-/*
- * Decides when the namespace switches to the newest checkpoint format.
- *
- * The namespace keeps the format of release 0.2.0, so that a cluster can be
- * rolled back, until it applies a record that 0.2.0 does not know.  That is
- * `upgrade`, or any record for which journal_record_needs() is at least
- * JOURNAL_upgrade.  Until then, older records must produce the same bytes as
- * they did in 0.2.0.  A new cluster has nothing to roll back to, so its first
- * record is `upgrade`.
- */
+/* Queries about the format of a namespace.  wire/format.h has the rules. */
 
 #pragma once
 
 #include "core/namespace/namespace.h"
+#include "wire/format.h"
 
-/* Returns true if the namespace has the newest format, which 0.2.0 cannot
- * read. */
-bool namespace_is_upgraded(const struct namespace *ns);
+uint32_t namespace_format(const struct namespace *ns);
 
-/* Returns true if the namespace has had the newest format since it was empty.
+/* Returns true if the namespace has that format or a later one. */
+bool namespace_has_format(const struct namespace *ns, uint32_t format);
+
+/* Returns true if the namespace has had at least FORMAT_0_3 since it was empty.
  */
 bool namespace_began_upgraded(const struct namespace *ns);
 
 /* Returns true if the record adds the first writable mount to a cluster that
- * has never written to a storage.  Such a cluster starts writing in the newest
- * format. */
+ * has never written to a storage.  Such a cluster starts writing in
+ * FORMAT_0_3. */
 bool namespace_would_begin_writes(const struct namespace *ns,
 				  const struct journal_record *r);

@@ -88,7 +88,7 @@ static bool totals_ok(const struct namespace *ns, size_t len)
 	       im->n_directories <= im->n_inodes && im->n_tombs <= im->n_free &&
 	       im->n_clients <= (im->writing ? DEDUP_WRITERS : DEDUP_CLIENTS) &&
 	       (im->version > TREE_UNWRITTEN) == (im->writing != 0) &&
-	       (im->version >= TREE_UPGRADED ||
+	       (im->version >= FORMAT_0_3 ||
 		(im->version == TREE_USERS) == (im->users != 0)) &&
 	       (!im->users || arena_contains(&ns->arena, 0, im->users, 1)) &&
 	       (!im->writing || arena_contains(&ns->arena, 0, im->writing,
@@ -112,13 +112,13 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 	    memcmp(im->magic, magic, sizeof(magic)) != 0)
 		return err_set(err, -EBADMSG,
 			       "the data is not a namespace checkpoint");
-	if (im->version < TREE_OLDEST || im->version > TREE_VERSION ||
+	if (im->version < TREE_OLDEST || im->version > FORMAT_NEWEST ||
 	    im->byte_order != BYTE_ORDER_MARK)
 		return err_set(err, -EPROTONOSUPPORT,
 			       "the namespace checkpoint has an unsupported "
 			       "byte order or format (its format is %u; "
 			       "this release supports up to %u)",
-			       im->version, TREE_VERSION);
+			       im->version, FORMAT_NEWEST);
 	if (size < LEAST_ARENA || image_len > size - LEAST_ARENA / 2)
 		return err_set(
 			err, -ENOSPC,
@@ -175,13 +175,18 @@ static void begin_writing(struct namespace *ns)
 /* Gives the image the format that the record needs. */
 static void raise_format(struct namespace *ns, const struct journal_record *r)
 {
-	if (!ns->image->writing && journal_record_needs(r) >= JOURNAL_commit)
+	struct image *im = ns->image;
+	const enum journal_type needs = journal_record_needs(r);
+	const struct format_step *step =
+		format_missing_step(im->version, needs);
+
+	if (!im->writing && needs >= JOURNAL_commit)
 		begin_writing(ns);
-	if (journal_record_needs(r) < JOURNAL_upgrade ||
-	    ns->image->version >= TREE_UPGRADED)
+	if (!step)
 		return;
-	ns->image->version = TREE_UPGRADED;
-	writing_of(ns)->upgraded.was_empty = ns->image->n_inodes == 1;
+	if (im->version < FORMAT_0_3)
+		writing_of(ns)->upgraded.was_empty = im->n_inodes == 1;
+	im->version = step->format;
 }
 
 static int apply_security(struct namespace *ns, const struct journal_record *r,
@@ -267,6 +272,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_tls_policy:
 		return apply_security(ns, r, res);
 	case JOURNAL_upgrade:
+	case JOURNAL_finalize:
 		return 0;
 	case JOURNAL_compare:
 		break;

@@ -50,7 +50,8 @@ static void follow_op(struct namespace *ns, uint32_t slot,
 
 	follow_version(ns, slot, end->was, end->version);
 	if (was_sure && own_has(ns, slot, OWN_UNSURE) && end->was.len &&
-	    !condition_was_attempted(end) && namespace_is_upgraded(ns))
+	    !condition_was_attempted(end) &&
+	    namespace_has_format(ns, FORMAT_0_3))
 		own_of(ns, slot)->flags |= OWN_FOREIGN;
 }
 
@@ -134,7 +135,8 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 		if (put)
 			put_done(ns, slot, l, end);
 		else if (done && !(l->needs & NEEDS_PUT) &&
-			 (end->version.len || !namespace_is_upgraded(ns)))
+			 (end->version.len ||
+			  !namespace_has_format(ns, FORMAT_0_3)))
 			follow_op(ns, slot, end);
 	}
 	o->flags |= OWN_OWNER;

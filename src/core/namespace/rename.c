@@ -61,7 +61,7 @@ static bool has_too_many_moves(const struct namespace *ns, uint32_t slot)
 	const struct persist_op *s;
 	uint32_t own = 0;
 
-	if (all->n_moves < MOVES_MAX || !namespace_is_upgraded(ns))
+	if (all->n_moves < MOVES_MAX || !namespace_has_format(ns, FORMAT_0_3))
 		return all->n_moves >= MOVES_MAX;
 	for (uint32_t ref = all->moves.first; ref && own < MOVES_OF_EACH_MOUNT;
 	     ref = s->moves.behind) {

@@ -139,7 +139,7 @@ uint64_t namespace_ruled_ms(const struct namespace *ns)
 /* Without `writing`, no rename can move a file of a storage. */
 uint64_t namespace_rules_version(const struct namespace *ns)
 {
-	return namespace_is_upgraded(ns) || !ns->image->writing
+	return namespace_has_format(ns, FORMAT_0_3) || !ns->image->writing
 		       ? ns->image->ruled_ms
 		       : 0;
 }
@@ -304,7 +304,7 @@ void rules_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	const uint32_t ref = rule_of(ns, slot);
 	uint32_t up, waiting;
 
-	if (namespace_is_upgraded(ns) &&
+	if (namespace_has_format(ns, FORMAT_0_3) &&
 	    rules_differ(ns, inode_at(ns, slot)->parent, dir))
 		ns->image->ruled_ms = ns->now_ms;
 	if (!ref)

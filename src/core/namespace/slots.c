@@ -13,7 +13,7 @@
 
 static bool may_use_zones(const struct image *im)
 {
-	return im->version >= TREE_UPGRADED;
+	return im->version >= FORMAT_0_3;
 }
 
 /* A namespace that was upgraded late has more than ZONE_SLOTS in zone 0. */

@@ -19,6 +19,7 @@
 #include "core/namespace/arena.h"
 #include "core/namespace/former.h"
 #include "core/namespace/namespace.h"
+#include "wire/format.h"
 
 /* Type bits of a mode, which are those of stat(2). */
 #define MODE_TYPE   0170000U
@@ -29,8 +30,7 @@
 #define MODE_SOCKET 0140000U
 #define MODE_BITS   07777U
 
-#define TREE_VERSION   TREE_UPGRADED
-#define TREE_UPGRADED  6 /* which release 0.2.0 cannot read: format.h */
+/* The versions of the image before those of wire/format.h. */
 #define TREE_USERS     5
 #define TREE_NO_USERS  4 /* which has nothing of users.h */
 #define TREE_UNWRITTEN 3 /* which has nothing of written.h */
@@ -50,7 +50,7 @@
 #define SUBTREES_MAX   64
 #define CHANGES_MAX    1024 /* of one command that are told one by one */
 
-/* Before and after the namespace is upgraded (format.h). */
+/* Before FORMAT_0_3, and from it on. */
 #define UNZONED_SLOTS_MAX (MAX_SEGMENTS * SEGMENT_SLOTS)
 #define SLOTS_MAX         ((ARENA_ZONES - 1) * ZONE_SLOTS)
 

@@ -161,7 +161,7 @@ struct path_node {
 #define OP_BUCKETS   16384
 #define NODE_BUCKETS 65536
 
-/* The refs of structures that exist only in the upgraded format (format.h).  In
+/* The refs of structures that exist only from FORMAT_0_3 on (format.h).  In
  * older images these bytes are zero, as padding after struct writing. */
 struct upgraded {
 	uint32_t conflicts;  /* conflicts.c; 0: there was none */

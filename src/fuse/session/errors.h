@@ -19,6 +19,8 @@
 	E(-EISDIR, EISDIR, "the path is a directory")                          \
 	E(-EACCES, EACCES, "the storage or the cluster denies access")         \
 	E(ERR_NO_TICKET, EACCES, "a worker denies access to the file")         \
+	E(ERR_NOT_FINALIZED, EOPNOTSUPP,                                       \
+	  "the feature needs a finalized upgrade")                             \
 	E(ERR_THROTTLED, EACCES, "too many wrong secrets (only at gateways)")  \
 	E(-EPERM, EPERM, "the storage forbids the operation")                  \
 	E(-ENAMETOOLONG, ENAMETOOLONG, "a name is over 255 bytes")             \

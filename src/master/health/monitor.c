@@ -236,8 +236,8 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	facts.journal_full = journal.disk_full;
 	facts.checkpoints_failing = h->checkpoints_failing;
 	facts.namespace_full = memory_limit_is_exhausted(&t->loader.memory);
-	facts.upgrade_pending =
-		!namespace_is_upgraded(journal_namespace(t->o.journal));
+	facts.upgrade_pending = !namespace_has_format(
+		journal_namespace(t->o.journal), FORMAT_0_3);
 	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
 	facts.lost_files = persist.lost;
 	/* Leave out the causes of a stall that are reasons of their own. */

@@ -138,7 +138,7 @@ static void dump_found_array(json_t *o, const char *name,
 		f = &v->at[i];
 		e = json_object();
 #define PUT(kind, field) dump_##kind(e, #field, &f->field);
-		FOUND(PUT)
+		FOUND_ENTRY(PUT)
 #undef PUT
 		json_array_append_new(a, e);
 	}

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "runtime/metrics.h"
 
 #define LOG_MODULE "master"
@@ -43,9 +44,23 @@ static void note_time(struct journal *j, const struct journal_record *r)
 	command_times_add(j->o.times, totals.applied, r->stamp.time_ms);
 }
 
+static void note_format(struct journal *j, const struct journal_record *r,
+			uint32_t before)
+{
+	const struct format_step *next = format_next_step(before);
+	struct namespace_totals totals;
+
+	if (!next || !namespace_has_format(j->ns, next->format))
+		return;
+	namespace_totals(j->ns, &totals);
+	if (j->o.finalized && totals.applied > 1 && j->n.index > j->replay_end)
+		j->o.finalized(j->o.owner, r);
+}
+
 static void apply_record(struct journal *j, const struct journal_record *r,
 			 struct list *reqs)
 {
+	const uint32_t format = namespace_format(j->ns);
 	struct namespace_result res = { 0 };
 	struct list *link;
 	struct journal_req *req;
@@ -54,6 +69,7 @@ static void apply_record(struct journal *j, const struct journal_record *r,
 	j->n.records++;
 	metric_add(METRIC_journal_records, 1);
 	note_time(j, r);
+	note_format(j, r, format);
 	if (j->o.applied)
 		j->o.applied(j->o.owner, r, &res);
 	link = reqs ? list_pop_front(reqs) : NULL;
@@ -453,8 +469,10 @@ static void journal_begin(struct journal *j)
 {
 	const int rv = start_raft(j);
 
-	if (!rv)
+	if (!rv) {
+		j->replay_end = raft_last_index(&j->raft);
 		return;
+	}
 	j->broken = true;
 	if (!j->err.code)
 		err_set(&j->err, -EIO, "journal: %s: %s", raft_strerror(rv),
@@ -486,6 +504,7 @@ struct journal *journal_start(const struct journal_options *o)
 	struct journal *j = mem_alloc(sizeof(*j));
 
 	j->o = *o;
+	j->replay_end = UINT64_MAX; /* raft_start() may apply entries. */
 	if (!j->o.checkpoint_bytes)
 		j->o.checkpoint_bytes = CHECKPOINT_BYTES;
 	list_init(&j->batches);

@@ -44,7 +44,7 @@ struct journal_options {
 	/* What a new cluster gets. */
 	uint8_t uuid[16];
 	uint64_t block_size;
-	bool newest_format; /* else that of an upgrade that is not finalized */
+	bool newest_format; /* else that of release 0.2.0 */
 
 	void *owner; /* of these, and wall_ms's argument: */
 	/* 0, in each term in which this member leads: what others have led to
@@ -75,6 +75,9 @@ struct journal_options {
 	/* After each command, before its own callback; replays too. */
 	void (*applied)(void *owner, const struct journal_record *record,
 			const struct namespace_result *res);
+	/* After a record has ended the option to roll back.  Not called for a
+	 * new cluster, or for the log found at the start.  May be NULL. */
+	void (*finalized)(void *owner, const struct journal_record *record);
 	struct command_times *times; /* gets each applied record; or NULL */
 	/* Nothing more is applied or taken: the process must end. */
 	void (*broken)(void *owner, const struct err *err);
@@ -161,7 +164,8 @@ struct namespace *journal_namespace(struct journal *j);
 struct journal_req {
 	/* `res` is valid during the call, like what it points to.  A code that
 	 * is the journal's own: -ESHUTDOWN, ERR_NOT_LEADER, -EAGAIN (too much
-	 * is waiting), -EOPNOTSUPP (a master is too old for it). */
+	 * is waiting), -EOPNOTSUPP (a master is too old for it),
+	 * ERR_NOT_FINALIZED. */
 	void (*done)(struct journal_req *req,
 		     const struct namespace_result *res);
 	struct list link;

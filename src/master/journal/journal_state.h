@@ -24,6 +24,7 @@ struct journal {
 	msgpack_zone zone;
 	struct recent recent;
 	struct journal_numbers n;
+	uint64_t replay_end; /* the last index of the log at the start */
 
 	/* writing */
 	struct list batches; /* to be proposed, oldest first */

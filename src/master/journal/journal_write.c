@@ -227,13 +227,29 @@ static void on_barrier(struct journal_req *req,
 	free(req);
 }
 
-static void add_barrier(struct journal *j, enum journal_type type)
+static void add_barrier(struct journal *j, struct journal_record record)
 {
-	struct journal_record record = { .type = type };
 	struct journal_req *req = mem_alloc(sizeof(*req));
 
 	req->done = on_barrier;
 	add_record(j, &record, req);
+}
+
+/* Raises the format before the record `cause`. */
+static void add_format_step(struct journal *j, uint32_t format,
+			    const struct journal_record *cause)
+{
+	add_barrier(j, format_step_record(format_last_step(format),
+					  format_reason(cause)));
+}
+
+static bool needs_finalizing(const struct journal *j,
+			     const struct journal_record *r)
+{
+	const struct format_step *step = format_missing_step(
+		namespace_format(j->ns), journal_record_needs(r));
+
+	return step && !step->automatic && r->type != step->record;
 }
 
 static bool all_know(const struct journal *j, enum journal_type type)
@@ -249,15 +265,16 @@ static void add_barrier_for(struct journal *j, const struct journal_record *r)
 	const enum journal_type needs = journal_record_needs(r);
 	struct namespace_totals totals;
 
-	if (needs == r->type || namespace_is_upgraded(j->ns))
+	if (needs == r->type || namespace_has_format(j->ns, FORMAT_0_3))
 		return;
 	namespace_totals(j->ns, &totals);
 	if (needs >= JOURNAL_upgrade ||
 	    (namespace_would_begin_writes(j->ns, r) &&
 	     all_know(j, JOURNAL_upgrade)))
-		add_barrier(j, JOURNAL_upgrade);
+		add_format_step(j, FORMAT_0_3, r);
 	else if (!totals.written)
-		add_barrier(j, JOURNAL_settle);
+		add_barrier(j,
+			    (struct journal_record){ .type = JOURNAL_settle });
 }
 
 void journal_submit(struct journal *j, struct journal_record *record,
@@ -275,13 +292,17 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		refuse(j, req, -EAGAIN);
 		return;
 	}
+	if (needs_finalizing(j, record)) {
+		refuse(j, req, ERR_NOT_FINALIZED);
+		return;
+	}
 	if (!all_know(j, journal_record_needs(record))) {
 		refuse(j, req, -EOPNOTSUPP);
 		return;
 	}
 	/* Both go into one entry, so a crash cannot separate them. */
 	if (record->type == JOURNAL_cluster && j->o.newest_format)
-		add_barrier(j, JOURNAL_upgrade);
+		add_format_step(j, FORMAT_NEWEST, record);
 	add_barrier_for(j, record);
 	add_record(j, record, req);
 	journal_post_flush(j);

@@ -232,7 +232,7 @@ static void forgetter_wake(struct forgetter *f)
 {
 	if (f->state == FORGETTER_RESTING &&
 	    has_reached(f, MEMORY_FORGET_FILES) &&
-	    namespace_is_upgraded(tree(f)))
+	    namespace_has_format(tree(f), FORMAT_0_3))
 		forgetter_schedule(f, 0);
 }
 

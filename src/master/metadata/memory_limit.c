@@ -13,7 +13,7 @@ enum { EXCESS_WEIGHT = 4 };
 
 static bool can_forget(const struct memory_limit *m)
 {
-	return namespace_is_upgraded(journal_namespace(m->journal));
+	return namespace_has_format(journal_namespace(m->journal), FORMAT_0_3);
 }
 
 void memory_limit_init(struct memory_limit *m, struct loop *loop,

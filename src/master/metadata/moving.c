@@ -401,7 +401,7 @@ bool moving_request(struct loader *l, uint64_t dir, schema_bytes name,
 	struct moving_op *op =
 		map_get(&l->moving.ops, negative_hash(dir, name.ptr, name.len));
 
-	if (!namespace_is_upgraded(tree(l)))
+	if (!namespace_has_format(tree(l), FORMAT_0_3))
 		return false;
 	if (op && (op->dir != dir || op->len != name.len ||
 		   memcmp(op->name, name.ptr, name.len) != 0))

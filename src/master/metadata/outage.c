@@ -136,7 +136,7 @@ bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
 	const struct namespace *ns = journal_namespace(l->o.journal);
 
 	if (!dir->mount || !(dir->flags & ATTR_WRITABLE) ||
-	    !namespace_is_upgraded(ns))
+	    !namespace_has_format(ns, FORMAT_0_3))
 		return false;
 	if (type == WRITE_INHERITED)
 		type = write_type_of(ns, dir);

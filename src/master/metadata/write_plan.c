@@ -54,6 +54,6 @@ struct write_plan write_plan_of(const struct namespace *ns,
 		.durable = durable ? durable : 1,
 		.staged = v->staged,
 		.quota = quota_left(ns, v),
-		.upgraded = namespace_is_upgraded(ns),
+		.upgraded = namespace_has_format(ns, FORMAT_0_3),
 	};
 }

@@ -216,7 +216,8 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 	    (s->kind == PERSIST_OP_ATTRS ||
 	     (s->kind == PERSIST_OP_PUT &&
 	      end.result == PERSIST_OP_ABANDONED)) &&
-	    namespace_is_upgraded(ns) && persist_ops_get(ns, s->number, &v) &&
+	    namespace_has_format(ns, FORMAT_0_3) &&
+	    persist_ops_get(ns, s->number, &v) &&
 	    !persist_ops_condition(ns, &v, &condition, &tag_op)) {
 		end.mode = v.mode;
 		end.length = v.length;

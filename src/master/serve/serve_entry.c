@@ -339,7 +339,7 @@ static bool awaits_drained_journal(struct entry_op *op)
 	struct term *t = op->term;
 	struct journal_stamp *stamp = &op->record.stamp;
 
-	if (!stamp->expected.n || namespace_is_upgraded(tree(t)))
+	if (!stamp->expected.n || namespace_has_format(tree(t), FORMAT_0_3))
 		return false;
 	stamp->expected.n = 0;
 	if (t->state != TERM_SERVES) {
@@ -531,7 +531,8 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 			    req->parents, req->target, req->writing, req->umask,
 			    WRITE_INHERITED,
 			    .exclusive = req->exclusive &&
-					 namespace_is_upgraded(tree(role)) },
+					 namespace_has_format(tree(role),
+							      FORMAT_0_3) },
 	};
 
 	change(role, call, req->origin, req->session, &r);
@@ -544,7 +545,7 @@ static bool is_awaited(const struct term *t, const struct rename_request *req)
 	int rv;
 
 	if (!req->confirms || !(req->keep || req->only) ||
-	    !(req->only || namespace_is_upgraded(tree(t))))
+	    !(req->only || namespace_has_format(tree(t), FORMAT_0_3)))
 		return false;
 	rv = precheck_follow(tree(t), &req->to, &v, NULL);
 	if ((rv && rv != -ENOENT) || !v.mount)
@@ -630,7 +631,7 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 	 * could expire meanwhile. */
 	const bool takes_turns = req->base && !req->lock_session;
 
-	if (namespace_is_upgraded(tree(t)))
+	if (namespace_has_format(tree(t), FORMAT_0_3))
 		r.commit.flags = req->flags;
 	if (req->lock_session && !lock_keeper_has(&t->locks, req->lock_session))
 		rpc_fail(

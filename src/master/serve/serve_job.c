@@ -129,7 +129,7 @@ static void submit(struct term *t, struct rpc_call *call,
 	r.job.list_parts = list.parts;
 	r.job.list_paths = list.paths;
 	job_owner_encode(rpc_call_principal(call), &op->owner);
-	if (namespace_is_upgraded(tree(t)))
+	if (namespace_has_format(tree(t), FORMAT_0_3))
 		r.job.owner = (schema_bytes){ op->owner.data, op->owner.size };
 	journal_submit(t->o.journal, &r, &op->journal, on_submitted);
 }
@@ -155,7 +155,7 @@ static int check_list(const struct term *t,
 			"the list needs more than %u MiB in the masters; "
 			"split it",
 			(unsigned)(PATH_LIST_COST_MAX >> 20));
-	if (!namespace_is_upgraded(tree(t)))
+	if (!namespace_has_format(tree(t), FORMAT_0_3))
 		return err_set(err, -EOPNOTSUPP,
 			       "a long list needs the new journal format; run "
 			       "`acached admin upgrade finalize`");

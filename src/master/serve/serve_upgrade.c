@@ -1,5 +1,5 @@
 /* Serves the `upgrade` call: reports whether the cluster can still be rolled
- * back, and finalizes an upgrade (core/namespace/format.h).  Also tells the
+ * back, and finalizes an upgrade (wire/format.h).  Also tells the
  * journal which masters are too old. */
 
 #include <errno.h>
@@ -14,6 +14,11 @@
 
 #define MEMBERS_MAX 64
 
+static uint32_t master_format(const struct master *m)
+{
+	return namespace_format(journal_namespace(m->journal));
+}
+
 bool masters_all_know(void *owner, enum journal_type type)
 {
 	const struct master *m = owner;
@@ -27,9 +32,7 @@ bool masters_all_know(void *owner, enum journal_type type)
 		/* A member that has not reported its release counts as new,
 		 * except for a record that would rule out a rollback. */
 		if (member.self ||
-		    (!records &&
-		     (type < JOURNAL_upgrade ||
-		      namespace_is_upgraded(journal_namespace(m->journal)))))
+		    (!records && !format_missing_step(master_format(m), type)))
 			continue;
 		/* One that cannot read the format applies no record at all. */
 		if (records < (uint32_t)type &&
@@ -47,9 +50,9 @@ bool master_is_too_old(void *owner, raft_id member)
 {
 	const struct master *m = owner;
 	const uint32_t records = peers_records(m->peers, member);
+	const struct format_step *step = format_last_step(master_format(m));
 
-	return records && records < JOURNAL_upgrade &&
-	       namespace_is_upgraded(journal_namespace(m->journal));
+	return records && step && records < (uint32_t)step->record;
 }
 
 struct upgrade_op {
@@ -63,19 +66,21 @@ static void upgrade_reply_state(struct term *t, struct rpc_call *call)
 	const struct master *m = t->o.owner;
 	const struct namespace *ns = journal_namespace(t->o.journal);
 	schema_str older[MEMBERS_MAX], silent[MEMBERS_MAX];
-	struct upgrade_reply reply = { .finalized = namespace_is_upgraded(ns),
-				       .older.at = older,
-				       .silent.at = silent };
-	struct namespace_totals totals;
+	const uint32_t needed = format_last_step(FORMAT_NEWEST)->record;
+	struct upgrade_reply reply = {
+		.format = namespace_format(ns),
+		.finalized = namespace_has_format(ns, FORMAT_0_3),
+		.older.at = older,
+		.silent.at = silent,
+		.newest = FORMAT_NEWEST,
+	};
 	struct journal_member member;
 
-	namespace_totals(ns, &totals);
-	reply.format = totals.format;
 	for (unsigned i = 0;
 	     i < MEMBERS_MAX && journal_member(t->o.journal, i, &member); i++) {
 		const uint32_t records = peers_records(m->peers, member.id);
 
-		if (member.self || records >= JOURNAL_upgrade)
+		if (member.self || records >= needed)
 			continue;
 		if (records)
 			older[reply.older.n++] =
@@ -98,23 +103,25 @@ static void upgrade_on_applied(struct journal_req *journal,
 		rpc_fail(op->call, res->code, "%s", err_text(res->code));
 	else
 		upgrade_reply_state(op->term, op->call);
-	if (!res->code)
-		log_info("upgrade finalized", "rollback=%s", "impossible");
 	free(op);
 }
 
 void serve_upgrade(void *role, struct rpc_call *call, const void *request)
 {
 	const struct upgrade_request *req = request;
-	struct journal_record record = { .type = JOURNAL_upgrade };
+	const uint32_t format = req->finalize ? FORMAT_0_3 : req->format;
+	const struct format_step *step = format_last_step(format);
+	struct journal_record record;
 	struct term *t = role;
 	struct upgrade_op *op;
 
-	if (!req->finalize ||
-	    namespace_is_upgraded(journal_namespace(t->o.journal))) {
+	if (!step || step->format != format ||
+	    master_format(t->o.owner) >= format) {
 		upgrade_reply_state(t, call);
 		return;
 	}
+	record = format_step_record(
+		step, str_of("an administrator ran `admin upgrade finalize`"));
 	op = mem_alloc(sizeof(*op));
 	op->term = t;
 	op->call = call;

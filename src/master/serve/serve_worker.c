@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "master/health/worker_names.h"
 #include "master/security/rights.h"
 #include "master/serve/serve.h"
@@ -169,6 +170,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	replicator_reported(&t->replicator, req);
 	if (req->added.n + req->complete.n >= REPORT_MANY_FILES)
 		expiry_postpone(&t->expiry);
+	reply.format = namespace_format(journal_namespace(t->o.journal));
 	reply.mounts = t->mount_changes;
 	reply.policy_version =
 		policy_updater_version(&t->policy_updater, req->worker);

@@ -29,6 +29,10 @@ struct worker_env {
 	unsigned busy; /* operations whose callback has yet to run */
 	/* Called when `busy` drops to 0 after the server is drained. */
 	void (*idle)(struct worker_env *env);
+	/* The cluster's format (wire/format.h), or 0 until a leader has
+	 * reported it.  Nothing that needs a later format may be written to
+	 * disk. */
+	uint32_t format;
 };
 
 /* Returns the milliseconds since 1970. */

@@ -347,7 +347,7 @@ def test_more_jobs_than_the_masters_remember(cluster, workdir):
     job = cluster.fs_json("load", "--index", index)
     assert (job["state"], job["jobs"]) == ("done", 260)
     assert job["files_done"] == job["files"] == 69 * 260
-    assert not cluster.admin_json("upgrade")["finalized"]
+    assert cluster.admin_json("upgrade")["format"] < 6
 
 
 @pytest.mark.long
@@ -365,7 +365,7 @@ def test_more_jobs_than_may_run(cluster, workdir):
         assert "keep this command running" in warning
         assert "split into 1100 jobs" in p.stderr.read()
     assert p.returncode == 0
-    assert not cluster.admin_json("upgrade")["finalized"]
+    assert cluster.admin_json("upgrade")["format"] < 6
 
 
 @pytest.mark.long

@@ -54,7 +54,7 @@ def a_lost_worker_is_removed(site):
     acached.wait_for("only worker 1 is listed",
                      lambda: site.workers() == [(1, "node1", True)], 60)
     upgrade = site.masters.run("admin", "upgrade", "--json")
-    assert not json.loads(upgrade.stdout)["finalized"]
+    assert json.loads(upgrade.stdout)["format"] < 6
 
 
 def no_master_leads(site):

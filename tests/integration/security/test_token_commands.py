@@ -45,7 +45,7 @@ def test_tokens_are_created_listed_and_revoked(cluster):
                   ["--role=client", "--path="],
                   ["--role=client", "--ttl=3600"]):
         refused(cluster, "token create", *wrong, status=2)
-    assert not cluster.admin_json("upgrade")["finalized"]
+    assert cluster.admin_json("upgrade")["format"] < 6
 
     assert cluster.admin_json("tls require")["required"]
     p = cluster.admin("token create", *scoped)
@@ -97,7 +97,7 @@ def test_a_user_enrolls_without_ending_the_rollback(cluster):
     del env["ACACHED_CLUSTER_KEY_FILE"]
     ask = ("fs", "leader", "--master", cluster.master)
     cluster.run(*ask, env=env)
-    assert not cluster.admin_json("upgrade")["finalized"]
+    assert cluster.admin_json("upgrade")["format"] < 6
     cluster.admin("user set", "ann", "--rights", "none")
     p = cluster.run(*ask, env=env, check=False)
     assert "may neither read nor write" in p.stderr
@@ -168,7 +168,7 @@ def test_old_processes_are_named_until_tls_is_required(cluster, release):
     assert "a mountpoint on 127.0.0.1" in found["found"]
     assert "worker 1" not in found["found"]
     assert "--force" in refused(cluster, "tls require")
-    assert not cluster.admin_json("upgrade")["finalized"]
+    assert cluster.admin_json("upgrade")["format"] < 6
 
     cluster.admin("tls require", "--force")
     cluster.wait_workers(1)

@@ -42,7 +42,7 @@ static void a_remount_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
 	tree_apply(&t, &remove, 0);
 	tree_apply(&t, &unmount, 0);
 	assert_false(namespace_would_begin_writes(t.ns, &mount));
-	assert_false(namespace_is_upgraded(t.ns));
+	assert_false(namespace_has_format(t.ns, FORMAT_0_3));
 	tree_close(&t);
 }
 
@@ -76,7 +76,8 @@ static void a_delete_is_conditional_only_after_the_upgrade(
 		remove.remove.at.dir = tree_id(&t, "/w");
 		remove.remove.only = tree_id(&t, "/w/f");
 		tree_apply(&t, &remove, 0);
-		assert_int_equal(namespace_is_upgraded(t.ns), upgraded);
+		assert_int_equal(namespace_has_format(t.ns, FORMAT_0_3),
+				 upgraded);
 		assert_true(persist_ops_next(t.ns, 0, &op));
 		assert_int_equal(op.kind, PERSIST_OP_DELETE);
 		assert_int_equal(op.target.len != 0, upgraded);

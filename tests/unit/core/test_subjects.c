@@ -114,10 +114,10 @@ static void scoped_tokens_need_tls(void **state ATTR_UNUSED)
 {
 	assert_false(namespace_requires_tls(t.ns));
 	assert_false(exists(1));
-	assert_false(namespace_is_upgraded(t.ns));
+	assert_false(namespace_has_format(t.ns, FORMAT_0_3));
 	assert_int_equal(create(1, "/a", 0), -EPERM);
 	assert_int_equal(require_tls(true), 0);
-	assert_true(namespace_is_upgraded(t.ns));
+	assert_true(namespace_has_format(t.ns, FORMAT_0_3));
 	assert_int_equal(create(1, "/a/../b", 0), -EINVAL);
 	assert_int_equal(create(1, "/a", 0), 0);
 	assert_int_equal(create(1, "/a", 0), -EEXIST);

@@ -155,7 +155,8 @@ check_PROGRAMS += %D%/test_health_monitor
 %C%_test_health_monitor_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_quorum_upgrade
 %C%_test_quorum_upgrade_SOURCES = %D%/test_quorum_upgrade.c $(QUORUM_FIXTURE)
-%C%_test_quorum_upgrade_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records
+%C%_test_quorum_upgrade_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records \
+	-Wl,--wrap=journal_record_needs
 %C%_test_quorum_upgrade_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_quorum_forgetting
 %C%_test_quorum_forgetting_SOURCES = %D%/test_quorum_forgetting.c $(QUORUM_FIXTURE)

@@ -253,7 +253,8 @@ static void an_account_does_not_finalize_an_upgrade(void **state)
 	assert_ok(CALL(alice, jobs, job));
 	assert_int_equal(CALL(local(BOB), jobs, job), -ENOENT);
 	a_queued_rename_cannot_redirect_a_change(state);
-	assert_false(namespace_is_upgraded(master_namespace(f.master.master)));
+	assert_false(namespace_has_format(master_namespace(f.master.master),
+					  FORMAT_0_3));
 }
 
 /* user::rwx group::r-x other::r-x */

@@ -232,7 +232,7 @@ static void a_list_never_finalizes_an_upgrade(void **state ATTR_UNUSED)
 	assert_int_equal(submit_list(1, 1), -EOPNOTSUPP);
 	job = 1;
 	assert_int_equal(add_part(0, 1), -ENOENT);
-	assert_false(namespace_is_upgraded(tree()));
+	assert_false(namespace_has_format(tree(), FORMAT_0_3));
 	finalize();
 	assert_int_equal(submit_list(1, 1), 0);
 }

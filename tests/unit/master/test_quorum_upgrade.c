@@ -12,12 +12,51 @@
 
 __typeof__(peers_records) __real_peers_records, __wrap_peers_records;
 
-static raft_id of_release_0_2_0; /* 0: no member */
+__typeof__(journal_record_needs) __real_journal_record_needs,
+	__wrap_journal_record_needs;
+
+enum { RECORDS_0_2_0 = JOURNAL_token, RECORDS_0_3_0 = JOURNAL_job_paths };
+
+static raft_id old_member;   /* 0: none */
+static uint32_t old_records; /* that it reports; 0: it has been silent */
 
 uint32_t __wrap_peers_records(const struct peers *p, raft_id id)
 {
-	return id == of_release_0_2_0 ? JOURNAL_token
-				      : __real_peers_records(p, id);
+	return id == old_member ? old_records : __real_peers_records(p, id);
+}
+
+/* A mount with this uid stands for any record that needs the newest format. */
+#define NEW_FEATURE_UID 4711
+
+enum journal_type __wrap_journal_record_needs(const struct journal_record *r)
+{
+	return r->type == JOURNAL_mount && r->mount.uid == NEW_FEATURE_UID
+		       ? JOURNAL_finalize
+		       : __real_journal_record_needs(r);
+}
+
+static int result_of(struct journal_record record)
+{
+	struct command c = { 0 };
+
+	journal_submit(master(0)->journal, &record, &c.req, on_done);
+	sim_run(f.loop, 1000);
+	assert_int_equal(c.calls, 1);
+	return c.code;
+}
+
+static int finalize_to(uint32_t format)
+{
+	return result_of(format_step_record(format_last_step(format),
+					    (schema_str){ "test", 4 }));
+}
+
+static void assert_format(uint32_t format)
+{
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(
+			namespace_format(journal_namespace(master(i)->journal)),
+			format);
 }
 
 static void on_told(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
@@ -83,8 +122,8 @@ static void a_command_that_a_master_does_not_know_is_refused(
 	assert_int_equal(c.code, 0);
 	journal_numbers(master(0)->journal, &after);
 	assert_int_equal(after.records, before.records + 2);
-	assert_true(
-		namespace_is_upgraded(journal_namespace(master(0)->journal)));
+	assert_true(namespace_has_format(journal_namespace(master(0)->journal),
+					 FORMAT_0_3));
 	rpc_client_close(old);
 }
 
@@ -122,7 +161,8 @@ static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
 	journal_submit(leader, &mount, &c.req, on_done);
 	sim_run(f.loop, 100);
 	assert_int_equal(c.code, 0);
-	assert_false(namespace_is_upgraded(journal_namespace(leader)));
+	assert_false(
+		namespace_has_format(journal_namespace(leader), FORMAT_0_3));
 
 	/* Neither upgrading all masters nor adding a mount changes the format.
 	 */
@@ -133,14 +173,15 @@ static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
 	journal_submit(leader, &mount, &c.req, on_done);
 	sim_run(f.loop, 100);
 	assert_int_equal(c.code, 0);
-	assert_false(namespace_is_upgraded(journal_namespace(leader)));
+	assert_false(
+		namespace_has_format(journal_namespace(leader), FORMAT_0_3));
 
 	journal_submit(leader, &upgrade, &c.req, on_done);
 	sim_run(f.loop, 1000);
 	assert_int_equal(c.code, 0);
 	for (unsigned i = 0; i < 3; i++)
-		assert_true(namespace_is_upgraded(
-			journal_namespace(master(i)->journal)));
+		assert_true(namespace_has_format(
+			journal_namespace(master(i)->journal), FORMAT_0_3));
 	rpc_client_close(old);
 }
 
@@ -179,34 +220,67 @@ static void users_need_support_by_all_masters(void **state ATTR_UNUSED)
 	rpc_client_close(old);
 }
 
-/* As a voter, it could cost the quorum its majority when it exits. */
-static void a_master_that_cannot_read_the_format_gets_no_vote(
-	void **state ATTR_UNUSED)
+static void assert_no_vote(uint32_t format, uint32_t records)
 {
-	struct journal_record upgrade = { .type = JOURNAL_upgrade };
-	struct command c = { 0 };
-
-	journal_submit(master(0)->journal, &upgrade, &c.req, on_done);
-	sim_run(f.loop, 1000);
-	assert_int_equal(c.code, 0);
+	assert_int_equal(finalize_to(format), 0);
 	assert_int_equal(sim_quorum_change(&f.q, 2, false), 0);
-	of_release_0_2_0 = 3;
+	old_member = 3;
+	old_records = records;
 	assert_int_equal(sim_quorum_change(&f.q, 2, true), 0);
 	sim_run(f.loop, 5000);
 	assert_int_equal(sim_quorum_voters(&f.q, 0), 2);
 
 	/* Nor does it hold up the records that it cannot apply anyway. */
-	c = (struct command){ 0 };
-	journal_submit(master(0)->journal, &upgrade, &c.req, on_done);
-	sim_run(f.loop, 1000);
-	assert_int_equal(c.calls, 1);
-	assert_int_equal(c.code, 0);
-	of_release_0_2_0 = 0;
+	assert_int_equal(finalize_to(format), 0);
+	old_member = 0;
 	sim_run(f.loop, 5000);
 	assert_int_equal(sim_quorum_voters(&f.q, 0), 3);
 }
 
+/* As a voter, it could cost the quorum its majority when it exits. */
+static void a_master_that_cannot_read_the_format_gets_no_vote(
+	void **state ATTR_UNUSED)
+{
+	assert_no_vote(FORMAT_0_3, RECORDS_0_2_0);
+	assert_no_vote(FORMAT_0_4, RECORDS_0_3_0);
+}
+
+static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
+{
+	const struct journal_record feature = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/n", 2 },
+			   .uri = { "s3://n", 6 },
+			   .uid = NEW_FEATURE_UID },
+	};
+	const struct journal_record automatic = { .type = JOURNAL_tls_policy };
+
+	assert_int_equal(result_of(feature), ERR_NOT_FINALIZED);
+	assert_int_equal(result_of(automatic), 0);
+	assert_int_equal(result_of(feature), ERR_NOT_FINALIZED);
+	assert_format(FORMAT_0_3);
+	assert_int_equal(finalize_to(FORMAT_0_4), 0);
+	assert_int_equal(result_of(feature), 0);
+	assert_int_equal(finalize_to(FORMAT_0_3), 0);
+	assert_format(FORMAT_0_4);
+}
+
+static void an_older_or_silent_master_prevents_finalizing(
+	void **state ATTR_UNUSED)
+{
+	old_member = 3;
+	old_records = RECORDS_0_3_0;
+	assert_int_equal(finalize_to(FORMAT_0_3), 0);
+	assert_int_equal(finalize_to(FORMAT_0_4), -EOPNOTSUPP);
+	old_records = 0;
+	assert_int_equal(finalize_to(FORMAT_0_4), -EOPNOTSUPP);
+	assert_format(FORMAT_0_3);
+	old_member = 0;
+}
+
 TEST_MAIN(TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
+	  TEST_WITH(a_new_feature_is_refused_until_finalizing),
+	  TEST_WITH(an_older_or_silent_master_prevents_finalizing),
 	  TEST_WITH(the_format_stays_while_a_master_is_older),
 	  TEST_WITH(a_master_that_cannot_read_the_format_gets_no_vote),
 	  TEST_WITH(users_need_support_by_all_masters))

@@ -104,7 +104,7 @@ static void refusals_keep_the_rollback(void **state ATTR_UNUSED)
 	assert_int_equal(create(2, "a"), -EINVAL);
 	assert_int_equal(revoke_token(5), -ENOENT);
 	assert_int_equal(set_tls(TLS_ALLOW_OLD), 0);
-	assert_false(namespace_is_upgraded(tree()));
+	assert_false(namespace_has_format(tree(), FORMAT_0_3));
 }
 
 static void a_retry_gets_the_same_token(void **state ATTR_UNUSED)

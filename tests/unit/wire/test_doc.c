@@ -108,7 +108,7 @@ static void put_journal(void)
 	JOURNAL_RECORDS(PUT_NUMBERED)
 	head("Structs", "| struct | fields |", "|---|---|");
 	PUT_STRUCT(stamp, JOURNAL_STAMP)
-	PUT_STRUCT(found, FOUND)
+	PUT_STRUCT(found, FOUND_ENTRY)
 	PUT_STRUCT(path_at, PATH_AT)
 	fprintf(out, "\n");
 }

@@ -1,0 +1,106 @@
+/* The table of formats, and of the features that need each (format.h). */
+
+#include "wire/format.h"
+
+#include <string.h>
+
+static const char *const features_0_3[] = {
+	"conflict detection",
+	"writing to uncached names during an outage",
+	"forgetting names at the memory limit",
+	"loading a long list of paths as one job",
+	"following appends from other hosts",
+	NULL,
+};
+
+static const char *const features_0_4[] = {
+	NULL,
+};
+
+static const struct format_step steps[] = {
+	{ .format = FORMAT_0_3,
+	  .record = JOURNAL_upgrade,
+	  .automatic = true,
+	  .old_release = "0.2.0",
+	  .features = features_0_3 },
+	{ .format = FORMAT_0_4,
+	  .record = JOURNAL_finalize,
+	  .old_release = "0.3.0",
+	  .features = features_0_4 },
+};
+
+const struct format_step *format_last_step(uint32_t format)
+{
+	for (size_t i = ARRAY_SIZE(steps); i-- > 0;)
+		if (steps[i].format <= format)
+			return &steps[i];
+	return NULL;
+}
+
+const struct format_step *format_next_step(uint32_t format)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++)
+		if (steps[i].format > format)
+			return &steps[i];
+	return NULL;
+}
+
+const struct format_step *format_missing_step(uint32_t format,
+					      enum journal_type needs)
+{
+	for (size_t i = ARRAY_SIZE(steps); i-- > 0 && steps[i].format > format;)
+		if (steps[i].record <= needs)
+			return &steps[i];
+	return NULL;
+}
+
+struct journal_record format_step_record(const struct format_step *step,
+					 schema_str reason)
+{
+	struct journal_record r = { .type = step->record };
+
+	if (r.type == JOURNAL_upgrade)
+		r.upgrade.reason = reason;
+	else
+		r.finalize.reason = reason;
+	return r;
+}
+
+/* A record raises the format even if it then fails, hence "requested". */
+static const char *format_implied_reason(const struct journal_record *r)
+{
+	switch (r->type) {
+	case JOURNAL_cluster:
+		return "the cluster is new";
+	case JOURNAL_mount:
+		return "the first writable mount was requested";
+	case JOURNAL_link:
+		return "a hard link was requested";
+	case JOURNAL_create:
+	case JOURNAL_rename:
+		return "a conditional write was requested";
+	case JOURNAL_commit:
+		return "a file larger than the cache was written";
+	case JOURNAL_join_token:
+		return "a token was requested";
+	case JOURNAL_tls_policy:
+		return "the TLS policy was set";
+	case JOURNAL_keys:
+		return "a cluster key was activated";
+	case JOURNAL_upgrade:
+		return "a leader of release 0.3.0 finalized it";
+	default:
+		return journal_type_name(r->type);
+	}
+}
+
+schema_str format_reason(const struct journal_record *r)
+{
+	const char *implied = format_implied_reason(r);
+
+	if (r->type == JOURNAL_finalize)
+		return r->finalize.reason;
+	if (r->type == JOURNAL_upgrade && r->upgrade.reason.len)
+		return r->upgrade.reason;
+	return (schema_str){ implied, strlen(implied) };
+}
