@@ -317,6 +317,17 @@ class Node:
         return os.path.join(self.mountpoint, *parts)
 
 
+class NamedHost:
+    """Runs a node's processes under their own host name."""
+
+    def __init__(self, name):
+        self.name = name
+
+    def argv(self, argv):
+        return ["unshare", "--uts", "sh", "-c", 'hostname "$0"; exec "$@"',
+                self.name] + argv
+
+
 def write_key(path, key=None):
     """The file of a cluster key; of a new one, unless it is given."""
     with open(path, "w", opener=lambda p, f: os.open(p, f, 0o600)) as f:

@@ -14,6 +14,7 @@ come from the state directory.
 import fcntl
 import hashlib
 import os
+import pathlib
 import random
 import shutil
 import subprocess
@@ -24,6 +25,8 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
+# contrib/install-deps builds the previous release here.
+INSTALLED = pathlib.Path("/opt/acached-servers/previous_release")
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
 FILES = {"empty": 0, "one byte": 1, "a/4096": 4096, "a/100000": 100000,
@@ -32,6 +35,9 @@ PARTLY = "partly"  # Only PARTLY_READ bytes at PARTLY_AT are read.
 PARTLY_SIZE = 40 << 20
 PARTLY_AT = 20 << 20
 PARTLY_READ = 4096
+
+# These fields of `fs stat` change as workers register and files are read.
+VOLATILE = ("cached", "holders", "persistence")
 
 
 def content(name, size):
@@ -66,6 +72,9 @@ def build(top, log, *commands):
 
 def program(commit):
     """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
+    versions = INSTALLED / "versions"
+    if versions.exists() and commit in versions.read_text().split():
+        return str(INSTALLED / "acached"), ""
     top = os.path.join(acached.TOP, "build", "released", commit)
     os.makedirs(top, exist_ok=True)
     with open(top + ".lock", "w") as lock:  # Parallel lanes share the build.
@@ -105,12 +114,28 @@ def unpack(name, to):
                     os.path.join(STATES, name + ".tar.xz")], check=True)
 
 
-def upload(server):
+def assert_same(old, new, where=""):
+    """Asserts that every field the release printed is still there, with the
+    same value."""
+    if isinstance(old, dict):
+        for key, value in old.items():
+            if key not in VOLATILE:
+                assert_same(value, new[key], where + "/" + key)
+    elif isinstance(old, list):
+        for one, other in zip(old, new, strict=True):
+            assert_same(one, other, where)
+    else:
+        assert old == new, (where, old, new)
+
+
+def fill_bucket(server, bucket, sizes):
+    """Gives the bucket exactly the files {name: size}; returns a client."""
     s3 = server.client()
-    s3.create_bucket(Bucket="released")
-    rgw.upload(s3, "released", [
-        (n, content(n, size)) for n, size in FILES.items()] +
-        [(PARTLY, content(PARTLY, PARTLY_SIZE))])
+    s3.create_bucket(Bucket=bucket)
+    for old in s3.list_objects_v2(Bucket=bucket).get("Contents", ()):
+        s3.delete_object(Bucket=bucket, Key=old["Key"])
+    rgw.upload(s3, bucket, [(n, content(n, size)) for n, size in sizes.items()])
+    return s3
 
 
 def damaged_checkpoint(state):
@@ -162,33 +187,38 @@ def use(cluster, endpoint):
                          cluster.fs("ls", "/s3/" + name).stdout)
 
 
-def make(program, name):
-    top = tempfile.mkdtemp(prefix="released-")
-    server = rgw.Rgw(os.path.join(top, "ceph")).start()
+def keep(program, top, how):
+    """Leaves the state in top/kept/HOW."""
+    server = rgw.Rgw(str(top / ("ceph-" + how))).start()
+    cluster = acached.Cluster(str(top / how), program)
     try:
-        upload(server)
-        for how in ("stopped", "killed"):
-            cluster = acached.Cluster(os.path.join(top, how), program)
-            cluster.key = os.path.join(top, how, "key")
-            write_key(cluster.key)
-            cluster.start("--set", "worker.capacity=1G")
-            use(cluster, server.endpoint)
-            cluster.stop() if how == "stopped" else cluster.kill_tree()
-            acached.clear_mounts(cluster.dir)
-            shutil.rmtree(os.path.join(cluster.state, "log"), True)
-            os.rename(cluster.state, os.path.join(top, "kept-" + how))
-        os.makedirs(STATES, exist_ok=True)
-        subprocess.run(
-            ["tar", "-C", top, "-cSJf", os.path.join(STATES, name + ".tar.xz"),
-             "--owner=0", "--group=0", "--sort=name", "--exclude=sock",
-             "--transform=s/^kept-//", "kept-stopped", "kept-killed"],
-            check=True)
+        fill_bucket(server, "released", {**FILES, PARTLY: PARTLY_SIZE})
+        cluster.key = str(top / how / "key")
+        write_key(cluster.key)
+        cluster.start("--set", "worker.capacity=1G")
+        use(cluster, server.endpoint)
+        cluster.stop() if how == "stopped" else cluster.kill_tree()
+        shutil.rmtree(os.path.join(cluster.state, "log"), True)
+        os.renames(cluster.state, top / "kept" / how)
     finally:
+        cluster.destroy()
         server.stop()
-        shutil.rmtree(top, ignore_errors=True)
+
+
+def main(usage, keep_state, suffix=""):
+    """Archives the states that `keep_state` leaves, as keep() does."""
+    if len(sys.argv) != 3:
+        sys.exit(usage)
+    with tempfile.TemporaryDirectory(prefix="released-") as directory:
+        top = pathlib.Path(directory)
+        for how in ("stopped", "killed"):
+            keep_state(os.path.abspath(sys.argv[1]), top, how)
+        subprocess.run(
+            ["tar", "-C", top / "kept", "-cSJf",
+             os.path.join(STATES, sys.argv[2] + suffix + ".tar.xz"),
+             "--owner=0", "--group=0", "--sort=name", "--exclude=sock",
+             "--exclude=handover", "stopped", "killed"], check=True)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    make(os.path.abspath(sys.argv[1]), sys.argv[2])
+    main(__doc__, keep)

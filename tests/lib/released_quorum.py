@@ -13,9 +13,6 @@ import json
 import os
 import pathlib
 import shutil
-import subprocess
-import sys
-import tempfile
 
 import acached
 import released
@@ -49,13 +46,7 @@ def files():
 
 def fill_bucket(server):
     """Restores the storage as it was before any write; returns a client."""
-    s3 = server.client()
-    s3.create_bucket(Bucket=BUCKET)
-    for old in s3.list_objects_v2(Bucket=BUCKET).get("Contents", ()):
-        s3.delete_object(Bucket=BUCKET, Key=old["Key"])
-    rgw.upload(s3, BUCKET, [(name, released.content(name, size))
-                            for name, size in STORED.items()])
-    return s3
+    return released.fill_bucket(server, BUCKET, STORED)
 
 
 class Site:
@@ -158,19 +149,5 @@ def keep(program, top, how):
         server.stop()
 
 
-def make(program, name):
-    with tempfile.TemporaryDirectory(prefix="released-") as directory:
-        top = pathlib.Path(directory)
-        for how in ("stopped", "killed"):
-            keep(program, top, how)
-        subprocess.run(
-            ["tar", "-C", top / "kept", "-cSJf",
-             os.path.join(released.STATES, name + SUFFIX + ".tar.xz"),
-             "--owner=0", "--group=0", "--sort=name", "--exclude=sock",
-             "stopped", "killed"], check=True)
-
-
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    make(os.path.abspath(sys.argv[1]), sys.argv[2])
+    released.main(__doc__, keep, SUFFIX)

@@ -34,7 +34,7 @@ def directory_times(cluster):
 
 
 def test_there_is_state_of_a_release():
-    assert released.names() == ["080668f", "a02107b"]
+    assert released.names() == ["080668f", "8b01c33d", "a02107b"]
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])

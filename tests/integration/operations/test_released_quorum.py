@@ -11,24 +11,11 @@ import pytest
 
 import acached
 import released_quorum as kept
+from released import assert_same
 
-RELEASE = "080668f"
-# These fields of `fs stat` change as workers register and files are read.
-VOLATILE = ("cached", "holders", "persistence")
+FORMATS = {"080668f": 5, "8b01c33d": 6}
 
-
-def assert_same(old, new, where=""):
-    """Asserts that every field the release printed is still there, with the
-    same value."""
-    if isinstance(old, dict):
-        for key, value in old.items():
-            if key not in VOLATILE:
-                assert_same(value, new[key], where + "/" + key)
-    elif isinstance(old, list):
-        for one, other in zip(old, new, strict=True):
-            assert_same(one, other, where)
-    else:
-        assert old == new, where
+pytestmark = pytest.mark.parametrize("release", FORMATS)
 
 
 def assert_files(site):
@@ -41,9 +28,10 @@ def assert_files(site):
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])
-def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how):
+def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how,
+                                                           release):
     site = kept.Site(cluster)
-    archive = site.unpack(RELEASE, how)
+    archive = site.unpack(release, how)
     site.start_again()
     assert_same(json.loads((archive / "described.json").read_text()),
                 site.described())
@@ -70,8 +58,8 @@ def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how):
     with open(site.top / "exclusive", "xb") as f:
         f.write(b"ordinary writes keep the format")
     site.run("fs", "persist", "/s3/exclusive")
-    assert site.json("admin", "upgrade")["format"] == 5
-    assert site.json("admin", "upgrade", "finalize")["format"] == 6
+    assert site.json("admin", "upgrade")["format"] == FORMATS[release]
+    assert site.json("admin", "upgrade", "finalize")["format"] == 7
     (site.top / "exclusive").unlink()
     site.run("admin", "fsck")
     cluster.stop()
@@ -80,9 +68,9 @@ def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how):
     assert_files(site)
 
 
-def test_a_released_backup_is_restored(cluster):
+def test_a_released_backup_is_restored(cluster, release):
     site = kept.Site(cluster)
-    archive = site.unpack(RELEASE, "stopped")
+    archive = site.unpack(release, "stopped")
     node = acached.Node(cluster, "restored", None)
     node.start("master", "--set", "master.listen=" + kept.ADDRESSES[0],
                "--restore", str(archive / "backup"))

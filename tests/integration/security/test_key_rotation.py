@@ -62,7 +62,7 @@ class Site:
         # Under another host name, a worker is reached by TCP.
         node.started = self.cluster.spawn(
             "--role=" + role, "--state", node.state, *more, *settings[role],
-            env=env, host=Named(node.name))
+            env=env, host=acached.NamedHost(node.name))
         return node.wait_ready()
 
     def start(self, name, *more):
@@ -103,17 +103,6 @@ class Site:
         out = p.stdout.replace(self.etc("node1"), "/etc/acached")
         assert p.returncode == 0, out
         assert runbooks.as_pattern(expected).match(out), out
-
-
-class Named:
-    """Runs a node's processes under their own host name."""
-
-    def __init__(self, name):
-        self.name = name
-
-    def argv(self, argv):
-        return ["unshare", "--uts", "sh", "-c", 'hostname "$0"; exec "$@"',
-                self.name] + argv
 
 
 @contextlib.contextmanager

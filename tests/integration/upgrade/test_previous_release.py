@@ -1,0 +1,240 @@
+"""Upgrades from the real binary of release 0.3.0, and rollbacks to it.  Every
+change must keep these tests passing."""
+
+import concurrent.futures
+import contextlib
+import fcntl
+import json
+import mmap
+import os
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+import acached
+import released
+from handover import Installed, Jobs, binaries, is_locked
+from quorum import Masters
+
+
+@pytest.fixture
+def old():
+    program, why = released.program("8b01c33d")
+    if not program:
+        pytest.skip(why)
+    return program
+
+
+@pytest.fixture
+def installed(cluster, old):
+    Jobs.prepare(cluster.storage)
+    made = Installed(cluster)
+    made.install(old)
+    return made
+
+
+def hand_over(cluster, installed, program):
+    installed.install(program)
+    said = cluster.run("restart", cluster.state).stdout
+    assert binaries(cluster) == {os.stat(installed.path).st_ino}
+    return said
+
+
+def committed(cluster, name):
+    return cluster.fs("cat", "/" + name, text=False).stdout
+
+
+# Each of these opens something in the directory `top`, and uses it after the
+# block.
+
+@contextlib.contextmanager
+def uncommitted_writes(cluster, top):
+    (top / "small").write_bytes(b"old")
+    with open(top / "small", "wb", 0) as small, \
+            open(top / "large", "wb", 0) as large:
+        small.write(b"first ")
+        large.write(6 * Jobs.DATA)  # more than the fuse process buffers
+        yield
+        assert committed(cluster, top.name + "/small") == b"old"
+        small.write(b"second")
+        large.write(b"end")
+    assert committed(cluster, top.name + "/small") == b"first second"
+    assert committed(cluster, top.name + "/large") == 6 * Jobs.DATA + b"end"
+
+
+@contextlib.contextmanager
+def readers_of_old_versions(_, top):
+    for name in ("removed", "replaced", "other"):
+        (top / name).write_text(name)
+    with open(top / "removed") as removed, open(top / "replaced") as replaced:
+        (top / "removed").unlink()
+        (top / "other").replace(top / "replaced")
+        yield
+        for f in removed, replaced:
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            assert f.read() == os.path.basename(f.name)
+
+
+def range_is_locked(path):
+    """A process does not conflict with itself, so another one tries."""
+    return b"BlockingIOError" in subprocess.run(
+        [sys.executable, "-c", "import fcntl, sys; fcntl.lockf("
+         "open(sys.argv[1]), fcntl.LOCK_SH | fcntl.LOCK_NB)", path],
+        capture_output=True, timeout=60).stderr
+
+
+@contextlib.contextmanager
+def locks(_, top):
+    with open(top / "lock", "wb") as holder, open(top / "lock") as waiter, \
+            open(top / "range", "wb") as ranged:
+        fcntl.lockf(ranged, fcntl.LOCK_EX, 10, 5)
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        waiting = concurrent.futures.ThreadPoolExecutor().submit(
+            fcntl.flock, waiter, fcntl.LOCK_EX)
+        yield
+        assert is_locked(top / "lock") and not waiting.done()
+        assert range_is_locked(top / "range")
+        holder.close()
+        waiting.result(60)
+    assert not range_is_locked(top / "range")
+
+
+@contextlib.contextmanager
+def mappings(cluster, top):
+    (top / "mapped").write_bytes(Jobs.DATA)
+    with open(cluster.at("data"), "rb") as f, \
+            mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as read, \
+            open(top / "mapped", "r+b") as g, \
+            mmap.mmap(g.fileno(), 0) as written:
+        written[:6] = b"before"
+        yield
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert read[:] == Jobs.DATA
+        written[-5:] = b"after"
+        written.flush()
+    assert committed(cluster, top.name + "/mapped") == \
+        b"before" + Jobs.DATA[6:-5] + b"after"
+
+
+MANY = ["%0200d" % i for i in range(400)]  # more than one getdents() returns
+
+
+@contextlib.contextmanager
+def a_listing(cluster, _):
+    with os.scandir(cluster.at("many")) as listing:
+        first = next(listing)
+        yield
+        assert sorted(e.name for e in (first, *listing)) == MANY
+
+
+@contextlib.contextmanager
+def open_files(cluster, name):
+    top = pathlib.Path(cluster.at(name))
+    top.mkdir()
+    with contextlib.ExitStack() as stack:
+        for kind in (uncommitted_writes, readers_of_old_versions, locks,
+                     mappings, a_listing):
+            stack.enter_context(kind(cluster, top))
+        with Jobs(cluster.mountpoint, name):
+            yield
+
+
+def test_open_files_survive_a_handover_from_0_3_0_and_back(cluster, installed,
+                                                           old):
+    os.mkdir(os.path.join(cluster.storage, "many"))
+    for name in MANY:
+        pathlib.Path(cluster.storage, "many", name).touch()
+    cluster.start_writable("--set", "fuse.commit-interval=0")
+    with open_files(cluster, "upgrade"):
+        assert ": 0.3.0 -> " in hand_over(cluster, installed, cluster.program)
+    with open_files(cluster, "rollback"):
+        assert " -> 0.3.0" in hand_over(cluster, installed, old)
+    cluster.stop()
+
+
+def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
+    top = pathlib.Path(cluster.mountpoint)
+
+    def crash_and_start(program):
+        cluster.kill_tree()
+        acached.clear_mounts(cluster.dir)
+        installed.install(program)
+        cluster.start_writable("-o", "write_type=must_cache")
+
+    def assert_files():
+        for name in ("data", "checkpointed", "link", "journaled"):
+            assert (top / name).read_bytes() == Jobs.DATA
+        assert (top / "link").samefile(top / "checkpointed")
+
+    crash_and_start(old)
+    crash_and_start(cluster.program)
+    # These finalize an upgrade from 0.2.0.
+    (top / "checkpointed").write_bytes((top / "data").read_bytes())
+    os.link(top / "checkpointed", top / "link")
+    for command in ("tls require", "token create --role=client", "key add",
+                    "key activate"):
+        cluster.admin(command)
+    subprocess.run([old, "admin", "upgrade", "finalize", "--state",
+                    cluster.state], env=cluster.env(), check=True, timeout=60)
+    cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
+    (top / "journaled").write_bytes(Jobs.DATA)
+    assert cluster.admin("upgrade").stdout == \
+        "format 6: not finalized; a rollback to 0.3.0 is possible\n"
+
+    crash_and_start(old)
+    assert_files()
+    assert len(cluster.admin_json("token list")) == 1
+    cluster.admin("fsck")
+
+    crash_and_start(cluster.program)
+    assert cluster.admin("upgrade finalize").stdout == \
+        "format 7: finalized; masters of 0.3.0 cannot read it\n"
+    running = binaries(cluster)
+    installed.install(old)
+    assert cluster.run("restart", cluster.state, check=False).returncode == 1
+    assert binaries(cluster) == running
+    assert_files()
+
+
+@pytest.mark.failover
+def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
+    masters = Masters(cluster).start_all()
+    cluster.worker_node("worker")
+    top = pathlib.Path(cluster.fuse_node("fuse", "-o", "writable").mountpoint)
+
+    def finalize():
+        return masters.run("admin", "upgrade", "finalize", "--json",
+                           check=False)
+
+    def upgrade(name):
+        masters[name].kill()
+        masters.start(name)
+        masters.wait_voters(3)
+
+    p = finalize()
+    assert p.returncode == 1 and "the leader runs an older release" in p.stderr
+    installed.install(cluster.program)
+    upgrade("second")
+    upgrade("third")
+    masters.transfer("second")
+    masters.run("fs", "mount", "--writable", "/d", "file://" + cluster.storage)
+    (top / "d/mixed").write_bytes(Jobs.DATA)
+    os.link(top / "d/mixed", top / "d/link")
+    masters.run("admin", "fsck")  # It compares the masters' namespaces.
+    p = finalize()
+    assert p.returncode == 1
+    assert json.loads(p.stdout) == {
+        "format": 6, "finalized": False, "older": [masters["first"].address],
+        "silent": []}
+
+    upgrade("first")
+    acached.wait_for("the master has reported its release",
+                     lambda: finalize().returncode == 0, 30, 0.2)
+    acached.wait_for("every master has logged it", lambda: all(
+        "to=0.3.0 format=7" in pathlib.Path(node.started.log).read_text()
+        for node in masters.nodes.values()))
+    (top / "d/finalized").write_bytes((top / "d/link").read_bytes())
+    masters.run("fs", "persist", "/d/finalized")
+    assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
