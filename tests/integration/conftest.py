@@ -20,6 +20,7 @@ import lanes  # noqa: E402
 import process  # noqa: E402
 import rgw as ceph  # noqa: E402
 import suites  # noqa: E402
+import timeout_scale  # noqa: E402
 from light_s3 import LightS3  # noqa: E402
 from served import Bucket, Served  # noqa: E402
 from tls_forwarder import TLS_FORWARDER  # noqa: E402
@@ -34,6 +35,7 @@ process.keep_freed_memory()
 
 
 def pytest_configure(config):
+    config.pluginmanager.register(timeout_scale)
     config.addinivalue_line("markers", "basic: set by suites.py")
     config.addinivalue_line("markers", "full: not in the basic suite")
     config.addinivalue_line("markers", "long: only in tests/run --long")

@@ -354,6 +354,7 @@ class Cluster:
     def env(self, **more):
         env = clean_env()
         for k in [k for k in env if k.startswith("ACACHED_") and
+                  k != "ACACHED_TIMEOUT_SCALE" and  # see timeout_scale.py
                   not k.startswith("ACACHED_TEST_NO_")]:  # see kernels.py
             del env[k]
         env[MARK] = self.mark

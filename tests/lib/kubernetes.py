@@ -312,9 +312,11 @@ class TestNode(kubernetes_node.Node):
             "secret": self.secret(name + "-s3-keys", {
                 "AWS_ACCESS_KEY_ID": rgw.ACCESS_KEY,
                 "AWS_SECRET_ACCESS_KEY": rgw.SECRET_KEY}, namespace)}}
+        env = [*NO_CLOUD, {"name": "ACACHED_TIMEOUT_SCALE",
+                           "value": os.getenv("ACACHED_TIMEOUT_SCALE", "1")}]
         return Release(self, name, namespace, merged(
             {"image": {"repository": REPOSITORY, "tag": FIRST_TAG,
-                       "pullPolicy": "Never"}, "extraEnv": NO_CLOUD,
+                       "pullPolicy": "Never"}, "extraEnv": env,
              "master.replicas": 1, "worker.capacity": "500M"}, storage, values))
 
     def install(self, *arguments, **options):

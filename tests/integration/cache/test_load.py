@@ -388,6 +388,7 @@ def cpu_s(pid):
     return (int(words[11]) + int(words[12])) / os.sysconf("SC_CLK_TCK")
 
 
+@pytest.mark.failover
 def test_a_long_list_costs_no_more_a_line(cluster, workdir, capsys):
     """Than a short one; and other files are read meanwhile."""
     top = os.path.join(workdir, "many")

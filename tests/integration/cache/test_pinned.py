@@ -169,6 +169,7 @@ def test_nothing_pinned_is_lost_however_often_the_worker_dies(
     assert got["kept"] == got["late"] == 0 < got["rest"], got
 
 
+@pytest.mark.failover
 def test_pins_held_for_an_absent_worker_are_released_when_it_returns(
         cluster, bucket, workdir):
     """Otherwise the stand-in, full of them, would have no space for its own."""

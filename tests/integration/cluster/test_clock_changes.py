@@ -4,6 +4,8 @@ import datetime
 import os
 import time
 
+import pytest
+
 import acached
 from clock import Clock
 from quorum import Clients, Masters, times
@@ -11,6 +13,7 @@ from quorum import Clients, Masters, times
 DAY = 86400
 
 
+@pytest.mark.failover
 def test_clock_jumps_disturb_nothing(cluster, tree, workdir):
     clocks = [Clock(os.path.join(workdir, "clock%d" % i)) for i in range(3)]
     masters = Masters(cluster, hosts=clocks).start_all()

@@ -73,6 +73,7 @@ def three_hosts(make_hosts):
     return make_hosts(3)
 
 
+@pytest.mark.failover
 def test_a_worker_that_hangs_is_hardly_noticed(cluster, three_hosts, program,
                                                workdir, monkeypatch, capsys):
     source = os.path.join(workdir, "source")

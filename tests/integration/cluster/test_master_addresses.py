@@ -231,6 +231,7 @@ def test_add_tells_the_leader_where_a_lost_member_is(named):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_add_fails_unless_the_leader_reaches_the_master(named):
     def add(name):
         return named.run("admin", "quorum", "add", name, check=False)

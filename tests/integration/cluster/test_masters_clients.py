@@ -106,6 +106,7 @@ class Epochs(threading.Thread):
         assert self.epochs
 
 
+@pytest.mark.failover
 def test_leaders_die_while_files_are_read(masters, mounted, tree):
     worker, fuse = mounted
     seconds = []
@@ -125,6 +126,7 @@ def test_leaders_die_while_files_are_read(masters, mounted, tree):
     print("seconds to the next write:", *["%.2f" % s for s in seconds])
 
 
+@pytest.mark.failover
 def test_clients_leave_an_unresponsive_leader(masters, mounted, tree):
     worker, fuse = mounted
     leader = masters[masters.leader()]

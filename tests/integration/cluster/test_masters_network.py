@@ -3,6 +3,8 @@ on all sides observe must be linearizable."""
 
 import time
 
+import pytest
+
 import acached
 from history import History
 from quorum import Clients, Masters
@@ -28,6 +30,7 @@ def flapping(host, others, seconds):
         time.sleep(0.2)
 
 
+@pytest.mark.failover
 def test_operations_are_linearizable_under_network_faults(
         cluster, make_hosts, tree):
     hosts = make_hosts(3)

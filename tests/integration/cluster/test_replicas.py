@@ -251,6 +251,7 @@ class Cached:
                 assert a.read() == b.read(), name
 
 
+@pytest.mark.failover
 def test_the_minimum_number_of_replicas_is_maintained(cluster, workdir, capsys):
     c = Cached(cluster, workdir, 3)
     assert sum(c.held()) == c.files
@@ -290,6 +291,7 @@ def test_a_directory_that_moves_under_a_policy_gets_it(cluster, workdir):
     wait_for("two replicas of each", lambda: held() == 20, 30)
 
 
+@pytest.mark.failover
 def test_a_worker_is_decommissioned_and_comes_back(cluster, workdir):
     c = Cached(cluster, workdir, 3)
     c.remove_storage()

@@ -303,6 +303,7 @@ def come_back(s, node, how):
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed", "unplugged"])
+@pytest.mark.failover
 def test_a_worker_that_is_away_costs_one_hop(several, bucket, workdir, how,
                                              capsys):
     top, names = put_files(bucket, workdir, n=100, size=200000)
@@ -456,6 +457,7 @@ def test_a_rolling_restart_moves_no_data(several, bucket, workdir, replicas,
         assert during <= len(names)  # each while its home was down
 
 
+@pytest.mark.failover
 def test_a_report_waits_once_for_all_that_are_gone(clusters, capsys):
     c = clusters()
     c.master_node()

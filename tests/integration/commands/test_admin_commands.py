@@ -9,6 +9,8 @@ import signal
 import subprocess
 import time
 
+import pytest
+
 import acached
 
 
@@ -170,6 +172,7 @@ def test_a_worker_that_hangs_is_reported_and_not_waited_for(cluster, tree):
         os.kill(worker, signal.SIGCONT)
 
 
+@pytest.mark.failover
 def test_scrub_times_out_on_a_worker_that_hangs(cluster, tree):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")

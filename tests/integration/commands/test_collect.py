@@ -172,6 +172,7 @@ def test_a_bad_destination_is_refused(clusters):
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
+@pytest.mark.failover
 def test_a_degraded_cluster_is_collected_in_bounded_time(clusters):
     c = clusters()
     masters = quorum.Masters(c).start_all()

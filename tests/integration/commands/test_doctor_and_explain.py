@@ -222,8 +222,10 @@ def test_a_port_of_its_own_is_no_mistake(cluster):
         "ok"
 
 
-@pytest.mark.parametrize("mistake, check", MISTAKES,
-                         ids=[m[0].__name__ for m in MISTAKES])
+@pytest.mark.parametrize("mistake, check", [
+    pytest.param(mistake, check, id=mistake.__name__,
+                 marks=pytest.mark.failover if mistake is no_worker else ())
+    for mistake, check in MISTAKES])
 def test_the_doctor_names(doctor, mistake, check):
     healthy = doctor.ask()
     assert healthy[check]["level"] == "ok" or check == "descriptors"
@@ -482,6 +484,7 @@ def test_explain_names_a_disk_that_failed(cluster, bucket, workdir):
     cluster.stop()
 
 
+@pytest.mark.failover
 def test_explain_names_the_want_of_workers(clusters, tree):
     c = clusters()
     c.start("--ufs", "file://" + tree[0], separate=True)

@@ -63,6 +63,7 @@ def test_process_1_reaps_orphans(site):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_worker_is_live_but_not_ready_without_a_master(site):
     worker = site.worker(site.hosts[1], site.volume("worker"))
     worker.wait("starting").wait("unready")

@@ -85,6 +85,7 @@ def test_an_idle_writer_moves_too(cluster, worker, mount):
 @pytest.mark.long
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("victim", ["source", "target"])
+@pytest.mark.failover
 def test_a_worker_is_killed_during_a_move(cluster, worker, mount, victim):
     """The copy cannot finish, because its target is suspended."""
     with open(mount.at("f"), "wb", buffering=0) as f:
@@ -180,6 +181,7 @@ def test_the_last_worker_waits_for_a_spill(cluster):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("storage", ["works", "stalls", "fails"])
 @pytest.mark.parametrize("durable", [1, 2])
+@pytest.mark.failover
 def test_workers_are_replaced_under_writers(cluster, bucket, storage, durable):
     """The mountpoint has a token, as in a pod."""
     cluster.master_node("--set", "replication.durable=%d" % durable)
@@ -218,6 +220,7 @@ def test_workers_are_replaced_under_writers(cluster, bucket, storage, durable):
 @pytest.mark.long
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.failover
 def test_busy_writers_do_not_keep_the_last_workers_from_ending(cluster, count):
     Jobs.prepare(cluster.storage)
     cluster.master_node()

@@ -12,7 +12,7 @@ import hosts as virtual_hosts
 from containers import Service, Site, probe
 from handover import Jobs
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.failover, pytest.mark.timeout(400)]
 
 
 class Pods(Site):

@@ -246,6 +246,7 @@ def test_the_driver_exports_the_metrics_of_each_volume(volumes):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_frozen_volume_does_not_fail_the_scrape(volumes):
     v = volumes
     targets = v.publish(), v.publish(path="/team-a/other")

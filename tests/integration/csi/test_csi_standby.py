@@ -100,6 +100,7 @@ def test_a_volume_keeps_its_directory_after_a_rename(site):
 
 
 @long
+@pytest.mark.failover
 def test_pauses_are_short_and_locks_are_kept(site):
     driver = site.start().driver
     other = site.cluster.fuse_node("other", "-o", "writable")
@@ -192,6 +193,7 @@ def test_an_aborted_connection_is_replaced(site):
 
 
 @long
+@pytest.mark.failover
 def test_supervisors_and_frozen_processes(site):
     driver, standby = site.start().driver, site.standby
     with Pod(site.publish("a")) as pod:
@@ -237,6 +239,7 @@ def test_a_driver_that_cannot_serve_leaves_them_to_the_standby(site):
 
 
 @long
+@pytest.mark.failover
 def test_handover_versions_that_do_not_fit(site):
     driver, standby = site.start().driver, site.standby
     with Pod(site.publish("a")) as pod:
@@ -266,6 +269,7 @@ def test_handover_versions_that_do_not_fit(site):
 
 @long
 @pytest.mark.parametrize("kernel_resends", [True, False])
+@pytest.mark.failover
 def test_either_is_killed_at_random_moments(site, kernel_resends):
     """This includes a driver that crashes in a loop."""
     driver, standby = site.driver, site.standby
@@ -303,6 +307,7 @@ def test_either_is_killed_at_random_moments(site, kernel_resends):
 
 
 @long
+@pytest.mark.failover
 def test_32_mountpoints_move_and_no_more_are_started(site):
     driver = site.start().driver
     for i in range(33):
@@ -331,6 +336,7 @@ def test_32_mountpoints_move_and_no_more_are_started(site):
 
 
 @long
+@pytest.mark.failover
 def test_without_a_cluster_starts_fail_and_stops_succeed(site):
     driver = site.start().driver
     with open(os.path.join(site.publish("a"), "kept"), "wb") as f:
@@ -368,6 +374,7 @@ def test_the_standby_uses_the_masters_of_the_latest_driver(site):
 
 
 @long
+@pytest.mark.failover
 def test_handovers_need_no_master(site):
     driver = site.start().driver
     with Pod(site.publish("a")) as pod:
@@ -454,6 +461,7 @@ def test_read_only_volumes_survive(site, attributes):
 
 
 @long
+@pytest.mark.failover
 def test_a_frozen_server_is_replaced_only_when_it_has_died(site):
     driver, standby = site.start().driver, site.standby
     with Pod(site.publish("a")) as pod, watch_for_two_servers(site):
@@ -466,6 +474,7 @@ def test_a_frozen_server_is_replaced_only_when_it_has_died(site):
 
 
 @long
+@pytest.mark.failover
 def test_the_next_driver_completes_a_stop(site):
     driver = site.start().driver
     write(site.publish("a") + "/kept", b"acknowledged")

@@ -31,6 +31,7 @@ def timed(function, *arguments):
 
 
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
+@pytest.mark.failover
 def test_an_unreachable_cluster_is_named_and_delays_no_deletion(volumes, fault):
     running = volumes.publish()
     write(running + "/new", b"closed before the outage")
@@ -55,6 +56,7 @@ def test_an_unreachable_cluster_is_named_and_delays_no_deletion(volumes, fault):
     volumes.wait_clean()
 
 
+@pytest.mark.failover
 def test_stat_fails_as_the_kubelet_expects_of_a_broken_mount(volumes):
     """Otherwise it does not unmount a subPath, and the pod stays."""
     def error_of(path):
@@ -75,6 +77,7 @@ def test_stat_fails_as_the_kubelet_expects_of_a_broken_mount(volumes):
     assert "timed out" in in_pod.stderr
 
 
+@pytest.mark.failover
 def test_a_cancelled_publish_mounts_nothing_later(volumes):
     volumes.master.signal(signal.SIGSTOP)
     with pytest.raises(csi.CallFailed, match="DEADLINE_EXCEEDED"):
@@ -86,6 +89,7 @@ def test_a_cancelled_publish_mounts_nothing_later(volumes):
     volumes.wait_clean()
 
 
+@pytest.mark.failover
 def test_a_stalled_mountpoint_affects_no_other_volume(volumes):
     stalled = [volumes.publish() for _ in range(3)]
     for pid in (stopped := volumes.processes()):

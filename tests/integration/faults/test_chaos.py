@@ -296,6 +296,7 @@ def run_chaos(clusters, bucket, workdir, seconds, seed, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_a_minute_of_chaos(clusters, bucket, workdir, capsys):
     run_chaos(clusters, bucket, workdir,
               int(os.environ.get("CHAOS_SECONDS", 60)), SEED, capsys)
@@ -303,6 +304,7 @@ def test_a_minute_of_chaos(clusters, bucket, workdir, capsys):
 
 @pytest.mark.long
 @pytest.mark.timeout(3600 + 600)
+@pytest.mark.failover
 def test_an_hour_of_chaos(clusters, bucket, workdir, capsys):
     run_chaos(clusters, bucket, workdir, 3600,
               random.SystemRandom().randrange(1, 1 << 30), capsys)

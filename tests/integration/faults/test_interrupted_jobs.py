@@ -205,5 +205,6 @@ def test_each_job_survives_each_kill(site):
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
+@pytest.mark.failover
 def test_jobs_survive_many_kills_and_lost_workers(site):
     site.rounds(4 * list(itertools.product(WORKS, VICTIMS + ("lost worker",))))

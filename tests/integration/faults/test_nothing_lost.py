@@ -99,6 +99,7 @@ def faults_in_bucket(checker, bucket):
 @pytest.mark.timeout(SECONDS + 700)
 @pytest.mark.parametrize("seconds", [
     SECONDS, pytest.param(300, marks=pytest.mark.long)])
+@pytest.mark.failover
 def test_no_acknowledged_byte_is_lost(cluster, make_hosts, bucket, request,
                                       seconds):
     hosts = make_hosts(3)

@@ -384,6 +384,7 @@ def seconds_to_stop(pid):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("away", [None, "master", "worker"])
+@pytest.mark.failover
 def test_the_gateway_stops_within_a_second(cluster, large, away):
     """Three attempts, in case the machine stalls."""
     gateway = Apart(cluster, 1)

@@ -13,7 +13,7 @@ import kubernetes
 import pytest
 import rgw
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.long, pytest.mark.failover, pytest.mark.timeout(1200)]
 
 KEYS = {"AWS_ACCESS_KEY_ID": rgw.ACCESS_KEY + "\n",
         "AWS_SECRET_ACCESS_KEY": rgw.SECRET_KEY + "\n"}

@@ -10,7 +10,7 @@ import kubernetes
 import pytest
 from kubernetes_load import INPUTS, READERS, WRITERS, Load
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.long, pytest.mark.failover, pytest.mark.timeout(1200)]
 
 VALUES = {"master.replicas": 3}
 MAX_PAUSE_S = 10

@@ -262,6 +262,7 @@ def without_masters(node, release):
         node.patch("StatefulSet", "acached-master", spec={"replicas": 1})
 
 
+@pytest.mark.failover
 def test_an_unreachable_cluster_is_named_and_pods_end(node, release, job):
     running = {
         "idle": job("a"),

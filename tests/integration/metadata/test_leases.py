@@ -197,6 +197,7 @@ class Watcher(threading.Thread):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_nothing_stale_is_seen_in_a_partition_or_a_failover(
         cluster, make_hosts, workdir):
     source = os.path.join(workdir, "source")

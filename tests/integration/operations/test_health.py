@@ -237,6 +237,7 @@ def test_a_removed_worker_brings_the_only_copy_of_a_file_back(cluster):
 
 @pytest.mark.long
 @pytest.mark.timeout(1200)
+@pytest.mark.failover
 def test_all_places_agree_about_the_other_faults_and_their_end(
         cluster, make_hosts, tree, workdir, bucket):
     three = make_hosts(3)

@@ -34,6 +34,7 @@ def test_the_list_is_current_after_a_join_and_during_an_election(cluster):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_removal_succeeds_if_the_leader_steps_down_meanwhile(cluster):
     """The leader cannot commit the removal while the other master hangs.  The
     command must arrive before the leader counts that master as unreachable."""

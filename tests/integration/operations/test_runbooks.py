@@ -226,7 +226,10 @@ def test_every_runbook_has_its_occasion():
     assert set(GIVEN) == set(RUNBOOKS)
 
 
-@pytest.mark.parametrize("title", sorted(GIVEN))
+@pytest.mark.parametrize("title", [
+    pytest.param(title, marks=pytest.mark.failover)
+    if GIVEN[title] is a_second_worker_that_dies else title
+    for title in sorted(GIVEN)])
 def test_runbook(site, title):
     GIVEN[title](site)
     site.run(title)

@@ -295,6 +295,7 @@ def test_hosts_start_in_any_order(cluster, other_host, tree, role):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_worker_that_loads_slowly_still_waits_for_its_master(cluster):
     """A FIFO holds the worker up for longer than it waits for a master."""
     cluster.master_node()

@@ -142,6 +142,7 @@ def test_the_next_leader_finishes_a_put_and_a_queued_rename(clusters, bucket):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_a_stalled_worker_does_not_overwrite_newer_bytes(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
     body = w.write("small", 10)

@@ -122,6 +122,7 @@ def test_a_file_is_lost_until_its_disk_is_back(cluster, workdir):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_replicas_are_recreated_after_a_loss(cluster, workdir):
     s = Site(cluster, workdir, 3, durable=2)
     content = s.write("a", 5 * MIB)

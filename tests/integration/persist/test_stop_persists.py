@@ -204,6 +204,7 @@ def test_a_stop_ends_at_its_time_limit(cluster, bucket):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_worker_that_persists_for_a_long_time_is_not_killed(cluster, bucket):
     """It takes longer than the supervisor normally allows a child to stop."""
     on_s3(cluster, bucket, "--set", "worker.stop-timeout=10m")
@@ -263,6 +264,7 @@ def test_stop_persist_of_a_master_fails_after_a_late_commit(cluster, bucket):
     assert [o["Key"] for o in listed] == ["early"]
 
 
+@pytest.mark.failover
 def test_stop_persist_waits_for_a_slow_master_to_report_a_late_commit(
         cluster, bucket):
     master = stall_the_first_upload(cluster, bucket)

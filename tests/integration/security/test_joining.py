@@ -242,6 +242,7 @@ def test_forked_children_outlive_the_token_but_not_its_revocation(cluster):
 
 
 @long
+@pytest.mark.failover
 def test_a_revocation_takes_effect_within_five_seconds(cluster):
     start_master(cluster)
     workers = [joined.worker(cluster, name, joined.token(

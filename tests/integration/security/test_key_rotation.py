@@ -195,6 +195,7 @@ def test_a_host_that_lacks_the_key_holds_up_the_rotation(site, tree):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
+@pytest.mark.failover
 def test_the_key_rotates_as_the_manual_says(site, bucket, tree):
     source, names = tree
     mount_bucket(site, bucket, tree)
@@ -450,6 +451,7 @@ def test_the_gateways_of_a_single_node_follow_a_rotation(cluster):
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
+@pytest.mark.failover
 def test_an_old_release_holds_up_a_rotation_and_is_then_refused(cluster):
     old, why = released.program("080668f")
     if not old:

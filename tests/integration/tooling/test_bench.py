@@ -17,7 +17,8 @@ import pytest
 import storages
 from bench_runs import HANG_S, RUN, rows_of, run_tiny
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(2 * HANG_S)]
+pytestmark = [pytest.mark.long, pytest.mark.failover,
+              pytest.mark.timeout(2 * HANG_S)]
 BENCHES = {"serving": 5, "tls": 3,
            "small": 6, "latency": 1, "big": 9, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,

@@ -208,6 +208,7 @@ def long(test):
 
 @long
 @pytest.mark.parametrize("kernel", ["resends", "does not resend"])
+@pytest.mark.failover
 def test_jobs_pause_for_at_most_two_seconds(cluster, installed, kernel):
     env = cluster.env()
     if kernel != "resends":
@@ -232,6 +233,7 @@ def test_jobs_pause_for_at_most_two_seconds(cluster, installed, kernel):
 
 @long
 @pytest.mark.parametrize("role", ["master", "worker", "fuse", "dry run"])
+@pytest.mark.failover
 def test_a_new_binary_that_hangs_is_given_up(cluster, installed, role):
     cluster.start_writable()
     old = binaries(cluster)
@@ -250,6 +252,7 @@ def test_a_new_binary_that_hangs_is_given_up(cluster, installed, role):
 
 
 @long
+@pytest.mark.failover
 def test_a_restart_does_not_wait_for_a_storage(cluster, bucket):
     bucket.put("data", Jobs.DATA)
     bucket.put("slow", b"slow to come")
@@ -276,6 +279,7 @@ def test_a_restart_does_not_wait_for_a_storage(cluster, bucket):
 
 
 @long
+@pytest.mark.failover
 def test_a_cluster_is_restarted_node_by_node(cluster, installed):
     cluster.key = os.path.join(cluster.dir, "key")
     acached.write_key(cluster.key)
@@ -376,6 +380,7 @@ def test_a_passthrough_descriptor_and_its_mapping_stay_valid(cluster,
 
 @long
 @pytest.mark.parametrize("write_type", ["cache_through", "through"])
+@pytest.mark.failover
 def test_writers_that_wait_for_the_storage_get_no_error(cluster, installed,
                                                         write_type):
     cluster.start_writable("-o", "write_type=" + write_type)
@@ -388,6 +393,7 @@ def test_writers_that_wait_for_the_storage_get_no_error(cluster, installed,
 
 @long
 @pytest.mark.parametrize("role", ["master", "worker"])
+@pytest.mark.failover
 def test_short_uploads_finish_before_a_restart(cluster, bucket, role):
     bucket.put("data", Jobs.DATA)
     cluster.start(separate=True, mountpoint=False)

@@ -82,6 +82,7 @@ def test_a_new_pod_takes_the_mountpoint_over(shared):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_takeovers_pause_jobs_for_at_most_two_seconds(shared):
     pod(shared).wait_ready()
     with Jobs(shared.mountpoint) as jobs:
@@ -129,6 +130,7 @@ def test_a_worker_without_a_supervisor_is_taken_over(cluster):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_locks_outlast_the_takeover_of_a_slow_worker(cluster):
     _, (other,) = cluster.start_writable_nodes(1, 1)
     both = acached.Node(cluster, "both", None).start(

@@ -429,6 +429,7 @@ def test_a_stop_without_progress_fails(clusters):
 
 @pytest.mark.long
 @pytest.mark.timeout(180)
+@pytest.mark.failover
 def test_an_unmount_waits_while_there_is_progress(clusters):
     """Each step takes less than the limit of 15 s, and both together more."""
     two = Two(*start(clusters()))

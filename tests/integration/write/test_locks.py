@@ -237,6 +237,7 @@ def test_no_count_is_lost_while_fuse_processes_are_killed(nodes, programs):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_a_holder_that_was_stalled_gets_eio_and_writes_nothing(nodes, programs):
     holder, waiter = (programs(n) for n in nodes)
     assert holder("flock(fd, LOCK_EX), os.write(fd, b'late')") == "(None, 4)"

@@ -1,0 +1,43 @@
+"""A pytest plugin that chooses cluster.timeout-scale for each test.
+
+A busy machine must not look like a failure, so the value is lenient.  A test
+gets the product's default with `@pytest.mark.failover`.  Use that mark if the
+test waits for a long timeout, asserts a tight time bound, or would prove
+nothing unless its fault is detected.
+
+The value is in pytest's environment, so the library and all children see it.
+"""
+
+import os
+
+import pytest
+
+VARIABLE = "ACACHED_TIMEOUT_SCALE"
+LENIENT = "5"
+
+
+def environment_for(tests):
+    failover = any(t.get_closest_marker("failover") for t in tests)
+    return {VARIABLE: "1" if failover else LENIENT}
+
+
+def pytest_configure(config):
+    config.addinivalue_line(
+        "markers", "failover: needs the default timeouts of failure detection")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    os.environ.update(environment_for([item]))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef, request):
+    """A shared cluster must suit all selected tests that use it."""
+    of_test = os.environ[VARIABLE]
+    if fixturedef.scope == "module":
+        os.environ.update(environment_for(
+            t for t in request.session.items if t.module is request.module and
+            fixturedef.argname in t.fixturenames))
+    yield
+    os.environ[VARIABLE] = of_test
