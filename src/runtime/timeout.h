@@ -6,7 +6,8 @@
  *
  * Each process has its own scale, which is never below 1.  So never scale the
  * time for which a process relies on a lease: the grantor may have a smaller
- * scale.
+ * scale.  Nor scale a check that a process is alive before a step that would be
+ * dangerous without it.
  *
  * Any thread may call these functions.
  */

@@ -60,7 +60,7 @@ static bool may_promote(struct journal *j, const struct raft_server *s)
 	if (s->role != RAFT_STANDBY)
 		return s->role == RAFT_SPARE;
 	if (j->o.silent_ms &&
-	    j->o.silent_ms(j->o.owner, s->id) > JOURNAL_ELECTION_MS)
+	    j->o.silent_ms(j->o.owner, s->id) > JOURNAL_ELECTION_MIN_MS)
 		return false;
 	/* It stores the log, but exits when it applies it. */
 	if (j->o.is_too_old && j->o.is_too_old(j->o.owner, s->id))

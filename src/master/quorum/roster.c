@@ -3,8 +3,7 @@
 
 #include "runtime/timeout.h"
 
-/* After this, a silent member counts as unreachable. */
-#define SILENT_MS timeout_scaled(2000)
+#define SILENT_MS 2000 /* after this, a silent member counts as unreachable */
 
 const char *member_address(const struct roster *r,
 			   const struct journal_member *member)
@@ -23,6 +22,13 @@ const char *member_addresses(const struct roster *r,
 
 bool member_responds(const struct roster *r,
 		     const struct journal_member *member)
+{
+	return member->self || peers_silent_ms(r->peers, member->id) <
+				       timeout_scaled(SILENT_MS);
+}
+
+bool member_was_just_heard(const struct roster *r,
+			   const struct journal_member *member)
 {
 	return member->self ||
 	       peers_silent_ms(r->peers, member->id) < SILENT_MS;

@@ -24,6 +24,9 @@ const char *member_addresses(const struct roster *r,
 			     const struct journal_member *member);
 
 /* Whether the member is this master, or sent a message in the last 2 s. */
+bool member_was_just_heard(const struct roster *r,
+			   const struct journal_member *member);
+/* The same, with that time multiplied by the timeout scale. */
 bool member_responds(const struct roster *r,
 		     const struct journal_member *member);
 

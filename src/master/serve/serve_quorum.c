@@ -337,7 +337,7 @@ static int check_removal(struct term *t, const struct journal_member *gone,
 		if (!other.votes || other.id == gone->id)
 			continue;
 		voters++;
-		there += member_responds(&m->roster, &other);
+		there += member_was_just_heard(&m->roster, &other);
 	}
 	if (m->removing) {
 		rpc_fail(call, -EBUSY,
