@@ -154,6 +154,7 @@ def test_top_shows_the_sources_of_reads_and_the_busiest_files(served):
         assert len(ticks[-1]["busiest"]) == 3
 
 
+@pytest.mark.failover
 def test_a_worker_that_hangs_is_reported_and_not_waited_for(cluster, tree):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")

@@ -246,6 +246,7 @@ def test_a_hung_worker_is_named_and_reloads_share_one_survey(web):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_without_a_master_the_logs_of_this_host_are_shown(web):
     master = web.c.child("master")
     os.kill(master, signal.SIGSTOP)

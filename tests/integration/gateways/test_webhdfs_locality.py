@@ -176,7 +176,7 @@ def test_loopback_addresses_and_redirect_off_prevent_redirects(three):
             "CREATE", "/new")) == three.gateway_of(first)
     first.kill()
     wait_for("the asked one is left", lambda: three.writers_go_to() == {
-        three.fs.address}, 10)
+        three.fs.address})
 
     rest[0].kill()
     rest[0].argv += ["--set", "api.webhdfs=0.0.0.0:0"]

@@ -183,6 +183,7 @@ def read(path):
         return ""
 
 
+@pytest.mark.failover
 def test_all_places_agree_about_the_basic_faults(cluster, make_hosts):
     cluster.plant("old-format")
     site = health.Site(cluster, make_hosts(3))

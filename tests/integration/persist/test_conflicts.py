@@ -137,6 +137,7 @@ def test_an_upload_whose_reply_was_lost_is_no_conflict(clusters, bucket):
     m.expect({"log": b"12"})
 
 
+@pytest.mark.failover
 def test_an_abandoned_upload_is_distinguished_from_an_external_one(
         cluster, bucket):
     cluster.master_node()

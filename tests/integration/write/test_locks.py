@@ -204,6 +204,7 @@ def test_sqlite_counts_right_from_two_mountpoints(nodes):
 
 
 @pytest.mark.slow
+@pytest.mark.failover
 def test_locks_outlive_the_fuse_process_and_the_leader(
         cluster, workdir, programs):
     masters = Masters(cluster).start_all()
