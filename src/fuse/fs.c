@@ -145,24 +145,26 @@ static bool is_writable_file(const struct attr *a)
 	return S_ISREG(a->mode) && (a->flags & ATTR_WRITABLE);
 }
 
-static void stat_node(struct fs *fs, const struct node *n, struct stat *st)
+static void stat_node(fuse_req_t req, const struct node *n, struct stat *st)
 {
+	struct fs *fs = fs_of(req);
 	const struct attr a = node_attr(n);
 
 	fill_stat(fs, &a, st);
 	if (node_is_removed(n))
 		st->st_nlink = 0;
-	pages_hide_length(fs, n);
+	pages_before_attrs(fs, n, fuse_req_ctx(req)->pid);
 }
 
-void fs_stat_node(struct fs *fs, fuse_ino_t node, const struct attr *a,
+void fs_stat_node(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 		  struct stat *st)
 {
+	struct fs *fs = fs_of(req);
 	struct node *n = nodes_get(&fs->nodes, node);
 
 	if (n) {
 		nodes_update(&fs->nodes, n, a);
-		stat_node(fs, n, st);
+		stat_node(req, n, st);
 	} else {
 		fs_stat(fs, a, st);
 	}
@@ -203,9 +205,10 @@ void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a)
 
 /* Each commit of another host waits until the kernel has forgotten the file's
  * name.  So where others write, the kernel asks us at each use. */
-void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
+void fs_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 	      struct lease_stamp stamp, struct fuse_entry_param *e)
 {
+	struct fs *fs = fs_of(req);
 	const struct node *n = S_ISREG(a->mode) ? resolve_node(fs, a) : NULL;
 	const bool lent = !fs->o.root_squash && /* root_squash.h */
 			  (!is_writable_file(a) ||
@@ -221,7 +224,7 @@ void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 		.entry_timeout = lent ? (double)ms / 1000 : 0,
 	};
 	if (n)
-		stat_node(fs, n, &e->attr);
+		stat_node(req, n, &e->attr);
 	else
 		fs_stat(fs, a, &e->attr);
 }
@@ -242,7 +245,7 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 	uint64_t ms = 0;
 	struct stat st;
 
-	fs_stat_node(fs, node, a, &st);
+	fs_stat_node(req, node, a, &st);
 	if (a->id == fs_id(fs, node) && is_named_node(fs, node, a->id))
 		ms = is_writable_file(a)
 			     ? leases_issue_attr_ttl(fs->leases, a->id, stamp)

@@ -163,10 +163,10 @@ uint64_t fs_length(const struct fs *fs, uint64_t id);
 /* The kernel's attributes, which are remembered. */
 void fs_stat(struct fs *fs, const struct attr *a, struct stat *st);
 /* The same for a node, which has its own if it is written here. */
-void fs_stat_node(struct fs *fs, fuse_ino_t node, const struct attr *a,
+void fs_stat_node(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 		  struct stat *st);
 /* The entry of `dir` for the kernel, with as long a TTL as its lease allows. */
-void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
+void fs_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 	      struct lease_stamp stamp, struct fuse_entry_param *e);
 /* Answers with the node's attributes, of which the master has told `a`. */
 void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,

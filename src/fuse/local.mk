@@ -3,6 +3,7 @@ libfuse_a_SOURCES =
 libfuse_a_SOURCES += %D%/fs.c %D%/fs.h
 libfuse_a_SOURCES += %D%/fuse_main.c
 libfuse_a_SOURCES += %D%/request.c %D%/request.h
+libfuse_a_SOURCES += %D%/coherence/erased_writes.c %D%/coherence/erased_writes.h
 libfuse_a_SOURCES += %D%/coherence/estale_retry.c %D%/coherence/estale_retry.h
 libfuse_a_SOURCES += %D%/coherence/intent.c %D%/coherence/intent.h
 libfuse_a_SOURCES += %D%/coherence/name_cache.c %D%/coherence/name_cache.h

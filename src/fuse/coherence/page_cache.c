@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "fuse/coherence/erased_writes.h"
 #include "fuse/coherence/oversize.h"
 #include "fuse/session/invalidate.h"
 
@@ -68,6 +69,11 @@ struct node_cache {
 
 	struct oversize oversize;
 	struct list paused; /* writes that wait for the end of its pause */
+
+	/* For rule 4. */
+	struct erased_writes erased;
+	bool size_differs; /* The kernel's size may not be the node's. */
+	bool raced;        /* The node was being written at such a time. */
 };
 
 /* A request that may have to wait for an invalidation. */
@@ -83,6 +89,7 @@ struct page_waiter {
 };
 
 static void cache_advance(struct node_cache *c);
+static void cache_on_erased(struct erased_writes *e, uint64_t offset);
 
 static uint64_t page_floor(uint64_t offset)
 {
@@ -137,8 +144,15 @@ static void cache_on_resumed(struct oversize *o)
 	cache_advance(container_of(o, struct node_cache, oversize));
 }
 
+static bool cache_is_busy(struct erased_writes *e)
+{
+	return container_of(e, struct node_cache, erased)->refs != 0;
+}
+
 static struct node_cache *cache_get(struct fs *fs, fuse_ino_t node)
 {
+	static const struct erased_writes_ops ops = { cache_is_busy,
+						      cache_on_erased };
 	struct node_cache *c = cache_find(fs, node);
 
 	if (c)
@@ -151,6 +165,7 @@ static struct node_cache *cache_get(struct fs *fs, fuse_ino_t node)
 	list_init(&c->waiters);
 	list_init(&c->paused);
 	oversize_init(&c->oversize, &fs->pages->queue, cache_on_resumed);
+	erased_writes_init(&c->erased, fs->loop, &ops);
 	map_put(&fs->pages->caches, node, c);
 	return c;
 }
@@ -180,6 +195,7 @@ static void cache_collect(struct node_cache *c)
 				      size. */
 		session_expire_attrs(fs->o.device, c->node);
 	oversize_close(&c->oversize);
+	erased_writes_close(&c->erased);
 	map_remove(&fs->pages->caches, c->node);
 	free(c);
 }
@@ -327,6 +343,14 @@ static void cache_advance(struct node_cache *c)
 	cache_collect(c);
 }
 
+static void cache_on_erased(struct erased_writes *e, uint64_t offset)
+{
+	struct node_cache *c = container_of(e, struct node_cache, erased);
+
+	cache_mark_stale(c, offset, NO_LIMIT, false);
+	cache_advance(c);
+}
+
 static struct page_waiter *waiter_new(struct node_cache *c,
 				      const struct pages_io *io,
 				      fs_done_fn done, void *arg)
@@ -388,6 +412,7 @@ void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 	session_expire_attrs(fs->o.device, n->s.id);
 	c->oversize.suspected |= n->s.size < old_size;
 	c->size_unreported = true;
+	c->size_differs |= n->s.size != old_size;
 	if (old_size == UINT64_MAX)
 		c->size_floor = 0;
 	else if (old_size < c->size_floor)
@@ -431,14 +456,21 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 		pages_wait(fs, n, done, arg);
 }
 
-void pages_hide_length(struct fs *fs, const struct node *n)
+void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread)
 {
 	struct node_cache *c = cache_find(fs, n->s.id);
 
-	if (!c || n->s.size <= c->safe_size)
+	if (!c)
 		return;
-	session_expire_attrs(fs->o.device, n->s.id);
-	oversize_notified(&c->oversize);
+	if (n->s.size > c->safe_size) {
+		session_expire_attrs(fs->o.device, n->s.id);
+		oversize_notified(&c->oversize);
+	} else if (c->size_differs && fs->o.writable) {
+		c->raced |= n->write_handle != NULL;
+		erased_writes_note_size(
+			&c->erased, n->s.version, n->s.size, thread,
+			cache_is_stale(c) ? NO_LIMIT : c->cached_end);
+	}
 }
 
 bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node)
@@ -466,7 +498,7 @@ void pages_note_truncation(struct fs *fs, fuse_ino_t node)
 
 	if (!c)
 		return;
-	c->oversize.suspected = false;
+	c->oversize.suspected = c->size_differs = false;
 	c->size_floor = NO_LIMIT;
 }
 
@@ -547,11 +579,20 @@ void pages_collect(struct fs *fs, fuse_ino_t node)
 		cache_collect(c);
 }
 
-/* Unless an invalidation is pending, the pages were already outdated when this
- * descriptor was opened, and that open has dropped them. */
+/* Zeros that a race has left in the kernel must not outlive the descriptors.
+ * Otherwise, unless an invalidation is pending, the pages were already outdated
+ * when this descriptor was opened, and that open has dropped them. */
 void pages_released(struct fs *fs, struct node *n)
 {
-	if (n->pages == NODE_PAGES_OUTDATED) {
+	struct node_cache *c = cache_find(fs, n->s.id);
+
+	if (c && c->raced && !open_files_count(&fs->open, n->s.id).all) {
+		c->raced = false;
+		c->old_version = 0;
+		session_expire_attrs(fs->o.device, n->s.id);
+		node_pages_event(n, PAGES_CONTENT_REPLACED);
+		nodes_save(&fs->nodes, n);
+	} else if (n->pages == NODE_PAGES_OUTDATED) {
 		node_pages_event(n, PAGES_DROPPED);
 		nodes_save(&fs->nodes, n);
 	}
@@ -564,8 +605,10 @@ void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end)
 {
 	struct node_cache *c = cache_find(fs, node);
 
-	if (c)
-		cache_note_filled(c, page_ceil(end));
+	if (!c)
+		return;
+	cache_note_filled(c, page_ceil(end));
+	erased_writes_note_filled(&c->erased, 0, page_ceil(end));
 }
 
 static void pages_on_read_allowed(struct oversize_read *r, int result)
@@ -591,6 +634,8 @@ void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 	struct page_waiter *w = waiter_new(c, io, done, arg);
 
 	cache_note_filled(c, page_ceil(io->offset + io->len));
+	erased_writes_note_filled(&c->erased, io->offset,
+				  page_ceil(io->offset + io->len));
 	w->read.thread = io->thread;
 	w->read.done = pages_on_read_allowed;
 	oversize_read_begins(&c->oversize, &w->read,
@@ -599,6 +644,43 @@ void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 }
 
 /* ---- writes ---- */
+
+bool pages_admit_write(struct fs *fs, const struct pages_io *io,
+		       const char *bytes)
+{
+	struct node_cache *c = cache_find(fs, io->node);
+
+	if (!c || !io->cached)
+		return true;
+	c->raced |= c->size_differs;
+	return erased_writes_admit(&c->erased, io->thread, io->offset, bytes,
+				   io->len);
+}
+
+static void refusal_end(struct page_waiter *w)
+{
+	oversize_write_ends(&w->cache->oversize, w->io.thread);
+	waiter_end(w, -EINTR);
+}
+
+static void refusal_on_deadline(struct timer *t)
+{
+	refusal_end(container_of(t, struct page_waiter, deadline));
+}
+
+/* The kernel marks the pages of a failed write as invalid, so the next attempt
+ * locks them.  They must not count as cached then. */
+void pages_refuse_write(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg)
+{
+	struct page_waiter *w =
+		waiter_new(cache_get(fs, io->node), io, done, arg);
+
+	cache_mark_stale(w->cache, io->offset, NO_LIMIT, false);
+	loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
+			 refusal_on_deadline);
+	waiter_await(w, refusal_end);
+}
 
 /* The real offset of the written bytes.  The kernel sends one append at
  * a time. */
@@ -627,7 +709,9 @@ void pages_write_ends(void *begun, int result)
 		waiter_end(w, result);
 		return;
 	}
-	if (io->append) /* Its offset is the kernel's size. */
+	if (!io->cached && at + io->len == cache_size(c))
+		c->size_differs = true; /* until the reply */
+	if (io->append)                 /* Its offset is the kernel's size. */
 		c->oversize.suspected = io->offset > at;
 	if (!io->cached)
 		cache_mark_stale(
@@ -672,6 +756,9 @@ static void write_answer(struct page_waiter *w, int result)
 	o->suspected |= write_overshoots(w);
 	if (!result)
 		cache_raise_floor(w->cache, w->io.offset + w->io.len);
+	if (!result && !o->suspected &&
+	    w->io.offset + w->io.len == cache_size(w->cache))
+		w->cache->size_differs = false;
 	oversize_write_ends(o, w->io.thread);
 	waiter_end(w, result);
 }

@@ -3,7 +3,7 @@
  * changes without passing through that cache: by a direct write, or because the
  * node switches to a version from another host (called a *move* here).
  *
- * There are three rules:
+ * There are four rules:
  *
  * 1. Stale pages are invalidated before the kernel learns a larger size, which
  *    would expose the zeros behind the old end.  So a direct write is answered,
@@ -13,6 +13,8 @@
  *    wait for an invalidation.
  * 3. While the kernel's size may be too large, a READ that ends short is
  *    answered only if the kernel will take the new size from it (oversize.h).
+ * 4. A cached write is refused if the kernel may have zeroed its bytes while it
+ *    applied a new size (erased_writes.h).
  *
  * Rule 1 does not protect a read(2) that holds the old last page already: the
  * kernel reads the size afterwards, and an invalidation does not wait for it.
@@ -46,9 +48,9 @@ void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
  * `done` may be NULL. */
 void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 
-/* Before a reply with the node's attributes: makes the kernel ignore a size
- * that rule 1 forbids.  stat(2) still returns it. */
-void pages_hide_length(struct fs *fs, const struct node *n);
+/* Call before a reply to `thread` with the node's attributes.  Makes the kernel
+ * ignore a size that rule 1 forbids; stat(2) still returns it. */
+void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread);
 /* For a GETATTR: whether it is the first one since the node switched versions.
  */
 bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node);
@@ -105,6 +107,12 @@ void pages_read_ends(void *begun, int result);
 void *pages_write_begins(struct fs *fs, const struct pages_io *io,
 			 fs_done_fn done, void *arg);
 void pages_write_ends(void *begun, int result);
+/* The first step of a WRITE.  If it returns false (rule 4), the only other step
+ * is pages_refuse_write(), whose `done` gets -EINTR. */
+bool pages_admit_write(struct fs *fs, const struct pages_io *io,
+		       const char *bytes) MUST_CHECK;
+void pages_refuse_write(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg);
 /* The last step of a WRITE.  `done` must send the reply. */
 void pages_finish_write(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);

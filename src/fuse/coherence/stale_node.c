@@ -98,7 +98,7 @@ static void stale_reply_attr(struct request *r, const struct attr *live,
 	a.length = last.length;
 	a.mtime_ns = last.mtime_ns;
 	a.ctime_ns = last.ctime_ns;
-	fs_stat_node(r->fs, r->node, &a, &st);
+	fs_stat_node(r->req, r->node, &a, &st);
 	if (unlinked)
 		st.st_nlink = 0;
 	fuse_reply_attr(r->req, &st, 0);

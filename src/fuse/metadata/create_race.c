@@ -54,7 +54,7 @@ static void race_opened(struct request *r, const void *reply ATTR_UNUSED)
 		fuse_reply_err(r->req, ENFILE);
 		return;
 	}
-	fs_stat_node(r->fs, c->node, &a, &e.attr);
+	fs_stat_node(r->req, c->node, &a, &e.attr);
 	write_reply_open(r, n, &e);
 }
 
@@ -140,7 +140,7 @@ static void race_open(struct request *r, const struct attr *a)
 	struct create_race *c = r->more;
 	struct fuse_entry_param e;
 
-	fs_entry(r->fs, request_id(r), a, (struct lease_stamp){ 0 }, &e);
+	fs_entry(r->req, request_id(r), a, (struct lease_stamp){ 0 }, &e);
 	c->node = e.ino;
 	retry_note_lookup(&r->fs->retries, thread_of(r), r->node, e.ino,
 			  (schema_bytes){ 0 });

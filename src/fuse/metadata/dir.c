@@ -209,7 +209,7 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	/* A name of an old page may have been renamed or removed here since. */
 	if (with_attr && (!o->r->fs->o.writable ||
 			  leases_is_valid(o->r->fs->leases, a->id, o->stamp))) {
-		fs_entry(o->r->fs, o->dir, a, o->stamp, &e);
+		fs_entry(o->r->req, o->dir, a, o->stamp, &e);
 	} else {
 		e.attr.st_ino = attr_ino(a);
 		e.attr.st_mode = a->mode;

@@ -97,7 +97,7 @@ static void make_answer(struct request *r, const void *reply)
 
 	if (!cache_created(r, p))
 		return;
-	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
+	fs_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
 }
 
@@ -159,7 +159,7 @@ static void create_answer(struct request *r, const void *reply)
 		return;
 	}
 	nodes_bind(nodes, n, true);
-	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
+	fs_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
 	write_reply_open(r, n, &e);
 	write_handle_settle(n);
 }

@@ -27,7 +27,7 @@ static void link_confirmed(struct request *r, int code)
 		fs_reply_error(r->req, r->node, "link", code, &r->call.err);
 		return;
 	}
-	fs_entry(r->fs, request_id(r), r->more, r->stamp, &e);
+	fs_entry(r->req, request_id(r), r->more, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
 }
 
@@ -49,7 +49,7 @@ static void link_answer(struct request *r, const void *reply)
 		confirm_start(r, p->entry, link_confirmed);
 		return;
 	}
-	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
+	fs_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
 }
 

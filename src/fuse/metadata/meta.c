@@ -45,7 +45,7 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	if (k->attr.id) {
 		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
-		fs_entry(fs, fs_id(fs, parent), &k->attr, k->stamp, &e);
+		fs_entry(req, fs_id(fs, parent), &k->attr, k->stamp, &e);
 	}
 	if (S_ISREG(k->attr.mode) && (k->attr.flags & ATTR_WRITABLE) &&
 	    retry_is_running(&fs->retries, fuse_req_ctx(req)->pid))

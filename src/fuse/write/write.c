@@ -401,7 +401,14 @@ static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 static void write_ask(struct request *r)
 {
 	const struct pages_io io = io_of(r);
+	const struct node *n = written_node(r->req, r->node);
+	/* The previous process may have applied a resent append. */
+	const bool applied = n && n->s.appended == r->unique;
 
+	if (!applied && !pages_admit_write(r->fs, &io, r->work->buf)) {
+		pages_refuse_write(r->fs, &io, request_go_on, request_hold(r));
+		return;
+	}
 	write_handle_run(
 		r->fs, r->node, r->work, pages_write_ends,
 		pages_write_begins(r->fs, &io, request_go_on, request_hold(r)));

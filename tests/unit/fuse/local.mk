@@ -17,6 +17,9 @@ check_PROGRAMS += %D%/test_open_access
 check_PROGRAMS += %D%/test_dir
 %C%_test_dir_LDADD = $(TESTFUSE_LIBS)
 
+check_PROGRAMS += %D%/test_erased_writes
+%C%_test_erased_writes_LDADD = $(TESTFUSE_LIBS)
+
 check_PROGRAMS += %D%/test_errors
 %C%_test_errors_LDADD = $(TESTFUSE_LIBS)
 

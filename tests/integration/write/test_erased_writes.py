@@ -1,0 +1,96 @@
+"""The kernel zeroes the end of a cached page when it learns a new size, even if
+a write has just put its bytes there.  Those zeros must not last."""
+
+import ctypes
+import mmap
+import os
+import subprocess
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+
+import acached
+import pytest
+from acached import wait_for
+from fileio import get, put
+
+SOURCE = os.path.join(os.path.dirname(acached.__file__), "late_size.c")
+PAGE = mmap.PAGESIZE
+SHORT = 100
+libc = ctypes.CDLL(None)
+
+
+@pytest.fixture(scope="module")
+def shared(program):
+    """The second mountpoint runs with late_size.c."""
+    c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    library = os.path.join(c.dir, "late_size.so")
+    try:
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, SOURCE],
+                       check=True)
+        nodes = c.start_writable_nodes(1, 1)[1]
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("LD_PRELOAD", library, prepend=" ")
+            patch.setenv("LATE_SIZE", c.dir)
+            nodes.append(c.fuse_node("late", "-o", "writable"))
+        yield c, nodes
+        c.stop()
+    finally:
+        c.remove()
+
+
+@pytest.fixture
+def shortened(two):
+    """An open file whose new size the mountpoint has, but not its kernel."""
+    put(two.a("f"), b"x" * 2 * PAGE)
+    with open(two.b("f"), "r+b", buffering=0) as f:
+        f.write(b"x")  # The next write needs no request before its WRITE.
+        os.fsync(f.fileno())
+        os.truncate(two.a("f"), SHORT)
+        # The kernel ignores the reply during which the version changes.
+        assert os.fstat(f.fileno()).st_size == SHORT
+        yield f
+
+
+def write_during_fstat(two, f, data, stage):
+    """Another thread applies the size when the WRITE has reached `stage`."""
+    def apply_size():
+        os.fstat(f.fileno())
+        put(os.path.join(two.cluster.dir, "applied"), b"")
+
+    order = os.path.join(two.cluster.dir, stage)
+    put(order, b"")
+    with ThreadPoolExecutor() as pool:
+        applied = pool.submit(apply_size)
+        wait_for("the reply is held", lambda: not os.path.exists(order), 60)
+        assert os.pwrite(f.fileno(), data, 0) == len(data)
+        applied.result()
+
+
+@pytest.mark.parametrize("stage", ["queued", "received"])
+@pytest.mark.parametrize("byte", [b"y", b"\0"], ids=["text", "zeros"])
+def test_a_write_that_races_with_a_new_size_keeps_its_bytes(
+        two, shortened, stage, byte):
+    data = byte * PAGE
+    write_during_fstat(two, shortened, data, stage)
+    shortened.close()
+    assert get(two.a("f")) == data
+    assert get(two.b("f")) == data
+    two.persist()
+    assert get(two.stored("f")) == data
+
+
+def test_an_erased_page_is_dropped_while_the_file_is_open(two, shortened):
+    data = b"y" * PAGE
+    write_during_fstat(two, shortened, data, "received")
+    wait_for("the written bytes",
+             lambda: os.pread(shortened.fileno(), PAGE, 0) == data, 20)
+
+
+def test_zeros_are_not_refused_without_a_second_thread(two, shortened):
+    """Python's own write would hide an EINTR."""
+    fd = shortened.fileno()
+    assert os.lseek(fd, 0, os.SEEK_END) == SHORT
+    assert os.pread(fd, PAGE, 0) == b"x" * SHORT
+    assert libc.write(fd, bytes(300), ctypes.c_size_t(300)) == 300
+    shortened.close()
+    assert get(two.a("f")) == b"x" * SHORT + bytes(300)
