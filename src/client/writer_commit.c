@@ -308,10 +308,9 @@ static void on_merged(void *owner, int code, const struct draft *onto,
 			w->unreadable = onto->s.version;
 			w->failed_merges = 0;
 		}
+		/* The storage lacks the master's current version. */
 		if (!code && ++w->failed_merges == MERGE_ATTEMPTS)
-			code = err_set(&why, -EIO,
-				       "another host has changed the file, and "
-				       "its new version cannot be read");
+			code = refuse_replaced(&why);
 		free_merge(w);
 	}
 	end_step(w, w->outcome == OUTCOME_REMOVED ? 0 : code, &why);

@@ -13,12 +13,13 @@
 #include "core/namespace/persist_ops.h"
 #include "master/metadata/loader.h"
 
-enum { POLL_MS = 20, TIMEOUT_MS = 120000 };
+enum { POLL_MS = 20, SETTLE_WAIT_MS = 10000, TIMEOUT_MS = 120000 };
 
 struct hidden_request {
 	struct list link;
 	struct loader_wait *wait;
 	uint64_t dir, asked_ms;
+	uint64_t settled; /* waits for this persist_ops_totals.settled */
 	size_t len;
 	char name[];
 };
@@ -62,6 +63,9 @@ static bool try_answer(struct loader *l, struct hidden_request *q)
 			    q->wait->done);
 	else if (!is_hidden(ns, q->dir, q->name, q->len))
 		loader_list(l, q->dir, true, q->wait, q->wait->done);
+	else if (persist_ops_totals(ns).settled < q->settled &&
+		 loop_now_ms(l->o.loop) - q->asked_ms < SETTLE_WAIT_MS)
+		return false;
 	else if ((q->len && !rv) || !persist_ops_dir_waits(ns, q->dir))
 		answer(q, rv, NULL);
 	else if (moving_request(l, q->dir, (schema_bytes){ q->name, q->len },
@@ -95,8 +99,8 @@ static void on_poll(struct timer *t)
 		loop_timer_start(l->o.loop, t, POLL_MS, on_poll);
 }
 
-bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
-		      size_t len, struct loader_wait *w)
+static bool hidden_queue(struct loader *l, uint64_t dir, const void *name,
+			 size_t len, struct loader_wait *w, uint64_t settled)
 {
 	struct hidden_request *q;
 
@@ -106,6 +110,7 @@ bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
 	q->wait = w;
 	q->dir = dir;
 	q->asked_ms = loop_now_ms(l->o.loop);
+	q->settled = settled;
 	q->len = len;
 	if (len)
 		memcpy(q->name, name, len);
@@ -113,4 +118,18 @@ bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
 	loop_timer_stop(&l->hidden.poll);
 	loop_timer_start(l->o.loop, &l->hidden.poll, 0, on_poll);
 	return true;
+}
+
+bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
+		      size_t len, struct loader_wait *w)
+{
+	return hidden_queue(l, dir, name, len, w, 0);
+}
+
+bool hidden_await_settled(struct loader *l, uint64_t dir, const void *name,
+			  size_t len, struct loader_wait *w)
+{
+	const struct namespace *ns = journal_namespace(l->o.journal);
+
+	return hidden_queue(l, dir, name, len, w, persist_ops_totals(ns).ended);
 }

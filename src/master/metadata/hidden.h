@@ -8,7 +8,7 @@
  * listing is incomplete, moving.h handles the request.  If that is impossible
  * too, the request waits until the storage has caught up.
  *
- * Used by loader.c and listing.c.  Runs on the master's loop.
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -29,3 +29,7 @@ void hidden_init(struct hidden *h);
  * Returns false if the path is not hidden.  The caller has set `w->done`. */
 bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
 		      size_t len, struct loader_wait *w);
+/* The same, but first waits a few seconds for the operations that have ended to
+ * be settled.  If only they hide the name, the storage is then asked. */
+bool hidden_await_settled(struct loader *l, uint64_t dir, const void *name,
+			  size_t len, struct loader_wait *w);

@@ -201,8 +201,16 @@ static void on_suspect(struct loader_wait *w, int code, const struct err *err);
 /* Returns true if it joined a storage request that was already in flight. */
 static bool stat_in_storage(struct suspect_op *op, const struct inode_view *v)
 {
-	return loader_stat(&op->term->loader, v->parent, v->name.ptr,
-			   v->name.len, false, &op->wait, on_suspect);
+	struct loader *l = &op->term->loader;
+
+	/* The storage's answer about a file that was just persisted would be
+	 * ignored. */
+	op->wait.done = on_suspect;
+	if (hidden_await_settled(l, v->parent, v->name.ptr, v->name.len,
+				 &op->wait))
+		return false;
+	return loader_stat(l, v->parent, v->name.ptr, v->name.len, false,
+			   &op->wait, on_suspect);
 }
 
 /* A request that was already in flight may have missed the change, so repeat it

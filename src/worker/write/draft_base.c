@@ -100,10 +100,31 @@ static void on_info(struct file_wait *wait, int code, const struct err *err)
 	base_continue(container_of(wait, struct draft_base, info), code, err);
 }
 
+static void on_master_checked(struct cluster_call *call, int code ATTR_UNUSED,
+			      const void *reply ATTR_UNUSED)
+{
+	struct draft_base *base =
+		container_of(call, struct draft_base, suspect);
+
+	base->done(base, -ESTALE, &base->missed);
+}
+
+/* After -ESTALE the writer asks the master for the current version.  So the
+ * master must first have seen that the storage has replaced this one. */
 static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 {
-	base_continue(container_of(wait, struct draft_base, fetched), code,
-		      err);
+	struct draft_base *base =
+		container_of(wait, struct draft_base, fetched);
+	const struct suspect_request req = { .id = base->version };
+
+	if (code != -ESTALE) {
+		base_continue(base, code, err);
+		return;
+	}
+	base->missed = *err;
+	cluster_send(base->drafts->fetcher->cluster, &base->suspect,
+		     &(struct cluster_call_options){ 0 },
+		     RPC_MASTER_METHOD(suspect), &req, on_master_checked);
 }
 
 /* Returns whether the caller can continue without waiting. */

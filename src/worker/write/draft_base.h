@@ -34,6 +34,8 @@ struct draft_base {
 	struct store_req store;
 	struct file_wait info;
 	struct fetch_wait fetched;
+	struct cluster_call suspect;
+	struct err missed; /* the error of the fetch, during `suspect` */
 };
 
 /* Keeps the base from being removed from this worker. */

@@ -4,6 +4,7 @@ acached writes the same name."""
 import ctypes
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import released
@@ -74,6 +75,46 @@ def test_a_writer_that_waits_gets_the_error(clusters, write_type):
     assert get(m.at("lock")) == b"theirs"
     put(m.at("log"), b" again", "ab")
     m.expect({"log": b"theirs again", "lock": b"theirs"})
+
+
+def append_to_replaced_log(m, fd):
+    os.write(fd, b"ours")
+    assert errno_of(os.close, fd) == "ESTALE"
+    m.bucket.proxy.clear()
+    put(m.at("log"), b" again", "ab")
+    m.cluster.fs("persist", "/m")
+    assert m.stored()["log"] == b"theirs again"
+
+
+def test_a_writer_that_finds_the_change_before_the_master(clusters, bucket):
+    """The worker cannot read the old bytes, and the master's check is slow."""
+    bucket.put("log", b"first ")
+    m = SharedBucket(clusters(), "cache_through", bucket)
+    fd = os.open(m.at("log"), os.O_WRONLY | os.O_APPEND)
+    bucket.put("log", b"theirs")
+    bucket.proxy.inject({"fault": "latency", "kind": "head", "ms": 1000},
+                        {"fault": "latency", "kind": "list", "ms": 1000})
+    append_to_replaced_log(m, fd)
+
+
+def test_a_writer_that_finds_a_change_just_after_an_upload(clusters, bucket):
+    """The master ignores what the storage says about an uploaded file until
+    all earlier listings have ended."""
+    bucket.put("slow/file", b"")
+    m = SharedBucket(clusters(), "through", bucket)
+    os.stat(m.at("slow"))
+    with ThreadPoolExecutor() as pool:
+        with open(m.at("log"), "wb") as f:
+            f.write(b"first ")
+            bucket.proxy.reset()
+            bucket.proxy.inject({"fault": "latency", "kind": "list",
+                                 "ms": 4000, "count": 1})
+            pool.submit(m.cluster.fs, "ls", "/m/slow")
+            wait_for("the listing", lambda: bucket.proxy.log("list"), 30)
+        m.cluster.fs("free", "/m/log")
+        fd = os.open(m.at("log"), os.O_WRONLY | os.O_APPEND)
+        bucket.put("log", b"theirs")
+        append_to_replaced_log(m, fd)
 
 
 def test_a_file_larger_than_the_cache_is_conditional_too(clusters):

@@ -527,7 +527,7 @@ static void a_merge_that_loses_its_base_is_no_removal(void **state ATTR_UNUSED)
 	while (!f.worker[0].drafts->next)
 		sim_run(f.loop, 1);
 	f.worker[0].refusal = -ESTALE;
-	assert_int_equal(finish(&b), -EIO);
+	assert_int_equal(finish(&b), -ESTALE);
 	f.worker[0].refusal = 0;
 	assert_int_equal(commit(&b), 0);
 	assert_file_is("ab", 2);
