@@ -92,13 +92,14 @@ def test_a_hard_link_finalizes_with_a_trace_on_every_master(cluster):
     site.start_again()
     acached.wait_for("all masters have reported their release",
                      lambda: not site.json("admin", "upgrade")["silent"])
-    os.link(site.top / "new/small", site.top / "new/second")
+    # The storage is down, so use a name that is known to be free.
+    os.link(site.top / "new/small", site.top / "removed")
     assert site.json("admin", "upgrade")["format"] == 6
     for node in site.masters.nodes.values():
         (line,) = acached.wait_for("the audit line",
                                    lambda node=node: audited(node.state))
         assert (line["detail"], line["path"]) == (
-            "format=6 because a hard link was requested", "/s3/new/second")
+            "format=6 because a hard link was requested", "/s3/removed")
 
 
 @pytest.mark.parametrize("kind", ["metadata1", "0*-0*", "open-*",
