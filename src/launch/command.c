@@ -555,6 +555,10 @@ char **command_child_argv(const struct command *c, const char *role,
 		append(&argv, &n, mem_str("--alone"));
 	if (c->restore && strcmp(role, "master") == 0)
 		append(&argv, &n, mem_printf("--restore=%s", c->restore));
+	if (c->ufs && strcmp(role, "master") == 0)
+		append(&argv, &n,
+		       mem_printf("--ufs=%s%s",
+				  c->ufs[0] == '/' ? "file://" : "", c->ufs));
 	if (strcmp(role, "fuse") != 0)
 		return argv;
 	if (c->managed)

@@ -40,6 +40,8 @@ struct role_env {
 	/* master: a backup with which its cluster begins, or has begun,
 	 * --restore; or NULL. */
 	const char *restore;
+	const char
+		*ufs; /* master: the URI that the start mounts at /; or NULL */
 	/* fuse: */
 	int fuse_fd;     /* /dev/fuse, mounted by the supervisor */
 	int memory_fd;   /* memfd that outlives the role */

@@ -348,6 +348,8 @@ void launch_prepare_child(const struct launch *l, struct supervised *child,
 	struct command c = *l->c;
 	unsigned i, n = 1;
 
+	if (child->starts) /* A handover does not mount it again. */
+		c.ufs = NULL;
 	child->fds[0] = l->api_lock;
 	for (i = 0; i < c.n_roles; i++)
 		if (strcmp(c.roles[i], child->name) == 0)
@@ -509,6 +511,7 @@ static int call_role(struct launch *l, const char *role, start_role_fn run,
 		.login = login,
 		.masters = (const char *const *)l->masters,
 		.restore = l->c->restore,
+		.ufs = l->c->ufs,
 		.ctl_fd = ctl_fd,
 		.bootstrap = l->c->bootstrap,
 		.alone = l->c->alone,

@@ -75,28 +75,31 @@ static void dispatch(void *owner, struct rpc_call *call, const void *request,
 		term_answer(m->term, call, request, handler);
 }
 
-#define BY_TERM(number, name, req, rep)                                       \
-	static void guarded_##name(void *term, struct rpc_call *call,         \
-				   const void *request)                       \
-	{                                                                     \
-		guard_admit(term, call, number, request, serve_##name);       \
-	}                                                                     \
-	static void answer_##name(void *role, struct rpc_call *call,          \
-				  const void *request)                        \
-	{                                                                     \
-		struct master *m = role;                                      \
-                                                                              \
-		if ((number) == MASTER_CALL_heartbeat &&                      \
-		    heartbeat_waits(m, call, request, answer_##name))         \
-			return;                                               \
-		if (m->o.audit && accepts_calls(m))                           \
-			audit_call(m->o.audit, journal_namespace(m->journal), \
-				   number, call, request);                    \
-		leader_lease_admit(                                           \
-			&m->lease, call, request,                             \
-			principal_is_restricted(rpc_call_principal(call))     \
-				? guarded_##name                              \
-				: serve_##name);                              \
+#define BY_TERM(number, name, req, rep)                                        \
+	static void guarded_##name(void *term, struct rpc_call *call,          \
+				   const void *request)                        \
+	{                                                                      \
+		guard_admit(term, call, number, request, serve_##name);        \
+	}                                                                      \
+	static void answer_##name(void *role, struct rpc_call *call,           \
+				  const void *request)                         \
+	{                                                                      \
+		struct master *m = role;                                       \
+                                                                               \
+		if ((number) == MASTER_CALL_heartbeat &&                       \
+		    heartbeat_waits(m, call, request, answer_##name))          \
+			return;                                                \
+		if (accepts_calls(m) &&                                        \
+		    root_wait_delays(m, number, call, request, answer_##name)) \
+			return;                                                \
+		if (m->o.audit && accepts_calls(m))                            \
+			audit_call(m->o.audit, journal_namespace(m->journal),  \
+				   number, call, request);                     \
+		leader_lease_admit(                                            \
+			&m->lease, call, request,                              \
+			principal_is_restricted(rpc_call_principal(call))      \
+				? guarded_##name                               \
+				: serve_##name);                               \
 	}
 LEADER_CALLS(BY_TERM)
 #undef BY_TERM
@@ -230,6 +233,7 @@ static void on_applied(void *owner, const struct journal_record *record,
 		trust_publisher_update(&m->trust);
 	if (m->term)
 		term_applied(m->term, record, res);
+	root_wait_update(m);
 }
 
 static void on_finalized(void *owner, const struct journal_record *record)
@@ -358,6 +362,7 @@ static void tell_ready(struct master *m, int code, const struct err *err)
 	if (!code && !m->serves && m->o.join && !m->o.joins)
 		join_begin(&m->join);
 	m->serves |= !code;
+	root_wait_update(m);
 	if (m->told || (!code && !may_tell_ready(m)))
 		return;
 	m->told = true;
@@ -452,6 +457,7 @@ static void on_follows(void *owner, const char *leader)
 		list_push_back(&m->past, &m->term->link);
 		term_end(m->term, 0, NULL, NULL);
 		m->term = NULL;
+		root_wait_resume(m);
 		compare_follow(&m->compare);
 		metric_set(METRIC_leads, 0);
 		leader_lease_update(&m->lease);
@@ -692,6 +698,7 @@ struct master *master_start(const struct master_options *o)
 	m->identity.credential = o->credential;
 	m->started_ms = loop_now_ms(o->loop);
 	init_quorum(m);
+	root_wait_init(m);
 	reports_init(&m->reports);
 	report_pacer_init(&m->report_pacer, o->loop, worker_report_waits, m);
 	m->worker_names = worker_names_new(o->loop, o->pool, o->workers_file);
@@ -773,6 +780,7 @@ static void on_term_ended(void *owner)
 
 static void stop_term(struct master *m, uint64_t drain_ms)
 {
+	root_wait_resume(m);
 	compare_follow(&m->compare);
 	leader_lease_update(&m->lease);
 	trust_publisher_stop(&m->trust);
@@ -840,6 +848,8 @@ int master_readiness(const struct master *m, struct err *err)
 {
 	const int rv = master_health(m, err);
 
+	if (!rv && !m->root_wait.over)
+		return err_set(err, -EAGAIN, "--ufs is not mounted yet");
 	if (rv || m->term)
 		return rv;
 	if (!roster_self_votes(&m->roster))

@@ -687,6 +687,8 @@ static void start(struct process *p)
 		.arena = &p->arena,
 		.block_size = c->block_size.bytes,
 		.newest_format = true,
+		.root_uri = p->env->ufs,
+		.restarted = p->env->starts > 0,
 		.key = p->env->login->key,
 		.credential = p->env->login->credential,
 		.credential_life_ms = c->cluster_credential_life,

@@ -99,6 +99,11 @@ static uint32_t find_mount(const struct namespace *ns, uint32_t id)
 	return 0;
 }
 
+bool namespace_has_had_mount(const struct namespace *ns)
+{
+	return ns->image->last_mount != 0;
+}
+
 /* Appends it, since ids only grow; its root is still to be set. */
 static uint32_t new_mount(struct namespace *ns, const struct mount_record *r)
 {

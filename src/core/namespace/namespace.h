@@ -111,6 +111,9 @@ bool namespace_has_applied(const struct namespace *ns, uint64_t client,
 bool namespace_may_have_applied(const struct namespace *ns, uint64_t client,
 				uint64_t sequence);
 
+/* Whether any storage has ever been mounted. */
+bool namespace_has_had_mount(const struct namespace *ns);
+
 /* A view of one inode.  Pointers are into the arena, valid until the next
  * apply. */
 struct inode_view {

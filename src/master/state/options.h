@@ -36,6 +36,10 @@ struct master_options {
 	uint64_t block_size; /* of a new cluster */
 	bool newest_format;  /* see struct journal_options */
 
+	/* The start command mounts this URI at / (root_wait.h); or NULL. */
+	const char *root_uri;
+	bool restarted; /* that command has started a master before this one */
+
 	/* For TLS and for issuing certificates (security/credential.h); or
 	 * NULL. */
 	struct credential *credential;

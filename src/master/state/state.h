@@ -15,6 +15,7 @@
 #include "master/quorum/transfer.h"
 #include "master/security/trust.h"
 #include "master/state/options.h"
+#include "master/state/root_wait.h"
 #include "master/state/term.h"
 #include "master/workers/report_pacer.h"
 
@@ -46,6 +47,7 @@ struct master {
 	struct change_log changes;
 	struct ended_log ended;
 	struct command_times times;
+	struct root_wait root_wait;
 	struct term *term; /* NULL unless this master is the leader */
 	char *leader;      /* address of another master that leads; or NULL */
 	uint64_t started_ms;
