@@ -9,6 +9,9 @@
 #include "cli/text.h"
 
 struct page {
+	struct walk_check *check; /* or NULL */
+	uint64_t id;              /* of the directory; 0: unknown */
+	bool heard;               /* the last call has returned a page of it */
 	list_entry_fn fn;
 	void *arg;
 	uint64_t after;
@@ -26,6 +29,12 @@ static int on_page(void *arg, const void *reply)
 	size_t i;
 	int rv = 0;
 
+	if (p->id && r->id != p->id)
+		return -ENOENT;
+	p->id = r->id;
+	p->heard = true;
+	if (p->check)
+		walk_check_page(p->check, r);
 	for (i = 0; i < r->entries.n && !rv; i++) {
 		if (p->rules && i < r->rules.n)
 			*p->rules = r->rules.at[i];
@@ -45,6 +54,42 @@ static int on_page(void *arg, const void *reply)
 	return rv;
 }
 
+/* Asks by path, because the leader must remember the ids that are in use.  The
+ * id finds a directory that has been renamed. */
+static int list_page(struct cli *cli, struct client_list page, struct page *p)
+{
+	int rv;
+
+	p->heard = false;
+	rv = cli_call(cli, client_list(&page), on_page, p);
+	if (p->heard || !p->id || (rv != -ENOENT && rv != -ENOTDIR))
+		return rv;
+	page.id = p->id;
+	rv = cli_call(cli, client_list(&page), on_page, p);
+	if (p->heard || rv != -ESTALE)
+		return rv;
+	page.id = p->id = 0; /* It was removed, or forgotten by the leader. */
+	return cli_call(cli, client_list(&page), on_page, p);
+}
+
+static int on_renames(void *check, const void *reply)
+{
+	return walk_check_reply(check, 0, reply);
+}
+
+static int read_renames(struct cli *cli, struct walk_check *check, bool at_end)
+{
+	struct client_operation op;
+	int rv = 0;
+
+	while (!rv && walk_check_next(check, at_end, &op)) {
+		rv = cli_call(cli, op, on_renames, check);
+		if (rv)
+			rv = walk_check_reply(check, rv, NULL);
+	}
+	return rv;
+}
+
 static int list_pages(struct cli *cli, const char *path,
 		      enum client_entries entries, struct page p)
 {
@@ -58,7 +103,9 @@ static int list_pages(struct cli *cli, const char *path,
 	while (p.more && !rv) {
 		page.after = p.after;
 		page.after_name = p.after_name;
-		rv = cli_call(cli, client_list(&page), on_page, &p);
+		rv = p.check ? read_renames(cli, p.check, false) : 0;
+		if (!rv)
+			rv = list_page(cli, page, &p);
 	}
 	free(p.after_name);
 	return rv;
@@ -69,6 +116,16 @@ int list_directory(struct cli *cli, const char *path,
 {
 	return list_pages(cli, path, entries,
 			  (struct page){ .fn = fn, .arg = arg });
+}
+
+int list_tree_directory(struct cli *cli, struct walk_check *check,
+			struct list_dir dir, enum client_entries entries,
+			list_entry_fn fn, void *arg)
+{
+	return list_pages(
+		cli, dir.path, entries,
+		(struct page){
+			.check = check, .id = dir.id, .fn = fn, .arg = arg });
 }
 
 struct self {
@@ -114,6 +171,11 @@ char *list_join(const char *dir, const schema_bytes *name)
 
 /* Walks. */
 
+struct list_below {
+	char *path;
+	uint64_t id;
+};
+
 struct list_item {
 	struct dirent entry; /* name and target are its own; no more pointers */
 	struct rules rules;
@@ -128,7 +190,8 @@ static int visit(struct list_walk *w, const struct dirent *e)
 	if (!rv && w->recursive && S_ISDIR(e->attr.mode)) {
 		w->below =
 			mem_resize(w->below, w->n_below + 1, sizeof(*w->below));
-		w->below[w->n_below++] = path;
+		w->below[w->n_below++] =
+			(struct list_below){ path, e->attr.id };
 		return 0;
 	}
 	free(path);
@@ -200,12 +263,12 @@ static int visit_items(struct list_walk *w)
 static void turn(struct list_walk *w, size_t n)
 {
 	size_t i = w->n_below - n, j = w->n_below;
-	char *path;
+	struct list_below dir;
 
 	for (; j > i + 1; i++) {
-		path = w->below[i];
+		dir = w->below[i];
 		w->below[i] = w->below[--j];
-		w->below[j] = path;
+		w->below[j] = dir;
 	}
 }
 
@@ -225,7 +288,7 @@ int list_walk_self(struct list_walk *w, const char *path)
 	return cli_call(w->cli, client_stat(path, w->refresh), on_stat, &self);
 }
 
-static int walk_one(struct list_walk *w, const char *path)
+static int walk_one(struct list_walk *w, const char *path, uint64_t id)
 {
 	const size_t before = w->n_below;
 	int rv, sorted;
@@ -233,8 +296,12 @@ static int walk_one(struct list_walk *w, const char *path)
 	w->dir = path;
 	rv = list_pages(
 		w->cli, path,
-		w->refresh ? CLIENT_ENTRIES_REFRESHED : CLIENT_ENTRIES_ALL,
-		(struct page){ .fn = on_walk_entry,
+		w->known     ? CLIENT_ENTRIES_KNOWN
+		: w->refresh ? CLIENT_ENTRIES_REFRESHED
+			     : CLIENT_ENTRIES_ALL,
+		(struct page){ .check = w->recursive ? &w->check : NULL,
+			       .id = id,
+			       .fn = on_walk_entry,
 			       .arg = w,
 			       .partly_cached = &w->partly_cached,
 			       .rules = w->with_rules ? &w->rules : NULL });
@@ -262,20 +329,20 @@ int list_leave_out(struct cli *cli, const char *dir, int code)
 	}
 }
 
-int list_walk(struct list_walk *w, const char *path)
+static int walk_all(struct list_walk *w, const char *path)
 {
-	int rv = walk_one(w, path), code;
-	char *dir;
+	int rv = walk_one(w, path, 0), code;
+	struct list_below dir;
 
 	w->left_out = false;
 	while (w->n_below) {
 		dir = w->below[--w->n_below];
-		code = rv ? 0 : walk_one(w, dir);
+		code = rv ? 0 : walk_one(w, dir.path, dir.id);
 		if (code) {
-			rv = list_leave_out(w->cli, dir, code);
+			rv = list_leave_out(w->cli, dir.path, code);
 			w->left_out = true;
 		}
-		free(dir);
+		free(dir.path);
 	}
 	free(w->below);
 	free(w->items);
@@ -283,6 +350,57 @@ int list_walk(struct list_walk *w, const char *path)
 	w->items = NULL;
 	w->room = 0;
 	return rv ? rv : w->left_out ? CLI_PARTLY : 0;
+}
+
+int list_walk(struct list_walk *w, const char *path)
+{
+	return list_tree_end(w->cli, &w->check, path, walk_all(w, path));
+}
+
+struct second_walk {
+	const struct entry_set *met;
+	size_t wrong;
+};
+
+/* A renamed entry has a ctime of its own. */
+static int on_second_visit(void *arg, const struct dirent *e,
+			   const char *path ATTR_UNUSED)
+{
+	struct second_walk *s = arg;
+
+	s->wrong += e->attr.ctime_ns && !entry_set_has(s->met, e->attr.id);
+	return 0;
+}
+
+/* After a gap in the rename log, as from a restart of the master, a second walk
+ * looks for entries that the first has not met. */
+int list_tree_end(struct cli *cli, struct walk_check *check, const char *path,
+		  int rv)
+{
+	struct second_walk s = { .met = &check->met };
+	struct list_walk again = {
+		.cli = cli,
+		.recursive = true,
+		.known = true,
+		.visit = on_second_visit,
+		.arg = &s,
+	};
+
+	if (!rv)
+		rv = read_renames(cli, check, true);
+	s.wrong = walk_check_wrong(check);
+	if (!rv && !s.wrong && check->has_gap)
+		rv = walk_all(&again, path);
+	walk_check_close(&again.check);
+	walk_check_close(check);
+	if (rv || !s.wrong)
+		return rv;
+	cli_fail(
+		cli,
+		"%s: entries were renamed meanwhile, and may have been skipped "
+		"or visited twice: run the command again",
+		path);
+	return CLI_PARTLY;
 }
 
 int list_compare_names(const struct dirent *a, const struct dirent *b)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "client/walk_check.h"
 
 /* `e` is valid during the call; 0 to go on. */
 typedef int (*list_entry_fn)(void *arg, const struct dirent *e);
@@ -12,7 +13,23 @@ typedef int (*list_entry_fn)(void *arg, const struct dirent *e);
 int list_directory(struct cli *cli, const char *path,
 		   enum client_entries entries, list_entry_fn fn, void *arg);
 
-/* The same of one file, or of the directory itself. */
+/* A directory that a walk has met, and will list. */
+struct list_dir {
+	const char *path;
+	uint64_t id; /* finds it after a rename; 0: unknown */
+};
+
+/* list_directory() as one step of a walk over a tree.  `check` may be NULL. */
+int list_tree_directory(struct cli *cli, struct walk_check *check,
+			struct list_dir dir, enum client_entries entries,
+			list_entry_fn fn, void *arg);
+/* Ends such a walk of `path`, whose result is `rv`, and closes `check`. Returns
+ * `rv` or an error.  If renames have made the walk wrong, it reports that and
+ * returns CLI_PARTLY. */
+int list_tree_end(struct cli *cli, struct walk_check *check, const char *path,
+		  int rv);
+
+/* Like list_directory(), for one file, or for the directory itself. */
 int list_self(struct cli *cli, const char *path, bool refresh, list_entry_fn fn,
 	      void *arg);
 
@@ -32,6 +49,7 @@ typedef int (*list_compare_fn)(const struct dirent *a, const struct dirent *b);
 struct list_walk {
 	struct cli *cli;
 	bool refresh, recursive;
+	bool known; /* never list the storage */
 	bool with_rules;
 	bool backwards;          /* the order that `compare` gives */
 	list_compare_fn compare; /* NULL: the master's order */
@@ -45,14 +63,15 @@ struct list_walk {
 
 	/* private */
 	const char *dir;
-	char **below; /* directories still to be walked, last in first out */
+	struct walk_check check;
+	struct list_below *below; /* a stack of directories to be walked */
 	size_t n_below;
 	struct list_item *items; /* to be sorted */
 	size_t n_items, room;
 	bool left_out; /* a directory was */
 };
 
-/* CLI_PARTLY: directories were left out, and told of. */
+/* CLI_PARTLY: entries were left out, which has been reported. */
 int list_walk(struct list_walk *w, const char *path);
 
 /* Visits only that file or directory itself. */

@@ -143,6 +143,10 @@ enum difference_kind {
  * - `writer`: while the storage is down, return the known entries of a
  *   directory with ATTR_UNCHECKED.
  * - `refer`: the caller accepts a referral in place of `entries` and `more`.
+ * - `renames_after`: if not 0, return no entries, but in `renamed` the inos of
+ *   those that were renamed below the directory after this position of the
+ *   rename log.  Entries created after position `walk_began` are left out.  If
+ *   `more` is set, continue after `rename_position`.
  */
 #define LIST_REQUEST(F)      \
 	F(u64, id)           \
@@ -155,10 +159,13 @@ enum difference_kind {
 	F(bool, with_rules)  \
 	F(u64, session)      \
 	F(bool, writer)      \
-	F(bool, refer)
+	F(bool, refer)       \
+	F(u64, walk_began)   \
+	F(u64, renames_after)
 /* `mtime_ns` is the directory's modification time, or 0 if not reported.
  * `partly_cached` has a value as in `stat` for each entry, but omits zeros at
- * its end. */
+ * its end.  `rename_position` is the current position of the rename log, or 0
+ * if the log does not reach back to `renames_after`. */
 #define LIST_REPLY(F)               \
 	F(dirent_array, entries)    \
 	F(bool, more)               \
@@ -169,7 +176,9 @@ enum difference_kind {
 	F(u64, leased)              \
 	F(u64, mtime_ns)            \
 	F(u64_array, partly_cached) \
-	F(referral, referral)
+	F(referral, referral)       \
+	F(u64, rename_position)     \
+	F(u64_array, renamed)
 
 /*
  * Gets the entries that a referral stands for, from a follower.  It answers

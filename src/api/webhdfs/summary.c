@@ -4,6 +4,8 @@
  *
  * The traversal is depth-first, and keeps only the subdirectories of one
  * listing page per level.  Symbolic links are not followed.
+ *
+ * If renames may have made the totals wrong, the client is told to retry.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -11,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "api/webhdfs/operations.h"
+#include "client/walk_check.h"
 
 /* A directory whose listing has not started or is not finished. */
 struct pending_directory {
@@ -22,6 +25,7 @@ struct pending_directory {
 struct summary_walk {
 	void (*respond)(struct api_request *req, const struct summary_walk *w);
 	struct pending_directory *stack;
+	struct walk_check check;
 	json_int_t files, directories, bytes;
 };
 
@@ -74,6 +78,7 @@ static void walk_fail(struct api_request *req, int code)
 {
 	struct summary_walk *w = walk_of(req);
 
+	walk_check_close(&w->check);
 	webhdfs_fail(req, code);
 	while (w->stack)
 		w->stack = pending_free(w->stack);
@@ -94,6 +99,8 @@ static void on_page(struct api_request *req, int code,
 		return;
 	}
 	w->stack = dir->next;
+	if (!code)
+		walk_check_page(&w->check, page);
 	if (!code && page->more) {
 		e = &page->entries.at[page->entries.n - 1];
 		walk_push(w, &dir->attr, mem_str(dir->path),
@@ -117,15 +124,33 @@ static void on_readable(struct api_request *req, int code)
 		files_list(req, &dir->attr, dir->after, 1000, on_page);
 }
 
+static void on_renames(struct api_request *req, int code, const void *reply)
+{
+	code = walk_check_reply(&walk_of(req)->check, code, reply);
+	if (code)
+		walk_fail(req, code);
+	else
+		walk_continue(req);
+}
+
 static void walk_continue(struct api_request *req)
 {
-	const struct summary_walk *w = walk_of(req);
+	struct summary_walk *w = walk_of(req);
+	struct client_operation op;
 
-	if (w->stack)
+	if (walk_check_next(&w->check, !w->stack, &op)) {
+		api_request_run(req, op, on_renames);
+	} else if (w->stack) {
 		files_check(req, &w->stack->attr, w->stack->path, R_OK | X_OK,
 			    on_readable);
-	else
+	} else if (w->check.has_gap || walk_check_wrong(&w->check)) {
+		walk_fail(req, err_set(&req->err, -EAGAIN,
+				       "entries may have been renamed while "
+				       "they were counted: try again"));
+	} else {
+		walk_check_close(&w->check);
 		w->respond(req, w);
+	}
 }
 
 static void on_found(struct api_request *req, int code,

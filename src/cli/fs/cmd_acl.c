@@ -271,7 +271,7 @@ static bool acl_is_changed(const struct acl_command *c, enum acl_scope s)
 
 /* Edits the ACLs of one entry. */
 static int acl_change(struct acl_command *c, const struct attr *a,
-		      const char *path)
+		      struct client_at at)
 {
 	const struct acl_names names = { .id_of = acl_id_of };
 	const bool adds = c->edit == EDIT_SET || c->edit == EDIT_MODIFY;
@@ -298,7 +298,7 @@ static int acl_change(struct acl_command *c, const struct attr *a,
 
 		if (acl_is_changed(c, s))
 			rv = cli_call(c->cli,
-				      client_set_xattr(cli_at(path), x,
+				      client_set_xattr(at, x,
 						       x.value.len
 							       ? XATTR_ALWAYS
 							       : XATTR_REMOVE),
@@ -311,8 +311,9 @@ static int acl_change(struct acl_command *c, const struct attr *a,
 static int acl_on_entry(void *arg, const struct dirent *e, const char *path)
 {
 	struct acl_command *c = arg;
+	const struct client_at by_id = { e->attr.id, "" };
 	const int rv =
-		S_ISLNK(e->attr.mode) ? 0 : acl_change(c, &e->attr, path);
+		S_ISLNK(e->attr.mode) ? 0 : acl_change(c, &e->attr, by_id);
 
 	if (rv == -ENOENT || rv == -ESTALE)
 		return 0;
@@ -333,7 +334,7 @@ static int acl_change_tree(void *arg, const char *path)
 	int rv = list_self(c->cli, path, false, acl_on_stat, &a);
 
 	if (!rv)
-		rv = acl_change(c, &a, path);
+		rv = acl_change(c, &a, cli_at(path));
 	if (!rv && S_ISDIR(a.mode) && cli_flag(c->cli, 'R'))
 		rv = list_walk(&walk, path);
 	if (!rv && c->cli->json)

@@ -24,6 +24,7 @@ struct check {
 	const char *path; /* what is being compared */
 	char **dirs;      /* to be compared later, the last one first */
 	size_t n_dirs;
+	struct walk_check renames;
 	bool repair, is_file, differs;
 	bool left_out;  /* a directory could not be compared */
 	uint64_t found; /* differences */
@@ -102,8 +103,9 @@ static int check_one(struct check *c, const char *path)
 	if (!rv && c->differs && c->repair)
 		rv = refresh(c);
 	if (!rv && !c->is_file)
-		rv = list_directory(c->cli, path, CLIENT_ENTRIES_KNOWN,
-				    on_known, c);
+		rv = list_tree_directory(c->cli, &c->renames,
+					 (struct list_dir){ path, 0 },
+					 CLIENT_ENTRIES_KNOWN, on_known, c);
 	/* What was removed is a difference, and told by its parent. */
 	return rv == -ENOENT && c->found ? 0 : rv;
 }
@@ -140,7 +142,9 @@ static int check_tree(struct check *c, const char *path)
 		free(dir);
 	}
 	free(c->dirs);
-	return rv;
+	rv = list_tree_end(c->cli, &c->renames, path, rv);
+	c->left_out |= rv == CLI_PARTLY;
+	return rv < 0 ? rv : 0;
 }
 
 int cmd_check_consistency(struct cli *cli, int argc ATTR_UNUSED, char **argv)

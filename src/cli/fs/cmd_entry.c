@@ -92,12 +92,13 @@ struct set_attr_command {
 	const char
 		*symbolic; /* a mode that depends on the current one, or NULL */
 
+	struct walk_check check;
 	const char *listed; /* the directory that is being listed */
 	/* With -R: a stack of the entries that remain to be changed. */
 	struct pending_entry {
 		uint64_t id;
 		uint32_t mode;
-		char *dir; /* its path if it is a directory, else NULL */
+		char *path;
 	} * below;
 	size_t n, capacity;
 };
@@ -113,18 +114,19 @@ static int keep_entry(void *arg, const struct dirent *e)
 	c->below[c->n++] = (struct pending_entry){
 		.id = e->attr.id,
 		.mode = e->attr.mode,
-		.dir = S_ISDIR(e->attr.mode) ? list_join(c->listed, &e->name)
-					     : NULL,
+		.path = list_join(c->listed, &e->name),
 	};
 	return 0;
 }
 
-static int list_below(struct set_attr_command *c, const char *path)
+static int list_below(struct set_attr_command *c, const char *path, uint64_t id)
 {
 	int rv;
 
 	c->listed = path;
-	rv = list_directory(c->cli, path, CLIENT_ENTRIES_ALL, keep_entry, c);
+	rv = list_tree_directory(c->cli, &c->check,
+				 (struct list_dir){ path, id },
+				 CLIENT_ENTRIES_ALL, keep_entry, c);
 	return rv == -ENOTDIR || rv == -ENOENT ? 0 : rv;
 }
 
@@ -140,28 +142,42 @@ static int on_current_mode(void *arg, const struct dirent *e)
 	return 0;
 }
 
+/* The id follows a rename.  The path finds an entry that was replaced, or
+ * forgotten by the leader. */
+static int change_entry(struct set_attr_command *c,
+			const struct pending_entry *e)
+{
+	int rv;
+
+	choose_mode(c, e->mode);
+	c->what.at = (struct client_at){ e->id, "" };
+	rv = cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
+	if (rv != -ESTALE)
+		return rv;
+	c->what.at = cli_at(e->path);
+	return cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
+}
+
 /* Changes everything below `path`.  Skips entries that were removed meanwhile,
  * and read-only mounts, which are not even listed. */
 static int change_below(struct set_attr_command *c, const char *path)
 {
-	int rv = list_below(c, path);
+	int rv = list_below(c, path, 0);
 	struct pending_entry b;
 
 	while (c->n) {
 		b = c->below[--c->n];
-		c->what.at = (struct client_at){ b.id, "" };
-		choose_mode(c, b.mode);
 		if (!rv) {
-			rv = cli_call(c->cli, client_set_attr(&c->what), NULL,
-				      NULL);
-			if (!rv && b.dir)
-				rv = list_below(c, b.dir);
-			else if (rv == -ESTALE || rv == -EROFS)
+			rv = change_entry(c, &b);
+			if (!rv && S_ISDIR(b.mode))
+				rv = list_below(c, b.path, b.id);
+			else if (rv == -ENOENT || rv == -ENOTDIR ||
+				 rv == -EROFS)
 				rv = 0;
 		}
-		free(b.dir);
+		free(b.path);
 	}
-	return rv;
+	return list_tree_end(c->cli, &c->check, path, rv);
 }
 
 static int change_one(void *arg, const char *path)

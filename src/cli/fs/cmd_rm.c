@@ -26,6 +26,7 @@ struct rm_command {
 	bool is_top;  /* / or the root of a mount: only emptied */
 	char **below; /* the paths of its entries */
 	size_t n_below;
+	struct walk_check *renames; /* if `is_top` */
 };
 
 static int remove_at_once(const struct rm_command *r, const char *path)
@@ -124,10 +125,10 @@ static int remove_path(const struct rm_command *r, const char *path)
  * remove, are reported and left unchanged. */
 static int remove_content(struct rm_command *r)
 {
-	int rv = list_directory(r->cli, r->path,
-				r->cache_only ? CLIENT_ENTRIES_KNOWN
-					      : CLIENT_ENTRIES_ALL,
-				keep_entry, r);
+	int rv = list_tree_directory(
+		r->cli, r->renames, (struct list_dir){ r->path, 0 },
+		r->cache_only ? CLIENT_ENTRIES_KNOWN : CLIENT_ENTRIES_ALL,
+		keep_entry, r);
 	int code;
 	size_t i;
 
@@ -148,6 +149,20 @@ static int remove_content(struct rm_command *r)
 	return rv;
 }
 
+/* No removal of the directory itself proves that it is empty.  A renamed entry
+ * that still exists has escaped, even if it was listed. */
+static int empty_top(struct rm_command *r)
+{
+	struct walk_check renames = { 0 };
+	int rv;
+
+	r->renames = &renames;
+	rv = remove_content(r);
+	r->renames = NULL;
+	entry_set_clear(&renames.met);
+	return list_tree_end(r->cli, &renames, r->path, rv);
+}
+
 static int remove_one(void *arg, const char *path)
 {
 	struct rm_command *r = arg;
@@ -161,7 +176,7 @@ static int remove_one(void *arg, const char *path)
 	if (rv == -ENOENT && cli_flag(r->cli, 'f'))
 		return 0;
 	if (!rv)
-		rv = r->is_top ? remove_content(r) : remove_path(r, path);
+		rv = r->is_top ? empty_top(r) : remove_path(r, path);
 	if (rv == -EISDIR)
 		return err_set(&r->cli->err, -EISDIR,
 			       "%s is a directory, to remove it, please use "

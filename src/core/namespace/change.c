@@ -81,6 +81,7 @@ void tree_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	assert(!tree_leads_to_mount(ns, slot));
 	if (inode_at(ns, slot)->parent != dir)
 		departed_note_move(ns, slot);
+	rename_log_add(ns, slot, dir);
 	unlink_child(ns, slot);
 	inode_rename(ns, slot, dir, name);
 	link_child(ns, slot);

@@ -123,6 +123,7 @@ static uint32_t make_entry(struct namespace *ns, const struct target *t,
 		c.length = r->target.len;
 	}
 	slot = tree_add(ns, t->dir, t->name, &c);
+	rename_log_note_creation(ns, slot);
 	own_new(ns, slot, r);
 	if (r->unchecked)
 		unchecked_created(ns, slot);

@@ -97,6 +97,7 @@ int link_apply(struct namespace *ns, const struct link_record *r,
 	entry_changed(ns, primary)->flags |= OWN_TIME;
 	dir_written(ns, to.dir);
 	slot = tree_add(ns, to.dir, to.name, &c);
+	rename_log_note_creation(ns, slot);
 	secondary_init(ns, slot, primary, (enum write_type)r->type);
 	link_table_join(ns, primary, slot);
 	res->id = inode_id(ns, slot);

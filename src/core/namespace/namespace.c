@@ -29,9 +29,11 @@ static struct namespace *handle(void *arena, size_t size)
 {
 	const size_t n_times = size / BYTES_PER_FIRST_TIME;
 	const size_t n_departures = departed_capacity(size);
+	struct rename_log renames;
 	struct namespace *ns;
 
 	assert(size >= LEAST_ARENA);
+	renames = rename_log_reserve(arena, &size);
 	size -= sizeof(*ns) + n_times * sizeof(uint64_t) +
 		n_departures * DEPARTURE_SIZE;
 	size &= ~(size_t)63;
@@ -48,6 +50,7 @@ static struct namespace *handle(void *arena, size_t size)
 	ns->departures =
 		(struct departure *)(void *)(ns->first_times + n_times);
 	ns->departures_max = n_departures;
+	ns->renames = renames;
 	return ns;
 }
 
@@ -136,6 +139,7 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 			       "it has no root directory");
 	if (im->version < TREE_UNWRITTEN)
 		im->version = TREE_UNWRITTEN;
+	ns->renames.from = im->applied;
 	*out = ns;
 	return 0;
 }

@@ -2,7 +2,6 @@
 
 #include "core/namespace/subtree.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,58 +10,101 @@
 
 void subtree_start(struct subtree *s, uint64_t root)
 {
-	s->n_dirs = 0;
-	s->dir = s->after = 0;
+	subtree_end(s);
 	s->root = root;
 }
 
-/* Queues a directory, so that its contents are visited later. */
-static bool visit(struct subtree *s, const struct inode_view *v)
+static void subtree_push(struct subtree_stack *s, uint64_t id)
 {
-	if (mode_is_dir(v->mode)) {
-		if (s->n_dirs == s->capacity) {
-			s->capacity = s->capacity ? 2 * s->capacity : 64;
-			s->dirs = mem_resize(s->dirs, s->capacity,
-					     sizeof(*s->dirs));
-		}
-		s->dirs[s->n_dirs++] = v->id;
+	if (s->n == s->capacity) {
+		s->capacity = s->capacity ? 2 * s->capacity : 64;
+		s->at = mem_resize(s->at, s->capacity, sizeof(*s->at));
 	}
-	return true;
+	s->at[s->n++] = id;
+}
+
+static void subtree_on_renamed(void *arg, uint64_t ino)
+{
+	struct subtree *s = arg;
+
+	if (!entry_set_has(&s->met, ino))
+		subtree_push(&s->renamed, ino);
+}
+
+static bool subtree_next_child(struct subtree *s, const struct namespace *ns,
+			       struct inode_view *out)
+{
+	while (s->dir || s->dirs.n) {
+		if (!s->dir)
+			s->dir = s->dirs.at[--s->dirs.n];
+		if (!(s->after ? namespace_next(ns, s->dir, s->after, out)
+			       : namespace_next_name(ns, s->dir, s->name,
+						     s->name_len, out))) {
+			assert(out->name.len <= sizeof(s->name));
+			memcpy(s->name, out->name.ptr, out->name.len);
+			s->name_len = out->name.len;
+			s->after = out->id;
+			return true;
+		}
+		s->dir = s->after = 0;
+		s->name_len = 0;
+	}
+	return false;
+}
+
+static bool subtree_next_missed(struct subtree *s, const struct namespace *ns,
+				struct inode_view *out)
+{
+	while (s->renamed.n) {
+		const uint64_t ino = s->renamed.at[--s->renamed.n];
+
+		if (!entry_set_has(&s->met, ino) &&
+		    namespace_is_within(ns, ino, s->root))
+			return namespace_get_ino(ns, ino, out) == 0;
+	}
+	return false;
 }
 
 bool subtree_next(struct subtree *s, const struct namespace *ns,
 		  struct inode_view *out)
 {
-	const uint64_t root = s->root;
-	int rv;
+	bool found;
 
-	s->root = 0;
-	if (root && namespace_get(ns, root, out) == 0)
-		return visit(s, out);
-	while (s->dir || s->n_dirs) {
-		if (!s->dir)
-			s->dir = s->dirs[--s->n_dirs];
-		rv = namespace_next(ns, s->dir, s->after, out);
-		if (!rv) {
-			s->after = out->id;
-			return visit(s, out);
-		}
-		if (rv != -ESTALE || !s->after)
-			s->dir = 0;
-		s->after = 0; /* a lost position restarts the directory */
+	if (s->begun && s->cursor.read != rename_log_now(ns).read) {
+		s->after = 0; /* That child may have another place by now. */
+		if (rename_log_read(ns, &s->cursor, s->root, SIZE_MAX,
+				    subtree_on_renamed, s))
+			subtree_start(s, s->root);
 	}
-	return false;
+	if (s->begun) {
+		found = subtree_next_child(s, ns, out) ||
+			subtree_next_missed(s, ns, out);
+	} else {
+		s->begun = true;
+		s->cursor = rename_log_now(ns);
+		found = s->root && namespace_get(ns, s->root, out) == 0;
+	}
+	if (!found) {
+		subtree_end(s);
+		return false;
+	}
+	entry_set_add(&s->met, out->id);
+	if (mode_is_dir(out->mode))
+		subtree_push(&s->dirs, out->id);
+	return true;
 }
 
 void subtree_skip(struct subtree *s)
 {
-	assert(s->n_dirs);
-	s->n_dirs--;
+	assert(s->dirs.n);
+	s->dirs.n--;
 }
 
 void subtree_end(struct subtree *s)
 {
-	free(s->dirs);
+	free(s->dirs.at);
+	free(s->renamed.at);
+	entry_set_clear(&s->met);
 	memset(s, 0, sizeof(*s));
 }
 

@@ -2,18 +2,32 @@
  * An iterator over all known entries below an inode, in no particular order.
  *
  * The walk can continue after the namespace has changed.  Entries that are
- * added or removed meanwhile may or may not be visited.  If the position in a
- * directory is lost, that directory is visited again from its start.
+ * added or removed meanwhile may or may not be visited.  An entry that is
+ * renamed within the subtree is visited at least once.
  */
 #pragma once
 
-#include "core/namespace/namespace.h"
+#include "base/path.h"
+#include "core/entry_set.h"
+#include "core/namespace/rename_log.h"
+
+struct subtree_stack {
+	uint64_t *at;
+	size_t n, capacity;
+};
 
 struct subtree {
-	uint64_t *dirs; /* directories that are still to be visited */
-	size_t n_dirs, capacity;
-	uint64_t dir, after; /* current directory and last child, or 0 */
-	uint64_t root;       /* 0 once the root has been visited */
+	uint64_t root;
+	bool begun;                /* the root has been visited */
+	struct subtree_stack dirs; /* still to be entered */
+	uint64_t dir;              /* the current directory, or 0 */
+	uint64_t after; /* its last child; 0: continue after `name` */
+	char name[PATH_NAME_MAX];
+	size_t name_len;
+
+	struct rename_cursor cursor;
+	struct entry_set met;
+	struct subtree_stack renamed; /* perhaps to a place behind the walk */
 };
 
 /* `s` must be zeroed, or left over from an earlier walk. */

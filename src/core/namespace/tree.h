@@ -19,6 +19,7 @@
 #include "core/namespace/arena.h"
 #include "core/namespace/former.h"
 #include "core/namespace/namespace.h"
+#include "core/namespace/rename_log.h"
 #include "wire/format.h"
 
 /* Type bits of a mode, which are those of stat(2). */
@@ -303,6 +304,7 @@ struct namespace
 	struct departure *departures; /* behind those: departed.h */
 	size_t departures_max;
 	uint64_t n_departed;
+	struct rename_log renames; /* its memory is behind those */
 };
 
 static inline void *at_ref(const struct namespace *ns, uint32_t ref)

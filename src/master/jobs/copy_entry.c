@@ -99,6 +99,10 @@ static void entry_done(struct copy_entry *e)
 		c->job.files_done++;
 		c->job.bytes_done += e->file.length;
 	}
+	if (c->job.files_done > c->job.files) { /* The tree has grown. */
+		c->job.files = c->job.files_done;
+		c->job.bytes += e->file.length;
+	}
 	if (c->move || copied.is_directory || copied.awaited)
 		copy_job_note(c, &copied);
 	forget_paths(e);

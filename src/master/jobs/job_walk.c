@@ -74,6 +74,8 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 			  .go_on = on_tree,
 			  .may_enter = may_enter },
 	};
+	job->walk = w;
+	w->cursor = rename_log_now(tree(w));
 	w->owner = job_owner_load(job->jobs, job->id);
 	job_paths_open(&w->paths, job, info, o->only_path);
 	w->roots = mem_array(w->paths.n, sizeof(*w->roots));
@@ -225,69 +227,124 @@ static bool get_root(struct job_walk *w, struct inode_view *out)
 	return false;
 }
 
-void job_walk_revisit(struct job_walk *w, const struct inode_view *v)
+/* Returns false if the entry has been met, or is not in a tree that was
+ * entered. Otherwise gets it, or its highest ancestor that has not been met
+ * either. */
+static bool find_missed(const struct job_walk *w, uint64_t ino,
+			struct inode_view *out)
 {
-	struct inode_view at = *v;
+	struct inode_view at;
 
-	if (!w->tree_open)
-		return;
-	while (at.parent != w->tree_root)
-		if (at.parent == at.id ||
+	if (entry_set_has(&w->met, ino) || namespace_get_ino(tree(w), ino, &at))
+		return false;
+	*out = at;
+	while (!entry_set_has(&w->entered, at.parent)) {
+		if (!w->tree.recursive || at.parent == at.id ||
 		    namespace_get(tree(w), at.parent, &at))
-			return;
-	if (w->n_revisits == w->revisits_capacity) {
-		w->revisits_capacity = 2 * w->revisits_capacity + 16;
-		w->revisits = mem_resize(w->revisits, w->revisits_capacity,
-					 sizeof(*w->revisits));
+			return false;
+		if (!entry_set_has(&w->met, at.id))
+			*out = at;
 	}
-	w->revisits[w->n_revisits++] = v->ino;
+	return true;
 }
 
-/* Returns false if the entry is gone, or if the owner does not reach it. */
-static bool get_revisit(struct job_walk *w, struct inode_view *out)
+static void on_renamed(void *walk, uint64_t ino)
+{
+	struct job_walk *w = walk;
+	struct inode_view v;
+
+	if (!find_missed(w, ino, &v))
+		return;
+	if (w->n_renamed == w->renamed_capacity) {
+		w->renamed_capacity = 2 * w->renamed_capacity + 16;
+		w->renamed = mem_resize(w->renamed, w->renamed_capacity,
+					sizeof(*w->renamed));
+	}
+	w->renamed[w->n_renamed++] = ino;
+}
+
+void job_walk_read_renames(struct job_walk *w)
+{
+	/* An entry can also move from one of several paths to another. */
+	const uint64_t top = w->paths.n == 1 ? w->roots[0] : NAMESPACE_ROOT;
+
+	if (!rename_log_read(tree(w), &w->cursor, top, SIZE_MAX, on_renamed, w))
+		return;
+	w->cursor = rename_log_now(tree(w));
+	w->job->left_out++;
+	job_keep_error(
+		w->job, -ESTALE,
+		"too many entries were renamed at once: run the job again");
+}
+
+/* Returns false unless the next renamed entry was missed, and the owner reaches
+ * it. */
+static bool get_missed(struct job_walk *w, struct inode_view *out)
 {
 	char path[ACCESS_PATH_BYTES];
 	ssize_t len;
 
-	if (namespace_get_ino(tree(w), w->revisits[--w->n_revisits], out))
+	if (!find_missed(w, w->renamed[--w->n_renamed], out))
 		return false;
 	if (!w->owner)
 		return true;
 	len = namespace_path(tree(w), out->id, path, sizeof(path));
-	return len > 0 &&
-	       !job_owner_check_path(w->owner, tree(w),
-				     (schema_bytes){ path, (size_t)len });
+	if (len > 0 &&
+	    !job_owner_check_path(w->owner, tree(w),
+				  (schema_bytes){ path, (size_t)len }))
+		return true;
+	w->job->left_out++;
+	job_keep_error(
+		w->job, -EACCES,
+		"an entry was moved into a directory that you may not read");
+	return false;
 }
 
-static void end_root(struct job_walk *w)
+static void open_tree(struct job_walk *w, uint64_t dir)
 {
-	close_tree(w);
-	w->at_root += !w->n_revisits;
+	tree_walk_start(&w->tree, dir);
+	w->tree_open = true;
 }
 
 /* Like tree_walk_next(), but the root may also be a file.  Moves on to the next
- * root at the end of this one and of its revisits. */
+ * root at the end of this one. */
 static int next_of_root(struct job_walk *w, struct inode_view *out)
 {
 	int rv;
 
 	if (!w->tree_open) {
-		const bool is_revisit = w->n_revisits > 0;
-
-		rv = is_revisit ? get_revisit(w, out) : get_root(w, out);
-		if (!rv || !S_ISDIR(out->mode) ||
-		    (is_revisit && is_forbidden(w, out, false))) {
-			end_root(w);
+		rv = get_root(w, out);
+		if (!rv || !S_ISDIR(out->mode)) {
+			w->at_root++;
 			return rv;
 		}
-		tree_walk_start(&w->tree, out->id);
-		w->tree_root = out->id;
-		w->tree_open = true;
+		entry_set_add(&w->entered, out->id);
+		open_tree(w, out->id);
 	}
 	rv = tree_walk_next(&w->tree, out);
-	if (rv == 0)
-		end_root(w);
+	if (rv == 0) {
+		close_tree(w);
+		w->at_root++;
+	}
 	return rv;
+}
+
+/* The same after the last root, for a missed entry and then its contents. */
+static int next_missed(struct job_walk *w, struct inode_view *out)
+{
+	int rv;
+
+	if (w->tree_open) {
+		rv = tree_walk_next(&w->tree, out);
+		if (rv == 0)
+			close_tree(w);
+		return rv;
+	}
+	if (!get_missed(w, out))
+		return 0;
+	if (S_ISDIR(out->mode) && w->tree.recursive && may_enter(&w->tree, out))
+		open_tree(w, out->id);
+	return 1;
 }
 
 static void leave_out_directory(struct job_walk *w, int code)
@@ -326,14 +383,18 @@ int job_walk_next(struct job_walk *w, struct inode_view *out)
 		w->steps++;
 		if (first)
 			resolve_next(w);
-		if (w->at_root == w->paths.n)
-			return 0;
-		if (w->roots[w->at_root] == ROOT_PENDING) {
-			if (!has_resolved)
-				return -EAGAIN;
-			continue;
+		if (w->at_root == w->paths.n) {
+			job_walk_read_renames(w);
+			if (!w->tree_open && !w->n_renamed)
+				return 0;
+			rv = next_missed(w, out);
+		} else if (w->roots[w->at_root] == ROOT_PENDING) {
+			rv = has_resolved ? 0 : -EAGAIN;
+		} else {
+			rv = next_of_root(w, out);
 		}
-		rv = next_of_root(w, out);
+		if (rv == 1)
+			entry_set_add(&w->met, out->id);
 		if (rv == 1 && is_forbidden(w, out, false))
 			leave_out_forbidden(w, out);
 		else if (rv == 1 || rv == -EAGAIN)
@@ -361,6 +422,9 @@ void job_walk_restart(struct job_walk *w)
 	w->job->left_out = w->missing;
 	close_tree(w);
 	w->at_root = 0;
+	w->cursor = rename_log_now(tree(w));
+	w->n_renamed = 0;
+	entry_set_clear(&w->met);
 }
 
 bool job_walk_close(struct job_walk *w)
@@ -370,7 +434,10 @@ bool job_walk_close(struct job_walk *w)
 	if (w->tree_open)
 		tree_walk_close(&w->tree);
 	job_owner_free(w->owner);
-	free(w->revisits);
+	w->job->walk = NULL;
+	entry_set_clear(&w->met);
+	entry_set_clear(&w->entered);
+	free(w->renamed);
 	free(w->roots);
 	job_paths_close(&w->paths);
 	return true;

@@ -6,9 +6,14 @@
  * cannot be listed, is counted in the job's `left_out`, and the walk continues.
  * So is an entry that the job's owner may not read (job_owner.h), and a path
  * whose entry is removed while the job runs.
+ *
+ * Entries that a rename has taken behind the walk are returned at its end
+ * (core/namespace/rename_log.h).  One that was taken ahead is returned twice.
  */
 #pragma once
 
+#include "core/entry_set.h"
+#include "core/namespace/rename_log.h"
 #include "master/jobs/job_paths.h"
 #include "master/metadata/tree_walk.h"
 
@@ -21,11 +26,14 @@ struct job_walk {
 	struct job_paths paths;
 	uint64_t *roots; /* the id of each path, ROOT_PENDING or ROOT_MISSING */
 	uint32_t at_root;
-	uint64_t tree_root; /* while `tree_open` */
-	uint64_t *revisits; /* inos that are walked before the next root */
-	size_t n_revisits, revisits_capacity;
 	bool again;                /* the walk has been restarted */
 	struct loader_found found; /* totals of the finished roots */
+
+	struct rename_cursor cursor;
+	struct entry_set met;
+	struct entry_set entered; /* the roots that are directories */
+	uint64_t *renamed;        /* inos that the walk may miss */
+	size_t n_renamed, renamed_capacity;
 
 	uint32_t next_path;     /* index of the next path to resolve */
 	unsigned resolving;     /* lookups in flight */
@@ -46,9 +54,8 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 /* Returns 1 with the next inode in *out, 0 at the end, or -EAGAIN if it has to
  * wait and will call job_schedule(). */
 int job_walk_next(struct job_walk *w, struct inode_view *out);
-/* If the renamed entry is in the tree that is being walked, it may now be
- * behind the walk.  It is then walked later, so it may be returned twice. */
-void job_walk_revisit(struct job_walk *w, const struct inode_view *v);
+/* Reads the rename log, before that is overwritten while the job waits. */
+void job_walk_read_renames(struct job_walk *w);
 /* The changes that its storage listings have found so far. */
 struct loader_found job_walk_found(const struct job_walk *w);
 /* Restarts the walk for another phase.  Failed listings are tried again. */

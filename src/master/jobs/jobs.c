@@ -10,6 +10,7 @@
  */
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_owner.h"
+#include "master/jobs/job_walk.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -358,18 +359,14 @@ void jobs_wake(struct jobs *j, uint64_t id)
 		job_schedule(job);
 }
 
-void jobs_renamed(struct jobs *j, uint64_t id)
+void jobs_renamed(struct jobs *j)
 {
-	struct inode_view v;
-
-	if (namespace_get(journal_namespace(j->o.journal), id, &v))
-		return;
 	for (struct list *l = j->running.next; l != &j->running; l = l->next) {
 		struct running_job *job =
 			list_entry(l, struct running_job, link);
 
-		if (job->kind->renamed && !job->ended)
-			job->kind->renamed(job, &v);
+		if (job->walk)
+			job_walk_read_renames(job->walk);
 	}
 }
 

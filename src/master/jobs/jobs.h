@@ -58,8 +58,8 @@ int jobs_check(const struct jobs *j, const struct submit_job_request *req,
 void jobs_start(struct jobs *j, uint64_t id, uint64_t client);
 /* A part of the job's long list has arrived. */
 void jobs_wake(struct jobs *j, uint64_t id);
-/* The entry with this id has a new name or a new parent. */
-void jobs_renamed(struct jobs *j, uint64_t id);
+/* Call it after each record that may have renamed an entry. */
+void jobs_renamed(struct jobs *j);
 /* Begins all that the journal says run: after a restart. */
 void jobs_resume(struct jobs *j);
 /* The job begins nothing more, and `done` comes when the journal says that it

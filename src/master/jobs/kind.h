@@ -48,10 +48,6 @@ struct job_kind {
 	 * the last phase.  NULL: there is only one. */
 	bool (*next_phase)(struct running_job *job);
 
-	/* An entry has been renamed, perhaps outside the job's paths.  May be
-	 * NULL. */
-	void (*renamed)(struct running_job *job, const struct inode_view *v);
-
 	/* Aborts the work in flight when the job is cancelled.  NULL: that work
 	 * runs to its end. */
 	void (*cancel)(struct running_job *job);
@@ -72,7 +68,8 @@ struct running_job {
 	struct jobs *jobs;
 	const struct job_kind *kind;
 	uint64_t id;
-	bool resumed; /* it was started under an earlier leader */
+	bool resumed;          /* it was started under an earlier leader */
+	struct job_walk *walk; /* while it is open */
 
 	/* Progress, counted by the kind.  It is shown to clients, and
 	 * journalled at the end.  A job with failed or skipped items ends as

@@ -21,9 +21,6 @@
  * after a worker crash, is loaded once more, unless so many are missing that
  * the cache must be too small.  If any file has failed, phase 3 is skipped, but
  * not phase 4.
- *
- * A rename can move a file behind the walk.  If that happens in phase 2, the
- * check loads the file.  Entries that are renamed in phase 3 are walked again.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -349,14 +346,6 @@ static bool load_next_phase(struct running_job *job)
 	return true;
 }
 
-static void load_renamed(struct running_job *job, const struct inode_view *v)
-{
-	struct load_job *l = container_of(job, struct load_job, job);
-
-	if (l->phase == CHECK)
-		job_walk_revisit(&l->walk, v);
-}
-
 static void load_cancel(struct running_job *job)
 {
 	load_stream_cancel(&container_of(job, struct load_job, job)->stream);
@@ -382,7 +371,6 @@ const struct job_kind job_load = {
 	.has_room = load_has_room,
 	.next = load_next,
 	.next_phase = load_next_phase,
-	.renamed = load_renamed,
 	.cancel = load_cancel,
 	.close = load_close,
 };

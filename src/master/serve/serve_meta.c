@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
+#include "core/namespace/rename_log.h"
 #include "core/namespace/rules.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
@@ -18,6 +19,8 @@
 
 #define ENTRY_HOLDERS 3 /* named for each of them */
 #define STAT_HOLDERS  1000
+
+#define RENAMES_PER_CALL 4096
 
 /* No worker that has its only copies is there.  Those that have not come back
  * to a new leader yet are taken to be. */
@@ -565,6 +568,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 				  ? 0
 				  : change_of(t, dir->id),
 		.leased = lease_on(t, req->session, dir->id, cover_of(req)),
+		.rename_position = rename_log_now(tree(t)).read,
 	};
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];
@@ -602,6 +606,38 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	reply.rules.n = req->with_rules ? n : 0;
 	reply.more = rv != -ENOENT;
 	rpc_reply(call, &reply);
+}
+
+struct renamed_inos {
+	uint64_t *at;
+	size_t n;
+};
+
+static void on_renamed(void *arg, uint64_t ino)
+{
+	struct renamed_inos *r = arg;
+
+	if ((r->n & (r->n - 1)) == 0)
+		r->at = mem_resize(r->at, 2 * r->n + 1, sizeof(*r->at));
+	r->at[r->n++] = ino;
+}
+
+static void reply_renamed(struct term *t, struct rpc_call *call,
+			  const struct list_request *req, uint64_t dir)
+{
+	struct rename_cursor cursor = { req->walk_began, req->renames_after };
+	struct renamed_inos inos = { 0 };
+	const int rv = rename_log_read(tree(t), &cursor, dir, RENAMES_PER_CALL,
+				       on_renamed, &inos);
+	const struct list_reply reply = {
+		.id = dir,
+		.more = rv > 0,
+		.rename_position = rv < 0 ? 0 : cursor.read,
+		.renamed = { inos.at, inos.n },
+	};
+
+	rpc_reply(call, &reply);
+	free(inos.at);
 }
 
 static void on_listed(struct loader_wait *w, int code, const struct err *err)
@@ -704,6 +740,10 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 	else
 		rv = resolve_known(&t->loader, req->path.ptr, req->path.len,
 				   &dir);
+	if (rv == 0 && req->renames_after) {
+		reply_renamed(t, call, req, dir.id);
+		return;
+	}
 	if (rv == 0 && S_ISDIR(dir.mode) &&
 	    is_deferred(t, dir.id, req->id || req->session, serve_list, call,
 			req))

@@ -65,11 +65,10 @@ static void on_workers_changed(void *owner)
 /* A rename can move entries under other policies. */
 static void renamed(struct term *t, const struct namespace_result *res)
 {
+	jobs_renamed(&t->jobs);
 	for (size_t i = 0; i < res->n_changes; i++) {
 		const struct change *c = &res->changes[i];
 
-		if (c->gone)
-			jobs_renamed(&t->jobs, c->id);
 		if (!namespace_move_changes_rules(tree(t), c))
 			continue;
 		policy_updater_moved(&t->policy_updater, c->id);

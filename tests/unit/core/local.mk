@@ -56,6 +56,10 @@ check_PROGRAMS += %D%/test_reclaim
 check_PROGRAMS += %D%/test_version
 %C%_test_version_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_version_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_rename_log
+%C%_test_rename_log_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_rename_log_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
 check_PROGRAMS += %D%/test_rules
 %C%_test_rules_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_rules_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
