@@ -16,6 +16,8 @@
 #define POLICIES_SLICE 200
 #define POLL_MS        200
 #define REPORTS_MS     600000 /* a new leader waits so long for full reports */
+/* The time within which a worker reports a change. */
+#define REPORT_LAG_MS (3 * WORKERS_HEARTBEAT_MS)
 
 /* How a worker's replicas count. */
 enum replica_standing {
@@ -312,6 +314,8 @@ void replicator_workers_changed(struct replicator *r)
 void replicator_policy_changed(struct replicator *r, uint64_t id)
 {
 	r->has_policies = true;
+	r->new_policy_until_ms =
+		loop_now_ms(r->workers->o.loop) + REPORT_LAG_MS;
 	replicator_moved(r, id);
 	replica_queue_retry(&r->queue);
 }
@@ -357,7 +361,11 @@ void replicator_reported(struct replicator *r,
 			   k->retired ? replica_queue_check
 				      : replica_queue_postpone);
 	}
-	check_each(r, &req->removed, replica_queue_postpone);
+	/* The walk for a new policy may have counted these replicas. */
+	check_each(r, &req->removed,
+		   loop_now_ms(r->workers->o.loop) < r->new_policy_until_ms
+			   ? replica_queue_check
+			   : replica_queue_postpone);
 }
 
 void replicator_retry(struct replicator *r)

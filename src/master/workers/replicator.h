@@ -43,6 +43,8 @@ struct replicator {
 	struct workers *workers;
 	enum replicator_phase phase;
 	uint64_t await_until_ms;
+	/* Until then, a reported removal may precede the last policy change. */
+	uint64_t new_policy_until_ms;
 	struct timer slice, poll;
 	bool has_policies; /* a replication policy exists, or has existed */
 	bool workers_changed;

@@ -139,9 +139,8 @@ class Site:
     def replication(self, victim):
         self.run("fs", "load", "/s3/work")
         self.disturb(victim, "fs", "setReplication", "--min", "2", "/s3/work")
-        # A failed copy or an evicted replica is made again within a minute.
         wait_for("two copies of each block",
-                 lambda: self.fewest_replicas("work") >= 2, 90, 0.2)
+                 lambda: self.fewest_replicas("work") >= 2, 40, 0.2)
         self.run("fs", "setReplication", "--min", "0", "/s3/work")
 
     def check(self, *parts):

@@ -179,6 +179,46 @@ static void a_policy_creates_and_drops_replicas(void **state_ ATTR_UNUSED)
 	assert_in_range(f.workers[0].has.used, FILES / 4, 3 * FILES / 4);
 }
 
+static void report_removed(int n, uint64_t file)
+{
+	struct fake_worker *w = &f.workers[n];
+	const struct heartbeat_request req = {
+		.worker = w->id,
+		.capacity = 1 << 30,
+		.removed = { &file, 1 },
+	};
+
+	begin(&w->pending);
+	rpc_call(w->master, RPC_MASTER_METHOD(heartbeat), &w->pending, &req,
+		 on_any);
+	assert_int_equal(await(), 0);
+}
+
+static void a_new_policy_restores_a_replica_that_was_just_dropped(
+	void **state_ ATTR_UNUSED)
+{
+	const uint64_t file = stat_path("/data/0/0/f", false);
+
+	for (int n = 0; n < 2; n++) {
+		worker_register(n);
+		map_put(&f.workers[n].has, file, &f);
+	}
+	run_with_reports(5);
+	map_remove(&f.workers[1].has, file);
+	set_replication(GIVEN_MIN, 2);
+	sim_run(f.loop, 100);
+	report_removed(1, file);
+	sim_run(f.loop, SECOND_MS);
+	assert_int_equal(f.workers[1].has.used, 1);
+
+	/* A later eviction is not undone at once. */
+	run_with_reports(10);
+	map_remove(&f.workers[1].has, file);
+	report_removed(1, file);
+	sim_run(f.loop, SECOND_MS);
+	assert_int_equal(f.workers[1].has.used, 0);
+}
+
 static void a_new_leader_continues_the_replication(void **state_ ATTR_UNUSED)
 {
 	size_t before;
@@ -313,6 +353,7 @@ TEST_MAIN(TEST_WITH(files_only_on_a_decommissioned_worker_are_copied),
 	  TEST_WITH(failed_copies_are_counted_and_retried),
 	  TEST_WITH(rebalancing_keeps_its_rate),
 	  TEST_WITH(a_policy_creates_and_drops_replicas),
+	  TEST_WITH(a_new_policy_restores_a_replica_that_was_just_dropped),
 	  TEST_WITH(a_new_leader_continues_the_replication),
 	  TEST_WITH(a_drain_is_not_over_before_all_have_reported),
 	  TEST_WITH(a_file_of_many_blocks_is_drained),
