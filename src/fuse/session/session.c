@@ -422,7 +422,12 @@ void session_handle(struct session *s, void *request, size_t len)
 	const struct fuse_buf buf = { .mem = request, .size = len };
 
 	s->request = head_of(request);
-	fuse_session_process_buf(s->fuse, &buf);
+	/* No later opcode has a handler.  Do not leave those to libfuse: some
+	 * builds of 3.18 never answer FUSE_STATX. */
+	if (s->request->opcode > FUSE_TMPFILE)
+		session_refuse(s, request, ENOSYS);
+	else
+		fuse_session_process_buf(s->fuse, &buf);
 }
 
 /* The kernel has sent as many of the requested bytes as it has cached. */

@@ -83,6 +83,15 @@ def test_silence_on_a_reused_connection_is_retried(cluster, bucket, lib):
     assert bucket.proxy.counts()["injected"]["stall"] == 1
 
 
+def test_a_request_for_the_birth_time_is_answered(cluster, lib):
+    newest.install(lib)
+    cluster.start_writable()
+    assert loaded(cluster, "fuse") == newest.NAMES
+    # subprocess.run() would wait for ever: not even SIGKILL ends such a stat.
+    stat = subprocess.Popen(["stat", "--format=%W", cluster.at("data")])
+    assert stat.wait(acached.PATIENCE_S) == 0
+
+
 @pytest.mark.parametrize("release", ["0.3.0", "this"])
 def test_a_restart_follows_an_update(cluster, lib, release):
     installed = Installed(cluster)
@@ -114,7 +123,6 @@ def test_a_crashed_fuse_process_returns_after(cluster, lib, change, options):
     cluster.stop()
 
 
-@pytest.mark.slow
 def test_a_sample_of_the_tests_passes():
     run_tests(SAMPLE)
 
