@@ -16,9 +16,9 @@ VARIABLE = "ACACHED_TIMEOUT_SCALE"
 LENIENT = "5"
 
 
-def environment_for(tests):
+def scale_for(tests):
     failover = any(t.get_closest_marker("failover") for t in tests)
-    return {VARIABLE: "1" if failover else LENIENT}
+    return "1" if failover else LENIENT
 
 
 def pytest_configure(config):
@@ -28,16 +28,15 @@ def pytest_configure(config):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
-    os.environ.update(environment_for([item]))
+    os.environ[VARIABLE] = scale_for([item])
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_fixture_setup(fixturedef, request):
     """A shared cluster must suit all selected tests that use it."""
-    of_test = os.environ[VARIABLE]
-    if fixturedef.scope == "module":
-        os.environ.update(environment_for(
-            t for t in request.session.items if t.module is request.module and
-            fixturedef.argname in t.fixturenames))
-    yield
-    os.environ[VARIABLE] = of_test
+    with pytest.MonkeyPatch.context() as patch:
+        if fixturedef.scope == "module":
+            patch.setenv(VARIABLE, scale_for(
+                t for t in request.session.items if t.module is request.module
+                and fixturedef.argname in t.fixturenames))
+        yield

@@ -77,6 +77,7 @@ def test_a_worker_is_live_but_not_ready_without_a_master(site):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_new_pod_waits_for_one_that_drains(site):
     """As after `kubectl delete --force`."""
     site.start_masters()
@@ -106,6 +107,7 @@ def test_a_takeover_may_need_the_same_http_address(site):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_probes_are_answered_while_the_state_loads(site):
     """The worker blocks in reading a file of its state, which is a pipe."""
     site.start_masters()
@@ -126,6 +128,7 @@ def test_probes_are_answered_while_the_state_loads(site):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
+@pytest.mark.failover
 def test_a_stuck_loop_fails_the_liveness_probe(site):
     """The worker blocks in writing its stop status, which is a pipe."""
     site.start_masters()

@@ -285,6 +285,7 @@ def test_an_own_ca_is_adopted_and_replaced(site, bucket, tree):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
+@pytest.mark.failover
 def test_a_rotation_survives_the_loss_of_the_leader(cluster, bucket, tree):
     source, names = tree
     masters = Masters(cluster).start_all()

@@ -96,6 +96,7 @@ def test_takeovers_pause_jobs_for_at_most_two_seconds(shared):
 @pytest.mark.long
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("end", ["exits", "falls silent"])
+@pytest.mark.failover
 def test_the_old_process_resumes_if_the_new_one_is_lost(shared, end):
     """The test plays the new process, up to the point at which no process
     serves the mountpoint."""

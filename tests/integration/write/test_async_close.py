@@ -418,6 +418,7 @@ def test_a_stop_fails_if_a_closed_file_is_lost(two):
 
 @pytest.mark.long
 @pytest.mark.timeout(180)
+@pytest.mark.failover
 def test_a_stop_without_progress_fails(clusters):
     two = Two(*start(clusters()))
     with commits_held(two):
