@@ -36,11 +36,11 @@ LONG_SEEDS = {"unit": 20000, "simulation": 20000, "sanitizer": 2000}
 PROGRESS_S = 30
 TAIL = 60  # lines of a log that failed
 
-# What a build in the source tree leaves there.
-MADE = {"build", ".git", ".deps", ".dirstamp", "__pycache__", "autom4te.cache",
-        "build-aux", "aclocal.m4", "configure", "Makefile", "Makefile.in",
-        "config.h", "config.h.in", "config.status", "config.log", "stamp-h1",
-        "bench-results", "generated"}
+# What a build in the source tree leaves in any folder, and only at the top.
+MADE = {"build", ".git", ".deps", ".dirstamp", "__pycache__", "build-aux"}
+MADE_AT_TOP = {"autom4te.cache", "aclocal.m4", "configure", "Makefile",
+               "Makefile.in", "config.h", "config.h.in", "config.status",
+               "stamp-h1", "bench-results", "generated"}
 
 # The folders of tests that `make check` knows, and the stage of each.
 FOLDERS = (("tests/lint/", "lint"), ("tests/unit/", "unit"),
@@ -171,10 +171,14 @@ def from_git():
 
 
 def is_made(path):
-    """Whether a build made this file, as far as one can tell without git."""
+    """Whether a build made this file or folder, as far as one can tell
+    without git."""
     name = os.path.basename(path)
-    if name in MADE or name.endswith((".o", ".a", ".log", ".trs")):
+    if name in MADE or name.endswith((".o", ".a", ".log", ".trs")) or \
+            os.path.relpath(path, TOP) in MADE_AT_TOP:
         return True
+    if not os.path.isfile(path):
+        return False
     with open(path, "rb") as f:
         return f.read(4) == b"\x7fELF"
 
@@ -182,7 +186,7 @@ def is_made(path):
 def from_disk():
     found = []
     for where, dirs, names in os.walk(TOP):
-        dirs[:] = [d for d in dirs if d not in MADE]
+        dirs[:] = [d for d in dirs if not is_made(os.path.join(where, d))]
         found += [os.path.relpath(os.path.join(where, n), TOP) for n in names]
     return [n for n in found if not is_made(os.path.join(TOP, n))]
 

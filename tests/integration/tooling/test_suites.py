@@ -53,3 +53,9 @@ def test_a_skip_is_named_and_fails_a_strict_run(argv, reason, status, capsys):
     assert "test_other" in out and reason in out
     assert out.endswith("1 passed, %d failed, %d skipped\n" % (status,
                                                                1 - status))
+
+
+def test_the_sources_are_found_without_git():
+    found = set(runner.from_disk())
+    assert {"src/runtime/config.h", *runner.source_files()} - found == set()
+    assert not [name for name in found if name.startswith("build/")]
