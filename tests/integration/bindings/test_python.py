@@ -348,7 +348,6 @@ if __name__ == "__main__":
 
 
 @needs_torch
-@pytest.mark.slow
 def test_loaders_read_batches_at_once_forked_and_spawned(served, start_script):
     served.proxy.inject({"fault": "stall"})
     script = start_script(LOADERS, served.top)
@@ -361,7 +360,7 @@ def test_loaders_read_batches_at_once_forked_and_spawned(served, start_script):
 
 @pytest.mark.parametrize("section", [
     "Files and batches", "fsspec",
-    pytest.param("PyTorch", marks=[needs_torch, pytest.mark.slow])])
+    pytest.param("PyTorch", marks=needs_torch)])
 def test_the_examples_print_what_the_manual_shows(
         cluster, tmp_path, start_script, section):
     picture = min(glob.glob("/usr/share/openclipart/png/animals/*.png"))

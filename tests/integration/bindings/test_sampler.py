@@ -10,7 +10,6 @@ import clients
 import pytest
 from process import die_with_parent
 
-pytestmark = pytest.mark.slow
 
 PYTORCH_2 = clients.home("frameworks/env/bin/python")
 

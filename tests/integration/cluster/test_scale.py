@@ -24,7 +24,6 @@ def test_an_idle_mountpoint_only_renews_its_lease(cluster):
     wait_for("no pings", renews_without_pings)
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(HANG_S)
 def test_emulated_nodes_go_through_all_events(tmp_path):
     nodes = 20

@@ -366,7 +366,6 @@ def test_a_tree_moves_to_another_mount(site, command):
     assert site.names("/a") == ["/a/t"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["mv", "distributedMv"])
 def test_a_source_stays_until_the_storage_has_its_copy(site, command):
     put(site.a + "/t/same", b"same")
@@ -410,7 +409,6 @@ def test_workers_copy_a_tree(site):
     assert site.cat("/b/t/run") == b"content"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["distributedCp", "distributedMv"])
 def test_a_job_resumes_after_the_master_is_killed(apart, command):
     s = apart
@@ -513,7 +511,6 @@ def test_a_job_makes_durable_replicas_or_waits_for_the_storage(
     assert s.cat("/b/twice") == data
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["mv", "distributedMv"])
 def test_a_tree_moves_to_a_bucket_and_back(site, bucket, command):
     want = content(make_tree(site.a + "/t"))

@@ -295,7 +295,6 @@ def run_chaos(clusters, bucket, workdir, seconds, seed, capsys):
                 r.kill()
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_a_minute_of_chaos(clusters, bucket, workdir, capsys):
     run_chaos(clusters, bucket, workdir,

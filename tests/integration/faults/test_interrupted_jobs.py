@@ -197,7 +197,6 @@ def site(cluster, rgw, bucket, monkeypatch):
         hosts.close()
 
 
-@pytest.mark.slow
 def test_each_job_survives_each_kill(site):
     site.rounds(list(itertools.product(WORKS, VICTIMS)))
 

@@ -28,7 +28,6 @@ def memory(pid, field):
     return 0
 
 
-@pytest.mark.slow
 def test_a_directory_of_100000_files(clusters, workdir):
     top = os.path.join(workdir, "many")
     os.makedirs(os.path.join(top, "d"))
@@ -70,7 +69,6 @@ def list_100000_files(cluster, top):
     assert cluster.child("master") == master
 
 
-@pytest.mark.slow
 def test_the_master_dies_in_mid_listing(cluster, workdir):
     top = os.path.join(workdir, "many")
     os.makedirs(top)

@@ -65,7 +65,6 @@ def group(cluster):
     made.remove()
 
 
-@pytest.mark.slow
 def test_epochs_run_in_a_control_group_of_256_mib(cluster, group, workdir):
     if subprocess.check_output(["stat", "-fc%T", workdir]) == b"tmpfs\n":
         pytest.skip("the cache would lie in a tmpfs, which is memory")
@@ -92,7 +91,6 @@ def test_epochs_run_in_a_control_group_of_256_mib(cluster, group, workdir):
         (total(cluster, "Pss_Anon") - before) / MIB))
 
 
-@pytest.mark.slow
 def test_a_storage_that_hangs_leaves_memory_to_others(cluster, bucket, workdir):
     quick, slow = os.path.join(workdir, "quick"), os.path.join(workdir, "slow")
     names = make_large(quick, 3, 9 * MIB) + data.make_tree(quick, files=20)

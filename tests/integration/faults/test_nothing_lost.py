@@ -95,7 +95,6 @@ def faults_in_bucket(checker, bucket):
         {o["Key"][len(prefix):] for p in pages for o in p.get("Contents", [])})
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(SECONDS + 700)
 @pytest.mark.parametrize("seconds", [
     SECONDS, pytest.param(300, marks=pytest.mark.long)])
@@ -229,7 +228,6 @@ def test_a_rename_whose_program_is_killed_leaves_no_second_name(cluster):
     assert read(old) == new.encode()
 
 
-@pytest.mark.slow
 def test_a_checkpoint_is_the_old_or_the_new_one(cluster):
     kill_while_saving(cluster, 20)
 

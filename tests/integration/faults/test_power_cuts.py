@@ -178,7 +178,6 @@ def run_hosts(clusters, hosts, rounds, period):
         hosts * rounds, sum(run.result() for run in runs)))
 
 
-@pytest.mark.slow
 def test_20_power_cuts_lose_nothing(clusters):
     run_hosts(clusters, hosts=4, rounds=5, period=3)
 
@@ -189,7 +188,6 @@ def test_500_power_cuts_lose_nothing(clusters):
     run_hosts(clusters, hosts=10, rounds=50, period=2)
 
 
-@pytest.mark.slow
 def test_power_cuts_expose_a_missing_fsync(cluster, workdir):
     library = os.path.join(workdir, "no_sync.so")
     subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-o", library, "-"],

@@ -199,7 +199,6 @@ def test_a_warm_get_needs_neither_master_nor_worker(gateway):
     acached.wait_for("an answer", answers_alone, 30)
 
 
-@pytest.mark.slow
 def test_a_cold_get_costs_as_many_storage_requests_as_a_read(
         gateway, bucket, large):
     sizes = {"a/b/small": 100000, "a/b/middle": 3 * MIB, "a/large": LARGE}
@@ -262,7 +261,6 @@ def test_ranges_are_right_from_memory_and_from_the_disk(gateway, large):
     assert get(gateway, "ranges/f") == large
 
 
-@pytest.mark.slow
 def test_a_version_that_is_replaced_is_sent_to_its_end(gateway, large):
     path = gateway.at("data/replaced/f")
     write(path, large)
@@ -277,7 +275,6 @@ def test_a_version_that_is_replaced_is_sent_to_its_end(gateway, large):
     assert whole
 
 
-@pytest.mark.slow
 def test_a_download_is_aborted_if_the_storage_loses_its_version(cluster, large):
     """The file is longer than the worker's read-ahead."""
     gateway = Apart(cluster, 1)
@@ -293,7 +290,6 @@ def test_a_download_is_aborted_if_the_storage_loses_its_version(cluster, large):
     assert get(gateway, "f", headers={"Range": "bytes=-3"}) == b"new"
 
 
-@pytest.mark.slow
 def test_a_download_outlives_its_worker(cluster, large):
     gateway = Apart(cluster, 1)
     gateway.store("f", large)
@@ -382,7 +378,6 @@ def seconds_to_stop(pid):
     return time.monotonic() - began
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("away", [None, "master", "worker"])
 @pytest.mark.failover
 def test_the_gateway_stops_within_a_second(cluster, large, away):

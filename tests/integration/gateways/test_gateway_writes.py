@@ -126,7 +126,6 @@ def test_the_write_type_may_wait_for_the_storage(cluster, root, kind):
         assert f.read() == data + b"more"
 
 
-@pytest.mark.slow
 def test_a_bucket_gets_an_upload_once_and_under_its_final_name(cluster, bucket):
     """With too few workers, async_through also waits for the storage.  Three
     attempts, in case the machine stalls for seconds before the rename."""
@@ -145,7 +144,6 @@ def test_a_bucket_gets_an_upload_once_and_under_its_final_name(cluster, bucket):
         assert any(goes_straight("%s/%d" % (kind, i)) for i in range(3)), kind
 
 
-@pytest.mark.slow
 def test_one_upload_too_many_is_refused_at_once(cluster, root):
     held = [begin_upload(root, "CREATE", "/f%d" % i, 1)
             for i in range(UPLOADS_MAX)]
@@ -274,7 +272,6 @@ def generation_of(data):
     return int(data[32:40])
 
 
-@pytest.mark.slow
 def test_kills_lose_no_upload_and_expose_no_partial_file(cluster):
     # A fixed port survives the restarts; no other test uses this address.
     root = webhdfs.start(cluster, "--set", "api.webhdfs=127.0.16.1:9870")

@@ -176,7 +176,6 @@ def test_uploads_are_listed_in_order_until_they_are_aborted(folder, gateway):
                    body=b"x")[1] == "NoSuchUpload"
 
 
-@pytest.mark.slow
 def test_processes_share_uploads_and_lose_nothing_when_killed(cluster):
     master = cluster.master_node("--set", "api.s3=0")
     worker = cluster.worker_node("w", "--set", "api.s3=0")

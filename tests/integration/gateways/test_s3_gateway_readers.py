@@ -51,7 +51,6 @@ def client(gateway, *names):
                                if k.startswith("AWS_")})
 
 
-@pytest.mark.slow
 def test_aws_lists_copies_and_presigns(gateway, tmp_path):
     def aws(*argv):
         return run(gateway, "/usr/bin/aws", "--endpoint-url", gateway.url, "s3",
@@ -134,7 +133,6 @@ def test_pyarrow_sees_files_and_directories(gateway):
     assert part == FILES["large"][77:86].hex()
 
 
-@pytest.mark.slow
 def test_the_connector_of_pytorch_reads_a_dataset(gateway, tmp_path):
     with client(gateway, "s3torch") as c:
         assert c.run('''

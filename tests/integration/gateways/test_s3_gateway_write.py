@@ -339,7 +339,6 @@ def test_a_copy_checks_conditions_and_permissions(folder, gateway, alice):
     folder.s3.copy_object(**copy, CopySourceIfMatch=etag(b"x"))
 
 
-@pytest.mark.slow
 def test_a_slow_reply_sends_blanks_and_then_a_result_or_a_reset(
         folder, gateway):
     def ask(method, target, fields, body=b""):

@@ -14,7 +14,6 @@ from clients import Client, home
 from tls_forwarder import TLS_FORWARDER
 from s3_gateway import BUCKET
 
-pytestmark = pytest.mark.slow
 
 SIZES = {"empty": 0, "a/b/small one+%": 1000, "a/\u00fc": 1, "large": 11 << 20}
 

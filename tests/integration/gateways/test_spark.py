@@ -12,7 +12,6 @@ import clients
 import hadoop
 from locality import BLOCK, spread
 
-pytestmark = pytest.mark.slow
 
 START = """
 from pyspark.sql import SparkSession, functions as F

@@ -220,7 +220,6 @@ def test_bad_requests_get_a_specific_error(web):
         "Content-Type": "application/json"}).status == 400
 
 
-@pytest.mark.slow
 def test_a_hung_worker_is_named_and_reloads_share_one_survey(web):
     def calls():
         return web.c.second.metrics()["acached_rpcs_total"]
@@ -245,7 +244,6 @@ def test_a_hung_worker_is_named_and_reloads_share_one_survey(web):
                      d["workers"][1]["live"])
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_without_a_master_the_logs_of_this_host_are_shown(web):
     master = web.c.child("master")
@@ -263,7 +261,6 @@ def test_without_a_master_the_logs_of_this_host_are_shown(web):
                      all(w["live"] for w in d["workers"]))
 
 
-@pytest.mark.slow
 def test_each_of_three_masters_is_shown_and_one_that_is_gone_is_named(clusters):
     c = clusters()
     masters = quorum.Masters(c).start_all()

@@ -94,7 +94,6 @@ def visit(b, url, selector):
     wait_for(selector, lambda: b.open(b.home + url) or b.texts(selector), 60)
 
 
-@pytest.mark.slow
 def test_chromium_shows_all_pages_on_any_screen(chromium):
     colours = set()
     for url, heading in (("/?still", "Cluster"), ("/processes", "master"),
@@ -110,7 +109,6 @@ def test_chromium_shows_all_pages_on_any_screen(chromium):
     assert len(colours) == 2
 
 
-@pytest.mark.slow
 def test_a_hostile_name_is_text_and_a_download_is_not_run(web, chromium):
     chromium.open(chromium.home + "/files?path=/s/odd")
     assert sorted(chromium.texts("td a")) == sorted([*SHOWN.values(),
@@ -129,7 +127,6 @@ def test_a_hostile_name_is_text_and_a_download_is_not_run(web, chromium):
     assert chromium.value("document.title").startswith("/s/odd/page.html")
 
 
-@pytest.mark.slow
 def test_forms_work_in_chromium(web, chromium):
     def press(label, notice):
         chromium.click("input[value='%s']" % label)
@@ -157,7 +154,6 @@ def test_forms_work_in_chromium(web, chromium):
     assert web.process("api")["levels"] == {"all": "warn"}
 
 
-@pytest.mark.slow
 def test_a_page_of_another_site_can_neither_frame_nor_post(web,
                                                            started_browser):
     b = started_browser

@@ -294,7 +294,6 @@ def test_changed_rights_and_groups_take_effect(two):
     assert (status["owner"], status["group"]) == ("daemon", "daemon")
 
 
-@pytest.mark.slow
 def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     c = clusters()
     masters = quorum.Masters(c).start_all()
@@ -468,7 +467,6 @@ def test_a_keytab_without_the_service_fails_the_start(realm, clusters):
             p.stderr.splitlines()[-1])
 
 
-@pytest.mark.slow
 def test_hadoop_logs_in_by_kerberos_and_works_by_tokens(realm, java):
     uri = "webhdfs://" + realm.gateway
     (realm.dir / "f").write_text("by a ticket")
@@ -494,7 +492,6 @@ def test_hadoop_logs_in_by_kerberos_and_works_by_tokens(realm, java):
         realm.client(fetch, "--renew", "token")
 
 
-@pytest.mark.slow
 def test_the_client_of_httpfs_logs_in_by_kerberos(realm, java):
     clients.skip_without("hadoop_tools")
     (realm.dir / "g").write_text("by a cookie")
@@ -506,7 +503,6 @@ def test_the_client_of_httpfs_logs_in_by_kerberos(realm, java):
         "FileStatus"]["owner"] == "alice"
 
 
-@pytest.mark.slow
 def test_hadoop_without_kerberos_authenticates_with_a_token(
         two, tmp_path, java):
     WebHdfs(two.simple, "bob").put("/all/his", b"by a token", permission="600")

@@ -13,7 +13,6 @@ import pytest
 import webhdfs
 from storages import HADOOP_JARS
 
-pytestmark = pytest.mark.slow
 
 BYTES = random.Random(3).randbytes((2 << 20) + 5)
 

@@ -35,7 +35,6 @@ def sent_from(host, method, url):
         check=True).stdout.split("/")[2]
 
 
-@pytest.mark.slow
 def test_blocks_are_cached_at_their_reported_locations(three):
     blocks = three.blocks("/big")
     assert [(b["offset"], b["length"]) for b in blocks] == [
@@ -141,7 +140,6 @@ def test_a_client_that_excludes_a_datanode_is_not_redirected(three):
                          three.workers[0]))) == three.fs.address
 
 
-@pytest.mark.slow
 def test_no_client_is_redirected_to_a_dead_gateway(three):
     gone = home_of(three, three.blocks("/big")[0])
     others = [w for w in three.workers if w is not gone]
@@ -159,7 +157,6 @@ def test_no_client_is_redirected_to_a_dead_gateway(three):
     three.wait_gateways(three.workers)
 
 
-@pytest.mark.slow
 def test_loopback_addresses_and_redirect_off_prevent_redirects(three):
     """Must run last, because it reconfigures the shared cluster."""
     first, *rest = three.workers

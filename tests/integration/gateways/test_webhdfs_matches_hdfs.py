@@ -13,7 +13,6 @@ import hadoop
 import pytest
 import webhdfs
 
-pytestmark = pytest.mark.slow
 
 BLOCK = 4 << 20
 BYTES = random.Random(1).randbytes(2 * BLOCK + 1000)

@@ -6,7 +6,6 @@ from kubernetes_host import has_cgroup_v2
 from kubernetes_load import READERS, WRITERS, Load
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(has_cgroup_v2(), reason="the Kubernetes test node is "
                     "experimental with cgroup v2; only --long runs it there")
 @pytest.mark.timeout(900)

@@ -196,7 +196,6 @@ class Watcher(threading.Thread):
             self.polls += 1
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_nothing_stale_is_seen_in_a_partition_or_a_failover(
         cluster, make_hosts, workdir):

@@ -282,7 +282,6 @@ def queries():
             if "acached_csi_volume_up" not in q}
 
 
-@pytest.mark.slow
 @needs_prometheus
 def test_a_real_cluster_fills_the_dashboard_and_a_dead_worker_alerts(
         cluster, workdir):

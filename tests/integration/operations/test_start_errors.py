@@ -385,7 +385,6 @@ def test_a_node_survives_a_master_crash_on_a_full_disk(cluster):
     end(cluster)
 
 
-@pytest.mark.slow
 def test_a_first_start_names_a_storage_that_hangs(up, cluster, bucket):
     bucket.proxy.inject({"fault": "stall", "kind": "any"})
     p = up(check=False, seconds=120)

@@ -114,7 +114,6 @@ def test_files_directories_and_renames_reach_a_directory(clusters, workdir):
     assert not os.listdir(top)
 
 
-@pytest.mark.slow
 def test_another_worker_finishes_the_put_of_a_killed_one(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
     body, putting = hold_an_upload(w, bucket)
@@ -126,7 +125,6 @@ def test_another_worker_finishes_the_put_of_a_killed_one(clusters, bucket):
     assert not uploads(bucket)
 
 
-@pytest.mark.slow
 def test_the_next_leader_finishes_a_put_and_a_queued_rename(clusters, bucket):
     w = Writing(clusters(), masters=3).mount(bucket)
     body, putting = hold_an_upload(w, bucket)
@@ -141,7 +139,6 @@ def test_the_next_leader_finishes_a_put_and_a_queued_rename(clusters, bucket):
     assert not uploads(bucket)
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_a_stalled_worker_does_not_overwrite_newer_bytes(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
@@ -161,7 +158,6 @@ def test_a_stalled_worker_does_not_overwrite_newer_bytes(clusters, bucket):
     assert not uploads(bucket)
 
 
-@pytest.mark.slow
 def test_a_refusing_storage_is_reported_and_retried(clusters, bucket):
     w = Writing(clusters()).mount(bucket)
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
@@ -175,7 +171,6 @@ def test_a_refusing_storage_is_reported_and_retried(clusters, bucket):
     assert "persisted" not in w.warnings()
 
 
-@pytest.mark.slow
 def test_a_directory_on_s3_is_renamed_at_once_and_copied_later(
         clusters, bucket):
     names = ["%d/%s/%d" % (i % 3, "x" * (i % 2 + 1), i) for i in range(60)]
@@ -216,7 +211,6 @@ def test_nothing_is_renamed_to_a_key_that_s3_cannot_hold(clusters, bucket):
     assert list(objects(bucket)) == ["a"]
 
 
-@pytest.mark.slow
 def test_a_key_that_s3_cannot_hold_blocks_nothing_else(clusters, bucket):
     bad = "d/" + os.fsdecode(b"caf\xe9")
     bucket.put("a", b"stays")

@@ -74,7 +74,6 @@ class Site:
         self.cluster.started.remove(node.started)
 
 
-@pytest.mark.slow
 def test_space_is_freed_when_files_are_persisted(cluster, workdir):
     s = Site(cluster, workdir, 1, "32M", write_type="async_through")
     files = {str(i): s.write(str(i), 8 * MIB) for i in range(12)}
@@ -121,7 +120,6 @@ def test_a_file_is_lost_until_its_disk_is_back(cluster, workdir):
     assert s.read("a") == content
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_replicas_are_recreated_after_a_loss(cluster, workdir):
     s = Site(cluster, workdir, 3, durable=2)
@@ -147,7 +145,6 @@ def test_a_drain_moves_unpersisted_data(cluster, workdir):
     assert s.read("a") == content
 
 
-@pytest.mark.slow
 def test_a_drain_reports_why_it_is_not_finished(cluster, workdir):
     s = Site(cluster, workdir, 1)
     content = s.write("a", 20 * MIB)
@@ -174,7 +171,6 @@ def unlink(path, _):
     os.unlink(path)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("write_type", ["async_through", "cache_through"])
 def test_an_open_file_keeps_its_version(cluster, workdir, write_type):
     """Whether the version was unpersisted, cached, or only in the storage."""

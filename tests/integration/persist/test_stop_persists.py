@@ -163,7 +163,6 @@ def test_a_stop_does_not_rely_on_a_worker_that_just_failed(cluster, failure):
     assert not p.stderr and stored(cluster, "f") == DATA
 
 
-@pytest.mark.slow
 def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
         cluster, bucket):
     limit = "--set", "worker.stop-timeout=20s"

@@ -10,7 +10,6 @@ from acached import wait_for
 from fileio import put
 
 
-@pytest.mark.slow
 def test_files_are_readable_after_an_unrecorded_rename_or_chmod(cluster):
     c = cluster.start_writable()
 

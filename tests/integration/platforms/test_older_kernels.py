@@ -49,7 +49,6 @@ def as_on_6_1(monkeypatch):
         monkeypatch.setenv(name, value)
 
 
-@pytest.mark.slow
 def test_a_sample_of_the_tests_passes_with_every_fallback(monkeypatch):
     monkeypatch.setenv("POSIX_TURNS", "40")  # two kills
     run_tests(EVERY_FALLBACK, SAMPLE)

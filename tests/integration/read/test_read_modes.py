@@ -85,7 +85,6 @@ def tree(workdir):
     return top, data.make_tree(top, FILES, sizes=SIZES, dirs=3)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rounds", [3, pytest.param(100, marks=[
     pytest.mark.long, pytest.mark.timeout(900)])])
 @pytest.mark.parametrize("mode", MODES)

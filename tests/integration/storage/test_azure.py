@@ -21,7 +21,6 @@ from storages import Mount
 from storages.azure import ACCOUNT, Azure, KEY, sas
 from ufs_read import ERR_CHANGED, S3Driver, quote
 
-pytestmark = pytest.mark.slow
 NAME, BODY = "a b+\u00e4%41", b"0123456789" * 1000
 OAUTH = "fs.azure.account.oauth2."
 PROVIDER = ("fs.azure.account.auth.type=OAuth fs.azure.account.oauth.provider."

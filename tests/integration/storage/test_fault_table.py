@@ -6,7 +6,6 @@ import concurrent.futures
 import os
 
 import acached
-import pytest
 import s3proxy
 from fault_cases import CASES
 from fault_table import FaultRow
@@ -61,7 +60,6 @@ class Stage:
             p.close()
 
 
-@pytest.mark.slow
 def test_each_row_of_the_table_is_true(cluster, bucket):
     rows = [FaultRow(i, case) for i, case in enumerate(CASES)]
     stage = Stage(cluster, bucket, rows)

@@ -4,7 +4,6 @@ import errno
 import os
 import time
 
-import pytest
 
 import acached
 import data
@@ -70,7 +69,6 @@ def test_links_are_shown_and_lead_where_they_lead(cluster, workdir):
     assert not os.path.exists(at("pipe"))
 
 
-@pytest.mark.slow
 def test_a_file_rewritten_again_and_again_is_never_read_old(cluster, workdir):
     """All of one size: only the times tell the versions apart."""
     root = os.path.join(workdir, "root")

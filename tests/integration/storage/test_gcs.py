@@ -16,7 +16,6 @@ from storage_checks import WAIT_S, mounted, outcome
 from storages import Mount
 from storages.gcs import Gcs
 
-pytestmark = pytest.mark.slow
 GCLOUD_FILE = "/application_default_credentials.json"
 
 

@@ -29,7 +29,6 @@ from ufs_read import (EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED, S3Driver,
                       names)
 from ufs_write import ATTRS, WriteDriver
 
-pytestmark = pytest.mark.slow
 WAIT_S = 120
 OLD, NEW = b"old " * 1000, b"new " * 1000
 

@@ -41,7 +41,6 @@ def test_the_table_says_what_the_rules_say():
     assert set(wanted.left_out.values()) == {EMPTY, DOTS, LONG, TWICE, MARKER}
 
 
-@pytest.mark.slow
 def test_each_odd_key_is_shown_or_left_out_with_a_warning(odd, cluster):
     top = os.fsencode(cluster.at("s3"))
     for key in sorted(odd.files, reverse=True):  # asked for one by one

@@ -35,7 +35,6 @@ def test_listings_fail_too(cluster, bucket, tree):
     acached.read_all(cluster.at("s3"), top, "--listing")
 
 
-@pytest.mark.slow
 def test_a_dead_object_gives_eio_and_leaves_the_others_alone(served):
     bad = served.names[3]
     served.proxy.inject({"fault": "status", "status": 500,
@@ -147,7 +146,6 @@ def test_what_is_cached_is_served_when_s3_is_away_at_a_restart(serve):
     served.cluster.stop()
 
 
-@pytest.mark.slow
 def test_a_missing_role_is_waited_for_then_etimedout(clusters, tree):
     c = clusters()
     c.start(separate=True)

@@ -28,7 +28,6 @@ from fault_table import FaultRow
 from odd_keys import KEYS, Expected, body, walk
 from storage_checks import WAIT_S, mounted, outcome, refusal
 
-pytestmark = pytest.mark.slow
 ALL = storages.find_all()
 MIB = 1 << 20
 

@@ -29,7 +29,6 @@ from storages.azure import CONTAINER, sas
 from storages.s3 import BUCKET
 from ufs_write import ATTRS, MTIME_NS, Stat, WriteDriver
 
-pytestmark = pytest.mark.slow
 MIB = 1 << 20
 CHANGED = -5006
 CONFLICT = -5008

@@ -1,11 +1,9 @@
 """A quick check of the benchmark harness.  Only `tests/run --long` runs
 every benchmark."""
 
-import pytest
 from bench_runs import rows_of, run_tiny
 
 
-@pytest.mark.slow
 def test_a_bench_counts_requests_and_cpu(tmp_path):
     result = run_tiny("small", tmp_path)
     cold = rows_of(result, system="acached", case="cold")

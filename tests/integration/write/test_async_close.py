@@ -463,7 +463,6 @@ def test_a_wait_for_deferred_commits_ends_without_a_master(clusters):
     wait_for("the commit", lambda: attributes(two.b("f")) == want, 60)
 
 
-@pytest.mark.slow
 def test_stop_with_persist_stores_deferred_commits(clusters):
     c = clusters()
     c.start_writable("-o", "async_close")

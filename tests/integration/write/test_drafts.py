@@ -5,7 +5,6 @@ import os
 import random
 import subprocess
 
-import pytest
 
 MIB = 1 << 20
 
@@ -28,7 +27,6 @@ def read(cluster, name, **kw):
     return cluster.fs("cat", "/data/" + name, text=False, **kw)
 
 
-@pytest.mark.slow
 def test_a_reader_waits_for_the_worker_that_has_the_bytes(cluster, workdir):
     cluster.master_node()
     holder = cluster.worker_node("holder")
@@ -45,7 +43,6 @@ def test_a_reader_waits_for_the_worker_that_has_the_bytes(cluster, workdir):
     assert read(cluster, "a").stdout == content
 
 
-@pytest.mark.slow
 def test_a_full_disk_refuses_writes_and_keeps_its_drafts(cluster, workdir):
     disk = os.path.join(workdir, "disk")
     os.makedirs(disk)

@@ -19,7 +19,6 @@ from syscalls import checked, libc
 from two_mountpoints import fuse_pid
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kernel", ["resends", "does not resend"])
 def test_a_killed_fuse_process_loses_and_repeats_nothing(clusters, kernel):
     c = clusters()
@@ -143,7 +142,6 @@ def edit_at_random(rng, path, model, held):
         os.close(fd)
 
 
-@pytest.mark.slow
 def test_hosts_alternate_on_a_file_while_fuse_processes_are_killed(clusters):
     nodes = clusters().start_writable_nodes()[1]
     rng = random.Random(int(os.environ.get("POSIX_SEED", 1)))

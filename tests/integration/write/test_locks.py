@@ -191,7 +191,6 @@ for _ in range(15):
 """
 
 
-@pytest.mark.slow
 def test_sqlite_counts_right_from_two_mountpoints(nodes):
     db = sqlite3.connect(nodes[0].at("db"), isolation_level=None)
     db.execute("create table t as select 0 as n, '' as filling")
@@ -203,7 +202,6 @@ def test_sqlite_counts_right_from_two_mountpoints(nodes):
     db.close()
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_locks_outlive_the_fuse_process_and_the_leader(
         cluster, workdir, programs):
@@ -222,7 +220,6 @@ def test_locks_outlive_the_fuse_process_and_the_leader(
     assert holder("lockf(fd, LOCK_UN)") == waiter.answer() == DONE
 
 
-@pytest.mark.slow
 def test_no_count_is_lost_while_fuse_processes_are_killed(nodes, programs):
     counters = [programs(n) for n in nodes * 2]
     assert counters[0]("os.pwrite(fd, b'000', 0), os.fsync(fd)") == "(3, None)"
@@ -237,7 +234,6 @@ def test_no_count_is_lost_while_fuse_processes_are_killed(nodes, programs):
         assert f.read() == "160"
 
 
-@pytest.mark.slow
 @pytest.mark.failover
 def test_a_holder_that_was_stalled_gets_eio_and_writes_nothing(nodes, programs):
     holder, waiter = (programs(n) for n in nodes)

@@ -13,7 +13,6 @@ import acached
 import clients
 import pytest
 
-pytestmark = pytest.mark.slow
 SOURCE = os.path.join(acached.TOP, "src", "core", "namespace")
 GIT = "git -c user.name=t -c user.email=t@example.org -c safe.directory='*' "
 

@@ -280,7 +280,6 @@ while time.monotonic() < end or written < 20000:
 """
 
 
-@pytest.mark.slow
 def test_a_follower_of_a_log_of_two_hosts_reads_no_zeros(two):
     put(two.a("f"), b"x")
     with open(two.a("f"), "r+b", buffering=0) as f:

@@ -5,7 +5,6 @@ import mmap
 import os
 import time
 
-import pytest
 from fileio import MIB, get
 from two_mountpoints import fuse_pid
 
@@ -61,7 +60,6 @@ def test_a_write_of_1_mib_is_one_fuse_request(two):
     assert two.count("upcalls_total") - before <= 32 + 12
 
 
-@pytest.mark.slow
 def test_many_open_files_take_little_memory(two, opened):
     memory = "/proc/%d/fd/6" % fuse_pid(two.nodes[0])
     assert "memfd" in os.readlink(memory)

@@ -69,7 +69,6 @@ def test_each_write_type_leaves_the_bytes_where_documented(cluster, site):
     assert stored("must_cache") == data
 
 
-@pytest.mark.slow
 def test_a_full_cache_gives_enospc_until_a_file_is_removed(site):
     files = {str(i): noise(8 * MIB, i) for i in range(3)}
     for name, data in files.items():
