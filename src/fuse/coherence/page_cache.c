@@ -74,6 +74,8 @@ struct node_cache {
 	struct erased_writes erased;
 	bool size_differs; /* The kernel's size may not be the node's. */
 	bool raced;        /* The node was being written at such a time. */
+	/* The size that the reply to a direct write will set, or 0. */
+	uint64_t pending_size;
 };
 
 /* A request that may have to wait for an invalidation. */
@@ -456,13 +458,24 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 		pages_wait(fs, n, done, arg);
 }
 
+/* The reply to a write sets the size without zeroing anything.  So no other
+ * thread should apply it first, as it could during a synchronous commit. */
+static bool cache_awaits_size(const struct node_cache *c, const struct node *n)
+{
+	const struct open_counts opens =
+		open_files_count(&c->fs->open, c->node);
+
+	return c->pending_size && c->pending_size == n->s.size &&
+	       !c->size_differs && opens.writers > opens.direct_writers;
+}
+
 void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread)
 {
 	struct node_cache *c = cache_find(fs, n->s.id);
 
 	if (!c)
 		return;
-	if (n->s.size > c->safe_size) {
+	if (n->s.size > c->safe_size || cache_awaits_size(c, n)) {
 		session_expire_attrs(fs->o.device, n->s.id);
 		oversize_notified(&c->oversize);
 	} else if (c->size_differs && fs->o.writable) {
@@ -709,9 +722,11 @@ void pages_write_ends(void *begun, int result)
 		waiter_end(w, result);
 		return;
 	}
-	if (!io->cached && at + io->len == cache_size(c))
-		c->size_differs = true; /* until the reply */
-	if (io->append)                 /* Its offset is the kernel's size. */
+	if (!io->cached && (at != io->offset || c->oversize.suspected))
+		c->size_differs = true;
+	else if (!io->cached)
+		c->pending_size = at + io->len;
+	if (io->append) /* Its offset is the kernel's size. */
 		c->oversize.suspected = io->offset > at;
 	if (!io->cached)
 		cache_mark_stale(
@@ -753,6 +768,7 @@ static void write_answer(struct page_waiter *w, int result)
 {
 	struct oversize *o = &w->cache->oversize;
 
+	w->cache->pending_size = 0;
 	o->suspected |= write_overshoots(w);
 	if (!result)
 		cache_raise_floor(w->cache, w->io.offset + w->io.len);
@@ -796,6 +812,16 @@ static void write_finish(struct page_waiter *w)
 		cache_mark_stale(c, cache_size(c), NO_LIMIT, !w->io.cached);
 	}
 	waiter_await(w, write_on_invalidated);
+}
+
+void pages_abandon_write(struct fs *fs, fuse_ino_t node)
+{
+	struct node_cache *c = cache_find(fs, node);
+
+	if (c && c->pending_size) {
+		c->pending_size = 0;
+		c->size_differs = true;
+	}
 }
 
 static void write_on_deadline(struct timer *t)

@@ -49,7 +49,8 @@ void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 
 /* Call before a reply to `thread` with the node's attributes.  Makes the kernel
- * ignore a size that rule 1 forbids; stat(2) still returns it. */
+ * ignore a size that rule 1 forbids, or that could needlessly trigger rule 4;
+ * stat(2) still returns it. */
 void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread);
 /* For a GETATTR: whether it is the first one since the node switched versions.
  */
@@ -113,6 +114,8 @@ bool pages_admit_write(struct fs *fs, const struct pages_io *io,
 		       const char *bytes) MUST_CHECK;
 void pages_refuse_write(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);
+/* A WRITE fails, perhaps after its bytes were applied. */
+void pages_abandon_write(struct fs *fs, fuse_ino_t node);
 /* The last step of a WRITE.  `done` must send the reply. */
 void pages_finish_write(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);

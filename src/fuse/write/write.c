@@ -11,6 +11,10 @@
  * appenders that are write-only or synchronous are direct there.  Programs do
  * not map the latter.  Through the page cache, each of their appends could race
  * with another host's, and fail or show zeros to a reader (page_cache.h).
+ *
+ * Other writers must use the page cache.  If a mapping dirties a page during a
+ * direct write to it, the page's writeback restores the old bytes.  The kernel
+ * does not tell us whether a file is mapped.
  */
 
 #include <errno.h>
@@ -419,6 +423,12 @@ static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
 	fuse_reply_write(r->req, r->size);
 }
 
+static void write_fail(struct request *r, int code)
+{
+	pages_abandon_write(r->fs, r->node);
+	fs_reply_error(r->req, r->node, "write", code, &r->call.err);
+}
+
 static void write_committed(struct request *r, const void *reply ATTR_UNUSED)
 {
 	static const struct request_ops next = { "write", NULL, write_answer,
@@ -434,7 +444,7 @@ static void write_committed(struct request *r, const void *reply ATTR_UNUSED)
 static void write_applied(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "write", NULL, write_committed,
-						 NULL };
+						 write_fail };
 
 	if (setattr_drops_privileges(r))
 		return;
@@ -489,7 +499,7 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 			size_t size, off_t off, struct fuse_file_info *fi)
 {
 	static const struct request_ops ops = { "write", write_ask,
-						write_applied, NULL };
+						write_applied, write_fail };
 	struct request *r = change_new(req, &ops, ino, NULL);
 	struct write_handle_work work = {
 		.verb = WRITER_WRITE,

@@ -4,6 +4,7 @@ a write has just put its bytes there.  Those zeros must not last."""
 import ctypes
 import mmap
 import os
+import signal
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -94,3 +95,32 @@ def test_zeros_are_not_refused_without_a_second_thread(two, shortened):
     assert libc.write(fd, bytes(300), ctypes.c_size_t(300)) == 300
     shortened.close()
     assert get(two.a("f")) == b"x" * SHORT + bytes(300)
+
+
+def size_seen_by_another_process(path, cached):
+    return int(subprocess.check_output(
+        ["stat", "--cached=" + cached, "--format=%s", path]))
+
+
+def test_zeros_are_not_refused_without_a_second_host(clusters):
+    """The kernel learns the size of a synchronous append from its reply.  A
+    stat during its commit must not apply that size, as it could do so late."""
+    (worker,), (node,) = clusters().start_writable_nodes(1, 1)
+    path = node.at("f")
+    with open(path, "w+b", buffering=0) as cached, \
+            open(os.open(path, os.O_WRONLY | os.O_APPEND | os.O_SYNC), "wb",
+                 buffering=0) as direct, ThreadPoolExecutor() as pool:
+        direct.write(b"x")
+        worker.signal(signal.SIGSTOP)
+        try:
+            appended = pool.submit(direct.write, b"y")
+            wait_for("the append", lambda: size_seen_by_another_process(
+                path, "never") == 2, 60)
+            kernel_size = size_seen_by_another_process(path, "always")
+        finally:
+            worker.signal(signal.SIGCONT)
+        appended.result()
+        assert cached.read() == b"xy"
+        assert libc.write(cached.fileno(), bytes(9), ctypes.c_size_t(9)) == 9
+    assert kernel_size == 1
+    assert get(path) == b"xy" + bytes(9)
