@@ -52,6 +52,11 @@ void service_inherit(void)
 	unsetenv("LISTEN_FDNAMES");
 }
 
+bool service_has_manager(void)
+{
+	return getenv("NOTIFY_SOCKET") != NULL;
+}
+
 /* Sends a datagram to systemd, with `fd` attached unless it is -1. */
 static void send_notification(const char *state, int fd)
 {

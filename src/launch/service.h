@@ -10,12 +10,16 @@
  */
 #pragma once
 
+#include <stdbool.h>
+
 /*
  * Closes all inherited descriptors above 2 except those that systemd passed, so
  * that we do not hold a lock or pipe of the parent process.  Also removes
  * LISTEN_* from the environment.  Call it before opening any descriptor.
  */
 void service_inherit(void);
+
+bool service_has_manager(void);
 
 /* Sends a state such as "READY=1" or "STOPPING=1". */
 void service_notify(const char *state);

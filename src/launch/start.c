@@ -302,7 +302,8 @@ static void end_mount(void *owner)
 	if (l->c->managed)
 		return;
 	fuse_fdstore_clear();
-	fuse_mount_detach(&l->mount);
+	if (!l->detached)
+		fuse_mount_detach(&l->mount);
 	l->detached = true;
 	/* It may be served again, while our other roles go on. */
 	if (unmounted && *lock >= 0) {
@@ -311,7 +312,8 @@ static void end_mount(void *owner)
 	}
 }
 
-/* Programs that wait for the mountpoint get an error. */
+/* Leaves a dead mountpoint, which `status` and `doctor` report.  After an
+ * unmount, programs would read and write the empty directory below it. */
 static void abandon_mount(void *owner)
 {
 	struct launch *l = owner;
@@ -319,6 +321,7 @@ static void abandon_mount(void *owner)
 	fuse_abort(l->abort_fd);
 	l->abort_fd = -1;
 	fuse_mount_disconnect(&l->mount);
+	l->detached = true;
 }
 
 static void on_ready(void *owner, const char *addresses)
@@ -464,7 +467,8 @@ static int supervise(struct launch *l, struct err *err)
 		.warn = on_warning,
 		.is_over = mount_is_gone,
 		.ending = end_mount,
-		.abandon = abandon_mount,
+		/* A service manager restarts only a command that has failed. */
+		.abandon = service_has_manager() ? NULL : abandon_mount,
 		.announced = l->c->inherit_fd != 0,
 		.begin = handover_continue,
 		.request = handover_serve,

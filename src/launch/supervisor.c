@@ -122,7 +122,8 @@ static void on_over(struct supervisor *s, struct child *c)
 /* The first reason counts: later ones are its consequences. */
 static void give_up(struct supervisor *s, struct child *c, const char *how)
 {
-	if (c->spec->can_be_over && s->announced && others_remain(s, c)) {
+	if (c->spec->can_be_over && s->o->abandon && s->announced &&
+	    others_remain(s, c)) {
 		log_error("giving up on the mountpoint; the other roles go on",
 			  "how=\"%s\" last_error=\"%s\" fix=\"%s\"", how,
 			  c->reason, "mount it again with acached --role=fuse");

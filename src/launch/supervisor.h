@@ -93,7 +93,7 @@ struct supervisor_options {
 	/* Before such a child is ended, or because it is over. */
 	void (*ending)(void *owner);
 	/* Before `ending`, if we give up on such a child and the others go on.
-	 */
+	 * If it is NULL, they end too. */
 	void (*abandon)(void *owner);
 
 	bool announced; /* `ready` was reported before an execve(2). */

@@ -265,7 +265,7 @@ int restart_run(struct launch *l, struct supervisor *s, struct err *err)
 	restart_roll_back(l, s, had_api);
 	if (l->detached && !was_detached)
 		err_wrap(err, rv,
-			 "%s is no longer mounted (mount it again with acached "
+			 "%s is no longer served (mount it again with acached "
 			 "--role=fuse)",
 			 l->mount.point);
 	return rv;

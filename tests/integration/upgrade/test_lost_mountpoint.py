@@ -32,8 +32,13 @@ def only_the_mountpoint_ends(cluster):
     yield
     assert errno_of(os.fstatvfs, fd) in ("ENOTCONN", "ECONNABORTED")
     os.close(fd)
-    acached.wait_for("it is unmounted",
-                     lambda: not acached.is_mounted(cluster.mountpoint))
+    assert errno_of(os.listdir, cluster.mountpoint) == "ENOTCONN"
+
+    def is_reported():
+        p = cluster.run("status", cluster.state, check=False)
+        return p.returncode == 3 and cluster.mountpoint + ": dead" in p.stdout
+
+    acached.wait_for("status reports it", is_reported)
     assert "giving up on the mountpoint" in cluster.log_text()
     assert cluster.fs("cat", "/written").stdout == "kept"
 
@@ -41,7 +46,7 @@ def only_the_mountpoint_ends(cluster):
 def restart_fails(cluster, cause):
     p = cluster.run("restart", cluster.state, check=False)
     assert p.returncode == 1 and cause in p.stderr, p.stderr
-    assert cluster.mountpoint + " is no longer mounted" in p.stderr
+    assert cluster.mountpoint + " is no longer served" in p.stderr
 
 
 def test_after_a_crash_it_can_be_mounted_again(cluster):
@@ -65,7 +70,8 @@ def test_a_restart_reports_it_and_can_be_repeated(cluster):
         restart_fails(cluster, "incompatible version")
     assert "Restarted master, worker:" in cluster.run(
         "restart", cluster.state).stdout
-    cluster.stop()
+    cluster.run("stop", cluster.state)
+    assert not acached.is_mounted(cluster.mountpoint)
 
 
 def test_no_role_goes_back_to_a_binary_that_has_lost_a_library(cluster):
@@ -81,4 +87,13 @@ def test_no_role_goes_back_to_a_binary_that_has_lost_a_library(cluster):
             'case "$*" in *--child=fuse*) exit 9;; esac\n'
             'LD_LIBRARY_PATH= exec %s "$@"' % cluster.program)
         restart_fails(cluster, "exited with status 9")
-    cluster.stop()
+    cluster.run("stop", cluster.state)
+
+
+def test_a_service_manager_sees_a_failure(cluster, monkeypatch):
+    env = cluster.env(NOTIFY_SOCKET=os.path.join(cluster.dir, "notify"))
+    monkeypatch.setattr(cluster, "env", lambda: env)
+    cluster.start_writable()
+    flip_agreed_flag(cluster, POSIX_LOCKS)
+    cluster.kill("fuse")
+    assert cluster.started[0].process.wait(acached.PATIENCE_S) == 1
