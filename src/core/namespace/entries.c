@@ -16,6 +16,7 @@
 #include "core/namespace/condition.h"
 #include "core/namespace/format.h"
 #include "core/namespace/link_ops.h"
+#include "core/namespace/links.h"
 #include "core/namespace/target.h"
 
 #define MODE_SETGID 02000U
@@ -199,6 +200,15 @@ static int may_remove(const struct namespace *ns, const struct remove_record *r,
 	if (!rv)
 		rv = may_change(ns, slot);
 	return rv ? rv : links_may_unlink(ns, slot, r->cache_only);
+}
+
+bool namespace_removes_overlong_link(const struct namespace *ns,
+				     const struct remove_record *r)
+{
+	struct target t;
+
+	return r->what == REMOVE_ALL && !target_find(ns, &r->at, &t) &&
+	       may_remove(ns, r, t.slot) == -ENAMETOOLONG;
 }
 
 /* Returns true if no pending operation will change the file's stored

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "core/namespace/links.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -252,6 +253,16 @@ static bool needs_finalizing(const struct journal *j,
 	return step && !step->automatic && r->type != step->record;
 }
 
+static bool would_abort_0_3(const struct journal *j,
+			    const struct journal_record *r)
+{
+	return r->type == JOURNAL_remove &&
+	       !namespace_has_format(j->ns, FORMAT_0_4) &&
+	       !namespace_has_applied(j->ns, r->stamp.client,
+				      r->stamp.sequence) &&
+	       namespace_removes_overlong_link(j->ns, &r->remove);
+}
+
 static bool all_know(const struct journal *j, enum journal_type type)
 {
 	return !j->o.all_know || j->o.all_know(j->o.owner, type);
@@ -294,6 +305,10 @@ void journal_submit(struct journal *j, struct journal_record *record,
 	}
 	if (needs_finalizing(j, record)) {
 		refuse(j, req, ERR_NOT_FINALIZED);
+		return;
+	}
+	if (would_abort_0_3(j, record)) {
+		refuse(j, req, -ENAMETOOLONG);
 		return;
 	}
 	if (!all_know(j, journal_record_needs(record))) {

@@ -198,6 +198,27 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     assert_files()
 
 
+def test_a_removal_that_aborts_0_3_0_is_not_journaled(cluster, installed, old):
+    deep = "d/" + 15 * (255 * "x" + "/") + "f"
+    stored = pathlib.Path(cluster.storage, deep)
+    stored.parent.mkdir(parents=True)
+    stored.write_bytes(b"kept")
+    # The new link is not persisted, so the removal would move the stored file.
+    cluster.start_writable("-o", "write_type=must_cache")
+    hand_over(cluster, installed, cluster.program)
+    os.link(cluster.at(deep), cluster.at("link"))
+    longer = "/" + 255 * "y"
+    cluster.fs("mv", "/d", longer)
+    p = cluster.fs("rm", "-R", longer, check=False)
+    assert p.returncode == 1 and "too long" in p.stderr, p.stderr
+
+    cluster.kill_tree()
+    acached.clear_mounts(cluster.dir)
+    installed.install(old)
+    cluster.start_writable()
+    assert os.stat(cluster.at("link")).st_nlink == 2
+
+
 @pytest.mark.failover
 def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
     masters = Masters(cluster).start_all()
