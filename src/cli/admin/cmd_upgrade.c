@@ -22,11 +22,13 @@ static json_t *upgrade_masters_json(const schema_str_array *masters)
 	return list;
 }
 
+/* Scripts of release 0.3.0 read "finalized", here and in the JSON, so it keeps
+ * referring to that release's format. */
 static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 {
 	const struct format_step *next = format_next_step(r->format);
 
-	if (next)
+	if (r->format < FORMAT_0_3)
 		fprintf(out,
 			"format %u: not finalized; a rollback to %s is "
 			"possible\n",
@@ -35,6 +37,11 @@ static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 		fprintf(out,
 			"format %u: finalized; masters of %s cannot read it\n",
 			r->format, format_last_step(r->format)->old_release);
+	if (next && r->format >= FORMAT_0_3)
+		fprintf(out,
+			"a rollback to %s is possible until `acached admin "
+			"upgrade finalize` switches to the next format\n",
+			next->old_release);
 	if (r->newest < FORMAT_NEWEST)
 		fputs("the leader runs an older release\n", out);
 	for (size_t i = 0; i < r->older.n; i++)
@@ -48,6 +55,7 @@ static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 static int upgrade_on_reply(void *arg, const void *reply)
 {
 	const struct upgrade_reply *r = reply;
+	const struct format_step *next = format_next_step(r->format);
 	struct upgrade_command *c = arg;
 
 	c->finalized = r->format >= FORMAT_NEWEST;
@@ -55,10 +63,12 @@ static int upgrade_on_reply(void *arg, const void *reply)
 	if (c->cli->json)
 		cli_print_json(
 			c->cli,
-			json_pack("{s:i, s:b, s:o, s:o}", "format",
-				  (int)r->format, "finalized", c->finalized,
-				  "older", upgrade_masters_json(&r->older),
-				  "silent", upgrade_masters_json(&r->silent)));
+			json_pack("{s:i, s:b, s:s?, s:o, s:o}", "format",
+				  (int)r->format, "finalized", r->finalized,
+				  "rollback_to",
+				  next ? next->old_release : NULL, "older",
+				  upgrade_masters_json(&r->older), "silent",
+				  upgrade_masters_json(&r->silent)));
 	else
 		upgrade_print(c->cli->out, r);
 	return 0;

@@ -25,8 +25,9 @@ static int upgrade_on_status(void *arg, const void *reply)
 		FOUND(f, GOOD, NULL, "finalized");
 		return 0;
 	}
-	FOUND(f, GOOD, NULL, "not finalized, so a rollback to %s is possible",
-	      step->old_release);
+	FOUND(f, GOOD, NULL,
+	      "format %u is not finalized, so a rollback to %s is possible",
+	      step->format, step->old_release);
 	for (; step; step = format_next_step(step->format))
 		for (const char *const *name = step->features; *name; name++)
 			upgrade_append(

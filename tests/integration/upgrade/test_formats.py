@@ -61,8 +61,9 @@ def test_each_step_from_0_2_0_is_logged_once(cluster):
     assert "0.2.0 is possible; these features wait: conflict detection, " in \
         found["found"]
     cluster.admin("tls require")
-    assert doctor(cluster)["found"] == \
-        "not finalized, so a rollback to 0.3.0 is possible; no feature waits"
+    assert doctor(cluster)["found"] == (
+        "format 7 is not finalized, so a rollback to 0.3.0 is possible; "
+        "no feature waits")
     cluster.admin("upgrade finalize")
     acached.wait_for("the worker knows it", lambda:
                      '"cluster format" format=7' in cluster.log_text())

@@ -180,8 +180,10 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
                     cluster.state], env=cluster.env(), check=True, timeout=60)
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
     (top / "journaled").write_bytes(Jobs.DATA)
-    assert cluster.admin("upgrade").stdout == \
-        "format 6: not finalized; a rollback to 0.3.0 is possible\n"
+    assert cluster.admin("upgrade").stdout == (
+        "format 6: finalized; masters of 0.2.0 cannot read it\n"
+        "a rollback to 0.3.0 is possible until `acached admin upgrade "
+        "finalize` switches to the next format\n")
 
     crash_and_start(old)
     assert_files()
@@ -196,6 +198,23 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     assert cluster.run("restart", cluster.state, check=False).returncode == 1
     assert binaries(cluster) == running
     assert_files()
+
+
+def test_scripts_see_the_same_status_after_the_upgrade(cluster, installed, old):
+    def admin(program, *args):
+        return subprocess.run(
+            [program, "admin", *args, "--state", cluster.state], timeout=60,
+            env=cluster.env(), capture_output=True, text=True, check=False)
+
+    cluster.start_writable()
+    text = admin(old, "upgrade").stdout
+    fields = json.loads(admin(old, "upgrade", "--json").stdout)
+    status = admin(old, "doctor").returncode
+    hand_over(cluster, installed, cluster.program)
+    assert cluster.admin("upgrade").stdout.splitlines(True)[0] == text
+    assert cluster.admin_json("upgrade") == {**fields, "rollback_to": "0.3.0"}
+    assert admin(cluster.program, "doctor").returncode == status
+    assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
 
 
 def test_a_removal_that_aborts_0_3_0_is_not_journaled(cluster, installed, old):
@@ -247,8 +266,8 @@ def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
     p = finalize()
     assert p.returncode == 1
     assert json.loads(p.stdout) == {
-        "format": 6, "finalized": False, "older": [masters["first"].address],
-        "silent": []}
+        "format": 6, "finalized": True, "rollback_to": "0.3.0",
+        "older": [masters["first"].address], "silent": []}
 
     upgrade("first")
     acached.wait_for("the master has reported its release",
