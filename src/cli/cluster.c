@@ -11,6 +11,7 @@
 #include "launch/find_mountpoint.h"
 #include "launch/process.h"
 #include "rpc/transport.h"
+#include "runtime/crypto.h"
 #include "runtime/loop_uv.h"
 #include "runtime/this_host.h"
 #include "security/local_login.h"
@@ -167,6 +168,8 @@ int cli_seal(struct cli *cli, const char *purpose, const char *context,
 	struct keyring ring;
 	int rv = cli_need_key(cli);
 
+	if (!rv)
+		rv = crypto_check(CRYPTO_SECRETS, &cli->err);
 	if (rv)
 		return rv;
 	keyring_current(&ring, cli->login->credential, cli->login->key);
@@ -307,6 +310,10 @@ int cli_connect(struct cli *cli)
 		err_wrap(&cli->err, rv, "cannot authenticate to the cluster");
 	if (!rv) {
 		cli_take_login(cli, login);
+		if (login && login->kind != LOGIN_CLUSTER_KEY)
+			rv = crypto_check(CRYPTO_CERTIFICATES, &cli->err);
+	}
+	if (!rv) {
 		cli->err = (struct err){ 0 };
 		cli->cluster = mem_str(found.masters);
 		make_client(cli, found.masters);

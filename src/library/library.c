@@ -344,7 +344,7 @@ static int get_engine(struct acached *c, const char *masters,
 	login = inherit_login(c, known, NULL);
 	if (login)
 		return add_engine(c, known, login, out, err);
-	if (crypto_check(err))
+	if (crypto_check(CRYPTO_REQUIRED, err))
 		return err->code;
 	return locate_engine(c, masters, target, out, err);
 }

@@ -63,42 +63,45 @@ DEFINE_HAS(crypto_has_cipher, EVP_CIPHER)
 DEFINE_HAS(crypto_has_signature, EVP_SIGNATURE)
 DEFINE_HAS(crypto_has_key_exchange, EVP_KEYEXCH)
 
-static const struct {
-	const char *name;
-	bool (*is_provided)(const char *name);
-} required[] = {
-	{ "SHA2-256", crypto_has_digest },
-	{ "HMAC", crypto_has_mac },
-	{ "AES-256-GCM", crypto_has_cipher }, /* stored secrets */
-	{ "CMAC", crypto_has_mac },           /* tickets */
-	{ "AES-256-CBC", crypto_has_cipher },
-	{ "ED25519", crypto_has_signature },   /* certificates */
-	{ "X25519", crypto_has_key_exchange }, /* TLS */
-	{ "AES-128-GCM", crypto_has_cipher },
-};
-
-static const char *crypto_first_missing(void)
+static bool crypto_has_checksums(const char *name ATTR_UNUSED)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(required); i++)
-		if (!required[i].is_provided(required[i].name))
-			return required[i].name;
-	if (!crypto_checksum_md5())
-		return "MD5";
-	return crypto_checksum_sha1() ? NULL : "SHA1";
+	return crypto_checksum_md5() && crypto_checksum_sha1();
 }
 
-int crypto_check(struct err *err)
+static const struct algorithm {
+	const char *name;
+	bool (*is_provided)(const char *name);
+	unsigned use;
+	const char *purpose;
+} algorithms[] = {
+	{ "SHA2-256", crypto_has_digest, CRYPTO_HASHES, "keys" },
+	{ "HMAC", crypto_has_mac, CRYPTO_HASHES, "keys" },
+	{ "MD5 or SHA1", crypto_has_checksums, CRYPTO_HASHES, "checksums" },
+	{ "ED25519", crypto_has_signature, CRYPTO_CERTIFICATES,
+	  "certificates" },
+	{ "X25519", crypto_has_key_exchange, CRYPTO_TLS, "TLS" },
+	{ "AES-128-GCM", crypto_has_cipher, CRYPTO_TLS, "TLS" },
+	{ "AES-256-GCM", crypto_has_cipher, CRYPTO_SECRETS, "stored secrets" },
+	{ "CMAC", crypto_has_mac, CRYPTO_TICKETS, "tickets" },
+	{ "AES-256-CBC", crypto_has_cipher, CRYPTO_TICKETS, "tickets" },
+};
+
+int crypto_check(unsigned uses, struct err *err)
 {
-	const char *missing;
+	const struct algorithm *missing = NULL;
 
 	ERR_set_mark(); /* The queue may belong to libacached's caller. */
-	missing = crypto_first_missing();
+	for (size_t i = 0; i < ARRAY_SIZE(algorithms) && !missing; i++)
+		if ((algorithms[i].use & uses) &&
+		    !algorithms[i].is_provided(algorithms[i].name))
+			missing = &algorithms[i];
 	ERR_pop_to_mark();
 	if (!missing)
 		return 0;
-	return err_set(err, -ENOTSUP,
-		       "OpenSSL does not provide %s, which acached needs: FIPS "
-		       "mode or openssl.cnf may have disabled it; set "
-		       "OPENSSL_CONF to a configuration that allows it",
-		       missing);
+	return err_set(
+		err, -ENOTSUP,
+		"OpenSSL does not provide %s, which acached needs for %s: "
+		"FIPS mode or openssl.cnf may have disabled it; set "
+		"OPENSSL_CONF to a configuration that allows it",
+		missing->name, missing->purpose);
 }

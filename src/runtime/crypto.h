@@ -8,9 +8,21 @@
 
 struct evp_md_st;
 
-/* Returns -ENOTSUP if an algorithm is missing.  Call it before any other use of
- * OpenSSL: other code assumes that they fail only for lack of memory. */
-int crypto_check(struct err *err) MUST_CHECK;
+/* What an algorithm is needed for. */
+enum {
+	CRYPTO_HASHES = 1 << 0,
+	CRYPTO_CERTIFICATES = 1 << 1,
+	CRYPTO_TLS = 1 << 2,
+	CRYPTO_SECRETS = 1 << 3,
+	CRYPTO_TICKETS = 1 << 4,
+	/* Checked at the start.  A single host can work without the others. */
+	CRYPTO_REQUIRED = CRYPTO_HASHES | CRYPTO_CERTIFICATES,
+};
+
+/* Returns -ENOTSUP if an algorithm for one of `uses` is missing.  Call it
+ * before such a use: other code assumes that OpenSSL fails only for lack of
+ * memory. */
+int crypto_check(unsigned uses, struct err *err) MUST_CHECK;
 
 /* For checksums and ETags, never for security.  So they are available even if
  * the host's configuration disables them.  Do not free the result. */

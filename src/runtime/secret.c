@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <stdio.h>
@@ -310,7 +311,12 @@ int secret_open(const uint8_t key[SECRET_KEY_LEN], const char *context,
 	len -= SECRET_OVERHEAD;
 	memcpy(tag, body + len, TAG_LEN);
 	c = EVP_CIPHER_CTX_new();
-	must(c && EVP_DecryptInit_ex(c, EVP_aes_256_gcm(), NULL, key, nonce));
+	must(c != NULL);
+	if (!EVP_DecryptInit_ex(c, EVP_aes_256_gcm(), NULL, key, nonce)) {
+		EVP_CIPHER_CTX_free(c); /* OpenSSL lacks the cipher. */
+		ERR_clear_error();
+		return -ENOTSUP;
+	}
 	must(EVP_DecryptUpdate(c, NULL, &n, (const uint8_t *)context,
 			       (int)strlen(context)));
 	if (len)

@@ -22,6 +22,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "runtime/crypto.h"
 
 #define EXTENSION_TYPE 0xffac /* from the range for private use */
 /* A pre-shared key belongs to one hash function, so both suites have it. */
@@ -318,7 +319,7 @@ int credential_start_tls(struct credential *c, bool server, SSL **out,
 	offers_psk = c->kind == CREDENTIAL_PSK && !server;
 	is_ready = offers_psk || c->kind == CREDENTIAL_HOLDER ||
 		   c->certificates[0].x509;
-	if (is_ready && !c->context)
+	if (is_ready && !c->context && !crypto_check(CRYPTO_CERTIFICATES, NULL))
 		c->context = tls_context_new();
 	context = c->context;
 	credential_unlock();

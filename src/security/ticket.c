@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/crypto.h"
 
 #define DERIVATION_LABEL "acached ticket 1"
 
@@ -46,7 +47,9 @@ struct ticket_signer *ticket_signer_new(struct credential *c,
 					const struct principal *p)
 {
 	uint8_t keys[CREDENTIAL_TICKET_KEYS][SECRET_KEY_LEN];
-	const size_t n = c ? credential_ticket_keys(c, keys) : 0;
+	const size_t n = c && !crypto_check(CRYPTO_TICKETS, NULL)
+				 ? credential_ticket_keys(c, keys)
+				 : 0;
 	struct ticket_signer *s;
 	msgpack_sbuffer subject;
 

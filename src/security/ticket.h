@@ -17,7 +17,7 @@ struct ticket_signer;
 
 /* `p` must be the principal of the connection, unchanged.  The signer keeps the
  * ticket keys that `c` has now; see credential_generation().  Returns NULL if
- * `c` is NULL or has no ticket key. */
+ * `c` is NULL or has no ticket key, or if OpenSSL lacks AES-CMAC. */
 struct ticket_signer *ticket_signer_new(struct credential *c,
 					const uint8_t cluster[16],
 					const struct principal *p);

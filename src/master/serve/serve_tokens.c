@@ -14,6 +14,7 @@
 #include "master/security/psk.h"
 #include "master/serve/serve.h"
 #include "runtime/address.h"
+#include "runtime/crypto.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -165,7 +166,12 @@ void serve_create_token(void *role, struct rpc_call *call, const void *request)
 	const char *fault = subject_validate_token(&req->subject);
 	struct term *t = role;
 	struct create_op *op;
+	struct err err;
 
+	if (crypto_check(CRYPTO_SECRETS, &err)) {
+		rpc_fail(call, -EPROTO, "%s", err.msg);
+		return;
+	}
 	if (req->masters.len >= JOIN_TOKEN_MASTERS_MAX)
 		fault = "the masters' addresses can have at most 1023 bytes";
 	if (fault) {

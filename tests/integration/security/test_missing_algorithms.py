@@ -11,6 +11,7 @@ import acached
 import library
 import pytest
 import s3_gateway
+from fileio import put
 
 LIB = os.path.dirname(acached.__file__)
 
@@ -28,15 +29,61 @@ def without(tmp_path_factory):
                           "WITHOUT_ALGORITHMS": names}
 
 
-@pytest.mark.parametrize("name", [
-    "SHA2-256", "HMAC", "AES-256-GCM", "AES-128-GCM", "AES-256-CBC", "CMAC",
-    "ED25519", "X25519"])
+@pytest.mark.parametrize("name", ["SHA2-256", "HMAC", "ED25519"])
 def test_a_start_names_the_missing_algorithm(cluster, without, name):
     p = cluster.run("--role=master,worker", "--state", cluster.state,
                     "--background", env=cluster.env(**without(name)),
                     check=False)
     assert p.returncode == 1
     assert "OpenSSL does not provide " + name in p.stderr
+
+
+@pytest.mark.parametrize("name", ["X25519", "AES-128-GCM", "AES-256-GCM",
+                                  "AES-256-CBC", "CMAC"])
+def test_one_host_works_with_a_warning(cluster, without, monkeypatch, name):
+    env = cluster.env(**without(name))
+    monkeypatch.setattr(cluster, "env", lambda: env)
+    cluster.start_writable()
+    assert "warning: OpenSSL does not provide " + name in cluster.log_text()
+    put(cluster.at("f"), b"bytes")
+    assert cluster.fs("cat", "/f").stdout == "bytes"
+    if name == "AES-256-GCM":
+        for command in "token create --role=client", "user add u":
+            p = cluster.admin(command, check=False)
+            assert p.returncode == 1 and name in p.stderr, p.stderr
+    cluster.run("stop", cluster.state)
+
+
+@pytest.mark.parametrize("name", ["AES-256-GCM", "CMAC"])
+def test_a_token_aborts_no_master(cluster, without, monkeypatch, name):
+    master = cluster.master_node()
+    cluster.fs("mkdir", "/d")
+    cluster.fs("touch", "/d/f")
+    cluster.admin("tls require")
+    token = cluster.admin("token create --role=client --path=/d").stdout.strip()
+    master.kill()
+    env = cluster.env(**without(name))
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster, "env", lambda: env)
+        cluster.master = master.restart().ready["master"]
+    cluster.key = None
+    p = cluster.run("fs", "ls", "--master", cluster.master, "/d", check=False,
+                    env=cluster.env(ACACHED_TOKEN=token))
+    assert p.returncode == (0 if name == "CMAC" else 1)
+    assert "child died" not in cluster.log_text()
+
+
+def test_a_node_is_controlled_without_certificates(cluster, without):
+    master, worker = cluster.master_node(), cluster.worker_node("worker")
+    cluster.admin("key add")
+    cluster.admin("key activate")
+    env = cluster.env(**without("ED25519"))
+    cluster.run("status", master.state, env=env)
+    p = cluster.run("status", worker.state, env=env, check=False)
+    assert "worker: runs" in p.stdout and "cannot provide TLS" in p.stdout
+    for node in worker, master:
+        for command in "restart", "stop":
+            cluster.run(command, node.state, env=env)
 
 
 def test_commands_and_the_library_return_an_error(cluster, tmp_path):
@@ -68,8 +115,8 @@ def test_checksums_work_without_md5_and_sha1(cluster, without, monkeypatch):
     env = cluster.env(**without("MD5 SHA1"))
     monkeypatch.setattr(cluster, "env", lambda: env)
     gateway = s3_gateway.Gateway(cluster)
-    put = gateway.ask("PUT", "/data/f", {"x-amz-checksum-sha1": sha1}, data)
-    assert (put.status, put.headers["ETag"]) == (200, '"%s"' % md5)
+    got = gateway.ask("PUT", "/data/f", {"x-amz-checksum-sha1": sha1}, data)
+    assert (got.status, got.headers["ETag"]) == (200, '"%s"' % md5)
     assert cluster.fs("checksum", "/data/f").stdout == "md5sum: %s\n" % md5
 
     cluster.fs("mount", "/s3", "s3://data", "--option", "s3.verify=md5",
