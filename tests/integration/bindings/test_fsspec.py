@@ -134,25 +134,50 @@ def test_a_pickled_file_keeps_its_position_and_version(run):
     """)
 
 
-def test_blockcache_keeps_the_blocks_of_one_version(run):
+def test_blockcache_returns_only_the_current_version(run):
     run("""
-        store("empty", b"")
-        with cached("blockcache", "empty") as file:
-            assert file.read() == b""
-        for check in False, True:
-            name = str(check)
-            old = store(name, os.urandom(2 * fs.blocksize))
-            fs.ls("/", refresh=True)
-            for _ in range(2):
-                with cached("blockcache", name, check_files=check) as file:
-                    file.seek(-9, os.SEEK_END)
-                    assert file.read() == old[-9:] and file.cache.blocks == {1}
-            new = store(name, old[::-1])
-            fs.ls("/", refresh=True)
-            for _ in range(2):
-                with cached("blockcache", name, check_files=check) as file:
-                    assert file.read(5) + file.read() == new
-            assert file.closed and os.path.isfile(file.name)  # the local copy
+        def read(name, offset):
+            with cached("blockcache", name, check_files=check) as file:
+                file.seek(offset)
+                return file.read(5) + file.read()
+
+        whole = fs.blocksize + 9
+        for check in True, False:
+            for offset in fs.blocksize, 0:  # a partial and a complete copy
+                name = "%s-%d" % (check, offset)
+                for size in whole, whole, 0, whole, 7:
+                    data = store(name, os.urandom(size))
+                    fs.ls("/", refresh=True)
+                    for _ in range(2):
+                        assert read(name, offset) == data[offset:], size
+                store(name, bytes(whole))
+                fs.ls("/", refresh=True)
+                try:
+                    assert read(name, 0) == bytes(whole)
+                except ValueError as e:  # fsspec maps the shorter copy.
+                    assert "mmap length" in str(e)
+    """)
+
+
+def test_blockcache_uses_its_copy_until_that_is_lost(run):
+    run("""
+        store("f", b"data")
+        for lose in os.remove, lambda copy: Path(copy).write_bytes(bytes(4)):
+            with cached("blockcache", "f") as file:
+                assert file.read() == b"data"
+            copy = file.cache.location
+            with open(copy, "r+b") as local:
+                local.write(b"copy")
+            with cached("blockcache", "f") as file:
+                assert file.read() == b"copy"
+            lose(copy)
+            with cached("blockcache", "f"):
+                pass
+        with cached("blockcache", "f") as file:
+            assert file.pread(4, 0) == b"data"
+            lose(copy)
+            assert file.read() == b"data"
+        assert file.closed
     """)
 
 

@@ -1,19 +1,28 @@
 """The file object that fsspec's blockcache:: needs.
 
-fsspec assigns an MMapCache to the file's `cache`, with the name of a local copy
-and the set of its valid blocks.  This module fills the copy itself.  MMapCache
-would count a block as valid although its download failed, and would mix the
-blocks of two versions of a file.
+fsspec assigns an MMapCache to the file's `cache`, which names a local copy.
+Its record of valid blocks survives a failed download, a new version of the file
+and the removal of the copy.  So that record stays empty, and the copy describes
+itself: the data is followed by a stamp that names the version, and then by one
+byte for each block, which is 1 if the block is valid.
+
+Processes share a copy without locks, because each version gets a new inode.
 """
 
 from __future__ import annotations
 
 import ctypes as c
-import fcntl
 import os
+import uuid
 from typing import Any, BinaryIO
 
 from ._file import File, RawFile
+
+
+def _write(fd: int, data: bytes | memoryview, offset: int) -> None:
+    done = 0
+    while done < len(data):
+        done += os.pwrite(fd, data[done:], offset + done)
 
 
 class RawCachedFile(RawFile):
@@ -21,55 +30,51 @@ class RawCachedFile(RawFile):
 
     _copy: BinaryIO | None = None
 
-    def attach(self, cache: Any) -> None:
-        self._blocksize: int = cache.blocksize
-        self._recorded: set[int] = cache.blocks
-        # Readers of a later version may add to fsspec's set, but not to this.
-        self._valid = set(cache.blocks)
-        with open(cache.location + ".version", "a+") as stamp:
-            fcntl.flock(stamp, fcntl.LOCK_EX)
-            stamp.seek(0)
-            # The last line counts, so a crash never leaves an empty stamp.
-            last = stamp.read().split()[-1:]
-            if last != [str(self.stat.version)]:
-                if last:
-                    print("replacing", file=stamp, flush=True)
-                    self._replace(cache.location)
-                print(self.stat.version, file=stamp)
-            self._copy = open(cache.location, "r+b", buffering=0)
+    def attach(self, location: str, blocksize: int) -> None:
+        self._blocksize = blocksize
+        self._stamp = b"acached %d %d %d %d\n" % (
+            self.stat.version, self.stat.mtime_ns, self.stat.size, blocksize)
+        self._copy = open(location, "r+b", buffering=0)
+        if self._has_stamp(self._copy.fileno()):
+            return
+        self._copy.close()
+        new = f"{location}.{uuid.uuid4().hex}"
+        self._copy = open(new, "x+b", buffering=0)
+        try:
+            _write(self._copy.fileno(), self._stamp, self.stat.size)
+            os.replace(new, location)
+        except OSError:
+            os.remove(new)
+            raise
 
-    def _replace(self, location: str) -> None:
-        """Downloads every block, since fsspec never forgets a valid one."""
-        with open(location + ".new", "wb") as new:
-            for block in self._blocks(0, self.stat.size):
-                self._download(new, block)
-        os.replace(new.name, location)
+    def _has_stamp(self, fd: int) -> bool:
+        return os.pread(fd, len(self._stamp), self.stat.size) == self._stamp
 
-    def _blocks(self, start: int, end: int) -> range:
-        return range(start // self._blocksize, -(-end // self._blocksize))
-
-    def _download(self, copy: BinaryIO, block: int) -> None:
-        offset, buffer = block * self._blocksize, bytearray(self._blocksize)
+    def _download_if_missing(self, fd: int, block: int) -> None:
+        flag = self.stat.size + len(self._stamp) + block
+        if os.pread(fd, 1, flag) == b"\1":
+            return
+        offset = block * self._blocksize
+        buffer = bytearray(min(self._blocksize, self.stat.size - offset))
         n = super()._fill((c.c_char * 0).from_buffer(buffer), len(buffer),
                           offset)
-        done = 0
-        while done < n:
-            done += os.pwrite(copy.fileno(), memoryview(buffer)[done:n],
-                              offset + done)
-        self._valid.add(block)
+        _write(fd, memoryview(buffer)[:n], offset)
+        os.fdatasync(fd)  # A crash must not leave the flag without the data.
+        _write(fd, b"\1", flag)
 
     def _fill(self, memory: Any, size: int, offset: int) -> int:
         end = min(offset + size, self.stat.size)
         if self._copy is None or offset >= end:
             return super()._fill(memory, size, offset)
         address, at = c.cast(memory, c.c_void_p).value or 0, offset
-        for block in self._blocks(offset, end):
-            if block not in self._valid:
-                self._download(self._copy, block)
-            self._recorded.add(block)
+        fd = self._copy.fileno()
+        while at < end:
+            block = at // self._blocksize
+            self._download_if_missing(fd, block)
             n = min(end, (block + 1) * self._blocksize) - at
-            data = os.pread(self._copy.fileno(), n, at)
-            if len(data) < n:  # Another program has truncated the copy.
+            data = os.pread(fd, n, at)
+            # MMapCache truncates the copy if two processes create it at once.
+            if len(data) < n or not self._has_stamp(fd):
                 return super()._fill(memory, size, offset)
             c.memmove(address + at - offset, data, n)
             at += n
@@ -96,6 +101,7 @@ class CachedFile(File):
 
     def __setattr__(self, name: str, value: Any) -> None:
         if name == "cache" and self.size:
-            self.raw.attach(value)
-        if name != "closed":  # fsspec sets this after it has called close().
+            self.raw.attach(value.location, value.blocksize)
+        # For an empty file, fsspec's close() would record the copy as complete.
+        if name != "close":
             super().__setattr__(name, value)
