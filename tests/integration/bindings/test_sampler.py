@@ -47,7 +47,7 @@ def test_frameworks_see_the_same_samples_with_the_wrapper(run, tmp_path):
 
 INTERFACE = """
 import itertools, pickle, sys
-from torch.utils.data import DistributedSampler, RandomSampler
+from torch.utils.data import BatchSampler, DistributedSampler, RandomSampler
 from acached_sampler import AHEAD, PrefetchSampler
 
 asked = []
@@ -78,6 +78,26 @@ derived = pickle.loads(pickle.dumps(Derived("name")))
 derived.set_epoch(1)
 assert (derived.name, derived.sampler.epoch, len(derived)) == ("name", 2, 20)
 assert list(derived) == list(derived.sampler)
+
+class Counting(PrefetchSampler):
+    count = 0
+
+    def __init__(self, sampler):  # It does not call the base class.
+        self.sampler, self.path, self.seed = sampler, path, 7
+        self.count += 1
+
+counting = Counting(DistributedSampler(range(40), 2, 0))
+assert (counting.count, counting.seed, counting.sampler.seed) == (1, 7, 0)
+assert list(counting) == list(counting.sampler)
+
+for batches in BatchSampler(range(4), 2, False), [[0, 1], [2, 3]]:
+    assert Counting(batches).sampler is batches
+    sampler = PrefetchSampler(batches, lambda batch: path(batch[0]))
+    sampler.set_epoch(1)
+    assert isinstance(sampler, PrefetchSampler) and sampler.sampler is batches
+    asked.clear()
+    assert list(sampler) == [[0, 1], [2, 3]]
+assert set(asked) == {0, 2}
 
 assert list(PrefetchSampler([], path)) == []
 assert list(PrefetchSampler([1, None, 2], path)) == [1, None, 2]

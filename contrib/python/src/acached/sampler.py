@@ -31,6 +31,7 @@ can copy it into your project; examples/acached_sampler.py is the same file.
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import functools
 import itertools
@@ -87,6 +88,15 @@ def _subset_path(path: Callable[[int], str], indices: Any, index: int) -> str:
 def _sample_path(samples: Any, index: int) -> str:
     item = samples[index]
     return os.fspath(item[0] if isinstance(item, (tuple, list)) else item)
+
+
+def _takes_batches(path: Callable[[Any], str]) -> bool:
+    """A function for a batch sampler may expect a whole batch, not an index."""
+    try:
+        path(0)
+    except Exception as e:
+        return isinstance(e, TypeError)
+    return False
 
 
 class Order:
@@ -262,14 +272,16 @@ class _Epoch:
     def _start_replay(self) -> None:
         self._coming = _replay(self._own.sampler, self._source)
 
-    def _paths(self, item: Any) -> Iterator[str]:
-        for index in item if isinstance(item, list) else [item]:
-            yield os.fspath(self._own.path(index))
+    def _paths(self, item: Any) -> list[str]:
+        if isinstance(item, list):
+            with contextlib.suppress(TypeError):  # It may expect the batch.
+                return [os.fspath(self._own.path(index)) for index in item]
+        return [os.fspath(self._own.path(item))]
 
     def _announce(self, item: Any) -> None:
         """`item` is the index or batch that is about to be yielded."""
         if self._order is None:
-            self._order = self._own.order = Order(next(self._paths(item)))
+            self._order = self._own.order = Order(self._paths(item)[0])
         elif self._lead == 0:  # The sampler has begun another list.
             self._coming = None
         if self._order.fd < 0:
@@ -286,13 +298,26 @@ class _Epoch:
         self._order.flush()
 
 
-def _hide_from_frameworks(name: str) -> None:
-    """Fails if a framework is looking up `name`, which only the wrapper has.
-    For example, Accelerate calls a data set's set_epoch() only if the sampler
-    has none, while users may call set_epoch() on any PrefetchSampler."""
+def _framework_asks() -> bool:
+    """Whether a framework is accessing an attribute.  It must not see those
+    that only the wrapper has.  For example, Accelerate calls a data set's
+    set_epoch() only if the sampler has none, while users may call set_epoch()
+    on any PrefetchSampler."""
     module = sys._getframe(2).f_globals.get("__name__", "")
-    if module.partition(".")[0] in FRAMEWORKS:
-        raise AttributeError(name)
+    return module.partition(".")[0] in FRAMEWORKS
+
+
+def _is_subclassed(wrapper: Any) -> bool:
+    return type(wrapper) is not _wrapper_class(wrapper.__class__)
+
+
+def _is_own(wrapper: Any, name: str) -> bool:
+    """Whether a program that uses `name` means the wrapper's attribute.
+    Training loops expect `batch_sampler.sampler` to yield indices."""
+    own = wrapper._acached
+    return name in vars(own) and (
+        not (hasattr(own.sampler, name) and hasattr(own.sampler, "batch_size"))
+        or _is_subclassed(wrapper) or _takes_batches(own.path))
 
 
 @functools.lru_cache(maxsize=None)
@@ -307,7 +332,9 @@ def _wrapper_class(kind: Any) -> Any:
 
 
 def _allocate(cls: Any, kind: Any) -> Any:
-    return object.__new__(cls or _wrapper_class(kind))
+    wrapper = object.__new__(cls or _wrapper_class(kind))
+    PrefetchSampler.__setstate__(wrapper, {})
+    return wrapper
 
 
 class PrefetchSampler(Sampler[int]):
@@ -321,9 +348,10 @@ class PrefetchSampler(Sampler[int]):
     def __new__(cls, sampler: Any = None, dataset: Any = None, *args: Any,
                 **options: Any) -> Any:
         if cls is not PrefetchSampler:
-            return object.__new__(cls)
+            return _allocate(cls, None)
         if isinstance(sampler, BatchSampler) and \
-                vars(sampler).get("sampler") is not None:
+                vars(sampler).get("sampler") is not None and \
+                not _takes_batches(path_in(dataset)):
             # Lightning tests for this exact type, which no wrapper can have.
             # It would also repeat an assignment on the copy that it makes.
             vars(sampler)["sampler"] = PrefetchSampler(sampler.sampler, dataset)
@@ -336,26 +364,28 @@ class PrefetchSampler(Sampler[int]):
         maps an index to a file path."""
         if type(sampler) is _wrapper_class(sampler.__class__):
             sampler = vars(sampler)["_acached"].sampler  # Wrap it only once.
-        self.__setstate__({"sampler": sampler, "path": path_in(dataset)})
+        PrefetchSampler.__setstate__(
+            self, {"sampler": sampler, "path": path_in(dataset)})
 
     @property  # type: ignore[misc]
     def __class__(self) -> Any:
-        return self._acached.sampler.__class__ if self._acached else type(self)
+        sampler = getattr(self._acached, "sampler", None)
+        return type(self) if sampler is None else sampler.__class__
 
     def __getattr__(self, name: str) -> Any:
         own = self._acached
         if own is None:
             raise AttributeError(name)
-        if hasattr(own.sampler, name) or name not in vars(own):
-            return getattr(own.sampler, name)
-        _hide_from_frameworks(name)
-        return getattr(own, name)
+        if not _framework_asks() and _is_own(self, name):
+            return getattr(own, name)
+        return getattr(own.sampler, name)
 
     def __setattr__(self, name: str, value: Any) -> None:
-        own = self._acached
-        if own and name in vars(own) and not hasattr(own.sampler, name):
+        own, framework = self._acached, _framework_asks()
+        if own and not framework and _is_own(self, name):
             setattr(own, name, value)
         elif own and name not in vars(self) and (
+                framework or not _is_subclassed(self)) and (
                 hasattr(own.sampler, name) or hasattr(own.sampler, "__dict__")):
             setattr(own.sampler, name, value)
         else:
@@ -376,13 +406,13 @@ class PrefetchSampler(Sampler[int]):
         """The sampler's set_epoch(), or else a function that does nothing."""
         if hasattr(self._acached.sampler, "set_epoch"):
             return self._acached.sampler.set_epoch
-        _hide_from_frameworks("set_epoch")
+        if _framework_asks():
+            raise AttributeError("set_epoch")
         return lambda epoch: None
 
     def __reduce_ex__(self, protocol: Any) -> Any:
-        kind = self.__class__
-        cls = None if type(self) is _wrapper_class(kind) else type(self)
-        return _allocate, (cls, kind), self.__getstate__()
+        cls = type(self) if _is_subclassed(self) else None
+        return _allocate, (cls, self.__class__), self.__getstate__()
 
     def __copy__(self) -> Any:
         twin, state = object.__new__(type(self)), self.__getstate__()
