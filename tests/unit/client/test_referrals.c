@@ -165,6 +165,7 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 
 	if (!code) {
 		assert_int_equal(r->id, f.dir);
+		assert_int_not_equal(r->rename_position, 0);
 		h->leased = r->leased;
 		take_entries(h, r->entries);
 	}
