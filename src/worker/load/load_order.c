@@ -61,13 +61,19 @@ static int compare_ids(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+/* The call keeps this set.  A worker that joins later is not asked for its
+ * blocks, so nobody would load them. */
 static void order_choose_workers(struct load_order *o)
 {
 	const struct worker_set *live = &o->loads->cluster->set.live;
 	uint32_t *ids;
 
-	if (!o->ids.n)
+	if (!o->ids.n) {
+		o->n_chosen = live->n;
+		o->chosen =
+			mem_copy(live->workers, live->n * sizeof(*o->chosen));
 		return;
+	}
 	ids = mem_copy(o->ids.at, o->ids.n * sizeof(*ids));
 	qsort(ids, o->ids.n, sizeof(*ids), compare_ids);
 	o->chosen = mem_array(live->n + 1, sizeof(*o->chosen));
@@ -90,10 +96,10 @@ bool load_order_wants(const struct load_order *o, struct block_id block,
 	unsigned i, n;
 
 	*first = 0;
-	if (!self || !live->n)
+	if (!self || !(o->ids.n ? live->n : chosen.n))
 		return true; /* as far as is known */
 	copies = copies < 1 ? 1 : copies < REPLICAS_MAX ? copies : REPLICAS_MAX;
-	n = placement_order(o->ids.n ? &chosen : live, block, order, copies);
+	n = placement_order(&chosen, block, order, copies);
 	for (i = 0; i < n && order[i] != self; i++)
 		;
 	if (i)

@@ -170,6 +170,26 @@ static void a_load_is_as_fast_as_it_may_be(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(3), 8 * MIB);
 }
 
+/* Nobody has asked the new worker for the blocks whose home it becomes. */
+static void a_new_worker_takes_no_blocks_from_a_load(void **state ATTR_UNUSED)
+{
+	struct load_request req = { .job = 7, .bandwidth = MIB };
+	struct loading loads[8] = { 0 };
+
+	for (req.id = 1; req.id <= 8; req.id++) {
+		put_file(req.id, 5 * MIB);
+		rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(load),
+			 &loads[req.id - 1].pending, &req, on_loaded);
+	}
+	run(100);
+	node_start(1);
+	run(45000);
+	for (req.id = 1; req.id <= 8; req.id++) {
+		assert_int_equal(loads[req.id - 1].ended, 1);
+		assert_int_equal(in_store(req.id), 5 * MIB);
+	}
+}
+
 /* Whoever is the home: only those that are named have it. */
 static void who_is_not_named_loads_nothing(void **state ATTR_UNUSED)
 {
@@ -336,6 +356,7 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(missing_copies_do_not_yield),
 	  TEST_WITH(a_load_that_yields_can_be_cancelled),
 	  TEST_WITH(a_reader_may_fetch_what_a_load_waits_for),
+	  TEST_WITH(a_new_worker_takes_no_blocks_from_a_load),
 	  TEST_WITH(who_is_not_named_loads_nothing),
 	  TEST_WITH(a_batch_has_a_result_for_each_file),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
