@@ -80,18 +80,11 @@ class Masters:
 
     def transfer(self, name, typed=None):
         """Makes `name` the leader, and checks the command's output.  `typed`
-        replaces its address in the command.  A master that stalls for half a
-        second loses the election or the leadership, so this may take several
-        attempts."""
+        replaces its address in the command."""
         address = self.nodes[name].address
-
-        def leads():
-            p = self.run("admin", "quorum", "transfer", typed or address,
-                         check=False)
-            print(p.stdout, p.stderr, end="")
-            return p.returncode == 0 and self.leader() == name and \
-                p.stdout == address + " is now the leader\n"
-        acached.wait_for(name + " is the leader", leads)
+        p = self.run("admin", "quorum", "transfer", typed or address)
+        assert p.stdout == address + " is now the leader\n"
+        assert self.leader() == name
 
     def wait_voters(self, n):
         def there():

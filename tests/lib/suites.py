@@ -6,8 +6,8 @@ packages of `contrib/install-deps --basic-test`.  The rest is what --full adds.
 
 import re
 
-# The integration modules of the basic suite.  Their tests that are marked `full`
-# or use Ceph belong to the rest.
+# The integration modules of the basic suite.  Their tests that are marked
+# `full` or use Ceph belong to the rest.
 BASIC_MODULES = (
     # reading from S3
     "read/test_read.py",

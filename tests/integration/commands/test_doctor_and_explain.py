@@ -450,20 +450,16 @@ def test_explain_names_a_refusal_of_the_policy(serve, tree):
     assert "hit" in said
 
 
+@pytest.mark.failover  # The file must be read within 2 s.
 def test_explain_names_a_young_file(cluster, workdir):
     top = os.path.join(workdir, "source")
     os.makedirs(top)
     cluster.start("--ufs", "file://" + top)
-    # On a busy machine, a file may be over 2 s old by the time it is read.
-    for attempt in range(5):
-        p = Patient(cluster, "", top, "young%d" % attempt)
-        data.fill(p.source, 5000, 1)
-        cluster.fs("ls", "-f", "/")
-        p.read()
-        why = p.home().get("why")
-        if why == "changed too lately to be cached":
-            return
-    pytest.fail("the reason is %r" % why)
+    p = Patient(cluster, "", top, "young")
+    data.fill(p.source, 5000, 1)
+    cluster.fs("ls", "-f", "/")
+    p.read()
+    assert p.home().get("why") == "changed too lately to be cached"
 
 
 def test_explain_names_a_disk_that_failed(cluster, bucket, workdir):

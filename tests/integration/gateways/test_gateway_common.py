@@ -381,26 +381,21 @@ def seconds_to_stop(pid):
 @pytest.mark.parametrize("away", [None, "master", "worker"])
 @pytest.mark.failover
 def test_the_gateway_stops_within_a_second(cluster, large, away):
-    """Three attempts, in case the machine stalls."""
     gateway = Apart(cluster, 1)
     gateway.store("f", large)
     other = gateway.workers[0].pid if away == "worker" else \
         gateway.master.child("master")
-    took = []
-    while len(took) < 3 and min(took, default=1) >= 1:
-        api = acached.wait_for("the api", lambda: listening(gateway))
-        download, upload = begin(gateway,
-                                 "/data/f"), begin_upload(gateway, "new")
-        with silent(gateway, 100), upload:
-            if away:
-                os.kill(other, signal.SIGSTOP)
-            try:
-                took.append(seconds_to_stop(api))
-            finally:
-                os.kill(other, signal.SIGCONT)
-        got, whole = rest_of(download)
-        assert not whole and got == large[:len(got)]
-    assert min(took) < 1
+    api = acached.wait_for("the api", lambda: listening(gateway))
+    download, upload = begin(gateway, "/data/f"), begin_upload(gateway, "new")
+    with silent(gateway, 100), upload:
+        if away:
+            os.kill(other, signal.SIGSTOP)
+        try:
+            assert seconds_to_stop(api) < 1
+        finally:
+            os.kill(other, signal.SIGCONT)
+    got, whole = rest_of(download)
+    assert not whole and got == large[:len(got)]
     assert cluster.fs("stat", "/data/new", check=False).returncode
 
 

@@ -126,9 +126,9 @@ def test_the_write_type_may_wait_for_the_storage(cluster, root, kind):
         assert f.read() == data + b"more"
 
 
+@pytest.mark.failover  # The rename must follow the upload within seconds.
 def test_a_bucket_gets_an_upload_once_and_under_its_final_name(cluster, bucket):
-    """With too few workers, async_through also waits for the storage.  Three
-    attempts, in case the machine stalls for seconds before the rename."""
+    """With too few workers, async_through also waits for the storage."""
     root = webhdfs.start(cluster, "--set", "replication.durable=2")
     cluster.mount_s3("/b", bucket.name, bucket.proxy.endpoint, "--writable")
 
@@ -141,7 +141,7 @@ def test_a_bucket_gets_an_upload_once_and_under_its_final_name(cluster, bucket):
 
     for kind in ("through", "cache_through", "async_through"):
         cluster.fs("setWriteType", "/b", kind)
-        assert any(goes_straight("%s/%d" % (kind, i)) for i in range(3)), kind
+        assert goes_straight(kind + "/f"), kind
 
 
 def test_one_upload_too_many_is_refused_at_once(cluster, root):

@@ -268,21 +268,12 @@ def cold_epoch(cluster, bucket, workdir, name, *more):
 
 
 @needs_torch
-def test_a_cold_epoch_waits_less_for_s3(cluster, bucket, workdir, capsys):
-    """Uses 20 ms of S3 latency and two loader workers, and prints the speedup.
-    A cold epoch also needs CPU, so on a busy machine it gets three attempts."""
-    ratio = 0
+@pytest.mark.failover  # A cold epoch also needs the processors.
+def test_a_cold_epoch_waits_less_for_s3(cluster, bucket, workdir):
+    """Uses 20 ms of S3 latency and two loader workers."""
     cluster.start()
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
-    for n in range(3):
-        without = cold_epoch(cluster, bucket, workdir, "without%d" % n)
-        announced = cold_epoch(cluster, bucket, workdir, "with%d" % n,
-                               "--prefetch")
-        ratio = max(ratio, announced / without)
-        with capsys.disabled():
-            print("\ncold epoch, %d ms before S3, 2 workers: %.0f samples/s, "
-                  "with prefetching %.0f (%.1f times)" %
-                  (LATENCY_MS, without, announced, announced / without))
-        if ratio >= 1.5:
-            return
-    assert ratio >= 1.5
+    without = cold_epoch(cluster, bucket, workdir, "without")
+    announced = cold_epoch(cluster, bucket, workdir, "with", "--prefetch")
+    print("samples/s: %.0f, with prefetching %.0f" % (without, announced))
+    assert announced >= 1.5 * without
