@@ -332,8 +332,10 @@ enum s3_root s3_xml_finish(struct s3_xml *x)
 	struct keys_listing *l = &x->listing;
 	struct keys_object *o;
 
-	if (x->bad || !x->whole ||
-	    XML_Parse(x->parser, "", 0, 1) != XML_STATUS_OK)
+	/* expat may defer the last elements until it is told of the end. */
+	if (!x->bad && XML_Parse(x->parser, "", 0, 1) != XML_STATUS_OK)
+		x->bad = true;
+	if (x->bad || !x->whole)
 		return S3_ROOT_NONE;
 	for (o = l->objects; o < l->objects + l->n_objects; o++) {
 		o->key = o->key ? o->key : mem_str("");
