@@ -534,14 +534,14 @@ static void damaged_images_are_refused(void **state ATTR_UNUSED)
 			 -EBADMSG);
 	assert_int_equal(namespace_open(&ns, t.arena, 1 << 20, len, &err),
 			 -ENOSPC);
-	((char *)t.arena)[8] += 4; /* a version that is still to come */
+	((char *)t.arena)[8] += 64; /* a version that is still to come */
 	assert_int_equal(namespace_open(&ns, t.arena, t.size, len, &err),
 			 -EPROTONOSUPPORT);
 	((char *)t.arena)[0]++;
 	assert_int_equal(namespace_open(&ns, t.arena, t.size, len, &err),
 			 -EBADMSG);
 	((char *)t.arena)[0]--;
-	((char *)t.arena)[8] -= 4;
+	((char *)t.arena)[8] -= 64;
 	assert_int_equal(namespace_open(&t.ns, t.arena, t.size, len, &err), 0);
 }
 
