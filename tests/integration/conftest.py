@@ -37,6 +37,7 @@ process.keep_freed_memory()
 def pytest_configure(config):
     config.pluginmanager.register(timeout_scale)
     config.addinivalue_line("markers", "basic: set by suites.py")
+    config.addinivalue_line("markers", "root: skipped for other users")
     config.addinivalue_line("markers", "full: not in the basic suite")
     config.addinivalue_line("markers", "long: only in tests/run --long")
 
@@ -46,6 +47,8 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if suites.is_basic(item):
             item.add_marker(pytest.mark.basic)
+        if item.get_closest_marker("root") and os.geteuid() != 0:
+            item.add_marker(pytest.mark.skip(reason="needs root"))
         if item.get_closest_marker("long") and \
                 not item.get_closest_marker("timeout"):
             raise pytest.UsageError(item.name + ": tests/run would end it "
@@ -149,6 +152,8 @@ def program():
         pytest.fail("acached is not built: make, or set ACACHED")
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
         pytest.skip("/dev/fuse is missing, or this user may not open it")
+    if os.geteuid() != 0 and not os.path.exists("/etc/mtab"):
+        pytest.skip("fusermount3 cannot unmount without /etc/mtab")
     return found
 
 

@@ -340,7 +340,8 @@ def read_result(stem, test):
         named = [(v, "") for v in verdicts]
     found = []
     for verdict, text in named:
-        name, _, reason = text.partition(" # ")
+        # cmocka prints the name in place of a reason.
+        name, _, reason = text.removeprefix("# SKIP ").partition(" # ")
         found.append(("PASS" if verdict == "XFAIL" else verdict, name,
                       re.sub(r"^SKIP\s*", "", reason)))
     return found
@@ -666,7 +667,7 @@ class Run:
             say("%-12s %7.1f s  %s" % (stage, seconds, summary))
         say("%-12s %7.1f s" % ("total", sum(s for _, s, _ in r.seconds)))
         for name, reason in r.skipped:
-            say("skipped: %s (%s)" % (name, reason or "no reason given"))
+            say("skipped: " + name + (" (%s)" % reason if reason else ""))
         for name in r.failed:
             say("FAILED: " + name)
         passed, failed, skipped = r.count()

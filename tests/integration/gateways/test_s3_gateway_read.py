@@ -154,6 +154,7 @@ def test_an_unknown_subresource_is_not_implemented(gateway, method, query):
 
 # buckets
 
+@pytest.mark.root
 def test_mounts_and_directories_at_the_top_are_buckets(gateway, tmp_path):
     make(tmp_path, "f", b"deep")
     gateway.cluster.fs("mount", "/sets/v1.2", "file://%s" % tmp_path)
@@ -189,6 +190,7 @@ def test_a_mount_at_the_root_is_a_bucket_too(gateway, cluster):
     assert s3.get_object(Bucket="root", Key="top")["Body"].read() == b"x"
 
 
+@pytest.mark.root
 def test_a_bucket_is_made_and_removed(gateway):
     s3 = gateway.s3
     assert refusal(s3.create_bucket, Bucket="No_Good")[1] == "InvalidBucketName"
@@ -314,6 +316,7 @@ def test_the_etag_of_a_version_never_changes(gateway):
     assert etag() == second
 
 
+@pytest.mark.root
 def test_metadata_is_that_of_the_version_that_was_put(gateway):
     def seen():
         head = gateway.s3.head_object(Bucket=BUCKET, Key="meta/f")

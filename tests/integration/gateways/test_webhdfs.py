@@ -250,6 +250,7 @@ def test_a_long_listing_is_streamed_or_comes_in_batches(cluster, fs, workdir):
     cluster.fs("unmount", "/long")
 
 
+@pytest.mark.root
 def test_a_link_to_a_file_is_listed_with_the_length_of_the_file(cluster, fs):
     fs.put("/links/file", BYTES)
     os.symlink("file", cluster.at("links/good"))
@@ -268,6 +269,7 @@ def test_a_link_to_a_file_is_listed_with_the_length_of_the_file(cluster, fs):
     assert fs.names("/links") == ["file", "good", "loop", "lost"]
 
 
+@pytest.mark.root
 def test_an_error_names_the_file_that_is_not_a_directory(cluster, fs):
     fs.put("/slash/file", b"x")
     os.symlink("file/", cluster.at("slash/link"))
@@ -299,6 +301,7 @@ def test_mounts_explain_refusals_and_have_their_own_trash(cluster, fs, workdir):
         cluster.fs("unmount", "--force", path)
 
 
+@pytest.mark.root
 def test_acls_and_xattrs_are_those_of_the_mountpoint(cluster, fs):
     bob = fs.as_user("bob")
     fs.put("/acl", b"secret", permission="600")

@@ -160,6 +160,7 @@ def test_attributes_are_those_of_the_issue(served):
         os.stat(os.path.join(served.data, "class0/none"))
 
 
+@pytest.mark.root
 def test_owner_and_umask_are_the_mounts(cluster, bucket, tree):
     bucket.upload(*tree)
     cluster.start()

@@ -170,6 +170,7 @@ def test_hosts_alternate_on_a_file_while_fuse_processes_are_killed(clusters):
             os.close(fd)
 
 
+@pytest.mark.root
 def test_an_unmount_waits_for_the_commit_of_a_mapping(clusters):
     c = clusters()
     (worker,), (a, b) = c.start_writable_nodes()

@@ -185,6 +185,7 @@ def test_a_removed_pipe_or_directory_that_is_open_keeps_its_attributes(
     assert os.fstat(folder).st_nlink == 0
 
 
+@pytest.mark.root
 def test_owner_mode_and_time_are_set(two):
     put(two.a("f"), b"x")
     os.symlink("f", two.a("l"))
@@ -274,6 +275,7 @@ def test_names_are_bytes_and_at_most_255(two):
     assert errno_of(os.rename, two.a("n" * 255), long) == "ENAMETOOLONG"
 
 
+@pytest.mark.root
 def test_other_mounts_give_erofs_and_exdev(two, workdir):
     for name in "ro", "rw":
         os.makedirs(os.path.join(workdir, name, "d"))
