@@ -108,6 +108,7 @@ struct fs {
 
 	/* Of a writable mountpoint. */
 	struct write_handles *write_handles;
+	struct list direct_writes; /* unanswered requests; see write/write.c */
 	struct deferred *deferred;
 	struct late_errors *late_errors;
 	struct workpool *slow; /* for what may wait for our own answers */

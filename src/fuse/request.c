@@ -21,6 +21,8 @@ struct request *request_new(fuse_req_t req, const struct request_ops *ops,
 
 void request_free(struct request *r)
 {
+	if (r->link.next)
+		list_remove(&r->link);
 	buffer_put(r->buffer, r->size);
 	free(r->more);
 	free(r->text);

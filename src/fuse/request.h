@@ -56,6 +56,7 @@ struct request {
 		*work; /* until request_start() returns */
 	void *more;    /* is freed with the request */
 	void *buffer;  /* from buffer_get(`size`), and put with the request */
+	struct list link; /* if used, it is removed with the request */
 };
 
 /* `text`: copied, NULL for none. */

@@ -579,6 +579,13 @@ bool pages_are_shared(const struct fs *fs, fuse_ino_t node)
 	return c && c->moved;
 }
 
+bool pages_may_be_cached(const struct fs *fs, fuse_ino_t node, uint64_t offset)
+{
+	const struct node_cache *c = cache_find(fs, node);
+
+	return !c || cache_is_stale(c) || c->cached_end > page_floor(offset);
+}
+
 void pages_note_empty(struct fs *fs, fuse_ino_t node)
 {
 	cache_get(fs, node)->cached_end = 0;

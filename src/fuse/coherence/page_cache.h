@@ -80,6 +80,9 @@ bool pages_should_postpone_move(const struct fs *fs, fuse_ino_t node);
 /* Whether the node has moved while its current descriptors were open. */
 bool pages_are_shared(const struct fs *fs, fuse_ino_t node);
 
+/* Whether the kernel may have a page that contains `offset` or follows it. */
+bool pages_may_be_cached(const struct fs *fs, fuse_ino_t node, uint64_t offset);
+
 /* The only open of the node is being answered without FOPEN_KEEP_CACHE. */
 void pages_note_empty(struct fs *fs, fuse_ino_t node);
 /* A descriptor of the node was closed. */

@@ -23,6 +23,7 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 	mallopt(M_TRIM_THRESHOLD, HEAP_KEEPS);
 	if (workpool_new(&fs->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
+	list_init(&fs->direct_writes);
 	rv = lock_start(fs);
 	if (!rv)
 		rv = write_handles_init(fs);

@@ -11,15 +11,13 @@
  * appenders that are write-only or synchronous are direct there.  Programs do
  * not map the latter.  Through the page cache, each of their appends could race
  * with another host's, and fail or show zeros to a reader (page_cache.h).
- *
- * Other writers must use the page cache.  If a mapping dirties a page during a
- * direct write to it, the page's writeback restores the old bytes.  The kernel
- * does not tell us whether a file is mapped.
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "fuse/coherence/name_cache.h"
@@ -402,6 +400,41 @@ static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	request_start(r);
 }
 
+/* A mapping may dirty a page that lacks the bytes of a direct write.  The
+ * invalidation before the write's reply then writes that page back, which would
+ * undo the write.  So its bytes are kept until the reply.  An append needs no
+ * such copy, because writeback stops at the kernel's end of file. */
+static void direct_write_keep(struct request *r, const struct pages_io *io)
+{
+	if (io->cached || io->append ||
+	    !pages_may_be_cached(r->fs, r->node, r->offset))
+		return;
+	assert(!r->buffer);
+	r->buffer = buffer_get(r->size);
+	memcpy(r->buffer, r->work->buf, r->size);
+	list_push_back(&r->fs->direct_writes, &r->link);
+}
+
+/* Copies the kept bytes into the pages that are being written back. */
+static void direct_writes_overlay(struct fs *fs, fuse_ino_t node,
+				  struct write_handle_work *pages)
+{
+	const uint64_t end = pages->offset + pages->len;
+	const struct request *w;
+	uint64_t from, to;
+	struct list *l;
+
+	for (l = fs->direct_writes.next; l != &fs->direct_writes; l = l->next) {
+		w = list_entry(l, struct request, link);
+		from = w->offset > pages->offset ? w->offset : pages->offset;
+		to = w->offset + w->size < end ? w->offset + w->size : end;
+		if (w->node == node && from < to)
+			memcpy((char *)pages->buf + (from - pages->offset),
+			       (char *)w->buffer + (from - w->offset),
+			       to - from);
+	}
+}
+
 static void write_ask(struct request *r)
 {
 	const struct pages_io io = io_of(r);
@@ -413,6 +446,7 @@ static void write_ask(struct request *r)
 		pages_refuse_write(r->fs, &io, request_go_on, request_hold(r));
 		return;
 	}
+	direct_write_keep(r, &io);
 	write_handle_run(
 		r->fs, r->node, r->work, pages_write_ends,
 		pages_write_begins(r->fs, &io, request_go_on, request_hold(r)));
@@ -489,6 +523,7 @@ static void write_back_mapping(struct request *r,
 	}
 	if (n && work->len > n->s.size - work->offset)
 		work->len = n->s.size - work->offset;
+	direct_writes_overlay(r->fs, r->node, work);
 	work->mapped = true;
 	r->ops = &ops;
 	commit_on_close_note_author(r->fs, r->node, 0);

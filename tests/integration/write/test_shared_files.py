@@ -244,3 +244,32 @@ def test_a_stop_releases_programs_that_an_invalidation_waits_for(clusters):
     finally:
         worker.signal(signal.SIGCONT)
         reader.kill()
+
+
+KEEP_STORING = """
+import mmap, sys
+page = mmap.mmap(int(sys.argv[1]), 4096)
+page[0] = 1
+print(flush=True)
+while True:
+    page[0] = 1
+"""
+
+
+def test_a_mapping_does_not_undo_a_write_to_its_page(two, opened):
+    """From Linux 6.6 on, these descriptors bypass the page cache."""
+    writer = opened(two.a("f"), os.O_WRONLY | os.O_CREAT)
+    os.write(writer, bytes(4096))
+    fd = opened(two.a("f"), os.O_RDWR)
+    with subprocess.Popen([sys.executable, "-c", KEEP_STORING, str(fd)],
+                          pass_fds=[fd], stdout=subprocess.PIPE) as mapper:
+        try:
+            mapper.stdout.readline()
+            for i in range(5000):
+                record = b"%08d" % i
+                os.pwrite(writer, record, 2000)
+                assert os.pread(fd, 8, 2000) == record
+        finally:
+            mapper.kill()
+    os.fsync(fd)
+    assert get(two.b("f")) == b"\1" + bytes(1999) + record + bytes(2088)
