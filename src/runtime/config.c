@@ -356,6 +356,9 @@ static int check(const struct config *c, struct err *err)
 			c, CONFIG_AT_worker_capacity, err,
 			"cannot be combined with worker.dirs, which "
 			"sets a capacity for each directory; remove this key");
+	if (c->worker_idle_time < 1000)
+		return conflict(c, CONFIG_AT_worker_idle_time, err,
+				"is too short; set it to 1s or more");
 	if (*c->master_advertise && !*c->master_listen)
 		return conflict(c, CONFIG_AT_master_advertise, err,
 				"requires master.listen; set that to the local "

@@ -134,6 +134,11 @@
 	  "Eviction policy. retain keeps a useful part of the cache during "   \
 	  "large scans and shuffled training epochs. lru evicts the least "    \
 	  "recently used data.")                                               \
+	K("worker.idle-time", duration, worker_idle_time, "1h",                \
+	  "a duration such as 5s, 2m, 1h or 7d",                               \
+	  "Cached data is idle when nothing in its directory tree has been "   \
+	  "read for this long. Any other data may replace idle data. Set it "  \
+	  "above the longest pause of your jobs.")                             \
 	K("worker.move-rate", rate, worker_move_rate, "200M",                  \
 	  "bytes per second, in K, M or G",                                    \
 	  "Maximum rate at which blocks move between tiers. The limit "        \

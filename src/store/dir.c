@@ -87,6 +87,17 @@ void dir_doom_locked(struct entry *e, struct list *gone)
 		list_push_back(gone, &e->place.link);
 }
 
+void dir_evict_locked(struct entry *e, struct list *gone)
+{
+	struct store_totals *totals = &e->dir->store->totals;
+
+	totals->evictions++;
+	totals->evicted_bytes += e->used;
+	if (e->purpose == STORE_FOR_PRELOAD)
+		totals->evicted_unread_bytes += entry_present_bytes(e);
+	dir_doom_locked(e, gone);
+}
+
 void dir_replace_locked(struct entry *old, struct entry *by)
 {
 	struct store_rules rules;
@@ -95,6 +106,8 @@ void dir_replace_locked(struct entry *old, struct entry *by)
 	rules_get_locked(old, &rules);
 	unlist_locked(old);
 	by->requested_eviction = old->requested_eviction;
+	by->mount = old->mount;
+	by->purpose = old->purpose;
 	rules_put_locked(by, &rules);
 	by->dir->entry_bytes -= by->used;
 	dir_add_locked(by);

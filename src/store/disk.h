@@ -51,6 +51,7 @@ struct entry {
 	uint64_t on_disk;  /* the most that fills saw which are not settled */
 	uint64_t promised; /* bytes of `used` for who had it evicted */
 	uint32_t seq;
+	uint32_t mount;  /* 0: not known */
 	uint32_t users;  /* reads, fills and checks under way */
 	uint32_t fills;  /* of them */
 	uint32_t grants; /* descriptors lent */
@@ -72,6 +73,7 @@ struct entry {
 			       that is being made */
 	bool send_failed;   /* Opening a range always reads its bytes. */
 	bool pinned, never; /* as struct store_rules has them */
+	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
 	uint8_t tiers;
 	uint16_t max_replicas;
 	/* The value from store_set_eviction(), and the effective value once the
@@ -172,7 +174,7 @@ struct dir {
 	uint64_t n_entries;
 	uint64_t max_entries; /* that the disk has inodes for, as last seen */
 	bool lacked_inodes;   /* it has been said */
-	uint64_t entry_bytes, granted_bytes, draft_bytes;
+	uint64_t entry_bytes, granted_bytes, pinned_bytes, draft_bytes;
 	uint64_t leaving_bytes;  /* of entry_bytes: doomed, not removed yet */
 	uint64_t promised_bytes; /* of them: charged a second time already, to
 				    who waits for the removal */
@@ -214,6 +216,7 @@ struct store {
 	uint64_t block_size;
 	uint8_t cluster[16];
 	const struct evictor_ops *policy;
+	uint64_t idle_ms;
 	unsigned threads;
 	uint64_t move_rate; /* bytes a second and directory; 0: no limit */
 	uint64_t scrub_rate, scrub_interval_ms;
@@ -232,6 +235,7 @@ struct store {
 	struct map files;  /* id -> entry, never a doomed one */
 	struct map held;   /* id -> doomed entry that has grants */
 	struct map groups; /* id -> quota group, kept until store_close() */
+	struct map mount_bytes;      /* mount + 1 -> uint64_t, likewise */
 	uint64_t cluster_capacity;   /* bytes; 0: not known */
 	uint64_t cluster_block_size; /* likewise */
 	struct store_totals totals;
@@ -275,6 +279,7 @@ uint64_t entry_next_page(const struct entry *e, uint64_t page, bool present);
 void entry_filled_locked(struct entry *e, uint64_t first, uint64_t n,
 			 const uint32_t *sums);
 bool entry_complete(const struct entry *e);
+uint64_t entry_present_bytes(const struct entry *e);
 /* Whether eviction must pass it by. */
 static inline bool entry_stays(const struct entry *e)
 {
@@ -306,6 +311,8 @@ void dir_add_locked(struct entry *e);
 /* Forgets an entry; its file is removed when it has no users: then it is put
  * on `gone`, if not NULL, for dir_remove_all(). */
 void dir_doom_locked(struct entry *e, struct list *gone);
+/* The same, counted as an eviction. */
+void dir_evict_locked(struct entry *e, struct list *gone);
 void dir_put_locked(struct entry *e, struct list *gone);
 /* `by`, a copy elsewhere, whose room is charged, takes the place of `old`,
  * which the caller uses and which is doomed. */
@@ -361,6 +368,8 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 			       uint64_t over, const struct evict_node *n,
 			       struct space need, struct list *gone,
 			       struct buffer *ask);
+/* Returns what holds the largest part of a full directory. */
+enum store_refusal space_refusal_locked(const struct dir *d);
 void space_recall_grants(struct store *s, struct buffer *ask);
 /* Updates d->max_entries from the file system's free inodes, which other
  * programs use too.  Returns whether creating a file may fail for lack of one.

@@ -172,9 +172,7 @@ static void evict_on_full_disk(struct dir *d)
 		if (entry_stays(e))
 			continue;
 		freed += e->used;
-		d->store->totals.evictions++;
-		d->store->totals.evicted_bytes += e->used;
-		dir_doom_locked(e, &gone);
+		dir_evict_locked(e, &gone);
 	}
 	mutex_unlock(&d->store->mutex);
 	dir_remove_all(&gone);

@@ -111,6 +111,8 @@ void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
 	struct list gone;
 
 	e->verified = verified;
+	e->mount = req->mount;
+	e->purpose = STORE_FOR_WRITE;
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
 	taken = should_cache_locked(f, req);

@@ -52,6 +52,7 @@ struct store_draft_req {
 
 	/* For a drop: the id under which to cache the content, or 0. */
 	uint64_t file;
+	uint32_t mount;
 	struct store_rules rules;
 
 	/* Results. */

@@ -109,6 +109,16 @@ bool entry_complete(const struct entry *e)
 	return e->n_present == entry_pages(e->size);
 }
 
+uint64_t entry_present_bytes(const struct entry *e)
+{
+	const uint64_t bytes = e->n_present * STORE_PAGE;
+
+	/* The last page is short. */
+	if (e->size % STORE_PAGE && entry_has(e, e->size / STORE_PAGE))
+		return bytes - (STORE_PAGE - e->size % STORE_PAGE);
+	return bytes;
+}
+
 uint64_t entry_present(const struct entry *e, uint64_t offset, uint64_t len)
 {
 	uint64_t end, to;

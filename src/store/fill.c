@@ -20,7 +20,7 @@
 
 /* One fill, on a disk thread. */
 struct fill {
-	const struct store_req *req;
+	struct store_req *req;
 	struct dir *dir;
 	struct entry *entry;
 	struct space room; /* kept for it */
@@ -69,6 +69,8 @@ static void make_entry_locked(struct fill *f)
 	e = entry_new(f->dir, f->req->file, f->req->file_size);
 	e->seq = f->dir->next_seq++;
 	e->verified = true;
+	e->mount = f->req->mount;
+	e->purpose = (uint8_t)f->req->purpose;
 	rules_put_locked(e, &f->req->rules);
 	dir_add_locked(e);
 	f->entry = e;
@@ -96,7 +98,7 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 		return replicas_make_room_locked(d, g, n, f->room, gone, ask);
 	replicas_leave_quota_locked(d->store, g, f->room.bytes, gone, ask);
 	over = g ? rules_over_locked(d->store, g, f->room.bytes) : 0;
-	if (f->req->spare_space_only)
+	if (f->req->spare_space_only || f->req->purpose == STORE_FOR_PRELOAD)
 		return over ? ERR_NOT_ADMITTED
 			    : space_make_spare_locked(d, n, f->room, gone, ask);
 	n = f->pinned ? NULL : n;
@@ -169,6 +171,20 @@ static void find_rules_locked(struct store *s, struct fill *f,
 		evictor_missed(f->group->evictor, f->req->file);
 }
 
+static void note_refusal_locked(struct store *s, const struct fill *f)
+{
+	struct store_req *req = f->req;
+
+	if (!f->dir)
+		return;
+	req->refusal = f->group && rules_over_locked(s, f->group, f->room.bytes)
+			       ? STORE_REFUSED_QUOTA
+			       : space_refusal_locked(f->dir);
+	if (req->purpose == STORE_FOR_READ && !req->spare_space_only &&
+	    !store_is_replica(req->file))
+		s->totals.refused_bytes[req->refusal] += req->len;
+}
+
 /* The room is charged at once, but may be used only when `gone` has gone.  1 if
  * there is nothing to do. */
 static int begin_locked(struct store *s, struct fill *f, struct list *gone,
@@ -203,8 +219,10 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 	} else {
 		rv = find_room_locked(s, f, &n, gone, ask);
 	}
-	if (rv)
+	if (rv) {
+		note_refusal_locked(s, f);
 		return rv;
+	}
 	if (e)
 		f->entry = e;
 	else
@@ -433,6 +451,7 @@ void store_fill(struct store *s, struct store_req *req, store_done_fn done)
 		req->offset + req->len == req->file_size));
 	req->done = done;
 	req->store = s;
+	req->refusal = STORE_NOT_REFUSED;
 	if (atomic_load_explicit(&s->full, memory_order_relaxed))
 		try_again(s, loop_now_ms(req->loop));
 	mutex_lock(&s->mutex);

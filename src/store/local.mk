@@ -29,3 +29,4 @@ libstore_a_SOURCES += %D%/scrub.c
 libstore_a_SOURCES += %D%/sparse.c %D%/sparse.h
 libstore_a_SOURCES += %D%/store.c %D%/store.h
 libstore_a_SOURCES += %D%/tiers.c
+libstore_a_SOURCES += %D%/use.c

@@ -164,9 +164,7 @@ static enum next demote_locked(struct mover *v, struct list *gone,
 		}
 		if (entry_stays(e))
 			continue;
-		d->store->totals.evictions++;
-		d->store->totals.evicted_bytes += e->used;
-		dir_doom_locked(e, gone);
+		dir_evict_locked(e, gone);
 		return AGAIN;
 	}
 	return NOTHING;

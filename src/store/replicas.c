@@ -57,13 +57,6 @@ static void replica_recall_locked(struct entry *e, struct buffer *ask)
 	*(uint64_t *)buffer_add(ask, sizeof(uint64_t)) = e->node.id;
 }
 
-static void replica_evict_locked(struct entry *e, struct list *gone)
-{
-	e->dir->store->totals.evictions++;
-	e->dir->store->totals.evicted_bytes += e->used;
-	dir_doom_locked(e, gone);
-}
-
 /* Returns how far `more` bytes would reach into the headroom. */
 static uint64_t headroom_lack_locked(const struct dir *d, uint64_t more)
 {
@@ -94,7 +87,7 @@ void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
 		e = entry_of(n);
 		if (!entry_stays(e)) {
 			freed += e->used;
-			replica_evict_locked(e, gone);
+			dir_evict_locked(e, gone);
 			continue;
 		}
 		skipped++;
@@ -127,7 +120,7 @@ void replicas_leave_quota_locked(struct store *s, struct quota_group *g,
 		freed += e->used;
 		if (e->grants)
 			replica_recall_locked(e, ask);
-		replica_evict_locked(e, gone);
+		dir_evict_locked(e, gone);
 	}
 }
 

@@ -83,6 +83,7 @@ static void remove_from_evictors_locked(struct entry *e)
 
 void rules_touched_locked(struct entry *e)
 {
+	e->purpose = STORE_FOR_READ;
 	if (e->eviction != STORE_EVICTS_BY_POLICY) {
 		tiers_pinned_locked(e);
 		return;
@@ -94,12 +95,36 @@ void rules_touched_locked(struct entry *e)
 
 /* ---- space accounting ---- */
 
+static uint64_t *mount_bytes_locked(struct store *s, uint32_t mount)
+{
+	uint64_t *bytes = map_get(&s->mount_bytes, mount + UINT64_C(1));
+
+	if (!bytes) {
+		bytes = mem_alloc(sizeof(*bytes));
+		map_put(&s->mount_bytes, mount + UINT64_C(1), bytes);
+	}
+	return bytes;
+}
+
+uint64_t store_mount_bytes(struct store *s, uint32_t mount)
+{
+	uint64_t bytes;
+
+	mutex_lock(&s->mutex);
+	bytes = *mount_bytes_locked(s, mount);
+	mutex_unlock(&s->mutex);
+	return bytes;
+}
+
 void rules_charge_locked(struct entry *e, uint64_t more)
 {
 	if (!e->listed)
 		return;
-	if (e->pinned)
+	*mount_bytes_locked(e->dir->store, e->mount) += more;
+	if (e->pinned) {
+		e->dir->pinned_bytes += more;
 		e->dir->store->totals.pinned += more;
+	}
 	if (store_is_replica(e->node.id))
 		e->dir->store->totals.replica_bytes += more;
 	if (e->member)
@@ -191,6 +216,9 @@ void rules_close(struct store *s)
 		free(g);
 	}
 	map_close(&s->groups);
+	for (at = 0; (slot = map_next(&s->mount_bytes, &at));)
+		free(slot->value);
+	map_close(&s->mount_bytes);
 }
 
 /* ---- setting policies ---- */
@@ -299,9 +327,7 @@ static void trim(struct store *s, const struct store_rules *rules)
 		if (e) {
 			d = e->dir;
 			granted = e->grants ? e->node.id : 0;
-			s->totals.evictions++;
-			s->totals.evicted_bytes += e->used;
-			dir_doom_locked(e, &gone);
+			dir_evict_locked(e, &gone);
 		}
 		mutex_unlock(&s->mutex);
 		if (!e)

@@ -219,7 +219,6 @@ static bool enough(const struct search *s, struct space need,
 static void evict(const struct search *s, struct space need, uint64_t promised,
 		  struct list *gone)
 {
-	struct store_totals *totals = &s->dir->store->totals;
 	struct entry *next = next_victim(s, NULL), *e;
 	struct space have = { 0 };
 	uint64_t rest;
@@ -237,9 +236,7 @@ static void evict(const struct search *s, struct space need, uint64_t promised,
 		s->dir->promised_bytes += e->promised;
 		have.bytes += e->used;
 		have.files++;
-		totals->evictions++;
-		totals->evicted_bytes += e->used;
-		dir_doom_locked(e, gone);
+		dir_evict_locked(e, gone);
 	}
 }
 
@@ -331,6 +328,16 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 	if (goes.bytes < over)
 		goes.bytes = over;
 	return make_locked(&search, goes, lacks.bytes, gone, ask);
+}
+
+enum store_refusal space_refusal_locked(const struct dir *d)
+{
+	const uint64_t others = d->entry_bytes - d->pinned_bytes;
+
+	if (others >= d->pinned_bytes + d->draft_bytes)
+		return STORE_REFUSED_IN_USE;
+	return d->pinned_bytes >= d->draft_bytes ? STORE_REFUSED_PINS
+						 : STORE_REFUSED_UNPERSISTED;
 }
 
 void space_recall_grants(struct store *s, struct buffer *ask)

@@ -13,6 +13,8 @@
 #include "store/disk.h"
 #include "store/index.h"
 
+#define DEFAULT_IDLE_MS 3600000
+
 /* What moves touches two directories: first all threads end. */
 static void close_dirs(struct store *s)
 {
@@ -85,6 +87,7 @@ int store_open(struct store **out, const struct store_options *options,
 	if (options->cluster)
 		memcpy(s->cluster, options->cluster, sizeof(s->cluster));
 	s->policy = policy;
+	s->idle_ms = options->idle_ms ? options->idle_ms : DEFAULT_IDLE_MS;
 	s->threads = options->threads;
 	s->move_rate = options->move_rate;
 	s->scrub_rate = options->scrub_rate;
@@ -212,13 +215,6 @@ bool store_has_any(struct store *s, uint64_t file, uint64_t offset,
 			   entry_pages(offset + len);
 	mutex_unlock(&s->mutex);
 	return has;
-}
-
-void store_touch(struct store *s, uint64_t file)
-{
-	mutex_lock(&s->mutex);
-	tiers_touched_locked(s, file, map_get(&s->files, file));
-	mutex_unlock(&s->mutex);
 }
 
 static void ungrant_locked(struct entry *e)
@@ -388,18 +384,17 @@ int store_file_state(struct store *s, uint64_t file,
 	if (e) {
 		*out = (struct store_file_state){
 			.size = e->size,
-			.present = e->n_present * STORE_PAGE,
+			.present = entry_present_bytes(e),
 			.complete = entry_complete(e),
 			.verified = e->verified,
 			.granted = e->grants > 0,
 			.stays = e->eviction == STORE_EVICTS_NEVER,
+			.unread = e->purpose != STORE_FOR_READ,
+			.mount = e->mount,
 			.dir = e->dir->path,
 			.tier = e->dir->tier,
 		};
 		rules_get_locked(e, &out->rules);
-		/* The last page is short. */
-		if (e->size % STORE_PAGE && entry_has(e, e->size / STORE_PAGE))
-			out->present -= STORE_PAGE - e->size % STORE_PAGE;
 	}
 	mutex_unlock(&s->mutex);
 	return e ? 0 : -ENOENT;

@@ -45,7 +45,10 @@ struct store_options {
 	 * store_bind(). */
 	const uint8_t *cluster;
 	const char *evictor; /* "retain", "lru": see core/policy/evictor.h */
-	unsigned threads;    /* disk threads a directory; 0: simulated */
+	/* Data is idle when nothing in its tree was read for this long.  0: an
+	 * hour. */
+	uint64_t idle_ms;
+	unsigned threads; /* disk threads a directory; 0: simulated */
 	/* Bytes a second that may move between the tiers of each directory that
 	 * is not of the slowest; 0: any number. */
 	uint64_t move_rate;
@@ -99,6 +102,24 @@ struct store_rules {
 	uint64_t group, quota;
 };
 
+/* Why a file is being cached. */
+enum store_purpose {
+	STORE_FOR_READ, /* A reader or a load job has asked for it. */
+	/* It may be read soon.  It takes only free or idle space. */
+	STORE_FOR_PRELOAD,
+	STORE_FOR_WRITE, /* It was written through acached, and is persisted. */
+};
+
+/* What holds the space that a fill did not get. */
+enum store_refusal {
+	STORE_NOT_REFUSED, /* or for a reason other than space */
+	STORE_REFUSED_IN_USE,
+	STORE_REFUSED_PINS,
+	STORE_REFUSED_QUOTA,
+	STORE_REFUSED_UNPERSISTED,
+	STORE_REFUSALS
+};
+
 struct store_req;
 typedef void (*store_done_fn)(struct store_req *req, ssize_t result);
 
@@ -109,8 +130,11 @@ struct store_req {
 	uint64_t offset;    /* in the file */
 	void *buf;
 	size_t len;
-	uint64_t load;            /* fill: as evict_node has it */
-	struct store_rules rules; /* fill: of a file that is new */
+	uint64_t load;              /* fill: as evict_node has it */
+	struct store_rules rules;   /* fill: of a file that is new */
+	uint32_t mount;             /* fill: the file's mount, or 0 */
+	enum store_purpose purpose; /* fill */
+	enum store_refusal refusal; /* set by a fill */
 	/* fill: evicts only files that are to be evicted first anyway. */
 	bool spare_space_only;
 	/* For store_try_open_range(): the receiver verifies the checksums. */
@@ -181,8 +205,27 @@ uint64_t store_present(struct store *s, uint64_t file, uint64_t offset,
 bool store_has_any(struct store *s, uint64_t file, uint64_t offset,
 		   uint64_t len);
 
-/* Somebody opened the file: tells the policy.  Unknown files too. */
+/*
+ * These report use to the eviction policy, also of files that are not cached.
+ * The store's own reads report nothing.  Each takes the store's lock once.
+ */
+/* A program has opened the file. */
 void store_touch(struct store *s, uint64_t file);
+/* A program has read this range. */
+void store_note_read(struct store *s, uint64_t file, uint64_t offset,
+		     uint64_t len);
+/* A program still has the file open or mapped, and its reads are invisible.
+ * Repeat this several times within store_idle_ms(). */
+void store_note_still_open(struct store *s, uint64_t file);
+uint64_t store_idle_ms(const struct store *s);
+
+/* Returns the free and idle bytes that fills with STORE_FOR_PRELOAD could take,
+ * within the quota of `rules`.  Call it per batch of files, not per file. */
+uint64_t store_preload_room(struct store *s, const struct store_rules *rules);
+
+/* Returns the bytes on disk of a mount's files, including local replicas. Mount
+ * 0 has the files whose mount is not known yet. */
+uint64_t store_mount_bytes(struct store *s, uint32_t mount);
 
 /*
  * A read-only descriptor, the caller's, to be sent with SCM_RIGHTS: of a file
@@ -243,7 +286,9 @@ uint64_t store_drop(struct store *s, uint64_t file);
 struct store_file_state {
 	uint64_t size, present; /* bytes */
 	bool complete, verified, granted;
-	bool stays; /* no eviction takes it */
+	bool stays;     /* no eviction takes it */
+	bool unread;    /* It was preloaded or written, and not used since. */
+	uint32_t mount; /* 0: not known */
 	enum tier tier;
 	const char *dir;
 	struct store_rules rules;
@@ -268,6 +313,8 @@ struct store_totals {
 	uint64_t pinned;                  /* bytes on disk */
 	uint64_t replicas, replica_bytes; /* see store/replicas.h */
 	uint64_t evictions, evicted_bytes, not_admitted;
+	uint64_t evicted_unread_bytes;          /* of preloaded files */
+	uint64_t refused_bytes[STORE_REFUSALS]; /* of fills for readers */
 	unsigned dirs_failed;
 	uint64_t unverified; /* files the background check has yet to see */
 	uint64_t corrupt;    /* files dropped since their bytes were wrong */

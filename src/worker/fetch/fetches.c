@@ -541,6 +541,7 @@ void fetch_arrived(struct fetch *fetch)
 	fetch->fill = (struct store_req){
 		.loop = fetcher->loop,
 		.file = fetch->file->id,
+		.mount = fetch->file->mount,
 		.file_size = fetch->file->length,
 		.offset = fetch->offset,
 		.buf = fetch->buf,

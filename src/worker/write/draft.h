@@ -45,6 +45,7 @@ struct worker_draft {
 	struct {
 		/* The cached file that it becomes, unless `file` is 0. */
 		uint64_t file, mark;
+		uint32_t mount;
 		struct store_rules rules;
 	} as;
 };

@@ -265,6 +265,7 @@ static void end_in_store(struct draft_task *c)
 	d->ending = true;
 	c->req.edit_seq = d->as.mark;
 	c->req.file = d->as.file;
+	c->req.mount = d->as.mount;
 	c->req.rules = d->as.rules;
 	store_draft_drop(d->drafts->store, &c->req, on_ended);
 }
@@ -299,6 +300,8 @@ static void on_cache_read(struct store_draft_req *req, int code)
 		.buf = req->buf,
 		.len = req->len,
 		.rules = d->as.rules,
+		.mount = d->as.mount,
+		.purpose = STORE_FOR_WRITE,
 	};
 	store_fill(d->drafts->store, &c->fill, on_cached);
 }
@@ -374,6 +377,7 @@ void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		   store_draft_state_at(drafts->store, draft, mark, &st) &&
 		   st.length == as->length) {
 		d->as.mark = mark;
+		d->as.mount = as->mount;
 		d->as.rules = file_rules(&as->rules);
 		d->as.file = d->as.rules.never ? 0 : as->id;
 	}

@@ -262,6 +262,7 @@ static void a_rate_is_in_bytes(void **state ATTR_UNUSED)
 {
 	assert_int_equal(load("worker.move-rate=3M", NULL), 0);
 	assert_int_equal(f.c.worker_move_rate, 3ULL << 20);
+	refuses_set("worker.idle-time=0", "1s or more");
 	refuses_set("worker.move-rate=50%", "bytes per second");
 	refuses_set("worker.move-rate=0", "greater than zero");
 }

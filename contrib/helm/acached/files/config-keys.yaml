@@ -13,6 +13,7 @@ user:
   master.negative-ttl: []
   worker.encrypt-contents: ["on", "off"]
   worker.evictor: ["retain", "lru"]
+  worker.idle-time: []
   worker.move-rate: []
   worker.scan-rate: []
   worker.scrub-rate: []
