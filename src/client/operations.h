@@ -89,8 +89,8 @@ struct client_list {
 	const char *after_name;
 	uint32_t limit; /* entries per page; 0: the maximum of 1,000 */
 	enum client_entries entries;
-	bool rules;  /* include the policies of each entry */
-	bool writer; /* see LIST_REQUEST */
+	bool rules;                  /* include the policies of each entry */
+	bool writer, transient_dirs; /* see LIST_REQUEST */
 	/* Include what only the leader knows: `holders`, `cached`,
 	 * `partly_cached`, and which files are LOST.  Without this and `rules`,
 	 * a follower may send the entries. */

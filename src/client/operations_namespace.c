@@ -69,6 +69,7 @@ struct client_operation client_list(const struct client_list *l)
 			.after_name = bytes_of(l->after_name),
 			.with_rules = l->rules,
 			.writer = l->writer,
+			.transient_dirs = l->transient_dirs,
 			.session = l->session,
 		},
 	};

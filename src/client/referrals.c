@@ -222,6 +222,7 @@ static void on_listed(struct cluster_call *call, int code, const void *reply)
 		.leased = p->leased,
 		.mtime_ns = p->mtime_ns,
 		.rename_position = p->rename_position,
+		.transient_dirs = p->transient_dirs,
 	};
 	ask_follower(call, r, &p->referral,
 		     (struct page_request){ .id = p->id,

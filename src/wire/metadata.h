@@ -147,25 +147,29 @@ enum difference_kind {
  *   those that were renamed below the directory after this position of the
  *   rename log.  Entries created after position `walk_began` are left out.  If
  *   `more` is set, continue after `rename_position`.
+ * - `transient_dirs`: the caller accepts a reply with `transient_dirs`.
  */
-#define LIST_REQUEST(F)      \
-	F(u64, id)           \
-	F(bytes, path)       \
-	F(u64, after)        \
-	F(u32, limit)        \
-	F(bool, refresh)     \
-	F(bool, known)       \
-	F(bytes, after_name) \
-	F(bool, with_rules)  \
-	F(u64, session)      \
-	F(bool, writer)      \
-	F(bool, refer)       \
-	F(u64, walk_began)   \
-	F(u64, renames_after)
+#define LIST_REQUEST(F)       \
+	F(u64, id)            \
+	F(bytes, path)        \
+	F(u64, after)         \
+	F(u32, limit)         \
+	F(bool, refresh)      \
+	F(bool, known)        \
+	F(bytes, after_name)  \
+	F(bool, with_rules)   \
+	F(u64, session)       \
+	F(bool, writer)       \
+	F(bool, refer)        \
+	F(u64, walk_began)    \
+	F(u64, renames_after) \
+	F(bool, transient_dirs)
 /* `mtime_ns` is the directory's modification time, or 0 if not reported.
  * `partly_cached` has a value as in `stat` for each entry, but omits zeros at
  * its end.  `rename_position` is the current position of the rename log, or 0
- * if the log does not reach back to `renames_after`. */
+ * if the log does not reach back to `renames_after`.  With `transient_dirs`,
+ * the leader may forget the subdirectories among the entries, so the caller
+ * must look one up before it depends on its id. */
 #define LIST_REPLY(F)               \
 	F(dirent_array, entries)    \
 	F(bool, more)               \
@@ -178,7 +182,8 @@ enum difference_kind {
 	F(u64_array, partly_cached) \
 	F(referral, referral)       \
 	F(u64, rename_position)     \
-	F(u64_array, renamed)
+	F(u64_array, renamed)       \
+	F(bool, transient_dirs)
 
 /*
  * Gets the entries that a referral stands for, from a follower.  It answers

@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 
-enum { FLAG_BITS = 3, FLAGS = (1 << FLAG_BITS) - 1, PART_SLOTS = 1 << 14 };
+enum { FLAG_BITS = 4, FLAGS = (1 << FLAG_BITS) - 1, PART_SLOTS = 1 << 14 };
 
 void last_use_init(struct last_use *u, struct loop *loop)
 {

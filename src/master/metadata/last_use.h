@@ -17,8 +17,8 @@
 #include "runtime/loop.h"
 
 enum use_flag {
-	/* A client has asked about the directory by its id, so a kernel may
-	 * hold the ids of the directory and of its subdirectories. */
+	/* A client has looked the directory up, or has asked about it by its
+	 * id.  So a kernel may hold that id. */
 	USE_BY_ID = 1,
 	/* The directory had no known entries at some time in this term, so no
 	 * earlier leader has given out the ids of its present ones. */
@@ -26,6 +26,8 @@ enum use_flag {
 	/* A record that forgets entries of the directory, or the directory
 	 * itself, is on its way into the journal. */
 	USE_FORGETTING = 4,
+	/* A kernel may hold the ids of all its subdirectories. */
+	USE_SUBDIRS_BY_ID = 8,
 };
 
 /* How often a request that waits for USE_FORGETTING to end checks again. */

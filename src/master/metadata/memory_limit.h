@@ -16,6 +16,9 @@
 
 /* Percentages of the target; the last one is of the limit. */
 enum memory_mark {
+	/* From here on, the pages of mountpoints have `transient_dirs`.  That
+	 * costs a lookup for each directory that a program then uses. */
+	MEMORY_TRANSIENT_DIRECTORIES = 25,
 	MEMORY_ENOUGH_FORGOTTEN = 75,
 	MEMORY_FORGET_FILES = 80,
 	MEMORY_FORGET_DIRECTORIES = 85,
