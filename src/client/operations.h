@@ -377,6 +377,8 @@ struct client_operation client_stale(uint32_t worker, uint64_t from,
 /* The cluster's throughput and other activity since a time in the last hour:
  * struct activity_reply. */
 struct client_operation client_activity(uint64_t since_ms);
+/* The reads of each mount: activity_reply.mounts. */
+struct client_operation client_mount_reads(void);
 
 /* The status of a worker: struct worker_report_reply. */
 struct client_operation client_worker_report(uint32_t worker);

@@ -121,7 +121,7 @@ struct client_operation client_explain(uint32_t worker, uint64_t id, bool now)
 		.method = RPC_WORKER_METHOD(explain),
 		.worker = worker,
 		.now = now,
-		.request.explain = { .id = id },
+		.request.explain = { .id = id, .look_up = true },
 	};
 }
 
@@ -248,5 +248,13 @@ struct client_operation client_activity(uint64_t since_ms)
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(activity),
 		.request.activity = { .since_ms = since_ms },
+	};
+}
+
+struct client_operation client_mount_reads(void)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(activity),
+		.request.activity = { .since_ms = UINT64_MAX, .mounts = true },
 	};
 }

@@ -218,7 +218,7 @@ static void serve_readyz(void *server, struct http_exchange *ex)
 
 static void serve_metrics(void *server ATTR_UNUSED, struct http_exchange *ex)
 {
-	char *text = metrics_text();
+	char *text = metrics_public_text();
 
 	http_answer(ex, 200, HTTP_METRICS_TYPE, text, strlen(text));
 }

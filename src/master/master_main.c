@@ -243,6 +243,8 @@ static int start_http(struct process *p, struct err *err)
 
 	if (rv)
 		return rv;
+	if (strcmp(p->env->config->master_http_mount_paths, "on") == 0)
+		metrics_reveal_mount_paths();
 	p->http.health = health;
 	p->http.state = probe_state;
 	p->http.owner = p;

@@ -82,6 +82,11 @@
 	K("master.http", endpoint, master_http, "", "HOST:PORT",               \
 	  "Address on which the master serves /metrics, /healthz, /livez "     \
 	  "and /readyz over HTTP. Disabled if empty.")                         \
+	K("master.http-mount-paths", choice, master_http_mount_paths, "off",   \
+	  "on, off",                                                           \
+	  "Whether /metrics names each mount by its path instead of its id. "  \
+	  "The page needs no login, so this reveals the paths to everyone "    \
+	  "who can reach master.http.")                                        \
 	K("master.events-key-file", path, master_events_key_file, "",          \
 	  "an absolute path",                                                  \
 	  "File with a secret of at least 16 characters. S3 event "            \

@@ -9,11 +9,23 @@
 #include <string.h>
 
 #include "base/defs.h"
+#include "base/mem.h"
+#include "base/utf8.h"
+#include "runtime/lock.h"
 
-enum kind { COUNTER, GAUGE, HISTOGRAM, FAMILY };
+enum kind {
+	COUNTER,
+	GAUGE,
+	HISTOGRAM,
+	FAMILY,
+	BY_MOUNT_COUNTER,
+	BY_MOUNT_MICROS,
+	BY_MOUNT_GAUGE
+};
 
-static const char *const kind_names[] = { "counter", "gauge", "histogram",
-					  "counter" };
+static const char *const kind_names[] = { "counter", "gauge",   "histogram",
+					  "counter", "counter", "counter",
+					  "gauge" };
 
 static const struct row {
 	enum kind kind;
@@ -53,6 +65,13 @@ static struct series {
 	const char *_Atomic label;
 	_Atomic uint64_t value;
 } series[SERIES_MAX];
+
+static struct {
+	struct mutex mutex;
+	struct metric_mount *at; /* Each `path` is escaped as a label. */
+	size_t n;
+	atomic_bool reveals_paths;
+} by_mount = { .mutex = { PTHREAD_MUTEX_INITIALIZER } };
 
 static void add(_Atomic uint64_t *to, uint64_t n)
 {
@@ -183,7 +202,75 @@ static void put_family(FILE *out, const struct row *r, enum metric m)
 	}
 }
 
-char *metrics_text(void)
+/* Different paths give different labels, which are valid UTF-8 and safe on a
+ * terminal: a backslash and each unsafe byte become \ooo. */
+static char *label_escape(const char *path)
+{
+	size_t left = strlen(path), n;
+	char *label = mem_array(left + 1, sizeof("\\\\ooo")), *to = label;
+
+	for (; left; path += n, left -= n) {
+		n = utf8_length(path, left);
+		if (!n || *path == '\\' || utf8_unsafe_code_point(path, n)) {
+			to += sprintf(to, "\\\\%03o", (unsigned char)*path);
+			n = 1;
+			continue;
+		}
+		if (*path == '"')
+			*to++ = '\\';
+		to = mempcpy(to, path, n);
+	}
+	*to = '\0';
+	return label;
+}
+
+void metrics_set_mounts(struct metric_mount *mounts, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		char *path = mounts[i].path;
+
+		mounts[i].path = label_escape(path);
+		free(path);
+	}
+	mutex_lock(&by_mount.mutex);
+	for (size_t i = 0; i < by_mount.n; i++)
+		free(by_mount.at[i].path);
+	free(by_mount.at);
+	by_mount.at = mounts;
+	by_mount.n = n;
+	mutex_unlock(&by_mount.mutex);
+}
+
+void metrics_reveal_mount_paths(void)
+{
+	by_mount.reveals_paths = true;
+}
+
+static void put_mounts(FILE *out, enum metric m, bool with_paths)
+{
+	const struct row *r = &rows[m];
+
+	mutex_lock(&by_mount.mutex);
+	for (size_t i = 0; i < by_mount.n; i++) {
+		const struct metric_mount *mount = &by_mount.at[i];
+		const uint64_t value = mount->values[m - METRIC_mount_hits];
+
+		if (with_paths)
+			fprintf(out, "%s{mount=\"%s", r->name, mount->path);
+		else
+			fprintf(out, "%s{mount=\"#%" PRIu32, r->name,
+				mount->id);
+		fprintf(out, "\"%s} ", strchrnul(r->labels, ','));
+		if (r->kind == BY_MOUNT_MICROS)
+			fprintf(out, "%" PRIu64 ".%06u\n", value / 1000000,
+				(unsigned)(value % 1000000));
+		else
+			fprintf(out, "%" PRIu64 "\n", value);
+	}
+	mutex_unlock(&by_mount.mutex);
+}
+
+static char *metrics_format(bool with_paths)
 {
 	const struct row *r, *before = NULL;
 	char *text = NULL;
@@ -201,6 +288,8 @@ char *metrics_text(void)
 			put_histogram(out, r, (enum metric)m);
 		} else if (r->kind == FAMILY) {
 			put_family(out, r, (enum metric)m);
+		} else if (m >= METRIC_mount_hits && m <= METRIC_mount_cached) {
+			put_mounts(out, (enum metric)m, with_paths);
 		} else {
 			put_series(out, r->name, "", r->labels, "");
 			fprintf(out, "%" PRIu64 "\n", get(&cells[m].value));
@@ -209,4 +298,14 @@ char *metrics_text(void)
 	if (fclose(out))
 		abort();
 	return text;
+}
+
+char *metrics_text(void)
+{
+	return metrics_format(true);
+}
+
+char *metrics_public_text(void)
+{
+	return metrics_format(by_mount.reveals_paths);
 }

@@ -101,6 +101,46 @@
 	  "Bytes sent to storages.")                                           \
 	M(COUNTER, ufs_bytes, "acached_ufs_read_bytes_total", "",              \
 	  "Bytes received from storages.")                                     \
+	M(BY_MOUNT_COUNTER, mount_hits, "acached_mount_hits_total",            \
+	  "mount=\"MOUNT\"",                                                   \
+	  "Reads that a cache served. An open whose reads bypass the workers " \
+	  "counts as one.")                                                    \
+	M(BY_MOUNT_COUNTER, mount_misses, "acached_mount_misses_total",        \
+	  "mount=\"MOUNT\"",                                                   \
+	  "Reads whose bytes had to be fetched from the storage.")             \
+	M(BY_MOUNT_COUNTER, mount_hit_bytes, "acached_mount_hit_bytes_total",  \
+	  "mount=\"MOUNT\"",                                                   \
+	  "Bytes of the hits. An open whose reads bypass the workers counts "  \
+	  "with the size of the file.")                                        \
+	M(BY_MOUNT_COUNTER, mount_miss_bytes,                                  \
+	  "acached_mount_miss_bytes_total", "mount=\"MOUNT\"",                 \
+	  "Bytes of the misses.")                                              \
+	M(BY_MOUNT_COUNTER, mount_fetched,                                     \
+	  "acached_mount_fetched_bytes_total", "mount=\"MOUNT\"",              \
+	  "Bytes fetched from the storage, including read-ahead and loads.")   \
+	M(BY_MOUNT_MICROS, mount_wait,                                         \
+	  "acached_mount_storage_wait_seconds_total", "mount=\"MOUNT\"",       \
+	  "Time that reads have waited for the storage, summed over "          \
+	  "concurrent reads.")                                                 \
+	M(BY_MOUNT_COUNTER, mount_overflow_capacity,                           \
+	  "acached_mount_overflow_bytes_total",                                \
+	  "mount=\"MOUNT\",cause=\"capacity\"",                                \
+	  "Estimate of the fetched bytes that the cache had no space for. "    \
+	  "capacity: the data in use does not fit; other values name what "    \
+	  "holds the space.")                                                  \
+	M(BY_MOUNT_COUNTER, mount_overflow_pins,                               \
+	  "acached_mount_overflow_bytes_total",                                \
+	  "mount=\"MOUNT\",cause=\"pins\"", "")                                \
+	M(BY_MOUNT_COUNTER, mount_overflow_quota,                              \
+	  "acached_mount_overflow_bytes_total",                                \
+	  "mount=\"MOUNT\",cause=\"quota\"", "")                               \
+	M(BY_MOUNT_COUNTER, mount_overflow_unpersisted,                        \
+	  "acached_mount_overflow_bytes_total",                                \
+	  "mount=\"MOUNT\",cause=\"unpersisted\"", "")                         \
+	M(BY_MOUNT_GAUGE, mount_cached, "acached_mount_cached_bytes",          \
+	  "mount=\"MOUNT\"",                                                   \
+	  "Cache space that the files of the mount take on live workers, "     \
+	  "including replicas.")                                               \
 	M(COUNTER, ufs_retries, "acached_ufs_retries_total", "",               \
 	  "Requests to storages that were retried.")                           \
 	M(COUNTER, ufs_wrong_bytes, "acached_ufs_wrong_bytes_total", "",       \
@@ -572,5 +612,22 @@ uint64_t metric_value(enum metric m); /* of a histogram: how many */
 void metric_add_for(enum metric m, const char *value, uint64_t n);
 uint64_t metric_value_for(enum metric m, const char *value);
 
+/* The BY_MOUNT rows are adjacent, and have one series for each mount.
+ * BY_MOUNT_MICROS counts microseconds, and is shown in seconds. */
+enum { METRICS_BY_MOUNT = METRIC_mount_cached - METRIC_mount_hits + 1 };
+
+struct metric_mount {
+	uint32_t id;
+	char *path;
+	uint64_t values[METRICS_BY_MOUNT];
+};
+
+/* Replaces all those series.  Takes ownership of the array and its paths. */
+void metrics_set_mounts(struct metric_mount *mounts, size_t n);
+/* Lets metrics_public_text() show the paths of mounts. */
+void metrics_reveal_mount_paths(void);
+
 /* The Prometheus text of all of them; the caller frees it. */
 char *metrics_text(void);
+/* The same for a reader who has not logged in: a mount is named "#ID". */
+char *metrics_public_text(void);

@@ -116,6 +116,35 @@ uint64_t store_mount_bytes(struct store *s, uint32_t mount)
 	return bytes;
 }
 
+size_t store_list_mounts(struct store *s, struct store_mount **mounts)
+{
+	const struct map_slot *slot;
+	size_t at = 0, n = 0;
+
+	mutex_lock(&s->mutex);
+	*mounts = mem_array(s->mount_bytes.used + 1, sizeof(**mounts));
+	while ((slot = map_next(&s->mount_bytes, &at)))
+		(*mounts)[n++] =
+			(struct store_mount){ (uint32_t)(slot->key - 1),
+					      *(uint64_t *)slot->value };
+	mutex_unlock(&s->mutex);
+	return n;
+}
+
+void store_set_mount(struct store *s, uint64_t file, uint32_t mount)
+{
+	struct entry *e;
+
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, file);
+	if (e) {
+		rules_charge_locked(e, -e->used);
+		e->mount = mount;
+		rules_charge_locked(e, e->used);
+	}
+	mutex_unlock(&s->mutex);
+}
+
 void rules_charge_locked(struct entry *e, uint64_t more)
 {
 	if (!e->listed)

@@ -226,6 +226,14 @@ uint64_t store_preload_room(struct store *s, const struct store_rules *rules);
 /* Returns the bytes on disk of a mount's files, including local replicas. Mount
  * 0 has the files whose mount is not known yet. */
 uint64_t store_mount_bytes(struct store *s, uint32_t mount);
+/* The same for all mounts that have had a file, in an array to be freed. */
+struct store_mount {
+	uint32_t id;
+	uint64_t bytes;
+};
+size_t store_list_mounts(struct store *s, struct store_mount **mounts);
+/* Sets the mount of a file, if it is cached. */
+void store_set_mount(struct store *s, uint64_t file, uint32_t mount);
 
 /*
  * A read-only descriptor, the caller's, to be sent with SCM_RIGHTS: of a file

@@ -96,23 +96,28 @@
  *
  * `blocks` has the lists of `added` files, in the same report or a later one.
  * `activity` has the worker's counters, by enum activity_counter.
+ * `mount_samples` has some of the mounts whose numbers have changed.
+ * `unknown_mounts` lists cached files, and `file_mounts` in the reply has the
+ * mount of each, or 0.
  */
-#define HEARTBEAT_REQUEST(F)           \
-	F(u32, worker)                 \
-	F(u64, epoch)                  \
-	F(u64, capacity)               \
-	F(u64, used)                   \
-	F(u64_array, added)            \
-	F(u64_array, complete)         \
-	F(u64_array, removed)          \
-	F(bool, full)                  \
-	F(named_number_array, numbers) \
-	F(u64, life)                   \
-	F(u64, number)                 \
-	F(tier_info_array, tiers)      \
-	F(bool, leaving)               \
-	F(block_list_array, blocks)    \
-	F(u64_array, activity)
+#define HEARTBEAT_REQUEST(F)                 \
+	F(u32, worker)                       \
+	F(u64, epoch)                        \
+	F(u64, capacity)                     \
+	F(u64, used)                         \
+	F(u64_array, added)                  \
+	F(u64_array, complete)               \
+	F(u64_array, removed)                \
+	F(bool, full)                        \
+	F(named_number_array, numbers)       \
+	F(u64, life)                         \
+	F(u64, number)                       \
+	F(tier_info_array, tiers)            \
+	F(bool, leaving)                     \
+	F(block_list_array, blocks)          \
+	F(u64_array, activity)               \
+	F(mount_sample_array, mount_samples) \
+	F(u64_array, unknown_mounts)
 /* `format` is the cluster's (wire/format.h), or 0 up to release 0.3.0. */
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \
@@ -121,7 +126,8 @@
 	F(u64, mounts)          \
 	F(u64, policy_version)  \
 	F(u64, revocations)     \
-	F(u32, format)
+	F(u32, format)          \
+	F(u32_array, file_mounts)
 
 /* A name in heartbeat_request.numbers: the worker's cache directories that are
  * full or out of service. */

@@ -1,6 +1,7 @@
 /*
  * The master's calls for the statistics that the web UI shows: how much of a
- * directory is cached, and the cluster's activity in the last hour.
+ * directory is cached, the cluster's activity in the last hour, and the reads
+ * of each mount.
  */
 
 #pragma once
@@ -71,13 +72,50 @@ enum activity_counter {
 	F(u64_array, counts) \
 	F(u64, unpersisted_bytes)
 
+/* The counters of a mount; doc/monitoring.md defines them.  Add new ones only
+ * at the end. */
+enum mount_counter {
+	MOUNT_HITS,
+	MOUNT_MISSES,
+	MOUNT_HIT_BYTES,
+	MOUNT_MISS_BYTES,
+	MOUNT_FETCHED_BYTES,
+	MOUNT_WAIT_US,
+	/* Fetched bytes that the cache had no space for, by what holds it. */
+	MOUNT_OVERFLOW_CAPACITY,
+	MOUNT_OVERFLOW_PINS,
+	MOUNT_OVERFLOW_QUOTA,
+	MOUNT_OVERFLOW_UNPERSISTED,
+	MOUNT_COUNTERS
+};
+
+/* One mount in a heartbeat.  `counts` has the increase of each mount_counter
+ * since the worker last reported the mount.  `cached_bytes` is the current
+ * value. */
+#define MOUNT_SAMPLE(F) F(u32, mount) F(u64_array, counts) F(u64, cached_bytes)
+
+#define MOUNT_RECENT_MINUTES 5
+
+/* One mount, summed over the workers.  `total` has each mount_counter since the
+ * leader's election, and `recent` for the last MOUNT_RECENT_MINUTES. */
+#define MOUNT_READS(F)       \
+	F(u32, id)           \
+	F(str, path)         \
+	F(u64_array, total)  \
+	F(u64_array, recent) \
+	F(u64, cached_bytes)
+
 /* Returns the points of the last hour, from `since_ms` on, for the times at
  * which this master was the leader.  Points from `end_ms` on are not final yet,
- * and are left out.  Times are in ms since 1970. */
-#define ACTIVITY_REQUEST(F) F(u64, since_ms)
+ * and are left out.  Times are in ms since 1970.  With `mounts`, the reply also
+ * has all mounts in the order of their ids, unless the leader runs release
+ * 0.3.0.  Their totals count from `mounts_since_ms`. */
+#define ACTIVITY_REQUEST(F) F(u64, since_ms) F(bool, mounts)
 #define ACTIVITY_REPLY(F)               \
 	F(activity_point_array, points) \
-	F(u64, end_ms)
+	F(u64, end_ms)                  \
+	F(mount_reads_array, mounts)    \
+	F(u64, mounts_since_ms)
 
 /* Call numbers 90 and 91. */
 #define STATISTICS_CALLS(C)                      \

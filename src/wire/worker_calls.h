@@ -214,11 +214,15 @@ enum local_replica {
 	F(u32, requests_per_file)
 #define LOAD_FILES_REPLY(F) F(load_result_array, results)
 
+enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
+
 /* Drops files from the cache.  `stale` means that the storage no longer has
- * these versions; clients that have one open keep reading its cached data. */
+ * these versions; clients that have one open keep reading its cached data.
+ * Otherwise `cause` is a drop_cause, for `explain`. */
 #define DROP_REQUEST(F)   \
 	F(u64_array, ids) \
-	F(bool, stale)
+	F(bool, stale)    \
+	F(u32, cause)
 #define DROP_REPLY(F) \
 	F(u64, files) \
 	F(u64, bytes)
@@ -226,7 +230,8 @@ enum local_replica {
 /*
  * Explains where a file is cached, and why its last open was a hit or a miss.
  * With `verify`, the worker first checks the cached data against its checksums,
- * and drops what is damaged.
+ * and drops what is damaged.  With `look_up`, the home of a file that is not
+ * fully cached first gets its current policy from the master.
  *
  * - `last_open`: a description of the last open, or "" if not remembered.
  * - `blocks`, `present`: the cached bytes of each block, and their total.
@@ -235,10 +240,11 @@ enum local_replica {
  * - `copies`: why the first block has replicas, or why this worker has one; or
  *   "".
  */
-#define EXPLAIN_REQUEST(F) \
-	F(u64, id)         \
-	F(bool, verify)    \
-	F(u64_array, tickets)
+#define EXPLAIN_REQUEST(F)    \
+	F(u64, id)            \
+	F(bool, verify)       \
+	F(u64_array, tickets) \
+	F(bool, look_up)
 #define EXPLAIN_REPLY(F)     \
 	F(u64, length)       \
 	F(u64, present)      \

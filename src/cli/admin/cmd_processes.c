@@ -229,8 +229,12 @@ static bool is_metric(const struct round *r)
 	bool found = false;
 
 	for (line = strtok_r(text, "\n", &save); line && !found;
-	     line = strtok_r(NULL, "\n", &save))
+	     line = strtok_r(NULL, "\n", &save)) {
+		/* Some metrics have no series in this process. */
+		if (strncmp(line, "# TYPE ", 7) == 0)
+			line += 7;
 		found = is_wanted(r, line, strlen(line));
+	}
 	free(text);
 	return found;
 }

@@ -133,6 +133,7 @@ static bool drop_missed(struct expiry *e)
 			.loop = e->loop,
 			.workers = e->workers,
 			.only = k->id,
+			.cause = DROP_TTL,
 			.should_drop = file_has_expired,
 			.done = on_missed_dropped,
 		};
@@ -183,6 +184,7 @@ static void on_scan(struct timer *timer)
 	e->drop = (struct drop_below){
 		.loop = e->loop,
 		.workers = e->workers,
+		.cause = DROP_TTL,
 		.should_drop = file_expires,
 		.done = on_dropped,
 	};

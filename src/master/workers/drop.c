@@ -83,7 +83,8 @@ static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 
 static void call_worker(struct drop_batch *b, struct known_worker *k)
 {
-	const struct drop_request req = { .ids = { b->ids, b->n } };
+	const struct drop_request req = { .ids = { b->ids, b->n },
+					  .cause = b->d->cause };
 
 	b->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(b->d->loop) + DROP_MS,

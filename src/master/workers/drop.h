@@ -22,6 +22,7 @@ struct drop_below {
 	struct loop *loop;
 	struct workers *workers;
 	uint32_t only; /* restrict the drop to this worker; 0: all workers */
+	enum drop_cause cause;
 	/* Retry an unreachable worker until it is declared lost, because it may
 	 * be restarting. */
 	bool retry_unreachable;

@@ -376,6 +376,7 @@ static void start_drops(struct replica_queue *q)
 	q->drop = (struct drop_below){
 		.loop = q->loop,
 		.workers = q->context.workers,
+		.cause = DROP_SURPLUS,
 		.choose = next_surplus,
 		.done = on_surplus_dropped,
 	};

@@ -23,6 +23,8 @@ static const char head[] =
 	"\n"
 	"Every role exports all metrics; those that belong to another role "
 	"stay at 0.\n"
+	"Only the leader has the [metrics of "
+	"mounts](monitoring.md#reads-of-each-mount).\n"
 	"Counters restart from 0 with the process. Histograms are in seconds.\n"
 	"In metric names and labels, `ufs` means a storage, and `face` means "
 	"a gateway\n"
@@ -41,10 +43,19 @@ static const char tail[] =
 	"The CSI driver's `/metrics` also has the gauge `" VOLUME_UP "`, and\n"
 	"the [metrics of its volumes](monitoring.md#metrics-of-volumes).\n";
 
-enum kind { COUNTER, GAUGE, HISTOGRAM, FAMILY };
+enum kind {
+	COUNTER,
+	GAUGE,
+	HISTOGRAM,
+	FAMILY,
+	BY_MOUNT_COUNTER,
+	BY_MOUNT_MICROS,
+	BY_MOUNT_GAUGE
+};
 
-static const char *const kinds[] = { "counter", "gauge", "histogram",
-				     "counter" };
+static const char *const kinds[] = { "counter", "gauge",   "histogram",
+				     "counter", "counter", "counter",
+				     "gauge" };
 
 static const struct row {
 	enum kind kind;

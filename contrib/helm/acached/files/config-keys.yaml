@@ -8,6 +8,7 @@ user:
   cluster.credential-life: []
   cluster.credential-grace: []
   cluster.timeout-scale: []
+  master.http-mount-paths: ["on", "off"]
   master.events-key-file: []
   master.memory-limit: []
   master.negative-ttl: []
