@@ -192,7 +192,6 @@ libmaster_a_SOURCES += %D%/workers/held_blocks.c %D%/workers/held_blocks.h
 libmaster_a_SOURCES += %D%/workers/holders.c %D%/workers/holders.h
 libmaster_a_SOURCES += %D%/workers/load_calls.c %D%/workers/load_queue.h
 libmaster_a_SOURCES += %D%/workers/load_dispatcher.c %D%/workers/load_dispatcher.h
-libmaster_a_SOURCES += %D%/workers/listers.c %D%/workers/listers.h
 libmaster_a_SOURCES += %D%/workers/policy_updates.c %D%/workers/policy_updates.h
 libmaster_a_SOURCES += %D%/workers/replica_needs.c %D%/workers/replica_needs.h
 libmaster_a_SOURCES += %D%/workers/replica_queue.c %D%/workers/replica_queue.h

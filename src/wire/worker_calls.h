@@ -418,14 +418,8 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	F(bytes, target)
 
 /*
- * Lists one page of the directory `path` in a mount's storage, for the leader.
- * Fails with -EINVAL for a kind of storage that only the leader may list.
- *
- * - `token`: empty for the first page, and then that of the previous reply,
- *   if that had `more`.  It is valid only on the same worker.
- * - `current`: first get the mount's current options from the leader.
- * - `skipped`: the number of names that cannot be shown.
- * - `options`: a digest of the URI and the options that the worker has used.
+ * A leader of release 0.3.0 asks for one page of a storage's directory.  Later
+ * workers answer -EOPNOTSUPP, and that leader then lists the directory itself.
  */
 #define LIST_STORAGE_REQUEST(F) \
 	F(u32, mount)           \

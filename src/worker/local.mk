@@ -4,7 +4,6 @@ libworker_a_SOURCES =
 libworker_a_SOURCES += %D%/fsck.c
 libworker_a_SOURCES += %D%/guard.c %D%/guard.h
 libworker_a_SOURCES += %D%/policies.c
-libworker_a_SOURCES += %D%/list_storage.c
 libworker_a_SOURCES += %D%/probe.c
 libworker_a_SOURCES += %D%/serve.c %D%/serve.h
 libworker_a_SOURCES += %D%/state.h

@@ -295,6 +295,13 @@ static void forward_stale(void *role, struct rpc_call *call,
 		    (schema_ticket_array){ 0 }, false);
 }
 
+static void serve_list_storage(void *role ATTR_UNUSED, struct rpc_call *call,
+			       const void *request ATTR_UNUSED)
+{
+	rpc_fail(call, -EOPNOTSUPP,
+		 "since release 0.4.0, only the leader lists storages");
+}
+
 static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_open] = forward_open,
 	[WORKER_CALL_read] = forward_read,

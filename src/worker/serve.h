@@ -11,7 +11,6 @@
 struct worker;
 
 void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
-void serve_list_storage(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);
 

@@ -296,6 +296,30 @@ static size_t collect(const struct fake_ufs *f, const char *prefix, size_t *at,
 	return n;
 }
 
+static void list_recursively(const struct fake_ufs *f, struct ufs_req *req,
+			     const char *dir, size_t limit)
+{
+	struct ufs_entry *entries = mem_array(limit, sizeof(*entries)), *e;
+	char *prefix = mem_printf("%s%s", dir, req->stem);
+	size_t at = fake_lower_bound(f, req->token ? req->token : prefix);
+	const struct fake_object *o;
+
+	while (req->n_entries < limit && fake_has_prefix(f, at, prefix)) {
+		o = &f->objects[at++];
+		e = &entries[req->n_entries++];
+		e->name = mem_str(o->path + strlen(dir));
+		if (o->path[strlen(o->path) - 1] == '/')
+			dir_stat(NULL, 0, &e->stat);
+		else
+			fake_object_stat(o, &e->stat);
+	}
+	req->entries = entries;
+	req->more = fake_has_prefix(f, at, prefix);
+	free(req->token);
+	req->token = req->more ? mem_str(f->objects[at].path) : NULL;
+	free(prefix);
+}
+
 /* The token is the path to go on from. */
 static ssize_t run_list(struct call *c)
 {
@@ -307,6 +331,11 @@ static ssize_t run_list(struct call *c)
 
 	if (req->limit && req->limit < limit)
 		limit = req->limit;
+	if (req->stem) {
+		list_recursively(f, req, prefix, limit);
+		free(prefix);
+		return 0;
+	}
 	at = fake_lower_bound(f, req->token ? req->token : prefix);
 	free(req->token);
 	req->token = NULL;
@@ -615,6 +644,11 @@ void fake_ufs_free(struct fake_ufs *f)
 void fake_ufs_set_distant(struct fake_ufs *f)
 {
 	f->ops.distant = true;
+}
+
+void fake_ufs_set_recursive(struct fake_ufs *f)
+{
+	f->ops.distant = f->ops.lists_recursively = true;
 }
 
 void fake_ufs_set(struct fake_ufs *f, const struct fake_ufs_faults *faults)

@@ -87,6 +87,8 @@ void fake_ufs_lose(struct fake_ufs *f, unsigned n);
 
 /* From now on it is `distant` (struct ufs_ops). */
 void fake_ufs_set_distant(struct fake_ufs *f);
+/* From now on it is `distant`, and lists recursively. */
+void fake_ufs_set_recursive(struct fake_ufs *f);
 /* From now on; without it no time and no faults. */
 void fake_ufs_set(struct fake_ufs *f, const struct fake_ufs_faults *faults);
 /* The request after `after` others fails with `code`, and so all `n` on. */

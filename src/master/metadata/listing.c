@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
+#include "runtime/metrics.h"
 
 enum {
 	RECORDS = 2, /* in the journal or on their way */
@@ -40,7 +41,6 @@ struct listing {
 	bool posted;    /* `task` is posted, or `memory_retry` runs */
 	bool listed;    /* the last page is done */
 	bool bulk;      /* for a tree walk */
-	bool disputed;  /* a worker's page differs from the namespace */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
 	uint64_t begun; /* that of the first page */
@@ -197,21 +197,12 @@ static void begin_sweep(struct listing *g)
 
 /* ---- pages ---- */
 
-/* A worker's view of the storage could lag behind, so the leader confirms that
- * names of a known directory are new or gone, and that files have changed. */
-static void list_again_on_leader(struct listing *g)
-{
-	storage_list_rewind(&g->req);
-	g->listed = g->disputed = false;
-	g->after = 0;
-}
-
 /* Whether there is nothing to journal of it. */
 static bool is_no_news(struct listing *g, const struct found *f)
 {
 	uint64_t hash = negative_hash(g->dir, f->name.ptr, f->name.len);
 	struct inode_view v;
-	bool is_new, same, no_news;
+	bool is_new, same;
 
 	if (map_get(&g->fresh, hash))
 		return true;
@@ -222,16 +213,10 @@ static bool is_no_news(struct listing *g, const struct found *f)
 	is_new = namespace_child(tree(g), g->dir, f->name.ptr, f->name.len,
 				 &v) != 0;
 	same = !namespace_is_news(tree(g), g->dir, f);
-	no_news = same && !map_get(&g->doubtful, hash);
-	if (g->req.worker && !no_news &&
-	    (is_new || !S_ISDIR(v.mode) || !S_ISDIR(f->mode))) {
-		g->disputed = true;
-		return true;
-	}
 	listing_see(g, hash);
 	g->found.new += is_new && !same;
 	g->found.changed += !is_new && !same;
-	return no_news;
+	return same && !map_get(&g->doubtful, hash);
 }
 
 /* The next entries of the page become a record, if they are news. */
@@ -248,8 +233,6 @@ static void learn_some(struct listing *g)
 	}
 	g->paged = g->at < p->n;
 	g->listed = !g->paged && !g->req.more;
-	if (!g->paged && g->disputed)
-		list_again_on_leader(g);
 	r.learn.dir = g->dir;
 	r.learn.found.at = p->at + from;
 	r.learn.found.n = n;
@@ -265,10 +248,7 @@ static void learn_some(struct listing *g)
 static void take_page(struct listing *g)
 {
 	loader_doubt(g->l, g->dir);
-	if (g->req.first)
-		g->skipped = 0;
-	if (g->req.first && !g->known)
-		g->found.new = 0;
+	metric_add(METRIC_pages_by_leader, g->bulk);
 	g->skipped += g->req.skipped;
 	if (!g->req.more)
 		skipped_set(&g->l->skipped, g->dir, g->skipped);
@@ -376,10 +356,6 @@ static void listing_walk(struct listing *g)
 		g->after = v.id;
 		if (!is_seen(g, &v))
 			names[n++] = v.name;
-	}
-	if (n && g->req.worker) {
-		list_again_on_leader(g);
-		return;
 	}
 	g->found.gone += n;
 	if (n)
@@ -520,16 +496,6 @@ static struct listing *listing_new(struct loader *l, uint64_t dir)
 	return g;
 }
 
-/* The first complete listing of a directory removes the known names that it
- * lacks.  So a worker may make it only if there are none. */
-static bool may_share(struct listing *g)
-{
-	struct inode_view child;
-
-	return g->known ||
-	       namespace_next(tree(g), g->dir, 0, &child) == -ENOENT;
-}
-
 static void listing_start(struct listing *g, unsigned pages)
 {
 	struct loader *l = g->l;
@@ -556,13 +522,8 @@ static void listing_start(struct listing *g, unsigned pages)
 	g->begun = g->asked = ++l->n_asked;
 	storage_get(s);
 	g->storage = s;
-	if (!g->bulk) {
-		storage_list(s, &g->req, path, PAGE, on_page);
-		return;
-	}
-	storage_bulk(s)->running++;
-	storage_list_bulk(s, &g->req, may_share(g) ? l->o.sharer : NULL,
-			  g->mount, path, PAGE, on_page);
+	storage_bulk(s)->running += g->bulk;
+	storage_list(s, &g->req, path, PAGE, on_page);
 }
 
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
@@ -579,8 +540,6 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 
 	if (hidden_intercept(l, dir, NULL, 0, w))
 		return;
-	if (g && !bulk)
-		storage_list_hurry(&g->req);
 	if (g && (fresh || g->code)) {
 		list_push_back(&g->late, &w->link);
 		return;

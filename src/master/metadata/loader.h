@@ -28,7 +28,6 @@ struct loader_options {
 	struct loop *loop;
 	struct journal *journal;
 	struct mounts *mounts;
-	struct storage_sharer *sharer; /* of bulk listings; may be NULL */
 	uint64_t negative_ttl_ms;
 	uint64_t memory_limit, memory_ceiling; /* see memory_limit_init() */
 	uint64_t (*wall_ms)(void *owner);
@@ -94,8 +93,7 @@ void loader_list(struct loader *l, uint64_t dir, bool fresh,
 		 struct loader_wait *w,
 		 void (*done)(struct loader_wait *w, int code,
 			      const struct err *err));
-/* The same for a tree walk.  A worker may make the listing, which can take
- * longer if that worker fails. */
+/* The same for a tree walk.  It counts in storage_bulk.running. */
 void loader_list_bulk(struct loader *l, uint64_t dir, bool fresh,
 		      struct loader_wait *w,
 		      void (*done)(struct loader_wait *w, int code,

@@ -5,15 +5,13 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "base/path.h"
-#include "runtime/metrics.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
 /* A second or so, where a storage's driver would go on for longer. */
 enum { CHECK_ATTEMPTS = 4 };
 
-enum { ROOT_NAMES = 1000 };
+enum { PAGE_NAMES = 1000 };
 
 struct storage {
 	struct storage_env env;
@@ -87,14 +85,12 @@ void storage_put(struct storage *s)
 {
 	if (--s->refs)
 		return;
-	if (s->bulk.attachment)
-		s->bulk.attachment->release(s->bulk.attachment);
 	loop_post(s->env.ufs_loop, &s->task, on_close);
 }
 
 /* Pages. */
 
-static uint32_t mode_of(const struct storage *s, const struct storage_entry *e)
+static uint32_t mode_of(const struct storage *s, const struct ufs_stat *e)
 {
 	uint32_t type = e->mode & S_IFMT, bits = e->mode & 07777;
 
@@ -107,87 +103,69 @@ static uint32_t mode_of(const struct storage *s, const struct storage_entry *e)
 	return type | (bits & ~s->look.umask);
 }
 
-static schema_bytes keep(char **to, schema_bytes from)
+static struct found found_of(const struct storage *s, const struct ufs_stat *st)
 {
-	schema_bytes b = { *to, from.len };
+	return (struct found){
+		.mode = mode_of(s, st),
+		.uid = st->uid == UINT32_MAX ? s->look.uid : st->uid,
+		.gid = st->gid == UINT32_MAX ? s->look.gid : st->gid,
+		.length = st->size,
+		.mtime_ns = st->mtime_ns,
+	};
+}
 
-	if (from.len)
-		memcpy(*to, from.ptr, from.len);
-	*to += from.len;
+struct found storage_prefix_entry(const struct storage *s, schema_bytes name)
+{
+	struct ufs_stat st;
+	struct found f;
+
+	ufs_stat_directory(&st);
+	f = found_of(s, &st);
+	f.name = name;
+	f.version = f.target = (schema_bytes){ "", 0 };
+	return f;
+}
+
+static schema_bytes keep(char **to, const void *from, size_t len)
+{
+	schema_bytes b = { *to, len };
+
+	if (len)
+		memcpy(*to, from, len);
+	*to += len;
 	return b;
 }
 
-static struct storage_page page_new(const struct storage *s,
-				    const struct storage_entry *entries,
-				    size_t n)
+static size_t target_len(const struct ufs_stat *st)
 {
-	struct storage_page page = { mem_array(n + 1, sizeof(*page.at)), n,
-				     NULL };
-	const struct storage_entry *e;
-	size_t i, len = 1;
-	struct found *f;
-	char *to;
-
-	for (i = 0; i < n; i++)
-		len += entries[i].name.len + entries[i].version.len +
-		       entries[i].target.len;
-	page.bytes = to = mem_alloc(len);
-	for (i = 0; i < n; i++) {
-		e = &entries[i];
-		f = &page.at[i];
-		f->name = keep(&to, e->name);
-		f->version = keep(&to, e->version);
-		f->target = keep(&to, e->target);
-		f->mode = mode_of(s, e);
-		f->uid = e->uid == UINT32_MAX ? s->look.uid : e->uid;
-		f->gid = e->gid == UINT32_MAX ? s->look.gid : e->gid;
-		f->length = e->length;
-		f->mtime_ns = e->mtime_ns;
-	}
-	return page;
+	return st->target ? strlen(st->target) : 0;
 }
 
 static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		      size_t n)
 {
-	struct storage_entry *shown = mem_array(n + 1, sizeof(*shown));
 	const struct ufs_stat *st;
-	size_t n_shown = 0;
+	size_t i, len = 1;
+	struct found *f;
+	char *to;
 
-	for (size_t i = 0; i < n; i++) {
-		if (ufs_is_spill(entries[i].name))
+	for (i = 0; i < n; i++)
+		len += strlen(entries[i].name) + entries[i].stat.version.len +
+		       target_len(&entries[i].stat);
+	to = mem_alloc(len);
+	r->page = (struct storage_page){ mem_array(n + 1, sizeof(*f)), 0, to };
+	for (i = 0; i < n; i++) {
+		if (!r->stem && ufs_is_spill(entries[i].name))
 			continue;
 		st = &entries[i].stat;
-		shown[n_shown++] = (struct storage_entry){
-			.name = { entries[i].name, strlen(entries[i].name) },
-			.mode = st->mode,
-			.uid = st->uid,
-			.gid = st->gid,
-			.length = st->size,
-			.mtime_ns = st->mtime_ns,
-			.version = { st->version.bytes, st->version.len },
-			.target = { st->target,
-				    st->target ? strlen(st->target) : 0 },
-		};
+		f = &r->page.at[r->page.n++];
+		*f = found_of(r->storage, st);
+		f->name = keep(&to, entries[i].name, strlen(entries[i].name));
+		f->version = keep(&to, st->version.bytes, st->version.len);
+		f->target = keep(&to, st->target, target_len(st));
+		if (r->stem && !st->mode)
+			f->mode = 0;
 	}
-	r->page = page_new(r->storage, shown, n_shown);
-	free(shown);
-}
-
-bool storage_page_of(const struct storage *s,
-		     const schema_storage_entry_array *entries,
-		     struct storage_page *out)
-{
-	const struct storage_entry *e;
-
-	for (size_t i = 0; i < entries->n; i++) {
-		e = &entries->at[i];
-		if (!path_name_ok(e->name.ptr, e->name.len) ||
-		    e->version.len >= sizeof(struct ufs_version))
-			return false;
-	}
-	*out = page_new(s, entries->at, entries->n);
-	return true;
 }
 
 void storage_page_free(struct storage_page *p)
@@ -199,24 +177,13 @@ void storage_page_free(struct storage_page *p)
 
 /* Requests. */
 
-static void count_bulk_page(struct storage_req *r)
-{
-	struct storage_bulk *b = &r->storage->bulk;
-
-	metric_add(r->worker ? METRIC_pages_by_workers : METRIC_pages_by_leader,
-		   1);
-	b->page_names = (15 * b->page_names + (unsigned)r->page.n) / 16;
-	if (!r->worker && r->sharer && r->can_be_shared)
-		r->sharer->listed(r->sharer, r);
-}
-
 static void on_answer(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct storage *s = r->storage;
 
-	if (r->mount && !r->code)
-		count_bulk_page(r);
+	s->bulk.distant |= r->distant;
+	s->bulk.recursive |= r->recursive;
 	r->done(r);
 	storage_put(s);
 }
@@ -272,7 +239,8 @@ static bool open_storage(struct storage_req *r)
 		return false;
 	}
 	r->writes = s->ufs->ops->write != NULL;
-	r->can_be_shared = ufs_listing_can_be_shared(s->ufs->ops);
+	r->distant = s->ufs->ops->distant;
+	r->recursive = s->ufs->ops->lists_recursively;
 	return true;
 }
 
@@ -335,8 +303,7 @@ static void go_list_root(struct task *t)
 
 	if (!open_storage(r))
 		return;
-	r->distant = r->storage->ufs->ops->distant;
-	r->ufs.limit = r->distant ? ROOT_NAMES : 1;
+	r->ufs.limit = r->distant ? PAGE_NAMES : 1;
 	go_list(t);
 }
 
@@ -348,7 +315,6 @@ static void begin(struct storage *s, struct storage_req *r, const char *path,
 	*r = (struct storage_req){ 0 };
 	r->storage = s;
 	r->done = done;
-	r->first = true;
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
 	storage_get(s);
@@ -396,81 +362,22 @@ void storage_list_root(struct storage *s, struct storage_req *r,
 	loop_post(s->env.ufs_loop, &r->task, go_list_root);
 }
 
-static void start_over(struct storage_req *r)
-{
-	ufs_req_close(&r->ufs);
-	r->first = true;
-	r->worker = 0;
-	r->starts_over = false;
-}
-
-/* A worker's token may be invalid on the leader. */
-static void list_on_leader(struct storage_req *r)
-{
-	if (r->worker)
-		start_over(r);
-	loop_post(r->storage->env.ufs_loop, &r->task, go_list);
-}
-
-void storage_list_bulk(struct storage *s, struct storage_req *r,
-		       struct storage_sharer *sharer, uint32_t mount,
-		       const char *path, unsigned limit,
-		       void (*done)(struct storage_req *r))
+void storage_list_recursive(struct storage *s, struct storage_req *r,
+			    const char *path, const char *stem,
+			    void (*done)(struct storage_req *r))
 {
 	begin(s, r, path, done);
-	r->ufs.limit = limit;
-	r->sharer = sharer;
-	r->mount = mount;
-	if (!sharer || !s->bulk.workers || !sharer->list(sharer, r))
-		list_on_leader(r);
+	r->ufs.stem = r->stem = mem_str(stem);
+	r->ufs.limit = PAGE_NAMES;
+	r->ufs.attempts = CHECK_ATTEMPTS; /* The caller has another way. */
+	loop_post(s->env.ufs_loop, &r->task, go_list);
 }
 
 void storage_list_more(struct storage_req *r)
 {
 	storage_page_free(&r->page);
 	storage_get(r->storage);
-	r->first = false;
-	if (r->starts_over)
-		start_over(r);
-	if (!r->worker || !r->sharer->list(r->sharer, r))
-		list_on_leader(r);
-}
-
-void storage_list_rewind(struct storage_req *r)
-{
-	r->starts_over = true;
-}
-
-void storage_list_hurry(struct storage_req *r)
-{
-	if (r->hurried)
-		return;
-	r->hurried = true;
-	if (r->call)
-		r->sharer->hurry(r);
-}
-
-void storage_shared_page(struct storage_req *r, const struct storage_page *page,
-			 const struct list_storage_reply *reply)
-{
-	ufs_req_close(&r->ufs);
-	if (reply->token.len)
-		r->ufs.token = mem_strn(reply->token.ptr, reply->token.len);
-	r->page = *page;
-	r->more = reply->more;
-	r->skipped = reply->skipped;
-	answer(r, 0);
-}
-
-void storage_shared_failed(struct storage_req *r)
-{
-	list_on_leader(r);
-}
-
-void storage_shared_abort(struct storage_req *r, int code)
-{
-	r->more = false;
-	answer(r, err_set(&r->err, code, "%s", err_text(code)));
+	loop_post(r->storage->env.ufs_loop, &r->task, go_list);
 }
 
 void storage_req_close(struct storage_req *r)
@@ -479,5 +386,6 @@ void storage_req_close(struct storage_req *r)
 	ufs_req_close(&r->ufs);
 	free(r->path);
 	free(r->to);
-	r->path = r->to = NULL;
+	free(r->stem);
+	r->path = r->to = r->stem = NULL;
 }

@@ -5,9 +5,6 @@
  * back is copied into a page, posted to the master's loop, and called back
  * there.  In a simulated cluster both are the same loop.  Everything here is
  * called on the master's loop.
- *
- * The listings of tree walks are *bulk* listings.  Workers may request and
- * parse their pages instead of the leader (struct storage_sharer).
  */
 #pragma once
 
@@ -31,7 +28,6 @@ struct storage_look {
 };
 
 struct storage;
-struct storage_sharer;
 
 /* Copies all it is given; asks the storage nothing.  One reference. */
 struct storage *storage_new(const struct storage_env *env, const char *uri,
@@ -40,18 +36,14 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 void storage_get(struct storage *s);
 void storage_put(struct storage *s);
 
-/* State of the sharer that is released together with a storage. */
-struct storage_attachment {
-	void (*release)(struct storage_attachment *a);
-};
-
-/* The bulk listings of a storage. */
+/* How a storage may be listed in bulk, by tree walks and ahead of programs. */
 struct storage_bulk {
-	unsigned limit;      /* on `running`, from the mount; 0: none */
-	unsigned running;    /* until their pages are journalled */
-	unsigned workers;    /* that list for the leader */
-	unsigned page_names; /* a moving average */
-	struct storage_attachment *attachment;
+	unsigned limit;   /* on `running`, from the mount; 0: none */
+	unsigned running; /* listings of tree walks */
+	/* As struct ufs_ops says; false until the storage's first answer. */
+	bool distant, recursive;
+	/* A recursive listing has failed, so none starts before this time. */
+	uint64_t recursive_from_ms;
 };
 
 /* Valid as long as the storage. */
@@ -71,22 +63,14 @@ struct storage_req {
 	struct storage_page page; /* the caller's: storage_page_free() */
 	bool more;                /* list: storage_list_more() has more */
 	unsigned skipped;         /* list: names that this page has not */
-	bool distant; /* storage_list_root(): as struct ufs_ops says */
-	bool writes;  /* its kind of storage can be written */
-	/* list: the page is the first.  A bulk listing starts over if its
-	 * worker fails, so names may be repeated. */
-	bool first;
-	uint32_t worker; /* list: the source of the pages; 0: the leader */
+	bool distant;             /* as struct ufs_ops says */
+	bool writes;              /* its kind of storage can be written */
 	void (*done)(struct storage_req *r);
 
-	/* private, also to the sharer */
-	struct storage_sharer *sharer;
-	uint32_t mount; /* 0 unless it is a bulk listing */
-	uint64_t worker_life;
-	void *call; /* the sharer's call in flight, or NULL */
-	bool can_be_shared, starts_over, hurried;
+	/* private */
+	bool recursive; /* the storage can list recursively */
 	struct storage *storage;
-	char *path, *to;
+	char *path, *to, *stem;
 	bool both_ways;
 	struct ufs_req ufs;
 	struct task task;
@@ -110,42 +94,15 @@ void storage_list(struct storage *s, struct storage_req *r, const char *path,
  * is not `distant` it has one entry. */
 void storage_list_root(struct storage *s, struct storage_req *r,
 		       void (*done)(struct storage_req *r));
-/* Like storage_list(), for the storage of `mount`.  `sharer` may be NULL.
- * The caller counts the listing in storage_bulk.running. */
-void storage_list_bulk(struct storage *s, struct storage_req *r,
-		       struct storage_sharer *sharer, uint32_t mount,
-		       const char *path, unsigned limit,
-		       void (*done)(struct storage_req *r));
+/* Like storage_list(), for all keys that ufs_req.stem describes.  Requires
+ * storage_bulk.recursive.  The result is incomplete if any key is `skipped`. */
+void storage_list_recursive(struct storage *s, struct storage_req *r,
+			    const char *path, const char *stem,
+			    void (*done)(struct storage_req *r));
 void storage_list_more(struct storage_req *r);
-/* Makes the next storage_list_more() start over, on the leader. */
-void storage_list_rewind(struct storage_req *r);
-/* A client waits for the listing, so the leader takes it over if its worker is
- * slow. */
-void storage_list_hurry(struct storage_req *r);
 /* Releases what a finished request holds, the page too. */
 void storage_req_close(struct storage_req *r);
 void storage_page_free(struct storage_page *p);
 
-/* Passes bulk listings to workers (master/workers/listers.h). */
-struct storage_sharer {
-	/* Requests the next page of `r` from a worker and sets r->worker, or
-	 * returns false.  The result comes later, by storage_shared_*(). */
-	bool (*list)(struct storage_sharer *sharer, struct storage_req *r);
-	/* The leader has got a page from a storage that workers might list. */
-	void (*listed)(struct storage_sharer *sharer,
-		       const struct storage_req *r);
-	/* r->hurried has been set while r->call is in flight. */
-	void (*hurry)(struct storage_req *r);
-};
-
-/* Copies a worker's entries into a page.  Returns false if one is invalid. */
-bool storage_page_of(const struct storage *s,
-		     const schema_storage_entry_array *entries,
-		     struct storage_page *out) MUST_CHECK;
-/* Completes the request with `page`, which was made from `reply`. */
-void storage_shared_page(struct storage_req *r, const struct storage_page *page,
-			 const struct list_storage_reply *reply);
-/* The leader lists the directory instead, from its beginning. */
-void storage_shared_failed(struct storage_req *r);
-/* Completes the request with an error. */
-void storage_shared_abort(struct storage_req *r, int code);
+/* The entry of a directory that exists only as a prefix of keys. */
+struct found storage_prefix_entry(const struct storage *s, schema_bytes name);

@@ -16,13 +16,10 @@
 #include "runtime/log.h"
 
 enum {
-	/* Concurrent listings per mount: at least AHEAD, and more if workers
-	 * share them.  Sync repeats forever, and the leader compares every
-	 * name, so only a limit that the mount configures can exceed AHEAD_MAX.
-	 */
+	/* Concurrent listings per mount.  Sync repeats forever, so it has few
+	 * unless the round is at risk of being late. */
 	AHEAD = 4,
-	AHEAD_PER_WORKER = 2,
-	AHEAD_MAX = 64,
+	AHEAD_HURRIED = 48,
 	PAUSE_MS = 20, /* between batches of listings: 50 per second */
 	/* Names visited per loop iteration, for each concurrent listing. */
 	SLICE_EACH = 64,
@@ -153,13 +150,8 @@ static bool is_aborted(const struct mount_sync *m)
 
 static unsigned concurrent_listings(const struct mount_sync *m)
 {
-	const struct storage_bulk *b =
-		mounts_bulk(m->s->loader->o.mounts, tree(m->s), m->mount);
-	const unsigned shared = b ? AHEAD_PER_WORKER * b->workers : 0;
-
-	if (shared > AHEAD_MAX && !b->limit)
-		return AHEAD_MAX;
-	return shared > AHEAD ? shared : AHEAD;
+	return now_ms(m->s) - m->began_ms > m->interval_ms / 4 ? AHEAD_HURRIED
+							       : AHEAD;
 }
 
 /* Runs one slice of the round.  Returns true if the round is over. */

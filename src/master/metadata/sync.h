@@ -3,7 +3,7 @@
  * acached.sync.interval with its storage.
  *
  * A *round* lists all completely listed directories of the mount again, at a
- * rate that grows with the number of workers.  The differences are journalled,
+ * rate that rises if the round takes long.  The differences are journalled,
  * so new names appear and the blocks of changed or deleted files are dropped.
  * A round starts when nine tenths of the interval have passed since the
  * previous one began, or earlier if that one took long.  Clients therefore

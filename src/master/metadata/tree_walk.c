@@ -20,12 +20,9 @@
 #include "base/mem.h"
 
 enum {
-	/* A walk may have this many listings without the help of workers. */
-	OWN_LISTINGS = 16,
-	LISTINGS_PER_WORKER = 8,
-	/* Limits the names in flight for one storage, because they queue for
-	 * the journal together with the commands of clients. */
-	NAMES_IN_FLIGHT = 1 << 17,
+	OWN_LISTINGS = 16, /* that each walk may have in flight */
+	/* Of all walks together.  A storage initially allows 64 requests. */
+	DISTANT_LISTINGS = 48,
 
 	WINDOW = 4,        /* times the limit on listings, at each depth */
 	SCAN_DEPTHS = 16,  /* above and below the walk */
@@ -184,11 +181,7 @@ static bool may_enter(struct tree_walk *w, const struct inode_view *v)
 /* The listings that all walks together should have in flight to a storage. */
 static unsigned width_of(const struct storage_bulk *b)
 {
-	const unsigned by_names = NAMES_IN_FLIGHT / (b->page_names + 1);
-	const unsigned by_workers = LISTINGS_PER_WORKER * b->workers;
-	const unsigned width = by_names < by_workers ? by_names : by_workers;
-
-	return width > OWN_LISTINGS ? width : OWN_LISTINGS;
+	return b->distant ? DISTANT_LISTINGS : OWN_LISTINGS;
 }
 
 static bool may_list_ahead(const struct tree_walk *w,

@@ -3,9 +3,7 @@
  * known in full.
  *
  * Depth first, in the namespace's order, a bounded part at a time.  The
- * directories that come next are listed ahead: 16 at a time, or 8 for each
- * worker that shares the storage's listings (storage.h).  Runs on the master's
- * loop.
+ * directories that come next are listed ahead.  Runs on the master's loop.
  */
 #pragma once
 

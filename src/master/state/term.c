@@ -179,7 +179,6 @@ static void init_parts(struct term *t)
 		.loop = t->o.loop,
 		.journal = t->o.journal,
 		.mounts = &t->mounts,
-		.sharer = &t->listers.sharer,
 		.negative_ttl_ms = t->o.negative_ttl_ms,
 		.memory_limit = t->o.memory_limit,
 		.memory_ceiling = t->o.memory_ceiling,
@@ -225,7 +224,6 @@ static void init_parts(struct term *t)
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	workers_init(&t->workers, &workers);
 	load_dispatcher_init(&t->dispatcher, &t->workers, storage_limit, t);
-	listers_init(&t->listers, &t->workers);
 	replicator_init(&t->replicator, &t->workers, &t->dispatcher);
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
@@ -280,7 +278,6 @@ static void cut_off(struct term *t)
 {
 	t->state = TERM_ENDED;
 	worker_wait_end(t);
-	listers_stop(&t->listers);
 	workers_stop(&t->workers);
 	loader_stop(&t->loader);
 }
@@ -333,8 +330,7 @@ static bool is_quiet(const struct term *t)
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
 	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
 	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
-	       sessions_idle(&t->sessions) && listers_idle(&t->listers) &&
-	       !t->worker_wait.fetching;
+	       sessions_idle(&t->sessions) && !t->worker_wait.fetching;
 }
 
 static void on_drain_poll(struct timer *timer)

@@ -26,7 +26,6 @@
 #include "master/retention/retention.h"
 #include "master/state/worker_wait.h"
 #include "master/workers/gateways.h"
-#include "master/workers/listers.h"
 #include "master/workers/policy_updates.h"
 #include "master/workers/replicator.h"
 #include "master/workers/workers.h"
@@ -70,7 +69,6 @@ struct term {
 	struct page_demand page_demand;
 	struct lock_keeper locks;
 	struct workers workers;
-	struct listers listers;
 	struct gateways gateways;
 	struct policy_updater policy_updater;
 	struct expiry expiry;

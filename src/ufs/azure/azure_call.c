@@ -245,7 +245,10 @@ void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 
 	keys_cursor_read(&from, cursor);
 	text_clear(q);
-	text_add(q, "comp=list&delimiter=%2F&include=metadata");
+	text_add(q, "comp=list");
+	if (!op->http.req->stem)
+		text_add(q, "&delimiter=%2F");
+	text_add(q, "&include=metadata");
 	if (from.len) {
 		text_add(q, "&marker=");
 		text_encode(q, from.at, from.len, false);

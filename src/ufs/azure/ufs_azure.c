@@ -194,6 +194,8 @@ static void azure_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	const bool fewer = req->limit && req->limit < MAX_PAGE;
 
 	set_prefix(op, "/");
+	if (req->stem)
+		text_add(&op->prefix, req->stem);
 	azure_op_list(op, req->token, fewer ? req->limit : MAX_PAGE, on_listed);
 }
 
@@ -327,6 +329,7 @@ const struct ufs_ops ufs_azure = {
 	.options = azure_option_names,
 	.aliases = azure_aliases,
 	.distant = true,
+	.lists_recursively = true,
 	.open = azure_open,
 	.close = azure_close,
 	.stat = azure_stat,

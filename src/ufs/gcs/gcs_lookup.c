@@ -69,15 +69,17 @@ static struct gcs_lookup *lookup_new(struct ufs *u, struct ufs_req *req,
 	return l;
 }
 
-/* Requests one page of the directory `key`, which includes its slash. */
+/* Requests one page of the keys that begin with `key`. */
 static void lookup_page(struct gcs_lookup *l, const char *token, unsigned max,
 			http_op_fn then)
 {
 	struct keys_cursor cursor;
 
-	gcs_op_set_url(
-		&l->op, true,
-		"prettyPrint=false&delimiter=%2F&fields=" GCS_PAGE_FIELDS);
+	gcs_op_set_url(&l->op, true,
+		       l->op.http.req->stem
+			       ? "prettyPrint=false"
+			       : "prettyPrint=false&delimiter=%2F");
+	text_add(&l->op.http.url, "&fields=" GCS_PAGE_FIELDS);
 	text_addf(&l->op.http.url, "&maxResults=%u", max);
 	keys_cursor_read(&cursor, token);
 	if (cursor.len)
@@ -107,6 +109,8 @@ void gcs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 	if (req->path[0])
 		text_add(&l->op.key, "/");
+	if (req->stem)
+		text_add(&l->op.key, req->stem);
 	lookup_page(l, req->token, limited ? req->limit : MAX_RESULTS,
 		    on_listed);
 }

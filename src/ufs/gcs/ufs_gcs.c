@@ -129,6 +129,7 @@ const struct ufs_ops ufs_gcs = {
 	.options = gcs_option_names,
 	.aliases = gcs_aliases,
 	.distant = true,
+	.lists_recursively = true,
 	.open = gcs_open,
 	.close = gcs_close,
 	.stat = gcs_stat,

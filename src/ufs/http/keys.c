@@ -397,34 +397,78 @@ static bool matches_prefix(const struct keys_page *page,
 	return !l->n_objects && !l->n_prefixes;
 }
 
+static void add_children(struct keys_page *page, const struct keys_listing *l,
+			 const char *carried)
+{
+	size_t i;
+
+	if (l->truncated)
+		carry_all(page, l, carried);
+	for (i = 0; i < l->n_objects; i++)
+		add_object(page, l, &l->objects[i], carried);
+	for (i = 0; i < l->n_prefixes; i++)
+		add_prefix(page, l, l->prefixes[i], carried);
+	for (i = 0; i < l->n_nuls; i++)
+		skip_encoded(page, l->nuls[i], "contains a NUL byte");
+	cut_names(page);
+}
+
+/* Adds a key of a recursive listing, without its first `top` bytes. */
+static void add_descendant(struct keys_page *page, struct keys_object *o,
+			   size_t top)
+{
+	const size_t len = strlen(o->key);
+	const bool is_marker = len && o->key[len - 1] == '/';
+	struct ufs_stat *st;
+
+	if (o->directory && !is_marker) {
+		o->key = mem_resize(o->key, len + 2, 1);
+		memcpy(o->key + len, "/", 2);
+	}
+	st = &add_entry(page, o->key + top)->stat;
+	ufs_stat_file(st, o->size, o->mtime_s);
+	if (is_marker ? !o->size : o->directory)
+		ufs_stat_directory(st);
+	else if (is_marker || !o->sized || http_version(&st->version, o->etag))
+		*st = (struct ufs_stat){ 0 };
+}
+
+/* Nothing is logged: that is left to the listing of the key's directory. */
+static void add_descendants(struct keys_page *page,
+			    const struct keys_listing *l, const char *stem)
+{
+	const size_t top = strlen(page->prefix) - strlen(stem);
+
+	page->skipped = (unsigned)(l->n_prefixes + l->n_nuls);
+	for (size_t i = 0; i < l->n_objects; i++) {
+		if (is_below(page, l->objects[i].key))
+			add_descendant(page, &l->objects[i], top);
+		else
+			page->skipped++;
+	}
+}
+
 int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 		   struct ufs_req *req, struct err *err)
 {
 	struct keys_cursor cursor;
-	size_t i;
 
 	keys_cursor_read(&cursor, req->token);
 	if (!cursor.pages && req->path[0] && keys_listing_is_empty(l) &&
-	    !l->truncated)
+	    !l->truncated && !req->stem)
 		return err_set(err, -ENOENT, "%s", err_text(-ENOENT));
 	if (!matches_prefix(page, l))
 		return err_set(err, -EIO,
 			       "the storage listed only keys outside the "
 			       "requested prefix");
-	if (l->truncated) {
-		if (keys_cursor_next(&page->next, &cursor, l, err))
-			return -EIO;
-		carry_all(page, l, cursor.carried);
-	}
+	if (l->truncated && keys_cursor_next(&page->next, &cursor, l, err))
+		return -EIO;
 	page->entries = mem_array(l->n_objects + l->n_prefixes,
 				  sizeof(page->entries[0]));
-	for (i = 0; i < l->n_objects; i++)
-		add_object(page, l, &l->objects[i], cursor.carried);
-	for (i = 0; i < l->n_prefixes; i++)
-		add_prefix(page, l, l->prefixes[i], cursor.carried);
-	for (i = 0; i < l->n_nuls; i++)
-		skip_encoded(page, l->nuls[i], "contains a NUL byte");
-	cut_names(page);
+	if (req->stem)
+		add_descendants(page, l, req->stem);
+	else
+		add_children(page, l, cursor.carried);
 	req->entries = page->entries;
 	req->n_entries = page->n_entries;
 	req->skipped = page->skipped;

@@ -11,6 +11,9 @@
  * hidden.  If both an object "a" and keys below "a/" exist, "a" is the file.
  * Keys that cannot be shown as files are skipped, logged and counted; they do
  * not fail the listing.
+ *
+ * For a recursive listing (ufs_req.stem), the driver appends the stem to the
+ * prefix and sends no delimiter.  Each key then becomes one entry.
  */
 #pragma once
 
@@ -87,7 +90,7 @@ struct keys_page {
 	/* set by the caller */
 	const char *module; /* log module for skipped keys, such as "s3" */
 	const char *bucket;
-	const char *prefix; /* of all keys; "" or ending in a slash */
+	const char *prefix; /* of all keys; as it was requested */
 
 	/* private */
 	struct ufs_entry *entries;

@@ -337,10 +337,12 @@ static void s3_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	req->more = false;
 	if (req->path[0])
 		text_add(&op->key, "/");
+	if (req->stem)
+		text_add(&op->key, req->stem);
 	keys_cursor_read(&place, req->token);
 	start_list(op,
 		   req->limit && req->limit < MAX_KEYS ? req->limit : MAX_KEYS,
-		   false, &place, on_listed);
+		   req->stem != NULL, &place, on_listed);
 }
 
 /* What a path is: the answer to a HEAD; or a directory, if keys are below it.
@@ -593,6 +595,7 @@ const struct ufs_ops ufs_s3 = {
 	.other_schemes = s3_dialect_schemes,
 	.aliases = s3_option_aliases,
 	.distant = true,
+	.lists_recursively = true,
 	.open = s3_open,
 	.close = s3_close,
 	.stat = s3_stat,

@@ -211,7 +211,6 @@ const struct ufs_ops ufs_web = {
 	.options = option_names,
 	.aliases = aliases,
 	.distant = true,
-	.caches_listings = true,
 	.open = web_open,
 	.close = web_close,
 	.stat = web_stat,

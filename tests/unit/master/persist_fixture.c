@@ -25,7 +25,6 @@ static struct node {
 	struct rpc_client *client;
 	uint64_t draft_memory;
 	bool stopped, blind;
-	const char *other_uri;
 } nodes[WORKERS_MAX];
 
 static unsigned n_nodes;
@@ -60,11 +59,6 @@ void worker_blind(unsigned i)
 	nodes[i].blind = true;
 }
 
-void worker_misdirect(unsigned i, const char *uri)
-{
-	nodes[i].other_uri = uri;
-}
-
 static int open_bucket(struct ufs **out, const struct ufs_env *env,
 		       const char *uri, struct err *err)
 {
@@ -75,8 +69,6 @@ static int open_bucket(struct ufs **out, const struct ufs_env *env,
 			continue;
 		if (nodes[i].blind)
 			return err_set(err, -ENODEV, "it is not on this host");
-		if (nodes[i].other_uri)
-			uri = nodes[i].other_uri;
 	}
 	return fake_ufs_open(out, env, uri, err);
 }

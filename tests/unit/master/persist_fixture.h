@@ -34,8 +34,6 @@ void worker_up(unsigned i);
 void worker_crash(unsigned i);
 /* Makes the worker unable to open the bucket, unless it already has. */
 void worker_blind(unsigned i);
-/* Makes it open another bucket instead, unless it already has opened one. */
-void worker_misdirect(unsigned i, const char *uri);
 /* Restarts the worker with this much memory for its draft tables. */
 void worker_limit_drafts(unsigned i, uint64_t memory);
 void master_again(void); /* crashes and restarts the master */
