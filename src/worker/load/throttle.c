@@ -1,15 +1,28 @@
 /* Implements throttle.h: limits the fetches of load jobs while clients read. */
 
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/policy/load_limit.h"
 #include "runtime/metrics.h"
 #include "worker/load/loads.h"
 
 /* How often waiting loads check whether the readers have finished. */
 #define RECHECK_MS 100
 
+/* Exists while the mount has slots that are taken or waiting. */
+struct throttle_mount {
+	struct list link; /* in throttle.mounts */
+	uint32_t id;
+	struct list taken, waiting;
+	unsigned n_taken;
+	uint64_t taken_bytes;
+	struct load_limit limit;
+};
+
 void throttle_open(struct loads *loads)
 {
-	list_init(&loads->throttle.taken);
-	list_init(&loads->throttle.waiting);
+	list_init(&loads->throttle.mounts);
 	list_init(&loads->throttle.recheck.link);
 }
 
@@ -27,68 +40,84 @@ bool throttle_has_readers(const struct loads *loads)
 	       loop_now_ms(loads->loop) < loads->throttle.readers_until_ms;
 }
 
-/* A mount may use half of max_fetching, and its loads get half of that. */
-static bool throttle_has_slot(const struct loads *loads, uint32_t mount)
+static struct throttle_mount *throttle_mount(struct throttle *th, uint32_t id)
 {
-	const struct list *all = &loads->throttle.taken;
-	uint64_t bytes = 0;
-	unsigned n = 0;
+	struct throttle_mount *m;
 
-	if (!throttle_has_readers(loads))
-		return true;
-	for (const struct list *l = all->next; l != all; l = l->next) {
-		const struct throttle_slot *slot =
-			list_entry(l, struct throttle_slot, link);
-
-		if (slot->mount != mount)
-			continue;
-		bytes += slot->bytes;
-		if (++n >= THROTTLE_SLOTS || bytes >= loads->max_fetching / 4)
-			return false;
+	for (struct list *l = th->mounts.next; l != &th->mounts; l = l->next) {
+		m = list_entry(l, struct throttle_mount, link);
+		if (m->id == id)
+			return m;
 	}
-	return true;
+	m = mem_alloc(sizeof(*m));
+	m->id = id;
+	list_init(&m->taken);
+	list_init(&m->waiting);
+	load_limit_init(&m->limit);
+	list_push_back(&th->mounts, &m->link);
+	return m;
 }
 
-/* Returns the first waiter whose mount has a free slot, or NULL. */
-static struct throttle_slot *throttle_first(const struct loads *loads)
+/* A mount may use half of max_fetching, and its loads get half of that. */
+static bool throttle_has_slot(const struct loads *loads,
+			      const struct throttle_mount *m)
 {
-	const struct list *all = &loads->throttle.waiting;
-	const struct throttle_slot *refused = NULL;
+	return !throttle_has_readers(loads) || !m->n_taken ||
+	       (m->n_taken < m->limit.requests &&
+		m->taken_bytes < loads->max_fetching / 4);
+}
+
+static void throttle_grant(const struct loads *loads, struct throttle_mount *m,
+			   struct throttle_slot *slot)
+{
+	slot->taken = true;
+	slot->taken_ms = loop_now_ms(loads->loop);
+	slot->round = throttle_has_readers(loads) ? m->limit.round : 0;
+	list_push_back(&m->taken, &slot->link);
+	m->n_taken++;
+	m->taken_bytes += slot->bytes;
+}
+
+/* Returns a mount with waiters, preferably one with a free slot, or NULL. */
+static struct throttle_mount *throttle_next(const struct loads *loads)
+{
+	const struct list *all = &loads->throttle.mounts;
+	struct throttle_mount *m, *full = NULL;
 
 	for (struct list *l = all->next; l != all; l = l->next) {
-		struct throttle_slot *slot =
-			list_entry(l, struct throttle_slot, link);
-
-		if (refused && refused->mount == slot->mount)
+		m = list_entry(l, struct throttle_mount, link);
+		if (list_empty(&m->waiting))
 			continue;
-		if (throttle_has_slot(loads, slot->mount))
-			return slot;
-		refused = slot;
+		if (throttle_has_slot(loads, m))
+			return m;
+		full = m;
 	}
-	return NULL;
+	return full;
 }
 
 static void throttle_on_timer(struct timer *t);
 
 static void throttle_schedule(struct loads *loads)
 {
-	struct throttle *th = &loads->throttle;
+	const struct throttle_mount *m = throttle_next(loads);
 
-	loop_timer_stop(&th->recheck);
-	if (!list_empty(&th->waiting))
-		loop_timer_start(loads->loop, &th->recheck,
-				 throttle_first(loads) ? 0 : RECHECK_MS,
+	loop_timer_stop(&loads->throttle.recheck);
+	if (m)
+		loop_timer_start(loads->loop, &loads->throttle.recheck,
+				 throttle_has_slot(loads, m) ? 0 : RECHECK_MS,
 				 throttle_on_timer);
 }
 
 static void throttle_on_timer(struct timer *t)
 {
 	struct loads *loads = container_of(t, struct loads, throttle.recheck);
+	struct throttle_mount *m;
 	struct throttle_slot *slot;
 
-	while ((slot = throttle_first(loads))) {
+	while ((m = throttle_next(loads)) && throttle_has_slot(loads, m)) {
+		slot = list_entry(m->waiting.next, struct throttle_slot, link);
 		list_remove(&slot->link);
-		list_push_back(&loads->throttle.taken, &slot->link);
+		throttle_grant(loads, m, slot);
 		slot->begin(slot);
 	}
 	throttle_schedule(loads);
@@ -96,20 +125,40 @@ static void throttle_on_timer(struct timer *t)
 
 bool throttle_take(struct loads *loads, struct throttle_slot *slot)
 {
-	struct throttle *th = &loads->throttle;
+	struct throttle_mount *m =
+		throttle_mount(&loads->throttle, slot->mount);
 
-	if (list_empty(&th->waiting) && throttle_has_slot(loads, slot->mount)) {
-		list_push_back(&th->taken, &slot->link);
+	if (list_empty(&m->waiting) && throttle_has_slot(loads, m)) {
+		throttle_grant(loads, m, slot);
 		return true;
 	}
 	metric_add(METRIC_load_yields, 1);
-	list_push_back(&th->waiting, &slot->link);
+	slot->taken = false;
+	list_push_back(&m->waiting, &slot->link);
 	throttle_schedule(loads);
 	return false;
 }
 
 void throttle_release(struct loads *loads, struct throttle_slot *slot)
 {
+	struct throttle_mount *m;
+	uint64_t held_ms;
+
+	if (list_empty(&slot->link))
+		return;
+	m = throttle_mount(&loads->throttle, slot->mount);
 	list_remove(&slot->link);
+	if (slot->taken) {
+		m->n_taken--;
+		m->taken_bytes -= slot->bytes;
+		held_ms = loop_now_ms(loads->loop) - slot->taken_ms;
+		/* Otherwise a reader had already fetched the range. */
+		if (held_ms)
+			load_limit_note(&m->limit, slot->round, held_ms);
+	}
+	if (!m->n_taken && list_empty(&m->waiting)) {
+		list_remove(&m->link);
+		free(m);
+	}
 	throttle_schedule(loads);
 }

@@ -4,6 +4,8 @@
  * A load takes a slot for each fetch.  While clients read from this worker, the
  * slots of each mount are limited in number and in bytes, so that a reader's
  * fetch finds both a connection to the storage and memory (common/shares.h).
+ * The number follows the storage's latency (core/policy/load_limit.h).  It is
+ * per mount, so that a hung storage blocks no other.
  * CPU time is left to the kernel's scheduler.
  *
  * Runs on the worker's loop.
@@ -11,11 +13,6 @@
 #pragma once
 
 #include "runtime/loop.h"
-
-/* Slots per mount while there are readers.  More requests would queue in the
- * storage, ahead of the readers'.  The limit is per mount, so that a hung
- * storage blocks no other. */
-#define THROTTLE_SLOTS 16
 
 /* How long readers count as present after a read, and after a report of open
  * files.  Clients report short-circuit opens every second, and files that stay
@@ -27,17 +24,22 @@ struct loads;
 
 struct throttle {
 	uint64_t readers_until_ms;
-	struct list taken; /* Slots are tracked even without readers. */
-	struct list waiting;
+	struct list mounts;   /* those with slots, even without readers */
 	struct timer recheck; /* runs while a load waits */
 };
 
-/* Embedded in a load, which initializes `link` and sets the other members. */
+/* Embedded in a load, which initializes `link` and sets the other members.
+ * They must not change until the slot is released. */
 struct throttle_slot {
 	struct list link;
 	uint32_t mount;
 	uint64_t bytes; /* the most that the slot fetches */
 	void (*begin)(struct throttle_slot *slot);
+
+	/* private */
+	bool taken;
+	uint64_t taken_ms;
+	uint64_t round; /* of the limit; 0: the slot was not limited */
 };
 
 void throttle_open(struct loads *loads);

@@ -288,7 +288,8 @@ static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
 {
 	const uint64_t yields = metric_value(METRIC_load_yields);
 
-	assert_int_equal(most_requests(7, 0), THROTTLE_SLOTS);
+	/* The limit starts at 16, and has time to grow once or twice. */
+	assert_in_range(most_requests(7, 0), 20, 25);
 	assert_true(metric_value(METRIC_load_yields) > yields);
 }
 
