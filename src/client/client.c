@@ -78,8 +78,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	c->disk = o->disk;
 	c->max_grants = o->disk ? o->max_grants : 0;
 	map_init(&c->grants);
-	map_init(&c->in_use.recent);
-	map_init(&c->in_use.older);
+	in_use_reports_init(c);
 	list_init(&c->lru);
 	list_init(&c->sweep.link);
 	list_init(&c->opened);
@@ -159,7 +158,7 @@ void client_put(struct client *c)
 	if (--c->refs > 0)
 		return;
 	map_close(&c->grants);
-	in_use_free_placements(c);
+	in_use_reports_close(c);
 	local_files_put(c->cluster.set.local);
 	cluster_close(&c->cluster);
 	free(c);
@@ -179,6 +178,7 @@ void client_close(struct client *c)
 	reads_cancel(c);
 	client_grants_close(c);
 	local_reports_stop(c);
+	loop_timer_stop(&c->in_use.timer);
 	open_drafts_end(c);
 	client_put(c);
 }

@@ -213,8 +213,10 @@ void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 			client_ahead_fn done);
 void client_ahead_cancel(struct client_ahead *ahead);
 
-/* How often who has files open says so by client_in_use(). */
+/* The interval at which to call client_in_use().  It is CLIENT_IN_USE_MS,
+ * unless a worker has a very short idle time. */
 #define CLIENT_IN_USE_MS 3000
+uint64_t client_in_use_ms(const struct client *c);
 
 struct client_file {
 	uint64_t id, length;
@@ -226,5 +228,8 @@ void client_in_use(struct client *c, const struct client_file *files, size_t n);
 /* The caller depends on the ids of all entries below `dir`, so the leader must
  * not forget them.  Call it as often as client_in_use(). */
 void client_keep_tree(struct client *c, uint64_t dir);
+/* A file that client_in_use() does not report is being read.  Its workers are
+ * told with the next batch.  It is cheap enough to call for each read. */
+void client_note_use(struct client *c, struct client_file file);
 /* These were opened without client_open(), and would else look cold. */
 void client_opened(struct client *c, const struct client_file *files, size_t n);

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 
 #define SWEEP_MS    100
-#define TELL_MS     1000
+#define TELLS       3    /* reports of opens per client_in_use_ms() */
 #define LATE_MS     20   /* between two tries for a late grant */
 #define RELEASE_MAX 1024 /* ids of one call */
 
@@ -22,7 +22,7 @@
 struct client_grant {
 	struct list link;   /* in c->lru, where the wanted ones come first */
 	struct list opened; /* in c->opened */
-	uint64_t id;
+	uint64_t id, length;
 	uint32_t worker;
 	int fd;
 	dev_t device;
@@ -34,16 +34,16 @@ struct client_grant {
 
 struct release {
 	struct cluster_call call;
-	uint64_t *ids;
-	size_t n;
+	struct client *client;
 };
 
-static void on_released(struct cluster_call *call, int code ATTR_UNUSED,
-			const void *reply ATTR_UNUSED)
+static void on_released(struct cluster_call *call, int code, const void *reply)
 {
 	struct release *r = container_of(call, struct release, call);
+	const struct release_reply *p = reply;
 
-	free(r->ids);
+	if (!code)
+		in_use_set_interval(r->client, call->worker, p->report_ms);
 	free(r);
 }
 
@@ -60,6 +60,7 @@ void grants_tell(struct client *c, uint32_t worker,
 	if (c->closed)
 		return;
 	r = mem_alloc(sizeof(*r));
+	r->client = c;
 	cluster_send(&c->cluster, &r->call, &how, RPC_WORKER_METHOD(release),
 		     req, on_released);
 }
@@ -150,7 +151,10 @@ static void grants_add(struct client *c, uint64_t id, struct cluster_call *call,
 	g->worker = worker;
 	g->fd = fd;
 	g->replica = reply->replica != LOCAL_REPLICA_OFF;
-	g->device = fstat(fd, &st) ? 0 : st.st_dev;
+	if (fstat(fd, &st) == 0) {
+		g->device = st.st_dev;
+		g->length = (uint64_t)st.st_size;
+	}
 	atomic_init(&g->refs, 1);
 	list_init(&g->opened);
 	list_push_back(&c->lru, &g->link);
@@ -194,6 +198,9 @@ static void tell_one(struct client *c)
 		g = list_entry(at, struct client_grant, opened);
 		if (g->worker != worker)
 			continue;
+		in_use_note_opened_at(c,
+				      (struct client_file){ g->id, g->length },
+				      g->replica ? 0 : worker);
 		if (g->replica)
 			local_replica_reopened(c, g->id);
 		else
@@ -222,7 +229,8 @@ static void note_open(struct client *c, struct client_grant *g)
 	if (c->telling)
 		return;
 	c->telling = true;
-	loop_timer_start(c->loop, &c->tell, TELL_MS, on_tell);
+	loop_timer_start(c->loop, &c->tell, client_in_use_ms(c) / TELLS,
+			 on_tell);
 }
 
 bool client_grant_open(struct client *c, uint64_t id)
@@ -425,6 +433,10 @@ static void on_near_answer(struct cluster_call *call, int code,
 	}
 	if (local_replica_answered(c, open->id, code, r)) {
 		grants_add(c, open->id, call, r);
+		in_use_set_interval(c, call->worker, r->report_ms);
+		in_use_note_opened_at(
+			c, (struct client_file){ open->id, r->length },
+			r->replica ? 0 : call->worker);
 		open->length = r->length;
 		open->complete = true;
 		open->near = is_socket_hidden(c, call->worker);
@@ -462,6 +474,11 @@ static void on_open_answer(struct cluster_call *call, int code,
 	if (!code) {
 		grants_add(open->client, open->id, call, r);
 		cluster_record_hints(call, &r->copies, 0, true);
+		in_use_set_interval(open->client, call->worker, r->report_ms);
+		in_use_note_opened_at(
+			open->client,
+			(struct client_file){ open->id, r->length },
+			call->worker);
 	}
 	loop_timer_stop(&open->limit);
 	if (open->late && code == -ECANCELED)

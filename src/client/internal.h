@@ -69,10 +69,15 @@ struct client {
 	struct client_grant_ask late;
 	uint64_t late_ms;
 
-	/* The workers of the files that were reported as open, by file id. */
 	struct {
+		/* The workers of recently reported files, by file id. */
 		struct map recent, older;
 		uint64_t aged_ms;
+		struct map used;    /* struct client_file, not yet reported */
+		struct timer timer; /* runs while `used` has entries */
+		/* The shortest interval that a worker wants, and that worker.
+		 */
+		uint32_t report_ms, report_worker;
 	} in_use;
 
 	struct local_reports local;
@@ -92,7 +97,14 @@ void reads_cancel(struct client *c);
 /* Keeps and renews the tickets for writing these files, whose ids are inos. */
 void in_use_report_writing(struct client *c, const struct client_file *files,
 			   size_t n);
-void in_use_free_placements(struct client *c);
+/* A file was opened, and only `worker` knows.  0 stands for the home of its
+ * first block. */
+void in_use_note_opened_at(struct client *c, struct client_file file,
+			   uint32_t worker);
+/* Takes `report_ms` from a worker's reply. */
+void in_use_set_interval(struct client *c, uint32_t worker, uint32_t ms);
+void in_use_reports_init(struct client *c);
+void in_use_reports_close(struct client *c);
 
 /* ---- keep_entries.c ---- */
 

@@ -227,6 +227,11 @@ void client_read(struct client *c, struct client_read *read,
 		return;
 	}
 	grant = c->disk ? client_grant_get(c, read->id) : NULL;
+	/* For a small replica, the report of its open is enough. */
+	if (grant || (read->length > LOCAL_FILES_SMALL &&
+		      client_reads_locally(c, read->id)))
+		client_note_use(c,
+				(struct client_file){ read->id, read->length });
 	if (!grant) {
 		local_replica_note_read(c, read, clip(read));
 		read_remote(c, read, clip(read));

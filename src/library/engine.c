@@ -248,7 +248,18 @@ static void on_in_use_timer(struct timer *t)
 	struct engine *e = container_of(t, struct engine, in_use_timer);
 
 	files_report_open(e);
-	loop_timer_start(e->loop, t, CLIENT_IN_USE_MS, on_in_use_timer);
+	loop_timer_start(e->loop, t, client_in_use_ms(e->client),
+			 on_in_use_timer);
+}
+
+void engine_update_report_timer(struct engine *e)
+{
+	const uint64_t ms = client_in_use_ms(e->client);
+
+	if (e->in_use_timer.at_ms <= loop_now_ms(e->loop) + ms)
+		return;
+	loop_timer_stop(&e->in_use_timer);
+	loop_timer_start(e->loop, &e->in_use_timer, ms, on_in_use_timer);
 }
 
 static void prepare_process(void)

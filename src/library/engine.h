@@ -100,3 +100,7 @@ void engine_job_done(struct engine_job *job);
 bool engine_wait(sem_t *s);
 /* Waits for a semaphore, ignoring signals. */
 void engine_must_wait(sem_t *s);
+
+/* Call on the engine's thread after an open, whose reply may have shortened
+ * client_in_use_ms(). */
+void engine_update_report_timer(struct engine *e);

@@ -72,6 +72,7 @@ static void on_open(struct task *t)
 
 	list_push_back(&f->engine->open, &f->link);
 	keep_ticket(f);
+	engine_update_report_timer(f->engine);
 }
 
 static void drop_grant(struct acached_file *f)

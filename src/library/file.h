@@ -3,7 +3,7 @@
 
 #include "library/engine.h"
 
-/* Runs every CLIENT_IN_USE_MS on the engine's thread.  Reports the open files
+/* Runs every client_in_use_ms() on the engine's thread.  Reports the open files
  * to their workers, and returns descriptors that were not used since the last
  * run. */
 void files_report_open(struct engine *e);

@@ -35,6 +35,7 @@ bool ticket_needs_of(unsigned call, const void *request,
 		g[0] = (struct ticket_group){ r->opened, TICKET_READ, false };
 		g[1] = (struct ticket_group){ r->in_use, TICKET_READ, true };
 		g[2] = (struct ticket_group){ r->writing, TICKET_WRITE, true };
+		g[3] = (struct ticket_group){ r->used, TICKET_READ, false };
 		out->shown = &r->tickets;
 		break;
 	}

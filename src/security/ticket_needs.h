@@ -18,7 +18,7 @@ union ticketed_request {
 	struct draft_copy_request draft_copy;
 };
 
-enum { TICKET_GROUPS = 3 };
+enum { TICKET_GROUPS = 4 };
 
 /* Points into the request. */
 struct ticket_needs {

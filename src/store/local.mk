@@ -17,6 +17,7 @@ libstore_a_SOURCES += %D%/fsck.c
 libstore_a_SOURCES += %D%/held_file.c %D%/held_file.h
 libstore_a_SOURCES += %D%/index.c %D%/index.h
 libstore_a_SOURCES += %D%/open_range.c
+libstore_a_SOURCES += %D%/mapped.c %D%/mapped.h
 libstore_a_SOURCES += %D%/medium.c %D%/medium.h
 libstore_a_SOURCES += %D%/move.c %D%/move.h
 libstore_a_SOURCES += %D%/mover.c

@@ -26,6 +26,7 @@
  * - `replica`: the client asks the worker on its own host for a local replica,
  *   before it asks the home.  The reply has an enum local_replica, and `quiet`
  *   as in `release`.
+ * - `report_ms`: as in the reply to `release`.
  * - `fetch`: with `grant`, for a file of up to OPEN_FETCH_MAX bytes that the
  *   client is about to read.  If none of it is cached, the home may fetch and
  *   cache it first.  The reply is then `granted` but not `complete`, as the
@@ -46,7 +47,8 @@
 	F(bool, complete)    \
 	F(u32_array, copies) \
 	F(u32, replica)      \
-	F(bool, quiet)
+	F(bool, quiet)       \
+	F(u32, report_ms)
 
 enum local_replica {
 	/* An ordinary open.  Unless it is `complete`, the worker keeps no local
@@ -128,6 +130,11 @@ enum local_replica {
  *   on this worker's host without asking it for a local replica.  `quiet` in
  *   the reply means that asking rarely pays, so the client should only report
  *   small files in this way.
+ * - `used`: files that were read or open since the last report, without this
+ *   worker seeing it.  This affects only eviction.
+ *
+ * `report_ms` in the reply asks for reports at this interval, if it is not 0
+ * and less than 3 s.
  *
  * The reply has `tickets` for those of `in_use` and `writing` that were shown
  * with an old ticket key, or that were refused; `mac` is then 0.
@@ -138,11 +145,13 @@ enum local_replica {
 	F(u64_array, in_use)  \
 	F(u64_array, writing) \
 	F(u64_array, tickets) \
-	F(bool, replicas)
+	F(bool, replicas)     \
+	F(u64_array, used)
 #define RELEASE_REPLY(F)         \
 	F(u32, released)         \
 	F(ticket_array, tickets) \
-	F(bool, quiet)
+	F(bool, quiet)           \
+	F(u32, report_ms)
 
 /* Lists the obsolete file versions that the worker will drop unless a client
  * reports them as `in_use` (see `release`).  It is for clients that use too

@@ -135,6 +135,7 @@ static void guard_serve_report(struct worker *w, struct rpc_call *call,
 		release = *(const struct release_request *)request;
 		release.opened = r.allowed[0];
 		release.in_use = r.allowed[1];
+		release.used = r.allowed[3];
 		serve_release(&w->reads, call, &release, r.changed);
 	} else {
 		stale = *(const struct stale_request *)request;

@@ -57,7 +57,7 @@ struct api_download {
 	struct client_grant *grant; /* held while checked or being sent */
 	struct task cache_check;
 
-	struct list link; /* in files->downloads while it has a queue */
+	struct list link; /* in files->downloads while it is being sent */
 	struct list queue;
 	uint64_t requested, sent; /* bytes requested and sent so far */
 	bool responded, ended;
@@ -70,6 +70,15 @@ static void download_begin_response(struct api_download *s)
 	s->responded = true;
 	if (s->d.begins)
 		s->d.begins(s->request);
+}
+
+static void download_stop_reports(struct api_download *s)
+{
+	struct api_files *f = s->request->api->files;
+
+	list_remove(&s->link);
+	if (list_empty(&f->downloads))
+		loop_timer_stop(&f->in_use);
 }
 
 /* ---- errors before the response starts ---- */
@@ -146,14 +155,11 @@ static void part_free(struct download_part *p)
 /* Parts with a read in flight are freed when the read completes. */
 static void queue_end(struct api_download *s)
 {
-	struct api_files *f = s->request->api->files;
 	struct list *link;
 	struct download_part *p;
 
 	s->ended = true;
-	list_remove(&s->link);
-	if (list_empty(&f->downloads))
-		loop_timer_stop(&f->in_use);
+	download_stop_reports(s);
 	while ((link = list_pop_front(&s->queue))) {
 		p = list_entry(link, struct download_part, link);
 		if (p->arrived)
@@ -294,11 +300,12 @@ static void on_in_use(struct timer *t)
 	struct api_download *s;
 	size_t n = 0;
 
-	loop_timer_start(f->api->loop, t, CLIENT_IN_USE_MS, on_in_use);
+	loop_timer_start(f->api->loop, t, client_in_use_ms(f->api->client),
+			 on_in_use);
 	for (at = f->downloads.next; at != &f->downloads; at = next) {
 		next = at->next;
 		s = list_entry(at, struct api_download, link);
-		if (api_request_is_abandoned(s->request))
+		if (!s->grant && api_request_is_abandoned(s->request))
 			queue_fail(s, gone.code, &gone);
 		else
 			all[n++] = s->file;
@@ -307,14 +314,19 @@ static void on_in_use(struct timer *t)
 	free(all);
 }
 
-static void send_in_parts(struct api_download *s)
+static void download_start_reports(struct api_download *s)
 {
 	struct api_files *f = s->request->api->files;
 
 	if (list_empty(&f->downloads))
-		loop_timer_start(f->api->loop, &f->in_use, CLIENT_IN_USE_MS,
-				 on_in_use);
+		loop_timer_start(f->api->loop, &f->in_use,
+				 client_in_use_ms(f->api->client), on_in_use);
 	list_push_back(&f->downloads, &s->link);
+}
+
+static void send_in_parts(struct api_download *s)
+{
+	download_start_reports(s);
 	list_init(&s->queue);
 	queue_read_ahead(s);
 }
@@ -323,8 +335,11 @@ static void send_in_parts(struct api_download *s)
 
 static void on_file_sent(struct api_body_source *source)
 {
-	client_grant_put(
-		container_of(source, struct api_download, source)->grant);
+	struct api_download *s =
+		container_of(source, struct api_download, source);
+
+	download_stop_reports(s);
+	client_grant_put(s->grant);
 }
 
 /* Uses sendfile only if the range is `in_memory`; otherwise it would block the
@@ -337,12 +352,14 @@ static void send_granted(struct api_download *s, bool in_memory)
 
 	if (fd < 0) {
 		client_grant_put(s->grant);
+		s->grant = NULL;
 		send_in_parts(s);
 		return;
 	}
 	metric_add(METRIC_reads_local, 1);
 	metric_add(METRIC_bytes_local, s->d.len);
 	s->source.ended = on_file_sent;
+	download_start_reports(s);
 	download_begin_response(s);
 	api_respond_file(s->request, s->d.status, s->d.type, fd, s->d.offset,
 			 s->d.len, &s->source);

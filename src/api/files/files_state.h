@@ -50,7 +50,7 @@ struct api_files {
 	struct files_shared *shared;
 	unsigned removals; /* of abandoned uploads, in flight */
 
-	struct list downloads; /* those that use client_read() */
+	struct list downloads; /* those that are being sent */
 	struct timer in_use;   /* runs while `downloads` is not empty */
 };
 

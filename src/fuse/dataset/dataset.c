@@ -276,7 +276,8 @@ static void dataset_open(fuse_req_t req, fuse_ino_t node ATTR_UNUSED,
 static void dataset_open_file(fuse_req_t req, fuse_ino_t node,
 			      struct fuse_file_info *fi)
 {
-	const struct fs *fs = fs_of(req);
+	struct fs *fs = fs_of(req);
+	const uint64_t id = fs_id(fs, node);
 	const struct fuse_file_info reply = { .keep_cache = true,
 					      .noflush = true };
 
@@ -284,7 +285,10 @@ static void dataset_open_file(fuse_req_t req, fuse_ino_t node,
 		dataset_open(req, node, fi);
 		return;
 	}
-	audit_opens_add(fs->o.audit, req, fs_id(fs, node), fi->flags);
+	audit_opens_add(fs->o.audit, req, id, fi->flags);
+	dataset_keep_ticket(fs, id);
+	client_note_use(fs->o.client,
+			(struct client_file){ id, fs_length(fs, id) });
 	fuse_reply_open(req, &reply);
 }
 

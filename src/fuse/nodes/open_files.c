@@ -85,7 +85,7 @@ static void on_report(struct timer *t)
 	}
 	client_in_use(o->client, files, n);
 	free(files);
-	schedule_report(o, CLIENT_IN_USE_MS);
+	schedule_report(o, client_in_use_ms(o->client));
 }
 
 static void schedule_report(struct open_files *o, uint64_t delay_ms)
@@ -250,7 +250,7 @@ uint64_t open_files_add(struct open_files *o, const struct attr *a,
 	handle = ++t->last << INDEX_BITS | i;
 	atomic_store(&e->handle, handle);
 	note_open(o, a, backing);
-	schedule_report(o, CLIENT_IN_USE_MS);
+	schedule_report(o, client_in_use_ms(o->client));
 	return handle;
 }
 

@@ -128,8 +128,15 @@ static bool counts_as_open(struct fs *fs, uint64_t id, off_t off)
 			slot->id = 0;
 		return noted;
 	}
-	if (off && noted && now_ms < slot->until_ms)
+	if (off && noted && now_ms < slot->until_ms) {
+		/* This replaces the periodic report of an open file. */
+		if (now_ms + OPEN_MS - slot->until_ms >=
+		    client_in_use_ms(fs->o.client))
+			client_note_use(
+				fs->o.client,
+				(struct client_file){ id, fs_length(fs, id) });
 		return false;
+	}
 	*slot = (struct deferred_open_slot){ id, now_ms + OPEN_MS };
 	return true;
 }

@@ -58,6 +58,7 @@ bool grant_release(struct reads *reads, struct rpc_session *s, uint64_t file)
 	for (size_t i = 0; h && i < ARRAY_SIZE(ids); i++) {
 		if (!map_remove(&h->files, ids[i]))
 			continue;
+		mappings_check(reads, ids[i]);
 		store_release(reads->store, ids[i]);
 		held = true;
 	}
@@ -69,8 +70,10 @@ static void free_held(struct reads *reads, struct held *h)
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&h->files, &at)))
+	while ((slot = map_next(&h->files, &at))) {
+		mappings_check_later(reads, slot->key);
 		store_release(reads->store, slot->key);
+	}
 	map_close(&h->files);
 	free(h);
 }

@@ -89,6 +89,7 @@ static void answer_unknown(struct open_call *o, int code, const struct err *err)
 	struct open_reply reply = {
 		.length = o->file->length,
 		.complete = o->file->length == 0,
+		.report_ms = use_report_ms(reads),
 		.copies = { copies, broadcast_recommend_workers(
 					    reads->replicas, first, o->call,
 					    o->near, copies) },
@@ -309,6 +310,7 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 	struct open_reply reply = {
 		.length = st->size,
 		.complete = st->complete,
+		.report_ms = use_report_ms(reads),
 		.copies = { copies, broadcast_recommend_workers(
 					    reads->replicas, first, call,
 					    req->near, copies) },
@@ -335,6 +337,7 @@ static void on_replica(struct local_open *open, enum local_replica result)
 		.complete = result >= LOCAL_REPLICA_COPYING,
 		.replica = result,
 		.quiet = o->reads->local->quiet,
+		.report_ms = use_report_ms(o->reads),
 	};
 	struct store_file_state st;
 
@@ -377,13 +380,8 @@ static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
 static void note_open(struct reads *reads, uint64_t id,
 		      const struct store_file_state *st)
 {
-	store_touch(reads->store, id);
-	in_use_note_open(reads->fetcher, id);
+	use_note(reads, &(struct use){ .kind = USE_OPEN, .file = id });
 	history_note_open(reads->fetcher, id, st->complete, st->present > 0);
-	throttle_note_reader(reads->loads, THROTTLE_READ_MS);
-	busiest_note(reads, id);
-	scans_note_use(reads->fetcher, id);
-	hot_replicas_note_open(reads->replicas, id);
 }
 
 void reads_count_open(struct reads *reads, uint64_t id)
@@ -428,11 +426,20 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 
 /* ---- release ---- */
 
+static void note_reported(struct reads *reads, enum use_kind kind,
+			  schema_u64_array files)
+{
+	for (size_t i = 0; i < files.n; i++)
+		use_note(reads,
+			 &(struct use){ .kind = kind, .file = files.at[i] });
+}
+
 void serve_release(struct reads *reads, struct rpc_call *call,
 		   const struct release_request *req,
 		   schema_ticket_array tickets)
 {
-	struct release_reply reply = { .tickets = tickets };
+	struct release_reply reply = { .tickets = tickets,
+				       .report_ms = use_report_ms(reads) };
 	struct store_file_state st;
 	size_t i;
 
@@ -445,24 +452,17 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 	for (i = 0; i < req->ids.n; i++)
 		reply.released += grant_release(reads, rpc_call_session(call),
 						req->ids.at[i]);
-	if (req->opened.n)
-		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
-	if (req->in_use.n)
-		throttle_note_reader(reads->loads, THROTTLE_IN_USE_MS);
 	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
 		if (store_file_state(reads->store, req->opened.at[i], &st) == 0)
 			metric_add(METRIC_granted_open_bytes, st.size);
-		store_touch(reads->store, req->opened.at[i]);
-		in_use_note_open(reads->fetcher, req->opened.at[i]);
-		busiest_note(reads, req->opened.at[i]);
-		scans_note_use(reads->fetcher, req->opened.at[i]);
-		hot_replicas_note_open(reads->replicas, req->opened.at[i]);
 	}
 	for (i = 0; i < req->in_use.n; i++) {
 		in_use_renew(reads->fetcher, req->in_use.at[i]);
-		scans_note_use(reads->fetcher, req->in_use.at[i]);
 		hot_replicas_note_open(reads->replicas, req->in_use.at[i]);
 	}
+	note_reported(reads, USE_OPEN, req->opened);
+	note_reported(reads, USE_ONGOING, req->in_use);
+	note_reported(reads, USE_ONGOING, req->used);
 	rpc_reply(call, &reply);
 }

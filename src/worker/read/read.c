@@ -179,7 +179,8 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	env_hold(reads->env);
 	rpc_call_on_cancel(call, on_cancel, r);
 	if (!r->peer) {
-		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
+		use_note(reads, &(struct use){ USE_READ, store_file_id(r->id),
+					       r->offset, r->len });
 		hot_replicas_note_read(reads->replicas, reader_block(r), call);
 	}
 	list_push_back(&reads->waiting, &r->link);

@@ -15,11 +15,13 @@ void reads_init(struct reads *reads, struct worker_env *env,
 	reads->replicas = o->replicas;
 	reads->local = o->local;
 	list_init(&reads->waiting);
+	mappings_init(&reads->mappings);
 }
 
 void reads_stop(struct reads *reads)
 {
 	grants_close(reads);
+	mappings_close(&reads->mappings);
 }
 
 void reads_close(struct reads *reads)

@@ -5,6 +5,8 @@
  *	open.c     the `open` and `release` calls
  *	read.c     the `read` call
  *	grants.h   descriptors passed to clients for short-circuit reads
+ *	use.h      passes on what programs use
+ *	mappings.h files that are mapped but no longer open
  *	busiest.h  statistics of the most opened files
  *
  * Runs on the worker's loop.
@@ -16,6 +18,8 @@
 #include "worker/local/local_replicas.h"
 #include "worker/read/busiest.h"
 #include "worker/read/grants.h"
+#include "worker/read/mappings.h"
+#include "worker/read/use.h"
 #include "worker/replicas/hot_replicas.h"
 
 struct reads_options {
@@ -41,6 +45,7 @@ struct reads {
 	struct list waiting; /* calls that would exceed the limit on `bytes` */
 	bool starting;       /* A caller up the stack is starting them. */
 	struct grant_table grants;
+	struct mappings mappings;
 	struct busiest busiest;
 };
 

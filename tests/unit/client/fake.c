@@ -208,12 +208,14 @@ static void serve_release(void *role, struct rpc_call *call,
 			  const void *request)
 {
 	const struct release_request *req = request;
-	const struct release_reply reply = { .released = (uint32_t)req->ids.n };
 	struct fake_node *n = role;
+	const struct release_reply reply = { .released = (uint32_t)req->ids.n,
+					     .report_ms = n->report_ms };
 
 	n->released += (int)req->ids.n;
 	n->opened_again += (int)req->opened.n;
 	n->in_use += (int)req->in_use.n;
+	n->used += (int)req->used.n;
 	rpc_reply(call, &reply);
 }
 

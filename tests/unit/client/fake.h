@@ -29,7 +29,8 @@ struct fake_node {
 	int refused;         /* reads, for want of a copy */
 	int calls, opens, reads, explained, released, cancelled, lost;
 	int opened_again;     /* files, as told */
-	int in_use;           /* the same */
+	int in_use, used;     /* the same */
+	uint32_t report_ms;   /* in the reply to `release` */
 	uint64_t sequence[8]; /* of mounts that came */
 	int mounts;
 	struct rpc_call *held;

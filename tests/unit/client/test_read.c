@@ -221,6 +221,39 @@ static void say_in_use(void)
 	assert_in_range(ranked, 0, 100);
 }
 
+static void short_opens_are_reported_to_all_homes_once(void **state ATTR_UNUSED)
+{
+	const struct fake_node *w = f.fake.worker;
+
+	f.fake.n_workers = 3;
+	for (unsigned i = 0; i < 10; i++)
+		assert_int_equal(open_id(5), 0);
+	fake_run(&f.fake, 3 * CLIENT_IN_USE_MS);
+	assert_true(w[0].used == 1 && w[1].used == 1 && w[2].used == 1);
+}
+
+static void reads_from_a_grant_are_reported_once(void **state ATTR_UNUSED)
+{
+	assert_int_equal(open_id(FAKE_GRANTED), 0);
+	read_and_compare(FAKE_GRANTED, 0, 10, 10);
+	read_and_compare(FAKE_GRANTED, 10, 10, 10);
+	fake_run(&f.fake, 3 * CLIENT_IN_USE_MS);
+	assert_int_equal(fake_reads(&f.fake), 0);
+	assert_int_equal(f.fake.worker[0].used, 1);
+}
+
+static void the_shortest_report_interval_applies(void **state ATTR_UNUSED)
+{
+	f.fake.n_workers = 3;
+	read_and_compare(5, 0, 10 * FAKE_BLOCK, 10 * FAKE_BLOCK);
+	f.fake.worker[1].report_ms = 250;
+	say_in_use();
+	assert_int_equal(client_in_use_ms(f.fake.client), 250);
+	f.fake.worker[1].report_ms = 0; /* as from release 0.3.0 */
+	say_in_use();
+	assert_int_equal(client_in_use_ms(f.fake.client), CLIENT_IN_USE_MS);
+}
+
 static void all_workers_are_soon_told_of_a_long_file(void **state ATTR_UNUSED)
 {
 	const struct fake_node *w = f.fake.worker;
@@ -731,6 +764,9 @@ TEST_MAIN(TEST_WITH(what_a_copy_lacks_is_read_at_home),
 	  TEST_WITH(an_open_without_a_grant_is_still_told),
 	  TEST_WITH(an_open_does_not_fail_for_want_of_a_worker),
 	  TEST_WITH(an_idle_grant_is_let_go_when_asked),
+	  TEST_WITH(short_opens_are_reported_to_all_homes_once),
+	  TEST_WITH(reads_from_a_grant_are_reported_once),
+	  TEST_WITH(the_shortest_report_interval_applies),
 	  TEST_WITH(a_grant_in_use_is_let_go_after_use),
 	  TEST_WITH(a_lost_worker_takes_its_grants_along),
 	  TEST_WITH(a_second_address_serves_until_the_first_does),

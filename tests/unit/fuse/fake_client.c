@@ -344,6 +344,16 @@ void client_run(struct client *c, struct cluster_call *call,
 	loop_timer_start(c->loop, &f->timer, 0, on_call);
 }
 
+uint64_t client_in_use_ms(const struct client *c ATTR_UNUSED)
+{
+	return CLIENT_IN_USE_MS;
+}
+
+void client_note_use(struct client *c ATTR_UNUSED,
+		     struct client_file file ATTR_UNUSED)
+{
+}
+
 void client_in_use(struct client *c ATTR_UNUSED,
 		   const struct client_file *files ATTR_UNUSED,
 		   size_t n ATTR_UNUSED)

@@ -70,6 +70,10 @@ check_PROGRAMS += %D%/test_open
 check_PROGRAMS += %D%/test_stale_versions
 %C%_test_stale_versions_SOURCES = %D%/test_stale_versions.c $(SERVE_FIXTURE)
 %C%_test_stale_versions_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_use
+%C%_test_use_SOURCES = %D%/test_use.c $(SERVE_FIXTURE)
+%C%_test_use_LDFLAGS = -Wl,--wrap=use_note
+%C%_test_use_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_explain
 %C%_test_explain_SOURCES = %D%/test_explain.c $(SERVE_FIXTURE)
 %C%_test_explain_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

@@ -192,6 +192,21 @@ static void reports_skip_foreign_files(void **state ATTR_UNUSED)
 		assert_int_equal(fetcher->in_use.opens[i].file, 0);
 }
 
+static void a_report_of_use_needs_a_ticket(void **state ATTR_UNUSED)
+{
+	const uint64_t own = ticket_for(&alice, TICKET_READ, 2);
+	const struct loads *loads = &f.nodes[0].worker->loads;
+	struct release_reply reply;
+
+	for (uint64_t id = 1; id <= 2; id++) {
+		const struct release_request req = { .used = SHOWS(id),
+						     .tickets = SHOWS(own) };
+
+		assert_int_equal(CALL(release, &req, &reply), 0);
+		assert_int_equal(throttle_has_readers(loads), id == 2);
+	}
+}
+
 static void a_huge_report_is_refused(void **state ATTR_UNUSED)
 {
 	static const uint64_t ids[500000];
@@ -379,6 +394,7 @@ TEST_MAIN(GUARD_TEST(a_ticket_is_for_one_file_and_right),
 	  GUARD_TEST(a_worker_without_keys_accepts_none),
 	  GUARD_TEST(a_ticket_ends_with_its_key),
 	  GUARD_TEST(reports_skip_foreign_files),
+	  GUARD_TEST(a_report_of_use_needs_a_ticket),
 	  GUARD_TEST(a_huge_report_is_refused),
 	  GUARD_TEST(a_grant_is_read_only), GUARD_TEST(a_draft_needs_tickets),
 	  GUARD_TEST(a_draft_is_only_for_its_writer),

@@ -7,4 +7,5 @@ check_PROGRAMS += %D%/test_download
 %C%_test_download_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=client_open \
 	-Wl,--wrap=client_grant_open -Wl,--wrap=client_grant_get \
 	-Wl,--wrap=client_read -Wl,--wrap=client_read_cancel \
-	-Wl,--wrap=client_in_use -Wl,--wrap=client_run
+	-Wl,--wrap=client_in_use -Wl,--wrap=client_in_use_ms \
+	-Wl,--wrap=client_run

@@ -75,6 +75,11 @@ WRAP(void, client_read_cancel, struct client_read *read)
 	read->err.code = -ECANCELED;
 }
 
+WRAP(uint64_t, client_in_use_ms, const struct client *c ATTR_UNUSED)
+{
+	return CLIENT_IN_USE_MS;
+}
+
 WRAP(void, client_in_use, struct client *c ATTR_UNUSED,
      const struct client_file *files, size_t n)
 {
