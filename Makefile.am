@@ -40,7 +40,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 
 # Benches, see doc/development/HACKING.md; nothing is measured by make check.
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
-#              [PROFILE=1] [STORAGES=NAME,...]
+#              [PROFILE=1] [STORAGES=NAME,...] [WORKLOADS=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
 # bench-readme measures the tables of doc/performance.md and README.md, and writes
 # them there.
@@ -48,6 +48,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	--program ./acached --out bench-results $${QUICK:+--size=quick} \
 	$${PROFILE:+--profile} $${STORAGES:+"--storages=$$STORAGES"} \
+	$${WORKLOADS:+--workloads=$$WORKLOADS} \
 	$${NODES:+--nodes=$$NODES} $${FILES:+--files=$$FILES} \
 	$${MASTERS:+--masters=$$MASTERS} $${EVENTS:+--events=$$EVENTS} \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}

@@ -2,7 +2,7 @@
 
 --published runs the benchmarks of PLAN, and only their main rows.  --readme
 replaces the text between `<!-- bench: NAME... -->` and `<!-- bench: end -->`
-with the tables of those benchmarks.  The name `headline` stands for a summary.
+with the tables of those benchmarks.  SUMMARIES has further names.
 """
 
 import glob
@@ -10,7 +10,6 @@ import json
 import os
 import re
 import sys
-import textwrap
 
 import report
 from measure import best_of, pick, rate
@@ -23,8 +22,11 @@ SYSTEMS = {"systems": ["native", "acached", "alluxio", "juicefs",
                        "mountpoint-s3", "geesefs"]}
 # For the benchmarks that alternate between their cases within a round.
 ONE_ROUND = {"size": "quick", "rounds": 1}
-# Options by benchmark.  All of them together may take 40 minutes on two cores.
-PLAN = {"small": SYSTEMS, "latency": SYSTEMS, "big": SYSTEMS,
+# Options by benchmark.  All of them together may take an hour on two cores.
+PLAN = {"workloads": {"systems": [
+            "direct S3", "acached 0.3.0", "native", "acached", "juicefs",
+            "mountpoint-s3", "geesefs"]},
+        "small": SYSTEMS, "latency": SYSTEMS, "big": SYSTEMS,
         "listing": SYSTEMS, "epochs": SYSTEMS, "writing": SYSTEMS,
         "mlperf": {"systems": ["native", "acached"]},
         "storages": {"size": "quick"}, "mountpoint": {},
@@ -34,8 +36,6 @@ PLAN = {"small": SYSTEMS, "latency": SYSTEMS, "big": SYSTEMS,
 
 BLOCK = re.compile(
     r"(<!-- bench: (?!end)([\w ]+) -->\n).*?(<!-- bench: end -->)", re.S)
-# The benchmarks in which the headline looks for rows that a rival wins.
-HEADLINE = ("epochs", "small", "latency", "big", "listing", "writing")
 
 
 def our_rows(result):
@@ -45,20 +45,23 @@ def our_rows(result):
             yield row, {k: row.get(k) for k in result["keys"] if k != "system"}
 
 
-def epochs_table(result):
-    def speed(row):
-        return report.with_spread(result, row, "%.0f" % row["per s"]) \
-            if row else ""
+def headline(results):
+    def seconds(system, state):
+        row = pick(rows, system=system, case="%s, %s" % (workload, state))
+        return "%.2f" % row["seconds"] if row else ""
 
-    rows, lines = result["rows"], []
-    for ours, case in our_rows(result):
-        other = best_of(rows, RIVALS.keys() - {"alluxio"}, **case)
+    rows, lines = results[0]["rows"], []
+    for workload in dict.fromkeys(r["case"].partition(", ")[0] for r in rows):
+        rival = best_of(rows, RIVALS, case=workload + ", cold")
         lines.append({
-            "PyTorch epoch, samples/s": ours["case"], "acached": speed(ours),
-            "Alluxio": speed(pick(rows, system="alluxio", **case)),
-            "best other rival":
-                "%s: %s" % (other["system"], speed(other)) if other else "",
-            "local files": speed(pick(rows, system="native", **case))})
+            "seconds per epoch": workload,
+            "first epoch": seconds("acached", "cold"),
+            "first, cache full": seconds("acached", "cold in a full cache"),
+            "second epoch": seconds("acached", "warm"),
+            "direct S3": seconds("direct S3", "cold"),
+            "best rival, first epoch":
+                "%(seconds).2f (%(system)s)" % rival if rival else "",
+            "local files": seconds("native", "warm")})
     return report.table(lines)
 
 
@@ -74,17 +77,15 @@ def lost_rows(results):
                     "faster rival": best["system"],
                     "acached ÷ rival": "%.2f" % (rate(ours) / rate(best))})
     if not lines:
-        return "No rival was faster in any row of the benchmarks.\n"
-    return "A rival was faster in these rows of the benchmarks:\n\n" + \
+        return "No rival was faster in any row of the other benchmarks.\n"
+    return "A rival was faster in these rows of the other benchmarks:\n\n" + \
         report.table(lines)
 
 
-def headline(results):
-    epochs = results[0]
-    return "\n".join(part for part in (
-        "A cold epoch reads from S3, with 20 ms of latency.\n",
-        epochs_table(epochs), report.rough_note(epochs), lost_rows(results),
-        textwrap.fill(report.about(epochs), 100) + "\n") if part)
+# name: (the function that formats it, the benchmarks that it needs)
+SUMMARIES = {"headline": (headline, ("workloads",)),
+             "losses": (lost_rows, ("epochs", "small", "latency", "big",
+                                    "listing", "writing"))}
 
 
 def load(out):
@@ -103,12 +104,11 @@ def write(path, out):
 
     def replace(block):
         begin, label, end = block.groups()
-        names = HEADLINE if label == "headline" else label.split()
+        formatter, names = SUMMARIES.get(label, (report.short, label.split()))
         if absent := [name for name in names if name not in results]:
             print("bench: %s keeps its tables of %s: this commit has no result "
                   "of %s" % (path, label, ", ".join(absent)), file=sys.stderr)
             return block.group()
-        formatter = headline if label == "headline" else report.short
         return "%s\n%s\n%s" % (begin, formatter([results[n] for n in names]),
                                end)
 

@@ -61,6 +61,9 @@ class System:
     divisor = 1     # a slow system reads data sets that are so much smaller
     writes = True   # whether writing is measured
     write_delay_s = 1  # after which it has begun to write to S3, or goes on
+    limits_cache = False  # whether it obeys `cache_mb`
+    cache_mb = None  # the size of its cache from the next start on
+    idle_s = 0  # with `cache_mb`, the time after which unused data is idle
 
     def __init__(self, world):
         self.world = world
@@ -110,6 +113,10 @@ class System:
 
     def write_back(self):
         """Returns when all is in S3, if it can be told to."""
+
+    def cache_options(self, *options):
+        """`options` with the size filled in, if the cache is to be limited."""
+        return [o.format(mb=self.cache_mb) for o in options if self.cache_mb]
 
     def prepare(self, data):
         """Before it is started for the first time."""
@@ -211,6 +218,16 @@ class Raw(System):
     rival = False
 
 
+class Direct(System):
+    """A library reads S3 itself."""
+
+    name = "direct S3"
+    rival = False
+
+    def start(self, data):
+        self.top = "s3://" + data.bucket
+
+
 class Native(System):
     name = "native"
     cold = rival = restarts = False
@@ -238,14 +255,13 @@ class Acached(System):
     rival = False
     write_delay_s = 0
     write_options = "writable"
-
-    @classmethod
-    def missing(cls):
-        return None
+    limits_cache = True
+    idle_s = 2.5
+    limits = ("--set=worker.capacity={mb}M", "--set=worker.idle-time=2s")
 
     def start(self, data):
         self.start_with("--ufs", "s3://" + data.bucket, *acached.s3_options(
-            self.world.relay.endpoint),
+            self.world.relay.endpoint), *self.cache_options(*self.limits),
             *([] if self.read_only else ["-o", self.write_options]))
 
     def write_back(self):
@@ -255,7 +271,9 @@ class Acached(System):
         """It has no state, and nothing of it runs yet."""
         self.destroy()
         remove(self.dir)
-        self.cluster = LocalCluster(self.dir.rstrip("/"), self.world.program)
+        self.cluster = LocalCluster(
+            self.dir.rstrip("/"),
+            shutil.which(self.program) if self.program else self.world.program)
         self.mark = self.cluster.mark
         self.cache = self.cluster.state
         return self.cluster
@@ -292,6 +310,13 @@ class Acached(System):
     def part_of(self, pid):
         argv = acached.argv_of(pid)
         return argv and self.cluster.role_of(pid, argv) or "supervisor"
+
+
+class PreviousRelease(Acached):
+    name = "acached 0.3.0"
+    program = "acached-0.3.0"
+    idle_s = 0
+    limits = Acached.limits[:1]
 
 
 class OtherHost:
@@ -380,11 +405,13 @@ class Rclone(System):
     name = "rclone"
     program = "rclone"
     write_delay_s = 7
+    limits_cache = True
 
     def serve(self):
         self.spawn("rclone", "mount", "bench:" + self.bucket, self.mountpoint,
                    "--config", "/dev/null", "--cache-dir", self.cache,
                    "--vfs-cache-mode", "full", *self.read_only,
+                   *self.cache_options("--vfs-cache-max-size={mb}M"),
                    **self.remote(self.world.relay.endpoint))
         self.wait_mounted()
 
@@ -401,11 +428,13 @@ class Rclone(System):
 class MountS3(System):
     name = "mountpoint-s3"
     program = "mount-s3"
+    limits_cache = True
 
     def serve(self):
         self.spawn("mount-s3", self.bucket, self.mountpoint, "--foreground",
                    *self.read_only, "--cache", self.cache, "--force-path-style",
                    "--maximum-throughput-gbps", "10",  # else it asks EC2
+                   *self.cache_options("--max-cache-size={mb}"),
                    "--endpoint-url", self.world.relay.endpoint,
                    AWS_ACCESS_KEY_ID=rgw.ACCESS_KEY,
                    AWS_SECRET_ACCESS_KEY=rgw.SECRET_KEY,
@@ -431,6 +460,7 @@ class JuiceFS(System):
 
     name = "juicefs"
     program = "juicefs"
+    limits_cache = True
     write_delay_s = 0
 
     def prepare(self, data):
@@ -462,12 +492,14 @@ class JuiceFS(System):
     def serve(self):
         # Without --hide-internal, the root has four control files.
         self.spawn("juicefs", "mount", "--cache-dir", self.cache,
+                   *self.cache_options("--cache-size={mb}"),
                    "--hide-internal", "--no-usage-report", "--metrics",
                    "127.0.0.1:0", "sqlite3://" + self.names, self.mountpoint)
         self.wait_mounted()
 
 
 ALL = (Native, Acached, Alluxio, S3fs, Rclone, JuiceFS, MountS3, Geesefs)
+BASELINES = (Direct, PreviousRelease)
 # The other systems cannot read from the cache of another host.
 REMOTE = (RemoteAcached, RemoteAlluxio)
 RIVALS = {cls.name: cls for cls in ALL if cls.rival}

@@ -22,6 +22,8 @@ DROP = "/proc/sys/vm/drop_caches"
 READER_S = 300
 MIB = 1 << 20
 PART = 8 * MIB
+WORKLOADS = ("training", "pictures", "WebDataset", "np.memmap", "pyarrow",
+             "DuckDB", "Zarr", "sparse-Zarr", "HDF5", "zip", "os.walk")
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__)))))
 
@@ -44,6 +46,9 @@ SIZES = {name: {n: of[i] for n, of in {
     "load_ms": (3000, 1000, 100),
     # every nth of 6,882 pictures
     "picture_step": (12, 16, 60),
+    # for `workloads`: which of them (none means all), and records of 64 KiB
+    "workloads": ((), (), ()), "records": (1024, 512, 32),
+    "trained_pictures": (9600, 2400, 64), "full_cache_mb": (320, 160, 32),
     # steps of emulated training, and the size of a sample of U-Net3D
     "retinanet_cold_steps": (48, 32, 1), "retinanet_warm_steps": (64, 64, 2),
     "unet_cold_steps": (2, 1, 1), "unet_warm_steps": (16, 12, 2),
@@ -188,9 +193,13 @@ class DataSet:
 
     def copy(self, source):
         for n in self.names:
-            to = os.path.join(self.top, n)
-            shutil.copyfile(os.path.join(source, n), to)
-            self.bytes += os.path.getsize(to)
+            shutil.copyfile(os.path.join(source, n), os.path.join(self.top, n))
+        return self.adopt()
+
+    def adopt(self):
+        """Uploads the files that the caller has written below `top`."""
+        self.bytes = sum(os.path.getsize(os.path.join(self.top, n))
+                         for n in self.names)
         return self.upload()
 
     def signed(self, method):

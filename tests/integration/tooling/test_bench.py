@@ -12,6 +12,7 @@ import subprocess
 import sys
 
 import acached
+import clients
 import hosts
 import pytest
 import storages
@@ -143,6 +144,17 @@ def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     raw, = rows_of(result, system="raw GETs",
                    case="RetinaNet, cold (20 ms S3 latency)")
     assert raw["seconds"] > 24 * 0.02
+
+
+@pytest.mark.skipif(not os.path.exists(clients.home("workloads/versions")),
+                    reason="needs contrib/install-deps --bench")
+def test_real_libraries_are_compared_with_direct_s3(tmp_path):
+    result = run_tiny("workloads", tmp_path, "--systems", "acached,direct S3")
+    assert len(rows_of(result, system="direct S3")) == 10
+    assert len(rows_of(result, system="acached")) == 43
+    for row in result["rows"]:
+        assert (row["MB fetched"] > 0) == (
+            "cold" in row["case"] and "os.walk" not in row["case"]), row
 
 
 def test_weights_are_loaded_beside_a_download(tmp_path):

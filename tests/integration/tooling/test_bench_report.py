@@ -45,13 +45,23 @@ def test_tables_show_the_spread_and_flag_rough_rows():
         assert "† Measured for less" in report.full(rough)
 
 
-def test_the_headline_names_lost_rows_and_mixes_no_commits(tmp_path):
+def test_the_headline_has_each_workload_with_its_best_rival():
+    rows = [{"case": "zip, " + state, "system": system, "seconds": seconds,
+             "per s": 1 / seconds} for system, state, seconds in (
+        ("acached", "cold", 3), ("acached", "warm", 2), ("native", "warm", 1),
+        ("direct S3", "cold", 4), ("geesefs", "cold", 6),
+        ("juicefs", "cold", 5), ("geesefs", "warm", 0.5))]
+    assert publish.headline([{"rows": rows}]).endswith(
+        "|\n| zip | 3.00 |  | 2.00 | 4.00 | 5.00 (juicefs) | 1.00 |\n")
+
+
+def test_the_readme_names_lost_rows_and_mixes_no_commits(tmp_path):
     def save(age, result):
         path = tmp_path / (result["bench"] + ".json")
         path.write_text(json.dumps(result))
         os.utime(path, (0, 100 - age))
 
-    for name in publish.HEADLINE:
+    for name in publish.SUMMARIES["losses"][1]:
         save(0, result_of(name, {
             "acached": [100.0] * 3, "alluxio": [10.0] * 3,
             "juicefs": [50.0] * 3,
@@ -59,11 +69,10 @@ def test_the_headline_names_lost_rows_and_mixes_no_commits(tmp_path):
     save(1, result_of("tls", {"acached": [1.0]}, commit="older"))
     kept = "<!-- bench: tls -->\nkept\n<!-- bench: end -->\n"
     page = tmp_path / "page.md"
-    page.write_text("<!-- bench: headline -->\nstale\n<!-- bench: end -->\n" +
+    page.write_text("<!-- bench: losses -->\nstale\n<!-- bench: end -->\n" +
                     kept)
     publish.write(page, tmp_path)
     text = page.read_text()
-    assert "| cold | 100 (±0 %) | 10 (±0 %) | juicefs: 50 (±0 %) |" in text
     assert "| big | cold | geesefs | 0.50 |" in text and "| small |" not in text
     assert "stale" not in text and text.endswith(kept)
 
@@ -75,4 +84,4 @@ def test_the_published_benchmarks_are_those_that_the_pages_show():
                     for name in block[1].split()]
 
     assert sorted(names_in("doc/performance.md")) == sorted(publish.PLAN)
-    assert names_in("README.md") == ["headline"]
+    assert names_in("README.md") == ["headline", "losses"]

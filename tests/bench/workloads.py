@@ -1,0 +1,189 @@
+"""Benchmarks whole epochs of real libraries, with 20 ms of latency to S3.
+
+readers/formats.py has the workloads, except `training`, which is
+examples/train.py.  Each runs with an empty cache, and with one that is full of
+another data set.  A release takes part as a baseline if its program is in $PATH
+(systems.PreviousRelease)."""
+
+import itertools
+import os
+import shutil
+import time
+import types
+
+import acached
+import clients
+import systems
+from mainjob import PICTURES, is_usable
+from measure import Passes, best_of, in_turns, medians, pick, ratio, target
+from python_reader import PythonReader
+from readtree import files_of
+from settle import settle
+from world import MIB, WORKLOADS, DataSet, Problem
+
+TITLE = "An epoch of real libraries: time, requests to S3, MB fetched"
+KEYS = ("case", "system")
+MS = 20
+BUCKET = "workloads"
+TRAINING = "training"
+COLD, WARM = "cold", "warm"
+FULL_COLD, FULL_WARM = "cold in a full cache", "warm in a full cache"
+LOADED = "cold beside fs load"
+FILLER_BYTES = MIB // 2
+
+
+def case_of(workload, state):
+    return "%s, %s" % (workload, state)
+
+
+class Bench:
+    def __init__(self, world, formats, trainer):
+        self.world, self.formats, self.trainer = world, formats, trainer
+        self.workloads = world.sizes.workloads or WORKLOADS
+        self.top = world.path("native", BUCKET)
+        self.pictures = types.SimpleNamespace(
+            top=self.top, list=world.path("training.list"))
+        self.filler = world.path("filler.list")
+        self.checksums, self.rows = {}, []
+        self.create_filler()
+        for workload in self.workloads:
+            self.create(workload)
+        self.data = world.data(BUCKET, files_of(self.top), DataSet.adopt)
+
+    def create_filler(self):
+        """A data set that is a fifth larger than the cache."""
+        n = self.world.sizes.full_cache_mb * MIB * 6 // 5 // FILLER_BYTES
+        os.makedirs(os.path.join(self.top, "filler"))
+        DataSet.write(self.filler, ["filler/%d" % i for i in range(n)])
+        self.world.read("make", self.top, self.filler, FILLER_BYTES,
+                        json_out=False)
+
+    def create(self, workload):
+        self.world.say("creating the data set of " + workload)
+        if workload != TRAINING:
+            self.epoch(workload, self.top, create=True)
+            return
+        usable = [n for n in files_of(PICTURES)
+                  if is_usable(os.path.join(PICTURES, n))]
+        names = []
+        for i, source in zip(range(self.world.sizes.trained_pictures),
+                             itertools.cycle(usable)):
+            names.append("%s/%d.png" % (source.partition("/")[0], i))
+            shutil.copyfile(os.path.join(PICTURES, source), self.world.path(
+                "native", BUCKET, TRAINING, names[-1]))
+        DataSet.write(self.pictures.list, names)
+
+    def epoch(self, workload, top, **more):
+        top = os.path.join(top, workload)
+        if workload == TRAINING:
+            return self.trainer.read(self.pictures, top=top, seed=1)
+        got = self.formats.read(
+            self.pictures, workload=workload, top=top, **more,
+            records=self.world.sizes.records,
+            endpoint=self.world.relay.endpoint)
+        if got["checksum"] != self.checksums.setdefault(workload,
+                                                        got["checksum"]):
+            raise Problem("%s differs from the local files" % top)
+        return got
+
+    def measure(self, system, workload, state):
+        def action():
+            if state == LOADED:
+                system.cluster.fs("load", "--async", "/" + workload)
+            return self.epoch(workload, system.top)
+
+        case, passes = case_of(workload, state), Passes(system)
+        if system.cold and state in (WARM, FULL_WARM) and workload != "os.walk":
+            # The reader's page cache would hide what the system has not kept.
+            acached.forget_pages(system.top, [
+                n for n in self.data.names if n.startswith(workload + "/")])
+        settle(self.world, system)
+        with self.world.relay.delayed(MS):
+            passes.run(self.world, case, action)
+        row = {"case": case, "system": system.name, **passes.row(),
+               "requests": sum(passes.group("requests").values()),
+               "MB fetched": passes.used["bytes", "get"] / 1e6}
+        self.rows.append(row)
+        self.world.say("%s, %s: %s" % (system.name, case, shown(row)))
+
+    def start(self, system, full=False):
+        system.cache_mb = self.world.sizes.full_cache_mb if full else None
+        system.start(self.data)
+        if full:
+            self.world.read("files", system.top, self.filler, 4, 1, 1)
+            time.sleep(system.idle_s)
+
+    def run_format(self, system, workload):
+        self.start(system)
+        if system.cold:
+            self.measure(system, workload, COLD)
+        if not isinstance(system, systems.Direct):
+            self.measure(system, workload, WARM)
+        if system.limits_cache:
+            self.start(system, full=True)
+            self.measure(system, workload, FULL_COLD)
+            self.measure(system, workload, FULL_WARM)
+
+    def run_training(self, system):
+        """Only first epochs, since each takes up to a minute."""
+        states = (COLD, FULL_COLD, LOADED) if system.name == "acached" else \
+            (COLD if system.cold else WARM,)
+        for state in states:
+            self.start(system, full=state == FULL_COLD)
+            self.measure(system, TRAINING, state)
+
+    def run(self):
+        world = self.world
+        found = [cls(world) for cls in systems.available(
+            world, systems.BASELINES + systems.ALL)]
+        for workload in self.workloads:
+            if workload == TRAINING:
+                in_turns(world, [s for s in found
+                                 if not isinstance(s, systems.Direct)],
+                         lambda _, s: self.run_training(s), rounds=1)
+            else:
+                in_turns(world, found,
+                         lambda _, s, w=workload: self.run_format(s, w))
+        return [{**r, "shown": shown(r)} for r in medians(self.rows, KEYS)]
+
+
+def shown(row):
+    return "%.2f s" % row["seconds"] + (
+        ", %d, %.0f MB" % (row["requests"], row["MB fetched"])
+        if row["requests"] else "")
+
+
+def targets_of(rows, ours):
+    case = ours["case"]
+    workload, state = case.split(", ")
+    cold = case_of(workload, COLD)
+
+    def time_of(system, their_case, limit):
+        return target("× time of " + system.name, ratio(
+            ours, pick(rows, system=system.name, case=their_case), "seconds"),
+            limit, True, case=case)
+
+    yield time_of(systems.PreviousRelease, case, 1.1)
+    if state in (WARM, FULL_WARM):
+        yield target("MB fetched", ours["MB fetched"], 0, True, case=case)
+    elif workload != TRAINING:
+        yield time_of(systems.Direct, cold, 1.2)
+    elif state != LOADED:
+        yield target("× rate beside fs load", ratio(ours, pick(
+            rows, case=case_of(workload, LOADED)), "per s"), 0.85, case=case)
+        yield target("× best rival", ratio(ours, best_of(
+            rows, systems.RIVALS, case=cold), "per s"), 1.7, case=case)
+
+
+def bench(world):
+    python = clients.home("workloads/env/bin/python")
+    if not os.path.exists(python):
+        raise Problem("%s is missing: install micromamba, and run "
+                      "contrib/install-deps --bench" % python)
+    with PythonReader(world, "formats.py",
+                      lambda argv: [python, *argv[1:]]) as formats, \
+            PythonReader(world, "epoch.py") as trainer:
+        formats.env.update(systems.LOCAL)
+        rows = Bench(world, formats, trainer).run()
+    return rows, [t for r in rows if r["system"] == "acached"
+                  for t in targets_of(rows, r)]
