@@ -192,7 +192,10 @@ class MainJob:
     def start_acached(self) -> None:
         say("starting acached --role=master,worker,fuse")
         self.serve()
-        self.run("fs", "mount", "/s3", "s3://" + BUCKET,
+        self.mount()
+
+    def mount(self, *options: str) -> None:
+        self.run("fs", "mount", "/s3", "s3://" + BUCKET, *options,
                  *acached.s3_options(self.proxy.endpoint),
                  "--state", self.state)
 
@@ -273,11 +276,12 @@ class MainJob:
 
     # the job itself
 
-    def train(self, epochs: int) -> list[Epoch]:
+    def train(self, epochs: int, compare: bool = True) -> list[Epoch]:
         """Runs train.py, and returns its lines of JSON as dicts."""
         argv = [sys.executable, os.path.join(HERE, "train.py"), self.data,
-                "--epochs", str(epochs), "--compare", self.copy, "--counts",
-                "http://127.0.0.1:%d" % self.proxy.control_port]
+                "--epochs", str(epochs), "--counts",
+                "http://127.0.0.1:%d" % self.proxy.control_port,
+                *(["--compare", self.copy] if compare else [])]
         results = []
         with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True,
                               preexec_fn=die_with_parent) as p:
@@ -292,6 +296,13 @@ class MainJob:
         if status:
             raise Problem("the training failed (exit code %d)" % status)
         return results
+
+    def train_without_preloading(self) -> Epoch:
+        """Unmounting the bucket removes its files from the cache."""
+        self.run("fs", "unmount", "/s3", "--state", self.state)
+        self.mount("--option", "acached.preload=false")
+        self.remount()
+        return {**self.train(1, compare=False)[0], "epoch": "no preload"}
 
     def verify(self) -> None:
         """Compares every byte of every file with its source."""
@@ -353,11 +364,15 @@ def run(job: MainJob, args: argparse.Namespace) -> None:
         return
     say("training through %s" % job.data)
     results = job.train(3)
-    show_table(results)
     judge(results)
     job.verify()
     judge([results[0], {"epoch": "the comparison", "samples": len(job.names),
                         "s3": job.proxy.counts()}])
+    say("for comparison: epoch 1 again, with an empty cache and no preloading")
+    plain = job.train_without_preloading()
+    show_table([plain, *results])
+    say("preloading made epoch 1 %.1f times as fast" %
+        (plain["seconds"] / results[0]["seconds"]))
     say("epochs 2 and 3 read nothing from S3, and every byte was right")
 
 
