@@ -103,7 +103,8 @@ struct activity_reply activity_points(
 {
 	const uint64_t end =
 		now_ms > FINAL_MS ? (now_ms - FINAL_MS) / ACTIVITY_STEP_MS : 0;
-	struct activity_reply reply = { { points, 0 }, end * ACTIVITY_STEP_MS };
+	struct activity_reply reply = { .points = { points, 0 },
+					.end_ms = end * ACTIVITY_STEP_MS };
 	uint64_t step = end > ACTIVITY_POINTS ? end - ACTIVITY_POINTS : 1;
 	const struct activity_slot *s;
 

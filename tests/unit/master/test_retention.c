@@ -214,7 +214,9 @@ static void freeing_the_cache_keeps_drafts(void **state ATTR_UNUSED)
 	assert_still_staged(&w);
 	for (int stale = 0; stale < 2; stale++)
 		ask(1, RPC_WORKER_METHOD(drop),
-		    &(struct drop_request){ { &w.id, 1 }, stale }, NULL, 0);
+		    &(struct drop_request){ .ids = { &w.id, 1 },
+					    .stale = stale },
+		    NULL, 0);
 	run(20000);
 	assert_still_staged(&w);
 	set_rule(GIVEN_TTL, (struct rules){ .ttl_delete = true }, 1000);

@@ -136,11 +136,11 @@ static void drop_at_home(uint64_t id, bool stale)
 {
 	struct drop_reply reply;
 
-	assert_int_equal(
-		call_worker(HOME, RPC_WORKER_METHOD(drop),
-			    &(struct drop_request){ { &id, 1 }, stale }, &reply,
-			    sizeof(reply)),
-		0);
+	assert_int_equal(call_worker(HOME, RPC_WORKER_METHOD(drop),
+				     &(struct drop_request){ .ids = { &id, 1 },
+							     .stale = stale },
+				     &reply, sizeof(reply)),
+			 0);
 }
 
 static void revoke_and_wait(void)
