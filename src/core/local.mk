@@ -48,6 +48,7 @@ libcore_a_SOURCES += %D%/namespace/change.c
 libcore_a_SOURCES += %D%/namespace/check.c
 libcore_a_SOURCES += %D%/policy/replicas.c %D%/policy/replicas.h
 libcore_a_SOURCES += %D%/policy/sightings.c %D%/policy/sightings.h
+libcore_a_SOURCES += %D%/policy/access_pattern.c %D%/policy/access_pattern.h
 libcore_a_SOURCES += %D%/namespace/dedup.c
 libcore_a_SOURCES += %D%/namespace/dir_time.c
 libcore_a_SOURCES += %D%/namespace/entries.c

@@ -14,7 +14,7 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 	fetcher->o = *o;
 	files_init(fetcher);
 	info_cache_init(&fetcher->infos, env, &o->info_space);
-	list_init(&fetcher->streams.all);
+	readahead_init(fetcher);
 	in_use_init(fetcher);
 	fetches_open(fetcher);
 	prefetch_open(fetcher);
@@ -23,6 +23,7 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 void fetcher_forget_files(struct fetcher *fetcher)
 {
 	files_forget(fetcher);
+	readahead_forget(fetcher);
 	in_use_forget(fetcher);
 }
 
@@ -35,6 +36,7 @@ void fetcher_stop_readahead(struct fetcher *fetcher)
 
 void fetcher_close(struct fetcher *fetcher)
 {
+	readahead_close(fetcher);
 	files_close(fetcher);
 	info_cache_close(&fetcher->infos);
 	in_use_close(fetcher);

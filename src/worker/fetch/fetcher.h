@@ -9,7 +9,7 @@
  *	sources.h          choice of a peer, a draft or the storage
  *	broadcast_fetch.h  receiving in a chain broadcast
  *	draft_reader.h     reading bytes that are not persisted yet
- *	readahead.h        read-ahead, with streams.h and weights.h
+ *	readahead.h        read-ahead, with streams.h and sweep.h
  *	prefetch.h         read-ahead that a client requests
  *	scans.h            rate limit for data sets over their quota
  *	in_use.h           old versions that clients still have open
@@ -68,7 +68,7 @@ struct fetcher {
 	struct file_table files;
 	struct info_cache infos;
 	struct fetches fetches;
-	struct read_end read_ends[READ_ENDS]; /* hashed by file and offset */
+	struct readahead readahead;
 	struct streams streams;
 	struct prefetch_queue prefetch;
 	struct scans scans;

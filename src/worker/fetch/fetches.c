@@ -199,6 +199,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	fetch_get(fetch);
 	fetch->state = FETCH_KEPT;
 	fetch->outcome = outcome;
+	streams_note_outcome(fetch, false);
 	list_remove(&fetch->queue);
 	list_push_back(&all->kept, &fetch->queue);
 	all->kept_bytes += fetch->len;
@@ -212,9 +213,10 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 
 /* ---- starting a fetch ---- */
 
-static bool is_here(const struct file *f, uint64_t at)
+static bool is_here(const struct file *f, uint64_t at, bool or_held)
 {
 	return fetch_find(f, at) ||
+	       (or_held && streams_find_fetch(f->fetcher, f->id, at)) ||
 	       store_present(f->fetcher->store, f->id, at, 1) > 0;
 }
 
@@ -223,12 +225,16 @@ static uint64_t least(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* Chooses whole pages, and for a small file all of them.  The range never
- * overlaps cached or in-flight bytes, and never crosses a block boundary. */
+/* Chooses whole pages, and for a small file all of them unless `exact` is set.
+ * The range never overlaps cached or in-flight bytes, and never crosses a block
+ * boundary. */
 static void choose_range(const struct file *f, uint64_t at, uint64_t end,
-			 uint64_t *from, uint64_t *to)
+			 bool exact, uint64_t *from, uint64_t *to)
 {
-	const bool small = f->length <= FETCH_UNIT;
+	const bool small = f->length <= FETCH_UNIT && !exact;
+	/* A load fetches again what is only in the memory of a stream. */
+	const bool skips_held =
+		!small && !streams_find_fetch(f->fetcher, f->id, at);
 	uint64_t block = f->fetcher->env->block_size, start = 0, stop;
 
 	*from = at / STORE_PAGE * STORE_PAGE;
@@ -239,10 +245,10 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 		start = *from / block * block;
 		stop = least(stop, start + block);
 	}
-	while (small && *from > start && !is_here(f, *from - 1))
+	while (small && *from > start && !is_here(f, *from - 1, false))
 		*from -= STORE_PAGE;
 	*to = *from + STORE_PAGE;
-	while (*to < stop && !is_here(f, *to))
+	while (*to < stop && !is_here(f, *to, skips_held))
 		*to += STORE_PAGE;
 	*to = least(*to, f->length);
 }
@@ -274,13 +280,13 @@ static void on_delayed(struct timer *t)
 }
 
 static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
-			       uint32_t instead_of, bool background)
+			       uint32_t instead_of, bool background, bool exact)
 {
 	struct fetch *fetch = mem_alloc(sizeof(*fetch));
 	struct fetcher *fetcher = f->fetcher;
 	uint64_t delay_ms;
 
-	choose_range(f, at, end, &fetch->offset, &fetch->end);
+	choose_range(f, at, end, exact, &fetch->offset, &fetch->end);
 	assert(at >= fetch->offset && at < fetch->end);
 	fetch->file = f;
 	list_init(&fetch->again.link);
@@ -312,12 +318,18 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 			  uint32_t instead_of)
 {
-	return fetch_new(f, at, end, instead_of, false);
+	return fetch_new(f, at, end, instead_of, false, false);
 }
 
 struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end)
 {
-	return fetch_new(f, at, end, 0, true);
+	return fetch_new(f, at, end, 0, true, false);
+}
+
+struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
+				uint32_t instead_of)
+{
+	return fetch_new(f, at, end, instead_of, false, true);
 }
 
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,
@@ -600,6 +612,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 		store_drop(fetcher->store, f->id);
 	else
 		history_note_file(f, OUTCOME_CACHED, 0);
+	streams_note_outcome(fetch, true);
 	fetcher->o.cached(fetcher->o.owner, fetch_block(fetch),
 			  fetch->is_stand_in_copy);
 	fetch_end(fetch, 0, NULL);

@@ -41,6 +41,8 @@ struct fetch {
 	struct list queue; /* in fetches.delayed, .active or .kept */
 	unsigned refs;
 	unsigned senders; /* references held by replies being sent */
+	unsigned streams; /* references held by streams */
+	struct list held; /* in file->held while there are any */
 	/* Further requests to a source are cancelled at once. */
 	bool cancelled;
 	uint64_t started_ms;
@@ -145,6 +147,9 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 			  uint32_t instead_of);
 /* The same for a load job.  The storage serves readers' fetches first. */
 struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end);
+/* Like fetch_start(), but does not extend the range to all of a small file. */
+struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
+				uint32_t instead_of);
 /* Starts parallel fetches for all missing ranges up to `end`.  With
  * `skip_store`, ranges that the store has are fetched too. */
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,

@@ -66,6 +66,7 @@ struct file *file_get(struct fetcher *fetcher, uint64_t id)
 		list_init(&f->waiting);
 		list_init(&f->fetches);
 		list_init(&f->streams);
+		list_init(&f->held);
 		map_put(&fetcher->files.by_id, id, f);
 	} else if (f->users == 0) {
 		list_remove(&f->link);

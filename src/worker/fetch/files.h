@@ -10,7 +10,7 @@
 #include "cluster/cluster.h"
 #include "store/store.h"
 #include "ufs/ufs.h"
-#include "worker/fetch/weights.h"
+#include "worker/fetch/sweep.h"
 
 struct fetcher;
 
@@ -67,10 +67,12 @@ struct file {
 	uint64_t copy_revocations;
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
-	/* For read-ahead: see streams.h and weights.h. */
+	/* For read-ahead: see streams.h and sweep.h. */
 	struct list streams;
+	struct list held;  /* the fetches that its streams hold */
+	uint64_t read_end; /* how far a small file has been read in order */
 	uint64_t quickest_ms, quickest_until_ms;
-	struct weights weights;
+	struct file_sweep sweep;
 	/* The last error from the storage (0: none), its message and its time.
 	 * See file_failed(). */
 	int failed;

@@ -75,8 +75,10 @@ static bool discard_uncached(struct fetcher *fetcher, bool prefetched_too)
 
 void fetch_memory_reclaim(struct fetcher *fetcher)
 {
-	if (!discard_uncached(fetcher, false))
-		discard_uncached(fetcher, true);
+	if (discard_uncached(fetcher, false) || discard_uncached(fetcher, true))
+		return;
+	while (!has_memory(fetcher->budget) && streams_end_idle(fetcher))
+		continue;
 }
 
 bool fetch_send_begin(struct fetch *fetch)

@@ -147,7 +147,7 @@ static void prefetch_call_fetch(struct prefetch_call *a)
 	const struct file *f = a->file;
 
 	if (a->window)
-		streams_expect(a->file, a->stream_at, a->window);
+		readahead_expect(a->file, a->stream_at, a->window);
 	if (a->len > f->length) {
 		a->fetcher->prefetch.bytes -= a->len - f->length;
 		a->len = f->length;

@@ -1,43 +1,130 @@
 /*
- * Read-ahead for large files that are read sequentially.
+ * Implements readahead.h: keeps the access patterns of files, and turns the
+ * classifier's advice into fetches.
  *
- * A reader that begins at the start of the file and continues gets the whole
- * first FETCH_UNIT.  One that begins elsewhere gets as much again as it has
- * read sequentially so far.  Random reads get only what they request.  A long
- * enough sequential run becomes a stream (streams.h), and model weights are
- * fetched whole (weights.h).
- *
- * The cached ranges do not reveal the access pattern, since many random reads
- * also fill a file.  So the ends of recent reads are remembered.
+ * A file of up to FETCH_UNIT is fetched whole, and needs no pattern.  It still
+ * gets a stream, which holds its bytes if the store refuses them.
  */
 
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
-/* More bytes than these, read in order, make a stream: from the start of a
- * file, from elsewhere, and within weights. */
-#define STREAM_FROM_START (FETCH_UNIT / 2)
-#define STREAM_ELSEWHERE  FETCH_UNIT
-#define STREAM_TENSOR     (FETCH_UNIT / 4)
+#define PATTERNS_MAX 1024
 
-static struct read_end *read_end_slot(struct fetcher *fetcher, uint64_t file,
-				      uint64_t at)
+/* The files of one directory that have the same suffix.  A program usually
+ * reads them alike. */
+struct file_family {
+	uint64_t key;
+	unsigned files;
+	struct access_history history;
+};
+
+struct file_pattern {
+	uint64_t id, length;
+	struct list link; /* in readahead.by_age */
+	struct file_family *family;
+	struct access_pattern access;
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
 {
-	uint64_t hash = (file ^ at << 20) * UINT64_C(0x9e3779b97f4a7c15);
-
-	return &fetcher->read_ends[hash >> 52];
+	return a < b ? a : b;
 }
 
-uint64_t readahead_note_read(struct fetcher *fetcher, uint64_t file,
-			     uint64_t offset, size_t len)
-{
-	const struct read_end *last = read_end_slot(fetcher, file, offset);
-	uint64_t run =
-		last->file == file && last->offset == offset ? last->run : 0;
+/* ---- patterns ---- */
 
-	*read_end_slot(fetcher, file, offset + len) =
-		(struct read_end){ file, offset + len, run + len };
-	return run;
+static struct file_family *family_get(const struct file *f)
+{
+	struct map *families = &f->fetcher->readahead.families;
+	const char *slash = strrchr(f->path, '/');
+	const char *name = slash ? slash : f->path, *dot = strrchr(name, '.');
+	const uint32_t dir = crc32c(0, f->path, (size_t)(name - f->path));
+	const uint64_t key = (uint64_t)f->mount << 32 |
+			     (dot ? crc32c(dir, dot, strlen(dot)) : dir);
+	struct file_family *family = map_get(families, key);
+
+	if (!family) {
+		family = mem_alloc(sizeof(*family));
+		family->key = key;
+		map_put(families, key, family);
+	}
+	family->files++;
+	return family;
 }
+
+static void pattern_free(struct readahead *all, struct list *link)
+{
+	struct file_pattern *p = list_entry(link, struct file_pattern, link);
+
+	list_remove(link);
+	map_remove(&all->patterns, p->id);
+	access_pattern_close(&p->access);
+	if (--p->family->files == 0)
+		free(map_remove(&all->families, p->family->key));
+	free(p);
+}
+
+static struct access_pattern *pattern_get(const struct file *f)
+{
+	struct readahead *all = &f->fetcher->readahead;
+	struct file_pattern *p = map_get(&all->patterns, f->id);
+
+	if (p && p->length == f->length) {
+		list_remove(&p->link);
+	} else {
+		if (p)
+			pattern_free(all, &p->link);
+		if (all->patterns.used == PATTERNS_MAX)
+			pattern_free(all, list_pop_front(&all->by_age));
+		p = mem_alloc(sizeof(*p));
+		p->id = f->id;
+		p->length = f->length;
+		p->family = family_get(f);
+		access_pattern_init(&p->access, &p->family->history, f->path,
+				    f->length, f->fetcher->env->block_size);
+		map_put(&all->patterns, f->id, p);
+	}
+	list_push_back(&all->by_age, &p->link);
+	return &p->access;
+}
+
+void readahead_init(struct fetcher *fetcher)
+{
+	map_init(&fetcher->readahead.patterns);
+	map_init(&fetcher->readahead.families);
+	list_init(&fetcher->readahead.by_age);
+	list_init(&fetcher->streams.all);
+}
+
+void readahead_forget(struct fetcher *fetcher)
+{
+	struct list *l;
+
+	while ((l = list_pop_front(&fetcher->readahead.by_age)))
+		pattern_free(&fetcher->readahead, l);
+}
+
+void readahead_close(struct fetcher *fetcher)
+{
+	readahead_forget(fetcher);
+	map_close(&fetcher->readahead.patterns);
+	map_close(&fetcher->readahead.families);
+}
+
+void readahead_note_loss(const struct file *f, uint64_t run)
+{
+	struct file_pattern *p =
+		map_get(&f->fetcher->readahead.patterns, f->id);
+
+	if (p)
+		access_pattern_note_loss(&p->access, run);
+}
+
+/* ---- parts and limits ---- */
 
 uint64_t readahead_part_size(const struct file *f)
 {
@@ -78,48 +165,123 @@ bool readahead_may_start(const struct file *f)
 	       !scans_is_slowed(fetcher, &f->rules);
 }
 
-uint64_t readahead_end(const struct file *f, uint64_t offset, size_t len,
-		       uint64_t run)
-{
-	const uint64_t end = offset + len, block = f->fetcher->env->block_size;
-	const uint64_t begun = offset - run, read = run + len;
-	const uint64_t part_end = readahead_part_end(f, end - 1);
+/* ---- reads ---- */
 
-	if (weights_is_tensor_read(f, len) && (run || f->weights.sweep))
-		return part_end;
-	if (read > STORE_PAGE && (block ? begun % block == 0 : begun == 0))
-		return part_end;
-	if (!run)
-		return end;
-	return end + read < part_end ? end + read : part_end;
+static struct access_advice advise_small(struct file *f,
+					 const struct readahead_read *read)
+{
+	const bool in_order = !read->offset || read->offset == f->read_end;
+
+	if (in_order)
+		f->read_end = read->end;
+	return (struct access_advice){
+		.kind = in_order ? ACCESS_SEQUENTIAL : ACCESS_RANDOM,
+		.run = 1,
+		.edge = read->end,
+		.ahead = in_order ? f->length - read->end : 0,
+		.continues = in_order && read->offset,
+		.ends = in_order,
+	};
 }
 
-static bool is_stream(const struct file *f, uint64_t begun, uint64_t run,
-		      size_t len)
+/* An id names another file once the worker has joined another cluster. */
+static bool is_classified(const struct file *f,
+			  const struct readahead_read *read)
 {
-	if (!run)
-		return false;
-	if (!begun)
-		return run + len > STREAM_FROM_START;
-	return run + len > (weights_is_tensor_read(f, len) ? STREAM_TENSOR
-							   : STREAM_ELSEWHERE);
+	return read->advice.run && read->file_length == f->length;
 }
 
-void readahead_continue(struct fetcher *fetcher, uint64_t file, uint64_t offset,
-			size_t len, uint64_t run, bool first)
+void readahead_classify(struct file *f, struct readahead_read *read,
+			uint64_t offset, size_t len)
 {
-	struct file *f = map_get(&fetcher->files.by_id, file);
-	const uint64_t begun = offset - run;
+	struct access_pattern *pattern;
 
-	/* A file becomes known with its first miss. */
-	if (!f || !f->has_info || f->length <= FETCH_UNIT ||
-	    fetcher->env->stopping || !len || offset >= f->length)
+	if (!f || !f->has_info || is_classified(f, read))
 		return;
-	file_get(fetcher, file);
-	if (first)
-		weights_note_read(f, offset, len);
-	if (!f->weights.sweep && !streams_advance(f, offset, len) &&
-	    is_stream(f, begun, run, len))
-		streams_start(f, begun, offset, len);
+	*read = (struct readahead_read){ .file_length = f->length };
+	if (f->dropped || !len || offset >= f->length)
+		return;
+	read->offset = offset;
+	read->end = least(offset + len, f->length);
+	if (f->length <= FETCH_UNIT) {
+		read->advice = advise_small(f, read);
+		return;
+	}
+	pattern = pattern_get(f);
+	if (len >= STORE_PAGE && sweep_note_read(f))
+		access_pattern_note_pause(pattern);
+	read->advice =
+		access_pattern_note_read(pattern, offset, read->end - offset);
+}
+
+uint64_t readahead_first_missing(const struct file *f, uint64_t at,
+				 uint64_t end)
+{
+	const struct fetch *fetch;
+	uint64_t n;
+
+	for (; at < end; at += n) {
+		fetch = fetch_find(f, at);
+		if (!fetch)
+			fetch = streams_find_fetch(f->fetcher, f->id, at);
+		n = fetch ? fetch->end - at
+			  : store_present(f->fetcher->store, f->id, at,
+					  end - at);
+		if (!n)
+			break;
+	}
+	return at;
+}
+
+void readahead_fetch(struct file *f, const struct readahead_read *read,
+		     uint64_t at, uint32_t instead_of)
+{
+	const struct access_advice *a = &read->advice;
+	const uint64_t share = streams_share(f, a->run);
+	/* All of a small file would not stay in memory until it is read. */
+	const bool exact = f->fetcher->streams.refusing &&
+			   a->kind == ACCESS_SEQUENTIAL &&
+			   (a->continues || share < a->ahead);
+	uint64_t end = readahead_part_end(f, read->end - 1);
+
+	if (a->edge != read->end) /* backward, or late */
+		end = read->end;
+	else if (!a->whole || !f->sweep.running)
+		end = least(end, a->edge + least(a->ahead, share));
+	while ((at = readahead_first_missing(f, at, read->end)) < read->end)
+		at = (exact ? fetch_start_range : fetch_start)(f, at, end,
+							       instead_of)
+			     ->end;
+}
+
+void readahead_continue(struct file *f, struct readahead_read *read,
+			bool served)
+{
+	const struct access_advice *a = &read->advice;
+
+	if (!f || !f->has_info || f->dropped || !is_classified(f, read) ||
+	    f->fetcher->env->stopping)
+		return;
+	file_get(f->fetcher, f->id);
+	if (a->whole && !read->followed &&
+	    sweep_follow(f, read->offset, a->kind == ACCESS_BACKWARD))
+		read->advice.ahead = 0;
+	streams_follow(f, read, served);
+	read->followed = true;
 	file_put(f);
+}
+
+void readahead_expect(struct file *f, uint64_t offset, uint64_t window)
+{
+	struct access_advice advice;
+
+	if (f->fetcher->env->stopping || f->dropped || offset >= f->length ||
+	    !env_is_home(f->fetcher->env, readahead_block(f, offset), 0) ||
+	    streams_are_near(f, offset))
+		return;
+	/* Only a run that is about to end announces less than a full window. */
+	advice = access_pattern_expect(
+		pattern_get(f), offset,
+		window < STREAM_FIRST_WINDOW ? window : UINT64_MAX);
+	streams_expect(f, &advice, window);
 }

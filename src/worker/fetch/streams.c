@@ -1,9 +1,9 @@
 /*
- * Fetches ahead of sequential readers, with a window that adapts to their
+ * Fetches ahead of readers, with a window that adapts to their
  * speed.
  *
- * The window is the distance by which a stream fetches ahead.  Each time the
- * reader has consumed one window, it is set to the bytes that the reader
+ * The window limits the distance by which a stream fetches ahead.  Each time
+ * the reader has consumed one window, it is set to the bytes that the reader
  * consumes in GAIN times the duration of the quickest fetch.  The window grows
  * while it is the bottleneck.  Once the network, the storage or the reader is,
  * it settles at GAIN times the bandwidth-delay product; more would only cost
@@ -23,7 +23,6 @@
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
-#define FIRST_WINDOW (4 * FETCH_UNIT)
 /* Some fetches take this many times as long as the quickest. */
 #define GAIN 3
 
@@ -31,31 +30,37 @@
  * source. */
 #define QUICKEST_MS 2000
 
-/* Reads arrive out of order.  A read belongs to a stream if it is at most
- * OVERTAKES times its size ahead, or at most LAG bytes behind. */
-#define OVERTAKES 8
-#define LAG       (4 * FETCH_UNIT)
+/* A read may arrive after reads that are this far ahead of it. */
+#define LAG (2 * FETCH_UNIT)
 
-/* Idle timeouts of a stream.  The longer one applies if the stream holds bytes
- * that would have to be fetched again. */
-#define IDLE_MS          1000
-#define IDLE_UNCACHED_MS 10000
+/* An idle stream releases cached ranges after IDLE_MS.  It holds the others for
+ * at least HOLD_MS, and unread ones for HOLD_UNREAD_MS unless their memory is
+ * needed. */
+#define IDLE_MS        1000
+#define HOLD_MS        10000
+#define HOLD_UNREAD_MS 3600000
+
+/* Time does not tell a slow reader from one that has left.  A stream counts as
+ * abandoned once the others have had this many reads each. */
+#define ABANDONED_READS 32
+
+#define NOTIFY_MS 10000
 
 struct readahead_stream {
 	struct file *file;
-	struct list link;    /* in streams.all */
-	struct list of_file; /* in file->streams */
-
-	/* Offsets.  The reader has advanced from `begun` to `reached`.  All
-	 * missing bytes before `asked` have been requested. */
-	uint64_t begun, reached, asked;
-	bool trusted; /* The stream may use its whole window from the start. */
+	struct list link;            /* in streams.all */
+	struct list of_file;         /* in file->streams */
+	struct access_advice advice; /* the latest */
+	/* All missing bytes within this distance of the edge were requested. */
+	uint64_t lead;
 
 	uint64_t window;
-	uint64_t sized_at, sized_ms; /* offset and time of the last resize */
+	uint64_t sized_at, sized_ms; /* span and time at the last resize */
 
-	struct list holds; /* ordered by offset */
-	uint64_t read_ms;
+	struct list holds; /* in the order in which they will be read */
+	uint64_t held_bytes;
+	uint64_t read_ms, read_at; /* time and streams.reads at the last read */
+	uint64_t paused_at;        /* span at the reader's last pause */
 	struct timer idle;
 };
 
@@ -69,11 +74,76 @@ static uint64_t least(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
+/* Returns by how much `a` exceeds `b`. */
+static uint64_t excess(uint64_t a, uint64_t b)
+{
+	return a - least(a, b);
+}
+
+static bool stream_is_backward(const struct readahead_stream *s)
+{
+	return s->advice.kind == ACCESS_BACKWARD;
+}
+
+/* Returns how far `to` is beyond `from` in the stream's direction, or 0. */
+static uint64_t stream_distance(const struct readahead_stream *s, uint64_t from,
+				uint64_t to)
+{
+	return stream_is_backward(s) ? excess(from, to) : excess(to, from);
+}
+
+/* Returns the offset of the byte that is `distance` ahead of the reader. */
+static uint64_t stream_offset(const struct readahead_stream *s,
+			      uint64_t distance)
+{
+	return stream_is_backward(s) ? s->advice.edge - distance - 1
+				     : s->advice.edge + distance;
+}
+
+/* Returns the distance to the far end of the part that is `distance` ahead. */
+static uint64_t stream_part_end(const struct readahead_stream *s,
+				uint64_t distance)
+{
+	const uint64_t at = stream_offset(s, distance);
+
+	return distance + (stream_is_backward(s)
+				   ? at % readahead_part_size(s->file) + 1
+				   : readahead_part_end(s->file, at) - at);
+}
+
+static struct readahead_stream *stream_find(const struct file *f, uint64_t run)
+{
+	struct readahead_stream *s;
+
+	for (struct list *l = f->streams.next; l != &f->streams; l = l->next) {
+		s = list_entry(l, struct readahead_stream, of_file);
+		if (s->advice.run == run)
+			return s;
+	}
+	return NULL;
+}
+
 /* ---- held buffers ---- */
 
-static struct fetch *held_fetch(const struct list *link)
+static uint64_t free_memory(const struct fetcher *fetcher)
 {
-	return list_entry(link, struct stream_hold, link)->fetch;
+	return excess(fetcher->budget->max_held / 3,
+		      fetcher->streams.held_bytes);
+}
+
+/* `s` is NULL for a stream that has yet to start. */
+static uint64_t stream_share(const struct fetcher *fetcher,
+			     const struct readahead_stream *s)
+{
+	const uint64_t unused = free_memory(fetcher);
+
+	return (unused + (s ? s->held_bytes : 0)) / 2;
+}
+
+uint64_t streams_share(const struct file *f, uint64_t run)
+{
+	return least(stream_share(f->fetcher, stream_find(f, run)),
+		     free_memory(f->fetcher));
 }
 
 static void stream_hold(struct readahead_stream *s, struct fetch *fetch)
@@ -83,43 +153,76 @@ static void stream_hold(struct readahead_stream *s, struct fetch *fetch)
 	fetch_get(fetch);
 	h->fetch = fetch;
 	list_push_back(&s->holds, &h->link);
+	s->held_bytes += fetch->len;
+	if (fetch->streams++)
+		return;
+	list_push_back(&s->file->held, &fetch->held);
 	s->file->fetcher->streams.held_bytes += fetch->len;
 }
 
-static void stream_release_before(struct readahead_stream *s, uint64_t offset)
+static void stream_release(struct readahead_stream *s, struct stream_hold *h)
 {
-	struct fetch *fetch;
+	struct fetch *fetch = h->fetch;
 
-	while (!list_empty(&s->holds)) {
-		fetch = held_fetch(s->holds.next);
-		if (fetch->end > offset)
-			break;
-		free(list_entry(list_pop_front(&s->holds), struct stream_hold,
-				link));
+	list_remove(&h->link);
+	free(h);
+	s->held_bytes -= fetch->len;
+	if (--fetch->streams == 0) {
+		list_remove(&fetch->held);
 		s->file->fetcher->streams.held_bytes -= fetch->len;
-		fetch_put(fetch);
+	}
+	fetch_put(fetch);
+}
+
+static bool is_cached(const struct fetch *fetch)
+{
+	return store_present(fetch->file->fetcher->store, fetch->file->id,
+			     fetch->offset, 1) > 0;
+}
+
+/* Returns whether the buffer has the only copy of bytes that are yet to be
+ * read. */
+static bool is_awaited(const struct fetch *fetch)
+{
+	return fetch->use.bytes < fetch->len &&
+	       (fetch->complete || fetch->state != FETCH_ENDED) &&
+	       !is_cached(fetch);
+}
+
+/* Releases the ranges that a reader at `offset` has passed, except those for
+ * which a late read may come. */
+static void stream_release_passed(struct readahead_stream *s, uint64_t offset)
+{
+	const uint64_t lag = least(LAG, free_memory(s->file->fetcher) / 2);
+	struct stream_hold *h;
+	struct list *l, *next;
+	uint64_t end;
+
+	for (l = s->holds.next; l != &s->holds; l = next) {
+		next = l->next;
+		h = list_entry(l, struct stream_hold, link);
+		end = stream_is_backward(s) ? h->fetch->offset : h->fetch->end;
+		if (stream_distance(s, offset, end))
+			break;
+		if (stream_distance(s, end, offset) + h->fetch->len > lag ||
+		    !is_awaited(h->fetch))
+			stream_release(s, h);
 	}
 }
 
 struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 				 uint64_t at)
 {
-	const struct list *l, *h, *holds;
-	const struct file *f;
+	const struct file *f =
+		fetcher->streams.held_bytes ? file_find(fetcher, file) : NULL;
 	struct fetch *fetch;
 
-	f = fetcher->streams.held_bytes ? map_get(&fetcher->files.by_id, file)
-					: NULL;
 	if (!f)
 		return NULL;
-	for (l = f->streams.next; l != &f->streams; l = l->next) {
-		holds = &list_entry(l, struct readahead_stream, of_file)->holds;
-		for (h = holds->next; h != holds; h = h->next) {
-			fetch = held_fetch(h);
-			if (fetch->complete && at >= fetch->offset &&
-			    at < fetch->end)
-				return fetch;
-		}
+	for (struct list *l = f->held.next; l != &f->held; l = l->next) {
+		fetch = list_entry(l, struct fetch, held);
+		if (fetch->complete && at >= fetch->offset && at < fetch->end)
+			return fetch;
 	}
 	return NULL;
 }
@@ -128,58 +231,131 @@ struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 
 static void stream_end(struct readahead_stream *s)
 {
+	struct list *l;
+
 	loop_timer_stop(&s->idle);
 	list_remove(&s->link);
 	list_remove(&s->of_file);
 	s->file->fetcher->streams.n--;
-	stream_release_before(s, UINT64_MAX);
+	while ((l = list_pop_front(&s->holds)))
+		stream_release(s, list_entry(l, struct stream_hold, link));
 	file_put(s->file);
 	free(s);
 }
 
-static bool stream_holds_uncached(const struct readahead_stream *s)
+static uint64_t stream_idle_ms(const struct readahead_stream *s)
 {
-	const struct file *f = s->file;
-	const struct list *h;
+	return loop_now_ms(s->file->fetcher->loop) - s->read_ms;
+}
 
-	for (h = s->holds.next; h != &s->holds; h = h->next)
-		if (!store_present(f->fetcher->store, f->id,
-				   held_fetch(h)->offset, 1))
-			return true;
-	return false;
+/* An unsettled range may be outdated without a new version, so it must not be
+ * served for long. */
+static uint64_t hold_ms(const struct fetch *fetch)
+{
+	if (is_awaited(fetch) && !fetch->unsettled)
+		return HOLD_UNREAD_MS;
+	return is_cached(fetch) ? IDLE_MS : HOLD_MS;
 }
 
 static void on_idle(struct timer *t)
 {
 	struct readahead_stream *s =
 		container_of(t, struct readahead_stream, idle);
-	struct loop *loop = s->file->fetcher->loop;
+	const uint64_t idle_ms = stream_idle_ms(s);
+	struct stream_hold *h;
+	struct list *l, *next;
 
-	if (s->file->dropped ||
-	    loop_now_ms(loop) - s->read_ms >=
-		    (stream_holds_uncached(s) ? IDLE_UNCACHED_MS : IDLE_MS))
+	for (l = s->holds.next; l != &s->holds; l = next) {
+		next = l->next;
+		h = list_entry(l, struct stream_hold, link);
+		if (idle_ms < hold_ms(h->fetch))
+			continue;
+		if (is_awaited(h->fetch))
+			readahead_note_loss(s->file, s->advice.run);
+		stream_release(s, h);
+	}
+	if (s->file->dropped || (idle_ms >= IDLE_MS && list_empty(&s->holds)))
 		stream_end(s);
 	else
-		loop_timer_start(loop, t, IDLE_MS, on_idle);
+		loop_timer_start(s->file->fetcher->loop, t,
+				 idle_ms < HOLD_MS ? IDLE_MS : HOLD_MS,
+				 on_idle);
 }
 
-static struct readahead_stream *stream_new(struct file *f, uint64_t begun,
-					   uint64_t at)
+/* Returns NULL if there is nothing to fetch in the first window. */
+static struct readahead_stream *stream_new(struct file *f,
+					   const struct access_advice *a)
 {
-	struct readahead_stream *s = mem_alloc(sizeof(*s));
+	const uint64_t len = least(a->ahead, STREAM_FIRST_WINDOW);
+	const uint64_t from = a->edge - (a->kind == ACCESS_BACKWARD ? len : 0);
 	struct fetcher *fetcher = f->fetcher;
+	struct readahead_stream *s;
 
+	if (!len || store_present(fetcher->store, f->id, from, len) == len)
+		return NULL;
+	s = mem_alloc(sizeof(*s));
 	s->file = file_get(fetcher, f->id);
-	s->begun = begun;
-	s->reached = s->asked = s->sized_at = at;
-	s->window = FIRST_WINDOW;
+	s->advice = *a;
+	s->sized_at = s->paused_at = a->span;
+	s->window = STREAM_FIRST_WINDOW;
+	if (!a->continues && a->ahead > s->window) /* Earlier runs were long. */
+		s->window *= 2;
 	s->read_ms = s->sized_ms = loop_now_ms(fetcher->loop);
+	s->read_at = fetcher->streams.reads;
 	list_init(&s->holds);
 	list_push_back(&f->streams, &s->of_file);
 	list_push_back(&fetcher->streams.all, &s->link);
 	fetcher->streams.n++;
 	loop_timer_start(fetcher->loop, &s->idle, IDLE_MS, on_idle);
 	return s;
+}
+
+static struct readahead_stream *oldest_stream(const struct fetcher *fetcher)
+{
+	return list_entry(fetcher->streams.all.next, struct readahead_stream,
+			  link);
+}
+
+bool streams_end_idle(struct fetcher *fetcher)
+{
+	struct readahead_stream *s;
+
+	if (!fetcher->streams.n)
+		return false;
+	s = oldest_stream(fetcher);
+	if (stream_idle_ms(s) < HOLD_MS)
+		return false;
+	readahead_note_loss(s->file, s->advice.run);
+	stream_end(s);
+	return true;
+}
+
+/* Takes the memory for a window from abandoned streams.  A fast reader takes it
+ * from all idle ones. */
+static void stream_make_room(const struct readahead_stream *s)
+{
+	struct fetcher *fetcher = s->file->fetcher;
+	const struct streams *all = &fetcher->streams;
+	const bool is_fast =
+		s->advice.span > s->paused_at + STREAM_FIRST_WINDOW;
+
+	while (stream_share(fetcher, s) < least(s->window, s->advice.ahead) &&
+	       (is_fast ||
+		(all->reads - oldest_stream(fetcher)->read_at) / all->n >
+			ABANDONED_READS))
+		if (!streams_end_idle(fetcher))
+			break;
+}
+
+void streams_note_outcome(const struct fetch *fetch, bool cached)
+{
+	struct file *f = fetch->file;
+	struct list *l;
+
+	f->fetcher->streams.refusing = !cached;
+	while (cached && fetch->len == f->length &&
+	       (l = list_pop_front(&f->streams)))
+		stream_end(list_entry(l, struct readahead_stream, of_file));
 }
 
 void streams_stop(struct fetcher *fetcher)
@@ -198,98 +374,115 @@ static void on_home_notified(struct cluster_call *call, int code ATTR_UNUSED,
 	free(call);
 }
 
-static void stream_notify_home(const struct readahead_stream *s)
+/* Leaves the block that the stream has reached to its home. */
+static void stream_notify_home(struct readahead_stream *s)
 {
+	const struct access_advice *a = &s->advice;
+	const uint64_t block_size = s->file->fetcher->env->block_size;
+	const uint64_t at = stream_offset(s, s->lead);
 	struct cluster *cluster = s->file->fetcher->cluster;
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = peer_set_home(&cluster->set,
-					readahead_block(s->file, s->asked)),
+					readahead_block(s->file, at)),
 		.once = true,
-		.answer_ms = IDLE_UNCACHED_MS,
+		.answer_ms = NOTIFY_MS,
 	};
 	const struct fetch_ahead_request req = {
 		.id = s->file->id,
 		.epoch = cluster->set.live.epoch,
-		.stream_at = s->asked,
-		.window = s->window,
+		.stream_at = at,
+		.window = least(s->window, a->ahead - (a->ends ? s->lead : 0)),
 	};
 
 	cluster_send(cluster, mem_alloc(sizeof(struct cluster_call)), &how,
 		     RPC_WORKER_METHOD(fetch_ahead), &req, on_home_notified);
+	s->lead += block_size - at % block_size;
 }
 
-/* Requests the next range.  Returns false if the memory limit forbids it. */
-static bool stream_fetch_next(struct readahead_stream *s)
+/* Starts a fetch of the next missing bytes, of which there are at most `len`.
+ */
+static struct fetch *stream_start_fetch(const struct readahead_stream *s,
+					uint64_t len)
+{
+	const uint64_t at = stream_offset(s, s->lead);
+	uint64_t from = at / STORE_PAGE * STORE_PAGE;
+
+	if (!stream_is_backward(s))
+		return fetch_start_range(s->file, at, at + len, 0);
+	while (from > at + 1 - len &&
+	       readahead_first_missing(s->file, from - 1, from) < from)
+		from -= STORE_PAGE;
+	return fetch_start_range(s->file, from, at + 1, 0);
+}
+
+/* Requests the next range within `reach`.  Returns false if that must wait. */
+static bool stream_fetch_next(struct readahead_stream *s, uint64_t reach)
 {
 	struct file *f = s->file;
 	struct fetcher *fetcher = f->fetcher;
-	const uint64_t end = readahead_part_end(f, s->asked);
-	struct fetch *fetch;
+	const uint64_t at = stream_offset(s, s->lead);
+	const uint64_t part_end = stream_part_end(s, s->lead);
+	const uint64_t len = least(part_end, reach) - s->lead;
+	const uint64_t cached = store_present(fetcher->store, f->id, at, len);
+	const bool is_last = s->advice.ends && reach == s->advice.ahead;
+	struct fetch *fetch = fetch_find(f, at);
 
-	s->asked +=
-		store_present(fetcher->store, f->id, s->asked, end - s->asked);
-	if (s->asked >= end)
+	if (cached) {
+		s->lead += stream_is_backward(s) ? at % STORE_PAGE + 1 : cached;
 		return true;
-	if (fetcher->streams.held_bytes + FETCH_UNIT >
-	    readahead_budget(fetcher))
-		return false;
-	fetch = fetch_find(f, s->asked);
+	}
 	if (!fetch)
-		fetch = streams_find_fetch(fetcher, f->id, s->asked);
-	if (!fetch && !readahead_may_start(f))
+		fetch = streams_find_fetch(fetcher, f->id, at);
+	if (!fetch) {
+		/* While the lead lasts, wait until a larger request is due. */
+		if ((reach < part_end && !is_last && s->lead > reach / 4) ||
+		    len > free_memory(fetcher) || !readahead_may_start(f))
+			return false;
+		fetch = stream_start_fetch(s, len);
+	} else if (!fetch->streams && !free_memory(fetcher)) {
 		return false;
-	if (!fetch)
-		fetch = fetch_start(f, s->asked, end, 0);
+	}
 	stream_hold(s, fetch);
-	s->asked = fetch->end;
+	s->lead = stream_distance(s, s->advice.edge,
+				  stream_is_backward(s) ? fetch->offset
+							: fetch->end);
 	return true;
 }
 
-/* Requests the parts that begin before `until`, for a reader at `offset`. */
+/* Requests the advised bytes within `window`, for a reader at `offset`. */
 static void stream_fetch(struct readahead_stream *s, uint64_t offset,
-			 uint64_t until)
+			 uint64_t window)
 {
 	const struct file *f = s->file;
 	const struct block_id here = readahead_block(f, offset);
+	const bool is_home = env_is_home(f->fetcher->env, here, 0);
+	uint64_t reach = s->advice.ahead;
 	struct block_id block;
 	bool is_broadcast;
 
-	while (s->asked < least(until, f->length)) {
-		block = readahead_block(f, s->asked);
+	/* A chain broadcast starts slowly, since each further range delays the
+	 * first at every hop. */
+	if (!is_home)
+		window = least(window, s->advice.span);
+	if (window < reach)
+		reach = least(reach, stream_part_end(s, excess(window, 1)));
+	reach = least(reach, least(stream_share(f->fetcher, s),
+				   readahead_budget(f->fetcher)));
+	while (s->lead < reach) {
+		block = readahead_block(f, stream_offset(s, s->lead));
 		is_broadcast = block.index == here.index &&
 			       f->length >= BROADCAST_MIN_BYTES;
 		if (is_broadcast || env_is_home(f->fetcher->env, block, 0)) {
-			if (!stream_fetch_next(s))
+			if (!stream_fetch_next(s, reach))
 				return;
-		} else if (env_is_home(f->fetcher->env, here, 0)) {
+		} else if (is_home && !stream_is_backward(s) &&
+			   f->length > FETCH_UNIT) {
 			stream_notify_home(s);
-			s->asked = (block.index + UINT64_C(1)) *
-				   f->fetcher->env->block_size;
 		} else {
 			return;
 		}
 	}
-}
-
-/*
- * Returns how much of its window a stream may use now.  The reader may stop at
- * any time, so this is proportional to what it has read.  A reader that began
- * at the start of the file is more likely to continue.  A chain broadcast still
- * starts slowly, since each further range delays the first at every hop.
- */
-static uint64_t stream_reach(const struct readahead_stream *s)
-{
-	const struct fetcher *fetcher = s->file->fetcher;
-	const uint64_t share = readahead_budget(fetcher) / fetcher->streams.n;
-	const bool eager =
-		!s->begun &&
-		env_is_home(fetcher->env, readahead_block(s->file, 0), 0);
-	const uint64_t earned = (s->reached - s->begun) * (eager ? 4 : 1);
-	const uint64_t reach =
-		least(s->window, share - least(share, FETCH_UNIT));
-
-	return s->trusted ? reach : least(reach, earned);
 }
 
 void streams_note_arrival(const struct fetch *fetch)
@@ -307,7 +500,7 @@ void streams_note_arrival(const struct fetch *fetch)
 
 static void stream_size_window(struct readahead_stream *s)
 {
-	const uint64_t bytes = s->reached - s->sized_at;
+	const uint64_t bytes = excess(s->advice.span, s->sized_at);
 	const uint64_t ms = s->read_ms - s->sized_ms + 1;
 
 	if (bytes < s->window)
@@ -315,86 +508,80 @@ static void stream_size_window(struct readahead_stream *s)
 	s->window =
 		least(GAIN * s->file->quickest_ms * (bytes / ms),
 		      least(2 * s->window, readahead_budget(s->file->fetcher)));
-	if (s->window < FIRST_WINDOW)
-		s->window = FIRST_WINDOW;
-	s->sized_at = s->reached;
+	if (s->window < STREAM_FIRST_WINDOW)
+		s->window = STREAM_FIRST_WINDOW;
+	s->sized_at = s->advice.span;
 	s->sized_ms = s->read_ms;
 }
 
-static void stream_advance(struct readahead_stream *s, uint64_t offset,
-			   size_t len)
+/* Applies the advice for a new read.  Reads may be reported out of order. */
+static void stream_advance(struct readahead_stream *s,
+			   const struct access_advice *a)
 {
-	s->read_ms = loop_now_ms(s->file->fetcher->loop);
-	if (s->reached < offset + len)
-		s->reached = offset + len;
-	if (s->asked < offset)
-		s->asked = offset;
-	stream_release_before(s, offset);
+	struct fetcher *fetcher = s->file->fetcher;
+
+	if (stream_idle_ms(s) >= IDLE_MS)
+		s->paused_at = a->span;
+	s->read_ms = loop_now_ms(fetcher->loop);
+	s->read_at = ++fetcher->streams.reads;
+	list_remove(&s->link);
+	list_push_back(&fetcher->streams.all, &s->link);
+	if (stream_distance(s, a->edge, s->advice.edge))
+		return;
+	s->lead = excess(s->lead, stream_distance(s, s->advice.edge, a->edge));
+	s->advice = *a;
 	stream_size_window(s);
-	stream_fetch(s, offset, s->reached + stream_reach(s));
-	if (s->reached >= s->file->length)
+	stream_make_room(s);
+}
+
+void streams_follow(struct file *f, const struct readahead_read *read,
+		    bool served)
+{
+	const struct access_advice *a = &read->advice;
+	const bool backward = a->kind == ACCESS_BACKWARD;
+	struct readahead_stream *s = stream_find(f, a->run);
+
+	if (!read->followed) {
+		if (s && backward != stream_is_backward(s)) {
+			stream_end(s);
+			s = NULL;
+		}
+		if (!s)
+			s = stream_new(f, a);
+		if (s)
+			stream_advance(s, a);
+	}
+	if (!s)
+		return;
+	stream_release_passed(s, served == backward ? read->offset : read->end);
+	stream_fetch(s, read->offset, s->window);
+	if (served && a->ends && !a->ahead && !s->advice.ahead &&
+	    s->lead < STORE_PAGE)
 		stream_end(s);
 }
 
-static struct readahead_stream *stream_find(const struct file *f,
-					    uint64_t offset, size_t len)
+bool streams_are_near(const struct file *f, uint64_t offset)
 {
-	const uint64_t lead = least(OVERTAKES * len, LAG);
-	struct readahead_stream *s, *found = NULL;
-	struct list *l;
+	const struct access_advice *a;
 
-	for (l = f->streams.next; l != &f->streams; l = l->next) {
-		s = list_entry(l, struct readahead_stream, of_file);
-		if (offset < s->begun || offset > s->reached + lead ||
-		    offset + LAG < s->reached)
-			continue;
-		if (!found || s->begun > found->begun)
-			found = s;
+	for (struct list *l = f->streams.next; l != &f->streams; l = l->next) {
+		a = &list_entry(l, struct readahead_stream, of_file)->advice;
+		if (a->kind != ACCESS_BACKWARD && offset <= a->edge &&
+		    a->edge - offset <= least(a->span, STREAM_FIRST_WINDOW))
+			return true;
 	}
-	return found;
+	return false;
 }
 
-bool streams_advance(struct file *f, uint64_t offset, size_t len)
+void streams_expect(struct file *f, const struct access_advice *advice,
+		    uint64_t window)
 {
-	struct readahead_stream *s = stream_find(f, offset, len);
+	struct readahead_stream *s = stream_new(f, advice);
 
 	if (!s)
-		return false;
-	stream_advance(s, offset, len);
-	return true;
-}
-
-static bool is_cached_ahead(const struct file *f, uint64_t offset)
-{
-	const uint64_t len = least(FIRST_WINDOW, f->length - offset);
-
-	return store_present(f->fetcher->store, f->id, offset, len) == len;
-}
-
-void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
-{
-	struct readahead_stream *s;
-
-	if (readahead_part_end(f, offset) == f->length ||
-	    is_cached_ahead(f, offset))
 		return;
-	s = stream_new(f, begun, offset);
-	s->trusted = weights_is_tensor_read(f, len);
-	stream_advance(s, offset, len);
-}
-
-void streams_expect(struct file *f, uint64_t offset, uint64_t window)
-{
-	struct fetcher *fetcher = f->fetcher;
-	struct readahead_stream *s;
-
-	if (fetcher->env->stopping || f->dropped || offset >= f->length ||
-	    !env_is_home(fetcher->env, readahead_block(f, offset), 0) ||
-	    stream_find(f, offset, 0) || is_cached_ahead(f, offset))
-		return;
-	s = stream_new(f, offset, offset);
-	s->trusted = true;
-	s->window = least(window, readahead_budget(fetcher));
-	stream_fetch(s, offset,
-		     offset + least(stream_reach(s), fetcher->env->block_size));
+	if (window > s->window)
+		s->window = least(window, readahead_budget(f->fetcher));
+	stream_fetch(s, advice->edge,
+		     least(s->window, f->fetcher->env->block_size));
 }

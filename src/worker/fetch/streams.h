@@ -1,12 +1,11 @@
 /*
- * Read-ahead streams.  A stream is a position at which a large file is being
- * read sequentially.  A file can have any number of them, independent of
- * clients and descriptors.
+ * Read-ahead streams.  A stream fetches in parallel the ranges ahead of one run
+ * of reads (core/policy/access_pattern.h), and holds their buffers until the
+ * reader has passed them.  So each byte is fetched once, even if the store
+ * refuses it and the reader is slow.
  *
- * A stream fetches the ranges ahead of its reader in parallel, and keeps their
- * buffers until the reader has passed them.  So reads are served from memory,
- * whether or not the store has accepted the bytes.  The streams share equally
- * at most half of the limit on bytes in flight.
+ * A stream may hold half of the read-ahead memory that the others leave, so
+ * busy streams end up with equal shares.
  *
  * Runs on the worker's loop.
  */
@@ -17,31 +16,41 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "worker/fetch/readahead.h"
+
+#define STREAM_FIRST_WINDOW (4 * ACCESS_UNIT)
 
 struct fetch;
-struct file;
-struct fetcher;
 
 struct streams {
-	struct list all;
+	struct list all; /* least recently read first */
 	unsigned n;
 	uint64_t held_bytes;
+	uint64_t reads; /* counts the reads that had read-ahead advised */
+	bool refusing;  /* The latest fetch was not cached. */
 };
 
-/* Advances the stream that the read belongs to, and returns whether there is
- * one.  The same read may be reported more than once. */
-bool streams_advance(struct file *f, uint64_t offset, size_t len);
-/* Starts a stream at a read that continues a sequential run from `begun`.  Does
- * nothing if its first window is already cached. */
-void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len);
-/* A stream on another worker is about to reach our block at `offset`: starts
- * fetching `window` bytes there. */
-void streams_expect(struct file *f, uint64_t offset, uint64_t window);
+/* Returns the number of bytes that may be held ahead of a run. */
+uint64_t streams_share(const struct file *f, uint64_t run);
+/* Starts, advances or ends the stream of a read's run.  The same read may be
+ * reported more than once. */
+void streams_follow(struct file *f, const struct readahead_read *read,
+		    bool served);
+/* Returns whether a forward stream is at `offset`, or has just passed it. */
+bool streams_are_near(const struct file *f, uint64_t offset);
+/* Starts a stream whose reader has not arrived yet. */
+void streams_expect(struct file *f, const struct access_advice *advice,
+		    uint64_t window);
 /* Returns a complete fetch that covers `at` and is held by a stream, or
  * NULL. */
 struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 				 uint64_t at);
 /* Records the duration of a fetch that has just completed. */
 void streams_note_arrival(const struct fetch *fetch);
+/* Records whether the store has taken a fetch. */
+void streams_note_outcome(const struct fetch *fetch, bool cached);
+/* Frees memory by ending the stream that has been idle the longest.  Returns
+ * false if all have been read recently. */
+bool streams_end_idle(struct fetcher *fetcher);
 /* Ends all streams.  Their fetches continue. */
 void streams_stop(struct fetcher *fetcher);

@@ -62,15 +62,14 @@ struct read_call {
 	bool checks;    /* The caller compares checksums, if it gets any. */
 	bool local;     /* The caller is on this host. */
 	bool passes;    /* he passes it on, and what is missing is fetched */
-	bool ahead;     /* this is the place where his next reads come to */
-	uint64_t run;   /* bytes read in order before these */
 	uint64_t bytes; /* of reads.bytes, for this one */
+
+	struct readahead_read ahead;
 
 	enum reader_state state;
 	bool skip_store;      /* it has bytes that it cannot read now */
 	bool offered;         /* That is tried once. */
 	bool skip_open_range; /* store_open_range() has failed */
-	bool looked_ahead;    /* readahead_continue() has been told of it. */
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
 
@@ -168,10 +167,9 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
 	r->near = req->near;
-	r->ahead = !req->peer && !req->instead_of;
 	if (!r->peer)
-		r->run = readahead_note_read(reads->fetcher, r->id, r->offset,
-					     r->len);
+		readahead_classify(file_find(reads->fetcher, r->id), &r->ahead,
+				   r->offset, r->len);
 	list_init(&r->link);
 	list_init(&r->info.link);
 	list_init(&r->set.link);
@@ -456,12 +454,34 @@ static bool read_held(struct read_call *r, struct fetch *fetch)
 	return !offered;
 }
 
-static void reader_look_ahead(struct read_call *r)
+/* The caller's next reads do not come here if we only stand in for the home. */
+static void reader_look_ahead(struct read_call *r, bool served)
 {
-	if (r->ahead)
-		readahead_continue(r->reads->fetcher, r->id, r->offset, r->len,
-				   r->run, !r->looked_ahead);
-	r->looked_ahead = true;
+	if (r->ahead.advice.run && !r->instead_of)
+		readahead_continue(file_find(r->reads->fetcher, r->id),
+				   &r->ahead, served);
+}
+
+/* Starts the fetches that the call lacks.  Returns false if the call has to
+ * wait for that, or has failed. */
+static bool reader_fetch(struct read_call *r)
+{
+	const uint64_t at = r->offset + r->done;
+	const bool is_advised = r->ahead.advice.run && !r->skip_store;
+	uint64_t end = r->offset + r->len;
+
+	if (is_advised ? readahead_first_missing(r->file, at, end) >= end
+		       : fetch_find(r->file, at) != NULL)
+		return true;
+	if (!may_fetch(r))
+		return false;
+	if (r->passes && !r->skip_store)
+		end = (at / FETCH_UNIT + 1) * FETCH_UNIT;
+	if (is_advised)
+		readahead_fetch(r->file, &r->ahead, at, r->instead_of);
+	else
+		fetch_missing(r->file, at, end, r->instead_of, r->skip_store);
+	return true;
 }
 
 /* What the store does not have; whether there is more to do at once. */
@@ -469,7 +489,6 @@ static bool read_missing(struct read_call *r)
 {
 	struct file *f = r->file;
 	struct fetch *fetch;
-	uint64_t end;
 
 	/* The local replica has been evicted, or was found to be damaged. */
 	if (store_is_replica(r->id)) {
@@ -504,16 +523,11 @@ static bool read_missing(struct read_call *r)
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
-	if (!fetch) {
-		if (!may_fetch(r))
-			return false;
-		end = r->skip_store ? r->offset + r->len
-		      : r->passes   ? (r->offset / FETCH_UNIT + 1) * FETCH_UNIT
-				  : readahead_end(f, r->offset, r->len, r->run);
-		fetch_missing(f, r->offset + r->done, end, r->instead_of,
-			      r->skip_store);
-	}
-	reader_look_ahead(r);
+	if (!r->peer)
+		readahead_classify(f, &r->ahead, r->offset, r->len);
+	if (!reader_fetch(r))
+		return false;
+	reader_look_ahead(r, false);
 	fetch = fetch_find(f, r->offset + r->done);
 	/* None: it has come to the store meanwhile. */
 	return !fetch || read_fetch(r, fetch);
@@ -614,7 +628,7 @@ static struct read_reply begin_answer(struct read_call *r,
 		.opened = true,
 	};
 
-	reader_look_ahead(r);
+	reader_look_ahead(r, true);
 	return reply;
 }
 

@@ -109,6 +109,27 @@ def test_a_listing_costs_few_requests(cluster, workdir, tree):
     assert "getxattr" not in cost_of(cluster, ls), "refused once and for all"
 
 
+def test_read_ahead_follows_gaps_and_records(cluster, bucket, workdir):
+    mib, top = 1 << 20, os.path.join(workdir, "source")
+    data.fill(os.path.join(top, "large"), 96 * mib, 5)
+    bucket.upload(top, ["large"])
+    cluster.start()
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    with open(os.path.join(top, "large"), "rb") as want, \
+            open(cluster.at("s3/large"), "rb") as f:
+        def read(offsets, size):
+            bucket.proxy.reset()
+            for at in offsets:
+                assert os.pread(f.fileno(), size, at) == \
+                    os.pread(want.fileno(), size, at)
+            return bucket.proxy.counts()
+
+        records = read(range(81 * mib, 16 * mib, -16 * mib), 3 * mib + 1)
+        assert records["bytes"]["get"] <= 40 * mib
+        headers = read(range(0, 16 * mib, 150_000), 512)
+        assert headers["requests"]["get"] <= 30
+
+
 def test_small_reads_at_random_fetch_little(cluster, bucket, workdir):
     page, size, rng = 128 << 10, 64 << 20, random.Random(3)
     top = os.path.join(workdir, "source")

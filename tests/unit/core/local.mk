@@ -63,6 +63,10 @@ check_PROGRAMS += %D%/test_rename_log
 check_PROGRAMS += %D%/test_rules
 %C%_test_rules_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_rules_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_access_pattern
+%C%_test_access_pattern_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_access_pattern_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
 check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_latency_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

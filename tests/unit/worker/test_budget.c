@@ -54,6 +54,8 @@ static void end(unsigned reads, unsigned workers)
 	}
 	assert_in_range(metric_value(METRIC_buffers_peak), 1, workers * MEMORY);
 	run(25000);
+	if (metric_value(METRIC_buffers_used)) /* by unread read-ahead */
+		run(3600000);
 	assert_int_equal(metric_value(METRIC_buffers_used), 0);
 }
 
@@ -73,7 +75,10 @@ static void read_side_by_side(size_t len, size_t step, unsigned times,
 {
 	unsigned reads[FILES] = { 0 }, finished = 0, ms, i;
 
+	fake_ufs_hold(f.ufs, true);
 	read_each_file(0, len);
+	run(100);
+	fake_ufs_hold(f.ufs, false);
 	for (ms = 0; finished < FILES; ms += 10) {
 		assert_true(ms < within_ms);
 		run(10);
@@ -102,7 +107,7 @@ static void a_range_being_read_is_not_discarded(void **state ATTR_UNUSED)
 static void a_range_being_read_is_discarded_eventually(void **state ATTR_UNUSED)
 {
 	begin(4 * MIB, false);
-	read_side_by_side(100, 0, 1, 1500);
+	read_side_by_side(100, 0, 1, 2500);
 }
 
 static void a_fully_read_range_is_discarded_at_once(void **state ATTR_UNUSED)

@@ -6,6 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "runtime/buffer.h"
+#include "runtime/metrics.h"
+
 static void read_in_order(uint64_t id, uint64_t from, uint64_t to)
 {
 	for (; from < to; from += MIB)
@@ -285,7 +288,7 @@ static void a_tensor_is_read_ahead_backwards_too(void **state ATTR_UNUSED)
 	put_file(1, 100 * MIB);
 	read_in_order(1, 23 * MIB, 24 * MIB);
 	read_in_order(1, 22 * MIB, 23 * MIB);
-	assert_int_equal(numbers()->bytes, 16 * MIB);
+	assert_int_equal(numbers()->bytes, 20 * MIB);
 	for (mib = 22; mib > 0; mib--)
 		read_in_order(1, (mib - 1) * MIB, mib * MIB);
 	assert_int_equal(numbers()->bytes, 24 * MIB);
@@ -332,7 +335,100 @@ static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
 	read_in_order(1, 20 * MIB, 28 * MIB);
 }
 
-TEST_MAIN(TEST_WITH(what_is_read_in_order_is_fetched_ahead),
+static void gaps_and_backward_reads_take_few_requests(void **state ATTR_UNUSED)
+{
+	const uint64_t size = 24 * MIB;
+
+	put_file(1, size);
+	for (uint64_t at = 0; at < size; at += 300 * KIB)
+		assert_int_equal(read_some(1, at, 512), 512);
+	assert_in_range(numbers()->reads, 1, 20);
+	put_file(2, size);
+	for (uint64_t at = size; at; at -= 96 * KIB)
+		assert_int_equal(read_some(2, at - 96 * KIB, 96 * KIB),
+				 96 * KIB);
+	assert_in_range(numbers()->reads, 1, 40);
+	assert_in_range(numbers()->bytes, size, 2 * size);
+}
+
+static void a_record_takes_one_request(void **state ATTR_UNUSED)
+{
+	struct fake_ufs_numbers before;
+
+	put_file(1, 200 * MIB);
+	read_in_order(1, 180 * MIB, 183 * MIB);
+	before = *numbers();
+	for (uint64_t i = 4; i > 0; i--)
+		read_in_order(1, i * 20 * MIB, (i * 20 + 3) * MIB);
+	assert_int_equal(numbers()->reads - before.reads, 4);
+	assert_int_equal(numbers()->bytes - before.bytes, 12 * MIB);
+}
+
+/* The readers share out the files, and pause for 12 s after every eighth of
+ * their `size` bytes.  Nothing is cached. */
+static void read_slowly(uint64_t readers, uint64_t files, uint64_t size)
+{
+	const uint64_t len = size / 16;
+
+	restart_with(64 * KIB, 0);
+	for (uint64_t id = 1; id <= files; id++)
+		put_file(id, readers / files * size);
+	for (uint64_t i = 0; i < 16; i++) {
+		for (uint64_t r = 0; r < readers; r++)
+			assert_int_equal(read_some(1 + r % files,
+						   r / files * size + i * len,
+						   len),
+					 len);
+		run(i % 2 * 12000);
+	}
+	assert_in_range(numbers()->bytes, readers * size,
+			readers * size * 6 / 5);
+}
+
+static void a_slow_reader_fetches_refused_bytes_once(void **state ATTR_UNUSED)
+{
+	read_slowly(1, 1, 24 * MIB);
+}
+
+static void small_files_are_fetched_once_too(void **state ATTR_UNUSED)
+{
+	f.memory = 56 * MIB;
+	read_slowly(20, 20, 2 * MIB);
+}
+
+static void a_hundred_streams_share_the_least_memory(void **state ATTR_UNUSED)
+{
+	f.memory = 56 * MIB;
+	buffer_pool_start(f.loop, f.memory);
+	read_slowly(100, 25, 2 * MIB);
+	buffer_pool_stop();
+	assert_in_range(metric_value(METRIC_buffers_peak), 1, f.memory);
+}
+
+static void abandoned_streams_yield_their_memory(void **state ATTR_UNUSED)
+{
+	uint64_t before;
+
+	f.memory = 56 * MIB;
+	restart_with(64 * KIB, 0);
+	for (uint64_t id = 1; id <= 8; id++) {
+		put_file(id, 60 * MIB);
+		read_in_order(id, 0, MIB);
+	}
+	run(11000);
+	before = numbers()->bytes;
+	put_file(9, 60 * MIB);
+	read_in_order(9, 0, 20 * MIB);
+	assert_in_range(numbers()->bytes - before, 24 * MIB, 30 * MIB);
+}
+
+TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
+	  TEST_WITH(a_record_takes_one_request),
+	  TEST_WITH(a_slow_reader_fetches_refused_bytes_once),
+	  TEST_WITH(small_files_are_fetched_once_too),
+	  TEST_WITH(a_hundred_streams_share_the_least_memory),
+	  TEST_WITH(abandoned_streams_yield_their_memory),
+	  TEST_WITH(what_is_read_in_order_is_fetched_ahead),
 	  TEST_WITH(who_jumps_about_gets_what_he_asks_for),
 	  TEST_WITH(who_begins_in_the_middle_gets_as_much_again),
 	  TEST_WITH(a_short_read_at_the_start_is_no_stream),

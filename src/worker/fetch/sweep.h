@@ -1,0 +1,31 @@
+/*
+ * A sweep fetches in parallel all blocks of a file that hashing assigns to this
+ * worker.  It is for files that are read completely but in no useful order,
+ * such as model weights.
+ *
+ * A sweep stops soon after the reads do, and at the first range that fails or
+ * is not cached.  It covers the file once, and repeats only after a pause in
+ * the reads.
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct file;
+
+struct file_sweep {
+	struct sweep *running; /* or NULL */
+	uint64_t read_ms;
+	/* No new sweep: a range has failed or was not cached, or a sweep has
+	 * finished. */
+	bool refused;
+};
+
+/* Records the time of a read.  Returns whether it ends a pause. */
+bool sweep_note_read(struct file *f);
+/* Starts a sweep if possible, and has it fetch first what the reader at
+ * `offset` needs next.  Returns whether a sweep is running. */
+bool sweep_follow(struct file *f, uint64_t offset, bool backward);
