@@ -1,54 +1,45 @@
 /*
- * Scan-resistant retention, the default: keeps what is there.
+ * Scan-resistant retention, the default: keeps the data that is in use.
  *
- * An epoch reads every file once in a new random order.  Over a cache that is
- * smaller than the data set, whatever replaces files loses hits; keeping the
- * same files gives as many hits as any policy can (peers.md: 60 % of 60 %,
- * where LRU has 23 %).  So a file that finds no free room is not admitted,
- * unless there is proof that what lies there is worth less than it:
+ * An epoch reads every file once.  If the data set is larger than the cache,
+ * keeping the same files gives as many hits as any policy can, and replacing
+ * them loses hits.  So a file that finds no free space displaces only, in this
+ * order:
  *
- *  - a file not wanted for four times as long as files usually wait to be
- *    wanted again (two times is the most that shuffled epochs can take);
- *  - for as long as files usually wait, nothing that lies here was wanted, but
- *    files that are not here, this one among them, were wanted again: the
- *    working set is another;
- *  - the file comes back eight times as fast, twice in a row, as the coldest
- *    one has been waiting.
+ *  1. idle data (trees.h);
+ *  2. files that were written and never read;
+ *  3. if it is being read again, files that are unused since its data set came
+ *     into use (passes.h), or during its own last three visits (reuse.h).
+ *     Neither is true of a file that the same epochs read.
  *
- * Who asks for files to be loaded gets them in place of all that was not wanted
- * since the load began.
- *
- * Time is counted in ticks, one for each file that is wanted again: a scan of
- * files that nobody has read before ages nothing, however long it is.
+ * doc/development/architecture.md compares this with other policies.
  */
 
 #include "core/policy/evictor.h"
 
+#include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
-#include "core/policy/ghosts.h"
+#include "core/policy/trees.h"
 
-enum {
-	SAMPLES = 64,        /* before the mean gap means something */
-	MEAN_WEIGHT = 1024,  /* samples that the mean remembers */
-	STALE_GAPS = 4,      /* mean gaps without being wanted */
-	FASTER = 8,          /* times as fast as the coldest */
-	CORRELATED = 16,     /* of as many parts of the cache: one visit */
-	GHOSTS_PER_NODE = 4, /* reaches down to a cache of a fifth */
+/* In the order of eviction. */
+enum queue {
+	EXPIRED, /* written, and unread for the idle time */
+	WRITTEN,
+	READ,
+	N_QUEUES
 };
 
 struct retain {
 	struct evictor evictor;
-	struct list coldest_first; /* by rank, the tick of the last want */
-	uint64_t n_nodes;
+	struct list queues[N_QUEUES]; /* the least recently used first */
+	uint64_t bytes[N_QUEUES];
 	uint64_t now;
-	uint64_t samples, mean_gap_1024; /* in ticks, times 1024 */
-	uint64_t dry;       /* wanted again and missed, since the last hit */
-	uint64_t dry_since; /* tick */
-	uint64_t given_up;  /* what was not wanted from this tick on */
-	uint64_t load, load_since; /* the last load, and its first tick */
-	struct ghosts ghosts;
+	uint64_t load, load_began; /* the latest load */
+	struct reuse reuse;
+	struct trees trees;
 };
 
 static struct retain *to_retain(struct evictor *e)
@@ -56,14 +47,16 @@ static struct retain *to_retain(struct evictor *e)
 	return container_of(e, struct retain, evictor);
 }
 
-static struct evictor *retain_create(void)
+static struct evictor *retain_create(uint64_t idle_ms)
 {
 	struct retain *r = mem_alloc(sizeof(*r));
+	enum queue q;
 
 	r->evictor.ops = &evictor_retain;
-	list_init(&r->coldest_first);
-	ghosts_resize(&r->ghosts, 0);
-	r->now = 1;
+	for (q = 0; q < N_QUEUES; q++)
+		list_init(&r->queues[q]);
+	reuse_init(&r->reuse);
+	trees_init(&r->trees, idle_ms);
 	return &r->evictor;
 }
 
@@ -71,129 +64,190 @@ static void retain_destroy(struct evictor *e)
 {
 	struct retain *r = to_retain(e);
 
-	ghosts_close(&r->ghosts);
+	trees_close(&r->trees);
+	reuse_close(&r->reuse);
 	free(r);
 }
 
-/* Opening a file a few times in a row is one visit, not proof of heat. */
-static bool is_new_visit(const struct retain *r, uint64_t gap)
+static enum queue queue_of(const struct evict_node *n)
 {
-	return gap > r->n_nodes / CORRELATED;
+	if (!n->written)
+		return READ;
+	return n->expired ? EXPIRED : WRITTEN;
 }
 
-static void sample(struct retain *r, uint64_t gap)
+static struct evict_node *retain_oldest(struct retain *r, enum queue q)
 {
-	uint64_t weight;
-
-	r->samples++;
-	weight = r->samples < MEAN_WEIGHT ? r->samples : MEAN_WEIGHT;
-	r->mean_gap_1024 -= r->mean_gap_1024 / weight;
-	r->mean_gap_1024 += gap * 1024 / weight;
+	if (list_empty(&r->queues[q]))
+		return NULL;
+	return list_entry(r->queues[q].next, struct evict_node, link);
 }
 
-static void retain_insert(struct evictor *e, struct evict_node *n)
+static void retain_enqueue(struct retain *r, struct evict_node *n)
 {
-	struct retain *r = to_retain(e);
+	const enum queue q = queue_of(n);
+	const struct evict_node *oldest = retain_oldest(r, q);
 
-	r->n_nodes++;
-	n->rank = r->now;
-	list_push_back(&r->coldest_first, &n->link);
-	ghosts_resize(&r->ghosts, r->n_nodes * GHOSTS_PER_NODE);
+	if (oldest && n->used_ms < oldest->used_ms)
+		list_push_front(&r->queues[q], &n->link);
+	else
+		list_push_back(&r->queues[q], &n->link);
+	r->bytes[q] += n->size;
 }
 
-static void retain_touch(struct evictor *e, struct evict_node *n)
+static void retain_dequeue(struct retain *r, struct evict_node *n)
 {
-	struct retain *r = to_retain(e);
-	uint64_t gap = r->now - n->rank;
-
-	if (is_new_visit(r, gap))
-		sample(r, gap);
-	n->rank = ++r->now;
-	r->dry = 0;
+	assert(r->bytes[queue_of(n)] >= n->size);
+	r->bytes[queue_of(n)] -= n->size;
 	list_remove(&n->link);
-	list_push_back(&r->coldest_first, &n->link);
+}
+
+static void retain_insert(struct evictor *e, struct evict_node *n,
+			  const struct evict_place *place)
+{
+	struct retain *r = to_retain(e);
+
+	r->now = MAX(r->now, n->used_ms);
+	n->expired = false;
+	retain_enqueue(r, n);
+	trees_insert(&r->trees, n, place);
 }
 
 static void retain_remove(struct evictor *e, struct evict_node *n)
 {
-	to_retain(e)->n_nodes--;
-	list_remove(&n->link);
+	retain_dequeue(to_retain(e), n);
+	trees_remove(&to_retain(e)->trees, n);
 }
 
-static void retain_missed(struct evictor *e, uint64_t id)
+static void retain_resize(struct evictor *e, struct evict_node *n,
+			  uint64_t size)
 {
 	struct retain *r = to_retain(e);
-	struct ghost *g = ghosts_find(&r->ghosts, id);
-	uint32_t gap;
 
-	if (!g) {
-		ghosts_add(&r->ghosts, id, (uint32_t)r->now | 1);
+	r->bytes[queue_of(n)] += size - n->size;
+	trees_resize(&r->trees, n, size);
+}
+
+static void retain_read(struct evictor *e, struct evict_node *n,
+			const struct evict_read *reported)
+{
+	struct retain *r = to_retain(e);
+	struct evict_read read = *reported;
+	struct visit visit;
+
+	read.now_ms = r->now = MAX(r->now, read.now_ms);
+	reuse_record(&r->reuse, &read,
+		     r->bytes[EXPIRED] + r->bytes[WRITTEN] + r->bytes[READ]);
+	if (!n && !read.place)
 		return;
+	visit = reuse_take(&r->reuse, read.id, r->now);
+	if (n)
+		retain_dequeue(r, n);
+	trees_read(&r->trees, n, &read, &visit);
+	if (n)
+		retain_enqueue(r, n);
+}
+
+static void retain_find_idle(struct retain *r, uint64_t now)
+{
+	struct evict_node *n;
+
+	r->now = MAX(r->now, now);
+	trees_find_idle(&r->trees, r->now);
+	while ((n = retain_oldest(r, WRITTEN)) &&
+	       r->now - n->used_ms >= r->trees.idle_ms) {
+		retain_dequeue(r, n);
+		n->expired = true;
+		retain_enqueue(r, n);
 	}
-	gap = (uint32_t)r->now - g->tick;
-	r->now++;
-	if ((int32_t)gap < 0 || !is_new_visit(r, gap))
-		return;
-	sample(r, gap);
-	if (r->dry++ == 0)
-		r->dry_since = r->now;
-	/* What came in meanwhile is of the new set. */
-	if (r->dry > SAMPLES + r->mean_gap_1024 / 1024)
-		r->given_up = r->dry_since;
-	g->gap_before = g->gap;
-	g->gap = gap;
-	g->tick = (uint32_t)r->now | 1;
 }
 
-static bool is_wanted_again(const struct ghost *g)
+/* Walks over all files in the order of eviction, up to the end of `last`. */
+static struct evict_node *retain_next(struct retain *r, struct evict_node *n,
+				      enum queue last)
 {
-	return g && g->gap != GHOST_NO_GAP;
+	enum queue q = EXPIRED;
+	struct list *link = &r->queues[q];
+
+	if (!n || trees_is_idle(&r->trees, n)) {
+		n = trees_next_idle(&r->trees, n);
+		if (n)
+			return n;
+	} else {
+		q = queue_of(n);
+		link = &n->link;
+	}
+	for (;;) {
+		link = link->next;
+		if (link == &r->queues[q]) {
+			if (q >= last)
+				return NULL;
+			link = &r->queues[++q];
+			continue;
+		}
+		n = list_entry(link, struct evict_node, link);
+		if (!trees_is_idle(&r->trees, n))
+			return n;
+	}
 }
 
-static bool is_faster(const struct ghost *g, uint64_t age)
+/* Whether `n`, which has been read and is not idle, yields to a demand. */
+static bool retain_yields(const struct retain *r, const struct evict_node *n,
+			  const struct evict_need *need)
 {
-	return g && g->gap_before != GHOST_NO_GAP &&
-	       (uint64_t)g->gap * FASTER < age &&
-	       (uint64_t)g->gap_before * FASTER < age;
-}
+	const struct visit v = reuse_latest(&r->reuse, need->id, r->now);
 
-/* Whether `v`, the coldest, is worth less than `n`. */
-static bool yields(const struct retain *r, const struct evict_node *v,
-		   const struct evict_node *n)
-{
-	uint64_t age = r->now - v->rank;
-	const struct ghost *g;
-
-	if (n->load && v->rank < r->load_since)
+	if (need->load && n->used_ms < r->load_began)
 		return true;
-	if (r->samples < SAMPLES)
-		return false;
-	if (age > SAMPLES + STALE_GAPS * r->mean_gap_1024 / 1024)
-		return true;
-	g = ghosts_find(&r->ghosts, n->id);
-	return (v->rank < r->given_up && is_wanted_again(g)) ||
-	       is_faster(g, age);
+	return n->used_ms < v.before_previous ||
+	       (n->used_ms < v.previous &&
+		n->used_ms < trees_horizon(&r->trees, need->place));
 }
 
 static struct evict_node *retain_victim(struct evictor *e,
-					const struct evict_node *n,
+					const struct evict_need *need,
 					struct evict_node *after)
 {
+	const enum queue last =
+		need->kind == EVICT_SPECULATIVE ? EXPIRED : READ;
 	struct retain *r = to_retain(e);
-	const struct list *head = &r->coldest_first;
-	struct list *next = after ? after->link.next : head->next;
-	struct evict_node *v;
+	struct evict_node *n;
 
-	if (n && n->load > r->load) {
-		r->load = n->load;
-		r->load_since = ++r->now;
+	if (!after)
+		retain_find_idle(r, need->now_ms);
+	if (need->load > r->load) {
+		r->load = need->load;
+		r->load_began = r->now;
 	}
-	if (n && next == &n->link)
-		next = next->next;
-	if (next == head)
-		return NULL;
-	v = list_entry(next, struct evict_node, link);
-	return !n || yields(r, v, n) ? v : NULL;
+	n = retain_next(r, after, last);
+	if (n && need->id && n->id == need->id)
+		n = retain_next(r, n, last);
+	if (!n || need->kind == EVICT_FORCED || n->written ||
+	    trees_is_idle(&r->trees, n))
+		return n;
+	return retain_yields(r, n, need) ? n : NULL;
+}
+
+static uint64_t retain_idle_bytes(struct evictor *e, uint64_t now_ms)
+{
+	struct retain *r = to_retain(e);
+
+	retain_find_idle(r, now_ms);
+	return r->trees.idle_bytes + r->bytes[EXPIRED];
+}
+
+/* Reading each file once moves nothing, even if idle data would yield. */
+static bool retain_promotes(struct evictor *e, uint64_t id)
+{
+	const struct retain *r = to_retain(e);
+
+	return reuse_latest(&r->reuse, id, r->now).previous != 0;
+}
+
+static struct evict_place retain_place(struct evictor *e,
+				       const struct evict_node *n)
+{
+	return trees_place(&to_retain(e)->trees, n);
 }
 
 const struct evictor_ops evictor_retain = {
@@ -201,8 +255,11 @@ const struct evictor_ops evictor_retain = {
 	.create = retain_create,
 	.destroy = retain_destroy,
 	.insert = retain_insert,
-	.touch = retain_touch,
 	.remove = retain_remove,
-	.missed = retain_missed,
+	.resize = retain_resize,
+	.read = retain_read,
 	.victim = retain_victim,
+	.idle_bytes = retain_idle_bytes,
+	.promotes = retain_promotes,
+	.place = retain_place,
 };

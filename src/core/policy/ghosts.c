@@ -6,13 +6,13 @@
 
 enum { WAYS = 8 };
 
-static uint32_t hash_of(uint64_t id)
+static uint64_t hash_of(uint64_t id)
 {
 	id ^= id >> 33;
 	id *= UINT64_C(0xff51afd7ed558ccd);
 	id ^= id >> 33;
 	id *= UINT64_C(0xc4ceb9fe1a85ec53);
-	return (uint32_t)(id >> 32);
+	return id >> 32 | id << 32;
 }
 
 static struct ghost *bucket(const struct ghosts *g, uint32_t hash)
@@ -53,6 +53,11 @@ void ghosts_resize(struct ghosts *g, size_t n)
 	free(old.slots);
 }
 
+size_t ghosts_capacity(const struct ghosts *g)
+{
+	return g->n_buckets * WAYS;
+}
+
 void ghosts_close(struct ghosts *g)
 {
 	free(g->slots);
@@ -61,24 +66,30 @@ void ghosts_close(struct ghosts *g)
 
 struct ghost *ghosts_find(const struct ghosts *g, uint64_t id)
 {
-	uint32_t hash = hash_of(id);
+	const uint64_t bits = hash_of(id);
+	const uint32_t hash = (uint32_t)bits;
 	struct ghost *at = bucket(g, hash);
 	unsigned i;
 
 	for (i = 0; i < WAYS; i++)
-		if (at[i].tick && at[i].hash == hash)
+		if (at[i].tick && at[i].hash == hash &&
+		    at[i].check == bits >> 48)
 			return &at[i];
 	return NULL;
 }
 
-void ghosts_add(struct ghosts *g, uint64_t id, uint32_t now)
+struct ghost *ghosts_add(struct ghosts *g, uint64_t id, uint32_t now)
 {
-	uint32_t hash = hash_of(id);
+	const uint64_t bits = hash_of(id);
+	const uint32_t hash = (uint32_t)bits;
+	struct ghost *added = worst(g, hash, now);
 
-	*worst(g, hash, now) = (struct ghost){
+	*added = (struct ghost){
 		.hash = hash,
+		.check = (uint16_t)(bits >> 48),
 		.tick = now,
 		.gap = GHOST_NO_GAP,
 		.gap_before = GHOST_NO_GAP,
 	};
+	return added;
 }

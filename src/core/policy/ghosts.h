@@ -1,13 +1,14 @@
 /*
- * Ghosts: when files that are not cached were last wanted, in 16 bytes each.
+ * Ghosts: when data was last read, cached or not, in 24 bytes for each id.
  *
  * A table of a bounded size that forgets the oldest of a bucket when it is
- * full, and knows files by 32 bits of hash: a mistake, one in a thousand, costs
- * a policy one bad guess and nothing else.  Times are the policy's own ticks,
- * modulo 2^32, never 0.  Pure; not thread-safe.
+ * full, and knows ids by 48 bits of hash: a mistake costs a policy one bad
+ * guess and nothing else.  Times are ticks modulo 2^32, never 0.
+ * Pure; not thread-safe.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -18,6 +19,9 @@ struct ghost {
 	uint32_t tick; /* when wanted last; 0: nobody lives here */
 	/* Ticks between the last wants, the latest first. */
 	uint32_t gap, gap_before;
+	uint32_t offset; /* the byte whose reads count */
+	uint16_t check;  /* more bits of the hash */
+	bool taken;      /* see reuse_take() */
 };
 
 struct ghosts {
@@ -27,10 +31,11 @@ struct ghosts {
 
 /* Room for `n` ghosts at least; keeps those it has. */
 void ghosts_resize(struct ghosts *g, size_t n);
+size_t ghosts_capacity(const struct ghosts *g);
 void ghosts_close(struct ghosts *g);
 
 /* NULL: not known, or forgotten.  Valid until the next ghosts_add(). */
 struct ghost *ghosts_find(const struct ghosts *g, uint64_t id);
 
 /* Remembers one that ghosts_find() did not know; `now` is its tick. */
-void ghosts_add(struct ghosts *g, uint64_t id, uint32_t now);
+struct ghost *ghosts_add(struct ghosts *g, uint64_t id, uint32_t now);

@@ -48,7 +48,7 @@ uint64_t tier_excess(const struct tier_space *r)
 	return r->used > full ? r->used - full : 0;
 }
 
-static bool is_worth_more(struct evictor *e, const struct evict_node *n,
+static bool is_worth_more(struct evictor *e, const struct evict_need *n,
 			  uint64_t need)
 {
 	struct evict_node *v = evictor_victim(e, n, NULL);
@@ -63,18 +63,20 @@ static bool is_worth_more(struct evictor *e, const struct evict_node *n,
 }
 
 bool tier_promotes(struct evictor *e, const struct tier_space *r,
-		   const struct evict_node *n)
+		   const struct evict_need *need, uint64_t size)
 {
 	/* A load wants its files cached, not cached here. */
-	const struct evict_node wanted = { .id = n->id, .size = n->size };
+	const struct evict_need wanted = { .id = need->id,
+					   .place = need->place,
+					   .now_ms = need->now_ms };
 	struct tier_space with = *r;
 
-	if (tier_has_space(r, n->size))
+	if (tier_has_space(r, size))
 		return true;
 	with.used = 0;
-	if (!tier_has_space(&with, n->size))
+	if (!tier_has_space(&with, size))
 		return false;
-	with.used = r->used + n->size;
-	return evictor_promotes(e, &wanted) &&
+	with.used = r->used + size;
+	return evictor_promotes(e, need->id) &&
 	       is_worth_more(e, &wanted, tier_excess(&with));
 }

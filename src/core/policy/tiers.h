@@ -4,7 +4,7 @@
  *
  * Each directory has an eviction policy of its own.  To the policy of a fast
  * directory a file that lies in a slower one is a file that is not here: it is
- * told of each want by missed(), and asked whether what it holds is worth less.
+ * told of each read, and asked whether what it holds is worth less.
  * So the same rules decide what is admitted, what comes up and what goes down,
  * and what withstands scans does so here too.
  *
@@ -46,9 +46,9 @@ bool tier_has_space(const struct tier_space *r, uint64_t size);
 uint64_t tier_excess(const struct tier_space *r);
 
 /*
- * Whether `n`, which lies in a slower tier and was wanted just now, is to come
+ * Whether a file that lies in a slower tier, and was read just now, is to come
  * up: there is room, or all that would have to go is worth less.  `e` has been
- * told of the want.
+ * told of the read.
  */
 bool tier_promotes(struct evictor *e, const struct tier_space *r,
-		   const struct evict_node *n);
+		   const struct evict_need *need, uint64_t size);
