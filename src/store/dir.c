@@ -41,7 +41,8 @@ void dir_add_locked(struct entry *e)
 	d->n_unverified += !e->verified;
 	d->entry_bytes += e->used;
 	d->live_bytes += index_record_bytes(e);
-	e->node.size = e->used;
+	if (!d->store->opening)
+		d->recency.changed_ms = use_now_ms(d->store);
 	rules_list_locked(e);
 }
 
@@ -68,6 +69,7 @@ static void unlist_locked(struct entry *e)
 	map_remove(&d->store->files, e->node.id);
 	list_remove(&e->place.link);
 	rules_unlist_locked(e);
+	origin_clear_locked(e);
 	d->n_entries--;
 	d->n_unverified -= !e->verified;
 	d->live_bytes -= index_record_bytes(e);
@@ -104,10 +106,12 @@ void dir_replace_locked(struct entry *old, struct entry *by)
 
 	assert(old->users > 0 && !old->doomed);
 	rules_get_locked(old, &rules);
+	origin_set_locked(by, entry_place(old));
 	unlist_locked(old);
 	by->requested_eviction = old->requested_eviction;
 	by->mount = old->mount;
 	by->purpose = old->purpose;
+	by->node.used_ms = old->node.used_ms;
 	rules_put_locked(by, &rules);
 	by->dir->entry_bytes -= by->used;
 	dir_add_locked(by);
@@ -151,7 +155,10 @@ void dir_remove_all(struct list *gone)
 		if (d && d != e->dir)
 			index_flush(d);
 		d = e->dir;
-		remove_one(e);
+		if (e->tail_of)
+			tail_remove(e, gone);
+		else
+			remove_one(e);
 	}
 	if (d)
 		index_flush(d);
@@ -210,6 +217,25 @@ void dir_reap(struct dir *d, struct list *gone)
 				reap_work, on_reaped);
 }
 
+static void on_chore_done(struct task *t)
+{
+	struct chore *c = container_of(t, struct chore, task);
+
+	if (c->dir)
+		c->busy = false;
+	else
+		free(c);
+}
+
+void dir_start_chore(struct chore *c, task_work_fn work)
+{
+	if (c->busy)
+		return;
+	c->busy = true;
+	workpool_submit(c->dir->pool, c->dir->store->loop, &c->task, work,
+			on_chore_done);
+}
+
 static uint64_t whole_units(uint64_t bytes)
 {
 	return (bytes + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT;
@@ -220,7 +246,8 @@ uint64_t dir_used_locked(const struct dir *d)
 	/* The directory itself and its lock take a unit each. */
 	return d->entry_bytes + d->draft_bytes +
 	       whole_units(d->index_bytes + d->pending.len) +
-	       whole_units(d->index_rewrite) + (d->n_subdirs + 2) * DISK_UNIT;
+	       whole_units(d->index_rewrite) + whole_units(d->recency.bytes) +
+	       (d->n_subdirs + 2) * DISK_UNIT;
 }
 
 /* A full disk can still be read, and so can one that is read-only. */

@@ -192,7 +192,7 @@ static void fit(struct dir *d)
 
 	list_init(&gone);
 	rv = space_make_locked(d, NULL, (struct space){ 0 }, &gone, &ask);
-	while (rv && (n = space_victim_locked(d, NULL, NULL)))
+	while (rv && (n = space_victim_locked(d, NULL)))
 		dir_doom_locked(entry_of(n), &gone);
 	dir_remove_all(&gone);
 	buffer_close(&ask);
@@ -219,7 +219,7 @@ static int share_disk(struct dir *d, unsigned percent, struct err *err)
 
 void dir_fit(struct dir *d)
 {
-	if (!d->draft_bytes || d->service == OUT_OF_SERVICE)
+	if (d->service == OUT_OF_SERVICE)
 		return;
 	d->capacity += d->draft_bytes / 100 * d->percent;
 	fit(d);
@@ -245,13 +245,14 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->percent = o->percent;
 	d->max_entries = UINT64_MAX;
 	d->fd = d->lock_fd = d->index_fd = -1;
-	d->evictor = policy->create();
-	d->replicas = evictor_retain.create();
+	d->evictor = policy->create(s->idle_ms);
+	d->replicas = evictor_retain.create(s->idle_ms);
 	atomic_init(&d->may_not_wait, true);
 	list_init(&d->entries);
 	list_init(&d->first_to_go);
 	list_init(&d->to_come);
 	list_init(&d->doomed);
+	list_init(&d->recency.timer.link);
 	list_init(&d->scrub.at.link);
 	list_init(&d->scrub.timer.link);
 	rv = workpool_new(&d->pool, "disk", s->threads);
@@ -277,13 +278,14 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	if (!clean)
 		forget_lost(d);
 	(void)space_lacks_inodes(d);
-	fit(d);
 	index_flush(d);
 	if (s->loop) {
 		d->reaper = mem_alloc(sizeof(*d->reaper));
 		d->checker = mem_alloc(sizeof(*d->checker));
 		d->measurer = mem_alloc(sizeof(*d->measurer));
 		d->reaper->dir = d->checker->dir = d->measurer->dir = d;
+		d->saver = mem_alloc(sizeof(*d->saver));
+		d->saver->dir = d;
 		mover_open(d);
 	}
 	return 0;
@@ -303,6 +305,7 @@ static void free_entries(struct dir *d)
 
 	while ((e = dir_next_locked(d, &d->entries))) {
 		list_remove(&e->place.link);
+		origin_clear_locked(e);
 		entry_free(e);
 	}
 }
@@ -313,11 +316,14 @@ void dir_close(struct dir *d)
 	release_chore(d->reaper);
 	release_chore(d->checker);
 	release_chore(d->measurer);
+	release_chore(d->saver);
 	scrub_close(d);
+	recency_close(d);
 	/* What nobody has checked is not to be trusted by the next either. */
 	index_close(d, d->service != OUT_OF_SERVICE &&
 			       (d->sound || !d->n_unverified));
 	free_entries(d);
+	map_close(&d->origins);
 	d->evictor->ops->destroy(d->evictor);
 	d->replicas->ops->destroy(d->replicas);
 	if (d->lock_fd >= 0)

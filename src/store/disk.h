@@ -3,10 +3,10 @@
  * Nobody else includes this.
  *
  * On disk, below a directory: `lock`, held while a worker uses it; `index`, the
- * log of index.h; and XX/ID.SEQ, the backing file of one version of one file,
- * sparse, each byte at its own offset.  SEQ tells the backing files of one id
- * apart, so that one that is going does not meet one that is coming.
- * Drafts have a folder of their own: draft_log.h.
+ * log of index.h; `recency` (recency.c); and XX/ID.SEQ, the backing file of one
+ * version of one file, sparse, each byte at its own offset.  SEQ tells the
+ * backing files of one id apart, so that one that is going does not meet one
+ * that is coming. Drafts have a folder of their own: draft_log.h.
  *
  * One mutex guards all that changes; it is never held over I/O or a callback.
  * Functions named _locked are called with it.  An entry stays in memory while
@@ -41,13 +41,23 @@ struct place {
 	bool is_entry;
 };
 
+/* A directory of a storage, shared by its files in one cache directory. */
+struct origin {
+	struct evict_place place;
+	uint64_t files;
+	uint64_t shared_ms;    /* when all cache directories heard of its use */
+	uint32_t save, number; /* the last save that has it, and as which */
+};
+
 struct entry {
 	struct place place; /* in dir->entries; of doomed ones in a list of
 			       those to remove */
 	struct evict_node node;
 	struct dir *dir;
-	uint64_t size;     /* of the file, bytes */
-	uint64_t used;     /* bytes on disk, with room kept for fills */
+	struct origin *origin; /* NULL: not known */
+	struct entry *tail_of; /* It is only the space of a tail (tail.c). */
+	uint64_t size;         /* of the file, bytes */
+	uint64_t used;         /* bytes on disk, with room kept for fills */
 	uint64_t on_disk;  /* the most that fills saw which are not settled */
 	uint64_t promised; /* bytes of `used` for who had it evicted */
 	uint32_t seq;
@@ -58,6 +68,8 @@ struct entry {
 	/* Open ranges share `range_fd`.  The last of them closes it. */
 	uint32_t open_ranges;
 	int range_fd;
+	uint32_t asked_ms;  /* the low bits of the time of `asked` */
+	uint32_t cut_at;    /* the first page of a tail being removed, or 0 */
 	uint32_t n_present; /* pages */
 	uint32_t n_runs;    /* of pages that lie side by side */
 	bool verified;      /* all that is present was written or compared
@@ -135,6 +147,15 @@ struct chore {
 	bool busy;       /* protected by store->mutex */
 };
 
+struct recency {
+	/* Protected by store->mutex. */
+	uint64_t changed_ms, saved_ms; /* 0: never */
+	uint64_t bytes;                /* of the saved file */
+	uint32_t saves;
+
+	struct timer timer; /* of the store's loop */
+};
+
 enum service {
 	IN_SERVICE,
 	NO_FILLS, /* the disk is full: what is there is still read */
@@ -160,7 +181,7 @@ struct dir {
 	struct evictor *evictor;
 	struct evictor *replicas; /* of the local replicas; always `retain` */
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
-	struct chore *reaper, *checker, *measurer;
+	struct chore *reaper, *checker, *measurer, *saver;
 	struct mover *mover; /* of what comes up to it, and goes down from */
 
 	/* Protected by store->mutex. */
@@ -171,6 +192,10 @@ struct dir {
 	/* Evict nodes that the policy does not have: STORE_EVICTS_FIRST, and
 	 * files pinned to this tier that lie in others. */
 	struct list first_to_go, to_come;
+	uint64_t first_to_go_bytes;
+	uint64_t evicted_ms; /* when space was last made by eviction */
+	struct map origins;  /* by a hash of their place */
+	struct recency recency;
 	uint64_t n_entries;
 	uint64_t max_entries; /* that the disk has inodes for, as last seen */
 	bool lacked_inodes;   /* it has been said */
@@ -241,6 +266,7 @@ struct store {
 	struct store_totals totals;
 	struct buffer changes; /* struct change */
 	unsigned binding;      /* to how many clusters, one after another */
+	bool opening;          /* The files are in no evictor yet. */
 	bool closing;
 
 	unsigned n_dirs;
@@ -269,6 +295,11 @@ static inline struct entry *entry_of(struct evict_node *n)
 	return container_of(n, struct entry, node);
 }
 
+static inline const struct evict_place *entry_place(const struct entry *e)
+{
+	return e->origin ? &e->origin->place : NULL;
+}
+
 struct entry *entry_new(struct dir *d, uint64_t file, uint64_t size);
 void entry_free(struct entry *e);
 bool entry_has(const struct entry *e, uint64_t page);
@@ -278,6 +309,7 @@ uint64_t entry_next_page(const struct entry *e, uint64_t page, bool present);
 /* `n` pages from `first` on are present now, with these checksums. */
 void entry_filled_locked(struct entry *e, uint64_t first, uint64_t n,
 			 const uint32_t *sums);
+void entry_forget_from_locked(struct entry *e, uint64_t page);
 bool entry_complete(const struct entry *e);
 uint64_t entry_present_bytes(const struct entry *e);
 /* Whether eviction must pass it by. */
@@ -322,6 +354,9 @@ void dir_forget_locked(struct entry *e);
 void dir_remove_all(struct list *gone);
 /* The same on a disk thread, for callers that must not wait. */
 void dir_reap(struct dir *d, struct list *gone);
+/* Runs `work` on a disk thread, unless the chore is busy.  Only the store's
+ * loop may use such a chore. */
+void dir_start_chore(struct chore *c, task_work_fn work);
 uint64_t dir_used_locked(const struct dir *d);
 /* Whether a disk that was full is due to be tried again, which it then is. */
 bool dir_try_again_locked(struct dir *d, uint64_t now_ms);
@@ -341,31 +376,37 @@ struct space {
 /* Returns the directory's capacity and usage.  DIR_SLACK counts as used, and a
  * directory without a free inode counts as full. */
 struct tier_space space_of_locked(const struct dir *d);
-/* Frees `need` on behalf of file `n`, or unconditionally if `n` is NULL.
- * Returns 0, ERR_NOT_ADMITTED, or -ENOSPC if the victims are in use or granted.
- * Victims are put on `gone`, and must be removed before the space is used.  The
- * ids of grants to recall are added to `ask`, for space_recall_grants(). */
-int space_make_locked(struct dir *d, const struct evict_node *n,
+/* Frees `need` on behalf of `n`, or unconditionally if `n` is NULL.  Returns 0,
+ * ERR_NOT_ADMITTED, -ENOSPC if the victims are in use or granted, or -EAGAIN if
+ * they are about to be released or removed.  Victims are put on `gone`, and
+ * must be removed before the space is used.  The ids of grants to recall are
+ * added to `ask`, for space_recall_grants(). */
+int space_make_locked(struct dir *d, const struct evict_need *n,
 		      struct space need, struct list *gone, struct buffer *ask);
 /* Like space_make_locked(), but evicts only replicas, and files in
  * d->first_to_go. */
-int space_make_spare_locked(struct dir *d, const struct evict_node *n,
+int space_make_spare_locked(struct dir *d, const struct evict_need *n,
 			    struct space need, struct list *gone,
 			    struct buffer *ask);
-/* Like space_make_locked(), but evicts only replicas, and leaves space free for
- * other files.  If `gone` is NULL, only tells whether it would succeed. */
-int space_make_for_replica_locked(struct dir *d, const struct evict_node *n,
+/* Like space_make_locked(), but evicts only idle files and replicas, and leaves
+ * free or idle space for other files.  If `gone` is NULL, only tells whether it
+ * would succeed. */
+int space_make_for_replica_locked(struct dir *d, const struct evict_need *n,
 				  struct space need, struct list *gone,
 				  struct buffer *ask);
-/* Like evictor_victim(), but starts with the replicas, and the files in
- * d->first_to_go. */
-struct evict_node *space_victim_locked(struct dir *d,
-				       const struct evict_node *n,
-				       struct evict_node *after);
+/* Walks all evictable files like evictor_victim(), but starts with the
+ * replicas, and the files in d->first_to_go. */
+struct evict_node *space_victim_locked(struct dir *d, struct evict_node *after);
+/* A need to which all evictable files yield. */
+struct evict_need space_forced(const struct store *s);
+/* The bytes of idle files, other than replicas. */
+uint64_t space_idle_locked(const struct dir *d);
+/* Adds a granted file to `ask`. */
+void space_ask_locked(struct entry *e, struct buffer *ask);
 /* Like space_make_locked(), for a file that puts its quota group `over` bytes
  * above its share.  Only other files of that group are evicted. */
 int space_make_in_group_locked(struct dir *d, struct quota_group *g,
-			       uint64_t over, const struct evict_node *n,
+			       uint64_t over, const struct evict_need *n,
 			       struct space need, struct list *gone,
 			       struct buffer *ask);
 /* Returns what holds the largest part of a full directory. */
@@ -381,8 +422,10 @@ void space_check_inodes(struct dir *d);
 /* replicas.c: `gone` and `ask` are as in space_make_locked(). */
 /* Like space_make_for_replica_locked(), within the quota of `g` or NULL. */
 int replicas_make_room_locked(struct dir *d, const struct quota_group *g,
-			      const struct evict_node *n, struct space need,
+			      const struct evict_need *n, struct space need,
 			      struct list *gone, struct buffer *ask);
+/* A file that has no replica was opened; `id` is that of the replica. */
+void replicas_missed_locked(struct store *s, uint64_t id);
 /* False for a replica whose space is about to be needed: it must stay
  * evictable. */
 bool replicas_may_grant_locked(const struct entry *e);
@@ -401,8 +444,12 @@ void replicas_leave_quota_locked(struct store *s, struct quota_group *g,
 /* Tells the policies of a file that has come into its directory, or goes. */
 void rules_list_locked(struct entry *e);
 void rules_unlist_locked(struct entry *e);
-/* Somebody wants it. */
-void rules_touched_locked(struct entry *e);
+/* Gives a listed file to its evictors; rules_list_locked() does so too, except
+ * while the store opens. */
+void rules_rank_locked(struct entry *e);
+void rules_read_locked(struct entry *e, const struct evict_read *read);
+/* Call after e->used has changed. */
+void rules_resized_locked(struct entry *e);
 void rules_get_locked(const struct entry *e, struct store_rules *out);
 /* Of a file that its directory does not list yet. */
 void rules_put_locked(struct entry *e, const struct store_rules *rules);
@@ -421,6 +468,32 @@ struct quota_group *rules_group_locked(struct store *s,
 uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more);
 void rules_close(struct store *s);
+
+/* use.c */
+#define USE_AGE_MAX ((uint64_t)UINT32_MAX) /* ms that are saved: 49 days */
+/* The time for the evictors, which is above USE_AGE_MAX.  For any thread. */
+uint64_t use_now_ms(const struct store *s);
+/* Describes a file that is about to be listed, as used now. */
+void use_begin_locked(struct entry *e, uint32_t mount,
+		      const struct evict_place *place,
+		      enum store_purpose purpose);
+void origin_set_locked(struct entry *e, const struct evict_place *place);
+void origin_clear_locked(struct entry *e);
+
+/* recency.c */
+/* All indexes are read: ranks their files in the order of their last use. */
+void recency_open(struct store *s);
+/* The directory's threads have ended. */
+void recency_close(struct dir *d);
+/* The bytes to keep free for the next save. */
+uint64_t recency_reserve_locked(const struct dir *d);
+
+/* tail.c */
+/* Evicts at least `bytes` from the end of an unused file.  Returns the entry
+ * that it has put on `gone` for them, or NULL if the file must go whole. */
+struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
+				struct list *gone);
+void tail_remove(struct entry *tail, struct list *gone);
 
 /* read.c */
 /* Becomes a user of the file; *len is what of the request is present.  NULL:
@@ -466,8 +539,9 @@ struct dir *tiers_home_locked(struct store *s, uint64_t file, enum tier t);
  * what is to move must be complete. */
 struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 			       bool in_parts);
-/* The file was wanted; `e` NULL: it is not here. */
-void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e);
+/* Reports a read as a miss to the tiers above `e`, or to all if it is NULL. */
+void tiers_read_locked(struct store *s, struct entry *e,
+		       const struct evict_read *read);
 /* A file that came in parts is complete. */
 void tiers_completed_locked(struct entry *e);
 /* Has a file come to a tier that it is pinned to, if it lies in another. */
@@ -476,8 +550,6 @@ static inline bool tiers_allow(uint8_t tiers, enum tier t)
 {
 	return !tiers || tiers >> t & 1;
 }
-/* All directories are open. */
-void tiers_opened(struct store *s);
 
 /* mover.c */
 void mover_open(struct dir *d);

@@ -165,9 +165,9 @@ static void evict_on_full_disk(struct dir *d)
 
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
-	for (n = space_victim_locked(d, NULL, NULL);
+	for (n = space_victim_locked(d, NULL);
 	     n && freed < FULL_DISK_EVICT_BYTES; n = next) {
-		next = space_victim_locked(d, NULL, n);
+		next = space_victim_locked(d, n);
 		e = entry_of(n);
 		if (entry_stays(e))
 			continue;

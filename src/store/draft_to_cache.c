@@ -30,18 +30,24 @@ static bool should_cache_locked(const struct log_files *f,
 	       !map_get(&d->store->held, req->file);
 }
 
-/* The file reuses the draft's disk space, but it may still exceed a quota. */
+/* The file reuses the draft's disk space, but it may still exceed a quota.  It
+ * is unread, so it displaces no data in use there. */
 static bool fits_quota_locked(struct entry *e, const struct store_rules *rules,
 			      struct list *gone, struct buffer *recalls)
 {
 	struct store *s = e->dir->store;
 	struct quota_group *g = rules_group_locked(s, rules);
+	const struct evict_need need = {
+		.kind = rules->pinned ? EVICT_FORCED : EVICT_DEMAND,
+		.id = e->node.id,
+		.now_ms = use_now_ms(s),
+	};
 	uint64_t over;
 
 	replicas_leave_quota_locked(s, g, e->used, gone, recalls);
 	over = g ? rules_over_locked(s, g, e->used) : 0;
 	return !over ||
-	       !space_make_in_group_locked(e->dir, g, over, NULL,
+	       !space_make_in_group_locked(e->dir, g, over, &need,
 					   (struct space){ 0 }, gone,
 					   recalls) ||
 	       rules->pinned;
@@ -79,7 +85,7 @@ static int rename_to_backing_file(struct entry *e, const char *from)
 /* Adds `e` to the cache.  It replaces any part of the file that reads of the
  * draft have already cached. */
 static bool add_to_cache_locked(struct entry *e,
-				const struct store_rules *rules,
+				const struct store_draft_req *req,
 				const uint32_t *sums, struct list *gone)
 {
 	struct store *s = e->dir->store;
@@ -90,7 +96,8 @@ static bool add_to_cache_locked(struct entry *e,
 		return false;
 	if (part)
 		dir_doom_locked(part, gone);
-	rules_put_locked(e, rules);
+	use_begin_locked(e, req->mount, &req->place, STORE_FOR_WRITE);
+	rules_put_locked(e, &req->rules);
 	dir_add_locked(e);
 	entry_filled_locked(e, 0, entry_pages(e->size), sums);
 	index_filled_locked(e, 0, entry_pages(e->size));
@@ -111,8 +118,6 @@ void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
 	struct list gone;
 
 	e->verified = verified;
-	e->mount = req->mount;
-	e->purpose = STORE_FOR_WRITE;
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
 	taken = should_cache_locked(f, req);
@@ -130,7 +135,7 @@ void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
 	mutex_lock(&d->store->mutex);
 	listed = taken && should_cache_locked(f, req) &&
 		 fits_quota_locked(e, &req->rules, &gone, &recalls) &&
-		 add_to_cache_locked(e, &req->rules, sums, &gone);
+		 add_to_cache_locked(e, req, sums, &gone);
 	mutex_unlock(&d->store->mutex);
 	if (!listed) {
 		entry_path(e, path);

@@ -53,6 +53,7 @@ struct store_draft_req {
 	/* For a drop: the id under which to cache the content, or 0. */
 	uint64_t file;
 	uint32_t mount;
+	struct evict_place place;
 	struct store_rules rules;
 
 	/* Results. */

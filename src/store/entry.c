@@ -104,6 +104,23 @@ void entry_filled_locked(struct entry *e, uint64_t first, uint64_t n,
 	e->dir->live_bytes += index_record_bytes(e);
 }
 
+void entry_forget_from_locked(struct entry *e, uint64_t page)
+{
+	const uint64_t n = entry_pages(e->size);
+	uint32_t *bits = e->words + n;
+	uint64_t end;
+
+	e->dir->live_bytes -= index_record_bytes(e);
+	while ((page = entry_next_page(e, page, true)) < n) {
+		end = entry_next_page(e, page, false);
+		e->n_runs -= page == 0 || !entry_has(e, page - 1);
+		e->n_present -= (uint32_t)(end - page);
+		for (; page < end; page++)
+			bits[page / 32] &= ~(UINT32_C(1) << page % 32);
+	}
+	e->dir->live_bytes += index_record_bytes(e);
+}
+
 bool entry_complete(const struct entry *e)
 {
 	return e->n_present == entry_pages(e->size);
@@ -176,9 +193,8 @@ void entry_resize_locked(struct entry *e, uint64_t used)
 {
 	e->dir->entry_bytes += used - e->used;
 	rules_charge_locked(e, used - e->used);
-	e->used = e->node.size = used;
-	if (e->member)
-		e->member->node.size = used;
+	e->used = used;
+	rules_resized_locked(e);
 }
 
 void entry_path(const struct entry *e, char path[40])

@@ -69,8 +69,7 @@ static void make_entry_locked(struct fill *f)
 	e = entry_new(f->dir, f->req->file, f->req->file_size);
 	e->seq = f->dir->next_seq++;
 	e->verified = true;
-	e->mount = f->req->mount;
-	e->purpose = (uint8_t)f->req->purpose;
+	use_begin_locked(e, f->req->mount, &f->req->place, f->req->purpose);
 	rules_put_locked(e, &f->req->rules);
 	dir_add_locked(e);
 	f->entry = e;
@@ -85,7 +84,7 @@ static bool in_parts(const struct store_req *req)
  * file.  What is pinned comes in place of all that can go, also if its group
  * has more than its share then. */
 static int try_dir_locked(struct fill *f, struct dir *d,
-			  const struct evict_node *n, struct list *gone,
+			  const struct evict_need *n, struct list *gone,
 			  struct buffer *ask)
 {
 	struct quota_group *g = f->group;
@@ -96,13 +95,15 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 	f->room = room_for_locked(f, d);
 	if (store_is_replica(f->req->file))
 		return replicas_make_room_locked(d, g, n, f->room, gone, ask);
-	replicas_leave_quota_locked(d->store, g, f->room.bytes, gone, ask);
+	if (f->req->purpose != STORE_FOR_PRELOAD)
+		replicas_leave_quota_locked(d->store, g, f->room.bytes, gone,
+					    ask);
 	over = g ? rules_over_locked(d->store, g, f->room.bytes) : 0;
-	if (f->req->spare_space_only || f->req->purpose == STORE_FOR_PRELOAD)
+	if (f->req->spare_space_only)
 		return over ? ERR_NOT_ADMITTED
 			    : space_make_spare_locked(d, n, f->room, gone, ask);
 	n = f->pinned ? NULL : n;
-	if (g)
+	if (g && f->req->purpose != STORE_FOR_PRELOAD)
 		g->lacked = over ? f->room.bytes : 0;
 	if (over) {
 		rv = space_make_in_group_locked(d, g, over, n, f->room, gone,
@@ -130,7 +131,7 @@ static int find_pinned_room_locked(struct store *s, struct fill *f,
  * makes some, in the slowest tier first.  What came up here earlier may be
  * worth least, when the files that there are are others by now. */
 static int find_room_locked(struct store *s, struct fill *f,
-			    const struct evict_node *n, struct list *gone,
+			    const struct evict_need *n, struct list *gone,
 			    struct buffer *ask)
 {
 	const struct store_req *req = f->req;
@@ -164,14 +165,13 @@ static void find_rules_locked(struct store *s, struct fill *f,
 		rules_get_locked(e, &rules);
 	/* Else it is among those that go for others, and could for itself. */
 	f->pinned = rules.pinned && (!e || e->eviction == STORE_EVICTS_NEVER);
-	f->pinned &= !f->req->spare_space_only;
+	f->pinned &= !f->req->spare_space_only &&
+		     f->req->purpose != STORE_FOR_PRELOAD;
 	f->never = rules.never;
 	f->group = rules_group_locked(s, &rules);
-	if (!e && f->group && !store_is_replica(f->req->file))
-		evictor_missed(f->group->evictor, f->req->file);
 }
 
-static void note_refusal_locked(struct store *s, const struct fill *f)
+static void note_refusal_locked(struct store *s, const struct fill *f, int code)
 {
 	struct store_req *req = f->req;
 
@@ -180,8 +180,8 @@ static void note_refusal_locked(struct store *s, const struct fill *f)
 	req->refusal = f->group && rules_over_locked(s, f->group, f->room.bytes)
 			       ? STORE_REFUSED_QUOTA
 			       : space_refusal_locked(f->dir);
-	if (req->purpose == STORE_FOR_READ && !req->spare_space_only &&
-	    !store_is_replica(req->file))
+	if (code != -EAGAIN && req->purpose == STORE_FOR_READ &&
+	    !req->spare_space_only && !store_is_replica(req->file))
 		s->totals.refused_bytes[req->refusal] += req->len;
 }
 
@@ -191,9 +191,12 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 			struct buffer *ask)
 {
 	const struct store_req *req = f->req;
-	struct evict_node n = {
+	const struct evict_need n = {
+		.kind = req->purpose == STORE_FOR_PRELOAD ? EVICT_SPECULATIVE
+							  : EVICT_DEMAND,
 		.id = req->file,
-		.size = req->file_size,
+		.place = &req->place,
+		.now_ms = use_now_ms(s),
 		.load = req->load,
 	};
 	struct entry *e = map_get(&s->files, req->file);
@@ -209,24 +212,26 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 		return ERR_NOT_ADMITTED; /* until the dropped one is let go */
 	if (e && e->dir->service != IN_SERVICE)
 		return -ENOSPC;
+	if (e && e->cut_at)
+		return -EAGAIN;
 	find_rules_locked(s, f, e);
 	if (f->never)
 		return ERR_NOT_ADMITTED;
 	f->is_new = !e;
-	if (e) {
-		e->node.load = req->load;
-		rv = try_dir_locked(f, e->dir, &e->node, gone, ask);
-	} else {
-		rv = find_room_locked(s, f, &n, gone, ask);
-	}
+	rv = e ? try_dir_locked(f, e->dir, &n, gone, ask)
+	       : find_room_locked(s, f, &n, gone, ask);
 	if (rv) {
-		note_refusal_locked(s, f);
+		note_refusal_locked(s, f, rv);
 		return rv;
 	}
 	if (e)
 		f->entry = e;
 	else
 		make_entry_locked(f);
+	/* A file that a load or a preload extends is not idle. */
+	if (e && e->purpose != STORE_FOR_WRITE)
+		rules_read_locked(e, &(struct evict_read){
+					     .id = n.id, .now_ms = n.now_ms });
 	f->entry->users++;
 	f->entry->fills++;
 	entry_resize_locked(f->entry, f->entry->used + f->room.bytes);
@@ -250,7 +255,8 @@ static int begin(struct fill *f)
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
 	space_recall_grants(s, &ask);
-	return rv;
+	f->req->space_is_coming = rv == -EAGAIN;
+	return rv == -EAGAIN ? -ENOSPC : rv;
 }
 
 int entry_make_subdir(struct entry *e)
@@ -451,6 +457,7 @@ void store_fill(struct store *s, struct store_req *req, store_done_fn done)
 		req->offset + req->len == req->file_size));
 	req->done = done;
 	req->store = s;
+	req->space_is_coming = false;
 	req->refusal = STORE_NOT_REFUSED;
 	if (atomic_load_explicit(&s->full, memory_order_relaxed))
 		try_again(s, loop_now_ms(req->loop));

@@ -190,6 +190,23 @@ static void queue_entry(struct buffer *b, const struct entry *e)
 	}
 }
 
+void index_replace_locked(const struct entry *e)
+{
+	index_removed_locked(e);
+	queue_entry(&e->dir->pending, e);
+}
+
+static bool is_outdated_locked(const struct dir *d)
+{
+	return d->index_bytes >= REWRITE_MIN &&
+	       d->index_bytes >= 3 * d->live_bytes;
+}
+
+uint64_t index_reserve_locked(const struct dir *d)
+{
+	return is_outdated_locked(d) && !d->index_rewrite ? d->live_bytes : 0;
+}
+
 /* From here: writing.  On the one thread that has set d->flushing. */
 
 static int write_header(int fd, const struct store *s)
@@ -297,8 +314,7 @@ static bool want_rewrite_locked(struct dir *d)
 		d->rewrite_wanted = false;
 		return true;
 	}
-	if (d->index_bytes < REWRITE_MIN ||
-	    d->index_bytes < 3 * d->live_bytes ||
+	if (!is_outdated_locked(d) ||
 	    dir_used_locked(d) + d->live_bytes + DISK_UNIT > d->capacity)
 		return false;
 	d->index_rewrite = d->live_bytes;

@@ -28,6 +28,10 @@ void index_rules_locked(const struct entry *e);
 /* It has pages, and takes another number of bytes on disk than was said. */
 void index_resized_locked(const struct entry *e);
 void index_removed_locked(const struct entry *e);
+/* It has lost pages. */
+void index_replace_locked(const struct entry *e);
+/* The bytes to keep free because a rewrite is due. */
+uint64_t index_reserve_locked(const struct dir *d);
 
 /* Whether the index tells of all of it or of nothing, wherever a write ends. */
 bool index_is_one_record(const struct entry *e);

@@ -42,7 +42,6 @@ void move_start_locked(struct move *m, struct entry *e, struct dir *to)
 	copy->n_runs = e->n_runs;
 	copy->verified = true;
 	copy->seq = to->next_seq++;
-	copy->node.load = e->node.load;
 	copy->used = move_space_needed(e, to);
 	to->entry_bytes += copy->used;
 	e->users++;

@@ -124,6 +124,9 @@ static struct dir *below_locked(struct entry *e, struct list *gone,
 {
 	struct store *s = e->dir->store;
 	const enum tier last = tiers_last_locked(s);
+	const struct evict_need n = { .id = e->node.id,
+				      .place = entry_place(e),
+				      .now_ms = use_now_ms(s) };
 	struct tier_space room;
 	uint64_t need;
 	enum tier t;
@@ -138,8 +141,8 @@ static struct dir *below_locked(struct entry *e, struct list *gone,
 		if (room.used + need <= room.capacity)
 			return d;
 		if (t == last &&
-		    !space_make_locked(d, &e->node, (struct space){ need, 1 },
-				       gone, ask))
+		    !space_make_locked(d, &n, (struct space){ need, 1 }, gone,
+				       ask))
 			return d;
 	}
 	return NULL;
@@ -150,13 +153,13 @@ static enum next demote_locked(struct mover *v, struct list *gone,
 			       struct buffer *ask)
 {
 	struct dir *d = v->dir, *to;
-	struct evict_node *n = space_victim_locked(d, NULL, NULL);
+	struct evict_node *n = space_victim_locked(d, NULL);
 	struct entry *e;
 	unsigned i;
 
 	for (i = 0; n && i < SKIP_MAX; i++) {
 		e = entry_of(n);
-		n = space_victim_locked(d, NULL, n);
+		n = space_victim_locked(d, n);
 		to = move_may_locked(e) ? below_locked(e, gone, ask) : NULL;
 		if (to) {
 			move_start_locked(&v->move, e, to);

@@ -2,18 +2,20 @@
 
 #include "store/replicas.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "store/disk.h"
 
-/* Replicas are evicted while less than this part of a directory is free.  So a
- * granted one is usually released before a primary copy needs its space. */
+/* Replicas are evicted while less than this part of a directory is free or
+ * idle.  So a granted one is usually released before a primary copy needs its
+ * space. */
 #define HEADROOM_PART 32
 #define SHED_MAX      64 /* granted or busy replicas examined at once */
 
 int replicas_make_room_locked(struct dir *d, const struct quota_group *g,
-			      const struct evict_node *n, struct space need,
+			      const struct evict_need *n, struct space need,
 			      struct list *gone, struct buffer *ask)
 {
 	if (g && rules_over_locked(d->store, g, need.bytes))
@@ -28,39 +30,46 @@ static bool is_too_slow_locked(const struct dir *d)
 	return d->tier == TIER_HDD && tiers_home_locked(d->store, 0, TIER_SSD);
 }
 
+void replicas_missed_locked(struct store *s, uint64_t id)
+{
+	struct dir *d = tiers_home_locked(s, id, tiers_last_locked(s));
+	/* Only the file's home knows its size and its directory. */
+	const struct evict_read read = { .id = id,
+					 .len = STORE_PAGE,
+					 .now_ms = use_now_ms(s) };
+
+	if (d)
+		evictor_read(d->replicas, NULL, &read);
+}
+
 bool store_admits_replica(struct store *s, uint64_t file, uint64_t size,
 			  const struct store_rules *rules)
 {
-	const struct evict_node n = { .id = store_replica_id(file),
-				      .size = size };
+	const struct evict_need n = { .id = store_replica_id(file),
+				      .now_ms = use_now_ms(s) };
 	const struct space need = { size + INODE_SHARE + DISK_UNIT, 1 };
 	struct buffer ask = { 0 };
+	int rv = ERR_NOT_ADMITTED;
 	struct dir *d;
-	bool admits;
 
 	mutex_lock(&s->mutex);
 	d = tiers_home_locked(s, n.id, tiers_last_locked(s));
-	admits = d && !is_too_slow_locked(d) && n.id != STORE_NO_REPLICA &&
-		 size <= STORE_FILE_MAX &&
-		 !replicas_make_room_locked(d, rules_group_locked(s, rules), &n,
-					    need, NULL, &ask);
+	if (d && !is_too_slow_locked(d) && n.id != STORE_NO_REPLICA &&
+	    size <= STORE_FILE_MAX)
+		rv = replicas_make_room_locked(d, rules_group_locked(s, rules),
+					       &n, need, NULL, &ask);
 	mutex_unlock(&s->mutex);
 	space_recall_grants(s, &ask);
-	return admits;
+	return !rv || rv == -EAGAIN;
 }
 
 /* ---- giving way ---- */
 
-static void replica_recall_locked(struct entry *e, struct buffer *ask)
-{
-	e->asked = true;
-	*(uint64_t *)buffer_add(ask, sizeof(uint64_t)) = e->node.id;
-}
-
 /* Returns how far `more` bytes would reach into the headroom. */
 static uint64_t headroom_lack_locked(const struct dir *d, uint64_t more)
 {
-	const uint64_t limit = d->capacity - d->capacity / HEADROOM_PART;
+	const uint64_t limit = d->capacity - d->capacity / HEADROOM_PART +
+			       space_idle_locked(d);
 	const uint64_t used =
 		dir_used_locked(d) - d->leaving_bytes + more + DIR_SLACK;
 
@@ -77,13 +86,14 @@ void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
 				   struct list *gone, struct buffer *ask)
 {
 	const uint64_t lack = headroom_lack_locked(d, bytes);
+	const struct evict_need all = space_forced(d->store);
 	struct evict_node *n;
 	uint64_t freed = 0;
 	unsigned skipped = 0;
 	struct entry *e;
 
 	while (freed < lack && freed < 2 * bytes && skipped < SHED_MAX &&
-	       (n = evictor_victim(d->replicas, NULL, NULL))) {
+	       (n = evictor_victim(d->replicas, &all, NULL))) {
 		e = entry_of(n);
 		if (!entry_stays(e)) {
 			freed += e->used;
@@ -92,10 +102,11 @@ void replicas_keep_headroom_locked(struct dir *d, uint64_t bytes,
 		}
 		skipped++;
 		if (e->grants && !e->asked)
-			replica_recall_locked(e, ask);
+			space_ask_locked(e, ask);
 		/* Files that stay open must not hide the others. */
 		evictor_remove(d->replicas, n);
-		evictor_insert(d->replicas, n);
+		n->used_ms = all.now_ms;
+		evictor_insert(d->replicas, n, entry_place(e));
 	}
 }
 
@@ -119,7 +130,7 @@ void replicas_leave_quota_locked(struct store *s, struct quota_group *g,
 	       (e = replicas_over_quota_locked(s, g, more))) {
 		freed += e->used;
 		if (e->grants)
-			replica_recall_locked(e, ask);
+			space_ask_locked(e, ask);
 		dir_evict_locked(e, gone);
 	}
 }

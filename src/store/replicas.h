@@ -6,10 +6,10 @@
  * is here, and can be evicted without them.  It differs from other files in
  * these ways:
  *
- * - It lies in the slowest tier, and leaves a sixteenth of its directory free.
- *   A store with both SSDs and hard disks admits none.
- * - It replaces only replicas that are no longer read.
- * - It is evicted before all other files, in its directory and in its quota.
+ * - It lies in the slowest tier, and leaves a sixteenth of its directory free
+ * or idle.  A store with both SSDs and hard disks admits none.
+ * - It replaces only idle files, and replicas that are no longer read.
+ * - It is evicted before all files in use, in its directory and in its quota.
  * - The lists and changes for the masters leave it out.
  */
 #pragma once

@@ -37,60 +37,96 @@ static enum store_eviction eviction_of(const struct entry *e)
 
 /* ---- evictors ---- */
 
-static void add_to_evictors_locked(struct entry *e)
+/* Returns the directory's evictor that has the file, or NULL. */
+static struct evictor *evictor_of(const struct entry *e)
 {
+	if (store_is_replica(e->node.id))
+		return e->dir->replicas;
+	return e->eviction == STORE_EVICTS_BY_POLICY ? e->dir->evictor : NULL;
+}
+
+/* The same for the evictor of its quota group. */
+static struct evictor *group_evictor_of(const struct entry *e)
+{
+	return e->member && e->eviction == STORE_EVICTS_BY_POLICY
+		       ? e->member->group->evictor
+		       : NULL;
+}
+
+void rules_rank_locked(struct entry *e)
+{
+	const bool is_replica = store_is_replica(e->node.id);
 	struct dir *d = e->dir;
 
-	if (store_is_replica(e->node.id)) {
-		e->eviction = STORE_EVICTS_FIRST;
-		evictor_insert(d->replicas, &e->node);
-		if (e->member)
-			list_push_back(&e->member->group->replicas,
-				       &e->member->node.link);
+	if (d->store->opening)
 		return;
+	e->eviction = is_replica ? STORE_EVICTS_FIRST : eviction_of(e);
+	e->node = (struct evict_node){
+		.id = e->node.id,
+		.size = e->used,
+		.used_ms = e->node.used_ms,
+		.written = e->purpose == STORE_FOR_WRITE,
+	};
+	if (group_evictor_of(e)) {
+		e->member->node = e->node;
+		evictor_insert(group_evictor_of(e), &e->member->node,
+			       entry_place(e));
+	} else if (is_replica && e->member) {
+		list_push_back(&e->member->group->replicas,
+			       &e->member->node.link);
 	}
-	e->eviction = eviction_of(e);
-	if (e->eviction == STORE_EVICTS_FIRST) {
+	if (evictor_of(e)) {
+		evictor_insert(evictor_of(e), &e->node, entry_place(e));
+	} else if (e->eviction == STORE_EVICTS_FIRST) {
 		list_push_back(&d->first_to_go, &e->node.link);
-		return;
-	}
-	if (e->eviction == STORE_EVICTS_NEVER) {
+		d->first_to_go_bytes += e->node.size;
+	} else {
 		list_init(&e->node.link);
 		tiers_pinned_locked(e);
-		return;
 	}
-	evictor_insert(d->evictor, &e->node);
-	if (e->member)
-		evictor_insert(e->member->group->evictor, &e->member->node);
 }
 
-static void remove_from_evictors_locked(struct entry *e)
+static void rules_unrank_locked(struct entry *e)
 {
-	if (store_is_replica(e->node.id)) {
-		evictor_remove(e->dir->replicas, &e->node);
-		if (e->member)
-			list_remove(&e->member->node.link);
+	if (e->dir->store->opening)
+		return;
+	if (group_evictor_of(e))
+		evictor_remove(group_evictor_of(e), &e->member->node);
+	else if (store_is_replica(e->node.id) && e->member)
+		list_remove(&e->member->node.link);
+	if (evictor_of(e)) {
+		evictor_remove(evictor_of(e), &e->node);
 		return;
 	}
-	if (e->eviction != STORE_EVICTS_BY_POLICY) {
-		list_remove(&e->node.link);
-		return;
-	}
-	evictor_remove(e->dir->evictor, &e->node);
-	if (e->member)
-		evictor_remove(e->member->group->evictor, &e->member->node);
+	list_remove(&e->node.link);
+	if (e->eviction == STORE_EVICTS_FIRST)
+		e->dir->first_to_go_bytes -= e->node.size;
 }
 
-void rules_touched_locked(struct entry *e)
+void rules_resized_locked(struct entry *e)
 {
-	e->purpose = STORE_FOR_READ;
-	if (e->eviction != STORE_EVICTS_BY_POLICY) {
+	if (!e->listed || e->dir->store->opening)
+		return;
+	if (group_evictor_of(e))
+		evictor_resize(group_evictor_of(e), &e->member->node, e->used);
+	if (evictor_of(e)) {
+		evictor_resize(evictor_of(e), &e->node, e->used);
+	} else if (e->eviction == STORE_EVICTS_FIRST) {
+		e->dir->first_to_go_bytes += e->used - e->node.size;
+		e->node.size = e->used;
+	}
+}
+
+void rules_read_locked(struct entry *e, const struct evict_read *read)
+{
+	if (group_evictor_of(e))
+		evictor_read(group_evictor_of(e), &e->member->node, read);
+	if (evictor_of(e)) {
+		evictor_read(evictor_of(e), &e->node, read);
+	} else {
+		e->node.used_ms = read->now_ms;
 		tiers_pinned_locked(e);
-		return;
 	}
-	evictor_touch(e->dir->evictor, &e->node);
-	if (e->member)
-		evictor_touch(e->member->group->evictor, &e->member->node);
 }
 
 /* ---- space accounting ---- */
@@ -165,12 +201,12 @@ void rules_list_locked(struct entry *e)
 	e->listed = true;
 	e->dir->store->totals.replicas += store_is_replica(e->node.id);
 	rules_charge_locked(e, e->used);
-	add_to_evictors_locked(e);
+	rules_rank_locked(e);
 }
 
 void rules_unlist_locked(struct entry *e)
 {
-	remove_from_evictors_locked(e);
+	rules_unrank_locked(e);
 	rules_charge_locked(e, -e->used);
 	e->dir->store->totals.replicas -= store_is_replica(e->node.id);
 	e->listed = false;
@@ -189,7 +225,7 @@ struct quota_group *rules_group_locked(struct store *s,
 	if (!g) {
 		g = mem_alloc(sizeof(*g));
 		g->id = rules->group;
-		g->evictor = s->policy->create();
+		g->evictor = s->policy->create(s->idle_ms);
 		list_init(&g->replicas);
 		map_put(&s->groups, g->id, g);
 	}
@@ -284,8 +320,6 @@ void rules_put_locked(struct entry *e, const struct store_rules *rules)
 	e->member->entry = e;
 	e->member->group = g;
 	e->member->quota = rules->quota;
-	e->member->node.id = e->node.id;
-	e->member->node.size = e->used;
 }
 
 static bool are_same(const struct store_rules *a, const struct store_rules *b)
@@ -319,6 +353,7 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules)
  * its share, or if all candidates are in use. */
 static struct entry *surplus_locked(struct store *s, struct quota_group *g)
 {
+	const struct evict_need all = space_forced(s);
 	struct evict_node *n = NULL;
 	struct entry *e = replicas_over_quota_locked(s, g, 0);
 	unsigned i;
@@ -326,7 +361,7 @@ static struct entry *surplus_locked(struct store *s, struct quota_group *g)
 	if (e || !rules_over_locked(s, g, 0))
 		return e;
 	for (i = 0; i < TRIM; i++) {
-		n = evictor_victim(g->evictor, NULL, n);
+		n = evictor_victim(g->evictor, &all, n);
 		if (!n)
 			return NULL;
 		e = container_of(n, struct quota_member, node)->entry;
@@ -422,20 +457,18 @@ void store_set_cluster_capacity(struct store *s, uint64_t bytes)
 void store_set_eviction(struct store *s, uint64_t file,
 			enum store_eviction eviction)
 {
-	bool recall = false;
+	struct buffer ask = { 0 };
 	struct entry *e;
 
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
 	if (e && e->requested_eviction != eviction) {
-		remove_from_evictors_locked(e);
+		rules_unrank_locked(e);
 		e->requested_eviction = eviction;
-		add_to_evictors_locked(e);
-		recall = e->eviction == STORE_EVICTS_FIRST && e->grants &&
-			 !e->asked;
-		e->asked |= recall;
+		rules_rank_locked(e);
+		if (e->eviction == STORE_EVICTS_FIRST && e->grants && !e->asked)
+			space_ask_locked(e, &ask);
 	}
 	mutex_unlock(&s->mutex);
-	if (recall)
-		store_recall_grants(s, &file, 1);
+	space_recall_grants(s, &ask);
 }

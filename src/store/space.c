@@ -7,6 +7,7 @@
 
 #include "store/disk.h"
 #include "store/drafts.h"
+#include "store/index.h"
 
 #define LOG_MODULE "store"
 #include "runtime/log.h"
@@ -18,6 +19,9 @@
 /* Times as much as is needed is asked back, since the next one needs room
  * too. */
 #define ASK_AHEAD 16
+
+/* A recalled grant or a removal that takes longer is not waited for. */
+#define COMING_MS 1000
 
 /* The part of a directory's bytes and inodes that replicas leave free. */
 #define REPLICAS_FREE_PART 16
@@ -36,9 +40,16 @@ static bool covers(struct space have, struct space need)
 	return have.bytes >= need.bytes && have.files >= need.files;
 }
 
+/* What is used, or kept free for the directory's own files. */
+static uint64_t taken_locked(const struct dir *d)
+{
+	return dir_used_locked(d) + DIR_SLACK + recency_reserve_locked(d) +
+	       index_reserve_locked(d);
+}
+
 struct tier_space space_of_locked(const struct dir *d)
 {
-	const uint64_t used = dir_used_locked(d) + DIR_SLACK;
+	const uint64_t used = taken_locked(d);
 	const bool full = used < d->capacity && d->n_entries >= d->max_entries;
 
 	return (struct tier_space){ d->capacity, full ? d->capacity : used };
@@ -94,150 +105,222 @@ static ssize_t measure_work(struct task *t)
 	return 0;
 }
 
-static void on_measured(struct task *t)
-{
-	struct chore *c = container_of(t, struct chore, task);
-
-	if (c->dir)
-		c->busy = false;
-	else
-		free(c);
-}
-
-/* Only the loop uses the chore's `busy`. */
 void store_measure_disks(struct store *s)
 {
-	struct dir *d;
+	for (struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++)
+		if (d->measurer)
+			dir_start_chore(d->measurer, measure_work);
+}
 
-	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
-		if (!d->measurer || d->measurer->busy)
+/* ---- idle space ---- */
+
+uint64_t space_idle_locked(const struct dir *d)
+{
+	return evictor_idle_bytes(d->evictor, use_now_ms(d->store));
+}
+
+uint64_t store_preload_room(struct store *s, const struct store_rules *rules)
+{
+	const uint64_t now_ms = use_now_ms(s);
+	const struct quota_group *g;
+	struct tier_space space;
+	uint64_t room = 0, idle;
+
+	if (rules->never)
+		return 0;
+	mutex_lock(&s->mutex);
+	for (struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++) {
+		if (d->service != IN_SERVICE)
 			continue;
-		d->measurer->busy = true;
-		workpool_submit(d->pool, s->loop, &d->measurer->task,
-				measure_work, on_measured);
+		space = space_of_locked(d);
+		idle = space_idle_locked(d) + d->first_to_go_bytes +
+		       evictor_idle_bytes(d->replicas, now_ms);
+		room += less(space.capacity + idle, space.used);
 	}
-}
-
-struct evict_node *space_victim_locked(struct dir *d,
-				       const struct evict_node *n,
-				       struct evict_node *after)
-{
-	struct list *next;
-
-	if (!after || store_is_replica(after->id)) {
-		after = evictor_victim(d->replicas, NULL, after);
-		if (after)
-			return after;
+	g = rules_group_locked(s, rules);
+	if (g) {
+		idle = evictor_idle_bytes(g->evictor, now_ms);
+		room = less(room, less(rules_over_locked(s, g, room), idle));
 	}
-	next = after ? after->link.next : d->first_to_go.next;
-	if (after && entry_of(after)->eviction == STORE_EVICTS_BY_POLICY)
-		return evictor_victim(d->evictor, n, after);
-	if (n && next == &n->link)
-		next = next->next;
-	if (next == &d->first_to_go)
-		return evictor_victim(d->evictor, n, NULL);
-	return list_entry(next, struct evict_node, link);
+	mutex_unlock(&s->mutex);
+	return room;
 }
 
-/* Ids of granted files in the way, as much as is needed: each is asked for
- * once until it is granted again. */
-static void ask_for(struct entry *e, struct buffer *ask, struct space *asked)
-{
-	if (e->asked)
-		return;
-	e->asked = true;
-	*(uint64_t *)buffer_add(ask, sizeof(uint64_t)) = e->node.id;
-	asked->bytes += e->used;
-	asked->files++;
-}
+/* ---- finding victims ---- */
 
-/* Files that may go for the sake of `n`. */
+#define NO_FILE (UINT64_MAX & ~STORE_REPLICA_BITS)
+
+/* The files that may go, in the order of the last three members. */
 struct search {
 	struct dir *dir;
-	const struct evict_node *n;
 	struct quota_group *group; /* not NULL: of this one only */
-	bool spare_only;           /* only those in dir->first_to_go */
+	uint64_t file;             /* the one that needs the space */
+
+	const struct evict_need *replicas; /* NULL: none of them */
+	bool first_to_go;
+	const struct evict_need *others; /* likewise */
 };
 
-/* The next of them after `after`, or the first; NULL: there are no more. */
-static struct entry *next_victim(const struct search *s, struct entry *after)
+struct evict_need space_forced(const struct store *s)
 {
-	struct evict_node *v = after ? &after->node : NULL;
-	const struct quota_member *m = NULL;
-	unsigned i;
+	return (struct evict_need){ .kind = EVICT_FORCED,
+				    .id = NO_FILE,
+				    .now_ms = use_now_ms(s) };
+}
 
-	if (s->n && store_is_replica(s->n->id)) {
-		v = evictor_victim(s->dir->replicas, s->n, v);
-		return v ? entry_of(v) : NULL;
-	}
-	if (!s->group) {
-		v = space_victim_locked(s->dir, s->n, v);
-		if (!v || (s->spare_only &&
-			   entry_of(v)->eviction != STORE_EVICTS_FIRST))
-			return NULL;
-		return entry_of(v);
-	}
-	v = after ? &after->member->node : NULL;
-	for (i = 0; i < MAX_SKIPPED; i++) {
-		v = evictor_victim(s->group->evictor, s->n, v);
+static struct entry *next_in_group(const struct search *s, struct entry *after)
+{
+	struct evict_node *v = after ? &after->member->node : NULL;
+	struct entry *e;
+
+	for (unsigned i = 0; i < MAX_SKIPPED; i++) {
+		v = evictor_victim(s->group->evictor, s->others, v);
 		if (!v)
 			return NULL;
-		m = container_of(v, struct quota_member, node);
-		if (m->entry->dir == s->dir && (!s->n || v->id != s->n->id))
-			return m->entry;
+		e = container_of(v, struct quota_member, node)->entry;
+		if (e->dir == s->dir)
+			return e;
 	}
 	return NULL;
 }
 
-/* Whether victims that make up for `need` can go; those that are granted are
- * asked for if not. */
-static bool enough(const struct search *s, struct space need,
-		   struct buffer *ask, bool *in_use)
+static struct evict_node *next_in_dir(const struct search *s,
+				      struct evict_node *v)
+{
+	struct dir *d = s->dir;
+	struct list *l;
+
+	if (s->replicas && (!v || store_is_replica(v->id))) {
+		v = evictor_victim(d->replicas, s->replicas, v);
+		if (v)
+			return v;
+	}
+	if (s->first_to_go &&
+	    (!v || entry_of(v)->eviction == STORE_EVICTS_FIRST)) {
+		l = v ? v->link.next : d->first_to_go.next;
+		if (l != &d->first_to_go)
+			return list_entry(l, struct evict_node, link);
+		v = NULL;
+	}
+	return s->others ? evictor_victim(d->evictor, s->others, v) : NULL;
+}
+
+/* The next victim after `after`, or the first; NULL: there are no more. */
+static struct entry *next_victim(const struct search *s, struct entry *after)
+{
+	struct evict_node *v;
+
+	do {
+		if (s->group) {
+			after = next_in_group(s, after);
+		} else {
+			v = next_in_dir(s, after ? &after->node : NULL);
+			after = v ? entry_of(v) : NULL;
+		}
+	} while (after && after->node.id == s->file);
+	return after;
+}
+
+struct evict_node *space_victim_locked(struct dir *d, struct evict_node *after)
+{
+	const struct evict_need all = space_forced(d->store);
+
+	return next_in_dir(
+		&(struct search){ d, NULL, NO_FILE, &all, true, &all }, after);
+}
+
+void space_ask_locked(struct entry *e, struct buffer *ask)
+{
+	e->asked = true;
+	e->asked_ms = (uint32_t)use_now_ms(e->dir->store);
+	*(uint64_t *)buffer_add(ask, sizeof(uint64_t)) = e->node.id;
+}
+
+static void count_in(struct space *sum, const struct entry *e)
+{
+	sum->bytes += e->used;
+	sum->files++;
+}
+
+static bool is_for_idle(const struct search *s)
+{
+	return s->others && s->others->kind == EVICT_SPECULATIVE;
+}
+
+/* Whether the victims make up for `need`, with the results of
+ * space_make_locked().  Granted ones in the way are recalled, each once until
+ * it is granted again. */
+static int check_victims(const struct search *s, struct space need,
+			 struct buffer *ask)
 {
 	const struct space ahead = { need.bytes * ASK_AHEAD,
 				     need.files * ASK_AHEAD };
-	struct entry *e = next_victim(s, NULL);
-	struct space have = { 0 }, asked = { 0 };
+	const struct dir *d = s->dir;
+	const uint64_t now_ms = use_now_ms(d->store);
+	struct space have = { 0 }, asked = { 0 }, soon = { 0 };
 	unsigned skipped = 0;
 
-	for (; e && !covers(have, need) && skipped < MAX_SKIPPED;
+	for (struct entry *e = next_victim(s, NULL);
+	     e && !covers(have, need) && skipped < MAX_SKIPPED;
 	     e = next_victim(s, e)) {
 		if (!entry_stays(e)) {
-			have.bytes += e->used;
-			have.files++;
+			count_in(&have, e);
+			count_in(&soon, e);
 			continue;
 		}
 		skipped++;
-		if (e->grants && !covers(asked, ahead))
-			ask_for(e, ask, &asked);
+		if (e->grants && !e->asked &&
+		    (is_for_idle(s) || !covers(asked, ahead))) {
+			space_ask_locked(e, ask);
+			count_in(&asked, e);
+			count_in(&soon, e);
+		} else if (e->cut_at ||
+			   (e->asked &&
+			    (uint32_t)now_ms - e->asked_ms < COMING_MS)) {
+			count_in(&soon, e);
+		}
 	}
-	*in_use = skipped > 0;
-	return covers(have, need);
+	if (covers(have, need))
+		return 0;
+	/* A large victim of another fill may leave enough for this one too. */
+	if (!s->group && now_ms < d->evicted_ms + COMING_MS)
+		soon.bytes += d->leaving_bytes - d->promised_bytes;
+	if (covers(soon, need))
+		return -EAGAIN;
+	return skipped ? -ENOSPC : ERR_NOT_ADMITTED;
 }
+
+/* ---- evicting ---- */
 
 /* Of what goes, `promised` bytes are room for the file that comes. */
 static void evict(const struct search *s, struct space need, uint64_t promised,
 		  struct list *gone)
 {
-	struct entry *next = next_victim(s, NULL), *e;
+	struct entry *next = next_victim(s, NULL), *e, *tail;
 	struct space have = { 0 };
 	uint64_t rest;
 
 	while (!covers(have, need)) {
 		e = next;
-		assert(e);
-		/* As enough() has found them: what it has stepped over between
-		 * two of them is not stepped over again. */
+		assert(e); /* check_victims() has found enough. */
 		next = next_victim(s, e);
 		if (entry_stays(e))
 			continue;
+		tail = NULL;
+		if (have.files >= need.files && !is_for_idle(s) &&
+		    e->eviction == STORE_EVICTS_BY_POLICY)
+			tail = tail_evict_locked(e, need.bytes - have.bytes,
+						 gone);
+		if (tail)
+			e = tail;
+		else
+			dir_evict_locked(e, gone);
 		rest = less(promised, have.bytes);
 		e->promised = rest < e->used ? rest : e->used;
 		s->dir->promised_bytes += e->promised;
-		have.bytes += e->used;
-		have.files++;
-		dir_evict_locked(e, gone);
+		count_in(&have, e);
 	}
+	s->dir->evicted_ms = use_now_ms(s->dir->store);
 }
 
 /* What `d` lacks for `need` more. */
@@ -245,81 +328,109 @@ static struct space lacking_locked(const struct dir *d, struct space need)
 {
 	/* What was promised is charged twice until the files are removed.  The
 	 * rest of them is nobody's until then. */
-	const uint64_t bytes =
-		dir_used_locked(d) - d->promised_bytes + need.bytes + DIR_SLACK;
+	const uint64_t bytes = taken_locked(d) - d->promised_bytes + need.bytes;
 
 	return (struct space){ less(bytes, d->capacity),
 			       less(d->n_entries + need.files,
 				    d->max_entries) };
 }
 
+/* If `gone` is NULL, only tells whether it would succeed. */
 static int make_locked(const struct search *s, struct space lacks,
 		       uint64_t promised, struct list *gone, struct buffer *ask)
 {
-	bool in_use;
+	int rv;
 
-	if (!enough(s, lacks, ask, &in_use))
-		return in_use ? -ENOSPC : ERR_NOT_ADMITTED;
-	evict(s, lacks, promised, gone);
-	return 0;
-}
-
-static int make_in_dir_locked(const struct search *s, struct space need,
-			      struct list *gone, struct buffer *ask)
-{
-	const struct space lacks = lacking_locked(s->dir, need);
-	int rv = 0;
-
-	if (lacks.bytes || lacks.files)
-		rv = need.bytes + DIR_SLACK > s->dir->capacity
-			     ? ERR_NOT_ADMITTED
-			     : make_locked(s, lacks, lacks.bytes, gone, ask);
-	if (!rv)
-		replicas_keep_headroom_locked(s->dir, need.bytes, gone, ask);
+	if (!lacks.bytes && !lacks.files)
+		return 0;
+	rv = check_victims(s, lacks, ask);
+	if (!rv && gone)
+		evict(s, lacks, promised, gone);
 	return rv;
 }
 
-int space_make_for_replica_locked(struct dir *d, const struct evict_node *n,
+/* Like make_locked(), but takes only idle files and those that go first. */
+static int make_from_idle_locked(struct dir *d, const struct evict_need *n,
+				 struct space lacks, struct list *gone,
+				 struct buffer *ask)
+{
+	const struct evict_need idle = { .kind = EVICT_SPECULATIVE,
+					 .id = n->id,
+					 .place = n->place,
+					 .now_ms = n->now_ms };
+	const struct search search = {
+		d, NULL, n->id, &idle, !store_is_replica(n->id), &idle
+	};
+
+	return make_locked(&search, lacks, lacks.bytes, gone, ask);
+}
+
+int space_make_locked(struct dir *d, const struct evict_need *n,
+		      struct space need, struct list *gone, struct buffer *ask)
+{
+	const struct evict_need all = space_forced(d->store);
+	const struct search search = { d,    NULL, n ? n->id : NO_FILE,
+				       &all, true, n ? n : &all };
+	const struct space lacks = lacking_locked(d, need);
+	int rv = ERR_NOT_ADMITTED;
+
+	if (need.bytes + DIR_SLACK > d->capacity)
+		return ERR_NOT_ADMITTED;
+	if (is_for_idle(&search))
+		return make_from_idle_locked(d, search.others, lacks, gone,
+					     ask);
+	/* Idle files go before replicas in use, and are worth waiting for. */
+	if (space_idle_locked(d))
+		rv = make_from_idle_locked(d, search.others, lacks, gone, ask);
+	if (rv && rv != -EAGAIN)
+		rv = make_locked(&search, lacks, lacks.bytes, gone, ask);
+	if (!rv)
+		replicas_keep_headroom_locked(d, need.bytes, gone, ask);
+	return rv;
+}
+
+int space_make_spare_locked(struct dir *d, const struct evict_need *n,
+			    struct space need, struct list *gone,
+			    struct buffer *ask)
+{
+	const struct evict_need all = space_forced(d->store);
+	const struct search search = { d, NULL, n->id, &all, true, NULL };
+	const struct space lacks = lacking_locked(d, need);
+	const int rv = make_locked(&search, lacks, lacks.bytes, gone, ask);
+
+	if (!rv)
+		replicas_keep_headroom_locked(d, need.bytes, gone, ask);
+	return rv;
+}
+
+int space_make_for_replica_locked(struct dir *d, const struct evict_need *n,
 				  struct space need, struct list *gone,
 				  struct buffer *ask)
 {
-	const struct search search = { d, n, NULL, false };
+	const struct search search = { d, NULL, n->id, n, false, NULL };
+	const uint64_t idle = space_idle_locked(d);
 	struct space lacks = lacking_locked(
 		d, (struct space){
 			   need.bytes + d->capacity / REPLICAS_FREE_PART,
 			   need.files + d->max_entries / REPLICAS_FREE_PART });
-	bool in_use;
 
+	if (idle > lacks.bytes)
+		return make_from_idle_locked(d, n, lacking_locked(d, need),
+					     gone, ask);
 	/* Replacing as much as it needs takes nothing from other files. */
 	lacks.bytes -= less(lacks.bytes, need.bytes);
 	lacks.files -= less(lacks.files, need.files);
-	if (!gone)
-		return enough(&search, lacks, ask, &in_use) ? 0
-							    : ERR_NOT_ADMITTED;
 	return make_locked(&search, lacks, lacks.bytes, gone, ask);
 }
 
-int space_make_locked(struct dir *d, const struct evict_node *n,
-		      struct space need, struct list *gone, struct buffer *ask)
-{
-	return make_in_dir_locked(&(struct search){ d, n, NULL, false }, need,
-				  gone, ask);
-}
-
-int space_make_spare_locked(struct dir *d, const struct evict_node *n,
-			    struct space need, struct list *gone,
-			    struct buffer *ask)
-{
-	return make_in_dir_locked(&(struct search){ d, n, NULL, true }, need,
-				  gone, ask);
-}
-
 int space_make_in_group_locked(struct dir *d, struct quota_group *g,
-			       uint64_t over, const struct evict_node *n,
+			       uint64_t over, const struct evict_need *n,
 			       struct space need, struct list *gone,
 			       struct buffer *ask)
 {
-	const struct search search = { d, n, g, false };
+	const struct evict_need all = space_forced(d->store);
+	const struct search search = { d,    g,     n ? n->id : NO_FILE,
+				       NULL, false, n ? n : &all };
 	const struct space lacks = lacking_locked(d, need);
 	struct space goes = lacks;
 

@@ -94,6 +94,7 @@ int store_open(struct store **out, const struct store_options *options,
 	s->scrub_interval_ms = options->scrub_interval_ms;
 	s->failed = options->failed;
 	s->owner = options->owner;
+	s->opening = true;
 	mutex_init(&s->mutex);
 	draft_tables_open(s, options->draft_memory);
 	for (i = 0; i < options->n_dirs && !rv; i++, s->n_dirs++)
@@ -106,10 +107,10 @@ int store_open(struct store **out, const struct store_options *options,
 		store_close(s);
 		return rv;
 	}
+	recency_open(s);
 	draft_load_all(s);
 	for (i = 0; i < s->n_dirs; i++)
 		dir_fit(&s->dirs[i]);
-	tiers_opened(s);
 	for (i = 0; i < s->n_dirs; i++)
 		scrub_open(&s->dirs[i]);
 	*out = s;

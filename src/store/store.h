@@ -130,11 +130,14 @@ struct store_req {
 	uint64_t offset;    /* in the file */
 	void *buf;
 	size_t len;
-	uint64_t load;              /* fill: as evict_node has it */
+	uint64_t load;              /* fill: as evict_need has it */
 	struct store_rules rules;   /* fill: of a file that is new */
 	uint32_t mount;             /* fill: the file's mount, or 0 */
+	struct evict_place place;   /* fill: its directory, or zeros */
 	enum store_purpose purpose; /* fill */
 	enum store_refusal refusal; /* set by a fill */
+	/* Set by a fill with -ENOSPC: a retry in a moment may succeed. */
+	bool space_is_coming;
 	/* fill: evicts only files that are to be evicted first anyway. */
 	bool spare_space_only;
 	/* For store_try_open_range(): the receiver verifies the checksums. */
@@ -208,15 +211,19 @@ bool store_has_any(struct store *s, uint64_t file, uint64_t offset,
 /*
  * These report use to the eviction policy, also of files that are not cached.
  * The store's own reads report nothing.  Each takes the store's lock once.
+ * They return false if the store lacks the file's directory: the caller then
+ * calls store_note_use(), with the same range or none.
  */
 /* A program has opened the file. */
-void store_touch(struct store *s, uint64_t file);
+bool store_touch(struct store *s, uint64_t file);
 /* A program has read this range. */
-void store_note_read(struct store *s, uint64_t file, uint64_t offset,
+bool store_note_read(struct store *s, uint64_t file, uint64_t offset,
 		     uint64_t len);
 /* A program still has the file open or mapped, and its reads are invisible.
  * Repeat this several times within store_idle_ms(). */
-void store_note_still_open(struct store *s, uint64_t file);
+bool store_note_still_open(struct store *s, uint64_t file);
+/* `req` describes the file as for a fill, with the range that was read. */
+void store_note_use(struct store *s, const struct store_req *req);
 uint64_t store_idle_ms(const struct store *s);
 
 /* Returns the free and idle bytes that fills with STORE_FOR_PRELOAD could take,
@@ -354,8 +361,9 @@ void store_scrub_state(struct store *s, struct store_scrub_state *out);
 
 /* What to tell the masters: calls fn for each file that gained its first page,
  * became complete, or lost its last since the previous call.  STORE_ADDED
- * also comes for an incomplete file that gained a whole block.  STORE_DAMAGED
- * comes before the loss of one whose bytes were found to be wrong. */
+ * also comes for an incomplete file that gained or lost a whole block.
+ * STORE_DAMAGED comes before the loss of one whose bytes were found to be
+ * wrong. */
 enum store_change { STORE_ADDED, STORE_COMPLETE, STORE_DAMAGED, STORE_REMOVED };
 void store_take_changes(struct store *s,
 			void (*fn)(void *owner, uint64_t file,

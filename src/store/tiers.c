@@ -72,13 +72,10 @@ static bool may_come_up(const struct entry *e)
 	       !store_is_replica(e->node.id);
 }
 
-/* The entry as it would be in `d`.  In memory its holes take room too. */
-static struct evict_node node_in(const struct entry *e, const struct dir *d)
+/* The space that the file would take in `d`.  In memory its holes count too. */
+static uint64_t size_in(const struct entry *e, const struct dir *d)
 {
-	return (struct evict_node){
-		.id = e->node.id,
-		.size = d->in_memory && e->size > e->used ? e->size : e->used,
-	};
+	return d->in_memory && e->size > e->used ? e->size : e->used;
 }
 
 /* With what is on its way. */
@@ -96,45 +93,25 @@ static void nominate_locked(struct dir *d, struct entry *e)
 	mover_kick_locked(d);
 }
 
-static void replica_touched_locked(struct store *s, uint64_t id,
-				   struct entry *e)
-{
-	struct dir *d =
-		e ? e->dir : tiers_home_locked(s, id, tiers_last_locked(s));
-
-	if (e)
-		evictor_touch(d->replicas, &e->node);
-	else if (d)
-		evictor_missed(d->replicas, id);
-}
-
-/* All faster directories are told of the want, one of them may have it. */
-void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
+void tiers_read_locked(struct store *s, struct entry *e,
+		       const struct evict_read *read)
 {
 	const enum tier below = e ? e->dir->tier : N_TIERS;
-	struct evict_node there;
+	const struct evict_need need = { .id = read->id,
+					 .place = read->place,
+					 .now_ms = read->now_ms };
 	struct tier_space room;
 	struct dir *d;
-	enum tier t;
 
-	if (store_is_replica(file)) {
-		replica_touched_locked(s, file, e);
-		return;
-	}
-	if (e) {
-		rules_touched_locked(e);
-		s->totals.tiers[below].touched += entry_complete(e);
-	}
-	for (t = TIER_FASTEST; t < below; t++) {
-		d = tiers_home_locked(s, file, t);
+	for (enum tier t = TIER_FASTEST; t < below; t++) {
+		d = tiers_home_locked(s, read->id, t);
 		if (!d)
 			continue;
-		evictor_missed(d->evictor, file);
+		evictor_read(d->evictor, NULL, read);
 		if (!e || !may_come_up(e))
 			continue;
 		room = room_ahead_locked(d);
-		there = node_in(e, d);
-		if (tier_promotes(d->evictor, &room, &there))
+		if (tier_promotes(d->evictor, &room, &need, size_in(e, d)))
 			nominate_locked(d, e);
 	}
 }
@@ -155,7 +132,7 @@ void tiers_completed_locked(struct entry *e)
 		if (!d)
 			continue;
 		room = room_ahead_locked(d);
-		if (tier_has_space(&room, node_in(e, d).size))
+		if (tier_has_space(&room, size_in(e, d)))
 			nominate_locked(d, e);
 	}
 }
@@ -178,19 +155,4 @@ void tiers_pinned_locked(struct entry *e)
 		mover_kick_locked(d);
 		return;
 	}
-}
-
-/* Files that a stop found on their way to where they are pinned. */
-void tiers_opened(struct store *s)
-{
-	struct entry *e;
-	struct dir *d;
-
-	mutex_lock(&s->mutex);
-	for (d = s->dirs; s->totals.pinned && d < s->dirs + s->n_dirs; d++)
-		for (e = dir_next_locked(d, &d->entries); e;
-		     e = dir_next_locked(d, &e->place.link))
-			if (e->tiers)
-				tiers_pinned_locked(e);
-	mutex_unlock(&s->mutex);
 }

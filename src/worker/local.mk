@@ -24,6 +24,7 @@ libworker_a_SOURCES += %D%/fetch/announcer.c %D%/fetch/announcer.h
 libworker_a_SOURCES += %D%/fetch/in_use.c %D%/fetch/in_use.h
 libworker_a_SOURCES += %D%/fetch/info_cache.c %D%/fetch/info_cache.h
 libworker_a_SOURCES += %D%/fetch/memory.c %D%/fetch/memory.h
+libworker_a_SOURCES += %D%/fetch/origins.c %D%/fetch/origins.h
 libworker_a_SOURCES += %D%/fetch/prefetch.c %D%/fetch/prefetch.h
 libworker_a_SOURCES += %D%/fetch/readahead.c %D%/fetch/readahead.h
 libworker_a_SOURCES += %D%/fetch/scans.c %D%/fetch/scans.h

@@ -1,7 +1,8 @@
 /*
  * Fuzzes the index of a worker's cache directory, behind the checksums
- * (no_checksum.c).  The input is the index file.  The store must open, unless
- * it is another cluster's, and must be able to read and drop what it lists.
+ * (no_checksum.c).  The input is the index file, or the file `recency` beside
+ * the index of the seed.  The store must open, unless it is another cluster's,
+ * and must be able to read and drop what it lists.
  */
 
 #include <assert.h>
@@ -85,6 +86,7 @@ static void run(void (*verb)(struct store *, struct store_req *, store_done_fn),
 				 .file_size = size,
 				 .buf = page,
 				 .len = size < STORE_PAGE ? size : STORE_PAGE,
+				 .place = { { (uint32_t)id } },
 				 .rules = rules };
 
 	verb(store, &req, on_done);
@@ -128,13 +130,34 @@ static bool has_large_file(const uint8_t *data, size_t size)
 	return false;
 }
 
+static void fill_seed_files(void)
+{
+	scratch_write("index", "", 0);
+	open_store();
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		run(store_fill, files[i].id, files[i].size, files[i].rules);
+}
+
+static void write_input(const uint8_t *data, size_t size)
+{
+	const bool is_recency = size >= 8 && memcmp(data + 4, "rec1", 4) == 0;
+
+	if (is_recency) {
+		fill_seed_files();
+		close_store();
+	} else {
+		scratch_write("index", data, size);
+	}
+	scratch_write("recency", data, is_recency ? size : 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	uint64_t last = 0;
 
 	if (has_large_file(data, size))
 		return 0;
-	scratch_write("index", data, size);
+	write_input(data, size);
 	if (!open_store())
 		return 0;
 	store_list_files(store, on_file, &last);
@@ -149,11 +172,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 void fuzz_seeds(fuzz_seed_fn give)
 {
 	char *index = mem_printf("%s/index", scratch_dir());
+	char *recency = mem_printf("%s/recency", scratch_dir());
 
-	unlink(index);
-	open_store();
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		run(store_fill, files[i].id, files[i].size, files[i].rules);
+	fill_seed_files();
 	/* A storage may report any size, which the index must never get. */
 	run(store_fill, 3, UINT64_C(1) << 60, files[0].rules);
 	assert(!store_present(store, 3, 0, 1));
@@ -163,5 +184,9 @@ void fuzz_seeds(fuzz_seed_fn give)
 	assert(store_present(store, 2, 0, STORE_PAGE) == STORE_PAGE);
 	close_store();
 	scratch_give_file(give, "two-files", index);
+	fill_seed_files();
+	close_store();
+	scratch_give_file(give, "recency", recency);
+	free(recency);
 	free(index);
 }

@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
@@ -29,11 +30,12 @@
 /* A draft that is not persisted this long after its last edit may stay
  * unpersisted for a long time. */
 #define PERSISTED_MS 30000
-/* Writes of a pinned file are retried: the files that occupy its space will be
- * released soon. */
-#define FILL_MS   250
-#define FILLS_MAX 20
-#define RETRY_MS  100 /* By then the disks may count as hung. */
+/* A write is retried if its space is about to be freed, or if the file is
+ * pinned.  The pauses grow from FILL_FIRST_MS to FILL_MS. */
+#define FILL_FIRST_MS 4
+#define FILL_MS       250
+#define FILLS_MAX     25
+#define RETRY_MS      100 /* By then the disks may count as hung. */
 
 static void begin_queued(struct fetcher *fetcher);
 static void retry_queued(struct fetcher *fetcher, uint64_t delay_ms);
@@ -554,6 +556,7 @@ void fetch_arrived(struct fetch *fetch)
 		.loop = fetcher->loop,
 		.file = fetch->file->id,
 		.mount = fetch->file->mount,
+		.place = fetch->file->place,
 		.file_size = fetch->file->length,
 		.offset = fetch->offset,
 		.buf = fetch->buf,
@@ -585,10 +588,13 @@ static void on_filled(struct store_req *req, ssize_t result)
 		(result == -ENOSPC || result == ERR_NOT_ADMITTED);
 	struct store_totals t;
 
-	if (result == -ENOSPC && f->rules.pinned && !lacks_spare_space &&
-	    !fetcher->env->stopping && fetch->fills++ < FILLS_MAX) {
-		loop_timer_start(fetcher->loop, &fetch->again, FILL_MS,
-				 on_fill_retry);
+	if (result == -ENOSPC && (req->space_is_coming || f->rules.pinned) &&
+	    !lacks_spare_space && !fetcher->env->stopping &&
+	    fetch->fills < FILLS_MAX) {
+		loop_timer_start(
+			fetcher->loop, &fetch->again,
+			backoff_ms(fetch->fills++, FILL_FIRST_MS, FILL_MS),
+			on_fill_retry);
 		return;
 	}
 	fetcher->fetches.filling -= fetch->len;

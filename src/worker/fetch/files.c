@@ -18,6 +18,7 @@
 
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
+#include "worker/fetch/origins.h"
 
 /* Files that nobody uses but are still known. */
 #define MAX_IDLE 65536
@@ -135,6 +136,7 @@ static void learn_place(struct file *f, const struct file_info *info)
 	f->moves += f->has_info && !lies_as_said(f, info);
 	free(f->path);
 	f->path = mem_strn(info->path.ptr, info->path.len);
+	f->place = origin_place(info->mount, info->path);
 	f->version.len = (uint8_t)info->version.len;
 	if (info->version.len)
 		memcpy(f->version.bytes, info->version.ptr, info->version.len);

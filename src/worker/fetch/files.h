@@ -34,6 +34,7 @@ struct file {
 	/* Its write type is must_cache: it is not persisted. */
 	bool must_cache;
 	char *path;
+	struct evict_place place;
 	struct ufs_version version;
 	struct {
 		/* Where unpersisted bytes are; `draft` is 0 once persisted. */
@@ -100,6 +101,7 @@ struct file_table {
 	struct map by_id;
 	struct list idle; /* files without users, oldest first */
 	size_t n_idle;
+	unsigned waiting_uses; /* see origins.c */
 	/* Counts the master's notices of policy changes. */
 	uint64_t rule_changes;
 };

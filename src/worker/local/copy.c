@@ -30,6 +30,7 @@ static void copy_write(struct local_replicas *l, const struct file *f,
 	req->loop = l->env->loop;
 	req->file = store_replica_id(f->id);
 	req->mount = f->mount;
+	req->place = f->place;
 	req->file_size = f->length;
 	req->rules = (struct store_rules){ .group = f->rules.group,
 					   .quota = f->rules.quota };

@@ -1,5 +1,6 @@
 /* Implements use.h. */
 
+#include "worker/fetch/origins.h"
 #include "worker/read/reads.h"
 
 #define REPORT_MAX_MS 3000
@@ -8,9 +9,11 @@
 
 void use_note(struct reads *reads, const struct use *use)
 {
+	bool known = true;
+
 	switch (use->kind) {
 	case USE_OPEN:
-		store_touch(reads->store, use->file);
+		known = store_touch(reads->store, use->file);
 		in_use_note_open(reads->fetcher, use->file);
 		busiest_note(reads, use->file);
 		hot_replicas_note_open(reads->replicas, use->file);
@@ -18,15 +21,19 @@ void use_note(struct reads *reads, const struct use *use)
 		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
 		break;
 	case USE_READ:
-		store_note_read(reads->store, use->file, use->offset, use->len);
+		known = store_note_read(reads->store, use->file, use->offset,
+					use->len);
 		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
 		break;
 	case USE_ONGOING:
-		store_note_still_open(reads->store, use->file);
+		known = store_note_still_open(reads->store, use->file);
 		scans_note_use(reads->fetcher, use->file);
 		throttle_note_reader(reads->loads, THROTTLE_IN_USE_MS);
 		break;
 	}
+	if (!known)
+		origin_note_use(reads->fetcher, use->file, use->offset,
+				use->len);
 }
 
 uint32_t use_report_ms(const struct reads *reads)

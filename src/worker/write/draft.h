@@ -46,6 +46,7 @@ struct worker_draft {
 		/* The cached file that it becomes, unless `file` is 0. */
 		uint64_t file, mark;
 		uint32_t mount;
+		struct evict_place place;
 		struct store_rules rules;
 	} as;
 };

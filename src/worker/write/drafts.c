@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "runtime/metrics.h"
 #include "runtime/timeout.h"
+#include "worker/fetch/origins.h"
 #include "worker/write/draft.h"
 #include "worker/write/retention.h"
 
@@ -266,6 +267,7 @@ static void end_in_store(struct draft_task *c)
 	c->req.edit_seq = d->as.mark;
 	c->req.file = d->as.file;
 	c->req.mount = d->as.mount;
+	c->req.place = d->as.place;
 	c->req.rules = d->as.rules;
 	store_draft_drop(d->drafts->store, &c->req, on_ended);
 }
@@ -301,6 +303,7 @@ static void on_cache_read(struct store_draft_req *req, int code)
 		.len = req->len,
 		.rules = d->as.rules,
 		.mount = d->as.mount,
+		.place = d->as.place,
 		.purpose = STORE_FOR_WRITE,
 	};
 	store_fill(d->drafts->store, &c->fill, on_cached);
@@ -378,6 +381,7 @@ void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		   st.length == as->length) {
 		d->as.mark = mark;
 		d->as.mount = as->mount;
+		d->as.place = origin_place(as->mount, as->path);
 		d->as.rules = file_rules(&as->rules);
 		d->as.file = d->as.rules.never ? 0 : as->id;
 	}

@@ -159,6 +159,9 @@ static void prepare(struct one *one, uint64_t file, uint64_t size,
 			.loop = f.loop,
 			.file = file,
 			.rules = f.rules,
+			.mount = f.mount,
+			.place = f.place,
+			.purpose = f.purpose,
 			.file_size = size,
 			.offset = offset,
 			.buf = mem_alloc(len),
@@ -179,6 +182,7 @@ static void await(const struct one *one)
 static ssize_t finish(struct one *one)
 {
 	await(one);
+	f.refusal = one->req.refusal;
 	free(one->req.buf);
 	return one->result;
 }

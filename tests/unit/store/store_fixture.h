@@ -21,6 +21,10 @@ struct fixture {
 	unsigned threads;         /* 0: on a simulated loop */
 	unsigned failures;        /* of directories, as reported */
 	struct store_rules rules; /* of files that are filled */
+	uint32_t mount;           /* likewise */
+	struct evict_place place;
+	enum store_purpose purpose;
+	enum store_refusal refusal; /* of the last request */
 	uint64_t let_go[64];
 	size_t n_let_go;
 };

@@ -404,9 +404,7 @@ static void files_pinned_to_a_tier_are_not_demoted(void **state ATTR_UNUSED)
 	fill_small(0, 20, &memory);
 	fill_small(1000, 1200, &no_rules);
 	for (i = 1100; i < 1200; i++) {
-		store_touch(f.store, i);
-		store_touch(f.store, i);
-		store_touch(f.store, i);
+		tiers_reuse(i, i + 1);
 		sim_run(f.loop, 1000);
 	}
 	assert_true(totals().tiers[TIER_MEMORY].promoted > 0);

@@ -52,9 +52,7 @@ static void are_all_there(uint64_t from, uint64_t to)
 /* Wanted often enough to come up, and time for it. */
 static void heat(uint64_t file)
 {
-	store_touch(f.store, file);
-	store_touch(f.store, file);
-	store_touch(f.store, file);
+	tiers_reuse(file, file + 1);
 	sim_run(f.loop, 10000);
 }
 
@@ -250,10 +248,7 @@ static void room_that_holders_keep_is_waited_for(void **state ATTR_UNUSED)
 	fill_small(0, 200);
 	for (i = 0; i < 15; i++)
 		assert_int_equal(close(store_grant(f.store, i)), 0);
-	for (i = 150; i < 170; i++) {
-		store_touch(f.store, i);
-		store_touch(f.store, i);
-	}
+	tiers_reuse(150, 170);
 	sim_run(f.loop, 50);
 	for (i = 0; i < 15; i++)
 		store_release(f.store, i);

@@ -125,10 +125,7 @@ static bool strikes_at(unsigned at, const struct reason *r, bool stays)
 	fault.which = r->which;
 	fault.stays = stays;
 	fault.on = true;
-	for (i = FILES - 3; i < FILES; i++) {
-		store_touch(f.store, i);
-		store_touch(f.store, i);
-	}
+	tiers_reuse(FILES - 3, FILES);
 	sim_run(f.loop, 60000);
 	fault.on = false;
 	struck = fault.calls >= at;

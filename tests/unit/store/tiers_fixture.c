@@ -192,3 +192,12 @@ void tiers_are_within(void)
 		assert_true(all.tiers[t].used <= tf.capacity[t]);
 	}
 }
+
+void tiers_reuse(uint64_t from, uint64_t to)
+{
+	for (unsigned pass = 0; pass < 2; pass++) {
+		sim_run(f.loop, 3000);
+		for (uint64_t i = from; i < to; i++)
+			store_touch(f.store, i);
+	}
+}

@@ -29,3 +29,6 @@ struct store_totals totals(void);
 unsigned copies_of(uint64_t file);
 /* Each tier takes no more than it may, and than it says. */
 void tiers_are_within(void);
+
+/* Opens the files [from, to) twice, far enough apart to count as reuse. */
+void tiers_reuse(uint64_t from, uint64_t to);

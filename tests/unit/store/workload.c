@@ -234,6 +234,7 @@ static int add_file(const char *path, const struct stat *st, int type,
 	n_found += type == FTW_F && ftw->level == 2;
 	if (type == FTW_F && ftw->level == 1)
 		assert_true(strcmp(path + ftw->base, "index") == 0 ||
+			    strcmp(path + ftw->base, "recency") == 0 ||
 			    strcmp(path + ftw->base, "lock") == 0);
 	return 0;
 }

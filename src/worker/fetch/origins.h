@@ -1,0 +1,20 @@
+/*
+ * Tells the store the mount and the directory of a file that is used.  The
+ * eviction policy needs them for a miss, and for a file that was cached by a
+ * release before 0.4.0 or shortly before a crash.
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include "store/store.h"
+#include "wire/messages.h"
+
+struct fetcher;
+
+/* `path` is relative to the mount's storage. */
+struct evict_place origin_place(uint32_t mount, schema_bytes path);
+/* Calls store_note_use() once the file's info is known.  Does nothing if that
+ * cannot be looked up. */
+void origin_note_use(struct fetcher *fetcher, uint64_t id, uint64_t offset,
+		     uint64_t len);

@@ -1,0 +1,266 @@
+/* The store tells the default policy how files are used, also over a restart.
+ */
+
+#include "store_fixture.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "lib/sim.h"
+#include "store/replicas.h"
+
+#define MINUTE UINT64_C(60000)
+#define SIZE   (256 * KIB)
+
+/* The first ids of data sets.  The cache holds 15 files. */
+enum { OLD = 100, BUSY = 200, NEW = 300, WRITTEN = 400 };
+
+static void start_with(uint64_t capacity)
+{
+	store_stop();
+	f.capacity = capacity;
+	f.evictor = "retain";
+	store_start();
+}
+
+static void pass_minutes(uint64_t n)
+{
+	sim_run(f.loop, n * MINUTE);
+}
+
+static struct store_totals totals(void)
+{
+	struct store_totals t;
+
+	store_totals(f.store, &t);
+	return t;
+}
+
+/* Each data set has a mount of its own. */
+static void choose(uint32_t set, enum store_purpose purpose)
+{
+	f.mount = set;
+	f.place = (struct evict_place){ { set } };
+	f.purpose = purpose;
+}
+
+/* Returns how many of the files were admitted. */
+static unsigned add(uint32_t set, unsigned n, enum store_purpose purpose)
+{
+	unsigned admitted = 0;
+
+	choose(set, purpose);
+	for (unsigned i = 0; i < n; i++) {
+		admitted += fill(set + i, SIZE) > 0;
+		sim_run(f.loop, 10);
+	}
+	return admitted;
+}
+
+static unsigned cached(uint32_t set)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < 100; i++)
+		n += is_complete(set + i);
+	return n;
+}
+
+/* Fills the cache.  One read keeps all of BUSY in use, and OLD is idle. */
+static void fill_with_idle_and_busy(void)
+{
+	start_with(4 * MIB);
+	assert_int_equal(add(BUSY, 9, STORE_FOR_READ), 9);
+	assert_int_equal(add(OLD, 9, STORE_FOR_READ), 6);
+	assert_int_equal(f.refusal, STORE_REFUSED_IN_USE);
+	pass_minutes(50);
+	assert_true(store_note_read(f.store, BUSY, 0, 1));
+	pass_minutes(20);
+}
+
+static void only_idle_files_yield(enum store_purpose purpose)
+{
+	assert_int_equal(store_preload_room(f.store, &f.rules) / SIZE, 6);
+	assert_int_equal(add(NEW, 9, purpose), 6);
+	assert_int_equal(cached(BUSY), 9);
+	assert_int_equal(store_mount_bytes(f.store, BUSY) / SIZE, 9);
+	assert_int_equal(store_mount_bytes(f.store, OLD), 0);
+}
+
+static void use_survives_a_long_stop(void **state ATTR_UNUSED)
+{
+	fill_with_idle_and_busy();
+	store_stop();
+	pass_minutes(600);
+	store_start();
+	only_idle_files_yield(STORE_FOR_READ);
+}
+
+static void use_survives_a_crash(void **state ATTR_UNUSED)
+{
+	fill_with_idle_and_busy();
+	store_crash();
+	store_start();
+	only_idle_files_yield(STORE_FOR_READ);
+}
+
+static void use_is_saved_in_several_batches(void **state ATTR_UNUSED)
+{
+	enum { FILES = 1100 };
+	struct store_file_state st;
+
+	for (uint32_t id = 1; id <= FILES; id++) {
+		choose(id % 2 ? 1 : id, STORE_FOR_READ);
+		assert_int_equal(fill(id, 1), 1);
+	}
+	start_with(f.capacity);
+	for (uint32_t id = 1; id <= FILES; id++) {
+		assert_int_equal(store_file_state(f.store, id, &st), 0);
+		assert_int_equal(st.mount, id % 2 ? 1 : id);
+	}
+}
+
+static void lost_origins_are_learnt_at_the_next_use(void **state ATTR_UNUSED)
+{
+	char *path = mem_printf("%s/recency", f.dir);
+	struct store_req req = { .mount = BUSY, .place = { { BUSY } } };
+
+	fill_with_idle_and_busy();
+	store_stop();
+	flip_bit(path, 50);
+	free(path);
+	store_start();
+	assert_int_equal(add(NEW, 1, STORE_FOR_READ), 0);
+	/* A slow epoch keeps the files that it has yet to reach. */
+	for (req.file = BUSY; req.file < BUSY + 9; req.file++) {
+		pass_minutes(30);
+		assert_true(store_preload_room(f.store, &f.rules) < SIZE);
+		assert_false(store_touch(f.store, req.file));
+		store_note_use(f.store, &req);
+	}
+	pass_minutes(50);
+	assert_true(store_note_still_open(f.store, BUSY));
+	pass_minutes(20);
+	only_idle_files_yield(STORE_FOR_READ);
+}
+
+static void unread_preloads_are_counted(void **state ATTR_UNUSED)
+{
+	fill_with_idle_and_busy();
+	only_idle_files_yield(STORE_FOR_PRELOAD);
+	store_touch(f.store, NEW);
+	pass_minutes(70);
+	assert_int_equal(add(OLD, 15, STORE_FOR_READ), 15);
+	assert_int_equal(totals().evicted_unread_bytes, 5 * SIZE);
+}
+
+static void a_quota_is_refilled_from_its_idle_files(void **state ATTR_UNUSED)
+{
+	start_with(4 * MIB);
+	f.rules = (struct store_rules){ .group = 1, .quota = MIB };
+	assert_int_equal(add(OLD, 4, STORE_FOR_READ), 3);
+	assert_int_equal(f.refusal, STORE_REFUSED_QUOTA);
+	assert_int_equal(add(NEW, 1, STORE_FOR_PRELOAD), 0);
+	pass_minutes(70);
+	assert_int_equal(store_preload_room(f.store, &f.rules), MIB);
+	assert_int_equal(add(NEW, 4, STORE_FOR_PRELOAD), 3);
+}
+
+static void written_files_go_after_idle_ones(void **state ATTR_UNUSED)
+{
+	fill_with_idle_and_busy();
+	assert_int_equal(add(WRITTEN, 4, STORE_FOR_WRITE), 4);
+	store_touch(f.store, WRITTEN);
+	start_with(f.capacity);
+	assert_int_equal(add(NEW, 3, STORE_FOR_READ), 3);
+	assert_int_equal(cached(OLD), 0);
+	assert_int_equal(cached(WRITTEN), 3);
+	assert_false(is_complete(WRITTEN + 1));
+	assert_int_equal(cached(BUSY), 9);
+}
+
+static void granted_idle_files_are_awaited_briefly(void **state ATTR_UNUSED)
+{
+	fill_with_idle_and_busy();
+	for (unsigned i = 0; i < 6; i++)
+		assert_int_equal(close(store_grant(f.store, OLD + i)), 0);
+	f.rules.pinned = true;
+	assert_int_equal(fill(NEW, SIZE), -ENOSPC);
+	assert_int_equal(f.n_let_go, 6);
+	store_release(f.store, OLD);
+	assert_int_equal(fill(NEW, SIZE), SIZE);
+	assert_int_equal(cached(BUSY), 9);
+	pass_minutes(1);
+	assert_int_equal(fill(NEW + 1, SIZE), SIZE);
+}
+
+static void replicas_displace_only_idle_files(void **state ATTR_UNUSED)
+{
+	uint64_t id = NEW;
+
+	fill_with_idle_and_busy();
+	choose(NEW, STORE_FOR_READ);
+	for (; store_admits_replica(f.store, id, SIZE, &f.rules); id++)
+		assert_int_equal(fill(store_replica_id(id), SIZE), SIZE);
+	assert_int_equal(fill(store_replica_id(id), SIZE), ERR_NOT_ADMITTED);
+	assert_int_equal(totals().replicas, 5);
+	assert_int_equal(cached(BUSY), 9);
+	assert_int_equal(close(store_grant(f.store, store_replica_id(NEW))), 0);
+	/* The last idle file goes before the replicas do. */
+	assert_int_equal(add(WRITTEN, 1, STORE_FOR_READ), 1);
+	assert_int_equal(cached(OLD), 0);
+}
+
+static void a_huge_file_loses_only_its_tail(void **state ATTR_UNUSED)
+{
+	const uint64_t size = 100 * MIB;
+	uint64_t at = 0;
+
+	if (getpagesize() != 4096)
+		skip(); /* Tails are cut in larger units. */
+	start_with(8 * MIB);
+	while (fill_range(BUSY, size, at, MIB) > 0)
+		at += MIB;
+	f.rules.pinned = true;
+	assert_int_equal(fill(NEW, 3 * MIB), 3 * MIB);
+	assert_in_range(totals().used, disk_usage(), f.capacity);
+	assert_int_equal(store_present(f.store, BUSY, 0, size), 4 * MIB);
+	store_drop(f.store, NEW);
+	assert_int_equal(fill_range(BUSY, size, 4 * MIB, MIB), MIB);
+	store_crash();
+	store_start();
+	assert_int_equal(read_range(BUSY, size, 0, 7 * MIB), 5 * MIB);
+	assert_int_equal(totals().corrupt, 0);
+}
+
+/* Policy changes grow the index faster than evictions would. */
+static void a_full_cache_still_rewrites_its_index(void **state ATTR_UNUSED)
+{
+	uint64_t id = 1, files;
+
+	store_stop();
+	f.capacity = 7 * MIB;
+	store_start();
+	while (!totals().evictions)
+		assert_int_equal(fill(id++, 1), 1);
+	files = totals().files;
+	for (uint16_t i = 1; i < 23000; i++)
+		store_set_rules(f.store, id - 1,
+				&(struct store_rules){ .max_replicas = i });
+	for (unsigned i = 0; i < 300; i++)
+		assert_int_equal(fill(id++, 1), 1);
+	assert_true(totals().files > files - 50);
+}
+
+TEST_MAIN(TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
+	  TEST_WITH(use_is_saved_in_several_batches),
+	  TEST_WITH(lost_origins_are_learnt_at_the_next_use),
+	  TEST_WITH(unread_preloads_are_counted),
+	  TEST_WITH(a_quota_is_refilled_from_its_idle_files),
+	  TEST_WITH(written_files_go_after_idle_ones),
+	  TEST_WITH(granted_idle_files_are_awaited_briefly),
+	  TEST_WITH(replicas_displace_only_idle_files),
+	  TEST_WITH(a_huge_file_loses_only_its_tail),
+	  TEST_WITH(a_full_cache_still_rewrites_its_index))
