@@ -57,7 +57,7 @@ bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT) \
 	tests/bench/bare_tls$(EXEEXT) tests/bench/reconnect$(EXEEXT) \
 	tests/bench/emulator/emulator$(EXEEXT) \
-	tests/bench/s3/endpoint$(EXEEXT) \
+	tests/bench/s3/endpoint$(EXEEXT) tests/bench/traces/simulate$(EXEEXT) \
 	libacached.so.$(PACKAGE_VERSION)
 # distcheck builds without cmocka, and so shows that the benchmarks need none.
 check-local: $(bench_needs)

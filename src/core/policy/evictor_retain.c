@@ -8,9 +8,8 @@
  *
  *  1. idle data (trees.h);
  *  2. files that were written and never read;
- *  3. if it is being read again, files that are unused since its data set came
- *     into use (passes.h), or during its own last three visits (reuse.h).
- *     Neither is true of a file that the same epochs read.
+ *  3. if it is being read again (reuse.h), files that the same epochs would
+ *     have read by now: see retain_yields().
  *
  * doc/development/architecture.md compares this with other policies.
  */
@@ -199,9 +198,13 @@ static bool retain_yields(const struct retain *r, const struct evict_node *n,
 
 	if (need->load && n->used_ms < r->load_began)
 		return true;
+	if (n->used_ms >= v.previous)
+		return false;
+	/* Missing two visits is no proof, since epochs are shuffled.  `n` must
+	 * have missed three, or be unused since the other file's data set came
+	 * into use. */
 	return n->used_ms < v.before_previous ||
-	       (n->used_ms < v.previous &&
-		n->used_ms < trees_horizon(&r->trees, need->place));
+	       n->used_ms < trees_horizon(&r->trees, need->place);
 }
 
 static struct evict_node *retain_victim(struct evictor *e,

@@ -6,6 +6,9 @@
  * The margin is this many times as much. */
 enum { MARGIN = 8 };
 
+/* So many cells read again are a second pass, not just an index. */
+enum { SECOND_PASS = 8 };
+
 void passes_restart(struct passes *p, uint64_t now)
 {
 	*p = (struct passes){ .began = now, .restarted = true };
@@ -30,11 +33,16 @@ bool passes_visit(struct passes *p, const struct visit *v, bool to_start)
 		p->run_end = p->oldest = v->at;
 		p->reuses = 0;
 	}
-	if (!p->first_reuse)
-		p->first_reuse = v->at;
+	p->reused = true;
+	if (!p->first_ended && v->before_previous < p->began &&
+	    ++p->second_visits == SECOND_PASS)
+		p->first_ended = v->at;
 	p->fresh = 0;
 	p->reuses += to_start;
 	passes_include(p, v->previous);
+	/* The data may be older than this record of its tree. */
+	if (!p->restarted && v->before_previous)
+		p->began = MIN(p->began, v->before_previous);
 	return true;
 }
 

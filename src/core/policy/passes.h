@@ -9,10 +9,12 @@
 #include "core/policy/reuse.h"
 
 struct passes {
-	uint64_t began;       /* the first use of the tree */
-	bool restarted;       /* visits before `began` do not count */
-	uint64_t first_reuse; /* since `began` */
-	uint64_t fresh;       /* there were only first visits since this time */
+	uint64_t began;         /* the first use of the tree */
+	bool restarted;         /* visits before `began` do not count */
+	bool reused;            /* since `began` */
+	uint32_t second_visits; /* until the first pass ended */
+	uint64_t first_ended;
+	uint64_t fresh; /* there were only first visits since this time */
 
 	/* The last run of first visits whose data was then reused. */
 	uint64_t run_start, run_end;

@@ -12,7 +12,7 @@ enum {
 	REACH = 2, /* the history covers this many times the cached bytes */
 	MIN_GHOSTS = 1 << 12,
 	MAX_GHOSTS = 1 << 25,
-	MIN_GHOST_BYTES = 4096, /* that a cached cell takes */
+	MIN_FILE = 4096, /* the least space that a cached file takes */
 };
 
 /* A pseudo cell with a copy of the latest visit, for files of several cells. */
@@ -68,9 +68,10 @@ static void reuse_grow(struct reuse *r, uint64_t cached)
 }
 
 /* A read of the bytes `from` to `to` of a cell.  NULL: it is no visit. */
-static struct ghost *reuse_visit(struct reuse *r, uint64_t key, uint64_t from,
-				 uint64_t to, uint64_t now)
+static struct ghost *reuse_visit(struct reuse *r, uint64_t id, uint64_t start,
+				 uint64_t from, uint64_t to, uint64_t now)
 {
+	const uint64_t key = cell_key(id, start);
 	struct ghost *g = ghosts_find(&r->ghosts, key);
 	uint32_t gap;
 
@@ -78,7 +79,8 @@ static struct ghost *reuse_visit(struct reuse *r, uint64_t key, uint64_t from,
 		g = ghosts_add(&r->ghosts, key, tick_of(now));
 		g->offset = (uint32_t)from;
 		r->added++;
-		r->added_bytes += MAX(to - from, (uint64_t)MIN_GHOST_BYTES);
+		r->added_bytes +=
+			MAX(to - from, (uint64_t)(start ? MIN_CELL : MIN_FILE));
 		return g;
 	}
 	gap = tick_of(now) - g->tick;
@@ -125,7 +127,7 @@ void reuse_record(struct reuse *r, const struct evict_read *read,
 	for (at = read->offset; at < end; at = start + size) {
 		size = cell_size(at);
 		start = at & ~(size - 1);
-		g = reuse_visit(r, cell_key(read->id, start), at - start,
+		g = reuse_visit(r, read->id, start, at - start,
 				MIN(end - start, size), read->now_ms);
 		if (g)
 			latest = *g;

@@ -11,6 +11,8 @@ enum {
 	MAX_TREES = 4096,
 	MERGE_CHOICES = 8, /* the smallest of so many directories is merged */
 	MANY = 8,          /* subdirectories that look like parts of a whole */
+	CROWD = 64,        /* among so many, a data set needs so many reads */
+	LATE = 4,          /* usual gaps that a roaming reader may be late by */
 	PAUSE_PARTS = 8,   /* of the idle time: a silence that is a pause */
 	MAX_PATIENCE = 48, /* idle times that a roaming reader may stay away */
 	CHECKS = 32,       /* for idle directories, in each idle time */
@@ -34,6 +36,7 @@ struct tree {
 	uint64_t reads;  /* since then */
 	bool repeated;   /* data was read twice since then */
 	uint64_t roamed; /* when a child last woke */
+	uint64_t gap;    /* the usual time between two such wakes */
 	uint32_t last_child;
 	uint32_t moves; /* between children, without an idle time in between */
 	struct passes passes;
@@ -231,8 +234,10 @@ static bool tree_is_part(const struct tree *d)
 	const struct tree *up;
 
 	for (up = d->parent; up; up = up->parent) {
-		if (up->passes.first_reuse &&
-		    d->passes.began > up->passes.first_reuse)
+		if (up->children >= CROWD && d->reads < CROWD)
+			return true;
+		if (up->passes.first_ended &&
+		    d->passes.began > up->passes.first_ended)
 			return false;
 		if (up->wide)
 			return true;
@@ -253,7 +258,15 @@ uint64_t trees_horizon(const struct trees *t, const struct evict_place *place)
 	}
 	while (tree_is_part(d))
 		d = d->parent;
-	return d->passes.first_reuse ? passes_horizon(&d->passes) : 0;
+	return d->passes.reused ? passes_horizon(&d->passes) : 0;
+}
+
+/* Whether reads keep moving between the children of `d`. */
+static bool tree_is_roamed(const struct trees *t, const struct tree *d,
+			   uint64_t now)
+{
+	return d->moves >= MANY && d->used + t->idle_ms > now &&
+	       d->roamed + t->idle_ms + LATE * d->gap > now;
 }
 
 /* Whether data in `d` that was last used at `used` is idle. */
@@ -265,7 +278,7 @@ static bool tree_has_expired(const struct trees *t, const struct tree *d,
 	if ((now - used) / MAX_PATIENCE >= t->idle_ms)
 		return true;
 	for (; d; d = d->parent) {
-		if (d->moves >= MANY && d->roamed + t->idle_ms > now)
+		if (tree_is_roamed(t, d, now))
 			return false;
 		/* A job ran its epochs here, whatever goes on next to it. */
 		if (d->repeated && !tree_is_part(d))
@@ -279,7 +292,7 @@ static bool tree_was_left(const struct trees *t, const struct tree *d,
 			  uint64_t now)
 {
 	const uint64_t successor =
-		d->passes.first_reuse ? t->read_twice : t->read_thrice;
+		d->passes.reused ? t->read_twice : t->read_thrice;
 
 	return d->used &&
 	       (d->used < successor || tree_has_expired(t, d, d->used, now)) &&
@@ -295,9 +308,11 @@ static void tree_wake(struct trees *t, struct tree *d, uint64_t now)
 	d->repeated = false;
 	if (!up || now < up->roamed)
 		return;
-	if (now - up->roamed >= t->idle_ms)
-		up->moves = 0;
-	if (up->last_child != d->hash && up->moves < MANY &&
+	if (now - up->roamed < t->idle_ms)
+		up->gap = (up->gap * (MANY - 1) + now - up->roamed) / MANY;
+	else if (!tree_is_roamed(t, up, now))
+		up->gap = up->moves = 0;
+	if (up->last_child != d->hash && up->moves < 2 * MANY &&
 	    ++up->moves == MANY)
 		t->next_check = 0;
 	up->last_child = d->hash;
@@ -332,7 +347,13 @@ static void tree_visit(struct trees *t, struct tree *d, const struct visit *v,
 {
 	if (!passes_visit(&d->passes, v, to_start))
 		return;
-	d->repeated |= v->previous >= d->woke;
+	if (!d->repeated && v->previous >= d->woke) {
+		d->repeated = true;
+		/* Its start was that of a job, and no move of a roaming reader.
+		 */
+		if (d->parent && d->parent->moves && !tree_is_part(d))
+			d->parent->moves--;
+	}
 	if (d->passes.began <= t->read_thrice || tree_is_part(d))
 		return;
 	t->read_twice = MAX(t->read_twice, d->passes.began);

@@ -55,6 +55,8 @@ SIZES = {name: {n: of[i] for n, of in {
     "unet_bytes": (146600000, 146600000, 8500000),
     # tiny ones, all cached
     "many": (1000000, 100000, 2000),
+    # in the traces of the eviction simulator
+    "trace_files": (10000000, 100000, 2000),
     # for fs load
     "loaded_files": (20000, 10000, 40),
     # turns of phases in a round, with and without what disturbs readers

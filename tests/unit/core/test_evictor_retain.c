@@ -1,300 +1,257 @@
-/* Traces of opens, played against a cache that has room for a fixed number of
- * files of one size. */
+/* The rules of `retain`, one by one.  test_traces.c checks its hit ratios. */
 
 #include "lib/test.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "core/policy/evictor.h"
 
-enum { FILES = 5000, ROOM = FILES * 6 / 10, IDS = 6 * FILES };
+enum { IDS = 12000, SIZE = 1 << 16, MINUTE = 60000, IDLE = 60 * MINUTE };
 
 static struct fixture {
 	struct evictor *evictor;
-	struct evict_node nodes[IDS];
-	bool cached[IDS];
-	size_t n_cached;
-	uint64_t seed;
-	unsigned order[IDS];
+	struct evict_node nodes[IDS]; /* size 0: not cached */
+	uint64_t now;
 } f;
-
-static void start(const char *policy)
-{
-	f = (struct fixture){ .seed = 88172645463325252u };
-	f.evictor = evictor_find(policy)->create();
-}
 
 static int setup(void **state ATTR_UNUSED)
 {
-	start("retain");
+	f = (struct fixture){ .now = 1 };
+	f.evictor = evictor_retain.create(IDLE);
 	return 0;
 }
 
 static int teardown(void **state ATTR_UNUSED)
 {
-	f.evictor->ops->destroy(f.evictor);
+	evictor_retain.destroy(f.evictor);
 	return 0;
 }
 
-static uint64_t next_random(void)
+static void insert(unsigned id, const char *dir, bool written)
 {
-	f.seed ^= f.seed << 13;
-	f.seed ^= f.seed >> 7;
-	f.seed ^= f.seed << 17;
-	return f.seed;
+	const struct evict_place place = evict_place_of(dir);
+
+	f.nodes[id] = (struct evict_node){
+		.id = id,
+		.size = SIZE,
+		.used_ms = ++f.now,
+		.written = written,
+	};
+	evictor_insert(f.evictor, &f.nodes[id], &place);
 }
 
-static void evict(struct evict_node *n)
+static void report(unsigned id, const char *dir, uint64_t offset, uint64_t len)
 {
-	assert_true(f.cached[n->id]);
-	evictor_remove(f.evictor, n);
-	f.cached[n->id] = false;
-	f.n_cached--;
+	const struct evict_place place = evict_place_of(dir ? dir : "");
+	const struct evict_read read = { id, offset, len, dir ? &place : NULL,
+					 ++f.now };
+
+	evictor_read(f.evictor, f.nodes[id].size ? &f.nodes[id] : NULL, &read);
 }
 
-/* Opens and reads one file, as store/ would; whether it was there. */
-static bool read_file(unsigned id)
+static const char *subdir(unsigned i)
 {
-	struct evict_node *n = &f.nodes[id], *victim;
+	static char path[32];
 
-	if (f.cached[id]) {
-		evictor_touch(f.evictor, n);
-		return true;
+	snprintf(path, sizeof(path), "/data/%u/", i);
+	return path;
+}
+
+/* The ids of all victims, as the digits of a number. */
+static uint64_t victims(struct evict_need need)
+{
+	struct evict_node *n = NULL;
+	uint64_t digits = 0;
+
+	need.now_ms = ++f.now;
+	while ((n = evictor_victim(f.evictor, &need, n)))
+		digits = digits * 10 + n->id;
+	return digits;
+}
+
+#define VICTIMS(...) victims((struct evict_need){ __VA_ARGS__ })
+
+static uint64_t idle_files(void)
+{
+	return evictor_idle_bytes(f.evictor, f.now) / SIZE;
+}
+
+static void idle_then_written_then_used(void **state ATTR_UNUSED)
+{
+	insert(1, "/used/", false);
+	insert(2, "/idle/", false);
+	insert(3, "/out/", true);
+	f.now += IDLE;
+	report(9, "/used/", 0, SIZE);
+	insert(4, "/out/", true);
+	insert(5, "/out/", true);
+	assert_int_equal(idle_files(), 2);
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 23);
+	assert_int_equal(VICTIMS(.id = 9), 2345);
+	assert_int_equal(VICTIMS(.id = 2), 345);
+	assert_int_equal(VICTIMS(.kind = EVICT_FORCED), 23451);
+	report(3, NULL, 0, SIZE);
+	assert_int_equal(VICTIMS(.kind = EVICT_FORCED), 24513);
+}
+
+static void being_open_is_use(void **state ATTR_UNUSED)
+{
+	insert(1, "/a/", false);
+	f.now += IDLE;
+	assert_int_equal(idle_files(), 1);
+	report(1, NULL, 0, 0);
+	assert_int_equal(idle_files(), 0);
+}
+
+static void an_unknown_place_is_learnt(void **state ATTR_UNUSED)
+{
+	insert(1, "", false);
+	insert(2, "", false);
+	report(1, "/a/", 0, SIZE);
+	f.now += IDLE;
+	report(9, "/a/", 0, SIZE);
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 2);
+}
+
+static void small_reads_are_one_pass(void **state ATTR_UNUSED)
+{
+	const struct evict_place place = evict_place_of("/b/");
+	uint64_t at;
+
+	insert(1, "/a/", false);
+	for (at = 0; at < 3 << 20; at += SIZE) {
+		f.now += 3000;
+		report(9, NULL, at, SIZE);
+		report(9, "/b/", 0, 0);
+		assert_int_equal(VICTIMS(.id = 9, .place = &place), 0);
 	}
-	evictor_missed(f.evictor, id);
-	*n = (struct evict_node){ .id = id, .size = 1 };
-	if (f.n_cached == ROOM) {
-		victim = evictor_victim(f.evictor, n, NULL);
-		if (!victim)
-			return false;
-		evict(victim);
-	}
-	evictor_insert(f.evictor, n);
-	f.cached[id] = true;
-	f.n_cached++;
-	return false;
+	report(9, NULL, 0, SIZE);
+	report(9, "/b/", 0, 0);
+	assert_int_equal(VICTIMS(.id = 9, .place = &place), 1);
 }
 
-/* Percent of hits. */
-static unsigned read_in_order(unsigned n)
-{
-	unsigned i, hits = 0;
-
-	for (i = 0; i < n; i++)
-		hits += read_file(f.order[i]);
-	return hits * 100 / n;
-}
-
-static void take(unsigned from, unsigned n)
+static void quick_repeats_are_one_visit(void **state ATTR_UNUSED)
 {
 	unsigned i;
 
-	for (i = 0; i < n; i++)
-		f.order[i] = from + i;
-}
-
-static void shuffle(unsigned n)
-{
-	unsigned i, j, swap;
-
-	for (i = n - 1; i > 0; i--) {
-		j = (unsigned)(next_random() % (i + 1));
-		swap = f.order[i];
-		f.order[i] = f.order[j];
-		f.order[j] = swap;
-	}
-}
-
-static unsigned epoch(unsigned from, unsigned n)
-{
-	take(from, n);
-	shuffle(n);
-	return read_in_order(n);
-}
-
-static void shuffled_epochs_keep_what_is_there(void **state ATTR_UNUSED)
-{
-	unsigned i;
-
-	assert_int_equal(epoch(0, FILES), 0);
-	for (i = 0; i < 10; i++)
-		assert_in_range(epoch(0, FILES), 59, 60);
-}
-
-static void lru_is_worse_on_shuffled_epochs(void **state ATTR_UNUSED)
-{
-	unsigned i;
-
-	f.evictor->ops->destroy(f.evictor);
-	start("lru");
-	epoch(0, FILES);
-	for (i = 0; i < 3; i++)
-		assert_in_range(epoch(0, FILES), 10, 30);
-}
-
-static void epochs_in_the_same_order_keep_it_too(void **state ATTR_UNUSED)
-{
-	unsigned i;
-
-	take(0, FILES);
-	read_in_order(FILES);
-	for (i = 0; i < 5; i++)
-		assert_in_range(read_in_order(FILES), 59, 60);
-}
-
-static void a_small_cache_keeps_its_share(void **state ATTR_UNUSED)
-{
-	const unsigned n = ROOM * 5;
-	unsigned i;
-
-	epoch(0, n);
-	for (i = 0; i < 4; i++)
-		assert_in_range(epoch(0, n), 18, 20);
-}
-
-static void a_scan_does_no_harm(void **state ATTR_UNUSED)
-{
-	epoch(0, FILES);
-	epoch(0, FILES);
-	take(FILES, 4 * FILES);
-	read_in_order(4 * FILES);
-	assert_in_range(epoch(0, FILES), 59, 60);
-}
-
-static void scans_between_epochs_do_no_harm(void **state ATTR_UNUSED)
-{
-	unsigned i;
-
-	epoch(0, FILES);
-	for (i = 0; i < 4; i++) {
-		assert_in_range(epoch(0, FILES), 59, 60);
-		take(FILES + i * 2000, 2000);
-		read_in_order(2000);
+	for (i = 1; i < 1000; i++)
+		insert(i, "/a/", false);
+	for (i = 8000; i < 16000; i++) {
+		report(i / 8, "/a/", 0, SIZE);
+		assert_int_equal(VICTIMS(.id = i / 8), 0);
 	}
 }
 
-static void another_data_set_takes_over(void **state ATTR_UNUSED)
+static void a_load_replaces_older_data(void **state ATTR_UNUSED)
 {
-	unsigned i;
-
-	for (i = 0; i < 3; i++)
-		epoch(0, FILES);
-	/* The first epoch could be a scan; the second proves it is not. */
-	epoch(FILES, FILES);
-	epoch(FILES, FILES);
-	epoch(FILES, FILES);
-	for (i = 0; i < 3; i++)
-		assert_in_range(epoch(FILES, FILES), 59, 60);
+	insert(1, "/a/", false);
+	insert(2, "/a/", false);
+	assert_int_equal(VICTIMS(.load = 1), 12);
+	insert(3, "/b/", false);
+	report(1, NULL, 0, SIZE);
+	assert_int_equal(VICTIMS(.load = 1), 2);
+	assert_int_equal(VICTIMS(.load = 2), 231);
 }
 
-static void what_was_read_once_gives_way(void **state ATTR_UNUSED)
+static void finished_jobs_beside_others_are_idle(void **state ATTR_UNUSED)
 {
-	epoch(0, FILES);
-	epoch(FILES, FILES);
-	epoch(FILES, FILES);
-	epoch(FILES, FILES);
-	assert_in_range(epoch(FILES, FILES), 55, 60);
-}
+	unsigned job, i;
 
-static void files_that_left_the_set_are_replaced(void **state ATTR_UNUSED)
-{
-	unsigned i, hits = 0;
-
-	for (i = 0; i < 3; i++)
-		epoch(0, FILES);
-	/* Half of the set is another from now on. */
-	for (i = 0; i < 12; i++)
-		hits = epoch(FILES / 2, FILES);
-	assert_in_range(hits, 55, 60);
-}
-
-static void a_hot_file_gets_in(void **state ATTR_UNUSED)
-{
-	unsigned i, hits = 0;
-
-	epoch(0, FILES);
-	epoch(0, FILES);
-	take(0, FILES);
-	shuffle(FILES);
-	for (i = 0; i < FILES; i++) {
-		read_file(f.order[i]);
-		if (i % 100 == 0)
-			hits += read_file(FILES + i / 100 % 5);
-	}
-	assert_in_range(hits, 20, 50);
-}
-
-static void opening_twice_is_one_visit(void **state ATTR_UNUSED)
-{
-	unsigned e, i, hits;
-
-	for (e = 0; e < 6; e++) {
-		take(0, FILES);
-		shuffle(FILES);
-		for (hits = i = 0; i < FILES; i++) {
-			hits += read_file(f.order[i]);
-			read_file(f.order[i]);
-			read_file(f.order[i]);
+	for (job = 1; job <= 50; job++) {
+		for (i = 0; i < 10; i++)
+			insert(job * 10 + i, subdir(job), false);
+		for (i = 0; i < 20; i++) {
+			f.now += IDLE / 200;
+			report(job * 10 + i % 10, NULL, 0, SIZE);
 		}
-		if (e)
-			assert_in_range(hits * 100 / FILES, 58, 60);
 	}
+	assert_int_equal(idle_files(), 400);
 }
 
-static unsigned load(unsigned from, unsigned n, uint64_t number)
+static void recency_survives_a_restart(void **state ATTR_UNUSED)
 {
-	struct evict_node *node, *victim;
-	unsigned i, in = 0;
+	struct evictor *old = f.evictor;
+	struct evict_place place;
+	unsigned i;
 
-	for (i = from; i < from + n; i++) {
-		node = &f.nodes[i];
-		*node = (struct evict_node){ .id = i, .load = number };
-		victim = evictor_victim(f.evictor, node, NULL);
-		if (!victim)
+	insert(1, "/idle/", false);
+	for (i = 2; i < 50; i++) {
+		f.now += IDLE / 4;
+		insert(i, subdir(i), false);
+	}
+	f.evictor = evictor_retain.create(IDLE);
+	for (i = 1; i < 50; i++) {
+		place = evictor_place(old, &f.nodes[i]);
+		evictor_remove(old, &f.nodes[i]);
+		evictor_insert(f.evictor, &f.nodes[i], &place);
+	}
+	evictor_retain.destroy(old);
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 1);
+	f.now += IDLE;
+	assert_int_equal(idle_files(), 49);
+}
+
+static uint64_t victim_bytes(enum evict_kind kind)
+{
+	const struct evict_need need = { .kind = kind, .now_ms = f.now };
+	struct evict_node *n = NULL;
+	uint64_t bytes = 0;
+
+	while ((n = evictor_victim(f.evictor, &need, n)))
+		bytes += n->size;
+	return bytes;
+}
+
+/* With more directories than the policy remembers. */
+static void random_operations_keep_the_totals(void **state ATTR_UNUSED)
+{
+	unsigned short seed[3] = { 0 };
+	struct evict_node *n;
+	uint64_t total = 0;
+	unsigned i, id;
+	char dir[64];
+
+	for (i = 1; i <= 60000; i++) {
+		id = 1 + (unsigned)nrand48(seed) % (IDS - 1);
+		snprintf(dir, sizeof(dir), "/%u/%u/", i / 7000, id);
+		n = &f.nodes[id];
+		total -= n->size;
+		f.now += 1000;
+		if (!n->size) {
+			insert(id, dir, i % 5 == 0);
+		} else if (i % 4 == 0) {
+			evictor_remove(f.evictor, n);
+			n->size = 0;
+		} else if (i % 4 == 1) {
+			evictor_resize(f.evictor, n, i);
+		} else {
+			report(id, i % 64 == 2 ? NULL : dir, 0, SIZE);
+		}
+		total += n->size;
+		if (i % 1000 >= 2)
 			continue;
-		evict(victim);
-		evictor_insert(f.evictor, node);
-		f.cached[i] = true;
-		f.n_cached++;
-		in++;
+		assert_int_equal(victim_bytes(EVICT_FORCED), total);
+		assert_int_equal(victim_bytes(EVICT_SPECULATIVE),
+				 evictor_idle_bytes(f.evictor, f.now));
 	}
-	return in;
 }
 
-static void a_load_replaces_what_was_there_before(void **state ATTR_UNUSED)
+static void deep_directories_differ(void **state ATTR_UNUSED)
 {
-	epoch(0, FILES);
-	epoch(0, FILES);
-	assert_int_equal(load(FILES, ROOM / 2, 1), ROOM / 2);
-	/* Not itself, and not what is wanted meanwhile. */
-	read_file(FILES - 1);
-	take(0, 100);
-	read_in_order(100);
-	assert_in_range(load(2 * FILES, ROOM, 1), ROOM / 2 - 110, ROOM / 2);
-	assert_int_equal(load(3 * FILES, 10, 1), 0);
-	assert_int_equal(load(4 * FILES, 10, 2), 10);
+	insert(1, "/1/2/3/4/5/6/7/8/9/a/file", false);
+	insert(2, "/1/2/3/4/5/6/7/8/9/b/file", false);
+	f.now += IDLE;
+	report(9, "/1/2/3/4/5/6/7/8/9/a/other", 0, SIZE);
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 2);
 }
 
-static void a_need_of_the_owner_takes_any(void **state ATTR_UNUSED)
-{
-	read_file(1);
-	read_file(2);
-	read_file(1);
-	assert_ptr_equal(evictor_victim(f.evictor, NULL, NULL), &f.nodes[2]);
-	assert_ptr_equal(evictor_victim(f.evictor, NULL, &f.nodes[2]),
-			 &f.nodes[1]);
-	assert_null(evictor_victim(f.evictor, NULL, &f.nodes[1]));
-}
-
-TEST_MAIN(TEST_WITH(shuffled_epochs_keep_what_is_there),
-	  TEST_WITH(lru_is_worse_on_shuffled_epochs),
-	  TEST_WITH(epochs_in_the_same_order_keep_it_too),
-	  TEST_WITH(a_small_cache_keeps_its_share),
-	  TEST_WITH(a_scan_does_no_harm),
-	  TEST_WITH(scans_between_epochs_do_no_harm),
-	  TEST_WITH(another_data_set_takes_over),
-	  TEST_WITH(what_was_read_once_gives_way),
-	  TEST_WITH(files_that_left_the_set_are_replaced),
-	  TEST_WITH(a_hot_file_gets_in), TEST_WITH(opening_twice_is_one_visit),
-	  TEST_WITH(a_load_replaces_what_was_there_before),
-	  TEST_WITH(a_need_of_the_owner_takes_any))
+TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
+	  TEST_WITH(an_unknown_place_is_learnt),
+	  TEST_WITH(small_reads_are_one_pass),
+	  TEST_WITH(quick_repeats_are_one_visit),
+	  TEST_WITH(a_load_replaces_older_data),
+	  TEST_WITH(finished_jobs_beside_others_are_idle),
+	  TEST_WITH(recency_survives_a_restart),
+	  TEST_WITH(random_operations_keep_the_totals),
+	  TEST_WITH(deep_directories_differ))

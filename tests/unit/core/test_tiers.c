@@ -9,6 +9,8 @@
 
 enum { FAST = 160, SLOW = 480, FILES = 640, IDS = 4 * FILES };
 
+enum { IDLE_MS = 3600000 };
+
 enum place { NOWHERE, IN_FAST, IN_SLOW };
 
 static struct fixture {
@@ -17,14 +19,14 @@ static struct fixture {
 	enum place places[IDS];
 	uint64_t n_fast, n_slow;
 	unsigned promoted, demoted, dropped;
-	uint64_t seed;
+	uint64_t seed, now;
 } f;
 
 static void start(const char *policy)
 {
 	f = (struct fixture){ .seed = 88172645463325252u };
-	f.fast = evictor_find(policy)->create();
-	f.slow = evictor_find(policy)->create();
+	f.fast = evictor_find(policy)->create(IDLE_MS);
+	f.slow = evictor_find(policy)->create(IDLE_MS);
 }
 
 static int with_retain(void **state ATTR_UNUSED)
@@ -59,6 +61,29 @@ static struct tier_space fast_room(void)
 	return (struct tier_space){ FAST, f.n_fast };
 }
 
+static void report(struct evictor *e, struct evict_node *n, uint64_t id)
+{
+	const struct evict_place root = { 0 };
+	const struct evict_read read = { id, 0, 1, &root, ++f.now };
+
+	evictor_read(e, n, &read);
+}
+
+static struct evict_node *victim(struct evictor *e, enum evict_kind kind,
+				 uint64_t id)
+{
+	const struct evict_need need = { .kind = kind, .id = id };
+
+	return evictor_victim(e, &need, NULL);
+}
+
+static bool promotes(const struct tier_space *r, const struct evict_node *n)
+{
+	const struct evict_need need = { .id = n->id };
+
+	return tier_promotes(f.fast, r, &need, n->size);
+}
+
 static void leave(struct evict_node *n)
 {
 	if (f.places[n->id] == IN_FAST) {
@@ -75,10 +100,10 @@ static void enter(struct evict_node *n, enum place to)
 {
 	f.places[n->id] = to;
 	if (to == IN_FAST) {
-		evictor_insert(f.fast, n);
+		evictor_insert(f.fast, n, NULL);
 		f.n_fast++;
 	} else {
-		evictor_insert(f.slow, n);
+		evictor_insert(f.slow, n, NULL);
 		f.n_slow++;
 	}
 }
@@ -89,7 +114,7 @@ static bool enter_slow(struct evict_node *n)
 	struct evict_node *v;
 
 	if (f.n_slow == SLOW) {
-		v = evictor_victim(f.slow, n, NULL);
+		v = victim(f.slow, EVICT_DEMAND, n->id);
 		if (!v)
 			return false;
 		leave(v);
@@ -108,7 +133,7 @@ static void promote(struct evict_node *n)
 	enter(n, IN_FAST);
 	f.promoted++;
 	for (r = fast_room(); tier_excess(&r); r = fast_room()) {
-		v = evictor_victim(f.fast, NULL, NULL);
+		v = victim(f.fast, EVICT_FORCED, 0);
 		leave(v);
 		f.demoted += enter_slow(v);
 	}
@@ -123,18 +148,18 @@ static enum place open_file(unsigned id)
 	struct tier_space r = fast_room();
 
 	if (was == IN_FAST) {
-		evictor_touch(f.fast, n);
+		report(f.fast, n, id);
 		return was;
 	}
-	evictor_missed(f.fast, id);
+	report(f.fast, NULL, id);
 	if (was == IN_SLOW) {
-		evictor_touch(f.slow, n);
-		if (tier_promotes(f.fast, &r, n))
+		report(f.slow, n, id);
+		if (promotes(&r, n))
 			promote(n);
 		return was;
 	}
-	evictor_missed(f.slow, id);
-	*n = (struct evict_node){ .id = id, .size = 1 };
+	report(f.slow, NULL, id);
+	*n = (struct evict_node){ .id = id, .size = 1, .used_ms = f.now };
 	if (tier_has_space(&r, 1))
 		enter(n, IN_FAST);
 	else
@@ -267,13 +292,13 @@ static void a_large_file_does_not_displace_hot_ones(void **state ATTR_UNUSED)
 	for (i = 0; i < 20; i++)
 		epoch(40, 60);
 	r = fast_room();
-	evictor_missed(f.fast, n.id);
+	report(f.fast, NULL, n.id);
 	epoch(80, 20);
-	evictor_missed(f.fast, n.id);
+	report(f.fast, NULL, n.id);
 	/* A hundred are colder than it: as many as it needs, one less. */
-	assert_true(tier_promotes(f.fast, &r, &n));
+	assert_true(promotes(&r, &n));
 	n.size = FAST;
-	assert_false(tier_promotes(f.fast, &r, &n));
+	assert_false(promotes(&r, &n));
 }
 
 static void what_does_not_fit_is_not_promoted(void **state ATTR_UNUSED)
@@ -281,10 +306,10 @@ static void what_does_not_fit_is_not_promoted(void **state ATTR_UNUSED)
 	const struct tier_space empty = { 1600, 0 }, full = { 1600, 1500 };
 	struct evict_node n = { .id = 1, .size = 1501 };
 
-	assert_false(tier_promotes(f.fast, &empty, &n));
+	assert_false(promotes(&empty, &n));
 	n.size = 1500;
-	assert_true(tier_promotes(f.fast, &empty, &n));
-	assert_false(tier_promotes(f.fast, &full, &n));
+	assert_true(promotes(&empty, &n));
+	assert_false(promotes(&full, &n));
 }
 
 static void room_and_excess(void **state ATTR_UNUSED)
