@@ -236,6 +236,7 @@ static void hot_files_come_up_and_cold_ones_go_down(void **state ATTR_UNUSED)
 
 	for (i = 0; i < 4; i++)
 		epoch(0, 600);
+	f.promoted = f.demoted = f.dropped = 0;
 	assert_true(heat(500, 100, 8000) >= 95);
 	assert_in_range(f.promoted, 50, 500);
 	assert_in_range(f.demoted + f.dropped, f.promoted - 10, f.promoted);
