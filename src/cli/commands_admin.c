@@ -170,6 +170,8 @@ static const struct cli_flag top_flags[] = {
 	  "update every SECONDS seconds (default: 2)" },
 	{ 'n', "count", "N", "exit after N updates (default: no limit)" },
 	{ 'l', "lines", "N", "show the N busiest files (default: 10)" },
+	{ 'm', "mounts", NULL,
+	  "show all mounts, even if the output is not a terminal" },
 	{ 0 },
 };
 
@@ -472,11 +474,14 @@ const struct cli_command cli_admin_commands[] = {
 	  "Shows read rates by source (local cache, another worker or the "
 	  "storage), the percentage of opens that found the file fully cached, "
 	  "requests to S3, and the files that were opened most often in the "
-	  "last minute.\n"
+	  "last minute. For each mount, it shows the hits, misses, bytes "
+	  "fetched, waits for the storage and cached bytes of the whole "
+	  "cluster.\n"
 	  "On a terminal the screen is refreshed until you press q. Otherwise "
 	  "the command prints one line per update. With --json it prints one "
 	  "object per update, with counts for the interval instead of rates.\n"
-	  "Reads and opens are counted by the mountpoints on this host or, if "
+	  "The other reads and opens are counted by the mountpoints on this "
+	  "host or, if "
 	  "there are none, by the workers. Reads that the kernel serves from "
 	  "its page cache are not counted.",
 	  NULL, top_flags, 0, 0, cmd_top },

@@ -46,6 +46,7 @@ libcore_a_SOURCES += %D%/namespace/written.h
 libcore_a_SOURCES += %D%/namespace/xattrs.c
 libcore_a_SOURCES += %D%/namespace/change.c
 libcore_a_SOURCES += %D%/namespace/check.c
+libcore_a_SOURCES += %D%/policy/refetches.c %D%/policy/refetches.h
 libcore_a_SOURCES += %D%/policy/replicas.c %D%/policy/replicas.h
 libcore_a_SOURCES += %D%/policy/sightings.c %D%/policy/sightings.h
 libcore_a_SOURCES += %D%/policy/access_pattern.c %D%/policy/access_pattern.h

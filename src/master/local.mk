@@ -21,6 +21,7 @@ libmaster_a_SOURCES += %D%/events/events.c %D%/events/events.h
 libmaster_a_SOURCES += %D%/events/s3_event.c %D%/events/s3_event.h
 
 libmaster_a_SOURCES += %D%/health/monitor.c %D%/health/monitor.h
+libmaster_a_SOURCES += %D%/health/mount_reads.c %D%/health/mount_reads.h
 libmaster_a_SOURCES += %D%/health/worker_names.c %D%/health/worker_names.h
 
 libmaster_a_SOURCES += %D%/inspect/forked_task.c %D%/inspect/forked_task.h
@@ -192,6 +193,7 @@ libmaster_a_SOURCES += %D%/workers/held_blocks.c %D%/workers/held_blocks.h
 libmaster_a_SOURCES += %D%/workers/holders.c %D%/workers/holders.h
 libmaster_a_SOURCES += %D%/workers/load_calls.c %D%/workers/load_queue.h
 libmaster_a_SOURCES += %D%/workers/load_dispatcher.c %D%/workers/load_dispatcher.h
+libmaster_a_SOURCES += %D%/workers/mount_sums.c %D%/workers/mount_sums.h
 libmaster_a_SOURCES += %D%/workers/policy_updates.c %D%/workers/policy_updates.h
 libmaster_a_SOURCES += %D%/workers/replica_needs.c %D%/workers/replica_needs.h
 libmaster_a_SOURCES += %D%/workers/replica_queue.c %D%/workers/replica_queue.h

@@ -202,8 +202,9 @@ static void put_family(FILE *out, const struct row *r, enum metric m)
 	}
 }
 
-/* Different paths give different labels, which are valid UTF-8 and safe on a
- * terminal: a backslash and each unsafe byte become \ooo. */
+/* Different paths give different labels, which are valid UTF-8, safe on a
+ * terminal, and one word for scripts that split lines.  Spaces, backslashes and
+ * unsafe bytes become \ooo. */
 static char *label_escape(const char *path)
 {
 	size_t left = strlen(path), n;
@@ -211,7 +212,8 @@ static char *label_escape(const char *path)
 
 	for (; left; path += n, left -= n) {
 		n = utf8_length(path, left);
-		if (!n || *path == '\\' || utf8_unsafe_code_point(path, n)) {
+		if (!n || *path == ' ' || *path == '\\' ||
+		    utf8_unsafe_code_point(path, n)) {
 			to += sprintf(to, "\\\\%03o", (unsigned char)*path);
 			n = 1;
 			continue;

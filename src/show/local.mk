@@ -5,5 +5,6 @@ libshow_a_SOURCES += %D%/cluster.c %D%/cluster.h
 libshow_a_SOURCES += %D%/counts.c %D%/counts.h
 libshow_a_SOURCES += %D%/entry.c %D%/entry.h
 libshow_a_SOURCES += %D%/health.c %D%/health.h
+libshow_a_SOURCES += %D%/mount_reads.c %D%/mount_reads.h
 libshow_a_SOURCES += %D%/json.c %D%/json.h
 libshow_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS)

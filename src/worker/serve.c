@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/timeout.h"
 #include "store/drafts.h"
 #include "worker/heartbeat/tiers.h"
 #include "worker/state.h"
@@ -14,10 +15,14 @@
 /* ---- drop, explain, report ---- */
 
 #define REPLICAS_REPORTED 100
+#define EXPLAIN_LOOKUP_MS timeout_scaled(1000)
 
 static void serve_drop(void *role, struct rpc_call *call, const void *request)
 {
 	const struct drop_request *req = request;
+	const enum outcome why = req->cause == DROP_TTL       ? OUTCOME_EXPIRED
+				 : req->cause == DROP_SURPLUS ? OUTCOME_SURPLUS
+							      : OUTCOME_FREED;
 	struct drop_reply reply = { 0 };
 	struct worker *w = role;
 	uint64_t freed;
@@ -32,8 +37,7 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 		reply.files += freed > 0;
 		reply.bytes += freed;
 		if (freed)
-			history_note(&w->fetcher, req->ids.at[i],
-				     OUTCOME_FREED);
+			history_note_drop(&w->fetcher, req->ids.at[i], why);
 		file_drop(&w->fetcher, req->ids.at[i]);
 	}
 	rpc_reply(call, &reply);
@@ -111,13 +115,72 @@ void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 	reply.last_open = str_of(open);
 	reply.last_open_ms = r ? r->open_ms : 0;
 	reply.home = env_is_home(&w->env, (struct block_id){ .file = id }, 0);
-	history_state(&w->fetcher, id, why);
+	history_state(&w->fetcher, id, st.present > 0, why);
 	if (!st.complete)
 		reply.why = str_of(why);
 	hot_replicas_explain(&w->replicas, id, copies);
 	reply.copies = str_of(stored == id ? copies : LOCAL_REPLICA_TEXT);
 	rpc_reply(call, &reply);
 	free((uint64_t *)(uintptr_t)reply.blocks.at);
+}
+
+/* An `explain` call that waits for the file's length and current policy. */
+struct explain_lookup {
+	struct worker *w;
+	struct rpc_call *call;
+	struct file *file;
+	struct file_wait wait;
+	struct timer limit;
+};
+
+static void explain_lookup_end(void *lookup)
+{
+	struct explain_lookup *l = lookup;
+	struct worker *w = l->w;
+
+	list_remove(&l->wait.link);
+	loop_timer_stop(&l->limit);
+	explain(w, l->call, l->file->id);
+	file_put(l->file);
+	free(l);
+	env_release(&w->env);
+}
+
+/* If the lookup has failed, the history alone explains the file. */
+static void explain_on_lookup(struct file_wait *wait, int code ATTR_UNUSED,
+			      const struct err *err ATTR_UNUSED)
+{
+	explain_lookup_end(container_of(wait, struct explain_lookup, wait));
+}
+
+static void explain_on_limit(struct timer *t)
+{
+	explain_lookup_end(container_of(t, struct explain_lookup, limit));
+}
+
+static void explain_look_up(struct worker *w, struct rpc_call *call,
+			    uint64_t id)
+{
+	struct explain_lookup *l;
+	struct store_file_state st;
+
+	if (w->env.stopping ||
+	    !env_is_home(&w->env, (struct block_id){ .file = id }, 0) ||
+	    (!store_file_state(w->env.store, id, &st) && st.complete)) {
+		explain(w, call, id);
+		return;
+	}
+	l = mem_alloc(sizeof(*l));
+	l->w = w;
+	l->call = call;
+	l->file = file_get(&w->fetcher, id);
+	l->wait.done = explain_on_lookup;
+	env_hold(&w->env);
+	rpc_call_on_cancel(call, explain_lookup_end, l);
+	list_init(&l->limit.link);
+	loop_timer_start(w->env.loop, &l->limit, EXPLAIN_LOOKUP_MS,
+			 explain_on_limit);
+	file_refresh_info(l->file, &l->wait);
 }
 
 static void serve_explain(void *role, struct rpc_call *call,
@@ -127,6 +190,8 @@ static void serve_explain(void *role, struct rpc_call *call,
 
 	if (req->verify)
 		verify(role, call, req->id);
+	else if (req->look_up)
+		explain_look_up(role, call, req->id);
 	else
 		explain(role, call, req->id);
 }

@@ -157,6 +157,7 @@ static void on_heartbeat_sending(void *owner)
 {
 	struct worker *w = owner;
 
+	history_note_heartbeat(&w->fetcher);
 	drafts_update_metrics(&w->drafts);
 	if (w->env.stopping || !update_advertised(w))
 		return;
@@ -560,6 +561,7 @@ void worker_free(struct worker *w)
 	local_replicas_close(&w->local);
 	open_mounts_close(&w->mounts);
 	fetcher_close(&w->fetcher);
+	mount_counts_close(&w->env.mount_counts);
 	executor_close(&w->executor);
 	reads_close(&w->reads);
 	budget_close(&w->budget);

@@ -125,6 +125,18 @@ static void on_cluster_jobs(void *arg, int code, const void *reply,
 	redact_and_respond(r, lists);
 }
 
+/* Like the counts of a job, these cover files that the user may not see. */
+static void hide_mount_reads(struct web_request *r)
+{
+	json_t *mounts = json_deep_copy(json_object_get(r->doc, "mounts"));
+	json_t *mount;
+	size_t i;
+
+	json_array_foreach (mounts, i, mount)
+		json_object_set_new(mount, "reads", json_null());
+	json_object_set_new(r->doc, "mounts", mounts);
+}
+
 static void on_snapshot(struct web_request *r, json_t *result)
 {
 	json_t *warnings = json_object_get(result, "warnings");
@@ -139,6 +151,8 @@ static void on_snapshot(struct web_request *r, json_t *result)
 		return;
 	}
 	json_object_update_missing(r->doc, result);
+	if (!is_admin(r) && r->base.user->uid != 0)
+		hide_mount_reads(r);
 	json_object_set_new(r->doc, "history",
 			    web_history_json(r->web->history));
 	json_object_set_new(r->doc, "missing",

@@ -349,6 +349,37 @@ static void add_mounts(struct web_page *p)
 	page_add(p, "</table></div></section>\n");
 }
 
+static void add_mount_reads(struct web_page *p)
+{
+	json_t *mount;
+	size_t i, shown = 0;
+
+	json_array_foreach (html_get(p->doc, "mounts"), i, mount) {
+		if (!html_has(mount, "reads"))
+			continue;
+		if (!shown++)
+			page_add(p, "<section><h2>Reads by mount, last 5 "
+				    "minutes</h2>"
+				    "<div class=\"scroll\"><table><tr><th>Mount"
+				    "<th class=\"n\">Hits<th class=\"n\">Misses"
+				    "<th class=\"n\">Bytes hit"
+				    "<th class=\"n\">Fetched"
+				    "<th class=\"n\">Waited for storage"
+				    "<th class=\"n\">Cached now\n");
+		page_add(p, "<tr><td>");
+		page_path(p, mount);
+		html(&p->html, html_get(mount, "reads"),
+		     "<td class=\"n\">{recent.hits}"
+		     "<td class=\"n\">{recent.misses}"
+		     "<td class=\"n\">{recent.byte_hit_ratio:percent}"
+		     "<td class=\"n\">{recent.fetched_bytes:size}"
+		     "<td class=\"n\">{recent.storage_wait_ms:span}"
+		     "<td class=\"n\">{cached_bytes:size}\n");
+	}
+	if (shown)
+		page_add(p, "</table></div></section>\n");
+}
+
 void page_cluster(struct web_page *p)
 {
 	page_begin(p, TAB_CLUSTER, "Cluster");
@@ -357,6 +388,7 @@ void page_cluster(struct web_page *p)
 	add_workers(p);
 	add_tiles(p);
 	page_graphs(p);
+	add_mount_reads(p);
 	add_jobs(p);
 	page_add(p, "<div class=\"pair\">");
 	add_busiest(p);

@@ -4,7 +4,7 @@
  *
  * 1. Get the cluster report, the masters and the mounts from the leader.
  * 2. Get the counters, the status report and the busiest files from each live
- *    worker, and the counters from each master.
+ *    worker, the counters from each master, and the reads of each mount.
  * 3. Have the leader resolve the IDs of the busiest files to paths.
  *
  * A process that does not respond in time is listed in "missing", and the
@@ -25,6 +25,7 @@
 #include "api/web/totals.h"
 #include "show/cluster.h"
 #include "show/health.h"
+#include "show/mount_reads.h"
 
 #define FRESH_MS        2000
 #define FRESH_WORKER_MS 3
@@ -292,6 +293,31 @@ static void on_busiest(void *arg, int code, const void *reply,
 	member_call_done(m, code, err);
 }
 
+/* Mounts may have changed since the first round, so they are matched by path.
+ */
+static void on_mount_reads(void *arg, int code, const void *reply,
+			   const struct err *err ATTR_UNUSED)
+{
+	const struct activity_reply *r = reply;
+	struct cluster_snapshot *s = arg;
+	json_t *by_path = json_object(), *mount, *path, *reads;
+	size_t i;
+
+	for (i = 0; !code && i < r->mounts.n; i++) {
+		path = TEXT_JSON(r->mounts.at[i].path);
+		json_object_set_new(by_path, json_string_value(path),
+				    mount_reads_json(&r->mounts.at[i]));
+		json_decref(path);
+	}
+	json_array_foreach (json_object_get(s->result, "mounts"), i, mount) {
+		path = json_object_get(mount, "path");
+		reads = json_object_get(by_path, json_string_value(path));
+		json_object_set(mount, "reads", reads ? reads : json_null());
+	}
+	json_decref(by_path);
+	snapshot_call_done(s);
+}
+
 /* Takes ownership of `name`. */
 static struct snapshot_member *query_member(struct cluster_snapshot *s,
 					    json_t *json, char *name,
@@ -394,6 +420,8 @@ static void query_members(struct cluster_snapshot *s)
 	s->n_members = s->n_busiest = 0;
 	s->next_round = fetch_paths;
 	s->in_flight = 1;
+	snapshot_call(s, (struct call_target){ 0 }, client_mount_reads(),
+		      on_mount_reads, s);
 	json_array_foreach (masters, i, one)
 		query_master(s, one);
 	json_array_foreach (workers, i, one)

@@ -8,15 +8,17 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/admin/top_mounts.h"
 #include "cli/commands.h"
 #include "cli/sample.h"
 #include "cli/terminal.h"
 #include "cli/text.h"
 #include "runtime/loop_uv.h"
 
-#define BUSIEST_MS 60000
-#define LINES      10
-#define MOST_LINES 100
+#define BUSIEST_MS  60000
+#define LINES       10
+#define MOST_LINES  100
+#define MOUNT_LINES 5
 
 /* A file of which the workers heard most opens lately. */
 struct busy {
@@ -27,6 +29,7 @@ struct busy {
 struct top {
 	struct cli *cli;
 	struct sample sample;
+	struct top_mounts mounts;
 	uint64_t interval_ms, last_ms, took_ms;
 	size_t lines; /* how many of the busiest files are shown */
 	struct busy *busy;
@@ -225,6 +228,9 @@ static void print_screen(const struct top *t)
 		(unsigned long long)s->at[UFS_RETRIES]);
 	fprintf(out, "cache            %s of %s, %.1f evictions/s\n", used,
 		capacity, rate(t, s->at[EVICTIONS]));
+	top_mounts_print_table(&t->mounts, out,
+			       cli_flag(t->cli, 'm') ? SIZE_MAX : MOUNT_LINES,
+			       t->took_ms);
 	print_busiest(t, out);
 	fclose(out);
 	terminal_show(t->cli->out, lines);
@@ -262,6 +268,8 @@ static void print_line(const struct top *t)
 			break;
 		}
 	fputc('\n', out);
+	if (cli_flag(t->cli, 'm'))
+		top_mounts_print_lines(&t->mounts, out, t->took_ms);
 }
 
 /* An object. */
@@ -320,6 +328,7 @@ static void print_object(const struct top *t)
 				      "evictions",
 				      (json_int_t)s->at[EVICTIONS]));
 	json_object_set_new(o, "busiest", busiest_json(t));
+	json_object_set_new(o, "mounts", top_mounts_json(&t->mounts));
 	text_print_json(t->cli->out, o, JSON_COMPACT | JSON_REAL_PRECISION(6),
 			"");
 	fputc('\n', t->cli->out);
@@ -334,6 +343,8 @@ static int take(struct top *t)
 	int rv = sample_take(&t->sample);
 	uint64_t now;
 
+	if (!rv)
+		rv = top_mounts_take(&t->mounts, t->cli);
 	if (rv)
 		return rv;
 	now = loop_now_ms(t->cli->loop);
@@ -415,6 +426,7 @@ int cmd_top(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 	if (t.terminal && !cli->json)
 		fputc('\n', cli->out);
 	busy_free(&t);
+	top_mounts_close(&t.mounts);
 	sample_close(&t.sample);
 	return rv ? cli_failed(cli) : CLI_DONE;
 }

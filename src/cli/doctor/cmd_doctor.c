@@ -29,6 +29,7 @@ static const struct check {
 	{ "cluster", doctor_cluster },
 	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },
+	{ "misses", doctor_misses },
 	{ "upgrade", doctor_upgrade },
 	{ "passthrough", doctor_passthrough },
 	{ "api", doctor_api },
@@ -38,7 +39,8 @@ static const char *const levels[] = { "ok", "warning", "problem" };
 
 static bool needs_leader(const struct check *c)
 {
-	return c->look == doctor_tls || c->look == doctor_upgrade;
+	return c->look == doctor_tls || c->look == doctor_upgrade ||
+	       c->look == doctor_misses;
 }
 
 static json_t *to_json(const char *check, const struct finding *f)

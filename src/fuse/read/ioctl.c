@@ -64,7 +64,7 @@ static void worker_answer(struct request *r, const void *reply)
 	struct cached_query *a = add_blocks(query_of(r), &p->blocks);
 
 	r->text = (void *)a;
-	if (!a->out.why[0])
+	if (!a->out.why[0] || (p->home && p->why.len))
 		snprintf(a->out.why, sizeof(a->out.why), "%.*s",
 			 (int)p->why.len, p->why.ptr);
 	ask_next_worker(r);

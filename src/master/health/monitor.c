@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "core/namespace/format.h"
 #include "core/namespace/worker_ids.h"
+#include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
 #include "runtime/metrics.h"
 #include "runtime/timeout.h"
@@ -274,6 +275,7 @@ static void monitor_on_update(struct timer *timer)
 	struct journal_numbers journal;
 	struct health_result result;
 
+	mount_reads_publish(m->stopped ? NULL : m->term);
 	if (m->stopped) {
 		monitor_publish(NULL);
 		return;

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "cluster/activity_counters.h"
 #include "core/namespace/access.h"
+#include "master/health/mount_reads.h"
 #include "master/serve/serve.h"
 
 #define CALL_US      2000 /* after which a call starts no further slice */
@@ -245,5 +246,10 @@ void serve_activity(void *role, struct rpc_call *call, const void *request)
 	activity_record(t, NULL);
 	reply = activity_points(&t->o.reports->activity, req->since_ms,
 				t->o.wall_ms(t->o.owner), points);
+	if (req->mounts) {
+		reply.mounts = mount_reads_list(t);
+		reply.mounts_since_ms = t->mount_sums.since_ms;
+	}
 	rpc_reply(call, &reply);
+	mount_reads_free(reply.mounts);
 }

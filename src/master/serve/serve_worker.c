@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
 #include "master/security/rights.h"
 #include "master/serve/serve.h"
@@ -160,12 +161,14 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 {
 	const struct heartbeat_request *req = request;
 	struct heartbeat_reply reply;
+	uint32_t *file_mounts;
 	struct term *t = role;
 
 	if (!may_register(call))
 		return;
 	workers_heartbeat(&t->workers, req, &reply);
 	activity_record(t, req);
+	file_mounts = mount_reads_heartbeat(t, req, &reply);
 	policy_updater_reported(&t->policy_updater, req);
 	replicator_reported(&t->replicator, req);
 	if (req->added.n + req->complete.n >= REPORT_MANY_FILES)
@@ -175,6 +178,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	reply.policy_version =
 		policy_updater_version(&t->policy_updater, req->worker);
 	rpc_reply(call, &reply);
+	free(file_mounts);
 	worker_wait_on_heartbeat(t, req->worker, req->epoch);
 }
 

@@ -389,6 +389,7 @@ void term_free(struct term *t)
 	page_demand_close(&t->page_demand);
 	lock_keeper_close(&t->locks);
 	policy_updater_close(&t->policy_updater);
+	mount_sums_close(&t->mount_sums);
 	persister_close(&t->persister);
 	retention_close(&t->retention);
 	replicator_close(&t->replicator);

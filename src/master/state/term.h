@@ -26,6 +26,7 @@
 #include "master/retention/retention.h"
 #include "master/state/worker_wait.h"
 #include "master/workers/gateways.h"
+#include "master/workers/mount_sums.h"
 #include "master/workers/policy_updates.h"
 #include "master/workers/replicator.h"
 #include "master/workers/workers.h"
@@ -71,6 +72,7 @@ struct term {
 	struct workers workers;
 	struct gateways gateways;
 	struct policy_updater policy_updater;
+	struct mount_sums mount_sums;
 	struct expiry expiry;
 	struct pin_estimate pin_estimate;
 	struct load_dispatcher dispatcher;

@@ -10,6 +10,7 @@
 #include "cluster/cluster.h"
 #include "core/policy/placement.h"
 #include "store/store.h"
+#include "worker/common/mount_counts.h"
 
 struct worker_env {
 	struct loop *loop;
@@ -33,6 +34,8 @@ struct worker_env {
 	 * reported it.  Nothing that needs a later format may be written to
 	 * disk. */
 	uint32_t format;
+
+	struct mount_counts mount_counts;
 };
 
 /* Returns the milliseconds since 1970. */

@@ -82,6 +82,7 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 
 	fetch->state = FETCH_LOCATING;
 	fetch->unsettled |= !code && r->unsettled;
+	fetch->needs_storage |= !code && r->source == SOURCE_UFS;
 	if (!code && p->data_got == p->data_len) {
 		if (fetch->got + p->data_got == fetch->len) {
 			fetch_arrived(fetch);

@@ -25,6 +25,8 @@ void fetcher_forget_files(struct fetcher *fetcher)
 	files_forget(fetcher);
 	readahead_forget(fetcher);
 	in_use_forget(fetcher);
+	history_close(&fetcher->history);
+	refetches_close(&fetcher->refetches);
 }
 
 void fetcher_stop_readahead(struct fetcher *fetcher)
@@ -42,6 +44,7 @@ void fetcher_close(struct fetcher *fetcher)
 	in_use_close(fetcher);
 	fetches_close(fetcher);
 	history_close(&fetcher->history);
+	refetches_close(&fetcher->refetches);
 }
 
 const struct err *fetcher_error_for(const struct rpc_call *call, int code,

@@ -14,14 +14,17 @@
  *	scans.h            rate limit for data sets over their quota
  *	in_use.h           old versions that clients still have open
  *	history.h          why opens were hits or misses
+ *	accounting.h       hits, misses and fetches of each mount
  *
  * Runs on the worker's loop.
  */
 #pragma once
 
+#include "core/policy/refetches.h"
 #include "worker/common/budget.h"
 #include "worker/common/env.h"
 #include "worker/common/mounts.h"
+#include "worker/fetch/accounting.h"
 #include "worker/fetch/fetches.h"
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
@@ -74,6 +77,7 @@ struct fetcher {
 	struct scans scans;
 	struct in_use in_use;
 	struct history history;
+	struct refetches refetches;
 };
 
 /* `fetcher` must be zeroed.  The options are copied. */

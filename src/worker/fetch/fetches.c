@@ -193,7 +193,8 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	struct fetcher *fetcher = fetch->file->fetcher;
 	struct fetches *all = &fetcher->fetches;
 
-	history_note_file(fetch->file, outcome, 0);
+	history_note_file(fetch->file,
+			  history_refine(outcome, fetch->fill.refusal), 0);
 	if (fetcher->env->stopping) {
 		fetch_end(fetch, 0, NULL);
 		return;
@@ -536,6 +537,7 @@ void fetch_arrived(struct fetch *fetch)
 	fetch->state = FETCH_ARRIVED;
 	fetch->got = fetch->len;
 	fetch->complete = true;
+	accounting_note_arrival(fetch);
 	streams_note_arrival(fetch);
 	metric_observe_us(METRIC_fill_us,
 			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
@@ -599,6 +601,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 	}
 	fetcher->fetches.filling -= fetch->len;
 	fetcher->fetches.disk_ms = loop_now_ms(fetcher->loop);
+	accounting_note_fill(fetch);
 	if (lacks_spare_space) { /* A load may still cache the range. */
 		fetch_keep(fetch, OUTCOME_NOT_HOME);
 		return;

@@ -54,6 +54,7 @@ struct fetch {
 	 * sent. */
 	size_t kept;
 	enum read_source source;
+	bool needs_storage;  /* The source is the storage, or waits for it. */
 	struct list waiting; /* struct fetch_wait */
 
 	/* The range is cached only if `is_home` is set.  `unsettled` means that

@@ -79,6 +79,7 @@ struct file {
 	int failed;
 	char *why;
 	uint64_t failed_ms;
+	int64_t misses_due; /* in bytes; see accounting.h */
 };
 
 struct file_wait {

@@ -142,6 +142,7 @@ static void source_next(struct fetch *fetch)
 	}
 	if (!peer) {
 		fetch->source = SOURCE_UFS;
+		fetch->needs_storage = true;
 		fetch->mount_wait.done = on_mount;
 		mount_get(fetcher->mounts, &fetch->mount_wait,
 			  fetch->file->mount);
@@ -165,10 +166,10 @@ void source_continue(struct fetch *fetch)
 	source_next(fetch);
 }
 
-static void on_peer(struct rpc_pending *p, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_peer(struct rpc_pending *p, int code, const void *reply)
 {
 	struct fetch *fetch = container_of(p, struct fetch, peer);
+	const struct read_reply *r = reply;
 	const uint32_t worker = fetch->asked[fetch->n_asked - 1];
 	struct file *f = fetch->file;
 	struct peer *peer = peer_set_get(&f->fetcher->cluster->set, worker);
@@ -176,6 +177,7 @@ static void on_peer(struct rpc_pending *p, int code,
 
 	fetch->state = FETCH_LOCATING;
 	if (!code && p->data_got == p->data_len) {
+		fetch->needs_storage |= r->source == SOURCE_UFS;
 		fetch_arrived(fetch);
 		return;
 	}

@@ -159,6 +159,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.complete = changes.complete;
 	req.removed = changes.removed;
 	req.blocks = block_lists_next(&master->lists, hb->store, &req.added);
+	mount_report_build(&hb->mounts, hb->env, &req);
 	activity_counters_read(activity);
 	req.activity = (schema_u64_array){ activity, ACTIVITY_COUNTERS };
 	ask_master_once(hb, RPC_MASTER_METHOD(heartbeat), &req, on_reported);
@@ -184,6 +185,7 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 	if (hb->handover == HANDOVER_SENT)
 		hb->handover = HANDOVER_TOLD;
 	block_report_answered(changes, taken);
+	mount_report_answered(&hb->mounts, hb->env, code ? NULL : r);
 	block_lists_answered(&hb->targets.leader->lists, taken);
 	if (hb->leaving) {
 		if (hb->leave_reported || code)
@@ -242,6 +244,7 @@ static void on_registered(struct cluster_call *call, int code,
 			 r->cluster.len == 16 ? r->cluster.ptr : NULL);
 	hb->env->id = hb->cluster->self = r->id;
 	report_targets_set_leader(hb, r->master, r->heard);
+	mount_report_registered(&hb->mounts, hb->env);
 	hb->env->block_size = r->block_size;
 	store_set_cluster_block_size(hb->store, r->block_size);
 	hb->heartbeat_ms = r->heartbeat_ms ? r->heartbeat_ms : HEARTBEAT_MS;
@@ -393,4 +396,5 @@ void heartbeat_close(struct heartbeat *hb)
 		return;
 	worker_table_close(&hb->known_set);
 	report_targets_close(&hb->targets);
+	mount_report_close(&hb->mounts);
 }

@@ -6,6 +6,7 @@
  *	block_report.h    the changes that one master has not acknowledged
  *	report_targets.h  block reports to all masters, followers included
  *	known_set.c       the set of workers, for clients and a new leader
+ *	mount_report.h    statistics of the mounts
  *	tiers.h           statistics of the cache tiers
  *
  * Runs on the worker's loop.
@@ -15,6 +16,7 @@
 #include "cluster/worker_table.h"
 #include "rpc/server.h"
 #include "worker/common/env.h"
+#include "worker/heartbeat/mount_report.h"
 #include "worker/heartbeat/report_targets.h"
 
 struct heartbeat_options {
@@ -64,6 +66,7 @@ struct heartbeat {
 	uint64_t life;        /* random id of this run of the worker */
 	bool changes_pending; /* Unreported changes exist. */
 	struct report_targets targets;
+	struct mount_report mounts;
 	uint64_t policy_version; /* see HEARTBEAT_REPLY */
 
 	bool leaving; /* No heartbeat follows the one that announces this. */

@@ -216,7 +216,8 @@ static void open_unknown(struct reads *reads, struct rpc_call *call,
 
 /* ---- a file that is here ---- */
 
-static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
+static void answer(struct reads *reads, struct rpc_call *call, uint64_t id,
+		   struct open_reply *reply, int fd)
 {
 	/* The client reports this open to the home, which counts it. */
 	if (reply->replica) {
@@ -227,8 +228,10 @@ static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
 		   : reply->complete ? METRIC_opens_remote
 				     : METRIC_opens_miss,
 		   1);
-	if (fd >= 0)
+	if (fd >= 0) {
 		metric_add(METRIC_granted_open_bytes, reply->length);
+		accounting_note_direct_open(reads->fetcher, id);
+	}
 	send_reply(call, reply, fd);
 }
 
@@ -263,7 +266,7 @@ static void on_checked(struct store_req *req, ssize_t n)
 	if (n >= 0 && !c->cancelled && !reads->env->drained)
 		fd = grant_take(reads, rpc_call_session(c->call), req->file,
 				false);
-	answer(c->call, &c->reply, fd);
+	answer(reads, c->call, req->file, &c->reply, fd);
 	free(c);
 	env_release(reads->env);
 }
@@ -298,7 +301,7 @@ static void open_stored(struct reads *reads, struct rpc_call *call, uint64_t id,
 	if (fd == -EAGAIN && small && !st->verified)
 		check_first(reads, call, id, reply);
 	else
-		answer(call, reply, fd);
+		answer(reads, call, id, reply, fd);
 }
 
 static void open_here(struct reads *reads, struct rpc_call *call,
@@ -382,6 +385,7 @@ static void note_open(struct reads *reads, uint64_t id,
 {
 	use_note(reads, &(struct use){ .kind = USE_OPEN, .file = id });
 	history_note_open(reads->fetcher, id, st->complete, st->present > 0);
+	accounting_note_open(reads->fetcher, id);
 }
 
 void reads_count_open(struct reads *reads, uint64_t id)
@@ -454,6 +458,7 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 						req->ids.at[i]);
 	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
+		accounting_note_direct_open(reads->fetcher, req->opened.at[i]);
 		if (store_file_state(reads->store, req->opened.at[i], &st) == 0)
 			metric_add(METRIC_granted_open_bytes, st.size);
 	}

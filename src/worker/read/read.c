@@ -81,6 +81,11 @@ struct read_call {
 	bool unsettled;     /* some of it is: as a fetch has it */
 	enum read_source source;
 
+	bool from_client;
+	struct accounted_read accounted;
+	struct fetch *awaited; /* NULL unless `fetched` is waiting */
+	uint64_t wait_began_us;
+
 	/* One for each thing that a reader waits for. */
 	struct list link; /* in reads.waiting */
 	struct store_req store;
@@ -105,6 +110,16 @@ static void reader_answer(struct read_call *r, const char *bytes);
 static void reader_fail(struct read_call *r, int code, const struct err *err);
 static void reader_end(void *owner);
 
+static void reader_count_wait(struct read_call *r)
+{
+	if (r->awaited && r->awaited->needs_storage) {
+		r->accounted.needed_storage = true;
+		r->accounted.wait_us +=
+			loop_clock_us(r->reads->loop) - r->wait_began_us;
+	}
+	r->awaited = NULL;
+}
+
 static void on_cancel(void *owner)
 {
 	struct read_call *r = owner;
@@ -117,6 +132,7 @@ static void on_cancel(void *owner)
 	list_remove(&r->info.link);
 	list_remove(&r->set.link);
 	list_remove(&r->fetched.link);
+	reader_count_wait(r);
 	reader_fail(r, -ECANCELED, NULL);
 }
 
@@ -163,6 +179,7 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->epoch = req->epoch;
 	r->peer = req->peer;
 	r->checks = req->checks;
+	r->from_client = rpc_call_peer(call)->role != RPC_WORKER;
 	r->local = rpc_call_peer(call)->local;
 	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
@@ -374,6 +391,7 @@ static bool may_fetch(struct read_call *r)
 static void note_source(struct read_call *r, const struct fetch *fetch)
 {
 	r->unsettled |= fetch->unsettled;
+	r->accounted.needed_storage |= fetch->needs_storage && !fetch->complete;
 	if (fetch->source > r->source)
 		r->source = fetch->source;
 }
@@ -387,6 +405,8 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 
 	if (fetch->offset + fetch->got < end) {
 		r->fetched.done = on_fetched;
+		r->awaited = fetch;
+		r->wait_began_us = loop_clock_us(r->reads->loop);
 		fetch_wait(fetch, &r->fetched, end);
 		reader_stand_aside(r);
 		return false;
@@ -553,6 +573,7 @@ static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 {
 	struct read_call *r = container_of(wait, struct read_call, fetched);
 
+	reader_count_wait(r);
 	if (code)
 		reader_fail(r, code, err);
 	else
@@ -585,7 +606,7 @@ static void reader_step(struct read_call *r)
 	}
 }
 
-static void count_answer(const struct read_call *r)
+static void count_answer(struct read_call *r)
 {
 	static const enum metric counts[][2] = {
 		[SOURCE_LOCAL] = { METRIC_reads_local, METRIC_bytes_local },
@@ -595,6 +616,7 @@ static void count_answer(const struct read_call *r)
 
 	metric_add(counts[r->source][0], 1);
 	metric_add(counts[r->source][1], r->len);
+	r->accounted.bytes = r->len;
 }
 
 static bool is_rest_cached(const struct read_call *r)
@@ -723,6 +745,9 @@ static void reader_end(void *owner)
 	reads->bytes -= r->bytes;
 	if (!r->peer)
 		hot_replicas_note_read_end(reads->replicas);
+	/* The home counts the opens of local replicas. */
+	if (r->from_client && !store_is_replica(r->id))
+		accounting_note_read(reads->fetcher, r->id, &r->accounted);
 	if (r->range_is_open)
 		store_close_range(&r->open_range);
 	if (r->sending)

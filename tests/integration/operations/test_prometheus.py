@@ -90,6 +90,8 @@ WELL = {
 BRIEFLY = "1x58 0 1"
 DOWN = 'acached_cluster_health verdict="down"'
 DEGRADED = 'acached_cluster_health verdict="degraded"'
+HIT, MISS, OVERFLOW = (("m1", 'acached_mount_%s_bytes_total mount="#1"' % name)
+                       for name in ("hit", "miss", "overflow"))
 CASES = {
     "AcachedClusterDown": (
         {("m1", DOWN): "0x30 1x30"},
@@ -136,6 +138,10 @@ CASES = {
     "AcachedWritersWait": (
         {("w", "acached_writes_waiting"): "0x30 2x30"},
         {("w", "acached_writes_waiting"): "0x55 2x5"}),
+    "AcachedCacheTooSmall": (
+        {HIT: "0+60x60", MISS: "0+40x60", OVERFLOW: "0+40x60"},
+        # A first epoch.
+        {HIT: "0x60", MISS: "0+100x60", OVERFLOW: "0x60"}),
     "AcachedAuditLinesLost": (
         {("a", 'acached_audit_lines_total result="lost"'): "0x55 9x5"},
         {("a", 'acached_audit_lines_total result="lost"'): "9x60",

@@ -74,6 +74,8 @@ check_PROGRAMS += %D%/test_use
 %C%_test_use_SOURCES = %D%/test_use.c $(SERVE_FIXTURE)
 %C%_test_use_LDFLAGS = -Wl,--wrap=use_note
 %C%_test_use_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_mount_counts
+%C%_test_mount_counts_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_explain
 %C%_test_explain_SOURCES = %D%/test_explain.c $(SERVE_FIXTURE)
 %C%_test_explain_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

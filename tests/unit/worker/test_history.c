@@ -3,6 +3,7 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "lib/sim.h"
 #include "worker/fetch/fetcher.h"
@@ -80,7 +81,7 @@ static void what_became_of_it_later_does_not_change_the_last_open(
 	history_note_open(&fetcher, 1, false, false);
 	history_note(&fetcher, 1, OUTCOME_FREED);
 	assert_last_open(1, "miss: evicted to make room");
-	history_state(&fetcher, 1, now_says);
+	history_state(&fetcher, 1, false, now_says);
 	assert_string_equal(now_says, "freed by a command");
 }
 
@@ -140,7 +141,48 @@ static void as_many_as_promised(void **state ATTR_UNUSED)
 	assert_int_equal(fetcher.history.by_slot.used, HISTORY_MAX);
 }
 
-TEST_MAIN(TEST_WITH(the_last_open_is_remembered),
+static void assert_state(uint64_t file, bool partly, const char *wanted)
+{
+	char said[HISTORY_TEXT];
+
+	history_state(&fetcher, file, partly, said);
+	assert_string_equal(said, wanted);
+}
+
+static void an_old_outcome_is_right_or_unknown(void **state ATTR_UNUSED)
+{
+	const uint64_t n = UINT64_C(3) * HISTORY_MAX;
+	char said[HISTORY_TEXT];
+	uint64_t unknown = 0;
+
+	for (uint64_t i = 1; i <= n; i++)
+		history_note(&fetcher, ID(i * i % 1009, i),
+			     i % 2 ? OUTCOME_FREED : OUTCOME_EVICTED);
+	for (uint64_t i = 1; i <= n; i++) {
+		history_state(&fetcher, ID(i * i % 1009, i), false, said);
+		if (strncmp(said, "unknown", 7) == 0)
+			unknown++;
+		else
+			assert_string_equal(said,
+					    i % 2 ? "freed by a command"
+						  : "evicted to make room");
+	}
+	assert_in_range(unknown, 1, n / 10);
+}
+
+static void the_reason_agrees_with_the_cached_bytes(void **state ATTR_UNUSED)
+{
+	assert_state(1, true, "not complete"); /* after a restart */
+	history_note(&fetcher, 1,
+		     history_refine(OUTCOME_NOT_ADMITTED, STORE_REFUSED_PINS));
+	history_note(&fetcher, 1, OUTCOME_CACHED);
+	assert_state(1, true, "not admitted, pinned files hold the space");
+	assert_state(1, false, "evicted to make room");
+}
+
+TEST_MAIN(TEST_WITH(an_old_outcome_is_right_or_unknown),
+	  TEST_WITH(the_reason_agrees_with_the_cached_bytes),
+	  TEST_WITH(the_last_open_is_remembered),
 	  TEST_WITH(a_miss_has_its_reason),
 	  TEST_WITH(what_became_of_it_later_does_not_change_the_last_open),
 	  TEST_WITH(a_version_is_told_from_another_file_in_its_slot),

@@ -218,6 +218,24 @@ groups:
             Persist or remove the unpersisted files.
           runbook: operations.md#the-cache-is-full-of-unpersisted-files
 
+      - alert: AcachedCacheTooSmall
+        expr: |
+          10 * sum by (cluster, mount) (rate(acached_mount_overflow_bytes_total{job="acached"}[10m]))
+            > sum by (cluster, mount) (rate(acached_mount_hit_bytes_total{job="acached"}[10m]))
+            + sum by (cluster, mount) (rate(acached_mount_miss_bytes_total{job="acached"}[10m]))
+          and 9 * sum by (cluster, mount) (rate(acached_mount_miss_bytes_total{job="acached"}[10m]))
+            > sum by (cluster, mount) (rate(acached_mount_hit_bytes_total{job="acached"}[10m]))
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Reads of mount {{ $labels.mount }} keep going to the storage, because
+            the cache has no space for its data.
+          description: >-
+            Run `acached admin doctor`. It says whether the data does not fit,
+            or pins or quotas hold the space.
+          runbook: troubleshooting.md#later-epochs-still-read-from-the-storage
+
       - alert: AcachedAuditLinesLost
         expr: increase(acached_audit_lines_total{job="acached",result="lost"}[10m]) > 0
         for: 1m

@@ -1,0 +1,118 @@
+/* Implements accounting.h. */
+
+#include "worker/fetch/accounting.h"
+
+#include "store/drafts.h"
+#include "worker/fetch/fetcher.h"
+
+void accounting_note_open(struct fetcher *fetcher, uint64_t file)
+{
+	struct file *f = file_find(fetcher, file);
+
+	if (f && list_empty(&f->fetches))
+		f->misses_due = 0;
+}
+
+void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file)
+{
+	struct mount_counts *counts = &fetcher->env->mount_counts;
+	const struct file *f = file_find(fetcher, file);
+	const struct block_id first = { .file = file };
+	struct store_file_state st;
+
+	if (store_file_state(fetcher->store, file, &st))
+		st = (struct store_file_state){ .mount = f ? f->mount : 0,
+						.size = f ? f->length : 0 };
+	/* The open may be reported to every worker that has a block. */
+	if (st.complete || env_is_home(fetcher->env, first, 0))
+		mount_counts_add_read(counts, st.mount, false, st.size);
+}
+
+void accounting_note_read(struct fetcher *fetcher, uint64_t file,
+			  const struct accounted_read *read)
+{
+	struct mount_counts *counts = &fetcher->env->mount_counts;
+	struct file *f = file_find(fetcher, file);
+	const bool is_miss = read->needed_storage || (f && f->misses_due > 0);
+	struct store_file_state st = { .mount = f ? f->mount : 0 };
+
+	if (!st.mount && store_file_state(fetcher->store, file, &st))
+		return;
+	if (read->bytes || read->needed_storage)
+		mount_counts_add_read(counts, st.mount, is_miss, read->bytes);
+	if (!is_miss)
+		return;
+	mount_counts_add(counts, st.mount, MOUNT_WAIT_US, read->wait_us);
+	if (f)
+		f->misses_due -= (int64_t)read->bytes;
+}
+
+void accounting_note_arrival(const struct fetch *fetch)
+{
+	struct file *f = fetch->file;
+
+	if (fetch->source == SOURCE_UFS)
+		mount_counts_add(&f->fetcher->env->mount_counts, f->mount,
+				 MOUNT_FETCHED_BYTES, fetch->len - fetch->kept);
+	if (fetch->needs_storage && !fetch->background && !fetch->load)
+		f->misses_due += (int64_t)fetch->len;
+}
+
+static uint64_t accounting_refetched_bytes(const struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	const uint64_t now_ms = loop_now_ms(fetcher->loop);
+	uint64_t bytes = 0, len;
+
+	for (uint64_t at = fetch->offset; at < fetch->end; at += len) {
+		len = fetch->end - at < STORE_PAGE ? fetch->end - at
+						   : STORE_PAGE;
+		bytes += len * refetches_note(&fetcher->refetches,
+					      fetch->file->id, at / STORE_PAGE,
+					      now_ms);
+	}
+	return bytes;
+}
+
+/* Why a range that was fetched before has not stayed in the cache. */
+static enum mount_counter accounting_refetch_cause(const struct file *f)
+{
+	struct store *store = f->fetcher->store;
+	struct store_draft_totals drafts;
+	struct store_totals t;
+
+	if (store_quota_is_full(store, &f->rules))
+		return MOUNT_OVERFLOW_QUOTA;
+	store_totals(store, &t);
+	store_draft_totals(store, &drafts);
+	if (t.pinned + drafts.bytes <= t.capacity / 2)
+		return MOUNT_OVERFLOW_CAPACITY;
+	return t.pinned >= drafts.bytes ? MOUNT_OVERFLOW_PINS
+					: MOUNT_OVERFLOW_UNPERSISTED;
+}
+
+/* A full cache may refuse new data in its first epoch and admit it later, so
+ * that refusal counts only if it is repeated.  The others count at once. */
+void accounting_note_fill(const struct fetch *fetch)
+{
+	const struct file *f = fetch->file;
+	struct mount_counts *counts = &f->fetcher->env->mount_counts;
+	uint64_t refetched;
+
+	if (fetch->source != SOURCE_UFS || fetch->fill.spare_space_only ||
+	    fetch->fill.purpose != STORE_FOR_READ)
+		return;
+	refetched = accounting_refetched_bytes(fetch);
+	if (fetch->fill.refusal == STORE_REFUSED_PINS)
+		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_PINS,
+				 fetch->len);
+	else if (fetch->fill.refusal == STORE_REFUSED_QUOTA)
+		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_QUOTA,
+				 fetch->len);
+	else if (fetch->fill.refusal == STORE_REFUSED_UNPERSISTED)
+		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_UNPERSISTED,
+				 fetch->len);
+	else if (refetched && !history_was_dropped(&f->fetcher->history, f->id))
+		mount_counts_add(counts, f->mount, accounting_refetch_cause(f),
+				 refetched);
+}

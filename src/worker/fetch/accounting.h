@@ -1,0 +1,33 @@
+/*
+ * Decides how opens, reads and fetches count in the statistics of their mount.
+ * doc/monitoring.md defines the numbers.
+ *
+ * Read-ahead hides a miss from the later reads of a file.  So reads count as
+ * misses until they have taken as many bytes as were fetched since the open.
+ * Otherwise a data set that is never cached would show mostly hits.
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct fetch;
+struct fetcher;
+
+struct accounted_read {
+	uint64_t bytes;   /* 0: it has failed */
+	uint64_t wait_us; /* for the storage */
+	bool needed_storage;
+};
+
+void accounting_note_open(struct fetcher *fetcher, uint64_t file);
+/* A client serves an open from a descriptor, a replica or its page cache. */
+void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file);
+/* A client's `read` call has ended. */
+void accounting_note_read(struct fetcher *fetcher, uint64_t file,
+			  const struct accounted_read *read);
+void accounting_note_arrival(const struct fetch *fetch);
+/* The store has written or refused the range. */
+void accounting_note_fill(const struct fetch *fetch);
