@@ -69,6 +69,7 @@ libcore_a_SOURCES += %D%/namespace/mounts.c
 libcore_a_SOURCES += %D%/namespace/namespace.c %D%/namespace/namespace.h
 libcore_a_SOURCES += %D%/policy/placement.c %D%/policy/placement.h
 libcore_a_SOURCES += %D%/policy/placement_scan.c %D%/policy/placement_scan.h
+libcore_a_SOURCES += %D%/policy/preload.c %D%/policy/preload.h
 libcore_a_SOURCES += %D%/namespace/reclaim.c
 libcore_a_SOURCES += %D%/namespace/rule_tree.c %D%/namespace/rule_tree.h
 libcore_a_SOURCES += %D%/namespace/rules.c %D%/namespace/rules.h

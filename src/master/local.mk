@@ -195,6 +195,7 @@ libmaster_a_SOURCES += %D%/workers/load_calls.c %D%/workers/load_queue.h
 libmaster_a_SOURCES += %D%/workers/load_dispatcher.c %D%/workers/load_dispatcher.h
 libmaster_a_SOURCES += %D%/workers/mount_sums.c %D%/workers/mount_sums.h
 libmaster_a_SOURCES += %D%/workers/policy_updates.c %D%/workers/policy_updates.h
+libmaster_a_SOURCES += %D%/workers/preloader.c %D%/workers/preloader.h
 libmaster_a_SOURCES += %D%/workers/replica_needs.c %D%/workers/replica_needs.h
 libmaster_a_SOURCES += %D%/workers/replica_queue.c %D%/workers/replica_queue.h
 libmaster_a_SOURCES += %D%/workers/replicator.c %D%/workers/replicator.h

@@ -178,6 +178,17 @@
 	M(COUNTER, load_yields, "acached_load_yields_total", "",               \
 	  "Fetches of load jobs that were delayed to give priority to "        \
 	  "readers.")                                                          \
+	M(COUNTER, preloads, "acached_preloads_total", "",                     \
+	  "Trees and large files for which automatic preloading has started.") \
+	M(GAUGE, preloads_active, "acached_preloads_active", "",               \
+	  "Automatic preloads that are measuring or fetching data, rather "    \
+	  "than waiting for further reads.")                                   \
+	M(COUNTER, preloaded_bytes, "acached_preloaded_bytes_total", "",       \
+	  "Bytes that automatic preloading has fetched.")                      \
+	M(COUNTER, evicted_unread_bytes, "acached_evicted_unread_bytes_total", \
+	  "",                                                                  \
+	  "Bytes of automatically preloaded files that were evicted before "   \
+	  "any read.")                                                         \
 	M(COUNTER, damaged_files, "acached_damaged_files_total", "",           \
 	  "Cached files dropped because their data was corrupt or "            \
 	  "unreadable.")                                                       \

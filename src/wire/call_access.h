@@ -73,6 +73,7 @@ enum {
 #define CALL_ACCESS_keep             BY_WORKER
 #define CALL_ACCESS_draft_mounts     BY_WORKER
 #define CALL_ACCESS_announce_readers BY_WORKER
+#define CALL_ACCESS_first_reads      BY_WORKER
 #define CALL_ACCESS_spill_place      BY_WORKER
 #define CALL_ACCESS_spill_state      BY_WORKER
 #define CALL_ACCESS_report           BY_WORKER /* for `acached status` */

@@ -205,6 +205,11 @@ enum local_replica {
  *
  * There is one result for each item.  `error` is 0 or the negated error code.
  * If the file is `complete`, `blocks` counts the whole blocks that are cached.
+ *
+ * A preload has an offset in `preload` for each item.  The worker then loads
+ * only LOAD_REQUEST_BYTES from there, and only into free or idle space.
+ * `fetched` has the bytes that each item took, and `blocks` is 0.  The items
+ * have `check` set, so that a worker of release 0.3.0 fetches nothing.
  */
 #define LOAD_HOLDERS           4
 #define LOAD_REQUEST_BYTES     (UINT64_C(4) << 20)
@@ -220,8 +225,9 @@ enum local_replica {
 	F(u32_array, workers)     \
 	F(u64, job)               \
 	F(u64, bandwidth)         \
-	F(u32, requests_per_file)
-#define LOAD_FILES_REPLY(F) F(load_result_array, results)
+	F(u32, requests_per_file) \
+	F(u64_array, preload)
+#define LOAD_FILES_REPLY(F) F(load_result_array, results) F(u64_array, fetched)
 
 enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 

@@ -563,6 +563,7 @@ void worker_free(struct worker *w)
 	fetcher_close(&w->fetcher);
 	mount_counts_close(&w->env.mount_counts);
 	executor_close(&w->executor);
+	first_reads_close(&w->loads);
 	reads_close(&w->reads);
 	budget_close(&w->budget);
 	heartbeat_close(&w->heartbeat);

@@ -12,8 +12,14 @@
 #define PREFIX   "acached."
 #define INTERVAL "acached.sync.interval"
 #define REQUESTS "acached.background-requests"
+#define PRELOAD  "acached.preload"
 
 #define REQUESTS_MAX 1000000
+
+static const struct own_options defaults = {
+	.sync_interval_ms = SYNC_NEVER,
+	.preload = true,
+};
 
 static bool str_equals(const schema_str *s, const char *text)
 {
@@ -66,6 +72,10 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 	} else if (str_equals(&o->key, REQUESTS)) {
 		if (!read_requests(&o->value, &out->background_requests))
 			expected = "unlimited or a number from 1 to 1000000";
+	} else if (str_equals(&o->key, PRELOAD)) {
+		out->preload = str_equals(&o->value, "true");
+		if (!out->preload && !str_equals(&o->value, "false"))
+			expected = "true or false";
 	} else if (str_equals(&o->key, WRITABLE_OPTION)) {
 		out->writable = str_equals(&o->value, "true");
 		if (!out->writable && !str_equals(&o->value, "false"))
@@ -79,7 +89,7 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		return err_set(
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
-			", " REQUESTS ", " WRITABLE_OPTION
+			", " REQUESTS ", " PRELOAD ", " WRITABLE_OPTION
 			" and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}
@@ -94,7 +104,7 @@ int own_options_read(const struct mount_option *options, size_t n,
 {
 	int rv = 0;
 
-	*out = (struct own_options){ .sync_interval_ms = SYNC_NEVER };
+	*out = defaults;
 	for (size_t i = 0; i < n && !rv; i++)
 		if (own_option(&options[i].key))
 			rv = read_option(&options[i], out, err);
@@ -103,7 +113,7 @@ int own_options_read(const struct mount_option *options, size_t n,
 
 struct own_options own_options_of(const struct namespace *ns, uint32_t mount)
 {
-	struct own_options own = { .sync_interval_ms = SYNC_NEVER }, next;
+	struct own_options own = defaults, next;
 	struct mount_option o;
 	struct mount_view v;
 	uint32_t i;

@@ -20,6 +20,7 @@ struct own_options {
 	 * copy jobs, persisting, or listing.  The default is 0, for no limit.
 	 */
 	unsigned background_requests;
+	bool preload;               /* acached.preload; the default is true */
 	bool writable;              /* WRITABLE_OPTION */
 	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */
 };

@@ -88,6 +88,7 @@ void serve_spill_state(void *role, struct rpc_call *call, const void *request);
 void serve_keep(void *role, struct rpc_call *call, const void *req);
 void serve_announce_readers(void *role, struct rpc_call *call,
 			    const void *request);
+void serve_first_reads(void *role, struct rpc_call *call, const void *request);
 void serve_draft_mounts(void *role, struct rpc_call *call, const void *request);
 void serve_keep_entries(void *role, struct rpc_call *call, const void *request);
 void serve_space(void *role, struct rpc_call *call, const void *request);

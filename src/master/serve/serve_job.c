@@ -383,6 +383,7 @@ static void on_free_resolved(struct resolve *r, int code, const struct err *err)
 		.retry_unreachable = true,
 		.done = on_freed,
 	};
+	preloader_note_freed(&op->term->preloader, r->at.id);
 	drop_below_start(&op->drop, r->at.id);
 }
 

@@ -1,6 +1,6 @@
 /*
- * Serves the workers' registrations, heartbeats and block reports, and the
- * `workers` call, which returns the worker set.
+ * Serves the workers' registrations, heartbeats, block reports and first reads,
+ * and the `workers` call, which returns the worker set.
  */
 
 #include <errno.h>
@@ -293,4 +293,15 @@ void serve_workers(void *role, struct rpc_call *call, const void *request)
 	reply.block_size = totals.block_size;
 	rpc_reply(call, &reply);
 	free(infos);
+}
+
+void serve_first_reads(void *role, struct rpc_call *call, const void *request)
+{
+	const struct first_reads_request *req = request;
+	struct term *t = role;
+	const struct first_reads_reply reply = {
+		.pause_ms = preloader_note_reads(&t->preloader, req->reads),
+	};
+
+	rpc_reply(call, &reply);
 }

@@ -236,6 +236,7 @@ static void init_parts(struct term *t)
 	policy_updater_init(&t->policy_updater, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
 	jobs_init(&t->jobs, &jobs);
+	preloader_init(&t->preloader, &t->loader, &t->workers, &t->dispatcher);
 	reclaimer_init(&t->reclaimer, t->o.loop, t->o.journal);
 }
 
@@ -324,6 +325,7 @@ void term_answer(struct term *t, struct rpc_call *call, const void *req,
 static bool is_quiet(const struct term *t)
 {
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
+	       preloader_idle(&t->preloader) &&
 	       load_dispatcher_idle(&t->dispatcher) &&
 	       lock_keeper_idle(&t->locks) && forgetter_idle(&t->forgetter) &&
 	       policy_updater_idle(&t->policy_updater) &&
@@ -355,6 +357,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	t->ended_owner = owner;
 	t->drain_until_ms = loop_now_ms(t->o.loop) + drain_ms;
 	jobs_stop(&t->jobs);
+	preloader_stop(&t->preloader);
 	load_dispatcher_stop(&t->dispatcher);
 	persister_stop(&t->persister);
 	policy_updater_stop(&t->policy_updater);

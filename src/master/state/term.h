@@ -28,6 +28,7 @@
 #include "master/workers/gateways.h"
 #include "master/workers/mount_sums.h"
 #include "master/workers/policy_updates.h"
+#include "master/workers/preloader.h"
 #include "master/workers/replicator.h"
 #include "master/workers/workers.h"
 #include "rpc/server.h"
@@ -77,6 +78,7 @@ struct term {
 	struct pin_estimate pin_estimate;
 	struct load_dispatcher dispatcher;
 	struct jobs jobs;
+	struct preloader preloader;
 	struct reclaimer reclaimer;
 	struct forgetter forgetter;
 	struct replicator replicator;

@@ -57,7 +57,8 @@ int load_describe(struct load_dispatcher *d, const struct file_load *file,
 		.check = file->action != LOAD_FETCH,
 	};
 	*needs_storage = false;
-	if (item->check)
+	d->scratch->offsets[index] = file->offset;
+	if (!load_fetches(file))
 		return 0;
 	if (namespace_get(ns, file->id, &v) || v.id != v.file_id)
 		return -ESTALE;
@@ -128,6 +129,8 @@ static void on_batch_loaded(struct rpc_pending *pending, int code,
 			.complete = from->complete,
 			.full = from->full,
 			.blocks = from->blocks,
+			.fetched = i < r->fetched.n ? (uint32_t)r->fetched.at[i]
+						    : 0,
 		};
 	}
 	load_call_finish(call, results);
@@ -214,6 +217,10 @@ static void send_batch(struct load_call *call, struct rpc_client *client)
 		.requests_per_file = call->requests_per_file,
 	};
 
+	if (first_file(call)->action == LOAD_PRELOAD)
+		req.preload =
+			(schema_u64_array){ s->dispatcher->scratch->offsets,
+					    call->n_parts };
 	load_stream_targets(s, &req.workers);
 	rpc_call(client, RPC_WORKER_METHOD(load_files), &call->pending, &req,
 		 on_batch_loaded);

@@ -219,6 +219,18 @@ static void storage_wake(struct load_storage *storage)
 
 /* Files. */
 
+bool load_fetches(const struct file_load *file)
+{
+	return file->action == LOAD_FETCH || file->action == LOAD_PRELOAD;
+}
+
+uint64_t load_bytes(const struct file_load *file)
+{
+	return file->action == LOAD_PRELOAD
+		       ? least(file->length - file->offset, LOAD_REQUEST_BYTES)
+		       : file->length;
+}
+
 /* Lists in scratch->homes the workers that should have a block of the file, and
  * returns their number. */
 static unsigned find_homes(struct load_stream *s, const struct file_load *file)
@@ -227,7 +239,11 @@ static unsigned find_homes(struct load_stream *s, const struct file_load *file)
 	struct load_scratch *scratch = d->scratch;
 	const struct worker_set set = load_stream_targets(s, NULL);
 	const uint64_t size = load_block_size(d);
-	struct block_id block = { .file = file->id };
+	const uint64_t end = file->offset + load_bytes(file);
+	struct block_id block = {
+		.file = file->id,
+		.index = size ? (uint32_t)(file->offset / size) : 0,
+	};
 	uint32_t order[LOAD_REPLICAS_MAX];
 	unsigned n = 0;
 
@@ -249,7 +265,7 @@ static unsigned find_homes(struct load_stream *s, const struct file_load *file)
 				scratch->homes[n++] = order[i];
 			w->mark = scratch->mark;
 		}
-	} while (size && ++block.index * size < file->length && n < set.n);
+	} while (size && ++block.index * size < end && n < set.n);
 	return n;
 }
 
@@ -310,6 +326,7 @@ static void file_finish(struct load_stream *s, struct file_load *file)
 		.message = err ? err->msg : "",
 		.complete = file->complete,
 		.full = file->full,
+		.fetched = file->fetched,
 	};
 	const bool moved = outcome.code == ERR_WRONG_EPOCH &&
 			   file->is_outdated && !is_cancelled(s);
@@ -346,6 +363,7 @@ static void part_finish(struct load_stream *s, struct load_part *part,
 		s->cached(s, file, part->worker, result->blocks);
 	file->complete &= !result->code && result->complete;
 	file->full |= result->full;
+	file->fetched += result->fetched;
 	if (--file->unanswered == 0)
 		file_finish(s, file);
 }
@@ -397,8 +415,8 @@ static struct allowance queue_allowance(const struct load_queue *q)
 static unsigned requests_of(const struct file_load *file,
 			    const struct allowance *a)
 {
-	const uint64_t n =
-		(file->length + LOAD_REQUEST_BYTES - 1) / LOAD_REQUEST_BYTES;
+	const uint64_t n = (load_bytes(file) + LOAD_REQUEST_BYTES - 1) /
+			   LOAD_REQUEST_BYTES;
 
 	return file->action == LOAD_CHECK
 		       ? 1
@@ -438,7 +456,7 @@ static int call_fill(struct load_call *call, const struct allowance *a)
 		bool needs_storage = false;
 		int rv;
 
-		bytes += file->action == LOAD_FETCH ? file->length : 0;
+		bytes += load_fetches(file) ? load_bytes(file) : 0;
 		if (first &&
 		    (bytes > a->bytes || file->action != first->action ||
 		     !load_can_batch(q, file)))
@@ -684,6 +702,7 @@ void load_stream_submit(struct load_stream *s, struct file_load *file)
 		d->n_streams++;
 	}
 	d->expects_files = true;
+	file->fetched = 0;
 	file->is_outdated = false;
 	file_place(s, file);
 }

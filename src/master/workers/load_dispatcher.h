@@ -1,5 +1,5 @@
 /*
- * Has workers cache files, for load jobs and for the replicator.
+ * Has workers cache files, for load jobs, the preloader and the replicator.
  *
  * A user opens a stream and submits files to it.  The dispatcher finds the
  * workers that should have each file's blocks, queues the file for each of
@@ -49,11 +49,14 @@ enum load_action {
 	LOAD_FETCH,  /* cache the blocks that are missing */
 	LOAD_CHECK,  /* only tell whether they are cached */
 	LOAD_VERIFY, /* the same, after verifying their checksums */
+	/* Cache LOAD_REQUEST_BYTES from `offset`, in free or idle space. */
+	LOAD_PRELOAD,
 };
 
 /* One file.  The user's memory, and the dispatcher's until done(). */
 struct file_load {
 	uint64_t id, length; /* of the version */
+	uint64_t offset;     /* 0 except for LOAD_PRELOAD */
 	uint32_t mount;
 	uint8_t copies; /* replicas per block, 1 to LOAD_REPLICAS_MAX */
 	uint8_t action; /* enum load_action */
@@ -61,7 +64,7 @@ struct file_load {
 	/* private */
 	bool complete, full;
 	bool is_outdated; /* the set has changed since it was placed */
-	uint32_t n_parts, unanswered;
+	uint32_t n_parts, unanswered, fetched;
 	struct load_part *parts;
 	struct err *err; /* the first failure, or NULL */
 };
@@ -72,8 +75,9 @@ struct load_outcome {
 	 * worker was lost. */
 	int code;
 	const char *message;
-	bool complete; /* every worker has all its blocks */
-	bool full;     /* a worker has no space for them */
+	bool complete;    /* every worker has all its blocks */
+	bool full;        /* a worker has no space for them */
+	uint32_t fetched; /* bytes; only for LOAD_PRELOAD */
 };
 
 struct load_stream {
@@ -103,6 +107,9 @@ struct load_stream {
 	unsigned n_long;   /* queues that need no more files for now */
 	bool draining, cancelled;
 };
+
+/* The number of bytes that the action covers. */
+uint64_t load_bytes(const struct file_load *file);
 
 /* `storage_limit` returns a mount's acached.background-requests, or 0. */
 void load_dispatcher_init(struct load_dispatcher *d, struct workers *workers,

@@ -52,7 +52,7 @@ struct part_result {
 	int code;
 	schema_str message;
 	bool complete, full;
-	uint32_t blocks;
+	uint32_t blocks, fetched;
 };
 
 /* One call to a worker. */
@@ -78,12 +78,14 @@ struct load_scratch {
 	size_t homes_capacity;
 	uint64_t mark; /* a worker with this mark is among `homes` */
 	struct load_item items[LOAD_BATCH];
+	uint64_t offsets[LOAD_BATCH];
 	struct file_strings strings[LOAD_BATCH];
 	uint32_t holders[LOAD_BATCH][LOAD_HOLDERS];
 };
 
 /* load_dispatcher.c */
 
+bool load_fetches(const struct file_load *file);
 struct namespace *load_tree(const struct load_dispatcher *d);
 uint64_t load_block_size(const struct load_dispatcher *d);
 /* `ids` is as in load_stream.targets, and may be NULL. */

@@ -478,12 +478,13 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 	 * the disk is slower than the source, the excess is not cached; pinned
 	 * files get twice the allowance.  A load waits for the disk, unless the
 	 * disks hang. */
-	if (!fetch->load && fetcher->fetches.filling + fetch->len >
-				    fetcher->fetches.max_filling *
-					    (fetch->file->rules.pinned + 1))
+	if (!fetch->load && !fetch->preload &&
+	    fetcher->fetches.filling + fetch->len >
+		    fetcher->fetches.max_filling *
+			    (fetch->file->rules.pinned + 1))
 		return OUTCOME_DISK_SLOW;
-	if (fetch_memory_disks_hang(fetcher,
-				    fetch->load || fetch->file->rules.pinned))
+	if (fetch_memory_disks_hang(fetcher, fetch->load || fetch->preload ||
+						     fetch->file->rules.pinned))
 		return OUTCOME_DISK_SLOW;
 	return OUTCOME_CACHED;
 }
@@ -538,6 +539,8 @@ void fetch_arrived(struct fetch *fetch)
 	fetch->got = fetch->len;
 	fetch->complete = true;
 	accounting_note_arrival(fetch);
+	if (fetch->preload)
+		metric_add(METRIC_preloaded_bytes, fetch->len);
 	streams_note_arrival(fetch);
 	metric_observe_us(METRIC_fill_us,
 			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
@@ -564,6 +567,9 @@ void fetch_arrived(struct fetch *fetch)
 		.buf = fetch->buf,
 		.len = fetch->len,
 		.load = fetch->load,
+		.purpose = fetch->preload && !fetch->load && !fetch->use.read_ms
+				   ? STORE_FOR_PRELOAD
+				   : STORE_FOR_READ,
 		.rules = fetch->file->rules,
 		.spare_space_only = is_standing_in(fetch),
 	};

@@ -54,6 +54,8 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 {
 	metric_add(METRIC_evictions, t->evictions - hb->evictions);
 	metric_add(METRIC_evicted_bytes, t->evicted_bytes - hb->evicted_bytes);
+	metric_add(METRIC_evicted_unread_bytes,
+		   t->evicted_unread_bytes - hb->evicted_unread_bytes);
 	metric_add(METRIC_not_admitted, t->not_admitted - hb->not_admitted);
 	metric_set(METRIC_cache_capacity, t->capacity);
 	metric_set(METRIC_cache_used, t->used);
@@ -70,6 +72,7 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 	hb->o.sending(hb->o.owner);
 	hb->evictions = t->evictions;
 	hb->evicted_bytes = t->evicted_bytes;
+	hb->evicted_unread_bytes = t->evicted_unread_bytes;
 	hb->not_admitted = t->not_admitted;
 	hb->damaged = t->corrupt;
 	hb->scrubbed_files = t->scrubbed_files;

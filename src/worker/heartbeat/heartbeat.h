@@ -87,7 +87,7 @@ struct heartbeat {
 
 	/* The store's counters, as far as they have been added to the
 	 * metrics. */
-	uint64_t evictions, evicted_bytes, not_admitted;
+	uint64_t evictions, evicted_bytes, evicted_unread_bytes, not_admitted;
 	uint64_t damaged, scrubbed_files, scrubbed_bytes;
 	struct store_tier counted[N_TIERS];
 };

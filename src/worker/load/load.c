@@ -7,6 +7,8 @@
  * store.  With a bandwidth limit it waits for the limiter first (job_limit.h),
  * and keeps only a fraction of a second's bytes in flight.  A job without a
  * limit yields to readers instead (throttle.h).
+ * So does a preload, which covers one piece of the file, and reserves space for
+ * it first (preload_room.h).
  *
  * Failures: a fetch error becomes the result.  If a fetched range is not
  * cached, the load ends and is reported as incomplete.  If the reason is that
@@ -27,12 +29,14 @@ struct file_load {
 	struct loads *loads;
 	struct file *file;
 	uint64_t at; /* present up to here, as far as it is ours */
+	uint64_t end;
+	uint64_t reserved; /* by a preload */
 	uint64_t fetched;
 	bool complete;
 	struct job_limit *limit; /* NULL: no limit */
 	struct job_limit_wait turn;
 	bool yields;
-	bool background; /* It belongs to a load job. */
+	bool background; /* It belongs to a load job or a preload. */
 	struct throttle_slot yielding;
 	struct file_wait info;
 	struct fetch_wait cached;
@@ -47,12 +51,20 @@ struct file_load {
 static void load_step(struct file_load *l);
 static void load_go_on(struct file_load *l);
 
+static bool is_preload(const struct file_load *l)
+{
+	return l->order->preload.n > 0;
+}
+
 static void loader_end(struct file_load *l, const struct file_loaded *loaded)
 {
 	struct loads *loads = l->loads;
 
 	list_remove(&l->link);
-	load_end(loads);
+	if (is_preload(l))
+		preload_room_release(loads, l->reserved);
+	else
+		load_end(loads);
 	throttle_release(loads, &l->yielding);
 	if (l->limit)
 		job_limit_put(&loads->limits, l->limit);
@@ -96,7 +108,7 @@ static void load_answer(struct file_load *l)
 	};
 	struct err err;
 
-	if (l->complete || !l->background || !load_is_too_early(l)) {
+	if (l->complete || !l->order->job || !load_is_too_early(l)) {
 		loader_end(l, &loaded);
 		return;
 	}
@@ -126,7 +138,7 @@ static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 
 static uint64_t load_next(const struct file_load *l, uint64_t at)
 {
-	return load_order_next_missing(l->order, l->item, l->file->length, at);
+	return load_order_next_missing(l->order, l->item, l->end, at);
 }
 
 /* Units that may be under way. */
@@ -136,7 +148,7 @@ static unsigned load_units(const struct file_load *l)
 	const uint64_t n =
 		l->limit ? l->limit->limiter.rate / MOMENTS / FETCH_UNIT : most;
 
-	if (l->yields && throttle_has_readers(l->loads))
+	if (is_preload(l) || (l->yields && throttle_has_readers(l->loads)))
 		return 1;
 	return n < 1 ? 1 : n < most ? (unsigned)n : most;
 }
@@ -152,9 +164,15 @@ static struct fetch *load_fetch(struct file_load *l, uint64_t at)
 
 	load_order_wants(l->order, id, l->item->copies,
 			 &l->file->replicate_from);
-	fetch = l->background
-			? fetch_start_background(l->file, at, at + FETCH_UNIT)
-			: fetch_start(l->file, at, at + FETCH_UNIT, 0);
+	if (is_preload(l)) {
+		first_reads_note_preload(l->loads, l->file);
+		fetch = fetch_start_background(l->file, at, l->end);
+		fetch->preload = true;
+	} else if (l->background) {
+		fetch = fetch_start_background(l->file, at, at + FETCH_UNIT);
+	} else {
+		fetch = fetch_start(l->file, at, at + FETCH_UNIT, 0);
+	}
 	l->fetched += fetch->len;
 	if (l->limit)
 		job_limit_charge(l->limit, fetch->len);
@@ -163,7 +181,7 @@ static struct fetch *load_fetch(struct file_load *l, uint64_t at)
 
 static void load_ahead(struct file_load *l)
 {
-	uint64_t at = l->at, size = l->file->length;
+	uint64_t at = l->at, size = l->end;
 	const unsigned units = load_units(l);
 	struct fetch *fetch;
 	unsigned n;
@@ -173,7 +191,7 @@ static void load_ahead(struct file_load *l)
 		if (at >= size)
 			break;
 		fetch = fetch_find(l->file, at);
-		if (fetch && fetch->state == FETCH_KEPT &&
+		if (fetch && fetch->state == FETCH_KEPT && !is_preload(l) &&
 		    (fetch->unsettled || fetch->outcome == OUTCOME_DISK_SLOW ||
 		     fetch->outcome == OUTCOME_UNPERSISTED ||
 		     fetch->outcome == OUTCOME_NOT_HOME)) {
@@ -182,7 +200,8 @@ static void load_ahead(struct file_load *l)
 		}
 		if (!fetch)
 			fetch = load_fetch(l, at);
-		fetch->load = l->loads->number;
+		if (!is_preload(l))
+			fetch->load = l->loads->number;
 		fetch->is_home = true; /* a copy is kept as well */
 		at = fetch->end;
 	}
@@ -208,30 +227,42 @@ static void on_yielded(struct throttle_slot *turn)
 static void load_step(struct file_load *l)
 {
 	l->at = load_next(l, l->at);
-	if (l->yields && l->at < l->file->length) {
+	if (l->yields && l->at < l->end) {
 		throttle_release(l->loads, &l->yielding);
 		l->yielding.mount = l->file->mount;
-		l->yielding.bytes = l->file->length - l->at < FETCH_UNIT
-					    ? l->file->length - l->at
-					    : FETCH_UNIT;
+		l->yielding.bytes = l->end - l->at < FETCH_UNIT ? l->end - l->at
+								: FETCH_UNIT;
 		if (!throttle_take(l->loads, &l->yielding))
 			return;
 	}
 	/* Who is through need not wait, unless nobody else knows what is owed.
 	 */
-	if (l->limit && (l->at < l->file->length || l->limit->users == 1) &&
+	if (l->limit && (l->at < l->end || l->limit->users == 1) &&
 	    !job_limit_ready(l->limit, &l->turn))
 		return;
 	load_go_on(l);
+}
+
+static bool load_reserve(struct file_load *l)
+{
+	if (!l->reserved)
+		l->reserved = preload_room_reserve(l->loads, &l->file->rules,
+						   l->end - l->at);
+	return l->reserved > 0;
 }
 
 static void load_go_on(struct file_load *l)
 {
 	struct fetch *fetch;
 
-	if (l->at >= l->file->length) {
+	if (l->at >= l->end) {
 		l->complete = true;
 		load_answer(l);
+		return;
+	}
+	if (is_preload(l) && !load_reserve(l)) {
+		loader_end(l, &(struct file_loaded){ .fetched = l->fetched,
+						     .full = true });
 		return;
 	}
 	load_ahead(l);
@@ -247,6 +278,15 @@ static void load_go_on(struct file_load *l)
 	}
 }
 
+/* The file's info is known. */
+static void load_first_step(struct file_load *l)
+{
+	l->end = l->file->length;
+	if (is_preload(l) && l->at < l->end && l->end - l->at > FETCH_UNIT)
+		l->end = l->at + FETCH_UNIT;
+	load_step(l);
+}
+
 static void on_load_info(struct file_wait *wait, int code,
 			 const struct err *err)
 {
@@ -255,7 +295,7 @@ static void on_load_info(struct file_wait *wait, int code,
 	if (code)
 		load_fail(l, code, err);
 	else
-		load_step(l);
+		load_first_step(l);
 }
 
 void file_load_cancel_first(struct load_order *o)
@@ -269,7 +309,7 @@ void file_load_cancel_first(struct load_order *o)
 }
 
 void file_load_start(struct load_order *o, const struct load_item *item,
-		     struct file *file)
+		     struct file *file, uint64_t from)
 {
 	struct file_load *l = mem_alloc(sizeof(*l));
 	struct loads *loads = o->loads;
@@ -282,8 +322,8 @@ void file_load_start(struct load_order *o, const struct load_item *item,
 	if (o->bandwidth)
 		l->limit = job_limit_get(&loads->limits, loads->loop, o->job,
 					 o->bandwidth);
-	l->background = l->cached.background = o->job != 0;
-	l->yields = o->job && !o->bandwidth;
+	l->background = l->cached.background = o->job || is_preload(l);
+	l->yields = l->background && !o->bandwidth;
 	l->yielding.begin = on_yielded;
 	list_init(&l->yielding.link);
 	l->turn.done = on_load_turn;
@@ -292,7 +332,9 @@ void file_load_start(struct load_order *o, const struct load_item *item,
 	list_init(&l->info.link);
 	list_init(&l->cached.link);
 	l->info.done = on_load_info;
-	load_begin(loads);
+	l->at = from;
+	if (!is_preload(l))
+		load_begin(loads);
 	if (file_await_info(file, &l->info))
-		load_step(l);
+		load_first_step(l);
 }

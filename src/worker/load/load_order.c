@@ -35,6 +35,7 @@ void loads_init(struct loads *loads, struct worker_env *env,
 	loads->loaded = loaded;
 	loads->owner = owner;
 	throttle_open(loads);
+	first_reads_open(loads);
 }
 
 void load_begin(struct loads *loads)
@@ -160,6 +161,7 @@ static void order_free(struct load_order *o, size_t n_results)
 	for (size_t i = 0; i < n_results; i++)
 		free((char *)(uintptr_t)o->results[i].message.ptr);
 	free(o->results);
+	free(o->fetched);
 	free(o->chosen);
 	free(o);
 	env_release(loads->env);
@@ -170,14 +172,15 @@ static void order_answer(struct load_order *o)
 	const struct load_result *r = o->results;
 
 	if (o->items.at != &o->only)
-		rpc_reply(o->call,
-			  &(struct load_files_reply){ { r, o->items.n } });
+		rpc_reply(o->call, &(struct load_files_reply){
+					   { r, o->items.n },
+					   { o->fetched, o->preload.n } });
 	else if (r->error)
 		rpc_fail(o->call, -(int)r->error, "%s", r->message.ptr);
 	else
 		rpc_reply(o->call,
 			  &(struct load_reply){ .bytes = o->length,
-						.fetched = o->fetched,
+						.fetched = o->fetched[0],
 						.complete = r->complete,
 						.full = r->full });
 	order_free(o, o->items.n);
@@ -203,11 +206,11 @@ void load_order_finish(struct load_order *o, const struct load_item *item,
 					 : mem_printf("load: %s",
 						      err_text(loaded->code));
 	r->message.len = loaded->code ? strlen(r->message.ptr) : 0;
-	if (loaded->complete)
+	if (loaded->complete && !o->preload.n)
 		r->blocks = count_whole_blocks(o->loads, item->file.id,
 					       loaded->length);
 	o->length = loaded->length;
-	o->fetched += loaded->fetched;
+	o->fetched[item - o->items.at] = loaded->fetched;
 	order_release(o);
 }
 
@@ -243,10 +246,12 @@ static void order_start_item(struct load_order *o, const struct load_item *item)
 	struct file_loaded checked = { .length = item->file.length };
 	struct file *f;
 
-	if (!item->check) {
+	if (!item->check || o->preload.n) {
 		f = file_get(o->loads->fetcher, item->file.id);
 		order_take_info(o, item, f);
-		file_load_start(o, item, f);
+		file_load_start(o, item, f,
+				o->preload.n ? o->preload.at[item - o->items.at]
+					     : 0);
 		return;
 	}
 	if (checked.length > FILE_BYTES_MAX)
@@ -304,6 +309,7 @@ static void order_begin(struct load_order *o, struct loads *loads,
 	o->loads = loads;
 	o->call = call;
 	o->results = mem_array(o->items.n + 1, sizeof(*o->results));
+	o->fetched = mem_array(o->items.n + 1, sizeof(*o->fetched));
 	o->rule_changes = loads->fetcher->files.rule_changes;
 	if (!o->requests_per_file ||
 	    o->requests_per_file > LOAD_REQUESTS_PER_FILE)
@@ -320,9 +326,17 @@ static void order_begin(struct load_order *o, struct loads *loads,
 void serve_load_files(struct loads *loads, struct rpc_call *call,
 		      const struct load_files_request *req)
 {
-	struct load_order *o = mem_alloc(sizeof(*o));
+	struct load_order *o;
 
+	if (req->preload.n && req->preload.n != req->files.n) {
+		rpc_fail(
+			call, -EINVAL,
+			"load_files: a preload needs one offset for each file");
+		return;
+	}
+	o = mem_alloc(sizeof(*o));
 	o->items = req->files;
+	o->preload = req->preload;
 	o->epoch = req->epoch;
 	o->ids = req->workers;
 	o->job = req->job;

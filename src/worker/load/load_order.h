@@ -10,6 +10,7 @@ struct load_order {
 	struct loads *loads;
 	uint64_t job, bandwidth; /* as in LOAD_REQUEST */
 	unsigned requests_per_file;
+	schema_u64_array preload; /* as in LOAD_FILES_REQUEST */
 	struct list files; /* struct file_load, while they are being fetched */
 
 	/* private to load_order.c */
@@ -18,7 +19,8 @@ struct load_order {
 	schema_load_item_array items; /* valid until the call is answered */
 	struct load_item only;        /* the item of a `load` call */
 	struct load_result *results;
-	uint64_t length, fetched; /* for the reply to `load` */
+	uint64_t *fetched; /* by item */
+	uint64_t length;   /* for the reply to `load` */
 	size_t unfinished;
 	schema_u32_array ids;            /* of the workers that take part, */
 	struct placement_worker *chosen; /* and those of them that are live */
@@ -41,8 +43,8 @@ struct file_loaded {
  * if that is another worker, and otherwise 0. */
 bool load_order_wants(const struct load_order *o, struct block_id block,
 		      unsigned copies, uint32_t *first);
-/* The first byte from `at` on that this worker should have and lacks, or the
- * file's length. */
+/* The first byte from `at` on that this worker should have and lacks, or
+ * `length` if there is none before that. */
 uint64_t load_order_next_missing(const struct load_order *o,
 				 const struct load_item *item, uint64_t length,
 				 uint64_t at);
@@ -53,9 +55,9 @@ void load_order_finish(struct load_order *o, const struct load_item *item,
 
 /* load.c */
 
-/* Fetches the item's file, and takes over the reference to it.  Calls
- * load_order_finish(), perhaps before it returns. */
+/* Fetches the item's file from the offset `from`, and takes over the reference
+ * to it.  Calls load_order_finish(), perhaps before it returns. */
 void file_load_start(struct load_order *o, const struct load_item *item,
-		     struct file *file);
+		     struct file *file, uint64_t from);
 /* Fails the first of o->files with -ECANCELED. */
 void file_load_cancel_first(struct load_order *o);

@@ -6,13 +6,17 @@
  *	load.c       fetches one file
  *	job_limit.h  the bandwidth limit of a job
  *	throttle.h   gives client reads priority over jobs that have no limit
+ *	first_reads.h  reports the reads that start and pay for preloads
+ *	preload_room.h the space that preloads may take
  *
  * Runs on the worker's loop.
  */
 #pragma once
 
 #include "worker/fetch/fetcher.h"
+#include "worker/load/first_reads.h"
 #include "worker/load/job_limit.h"
+#include "worker/load/preload_room.h"
 #include "worker/load/throttle.h"
 
 struct loads {
@@ -32,6 +36,8 @@ struct loads {
 	uint64_t ended_ms; /* when the last call ended */
 	struct job_limit *limits;
 	struct throttle throttle;
+	struct first_reads first_reads;
+	struct preload_room room;
 };
 
 /* `loads` must be zeroed. */

@@ -39,6 +39,7 @@ int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 
 	if (fd < 0)
 		return fd;
+	first_reads_note_grant(reads->loads, file);
 	if (!h) {
 		h = mem_alloc(sizeof(*h));
 		h->session = s;

@@ -166,6 +166,7 @@ static void fetch_or_answer(struct open_call *o)
 		answer_unknown(o, 0, NULL);
 		return;
 	}
+	first_reads_note_miss(o->reads->loads, f, 0, f->length);
 	o->fetch = fetch_start(f, 0, f->length, 0);
 	fetch_get(o->fetch);
 	o->fetched.done = on_fetched;

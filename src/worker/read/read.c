@@ -495,6 +495,9 @@ static bool reader_fetch(struct read_call *r)
 		return true;
 	if (!may_fetch(r))
 		return false;
+	if (!r->peer && env_is_home(r->reads->env, reader_block(r), 0))
+		first_reads_note_miss(r->reads->loads, r->file, r->offset,
+				      r->len);
 	if (r->passes && !r->skip_store)
 		end = (at / FETCH_UNIT + 1) * FETCH_UNIT;
 	if (is_advised)
@@ -651,6 +654,9 @@ static struct read_reply begin_answer(struct read_call *r,
 	};
 
 	reader_look_ahead(r, true);
+	if (!r->peer)
+		first_reads_note_read(r->reads->loads, r->id, r->offset,
+				      r->len);
 	return reply;
 }
 

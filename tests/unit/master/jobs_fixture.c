@@ -75,8 +75,8 @@ static void serve_load_files(void *role, struct rpc_call *call,
 		else
 			results[i] = load_one(w, file->id, file);
 	}
-	rpc_reply(call,
-		  &(struct load_files_reply){ { results, req->files.n } });
+	rpc_reply(call, &(struct load_files_reply){
+				.results = { results, req->files.n } });
 }
 
 static void serve_drop(void *role, struct rpc_call *call, const void *request)

@@ -36,7 +36,8 @@ static void answer(struct rpc_call *call, size_t files)
 
 	for (size_t i = 0; i < files; i++)
 		results[i].complete = true;
-	rpc_reply(call, &(struct load_files_reply){ { results, files } });
+	rpc_reply(call,
+		  &(struct load_files_reply){ .results = { results, files } });
 }
 
 static void serve_load_files(void *role, struct rpc_call *call,

@@ -60,8 +60,8 @@ static void serve_load_files(void *role, struct rpc_call *call,
 		n->unreported[n->n_unreported++] = file;
 		copied++;
 	}
-	rpc_reply(call,
-		  &(struct load_files_reply){ { results, req->files.n } });
+	rpc_reply(call, &(struct load_files_reply){
+				.results = { results, req->files.n } });
 }
 
 /* The nodes use the connection of the fixture's first worker. */

@@ -1,0 +1,303 @@
+/* Implements the preloading policy (preload.h). */
+#include "core/policy/preload.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+#define ORDER_WINDOW 16 /* moves; 15 in 17 random ones stay inside the last */
+/* Fewer runs are parallel scans, such as a data loader that does not shuffle.
+ */
+#define RUNS_MIN (PRELOAD_MISSES / 2)
+/* Bounds the survey of a tree of directories and tiny files. */
+#define ENTRIES_PER_MISS (UINT64_C(8) * PRELOAD_COVERAGE)
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* Nodes. */
+
+struct preload_node *preload_find(const struct preload_policy *p, uint64_t id)
+{
+	return map_get(&p->nodes, id);
+}
+
+void preload_forget(struct preload_policy *p, struct preload_node *node)
+{
+	const struct preload_node *end = node->parent;
+
+	while (node != end) {
+		struct list *child = list_pop_front(&node->children);
+		struct preload_node *parent = node->parent;
+
+		if (child) {
+			node = list_entry(child, struct preload_node, sibling);
+			continue;
+		}
+		if (node->user)
+			p->forgotten(p, node);
+		list_remove(&node->sibling);
+		list_remove(&node->recent);
+		free(map_remove(&p->nodes, node->id));
+		node = parent;
+	}
+}
+
+static void forget_old_nodes(struct preload_policy *p, size_t keep,
+			     uint64_t now_ms)
+{
+	while (p->nodes.used) {
+		struct preload_node *oldest =
+			list_entry(p->recent.next, struct preload_node, recent);
+
+		if (p->nodes.used <= keep &&
+		    now_ms < oldest->last_ms + PRELOAD_FORGET_MS)
+			break;
+		preload_forget(p, oldest);
+	}
+}
+
+static struct preload_node *node_new(struct preload_policy *p,
+				     struct preload_node *parent, uint64_t id,
+				     uint64_t now_ms)
+{
+	struct preload_node *node = mem_alloc(sizeof(*node));
+
+	node->id = id;
+	node->parent = parent;
+	node->first_ms = now_ms;
+	list_init(&node->recent);
+	list_init(&node->sibling);
+	list_init(&node->children);
+	if (parent) {
+		list_push_back(&parent->children, &node->sibling);
+		parent->since_new_child = 0;
+	}
+	map_put(&p->nodes, id, node);
+	return node;
+}
+
+/* Returns the lowest node on the path, or NULL.  A miss creates all of them. */
+static struct preload_node *follow_path(struct preload_policy *p,
+					const struct preload_read *read)
+{
+	struct preload_node *parent = NULL;
+
+	for (unsigned i = read->depth; i-- > 0;) {
+		struct preload_node *node = preload_find(p, read->path[i]);
+
+		if (node && node->parent != parent) { /* It was renamed. */
+			preload_forget(p, node);
+			node = NULL;
+		}
+		if (!node && !read->is_miss)
+			break;
+		parent =
+			node ? node
+			     : node_new(p, parent, read->path[i], read->now_ms);
+	}
+	return parent;
+}
+
+/* Reads. */
+
+/* Positions are ids of entries, or offsets if `names` is NULL. */
+static bool precedes(struct preload_policy *names, uint64_t a, uint64_t b)
+{
+	return names ? names->compare(names, a, b) < 0 : a < b;
+}
+
+static void order_note(struct preload_order *o, struct preload_policy *names,
+		       uint64_t to)
+{
+	if (o->moves && to == o->last)
+		return;
+	if (o->moves % ORDER_WINDOW == 0) {
+		o->previous = o->current;
+		o->current.low = o->current.high = to;
+	} else if (precedes(names, to, o->current.low)) {
+		o->current.low = to;
+	} else if (precedes(names, o->current.high, to)) {
+		o->current.high = to;
+	}
+	o->inside = o->inside << 1 | (o->moves >= ORDER_WINDOW &&
+				      !precedes(names, to, o->previous.low) &&
+				      !precedes(names, o->previous.high, to));
+	o->moves_back += !names && to < o->last;
+	o->moves++;
+	o->last = to;
+}
+
+static void count_miss(struct preload_policy *p, struct preload_node *node,
+		       const struct preload_node *child, uint64_t offset)
+{
+	node->misses++;
+	node->since_new_child++;
+	if (child && child->misses > node->busiest_child)
+		node->busiest_child = child->misses;
+	if (!node->started)
+		order_note(&node->order, child ? p : NULL,
+			   child ? child->id : offset);
+}
+
+static const struct preload_node *started_above(const struct preload_node *node)
+{
+	while (node && !node->started)
+		node = node->parent;
+	return node;
+}
+
+/* An invisible read is taken to be as long as the average visible one.  A file
+ * that was evicted and is read again counts for no more than its length. */
+static uint64_t bytes_to_count(const struct preload_node *lowest,
+			       const struct preload_read *read)
+{
+	const struct preload_node *started = started_above(lowest);
+	uint64_t unread = read->length;
+
+	if (lowest->id == read->path[0])
+		unread -=
+			least(unread, lowest->missed_bytes + lowest->hit_bytes);
+	else if (!started)
+		return 0;
+	if (!read->is_invisible)
+		return least(unread, read->bytes);
+	return started ? least(unread, started->missed_bytes / started->misses)
+		       : 0;
+}
+
+struct preload_node *preload_note_read(struct preload_policy *p,
+				       const struct preload_read *read)
+{
+	struct preload_node *lowest, *child = NULL;
+	bool counts = true;
+	uint64_t bytes;
+
+	assert(read->depth && read->depth < PRELOAD_NODES);
+	if (!read->length || (read->is_miss && !read->bytes))
+		return NULL;
+	forget_old_nodes(p, PRELOAD_NODES - read->depth, read->now_ms);
+	lowest = follow_path(p, read);
+	bytes = lowest ? bytes_to_count(lowest, read) : 0;
+	if (!bytes)
+		return NULL;
+	for (struct preload_node *n = lowest; n; child = n, n = n->parent) {
+		list_remove(&n->recent);
+		list_push_back(&p->recent, &n->recent);
+		n->last_ms = read->now_ms;
+		if (!counts)
+			continue;
+		if (read->is_miss)
+			count_miss(p, n, child, read->offset);
+		*(read->is_hit ? &n->hit_bytes : &n->missed_bytes) += bytes;
+		counts = !n->started;
+	}
+	return lowest;
+}
+
+/* Decisions. */
+
+bool preload_is_candidate(const struct preload_node *node)
+{
+	unsigned inside = 0;
+
+	if (node->misses < PRELOAD_MISSES || node->misses < node->retry_at ||
+	    2 * node->busiest_child >= node->misses || started_above(node))
+		return false;
+	for (uint64_t bits = node->order.inside; bits; bits &= bits - 1)
+		inside++;
+	return inside >= 32;
+}
+
+bool preload_includes(const struct preload_policy *p, uint64_t dir,
+		      uint64_t entry)
+{
+	const struct preload_node *node = preload_find(p, entry);
+
+	if (node)
+		return !node->started;
+	node = preload_find(p, dir);
+	return !node || node->since_new_child < PRELOAD_MISSES / 2 ||
+	       node->since_new_child < node->misses / 4;
+}
+
+void preload_survey_add(struct preload_survey *s,
+			const struct preload_policy *p, uint64_t file,
+			uint64_t length, uint64_t settled_ms)
+{
+	const struct preload_node *node = preload_find(p, file);
+
+	s->bytes += length;
+	/* A scan may move back twice: within a footer, and from there. */
+	if (node && node->order.moves_back > 2 &&
+	    3 * node->order.moves_back >= node->misses)
+		s->runs += node->misses;
+	else if (node && !s->in_run && node->first_ms <= settled_ms)
+		s->runs++;
+	s->in_run = node != NULL;
+}
+
+bool preload_survey_is_covered(const struct preload_survey *s,
+			       const struct preload_node *node)
+{
+	return s->bytes / PRELOAD_COVERAGE <=
+		       node->missed_bytes + node->hit_bytes &&
+	       s->entries <= node->misses * ENTRIES_PER_MISS;
+}
+
+static void find_busiest_child(struct preload_node *node)
+{
+	node->busiest_child = 0;
+	for (struct list *l = node->children.next; l != &node->children;
+	     l = l->next) {
+		const struct preload_node *child =
+			list_entry(l, struct preload_node, sibling);
+
+		if (!child->started && child->misses > node->busiest_child)
+			node->busiest_child = child->misses;
+	}
+}
+
+bool preload_try_start(struct preload_node *node,
+		       const struct preload_survey *s)
+{
+	if (!preload_is_candidate(node) || s->runs < RUNS_MIN)
+		return false;
+	node->started = true;
+	for (struct preload_node *n = node->parent; n; n = n->parent) {
+		assert(n->misses >= node->misses);
+		n->misses -= node->misses;
+		n->missed_bytes -= node->missed_bytes;
+		n->hit_bytes -= node->hit_bytes;
+		n->retry_at = 0;
+		find_busiest_child(n);
+	}
+	return true;
+}
+
+void preload_postpone(struct preload_node *node)
+{
+	node->retry_at = node->misses + node->misses / 4;
+}
+
+/* The readers have fetched the missed bytes themselves. */
+uint64_t preload_credit(const struct preload_node *node)
+{
+	return (PRELOAD_FACTOR - 1) * node->missed_bytes +
+	       PRELOAD_FACTOR * node->hit_bytes;
+}
+
+void preload_policy_init(struct preload_policy *p)
+{
+	map_init(&p->nodes);
+	list_init(&p->recent);
+}
+
+void preload_policy_close(struct preload_policy *p)
+{
+	forget_old_nodes(p, 0, 0);
+	map_close(&p->nodes);
+}

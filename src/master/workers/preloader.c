@@ -1,0 +1,629 @@
+/*
+ * Runs preloads (preloader.h).
+ *
+ * A preload walks its tree twice.  The survey measures it, and waits whenever
+ * it has found more than the reads cover.  The second walk submits the files in
+ * pieces of one request each, and waits whenever the credit is spent or the
+ * reads have stopped.  A piece is charged in full, and the bytes that its
+ * worker did not have to fetch are refunded.
+ *
+ * Failures: nothing is repeated or reported, since readers fetch what is
+ * missing.  If pieces keep failing, for lack of space or otherwise, the preload
+ * gives up, and holds its tree for a while so that no other one starts there.
+ */
+#include "master/workers/preloader.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "core/namespace/rules.h"
+#include "master/metadata/own_options.h"
+#include "master/metadata/tree_walk.h"
+#include "runtime/metrics.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+enum {
+	PRELOADS_MAX = 1024,
+	DEPTH_MAX = 64,    /* Reads of deeper files are ignored. */
+	TURN_STEPS = 1024, /* entries or pieces in one loop iteration */
+
+	/* All workers together report this many reads in a millisecond. */
+	READS_PER_MS = 100,
+	CALL_COST = 16, /* in reads */
+	PAUSE_MIN_MS = 20,
+
+	QUIET_MS = 2000, /* without reads, after which nothing is submitted */
+	HOLD_MS = 60000,
+	FAILURES_MAX = 64,
+
+	/* In flight for each worker, and so fetched after the reads stop. */
+	WINDOW_PIECES = 256,
+	WINDOW_BYTES = 128 << 20,
+};
+
+enum preload_state {
+	PRELOAD_SETTLING, /* waits for the reports of the other workers */
+	PRELOAD_SURVEYING,
+	PRELOAD_LOADING,
+	PRELOAD_FINISHING, /* waits for its last pieces */
+	PRELOAD_HOLDING,   /* has given up */
+	PRELOAD_ENDED,     /* is freed when nothing is in flight */
+};
+
+/* Determines who may read an entry. */
+struct read_access {
+	uint32_t uid, gid, mode, acl;
+};
+
+struct preload {
+	struct preloader *preloader;
+	struct list link; /* in `ready`, or in no list */
+	enum preload_state state;
+	struct preload_node *node; /* NULL once it has ended */
+	uint32_t mount;
+	struct read_access file_access,
+		dir_access; /* of a file that was read */
+	uint64_t read_ms;
+	struct timer timer; /* ends settling and holding */
+	bool is_working;
+
+	enum { WALK_NEW, WALK_IN_TREE, WALK_DONE } walk_state;
+	struct tree_walk walk;
+	struct preload_survey survey;
+	bool is_size_unknown;
+
+	struct load_stream stream;
+	struct file_load next; /* the next piece, unless it is past the end */
+	uint64_t spent, in_flight; /* bytes */
+	unsigned failures;         /* Each success cancels one. */
+};
+
+static void preloader_turn(struct timer *t);
+
+static struct namespace *tree(const struct preloader *p)
+{
+	return journal_namespace(p->loader->o.journal);
+}
+
+static uint32_t report_pause_ms(const struct preloader *p, size_t reads)
+{
+	const size_t ms =
+		p->workers->n_live * (reads + CALL_COST) / READS_PER_MS;
+
+	return ms > PAUSE_MIN_MS ? (uint32_t)ms : PAUSE_MIN_MS;
+}
+
+static uint64_t settle_ms(const struct preloader *p)
+{
+	return UINT64_C(2) * report_pause_ms(p, CALL_COST);
+}
+
+static void preloader_schedule(struct preloader *p)
+{
+	if (!list_empty(&p->ready) && list_empty(&p->turn.link))
+		loop_timer_start(p->loop, &p->turn, 0, preloader_turn);
+}
+
+static void preload_set_working(struct preload *l, bool is_working)
+{
+	l->preloader->n_working += (unsigned)is_working - l->is_working;
+	l->is_working = is_working;
+	metric_set(METRIC_preloads_active, l->preloader->n_working);
+}
+
+static void preload_wake(struct preload *l)
+{
+	if (!list_empty(&l->link))
+		return;
+	list_push_back(&l->preloader->ready, &l->link);
+	preload_set_working(l, true);
+	preloader_schedule(l->preloader);
+}
+
+static void preload_log(const struct preload *l, const char *event)
+{
+	char path[PATH_MAX];
+
+	if (namespace_path(tree(l->preloader), l->node->id, path,
+			   sizeof(path)) > 0)
+		log_info(event,
+			 "path=\"%s\" bytes=%" PRIu64 " fetched=%" PRIu64, path,
+			 l->survey.bytes, l->spent - l->in_flight);
+}
+
+static void preload_end(struct preload *l)
+{
+	assert(l->state != PRELOAD_ENDED);
+	l->state = PRELOAD_ENDED;
+	l->node->user = NULL;
+	l->node = NULL;
+	loop_timer_stop(&l->timer);
+	load_stream_cancel(&l->stream);
+	preload_wake(l);
+}
+
+static void on_settled(struct timer *t)
+{
+	struct preload *l = container_of(t, struct preload, timer);
+
+	l->state = PRELOAD_SURVEYING;
+	preload_wake(l);
+}
+
+/* The walks. */
+
+static struct read_access read_access_of(const struct preloader *p,
+					 const struct inode_view *v)
+{
+	const schema_bytes acl = namespace_access_acl(tree(p), v->id);
+
+	return (struct read_access){ v->uid, v->gid, v->mode & 0444,
+				     acl.len ? crc32c(0, acl.ptr, acl.len)
+					     : 0 };
+}
+
+/* The readers are not known here.  But they may read whatever is public, or is
+ * protected like an entry that they have read. */
+static bool preload_may_read(const struct preload *l,
+			     const struct inode_view *v)
+{
+	const struct read_access a = read_access_of(l->preloader, v);
+
+	return (a.mode == 0444 && !a.acl) ||
+	       !memcmp(&a, S_ISDIR(v->mode) ? &l->dir_access : &l->file_access,
+		       sizeof(a)) ||
+	       preload_find(&l->preloader->policy, v->id);
+}
+
+static bool preload_covers(const struct preload *l, const struct inode_view *v)
+{
+	return v->id == l->node->id ||
+	       (v->mount == l->mount &&
+		preload_includes(&l->preloader->policy, v->parent, v->id) &&
+		preload_may_read(l, v));
+}
+
+/* A directory with many misses may be huge, and a walk would list all of it.
+ * Lookups have it listed in proportion to their number. */
+static bool preload_may_enter(struct tree_walk *w, const struct inode_view *dir)
+{
+	struct preload *l = container_of(w, struct preload, walk);
+	const struct preload_node *node =
+		preload_find(&l->preloader->policy, dir->id);
+
+	if (!l->node || !preload_covers(l, dir))
+		return false;
+	if (dir->complete_ms || !node || node->misses < PRELOAD_MISSES / 2)
+		return true;
+	l->is_size_unknown = true;
+	return false;
+}
+
+static void on_walk_ready(struct tree_walk *w)
+{
+	preload_wake(container_of(w, struct preload, walk));
+}
+
+/* Like tree_walk_next(), but the root comes first, and may be a file. */
+static int preload_next_entry(struct preload *l, struct inode_view *v)
+{
+	int rv;
+
+	if (l->walk_state == WALK_DONE)
+		return 0;
+	if (l->walk_state == WALK_NEW) {
+		l->walk_state = WALK_DONE;
+		if (namespace_get(tree(l->preloader), l->node->id, v))
+			return 0;
+		if (S_ISDIR(v->mode) && preload_may_enter(&l->walk, v)) {
+			tree_walk_start(&l->walk, v->id);
+			l->walk_state = WALK_IN_TREE;
+		}
+		return 1;
+	}
+	rv = tree_walk_next(&l->walk, v);
+	if (!rv) {
+		tree_walk_close(&l->walk);
+		l->walk_state = WALK_DONE;
+	}
+	return rv;
+}
+
+static bool preload_wants(const struct preload *l, const struct inode_view *v)
+{
+	struct rules rules;
+
+	return S_ISREG(v->mode) && v->length && v->id == v->file_id &&
+	       !v->staged.draft && preload_covers(l, v) &&
+	       !namespace_rules(tree(l->preloader), v->id, &rules) &&
+	       !rules.never;
+}
+
+/* This and the other steps return whether there is more to do at once. */
+static bool survey_step(struct preload *l)
+{
+	struct preloader *p = l->preloader;
+	struct inode_view v;
+	int rv;
+
+	if (!preload_survey_is_covered(&l->survey, l->node))
+		return false;
+	rv = preload_next_entry(l, &v);
+	if (rv == -EAGAIN)
+		return false;
+	l->is_size_unknown |= rv < 0 && loader_is_away(rv);
+	if (l->is_size_unknown ||
+	    (!rv && !preload_try_start(l->node, &l->survey))) {
+		preload_postpone(l->node);
+		preload_end(l);
+	} else if (!rv) {
+		l->state = PRELOAD_LOADING;
+		l->walk_state = WALK_NEW;
+		l->read_ms = loop_now_ms(p->loop);
+		metric_add(METRIC_preloads, 1);
+		preload_log(l, "preload started");
+	} else {
+		l->survey.entries++;
+		if (rv == 1 && preload_wants(l, &v))
+			preload_survey_add(&l->survey, &p->policy, v.id,
+					   v.length,
+					   loop_now_ms(p->loop) - settle_ms(p));
+	}
+	return true;
+}
+
+/* Loading. */
+
+static bool preload_find_file(struct preload *l)
+{
+	const struct workers *workers = l->preloader->workers;
+	uint32_t holders[LOAD_HOLDERS];
+	struct inode_view v;
+	const int rv = preload_next_entry(l, &v);
+
+	if (!rv)
+		l->state = PRELOAD_FINISHING;
+	if (rv != 1 || !preload_wants(l, &v))
+		return rv != -EAGAIN;
+	for (unsigned n = workers_holders(workers, v.id, holders, LOAD_HOLDERS);
+	     n; n--)
+		if (holders_is_complete(&workers->o.reports->holders, v.id,
+					holders[n - 1]))
+			return true;
+	l->next = (struct file_load){
+		.id = v.id,
+		.length = v.length,
+		.mount = v.mount,
+		.copies = 1,
+		.action = LOAD_PRELOAD,
+	};
+	return true;
+}
+
+/* A mount's limit on requests makes the window smaller, so that it takes no
+ * longer to drain. */
+static bool preload_may_submit(struct preload *l, uint64_t request_limit)
+{
+	const struct preloader *p = l->preloader;
+	const uint64_t workers = p->workers->n_live;
+
+	return loop_now_ms(p->loop) <
+		       l->read_ms + QUIET_MS +
+			       report_pause_ms(p, FIRST_READS_MAX) &&
+	       l->stream.n_files < workers * WINDOW_PIECES &&
+	       l->in_flight < workers * WINDOW_BYTES &&
+	       (!request_limit || l->stream.n_files < 8 * request_limit) &&
+	       load_stream_has_room(&l->stream);
+}
+
+static bool load_step(struct preload *l, unsigned request_limit)
+{
+	uint64_t bytes;
+
+	if (!preload_may_submit(l, request_limit))
+		return false;
+	if (l->next.offset == l->next.length)
+		return preload_find_file(l);
+	bytes = load_bytes(&l->next);
+	if (l->spent + bytes > preload_credit(l->node))
+		return false;
+	l->spent += bytes;
+	l->in_flight += bytes;
+	load_stream_submit(&l->stream, mem_copy(&l->next, sizeof(l->next)));
+	l->next.offset += bytes;
+	return true;
+}
+
+static void on_piece_done(struct load_stream *s, struct file_load *piece,
+			  const struct load_outcome *o)
+{
+	struct preload *l = container_of(s, struct preload, stream);
+	const uint64_t bytes = load_bytes(piece);
+
+	free(piece);
+	l->in_flight -= bytes;
+	if (!o->code && o->fetched < bytes)
+		l->spent -= bytes - o->fetched;
+	if (!o->complete) /* Bytes that were fetched in vain weigh more. */
+		l->failures += o->fetched ? FAILURES_MAX / 8 : 1;
+	else if (l->failures)
+		l->failures--;
+	preload_wake(l);
+}
+
+/* The life of a preload. */
+
+static void on_hold_ended(struct timer *t)
+{
+	struct preload *l = container_of(t, struct preload, timer);
+
+	preload_forget(&l->preloader->policy, l->node);
+}
+
+static bool preload_step(struct preload *l, const struct own_options *options)
+{
+	struct preloader *p = l->preloader;
+
+	if (l->state == PRELOAD_ENDED)
+		return false;
+	if (!options->preload ||
+	    (l->state == PRELOAD_FINISHING && !l->stream.n_files &&
+	     l->failures < FAILURES_MAX)) {
+		preload_log(l, "preload ended");
+		preload_forget(&p->policy, l->node);
+	} else if (l->failures >= FAILURES_MAX && l->state != PRELOAD_HOLDING) {
+		preload_log(
+			l,
+			"preload stopped, since workers do not cache its data");
+		l->state = PRELOAD_HOLDING;
+		load_stream_cancel(&l->stream);
+		loop_timer_start(p->loop, &l->timer, HOLD_MS, on_hold_ended);
+	} else if (l->state == PRELOAD_SURVEYING) {
+		return survey_step(l);
+	} else if (l->state == PRELOAD_LOADING) {
+		return load_step(l, options->background_requests);
+	}
+	return false;
+}
+
+static void preload_free(struct preload *l)
+{
+	if (l->walk_state == WALK_IN_TREE)
+		tree_walk_close(&l->walk);
+	load_stream_close(&l->stream);
+	l->preloader->n_preloads--;
+	free(l);
+}
+
+static void preloader_turn(struct timer *t)
+{
+	struct preloader *p = container_of(t, struct preloader, turn);
+	struct list *link;
+
+	for (unsigned steps = 0;
+	     steps < TURN_STEPS && (link = list_pop_front(&p->ready));) {
+		struct preload *l = list_entry(link, struct preload, link);
+		const struct own_options options =
+			own_options_of(tree(p), l->mount);
+
+		while (++steps < TURN_STEPS && preload_step(l, &options))
+			;
+		if (steps == TURN_STEPS)
+			preload_wake(l);
+		preload_set_working(l, !list_empty(&l->link) ||
+					       l->stream.n_files ||
+					       l->state == PRELOAD_SETTLING ||
+					       (l->walk_state == WALK_IN_TREE &&
+						tree_walk_busy(&l->walk)));
+		if (l->state == PRELOAD_ENDED && !l->is_working)
+			preload_free(l);
+	}
+	preloader_schedule(p);
+}
+
+/* `file` has just been read, at or below the node. */
+static void preload_begin(struct preloader *p, struct preload_node *node,
+			  const struct inode_view *file)
+{
+	struct preload *l = mem_alloc(sizeof(*l));
+	struct inode_view dir;
+
+	l->preloader = p;
+	l->node = node;
+	l->mount = file->mount;
+	l->file_access = read_access_of(p, file);
+	if (!namespace_get(tree(p), file->parent, &dir))
+		l->dir_access = read_access_of(p, &dir);
+	l->walk = (struct tree_walk){
+		.loader = p->loader,
+		.recursive = true,
+		.go_on = on_walk_ready,
+		.may_enter = preload_may_enter,
+	};
+	l->stream.done = on_piece_done;
+	load_stream_open(&l->stream, p->dispatcher);
+	list_init(&l->link);
+	loop_timer_start(p->loop, &l->timer, settle_ms(p), on_settled);
+	node->user = l;
+	p->n_preloads++;
+}
+
+/* Reports. */
+
+/* Gets the ids from the entry up to its mount point.  Returns their number, or
+ * 0 if there is no such path. */
+static unsigned path_of(const struct preloader *p, struct inode_view v,
+			uint64_t path[DEPTH_MAX])
+{
+	for (unsigned n = 0; n < DEPTH_MAX && v.mount;) {
+		path[n++] = v.id;
+		if (v.is_mount_point)
+			return n;
+		if (namespace_get(tree(p), v.parent, &v))
+			break;
+	}
+	return 0;
+}
+
+/* The many directories of one huge tree leave slots for other trees. */
+static bool preloader_has_slot(const struct preloader *p,
+			       const struct preload_node *node)
+{
+	while (node && !node->user)
+		node = node->parent;
+	return p->n_preloads < (node ? PRELOADS_MAX / 2 : PRELOADS_MAX);
+}
+
+static void preloader_note_read(struct preloader *p,
+				const struct read_report *r,
+				const struct inode_view *file)
+{
+	uint64_t path[DEPTH_MAX];
+	const struct preload_read read = {
+		.path = path,
+		.depth = path_of(p, *file, path),
+		.length = file->length,
+		.offset = r->offset,
+		.bytes = r->bytes,
+		.is_miss = r->kind == FIRST_READ_MISS,
+		.is_hit = r->kind >= FIRST_READ_PRELOADED,
+		.is_invisible = r->kind == FIRST_READ_GRANTED,
+		.now_ms = loop_now_ms(p->loop),
+	};
+	struct preload_node *node =
+		read.depth ? preload_note_read(&p->policy, &read) : NULL;
+
+	for (; node; node = node->started ? NULL : node->parent) {
+		struct preload *l;
+
+		if (!node->user && preloader_has_slot(p, node) &&
+		    preload_is_candidate(node))
+			preload_begin(p, node, file);
+		l = node->user;
+		if (l) {
+			l->read_ms = read.now_ms;
+			preload_wake(l);
+		}
+	}
+}
+
+uint32_t preloader_note_reads(struct preloader *p,
+			      schema_read_report_array reads)
+{
+	const size_t n = reads.n < FIRST_READS_MAX ? reads.n : FIRST_READS_MAX;
+	bool enabled = false;
+	uint32_t mount = 0;
+	struct inode_view v;
+
+	for (size_t i = 0; i < n && !p->stopped; i++) {
+		if (reads.at[i].kind > FIRST_READ_GRANTED ||
+		    namespace_get(tree(p), reads.at[i].id, &v) ||
+		    !S_ISREG(v.mode))
+			continue;
+		if (v.mount != mount)
+			enabled = own_options_of(tree(p), v.mount).preload;
+		mount = v.mount;
+		if (enabled)
+			preloader_note_read(p, &reads.at[i], &v);
+	}
+	return report_pause_ms(p, n);
+}
+
+static bool is_below(const struct preloader *p, uint64_t id, uint64_t top)
+{
+	struct inode_view v;
+
+	while (id != top && id != NAMESPACE_ROOT &&
+	       !namespace_get(tree(p), id, &v))
+		id = v.parent;
+	return id == top;
+}
+
+void preloader_note_freed(struct preloader *p, uint64_t id)
+{
+	struct mount_view mount = { 0 };
+	struct preload_node *node;
+	uint64_t path[DEPTH_MAX];
+	struct inode_view v;
+
+	if (p->stopped || namespace_get(tree(p), id, &v))
+		return;
+	for (unsigned i = path_of(p, v, path); i-- > 0;) {
+		node = preload_find(&p->policy, path[i]);
+		if (node && (node->started || i == 0))
+			preload_forget(&p->policy, node);
+	}
+	while (!namespace_next_mount(tree(p), mount.id, &mount)) {
+		node = preload_find(&p->policy, mount.root);
+		if (node && is_below(p, mount.root, id))
+			preload_forget(&p->policy, node);
+	}
+}
+
+/* The policy's callbacks. */
+
+static void name_of(const struct preloader *p, uint64_t id,
+		    char name[NAME_MAX + 1])
+{
+	struct inode_view v;
+	size_t len = 0;
+
+	if (!namespace_get(tree(p), id, &v) && v.name.len) {
+		len = v.name.len < NAME_MAX ? v.name.len : NAME_MAX;
+		memcpy(name, v.name.ptr, len);
+	}
+	name[len] = '\0';
+}
+
+/* A program may count from 9 to 10. */
+static int compare_names(struct preload_policy *policy, uint64_t a, uint64_t b)
+{
+	const struct preloader *p =
+		container_of(policy, struct preloader, policy);
+	char name_a[NAME_MAX + 1], name_b[NAME_MAX + 1];
+
+	name_of(p, a, name_a);
+	name_of(p, b, name_b);
+	return strverscmp(name_a, name_b);
+}
+
+static void on_forgotten(struct preload_policy *policy ATTR_UNUSED,
+			 struct preload_node *node)
+{
+	preload_end(node->user);
+}
+
+void preloader_init(struct preloader *p, struct loader *loader,
+		    struct workers *workers, struct load_dispatcher *dispatcher)
+{
+	p->loop = loader->o.loop;
+	p->loader = loader;
+	p->workers = workers;
+	p->dispatcher = dispatcher;
+	p->policy.compare = compare_names;
+	p->policy.forgotten = on_forgotten;
+	preload_policy_init(&p->policy);
+	list_init(&p->ready);
+	list_init(&p->turn.link);
+}
+
+void preloader_stop(struct preloader *p)
+{
+	if (!p->stopped)
+		preload_policy_close(&p->policy);
+	p->stopped = true;
+}
+
+bool preloader_idle(const struct preloader *p)
+{
+	return !p->n_preloads && list_empty(&p->turn.link);
+}

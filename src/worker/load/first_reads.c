@@ -1,0 +1,233 @@
+/*
+ * Finds first reads, and sends the call `first_reads` (first_reads.h).
+ *
+ * A file gets a new *tag* when it enters the cache.  One bit for each SEEN_UNIT
+ * under that tag records what has been read.  A block is read at its home, so
+ * the bytes are distinct in the whole cluster.
+ *
+ * Failures: reads that do not fit into the next call, or whose call fails, are
+ * dropped.  The leader then only preloads less.
+ */
+#include <errno.h>
+
+#include "worker/load/loads.h"
+
+#define SEEN_UNIT   4096
+#define AGING_KEYS  90000 /* in each generation */
+#define MERGE_READS 16    /* A read may be added to one of the last so many. */
+
+#define FAILED_PAUSE_MS      1000
+#define UNSUPPORTED_PAUSE_MS 60000 /* The leader runs an older release. */
+
+/* The lowest bits of a tag. */
+enum { TAG_PRELOADED = 1, TAG_GRANTED = 2, TAG_STEP = 4 };
+
+enum { WORD_BITS = 8 * sizeof(uintptr_t) };
+
+static uintptr_t aging_get(const struct aging_map *m, uint64_t key)
+{
+	const void *value = map_get(&m->young, key);
+
+	return (uintptr_t)(value ? value : map_get(&m->old, key));
+}
+
+static void aging_put(struct aging_map *m, uint64_t key, uintptr_t value)
+{
+	if (m->young.used == AGING_KEYS) {
+		map_close(&m->old);
+		m->old = m->young;
+		map_init(&m->young);
+	}
+	map_put(&m->young, key, (void *)value);
+}
+
+/* Sending. */
+
+static void on_send(struct timer *t);
+
+static void schedule_call(struct loads *loads)
+{
+	struct first_reads *r = &loads->first_reads;
+	const uint64_t now_ms = loop_now_ms(loads->loop);
+
+	if (r->n_queued && !r->calling && !loads->env->stopping &&
+	    list_empty(&r->send.link))
+		loop_timer_start(
+			loads->loop, &r->send,
+			r->next_call_ms > now_ms ? r->next_call_ms - now_ms : 0,
+			on_send);
+}
+
+static void on_sent(struct cluster_call *call, int code, const void *reply)
+{
+	struct loads *loads =
+		container_of(call, struct loads, first_reads.call);
+	const struct first_reads_reply *r = reply;
+
+	loads->first_reads.calling = false;
+	loads->first_reads.next_call_ms =
+		loop_now_ms(loads->loop) + (!code ? r->pause_ms
+					    : code == -EOPNOTSUPP
+						    ? UNSUPPORTED_PAUSE_MS
+						    : FAILED_PAUSE_MS);
+	schedule_call(loads);
+}
+
+static void on_send(struct timer *t)
+{
+	struct loads *loads = container_of(t, struct loads, first_reads.send);
+	struct first_reads *r = &loads->first_reads;
+	const struct first_reads_request req = { { r->queued, r->n_queued } };
+
+	r->n_queued = 0;
+	if (!loads->env->id || loads->env->stopping)
+		return;
+	r->calling = true;
+	cluster_send(loads->cluster, &r->call,
+		     &(struct cluster_call_options){ .once = true },
+		     RPC_MASTER_METHOD(first_reads), &req, on_sent);
+}
+
+static void queue_read(struct loads *loads, struct read_report read)
+{
+	struct first_reads *r = &loads->first_reads;
+
+	for (size_t i = 1; read.kind != FIRST_READ_MISS && i <= MERGE_READS &&
+			   i <= r->n_queued;
+	     i++) {
+		struct read_report *earlier = &r->queued[r->n_queued - i];
+
+		if (earlier->id == read.id) {
+			earlier->bytes += read.bytes;
+			return;
+		}
+	}
+	if (r->n_queued < FIRST_READS_MAX)
+		r->queued[r->n_queued++] = read;
+	schedule_call(loads);
+}
+
+/* What has been read. */
+
+static uint64_t seen_key(uintptr_t tag, uint64_t unit)
+{
+	return (uint64_t)(tag / TAG_STEP) << 32 ^ unit / WORD_BITS;
+}
+
+static bool is_seen(const struct first_reads *r, uintptr_t tag, uint64_t offset)
+{
+	const uint64_t unit = offset / SEEN_UNIT;
+
+	return aging_get(&r->seen, seen_key(tag, unit)) >> unit % WORD_BITS & 1;
+}
+
+/* Returns how many of the bytes are new. */
+static uint64_t mark_seen(struct first_reads *r, uintptr_t tag, uint64_t offset,
+			  uint64_t len)
+{
+	const uint64_t end = (offset + len + SEEN_UNIT - 1) / SEEN_UNIT;
+	uint64_t bytes = 0;
+
+	for (uint64_t unit = offset / SEEN_UNIT; len && unit < end;) {
+		const uint64_t key = seen_key(tag, unit);
+		uintptr_t word = aging_get(&r->seen, key);
+
+		do {
+			const uintptr_t bit = (uintptr_t)1 << unit % WORD_BITS;
+
+			bytes += word & bit ? 0 : SEEN_UNIT;
+			word |= bit;
+		} while (++unit < end && unit % WORD_BITS);
+		aging_put(&r->seen, key, word);
+	}
+	return bytes < len ? bytes : len;
+}
+
+/* Returns the file's tag.  `flags` are for a new one. */
+static uintptr_t follow_file(struct loads *loads, const struct file *f,
+			     uintptr_t flags)
+{
+	struct first_reads *r = &loads->first_reads;
+	uintptr_t tag = aging_get(&r->files, f->id);
+	struct store_file_state st;
+
+	if (!tag || (list_empty(&f->fetches) &&
+		     store_file_state(loads->store, f->id, &st))) {
+		r->last_tag += TAG_STEP;
+		tag = r->last_tag | flags;
+	}
+	aging_put(&r->files, f->id, tag);
+	return tag;
+}
+
+void first_reads_note_miss(struct loads *loads, const struct file *f,
+			   uint64_t offset, uint64_t len)
+{
+	struct first_reads *r = &loads->first_reads;
+	const uint64_t block = loads->env->block_size;
+	struct read_report read = { .id = f->id, .offset = offset };
+	uintptr_t tag;
+
+	if (f->staged.draft || !preload_room_has(loads, &f->rules, len))
+		return;
+	tag = follow_file(loads, f, 0);
+	/* The previous block may have been read at another worker. */
+	if (offset &&
+	    (is_seen(r, tag, offset - 1) || (block && offset % block == 0)))
+		read.kind = FIRST_READ_MORE;
+	read.bytes = mark_seen(r, tag, offset, len);
+	if (read.bytes)
+		queue_read(loads, read);
+}
+
+void first_reads_note_preload(struct loads *loads, const struct file *f)
+{
+	follow_file(loads, f, TAG_PRELOADED);
+}
+
+void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
+			   uint64_t len)
+{
+	struct first_reads *r = &loads->first_reads;
+	const uintptr_t tag = aging_get(&r->files, file);
+	const struct read_report read = {
+		.id = file,
+		.offset = offset,
+		.bytes = tag && !(tag & TAG_GRANTED)
+				 ? mark_seen(r, tag, offset, len)
+				 : 0,
+		.kind = tag & TAG_PRELOADED ? FIRST_READ_PRELOADED
+					    : FIRST_READ_MORE,
+	};
+
+	if (read.bytes)
+		queue_read(loads, read);
+}
+
+void first_reads_note_grant(struct loads *loads, uint64_t file)
+{
+	struct first_reads *r = &loads->first_reads;
+	const uintptr_t tag = aging_get(&r->files, file);
+
+	if (tag % TAG_STEP != TAG_PRELOADED || is_seen(r, tag, 0))
+		return;
+	aging_put(&r->files, file, tag | TAG_GRANTED);
+	queue_read(loads, (struct read_report){ .id = file,
+						.kind = FIRST_READ_GRANTED });
+}
+
+void first_reads_open(struct loads *loads)
+{
+	list_init(&loads->first_reads.send.link);
+}
+
+void first_reads_close(struct loads *loads)
+{
+	struct first_reads *r = &loads->first_reads;
+
+	loop_timer_stop(&r->send);
+	map_close(&r->files.young);
+	map_close(&r->files.old);
+	map_close(&r->seen.young);
+	map_close(&r->seen.old);
+}

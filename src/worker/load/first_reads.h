@@ -1,0 +1,44 @@
+/*
+ * Tells the leader which bytes programs read for the first time, so that it can
+ * preload (wire/preload.h).  Only files that have recently missed or were
+ * preloaded are followed, so a warm cache reports nothing.
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include "worker/fetch/fetcher.h"
+
+struct loads;
+
+/* A bounded map to numbers other than 0.  It forgets unused keys. */
+struct aging_map {
+	struct map young, old;
+};
+
+struct first_reads {
+	struct aging_map files; /* the tag of each file that is followed */
+	struct aging_map seen;  /* bitmaps, by tag and position */
+	uint64_t last_tag;
+
+	struct read_report queued[FIRST_READS_MAX];
+	size_t n_queued;
+	bool calling;
+	uint64_t next_call_ms;
+	struct timer send;
+	struct cluster_call call;
+};
+
+void first_reads_open(struct loads *loads);
+void first_reads_close(struct loads *loads);
+
+/* A client's read is about to start a fetch, at the block's home. */
+void first_reads_note_miss(struct loads *loads, const struct file *f,
+			   uint64_t offset, uint64_t len);
+/* A preload is about to start a fetch. */
+void first_reads_note_preload(struct loads *loads, const struct file *f);
+/* A client has read these bytes.  Noting them twice does no harm. */
+void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
+			   uint64_t len);
+/* A client has got the file's descriptor. */
+void first_reads_note_grant(struct loads *loads, uint64_t file);

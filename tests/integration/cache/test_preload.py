@@ -1,0 +1,177 @@
+"""Automatic preloading on three workers, with requests counted at the proxy."""
+
+import concurrent.futures
+import http.client
+import mmap
+import os
+import random
+import time
+
+import pytest
+from acached import wait_for
+
+KIB, MIB = 1 << 10, 1 << 20
+SIZE = 8 * KIB
+
+
+class Preloading:
+    def __init__(self, cluster, bucket, *worker_options):
+        self.cluster, self.bucket, self.proxy = cluster, bucket, bucket.proxy
+        self.contents = {}
+        self.master = cluster.master_node(
+            "--set", "master.http=127.0.0.1:0", "--set", "block.size=16M")
+        self.workers = [cluster.worker_node("w%d" % i, *worker_options)
+                        for i in range(3)]
+        self.fuse = cluster.fuse_node("fuse")
+        cluster.wait_workers(3)
+        cluster.mount_s3("/s3", bucket.name, self.proxy.endpoint)
+
+    def put(self, top, dirs, files, size=SIZE):
+        """Returns the names, shuffled."""
+        names = ["%s/%04d/%04d" % (top, d, f)
+                 for d in range(dirs) for f in range(files)]
+        # boto3 would take most of the test's time.
+        s3 = http.client.HTTPConnection(self.bucket.server.endpoint[7:])
+        for name in names:
+            self.contents[name] = random.randbytes(size)
+            s3.request("PUT", "/%s/%s" % (self.bucket.name, name),
+                       self.contents[name])
+            response = s3.getresponse()
+            assert (response.status, response.read()) == (200, b"")
+        s3.close()
+        return random.Random(1).sample(names, len(names))
+
+    def read(self, names, mount="s3"):
+        for name in names:
+            with open(self.fuse.at(mount, name), "rb") as f:
+                assert f.read() == self.contents[name]
+
+    def list(self):
+        self.cluster.fs("du", "/s3")
+
+    def gets(self, top):
+        """The size of each GET below `top`."""
+        return [e[4] for e in self.proxy.log("get") if "/%s/" % top in e[1]]
+
+    def started(self):
+        return self.master.metrics("master")["acached_preloads_total"]
+
+    def total(self, metric):
+        return sum(w.metrics()["acached_" + metric] for w in self.workers)
+
+    def fetched(self, top, least):
+        """Waits for `least` bytes and for preloading to pause.  Returns the
+        bytes that were fetched below `top`."""
+        wait_for("%d bytes are fetched" % least,
+                 lambda: sum(self.gets(top)) >= least)
+        wait_for("preloading pauses", lambda: not self.master.metrics(
+            "master")["acached_preloads_active"])
+        return sum(self.gets(top))
+
+
+@pytest.fixture
+def p(cluster, bucket):
+    return Preloading(cluster, bucket)
+
+
+def test_reads_pay_for_preloading_their_tree(p):
+    train = p.put("set/train", 10, 100)
+    p.put("set/val", 2, 10)
+    p.list()
+    p.read(train[:80])
+    assert p.fetched("train", 790 * SIZE) <= 800 * SIZE
+    p.read([n for n in sorted(train) if n not in train[:80]][:30])  # all hits
+    p.fetched("train", 1000 * SIZE)
+    p.read(train)
+    assert p.proxy.gets() == 1000
+    assert 920 <= p.total("preloaded_bytes_total") / SIZE <= 1000 - 64
+    assert all(w.metrics()["acached_preloaded_bytes_total"] for w in p.workers)
+
+    p.cluster.fs("free", "/")
+    p.fuse = p.cluster.fuse_node("another")
+    p.read(train[:80])
+    assert p.fetched("train", 1790 * SIZE) <= 1800 * SIZE
+
+
+def test_two_jobs_in_unlisted_trees(p):
+    a, b = p.put("a", 300, 1), p.put("b", 1, 300)
+    p.put("c", 1, 10)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(p.read, (a[:110], b[:110])))
+    for top in "ab":
+        p.fetched(top, 300 * SIZE)
+    assert (p.proxy.gets(), p.started()) == (600, 2)
+
+
+def test_what_starts_nothing(p):
+    scan, few, off, control = (p.put(top, 1, 300)
+                               for top in ("scan", "few", "off", "control"))
+    thin = p.put("thin", 1, 300, 100)
+    p.put("thin/0000/large", 1, 1, MIB)
+    p.cluster.mount_s3("/off", p.bucket.name, p.proxy.endpoint,
+                       "--option", "acached.preload=false")
+    p.cluster.fs("du", "/")
+    p.read(sorted(scan)[:150] + few[:63] * 2 + thin[:100])
+    p.read(off[:100], mount="off")
+    p.read(control[:100])  # Each worker reports its reads in order.
+    p.fetched("control", 300 * SIZE)
+    assert (p.proxy.gets(), p.started()) == (150 + 63 + 100 + 100 + 300, 1)
+
+
+def test_one_large_file(p):
+    name, = p.put("large", 1, 1, 64 * MIB)
+    record = 16 * KIB
+    offsets = random.Random(1).sample(range(0, 64 * MIB, record), 600)
+    with open(p.fuse.at("s3", name), "rb", buffering=0) as f:
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
+        for at in offsets[:120]:
+            assert (os.pread(f.fileno(), record, at) ==
+                    p.contents[name][at:at + record])
+        wait_for("a part is preloaded",
+                 lambda: p.total("preloaded_bytes_total") >= 8 * MIB)
+        assert p.fetched("large", 0) <= 120 * (128 * KIB + 10 * record)
+        with mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as m:
+            m.madvise(mmap.MADV_RANDOM)
+            for at in offsets[120:]:
+                assert m[at:at + record] == p.contents[name][at:at + record]
+    p.fetched("large", 64 * MIB)
+    p.read([name])
+    assert sum(p.gets("large")) == 64 * MIB
+
+
+def test_policies_and_permissions_hold(p):
+    names = p.put("set", 1, 300)
+    for top in ("never", "private", "quota"):
+        p.put("set/0000/0100" + top, 1, 10)
+    p.list()
+    p.cluster.fs("updateMount", "/s3", "--writable")
+    p.cluster.fs("setReplication", "--max", "0", "/s3/set/0000/0100never")
+    p.cluster.fs("chmod", "700", "/s3/set/0000/0100private")
+    p.cluster.fs("setQuota", "/s3/set/0000/0100quota", "1K")
+    p.read(names[:100])
+    assert p.fetched("set", 300 * SIZE) == 300 * SIZE
+
+
+def test_only_what_fits_is_fetched(cluster, bucket):
+    p = Preloading(cluster, bucket, "--set", "worker.capacity=16M")
+    used = p.put("used", 1, 100, 100 * KIB)
+    names = p.put("set", 1, 700, 100 * KIB)
+    p.list()
+    p.read(sorted(used) + names[:100])
+    p.fetched("set", 16 * MIB)
+    p.read(names[100:])
+    assert (p.proxy.gets(), p.started()) == (800, 1)
+    assert not p.total("evicted_unread_bytes_total")
+
+
+def test_idle_data_gives_way(cluster, bucket):
+    p = Preloading(cluster, bucket, "--set", "worker.capacity=16M",
+                   "--set", "worker.idle-time=2s")
+    old = p.put("old", 1, 80, MIB)
+    names = p.put("set", 1, 300, 64 * KIB)
+    p.list()
+    p.read(sorted(old))
+    idle_at = time.monotonic() + 3
+    wait_for("the old data is idle", lambda: time.monotonic() > idle_at)
+    p.read(names[:100])
+    assert p.fetched("set", 300 * 64 * KIB) == 300 * 64 * KIB
