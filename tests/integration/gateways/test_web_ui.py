@@ -38,6 +38,8 @@ def test_the_cluster_json_matches_the_commands(web):
     [master] = web.c.admin_json("quorum info")["masters"]
     assert [(m["id"], m["role"]) for m in doc["masters"]] == [
         (master["id"], "leader")]
+    for mount in doc["mounts"]:
+        del mount["reads"]
     assert doc["mounts"] == web.c.fs_json("mount")
 
 
