@@ -62,6 +62,7 @@ libcore_a_SOURCES += %D%/namespace/jobs.c
 libcore_a_SOURCES += %D%/namespace/job_list.c %D%/namespace/job_list.h
 libcore_a_SOURCES += %D%/namespace/keys.c %D%/namespace/keys.h
 libcore_a_SOURCES += %D%/policy/latency.c %D%/policy/latency.h
+libcore_a_SOURCES += %D%/policy/listing_policy.c %D%/policy/listing_policy.h
 libcore_a_SOURCES += %D%/policy/load_limit.c %D%/policy/load_limit.h
 libcore_a_SOURCES += %D%/namespace/learn.c
 libcore_a_SOURCES += %D%/lock_table.c %D%/lock_table.h

@@ -61,8 +61,8 @@ void model_init(struct model *m, struct loop *near, uint64_t seed)
 	m->storage = fake_ufs_new(URI, seed);
 	m->extra = fake_ufs_new(EXTRA_URI, seed);
 	if (seed % 2) {
-		fake_ufs_set_distant(m->storage);
-		fake_ufs_set_distant(m->extra);
+		fake_ufs_set_recursive(m->storage);
+		fake_ufs_set_recursive(m->extra);
 	}
 	fake_ufs_put(m->extra, "one", 1000);
 	m->n_paths = 20 + (unsigned)random_below(MAX_PATHS - 20);

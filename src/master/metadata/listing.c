@@ -1,5 +1,6 @@
 #include "master/metadata/listing.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -12,7 +13,6 @@
 
 enum {
 	RECORDS = 2, /* in the journal or on their way */
-	PAGE = 1000, /* names that are asked for at once */
 	WALK = 2000, /* children that are looked at in a turn */
 	MEMORY_RETRY_MS = 20,
 	ENTRY_BYTES = 112, /* assumed for a new entry, without its name */
@@ -41,6 +41,7 @@ struct listing {
 	bool posted;    /* `task` is posted, or `memory_retry` runs */
 	bool listed;    /* the last page is done */
 	bool bulk;      /* for a tree walk */
+	bool delivered; /* its only page comes from a group */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
 	uint64_t begun; /* that of the first page */
@@ -88,6 +89,7 @@ bool listing_note(struct loader *l, uint64_t dir, uint64_t hash, uint64_t asked,
 {
 	struct listing *g = map_get(&l->listings, dir);
 
+	list_groups_supersede(l, dir);
 	if (!g)
 		return false;
 	map_put(asked > g->asked ? &g->fresh : &g->doubtful, hash, g);
@@ -131,11 +133,11 @@ static void listing_end(struct listing *g)
 	map_close(&g->doubtful);
 	for (i = 0; i < SEEN_PARTS; i++)
 		map_close(&g->seen[i]);
+	if (!g->delivered)
+		speculation_note_listed(g->l, g->dir, g->code, g->found.pages);
 	loader_tell(&g->waiters, g->code, &g->err, &g->found);
+	list_groups_supersede(g->l, g->dir);
 	list_again(g);
-	if (!g->code)
-		loader_listed(g->l, g->dir, (unsigned)g->found.pages);
-	list_ahead_ended(g->l, g->dir, g->code);
 	free(g);
 }
 
@@ -236,9 +238,10 @@ static void learn_some(struct listing *g)
 	r.learn.dir = g->dir;
 	r.learn.found.at = p->at + from;
 	r.learn.found.n = n;
+	r.learn.first = g->delivered && !g->known && !from;
 	r.learn.last = g->listed && !g->known;
 	/* An empty one in the middle says nothing. */
-	if (n || r.learn.last)
+	if (n || r.learn.first || r.learn.last)
 		listing_submit(g, &r);
 	g->complete = r.learn.last;
 	if (!g->paged)
@@ -446,7 +449,7 @@ unsigned listing_pages(const struct loader *l, uint64_t dir)
 
 uint64_t listing_oldest(const struct loader *l)
 {
-	uint64_t oldest = UINT64_MAX;
+	uint64_t oldest = list_groups_oldest(&l->groups);
 	const struct map_slot *slot;
 	const struct listing *g;
 	size_t at = 0;
@@ -496,11 +499,22 @@ static struct listing *listing_new(struct loader *l, uint64_t dir)
 	return g;
 }
 
+static void listing_open(struct listing *g)
+{
+	struct loader *l = g->l;
+	struct inode_view v;
+
+	g->known = namespace_get(tree(g), g->dir, &v) == 0 && v.complete_ms &&
+		   !last_use_has(&l->use, g->dir, USE_FORGETTING);
+	if (!g->known)
+		loader_note_loading(l, g->dir);
+	g->begun = g->asked = ++l->n_asked;
+}
+
 static void listing_start(struct listing *g, unsigned pages)
 {
 	struct loader *l = g->l;
 	char path[LOADER_PATH];
-	struct inode_view v;
 	struct storage *s;
 
 	loader_doubt(l, g->dir);
@@ -511,26 +525,49 @@ static void listing_start(struct listing *g, unsigned pages)
 		loop_post(l->o.loop, &g->task, on_task);
 		return;
 	}
-	g->known = namespace_get(tree(g), g->dir, &v) == 0 && v.complete_ms &&
-		   !last_use_has(&l->use, g->dir, USE_FORGETTING);
-	if (!g->known) {
-		loader_note_loading(l, g->dir);
+	listing_open(g);
+	if (!g->known)
 		begin_sweep(g);
-	}
 	l->n_lists++;
 	g->asking = true;
-	g->begun = g->asked = ++l->n_asked;
 	storage_get(s);
 	g->storage = s;
 	storage_bulk(s)->running += g->bulk;
-	storage_list(s, &g->req, path, PAGE, on_page);
+	storage_list(s, &g->req, path, LISTING_PAGE, on_page);
 }
 
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
 {
-	if (!map_get(&l->listings, dir) &&
+	struct listing *g = map_get(&l->listings, dir);
+
+	if (g && g->pages < pages)
+		g->pages = pages;
+	if (!g && !list_groups_cover(l, dir) &&
 	    !persist_ops_hide_dir(journal_namespace(l->o.journal), dir))
 		listing_start(listing_new(l, dir), pages);
+}
+
+bool listing_has_spare_memory(const struct loader *l)
+{
+	return !memory_limit_is_exhausted(&l->memory) &&
+	       memory_limit_admit_listing(&l->memory, NULL) == 0;
+}
+
+/* The sweep begins with the first record, so that record must not wait. */
+void listing_deliver(struct loader *l, uint64_t dir,
+		     const struct storage_page *page, struct loader_wait *w)
+{
+	struct listing *g;
+
+	assert(!map_get(&l->listings, dir));
+	g = listing_new(l, dir);
+	g->delivered = true;
+	g->req.page = *page;
+	list_push_back(&g->waiters, &w->link);
+	listing_open(g);
+	take_page(g);
+	learn_some(g);
+	listing_step(g);
 }
 
 static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
@@ -549,6 +586,8 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 		list_push_back(&g->waiters, &w->link);
 		return;
 	}
+	if (!fresh && !bulk && list_groups_intercept(l, dir, NULL, 0, w))
+		return;
 	g = listing_new(l, dir);
 	g->bulk = bulk;
 	list_push_back(&g->waiters, &w->link);

@@ -23,8 +23,18 @@
 bool listing_note(struct loader *l, uint64_t dir, uint64_t hash, uint64_t asked,
 		  bool there);
 
-/* Lists a directory of which nobody waits, at most `pages` of it. */
+/* Lists a directory of which nobody waits, at most `pages` of it.  A listing
+ * under way may take that many more. */
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages);
+
+/* Whether the namespace has room for names that nobody has asked for yet. */
+bool listing_has_spare_memory(const struct loader *l);
+
+/* Journals `page`, which it takes, as the whole listing of `dir`.  Requires
+ * spare memory, that no listing of the directory is under way, and that nothing
+ * newer has been journalled for it.  The caller has set w->done. */
+void listing_deliver(struct loader *l, uint64_t dir,
+		     const struct storage_page *page, struct loader_wait *w);
 
 /* How many pages have come of the listing of this directory that is under way;
  * 0: there is none. */
@@ -57,8 +67,6 @@ void loader_learned(struct loader *l, uint64_t dir);
  * its answer.  Then listing_go_on() is called after it. */
 bool loader_is_late(struct loader *l, uint64_t dir);
 void listing_go_on(struct loader *l, uint64_t dir);
-/* All of it is known now, from so many pages. */
-void loader_listed(struct loader *l, uint64_t dir, unsigned pages);
 void loader_tell(struct list *waiters, int code, const struct err *err,
 		 const struct loader_found *found);
 /* The directory was moved meanwhile, so who waits is to ask again. */

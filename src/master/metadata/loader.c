@@ -9,11 +9,7 @@
 #include "core/namespace/forget_ids.h"
 #include "core/namespace/persist_ops.h"
 
-enum {
-	ASKS = 3,        /* that pages may overtake */
-	BESIDE = 1000,   /* names that are looked at for directories to list */
-	BESIDE_PAGES = 8 /* of each of them at most */
-};
+enum { ASKS = 3 }; /* that pages may overtake */
 
 #define TRUSTED_MS                                                 \
 	60000 /* that a listing tells writers which names are free \
@@ -61,8 +57,9 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	hidden_init(&l->hidden);
 	moving_init(&l->moving);
 	outages_init(&l->outages);
-	listing_prefetch_init(&l->listing_prefetch);
-	list_ahead_init(&l->ahead);
+	listing_policy_init(&l->policy);
+	speculation_init(&l->speculation);
+	list_groups_init(&l->groups);
 	skipped_init(&l->skipped);
 	freshness_init(&l->fresh);
 	memory_limit_init(&l->memory, o->loop, o->journal, o->memory_limit,
@@ -80,6 +77,7 @@ bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
 	       l->moving.ops.used == 0 && l->outages.hedges == 0 &&
+	       list_empty(&l->groups.running) &&
 	       list_empty(&l->hidden.poll.link);
 }
 
@@ -109,8 +107,9 @@ void loader_close(struct loader *l)
 	negative_close(&l->unreached);
 	moving_release(&l->moving);
 	outages_close(&l->outages);
-	listing_prefetch_close(&l->listing_prefetch);
-	list_ahead_close(&l->ahead);
+	listing_policy_close(&l->policy);
+	speculation_close(&l->speculation);
+	list_groups_close(&l->groups);
 	skipped_close(&l->skipped);
 	freshness_close(&l->fresh);
 	last_use_close(&l->use);
@@ -191,6 +190,7 @@ static void stat_again(struct stat_op *s)
 
 	while ((link = list_pop_front(&s->late))) {
 		w = list_entry(link, struct loader_wait, link);
+		list_groups_supersede(s->l, s->dir);
 		loader_stat(s->l, s->dir, s->name, s->len, false, w, w->done);
 		next = map_get(&s->l->stats, s->hash);
 		if (next)
@@ -503,49 +503,9 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 	if (namespace_get(tree(l), dir, &v) || !v.mount || is_trusted(l, &v) ||
 	    !namespace_child(tree(l), dir, name, len, &child))
 		return;
-	pages = listing_prefetch_note(&l->listing_prefetch, dir,
-				      loop_now_ms(l->o.loop));
+	pages = listing_policy_lookup(&l->policy, dir, loop_now_ms(l->o.loop));
 	if (pages)
 		listing_begin(l, dir, pages);
-	list_ahead_entered(l, &v, ENTERED_BY_LOOKUP);
-}
-
-/* The next `n` directories beside this one that are not known in full, round
- * and round. */
-static void list_beside(struct loader *l, const struct inode_view *dir,
-			unsigned n, unsigned pages)
-{
-	const uint64_t now_ms = loop_now_ms(l->o.loop);
-	struct inode_view v = { .id = dir->id };
-	unsigned i;
-	int rv;
-
-	for (i = 0; n && i < BESIDE; i++) {
-		rv = namespace_next(tree(l), dir->parent, v.id, &v);
-		if (rv == -ENOENT)
-			v.id = 0;
-		if (v.id == dir->id || (rv && rv != -ENOENT))
-			return;
-		if (rv || !S_ISDIR(v.mode) || v.complete_ms ||
-		    v.mount != dir->mount || map_get(&l->listings, v.id) ||
-		    !listing_prefetch_try(&l->listing_prefetch, v.id, now_ms))
-			continue;
-		listing_begin(l, v.id, pages);
-		n--;
-	}
-}
-
-void loader_listed(struct loader *l, uint64_t dir, unsigned pages)
-{
-	struct inode_view v;
-	unsigned n;
-
-	if (namespace_get(tree(l), dir, &v) || v.is_mount_point)
-		return;
-	n = listing_prefetch_listed(&l->listing_prefetch, dir, v.parent,
-				    loop_now_ms(l->o.loop));
-	pages *= 2;
-	list_beside(l, &v, n, pages < BESIDE_PAGES ? pages : BESIDE_PAGES);
 }
 
 bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
@@ -556,6 +516,7 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	uint64_t hash = negative_hash(dir, name, len);
 	struct stat_op *s = map_get(&l->stats, hash);
 	struct inode_view v;
+	bool unknown;
 
 	w->done = done;
 	if (hidden_intercept(l, dir, name, len, w))
@@ -565,12 +526,17 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 		list_push_back(fresh ? &s->late : &s->waiters, &w->link);
 		return !fresh;
 	}
+	unknown = !fresh &&
+		  namespace_child(tree(l), dir, name, len, &v) == -ENOENT;
+	if (unknown)
+		speculation_note_use(l, dir, USED_BY_LOOKUP);
+	if (unknown && list_groups_intercept(l, dir, name, len, w))
+		return false;
 	s = stat_op_new(l, hash, dir, name, len);
 	list_push_back(&s->waiters, &w->link);
 	if (!map_get(&l->stats, hash))
 		map_put(&l->stats, hash, s);
-	s->unknown = !fresh &&
-		     namespace_child(tree(l), dir, name, len, &v) == -ENOENT;
+	s->unknown = unknown;
 	note_interest(l, dir, name, len);
 	stat_ask(s);
 	return false;

@@ -13,14 +13,14 @@
 #include "master/metadata/freshness.h"
 #include "master/metadata/hidden.h"
 #include "master/metadata/last_use.h"
-#include "master/metadata/list_ahead.h"
-#include "master/metadata/listing_prefetch.h"
+#include "master/metadata/list_groups.h"
 #include "master/metadata/memory_limit.h"
 #include "master/metadata/mounts.h"
 #include "master/metadata/moving.h"
 #include "master/metadata/negative.h"
 #include "master/metadata/outage.h"
 #include "master/metadata/skipped.h"
+#include "master/metadata/speculation.h"
 
 #define LOADER_BATCH 500 /* entries a record */
 
@@ -47,8 +47,9 @@ struct loader {
 	struct hidden hidden;
 	struct moving_dirs moving;
 	struct outages outages;
-	struct listing_prefetch listing_prefetch;
-	struct list_ahead ahead;
+	struct listing_policy policy;
+	struct speculation speculation;
+	struct list_groups groups;
 	struct skipped skipped;
 	struct freshness fresh;
 	struct memory_limit memory;

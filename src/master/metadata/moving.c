@@ -388,8 +388,8 @@ static struct moving_op *moving_start(struct loader *l, uint64_t dir,
 /* After repeated lookups in one directory, a listing is cheaper. */
 static void prefetch_listing(struct loader *l, uint64_t dir)
 {
-	const unsigned pages = listing_prefetch_note(&l->listing_prefetch, dir,
-						     loop_now_ms(l->o.loop));
+	const unsigned pages =
+		listing_policy_lookup(&l->policy, dir, loop_now_ms(l->o.loop));
 
 	if (pages && !map_get(&l->moving.ops, negative_hash(dir, "", 0)))
 		moving_start(l, dir, (schema_bytes){ "", 0 }, pages);

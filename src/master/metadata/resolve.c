@@ -26,6 +26,8 @@ int resolve_known(struct loader *l, const void *path, size_t len,
 	int rv = namespace_find(journal_namespace(l->o.journal), path, len, at,
 				&rest);
 
+	if (!rv)
+		speculation_note_hit(l, at->parent);
 	if (rv != -ENOENT)
 		return rv;
 	n = component(path, len, &rest);

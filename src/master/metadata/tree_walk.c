@@ -6,6 +6,9 @@
  * Each depth has its own window of directories that the walk has not entered
  * yet, so the listings in flight do not depend on the shape of the tree.
  *
+ * A directory that a group covers waits for it, and takes less of the window.
+ * If the group ends without it, the directory is queued for another listing.
+ *
  * The scans are only an optimization.  The walk lists a directory itself if
  * they have missed it, and discards those that it has not met.
  */
@@ -28,6 +31,10 @@ enum {
 	SCAN_DEPTHS = 16,  /* above and below the walk */
 	SCAN_NAMES = 4096, /* scanned at a time while the walk waits */
 	SCAN_SPEED = 16,   /* names scanned for each that is walked */
+
+	MIN_WEIGHT =
+		8,     /* of a directory in a window; a page has LISTING_PAGE */
+	MAX_WAITS = 6, /* for groups, before a directory is listed directly */
 
 	LONGEST_PATH = 65536, /* in an error message */
 };
@@ -52,8 +59,11 @@ struct walk_dir {
 	struct list ahead; /* its subdirectories that are not entered yet */
 	struct list ahead_link; /* in `ahead` of its parent */
 	struct list scan_link;  /* in `unscanned` of its level */
+	struct list queue_link; /* in `queued` of its level */
+	unsigned weight;        /* in the window of its level */
+	unsigned waits;
 
-	enum { DIR_UNLISTED, DIR_LISTING, DIR_LISTED } state;
+	enum { DIR_UNLISTED, DIR_QUEUED, DIR_LISTING, DIR_LISTED } state;
 	bool discarded; /* It is freed when its listing ends. */
 	struct loader_wait wait;
 	struct err *err; /* NULL unless the listing has failed */
@@ -63,7 +73,13 @@ struct walk_dir {
 struct tree_walk_level {
 	struct walk_dir *entered; /* if the walk is at least this deep */
 	struct list unscanned;    /* in the order of the walk */
-	size_t n_ahead;
+	struct list queued;
+	size_t weight;
+};
+
+struct walk_group {
+	struct group_request req;
+	struct tree_walk *w;
 };
 
 static struct namespace *tree(const struct tree_walk *w)
@@ -77,6 +93,7 @@ static struct tree_walk_level *level_at(struct tree_walk *w, size_t depth)
 		w->levels = mem_resize(w->levels, w->n_levels + 1,
 				       sizeof(struct tree_walk_level *));
 		w->levels[w->n_levels] = mem_alloc(sizeof(**w->levels));
+		list_init(&w->levels[w->n_levels]->queued);
 		list_init(&w->levels[w->n_levels++]->unscanned);
 	}
 	return w->levels[depth];
@@ -95,6 +112,7 @@ static struct walk_dir *walk_dir_new(struct tree_walk *w, uint64_t id,
 	list_init(&d->ahead);
 	list_init(&d->ahead_link);
 	list_init(&d->scan_link);
+	list_init(&d->queue_link);
 	return d;
 }
 
@@ -105,12 +123,21 @@ static void walk_dir_free(struct walk_dir *d)
 	free(d);
 }
 
+static void set_weight(struct walk_dir *d, unsigned weight)
+{
+	struct tree_walk_level *level = d->w->levels[d->depth];
+
+	level->weight -= d->weight;
+	d->weight = list_empty(&d->ahead_link) ? 0 : weight;
+	level->weight += d->weight;
+}
+
 /* Takes the directory out of the window of its depth. */
 static void leave_window(struct walk_dir *d)
 {
 	list_remove(&d->ahead_link);
 	map_remove(&d->w->expected, d->id);
-	d->w->levels[d->depth]->n_ahead--;
+	set_weight(d, 0);
 }
 
 /* Discards a directory that is in no window, and all that is ahead below it. */
@@ -128,6 +155,7 @@ static void walk_dir_discard(struct walk_dir *top)
 			list_push_back(&rest, link);
 		}
 		list_remove(&d->scan_link);
+		list_remove(&d->queue_link);
 		d->discarded = true;
 		if (d->state != DIR_LISTING)
 			walk_dir_free(d);
@@ -152,16 +180,6 @@ static void on_listed(struct loader_wait *wait, int code, const struct err *err)
 	w->go_on(w);
 }
 
-static void begin_listing(struct walk_dir *d)
-{
-	struct tree_walk *w = d->w;
-
-	d->state = DIR_LISTING;
-	w->listing++;
-	loader_list_bulk(w->loader, d->id, w->refresh && !w->known_of, &d->wait,
-			 on_listed);
-}
-
 static bool must_list(const struct tree_walk *w, const struct inode_view *v)
 {
 	if (w->known_of)
@@ -176,6 +194,130 @@ static bool may_enter(struct tree_walk *w, const struct inode_view *v)
 	       (!w->may_enter || w->may_enter(w, v));
 }
 
+/* ---- groups ---- */
+
+static struct tree_walk *walk_of(struct group_request *r)
+{
+	return container_of(r, struct walk_group, req)->w;
+}
+
+static bool group_wants(struct group_request *r, const struct inode_view *v)
+{
+	struct tree_walk *w = walk_of(r);
+	const struct walk_dir *d = map_get(&w->expected, v->id);
+
+	return must_list(w, v) && !map_get(&w->refreshed, v->id) &&
+	       (d ? d->state != DIR_LISTED : may_enter(w, v));
+}
+
+static void on_delivered(struct group_request *r, uint64_t dir)
+{
+	struct tree_walk *w = walk_of(r);
+
+	if (w->refresh)
+		map_put(&w->refreshed, dir, w);
+}
+
+/* The directory that started the group waits for it, and resumes the walk. */
+static void on_group_done(struct group_request *r,
+			  const struct loader_found *found)
+{
+	struct tree_walk *w = walk_of(r);
+
+	assert(w->waiting);
+	loader_found_add(&w->found, found);
+	w->listing--;
+	free(container_of(r, struct walk_group, req));
+}
+
+static bool start_group(struct tree_walk *w, const struct inode_view *v)
+{
+	struct walk_group *g = mem_alloc(sizeof(*g));
+
+	g->w = w;
+	g->req = (struct group_request){ .aim = GROUP_PAGES_JOB,
+					 .siblings = SIBLINGS_LATER,
+					 .bulk = true,
+					 .wants = group_wants,
+					 .delivered = on_delivered,
+					 .done = on_group_done };
+	if (!list_groups_start(w->loader, &g->req, v)) {
+		free(g);
+		return false;
+	}
+	w->listing++;
+	return true;
+}
+
+/* Returns true, and ends the directory's listing, if a group has made it. */
+static bool take_delivery(struct walk_dir *d)
+{
+	struct tree_walk *w = d->w;
+	struct inode_view v;
+
+	if ((w->refresh && !map_remove(&w->refreshed, d->id)) ||
+	    w->loader->stopped || namespace_get(tree(w), d->id, &v) ||
+	    !v.complete_ms ||
+	    last_use_has(&w->loader->use, d->id, USE_FORGETTING))
+		return false;
+	d->state = DIR_LISTED;
+	return true;
+}
+
+static void on_waited(struct loader_wait *wait, int code ATTR_UNUSED,
+		      const struct err *err ATTR_UNUSED)
+{
+	struct walk_dir *d = container_of(wait, struct walk_dir, wait);
+	struct tree_walk *w = d->w;
+
+	if (d->discarded) {
+		walk_dir_free(d);
+	} else if (!take_delivery(d)) {
+		d->state = DIR_QUEUED;
+		set_weight(d, 0);
+		list_push_back(&w->levels[d->depth]->queued, &d->queue_link);
+	}
+	w->waiting--;
+	w->go_on(w);
+}
+
+/* The root is listed directly, because its siblings are outside the walk. */
+static bool await_group(struct walk_dir *d)
+{
+	struct tree_walk *w = d->w;
+	struct loader *l = w->loader;
+	struct inode_view v;
+	unsigned cost;
+
+	if (!d->depth || d->waits == MAX_WAITS ||
+	    namespace_get(tree(w), d->id, &v))
+		return false;
+	d->wait.done = on_waited;
+	if (!list_groups_await(l, &v, &d->wait) &&
+	    !(start_group(w, &v) && list_groups_await(l, &v, &d->wait)))
+		return false;
+	d->waits++;
+	w->waiting++;
+	cost = listing_policy_child_cost(&l->policy, v.parent);
+	if (cost)
+		set_weight(d, cost > MIN_WEIGHT ? cost : MIN_WEIGHT);
+	return true;
+}
+
+static void begin_listing(struct walk_dir *d)
+{
+	struct tree_walk *w = d->w;
+
+	list_remove(&d->queue_link);
+	set_weight(d, LISTING_PAGE);
+	d->state = DIR_LISTING;
+	if (take_delivery(d) || await_group(d))
+		return;
+	w->listing++;
+	loader_list_bulk(w->loader, d->id, w->refresh && !w->known_of, &d->wait,
+			 on_listed);
+}
+
 /* ---- listing ahead ---- */
 
 /* The listings that all walks together should have in flight to a storage. */
@@ -184,10 +326,21 @@ static unsigned width_of(const struct storage_bulk *b)
 	return b->distant ? DISTANT_LISTINGS : OWN_LISTINGS;
 }
 
+static const struct storage_bulk *bulk_of(const struct walk_dir *d)
+{
+	static const struct storage_bulk unmounted;
+	const struct storage_bulk *b =
+		mounts_bulk(d->w->loader->o.mounts, tree(d->w), d->mount);
+
+	return b ? b : &unmounted;
+}
+
 static bool may_list_ahead(const struct tree_walk *w,
+			   const struct tree_walk_level *level,
 			   const struct storage_bulk *b)
 {
-	if ((w->ahead && w->listing >= w->ahead) ||
+	if (level->weight >= (size_t)WINDOW * LISTING_PAGE * width_of(b) ||
+	    (w->ahead && w->listing >= w->ahead) ||
 	    (b->limit && b->running >= b->limit))
 		return false;
 	return w->listing < OWN_LISTINGS || b->running < width_of(b);
@@ -203,7 +356,7 @@ static void expect_dir(struct walk_dir *parent, const struct inode_view *v)
 	map_put(&w->expected, d->id, d);
 	list_push_back(&parent->ahead, &d->ahead_link);
 	list_push_back(&level->unscanned, &d->scan_link);
-	level->n_ahead++;
+	set_weight(d, LISTING_PAGE);
 	if (must_list(w, v))
 		begin_listing(d);
 }
@@ -211,19 +364,15 @@ static void expect_dir(struct walk_dir *parent, const struct inode_view *v)
 /* Scans up to *names children.  Returns true if it has reached the end. */
 static bool scan_dir(struct walk_dir *d, unsigned *names)
 {
-	static const struct storage_bulk unmounted;
 	struct tree_walk *w = d->w;
 	const struct tree_walk_level *below = level_at(w, d->depth + 1);
-	const struct storage_bulk *b =
-		mounts_bulk(w->loader->o.mounts, tree(w), d->mount);
+	const struct storage_bulk *b = bulk_of(d);
 	struct inode_view v;
 
-	if (!b)
-		b = &unmounted;
 	if (d->scanned.count < d->walked.count)
 		d->scanned = d->walked;
-	for (; *names && may_list_ahead(w, b) &&
-	       below->n_ahead < (size_t)WINDOW * width_of(b);
+	for (; *names && list_empty(&below->queued) &&
+	       may_list_ahead(w, below, b);
 	     --*names) {
 		if (namespace_next(tree(w), d->id, d->scanned.after, &v))
 			return true;
@@ -233,6 +382,18 @@ static bool scan_dir(struct walk_dir *d, unsigned *names)
 			expect_dir(d, &v);
 	}
 	return false;
+}
+
+static void list_queued(struct tree_walk_level *level)
+{
+	struct walk_dir *d;
+
+	while (!list_empty(&level->queued)) {
+		d = list_entry(level->queued.next, struct walk_dir, queue_link);
+		if (!may_list_ahead(d->w, level, bulk_of(d)))
+			return;
+		begin_listing(d);
+	}
 }
 
 /* Shallow directories come first, because the deeper ones depend on them. */
@@ -245,11 +406,13 @@ static void scan_ahead(struct tree_walk *w, unsigned names)
 	for (; w->recursive && depth < w->n_levels &&
 	       depth < w->depth + SCAN_DEPTHS;
 	     depth++) {
+		list_queued(level_at(w, depth));
 		unscanned = &w->levels[depth]->unscanned;
 		while (!list_empty(unscanned)) {
 			d = list_entry(unscanned->next, struct walk_dir,
 				       scan_link);
-			if (d->state == DIR_LISTING || !scan_dir(d, &names))
+			if (d->state == DIR_QUEUED || d->state == DIR_LISTING ||
+			    !scan_dir(d, &names))
 				break;
 			list_remove(&d->scan_link);
 		}
@@ -332,9 +495,10 @@ void tree_walk_start(struct tree_walk *w, uint64_t root)
 {
 	w->levels = NULL;
 	w->n_levels = w->depth = 0;
-	w->listing = 0;
+	w->listing = w->waiting = 0;
 	w->found = (struct loader_found){ 0 };
 	map_init(&w->expected);
+	map_init(&w->refreshed);
 	enter_dir(w, root);
 }
 
@@ -345,7 +509,9 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 
 	while (w->depth) {
 		d = w->levels[w->depth - 1]->entered;
-		if (w->just_entered)
+		if (d->state == DIR_QUEUED)
+			begin_listing(d);
+		else if (w->just_entered)
 			list_entered(d);
 		w->just_entered = false;
 		scan_ahead(w,
@@ -365,7 +531,7 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 			enter_dir(w, out->id);
 		return 1;
 	}
-	return w->listing ? -EAGAIN : 0;
+	return tree_walk_busy(w) ? -EAGAIN : 0;
 }
 
 const char *tree_walk_error(const struct tree_walk *w)
@@ -375,12 +541,12 @@ const char *tree_walk_error(const struct tree_walk *w)
 
 bool tree_walk_busy(const struct tree_walk *w)
 {
-	return w->listing > 0;
+	return w->listing || w->waiting;
 }
 
 void tree_walk_close(struct tree_walk *w)
 {
-	assert(w->listing == 0);
+	assert(!tree_walk_busy(w));
 	while (w->depth)
 		leave_dir(w);
 	while (w->n_levels)
@@ -388,4 +554,5 @@ void tree_walk_close(struct tree_walk *w)
 	free(w->levels);
 	w->levels = NULL;
 	map_close(&w->expected);
+	map_close(&w->refreshed);
 }

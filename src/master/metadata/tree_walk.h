@@ -3,7 +3,8 @@
  * known in full.
  *
  * Depth first, in the namespace's order, a bounded part at a time.  The
- * directories that come next are listed ahead.  Runs on the master's loop.
+ * directories that come next are listed ahead, in groups if the storage allows
+ * that (list_groups.h).  Runs on the master's loop.
  */
 #pragma once
 
@@ -33,8 +34,10 @@ struct tree_walk {
 	size_t n_levels;
 	size_t depth; /* directories that the walk is in */
 	bool just_entered;
-	struct map expected; /* directories ahead of the walk, by id */
-	unsigned listing;    /* listings in flight */
+	struct map expected;  /* directories ahead of the walk, by id */
+	unsigned listing;     /* listings in flight */
+	unsigned waiting;     /* directories that wait for a group */
+	struct map refreshed; /* by its groups, and not yet reached */
 	struct err err;
 };
 

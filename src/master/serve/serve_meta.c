@@ -323,6 +323,7 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (rv == 0) {
+		speculation_note_hit(&t->loader, req->parent);
 		reply_lookup(t, call, req, &v);
 		return;
 	}
@@ -687,7 +688,7 @@ static void list_dir(struct term *t, struct rpc_call *call,
 	const bool as_known = req->refresh || req->after || req->known;
 
 	if (S_ISDIR(dir->mode) && !as_known)
-		list_ahead_entered(&t->loader, dir, ENTERED_BY_LISTING);
+		speculation_note_use(&t->loader, dir->id, USED_BY_LISTING);
 	if (!S_ISDIR(dir->mode)) {
 		rpc_fail_err(call, -ENOTDIR, NULL);
 	} else if (known && !as_known &&

@@ -30,8 +30,10 @@ class Trees:
         name = "t%d" % next(self.numbers)
         for f in FILES:
             self.bucket.put("%s/tree/%s" % (name, f), b"x")
+        # With s3.metadata, each directory has a listing that a test can hold.
         self.cluster.mount_s3("/" + name, self.bucket.name + "/" + name,
-                              self.proxy.endpoint, "--writable")
+                              self.proxy.endpoint, "--writable",
+                              "--option", "s3.metadata=rclone")
         return "/%s/tree" % name
 
     def run(self, command, top):

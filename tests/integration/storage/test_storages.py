@@ -175,6 +175,17 @@ def check_real_listing(storage, proxy, cluster, n):
     check_listing(storage, top, entries(n), lambda: len(proxy.log("list")))
 
 
+def test_a_job_lists_a_tree_of_small_directories(storage, proxy, cluster):
+    files = {"d%d/s%d/f" % (i // 2, i % 2): b"%d" % i for i in range(8)}
+    files["other/f"] = b""
+    storage.put_all({"small/" + name: data for name, data in files.items()})
+    top = mounted(cluster.start(), "m", storage.mount("small", proxy.port))
+    cluster.fs("loadMetadata", "-R", "/m")
+    assert walk(bytes(top))[0] == {n.encode(): d for n, d in files.items()}
+    if storage.prefix in ("s3", "gs", "azure"):
+        assert len(proxy.log("list")) <= 3
+
+
 def test_100000_entries_are_listed(storage, proxy, cluster):
     """If a fake lists them, a smaller listing checks the real server's
     paging."""

@@ -73,6 +73,8 @@ check_PROGRAMS += %D%/test_rules
 check_PROGRAMS += %D%/test_access_pattern
 %C%_test_access_pattern_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_access_pattern_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_listing_policy
+%C%_test_listing_policy_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 
 check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)

@@ -126,6 +126,24 @@ static void the_least_recently_used_go_first(void **state ATTR_UNUSED)
 	namespace_check(tree());
 }
 
+static void recursive_listings_obey_the_limit(void **state ATTR_UNUSED)
+{
+	enum { SMALL = 50, N = 1500 };
+
+	fake_ufs_set_recursive(f.bucket);
+	put_tree(N, SMALL);
+	start_limited(true);
+	assert_int_equal(list("/m"), 0);
+	for (int dir = 0; dir < N; dir++) {
+		assert_int_equal(list(dir_path(dir)), 0);
+		assert_int_equal(f.n, SMALL);
+		assert_in_range(namespace_memory(tree()).image, 0,
+				LIMIT + LIMIT / 8);
+	}
+	assert_int_not_equal(term()->forgetter.forgotten, 0);
+	assert_in_range(n_lists(), N * SMALL / 1000, N / 2);
+}
+
 static void entries_in_use_stay(void **state ATTR_UNUSED)
 {
 	uint64_t cached, open, dataset, seen;
@@ -481,6 +499,7 @@ static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
+	  TEST_WITH(recursive_listings_obey_the_limit),
 	  TEST_WITH(entries_in_use_stay),
 	  TEST_WITH(a_listing_goes_on_after_its_entries_were_forgotten),
 	  TEST_WITH(a_name_that_is_being_forgotten_is_not_free),

@@ -402,17 +402,17 @@ static void those_beside_two_directories_are_listed(void **state ATTR_UNUSED)
 	uint64_t lists, stats;
 	int i;
 
-	put_directories(12);
+	put_directories(20);
 	lists = n_lists();
 	look_into(3, 0, 1);
 	assert_int_equal(n_lists(), lists + 1);
 	look_into(7, 0, 1);
-	assert_int_equal(n_lists(), lists + 2 + 8);
+	assert_in_range(n_lists() - lists, 2 + 4, 2 + 10);
 	stats = n_stats();
-	for (i = 0; i < 12; i++)
-		look_into(i, 2, 2);
-	assert_int_equal(n_stats(), stats + 2);
-	assert_int_equal(n_lists(), lists + 2 + 8);
+	for (i = 0; i < 20; i++)
+		look_into((8 + i) % 20, 2, 2);
+	assert_int_equal(n_stats(), stats);
+	assert_int_equal(n_lists(), lists + 20);
 }
 
 static void files_and_mounts_are_not_listed_beside(void **state ATTR_UNUSED)

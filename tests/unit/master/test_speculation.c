@@ -48,11 +48,11 @@ static void a_walk_finds_directories_listed(void **state ATTR_UNUSED)
 
 	put_dirs(50, "sub/deeper/x");
 	lists = mount_and_list();
-	walk(0, 10, "/sub");
+	walk(0, 13, "/sub");
 	sim_run(f.loop, 1000);
 	/* Nothing was listed twice, or deeper than the walk goes. */
 	assert_int_equal(n_lists(), lists + 100);
-	walk(10, 50, "/sub");
+	walk(13, 50, "/sub");
 	assert_int_equal(n_lists(), lists + 100);
 }
 
@@ -118,7 +118,7 @@ static void lookups_in_many_siblings_prefetch_all_of_them(
 	put_dirs(16, "x");
 	lists = mount_and_list();
 	for (i = 0; i < 8; i++) {
-		assert_int_equal(n_lists(), lists);
+		assert_in_range(n_lists() - lists, 0, i < 4 ? 0 : 4 * i);
 		assert_int_equal(stat_path(path_of(i, "/x"), false), 0);
 	}
 	sim_run(f.loop, 1000);
@@ -157,7 +157,87 @@ static void changes_after_mounting_are_seen(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/001", false), -ENOENT);
 }
 
-TEST_MAIN(TEST_WITH(a_walk_finds_directories_listed),
+/* ---- recursive listings ---- */
+
+enum { TRIP_MS = 100 };
+
+/* Five levels of directories with `width` entries each. */
+static const char *deep_path(unsigned i, unsigned width)
+{
+	static char path[64];
+
+	snprintf(path, sizeof(path), "/data/t/%u/%u/%u/%u/%u",
+		 i / width / width / width / width,
+		 i / width / width / width % width, i / width / width % width,
+		 i / width % width, i % width);
+	return path;
+}
+
+static void mount_deep_tree(unsigned width)
+{
+	const struct fake_ufs_faults slow = { .min_ms = TRIP_MS,
+					      .max_ms = TRIP_MS };
+
+	fake_ufs_set_recursive(f.bucket);
+	for (unsigned i = 0; i < width * width * width * width * width; i++)
+		fake_ufs_put(f.bucket, deep_path(i, width) + sizeof("/data"),
+			     1);
+	assert_int_equal(mount("/data"), 0);
+	fake_ufs_set(f.bucket, &slow);
+}
+
+static void a_deep_path_takes_about_one_round_trip(void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	mount_deep_tree(8);
+	began_ms = loop_now_ms(f.loop);
+	for (unsigned i = 0; i < 20; i++)
+		assert_int_equal(
+			stat_path(deep_path(i * 12347 % 32768, 8), false), 0);
+	assert_in_range((loop_now_ms(f.loop) - began_ms) / TRIP_MS, 1, 30);
+	assert_in_range(n_lists() + n_stats(), 1, 20 * 5);
+}
+
+static void walk_deep(const char *dir, unsigned width, unsigned levels)
+{
+	char path[64];
+
+	assert_int_equal(list(dir), 0);
+	assert_int_equal(f.n, width);
+	for (unsigned i = 0; levels && i < width; i++) {
+		snprintf(path, sizeof(path), "%s/%u", dir, i);
+		walk_deep(path, width, levels - 1);
+	}
+}
+
+static void a_walk_of_small_directories_takes_few_requests(
+	void **state ATTR_UNUSED)
+{
+	mount_deep_tree(5);
+	walk_deep("/data/t", 5, 4);
+	assert_in_range(n_lists(), 4, 16);
+}
+
+static void a_short_walk_lists_little_of_a_large_tree(void **state ATTR_UNUSED)
+{
+	char path[64];
+
+	fake_ufs_set_recursive(f.bucket);
+	for (unsigned i = 0; i < 50000; i++) {
+		snprintf(path, sizeof(path), "%03u/%02u", i / 100, i % 100);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	mount_and_list();
+	walk(0, 10, NULL);
+	sim_run(f.loop, 10000);
+	assert_in_range(n_lists(), 5, 25);
+}
+
+TEST_MAIN(TEST_WITH(a_deep_path_takes_about_one_round_trip),
+	  TEST_WITH(a_walk_of_small_directories_takes_few_requests),
+	  TEST_WITH(a_short_walk_lists_little_of_a_large_tree),
+	  TEST_WITH(a_walk_finds_directories_listed),
 	  TEST_WITH(a_walk_that_stops_wastes_little),
 	  TEST_WITH(slow_browsing_triggers_no_prefetch),
 	  TEST_WITH(a_large_directory_is_not_prefetched_in_full),

@@ -1,0 +1,220 @@
+/* Connects the listing policy to the namespace and the loader. */
+
+#include "master/metadata/speculation.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "core/namespace/forget_ids.h"
+#include "core/namespace/persist_ops.h"
+#include "master/metadata/listing.h"
+
+enum {
+	MAX_RUNNING = 48, /* A storage initially allows 64 requests. */
+	NAMES_PER_SLICE = 4096,
+};
+
+struct speculative_group {
+	struct group_request req;
+	struct loader *l;
+	enum listing_reach reach;
+	unsigned cost; /* that was charged for each directory */
+};
+
+static void list_ahead(struct loader *l);
+static void speculate(struct loader *l, const struct inode_view *dir,
+		      enum listing_reach reach);
+
+static struct namespace *tree(const struct loader *l)
+{
+	return journal_namespace(l->o.journal);
+}
+
+void speculation_init(struct speculation *s)
+{
+	*s = (struct speculation){ 0 };
+	map_init(&s->direct);
+}
+
+void speculation_close(struct speculation *s)
+{
+	map_close(&s->direct);
+}
+
+/* Returns false unless the directory lies below the root of a mount that caches
+ * its metadata. */
+static bool find_path(struct loader *l, uint64_t dir, struct listing_path *path)
+{
+	struct inode_view v = { .parent = dir };
+
+	path->n = 0;
+	while (path->n < ARRAY_SIZE(path->dirs) && !v.is_mount_point &&
+	       !namespace_get(tree(l), v.parent, &v) && v.mount)
+		path->dirs[path->n++] = v.id;
+	return path->n >= 2 && freshness_interval(l, v.mount);
+}
+
+static bool is_untried(const struct loader *l, const struct inode_view *v)
+{
+	return S_ISDIR(v->mode) && !v->complete_ms && !v->is_mount_point &&
+	       listing_policy_may_try(&l->policy, v->id);
+}
+
+static bool may_speculate(const struct loader *l)
+{
+	return l->speculation.direct.used + l->speculation.groups <
+		       MAX_RUNNING &&
+	       !l->stopped && listing_has_spare_memory(l);
+}
+
+static bool group_wants(struct group_request *r, const struct inode_view *dir)
+{
+	return is_untried(container_of(r, struct speculative_group, req)->l,
+			  dir);
+}
+
+static void on_group_done(struct group_request *r,
+			  const struct loader_found *found)
+{
+	struct speculative_group *g =
+		container_of(r, struct speculative_group, req);
+	const int64_t charged = (int64_t)g->cost * r->n_dirs;
+	struct loader *l = g->l;
+	struct listing_path path;
+	struct inode_view v;
+
+	l->speculation.groups--;
+	listing_policy_charge(&l->policy,
+			      (int64_t)found->pages * LISTING_PAGE - charged,
+			      false);
+	if (!l->stopped && find_path(l, r->dirs[0], &path))
+		listing_policy_waited(&l->policy, &path,
+				      loop_now_ms(l->o.loop));
+	for (unsigned i = r->n_dirs; i-- && !l->stopped;)
+		if (!namespace_get(tree(l), r->dirs[i], &v) && !v.complete_ms)
+			listing_policy_try_again(&l->policy, v.id);
+	if (may_speculate(l) && !namespace_get(tree(l), r->dirs[0], &v))
+		speculate(l, &v, g->reach);
+	free(g);
+	list_ahead(l);
+}
+
+static bool start_group(struct loader *l, const struct inode_view *dir,
+			enum listing_reach reach)
+{
+	struct speculative_group *g = mem_alloc(sizeof(*g));
+	struct group_request *r = &g->req;
+
+	g->l = l;
+	g->reach = reach;
+	r->aim = l->speculation.last_use == USED_BY_LOOKUP
+			 ? GROUP_PAGES_LOOKUP
+			 : listing_policy_group_pages(&l->policy);
+	r->siblings = reach == REACH_SIBLINGS ? SIBLINGS_ALL : SIBLINGS_NONE;
+	r->wants = group_wants;
+	r->done = on_group_done;
+	if (!list_groups_start(l, r, dir)) {
+		free(g);
+		return false;
+	}
+	l->speculation.groups++;
+	g->cost = listing_policy_child_cost(&l->policy, dir->parent);
+	if (g->cost * r->n_dirs < LISTING_PAGE)
+		g->cost = (LISTING_PAGE + r->n_dirs - 1) / r->n_dirs;
+	for (unsigned i = 0; i < r->n_dirs; i++)
+		listing_policy_try(&l->policy, r->dirs[i], dir->parent, g->cost,
+				   loop_now_ms(l->o.loop));
+	return true;
+}
+
+static void speculate(struct loader *l, const struct inode_view *dir,
+		      enum listing_reach reach)
+{
+	const struct storage_bulk *b;
+
+	if (!is_untried(l, dir) || map_get(&l->listings, dir->id) ||
+	    list_groups_cover(l, dir->id) ||
+	    persist_ops_hide_dir(tree(l), dir->id) ||
+	    start_group(l, dir, reach))
+		return;
+	/* Elsewhere, a listing can cost as much as a lookup of every name. */
+	b = mounts_bulk(l->o.mounts, tree(l), dir->mount);
+	if (reach == REACH_SUBTREE && !(b && b->recursive))
+		return;
+	map_put(&l->speculation.direct, dir->id, l);
+	listing_policy_try(&l->policy, dir->id, dir->parent, LISTING_PAGE,
+			   loop_now_ms(l->o.loop));
+	listing_begin(l, dir->id,
+		      listing_policy_direct_pages(&l->policy, dir->parent));
+}
+
+static void list_ahead(struct loader *l)
+{
+	struct listing_cursor *c;
+	struct inode_view v;
+
+	for (unsigned i = 0; i < NAMES_PER_SLICE; i++) {
+		c = listing_policy_next(&l->policy, loop_now_ms(l->o.loop));
+		if (!c || !may_speculate(l) ||
+		    list_groups_are_probing(l, c->dir))
+			return;
+		if (namespace_next(tree(l), c->dir, c->after, &v)) {
+			listing_policy_at_end(c);
+		} else {
+			c->after = v.id;
+			speculate(l, &v, REACH_SIBLINGS);
+		}
+	}
+}
+
+void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by)
+{
+	struct listing_path path;
+	enum listing_reach reach;
+	struct inode_view v;
+
+	if (!find_path(l, dir, &path) || namespace_get(tree(l), dir, &v))
+		return;
+	reach = listing_policy_use(&l->policy, &path, by, v.complete_ms != 0,
+				   loop_now_ms(l->o.loop));
+	if (reach == REACH_NOTHING || !may_speculate(l))
+		return;
+	l->speculation.last_use = by;
+	speculate(l, &v, reach);
+	list_ahead(l);
+}
+
+void speculation_note_hit(struct loader *l, uint64_t dir)
+{
+	if (listing_policy_awaits_use(&l->policy, dir))
+		speculation_note_use(l, dir, USED_BY_LOOKUP);
+}
+
+void speculation_note_listed(struct loader *l, uint64_t dir, int code,
+			     uint64_t pages)
+{
+	const bool ours = map_remove(&l->speculation.direct, dir) != NULL;
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+	struct listing_path path;
+	uint64_t most;
+
+	if (l->stopped || !find_path(l, dir, &path))
+		return;
+	/* A listing takes more pages only for a client that has joined it. */
+	most = listing_policy_direct_pages(&l->policy, path.dirs[1]);
+	if (ours)
+		listing_policy_charge(&l->policy,
+				      pages && pages <= most
+					      ? (int64_t)(pages - 1) *
+							LISTING_PAGE
+					      : 0,
+				      code != 0);
+	listing_policy_waited(&l->policy, &path, now_ms);
+	if (!code)
+		listing_policy_listed(&l->policy, &path,
+				      namespace_count_children(tree(l), dir),
+				      now_ms);
+	if (ours)
+		list_ahead(l);
+}

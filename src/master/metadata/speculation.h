@@ -1,0 +1,29 @@
+/*
+ * Starts the listings that no program has asked for yet, as
+ * core/policy/listing_policy.h decides.  Their failures reach no client.  Runs
+ * on the master's loop.
+ */
+#pragma once
+
+#include "core/namespace/namespace.h"
+#include "core/policy/listing_policy.h"
+
+struct loader;
+
+struct speculation {
+	struct map direct; /* directories with a direct listing in flight */
+	unsigned groups;   /* in flight */
+	enum listing_use last_use;
+};
+
+void speculation_init(struct speculation *s);
+void speculation_close(struct speculation *s);
+
+/* A program lists the directory, or looks up an unknown name in it.  This may
+ * start a listing of `dir` itself, which the program's request then joins. */
+void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by);
+/* A program has looked up a known name in the directory. */
+void speculation_note_hit(struct loader *l, uint64_t dir);
+/* Call when any direct listing ends, whether or not it was started here. */
+void speculation_note_listed(struct loader *l, uint64_t dir, int code,
+			     uint64_t pages);
