@@ -310,7 +310,10 @@ void listing_policy_listed(struct listing_policy *p,
 	parent->child_pages = (unsigned)(names / LISTING_PAGE + 1);
 	if (names >= LISTING_LARGE_DIR && !parent->child_keys)
 		parent->large_children++;
-	if (!d || !d->cost)
+	if (!d)
+		return;
+	d->tries = MAX_TRIES; /* The master may forget it to save memory. */
+	if (!d->cost)
 		return;
 	d->cost = parent->child_pages * LISTING_PAGE;
 	if (d->levels && list_empty(&d->queue_link)) {

@@ -231,7 +231,9 @@ static size_t group_deliver(struct group *g, uint64_t dir)
 	struct storage_page page;
 	struct delivery *d;
 
-	if (!listing_has_spare_memory(l) || !group_entries(g, dir, &page)) {
+	if (!listing_has_spare_memory(l))
+		return 0;
+	if (!group_entries(g, dir, &page)) {
 		listing_policy_set_direct(&l->policy, dir,
 					  loop_now_ms(l->o.loop));
 		return 0;
