@@ -19,9 +19,10 @@
 #define GAP_MEAN MIB
 #define GAP_MAX  (8 * MIB)
 
-/* A read joins a run across a gap if the odds against a coincidence are at
- * least ODDS_MIN to 1.  Each doubling of the odds is a point of evidence.  A
- * run with gaps counts as random until it has EVIDENCE_ENOUGH. */
+/* A read follows a run if the odds against a coincidence are at least ODDS_MIN
+ * to
+ * 1.  Each doubling of the odds is a point of evidence.  A run needs
+ * EVIDENCE_ENOUGH to extend across a gap. */
 #define ODDS_MIN          8
 #define EVIDENCE_PER_READ 4
 #define EVIDENCE_ENOUGH   16
@@ -214,20 +215,38 @@ static struct access_run *run_new(struct access_pattern *p, uint64_t offset)
 	return r;
 }
 
+/* Returns the run for a read.  After a gap that may still be a coincidence,
+ * that is a new run, which inherits the evidence. */
+static struct access_run *run_choose(struct access_pattern *p, uint64_t offset,
+				     uint64_t len)
+{
+	struct access_run *r = run_find(p, offset, len);
+	unsigned evidence;
+	uint64_t odds;
+
+	if (!r)
+		return run_new(p, offset);
+	evidence = r->evidence;
+	odds = run_odds(p, r, offset, len);
+	for (unsigned i = 0; i < EVIDENCE_PER_READ; i++)
+		evidence += odds >> i >= ODDS_MIN && evidence < EVIDENCE_ENOUGH;
+	if (evidence < EVIDENCE_ENOUGH &&
+	    run_gap(r, offset, len) > run_span(r) / 16)
+		r = run_new(p, offset);
+	r->evidence = evidence;
+	return r;
+}
+
 static void run_add(const struct access_pattern *p, struct access_run *r,
 		    uint64_t offset, uint64_t len)
 {
 	const uint64_t gap = run_gap(r, offset, len);
-	const uint64_t odds = r->reads ? run_odds(p, r, offset, len) : 0;
 
 	if (offset >= r->start && offset + len <= r->end) {
 		assert(len <= r->skipped);
 		r->skipped -= len;
 	} else {
 		r->backward = offset < r->start;
-		for (unsigned i = 0; i < EVIDENCE_PER_READ; i++)
-			r->evidence += odds >> i >= ODDS_MIN &&
-				       r->evidence < EVIDENCE_ENOUGH;
 	}
 	if (!r->reads++)
 		r->first_len = len;
@@ -242,8 +261,6 @@ static enum access_kind run_kind(const struct access_run *r)
 {
 	if (r->reads == 1 && r->start && !r->announced)
 		return ACCESS_RANDOM;
-	if (r->skipped > run_span(r) / 16 && r->evidence < EVIDENCE_ENOUGH)
-		return ACCESS_RANDOM;
 	if (r->backward)
 		return ACCESS_BACKWARD;
 	return r->skipped > run_span(r) / 4 ? ACCESS_GAPS : ACCESS_SEQUENTIAL;
@@ -253,13 +270,18 @@ static enum access_kind run_kind(const struct access_run *r)
 
 /* A stream from the start counts as endless.  Files differ in length, and the
  * caller may not see the reads of a file once it is cached. */
-static void history_record(struct access_history *h, const struct access_run *r)
+static void history_record(const struct access_pattern *p,
+			   const struct access_run *r)
 {
+	struct access_history *h = p->history;
 	uint64_t rest = run_span(r) - r->first_len;
 
 	if (h->runs - r->id >= ACCESS_SAMPLES || r->announced)
 		return;
-	if (r->backward || run_kind(r) == ACCESS_RANDOM)
+	/* A footer says nothing about the length of records. */
+	if (r->end == p->length && run_span(r) <= HEADER_MAX)
+		return;
+	if (r->backward)
 		rest = 0;
 	else if (!r->start && run_span(r) > STREAM_MIN)
 		rest = ENDLESS;
@@ -312,8 +334,6 @@ static void advise_from_span(const struct access_pattern *p,
 {
 	const bool from_block = !r->backward && r->start % p->block_size == 0;
 
-	if (a->kind == ACCESS_RANDOM && (r->skipped || !from_block))
-		return;
 	if (!r->start && a->span > STREAM_MIN && a->continues)
 		a->ahead = 4 * least(a->span, p->length / 4);
 	else if (r->reads > 2 || (a->continues && a->span >= STREAM_MIN))
@@ -330,7 +350,7 @@ static void advise_from_precedents(const struct access_pattern *p,
 {
 	uint64_t length;
 
-	if (r->backward || (a->kind == ACCESS_RANDOM && r->skipped))
+	if (r->backward)
 		return;
 	length = r->announced ? r->announced : history_predict(p->history, r);
 	if (length < a->span)
@@ -415,11 +435,9 @@ struct access_advice access_pattern_note_read(struct access_pattern *p,
 	assert(len && offset < p->length && len <= p->length - offset);
 	p->reads++;
 	p->history->reads++;
-	r = run_find(p, offset, len);
-	if (!r)
-		r = run_new(p, offset);
+	r = run_choose(p, offset, len);
 	run_add(p, r, offset, len);
-	history_record(p->history, r);
+	history_record(p, r);
 	a = run_advise(p, r, is_tensor);
 	a.whole = is_tensor && note_tensor_read(p, offset, len);
 	return a;

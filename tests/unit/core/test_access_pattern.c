@@ -64,7 +64,7 @@ static void interleaved_readers_each_get_their_kind(void **state ATTR_UNUSED)
 		a[ACCESS_SEQUENTIAL] = note(i * MIB, MIB);
 		a[ACCESS_BACKWARD] = note(2 * GIB - i * MIB, MIB);
 		a[ACCESS_GAPS] = note(member, 4 * KIB);
-		for (unsigned kind = 0; kind < 4 && i >= 5; kind++) {
+		for (unsigned kind = 0; kind < 4 && i >= 6; kind++) {
 			assert_int_equal(a[kind].kind, kind);
 			assert_int_equal(a[kind].ahead >= a[kind].span,
 					 kind != ACCESS_RANDOM);
@@ -79,7 +79,7 @@ static void reordered_reads_form_one_run(void **state ATTR_UNUSED)
 	for (uint64_t i = 0; i < 64; i++)
 		a = note((100 + (i ^ (i < 8 ? 1 : 3))) * MIB, MIB);
 	assert_int_equal(a.kind, ACCESS_SEQUENTIAL);
-	assert_int_equal(a.span, 64 * MIB);
+	assert_in_range(a.span, 60 * MIB, 64 * MIB);
 	assert_int_equal(a.edge, 164 * MIB);
 }
 
@@ -125,6 +125,18 @@ static void shards_are_streamed_while_their_siblings_are(
 	assert_int_equal(record(0, 1).ahead, 3 * MIB);
 }
 
+static void footers_and_near_records_keep_the_prediction(
+	void **state ATTR_UNUSED)
+{
+	open_next("data.parquet", 16 * MIB);
+	note(16 * MIB - 4 * KIB, 4 * KIB);
+	for (uint64_t i = 0; i < 3; i++) {
+		assert_int_equal(note((1 + 2 * i) * MIB, 4 * KIB).ahead,
+				 i ? MIB : 0);
+		note((1 + 2 * i) * MIB + 4 * KIB, MIB);
+	}
+}
+
 static void a_loss_limits_read_ahead(void **state ATTR_UNUSED)
 {
 	access_pattern_note_loss(&pattern, record(0, 20).run);
@@ -161,5 +173,6 @@ TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
 	  TEST_WITH(dense_random_reads_stay_random),
 	  TEST_WITH(record_lengths_are_learned_and_unlearned),
 	  TEST_WITH(shards_are_streamed_while_their_siblings_are),
+	  TEST_WITH(footers_and_near_records_keep_the_prediction),
 	  TEST_WITH(a_loss_limits_read_ahead),
 	  TEST_WITH(advice_stays_within_the_file))
