@@ -298,7 +298,10 @@ static void history_record(const struct access_pattern *p,
 static bool is_precedent(const struct access_sample *s,
 			 const struct access_run *r)
 {
-	return r->first_len + s->rest >= run_span(r) &&
+	/* Equal records differ in how they are aligned to pages. */
+	const uint64_t slack = least(run_span(r) / 16, HEADER_MAX / 2);
+
+	return r->first_len + s->rest >= run_span(r) - slack &&
 	       s->from_start == !r->start &&
 	       (s->read_at < r->history_at || s->rest == ENDLESS) &&
 	       s->first_len <= 2 * r->first_len &&
@@ -321,7 +324,7 @@ static uint64_t history_predict(const struct access_history *h,
 			sorted[at] = sorted[at - 1];
 		sorted[at] = s->rest;
 	}
-	return n ? r->first_len + sorted[(n - 1) / 2] : 0;
+	return n ? most(r->first_len + sorted[(n - 1) / 2], run_span(r)) : 0;
 }
 
 /* ---- advice ---- */

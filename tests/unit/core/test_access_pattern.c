@@ -109,7 +109,8 @@ static void record_lengths_are_learned_and_unlearned(void **state ATTR_UNUSED)
 	open_next("next", GIB);
 	assert_int_equal(record(900, 6).ahead, 6 * MIB);
 	assert_int_equal(note(906 * MIB, MIB).ahead, 0);
-	assert_true(note(907 * MIB, MIB).ahead >= 8 * MIB);
+	assert_int_equal(note(907 * MIB, 4 * KIB).ahead, 0);
+	assert_true(note(907 * MIB + 4 * KIB, MIB).ahead >= 8 * MIB);
 	for (uint64_t i = 3; i > 0; i--)
 		record(i * 100, 2);
 	assert_int_equal(record(700, 2).ahead, MIB);
