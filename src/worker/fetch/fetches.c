@@ -529,31 +529,11 @@ static bool is_standing_in(const struct fetch *fetch)
 	       !note_unreachable_home(fetcher, home);
 }
 
-void fetch_arrived(struct fetch *fetch)
+static void fetch_fill(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	struct store_file_state st;
-	enum outcome outcome;
 
-	fetch->state = FETCH_ARRIVED;
-	fetch->got = fetch->len;
-	fetch->complete = true;
-	accounting_note_arrival(fetch);
-	if (fetch->preload)
-		metric_add(METRIC_preloaded_bytes, fetch->len);
-	streams_note_arrival(fetch);
-	metric_observe_us(METRIC_fill_us,
-			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
-				  1000);
-	shares_done(&fetcher->fetches.shares, &fetch->share);
-	begin_queued(fetcher);
-	fetch_wake(fetch, false, 0, NULL);
-	fetcher->o.arrived(fetcher->o.owner, fetch);
-	outcome = fetch_outcome(fetch);
-	if (outcome != OUTCOME_CACHED) {
-		fetch_keep(fetch, outcome);
-		return;
-	}
 	if (!fetcher->fetches.filling)
 		fetcher->fetches.disk_ms = loop_now_ms(fetcher->loop);
 	fetcher->fetches.filling += fetch->len;
@@ -577,6 +557,59 @@ void fetch_arrived(struct fetch *fetch)
 		fetch->fill.spare_space_only &&
 		store_file_state(fetcher->store, fetch->file->id, &st) != 0;
 	store_fill(fetcher->store, &fetch->fill, on_filled);
+}
+
+void fetch_arrived(struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	enum outcome outcome;
+
+	fetch->state = FETCH_ARRIVED;
+	fetch->got = fetch->len;
+	fetch->complete = true;
+	accounting_note_arrival(fetch);
+	if (fetch->preload)
+		metric_add(METRIC_preloaded_bytes, fetch->len);
+	streams_note_arrival(fetch);
+	metric_observe_us(METRIC_fill_us,
+			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
+				  1000);
+	shares_done(&fetcher->fetches.shares, &fetch->share);
+	begin_queued(fetcher);
+	fetch_wake(fetch, false, 0, NULL);
+	fetcher->o.arrived(fetcher->o.owner, fetch);
+	outcome = fetch_outcome(fetch);
+	if (outcome != OUTCOME_CACHED) {
+		fetch_keep(fetch, outcome);
+		return;
+	}
+	fetch_fill(fetch);
+}
+
+static bool fetch_was_refused(const struct fetch *fetch)
+{
+	return fetch->outcome == OUTCOME_NOT_ADMITTED ||
+	       fetch->outcome == OUTCOME_NO_SPACE;
+}
+
+void fetch_note_delivery(struct fetch *fetch, size_t bytes)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	const uint64_t passes =
+		(fetch->use.bytes + fetch->len - 1) / fetch->len;
+
+	fetch->use.bytes += bytes;
+	if (!passes || fetch->use.bytes <= passes * fetch->len ||
+	    fetch->state != FETCH_KEPT || !fetch_was_refused(fetch) ||
+	    fetch_outcome(fetch) != OUTCOME_CACHED)
+		return;
+	fetcher->fetches.kept_bytes -= fetch->len;
+	loop_timer_stop(&fetch->forget);
+	list_remove(&fetch->queue);
+	list_push_back(&fetcher->fetches.active, &fetch->queue);
+	env_hold(fetcher->env);
+	fetch->state = FETCH_ARRIVED;
+	fetch_fill(fetch);
 }
 
 static void on_fill_retry(struct timer *t)
@@ -607,7 +640,8 @@ static void on_filled(struct store_req *req, ssize_t result)
 	}
 	fetcher->fetches.filling -= fetch->len;
 	fetcher->fetches.disk_ms = loop_now_ms(fetcher->loop);
-	accounting_note_fill(fetch);
+	if (!fetch_was_refused(fetch))
+		accounting_note_fill(fetch);
 	if (lacks_spare_space) { /* A load may still cache the range. */
 		fetch_keep(fetch, OUTCOME_NOT_HOME);
 		return;

@@ -169,6 +169,9 @@ void fetches_trim(struct fetcher *fetcher);
 bool fetch_is_read(const struct fetch *fetch);
 /* Returns whether a load job started the fetch and no client waits for it. */
 bool fetch_is_background(const struct fetch *fetch);
+/* Counts bytes that a reader has taken.  Each further pass over a refused range
+ * offers it to the store again, since the policy admits data that is reused. */
+void fetch_note_delivery(struct fetch *fetch, size_t bytes);
 /* Discards a fetch in FETCH_KEPT.  The next read fetches the range again. */
 void fetch_forget(struct fetch *fetch);
 

@@ -420,7 +420,7 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	fetch->use.read_ms = loop_now_ms(r->reads->loop);
 	note_source(r, fetch);
 	if (r->done == 0 && end == all && fetch_send_begin(fetch)) {
-		fetch->use.bytes += end - at;
+		fetch_note_delivery(fetch, end - at);
 		r->sending = fetch;
 		reader_answer(r, bytes);
 		return false;
@@ -428,7 +428,7 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	if (!r->buf.at && !reader_take_buffer(r, end == all))
 		return false;
 	memcpy(r->buf.at + r->done, bytes, end - at);
-	fetch->use.bytes += end - at;
+	fetch_note_delivery(fetch, end - at);
 	r->done += end - at;
 	return true;
 }
