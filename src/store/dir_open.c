@@ -318,10 +318,10 @@ void dir_close(struct dir *d)
 	release_chore(d->measurer);
 	release_chore(d->saver);
 	scrub_close(d);
-	recency_close(d);
 	/* What nobody has checked is not to be trusted by the next either. */
 	index_close(d, d->service != OUT_OF_SERVICE &&
 			       (d->sound || !d->n_unverified));
+	recency_close(d);
 	free_entries(d);
 	map_close(&d->origins);
 	d->evictor->ops->destroy(d->evictor);

@@ -98,7 +98,7 @@ int __wrap_unlinkat(int dir, const char *path, int flags)
 int __wrap_renameat(int from_dir, const char *from, int to_dir, const char *to)
 {
 	die_if_last();
-	if (counting)
+	if (counting && strcmp(to, "index") == 0)
 		shared->rename = shared->calls;
 	return __real_renameat(from_dir, from, to_dir, to);
 }
