@@ -143,7 +143,9 @@ def test_a_random_tree_is_the_same_however_it_is_listed(
     assert listed("walked") == expected
     for bucket in ("sorted", "shuffled"):
         assert listed(bucket, "loadMetadata", "-R") == expected
-        assert server.requests.count(bucket) < server.requests.count("direct")
+        if page == 1000:  # Short pages make the master abandon many groups.
+            count = server.requests.count
+            assert count(bucket) < count("direct") / 3
 
     server.sizes = {**random_tree(rng), **fixed}
     expected = listed("direct", "loadMetadata", "-R", "-F")

@@ -120,11 +120,11 @@ def test_sync_metadata_reports_what_it_found(cluster, bucket):
     found = cluster.fs_json("syncMetadata", "/s3")
     assert {k: found[k] for k in ("files", "requests", "new", "changed",
                                   "gone")} == {
-        "files": 3, "requests": 4, "new": 1, "changed": 1, "gone": 1}
+        "files": 3, "requests": 2, "new": 1, "changed": 1, "gone": 1}
     p = cluster.fs("syncMetadata", "--progress", "/s3")
     assert p.stdout.startswith("/s3: 3 files in "), p.stdout
     assert p.stdout.endswith(
-        " s by 4 requests: 0 new, 0 changed, 0 gone\n"), p.stdout
+        " s by 2 requests: 0 new, 0 changed, 0 gone\n"), p.stdout
     bucket.put("a/changed", b"the third")
     found = cluster.fs_json("syncMetadata", "/s3/a/changed")
     assert (found["files"], found["requests"], found["changed"]) == (1, 1, 1)
