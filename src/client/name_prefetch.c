@@ -109,6 +109,7 @@ static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 			   .id = d->id,
 			   .after = d->after,
 			   .entries = CLIENT_ENTRIES_KNOWN,
+			   .transient_dirs = true,
 			   .session = p->o.session,
 		   }),
 		   on_page);

@@ -78,6 +78,7 @@ static void begin_paging(struct engine_job *job)
 		.after_name = l->n ? l->at[l->n - 1].name : NULL,
 		.entries = p->refresh ? CLIENT_ENTRIES_REFRESHED
 				      : CLIENT_ENTRIES_ALL,
+		.transient_dirs = true,
 	};
 
 	client_run(job->engine->client, &p->call, client_list(&page), on_page);

@@ -39,6 +39,10 @@ struct entry {
 	uint64_t id; /* of this name, and the offset after it */
 	char *name;
 	struct attr attr; /* without the bytes of version and target */
+	/* The leader may forget this directory.  Neither the kernel nor the
+	 * name cache gets its id, so its first use is a lookup at the leader.
+	 */
+	bool transient;
 };
 
 /* A listing that the kernel keeps, or is putting together. */
@@ -264,8 +268,8 @@ static void answer_from(struct request *r, struct dir *d, size_t at)
 	o.buf = buffer_get(r->size);
 	if (!dots || put_dots(&o, d)) {
 		for (; at < d->n; at++)
-			if (!put(&o, d->at[at].name, &d->at[at].attr, true,
-				 d->at[at].id))
+			if (!put(&o, d->at[at].name, &d->at[at].attr,
+				 !d->at[at].transient, d->at[at].id))
 				break;
 		d->next = at;
 	}
@@ -321,7 +325,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		 uint64_t after)
 {
 	size_t i, names = 0;
-	bool renamable = false;
+	bool renamable = false, all_cached = !after && !p->more;
 	char *name;
 
 	d->stamp = leases_stamp(fs->leases, p->id, p->leased, p->change != 0);
@@ -335,17 +339,22 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		const struct dirent *e = &p->entries.at[i];
 
 		d->at[i] = (struct entry){ e->cursor ? e->cursor : e->attr.id,
-					   name, e->attr };
+					   name, e->attr,
+					   p->transient_dirs &&
+						   S_ISDIR(e->attr.mode) };
 		renamable |= (e->attr.flags & ATTR_WRITABLE) != 0;
 		d->at[i].attr.version.ptr = NULL;
 		d->at[i].attr.target.ptr = NULL;
-		names_put(&fs->names, p->id, e->name.ptr, e->name.len, &e->attr,
-			  d->stamp);
+		if (d->at[i].transient)
+			all_cached = false;
+		else
+			names_put(&fs->names, p->id, e->name.ptr, e->name.len,
+				  &e->attr, d->stamp);
 		memcpy(name, e->name.ptr, e->name.len);
 		name += e->name.len;
 		*name++ = '\0';
 	}
-	if (fs->o.writable && !after && !p->more)
+	if (fs->o.writable && all_cached)
 		name_cache_note_listing(fs, p->id, d->stamp);
 	d->n = p->entries.n;
 	d->next = 0;
@@ -389,6 +398,7 @@ static void readdir_ask(struct request *r)
 				.after_name = name_before(r),
 				.session = r->fs->o.lease_session,
 				.writer = r->fs->o.writable,
+				.transient_dirs = true,
 			}));
 }
 

@@ -76,7 +76,7 @@ struct deferred_call {
 
 /*
  * Call before a reply gives out the ids of entries of `dir`.  `by_id`: the
- * client keeps the ids of directories.  Records the use, and returns true if
+ * client keeps the id of `dir` itself.  Records the use, and returns true if
  * the call has to wait.  Its handler is then run again.
  */
 bool forgetter_defers(struct forgetter *f, uint64_t dir, bool by_id,

@@ -155,7 +155,7 @@ bool needed_directory(const struct needed *n, const struct inode_view *dir)
 	return true;
 }
 
-/* A round of the background sync keeps its place by the id of a directory. */
+/* A round of the background sync may be about to list a complete directory. */
 static bool needed_subdirectory(const struct needed *n,
 				const struct inode_view *v)
 {
@@ -163,9 +163,10 @@ static bool needed_subdirectory(const struct needed *n,
 	const uint64_t sync_ms = freshness_interval(n->loader, v->mount);
 
 	return !last_use_has(use, v->parent, USE_WAS_EMPTY) ||
-	       last_use_has(use, v->parent, USE_BY_ID) ||
+	       last_use_has(use, v->parent, USE_SUBDIRS_BY_ID) ||
 	       last_use_has(use, v->id, USE_BY_ID) ||
-	       needed_is_busy(n, v->id) || (sync_ms && sync_ms != SYNC_NEVER);
+	       needed_is_busy(n, v->id) ||
+	       (v->complete_ms && sync_ms && sync_ms != SYNC_NEVER);
 }
 
 bool needed_entry(const struct needed *n, const struct inode_view *v)

@@ -12,8 +12,9 @@
  *   being listed;
  * - all entries below the paths of a running job, or below the root of a
  *   mountpoint with -o dataset;
- * - a directory whose id a mountpoint may have seen.  A kernel does not tell
- *   whether it uses a directory as a working directory or in a bind mount.
+ * - a directory whose id a kernel may have got, by a lookup or from a page
+ *   without `transient_dirs`.  A kernel does not tell whether it uses a
+ *   directory as a working directory or in a bind mount.
  *
  * Leases are not considered here, because they can be recalled.  Runs on the
  * master's loop.

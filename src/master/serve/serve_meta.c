@@ -207,6 +207,10 @@ static void reply_lookup(struct term *t, struct rpc_call *call,
 		.leased = lease_on_entry(t, req->session, v),
 	};
 
+	if (S_ISDIR(v->mode))
+		last_use_set(&t->loader.use, v->id, USE_BY_ID);
+	if (req->next && !req->session)
+		last_use_set(&t->loader.use, v->parent, USE_SUBDIRS_BY_ID);
 	reply.next.at = names;
 	reply.next.n = names_behind(t, req, v, names);
 	if (reply.next.n && req->refer &&
@@ -570,6 +574,10 @@ static void reply_list(struct term *t, struct rpc_call *call,
 				  : change_of(t, dir->id),
 		.leased = lease_on(t, req->session, dir->id, cover_of(req)),
 		.rename_position = rename_log_now(tree(t)).read,
+		.transient_dirs =
+			req->transient_dirs && dir->mount &&
+			memory_limit_reached(&t->loader.memory,
+					     MEMORY_TRANSIENT_DIRECTORIES),
 	};
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];
@@ -579,6 +587,8 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	size_t n = 0, bytes = 0;
 	int rv = page_first(tree(t), dir->id, req->after, req->after_name, &v);
 
+	if ((req->id || req->session) && !reply.transient_dirs)
+		last_use_set(&t->loader.use, dir->id, USE_SUBDIRS_BY_ID);
 	if (!rv && req->refer && !req->with_rules)
 		reply.referral = page_refer(t, call, dir, v.id);
 	if (reply.referral.member) {

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "base/path.h"
+#include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/serve.h"
 
@@ -195,6 +196,7 @@ static void learn_root(struct mount_op *op)
 
 	if (namespace_mount(tree(op->term), op->reply.id, &v))
 		return;
+	loader_note_loading(&op->term->loader, v.root);
 	r.learn.dir = v.root;
 	for (at = 0; at < op->root.n; at += n) {
 		n = op->root.n - at;

@@ -1,6 +1,8 @@
 """A bucket with more names than the master has memory for."""
 
+import contextlib
 import os
+import pathlib
 import subprocess
 
 import pytest
@@ -68,6 +70,30 @@ def test_find_completes_within_the_limit(cluster, pages, n, suffix, fitting):
     finally:
         os.close(idle)
         os.close(unread)
+
+
+def test_directories_that_were_only_listed_are_forgotten(cluster):
+    local = pathlib.Path(cluster.dir, "local")
+    names = ["%03d%s" % (i, SUFFIX) for i in range(A_DIR)]
+    for name in names:
+        (local / name).mkdir(parents=True)
+        (local / name / "label").touch()
+    cluster.start("--set", "master.memory-limit=%d" % LIMIT)
+    with contextlib.ExitStack() as stack:
+        held = []
+        for day in range(38):
+            cluster.fs("mount", "/%d" % day, "file://%s" % local)
+            top = cluster.at(str(day))
+            assert sorted(os.listdir(top)) == names
+            # The mountpoint learns as little of this as of a chdir.
+            held.append(os.open(os.path.join(top, names[0]), os.O_PATH))
+            stack.callback(os.close, held[-1])
+        assert number(cluster, "namespace_forgotten") >= A_DIR - 1
+        for day, fd in enumerate(held):
+            assert os.stat("label", dir_fd=fd).st_size == 0
+            used, unused = (cluster.at("%d/%s" % (day, n)) for n in names[:2])
+            assert os.path.samestat(os.fstat(fd), os.stat(used))
+            assert os.stat(unused + "/label").st_size == 0
 
 
 def test_a_refusal_names_its_fix(cluster, pages):

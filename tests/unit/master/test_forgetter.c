@@ -265,7 +265,8 @@ static void a_walk_misses_nothing_that_is_being_forgotten(
 
 static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
 {
-	enum { TOPS = 70 };
+	enum { TOPS = 70, EARLY = 0, OLD_CLIENT = 20, TRANSIENT };
+	uint64_t dir, used;
 	char path[256];
 
 	for (int i = 0; i < TOPS * FILES; i++) {
@@ -275,11 +276,39 @@ static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
 	}
 	start_limited(true);
 	assert_int_equal(walk(0, 2), 0);
-	assert_int_equal(CALL(list, .id = id_of("/m/00000")), 0);
-	assert_int_equal(walk(2, TOPS), 0);
-	assert_int_equal(known_files(0), FILES);
+	assert_int_equal(CALL(list, .id = id_of(dir_path(EARLY)),
+			      .transient_dirs = true),
+			 0);
+	assert_int_equal(walk(2, TRANSIENT + 1), 0);
+	assert_int_equal(CALL(list, .id = id_of(dir_path(OLD_CLIENT))), 0);
+	dir = id_of(dir_path(TRANSIENT));
+	used = id_of("/m/00021/0007" END);
+	assert_int_equal(CALL(list, .id = dir, .transient_dirs = true), 0);
+	assert_int_equal(CALL(lookup, .parent = dir, .name = bytes("0007" END)),
+			 0);
+
+	assert_int_equal(walk(TRANSIENT + 1, TOPS), 0);
+	term()->loader.memory.target =
+		0; /* so that the order does not matter */
+	sim_run(f.loop, 3 * NEEDED_IDLE_MS);
+	assert_int_equal(known_files(EARLY), FILES);
+	assert_int_equal(known_files(OLD_CLIENT), FILES);
+	assert_int_equal(known_files(TRANSIENT), 1);
+	assert_int_equal(getattr(used), 0);
 	assert_int_equal(known_files(1), 0);
 	assert_int_equal(stat_path("/m/00001/0007" END "/f", false), 0);
+}
+
+/* The mount itself learns the first page of a bucket. */
+static void directories_go_from_the_root_of_a_bucket(void **state ATTR_UNUSED)
+{
+	put_tree(3, 1);
+	fake_ufs_set_distant(f.bucket);
+	start_limited(true);
+	term()->loader.memory.target = 0;
+	assert_int_equal(list("/m"), 0);
+	sim_run(f.loop, 2 * NEEDED_WARM_UP_MS);
+	assert_int_equal(id_of(dir_path(0)), 0);
 }
 
 static void on_recorded(struct journal_req *req ATTR_UNUSED,
@@ -506,6 +535,7 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(no_id_is_given_out_while_it_is_being_forgotten),
 	  TEST_WITH(a_walk_misses_nothing_that_is_being_forgotten),
 	  TEST_WITH(directories_go_if_no_client_has_their_ids),
+	  TEST_WITH(directories_go_from_the_root_of_a_bucket),
 	  TEST_WITH(what_an_absent_worker_may_cache_stays),
 	  TEST_WITH(a_refusal_names_an_absent_worker_as_its_cause),
 	  TEST_WITH(an_absent_worker_is_given_up_after_an_hour),

@@ -29,6 +29,7 @@ static uint32_t list_by(unsigned i, const char *path)
 	assert_int_equal(namespace_find(ns, path, strlen(path), &v, &rest), 0);
 	listing.done = false;
 	last_use_set(&master(i)->term->loader.use, v.id, USE_BY_ID);
+	last_use_set(&master(i)->term->loader.use, v.id, USE_SUBDIRS_BY_ID);
 	loader_list(&master(i)->term->loader, v.id, false, &listing.wait,
 		    on_listed);
 	for (int ms = 0; !listing.done; ms += 10) {
