@@ -426,3 +426,57 @@ bool listing_policy_is_direct(const struct listing_policy *p, uint64_t dir)
 {
 	return dir_peek(p, dir)->direct;
 }
+
+/* ---- missing names ---- */
+
+enum {
+	CHECK_PAGE_MS = 20,         /* the least that a full page takes */
+	CHECK_ESTIMATE_MS = 600000, /* for which an estimate of pages holds */
+};
+
+/* Counts a miss, and returns the requests that a check is expected to save. */
+static unsigned miss_account_add(struct miss_account *a, uint64_t ttl_ms,
+				 uint64_t now_ms)
+{
+	if (now_ms - a->checked_ms >= CHECK_ESTIMATE_MS)
+		a->pages = 0;
+	if (!a->misses || now_ms - a->since_ms >= ttl_ms) {
+		a->since_ms = now_ms;
+		a->misses = 0;
+	}
+	a->misses++;
+	return a->misses > a->saved ? a->misses : a->saved;
+}
+
+/* The smallest tree that is worth a check goes before the directory. */
+struct miss_plan listing_policy_miss(const struct miss_level *levels, size_t n,
+				     uint64_t ttl_ms, uint64_t now_ms)
+{
+	struct miss_plan plan = { 0 };
+	unsigned pages = 1; /* no level is smaller than the one below it */
+
+	for (size_t i = 0; i < n; i++) {
+		struct miss_account *a = levels[i].account;
+		const unsigned worth = miss_account_add(a, ttl_ms, now_ms);
+		const unsigned known =
+			(levels[i].names + LISTING_PAGE - 1) / LISTING_PAGE;
+
+		if (pages < known)
+			pages = known;
+		if (pages < a->pages)
+			pages = a->pages;
+		if (!plan.level && worth >= (i ? 2 * pages : pages) &&
+		    pages <= ttl_ms / 2 / CHECK_PAGE_MS)
+			plan = (struct miss_plan){ i, 2 * pages };
+	}
+	return plan;
+}
+
+/* Each failure at least doubles the price of the next attempt. */
+void listing_policy_checked(struct miss_account *a, unsigned pages,
+			    bool complete, uint64_t now_ms)
+{
+	if (!complete)
+		pages = 2 * (pages > a->pages ? pages : a->pages);
+	*a = (struct miss_account){ .pages = pages, .checked_ms = now_ms };
+}

@@ -54,6 +54,7 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	negative_init(&l->written, o->negative_ttl_ms);
 	negative_init(&l->assumed, ASSUMED_MS);
 	negative_init(&l->unreached, TRUSTED_MS);
+	absence_init(&l->absence);
 	hidden_init(&l->hidden);
 	moving_init(&l->moving);
 	outages_init(&l->outages);
@@ -77,7 +78,7 @@ bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
 	       l->moving.ops.used == 0 && l->outages.hedges == 0 &&
-	       list_empty(&l->groups.running) &&
+	       list_empty(&l->groups.running) && !l->absence.running &&
 	       list_empty(&l->hidden.poll.link);
 }
 
@@ -105,6 +106,7 @@ void loader_close(struct loader *l)
 	negative_close(&l->written);
 	negative_close(&l->assumed);
 	negative_close(&l->unreached);
+	absence_close(&l->absence);
 	moving_release(&l->moving);
 	outages_close(&l->outages);
 	listing_policy_close(&l->policy);
@@ -492,6 +494,14 @@ static bool is_trusted(const struct loader *l, const struct inode_view *dir)
 			     loop_now_ms(l->o.loop)));
 }
 
+/* Only writers need a complete directory to be listed again. */
+static bool needs_listing(const struct loader *l, const struct inode_view *dir)
+{
+	return !dir->complete_ms ||
+	       (!is_trusted(l, dir) && negative_has(&l->written, dir->id, "", 0,
+						    loop_now_ms(l->o.loop)));
+}
+
 /* A directory in which one name after the other is asked for is listed; not for
  * one that is looked at again. */
 static void note_interest(struct loader *l, uint64_t dir, const void *name,
@@ -500,7 +510,8 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 	struct inode_view v, child;
 	unsigned pages;
 
-	if (namespace_get(tree(l), dir, &v) || !v.mount || is_trusted(l, &v) ||
+	if (namespace_get(tree(l), dir, &v) || !v.mount ||
+	    !needs_listing(l, &v) ||
 	    !namespace_child(tree(l), dir, name, len, &child))
 		return;
 	pages = listing_policy_lookup(&l->policy, dir, loop_now_ms(l->o.loop));
@@ -542,6 +553,17 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	return false;
 }
 
+/* The lookups of writers lead to a listing that they can trust for longer. */
+void loader_find(struct loader *l, const struct inode_view *dir,
+		 schema_bytes name, struct loader_wait *w,
+		 void (*done)(struct loader_wait *w, int code,
+			      const struct err *err))
+{
+	w->done = done;
+	if (needs_listing(l, dir) || !absence_await(l, dir, name, w))
+		loader_stat(l, dir->id, name.ptr, name.len, false, w, done);
+}
+
 bool loader_note_used(struct loader *l, const struct inode_view *v)
 {
 	return last_use_note(&l->use, S_ISDIR(v->mode) ? v->id : v->parent);
@@ -554,6 +576,7 @@ void loader_note_written(struct loader *l, uint64_t dir)
 
 void loader_forget_absent(struct loader *l)
 {
+	absence_forget(&l->absence);
 	negative_close(&l->negative);
 	negative_init(&l->negative, l->o.negative_ttl_ms);
 }
@@ -594,5 +617,6 @@ bool loader_absent(struct loader *l, const struct inode_view *dir,
 		return true;
 	return negative_has(&l->negative, dir->id, name, len,
 			    loop_now_ms(l->o.loop)) ||
+	       absence_is_known(l, dir, (schema_bytes){ name, len }) ||
 	       assume_absent(l, dir, name, len);
 }

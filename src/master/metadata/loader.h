@@ -10,6 +10,7 @@
 #pragma once
 
 #include "master/journal/journal.h"
+#include "master/metadata/absence.h"
 #include "master/metadata/freshness.h"
 #include "master/metadata/hidden.h"
 #include "master/metadata/last_use.h"
@@ -39,6 +40,7 @@ struct loader {
 	struct map listings; /* by directory */
 	struct map stats;    /* by hash of directory and name */
 	struct negative negative;
+	struct absence absence;
 	/* Directories that got a name through us within the negative TTL, and
 	 * names that were taken to be absent from these without asking. */
 	struct negative written, assumed;
@@ -106,6 +108,13 @@ void loader_list_bulk(struct loader *l, uint64_t dir, bool fresh,
  * waits for it to end and joins the next one. */
 bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 		 bool fresh, struct loader_wait *w,
+		 void (*done)(struct loader_wait *w, int code,
+			      const struct err *err));
+
+/* Like loader_stat(), for a name that is neither known nor loader_absent().
+ * A result of -ENOENT may be as old as the negative TTL. */
+void loader_find(struct loader *l, const struct inode_view *dir,
+		 schema_bytes name, struct loader_wait *w,
 		 void (*done)(struct loader_wait *w, int code,
 			      const struct err *err));
 

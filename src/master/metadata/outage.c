@@ -312,8 +312,7 @@ void outage_stat(struct loader *l, const struct inode_view *dir,
 	w->done = done;
 	q = outage_begin(l, dir, name, w);
 	if (q)
-		loader_stat(l, dir->id, name.ptr, name.len, false, &q->wait,
-			    on_loader_done);
+		loader_find(l, dir, name, &q->wait, on_loader_done);
 }
 
 void outage_list(struct loader *l, const struct inode_view *dir,

@@ -46,7 +46,7 @@ bool outage_keeps_failing(struct loader *l, uint32_t mount);
 bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
 			   enum write_type type);
 
-/* Like loader_stat() and loader_list(), but the result may also be
+/* Like loader_find() and loader_list(), but the result may also be
  * OUTAGE_UNCHECKED.  `done` may be called before they return. */
 void outage_stat(struct loader *l, const struct inode_view *dir,
 		 schema_bytes name, struct loader_wait *w,

@@ -106,9 +106,13 @@ static void resolve_step(struct resolve *r)
 		outage_stat(r->loader, &r->at,
 			    (schema_bytes){ r->path + rest, n }, &r->wait,
 			    on_name);
-	else
-		loader_stat(r->loader, r->at.id, r->path + rest, n, fresh,
+	else if (fresh)
+		loader_stat(r->loader, r->at.id, r->path + rest, n, true,
 			    &r->wait, on_name);
+	else
+		loader_find(r->loader, &r->at,
+			    (schema_bytes){ r->path + rest, n }, &r->wait,
+			    on_name);
 }
 
 static void on_start(struct task *t)

@@ -342,8 +342,8 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		outage_stat(&t->loader, &dir, req->name, &op->wait,
 			    on_looked_up);
 	else
-		loader_stat(&t->loader, req->parent, req->name.ptr,
-			    req->name.len, false, &op->wait, on_looked_up);
+		loader_find(&t->loader, &dir, req->name, &op->wait,
+			    on_looked_up);
 }
 
 void serve_getattr(void *role, struct rpc_call *call, const void *request)

@@ -133,6 +133,31 @@ def test_an_unknown_name_is_asked_for_once_a_negative_ttl(cluster, bucket,
     acached.wait_for("the new name", lambda: os.path.exists(path), 10, 0.1)
 
 
+@pytest.mark.parametrize("separator", [".", "/"], ids=["flat", "nested"])
+def test_the_missing_chunks_of_an_array_share_listings(cluster, bucket,
+                                                       separator):
+    def chunk(i):
+        return "array/" + separator.join("%03o" % i)
+
+    stored = range(0, 256, 8)
+    for i in stored:
+        bucket.put(chunk(i), b"x")
+    cluster.start("--set", "master.negative-ttl=1s")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.fs("ls", "-R", "/s3")
+    bucket.put(chunk(255), b"x")
+    acached.wait_for("the listings to expire",
+                     lambda: os.path.exists(cluster.at("s3/" + chunk(255))),
+                     10, 0.1)
+    bucket.proxy.reset()
+    started = time.monotonic()
+    assert [i for i in range(255)
+            if os.path.exists(cluster.at("s3/" + chunk(i)))] == list(stored)
+    ttls = 1 + (time.monotonic() - started) // 1
+    asked = bucket.proxy.counts()["requests"]
+    assert sum(asked.values()) <= 4 * ttls, asked
+
+
 def test_what_is_cached_is_served_when_s3_is_away_at_a_restart(serve):
     served = serve()
     served.read_all("--listing")

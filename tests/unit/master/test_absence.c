@@ -1,0 +1,225 @@
+/* What missing names cost, and when a new name is seen. */
+#include "master_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "core/policy/listing_policy.h"
+#include "master/state/state.h"
+
+enum { TTL_MS = 5000, CROWD = 50 };
+
+static uint64_t counted;
+
+/* Since the last call. */
+static uint64_t requests(void)
+{
+	const uint64_t before = counted;
+
+	counted = n_lists() + n_stats();
+	return counted - before;
+}
+
+static uint64_t commands(void)
+{
+	struct namespace_totals totals;
+
+	namespace_totals(journal_namespace(f.master.master->journal), &totals);
+	return totals.change;
+}
+
+/* Lists /m/c/DIR/FILE, and lets the listings expire. */
+static void prepare(int dirs, int files)
+{
+	char path[64];
+
+	for (int i = 0; i < dirs * files; i++) {
+		snprintf(path, sizeof(path), "c/%d/%05d", i / files, i % files);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	assert_int_equal(mount("/m"), 0);
+	for (int i = 0; i < dirs; i++) {
+		snprintf(path, sizeof(path), "/m/c/%d", i);
+		assert_int_equal(list(path), 0);
+	}
+	sim_run(f.loop, 2 * TTL_MS);
+	requests();
+}
+
+static void prepare_bucket(int dirs, int files)
+{
+	fake_ufs_set_recursive(f.bucket);
+	prepare(dirs, files);
+}
+
+static void on_missed(struct rpc_pending *p ATTR_UNUSED, int code,
+		      const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, -ENOENT);
+	f.calls++;
+}
+
+/* Looks up `n` missing names, spread over `dirs`, and `width` at a time. */
+static void miss(int n, int dirs, int width)
+{
+	struct rpc_pending calls[CROWD];
+	char path[64];
+
+	f.calls = 0;
+	for (int i = 0; i < n; i++) {
+		snprintf(path, sizeof(path), "/m/c/%d/no%d", i % dirs, i);
+		calls[i % width] = (struct rpc_pending){ 0 };
+		rpc_call(f.client, RPC_MASTER_METHOD(stat), &calls[i % width],
+			 &(struct stat_request){ .path = bytes(path) },
+			 on_missed);
+		for (int ms = 0; (i + 1) % width == 0 && f.calls <= i; ms++) {
+			assert_true(ms < TTL_MS);
+			sim_run(f.loop, 1);
+		}
+	}
+}
+
+static void misses_share_one_listing(void **state ATTR_UNUSED)
+{
+	prepare_bucket(1, 50);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = 30, .max_ms = 30 });
+	miss(150, 1, 1);
+	assert_int_equal(requests(), 1);
+	sim_run(f.loop, TTL_MS);
+	miss(150, 1, CROWD);
+	assert_int_equal(requests(), 1);
+}
+
+static void a_check_changes_no_known_entry(void **state ATTR_UNUSED)
+{
+	uint64_t before;
+
+	prepare_bucket(1, 3);
+	fake_ufs_remove(f.bucket, "c/0/00000");
+	fake_ufs_put(f.bucket, "c/0/00001", 2);
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	before = commands();
+	miss(10, 1, 1);
+	assert_int_equal(requests(), 1);
+	assert_int_equal(commands(), before);
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+}
+
+/* Neither a slow reply nor a late miss extends the TTL. */
+static void a_new_name_is_seen_within_the_negative_ttl(void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	prepare_bucket(1, 3);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = 800 });
+	began_ms = loop_now_ms(f.loop);
+	miss(1, 1, 1);
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	sim_run(f.loop, TTL_MS / 2);
+	assert_int_equal(stat_path("/m/c/0/new", false), -ENOENT);
+	sim_run(f.loop, began_ms + TTL_MS + 20 - loop_now_ms(f.loop));
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+
+	fake_ufs_put(f.bucket, "c/0/newer", 1);
+	assert_int_equal(stat_path("/m/c/0/newer", true), 0);
+}
+
+static void small_directories_are_checked_as_a_tree(void **state ATTR_UNUSED)
+{
+	prepare_bucket(40, 2);
+	fake_ufs_put(f.bucket, "c/7/new", 1);
+	fake_ufs_put(f.bucket, "c/8/new/deep/file", 1);
+	miss(200, 40, 1);
+	assert_int_equal(requests(), 2);
+	assert_int_equal(stat_path("/m/c/7/new", false), 0);
+	assert_int_equal(stat_path("/m/c/8/new/deep/file", false), 0);
+	sim_run(f.loop, 2 * TTL_MS);
+	requests();
+	miss(200, 40, CROWD);
+	assert_int_equal(requests(), 1);
+}
+
+static void a_tree_that_is_too_large_is_given_up(void **state ATTR_UNUSED)
+{
+	prepare_bucket(5, 900);
+	miss(100, 3, CROWD);
+	assert_int_equal(requests(), 3 + 2);
+	sim_run(f.loop, TTL_MS);
+	miss(100, 3, CROWD);
+	assert_int_equal(requests(), 3);
+}
+
+static void misses_pay_for_a_large_directory(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+
+	prepare_bucket(1, 4500);
+	lists = n_lists();
+	for (int i = 0; i < 3; i++) {
+		miss(4, 1, 1);
+		sim_run(f.loop, TTL_MS);
+	}
+	assert_int_equal(n_lists(), lists);
+	requests();
+	miss(100, 1, 1);
+	assert_int_equal(requests(), 4 + 5);
+	sim_run(f.loop, TTL_MS);
+	for (int i = 0; i < 20; i++)
+		miss(1, 1, 1);
+	assert_int_equal(requests(), 5);
+	sim_run(f.loop, TTL_MS); /* Polling one name has earned no check. */
+	miss(1, 1, 1);
+	assert_int_equal(requests(), 1);
+}
+
+static void no_check_starts_that_would_outlast_the_ttl(void **state ATTR_UNUSED)
+{
+	struct miss_account accounts[2] = { 0 };
+	const struct miss_level levels[] = { { &accounts[0], 1000000 },
+					     { &accounts[1], 1 } };
+
+	for (int i = 0; i < 10000; i++)
+		assert_int_equal(
+			listing_policy_miss(levels, 2, TTL_MS, 1).pages, 0);
+	assert_int_not_equal(listing_policy_miss(levels, 1, 3600000, 1).pages,
+			     0);
+}
+
+static void a_failed_check_proves_nothing(void **state ATTR_UNUSED)
+{
+	prepare_bucket(1, 3);
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+	assert_int_equal(requests(), 2);
+}
+
+/* The master also stops while the check is running. */
+static void lookups_do_not_wait_for_a_stalled_check(void **state ATTR_UNUSED)
+{
+	prepare_bucket(1, 3);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = TTL_MS + 100 });
+	miss(3, 1, 1);
+	assert_int_equal(requests(), 1 + 3);
+}
+
+static void only_object_stores_are_checked(void **state ATTR_UNUSED)
+{
+	prepare(1, 3);
+	miss(10, 1, 1);
+	assert_int_equal(requests(), 10);
+}
+
+TEST_MAIN(TEST_WITH(misses_share_one_listing),
+	  TEST_WITH(a_check_changes_no_known_entry),
+	  TEST_WITH(a_new_name_is_seen_within_the_negative_ttl),
+	  TEST_WITH(small_directories_are_checked_as_a_tree),
+	  TEST_WITH(a_tree_that_is_too_large_is_given_up),
+	  TEST_WITH(misses_pay_for_a_large_directory),
+	  TEST_WITH(no_check_starts_that_would_outlast_the_ttl),
+	  TEST_WITH(a_failed_check_proves_nothing),
+	  TEST_WITH(lookups_do_not_wait_for_a_stalled_check),
+	  TEST_WITH(only_object_stores_are_checked))
