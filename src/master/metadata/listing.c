@@ -383,11 +383,21 @@ static void on_task(struct task *t)
 	listing_step(g);
 }
 
+/* A walk needs the siblings next, so they should not be forgotten. */
+static void listing_keep_siblings(struct listing *g)
+{
+	struct inode_view v;
+
+	if (!namespace_get(tree(g), g->dir, &v))
+		last_use_note(&g->l->use, v.parent);
+}
+
 static void on_memory_retry(struct timer *t)
 {
 	struct listing *g = container_of(t, struct listing, memory_retry);
 
 	g->posted = false;
+	listing_keep_siblings(g);
 	listing_step(g);
 }
 
@@ -506,8 +516,10 @@ static void listing_open(struct listing *g)
 
 	g->known = namespace_get(tree(g), g->dir, &v) == 0 && v.complete_ms &&
 		   !last_use_has(&l->use, g->dir, USE_FORGETTING);
-	if (!g->known)
+	if (!g->known) {
 		loader_note_loading(l, g->dir);
+		listing_keep_siblings(g);
+	}
 	g->begun = g->asked = ++l->n_asked;
 }
 
