@@ -75,6 +75,7 @@ static struct preload_node *node_new(struct preload_policy *p,
 	if (parent) {
 		list_push_back(&parent->children, &node->sibling);
 		parent->since_new_child = 0;
+		parent->missed_children++;
 	}
 	map_put(&p->nodes, id, node);
 	return node;

@@ -38,6 +38,7 @@ struct preload_node {
 	uint64_t id;
 	struct preload_node *parent; /* or NULL */
 	uint64_t misses;
+	uint64_t missed_children;
 	uint64_t missed_bytes; /* distinct bytes read in files that missed */
 	uint64_t hit_bytes;    /* and in preloaded files */
 	uint64_t first_ms, last_ms;

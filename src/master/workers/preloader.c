@@ -51,7 +51,7 @@ enum {
 };
 
 enum preload_state {
-	PRELOAD_SETTLING, /* waits for the reports of the other workers */
+	PRELOAD_SETTLING, /* waits for other reports, and the root's listing */
 	PRELOAD_SURVEYING,
 	PRELOAD_LOADING,
 	PRELOAD_FINISHING, /* waits for its last pieces */
@@ -151,14 +151,6 @@ static void preload_end(struct preload *l)
 	preload_wake(l);
 }
 
-static void on_settled(struct timer *t)
-{
-	struct preload *l = container_of(t, struct preload, timer);
-
-	l->state = PRELOAD_SURVEYING;
-	preload_wake(l);
-}
-
 /* The walks. */
 
 static struct read_access read_access_of(const struct preloader *p,
@@ -192,17 +184,24 @@ static bool preload_covers(const struct preload *l, const struct inode_view *v)
 		preload_may_read(l, v));
 }
 
-/* A directory with many misses may be huge, and a walk would list all of it.
- * Lookups have it listed in proportion to their number. */
+/* A directory in which many names were read may be huge, and a walk would list
+ * all of it.  Lookups have it listed in proportion to their number. */
+static bool awaits_listing(const struct preloader *p, uint64_t dir)
+{
+	const struct preload_node *node = preload_find(&p->policy, dir);
+	struct inode_view v;
+
+	return node && node->missed_children >= PRELOAD_MISSES / 2 &&
+	       !namespace_get(tree(p), dir, &v) && !v.complete_ms;
+}
+
 static bool preload_may_enter(struct tree_walk *w, const struct inode_view *dir)
 {
 	struct preload *l = container_of(w, struct preload, walk);
-	const struct preload_node *node =
-		preload_find(&l->preloader->policy, dir->id);
 
 	if (!l->node || !preload_covers(l, dir))
 		return false;
-	if (dir->complete_ms || !node || node->misses < PRELOAD_MISSES / 2)
+	if (!awaits_listing(l->preloader, dir->id))
 		return true;
 	l->is_size_unknown = true;
 	return false;
@@ -246,6 +245,27 @@ static bool preload_wants(const struct preload *l, const struct inode_view *v)
 	       !v->staged.draft && preload_covers(l, v) &&
 	       !namespace_rules(tree(l->preloader), v->id, &rules) &&
 	       !rules.never;
+}
+
+static bool preload_has_readers(const struct preload *l)
+{
+	const struct preloader *p = l->preloader;
+
+	return loop_now_ms(p->loop) <
+	       l->read_ms + QUIET_MS + report_pause_ms(p, FIRST_READS_MAX);
+}
+
+static void on_settled(struct timer *t)
+{
+	struct preload *l = container_of(t, struct preload, timer);
+	struct preloader *p = l->preloader;
+
+	if (awaits_listing(p, l->node->id) && preload_has_readers(l)) {
+		loop_timer_start(p->loop, t, settle_ms(p), on_settled);
+		return;
+	}
+	l->state = PRELOAD_SURVEYING;
+	preload_wake(l);
 }
 
 /* This and the other steps return whether there is more to do at once. */
@@ -316,9 +336,7 @@ static bool preload_may_submit(struct preload *l, uint64_t request_limit)
 	const struct preloader *p = l->preloader;
 	const uint64_t workers = p->workers->n_live;
 
-	return loop_now_ms(p->loop) <
-		       l->read_ms + QUIET_MS +
-			       report_pause_ms(p, FIRST_READS_MAX) &&
+	return preload_has_readers(l) &&
 	       l->stream.n_files < workers * WINDOW_PIECES &&
 	       l->in_flight < workers * WINDOW_BYTES &&
 	       (!request_limit || l->stream.n_files < 8 * request_limit) &&

@@ -51,7 +51,9 @@ static void serve_load_files(void *role, struct rpc_call *call,
 		const struct load_item *item = &req->files.at[i];
 
 		assert_true(item->check || item->file.path.len);
-		n->files += !item->check;
+		/* A worker of release 0.3.0 must not fetch for a preload. */
+		assert_true(item->check || !req->preload.n);
+		n->files += !item->check || req->preload.n;
 		if (n->holds)
 			n->requests += item->file.length == LARGE
 					       ? req->requests_per_file
@@ -204,6 +206,49 @@ static void limit_storage(const char *requests)
 	rpc_call(f.client, RPC_MASTER_METHOD(update_mount), &f.pending, &req,
 		 on_any);
 	await();
+}
+
+/* Reports misses in scattered files among the first 1,009. */
+static void report_misses(unsigned from, unsigned n)
+{
+	struct read_report reads[FIRST_READS_MAX];
+	const struct first_reads_request req = { { reads, n } };
+	char path[32];
+
+	for (unsigned i = 0; i < n; i++) {
+		snprintf(path, sizeof(path), "/data/set/%05u",
+			 (from + i) * 389 % 1009);
+		reads[i] = (struct read_report){ .id = stat_path(path, false),
+						 .bytes = 1000 };
+	}
+	begin(&nodes->pending);
+	rpc_call(nodes->master, RPC_MASTER_METHOD(first_reads), &nodes->pending,
+		 &req, on_any);
+	assert_int_equal(await(), 0);
+	sim_run(f.loop, 100);
+}
+
+static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
+{
+	put_files(1009, 1000);
+	add_node(true);
+	limit_storage("4");
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses(0, 63);
+	assert_int_equal(nodes->files, 0);
+	report_misses(63, 1);
+	assert_int_equal(requests_in_flight(), 4);
+
+	for (unsigned i = 0; i < 3; i++)
+		tick();
+	nodes->holds = false;
+	release(nodes);
+	tick();
+	assert_int_equal(nodes->files, 32); /* Those were queued. */
+
+	nodes->holds = true;
+	report_misses(64, 1);
+	assert_int_equal(requests_in_flight(), 4);
 }
 
 static void requests_grow_with_the_workers(void **state ATTR_UNUSED)
@@ -431,5 +476,6 @@ TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
 	  TEST_NODES(retries_and_replies_take_turns),
 	  TEST_NODES(a_stuck_worker_delays_only_its_files),
 	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
+	  TEST_NODES(a_preload_follows_the_reads),
 	  TEST_NODES(jobs_share_a_worker),
 	  TEST_NODES(a_storage_limits_the_whole_cluster))
