@@ -81,9 +81,16 @@ def test_what_lies_side_by_side_is_asked_for_at_once(cluster, workdir):
     assert cluster.fs("ls", "-R", "/").stdout.count("\n") > 600
     wait_sessions(cluster, 1)
     random.Random(3).shuffle(names)
-    before = metrics(cluster, "master")["acached_rpcs_total"]
+
+    def served():
+        """Leaves out the reports for preloading, which are paced by time."""
+        m = metrics(cluster, "master")
+        return m["acached_rpcs_total"] - m.get(
+            'acached_rpc_calls_served_total{call="first_reads"}', 0)
+
+    before = served()
     assert read_like_c(cluster.mountpoint, names) == 600000
-    calls = metrics(cluster, "master")["acached_rpcs_total"] - before
+    calls = served() - before
     print("\n    %d cold files cost the master %d calls" % (
         len(names), calls))
     assert calls < len(names) * 3 / 4  # Heartbeats count too.

@@ -272,7 +272,8 @@ def cold_epoch(cluster, bucket, workdir, name, *more):
 def test_a_cold_epoch_waits_less_for_s3(cluster, bucket, workdir):
     """Uses 20 ms of S3 latency and two loader workers."""
     cluster.start()
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint,
+                     "--option", "acached.preload=false")
     without = cold_epoch(cluster, bucket, workdir, "without")
     announced = cold_epoch(cluster, bucket, workdir, "with", "--prefetch")
     print("samples/s: %.0f, with prefetching %.0f" % (without, announced))
