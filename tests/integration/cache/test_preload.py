@@ -49,6 +49,10 @@ class Preloading:
     def list(self):
         self.cluster.fs("du", "/s3")
 
+    def wait_reported(self, cached):
+        wait_for("the block reports", lambda: cached == self.cluster.fs_json(
+            "du", "-s", "/s3")[0]["cached"])
+
     def gets(self, top):
         """The size of each GET below `top`."""
         return [e[4] for e in self.proxy.log("get") if "/%s/" % top in e[1]]
@@ -87,7 +91,9 @@ def test_reads_pay_for_preloading_their_tree(p):
     assert 920 <= p.total("preloaded_bytes_total") / SIZE <= 1000 - 64
     assert all(w.metrics()["acached_preloaded_bytes_total"] for w in p.workers)
 
+    p.wait_reported(1000 * SIZE)
     p.cluster.fs("free", "/")
+    p.wait_reported(0)
     p.fuse = p.cluster.fuse_node("another")
     p.read(train[:80])
     assert p.fetched("train", 1790 * SIZE) <= 1800 * SIZE
