@@ -48,6 +48,9 @@ enum {
 	/* In flight for each worker, and so fetched after the reads stop. */
 	WINDOW_PIECES = 256,
 	WINDOW_BYTES = 128 << 20,
+	/* For each worker.  A full one refuses its pieces at no cost, and long
+	 * before the others have fetched theirs. */
+	REFUSALS_MAX = 4 * WINDOW_PIECES,
 };
 
 enum preload_state {
@@ -85,6 +88,7 @@ struct preload {
 	struct file_load next; /* the next piece, unless it is past the end */
 	uint64_t spent, in_flight; /* bytes */
 	unsigned failures;         /* Each success cancels one. */
+	unsigned refusals;         /* since the last success */
 };
 
 static void preloader_turn(struct timer *t);
@@ -371,10 +375,16 @@ static void on_piece_done(struct load_stream *s, struct file_load *piece,
 	l->in_flight -= bytes;
 	if (!o->code && o->fetched < bytes)
 		l->spent -= bytes - o->fetched;
-	if (!o->complete) /* Bytes that were fetched in vain weigh more. */
+	if (o->complete) {
+		l->refusals = 0;
+		l->failures -= l->failures > 0;
+	} else if (o->code || o->fetched) {
+		/* Bytes that were fetched in vain weigh more. */
 		l->failures += o->fetched ? FAILURES_MAX / 8 : 1;
-	else if (l->failures)
-		l->failures--;
+	} else if (++l->refusals >
+		   l->preloader->workers->n_live * REFUSALS_MAX) {
+		l->failures = FAILURES_MAX;
+	}
 	preload_wake(l);
 }
 

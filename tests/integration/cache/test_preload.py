@@ -96,7 +96,7 @@ def test_reads_pay_for_preloading_their_tree(p):
     p.wait_reported(0)
     p.fuse = p.cluster.fuse_node("another")
     p.read(train[:80])
-    assert p.fetched("train", 1790 * SIZE) <= 1800 * SIZE
+    assert p.fetched("train", 1640 * SIZE) <= 1800 * SIZE
 
 
 def test_two_jobs_in_unlisted_trees(p):

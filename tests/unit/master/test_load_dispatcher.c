@@ -20,7 +20,7 @@ static struct node {
 	struct rpc_client *master;
 	struct rpc_pending pending;
 	uint32_t id;
-	bool holds, silent;
+	bool holds, silent, refuses;
 	struct held_call {
 		struct rpc_call *call;
 		size_t files;
@@ -43,6 +43,7 @@ static void answer(struct rpc_call *call, size_t files)
 static void serve_load_files(void *role, struct rpc_call *call,
 			     const void *request)
 {
+	static const struct load_result refused[LOAD_BATCH];
 	const struct load_files_request *req = request;
 	struct node *n = role;
 
@@ -59,7 +60,10 @@ static void serve_load_files(void *role, struct rpc_call *call,
 					       ? req->requests_per_file
 					       : 1;
 	}
-	if (n->holds)
+	if (n->refuses)
+		rpc_reply(call, &(struct load_files_reply){
+					.results = { refused, req->files.n } });
+	else if (n->holds)
 		n->held[n->n_held++] = (struct held_call){ call, req->files.n };
 	else
 		answer(call, req->files.n);
@@ -249,6 +253,20 @@ static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
 	nodes->holds = true;
 	report_misses(64, 1);
 	assert_int_equal(requests_in_flight(), 4);
+}
+
+static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
+{
+	put_files(1009, 1000);
+	add_node(true);
+	add_node(false);
+	nodes[1].refuses = true;
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses(0, 64);
+	nodes->holds = false;
+	release(nodes);
+	tick();
+	assert_int_equal(nodes[0].files + nodes[1].files, 1009);
 }
 
 static void requests_grow_with_the_workers(void **state ATTR_UNUSED)
@@ -477,5 +495,6 @@ TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
 	  TEST_NODES(a_stuck_worker_delays_only_its_files),
 	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
 	  TEST_NODES(a_preload_follows_the_reads),
+	  TEST_NODES(a_full_worker_does_not_end_a_preload),
 	  TEST_NODES(jobs_share_a_worker),
 	  TEST_NODES(a_storage_limits_the_whole_cluster))
