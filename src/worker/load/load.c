@@ -245,7 +245,7 @@ static void load_step(struct file_load *l)
 
 static bool load_reserve(struct file_load *l)
 {
-	if (!l->reserved)
+	if (!l->reserved && !store_awaits_release(l->loads->store, l->file->id))
 		l->reserved = preload_room_reserve(l->loads, &l->file->rules,
 						   l->end - l->at);
 	return l->reserved > 0;

@@ -91,6 +91,8 @@ def test_reads_pay_for_preloading_their_tree(p):
     assert 920 <= p.total("preloaded_bytes_total") / SIZE <= 1000 - 64
     assert all(w.metrics()["acached_preloaded_bytes_total"] for w in p.workers)
 
+    p.fuse.started.process.terminate()  # releases its pages and its grants
+    p.fuse.started.process.wait()
     p.wait_reported(1000 * SIZE)
     p.cluster.fs("free", "/")
     p.wait_reported(0)

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "runtime/metrics.h"
 #include "worker/state.h"
@@ -101,6 +102,44 @@ static void a_batch_has_a_result_for_each_file(void **state ATTR_UNUSED)
 	load_batch(items);
 	assert_true(results[0].complete && results[0].blocks == 1);
 	assert_int_equal(results[1].error, ESTALE);
+}
+
+/* Returns the bytes that a preload of one piece fetches. */
+static uint64_t preload(uint64_t id, uint64_t offset)
+{
+	const uint64_t before = metric_value(METRIC_preloaded_bytes);
+	const struct load_item item = { .file.id = id, .check = true };
+	const struct load_files_request req = {
+		.files = { &item, 1 },
+		.epoch = f.epoch,
+		.preload = { &offset, 1 },
+	};
+	struct load_files_reply reply;
+
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(load_files), &req,
+				     &reply, sizeof(reply)),
+			 0);
+	return metric_value(METRIC_preloaded_bytes) - before;
+}
+
+static void a_preload_fetches_only_what_is_kept(void **state ATTR_UNUSED)
+{
+	struct store *store = f.nodes[0].store;
+	uint64_t fetched = 0;
+
+	put_file(1, MIB);
+	assert_int_equal(preload(1, UINT64_MAX), 0);
+	assert_int_equal(preload(1, 0), MIB);
+	assert_int_equal(close(store_grant(store, 1)), 0);
+	store_drop(store, 1);
+	assert_int_equal(preload(1, 0), 0);
+	store_release(store, 1);
+
+	put_file(2, 100 * MIB);
+	for (uint64_t at = 0; at < 100 * MIB; at += LOAD_REQUEST_BYTES)
+		fetched += preload(2, at);
+	assert_in_range(fetched, 48 * MIB, 64 * MIB);
+	assert_int_equal(in_store(2), fetched);
 }
 
 static void a_file_that_does_not_fit_is_not_loaded(void **state ATTR_UNUSED)
@@ -360,5 +399,6 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(a_new_worker_takes_no_blocks_from_a_load),
 	  TEST_WITH(who_is_not_named_loads_nothing),
 	  TEST_WITH(a_batch_has_a_result_for_each_file),
+	  TEST_WITH(a_preload_fetches_only_what_is_kept),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
 	  TEST_WITH(a_load_replaces_what_is_not_used))
