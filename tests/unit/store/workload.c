@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "lib/sim.h"
 
 static struct {
 	uint64_t random;
@@ -114,6 +115,9 @@ static void pin(uint64_t file, bool pinned)
 	const struct store_rules rules = { .pinned = pinned };
 
 	store_set_rules(f.store, file, &rules);
+	/* The record waits for the loop if an earlier one is being written. */
+	if (!f.threads)
+		sim_run(f.loop, 0);
 }
 
 void workload_step(void)
