@@ -125,7 +125,6 @@ typedef void (*client_open_fn)(struct client_open *open, int code);
 struct client_open {
 	uint64_t id;
 	uint64_t length;
-	bool fetch;    /* as in open_request */
 	bool complete; /* when done: it is known to be cached whole */
 	/* When done: it is cached whole on this host, but a container hides the
 	 * socket through which the worker could grant it. */

@@ -530,7 +530,6 @@ static void prepare_open(struct cluster_call *call)
 			 peer_is_local(
 				 peer_set_get(&c->cluster.set, call->worker)),
 		.near = peer_set_near(&c->cluster.set),
-		.fetch = open->fetch,
 	};
 
 	cluster_encode(call, &req);

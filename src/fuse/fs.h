@@ -38,7 +38,6 @@
 #include "fuse/prefetch/prefetch.h"
 #include "fuse/read/audit_opens.h"
 #include "fuse/read/deferred_open.h"
-#include "fuse/read/fetching_open.h"
 #include "fuse/read/loops.h"
 #include "fuse/read/nowait.h"
 #include "fuse/read/passthrough.h"
@@ -118,7 +117,6 @@ struct fs {
 	struct name_prefetch *name_prefetch; /* NULL without leases */
 	struct retries retries;
 	struct deferred_opens deferred_opens;
-	struct fetching_opens fetching_opens;
 	struct locks *locks; /* of a writable mountpoint (lock.h) */
 
 	void *hot; /* for reads answered on the loop */

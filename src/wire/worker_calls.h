@@ -27,12 +27,8 @@
  *   before it asks the home.  The reply has an enum local_replica, and `quiet`
  *   as in `release`.
  * - `report_ms`: as in the reply to `release`.
- * - `fetch`: with `grant`, for a file of up to OPEN_FETCH_MAX bytes that the
- *   client is about to read.  If none of it is cached, the home may fetch and
- *   cache it first.  The reply is then `granted` but not `complete`, as the
- *   open was a miss.  Errors of the fetch are left to `read`.
+ * - `fetch`: ignored.  Release 0.3.0 sets it for a file that it will read.
  */
-#define OPEN_FETCH_MAX (UINT64_C(1) << 20)
 #define OPEN_REQUEST(F)       \
 	F(u64, id)            \
 	F(bool, grant)        \

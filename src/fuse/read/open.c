@@ -96,36 +96,19 @@ static void on_open(struct client_open *open, int code)
 	} else if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
-		if (open->fetch && !open->complete)
-			fetching_open_note_miss(&o->fs->fetching_opens,
-						fuse_req_ctx(req)->pid,
-						loop_now_ms(o->fs->loop));
 		deferred_open_count(o->fs, open->id, open->complete);
 		fs_reply_open(req, o->node, &o->fi, o->unique);
 	}
 	free(o);
 }
 
-static bool wants_fetch(const struct pending_open *o, const struct attr *a)
-{
-	struct fs *fs = o->fs;
-	fuse_req_t req = o->wait.req;
-
-	return a->length <= OPEN_FETCH_MAX && !(o->fi.flags & O_DIRECT) &&
-	       passthrough_is_likely(&fs->passthrough, req, a->length) &&
-	       !is_young(fs, a) && !open_files_count(&fs->open, o->node).all &&
-	       fetching_open_wanted(&fs->fetching_opens, fuse_req_ctx(req)->pid,
-				    loop_now_ms(fs->loop));
-}
-
 static void open_at_worker(struct pending_open *o)
 {
 	struct attr a;
-	const bool known = fs_known_node(o->fs, o->node, &a);
 
 	o->open.id = fs_id(o->fs, o->node);
-	o->open.length = known ? a.length : UINT64_MAX;
-	o->open.fetch = known && wants_fetch(o, &a);
+	o->open.length =
+		fs_known_node(o->fs, o->node, &a) ? a.length : UINT64_MAX;
 	client_open(o->fs->o.client, &o->open, on_open);
 }
 
@@ -185,8 +168,6 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	prefetch_opened(fs->prefetch, id);
-	fetching_open_note_open(&fs->fetching_opens, &fs->open,
-				fuse_req_ctx(req)->pid, ino);
 	if (known && client_grant_open(fs->o.client, id)) {
 		metric_add(METRIC_opens_local, 1);
 		fs_reply_open(req, ino, fi, unique);

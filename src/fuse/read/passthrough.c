@@ -123,16 +123,9 @@ void passthrough_init(struct passthrough *p)
 		backing_close(p, last + 1); /* The kernel counts upwards. */
 }
 
-bool passthrough_is_likely(const struct passthrough *p, fuse_req_t req,
-			   uint64_t length)
-{
-	return p->least && length >= p->least && !p->refused &&
-	       session_has_passthrough(req);
-}
-
 /* Registers the granted file as the node's backing file, unless it already is.
  * Returns the metric that counts the outcome. */
-static enum metric back_by(struct passthrough *p,
+static enum metric back_by(const struct passthrough *p,
 			   const struct passthrough_open *o,
 			   const struct client_grant *g, struct backing *b)
 {
@@ -150,7 +143,6 @@ static enum metric back_by(struct passthrough *p,
 	    !open_files_knows_all(p->open))
 		return METRIC_passthrough_busy;
 	id = ioctl(p->device, BACKING_OPEN, &map);
-	p->refused = id <= 0;
 	if (id <= 0)
 		return errno == EPERM ? METRIC_passthrough_no_privilege
 				      : METRIC_passthrough_file_system;

@@ -33,17 +33,11 @@ struct passthrough {
 	size_t n_round;
 	uint64_t asked; /* the id that `ask` is for */
 	struct client_grant_ask ask;
-
-	bool refused; /* The kernel has refused the latest backing file. */
 };
 
 /* The caller has set the fields above `held`.  Closes any backing file that the
  * previous process was killed before recording or closing. */
 void passthrough_init(struct passthrough *p);
-
-/* Whether a granted file of this length is likely to get passthrough. */
-bool passthrough_is_likely(const struct passthrough *p, fuse_req_t req,
-			   uint64_t length);
 
 /* An OPEN that is to be answered. */
 struct passthrough_open {

@@ -198,11 +198,6 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		client_grant_put(g);
 		return;
 	}
-	if (!g && !offset && length <= OPEN_FETCH_MAX &&
-	    passthrough_is_likely(&fs->passthrough, req, length))
-		fetching_open_note_read(&fs->fetching_opens,
-					fuse_req_ctx(req)->pid, ino,
-					loop_now_ms(fs->loop));
 	rd = mem_alloc(sizeof(*rd));
 	rd->fs = fs;
 	rd->req = req;

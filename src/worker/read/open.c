@@ -8,10 +8,8 @@
  * once, except that a small one is verified against its checksums first, once
  * per run of the worker.
  *
- * With `fetch`, a small uncached file is fetched and cached before the reply.
- *
  * Failures: an error of the master becomes the reply.  If verification fails,
- * or the fetch fails or is slow, the file is opened without a descriptor.
+ * the file is opened without a descriptor.
  */
 
 #include <errno.h>
@@ -26,67 +24,23 @@
  * was not done since the start: that takes less than to send its bytes. */
 #define CHECK_MAX (UINT64_C(1) << 20)
 
-/* How long an open with `fetch` waits for the bytes, and then for the disk. */
-#define FETCH_WAIT_MS 250
-#define FILL_WAIT_MS  10
-/* With more bytes waiting to be written, the disk is slower than the storage.
- */
-#define FILLING_MAX (UINT64_C(8) << 20)
-
-/* With the descriptor, if there is one. */
-static void send_reply(struct rpc_call *call, struct open_reply *reply, int fd)
-{
-	reply->granted = fd >= 0;
-	if (fd < 0) {
-		rpc_reply(call, reply);
-		return;
-	}
-	rpc_reply_fd(call, reply, fd);
-	close(fd);
-}
-
 /* ---- a file of which nothing is here ---- */
 
-/* A call of open that waits for the file's metadata, and perhaps its bytes. */
+/* A call of open that waits for the file's metadata. */
 struct open_call {
 	struct reads *reads;
 	struct rpc_call *call;
 	struct file *file;
 	struct file_wait info;
 	uint32_t near; /* of the request */
-
-	bool wants_fetch;
-	struct fetch *fetch; /* NULL until it has been started */
-	struct fetch_wait fetched;
-	struct timer limit;
 };
-
-/* Returns the descriptor of the file that the open has fetched, or a negative
- * number.  No `read` call follows a grant, so the read is counted here. */
-static int grant_fetched(const struct open_call *o)
-{
-	struct reads *reads = o->reads;
-	const bool peer = o->fetch->source == SOURCE_PEER;
-	int fd;
-
-	if (reads->env->drained || o->file->dropped ||
-	    in_use_is_stale(reads->fetcher, o->file->id))
-		return -EAGAIN;
-	fd = grant_take(reads, rpc_call_session(o->call), o->file->id, false);
-	if (fd >= 0) {
-		metric_add(peer ? METRIC_reads_peer : METRIC_reads_ufs, 1);
-		metric_add(peer ? METRIC_bytes_peer : METRIC_bytes_ufs,
-			   o->file->length);
-	}
-	return fd;
-}
 
 static void answer_unknown(struct open_call *o, int code, const struct err *err)
 {
 	const struct block_id first = { .file = o->file->id };
 	struct reads *reads = o->reads;
 	uint32_t copies[PLAN_REPLICAS_MAX];
-	struct open_reply reply = {
+	const struct open_reply reply = {
 		.length = o->file->length,
 		.complete = o->file->length == 0,
 		.report_ms = use_report_ms(reads),
@@ -105,85 +59,16 @@ static void answer_unknown(struct open_call *o, int code, const struct err *err)
 		if (reply.complete)
 			history_note_open(reads->fetcher, o->file->id, true,
 					  true);
-		send_reply(o->call, &reply, o->fetch ? grant_fetched(o) : -1);
-	}
-	if (o->fetch) {
-		list_remove(&o->fetched.link);
-		loop_timer_stop(&o->limit);
-		fetch_put(o->fetch);
+		rpc_reply(o->call, &reply);
 	}
 	file_put(o->file);
 	free(o);
 	env_release(reads->env);
 }
 
-/* Whether a fetch of the whole file would soon end in a grant.  A full cache
- * may refuse the file, and grants would delay its evictions. */
-static bool is_worth_fetching(const struct reads *reads, const struct file *f)
-{
-	const struct block_id first = { .file = f->id };
-	struct store_totals t;
-	struct err err;
-
-	if (!f->length || f->length > OPEN_FETCH_MAX ||
-	    f->length > reads->env->block_size || f->dropped ||
-	    f->staged.draft || f->rules.never || f->rules.quota ||
-	    !list_empty(&f->fetches) || file_failure(f, &err) ||
-	    reads->fetcher->fetches.filling > FILLING_MAX ||
-	    !env_is_home(reads->env, first, 0) ||
-	    store_has_any(reads->store, f->id, 0, f->length))
-		return false;
-	store_totals(reads->store, &t);
-	return !t.dirs_failed && t.used + f->length < t.capacity / 10 * 9;
-}
-
-static void on_wait_limit(struct timer *t)
-{
-	answer_unknown(container_of(t, struct open_call, limit), 0, NULL);
-}
-
-/* Called when the bytes have arrived, and again when they are cached. */
-static void on_fetched(struct fetch_wait *wait, int code ATTR_UNUSED,
-		       const struct err *err ATTR_UNUSED)
-{
-	struct open_call *o = container_of(wait, struct open_call, fetched);
-
-	if (o->fetch->state == FETCH_ENDED || o->fetch->state == FETCH_KEPT) {
-		answer_unknown(o, 0, NULL);
-		return;
-	}
-	fetch_wait(o->fetch, wait, UINT64_MAX);
-	loop_timer_stop(&o->limit);
-	loop_timer_start(o->reads->loop, &o->limit, FILL_WAIT_MS,
-			 on_wait_limit);
-}
-
-static void fetch_or_answer(struct open_call *o)
-{
-	struct file *f = o->file;
-
-	if (!o->wants_fetch || !is_worth_fetching(o->reads, f)) {
-		answer_unknown(o, 0, NULL);
-		return;
-	}
-	first_reads_note_miss(o->reads->loads, f, 0, f->length);
-	o->fetch = fetch_start(f, 0, f->length, 0);
-	fetch_get(o->fetch);
-	o->fetched.done = on_fetched;
-	fetch_wait(o->fetch, &o->fetched, o->fetch->end);
-	list_init(&o->limit.link);
-	loop_timer_start(o->reads->loop, &o->limit, FETCH_WAIT_MS,
-			 on_wait_limit);
-}
-
 static void on_info(struct file_wait *wait, int code, const struct err *err)
 {
-	struct open_call *o = container_of(wait, struct open_call, info);
-
-	if (code)
-		answer_unknown(o, code, err);
-	else
-		fetch_or_answer(o);
+	answer_unknown(container_of(wait, struct open_call, info), code, err);
 }
 
 static void on_open_cancel(void *owner)
@@ -205,17 +90,29 @@ static void open_unknown(struct reads *reads, struct rpc_call *call,
 	o->reads = reads;
 	o->call = call;
 	o->near = req->near;
-	o->wants_fetch = req->fetch && req->grant && rpc_call_peer(call)->local;
 	o->file = file_get(reads->fetcher, req->id);
 	o->info.done = on_info;
 	list_init(&o->info.link);
 	env_hold(reads->env);
-	rpc_call_on_cancel(call, on_open_cancel, o);
 	if (file_await_info(o->file, &o->info))
-		fetch_or_answer(o);
+		answer_unknown(o, 0, NULL);
+	else
+		rpc_call_on_cancel(call, on_open_cancel, o);
 }
 
 /* ---- a file that is here ---- */
+
+/* With the descriptor, if there is one. */
+static void send_reply(struct rpc_call *call, struct open_reply *reply, int fd)
+{
+	reply->granted = fd >= 0;
+	if (fd < 0) {
+		rpc_reply(call, reply);
+		return;
+	}
+	rpc_reply_fd(call, reply, fd);
+	close(fd);
+}
 
 static void answer(struct reads *reads, struct rpc_call *call, uint64_t id,
 		   struct open_reply *reply, int fd)

@@ -120,37 +120,6 @@ def test_a_large_file_is_read_without_the_fuse_process(host):
     assert os.pread(direct.fileno(), 1001, 7) == LARGE[7:1008]
 
 
-def test_a_thread_that_reads_each_uncached_file_gets_passthrough(host):
-    data = [random.Random(i).randbytes(70000) for i in range(300)]
-    for i, piece in enumerate(data):
-        (host.source / str(i)).write_bytes(piece)
-    (host.source / "newest").write_bytes(b"x")
-    host.start(load=False)
-    host.cluster.fs("load", "/newest")  # Waits until new files can be cached.
-    unread = list(range(len(data)))
-
-    def fetched():
-        (of,) = host.cluster.admin_json("metrics", "--target",
-                                        "worker").values()
-        return of['acached_read_bytes_total{source="ufs"}'] // len(data[0])
-
-    def read(n):
-        for _ in range(n):
-            i = unread.pop()
-            with host.open(str(i)) as f:
-                assert content(f) == data[i]
-
-    read(100)
-    for _ in range(10):  # Files that are open together are not fetched.
-        host.open(str(unread.pop()))
-    assert fetched() <= 101
-    read(100)
-    for _ in range(60):  # Only a few of the files that nobody reads are.
-        host.open(str(unread.pop())).close()
-    assert fetched() <= 201 + 31 and host.opens("used") > 0
-    assert host.metric('acached_opens_total{mode="local"}') == 0
-
-
 def test_overlapping_opens_use_the_same_mode_even_across_a_crash(host):
     def crash():
         host.cluster.wait_restarted("fuse", host.cluster.kill("fuse"))

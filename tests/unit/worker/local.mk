@@ -64,8 +64,7 @@ check_PROGRAMS += %D%/test_retention
 %C%_test_retention_SOURCES = %D%/test_retention.c $(WORKER_FIXTURE)
 %C%_test_retention_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_open
-%C%_test_open_SOURCES = %D%/test_open.c $(SERVE_FIXTURE) $(SLOW_DISK)
-%C%_test_open_LDFLAGS = -Wl,--wrap=store_fill
+%C%_test_open_SOURCES = %D%/test_open.c $(SERVE_FIXTURE)
 %C%_test_open_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_stale_versions
 %C%_test_stale_versions_SOURCES = %D%/test_stale_versions.c $(SERVE_FIXTURE)
