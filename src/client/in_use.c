@@ -14,7 +14,7 @@
 #include "client/internal.h"
 
 #define IDS_MAX       4096 /* file ids per call */
-#define REPORT_MIN_MS 100
+#define REPORT_MIN_MS 50
 
 enum report_kind { REPORT_OPENED, REPORT_IN_USE, REPORT_USED, REPORT_WRITING };
 

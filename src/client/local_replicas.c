@@ -13,7 +13,7 @@
 #include "client/internal.h"
 #include "runtime/timeout.h"
 
-#define REPORT_MS 500
+#define REPORTS 6 /* per client_in_use_ms() */
 /* The worker may have to ask the home. */
 #define ANSWER_MS timeout_scaled(1500)
 /* Until a worker is asked again that keeps no replicas, or has not answered. */
@@ -93,7 +93,8 @@ static void on_report_timer(struct timer *t)
 static void schedule_reports(struct client *c)
 {
 	if (list_empty(&c->local.timer.link) && !c->closed)
-		loop_timer_start(c->loop, &c->local.timer, REPORT_MS,
+		loop_timer_start(c->loop, &c->local.timer,
+				 client_in_use_ms(c) / REPORTS,
 				 on_report_timer);
 }
 

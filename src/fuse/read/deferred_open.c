@@ -10,7 +10,8 @@
 #include "fuse/session/wait.h"
 #include "runtime/metrics.h"
 
-enum { OPEN_MS = 10000, REPORT_MS = 250, DEFER_MAX = 1 << 20 };
+enum { OPEN_MS = 10000, DEFER_MAX = 1 << 20 };
+enum { REPORTS = 12 }; /* per client_in_use_ms() */
 
 /* A READ that waits for the worker's answer to `open`. */
 struct first_read {
@@ -105,7 +106,8 @@ void deferred_open_release(struct fs *fs, uint64_t id)
 	metric_add(METRIC_opens_local, 1);
 	if (!u->n_unreported) {
 		list_init(&u->report_timer.link);
-		loop_timer_start(fs->loop, &u->report_timer, REPORT_MS,
+		loop_timer_start(fs->loop, &u->report_timer,
+				 client_in_use_ms(fs->o.client) / REPORTS,
 				 report_to_workers);
 	}
 	u->unreported[u->n_unreported++] = (struct client_file){ .id = id };

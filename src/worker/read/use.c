@@ -4,8 +4,10 @@
 #include "worker/read/reads.h"
 
 #define REPORT_MAX_MS 3000
-/* Reports per idle time, so that a late or lost one does no harm. */
-#define REPORTS_PER_IDLE 4
+/* The eviction policy takes an eighth of the idle time without use for a pause.
+ * Files that stay open would then look like a reader that moves between their
+ * directories, and would keep all neighbours from becoming idle. */
+#define REPORTS_PER_IDLE 16
 
 void use_note(struct reads *reads, const struct use *use)
 {
