@@ -53,10 +53,11 @@ class Site:
     def read(self, node, name):
         assert get(node.at("s3", name)) == self.content(name)
 
+    def explain(self, name):
+        return self.cluster.fs_json("explain", "/s3/" + name)["workers"]
+
     def cached(self, name):
-        """The bytes on all workers, including replicas."""
-        found = self.cluster.fs_json("explain", "/s3/" + name)["workers"]
-        return sum(w["present"] for w in found)
+        return sum(w["present"] for w in self.explain(name))
 
     def displace_idle_data(self, node, use):
         """Calls `use` all the time."""
@@ -64,12 +65,15 @@ class Site:
         idle_at = time.monotonic() + IDLE_S + 0.5
         wait_for("the idle time is over",
                  lambda: use() or time.monotonic() > idle_at, every=0.1)
+        # Granted files go later, after their recall.
+        more = len(self.scan) // 6
         for name in self.scan:
             use()
             self.read(node, name)
-            if not self.cached("unused/f"):
-                return
-        pytest.fail("the unused file was not evicted")
+            more -= not self.cached("unused/f")
+            if not more:
+                break
+        assert not self.cached("unused/f")
 
 
 @pytest.fixture
@@ -127,7 +131,7 @@ def test_reading_a_local_replica_keeps_all_primary_blocks(site, cluster,
     hosts = make_hosts(2)
     site.proxy = S3Proxy(site.bucket.server.endpoint, host=hosts.gateway)
     request.addfinalizer(site.proxy.close)
-    sizes = {"%s/f" % kind: 3 * MIB for kind in ("a", "b")}
+    sizes = {"%s/f" % kind: 3 * MIB for kind in "abc"}
     cluster.master_node("--set", "block.size=1M", listen=hosts.gateway + ":0")
     for host in hosts.all:
         cluster.worker_node("worker" + host.name, *WORKER, host=host)
@@ -144,13 +148,15 @@ def test_reading_a_local_replica_keeps_all_primary_blocks(site, cluster,
         with open(node.at("s3", name), "rb") as f:
             assert f.read() == site.content(name)
             os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        found = cluster.fs_json("explain", "/s3/" + name)["workers"]
-        return any(w["complete"] for w in found)
+        return any(w["complete"] for w in site.explain(name))
 
+    def blocks():
+        return {(name, worker, block) for name in sizes
+                for worker, w in enumerate(site.explain(name))
+                for block, present in enumerate(w["blocks"]) if present}
+
+    primaries = blocks()
     for name in sizes:
         wait_for("a replica", lambda: has_whole_copy(name))
-    site.proxy.reset()
     site.displace_idle_data(node, use)
-    site.load(*sizes)
-    assert [r for r in site.proxy.log("get")
-            if r[1].endswith(tuple(sizes))] == []
+    assert primaries - blocks() == set()
