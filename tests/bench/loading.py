@@ -22,7 +22,7 @@ from functools import partial
 from measure import (RAW, in_phases, in_turns, latencies, medians, pick, ratio,
                      target)
 from process import die_with_parent
-from systems import Acached, Rclone, available, cpu_of
+from systems import NO_PRELOAD, Acached, Rclone, available, cpu_of
 from world import READER_S, remove
 
 TITLE = "fs load of 100 KB files on 2 workers"
@@ -117,7 +117,8 @@ class Training:
         self.world = world
         self.phases = 0
         system.begin()
-        system.cluster.mount_s3("/data", data.bucket, world.relay.endpoint)
+        system.cluster.mount_s3("/data", data.bucket, world.relay.endpoint,
+                                *NO_PRELOAD)
         self.top = os.path.join(system.top, "data")
         self.fs = system.cluster.fs
         self.fs("load", "--metadata-only", "/data")

@@ -13,7 +13,7 @@ import pathlib
 import storages
 from measure import medians, pick, ratio, repeated, target, together
 from report import show
-from systems import Acached, Raw
+from systems import NO_PRELOAD, Acached, Raw
 from world import DataSet, Problem, Relay, remove
 
 TITLE = ("Cold reads by storage, 64 readers, 20 ms latency: files/s, "
@@ -96,7 +96,8 @@ class Stage:
                 system, lambda: self.read("files", system.top, self.data.list,
                                           READERS, turn + 1, 1),
                 lambda: system.start_with(
-                    "--ufs", *self.storage.mount("bench", self.port).words()))
+                    "--ufs", *self.storage.mount("bench", self.port).words(),
+                    *NO_PRELOAD))
         finally:
             system.destroy()
 

@@ -26,6 +26,8 @@ READY_S = 30
 # Whatever is measured looks for neither keys nor S3 beyond this machine.
 LOCAL = {"AWS_EC2_METADATA_DISABLED": "true",
          "AWS_ENDPOINT_URL": "http://127.0.0.1:1"}
+# For measurements in which every read has to be a miss.
+NO_PRELOAD = ("--option", "acached.preload=false")
 
 
 def cpu_of(pid):
