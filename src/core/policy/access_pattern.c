@@ -20,8 +20,7 @@
 #define GAP_MAX  (8 * MIB)
 
 /* A read follows a run if the odds against a coincidence are at least ODDS_MIN
- * to
- * 1.  Each doubling of the odds is a point of evidence.  A run needs
+ * to 1.  Each doubling of the odds is a point of evidence.  A run needs
  * EVIDENCE_ENOUGH to extend across a gap. */
 #define ODDS_MIN          8
 #define EVIDENCE_PER_READ 4
@@ -151,7 +150,8 @@ static uint64_t run_match(const struct access_pattern *p,
 			  const struct access_run *r, uint64_t offset,
 			  uint64_t len)
 {
-	const bool before = offset<r->start, after = offset + len> r->end;
+	const bool before = offset < r->start;
+	const bool after = offset + len > r->end;
 	const uint64_t gap = run_gap(r, offset, len);
 	uint64_t odds;
 

@@ -202,6 +202,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	fetch_get(fetch);
 	fetch->state = FETCH_KEPT;
 	fetch->outcome = outcome;
+	fetch->kept_until_ms = loop_now_ms(fetcher->loop) + KEEP_MS;
 	streams_note_outcome(fetch, false);
 	list_remove(&fetch->queue);
 	list_push_back(&all->kept, &fetch->queue);
@@ -592,24 +593,47 @@ static bool fetch_was_refused(const struct fetch *fetch)
 	       fetch->outcome == OUTCOME_NO_SPACE;
 }
 
-void fetch_note_delivery(struct fetch *fetch, size_t bytes)
+bool fetch_is_overdue(const struct fetch *fetch)
+{
+	return fetch->kept_until_ms &&
+	       loop_now_ms(fetch->file->fetcher->loop) >= fetch->kept_until_ms;
+}
+
+/* Offers a range that is only in memory to the store. */
+static void fetch_fill_again(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
-	const uint64_t passes =
-		(fetch->use.bytes + fetch->len - 1) / fetch->len;
 
-	fetch->use.bytes += bytes;
-	if (!passes || fetch->use.bytes <= passes * fetch->len ||
-	    fetch->state != FETCH_KEPT || !fetch_was_refused(fetch) ||
-	    fetch_outcome(fetch) != OUTCOME_CACHED)
-		return;
-	fetcher->fetches.kept_bytes -= fetch->len;
-	loop_timer_stop(&fetch->forget);
-	list_remove(&fetch->queue);
+	assert(fetch->state == FETCH_KEPT || fetch->state == FETCH_ENDED);
+	if (fetch->state == FETCH_KEPT) {
+		fetcher->fetches.kept_bytes -= fetch->len;
+		loop_timer_stop(&fetch->forget);
+		list_remove(&fetch->queue);
+	} else {
+		fetch_get(fetch);
+		fetch->load = 0;
+		list_push_back(&fetch->file->fetches, &fetch->link);
+	}
 	list_push_back(&fetcher->fetches.active, &fetch->queue);
 	env_hold(fetcher->env);
 	fetch->state = FETCH_ARRIVED;
+	fetch->kept_until_ms = 0;
 	fetch_fill(fetch);
+}
+
+void fetch_note_delivery(struct fetch *fetch, size_t bytes)
+{
+	const uint64_t passes =
+		(fetch->use.bytes + fetch->len - 1) / fetch->len;
+	const bool is_reused =
+		passes && fetch->use.bytes + bytes > passes * fetch->len;
+
+	fetch->use.bytes += bytes;
+	if (fetch->kept_until_ms &&
+	    (fetch_is_overdue(fetch) ||
+	     (is_reused && fetch_was_refused(fetch))) &&
+	    fetch_outcome(fetch) == OUTCOME_CACHED)
+		fetch_fill_again(fetch);
 }
 
 static void on_fill_retry(struct timer *t)

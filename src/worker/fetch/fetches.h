@@ -66,6 +66,8 @@ struct fetch {
 	bool is_stand_in_copy;
 	uint64_t load;        /* number of the load that needs it, or 0 */
 	enum outcome outcome; /* in FETCH_KEPT: why the range is not cached */
+	/* When `outcome` expires; 0 unless the range is only in memory. */
+	uint64_t kept_until_ms;
 
 	/* memory.c uses this to check whether an uncached range is still being
 	 * read. */
@@ -169,8 +171,12 @@ void fetches_trim(struct fetcher *fetcher);
 bool fetch_is_read(const struct fetch *fetch);
 /* Returns whether a load job started the fetch and no client waits for it. */
 bool fetch_is_background(const struct fetch *fetch);
+/* Returns whether an uncached range has stayed in memory for longer than such
+ * ranges are kept, as it does if a stream holds it. */
+bool fetch_is_overdue(const struct fetch *fetch);
 /* Counts bytes that a reader has taken.  Each further pass over a refused range
- * offers it to the store again, since the policy admits data that is reused. */
+ * offers it to the store again, since the policy admits data that is reused.
+ * So does a read of an overdue range. */
 void fetch_note_delivery(struct fetch *fetch, size_t bytes);
 /* Discards a fetch in FETCH_KEPT.  The next read fetches the range again. */
 void fetch_forget(struct fetch *fetch);

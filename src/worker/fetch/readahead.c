@@ -177,6 +177,7 @@ static struct access_advice advise_small(struct file *f,
 	return (struct access_advice){
 		.kind = in_order ? ACCESS_SEQUENTIAL : ACCESS_RANDOM,
 		.run = 1,
+		.span = read->end,
 		.edge = read->end,
 		.ahead = in_order ? f->length - read->end : 0,
 		.continues = in_order && read->offset,

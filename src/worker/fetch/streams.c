@@ -1,6 +1,5 @@
 /*
- * Fetches ahead of readers, with a window that adapts to their
- * speed.
+ * Fetches ahead of readers, with a window that adapts to their speed.
  *
  * The window limits the distance by which a stream fetches ahead.  Each time
  * the reader has consumed one window, it is set to the bytes that the reader
@@ -44,6 +43,9 @@
  * abandoned once the others have had this many reads each. */
 #define ABANDONED_READS 32
 
+/* Long pauses are usual if one stream in this many has returned from one. */
+#define RETURNING_SHARE 8
+
 #define NOTIFY_MS 10000
 
 struct readahead_stream {
@@ -60,7 +62,9 @@ struct readahead_stream {
 	struct list holds; /* in the order in which they will be read */
 	uint64_t held_bytes;
 	uint64_t read_ms, read_at; /* time and streams.reads at the last read */
+	uint64_t returns_at;       /* streams.returns at the last read */
 	uint64_t paused_at;        /* span at the reader's last pause */
+	bool has_paused;
 	struct timer idle;
 };
 
@@ -180,6 +184,13 @@ static bool is_cached(const struct fetch *fetch)
 			     fetch->offset, 1) > 0;
 }
 
+/* An unsettled range may be outdated without a new version, so it must not be
+ * served for long, even to a busy reader. */
+static bool is_expired(const struct fetch *fetch)
+{
+	return fetch->unsettled && fetch_is_overdue(fetch);
+}
+
 /* Returns whether the buffer has the only copy of bytes that are yet to be
  * read. */
 static bool is_awaited(const struct fetch *fetch)
@@ -221,7 +232,8 @@ struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 		return NULL;
 	for (struct list *l = f->held.next; l != &f->held; l = l->next) {
 		fetch = list_entry(l, struct fetch, held);
-		if (fetch->complete && at >= fetch->offset && at < fetch->end)
+		if (fetch->complete && at >= fetch->offset && at < fetch->end &&
+		    !is_expired(fetch))
 			return fetch;
 	}
 	return NULL;
@@ -248,10 +260,10 @@ static uint64_t stream_idle_ms(const struct readahead_stream *s)
 	return loop_now_ms(s->file->fetcher->loop) - s->read_ms;
 }
 
-/* An unsettled range may be outdated without a new version, so it must not be
- * served for long. */
 static uint64_t hold_ms(const struct fetch *fetch)
 {
+	if (is_expired(fetch))
+		return 0;
 	if (is_awaited(fetch) && !fetch->unsettled)
 		return HOLD_UNREAD_MS;
 	return is_cached(fetch) ? IDLE_MS : HOLD_MS;
@@ -302,6 +314,7 @@ static struct readahead_stream *stream_new(struct file *f,
 		s->window *= 2;
 	s->read_ms = s->sized_ms = loop_now_ms(fetcher->loop);
 	s->read_at = fetcher->streams.reads;
+	s->returns_at = fetcher->streams.returns;
 	list_init(&s->holds);
 	list_push_back(&f->streams, &s->of_file);
 	list_push_back(&fetcher->streams.all, &s->link);
@@ -330,8 +343,23 @@ bool streams_end_idle(struct fetcher *fetcher)
 	return true;
 }
 
-/* Takes the memory for a window from abandoned streams.  A fast reader takes it
- * from all idle ones. */
+/* Like streams_end_idle(), but spares a stream whose pause is a usual one. */
+static bool streams_end_abandoned(struct fetcher *fetcher)
+{
+	const struct streams *all = &fetcher->streams;
+	const struct readahead_stream *s;
+
+	if (!all->n)
+		return false;
+	s = oldest_stream(fetcher);
+	if ((all->returns - s->returns_at) * RETURNING_SHARE >= all->n &&
+	    stream_idle_ms(s) < 2 * all->pause_ms)
+		return false;
+	return streams_end_idle(fetcher);
+}
+
+/* Takes the memory for a window from abandoned streams.  A fast reader does not
+ * wait for ABANDONED_READS. */
 static void stream_make_room(const struct readahead_stream *s)
 {
 	struct fetcher *fetcher = s->file->fetcher;
@@ -343,8 +371,22 @@ static void stream_make_room(const struct readahead_stream *s)
 	       (is_fast ||
 		(all->reads - oldest_stream(fetcher)->read_at) / all->n >
 			ABANDONED_READS))
-		if (!streams_end_idle(fetcher))
+		if (!streams_end_abandoned(fetcher))
 			break;
+}
+
+/* Ends a stream whose run is over.  If it had no pause, its reader is fast
+ * however short the run was, and takes the memory for its next one. */
+static void stream_finish(struct readahead_stream *s)
+{
+	struct fetcher *fetcher = s->file->fetcher;
+	const uint64_t len = excess(s->advice.span, s->paused_at);
+	const uint64_t need = s->has_paused ? 0 : least(len, s->window);
+
+	stream_end(s);
+	while (stream_share(fetcher, NULL) < need &&
+	       streams_end_abandoned(fetcher))
+		continue;
 }
 
 void streams_note_outcome(const struct fetch *fetch, bool cached)
@@ -520,8 +562,15 @@ static void stream_advance(struct readahead_stream *s,
 {
 	struct fetcher *fetcher = s->file->fetcher;
 
-	if (stream_idle_ms(s) >= IDLE_MS)
+	if (stream_idle_ms(s) >= IDLE_MS) {
 		s->paused_at = a->span;
+		s->has_paused = true;
+	}
+	if (stream_idle_ms(s) >= HOLD_MS) {
+		fetcher->streams.returns++;
+		fetcher->streams.pause_ms = stream_idle_ms(s);
+	}
+	s->returns_at = fetcher->streams.returns;
 	s->read_ms = loop_now_ms(fetcher->loop);
 	s->read_at = ++fetcher->streams.reads;
 	list_remove(&s->link);
@@ -557,7 +606,7 @@ void streams_follow(struct file *f, const struct readahead_read *read,
 	stream_fetch(s, read->offset, s->window);
 	if (served && a->ends && !a->ahead && !s->advice.ahead &&
 	    s->lead < STORE_PAGE)
-		stream_end(s);
+		stream_finish(s);
 }
 
 bool streams_are_near(const struct file *f, uint64_t offset)

@@ -28,6 +28,8 @@ struct streams {
 	uint64_t held_bytes;
 	uint64_t reads; /* counts the reads that had read-ahead advised */
 	bool refusing;  /* The latest fetch was not cached. */
+	/* Counts the reads that ended a long pause, and times the latest. */
+	uint64_t returns, pause_ms;
 };
 
 /* Returns the number of bytes that may be held ahead of a run. */

@@ -417,6 +417,19 @@ static void what_is_unsettled_is_not_given_to_a_peer_to_cache(
 	}
 }
 
+static void unsettled_bytes_expire_while_they_are_read(void **state ATTR_UNUSED)
+{
+	node_stop(0);
+	f.open_ufs = unsettled_open;
+	node_start(0);
+	put_file(1, MIB);
+	for (unsigned i = 0; i < 8; i++) {
+		assert_int_equal(read_some(1, 0, KIB), KIB);
+		run(2000);
+	}
+	assert_int_equal(numbers()->reads, 2);
+}
+
 /* Of a long file that goes from one to the next. */
 static void what_is_unsettled_stays_so_when_it_is_passed_on(
 	void **state ATTR_UNUSED)
@@ -470,5 +483,6 @@ TEST_MAIN(TEST_WITH(the_home_is_asked_before_under_storage),
 	  TEST_WITH(a_load_pins_nothing_at_a_stand_in),
 	  TEST_WITH(a_stand_in_evicts_for_a_home_that_stays_unreachable),
 	  TEST_WITH(what_is_unsettled_is_not_given_to_a_peer_to_cache),
+	  TEST_WITH(unsettled_bytes_expire_while_they_are_read),
 	  TEST_WITH(what_is_unsettled_stays_so_when_it_is_passed_on),
 	  TEST_WITH(a_home_that_is_gone_is_no_obstacle))

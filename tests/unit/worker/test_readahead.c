@@ -422,12 +422,77 @@ static void abandoned_streams_yield_their_memory(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->bytes - before, 24 * MIB, 30 * MIB);
 }
 
+/* None of the later files is long enough to show that its reader is fast. */
+static void abandoned_streams_yield_to_short_runs(void **state ATTR_UNUSED)
+{
+	uint64_t id, before = 0;
+
+	f.memory = 56 * MIB;
+	restart_with(64 * KIB, 0);
+	for (id = 1; id <= 40; id++) {
+		put_file(id, MIB);
+		assert_int_equal(read_some(id, 0, KIB), KIB);
+	}
+	run(11000);
+	for (; id <= 42; id++) {
+		before = numbers()->reads;
+		put_file(id, 2 * MIB);
+		for (uint64_t at = 0; at < 2 * MIB; at += STORE_PAGE)
+			assert_int_equal(read_some(id, at, STORE_PAGE),
+					 STORE_PAGE);
+	}
+	assert_int_equal(numbers()->reads - before, 1);
+}
+
+/* Twenty readers take turns, one per second. */
+static void a_fast_reader_spares_slow_ones(void **state ATTR_UNUSED)
+{
+	const uint64_t len = 256 * KIB, size = 8 * len, slow = 20;
+	uint64_t before, fetched = 0;
+
+	f.memory = 56 * MIB;
+	restart_with(64 * KIB, 0);
+	for (uint64_t id = 1; id <= slow + 40; id++)
+		put_file(id, id <= slow ? size : 4 * MIB);
+	for (uint64_t i = 0; i < 8 * slow; i++) {
+		before = numbers()->bytes;
+		assert_int_equal(read_some(1 + i % slow, i / slow * len, len),
+				 len);
+		run(1000);
+		fetched += numbers()->bytes - before;
+		if (i > 2 * slow && i % 4 == 0)
+			read_in_order(slow + i / 4, 0, 4 * MIB);
+	}
+	assert_in_range(fetched, slow * size, slow * size * 6 / 5);
+}
+
+static void held_bytes_are_cached_once_there_is_room(void **state ATTR_UNUSED)
+{
+	const uint64_t size = 12 * MIB;
+
+	restart_with(20 * MIB, 0);
+	put_file(1, 18 * MIB);
+	f.files[1].rules.pinned = true;
+	read_in_order(1, 0, 18 * MIB);
+	put_file(2, size);
+	read_in_order(2, 0, 3 * MIB);
+	assert_int_equal(in_store(2), 0);
+	store_drop(f.nodes[0].store, 1);
+	run(60000);
+	read_in_order(2, 0, size);
+	assert_int_equal(in_store(2), size);
+	assert_int_equal(numbers()->bytes, 18 * MIB + size);
+}
+
 TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(a_record_takes_one_request),
 	  TEST_WITH(a_slow_reader_fetches_refused_bytes_once),
 	  TEST_WITH(small_files_are_fetched_once_too),
 	  TEST_WITH(a_hundred_streams_share_the_least_memory),
 	  TEST_WITH(abandoned_streams_yield_their_memory),
+	  TEST_WITH(abandoned_streams_yield_to_short_runs),
+	  TEST_WITH(a_fast_reader_spares_slow_ones),
+	  TEST_WITH(held_bytes_are_cached_once_there_is_room),
 	  TEST_WITH(what_is_read_in_order_is_fetched_ahead),
 	  TEST_WITH(who_jumps_about_gets_what_he_asks_for),
 	  TEST_WITH(who_begins_in_the_middle_gets_as_much_again),
