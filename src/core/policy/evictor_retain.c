@@ -204,7 +204,7 @@ static bool retain_yields(const struct retain *r, const struct evict_node *n,
 	 * have missed three, or be unused since the other file's data set came
 	 * into use. */
 	return n->used_ms < v.before_previous ||
-	       n->used_ms < trees_horizon(&r->trees, need->place);
+	       trees_overtakes(&r->trees, need->place, &v, n);
 }
 
 static struct evict_node *retain_victim(struct evictor *e,

@@ -12,10 +12,21 @@ enum {
 	MERGE_CHOICES = 8, /* the smallest of so many directories is merged */
 	MANY = 8,          /* subdirectories that look like parts of a whole */
 	CROWD = 64,        /* among so many, a data set needs so many reads */
+	BULK_FILES = 16,   /* a bulk read opens or caches so many files */
+	BULK_PARTS = 32,   /* of the cache: the least size of a bulk read */
+	FASTER = 5,        /* how much faster a job must be to be another one */
 	LATE = 4,          /* usual gaps that a roaming reader may be late by */
 	PAUSE_PARTS = 8,   /* of the idle time: a silence that is a pause */
 	MAX_PATIENCE = 48, /* idle times that a roaming reader may stay away */
 	CHECKS = 32,       /* for idle directories, in each idle time */
+};
+
+/* A reader that may be taking the children of a tree in turn, once an epoch. */
+struct tour {
+	uint64_t began;    /* data that is unused since then is no part of it */
+	uint64_t returned; /* when it came back to the current child, or 0 */
+	uint64_t previous; /* the latest read that has been repeated */
+	struct tree *first_idle; /* only within trees_find_idle() */
 };
 
 struct tree {
@@ -32,13 +43,17 @@ struct tree {
 
 	/* The whole tree. */
 	uint64_t used;
-	uint64_t woke;   /* the first use after its last pause */
-	uint64_t reads;  /* since then */
-	bool repeated;   /* data was read twice since then */
-	uint64_t roamed; /* when a child last woke */
-	uint64_t gap;    /* the usual time between two such wakes */
+	uint64_t arrived; /* the first use after an idle time */
+	uint64_t woke;    /* the first use after its last pause */
+	uint64_t reads;   /* since then */
+	uint64_t starts;  /* files opened or cached since then */
+	uint64_t traffic; /* bytes read or cached since then */
+	bool repeated;    /* data was read twice since then */
+	uint64_t roamed;  /* when another child last woke */
+	uint64_t gap;     /* the usual time between two such wakes */
 	uint32_t last_child;
 	uint32_t moves; /* between children, without an idle time in between */
+	struct tour tour;
 	struct passes passes;
 };
 
@@ -107,6 +122,7 @@ static void trees_charge(struct trees *t, const struct evict_node *n,
 		return;
 	assert(d->bytes >= from);
 	d->bytes = d->bytes - from + to;
+	t->bytes = t->bytes - from + to;
 	if (tree_is_idle(d))
 		t->idle_bytes = t->idle_bytes - from + to;
 }
@@ -151,6 +167,7 @@ static void tree_merge(struct trees *t, struct tree *d)
 
 	assert(d->parent && !d->children);
 	tree_clear_idle(t, d);
+	t->bytes -= d->bytes;
 	if (!list_empty(&d->files))
 		tree_use_files(t, d->parent, d->files_used);
 	while ((link = list_pop_front(&d->files)) ||
@@ -245,7 +262,8 @@ static bool tree_is_part(const struct tree *d)
 	return false;
 }
 
-uint64_t trees_horizon(const struct trees *t, const struct evict_place *place)
+bool trees_overtakes(const struct trees *t, const struct evict_place *place,
+		     const struct visit *v, const struct evict_node *n)
 {
 	const struct tree *d = t->all[0], *child;
 	unsigned i;
@@ -256,9 +274,13 @@ uint64_t trees_horizon(const struct trees *t, const struct evict_place *place)
 			break;
 		d = child;
 	}
+	/* Within one directory, only speed tells a new job from an old one. */
+	if (d->index == n->dir && !v->before_previous &&
+	    n->used_ms + FASTER * (v->at - v->previous) < v->previous)
+		return true;
 	while (tree_is_part(d))
 		d = d->parent;
-	return d->passes.reused ? passes_horizon(&d->passes) : 0;
+	return d->passes.reused && n->used_ms < passes_horizon(&d->passes);
 }
 
 /* Whether reads keep moving between the children of `d`. */
@@ -269,19 +291,43 @@ static bool tree_is_roamed(const struct trees *t, const struct tree *d,
 	       d->roamed + t->idle_ms + LATE * d->gap > now;
 }
 
+/* Whether the last reader of `d` did more there than one that roams. */
+static bool tree_had_job(const struct trees *t, const struct tree *d)
+{
+	if (d->traffic >= t->bytes / BULK_PARTS)
+		return d->repeated || d->starts >= BULK_FILES;
+	return d->repeated && !tree_is_part(d);
+}
+
+/* The tour that passed `d` at `used` and still goes on, or NULL. */
+static struct tour *tree_tour(const struct trees *t, const struct tree *d,
+			      uint64_t used, uint64_t now)
+{
+	struct tree *up = d->parent;
+
+	while (up && up->used + t->idle_ms <= now)
+		up = up->parent;
+	return up && used > up->tour.began ? &up->tour : NULL;
+}
+
 /* Whether data in `d` that was last used at `used` is idle. */
 static bool tree_has_expired(const struct trees *t, const struct tree *d,
 			     uint64_t used, uint64_t now)
 {
+	const struct tour *tour;
+
 	if (used + t->idle_ms > now)
 		return false;
 	if ((now - used) / MAX_PATIENCE >= t->idle_ms)
 		return true;
+	tour = tree_tour(t, d, used, now);
+	if (tour && tour->returned &&
+	    used < tour->returned + t->idle_ms / PAUSE_PARTS)
+		return false;
 	for (; d; d = d->parent) {
 		if (tree_is_roamed(t, d, now))
 			return false;
-		/* A job ran its epochs here, whatever goes on next to it. */
-		if (d->repeated && !tree_is_part(d))
+		if (tree_had_job(t, d))
 			break;
 	}
 	return true;
@@ -304,16 +350,24 @@ static void tree_wake(struct trees *t, struct tree *d, uint64_t now)
 	struct tree *up = d->parent;
 
 	d->woke = now;
-	d->reads = 0;
+	d->reads = d->starts = d->traffic = 0;
 	d->repeated = false;
+	if (!d->used || d->used + t->idle_ms <= now) {
+		d->arrived = now;
+		d->tour = (struct tour){ .began = d->used };
+	}
 	if (!up || now < up->roamed)
+		return;
+	/* Epochs find no new directories: what they skipped is left behind. */
+	if (!d->used)
+		up->tour.began = MAX(up->tour.began, up->tour.previous);
+	if (now - up->roamed >= t->idle_ms && !tree_is_roamed(t, up, now))
+		up->gap = up->moves = 0;
+	if (up->last_child == d->hash)
 		return;
 	if (now - up->roamed < t->idle_ms)
 		up->gap = (up->gap * (MANY - 1) + now - up->roamed) / MANY;
-	else if (!tree_is_roamed(t, up, now))
-		up->gap = up->moves = 0;
-	if (up->last_child != d->hash && up->moves < 2 * MANY &&
-	    ++up->moves == MANY)
+	if (up->moves < 2 * MANY && ++up->moves == MANY)
 		t->next_check = 0;
 	up->last_child = d->hash;
 	up->roamed = now;
@@ -337,14 +391,32 @@ void trees_insert(struct trees *t, struct evict_node *n,
 {
 	struct tree *d = trees_get(t, place);
 
-	if (!n->written)
-		tree_use(t, d, n->used_ms);
 	tree_add(t, d, n);
+	if (n->written)
+		return;
+	tree_use(t, d, n->used_ms);
+	for (; d; d = d->parent) {
+		d->starts++;
+		d->traffic += n->size;
+	}
+}
+
+static void tour_visit(struct tour *tour, const struct tree *child,
+		       const struct visit *v)
+{
+	const bool returned = v->previous && v->previous < child->arrived;
+
+	tour->began = MAX(tour->began, v->before_previous);
+	tour->previous = MAX(tour->previous, v->previous);
+	tour->returned = returned ? child->arrived : 0;
 }
 
 static void tree_visit(struct trees *t, struct tree *d, const struct visit *v,
 		       bool to_start)
 {
+	d->starts += to_start;
+	if (d->parent)
+		tour_visit(&d->parent->tour, d, v);
 	if (!passes_visit(&d->passes, v, to_start))
 		return;
 	if (!d->repeated && v->previous >= d->woke) {
@@ -379,6 +451,7 @@ void trees_read(struct trees *t, struct evict_node *n,
 	}
 	for (; d; d = d->parent) {
 		d->reads++;
+		d->traffic += read->len;
 		if (v->at)
 			tree_visit(t, d, v, read->offset == 0);
 		passes_include(&d->passes, used);
@@ -386,6 +459,21 @@ void trees_read(struct trees *t, struct evict_node *n,
 }
 
 /* ---- idle data ---- */
+
+/* Idle directories go oldest first.  But a tour would need the oldest first, so
+ * its directories go newest first. */
+static void tree_set_idle(struct trees *t, struct tree *d, uint64_t now)
+{
+	struct tour *tour = tree_tour(t, d, d->files_used, now);
+	struct list *before = &t->idle;
+
+	if (tour && tour->first_idle)
+		before = &tour->first_idle->idle_link;
+	if (tour)
+		tour->first_idle = d;
+	list_push_back(before, &d->idle_link);
+	t->idle_bytes += d->bytes;
+}
 
 void trees_find_idle(struct trees *t, uint64_t now)
 {
@@ -395,14 +483,14 @@ void trees_find_idle(struct trees *t, uint64_t now)
 	if (now < t->next_check)
 		return;
 	t->next_check = now + t->idle_ms / CHECKS + 1;
+	for (uint32_t i = 0; i < t->n; i++)
+		t->all[i]->tour.first_idle = NULL;
 	for (link = t->by_use.next; link != &t->by_use; link = link->next) {
 		d = list_entry(link, struct tree, use_link);
 		tree_clear_idle(t, d);
-		if (list_empty(&d->files) ||
-		    !tree_has_expired(t, d, d->files_used, now))
-			continue;
-		list_push_back(&t->idle, &d->idle_link);
-		t->idle_bytes += d->bytes;
+		if (!list_empty(&d->files) &&
+		    tree_has_expired(t, d, d->files_used, now))
+			tree_set_idle(t, d, now);
 	}
 }
 

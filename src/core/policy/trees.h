@@ -3,8 +3,10 @@
  * them form one data set, and which are idle.
  *
  * A directory is idle when none of its files has been read for the idle time,
- * unless a reader is roaming over the subdirectories of an ancestor.  A slow
- * epoch does that, and comes back to each class directory only rarely.
+ * unless a slow epoch over an ancestor will come back to it.  A shuffled epoch
+ * *roams*: it keeps moving between subdirectories, and reads little in each.
+ * An ordered one *tours*: it reads each in bulk.  That looks like one job after
+ * another, so it keeps nothing in use until it returns to the same data.
  *
  * The table is bounded: small directories are merged into their parents.
  * Pure; not thread-safe.  Units: bytes and milliseconds.
@@ -22,8 +24,8 @@ struct trees {
 	uint32_t n, hand;
 	struct map by_key;
 	struct list by_use; /* the least recently used first */
-	struct list idle;   /* in the same order */
-	uint64_t idle_bytes;
+	struct list idle;   /* in the order of eviction */
+	uint64_t bytes, idle_bytes;
 	uint64_t next_check; /* when `idle` is out of date */
 	/* The latest start of a data set that was then read twice, and three
 	 * times. */
@@ -47,8 +49,10 @@ struct evict_place trees_place(const struct trees *t,
 void trees_read(struct trees *t, struct evict_node *n,
 		const struct evict_read *read, const struct visit *v);
 
-/* passes_horizon() of the data set at `place`, which may be NULL. */
-uint64_t trees_horizon(const struct trees *t, const struct evict_place *place);
+/* Whether the epochs that made the repeated visit `v` at `place`, which may be
+ * NULL, would have read `n` by now if it were part of their data. */
+bool trees_overtakes(const struct trees *t, const struct evict_place *place,
+		     const struct visit *v, const struct evict_node *n);
 
 /* Updates `idle_bytes`, and the answers of the two functions below. */
 void trees_find_idle(struct trees *t, uint64_t now);

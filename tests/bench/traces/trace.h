@@ -11,7 +11,7 @@
 
 #include "core/policy/evictor.h"
 
-enum { BLOCK = 256 << 10, MINUTE = 60000, HOUR = 60 * MINUTE, SETS = 3 };
+enum { BLOCK = 256 << 10, MINUTE = 60000, HOUR = 60 * MINUTE, SETS = 16 };
 
 enum format { SMALL, SHARDS, HUGE_FILE };
 

@@ -128,7 +128,7 @@ static void ordered(struct trace *t, const struct recipe *r)
 	const struct data_set *s = add_set(t, r->first, 100);
 	unsigned i;
 
-	for (i = 0; i < 3; i++)
+	for (i = 0; i < 4; i++)
 		add_scan(t, s, r->ms, i > 0);
 	t->near_optimum = true;
 }
@@ -162,12 +162,10 @@ static void comeback(struct trace *t, const struct recipe *r)
 	t->near_optimum = true;
 }
 
-/* A fast job joins a slow one that has filled the cache.  Within one directory,
- * it takes an epoch longer. */
+/* A fast job joins a slow one that has filled the cache. */
 static void two_speeds(struct trace *t, const struct recipe *r)
 {
-	const uint32_t epochs = t->layout == ONE_DIR ? 5 : 4;
-	const uint32_t from = 2 * r->ms + (epochs - 2) * EPOCH;
+	const uint32_t epochs = 4, from = 2 * r->ms + 2 * EPOCH;
 	size_t i, n;
 
 	add_epochs(t, add_set(t, r->first, 100), r->ms,
@@ -180,6 +178,59 @@ static void two_speeds(struct trace *t, const struct recipe *r)
 	interleave(t, n);
 	for (i = 0; i < t->n_events; i++)
 		t->events[i].counted = t->events[i].ms >= from;
+}
+
+/* Jobs that read their data once follow each other, and leave idle data.  Hits
+ * count in the second epoch of the last job. */
+static void many_jobs(struct trace *t, const struct recipe *r)
+{
+	unsigned i;
+
+	for (i = 0; i < 12; i++)
+		add_epoch(t, add_set(t, r->first, 6), r->ms, false);
+	add_epochs(t, add_set(t, r->second, 30), EPOCH,
+		   t->layout == ONE_DIR ? 2 : 1, 1);
+	t->near_optimum = true;
+}
+
+/* Each epoch is followed by a pass over a small validation set. */
+static void validation(struct trace *t, const struct recipe *r)
+{
+	const struct data_set *train = add_set(t, r->first, 90);
+	const struct data_set *held_out = add_set(t, r->second, 10);
+	unsigned i;
+
+	for (i = 0; i < 4; i++) {
+		add_epoch(t, train, r->ms, i > 1);
+		add_scan(t, held_out, r->ms / 50, i > 1);
+	}
+	t->near_optimum = true;
+}
+
+/* One job takes ten data sets in turn, in another order in each epoch. */
+static void mixture(struct trace *t, const struct recipe *r)
+{
+	static const unsigned steps[] = { 1, 7, 3, 9 };
+	unsigned i;
+
+	for (i = 0; i < 10; i++)
+		add_set(t, r->first, 10);
+	for (i = 0; i < 40; i++)
+		add_epoch(t, &t->sets[(i + 1) * steps[i / 10] % 10], r->ms / 10,
+			  i >= 20);
+	t->near_optimum = true;
+}
+
+/* Two jobs shuffle the same data set. */
+static void shared_set(struct trace *t, const struct recipe *r)
+{
+	size_t n;
+
+	add_epochs(t, add_set(t, r->first, 100), r->ms, 2, 1);
+	n = t->n_events;
+	t->now = 0;
+	add_epochs(t, t->sets, r->ms, 2, 1);
+	interleave(t, n);
 }
 
 /* Only the job's hits count, in the epoch after its pause of 20 minutes. */
@@ -241,6 +292,9 @@ static const struct recipe recipes[] = {
 	{ "epochs and an index", with_index, 60, SMALL, 0, HOUR },
 	{ "shards and an index", with_index, 60, SHARDS, 0, HOUR },
 	{ "epochs in order", ordered, 60, SMALL, 0, 4 * HOUR },
+	{ "epochs in order, a day", ordered, 60, SMALL, 0, DAY },
+	{ "shards in order, a day", ordered, 60, SHARDS, 0, DAY },
+	{ "jobs come and go", many_jobs, 60, SMALL, SHARDS, HOUR / 2 },
 	{ "small, then small", succession, 60, SMALL, SMALL, 0 },
 	{ "small, then shards", succession, 60, SMALL, SHARDS, 0 },
 	{ "small, then huge", succession, 60, SMALL, HUGE_FILE, 0 },
@@ -256,6 +310,11 @@ static const struct recipe recipes[] = {
 	{ "a data set comes back", comeback, 60, SMALL, SHARDS, 0 },
 	{ "two jobs, speeds 1:2", two_speeds, 60, SMALL, SMALL, 2 * EPOCH },
 	{ "two jobs, speeds 1:20", two_speeds, 60, SMALL, SHARDS, 20 * EPOCH },
+	{ "two jobs, one data set", shared_set, 60, SMALL, 0, HOUR },
+	{ "validation", validation, 60, SMALL, SMALL, EPOCH },
+	{ "validation, a day", validation, 60, SHARDS, SMALL, DAY },
+	{ "a mixture", mixture, 60, SMALL, 0, EPOCH },
+	{ "a mixture, 6 hours", mixture, 60, SMALL, 0, 6 * HOUR },
 	{ "a pause beside a scan", pause_beside_scan, 60, SMALL, SMALL, EPOCH },
 	{ "a slow job beside a scan", pause_beside_scan, 60, SMALL, SHARDS,
 	  DAY },

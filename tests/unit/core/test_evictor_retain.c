@@ -169,6 +169,55 @@ static void finished_jobs_beside_others_are_idle(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 400);
 }
 
+/* Ten jobs start together.  Two go on, and open a shard now and then. */
+static void slow_jobs_keep_only_their_own_data(void **state ATTR_UNUSED)
+{
+	unsigned i;
+
+	for (i = 10; i < 50; i++)
+		insert(i, subdir(i % 10), false);
+	for (i = 0; i < 120; i++) {
+		f.now += 1000;
+		report(10 + i % 40, NULL, 0, SIZE);
+	}
+	for (i = 0; i < 6; i++) {
+		assert_int_equal(idle_files(), 0);
+		f.now += IDLE / 6;
+		report(10 + i % 2, NULL, 0, SIZE);
+	}
+	assert_int_equal(idle_files(), 32);
+}
+
+static void one_reader_of_one_directory_does_not_roam(void **state ATTR_UNUSED)
+{
+	unsigned i;
+
+	for (i = 1; i <= 20; i++)
+		insert(i, subdir(i), false);
+	for (i = 0; i < 7; i++) {
+		f.now += IDLE / 6;
+		report(100 + i, subdir(20), 0, SIZE);
+	}
+	assert_int_equal(idle_files(), 19);
+}
+
+static void only_a_tour_loses_its_newest_data_first(void **state ATTR_UNUSED)
+{
+	unsigned i;
+
+	insert(1, "/other/", false);
+	for (i = 2; i <= 6; i++) {
+		f.now += IDLE / 2;
+		insert(i, subdir(i), false);
+	}
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 1432);
+	for (i = 0; i < 3; i++) {
+		f.now += IDLE / 10;
+		report(6, NULL, 0, SIZE);
+	}
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 1234);
+}
+
 static void recency_survives_a_restart(void **state ATTR_UNUSED)
 {
 	struct evictor *old = f.evictor;
@@ -252,6 +301,9 @@ TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(quick_repeats_are_one_visit),
 	  TEST_WITH(a_load_replaces_older_data),
 	  TEST_WITH(finished_jobs_beside_others_are_idle),
+	  TEST_WITH(slow_jobs_keep_only_their_own_data),
+	  TEST_WITH(one_reader_of_one_directory_does_not_roam),
+	  TEST_WITH(only_a_tour_loses_its_newest_data_first),
 	  TEST_WITH(recency_survives_a_restart),
 	  TEST_WITH(random_operations_keep_the_totals),
 	  TEST_WITH(deep_directories_differ))
