@@ -242,6 +242,7 @@ struct store {
 	uint8_t cluster[16];
 	const struct evictor_ops *policy;
 	uint64_t idle_ms;
+	uint64_t spare_history; /* evictor.spare_memory of all its evictors */
 	unsigned threads;
 	uint64_t move_rate; /* bytes a second and directory; 0: no limit */
 	uint64_t scrub_rate, scrub_interval_ms;

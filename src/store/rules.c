@@ -226,6 +226,7 @@ struct quota_group *rules_group_locked(struct store *s,
 		g = mem_alloc(sizeof(*g));
 		g->id = rules->group;
 		g->evictor = s->policy->create(s->idle_ms);
+		g->evictor->spare_memory = &s->spare_history;
 		list_init(&g->replicas);
 		map_put(&s->groups, g->id, g);
 	}

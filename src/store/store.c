@@ -88,6 +88,8 @@ int store_open(struct store **out, const struct store_options *options,
 		memcpy(s->cluster, options->cluster, sizeof(s->cluster));
 	s->policy = policy;
 	s->idle_ms = options->idle_ms ? options->idle_ms : DEFAULT_IDLE_MS;
+	s->spare_history =
+		options->history_memory ? options->history_memory : UINT64_MAX;
 	s->threads = options->threads;
 	s->move_rate = options->move_rate;
 	s->scrub_rate = options->scrub_rate;

@@ -48,6 +48,8 @@ struct store_options {
 	/* Data is idle when nothing in its tree was read for this long.  0: an
 	 * hour. */
 	uint64_t idle_ms;
+	/* Bytes for the eviction policies' history of reads; 0: no limit. */
+	uint64_t history_memory;
 	unsigned threads; /* disk threads a directory; 0: simulated */
 	/* Bytes a second that may move between the tiers of each directory that
 	 * is not of the slowest; 0: any number. */

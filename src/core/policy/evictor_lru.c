@@ -77,7 +77,7 @@ static void lru_read(struct evictor *e, struct evict_node *n,
 	struct evict_read read = *reported;
 
 	read.now_ms = lru->now = MAX(lru->now, read.now_ms);
-	reuse_record(&lru->reuse, &read, lru->bytes);
+	reuse_record(&lru->reuse, &read, lru->bytes, e->spare_memory);
 	if (n || read.place) {
 		const struct visit visit =
 			reuse_take(&lru->reuse, read.id, lru->now);

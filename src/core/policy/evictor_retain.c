@@ -136,7 +136,8 @@ static void retain_read(struct evictor *e, struct evict_node *n,
 
 	read.now_ms = r->now = MAX(r->now, read.now_ms);
 	reuse_record(&r->reuse, &read,
-		     r->bytes[EXPIRED] + r->bytes[WRITTEN] + r->bytes[READ]);
+		     r->bytes[EXPIRED] + r->bytes[WRITTEN] + r->bytes[READ],
+		     e->spare_memory);
 	if (!n && !read.place)
 		return;
 	visit = reuse_take(&r->reuse, read.id, r->now);

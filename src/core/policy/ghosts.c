@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 
-enum { WAYS = 8 };
+enum { WAYS = 8, BUCKETS = 128, SEGMENT = WAYS * BUCKETS };
 
 static uint64_t hash_of(uint64_t id)
 {
@@ -17,7 +17,11 @@ static uint64_t hash_of(uint64_t id)
 
 static struct ghost *bucket(const struct ghosts *g, uint32_t hash)
 {
-	return g->slots + (hash & (g->n_buckets - 1)) * WAYS;
+	size_t i = hash / BUCKETS & g->mask;
+
+	if (i >= g->n)
+		i &= g->mask / 2;
+	return g->segments[i] + (size_t)(hash % BUCKETS) * WAYS;
 }
 
 /* A free slot, or the one that was wanted longest ago. */
@@ -35,32 +39,43 @@ static struct ghost *worst(const struct ghosts *g, uint32_t hash, uint32_t now)
 	return found;
 }
 
-void ghosts_resize(struct ghosts *g, size_t n)
+/* Adds a segment, which takes about half of the ghosts of an older one. */
+static void ghosts_split(struct ghosts *g)
 {
-	struct ghosts old = *g;
+	struct ghost *from, *to = mem_array(SEGMENT, sizeof(*to));
 	size_t i;
 
-	g->n_buckets = old.n_buckets ? old.n_buckets : 16;
-	while (g->n_buckets * WAYS < n)
-		g->n_buckets *= 2;
-	if (g->n_buckets == old.n_buckets)
-		return;
-	g->slots = mem_array(g->n_buckets * WAYS, sizeof(*g->slots));
-	for (i = 0; i < old.n_buckets * WAYS; i++)
-		if (old.slots[i].tick)
-			*worst(g, old.slots[i].hash, old.slots[i].tick) =
-				old.slots[i];
-	free(old.slots);
+	g->mask |= g->n;
+	from = g->segments[g->n & g->mask / 2];
+	for (i = 0; i < SEGMENT; i++) {
+		if ((from[i].hash / BUCKETS & g->mask) != g->n)
+			continue;
+		to[i] = from[i];
+		from[i] = (struct ghost){ 0 };
+	}
+	g->segments[g->n++] = to;
+}
+
+void ghosts_resize(struct ghosts *g, size_t n)
+{
+	while (!g->wanted || ghosts_capacity(g) < n)
+		g->wanted = g->wanted ? g->wanted * 2 : 1;
+	g->segments =
+		mem_resize(g->segments, g->wanted, sizeof(struct ghost *));
+	if (!g->n)
+		g->segments[g->n++] = mem_array(SEGMENT, sizeof(struct ghost));
 }
 
 size_t ghosts_capacity(const struct ghosts *g)
 {
-	return g->n_buckets * WAYS;
+	return g->wanted * SEGMENT;
 }
 
 void ghosts_close(struct ghosts *g)
 {
-	free(g->slots);
+	while (g->n)
+		free(g->segments[--g->n]);
+	free(g->segments);
 	*g = (struct ghosts){ 0 };
 }
 
@@ -82,8 +97,11 @@ struct ghost *ghosts_add(struct ghosts *g, uint64_t id, uint32_t now)
 {
 	const uint64_t bits = hash_of(id);
 	const uint32_t hash = (uint32_t)bits;
-	struct ghost *added = worst(g, hash, now);
+	struct ghost *added;
 
+	if (g->n < g->wanted)
+		ghosts_split(g);
+	added = worst(g, hash, now);
 	*added = (struct ghost){
 		.hash = hash,
 		.check = (uint16_t)(bits >> 48),

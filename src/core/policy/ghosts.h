@@ -24,12 +24,15 @@ struct ghost {
 	bool taken;      /* see reuse_take() */
 };
 
+/* Linear hashing: the table grows by splitting one small segment at a time. */
 struct ghosts {
-	struct ghost *slots;
-	size_t n_buckets; /* a power of two */
+	struct ghost **segments;
+	size_t n, wanted; /* segments */
+	size_t mask;      /* the least 2^k - 1 that covers their numbers */
 };
 
-/* Room for `n` ghosts at least; keeps those it has. */
+/* Sets the capacity to at least `n` ghosts, and keeps those it has.  Each
+ * ghosts_add() does a bounded part of the work. */
 void ghosts_resize(struct ghosts *g, size_t n);
 size_t ghosts_capacity(const struct ghosts *g);
 void ghosts_close(struct ghosts *g);

@@ -54,16 +54,21 @@ static uint64_t earlier(uint64_t time, uint32_t gap)
 }
 
 /* Sizes the table by the cells that are read now, not by the cached files: ten
- * shards may be followed by a million pictures. */
-static void reuse_grow(struct reuse *r, uint64_t cached)
+ * shards may be followed by a million pictures.  A step takes at most half of
+ * the spare memory, which leaves some for smaller tables. */
+static void reuse_grow(struct reuse *r, uint64_t cached, uint64_t *spare)
 {
 	const size_t slots = ghosts_capacity(&r->ghosts);
+	const uint64_t cost = slots * sizeof(struct ghost);
 
 	if (r->added < slots / 4)
 		return;
-	if (slots < MAX_GHOSTS &&
-	    slots < cached / (r->added_bytes / r->added) * REACH)
+	if (slots < MAX_GHOSTS && (!spare || cost <= *spare / 2) &&
+	    slots < cached / (r->added_bytes / r->added) * REACH) {
 		ghosts_resize(&r->ghosts, slots * 2);
+		if (spare)
+			*spare -= cost;
+	}
 	r->added = r->added_bytes = 0;
 }
 
@@ -111,7 +116,7 @@ static void reuse_summarize(struct reuse *r, const struct evict_read *read,
 }
 
 void reuse_record(struct reuse *r, const struct evict_read *read,
-		  uint64_t cached)
+		  uint64_t cached, uint64_t *spare)
 {
 	const uint64_t end = MIN(read->offset + read->len, (uint64_t)INT64_MAX);
 	struct ghost latest = { 0 };
@@ -134,7 +139,7 @@ void reuse_record(struct reuse *r, const struct evict_read *read,
 	}
 	if (latest.tick)
 		reuse_summarize(r, read, &latest);
-	reuse_grow(r, cached);
+	reuse_grow(r, cached, spare);
 }
 
 static struct ghost *reuse_find(const struct reuse *r, uint64_t id)

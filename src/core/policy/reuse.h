@@ -29,9 +29,10 @@ struct reuse {
 void reuse_init(struct reuse *r);
 void reuse_close(struct reuse *r);
 
-/* Records a read in a cache that holds `cached` bytes. */
+/* Records a read in a cache that holds `cached` bytes.  `spare` is
+ * evictor.spare_memory. */
 void reuse_record(struct reuse *r, const struct evict_read *read,
-		  uint64_t cached);
+		  uint64_t cached, uint64_t *spare);
 
 /* The latest visit to any cell of a file. */
 struct visit reuse_latest(const struct reuse *r, uint64_t id, uint64_t now);

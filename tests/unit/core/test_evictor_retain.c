@@ -286,6 +286,24 @@ static void random_operations_keep_the_totals(void **state ATTR_UNUSED)
 	}
 }
 
+static void the_history_keeps_to_its_memory(void **state ATTR_UNUSED)
+{
+	struct evict_read read = { .len = SIZE };
+	uint64_t spare = 1 << 19;
+
+	f.evictor->spare_memory = &spare;
+	insert(1, "/a/", false);
+	evictor_resize(f.evictor, &f.nodes[1], UINT64_C(1) << 40);
+	report(2, "/b/", 0, SIZE);
+	for (read.id = 3; read.id < 100000; read.id++) {
+		read.now_ms = ++f.now;
+		evictor_read(f.evictor, NULL, &read);
+	}
+	assert_in_range(spare, 1 << 17, 1 << 18);
+	report(2, "/b/", 0, SIZE);
+	assert_false(evictor_promotes(f.evictor, 2)); /* forgotten */
+}
+
 static void deep_directories_differ(void **state ATTR_UNUSED)
 {
 	insert(1, "/1/2/3/4/5/6/7/8/9/a/file", false);
@@ -306,4 +324,5 @@ TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(only_a_tour_loses_its_newest_data_first),
 	  TEST_WITH(recency_survives_a_restart),
 	  TEST_WITH(random_operations_keep_the_totals),
+	  TEST_WITH(the_history_keeps_to_its_memory),
 	  TEST_WITH(deep_directories_differ))

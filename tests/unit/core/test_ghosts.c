@@ -32,9 +32,14 @@ static void growing_keeps_them(void **state ATTR_UNUSED)
 
 	for (id = 1; id <= 50; id++)
 		ghosts_add(&g, id, (uint32_t)id);
-	ghosts_resize(&g, 10000);
-	for (id = 1; id <= 50; id++)
-		assert_int_equal(ghosts_find(&g, id)->tick, id);
+	ghosts_resize(&g, 50000);
+	for (uint64_t last = 51; last <= 200; last++) {
+		assert_in_range(g.n, 1, last - 50); /* a segment at a time */
+		ghosts_add(&g, last, (uint32_t)last);
+		for (id = 1; id <= last; id++)
+			assert_int_equal(ghosts_find(&g, id)->tick, id);
+	}
+	assert_int_equal(g.n, g.wanted);
 }
 
 static void forgets_the_oldest(void **state ATTR_UNUSED)
