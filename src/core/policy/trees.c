@@ -14,7 +14,8 @@ enum {
 	CROWD = 64,        /* among so many, a data set needs so many reads */
 	BULK_FILES = 16,   /* a bulk read opens or caches so many files */
 	BULK_PARTS = 32,   /* of the cache: the least size of a bulk read */
-	FASTER = 5,        /* how much faster a job must be to be another one */
+	FASTER = 4,        /* how much faster a job must be to be another one */
+	QUICK = 3,         /* a majority of quick returns that is no chance */
 	LATE = 4,          /* usual gaps that a roaming reader may be late by */
 	PAUSE_PARTS = 8,   /* of the idle time: a silence that is a pause */
 	MAX_PATIENCE = 48, /* idle times that a roaming reader may stay away */
@@ -39,6 +40,7 @@ struct tree {
 	struct list files, written;
 	uint64_t bytes; /* of `files` */
 	uint64_t files_used;
+	uint32_t quick; /* recent quick second visits, less other early ones */
 	struct list use_link, idle_link;
 
 	/* The whole tree. */
@@ -262,6 +264,12 @@ static bool tree_is_part(const struct tree *d)
 	return false;
 }
 
+/* Whether the data of `v` returned far sooner than that of `n` does. */
+static bool visit_is_quick(const struct visit *v, const struct evict_node *n)
+{
+	return n->used_ms + FASTER * (v->at - v->previous) < v->previous;
+}
+
 bool trees_overtakes(const struct trees *t, const struct evict_place *place,
 		     const struct visit *v, const struct evict_node *n)
 {
@@ -275,8 +283,8 @@ bool trees_overtakes(const struct trees *t, const struct evict_place *place,
 		d = child;
 	}
 	/* Within one directory, only speed tells a new job from an old one. */
-	if (d->index == n->dir && !v->before_previous &&
-	    n->used_ms + FASTER * (v->at - v->previous) < v->previous)
+	if (d->index == n->dir && !v->before_previous && d->quick >= QUICK &&
+	    visit_is_quick(v, n))
 		return true;
 	while (tree_is_part(d))
 		d = d->parent;
@@ -299,15 +307,15 @@ static bool tree_had_job(const struct trees *t, const struct tree *d)
 	return d->repeated && !tree_is_part(d);
 }
 
-/* The tour that passed `d` at `used` and still goes on, or NULL. */
+/* The tour that read `d` once at `used` and still goes on, or NULL. */
 static struct tour *tree_tour(const struct trees *t, const struct tree *d,
 			      uint64_t used, uint64_t now)
 {
-	struct tree *up = d->parent;
-
-	while (up && up->used + t->idle_ms <= now)
-		up = up->parent;
-	return up && used > up->tour.began ? &up->tour : NULL;
+	while (d->parent && d->parent->used + t->idle_ms <= now)
+		d = d->parent;
+	if (!d->parent || d->repeated || used <= d->parent->tour.began)
+		return NULL;
+	return &d->parent->tour;
 }
 
 /* Whether data in `d` that was last used at `used` is idle. */
@@ -358,9 +366,6 @@ static void tree_wake(struct trees *t, struct tree *d, uint64_t now)
 	}
 	if (!up || now < up->roamed)
 		return;
-	/* Epochs find no new directories: what they skipped is left behind. */
-	if (!d->used)
-		up->tour.began = MAX(up->tour.began, up->tour.previous);
 	if (now - up->roamed >= t->idle_ms && !tree_is_roamed(t, up, now))
 		up->gap = up->moves = 0;
 	if (up->last_child == d->hash)
@@ -404,11 +409,28 @@ void trees_insert(struct trees *t, struct evict_node *n,
 static void tour_visit(struct tour *tour, const struct tree *child,
 		       const struct visit *v)
 {
-	const bool returned = v->previous && v->previous < child->arrived;
+	if (v->previous) {
+		tour->began = MAX(tour->began, v->before_previous);
+		tour->previous = MAX(tour->previous, v->previous);
+		tour->returned =
+			v->previous < child->arrived ? child->arrived : 0;
+	} else if (!child->tour.began && tour->returned != child->arrived) {
+		/* Epochs find no new directories, so this is another job. */
+		tour->began = MAX(tour->began, tour->previous);
+		tour->returned = 0;
+	}
+}
 
-	tour->began = MAX(tour->began, v->before_previous);
-	tour->previous = MAX(tour->previous, v->previous);
-	tour->returned = returned ? child->arrived : 0;
+/* In a shuffled epoch a few files return quickly by chance, but not most. */
+static void tree_count_quick(struct tree *d, const struct visit *v)
+{
+	if (!v->at || v->before_previous || list_empty(&d->files))
+		return;
+	if (visit_is_quick(
+		    v, list_entry(d->files.next, struct evict_node, dir_link)))
+		d->quick += d->quick < MANY;
+	else
+		d->quick -= d->quick > 0;
 }
 
 static void tree_visit(struct trees *t, struct tree *d, const struct visit *v,
@@ -442,6 +464,7 @@ void trees_read(struct trees *t, struct evict_node *n,
 	assert(n || read->place);
 	d = read->place ? trees_get(t, read->place) : t->all[n->dir];
 	tree_use(t, d, read->now_ms);
+	tree_count_quick(d, v);
 	if (n) {
 		trees_remove(t, n);
 		used = n->used_ms;

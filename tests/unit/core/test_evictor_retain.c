@@ -218,6 +218,24 @@ static void only_a_tour_loses_its_newest_data_first(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 1234);
 }
 
+static void a_returning_job_keeps_no_finished_one(void **state ATTR_UNUSED)
+{
+	unsigned i;
+
+	for (i = 10; i < 20; i++)
+		report(i, "/data/a/", 0, SIZE);
+	insert(1, "/data/b/", false);
+	for (i = 0; i < 20; i++) {
+		f.now += IDLE / 10;
+		report(1, NULL, 0, SIZE);
+	}
+	for (i = 10; i < 20; i++) {
+		f.now += IDLE / 10;
+		report(i, "/data/a/", 0, SIZE);
+	}
+	assert_int_equal(idle_files(), 1);
+}
+
 static void recency_survives_a_restart(void **state ATTR_UNUSED)
 {
 	struct evictor *old = f.evictor;
@@ -322,6 +340,7 @@ TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(slow_jobs_keep_only_their_own_data),
 	  TEST_WITH(one_reader_of_one_directory_does_not_roam),
 	  TEST_WITH(only_a_tour_loses_its_newest_data_first),
+	  TEST_WITH(a_returning_job_keeps_no_finished_one),
 	  TEST_WITH(recency_survives_a_restart),
 	  TEST_WITH(random_operations_keep_the_totals),
 	  TEST_WITH(the_history_keeps_to_its_memory),
