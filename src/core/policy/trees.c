@@ -48,9 +48,9 @@ struct tree {
 	uint64_t arrived; /* the first use after an idle time */
 	uint64_t woke;    /* the first use after its last pause */
 	uint64_t reads;   /* since then */
-	uint64_t starts;  /* files opened or cached since then */
-	uint64_t traffic; /* bytes read or cached since then */
-	bool repeated;    /* data was read twice since then */
+	uint64_t starts;  /* files that its last reader opened or cached */
+	uint64_t traffic; /* their bytes */
+	bool repeated;    /* that reader read data twice */
 	uint64_t roamed;  /* when another child last woke */
 	uint64_t gap;     /* the usual time between two such wakes */
 	uint32_t last_child;
@@ -355,12 +355,17 @@ static bool tree_was_left(const struct trees *t, const struct tree *d,
 
 static void tree_wake(struct trees *t, struct tree *d, uint64_t now)
 {
+	const bool arrives = !d->used || d->used + t->idle_ms <= now;
 	struct tree *up = d->parent;
 
 	d->woke = now;
-	d->reads = d->starts = d->traffic = 0;
-	d->repeated = false;
-	if (!d->used || d->used + t->idle_ms <= now) {
+	d->reads = 0;
+	/* Scattered reads must not add up to a job, nor hide the last one. */
+	if (arrives || !tree_had_job(t, d)) {
+		d->starts = d->traffic = 0;
+		d->repeated = false;
+	}
+	if (arrives) {
 		d->arrived = now;
 		d->tour = (struct tour){ .began = d->used };
 	}

@@ -236,6 +236,19 @@ static void a_returning_job_keeps_no_finished_one(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 1);
 }
 
+static void a_late_read_does_not_hide_a_job(void **state ATTR_UNUSED)
+{
+	unsigned job, i;
+
+	for (job = 1; job <= 12; job++) {
+		for (i = 0; i < 20; i++)
+			insert(job * 20 + i, subdir(job), false);
+		f.now += IDLE / 4;
+		report(job * 20, NULL, 0, 0);
+	}
+	assert_int_equal(idle_files(), 8 * 20);
+}
+
 static void recency_survives_a_restart(void **state ATTR_UNUSED)
 {
 	struct evictor *old = f.evictor;
@@ -341,6 +354,7 @@ TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(one_reader_of_one_directory_does_not_roam),
 	  TEST_WITH(only_a_tour_loses_its_newest_data_first),
 	  TEST_WITH(a_returning_job_keeps_no_finished_one),
+	  TEST_WITH(a_late_read_does_not_hide_a_job),
 	  TEST_WITH(recency_survives_a_restart),
 	  TEST_WITH(random_operations_keep_the_totals),
 	  TEST_WITH(the_history_keeps_to_its_memory),
