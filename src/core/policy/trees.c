@@ -49,7 +49,7 @@ struct tree {
 	uint64_t woke;    /* the first use after its last pause */
 	uint64_t reads;   /* since then */
 	uint64_t starts;  /* files that its last reader opened or cached */
-	uint64_t traffic; /* their bytes */
+	uint64_t traffic; /* bytes read plus bytes cached */
 	bool repeated;    /* that reader read data twice */
 	uint64_t roamed;  /* when another child last woke */
 	uint64_t gap;     /* the usual time between two such wakes */
@@ -148,6 +148,9 @@ void trees_remove(struct trees *t, struct evict_node *n)
 
 void trees_resize(struct trees *t, struct evict_node *n, uint64_t size)
 {
+	if (!n->written && size > n->size)
+		for (struct tree *d = t->all[n->dir]; d; d = d->parent)
+			d->traffic += size - n->size;
 	trees_charge(t, n, n->size, size);
 	n->size = size;
 }

@@ -34,11 +34,11 @@ static void insert(unsigned id, const char *dir, bool written)
 
 	f.nodes[id] = (struct evict_node){
 		.id = id,
-		.size = SIZE,
 		.used_ms = ++f.now,
 		.written = written,
 	};
 	evictor_insert(f.evictor, &f.nodes[id], &place);
+	evictor_resize(f.evictor, &f.nodes[id], SIZE); /* as a fill does */
 }
 
 static void report(unsigned id, const char *dir, uint64_t offset, uint64_t len)
