@@ -151,23 +151,19 @@ static const struct preload_node *started_above(const struct preload_node *node)
 	return node;
 }
 
-/* An invisible read is taken to be as long as the average visible one.  A file
- * that was evicted and is read again counts for no more than its length. */
+/* A file that was evicted and is read again counts for no more than its length.
+ */
 static uint64_t bytes_to_count(const struct preload_node *lowest,
 			       const struct preload_read *read)
 {
-	const struct preload_node *started = started_above(lowest);
 	uint64_t unread = read->length;
 
 	if (lowest->id == read->path[0])
 		unread -=
 			least(unread, lowest->missed_bytes + lowest->hit_bytes);
-	else if (!started)
+	else if (!started_above(lowest))
 		return 0;
-	if (!read->is_invisible)
-		return least(unread, read->bytes);
-	return started ? least(unread, started->missed_bytes / started->misses)
-		       : 0;
+	return least(unread, read->bytes);
 }
 
 struct preload_node *preload_note_read(struct preload_policy *p,

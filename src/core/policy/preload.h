@@ -70,9 +70,8 @@ struct preload_read {
 	unsigned depth;
 	uint64_t length; /* of the file */
 	uint64_t offset, bytes;
-	bool is_miss;      /* It has missed, and continues no earlier read. */
-	bool is_hit;       /* The file was preloaded. */
-	bool is_invisible; /* Only its open is known, and `bytes` is not. */
+	bool is_miss; /* It has missed, and continues no earlier read. */
+	bool is_hit;  /* The file was preloaded. */
 	uint64_t now_ms;
 };
 

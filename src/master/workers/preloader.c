@@ -157,12 +157,17 @@ static void preload_end(struct preload *l)
 
 /* The walks. */
 
+static uint32_t read_bits(const struct inode_view *v)
+{
+	return S_ISDIR(v->mode) ? 0555 : 0444;
+}
+
 static struct read_access read_access_of(const struct preloader *p,
 					 const struct inode_view *v)
 {
 	const schema_bytes acl = namespace_access_acl(tree(p), v->id);
 
-	return (struct read_access){ v->uid, v->gid, v->mode & 0444,
+	return (struct read_access){ v->uid, v->gid, v->mode & read_bits(v),
 				     acl.len ? crc32c(0, acl.ptr, acl.len)
 					     : 0 };
 }
@@ -174,7 +179,7 @@ static bool preload_may_read(const struct preload *l,
 {
 	const struct read_access a = read_access_of(l->preloader, v);
 
-	return (a.mode == 0444 && !a.acl) ||
+	return (a.mode == read_bits(v) && !a.acl) ||
 	       !memcmp(&a, S_ISDIR(v->mode) ? &l->dir_access : &l->file_access,
 		       sizeof(a)) ||
 	       preload_find(&l->preloader->policy, v->id);
@@ -523,8 +528,7 @@ static void preloader_note_read(struct preloader *p,
 		.offset = r->offset,
 		.bytes = r->bytes,
 		.is_miss = r->kind == FIRST_READ_MISS,
-		.is_hit = r->kind >= FIRST_READ_PRELOADED,
-		.is_invisible = r->kind == FIRST_READ_GRANTED,
+		.is_hit = r->kind == FIRST_READ_PRELOADED,
 		.now_ms = loop_now_ms(p->loop),
 	};
 	struct preload_node *node =
@@ -553,7 +557,7 @@ uint32_t preloader_note_reads(struct preloader *p,
 	struct inode_view v;
 
 	for (size_t i = 0; i < n && !p->stopped; i++) {
-		if (reads.at[i].kind > FIRST_READ_GRANTED ||
+		if (reads.at[i].kind > FIRST_READ_PRELOADED ||
 		    namespace_get(tree(p), reads.at[i].id, &v) ||
 		    !S_ISREG(v.mode))
 			continue;

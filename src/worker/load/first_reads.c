@@ -5,6 +5,9 @@
  * under that tag records what has been read.  A block is read at its home, so
  * the bytes are distinct in the whole cluster.
  *
+ * The kernel asks for more than a program reads, so its excess is estimated and
+ * subtracted.  An error here must lead to less preloading rather than to more.
+ *
  * Failures: reads that do not fit into the next call, or whose call fails, are
  * dropped.  The leader then only preloads less.
  */
@@ -16,11 +19,17 @@
 #define AGING_KEYS  90000 /* in each generation */
 #define MERGE_READS 16    /* A read may be added to one of the last so many. */
 
+/* After its last fetch, a preload is taken to wait this long for reads. */
+#define WATCH_MS 10000
+
 #define FAILED_PAUSE_MS      1000
 #define UNSUPPORTED_PAUSE_MS 60000 /* The leader runs an older release. */
 
 /* The lowest bits of a tag. */
-enum { TAG_PRELOADED = 1, TAG_GRANTED = 2, TAG_STEP = 4 };
+enum { TAG_PRELOADED = 1, TAG_READ = 2, TAG_UNALIGNED = 4, TAG_STEP = 8 };
+
+/* Numbers that are kept for a tag, under keys beyond those of its bitmaps. */
+enum note { NOTE_UNCONFIRMED, NOTE_LAST_LEN };
 
 enum { WORD_BITS = 8 * sizeof(uintptr_t) };
 
@@ -143,6 +152,62 @@ static uint64_t mark_seen(struct first_reads *r, uintptr_t tag, uint64_t offset,
 	return bytes < len ? bytes : len;
 }
 
+static uint64_t note_key(uintptr_t tag, enum note note)
+{
+	return seen_key(tag, 0) ^ (UINT32_MAX - note);
+}
+
+static bool ends_file(struct loads *loads, uint64_t file, uint64_t end)
+{
+	const struct file *f = file_find(loads->fetcher, file);
+	struct store_file_state st;
+
+	if (f && f->has_info)
+		return end >= f->length;
+	return !store_file_state(loads->store, file, &st) && end >= st.size;
+}
+
+/* Records a read of a followed file.  Returns how many new bytes the program is
+ * likely to have asked for, and 0 only if none is new. */
+static uint64_t count_read(struct loads *loads, uint64_t file, uint64_t offset,
+			   uint64_t len)
+{
+	struct first_reads *r = &loads->first_reads;
+	uintptr_t tag = aging_get(&r->files, file);
+	uint64_t bytes = mark_seen(r, tag, offset, len);
+	const bool is_paged = bytes == len && (offset | len) % SEEN_UNIT == 0;
+
+	if (!bytes)
+		return 0;
+	if (offset && is_seen(r, tag, offset - 1)) {
+		const uint64_t key = note_key(tag, NOTE_UNCONFIRMED);
+
+		bytes += aging_get(&r->seen, key);
+		map_remove(&r->seen.young, key);
+		map_remove(&r->seen.old, key);
+	} else if (is_paged && offset) {
+		/* Unaligned records take now n pages and now n + 1, and on
+		 * average one page more than their size. */
+		const uint64_t key = note_key(tag, NOTE_LAST_LEN);
+		const uint64_t last = aging_get(&r->seen, key);
+
+		if (last &&
+		    (last == len + SEEN_UNIT || len == last + SEEN_UNIT))
+			tag |= TAG_UNALIGNED;
+		aging_put(&r->seen, key, len);
+		if (tag & TAG_UNALIGNED)
+			bytes -= SEEN_UNIT - 1;
+	} else if (is_paged && !ends_file(loads, file, len)) {
+		/* The kernel makes a read at the start up to four times as
+		 * long.  The rest counts if the program reads on. */
+		bytes /= 4;
+		aging_put(&r->seen, note_key(tag, NOTE_UNCONFIRMED),
+			  len - bytes);
+	}
+	aging_put(&r->files, file, tag | TAG_READ);
+	return bytes;
+}
+
 /* Returns the file's tag.  `flags` are for a new one. */
 static uintptr_t follow_file(struct loads *loads, const struct file *f,
 			     uintptr_t flags)
@@ -175,7 +240,7 @@ void first_reads_note_miss(struct loads *loads, const struct file *f,
 	if (offset &&
 	    (is_seen(r, tag, offset - 1) || (block && offset % block == 0)))
 		read.kind = FIRST_READ_MORE;
-	read.bytes = mark_seen(r, tag, offset, len);
+	read.bytes = count_read(loads, f->id, offset, len);
 	if (read.bytes)
 		queue_read(loads, read);
 }
@@ -183,6 +248,7 @@ void first_reads_note_miss(struct loads *loads, const struct file *f,
 void first_reads_note_preload(struct loads *loads, const struct file *f)
 {
 	follow_file(loads, f, TAG_PRELOADED);
+	loads->first_reads.watch_until_ms = loop_now_ms(loads->loop) + WATCH_MS;
 }
 
 void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
@@ -193,9 +259,7 @@ void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
 	const struct read_report read = {
 		.id = file,
 		.offset = offset,
-		.bytes = tag && !(tag & TAG_GRANTED)
-				 ? mark_seen(r, tag, offset, len)
-				 : 0,
+		.bytes = tag ? count_read(loads, file, offset, len) : 0,
 		.kind = tag & TAG_PRELOADED ? FIRST_READ_PRELOADED
 					    : FIRST_READ_MORE,
 	};
@@ -204,16 +268,12 @@ void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
 		queue_read(loads, read);
 }
 
-void first_reads_note_grant(struct loads *loads, uint64_t file)
+bool first_reads_awaits(const struct loads *loads, uint64_t file)
 {
-	struct first_reads *r = &loads->first_reads;
-	const uintptr_t tag = aging_get(&r->files, file);
+	const struct first_reads *r = &loads->first_reads;
 
-	if (tag % TAG_STEP != TAG_PRELOADED || is_seen(r, tag, 0))
-		return;
-	aging_put(&r->files, file, tag | TAG_GRANTED);
-	queue_read(loads, (struct read_report){ .id = file,
-						.kind = FIRST_READ_GRANTED });
+	return loop_now_ms(loads->loop) < r->watch_until_ms &&
+	       aging_get(&r->files, file) % TAG_STEP == TAG_PRELOADED;
 }
 
 void first_reads_open(struct loads *loads)

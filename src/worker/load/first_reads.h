@@ -20,6 +20,7 @@ struct first_reads {
 	struct aging_map files; /* the tag of each file that is followed */
 	struct aging_map seen;  /* bitmaps, by tag and position */
 	uint64_t last_tag;
+	uint64_t watch_until_ms;
 
 	struct read_report queued[FIRST_READS_MAX];
 	size_t n_queued;
@@ -40,5 +41,6 @@ void first_reads_note_preload(struct loads *loads, const struct file *f);
 /* A client has read these bytes.  Noting them twice does no harm. */
 void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
 			   uint64_t len);
-/* A client has got the file's descriptor. */
-void first_reads_note_grant(struct loads *loads, uint64_t file);
+/* Whether a running preload has fetched the file, and nobody has read it.  It
+ * must not be granted yet, since only visible reads pay for more preloading. */
+bool first_reads_awaits(const struct loads *loads, uint64_t file);

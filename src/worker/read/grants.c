@@ -5,6 +5,7 @@
  * with a release or with the session.
  */
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -34,12 +35,14 @@ int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 	       bool check)
 {
 	struct held *h = map_get(&reads->grants.sessions, key_of(s));
-	int fd = check ? store_grant(reads->store, file)
-		       : store_try_grant(reads->store, file);
+	int fd;
 
+	if (first_reads_awaits(reads->loads, file))
+		return -EBUSY;
+	fd = check ? store_grant(reads->store, file)
+		   : store_try_grant(reads->store, file);
 	if (fd < 0)
 		return fd;
-	first_reads_note_grant(reads->loads, file);
 	if (!h) {
 		h = mem_alloc(sizeof(*h));
 		h->session = s;

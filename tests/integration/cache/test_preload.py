@@ -126,6 +126,36 @@ def test_what_starts_nothing(p):
     assert (p.proxy.gets(), p.started()) == (150 + 63 + 100 + 100 + 300, 1)
 
 
+def test_opens_and_the_kernels_excess_pay_for_nothing(p):
+    sample, control = p.put("sample", 1, 900), p.put("control", 1, 300)
+    headers = p.put("headers", 1, 200, 200 * KIB)
+    records, = p.put("records", 1, 1, 32 * MIB)
+    p.list()
+    p.read(sample[:80])
+    p.fetched("sample", 790 * SIZE)
+    for name in sorted(sample)[:100]:
+        open(p.fuse.at("s3", name), "rb").close()
+    for name in headers[:80]:  # 0.8 %, but the kernel reads 3.2 %
+        with open(p.fuse.at("s3", name), "rb", buffering=0) as f:
+            f.read(4 * KIB)
+    with open(p.fuse.at("s3", records), "rb", buffering=0) as f:
+        for at in random.Random(1).sample(range(32 * MIB), 160):
+            os.pread(f.fileno(), 2000, at)  # 1 %, in 2.9 % of the pages
+    p.read(control[:100])  # Each worker reports its reads in order.
+    p.fetched("control", 300 * SIZE)
+    assert (len(p.gets("sample")) <= 800, p.started()) == (True, 2)
+
+
+def test_files_that_are_read_in_small_steps_count_in_full(p):
+    names = p.put("set", 1, 750, 20 * KIB)
+    p.list()
+    for name in names[:80]:
+        with open(p.fuse.at("s3", name), "rb", buffering=0) as f:
+            while f.read(4 * KIB):
+                pass
+    assert p.fetched("set", 750 * 20 * KIB) == 750 * 20 * KIB
+
+
 def test_one_large_file(p):
     name, = p.put("large", 1, 1, 64 * MIB)
     record = 16 * KIB
@@ -154,7 +184,7 @@ def test_policies_and_permissions_hold(p):
     p.list()
     p.cluster.fs("updateMount", "/s3", "--writable")
     p.cluster.fs("setReplication", "--max", "0", "/s3/set/0000/0100never")
-    p.cluster.fs("chmod", "700", "/s3/set/0000/0100private")
+    p.cluster.fs("chmod", "744", "/s3/set/0000/0100private")
     p.cluster.fs("setQuota", "/s3/set/0000/0100quota", "1K")
     p.read(names[:100])
     assert p.fetched("set", 300 * SIZE) == 300 * SIZE

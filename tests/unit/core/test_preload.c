@@ -201,9 +201,7 @@ static void credit_follows_the_distinct_bytes(void **state ATTR_UNUSED)
 	credit = preload_credit(started);
 	assert_int_equal(credit, 900 * KIB);
 	note(1, 498, (struct preload_read){ .is_hit = true, .bytes = 7 });
-	note(1, 499,
-	     (struct preload_read){ .is_hit = true, .is_invisible = true });
-	assert_int_equal(preload_credit(started), credit + 70 + 10 * KIB);
+	assert_int_equal(preload_credit(started), credit + 70);
 
 	preload_forget(&policy, started);
 	assert_null(note(1, 1,
