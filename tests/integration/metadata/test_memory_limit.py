@@ -72,6 +72,31 @@ def test_find_completes_within_the_limit(cluster, pages, n, suffix, fitting):
         os.close(unread)
 
 
+def test_a_listed_directory_is_looked_up_before_its_use(cluster, pages):
+    """That lookup protects it; test_forgetter.c covers the master's side."""
+    for name in "abc":
+        os.makedirs(os.path.join(cluster.storage, "top", name))
+    pages.n = 15000
+    cluster.start_writable("--set", "master.memory-limit=%d" % LIMIT)
+    cluster.fs("mount", "/s3", "s3://bucket", "--option", "s3.anonymous=true",
+               "--option", "s3.endpoint=" + pages.endpoint)
+
+    def lookups():
+        return cluster.admin_json("metrics")["master"][
+            'acached_rpc_calls_served_total{call="lookup"}']
+
+    cluster.fs("ls", "/s3/p")
+    assert number(cluster, "namespace_bytes") > LIMIT // 4
+    assert sorted(e.name for e in os.scandir(cluster.at("top"))
+                  if e.is_dir()) == list("abc")
+    before = lookups()
+    for name in "abc":
+        os.close(os.open(cluster.at("top", name), os.O_PATH))
+    assert lookups() - before >= 3
+
+
+@pytest.mark.long  # A leader forgets nothing in its first 10 s.
+@pytest.mark.timeout(300)
 def test_directories_that_were_only_listed_are_forgotten(cluster):
     local = pathlib.Path(cluster.dir, "local")
     names = ["%03d%s" % (i, SUFFIX) for i in range(A_DIR)]
