@@ -91,8 +91,9 @@ static const char *refusal_cause(const struct memory_limit *m)
 		return "an absent worker may have its files cached: start the "
 		       "worker, run `acached admin removeWorker`, or raise "
 		       "master.memory-limit";
-	return "its entries are cached, changed or in use: raise "
-	       "master.memory-limit, or free or remove files";
+	return "its entries are cached, changed or in use, or are directories "
+	       "that programs have visited: raise master.memory-limit, free "
+	       "or remove files, or unmount a storage";
 }
 
 static int memory_limit_refuse(const struct memory_limit *m, struct err *err)
