@@ -119,16 +119,16 @@ void top_mounts_print_table(const struct top_mounts *t, FILE *out, size_t max,
 			    uint64_t interval_ms)
 {
 	if (t->n)
-		fprintf(out, "\n%9s %9s %9s %10s %8s %10s  mount\n", "hits/s",
-			"misses/s", "bytes hit", "fetched/s", "wait s/s",
-			"cached");
+		fprintf(out, "\n%9s %9s %9s %10s %8s %10s %4s  mount\n",
+			"hits/s", "misses/s", "bytes hit", "fetched/s",
+			"wait s/s", "cached", "id");
 	for (size_t i = 0; i < t->n && i < max; i++) {
 		const struct top_rates r =
 			top_mount_rates(&t->at[i], interval_ms);
 
-		fprintf(out, "%9.1f %9.1f %9s %10s %8.2f %10s  %s\n", r.hits,
-			r.misses, r.ratio, r.fetched, r.waiting, r.cached,
-			TEXT_PATH(t->at[i].path));
+		fprintf(out, "%9.1f %9.1f %9s %10s %8.2f %10s %4u  %s\n",
+			r.hits, r.misses, r.ratio, r.fetched, r.waiting,
+			r.cached, t->at[i].id, TEXT_PATH(t->at[i].path));
 	}
 	if (t->n > max)
 		fprintf(out, "  and %zu more; --mounts shows all\n",
@@ -144,9 +144,9 @@ void top_mounts_print_lines(const struct top_mounts *t, FILE *out,
 
 		fprintf(out,
 			"  hits=%.1f/s misses=%.1f/s bytes_hit=%s fetched=%s/s "
-			"wait=%.2fs/s cached=%llu mount=%s\n",
+			"wait=%.2fs/s cached=%llu id=%u mount=%s\n",
 			r.hits, r.misses, r.ratio, r.fetched, r.waiting,
-			(unsigned long long)t->at[i].cached_bytes,
+			(unsigned long long)t->at[i].cached_bytes, t->at[i].id,
 			TEXT_PATH(t->at[i].path));
 	}
 }

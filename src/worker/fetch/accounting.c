@@ -16,7 +16,7 @@ void accounting_note_open(struct fetcher *fetcher, uint64_t file)
 void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file)
 {
 	struct mount_counts *counts = &fetcher->env->mount_counts;
-	const struct file *f = file_find(fetcher, file);
+	struct file *f = file_find(fetcher, file);
 	const struct block_id first = { .file = file };
 	struct store_file_state st;
 
@@ -26,6 +26,20 @@ void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file)
 	/* The open may be reported to every worker that has a block. */
 	if (st.complete || env_is_home(fetcher->env, first, 0))
 		mount_counts_add_read(counts, st.mount, false, st.size);
+	if (f)
+		f->hits_due = 0;
+}
+
+void accounting_note_late_grant(struct fetcher *fetcher, uint64_t file)
+{
+	struct file *f = file_find(fetcher, file);
+
+	if (!f || !f->hits_due)
+		return;
+	mount_counts_add_read(&fetcher->env->mount_counts, f->mount, false,
+			      f->hits_due < f->length ? f->hits_due
+						      : f->length);
+	f->hits_due = 0;
 }
 
 void accounting_note_read(struct fetcher *fetcher, uint64_t file,
@@ -38,6 +52,12 @@ void accounting_note_read(struct fetcher *fetcher, uint64_t file,
 
 	if (!st.mount && store_file_state(fetcher->store, file, &st))
 		return;
+	/* The home has counted the open of a replica that is being copied. */
+	if (!is_miss && read->from_this_host && f && f->copies_locally)
+		return;
+	if (f && !is_miss)
+		f->hits_due -=
+			read->bytes < f->hits_due ? read->bytes : f->hits_due;
 	if (read->bytes || read->needed_storage)
 		mount_counts_add_read(counts, st.mount, is_miss, read->bytes);
 	if (!is_miss)
@@ -54,7 +74,9 @@ void accounting_note_arrival(const struct fetch *fetch)
 	if (fetch->source == SOURCE_UFS)
 		mount_counts_add(&f->fetcher->env->mount_counts, f->mount,
 				 MOUNT_FETCHED_BYTES, fetch->len - fetch->kept);
-	if (fetch->needs_storage && !fetch->background && !fetch->load)
+	if (fetch->background || fetch->load)
+		f->hits_due += fetch->len;
+	else if (fetch->needs_storage)
 		f->misses_due += (int64_t)fetch->len;
 }
 
@@ -91,6 +113,18 @@ static enum mount_counter accounting_refetch_cause(const struct file *f)
 					: MOUNT_OVERFLOW_UNPERSISTED;
 }
 
+/* While idle data is cached, the data in use fits.  A data set is then fetched
+ * again only because it has been idle itself. */
+static bool accounting_has_idle_data(const struct file *f)
+{
+	struct store *store = f->fetcher->store;
+	struct store_totals t;
+
+	store_totals(store, &t);
+	return store_preload_room(store, &f->rules) >
+	       (t.capacity > t.used ? t.capacity - t.used : 0);
+}
+
 /* A full cache may refuse new data in its first epoch and admit it later, so
  * that refusal counts only if it is repeated.  The others count at once. */
 void accounting_note_fill(const struct fetch *fetch)
@@ -112,7 +146,9 @@ void accounting_note_fill(const struct fetch *fetch)
 	else if (fetch->fill.refusal == STORE_REFUSED_UNPERSISTED)
 		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_UNPERSISTED,
 				 fetch->len);
-	else if (refetched && !history_was_dropped(&f->fetcher->history, f->id))
+	else if (refetched &&
+		 !history_was_dropped(&f->fetcher->history, f->id) &&
+		 !accounting_has_idle_data(f))
 		mount_counts_add(counts, f->mount, accounting_refetch_cause(f),
 				 refetched);
 }

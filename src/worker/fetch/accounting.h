@@ -20,11 +20,15 @@ struct accounted_read {
 	uint64_t bytes;   /* 0: it has failed */
 	uint64_t wait_us; /* for the storage */
 	bool needed_storage;
+	bool from_this_host;
 };
 
 void accounting_note_open(struct fetcher *fetcher, uint64_t file);
 /* A client serves an open from a descriptor, a replica or its page cache. */
 void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file);
+/* A client gets the descriptor of a file that it has open, and its reads become
+ * invisible.  The part that a load or preload has fetched counts as one hit. */
+void accounting_note_late_grant(struct fetcher *fetcher, uint64_t file);
 /* A client's `read` call has ended. */
 void accounting_note_read(struct fetcher *fetcher, uint64_t file,
 			  const struct accounted_read *read);

@@ -80,6 +80,7 @@ struct file {
 	char *why;
 	uint64_t failed_ms;
 	int64_t misses_due; /* in bytes; see accounting.h */
+	uint64_t hits_due;  /* bytes loaded, and not yet counted as read */
 };
 
 struct file_wait {

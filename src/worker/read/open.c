@@ -271,6 +271,8 @@ static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
 	struct open_reply reply = { 0 };
 	int fd = local ? grant_take(reads, session, id, true) : -1;
 
+	if (fd >= 0)
+		accounting_note_late_grant(reads->fetcher, id);
 	if (local && fd < 0 && reads->local->enabled) {
 		fd = grant_take(reads, session, store_replica_id(id), true);
 		reply.replica = LOCAL_REPLICA_PRESENT;

@@ -184,6 +184,7 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
 	r->near = req->near;
+	r->accounted.from_this_host = r->near == reads->env->id;
 	if (!r->peer)
 		readahead_classify(file_find(reads->fetcher, r->id), &r->ahead,
 				   r->offset, r->len);

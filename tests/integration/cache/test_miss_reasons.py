@@ -1,6 +1,7 @@
 """`fs explain` and `admin doctor` say why data is not cached."""
 
 import os
+import time
 
 import data
 import pytest
@@ -14,7 +15,7 @@ MIB = 1 << 20
 class Cache:
     """A worker with 24 MiB, and a bucket at /s."""
 
-    def __init__(self, cluster, bucket, evictor="retain", **parts):
+    def __init__(self, cluster, bucket, evictor="retain", idle="1h", **parts):
         """Each part is a directory with files of the given sizes in MiB."""
         self.c = cluster
         self.names = {}
@@ -25,7 +26,8 @@ class Cache:
                 data.fill(path, size * MIB, name)
             bucket.upload(cluster.storage, self.names[part])
         cluster.start("-o", "writable", "--set", "worker.capacity=24M",
-                      "--set", "worker.evictor=" + evictor)
+                      "--set", "worker.evictor=" + evictor,
+                      "--set", "worker.idle-time=" + idle)
         cluster.mount_s3("/s", bucket.name, bucket.proxy.endpoint, "--writable")
 
     def read(self, part):
@@ -89,6 +91,17 @@ def test_data_that_does_not_fit(cluster, bucket, evictor, files):
     cache.is_quiet_after(fetched=4 * files)
     cache.read("data")
     cache.warns("does not fit", "worker.dirs")
+
+
+def test_a_data_set_that_returns_in_place_of_idle_data(cluster, bucket):
+    cache = Cache(cluster, bucket, "lru", "1s", old=[1] * 8, new=[1] * 24)
+    cache.read("old")
+    cache.read("new")
+    cache.explains("old/7", "evicted")
+    end = time.monotonic() + 3
+    wait_for("the data is idle", lambda: time.monotonic() > end)
+    cache.read("old")
+    cache.is_quiet_after(fetched=40)
 
 
 def test_a_file_that_is_larger_than_the_cache(cluster, bucket):

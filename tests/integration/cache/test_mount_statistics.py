@@ -74,8 +74,8 @@ def test_a_mountpoint_with_passthrough(cluster, bucket, workdir):
             assert warm[same] == cold["/a"][same]
 
     lines = cluster.admin("top", "-m", "-n", "1", "-i", "0.1").stdout
-    assert [s.split()[-1] for s in lines.splitlines()[1:]] == [
-        "mount=/a", "mount=/b"]
+    assert [s.split()[-2:] for s in lines.splitlines()[1:]] == [
+        ["id=1", "mount=/a"], ["id=2", "mount=/b"]]
     wait_for("the metric", lambda: '_hits_total{mount="/a"} 6\n' in
              cluster.admin("metrics", "acached_mount_hits").stdout)
     page = scrape(cluster.ready)
@@ -128,6 +128,41 @@ def test_sums_follow_restarts_and_unmounts(clusters, bucket, workdir):
         "metrics", "acached_mount_").stdout)
     c.mount_s3("/a", bucket.name, bucket.proxy.endpoint)
     when("a new mount", cached=0)
+
+
+def test_the_epoch_that_copies_local_replicas_counts_once(clusters, bucket,
+                                                          workdir):
+    sizes = {"a/%d" % i: MIB // 4 for i in range(24)}
+    upload(bucket, workdir, sizes)
+    c = clusters()
+    c.master_node()
+    for name in ("w1", "w2"):
+        c.worker_node(name, "--set", "host.name=" + name)
+    c.wait_workers(2)
+    c.mount_s3("/a", bucket.name + "/a", bucket.proxy.endpoint)
+    fuse = c.fuse_node("fuse", "--set", "host.name=w1")
+    c.fs("load", "/a")
+    for epoch in (1, 2):
+        for name in sizes:
+            with open(fuse.at(name), "rb") as f:
+                assert len(f.read()) == MIB // 4
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        mounts_when(c, "the epoch is counted", lambda m, n=epoch: m["/a"][
+            "hit_bytes"] >= n * 6 * MIB)
+    c.fs("free", "/a")
+    assert mounts_when(c, "both have reported again", lambda m: not m["/a"][
+        "cached"])["/a"]["hit_bytes"] == 12 * MIB
+
+
+def test_a_file_that_is_loaded_while_it_is_open(cluster, bucket, workdir):
+    upload(bucket, workdir, {"f": 64 * MIB})
+    cluster.start()
+    cluster.mount_s3("/a", bucket.name, bucket.proxy.endpoint)
+    with open(cluster.at("a/f"), "rb") as f:
+        os.pread(f.fileno(), 100, 20 * MIB)
+        cluster.fs("load", "/a")
+        assert len(f.read()) == 64 * MIB
+    mounts_when(cluster, "hits", lambda m: m["/a"]["hit_bytes"] >= 56 * MIB)
 
 
 def test_any_path_is_a_valid_label(cluster, workdir):
