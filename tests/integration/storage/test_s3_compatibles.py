@@ -83,6 +83,19 @@ def fill(client, bucket):
             {"ContentEncoding": "gzip"} if key.endswith(".gz") else {}))
 
 
+def check_empty_directories(cluster, client, bucket, endpoint):
+    """A job lists the tree recursively, and must find the markers."""
+    for key in "a/empty/", "a/f", "b/", "b/c/d/", "b/c-f", "e/":
+        client.copy_object(Bucket=bucket, Key="marked/" + key, CopySource={
+            "Bucket": bucket, "Key": min(FILES, key=lambda k: len(FILES[k]))})
+    cluster.mount_s3("/marked", bucket + "/marked", endpoint)
+    cluster.fs("loadMetadata", "-R", "/marked")
+    top = cluster.at("marked")
+    assert {where[len(top):]: files for where, _, files in os.walk(top)} == {
+        "": [], "/a": ["f"], "/a/empty": [], "/b": ["c-f"], "/b/c": [],
+        "/b/c/d": [], "/e": []}
+
+
 def test_cephs_gateway_is_read_in_each_dialect(rgw, bucket, cluster):
     """Ceph accepts virtual-hosted requests too, and both listing versions."""
     fill(bucket.s3, bucket.name)
@@ -91,6 +104,7 @@ def test_cephs_gateway_is_read_in_each_dialect(rgw, bucket, cluster):
         cluster.fs("mount", "/" + scheme, "%s://%s" % (scheme, bucket.name),
                    *acached.s3_options("http://localhost:%d" % rgw.port))
         assert read_tree(cluster.at(scheme)) == FILES
+    check_empty_directories(cluster, bucket.s3, bucket.name, rgw.endpoint)
 
 
 @pytest.mark.skipif(not os.path.exists(MINIO), reason="no MinIO: "
@@ -109,6 +123,8 @@ def test_minio_itself_is_read(cluster, workdir, request):
     client.create_bucket(Bucket=BUCKET)
     fill(client, BUCKET)
     assert quick_start(cluster, "minio", endpoint) == FILES
+    check_empty_directories(cluster, Rgw(workdir).client(endpoint), BUCKET,
+                            endpoint)
 
 
 # (dialect, URI, common prefix of the options, the options without it)
