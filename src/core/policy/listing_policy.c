@@ -416,6 +416,20 @@ void listing_policy_group_abandoned(struct listing_policy *p,
 			!last_is_large;
 }
 
+bool listing_policy_expects_tree(const struct listing_policy *p, uint64_t dir)
+{
+	const unsigned cost = listing_policy_child_cost(p, dir);
+
+	return dir_peek(p, dir)->children_used >= 2 && cost &&
+	       cost < LISTING_PAGE;
+}
+
+void listing_policy_no_tree(struct listing_policy *p, uint64_t dir,
+			    uint64_t now_ms)
+{
+	dir_touch(p, dir, now_ms)->children_used = 0;
+}
+
 void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,
 			       uint64_t now_ms)
 {

@@ -135,6 +135,13 @@ void listing_policy_group_abandoned(struct listing_policy *p,
 				    const struct listing_group *g,
 				    uint64_t last, uint64_t now_ms);
 
+/* Whether an unknown name in `dir` is probably a small tree that the program is
+ * about to enter.  A group then finds the name together with that tree. */
+bool listing_policy_expects_tree(const struct listing_policy *p, uint64_t dir);
+/* Such a name was something else. */
+void listing_policy_no_tree(struct listing_policy *p, uint64_t dir,
+			    uint64_t now_ms);
+
 /* A directory that no group may cover. */
 void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,
 			       uint64_t now_ms);

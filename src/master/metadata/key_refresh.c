@@ -81,7 +81,7 @@ static bool refresh_if_empty(struct key_refresh *k, uint64_t id)
 
 /* The key is `rest` below `dir`, and its first component is not cached.  That
  * matters only if the name is believed to be absent, which a partly listed
- * directory does not imply, or if a listing in flight may have missed it. */
+ * directory does not imply, or if a request in flight may have missed it. */
 static bool refresh_missing(struct key_refresh *k, const struct inode_view *dir,
 			    const char *rest)
 {
@@ -92,6 +92,7 @@ static bool refresh_missing(struct key_refresh *k, const struct inode_view *dir,
 		return false;
 	list_groups_supersede(k->loader, dir->id);
 	if (!dir->complete_ms && !map_get(&k->loader->listings, dir->id) &&
+	    !map_get(&k->loader->stats, negative_hash(dir->id, name, len)) &&
 	    !loader_absent(k->loader, dir, name, len))
 		return k->removed && refresh_if_empty(k, dir->id);
 	start_lookup(k, dir->id, name, len);

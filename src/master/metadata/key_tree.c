@@ -77,6 +77,18 @@ static bool is_key_at(const struct key_tree *t, size_t i, schema_bytes key)
 	return i < t->n && compare_bytes(t->keys[i].name, key) == 0;
 }
 
+bool key_tree_has_directory(const struct key_tree *t, const char *name)
+{
+	char *prefix = mem_printf("%s/", name);
+	const schema_bytes file = { name, strlen(name) };
+	const schema_bytes below = { prefix, file.len + 1 };
+	const bool has_keys =
+		find_prefix(t, below, false) < find_prefix(t, below, true);
+
+	free(prefix);
+	return has_keys && !is_key_at(t, find_prefix(t, file, false), file);
+}
+
 static bool is_spill(schema_bytes name)
 {
 	char text[NAME_MAX + 1];

@@ -23,6 +23,9 @@ void key_tree_add(struct key_tree *t, struct storage_page *page);
 void key_tree_sort(struct key_tree *t);
 void key_tree_close(struct key_tree *t);
 
+/* Whether there are keys below `name`, and no file has that name. */
+bool key_tree_has_directory(const struct key_tree *t, const char *name);
+
 /* Lists the directory `prefix`, which is empty or ends in a slash.  The page is
  * the caller's, and points into the tree.  Returns false if the directory has
  * no keys, or needs a direct listing. */

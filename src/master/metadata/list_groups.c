@@ -38,6 +38,8 @@ struct group {
 	enum { GROUP_FETCHING, GROUP_DELIVERING } state;
 	struct listing_group counts;
 	uint64_t asked; /* its place in loader.n_asked */
+	uint64_t asked_ms;
+	struct group_lookup *lookup; /* that waits for the first page */
 
 	struct storage *storage;
 	struct storage_req list;
@@ -468,43 +470,141 @@ static void group_fetch(struct group *g, const struct inode_view *dir,
 	free(stem);
 }
 
-bool list_groups_start(struct loader *l, struct group_request *r,
-		       const struct inode_view *dir)
+/* Returns NULL unless the keys below `dir` may be listed recursively now. */
+static struct storage *group_storage(struct loader *l, uint64_t dir, char *path)
 {
-	const uint64_t now_ms = loop_now_ms(l->o.loop);
-	char path[LOADER_PATH];
 	struct storage *s;
-	struct group *g;
 	uint32_t mount;
-	unsigned most;
 
-	if (!is_claimable(l, dir) || is_direct(l, dir) ||
-	    loader_storage(l, dir->id, path, &mount, &s, NULL) ||
+	if (loader_storage(l, dir, path, &mount, &s, NULL) ||
 	    !storage_bulk(s)->recursive ||
-	    now_ms < storage_bulk(s)->recursive_from_ms ||
-	    persist_ops_hide_dir(tree(l), dir->id) ||
-	    !listing_has_spare_memory(l))
-		return false;
-	most = listing_policy_group_size(&l->policy, dir->parent, r->aim,
-					 now_ms);
-	if (!most)
-		return false;
-	g = mem_alloc(sizeof(*g));
+	    loop_now_ms(l->o.loop) < storage_bulk(s)->recursive_from_ms ||
+	    persist_ops_hide_dir(tree(l), dir) || !listing_has_spare_memory(l))
+		return NULL;
+	return s;
+}
+
+static struct group *group_new(struct loader *l, struct group_request *r,
+			       struct storage *s, uint64_t parent)
+{
+	struct group *g = mem_alloc(sizeof(*g));
+
 	g->l = l;
 	g->req = r;
-	g->counts.parent = dir->parent;
+	g->counts.parent = parent;
 	g->counts.aim = r->aim;
 	g->asked = ++l->n_asked;
+	g->asked_ms = loop_now_ms(l->o.loop);
 	g->storage = s;
 	storage_get(s);
 	storage_bulk(s)->running += r->bulk;
 	l->n_lists++;
 	list_init(&g->waiters);
 	list_push_back(&l->groups.running, &g->link);
+	return g;
+}
+
+bool list_groups_start(struct loader *l, struct group_request *r,
+		       const struct inode_view *dir)
+{
+	char path[LOADER_PATH];
+	struct storage *s;
+	struct group *g;
+	unsigned most;
+
+	if (!is_claimable(l, dir) || is_direct(l, dir))
+		return false;
+	s = group_storage(l, dir->id, path);
+	if (!s)
+		return false;
+	most = listing_policy_group_size(&l->policy, dir->parent, r->aim,
+					 loop_now_ms(l->o.loop));
+	if (!most)
+		return false;
+	g = group_new(l, r, s, dir->parent);
 	if (!listing_policy_child_cost(&l->policy, dir->parent))
 		map_put(&l->groups.probes, dir->parent, g);
 	group_fetch(g, dir, path, most);
 	return true;
+}
+
+/* ---- lookups ---- */
+
+static bool lookup_wants(struct group_request *r ATTR_UNUSED,
+			 const struct inode_view *dir)
+{
+	return !dir->complete_ms;
+}
+
+static void on_lookup_ended(struct group_request *r,
+			    const struct loader_found *found ATTR_UNUSED)
+{
+	free(r);
+}
+
+static void on_lookup_page(struct storage_req *list)
+{
+	struct group *g = container_of(list, struct group, list);
+	struct group_lookup *q = g->lookup;
+	const struct found entry = storage_prefix_entry(
+		g->storage, (schema_bytes){ q->name, strlen(q->name) });
+
+	g->lookup = NULL;
+	if (!list->code && !list->skipped && !list->more) {
+		key_tree_add(&g->tree, &list->page);
+		key_tree_sort(&g->tree);
+	}
+	if (key_tree_has_directory(&g->tree, q->name)) {
+		q->group = g;
+		q->done(q, &entry);
+		return;
+	}
+	listing_policy_no_tree(&g->l->policy, g->counts.parent,
+			       loop_now_ms(g->l->o.loop));
+	group_end(g);
+	q->done(q, NULL);
+}
+
+bool list_groups_look_up(struct loader *l, uint64_t dir, struct group_lookup *q)
+{
+	struct group_request *r;
+	char path[LOADER_PATH];
+	struct inode_view v;
+	struct storage *s;
+	struct group *g;
+
+	if (!listing_policy_expects_tree(&l->policy, dir) ||
+	    namespace_get(tree(l), dir, &v) || v.complete_ms)
+		return false;
+	s = group_storage(l, dir, path);
+	if (!s)
+		return false;
+	r = mem_alloc(sizeof(*r));
+	*r = (struct group_request){ .aim = GROUP_PAGES_LOOKUP,
+				     .wants = lookup_wants,
+				     .done = on_lookup_ended };
+	g = group_new(l, r, s, dir);
+	g->lookup = q;
+	g->prefix = mem_printf("%s%s", path, path[0] ? "/" : "");
+	storage_list_recursive(s, &g->list, path, q->name, on_lookup_page);
+	return true;
+}
+
+void list_groups_end_lookup(struct group_lookup *q, bool deliver)
+{
+	struct group *g = q->group;
+	struct inode_view v;
+
+	if (!g)
+		return;
+	q->group = NULL;
+	if (deliver &&
+	    !namespace_child(tree(g->l), g->counts.parent, q->name,
+			     strlen(q->name), &v) &&
+	    is_claimable(g->l, &v) && !v.complete_ms)
+		group_claim(g, v.id);
+	g->state = GROUP_DELIVERING;
+	group_wake(g);
 }
 
 /* ---- waiting ---- */
@@ -572,6 +672,13 @@ static void on_group_ended(struct loader_wait *wait, int code ATTR_UNUSED,
 	free(q);
 }
 
+/* Whether its keys can no longer show that a name is missing. */
+static bool is_too_old(const struct group *g)
+{
+	return loop_now_ms(g->l->o.loop) - g->asked_ms >
+	       g->l->o.negative_ttl_ms;
+}
+
 bool list_groups_intercept(struct loader *l, uint64_t dir, const void *name,
 			   size_t len, struct loader_wait *w)
 {
@@ -581,8 +688,8 @@ bool list_groups_intercept(struct loader *l, uint64_t dir, const void *name,
 	struct inode_view v;
 
 	if (!g || (g->state == GROUP_FETCHING && g->counts.aim > pages) ||
-	    namespace_get(tree(l), dir, &v) || v.complete_ms ||
-	    !freshness_interval(l, v.mount))
+	    (len && is_too_old(g)) || namespace_get(tree(l), dir, &v) ||
+	    v.complete_ms || !freshness_interval(l, v.mount))
 		return false;
 	q = mem_alloc(sizeof(*q) + len);
 	q->wait.done = on_group_ended;

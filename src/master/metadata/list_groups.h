@@ -60,6 +60,21 @@ struct group_request {
 bool list_groups_start(struct loader *l, struct group_request *r,
 		       const struct inode_view *dir) MUST_CHECK;
 
+/* The lookup of an unknown name by a group whose stem is that name. */
+struct group_lookup {
+	const char *name;
+	/* `entry` is NULL unless the name is sure to be a directory. */
+	void (*done)(struct group_lookup *q, const struct found *entry);
+	void *group; /* private */
+};
+
+/* Returns false if the name is to be looked up by itself. */
+bool list_groups_look_up(struct loader *l, uint64_t dir,
+			 struct group_lookup *q) MUST_CHECK;
+/* Call after `done`, when the answer has been journalled.  With `deliver`, the
+ * tree of the name follows.  Does nothing if the lookup has no group. */
+void list_groups_end_lookup(struct group_lookup *q, bool deliver);
+
 /* Whether a running group is expected to deliver the directory. */
 bool list_groups_cover(const struct loader *l, uint64_t dir);
 /* Whether the groups of the directory's children await the result of one. */

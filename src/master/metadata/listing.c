@@ -98,6 +98,25 @@ bool listing_note(struct loader *l, uint64_t dir, uint64_t hash, uint64_t asked,
 	return !g->known;
 }
 
+/* Only the last page shows that a name is missing. */
+bool listing_overtakes(const struct loader *l, uint64_t dir, schema_bytes name,
+		       uint64_t asked)
+{
+	const struct listing *g = map_get(&l->listings, dir);
+
+	assert(g);
+	if (g->known || !g->req.more || asked < g->begun)
+		return true;
+	for (size_t i = 0; i < g->req.page.n; i++) {
+		const schema_bytes listed = g->req.page.at[i].name;
+
+		if (listed.len == name.len &&
+		    memcmp(listed.ptr, name.ptr, name.len) == 0)
+			return true;
+	}
+	return false;
+}
+
 /* ---- the end ---- */
 
 /* For those who came when it had begun, and want nothing older. */

@@ -23,6 +23,11 @@
 bool listing_note(struct loader *l, uint64_t dir, uint64_t hash, uint64_t asked,
 		  bool there);
 
+/* Whether the listing that has just begun, or its new page, may contradict an
+ * earlier request for an unknown name. */
+bool listing_overtakes(const struct loader *l, uint64_t dir, schema_bytes name,
+		       uint64_t asked);
+
 /* Lists a directory of which nobody waits, at most `pages` of it.  A listing
  * under way may take that many more. */
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages);
@@ -58,8 +63,8 @@ int loader_storage(struct loader *l, uint64_t dir, char *path, uint32_t *mount,
  * something else is mounted there, and the answer is about what was. */
 bool loader_remounted(const struct loader *l, uint64_t dir, uint32_t mount);
 /* A listing of this directory begins, or a page of it has come: names of it
- * that are being asked for are asked for once more, those on their way into the
- * journal are noted. */
+ * that are being asked for are asked for once more if it overtakes them, those
+ * on their way into the journal are noted. */
 void loader_doubt(struct loader *l, uint64_t dir);
 /* Names of it have become known: who waits for one of them is told. */
 void loader_learned(struct loader *l, uint64_t dir);

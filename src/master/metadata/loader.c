@@ -24,6 +24,7 @@ struct stat_op {
 	struct list waiters; /* for the answer to this request */
 	struct list late;    /* for one that is asked for after it */
 	struct storage_req req;
+	struct group_lookup lookup; /* may replace the first request */
 	struct journal_req journal;
 	struct task fail;
 	struct err err;
@@ -241,6 +242,8 @@ static void stat_end(struct stat_op *s, int code)
 	if (code && !s->err.code)
 		err_set(&s->err, code, "%s", err_text(code));
 	s->found.pages = s->asks;
+	/* A late waiter may be the notification of a change below the name. */
+	list_groups_end_lookup(&s->lookup, !code && list_empty(&s->late));
 	loader_tell(&s->waiters, code, &s->err, &s->found);
 	stat_again(s);
 	free(s);
@@ -388,6 +391,21 @@ static void on_stat_failed(struct task *t)
 	stat_end(s, s->code);
 }
 
+static void on_group_answer(struct group_lookup *q, const struct found *entry)
+{
+	struct stat_op *s = container_of(q, struct stat_op, lookup);
+
+	if (entry) {
+		s->req.page.at = mem_copy(entry, sizeof(*entry));
+		s->req.page.n = 1;
+		on_stat(&s->req);
+	} else if (s->told) {
+		stat_end(s, 0);
+	} else {
+		stat_ask(s);
+	}
+}
+
 static void stat_ask(struct stat_op *s)
 {
 	struct loader *l = s->l;
@@ -399,11 +417,14 @@ static void stat_ask(struct stat_op *s)
 		loop_post(l->o.loop, &s->fail, on_stat_failed);
 		return;
 	}
-	l->n_stats++;
 	s->doubtful = false;
 	s->asks++;
 	s->asked = ++l->n_asked;
 	s->asked_ms = loop_now_ms(l->o.loop);
+	if (s->unknown && s->asks == 1 &&
+	    list_groups_look_up(l, s->dir, &s->lookup))
+		return;
+	l->n_stats++;
 	full = mem_printf("%s%s%s", path, path[0] ? "/" : "", s->name);
 	storage_stat(storage, &s->req, full, on_stat);
 	free(full);
@@ -419,7 +440,11 @@ void loader_doubt(struct loader *l, uint64_t dir)
 		s = slot->value;
 		if (s->dir == dir && s->journalled)
 			listing_note(l, dir, s->hash, 0, false);
-		else if (s->dir == dir)
+		else if (s->dir == dir &&
+			 (!s->unknown ||
+			  listing_overtakes(l, dir,
+					    (schema_bytes){ s->name, s->len },
+					    s->asked)))
 			s->doubtful = true;
 	}
 }
@@ -478,6 +503,8 @@ static struct stat_op *stat_op_new(struct loader *l, uint64_t hash,
 	s->dir = dir;
 	s->len = len;
 	memcpy(s->name, name, len);
+	s->lookup.name = s->name;
+	s->lookup.done = on_group_answer;
 	list_init(&s->waiters);
 	list_init(&s->late);
 	return s;

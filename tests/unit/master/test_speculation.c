@@ -5,6 +5,10 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "master/metadata/key_refresh.h"
+#include "master/state/state.h"
+#include "master/state/term.h"
+
 /* Creates `n` directories in the root, each containing the path `below`. */
 static void put_dirs(int n, const char *below)
 {
@@ -234,7 +238,141 @@ static void a_short_walk_lists_little_of_a_large_tree(void **state ATTR_UNUSED)
 	assert_in_range(n_lists(), 5, 25);
 }
 
-TEST_MAIN(TEST_WITH(a_deep_path_takes_about_one_round_trip),
+static void on_found(struct rpc_pending *p ATTR_UNUSED, int code,
+		     const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+}
+
+/* The group has read its keys before the name was created. */
+static void a_stalled_group_does_not_hide_a_new_name(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults late = { .list_back_ms = 8000 };
+	struct rpc_pending first = { 0 };
+
+	fake_ufs_set_recursive(f.bucket);
+	put_dirs(4, "x");
+	mount_and_list();
+	walk(0, 3, NULL);
+	fake_ufs_set(f.bucket, &late);
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &first,
+		 &(struct stat_request){ .path = bytes("/data/003/x") },
+		 on_found);
+	sim_run(f.loop, 100);
+	fake_ufs_put(f.bucket, "003/new", 1);
+	sim_run(f.loop, 6000);
+	assert_int_equal(stat_path("/data/003/new", false), 0);
+	sim_run(f.loop, 20000);
+	assert_int_equal(stat_path("/data/003/new", false), 0);
+}
+
+/* The root has more pages than the lookups earn. */
+static void use_wide_directory(void)
+{
+	const struct fake_ufs_faults slow = { .min_ms = TRIP_MS,
+					      .max_ms = TRIP_MS,
+					      .page = 4 };
+
+	fake_ufs_set_recursive(f.bucket);
+	assert_int_equal(mount("/data"), 0);
+	put_dirs(900, "sub/x");
+	fake_ufs_set(f.bucket, &slow);
+	for (int i = 800; i < 804; i++)
+		assert_int_equal(stat_path(path_of(i, "/sub/x"), false), 0);
+}
+
+static void one_request_finds_a_tree_in_a_wide_directory(
+	void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	use_wide_directory();
+	began_ms = loop_now_ms(f.loop);
+	for (int i = 500; i < 540; i++)
+		assert_int_equal(stat_path(path_of(i, "/sub/x"), false), 0);
+	assert_in_range((loop_now_ms(f.loop) - began_ms) / TRIP_MS, 40, 50);
+}
+
+/* Uses three trees, and checks that a group does not decide about `path`. */
+static int stat_after_trees(int first, const char *path)
+{
+	uint64_t stats;
+	int rv;
+
+	for (int i = first; i < first + 3; i++)
+		assert_int_equal(stat_path(path_of(i, "/sub/x"), false), 0);
+	stats = n_stats();
+	rv = stat_path(path, false);
+	assert_true(n_stats() > stats);
+	return rv;
+}
+
+static void an_expected_tree_may_be_something_else(void **state ATTR_UNUSED)
+{
+	use_wide_directory();
+	fake_ufs_put(f.bucket, "600", 1); /* also a directory */
+	assert_int_equal(stat_after_trees(700, "/data/600"), 0);
+	fake_ufs_put(f.bucket, "longer/x", 1);
+	assert_int_equal(stat_after_trees(710, "/data/long"), -ENOENT);
+	put_many(10); /* more than a page */
+	assert_int_equal(stat_after_trees(720, "/data/a"), 0);
+	assert_int_equal(list("/data/a"), 0);
+	assert_int_equal(f.n, 10);
+}
+
+static void on_refreshed(struct key_refresh *k ATTR_UNUSED, int code)
+{
+	assert_int_equal(code, 0);
+}
+
+/* Changes the key after the storage has answered the lookup of `path`. */
+static void notify_during_lookup(const char *path, const char *object,
+				 bool removed)
+{
+	const struct fake_ufs_faults late = { .list_back_ms = 500,
+					      .stat_back_ms = 500 };
+	struct rpc_pending lookup = { 0 };
+	struct key_refresh event;
+
+	sim_run(f.loop, 5000);
+	fake_ufs_set(f.bucket, &late);
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &lookup,
+		 &(struct stat_request){ .path = bytes(path) }, on_found);
+	sim_run(f.loop, 100);
+	if (removed)
+		fake_ufs_remove(f.bucket, object);
+	else
+		fake_ufs_put(f.bucket, object, 1);
+	key_refresh_start(&event, &f.master.master->term->loader, str("bucket"),
+			  bytes(object), removed, on_refreshed);
+	sim_run(f.loop, 3000);
+}
+
+static void an_event_during_a_lookup_is_applied(void **state ATTR_UNUSED)
+{
+	put_dirs(1, "x");
+	put_dirs(1, "y");
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(stat_path("/data/000", false), 0);
+	notify_during_lookup("/data/000/x", "000/x", true);
+	assert_int_equal(stat_path("/data/000/x", false), -ENOENT);
+}
+
+static void an_event_below_an_expected_tree_is_applied(void **state ATTR_UNUSED)
+{
+	use_wide_directory();
+	notify_during_lookup("/data/500", "500/sub/new", false);
+	assert_int_equal(list("/data/500/sub"), 0);
+	assert_int_equal(f.n, 2);
+}
+
+TEST_MAIN(TEST_WITH(a_stalled_group_does_not_hide_a_new_name),
+	  TEST_WITH(one_request_finds_a_tree_in_a_wide_directory),
+	  TEST_WITH(an_expected_tree_may_be_something_else),
+	  TEST_WITH(an_event_during_a_lookup_is_applied),
+	  TEST_WITH(an_event_below_an_expected_tree_is_applied),
+
+	  TEST_WITH(a_deep_path_takes_about_one_round_trip),
 	  TEST_WITH(a_walk_of_small_directories_takes_few_requests),
 	  TEST_WITH(a_short_walk_lists_little_of_a_large_tree),
 	  TEST_WITH(a_walk_finds_directories_listed),

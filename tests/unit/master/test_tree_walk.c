@@ -241,6 +241,45 @@ static void a_group_does_not_undo_newer_answers(void **state ATTR_UNUSED)
 	assert_int_equal(walk_end(), 103);
 }
 
+static void events_during_a_first_listing_are_applied(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults late = { .list_back_ms = SOON_MS };
+	struct key_refresh created, removed;
+
+	fake_ufs_put(f.bucket, "d/kept", 1);
+	fake_ufs_put(f.bucket, "d/removed", 1);
+	assert_int_equal(stat_path("/m/d", true), 0);
+	walk_begin();
+	walk_step();
+	run(100);
+	fake_ufs_set(f.bucket, &late);
+	walk_step();
+	run(10);
+	assert_int_equal(term()->loader.listings.used, 1);
+	fake_ufs_put(f.bucket, "d/created", 1);
+	fake_ufs_remove(f.bucket, "d/removed");
+	key_refresh_start(&created, &term()->loader, str("bucket"),
+			  bytes("d/created"), false, on_refreshed);
+	key_refresh_start(&removed, &term()->loader, str("bucket"),
+			  bytes("d/removed"), true, on_refreshed);
+	assert_int_equal(walk_end(), 2);
+	assert_int_equal(stat_path("/m/d/removed", false), -ENOENT);
+}
+
+/* The listing has the directory, whose only key was removed afterwards. */
+static void a_group_does_not_resurrect_a_notified_key(void **state ATTR_UNUSED)
+{
+	struct key_refresh event;
+
+	fake_ufs_put(f.bucket, "002/only/key", 1);
+	begin_late_group();
+	fake_ufs_remove(f.bucket, "002/only/key");
+	key_refresh_start(&event, &term()->loader, str("bucket"),
+			  bytes("002/only/key"), true, on_refreshed);
+	assert_int_equal(walk_end(), 100);
+	assert_int_equal(stat_path("/m/002/only", false), -ENOENT);
+}
+
 static void a_group_does_not_undo_changes(void **state ATTR_UNUSED)
 {
 	put_tree(f.bucket, 50, 2);
@@ -278,6 +317,8 @@ TEST_MAIN(FLAT(small_directories_share_requests),
 	  FLAT(a_huge_directory_does_not_end_grouping),
 	  FLAT(the_sync_lists_known_directories_in_groups),
 	  FLAT(a_group_does_not_undo_newer_answers),
+	  FLAT(events_during_a_first_listing_are_applied),
+	  FLAT(a_group_does_not_resurrect_a_notified_key),
 	  FLAT(a_group_does_not_undo_changes),
 	  FLAT(the_leader_can_stop_during_a_group),
 	  FLAT(the_sync_hurries_only_if_it_is_slow),
