@@ -27,14 +27,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if prefix == "p/":
             self.answer(200, self.page(query, server.n, lambda i: ROW % (
                 "p/%07d%s" % (i, server.suffix), 1, i)))
-        elif prefix == "t/":
-            self.answer(200, self.page(
-                query, server.n // A_DIR, lambda i: PREFIX % ("t/%05d/" % i)
-                if "delimiter" in query else ROW % ("t/%05d/f" % i, 1, i)))
+        elif prefix == "t/" and "delimiter" in query:
+            self.answer(200, self.page(query, server.n // A_DIR,
+                                       lambda i: PREFIX % ("t/%05d/" % i)))
         elif prefix.startswith("t/"):
-            self.answer(200, self.page(query, A_DIR, lambda i: ROW % (
-                "%simage-%06d.png%s" % (prefix, i, server.suffix), 100000 + i,
-                random.getrandbits(128))))
+            self.answer(200, self.page_of_tree(query, prefix))
         elif prefix == "" and "delimiter" in query:
             self.answer(200, PREFIX % "p/" + PREFIX % "t/")
         else:
@@ -43,6 +40,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_HEAD(self):
         self.server.requests += 1
         self.answer(404, None)
+
+    def page_of_tree(self, query, prefix):
+        """The files of one directory, or of all that begin with `prefix`."""
+        dirs = [prefix]
+        if prefix.count("/") == 1:
+            names = ("t/%05d/" % i for i in range(self.server.n // A_DIR))
+            dirs = [name for name in names if name.startswith(prefix)]
+        return self.page(query, len(dirs) * A_DIR, lambda i: ROW % (
+            "%simage-%06d.png%s" % (dirs[i // A_DIR], i % A_DIR,
+                                    self.server.suffix),
+            100000 + i % A_DIR, random.getrandbits(128)))
 
     @staticmethod
     def page(query, n, row):
