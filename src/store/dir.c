@@ -51,6 +51,8 @@ void dir_forget_locked(struct entry *e)
 	e->dir->entry_bytes -= e->used;
 	e->dir->leaving_bytes -= e->used;
 	e->dir->promised_bytes -= e->promised;
+	if (e->removed)
+		e->dir->unlinked_bytes -= e->used;
 	entry_free(e);
 }
 
@@ -136,6 +138,7 @@ static void remove_one(struct entry *e)
 	else
 		d->index_torn = true; /* the file is left */
 	e->removed = true;
+	d->unlinked_bytes += e->used;
 	if (!e->grants)
 		dir_forget_locked(e);
 	mutex_unlock(&s->mutex);

@@ -222,6 +222,7 @@ void dir_fit(struct dir *d)
 	if (d->service == OUT_OF_SERVICE)
 		return;
 	d->capacity += d->draft_bytes / 100 * d->percent;
+	tail_open(d);
 	fit(d);
 }
 

@@ -84,6 +84,7 @@ struct entry {
 	bool listed;        /* by its directory: it is not doomed, nor a copy
 			       that is being made */
 	bool send_failed;   /* Opening a range always reads its bytes. */
+	bool may_cut;       /* While it is partial, no client has it open. */
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
 	uint8_t tiers;
@@ -203,6 +204,7 @@ struct dir {
 	uint64_t leaving_bytes;  /* of entry_bytes: doomed, not removed yet */
 	uint64_t promised_bytes; /* of them: charged a second time already, to
 				    who waits for the removal */
+	uint64_t unlinked_bytes; /* of them: only grants keep them */
 	/* Our files and the free space of the file system, as last measured. */
 	uint64_t disk_bytes;
 	uint64_t n_unverified;
@@ -489,7 +491,14 @@ void recency_close(struct dir *d);
 /* The bytes to keep free for the next save. */
 uint64_t recency_reserve_locked(const struct dir *d);
 
+/* mapped.c: true only if it is certain that no process, including this one, has
+ * the backing file open or mapped. */
+bool mapped_is_surely_closed(const struct entry *e);
+
 /* tail.c */
+/* Finds the files of earlier processes that may be cut.  Call it at the start,
+ * before anything reads them. */
+void tail_open(struct dir *d);
 /* Evicts at least `bytes` from the end of an unused file.  Returns the entry
  * that it has put on `gone` for them, or NULL if the file must go whole. */
 struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,

@@ -14,6 +14,7 @@
 /* Older kernel headers lack these. */
 #define CIFS_TYPE 0xff534d42
 #define SMB2_TYPE 0xfe534d42
+#define XFS_TYPE  0x58465342
 
 /* Network file systems also refuse leases for other reasons. */
 static bool mapped_has_local_leases(int fd)
@@ -26,16 +27,44 @@ static bool mapped_has_local_leases(int fd)
 	       fs.f_type != SMB2_TYPE;
 }
 
-static bool mapped_is_open_elsewhere(int fd)
+/* Others may grant a lease on a mapped file, as overlayfs does. */
+static bool mapped_has_exact_leases(int fd)
+{
+	struct statfs fs;
+
+	if (fstatfs(fd, &fs) < 0)
+		return false;
+	return fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_TYPE ||
+	       fs.f_type == BTRFS_SUPER_MAGIC || fs.f_type == TMPFS_MAGIC;
+}
+
+/* Takes a write lease and returns it.  Returns 0 or -errno. */
+static int mapped_try_lease(int fd)
 {
 	/* An open during the lease raises a signal.  SIGURG is ignored, whereas
 	 * the default, SIGIO, would end the process. */
-	if (fcntl(fd, F_SETSIG, SIGURG) < 0)
-		return false;
-	if (fcntl(fd, F_SETLEASE, F_WRLCK) < 0)
-		return errno == EAGAIN && mapped_has_local_leases(fd);
+	if (fcntl(fd, F_SETSIG, SIGURG) < 0 ||
+	    fcntl(fd, F_SETLEASE, F_WRLCK) < 0)
+		return -errno;
 	(void)fcntl(fd, F_SETLEASE, F_UNLCK);
-	return false;
+	return 0;
+}
+
+static bool mapped_is_open_elsewhere(int fd)
+{
+	return mapped_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
+}
+
+bool mapped_is_surely_closed(const struct entry *e)
+{
+	const int fd = entry_open_file(e, O_RDONLY);
+	bool closed;
+
+	if (fd < 0)
+		return false;
+	closed = mapped_has_exact_leases(fd) && !mapped_try_lease(fd);
+	close(fd);
+	return closed;
 }
 
 bool store_is_mapped(struct store *s, uint64_t file, unsigned closed_grants)

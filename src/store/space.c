@@ -284,7 +284,8 @@ static int check_victims(const struct search *s, struct space need,
 		return 0;
 	/* A large victim of another fill may leave enough for this one too. */
 	if (!s->group && now_ms < d->evicted_ms + COMING_MS)
-		soon.bytes += d->leaving_bytes - d->promised_bytes;
+		soon.bytes += d->leaving_bytes - d->promised_bytes -
+			      d->unlinked_bytes;
 	if (covers(soon, need))
 		return -EAGAIN;
 	return skipped ? -ENOSPC : ERR_NOT_ADMITTED;

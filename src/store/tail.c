@@ -2,6 +2,9 @@
  * Evicts the tail of a large, partly cached file.  Otherwise a small write
  * would cost all of a file that is larger than the cache.  A complete file may
  * have been granted, even by an earlier process, so it is evicted only whole.
+ * A crash can lose the record of its last fill, so that it looks partial while
+ * a client still reads it.  So a file of an earlier process is cut only if
+ * nobody had it open at the start.
  *
  * The pages are forgotten at once.  Their space passes to a doomed entry, the
  * tail, whose removal punches a hole.  The file takes no fills until then.
@@ -22,6 +25,9 @@
  * this part of the file. */
 #define LEAST_PART 16
 
+/* The start checks only files that take at least this part of a directory. */
+#define CHECKED_PART 256
+
 /* The size of the page cache's largest folios.  A hole that begins inside one
  * zeroes bytes in place, which sendfile may still have in a socket. */
 static uint64_t cut_unit(void)
@@ -29,6 +35,15 @@ static uint64_t cut_unit(void)
 	const uint64_t page = (uint64_t)getpagesize();
 
 	return page / sizeof(uint64_t) * page;
+}
+
+void tail_open(struct dir *d)
+{
+	for (struct entry *e = dir_next_locked(d, &d->entries); e;
+	     e = dir_next_locked(d, &e->place.link))
+		if (!entry_complete(e) && e->size > cut_unit() &&
+		    e->used >= d->entry_bytes / CHECKED_PART)
+			e->may_cut = mapped_is_surely_closed(e);
 }
 
 /* Returns the first page of a tail with at least `bytes`, or 0. */
@@ -57,7 +72,7 @@ struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 	if (bytes < present / LEAST_PART)
 		bytes = present / LEAST_PART;
 	/* Pages of zeros take no space, so they would free none. */
-	if (entry_complete(e) || !bytes || bytes >= present ||
+	if (entry_complete(e) || !e->may_cut || !bytes || bytes >= present ||
 	    e->used < present)
 		return NULL;
 	page = tail_first_page(e, bytes);

@@ -4,7 +4,10 @@
 #include "store_fixture.h"
 
 #include <errno.h>
+#include <linux/magic.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -196,6 +199,18 @@ static void granted_idle_files_are_awaited_briefly(void **state ATTR_UNUSED)
 	assert_int_equal(fill(NEW + 1, SIZE), SIZE);
 }
 
+static void a_dropped_open_file_is_not_awaited(void **state ATTR_UNUSED)
+{
+	fill_with_idle_and_busy();
+	assert_int_equal(close(store_grant(f.store, BUSY)), 0);
+	store_drop(f.store, BUSY);
+	assert_int_equal(add(NEW, 6, STORE_FOR_READ), 6);
+	assert_int_equal(fill(NEW + 6, SIZE), ERR_NOT_ADMITTED);
+	store_release(f.store, BUSY);
+	assert_int_equal(fill(NEW + 6, SIZE), SIZE);
+	assert_int_equal(fill(NEW + 7, SIZE), ERR_NOT_ADMITTED);
+}
+
 static void replicas_displace_only_idle_files(void **state ATTR_UNUSED)
 {
 	uint64_t id = NEW;
@@ -235,6 +250,45 @@ static void a_huge_file_loses_only_its_tail(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 0);
 }
 
+static void a_tail_is_also_cut_after_a_restart(void **state ATTR_UNUSED)
+{
+	struct statfs fs;
+
+	assert_int_equal(fill_range(BUSY, 100 * MIB, 0, 4 * MIB), 4 * MIB);
+	start_with(3 * MIB);
+	assert_in_range(totals().used, disk_usage(), f.capacity);
+	assert_int_equal(statfs(f.dir, &fs), 0);
+	if (getpagesize() == 4096 &&
+	    (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == TMPFS_MAGIC))
+		assert_int_equal(store_present(f.store, BUSY, 0, 4 * MIB),
+				 2 * MIB);
+}
+
+/* The worker dies after the grant, but before it records the last fill. */
+static void a_grant_of_a_dead_worker_keeps_its_bytes(void **state ATTR_UNUSED)
+{
+	char *index = mem_printf("%s/index", f.dir);
+	char got[64], want[64];
+	struct stat st;
+	int fd;
+
+	assert_int_equal(fill_range(BUSY, 4 * MIB, 0, 3 * MIB), 3 * MIB);
+	assert_int_equal(stat(index, &st), 0);
+	assert_int_equal(fill_range(BUSY, 4 * MIB, 3 * MIB, MIB), MIB);
+	fd = store_grant(f.store, BUSY);
+	store_stop();
+	assert_int_equal(truncate(index, st.st_size), 0);
+	free(index);
+	store_start();
+	start_with(5 * MIB);
+	f.rules.pinned = true;
+	assert_int_equal(fill(NEW, MIB), MIB);
+	pattern(BUSY, 3 * MIB, want, sizeof(want));
+	assert_int_equal(pread(fd, got, sizeof(got), 3 * MIB), sizeof(got));
+	assert_memory_equal(got, want, sizeof(got));
+	close(fd);
+}
+
 /* Policy changes grow the index faster than evictions would. */
 static void a_full_cache_still_rewrites_its_index(void **state ATTR_UNUSED)
 {
@@ -261,6 +315,9 @@ TEST_MAIN(TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
 	  TEST_WITH(a_quota_is_refilled_from_its_idle_files),
 	  TEST_WITH(written_files_go_after_idle_ones),
 	  TEST_WITH(granted_idle_files_are_awaited_briefly),
+	  TEST_WITH(a_dropped_open_file_is_not_awaited),
 	  TEST_WITH(replicas_displace_only_idle_files),
 	  TEST_WITH(a_huge_file_loses_only_its_tail),
+	  TEST_WITH(a_tail_is_also_cut_after_a_restart),
+	  TEST_WITH(a_grant_of_a_dead_worker_keeps_its_bytes),
 	  TEST_WITH(a_full_cache_still_rewrites_its_index))
