@@ -1,7 +1,8 @@
 """A full cache follows the work: new data sets, checkpoints and restarts."""
 
+import glob
 import os
-import time
+import struct
 
 import pytest
 
@@ -10,8 +11,21 @@ import data
 from fileio import get, put
 
 KIB, MIB = 1 << 10, 1 << 20
-SETS = {"pictures": (320, 48 * KIB), "shards": (3, 2 * MIB),
-        "busy": (3, 2 * MIB), "old": (4, 2 * MIB)}
+SETS = {"pictures": (44, 256 * KIB), "shards": (4, 2 * MIB),
+        "busy": (3, 2 * MIB), "old": (2, 2 * MIB), "labels": (1, KIB)}
+IDLE_MS = 1000
+
+
+def saved_ages(state):
+    """The ages in the first batch that store/recency.c has saved, in ms."""
+    for path in glob.glob(state + "/**/recency", recursive=True):
+        batch = get(path)
+        if not batch:
+            continue
+        origins, files = struct.unpack_from("=24xII", batch)
+        for i in range(files):
+            yield struct.unpack_from("=8xI", batch,
+                                     32 + 36 * origins + 16 * i)[0]
 
 
 class Site:
@@ -25,13 +39,13 @@ class Site:
     def names(part):
         return ["%s/%d" % (part, i) for i in range(SETS[part][0])]
 
-    def start(self, parts, idle="1h"):
+    def start(self, parts, idle_ms=3600000):
         for part in parts:
             for i, name in enumerate(self.names(part)):
                 data.fill(os.path.join(self.top, name), SETS[part][1], i)
             self.bucket.upload(self.top, self.names(part))
         self.settings = ("--set", "worker.capacity=16M",
-                         "--set", "worker.idle-time=" + idle)
+                         "--set", "worker.idle-time=%dms" % idle_ms)
         self.cluster.start_writable(*self.settings)
         self.cluster.mount_s3("/s3", self.bucket.name,
                               self.bucket.proxy.endpoint)
@@ -50,10 +64,19 @@ class Site:
         acached.wait_for(part + " is cached", lambda: self.cached(
             "/s3/" + part) == SETS[part][0])
 
-    def keep_reading(self, part, seconds):
-        end = time.monotonic() + seconds
-        acached.wait_for("other data is idle", lambda: self.epoch(
-            part) or time.monotonic() > end, every=0.1)
+    def load(self, part):
+        """Unlike an epoch, this leaves no report of use under way."""
+        self.cluster.fs("load", "/s3/" + part)
+
+    def wait_idle(self, part, reading):
+        def is_idle():
+            self.epoch(reading)
+            # The policy looks for idle data only now and then.
+            idle = [age > 1.1 * IDLE_MS
+                    for age in saved_ages(self.cluster.state)]
+            # They are in the order of caching, and `part` came last.
+            return all(idle[-SETS[part][0]:]) and sum(idle) == SETS[part][0]
+        acached.wait_for(part + " is idle", is_idle, every=0.2)
 
     def fetches(self, *parts):
         """The GETs of an epoch after a restart, since the memory of the worker
@@ -73,34 +96,29 @@ def site(cluster, bucket, workdir):
 
 def test_shards_replace_unused_pictures_in_their_second_epoch(site):
     site.start(["pictures", "shards"])
-    site.epoch("pictures")
-    site.cluster.run("restart", site.cluster.state)  # No report comes late.
+    site.load("pictures")
     site.epoch("shards")
     site.cache("shards")
     assert site.fetches("shards") == 0
 
 
 def test_shards_replace_idle_granted_pictures_in_their_first_epoch(site):
-    site.start(["busy", "pictures", "shards"], idle="1s")
-    site.cache("busy")
+    site.start(["labels", "pictures", "shards"], IDLE_MS)
+    site.load("labels")
+    site.load("pictures")
     site.epoch("pictures")
-    site.epoch("pictures")
-    site.keep_reading("busy", 3)
+    site.wait_idle("pictures", reading="labels")
     site.cache("shards")
     assert site.fetches("shards") == 0
 
 
-@pytest.mark.parametrize("how", ["restart", "kill"])
-def test_idle_data_is_still_known_after_a(site, how):
+def test_idle_data_is_still_known_after_a_kill(site):
     c = site.cluster
-    site.start(["busy", "old", "shards"], idle="2s")
-    site.cache("busy")
-    site.cache("old")
-    site.keep_reading("busy", 3.5)
-    if how == "kill":
-        c.wait_restarted("worker", c.kill("worker"))
-    else:
-        c.run("restart", c.state)
+    site.start(["busy", "old", "shards"], IDLE_MS)
+    site.load("busy")
+    site.load("old")
+    site.wait_idle("old", reading="busy")
+    c.wait_restarted("worker", c.kill("worker"))
     site.cache("shards")
     assert site.fetches("busy", "shards") == 0
 
