@@ -37,6 +37,9 @@
 
 enum { BATCH = 1024, SAVES_PER_IDLE = 12, PURPOSE_BITS = 2 };
 
+/* Limits the wear of a disk with many files and a short idle time. */
+#define SAVED_BYTES_PER_MS 1000
+
 struct batch_head {
 	uint32_t crc; /* of the rest of the batch */
 	uint32_t magic;
@@ -227,9 +230,12 @@ static void on_save_time(struct timer *t)
 {
 	struct dir *d = container_of(t, struct dir, recency.timer);
 	struct store *s = d->store;
+	uint64_t pause_ms = s->idle_ms / SAVES_PER_IDLE + 1;
 
-	loop_timer_start(s->loop, t, s->idle_ms / SAVES_PER_IDLE + 1,
-			 on_save_time);
+	mutex_lock(&s->mutex);
+	pause_ms += d->recency.bytes / SAVED_BYTES_PER_MS;
+	mutex_unlock(&s->mutex);
+	loop_timer_start(s->loop, t, pause_ms, on_save_time);
 	if (recency_is_due(d))
 		dir_start_chore(d->saver, save_work);
 }

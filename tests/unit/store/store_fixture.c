@@ -44,6 +44,7 @@ void store_start(void)
 		.block_size = f.block_size,
 		.cluster = f.cluster,
 		.evictor = f.evictor,
+		.idle_ms = f.idle_ms,
 		.threads = f.threads,
 		.scrub_rate = f.scrub_rate,
 		.scrub_interval_ms = f.scrub_interval_ms,

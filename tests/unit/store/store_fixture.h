@@ -16,6 +16,7 @@ struct fixture {
 	char *parent;
 	uint64_t capacity, block_size;
 	const char *evictor;
+	uint64_t idle_ms;
 	const uint8_t *cluster; /* NULL: as the directory knows */
 	uint64_t scrub_rate, scrub_interval_ms;
 	unsigned threads;         /* 0: on a simulated loop */

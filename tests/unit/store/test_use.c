@@ -125,6 +125,28 @@ static void use_is_saved_in_several_batches(void **state ATTR_UNUSED)
 	}
 }
 
+static void saves_write_at_a_limited_rate(void **state ATTR_UNUSED)
+{
+	char *path = mem_printf("%s/recency", f.dir);
+	struct stat st;
+	off_t bytes = 0;
+
+	for (uint32_t id = 1; id <= 100; id++) {
+		choose(id, STORE_FOR_READ);
+		assert_int_equal(fill(id, 1), 1);
+	}
+	f.idle_ms = 10;
+	start_with(f.capacity);
+	for (unsigned ms = 0; ms < 20; ms++) {
+		unlink(path);
+		store_touch(f.store, 1);
+		sim_run(f.loop, 1);
+		bytes += stat(path, &st) ? 0 : st.st_size;
+	}
+	free(path);
+	assert_in_range(bytes, 1, 20 * KIB);
+}
+
 static void lost_origins_are_learnt_at_the_next_use(void **state ATTR_UNUSED)
 {
 	char *path = mem_printf("%s/recency", f.dir);
@@ -310,6 +332,7 @@ static void a_full_cache_still_rewrites_its_index(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
 	  TEST_WITH(use_is_saved_in_several_batches),
+	  TEST_WITH(saves_write_at_a_limited_rate),
 	  TEST_WITH(lost_origins_are_learnt_at_the_next_use),
 	  TEST_WITH(unread_preloads_are_counted),
 	  TEST_WITH(a_quota_is_refilled_from_its_idle_files),
