@@ -12,6 +12,7 @@ from fileio import get, put
 
 KIB, MIB = 1 << 10, 1 << 20
 SETS = {"pictures": (44, 256 * KIB), "shards": (4, 2 * MIB),
+        "large": (3, 4 * MIB),  # more than the half that is never granted
         "busy": (3, 2 * MIB), "old": (2, 2 * MIB), "labels": (1, KIB)}
 IDLE_MS = 1000
 
@@ -103,13 +104,13 @@ def test_shards_replace_unused_pictures_in_their_second_epoch(site):
 
 
 def test_shards_replace_idle_granted_pictures_in_their_first_epoch(site):
-    site.start(["labels", "pictures", "shards"], IDLE_MS)
+    site.start(["labels", "pictures", "large"], IDLE_MS)
     site.load("labels")
     site.load("pictures")
     site.epoch("pictures")
     site.wait_idle("pictures", reading="labels")
-    site.cache("shards")
-    assert site.fetches("shards") == 0
+    site.cache("large")
+    assert site.fetches("large") == 0
 
 
 def test_idle_data_is_still_known_after_a_kill(site):
