@@ -224,6 +224,11 @@ struct client_file {
 /* Programs have these files open: the workers that have them keep what they
  * have of these versions, though there may be others by now. */
 void client_in_use(struct client *c, const struct client_file *files, size_t n);
+/* Lets the client report an open file at once when a worker is about to evict
+ * it.  `is_open` runs on the client's loop. */
+void client_set_open_files(struct client *c,
+			   bool (*is_open)(void *owner, uint64_t id),
+			   void *owner);
 /* The caller depends on the ids of all entries below `dir`, so the leader must
  * not forget them.  Call it as often as client_in_use(). */
 void client_keep_tree(struct client *c, uint64_t dir);

@@ -312,6 +312,10 @@ void client_grants_let_go(struct client *c, uint32_t worker,
 	struct client_grant *g;
 	size_t i, n = 0;
 
+	/* The worker has chosen its victims without seeing their reads, and the
+	 * next periodic report would come too late. */
+	if (notice->for_room)
+		in_use_report_recalled(c, worker, notice->ids);
 	for (i = 0; i < notice->ids.n; i++) {
 		g = map_get(&c->grants, notice->ids.at[i]);
 		if (g && g->worker == worker && !is_idle(g)) {

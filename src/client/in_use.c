@@ -304,6 +304,33 @@ void in_use_note_opened_at(struct client *c, struct client_file file,
 		client_note_use(c, file);
 }
 
+void client_set_open_files(struct client *c,
+			   bool (*is_open)(void *owner, uint64_t id),
+			   void *owner)
+{
+	c->in_use.is_open = is_open;
+	c->in_use.owner = owner;
+}
+
+static bool is_in_use(const struct client *c, uint64_t id)
+{
+	return map_get(&c->in_use.used, id) ||
+	       (c->in_use.is_open && c->in_use.is_open(c->in_use.owner, id));
+}
+
+void in_use_report_recalled(struct client *c, uint32_t worker,
+			    schema_u64_array ids)
+{
+	uint64_t used[IDS_MAX];
+	struct release_request req = { .used = { used, 0 } };
+
+	for (size_t i = 0; i < ids.n && req.used.n < IDS_MAX; i++)
+		if (is_in_use(c, ids.at[i]))
+			used[req.used.n++] = ids.at[i];
+	if (req.used.n)
+		grants_tell(c, worker, &req);
+}
+
 /* ---- the interval ---- */
 
 uint64_t client_in_use_ms(const struct client *c)

@@ -78,6 +78,8 @@ struct client {
 		/* The shortest interval that a worker wants, and that worker.
 		 */
 		uint32_t report_ms, report_worker;
+		bool (*is_open)(void *owner, uint64_t id);
+		void *owner;
 	} in_use;
 
 	struct local_reports local;
@@ -102,6 +104,9 @@ void in_use_report_writing(struct client *c, const struct client_file *files,
 void in_use_note_opened_at(struct client *c, struct client_file file,
 			   uint32_t worker);
 /* Takes `report_ms` from a worker's reply. */
+/* Reports at once which of these granted files are in use. */
+void in_use_report_recalled(struct client *c, uint32_t worker,
+			    schema_u64_array ids);
 void in_use_set_interval(struct client *c, uint32_t worker, uint32_t ms);
 void in_use_reports_init(struct client *c);
 void in_use_reports_close(struct client *c);

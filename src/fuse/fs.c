@@ -487,6 +487,11 @@ static void fs_open_root(struct fs *fs)
 						       : *fs->stored_root);
 }
 
+static bool fs_is_open(void *open, uint64_t id)
+{
+	return open_files_count(open, id).all > 0;
+}
+
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 {
 	*fs = (struct fs){ .loop = loop, .o = *o };
@@ -495,6 +500,7 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	secret_random(&fs->last_handle, sizeof(fs->last_handle));
 	fs_store_tickets(o);
 	open_files_init(&fs->open, loop, o->client, o->memory, SESSION_MEMORY);
+	client_set_open_files(o->client, fs_is_open, &fs->open);
 	fs->passthrough = (struct passthrough){
 		.open = &fs->open,
 		.client = o->client,

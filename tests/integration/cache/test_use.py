@@ -126,6 +126,23 @@ def test_invisible_reads_keep_data_cached(site, cluster):
         assert [n for n in sizes if site.cached(n) != sizes[n]] == []
 
 
+def test_a_busy_file_survives_a_scan_between_two_reports(site, cluster):
+    cluster.master_node()
+    cluster.worker_node("worker", *WORKER, "--set", "worker.idle-time=1h")
+    cluster.wait_workers(1)
+    site.mount({"busy/f": MIB})
+    node = cluster.fuse_node("fuse", "--set", "fuse.passthrough=off")
+    site.load("busy/f")
+    site.proxy.reset()
+    with site.stack:
+        fd = site.open(node, "busy/f").fileno()
+        for name in site.scan:
+            assert os.pread(fd, MIB, 0) == site.content("busy/f")
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            site.read(node, name)
+    assert site.proxy.counts()["objects"] == len(site.scan)
+
+
 def test_reading_a_local_replica_keeps_all_primary_blocks(site, cluster,
                                                           make_hosts, request):
     hosts = make_hosts(2)
