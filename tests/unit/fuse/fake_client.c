@@ -360,6 +360,12 @@ void client_in_use(struct client *c ATTR_UNUSED,
 {
 }
 
+void client_set_open_files(struct client *c ATTR_UNUSED,
+			   bool (*is_open)(void *, uint64_t) ATTR_UNUSED,
+			   void *owner ATTR_UNUSED)
+{
+}
+
 void client_keep_tree(struct client *c ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
 {
 }
