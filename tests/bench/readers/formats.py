@@ -32,6 +32,10 @@ RECORD = 64 << 10
 COLUMNS = "abcdefgh"
 RANDOM = np.random.default_rng(1)
 
+# Zarr reads files with only 4 threads more than there are CPUs.  This gives
+# files and S3 the same concurrency, as on a host with 6 CPUs or more.
+zarr.config.set({"threading.max_workers": zarr.config.get("async.concurrency")})
+
 
 class Directory:
     def __init__(self, top):
