@@ -76,7 +76,8 @@ class Bench:
     def epoch(self, workload, top, **more):
         top = os.path.join(top, workload)
         if workload == TRAINING:
-            return self.trainer.read(self.pictures, top=top, seed=1)
+            return self.trainer.read(self.pictures, top=top, seed=1, batch=64,
+                                     workers=2)  # the script's defaults
         got = self.formats.read(
             self.pictures, workload=workload, top=top, **more,
             records=self.world.sizes.records,
@@ -125,7 +126,7 @@ class Bench:
             self.measure(system, workload, FULL_WARM)
 
     def run_training(self, system):
-        """Only first epochs, since each takes up to a minute."""
+        """Only first epochs, since each takes up to two minutes."""
         states = (COLD, FULL_COLD, LOADED) if system.name == "acached" else \
             (COLD if system.cold else WARM,)
         for state in states:
