@@ -238,9 +238,9 @@ static void check_names(const struct writing *sim, bool persisted)
 	free(stored);
 }
 
-static void persist_all(const struct writing *sim)
+static void persist_path(const struct writing *sim, const char *path)
 {
-	const struct client_at all = { 1, "/data" };
+	const struct client_at all = { 1, path };
 	struct persist_reply reply = { 0 };
 	unsigned i;
 
@@ -250,6 +250,23 @@ static void persist_all(const struct writing *sim)
 			sizeof(reply)))
 			fail("%" PRIu64 " entries are not persisted",
 			     reply.entries);
+}
+
+/* A file whose writer failed before its first commit is empty, and is persisted
+ * only by a call that names it. */
+static void persist_all(const struct writing *sim)
+{
+	struct stat_reply st;
+
+	persist_path(sim, "/data");
+	for (unsigned i = 0; i < sim->n_names; i++) {
+		const struct name *n = sim->names[i];
+
+		if (n->changing &&
+		    !ask(sim, client_stat(n->path, false), &st, sizeof(st)) &&
+		    !st.attr.length)
+			persist_path(sim, n->path);
+	}
 }
 
 static void check_end(struct writing *sim)
