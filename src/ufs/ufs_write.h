@@ -77,6 +77,8 @@ struct ufs_write {
 	 * among all writers of the storage, and the same in each attempt.
 	 * Temporary names are derived from it; stat and list hide them. */
 	uint64_t tag;
+	/* For a copy: store the tag even if there is no condition. */
+	bool tagged;
 	/* Applies to `path` for a put, and to `to` for a copy or a file
 	 * rename. */
 	struct ufs_condition condition;
@@ -116,6 +118,12 @@ struct ufs_write {
 	void *driver, *state;
 };
 
+/* Whether an object store keeps the tag in the new object's metadata. */
+static inline bool ufs_write_is_tagged(const struct ufs_write *w)
+{
+	return w->tagged || w->condition.kind != UFS_ALWAYS;
+}
+
 typedef void (*ufs_write_fn)(struct ufs *u, struct ufs_write *w,
 			     ufs_written_fn done);
 
@@ -134,7 +142,7 @@ struct ufs_write_ops {
 	 * died. */
 	ufs_write_fn discard;
 	/*
-	 * Sets `version` if a conditional put or copy with this tag and size
+	 * Sets `version` if a tagged put or copy with this tag and size
 	 * created the file at `path`.  Changes nothing.  NULL if the storage
 	 * keeps the mtime given by the put, which identifies the write as well.
 	 */

@@ -206,7 +206,7 @@ enum unstored_reason {
  * - `urgent`: a client is waiting for the operation.
  * - `source`, unless its id is 0: the put is for a hard link, and takes its
  *   data from this file version instead of a draft (core/namespace/links.h).
- *   The retry of a move or an attribute change has only `source.version`: the
+ *   A move or a retried attribute change has only `source.version`: the
  *   file's version in the storage before the first attempt, if it is known.
  * - `condition`: requires the call carry_out_if, so that an older worker
  *   rejects the request instead of ignoring the condition.

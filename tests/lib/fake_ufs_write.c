@@ -160,7 +160,7 @@ static int run_recognize(struct fake_ufs *f, struct write *x)
 
 static void set_tag(struct fake_object *o, const struct ufs_write *w)
 {
-	o->tagged = w->condition.kind != UFS_ALWAYS;
+	o->tagged = ufs_write_is_tagged(w);
 	o->tag = w->tag;
 }
 

@@ -67,6 +67,8 @@ static void take_number(struct tool_write *t, const char *key, const char *text)
 		st->mtime_ns = n;
 	else if (!strcmp(key, "tag"))
 		t->w.tag = n;
+	else if (!strcmp(key, "tagged"))
+		t->w.tagged = n != 0;
 	else if (!strcmp(key, "fail_at"))
 		t->fail_at = n;
 	else if (!strcmp(key, "cancel_at"))
@@ -115,6 +117,7 @@ static ufs_write_fn operation(const struct ufs_write_ops *ops, const char *name)
 {
 	return !strcmp(name, "put")         ? ops->put
 	       : !strcmp(name, "discard")   ? ops->discard
+	       : !strcmp(name, "recognize") ? ops->recognize
 	       : !strcmp(name, "make")      ? ops->make
 	       : !strcmp(name, "set_attrs") ? ops->set_attrs
 	       : !strcmp(name, "rename")    ? ops->rename

@@ -338,6 +338,23 @@ void condition_op_ended(struct namespace *ns, uint32_t slot,
 		condition_follow(ns, slot, end->was, end->version);
 }
 
+schema_bytes persist_ops_base_version(const struct namespace *ns,
+				      const struct persist_op_view *move)
+{
+	const struct persist_op *s = persist_op_find(ns, move->number);
+	const uint32_t slot = s ? entry_after_moves(ns, s, move->to) : 0;
+	const struct dirty_state *l = slot ? dirty_of(ns, slot) : NULL;
+	const struct condition *c = l ? condition_at(ns, l->conditions) : NULL;
+
+	for (; c; c = condition_at(ns, c->next))
+		if (c->kind == REQUIRES_VERSION && c->op != move->number &&
+		    !persist_op_find(ns, c->replaced_op) &&
+		    c->print.length == move->length &&
+		    c->print.mtime_ns == move->mtime_ns)
+			return (schema_bytes){ c->bytes, c->version_len };
+	return (schema_bytes){ 0 };
+}
+
 bool persist_ops_condition(const struct namespace *ns,
 			   const struct persist_op_view *op,
 			   struct persist_op_condition *out, uint64_t *tag_op)

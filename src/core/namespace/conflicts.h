@@ -32,6 +32,10 @@ enum conflict_outcome {
 bool persist_ops_condition(const struct namespace *ns,
 			   const struct persist_op_view *op,
 			   struct persist_op_condition *out, uint64_t *tag_op);
+/* For the move of a file that has since been edited or conditionally replaced,
+ * returns the stored version on which that change is based.  May be empty. */
+schema_bytes persist_ops_base_version(const struct namespace *ns,
+				      const struct persist_op_view *move);
 /* Returns the path to which a conflict would redirect a conditional move.  It
  * is empty for any other operation. */
 schema_bytes persist_ops_conflict_path(const struct namespace *ns,

@@ -176,6 +176,7 @@ struct move_copy {
  * the delete is lost, the next attempt finds no source and reports no version.
  * The file's next conditional put would then take our own copy for another
  * writer's.  So remember the copy, unless a later attempt may have repeated it.
+ * This covers the copies that a worker cannot recognize by their tag.
  *
  * `end` is NULL if the worker has not replied.
  */

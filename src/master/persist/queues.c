@@ -549,7 +549,7 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 }
 
 /* Returns the version that the storage had of the file before `v` moved it or
- * changed its attributes.  It is empty if the file has been written since. */
+ * changed its attributes.  It is empty if that is no longer known. */
 static schema_bytes op_known_version(const struct namespace *ns,
 				     const struct persist_op_view *v,
 				     struct file_strings *strings)
@@ -558,10 +558,13 @@ static schema_bytes op_known_version(const struct namespace *ns,
 	struct file_info info;
 
 	if ((v->kind != PERSIST_OP_MOVE && v->kind != PERSIST_OP_ATTRS) ||
-	    !S_ISREG(v->mode) || namespace_get(ns, v->id, &file) ||
-	    namespace_locate(ns, &file, &info, strings) || info.staged.draft)
+	    !S_ISREG(v->mode))
 		return (schema_bytes){ 0 };
-	return info.version;
+	if (!namespace_get(ns, v->id, &file) &&
+	    !namespace_locate(ns, &file, &info, strings) && !info.staged.draft)
+		return info.version;
+	return v->kind == PERSIST_OP_MOVE ? persist_ops_base_version(ns, v)
+					  : (schema_bytes){ 0 };
 }
 
 /* Starts an attempt.  A worker must be live, and `s` must be in no list. */
@@ -592,7 +595,7 @@ static void op_start(struct scheduled_op *s)
 					 &source));
 	if (req.source.id)
 		v.staged = req.source.staged;
-	else if (req.again)
+	else if (req.again || v.kind == PERSIST_OP_MOVE)
 		req.source.version =
 			op_known_version(persister_tree(p), &v, &source);
 	if (req.give_up && !s->tried) {

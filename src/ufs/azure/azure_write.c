@@ -142,7 +142,7 @@ static void step_publishes(struct http_step *s)
 		http_step_add(s, "If-Match", "\"%.*s\"", (int)c->version.len,
 			      c->version.bytes);
 	/* If the headers cannot hold both, omit the tag, not user metadata. */
-	if (c->kind == UFS_ALWAYS || x->kept_overflow)
+	if (!ufs_write_is_tagged(x->http.w) || x->kept_overflow)
 		return;
 	http_publish_tag(x->http.w, tag);
 	http_step_add(s, AZURE_TAG_HEADER, "%s", tag);
@@ -418,7 +418,7 @@ static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		rv = check_path(&x->azure->ufs, w->path, &w->err);
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
-	} else if (w->condition.kind == UFS_ALWAYS) {
+	} else if (!ufs_write_is_tagged(w)) {
 		publish_by(&x->http, send_copy);
 	} else {
 		s = http_step_new(&x->http, "HEAD", w->path);

@@ -160,6 +160,8 @@ static void add_condition(struct http_step *s)
 	const struct gcs_write *x = gcs_write_of(s);
 	const struct ufs_condition *c = &x->http.w->condition;
 
+	if (ufs_write_is_tagged(x->http.w))
+		text_add(&s->body, x->resource);
 	if (c->kind == UFS_ALWAYS)
 		return;
 	text_add(&s->query, "&ifGenerationMatch=");
@@ -167,7 +169,6 @@ static void add_condition(struct http_step *s)
 		text_add(&s->query, "0");
 	else
 		text_encode(&s->query, c->version.bytes, c->version.len, false);
-	text_add(&s->body, x->resource);
 }
 
 /* ---- put ---- */
@@ -428,7 +429,7 @@ static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		http_write_end_soon(&x->http, -ENOENT);
 	else if (!set_key(x, w->to, ""))
 		return;
-	else if (w->condition.kind == UFS_ALWAYS)
+	else if (!ufs_write_is_tagged(w))
 		send_rewrite(x, NULL);
 	else
 		describe(x, w->path, KEPT_MEMBERS, on_source_seen);

@@ -500,8 +500,7 @@ static void send_copy(struct http_write *http)
 	struct s3_step *s = http_step_new(http, "PUT", x->target);
 	/* If not all metadata is available, omit our tag rather than lose
 	 * any. */
-	const bool tagged =
-		http->w->condition.kind != UFS_ALWAYS && !x->kept_incomplete;
+	const bool tagged = ufs_write_is_tagged(http->w) && !x->kept_incomplete;
 
 	s->root = "CopyObjectResult";
 	add_source(x, &s->http);

@@ -10,7 +10,8 @@
  * In a storage without rename, a move stats the file, copies exactly the
  * version that the stat returned, and then deletes the file.  That version is
  * reported as `was`, from which the leader learns whether the copy has our
- * bytes or another writer's.
+ * bytes or another writer's.  A copy of the version that the leader knows gets
+ * the operation's tag.  A retry that finds no source can then report the same.
  *
  * A spilled file (write/spill.h) was uploaded while it was written, and exists
  * only as that object.  Its writer gets an error unless the move to the final
@@ -103,6 +104,21 @@ static void operation_prepare(struct storage_call *op)
 	};
 }
 
+/* Gets the version that the leader knows the file to have had before this move
+ * or attribute change, or returns false. */
+static bool known_version(const struct storage_call *op,
+			  struct ufs_version *out)
+{
+	const schema_bytes given = op->exec->req->source.version;
+
+	if (op->exec->req->source.id || !given.len ||
+	    given.len > sizeof(out->bytes))
+		return false;
+	*out = (struct ufs_version){ .len = (uint8_t)given.len };
+	memcpy(out->bytes, given.ptr, given.len);
+	return true;
+}
+
 /* An earlier attempt may have moved the file or changed its attributes without
  * the leader learning the new version.  If that explains the version `found`,
  * sets `was` to the leader's, so that readers of the file can continue.
@@ -112,14 +128,10 @@ static void operation_prepare(struct storage_call *op)
 static bool recognize_earlier_attempt(struct storage_call *op,
 				      const struct ufs_version *found)
 {
-	const schema_bytes given = op->exec->req->source.version;
-	struct ufs_version known = { .len = (uint8_t)given.len };
+	struct ufs_version known;
 
-	if (op->exec->req->source.id || !given.len ||
-	    given.len > sizeof(known.bytes) || !write_ops(op)->same_content)
-		return false;
-	memcpy(known.bytes, given.ptr, given.len);
-	if (!write_ops(op)->same_content(&known, found))
+	if (!known_version(op, &known) || !write_ops(op)->same_content ||
+	    !write_ops(op)->same_content(&known, found))
 		return false;
 	op->exec->was = known;
 	return true;
@@ -334,7 +346,7 @@ static void on_spill_stamped(struct storage_call *op, int code)
 	storage_call_write(op, write_ops(op)->rename, on_spill_renamed);
 }
 
-/* Only a conditional copy gets the tag, so the condition is set to the target's
+/* A conditional copy gets the tag, so the condition is set to the target's
  * current state.  If that changes meanwhile, the operation fails and is
  * retried. */
 static void on_spill_target(struct storage_call *op, int code)
@@ -397,8 +409,36 @@ static void on_spill_source(struct storage_call *op, int code)
 		copy_source(op);
 }
 
+/* A conditional copy always stores a tag.  If it copies another writer's
+ * version, that must not be the tag that a retry looks for. */
+static void choose_copy_tag(struct storage_call *op)
+{
+	struct ufs_version known;
+
+	if (!known_version(op, &known))
+		return;
+	if (ufs_version_equal(&known, &state_of(op)->source.version))
+		op->write.tagged = true;
+	else if (ufs_write_is_tagged(&op->write))
+		op->write.tag = ~op->write.tag;
+}
+
+static void on_copy_recognized(struct storage_call *op, int code)
+{
+	if (!code && op->write.version.len && known_version(op, &op->exec->was))
+		op->exec->version = op->write.version;
+	operation_end(op, code);
+}
+
 static void on_moved_sought(struct storage_call *op, int code)
 {
+	if (!code && write_ops(op)->recognize) {
+		operation_prepare(op);
+		op->write.path = op->exec->to;
+		storage_call_write(op, write_ops(op)->recognize,
+				   on_copy_recognized);
+		return;
+	}
 	if (!code && recognize_earlier_attempt(op, &op->query.stat.version))
 		op->exec->version = op->query.stat.version;
 	operation_end(op, mount_path_is_missing(code) ? 0 : code);
@@ -409,8 +449,9 @@ static void on_source(struct storage_call *op, int code)
 	const struct ufs_stat *found = &op->query.stat;
 	const bool is_dir = S_ISDIR(op->exec->req->mode);
 
-	if (mount_path_is_missing(code) && op->exec->req->source.version.len &&
-	    write_ops(op)->same_content) {
+	if (mount_path_is_missing(code) && op->exec->req->again &&
+	    op->exec->req->source.version.len &&
+	    (write_ops(op)->same_content || write_ops(op)->recognize)) {
 		stat_target(op, on_moved_sought);
 		return;
 	}
@@ -425,6 +466,7 @@ static void on_source(struct storage_call *op, int code)
 		continue_file_by_file(op);
 	} else {
 		state_of(op)->source = *found;
+		choose_copy_tag(op);
 		copy_source(op);
 	}
 }

@@ -416,6 +416,16 @@ def test_a_marker_with_a_slash_is_removed_with_its_directory(
     assert driver.list() == {}
 
 
+@only("s3", "azure", "gcs")
+def test_a_tagged_copy_is_recognized(driver):
+    source = driver.put("a", b"x").version
+    version = driver.must("copy", "a", to="b", version=source, size=1, tag=1,
+                          tagged=1).version
+    driver.assert_is("b", b"x", version)
+    assert driver.must("recognize", "b", size=1, tag=1).version == version
+    assert not driver.must("recognize", "b", size=1, tag=2).version
+
+
 @only("azure")
 def test_a_conditional_copy_keeps_blob_metadata(storage, top, driver):
     metadata = {"meta-zed": "1", "meta-a_b": "2", "meta-ab": "3"}

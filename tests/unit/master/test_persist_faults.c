@@ -417,6 +417,54 @@ static void a_move_whose_last_answer_was_lost_causes_no_conflict(
 	expect_stored_without_conflict(2);
 }
 
+/* Moves "b" to "a" in the storage, without any leader learning the result. */
+static void move_and_lose_the_leader(bool exclusive, bool other_writer)
+{
+	write_file("b", 1, 100, FIRST);
+	persist("");
+	set_bucket(100, 0);
+	if (exclusive)
+		assert_int_equal(try_move_if("b", "a", 0), 0);
+	else
+		move("b", "a");
+	if (other_writer)
+		fake_ufs_put(f.bucket, "b", 100);
+	while (!bucket_has("a"))
+		run(10);
+	fake_ufs_lose(f.bucket, 1);
+	while (bucket_has("b"))
+		run(10);
+	master_again();
+	run(SOON_MS);
+}
+
+static void a_new_leader_recognizes_a_moved_file(void **state ATTR_UNUSED)
+{
+	move_and_lose_the_leader(true, false);
+	persist("");
+	write_conditionally(2, id_of("a"));
+	expect_stored_without_conflict(2);
+}
+
+static void a_file_may_change_before_its_move_is_retried(
+	void **state ATTR_UNUSED)
+{
+	move_and_lose_the_leader(false, false);
+	write_conditionally(2, id_of("a"));
+	expect_stored_without_conflict(2);
+}
+
+static void a_moved_file_of_another_writer_is_a_conflict(
+	void **state ATTR_UNUSED)
+{
+	move_and_lose_the_leader(true, true);
+	write_conditionally(2, id_of("a"));
+	persist("");
+	assert_int_equal(
+		conflicts_count(journal_namespace(f.master.master->journal)),
+		1);
+}
+
 TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
 	  FLAT(many_failing_ops_do_not_flood_a_storage),
 	  FLAT(another_holder_takes_over_and_tidies_up),
@@ -434,6 +482,9 @@ TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
 	  FLAT(a_suspended_worker_resurrects_no_deleted_file),
 	  FLAT(later_ops_wait_while_the_lease_of_a_put_may_be_valid),
 	  DIRS(a_chmod_whose_answer_was_lost_causes_no_conflict),
+	  FLAT(a_new_leader_recognizes_a_moved_file),
+	  FLAT(a_file_may_change_before_its_move_is_retried),
+	  FLAT(a_moved_file_of_another_writer_is_a_conflict),
 	  FLAT(a_move_whose_last_answer_was_lost_causes_no_conflict),
 	  FLAT(a_replaced_put_whose_answer_was_lost_causes_no_conflict),
 	  FLAT(a_new_leader_finishes_what_the_last_began),
