@@ -409,18 +409,20 @@ static void on_spill_source(struct storage_call *op, int code)
 		copy_source(op);
 }
 
-/* A conditional copy always stores a tag.  If it copies another writer's
- * version, that must not be the tag that a retry looks for. */
-static void choose_copy_tag(struct storage_call *op)
+/* Whether the tag of a copy proves that its source was the leader's version.  A
+ * conditional copy stores the tag whatever its source was. */
+static bool tag_proves_source(struct storage_call *op)
+{
+	return write_ops(op)->recognize &&
+	       op->exec->condition.kind == UFS_ALWAYS;
+}
+
+static bool is_source_known(struct storage_call *op)
 {
 	struct ufs_version known;
 
-	if (!known_version(op, &known))
-		return;
-	if (ufs_version_equal(&known, &state_of(op)->source.version))
-		op->write.tagged = true;
-	else if (ufs_write_is_tagged(&op->write))
-		op->write.tag = ~op->write.tag;
+	return known_version(op, &known) &&
+	       ufs_version_equal(&known, &state_of(op)->source.version);
 }
 
 static void on_copy_recognized(struct storage_call *op, int code)
@@ -432,7 +434,7 @@ static void on_copy_recognized(struct storage_call *op, int code)
 
 static void on_moved_sought(struct storage_call *op, int code)
 {
-	if (!code && write_ops(op)->recognize) {
+	if (!code && tag_proves_source(op)) {
 		operation_prepare(op);
 		op->write.path = op->exec->to;
 		storage_call_write(op, write_ops(op)->recognize,
@@ -451,7 +453,7 @@ static void on_source(struct storage_call *op, int code)
 
 	if (mount_path_is_missing(code) && op->exec->req->again &&
 	    op->exec->req->source.version.len &&
-	    (write_ops(op)->same_content || write_ops(op)->recognize)) {
+	    (write_ops(op)->same_content || tag_proves_source(op))) {
 		stat_target(op, on_moved_sought);
 		return;
 	}
@@ -466,7 +468,7 @@ static void on_source(struct storage_call *op, int code)
 		continue_file_by_file(op);
 	} else {
 		state_of(op)->source = *found;
-		choose_copy_tag(op);
+		op->write.tagged = is_source_known(op);
 		copy_source(op);
 	}
 }

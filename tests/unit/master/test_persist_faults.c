@@ -440,7 +440,7 @@ static void move_and_lose_the_leader(bool exclusive, bool other_writer)
 
 static void a_new_leader_recognizes_a_moved_file(void **state ATTR_UNUSED)
 {
-	move_and_lose_the_leader(true, false);
+	move_and_lose_the_leader(false, false);
 	persist("");
 	write_conditionally(2, id_of("a"));
 	expect_stored_without_conflict(2);
@@ -454,15 +454,26 @@ static void a_file_may_change_before_its_move_is_retried(
 	expect_stored_without_conflict(2);
 }
 
-static void a_moved_file_of_another_writer_is_a_conflict(
-	void **state ATTR_UNUSED)
+static void expect_conflict_after_foreign_move(bool exclusive)
 {
-	move_and_lose_the_leader(true, true);
+	move_and_lose_the_leader(exclusive, true);
 	write_conditionally(2, id_of("a"));
 	persist("");
 	assert_int_equal(
 		conflicts_count(journal_namespace(f.master.master->journal)),
 		1);
+}
+
+static void a_moved_file_of_another_writer_is_a_conflict(
+	void **state ATTR_UNUSED)
+{
+	expect_conflict_after_foreign_move(false);
+}
+
+static void the_tag_of_a_conditional_move_hides_no_conflict(
+	void **state ATTR_UNUSED)
+{
+	expect_conflict_after_foreign_move(true);
 }
 
 TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
@@ -485,6 +496,7 @@ TEST_MAIN(FLAT(an_unreachable_storage_is_reported_and_retried_forever),
 	  FLAT(a_new_leader_recognizes_a_moved_file),
 	  FLAT(a_file_may_change_before_its_move_is_retried),
 	  FLAT(a_moved_file_of_another_writer_is_a_conflict),
+	  FLAT(the_tag_of_a_conditional_move_hides_no_conflict),
 	  FLAT(a_move_whose_last_answer_was_lost_causes_no_conflict),
 	  FLAT(a_replaced_put_whose_answer_was_lost_causes_no_conflict),
 	  FLAT(a_new_leader_finishes_what_the_last_began),
