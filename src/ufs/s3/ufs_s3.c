@@ -288,7 +288,7 @@ static void start_list(struct op *op, unsigned max_keys, bool deep,
 		add_param(q, "list-type", "2", 1);
 	else if (goes_on)
 		add_param(q, "marker", p->at, p->len);
-	text_addf(q, "&max-keys=%u", max_keys);
+	text_addf(q, "%smax-keys=%u", q->len ? "&" : "", max_keys);
 	add_param(q, "prefix", op->key.at, op->key.len);
 	op->call.http.head = op->call.http.ranged = false;
 	op->call.key = NULL;
