@@ -1,7 +1,9 @@
 """The cluster of the benchmarks `scale` and `scale_check`: real masters, a fake
 bucket, emulated mountpoints, and workers that are emulated or real."""
 
+import bisect
 import os
+import re
 import select
 import subprocess
 import urllib.parse
@@ -38,20 +40,27 @@ class BucketHandler(pages.Handler):
     def listing(self, query):
         trees = self.server.trees
         prefix = query.get("prefix", [""])[0]
-        top, *below = prefix.split("/")
-        if not prefix:
+        if not prefix and "delimiter" in query:
             return "".join(pages.PREFIX % (t + "/") for t in trees)
-        if top not in trees or len(below) not in (1, 2) or below[-1]:
-            return ""
-        dirs, files = trees[top]
-        if len(below) == 2:
-            return self.page(query, files, lambda i: pages.ROW % (
-                "%simage-%06d.png" % (prefix, i), FILE_BYTES, self.etag(i)))
-        if "delimiter" not in query:  # A test for the prefix's existence.
-            return pages.ROW % (prefix + "00000/image-000000.png", FILE_BYTES,
-                                self.etag(0))
-        return self.page(query, dirs,
-                         lambda i: pages.PREFIX % ("%s%05d/" % (prefix, i)))
+        dirs, firsts, n = [], [], 0
+        for top, (n_dirs, files) in sorted(trees.items()):
+            names = ("%s/%05d/" % (top, i) for i in range(n_dirs))
+            for name in names if prefix.count("/") < 2 else [prefix]:
+                if name.startswith(prefix) and re.fullmatch(top + r"/\d+/",
+                                                            name):
+                    dirs.append(name)
+                    firsts.append(n)
+                    n += files
+        if "delimiter" in query and prefix.count("/") < 2:
+            return self.page(query, len(dirs), lambda i: pages.PREFIX % dirs[i])
+
+        def row(i):
+            at = bisect.bisect(firsts, i) - 1
+            i -= firsts[at]
+            return pages.ROW % ("%simage-%06d.png" % (dirs[at], i), FILE_BYTES,
+                                self.etag(i))
+
+        return self.page(query, n, row)
 
 
 class Bucket(pages.Pages):

@@ -128,7 +128,8 @@ def test_a_disk_with_few_inodes_goes_on_caching(cluster, bucket, workdir):
         cluster.stop()
 
     cluster.start(*options)
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--option",
+                     "acached.preload=false")
     read_and_stop(names)
     bucket.proxy.reset()
     cluster.start(*options)
