@@ -218,6 +218,9 @@ struct client_operation client_persist(struct client_at at, bool all,
 /* The unpersisted changes below an entry that will not be persisted just by
  * waiting: struct unstored_reply. */
 struct client_operation client_unstored(uint64_t ino);
+/* Lists or recovers the lost changes below a path: struct recover_reply. */
+struct client_operation client_recover(const char *path, bool confirm,
+				       uint64_t max_lost);
 /* The cache space available to this client for writing below an entry: struct
  * space_reply. */
 struct client_operation client_space(const struct client *c, uint64_t ino);
@@ -627,6 +630,7 @@ struct client_operation {
 		struct persist_request persist;
 		struct space_request space;
 		struct unstored_request unstored;
+		struct recover_request recover;
 		struct plan_write_request plan_write;
 		struct probe_request probe;
 		struct quorum_request quorum;

@@ -247,6 +247,17 @@ struct client_operation client_plan_write(uint64_t ino)
 	};
 }
 
+struct client_operation client_recover(const char *path, bool confirm,
+				       uint64_t max_lost)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(recover),
+		.request.recover = { { path, strlen(path) },
+				     confirm,
+				     max_lost },
+	};
+}
+
 struct client_operation client_unstored(uint64_t ino)
 {
 	return (struct client_operation){

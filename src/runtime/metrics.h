@@ -394,6 +394,9 @@
 	M(COUNTER, persist_conflicts, "acached_persist_conflicts_total", "",   \
 	  "Files renamed to NAME.conflict-ID because another writer changed "  \
 	  "the same path in the storage.")                                     \
+	M(COUNTER, recovered_files, "acached_recovered_files_total", "",       \
+	  "LOST files that fs recover or the mount option acached.recover "    \
+	  "has given up.")                                                     \
 	M(COUNTER, persisted_bytes, "acached_persisted_bytes_total", "",       \
 	  "Bytes of files persisted to storages.")                             \
 	M(COUNTER, journal_records, "acached_journal_records_total", "",       \

@@ -94,6 +94,7 @@ enum {
 #define CALL_ACCESS_xattrs        BY_READER
 #define CALL_ACCESS_space         BY_READER
 #define CALL_ACCESS_unstored      BY_READER
+#define CALL_ACCESS_recover       BY_WRITER
 #define CALL_ACCESS_tickets       BY_READER
 #define CALL_ACCESS_renew_locks   BY_READER
 #define CALL_ACCESS_set_locks     BY_READER

@@ -291,6 +291,12 @@ SCHEMA_ARRAY(found)
  * full.  Entries that have changed since the leader chose them stay. */
 #define FORGET_IDS_RECORD(F) F(u64_array, ids)
 
+/* Steps of a recovery (core/namespace/recover.h): one of `actions` for each of
+ * `ids`.  The leader planned them when `made` persist operations had been
+ * created, and the journal had applied `applied` commands. */
+#define RECOVER_RECORD(F) \
+	F(u64, made) F(u64, applied) F(u32_array, actions) F(u64_array, ids)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -329,7 +335,8 @@ SCHEMA_ARRAY(found)
 	R(35, reseal, RESEAL_RECORD)             \
 	R(36, forget_ids, FORGET_IDS_RECORD)     \
 	R(38, job_paths, JOB_PATHS_RECORD)       \
-	R(39, finalize, FINALIZE_RECORD)
+	R(39, finalize, FINALIZE_RECORD)         \
+	R(45, recover, RECOVER_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

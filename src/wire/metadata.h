@@ -216,6 +216,9 @@ enum difference_kind {
  * the same order, but leaves out ids that are not the current version of a
  * regular file, and those that do not fit.  `other_holders` has FILE_HOLDERS
  * workers for each, padded with zeros.
+ *
+ * `gone` means that `file` is unpersisted, and that no worker with its draft is
+ * live or expected back.
  */
 #define FILE_HOLDERS    4
 #define FILE_OTHERS_MAX 2048
@@ -223,14 +226,15 @@ enum difference_kind {
 	F(u64, id)      \
 	F(u32, next)    \
 	F(u64_array, others)
-#define FILE_REPLY(F)              \
-	F(file_info, file)         \
-	F(bool, live)              \
-	F(u32_array, holders)      \
-	F(u64, epoch)              \
-	F(file_info_array, next)   \
-	F(file_info_array, others) \
-	F(u32_array, other_holders)
+#define FILE_REPLY(F)               \
+	F(file_info, file)          \
+	F(bool, live)               \
+	F(u32_array, holders)       \
+	F(u64, epoch)               \
+	F(file_info_array, next)    \
+	F(file_info_array, others)  \
+	F(u32_array, other_holders) \
+	F(bool, gone)
 
 /* Reports that a file seems to have changed or disappeared in the storage.  The
  * master checks it again. */

@@ -242,13 +242,39 @@ enum unstored_reason {
 	F(str, why)            \
 	F(bool, unsure)
 
-/* Call numbers 54 to 57, and 68. */
+/* What a recovery does about a path. */
+enum recovered_kind {
+	RECOVERED_LOST,    /* gives up the lost version */
+	RECOVERED_REMOVAL, /* undoes its removal */
+	RECOVERED_RENAME,  /* undoes its rename */
+	RECOVERED_KEPT,    /* keeps the newer data under another name */
+	RECOVERED_KINDS
+};
+
+/*
+ * Lists the lost and refused files at and below `path`, and the changes that
+ * are held behind them.  With `confirm` it also returns them to the state of
+ * the storage.  It then fails with -ECANCELED if more than `max_lost` files are
+ * lost.  The call may be repeated.
+ *
+ * The reply has up to RECOVER_LISTED `paths` with their `kinds`, and `counts`
+ * for all, by enum recovered_kind.  `expected` counts the unreadable files
+ * whose workers are restarting, which are left alone.
+ */
+#define RECOVER_LISTED     1000
+#define RECOVER_REQUEST(F) F(bytes, path) F(bool, confirm) F(u64, max_lost)
+#define RECOVER_REPLY(F)      \
+	F(bytes_array, paths) \
+	F(u32_array, kinds) F(u64_array, counts) F(u64, expected)
+
+/* Call numbers 54 to 57, 68 and 160. */
 #define PERSIST_LEADER_CALLS(C)                                       \
 	C(54, persist, PERSIST_REQUEST, PERSIST_REPLY)                \
 	C(55, permit, PERMIT_REQUEST, PERMIT_REPLY)                   \
 	C(56, moved, MOVED_REQUEST, MOVED_REPLY)                      \
 	C(57, flush_worker, FLUSH_WORKER_REQUEST, FLUSH_WORKER_REPLY) \
-	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)
+	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)             \
+	C(160, recover, RECOVER_REQUEST, RECOVER_REPLY)
 
 /* Call numbers 28 to 31 are reserved for this table. */
 #define PERSIST_WORKER_CALLS(C)                              \

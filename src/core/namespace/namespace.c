@@ -278,6 +278,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_upgrade:
 	case JOURNAL_finalize:
 		return 0;
+	case JOURNAL_recover:
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

@@ -102,6 +102,7 @@ struct attrs {
 #define DIR_TIME_OURS   4  /* its storage tells no time for it: dir_time.c */
 #define DIR_TIME_LISTED 8  /* that is the newest file's in its first listing */
 #define DIR_STAYS       16 /* a mount point that was there before the mount */
+#define DIR_RENAMED     32 /* with unpersisted files, and is unchanged since */
 
 struct dir {
 	uint64_t complete_ms;

@@ -40,6 +40,7 @@ void serve_link(void *role, struct rpc_call *call, const void *request);
 void serve_set_xattr(void *role, struct rpc_call *call, const void *request);
 void serve_xattrs(void *role, struct rpc_call *call, const void *request);
 void serve_persist(void *role, struct rpc_call *call, const void *request);
+void serve_recover(void *role, struct rpc_call *call, const void *request);
 void serve_unstored(void *role, struct rpc_call *call, const void *request);
 void serve_flush_worker(void *role, struct rpc_call *call, const void *request);
 void serve_permit(void *role, struct rpc_call *call, const void *request);

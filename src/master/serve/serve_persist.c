@@ -142,6 +142,12 @@ void serve_unstored(void *role, struct rpc_call *call, const void *request)
 	persister_unstored(&t->persister, call, req->ino);
 }
 
+void serve_recover(void *role ATTR_UNUSED, struct rpc_call *call,
+		   const void *request ATTR_UNUSED)
+{
+	rpc_fail_err(call, -EOPNOTSUPP, NULL);
+}
+
 /* ---- workers ---- */
 
 static bool is_worker(struct rpc_call *call)

@@ -45,6 +45,7 @@ struct file {
 	bool changing; /* as in file_info */
 	/* An old version, whose moves the master does not track. */
 	bool replaced;
+	bool gone;       /* as in the last file_reply */
 	char *next_path; /* target of a pending rename, or NULL */
 	unsigned moves;  /* counts the changes of location */
 	unsigned asks;   /* counts the lookups sent to the master */
