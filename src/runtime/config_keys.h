@@ -103,6 +103,13 @@
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How long the master remembers that a name does not exist in the "   \
 	  "storage before it looks the name up again.")                        \
+	K("master.forget-workers-after", duration,                             \
+	  master_forget_workers_after, "10m",                                  \
+	  "a duration such as 5s, 2m, 1h or 7d",                               \
+	  "How long a worker that has vanished is reported as lost. A worker " \
+	  "that stopped cleanly is forgotten after its worker.restart-grace. " \
+	  "No worker is forgotten while unpersisted data depends on it, or "   \
+	  "if this is 0.")                                                     \
 	K("worker.listen", worker_endpoints, worker_listen, "",                \
 	  "HOST:PORT, ...",                                                    \
 	  "TCP addresses on which the worker listens, in addition to its "     \

@@ -109,8 +109,11 @@ SCHEMA_ARRAY(found)
 	F(u64, failed)     \
 	F(str, error)
 
-/* A worker of this uuid gets an id for ever. */
-#define WORKER_RECORD(F) F(bytes, uuid)
+/* Gives the worker with this uuid an id, or else forgets the worker with the id
+ * `forget` (core/namespace/worker_ids.h). */
+#define WORKER_RECORD(F) \
+	F(bytes, uuid)   \
+	F(u32, forget)
 
 /*
  * Changes of entries, as the calls of the same names ask for them

@@ -46,6 +46,10 @@
  * - `node`, `restart_ms`: see WORKER_INFO.
  * - `weight`: the weight that the worker has in its own copy of the set, or 0.
  * - `policy_version`: from the last heartbeat reply to this run, or 0.
+ * - `place`, `former_place`, `run`: see worker/identity.h; 0 up to release
+ *   0.3.0.  The call fails with -EEXIST if the uuid is another worker's, and
+ *   with -EINPROGRESS while that is undecided.
+ * - `deferred_ms`: the time since the first -EINPROGRESS.
  *
  * Reply:
  * - `cluster`: the 16-byte cluster id.  Data cached for another cluster is
@@ -65,7 +69,11 @@
 	F(u64, node)               \
 	F(u64, policy_version)     \
 	F(u64, restart_ms)         \
-	F(u64, weight)
+	F(u64, weight)             \
+	F(u64, place)              \
+	F(u64, former_place)       \
+	F(u64, run)                \
+	F(u64, deferred_ms)
 #define REGISTER_WORKER_REPLY(F) \
 	F(u32, id)               \
 	F(u64, epoch)            \

@@ -8,6 +8,9 @@
  * A restricted caller shows `tickets` for the files that its request names, in
  * the order of security/ticket_needs.c.  Without a valid one the call fails
  * with ERR_NO_TICKET, except that `release` and `stale` skip the file.
+ *
+ * `epoch` in a reply is that of the worker's set.  Clients that read only
+ * cached data learn of new workers by it.
  */
 
 #pragma once
@@ -44,7 +47,8 @@
 	F(u32_array, copies) \
 	F(u32, replica)      \
 	F(bool, quiet)       \
-	F(u32, report_ms)
+	F(u32, report_ms)    \
+	F(u64, epoch)
 
 enum local_replica {
 	/* An ordinary open.  Unless it is `complete`, the worker keeps no local
@@ -110,7 +114,8 @@ enum local_replica {
 	F(bool, unsettled)   \
 	F(bool, rest_cached) \
 	F(u32_array, sums)   \
-	F(bool, opened)
+	F(bool, opened)      \
+	F(u64, epoch)
 
 /*
  * Reports a client's use of files.
@@ -147,7 +152,8 @@ enum local_replica {
 	F(u32, released)         \
 	F(ticket_array, tickets) \
 	F(bool, quiet)           \
-	F(u32, report_ms)
+	F(u32, report_ms)        \
+	F(u64, epoch)
 
 /* Lists the obsolete file versions that the worker will drop unless a client
  * reports them as `in_use` (see `release`).  It is for clients that use too

@@ -12,6 +12,7 @@ user:
   master.events-key-file: []
   master.memory-limit: []
   master.negative-ttl: []
+  master.forget-workers-after: []
   worker.encrypt-contents: ["on", "off"]
   worker.evictor: ["retain", "lru"]
   worker.idle-time: []
