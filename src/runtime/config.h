@@ -48,8 +48,9 @@ struct config_dirs {
 #define CONFIG_TYPE_duration         uint64_t /* milliseconds */
 #define CONFIG_TYPE_size             struct config_size
 #define CONFIG_TYPE_block            struct config_size /* never a share */
-#define CONFIG_TYPE_namespace_memory uint64_t           /* bytes; 0: auto */
-#define CONFIG_TYPE_memory           uint64_t           /* bytes; 0: auto */
+#define CONFIG_TYPE_size_or_zero     struct config_size
+#define CONFIG_TYPE_namespace_memory uint64_t /* bytes; 0: auto */
+#define CONFIG_TYPE_memory           uint64_t /* bytes; 0: auto */
 #define CONFIG_TYPE_rate             uint64_t /* bytes a second; 0: any */
 #define CONFIG_TYPE_least            uint64_t /* bytes; 0: off */
 #define CONFIG_TYPE_dirs             struct config_dirs

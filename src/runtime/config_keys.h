@@ -142,6 +142,12 @@
 	  "a size in K, M, G, T, or % of the disk",                            \
 	  "Capacity of the default cache directory. Cannot be combined with "  \
 	  "worker.dirs.")                                                      \
+	K("worker.min-free", size_or_zero, worker_min_free, "16%",             \
+	  "a size in K, M, G, T, or % of the disk; or 0",                      \
+	  "Space that cached files leave free on each disk. The cache "        \
+	  "shrinks "                                                           \
+	  "when other programs fill the disk, but may always use a sixteenth " \
+	  "of the space that they leave. Lower it for dedicated disks.")       \
 	K("worker.evictor", choice, worker_evictor, "retain", "retain, lru",   \
 	  "Eviction policy. retain keeps a useful part of the cache during "   \
 	  "large scans and shuffled training epochs. lru evicts the least "    \

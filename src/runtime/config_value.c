@@ -172,6 +172,15 @@ static int parse_size(const char *text, const char *accepts ATTR_UNUSED,
 	return size_from(text, field, why);
 }
 
+static int parse_size_or_zero(const char *text, const char *accepts ATTR_UNUSED,
+			      void *field, const char **why)
+{
+	if (strcmp(text, "0") != 0 && strcmp(text, "0%") != 0)
+		return size_from(text, field, why);
+	*(struct config_size *)field = (struct config_size){ 0 };
+	return 0;
+}
+
 static int parse_count(const char *text, const char *accepts ATTR_UNUSED,
 		       void *field, const char **why ATTR_UNUSED)
 {
@@ -613,6 +622,8 @@ const struct config_kind config_kind_block = { parse_block, NULL };
 const struct config_kind config_kind_rate = { parse_rate, NULL };
 const struct config_kind config_kind_least = { parse_least, NULL };
 const struct config_kind config_kind_memory = { parse_memory, NULL };
+const struct config_kind config_kind_size_or_zero = { parse_size_or_zero,
+						      NULL };
 const struct config_kind config_kind_namespace_memory = {
 	parse_namespace_memory, NULL
 };

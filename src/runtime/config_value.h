@@ -23,4 +23,5 @@ extern const struct config_kind config_kind_path, config_kind_endpoint,
 	config_kind_door, config_kind_endpoints, config_kind_addresses,
 	config_kind_duration, config_kind_size, config_kind_block,
 	config_kind_rate, config_kind_dirs, config_kind_choice,
-	config_kind_memory, config_kind_namespace_memory, config_kind_least;
+	config_kind_size_or_zero, config_kind_memory,
+	config_kind_namespace_memory, config_kind_least;

@@ -226,6 +226,9 @@
 	  "read.")                                                             \
 	M(GAUGE, cache_capacity, "acached_cache_capacity_bytes", "",           \
 	  "Capacity of this worker's cache.")                                  \
+	M(GAUGE, cache_withheld, "acached_cache_withheld_bytes", "",           \
+	  "Part of the capacity that is not used for cached files, so that "   \
+	  "worker.min-free of the disk stays free.")                           \
 	M(GAUGE, cache_used, "acached_cache_used_bytes", "",                   \
 	  "Disk space used in this worker's cache.")                           \
 	M(GAUGE, cache_pinned, "acached_cache_pinned_bytes", "",               \

@@ -207,6 +207,9 @@ struct dir {
 	uint64_t unlinked_bytes; /* of them: only grants keep them */
 	/* Our files and the free space of the file system, as last measured. */
 	uint64_t disk_bytes;
+	bool disk_full; /* Other programs leave next to nothing. */
+	/* The part of the capacity that stays free for other programs. */
+	uint64_t withheld, withheld_logged;
 	uint64_t n_unverified;
 	bool sound; /* the last stop was clean, or all was compared since */
 	unsigned bad_reads; /* that failed with EIO */
@@ -244,6 +247,8 @@ struct store {
 	uint8_t cluster[16];
 	const struct evictor_ops *policy;
 	uint64_t idle_ms;
+	uint64_t min_free;
+	unsigned min_free_percent;
 	uint64_t spare_history; /* evictor.spare_memory of all its evictors */
 	unsigned threads;
 	uint64_t move_rate; /* bytes a second and directory; 0: no limit */
@@ -368,6 +373,15 @@ void dir_lost(struct dir *d, const struct err *err);
 /* The disk has failed with `code`: out of service. */
 void dir_failed(struct dir *d, int code, const char *doing);
 
+/* free_space.c: updates disk_bytes, disk_full and withheld. */
+void free_space_measure(struct dir *d);
+
+/* The bytes that the directory may fill with cached files at present. */
+static inline uint64_t dir_limit_locked(const struct dir *d)
+{
+	return d->capacity - d->withheld;
+}
+
 /* Kept free for the index to grow. */
 #define DIR_SLACK (8 * DISK_UNIT)
 
@@ -376,9 +390,13 @@ struct space {
 	uint64_t bytes, files;
 };
 
-/* Returns the directory's capacity and usage.  DIR_SLACK counts as used, and a
+/* Returns the directory's limit and usage.  DIR_SLACK counts as used, and a
  * directory without a free inode counts as full. */
 struct tier_space space_of_locked(const struct dir *d);
+/* The bytes by which it exceeds that limit. */
+uint64_t space_excess_locked(const struct dir *d);
+/* Evicts files, or recalls their grants, for up to `bytes`.  Does disk I/O. */
+void space_evict(struct dir *d, uint64_t bytes);
 /* Frees `need` on behalf of `n`, or unconditionally if `n` is NULL.  Returns 0,
  * ERR_NOT_ADMITTED, -ENOSPC if the victims are in use or granted, or -EAGAIN if
  * they are about to be released or removed.  Victims are put on `gone`, and
@@ -386,6 +404,9 @@ struct tier_space space_of_locked(const struct dir *d);
  * added to `ask`, for space_recall_grants(). */
 int space_make_locked(struct dir *d, const struct evict_need *n,
 		      struct space need, struct list *gone, struct buffer *ask);
+/* Like space_make_locked(), but falls back on the withheld space. */
+int space_make_for_draft_locked(struct dir *d, uint64_t bytes,
+				struct list *gone, struct buffer *ask);
 /* Like space_make_locked(), but evicts only replicas, and files in
  * d->first_to_go. */
 int space_make_spare_locked(struct dir *d, const struct evict_need *n,

@@ -140,9 +140,8 @@ static int reserve_space(struct log_files *f, struct log_ends end,
 			      d->draft_bytes + DIR_SLACK >
 		      d->capacity;
 	if (!*never_fits)
-		rv = space_make_locked(d, NULL,
-				       (struct space){ bytes - f->charged, 0 },
-				       &gone, &recalls);
+		rv = space_make_for_draft_locked(d, bytes - f->charged, &gone,
+						 &recalls);
 	/* Waiting is also futile if pinned files take all the other space. */
 	*never_fits |= rv == ERR_NOT_ADMITTED && d->draft_bytes == f->charged &&
 		       !d->leaving_bytes;
@@ -152,30 +151,6 @@ static int reserve_space(struct log_files *f, struct log_ends end,
 	dir_remove_all(&gone);
 	space_recall_grants(d->store, &recalls);
 	return rv ? -ENOSPC : 0;
-}
-
-/* Evicts cached files so that a retry can succeed.  This is needed when the
- * file system fills up before the directory reaches its capacity. */
-static void evict_on_full_disk(struct dir *d)
-{
-	uint64_t freed = 0;
-	struct evict_node *n, *next;
-	struct list gone;
-	struct entry *e;
-
-	list_init(&gone);
-	mutex_lock(&d->store->mutex);
-	for (n = space_victim_locked(d, NULL);
-	     n && freed < FULL_DISK_EVICT_BYTES; n = next) {
-		next = space_victim_locked(d, n);
-		e = entry_of(n);
-		if (entry_stays(e))
-			continue;
-		freed += e->used;
-		dir_evict_locked(e, &gone);
-	}
-	mutex_unlock(&d->store->mutex);
-	dir_remove_all(&gone);
 }
 
 /* ---- placing the data ---- */
@@ -659,7 +634,8 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 		held_file_release(&f->held_data);
 	if (f->charged != disk_bytes(f->end))
 		draft_log_charge(f);
+	/* The disk may fill up before the directory reaches its capacity. */
 	if ((rv == -ENOSPC || rv == -EDQUOT) && r->head.n_pieces)
-		evict_on_full_disk(f->folder->dir);
+		space_evict(f->folder->dir, FULL_DISK_EVICT_BYTES);
 	return rv;
 }

@@ -164,5 +164,6 @@ struct store_draft_totals {
 
 void store_draft_totals(struct store *s, struct store_draft_totals *out);
 /* Measures the free space of the file systems on disk threads.  The result
- * limits `free` in later calls of store_draft_totals(). */
+ * limits `free` in later calls of store_draft_totals(), and files are evicted
+ * to keep store_options.min_free. */
 void store_measure_disks(struct store *s);

@@ -13,6 +13,7 @@ libstore_a_SOURCES += %D%/drafts.c %D%/drafts.h
 libstore_a_SOURCES += %D%/entry.c
 libstore_a_SOURCES += %D%/file_io.c %D%/file_io.h
 libstore_a_SOURCES += %D%/fill.c
+libstore_a_SOURCES += %D%/free_space.c
 libstore_a_SOURCES += %D%/fsck.c
 libstore_a_SOURCES += %D%/held_file.c %D%/held_file.h
 libstore_a_SOURCES += %D%/index.c %D%/index.h

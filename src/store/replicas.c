@@ -68,8 +68,9 @@ bool store_admits_replica(struct store *s, uint64_t file, uint64_t size,
 /* Returns how far `more` bytes would reach into the headroom. */
 static uint64_t headroom_lack_locked(const struct dir *d, uint64_t more)
 {
-	const uint64_t limit = d->capacity - d->capacity / HEADROOM_PART +
-			       space_idle_locked(d);
+	const uint64_t size = dir_limit_locked(d);
+	const uint64_t limit =
+		size - size / HEADROOM_PART + space_idle_locked(d);
 	const uint64_t used =
 		dir_used_locked(d) - d->leaving_bytes + more + DIR_SLACK;
 

@@ -6,7 +6,6 @@
 #include <sys/statvfs.h>
 
 #include "store/disk.h"
-#include "store/drafts.h"
 #include "store/index.h"
 
 #define LOG_MODULE "store"
@@ -22,6 +21,9 @@
 
 /* A recalled grant or a removal that takes longer is not waited for. */
 #define COMING_MS 1000
+
+/* How many files space_evict() takes each time it holds the mutex. */
+#define STEP_FILES 256
 
 /* The part of a directory's bytes and inodes that replicas leave free. */
 #define REPLICAS_FREE_PART 16
@@ -50,9 +52,15 @@ static uint64_t taken_locked(const struct dir *d)
 struct tier_space space_of_locked(const struct dir *d)
 {
 	const uint64_t used = taken_locked(d);
-	const bool full = used < d->capacity && d->n_entries >= d->max_entries;
+	const uint64_t limit = dir_limit_locked(d);
+	const bool full = used < limit && d->n_entries >= d->max_entries;
 
-	return (struct tier_space){ d->capacity, full ? d->capacity : used };
+	return (struct tier_space){ limit, full ? limit : used };
+}
+
+uint64_t space_excess_locked(const struct dir *d)
+{
+	return less(taken_locked(d) - d->leaving_bytes, dir_limit_locked(d));
 }
 
 bool space_lacks_inodes(struct dir *d)
@@ -89,27 +97,6 @@ void space_check_inodes(struct dir *d)
 	mutex_unlock(&d->store->mutex);
 	if (close)
 		(void)space_lacks_inodes(d);
-}
-
-static ssize_t measure_work(struct task *t)
-{
-	struct dir *d = container_of(t, struct chore, task)->dir;
-	struct statvfs st;
-
-	if (fstatvfs(d->fd, &st) < 0 || !st.f_blocks)
-		return 0;
-	mutex_lock(&d->store->mutex);
-	d->disk_bytes =
-		dir_used_locked(d) + (uint64_t)st.f_bavail * st.f_frsize;
-	mutex_unlock(&d->store->mutex);
-	return 0;
-}
-
-void store_measure_disks(struct store *s)
-{
-	for (struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++)
-		if (d->measurer)
-			dir_start_chore(d->measurer, measure_work);
 }
 
 /* ---- idle space ---- */
@@ -324,16 +311,69 @@ static void evict(const struct search *s, struct space need, uint64_t promised,
 	s->dir->evicted_ms = use_now_ms(s->dir->store);
 }
 
-/* What `d` lacks for `need` more. */
+/* Returns the bytes of the files that it has evicted or recalled. */
+static uint64_t evict_step_locked(struct dir *d, uint64_t bytes,
+				  struct list *gone, struct buffer *ask)
+{
+	const struct evict_need all = space_forced(d->store);
+	const struct search s = { d, NULL, NO_FILE, &all, true, &all };
+	struct space have = { 0 };
+	uint64_t recalled = 0;
+	unsigned skipped = 0;
+
+	for (struct entry *e = next_victim(&s, NULL);
+	     e && have.bytes + recalled < bytes && have.files < STEP_FILES &&
+	     skipped < MAX_SKIPPED;
+	     e = next_victim(&s, e)) {
+		if (!entry_stays(e)) {
+			count_in(&have, e);
+			continue;
+		}
+		skipped++;
+		if (e->grants && !e->asked) {
+			space_ask_locked(e, ask);
+			recalled += e->used;
+		}
+	}
+	have.bytes -= less(have.bytes, bytes);
+	evict(&s, (struct space){ have.bytes, 0 }, 0, gone);
+	return have.bytes + recalled;
+}
+
+void space_evict(struct dir *d, uint64_t bytes)
+{
+	for (uint64_t step = 1; bytes && step; bytes = less(bytes, step)) {
+		struct buffer ask = { 0 };
+		struct list gone;
+
+		list_init(&gone);
+		mutex_lock(&d->store->mutex);
+		step = d->store->closing
+			       ? 0
+			       : evict_step_locked(d, bytes, &gone, &ask);
+		mutex_unlock(&d->store->mutex);
+		dir_remove_all(&gone);
+		space_recall_grants(d->store, &ask);
+	}
+}
+
+/* Promised bytes are charged twice until their files are removed. */
+static uint64_t charged_locked(const struct dir *d)
+{
+	return taken_locked(d) - d->promised_bytes;
+}
+
+/* What `d` lacks for `need` more.  In withheld space a file only replaces
+ * others; free_space.c evicts the rest in the background. */
 static struct space lacking_locked(const struct dir *d, struct space need)
 {
-	/* What was promised is charged twice until the files are removed.  The
-	 * rest of them is nobody's until then. */
-	const uint64_t bytes = taken_locked(d) - d->promised_bytes + need.bytes;
+	const uint64_t charged = charged_locked(d);
+	const uint64_t unused = less(dir_limit_locked(d), charged);
 
-	return (struct space){ less(bytes, d->capacity),
-			       less(d->n_entries + need.files,
-				    d->max_entries) };
+	return (struct space){
+		less(need.bytes, unused) + less(charged, d->capacity),
+		less(d->n_entries + need.files, d->max_entries)
+	};
 }
 
 /* If `gone` is NULL, only tells whether it would succeed. */
@@ -390,6 +430,15 @@ int space_make_locked(struct dir *d, const struct evict_need *n,
 	return rv;
 }
 
+int space_make_for_draft_locked(struct dir *d, uint64_t bytes,
+				struct list *gone, struct buffer *ask)
+{
+	const int rv = space_make_locked(d, NULL, (struct space){ bytes, 0 },
+					 gone, ask);
+
+	return d->withheld && charged_locked(d) + bytes <= d->capacity ? 0 : rv;
+}
+
 int space_make_spare_locked(struct dir *d, const struct evict_need *n,
 			    struct space need, struct list *gone,
 			    struct buffer *ask)
@@ -411,9 +460,10 @@ int space_make_for_replica_locked(struct dir *d, const struct evict_need *n,
 	const struct search search = { d, NULL, n->id, n, false, NULL };
 	const uint64_t idle = space_idle_locked(d);
 	struct space lacks = lacking_locked(
-		d, (struct space){
-			   need.bytes + d->capacity / REPLICAS_FREE_PART,
-			   need.files + d->max_entries / REPLICAS_FREE_PART });
+		d,
+		(struct space){
+			need.bytes + dir_limit_locked(d) / REPLICAS_FREE_PART,
+			need.files + d->max_entries / REPLICAS_FREE_PART });
 
 	if (idle > lacks.bytes)
 		return make_from_idle_locked(d, n, lacking_locked(d, need),

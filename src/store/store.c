@@ -90,6 +90,8 @@ int store_open(struct store **out, const struct store_options *options,
 	s->idle_ms = options->idle_ms ? options->idle_ms : DEFAULT_IDLE_MS;
 	s->spare_history =
 		options->history_memory ? options->history_memory : UINT64_MAX;
+	s->min_free = options->min_free;
+	s->min_free_percent = options->min_free_percent;
 	s->threads = options->threads;
 	s->move_rate = options->move_rate;
 	s->scrub_rate = options->scrub_rate;
@@ -244,7 +246,7 @@ static int grant_locked(struct entry *e)
 	/* A release does not say of which copy. */
 	if (map_get(&d->store->held, e->node.id))
 		return -EAGAIN;
-	if (!e->grants && d->granted_bytes + e->used > d->capacity / 2)
+	if (!e->grants && d->granted_bytes + e->used > dir_limit_locked(d) / 2)
 		return -EBUSY;
 	if (!replicas_may_grant_locked(e))
 		return -EBUSY;
@@ -424,6 +426,8 @@ static void add_dir_locked(const struct dir *d, struct store_totals *out)
 	t->used += used;
 	out->capacity += d->capacity;
 	out->used += used;
+	out->withheld += d->withheld;
+	out->dirs_failed += d->disk_full && d->service == IN_SERVICE;
 	if (!d->sound)
 		out->unverified += d->n_unverified;
 	if (d->in_memory) {

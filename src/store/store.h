@@ -48,6 +48,9 @@ struct store_options {
 	/* Data is idle when nothing in its tree was read for this long.  0: an
 	 * hour. */
 	uint64_t idle_ms;
+	/* Bytes that cached files leave free on each disk, or a share of it. */
+	uint64_t min_free;
+	unsigned min_free_percent;
 	/* Bytes for the eviction policies' history of reads; 0: no limit. */
 	uint64_t history_memory;
 	unsigned threads; /* disk threads a directory; 0: simulated */
@@ -327,7 +330,8 @@ struct store_tier {
 
 struct store_totals {
 	uint64_t capacity,
-		used; /* bytes on disk: allocated blocks and inodes */
+		used;      /* bytes on disk: allocated blocks and inodes */
+	uint64_t withheld; /* of the capacity, to keep disk space free */
 	uint64_t files, granted;
 	uint64_t pinned;                  /* bytes on disk */
 	uint64_t replicas, replica_bytes; /* see store/replicas.h */

@@ -419,6 +419,8 @@ static int open_store(struct worker_process *p, struct err *err)
 	struct store_options o = {
 		.evictor = p->env->config->worker_evictor,
 		.idle_ms = p->env->config->worker_idle_time,
+		.min_free = p->env->config->worker_min_free.bytes,
+		.min_free_percent = p->env->config->worker_min_free.percent,
 		.history_memory = p->memory / 2,
 		.threads = DISK_THREADS,
 		.move_rate = p->env->config->worker_move_rate,

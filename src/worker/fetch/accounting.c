@@ -107,7 +107,7 @@ static enum mount_counter accounting_refetch_cause(const struct file *f)
 		return MOUNT_OVERFLOW_QUOTA;
 	store_totals(store, &t);
 	store_draft_totals(store, &drafts);
-	if (t.pinned + drafts.bytes <= t.capacity / 2)
+	if (t.pinned + drafts.bytes <= (t.capacity - t.withheld) / 2)
 		return MOUNT_OVERFLOW_CAPACITY;
 	return t.pinned >= drafts.bytes ? MOUNT_OVERFLOW_PINS
 					: MOUNT_OVERFLOW_UNPERSISTED;
@@ -121,6 +121,7 @@ static bool accounting_has_idle_data(const struct file *f)
 	struct store_totals t;
 
 	store_totals(store, &t);
+	t.capacity -= t.withheld;
 	return store_preload_room(store, &f->rules) >
 	       (t.capacity > t.used ? t.capacity - t.used : 0);
 }

@@ -58,6 +58,7 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 		   t->evicted_unread_bytes - hb->evicted_unread_bytes);
 	metric_add(METRIC_not_admitted, t->not_admitted - hb->not_admitted);
 	metric_set(METRIC_cache_capacity, t->capacity);
+	metric_set(METRIC_cache_withheld, t->withheld);
 	metric_set(METRIC_cache_used, t->used);
 	metric_set(METRIC_cache_pinned, t->pinned);
 	metric_set(METRIC_local_replicas, t->replicas);

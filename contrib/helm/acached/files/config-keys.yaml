@@ -14,6 +14,7 @@ user:
   master.negative-ttl: []
   master.forget-workers-after: []
   worker.encrypt-contents: ["on", "off"]
+  worker.min-free: []
   worker.evictor: ["retain", "lru"]
   worker.idle-time: []
   worker.move-rate: []

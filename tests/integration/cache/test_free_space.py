@@ -1,0 +1,94 @@
+"""The cache keeps part of a shared disk free (worker.min-free)."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+import acached
+import data
+from fileio import get, put
+
+pytestmark = pytest.mark.root
+
+MIB = 1 << 20
+
+
+class Site:
+    """A cache of 40 MiB on a disk of 100 MiB, filled from a bucket."""
+
+    def __init__(self, cluster, bucket, workdir, files, size, *settings):
+        self.cluster = cluster
+        self.top = os.path.join(workdir, "source")
+        self.disk = os.path.join(workdir, "disk")
+        self.names = data.make_tree(self.top, files, sizes=(size,))
+        bucket.upload(self.top, self.names)
+        os.mkdir(self.disk)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m", "none",
+                        self.disk], check=True)
+        self.others_use(0)
+        cluster.start_writable(
+            "--set", "worker.dirs=%s/cache=40M:ssd" % self.disk, *settings)
+        cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+        self.fill(30)
+
+    def others_use(self, mib):
+        self.others = mib
+        put(self.disk + "/images", bytes(mib * MIB))
+
+    def free(self):
+        return shutil.disk_usage(self.disk).free / MIB
+
+    def cached(self):
+        return 100 - self.others - self.free()
+
+    def epoch(self):
+        for name in self.names:
+            with open(self.cluster.at("s3", name), "rb") as f:
+                assert f.read() == get(os.path.join(self.top, name))
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def fill(self, mib):
+        def is_filled():
+            self.epoch()
+            return self.cached() >= mib
+        acached.wait_for("%d MiB are cached" % mib, is_filled)
+
+    def wait_free(self, mib):
+        acached.wait_for("%d MiB are free" % mib, lambda: self.free() >= mib)
+
+
+@pytest.mark.parametrize("files, size, settings, free", [
+    (140, MIB // 4, (), 16),
+    (1, 50 * MIB, ("--set", "worker.min-free=25M"), 25)])
+def test_the_cache_shrinks_and_grows_again(cluster, bucket, workdir, files,
+                                           size, settings, free):
+    site = Site(cluster, bucket, workdir, files, size, *settings)
+    site.epoch()  # Cached files are now granted to the mountpoint.
+    site.others_use(58)
+    site.wait_free(free)
+    site.fill(10)
+    site.wait_free(free)
+    assert "worker.min-free" in cluster.log_text()
+    site.others_use(0)
+    site.fill(30)
+
+
+def test_written_files_may_use_the_free_space(cluster, bucket, workdir):
+    site = Site(cluster, bucket, workdir, 35, MIB)
+    site.others_use(58)
+    site.wait_free(16)
+    content = os.urandom(33 * MIB)
+    put(cluster.at("checkpoint"), content)
+    acached.wait_for("only the written file is left",
+                     lambda: site.cached() < 35)
+    assert get(cluster.at("checkpoint")) == content
+
+
+def test_a_nearly_full_disk_still_caches(cluster, bucket, workdir):
+    site = Site(cluster, bucket, workdir, 140, MIB // 4,
+                "--set", "worker.min-free=60%")
+    site.others_use(50)
+    site.wait_free(46)
+    site.fill(1)
