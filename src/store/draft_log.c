@@ -20,6 +20,7 @@
 
 #include "store/draft_log.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -109,6 +110,8 @@ static uint64_t disk_bytes(struct log_ends end)
 
 static void charge_locked(struct log_files *f, uint64_t bytes)
 {
+	assert(f->folder->inactive ||
+	       f->folder->dir->draft_bytes >= f->charged);
 	if (!f->folder->inactive)
 		f->folder->dir->draft_bytes += bytes - f->charged;
 	f->charged = bytes;
@@ -386,8 +389,11 @@ static int truncate_file(struct log_files *f, bool data, uint64_t len)
 
 static int truncate_files(struct log_files *f, struct log_ends end)
 {
-	int rv = truncate_file(f, false, end.log);
+	int rv;
 
+	/* Acknowledged bytes are never cut off. */
+	assert(end.log >= f->acked.log && end.data >= f->acked.data);
+	rv = truncate_file(f, false, end.log);
 	if (!rv)
 		rv = truncate_file(f, true, end.data);
 	f->torn = rv != 0;
@@ -620,6 +626,9 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 		a.next.held_log = f->held_log;
 		a.next.held_data = f->held_data;
 		*f = a.next;
+		assert(!(r->head.flags & RECORD_REQUESTS_SYNC) ||
+		       (f->synced.log == f->end.log &&
+			f->synced.data == f->end.data));
 	} else {
 		/* A new log's name includes HEAD, so it is in a.next only. */
 		if (!f->end.log)

@@ -5,6 +5,7 @@
 
 #include "store/draft_table.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -38,8 +39,10 @@ static struct draft_table *drafts_of(const struct draft_log *log)
 
 void draft_log_put(struct draft_log *log)
 {
+	assert(log->users > 0);
 	if (--log->users)
 		return;
+	assert(list_empty(&log->branches));
 	drafts_of(log)->memory -= (uint64_t)log->pieces.n * PIECE_MEMORY;
 	draft_log_release(&log->files);
 	pieces_close(&log->pieces);
@@ -51,6 +54,7 @@ struct branch *branch_new(struct draft_log *log, uint64_t draft,
 {
 	struct branch *b = mem_alloc(sizeof(*b));
 
+	assert(!log->leaving); /* Its files are being removed. */
 	b->log = log;
 	b->draft = draft;
 	b->runs = n_runs ? mem_copy(runs, n_runs * sizeof(*runs)) : NULL;
@@ -103,12 +107,14 @@ uint64_t branch_last_seq(const struct branch *b)
 
 struct view branch_view(const struct branch *b, uint64_t edit_seq)
 {
+	assert(edit_seq - b->first < b->ends.n);
 	return (struct view){ b->runs, b->n_runs,
 			      b->ends.at[edit_seq - b->first] };
 }
 
 uint64_t branch_length(const struct branch *b, uint64_t edit_seq)
 {
+	assert(edit_seq - b->first < b->ends.n);
 	return b->log->pieces.at[b->ends.at[edit_seq - b->first] - 1].length;
 }
 

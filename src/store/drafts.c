@@ -13,6 +13,7 @@
  * Failures: a lack of space or a disk error leaves the tables unchanged.
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -445,6 +446,10 @@ static ssize_t job_work(struct task *t)
 	const char *dir = log->files.folder->dir->path;
 	int rv;
 
+	/* Only a removal takes the files away, and nothing is written then. */
+	assert(!job->sums || log->leaving);
+	assert(!log->leaving || job->kind == JOB_DROP ||
+	       job->kind == JOB_ABANDON);
 	if (job->sums) {
 		draft_log_to_cache(&log->files, req, job->in_data_file,
 				   job->sums, job->verified);
@@ -547,6 +552,8 @@ static void end_write(struct draft_job *job, bool appended)
 		job->draft->pending = NULL;
 		list_push_front(&job->draft->branches, &b->link);
 	}
+	assert(job->kind != JOB_WRITE || !job->req->sync ||
+	       b->synced_seq == branch_last_seq(b));
 	job->req->edit_seq = branch_last_seq(b);
 	job->req->length = branch_length(b, job->req->edit_seq);
 }
@@ -559,6 +566,7 @@ static void on_job_done(struct task *t)
 	int code = t->status < 0 ? (int)t->status : 0;
 	bool continues = false;
 
+	assert(log->jobs.next == &job->link); /* One job runs at a time. */
 	if (log->files.failed && !log->failed)
 		log_error("disk failed, draft accepts no more writes",
 			  "draft=%016" PRIx64 " error=\"%s\"", req->draft,
