@@ -328,6 +328,22 @@ static bool try_next_master(struct cluster_call *call)
 	return true;
 }
 
+/* Makes the first fallback, if any, the call's worker.  `last` becomes the last
+ * fallback, unless it is 0. */
+static bool take_fallback(struct cluster_call *call, uint32_t last)
+{
+	uint32_t *others = call->how.fallbacks;
+	size_t i;
+
+	if (!others[0])
+		return false;
+	call->how.worker = others[0];
+	for (i = 1; i < ARRAY_SIZE(call->how.fallbacks) && others[i]; i++)
+		others[i - 1] = others[i];
+	others[i - 1] = last;
+	return true;
+}
+
 /* If the worker did not reply, the next attempt may use another address. */
 static void note_worker_failure(struct cluster_call *call, int code)
 {
@@ -363,6 +379,7 @@ static void on_unavailable(struct cluster_call *call, int code)
 		return;
 	} else if (call->how.target != CLUSTER_FOLLOWER) {
 		note_worker_failure(call, code);
+		take_fallback(call, call->how.worker);
 	}
 	if (call->how.once)
 		finish(call, code, NULL);
@@ -378,6 +395,7 @@ static void on_moved(struct cluster_call *call)
 	else
 		err_set(&call->err, -ETIMEDOUT,
 			"worker %" PRIu32 " is not responding", call->worker);
+	take_fallback(call, call->how.worker);
 	call->unreached++;
 	if (call->how.once)
 		finish(call, -ETIMEDOUT, NULL);
@@ -487,6 +505,8 @@ static void on_reply(struct rpc_pending *p, int code, const void *reply)
 		wait_for_tickets(call);
 	else if (code && call->sent_to_replica)
 		retry_at_home(call);
+	else if (code && take_fallback(call, 0))
+		attempt(call);
 	else
 		finish(call, code, reply);
 }
@@ -500,6 +520,7 @@ static void on_no_worker(struct cluster_call *call)
 		call->how.target == CLUSTER_HOME ? "no worker is available"
 						 : "there is no such worker");
 	cluster_refresh(call->cluster);
+	take_fallback(call, call->how.worker);
 	if (call->how.once)
 		finish_soon(call, ERR_NO_WORKER);
 	else
@@ -734,6 +755,8 @@ static bool can_move(const struct cluster *c, const struct cluster_call *call)
 		return false;
 	if (call->how.target == CLUSTER_HOME)
 		return c->set.live.n > 1 || call->how.once;
+	if (call->how.yields || call->how.fallbacks[0])
+		return true;
 	return call == &c->refresh_call && call->how.target == CLUSTER_WORKER;
 }
 

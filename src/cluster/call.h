@@ -32,12 +32,16 @@ enum cluster_target {
 /* The options of a call.  Zero is the default for each field. */
 struct cluster_call_options {
 	enum cluster_target target;
-	uint32_t worker;       /* for CLUSTER_WORKER and CLUSTER_WORKER_NOW */
+	uint32_t worker; /* for CLUSTER_WORKER and CLUSTER_WORKER_NOW */
+	/* For CLUSTER_WORKER: equivalent workers, followed by zeros.  They take
+	 * over if `worker` is unavailable, or replies with an error. */
+	uint32_t fallbacks[DURABLE_MAX - 1];
 	uint64_t file, offset; /* for CLUSTER_HOME: any byte of the block */
 	struct rpc_client *follower; /* for CLUSTER_FOLLOWER */
 	void *context;               /* for the caller's use */
-	bool once;          /* do not retry if the server is unavailable */
-	bool endless;       /* retry without a time limit */
+	bool once;    /* do not retry if the server is unavailable */
+	bool yields;  /* with `once`: end when the worker becomes unreachable */
+	bool endless; /* retry without a time limit */
 	uint64_t held_ms;   /* of a long poll; see struct rpc_pending */
 	uint64_t answer_ms; /* timeout of each attempt */
 	void *data;         /* buffer for the reply's raw payload */

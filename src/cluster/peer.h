@@ -18,6 +18,7 @@
  */
 #pragma once
 
+#include "core/policy/placement.h"
 #include "rpc/client.h"
 #include "wire/messages.h"
 
@@ -48,10 +49,13 @@ struct peer {
 
 	/* When it last asked writers to move their drafts; 0: it has not. */
 	uint64_t stopping_ms;
+	/* Until then, writers prefer other workers: it was full or failing. */
+	uint64_t avoided_until_ms;
 
 	/* Maintained by struct peer_set. */
 	struct list link;
 	bool live, restarting;
+	struct failure_domain domain;
 	uint64_t weight, hash; /* see worker_entry_hash() */
 	unsigned asked; /* this process's block calls in flight to the worker */
 	/* The length of the worker's read queue, as reported at `waits_ms`. */

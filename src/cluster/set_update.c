@@ -49,6 +49,8 @@ static void learn_peer(struct peer_set *s, const struct worker_info *info)
 	p->live = info->live;
 	p->restarting = info->restarting;
 	p->weight = info->capacity;
+	p->domain.host = placement_label(info->host.ptr, info->host.len);
+	p->domain.zone = placement_label(info->zone.ptr, info->zone.len);
 	peer_set_addresses(p, info->host, &info->addresses, info->node);
 }
 
@@ -83,8 +85,9 @@ static struct worker_set make_set(const struct peer_set *s, bool restarting_too,
 		p = list_entry(at, const struct peer, link);
 		if ((p->live || (restarting_too && p->restarting)) &&
 		    p->id != without)
-			workers[set.n++] =
-				(struct placement_worker){ p->id, p->weight };
+			workers[set.n++] = (struct placement_worker){
+				p->id, p->domain.zone, p->weight
+			};
 	}
 	return set;
 }
@@ -95,6 +98,7 @@ static bool same_workers(const struct worker_set *a, const struct worker_set *b)
 		return false;
 	for (unsigned i = 0; i < a->n; i++)
 		if (a->workers[i].id != b->workers[i].id ||
+		    a->workers[i].zone != b->workers[i].zone ||
 		    a->workers[i].weight != b->workers[i].weight)
 			return false;
 	return true;

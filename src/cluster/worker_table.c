@@ -31,6 +31,10 @@ uint64_t worker_entry_hash(const struct worker_info *info)
 	h = hash_number(h, info->node);
 	h = hash_number(h, info->restart_ms);
 	h = hash_text(h, info->host);
+	/* Release 0.3.0 then gets another digest, and asks for the whole set.
+	 */
+	if (info->zone.len)
+		h = hash_text(h, info->zone);
 	for (size_t i = 0; i < info->addresses.n; i++)
 		h = hash_text(h, info->addresses.at[i]);
 	return h;
@@ -54,6 +58,7 @@ static struct worker_info copy_info(const struct worker_info *from)
 		.id = from->id,
 		.addresses = { addresses, from->addresses.n },
 		.host = copy_text(from->host),
+		.zone = copy_text(from->zone),
 		.capacity = from->capacity,
 		.live = from->live,
 		.node = from->node,
@@ -69,6 +74,7 @@ static void free_info(const struct worker_info *info)
 		free((char *)(uintptr_t)info->addresses.at[i].ptr);
 	free((schema_str *)(uintptr_t)info->addresses.at);
 	free((char *)(uintptr_t)info->host.ptr);
+	free((char *)(uintptr_t)info->zone.ptr);
 }
 
 void worker_table_init(struct worker_table *t)

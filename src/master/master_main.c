@@ -703,7 +703,7 @@ static void start(struct process *p)
 			memory_for_namespace(c->master_memory_limit, ""),
 		.memory_ceiling =
 			memory_namespace_ceiling(c->master_memory_limit, ""),
-		.durable = (unsigned)(c->replication_durable[0] - '0'),
+		.durable = (unsigned)strtoul(c->replication_durable, NULL, 10),
 		.audit = p->audit,
 		.owner = p,
 		.wall_ms = wall_ms,

@@ -187,6 +187,11 @@
 	  "on, off",                                                           \
 	  "Whether a stopping worker also moves its unpersisted files, and "   \
 	  "the files that are being written, to other workers.")               \
+	K("worker.zone", name, worker_zone, "",                                \
+	  "a name of letters, digits and ._-",                                 \
+	  "Zone or rack of this worker. Replicas of unpersisted files, and "   \
+	  "those that fs setReplication --min requires, go to different "      \
+	  "zones where possible.")                                             \
 	K("worker.restart-grace", duration, worker_restart_grace, "2m",        \
 	  "a duration such as 500ms, 5s, 2m or 1h",                            \
 	  "How long a stopped worker remains the home of its blocks. If it "   \
@@ -330,12 +335,15 @@
 	K("audit.files", count, audit_files, "8", "auto, or 1 to 1024",        \
 	  "Number of rotated files to keep for each audit log. auto means "    \
 	  "8.")                                                                \
-	K("replication.durable", choice, replication_durable, "1",             \
-	  "1, 2, 3, 4, 5",                                                     \
-	  "Number of workers that must have a written file on disk before "    \
-	  "close returns. If the cluster has fewer workers, close waits "      \
-	  "until the file is persisted to the storage, unless its write "      \
-	  "type is must_cache. Set this key on the masters.")                  \
+	K("replication.durable", choice, replication_durable, "auto",          \
+	  "auto, 1, 2, 3, 4, 5",                                               \
+	  "Number of workers that have a written file on disk when close "     \
+	  "returns. auto means two on different hosts; if no second host "     \
+	  "can take the file, it gets one replica at once and the other "      \
+	  "later. With a number and too few workers, close waits until the "   \
+	  "file is persisted, unless its write type is must_cache. A "         \
+	  "cluster that was created before release 0.4.0 uses 1 unless "       \
+	  "this key is set. Set it on the masters.")                           \
 	K("memory.limit", memory, memory_limit, "auto",                        \
 	  "auto, or a size of 64M or more",                                    \
 	  "Memory for buffers of file data in transit. Each worker gets "      \

@@ -373,6 +373,9 @@
 	  "Total size of the unpersisted files.")                              \
 	M(GAUGE, unpersisted_age, "acached_unpersisted_age_seconds", "",       \
 	  "Age of the oldest unpersisted data, including must_cache files.")   \
+	M(GAUGE, under_replicated_files, "acached_under_replicated_files", "", \
+	  "Unpersisted files with fewer replicas than replication.durable "    \
+	  "asks for.")                                                         \
 	M(GAUGE, stalled_error, "acached_persist_stalled",                     \
 	  "cause=\"storage_error\"",                                           \
 	  "1 while persisting makes no progress for this cause, otherwise "    \

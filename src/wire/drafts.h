@@ -48,6 +48,13 @@ enum edit_kind {
  * master which draft has the version `base`. */
 #define DRAFT_OF_BASE UINT64_MAX
 
+/* How long a call may wait for free space.  Release 0.3.0 always waits long. */
+enum space_wait {
+	SPACE_WAIT_LONG,  /* The caller has no other worker. */
+	SPACE_WAIT_SHORT, /* Only while persisting is about to free space. */
+	SPACE_WAIT_NONE,  /* The replica is optional. */
+};
+
 #define DRAFT_CALL_BYTES (768 << 10) /* limit for all edits of one call */
 
 /*
@@ -65,7 +72,8 @@ enum edit_kind {
  * - -ENODATA: edits before `first` are missing.
  * - -ESTALE: the base no longer exists.
  * - -ENOSPC: the worker is full, and waiting for files to be persisted has
- *   freed no space.  With `may_spill`, the draft spills instead.
+ *   freed no space (enum space_wait).  With `may_spill`, the draft spills
+ * instead.
  *
  * `spills` means that the draft is spilling, and that the worker no longer has
  * the bytes before offset `released`.  `spilled` is set once the upload is
@@ -85,7 +93,8 @@ enum edit_kind {
 	F(bool, seal)          \
 	F(bool, may_spill)     \
 	F(u64_array, tickets)  \
-	F(u64, group)
+	F(u64, group)          \
+	F(u32, space_wait)
 #define DRAFT_WRITE_REPLY(F) \
 	F(u64, mark)         \
 	F(u64, length)       \
@@ -122,8 +131,9 @@ enum edit_kind {
 /* Replicates a draft.  The worker fetches the content as of edit `from.mark`
  * from one of `from.workers`, and syncs it under the same draft id and sequence
  * number.  More edits may follow. */
-#define DRAFT_COPY_REQUEST(F) F(u64, ino) F(staged, from) F(u64_array, tickets)
-#define DRAFT_COPY_REPLY(F)   F(u64, length)
+#define DRAFT_COPY_REQUEST(F) \
+	F(u64, ino) F(staged, from) F(u64_array, tickets) F(u32, space_wait)
+#define DRAFT_COPY_REPLY(F) F(u64, length)
 
 /*
  * Creates a draft of the file `ino` that is the concatenation of other drafts,

@@ -35,7 +35,11 @@
 /* 4 TiB, a size that every supported storage accepts. */
 #define FILE_BYTES_MAX (UINT64_C(1) << 42)
 
-#define DURABLE_MAX     5     /* replicas of unpersisted data */
+#define DURABLE_MAX 5 /* replicas of unpersisted data */
+/* In place of such a number: replication.durable is `auto`, or is not set. */
+#define DURABLE_AUTO    (DURABLE_MAX + 1)
+#define DURABLE_UNSET   (DURABLE_MAX + 2)
+#define AUTO_REPLICAS   2     /* one of which is optional; see WRITE_PLAN */
 #define HARD_LINKS_MAX  1000  /* names of one file */
 #define XATTR_BYTES_MAX 65536 /* total of one entry's names and values */
 
@@ -131,6 +135,10 @@ enum attr_given {
  * - `quota`: the maximum length of the file, or 0 for no limit.
  * - `upgraded`: the masters honor enum commit_flags.
  * - `ticket`: lets a restricted caller create drafts of the file, or is 0.
+ * - `wanted`: if greater than `durable`, the number of workers that should
+ *   store the draft.  The further replicas are *optional*: they go to healthy
+ *   workers on other hosts, and the leader adds those that are missing.
+ * - `epoch`: the version of the worker set, or 0.
  */
 #define WRITE_PLAN(F)     \
 	F(u32, type)      \
@@ -138,7 +146,9 @@ enum attr_given {
 	F(staged, staged) \
 	F(u64, quota)     \
 	F(bool, upgraded) \
-	F(u64, ticket)
+	F(u64, ticket)    \
+	F(u32, wanted)    \
+	F(u64, epoch)
 
 /*
  * The invalidations that a command has caused, in the same form as in

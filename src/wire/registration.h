@@ -15,11 +15,12 @@
 /* A worker.  `addresses` lists where it can be reached, unix sockets
  * ("unix:PATH") first.  In replies that are used for block placement, a
  * decommissioned worker has a `capacity` of 0.  `node` is what it says in the
- * handshake, or 0.
+ * handshake, or 0.  `zone` is its worker.zone, and may be empty.
  *
- * Only replies for block placement have the last three fields.  `changed` is
- * the epoch of the entry's last change.  `restarting` means that the worker is
- * not live, but remains the home of its blocks, for at most `restart_ms`. */
+ * Only replies for block placement have the fields from `changed` to
+ * `restarting`.  `changed` is the epoch of the entry's last change.
+ * `restarting` means that the worker is not live, but remains the home of its
+ * blocks, for at most `restart_ms`. */
 #define WORKER_INFO(F)            \
 	F(u32, id)                \
 	F(str_array, addresses)   \
@@ -33,7 +34,8 @@
 	F(u64, node)              \
 	F(u64, changed)           \
 	F(u64, restart_ms)        \
-	F(bool, restarting)
+	F(bool, restarting)       \
+	F(str, zone)
 
 /*
  * Registers a worker with the leader.
@@ -43,7 +45,7 @@
  *   the same worker id.
  * - `life`: a random number that identifies this run of the worker process.
  * - `holds`: the worker also sends block reports to followers.
- * - `node`, `restart_ms`: see WORKER_INFO.
+ * - `node`, `restart_ms`, `zone`: see WORKER_INFO.
  * - `weight`: the weight that the worker has in its own copy of the set, or 0.
  * - `policy_version`: from the last heartbeat reply to this run, or 0.
  * - `place`, `former_place`, `run`: see worker/identity.h; 0 up to release
@@ -73,7 +75,8 @@
 	F(u64, place)              \
 	F(u64, former_place)       \
 	F(u64, run)                \
-	F(u64, deferred_ms)
+	F(u64, deferred_ms)        \
+	F(str, zone)
 #define REGISTER_WORKER_REPLY(F) \
 	F(u32, id)               \
 	F(u64, epoch)            \

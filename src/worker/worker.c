@@ -381,6 +381,7 @@ static void start_heartbeat(struct worker *w)
 		.uuid = w->o.uuid,
 		.host = w->o.host,
 		.addresses = w->advertised,
+		.zone = w->o.zone,
 		.node = w->identity.node,
 		.restart_ms = w->o.restart_ms,
 		.owner = w,

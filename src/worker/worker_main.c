@@ -599,6 +599,7 @@ static int start(struct worker_process *p, struct err *err)
 		.info_disk = p->env->config->metadata_cache_disk,
 		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
+		.zone = p->env->config->worker_zone,
 		.restart_ms = p->env->config->worker_restart_grace,
 		.local_replicas = strcmp(p->env->config->worker_local_replicas,
 					 "on") == 0,

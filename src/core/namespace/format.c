@@ -21,6 +21,12 @@ bool namespace_began_upgraded(const struct namespace *ns)
 	       writing_of(ns)->upgraded.was_empty;
 }
 
+bool namespace_began_with_0_4(const struct namespace *ns)
+{
+	return namespace_has_format(ns, FORMAT_0_4) &&
+	       writing_of(ns)->upgraded.first_format >= FORMAT_0_4;
+}
+
 bool namespace_would_begin_writes(const struct namespace *ns,
 				  const struct journal_record *r)
 {

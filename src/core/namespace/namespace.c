@@ -161,6 +161,8 @@ static int cluster_apply(struct namespace *ns, const struct cluster_record *r,
 		return -EEXIST;
 	memcpy(ns->image->uuid, r->uuid.ptr, sizeof(unset));
 	ns->image->block_size = r->block_size;
+	if (ns->image->version >= FORMAT_0_4)
+		writing_of(ns)->upgraded.first_format = ns->image->version;
 	dir_time_changed(ns, ROOT_SLOT, time_ms);
 	return 0;
 }

@@ -168,7 +168,8 @@ struct upgraded {
 	uint32_t link_table; /* link_table.c; 0: no file has several names */
 	uint32_t subjects; /* subjects.c; 0: there was no token or TLS policy */
 	uint32_t keys;     /* keys.c; 0: there was no rotation */
-	uint32_t was_empty; /* the tree had only its root at the upgrade */
+	uint32_t was_empty;    /* the tree had only its root at the upgrade */
+	uint32_t first_format; /* of the cluster; 0: one before FORMAT_0_4 */
 };
 
 /* The root of all write-back state. */

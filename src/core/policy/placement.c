@@ -151,3 +151,77 @@ bool placement_is_home(const struct worker_set *set, struct block_id block,
 	}
 	return true;
 }
+
+/* ---- spreading replicas ---- */
+
+/* FNV-1a. */
+uint32_t placement_label(const char *name, size_t len)
+{
+	uint32_t hash = UINT32_C(2166136261);
+
+	for (size_t i = 0; i < len; i++)
+		hash = (hash ^ (uint8_t)name[i]) * UINT32_C(16777619);
+	return !len ? 0 : hash ? hash : 1;
+}
+
+unsigned placement_overlap(struct failure_domain a, struct failure_domain b)
+{
+	if (a.host && a.host == b.host)
+		return COST_SAME_HOST;
+	return a.zone && a.zone == b.zone ? COST_SAME_ZONE : 0;
+}
+
+const struct placement_worker *placement_cheapest(const struct worker_set *set,
+						  struct block_id block,
+						  placement_cost_fn *cost_of,
+						  const void *context)
+{
+	placement_scan_fn *scan = placement_scanner(placement_best_isa());
+	const struct placement_key key = placement_key(block);
+	unsigned least = COST_EXCLUDED - 1, cost;
+	struct rank best = { 0 }, r;
+
+	for (unsigned i = 0; i < set->n; i++) {
+		if (!least)
+			i = scan(&key, set, i, best.high);
+		if (i == set->n || !set->workers[i].weight)
+			continue;
+		cost = cost_of(context, &set->workers[i]);
+		if (cost > least)
+			continue;
+		r = rank_of(&key, &set->workers[i]);
+		if (!best.worker || cost < least || is_better(&r, &best))
+			best = r;
+		least = cost;
+	}
+	return best.worker;
+}
+
+/* `context` has the workers chosen so far, and ends with NULL. */
+static unsigned spread_cost(const void *context,
+			    const struct placement_worker *worker)
+{
+	unsigned cost = 0;
+
+	for (const struct placement_worker *const *w = context; *w; w++)
+		if (*w == worker)
+			cost += COST_EXCLUDED;
+		else if (worker->zone && worker->zone == (*w)->zone)
+			cost += COST_SAME_ZONE;
+	return cost;
+}
+
+unsigned placement_spread(const struct worker_set *set, struct block_id block,
+			  uint32_t *out, unsigned max)
+{
+	const struct placement_worker *chosen[ORDER_MAX + 1] = { NULL };
+	unsigned n;
+
+	for (n = 0; n < max && n < ORDER_MAX; n++) {
+		chosen[n] = placement_cheapest(set, block, spread_cost, chosen);
+		if (!chosen[n])
+			break;
+		out[n] = chosen[n]->id;
+	}
+	return n;
+}

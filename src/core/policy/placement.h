@@ -11,6 +11,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct block_id {
@@ -20,6 +21,7 @@ struct block_id {
 
 struct placement_worker {
 	uint32_t id;     /* never 0 */
+	uint32_t zone;   /* see struct failure_domain */
 	uint64_t weight; /* bytes of capacity; 0: gets no block */
 };
 
@@ -42,3 +44,40 @@ bool placement_is_home(const struct worker_set *set, struct block_id block,
  * many. */
 unsigned placement_order(const struct worker_set *set, struct block_id block,
 			 uint32_t *out, unsigned max);
+
+/* ---- spreading replicas ---- */
+
+/* The hashes of a worker's host name and zone.  0 matches no other worker. */
+struct failure_domain {
+	uint32_t host, zone;
+};
+
+/* Returns 0 only for an empty name. */
+uint32_t placement_label(const char *name, size_t len);
+
+/* Reasons against a worker, which are summed.  Each outweighs the earlier ones.
+ */
+enum placement_cost {
+	COST_SAME_ZONE =
+		1 << 2, /* Smaller costs are the caller's preferences. */
+	COST_SAME_HOST = 1 << 8,
+	COST_UNHEALTHY = 1 << 14,
+	COST_EXCLUDED = 1 << 20, /* never chosen */
+};
+
+/* The cost of having replicas in both domains. */
+unsigned placement_overlap(struct failure_domain a, struct failure_domain b);
+
+typedef unsigned placement_cost_fn(const void *context,
+				   const struct placement_worker *worker);
+
+/* The first in placement order of the workers with the least cost, or NULL. */
+const struct placement_worker *placement_cheapest(const struct worker_set *set,
+						  struct block_id block,
+						  placement_cost_fn *cost_of,
+						  const void *context);
+
+/* Like placement_order(), but each worker after the home is from a zone with
+ * the fewest replicas so far.  Without zones, the result is the same. */
+unsigned placement_spread(const struct worker_set *set, struct block_id block,
+			  uint32_t *out, unsigned max);

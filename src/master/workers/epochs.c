@@ -64,14 +64,19 @@ static void new_epoch(struct workers *w)
 		if (w->at[i]->live)
 			w->live[w->n_live++] = (struct placement_worker){
 				w->at[i]->id,
+				w->at[i]->domain.zone,
 				workers_weight(w->at[i]),
 			};
 	for (i = 0; i < w->table.n; i++) {
 		info = &w->table.at[i]->info;
 		if (info->restarting)
 			w->live[w->n_live + w->n_restarting++] =
-				(struct placement_worker){ info->id,
-							   info->capacity };
+				(struct placement_worker){
+					info->id,
+					placement_label(info->zone.ptr,
+							info->zone.len),
+					info->capacity
+				};
 	}
 	metric_set(METRIC_workers_live, w->n_live);
 	if (w->o.changed)
@@ -110,6 +115,7 @@ static void put_worker(const struct known_worker *k, bool restarting)
 		.id = k->id,
 		.addresses = { addresses, k->n_addresses },
 		.host = { k->host, strlen(k->host) },
+		.zone = { k->zone, strlen(k->zone) },
 		.capacity = workers_weight(k),
 		.live = k->live,
 		.node = k->node,

@@ -157,7 +157,7 @@ static bool should_have_block(const struct load_call *call,
 {
 	uint32_t order[LOAD_REPLICAS_MAX];
 	unsigned n =
-		placement_order(set, block, order, first_file(call)->copies);
+		placement_spread(set, block, order, first_file(call)->copies);
 
 	while (n > 0)
 		if (order[--n] == call->queue->worker_id)

@@ -256,7 +256,7 @@ static unsigned find_homes(struct load_stream *s, const struct file_load *file)
 	scratch->mark++;
 	do {
 		const unsigned found =
-			placement_order(&set, block, order, file->copies);
+			placement_spread(&set, block, order, file->copies);
 
 		for (unsigned i = 0; i < found; i++) {
 			struct load_worker *w = get_worker(d, order[i]);

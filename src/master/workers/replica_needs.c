@@ -158,7 +158,7 @@ unsigned replica_need_surplus(const struct need_context *c,
 			      uint32_t out[REPLICAS_MAX])
 {
 	const struct worker_set set = workers_set(c->workers);
-	const unsigned n = placement_order(
+	const unsigned n = placement_spread(
 		&set, (struct block_id){ .file = need->id }, out, REPLICAS_MAX);
 	unsigned kept = 0, surplus = 0;
 

@@ -98,14 +98,16 @@ static void forget_addresses(struct known_worker *k)
 		free(k->addresses[i]);
 	free(k->addresses);
 	free(k->host);
+	free(k->zone);
 	k->addresses = NULL;
-	k->host = NULL;
+	k->host = k->zone = NULL;
 	k->n_addresses = 0;
 }
 
 static bool same_str(const char *a, const schema_str *b)
 {
-	return a && strlen(a) == b->len && memcmp(a, b->ptr, b->len) == 0;
+	return a && strlen(a) == b->len &&
+	       (!b->len || memcmp(a, b->ptr, b->len) == 0);
 }
 
 static bool same_addresses(const struct known_worker *k,
@@ -114,7 +116,7 @@ static bool same_addresses(const struct known_worker *k,
 	size_t i;
 
 	if (k->n_addresses != req->addresses.n || k->node != req->node ||
-	    !same_str(k->host, &req->host))
+	    !same_str(k->host, &req->host) || !same_str(k->zone, &req->zone))
 		return false;
 	for (i = 0; i < k->n_addresses; i++)
 		if (!same_str(k->addresses[i], &req->addresses.at[i]))
@@ -133,6 +135,9 @@ static void set_addresses(struct known_worker *k,
 	k->node = req->node;
 	forget_addresses(k);
 	k->host = mem_strn(req->host.ptr, req->host.len);
+	k->zone = mem_strn(req->zone.ptr, req->zone.len);
+	k->domain.host = placement_label(req->host.ptr, req->host.len);
+	k->domain.zone = placement_label(req->zone.ptr, req->zone.len);
 	k->n_addresses = req->addresses.n;
 	k->addresses = mem_array(k->n_addresses + 1, sizeof(char *));
 	for (i = 0; i < k->n_addresses; i++)

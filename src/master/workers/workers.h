@@ -48,7 +48,8 @@ struct known_worker {
 			 */
 	char **addresses;
 	size_t n_addresses;
-	char *host;
+	char *host, *zone;
+	struct failure_domain domain;
 	uint64_t node; /* see struct rpc_identity */
 	uint64_t capacity, used;
 	uint64_t restart_ms;              /* see WORKER_INFO */

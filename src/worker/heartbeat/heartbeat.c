@@ -268,6 +268,7 @@ static void register_self(struct heartbeat *hb)
 		.holds = true,
 		.node = hb->o.node,
 		.restart_ms = hb->o.restart_ms,
+		.zone = str_of(hb->o.zone ? hb->o.zone : ""),
 		.weight = own ? own->info.capacity : 0,
 		.policy_version = hb->policy_version,
 	};

@@ -24,6 +24,7 @@ struct heartbeat_options {
 	const char *host;
 	char *const *addresses; /* the advertised ones; NULL-terminated */
 	uint64_t node;          /* see struct rpc_identity */
+	const char *zone;       /* worker.zone; may be NULL */
 	uint64_t restart_ms;    /* see WORKER_INFO */
 
 	void *owner;

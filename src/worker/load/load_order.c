@@ -100,7 +100,7 @@ bool load_order_wants(const struct load_order *o, struct block_id block,
 	if (!self || !(o->ids.n ? live->n : chosen.n))
 		return true; /* as far as is known */
 	copies = copies < 1 ? 1 : copies < REPLICAS_MAX ? copies : REPLICAS_MAX;
-	n = placement_order(&chosen, block, order, copies);
+	n = placement_spread(&chosen, block, order, copies);
 	for (i = 0; i < n && order[i] != self; i++)
 		;
 	if (i)

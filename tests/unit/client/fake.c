@@ -156,7 +156,7 @@ static bool has_copy(const struct fake_node *n, const struct read_request *req)
 	unsigned i, found;
 
 	for (i = 0; i < f->n_workers; i++)
-		all[i] = (struct placement_worker){ f->worker[i].id, 1000 };
+		all[i] = (struct placement_worker){ f->worker[i].id, 0, 1000 };
 	found = placement_order(&set, block, order, f->n_copies);
 	for (i = 0; i < found; i++)
 		if (order[i] == n->id)

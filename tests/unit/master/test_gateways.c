@@ -178,7 +178,7 @@ static int home_of(uint64_t id, uint32_t block)
 	int i;
 
 	for (i = 0; i < 3; i++)
-		live[i] = (struct placement_worker){ nodes[i + 1].worker,
+		live[i] = (struct placement_worker){ nodes[i + 1].worker, 0,
 						     1 << 30 };
 	home = placement_home(&set, (struct block_id){ id, block });
 	for (i = 1; nodes[i].worker != home; i++)

@@ -69,7 +69,7 @@ static void start(unsigned workers, uint64_t files)
 	put_file(1, LENGTH);
 	set_workers(workers);
 	for (unsigned i = 0; i < workers; i++)
-		all[i] = (struct placement_worker){ i ? N_WORKERS + i : 1,
+		all[i] = (struct placement_worker){ i ? N_WORKERS + i : 1, 0,
 						    f.capacity };
 	for (uint64_t id = FIRST; id < FIRST + files; id++)
 		if (placement_is_home(&set, (struct block_id){ .file = id },

@@ -206,8 +206,8 @@ static void who_stands_in_keeps_what_it_fetches(void **state ATTR_UNUSED)
 /* Creates a file whose home is `home`, of the first two workers. */
 static uint64_t new_file_of(uint32_t home, uint64_t *next)
 {
-	const struct placement_worker both[] = { { 1, f.capacity },
-						 { 2, f.capacity } };
+	const struct placement_worker both[] = { { 1, 0, f.capacity },
+						 { 2, 0, f.capacity } };
 	const struct worker_set set = { .workers = both, .n = 2 };
 
 	while (placement_home(&set, (struct block_id){ .file = *next }) != home)

@@ -328,8 +328,8 @@ static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
  * and has them cached there. */
 static uint64_t two_blocks(uint64_t id)
 {
-	const struct placement_worker all[] = { { 1, f.capacity },
-						{ 2, f.capacity } };
+	const struct placement_worker all[] = { { 1, 0, f.capacity },
+						{ 2, 0, f.capacity } };
 	const struct worker_set set = { .workers = all, .n = 2 };
 
 	while (placement_home(&set, (struct block_id){ id, 0 }) != 1 ||

@@ -41,7 +41,7 @@ user:
   audit.dir: []
   audit.file-size: []
   audit.files: []
-  replication.durable: ["1", "2", "3", "4", "5"]
+  replication.durable: ["auto", "1", "2", "3", "4", "5"]
   memory.limit: []
   metadata.cache-disk: []
   block.size: []
@@ -67,6 +67,7 @@ chart:
   worker.capacity: use the value worker.capacity
   worker.stop-timeout: use worker.stopTimeoutSeconds
   worker.stop-evacuate: ""
+  worker.zone: ""
   worker.restart-grace: ""
   worker.http: ""
   fuse.http: ""
