@@ -397,6 +397,9 @@
 	  "Pending persist operations whose last attempt failed.")             \
 	M(COUNTER, persist_failures, "acached_persist_failures_total", "",     \
 	  "Failed attempts of persist operations.")                            \
+	M(COUNTER, persist_refusals, "acached_persist_refusals_total", "",     \
+	  "Uploads, renames and deletes that ended because the storage will "  \
+	  "never accept them.")                                                \
 	M(COUNTER, persist_conflicts, "acached_persist_conflicts_total", "",   \
 	  "Files renamed to NAME.conflict-ID because another writer changed "  \
 	  "the same path in the storage.")                                     \

@@ -24,6 +24,17 @@
  */
 #define UFS_SIZE_OPEN UINT64_MAX
 
+/*
+ * Whether repeating a write that failed with `code` is useless.  A driver
+ * returns ERR_REFUSED only for causes that it knows, such as an archived or
+ * locked object.  Credentials, permissions and space are never such causes.
+ */
+static inline bool ufs_error_is_final(int code)
+{
+	return code == ERR_REFUSED || code == -ENAMETOOLONG ||
+	       code == -EILSEQ || code == -EFBIG;
+}
+
 /* A pull is the driver's request to the caller for a range of the file being
  * put.  Several may be pending at once, and a range may be pulled again. */
 struct ufs_pull {
@@ -157,7 +168,8 @@ struct ufs_write_ops {
 	ufs_write_fn make;
 	ufs_write_fn set_attrs;
 	/* Atomically renames a directory, or a file (replacing any other).
-	 * Returns -ENOENT if the source is missing.  NULL for object stores,
+	 * Returns -ENOENT if the source is missing, and -EXDEV if the caller
+	 * has to copy it instead.  NULL for object stores,
 	 * which have `copy` instead. */
 	ufs_write_fn rename;
 	/* Copies a file of any size on the server.  Returns -ENOENT if the

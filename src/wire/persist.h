@@ -24,6 +24,9 @@ enum persist_op_result {
 	PERSIST_OP_NOT_STORABLE,
 	/* The operation's condition has failed, and nothing was changed. */
 	PERSIST_OP_CONFLICT,
+	/* The storage will never accept the operation, or a part of it
+	 * (core/namespace/refusals.h).  Needs FORMAT_0_4. */
+	PERSIST_OP_REFUSED,
 };
 
 /*
@@ -33,6 +36,8 @@ enum persist_op_result {
  * - `was`: after a move or an attribute change, the previous version of the
  *   same content, or empty if unknown.
  * - `has_attrs`: the storage itself records the entry's owner and mode.
+ * - `trouble`, `why`: the cause of a refusal.  EEXIST means that
+ *   REQUIRES_NO_LOSS has failed.
  *
  * After a conflict, or an abandoned conditional put, `version` and the fields
  * from `mode` on describe the object that has the name in the storage, like
@@ -48,13 +53,18 @@ enum persist_op_result {
 	F(u32, uid)        \
 	F(u32, gid)        \
 	F(u64, length)     \
-	F(u64, mtime_ns)
+	F(u64, mtime_ns)   \
+	F(u32, trouble)    \
+	F(bytes, why)
 
 /* Values of persist_op_condition.kind. */
 enum persist_op_requirement {
 	REQUIRES_NOTHING,
 	REQUIRES_ABSENT,
-	REQUIRES_VERSION
+	REQUIRES_VERSION,
+	/* The operation is refused where it would replace or delete an object.
+	 * This applies to directories too. */
+	REQUIRES_NO_LOSS,
 };
 
 /*
@@ -89,6 +99,9 @@ enum persist_op_requirement {
  * - `moved`: the files that pending directory renames have copied so far.
  * - `stalled`: why an operation has made no progress for a long time, although
  *   no attempt has failed.
+ *
+ * If the storage has refused one of the changes, the call fails once the others
+ * are persisted: with the cause's errno for a writer, else with ERR_REFUSED.
  */
 #define PERSIST_REQUEST(F) \
 	F(path_at, at)     \
@@ -108,15 +121,17 @@ enum persist_op_requirement {
 enum unstored_reason {
 	UNSTORED_NO_MOUNT,    /* it is outside all mounts */
 	UNSTORED_UNCOMMITTED, /* its writer has not closed or synced it */
-	UNSTORED_REFUSED,     /* the storage rejects its name */
+	UNSTORED_REFUSED,     /* the storage refuses to store it */
 	UNSTORED_KIND,        /* the storage cannot hold its file type */
 	UNSTORED_CONFLICT,    /* it is stored, but under a conflict name */
+	UNSTORED_STAYED,      /* the storage refused to rename or remove it */
 };
 
 /* Lists the entries at and below `ino` that are missing from the storage for an
  * enum unstored_reason.  The reply has up to UNSTORED_MAX `paths`, each with
  * its mode and reason.  `more` counts those that did not fit.  `waiting` counts
- * the entries that are merely waiting to be persisted, or are must_cache. */
+ * the entries that are merely waiting to be persisted, or are must_cache.
+ * `causes` has a message for each path, which may be empty. */
 #define UNSTORED_MAX        1000
 #define UNSTORED_REQUEST(F) F(u64, ino)
 #define UNSTORED_REPLY(F)     \
@@ -124,7 +139,8 @@ enum unstored_reason {
 	F(u32_array, modes)   \
 	F(u32_array, reasons) \
 	F(u64, more)          \
-	F(u64, waiting)
+	F(u64, waiting)       \
+	F(bytes_array, causes)
 
 /*
  * A worker calls this before it stops.  The leader immediately persists the
@@ -212,7 +228,8 @@ enum unstored_reason {
  *   rejects the request instead of ignoring the condition.
  *
  * If `trouble` is set in the reply, the attempt has failed and `end` is not
- * valid.  `unsure` means that a storage request got no reply, and may still
+ * valid, except that its result is PERSIST_OP_REFUSED if a retry cannot
+ * succeed.  `unsure` means that a storage request got no reply, and may still
  * take effect within LANDING_MS.
  */
 #define CARRY_OUT_REQUEST(F)   \

@@ -31,3 +31,9 @@ static inline bool persist_error_is_transient(uint32_t trouble)
 		return true;
 	}
 }
+
+/* Returns true if the storage is full, or a quota in it is used up. */
+static inline bool persist_error_is_full(uint32_t trouble)
+{
+	return trouble == ENOSPC || trouble == EDQUOT;
+}

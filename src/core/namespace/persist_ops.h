@@ -65,6 +65,7 @@ struct persist_op_view {
 	schema_bytes target;
 	struct staged staged;
 	enum write_type type;
+	bool guarded; /* must not replace or delete an object (refusals.h) */
 };
 
 /* Gets the first pending operation with a number above `after`, or returns
@@ -102,6 +103,7 @@ struct backlog_view {
 	uint64_t since_ms; /* when it entered this backlog, in journal time */
 	/* namespace_totals.applied at the oldest unpersisted change. */
 	uint64_t since;
+	uint64_t refused_at; /* the same at the refusal, for HELD_REFUSED */
 };
 
 /* Gets the entry after the one with the ino `after`, or the first entry if that

@@ -57,6 +57,9 @@ enum own_flags {
 	OWN_CONFLICT = 128,
 	/* With OWN_UNSURE: the unknown version is another writer's. */
 	OWN_FOREIGN = 256,
+	/* This new file may hide an object that a refused operation has left
+	 * at its path, so its put is guarded (refusals.h). */
+	OWN_SHADOWS = 512,
 	/* It is one of several names of a file (link_table.h). */
 	OWN_LINKED = 1 << 16,
 	/* A hard link is, or once was, below this directory. */
@@ -117,7 +120,7 @@ struct dirty_state {
 	uint8_t claimed; /* NEEDS_*: the work of that operation */
 	uint8_t needs;   /* NEEDS_*: work that has no operation yet */
 	bool writing;    /* waits for a commit without COMMIT_HELD */
-	bool refused;    /* the storage rejects the file's name */
+	bool refused;    /* by the storage, at the time `since_claim` */
 	bool renamed;    /* renamed since it was claimed */
 	bool first;      /* that operation finds nothing at the entry's path */
 	uint32_t conditions; /* condition.h; in 0.2.0 this is padding */
@@ -140,7 +143,12 @@ struct persist_op {
 	uint32_t next;          /* in its hash bucket, until it ends */
 	uint32_t node, to_node; /* struct path_node */
 	uint16_t path_len, to_len, target_len;
-	uint8_t kind, type;
+	uint8_t kind;
+	uint8_t type : 4;
+	/* See refusals.c.  These are 0 before FORMAT_0_4. */
+	uint8_t guarded : 1; /* must not replace or delete an object */
+	uint8_t carries : 1; /* a move that may take leftovers along */
+	uint8_t leaves  : 1; /* ended with leftovers; listed by `moves` */
 	char bytes[];
 };
 
@@ -170,6 +178,7 @@ struct upgraded {
 	uint32_t keys;     /* keys.c; 0: there was no rotation */
 	uint32_t was_empty;    /* the tree had only its root at the upgrade */
 	uint32_t first_format; /* of the cluster; 0: one before FORMAT_0_4 */
+	uint32_t refusals;     /* refusals.c; 0: there was none */
 };
 
 /* The root of all write-back state. */
@@ -455,6 +464,27 @@ int settle_apply(struct namespace *ns, const struct settle_record *r);
 void stored_below(struct namespace *ns, uint32_t slot);
 int persist_apply(struct namespace *ns, const struct persist_record *r);
 int moved_apply(struct namespace *ns, const struct moved_record *r);
+
+/* refusals.c */
+
+/* An upper bound of the arena space that a refusal needs. */
+#define REFUSAL_SPACE (UINT64_C(64) << 10)
+
+/* Called after persist_op_end(), for each operation that reports a result.
+ * `slot` is the entry if the operation was the put of its current version and
+ * name, and otherwise 0. */
+void refusals_op_ended(struct namespace *ns, struct persist_op *s,
+		       uint32_t slot, const struct persist_op_end *end);
+/* Called before an operation with `leaves` is freed. */
+void refusals_settle(struct namespace *ns, uint32_t ref);
+/* Called before an entry loses its name. */
+void refusals_unshadow(struct namespace *ns, uint32_t slot);
+size_t refusals_size(const struct namespace *ns);
+
+/* conflicts.c: gives the file of an ended put its conflict name, or returns
+ * false if that is not available. */
+bool conflict_rename(struct namespace *ns, const struct persist_op *s,
+		     uint32_t slot);
 
 /* unchecked.c: names that were created while the storage was unreachable. */
 

@@ -6,7 +6,7 @@
  * uploads (core/namespace/persist_ops.h).  It has workers execute the
  * operations in order, and journals their results.  All of its state derives
  * from the namespace, so the next leader continues where this one stopped.
- * Failed operations are retried forever.
+ * Failed operations are retried, unless the storage will never accept them.
  *
  * - claims.c decides when a changed entry is claimed.
  * - order.h decides which operations may start.
@@ -17,6 +17,7 @@
  * - flush.c persists the data of a stopping worker.
  * - probes.c checks that the workers which it leaves data to are running.
  * - health.c reports stalls and their causes.
+ * - refusals.c reports the changes that the storage has refused.
  * - unstored.c finds entries that will never reach the storage.
  *
  * Runs on the master's loop.
@@ -137,6 +138,7 @@ struct persister {
 
 	struct list searches;      /* struct unstored_search */
 	uint64_t conflicts_logged; /* of conflicts_count() */
+	uint64_t refusals_logged;  /* of refusals_count() */
 	struct task work;
 	bool work_posted;
 	struct timer alarm;
@@ -224,3 +226,6 @@ struct persist_wait {
 
 /* `done` may be called before this returns. */
 void persister_wait(struct persister *p, struct persist_wait *w);
+/* For a wait that is done: returns 0, or an error if the storage has refused
+ * one of its changes. */
+int persister_wait_refusal(const struct persist_wait *w, struct err *err);
