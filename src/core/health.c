@@ -58,6 +58,7 @@ static const struct fault_kind {
 	[FAULT_NAMESPACE_FULL] = { "namespace_full",
 				   "raise master.memory-limit on all masters, "
 				   "or free or remove files" },
+	[FAULT_CREDENTIAL_EXPIRED] = { "credential_expired", "renew it" },
 	[FAULT_WORKER_LOST] = { "worker_lost",
 				"start it, or remove it with `acached admin "
 				"removeWorker ID`",
@@ -71,6 +72,12 @@ static const struct fault_kind {
 				     "out of service",
 				     "have cache directories that are full or "
 				     "out of service" },
+	[FAULT_WORKER_CUT_OFF] = { "worker_cut_off",
+				   "check the network, the credentials and the "
+				   "mounted file systems of its host; other "
+				   "workers make its requests meanwhile",
+				   "worker", "cannot use a storage",
+				   "cannot use a storage" },
 	[FAULT_FILES_LOST] = { "files_lost",
 			       "start the lost workers with their cache "
 			       "directories; `acached fs persist /` lists the "
@@ -79,8 +86,8 @@ static const struct fault_kind {
 				    "see the warnings of `acached admin "
 				    "report` for the cause" },
 	[FAULT_STORAGE_FAILING] = { "storage_failing",
-				    "run `acached admin doctor` to see the "
-				    "storage's error" },
+				    "run `acached admin doctor` to test the "
+				    "storage" },
 };
 
 const char *health_verdict_name(enum health_verdict verdict)
@@ -242,6 +249,10 @@ static void health_assess_masters(const struct health_facts *facts,
 			finding_add_master(&out->faults[fault],
 					   &facts->masters[i]);
 	}
+	for (size_t i = 0; i < facts->n_expired; i++)
+		if (finding_count(&out->faults[FAULT_CREDENTIAL_EXPIRED]))
+			finding_append(&out->faults[FAULT_CREDENTIAL_EXPIRED],
+				       "%s", facts->expired[i]);
 	if (facts->journal_full)
 		finding_set(&out->faults[FAULT_JOURNAL_FULL],
 			    "the journal refuses changes because the masters' "
@@ -272,6 +283,9 @@ static void health_assess_workers(const struct health_facts *facts,
 		live += w->live;
 		in_service += w->live && !w->decommissioned;
 		usable += w->live && !w->decommissioned && !w->no_capacity;
+		if (w->live && w->cut_off_from)
+			finding_add_worker(&out->faults[FAULT_WORKER_CUT_OFF],
+					   w);
 		if (health_worker_is_lost(w))
 			finding_add_worker(&out->faults[FAULT_WORKER_LOST], w);
 		else if (w->live && !w->decommissioned &&
@@ -325,6 +339,29 @@ static void health_assess_data(const struct health_facts *facts,
 		stalled->count = 1;
 }
 
+/* Ends each reason about a storage with the error of its first object. */
+static void health_add_causes(const struct health_facts *facts,
+			      struct health_result *out)
+{
+	for (size_t i = 0; i < facts->n_workers; i++) {
+		const struct health_worker *w = &facts->workers[i];
+
+		if (!w->live || !w->cut_off_from)
+			continue;
+		finding_append(&out->faults[FAULT_WORKER_CUT_OFF],
+			       ": %.160s: %s", w->cut_off_from,
+			       w->cut_off_cause);
+		break;
+	}
+	for (size_t i = 0; i < facts->n_mounts; i++) {
+		if (!facts->mounts[i].cause)
+			continue;
+		finding_append(&out->faults[FAULT_STORAGE_FAILING], ": %s",
+			       facts->mounts[i].cause);
+		break;
+	}
+}
+
 void health_assess(const struct health_facts *facts, struct health_result *out)
 {
 	struct health_finding *no_leader = &out->faults[FAULT_NO_LEADER];
@@ -353,6 +390,7 @@ void health_assess(const struct health_facts *facts, struct health_result *out)
 		finding_finish(&out->faults[i], &kinds[i]);
 		out->verdict = HEALTH_DEGRADED;
 	}
+	health_add_causes(facts, out);
 	if (no_leader->count || out->faults[FAULT_NO_WORKER].count)
 		out->verdict = HEALTH_DOWN;
 }

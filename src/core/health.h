@@ -36,8 +36,10 @@ enum health_fault {
 	FAULT_JOURNAL_FULL,
 	FAULT_CHECKPOINTS_FAILING,
 	FAULT_NAMESPACE_FULL,
+	FAULT_CREDENTIAL_EXPIRED,
 	FAULT_WORKER_LOST,
 	FAULT_CACHE_DIR_FAILED,
+	FAULT_WORKER_CUT_OFF,
 	FAULT_FILES_LOST,
 	FAULT_PERSIST_STALLED,
 	FAULT_STORAGE_FAILING,
@@ -61,11 +63,14 @@ struct health_worker {
 	bool live, decommissioned;
 	bool no_capacity; /* all of its cache directories are out of service */
 	bool dir_failed;  /* a cache directory is full or out of service */
+	/* A mount whose storage only other workers can use, or NULL. */
+	const char *cut_off_from, *cut_off_cause;
 };
 
 struct health_mount {
 	const char *path;
 	bool persist_stalled, storage_failing;
+	const char *cause; /* of storage_failing; may be NULL */
 };
 
 /* The origin of the facts. */
@@ -91,6 +96,8 @@ struct health_facts {
 	bool upgrade_pending; /* so that nothing can be forgotten */
 	bool persist_stalled; /* on any mount */
 	uint64_t lost_files;
+	const char *const *expired; /* a sentence for each credential */
+	size_t n_expired;
 };
 
 /* One reason per kind of fault, so the size does not depend on the cluster. */

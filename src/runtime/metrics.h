@@ -449,16 +449,28 @@
 	  "fault=\"checkpoints_failing\"", "")                                 \
 	M(GAUGE, fault_namespace_full, "acached_cluster_faults",               \
 	  "fault=\"namespace_full\"", "")                                      \
+	M(GAUGE, fault_credential_expired, "acached_cluster_faults",           \
+	  "fault=\"credential_expired\"", "")                                  \
 	M(GAUGE, fault_worker_lost, "acached_cluster_faults",                  \
 	  "fault=\"worker_lost\"", "")                                         \
 	M(GAUGE, fault_cache_dir_failed, "acached_cluster_faults",             \
 	  "fault=\"cache_dir_failed\"", "")                                    \
+	M(GAUGE, fault_worker_cut_off, "acached_cluster_faults",               \
+	  "fault=\"worker_cut_off\"", "")                                      \
 	M(GAUGE, fault_files_lost, "acached_cluster_faults",                   \
 	  "fault=\"files_lost\"", "")                                          \
 	M(GAUGE, fault_persist_stalled, "acached_cluster_faults",              \
 	  "fault=\"persist_stalled\"", "")                                     \
 	M(GAUGE, fault_storage_failing, "acached_cluster_faults",              \
 	  "fault=\"storage_failing\"", "")                                     \
+	M(GAUGE, credentials_expiring, "acached_credentials_expiring", "",     \
+	  "Certificates and other credentials that do not renew themselves, "  \
+	  "and expire soon or have expired. The leader counts up to eight "    \
+	  "for the cluster.")                                                  \
+	M(GAUGE, credential_expiry,                                            \
+	  "acached_credential_expiry_timestamp_seconds", "",                   \
+	  "When the first credential of this process that does not renew "     \
+	  "itself expires, or 0.")                                             \
 	M(GAUGE, leads, "acached_master_leads", "",                            \
 	  "1 if this master is the leader, otherwise 0. The sum over all "     \
 	  "masters is 1, except briefly when the leader changes.")             \

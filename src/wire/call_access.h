@@ -74,6 +74,7 @@ enum {
 #define CALL_ACCESS_draft_mounts     BY_WORKER
 #define CALL_ACCESS_announce_readers BY_WORKER
 #define CALL_ACCESS_first_reads      BY_WORKER
+#define CALL_ACCESS_storage_root     BY_WORKER
 #define CALL_ACCESS_spill_place      BY_WORKER
 #define CALL_ACCESS_spill_state      BY_WORKER
 #define CALL_ACCESS_report           BY_WORKER /* for `acached status` */
@@ -151,6 +152,9 @@ enum {
 #define CALL_ACCESS_draft_use   BY_WRITER
 #define CALL_ACCESS_draft_copy  BY_WRITER
 #define CALL_ACCESS_draft_join  BY_ADMIN_ONLY
+
+/* The call of a worker that cannot reach a storage. */
+#define CALL_ACCESS_storage_read BY_WORKER
 
 /* Calls about local replicas. */
 #define CALL_ACCESS_describe_primary BY_WORKER

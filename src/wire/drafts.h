@@ -121,8 +121,9 @@ enum space_wait {
 
 /* A writer reports its `open` drafts every DRAFT_OPEN_MS.  It reports a draft
  * as `closed` as soon as no commit of it can be in flight.  A draft that has
- * not been reported for DRAFT_SILENT_MS counts as closed.  `stopping` is as in
- * `draft_write`. */
+ * not been reported for DRAFT_SILENT_MS counts as closed.  A worker may close
+ * it earlier if its file was removed, or if it has edits after its last sync.
+ * `stopping` is as in `draft_write`. */
 #define DRAFT_OPEN_MS        10000
 #define DRAFT_SILENT_MS      600000
 #define DRAFT_USE_REQUEST(F) F(u64_array, open) F(u64_array, closed)

@@ -16,13 +16,17 @@
 
 /* The keys and CAs that a process accepts, and those that it uses itself.  An
  * `enrolled` process has a certificate from a master, and no cluster key.
- * `name` describes the process to the operator. */
+ * `name` describes the process to the operator.  Unless `expires_ms` is 0,
+ * `expiring` names a credential of the process that needs to be renewed
+ * (runtime/validity.h). */
 #define KEY_REPORT(F)          \
 	F(str, name)           \
 	F(u64_array, accepted) \
 	F(u64, key)            \
 	F(u64, authority)      \
-	F(bool, enrolled)
+	F(bool, enrolled)      \
+	F(str, expiring)       \
+	F(u64, expires_ms)
 
 /* So many retired keys and CAs are remembered. */
 #define KEYS_RETIRED_MAX 256

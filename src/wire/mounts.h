@@ -77,3 +77,8 @@
 	F(u32, umask)                  \
 	F(bool, check)
 #define UPDATE_MOUNT_REPLY(F) F(str, uri)
+
+/* Returns the version of a storage's root directory as the leader sees it.  A
+ * worker checks with it that its host has mounted the same file system. */
+#define STORAGE_ROOT_REQUEST(F) F(u32, mount)
+#define STORAGE_ROOT_REPLY(F)   F(bytes, version)

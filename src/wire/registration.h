@@ -90,6 +90,11 @@
  */
 #define BLOCK_LIST(F) F(u64, id) F(u32_array, blocks)
 
+/* A mount whose storage fails a worker's requests.  With `cut_off`, another
+ * worker can use the storage, and this one reads through it. */
+#define STORAGE_FAULT(F)   F(u32, mount) F(bool, cut_off) F(str, why)
+#define STORAGE_FAULTS_MAX 64 /* in one heartbeat */
+
 /*
  * A worker's periodic heartbeat, with an incremental block report.
  *
@@ -128,7 +133,8 @@
 	F(block_list_array, blocks)          \
 	F(u64_array, activity)               \
 	F(mount_sample_array, mount_samples) \
-	F(u64_array, unknown_mounts)
+	F(u64_array, unknown_mounts)         \
+	F(storage_fault_array, storage_faults)
 /* `format` is the cluster's (wire/format.h), or 0 up to release 0.3.0. */
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \

@@ -29,13 +29,17 @@
  * an `id` into cached files; `cached` describes these in the same order,
  * without path and version.  `crowded` means that writers are waiting for free
  * space.  Fails with -EPROTO if the master does not belong to `cluster`.
+ *
+ * `removed` lists the open drafts whose files no longer exist.
  */
 #define KEEP_REQUEST(F)             \
 	F(bytes, cluster)           \
 	F(u32, worker)              \
 	F(draft_info_array, drafts) \
 	F(bool, crowded)
-#define KEEP_REPLY(F) F(draft_info_array, unneeded) F(file_info_array, cached)
+#define KEEP_REPLY(F)                 \
+	F(draft_info_array, unneeded) \
+	F(file_info_array, cached) F(u64_array, removed)
 
 /* If several mounts are writable, the drafts of one mount may use at most
  * MOUNT_SHARE times the space that they leave free on a worker.  So one mount

@@ -423,6 +423,28 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 #define WORKER_PROBE_REQUEST(F) F(u32, mount)
 #define WORKER_PROBE_REPLY(F)   F(bool, empty)
 
+/*
+ * Reads from a mount's storage for a worker that cannot reach it, and caches
+ * nothing.  The fields are those of struct ufs_req, and the data follows the
+ * reply as raw payload.  With an empty `path`, the worker only lists one name.
+ * A `probe` is not retried.  `length` is the file's, if `has_length` is set.
+ *
+ * Fails with the storage's error, or with -EHOSTUNREACH if this worker knows
+ * that it cannot use the storage either.
+ */
+#define STORAGE_READ_MAX (4u << 20)
+#define STORAGE_READ_REQUEST(F) \
+	F(u32, mount)           \
+	F(bytes, path)          \
+	F(bytes, version)       \
+	F(u64, offset)          \
+	F(u32, len)             \
+	F(bool, whole)          \
+	F(bool, background)     \
+	F(bool, probe)
+#define STORAGE_READ_REPLY(F) \
+	F(bool, has_length) F(u64, length) F(bool, unsettled)
+
 /* A name in a storage, as its driver reports it (struct ufs_entry). */
 #define STORAGE_ENTRY(F)  \
 	F(bytes, name)    \
@@ -469,6 +491,7 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)             \
 	C(17, stale, STALE_REQUEST, STALE_REPLY)                               \
 	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)          \
+	C(90, storage_read, STORAGE_READ_REQUEST, STORAGE_READ_REPLY)          \
 	C(46, list_storage, LIST_STORAGE_REQUEST, LIST_STORAGE_REPLY)          \
 	C(43, load_files, LOAD_FILES_REQUEST, LOAD_FILES_REPLY)                \
 	C(63, describe_primary, DESCRIBE_PRIMARY_REQUEST,                      \

@@ -164,28 +164,76 @@ struct health_worker *health_monitor_workers(const struct health_monitor *h,
 	return all;
 }
 
-/* Returns the mounts that have a fault.  The caller frees the array and the
- * paths. */
+/* A worker's report that requests to a storage fail. */
+static char *monitor_worker_cause(const struct known_worker *k, uint32_t mount)
+{
+	for (size_t i = 0; k && i < k->n_storage_faults; i++)
+		if (k->storage_faults[i].mount == mount)
+			return mem_printf("worker %u (%s): %s", k->id, k->host,
+					  k->storage_faults[i].why.ptr);
+	return NULL;
+}
+
+/* Returns NULL if there is no such mount.  The caller frees the result. */
+static char *monitor_mount_path(const struct term *t, uint32_t mount)
+{
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	char path[PATH_SHOWN];
+	struct mount_view v;
+
+	if (namespace_mount(ns, mount, &v) ||
+	    namespace_path(ns, v.root, path, sizeof(path)) < 0)
+		return NULL;
+	return mem_str(path);
+}
+
+/* Marks the workers that are cut off.  `failing` gets, by mount, a worker whose
+ * requests fail without another worker to make them. */
+static void monitor_storage_faults(const struct term *t,
+				   struct health_worker *workers,
+				   struct map *failing)
+{
+	for (size_t i = 0; i < t->workers.n; i++) {
+		struct known_worker *k = t->workers.at[i];
+		struct health_worker *w = &workers[k->id - 1];
+
+		for (size_t j = 0; k->live && j < k->n_storage_faults; j++) {
+			const struct storage_fault *f = &k->storage_faults[j];
+
+			if (!f->cut_off && f->mount) {
+				map_put(failing, f->mount, k);
+			} else if (!w->cut_off_from) {
+				w->cut_off_from =
+					monitor_mount_path(t, f->mount);
+				w->cut_off_cause = f->why.ptr;
+			}
+		}
+	}
+}
+
+/* Returns the mounts that have a fault.  The caller frees the array, the paths
+ * and the causes. */
 static struct health_mount *monitor_mounts(struct term *t, bool persist_stalled,
-					   size_t *n)
+					   const struct map *failing, size_t *n)
 {
 	const struct namespace *ns = journal_namespace(t->o.journal);
 	struct health_mount *all = NULL, mount;
 	struct mount_view v = { 0 };
-	char path[PATH_SHOWN];
 
 	*n = 0;
-	if (!persist_stalled && !outage_keeps_failing(&t->loader, 0))
-		return NULL;
 	while (namespace_next_mount(ns, v.id, &v) == 0) {
+		const struct known_worker *k = map_get(failing, v.id);
+		const char *cause = outage_cause(&t->loader, v.id);
+
 		mount.persist_stalled =
 			persist_stalled &&
 			persister_is_stalled(&t->persister, v.id);
-		mount.storage_failing = outage_keeps_failing(&t->loader, v.id);
+		mount.storage_failing = cause || k;
 		if ((!mount.persist_stalled && !mount.storage_failing) ||
-		    namespace_path(ns, v.root, path, sizeof(path)) < 0)
+		    !(mount.path = monitor_mount_path(t, v.id)))
 			continue;
-		mount.path = mem_str(path);
+		mount.cause =
+			cause ? mem_str(cause) : monitor_worker_cause(k, v.id);
 		all = mem_resize(all, *n + 1, sizeof(*all));
 		all[(*n)++] = mount;
 	}
@@ -228,6 +276,7 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	struct health_master masters[MEMBERS_MAX];
 	struct health_worker *workers;
 	struct health_mount *mounts;
+	struct map failing = { 0 };
 	struct journal_numbers journal;
 
 	journal_numbers(h->m->journal, &journal);
@@ -244,12 +293,18 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	/* Leave out the causes of a stall that are reasons of their own. */
 	facts.persist_stalled = persist.stalls & ~(1U << STALL_WORKERLESS) &
 				~(persist.lost ? 1U << STALL_LOST : 0);
-	facts.mounts = mounts =
-		monitor_mounts(t, facts.persist_stalled, &facts.n_mounts);
+	monitor_storage_faults(t, workers, &failing);
+	facts.mounts = mounts = monitor_mounts(t, facts.persist_stalled,
+					       &failing, &facts.n_mounts);
 	health_assess(&facts, out);
 	monitor_publish(out);
-	for (size_t i = 0; i < facts.n_mounts; i++)
+	for (size_t i = 0; i < facts.n_mounts; i++) {
 		free((char *)(uintptr_t)mounts[i].path);
+		free((char *)(uintptr_t)mounts[i].cause);
+	}
+	for (size_t i = 0; i < facts.n_workers; i++)
+		free((char *)(uintptr_t)workers[i].cut_off_from);
+	map_close(&failing);
 	free(mounts);
 	free(workers);
 }
@@ -281,6 +336,8 @@ static void monitor_on_update(struct timer *timer)
 		return;
 	}
 	loop_timer_start(m->o.loop, timer, UPDATE_MS, monitor_on_update);
+	if (m->term)
+		outages_check(&m->term->loader);
 	if (m->term && !health_monitor_is_waiting(h))
 		health_monitor_assess(h, &result);
 	else if (!m->term && !m->leader && !m->removed)

@@ -2,8 +2,8 @@
  * Collects the facts for the verdict on the cluster's health (core/health.h),
  * and keeps the health metrics of a master up to date.
  *
- * It reads only what the master already knows, and sends no request.  Runs on
- * the master's loop.
+ * It reads only what the master already knows, and sends requests only to a
+ * storage that has failed.  Runs on the master's loop.
  */
 #pragma once
 

@@ -334,7 +334,7 @@ static void check_on_page(struct storage_req *req)
 	struct loader *l = c->l;
 	struct inode_view top;
 
-	outage_note(l, c->mount, req->code);
+	outage_note(l, c->mount, req);
 	c->pages++;
 	if ((req->code && (req->code != -ENOENT || c->pages > 1)) ||
 	    !check_is_valid(c) || (req->skipped && c->scope == MISS_TREE) ||
@@ -451,7 +451,7 @@ bool absence_await(struct loader *l, const struct inode_view *dir,
 	if (l->stopped || !is_checkable(l, dir) ||
 	    freshness_interval(l, dir->mount) < l->o.negative_ttl_ms ||
 	    outage_is_active(l, dir->mount) ||
-	    outage_keeps_failing(l, dir->mount) ||
+	    outage_cause(l, dir->mount) ||
 	    map_get(&l->stats, negative_hash(dir->id, name.ptr, name.len)))
 		return false;
 	c = check_find(l, dir);

@@ -309,7 +309,7 @@ static void on_page(struct storage_req *req)
 	struct listing *g = container_of(req, struct listing, req);
 
 	g->asking = false;
-	outage_note(g->l, g->mount, req->code);
+	outage_note(g->l, g->mount, req);
 	if (req->code == -ENOENT && is_kept(g))
 		req->code = 0;
 	if (!g->code && loader_remounted(g->l, g->dir, g->mount)) {

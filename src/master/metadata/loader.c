@@ -363,7 +363,7 @@ static void on_stat(struct storage_req *req)
 
 	bool absent = req->code == -ENOENT || req->code == -ENOTDIR;
 
-	outage_note(s->l, s->mount, req->code);
+	outage_note(s->l, s->mount, req);
 	if (s->told) {
 		stat_end(s, 0);
 	} else if (s->l->stopped) {

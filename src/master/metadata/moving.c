@@ -273,7 +273,7 @@ static void on_storage_reply(struct storage_req *req)
 {
 	struct moving_op *op = container_of(req, struct moving_op, req);
 
-	outage_note(op->l, op->mount, req->code);
+	outage_note(op->l, op->mount, req);
 	op->counts.pages++;
 	op->at = 0;
 	if (req->code && req->code != -ENOENT && req->code != -ENOTDIR &&

@@ -25,7 +25,8 @@ enum {
 	PROBE_EVERY_MS = 1000,
 	/* An outage expires if no request has confirmed it for this long. */
 	CONFIRMED_MS = 30000,
-	FAILING_MS = 60000, /* see outage_keeps_failing() */
+	FAILING_MS = 60000, /* see outage_cause() */
+	CHECK_MS = 3000,    /* see outages_check() */
 };
 
 struct mount_health {
@@ -34,11 +35,15 @@ struct mount_health {
 	uint64_t next_probe_ms;
 	uint64_t latency_ms; /* of the last reply to a writer's request */
 	uint64_t failing_until_ms;
+	uint64_t check_ms; /* when to list the root; 0: not needed */
+	struct err cause;
+	bool root_fails, checking;
 	bool last_failed;
 	bool hedging;
 };
 
-/* A hedged lookup.  Its reply only serves to show that the storage is up. */
+/* A hedged lookup or a check.  Its reply only shows whether the storage is up.
+ */
 struct outage_hedge {
 	struct storage_req req;
 	struct loader *l;
@@ -62,7 +67,6 @@ struct outage_request {
 void outages_init(struct outages *o)
 {
 	map_init(&o->mounts);
-	o->failing_until_ms = 0;
 	o->hedges = 0;
 }
 
@@ -94,14 +98,28 @@ static bool is_outage(int code)
 	       persist_error_is_transient((uint32_t)err_errno(code));
 }
 
-void outage_note(struct loader *l, uint32_t mount, int code)
+static bool is_fault(int code)
+{
+	return is_outage(code) || code == -EACCES || code == -EPERM;
+}
+
+void outage_note(struct loader *l, uint32_t mount,
+		 const struct storage_req *req)
 {
 	struct mount_health *h = health_of(l, mount);
 
-	if (is_outage(code)) {
+	if (is_fault(req->code)) {
+		h->cause = req->err;
+		if (!h->check_ms)
+			h->check_ms = loop_now_ms(l->o.loop) + CHECK_MS;
+	} else {
+		h->check_ms = 0;
+		h->root_fails = false;
+	}
+	if (is_outage(req->code)) {
 		h->failures++;
 		if (h->last_failed)
-			l->outages.failing_until_ms = h->failing_until_ms =
+			h->failing_until_ms =
 				loop_now_ms(l->o.loop) + FAILING_MS;
 		h->last_failed = true;
 		return;
@@ -113,14 +131,57 @@ void outage_note(struct loader *l, uint32_t mount, int code)
 	h->last_failed = false;
 }
 
-bool outage_keeps_failing(struct loader *l, uint32_t mount)
+static void on_checked(struct storage_req *req)
+{
+	struct outage_hedge *c = container_of(req, struct outage_hedge, req);
+	struct mount_health *h = health_of(c->l, c->mount);
+
+	if (is_fault(req->code))
+		h->cause = req->err;
+	else if (h->root_fails)
+		h->failing_until_ms = 0;
+	h->root_fails = is_fault(req->code);
+	h->check_ms = h->root_fails ? loop_now_ms(c->l->o.loop) + CHECK_MS : 0;
+	h->checking = false;
+	c->l->outages.hedges--;
+	storage_req_close(req);
+	free(c);
+}
+
+void outages_check(struct loader *l)
+{
+	const struct map_slot *slot;
+	struct storage *storage;
+	struct outage_hedge *c;
+	struct err err;
+
+	for (size_t at = 0; (slot = map_next(&l->outages.mounts, &at));) {
+		struct mount_health *h = slot->value;
+
+		if (l->stopped || h->checking || !h->check_ms ||
+		    loop_now_ms(l->o.loop) < h->check_ms)
+			continue;
+		h->check_ms = 0;
+		if (mounts_storage(l->o.mounts, journal_namespace(l->o.journal),
+				   (uint32_t)slot->key, &storage, &err))
+			continue;
+		c = mem_alloc(sizeof(*c));
+		c->l = l;
+		c->mount = (uint32_t)slot->key;
+		h->checking = true;
+		l->outages.hedges++;
+		storage_list(storage, &c->req, "", 1, on_checked);
+	}
+}
+
+const char *outage_cause(struct loader *l, uint32_t mount)
 {
 	const struct mount_health *h = map_get(&l->outages.mounts, mount);
-	const uint64_t now_ms = loop_now_ms(l->o.loop);
 
-	if (!mount)
-		return now_ms < l->outages.failing_until_ms;
-	return h && now_ms < h->failing_until_ms;
+	if (h &&
+	    (h->root_fails || loop_now_ms(l->o.loop) < h->failing_until_ms))
+		return h->cause.msg;
+	return NULL;
 }
 
 bool outage_is_active(struct loader *l, uint32_t mount)
@@ -171,7 +232,7 @@ static void on_hedge(struct storage_req *req)
 	struct outage_hedge *h = container_of(req, struct outage_hedge, req);
 
 	if (!is_outage(req->code))
-		outage_note(h->l, h->mount, req->code);
+		outage_note(h->l, h->mount, req);
 	health_of(h->l, h->mount)->hedging = false;
 	h->l->outages.hedges--;
 	storage_req_close(req);

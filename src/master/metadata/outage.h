@@ -19,27 +19,30 @@
 
 struct loader;
 struct loader_wait;
+struct storage_req;
 
 /* The result of a request that the storage has not answered. */
 #define OUTAGE_UNCHECKED 1
 
 struct outages {
-	struct map mounts;         /* struct mount_health, by mount id */
-	uint64_t failing_until_ms; /* the latest of any mount */
-	unsigned hedges;           /* hedged requests in flight */
+	struct map mounts; /* struct mount_health, by mount id */
+	unsigned hedges;   /* hedges and checks in flight */
 };
 
 void outages_init(struct outages *o);
 void outages_close(struct outages *o);
 
-/* Call when a request to the mount's storage ends with `code`. */
-void outage_note(struct loader *l, uint32_t mount, int code);
+/* Call when a request to the mount's storage has ended. */
+void outage_note(struct loader *l, uint32_t mount,
+		 const struct storage_req *req);
 bool outage_is_active(struct loader *l, uint32_t mount);
 
-/* For the cluster's health: whether the last two requests to the mount's
- * storage have failed, the last one within a minute.  A `mount` of 0 asks
- * whether that may be true of any mount. */
-bool outage_keeps_failing(struct loader *l, uint32_t mount);
+/* Lists the root of each storage whose last request has failed or was refused,
+ * to tell a fault of one name from one of the storage.  Call it regularly. */
+void outages_check(struct loader *l);
+/* For the cluster's health.  Returns the error if that listing fails, or if the
+ * last two requests have failed, the last one within a minute; else NULL. */
+const char *outage_cause(struct loader *l, uint32_t mount);
 
 /* Whether entries may be created in `dir` without checking the storage.  `type`
  * is the writer's own write type, or WRITE_INHERITED. */

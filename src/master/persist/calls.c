@@ -83,6 +83,7 @@ static struct op_executor *executor_of(struct persister *p, uint32_t worker)
 
 /* The least busy of the workers that were considered so far. */
 struct executor_choice {
+	uint32_t mount;
 	struct known_worker *best;
 	uint64_t cost;
 	unsigned considered;
@@ -101,7 +102,11 @@ static void consider(struct persister *p, struct executor_choice *choice,
 	/* Among workers that have failed, prefer the earliest failure. */
 	if (persister_now_ms(p) < c->avoid_until_ms)
 		cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
-	if (!choice->considered++ || cost < choice->cost) {
+	if (workers_is_cut_off(k, choice->mount))
+		cost = UINT64_MAX;
+	else
+		choice->considered++;
+	if (!choice->best || cost < choice->cost) {
 		choice->cost = cost;
 		choice->best = k;
 	}
@@ -109,10 +114,11 @@ static void consider(struct persister *p, struct executor_choice *choice,
 
 /* The sample moves on only if all its workers are busy.  So occasional
  * operations go to a worker that already has its fencing lease. */
-static struct known_worker *choose_from_sample(struct persister *p)
+static struct known_worker *choose_from_sample(struct persister *p,
+					       uint32_t mount)
 {
 	const struct workers *all = p->o.workers;
-	struct executor_choice choice = { 0 };
+	struct executor_choice choice = { .mount = mount };
 	size_t i;
 
 	for (i = 0; i < all->n && choice.considered < SAMPLE; i++)
@@ -123,15 +129,18 @@ static struct known_worker *choose_from_sample(struct persister *p)
 }
 
 struct known_worker *calls_choose(struct persister *p,
-				  const struct staged *staged)
+				  const struct staged *staged, uint32_t mount)
 {
-	struct executor_choice choice = { 0 };
+	struct executor_choice choice = { .mount = mount };
 
 	if (!staged->draft)
-		return choose_from_sample(p);
+		return choose_from_sample(p, mount);
 	for (size_t i = 0; i < staged->workers.n; i++)
 		consider(p, &choice,
 			 workers_get(p->o.workers, staged->workers.at[i]));
+	/* Any worker can read the draft from one that is cut off. */
+	if (choice.best && !choice.considered)
+		return choose_from_sample(p, mount);
 	return choice.best;
 }
 

@@ -613,8 +613,9 @@ static void op_start(struct scheduled_op *s)
 		req.staged = v.staged;
 	/* After many failures allow any worker, because those with the draft
 	 * may be unable to reach the storage. */
-	k = calls_choose(p, s->failures < YIELD_AFTER_FAILURES ? &req.staged
-							       : &any);
+	k = calls_choose(
+		p, s->failures < YIELD_AFTER_FAILURES ? &req.staged : &any,
+		v.mount);
 	if (req.staged.draft && !s->urgent &&
 	    slots_park(&s->storage->slots, k->id, s))
 		return;

@@ -201,7 +201,7 @@ struct scheduled_op *slots_unpark(struct persist_slots *s);
 /* Returns the least busy live worker that has the draft, or the least busy of
  * a few if there is no draft.  Returns NULL if none is live. */
 struct known_worker *calls_choose(struct persister *p,
-				  const struct staged *staged);
+				  const struct staged *staged, uint32_t mount);
 /* Makes calls_choose() prefer other workers for a while. */
 void calls_avoid(struct persister *p, uint32_t worker);
 /* Sends `req` to the worker, and takes over the list of the operations that it

@@ -52,6 +52,13 @@ void key_reports_note(struct key_reports *r, const struct rpc_call *call,
 	for (size_t i = 0; i < report->accepted.n && i < CREDENTIAL_IDS_MAX;
 	     i++)
 		keys->accepted[keys->n_accepted++] = report->accepted.at[i];
+	/* A tenant has no say in the cluster's health. */
+	if (report->expiring.len &&
+	    !principal_is_restricted(rpc_call_principal(call))) {
+		keys->expires_ms = report->expires_ms;
+		snprintf(keys->expiring, sizeof(keys->expiring), "%.*s",
+			 (int)report->expiring.len, report->expiring.ptr);
+	}
 	if (report->name.len)
 		snprintf(keys->name, sizeof(keys->name), "%.*s",
 			 (int)report->name.len, report->name.ptr);

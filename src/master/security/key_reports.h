@@ -25,7 +25,9 @@ struct reported_keys {
 	uint64_t key, authority;
 	size_t n_accepted;
 	uint64_t accepted[CREDENTIAL_IDS_MAX];
-	char name[96]; /* as the process calls itself */
+	char name[96];      /* as the process calls itself */
+	char expiring[200]; /* see KEY_REPORT */
+	uint64_t expires_ms;
 };
 
 /* Notes the report of a call that may wait for `wait_ms`. */

@@ -18,6 +18,7 @@ void serve_getattr(void *role, struct rpc_call *call, const void *req);
 void serve_stat(void *role, struct rpc_call *call, const void *req);
 void serve_list(void *role, struct rpc_call *call, const void *req);
 void serve_file(void *role, struct rpc_call *call, const void *req);
+void serve_storage_root(void *role, struct rpc_call *call, const void *request);
 void serve_probe(void *role, struct rpc_call *call, const void *req);
 void serve_check(void *role, struct rpc_call *call, const void *req);
 void serve_paths(void *role, struct rpc_call *call, const void *req);

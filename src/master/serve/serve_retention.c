@@ -26,6 +26,8 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	struct keep_reply reply = { 0 };
 	struct draft_info *unneeded, *d;
 	struct file_info *cached;
+	uint64_t removed[KEEP_DRAFTS_MAX];
+	struct inode_view v;
 	struct term *t = role;
 	size_t i;
 
@@ -39,9 +41,14 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	}
 	reply.unneeded.at = unneeded = mem_array(n + 1, sizeof(*unneeded));
 	reply.cached.at = cached = mem_array(n + 1, sizeof(*cached));
+	reply.removed.at = removed;
 	for (i = 0; i < n; i++) {
 		d = &unneeded[reply.unneeded.n];
 		*d = req->drafts.at[i];
+		if (d->open &&
+		    namespace_get_ino(journal_namespace(t->o.journal), d->ino,
+				      &v))
+			removed[reply.removed.n++] = d->draft;
 		if (!retention_may_release(&t->retention, req->worker, d,
 					   &cached[reply.cached.n]))
 			continue;

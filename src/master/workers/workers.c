@@ -408,6 +408,28 @@ static uint64_t number_named(const schema_named_number_array *numbers,
 	return otherwise;
 }
 
+static void take_storage_faults(struct known_worker *k,
+				schema_storage_fault_array faults)
+{
+	const size_t n =
+		faults.n < STORAGE_FAULTS_MAX ? faults.n : STORAGE_FAULTS_MAX;
+	const size_t max = sizeof(struct err);
+
+	free(k->storage_faults);
+	k->storage_faults = n ? mem_array(n, sizeof(*faults.at) + max) : NULL;
+	k->n_storage_faults = n;
+	for (size_t i = 0; i < n; i++) {
+		struct storage_fault f = faults.at[i];
+		char *why = (char *)(k->storage_faults + n) + i * max;
+
+		f.why.len = f.why.len < max ? f.why.len : max - 1;
+		if (f.why.len)
+			memcpy(why, f.why.ptr, f.why.len);
+		f.why.ptr = why;
+		k->storage_faults[i] = f;
+	}
+}
+
 void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		       struct heartbeat_reply *reply)
 {
@@ -430,6 +452,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		number_named(&req->numbers, NUMBER_LOCAL_REPLICAS, 0);
 	k->hands_over = number_named(&req->numbers, NUMBER_HANDOVER, 0);
 	take_tiers(k, &req->tiers);
+	take_storage_faults(k, req->storage_faults);
 	k->capacity = req->capacity;
 	if (k->weight != epochs_steady_weight(k->weight, k->capacity)) {
 		k->weight = k->capacity;
@@ -566,10 +589,19 @@ void workers_close(struct workers *w)
 		peer_close(&k->peer);
 		forget_addresses(k);
 		free(k->drops);
+		free(k->storage_faults);
 		free(k);
 	}
 	map_close(&w->by_id);
 	worker_table_close(&w->table);
 	free(w->at);
 	free(w->live);
+}
+
+bool workers_is_cut_off(const struct known_worker *k, uint32_t mount)
+{
+	for (size_t i = 0; i < k->n_storage_faults; i++)
+		if (k->storage_faults[i].mount == mount)
+			return k->storage_faults[i].cut_off;
+	return false;
 }

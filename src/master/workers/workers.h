@@ -56,7 +56,11 @@ struct known_worker {
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
 	bool has_local_replicas;          /* see NUMBER_LOCAL_REPLICAS */
-	struct tier_info tiers[N_TIERS];  /* as it has said */
+	/* From its last heartbeat, in one allocation with their messages, which
+	 * end with a NUL. */
+	struct storage_fault *storage_faults;
+	size_t n_storage_faults;
+	struct tier_info tiers[N_TIERS]; /* as it has said */
 	unsigned n_tiers;
 	uint64_t seen_ms;      /* loop's time */
 	uint64_t seen_wall_ms; /* for reports */
@@ -150,6 +154,8 @@ void workers_end_commit(struct workers *w, const struct staged *staged,
 
 /* NULL: none of this id. */
 struct known_worker *workers_get(const struct workers *w, uint32_t id);
+/* Whether only other workers can use the storage of the mount. */
+bool workers_is_cut_off(const struct known_worker *k, uint32_t mount);
 /* For placement: about its capacity, or 0 if it gets no blocks. */
 uint64_t workers_weight(const struct known_worker *k);
 /* The live ones. */
