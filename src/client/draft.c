@@ -9,9 +9,12 @@
  *
  * A worker that fails or is unreachable is dropped if the draft has another
  * one.  The last worker is replaced, by starting a new draft, if all
- * uncommitted edits are still in memory.  Otherwise the draft waits for that
- * worker.  If it has fewer workers than replication.durable requires when it is
- * synced, it is copied to more workers.
+ * uncommitted edits are still in memory.  Otherwise the draft is copied from a
+ * worker whose disk is full or failing, and waits for an unreachable one.  If
+ * it has too few workers when it is synced, it is copied to more workers.
+ *
+ * An optional replica (WRITE_PLAN) is given up if its worker has no room, or
+ * falls far behind the other.
  *
  * The base is the file version that the edits apply to.  If it no longer
  * exists, writes still succeed, but its unmodified bytes cannot be read.  The
@@ -70,6 +73,7 @@ struct writer_state draft_first_state(const struct attr *attr,
 		.durable = plan->durable < 1             ? 1
 			   : plan->durable > DURABLE_MAX ? DURABLE_MAX
 							 : plan->durable,
+		.wanted = plan->wanted > 1 ? AUTO_REPLICAS : 0,
 		.version = attr->id,
 		.version_place = location_from_wire(&plan->staged),
 		.committed_length = attr->length,
@@ -246,7 +250,7 @@ void draft_add(struct draft *d, const struct edit *operation)
 		    : operation->kind == EDIT_WRITE && end > d->written_end)
 		d->written_end = end;
 	d->resumed = false;
-	if (d->copy_target)
+	if (d->copy_target && !d->copy_replaces)
 		draft_drop_copy_target(d);
 	d->want = WANT_NOTHING;
 	writer_memory_add(d->memory, &d->s, operation, d->frozen);
@@ -318,19 +322,33 @@ void draft_fill_commit(const struct draft *d, struct commit_request *req)
 	req->spilled = d->spilled;
 }
 
+struct cluster_call_options draft_any_worker(const struct draft *d)
+{
+	const struct draft_location *p = &d->s.place;
+	struct cluster_call_options how = { CLUSTER_WORKER,
+					    .worker = p->workers[0] };
+
+	for (unsigned i = 1; i < p->n_workers; i++) {
+		how.fallbacks[i - 1] = p->workers[i];
+		if (draft_worker_is_up(d, how.worker))
+			continue;
+		how.fallbacks[i - 1] = how.worker;
+		how.worker = p->workers[i];
+	}
+	return how;
+}
+
 void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,
-		void *buf, size_t len, cluster_done_fn done)
+		void *buf, size_t len, bool once, cluster_done_fn done)
 {
 	const struct draft_location p = draft_location_now(d);
 	const struct draft_read_request req = { p.draft, p.seq, offset,
 						(uint32_t)len };
-	struct cluster_call_options how = { CLUSTER_WORKER,
-					    .worker = p.workers[0], .data = buf,
-					    .data_len = len };
+	struct cluster_call_options how = draft_any_worker(d);
 
-	for (unsigned i = p.n_workers; i--;)
-		if (draft_worker_is_up(d, p.workers[i]))
-			how.worker = p.workers[i];
+	how.data = buf;
+	how.data_len = len;
+	how.once = how.yields = once;
 	cluster_send(&d->client->cluster, call, &how,
 		     RPC_WORKER_METHOD(draft_read), &req, done);
 }
@@ -350,6 +368,7 @@ void draft_committed(struct draft *d)
 		   s->draft_bytes > 2 * s->length + GARBAGE_BYTES)
 		draft_reset(d);
 	d->n_excluded = 0;
+	d->awaits_space = false;
 	d->want = WANT_NOTHING;
 	writer_memory_release(d->memory, s, s->last);
 }

@@ -26,6 +26,7 @@ enum { DRAFT_EXCLUDED_MAX = 8 };
 struct draft_feed {
 	uint64_t sent, acked, sync_sent, synced;
 	uint64_t synced_ms; /* when the last sync was acknowledged */
+	uint64_t behind_ms; /* since when another worker has been idle; or 0 */
 	unsigned calls;     /* in flight */
 	/* Calls have overtaken an earlier one, which may be waiting for a
 	 * ticket.  Only one is sent until it succeeds. */
@@ -64,6 +65,12 @@ struct draft {
 	enum draft_goal want;
 	int failed;           /* stops sending until the owner receives it */
 	uint32_t copy_target; /* the worker making a replica, or 0 */
+	/* These two are valid while there is a `copy_target`. */
+	uint32_t copy_replaces; /* a worker that refuses further edits, or 0 */
+	uint64_t copy_began_ms;
+	bool awaits_space; /* No other worker has room, until the next commit.
+			    */
+	uint64_t epoch, refreshed_ms;          /* see draft_expect_epoch() */
 	uint32_t excluded[DRAFT_EXCLUDED_MAX]; /* workers that have failed */
 	unsigned n_excluded, restarts;
 	uint64_t workerless_ms; /* when the wait for any worker began, or 0 */
@@ -94,6 +101,9 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 /* Reports the draft as closed to its workers, unless a commit is pending. */
 void draft_close(struct draft *d);
 
+/* Requests the worker set if it is older than the write plan's. */
+void draft_expect_epoch(struct draft *d, uint64_t epoch);
+
 /* Moves the draft away from workers that are stopping.  Call it between
  * operations, and run none while it returns true.  `awaited`: one is queued. */
 bool draft_move(struct draft *d, bool awaited);
@@ -118,8 +128,8 @@ uint64_t draft_first_edits(const struct draft *d, struct edit *as_one);
 int draft_reach_acked(struct draft *d) MUST_CHECK;
 /* Goal: the same, and all edits are released from the memory. */
 int draft_reach_released(struct draft *d) MUST_CHECK;
-/* Goal: all edits are on disk on `durable` workers, or on as many workers as
- * are available. */
+/* Goal: all edits are on disk on state_replicas() workers, or on as many
+ * workers as are available. */
 int draft_reach_synced(struct draft *d) MUST_CHECK;
 /* Where the content after the last edit is stored, once a goal is reached. */
 struct draft_location draft_location_now(const struct draft *d);
@@ -130,9 +140,13 @@ bool draft_is_spilled(const struct draft *d);
 /* If the draft has spilled, makes the commit name the uploaded object. */
 void draft_fill_commit(const struct draft *d, struct commit_request *req);
 
-/* Reads the draft's current content with the `draft_read` call. */
+bool draft_worker_is_up(const struct draft *d, uint32_t worker);
+/* The options for a call that any of the draft's workers can answer. */
+struct cluster_call_options draft_any_worker(const struct draft *d);
+/* Reads the draft's current content with the `draft_read` call.  With `once`,
+ * it does not wait for an unreachable worker. */
 void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,
-		void *buf, size_t len, cluster_done_fn done);
+		void *buf, size_t len, bool once, cluster_done_fn done);
 
 /* Call when all edits have been committed as `s.version`.  Releases them from
  * the memory, and starts a new draft if this one is not worth continuing. */

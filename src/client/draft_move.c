@@ -130,7 +130,7 @@ static bool move_advance(struct draft *d)
 	for (unsigned i = 0; i < d->s.place.n_workers; i++)
 		if (d->feeds[i].acked < d->s.last)
 			return true;
-	draft_copy_to(d, draft_next_worker(d));
+	draft_copy_to(d, draft_next_worker(d), 0);
 	return true;
 }
 
@@ -142,7 +142,7 @@ static void move_give_up(struct draft *d)
 	const uint32_t target = d->copy_target;
 
 	d->moving = false;
-	if (target && d->s.durable > 1) {
+	if (target && state_replicas(&d->s) > 1) {
 		draft_drop_copy_target(d);
 	} else if (target) {
 		draft_cancel_calls(d, target);

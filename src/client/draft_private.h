@@ -18,6 +18,7 @@ struct draft_call {
 	uint64_t length; /* the expected file length, if the call syncs */
 	/* Properties of the request.  They never change. */
 	bool syncs, may_spill;
+	bool waits; /* with SPACE_WAIT_LONG */
 	bool alone; /* the worker had acknowledged all earlier edits */
 };
 
@@ -33,13 +34,22 @@ void draft_set_spill(struct draft *d, enum draft_spill to);
 
 /* ---- draft_workers.c ---- */
 
-bool draft_worker_is_up(const struct draft *d, uint32_t worker);
-/* The best worker that the draft does not use yet, or 0.  It prefers a worker
- * on this host, then one that has the base version, then the placement order.
- * With an affinity, its worker takes the place of the one on this host.  A
- * worker that is stopping is the last choice.
+/* The best worker that the draft does not use yet, or 0.  It prefers a healthy
+ * worker, then one on another host and in another zone than the draft's others.
+ * Among those, it prefers a worker on this host, then one that has the base
+ * version, then the placement order.  With an affinity, its worker takes the
+ * place of the one on this host.
  */
 uint32_t draft_next_worker(const struct draft *d);
+/* The same, but only a worker that is neither avoided nor stopping. */
+uint32_t draft_next_healthy(const struct draft *d);
+/* The worker for one more replica, or 0 if none is needed or suitable. */
+uint32_t draft_next_replica(const struct draft *d);
+/* Makes all drafts of this client prefer other workers for that long. */
+void draft_avoid_worker(struct draft *d, uint32_t worker, uint64_t ms);
+/* Whether a worker set is about to arrive that may allow an optional replica.
+ */
+bool draft_awaits_worker_set(struct draft *d);
 /* Chooses the workers for a new draft, or starts to wait for one. */
 void draft_choose_workers(struct draft *d);
 /* Adds a worker that has the edits up to number `has`. */
@@ -84,8 +94,10 @@ void draft_send(struct draft *d);
 /* Copies the synced draft to another worker if it has too few replicas.
  * Returns true while such a copy is in progress. */
 bool draft_add_replica(struct draft *d);
-/* Begins to copy the draft, whose workers have all edits, to `worker`. */
-void draft_copy_to(struct draft *d, uint32_t worker);
+/* Begins to copy the draft to `worker`.  If `replaced` is 0, the draft's
+ * workers have all edits.  Otherwise the copy has the edits of that worker, and
+ * then takes its place. */
+void draft_copy_to(struct draft *d, uint32_t worker, uint32_t replaced);
 
 /* ---- draft_move.c ---- */
 

@@ -14,6 +14,7 @@
 enum {
 	FEED_CALLS = 6,   /* calls in flight to one worker */
 	CALL_EDITS = 128, /* this many edits fill a call, and trigger one */
+	AVOID_MS = 5000,  /* a worker whose disk is full or failing */
 	RESTARTS =
 		3, /* new drafts between two syncs, after a worker lost data */
 };
@@ -75,6 +76,59 @@ static bool may_spill(const struct draft *d, uint32_t worker)
 	       !has_space_elsewhere(d, worker);
 }
 
+/* The first worker is usually the local one, and is worth a short wait. */
+static enum space_wait space_wait_of(const struct draft *d, unsigned replica)
+{
+	if (replica >= d->s.durable &&
+	    (!d->awaits_space || draft_worker_is_up(d, d->s.place.workers[0])))
+		return SPACE_WAIT_NONE;
+	return d->awaits_space || d->client->cluster.set.live.n <= d->s.durable
+		       ? SPACE_WAIT_LONG
+		       : SPACE_WAIT_SHORT;
+}
+
+/* Continues without the worker, if that costs no required replica.  A draft
+ * that would nearly fill the next worker stays. */
+static bool replace_worker(struct draft *d, uint32_t worker)
+{
+	const struct writer_state *s = &d->s;
+	const struct peer *next;
+
+	if (s->place.n_workers > s->durable && draft_drop_worker(d, worker))
+		return true;
+	next = peer_set_get(&d->client->cluster.set, draft_next_healthy(d));
+	if (!next || s->length > next->weight / 3 * 2 ||
+	    d->spill != SPILL_NONE || d->n_excluded >= DRAFT_EXCLUDED_MAX / 2)
+		return false;
+	if (draft_drop_worker(d, worker))
+		return true;
+	if (s->baseless || s->diverged || state_has_intent(s) ||
+	    d->copy_target || s->place.n_workers == DURABLE_MAX)
+		return false;
+	draft_cancel_calls(d, 0);
+	draft_copy_to(d, next->id, worker);
+	return true;
+}
+
+/* The worker's disk is full or failing. */
+static void on_disk_error(struct draft *d, const struct draft_call *c, int code)
+{
+	draft_avoid_worker(d, c->worker, AVOID_MS);
+	if (replace_worker(d, c->worker))
+		return;
+	if (code == -ENOSPC && !c->waits) {
+		d->awaits_space = true;
+		draft_cancel_calls(d, c->worker);
+		return;
+	}
+	/* The workers that were left after a short wait get a long one too. */
+	if (d->awaits_space && d->s.place.n_workers == 1 &&
+	    draft_can_restart(d) && d->n_excluded && !d->restarts++)
+		d->n_excluded = 0;
+	if (!draft_drop_worker(d, c->worker))
+		draft_fail(d, code);
+}
+
 static void on_refused(struct draft *d, const struct draft_call *c, int code)
 {
 	d->err = c->call.err;
@@ -86,6 +140,8 @@ static void on_refused(struct draft *d, const struct draft_call *c, int code)
 	} else if (code == -ENOSPC && !c->may_spill &&
 		   may_spill(d, c->worker)) {
 		draft_cancel_calls(d, c->worker);
+	} else if (code == -ENOSPC || code == -EIO || code == -EROFS) {
+		on_disk_error(d, c, code);
 	} else if (code == -ESTALE && draft_can_restart(d) && !d->s.baseless) {
 		d->s.diverged = true;
 		draft_reset(d);
@@ -154,6 +210,7 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 		on_worker_lost_data(d, c->worker);
 	} else {
 		f->reordered = false;
+		f->behind_ms = 0;
 		f->acked = c->last > f->acked ? c->last : f->acked;
 		if (c->syncs && c->last > f->synced) {
 			f->synced = c->last;
@@ -192,6 +249,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct draft_feed *f)
 		.edits.at = edits,
 		.may_spill = may_spill(d, worker),
 		.group = d->affinity.group,
+		.space_wait = space_wait_of(d, (unsigned)(f - d->feeds)),
 	};
 	/* Hold back the last edit if it may still grow and there are others to
 	 * send. */
@@ -224,6 +282,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct draft_feed *f)
 	c->length = s->length;
 	c->syncs = req.seal;
 	c->may_spill = req.may_spill;
+	c->waits = req.space_wait == SPACE_WAIT_LONG;
 	c->alone = !f->calls++;
 }
 
@@ -244,13 +303,14 @@ static bool is_due(const struct draft *d, uint64_t sent)
 void draft_send(struct draft *d)
 {
 	struct draft_location *p = &d->s.place;
+	const bool paused = d->copy_target && d->copy_replaces;
 	struct draft_feed *f;
 
 	if (d->failed || d->s.lost)
 		return;
 	if (!p->draft && is_due(d, d->s.before_draft))
 		draft_choose_workers(d);
-	for (unsigned i = 0; i < p->n_workers; i++) {
+	for (unsigned i = 0; i < p->n_workers && !paused; i++) {
 		f = &d->feeds[i];
 		while (f->calls < (f->reordered ? 1u : FEED_CALLS) &&
 		       (is_due(d, f->sent) ||
@@ -269,7 +329,9 @@ static void on_copied(struct cluster_call *call, int code, const void *reply)
 	struct draft_feed *f;
 
 	list_remove(&c->link);
-	if (d && (code || r->length != d->s.length)) {
+	if (d && (code || (c->last == d->s.last && r->length != d->s.length))) {
+		if (code == -ENOSPC || code == -EIO)
+			draft_avoid_worker(d, c->worker, AVOID_MS);
 		draft_drop_copy_target(d);
 	} else if (d) {
 		d->copy_target = 0;
@@ -277,6 +339,8 @@ static void on_copied(struct cluster_call *call, int code, const void *reply)
 		f = draft_feed_of(d, c->worker);
 		f->sync_sent = f->synced = c->last;
 		f->synced_ms = loop_now_ms(d->client->loop);
+		if (draft_feed_of(d, d->copy_replaces))
+			draft_drop_worker(d, d->copy_replaces);
 		draft_save(d);
 	}
 	free(c);
@@ -284,16 +348,26 @@ static void on_copied(struct cluster_call *call, int code, const void *reply)
 		draft_continue(d);
 }
 
-void draft_copy_to(struct draft *d, uint32_t worker)
+void draft_copy_to(struct draft *d, uint32_t worker, uint32_t replaced)
 {
-	const struct draft_location place = draft_location_now(d);
-	const struct draft_copy_request req = {
-		.ino = d->s.ino, .from = location_to_wire(&place)
+	const uint64_t last =
+		replaced ? draft_feed_of(d, replaced)->acked : d->s.last;
+	/* The copy is an additional replica unless a worker is being left. */
+	const bool adds = !replaced &&
+			  !draft_worker_is_stopping(d, d->s.place.workers[0]);
+	struct draft_copy_request req = {
+		.ino = d->s.ino,
+		.from = location_to_wire(&d->s.place),
+		.space_wait = space_wait_of(d, adds ? d->s.place.n_workers : 0),
 	};
 
+	assert(!d->copy_target && last >= d->s.released);
+	req.from.mark = last - d->s.before_draft;
 	d->copy_target = worker;
+	d->copy_replaces = replaced;
+	d->copy_began_ms = loop_now_ms(d->client->loop);
 	start_call(d, worker, RPC_WORKER_METHOD(draft_copy), &req, on_copied)
-		->last = d->s.last;
+		->last = last;
 }
 
 bool draft_add_replica(struct draft *d)
@@ -302,11 +376,11 @@ bool draft_add_replica(struct draft *d)
 
 	if (d->copy_target)
 		return true;
-	if (d->s.place.n_workers >= d->s.durable || d->s.baseless ||
+	if (d->s.place.n_workers >= state_replicas(&d->s) || d->s.baseless ||
 	    d->spill != SPILL_NONE || d->n_excluded == DRAFT_EXCLUDED_MAX)
 		return false;
-	worker = draft_next_worker(d);
+	worker = draft_next_replica(d);
 	if (worker)
-		draft_copy_to(d, worker);
-	return worker != 0;
+		draft_copy_to(d, worker, 0);
+	return worker || draft_awaits_worker_set(d);
 }

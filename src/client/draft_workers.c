@@ -12,10 +12,18 @@
 
 #include "client/internal.h"
 #include "runtime/secret.h"
+#include "runtime/timeout.h"
 
 enum {
-	WATCH_MS = 250,  /* between checks for unreachable workers */
-	CANDIDATES = 16, /* workers considered from the placement order */
+	WATCH_MS = 250, /* between checks for unreachable workers */
+	/* An optional replica may delay the writer for LAG_MS, plus the time to
+	 * copy or sync the file at this rate. */
+	LAG_MS = 5000,
+	LAG_BYTES_PER_MS = 20000,
+	LAG_AVOID_MS = 60000,
+	OPTIONAL_TRIES = 3,     /* workers that may fail between two commits */
+	SET_WAIT_MS = 1000,     /* for a newer worker set */
+	SET_REFRESH_MS = 10000, /* while an optional replica has no worker */
 };
 
 /* ---- choosing and dropping workers ---- */
@@ -36,49 +44,94 @@ bool draft_worker_is_up(const struct draft *d, uint32_t worker)
 	return p && !p->away && peer_has_address(p);
 }
 
-static bool is_candidate(const struct draft *d, uint32_t worker, bool stopping)
+void draft_avoid_worker(struct draft *d, uint32_t worker, uint64_t ms)
 {
-	return draft_worker_is_up(d, worker) &&
-	       draft_worker_is_stopping(d, worker) == stopping &&
-	       !is_among(worker, d->s.place.workers, d->s.place.n_workers) &&
-	       !is_among(worker, d->excluded, d->n_excluded);
+	struct peer *p = peer_set_get(&d->client->cluster.set, worker);
+
+	if (p)
+		p->avoided_until_ms = loop_now_ms(d->client->loop) + ms;
 }
 
-static uint32_t best_worker(const struct draft *d, bool stopping)
+struct worker_search {
+	const struct draft *draft;
+	uint64_t now_ms;
+	uint32_t favorite;
+	struct failure_domain used[DURABLE_MAX];
+};
+
+static unsigned worker_cost(const void *context,
+			    const struct placement_worker *w)
+{
+	const struct worker_search *search = context;
+	const struct draft *d = search->draft;
+	const struct draft_location *base = &d->s.version_place;
+	const struct peer *p = peer_set_get(&d->client->cluster.set, w->id);
+	unsigned cost = 0;
+
+	if (!w->weight || !draft_worker_is_up(d, w->id) ||
+	    is_among(w->id, d->s.place.workers, d->s.place.n_workers) ||
+	    is_among(w->id, d->excluded, d->n_excluded))
+		return COST_EXCLUDED;
+	if (w->id != search->favorite)
+		cost = (search->favorite != 0) +
+		       (base->n_workers &&
+			!is_among(w->id, base->workers, base->n_workers));
+	for (unsigned i = 0; i < d->s.place.n_workers; i++)
+		cost += placement_overlap(search->used[i], p->domain);
+	if (peer_is_stopping(p))
+		return cost + 2 * COST_UNHEALTHY;
+	return cost +
+	       (search->now_ms < p->avoided_until_ms ? COST_UNHEALTHY : 0);
+}
+
+/* Returns 0 unless the best worker costs less than `limit`. */
+static uint32_t best_worker(const struct draft *d, unsigned limit)
 {
 	const struct peer_set *set = &d->client->cluster.set;
-	const struct draft_location *base = &d->s.version_place;
 	const uint64_t group = d->affinity.group;
-	uint32_t order[CANDIDATES], with_base = 0;
-	unsigned i, n;
+	struct worker_search search = { d, .now_ms = loop_now_ms(
+						   d->client->loop) };
+	const struct placement_worker *w;
+	const struct peer *p;
 
-	for (i = 0; i < set->live.n; i++) {
-		const struct placement_worker *w = &set->live.workers[i];
-
-		if (!w->weight || !is_candidate(d, w->id, stopping))
-			continue;
-		if (group ? w->id == d->affinity.worker
-			  : peer_is_near(peer_set_get(set, w->id)))
-			return w->id;
-		if (is_among(w->id, base->workers, base->n_workers))
-			with_base = w->id;
+	for (unsigned i = 0; i < d->s.place.n_workers; i++)
+		if ((p = peer_set_get(set, d->s.place.workers[i])))
+			search.used[i] = p->domain;
+	for (unsigned i = 0; i < set->live.n && !search.favorite; i++) {
+		w = &set->live.workers[i];
+		p = peer_set_get(set,
+				 w->id); /* NULL once the client is closed */
+		if ((group ? w->id == d->affinity.worker
+			   : p && peer_is_near(p)) &&
+		    worker_cost(&search, w) < COST_UNHEALTHY)
+			search.favorite = w->id;
 	}
-	if (with_base)
-		return with_base;
-	n = placement_order(&set->live,
-			    (struct block_id){ group ? group : d->s.ino, 0 },
-			    order, CANDIDATES);
-	for (i = 0; i < n; i++)
-		if (is_candidate(d, order[i], stopping))
-			return order[i];
-	return 0;
+	if (search.favorite && !d->s.place.n_workers)
+		return search.favorite;
+	w = placement_cheapest(&set->live,
+			       (struct block_id){ group ? group : d->s.ino, 0 },
+			       worker_cost, &search);
+	return w && worker_cost(&search, w) < limit ? w->id : 0;
 }
 
 uint32_t draft_next_worker(const struct draft *d)
 {
-	const uint32_t worker = best_worker(d, false);
+	return best_worker(d, COST_EXCLUDED);
+}
 
-	return worker ? worker : best_worker(d, true);
+uint32_t draft_next_healthy(const struct draft *d)
+{
+	return best_worker(d, COST_UNHEALTHY);
+}
+
+uint32_t draft_next_replica(const struct draft *d)
+{
+	if (d->s.place.n_workers < d->s.durable)
+		return draft_next_worker(d);
+	if (d->s.place.n_workers < state_replicas(&d->s) &&
+	    d->n_excluded < OPTIONAL_TRIES)
+		return best_worker(d, COST_SAME_HOST);
+	return 0;
 }
 
 static void exclude_worker(struct draft *d, uint32_t worker)
@@ -244,19 +297,81 @@ void draft_on_worker_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
 {
 	struct draft *d = container_of(wait, struct draft, set_wait);
 
-	if (draft_next_worker(d) || d->client->cluster.stopped)
+	if (d->s.place.draft || draft_next_worker(d) ||
+	    d->client->cluster.stopped)
 		draft_continue(d);
+}
+
+void draft_expect_epoch(struct draft *d, uint64_t epoch)
+{
+	struct cluster *c = &d->client->cluster;
+
+	d->epoch = epoch;
+	d->refreshed_ms = loop_now_ms(d->client->loop);
+	if (c->set.live.n && c->set.live.epoch < epoch)
+		cluster_refresh(c);
+}
+
+bool draft_awaits_worker_set(struct draft *d)
+{
+	struct cluster *c = &d->client->cluster;
+
+	if (d->s.place.n_workers < d->s.durable)
+		return false;
+	if (loop_now_ms(c->o.loop) - d->refreshed_ms >= SET_REFRESH_MS)
+		draft_expect_epoch(d, UINT64_MAX);
+	if (!c->refreshing || c->set.live.epoch >= d->epoch ||
+	    loop_now_ms(c->o.loop) - d->refreshed_ms >= SET_WAIT_MS)
+		return false;
+	if (list_empty(&d->set_wait.link))
+		peer_set_wait(&c->set, &d->set_wait, 0);
+	draft_watch_workers(d);
+	return true;
+}
+
+/* Whether a dispensable worker has delayed the writer for too long.  If so, it
+ * is avoided from now on. */
+static bool note_lag(struct draft *d, uint32_t worker, uint64_t since_ms)
+{
+	if (loop_now_ms(d->client->loop) - since_ms <
+	    timeout_scaled(LAG_MS) + d->s.length / LAG_BYTES_PER_MS)
+		return false;
+	draft_avoid_worker(d, worker, LAG_AVOID_MS);
+	return true;
+}
+
+/* A worker with a hung disk stays reachable. */
+static bool feed_lags(struct draft *d, unsigned i)
+{
+	struct draft_feed *f = &d->feeds[i];
+	unsigned idle = 0;
+
+	for (unsigned k = 0; k < d->s.place.n_workers; k++)
+		idle += !d->feeds[k].calls;
+	if (idle < d->s.durable)
+		return false;
+	if (!f->behind_ms)
+		f->behind_ms = loop_now_ms(d->client->loop);
+	return note_lag(d, d->s.place.workers[i], f->behind_ms);
+}
+
+static bool copy_lags(struct draft *d)
+{
+	return !d->moving && d->s.place.n_workers >= d->s.durable &&
+	       note_lag(d, d->copy_target, d->copy_began_ms);
 }
 
 static void on_watch(struct timer *t)
 {
 	struct draft *d = container_of(t, struct draft, watch);
 
-	if (d->copy_target && !draft_worker_is_up(d, d->copy_target))
+	if (d->copy_target &&
+	    (!draft_worker_is_up(d, d->copy_target) || copy_lags(d)))
 		draft_drop_copy_target(d);
 	for (unsigned i = 0; i < d->s.place.n_workers; i++)
 		if (d->feeds[i].calls &&
-		    !draft_worker_is_up(d, d->s.place.workers[i]) &&
+		    (!draft_worker_is_up(d, d->s.place.workers[i]) ||
+		     feed_lags(d, i)) &&
 		    draft_drop_worker(d, d->s.place.workers[i]))
 			break;
 	draft_continue(d);
@@ -298,7 +413,7 @@ void draft_choose_workers(struct draft *d)
 	struct draft_location *p = &d->s.place;
 	uint32_t worker;
 
-	while (p->n_workers < d->s.durable && (worker = draft_next_worker(d)))
+	while ((worker = draft_next_replica(d)))
 		draft_add_worker(d, worker, d->s.before_draft);
 	if (!p->n_workers) {
 		wait_for_workers(d);

@@ -71,9 +71,7 @@ static void list_edits(struct merge *m)
 	const struct writer_state *s = &m->from->s;
 	const struct draft_edits_request req = { s->place.draft,
 						 m->listed - s->before_draft };
-	const struct cluster_call_options how = { CLUSTER_WORKER,
-						  .worker =
-							  s->place.workers[0] };
+	const struct cluster_call_options how = draft_any_worker(m->from);
 
 	m->call_pending = true;
 	cluster_send(&m->from->client->cluster, &m->call, &how,
@@ -121,7 +119,7 @@ static void merge_continue(struct merge *m)
 		if (e && e->kind == EDIT_WRITE) {
 			m->call_pending = true;
 			draft_read(m->from, &m->call, e->offset, m->buf,
-				   next_len(e), on_read);
+				   next_len(e), false, on_read);
 		} else if (e) {
 			draft_add(&m->onto, &(struct edit){ e->kind,
 							    e->offset,

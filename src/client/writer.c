@@ -144,7 +144,27 @@ static void on_draft_read(struct cluster_call *call, int code,
 
 static void on_version_read(struct client_read *read, ssize_t n)
 {
-	end_read(container_of(read, struct writer_read, read), n, &read->err);
+	struct writer_read *r = container_of(read, struct writer_read, read);
+	struct draft *d = &r->writer->draft;
+
+	/* If another host has replaced the version, only the draft has it. */
+	if (n == -ESTALE && d->s.place.draft)
+		draft_read(d, &r->call, read->offset, read->buf, read->len,
+			   false, on_draft_read);
+	else
+		end_read(r, n, &read->err);
+}
+
+/* The committed version may be on further workers by now, or in the storage. */
+static void on_committed_read(struct cluster_call *call, int code,
+			      const void *reply)
+{
+	struct writer_read *r = container_of(call, struct writer_read, call);
+
+	if (code && code != -ECANCELED)
+		client_read(r->writer->draft.client, &r->read, on_version_read);
+	else
+		on_draft_read(call, code, reply);
 }
 
 /* Returns 1 if the read is in flight, and will complete by itself. */
@@ -170,17 +190,20 @@ static int start_read(struct writer *w, struct writer_op *op)
 	r->writer = w;
 	r->op = op;
 	w->reads++;
-	if (s->place.draft) {
-		draft_read(&w->draft, &r->call, op->offset, op->buf, len,
-			   on_draft_read);
-		return 1;
-	}
 	r->read = (struct client_read){ .id = s->version,
 					.length = s->length,
 					.offset = op->offset,
 					.buf = op->buf,
 					.len = len };
-	client_read(w->draft.client, &r->read, on_version_read);
+	if (s->place.draft && (state_has_edits(s) || s->diverged))
+		draft_read(&w->draft, &r->call, op->offset, op->buf, len, false,
+			   on_draft_read);
+	else if (draft_worker_is_up(&w->draft,
+				    draft_any_worker(&w->draft).worker))
+		draft_read(&w->draft, &r->call, op->offset, op->buf, len, true,
+			   on_committed_read);
+	else
+		client_read(w->draft.client, &r->read, on_version_read);
 	return 1;
 }
 
@@ -301,6 +324,7 @@ struct writer *writer_new(struct client *c, const struct writer_options *o)
 	w = writer_alloc(c, writer_memory_init(own ? own : o->memory), &s);
 	w->own_memory = own;
 	w->draft.affinity = o->affinity;
+	draft_expect_epoch(&w->draft, o->plan->epoch);
 	return w;
 }
 

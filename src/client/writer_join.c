@@ -117,8 +117,14 @@ static void join_call_workers(struct writer_join *j)
 	while (!j->place.draft)
 		secret_random(&j->place.draft, sizeof(j->place.draft));
 	req.draft = j->place.draft;
-	if (j->place.n_workers > s->durable)
-		j->place.n_workers = s->durable;
+	for (unsigned i = j->place.n_workers; i-- && j->place.n_workers > 1;)
+		if (!draft_worker_is_up(j->draft, j->place.workers[i]) &&
+		    j->draft->client->cluster.set.live.n)
+			j->place.workers[i] =
+				j->place.workers[--j->place.n_workers];
+	if (j->place.n_workers > state_replicas(s))
+		j->place.n_workers = state_replicas(s);
+	how.once = how.yields = state_replicas(s) > 1;
 	j->n_pending = j->place.n_workers;
 	for (unsigned i = 0; i < j->place.n_workers; i++) {
 		j->calls[i].join = j;

@@ -110,6 +110,9 @@ struct writer_state {
 	 * This describes the draft, whereas `diverged` describes the version.
 	 */
 	bool baseless;
+	/* See WRITE_PLAN.  Release 0.3.0 has padding here, so use
+	 * state_replicas(). */
+	uint8_t wanted;
 };
 
 enum first_commit state_first_commit(const struct writer_state *s);
@@ -120,6 +123,13 @@ void state_init(struct writer_state *s, enum first_commit first);
 /* These assert that the transition is allowed.  The caller saves the state. */
 void state_set_first_commit(struct writer_state *s, enum first_commit to);
 void state_set_edit_pattern(struct writer_state *s, enum edit_pattern to);
+
+/* The number of replicas, including optional ones. */
+static inline unsigned state_replicas(const struct writer_state *s)
+{
+	return s->durable == 1 && s->wanted == AUTO_REPLICAS ? s->wanted
+							     : s->durable;
+}
 
 static inline bool state_has_intent(const struct writer_state *s)
 {

@@ -663,6 +663,15 @@ static void on_reload_timer(struct timer *t)
 			on_keys_reloaded);
 }
 
+static unsigned durable_of_config(const struct config *c)
+{
+	if (!strcmp(c->sources[CONFIG_AT_replication_durable].where, "default"))
+		return DURABLE_UNSET;
+	if (!strcmp(c->replication_durable, "auto"))
+		return DURABLE_AUTO;
+	return (unsigned)(c->replication_durable[0] - '0');
+}
+
 static void start(struct process *p)
 {
 	const struct raft_member *member = raft_disk_member(p->disk);
@@ -703,7 +712,7 @@ static void start(struct process *p)
 			memory_for_namespace(c->master_memory_limit, ""),
 		.memory_ceiling =
 			memory_namespace_ceiling(c->master_memory_limit, ""),
-		.durable = (unsigned)strtoul(c->replication_durable, NULL, 10),
+		.durable = durable_of_config(c),
 		.audit = p->audit,
 		.owner = p,
 		.wall_ms = wall_ms,

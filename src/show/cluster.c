@@ -28,14 +28,14 @@ static json_t *json_tiers(const schema_tier_info_array *a)
 
 static json_t *json_worker(const struct worker_info *w)
 {
-	return json_pack("{s:i, s:o, s:o, s:I, s:I, s:b, s:I, s:o, s:b}", "id",
-			 (int)w->id, "host", TEXT_JSON(w->host), "addresses",
-			 text_json_strings(&w->addresses), "capacity",
-			 (json_int_t)w->capacity, "used", (json_int_t)w->used,
-			 "live", w->live, "last_heartbeat_ms",
-			 (json_int_t)w->last_heartbeat_ms, "tiers",
-			 json_tiers(&w->tiers), "decommissioned",
-			 w->decommissioned);
+	return json_pack("{s:i, s:o, s:o, s:I, s:I, s:b, s:I, s:o, s:b, s:o}",
+			 "id", (int)w->id, "host", TEXT_JSON(w->host),
+			 "addresses", text_json_strings(&w->addresses),
+			 "capacity", (json_int_t)w->capacity, "used",
+			 (json_int_t)w->used, "live", w->live,
+			 "last_heartbeat_ms", (json_int_t)w->last_heartbeat_ms,
+			 "tiers", json_tiers(&w->tiers), "decommissioned",
+			 w->decommissioned, "zone", TEXT_JSON(w->zone));
 }
 
 static json_t *json_numbers(const schema_named_number_array *a)

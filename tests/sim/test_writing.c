@@ -374,12 +374,13 @@ static void writing_run(uint64_t seed)
 {
 	struct writing *sim = mem_alloc(sizeof(*sim));
 	const bool loses_disks = seed % 4 == 1;
+	const unsigned two = seed % 3 ? DURABLE_AUTO : 2;
 	unsigned i;
 
 	random_seed(seed);
 	memset(sim->key, 7, sizeof(sim->key));
 	sim->calm = seed % 4 == 0;
-	start(sim, seed, loses_disks || random_once_in(2) ? 2 : 1);
+	start(sim, seed, loses_disks || random_once_in(2) ? two : 1);
 	for (i = 0; i < N_AUTHORS; i++)
 		author_go(&sim->authors[i]);
 	for (i = 1; i <= STEPS; i++) {

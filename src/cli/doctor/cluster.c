@@ -35,36 +35,40 @@ static bool is_alone(const struct worker_info *w)
 	return true;
 }
 
-/* A live worker that those of other hosts cannot reach; NULL: none. */
-static const struct worker_info *find_alone(
-	const schema_worker_info_array *workers)
+static bool has_several_hosts(const schema_worker_info_array *workers)
 {
-	const struct worker_info *w, *first = NULL, *alone = NULL;
-	bool other_hosts = false;
+	const struct worker_info *w, *first = NULL;
 
 	for (w = workers->at; w < workers->at + workers->n; w++) {
 		if (!w->live)
 			continue;
 		first = first ? first : w;
-		other_hosts |=
-			w->host.len != first->host.len ||
-			memcmp(w->host.ptr, first->host.ptr, w->host.len) != 0;
-		if (!alone && is_alone(w))
-			alone = w;
+		if (!schema_str_same(&w->host, &first->host))
+			return true;
 	}
-	return other_hosts ? alone : NULL;
+	return false;
 }
 
-static bool is_persisting_stalled(const struct report_reply *r)
+/* A live worker that those of other hosts cannot reach; NULL: none. */
+static const struct worker_info *find_alone(
+	const schema_worker_info_array *workers)
 {
-	static const char name[] = "persist_stalled";
-	const schema_str wanted = { name, sizeof(name) - 1 };
-	size_t i;
+	for (size_t i = 0; i < workers->n; i++)
+		if (workers->at[i].live && is_alone(&workers->at[i]))
+			return has_several_hosts(workers) ? &workers->at[i]
+							  : NULL;
+	return NULL;
+}
 
-	for (i = 0; i < r->numbers.n; i++)
+/* Returns 0 if the report lacks the number. */
+static uint64_t report_number(const struct report_reply *r, const char *name)
+{
+	const schema_str wanted = { name, strlen(name) };
+
+	for (size_t i = 0; i < r->numbers.n; i++)
 		if (schema_str_same(&r->numbers.at[i].name, &wanted))
-			return r->numbers.at[i].value != 0;
-	return false;
+			return r->numbers.at[i].value;
+	return 0;
 }
 
 static int on_report(void *arg, const void *reply)
@@ -93,7 +97,7 @@ static int on_report(void *arg, const void *reply)
 		      "find them with `acached admin report` and restart them",
 		      "the master responds, but %zu of %zu workers do not",
 		      lost, live + lost);
-	else if (is_persisting_stalled(r))
+	else if (report_number(r, "persist_stalled"))
 		FOUND(f, BAD,
 		      "run `acached admin report` to see the mount and the "
 		      "cause",
@@ -203,4 +207,31 @@ void doctor_cluster(struct cli *cli, struct finding *f)
 		      "start the cluster, or select it with --master or "
 		      "--state",
 		      "cannot reach a cluster: %.200s", cli->err.msg);
+}
+
+static int replicas_on_report(void *arg, const void *reply)
+{
+	const struct report_reply *r = reply;
+	const unsigned long long lacking =
+		report_number(r, "under_replicated_files");
+	struct finding *f = arg;
+
+	if (report_number(r, "durable_replicas") == 1 &&
+	    has_several_hosts(&r->workers))
+		FOUND(f, WARN, "set replication.durable to auto on the masters",
+		      "written files have one replica until they are "
+		      "persisted, so they are lost if their host is");
+	else if (lacking)
+		FOUND(f, WARN,
+		      "if this lasts, start a worker on another host, or free "
+		      "space on one",
+		      "unpersisted files with too few replicas: %llu", lacking);
+	return 0;
+}
+
+/* Has a finding only if something is wrong. */
+void doctor_replicas(struct cli *cli, struct finding *f)
+{
+	if (cli_call(cli, client_report(), replicas_on_report, f))
+		f->what[0] = '\0';
 }

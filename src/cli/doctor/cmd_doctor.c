@@ -27,6 +27,7 @@ static const struct check {
 	{ "mountpoints", doctor_mountpoints },
 	{ "csi", doctor_csi },
 	{ "cluster", doctor_cluster },
+	{ "replicas", doctor_replicas },
 	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },
 	{ "misses", doctor_misses },
@@ -40,7 +41,7 @@ static const char *const levels[] = { "ok", "warning", "problem" };
 static bool needs_leader(const struct check *c)
 {
 	return c->look == doctor_tls || c->look == doctor_upgrade ||
-	       c->look == doctor_misses;
+	       c->look == doctor_misses || c->look == doctor_replicas;
 }
 
 static json_t *to_json(const char *check, const struct finding *f)

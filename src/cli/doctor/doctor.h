@@ -55,6 +55,7 @@ bool doctor_health(const struct finding *cluster, size_t i, struct finding *f);
 /* Only if the leader has answered doctor_cluster(). */
 void doctor_tls(struct cli *cli, struct finding *f);
 void doctor_upgrade(struct cli *cli, struct finding *f);
+void doctor_replicas(struct cli *cli, struct finding *f);
 void doctor_misses(struct cli *cli, struct finding *f);
 void doctor_api(struct cli *cli, struct finding *f);
 void doctor_storage(struct cli *cli, struct finding *f);

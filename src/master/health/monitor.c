@@ -331,6 +331,10 @@ static void monitor_on_update(struct timer *timer)
 	struct health_result result;
 
 	mount_reads_publish(m->stopped ? NULL : m->term);
+	metric_set(METRIC_under_replicated_files,
+		   m->term && !m->stopped ? durable_under_replicated(
+						    &m->term->retention.durable)
+					  : 0);
 	if (m->stopped) {
 		monitor_publish(NULL);
 		return;

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "master/workers/draft_targets.h"
 #include "runtime/secret.h"
 #include "runtime/timeout.h"
 
@@ -114,45 +115,35 @@ static void on_synced(struct rpc_pending *pending, int code,
 	d->done(d, d->err.code);
 }
 
-/* Adds the eligible workers in `ids`, except `but`, until there are `durable`.
- */
-static void choose(struct copy_draft *d, const uint32_t *ids, size_t n,
-		   unsigned durable, uint32_t excluded)
+/* After a failure, optional replicas are left to the repairs. */
+static void choose_workers(struct copy_draft *d,
+			   const struct inode_view *source, uint64_t ino,
+			   const struct write_plan *plan)
 {
-	size_t *chosen = &d->staged.workers.n, i;
-	const struct known_worker *k;
+	const struct workers *w = d->job->jobs->o.workers;
+	size_t *n = &d->staged.workers.n;
+	uint32_t ids[CANDIDATES], cached;
+	struct draft_target target = {
+		.key.file = ino,
+		.length = source->length,
+		.preferred = { ids, workers_having(w, source, ids, CANDIDATES,
+						   &cached) },
+		.failed = { &d->last_failed, 1 },
+	};
 
-	for (; n && *chosen < durable; ids++, n--) {
-		k = workers_get(d->job->jobs->o.workers, *ids);
-		for (i = 0; i < *chosen && d->workers[i] != *ids;)
-			i++;
-		if (i == *chosen && *ids != excluded && k && k->live &&
-		    workers_weight(k))
-			d->workers[(*chosen)++] = *ids;
+	d->staged = (struct staged){ .mark = 1, .workers.at = d->workers };
+	for (; *n < plan->durable || (*n < plan->wanted && !d->last_failed);
+	     ++*n) {
+		target.holders = d->staged.workers;
+		target.optional = *n >= plan->durable;
+		d->workers[*n] = draft_target_choose(w, &target);
+		if (!d->workers[*n])
+			break;
 	}
 }
 
-static void choose_workers(struct copy_draft *d,
-			   const struct inode_view *source, uint64_t ino,
-			   unsigned durable)
-{
-	const struct workers *w = d->job->jobs->o.workers;
-	const struct worker_set set = workers_set(w);
-	uint32_t ids[CANDIDATES];
-	unsigned n;
-
-	d->staged = (struct staged){ .mark = 1, .workers.at = d->workers };
-	choose(d, source->staged.workers.at, source->staged.workers.n, durable,
-	       d->last_failed);
-	n = workers_holders(w, source->id, ids, CANDIDATES);
-	choose(d, ids, n, durable, d->last_failed);
-	n = placement_order(&set, (struct block_id){ ino, 0 }, ids, CANDIDATES);
-	choose(d, ids, n, durable, d->last_failed);
-	choose(d, ids, n, durable, 0);
-}
-
 int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
-		     uint64_t ino, unsigned durable)
+		     uint64_t ino, const struct write_plan *plan)
 {
 	const struct jobs *j = d->job->jobs;
 	const struct edit resize = { .kind = EDIT_RESIZE,
@@ -170,7 +161,7 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 	size_t i;
 
 	d->err.code = 0;
-	choose_workers(d, source, ino, durable);
+	choose_workers(d, source, ino, plan);
 	if (!d->staged.workers.n)
 		return err_set(&d->err, ERR_NO_WORKER,
 			       "no worker is available");
@@ -181,6 +172,8 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 	d->keepalive_ms = loop_now_ms(j->o.loop);
 	loop_timer_start(j->o.loop, &d->keepalive, DRAFT_OPEN_MS, on_keepalive);
 	for (i = 0; i < d->staged.workers.n; i++) {
+		req.space_wait =
+			i < plan->durable ? SPACE_WAIT_LONG : SPACE_WAIT_NONE;
 		c = &d->calls[i];
 		*c = (struct copy_draft_call){ .of = d,
 					       .pending.fd = -1,

@@ -35,10 +35,10 @@ struct copy_draft {
 	uint64_t keepalive_ms;
 };
 
-/* Creates the draft for file `ino` on up to `durable` workers.  ERR_NO_WORKER:
+/* Creates the draft for file `ino` with the plan's replicas.  ERR_NO_WORKER:
  * no worker is available, and `done` is not called. */
 int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
-		     uint64_t ino, unsigned durable) MUST_CHECK;
+		     uint64_t ino, const struct write_plan *plan) MUST_CHECK;
 /* Cancels the calls in flight, if any; `done` is then called soon. */
 void copy_draft_cancel(struct copy_draft *d);
 /* Call these before and after the journal applies the draft's commit.  -EIO,

@@ -255,8 +255,7 @@ static void fill(struct copy_entry *e, const struct inode_view *source)
 	if (S_ISREG(e->mode) && e->file.length) {
 		e->draft.job = e->file.job;
 		e->draft.done = on_drafted;
-		rv = copy_draft_start(&e->draft, source, e->ino,
-				      e->plan.durable);
+		rv = copy_draft_start(&e->draft, source, e->ino, &e->plan);
 		if (rv)
 			give_up(e, rv, e->draft.err.msg);
 		return;

@@ -51,7 +51,8 @@ struct write_plan write_plan_of(const struct namespace *ns,
 {
 	return (struct write_plan){
 		.type = write_type_of(ns, v),
-		.durable = durable ? durable : 1,
+		.durable = durable && durable != DURABLE_AUTO ? durable : 1,
+		.wanted = durable == DURABLE_AUTO ? AUTO_REPLICAS : 0,
 		.staged = v->staged,
 		.quota = quota_left(ns, v),
 		.upgraded = namespace_has_format(ns, FORMAT_0_3),

@@ -218,12 +218,46 @@ static void count_open_drafts(struct durable *d)
 	}
 }
 
+bool durable_is_settled(const struct durable *d)
+{
+	return d->begun && !d->auditing && list_empty(&d->scan.link) &&
+	       list_empty(&d->slice.link);
+}
+
+/* Whether no file can have enough replicas now.  With `auto`, one is enough if
+ * the cluster has only one host. */
+static bool has_too_few_workers(const struct repairs *r)
+{
+	const struct known_worker *k, *first = NULL, *serving = NULL;
+	bool several_hosts = false;
+	unsigned n = 0;
+
+	for (size_t i = 0; i < r->workers->n && n < r->copies; i++) {
+		k = r->workers->at[i];
+		if (k->retired)
+			continue;
+		first = first ? first : k;
+		several_hosts |= k->domain.host != first->domain.host;
+		if (repairs_standing(r, k->id) != IN_SERVICE)
+			continue;
+		n += !r->automatic || !serving ||
+		     k->domain.host != serving->domain.host;
+		serving = k;
+	}
+	return n < r->copies && (r->automatic ? several_hosts : r->copies > 1);
+}
+
+uint64_t durable_under_replicated(const struct durable *d)
+{
+	if (has_too_few_workers(&d->repairs))
+		return backlog_below(tree(d), NAMESPACE_ROOT).files;
+	return d->repairs.by_ino.used;
+}
+
 struct durable_state durable_state(struct durable *d)
 {
 	struct durable_state state = {
-		.settled = d->begun && !d->auditing &&
-			   list_empty(&d->scan.link) &&
-			   list_empty(&d->slice.link),
+		.settled = durable_is_settled(d),
 		.only = d->repairs.state,
 	};
 	const struct draft_holder *h;

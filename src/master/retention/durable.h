@@ -63,3 +63,8 @@ struct durable_state {
 
 /* Meant to be polled: each call starts a new count of the open drafts. */
 struct durable_state durable_state(struct durable *d);
+
+/* The unpersisted files that have too few replicas. */
+uint64_t durable_under_replicated(const struct durable *d);
+/* Whether that number reflects all changes of the workers. */
+bool durable_is_settled(const struct durable *d);

@@ -14,14 +14,17 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "master/workers/draft_targets.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
 #define SLICE     1000 /* files per loop iteration */
 #define STEP_COST 10   /* a call or a record takes as long as so many files */
-#define RETRY_MS  2000 /* plus 1 ms per file under repair */
-#define ORDER_MAX 16
+#define WORKERS_PER_COST \
+	100             /* choosing among so many takes as long as a file */
+#define RETRY_MS   2000 /* plus 1 ms per file under repair */
+#define FAILED_MAX 4    /* targets that a repair remembers */
 
 /* A waiting repair is in the queue, among the failed ones, or at a limit. */
 enum repair_state { REPAIR_WAITS, REPAIR_RUNS };
@@ -48,6 +51,7 @@ struct repair {
 	unsigned n_lacking;
 
 	unsigned failures; /* failed copies; selects the next target */
+	uint32_t failed[FAILED_MAX]; /* the last of their targets */
 	/* This file's contribution to repairs.state. */
 	struct {
 		uint64_t files, bytes, failed;
@@ -90,7 +94,7 @@ static enum worker_standing standing_of_known(const struct known_worker *k)
 {
 	if (!k || !k->live)
 		return UNREACHABLE;
-	return workers_weight(k) && !k->evacuating ? IN_SERVICE : LEAVING;
+	return draft_target_is_in_service(k) ? IN_SERVICE : LEAVING;
 }
 
 enum worker_standing repairs_standing(const struct repairs *all,
@@ -111,21 +115,48 @@ static unsigned count_replicas(const struct repairs *all,
 	return n;
 }
 
-/* The goal is capped by the number of workers in service, but is at least one.
- */
+/* Whether the worker is in service, and adds a replica to those on the first
+ * `n` listed workers. */
+static bool adds_replica(const struct repairs *all, const struct inode_view *v,
+			 size_t n, const struct known_worker *k)
+{
+	const struct known_worker *holder;
+
+	if (!draft_target_is_in_service(k))
+		return false;
+	while (n > 0) {
+		holder = workers_get(all->workers, v->staged.workers.at[--n]);
+		if (holder == k ||
+		    (all->automatic && draft_target_is_in_service(holder) &&
+		     placement_overlap(holder->domain, k->domain) ==
+			     COST_SAME_HOST))
+			return false;
+	}
+	return true;
+}
+
+/* The goal is capped by the workers in service, but is at least one. */
 static bool lacks_replicas(struct repairs *all, const struct inode_view *v)
 {
-	const unsigned have = count_replicas(all, v, IN_SERVICE);
-	unsigned staying = 0, i;
+	const schema_u32_array *listed = &v->staged.workers;
+	unsigned have = 0;
 
-	if (have >= all->copies)
-		return false;
-	for (i = 0; i < all->workers->n && staying <= have; i++)
-		staying += standing_of_known(all->workers->at[i]) == IN_SERVICE;
-	if (!have || have < staying)
-		return true;
+	for (size_t i = 0; i < listed->n; i++)
+		have += adds_replica(all, v, i,
+				     workers_get(all->workers, listed->at[i]));
+	if (!have || have >= all->copies)
+		return !have;
+	for (size_t i = 0; i < all->workers->n; i++)
+		if (adds_replica(all, v, listed->n, all->workers->at[i]))
+			return true;
 	all->had_too_few_workers = true;
 	return false;
+}
+
+/* Whether the file's next replica is optional (WRITE_PLAN). */
+static bool is_optional(const struct repairs *all, const struct inode_view *v)
+{
+	return all->automatic && count_replicas(all, v, IN_SERVICE);
 }
 
 static bool has_source(const struct repairs *all, const struct inode_view *v)
@@ -371,6 +402,7 @@ static void on_copied(struct rpc_pending *p, int code,
 	    !v.staged.draft) {
 		repair_step_done(r, 0);
 	} else if (code) {
+		r->failed[r->failures % FAILED_MAX] = r->target;
 		if (!r->failures++)
 			log_warn("cannot replicate a draft",
 				 "file=%" PRIu64 " worker=%" PRIu32
@@ -391,6 +423,8 @@ static bool repair_copy(struct repair *r, const struct inode_view *v,
 	struct draft_copy_request req = {
 		.ino = v->ino,
 		.from = { v->staged.draft, v->staged.mark, { from, 0 } },
+		.space_wait = is_optional(r->all, v) ? SPACE_WAIT_NONE
+						     : SPACE_WAIT_LONG,
 	};
 	size_t i;
 
@@ -418,17 +452,15 @@ static bool repair_copy(struct repair *r, const struct inode_view *v,
 static uint32_t choose_target(const struct repair *r,
 			      const struct inode_view *v)
 {
-	const struct worker_set set = workers_set(r->all->workers);
-	uint32_t order[ORDER_MAX];
-	const unsigned n = placement_order(
-		&set, (struct block_id){ .file = v->id }, order, ORDER_MAX);
-	unsigned i, others = 0;
+	const struct draft_target target = {
+		.key = { v->id, r->failures },
+		.length = v->length,
+		.holders = v->staged.workers,
+		.failed = { r->failed, FAILED_MAX },
+		.optional = is_optional(r->all, v),
+	};
 
-	for (i = 0; i < n; i++)
-		if (!is_listed(v, order[i]) &&
-		    !workers_get(r->all->workers, order[i])->evacuating)
-			order[others++] = order[i];
-	return others ? order[r->failures % others] : 0;
+	return draft_target_choose(r->all->workers, &target);
 }
 
 /* Returns true if a step was started.  Otherwise `r` waits for a permit or a
@@ -482,6 +514,7 @@ static void run_queued_repairs(struct timer *t)
 		link = list_pop_front(&all->queue);
 		if (!link)
 			return;
+		cost += all->workers->n_live / WORKERS_PER_COST;
 		if (repair_step(list_entry(link, struct repair, link))) {
 			all->running++;
 			cost += STEP_COST;
@@ -495,7 +528,9 @@ static void run_queued_repairs(struct timer *t)
 
 void repairs_check(struct repairs *all, const struct inode_view *v)
 {
-	if (v->staged.draft && lacks_replicas(all, v) && has_source(all, v))
+	/* A repair that has become unnecessary ends at its next step. */
+	if (map_get(&all->by_ino, v->ino) ||
+	    (v->staged.draft && lacks_replicas(all, v) && has_source(all, v)))
 		repair_of(all, v);
 }
 
@@ -530,7 +565,10 @@ void repairs_init(struct repairs *all, struct journal *journal,
 	*all = (struct repairs){
 		.journal = journal,
 		.workers = workers,
-		.copies = copies ? copies : 1,
+		.automatic = copies == DURABLE_AUTO,
+		.copies = copies == DURABLE_AUTO ? AUTO_REPLICAS
+			  : copies               ? copies
+						 : 1,
 	};
 	list_init(&all->next.link);
 	list_init(&all->retry.link);

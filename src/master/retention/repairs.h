@@ -27,6 +27,7 @@ struct repairs {
 	struct journal *journal;
 	struct workers *workers;
 	unsigned copies;
+	bool automatic; /* DURABLE_AUTO: replicas on one host count as one */
 	struct map by_ino;
 	struct map limits; /* of struct repair_limit, by role and worker */
 	struct list queue, failed;
@@ -45,7 +46,7 @@ struct repairs {
 	} state;
 };
 
-/* `copies` is the required number of replicas; 0 means 1. */
+/* `copies` is the required number of replicas, or DURABLE_AUTO; 0 means 1. */
 void repairs_init(struct repairs *all, struct journal *journal,
 		  struct workers *workers, unsigned copies);
 void repairs_stop(struct repairs *all);

@@ -64,6 +64,7 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 {
 	const struct sync_numbers sync = syncer_numbers(&t->syncer);
 	const struct persist_numbers persist = persister_numbers(&t->persister);
+	const struct durable *durable = &t->retention.durable;
 	unsigned n = 0;
 
 	NUMBER("ufs_listings", t->loader.n_lists);
@@ -90,6 +91,10 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("namespace_bytes", memory_limit_used(&t->loader.memory));
 	NUMBER("namespace_limit_bytes", t->loader.memory.bytes);
 	NUMBER("namespace_forgotten", t->forgetter.forgotten);
+	NUMBER("durable_replicas", durable->repairs.copies);
+	NUMBER("under_replicated_files", durable_under_replicated(durable));
+	NUMBER("replicas_restored", durable_is_settled(durable) &&
+					    !durable_under_replicated(durable));
 	return n;
 }
 
@@ -188,6 +193,11 @@ static void report_term(struct report *r, struct term *t)
 			"on access");
 	for (i = 0; i < r->n_persisting; i++)
 		r->warnings[r->reply.warnings.n++] = str_of(r->persisting[i]);
+	if (durable_under_replicated(&t->retention.durable))
+		r->warnings[r->reply.warnings.n++] = str_of(
+			"some unpersisted files have too few replicas "
+			"(under_replicated_files): they are copied as soon as "
+			"a healthy worker on another host has room");
 	if (t->workers.n_live == 0)
 		r->warnings[r->reply.warnings.n++] =
 			str_of("no worker is live");

@@ -136,6 +136,7 @@ static void describe(const struct entry_op *op, struct entry_outcome *o,
 		lease_on(t, op->session, v.id, COVER_NAMES);
 	else if (type == JOURNAL_create)
 		o->plan = write_plan_of(tree(t), &v, t->o.durable);
+	o->plan.epoch = t->workers.epoch;
 	o->applied.position = lease_on_entry(t, op->session, &v);
 }
 
@@ -668,6 +669,7 @@ void serve_plan_write(void *role, struct rpc_call *call, const void *request)
 	last_use_note(&t->loader.use, v.id); /* it is about to be open */
 	reply.attr = attr_of(t, &v, version);
 	reply.plan = write_plan_of(tree(t), &v, t->o.durable);
+	reply.plan.epoch = t->workers.epoch;
 	rpc_reply(call, &reply);
 }
 

@@ -142,9 +142,7 @@ void serve_space(void *role, struct rpc_call *call, const void *request)
 	const struct space_request *req = request;
 	const struct term *t = role;
 	const struct namespace *ns = journal_namespace(t->o.journal);
-	struct write_plan plan = {
-		.durable = t->retention.durable.repairs.copies
-	};
+	struct write_plan plan = { 0 };
 	struct space_reply reply = { 0 };
 	struct namespace_totals totals;
 	struct inode_view v;
@@ -158,7 +156,7 @@ void serve_space(void *role, struct rpc_call *call, const void *request)
 	}
 	/* fstatfs(2) works on a removed file too. */
 	if (namespace_get_ino(ns, req->ino, &v) == 0) {
-		plan = write_plan_of(ns, &v, plan.durable);
+		plan = write_plan_of(ns, &v, t->o.durable);
 		space_add_quota(&reply, ns, v.id);
 	} else {
 		v.mount = 0;

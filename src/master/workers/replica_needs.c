@@ -117,6 +117,46 @@ static bool lacks_a_home(const struct need_context *c,
 	return false;
 }
 
+static uint32_t zone_of(const struct need_context *c, uint32_t worker)
+{
+	const struct known_worker *k = workers_get(c->workers, worker);
+
+	return k ? k->domain.zone : 0;
+}
+
+/* Counts up to REPLICAS_MAX zones.  A worker without one is its own zone. */
+static unsigned zones_add(uint32_t zones[REPLICAS_MAX], unsigned n,
+			  uint32_t zone)
+{
+	for (unsigned i = 0; zone && i < n; i++)
+		if (zones[i] == zone)
+			return n;
+	if (n < REPLICAS_MAX)
+		zones[n++] = zone;
+	return n;
+}
+
+/* Whether the required replicas could be in more zones than they are. */
+static bool lacks_a_zone(const struct need_context *c,
+			 const struct replica_need *need,
+			 const struct replica_census *census)
+{
+	const struct worker_set set = workers_set(c->workers);
+	uint32_t zones[REPLICAS_MAX];
+	unsigned have = 0, possible = 0;
+
+	for (unsigned i = 0; i < census->n && have < need->min; i++)
+		if (census->at[i].complete)
+			have = zones_add(zones, have,
+					 zone_of(c, census->at[i].worker));
+	for (unsigned i = 0; have < need->min && i < set.n && possible <= have;
+	     i++)
+		if (set.workers[i].weight)
+			possible =
+				zones_add(zones, possible, set.workers[i].zone);
+	return possible > have;
+}
+
 struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 {
 	struct replica_need need = { .kind = NEED_NOTHING, .blocks = 1 };
@@ -141,7 +181,7 @@ struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 	take_census(c, &need, &census);
 	if (need.source && !census.has_live_replica)
 		need.kind = NEED_EVACUATION;
-	else if (need.replicas < need.min)
+	else if (need.replicas < need.min || lacks_a_zone(c, &need, &census))
 		need.kind = NEED_MORE_REPLICAS;
 	else if (c->rebalancing && c->in_service && census.n &&
 		 lacks_a_home(c, &need, &census))

@@ -28,7 +28,7 @@ struct draft_reader {
 	int code; /* the result if no later worker has the draft */
 	struct store_draft_req local;
 	struct cluster_call call;
-	size_t next, n_workers;
+	size_t next, n_live, n_workers; /* The live workers come first. */
 	uint32_t workers[];
 };
 
@@ -128,14 +128,12 @@ static void read_from_peer(struct draft_reader *r)
 		.data_len = req.len,
 	};
 
-	while (r->next < r->n_workers &&
-	       r->workers[r->next] == r->fetcher->env->id)
-		r->next++;
 	if (r->next == r->n_workers) {
 		reader_end(r, r->code);
 		return;
 	}
 	how.worker = r->workers[r->next];
+	how.yields = r->next + 1 < r->n_live;
 	cluster_send(r->fetcher->cluster, &r->call, &how,
 		     RPC_WORKER_METHOD(draft_read), &req, on_worker);
 }
@@ -157,6 +155,18 @@ static void on_local(struct store_draft_req *req, int code)
 	read_from_peer(r);
 }
 
+/* Adds the draft's other workers that are live, or those that are not. */
+static void reader_add_workers(struct draft_reader *r, bool live)
+{
+	const schema_u32_array *all = &r->read->from.workers;
+	const struct peer_set *set = &r->fetcher->cluster->set;
+
+	for (size_t i = 0; i < all->n; i++)
+		if (all->at[i] != r->fetcher->env->id &&
+		    (peer_set_get_live(set, all->at[i]) != NULL) == live)
+			r->workers[r->n_workers++] = all->at[i];
+}
+
 void draft_reader_start(struct fetcher *fetcher, struct draft_range_read *read)
 {
 	const size_t n = read->from.workers.n;
@@ -165,10 +175,9 @@ void draft_reader_start(struct fetcher *fetcher, struct draft_range_read *read)
 
 	r->fetcher = fetcher;
 	r->read = read;
-	r->n_workers = n;
-	if (n)
-		memcpy(r->workers, read->from.workers.at,
-		       n * sizeof(r->workers[0]));
+	reader_add_workers(r, true);
+	r->n_live = r->n_workers;
+	reader_add_workers(r, false);
 	r->local = (struct store_draft_req){
 		.draft = read->from.draft,
 		.edit_seq = read->from.mark,

@@ -14,6 +14,7 @@
  *	no space    the call waits while persisting makes progress.  A draft
  *	            that outgrows its cache directory is copied to a larger one.
  *	            If neither helps, it may spill to its storage (spill.h).
+ *	            A caller that has other workers is refused much sooner.
  *	the disk    the error is the reply; acknowledged edits are kept
  *	the caller  may cancel at any time.  The base is still read to its
  *	            end, for the retry, unless the writer closes the draft.
@@ -36,6 +37,8 @@
  * write itself has waited for SPACE_LEAST_MS. */
 #define SPACE_STUCK_MS 20000
 #define SPACE_LEAST_MS 2000
+/* The same for SPACE_WAIT_SHORT.  Persisting begins 2 s after a commit. */
+#define SPACE_SHORT_MS 3000
 /* If more files than this are waiting, those of a stalled mount fail early.
  * Their calls would fill the connections that writes to other mounts need. */
 #define STALLED_WAITING 10
@@ -359,6 +362,24 @@ void draft_change_begin(struct list *link)
 	loop_post(c->draft->drafts->loop, &c->task, on_change_start);
 }
 
+static enum space_wait change_space_wait(const struct draft_change *c)
+{
+	return c->write ? c->write->space_wait : c->copy->space_wait;
+}
+
+/* An optional replica does not begin to fetch a base that would not fit. */
+static int change_check_room(struct draft_change *c)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(c->draft->drafts->store, &t);
+	if (change_space_wait(c) != SPACE_WAIT_NONE ||
+	    c->start.length <= t.free)
+		return 0;
+	return err_set(&c->err, -ENOSPC,
+		       "the worker has no room for another replica");
+}
+
 static void change_prepare(struct draft_change *c)
 {
 	const int rv =
@@ -369,6 +390,8 @@ static void change_prepare(struct draft_change *c)
 		change_end(c, rv, NULL);
 	else if (rv == 0)
 		change_write(c);
+	else if (change_check_room(c))
+		change_end(c, -ENOSPC, NULL);
 	else
 		change_take_base(c);
 }
@@ -604,6 +627,21 @@ static bool change_blocks_others(const struct draft_change *c)
 	return st.bytes >= totals.bytes / SPILL_SHARE;
 }
 
+/* Whether the caller should turn to another worker.  One retry is allowed,
+ * since files that are in use may be about to become evictable. */
+static bool change_gives_way(const struct draft_change *c, uint64_t stuck_ms,
+			     uint64_t waited_ms)
+{
+	struct store_totals t;
+
+	if (change_space_wait(c) == SPACE_WAIT_LONG)
+		return false;
+	store_totals(c->draft->drafts->store, &t);
+	if (change_space_wait(c) == SPACE_WAIT_SHORT && !t.dirs_failed)
+		return stuck_ms >= SPACE_SHORT_MS;
+	return stuck_ms >= SPACE_RETRY_MS || waited_ms >= SPACE_RETRY_MS;
+}
+
 /* `stuck_ms` is the time for which persisting has freed no space for this
  * call. */
 static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
@@ -626,6 +664,9 @@ static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
+	} else if (change_gives_way(c, stuck_ms,
+				    now_ms - c->awaiting_space_ms)) {
+		change_end(c, -ENOSPC, NULL);
 	} else if (timed_out && change_blocks_others(c) && change_spill(c)) {
 		return;
 	} else if (timed_out && !spills_are_starting(drafts)) {

@@ -190,6 +190,11 @@ static void add_edit(struct fake_draft *d, const struct edit *e)
 			       { NULL, 0 } };
 }
 
+static void on_write_cancelled(void *call)
+{
+	rpc_fail_err(call, -ECANCELED, NULL);
+}
+
 static void serve_draft_write(void *role, struct rpc_call *call,
 			      const void *request)
 {
@@ -199,6 +204,10 @@ static void serve_draft_write(void *role, struct rpc_call *call,
 	int rv = p->refusal;
 
 	p->writes++;
+	if (p->holds_writes) {
+		rpc_call_on_cancel(call, on_write_cancelled, call);
+		return;
+	}
 	if (!rv && req->first > (d ? d->mark : 0) + 1)
 		rv = -ENODATA;
 	if (!rv && !d && req->base && req->base != p->cluster->version)

@@ -36,6 +36,7 @@ struct fake_process {
 	int refusal;       /* the error that draft_write returns, or 0 */
 	bool stopping;     /* its replies say so */
 	bool holds_copies; /* draft_copy runs until it is cancelled */
+	bool holds_writes; /* so does draft_write, as with a hung disk */
 	struct rpc_call *held_copy;
 	unsigned writes, copies;
 };

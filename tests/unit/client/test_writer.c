@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "client/internal.h"
 #include "client/writer_memory.h"
 #include "fake_drafts.h"
 #include "lib/sim.h"
@@ -858,6 +859,71 @@ static void any_edits_survive_moves_kills_and_cuts(void **state ATTR_UNUSED)
 	assert_true(f.worker[1].copies);
 }
 
+/* Opens the file under `auto`, with two workers that count as different hosts.
+ */
+static void open_with_optional_replica(void)
+{
+	f.n_workers = f.plan.wanted = 2;
+	cluster_refresh(&a.client->cluster);
+	sim_run(f.loop, 100);
+	peer_set_get(&a.client->cluster.set, 2)->domain.host++;
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	commit_model(&a);
+	assert_int_equal(f.sealed_on, 2);
+}
+
+static void writes_one_replica_within(uint64_t ms)
+{
+	const uint64_t begin_ms = loop_now_ms(f.loop);
+
+	for (int i = 0; i < 3; i++) {
+		append(&a, 5 * MIB);
+		commit_model(&a);
+		assert_int_equal(f.sealed_on, 1);
+	}
+	assert_in_range(loop_now_ms(f.loop) - begin_ms, 0, ms);
+	assert_int_equal(f.persists, 0);
+}
+
+static void a_replica_on_a_hung_disk_is_given_up(void **state ATTR_UNUSED)
+{
+	open_with_optional_replica();
+	f.worker[1].holds_writes = true;
+	writes_one_replica_within(7000);
+}
+
+static void a_replica_on_a_full_disk_is_given_up(void **state ATTR_UNUSED)
+{
+	open_with_optional_replica();
+	f.worker[1].refusal = -ENOSPC;
+	writes_one_replica_within(500);
+}
+
+static void a_writer_reads_past_a_hung_worker(void **state ATTR_UNUSED)
+{
+	char got[3];
+
+	open_with_optional_replica();
+	put(&a, WRITER_WRITE, 0, "new");
+	assert_int_equal(run(&a, WRITER_DRAIN, 0, 0, NULL), 0);
+	sim_stop(f.worker[0].loop);
+	assert_int_equal(run(&a, WRITER_READ, 0, 3, got), 3);
+	assert_memory_equal(got, "new", 3);
+	sim_continue(f.worker[0].loop);
+}
+
+static void the_only_replica_leaves_a_failing_disk(void **state ATTR_UNUSED)
+{
+	f.n_workers = 2;
+	f.unsynced_copies = true;
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	f.worker[0].refusal = -EIO;
+	writes_one_replica_within(500);
+	assert_int_equal(f.worker[1].copies, 1);
+}
+
 TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(sequential_writes_are_sent_in_whole_pages),
 	  TEST_WITH(an_empty_file_needs_no_worker),
@@ -893,4 +959,8 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(scattered_edits_move_after_their_commit),
 	  TEST_WITH(a_slow_copy_delays_a_writer_once),
 	  TEST_WITH(a_failed_move_is_tried_again),
-	  TEST_WITH(any_edits_survive_moves_kills_and_cuts))
+	  TEST_WITH(any_edits_survive_moves_kills_and_cuts),
+	  TEST_WITH(a_replica_on_a_hung_disk_is_given_up),
+	  TEST_WITH(a_replica_on_a_full_disk_is_given_up),
+	  TEST_WITH(a_writer_reads_past_a_hung_worker),
+	  TEST_WITH(the_only_replica_leaves_a_failing_disk))

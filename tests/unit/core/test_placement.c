@@ -278,7 +278,36 @@ static void each_implementation_keeps_the_mapping(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST(each_implementation_keeps_the_mapping),
+static void replicas_spread_evenly_over_zones(void **state ATTR_UNUSED)
+{
+	enum { N = 1000, EACH = 30 };
+	static struct placement_worker w[N];
+	static unsigned seconds[N];
+	const struct worker_set s = { .workers = w, .n = N };
+	uint32_t order[4], spread[4];
+
+	for (unsigned i = 0; i < N; i++)
+		w[i] = (struct placement_worker){ .id = i + 1, .weight = 1 };
+	for (unsigned i = 0; i < 100; i++) {
+		placement_order(&s, block(i), order, 4);
+		assert_int_equal(placement_spread(&s, block(i), spread, 4), 4);
+		assert_memory_equal(order, spread, sizeof(order));
+	}
+	for (unsigned i = 0; i < N; i++)
+		w[i].zone = 1 + w[i].id % 3;
+	for (unsigned i = 0; i < N * EACH; i++) {
+		placement_spread(&s, block(i), spread, 2);
+		assert_int_not_equal(spread[0] % 3, spread[1] % 3);
+		assert_true(i >= 100 ||
+			    spread[0] == placement_home(&s, block(i)));
+		seconds[spread[1] - 1]++;
+	}
+	for (unsigned i = 0; i < N; i++)
+		assert_in_range(seconds[i], EACH / 3, EACH * 2);
+}
+
+TEST_MAIN(TEST(replicas_spread_evenly_over_zones),
+	  TEST(each_implementation_keeps_the_mapping),
 	  TEST(the_order_of_the_array_does_not_matter),
 	  TEST(shares_are_those_of_the_weights),
 	  TEST(a_worker_that_goes_moves_only_its_share),
