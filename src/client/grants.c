@@ -42,8 +42,10 @@ static void on_released(struct cluster_call *call, int code, const void *reply)
 	struct release *r = container_of(call, struct release, call);
 	const struct release_reply *p = reply;
 
-	if (!code)
+	if (!code) {
 		in_use_set_interval(r->client, call->worker, p->report_ms);
+		cluster_note_epoch(call, p->epoch);
+	}
 	free(r);
 }
 
@@ -438,6 +440,7 @@ static void on_near_answer(struct cluster_call *call, int code,
 	if (local_replica_answered(c, open->id, code, r)) {
 		grants_add(c, open->id, call, r);
 		in_use_set_interval(c, call->worker, r->report_ms);
+		cluster_note_epoch(call, r->epoch);
 		in_use_note_opened_at(
 			c, (struct client_file){ open->id, r->length },
 			r->replica ? 0 : call->worker);
@@ -479,6 +482,7 @@ static void on_open_answer(struct cluster_call *call, int code,
 		grants_add(open->client, open->id, call, r);
 		cluster_record_hints(call, &r->copies, 0, true);
 		in_use_set_interval(open->client, call->worker, r->report_ms);
+		cluster_note_epoch(call, r->epoch);
 		in_use_note_opened_at(
 			open->client,
 			(struct client_file){ open->id, r->length },

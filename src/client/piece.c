@@ -152,6 +152,7 @@ static void record_reply(struct read_piece *p, struct cluster_call *call,
 	latency_count(&p->client->latency[size_class(p)],
 		      loop_now_ms(p->client->loop) - sent_ms);
 	hedge_budget_earn(&p->client->hedge_budget, bytes);
+	cluster_note_epoch(call, reply->epoch);
 	p->missed |= reply->source != SOURCE_LOCAL;
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)

@@ -98,6 +98,12 @@ void cluster_refresh_from(struct cluster *c, uint32_t worker)
 		     &req, on_known_set);
 }
 
+void cluster_note_epoch(const struct cluster_call *call, uint64_t epoch)
+{
+	if (epoch > call->cluster->set.live.epoch)
+		cluster_refresh_from(call->cluster, call->worker);
+}
+
 /* A call that only one worker can serve waits on its silent connection.  The
  * worker may meanwhile have registered another address. */
 static void on_recheck(struct timer *t)

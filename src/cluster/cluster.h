@@ -85,3 +85,5 @@ void cluster_refresh(struct cluster *c);
 /* The same, but from a worker that has a newer set.  Falls back to the leader
  * if that worker does not provide it. */
 void cluster_refresh_from(struct cluster *c, uint32_t worker);
+/* Does that if the worker's reply to `call` has a newer epoch than ours. */
+void cluster_note_epoch(const struct cluster_call *call, uint64_t epoch);

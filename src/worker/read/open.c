@@ -44,6 +44,7 @@ static void answer_unknown(struct open_call *o, int code, const struct err *err)
 		.length = o->file->length,
 		.complete = o->file->length == 0,
 		.report_ms = use_report_ms(reads),
+		.epoch = reads->cluster->set.live.epoch,
 		.copies = { copies, broadcast_recommend_workers(
 					    reads->replicas, first, o->call,
 					    o->near, copies) },
@@ -212,6 +213,7 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 		.length = st->size,
 		.complete = st->complete,
 		.report_ms = use_report_ms(reads),
+		.epoch = reads->cluster->set.live.epoch,
 		.copies = { copies, broadcast_recommend_workers(
 					    reads->replicas, first, call,
 					    req->near, copies) },
@@ -239,6 +241,7 @@ static void on_replica(struct local_open *open, enum local_replica result)
 		.replica = result,
 		.quiet = o->reads->local->quiet,
 		.report_ms = use_report_ms(o->reads),
+		.epoch = o->reads->cluster->set.live.epoch,
 	};
 	struct store_file_state st;
 
@@ -342,8 +345,11 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 		   const struct release_request *req,
 		   schema_ticket_array tickets)
 {
-	struct release_reply reply = { .tickets = tickets,
-				       .report_ms = use_report_ms(reads) };
+	struct release_reply reply = {
+		.tickets = tickets,
+		.report_ms = use_report_ms(reads),
+		.epoch = reads->cluster->set.live.epoch,
+	};
 	struct store_file_state st;
 	size_t i;
 

@@ -652,6 +652,7 @@ static struct read_reply begin_answer(struct read_call *r,
 		.unsettled = r->unsettled,
 		.rest_cached = is_rest_cached(r),
 		.opened = true,
+		.epoch = r->reads->cluster->set.live.epoch,
 	};
 
 	reader_look_ahead(r, true);
