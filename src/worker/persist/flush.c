@@ -5,15 +5,14 @@
  * covers the files committed during the first; later ones are reported as
  * remaining.
  *
- * It gives up early, after a fraction of its time limit, in three cases: all
- * attempts fail, no master replies, or there is no progress.  The timeout for
- * progress grows with the remaining bytes, as a storage reports no progress
- * while it completes a large file.
+ * It waits until its time limit, since a storage, a master or a peer may
+ * recover at any moment.  If changes are still pending after a short time,
+ * whatever the cause, the leader also copies this worker's committed drafts to
+ * other workers (master/retention/repairs.h), which ends the wait for them.
  *
- * An evacuation goes further while another worker keeps running.  The leader
- * copies committed drafts there (master/retention/repairs.h), and writers move
- * their open ones (client/draft_move.c).  It then waits, whatever the storage
- * does, until no file depends on this worker and no writer uses it.  Even the
+ * An evacuation begins with those copies, and writers move their open drafts
+ * too (client/draft_move.c).  While another worker keeps running, it waits
+ * until no file depends on this worker and no writer uses it.  Even the
  * last worker waits for its spills, which would not survive a restart.
  */
 
@@ -37,13 +36,12 @@ enum {
 	RETRY_MS = 100,
 	PASSES = 2,
 
-	/* Divisors of the time limit.  By default they give 3 s, 5 s and 10
-	 * s. */
-	FAILING_PART = 20,
-	MASTERLESS_PART = 12,
-	IDLE_PART = 6,
-	EVACUATION_MASTERLESS_PART = 3,
-	UNLIMITED_MS = 300000, /* divided instead if there is no limit */
+	ANSWER_MS = 5000,
+	/* The time until drafts are copied, or a quarter of a short limit. */
+	COPY_AFTER_MS = 3000,
+	/* Without a time limit, a stall of this length ends the wait. */
+	STALL_MS = 45000,
+	/* A storage reports no progress while it completes a large file. */
 	SILENT_BYTES_PER_MS = 8 << 10,
 
 	/* Timeout for a worker without drafts, which loses little by not
@@ -66,16 +64,16 @@ struct flush {
 	uint64_t sent_ms;   /* of the last call */
 	uint64_t others_ms; /* of the last reply with `others`; 0: none */
 	unsigned passes;
+	bool wants_copies;
 	bool waited;           /* Some reply has reported pending work. */
 	const char *cut_short; /* the reason to end now, or NULL */
 };
 
 static void flush_send(struct flush *f);
 
-static uint64_t part_ms(const struct flush *f, unsigned part)
+static bool flush_gives_up(const struct flush *f, uint64_t stalled_ms)
 {
-	return (f->o.limit_ms == UINT64_MAX ? UNLIMITED_MS : f->o.limit_ms) /
-	       part;
+	return f->o.limit_ms == UINT64_MAX && stalled_ms >= STALL_MS;
 }
 
 static uint64_t count_drafts(const struct flush *f)
@@ -133,17 +131,16 @@ static void on_retry(struct timer *t)
 static void flush_unanswered(struct flush *f, int code)
 {
 	const uint64_t now_ms = loop_now_ms(f->env->loop);
-	const unsigned part =
-		f->o.evacuate ? EVACUATION_MASTERLESS_PART : MASTERLESS_PART;
 
-	if (code != -EOPNOTSUPP && (count_drafts(f) || f->status.pending) &&
-	    now_ms < f->answered_ms + part_ms(f, part) * timeout_scale()) {
-		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
-		return;
-	}
 	snprintf(f->status.why, sizeof(f->status.why),
 		 "no master is available to persist the files: %.300s",
 		 f->call.err.msg);
+	if (code != -EOPNOTSUPP && code != -EACCES &&
+	    (count_drafts(f) || f->status.pending) &&
+	    !flush_gives_up(f, now_ms - f->answered_ms)) {
+		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
+		return;
+	}
 	flush_end(f, "");
 }
 
@@ -187,6 +184,27 @@ static bool flush_is_evacuating(const struct flush *f)
 		drafts_have_writers(f->o.evacuate, f->sent_ms));
 }
 
+/* For how long the pending changes have failed, or made no progress. */
+static uint64_t flush_stalled_ms(const struct flush *f,
+				 const struct flush_worker_reply *r)
+{
+	const uint64_t silent_ms = r->bytes / SILENT_BYTES_PER_MS;
+	const uint64_t failing_ms = f->answered_ms - f->not_failing_ms;
+
+	return r->idle_ms > silent_ms + failing_ms ? r->idle_ms - silent_ms
+						   : failing_ms;
+}
+
+/* `stop --persist` prefers the storage for as long as that makes progress. */
+static bool flush_needs_copies(const struct flush *f,
+			       const struct flush_worker_reply *r)
+{
+	const uint64_t waited_ms = f->answered_ms - f->begun_ms;
+
+	return waited_ms >= f->o.limit_ms / 4 ||
+	       (f->o.all ? flush_stalled_ms(f, r) : waited_ms) >= COPY_AFTER_MS;
+}
+
 static void on_flushed(struct cluster_call *call, int code, const void *reply)
 {
 	struct flush *f = container_of(call, struct flush, call);
@@ -211,14 +229,10 @@ static void on_flushed(struct cluster_call *call, int code, const void *reply)
 				     ? ""
 				     : "the files are must_cache, are outside "
 				       "any mount, or are still being written");
-	} else if (r->failing &&
-		   f->answered_ms >=
-			   f->not_failing_ms + part_ms(f, FAILING_PART)) {
-		flush_end(f, "every attempt to persist has failed");
-	} else if (r->idle_ms >=
-		   part_ms(f, IDLE_PART) + r->bytes / SILENT_BYTES_PER_MS) {
+	} else if (flush_gives_up(f, flush_stalled_ms(f, r))) {
 		flush_end(f, "persisting makes no progress");
 	} else {
+		f->wants_copies |= flush_needs_copies(f, r);
 		flush_send(f);
 	}
 }
@@ -229,13 +243,12 @@ static void flush_send(struct flush *f)
 		.worker = f->env->id,
 		.all = f->o.all,
 		.since = f->since,
-		.evacuate = f->o.evacuate != NULL,
+		.evacuate = f->o.evacuate || f->wants_copies,
 	};
 	const struct cluster_call_options how = {
 		.once = true,
-		.answer_ms =
-			timeout_scaled(BRIEF_ANSWER_MS) +
-			(count_drafts(f) ? part_ms(f, MASTERLESS_PART) : 0),
+		.answer_ms = timeout_scaled(BRIEF_ANSWER_MS) +
+			     (count_drafts(f) ? ANSWER_MS : 0),
 	};
 
 	if (f->cut_short) {

@@ -27,8 +27,8 @@ struct flush_options {
 	void (*done)(void *owner);
 };
 
-/* The flush ends when nothing is left, at the time limit, or earlier if no
- * progress is possible.  It logs what remains unpersisted. */
+/* The flush ends when nothing is left, at the time limit, or without a
+ * limit after a long stall.  It logs what remains unpersisted. */
 struct flush *flush_start(struct worker_env *env,
 			  const struct flush_options *o);
 /* Ends the flush within a second. */

@@ -165,7 +165,7 @@ def test_a_stop_does_not_rely_on_a_worker_that_just_failed(cluster, failure):
 
 def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
         cluster, bucket):
-    limit = "--set", "worker.stop-timeout=20s"
+    limit = "--set", "worker.stop-timeout=2s"
     on_s3(cluster, bucket, *limit)
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
     copy_in(cluster, "/m/f")
@@ -186,6 +186,21 @@ def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
     bucket.proxy.clear()
     cluster.start(*limit, mountpoint=False)
     cluster.run("stop", "--persist", cluster.state)
+    assert bucket.s3.get_object(
+        Bucket=bucket.name, Key="f")["Body"].read() == DATA
+
+
+@pytest.mark.long
+@pytest.mark.timeout(200)
+def test_a_stop_outlasts_an_outage(cluster, bucket):
+    on_s3(cluster, bucket)
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    copy_in(cluster, "/m/f")
+    cluster.started[0].process.terminate()
+    with pytest.raises(subprocess.TimeoutExpired):
+        cluster.started[0].process.wait(12)
+    bucket.proxy.clear()
+    assert cluster.started[0].process.wait(60) == 0
     assert bucket.s3.get_object(
         Bucket=bucket.name, Key="f")["Body"].read() == DATA
 
