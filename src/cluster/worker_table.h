@@ -17,6 +17,7 @@ struct worker_entry {
 	struct worker_info info; /* without statistics; owns its strings */
 	uint64_t hash;
 	uint64_t restart_end_ms; /* for the leader: see workers/epochs.c */
+	bool stopped; /* likewise: the worker has announced its stop */
 };
 
 struct worker_table {

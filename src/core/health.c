@@ -106,7 +106,7 @@ const char *health_fault_name(enum health_fault fault)
 
 bool health_worker_is_lost(const struct health_worker *worker)
 {
-	return !worker->live && !worker->decommissioned;
+	return !worker->live && !worker->decommissioned && !worker->forgotten;
 }
 
 /* ---- texts ---- */

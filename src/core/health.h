@@ -60,7 +60,7 @@ struct health_master {
 struct health_worker {
 	uint32_t id;
 	const char *host, *address;
-	bool live, decommissioned;
+	bool live, decommissioned, forgotten;
 	bool no_capacity; /* all of its cache directories are out of service */
 	bool dir_failed;  /* a cache directory is full or out of service */
 	/* A mount whose storage only other workers can use, or NULL. */

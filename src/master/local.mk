@@ -184,6 +184,7 @@ libmaster_a_SOURCES += %D%/serve/serve_worker.c
 libmaster_a_SOURCES += %D%/state/options.h
 libmaster_a_SOURCES += %D%/state/state.c %D%/state/state.h
 libmaster_a_SOURCES += %D%/state/term.c %D%/state/term.h
+libmaster_a_SOURCES += %D%/state/departures.c %D%/state/departures.h
 libmaster_a_SOURCES += %D%/state/root_wait.c %D%/state/root_wait.h
 libmaster_a_SOURCES += %D%/state/worker_wait.c %D%/state/worker_wait.h
 

@@ -707,6 +707,7 @@ static void start(struct process *p)
 		.listen = p->listen,
 		.advertise = (const char *const *)c->master_advertise,
 		.host = p->host,
+		.forget_workers_ms = c->master_forget_workers_after,
 		.negative_ttl_ms = c->master_negative_ttl,
 		.memory_limit =
 			memory_for_namespace(c->master_memory_limit, ""),

@@ -566,6 +566,12 @@ void rpc_server_joined(struct rpc_server *s, const uint8_t cluster[16])
 	close_sessions(s, 0, "this process has joined a different cluster");
 }
 
+void rpc_server_set_node(struct rpc_server *s, uint64_t node)
+{
+	s->identity.node = node;
+	close_sessions(s, 0, "this process has taken a new identity");
+}
+
 void rpc_server_close(struct rpc_server *s)
 {
 	stop_listening(s);

@@ -48,6 +48,8 @@ struct rpc_server *rpc_server_new(struct loop *loop,
 /* The cluster is that one: who connects is told.  Connections that were made
  * before, if another was told or none, end. */
 void rpc_server_joined(struct rpc_server *s, const uint8_t cluster[16]);
+/* Changes rpc_identity.node, and ends all connections. */
+void rpc_server_set_node(struct rpc_server *s, uint64_t node);
 /* May be called several times.  `bound`, of 300 bytes, or NULL. */
 int rpc_server_listen(struct rpc_server *s, const char *address, char *bound,
 		      struct err *err) MUST_CHECK;

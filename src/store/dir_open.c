@@ -244,6 +244,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->store = s;
 	d->path = mem_str(o->path);
 	d->tier = o->tier;
+	d->draining = o->draining;
 	d->capacity = o->capacity;
 	d->percent = o->percent;
 	d->max_entries = UINT64_MAX;

@@ -168,6 +168,7 @@ struct draft_folder; /* draft_log.h */
 struct draft_table;  /* draft_table.h */
 
 struct dir {
+	bool draining; /* see struct store_dir */
 	struct store *store;
 	char *path;
 	enum tier tier;

@@ -347,6 +347,35 @@ static DIR *open_folder(int dir, const char *name)
 	return stream;
 }
 
+static bool folder_has_files(int dir, const char *name)
+{
+	DIR *stream = open_folder(dir, name);
+	const struct dirent *de;
+	bool found = false;
+
+	if (!stream)
+		return false;
+	while (!found && (de = readdir(stream)))
+		found = de->d_name[0] != '.';
+	closedir(stream);
+	return found;
+}
+
+bool store_path_has_drafts(const char *path)
+{
+	DIR *stream = open_folder(AT_FDCWD, path);
+	const struct dirent *de;
+	bool found = false;
+
+	if (!stream)
+		return false;
+	while (!found && (de = readdir(stream)))
+		found = strncmp(de->d_name, FOLDER, strlen(FOLDER)) == 0 &&
+			folder_has_files(dirfd(stream), de->d_name);
+	closedir(stream);
+	return found;
+}
+
 /* Removes the empty draft folders of other clusters, and warns of the rest. */
 static void warn_of_other_clusters(const struct dir *d)
 {

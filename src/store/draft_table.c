@@ -190,10 +190,11 @@ bool dir_takes_drafts(const struct dir *d)
 	unsigned i;
 
 	for (i = 0; is_memory(d) && i < s->n_dirs; i++)
-		if (!is_memory(&s->dirs[i]) ||
-		    (d->tier == TIER_MEMORY && s->dirs[i].tier != TIER_MEMORY))
+		if (!s->dirs[i].draining && (!is_memory(&s->dirs[i]) ||
+					     (d->tier == TIER_MEMORY &&
+					      s->dirs[i].tier != TIER_MEMORY)))
 			return false;
-	return true;
+	return !d->draining;
 }
 
 /* ---- queries ---- */

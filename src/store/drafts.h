@@ -154,6 +154,9 @@ bool store_draft_is_contiguous(struct store *s, uint64_t draft,
 /* Returns the number of drafts.  The caller frees the array of their ids. */
 size_t store_list_drafts(struct store *s, uint64_t **drafts);
 
+/* Whether a cache directory, which need not be open, has files of drafts. */
+bool store_path_has_drafts(const char *path);
+
 struct store_draft_totals {
 	uint64_t drafts, bytes;
 	uint64_t free; /* bytes of content that new drafts can still store */

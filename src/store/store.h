@@ -35,6 +35,7 @@ struct store_dir {
 	 * the directory's already. */
 	unsigned percent;
 	enum tier tier; /* TIER_AUTO: by what it lies on */
+	bool draining;  /* It gets no new files or drafts. */
 };
 
 struct store_options {

@@ -7,7 +7,7 @@
 
 static bool serves(const struct dir *d, enum tier t)
 {
-	return d->tier == t && d->service == IN_SERVICE;
+	return d->tier == t && d->service == IN_SERVICE && !d->draining;
 }
 
 enum tier tiers_last_locked(const struct store *s)
@@ -16,7 +16,8 @@ enum tier tiers_last_locked(const struct store *s)
 	unsigned i;
 
 	for (i = 0; i < s->n_dirs; i++)
-		if (s->dirs[i].service == IN_SERVICE && s->dirs[i].tier > last)
+		if (serves(&s->dirs[i], s->dirs[i].tier) &&
+		    s->dirs[i].tier > last)
 			last = s->dirs[i].tier;
 	return last;
 }

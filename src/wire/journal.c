@@ -101,6 +101,8 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	if (r->type == JOURNAL_worker && r->worker.forget)
+		return JOURNAL_finalize;
 	if (r->type == JOURNAL_job && (r->job.list_parts || r->job.list_paths))
 		return JOURNAL_job_paths;
 	if (r->stamp.expected.n || (r->type == JOURNAL_job && r->job.owner.len))

@@ -14,6 +14,7 @@
 #include "runtime/timeout.h"
 #include "worker/fetch/sources.h"
 #include "worker/state.h"
+#include "worker/write/spill_note.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -99,6 +100,30 @@ static void on_registered(void *owner, const uint8_t *cluster)
 		w->o.registered(w->o.owner);
 	draft_retention_registered(&w->drafts);
 	announcer_registered(&w->fetcher.in_use.announcer);
+}
+
+/* Derived from the uuid, so it is known before the worker has registered. */
+static uint64_t node_of(const uint8_t uuid[16])
+{
+	uint64_t node = 0;
+
+	for (unsigned i = 0; i < 16; i++)
+		node = (node ^ uuid[i]) * UINT64_C(0x100000001b3); /* FNV-1a */
+	return node ? node : 1;
+}
+
+/* The cache and the drafts stay, since their ids are valid in the whole
+ * cluster. Retention drops the drafts that no file needs. */
+static void on_cloned(void *owner)
+{
+	struct worker *w = owner;
+
+	if (w->env.stopping || !w->o.renew_uuid || !w->o.renew_uuid(w->o.owner))
+		return;
+	w->env.id = w->cluster.self = 0;
+	w->heartbeat.o.node = w->identity.node = node_of(w->o.uuid);
+	rpc_server_set_node(w->server, w->identity.node);
+	spill_notes_disown(&w->drafts);
 }
 
 static void on_unheard(void *owner, int code, const struct err *err)
@@ -379,6 +404,8 @@ static void start_heartbeat(struct worker *w)
 {
 	const struct heartbeat_options o = {
 		.uuid = w->o.uuid,
+		.lineage = w->o.lineage,
+		.cloned = on_cloned,
 		.host = w->o.host,
 		.addresses = w->advertised,
 		.zone = w->o.zone,
@@ -393,16 +420,6 @@ static void start_heartbeat(struct worker *w)
 	};
 
 	heartbeat_start(&w->heartbeat, &w->env, &o);
-}
-
-/* Derived from the uuid, so it is known before the worker has registered. */
-static uint64_t node_of(const uint8_t uuid[16])
-{
-	uint64_t node = 0;
-
-	for (unsigned i = 0; i < 16; i++)
-		node = (node ^ uuid[i]) * UINT64_C(0x100000001b3); /* FNV-1a */
-	return node ? node : 1;
 }
 
 int worker_start(struct worker **out, const struct worker_options *o,

@@ -16,6 +16,7 @@
 
 struct login;
 struct worker;
+struct worker_lineage;
 
 struct worker_options {
 	struct loop *loop;   /* with its transport */
@@ -57,6 +58,10 @@ struct worker_options {
 	uint64_t restart_ms; /* see WORKER_INFO */
 	bool local_replicas; /* see local/local_replicas.h */
 	unsigned lanes;      /* connections that one client may use; 0: one */
+	const struct worker_lineage *lineage; /* may be NULL */
+	/* May be NULL: another worker has the uuid.  Returns whether it has
+	 * replaced the bytes at `uuid`. */
+	bool (*renew_uuid)(void *owner);
 	/* May be NULL: the master knows us, from now on or again. */
 	void (*registered)(void *owner);
 	/* May be NULL: each master failed so, with nobody answering; it is

@@ -23,11 +23,12 @@
 #include "runtime/loop_pool.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
-#include "runtime/secret.h"
 #include "runtime/this_host.h"
 #include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "security/login.h"
+#include "worker/cache_dirs.h"
+#include "worker/identity.h"
 #include "worker/persist/flush.h"
 #include "worker/state.h"
 
@@ -74,11 +75,10 @@ struct worker_process {
 	char *spill_dir;
 	int spill_lock;  /* see stop_files.h; negative: none */
 	uint64_t memory; /* our part of memory.limit */
-	struct store_dir *dirs;
-	unsigned n_dirs;
+	struct cache_dirs dirs;
 	struct store *store;
 	struct rpc_identity identity;
-	uint8_t uuid[16];
+	struct worker_identity self;
 	char host[THIS_HOST_SIZE];
 	char *socket;
 	const char *listen[LISTEN_MAX + 1];
@@ -123,6 +123,7 @@ static void on_flushed(void *owner)
 	struct worker_process *p = owner;
 
 	p->flush = NULL;
+	identity_note_stop(&p->self);
 	worker_stop(p->worker, on_stopped, p);
 }
 
@@ -155,8 +156,9 @@ static ssize_t sync_cache_dirs(struct task *t)
 	unsigned i;
 	int fd;
 
-	for (i = 0; i < p->n_dirs; i++) {
-		fd = open(p->dirs[i].path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	for (i = 0; i < p->dirs.n; i++) {
+		fd = open(p->dirs.at[i].path,
+			  O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		if (fd < 0)
 			continue;
 		syncfs(fd);
@@ -204,7 +206,7 @@ static void begin_to_restart(struct worker_process *p)
 {
 	if (p->stopping || p->sync_pool)
 		return;
-	log_info("worker is restarting", "dirs=%u", p->n_dirs);
+	log_info("worker is restarting", "dirs=%u", p->dirs.n);
 	heartbeat_announce_handover(&p->worker->heartbeat);
 	if (workpool_new(&p->sync_pool, "sync", 1))
 		on_cache_dirs_synced(&p->sync);
@@ -244,7 +246,7 @@ static int health(void *owner, struct err *err)
 	if (p->stopping)
 		return err_set(err, -ESHUTDOWN, "the worker is shutting down");
 	store_totals(p->store, &t);
-	if (t.dirs_failed == p->n_dirs)
+	if (t.dirs_failed == p->dirs.n)
 		return err_set(err, -EIO,
 			       "all cache directories are out of service");
 	return 0;
@@ -338,70 +340,12 @@ static int open_loop(struct worker_process *p, struct err *err)
 	return rv ? err_set(err, rv, "threads: %s", err_text(rv)) : 0;
 }
 
-static int write_uuid(struct worker_process *p, const char *path)
-{
-	char *fresh = mem_printf("%s.new", path);
-	int fd, rv = 0;
-
-	secret_random(p->uuid, sizeof(p->uuid));
-	fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	if (fd < 0 || write(fd, p->uuid, sizeof(p->uuid)) != sizeof(p->uuid) ||
-	    fsync(fd) < 0 || rename(fresh, path) < 0)
-		rv = -errno;
-	if (fd >= 0)
-		close(fd);
-	free(fresh);
-	return rv;
-}
-
-/* Who we are, for the master: as at the last start. */
-static int load_uuid(struct worker_process *p, struct err *err)
-{
-	char *path = mem_printf("%s/uuid", p->env->dir);
-	int fd = open(path, O_RDONLY | O_CLOEXEC), rv = 0;
-	ssize_t n = fd < 0 ? 0 : read(fd, p->uuid, sizeof(p->uuid));
-
-	if (fd >= 0)
-		close(fd);
-	if (n != sizeof(p->uuid))
-		rv = write_uuid(p, path);
-	if (rv)
-		err_set(err, rv, "%s: %s", path, err_text(rv));
-	free(path);
-	return rv;
-}
-
-static void list_dirs(struct worker_process *p)
-{
-	const struct config *c = p->env->config;
-	const struct config_dir *dir;
-	unsigned i;
-
-	p->n_dirs = c->worker_dirs.n ? c->worker_dirs.n : 1;
-	p->dirs = mem_array(p->n_dirs, sizeof(*p->dirs));
-	if (c->worker_dirs.n == 0)
-		p->dirs[0] = (struct store_dir){
-			.path = mem_printf("%s/cache", p->env->dir),
-			.capacity = c->worker_capacity.bytes,
-			.percent = c->worker_capacity.percent,
-		};
-	for (i = 0; i < c->worker_dirs.n; i++) {
-		dir = &c->worker_dirs.at[i];
-		p->dirs[i] = (struct store_dir){
-			.path = mem_str(dir->path),
-			.capacity = dir->capacity.bytes,
-			.percent = dir->capacity.percent,
-			.tier = dir->tier ? tier_find(dir->tier) : TIER_AUTO,
-		};
-	}
-}
-
 /* More than its disks have is no reason not to start: the cache ends where they
  * are full. */
 static void check_room(const struct worker_process *p)
 {
 	const struct config *c = p->env->config;
-	struct config_dir own = { .path = (char *)(uintptr_t)p->dirs[0].path,
+	struct config_dir own = { .path = (char *)(uintptr_t)p->dirs.at[0].path,
 				  .capacity = c->worker_capacity };
 	const struct config_dirs one = { &own, 1 };
 	struct err err = { 0 };
@@ -428,12 +372,17 @@ static int open_store(struct worker_process *p, struct err *err)
 		.scrub_interval_ms = p->env->config->worker_scrub_interval,
 		.loop = p->loop,
 	};
+	int rv = cache_dirs_choose(&p->dirs, p->env, err);
 
-	list_dirs(p);
+	if (rv)
+		return rv;
 	check_room(p);
-	o.dirs = p->dirs;
-	o.n_dirs = p->n_dirs;
-	return store_open(&p->store, &o, err);
+	o.dirs = p->dirs.at;
+	o.n_dirs = p->dirs.n;
+	rv = store_open(&p->store, &o, err);
+	if (!rv)
+		cache_dirs_save(&p->dirs, p->env, CACHE_DIRS_OPEN);
+	return rv;
 }
 
 /* Programs of all local users need the socket for short-circuit reads, and
@@ -559,7 +508,22 @@ static void on_registered(void *owner)
 
 	p->refused = false;
 	p->registered = true;
+	identity_note_registered(&p->self);
 	say_ready(p);
+}
+
+static bool renew_uuid(void *owner)
+{
+	struct worker_process *p = owner;
+
+	if (identity_renew(&p->self, &p->unheard)) {
+		log_error("cannot give this clone its own identity",
+			  "error=\"%s\"", p->unheard.msg);
+		return false;
+	}
+	log_warn("the state directory is a copy of another worker's",
+		 "dir=%s effect=\"this worker gets a new ID\"", p->env->dir);
+	return true;
 }
 
 /* A pool stays until the end, since closing it waits for its threads. */
@@ -589,7 +553,9 @@ static int start(struct worker_process *p, struct err *err)
 		.listen = p->listen,
 		.advertise =
 			(const char *const *)p->env->config->worker_advertise,
-		.uuid = p->uuid,
+		.uuid = p->self.uuid,
+		.lineage = &p->self.lineage,
+		.renew_uuid = renew_uuid,
 		.host = p->host,
 		.pool = p->ufs_pool,
 		.fetch_loops = p->fetch_loops,
@@ -617,7 +583,6 @@ static int start(struct worker_process *p, struct err *err)
 	p->identity.clear_payloads =
 		strcmp(p->env->config->worker_encrypt_contents, "off") == 0;
 	p->own[0] = p->env->state_dir;
-	this_host_name(p->env->config, p->host);
 	list_addresses(p);
 	return worker_start(&p->worker, &o, err);
 }
@@ -651,6 +616,9 @@ static void close_all(struct worker_process *p)
 		workpool_close(p->ufs_pool);
 	transport_real_spread(p->loop, 0, 0); /* Senders use the store. */
 	store_close(p->store);
+	cache_dirs_save(&p->dirs, p->env,
+			role_phase() == ROLE_RESTARTING ? CACHE_DIRS_HANDED_OVER
+							: CACHE_DIRS_STOPPED);
 	if (p->all_stopped)
 		worker_free(p->worker);
 	if (p->fetch_loops) /* exit() frees the state of OpenSSL. */
@@ -668,6 +636,7 @@ int worker_main(const struct role_env *env)
 	int rv;
 
 	p->env = env;
+	this_host_name(env->config, p->host);
 	raise_limits();
 	list_init(&p->finish.link);
 	/* After a restart, a request is from a stop that waits for this
@@ -680,7 +649,7 @@ int worker_main(const struct role_env *env)
 	if (!rv)
 		rv = start_http(p, &err);
 	if (!rv)
-		rv = load_uuid(p, &err);
+		rv = identity_load(&p->self, env->dir, p->host, &err);
 	if (!rv)
 		rv = open_store(p, &err);
 	if (!rv)

@@ -73,6 +73,7 @@ void sim_master_start(struct sim_master *s)
 		.listen = listen,
 		.seeds = s->seeds,
 		.host = "host",
+		.forget_workers_ms = s->forget_workers_ms,
 		.negative_ttl_ms = NEGATIVE_MS,
 		.owner = s,
 		.wall_ms = wall_ms,

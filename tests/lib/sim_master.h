@@ -23,6 +23,7 @@ struct sim_master {
 	struct loop *near;  /* a loop on the clock to be used */
 	const uint8_t *key; /* 32 bytes, or NULL */
 	uint64_t block_size;
+	uint64_t forget_workers_ms;
 	unsigned durable;          /* replication.durable; 0: one */
 	uint64_t checkpoint_bytes; /* 0: the default */
 	uint64_t memory_limit;     /* of the namespace; 0: none */

@@ -6,14 +6,13 @@
 #include "core/namespace/job_list.h"
 #include "core/namespace/tree.h"
 
-#define KIND_LIMIT   64
-#define STATE_LIMIT  32
-#define PATH_LIMIT   4096
-#define ERROR_LIMIT  512          /* a longer one is cut */
-#define PATHS_LIMIT  (512U << 10) /* bytes of all paths of a job */
-#define HOSTS_LIMIT  (64U << 10)  /* of the hosts that a load names */
-#define MOST_WORKERS 0x7fffffffU
-#define KEEP_ENDED   256
+#define KIND_LIMIT  64
+#define STATE_LIMIT 32
+#define PATH_LIMIT  4096
+#define ERROR_LIMIT 512          /* a longer one is cut */
+#define PATHS_LIMIT (512U << 10) /* bytes of all paths of a job */
+#define HOSTS_LIMIT (64U << 10)  /* of the hosts that a load names */
+#define KEEP_ENDED  256
 
 static size_t text_size(const struct job *j)
 {
@@ -332,74 +331,5 @@ int job_end_apply(struct namespace *ns, const struct job_end_record *r,
 	ns->image->n_running--;
 	if (++ns->image->n_ended > KEEP_ENDED)
 		forget_ended(ns);
-	return 0;
-}
-
-uint32_t namespace_worker(const struct namespace *ns, schema_bytes uuid)
-{
-	const struct worker_id *w;
-	uint32_t ref;
-
-	for (ref = ns->image->workers; ref; ref = w->next) {
-		w = at_ref(ns, ref);
-		if (uuid.len == sizeof(w->uuid) &&
-		    memcmp(w->uuid, uuid.ptr, uuid.len) == 0)
-			return w->id;
-	}
-	return 0;
-}
-
-static struct worker_id *find_worker(const struct namespace *ns, uint32_t id)
-{
-	struct worker_id *w;
-	uint32_t ref;
-
-	for (ref = ns->image->workers; ref; ref = w->next) {
-		w = at_ref(ns, ref);
-		if (w->id == id)
-			return w;
-	}
-	return NULL;
-}
-
-bool namespace_worker_retired(const struct namespace *ns, uint32_t id)
-{
-	const struct worker_id *w = find_worker(ns, id);
-
-	return w && w->retired;
-}
-
-int decommission_apply(struct namespace *ns,
-		       const struct decommission_record *r)
-{
-	struct worker_id *w = find_worker(ns, r->worker);
-
-	if (!w)
-		return -ENOENT;
-	w->retired = !r->back;
-	return 0;
-}
-
-int worker_apply(struct namespace *ns, const struct worker_record *r,
-		 struct namespace_result *res)
-{
-	struct worker_id *w;
-	uint32_t ref;
-
-	if (r->uuid.len != sizeof(w->uuid))
-		return -EINVAL;
-	res->id = namespace_worker(ns, r->uuid);
-	if (res->id)
-		return 0;
-	if (!tree_has_space(ns, 4096, 0))
-		return -ENOSPC;
-	ref = arena_alloc(&ns->arena, sizeof(*w));
-	w = at_ref(ns, ref);
-	w->id = ++ns->image->last_worker & MOST_WORKERS;
-	w->retired = false;
-	memcpy(w->uuid, r->uuid.ptr, r->uuid.len);
-	w->next = ns->image->workers;
-	ns->image->workers = ref;
-	res->id = w->id;
 	return 0;
 }

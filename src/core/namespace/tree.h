@@ -162,11 +162,12 @@ struct job_load {
 	uint32_t owner_len;
 };
 
-/* The id that a worker has, by its uuid, for as long as the cluster lives. */
+/* The id that a worker has, by its uuid (worker_ids.h). */
 struct worker_id {
 	uint32_t next;
-	uint32_t id      : 31;
-	uint32_t retired : 1; /* decommissioned */
+	uint32_t id        : 30;
+	uint32_t forgotten : 1; /* needs FORMAT_0_4 */
+	uint32_t retired   : 1; /* decommissioned */
 	uint8_t uuid[16];
 };
 

@@ -129,8 +129,10 @@ static void monitor_probe_journal(struct health_monitor *h)
 
 static void monitor_note_worker(void *workers, uint32_t id, bool decommissioned)
 {
-	((struct health_worker *)workers)[id - 1].decommissioned =
-		decommissioned;
+	struct health_worker *w = (struct health_worker *)workers + (id - 1);
+
+	w->decommissioned = decommissioned;
+	w->forgotten = false;
 }
 
 struct health_worker *health_monitor_workers(const struct health_monitor *h,
@@ -149,10 +151,16 @@ struct health_worker *health_monitor_workers(const struct health_monitor *h,
 			worker_names_get(h->m->worker_names, id);
 
 		all[id - 1] = (struct health_worker){
-			.id = id, .host = name->host, .address = name->address
+			.id = id,
+			.host = name->host,
+			.address = name->address,
+			.forgotten = true,
 		};
 	}
 	worker_ids_each(ns, monitor_note_worker, all);
+	for (uint32_t id = 1; id <= *n; id++)
+		all[id - 1].forgotten |=
+			departures_has_forgotten(&h->m->term->departures, id);
 	for (size_t i = 0; i < registered->n; i++) {
 		const struct known_worker *k = registered->at[i];
 

@@ -463,6 +463,35 @@ void durable_decommissioned(struct durable *d, uint32_t worker)
 	durable_schedule_scan(d, 0);
 }
 
+static bool has_live_holder(const struct durable *d,
+			    const struct staged *staged)
+{
+	for (size_t i = 0; i < staged->workers.n; i++)
+		if (repairs_standing(&d->repairs, staged->workers.at[i]) !=
+		    UNREACHABLE)
+			return true;
+	return false;
+}
+
+bool durable_depends_on(struct durable *d, uint32_t worker, uint64_t *cursor)
+{
+	struct draft_holder *h = map_get(&d->by_worker, worker);
+	uint64_t next = *cursor;
+	struct inode_view v;
+	uint32_t slot;
+
+	if (!d->indexed || d->stage || !list_empty(&d->second_scan.link))
+		return true;
+	for (unsigned i = 0; i < SLICE; i++, *cursor = next) {
+		if (!h || !slot_set_next(&h->files, &next, &slot))
+			return false;
+		if (holder_get_file(h, slot, &v) &&
+		    !has_live_holder(d, &v.staged))
+			break;
+	}
+	return true;
+}
+
 /* ---- lifecycle ---- */
 
 void durable_init(struct durable *d, struct journal *journal,

@@ -54,6 +54,11 @@ void durable_index(struct durable *d, uint64_t ino);
 /* The same, and checks the file for missing replicas. */
 void durable_check(struct durable *d, uint64_t ino);
 
+/* Whether a file may have its draft on this absent worker, and on no live one.
+ * Meant to be polled: each call checks a slice from *cursor, which starts at 0.
+ */
+bool durable_depends_on(struct durable *d, uint32_t worker, uint64_t *cursor);
+
 /* The data that keeps decommissioned workers from being stopped. */
 struct durable_state {
 	bool settled;              /* the numbers are complete */

@@ -131,8 +131,8 @@ static void report_health(struct report *r, const struct master *m)
 	}
 }
 
-/* Lists the workers that have registered with this leader, except removed ones,
- * and then the lost workers that have not. */
+/* Lists the workers that have registered with this leader, except removed and
+ * forgotten ones, and then the lost workers that have not. */
 static void report_workers(struct report *r, const struct term *t)
 {
 	const struct master *m = t->o.owner;
@@ -146,7 +146,8 @@ static void report_workers(struct report *r, const struct term *t)
 	for (size_t i = 0; i < t->workers.n; i++) {
 		struct health_worker *w = &known[r->workers[i].id - 1];
 
-		if (!t->workers.at[i]->removed || !w->decommissioned)
+		if (!w->forgotten &&
+		    (!t->workers.at[i]->removed || !w->decommissioned))
 			r->workers[n++] = r->workers[i];
 		w->id = 0; /* handled */
 	}

@@ -4,17 +4,21 @@
  */
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "core/namespace/worker_ids.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
 #include "master/security/rights.h"
 #include "master/serve/serve.h"
 
 #define UUID_LEN 16
+/* The time in which a running worker finds a new leader. */
+#define FIND_LEADER_MS timeout_scaled(2000)
 
 static bool may_register(struct rpc_call *call)
 {
@@ -50,6 +54,42 @@ static void remember_name(struct master *m, uint32_t id,
 	worker_names_set(m->worker_names, id, req->host, address);
 }
 
+/* Whether the worker may be running, but has not found this leader yet. */
+static bool may_still_register(const struct term *t, uint32_t id)
+{
+	const struct worker_entry *e = worker_table_get(&t->workers.table, id);
+
+	return t->worker_wait.registering && id <= t->worker_wait.known &&
+	       (e ? e->info.live
+		  : loop_now_ms(t->o.loop) < t->began_ms + FIND_LEADER_MS);
+}
+
+/* Fails the call unless it comes from the worker that owns the id.  The
+ * leader's local worker never waits after their common reboot. */
+static bool owns_id(const struct term *t, struct rpc_call *call,
+		    const struct register_worker_request *req, uint32_t id)
+{
+	const struct known_worker *k = workers_get(&t->workers, id);
+	int rv = 0;
+
+	if (k)
+		rv = workers_identify(k, req);
+	else if (req->former_place && req->former_place != req->place &&
+		 !rpc_call_peer(call)->local && may_still_register(t, id))
+		rv = -EINPROGRESS;
+	if (rv == -EEXIST)
+		rpc_fail(call, rv,
+			 "the state directory is a copy of that of worker "
+			 "%" PRIu32 " on %s: remove worker/uuid from it",
+			 id, k->host);
+	else if (rv)
+		rpc_fail(call, rv,
+			 "the leader is checking whether worker %" PRIu32
+			 " still runs elsewhere",
+			 id);
+	return !rv;
+}
+
 static void reply_registered(struct term *t, struct rpc_call *call,
 			     const struct register_worker_request *req,
 			     uint32_t id)
@@ -68,6 +108,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	}
 	reply.heard = workers_register(&t->workers, id, req);
 	remember_name(t->o.owner, id, req);
+	departures_on_register(&t->departures, id);
 	enroll_note_worker(t, rpc_call_principal(call), id);
 	policy_updater_registered(&t->policy_updater, id, req->policy_version);
 	durable_registered(&t->retention.durable, id);
@@ -87,13 +128,15 @@ static void on_registered(struct journal_req *journal,
 {
 	struct register_op *op =
 		container_of(journal, struct register_op, journal);
+	const uint32_t id = (uint32_t)res->id;
+	const struct known_worker *k = workers_get(&op->term->workers, id);
 
+	op->term->departures.records--;
 	if (res->code)
 		rpc_fail(op->call, res->code, "cannot register the worker: %s",
 			 err_text(res->code));
-	else
-		reply_registered(op->term, op->call, op->req,
-				 (uint32_t)res->id);
+	else if (!k || !k->live || owns_id(op->term, op->call, op->req, id))
+		reply_registered(op->term, op->call, op->req, id);
 	free(op);
 }
 
@@ -114,7 +157,10 @@ void serve_register_worker(void *role, struct rpc_call *call,
 		return;
 	}
 	id = namespace_worker(journal_namespace(t->o.journal), req->uuid);
-	if (id) {
+	if (id && !owns_id(t, call, req, id))
+		return;
+	if (id && !departures_has_forgotten(&t->departures, id) &&
+	    !worker_id_is_forgotten(journal_namespace(t->o.journal), id)) {
 		reply_registered(t, call, req, id);
 		return;
 	}
@@ -123,6 +169,7 @@ void serve_register_worker(void *role, struct rpc_call *call,
 	op->call = call;
 	op->req = req;
 	r.worker.uuid = req->uuid;
+	t->departures.records++;
 	journal_submit(t->o.journal, &r, &op->journal, on_registered);
 }
 
@@ -257,19 +304,23 @@ struct worker_info *describe_workers(const struct workers *w,
 }
 
 /* For commands, and for processes of older releases. */
-static void reply_with_statistics(const struct workers *w,
-				  struct rpc_call *call, uint64_t block_size)
+static void reply_with_statistics(const struct term *t, struct rpc_call *call,
+				  uint64_t block_size)
 {
+	const struct workers *w = &t->workers;
 	schema_str *strings;
 	struct worker_info *infos = describe_workers(w, &strings);
-	const struct workers_reply reply = {
+	struct workers_reply reply = {
 		.epoch = w->epoch,
-		.workers = { infos, w->n },
+		.workers = { infos, 0 },
 		.block_size = block_size,
 	};
 
-	for (size_t i = 0; i < w->n; i++)
+	for (size_t i = 0; i < w->n; i++) {
 		infos[i].capacity = workers_weight(w->at[i]);
+		if (!departures_has_forgotten(&t->departures, infos[i].id))
+			infos[reply.workers.n++] = infos[i];
+	}
 	rpc_reply(call, &reply);
 	free(strings);
 	free(infos);
@@ -287,7 +338,7 @@ void serve_workers(void *role, struct rpc_call *call, const void *request)
 		return;
 	namespace_totals(journal_namespace(t->o.journal), &totals);
 	if (!req->deltas) {
-		reply_with_statistics(&t->workers, call, totals.block_size);
+		reply_with_statistics(t, call, totals.block_size);
 		return;
 	}
 	infos = worker_table_answer(&t->workers.table, req, &reply);

@@ -297,6 +297,7 @@ struct term *term_begin(const struct term_options *o)
 	begin_persisting(t);
 	begin_forgetting(t);
 	worker_wait_begin(t);
+	departures_begin(t);
 	probe_mounts(t);
 	syncer_update(&t->syncer);
 	reclaimer_run(&t->reclaimer);
@@ -336,7 +337,8 @@ static bool is_quiet(const struct term *t)
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
 	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
 	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
-	       sessions_idle(&t->sessions) && !t->worker_wait.fetching;
+	       sessions_idle(&t->sessions) && !t->worker_wait.fetching &&
+	       !t->departures.records;
 }
 
 static void on_drain_poll(struct timer *timer)
@@ -370,6 +372,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	sessions_stop(&t->sessions);
 	lock_keeper_stop(&t->locks);
 	gateways_stop(&t->gateways);
+	departures_stop(&t->departures);
 	expiry_stop(&t->expiry);
 	reclaimer_stop(&t->reclaimer);
 	forgetter_stop(&t->forgetter);
@@ -402,6 +405,7 @@ void term_free(struct term *t)
 	replicator_close(&t->replicator);
 	load_dispatcher_close(&t->dispatcher);
 	workers_close(&t->workers);
+	departures_close(&t->departures);
 	loader_close(&t->loader);
 	mounts_end(&t->mounts);
 	free(t);

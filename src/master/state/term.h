@@ -24,6 +24,7 @@
 #include "master/policy/pin_space.h"
 #include "master/retention/inode_reclaimer.h"
 #include "master/retention/retention.h"
+#include "master/state/departures.h"
 #include "master/state/worker_wait.h"
 #include "master/workers/gateways.h"
 #include "master/workers/mount_sums.h"
@@ -42,7 +43,8 @@ struct term_options {
 	struct reports *reports;             /* of the workers */
 	struct change_log *changes;          /* of the namespace */
 	const struct command_times *times;
-	uint64_t member; /* this master */
+	uint64_t member;            /* this master */
+	uint64_t forget_workers_ms; /* see departures.h; 0: never */
 	uint64_t negative_ttl_ms;
 	uint64_t memory_limit;   /* of the namespace, in bytes; 0: none */
 	uint64_t memory_ceiling; /* see memory_limit_init() */
@@ -86,6 +88,7 @@ struct term {
 	struct retention retention;
 	struct commit_turns commit_turns;
 	struct worker_wait worker_wait;
+	struct departures departures;
 	unsigned calls; /* not yet answered */
 	/* By the loop's clock.  An earlier leader may have activated a cluster
 	 * key just before this term began. */

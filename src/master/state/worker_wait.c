@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/namespace/worker_ids.h"
 #include "master/state/term.h"
 #include "runtime/timeout.h"
 
@@ -115,7 +116,8 @@ static bool is_awaited(const struct term *t, uint32_t id)
 	const struct worker_wait *w = &t->worker_wait;
 	const struct worker_entry *e = worker_table_get(&t->workers.table, id);
 
-	if (workers_get(&t->workers, id))
+	if (workers_get(&t->workers, id) ||
+	    worker_id_is_forgotten(journal_namespace(t->o.journal), id))
 		return false;
 	if (!w->has_heartbeat || w->inherited_epoch < w->newest_epoch)
 		return true;

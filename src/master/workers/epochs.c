@@ -100,6 +100,7 @@ static void put_entry(struct workers *w, const struct worker_info *info)
 	struct worker_entry *e = worker_table_put(&w->table, info);
 
 	e->restart_end_ms = loop_now_ms(w->o.loop) + e->info.restart_ms;
+	e->stopped &= !e->info.live;
 	if (w->table.last_id < e->info.id)
 		w->table.last_id = e->info.id;
 }
@@ -229,6 +230,8 @@ void workers_inherit(struct workers *w, const struct workers_reply *set)
 		    worker_table_get(&w->table, info->id) || !info->changed ||
 		    info->changed >> EPOCH_SHIFT == set->epoch >> EPOCH_SHIFT)
 			put_entry(w, info);
+		if (info->restarting && !info->live)
+			worker_table_get(&w->table, info->id)->stopped = true;
 		if (info->restarting && is_retired(w, info->id))
 			put_absent(w, worker_table_get(&w->table, info->id),
 				   false);

@@ -1,5 +1,6 @@
 #include "master/workers/workers.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -177,6 +178,29 @@ static uint64_t former_weight(const struct known_worker *k,
 	return e ? e->info.capacity : req->weight;
 }
 
+int workers_identify(const struct known_worker *k,
+		     const struct register_worker_request *req)
+{
+	const uint64_t silent_ms = loop_now_ms(k->w->o.loop) - k->seen_ms;
+
+	/* Release 0.3.0 cannot take a new uuid, so a newer one yields to it. */
+	if (req->life == k->life || (k->place && !req->place))
+		return 0;
+	/* A process that was replaced is still running. */
+	if (k->live && req->life && req->life == k->former_life)
+		return -EEXIST;
+	if (!k->place || req->place == k->place)
+		return 0;
+	/* The worker has gone on since its directory was copied. */
+	if (req->former_place != k->place || req->run < k->run)
+		return -EEXIST;
+	if (!k->live)
+		return 0;
+	return silent_ms + WORKERS_HEARTBEAT_MS < req->deferred_ms
+		       ? -EEXIST
+		       : -EINPROGRESS;
+}
+
 uint64_t workers_register(struct workers *w, uint32_t id,
 			  const struct register_worker_request *req)
 {
@@ -203,7 +227,11 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->removed = k->hands_over = false;
 	k->fenced &= k->life == req->life;
 	k->evacuating &= k->life == req->life;
+	if (k->life != req->life)
+		k->former_life = k->life;
 	k->life = req->life;
+	k->place = req->place;
+	k->run = req->run;
 	seen(k);
 	heard = reports_last_number(w->o.reports, id, req->life);
 	if (changed)
@@ -437,7 +465,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 
 	*reply = (struct heartbeat_reply){ .epoch = w->epoch,
 					   .revocations = w->revocations };
-	if (!k || !k->live) {
+	if (!k || !k->live || (k->life && req->life && k->life != req->life)) {
 		reply->register_again = true;
 		return;
 	}
@@ -475,6 +503,8 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		k->reporting = reply->report;
 	if (req->leaving) {
 		take_out(k, true);
+		worker_table_get(&w->table, k->id)->stopped = true;
+		k->run++;
 		reply->epoch = w->epoch;
 		log_info("worker is leaving",
 			 "worker=%" PRIu32 " epoch=%" PRIu64, k->id, w->epoch);

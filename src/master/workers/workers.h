@@ -66,6 +66,8 @@ struct known_worker {
 	uint64_t seen_wall_ms; /* for reports */
 	uint64_t heartbeats;   /* So many have come from it. */
 	uint64_t life;         /* of the process that has registered last */
+	uint64_t former_life;  /* of the process that it has replaced */
+	uint64_t place, run;   /* see worker/identity.h */
 	/* That process ends by `stop --persist`, and would not persist further
 	 * commits (persist/flush.c). */
 	bool fenced;
@@ -126,6 +128,10 @@ bool workers_is_earlier_term(const struct workers *w, uint64_t epoch);
 void workers_inherit(struct workers *w, const struct workers_reply *set);
 void workers_give_up_missing(struct workers *w);
 
+/* Decides whether a process with the uuid of `k` is that worker.  Returns 0 if
+ * so, -EEXIST if it is a clone, and -EINPROGRESS if that is not known yet. */
+int workers_identify(const struct known_worker *k,
+		     const struct register_worker_request *req);
 /* `id` is what the journal gave it.  The number of the last report that needs
  * not be sent again, for the reply. */
 uint64_t workers_register(struct workers *w, uint32_t id,

@@ -24,6 +24,7 @@
 #include "runtime/log.h"
 
 #define RETRY_MS        1000
+#define DEFERRED_MS     250
 #define SOON_MS         50 /* the first tries: roles start together */
 #define SOON_TRIES      40
 #define HEARTBEAT_MS    1000 /* until the master says otherwise */
@@ -232,6 +233,16 @@ static void on_registered(struct cluster_call *call, int code,
 	if (hb->unheard && !hb->env->stopping &&
 	    hb->unheard % hb->cluster->masters.n == 0)
 		hb->o.unheard(hb->o.owner, code, &call->err);
+	if (call->heard && code == -EINPROGRESS) {
+		if (!hb->deferred_ms)
+			hb->deferred_ms = loop_now_ms(hb->loop);
+		hb->o.unheard(hb->o.owner, code, &call->err);
+		heartbeat_schedule(hb, DEFERRED_MS);
+		return;
+	}
+	hb->deferred_ms = 0;
+	if (call->heard && code == -EEXIST)
+		hb->o.cloned(hb->o.owner);
 	if (code && hb->tries++ < SOON_TRIES) {
 		heartbeat_schedule(hb, SOON_MS);
 		return;
@@ -276,6 +287,13 @@ static void register_self(struct heartbeat *hb)
 	struct store_totals t;
 	size_t n = 0;
 
+	if (hb->o.lineage) {
+		req.place = hb->o.lineage->place;
+		req.former_place = hb->o.lineage->former_place;
+		req.run = hb->o.lineage->run;
+	}
+	if (hb->deferred_ms)
+		req.deferred_ms = loop_now_ms(hb->loop) - hb->deferred_ms;
 	while (hb->o.addresses[n])
 		n++;
 	addresses = mem_array(n, sizeof(*addresses));

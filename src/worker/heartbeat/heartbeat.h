@@ -19,7 +19,14 @@
 #include "worker/heartbeat/mount_report.h"
 #include "worker/heartbeat/report_targets.h"
 
+/* See worker/identity.h. */
+struct worker_lineage {
+	uint64_t place, run;
+	uint64_t former_place; /* at its last registration, or 0 */
+};
+
 struct heartbeat_options {
+	const struct worker_lineage *lineage; /* may be NULL */
 	const uint8_t *uuid; /* 16 bytes, the same at each start */
 	const char *host;
 	char *const *addresses; /* the advertised ones; NULL-terminated */
@@ -31,8 +38,10 @@ struct heartbeat_options {
 	/* A registration has succeeded.  `cluster` is the cluster's id of 16
 	 * bytes, or NULL if the master sent none.  env->id is not set yet. */
 	void (*registered)(void *owner, const uint8_t *cluster);
-	/* Registration has failed at every master, and none replied.  It is
-	 * retried. */
+	/* Another worker has the uuid.  Registration is retried. */
+	void (*cloned)(void *owner);
+	/* Registration has failed at every master, and none replied, or
+	 * the leader has deferred it.  It is retried. */
 	void (*unheard)(void *owner, int code, const struct err *err);
 	/* Called for each change in the store, before it is reported. */
 	void (*store_changed)(void *owner, uint64_t file,
@@ -62,6 +71,7 @@ struct heartbeat {
 	bool addresses_changed; /* since the last registration */
 	unsigned tries;         /* failed registrations */
 	unsigned unheard;       /* consecutive ones that got no reply */
+	uint64_t deferred_ms;   /* since when the leader defers them, or 0 */
 	bool no_master_logged;  /* logged once, until a master replies */
 
 	uint64_t life;        /* random id of this run of the worker */

@@ -407,9 +407,17 @@ static void on_spill_state(struct cluster_call *call, int code,
 
 static void clean_up_begin(struct spill_note *n)
 {
+	/* Until it has registered, this worker may be a clone. */
+	if (!n->drafts->env->id) {
+		clean_up_later(n, PAUSE_MS);
+		return;
+	}
 	n->complete = false;
 	env_hold(n->drafts->env);
-	ask_state(n, on_spill_state);
+	if (n->foreign)
+		clean_up_end(n, false, NULL);
+	else
+		ask_state(n, on_spill_state);
 }
 
 void spill_note_clean_up(struct spill_note *n)
@@ -476,6 +484,13 @@ void spill_notes_closed(struct drafts *drafts, uint64_t draft)
 		loop_timer_stop(&n->pause);
 		clean_up_later(n, 0);
 	}
+}
+
+void spill_notes_disown(struct drafts *drafts)
+{
+	for (struct list *l = drafts->spills.notes.next;
+	     l != &drafts->spills.notes; l = l->next)
+		list_entry(l, struct spill_note, link)->foreign = true;
 }
 
 void spill_notes_stop(struct drafts *drafts)

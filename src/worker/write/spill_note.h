@@ -25,6 +25,7 @@ struct spill_note {
 	/* private */
 	struct list link;
 	bool complete; /* The writer may know the object, and commit it. */
+	bool foreign;  /* see spill_notes_disown() */
 	spill_note_fn saved;
 	void *owner;
 	struct task task;
@@ -68,6 +69,8 @@ void spill_note_clean_up(struct spill_note *n);
 
 /* Loads the notes of the previous process, and schedules their clean-up. */
 void spill_notes_load(struct drafts *drafts);
+/* The notes were copied from another worker, whose uploads must stay. */
+void spill_notes_disown(struct drafts *drafts);
 /* The draft's writer will not send a commit. */
 void spill_notes_closed(struct drafts *drafts, uint64_t draft);
 void spill_notes_stop(struct drafts *drafts);

@@ -10,6 +10,8 @@
 #include "core/namespace/tree.h"
 #include "lib/tree.h"
 
+#include "core/namespace/worker_ids.h"
+
 static struct tree t;
 
 static int setup(void **state ATTR_UNUSED)
@@ -237,7 +239,36 @@ static void a_decommissioned_worker_stays_so(void **state ATTR_UNUSED)
 	assert_false(namespace_worker_retired(t.ns, 1));
 }
 
-TEST_MAIN(TEST_WITH(jobs_run_and_end),
+static uint32_t join(uint64_t node)
+{
+	const uint64_t uuid[2] = { node };
+	struct journal_record r = { .type = JOURNAL_worker };
+
+	r.worker.uuid = (schema_bytes){ uuid, sizeof(uuid) };
+	tree_apply(&t, &r, 0);
+	return (uint32_t)t.res.id;
+}
+
+static void the_ids_forgotten_longest_are_reused(void **state ATTR_UNUSED)
+{
+	const uint32_t cycle = WORKER_IDS_RESERVED + 1;
+	struct journal_record r = { .type = JOURNAL_worker };
+
+	assert_int_equal(join(UINT64_MAX), 1);
+	for (uint32_t node = 0; node < 4 * cycle; node++) {
+		r.worker.forget = join(node);
+		assert_int_equal(r.worker.forget, 2 + node % cycle);
+		tree_apply(&t, &r, 0);
+	}
+	assert_int_equal(journal_record_needs(&r), JOURNAL_finalize);
+	tree_reopen(&t, TREE_ARENA);
+	assert_true(worker_id_is_forgotten(t.ns, 7));
+	assert_int_equal(join(3 * cycle + 5), 7);
+	assert_false(worker_id_is_forgotten(t.ns, 7));
+}
+
+TEST_MAIN(TEST_WITH(the_ids_forgotten_longest_are_reused),
+	  TEST_WITH(jobs_run_and_end),
 	  TEST_WITH(a_job_does_not_change_the_tree),
 	  TEST_WITH(a_job_keeps_its_paths_until_it_ends),
 	  TEST_WITH(a_load_keeps_its_options),

@@ -10,7 +10,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "core/namespace/worker_ids.h"
 #include "master/state/state.h"
+#include "wire/format.h"
 
 #define SIZE    (600 * KIB)
 #define LOST_MS (WORKERS_DEAD_MS + 5000) /* its files are then replicated */
@@ -339,7 +341,64 @@ static void repairs_are_limited_per_worker(void **state)
 
 #define TEST_ENDING(fn) cmocka_unit_test_teardown(fn, teardown)
 
-TEST_MAIN(TEST_ENDING(a_loss_visits_only_that_workers_files),
+#define FORGET_MS UINT64_C(20000)
+
+static void begin_forgetting(void)
+{
+	cluster_begin(1, 32 * MIB);
+	f.master.forget_workers_ms = FORGET_MS;
+	restart_master();
+}
+
+static bool is_forgotten(uint32_t worker)
+{
+	return departures_has_forgotten(&f.master.master->term->departures,
+					worker) ||
+	       worker_id_is_forgotten(
+		       journal_namespace(f.master.master->journal), worker);
+}
+
+static void a_worker_is_forgotten_once_no_file_needs_it(
+	void **state ATTR_UNUSED)
+{
+	const struct upgrade_request finalize = { .format = FORMAT_0_4 };
+
+	begin_forgetting();
+	write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
+	write_file("/data/b", SIZE, ON(2) | ON(3), WRITE_MUST_CACHE);
+	sim_worker_crash(&f.workers[1]);
+	sim_worker_crash(&f.workers[2]);
+	run(FORGET_MS);
+	assert_false(is_forgotten(2));
+	assert_within(LOST_MS, is_forgotten(2));
+	assert_int_equal(ask(0, RPC_MASTER_METHOD(upgrade), &finalize, NULL, 0),
+			 0);
+	run(1000);
+	restart_master();
+	assert_true(is_forgotten(2));
+	run(2 * FORGET_MS);
+	assert_false(is_forgotten(1));
+	remove_path("/data/a", REMOVE_FILE);
+	assert_within(1000, is_forgotten(1));
+	sim_worker_start(&f.workers[2]);
+	assert_within(1000, !is_forgotten(2));
+}
+
+static void a_leader_that_hears_no_worker_forgets_none(void **state ATTR_UNUSED)
+{
+	begin_forgetting();
+	for (unsigned i = 1; i <= N_WORKERS; i++)
+		sim_worker_crash(&f.workers[i]);
+	run(3 * FORGET_MS);
+	sim_worker_start(&f.workers[1]);
+	run(FORGET_MS / 2);
+	assert_false(is_forgotten(2));
+	assert_within(FORGET_MS, is_forgotten(2));
+}
+
+TEST_MAIN(TEST_ENDING(a_worker_is_forgotten_once_no_file_needs_it),
+	  TEST_ENDING(a_leader_that_hears_no_worker_forgets_none),
+	  TEST_ENDING(a_loss_visits_only_that_workers_files),
 	  TEST_ENDING(repairs_are_limited_per_worker),
 	  TEST_ENDING(a_drain_resumes_after_a_brief_recommission),
 	  TEST_ENDING(a_file_written_during_a_restart_gets_its_replica),

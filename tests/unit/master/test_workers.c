@@ -370,7 +370,85 @@ static void the_epoch_grows_whatever_the_clock_says(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(a_loss_is_noticed_within_ten_seconds_of_the_last_heartbeat),
+/* ---- clones ---- */
+
+enum { HERE = 1, THERE, ELSEWHERE };
+
+static int claim_code;
+
+static void on_claimed(struct rpc_pending *p, int code, const void *reply)
+{
+	claim_code = code;
+	if (code)
+		on_any(p, 0, NULL);
+	else
+		on_register(p, code, reply);
+}
+
+/* Registers from a directory that was last registered HERE. */
+static int claim(uint64_t life, uint64_t place, uint64_t run,
+		 uint64_t deferred_ms)
+{
+	const uint8_t uuid[16] = { 1 };
+	const struct register_worker_request req = {
+		.uuid = { uuid, sizeof(uuid) },
+		.host = { "same", 4 },
+		.life = life,
+		.place = place,
+		.former_place = HERE,
+		.run = run,
+		.deferred_ms = deferred_ms,
+	};
+
+	call(f.worker, RPC_MASTER_METHOD(register_worker), &req, on_claimed);
+	return claim_code;
+}
+
+static void a_copy_of_a_running_worker_is_a_clone(void **state ATTR_UNUSED)
+{
+	assert_int_equal(claim(11, HERE, 1, 0), 0);
+	assert_int_equal(claim(12, THERE, 1, 0), -EINPROGRESS);
+	sim_run(f.loop, 2000);
+	assert_int_equal(claim(12, THERE, 1, 2000), -EINPROGRESS);
+	report(11, 1, true, 0, 0);
+	assert_int_equal(claim(12, THERE, 1, 2000), -EEXIST);
+}
+
+static void only_one_current_copy_succeeds_a_worker(void **state ATTR_UNUSED)
+{
+	assert_int_equal(claim(11, HERE, 2, 0), 0);
+	sim_run(f.loop, 10000);
+	assert_int_equal(claim(12, THERE, 1, 0), -EEXIST);
+	assert_int_equal(claim(13, THERE, 2, 0), 0);
+	assert_int_equal(claim(14, ELSEWHERE, 2, 0), -EEXIST);
+}
+
+static void a_new_leader_waits_for_the_original(void **state ATTR_UNUSED)
+{
+	assert_int_equal(claim(11, HERE, 2, 0), 0);
+	sim_master_stop(&f.master);
+	sim_master_start(&f.master);
+	while (!f.master.ready)
+		sim_run(f.loop, 100);
+	assert_int_equal(claim(12, THERE, 1, 0), -EINPROGRESS);
+	assert_int_equal(claim(11, HERE, 2, 0), 0);
+	assert_int_equal(claim(12, THERE, 1, 0), -EEXIST);
+}
+
+static void two_processes_never_share_an_id(void **state ATTR_UNUSED)
+{
+	assert_int_equal(claim(11, HERE, 1, 0), 0);
+	assert_int_equal(claim(12, HERE, 2, 0), 0);
+	report(11, 1, true, 0, 0);
+	assert_true(f.heard.register_again);
+	assert_int_equal(claim(11, HERE, 1, 0), -EEXIST);
+}
+
+TEST_MAIN(TEST_WITH(a_copy_of_a_running_worker_is_a_clone),
+	  TEST_WITH(only_one_current_copy_succeeds_a_worker),
+	  TEST_WITH(a_new_leader_waits_for_the_original),
+	  TEST_WITH(two_processes_never_share_an_id),
+	  TEST_WITH(a_loss_is_noticed_within_ten_seconds_of_the_last_heartbeat),
 	  TEST_WITH(who_leaves_is_out_of_the_set_at_once),
 	  TEST_WITH(who_is_back_has_what_it_had),
 	  TEST_WITH(who_has_begun_anew_reports_all),
