@@ -46,6 +46,13 @@ static uint64_t quota_left(const struct namespace *ns,
 	return taken < rules.quota ? rules.quota - taken : 1;
 }
 
+unsigned durable_in_effect(const struct namespace *ns, unsigned setting)
+{
+	if (setting != DURABLE_UNSET)
+		return setting;
+	return namespace_began_with_0_4(ns) ? DURABLE_AUTO : 1;
+}
+
 struct write_plan write_plan_of(const struct namespace *ns,
 				const struct inode_view *v, unsigned durable)
 {

@@ -12,6 +12,9 @@
 enum write_type write_type_of(const struct namespace *ns,
 			      const struct inode_view *v);
 
+/* Resolves DURABLE_UNSET: clusters from before release 0.4.0 keep 1. */
+unsigned durable_in_effect(const struct namespace *ns, unsigned setting);
+
 /* The result is valid as long as `v` is.  `durable` is the setting
  * replication.durable. */
 struct write_plan write_plan_of(const struct namespace *ns,

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
+#include "master/metadata/write_plan.h"
 #include "runtime/metrics.h"
 #include "runtime/timeout.h"
 
@@ -290,9 +290,7 @@ struct term *term_begin(const struct term_options *o)
 	struct namespace_totals totals;
 
 	t->o = *o;
-	if (t->o.durable == DURABLE_UNSET)
-		t->o.durable =
-			namespace_began_with_0_4(tree(t)) ? DURABLE_AUTO : 1;
+	t->o.durable = durable_in_effect(tree(t), t->o.durable);
 	init_parts(t);
 	begin_persisting(t);
 	begin_forgetting(t);

@@ -41,7 +41,8 @@ class Site:
             subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100M,mode=755",
                             "disk", self.disk(name)], check=True)
         self.workers[name] = self.cluster.worker_node(
-            name, "--set", "host.name=" + name[0], "--set", "worker.zone=" + zone,
+            name, "--set", "host.name=" + name[0],
+            "--set", "worker.zone=" + zone,
             "--set", "worker.dirs=%s/cache=%s:ssd" % (self.disk(name), size))
         self.cluster.wait_workers(len(self.workers))
 
@@ -92,7 +93,8 @@ def test_replicas_are_spread_over_zones(cluster):
         (s.top / "new" / name).write_text(name)
     cluster.fs("distributedCp", "/data/new", "/data/copy")
     assert {s.hosts(d + n) for d in ("new/", "copy/") for n in names} == {"ad"}
-    cluster.fs("distributedLoad", "--replication", "2", "--hosts", "a,b", "/data/stored")
+    cluster.fs("distributedLoad", "--replication", "2", "--hosts", "a,b",
+               "/data/stored")
     cluster.fs("setReplication", "-R", "--min", "2", "/data/stored")
     wait_for("a replica in the other zone",
              lambda: all("d" in s.hosts("stored/" + n) for n in names))
@@ -105,10 +107,12 @@ def test_readers_and_writers_survive_either_worker(cluster, victim):
     s.add("b")
     gateway = s3_gateway.Gateway.__new__(s3_gateway.Gateway)
     gateway.cluster = s.master
-    s3 = gateway.client(cluster.add_user("boss", "--uid", "0", "--rights", "read,write"))
+    s3 = gateway.client(
+        cluster.add_user("boss", "--uid", "0", "--rights", "read,write"))
     upload = {"Bucket": "data", "Key": "parts"}
     upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
-    parts = [{"PartNumber": n, "ETag": s3.upload_part(**upload, PartNumber=n, Body=body)["ETag"]}
+    parts = [{"PartNumber": n, "ETag": s3.upload_part(
+                  **upload, PartNumber=n, Body=body)["ETag"]}
              for n, body in ((1, DATA), (2, b"end"))]
     for name in "whole", "appended", "changed":
         (s.top / name).write_bytes(DATA)
@@ -122,8 +126,10 @@ def test_readers_and_writers_survive_either_worker(cluster, victim):
         f.write(b"end")
         f.close()
 
-    with (open(s.top / "whole", "rb", 0) as reader, open(s.top / "open", "a+b", 0) as writer,
-          open(s.top / "synced", "a+b", 0) as synced, ThreadPoolExecutor(10) as pool):
+    with (open(s.top / "whole", "rb", 0) as reader,
+          open(s.top / "open", "a+b", 0) as writer,
+          open(s.top / "synced", "a+b", 0) as synced,
+          ThreadPoolExecutor(10) as pool):
         assert reader.read(10) == DATA[:10]
         synced.write(DATA)
         os.fsync(synced.fileno())
@@ -132,14 +138,16 @@ def test_readers_and_writers_survive_either_worker(cluster, victim):
         jobs = [pool.submit(*job) for job in (
             [reader.readall],
             [lambda: s3.get_object(Bucket="data", Key="whole")["Body"].read()],
-            [lambda: s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})],
+            [lambda: s3.complete_multipart_upload(
+                **upload, MultipartUpload={"Parts": parts})],
             [finish, writer], [finish, synced],
             [change, "appended", "ab"], [change, "changed", "r+b"],
             [cluster.fs, "cp", "/data/whole", "/data/cp"],
             [cluster.fs, "distributedCp", "/data/whole", "/data/job"])]
         assert [job.result() for job in jobs][:2] == [DATA[10:], DATA]
     cluster.fs("persist", "/data")
-    for names, content in (("whole cp job", DATA), ("changed", b"end" + DATA[3:]),
+    for names, content in (("whole cp job", DATA),
+                           ("changed", b"end" + DATA[3:]),
                            ("open synced appended parts", DATA + b"end")):
         for name in names.split():
             assert Path(cluster.storage, name).read_bytes() == content, name
@@ -147,7 +155,8 @@ def test_readers_and_writers_survive_either_worker(cluster, victim):
 
 @pytest.mark.root
 @pytest.mark.parametrize("durable, full, other", [
-    ("auto", "b", "a"), ("1", "a", "b"), pytest.param("auto", "a", "b", marks=LONG)])
+    ("auto", "b", "a"), ("1", "a", "b"),
+    pytest.param("auto", "a", "b", marks=LONG)])
 def test_a_full_disk_is_avoided(cluster, durable, full, other):
     s = Site(cluster, "--set", "replication.durable=" + durable,
              "--set", "master.http=127.0.0.1:0")
@@ -164,8 +173,8 @@ def test_a_full_disk_is_avoided(cluster, durable, full, other):
     if durable == "auto":
         assert "too few replicas" in advice
         assert "too few replicas" in str(cluster.report()["warnings"])
-        wait_for("the metric",
-                 lambda: s.master.metrics("master")["acached_under_replicated_files"] == 1)
+        wait_for("the metric", lambda: s.master.metrics("master")[
+            "acached_under_replicated_files"] == 1)
         filler.unlink()
         wait_for("the repair", lambda: s.number("replicas_restored"))
         assert s.hosts("large") == "ab"

@@ -278,6 +278,6 @@ def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
     (top / "d/finalized").write_bytes((top / "d/link").read_bytes())
     masters.run("fs", "persist", "/d/finalized")
     assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
-    masters.transfer("third")  # A new leader still knows that the cluster is old.
-    report = json.loads(masters.run("admin", "report", "--json", check=False).stdout)
-    assert report["numbers"]["durable_replicas"] == 1
+    masters.transfer("third")  # It still knows that the cluster is old.
+    p = masters.run("admin", "report", "--json", check=False)
+    assert json.loads(p.stdout)["numbers"]["durable_replicas"] == 1
