@@ -172,17 +172,25 @@ def test_a_running_reader_moves_files_to_a_new_worker(cluster, bucket):
     for name in names:
         bucket.s3.put_object(Bucket=bucket.name, Key=name, Body=DATA)
     cluster.master_node()
-    cluster.worker_node("old")
-    cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint)
+    for name in "ab":
+        cluster.worker_node(name)
+    cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint,
+                     "--option", "acached.preload=false")
     job = cluster.fuse_node("job", "--set", "host.name=job")
 
     def epoch():
         forget_pages(job.at("m"), names)
         for name in names:
             assert pathlib.Path(job.at("m", name)).read_bytes() == DATA
+
+    def files():
         return [w["numbers"]["files"] for w in cluster.workers().values()]
 
-    wait_for("all is cached", lambda: epoch() == [len(names)])
+    epoch()
+    wait_for("all is cached", lambda: sum(files()) >= len(names))
     bucket.proxy.inject({"fault": "status", "kind": "get", "status": 403})
     cluster.worker_node("new")
-    wait_for("it has its share", lambda: epoch()[1] >= 8)
+    wait_for("all know it", lambda: cluster.log_text().count(" live=3") >= 3)
+    for _ in range(2):  # Endless rereading would spread the files anyway.
+        epoch()
+    wait_for("it has its share", lambda: files()[2] >= 4)
