@@ -50,7 +50,8 @@ class Site:
         for name, node in self.masters.nodes.items():
             join = [] if node is first else ["--join", first.address]
             self.masters.start(name, *join, "--set",
-                               "master.http=%s:0" % node.host.address)
+                               "master.http=%s:0" % node.host.address,
+                               "--set", "replication.durable=1")
         self.masters.wait_voters(3)
         self.worker1 = cluster.worker_node(
             "w1", "--set", "api.web=%s:0" % hosts[0].address,

@@ -119,7 +119,9 @@ class Moving:
     def __init__(self, site):
         self.site = site
         h = self.hosts = site.hosts
-        self.master = site.start("master", h[0], listen="node1")
+        # A second replica would hide a worker that cannot be reached.
+        self.master = site.start("master", h[0], "--set=replication.durable=1",
+                                 listen="node1")
         self.workers = []
         for host, listen in (h[1], "node2"), (h[2], "0.0.0.0"):
             self.workers.append(site.start("worker", host, listen=listen))
