@@ -94,6 +94,7 @@ static const struct cli_flag unmount_flags[] = {
 };
 
 static const struct cli_flag persist_flags[] = {
+	{ 's', "strict", NULL, "fail if anything is left unpersisted" },
 	{ 't', "timeout", "TIME",
 	  "fail after TIME, such as 90s, 30m, 12h or a number of milliseconds "
 	  "(default: no limit)" },
@@ -523,11 +524,13 @@ const struct cli_command cli_fs_commands[] = {
 	  "is left and reports errors that delay it. Persisting continues in "
 	  "the background if you interrupt the command or it times out.\n"
 	  "Some entries cannot be persisted: those that the storage cannot "
-	  "hold (such as symbolic links in S3), files outside all mounts, "
-	  "and new files that their writer has not closed. The command lists "
-	  "them in warnings and prints \"persisted only in part\", but still "
-	  "exits with 0. So before you delete a worker's data, use `acached "
-	  "stop --persist` instead.\n"
+	  "hold (such as symbolic links in S3), files outside all mounts, and "
+	  "new files that their writer has not closed. The command lists them "
+	  "in warnings and prints \"persisted only in part\", but still exits "
+	  "with 0 unless you give --strict. Before you delete a worker's data, "
+	  "use `acached stop --persist`.\n"
+	  "The command tries each refused upload once more. It fails if the "
+	  "storage refuses a change that it waits for.\n"
 	  "For a mountpoint with -o async_close, run the command on its host "
 	  "and give a PATH below it. It then waits for the deferred commits "
 	  "too, and fails if one of them has failed.",

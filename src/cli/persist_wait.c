@@ -129,8 +129,10 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 		return "its writer has not closed or synced it; run persist on "
 		       "the file itself to persist its current contents";
 	case UNSTORED_REFUSED:
-		return "the storage does not accept this file name; rename the "
-		       "file";
+		return "the storage refuses it, so it stays in the cache";
+	case UNSTORED_STAYED:
+		return "the storage refused to rename or remove it, or a part "
+		       "of it";
 	default:
 		return S_ISLNK(mode)
 			       ? "the storage does not support symbolic links"
@@ -145,6 +147,7 @@ static int on_unstored(void *arg, const void *reply)
 {
 	const struct unstored_reply *r = reply;
 	struct unstored_report *n = arg;
+	schema_bytes cause;
 	size_t i;
 
 	for (i = 0; i < r->paths.n && i < r->modes.n && i < r->reasons.n; i++) {
@@ -156,9 +159,14 @@ static int on_unstored(void *arg, const void *reply)
 				 TEXT_SHOWN(r->paths.at[i]));
 			continue;
 		}
-		cli_warn(n->cli, "%s is not persisted: %s",
-			 TEXT_SHOWN(r->paths.at[i]),
-			 reason_text(r->reasons.at[i], r->modes.at[i]));
+		cause = i < r->causes.n ? r->causes.at[i] : (schema_bytes){ 0 };
+		cli_warn(n->cli, "%s %s: %s%s%s", TEXT_SHOWN(r->paths.at[i]),
+			 r->reasons.at[i] == UNSTORED_STAYED
+				 ? "was left behind"
+				 : "is not persisted",
+			 reason_text(r->reasons.at[i], r->modes.at[i]),
+			 cause.len ? ": " : "",
+			 cause.len ? TEXT_SHOWN(cause) : "");
 		n->out->stranded += r->reasons.at[i] == UNSTORED_NO_MOUNT ||
 				    r->reasons.at[i] == UNSTORED_REFUSED;
 	}

@@ -9,7 +9,8 @@
  * Waits until the entries at and below `path` are persisted, and meanwhile
  * shows progress and errors.  With `all`, NOT_PERSISTED entries (must_cache
  * files) are persisted too.  Returns -ETIMEDOUT at the loop time `end_ms`,
- * unless that is 0. On failure cli->err has the message.
+ * unless that is 0, and ERR_REFUSED if only changes remain that the
+ * storage refuses.  On failure cli->err has the message.
  */
 int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms);
 /* Like persist_wait() with `all`, but also gives up once persisting has

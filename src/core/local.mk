@@ -87,3 +87,4 @@ libcore_a_SOURCES += %D%/namespace/condition_ends.c
 libcore_a_SOURCES += %D%/namespace/condition_list.c
 libcore_a_SOURCES += %D%/namespace/condition_list.h
 libcore_a_SOURCES += %D%/namespace/conflicts.c %D%/namespace/conflicts.h
+libcore_a_SOURCES += %D%/namespace/refusals.c %D%/namespace/refusals.h

@@ -111,6 +111,7 @@ libmaster_a_SOURCES += %D%/persist/backlog_walk.c
 libmaster_a_SOURCES += %D%/persist/calls.c
 libmaster_a_SOURCES += %D%/persist/claims.c
 libmaster_a_SOURCES += %D%/persist/conflicts.c
+libmaster_a_SOURCES += %D%/persist/refusals.c %D%/persist/refusals.h
 libmaster_a_SOURCES += %D%/persist/flush.c
 libmaster_a_SOURCES += %D%/persist/health.c
 libmaster_a_SOURCES += %D%/persist/order.c %D%/persist/order.h

@@ -14,6 +14,7 @@ static const char *const features_0_3[] = {
 };
 
 static const char *const features_0_4[] = {
+	"ending changes that the storage refuses",
 	"forgetting departed workers permanently",
 	NULL,
 };

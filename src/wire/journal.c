@@ -101,6 +101,10 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	for (size_t i = 0; r->type == JOURNAL_persist && i < r->persist.ends.n;
+	     i++)
+		if (r->persist.ends.at[i].result == PERSIST_OP_REFUSED)
+			return JOURNAL_finalize;
 	if (r->type == JOURNAL_worker && r->worker.forget)
 		return JOURNAL_finalize;
 	if (r->type == JOURNAL_job && (r->job.list_parts || r->job.list_paths))

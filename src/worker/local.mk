@@ -54,6 +54,7 @@ libworker_a_SOURCES += %D%/persist/execution.h
 libworker_a_SOURCES += %D%/persist/executor.c %D%/persist/executor.h
 libworker_a_SOURCES += %D%/persist/flush.c %D%/persist/flush.h
 libworker_a_SOURCES += %D%/persist/hard_link.c
+libworker_a_SOURCES += %D%/persist/rename_copy.c
 libworker_a_SOURCES += %D%/persist/operations.c
 libworker_a_SOURCES += %D%/persist/set_aside.c
 libworker_a_SOURCES += %D%/persist/tree.c

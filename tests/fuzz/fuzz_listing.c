@@ -90,7 +90,7 @@ static void try_hdfs(const char *text)
 	}
 	json_decref(answer);
 	hdfs_error_parse(403, text, &err);
-	hdfs_error_of_write(&err);
+	hdfs_error_of_write(text, &err);
 }
 
 static void try_web(char kind, const char *text)

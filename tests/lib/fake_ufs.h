@@ -30,6 +30,9 @@ struct fake_ufs_faults {
 	unsigned lose_per_million;
 	/* No path can begin with this, -EILSEQ; may be NULL. */
 	const char *impossible;
+	/* Paths that contain these texts get ERR_REFUSED: as the source of a
+	 * copy or rename, and when they are put or removed.  May be NULL. */
+	const char *archived, *locked;
 };
 
 struct fake_ufs_numbers {

@@ -368,6 +368,20 @@ static int fake_check_path(struct ufs *u, const char *path, struct err *err)
 	return 0;
 }
 
+static bool is_refused(const struct write *x)
+{
+	const struct fake_ufs_faults *faults = &x->h->f->faults;
+	const struct ufs_write *w = x->w;
+
+	for (size_t i = 0; faults->locked && i < w->n_paths; i++)
+		if (strstr(w->paths[i], faults->locked))
+			return true;
+	if (x->run == run_put)
+		return faults->locked && strstr(w->path, faults->locked);
+	return (x->run == run_copy || x->run == run_rename) &&
+	       faults->archived && strstr(w->path, faults->archived);
+}
+
 static void finish(struct write *x)
 {
 	struct fake_ufs *f = x->h->f;
@@ -381,6 +395,8 @@ static void finish(struct write *x)
 		rv = fake_check_path(&x->h->ufs, w->path, NULL);
 	if (!rv && w->to)
 		rv = fake_check_path(&x->h->ufs, w->to, NULL);
+	if (!rv && is_refused(x))
+		rv = ERR_REFUSED;
 	if (!rv)
 		rv = x->run(f, x);
 	if (!rv && loses_answer(f)) {

@@ -332,3 +332,36 @@ class SecureHadoop(Hadoop):
         identifier ends with that number and the number of its key."""
         token = base64.urlsafe_b64decode(self.token() + "==")
         return token[token[0] - 1]
+
+
+class CodedHadoop(Hadoop):
+    """Has three DataNodes, the encryption zone /zone, and the erasure-coded
+    directories /ec and /zone/ec."""
+
+    def __init__(self, path):
+        super().__init__(path)
+        self.core["hadoop.security.key.provider.path"] = (
+            "jceks://file%s/keys.jceks" % self.dir)
+        self.site["dfs.namenode.redundancy.considerLoad"] = "false"
+
+    def start_name_nodes(self):
+        self.run(*self.java("")[:-1], "org.apache.hadoop.crypto.key.KeyShell",
+                 "create", "k")
+        super().start_name_nodes()
+        for name in "dn2", "dn3":
+            self.spawn(name, self.java(
+                "server.datanode.DataNode",
+                "-Ddfs.datanode.data.dir=%s" % (self.dir / name),
+                *("-Ddfs.datanode.%saddress=%s" % (kind, self.address())
+                  for kind in ("", "ipc.", "http."))))
+
+    def start(self):
+        super().start()
+        self.call("PUT", "zone", "MKDIRS")
+        self.run(*self.java("tools.CryptoAdmin", "-createZone", "-keyName", "k",
+                            "-path", "/zone"))
+        self.call("PUT", "", "ENABLEECPOLICY", ecpolicy="XOR-2-1-1024k")
+        for path in "ec", "zone/ec":
+            self.call("PUT", path, "MKDIRS")
+            self.call("PUT", path, "SETECPOLICY", ecpolicy="XOR-2-1-1024k")
+        self.insist("all data nodes", lambda: self.put("ec/ready", b"x"))

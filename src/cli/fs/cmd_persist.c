@@ -3,6 +3,7 @@
  * waits until that is done.
  */
 
+#include <errno.h>
 #include <string.h>
 
 #include "cli/commands.h"
@@ -34,6 +35,7 @@ static int persist_one(void *arg, const char *path)
 	struct persist_command *p = arg;
 	struct unstored unstored;
 	unsigned failed = 0;
+	bool refused;
 	int rv = cli_connect(p->cli);
 
 	if (rv)
@@ -43,14 +45,22 @@ static int persist_one(void *arg, const char *path)
 	rv = deferred_wait(p->cli, path, p->end_ms, &failed);
 	if (!rv)
 		rv = persist_wait(p->cli, path, true, p->end_ms);
-	if (!rv)
+	refused = rv == ERR_REFUSED;
+	if (!rv || refused)
 		rv = persist_report_unstored(p->cli, path, &unstored);
 	if (!rv && failed)
 		rv = deferred_wait_fail(p->cli, failed);
-	if (!rv && (unstored.entries || unstored.waiting))
-		print_partial(p->cli, path, &unstored);
-	else if (!rv)
+	if (rv)
+		return rv;
+	if (!refused && !unstored.entries && !unstored.waiting)
 		cli_tell_done(p->cli, "%s is persisted", path);
+	else if (refused || cli_flag(p->cli, 's'))
+		rv = err_set(&p->cli->err, -EIO,
+			     "%s is persisted only in part: resolve the "
+			     "warnings, and run the command again",
+			     path);
+	else
+		print_partial(p->cli, path, &unstored);
 	return rv;
 }
 

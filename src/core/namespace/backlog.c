@@ -265,6 +265,7 @@ static void backlog_view(const struct namespace *ns,
 		.hold_reason = hold_reason_of(ns, l),
 		.since_ms = l->since_ms,
 		.since = l->since,
+		.refused_at = l->refused ? l->since_claim : 0,
 	};
 }
 

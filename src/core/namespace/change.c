@@ -81,6 +81,7 @@ void tree_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	assert(!tree_leads_to_mount(ns, slot));
 	if (inode_at(ns, slot)->parent != dir)
 		departed_note_move(ns, slot);
+	refusals_unshadow(ns, slot);
 	rename_log_add(ns, slot, dir);
 	unlink_child(ns, slot);
 	inode_rename(ns, slot, dir, name);
@@ -106,6 +107,7 @@ void tree_drop_rival(struct namespace *ns, struct dir *d)
 /* Removes an inode with nothing below it. */
 static void remove_leaf(struct namespace *ns, uint32_t slot)
 {
+	refusals_unshadow(ns, slot);
 	departed_note_removal(ns, slot);
 	unlink_child(ns, slot);
 	inode_free(ns, slot);

@@ -330,6 +330,25 @@ void conflict_lose_spill(struct namespace *ns, const struct persist_op *s,
 	forget_name(ns, primary);
 }
 
+bool conflict_rename(struct namespace *ns, const struct persist_op *s,
+		     uint32_t slot)
+{
+	const struct condition aside = { .outcome = CONFLICT_SET_ASIDE };
+	struct resolution e;
+
+	if (!tree_has_space(ns, CONFLICT_SPACE, 2) ||
+	    !choose_resolution(ns, s, slot, &aside, &e))
+		return false;
+	log_add(ns, s, e.outcome, true);
+	release_put(ns, slot);
+	conditions_drop(ns, slot);
+	tree_move(ns, slot, e.dir, e.name.text);
+	entry_changed(ns, slot)->flags |=
+		write_type_waits(s->type) ? OWN_CONFLICT : 0;
+	dir_written(ns, e.dir);
+	return true;
+}
+
 void conflict_resolve(struct namespace *ns, struct persist_op *s,
 		      const struct persist_op_end *end)
 {

@@ -16,6 +16,7 @@
 
 #include "core/namespace/condition.h"
 #include "core/namespace/format.h"
+#include "core/namespace/refusals.h"
 
 #define PERSIST_BATCH 1000
 #define END_SPACE     (UINT64_C(16) << 10) /* a name, a version, a target */
@@ -227,6 +228,36 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 	persist_op_end(ns, s);
 }
 
+/* Returns the entry if `s` is the put of its current version and path. */
+static uint32_t entry_of_put(const struct namespace *ns,
+			     const struct persist_op *s)
+{
+	const uint32_t slot = entry_at(ns, s->mount, persist_op_path(s));
+	const struct dirty_state *l = slot ? dirty_of(ns, slot) : NULL;
+
+	if (!l || l->op != s->number || l->renamed || (l->needs & NEEDS_PUT))
+		return 0;
+	return slot;
+}
+
+/* For its entry and its conditions, a refused operation is an abandoned one. */
+static void end_or_refuse(struct namespace *ns, struct persist_op *s,
+			  const struct persist_op_end *end)
+{
+	const struct persist_op_end abandoned = {
+		.step = end->step, .result = PERSIST_OP_ABANDONED
+	};
+	const bool refused = end->result == PERSIST_OP_REFUSED;
+	const uint32_t slot = refused ? entry_of_put(ns, s) : 0;
+
+	if (refused && !tree_has_space(ns, REFUSAL_SPACE, 0))
+		return;
+	end_one(ns, s, refused ? &abandoned : end);
+	/* A conflict may have freed the operation. */
+	if (end->result != PERSIST_OP_CONFLICT && s->end_order)
+		refusals_op_ended(ns, s, slot, end);
+}
+
 static void request_persist(struct namespace *ns, uint64_t ino)
 {
 	struct dirty_state *l;
@@ -254,7 +285,8 @@ static bool persist_ok(const struct persist_record *r)
 		return false;
 	for (size_t i = 0; i < r->ends.n; i++) {
 		end = &r->ends.at[i];
-		if (end->result > PERSIST_OP_CONFLICT ||
+		if (end->result > PERSIST_OP_REFUSED ||
+		    end->why.len > REFUSAL_WHY_MAX ||
 		    end->version.len > VERSION_MAX)
 			return false;
 	}
@@ -275,7 +307,7 @@ int persist_apply(struct namespace *ns, const struct persist_record *r)
 		full = !tree_has_space(ns, END_SPACE, 0);
 		if (!s || full)
 			continue;
-		end_one(ns, s, &r->ends.at[i]);
+		end_or_refuse(ns, s, &r->ends.at[i]);
 		any = true;
 	}
 	for (size_t i = 0; i < r->wanted.n; i++)

@@ -89,6 +89,7 @@ static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
 
 	s->kind = (uint8_t)kind;
 	s->type = l ? l->type : WRITE_ASYNC_THROUGH;
+	s->guarded = own_has(ns, slot, OWN_SHADOWS) && kind != PERSIST_OP_ATTRS;
 	s->mount = mount_of(ns, slot)->id;
 	s->id = inode_id(ns, slot);
 	s->ino = o ? o->ino : s->id;
@@ -150,7 +151,7 @@ static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 	if (l->needs & NEEDS_PUT)
 		condition_claimed(ns, slot, l->op);
 	l->needs = 0;
-	l->renamed = false;
+	l->renamed = l->refused = false;
 	l->first = !may_be_stored(ns, slot);
 	own_of(ns, slot)->flags &= ~(uint32_t)OWN_NOT_STORED;
 	backlog_requeue(ns, slot);
@@ -304,6 +305,8 @@ static void op_free(struct namespace *ns, uint32_t ref)
 {
 	const struct persist_op *s = op_at(ns, ref);
 
+	if (s->leaves)
+		refusals_settle(ns, ref);
 	chain_remove(ns, &writing_of(ns)->unsettled, ref, LINKS);
 	node_of(ns, s->node)->covers -= persist_op_covers(s);
 	if (s->to_node)
@@ -377,6 +380,7 @@ static bool persist_op_view(const struct persist_op *s,
 		.target = { s->bytes + s->path_len + s->to_len, s->target_len },
 		.staged = staged_view(&s->staged),
 		.type = s->type,
+		.guarded = s->guarded,
 	};
 	return true;
 }

@@ -220,6 +220,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	const bool merges =
 		r->unchecked && is_dir(ns, slot) && may_be_stored(ns, to->dir);
 	const bool placed = may_be_stored(ns, slot);
+	const bool shadows = to->slot && own_has(ns, to->slot, OWN_SHADOWS);
 	struct new_condition condition;
 	struct storage_path was, is;
 	uint64_t made;
@@ -254,6 +255,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	made = persist_ops_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	note_renamed(ns, slot);
+	if (shadows)
+		own_of(ns, slot)->flags |= OWN_SHADOWS;
 	if (merges)
 		unchecked_merge(ns, slot,
 				placed ? path_bytes(&was)

@@ -344,6 +344,11 @@ static void unstored_reply(struct guarded *g, const void *reply)
 	struct unstored_reply r = *all;
 	size_t n = 0;
 
+	if (access_reaches_all(&g->caller)) {
+		rpc_reply(g->call, all);
+		return;
+	}
+	r.causes.n = 0; /* They may name any path of the storage. */
 	for (size_t i = 0; i < all->paths.n; i++) {
 		if (!unstored_may_see(g, all->paths.at[i]))
 			continue;

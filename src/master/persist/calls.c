@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
 #include "core/namespace/format.h"
+#include "master/persist/refusals.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 
@@ -240,6 +241,19 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 	op_ended(s, &end, clear_ms);
 }
 
+static void record_refusal(struct scheduled_op *s, const struct err *err,
+			   uint64_t clear_ms)
+{
+	const struct persist_op_end end = {
+		.result = PERSIST_OP_REFUSED,
+		.trouble = (uint32_t)-err->code,
+		.why = { err->msg, strlen(err->msg) },
+	};
+
+	_Static_assert(sizeof(err->msg) <= REFUSAL_WHY_MAX, "a cause must fit");
+	op_ended(s, &end, clear_ms);
+}
+
 static void on_executed(struct rpc_pending *pending, int code,
 			const void *reply)
 {
@@ -273,7 +287,11 @@ static void on_executed(struct rpc_pending *pending, int code,
 	while ((link = list_pop_front(&call->ops))) {
 		s = list_entry(link, struct scheduled_op, link);
 		s->call = NULL;
-		if (err.code) {
+		if (!code && r->trouble &&
+		    r->end.result == PERSIST_OP_REFUSED &&
+		    refusals_may_end(persister_tree(p), s->number)) {
+			record_refusal(s, &err, clear_ms);
+		} else if (err.code) {
 			note_failed_move(s, code ? NULL : &r->end, clear_ms);
 			op_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
 		} else {

@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "master/persist/refusals.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 
@@ -171,6 +172,7 @@ static void survey_entry(void *owner, const struct backlog_view *b,
 				      b->since_ms, v->ctime_ns / 1000000 };
 	size_t i;
 
+	s->refused |= b->refused_at != 0;
 	if (!v->staged.draft)
 		return;
 	for (i = 0; i < ARRAY_SIZE(times_ms); i++)
@@ -227,6 +229,8 @@ struct persist_numbers persister_numbers(const struct persister *p)
 		else if (keeps_failing(p, st))
 			n.stalls |= 1u << STALL_ERROR;
 	}
+	if (last->refused && all.entries)
+		n.stalls |= 1u << STALL_ERROR;
 	for (cause = 0; cause < STALLS; cause++)
 		n.stalls |= (unsigned)cluster_stall(p, cause) << cause;
 	return n;
@@ -344,6 +348,8 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 			p, list_entry(l, struct persist_storage, link));
 		n += out[n] != NULL;
 	}
+	if (n < max && (out[n] = persister_refusal_warning(p)))
+		n++;
 	if (n < max && (out[n] = persister_conflict_warning(p)))
 		n++;
 	return n;

@@ -18,6 +18,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
+#include "master/persist/refusals.h"
 #include "master/persist/state.h"
 
 enum {
@@ -242,6 +243,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
 	p->conflicts_logged = conflicts_count(persister_tree(p));
+	p->refusals_logged = refusals_count(persister_tree(p));
 	queues_add_new(p, true);
 	persister_wake(p);
 }
@@ -288,6 +290,7 @@ void persister_applied(struct persister *p, const struct journal_record *r)
 	if (r->type == JOURNAL_mount)
 		configure_storages(p);
 	persister_log_conflicts(p);
+	persister_log_refusals(p);
 	queues_add_new(p, false);
 	persister_wake(p);
 }

@@ -129,6 +129,7 @@ struct persister {
 			uint64_t oldest_ms;
 			uint64_t lost;       /* files that no live worker has */
 			size_t live_workers; /* when the walk began */
+			bool refused;        /* an entry is HELD_REFUSED */
 		} survey, partial;
 		/* For each cluster-wide cause of a stall: since when it has
 		 * applied, or 0. */
@@ -219,8 +220,9 @@ struct persist_wait {
 	struct number_list entries, ops;
 	/* Pairs of inos: a listed hard link, and the primary of its group. */
 	struct number_list links;
-	bool has_more;  /* There were too many entries to list them all. */
-	size_t claimed; /* how many of `entries` were offered to a round */
+	bool has_more;    /* There were too many entries to list them all. */
+	bool met_refusal; /* The storage has refused one of them. */
+	size_t claimed;   /* how many of `entries` were offered to a round */
 	struct timer limit;
 };
 

@@ -29,6 +29,7 @@
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
 #include "core/namespace/links.h"
+#include "master/persist/refusals.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 #include "wire/persist_errors.h"
@@ -328,6 +329,7 @@ void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 		s->end.mode = 0; /* any object with that name is not ours */
 	s->end.version = bytes_copy(end->version);
 	s->end.was = bytes_copy(end->was);
+	s->end.why = bytes_copy(end->why);
 	s->clear_ms = clear_ms;
 	op_schedule(s, 0);
 }
@@ -401,6 +403,7 @@ static void op_free(struct scheduled_op *s, order_fn freed)
 	s->storage->ops--;
 	free((void *)(uintptr_t)s->end.version.ptr);
 	free((void *)(uintptr_t)s->end.was.ptr);
+	free((void *)(uintptr_t)s->end.why.ptr);
 	free(s->copy);
 	free(s);
 }
@@ -496,6 +499,22 @@ static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 	return true;
 }
 
+/* Whether the operation must wait to learn if it is guarded, or must leave its
+ * batch because it is.  If so, schedules it again. */
+static bool awaits_guard(struct scheduled_op *s,
+			 const struct persist_op_view *v)
+{
+	if (refusals_delay(persister_tree(s->p), v)) {
+		op_schedule(s, PAUSE_MS);
+		return true;
+	}
+	if (!v->guarded || s->kind != PERSIST_OP_DELETE || s->checks_version)
+		return false;
+	s->checks_version = true;
+	op_schedule(s, 0);
+	return true;
+}
+
 /* Moves further deletes from their queue into the batch, and stores their paths
  * in `others`.  Returns their number. */
 static size_t collect_deletes(struct persister *p, struct persist_storage *st,
@@ -513,7 +532,7 @@ static size_t collect_deletes(struct persister *p, struct persist_storage *st,
 			op_forget(s);
 			continue;
 		}
-		if (is_held(s, &v))
+		if (awaits_guard(s, &v) || is_held(s, &v))
 			continue;
 		list_push_back(ops, link);
 		others[n++] = v.path;
@@ -586,8 +605,12 @@ static void op_start(struct scheduled_op *s)
 		op_forget(s);
 		return;
 	}
+	if (awaits_guard(s, &v))
+		return;
 	req = request_for(s, &v);
 	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);
+	if (v.guarded && !req.condition.kind)
+		req.condition.kind = REQUIRES_NO_LOSS;
 	req.again |= req.tag != v.number;
 	req.give_up = should_abandon(s, &v, req.condition.kind) ||
 		      (persist_op_needs_source(&v) &&

@@ -8,10 +8,12 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/subtree.h"
+#include "master/persist/refusals.h"
 #include "master/persist/state.h"
 
 #define PATHS_BYTES (256 << 10) /* limit for one reply */
@@ -24,7 +26,7 @@ struct unstored_search {
 	struct subtree walk;
 	uint64_t found, waiting;
 	size_t n, bytes;
-	schema_bytes paths[UNSTORED_MAX];
+	schema_bytes paths[UNSTORED_MAX], causes[UNSTORED_MAX];
 	uint32_t modes[UNSTORED_MAX], reasons[UNSTORED_MAX];
 };
 
@@ -33,28 +35,53 @@ static void search_free(struct unstored_search *s)
 	list_remove(&s->link);
 	loop_timer_stop(&s->timer);
 	subtree_end(&s->walk);
-	while (s->n)
-		free((void *)(uintptr_t)s->paths[--s->n].ptr);
+	for (size_t i = 0; i < s->n; i++) {
+		free((void *)(uintptr_t)s->paths[i].ptr);
+		free((void *)(uintptr_t)s->causes[i].ptr);
+	}
 	free(s);
+}
+
+/* Counts an entry.  Returns whether the reply has space for it. */
+static bool search_count(struct unstored_search *s)
+{
+	s->found++;
+	return s->n < UNSTORED_MAX && s->bytes < PATHS_BYTES;
+}
+
+static void search_list(struct unstored_search *s, const char *path,
+			uint32_t mode, enum unstored_reason reason,
+			const char *cause)
+{
+	s->paths[s->n] = (schema_bytes){ mem_str(path), strlen(path) };
+	s->causes[s->n] = (schema_bytes){ mem_str(cause), strlen(cause) };
+	s->modes[s->n] = mode;
+	s->reasons[s->n++] = reason;
+	s->bytes += strlen(path) + strlen(cause);
 }
 
 static void search_add(struct unstored_search *s, const struct inode_view *v,
 		       enum unstored_reason reason)
 {
+	const struct namespace *ns = persister_tree(s->p);
 	char path[PERSIST_PATH];
-	ssize_t len;
 
-	s->found++;
-	if (s->n == UNSTORED_MAX || s->bytes >= PATHS_BYTES)
-		return;
-	len = namespace_path(persister_tree(s->p), v->id, path, sizeof(path));
-	if (len <= 0)
-		return;
-	s->paths[s->n] =
-		(schema_bytes){ mem_copy(path, (size_t)len), (size_t)len };
-	s->modes[s->n] = v->mode;
-	s->reasons[s->n++] = reason;
-	s->bytes += (size_t)len;
+	if (search_count(s) &&
+	    namespace_path(ns, v->id, path, sizeof(path)) > 0)
+		search_list(s, path, v->mode, reason,
+			    reason == UNSTORED_REFUSED
+				    ? refusals_cause(ns, v->ino)
+				    : "");
+}
+
+static void search_add_leftovers(struct unstored_search *s, uint64_t top)
+{
+	struct refusal_walk w = { 0 };
+
+	while (refusal_walk_next(s->p, top, &w))
+		if (w.at->kind != PERSIST_OP_PUT && search_count(s))
+			search_list(s, w.path, 0, UNSTORED_STAYED,
+				    refusal_why(w.at));
 }
 
 static void search_add_conflict(void *search, const struct inode_view *v)
@@ -106,6 +133,7 @@ static void on_search_slice(struct timer *t)
 				   .reasons = { s->reasons, s->n },
 				   .more = s->found - s->n,
 				   .waiting = s->waiting,
+				   .causes = { s->causes, s->n },
 			   });
 	search_free(s);
 }
@@ -129,6 +157,7 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	list_init(&s->timer.link);
 	list_push_back(&p->searches, &s->link);
 	persister_each_conflict(p, &v, search_add_conflict, s);
+	search_add_leftovers(s, v.ino);
 	subtree_start(&s->walk, v.id);
 	on_search_slice(&s->timer);
 }

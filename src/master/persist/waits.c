@@ -36,12 +36,12 @@ enum {
 
 /* Whether the wait covers an entry in BACKLOG_HELD.  A file that awaits its
  * first commit would be uploaded empty, so it is covered only if the call names
- * it directly. */
+ * it directly.  A refused entry is tried once more. */
 static bool covers_held(const struct persist_wait *w,
 			const struct backlog_view *b,
 			const struct inode_view *v)
 {
-	return w->all && v->mount &&
+	return w->all && v->mount && b->refused_at <= w->since &&
 	       (b->hold_reason != HELD_UNCOMMITTED || v->ino == w->ino);
 }
 
@@ -86,6 +86,8 @@ static bool list_subtree(struct persist_wait *w, uint64_t dir)
 				subtree_skip(&walk);
 		} else if (is_pending(w, v.ino, &b, &v)) {
 			number_add(&w->entries, b.ino);
+		} else if (backlog_get(ns, v.ino, &b)) {
+			w->met_refusal |= b.refused_at && b.since <= w->since;
 		}
 	}
 	subtree_end(&walk);

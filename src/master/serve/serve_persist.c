@@ -49,10 +49,13 @@ static void on_waited(struct persist_wait *wait,
 {
 	struct persist_handler *op =
 		container_of(wait, struct persist_handler, wait);
+	struct err err;
 
 	if (reply && fail_by_conflict(op, wait->ino))
 		return;
-	if (reply)
+	if (reply && reply->done && persister_wait_refusal(wait, &err))
+		rpc_fail_err(op->call, err.code, &err);
+	else if (reply)
 		rpc_reply(op->call, reply);
 	else
 		rpc_fail(op->call, ERR_NOT_LEADER, "%s",

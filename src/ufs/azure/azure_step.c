@@ -26,9 +26,13 @@ static bool on_data(struct http_call *c, const void *data, size_t len)
 static void on_done(struct http_call *c, int rv)
 {
 	struct azure_op *op = azure_op_of(http_op_of(c));
+	const char *reason = op->reason;
 
+	if (strcmp(reason, "CannotVerifyCopySource") == 0 && c->refusal.len &&
+	    strstr(c->refusal.at, "archived blob"))
+		reason = "BlobArchived";
 	if (rv && rv != -ECANCELED && c->req.answer.status >= 400)
-		rv = azure_write_error(op->azure->config.auth, op->reason, rv,
+		rv = azure_write_error(op->azure->config.auth, reason, rv,
 				       &c->err);
 	http_step_end(op->step, rv, &c->err);
 }

@@ -82,9 +82,23 @@ static bool on_data(struct http_call *c, const void *data, size_t len)
 	return http_step_take(&gcs_step_of_call(c)->http, c, data, len);
 }
 
+/* Whether a retention policy or a hold protects the object. */
+static bool is_protected(const struct http_call *c)
+{
+	const char *body = c->refusal.len ? c->refusal.at : "";
+
+	return strstr(body, "\"retentionPolicyNotMet\"") ||
+	       strstr(body, "\"objectUnderActiveHold\"") ||
+	       strstr(body, " hold and cannot be deleted");
+}
+
 static void on_done(struct http_call *c, int rv)
 {
-	if (rv == -EACCES && c->req.answer.status == 403)
+	if (rv == -EACCES && is_protected(c))
+		rv = err_set(&c->err, ERR_REFUSED,
+			     "a retention policy or a hold protects the "
+			     "object: wait until it ends, or release the hold");
+	else if (rv == -EACCES && c->req.answer.status == 403)
 		err_set(&c->err, rv,
 			"%s; writing needs roles/storage.objectUser, and the "
 			"access scope devstorage.read_write",

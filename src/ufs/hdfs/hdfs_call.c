@@ -488,7 +488,8 @@ static void call_on_error(struct http_call *http)
 		return;
 	c->error = hdfs_error_parse(
 		status, http->refusal.len ? http->refusal.at : "", &http->err);
-	if (c->request.step && hdfs_error_of_write(&http->err)) {
+	if (c->request.step && http->refusal.len &&
+	    hdfs_error_of_write(http->refusal.at, &http->err)) {
 		c->error = HDFS_PERMANENT;
 		http_call_end(http, http->err.code);
 	} else if (call_adapts(c)) {

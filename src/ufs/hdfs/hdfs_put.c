@@ -7,6 +7,9 @@
  * time, fetches the version, and renames the file (hdfs_rename.c), which
  * changes neither its inode nor its time.  If any stage fails, the temporary
  * file is deleted.
+ *
+ * HDFS cannot append to an erasure-coded file.  If the first part turns out to
+ * be one, it is sent again as a replicated file.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -141,12 +144,20 @@ static void on_part_seen(struct http_step *s, int code)
 {
 	const uint64_t size = hdfs_step_of(s)->stat.stat.size;
 	const uint64_t end = s->part->bytes.offset + s->part->bytes.len;
+	struct hdfs_write *x = hdfs_write_of(s);
 
 	if (!code && size != end)
 		code = err_set(&s->write->w->err, -EIO,
 			       "the file has %" PRIu64 " bytes, but %" PRIu64
 			       " were sent",
 			       size, end);
+	if (!code && !s->part->index &&
+	    hdfs_step_of(s)->stat.stat.erasure_coded &&
+	    end != x->http.parts.size && !x->replicates) {
+		x->replicates = true;
+		send_part(s->part);
+		return;
+	}
 	end_part(s, code);
 }
 
@@ -174,6 +185,9 @@ static void send_part(struct ufs_part *part)
 
 	if (!part->index) {
 		text_add(&s->query, "&overwrite=true");
+		if (x->replicates)
+			text_add(&s->query, "&createflag=create,overwrite,"
+					    "should_replicate");
 		hdfs_step_add_permission(s);
 	}
 	s->part = part;

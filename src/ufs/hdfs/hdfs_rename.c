@@ -21,6 +21,7 @@
 #include "ufs/hdfs/hdfs_step.h"
 #include "ufs/hdfs/hdfs_write.h"
 #include "ufs/ufs_driver.h"
+#include "ufs/ufs_temporary.h"
 
 static void rename_succeeded(struct hdfs_write *x)
 {
@@ -138,12 +139,36 @@ static void check_and_rename(struct hdfs_write *x)
 		hdfs_step_send(x, HDFS_STATUS, x->to, on_target_checked);
 }
 
-static void on_parent_made(struct http_step *s, int code)
+static void on_parent_seen(struct http_step *s, int code)
 {
+	if (!code && hdfs_step_of(s)->stat.stat.erasure_coded)
+		code = err_set(
+			&s->write->w->err, -EXDEV,
+			"only a copy gets the erasure coding of its directory");
 	if (code)
-		hdfs_write_finish(hdfs_write_of(s), code);
+		hdfs_write_finish(hdfs_write_of(s),
+				  code == -ENOENT ? -EIO : code);
 	else
 		check_and_rename(hdfs_write_of(s));
+}
+
+/* A spilled file may be replicated only because it had to be appended to. */
+static bool may_need_coding(const struct hdfs_write *x)
+{
+	return ufs_is_spill(x->from) && !ufs_is_spill(x->to) &&
+	       !x->source_stat.erasure_coded;
+}
+
+static void on_parent_made(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+
+	if (code)
+		hdfs_write_finish(x, code);
+	else if (may_need_coding(x))
+		hdfs_step_send(x, HDFS_STATUS, x->own_path, on_parent_seen);
+	else
+		check_and_rename(x);
 }
 
 void hdfs_rename_on_source_stat(struct http_step *s, int code)
@@ -158,14 +183,12 @@ void hdfs_rename_on_source_stat(struct http_step *s, int code)
 			       "HDFS has stored %" PRIu64
 			       " of the file's %" PRIu64 " bytes",
 			       x->source_stat.size, x->http.w->stat.size);
-	if (code) {
-		hdfs_write_finish(x, code);
-	} else if (!slash || strncmp(x->from, x->to, parent + 1) == 0) {
-		check_and_rename(x);
-	} else {
+	if (!x->is_put)
 		x->own_path = mem_strn(x->to, parent);
+	if (code || !slash || strncmp(x->from, x->to, parent + 1) == 0)
+		on_parent_made(s, code);
+	else
 		hdfs_step_send(x, HDFS_MKDIRS, x->own_path, on_parent_made);
-	}
 }
 
 void hdfs_rename(struct ufs *u, struct ufs_write *w, ufs_written_fn done)

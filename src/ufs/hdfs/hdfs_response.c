@@ -69,6 +69,9 @@ bool hdfs_status_parse(const json_t *status, struct ufs_stat *st)
 			"%" PRIi64 ":%" PRIi64 ":%" PRIi64,
 			inode > 0 ? inode : 0, mtime_ms, length);
 	}
+	st->erasure_coded = json_is_true(json_object_get(status, "ecBit"));
+	st->hidden_mode =
+		strtoul(text_in(status, "permission"), NULL, 8) & 01777;
 	if (mtime_ms > 0 && mtime_ms < INT64_MAX / 1000000)
 		st->mtime_ns = (uint64_t)mtime_ms * 1000000;
 	if (strcmp(type, "SYMLINK") != 0)
@@ -256,7 +259,7 @@ enum hdfs_error hdfs_error_parse(int status, const char *body, struct err *err)
 	return error;
 }
 
-bool hdfs_error_of_write(struct err *err)
+bool hdfs_error_of_write(const char *body, struct err *err)
 {
 	static const struct {
 		const char *exception, *words;
@@ -277,8 +280,10 @@ bool hdfs_error_of_write(struct err *err)
 		{ "MaxDirectoryItemsExceededException", "", -ENOSPC },
 		{ "PathComponentTooLongException", "", -ENAMETOOLONG },
 		{ "InvalidPathException", "", -EILSEQ },
-		{ "HadoopIllegalArgumentException", "reserved name", -EINVAL },
-		{ "SnapshotAccessControlException", "", -EROFS },
+		{ "HadoopIllegalArgumentException", "reserved name", -EILSEQ },
+		{ "SnapshotAccessControlException", "", ERR_REFUSED },
+		{ "SnapshotException", "already has snapshots", ERR_REFUSED },
+		{ "IOException", "Pathname too long", -ENAMETOOLONG },
 		{ "IOException", "encryption zone", -EXDEV },
 	};
 	size_t i;
@@ -286,7 +291,7 @@ bool hdfs_error_of_write(struct err *err)
 	for (i = 0; i < ARRAY_SIZE(refusals); i++) {
 		if (strncmp(err->msg, refusals[i].exception,
 			    strlen(refusals[i].exception)) == 0 &&
-		    strstr(err->msg, refusals[i].words)) {
+		    strstr(body, refusals[i].words)) {
 			err->code = refusals[i].code;
 			return true;
 		}

@@ -49,4 +49,4 @@ enum hdfs_error {
 enum hdfs_error hdfs_error_parse(int status, const char *body, struct err *err);
 /* Checks whether the message set above reports a permanent error that only
  * writes can get.  If so, updates err->code and returns true. */
-bool hdfs_error_of_write(struct err *err);
+bool hdfs_error_of_write(const char *body, struct err *err);

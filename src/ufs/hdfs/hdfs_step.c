@@ -148,9 +148,9 @@ void hdfs_step_add_permission(struct http_step *s)
 	const struct ufs_stat *st = &s->write->w->stat;
 	const uint32_t ours = S_ISDIR(st->mode) ? S_IRWXU : S_IRUSR | S_IWUSR;
 
-	if (st->uid != UINT32_MAX)
+	if (hdfs_has_permissions(st))
 		text_addf(&s->query, "&permission=%" PRIo32,
-			  (st->mode & 01777) | ours);
+			  (st->mode & 01777) | st->hidden_mode | ours);
 }
 
 void hdfs_step_set_time(struct hdfs_write *x, const char *path,

@@ -27,6 +27,7 @@ struct hdfs_write {
 	struct ufs_stat conflicting; /* the target that fails the condition */
 	char *checksum;              /* of the temporary file */
 	struct ufs_part *part; /* with UFS_SIZE_OPEN: the part in flight */
+	bool replicates; /* overrides the erasure coding of the directory */
 };
 
 struct hdfs_step {
@@ -44,6 +45,11 @@ static inline struct hdfs_write *hdfs_write_of(const struct http_step *s)
 static inline struct hdfs_step *hdfs_step_of(struct http_step *s)
 {
 	return container_of(s, struct hdfs_step, http);
+}
+
+static inline bool hdfs_has_permissions(const struct ufs_stat *st)
+{
+	return st->uid != UINT32_MAX || st->hidden_mode;
 }
 
 /* Starts a write operation.  http_write_end() frees it. */

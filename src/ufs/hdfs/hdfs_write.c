@@ -60,7 +60,7 @@ static void apply_attrs(struct hdfs_write *x)
 {
 	struct http_step *s;
 
-	if (x->http.w->stat.uid == UINT32_MAX) {
+	if (!hdfs_has_permissions(&x->http.w->stat)) {
 		hdfs_step_set_time(x, x->http.w->path, on_time_set);
 		return;
 	}
@@ -103,7 +103,7 @@ static void hdfs_set_attrs(struct ufs *u, struct ufs_write *w,
 
 static void on_directory_created(struct http_step *s, int code)
 {
-	if (code || s->write->w->stat.uid == UINT32_MAX)
+	if (code || !hdfs_has_permissions(&s->write->w->stat))
 		http_write_end(s->write, code);
 	else
 		apply_attrs(hdfs_write_of(s));

@@ -27,6 +27,28 @@ static int failed(struct ufs_write *w, const char *call)
 		       call);
 }
 
+static bool is_immutable(const struct local_place *at)
+{
+	struct statx st;
+
+	return statx(at->dir, at->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
+	       (st.stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND));
+}
+
+/* Like failed(), for a call that removes or replaces the names `a` and `b`. */
+static int failed_at(struct ufs_write *w, const char *call,
+		     const struct local_place *a, const struct local_place *b)
+{
+	const int rv = failed(w, call);
+
+	if (rv == -EPERM && (is_immutable(a) || is_immutable(b)))
+		return err_set(&w->err, ERR_REFUSED,
+			       "%s: the file is immutable or append-only: "
+			       "change that with chattr",
+			       call);
+	return rv;
+}
+
 /* Call this right before each system call that makes a change visible. */
 static int check_may_publish(struct ufs_write *w)
 {
@@ -256,7 +278,7 @@ static int rename_checked(struct ufs_write *w, int fd,
 		rv = renameat(from->dir, from->name, to->dir, to->name);
 	else if ((rv = rename_exclusive(from, to)) < 0 && errno == EEXIST)
 		return ufs_write_check(w, &any);
-	return rv < 0 ? failed(w, "rename") : 0;
+	return rv < 0 ? failed_at(w, "rename", from, to) : 0;
 }
 
 /* Renames the file open as `fd`, and makes the rename durable. */
@@ -620,7 +642,7 @@ static int remove_name(struct ufs_write *w, const struct local_place *at)
 	if (errno == ENOENT || errno == ENOTEMPTY || errno == EEXIST ||
 	    errno == EISDIR || errno == ENOTDIR || errno == ENAMETOOLONG)
 		return 0;
-	return failed(w, "remove");
+	return failed_at(w, "remove", at, at);
 }
 
 /* Consecutive paths in the same directory share one sync. */

@@ -93,6 +93,24 @@ static int set_encryption(struct s3_config *c, const struct ufs_options *o,
 	return 0;
 }
 
+static int set_spill_part_size(struct s3_config *c, const struct ufs_options *o,
+			       struct err *err)
+{
+	/* Two such parts fit into the memory of an upload. */
+	unsigned mib = c->dialect->equal_parts ? 32 : 0;
+
+	if (ufs_option_number(ufs_option_find(o, "s3.spill-part-size"),
+			      MAX_COPY_MIB, "M", &mib, err))
+		return -EINVAL;
+	if (mib && mib < MIN_PART_MIB)
+		return err_set(err, -EINVAL,
+			       "s3.spill-part-size=%u: must be at least 5M, "
+			       "the minimum part size",
+			       mib);
+	c->spill_part_size = (uint64_t)mib << 20;
+	return 0;
+}
+
 static int set_writing(struct s3_config *c, const struct ufs_options *o,
 		       struct err *err)
 {
@@ -108,6 +126,7 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 			       "s3.metadata=%s: expected none, s3fs or rclone",
 			       whose);
 	if (read_bool(o, "s3.directory-markers", &c->directory_markers, err) ||
+	    set_spill_part_size(c, o, err) ||
 	    ufs_option_number(ufs_option_find(o, "s3.copy-cutoff"),
 			      MAX_COPY_MIB, "M", &mib, err))
 		return -EINVAL;

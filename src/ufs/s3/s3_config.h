@@ -50,6 +50,8 @@ struct s3_config {
 		*encryption;  /* "AES256", "aws:kms"; NULL: the bucket's own */
 	char *kms_key;        /* or NULL */
 	uint64_t copy_cutoff; /* Longer objects are copied in parts. */
+	/* Bytes in each part of an upload of unknown size; 0: parts grow. */
+	uint64_t spill_part_size;
 };
 
 /* `root` is "BUCKET/PREFIX", as behind `scheme`://, which stays the caller's.

@@ -52,6 +52,7 @@ static const struct s3_dialect dialects[] = {
 			"s3.endpoint=https://ACCOUNT.r2.cloudflarestorage.com",
 		.decompresses = true,
 		.no_part_conditions = true,
+		.equal_parts = true,
 	},
 	{
 		.name = "gcs",

@@ -31,6 +31,7 @@ const char *const s3_option_names[] = {
 	"s3.encryption",
 	"s3.kms-key",
 	"s3.copy-cutoff",
+	"s3.spill-part-size",
 	HTTP_OPTION_NAMES("s3"),
 	S3_OPTION_LIST_V1,
 	S3_OPTION_APP_ID,

@@ -27,6 +27,13 @@ static const struct {
 	{ "KeyTooLongError", -ENAMETOOLONG },
 	{ "InvalidObjectName", -EILSEQ },
 	{ "XMinioInvalidObjectName", -EILSEQ },
+	{ "KeyTooLong", -ENAMETOOLONG },
+	{ "InvalidObjectState", ERR_REFUSED },
+	{ "ObjectNotInActiveTierError", ERR_REFUSED },
+	{ "ObjectLockedByBucketPolicy", ERR_REFUSED }, /* R2 */
+	{ "FileImmutable", ERR_REFUSED },              /* Aliyun */
+	{ "RetentionPolicyNotMet", ERR_REFUSED },      /* Google */
+	{ "ObjectUnderActiveHold", ERR_REFUSED },
 	{ "NoSuchUpload", -EIO },
 	{ "PreconditionFailed", ERR_CHANGED }, /* may also arrive in a 200 */
 };
@@ -115,6 +122,17 @@ static bool on_data(struct s3_call *call, const void *data, size_t len)
 			      &call->http, data, len);
 }
 
+/* Amazon, Ceph and MinIO report Object Lock with a general code. */
+static bool is_locked(struct s3_step *s)
+{
+	const char *message = s->call.http.err.msg;
+
+	if (s3_step_refused(&s->http, "AccessDenied"))
+		return strcasestr(message, "by object lock");
+	return s3_step_refused(&s->http, "InvalidRequest") &&
+	       strstr(message, "WORM protected");
+}
+
 static void on_done(struct s3_call *call, int rv)
 {
 	struct s3_step *s = container_of(call, struct s3_step, call);
@@ -123,7 +141,12 @@ static void on_done(struct s3_call *call, int rv)
 
 	for (i = 0; rv && rv != -ECANCELED && i < ARRAY_SIZE(write_errors); i++)
 		if (strcmp(call->refused, write_errors[i].code) == 0)
-			rv = write_errors[i].rv;
+			rv = err->code = write_errors[i].rv;
+	if (rv && rv != -ECANCELED && is_locked(s))
+		rv = err_set(err, ERR_REFUSED,
+			     "%s: Object Lock protects the object: wait until "
+			     "its retention ends, or remove its legal hold",
+			     call->refused);
 	if (rv == -EACCES && s3_step_refused(&s->http, "AccessDenied"))
 		err_set(err, rv,
 			"%s, and write to it: s3:PutObject, s3:DeleteObject, "

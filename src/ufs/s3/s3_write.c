@@ -282,7 +282,8 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 	struct s3_write *x = s3_write_of(http_write_of(parts));
 
 	/* The size may have been unknown at the start. */
-	x->n_etags = (size_t)ufs_parts_count(parts);
+	if (!code)
+		x->n_etags = (size_t)ufs_parts_count(parts);
 	if (code || !x->source.len || s3_config_is_amazon(&x->s3->config))
 		complete_upload(x, code);
 	else
@@ -311,11 +312,28 @@ static void on_part_sent(struct http_step *s, int code)
 	http_step_end_part(s, code == -ENOENT ? -EIO : code_of(x, code));
 }
 
+static void on_excess_part(struct task *t)
+{
+	struct ufs_part *part = container_of(t, struct ufs_part, task);
+
+	if (!ufs_parts_failed(part->parts))
+		err_set(&part->parts->w->err, -EFBIG,
+			"the file needs more than %d parts: raise "
+			"s3.spill-part-size",
+			MAX_PARTS);
+	http_write_end_part(part, -EFBIG);
+}
+
 static void send_part(struct ufs_part *part)
 {
 	struct s3_write *x = s3_write_of(http_write_of(part->parts));
-	struct s3_step *s = http_step_for(part, "PUT", x->target);
+	struct s3_step *s;
 
+	if (part->index >= MAX_PARTS) {
+		loop_post(part->parts->loop, &part->task, on_excess_part);
+		return;
+	}
+	s = http_step_for(part, "PUT", x->target);
 	text_addf(&s->http.query, "partNumber=%" PRIu64 "&uploadId=%s",
 		  part->index + 1, x->upload_id);
 	if (x->source.len) {
@@ -346,7 +364,9 @@ static void on_begun(struct http_step *s, int code)
 		return;
 	}
 	x->upload_id = encoded.at;
-	x->n_etags = (size_t)ufs_parts_count(&x->http.parts);
+	x->n_etags = x->http.parts.size == UFS_SIZE_OPEN
+			     ? MAX_PARTS
+			     : (size_t)ufs_parts_count(&x->http.parts);
 	x->etags = mem_array(x->n_etags, sizeof(*x->etags));
 	ufs_parts_start(&x->http.parts);
 }
@@ -358,7 +378,9 @@ static void begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 
 	parts->size = size;
 	parts->part_size = ufs_part_size(size, usual, MAX_PARTS);
-	parts->grows = true;
+	parts->grows = !x->s3->config.spill_part_size;
+	if (size == UFS_SIZE_OPEN && !parts->grows)
+		parts->part_size = x->s3->config.spill_part_size;
 	parts->copy = x->source.len > 0;
 	parts->send = send_part;
 	parts->ended = on_parts_ended;

@@ -9,6 +9,7 @@
  * conflict, because that preserves both versions.
  */
 
+#include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -18,7 +19,7 @@
 
 bool execution_condition_is_valid(const struct persist_op_condition *c)
 {
-	return c->kind <= REQUIRES_VERSION &&
+	return c->kind <= REQUIRES_NO_LOSS &&
 	       c->version.len <= sizeof(((struct ufs_version *)0)->bytes);
 }
 
@@ -26,15 +27,26 @@ void execution_set_condition(struct execution *exec)
 {
 	const struct persist_op_condition *wanted = &exec->req->condition;
 
-	exec->condition.kind = wanted->kind == REQUIRES_ABSENT ? UFS_IF_ABSENT
-			       : wanted->kind == REQUIRES_VERSION
-				       ? UFS_IF_VERSION
-				       : UFS_ALWAYS;
+	exec->guarded = wanted->kind == REQUIRES_NO_LOSS;
+	exec->condition.kind =
+		exec->guarded || wanted->kind == REQUIRES_ABSENT ? UFS_IF_ABSENT
+		: wanted->kind == REQUIRES_VERSION ? UFS_IF_VERSION
+						   : UFS_ALWAYS;
 	exec->condition.version.len = (uint8_t)wanted->version.len;
 	if (wanted->version.len)
 		memcpy(exec->condition.version.bytes, wanted->version.ptr,
 		       wanted->version.len);
 	exec->condition_unsure = wanted->unsure;
+}
+
+int execution_refuse_loss(struct execution *exec, const char *path,
+			  struct err *err)
+{
+	exec->result = PERSIST_OP_REFUSED;
+	return err_set(err, -EEXIST,
+		       "%s is kept, because the storage has refused an earlier "
+		       "change there: check it, and repeat this change",
+		       path);
 }
 
 const char *execution_target(const struct execution *exec)

@@ -23,7 +23,10 @@ struct execution {
 	char *path, *to;
 	struct ufs *ufs;
 	struct ufs_condition condition;
-	bool condition_unsure; /* as in struct persist_op_condition */
+	bool condition_unsure;     /* as in struct persist_op_condition */
+	bool guarded;              /* by REQUIRES_NO_LOSS */
+	bool streams;              /* The move needs execute_rename_copy(). */
+	struct ufs_stat moved_dir; /* as the storage has it */
 	/* Expiry of the fencing lease, or 0 after cancellation.  The storage's
 	 * threads read it too. */
 	_Atomic uint64_t lease_until_us;
@@ -84,6 +87,13 @@ void storage_call_query(struct storage_call *op,
  * `source`, that is, for a hard link. */
 void execute_hard_link(struct storage_call *parent, storage_call_fn done);
 
+/* Copies the source of a file rename that has failed with -EXDEV to its target,
+ * and sets the results of the rename.  The source remains. */
+void execute_rename_copy(struct storage_call *parent, storage_call_fn done);
+
+/* Refuses a guarded operation because `path` exists.  Returns the code. */
+int execution_refuse_loss(struct execution *exec, const char *path,
+			  struct err *err);
 bool execution_condition_is_valid(const struct persist_op_condition *c);
 /* Sets exec->condition from the request. */
 void execution_set_condition(struct execution *exec);

@@ -23,6 +23,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist_ops.h"
+#include "ufs/ufs_temporary.h"
 #include "worker/persist/execution.h"
 #include "worker/write/drafts.h"
 
@@ -100,6 +101,9 @@ void storage_call_write(struct storage_call *op, ufs_write_fn fn,
 
 static void on_queried(struct ufs_req *query, ssize_t result)
 {
+	if (query->buf && result >= 0 && (size_t)result != query->len)
+		result = err_set(&query->err, ERR_CHANGED, "%s: %s",
+				 query->path, err_text(ERR_CHANGED));
 	op_end(container_of(query, struct storage_call, query),
 	       result < 0 ? (int)result : 0, &query->err);
 }
@@ -132,6 +136,14 @@ void storage_call_query(struct storage_call *op,
 
 /* ---- ending an operation ---- */
 
+/* The leader retries the paths of a failed batch separately. */
+static bool execution_is_refused(const struct execution *exec, int code)
+{
+	return exec->state == EXECUTION_RUNNING && !exec->req->others.n &&
+	       (ufs_error_is_final(code) ||
+		(code == -EINVAL && ufs_is_temporary(exec->path)));
+}
+
 static void reply_end(struct execution *exec, int code, const struct err *err)
 {
 	struct carry_out_reply reply = {
@@ -153,6 +165,8 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 
 	if (code == -ECANCELED && exec->cancelled.code)
 		err = &exec->cancelled;
+	if (execution_is_refused(exec, code))
+		reply.end.result = PERSIST_OP_REFUSED;
 	if (code) {
 		err_set(&message, code, "worker %u: %s",
 			exec->executor->env->id,

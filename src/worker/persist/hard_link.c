@@ -24,10 +24,13 @@ struct link_put {
 	struct storage_call *parent;
 	storage_call_fn done;
 	char *source_path;
+	struct err refusal; /* why the storage will never make the copy */
+	bool source_failed;
 };
 
 struct link_source_read {
 	struct draft_base base;
+	struct link_put *put;
 	struct ufs_pull *pull;
 	struct task task;
 	int code;
@@ -55,6 +58,7 @@ static void on_source_read(struct draft_base *base, int code,
 		container_of(base, struct link_source_read, base);
 
 	r->code = code;
+	r->put->source_failed |= code != 0;
 	loop_post(base->drafts->loop, &r->task, source_read_end);
 }
 
@@ -65,6 +69,7 @@ static void source_pull(struct ufs_write *write, struct ufs_pull *pull)
 	struct link_source_read *r = mem_alloc(sizeof(*r));
 
 	r->pull = pull;
+	r->put = container_of(write, struct link_put, op.write);
 	r->base = (struct draft_base){
 		.drafts = exec->executor->drafts,
 		.staged = exec->req->source.staged,
@@ -91,6 +96,10 @@ static void link_put_end(struct storage_call *op, int code)
 	parent->write = op->write;
 	parent->write.path = path;
 	parent->err = &parent->write.err;
+	if (p->refusal.code && p->source_failed && code && code != -ECANCELED) {
+		parent->write.err = p->refusal;
+		code = ERR_REFUSED;
+	}
 	if (code == -ESTALE)
 		err_set(&parent->write.err, code,
 			"%s is a hard link to a file that another writer has "
@@ -117,6 +126,8 @@ static void on_link_copied(struct storage_call *op, int code)
 	const bool source_is_gone =
 		code == ERR_CHANGED || mount_path_is_missing(code);
 
+	if (code == ERR_REFUSED)
+		container_of(op, struct link_put, op)->refusal = *op->err;
 	if (!code || code == ERR_CONFLICT || code == -ECANCELED ||
 	    op->write.unsure ||
 	    (!source_is_gone &&

@@ -76,7 +76,12 @@ static void operation_end(struct storage_call *op, int code)
 {
 	struct operation_state *s = state_of(op);
 
-	if (code == ERR_CONFLICT && op->exec->condition.kind != UFS_ALWAYS) {
+	if (code == ERR_CONFLICT && op->exec->guarded) {
+		code = execution_refuse_loss(
+			op->exec, execution_target(op->exec), &op->write.err);
+		op->err = &op->write.err;
+	} else if (code == ERR_CONFLICT &&
+		   op->exec->condition.kind != UFS_ALWAYS) {
 		stat_target(op, on_conflicting);
 		return;
 	}
@@ -188,6 +193,13 @@ static void on_delete_target(struct storage_call *op, int code)
 	}
 }
 
+static void on_guarded_delete(struct storage_call *op, int code)
+{
+	operation_end(op, !code                         ? ERR_CONFLICT
+			  : mount_path_is_missing(code) ? 0
+							: code);
+}
+
 /* ---- creating and uploading ---- */
 
 struct draft_pull {
@@ -245,7 +257,7 @@ static void on_made(struct storage_call *op, int code)
 		return;
 	}
 	op->exec->result = PERSIST_OP_NOT_STORABLE;
-	if (S_ISDIR(op->exec->req->mode))
+	if (S_ISDIR(op->exec->req->mode) || op->exec->guarded)
 		operation_end(op, 0);
 	else
 		remove_paths(op, S_IFREG);
@@ -271,7 +283,7 @@ static void put_entry(struct storage_call *op)
 static void on_attrs_set(struct storage_call *op, int code)
 {
 	if (mount_path_is_missing(code) || code == -EOPNOTSUPP ||
-	    code == -EPERM)
+	    code == -EPERM || ufs_error_is_final(code))
 		operation_end(op, 0);
 	else
 		on_put(op, code);
@@ -313,12 +325,21 @@ static void on_copied(struct storage_call *op, int code)
 	remove_paths(op, S_IFREG);
 }
 
+static void on_streamed(struct storage_call *op, int code)
+{
+	state_of(op)->source.version = op->write.was;
+	on_copied(op, code);
+}
+
 /* If other writers have put files into the target directory, merges into it. */
 static void on_renamed(struct storage_call *op, int code)
 {
+	op->exec->streams = code == -EXDEV;
 	if (S_ISDIR(op->exec->req->mode) &&
-	    (code == -ENOTEMPTY || code == -EEXIST))
+	    (code == -ENOTEMPTY || code == -EEXIST || code == -EXDEV))
 		continue_file_by_file(op);
+	else if (code == -EXDEV)
+		execute_rename_copy(op, on_streamed);
 	else
 		on_put(op, code);
 }
@@ -333,7 +354,7 @@ static void copy_source(struct storage_call *op)
 static void on_spill_renamed(struct storage_call *op, int code)
 {
 	op->write.was = state_of(op)->source.version;
-	on_put(op, code);
+	on_renamed(op, code);
 }
 
 static void on_spill_stamped(struct storage_call *op, int code)
@@ -462,6 +483,9 @@ static void on_source(struct storage_call *op, int code)
 		return;
 	}
 	operation_prepare(op);
+	op->exec->moved_dir = *found;
+	if (is_dir) /* A rename never replaces a directory that has files. */
+		op->write.condition.kind = UFS_ALWAYS;
 	if (write_ops(op)->rename) {
 		storage_call_write(op, write_ops(op)->rename, on_renamed);
 	} else if (is_dir) {
@@ -562,14 +586,19 @@ static void operation_begin(struct storage_call *op)
 					   : on_source);
 		break;
 	case PERSIST_OP_DELETE:
-		if (op->exec->condition.kind == UFS_IF_VERSION)
+		if (op->exec->guarded)
+			stat_target(op, on_guarded_delete);
+		else if (op->exec->condition.kind == UFS_IF_VERSION)
 			stat_target(op, on_delete_target);
 		else
 			remove_paths(op,
 				     S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
 		break;
 	case PERSIST_OP_DELETE_TREE:
-		continue_file_by_file(op);
+		if (op->exec->guarded)
+			stat_target(op, on_guarded_delete);
+		else
+			continue_file_by_file(op);
 		break;
 	case PERSIST_OP_SET_ASIDE:
 		execute_set_aside(op->exec);

@@ -12,6 +12,9 @@
  * copied, and a listing may miss files while others are being deleted.  Finally
  * the directories are deleted, deepest first.  A move recreates the empty ones
  * at the target.
+ *
+ * A file that the storage refuses to copy or delete stays where it is.  The
+ * others are processed, and then the operation is refused.
  */
 
 #include <errno.h>
@@ -21,6 +24,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/map.h"
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
@@ -30,6 +34,7 @@
 enum {
 	LISTS = 8,   /* list requests in flight */
 	COPIES = 32, /* copy requests in flight */
+	STREAMS = 4, /* the same, if the data passes through this worker */
 	PAGE = 1000, /* paths per request, and per journal record */
 	PAGE_BYTES = 256 << 10,
 	PASSES = 4, /* Then the operation fails, and is retried. */
@@ -46,6 +51,7 @@ struct found_entry {
 	char *token; /* continues the listing of a directory, or NULL */
 	bool has_entries;
 	bool copied;
+	bool renamed; /* so the original is gone */
 	struct ufs_version was, version;
 };
 
@@ -54,6 +60,7 @@ enum tree_phase {
 	TREE_COPIES,
 	TREE_REPORTS,
 	TREE_REMOVES,
+	TREE_REMOVES_SINGLY, /* after the storage has refused a batch */
 	TREE_MAKES_DIRS,
 	TREE_REMOVES_DIRS,
 };
@@ -76,6 +83,9 @@ struct tree_operation {
 	unsigned requests; /* in flight */
 	struct cluster_call report;
 	struct err err; /* the first failure */
+	/* The first refusal.  For ERR_CONFLICT, the message is a path. */
+	struct err refusal;
+	struct map refused; /* a set of hashes of paths */
 };
 
 struct tree_request {
@@ -142,12 +152,37 @@ static void tree_fail(struct tree_operation *t, int code, const struct err *err)
 			err->code ? err->msg : err_text(code));
 }
 
+static uint64_t path_hash(const char *path)
+{
+	return XXH3_64bits(path, strlen(path));
+}
+
+static void tree_refuse(struct tree_operation *t, const struct found_entry *e,
+			int code, const struct err *err)
+{
+	map_put(&t->refused, path_hash(e->from), t);
+	if (t->refusal.code)
+		return;
+	if (code == ERR_CONFLICT)
+		err_set(&t->refusal, code, "%s", e->to);
+	else
+		err_set(&t->refusal, code, "%s stays: %s", e->from, err->msg);
+}
+
 static void request_end(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct tree_operation *t = r->tree;
 
-	tree_fail(t, code, op->err);
+	if (t->phase != TREE_LISTS && r->entry &&
+	    (ufs_error_is_final(code) || code == ERR_CONFLICT)) {
+		tree_refuse(t, r->entry, code, op->err);
+	} else if (t->phase == TREE_REMOVES && ufs_error_is_final(code)) {
+		t->phase = TREE_REMOVES_SINGLY;
+		t->begun = 0;
+	} else {
+		tree_fail(t, code, op->err);
+	}
 	ufs_req_close(&op->query);
 	free(r);
 	t->requests--;
@@ -169,6 +204,10 @@ static void take_entry(struct tree_operation *t, struct found_entry *dir,
 	e->to = mem_printf("%s/%s", dir->to, found->name);
 	if (S_ISDIR(e->stat.mode)) {
 		list_push_back(&t->unlisted, &e->link);
+		return;
+	}
+	if (map_get(&t->refused, path_hash(e->from))) {
+		entry_free(e);
 		return;
 	}
 	list_push_back(&t->files, &e->link);
@@ -243,6 +282,8 @@ static void begin_pass(struct tree_operation *t)
 					.uid = exec->req->uid,
 					.gid = exec->req->gid,
 					.mtime_ns = exec->req->mtime_ns };
+	if (exec->streams)
+		root->stat = exec->moved_dir;
 	list_push_back(&t->unlisted, &root->link);
 	t->passes++;
 	t->found_files = false;
@@ -274,6 +315,8 @@ static void prepare_copy(struct tree_request *r)
 		.path = e->from,
 		.to = e->to,
 		.stat = e->stat,
+		.condition.kind =
+			r->op.exec->guarded ? UFS_IF_ABSENT : UFS_ALWAYS,
 		.tag = XXH3_64bits_withSeed(e->from, strlen(e->from),
 					    r->op.exec->req->tag),
 	};
@@ -291,13 +334,23 @@ static void on_copied(struct storage_call *op, int code)
 	request_end(op, code == ERR_CHANGED || code == -ENOENT ? 0 : code);
 }
 
+static void on_renamed(struct storage_call *op, int code)
+{
+	container_of(op, struct tree_request, op)->entry->renamed = !code;
+	op->exec->streams |= code == -EXDEV;
+	if (code == -EXDEV)
+		execute_rename_copy(op, on_copied);
+	else
+		on_copied(op, code);
+}
+
 static void copy_file(struct tree_request *r)
 {
 	const struct ufs_write_ops *ops = write_ops(r->tree);
 
 	prepare_copy(r);
 	storage_call_write(&r->op, ops->rename ? ops->rename : ops->copy,
-			   on_copied);
+			   ops->rename ? on_renamed : on_copied);
 }
 
 static void on_discarded(struct storage_call *op, int code)
@@ -312,7 +365,8 @@ static void copy_some(struct tree_operation *t)
 {
 	struct tree_request *r;
 
-	while (t->requests < COPIES && t->begun < t->n_page) {
+	while (t->requests < (t->exec->streams ? STREAMS : COPIES) &&
+	       t->begun < t->n_page) {
 		r = request_new(t, t->page[t->begun++]);
 		if (!t->exec->req->again || write_ops(t)->rename ||
 		    r->entry->stat.size < PARTS_BYTES) {
@@ -372,22 +426,34 @@ static void report_copies(struct tree_operation *t)
 	free(paths);
 }
 
-static void remove_page(struct tree_operation *t, uint32_t type)
+/* Removes the entries of the page from `first` on, and before `end`. */
+static void remove_range(struct tree_operation *t, uint32_t type, size_t first,
+			 size_t end)
 {
 	const bool all = !t->moves || S_ISDIR(type);
+	const struct found_entry *e;
 	struct tree_request *r;
 	size_t i, n = 0;
 
-	for (i = 0; i < t->n_page; i++)
-		if (all || (t->page[i]->copied && !write_ops(t)->rename))
-			t->paths[n++] = t->page[i]->from;
+	for (i = first; i < end; i++) {
+		e = t->page[i];
+		if ((all || (e->copied && !e->renamed)) &&
+		    !map_get(&t->refused, path_hash(e->from)))
+			t->paths[first + n++] = e->from;
+	}
 	if (!n)
 		return;
-	r = request_new(t, NULL);
-	r->op.write = (struct ufs_write){ .paths = t->paths,
+	r = request_new(t, end - first == 1 ? t->page[first] : NULL);
+	r->op.write = (struct ufs_write){ .paths = t->paths + first,
 					  .n_paths = n,
 					  .stat.mode = type };
 	storage_call_write(&r->op, write_ops(t)->remove, request_end);
+}
+
+static void remove_some(struct tree_operation *t)
+{
+	for (; t->requests < COPIES && t->begun < t->n_page; t->begun++)
+		remove_range(t, S_IFREG, t->begun, t->begun + 1);
 }
 
 /* ---- directories ---- */
@@ -419,7 +485,8 @@ static void make_some(struct tree_operation *t)
 
 	while (t->moves && t->requests < COPIES && t->begun < t->n_page) {
 		dir = t->page[t->begun++];
-		if (dir->has_entries)
+		/* Streaming has created it, but without its attributes. */
+		if (dir->has_entries && !t->exec->streams)
 			continue;
 		r = request_new(t, dir);
 		r->op.write = (struct ufs_write){ .path = dir->to,
@@ -461,15 +528,16 @@ static bool next_phase(struct tree_operation *t)
 		break;
 	case TREE_REPORTS:
 		t->phase = TREE_REMOVES;
-		remove_page(t, S_IFREG);
+		remove_range(t, S_IFREG, 0, t->n_page);
 		break;
 	case TREE_REMOVES:
+	case TREE_REMOVES_SINGLY:
 		t->phase = TREE_LISTS;
 		page_free(t);
 		break;
 	case TREE_MAKES_DIRS:
 		t->phase = TREE_REMOVES_DIRS;
-		remove_page(t, S_IFDIR);
+		remove_range(t, S_IFDIR, 0, t->n_page);
 		break;
 	case TREE_REMOVES_DIRS:
 		t->phase = TREE_MAKES_DIRS;
@@ -486,6 +554,10 @@ static void tree_end(struct tree_operation *t)
 	entries_free(&t->unlisted);
 	entries_free(&t->dirs);
 	entries_free(&t->files);
+	if (!t->err.code && t->refusal.code == ERR_CONFLICT)
+		execution_refuse_loss(t->exec, t->refusal.msg, &t->err);
+	tree_fail(t, t->refusal.code, &t->refusal);
+	map_close(&t->refused);
 	execution_end(t->exec, t->err.code, &t->err);
 	free(t);
 }
@@ -497,6 +569,8 @@ static void tree_advance(struct tree_operation *t)
 			list_some(t);
 		else if (t->phase == TREE_COPIES)
 			copy_some(t);
+		else if (t->phase == TREE_REMOVES_SINGLY)
+			remove_some(t);
 		else if (t->phase == TREE_MAKES_DIRS)
 			make_some(t);
 		if (t->requests || !next_phase(t))

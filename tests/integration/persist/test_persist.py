@@ -3,8 +3,10 @@ and leaves no temporary name or partial upload there."""
 
 import json
 import os
+import pathlib
 import random
 import signal
+import subprocess
 
 import pytest
 
@@ -224,3 +226,62 @@ def test_a_key_that_s3_cannot_hold_blocks_nothing_else(clusters, bucket):
     w.fs("rm", "-R", "--force", "/m/" + bad)
     w.fs("persist", "--timeout", "20s", "/m")
     assert list(objects(bucket)) == ["a", "good"]
+
+
+def test_strict_fails_for_a_refused_rename(clusters, bucket):
+    for name in "a", "cold":
+        bucket.put("run/" + name, name.encode())
+    w = Writing(clusters()).mount(bucket)
+    w.fs("persist", "--strict", "/m")
+    bucket.proxy.inject({"fault": "status", "kind": "put", "key": "cold",
+                         "status": 403, "code": "InvalidObjectState"})
+    w.fs("mv", "/m/run", "/m/old")
+    wait_for("the cause", lambda: "archived" in w.warnings(), 30)
+    for path in "/m", "/m/old":
+        assert "only in part" in w.fs("persist", path).stdout
+        p = w.fs("persist", "--strict", path, check=False)
+        assert p.returncode == 1 and "run/cold" in p.stderr
+    assert list(objects(bucket)) == ["old/a", "run/cold"]
+    wait_for("the old name", lambda: w.fs(
+        "cat", "/m/run/cold", check=False).stdout == "cold", 30)
+
+
+def test_close_fails_if_the_storage_refuses_the_file(cluster, bucket):
+    cluster.start("-o", "writable,write_type=cache_through")
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    bucket.proxy.inject({"fault": "status", "kind": "put", "key": "/huge",
+                         "status": 400, "code": "EntityTooLarge"})
+    with pytest.raises(OSError, match="too large"):
+        pathlib.Path(cluster.at("m/huge")).write_bytes(b"kept")
+    os.rename(cluster.at("m/huge"), cluster.at("m/good"))
+    cluster.fs("persist", "--strict", "/m")
+    assert body_of(bucket, "good") == b"kept"
+
+
+@pytest.mark.root
+def test_a_rename_crosses_file_systems(cluster):
+    top = pathlib.Path(cluster.storage)
+    body = random.Random(1).randbytes(9 * MIB)
+    for name in "other", "d/sub/empty":
+        (top / name).mkdir(parents=True)
+    for name in "f", "d/sub/g":
+        (top / name).write_bytes(body)
+    (top / "d/link").symlink_to("sub/g")
+    private = "f", "d", "d/sub", "d/sub/g"
+    for name in private:
+        (top / name).chmod(0o700)
+    other = top / "other"
+    subprocess.run(["mount", "-t", "tmpfs", "none", other], check=True)
+    try:
+        w = Writing(cluster)
+        w.fs("mount", "--writable", "/m", "file://%s" % top)
+        for name in "f", "d":
+            w.fs("mv", "/m/" + name, "/m/other")
+        w.persist()
+        assert os.listdir(top) == ["other"]
+        assert sorted(os.listdir(other / "d/sub")) == ["empty", "g"]
+        assert all((other / n).read_bytes() == body for n in ("f", "d/link"))
+        assert {(other / n).stat().st_mode & 0o777 for n in private} == {0o700}
+    finally:
+        subprocess.run(["umount", "-l", other], check=True)

@@ -542,3 +542,34 @@ def test_a_name_node_killed_in_mid_epoch_costs_no_error(lake, cluster):
             for started in cluster.started), WAIT_S, 0.1)
         lake.activate("nn1")
         assert all(epoch)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_encryption_zones_and_erasure_coding(cluster, workdir):
+    server = hadoop.CodedHadoop(workdir + "/hadoop")
+    mount = Mount("webhdfs://%s/" % server.address(server.port),
+                  {"hdfs.user": hadoop.SUPERUSER})
+    driver = WriteDriver(mount, workdir)
+    body = random.Random(1).randbytes(40 << 20)
+    deep = "d" * 250  # The cause then comes late in HDFS's message.
+    with contextlib.ExitStack() as stack:
+        stack.callback(server.stop)
+        server.start()
+        server.call("PUT", deep, "MKDIRS", permission="750")
+        server.put(deep + "/sub/f", OLD, permission="600")
+        cluster.start("-o", "writable,write_type=through",
+                      "--set", "worker.capacity=16M", "--set", "block.size=4M")
+        cluster.fs("mount", "--writable", "/m", *mount.words())
+        for path in "ec/large", "zone/ec/large":
+            pathlib.Path(cluster.at("m/" + path)).write_bytes(body)
+            assert server.status(path)["ecBit"]
+        os.rename(cluster.at("m/" + deep), cluster.at("m/zone/d"))
+        os.rename(cluster.at("m/zone/ec/large"), cluster.at("m/out"))
+        cluster.fs("persist", "--strict", "/m")
+        for path, want in (("ec/large", body), ("out", body),
+                           ("zone/d/sub/f", OLD)):
+            driver.assert_is(path, want, driver.stat(path).version)
+        assert server.status("zone/d")["permission"] == "750"
+        assert server.status("zone/d/sub/f")["permission"] == "600"
+        assert deep not in driver.list("") and not driver.list("zone/ec")

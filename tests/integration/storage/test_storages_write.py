@@ -32,6 +32,7 @@ from ufs_write import ATTRS, MTIME_NS, Stat, WriteDriver
 MIB = 1 << 20
 CHANGED = -5006
 CONFLICT = -5008
+REFUSED = -5012
 ODD = "a b+c%20d&e=f?g#h<i>'\"ü;,@"
 
 
@@ -291,6 +292,41 @@ def test_transient_errors_are_retried(storage, top, proxy, workdir):
         assert proxy.counts()["status"]["500"]
         driver.assert_is("f", body, version)
         assert leftovers(storage, top) == []
+
+
+@pytest.mark.parametrize("storage, status, code, want", [
+    ("s3", 403, "InvalidObjectState", REFUSED),
+    ("s3", 403, "AccessDenied</Code><Message>protected by object lock"
+     "</Message><Code>AccessDenied", REFUSED),
+    ("s3", 403, "AccessDenied", -errno.EACCES),
+    ("s3", 400, "ExpiredToken", -errno.EACCES),
+    ("s3", 403, "QuotaExceeded", -errno.EDQUOT),
+    ("s3", 400, "Unheard", -errno.EIO),
+    ("azure", 409, "BlobArchived", REFUSED),
+    ("azure", 409, "BlobImmutableDueToLegalHold", REFUSED),
+    ("azure", 409, "BlobBeingRehydrated", -errno.EACCES),
+    ("gcs", 403, "retentionPolicyNotMet", REFUSED),
+    ("gcs", 403, "AccessDenied", -errno.EACCES)], indirect=["storage"])
+def test_only_known_errors_are_final(storage, top, proxy, workdir, status,
+                                     code, want):
+    driver = WriteDriver(storage.writable(top, proxy.port), workdir)
+    status, headers, text = storage.refusal(status, code)
+    proxy.inject({"fault": "status", "status": status, "headers": headers,
+                  "body": text, "kind": "any", "key": top})
+    assert driver.do("remove", "f").code == want
+
+
+@only("s3")
+def test_a_spill_to_r2_has_equal_parts(storage, top, driver, cluster):
+    cluster.start("-o", "writable,write_type=through",
+                  "--set", "worker.capacity=16M", "--set", "block.size=4M")
+    body = noise(33 * MIB)
+    with contextlib.closing(storage.proxy()) as proxy:
+        mount = storage.writable(top, proxy.port).but({"s3.dialect": "r2"})
+        cluster.fs("mount", "--writable", "/m", *mount.words())
+        pathlib.Path(cluster.at("m/f")).write_bytes(body)
+        assert sum("partNumber" in str(r) for r in proxy.log("put")) == 2
+    driver.assert_is("f", body, driver.stat("f").version)
 
 
 def test_a_file_larger_than_the_cache_arrives(storage, top, driver, cluster):

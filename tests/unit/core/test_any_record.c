@@ -9,6 +9,7 @@
 
 #include "lib/test.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -79,8 +80,11 @@ static void apply_any(bool writes)
 	const schema_bytes text = bytes(any_text());
 	const schema_str path = { text.ptr, text.len };
 	const struct path_at a = any_at(), b = any_at();
-	const struct persist_op_end end = { step, few % 4, text, text,
-					    bits & 1 };
+	const struct persist_op_end end = {
+		step,       few % 5,  text,
+		text,       bits & 1, .trouble = bits & 2 ? EEXIST : 0,
+		.why = text
+	};
 	const struct found f = { bytes(bits & 1 ? "a" : "f"), mode,
 				 .mtime_ns = bits & 8, .version = text };
 	const struct mount_option writable = { { WRITABLE_OPTION, 16 },

@@ -437,6 +437,20 @@ uint64_t persist(const char *path)
 	return loop_now_ms(f.loop) - began_ms;
 }
 
+int try_persist(const char *path, bool all)
+{
+	struct persist_request req = { .at = at(path), .all = all };
+
+	for (unsigned i = 0; i < 60; i++, req.since = persisted.since) {
+		begin();
+		rpc_call(f.client, RPC_MASTER_METHOD(persist), &f.pending, &req,
+			 on_persisted);
+		if (await() || persisted.done)
+			return f.code;
+	}
+	return -ETIMEDOUT;
+}
+
 enum persistence persistence(const char *path)
 {
 	assert_int_equal(stat_attr(path), 0);

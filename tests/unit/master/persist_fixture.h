@@ -63,6 +63,8 @@ struct persist_reply persist_once(const char *path, bool all, uint64_t since);
 /* Calls `persist` until it is done, for up to a minute.  Returns the time
  * taken. */
 uint64_t persist(const char *path);
+/* The same, but returns the result code. */
+int try_persist(const char *path, bool all);
 
 /* Return the values that stat reports. */
 enum persistence persistence(const char *path);

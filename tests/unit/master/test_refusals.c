@@ -1,0 +1,281 @@
+/* Tests changes that the storage will never accept. */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "core/namespace/refusals.h"
+#include "master/state/state.h"
+#include "wire/format.h"
+
+enum { SIZE = 10, LATER_MS = 20000 };
+
+static struct namespace *tree(void)
+{
+	return journal_namespace(f.master.master->journal);
+}
+
+static void on_finalized(struct rpc_pending *p, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static void finalize(void)
+{
+	const struct upgrade_request req = { .format = FORMAT_0_4 };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending, &req,
+		 on_finalized);
+	assert_int_equal(await(), 0);
+}
+
+/* Requests are slow, so that later changes queue up behind a refused one. */
+static void set_faults(void)
+{
+	const struct fake_ufs_faults faults = {
+		.min_ms = 100,
+		.max_ms = 100,
+		.archived = "cold",
+		.locked = "locked",
+	};
+
+	fake_ufs_set(f.bucket, &faults);
+}
+
+static void store_unfinalized(void)
+{
+	create("run", S_IFDIR | 0755, false);
+	write_file("run/a", 1, SIZE, FIRST);
+	write_file("run/cold", 2, SIZE, FIRST);
+	persist("");
+	set_faults();
+}
+
+static void store_run(void)
+{
+	store_unfinalized();
+	finalize();
+}
+
+/* Counts the files that listings show, and asserts that each is stored. */
+static size_t count_files(const char *dir)
+{
+	char names[ARRAY_SIZE(f.names)][sizeof(f.names[0])], path[1024];
+	size_t n, files = 0;
+
+	assert_int_equal(list(dir), 0);
+	n = f.n;
+	memcpy(names, f.names, sizeof(names));
+	for (size_t i = 0; i < n; i++) {
+		snprintf(path, sizeof(path), "%.200s/%.31s", dir, names[i]);
+		assert_int_equal(stat_path(path, false), 0);
+		if (S_ISDIR(f.mode))
+			files += count_files(path);
+		else if (bucket_has(path + strlen("/m/")))
+			files++;
+		else
+			fail_msg("%s is not among %s", path, bucket_paths());
+	}
+	return files;
+}
+
+/* All operations end, and the namespace then shows exactly the bucket. */
+static void assert_settles(void)
+{
+	size_t objects = 0;
+	const char *path;
+
+	run(LATER_MS);
+	assert_int_equal(persist_ops_totals(tree()).made,
+			 persist_ops_totals(tree()).settled);
+	for (size_t i = 0; (path = fake_ufs_path(f.bucket, i)); i++)
+		objects += path[strlen(path) - 1] != '/';
+	assert_int_equal(count_files("/m"), objects);
+}
+
+static void a_refused_upload_is_kept_and_reported(void **state ATTR_UNUSED)
+{
+	set_faults();
+	finalize();
+	write_file("locked", 1, SIZE, BOTH);
+	assert_int_equal(try_persist("locked", false), ERR_REFUSED);
+	master_again();
+	run(LATER_MS);
+	assert_int_equal(bucket()->puts, 1);
+	assert_int_equal(persistence("locked"), NOT_PERSISTED);
+	assert_non_null(strstr(warnings(), "refused to store /m/locked: "));
+
+	assert_int_equal(try_persist("", true), ERR_REFUSED);
+	assert_int_equal(bucket()->puts, 2);
+	write_file("locked", 2, SIZE, BOTH);
+	run(LATER_MS);
+	assert_int_equal(bucket()->puts, 3);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
+	assert_int_equal(try_persist("", true), 0);
+	assert_stored("locked", 2, SIZE);
+	assert_null(strstr(warnings(), "refused"));
+}
+
+static void other_errors_are_never_final(void **state ATTR_UNUSED)
+{
+	static const int codes[] = { -EACCES, -EPERM,  -EDQUOT, -ENOSPC,
+				     -EROFS,  -EINVAL, -EIO };
+
+	finalize();
+	for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
+		write_file("a", i + 1, SIZE, FIRST);
+		fake_ufs_fail(f.bucket, 0, 8, codes[i]);
+		persist("a");
+		assert_stored("a", i + 1, SIZE);
+	}
+	assert_int_equal(refusals_count(tree()), 0);
+}
+
+static void a_refused_upload_keeps_the_version_at_its_old_name(
+	void **state ATTR_UNUSED)
+{
+	store_run();
+	write_file("run/a", 3, SIZE, FIRST);
+	move("run/a", "run/locked");
+	run(LATER_MS);
+	assert_stored("run/a", 1, SIZE);
+	move("run/locked", "run/b");
+	assert_settles();
+	assert_stored("run/b", 3, SIZE);
+}
+
+static void the_rest_of_a_directory_is_moved(void **state ATTR_UNUSED)
+{
+	store_run();
+	move("run", "old");
+	create("run", S_IFDIR | 0755, false);
+	write_file("run/a", 3, SIZE, FIRST);
+	move("old", "older");
+	assert_int_equal(try_persist("", false), ERR_REFUSED);
+	master_again();
+	assert_settles();
+	assert_string_equal(bucket_paths(), "older/a run/a run/cold ");
+	assert_int_equal(bucket()->copies, 3);
+	assert_non_null(strstr(warnings(), "refused to rename /m/run: "));
+}
+
+static void queued_removals_spare_a_leftover(void **state ATTR_UNUSED)
+{
+	store_run();
+	move("run/cold", "new");
+	take_away("run", REMOVE_ALL);
+	take_away("new", REMOVE_FILE);
+	assert_settles();
+	assert_stored("run/cold", 2, SIZE);
+	take_away("run", REMOVE_ALL);
+	assert_settles();
+	assert_string_equal(bucket_paths(), "");
+	assert_null(strstr(warnings(), "refused"));
+}
+
+static void a_new_file_does_not_replace_a_leftover(void **state ATTR_UNUSED)
+{
+	store_run();
+	move("run/cold", "new");
+	create("run/cold", S_IFREG | 0644, true);
+	run(LATER_MS);
+	write_file("run/tmp", 3, SIZE, FIRST);
+	move("run/tmp", "run/cold");
+	assert_settles();
+	assert_stored("run/cold", 2, SIZE);
+	assert_non_null(strstr(bucket_paths(), "run/cold.conflict-"));
+}
+
+static void a_refused_exchange_keeps_both_files(void **state ATTR_UNUSED)
+{
+	store_run();
+	exchange("run/cold", "run/a");
+	assert_settles();
+	assert_stored("run/a", 1, SIZE);
+	assert_stored("run/cold", 2, SIZE);
+}
+
+static void only_locked_files_survive_a_removal(void **state ATTR_UNUSED)
+{
+	create("d", S_IFDIR | 0755, false);
+	write_file("d/a", 1, SIZE, FIRST);
+	write_file("d/locked", 2, SIZE, FIRST);
+	write_file("locked", 3, SIZE, FIRST);
+	store_run();
+	take_away("d", REMOVE_ALL);
+	take_away("run/a", REMOVE_FILE);
+	take_away("locked", REMOVE_FILE);
+	take_away("run/cold", REMOVE_FILE);
+	assert_settles();
+	assert_string_equal(bucket_paths(), "d/locked locked ");
+}
+
+static bool exists(const char *path)
+{
+	char whole[64];
+
+	snprintf(whole, sizeof(whole), "/m/%s", path);
+	return stat_path(whole, false) == 0;
+}
+
+static void change_at_random(unsigned *seed)
+{
+	static const char *const dirs[] = { "run", "run", "old", "tmp" };
+	const char *dir = dirs[rand_r(seed) % 4], *to = dirs[rand_r(seed) % 4];
+	const int choice = rand_r(seed) % 8;
+	char file[32], other[32];
+
+	snprintf(file, sizeof(file), "%s/%s", dir,
+		 rand_r(seed) % 2 ? "a" : "cold");
+	snprintf(other, sizeof(other), "%s/cold", to);
+	if (!exists(dir))
+		create(dir, S_IFDIR | 0755, false);
+	else if (choice == 0)
+		take_away(dir, REMOVE_ALL);
+	else if (choice == 1)
+		(void)try_move(dir, to, false);
+	else if (choice == 2)
+		run(SOON_MS);
+	else if (choice == 3 || !exists(file))
+		write_file(file, 3, SIZE, FIRST);
+	else if (choice == 4)
+		take_away(file, REMOVE_FILE);
+	else
+		(void)try_move(file, other, false);
+}
+
+static void no_queued_change_destroys_a_leftover(void **state)
+{
+	for (unsigned i = 0, seed; i < 250; i += 10) {
+		setup_flat(state);
+		store_unfinalized();
+		assert_settles();
+		move("run", "old");
+		seed = i;
+		for (unsigned n = 0; n < 20; n++)
+			change_at_random(&seed);
+		finalize(); /* Until now, the first move was retried. */
+		run(LATER_MS);
+		assert_settles();
+		assert_stored("run/cold", 2, SIZE);
+		teardown_workers(state);
+	}
+}
+
+TEST_MAIN(FLAT(a_refused_upload_is_kept_and_reported),
+	  FLAT(other_errors_are_never_final),
+	  FLAT(a_refused_upload_keeps_the_version_at_its_old_name),
+	  FLAT(the_rest_of_a_directory_is_moved),
+	  FLAT(queued_removals_spare_a_leftover),
+	  DIRS(queued_removals_spare_a_leftover),
+	  FLAT(a_new_file_does_not_replace_a_leftover),
+	  DIRS(a_new_file_does_not_replace_a_leftover),
+	  FLAT(a_refused_exchange_keeps_both_files),
+	  DIRS(a_refused_exchange_keeps_both_files),
+	  FLAT(only_locked_files_survive_a_removal),
+	  cmocka_unit_test(no_queued_change_destroys_a_leftover))
