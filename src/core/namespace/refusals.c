@@ -344,7 +344,8 @@ static void move_refused(struct namespace *ns, const struct persist_op *s)
 	const uint32_t slot = relist_moved(ns, s);
 
 	log_of(ns)->doubted = writing_of(ns)->made;
-	if (slot && !is_unpersisted(ns, slot) && inode_id(ns, slot) == s->id) {
+	if (slot && !is_dir(ns, slot) && !is_unpersisted(ns, slot) &&
+	    inode_id(ns, slot) == s->id) {
 		dir_written(ns, inode_at(ns, slot)->parent);
 		tree_remove(ns, slot);
 	}

@@ -155,11 +155,13 @@ static void the_rest_of_a_directory_is_moved(void **state ATTR_UNUSED)
 	move("run", "old");
 	create("run", S_IFDIR | 0755, false);
 	write_file("run/a", 3, SIZE, FIRST);
+	write_file("old/b", 4, SIZE, FIRST);
 	move("old", "older");
 	assert_int_equal(try_persist("", false), ERR_REFUSED);
 	master_again();
 	assert_settles();
-	assert_string_equal(bucket_paths(), "older/a run/a run/cold ");
+	assert_string_equal(bucket_paths(), "older/a older/b run/a run/cold ");
+	assert_stored("older/b", 4, SIZE);
 	assert_int_equal(bucket()->copies, 3);
 	assert_non_null(strstr(warnings(), "refused to rename /m/run: "));
 }
