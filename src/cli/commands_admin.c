@@ -58,11 +58,19 @@ static const struct cli_flag collect_flags[] = {
 
 static const struct cli_flag decommission_flags[] = {
 	{ 'n', "no-wait", NULL, "start copying and return without waiting" },
+	{ 'u', "unpersisted", NULL,
+	  "wait only for unpersisted and open files, not for cached ones" },
 	{ 0 },
 };
 
 static const struct cli_flag remove_worker_flags[] = {
 	{ 'a', "all-lost", NULL, "remove all lost workers" },
+	{ 0 },
+};
+
+static const struct cli_flag report_flags[] = {
+	{ 'l', "leader-only", NULL,
+	  "do not ask each worker for its counters and warnings" },
 	{ 0 },
 };
 
@@ -383,7 +391,7 @@ const struct cli_command cli_admin_commands[] = {
 	  "responded or on another failure, 2 on a usage error, 3 if a live "
 	  "worker "
 	  "did not respond.",
-	  cli_no_flags, 0, 0, cmd_report },
+	  report_flags, 0, 0, cmd_report },
 	{ "admin", "restart", "[DIR|MOUNTPOINT]",
 	  "hand the running roles over to a new binary",
 	  "Restarts the master, the worker, the gateways and the mountpoints "

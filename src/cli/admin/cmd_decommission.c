@@ -23,7 +23,8 @@ struct drain_progress {
 	struct cli *cli;
 	uint32_t worker; /* the worker being drained; 0 when rebalancing */
 	bool live;       /* whether that worker is live */
-	uint64_t epoch;  /* changes with the set of workers */
+	bool decommissioned;
+	uint64_t epoch; /* changes with the set of workers */
 	struct replication_reply last;
 };
 
@@ -34,10 +35,12 @@ static int on_workers(void *arg, const void *reply)
 	size_t i;
 
 	l->epoch = r->epoch;
-	l->live = false;
+	l->live = l->decommissioned = false;
 	for (i = 0; i < r->workers.n; i++)
-		l->live |= r->workers.at[i].id == l->worker &&
-			   r->workers.at[i].live;
+		if (r->workers.at[i].id == l->worker) {
+			l->live = r->workers.at[i].live;
+			l->decommissioned = r->workers.at[i].decommissioned;
+		}
 	return 0;
 }
 
@@ -149,6 +152,10 @@ static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 			if (rv)
 				return rv;
 		}
+		if (!moves && cli_flag(cli, 'u')) {
+			l.last.settled = l.last.looked;
+			l.last.retire_files = l.last.failed = 0;
+		}
 		files = moves ? l.last.move_files : l.last.retire_files;
 		bytes = moves ? l.last.move_bytes : l.last.retire_bytes;
 		if (l.last.settled && !moves && !l.live) {
@@ -198,12 +205,19 @@ static int parse_worker(struct cli *cli, const char *text, uint32_t *id)
 
 static int decommission(struct cli *cli, const char *worker, bool back)
 {
+	struct drain_progress now = { 0 };
 	uint32_t id = 0;
 	int rv = parse_worker(cli, worker, &id);
 
 	if (rv)
 		return rv;
-	if (cli_call(cli, client_decommission(id, back), NULL, NULL))
+	/* Scripts poll with -u, and a new record would restart the count. */
+	now.worker = id;
+	if (!back && cli_flag(cli, 'u') &&
+	    cli_call(cli, client_workers(), on_workers, &now))
+		return cli_failed(cli);
+	if (!now.decommissioned &&
+	    cli_call(cli, client_decommission(id, back), NULL, NULL))
 		return cli_failed(cli);
 	if (!back && !cli_flag(cli, 'n'))
 		rv = await_copies(cli, id, 0);
@@ -216,6 +230,8 @@ static int decommission(struct cli *cli, const char *worker, bool back)
 		fprintf(cli->out, "worker %u %s\n", id,
 			back                 ? "is back in service"
 			: cli_flag(cli, 'n') ? "is being drained"
+			: cli_flag(cli, 'u') ? "may be stopped: no unpersisted "
+					       "data depends on it"
 					     : "may be stopped: other workers "
 					       "hold all of its data");
 	return CLI_DONE;

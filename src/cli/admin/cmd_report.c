@@ -242,6 +242,8 @@ int cmd_report(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 			json_object_update_missing(report.json, h.report);
 		else
 			fputs(report.text, cli->out);
+		if (cli_flag(cli, 'l'))
+			report.n_live = 0;
 		status = ask_workers(&report) ? CLI_PARTLY : CLI_DONE;
 	} else {
 		fflush(cli->out);

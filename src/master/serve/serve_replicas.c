@@ -95,7 +95,8 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		durable_state(&t->retention.durable);
 	const struct replication_reply reply = {
 		.settled = s.settled && unpersisted.settled,
-		.looked = s.counted,
+		.looked = s.counted && unpersisted.settled &&
+			  workers_have_reported(&t->workers),
 		.rule_files = s.rule_files,
 		.retire_files = s.retire_files,
 		.retire_bytes = s.retire_bytes,

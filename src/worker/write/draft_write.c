@@ -746,7 +746,7 @@ static void change_reply(struct draft_change *c)
 	const struct draft_write_reply written = {
 		.mark = c->req.edit_seq,
 		.length = c->req.length,
-		.stopping = drafts->evacuating,
+		.stopping = drafts_should_move(drafts),
 	};
 
 	d->touched_ms = loop_now_ms(drafts->loop);

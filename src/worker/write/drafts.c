@@ -107,6 +107,15 @@ void draft_mark_closed(struct drafts *drafts, uint64_t id)
 	draft_run_next(d);
 }
 
+/* A decommissioned worker has no weight. */
+bool drafts_should_move(const struct drafts *drafts)
+{
+	const struct peer *self =
+		peer_set_get_live(&drafts->env->cluster->set, drafts->env->id);
+
+	return drafts->evacuating || (self && !self->weight);
+}
+
 void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
 		     const struct draft_use_request *req)
 {
@@ -124,9 +133,9 @@ void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
 		spill_closed(drafts, req->closed.at[i]);
 		draft_mark_closed(drafts, req->closed.at[i]);
 	}
-	rpc_reply(call,
-		  &(struct draft_use_reply){ .taken = true,
-					     .stopping = drafts->evacuating });
+	rpc_reply(call, &(struct draft_use_reply){
+				.taken = true,
+				.stopping = drafts_should_move(drafts) });
 }
 
 static struct worker_draft *draft_new(struct drafts *drafts, uint64_t id)

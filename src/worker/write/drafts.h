@@ -108,6 +108,8 @@ struct draft_state *drafts_list(const struct drafts *drafts, size_t *n);
 /* Returns whether a live writer has a draft open, or has used one at the loop
  * time `since_ms` or later. */
 bool drafts_have_writers(const struct drafts *drafts, uint64_t since_ms);
+/* Returns whether writers should move their open files to other workers. */
+bool drafts_should_move(const struct drafts *drafts);
 /* Returns whether writers are waiting for free space, or soon will be. */
 bool drafts_are_low_on_space(const struct drafts *drafts);
 /* Removes a draft that is no longer needed, unless it is open.  If `as` is not

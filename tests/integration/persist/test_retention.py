@@ -145,6 +145,21 @@ def test_a_drain_moves_unpersisted_data(cluster, workdir):
     assert s.read("a") == content
 
 
+def test_a_drain_of_unpersisted_data_leaves_cached_files(cluster, workdir):
+    s = Site(cluster, workdir, 1)
+    s.write("too-large", 20 * MIB)
+    cluster.fs("persist", "/data")
+    s.read("too-large")
+    content = s.write("a")
+    s.workers[2] = cluster.worker_node("worker2", "--set", "worker.capacity=8M")
+    cluster.wait_workers(2)
+    for _ in range(2):
+        assert "no unpersisted data depends on it" in cluster.admin(
+            "decommission", "--unpersisted", 1).stdout
+    s.workers[1].kill()
+    assert s.read("a") == content
+
+
 def test_a_drain_reports_why_it_is_not_finished(cluster, workdir):
     s = Site(cluster, workdir, 1)
     content = s.write("a", 20 * MIB)
