@@ -1,9 +1,9 @@
 /*
  * Starting a program with exactly the descriptors it should have.
  *
- * For processes of one thread: it forks.  The child has a process group of its
- * own (Ctrl-C is its parent's business), no signal blocked, and dies with its
- * parent.
+ * It forks, so a process with threads must not set `variable`.  The child has a
+ * process group of its own (Ctrl-C is its parent's business), no signal
+ * blocked, and dies with the thread that started it.
  */
 #pragma once
 

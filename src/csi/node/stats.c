@@ -2,7 +2,9 @@
  * Serves NodeGetVolumeStats, with what statfs(2) says of the volume.
  *
  * A volume that fails or does not answer has an abnormal condition and no
- * usage.  Zeros would look like a full volume.
+ * usage.  Zeros would look like a full volume.  The kubelet ignores the
+ * condition unless an alpha feature is on, so the cause also goes to the log,
+ * and to the program that the chart names, which creates an event of the pod.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -10,7 +12,11 @@
 #include "base/mem.h"
 #include "csi/node/service.h"
 #include "csi/node/target.h"
+#include "launch/spawn.h"
 #include "runtime/timeout.h"
+
+#define LOG_MODULE "csi"
+#include "runtime/log.h"
 
 #define PROBE_MS timeout_scaled(5000)
 
@@ -79,6 +85,25 @@ static void stats_explain(int code, struct err *err)
 			err_text(code));
 }
 
+static ssize_t stats_report(struct task *t)
+{
+	struct stats *s = container_of(t, struct stats, task);
+	char *const argv[] = { getenv("VOLUME_FAULT_PROGRAM"),
+			       (char[]){ "report" }, s->path, s->err.msg,
+			       NULL };
+	const struct spawn how = {
+		.program = argv[0], .argv = argv, .out_fd = -1, .err_fd = -1
+	};
+	const pid_t pid = how.program ? spawn(&how) : 0;
+
+	return pid > 0 ? spawn_wait(pid) : pid;
+}
+
+static void stats_on_reported(struct task *t)
+{
+	stats_free(container_of(t, struct stats, task));
+}
+
 static void stats_on_probed(struct probe *probe, int code,
 			    const struct statfs *st)
 {
@@ -108,7 +133,14 @@ static void stats_on_probed(struct probe *probe, int code,
 	condition.message = s->err.msg;
 	response.volume_condition = &condition;
 	grpc_reply(s->call, &response.base);
-	stats_free(s);
+	if (!code) {
+		stats_free(s);
+		return;
+	}
+	log_warn("a volume is broken", "target=%s why=\"%s\"", s->path,
+		 s->err.msg);
+	workpool_submit(s->service->pool, s->service->driver->loop, &s->task,
+			stats_report, stats_on_reported);
 }
 
 static ssize_t stats_inspect(struct task *t)

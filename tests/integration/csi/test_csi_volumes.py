@@ -213,7 +213,12 @@ def test_a_preload_loads_the_paths_of_the_token_once(volumes):
     assert job_count() in (1, 2)
 
 
-def test_volumes_whose_connection_is_lost_are_reported_and_replaced(volumes):
+def test_volumes_whose_connection_is_lost_are_reported_and_replaced(volumes,
+                                                                    tmp_path):
+    program, told = tmp_path / "program", tmp_path / "told"
+    program.write_text('#!/bin/sh\necho "$@" >%s\n' % told)
+    program.chmod(0o755)
+    volumes.driver.env["VOLUME_FAULT_PROGRAM"] = str(program)
     replaced, removed = volumes.publish(), volumes.publish()
     volumes.driver.kill()
     wait_for("the mountpoint's processes end", lambda: not volumes.processes())
@@ -221,6 +226,8 @@ def test_volumes_whose_connection_is_lost_are_reported_and_replaced(volumes):
     stats = volumes.stats(replaced)
     assert stats["usage"] == [] and stats["volume_condition"]["abnormal"]
     assert "recreate the pod" in stats["volume_condition"]["message"]
+    assert wait_for("a report", lambda: told.exists() and told.read_text()) == \
+        "report %s %s\n" % (replaced, stats["volume_condition"]["message"])
 
     volumes.publish(replaced)
     assert len(mount_flags(replaced)) == 1
