@@ -1,6 +1,6 @@
 #!/bin/bash
-# Access to the Kubernetes API with the pod's service account, for acached-setup
-# and acached-hook.  Needs NAMESPACE, and WORK, a private directory in memory.
+# Access to the Kubernetes API with the pod's service account, for the scripts
+# acached-*.  Needs NAMESPACE, and WORK, a private directory in memory.
 # Secrets travel in files and pipes, never in arguments.
 
 ACCOUNT_DIR=/var/run/secrets/kubernetes.io/serviceaccount
@@ -16,11 +16,24 @@ die() {
 	exit 1
 }
 
-# api METHOD PATH [BODY_FILE]: leaves the response in $WORK/response and its
-# status in API_STATUS.  On failure, API_ERROR has the cause.
-api() {
-	local host=$KUBERNETES_SERVICE_HOST type=application/json body=()
+# cluster ARGUMENT...: runs acached.  On failure, CLUSTER_ERROR has the cause.
+cluster() {
+	local status
 
+	timeout "${TIMEOUT:-60}" acached "$@" >"$WORK/output" 2>"$WORK/errors"
+	status=$?
+	CLUSTER_ERROR=$(<"$WORK/errors")
+	[ $status != 124 ] || CLUSTER_ERROR="acached $1 $2 timed out. $CLUSTER_ERROR"
+	return $status
+}
+
+# api METHOD PATH [BODY_FILE]: leaves the response in $WORK/response and its
+# status in API_STATUS.  On failure, API_ERROR has the cause.  A relative PATH
+# is in the core group.
+api() {
+	local host=$KUBERNETES_SERVICE_HOST type=application/json body=() path=$2
+
+	[[ $path == /* ]] || path=/api/v1/$path
 	[[ $host != *:* ]] || host="[$host]"
 	[ "$1" != PATCH ] || type=application/merge-patch+json
 	[ $# -lt 3 ] || body=(--header "Content-Type: $type" --data-binary "@$3")
@@ -28,8 +41,9 @@ api() {
 	API_STATUS=$(curl --silent --show-error --globoff --noproxy '*' \
 		--connect-timeout 5 --max-time 30 --cacert "$ACCOUNT_DIR/ca.crt" \
 		--header "@$WORK/header" --request "$1" "${body[@]}" \
+		--header "Accept: ${API_ACCEPT:-application/json}" \
 		--output "$WORK/response" --write-out '%{http_code}' \
-		"https://$host:$KUBERNETES_SERVICE_PORT/api/v1/$2" 2>"$WORK/curl") || {
+		"https://$host:$KUBERNETES_SERVICE_PORT$path" 2>"$WORK/curl") || {
 		API_STATUS=0
 		API_ERROR="the Kubernetes API does not respond: $(<"$WORK/curl")"
 		return 1
@@ -44,6 +58,32 @@ api() {
 # api_get KIND/NAME: an object in the pod's namespace.
 api_get() {
 	api GET "namespaces/$NAMESPACE/$1"
+}
+
+# api_get_daemonset COMPONENT
+api_get_daemonset() {
+	api GET "/apis/apps/v1/namespaces/$NAMESPACE/daemonsets/$FULL_NAME-$1"
+}
+
+# pod_warn NAMESPACE NAME UID REASON TEXT: gives the pod an event, unless it still
+# has the same one.
+pod_warn() {
+	jq -n --arg namespace "$1" --arg name "$2" --arg uid "$3" --arg reason "$4" --arg text "$5" \
+		--arg digest "$(sha256sum <<<"$*")" --arg source "${0##*/}" '(now | todate) as $now | {
+		metadata: {name: "acached.\($digest[:32])"},
+		involvedObject: {apiVersion: "v1", kind: "Pod", $name, $namespace, $uid},
+		type: "Warning", $reason, message: $text[:1000], count: 1,
+		source: {component: $source},
+		firstTimestamp: $now, lastTimestamp: $now}' >"$WORK/request"
+	api POST "namespaces/$1/events" "$WORK/request" || [ "$API_STATUS" = 409 ] ||
+		log "cannot create an event for the pod $1/$2: $API_ERROR"
+}
+
+# Whether the node in the last response is cordoned, or an autoscaler is removing it.
+node_is_leaving() {
+	jq -e '.spec.unschedulable or .metadata.deletionTimestamp or any(.spec.taints[]?.key;
+		IN("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption"))' \
+		"$WORK/response" >/dev/null
 }
 
 # Prints one key of the Secret in the last response; nothing if it has none.

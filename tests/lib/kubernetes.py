@@ -268,6 +268,9 @@ class TestNode(kubernetes_node.Node):
 
     def import_images(self):
         container_images.build(self.archive, IMAGE, self.program)
+        self.import_built_images()
+
+    def import_built_images(self):
         self.import_image(self.archive)
         self.add_image(JOB_IMAGE, {
             **{name: "usr/" + name for name in ("bin", "lib", "lib64", "sbin")},

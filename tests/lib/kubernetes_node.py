@@ -178,10 +178,10 @@ class Node:
                for kind, section in sections.items()}})
         os.chmod(self.kubeconfig, 0o600)
 
-    def start_api_server(self):
+    def start_api_server(self, *more):
         self.spawn("etcd", *flags(data_dir="/run/etcd", logger="zap",
                                   log_level="warn"))
-        self.spawn("kube-apiserver", *flags(
+        self.spawn("kube-apiserver", *more, *flags(
             etcd_servers="http://127.0.0.1:2379", bind_address=ADDRESS,
             advertise_address=ADDRESS, secure_port=API_PORT,
             service_cluster_ip_range=SERVICE_NETWORK,
@@ -195,12 +195,13 @@ class Node:
             authorization_mode="RBAC", allow_privileged="true",
             enable_priority_and_fairness="false", profiling="false"))
 
-    def start_runtime(self):
+    def start_runtime(self, network=None):
         self.configure("cni/pods.conflist", {
             "name": "pods", "cniVersion": "1.0.0", "plugins": [
                 {"type": "bridge", "isDefaultGateway": True,
                  "hairpinMode": True,
-                 "ipam": {"type": "host-local", "subnet": POD_NETWORK}},
+                 "ipam": {"type": "host-local",
+                          "subnet": network or POD_NETWORK}},
                 {"type": "portmap", "capabilities": {"portMappings": True}}]})
         cri = 'plugins."io.containerd.grpc.v1.cri"'
         self.spawn("containerd", "--config", self.configure(
@@ -235,11 +236,7 @@ class Node:
             # A busy machine or a stopped kubelet must not evict the pods.
             node_monitor_grace_period="10m"))
         self.spawn("kube-scheduler", *client, *alone)
-        # The zeros keep it from changing limits of the whole machine.
-        self.spawn("kube-proxy", *client, *flags(
-            cluster_cidr=POD_NETWORK, oom_score_adj=0, conntrack_max_per_core=0,
-            conntrack_tcp_timeout_close_wait=0,
-            conntrack_tcp_timeout_established=0))
+        self.start_proxy()
         self.spawn("coredns", "-conf", self.configure("Corefile", """
             cluster.local {
                 bind %(address)s
@@ -254,6 +251,14 @@ class Node:
                 }
             }
             """ % {"address": ADDRESS, "kubeconfig": self.kubeconfig}))
+
+    def start_proxy(self):
+        # The zeros keep it from changing limits of the whole machine.
+        self.spawn("kube-proxy", *flags(
+            kubeconfig=self.kubeconfig,
+            cluster_cidr=POD_NETWORK, oom_score_adj=0, conntrack_max_per_core=0,
+            conntrack_tcp_timeout_close_wait=0,
+            conntrack_tcp_timeout_established=0))
 
     def start_kubelet(self):
         config = self.configure("kubelet.json", {
@@ -272,7 +277,7 @@ class Node:
             "syncFrequency": "15s", "volumeStatsAggPeriod": "10s",
             **self.kubelet_settings})
         self.spawn("kubelet", *flags(config=config, kubeconfig=self.kubeconfig,
-                                     node_ip=ADDRESS))
+                                     node_ip=self.address))
 
     def stop_kubelet(self, number=signal.SIGKILL):
         nsenter = self.daemons.pop("kubelet")
@@ -299,7 +304,7 @@ class Node:
             return False
 
     def takes_pods(self):
-        node = self.get("Node", NAME)
+        node = self.get("Node", self.name)
         return has_condition(node, "Ready") and not node["spec"].get("taints")
 
     def create_storage_class(self):
@@ -456,7 +461,10 @@ class Node:
             e["involvedObject"]["name"], e["reason"], e.get("message"))
             for e in events if e["type"] != "Normal" and
             e["reason"] != "CgroupV1"][-lines:]
-        top = self.path("/var/log/pods")
+        return "\n".join([*parts, self.container_logs(lines)])
+
+    def container_logs(self, lines):
+        parts, top = [], self.path("/var/log/pods")
         for where, _, names in sorted(os.walk(top)):
             for name in sorted(names):
                 with contextlib.suppress(OSError), \

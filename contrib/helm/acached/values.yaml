@@ -8,6 +8,9 @@
 # followed by "-acached" unless it contains that word.  doc/kubernetes.md
 # explains how to install and operate the chart.
 
+# For the `condition` of a parent chart.  This chart ignores it.
+enabled: true
+
 image:
   # The image that you built from contrib/container/Containerfile.
   repository: acached
@@ -24,6 +27,12 @@ fullnameOverride: ""
 clusterDomain: cluster.local
 # Also listens on IPv6.  Set it if that is the first address family of your pods.
 ipv6: false
+# Runs the pods in their nodes' network.  Each master then needs its own node.
+# They take the ports 7000, 7001 and 7100 to 7104, and those of the gateways.
+hostNetwork: false
+# Creates the ResourceQuota that some clusters, such as GKE, require for pods of
+# the system priority classes.
+priorityQuota: true
 
 # ---- Storages ----
 
@@ -136,7 +145,7 @@ controller:
 
 # ---- Processes ----
 
-# Keys of acached.conf(5) for all processes, such as {replication.durable: 2}.
+# Keys of acached.conf(5) for all processes, such as {log.level: warn}.
 # `master`, `worker` and `csi` have a `config` of their own, which takes
 # precedence.  Keys that the chart sets itself are refused.
 config: {}
@@ -174,14 +183,14 @@ master:
   podLabels: {}
   podAnnotations: {}
 
-# The container beside each master that applies these values, and the hooks.
+# The container beside each master that applies these values.
 setup:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 
 worker:
   # The size of the cache in `hostPath`, such as 500G, or a share of that disk.
-  # The kubelet evicts pods if its disk fills up.
+  # The cache shrinks when less than the key worker.min-free is free.
   capacity: 30%
   # Directories on cache disks to use instead.  They must exist on each node that
   # runs a worker.  They hold unpersisted files, so they must survive a reboot.
@@ -191,9 +200,13 @@ worker:
   # unpersisted files.  The pod's grace period is 30 s longer.
   stopTimeoutSeconds: 90
   # How many nodes are upgraded at a time: a number or a percentage.
-  maxSurge: 10%
-  # Buffers follow the memory limit, which must be at least 256Mi.  During an
-  # upgrade a node needs room for the requests of two workers.
+  maxUnavailable: 10%
+  # If not 0, this many nodes at a time start the new pod beside the old one
+  # instead.  See "Upgrading workers without a stop" in doc/kubernetes.md.
+  maxSurge: 0
+  # The node label whose value becomes the key worker.zone.  If empty, none.
+  zoneLabel: topology.kubernetes.io/zone
+  # Buffers follow the memory limit, which must be at least 256Mi.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
   config: {}
@@ -205,6 +218,11 @@ worker:
   priorityClassName: ""
   podLabels: {}
   podAnnotations: {}
+
+# A pod beside each worker makes a drain wait until no unpersisted file depends
+# on the node, for up to this long.  To create these pods, the masters' service
+# account may create and delete pods in the release's namespace.
+guard: {enabled: true, timeoutSeconds: 3600}
 
 # The CSI driver.  Its standby has the same settings, since it serves the same
 # mountpoints while the driver is away.
@@ -225,6 +243,7 @@ csi:
   tolerations:
     - {operator: Exists}
   affinity: {}
+  # Also for the masters, the workers and the controller, if theirs is empty.
   priorityClassName: system-node-critical
   podLabels: {}
   podAnnotations: {}
@@ -285,8 +304,13 @@ networkPolicy:
 # Each job fails with the cause in its log.  `--no-hooks` skips them.
 hooks:
   # After an installation, or an upgrade that changes storages or volumes, waits
-  # until they are set up.  Keep the timeout below Helm's own.
-  check: {enabled: true, timeoutSeconds: 270}
+  # until they are set up and a CSI driver is ready.  Before an upgrade, tries the
+  # new image.  Keep the timeout below Helm's own.  Set `allowNoNodes` if the
+  # nodes for the driver do not exist yet.
+  check: {enabled: true, timeoutSeconds: 270, allowNoNodes: false}
   # Before `helm uninstall`, persists all files.  It refuses the uninstallation if
   # that fails, or if pods still use volumes.
   uninstall: {enabled: true, timeoutSeconds: 240}
+  # For the hooks and the guards.  If empty, they request nothing, so that they
+  # fit on a full node, and have the limits of `setup`.
+  resources: {}

@@ -9,11 +9,13 @@ from served import Bucket
 
 
 def running_node(request, program):
+    """The module's NODE, if any, is the class of the node."""
     why = kubernetes.missing()
     if why:
         pytest.skip("no Kubernetes test node: " + why)
     directory = tempfile.mkdtemp(prefix="ac-node-")
-    node = kubernetes.TestNode(directory, program)
+    kind = getattr(request.module, "NODE", kubernetes.TestNode)
+    node = kind(directory, program)
     try:
         yield node.start()
     finally:

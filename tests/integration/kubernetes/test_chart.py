@@ -109,7 +109,7 @@ def test_pods_have_only_the_privileges_that_they_need(everything):
                 assert c["securityContext"]["capabilities"] == {"drop": ["ALL"]}
             if any(m["name"] == "kubernetes-api" for m in c["volumeMounts"]):
                 may_use_api.add(c["name"])
-    assert may_use_api == {"setup", "provisioner", "check", "uninstall"}
+    assert may_use_api == {"setup", "provisioner", "check", "uninstall", "csi"}
     key_readers = set()
     for (kind, name), o in everything.items():
         assert kind != "Secret" or not {"data", "stringData"} & set(o)
@@ -135,6 +135,45 @@ def test_an_upgrade_does_not_replace_the_standby(minimal):
     assert minimal[standby]["spec"]["updateStrategy"] == {"type": "OnDelete"}
     assert changed[standby] == minimal[standby]
     assert changed[driver] != minimal[driver]
+
+
+def test_only_a_worker_that_never_preempts_starts_beside_another(minimal):
+    for name in ("master", "worker", "csi", "standby"):
+        assert pod_specs(minimal)["acached-" + name]["priorityClassName"] == \
+            "system-node-critical"
+    assert minimal["DaemonSet", "acached-worker"]["spec"]["updateStrategy"][
+        "rollingUpdate"]["maxSurge"] == 0
+    surging = render({"worker.maxSurge": "10%"})
+    name = pod_specs(surging)["acached-worker"]["priorityClassName"]
+    assert surging["PriorityClass", name]["preemptionPolicy"] == "Never"
+
+
+def test_ports_in_the_hosts_network_do_not_collide():
+    specs = [spec for spec in pod_specs(render({"hostNetwork": True})).values()
+             if spec.get("hostNetwork")]
+    ports = [port["containerPort"] for spec in specs
+             for c in spec["containers"] for port in c.get("ports", [])]
+    assert len(specs) == 4 and len(ports) == len(set(ports))
+
+
+def test_it_works_as_a_subchart(tmp_path, monkeypatch):
+    shutil.copytree(kubernetes.CHART, tmp_path / "charts/acached")
+    (tmp_path / "Chart.yaml").write_text(json.dumps({
+        "apiVersion": "v2", "name": "parent", "version": "1.0.0",
+        "dependencies": [{"name": "acached", "version": "*", "alias": "cache",
+                          "condition": "cache.enabled"}]}))
+    monkeypatch.setattr(kubernetes, "CHART", tmp_path)
+    for enabled in (True, False):
+        assert bool(render({"cache": {**MINIMAL, "enabled": enabled},
+                            "global.team": "a"})) == enabled
+
+
+def test_the_chart_refuses_only_keys_that_it_sets(minimal, everything):
+    with open(kubernetes.CHART + "/files/config-keys.yaml") as f:
+        refused = yaml.safe_load(f)["chart"]
+    text = str([minimal, everything]).replace("ACACHED_HOST_NAME", "host.name=")
+    assert not [key for key in refused
+                if key + ":" not in text and key + "=" not in text]
 
 
 def test_text_arrives_unchanged(everything):
@@ -229,6 +268,8 @@ def test_the_schema_names_the_path_of_each_mistake():
     ({"csi.config.log.level": "loud"}, "csi.config.log.level: \"loud\""),
     ({"config.worker.dirs": "/a=1G"}, "config.worker.dirs: the chart sets"),
     ({"storage.options.aws.secretKey": "x"}, "storage.options.aws.secretKey:"),
+    ({"hostNetwork": True, "networkPolicy.enabled": True},
+     "networkPolicy.enabled: a network policy does not apply"),
     ({"storages.b": {"uri": "s3://b", "path": "/"}}, "storages.b.path: /"),
     ({"volumes.acached.path": "/a"}, "volumes.acached.name: claim already")])
 def test_other_mistakes_are_refused_with_their_path(values, message):

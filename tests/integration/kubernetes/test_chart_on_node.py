@@ -131,8 +131,9 @@ def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
               "/run/secrets /proc/self/environ /var/lib/acached || true" % key)
     for pod in release.pods():
         assert bool(pod.sh(search)) == ("master" in pod.name), pod
-        assert not pod.sh("ls /run/secrets/kubernetes.io 2>/dev/null || true")
-    for account in ("master", "worker", "hook"):
+        assert "csi" in pod.name or not pod.sh(
+            "ls /run/secrets/kubernetes.io 2>/dev/null || true")
+    for account in ("master", "worker", "hook", "csi", "guard"):
         user = "system:serviceaccount:default:acached-" + account
         for name in ("acached-key", "keys", "other"):
             node.kubectl("auth", "can-i", "get", "secret/" + name, "--as", user,

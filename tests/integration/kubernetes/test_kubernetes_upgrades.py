@@ -204,7 +204,14 @@ def test_an_upgrade_to_a_broken_image_is_rolled_back(node, release, job, fault):
     values = {"image.tag": fault} if fault == "absent" else \
         node.add_tag(fault, b"#!/bin/sh\nexit 1\n")
     with job() as load:
-        release.upgrade(values, wait=False)
+        assert "pre-upgrade" in release.upgrade(values, "--timeout=20s",
+                                                fails=True)
+        assert images(release) == {kubernetes.IMAGE}
+        node.delete("Job", "acached-image")
+        release.rollback()
+
+        release.upgrade({**values, "worker.maxSurge": 1}, "--no-hooks",
+                        wait=False)
         driver = node.wait("the driver has the new image", lambda: next(
             (pod for pod in release.pods("csi")
              if pod.image().endswith(fault)), None))

@@ -3,6 +3,7 @@
 
 # Keys that users may set, with their values if they are a choice.
 user:
+  cluster.user-key-file: []
   cluster.ca-cert-file: []
   cluster.ca-key-file: []
   cluster.credential-life: []
@@ -21,10 +22,13 @@ user:
   worker.scan-rate: []
   worker.scrub-rate: []
   worker.scrub-interval: []
+  worker.restart-grace: []
+  worker.zone: []
   worker.loops: []
   worker.local-replicas: ["on", "off"]
   fuse.attr-ttl: []
   fuse.commit-interval: []
+  fuse.http: []
   fuse.loops: []
   fuse.passthrough: []
   api.loops: []
@@ -55,7 +59,6 @@ chart:
   host.name: ""
   cluster.key-file: use clusterKey.existingSecret
   cluster.token-file: ""
-  cluster.user-key-file: ""
   master.listen: ""
   master.advertise: ""
   master.addresses: ""
@@ -67,10 +70,7 @@ chart:
   worker.capacity: use the value worker.capacity
   worker.stop-timeout: use worker.stopTimeoutSeconds
   worker.stop-evacuate: ""
-  worker.zone: ""
-  worker.restart-grace: ""
   worker.http: ""
-  fuse.http: ""
   api.s3: use gateways.s3
   api.webhdfs: use gateways.webhdfs
   api.webhdfs-redirect: ""

@@ -42,6 +42,10 @@ needs no escapes.  Takes (list TO PREFIX FROM).
 {{- $config := dict "master.addresses" (include "acached.masterAddresses" $root) }}
 {{- include "acached.userConfig" (list $root $config "config" $values.config) }}
 {{- include "acached.userConfig" (list $root $config (print $role ".config") (get $values $role).config) }}
+{{- /* A standby of an older release reads this file too, and refuses unknown keys and values. */}}
+{{- range $key := keys $config }}
+{{- if and (eq $role "csi") (ne $key "master.addresses") (regexMatch "^(master|worker|replication)\\." $key) }}{{ $_ := unset $config $key }}{{ end }}
+{{- end }}
 {{- toYaml $config }}
 {{- if eq $role "master" }}
 state.dir: /var/lib/acached/state
@@ -52,7 +56,7 @@ master.join: {{ include "acached.masterAddresses" $root | quote }}
 state.dir: {{ printf "%s/worker" (include "acached.hostPath" $root) | quote }}
 cluster.token-file: /etc/acached-token/token
 worker.listen: "{{ include "acached.anyAddress" $root }}:7001"
-worker.http: "{{ include "acached.anyAddress" $root }}:7100"
+worker.http: "{{ include "acached.anyAddress" $root }}:{{ include "acached.metricsPort" (list $values "worker") }}"
 worker.stop-timeout: {{ int $values.worker.stopTimeoutSeconds }}s
 worker.stop-evacuate: "on"
 {{- with $values.worker.disks }}

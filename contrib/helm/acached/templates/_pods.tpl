@@ -145,7 +145,10 @@ readinessProbe:
 
 {{/* The settings of the driver's pods, other than where they run, as JSON. */}}
 {{- define "acached.driverSettings" -}}
-{{- $settings := pick .Values.csi "resources" "priorityClassName" "podLabels" "podAnnotations" }}
+{{- $settings := pick .Values.csi "resources" "priorityClassName" "podLabels" "podAnnotations" | deepCopy }}
+{{- /* Jobs need their volumes while they terminate. */}}
+{{- $_ := merge $settings (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" "false")) }}
+{{- if .Values.hostNetwork }}{{ $_ := set $settings "hostNetwork" true }}{{ end }}
 {{- merge (dict "image" (include "acached.image" .) "pullPolicy" .Values.image.pullPolicy "imagePullSecrets" .Values.imagePullSecrets) $settings | toJson }}
 {{- end }}
 
@@ -168,5 +171,62 @@ OnDelete.  So a standby that runs keeps its settings, unless standby.upgrade is 
 {{- $previous := dig "metadata" "annotations" "acached/settings" "" $standby }}
 {{- if and $runs $previous (not .Values.standby.upgrade) }}{{ $previous }}
 {{- else }}{{ include "acached.driverSettings" . }}
+{{- end }}
+{{- end }}
+
+{{/*
+`helm upgrade --reuse-values` lacks the values that are newer than the installed
+chart, so the next three templates repeat their defaults.
+*/}}
+{{- define "acached.guard" -}}
+{{- $guard := .Values.guard | default dict }}
+{{- dict "enabled" (dig "enabled" true $guard) "timeoutSeconds" (dig "timeoutSeconds" 3600 $guard) | toJson }}
+{{- end }}
+
+{{- define "acached.helperResources" -}}
+{{ .Values.hooks.resources | default (dict "requests" (dict "cpu" "0" "memory" "0") "limits" (.Values.setup.resources.limits | default dict)) | toJson }}
+{{- end }}
+
+{{/* Empty if the zone does not come from the node. */}}
+{{- define "acached.zoneLabel" -}}
+{{- if not (hasKey (include "acached.config" (list . "worker") | fromYaml) "worker.zone") }}
+{{- dig "zoneLabel" "topology.kubernetes.io/zone" .Values.worker }}
+{{- end }}
+{{- end }}
+
+{{/* Empty unless a new worker pod starts beside the old one. */}}
+{{- define "acached.surges" -}}
+{{- if and .Values.worker.maxSurge (not .Values.hostNetwork) }}true{{ end }}
+{{- end }}
+
+{{/*
+Only a system class keeps the kubelet from evicting a pod.  But such a class always
+preempts, which a second worker pod on a full node must not.  Takes (list ROOT COMPONENT).
+*/}}
+{{- define "acached.priorityClass" -}}
+{{- $root := first . }}{{ $default := $root.Values.csi.priorityClassName | default "" }}
+{{- if and $default (eq (last .) "worker") (include "acached.surges" $root) }}
+{{- $default = print "surge." (include "acached.id" $root) }}
+{{- end }}
+{{- (get $root.Values (last .)).priorityClassName | default $default }}
+{{- end }}
+
+{{/* The values of a component with its priority class, as JSON.  Takes (list ROOT COMPONENT). */}}
+{{- define "acached.scheduling" -}}
+{{ set (get (first .).Values (last .) | deepCopy) "priorityClassName" (include "acached.priorityClass" .) | toJson }}
+{{- end }}
+
+{{/* Takes values with hostNetwork. */}}
+{{- define "acached.network" -}}
+{{- if .hostNetwork -}}
+hostNetwork: true
+dnsPolicy: ClusterFirstWithHostNet
+{{- end }}
+{{- end }}
+
+{{/* Takes (list VALUES COMPONENT), where VALUES has hostNetwork. */}}
+{{- define "acached.metricsPort" -}}
+{{- if (first .).hostNetwork }}{{ get (dict "worker" 7102 "csi" 7103 "standby" 7104) (last .) }}
+{{- else }}7100
 {{- end }}
 {{- end }}

@@ -18,6 +18,7 @@ spec:
 {{- $isDriver := eq $component "csi" }}
 {{- $settings := include (ternary "acached.driverSettings" "acached.standbySettings" $isDriver) $ }}
 {{- $pod := merge (pick $csi "nodeSelector" "tolerations" "affinity") (fromJson $settings) }}
+{{- $port := include "acached.metricsPort" (list $pod $component) }}
 {{- $annotations := dict }}
 {{- if $isDriver }}
 {{- $_ := set $annotations "acached/config" (include "acached.config" (list $ "csi") | sha256sum) }}
@@ -48,6 +49,10 @@ spec:
       {{- include "acached.podMetadata" (list $ $component $pod $annotations) | nindent 6 }}
     spec:
       {{- include "acached.podSpec" (list $ $pod) | nindent 6 }}
+      {{- include "acached.network" $pod | nindent 6 }}
+      {{- if $isDriver }}
+      serviceAccountName: {{ $name }}-csi
+      {{- end }}
       hostPID: true
       # Each of the two waits until the other one holds the mountpoints.
       terminationGracePeriodSeconds: {{ ternary 60 300 $isDriver }}
@@ -65,10 +70,16 @@ spec:
             {{- else }}
             - --role=csi-standby
             {{- end }}
+            {{- if $pod.hostNetwork }}
+            - --set=csi.http={{ include "acached.anyAddress" $ }}:{{ $port }}
+            {{- end }}
           env:
             {{- include "acached.hostNameEnv" $ | nindent 12 }}
+            {{- if $isDriver }}
+            - {name: VOLUME_FAULT_PROGRAM, value: /usr/bin/acached-node}
+            {{- end }}
           ports:
-            - {name: metrics, containerPort: 7100}
+            - {name: metrics, containerPort: {{ $port }}}
           {{- include "acached.probes" $ | nindent 10 }}
           resources: {{ toJson $pod.resources }}
           volumeMounts:
@@ -78,6 +89,8 @@ spec:
             - {name: read-ahead, mountPath: /sys/devices/virtual/bdi}
             {{- if $isDriver }}
             - {name: pods, mountPath: {{ print $kubelet "/pods" | quote }}, mountPropagation: Bidirectional}
+            - {name: pod-logs, mountPath: /var/log/pods, readOnly: true}
+            {{- include "acached.apiMount" $ | nindent 12 }}
             - {name: plugin, mountPath: {{ quote $plugin }}}
             - {name: registry, mountPath: {{ print $kubelet "/plugins_registry" | quote }}}
             {{- end }}
@@ -88,6 +101,8 @@ spec:
         - {name: read-ahead, hostPath: {path: /sys/devices/virtual/bdi, type: Directory}}
         {{- if $isDriver }}
         - {name: pods, hostPath: {path: {{ print $kubelet "/pods" | quote }}, type: Directory}}
+        - {name: pod-logs, hostPath: {path: /var/log/pods, type: DirectoryOrCreate}}
+        {{- include "acached.apiVolume" $ | nindent 8 }}
         - {name: plugin, hostPath: {path: {{ quote $plugin }}, type: DirectoryOrCreate}}
         - {name: registry, hostPath: {path: {{ print $kubelet "/plugins_registry" | quote }}, type: Directory}}
         {{- end }}

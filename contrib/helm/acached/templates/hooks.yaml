@@ -4,12 +4,17 @@
 {{- $jobs := dict }}
 {{- if $hooks.check.enabled }}
 {{- $status := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-status")) }}
-{{- $isApplied := and (eq (get $status "checksum") $checksum) (eq (get $status "failures") "0") }}
+{{- $drivers := lookup "apps/v1" "DaemonSet" .Release.Namespace (print $name "-csi") }}
+{{- $isApplied := and (dig "status" "numberReady" 0 $drivers | empty | not) (eq (get $status "checksum") $checksum) (eq (get $status "failures") "0") }}
 {{- $_ := set $jobs "check" ($isApplied | ternary "post-install" "post-install,post-upgrade") }}
+{{- /* A worker stops before its successor starts, so a new image is tried first. */}}
+{{- range dig "spec" "template" "spec" "containers" list $drivers }}
+{{- if ne .image (include "acached.image" $) }}{{ $_ := set $jobs "image" "pre-upgrade" }}{{ end }}
+{{- end }}
 {{- end }}
 {{- if $hooks.uninstall.enabled }}{{ $_ := set $jobs "uninstall" "pre-delete" }}{{ end }}
 {{- range $job, $when := $jobs }}
-{{- $timeout := int (get $hooks $job).timeoutSeconds }}
+{{- $timeout := int (get $hooks $job | default $hooks.check).timeoutSeconds }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -30,13 +35,13 @@ spec:
     spec:
       {{- include "acached.podSpec" (list $ (omit $.Values.master "affinity")) | nindent 6 }}
       {{- include "acached.nonRootPod" $ | nindent 6 }}
-      serviceAccountName: {{ $name }}-hook
+      serviceAccountName: {{ $name }}-{{ eq $job "image" | ternary "worker" "hook" }}
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
       containers:
         - name: {{ $job }}
           {{- include "acached.container" $ | nindent 10 }}
-          command: [acached-hook, {{ $job }}]
+          command: {{ eq $job "image" | ternary (list "acached" "--version") (list "acached-hook" $job) | toJson }}
           env:
             - {name: NAMESPACE, value: {{ quote $.Release.Namespace }}}
             - {name: RELEASE, value: {{ quote $.Release.Name }}}
@@ -44,9 +49,10 @@ spec:
             - {name: FULL_NAME, value: {{ quote $name }}}
             - {name: DRIVER_NAME, value: {{ include "acached.driverName" $ | quote }}}
             - {name: CHECKSUM, value: {{ quote $checksum }}}
+            - {name: ALLOW_NO_NODES, value: {{ or $hooks.check.allowNoNodes $.Release.IsUpgrade | quote }}}
             - {name: TIMEOUT_SECONDS, value: {{ quote $timeout }}}
             - {name: ACACHED_MASTER, value: {{ include "acached.masterAddresses" $ | quote }}}
-          resources: {{ toJson $.Values.setup.resources }}
+          resources: {{ include "acached.helperResources" $ }}
           volumeMounts:
             - {name: run, mountPath: /run/acached}
             {{- include "acached.apiMount" $ | nindent 12 }}
@@ -69,6 +75,8 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-status]}
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ $name }}-hook]}
+  - {apiGroups: [""], resources: [events], verbs: [list]}
+  - {apiGroups: [apps], resources: [daemonsets], verbs: [get], resourceNames: [{{ $name }}-csi]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

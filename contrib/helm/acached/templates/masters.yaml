@@ -13,7 +13,11 @@
 {{- range $key, $weight := dict "kubernetes.io/hostname" 100 "topology.kubernetes.io/zone" 50 }}
 {{- $spread = append $spread (dict "weight" $weight "podAffinityTerm" (dict "topologyKey" $key "labelSelector" (dict "matchLabels" $selector))) }}
 {{- end }}
-{{- $scheduling := deepCopy $master }}
+{{- $scheduling := include "acached.scheduling" (list . "master") | fromJson }}
+{{- if $nodes }}
+{{- /* The journal would vanish with the node. */}}
+{{- $_ := merge $scheduling (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "false" "karpenter.sh/do-not-disrupt" "true")) }}
+{{- end }}
 {{- if not (hasKey $master.affinity "podAntiAffinity") }}
 {{- $_ := set $scheduling.affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $spread) }}
 {{- end }}
@@ -50,6 +54,8 @@ env:
   - {name: MASTERS, value: {{ quote .Values.master.replicas }}}
   - {name: MASTERS_DOMAIN, value: {{ include "acached.mastersDomain" . | quote }}}
   - {name: ADVERTISE, value: {{ include "acached.advertise" . | quote }}}
+  - {name: GUARDS, value: {{ (include "acached.guard" . | fromJson).enabled | quote }}}
+  - {name: DRIVER_PORT, value: {{ include "acached.metricsPort" (list .Values "csi") | quote }}}
   - {name: KEY_SECRET, value: {{ include "acached.keySecret" . | quote }}}
   - {name: CREATE_KEY, value: {{ empty .Values.clusterKey.existingSecret | quote }}}
   {{- include "acached.storageEnv" . | trim | nindent 2 }}
@@ -82,10 +88,11 @@ spec:
   template:
     metadata:
       {{- $annotations := dict "acached/config" (include "acached.config" (list . "master") | sha256sum) "kubectl.kubernetes.io/default-container" "master" }}
-      {{- include "acached.podMetadata" (list . "master" $master $annotations) | nindent 6 }}
+      {{- include "acached.podMetadata" (list . "master" $scheduling $annotations) | nindent 6 }}
     spec:
       {{- include "acached.podSpec" (list . $scheduling) | nindent 6 }}
       {{- include "acached.nonRootPod" . | nindent 6 }}
+      {{- include "acached.network" .Values | nindent 6 }}
       serviceAccountName: {{ $name }}-master
       terminationGracePeriodSeconds: 60
       initContainers:
@@ -196,6 +203,8 @@ metadata:
   annotations:
     acached/node: {{ quote $node }}
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   accessModes: [ReadWriteOnce]
   capacity: {storage: {{ quote $master.persistence.size }}}

@@ -1,5 +1,8 @@
 {{- with .Values.networkPolicy }}
 {{- if .enabled }}
+{{- if $.Values.hostNetwork }}
+{{- fail "networkPolicy.enabled: a network policy does not apply to pods with hostNetwork; turn one of them off" }}
+{{- end }}
 {{- $selector := include "acached.selector" (list $ "") | fromYaml }}
 {{- $clients := prepend .clientsFrom (dict "podSelector" (dict "matchLabels" $selector)) }}
 {{- /* The library in a pod with a volume connects to the masters and the workers itself. */}}

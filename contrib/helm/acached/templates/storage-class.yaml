@@ -44,7 +44,7 @@ spec:
       {{- $annotations := dict "acached/config" (include "acached.config" (list . "csi") | sha256sum) }}
       {{- include "acached.podMetadata" (list . "controller" .Values.controller $annotations) | nindent 6 }}
     spec:
-      {{- include "acached.podSpec" (list . .Values.controller) | nindent 6 }}
+      {{- include "acached.podSpec" (list . (include "acached.scheduling" (list . "controller") | fromJson)) | nindent 6 }}
       {{- include "acached.nonRootPod" . | nindent 6 }}
       serviceAccountName: {{ $name }}-controller
       containers:

@@ -1,5 +1,5 @@
 {{- $name := include "acached.fullName" . }}
-{{- $worker := .Values.worker }}
+{{- $worker := include "acached.scheduling" (list . "worker") | fromJson }}
 {{- $state := printf "%s/worker" (include "acached.hostPath" .) }}
 {{- /* The driver finds the worker's socket at the path that the worker advertises. */}}
 {{- $mounts := list (dict "name" "state" "mountPath" $state) }}
@@ -11,15 +11,29 @@
 {{- $seen = append $seen (clean .path) }}
 {{- $mounts = append $mounts (dict "name" (print "disk-" $index) "mountPath" (print "/cache" (clean .path)) "subPath" (include "acached.id" $)) }}
 {{- end }}
+{{- /* One init container does both jobs, since each delays a restart by a second. */}}
+{{- $init := include "acached.chownContainer" (list . $mounts $worker.resources) | fromYamlArray | first }}
+{{- $zoneLabel := include "acached.zoneLabel" . }}
+{{- if $zoneLabel }}
+{{- $script := `{ cat /etc/acached/acached.conf; acached-node zone "$0" || true; } >/run/config/acached.conf; exec "$@"` }}
+{{- $_ := set $init "command" (concat (list "sh" "-ec" $script $zoneLabel) $init.command) }}
+{{- $_ := set $init "env" (include "acached.hostNameEnv" . | fromYamlArray) }}
+{{- $_ := set $init "volumeMounts" (concat $mounts (include "acached.apiMount" . | fromYamlArray) (list (dict "name" "config" "mountPath" "/etc/acached") (dict "name" "node-config" "mountPath" "/run/config"))) }}
+{{- end }}
+{{- /* While a guard holds the node, the worker has to keep running. */}}
+{{- $_ := merge $worker (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" (not (include "acached.guard" . | fromJson).enabled | toString))) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   {{- include "acached.metadata" (list . "worker" "worker") | nindent 2 }}
 spec:
-  # The new pod takes over from the old one, so pulling an image causes no pause.
   updateStrategy:
     type: RollingUpdate
+    {{- if include "acached.surges" . }}
     rollingUpdate: {maxSurge: {{ toJson $worker.maxSurge }}, maxUnavailable: 0}
+    {{- else }}
+    rollingUpdate: {maxSurge: 0, maxUnavailable: {{ $worker.maxUnavailable | default "10%" | toJson }}}
+    {{- end }}
   selector:
     matchLabels:
       {{- include "acached.selector" (list . "worker") | nindent 6 }}
@@ -30,10 +44,11 @@ spec:
     spec:
       {{- include "acached.podSpec" (list . $worker) | nindent 6 }}
       {{- include "acached.nonRootPod" . | nindent 6 }}
+      {{- include "acached.network" .Values | nindent 6 }}
       serviceAccountName: {{ $name }}-worker
       terminationGracePeriodSeconds: {{ add $worker.stopTimeoutSeconds 30 }}
       initContainers:
-        {{- include "acached.chownContainer" (list . $mounts $worker.resources) | nindent 8 }}
+        {{- list $init | toYaml | nindent 8 }}
       containers:
         - name: worker
           {{- include "acached.container" . | nindent 10 }}
@@ -45,12 +60,12 @@ spec:
             {{- include "acached.storageEnv" . | trim | nindent 12 }}
           ports:
             - {name: rpc, containerPort: 7001}
-            - {name: metrics, containerPort: 7100}
+            - {name: metrics, containerPort: {{ include "acached.metricsPort" (list .Values "worker") }}}
           {{- include "acached.probes" . | nindent 10 }}
           resources: {{ toJson $worker.resources }}
           volumeMounts:
             {{- toYaml $mounts | nindent 12 }}
-            - {name: config, mountPath: /etc/acached, readOnly: true}
+            - {name: {{ empty $zoneLabel | ternary "config" "node-config" }}, mountPath: /etc/acached, readOnly: true}
             - {name: token, mountPath: /etc/acached-token, readOnly: true}
             {{- include "acached.storageMounts" . | trim | nindent 12 }}
       volumes:
@@ -59,5 +74,9 @@ spec:
         - {name: disk-{{ $index }}, hostPath: {path: {{ clean .path | quote }}, type: Directory}}
         {{- end }}
         {{- include "acached.configVolume" (list . "worker") | nindent 8 }}
+        {{- if $zoneLabel }}
+        - {name: node-config, emptyDir: {medium: Memory}}
+        {{- include "acached.apiVolume" . | nindent 8 }}
+        {{- end }}
         - {name: token, secret: {secretName: {{ $name }}-worker, defaultMode: 288}}
         {{- include "acached.storageVolumes" . | trim | nindent 8 }}
