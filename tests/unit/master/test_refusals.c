@@ -225,7 +225,7 @@ static bool exists(const char *path)
 	return stat_path(whole, false) == 0;
 }
 
-static void change_at_random(unsigned *seed)
+static void change_at_random(unsigned *seed, size_t length)
 {
 	static const char *const dirs[] = { "run", "run", "old", "tmp" };
 	const char *dir = dirs[rand_r(seed) % 4], *to = dirs[rand_r(seed) % 4];
@@ -244,15 +244,43 @@ static void change_at_random(unsigned *seed)
 	else if (choice == 2)
 		run(SOON_MS);
 	else if (choice == 3 || !exists(file))
-		write_file(file, 3, SIZE, FIRST);
+		write_file(file, 3, length, FIRST);
 	else if (choice == 4)
 		take_away(file, REMOVE_FILE);
 	else
 		(void)try_move(file, other, false);
 }
 
+/* Each write has its own length.  These return sets of lengths, as bits. */
+static uint64_t visible_lengths(void)
+{
+	static const char *const files[] = {
+		"run/a", "run/cold", "old/a", "old/cold", "tmp/a", "tmp/cold"
+	};
+	uint64_t lengths = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		if (exists(files[i]))
+			lengths |= UINT64_C(1) << f.length;
+	return lengths;
+}
+
+static uint64_t stored_lengths(void)
+{
+	uint64_t lengths = 0;
+	struct ufs_stat st;
+	const char *path;
+
+	for (size_t i = 0; (path = fake_ufs_path(f.bucket, i)); i++)
+		if (fake_ufs_stat(f.bucket, path, &st) == 0)
+			lengths |= UINT64_C(1) << st.size;
+	return lengths;
+}
+
 static void no_queued_change_destroys_a_leftover(void **state)
 {
+	uint64_t written;
+
 	for (unsigned i = 0, seed; i < 250; i += 10) {
 		setup_flat(state);
 		store_unfinalized();
@@ -260,11 +288,13 @@ static void no_queued_change_destroys_a_leftover(void **state)
 		move("run", "old");
 		seed = i;
 		for (unsigned n = 0; n < 20; n++)
-			change_at_random(&seed);
+			change_at_random(&seed, SIZE + 1 + n);
+		written = visible_lengths();
 		finalize(); /* Until now, the first move was retried. */
 		run(LATER_MS);
 		assert_settles();
 		assert_stored("run/cold", 2, SIZE);
+		assert_int_equal(written & ~stored_lengths(), 0);
 		teardown_workers(state);
 	}
 }
