@@ -98,6 +98,9 @@ static const struct cli_flag persist_flags[] = {
 	{ 't', "timeout", "TIME",
 	  "fail after TIME, such as 90s, 30m, 12h or a number of milliseconds "
 	  "(default: no limit)" },
+	{ 'r', "release", NULL,
+	  "let removals below PATH proceed before earlier files are stored, to "
+	  "make space in a full storage" },
 	{ 'p', "parallelism", "N", IGNORED },
 	{ 'w', "wait", "TIME", IGNORED },
 	{ 0 },

@@ -114,12 +114,16 @@ libmaster_a_SOURCES += %D%/persist/conflicts.c
 libmaster_a_SOURCES += %D%/persist/refusals.c %D%/persist/refusals.h
 libmaster_a_SOURCES += %D%/persist/flush.c
 libmaster_a_SOURCES += %D%/persist/health.c
+libmaster_a_SOURCES += %D%/persist/holds.c %D%/persist/holds.h
 libmaster_a_SOURCES += %D%/persist/order.c %D%/persist/order.h
+libmaster_a_SOURCES += %D%/persist/pending.c
 libmaster_a_SOURCES += %D%/persist/persister.c %D%/persist/persister.h
 libmaster_a_SOURCES += %D%/persist/probes.c
 libmaster_a_SOURCES += %D%/persist/queues.c
 libmaster_a_SOURCES += %D%/persist/state.h
 libmaster_a_SOURCES += %D%/persist/slots.c
+libmaster_a_SOURCES += %D%/persist/removals.c
+libmaster_a_SOURCES += %D%/persist/stranded.c
 libmaster_a_SOURCES += %D%/persist/unstored.c
 libmaster_a_SOURCES += %D%/persist/waits.c
 

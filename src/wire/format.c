@@ -15,6 +15,7 @@ static const char *const features_0_3[] = {
 
 static const char *const features_0_4[] = {
 	"ending changes that the storage refuses",
+	"holding changes behind a removed lost file after a failover",
 	"forgetting departed workers permanently",
 	NULL,
 };

@@ -185,11 +185,14 @@ SCHEMA_ARRAY(found)
 /* Advances persisting (core/namespace/persist_ops.h).  The lists have at most
  * 1,000 elements each, and are applied in this order.  `ends` are finished
  * persist operations.  The entries in `wanted` are queued although they were
- * NOT_PERSISTED.  Each queued entry in `claimed` gets a persist operation. */
+ * NOT_PERSISTED.  Each queued entry in `claimed` gets a persist operation.  The
+ * operations in `orphaned` wait for a lost file that has been removed, so later
+ * leaders must hold them too. */
 #define PERSIST_RECORD(F)             \
 	F(persist_op_end_array, ends) \
 	F(u64_array, wanted)          \
-	F(u64_array, claimed)
+	F(u64_array, claimed)         \
+	F(u64_array, orphaned)
 
 /* The persist operation `step`, which moves a directory, has copied the files
  * `paths` below it.  Their versions have changed from `were` to `versions`. */

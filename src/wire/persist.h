@@ -90,6 +90,7 @@ enum persist_op_requirement {
  * - `all`: also persist entries that are NOT_PERSISTED.
  * - `since`: 0 in the first call, then the value from the reply.  The call need
  *   not wait for changes that were made after that point.
+ * - `release`: removals no longer wait for earlier uploads.
  *
  * Reply:
  * - `entries`, `bytes`: what remains.  Entries are files, directories, renames
@@ -106,7 +107,8 @@ enum persist_op_requirement {
 #define PERSIST_REQUEST(F) \
 	F(path_at, at)     \
 	F(bool, all)       \
-	F(u64, since)
+	F(u64, since)      \
+	F(bool, release)
 #define PERSIST_REPLY(F) \
 	F(bool, done)    \
 	F(u64, since)    \

@@ -30,6 +30,14 @@ static void print_partial(struct cli *cli, const char *path,
 				 text_json_number(u->entries + u->waiting)));
 }
 
+static int release_removals(struct cli *cli, const char *path)
+{
+	struct client_operation op = client_persist(cli_at(path), true, 0);
+
+	op.request.persist.release = true;
+	return cli_call(cli, op, NULL, NULL);
+}
+
 static int persist_one(void *arg, const char *path)
 {
 	struct persist_command *p = arg;
@@ -43,6 +51,8 @@ static int persist_one(void *arg, const char *path)
 	if (p->limit_ms && !p->end_ms)
 		p->end_ms = loop_now_ms(p->cli->loop) + p->limit_ms;
 	rv = deferred_wait(p->cli, path, p->end_ms, &failed);
+	if (!rv && cli_flag(p->cli, 'r'))
+		rv = release_removals(p->cli, path);
 	if (!rv)
 		rv = persist_wait(p->cli, path, true, p->end_ms);
 	refused = rv == ERR_REFUSED;

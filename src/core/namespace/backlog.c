@@ -266,6 +266,9 @@ static void backlog_view(const struct namespace *ns,
 		.since_ms = l->since_ms,
 		.since = l->since,
 		.refused_at = l->refused ? l->since_claim : 0,
+		.changed = l->since_claim,
+		.needs_put = is_unpersisted(ns, l->slot),
+		.type = l->type,
 	};
 }
 

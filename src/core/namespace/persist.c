@@ -281,7 +281,7 @@ static bool persist_ok(const struct persist_record *r)
 	const struct persist_op_end *end;
 
 	if (r->ends.n > PERSIST_BATCH || r->wanted.n > PERSIST_BATCH ||
-	    r->claimed.n > PERSIST_BATCH)
+	    r->claimed.n > PERSIST_BATCH || r->orphaned.n > PERSIST_BATCH)
 		return false;
 	for (size_t i = 0; i < r->ends.n; i++) {
 		end = &r->ends.at[i];
@@ -295,7 +295,7 @@ static bool persist_ok(const struct persist_record *r)
 
 int persist_apply(struct namespace *ns, const struct persist_record *r)
 {
-	bool full = false, any = r->wanted.n > 0;
+	bool full = false, any = r->wanted.n || r->orphaned.n;
 	const struct dirty_state *l;
 	struct persist_op *s;
 	uint32_t slot;
@@ -310,6 +310,9 @@ int persist_apply(struct namespace *ns, const struct persist_record *r)
 		end_or_refuse(ns, s, &r->ends.at[i]);
 		any = true;
 	}
+	for (size_t i = 0; i < r->orphaned.n; i++)
+		if ((s = persist_op_find(ns, r->orphaned.at[i])))
+			s->orphaned = true;
 	for (size_t i = 0; i < r->wanted.n; i++)
 		request_persist(ns, r->wanted.at[i]);
 	for (size_t i = 0; i < r->claimed.n && !full; i++) {

@@ -65,7 +65,8 @@ struct persist_op_view {
 	schema_bytes target;
 	struct staged staged;
 	enum write_type type;
-	bool guarded; /* must not replace or delete an object (refusals.h) */
+	bool orphaned; /* see PERSIST_RECORD */
+	bool guarded;  /* must not replace or delete an object (refusals.h) */
 };
 
 /* Gets the first pending operation with a number above `after`, or returns
@@ -103,6 +104,9 @@ struct backlog_view {
 	uint64_t since_ms; /* when it entered this backlog, in journal time */
 	/* namespace_totals.applied at the oldest unpersisted change. */
 	uint64_t since;
+	uint64_t changed; /* the same for the changes after the last claim */
+	bool needs_put;   /* the storage lacks more than its attributes */
+	enum write_type type;
 	uint64_t refused_at; /* the same at the refusal, for HELD_REFUSED */
 };
 

@@ -146,9 +146,10 @@ struct persist_op {
 	uint8_t kind;
 	uint8_t type : 4;
 	/* See refusals.c.  These are 0 before FORMAT_0_4. */
-	uint8_t guarded : 1; /* must not replace or delete an object */
-	uint8_t carries : 1; /* a move that may take leftovers along */
-	uint8_t leaves  : 1; /* ended with leftovers; listed by `moves` */
+	uint8_t guarded  : 1; /* must not replace or delete an object */
+	uint8_t carries  : 1; /* a move that may take leftovers along */
+	uint8_t leaves   : 1; /* ended with leftovers; listed by `moves` */
+	uint8_t orphaned : 1; /* see PERSIST_RECORD */
 	char bytes[];
 };
 

@@ -13,6 +13,7 @@
  * No pause is needed if the worker never received the token.
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -286,6 +287,7 @@ static void on_executed(struct rpc_pending *pending, int code,
 		metric_add(METRIC_persisted_bytes, call->bytes);
 	while ((link = list_pop_front(&call->ops))) {
 		s = list_entry(link, struct scheduled_op, link);
+		assert(s->state == PERSIST_RUNNING && s->call == call);
 		s->call = NULL;
 		if (!code && r->trouble &&
 		    r->end.result == PERSIST_OP_REFUSED &&
@@ -334,6 +336,8 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	list_take(&call->ops, ops);
 	for (l = call->ops.next; l != &call->ops; l = l->next) {
 		s = list_entry(l, struct scheduled_op, link);
+		assert(s->state == PERSIST_QUEUED && !s->has_end);
+		assert(!s->order.blocked && !s->hold.held);
 		s->state = PERSIST_RUNNING;
 		s->call = call;
 		s->tried = true;
@@ -390,7 +394,7 @@ static bool is_obsolete(const struct persist_call *call,
 	struct persist_op_view v;
 
 	return !persist_ops_get(ns, s->number, &v) ||
-	       (s->kind == PERSIST_OP_PUT && !call->abandons &&
+	       (s->kind == PERSIST_OP_PUT && !call->abandons && !holds_pin(s) &&
 		namespace_get_ino(ns, v.ino, &entry));
 }
 

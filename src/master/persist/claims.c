@@ -93,7 +93,7 @@ static bool is_busy_below(const struct persister *p, const struct inode_view *v)
 }
 
 /* The bytes of a hard link are in the draft of its primary. */
-static bool entry_is_lost(const struct persister *p, const struct inode_view *v)
+bool claims_entry_is_lost(const struct persister *p, const struct inode_view *v)
 {
 	struct inode_view primary;
 
@@ -169,7 +169,7 @@ static void pass_visit(struct persister *p, struct persist_storage *st,
 	if (namespace_get_ino(persister_tree(p), b->ino, &v) ||
 	    v.mount != st->mount) {
 		pass->foreign++;
-	} else if (entry_is_lost(p, &v)) {
+	} else if (claims_entry_is_lost(p, &v)) {
 		pass->lost++;
 		pass->own++;
 	} else if (!is_ready(p, b, &v)) {

@@ -300,6 +300,12 @@ static char *mount_warning(const struct persister *p,
 	if (namespace_mount(persister_tree(p), st->mount, &m) ||
 	    namespace_path(persister_tree(p), m.root, path, sizeof(path)) < 0)
 		return NULL;
+	if (st->failing && st->full && st->held_removals)
+		return mem_printf("the storage of %s is full, and %" PRIu64
+				  " removals are held until earlier files are "
+				  "stored: make space, or run `acached fs "
+				  "persist --release %s`: %s",
+				  path, st->held_removals, path, st->why);
 	if (st->failing)
 		return mem_printf("%" PRIu64
 				  " changes below %s are not persisted, and "
@@ -335,6 +341,12 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 				      " files are not persisted until a worker "
 				      "that has their data returns",
 				      lost);
+	if (holds_count_stranded(p) && n < max)
+		out[n++] = mem_printf(
+			"%" PRIu64
+			" changes are held behind lost or refused files: "
+			"`acached fs recover --dry-run PATH` lists them",
+			holds_count_stranded(p));
 	if (cluster_stall(p, STALL_JOURNAL) && h->refusal && n < max)
 		out[n++] = mem_printf("nothing is persisted: %s: %s",
 				      err_text(h->refusal),

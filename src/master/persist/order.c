@@ -2,6 +2,7 @@
 
 #include "master/persist/order.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -58,6 +59,7 @@ static struct order_place *place_of(struct list *link)
 
 void order_close(struct order *o)
 {
+	assert(!o->queues.used);
 	map_close(&o->queues);
 }
 
@@ -210,6 +212,23 @@ void order_each_blocker(const struct order_entry *e, order_fn each, void *owner)
 	for (i = 0; i < e->n_places; i++)
 		if (e->places[i].blocked)
 			each_blocker_at(&e->places[i], each, owner);
+}
+
+struct order_entry *order_first_blocker(const struct order_entry *e)
+{
+	for (unsigned i = 0; e->blocked && i < e->n_places; i++) {
+		const struct order_place *place = &e->places[i];
+
+		if (!place->blocked)
+			continue;
+		place = place->exact
+				? place_of(place->queue->all.next)
+				: list_entry(place->queue->exact.next,
+					     struct order_place, exact_link);
+		assert(place->entry->number < e->number);
+		return place->entry;
+	}
+	return NULL;
 }
 
 bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path)

@@ -52,6 +52,8 @@ bool order_blocks_others(const struct order_entry *e);
  * some.  It may omit an entry that one of the others waits for in turn. */
 void order_each_blocker(const struct order_entry *e, order_fn each,
 			void *owner);
+/* Returns one of the earliest entries that `e` waits for, or NULL. */
+struct order_entry *order_first_blocker(const struct order_entry *e);
 /* Whether any entry is at or below the path. */
 bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path);
 /* Calls `each` for every entry that overlaps the path, possibly twice for an

@@ -13,6 +13,7 @@
  * the storage about their paths again.
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -112,8 +113,10 @@ static void on_round(struct journal_req *req,
 	struct persist_op_view v;
 	struct list *link;
 
+	assert(p->round == r);
 	while ((link = list_pop_front(&r->ended))) {
 		s = list_entry(link, struct scheduled_op, link);
+		assert(s->state == PERSIST_ENDED && s->has_end);
 		if (!p->stopped &&
 		    !persist_ops_get(persister_tree(p), s->number, &v)) {
 			op_forget(s);
@@ -127,6 +130,8 @@ static void on_round(struct journal_req *req,
 		list_push_back(&p->ended, link);
 		refused = true;
 	}
+	if (res->code)
+		holds_return_orphans(p, r);
 	if (refused)
 		p->next_round_ms = persister_now_ms(p) + REFUSED_MS;
 	p->health.refusal = !refused ? 0 : res->code ? res->code : -ENOSPC;
@@ -151,20 +156,21 @@ static void journal_round(struct persister *p)
 	}
 	r = mem_resize(NULL, 1, sizeof(*r));
 	r->p = p;
-	r->n_wanted = r->n_claimed = 0;
+	r->n_wanted = r->n_claimed = r->n_orphaned = 0;
 	list_init(&r->ended);
 	r->awaited = false;
 	if (!p->claims.ended) {
 		flushes_collect_claims(p, r);
 		waits_collect_claims(p, r);
 		r->awaited = r->n_claimed > 0;
+		holds_collect_claims(p, r);
 		claims_collect(p, r);
 	}
 	while (n < PERSIST_BATCH && (link = list_pop_front(&p->ended))) {
 		list_push_back(&r->ended, link);
 		ends[n++] = list_entry(link, struct scheduled_op, link)->end;
 	}
-	if (!n && !r->n_wanted && !r->n_claimed) {
+	if (!n && !r->n_wanted && !r->n_claimed && !r->n_orphaned) {
 		free(r);
 		return;
 	}
@@ -172,6 +178,7 @@ static void journal_round(struct persister *p)
 		.ends = { ends, n },
 		.wanted = { r->wanted, r->n_wanted },
 		.claimed = { r->claimed, r->n_claimed },
+		.orphaned = { r->orphaned, r->n_orphaned },
 	};
 	p->round = r;
 	journal_submit(p->o.journal, &record, &r->req, on_round);
@@ -227,6 +234,7 @@ static void on_work(struct task *t)
 		return;
 	waits_update(p);
 	flushes_update(p);
+	holds_update(p);
 	queues_run(p);
 	journal_round(p);
 	settle_ops(p);
@@ -244,6 +252,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->alarm.link);
 	p->conflicts_logged = conflicts_count(persister_tree(p));
 	p->refusals_logged = refusals_count(persister_tree(p));
+	holds_init(p);
 	queues_add_new(p, true);
 	persister_wake(p);
 }
@@ -281,7 +290,8 @@ static void configure_storages(struct persister *p)
 	}
 }
 
-void persister_applied(struct persister *p, const struct journal_record *r)
+void persister_applied(struct persister *p, const struct journal_record *r,
+		       const struct namespace_result *res)
 {
 	if (p->stopped)
 		return;
@@ -291,12 +301,14 @@ void persister_applied(struct persister *p, const struct journal_record *r)
 		configure_storages(p);
 	persister_log_conflicts(p);
 	persister_log_refusals(p);
+	holds_applied(p, r, res);
 	queues_add_new(p, false);
 	persister_wake(p);
 }
 
 void persister_workers_changed(struct persister *p)
 {
+	holds_workers_changed(p);
 	claims_rescan(p);
 }
 
@@ -334,6 +346,7 @@ bool persister_idle(const struct persister *p)
 void persister_close(struct persister *p)
 {
 	queues_close(p);
+	holds_close(p);
 	calls_close(p);
 	probes_close(p);
 }

@@ -10,6 +10,7 @@
  *
  * - claims.c decides when a changed entry is claimed.
  * - order.h decides which operations may start.
+ * - holds.h keeps removals and pointers behind earlier uploads.
  * - queues.c decides which of those starts next.
  * - slots.c limits the calls of each storage, and to each worker.
  * - calls.c chooses the worker, and manages its fencing lease.
@@ -79,6 +80,7 @@ struct persister {
 	struct map by_ino; /* those created by a claim, by ino */
 	uint64_t last_op;  /* the last operation taken from the namespace */
 	struct order order;
+	struct holds *holds;
 	struct list storages; /* struct persist_storage */
 	struct map executors; /* struct op_executor, by worker */
 	unsigned calls;       /* calls to workers in flight */
@@ -157,7 +159,8 @@ bool persister_idle(const struct persister *p);
 void persister_close(struct persister *p); /* must be stopped and idle */
 
 /* Call for each record that has changed the namespace. */
-void persister_applied(struct persister *p, const struct journal_record *r);
+void persister_applied(struct persister *p, const struct journal_record *r,
+		       const struct namespace_result *res);
 /* Call when the set of workers has changed. */
 void persister_workers_changed(struct persister *p);
 /* Call when a worker is low on space.  For a short time, queued entries are
@@ -205,6 +208,7 @@ struct persist_numbers persister_numbers(const struct persister *p);
 struct persist_wait {
 	uint64_t ino, since;
 	bool all;
+	bool release; /* see PERSIST_REQUEST */
 	/* The caller wrote the file: a conflict ends the wait. */
 	bool by_writer;
 	/* `reply` is NULL if this master is no longer the leader. */

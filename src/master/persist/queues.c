@@ -17,9 +17,11 @@
  * and is outdated or blocks others.  So these cases do not block other
  * operations.  The exception is an upload that implements a rename.  Like a
  * rename in the storage, it keeps waiting, even for lost workers, because the
- * older version in the storage is deleted after it.
+ * older version in the storage is deleted after it.  An upload that a held
+ * operation needs also continues after its entry is removed (holds.h).
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -103,6 +105,7 @@ struct persist_storage *persist_storage_get(struct persister *p, uint32_t mount)
 
 static void persist_storage_free(struct persist_storage *st)
 {
+	assert(!st->ops && !st->backlog && !st->failing && !st->held_removals);
 	list_remove(&st->link);
 	slots_close(&st->slots);
 	free(st->why);
@@ -155,6 +158,7 @@ static void op_schedule(struct scheduled_op *s, uint64_t pause_ms)
 	struct persister *p = s->p;
 	const uint64_t now_ms = persister_now_ms(p);
 
+	assert(!s->hold.held && !s->call && list_empty(&s->link));
 	if (s->clear_ms > now_ms + pause_ms)
 		pause_ms = s->clear_ms - now_ms;
 	if (pause_ms) {
@@ -176,13 +180,18 @@ static void on_paused(struct timer *t)
 	op_schedule(container_of(t, struct scheduled_op, pause), 0);
 }
 
-static void on_unblocked(void *owner ATTR_UNUSED, struct order_entry *e)
+void op_unblock(struct scheduled_op *s)
 {
-	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
-
+	if (s->state != PERSIST_BLOCKED || s->order.blocked || s->hold.held)
+		return;
 	s->in_backlog = true;
 	s->storage->backlog++;
 	op_schedule(s, 0);
+}
+
+static void on_unblocked(void *owner ATTR_UNUSED, struct order_entry *e)
+{
+	op_unblock(container_of(e, struct scheduled_op, order));
 }
 
 void queues_add_new(struct persister *p, bool inherited)
@@ -227,6 +236,7 @@ void queues_add_new(struct persister *p, bool inherited)
 			  paths[2].len ? 3
 			  : v.to.len   ? 2
 				       : 1);
+		holds_add(s, &v, inherited);
 		if (s->order.blocked)
 			continue;
 		/* The previous leader may have started it, but has renewed no
@@ -235,7 +245,7 @@ void queues_add_new(struct persister *p, bool inherited)
 		if (inherited)
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
 				      FENCING_LEASE_MS + LANDING_MS;
-		on_unblocked(NULL, &s->order);
+		op_unblock(s);
 	}
 }
 
@@ -245,6 +255,7 @@ static void op_mark_awaited(struct scheduled_op *s, bool urgent)
 		return;
 	s->awaited = true;
 	s->urgent = urgent;
+	holds_await(s);
 	if (s->state != PERSIST_PAUSED &&
 	    !(s->state == PERSIST_QUEUED && urgent))
 		return;
@@ -361,6 +372,7 @@ void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
 	s->may_have_landed |= clear_ms != 0;
 	s->why = mem_str(why);
 	st->failing++;
+	st->full = persist_error_is_full(error);
 	free(st->why);
 	st->why = mem_str(why);
 	s->clear_ms = clear_ms;
@@ -394,6 +406,8 @@ void op_resume(struct scheduled_op *s)
 
 static void op_free(struct scheduled_op *s, order_fn freed)
 {
+	assert(!s->call);
+	holds_remove(s);
 	order_remove(&s->p->order, &s->order, freed, NULL);
 	list_remove(&s->link);
 	list_remove(&s->watch);
@@ -467,6 +481,10 @@ static bool should_abandon(const struct scheduled_op *s,
 	if (!is_claimed(s))
 		return false;
 	if (namespace_get_ino(persister_tree(s->p), v->ino, &now))
+		return !holds_pin(s) || claims_is_lost(s->p, &v->staged) ||
+		       (s->failures && has_permanent_error(s));
+	if (s->hold.abandons &&
+	    !(conditional && s->tried && !claims_is_lost(s->p, &v->staged)))
 		return true;
 	if (now.id == v->id && now.staged.draft)
 		v->staged = now.staged;

@@ -13,7 +13,7 @@
 #define CLAIM_LATEST_MS 30000
 
 enum persist_state {
-	PERSIST_BLOCKED, /* by an earlier operation */
+	PERSIST_BLOCKED, /* by an earlier operation, or by a hold */
 	PERSIST_PAUSED,  /* while the timer `pause` runs */
 	PERSIST_QUEUED,  /* in a queue or a lane of its storage */
 	PERSIST_RUNNING, /* in flight on a worker */
@@ -67,6 +67,8 @@ struct persist_storage {
 	/* Unblocked operations that have neither failed nor ended. */
 	uint64_t backlog;
 	uint64_t failing;
+	uint64_t held_removals;
+	bool full; /* the last failure was for lack of space */
 	struct persist_slots slots;
 	/* When an operation last ended, or the first was added. */
 	uint64_t progress_ms;
@@ -83,6 +85,29 @@ struct persist_storage {
 	uint64_t failures_in_a_row;
 };
 
+/* A held operation, or a group of held removals (holds.h). */
+struct waiter {
+	struct list link; /* in the `waiters` of `on`, or woken */
+	struct pending_change *on;
+	bool is_group;
+};
+
+/* An operation's part in the safe order (holds.h). */
+struct op_hold {
+	bool held;
+	bool abandons;    /* a put that is not to be started */
+	bool orphaned;    /* its lost file was removed */
+	uint64_t lost_at; /* position of the loss that strands it, or 0 */
+	struct list link; /* in its group, or in its tree's `pinning` */
+	/* For a put or a move: */
+	struct pending_change *change;
+	struct pending_tree *tree, *source;
+	struct waiter waiter;
+	/* For a removal: */
+	struct removal_group *group;
+	uint64_t at;
+};
+
 /* The leader's state for a persist operation that is pending in the
  * namespace. */
 struct scheduled_op {
@@ -93,6 +118,7 @@ struct scheduled_op {
 	uint32_t mode;
 	uint64_t since; /* namespace_totals.applied at its creation */
 	struct order_entry order;
+	struct op_hold hold;
 
 	enum persist_state state;
 	struct list link; /* in a queue, a call, `ended` or a round */
@@ -130,7 +156,8 @@ struct persist_round {
 	struct journal_req req;
 	struct list ended;
 	uint64_t wanted[PERSIST_BATCH], claimed[PERSIST_BATCH];
-	size_t n_wanted, n_claimed;
+	uint64_t orphaned[PERSIST_BATCH];
+	size_t n_wanted, n_claimed, n_orphaned;
 	bool awaited; /* a client is waiting for some of its claims */
 };
 
@@ -178,6 +205,50 @@ void op_resume(struct scheduled_op *s);
 /* Frees an operation that is no longer in the namespace. */
 void op_forget(struct scheduled_op *s);
 
+/* Queues a blocked operation, unless it is held or overlaps an earlier one. */
+void op_unblock(struct scheduled_op *s);
+
+/* The safe order (holds.h) */
+
+void holds_init(struct persister *p);
+void holds_close(struct persister *p);
+/* Call before queues_add_new(). */
+void holds_applied(struct persister *p, const struct journal_record *r,
+		   const struct namespace_result *res);
+void holds_workers_changed(struct persister *p);
+/* Releases the operations that need not wait any longer. */
+void holds_update(struct persister *p);
+/* Like claims_collect(), for the entries that held operations wait for. */
+void holds_collect_claims(struct persister *p, struct persist_round *r);
+/* Call if the journal has rejected the round. */
+void holds_return_orphans(struct persister *p, const struct persist_round *r);
+/* Bracket the life of every operation. */
+void holds_add(struct scheduled_op *s, const struct persist_op_view *v,
+	       bool inherited);
+void holds_remove(struct scheduled_op *s);
+/* Passes the operation's priority on to the uploads that it waits for. */
+void holds_await(struct scheduled_op *s);
+/* Whether the upload continues although its file was removed or replaced. */
+bool holds_pin(const struct scheduled_op *s);
+/* Whether the operation, or one that blocks it, waits for earlier uploads; and
+ * whether it waits for a lost or refused file. */
+bool holds_is_held(const struct scheduled_op *s);
+bool holds_is_stranded(const struct scheduled_op *s);
+uint64_t holds_count_stranded(const struct persister *p);
+/* Returns the operation at the end of the chain that `s` waits for. */
+struct scheduled_op *holds_cause(struct scheduled_op *s);
+/* Does nothing unless the operation is a held removal. */
+void holds_release_removal(struct scheduled_op *s);
+/* Lets nothing wait for the removed files at or below an entry of a mount. */
+void holds_forget_losses(struct persister *p, uint64_t ino);
+/* Ends a blocked operation with this result, without running it. */
+void op_skip(struct scheduled_op *s, uint32_t result);
+
+static inline void op_cancel(struct scheduled_op *s)
+{
+	op_skip(s, PERSIST_OP_ABANDONED);
+}
+
 /* slots.c */
 
 void slots_init(struct persist_slots *s);
@@ -220,6 +291,8 @@ void claims_collect(struct persister *p, struct persist_round *r);
 void claims_rescan(struct persister *p);
 /* Whether no live worker has the draft that a put needs. */
 bool claims_is_lost(const struct persister *p, const struct staged *staged);
+bool claims_entry_is_lost(const struct persister *p,
+			  const struct inode_view *v);
 
 /* Whether the mount, or one below it, has entries in a backlog. */
 bool claims_has_backlog(const struct persister *p, uint32_t mount);

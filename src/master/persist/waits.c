@@ -25,6 +25,7 @@
 #include "core/namespace/links.h"
 #include "core/namespace/subtree.h"
 #include "master/persist/state.h"
+#include "wire/persist_errors.h"
 
 enum {
 	WAIT_MS = 1000,
@@ -157,6 +158,8 @@ static void list_op(void *owner, struct order_entry *e)
 	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 	struct persist_wait *w = owner;
 
+	if (w->release && s->since <= w->since)
+		holds_release_removal(s);
 	op_await(s, false);
 	if (s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
 	    s->since <= w->since)
@@ -258,6 +261,20 @@ static void report_op(void *owner, struct order_entry *e)
 {
 	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 
+	if (((struct persist_reply *)owner)->trouble &&
+	    s->state == PERSIST_BLOCKED)
+		return;
+	if (holds_is_stranded(s))
+		report_error(owner, ENODATA,
+			     "a change is held behind an earlier file that is "
+			     "LOST or was refused: write that file again, or "
+			     "run `acached fs recover`");
+	s = holds_cause(s);
+	if (persist_error_is_full(s->error) && s->storage->held_removals)
+		report_error(owner, s->error,
+			     "the storage is full, and removals are held until "
+			     "earlier files are stored: make space, or run "
+			     "`acached fs persist --release DIR`");
 	report_error(owner, s->error, s->why);
 	report_stall(owner, health_op_stall(s));
 }
@@ -312,6 +329,10 @@ static void reply_with_progress(struct persist_wait *w)
 		each_op(p, &v, report_op, &reply);
 		report_stall(&reply, health_journal_stall(p));
 		report_mount(p, v.mount, &reply);
+		if (w->all && !S_ISDIR(v.mode) &&
+		    holds_is_held(map_get(&p->by_ino, v.ino)))
+			report_stall(&reply, "the file waits for earlier "
+					     "uploads in its directory tree");
 	}
 	if (!reply.done && !p->o.workers->n_live)
 		report_error(&reply, EHOSTUNREACH, "no worker is live");

@@ -126,6 +126,7 @@ void serve_persist(void *role, struct rpc_call *call, const void *request)
 	op->term = t;
 	op->call = call;
 	op->wait.all = req->all;
+	op->wait.release = req->release;
 	op->wait.since = req->since;
 	op->wait.done = on_waited;
 	op->wait.by_writer = !req->all && !req->at.path.len;

@@ -88,7 +88,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 	retention_applied(&t->retention, record, res);
 	reclaimer_run(&t->reclaimer);
 	forgetter_applied(&t->forgetter, record, res);
-	persister_applied(&t->persister, record);
+	persister_applied(&t->persister, record, res);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
 	if (record->type == JOURNAL_decommission) {

@@ -8,6 +8,9 @@
  * request.  So an interrupted attempt leaves each file in at least one place,
  * and the retry continues with the rest.
  *
+ * A marker must not appear at the target before its data.  The order of the
+ * commits is no longer known, so files are copied in waves by size and name.
+ *
  * Passes repeat until one finds no file, since a file that changes is not
  * copied, and a listing may miss files while others are being deleted.  Finally
  * the directories are deleted, deepest first.  A move recreates the empty ones
@@ -37,17 +40,21 @@ enum {
 	STREAMS = 4, /* the same, if the data passes through this worker */
 	PAGE = 1000, /* paths per request, and per journal record */
 	PAGE_BYTES = 256 << 10,
+	SMALL_BYTES = 1 << 20,
 	PASSES = 4, /* Then the operation fails, and is retried. */
 	/* Copying a smaller file leaves no parts behind if the process dies. */
 	PARTS_BYTES = 5 << 20,
 };
+
+/* The waves of a move.  Later ones are more likely to contain markers. */
+enum { WAVE_LARGE, WAVE_NUMBERED, WAVE_SMALL, WAVE_HIDDEN, WAVES };
 
 /* A file or directory found by a listing. */
 struct found_entry {
 	struct list link;
 	struct ufs_stat stat;
 	char *from, *to;
-	unsigned depth;
+	unsigned depth, wave;
 	char *token; /* continues the listing of a directory, or NULL */
 	bool has_entries;
 	bool copied;
@@ -72,10 +79,10 @@ struct tree_operation {
 	unsigned passes;
 	bool found_files; /* in this pass */
 
-	struct list unlisted; /* directories still to list */
-	struct list dirs;     /* listed directories, by ascending depth */
-	struct list files;    /* files that are not in a page yet */
-	size_t n_files;
+	struct list unlisted;     /* directories still to list */
+	struct list dirs;         /* listed directories, by ascending depth */
+	struct list files[WAVES]; /* files that are not in a page yet */
+	size_t n_files[WAVES];
 	struct found_entry *page[PAGE];
 	const char *paths[PAGE];
 	size_t n_page, begun;
@@ -191,6 +198,25 @@ static void request_end(struct storage_call *op, int code)
 
 /* ---- listing ---- */
 
+static unsigned wave_of(const struct ufs_entry *file)
+{
+	if (!file->stat.size || file->name[0] == '.' || file->name[0] == '_')
+		return WAVE_HIDDEN;
+	if (file->stat.size >= SMALL_BYTES)
+		return WAVE_LARGE;
+	return strpbrk(file->name, "0123456789") ? WAVE_NUMBERED : WAVE_SMALL;
+}
+
+/* Returns the first wave with at least `n` files, or WAVES. */
+static unsigned wave_with(const struct tree_operation *t, size_t n)
+{
+	unsigned wave = 0;
+
+	while (wave < WAVES && t->n_files[wave] < n)
+		wave++;
+	return wave;
+}
+
 static void take_entry(struct tree_operation *t, struct found_entry *dir,
 		       const struct ufs_entry *found)
 {
@@ -210,8 +236,9 @@ static void take_entry(struct tree_operation *t, struct found_entry *dir,
 		entry_free(e);
 		return;
 	}
-	list_push_back(&t->files, &e->link);
-	t->n_files++;
+	e->wave = t->moves ? wave_of(found) : 0;
+	list_push_back(&t->files[e->wave], &e->link);
+	t->n_files[e->wave]++;
 	t->found_files = true;
 }
 
@@ -259,7 +286,7 @@ static void list_some(struct tree_operation *t)
 	struct found_entry *dir;
 	struct tree_request *r;
 
-	while (t->requests < LISTS && t->n_files < PAGE &&
+	while (t->requests < LISTS && wave_with(t, PAGE) == WAVES &&
 	       (dir = entry_pop(&t->unlisted))) {
 		r = request_new(t, dir);
 		r->op.query = (struct ufs_req){ .path = dir->from,
@@ -298,9 +325,10 @@ static void page_of_files(struct tree_operation *t)
 	size_t bytes = 0;
 
 	while (t->n_page < PAGE && bytes < PAGE_BYTES &&
-	       (e = entry_pop(&t->files))) {
+	       wave_with(t, 1) < WAVES) {
+		e = entry_pop(&t->files[wave_with(t, 1)]);
 		t->page[t->n_page++] = e;
-		t->n_files--;
+		t->n_files[e->wave]--;
 		bytes += strlen(e->from);
 	}
 }
@@ -367,6 +395,9 @@ static void copy_some(struct tree_operation *t)
 
 	while (t->requests < (t->exec->streams ? STREAMS : COPIES) &&
 	       t->begun < t->n_page) {
+		if (t->requests && t->begun &&
+		    t->page[t->begun]->wave != t->page[t->begun - 1]->wave)
+			return;
 		r = request_new(t, t->page[t->begun++]);
 		if (!t->exec->req->again || write_ops(t)->rename ||
 		    r->entry->stat.size < PARTS_BYTES) {
@@ -499,7 +530,7 @@ static void make_some(struct tree_operation *t)
 
 static void after_listing(struct tree_operation *t)
 {
-	if (t->n_files) {
+	if (wave_with(t, 1) < WAVES) {
 		page_of_files(t);
 		t->phase = t->moves ? TREE_COPIES : TREE_REPORTS;
 	} else if (!t->found_files) {
@@ -553,11 +584,12 @@ static void tree_end(struct tree_operation *t)
 	page_free(t);
 	entries_free(&t->unlisted);
 	entries_free(&t->dirs);
-	entries_free(&t->files);
 	if (!t->err.code && t->refusal.code == ERR_CONFLICT)
 		execution_refuse_loss(t->exec, t->refusal.msg, &t->err);
 	tree_fail(t, t->refusal.code, &t->refusal);
 	map_close(&t->refused);
+	for (unsigned i = 0; i < WAVES; i++)
+		entries_free(&t->files[i]);
 	execution_end(t->exec, t->err.code, &t->err);
 	free(t);
 }
@@ -588,7 +620,8 @@ void execute_tree(struct execution *exec)
 	t->moves = exec->req->kind == PERSIST_OP_MOVE;
 	list_init(&t->unlisted);
 	list_init(&t->dirs);
-	list_init(&t->files);
+	for (unsigned i = 0; i < WAVES; i++)
+		list_init(&t->files[i]);
 	begin_pass(t);
 	tree_advance(t);
 }

@@ -419,7 +419,7 @@ static void on_persisted(struct rpc_pending *p, int code, const void *reply)
 
 struct persist_reply persist_once(const char *path, bool all, uint64_t since)
 {
-	const struct persist_request req = { at(path), all, since };
+	const struct persist_request req = { at(path), all, since, false };
 
 	call_ok(f.client, RPC_MASTER_METHOD(persist), &req, on_persisted);
 	return persisted;

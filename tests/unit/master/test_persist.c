@@ -57,7 +57,7 @@ static void a_wait_expedites_ops_that_block_it_indirectly(
 	persist("t");
 	slow_bucket(8000);
 	for (i = 0; i < BULK; i++) {
-		snprintf(path, sizeof(path), "t/bulk%u", i);
+		snprintf(path, sizeof(path), "bulk%u", i);
 		write_file(path, 1, 10, FIRST);
 	}
 	write_file("t/d/f", 2, 10, FIRST);
@@ -204,15 +204,16 @@ static void a_wait_for_one_file_overtakes_a_long_backlog(
 	unsigned i;
 
 	create("d", S_IFDIR | 0755, false);
-	persist("d");
+	create("e", S_IFDIR | 0755, false);
+	persist("");
 	slow_bucket(4000);
 	for (i = 0; i < FILES; i++) {
 		snprintf(path, sizeof(path), "d/%u", i);
 		create(path, S_IFREG | 0644, false);
 	}
 	assert_in_range(op_totals().made - op_totals().ended, 1000, 3000);
-	write_file("a", 1, 10, FIRST);
-	assert_in_range(persist("a"), 4000, 4100);
+	write_file("e/a", 1, 10, FIRST);
+	assert_in_range(persist("e/a"), 4000, 4100);
 	r = persist_once("d", false, 0);
 	assert_in_range(r.entries, FILES - 3000, FILES);
 	slow_bucket(0);

@@ -107,6 +107,7 @@ static void a_lost_file_waits_and_blocks_nothing(void **state ATTR_UNUSED)
 	set_bucket(0, 0);
 	worker_crash(0);
 	move("d", "e");
+	run(WORKERS_DEAD_MS + 1000);
 	write_file("e/b", 2, 100, SECOND);
 	persist("e/b");
 	assert_string_equal(bucket_paths(), "e/b e/old ");
@@ -155,8 +156,11 @@ static void a_lost_file_that_was_renamed_can_be_removed(
 	move("log", "old");
 	run(WORKERS_DEAD_MS + 60000);
 	take_away("old", REMOVE_FILE);
+	run(60000);
+	assert_string_equal(bucket_paths(), "log ");
+	write_file("log", 3, 100, SECOND);
 	persist("");
-	assert_string_equal(bucket_paths(), "");
+	assert_stored("log", 3, 100);
 }
 
 static void the_put_of_a_rename_survives_an_outage(void **state ATTR_UNUSED)
@@ -283,10 +287,12 @@ static void later_ops_wait_while_the_lease_of_a_put_may_be_valid(
 
 static void a_new_leader_finishes_what_the_last_began(void **state ATTR_UNUSED)
 {
+	create("d", S_IFDIR | 0755, false);
+	persist("d");
 	begin_slow_put(FIRST, 3000);
-	write_file("b", 2, 100, FIRST);
+	write_file("d/b", 2, 100, FIRST);
 	master_again();
-	assert_in_range(persist("b"), 0, 3000);
+	assert_in_range(persist("d/b"), 0, 3000);
 	assert_false(bucket_has("a"));
 	persist("a");
 	assert_stored("a", 1, 100);

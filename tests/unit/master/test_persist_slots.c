@@ -127,7 +127,7 @@ static void write_beyond_one_lane(void)
 static void a_busy_worker_does_not_block_the_others(void **state ATTR_UNUSED)
 {
 	write_beyond_one_lane();
-	assert_int_equal(persister()->calls, LANE + 10);
+	assert_int_equal(persister()->calls, LANE + 9); /* the last is held */
 	release_storage();
 	assert_stored(name_of(LANE + 19), LANE + 19, 1);
 }
@@ -138,7 +138,8 @@ static void waiting_writers_are_not_polled(void **state ATTR_UNUSED)
 
 	hold_storage();
 	for (unsigned i = 0; i < 20; i++) {
-		req.at.dir = write_file(name_of(i), i, 1, FIRST);
+		req.at.dir = create(name_of(i), S_IFREG | 0644, true);
+		commit(req.at.dir, i, 1, FIRST, WRITE_CACHE_THROUGH);
 		send_to_master(RPC_MASTER_METHOD(persist), &req);
 	}
 	run(50);

@@ -1,0 +1,279 @@
+/*
+ * Tests the safe order of write-back: what waits for a slow or lost upload, and
+ * what does not.
+ */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "wire/format.h"
+
+#define LONG_MS 40000 /* longer than any limited wait */
+
+static void set_latency(unsigned ms)
+{
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = ms, .max_ms = ms });
+}
+
+static void make_dir(const char *path)
+{
+	create(path, S_IFDIR | 0755, false);
+}
+
+static void store_first_checkpoint(void)
+{
+	make_dir("run");
+	make_dir("run/1");
+	make_dir("run/2");
+	write_file("run/1/a", 1, 1000, SECOND);
+	write_file("run/1/b", 1, 1000, SECOND);
+	write_file("run/latest", 1, 4, SECOND);
+	persist("");
+}
+
+static void remove_first_checkpoint(void)
+{
+	take_away("run/1/a", REMOVE_FILE);
+	take_away("run/1/b", REMOVE_FILE);
+	take_away("run/1", REMOVE_DIRECTORY);
+}
+
+/* Begins an upload that takes between one and two LONG_MS. */
+static void write_slowly(const char *path)
+{
+	set_latency(0);
+	write_file(path, 2, 1000, SECOND);
+	set_latency(LONG_MS + 4 * SOON_MS);
+	run(SOON_MS);
+	set_latency(0);
+}
+
+static void lose_second_checkpoint(void)
+{
+	store_first_checkpoint();
+	write_file("run/2/a", 2, 1000, FIRST);
+	worker_crash(0);
+	write_file("run/2/_SUCCESS", 2, 1, SECOND);
+	write_file("run/latest", 2, 4, SECOND);
+	remove_first_checkpoint();
+	run(LONG_MS);
+	assert_int_equal(persistence("run/2/a"), LOST);
+}
+
+static void assert_first_checkpoint(void)
+{
+	assert_stored("run/1/a", 1, 1000);
+	assert_stored("run/1/b", 1, 1000);
+	assert_false(bucket_has("run/2/_SUCCESS"));
+}
+
+/* ---- slow uploads ---- */
+
+static void pointers_and_removals_wait_in_their_tree(void **state ATTR_UNUSED)
+{
+	make_dir("other");
+	write_file("other/old", 1, 4, SECOND);
+	store_first_checkpoint();
+	write_slowly("run/2/a");
+	write_file("run/2/.metadata", 2, 5000, SECOND);
+	make_dir("run/_log");
+	write_file("run/_log/2.json", 2, 4, SECOND);
+	write_file("run/latest", 2, 4, SECOND);
+	remove_first_checkpoint();
+	write_file("other/latest", 2, 4, SECOND);
+	take_away("other/old", REMOVE_FILE);
+	run(LONG_MS);
+	assert_first_checkpoint();
+	assert_stored("run/latest", 1, 4);
+	assert_false(bucket_has("run/2/.metadata"));
+	assert_false(bucket_has("run/_log/2.json"));
+	assert_true(bucket_has("other/latest"));
+	assert_false(bucket_has("other/old"));
+	persist("");
+	assert_stored("run/latest", 2, 4);
+	assert_false(bucket_has("run/1/a"));
+}
+
+static void a_series_is_parallel_but_its_marker_waits(void **state ATTR_UNUSED)
+{
+	char path[32];
+
+	write_slowly("part-0");
+	for (unsigned i = 1; i <= 40; i++) {
+		snprintf(path, sizeof(path), "part-%u", i);
+		write_file(i == 20 ? "done" : path, i, 10, SECOND);
+	}
+	run(SOON_MS);
+	assert_true(bucket_has("part-1") && bucket_has("part-39"));
+	assert_false(bucket_has("done") || bucket_has("part-40"));
+	persist("");
+}
+
+static void a_directory_is_replaced_after_its_upload(void **state ATTR_UNUSED)
+{
+	store_first_checkpoint();
+	write_slowly("run/2/a");
+	write_file("run/2/b", 2, 1000, SECOND);
+	remove_first_checkpoint();
+	move("run/2", "run/1");
+	run(LONG_MS);
+	assert_first_checkpoint();
+	persist("");
+	assert_stored("run/1/b", 2, 1000);
+}
+
+static void a_file_advances_although_it_is_replaced(void **state ATTR_UNUSED)
+{
+	write_file("model", 0, 1000, FIRST);
+	set_latency(5000);
+	for (unsigned i = 1; i < 50; i++) {
+		write_file("tmp", i, 1000, FIRST);
+		move("tmp", "model");
+		run(1000);
+	}
+	assert_true(bucket_has("model"));
+	assert_in_range(bucket()->puts, 1, 20);
+}
+
+static void on_reply(struct rpc_pending *p, int code,
+		     const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static void removals_are_released_for_a_full_storage(void **state ATTR_UNUSED)
+{
+	const struct persist_request req = {
+		.at = { NAMESPACE_ROOT, bytes("/m/run") },
+		.release = true,
+	};
+
+	store_first_checkpoint();
+	write_file("run/2/a", 2, 1000, FIRST);
+	fake_ufs_fail(f.bucket, 0, 1000, -ENOSPC);
+	remove_first_checkpoint();
+	run(SOON_MS);
+	assert_non_null(strstr(warnings(), "fs persist --release /m"));
+	worker_crash(0);
+	fake_ufs_fail(f.bucket, 0, 0, 0);
+	run(SOON_MS);
+	assert_first_checkpoint();
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(persist), &f.pending, &req,
+		 on_reply);
+	assert_int_equal(await(), 0);
+	run(SOON_MS);
+	assert_false(bucket_has("run/1/a"));
+}
+
+/* ---- lost files ---- */
+
+static void changes_are_held_until_the_worker_returns(void **state ATTR_UNUSED)
+{
+	lose_second_checkpoint();
+	master_again();
+	write_file("run/new", 3, 4, SECOND);
+	run(LONG_MS);
+	assert_true(bucket_has("run/new"));
+	assert_first_checkpoint();
+	assert_stored("run/latest", 1, 4);
+	assert_non_null(strstr(warnings(), "held behind lost"));
+	assert_int_equal(persist_once("run/latest", true, 0).trouble, ENODATA);
+	worker_up(0);
+	persist("");
+	assert_false(bucket_has("run/1/a"));
+}
+
+static void changes_are_held_until_a_replacement(void **state ATTR_UNUSED)
+{
+	lose_second_checkpoint();
+	take_away("run/2/a", REMOVE_FILE);
+	run(LONG_MS);
+	write_slowly("run/2/a");
+	run(LONG_MS);
+	assert_first_checkpoint();
+	assert_stored("run/latest", 1, 4);
+	persist("");
+	assert_true(bucket_has("run/2/_SUCCESS"));
+}
+
+static void removing_a_lost_file_releases_nothing(void **state ATTR_UNUSED)
+{
+	const struct upgrade_request finalize = { .format = FORMAT_0_4 };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending, &finalize,
+		 on_reply);
+	assert_int_equal(await(), 0);
+	lose_second_checkpoint();
+	take_away("run/2/a", REMOVE_FILE);
+	run(2 * LONG_MS);
+	master_again();
+	run(LONG_MS);
+	assert_first_checkpoint();
+	assert_stored("run/latest", 1, 4);
+	write_file("run/latest", 3, 4, SECOND);
+	persist("run/latest");
+	assert_first_checkpoint();
+}
+
+static void later_files_wait_for_nothing_held(void **state ATTR_UNUSED)
+{
+	lose_second_checkpoint();
+	write_file("run/latest", 3, 4, SECOND);
+	move("run/2/a", "run/2/bad");
+	write_file("run/2/a", 3, 1000, SECOND);
+	run(2 * SOON_MS);
+	assert_stored("run/latest", 3, 4);
+	assert_stored("run/2/a", 3, 1000);
+
+	move("run/2", "run/bad");
+	make_dir("run/2");
+	write_file("run/2/c", 3, 1000, SECOND);
+	make_dir("run/1");
+	write_file("run/1/a", 3, 1000, SECOND);
+	run(2 * SOON_MS);
+	assert_stored("run/2/c", 3, 1000);
+	assert_stored("run/1/a", 3, 1000);
+	assert_stored("run/1/b", 1, 1000);
+	assert_false(bucket_has("run/bad/_SUCCESS"));
+}
+
+static void the_next_rotation_replaces_a_lost_file(void **state ATTR_UNUSED)
+{
+	lose_second_checkpoint();
+	make_dir("run/3");
+	persist("run/3");
+	write_slowly("run/3/a");
+	write_file("run/latest", 3, 4, SECOND);
+	take_away("run/2", REMOVE_ALL);
+	run(LONG_MS);
+	assert_first_checkpoint();
+	persist("");
+	assert_false(bucket_has("run/1/a"));
+}
+
+static void removing_the_whole_tree_leaves_nothing(void **state ATTR_UNUSED)
+{
+	lose_second_checkpoint();
+	take_away("run", REMOVE_ALL);
+	persist("");
+	assert_string_equal(bucket_paths(), "");
+}
+
+TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
+	  FLAT(a_series_is_parallel_but_its_marker_waits),
+	  DIRS(a_directory_is_replaced_after_its_upload),
+	  FLAT(a_file_advances_although_it_is_replaced),
+	  FLAT(removals_are_released_for_a_full_storage),
+	  FLAT(changes_are_held_until_the_worker_returns),
+	  FLAT(changes_are_held_until_a_replacement),
+	  FLAT(removing_a_lost_file_releases_nothing),
+	  DIRS(later_files_wait_for_nothing_held),
+	  FLAT(the_next_rotation_replaces_a_lost_file),
+	  FLAT(removing_the_whole_tree_leaves_nothing))
