@@ -99,6 +99,15 @@ void fake_ufs_fail(struct fake_ufs *f, unsigned after, unsigned n, int code);
 /* Holds all requests until released: none is answered meanwhile. */
 void fake_ufs_hold(struct fake_ufs *f, bool hold);
 
+struct fake_ufs_observer {
+	void *owner;
+	/* The additional latency of an upload. */
+	uint64_t (*upload_ms)(void *owner, const char *path);
+	/* Called after each write, and after each path of a bulk removal. */
+	void (*changed)(void *owner, const char *path);
+};
+void fake_ufs_observe(struct fake_ufs *f, struct fake_ufs_observer observer);
+
 const struct fake_ufs_numbers *fake_ufs_numbers(const struct fake_ufs *f);
 
 /* The process of this loop has crashed: its requests end here, unanswered, and

@@ -30,6 +30,7 @@ struct fake_ufs {
 	struct list calls, writes; /* in flight */
 	struct fake_ufs_faults faults;
 	struct fake_ufs_numbers numbers;
+	struct fake_ufs_observer observer;
 	unsigned fail_after, fail_n, lose_n;
 	int fail_code;
 	bool held;

@@ -320,6 +320,12 @@ static int run_copy(struct fake_ufs *f, struct write *x)
 	return 0;
 }
 
+static void report_change(const struct fake_ufs *f, const char *path)
+{
+	if (f->observer.changed)
+		f->observer.changed(f->observer.owner, path);
+}
+
 static int run_remove(struct fake_ufs *f, struct write *x)
 {
 	const struct ufs_write *w = x->w;
@@ -333,6 +339,7 @@ static int run_remove(struct fake_ufs *f, struct write *x)
 		if (fake_find(f, key) && (!directories || is_empty(f, key))) {
 			make_parents(f, key);
 			fake_ufs_remove(f, key);
+			report_change(f, key);
 		}
 		free(key);
 	}
@@ -399,6 +406,8 @@ static void finish(struct write *x)
 		rv = ERR_REFUSED;
 	if (!rv)
 		rv = x->run(f, x);
+	if (!rv && x->run != run_remove)
+		report_change(f, w->to && *w->to ? w->to : w->path);
 	if (!rv && loses_answer(f)) {
 		f->numbers.failed++;
 		w->unsure = true;
@@ -463,8 +472,13 @@ static void on_timer(struct timer *t)
 	} else if (x->n_open || (f->held && x->code != -ECANCELED)) {
 		return;
 	} else if (!x->waits && x->code != -ECANCELED) {
+		uint64_t ms = f->faults.min_ms + fake_draw(f, spread);
+
+		if (x->run == run_put && !x->code && f->observer.upload_ms)
+			ms += f->observer.upload_ms(f->observer.owner,
+						    x->w->path);
 		x->waits = true;
-		wake(x, f->faults.min_ms + fake_draw(f, spread));
+		wake(x, ms);
 	} else {
 		finish(x);
 	}
@@ -641,6 +655,11 @@ void fake_ufs_set_directories(struct fake_ufs *f)
 void fake_ufs_set_read_only(struct fake_ufs *f)
 {
 	f->ops.write = NULL;
+}
+
+void fake_ufs_observe(struct fake_ufs *f, struct fake_ufs_observer observer)
+{
+	f->observer = observer;
 }
 
 void fake_ufs_lose(struct fake_ufs *f, unsigned n)

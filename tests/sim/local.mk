@@ -36,6 +36,14 @@ check_PROGRAMS += %D%/test_writing
 %C%_test_writing_LDFLAGS = $(AM_LDFLAGS) $(SIM_WRAP)
 %C%_test_writing_LDADD = $(SIM_LIBS)
 
+# The same with jobs that rotate checkpoints.
+check_PROGRAMS += %D%/test_rotation
+%C%_test_rotation_SOURCES = %D%/test_rotation.c %D%/rotation.h \
+	%D%/rotation_host.c %D%/rotation_job.c %D%/worker.c $(seeds_sources)
+%C%_test_rotation_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+%C%_test_rotation_LDFLAGS = $(AM_LDFLAGS) $(SIM_WRAP)
+%C%_test_rotation_LDADD = $(SIM_LIBS)
+
 # Several masters.
 masters_sources = $(seeds_sources)
 masters_sources += %D%/membership.c

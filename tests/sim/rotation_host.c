@@ -1,0 +1,202 @@
+/* A host of the checkpoint simulation (rotation.h), with blocking calls. */
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/sim.h"
+#include "sim/rotation.h"
+
+#define LOG_MODULE "sim"
+#include "runtime/log.h"
+
+#define WRITE_BYTES (1 << 20)
+/* Valid until the end of the enclosing expression. */
+#define AT(path) ((struct client_at){ 1, text_of("/data/%s", path).s })
+
+struct wait {
+	struct cluster_call call;
+	struct writer_op op;
+	void *reply;
+	size_t size;
+	bool done;
+	ssize_t code;
+};
+
+struct text text_of(const char *fmt, ...)
+{
+	struct text text;
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(text.s, sizeof(text.s), fmt, ap);
+	va_end(ap);
+	return text;
+}
+
+void host_start(struct host *h)
+{
+	static const char *const masters[] = { SIM_MASTER_TCP, NULL };
+	const struct client_options o = {
+		.masters = masters,
+		.identity = { .role = RPC_CLIENT, .key = h->worker.key },
+		.host = h->worker.host,
+	};
+
+	sim_worker_init(&h->worker);
+	sim_worker_start(&h->worker);
+	sim_run(h->worker.near, 1000);
+	h->loop = sim_new_beside(h->worker.near);
+	sim_net_join(h->worker.net, h->loop);
+	h->client = client_new(h->loop, &o);
+}
+
+void host_vanish(struct host *h)
+{
+	sim_net_crash(h->worker.net, h->loop);
+	sim_net_crash(h->worker.net, h->worker.loop);
+	client_close(h->client);
+	sim_worker_stop(&h->worker);
+	sim_worker_close(&h->worker);
+	sim_run(h->worker.near, 10);
+	sim_net_leave(h->worker.net, h->loop);
+	sim_free(h->loop);
+}
+
+static ssize_t host_await(const struct host *h, const struct wait *w)
+{
+	for (unsigned ms = 0; !w->done; ms += 2) {
+		if (ms > HANG_MS)
+			fail("a call of %s hangs", h->worker.host);
+		sim_run(h->worker.near, 2);
+	}
+	return w->code;
+}
+
+static void on_reply(struct cluster_call *call, int code, const void *reply)
+{
+	struct wait *w = container_of(call, struct wait, call);
+
+	if (!code && w->size)
+		memcpy(w->reply, reply, w->size);
+	w->done = true;
+	w->code = code;
+}
+
+int host_call(struct host *h, struct client_operation operation, void *reply,
+	      size_t size)
+{
+	struct wait w = { .reply = reply, .size = size };
+
+	client_run(h->client, &w.call, operation, on_reply);
+	return (int)host_await(h, &w);
+}
+
+static void host_expect(const struct host *h, const char *call,
+			const char *path, int code)
+{
+	if (code)
+		fail("%s: %s %s: %s", h->worker.host, call, path,
+		     err_text(code));
+	log_info("job", "ms=%llu host=%s %s=%s",
+		 (unsigned long long)loop_now_ms(h->loop), h->worker.host, call,
+		 path);
+}
+
+struct writer *host_open(struct host *h, const char *path, enum write_type type)
+{
+	const struct text full = text_of("/data/%s", path);
+	const struct client_create create = {
+		.at = { 1, full.s },
+		.mode = S_IFREG | 0644,
+		.parents = true,
+		.writing = true,
+	};
+	struct stat_reply st = { 0 };
+	struct plan_write_reply planned = { 0 };
+	int rv = host_call(h, client_create(&create), NULL, 0);
+	const struct writer_options o = {
+		.attr = &planned.attr,
+		.plan = &planned.plan,
+		.anew = rv != 0,
+		.created = rv == 0,
+	};
+
+	if (!rv || rv == -EEXIST)
+		rv = host_call(h, client_stat(full.s, false), &st, sizeof(st));
+	if (!rv)
+		rv = host_call(h,
+			       client_plan_write(st.attr.ino ? st.attr.ino
+							     : st.attr.id),
+			       &planned, sizeof(planned));
+	host_expect(h, "write", path, rv);
+	planned.plan.type = type;
+	return writer_new(h->client, &o);
+}
+
+static void on_edited(struct writer_op *op, ssize_t result)
+{
+	struct wait *w = container_of(op, struct wait, op);
+
+	w->done = true;
+	w->code = result;
+}
+
+static void host_edit(struct host *h, struct writer *writer,
+		      struct writer_op op)
+{
+	struct wait w = { .op = op };
+
+	w.op.done = on_edited;
+	writer_run(writer, &w.op);
+	if (host_await(h, &w) < 0)
+		fail("%s cannot write: %s", h->worker.host, w.op.err.msg);
+}
+
+void host_append(struct host *h, struct writer *w, void *bytes, size_t len,
+		 bool background)
+{
+	const struct writer_op commit = {
+		.verb = WRITER_COMMIT,
+		.background = background,
+	};
+
+	for (size_t at = 0; at < len; at += WRITE_BYTES) {
+		const struct writer_op write = {
+			.verb = background ? WRITER_APPEND : WRITER_WRITE,
+			.offset = writer_length(w),
+			.len = len - at < WRITE_BYTES ? len - at : WRITE_BYTES,
+			.buf = (char *)bytes + at,
+		};
+
+		host_edit(h, w, write);
+	}
+	host_edit(h, w, commit);
+}
+
+void host_save(struct host *h, const char *path, void *bytes, size_t len)
+{
+	struct writer *w = host_open(h, path, WRITE_ASYNC_THROUGH);
+
+	host_append(h, w, bytes, len, false);
+	writer_close(w);
+}
+
+void host_rename(struct host *h, const char *from, const char *to)
+{
+	const int rv = host_call(
+		h, client_rename(AT(from), AT(to), CLIENT_RENAME_OVER), NULL,
+		0);
+
+	host_expect(h, "rename_to", to, rv);
+}
+
+void host_remove(struct host *h, const char *path, enum remove_what what)
+{
+	const int rv = host_call(h, client_remove(AT(path), what), NULL, 0);
+
+	if (rv != -ENOENT)
+		host_expect(h, "remove", path, rv);
+}

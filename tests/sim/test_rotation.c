@@ -1,0 +1,362 @@
+/*
+ * Runs the checkpoint simulation (rotation.h).  The seed selects a scenario and
+ * a layout, so that 30 consecutive seeds cover all combinations.
+ */
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "lib/sim.h"
+#include "sim/rotation.h"
+#include "sim/seeds.h"
+
+#define LOG_MODULE "sim"
+#include "runtime/log.h"
+
+#define N_JOBS   2
+#define CAPACITY (UINT64_C(512) << 20)
+/* The upload of a shard takes at most this long. */
+#define UPLOAD_MS 8000
+/* After this time, the master knows that a silent worker is gone. */
+#define DETECTION_MS 30000
+
+struct rotation {
+	struct loop *near;
+	struct sim_net *net;
+	uint8_t key[32];
+	struct fake_ufs *storage;
+	struct sim_master master;
+	struct host hosts[N_WORKERS];
+	struct trainer jobs[N_JOBS];
+	const char *scenario;
+	unsigned last_host;
+
+	uint64_t min_upload_ms;
+	const char *stuck; /* Uploads of shards below it never end; or NULL. */
+	bool pauses;       /* Jobs may pause in the middle of a save. */
+	bool restarts;     /* Processes may restart then. */
+	unsigned kill_in;  /* The job dies after so many calls; 0: never. */
+};
+
+/* ---- the storage ---- */
+
+static uint64_t upload_ms(void *owner, const char *path)
+{
+	const struct rotation *sim = owner;
+
+	if (strstr(path, "open.log") ||
+	    (sim->stuck && strstr(path, sim->stuck) && strstr(path, "shard")))
+		return UINT64_C(100) * HANG_MS;
+	if (!strstr(path, "shard"))
+		return random_once_in(8) ? random_below(UPLOAD_MS / 4) : 0;
+	return sim->min_upload_ms +
+	       random_below(UPLOAD_MS - sim->min_upload_ms);
+}
+
+static void on_changed(void *owner, const char *path)
+{
+	struct rotation *sim = owner;
+	struct ufs_stat st;
+
+	log_info("storage", "ms=%" PRIu64 " %s=%s", loop_now_ms(sim->near),
+		 fake_ufs_stat(sim->storage, path, &st) ? "lacks" : "has",
+		 path);
+	trace(loop_now_ms(sim->near));
+	for (unsigned i = 0; i < N_JOBS; i++)
+		trainer_check(&sim->jobs[i], path);
+}
+
+/* Waits for the job's last checkpoint, and with `tidy` for its removals. */
+static void await_stored(struct rotation *sim, const struct trainer *t,
+			 bool tidy)
+{
+	for (unsigned ms = 0;
+	     t->stored != t->step || (tidy && trainer_has_garbage(t));
+	     ms += 500) {
+		if (ms > HANG_MS && t->stored == t->step)
+			fail("%s: %s: removed steps stay in the storage",
+			     sim->scenario, t->root);
+		if (ms > HANG_MS)
+			fail("%s: %s: the storage stays at step %u of %u",
+			     sim->scenario, t->root, t->stored, t->step);
+		sim_run(sim->near, 500);
+	}
+	trainer_check_bytes(t);
+}
+
+static void await_all_stored(struct rotation *sim, bool tidy)
+{
+	for (unsigned i = 0; i < N_JOBS; i++)
+		await_stored(sim, &sim->jobs[i], tidy);
+}
+
+/* ---- faults ---- */
+
+/* Like a new leader, the master then knows only what is in the journal. */
+static void restart_master(struct rotation *sim)
+{
+	log_info("fault", "restart=master");
+	if (random_once_in(3))
+		sim_master_stop(&sim->master);
+	else
+		sim_master_crash(&sim->master);
+	sim_run(sim->near, random_below(3000));
+	sim_master_start(&sim->master);
+}
+
+static void restart_worker(struct rotation *sim)
+{
+	struct sim_worker *w = &sim->hosts[random_below(N_WORKERS)].worker;
+
+	log_info("fault", "restart=%s", w->host);
+	sim_worker_crash(w);
+	sim_run(sim->near, random_below(1000));
+	sim_worker_start(w);
+	sim_run(sim->near, 1000);
+}
+
+static void add_host(struct rotation *sim, struct host *h)
+{
+	h->worker = (struct sim_worker){
+		.number = ++sim->last_host,
+		.net = sim->net,
+		.near = sim->near,
+		.key = sim->key,
+		.capacity = CAPACITY,
+		.evictor = "retain",
+	};
+	host_start(h);
+}
+
+static void replace_host(struct rotation *sim)
+{
+	struct host *h = &sim->hosts[random_below(N_WORKERS)];
+
+	log_info("fault", "vanish=%s", h->worker.host);
+	host_vanish(h);
+	if (random_once_in(3))
+		restart_master(sim);
+	sim_run(sim->near, DETECTION_MS);
+	add_host(sim, h);
+}
+
+static bool proceed(void *owner)
+{
+	struct rotation *sim = owner;
+
+	if (sim->master.broken)
+		fail("the master is broken: %s", sim->master.err.msg);
+	if (sim->pauses && random_once_in(10))
+		sim_run(sim->near, random_below(2 * UPLOAD_MS));
+	if (sim->restarts && random_once_in(15))
+		restart_master(sim);
+	if (sim->restarts && random_once_in(40))
+		restart_worker(sim);
+	return !sim->kill_in || --sim->kill_in;
+}
+
+/* ---- scenarios; each begins with a stored checkpoint of every job ---- */
+
+static void save_all(struct rotation *sim, uint64_t times)
+{
+	while (times--) {
+		for (unsigned i = 0; i < N_JOBS; i++)
+			trainer_save(&sim->jobs[i]);
+		sim_run(sim->near, random_below(2 * UPLOAD_MS));
+	}
+}
+
+static void run_calm(struct rotation *sim)
+{
+	sim->pauses = true;
+	save_all(sim, 6);
+	await_all_stored(sim, true);
+}
+
+static void run_restarts(struct rotation *sim)
+{
+	const struct fake_ufs_faults faults = {
+		.min_ms = 1,
+		.max_ms = 200,
+		.fail_per_million = random_once_in(2) ? 50000 : 0,
+	};
+
+	fake_ufs_set(sim->storage, &faults);
+	sim->restarts = true;
+	run_calm(sim);
+}
+
+/* The job removes each checkpoint before its upload can have ended. */
+static void run_outpaced(struct rotation *sim)
+{
+	struct trainer *t = &sim->jobs[0];
+	const uint64_t interval_ms = 1000 + random_below(1500);
+
+	sim->min_upload_ms = UPLOAD_MS - 1000;
+	for (unsigned advances = 0; advances < 3; advances++) {
+		const uint64_t end_ms = loop_now_ms(sim->near) + 20 * UPLOAD_MS;
+		const unsigned stored = t->stored;
+
+		while (t->stored == stored) {
+			if (loop_now_ms(sim->near) > end_ms)
+				fail("outpaced: the storage stays at step %u "
+				     "of %u",
+				     stored, t->step);
+			trainer_save(t);
+			sim_run(sim->near, interval_ms);
+		}
+	}
+	await_stored(sim, t, true);
+}
+
+/* Neither another job, nor a must_cache file, nor an open log blocks a job. */
+static void run_unrelated(struct rotation *sim)
+{
+	struct trainer *t = &sim->jobs[0];
+	struct host *h = &sim->hosts[1];
+	struct writer *scratch = host_open(h, text_of("%s/scratch", t->root).s,
+					   WRITE_MUST_CACHE);
+	struct writer *log = host_open(h, text_of("%s/open.log", t->root).s,
+				       WRITE_ASYNC_THROUGH);
+	char line[] = "a line\n";
+
+	host_append(h, scratch, line, strlen(line), false);
+	writer_close(scratch);
+	sim->stuck = sim->jobs[1].root;
+	for (unsigned i = 0; i < 3; i++) {
+		host_append(h, log, line, strlen(line), true);
+		trainer_save(&sim->jobs[1]);
+		trainer_save(t);
+	}
+	await_stored(sim, t, true);
+	writer_close(log);
+}
+
+/* A host vanishes during or after a save.  The jobs start again once that is
+ * known, and their new checkpoints are stored without any command. */
+static void run_losses(struct rotation *sim)
+{
+	const bool replicated = sim->master.durable > 1;
+
+	for (unsigned losses = 0; losses < 2; losses++) {
+		save_all(sim, random_below(3));
+		trainer_save(&sim->jobs[1]);
+		sim->kill_in = 1 + (unsigned)random_below(12);
+		trainer_save(&sim->jobs[0]);
+		sim->kill_in = 0;
+		sim_run(sim->near, random_below(UPLOAD_MS));
+		replace_host(sim);
+		if (replicated)
+			await_stored(sim, &sim->jobs[1], true);
+		save_all(sim, 1 + random_below(2));
+		if (random_once_in(3))
+			restart_master(sim);
+		await_all_stored(sim, replicated);
+	}
+}
+
+static const struct scenario {
+	const char *name;
+	void (*run)(struct rotation *sim);
+	unsigned replicas;
+} scenarios[] = {
+	{ "calm", run_calm, 1 },         { "restarts", run_restarts, 1 },
+	{ "outpaced", run_outpaced, 1 }, { "unrelated", run_unrelated, 1 },
+	{ "losses", run_losses, 1 },     { "replicated", run_losses, 2 },
+};
+
+/* ---- a seed ---- */
+
+static void rotation_start(struct rotation *sim, uint64_t seed,
+			   unsigned replicas)
+{
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	const struct client_mount mount = {
+		.path = "/data",
+		.uri = URI,
+		.options = { &writable, 1 },
+	};
+	const struct fake_ufs_faults latency = { .min_ms = 1, .max_ms = 50 };
+	const bool directories = random_once_in(3);
+
+	log_info("scenario", "name=%s directories=%d", sim->scenario,
+		 directories);
+	memset(sim->key, 7, sizeof(sim->key));
+	sim->near = sim_new();
+	sim->net = sim_net_new(seed);
+	sim->storage = fake_ufs_new(URI, seed);
+	fake_ufs_set(sim->storage, &latency);
+	fake_ufs_observe(sim->storage, (struct fake_ufs_observer){
+					       sim, upload_ms, on_changed });
+	if (directories)
+		fake_ufs_set_directories(sim->storage);
+	sim->master = (struct sim_master){
+		.net = sim->net,
+		.near = sim->near,
+		.key = sim->key,
+		.block_size = BLOCK,
+		.durable = replicas,
+		.checkpoint_bytes = random_once_in(2) ? 16384 : 0,
+	};
+	sim_master_init(&sim->master);
+	sim_master_start(&sim->master);
+	for (unsigned i = 0; i < N_WORKERS; i++)
+		add_host(sim, &sim->hosts[i]);
+	if (host_call(sim->hosts, client_mount(&mount), NULL, 0))
+		fail("not mounted");
+}
+
+static void rotation_stop(struct rotation *sim)
+{
+	sim_run(sim->near, 5000);
+	namespace_check(master_namespace(sim->master.master));
+	for (unsigned i = 0; i < N_WORKERS; i++)
+		host_vanish(&sim->hosts[i]);
+	sim_master_stop(&sim->master);
+	sim_master_close(&sim->master);
+	fake_ufs_free(sim->storage);
+	sim_net_free(sim->net);
+	sim_free(sim->near);
+}
+
+static void rotation_run(uint64_t seed)
+{
+	static const char *const roots[][N_JOBS] = {
+		{ "one", "two" },
+		{ "runs/one", "runs/two" },
+		{ "one/out", "two/out" },
+	};
+	const struct scenario *s = &scenarios[seed % ARRAY_SIZE(scenarios)];
+	struct rotation *sim = mem_alloc(sizeof(*sim));
+	const char *const *root;
+
+	random_seed(seed);
+	root = roots[random_below(ARRAY_SIZE(roots))];
+	sim->scenario = s->name;
+	rotation_start(sim, seed, s->replicas);
+	for (unsigned i = 0; i < N_JOBS; i++) {
+		sim->jobs[i] = (struct trainer){
+			.root = root[i],
+			.hosts = sim->hosts,
+			.storage = sim->storage,
+			.proceed = proceed,
+			.owner = sim,
+		};
+		trainer_init(&sim->jobs[i], (enum layout)(seed % N_LAYOUTS));
+	}
+	save_all(sim, 1);
+	await_all_stored(sim, true);
+	s->run(sim);
+	rotation_stop(sim);
+	free(sim);
+}
+
+int main(int argc, char **argv)
+{
+	return seeds_main(argc, argv, rotation_run, 5);
+}
