@@ -194,12 +194,16 @@ static void clear_removals(struct scheduled_op *user,
 	    !persist_ops_get(ns, removal->number, &r))
 		return;
 	if (!is_within(r.path, u.kind == PERSIST_OP_MOVE ? u.to : u.path) &&
-	    !is_within(u.path, r.path) && !is_within(u.to, r.path)) {
+	    !is_within(u.path, r.path) && !is_within(u.to, r.path) &&
+	    S_ISDIR(u.mode)) {
 		if (may_undo)
 			removals_each_below(removal, undo);
 		return;
 	}
-	if (S_ISREG(u.mode) && S_ISREG(r.mode) && removal->hold.held &&
+	/* An upload replaces the object in one step. */
+	if (u.kind == PERSIST_OP_PUT && u.path.len == r.path.len &&
+	    is_within(u.path, r.path) && S_ISREG(u.mode) && S_ISREG(r.mode) &&
+	    removal->hold.held &&
 	    !persist_ops_condition(ns, &u, &condition, &tag))
 		op_skip(removal, PERSIST_OP_DONE);
 	else

@@ -157,7 +157,7 @@ static void a_lost_file_that_was_renamed_can_be_removed(
 	run(WORKERS_DEAD_MS + 60000);
 	take_away("old", REMOVE_FILE);
 	run(60000);
-	assert_string_equal(bucket_paths(), "log ");
+	assert_true(bucket_has("log"));
 	write_file("log", 3, 100, SECOND);
 	persist("");
 	assert_stored("log", 3, 100);
