@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "cluster/cluster.h"
 #include "runtime/timeout.h"
+#include "runtime/validity.h"
 #include "runtime/workpool.h"
 #include "security/local_login.h"
 
@@ -85,6 +86,7 @@ struct agent {
 	bool has_leader; /* the last poll succeeded */
 	/* Of the credential when the poll was sent. */
 	uint64_t generation, known;
+	struct validity due; /* as that poll reported it */
 
 	struct workpool *pool;
 	struct task work;
@@ -496,6 +498,10 @@ static void on_poll_timer(struct timer *t)
 	req.report = credential_report(c, ids);
 	req.report.name =
 		(schema_str){ a->login->name, strlen(a->login->name) };
+	if (agent_is_role(a))
+		validity_first_due(&a->due);
+	req.report.expiring = (schema_str){ a->due.name, strlen(a->due.name) };
+	req.report.expires_ms = (uint64_t)a->due.end * 1000;
 	cluster_send(a->cluster, &a->poll, &how, RPC_MASTER_METHOD(trust), &req,
 		     on_trust);
 }
@@ -507,14 +513,18 @@ static void on_tick(struct timer *t)
 	struct agent *a = container_of(t, struct agent, tick);
 	struct credential *c = a->login->credential;
 	const uint64_t renew_ms = credential_renew_in_ms(c);
+	struct validity due = { 0 };
 
 	agent_start_timer(a, t,
 			  renew_ms && renew_ms < TICK_MS ? renew_ms : TICK_MS,
 			  on_tick);
 	if (!renew_ms)
 		agent_enroll(a);
+	if (agent_is_role(a))
+		validity_first_due(&due);
 	/* The leader must hear of new keys or a new certificate. */
-	if (a->polling && a->generation != credential_generation(c))
+	if (a->polling && (a->generation != credential_generation(c) ||
+			   due.end != a->due.end))
 		cluster_cancel(&a->poll);
 	if (a->unstored || a->login->key)
 		agent_start_work(a);

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "runtime/lock.h"
 #include "runtime/textfile.h"
+#include "runtime/validity.h"
 
 #define LOG_MODULE "http"
 #include "runtime/log.h"
@@ -153,6 +154,16 @@ static int certificate_check_dates(const struct http_certificate *c,
 	return 0;
 }
 
+static void certificate_register(const struct http_certificate *c)
+{
+	const X509 *x = SSL_CTX_get0_certificate(c->context);
+	struct tm end;
+
+	if (ASN1_TIME_to_tm(X509_get0_notAfter(x), &end))
+		validity_set(c, timegm(&end), NOTICE_CERTIFICATE,
+			     "the HTTPS certificate %s", c->cert_file);
+}
+
 /* ---- loading ---- */
 
 static void certificate_digest(const struct textfile *chain,
@@ -193,6 +204,7 @@ static int certificate_install(struct http_certificate *c,
 	c->context = context;
 	mutex_unlock(&c->mutex);
 	SSL_CTX_free(old);
+	certificate_register(c);
 	return 0;
 }
 
@@ -265,6 +277,7 @@ static void *certificate_thread(void *arg)
 
 static void certificate_free(struct http_certificate *c)
 {
+	validity_clear(c);
 	SSL_CTX_free(c->context);
 	lock_must(pthread_cond_destroy(&c->changed));
 	mutex_close(&c->mutex);

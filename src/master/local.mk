@@ -20,6 +20,7 @@ libmaster_a_SOURCES += %D%/master_main.c
 libmaster_a_SOURCES += %D%/events/events.c %D%/events/events.h
 libmaster_a_SOURCES += %D%/events/s3_event.c %D%/events/s3_event.h
 
+libmaster_a_SOURCES += %D%/health/credentials.c %D%/health/credentials.h
 libmaster_a_SOURCES += %D%/health/monitor.c %D%/health/monitor.h
 libmaster_a_SOURCES += %D%/health/mount_reads.c %D%/health/mount_reads.h
 libmaster_a_SOURCES += %D%/health/worker_names.c %D%/health/worker_names.h

@@ -38,6 +38,7 @@ libruntime_a_SOURCES += %D%/textfile.c %D%/textfile.h
 libruntime_a_SOURCES += %D%/this_host.c %D%/this_host.h
 libruntime_a_SOURCES += %D%/throttle.c %D%/throttle.h
 libruntime_a_SOURCES += %D%/timeout.c %D%/timeout.h
+libruntime_a_SOURCES += %D%/validity.c %D%/validity.h
 libruntime_a_SOURCES += %D%/timers.c %D%/timers.h
 libruntime_a_SOURCES += %D%/watch.c %D%/watch.h
 libruntime_a_SOURCES += %D%/workpool.c %D%/workpool.h %D%/background.h

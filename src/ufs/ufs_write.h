@@ -102,6 +102,9 @@ struct ufs_write {
 	 * makes a change visible to others.  False ends the operation with
 	 * -ECANCELED.  May run on any thread. */
 	bool (*may_publish)(struct ufs_write *w);
+	/* May be set before cancel(): the storage cannot be reached, so leave
+	 * the clean-up to the next attempt. */
+	bool skip_cleanup;
 
 	/*
 	 * Results:

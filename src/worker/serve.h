@@ -11,6 +11,7 @@
 struct worker;
 
 void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
+void serve_storage_read(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);
 

@@ -68,6 +68,7 @@ static void on_session_lost(void *role, struct rpc_session *s)
 
 	grants_session_ended(&w->reads, s);
 	guard_session_ended(&w->guard, s);
+	drafts_session_ended(&w->drafts, s);
 }
 
 /* ---- events of the heartbeat module ---- */
@@ -212,6 +213,12 @@ static void on_cache_changed(void *owner)
 	heartbeat_note_change(&((struct worker *)owner)->heartbeat);
 }
 
+static void on_storage_fault(struct open_mounts *mounts)
+{
+	heartbeat_hurry(
+		&container_of(mounts, struct worker, mounts)->heartbeat);
+}
+
 static void on_arrived(void *owner, struct fetch *fetch)
 {
 	local_replicas_note_fetched(&((struct worker *)owner)->local, fetch);
@@ -298,6 +305,7 @@ static void init_common(struct worker *w)
 		.owner = w->o.owner,
 		.own = w->o.own,
 		.open_ufs = w->o.open_ufs,
+		.fault_changed = on_storage_fault,
 	};
 
 	w->env = (struct worker_env){
@@ -408,6 +416,7 @@ static void start_heartbeat(struct worker *w)
 		.cloned = on_cloned,
 		.host = w->o.host,
 		.addresses = w->advertised,
+		.mounts = &w->mounts,
 		.zone = w->o.zone,
 		.node = w->identity.node,
 		.restart_ms = w->o.restart_ms,
@@ -549,6 +558,7 @@ static void worker_begin_stop(struct worker *w,
 	local_replicas_stop(&w->local);
 	drafts_stop(&w->drafts);
 	executor_stop(&w->executor);
+	storage_watches_stop(&w->mounts);
 }
 
 /* The connections close first, so that no client sees a cancelled call. */

@@ -71,10 +71,23 @@ static uint64_t report_number(const struct report_reply *r, const char *name)
 	return 0;
 }
 
+/* The leader's warning about the first credential that expires, or NULL. */
+static const schema_str *find_expiring(const struct report_reply *r)
+{
+	static const char words[] = ") expires at ";
+
+	for (size_t i = 0; i < r->warnings.n; i++)
+		if (memmem(r->warnings.at[i].ptr, r->warnings.at[i].len, words,
+			   sizeof(words) - 1))
+			return &r->warnings.at[i];
+	return NULL;
+}
+
 static int on_report(void *arg, const void *reply)
 {
 	const struct report_reply *r = reply;
 	const struct worker_info *alone = find_alone(&r->workers);
+	const schema_str *expiring = find_expiring(r);
 	struct finding *f = arg;
 	size_t live = 0, lost = 0;
 
@@ -102,6 +115,10 @@ static int on_report(void *arg, const void *reply)
 		      "run `acached admin report` to see the mount and the "
 		      "cause",
 		      "written data is not being persisted to its storage");
+	else if (expiring)
+		FOUND(f, WARN,
+		      "renew it; `acached admin report` lists any others",
+		      "%.*s", (int)expiring->len, expiring->ptr);
 	else
 		FOUND(f, GOOD, NULL, "the master and all %zu workers respond",
 		      live);

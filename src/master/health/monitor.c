@@ -17,6 +17,7 @@
 #include "master/health/worker_names.h"
 #include "runtime/metrics.h"
 #include "runtime/timeout.h"
+#include "runtime/validity.h"
 
 enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
 
@@ -40,6 +41,7 @@ struct health_monitor {
 	struct follower_progress followers[MEMBERS_MAX]; /* in member order */
 	uint64_t checkpoints, checkpoint_failures;       /* as last seen */
 	bool checkpoints_failing;
+	struct due_credentials credentials;
 };
 
 /* ---- masters ---- */
@@ -275,6 +277,12 @@ bool health_monitor_is_waiting(const struct health_monitor *h)
 	return missing;
 }
 
+const struct due_credentials *health_monitor_credentials(
+	const struct health_monitor *h)
+{
+	return &h->credentials;
+}
+
 void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 {
 	struct term *t = h->m->term;
@@ -285,6 +293,7 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	struct health_worker *workers;
 	struct health_mount *mounts;
 	struct map failing = { 0 };
+	const char *expired[CREDENTIALS_LISTED];
 	struct journal_numbers journal;
 
 	journal_numbers(h->m->journal, &journal);
@@ -297,6 +306,10 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	facts.upgrade_pending = !namespace_has_format(
 		journal_namespace(t->o.journal), FORMAT_0_3);
 	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
+	facts.expired = expired;
+	for (; facts.n_expired < h->credentials.n_expired; facts.n_expired++)
+		expired[facts.n_expired] =
+			h->credentials.at[facts.n_expired].text;
 	facts.lost_files = persist.lost;
 	/* Leave out the causes of a stall that are reasons of their own. */
 	facts.persist_stalled = persist.stalls & ~(1U << STALL_WORKERLESS) &
@@ -348,6 +361,7 @@ static void monitor_on_update(struct timer *timer)
 		return;
 	}
 	loop_timer_start(m->o.loop, timer, UPDATE_MS, monitor_on_update);
+	due_credentials_update(&h->credentials, m);
 	if (m->term)
 		outages_check(&m->term->loader);
 	if (m->term && !health_monitor_is_waiting(h))
@@ -374,5 +388,6 @@ struct health_monitor *health_monitor_new(struct master *m)
 void health_monitor_free(struct health_monitor *h)
 {
 	loop_timer_stop(&h->update);
+	validity_clear(&h->credentials);
 	free(h);
 }

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "core/health.h"
+#include "master/health/credentials.h"
 #include "master/state/state.h"
 
 struct health_monitor *health_monitor_new(struct master *m);
@@ -19,6 +20,9 @@ void health_monitor_free(struct health_monitor *h);
  * (worker_wait.h).  Until then it cannot tell which workers are lost, so there
  * is no verdict. */
 bool health_monitor_is_waiting(const struct health_monitor *h);
+
+const struct due_credentials *health_monitor_credentials(
+	const struct health_monitor *h);
 
 /* Assesses the cluster now, and updates the metrics. */
 void health_monitor_assess(struct health_monitor *h, struct health_result *out);

@@ -67,7 +67,7 @@ struct outage_request {
 void outages_init(struct outages *o)
 {
 	map_init(&o->mounts);
-	o->hedges = 0;
+	o->hedges = o->opened = 0;
 }
 
 void outages_close(struct outages *o)
@@ -148,6 +148,36 @@ static void on_checked(struct storage_req *req)
 	free(c);
 }
 
+static void on_opened(struct storage_req *req)
+{
+	struct outage_hedge *c = container_of(req, struct outage_hedge, req);
+
+	c->l->outages.hedges--;
+	storage_req_close(req);
+	free(c);
+}
+
+/* Only an open storage says when its credentials end (runtime/validity.h). */
+static void outages_open_next(struct loader *l)
+{
+	const struct namespace *ns = journal_namespace(l->o.journal);
+	struct storage *storage;
+	struct outage_hedge *c;
+	struct mount_view v;
+	struct err err;
+
+	l->outages.opened =
+		namespace_next_mount(ns, l->outages.opened, &v) ? 0 : v.id;
+	if (!l->outages.opened || l->stopped ||
+	    map_get(&l->o.mounts->by_id, v.id) ||
+	    mounts_storage(l->o.mounts, ns, v.id, &storage, &err))
+		return;
+	c = mem_alloc(sizeof(*c));
+	c->l = l;
+	l->outages.hedges++;
+	storage_open(storage, &c->req, on_opened);
+}
+
 void outages_check(struct loader *l)
 {
 	const struct map_slot *slot;
@@ -155,6 +185,7 @@ void outages_check(struct loader *l)
 	struct outage_hedge *c;
 	struct err err;
 
+	outages_open_next(l);
 	for (size_t at = 0; (slot = map_next(&l->outages.mounts, &at));) {
 		struct mount_health *h = slot->value;
 

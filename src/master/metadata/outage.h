@@ -27,6 +27,7 @@ struct storage_req;
 struct outages {
 	struct map mounts; /* struct mount_health, by mount id */
 	unsigned hedges;   /* hedges and checks in flight */
+	uint32_t opened;   /* the mount that outages_check() has opened last */
 };
 
 void outages_init(struct outages *o);

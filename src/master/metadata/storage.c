@@ -252,6 +252,16 @@ static void go_check(struct task *t)
 		answer(r, 0);
 }
 
+static void go_open(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+
+	if (!open_storage(r))
+		return;
+	r->distant = r->recursive = false; /* It has not answered yet. */
+	answer(r, 0);
+}
+
 static int check_move(struct ufs *u, const char *from, const char *to,
 		      struct err *err)
 {
@@ -318,6 +328,13 @@ static void begin(struct storage *s, struct storage_req *r, const char *path,
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
 	storage_get(s);
+}
+
+void storage_open(struct storage *s, struct storage_req *r,
+		  void (*done)(struct storage_req *r))
+{
+	begin(s, r, "", done);
+	loop_post(s->env.ufs_loop, &r->task, go_open);
 }
 
 void storage_check(struct storage *s, struct storage_req *r,

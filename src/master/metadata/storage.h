@@ -79,6 +79,9 @@ struct storage_req {
 /* Only opens it: whether the driver takes the URI and the options. */
 void storage_check(struct storage *s, struct storage_req *r,
 		   void (*done)(struct storage_req *r));
+/* The same, without an effect on storage_bulk(). */
+void storage_open(struct storage *s, struct storage_req *r,
+		  void (*done)(struct storage_req *r));
 /* Fails if the storage can have something at `from` but not at `to`; with
  * `both_ways` the other way round too.  The storage is not asked. */
 void storage_check_move(struct storage *s, struct storage_req *r,

@@ -104,7 +104,8 @@ struct report {
 	struct report_reply reply;
 	struct named_number numbers[48];
 	schema_str addresses[LISTEN_MAX],
-		warnings[8 + MASTERS_SAID + STALLS_SAID], *strings;
+		warnings[8 + CREDENTIALS_LISTED + MASTERS_SAID + STALLS_SAID],
+		*strings;
 	char masters[MASTERS_SAID][QUORUM_WARNING];
 	char *persisting[STALLS_SAID];
 	unsigned n_persisting;
@@ -167,6 +168,14 @@ static void report_workers(struct report *r, const struct term *t)
 	free(known);
 }
 
+static void report_credentials(struct report *r, const struct master *m)
+{
+	const struct due_credentials *d = health_monitor_credentials(m->health);
+
+	for (size_t i = d->n_expired; i < d->n; i++)
+		r->warnings[r->reply.warnings.n++] = str_of(d->at[i].text);
+}
+
 static void report_term(struct report *r, struct term *t)
 {
 	const uint64_t skipped = skipped_total(&t->loader.skipped,
@@ -176,6 +185,7 @@ static void report_term(struct report *r, struct term *t)
 	r->n_persisting =
 		persister_warnings(&t->persister, r->persisting, STALLS_SAID);
 	report_workers(r, t);
+	report_credentials(r, t->o.owner);
 	r->reply.epoch = t->workers.epoch;
 	r->reply.numbers.n +=
 		term_part(t, skipped, r->numbers + r->reply.numbers.n);

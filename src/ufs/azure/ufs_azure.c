@@ -16,11 +16,13 @@
  */
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "runtime/validity.h"
 #include "ufs/azure/azure_call.h"
 #include "ufs/azure/azure_identity.h"
 #include "ufs/azure/azure_sign.h"
@@ -37,6 +39,21 @@ static void azure_free(struct azure *a)
 	azure_signer_free(a->signer);
 	azure_config_close(&a->config);
 	free(a);
+}
+
+/* A SAS ends at its `se` parameter, unless a stored access policy has the time.
+ */
+static void azure_register_sas(const struct azure *a)
+{
+	const char *at = a->config.secret;
+	char end[64] = "";
+
+	while (at && sscanf(at, "se=%63[^&]", end) != 1)
+		if ((at = strchr(at, '&')))
+			at++;
+	end[text_decode(end, strlen(end), false)] = '\0';
+	validity_set(a, validity_parse_time(end), NOTICE_TOKEN, "the SAS of %s",
+		     a->config.uri);
 }
 
 static int azure_open(struct ufs **out, const struct ufs_env *env,
@@ -62,6 +79,8 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 		azure_free(a);
 		return rv;
 	}
+	if (c->auth == AZURE_SAS)
+		azure_register_sas(a);
 	if (c->token_url)
 		a->bearer = bearer_new(&(struct bearer_config){
 			.loop = env->loop,
@@ -78,6 +97,7 @@ static void azure_close(struct ufs *u)
 {
 	struct azure *a = container_of(u, struct azure, ufs);
 
+	validity_clear(a);
 	http_storage_close(&a->http);
 	azure_free(a);
 }

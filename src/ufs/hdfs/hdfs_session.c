@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "codec/url.h"
 #include "runtime/secret.h"
+#include "runtime/validity.h"
 #include "ufs/hdfs/hdfs_token.h"
 #include "ufs/http/http_op.h"
 
@@ -57,6 +58,8 @@ static int session_load_token(struct hdfs_session *s, struct err *err)
 					   c->token_file);
 	text_clear(&s->token);
 	text_add(&s->token, token);
+	validity_set(s, hdfs_token_end(token), NOTICE_DELEGATION,
+		     "the delegation token of %s", c->uri);
 	secret_wipe(token, strlen(token));
 	free(token);
 	return 0;
@@ -201,8 +204,19 @@ static void session_free(struct hdfs_session *s)
 		close_secret(&s->data_nodes[i].query);
 	}
 	close_secret(&s->token);
+	validity_clear(s);
 	hdfs_config_close(&s->config);
 	free(s);
+}
+
+static void session_on_reload(struct timer *t)
+{
+	struct hdfs_session *s = container_of(t, struct hdfs_session, reload);
+
+	if (s->config.token_file)
+		session_load_token(s, NULL);
+	hdfs_spnego_check_ticket(s->spnego);
+	loop_timer_start(s->ufs.env.loop, t, TOKEN_FILE_MS, session_on_reload);
 }
 
 int hdfs_session_open(struct ufs **out, const struct ufs_env *env,
@@ -229,6 +243,9 @@ int hdfs_session_open(struct ufs **out, const struct ufs_env *env,
 	}
 	s->spnego = hdfs_spnego_new(env, &s->config);
 	list_init(&s->calls);
+	list_init(&s->reload.link);
+	loop_timer_start(env->loop, &s->reload, TOKEN_FILE_MS,
+			 session_on_reload);
 	*out = &s->ufs;
 	return 0;
 }
@@ -237,6 +254,7 @@ void hdfs_session_close(struct ufs *u)
 {
 	struct hdfs_session *s = container_of(u, struct hdfs_session, ufs);
 
+	loop_timer_stop(&s->reload);
 	hdfs_spnego_free(s->spnego);
 	http_storage_close(&s->storage);
 	session_free(s);

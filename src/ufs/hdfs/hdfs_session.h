@@ -39,6 +39,8 @@ struct hdfs_session {
 	uint64_t by_name_until_ms; /* Until then, read by path, not inode. */
 
 	/* private */
+	struct timer reload; /* notices renewed credentials while the mount is
+				idle */
 	struct text token;
 	uint64_t token_until_ms; /* when to drop the token or reload its file */
 	struct hdfs_data_node data_nodes[HDFS_MAX_DATA_NODES];

@@ -12,9 +12,11 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/validity.h"
 
 struct hdfs_spnego {
 	struct loop *loop;
@@ -27,6 +29,7 @@ struct hdfs_spnego {
 	/* These belong to the pool while the task runs. */
 	struct task task;
 	char *url, *field;
+	bool ticket_expires;
 	struct err err;
 };
 
@@ -82,6 +85,15 @@ static OM_uint32 import_name(OM_uint32 *minor, char *text, gss_OID type,
 	return major;
 }
 
+static bool has_default_keytab(void)
+{
+	const char *name = getenv("KRB5_CLIENT_KTNAME");
+
+	if (name && strncmp(name, "FILE:", 5) == 0)
+		name += 5;
+	return name && access(name, R_OK) == 0;
+}
+
 /* With a keytab, GSSAPI replaces an expired ticket automatically. */
 static int spnego_log_in(struct hdfs_spnego *s, gss_OID mechanism,
 			 gss_cred_id_t *cred)
@@ -92,7 +104,7 @@ static int spnego_log_in(struct hdfs_spnego *s, gss_OID mechanism,
 	gss_key_value_set_desc store = { s->keytab ? 2 : 1, places };
 	gss_OID_set_desc mechanisms = { 1, mechanism };
 	gss_name_t name = GSS_C_NO_NAME;
-	OM_uint32 major = 0, minor = 0;
+	OM_uint32 major = 0, minor = 0, left_s = 0;
 	int rv = 0;
 
 	if (s->principal)
@@ -102,7 +114,13 @@ static int spnego_log_in(struct hdfs_spnego *s, gss_OID mechanism,
 		major = gss_acquire_cred_from(&minor, name, GSS_C_INDEFINITE,
 					      &mechanisms, GSS_C_INITIATE,
 					      s->cache ? &store : NULL, cred,
-					      NULL, &(OM_uint32){ 0 });
+					      NULL, &left_s);
+	if (!major && !s->keytab && !has_default_keytab()) {
+		s->ticket_expires = true;
+		validity_set(s, time(NULL) + left_s, NOTICE_SESSION,
+			     "the Kerberos ticket in %s",
+			     s->cache ? s->cache : "the default cache");
+	}
 	if (major)
 		rv = spnego_failed(
 			s,
@@ -171,6 +189,16 @@ static ssize_t spnego_work(struct task *t)
 	return rv;
 }
 
+static ssize_t spnego_check_work(struct task *t)
+{
+	struct hdfs_spnego *s = container_of(t, struct hdfs_spnego, task);
+	gss_cred_id_t cred = GSS_C_NO_CREDENTIAL;
+	const int rv = spnego_log_in(s, (gss_OID)gss_mech_krb5, &cred);
+
+	gss_release_cred(&(OM_uint32){ 0 }, &cred);
+	return rv;
+}
+
 /* ---- on the loop ---- */
 
 static void spnego_on_worked(struct task *t);
@@ -225,6 +253,16 @@ void hdfs_spnego_request(struct hdfs_spnego *s, struct hdfs_spnego_wait *w)
 	spnego_serve_next(s);
 }
 
+void hdfs_spnego_check_ticket(struct hdfs_spnego *s)
+{
+	if (s->busy || !s->ticket_expires)
+		return;
+	s->busy = true;
+	s->url = mem_str(""); /* which no waiter has */
+	workpool_submit(s->pool, s->loop, &s->task, spnego_check_work,
+			spnego_on_worked);
+}
+
 struct hdfs_spnego *hdfs_spnego_new(const struct ufs_env *env,
 				    const struct hdfs_config *c)
 {
@@ -251,6 +289,7 @@ void hdfs_spnego_free(struct hdfs_spnego *s)
 	s->freed = true;
 	if (s->busy)
 		return;
+	validity_clear(s);
 	free(s->principal);
 	free(s->keytab);
 	free(s->cache);

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/base64.h"
 #include "runtime/secret.h"
 #include "runtime/textfile.h"
 
@@ -52,7 +53,7 @@ static bool take_number(struct token_bytes *in, size_t *n)
 	*n = b.at[0];
 	if (*n < 0x80)
 		return true;
-	if (*n < 0x8c || *n > 0x8f || !take_bytes(in, 0x90 - *n, &b))
+	if (*n < 0x88 || *n > 0x8f || !take_bytes(in, 0x90 - *n, &b))
 		return false;
 	for (*n = i = 0; i < b.len; i++)
 		*n = *n << 8 | b.at[i];
@@ -162,4 +163,23 @@ char *hdfs_token_read(const char *file, const char *host, struct err *err)
 	secret_wipe(data, len);
 	free(data);
 	return token;
+}
+
+/* The identifier has a version, three names, and the times of issue and end. */
+int64_t hdfs_token_end(const char *token)
+{
+	struct text raw = { 0 };
+	const bool decoded = base64_decode(&raw, token, strlen(token));
+	struct token_bytes in = { (const uint8_t *)raw.at, raw.len }, id,
+			   skipped;
+	size_t issued_ms, end_ms = 0;
+	const bool whole =
+		decoded && take_field(&in, &id) &&
+		take_bytes(&id, 1, &skipped) && take_field(&id, &skipped) &&
+		take_field(&id, &skipped) && take_field(&id, &skipped) &&
+		take_number(&id, &issued_ms) && take_number(&id, &end_ms);
+
+	secret_wipe(raw.at, raw.len);
+	text_close(&raw);
+	return whole ? (int64_t)(end_ms / 1000) : 0;
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
@@ -14,3 +15,7 @@ char *hdfs_token_parse(const void *data, size_t len, const char *host,
 		       struct err *err) MUST_CHECK;
 char *hdfs_token_read(const char *file, const char *host,
 		      struct err *err) MUST_CHECK;
+
+/* Returns the time, in seconds since 1970, beyond which a token in its URL form
+ * cannot be renewed; 0 if that is unknown. */
+int64_t hdfs_token_end(const char *token);

@@ -85,7 +85,7 @@ static void cancel_steps(struct http_write *x)
 	struct http_step *s;
 	struct list *l;
 
-	if (x->cancelled || x->cleaning_up)
+	if ((x->cancelled || x->cleaning_up) && !x->w->skip_cleanup)
 		return;
 	x->cancelled = true;
 	for (l = x->steps.next; l != &x->steps; l = l->next) {
@@ -252,7 +252,8 @@ static void on_ready(struct task *t)
 	struct http_step *s = container_of(t, struct http_step, task);
 	struct http_write *x = s->write;
 
-	if (t->status || (x->cancelled && !x->cleaning_up)) {
+	if (t->status || x->w->skip_cleanup ||
+	    (x->cancelled && !x->cleaning_up)) {
 		http_step_end(s, -ECANCELED, NULL);
 		return;
 	}

@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/loop.h"
+#include "runtime/validity.h"
 #include "ufs/s3/s3_source.h"
 
 #define LOG_MODULE "s3"
@@ -36,7 +37,8 @@ struct s3_credentials {
 	struct s3_profile_place profile;
 	struct s3_stamp stamps[2];
 	uint64_t look_ms; /* when next */
-	bool watched;     /* they are where keys come from, or may come */
+	struct timer idle_look;
+	bool watched; /* they are where keys come from, or may come */
 
 	/* what gives out keys */
 	struct s3_issuer *issuer; /* NULL: nothing does */
@@ -102,6 +104,33 @@ static void end_waiting(struct s3_credentials *c)
 		tell_soon(c);
 }
 
+static void look(struct s3_credentials *c);
+static void register_keys(struct s3_credentials *c);
+
+static void on_idle_look(struct timer *t)
+{
+	struct s3_credentials *c =
+		container_of(t, struct s3_credentials, idle_look);
+
+	look(c);
+	register_keys(c);
+}
+
+/* An idle mount must notice renewed keys too, or it would report the old ones.
+ */
+static void register_keys(struct s3_credentials *c)
+{
+	const time_t end = c->issuer ? 0 : c->keys.expires;
+
+	validity_set(c, end, NOTICE_SESSION, "the AWS session token in %s",
+		     c->watched && c->profile.credentials
+			     ? c->profile.credentials
+			     : "the environment");
+	loop_timer_stop(&c->idle_look);
+	if (end && c->watched)
+		loop_timer_start(c->loop, &c->idle_look, LOOK_MS, on_idle_look);
+}
+
 /* Keys that came; `from` is theirs no more. */
 static void set_keys(struct s3_credentials *c, struct s3_keys *from)
 {
@@ -114,7 +143,8 @@ static void set_keys(struct s3_credentials *c, struct s3_keys *from)
 	*from = (struct s3_keys){ 0 };
 	c->err = (struct err){ 0 };
 	c->renew_at = 0;
-	if (!c->keys.expires)
+	register_keys(c);
+	if (!c->keys.expires || !c->issuer)
 		return;
 	if (c->keys.expires <= now) { /* by our clock: not at once again */
 		log_warn("new storage credentials have already expired, check "
@@ -235,6 +265,7 @@ static int find_keys(struct s3_credentials *c,
 		c->watched = s.watched;
 		c->guessed = s.guessed;
 		set_issuer(c, s.issuer);
+		register_keys(c);
 	}
 	s3_source_close(&s);
 	return rv;
@@ -255,6 +286,7 @@ int s3_credentials_new(struct s3_credentials **out,
 	list_init(&c->waiting);
 	list_init(&c->ended);
 	list_init(&c->tell.link);
+	list_init(&c->idle_look.link);
 	s3_profile_find(&c->profile, config->options);
 	keep_endpoint(c, config->options);
 	if (!c->anonymous)
@@ -271,6 +303,8 @@ void s3_credentials_free(struct s3_credentials *c)
 	if (c->issuer)
 		s3_issuer_free(c->issuer);
 	loop_timer_stop(&c->tell);
+	loop_timer_stop(&c->idle_look);
+	validity_clear(c);
 	s3_keys_close(&c->keys);
 	s3_profile_place_close(&c->profile);
 	free((char *)(uintptr_t)c->tokens.value);

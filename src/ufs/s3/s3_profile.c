@@ -20,6 +20,8 @@ static const struct setting {
 	{ "aws_access_key_id", FIELD(access_key) },
 	{ "aws_secret_access_key", FIELD(secret_key) },
 	{ "aws_session_token", FIELD(session_token) },
+	{ "aws_expiration", FIELD(expiration) },
+	{ "x_security_token_expires", FIELD(expiration) },
 	{ "role_arn", FIELD(role_arn) },
 	{ "role_session_name", FIELD(role_session_name) },
 	{ "external_id", FIELD(external_id) },

@@ -18,6 +18,7 @@
 
 struct s3_profile {
 	char *access_key, *secret_key, *session_token; /* NULL: none */
+	char *expiration; /* of the token, as login tools note it */
 	char *role_arn, *role_session_name, *external_id, *duration, *mfa;
 	char *token_file;  /* of a web identity */
 	char *source;      /* source_profile: whose keys ask for the role */

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "runtime/validity.h"
 #include "ufs/s3/s3_endpoint.h"
 
 #define LOG_MODULE "s3"
@@ -71,6 +72,12 @@ static void set_keys(struct s3_keys *k, const char *id, const char *secret,
 {
 	*k = (struct s3_keys){ mem_str(id), mem_str(secret),
 			       token ? mem_str(token) : NULL, 0 };
+}
+
+static void set_expiry(struct s3_keys *k, const char *text)
+{
+	if (k->session_token)
+		k->expires = validity_parse_time(text);
 }
 
 static void set_web_identity(struct s3_source *s, struct s3_issuer_config *to,
@@ -145,8 +152,10 @@ static int from_environment(struct s3_source *s,
 	const char *role = s3_variable("AWS_ROLE_ARN");
 	const char *file = s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE");
 
-	if (take_environment(&s->keys, &aws_variables))
+	if (take_environment(&s->keys, &aws_variables)) {
+		set_expiry(&s->keys, s3_variable("AWS_CREDENTIAL_EXPIRATION"));
 		return 1;
+	}
 	if (!role || !file)
 		return 0;
 	s->issuer = &s->issuers[0];
@@ -413,6 +422,7 @@ static int from_profile(struct s3_source *s, const struct s3_source_config *c,
 			 p->session_token);
 	else if (rv == ISSUER)
 		s->issuer = &s->issuers[0];
+	set_expiry(&s->keys, p->expiration);
 	return rv != NOTHING;
 }
 

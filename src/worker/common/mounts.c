@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "security/keyring.h"
+#include "worker/common/storage_watch.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -217,6 +218,25 @@ static void mount_answer(struct open_mounts *mounts, struct mount_wait *wait,
 	wait->done(wait, NULL, code, err);
 }
 
+/* Closes the storages that were unmounted, and with them their credentials. */
+static void mounts_keep(struct open_mounts *mounts,
+			const struct mounts_reply *r)
+{
+	struct map mounted = { 0 };
+	struct map_slot *slot;
+
+	for (size_t i = 0; i < r->mounts.n; i++)
+		map_put(&mounted, r->mounts.at[i].id, mounts);
+	for (size_t at = 0; (slot = map_next(&mounts->by_id, &at));) {
+		if (map_get(&mounted, slot->key))
+			continue;
+		mount_retire(map_remove(&mounts->by_id, slot->key));
+		at = 0;
+	}
+	storage_watches_keep(mounts, &mounted);
+	map_close(&mounted);
+}
+
 static void mounts_ask(struct open_mounts *mounts);
 
 static void on_mounts(struct cluster_call *call, int code, const void *reply)
@@ -232,6 +252,8 @@ static void on_mounts(struct cluster_call *call, int code, const void *reply)
 
 	for (i = 0; !code && i < r->mounts.n; i++)
 		mount_learn(mounts, &r->mounts.at[i], &refusals);
+	if (!code)
+		mounts_keep(mounts, r);
 	mounts->asking = false;
 	code = env_master_error(call, code);
 	if (code) /* with the next heartbeat */
@@ -325,13 +347,7 @@ void mount_put(struct open_mount *m)
 
 void open_mounts_forget(struct open_mounts *mounts)
 {
-	struct map_slot *slot;
-	size_t at = 0;
-
-	while ((slot = map_next(&mounts->by_id, &at))) {
-		mount_retire(map_remove(&mounts->by_id, slot->key));
-		at = 0;
-	}
+	mounts_keep(mounts, &(struct mounts_reply){ 0 });
 }
 
 bool mount_path_is_missing(int code)
@@ -358,4 +374,5 @@ void open_mounts_close(struct open_mounts *mounts)
 	while ((slot = map_next(&mounts->by_id, &at)))
 		mount_free(slot->value);
 	map_close(&mounts->by_id);
+	storage_watches_close(mounts);
 }

@@ -18,7 +18,8 @@ struct open_mount {
 	/* When the master was last asked for newer credentials, and the number
 	 * of that call. */
 	uint64_t checked_ms, checked_call;
-	bool gone; /* replaced by a newer one with the same id */
+	uint64_t root_inode, verified_until_ms; /* see mount_get_verified() */
+	bool gone; /* unmounted, or replaced by a newer one with the same id */
 };
 
 struct mount_wait {
@@ -30,7 +31,9 @@ struct mount_wait {
 		     const struct err *err);
 };
 
-/* All but `key` are described in struct worker_options. */
+struct open_mounts;
+
+/* The fields without a comment are described in struct worker_options. */
 struct open_mounts_options {
 	const uint8_t *key; /* decrypts secret mount options; may be NULL */
 	struct workpool *pool;
@@ -40,6 +43,8 @@ struct open_mounts_options {
 	const char *const *own;
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err);
+	/* The result of storage_watches_report() is about to change. */
+	void (*fault_changed)(struct open_mounts *mounts);
 };
 
 struct open_mounts {
@@ -51,6 +56,7 @@ struct open_mounts {
 	uint64_t changes; /* the master's count of changes to mounts, as last
 			     seen */
 	struct map by_id;
+	struct map watches; /* by id; see storage_watch.h */
 	struct list waiting;
 	bool asking;
 	uint64_t calls; /* to the master so far */

@@ -12,6 +12,7 @@
 #include "wire/messages.h"
 #include "worker/common/mounts.h"
 #include "worker/common/shares.h"
+#include "worker/common/storage_watch.h"
 #include "worker/fetch/broadcast_fetch.h"
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
@@ -24,6 +25,7 @@ enum fetch_state {
 	FETCH_LOCATING,   /* choosing the next source */
 	FETCH_FROM_PEER,  /* reading from another worker */
 	FETCH_FROM_UFS,   /* reading from the storage, using `mount` */
+	FETCH_FROM_RELAY, /* the same through another worker */
 	FETCH_FROM_DRAFT, /* reading a draft, or the cached file it became */
 	FETCH_ARRIVED,    /* complete, and being written to the store */
 	FETCH_KEPT,       /* complete, but only in memory: see `outcome` */
@@ -108,6 +110,7 @@ struct fetch {
 	struct mount_wait mount_wait;
 	struct open_mount *mount;
 	struct ufs_req ufs;
+	struct storage_use storage;
 	struct store_req fill;
 	struct timer forget; /* expiry, in FETCH_KEPT */
 	/* Ends a delay, or retries a write to a full store. */

@@ -11,6 +11,8 @@
  * - A peer fails: the next peer is tried, and then the storage.
  * - The credentials are rejected: newer ones are requested from the master,
  *   for a retry.
+ * - The storage fails or is silent, but only for this worker: it is read
+ * through another worker (common/storage_watch.h).
  * - The bytes are not found, because the draft is gone or unreachable, or the
  *   storage has no file or another version: the master is asked whether they
  *   have a new location, or are about to get one.  If not, the file has
@@ -25,6 +27,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "runtime/timeout.h"
@@ -48,6 +51,10 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err);
 static void on_ufs_progress(struct ufs_req *req, size_t n);
 static void on_ufs(struct ufs_req *req, ssize_t n);
+static void on_relayed(struct rpc_pending *p, int code, const void *reply);
+static void on_rerouted(struct storage_use *use);
+static void source_storage_done(struct fetch *fetch, int code);
+static void source_read_storage(struct fetch *fetch);
 static void source_read_draft(struct fetch *fetch);
 static void source_missed(struct fetch *fetch, const struct err *err);
 
@@ -143,9 +150,7 @@ static void source_next(struct fetch *fetch)
 	if (!peer) {
 		fetch->source = SOURCE_UFS;
 		fetch->needs_storage = true;
-		fetch->mount_wait.done = on_mount;
-		mount_get(fetcher->mounts, &fetch->mount_wait,
-			  fetch->file->mount);
+		source_read_storage(fetch);
 		return;
 	}
 	fetch->state = FETCH_FROM_PEER;
@@ -201,23 +206,18 @@ void sources_peer_unreachable(struct fetcher *fetcher, uint32_t peer)
 	for (l = fetcher->fetches.active.next; l != &fetcher->fetches.active;
 	     l = l->next) {
 		fetch = list_entry(l, struct fetch, queue);
-		if (fetch->state == FETCH_FROM_PEER && fetch->asking == peer)
+		if ((fetch->state == FETCH_FROM_PEER ||
+		     fetch->state == FETCH_FROM_RELAY) &&
+		    fetch->asking == peer)
 			rpc_cancel(&fetch->peer);
 	}
 }
 
-static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
-		     const struct err *err)
+/* Sets up fetch->ufs, also for a read through the relay. */
+static void source_prepare_read(struct fetch *fetch)
 {
-	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
 	const struct file *f = fetch->file;
 
-	if (!m) {
-		fetch_failed(fetch, code, err);
-		return;
-	}
-	fetch->state = FETCH_FROM_UFS;
-	fetch->mount = m;
 	fetch->tried.at_next &= f->next_path != NULL;
 	free(fetch->tried.path);
 	fetch->tried.path =
@@ -235,6 +235,72 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		.background = fetch_is_background(fetch),
 		.progress = on_ufs_progress,
 	};
+	fetch->storage.read = &fetch->ufs;
+	fetch->storage.rerouted = on_rerouted;
+	storage_use_begin(f->fetcher->mounts, &fetch->storage, f->mount);
+}
+
+static void source_call_relay(struct fetch *fetch)
+{
+	const struct file *f = fetch->file;
+	const struct ufs_req *u = &fetch->ufs;
+	const struct storage_read_request req = {
+		.mount = f->mount,
+		.path = { u->path, strlen(u->path) },
+		.version = { u->version->bytes, u->version->len },
+		.offset = u->offset,
+		.len = (uint32_t)u->len,
+		.whole = u->whole,
+		.background = u->background,
+	};
+
+	fetch->state = FETCH_FROM_RELAY;
+	fetch->asking = fetch->storage.relay;
+	fetch->peer = (struct rpc_pending){
+		.data = u->buf,
+		.data_len = u->len,
+		.lane = (uint32_t)(f->id + req.offset / FETCH_UNIT),
+	};
+	rpc_call(peer_rpc(peer_set_get(&f->fetcher->cluster->set,
+				       fetch->asking)),
+		 RPC_WORKER_METHOD(storage_read), &fetch->peer, &req,
+		 on_relayed);
+}
+
+static void source_read_storage(struct fetch *fetch)
+{
+	const struct file *f = fetch->file;
+	const uint32_t relay =
+		storage_watch_relay(f->fetcher->mounts, f->mount);
+
+	if (relay && !fetch->cancelled &&
+	    peer_set_get(&f->fetcher->cluster->set, relay)) {
+		source_prepare_read(fetch);
+		source_call_relay(fetch);
+	} else {
+		fetch->mount_wait.done = on_mount;
+		mount_get(f->fetcher->mounts, &fetch->mount_wait, f->mount);
+	}
+}
+
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
+		     const struct err *err)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
+
+	if (!m && code != -ENODEV) {
+		fetch_failed(fetch, code, err);
+		return;
+	}
+	source_prepare_read(fetch);
+	fetch->storage.relay = 0;
+	if (!m) {
+		fetch->ufs.err = *err;
+		source_storage_done(fetch, code);
+		return;
+	}
+	fetch->state = FETCH_FROM_UFS;
+	fetch->mount = m;
 	ufs_spread_read(m->spread, &fetch->ufs, on_ufs);
 	if (fetch->cancelled)
 		ufs_spread_cancel(m->spread, &fetch->ufs);
@@ -251,6 +317,9 @@ static void on_ufs_progress(struct ufs_req *req, size_t n)
 {
 	struct fetch *fetch = container_of(req, struct fetch, ufs);
 
+	if (fetch->state == FETCH_ENDED)
+		return;
+	storage_use_progress(&fetch->storage);
 	fetch->unsettled |= req->stat.unsettled;
 	/* Otherwise on_ufs() reports the error. */
 	if (has_expected_length(fetch, req))
@@ -262,7 +331,8 @@ void source_cancel(struct fetch *fetch)
 	fetch->cancelled = true;
 	if (fetch->state == FETCH_FROM_UFS)
 		ufs_spread_cancel(fetch->mount->spread, &fetch->ufs);
-	else if (fetch->state == FETCH_FROM_PEER)
+	else if (fetch->state == FETCH_FROM_PEER ||
+		 fetch->state == FETCH_FROM_RELAY)
 		rpc_cancel(&fetch->peer);
 }
 
@@ -322,44 +392,138 @@ static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 	fetch_failed(fetch, code, err);
 }
 
-static void on_ufs(struct ufs_req *req, ssize_t n)
+/* Turns the bytes that fetch->ufs has read into a code. */
+static int source_check_length(struct fetch *fetch, ssize_t n)
 {
-	struct fetch *fetch = container_of(req, struct fetch, ufs);
+	struct ufs_req *req = &fetch->ufs;
 	const struct file *f = fetch->file;
-	struct open_mount *mount = fetch->mount;
-	struct err err = req->err;
-	int code = n < 0 ? (int)n : 0;
-	bool again;
 
-	fetch->unsettled |= req->stat.unsettled;
-	ufs_req_close(req);
 	fetch->state = FETCH_LOCATING;
-	fetch->mount = NULL;
-	if (n >= 0 && (size_t)n < fetch->len - fetch->kept)
-		code = err_set(
-			&err, ERR_CHANGED,
+	fetch->unsettled |= req->stat.unsettled;
+	if (n < 0)
+		return (int)n;
+	if ((size_t)n < fetch->len - fetch->kept)
+		return err_set(
+			&req->err, ERR_CHANGED,
 			"%s: the file in the storage ends at byte %" PRIu64
 			", not %" PRIu64,
 			f->path, fetch->offset + fetch->kept + (uint64_t)n,
 			f->length);
-	else if (n >= 0 && !has_expected_length(fetch, req))
-		code = err_set(&err, ERR_CHANGED,
+	if (!has_expected_length(fetch, req))
+		return err_set(&req->err, ERR_CHANGED,
 			       "%s: has %" PRIu64 " bytes, not %" PRIu64,
 			       f->path, req->stat.size, f->length);
+	return 0;
+}
+
+static void on_ufs(struct ufs_req *req, ssize_t n)
+{
+	struct fetch *fetch = container_of(req, struct fetch, ufs);
+	struct fetcher *fetcher = fetch->file->fetcher;
+	struct open_mount *mount = fetch->mount;
+	bool again = false;
+	int code;
+
+	ufs_req_close(req);
+	fetch->mount = NULL;
+	if (fetch->state == FETCH_ENDED) { /* by on_rerouted() */
+		mount_put(mount);
+		fetch_put(fetch);
+		env_release(fetcher->env);
+		return;
+	}
+	code = source_check_length(fetch, n);
 	/* If access was denied, on_mount() runs again with the master's current
 	 * credentials, unless that was just tried. */
-	again = (code == -EACCES || code == -EPERM) && !fetch->cancelled &&
-		mount_refresh(f->fetcher->mounts, &fetch->mount_wait, mount);
+	if ((code == -EACCES || code == -EPERM) && !fetch->cancelled) {
+		storage_use_end(&fetch->storage, -ECANCELED);
+		again = mount_refresh(fetcher->mounts, &fetch->mount_wait,
+				      mount);
+	}
 	mount_put(mount);
-	if (again)
+	if (!again)
+		source_storage_done(fetch, code);
+}
+
+static void on_relayed(struct rpc_pending *p, int code, const void *reply)
+{
+	struct fetch *fetch = container_of(p, struct fetch, peer);
+	const struct storage_read_reply *r = reply;
+
+	if (!code)
+		fetch->ufs.stat =
+			(struct ufs_stat){ .size = r->length,
+					   .version.len = r->has_length,
+					   .unsettled = r->unsettled };
+	else if (fetch->cancelled)
+		code = -ECANCELED;
+	else if (!p->answered || code == -ESHUTDOWN || code == -ECANCELED ||
+		 code == -ENODEV)
+		code = -EHOSTUNREACH;
+	fetch->ufs.err = p->err;
+	source_storage_done(
+		fetch,
+		source_check_length(fetch, code ? code : (ssize_t)p->data_got));
+}
+
+/* Readers retry after this error, with a new fetch. */
+static void source_give_up(struct fetch *fetch)
+{
+	struct err err;
+
+	err_set(&err, -ESHUTDOWN, "%s: the worker cannot reach the storage",
+		fetch->file->path);
+	fetch_failed(fetch, err.code, &err);
+}
+
+/* A system call that hangs cannot be cancelled, and keeps the buffer. */
+static void on_rerouted(struct storage_use *use)
+{
+	struct fetch *fetch = container_of(use, struct fetch, storage);
+
+	if (fetch->state == FETCH_FROM_RELAY) {
+		rpc_cancel(&fetch->peer);
 		return;
-	err.code = code;
-	if (may_have_moved(code))
+	}
+	ufs_spread_cancel(fetch->mount->spread, &fetch->ufs);
+	if (fetch->mount->ufs->ops == &ufs_local) {
+		fetch_get(fetch);
+		env_hold(fetch->file->fetcher->env);
+		source_give_up(fetch);
+	}
+}
+
+static void on_storage_checked(struct storage_use *use)
+{
+	struct fetch *fetch = container_of(use, struct fetch, storage);
+	const struct file *f = fetch->file;
+	struct err err = fetch->ufs.err;
+	const bool again =
+		!fetch->cancelled &&
+		(use->relay !=
+			 storage_watch_relay(f->fetcher->mounts, f->mount) ||
+		 err.code == (use->relay ? -EHOSTUNREACH : -ECANCELED));
+
+	if (again && fetch->got == fetch->kept &&
+	    fetch->tried.misses++ < MISSES_MAX)
+		source_read_storage(fetch);
+	else if (again)
+		source_give_up(fetch);
+	else if (may_have_moved(err.code))
 		source_missed(fetch, &err);
-	else if (code)
-		ufs_failed(fetch, code, &err);
 	else
+		ufs_failed(fetch, err.code, &err);
+}
+
+static void source_storage_done(struct fetch *fetch, int code)
+{
+	fetch->ufs.err.code = code;
+	fetch->storage.checked = on_storage_checked;
+	storage_use_end(&fetch->storage, code);
+	if (!code)
 		fetch_arrived(fetch);
+	else if (fetch->cancelled || !storage_use_await_check(&fetch->storage))
+		on_storage_checked(&fetch->storage);
 }
 
 /* ---- drafts ---- */
@@ -499,7 +663,7 @@ static void on_info_refreshed(struct file_wait *wait, int code,
 	} else if (may_continue && f->next_path && f->version.len &&
 		   !fetch->tried.at_next) {
 		fetch->tried.at_next = true;
-		mount_get(f->fetcher->mounts, &fetch->mount_wait, f->mount);
+		source_read_storage(fetch);
 	} else if (f->replaced && may_continue) {
 		source_accept_miss(fetch);
 	} else {

@@ -17,6 +17,7 @@
 #include "runtime/secret.h"
 #include "runtime/timeout.h"
 #include "store/drafts.h"
+#include "worker/common/storage_watch.h"
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/heartbeat/tiers.h"
 
@@ -134,6 +135,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
 	struct named_number numbers[5];
+	struct storage_fault faults[STORAGE_FAULTS_MAX];
 	uint64_t activity[ACTIVITY_COUNTERS];
 	struct store_totals t;
 	uint64_t *ids;
@@ -165,6 +167,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.removed = changes.removed;
 	req.blocks = block_lists_next(&master->lists, hb->store, &req.added);
 	mount_report_build(&hb->mounts, hb->env, &req);
+	req.storage_faults = storage_watches_report(hb->o.mounts, faults);
 	activity_counters_read(activity);
 	req.activity = (schema_u64_array){ activity, ACTIVITY_COUNTERS };
 	ask_master_once(hb, RPC_MASTER_METHOD(heartbeat), &req, on_reported);
@@ -337,7 +340,7 @@ void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses)
 	hb->addresses_changed = true;
 }
 
-static void heartbeat_hurry(struct heartbeat *hb)
+void heartbeat_hurry(struct heartbeat *hb)
 {
 	hb->is_urgent = true;
 	if (hb->calling || hb->stopped || hb->leaving)

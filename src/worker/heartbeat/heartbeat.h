@@ -27,6 +27,7 @@ struct worker_lineage {
 
 struct heartbeat_options {
 	const struct worker_lineage *lineage; /* may be NULL */
+	const struct open_mounts *mounts;
 	const uint8_t *uuid; /* 16 bytes, the same at each start */
 	const char *host;
 	char *const *addresses; /* the advertised ones; NULL-terminated */
@@ -124,6 +125,8 @@ void heartbeat_note_change(struct heartbeat *hb);
 void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses);
 /* Another master has become the leader: contacts it at once. */
 void heartbeat_note_new_leader(struct heartbeat *hb);
+/* Sends the next heartbeat without a delay. */
+void heartbeat_hurry(struct heartbeat *hb);
 /* Saves the set of workers that the master has sent, for the `known_set` call.
  * Returns whether blocks have got new homes; a restart does not count. */
 bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply);

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "ufs/ufs_write.h"
+#include "worker/common/storage_watch.h"
 #include "worker/persist/executor.h"
 
 enum execution_state {
@@ -49,6 +50,7 @@ struct execution {
 	struct list link;
 	enum execution_state state;
 	struct mount_wait mount_wait;
+	struct storage_use storage;
 	struct open_mount *mount;
 	uint64_t asks; /* executor.asks when the wait began */
 	struct share_wait share;

@@ -24,6 +24,7 @@
 #include "base/path.h"
 #include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
+#include "worker/common/storage_access.h"
 #include "worker/persist/execution.h"
 #include "worker/write/drafts.h"
 
@@ -183,6 +184,7 @@ void execution_end(struct execution *exec, int code, const struct err *err)
 
 	list_remove(&exec->link);
 	executor->advanced |= !code;
+	storage_use_end(&exec->storage, code);
 	if (exec->state == EXECUTION_RUNNING && exec->share.len) {
 		executor->budget->held -= exec->share.len;
 		shares_done(&executor->memory, &exec->share);
@@ -412,6 +414,8 @@ static bool take_progress(struct execution *exec)
 		advanced |= op->write.advanced;
 		op->write.advanced = false;
 	}
+	if (advanced)
+		storage_use_progress(&exec->storage);
 	return advanced;
 }
 
@@ -519,6 +523,16 @@ static void on_caller_gone(void *owner)
 			 "the leader cancelled the operation or disconnected");
 }
 
+static void on_cut_off(struct storage_use *use)
+{
+	struct execution *exec = container_of(use, struct execution, storage);
+
+	for (struct list *l = exec->ops.next; l != &exec->ops; l = l->next)
+		list_entry(l, struct storage_call, link)->write.skip_cleanup =
+			true;
+	execution_cancel(exec, "only other workers can use the storage");
+}
+
 static char *path_copy(schema_bytes path)
 {
 	return mem_strn(path.len ? path.ptr : "", path.len);
@@ -589,7 +603,15 @@ void serve_carry_out(struct executor *executor, struct rpc_call *call,
 	rpc_call_on_cancel(call, on_caller_gone, exec);
 	if (executor->env->stopping || executor->refuses)
 		execution_cancel(exec, "the worker is shutting down");
-	mount_get(executor->mounts, &exec->mount_wait, req->mount);
+	exec->storage.rerouted = on_cut_off;
+	storage_use_begin(executor->mounts, &exec->storage, req->mount);
+	if (exec->storage.relay)
+		on_cut_off(&exec->storage);
+	if (exec->cancelled.code)
+		execution_end(exec, -ECANCELED, &exec->cancelled);
+	else
+		mount_get_verified(executor->mounts, &exec->mount_wait,
+				   req->mount);
 }
 
 void executor_init(struct executor *executor, struct worker_env *env,

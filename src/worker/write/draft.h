@@ -32,6 +32,8 @@ struct worker_draft {
 	bool open;
 	struct list renewed; /* in drafts.open while the draft is open */
 	uint64_t renewed_ms, touched_ms;
+	uint64_t session;  /* 1 + the number of its writer's connection, or 0 */
+	bool file_removed; /* as the leader has said since the last renewal */
 	/* The store's closed flag must be updated.  A timeout does not set
 	 * this, because it should not survive a restart. */
 	bool flag_dirty;

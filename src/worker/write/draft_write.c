@@ -116,6 +116,9 @@ static void change_queue(struct drafts *drafts, struct draft_change *c,
 			 uint64_t id)
 {
 	c->draft = draft_note_call(drafts, id, c->by_writer);
+	if (c->by_writer)
+		c->draft->session =
+			1 + rpc_session_number(rpc_call_session(c->call));
 	if (!c->draft->writer.known)
 		c->draft->writer = draft_writer_of(c->call);
 	c->req.draft = id;

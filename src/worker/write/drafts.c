@@ -8,8 +8,9 @@
  * ordinary cached file.  If it was written sequentially it is converted in
  * place, and otherwise it is copied into the cache first.
  *
- * Failures: if the writer disappears, a timeout closes the draft.  If the copy
- * fails, the file is later fetched like any other.
+ * Failures: if the writer disappears, a timeout closes the draft
+ * (draft_is_abandoned()).  If the copy fails, the file is later fetched like
+ * any other.
  */
 
 #include <errno.h>
@@ -27,6 +28,10 @@
 #define LOW_SPACE_PERCENT 50
 /* A live writer renews its drafts more often than this. */
 #define LIVE_WRITER_MS (DRAFT_OPEN_MS + timeout_scaled(3000))
+/* A writer that is silent for this long has missed a renewal. */
+#define OVERDUE_MS       (DRAFT_OPEN_MS + timeout_scaled(5000))
+#define DISCONNECTED_MS  120000
+#define HEARTBEAT_GAP_MS timeout_scaled(4000)
 
 /* Background work on a draft: updating its closed flag, or removing it. */
 struct draft_task {
@@ -66,6 +71,7 @@ static void set_open(struct worker_draft *d)
 {
 	d->flag_dirty |= !d->open;
 	d->open = true;
+	d->file_removed = false;
 	d->dropped = false;
 	list_remove(&d->leaving);
 	d->renewed_ms = d->drafts->writer_ms = loop_now_ms(d->drafts->loop);
@@ -94,6 +100,64 @@ static void on_writer_timeout(struct timer *t)
 		set_closed(d);
 	}
 	arm_writer_timeout(drafts);
+}
+
+/*
+ * Whether to close the draft of an overdue writer before DRAFT_SILENT_MS.  If
+ * the writer returns after the draft is dropped, its next call fails.
+ *
+ * No commit may refer to a dropped draft.  A removed file takes no commit.  A
+ * writer that has sent edits since its last sync must sync again first.
+ */
+static bool draft_is_abandoned(const struct worker_draft *d, uint64_t silent_ms)
+{
+	const unsigned signs = !d->session + d->file_removed +
+			       (d->drafts->n_awaiting_space > 0);
+	struct store_draft_state st;
+
+	if (d->busy || !store_draft_state(d->drafts->store, d->id, &st) ||
+	    (!d->file_removed && st.edit_seq <= st.synced_seq))
+		return false;
+	return signs >= 2 || (!d->session && silent_ms >= DISCONNECTED_MS);
+}
+
+/* Silence counts only while this worker is in touch with the cluster. */
+static void close_abandoned(struct drafts *drafts)
+{
+	const uint64_t now_ms = loop_now_ms(drafts->loop);
+	struct worker_draft *d;
+	struct list *l, *next;
+	uint64_t silent_ms;
+
+	if (now_ms > drafts->heartbeat_ms + HEARTBEAT_GAP_MS)
+		drafts->in_touch_ms = now_ms;
+	drafts->heartbeat_ms = now_ms;
+	for (l = drafts->open.next; l != &drafts->open; l = next) {
+		next = l->next;
+		d = list_entry(l, struct worker_draft, renewed);
+		silent_ms = now_ms - (d->renewed_ms > drafts->in_touch_ms
+					      ? d->renewed_ms
+					      : drafts->in_touch_ms);
+		if (silent_ms < OVERDUE_MS)
+			break;
+		if (draft_is_abandoned(d, silent_ms))
+			set_closed(d);
+		else if (!d->file_removed &&
+			 (!d->session || drafts->n_awaiting_space))
+			draft_retention_queue(drafts, d->id);
+	}
+}
+
+void drafts_session_ended(struct drafts *drafts, const struct rpc_session *s)
+{
+	struct worker_draft *d;
+
+	for (struct list *l = drafts->open.next; l != &drafts->open;
+	     l = l->next) {
+		d = list_entry(l, struct worker_draft, renewed);
+		if (d->session == 1 + rpc_session_number(s))
+			d->session = 0;
+	}
 }
 
 void draft_mark_closed(struct drafts *drafts, uint64_t id)
@@ -127,6 +191,7 @@ void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
 		if (spill_renew(drafts, req->open.at[i]) || !d)
 			continue;
 		set_open(d);
+		d->session = 1 + rpc_session_number(rpc_call_session(call));
 		draft_run_next(d);
 	}
 	for (i = 0; i < req->closed.n; i++) {
@@ -513,6 +578,7 @@ void drafts_reload(struct drafts *drafts)
 
 void drafts_heartbeat(struct drafts *drafts)
 {
+	close_abandoned(drafts);
 	draft_retention_heartbeat(drafts);
 	draft_shares_heartbeat(drafts);
 }

@@ -48,6 +48,8 @@ struct drafts {
 	struct map by_id;
 	struct list open; /* open drafts, least recently renewed first */
 	struct timer writer_timeout;
+	/* The last heartbeat, and since when they have come without a gap. */
+	uint64_t heartbeat_ms, in_touch_ms;
 
 	struct list leaving; /* dropped drafts, queued for removal */
 	unsigned ending;
@@ -71,6 +73,7 @@ void drafts_init(struct drafts *drafts, struct worker_env *env,
 		 const struct drafts_options *o);
 /* The store now belongs to another cluster: reloads the list of drafts. */
 void drafts_reload(struct drafts *drafts);
+void drafts_session_ended(struct drafts *drafts, const struct rpc_session *s);
 /* Updates the metrics. */
 void drafts_update_metrics(const struct drafts *drafts);
 /* Fails the writes that wait for space, and starts no more background work. */
@@ -94,7 +97,8 @@ struct draft_state {
 	uint64_t bytes;  /* on disk */
 	uint64_t sealed; /* number of the last synced edit; 0: none */
 	/* A writer may still commit the draft.  After a restart, every draft
-	 * that was not closed counts as open for DRAFT_SILENT_MS. */
+	 * that was not closed counts as open until its writer is taken for
+	 * dead. */
 	bool open;
 	bool damaged;
 	/* Loop time of the last edit, replication or close. */

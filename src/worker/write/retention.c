@@ -88,6 +88,13 @@ static void drop_unneeded(struct drafts *drafts, const struct keep_reply *r)
 	const struct draft_info *d;
 	size_t i, next = 0, cached = 0;
 
+	for (i = 0; i < r->removed.n; i++) {
+		struct worker_draft *open =
+			map_get(&drafts->by_id, r->removed.at[i]);
+
+		if (open)
+			open->file_removed = true;
+	}
 	for (i = 0; i < k->n_asked && next < r->unneeded.n; i++) {
 		d = &r->unneeded.at[next];
 		if (d->draft != k->asked[i].draft)

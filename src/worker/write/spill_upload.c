@@ -17,6 +17,7 @@
 #include "base/time_ns.h"
 #include "runtime/secret.h"
 #include "ufs/ufs_temporary.h"
+#include "worker/common/storage_access.h"
 #include "worker/write/spill_state.h"
 
 #define LOG_MODULE "worker"
@@ -182,7 +183,7 @@ static void on_place(struct cluster_call *call, int code, const void *reply)
 					 .uid = r->uid,
 					 .gid = r->gid };
 	s->mount_wait.done = on_mount;
-	mount_get(s->drafts->mounts, &s->mount_wait, r->mount);
+	mount_get_verified(s->drafts->mounts, &s->mount_wait, r->mount);
 }
 
 void spill_upload_start(struct spill *s, uint64_t ino)

@@ -135,6 +135,9 @@ CASES = {
     "AcachedWriteConflicts": (
         {("m1", "acached_persist_conflicts_total"): "0x55 2x5"},
         {("m1", "acached_persist_conflicts_total"): "2x60"}),
+    "AcachedCredentialExpires": (
+        {("m1", "acached_credentials_expiring"): "0x30 1x30"},
+        {("m1", "acached_credentials_expiring"): "0x57 1x3"}),
     "AcachedWritersWait": (
         {("w", "acached_writes_waiting"): "0x30 2x30"},
         {("w", "acached_writes_waiting"): "0x55 2x5"}),

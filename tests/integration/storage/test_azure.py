@@ -10,6 +10,7 @@ import os
 import pathlib
 import subprocess
 import tempfile
+import time
 import urllib.parse
 
 import acached
@@ -159,6 +160,18 @@ def test_an_identity_that_fails_is_named(driver, issuer, settings, words):
 def test_a_sas_in_the_uri_is_refused_and_not_repeated(driver):
     output = driver("", "one?" + sas()).list().refused
     assert "as azure.sas" in output and "sig=" not in output
+
+
+def test_a_sas_that_ends_soon_is_reported(azurite, driver, cluster):
+    end = time.gmtime(time.time() + 86400)
+    azurite.put_all({"ends/f": b"1"})
+    d = driver("", "ends")
+    cluster.master_node()
+    cluster.fs("mount", "/d", d.uri, "--option",
+               "azure.sas=" + sas(until=time.strftime("%FT%TZ", end)),
+               *(word for o in d.options for word in ("--option", o)))
+    acached.wait_for("the warning", lambda: time.strftime(
+        "expires at %F %T", end) in str(cluster.report()["warnings"]), 60, 0.2)
 
 
 def test_a_token_serves_all_and_is_replaced_when_refused(driver, issuer):

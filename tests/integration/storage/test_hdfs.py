@@ -16,6 +16,7 @@ import signal
 import socket
 import tempfile
 import threading
+import time
 import urllib.parse
 
 import hadoop
@@ -215,6 +216,22 @@ def test_a_token_is_text_or_what_fetchdt_writes(lake, driver, workdir):
     assert token not in answers.error()
     lake.run(*lake.java("tools.DelegationTokenFetcher", workdir + "/token"))
     assert driver("open", None, token_file=workdir + "/token").whole("f") == OLD
+
+
+def test_the_ends_of_tokens_and_tickets_are_known(lake, cluster, workdir):
+    lake.put("ends/f", OLD)
+    master = cluster.master_node("--set", "master.http=127.0.0.1:0")
+    tickets = workdir + "/tickets"
+    lake.run("kinit", "-l", "30m", "-c", tickets, "-kt", lake.keytab("bob"),
+             "bob")
+    for name, value, seconds in (("token", lake.token(), 7 * 86400),
+                                 ("ticket-cache", tickets, 1800)):
+        cluster.fs("mount", "/" + name, *Mount("hdfs://lake/ends", {
+            "hdfs.conf-dir": lake.conf, "hdfs." + name: value}).words())
+        cluster.fs("ls", "-f", "/" + name)
+        assert master.metrics("master")[
+            "acached_credential_expiry_timestamp_seconds"] == pytest.approx(
+                time.time() + seconds, abs=600)
 
 
 def test_a_new_token_in_the_file_needs_no_new_mount(lake, cluster, workdir):

@@ -46,3 +46,5 @@ check_PROGRAMS += %D%/test_workpool
 check_PROGRAMS += %D%/test_page_cache
 %C%_test_page_cache_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 %C%_test_page_cache_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=syscall
+check_PROGRAMS += %D%/test_validity
+%C%_test_validity_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)

@@ -15,6 +15,7 @@
 static struct {
 	unsigned calls, drafts;
 	bool needed, holds;
+	uint64_t removed; /* a draft whose file is */
 	int code;
 	struct rpc_call *held;
 	const struct keep_request *req;
@@ -25,6 +26,7 @@ static void answer(struct rpc_call *call, const struct keep_request *req)
 	const struct keep_reply reply = {
 		.unneeded = { req->drafts.at,
 			      master.needed ? 0 : req->drafts.n },
+		.removed = { &master.removed, 1 },
 	};
 
 	if (master.code)
@@ -62,7 +64,7 @@ static int begin(void **state)
 	return 0;
 }
 
-static void seal(uint64_t draft, uint64_t number)
+static void send_edit(uint64_t draft, uint64_t number, bool sync)
 {
 	const struct edit edit = { EDIT_WRITE, 0, 5, { "bytes", 5 } };
 	const struct draft_write_request req = {
@@ -70,13 +72,18 @@ static void seal(uint64_t draft, uint64_t number)
 		.ino = 5,
 		.first = number,
 		.edits = { &edit, 1 },
-		.seal = true,
+		.seal = sync,
 	};
 	struct draft_write_reply reply;
 
 	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(draft_write), &req,
 				     &reply, sizeof(reply)),
 			 0);
+}
+
+static void seal(uint64_t draft, uint64_t number)
+{
+	send_edit(draft, number, true);
 }
 
 static void close_draft(uint64_t draft)
@@ -203,6 +210,55 @@ static void many_drafts_are_swept_less_often(void **state ATTR_UNUSED)
 	assert_in_range(master.calls, 1, master.drafts / KEEP_DRAFTS_MAX + 1);
 }
 
+enum { REMOVED = 1, UNSYNCED, SYNCED };
+
+static void write_and_fall_silent(bool disconnect)
+{
+	struct node *n = &f.nodes[0];
+
+	master.removed = REMOVED;
+	seal(SYNCED, 1);
+	seal(UNSYNCED, 1);
+	send_edit(UNSYNCED, 2, false);
+	seal(REMOVED, 1);
+	if (!disconnect)
+		return;
+	rpc_client_close(n->client);
+	n->client = rpc_client_new(f.loop, n->address, &f.identity);
+}
+
+static void a_dead_writer_keeps_only_what_it_may_commit(void **s ATTR_UNUSED)
+{
+	write_and_fall_silent(true);
+	run(DRAFT_OPEN_MS);
+	assert_true(is_here(REMOVED));
+	run(8000);
+	assert_false(is_here(REMOVED));
+	run(90000);
+	assert_true(is_here(UNSYNCED));
+	run(14000);
+	assert_false(is_here(UNSYNCED));
+	run(DRAFT_SILENT_MS / 2);
+	assert_true(is_here(SYNCED));
+}
+
+static void a_paused_writer_keeps_everything(void **state ATTR_UNUSED)
+{
+	write_and_fall_silent(false);
+	run(DRAFT_SILENT_MS - 5000);
+	assert_true(is_here(REMOVED) && is_here(UNSYNCED) && is_here(SYNCED));
+}
+
+static void an_isolated_worker_blames_no_writer(void **state ATTR_UNUSED)
+{
+	write_and_fall_silent(true);
+	master_end();
+	run(DRAFT_SILENT_MS / 2);
+	master_begin();
+	run(14000);
+	assert_true(is_here(REMOVED) && is_here(UNSYNCED));
+}
+
 #define TEST_ASKING(fn) cmocka_unit_test_setup_teardown(fn, begin, teardown)
 
 TEST_MAIN(TEST_ASKING(no_call_is_made_without_drafts),
@@ -210,4 +266,7 @@ TEST_MAIN(TEST_ASKING(no_call_is_made_without_drafts),
 	  TEST_ASKING(a_reply_is_ignored_after_further_edits),
 	  TEST_ASKING(a_reply_is_ignored_if_the_draft_was_open),
 	  TEST_ASKING(drafts_outlast_another_cluster),
+	  TEST_ASKING(a_dead_writer_keeps_only_what_it_may_commit),
+	  TEST_ASKING(a_paused_writer_keeps_everything),
+	  TEST_ASKING(an_isolated_worker_blames_no_writer),
 	  TEST_ASKING(many_drafts_are_swept_less_often))

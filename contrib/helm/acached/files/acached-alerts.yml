@@ -218,6 +218,18 @@ groups:
             Persist or remove the unpersisted files.
           runbook: operations.md#the-cache-is-full-of-unpersisted-files
 
+      - alert: AcachedCredentialExpires
+        expr: max by (cluster) (acached_credentials_expiring{job="acached"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A certificate or another credential of cluster {{ $labels.cluster }}
+            expires soon, or has expired.
+          description: >-
+            Renew it. `acached admin report` names it and its host.
+          runbook: monitoring.md#credentials-that-expire
+
       - alert: AcachedCacheTooSmall
         expr: |
           10 * sum by (cluster, mount) (rate(acached_mount_overflow_bytes_total{job="acached"}[10m]))
