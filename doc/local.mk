@@ -18,6 +18,7 @@ dist_doc_DATA += %D%/kubernetes-volumes.md
 dist_doc_DATA += %D%/library.md
 dist_doc_DATA += %D%/limits.md
 dist_doc_DATA += %D%/namespace-memory.md
+dist_doc_DATA += %D%/recovery.md
 dist_doc_DATA += %D%/metrics.md
 dist_doc_DATA += %D%/monitoring.md
 dist_doc_DATA += %D%/networking.md

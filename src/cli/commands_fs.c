@@ -228,6 +228,12 @@ static const struct cli_flag setfacl_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag recover_flags[] = {
+	{ 'f', "force", NULL, "do not ask for confirmation" },
+	{ 'n', "dry-run", NULL, "only list the changes" },
+	{ 0 },
+};
+
 static const struct cli_flag rm_flags[] = {
 	{ 'R', "recursive", NULL, "remove directories and their contents" },
 	{ 'r', NULL, NULL, "same as -R" },
@@ -557,6 +563,18 @@ const struct cli_command cli_fs_commands[] = {
 	  "The command returns when the program has read the last file. If you "
 	  "interrupt it, the mountpoint discards the list.",
 	  NULL, prefetch_flags, 0, 1, cmd_prefetch },
+	{ "fs", "recover", "PATH",
+	  "give up LOST files, and return to the state of the storage",
+	  "Lists the files at and below PATH that were lost with their workers "
+	  "or that the storage refuses, and the changes that are held behind "
+	  "them. If you confirm, each lost file gives way to its stored "
+	  "version or disappears, and held removals and renames are undone. "
+	  "Held and refused files, and incomplete checkpoint directories, are "
+	  "kept as .NAME.recovered-ID.\n"
+	  "No stored file is deleted. A lost file that was given up does not "
+	  "come back with its worker. The mount option acached.recover=auto "
+	  "recovers without this command.",
+	  NULL, recover_flags, 1, 1, cmd_recover },
 	{ "fs", "rm", "PATH...", "remove files and directories",
 	  "Removes each PATH from the namespace and from its storage. The "
 	  "mount must be writable.\n"

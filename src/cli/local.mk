@@ -90,6 +90,7 @@ libcli_a_SOURCES += %D%/fs/cmd_ls.c
 libcli_a_SOURCES += %D%/fs/cmd_mount.c
 libcli_a_SOURCES += %D%/fs/cmd_move.c
 libcli_a_SOURCES += %D%/fs/cmd_persist.c
+libcli_a_SOURCES += %D%/fs/cmd_recover.c
 libcli_a_SOURCES += %D%/fs/cmd_policy.c
 libcli_a_SOURCES += %D%/fs/cmd_prefetch.c
 libcli_a_SOURCES += %D%/fs/cmd_rm.c

@@ -80,8 +80,8 @@ static const struct fault_kind {
 				   "cannot use a storage" },
 	[FAULT_FILES_LOST] = { "files_lost",
 			       "start the lost workers with their cache "
-			       "directories; `acached fs persist /` lists the "
-			       "files" },
+			       "directories; if they are gone, run `acached fs "
+			       "recover /`" },
 	[FAULT_PERSIST_STALLED] = { "persist_stalled",
 				    "see the warnings of `acached admin "
 				    "report` for the cause" },

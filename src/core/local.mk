@@ -13,6 +13,7 @@ libcore_a_SOURCES += %D%/namespace/access.c %D%/namespace/access.h
 libcore_a_SOURCES += %D%/namespace/access_change.c %D%/namespace/access_change.h
 libcore_a_SOURCES += %D%/namespace/expected.c %D%/namespace/expected.h
 libcore_a_SOURCES += %D%/namespace/forget_ids.c %D%/namespace/forget_ids.h
+libcore_a_SOURCES += %D%/namespace/recover.c %D%/namespace/recover.h
 libcore_a_SOURCES += %D%/namespace/former.c %D%/namespace/former.h
 libcore_a_SOURCES += %D%/acl.c %D%/acl.h
 libcore_a_SOURCES += %D%/health.c %D%/health.h

@@ -396,6 +396,15 @@ static void describe_remove(struct audited_call *d, const void *request)
 		add_detail(d, "cache_only");
 }
 
+static void describe_recover(struct audited_call *d, const void *request)
+{
+	const struct recover_request *r = request;
+
+	d->path = COPY(r->path);
+	if (!r->confirm)
+		d->operation = NULL;
+}
+
 static void describe_set_attr(struct audited_call *d, const void *request)
 {
 	const struct set_attr_request *r = request;
@@ -500,6 +509,7 @@ static const struct audited {
 	BY_DEFAULT(rename),
 	[MASTER_CALL_rename_if] = { describe_rename, true },
 	BY_DEFAULT(remove),
+	BY_DEFAULT(recover),
 	BY_DEFAULT(set_attr),
 	BY_DEFAULT(set_xattr),
 	AT_LEVEL_ALL(create),

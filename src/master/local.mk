@@ -126,6 +126,10 @@ libmaster_a_SOURCES += %D%/persist/slots.c
 libmaster_a_SOURCES += %D%/persist/removals.c
 libmaster_a_SOURCES += %D%/persist/stranded.c
 libmaster_a_SOURCES += %D%/persist/unstored.c
+libmaster_a_SOURCES += %D%/persist/loss.c %D%/persist/loss.h
+libmaster_a_SOURCES += %D%/persist/recovery.c %D%/persist/recovery.h
+libmaster_a_SOURCES += %D%/persist/recovery_plan.c %D%/persist/recovery_plan.h
+libmaster_a_SOURCES += %D%/persist/recovery_dirs.c
 libmaster_a_SOURCES += %D%/persist/waits.c
 
 libmaster_a_SOURCES += %D%/policy/expiry.c %D%/policy/expiry.h

@@ -17,6 +17,7 @@ static const char *const features_0_4[] = {
 	"ending changes that the storage refuses",
 	"holding changes behind a removed lost file after a failover",
 	"forgetting departed workers permanently",
+	"recovering from lost files",
 	NULL,
 };
 

@@ -154,6 +154,7 @@ void dir_written(struct namespace *ns, uint32_t slot)
 		dir_time_changed(ns, slot, ns->now_ms);
 		return;
 	}
+	dir_of(ns, slot)->flags &= (uint8_t)~DIR_RENAMED;
 	set_time(ns, slot, time_after(ns, dir_time(ns, slot)));
 	entry_changed(ns, slot)->flags |= OWN_TIME;
 }

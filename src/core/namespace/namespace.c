@@ -15,6 +15,7 @@
 #include "core/namespace/forget_ids.h"
 #include "core/namespace/index.h"
 #include "core/namespace/link_ops.h"
+#include "core/namespace/recover.h"
 
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)
@@ -281,6 +282,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_finalize:
 		return 0;
 	case JOURNAL_recover:
+		return recover_apply(ns, &r->recover, res);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

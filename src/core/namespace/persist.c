@@ -83,6 +83,7 @@ static void put_done(struct namespace *ns, uint32_t slot, struct dirty_state *l,
 	struct own *o = own_of(ns, slot);
 
 	o->flags &= ~(uint32_t)(OWN_NEW | OWN_UNSURE | OWN_FOREIGN);
+	l->first &= !namespace_has_format(ns, FORMAT_0_4);
 	set_journal_only(ns, slot, false);
 	if (is_dir(ns, slot)) {
 		dir_of(ns, slot)->flags &= (uint8_t)~DIR_TIME_OURS;

@@ -301,6 +301,27 @@ void persist_op_redirect(struct namespace *ns, struct persist_op *s,
 	arena_free(&ns->arena, old, persist_op_size(s));
 }
 
+static void op_put_nodes(struct namespace *ns, const struct persist_op *s)
+{
+	node_of(ns, s->node)->covers -= persist_op_covers(s);
+	if (s->to_node)
+		node_of(ns, s->to_node)->covers--;
+	node_put(ns, s->node);
+	node_put(ns, s->to_node);
+}
+
+/* An attribute change of the root hides no name. */
+void persist_op_unhide(struct namespace *ns, struct persist_op *s)
+{
+	assert(s->end_order);
+	if (s->leaves) /* refusals.h needs its paths */
+		return;
+	op_put_nodes(ns, s);
+	s->kind = PERSIST_OP_ATTRS;
+	s->node = node_get(ns, s->mount, no_path);
+	s->to_node = 0;
+}
+
 static void op_free(struct namespace *ns, uint32_t ref)
 {
 	const struct persist_op *s = op_at(ns, ref);
@@ -308,11 +329,7 @@ static void op_free(struct namespace *ns, uint32_t ref)
 	if (s->leaves)
 		refusals_settle(ns, ref);
 	chain_remove(ns, &writing_of(ns)->unsettled, ref, LINKS);
-	node_of(ns, s->node)->covers -= persist_op_covers(s);
-	if (s->to_node)
-		node_of(ns, s->to_node)->covers--;
-	node_put(ns, s->node);
-	node_put(ns, s->to_node);
+	op_put_nodes(ns, s);
 	arena_free(&ns->arena, ref, persist_op_size(s));
 }
 

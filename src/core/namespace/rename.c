@@ -257,6 +257,9 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	note_renamed(ns, slot);
 	if (shadows)
 		own_of(ns, slot)->flags |= OWN_SHADOWS;
+	if (namespace_has_format(ns, FORMAT_0_4) && is_dir(ns, slot) &&
+	    sums_of(ns, slot).files)
+		dir_of(ns, slot)->flags |= DIR_RENAMED;
 	if (merges)
 		unchecked_merge(ns, slot,
 				placed ? path_bytes(&was)

@@ -453,6 +453,9 @@ void persist_op_delete_version(struct namespace *ns, uint32_t slot);
 void persist_op_set_aside(struct namespace *ns, uint32_t slot,
 			  schema_bytes source);
 void persist_op_end(struct namespace *ns, struct persist_op *s);
+/* For an ended operation that has had no effect: the storage is trusted about
+ * its paths at once, and not only when it is settled. */
+void persist_op_unhide(struct namespace *ns, struct persist_op *s);
 /* Changes the target of a move that has had no effect yet.  Frees `s`. */
 void persist_op_redirect(struct namespace *ns, struct persist_op *s,
 			 schema_bytes to);

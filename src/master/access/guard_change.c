@@ -368,3 +368,18 @@ const struct guard_rule guard_rule_unstored = {
 	.rechecks = true,
 	.reply = unstored_reply,
 };
+
+/* ---- recover ---- */
+
+/* The plan checks each path that it changes (persist/recovery_plan.h). */
+static int recover_check(struct guarded *g, struct err *err)
+{
+	const int rv = guard_follow_path(g, g->request.recover.path);
+
+	return rv ? rv : guard_require_inside(g, err);
+}
+
+const struct guard_rule guard_rule_recover = {
+	.rights = USER_WRITE,
+	.check = recover_check,
+};

@@ -128,6 +128,7 @@ int guard_may_read_version(const struct guarded *g, uint64_t id);
 	G(commit)        \
 	G(persist)       \
 	G(unstored)      \
+	G(recover)       \
 	G(submit_job)    \
 	G(submit_list)   \
 	G(add_job_paths) \

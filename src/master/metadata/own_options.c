@@ -13,12 +13,14 @@
 #define INTERVAL "acached.sync.interval"
 #define REQUESTS "acached.background-requests"
 #define PRELOAD  "acached.preload"
+#define RECOVER  "acached.recover"
 
 #define REQUESTS_MAX 1000000
 
 static const struct own_options defaults = {
 	.sync_interval_ms = SYNC_NEVER,
 	.preload = true,
+	.recover_ms = RECOVER_MANUAL,
 };
 
 static bool str_equals(const schema_str *s, const char *text)
@@ -76,6 +78,13 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		out->preload = str_equals(&o->value, "true");
 		if (!out->preload && !str_equals(&o->value, "false"))
 			expected = "true or false";
+	} else if (str_equals(&o->key, RECOVER)) {
+		if (str_equals(&o->value, "manual"))
+			out->recover_ms = RECOVER_MANUAL;
+		else if (str_equals(&o->value, "auto"))
+			out->recover_ms = 0;
+		else if (read_interval(&o->value, &out->recover_ms))
+			expected = "manual, auto or a duration such as 5m";
 	} else if (str_equals(&o->key, WRITABLE_OPTION)) {
 		out->writable = str_equals(&o->value, "true");
 		if (!out->writable && !str_equals(&o->value, "false"))
@@ -89,8 +98,8 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		return err_set(
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
-			", " REQUESTS ", " PRELOAD ", " WRITABLE_OPTION
-			" and " WRITE_TYPE_OPTION,
+			", " REQUESTS ", " PRELOAD ", " RECOVER
+			", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}
 	if (!expected)

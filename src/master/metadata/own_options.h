@@ -8,7 +8,8 @@
 #include "base/err.h"
 #include "core/namespace/namespace.h"
 
-#define SYNC_NEVER UINT64_MAX
+#define SYNC_NEVER     UINT64_MAX
+#define RECOVER_MANUAL UINT64_MAX
 
 struct own_options {
 	/* acached.sync.interval: the maximum age of cached metadata when it is
@@ -20,6 +21,9 @@ struct own_options {
 	 * copy jobs, persisting, or listing.  The default is 0, for no limit.
 	 */
 	unsigned background_requests;
+	/* acached.recover: how long after a known loss the leader recovers by
+	 * itself.  The default is RECOVER_MANUAL. */
+	uint64_t recover_ms;
 	bool preload;               /* acached.preload; the default is true */
 	bool writable;              /* WRITABLE_OPTION */
 	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
+#include "master/persist/recovery.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"
 
@@ -239,6 +240,7 @@ static void on_work(struct task *t)
 	journal_round(p);
 	settle_ops(p);
 	health_update(p);
+	recoveries_update(p);
 }
 
 void persister_init(struct persister *p, const struct persister_options *o)
@@ -248,6 +250,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->waits);
 	list_init(&p->active_waits);
 	list_init(&p->searches);
+	recoveries_init(p);
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
 	p->conflicts_logged = conflicts_count(persister_tree(p));
@@ -332,6 +335,7 @@ void persister_stop(struct persister *p)
 	waits_stop(p);
 	flushes_stop(p);
 	unstored_stop(p);
+	recoveries_stop(p);
 	calls_cancel_all(p);
 	probes_cancel_all(p);
 	health_stop();
@@ -340,7 +344,7 @@ void persister_stop(struct persister *p)
 bool persister_idle(const struct persister *p)
 {
 	return !p->work_posted && !p->round && !p->settle.journalling &&
-	       !p->calls;
+	       !p->calls && list_empty(&p->recoveries.queue);
 }
 
 void persister_close(struct persister *p)

@@ -19,6 +19,7 @@
  * - probes.c checks that the workers which it leaves data to are running.
  * - health.c reports stalls and their causes.
  * - refusals.c reports the changes that the storage has refused.
+ * - recovery.c gives up lost files, and undoes the changes held behind them.
  * - unstored.c finds entries that will never reach the storage.
  *
  * Runs on the master's loop.
@@ -138,6 +139,14 @@ struct persister {
 		uint64_t since_ms[STALLS];
 		int refusal; /* error of the last round, or 0 */
 	} health;
+
+	struct recoveries {
+		struct list queue; /* struct recovery; the first one runs */
+		uint64_t began_ms; /* of this term */
+		uint64_t
+			healthy_ms; /* when nothing was last lost or stranded */
+		uint64_t next_ms;   /* of automatic recoveries */
+	} recoveries;
 
 	struct list searches;      /* struct unstored_search */
 	uint64_t conflicts_logged; /* of conflicts_count() */

@@ -508,7 +508,7 @@ static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 	const struct persister_options *o = &s->p->o;
 	const bool was_held = s->held;
 
-	s->held = o->holds && o->holds(o->owner, v, s->awaited);
+	s->held = s->undoing || (o->holds && o->holds(o->owner, v, s->awaited));
 	if (list_empty(&s->watch) || (was_held && !s->held))
 		health_progress(s);
 	if (!s->held)
@@ -623,7 +623,7 @@ static void op_start(struct scheduled_op *s)
 		op_forget(s);
 		return;
 	}
-	if (awaits_guard(s, &v))
+	if ((s->undoing && is_held(s, &v)) || awaits_guard(s, &v))
 		return;
 	req = request_for(s, &v);
 	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);

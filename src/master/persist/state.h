@@ -135,7 +135,8 @@ struct scheduled_op {
 	bool tried;           /* an attempt may have left data in the storage */
 	bool may_have_landed; /* an attempt ended without a definite result */
 	bool in_backlog;
-	bool held;         /* its last start was deferred because of readers */
+	bool undoing; /* a recovery is about to end it, so it must not start */
+	bool held;    /* its last start was deferred because of readers */
 	struct list watch; /* in its storage's `watched` */
 	/* Time of its last progress, or when watching began. */
 	uint64_t progress_ms;

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
+#include "master/persist/recovery.h"
 #include "master/serve/serve.h"
 
 #define PATH_BYTES 8192
@@ -146,10 +147,16 @@ void serve_unstored(void *role, struct rpc_call *call, const void *request)
 	persister_unstored(&t->persister, call, req->ino);
 }
 
-void serve_recover(void *role ATTR_UNUSED, struct rpc_call *call,
-		   const void *request ATTR_UNUSED)
+void serve_recover(void *role, struct rpc_call *call, const void *request)
 {
-	rpc_fail_err(call, -EOPNOTSUPP, NULL);
+	const struct recover_request *req = request;
+	struct term *t = role;
+
+	if (wait_for_workers(t, call, request, serve_recover))
+		return;
+	if (req->confirm)
+		sessions_hold_answer(&t->sessions, call);
+	recovery_serve(&t->persister, call, req);
 }
 
 /* ---- workers ---- */

@@ -111,7 +111,8 @@ void term_applied(struct term *t, const struct journal_record *record,
 	    res->id)
 		policy_updater_changed(&t->policy_updater, res->id);
 	/* The end of a persist operation can undo a rename after a conflict. */
-	if (record->type == JOURNAL_rename || record->type == JOURNAL_persist)
+	if (record->type == JOURNAL_rename || record->type == JOURNAL_persist ||
+	    record->type == JOURNAL_recover)
 		renamed(t, res);
 	if (res->n_stale) {
 		t->workers.revocations++;

@@ -190,6 +190,7 @@ static void learn_again(struct file *f, const struct file_reply *r)
 
 	learn_holders(f, r);
 	f->replaced = !r->live;
+	f->gone = r->gone;
 	for (i = 0; !r->file.staged.draft && i < f->staged.n_workers &&
 		    f->n_holders < FILE_HOLDERS;
 	     i++)

@@ -545,11 +545,53 @@ static void on_draft(struct draft_range_read *read, int code)
 	free(s);
 }
 
+/* The failure is not remembered, because a worker may still return. */
+static void source_lost(struct fetch *fetch)
+{
+	struct err err;
+
+	err_set(&err, -EIO,
+		"%s: LOST before it was persisted, and no worker has its data: "
+		"start its worker, or run `acached fs recover`",
+		fetch->file->path);
+	history_note_file(fetch->file, OUTCOME_FAILED, -EIO);
+	fetch_failed(fetch, -EIO, &err);
+}
+
+static void on_loss_checked(struct file_wait *wait, int code,
+			    const struct err *err ATTR_UNUSED)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, holders);
+
+	if (!code && fetch->file->gone)
+		source_lost(fetch);
+	else
+		source_next(fetch);
+}
+
+static bool has_only_absent_workers(const struct file *f)
+{
+	for (unsigned i = 0; i < f->staged.n_workers; i++)
+		if (peer_set_get_live(&f->fetcher->cluster->set,
+				      f->staged.workers[i]))
+			return false;
+	return f->staged.n_workers > 0;
+}
+
 static void source_read_draft(struct fetch *fetch)
 {
-	struct draft_source *s = mem_alloc(sizeof(*s));
 	const struct file *f = fetch->file;
+	struct draft_source *s;
 
+	/* A call to a host that has vanished would have to time out. */
+	if (fetch->source != SOURCE_LOCAL && !fetch->tried.misses &&
+	    has_only_absent_workers(f)) {
+		fetch->tried.misses++;
+		fetch->holders.done = on_loss_checked;
+		file_refresh_info(fetch->file, &fetch->holders);
+		return;
+	}
+	s = mem_alloc(sizeof(*s));
 	s->fetch = fetch;
 	s->read = (struct draft_range_read){
 		.from = { f->staged.draft,
@@ -622,6 +664,8 @@ static void source_accept_miss(struct fetch *fetch)
 
 	if (!fetch->tried.staged) {
 		ufs_failed(fetch, err->code, err);
+	} else if (err->code == -EHOSTUNREACH && fetch->file->gone) {
+		source_lost(fetch);
 	} else if (err->code == -EHOSTUNREACH) {
 		source_defer(fetch, "the file is not persisted yet, and no "
 				    "worker that holds it is reachable");

@@ -473,6 +473,7 @@ WORDS = {
         "copyFromLocal": ["/none", "/new"], "copyToLocal": ["/none", "/new"],
         "cp": ["/none", "/new"], "distributedCp": ["/none", "/new"],
         "distributedMv": ["/none", "/new"], "getCmdStatus": ["1"],
+        "recover": ["/cli"],
         "persist": ["/cli"], "setWriteType": ["/none", "through"],
         "unsetWriteType": ["/none"],
         "unmount": ["/none"], "updateMount": ["/"],

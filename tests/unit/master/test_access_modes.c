@@ -3,6 +3,8 @@
 
 #include "access_fixture.h"
 
+#include "wire/format.h"
+
 #include <string.h>
 
 #include "core/acl.h"
@@ -355,7 +357,26 @@ static void a_user_has_its_present_account(void **state ATTR_UNUSED)
 	assert_int_equal(stat_as(carol, "/m"), -EACCES);
 }
 
+static void recovery_needs_to_write_each_directory(void **state ATTR_UNUSED)
+{
+	struct actor *alice = local(ALICE), *bob = local(BOB);
+	struct actor *team = scoped("/m/team", NULL);
+
+	write_file(make("/m/d/f", S_IFREG | 0644, ALICE));
+	make("/m/team", S_IFDIR | 0755, ALICE);
+	assert_ok(CALL(admin, upgrade, .format = FORMAT_0_4));
+	sim_run(f.loop, 130000); /* its worker never registers */
+	assert_int_equal(CALL(bob, recover, bytes("/m"), true, 1), -EACCES);
+	assert_int_equal(CALL(team, recover, bytes("/m"), true, 1), -EACCES);
+	assert_int_equal(CALL(team, recover, bytes("/m/d"), true, 1), -ENOENT);
+	assert_ok(CALL(team, recover, bytes("/m/team"), true, 1));
+	assert_true(id_of("/m/d/f"));
+	assert_ok(CALL(alice, recover, bytes("/m"), true, 1));
+	assert_false(id_of("/m/d/f"));
+}
+
 TEST_MAIN(
+	TEST_ACCESS(recovery_needs_to_write_each_directory),
 	TEST_ACCESS(search_and_read_are_needed),
 	TEST_ACCESS(a_directory_that_is_not_loaded_yet_is_checked),
 	TEST_ACCESS(modes_above_the_scope_do_not_count),

@@ -131,6 +131,7 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 			    "unknown option acached.sync.intervall: the valid "
 			    "options are acached.sync.interval, "
 			    "acached.background-requests, acached.preload, "
+			    "acached.recover, "
 			    "acached.writable and acached.write-type");
 	assert_int_equal(stat_path("/data", false), -ENOENT);
 }

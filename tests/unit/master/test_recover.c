@@ -1,0 +1,419 @@
+/* Recovery from lost files: the call `recover`, and the mount option. */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "core/namespace/persist_ops.h"
+#include "master/workers/workers.h"
+#include "runtime/metrics.h"
+#include "wire/format.h"
+
+#define SHARD   10000
+#define GONE_MS (WORKERS_DEAD_MS + 1000)
+
+static uint64_t counts[RECOVERED_KINDS];
+
+static void on_reply(struct rpc_pending *p, int code,
+		     const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static void on_recover(struct rpc_pending *p, int code, const void *reply)
+{
+	end(p, code);
+	if (!code)
+		memcpy(counts, ((const struct recover_reply *)reply)->counts.at,
+		       sizeof(counts));
+}
+
+static void recover_start(const char *path, bool confirm, uint64_t max_lost)
+{
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(recover), &f.pending,
+		 &(struct recover_request){ bytes(path), confirm, max_lost },
+		 on_recover);
+}
+
+static void recover(const char *path)
+{
+	for (unsigned i = 0; i < 60; i++) {
+		recover_start(path, true, UINT64_MAX);
+		if (await() != -EBUSY)
+			break;
+		run(500);
+	}
+	if (f.code)
+		fail_msg("%s", f.text);
+}
+
+static void on_file(struct rpc_pending *p, int code, const void *reply)
+{
+	end(p, code);
+	f.flag = !code && ((const struct file_reply *)reply)->gone;
+}
+
+static bool is_gone(const char *path)
+{
+	const struct file_request req = { .id = id_of(path) };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(file), &f.pending, &req, on_file);
+	assert_int_equal(await(), 0);
+	return f.flag;
+}
+
+/* Cuts the suffix of a kept name down to "~". */
+static const char *names(const char *dir)
+{
+	static char all[1024];
+	size_t len = 0;
+
+	all[0] = '\0';
+	assert_int_equal(list(dir), 0);
+	for (size_t i = 0; i < f.n; i++) {
+		char *suffix = strstr(f.names[i], ".recovered");
+
+		if (suffix)
+			memcpy(suffix, "~", 2);
+		len += (size_t)snprintf(all + len, sizeof(all) - len, "%s ",
+					f.names[i]);
+	}
+	return all;
+}
+
+static uint64_t length_of(const char *path)
+{
+	assert_int_equal(stat_path(path, false), 0);
+	return f.length;
+}
+
+static const char *stored_as(const char *prefix)
+{
+	const char *path;
+
+	for (size_t i = 0; (path = fake_ufs_path(f.bucket, i)); i++)
+		if (strncmp(path, prefix, strlen(prefix)) == 0)
+			return path;
+	fail_msg("no %s in %s", prefix, bucket_paths());
+	return NULL;
+}
+
+static void make_dir(const char *path)
+{
+	create(path, S_IFDIR | 0755, false);
+}
+
+static void first_checkpoint(void)
+{
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
+		 &(struct upgrade_request){ .format = FORMAT_0_4 }, on_reply);
+	assert_int_equal(await(), 0);
+	make_dir("s1");
+	write_file("s1/a", 1, SHARD, FIRST);
+	write_file("s1/b", 2, SHARD, SECOND);
+	write_file("latest", 3, 1, SECOND);
+	persist("");
+}
+
+/* The first worker vanishes with this file. */
+static void write_and_lose(const char *path)
+{
+	write_file(path, 4, SHARD + 1, FIRST);
+	worker_crash(0);
+}
+
+static void second_checkpoint(void)
+{
+	make_dir("s2");
+	write_file("s2/b", 5, SHARD, SECOND);
+	write_and_lose("s2/a");
+	write_file("tmp", 6, 2, SECOND);
+	move("tmp", "latest");
+	take_away("s1/a", REMOVE_FILE);
+	take_away("s1/b", REMOVE_FILE);
+	take_away("s1", REMOVE_DIRECTORY);
+}
+
+static void assert_first_checkpoint(const char *top)
+{
+	assert_int_equal(length_of("/m/latest"), 1);
+	assert_int_equal(length_of("/m/s1/a"), SHARD);
+	if (top)
+		assert_string_equal(names("/m"), top);
+	persist("");
+	assert_stored("latest", 3, 1);
+	assert_stored("s1/a", 1, SHARD);
+	assert_stored("s1/b", 2, SHARD);
+	recover("/m");
+	for (size_t i = 0; i < RECOVERED_KINDS; i++)
+		assert_int_equal(counts[i], 0);
+	namespace_check(master_namespace(f.master.master));
+}
+
+static void a_rotation_is_undone(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	second_checkpoint();
+	run(GONE_MS + FENCED_MS);
+	recover_start("/m", false, 0);
+	assert_int_equal(await(), 0);
+	assert_int_equal(counts[RECOVERED_LOST], 1);
+	assert_int_equal(counts[RECOVERED_REMOVAL], 3);
+	recover_start("/m", true, 0);
+	assert_int_equal(await(), -ECANCELED);
+	assert_string_equal(names("/m"), "latest s2 ");
+
+	recover("/m");
+	assert_first_checkpoint(".latest~ .s2~ latest s1 ");
+	assert_stored(stored_as(".latest.recovered-"), 6, 2);
+	assert_false(bucket_has("s2/b"));
+	take_away("s1", REMOVE_ALL);
+	persist("");
+	assert_false(bucket_has("s1/a"));
+}
+
+static void changes_held_above_the_path_are_included(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	second_checkpoint();
+	run(GONE_MS);
+	recover("/m/s2");
+	assert_first_checkpoint(".latest~ latest s1 s2 ");
+}
+
+static void the_lost_file_may_have_been_removed(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	second_checkpoint();
+	run(GONE_MS);
+	take_away("s2/a", REMOVE_FILE);
+	run(FENCED_MS);
+	recover("/m");
+	assert_first_checkpoint(".latest~ latest s1 s2 ");
+}
+
+static void a_replaced_directory_returns(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	make_dir("new");
+	write_file("new/b", 5, SHARD, SECOND);
+	write_and_lose("new/a");
+	move("s1", "old");
+	run(100);
+	move("new", "s1");
+	take_away("old", REMOVE_ALL);
+	run(GONE_MS);
+	recover("/m");
+	assert_first_checkpoint(".s1~ latest s1 ");
+}
+
+static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	make_dir("tmp");
+	make_dir("s3");
+	write_file("tmp/b", 5, SHARD, SECOND);
+	write_file("tmp/a", 6, SHARD, FIRST);
+	move("tmp", "s2");
+	write_file("s3/a", 7, SHARD, FIRST);
+	write_and_lose("s1/extra");
+	run(GONE_MS);
+	recover("/m");
+	assert_first_checkpoint(".s2~ .s3~ latest s1 ");
+}
+
+static void a_slow_upload_does_not_hide_held_changes(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	make_dir("d");
+	persist("");
+	write_file("d/slow", 5, SHARD, SECOND);
+	write_and_lose("shard");
+	write_file("latest", 6, 2, SECOND);
+	fake_ufs_hold(f.bucket, true);
+	take_away("s1", REMOVE_ALL);
+	run(GONE_MS);
+	recover("/m");
+	fake_ufs_hold(f.bucket, false);
+	assert_first_checkpoint(".latest~ d latest s1 ");
+	assert_stored("d/slow", 5, SHARD);
+}
+
+static void a_refused_file_is_kept(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .locked = "locked" });
+	write_file("locked", 4, SHARD, FIRST);
+	take_away("s1", REMOVE_ALL);
+	run(SOON_MS);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
+	recover("/m");
+	assert_first_checkpoint(".locked~ latest s1 ");
+	assert_stored(stored_as(".locked.recovered-"), 4, SHARD);
+}
+
+static void work_after_the_loss_stays(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	second_checkpoint();
+	run(GONE_MS + FENCED_MS);
+	write_file("s2/c", 7, 7, SECOND);
+	write_file("latest", 8, 8, SECOND);
+	recover("/m");
+	write_file("s2/a", 9, 9, SECOND);
+	worker_up(0);
+	run(SOON_MS);
+	persist("");
+	assert_stored("s2/c", 7, 7);
+	assert_stored("latest", 8, 8);
+	assert_stored("s2/a", 9, 9);
+	assert_stored("s1/a", 1, SHARD);
+}
+
+static void many_changes_survive_a_crash_midway(void **state ATTR_UNUSED)
+{
+	char path[16];
+	uint64_t ended;
+
+	put_many(2100);
+	first_checkpoint();
+	write_and_lose("a/new");
+	for (unsigned i = 0; i < 2100; i++) {
+		snprintf(path, sizeof(path), "a/%03u", i);
+		take_away(path, REMOVE_FILE);
+	}
+	run(GONE_MS + FENCED_MS);
+	ended = persist_ops_totals(master_namespace(f.master.master)).ended;
+	sim_disk_delay(f.master.disk, 5);
+	recover_start("/m", true, 1);
+	while (!f.calls &&
+	       persist_ops_totals(master_namespace(f.master.master)).ended ==
+		       ended)
+		run(1);
+	master_again();
+	await();
+	run(GONE_MS);
+	recover("/m");
+	assert_in_range(counts[RECOVERED_REMOVAL], 1, 1100);
+	assert_first_checkpoint("a latest s1 ");
+	assert_int_equal(bucket()->removes, 0);
+	assert_int_equal(stat_path("/m/a/2099", false), 0);
+}
+
+/* ---- without a command ---- */
+
+static void set_option(const char *value)
+{
+	const struct mount_option options[] = {
+		{ .key = str(WRITABLE_OPTION), .value = str("true") },
+		{ .key = str("acached.recover"), .value = str(value) },
+	};
+
+	assert_int_equal(mount_with("/m", URI, options, 2), 0);
+}
+
+static void a_mount_recovers_by_itself(void **state ATTR_UNUSED)
+{
+	const uint64_t before = metric_value(METRIC_recovered_files);
+
+	set_option("auto");
+	first_checkpoint();
+	second_checkpoint();
+	run(GONE_MS + FENCED_MS);
+	assert_first_checkpoint(".latest~ .s2~ latest s1 ");
+	assert_int_equal(metric_value(METRIC_recovered_files), before + 1);
+}
+
+static void the_option_may_give_a_delay(void **state ATTR_UNUSED)
+{
+	set_option("30s");
+	first_checkpoint();
+	write_and_lose("latest");
+	assert_false(is_gone("latest"));
+	run(GONE_MS + 25000);
+	assert_true(is_gone("latest"));
+	run(10000);
+	assert_first_checkpoint("latest s1 ");
+}
+
+static void a_restart_of_the_cluster_is_no_loss(void **state ATTR_UNUSED)
+{
+	set_option("auto");
+	first_checkpoint();
+	second_checkpoint();
+	worker_crash(1);
+	master_again();
+	worker_up(1);
+	run(3 * GONE_MS);
+	assert_false(is_gone("s2/a"));
+	recover("/m");
+	worker_up(0);
+	persist("");
+	assert_string_equal(bucket_paths(), "latest s2/a s2/b ");
+	assert_stored("latest", 6, 2);
+}
+
+/* ---- any changes ---- */
+
+/* Renames and removals in the top directory are all held. */
+static void random_change(unsigned *seed)
+{
+	static const char *const pool[] = { "s1", "latest", "x", "y" };
+	const char *a = pool[rand_r(seed) % 4], *b = pool[rand_r(seed) % 4];
+	const int what = rand_r(seed) % 8;
+	char path[32];
+	bool exists;
+
+	snprintf(path, sizeof(path), "/m/%s", a);
+	exists = stat_path(path, false) == 0;
+	if (exists && what < 4)
+		try_move(a, b, what == 0);
+	else if (exists && what < 6)
+		take_away(a, REMOVE_ALL);
+	else if (!exists && what < 3)
+		make_dir(a);
+	else if (exists && S_ISDIR(f.mode))
+		write_file(strncat(path, "/c", 3) + 3, 7, 7, SECOND);
+	else
+		write_file(a, 8, 8, SECOND);
+	run(rand_r(seed) % 8 ? 1 : 1100);
+}
+
+static void any_held_changes_are_undone(void **state)
+{
+	const char *many = getenv("SEEDS");
+
+	for (unsigned i = 0; i < (many ? strtoul(many, NULL, 10) : 8); i++) {
+		unsigned seed = i;
+
+		print_message("# seed %u\n", i);
+		(i % 2 ? setup_flat : setup_directories)(state);
+		first_checkpoint();
+		write_and_lose("shard");
+		for (unsigned n = 0; n < 12; n++)
+			random_change(&seed);
+		run(GONE_MS);
+		recover("/m");
+		assert_first_checkpoint(NULL);
+		teardown_workers(state);
+	}
+}
+
+TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
+	  FLAT(changes_held_above_the_path_are_included),
+	  FLAT(the_lost_file_may_have_been_removed),
+	  FLAT(a_replaced_directory_returns),
+	  DIRS(a_replaced_directory_returns),
+	  FLAT(incomplete_directories_are_set_aside),
+	  FLAT(a_slow_upload_does_not_hide_held_changes),
+	  FLAT(a_refused_file_is_kept), FLAT(work_after_the_loss_stays),
+	  FLAT(many_changes_survive_a_crash_midway),
+	  FLAT(a_mount_recovers_by_itself), FLAT(the_option_may_give_a_delay),
+	  FLAT(a_restart_of_the_cluster_is_no_loss),
+	  cmocka_unit_test(any_held_changes_are_undone))
