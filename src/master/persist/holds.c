@@ -8,7 +8,7 @@
  * advances when saving outpaces uploading.
  *
  * An earlier change may get a later operation that overlaps the held one, which
- * must then run first (order.h).  The held operation does not wait for it.
+ * must then run first (order.h).  The held operation gives way.
  */
 
 #include "master/persist/holds.h"
@@ -243,7 +243,7 @@ void holds_collect_claims(struct persister *p, struct persist_round *r)
 static bool keeps_its_turn(const struct pending_change *a,
 			   const struct pending_change *b)
 {
-	return a->class == CLASS_LARGE || a->goes_first ||
+	return a->class == CLASS_LARGE || b->at < a->leads_until ||
 	       (a->since < b->since && a->length > b->length &&
 		a->length > POINTER_BYTES);
 }
@@ -260,7 +260,13 @@ static bool must_wait(struct holds *h, const struct pending_change *c,
 				      pending_scope(c->dir) &&
 			      keeps_its_turn(c, other))
 		return false;
-	return !holds_find_cycle(h, &c->op->hold.waiter, other);
+	if (!holds_find_cycle(h, &c->op->hold.waiter, other))
+		return true;
+	/* A put gives way by being claimed again, behind the other one. */
+	if (c->op->hold.may_requeue && order_blocks_others(&c->op->order) &&
+	    other->at < c->at)
+		c->op->hold.abandons = true;
+	return false;
 }
 
 /* Returns a change of the list that `c` waits for, preferably a stuck one. */
@@ -336,7 +342,7 @@ static void hold_examine(struct holds *h, struct scheduled_op *s)
 			if (!series || !has_series(c, trees[i], k))
 				other = find_obstacle(h, c, &l[k]);
 	}
-	if (!other) {
+	if (!other || o->abandons) {
 		hold_release(s);
 		return;
 	}
@@ -387,6 +393,7 @@ void holds_add(struct scheduled_op *s, const struct persist_op_view *v,
 
 	list_init(&o->link);
 	list_init(&o->waiter.link);
+	o->may_requeue = v->kind == PERSIST_OP_PUT && !v->to.len;
 	o->orphaned = v->orphaned;
 	if (v->kind == PERSIST_OP_DELETE || v->kind == PERSIST_OP_DELETE_TREE)
 		removals_add(h, s, v);

@@ -81,10 +81,11 @@ struct pending_change {
 	uint64_t lost_at; /* a known or estimated time of its loss, or 0 */
 	enum change_state state;
 	enum change_class class;
-	bool unlisted;   /* nothing waits for it */
-	bool finishes;   /* its upload continues even if nothing waits for it */
-	bool goes_first; /* before all changes after `since`, whatever their
-			    size */
+	bool unlisted; /* nothing waits for it */
+	bool finishes; /* its upload continues even if nothing waits for it */
+	/* It precedes the changes from `since` up to here, whatever its size.
+	 */
+	uint64_t leads_until;
 	bool refused;
 	int n_workers; /* that have its draft; -1: it needs none */
 	uint32_t workers[DURABLE_MAX];

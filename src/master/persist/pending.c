@@ -369,8 +369,9 @@ void pending_drop(struct holds *h, struct pending_change *c)
 			c->places[i].list->inserted = &c->places[i].link;
 		next->since = c->since;
 		next->unlisted &= !c->length;
-		next->goes_first |=
-			c->goes_first || c->state == CHANGE_TOMBSTONE;
+		next->leads_until = c->state == CHANGE_TOMBSTONE
+					    ? c->lost_at
+					    : c->leads_until;
 		change_link(next);
 		/* A name whose file is replaced all the time is never quiet. */
 		if (next->at - next->since >= POSITION(CLAIM_LATEST_MS))
@@ -657,7 +658,7 @@ static struct pending_change *change_of_move(struct holds *h,
 		if (!namespace_get_ino(persister_tree(h->p), v->ino, &now))
 			c->at += POSITION(now.ctime_ns / 1000000);
 		if (S_ISDIR(v->mode))
-			c->goes_first = true;
+			c->leads_until = c->at;
 		else
 			c->since = c->at;
 	}

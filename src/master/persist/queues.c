@@ -495,7 +495,9 @@ static bool should_abandon(const struct scheduled_op *s,
 	/* A later put would mistake the data of this one for a conflict. */
 	if (!s->failures || (conditional && !has_permanent_error(s)))
 		return false;
-	if (v->to.len)
+	/* A rename that overtook the put would publish an incomplete tree. */
+	if (v->to.len ||
+	    (s->hold.change && now.id == v->id && !has_permanent_error(s)))
 		return has_permanent_error(s);
 	return now.id != v->id || !has_path(s, v, now.id) ||
 	       (s->failures >= YIELD_AFTER_FAILURES &&

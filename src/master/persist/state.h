@@ -96,6 +96,7 @@ struct waiter {
 struct op_hold {
 	bool held;
 	bool abandons;    /* a put that is not to be started */
+	bool may_requeue; /* a put that is not part of a rename */
 	bool orphaned;    /* its lost file was removed */
 	uint64_t lost_at; /* position of the loss that strands it, or 0 */
 	struct list link; /* in its group, or in its tree's `pinning` */
