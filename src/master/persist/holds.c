@@ -121,9 +121,13 @@ struct scheduled_op *holds_find_cycle(struct holds *h, const struct waiter *w,
 				      const struct pending_change *c)
 {
 	struct scheduled_op *s = op_of(h->p, c), *removal = NULL;
+	const struct scheduled_op *seen = NULL;
 	bool overlaps = !c->op, any_overlap = false;
 
-	for (unsigned i = 0; s && i < CHAIN_MAX; i++, h->visits++) {
+	for (unsigned i = 0; s && s != seen; i++, h->visits++) {
+		/* Brent's method ends the walk in a cycle of others. */
+		if (!(i & (i - 1)))
+			seen = s;
 		any_overlap |= overlaps;
 		if (s->kind != PERSIST_OP_DELETE || !overlaps)
 			removal = NULL;
@@ -248,10 +252,19 @@ static bool keeps_its_turn(const struct pending_change *a,
 		a->length > POINTER_BYTES);
 }
 
+/* Saves the search for a cycle in the common case. */
+static bool may_cycle(const struct pending_change *c,
+		      const struct pending_change *other)
+{
+	return other->at >= c->at || c->gone_at || c->op->order.blocked ||
+	       order_blocks_others(&c->op->order);
+}
+
 static bool must_wait(struct holds *h, const struct pending_change *c,
 		      const struct pending_change *other)
 {
-	if (other == c)
+	if (other == c ||
+	    (other->state == CHANGE_MOVE && other->op->number > c->op->number))
 		return false;
 	if (other->at >= c->at
 		    ? !keeps_its_turn(other, c)
@@ -260,7 +273,8 @@ static bool must_wait(struct holds *h, const struct pending_change *c,
 				      pending_scope(c->dir) &&
 			      keeps_its_turn(c, other))
 		return false;
-	if (!holds_find_cycle(h, &c->op->hold.waiter, other))
+	if (!may_cycle(c, other) ||
+	    !holds_find_cycle(h, &c->op->hold.waiter, other))
 		return true;
 	/* A put gives way by being claimed again, behind the other one. */
 	if (c->op->hold.may_requeue && order_blocks_others(&c->op->order) &&
@@ -462,6 +476,7 @@ static void sweep(struct holds *h)
 	struct list *link;
 
 	h->sweeps++;
+	h->visits = 0;
 	stranded_note_workers(h);
 	for (uint64_t i = 0;
 	     i < h->n_changes && i < WALK_SLICE && h->visits < VISITS_MAX;

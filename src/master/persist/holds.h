@@ -77,8 +77,9 @@ struct pending_change {
 	/* It waits for the changes before `at`.  Those after `since` wait for
 	 * it, which is earlier if it has taken the place of another version. */
 	uint64_t since, at;
-	uint64_t gone_at; /* when it was replaced or removed */
-	uint64_t lost_at; /* a known or estimated time of its loss, or 0 */
+	uint64_t gone_at;  /* when it was replaced or removed */
+	uint64_t outlived; /* the last addition to its tree before that */
+	uint64_t lost_at;  /* a known or estimated time of its loss, or 0 */
 	enum change_state state;
 	enum change_class class;
 	bool unlisted; /* nothing waits for it */

@@ -330,7 +330,8 @@ void pending_free(struct holds *h, struct pending_change *c)
 }
 
 /* The job has given up the file for something that it wrote in the meantime.
- * So removals wait for that instead, and outdated pointers are not stored. */
+ * So removals wait for that instead, and outdated pointers are not stored.  A
+ * pointer that stayed in use after the removal does not refer to the file. */
 static void note_vanished(struct holds *h, const struct pending_change *c)
 {
 	for (struct pending_tree *t = c->dir; t; t = t->parent) {
@@ -347,7 +348,8 @@ static void note_vanished(struct holds *h, const struct pending_change *c)
 			struct op_hold *o = list_entry(l, struct op_hold, link);
 
 			if (o->change->gone_at && c->since < o->change->at &&
-			    o->change->at < c->gone_at) {
+			    o->change->at < c->gone_at &&
+			    o->change->outlived < c->gone_at) {
 				o->abandons = true;
 				waiter_wake(h, &o->waiter);
 			}
@@ -405,6 +407,7 @@ static void change_retire(struct holds *h, struct pending_change *c)
 	unmap(&h->by_name, c->name, c);
 	replaced = map_get(&h->by_name, c->name) || entry_exists(h, c);
 	c->gone_at = pending_next_position(h);
+	c->outlived = pending_scope(c->dir)->added_at;
 	c->state = lost       ? CHANGE_TOMBSTONE
 		   : replaced ? CHANGE_REPLACED
 			      : CHANGE_REMOVED;
@@ -442,6 +445,14 @@ static struct pending_change *change_new(struct holds *h, uint64_t ino,
 	list_push_back(&h->changes, &c->link);
 	h->n_changes++;
 	return c;
+}
+
+static void change_set_workers(struct pending_change *c,
+			       const struct staged *staged)
+{
+	c->n_workers = staged->draft ? (int)staged->workers.n : -1;
+	for (int i = 0; i < c->n_workers; i++)
+		c->workers[i] = staged->workers.at[i];
 }
 
 /* Estimates the positions of a change from an earlier term.  An entry that was
@@ -532,9 +543,7 @@ static struct pending_change *entry_update(struct holds *h, uint64_t ino,
 			    ? old
 			    : change_of_entry(h, &b, &v);
 		c->refused = b.hold_reason == HELD_REFUSED;
-		c->n_workers = v.staged.draft ? (int)v.staged.workers.n : -1;
-		for (int i = 0; i < c->n_workers; i++)
-			c->workers[i] = v.staged.workers.at[i];
+		change_set_workers(c, &v.staged);
 		change_follow_name(h, c, &v);
 		stranded_lost_at(h, c);
 	} else if (old && old->ino != ino) {
@@ -638,7 +647,7 @@ static struct pending_change *change_of_removed(struct holds *h,
 	c->state = CHANGE_REMOVED;
 	c->since = c->at = at;
 	c->gone_at = h->began_at;
-	c->n_workers = -1;
+	change_set_workers(c, &v->staged);
 	change_set_name(h, c, dir, name);
 	return c;
 }

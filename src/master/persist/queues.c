@@ -627,6 +627,10 @@ static void op_start(struct scheduled_op *s)
 	}
 	if ((s->undoing && is_held(s, &v)) || awaits_guard(s, &v))
 		return;
+	if (holds_expect_worker(s)) {
+		op_schedule(s, HELD_MS);
+		return;
+	}
 	req = request_for(s, &v);
 	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);
 	if (v.guarded && !req.condition.kind)

@@ -241,8 +241,9 @@ uint64_t holds_count_stranded(const struct persister *p);
 struct scheduled_op *holds_cause(struct scheduled_op *s);
 /* Does nothing unless the operation is a held removal. */
 void holds_release_removal(struct scheduled_op *s);
-/* Lets nothing wait for the removed files at or below an entry of a mount. */
-void holds_forget_losses(struct persister *p, uint64_t ino);
+/* Whether a put without a live worker keeps its place, because the order
+ * depends on it and the worker is expected back. */
+bool holds_expect_worker(const struct scheduled_op *s);
 /* Ends a blocked operation with this result, without running it. */
 void op_skip(struct scheduled_op *s, uint32_t result);
 

@@ -131,24 +131,25 @@ uint64_t holds_count_stranded(const struct persister *p)
 	return p->holds->n_stranded;
 }
 
-void holds_forget_losses(struct persister *p, uint64_t ino)
+static bool has_live_worker(const struct persister *p,
+			    const struct pending_change *c)
 {
-	struct holds *h = p->holds;
-	struct inode_view v;
+	return c->n_workers < 0 ||
+	       !claims_is_lost(
+		       p,
+		       &(struct staged){ .draft = 1,
+					 .workers = { c->workers,
+						      (size_t)c->n_workers } });
+}
 
-	for (struct list *next, *l = h->changes.next; l != &h->changes;
-	     l = next) {
-		struct pending_change *c =
-			list_entry(l, struct pending_change, link);
-		const struct pending_tree *t = c->dir;
+bool holds_expect_worker(const struct scheduled_op *s)
+{
+	struct pending_change *c = s->hold.change;
 
-		next = l->next;
-		while (t && t->ino != ino)
-			t = t->parent;
-		if ((t || c->ino == ino) && !c->op &&
-		    namespace_get_ino(persister_tree(p), c->ino, &v))
-			pending_free(h, c);
-	}
+	return c && !c->unlisted && !has_live_worker(s->p, c) &&
+	       !s->hold.abandons &&
+	       (c->gone_at || order_blocks_others(&s->order)) &&
+	       !stranded_lost_at(s->p->holds, c);
 }
 
 /* ---- making way ---- */

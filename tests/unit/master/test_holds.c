@@ -114,6 +114,41 @@ static void a_series_is_parallel_but_its_marker_waits(void **state ATTR_UNUSED)
 	persist("");
 }
 
+/* Returns the simulated time to persist 1,200 files in directories of `each`.
+ * Write-through files do not wait for each other. */
+static uint64_t time_bulk(unsigned each, enum write_type type)
+{
+	static const char *const kinds[] = { "jpg", "json", "txt" };
+	char dir[32], path[64];
+
+	assert_int_equal(list("/m"), 0);
+	set_latency(1000);
+	fake_ufs_hold(f.bucket, true);
+	for (unsigned i = 0; i < 1200; i++) {
+		snprintf(dir, sizeof(dir), "%u-%u-%u", type, each, i / each);
+		snprintf(path, sizeof(path), "%s/%u.%s", dir, i, kinds[i % 3]);
+		if (i % each == 0)
+			make_dir(dir);
+		commit(create(path, S_IFREG | 0644, true), i, 1, FIRST << i % 2,
+		       type);
+	}
+	fake_ufs_hold(f.bucket, false);
+	return persist("");
+}
+
+static void bulk_persisting_keeps_its_rate(void **state ATTR_UNUSED)
+{
+	static const unsigned sizes[] = { 1200, 5 };
+
+	for (unsigned i = 0; i < ARRAY_SIZE(sizes); i++) {
+		const uint64_t unordered_ms =
+			time_bulk(sizes[i], WRITE_CACHE_THROUGH);
+
+		assert_in_range(time_bulk(sizes[i], WRITE_ASYNC_THROUGH), 0,
+				unordered_ms * 5 / 4);
+	}
+}
+
 static void a_directory_is_replaced_after_its_upload(void **state ATTR_UNUSED)
 {
 	store_first_checkpoint();
@@ -187,6 +222,21 @@ static void changes_are_held_until_the_worker_returns(void **state ATTR_UNUSED)
 	worker_up(0);
 	persist("");
 	assert_false(bucket_has("run/1/a"));
+}
+
+static void a_rename_does_not_overtake_a_failed_upload(void **state ATTR_UNUSED)
+{
+	store_first_checkpoint();
+	write_file("run/2/a", 2, 1000, FIRST);
+	worker_crash(0);
+	move("run/1", "run/old");
+	move("run/2", "run/1");
+	take_away("run/old", REMOVE_ALL);
+	run(LONG_MS);
+	assert_first_checkpoint();
+	worker_up(0);
+	persist("");
+	assert_stored("run/1/a", 2, 1000);
 }
 
 static void changes_are_held_until_a_replacement(void **state ATTR_UNUSED)
@@ -268,12 +318,14 @@ static void removing_the_whole_tree_leaves_nothing(void **state ATTR_UNUSED)
 
 TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
 	  FLAT(a_series_is_parallel_but_its_marker_waits),
+	  FLAT(bulk_persisting_keeps_its_rate),
 	  DIRS(a_directory_is_replaced_after_its_upload),
 	  FLAT(a_file_advances_although_it_is_replaced),
 	  FLAT(removals_are_released_for_a_full_storage),
 	  FLAT(changes_are_held_until_the_worker_returns),
 	  FLAT(changes_are_held_until_a_replacement),
 	  FLAT(removing_a_lost_file_releases_nothing),
+	  FLAT(a_rename_does_not_overtake_a_failed_upload),
 	  DIRS(later_files_wait_for_nothing_held),
 	  FLAT(the_next_rotation_replaces_a_lost_file),
 	  FLAT(removing_the_whole_tree_leaves_nothing))
