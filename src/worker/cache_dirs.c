@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "runtime/io.h"
@@ -122,7 +123,34 @@ static int cache_dirs_check_line(struct cache_dirs *dirs,
 	return 0;
 }
 
+/* Release 0.3.0 leaves a uuid but no list.  If none of the known directories
+ * has been used, it had others. */
+static int cache_dirs_check_unlisted(const struct cache_dirs *dirs,
+				     const char *standard,
+				     const struct role_env *env,
+				     struct err *err)
+{
+	char *uuid = mem_printf("%s/uuid", env->dir);
+	bool dropped = access(uuid, F_OK) == 0 && !cache_dir_stamp(standard);
+
+	free(uuid);
+	for (unsigned i = 0; i < dirs->n; i++)
+		dropped &= !cache_dir_stamp(dirs->at[i].path);
+	if (!dropped)
+		return 0;
+	err_set(err, -ENOENT,
+		"the previous release used other cache directories, which may "
+		"have unpersisted data; keep them in worker.dirs for the "
+		"upgrade, and remove them afterwards");
+	if (env->starts)
+		return err->code;
+	log_warn("a cache directory is gone", "why=\"%s\"", err->msg);
+	role_warn(env, err->msg);
+	return 0;
+}
+
 static int cache_dirs_check_former(struct cache_dirs *dirs,
+				   const char *standard,
 				   const struct role_env *env, struct err *err)
 {
 	char *path = mem_printf("%s/dirs", env->dir), line[PATH_MAX + 64];
@@ -131,7 +159,7 @@ static int cache_dirs_check_former(struct cache_dirs *dirs,
 
 	free(path);
 	if (!f)
-		return 0;
+		return cache_dirs_check_unlisted(dirs, standard, env, err);
 	while (!rv && fgets(line, sizeof(line), f))
 		rv = cache_dirs_check_line(dirs, env, line, err);
 	fclose(f);
@@ -164,7 +192,7 @@ int cache_dirs_choose(struct cache_dirs *dirs, const struct role_env *env,
 	}
 	if (!dirs->n)
 		cache_dirs_add(dirs, standard);
-	rv = cache_dirs_check_former(dirs, env, err);
+	rv = cache_dirs_check_former(dirs, path, env, err);
 	if (!rv) /* Release 0.3.0 leaves no list. */
 		cache_dirs_adopt(dirs, env, standard);
 	free(path);

@@ -27,7 +27,7 @@ enum cache_dirs_state {
 	CACHE_DIRS_HANDED_OVER = 'h',
 };
 
-/* The result lasts until the process exits. */
+/* Call before identity_load().  The result lasts until the process exits. */
 int cache_dirs_choose(struct cache_dirs *dirs, const struct role_env *env,
 		      struct err *err) MUST_CHECK;
 /* Call after opening the store, and after closing it. */

@@ -649,9 +649,9 @@ int worker_main(const struct role_env *env)
 	if (!rv)
 		rv = start_http(p, &err);
 	if (!rv)
-		rv = identity_load(&p->self, env->dir, p->host, &err);
-	if (!rv)
 		rv = open_store(p, &err);
+	if (!rv)
+		rv = identity_load(&p->self, env->dir, p->host, &err);
 	if (!rv)
 		rv = start(p, &err);
 	if (rv) {

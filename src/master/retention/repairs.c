@@ -383,8 +383,11 @@ static void repair_restage(struct repair *r, const struct inode_view *v,
 		}
 	if (!*n)
 		log_warn("a file is lost",
-			 "file=%" PRIu64 " cause=\"no worker has its bytes\"",
-			 v->id);
+			 "file=%" PRIu64
+			 " cause=\"no worker has its bytes\" fix=\"%s\"",
+			 v->id,
+			 "if worker.dirs has changed, list the former "
+			 "directories again");
 	journal_submit(r->all->journal, &record, &r->req, on_restaged);
 }
 

@@ -281,3 +281,19 @@ def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
     masters.transfer("third")  # It still knows that the cluster is old.
     p = masters.run("admin", "report", "--json", check=False)
     assert json.loads(p.stdout)["numbers"]["durable_replicas"] == 1
+
+
+def test_a_takeover_with_other_cache_directories_is_refused(cluster, old):
+    def start(*disks):
+        dirs = ",".join("%s/%s=50M" % (cluster.dir, d) for d in disks)
+        worker.start("worker", "--takeover", "--set", "worker.dirs=" + dirs)
+
+    new, cluster.program = cluster.program, old
+    cluster.master_node()
+    worker = acached.Node(cluster, "w", None)
+    start("a")
+    cluster.fs("copyFromLocal", __file__, "/f")
+    cluster.program = new
+    with pytest.raises(acached.Failed, match="other cache directories"):
+        start("b")
+    assert committed(cluster, "f") == pathlib.Path(__file__).read_bytes()
