@@ -9,7 +9,10 @@
  *   locked, so a process at the worker's place is its successor.  A reboot, a
  *   moved disk and a copy all give a new place.
  * - The *run* counts the starts and clean stops.  It stands still at a new
- * place until the leader has accepted the worker, so a copy falls behind.
+ *   place until the leader has accepted the worker, so a copy falls behind.
+ *
+ * If the original is down, these may not tell.  The leader then accepts the
+ * process, but takes the id back if it lacks a draft that only this worker had.
  *
  * All functions block.
  */

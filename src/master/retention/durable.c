@@ -133,6 +133,18 @@ static void index_file(struct durable *d, const struct inode_view *v)
 	}
 }
 
+/* Whether no other live worker has the draft. */
+static bool is_only_holder(const struct draft_holder *h,
+			   const struct staged *staged)
+{
+	for (size_t i = 0; i < staged->workers.n; i++)
+		if (staged->workers.at[i] != h->id &&
+		    repairs_standing(&h->d->repairs, staged->workers.at[i]) !=
+			    UNREACHABLE)
+			return false;
+	return true;
+}
+
 /* ---- audits ---- */
 
 static void audit_call_worker(struct draft_holder *h,
@@ -160,20 +172,29 @@ static void audit_call_end(struct rpc_pending *p, int code)
 	free(c);
 }
 
+/* A worker at a new place may be a clone, so it cannot declare a file lost. */
 static void on_audited(struct rpc_pending *p, int code, const void *reply)
 {
 	struct draft_holder *h =
 		container_of(p, struct draft_audit_call, pending)->holder;
 	const struct drafts_lacking_reply *r = reply;
 	struct durable *d = h->d;
+	struct known_worker *k = holder_worker(h);
 	struct inode_view v;
+	bool clone = false;
 
 	d->auditing--;
-	for (size_t i = 0; !code && i < r->lacking.n; i++)
-		if (!namespace_get(tree(d), r->lacking.at[i].id, &v) &&
-		    v.staged.draft)
+	for (size_t i = 0; !code && k && !clone && i < r->lacking.n; i++) {
+		if (namespace_get(tree(d), r->lacking.at[i].id, &v) ||
+		    !v.staged.draft)
+			continue;
+		clone = k->moved && is_only_holder(h, &v.staged);
+		if (!clone)
 			repairs_lacking(&d->repairs, &v, h->id);
+	}
 	audit_call_end(p, code);
+	if (clone)
+		workers_disown(k);
 	if (code && holder_worker(h)) {
 		h->audit_due = true;
 		durable_schedule_scan(d, RETRY_MS);
@@ -463,16 +484,6 @@ void durable_decommissioned(struct durable *d, uint32_t worker)
 	durable_schedule_scan(d, 0);
 }
 
-static bool has_live_holder(const struct durable *d,
-			    const struct staged *staged)
-{
-	for (size_t i = 0; i < staged->workers.n; i++)
-		if (repairs_standing(&d->repairs, staged->workers.at[i]) !=
-		    UNREACHABLE)
-			return true;
-	return false;
-}
-
 bool durable_depends_on(struct durable *d, uint32_t worker, uint64_t *cursor)
 {
 	struct draft_holder *h = map_get(&d->by_worker, worker);
@@ -486,7 +497,7 @@ bool durable_depends_on(struct durable *d, uint32_t worker, uint64_t *cursor)
 		if (!h || !slot_set_next(&h->files, &next, &slot))
 			return false;
 		if (holder_get_file(h, slot, &v) &&
-		    !has_live_holder(d, &v.staged))
+		    is_only_holder(h, &v.staged))
 			break;
 	}
 	return true;

@@ -186,8 +186,8 @@ int workers_identify(const struct known_worker *k,
 	/* Release 0.3.0 cannot take a new uuid, so a newer one yields to it. */
 	if (req->life == k->life || (k->place && !req->place))
 		return 0;
-	/* A process that was replaced is still running. */
-	if (k->live && req->life && req->life == k->former_life)
+	/* A process that was replaced or disowned is still running. */
+	if ((k->live || !k->life) && req->life && req->life == k->former_life)
 		return -EEXIST;
 	if (!k->place || req->place == k->place)
 		return 0;
@@ -227,8 +227,11 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->removed = k->hands_over = false;
 	k->fenced &= k->life == req->life;
 	k->evacuating &= k->life == req->life;
-	if (k->life != req->life)
+	if (k->life != req->life) {
 		k->former_life = k->life;
+		k->moved = req->former_place && req->former_place != req->place;
+		k->was_restarting = workers_is_restarting(w, id);
+	}
 	k->life = req->life;
 	k->place = req->place;
 	k->run = req->run;
@@ -308,6 +311,16 @@ void workers_expel(struct workers *w, uint32_t id)
 	take_out(k, false);
 	log_warn("worker revoked", "worker=%" PRIu32 " epoch=%" PRIu64, id,
 		 w->epoch);
+}
+
+void workers_disown(struct known_worker *k)
+{
+	log_warn("worker lacks the unpersisted files of its ID",
+		 "worker=%" PRIu32 " host=%s effect=\"%s\"", k->id, k->host,
+		 "it counts as a clone, and gets a new ID");
+	k->former_life = k->life;
+	k->life = k->place = 0;
+	take_out(k, k->was_restarting);
 }
 
 static void die(struct known_worker *k)

@@ -68,6 +68,9 @@ struct known_worker {
 	uint64_t life;         /* of the process that has registered last */
 	uint64_t former_life;  /* of the process that it has replaced */
 	uint64_t place, run;   /* see worker/identity.h */
+	/* That process has claimed the id from a new place, and whether a
+	 * restart was expected then. */
+	bool moved, was_restarting;
 	/* That process ends by `stop --persist`, and would not persist further
 	 * commits (persist/flush.c). */
 	bool fenced;
@@ -132,6 +135,8 @@ void workers_give_up_missing(struct workers *w);
  * so, -EEXIST if it is a clone, and -EINPROGRESS if that is not known yet. */
 int workers_identify(const struct known_worker *k,
 		     const struct register_worker_request *req);
+/* Takes the id back from a process that has turned out to be a clone. */
+void workers_disown(struct known_worker *k);
 /* `id` is what the journal gave it.  The number of the last report that needs
  * not be sent again, for the reply. */
 uint64_t workers_register(struct workers *w, uint32_t id,

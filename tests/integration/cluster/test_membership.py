@@ -14,10 +14,11 @@ DATA = random.Random(1).randbytes(100000)
 
 
 def start_master(cluster):
-    cluster.master_node("--set", "replication.durable=1")
+    master = cluster.master_node("--set", "replication.durable=1")
     os.mkdir(cluster.storage)
     cluster.fs("mount", "--writable", "--write-type", "must_cache", "/m",
                "file://" + cluster.storage)
+    return master
 
 
 def write(cluster, path):
@@ -79,19 +80,23 @@ def test_clones_get_new_ids_and_a_moved_disk_keeps_its_own(cluster):
     assert persisted(cluster, "early") == persisted(cluster, "late") == DATA
 
 
-def test_an_original_that_has_lost_its_id_keeps_its_files(cluster):
-    start_master(cluster)
+@pytest.mark.parametrize("new_leader", [False, True])
+def test_a_clone_leaves_the_id_to_a_restarting_original(cluster, new_leader):
+    master = start_master(cluster)
     original = cluster.worker_node("original", *disk(cluster, "old"))
     write(cluster, "/m/f")
     stop(original)
+    if new_leader:
+        master.kill()
+        master.start("master", "--set", "master.listen=" + cluster.master)
     clone = copy_of(original, "clone")
-    os.unlink(clone.state + "/worker/dirs")  # as if it were on another host
+    pathlib.Path(clone.state, "worker/dirs").write_text("")  # another host
     clone.start("worker")
-    wait_for("the loss", lambda: "a file is lost" in cluster.log_text())
+    wait_for("the clone has its own ID", lambda: live(cluster) == {2})
     original.restart()
-    wait_for("the file",
-             lambda: cluster.fs_json("stat", "/m/f")["holders"] == [2])
+    assert live(cluster) == {1, 2}
     assert persisted(cluster, "f") == DATA
+    assert "no worker has its bytes" not in cluster.log_text()
 
 
 @pytest.mark.parametrize("takeover", [False, True])
