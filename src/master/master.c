@@ -880,10 +880,12 @@ enum master_need master_need(const struct master *m)
 		return MASTER_UNNEEDED;
 	if (persister_is_flushing(&m->term->persister))
 		return MASTER_NEEDED;
-	return m->term->workers.n_live &&
-			       persister_has_work(&m->term->persister)
-		       ? MASTER_MAY_BE_NEEDED
-		       : MASTER_UNNEEDED;
+	if (!m->term->workers.n_live)
+		return MASTER_UNNEEDED;
+	if (persister_has_work(&m->term->persister))
+		return MASTER_MAY_BE_NEEDED;
+	return retention_has_drafts(&m->term->retention) ? MASTER_MAY_BE_ASKED
+							 : MASTER_UNNEEDED;
 }
 
 struct namespace *master_namespace(struct master *m)

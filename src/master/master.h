@@ -51,6 +51,8 @@ struct namespace *master_namespace(struct master *m);
 /* Whether the only master of a cluster is needed by workers that stop. */
 enum master_need {
 	MASTER_UNNEEDED,
+	MASTER_MAY_BE_ASKED,  /* Workers with drafts wait to hear that none is
+				 pending. */
 	MASTER_MAY_BE_NEEDED, /* Changes wait for a storage. */
 	MASTER_NEEDED,        /* A stopping worker persists them. */
 };

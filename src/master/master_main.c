@@ -138,9 +138,10 @@ static void on_linger(struct timer *t)
 	struct process *p = container_of(t, struct process, linger);
 	const enum master_need need = master_need(p->master);
 
-	if (need == MASTER_MAY_BE_NEEDED)
+	if (need != MASTER_NEEDED)
 		p->lingered_ms += LINGER_POLL_MS;
 	if (need == MASTER_UNNEEDED ||
+	    (need == MASTER_MAY_BE_ASKED && p->lingered_ms >= LINGER_MS / 3) ||
 	    (need == MASTER_MAY_BE_NEEDED && p->lingered_ms >= LINGER_MS)) {
 		stop(p, EXIT_SUCCESS);
 		return;

@@ -542,7 +542,9 @@ class Cluster:
     def stop(self, seconds=20):
         """SIGTERM; every process must end with 0 and leave no mountpoint."""
         codes = []
-        for s in reversed(self.started):
+        # Workers with drafts would wait for a master that stopped before them.
+        for s in sorted(reversed(self.started),
+                        key=lambda s: "--role=master" in s.argv):
             if s.process.poll() is None:
                 s.process.terminate()
             try:

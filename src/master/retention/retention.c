@@ -172,6 +172,11 @@ static uint64_t count_drafted(const struct retention *k)
 	return backlog_below(tree(k), NAMESPACE_ROOT).files;
 }
 
+bool retention_has_drafts(const struct retention *k)
+{
+	return k->drafted || k->drafts.used || k->replaced.drafts.used;
+}
+
 /* Such a record does not list the versions that it removes. */
 static bool removes_a_tree(const struct journal_record *record,
 			   const struct namespace_result *res)

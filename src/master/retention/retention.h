@@ -48,6 +48,9 @@ void retention_close(struct retention *k);
 void retention_applied(struct retention *k, const struct journal_record *record,
 		       const struct namespace_result *res);
 
+/* Whether workers keep any committed draft. */
+bool retention_has_drafts(const struct retention *k);
+
 /* Whether a worker may release this draft.  The answer is valid only under the
  * leader lease.  If true, `d->id` and `d->mark` give the version as which the
  * data stays cached, and `as` describes that version; `d->id` is 0 if it is

@@ -128,6 +128,15 @@ static void on_retry(struct timer *t)
 	flush_send(container_of(t, struct flush, retry));
 }
 
+/* A stopping master exits once it has replied that nothing is pending. */
+static bool flush_needs_master(const struct flush *f)
+{
+	if (f->status.pending)
+		return true;
+	return count_drafts(f) &&
+	       (!f->status.known || (f->o.evacuate && f->others_ms));
+}
+
 static void flush_unanswered(struct flush *f, int code)
 {
 	const uint64_t now_ms = loop_now_ms(f->env->loop);
@@ -135,8 +144,7 @@ static void flush_unanswered(struct flush *f, int code)
 	snprintf(f->status.why, sizeof(f->status.why),
 		 "no master is available to persist the files: %.300s",
 		 f->call.err.msg);
-	if (code != -EOPNOTSUPP && code != -EACCES &&
-	    (count_drafts(f) || f->status.pending) &&
+	if (code != -EOPNOTSUPP && code != -EACCES && flush_needs_master(f) &&
 	    !flush_gives_up(f, now_ms - f->answered_ms)) {
 		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
 		return;

@@ -106,6 +106,20 @@ def test_a_master_waits_for_a_worker_that_is_slow_to_stop(cluster):
     assert stored(cluster, "f") == DATA
 
 
+@pytest.mark.parametrize("removed", [False, True])
+def test_a_master_tells_a_worker_that_nothing_is_pending(cluster, removed):
+    """Otherwise the worker would wait for its whole worker.stop-timeout."""
+    master = cluster.master_node("--set", "cluster.timeout-scale=10")
+    worker = cluster.worker_node("w")
+    copy_in(cluster, "/in-no-mount")
+    if removed:
+        cluster.fs("rm", "--force", "/in-no-mount")
+    master.signal(signal.SIGTERM)
+    wait_for("the signal", lambda: "master stopping" in cluster.log_text())
+    worker.signal(signal.SIGTERM)
+    assert not any(s.process.wait(30) for s in cluster.started)
+
+
 def test_a_supervised_master_waits_despite_two_signals(cluster, bucket):
     """A signal to all processes is followed by a second one from the
     supervisor."""
