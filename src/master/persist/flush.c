@@ -160,26 +160,6 @@ static void expedite_entry(struct persister *p, struct flush_tally *t,
 		number_add(&p->flushes.claims, b->ino);
 }
 
-/* `others` tells whether another worker could persist the entry. */
-static void count_entry(struct persister *p, struct stopping_worker *w,
-			enum presence others, const struct backlog_view *b,
-			const struct inode_view *v)
-{
-	struct scheduled_op *s = map_get(&p->by_ino, b->ino);
-
-	w->tally.undecided += others == PRESENCE_UNKNOWN;
-	if (others != PRESENCE_ABSENT)
-		return;
-	w->tally.files += v->staged.draft != 0;
-	w->tally.bytes += v->staged.draft ? v->length : 0;
-	if (b->since > w->since ||
-	    (b->backlog == BACKLOG_HELD &&
-	     !(w->all && b->hold_reason == HELD_MUST_CACHE)))
-		return;
-	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
-	expedite_entry(p, &w->tally, b, s);
-}
-
 /* The context of one slice of the walk. */
 struct flush_slice {
 	struct persister *p;
@@ -188,6 +168,35 @@ struct flush_slice {
 	struct stopping_worker *last;
 	enum presence others;
 };
+
+/* `others` tells whether another worker could persist the entry. */
+static void count_entry(const struct flush_slice *slice,
+			struct stopping_worker *w, enum presence others,
+			const struct backlog_view *b,
+			const struct inode_view *v)
+{
+	struct persister *p = slice->p;
+	struct scheduled_op *s = map_get(&p->by_ino, b->ino);
+	const bool refused =
+		b->backlog == BACKLOG_HELD && b->hold_reason == HELD_REFUSED;
+
+	w->tally.undecided += others == PRESENCE_UNKNOWN;
+	if (others != PRESENCE_ABSENT)
+		return;
+	w->tally.files += v->staged.draft != 0;
+	w->tally.bytes += v->staged.draft ? v->length : 0;
+	/* Waiting will not persist it, but a peer can take its draft. */
+	if (!w->all && (refused || (s && holds_is_stranded(s)))) {
+		w->tally.pending += slice->others != PRESENCE_ABSENT;
+		return;
+	}
+	if (b->since > w->since ||
+	    (b->backlog == BACKLOG_HELD &&
+	     !(w->all && b->hold_reason == HELD_MUST_CACHE)))
+		return;
+	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
+	expedite_entry(p, &w->tally, b, s);
+}
 
 /* Returns the draft with the entry's data.  For a hard link, that is the draft
  * of the primary. */
@@ -214,13 +223,14 @@ static void visit_entry(void *owner, const struct backlog_view *b,
 
 	if (!staged.draft) {
 		if (slice->last)
-			count_entry(p, slice->last, slice->others, b, v);
+			count_entry(slice, slice->last, slice->others, b, v);
 		return;
 	}
 	for (i = 0; i < holders->n; i++) {
 		w = map_get(&p->flushes.by_worker, holders->at[i]);
 		if (w && w->counted)
-			count_entry(p, w, holder_presence(p, w, holders), b, v);
+			count_entry(slice, w, holder_presence(p, w, holders), b,
+				    v);
 	}
 }
 
@@ -243,7 +253,8 @@ static void visit_ops(const struct flush_slice *slice)
 		if (last ||
 		    (!s->order.blocked && order_blocks_others(&s->order)))
 			op_await(s, false);
-		if (last && s->since <= last->since)
+		if (last && s->since <= last->since &&
+		    (last->all || !holds_is_stranded(s)))
 			count_pending(p, &last->tally, &last->progress_ms,
 				      s->storage->mount, s);
 	}

@@ -236,7 +236,8 @@ static void on_flushed(struct cluster_call *call, int code, const void *reply)
 		flush_end(f, !r->files
 				     ? ""
 				     : "the files are must_cache, are outside "
-				       "any mount, or are still being written");
+				       "any mount, are still being written, or "
+				       "cannot be persisted");
 	} else if (flush_gives_up(f, flush_stalled_ms(f, r))) {
 		flush_end(f, "persisting makes no progress");
 	} else {

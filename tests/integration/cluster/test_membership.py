@@ -172,6 +172,33 @@ def test_stopping_workers_hand_files_to_a_peer(cluster, bucket, holders):
     assert cluster.fs("cat", "/m/f", text=False).stdout == DATA
 
 
+def test_a_held_file_goes_to_a_peer_and_stays_held(cluster, bucket):
+    def stored():
+        listed = bucket.s3.list_objects_v2(Bucket=bucket.name)
+        return [o["Key"] for o in listed.get("Contents", [])]
+
+    cluster.master_node("--set", "replication.durable=1")
+    first = cluster.worker_node("first", "--set", "worker.stop-timeout=0",
+                                "--set", "worker.restart-grace=0")
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    write(cluster, "/m/shard")
+    second = cluster.worker_node("second", "--set", "host.name=second")
+    job = cluster.fuse_node("f", "-o", "writable", "--set", "host.name=second")
+    pathlib.Path(job.at("m/latest")).write_text("shard")
+    assert cluster.fs_json("stat", "/m/latest")["holders"] == [2]
+    stop(first)
+    bucket.proxy.clear()
+    peer = cluster.worker_node("peer")
+    stop(second)
+    stop(peer)  # The last worker has nothing to wait for.
+    assert not stored()
+    for worker in peer, first:
+        worker.restart()
+    wait_for("both are stored", lambda: stored() == ["latest", "shard"], 60, .1)
+
+
 def test_a_running_reader_moves_files_to_a_new_worker(cluster, bucket):
     names = ["f%d" % i for i in range(40)]
     for name in names:
