@@ -43,3 +43,9 @@ uint64_t loss_known_ms(const struct persister *p, const struct staged *staged)
 	}
 	return known_ms;
 }
+
+bool persister_knows_loss(const struct persister *p,
+			  const struct staged *staged)
+{
+	return loss_known_ms(p, staged) != LOSS_UNKNOWN;
+}

@@ -10,9 +10,3 @@
 
 /* Returns the loop's time at which the loss became known, or LOSS_UNKNOWN. */
 uint64_t loss_known_ms(const struct persister *p, const struct staged *staged);
-
-static inline bool loss_is_known(const struct persister *p,
-				 const struct staged *staged)
-{
-	return loss_known_ms(p, staged) != LOSS_UNKNOWN;
-}

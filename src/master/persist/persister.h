@@ -196,6 +196,12 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 		     const struct flush_worker_request *req);
 void persister_unstored(struct persister *p, struct rpc_call *call,
 			uint64_t ino);
+/* Serves the call `recover` (recovery.h). */
+void persister_recover(struct persister *p, struct rpc_call *call,
+		       const struct recover_request *req);
+/* Whether no worker with the draft is live or expected back (loss.h). */
+bool persister_knows_loss(const struct persister *p,
+			  const struct staged *staged);
 /* Whether a stopping worker still waits for changes to be persisted. */
 bool persister_is_flushing(const struct persister *p);
 /* Whether any change is queued or being persisted. */

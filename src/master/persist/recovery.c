@@ -11,7 +11,6 @@
 #include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/holds.h"
-#include "master/persist/loss.h"
 #include "master/persist/recovery_plan.h"
 #include "runtime/metrics.h"
 
@@ -201,7 +200,7 @@ static bool has_returned(const struct persister *p, uint64_t id)
 
 	return namespace_get(persister_tree(p), id, &v) == 0 &&
 	       namespace_get(persister_tree(p), v.file_id, &v) == 0 &&
-	       !loss_is_known(p, &v.staged);
+	       !persister_knows_loss(p, &v.staged);
 }
 
 static void recovery_journal(struct recovery *r)
@@ -252,8 +251,8 @@ static void recovery_continue(struct recovery *r)
 
 /* ---- starting ---- */
 
-void recovery_serve(struct persister *p, struct rpc_call *call,
-		    const struct recover_request *req)
+void persister_recover(struct persister *p, struct rpc_call *call,
+		       const struct recover_request *req)
 {
 	struct recovery *r;
 

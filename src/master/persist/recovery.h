@@ -10,10 +10,6 @@
 
 #include "master/persist/persister.h"
 
-void recovery_serve(struct persister *p, struct rpc_call *call,
-		    const struct recover_request *req);
-
-/* For persister.c. */
 void recoveries_init(struct persister *p);
 void recoveries_update(struct persister *p);
 void recoveries_stop(struct persister *p);

@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "master/persist/loss.h"
 #include "master/serve/serve.h"
 
 static struct namespace *tree(const struct term *t)
@@ -145,7 +144,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	}
 	reply.live = !rv;
 	reply.file = infos.at[0];
-	reply.gone = loss_is_known(&t->persister, &reply.file.staged);
+	reply.gone = persister_knows_loss(&t->persister, &reply.file.staged);
 	reply.next.at = infos.at + 1;
 	reply.next.n = infos.n - 1;
 	reply.holders.at = holders;

@@ -10,7 +10,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
-#include "master/persist/recovery.h"
 #include "master/serve/serve.h"
 
 #define PATH_BYTES 8192
@@ -156,7 +155,7 @@ void serve_recover(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (req->confirm)
 		sessions_hold_answer(&t->sessions, call);
-	recovery_serve(&t->persister, call, req);
+	persister_recover(&t->persister, call, req);
 }
 
 /* ---- workers ---- */
