@@ -210,7 +210,7 @@ static void a_replaced_directory_returns(void **state ATTR_UNUSED)
 	take_away("old", REMOVE_ALL);
 	run(GONE_MS);
 	recover("/m");
-	assert_first_checkpoint(".s1~ latest s1 ");
+	assert_first_checkpoint("latest new s1 ");
 }
 
 static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
@@ -395,7 +395,8 @@ static void any_held_changes_are_undone(void **state)
 		print_message("# seed %u\n", i);
 		(i % 2 ? setup_flat : setup_directories)(state);
 		first_checkpoint();
-		write_and_lose("shard");
+		make_dir("d");
+		write_and_lose("d/shard");
 		for (unsigned n = 0; n < 12; n++)
 			random_change(&seed);
 		run(GONE_MS);
