@@ -88,6 +88,10 @@ struct ufs_write {
 	 * among all writers of the storage, and the same in each attempt.
 	 * Temporary names are derived from it; stat and list hide them. */
 	uint64_t tag;
+	/* Optional, for a put or a new directory that replaces a rename: the
+	 * path whose owner, group, permissions and ACL it gets.  If those
+	 * cannot be set, the copy grants less than the original. */
+	const char *original;
 	/* For a copy: store the tag even if there is no condition. */
 	bool tagged;
 	/* Applies to `path` for a put, and to `to` for a copy or a file
@@ -131,6 +135,15 @@ struct ufs_write {
 	struct task task;
 	void *driver, *state;
 };
+
+/* For a copy that has another group than its original: the group and others get
+ * only the permissions that both had. */
+static inline uint32_t ufs_mode_without_group(uint32_t mode)
+{
+	const uint32_t both = mode & mode >> 3 & 7;
+
+	return (mode & ~UINT32_C(077)) | both << 3 | both;
+}
 
 /* Whether an object store keeps the tag in the new object's metadata. */
 static inline bool ufs_write_is_tagged(const struct ufs_write *w)

@@ -131,6 +131,8 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 		[HDFS_STATUS] = "GETFILESTATUS",
 		[HDFS_LIST] = "LISTSTATUS",
 		[HDFS_CHECKSUM] = "GETFILECHECKSUM",
+		[HDFS_OWNER] = "GETFILESTATUS",
+		[HDFS_ACL] = "GETACLSTATUS",
 		[HDFS_OPEN] = "OPEN",
 		[HDFS_CREATE] = "CREATE",
 		[HDFS_APPEND] = "APPEND",
@@ -139,6 +141,9 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 		[HDFS_DELETE] = "DELETE",
 		[HDFS_SETTIMES] = "SETTIMES",
 		[HDFS_SETPERMISSION] = "SETPERMISSION",
+		[HDFS_SETOWNER] = "SETOWNER",
+		[HDFS_SETACL] = "SETACL",
+		[HDFS_REMOVEACL] = "REMOVEACL",
 	};
 	const struct hdfs_request *q = &c->request;
 
@@ -285,7 +290,9 @@ static bool call_parse(struct hdfs_call *c)
 		return c->route == HDFS_REDIRECTED;
 	if (c->request.step)
 		return !c->body.len || json_object_get(c->document, "boolean");
-	if (c->request.verb == HDFS_STATUS)
+	if (c->request.verb == HDFS_ACL)
+		return json_object_get(c->document, "AclStatus");
+	if (c->request.verb == HDFS_STATUS || c->request.verb == HDFS_OWNER)
 		return hdfs_status_parse(
 			json_object_get(c->document, "FileStatus"), &c->stat);
 	if (c->request.verb == HDFS_LIST)

@@ -14,6 +14,8 @@ enum hdfs_verb {
 	HDFS_STATUS,
 	HDFS_LIST,
 	HDFS_CHECKSUM,
+	HDFS_OWNER, /* like STATUS, for the fields that only `document` has */
+	HDFS_ACL,
 	HDFS_OPEN,
 	HDFS_CREATE,
 	HDFS_APPEND,
@@ -22,6 +24,9 @@ enum hdfs_verb {
 	HDFS_DELETE,
 	HDFS_SETTIMES,
 	HDFS_SETPERMISSION,
+	HDFS_SETOWNER,
+	HDFS_SETACL,
+	HDFS_REMOVEACL,
 };
 
 /* All pointers except `path` must stay valid until the call ends. */

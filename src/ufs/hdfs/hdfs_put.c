@@ -23,13 +23,21 @@
 
 enum { APPEND_BYTES = 32 << 20 };
 
-static void on_mtime_set(struct http_step *s, int code)
+static void on_attrs_set(struct http_step *s, int code)
 {
 	if (code)
 		hdfs_write_finish(hdfs_write_of(s), code);
 	else
 		hdfs_step_send(hdfs_write_of(s), HDFS_STATUS, s->path,
 			       hdfs_rename_on_source_stat);
+}
+
+static void on_mtime_set(struct http_step *s, int code)
+{
+	if (!code && s->write->w->original)
+		hdfs_copy_access(hdfs_write_of(s), on_attrs_set);
+	else
+		on_attrs_set(s, code);
 }
 
 /* Called when both the request and the last pull of data have finished. */

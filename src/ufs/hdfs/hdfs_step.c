@@ -52,8 +52,8 @@ static void step_start(struct http_step *http)
 	const bool once = s->verb == HDFS_RENAME &&
 			  x->http.w->condition.kind == UFS_IF_VERSION;
 	const struct hdfs_request q = { s->verb, path,
-					.step = s->verb == HDFS_CHECKSUM ? NULL
-									 : http,
+					.step = s->verb < HDFS_CREATE ? NULL
+								      : http,
 					.attempts = once };
 
 	s->stat.path = http->path;
@@ -87,6 +87,7 @@ static void write_close(struct http_write *http)
 	http_feed_close(&x->feed);
 	free(x->own_path);
 	free(x->checksum);
+	json_decref(x->original);
 }
 
 struct hdfs_write *hdfs_write_new(struct ufs *u, struct ufs_write *w,
@@ -148,9 +149,11 @@ void hdfs_step_add_permission(struct http_step *s)
 	const struct ufs_stat *st = &s->write->w->stat;
 	const uint32_t ours = S_ISDIR(st->mode) ? S_IRWXU : S_IRUSR | S_IWUSR;
 
-	if (hdfs_has_permissions(st))
+	if (s->write->w->original) /* private until hdfs_copy_access() */
+		text_addf(&s->query, "&permission=%" PRIo32, ours);
+	else if (st->uid != UINT32_MAX)
 		text_addf(&s->query, "&permission=%" PRIo32,
-			  (st->mode & 01777) | st->hidden_mode | ours);
+			  (st->mode & 01777) | ours);
 }
 
 void hdfs_step_set_time(struct hdfs_write *x, const char *path,

@@ -28,6 +28,12 @@ struct hdfs_write {
 	char *checksum;              /* of the temporary file */
 	struct ufs_part *part; /* with UFS_SIZE_OPEN: the part in flight */
 	bool replicates; /* overrides the erasure coding of the directory */
+
+	/* Used by hdfs_copy_access(). */
+	json_t *original; /* its FileStatus */
+	uint32_t permission;
+	bool inherited_acl;
+	http_step_fn access_copied;
 };
 
 struct hdfs_step {
@@ -45,11 +51,6 @@ static inline struct hdfs_write *hdfs_write_of(const struct http_step *s)
 static inline struct hdfs_step *hdfs_step_of(struct http_step *s)
 {
 	return container_of(s, struct hdfs_step, http);
-}
-
-static inline bool hdfs_has_permissions(const struct ufs_stat *st)
-{
-	return st->uid != UINT32_MAX || st->hidden_mode;
 }
 
 /* Starts a write operation.  http_write_end() frees it. */
@@ -82,3 +83,6 @@ void hdfs_step_set_time(struct hdfs_write *x, const char *path,
 			http_step_fn then);
 /* Whether the response was {"boolean": false}. */
 bool hdfs_step_returned_false(struct http_step *s);
+/* Gives the new directory or the temporary file the owner, group, permissions
+ * and ACL of w->original.  `then` gets the last step. */
+void hdfs_copy_access(struct hdfs_write *x, http_step_fn then);

@@ -6,10 +6,155 @@
 #include "ufs/hdfs/hdfs_write.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "ufs/hdfs/hdfs_step.h"
 #include "ufs/ufs_temporary.h"
+
+/* ---- the owner and permissions of a copy ---- */
+
+static struct http_step *access_step(struct hdfs_write *x, enum hdfs_verb verb)
+{
+	return hdfs_step_new(x, verb,
+			     x->is_put ? x->own_path : x->http.w->path);
+}
+
+static bool access_failed(struct http_step *s, int code)
+{
+	if (code)
+		hdfs_write_of(s)->access_copied(s, code);
+	return code != 0;
+}
+
+static void add_json_string(struct http_step *s, const char *prefix,
+			    const json_t *string)
+{
+	text_add(&s->query, prefix);
+	if (json_is_string(string))
+		text_encode(&s->query, json_string_value(string),
+			    json_string_length(string), false);
+}
+
+static json_t *status_of(struct http_step *s)
+{
+	return json_object_get(hdfs_step_of(s)->call.document, "FileStatus");
+}
+
+static bool has_acl(const json_t *status)
+{
+	return json_is_true(json_object_get(status, "aclBit"));
+}
+
+static void on_acl_set(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+
+	if (access_failed(s, code))
+		return;
+	s = access_step(x, HDFS_SETPERMISSION);
+	text_addf(&s->query, "&permission=%" PRIo32, x->permission);
+	http_step_start(s, x->access_copied);
+}
+
+/* HDFS omits the entries that the permissions show, which are set last. */
+static void on_acl_read(struct http_step *s, int code)
+{
+	const json_t *entries = json_object_get(
+		json_object_get(hdfs_step_of(s)->call.document, "AclStatus"),
+		"entries");
+	bool has_group = false;
+
+	if (access_failed(s, code))
+		return;
+	s = access_step(hdfs_write_of(s), HDFS_SETACL);
+	text_add(&s->query, "&aclspec=user::rwx,other::---");
+	for (size_t i = 0; i < json_array_size(entries); i++) {
+		const json_t *e = json_array_get(entries, i);
+
+		add_json_string(s, ",", e);
+		has_group |= json_is_string(e) &&
+			     strncmp(json_string_value(e), "group::", 7) == 0;
+	}
+	text_add(&s->query, has_group ? ",mask::---" : ",group::---");
+	http_step_start(s, on_acl_set);
+}
+
+static void on_acl_removed(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+
+	if (!code && has_acl(x->original))
+		hdfs_step_send(x, HDFS_ACL, x->http.w->original, on_acl_read);
+	else
+		on_acl_set(s, code);
+}
+
+static void on_group_set(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+
+	if (code && hdfs_step_of(s)->call.error == HDFS_DENIED) {
+		x->permission = ufs_mode_without_group(x->permission);
+		code = 0;
+	}
+	if (!code && x->inherited_acl)
+		http_step_start(access_step(x, HDFS_REMOVEACL), on_acl_removed);
+	else
+		on_acl_removed(s, code);
+}
+
+static struct http_step *group_step(struct hdfs_write *x)
+{
+	struct http_step *s = access_step(x, HDFS_SETOWNER);
+
+	add_json_string(s, "&group=", json_object_get(x->original, "group"));
+	return s;
+}
+
+static void on_copy_seen(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+
+	x->inherited_acl = has_acl(status_of(s));
+	if (access_failed(s, code))
+		return;
+	if (json_equal(json_object_get(status_of(s), "group"),
+		       json_object_get(x->original, "group")))
+		on_group_set(s, 0);
+	else
+		http_step_start(group_step(x), on_group_set);
+}
+
+/* Only a superuser can give a file away. */
+static void on_owner_set(struct http_step *s, int code)
+{
+	if (hdfs_step_of(s)->call.error == HDFS_DENIED ||
+	    !access_failed(s, code))
+		http_step_start(access_step(hdfs_write_of(s), HDFS_OWNER),
+				on_copy_seen);
+}
+
+static void on_original_seen(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+
+	if (access_failed(s, code))
+		return;
+	x->original = json_incref(status_of(s));
+	x->permission = hdfs_step_of(s)->call.stat.hidden_mode |
+			(x->is_put ? S_IRUSR | S_IWUSR : S_IRWXU);
+	s = group_step(x);
+	add_json_string(s, "&owner=", json_object_get(x->original, "owner"));
+	http_step_start(s, on_owner_set);
+}
+
+void hdfs_copy_access(struct hdfs_write *x, http_step_fn then)
+{
+	x->access_copied = then;
+	hdfs_step_send(x, HDFS_OWNER, x->http.w->original, on_original_seen);
+}
 
 /* ---- directories and attributes ---- */
 
@@ -60,7 +205,7 @@ static void apply_attrs(struct hdfs_write *x)
 {
 	struct http_step *s;
 
-	if (!hdfs_has_permissions(&x->http.w->stat)) {
+	if (x->http.w->stat.uid == UINT32_MAX) {
 		hdfs_step_set_time(x, x->http.w->path, on_time_set);
 		return;
 	}
@@ -101,9 +246,18 @@ static void hdfs_set_attrs(struct ufs *u, struct ufs_write *w,
 		hdfs_step_send(x, HDFS_STATUS, w->path, on_stat_before_attrs);
 }
 
+static void on_directory_copied(struct http_step *s, int code)
+{
+	if (continue_after_attr_step(s, code))
+		hdfs_step_set_time(hdfs_write_of(s), s->write->w->path,
+				   on_time_set);
+}
+
 static void on_directory_created(struct http_step *s, int code)
 {
-	if (code || !hdfs_has_permissions(&s->write->w->stat))
+	if (!code && s->write->w->original)
+		hdfs_copy_access(hdfs_write_of(s), on_directory_copied);
+	else if (code || s->write->w->stat.uid == UINT32_MAX)
 		http_write_end(s->write, code);
 	else
 		apply_attrs(hdfs_write_of(s));

@@ -6,15 +6,20 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "runtime/io.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
+
+#define ACCESS_ACL  "system.posix_acl_access"
+#define DEFAULT_ACL "system.posix_acl_default"
 
 enum { HOLE = 4096, WRITE_BEHIND = 1 << 20, COMPARE_BYTES = 256 << 10 };
 
@@ -27,12 +32,17 @@ static int failed(struct ufs_write *w, const char *call)
 		       call);
 }
 
-static bool is_immutable(const struct local_place *at)
+static bool is_immutable(int dir, const char *name)
 {
 	struct statx st;
 
-	return statx(at->dir, at->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
+	return statx(dir, name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
 	       (st.stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND));
+}
+
+static bool is_fixed(const struct local_place *at)
+{
+	return is_immutable(at->dir, at->name) || is_immutable(at->dir, ".");
 }
 
 /* Like failed(), for a call that removes or replaces the names `a` and `b`. */
@@ -41,10 +51,10 @@ static int failed_at(struct ufs_write *w, const char *call,
 {
 	const int rv = failed(w, call);
 
-	if (rv == -EPERM && (is_immutable(a) || is_immutable(b)))
+	if (rv == -EPERM && (is_fixed(a) || is_fixed(b)))
 		return err_set(&w->err, ERR_REFUSED,
-			       "%s: the file is immutable or append-only: "
-			       "change that with chattr",
+			       "%s: the file or its directory is immutable or "
+			       "append-only: change that with chattr",
 			       call);
 	return rv;
 }
@@ -196,6 +206,66 @@ static int apply_attrs(struct ufs_write *w, int fd, const char *link)
 	return rv < 0 && !is_unsupported_or_denied()
 		       ? failed(w, "set the modification time")
 		       : 0;
+}
+
+/* Replaces the inherited ACLs of `to` by the extended attributes of `from`.
+ * Sets `lost_acl` if an ACL could not be copied. */
+static int copy_xattrs(struct ufs_write *w, int from, int to, bool *lost_acl)
+{
+	char *names = mem_alloc(XATTR_LIST_MAX + XATTR_SIZE_MAX);
+	char *value = names + XATTR_LIST_MAX;
+	const ssize_t len = flistxattr(from, names, XATTR_LIST_MAX);
+	int rv = len < 0 && errno != EOPNOTSUPP ? failed(w, "listxattr") : 0;
+
+	(void)fremovexattr(to, ACCESS_ACL);
+	(void)fremovexattr(to, DEFAULT_ACL);
+	for (ssize_t at = 0; !rv && at < len;
+	     at += (ssize_t)strlen(names + at) + 1) {
+		const char *name = names + at;
+		const bool is_acl =
+			strncmp(name, "system.", 7) == 0 && strstr(name, "acl");
+		ssize_t n;
+
+		/* The others belong to their file system or security module. */
+		if (!is_acl && strncmp(name, "user.", 5) != 0)
+			continue;
+		n = fgetxattr(from, name, value, XATTR_SIZE_MAX);
+		if (n >= 0 && fsetxattr(to, name, value, (size_t)n, 0) == 0)
+			continue;
+		/* ENOSPC is also how ext4 rejects a large value. */
+		if (!is_unsupported_or_denied() && errno != ENOSPC &&
+		    errno != E2BIG && errno != ERANGE)
+			rv = failed(w, "copy an extended attribute");
+		*lost_acl |= is_acl && strcmp(name, DEFAULT_ACL) != 0;
+	}
+	free(names);
+	return rv;
+}
+
+/* Like apply_attrs(), for a copy of w->original. */
+static int copy_attrs(const struct local *l, struct ufs_write *w, int fd)
+{
+	struct ufs_write kept = { .stat = w->stat };
+	struct local_place at;
+	bool lost_acl = false;
+	int from, rv = place_open(l, w, w->original, false, &at);
+
+	if (rv)
+		return rv;
+	/* A member of the group can set it even if the owner must change. */
+	if (fchown(fd, (uid_t)-1, w->stat.gid) < 0)
+		kept.stat.mode = ufs_mode_without_group(kept.stat.mode);
+	from = open_name(at.dir, at.name, O_RDONLY | O_NONBLOCK | O_NOCTTY);
+	rv = from < 0 ? failed(w, "open the original")
+		      : copy_xattrs(w, from, fd, &lost_acl);
+	if (from >= 0)
+		close(from);
+	place_close(&at);
+	if (lost_acl)
+		kept.stat.mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
+	if (!rv && (rv = apply_attrs(&kept, fd, NULL)))
+		w->err = kept.err;
+	return rv;
 }
 
 static int stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st)
@@ -376,14 +446,16 @@ int local_file_write(const struct local_file *f, const struct ufs_pull *bytes)
 	return 0;
 }
 
-int local_file_sync(struct ufs_write *w, const struct local_file *f)
+int local_file_sync(const struct local *l, struct ufs_write *w,
+		    const struct local_file *f)
 {
 	int rv;
 
 	if (lseek(f->fd, 0, SEEK_END) != (off_t)w->stat.size &&
 	    ftruncate(f->fd, (off_t)w->stat.size) < 0)
 		return failed(w, "set the file size");
-	rv = apply_attrs(w, f->fd, NULL);
+	rv = w->original ? copy_attrs(l, w, f->fd)
+			 : apply_attrs(w, f->fd, NULL);
 	if (rv)
 		return rv;
 	return fsync(f->fd) < 0 ? failed(w, "fsync") : 0;
@@ -477,7 +549,8 @@ int local_discard(const struct local *l, struct ufs_write *w)
 
 /* Names. */
 
-static int change_attrs(struct ufs_write *w, const struct local_place *at)
+static int change_attrs(const struct local *l, struct ufs_write *w,
+			const struct local_place *at)
 {
 	struct ufs_stat before, after;
 	const bool link = S_ISLNK(w->stat.mode);
@@ -494,7 +567,9 @@ static int change_attrs(struct ufs_write *w, const struct local_place *at)
 			     "the path now names a different type of file");
 	if (!rv)
 		rv = check_may_publish(w);
-	if (!rv)
+	if (!rv && w->original)
+		rv = copy_attrs(l, w, fd);
+	else if (!rv)
 		rv = apply_attrs(w, link ? at->dir : fd,
 				 link ? at->name : NULL);
 	if (!rv)
@@ -522,7 +597,7 @@ static int make_directory(const struct local *l, struct ufs_write *w)
 	    errno != EEXIST)
 		rv = failed(w, "mkdir");
 	if (!rv)
-		rv = change_attrs(w, &at);
+		rv = change_attrs(l, w, &at);
 	if (!rv)
 		rv = sync_directory(w, at.dir);
 	place_close(&at);
@@ -568,7 +643,7 @@ int local_set_attrs(const struct local *l, struct ufs_write *w)
 	int rv = place_open(l, w, w->path, false, &at);
 
 	if (!rv)
-		rv = change_attrs(w, &at);
+		rv = change_attrs(l, w, &at);
 	place_close(&at);
 	return rv;
 }

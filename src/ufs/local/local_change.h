@@ -29,7 +29,8 @@ int local_file_create(const struct local *l, struct ufs_write *w,
  * become holes.  Sets no error message. */
 int local_file_write(const struct local_file *f, const struct ufs_pull *bytes);
 /* Sets the file's length and attributes, and syncs it. */
-int local_file_sync(struct ufs_write *w, const struct local_file *f);
+int local_file_sync(const struct local *l, struct ufs_write *w,
+		    const struct local_file *f);
 int local_file_publish(struct ufs_write *w, struct local_file *f);
 /* Closes the file, and removes it unless it was published. */
 void local_file_close(struct local_file *f);

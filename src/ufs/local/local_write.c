@@ -115,7 +115,7 @@ static ssize_t sync_work(struct task *t)
 {
 	struct local_write *x = write_of(t);
 
-	return local_file_sync(x->w, &x->file);
+	return local_file_sync(x->local, x->w, &x->file);
 }
 
 static void on_parts_ended(struct ufs_parts *parts, int code)

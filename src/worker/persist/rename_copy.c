@@ -101,6 +101,7 @@ static void on_source_stat(struct storage_call *op, int code)
 	}
 	op->write = (struct ufs_write){
 		.path = c->parent->write.to,
+		.original = c->parent->write.path,
 		.tag = c->parent->write.tag,
 		.condition = c->parent->write.condition,
 		.stat = *st,

@@ -281,6 +281,42 @@ static void on_listed(struct storage_call *op, int code)
 	request_end(op, mount_path_is_missing(code) ? 0 : code);
 }
 
+static void list_dir(struct tree_request *r)
+{
+	struct found_entry *dir = r->entry;
+
+	r->op.query = (struct ufs_req){ .path = dir->from,
+					.token = dir->token,
+					.limit = PAGE };
+	dir->token = NULL;
+	storage_call_query(&r->op, r->op.exec->ufs->ops->list, on_listed);
+}
+
+static void on_dir_copied(struct storage_call *op, int code)
+{
+	struct tree_request *r = container_of(op, struct tree_request, op);
+
+	if (!code) {
+		list_dir(r);
+		return;
+	}
+	if (ufs_error_is_final(code)) {
+		tree_refuse(r->tree, r->entry, code, op->err);
+		code = 0;
+	}
+	entry_free(r->entry);
+	request_end(op, code);
+}
+
+/* A directory must have its permissions before files arrive in it. */
+static void copy_dir(struct tree_request *r)
+{
+	r->op.write = (struct ufs_write){ .path = r->entry->to,
+					  .original = r->entry->from,
+					  .stat = r->entry->stat };
+	storage_call_write(&r->op, write_ops(r->tree)->make, on_dir_copied);
+}
+
 static void list_some(struct tree_operation *t)
 {
 	struct found_entry *dir;
@@ -289,11 +325,10 @@ static void list_some(struct tree_operation *t)
 	while (t->requests < LISTS && wave_with(t, PAGE) == WAVES &&
 	       (dir = entry_pop(&t->unlisted))) {
 		r = request_new(t, dir);
-		r->op.query = (struct ufs_req){ .path = dir->from,
-						.token = dir->token,
-						.limit = PAGE };
-		dir->token = NULL;
-		storage_call_query(&r->op, t->exec->ufs->ops->list, on_listed);
+		if (t->exec->streams && !dir->token)
+			copy_dir(r);
+		else
+			list_dir(r);
 	}
 }
 
@@ -516,8 +551,7 @@ static void make_some(struct tree_operation *t)
 
 	while (t->moves && t->requests < COPIES && t->begun < t->n_page) {
 		dir = t->page[t->begun++];
-		/* Streaming has created it, but without its attributes. */
-		if (dir->has_entries && !t->exec->streams)
+		if (dir->has_entries || t->exec->streams)
 			continue;
 		r = request_new(t, dir);
 		r->op.write = (struct ufs_write){ .path = dir->to,

@@ -575,6 +575,16 @@ def test_encryption_zones_and_erasure_coding(cluster, workdir):
         server.start()
         server.call("PUT", deep, "MKDIRS", permission="750")
         server.put(deep + "/sub/f", OLD, permission="600")
+        server.call("PUT", deep + "/sub/f", "SETOWNER", owner="al", group="ml")
+        for path, acl in ((deep + "/sub/f", "user:bo:r--"),
+                          (deep + "/sub", "default:user:cy:r-x"),
+                          ("zone", "default:user:eve:rwx")):
+            server.call("PUT", path, "MODIFYACLENTRIES", aclspec=acl)
+
+        def access_below(top):
+            return [server.call("GET", top + name, "GETACLSTATUS")
+                    for name in ("", "/sub", "/sub/f")]
+        before = access_below(deep)
         cluster.start("-o", "writable,write_type=through",
                       "--set", "worker.capacity=16M", "--set", "block.size=4M")
         cluster.fs("mount", "--writable", "/m", *mount.words())
@@ -587,6 +597,17 @@ def test_encryption_zones_and_erasure_coding(cluster, workdir):
         for path, want in (("ec/large", body), ("out", body),
                            ("zone/d/sub/f", OLD)):
             driver.assert_is(path, want, driver.stat(path).version)
-        assert server.status("zone/d")["permission"] == "750"
-        assert server.status("zone/d/sub/f")["permission"] == "600"
+        assert access_below("zone/d") == before
         assert deep not in driver.list("") and not driver.list("zone/ec")
+
+        # An ordinary user cannot keep a group of which it is no member.
+        for path in "open", "zone/open":
+            server.call("PUT", path, "MKDIRS")
+            server.call("PUT", path, "SETPERMISSION", permission="777")
+        server.put("open/f", OLD, permission="664")
+        server.call("PUT", "open/f", "SETOWNER", group="ml")
+        cluster.fs("mount", "--writable", "/al",
+                   *mount.but({"hdfs.user": "al"}).words())
+        cluster.fs("mv", "/al/open/f", "/al/zone/open/f")
+        cluster.fs("persist", "--strict", "--timeout", "60s", "/al")
+        assert server.status("zone/open/f")["permission"] == "644"
