@@ -31,7 +31,8 @@ struct fake_ufs_faults {
 	/* No path can begin with this, -EILSEQ; may be NULL. */
 	const char *impossible;
 	/* Paths that contain these texts get ERR_REFUSED: as the source of a
-	 * copy or rename, and when they are put or removed.  May be NULL. */
+	 * copy or rename, and when they are written or removed.  May be NULL.
+	 */
 	const char *archived, *locked;
 };
 

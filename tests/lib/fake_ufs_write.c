@@ -383,6 +383,9 @@ static bool is_refused(const struct write *x)
 	for (size_t i = 0; faults->locked && i < w->n_paths; i++)
 		if (strstr(w->paths[i], faults->locked))
 			return true;
+	if ((x->run == run_copy || x->run == run_rename) && faults->locked &&
+	    strstr(w->to, faults->locked))
+		return true;
 	if (x->run == run_put)
 		return faults->locked && strstr(w->path, faults->locked);
 	return (x->run == run_copy || x->run == run_rename) &&

@@ -141,11 +141,13 @@ schema_bytes persist_ops_conflict_path(const struct namespace *ns,
 				       const struct persist_op_view *op,
 				       char buf[CONFLICT_PATH])
 {
+	const struct persist_op *s = persist_op_find(ns, op->number);
 	struct persist_op_condition unused;
 	uint64_t tag_op;
 
 	if (op->kind != PERSIST_OP_MOVE ||
-	    !persist_ops_condition(ns, op, &unused, &tag_op))
+	    (!persist_ops_condition(ns, op, &unused, &tag_op) &&
+	     !(s && persist_op_moves_spill(s))))
 		return (schema_bytes){ buf, 0 };
 	return conflict_path(ns, op->number, op->to, buf);
 }
@@ -330,21 +332,40 @@ void conflict_lose_spill(struct namespace *ns, const struct persist_op *s,
 	forget_name(ns, primary);
 }
 
-bool conflict_rename(struct namespace *ns, const struct persist_op *s,
-		     uint32_t slot)
+static const struct condition aside = { .outcome = CONFLICT_SET_ASIDE };
+
+bool conflict_may_redirect(const struct namespace *ns,
+			   const struct persist_op *s, uint32_t slot)
 {
-	const struct condition aside = { .outcome = CONFLICT_SET_ASIDE };
+	const schema_bytes name = inode_name(ns, slot);
+	struct resolution e;
+
+	return entry_at(ns, s->mount, persist_op_to(s)) == slot &&
+	       !memmem(name.ptr, name.len, CONFLICT_INFIX,
+		       strlen(CONFLICT_INFIX)) &&
+	       choose_resolution(ns, s, slot, &aside, &e);
+}
+
+bool conflict_rename(struct namespace *ns, struct persist_op *s, uint32_t slot)
+{
+	struct conflict_name taken;
 	struct resolution e;
 
 	if (!tree_has_space(ns, CONFLICT_SPACE, 2) ||
 	    !choose_resolution(ns, s, slot, &aside, &e))
 		return false;
 	log_add(ns, s, e.outcome, true);
-	release_put(ns, slot);
+	name_set(&taken, inode_name(ns, slot));
+	if (s->kind == PERSIST_OP_PUT)
+		release_put(ns, slot);
 	conditions_drop(ns, slot);
 	tree_move(ns, slot, e.dir, e.name.text);
 	entry_changed(ns, slot)->flags |=
 		write_type_waits(s->type) ? OWN_CONFLICT : 0;
+	if (s->kind == PERSIST_OP_MOVE) {
+		persist_op_redirect(ns, s, e.path);
+		dir_invalidate(ns, e.dir, taken.text);
+	}
 	dir_written(ns, e.dir);
 	return true;
 }

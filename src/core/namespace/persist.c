@@ -251,7 +251,8 @@ static void end_or_refuse(struct namespace *ns, struct persist_op *s,
 	const bool refused = end->result == PERSIST_OP_REFUSED;
 	const uint32_t slot = refused ? entry_of_put(ns, s) : 0;
 
-	if (refused && !tree_has_space(ns, REFUSAL_SPACE, 0))
+	if (refused && (!tree_has_space(ns, REFUSAL_SPACE, 0) ||
+			refusals_keep_spill(ns, s, end)))
 		return;
 	end_one(ns, s, refused ? &abandoned : end);
 	/* A conflict may have freed the operation. */

@@ -20,6 +20,7 @@
 #include "core/namespace/condition.h"
 #include "core/namespace/format.h"
 #include "core/namespace/index.h"
+#include "core/namespace/link_table.h"
 
 #define LEAVING offsetof(struct persist_op, moves)
 
@@ -41,6 +42,13 @@ static struct refusal_log *log_of(const struct namespace *ns)
 				     : 0;
 
 	return ref ? at_ref(ns, ref) : NULL;
+}
+
+static void log_create(struct namespace *ns)
+{
+	if (!log_of(ns))
+		writing_of(ns)->upgraded.refusals =
+			arena_alloc(&ns->arena, sizeof(struct refusal_log));
 }
 
 static size_t refusal_size(const struct refusal *r)
@@ -287,19 +295,41 @@ void refusals_settle(struct namespace *ns, uint32_t ref)
 
 /* ---- the end of an operation ---- */
 
-/* A spilled file exists only under a hidden name, where it would be lost. */
+/* Returns the file whose only copy `s` moves from a hidden name, or 0. */
+static uint32_t spilled_file(const struct namespace *ns,
+			     const struct persist_op *s)
+{
+	uint32_t slot;
+
+	if (!persist_op_moves_spill(s) || inode_lookup_ino(ns, s->ino, &slot))
+		return 0;
+	return inode_id(ns, slot) == s->id ? slot : 0;
+}
+
 bool refusals_may_end(const struct namespace *ns, uint64_t op)
 {
 	const struct persist_op *s = persist_op_find(ns, op);
-	uint32_t slot;
+	const uint32_t slot = s ? spilled_file(ns, s) : 0;
 
 	return s && namespace_has_format(ns, FORMAT_0_4) &&
-	       !(persist_op_moves_spill(s) &&
-		 inode_lookup_ino(ns, s->ino, &slot) == 0 &&
-		 inode_id(ns, slot) == s->id);
+	       (!slot || conflict_may_redirect(ns, s, slot));
 }
 
-static void put_refused(struct namespace *ns, const struct persist_op *s,
+bool refusals_keep_spill(struct namespace *ns, struct persist_op *s,
+			 const struct persist_op_end *end)
+{
+	const uint32_t slot = spilled_file(ns, s);
+
+	if (slot && conflict_may_redirect(ns, s, slot) &&
+	    tree_has_space(ns, REFUSAL_SPACE + CONFLICT_SPACE, 2)) {
+		log_create(ns);
+		log_add(ns, s, end);
+		(void)conflict_rename(ns, s, slot);
+	}
+	return slot != 0;
+}
+
+static void put_refused(struct namespace *ns, struct persist_op *s,
 			uint32_t slot, const struct persist_op_end *end)
 {
 	struct persist_op *next = persist_op_find(ns, s->number + 1);
@@ -338,6 +368,24 @@ static uint32_t relist_moved(struct namespace *ns, const struct persist_op *s)
 	return slot;
 }
 
+static void forget_name(struct namespace *ns, uint32_t slot)
+{
+	dir_invalidate(ns, inode_at(ns, slot)->parent, inode_name(ns, slot));
+	dir_written(ns, inode_at(ns, slot)->parent);
+	tree_remove(ns, slot);
+}
+
+/* Whether the file has hard links, and all are yet to be copied from it. */
+static bool is_only_source(const struct namespace *ns, uint32_t slot)
+{
+	if (!is_linked(ns, slot) || link_primary(ns, slot) != slot)
+		return false;
+	while ((slot = link_next(ns, slot)))
+		if (!is_unpersisted(ns, slot))
+			return false;
+	return true;
+}
+
 /* Forgets the new names of the objects that were not moved. */
 static void move_refused(struct namespace *ns, const struct persist_op *s)
 {
@@ -346,8 +394,10 @@ static void move_refused(struct namespace *ns, const struct persist_op *s)
 	log_of(ns)->doubted = writing_of(ns)->made;
 	if (slot && !is_dir(ns, slot) && !is_unpersisted(ns, slot) &&
 	    inode_id(ns, slot) == s->id) {
-		dir_written(ns, inode_at(ns, slot)->parent);
-		tree_remove(ns, slot);
+		if (is_only_source(ns, slot))
+			while (is_linked(ns, slot))
+				forget_name(ns, link_next(ns, slot));
+		forget_name(ns, slot);
 	}
 }
 
@@ -364,9 +414,8 @@ void refusals_op_ended(struct namespace *ns, struct persist_op *s,
 	const uint32_t ref = writing_of(ns)->unsettled.last;
 
 	assert(at_ref(ns, ref) == s);
-	if (refused && !log_of(ns))
-		writing_of(ns)->upgraded.refusals =
-			arena_alloc(&ns->arena, sizeof(struct refusal_log));
+	if (refused)
+		log_create(ns);
 	if (!log_of(ns))
 		return;
 	if (done || refused)

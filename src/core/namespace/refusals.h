@@ -45,7 +45,8 @@ const struct refusal *refusals_find(const struct namespace *ns, uint64_t ino);
 /* Returns its cause, or "". */
 const char *refusals_cause(const struct namespace *ns, uint64_t ino);
 
-/* Whether the pending operation may end with PERSIST_OP_REFUSED. */
+/* Whether the pending operation may get the result PERSIST_OP_REFUSED.  The
+ * move of a spilled file then continues to its conflict name, but only once. */
 bool refusals_may_end(const struct namespace *ns, uint64_t op);
 /* Whether the operation must not start yet, because it may become guarded when
  * a refused one is settled. */

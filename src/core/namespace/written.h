@@ -483,12 +483,17 @@ void refusals_op_ended(struct namespace *ns, struct persist_op *s,
 void refusals_settle(struct namespace *ns, uint32_t ref);
 /* Called before an entry loses its name. */
 void refusals_unshadow(struct namespace *ns, uint32_t slot);
+/* Returns true if the refused operation must stay pending.  May free `s`. */
+bool refusals_keep_spill(struct namespace *ns, struct persist_op *s,
+			 const struct persist_op_end *end);
 size_t refusals_size(const struct namespace *ns);
 
 /* conflicts.c: gives the file of an ended put its conflict name, or returns
- * false if that is not available. */
-bool conflict_rename(struct namespace *ns, const struct persist_op *s,
-		     uint32_t slot);
+ * false if that is not available.  A pending move is redirected, which frees
+ * `s`; conflict_may_redirect() must allow that. */
+bool conflict_may_redirect(const struct namespace *ns,
+			   const struct persist_op *s, uint32_t slot);
+bool conflict_rename(struct namespace *ns, struct persist_op *s, uint32_t slot);
 
 /* unchecked.c: names that were created while the storage was unreachable. */
 

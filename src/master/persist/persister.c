@@ -104,6 +104,13 @@ static bool claims_were_ignored(const struct persist_round *r)
 	return r->n_claimed > 0;
 }
 
+/* The refused move of a spilled file continues, to another name. */
+static bool is_redirected(const struct scheduled_op *s)
+{
+	return s->end.result == PERSIST_OP_REFUSED &&
+	       !refusals_may_end(persister_tree(s->p), s->number);
+}
+
 static void on_round(struct journal_req *req,
 		     const struct namespace_result *res)
 {
@@ -124,7 +131,8 @@ static void on_round(struct journal_req *req,
 			continue;
 		}
 		if (!p->stopped && !res->code &&
-		    s->end.result == PERSIST_OP_CONFLICT) {
+		    (s->end.result == PERSIST_OP_CONFLICT ||
+		     is_redirected(s))) {
 			op_resume(s);
 			continue;
 		}

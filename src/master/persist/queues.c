@@ -389,6 +389,7 @@ void op_resume(struct scheduled_op *s)
 
 	free((void *)(uintptr_t)s->end.version.ptr);
 	free((void *)(uintptr_t)s->end.was.ptr);
+	free((void *)(uintptr_t)s->end.why.ptr);
 	s->end = (struct persist_op_end){ 0 };
 	s->has_end = false;
 	waits_wake(s);

@@ -301,6 +301,7 @@ static void reply_with_progress(struct persist_wait *w)
 	const struct scheduled_op *s;
 	struct backlog_view b;
 	struct inode_view v;
+	uint64_t stranded = 0;
 	size_t i;
 
 	follow_links(w);
@@ -308,6 +309,7 @@ static void reply_with_progress(struct persist_wait *w)
 		if (!is_pending(w, w->entries.at[i], &b, &v))
 			continue;
 		reply.entries++;
+		stranded += holds_is_stranded(map_get(&p->by_ino, b.ino));
 		reply.bytes += v.staged.draft ? v.length : 0;
 		if (claims_is_lost(p, &v.staged))
 			report_error(&reply, ENODATA,
@@ -321,9 +323,12 @@ static void reply_with_progress(struct persist_wait *w)
 	for (i = 0; i < w->ops.n; i++) {
 		s = map_get(&p->ops, w->ops.at[i]);
 		reply.entries += s != NULL;
+		stranded += holds_is_stranded(s);
 		reply.moved += s ? s->moved : 0;
 	}
-	reply.done = !reply.entries;
+	/* Waiting behind a refused file is useless.  The call then fails. */
+	reply.done = !reply.entries || (reply.entries == stranded &&
+					persister_wait_refusal(w, NULL));
 	if (!reply.done &&
 	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0) {
 		each_op(p, &v, report_op, &reply);

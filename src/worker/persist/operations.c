@@ -158,6 +158,11 @@ static void on_removed(struct storage_call *op, int code)
 {
 	const bool absent = mount_path_is_missing(code) || code == -EISDIR;
 
+	/* The file has arrived, and a retention period keeps its hidden copy.
+	 */
+	if (code == ERR_REFUSED && op->exec->version.len &&
+	    ufs_is_spill(op->exec->path))
+		code = 0;
 	operation_end(op, absent && op->write.n_paths == 1 ? 0 : code);
 }
 

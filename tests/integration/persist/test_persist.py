@@ -6,6 +6,7 @@ import os
 import pathlib
 import random
 import signal
+import struct
 import subprocess
 
 import pytest
@@ -259,6 +260,67 @@ def test_close_fails_if_the_storage_refuses_the_file(cluster, bucket):
     assert body_of(bucket, "good") == b"kept"
 
 
+def test_a_spill_succeeds_where_nothing_can_be_deleted(cluster, bucket):
+    cluster.start("-o", "writable,write_type=through",
+                  "--set", "worker.capacity=8M", "--set", "block.size=1M")
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    body = random.Random(1).randbytes(12 * MIB)
+    bucket.proxy.inject({"fault": "status", "kind": "delete", "status": 409,
+                         "code": "ObjectLockedByBucketPolicy"})
+    pathlib.Path(cluster.at("m/f")).write_bytes(body)
+    cluster.fs("persist", "--strict", "--timeout", "30s", "/m")
+    assert body_of(bucket, "f") == body
+    assert any(key.endswith(".spill") for key in objects(bucket))
+
+
+@pytest.mark.root
+def test_immutable_files_end_their_changes(cluster):
+    top = pathlib.Path(cluster.storage)
+    names = "dir/f", "removed", "spilled"
+    (top / "dir").mkdir(parents=True)
+    for name in names:
+        (top / name).write_bytes(b"old")
+    master = cluster.master_node("--set", "block.size=1M",
+                                 "--set", "master.http=127.0.0.1:0")
+    cluster.worker_node("w", "--set", "worker.capacity=8M")
+    cluster.fs("mount", "--writable", "/", "file://%s" % top)
+    node = cluster.fuse_node("f", "-o", "writable,write_type=through")
+    body = random.Random(1).randbytes(12 * MIB)
+    fixed = list(top.iterdir())
+    subprocess.run(["chattr", "+i", *fixed], check=True)
+    try:
+        cluster.fs("mv", "/dir/f", "/moved")
+        cluster.fs("rm", "/removed")
+        with pytest.raises(OSError):
+            pathlib.Path(node.at("spilled")).write_bytes(body)
+        p = cluster.fs("persist", "--strict", "--timeout", "30s", "/",
+                       check=False)
+        assert p.returncode and "timed out" not in p.stderr
+        assert "chattr" in p.stderr
+        assert master.metrics("master")["acached_persist_refusals_total"] == 3
+        aside, = top.glob("spilled.conflict-*")
+        assert aside.read_bytes() == body
+        assert pathlib.Path(node.at(aside.name)).read_bytes() == body
+        wait_for("the old files", lambda: all(cluster.fs(
+            "cat", "/" + n, check=False).stdout == "old" for n in names), 30)
+    finally:
+        subprocess.run(["chattr", "-i", *fixed], check=True)
+
+
+def acl_for(uid):
+    """Gives access only to the owner and to `uid`, in the kernel's format."""
+    entries = (1, 7, -1), (2, 7, uid), (4, 0, -1), (16, 7, -1), (32, 0, -1)
+    return b"\2\0\0\0" + b"".join(struct.pack("<HHi", *e) for e in entries)
+
+
+def access_of(path):
+    st = path.stat()
+    return st.st_mode, st.st_uid, st.st_gid, {
+        name: os.getxattr(path, name) for name in os.listxattr(path)
+        if "acl" in name}
+
+
 @pytest.mark.root
 def test_a_rename_crosses_file_systems(cluster):
     top = pathlib.Path(cluster.storage)
@@ -270,10 +332,15 @@ def test_a_rename_crosses_file_systems(cluster):
     (top / "d/link").symlink_to("sub/g")
     private = "f", "d", "d/sub", "d/sub/g"
     for name in private:
-        (top / name).chmod(0o700)
+        (top / name).chmod(0o750)
+        os.chown(top / name, 7, 8)
+    for name in "f", "d/sub":
+        os.setxattr(top / name, "system.posix_acl_access", acl_for(9))
+    before = [access_of(top / n) for n in private]
     other = top / "other"
     subprocess.run(["mount", "-t", "tmpfs", "none", other], check=True)
     try:
+        os.setxattr(other, "system.posix_acl_default", acl_for(10))
         w = Writing(cluster)
         w.fs("mount", "--writable", "/m", "file://%s" % top)
         for name in "f", "d":
@@ -282,6 +349,6 @@ def test_a_rename_crosses_file_systems(cluster):
         assert os.listdir(top) == ["other"]
         assert sorted(os.listdir(other / "d/sub")) == ["empty", "g"]
         assert all((other / n).read_bytes() == body for n in ("f", "d/link"))
-        assert {(other / n).stat().st_mode & 0o777 for n in private} == {0o700}
+        assert [access_of(other / n) for n in private] == before
     finally:
         subprocess.run(["umount", "-l", other], check=True)

@@ -202,6 +202,62 @@ static void a_refused_exchange_keeps_both_files(void **state ATTR_UNUSED)
 	assert_stored("run/cold", 2, SIZE);
 }
 
+static void a_half_done_exchange_keeps_both_files(void **state ATTR_UNUSED)
+{
+	store_run();
+	exchange("run/a", "run/cold");
+	assert_settles();
+	assert_stored("run/cold", 2, SIZE);
+	assert_int_equal(count_files("/m"), 2);
+}
+
+static void a_refused_link_keeps_the_last_object(void **state ATTR_UNUSED)
+{
+	store_run();
+	hard_link("run/a", "locked");
+	run(LATER_MS);
+	assert_int_equal(persistence("locked"), NOT_PERSISTED);
+	take_away("run/a", REMOVE_FILE);
+	assert_settles();
+	assert_stored("run/a", 1, SIZE);
+}
+
+static void a_link_to_a_refused_name_is_undone(void **state ATTR_UNUSED)
+{
+	store_run();
+	move("run/a", "locked");
+	hard_link("locked", "b");
+	assert_settles();
+	assert_stored("run/a", 1, SIZE);
+}
+
+static void later_changes_stay_behind_a_refused_upload(void **state ATTR_UNUSED)
+{
+	store_run();
+	create("run/2", S_IFDIR | 0755, false);
+	write_file("run/2/locked", 3, 1000, BOTH);
+	write_file("run/2/_SUCCESS", 4, SIZE, BOTH);
+	write_file("run/latest", 5, SIZE, BOTH);
+	take_away("run/a", REMOVE_FILE);
+	for (int term = 0; term < 2; term++) {
+		run(LATER_MS);
+		assert_string_equal(bucket_paths(), "run/a run/cold ");
+		assert_int_equal(try_persist("run", true), ERR_REFUSED);
+		assert_false(persist_once("run/latest", true, 0).done);
+		assert_non_null(strstr(f.text, "refused"));
+		master_again();
+	}
+	run(LATER_MS);
+	write_file("run/unrelated", 6, SIZE, BOTH);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
+	run(LATER_MS);
+	assert_string_equal(bucket_paths(), "run/a run/cold run/unrelated ");
+	write_file("run/2/locked", 7, 1000, BOTH);
+	assert_settles();
+	assert_stored("run/latest", 5, SIZE);
+	assert_false(bucket_has("run/a"));
+}
+
 static void only_locked_files_survive_a_removal(void **state ATTR_UNUSED)
 {
 	create("d", S_IFDIR | 0755, false);
@@ -309,5 +365,9 @@ TEST_MAIN(FLAT(a_refused_upload_is_kept_and_reported),
 	  DIRS(a_new_file_does_not_replace_a_leftover),
 	  FLAT(a_refused_exchange_keeps_both_files),
 	  DIRS(a_refused_exchange_keeps_both_files),
+	  FLAT(a_half_done_exchange_keeps_both_files),
+	  FLAT(a_refused_link_keeps_the_last_object),
+	  FLAT(a_link_to_a_refused_name_is_undone),
+	  FLAT(later_changes_stay_behind_a_refused_upload),
 	  FLAT(only_locked_files_survive_a_removal),
 	  cmocka_unit_test(no_queued_change_destroys_a_leftover))
