@@ -16,6 +16,7 @@ static const char *const features_0_3[] = {
 static const char *const features_0_4[] = {
 	"ending changes that the storage refuses",
 	"holding changes behind a removed lost file after a failover",
+	"restoring the replicas of removed files that await their upload",
 	"forgetting departed workers permanently",
 	"recovering from lost files",
 	NULL,

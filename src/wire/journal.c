@@ -111,6 +111,8 @@ enum journal_type journal_record_needs(const struct journal_record *r)
 		return JOURNAL_job_paths;
 	if (r->type == JOURNAL_persist && r->persist.orphaned.n)
 		return JOURNAL_finalize;
+	if (r->type == JOURNAL_restage && r->restage.op)
+		return JOURNAL_finalize;
 	if (r->stamp.expected.n || (r->type == JOURNAL_job && r->job.owner.len))
 		return JOURNAL_upgrade;
 	if (uses_conditions(r))

@@ -179,8 +179,9 @@ SCHEMA_ARRAY(found)
 	F(xattr, xattr)     \
 	F(u32, how)
 
-/* Sets the workers that hold the draft of the unpersisted version `id`. */
-#define RESTAGE_RECORD(F) F(u64, id) F(u32_array, workers)
+/* Sets the workers that hold the draft of the unpersisted version `id`.  If
+ * that was removed or replaced, `op` is its pending persist operation. */
+#define RESTAGE_RECORD(F) F(u64, id) F(u32_array, workers) F(u64, op)
 
 /* Advances persisting (core/namespace/persist_ops.h).  The lists have at most
  * 1,000 elements each, and are applied in this order.  `ends` are finished

@@ -35,9 +35,10 @@ struct rotation {
 
 	uint64_t min_upload_ms;
 	const char *stuck; /* Uploads of shards below it never end; or NULL. */
-	bool pauses;       /* Jobs may pause in the middle of a save. */
-	bool restarts;     /* Processes may restart then. */
-	unsigned kill_in;  /* The job dies after so many calls; 0: never. */
+	uint64_t outage_end_ms; /* No upload of a shard ends before. */
+	bool pauses;            /* Jobs may pause in the middle of a save. */
+	bool restarts;          /* Processes may restart then. */
+	unsigned kill_in; /* The job dies after so many calls; 0: never. */
 };
 
 /* ---- the storage ---- */
@@ -51,6 +52,8 @@ static uint64_t upload_ms(void *owner, const char *path)
 		return UINT64_C(100) * HANG_MS;
 	if (!strstr(path, "shard"))
 		return random_once_in(8) ? random_below(UPLOAD_MS / 4) : 0;
+	if (loop_now_ms(sim->near) < sim->outage_end_ms)
+		return sim->outage_end_ms - loop_now_ms(sim->near);
 	return sim->min_upload_ms +
 	       random_below(UPLOAD_MS - sim->min_upload_ms);
 }
@@ -257,14 +260,33 @@ static void run_losses(struct rotation *sim)
 	}
 }
 
+/* Hosts vanish one by one while uploads hang.  Versions that the jobs have
+ * removed get no new replicas, so their pending uploads lose their data. */
+static void run_replicated(struct rotation *sim)
+{
+	run_losses(sim);
+	if (host_call(sim->hosts, client_upgrade(true), NULL, 0))
+		fail("not finalized");
+	sim->outage_end_ms = loop_now_ms(sim->near) + 10 * DETECTION_MS;
+	save_all(sim, 2 + random_below(3));
+	for (unsigned losses = 0; losses < 5; losses++) {
+		replace_host(sim);
+		save_all(sim, random_once_in(4));
+	}
+	await_all_stored(sim, true);
+}
+
 static const struct scenario {
 	const char *name;
 	void (*run)(struct rotation *sim);
 	unsigned replicas;
 } scenarios[] = {
-	{ "calm", run_calm, 1 },         { "restarts", run_restarts, 1 },
-	{ "outpaced", run_outpaced, 1 }, { "unrelated", run_unrelated, 1 },
-	{ "losses", run_losses, 1 },     { "replicated", run_losses, 2 },
+	{ "calm", run_calm, 1 },
+	{ "restarts", run_restarts, 1 },
+	{ "outpaced", run_outpaced, 1 },
+	{ "unrelated", run_unrelated, 1 },
+	{ "losses", run_losses, 1 },
+	{ "replicated", run_replicated, DURABLE_AUTO },
 };
 
 /* ---- a seed ---- */

@@ -131,6 +131,13 @@ int restage_apply(struct namespace *ns, const struct restage_record *r,
 
 	if (r->workers.n > DURABLE_MAX)
 		return -EINVAL;
+	if (r->op) {
+		s = persist_op_find(ns, r->op);
+		if (!s || s->id != r->id || !s->staged.draft)
+			return -ESTALE;
+		staged_set_workers(&s->staged, &r->workers);
+		return 0;
+	}
 	l = inode_lookup(ns, r->id, &slot) ? NULL : dirty_of(ns, slot);
 	if (!l || !l->staged.draft)
 		return -ESTALE;

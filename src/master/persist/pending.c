@@ -585,6 +585,16 @@ static void update_below(struct holds *h, const struct pending_tree *t)
 	free(inos.at);
 }
 
+static void op_restaged(struct persister *p, const struct restage_record *r)
+{
+	const struct scheduled_op *s = map_get(&p->ops, r->op);
+	struct persist_op_view v;
+
+	if (s && s->hold.change &&
+	    persist_ops_get(persister_tree(p), r->op, &v))
+		change_set_workers(s->hold.change, &v.staged);
+}
+
 void holds_applied(struct persister *p, const struct journal_record *r,
 		   const struct namespace_result *res)
 {
@@ -593,6 +603,10 @@ void holds_applied(struct persister *p, const struct journal_record *r,
 	const struct pending_tree *t = map_get(&h->trees, (uint32_t)res->id);
 	struct inode_view v;
 
+	if (r->type == JOURNAL_restage && r->restage.op) {
+		op_restaged(p, &r->restage);
+		return;
+	}
 	if (r->type != JOURNAL_create && r->type != JOURNAL_commit &&
 	    r->type != JOURNAL_rename && r->type != JOURNAL_remove &&
 	    r->type != JOURNAL_link && r->type != JOURNAL_restage)

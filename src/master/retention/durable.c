@@ -272,7 +272,7 @@ uint64_t durable_under_replicated(const struct durable *d)
 {
 	if (has_too_few_workers(&d->repairs))
 		return backlog_below(tree(d), NAMESPACE_ROOT).files;
-	return d->repairs.by_ino.used;
+	return d->repairs.by_ino.used + d->repairs.by_op.used;
 }
 
 struct durable_state durable_state(struct durable *d)
@@ -362,10 +362,12 @@ static void on_durable_slice(struct timer *t)
 	     !d->stage && cost < SLICE && (link = list_pop_front(&d->walks));)
 		cost += holder_walk(
 			list_entry(link, struct draft_holder, link));
-	if (d->stage || !list_empty(&d->walks))
+	if (d->stage || !list_empty(&d->walks)) {
 		loop_timer_start(loop_of(d), t, 1, on_durable_slice);
-	else
-		count_open_drafts(d);
+		return;
+	}
+	repairs_check_ops(&d->repairs);
+	count_open_drafts(d);
 }
 
 static void on_second_scan(struct timer *t)

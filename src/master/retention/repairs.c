@@ -14,6 +14,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
+#include "core/namespace/persist_ops.h"
 #include "master/workers/draft_targets.h"
 
 #define LOG_MODULE "master"
@@ -41,6 +43,7 @@ struct repair {
 	struct list link;
 	struct repairs *all;
 	uint64_t ino;
+	uint64_t op; /* 0: it repairs the file's current version */
 	enum repair_state state;
 
 	/* Reports about version `id`: the workers in `lacking` do not have it,
@@ -86,6 +89,33 @@ static bool is_among(uint32_t worker, const uint32_t *all, size_t n)
 static bool is_listed(const struct inode_view *v, uint32_t worker)
 {
 	return is_among(worker, v->staged.workers.at, v->staged.workers.n);
+}
+
+/* Describes the version that the operation uploads, unless it has no draft, or
+ * shares it with the file's current version. */
+static bool get_former_version(const struct repairs *all,
+			       const struct persist_op_view *op,
+			       struct inode_view *v)
+{
+	if (!op->staged.draft || (!namespace_get_ino(tree(all), op->ino, v) &&
+				  v->staged.draft == op->staged.draft))
+		return false;
+	*v = (struct inode_view){ .id = op->id,
+				  .ino = op->ino,
+				  .length = op->length,
+				  .staged = op->staged };
+	return true;
+}
+
+/* Returns false if there is no draft to repair any more. */
+static bool repair_get_version(const struct repair *r, struct inode_view *v)
+{
+	struct persist_op_view op;
+
+	if (r->op)
+		return persist_ops_get(tree(r->all), r->op, &op) &&
+		       get_former_version(r->all, &op, v);
+	return !namespace_get_ino(tree(r->all), r->ino, v) && v->staged.draft;
 }
 
 /* ---- counting replicas ---- */
@@ -167,6 +197,7 @@ static bool has_source(const struct repairs *all, const struct inode_view *v)
 /* ---- one file ---- */
 
 static void run_queued_repairs(struct timer *t);
+static void schedule_op_scan(struct repairs *all, uint64_t delay_ms);
 
 /* Whether a worker in service is listed, and is not known to lack the draft. */
 static bool has_staying_replica(const struct repair *r,
@@ -266,22 +297,27 @@ static bool permit_take(struct repair *r, enum copy_role role, uint32_t worker)
 /* Discards reports about an earlier version. */
 static void repair_sync_version(struct repair *r, const struct inode_view *v)
 {
-	if (r->id != v->id)
+	if (r->id && r->id != v->id) {
 		r->n_lacking = r->offered = 0;
+		schedule_op_scan(r->all, RETRY_MS);
+	}
 	r->id = v->id;
 	repair_count(r, v);
 }
 
-static struct repair *repair_of(struct repairs *all, const struct inode_view *v)
+static struct repair *repair_of(struct repairs *all, const struct inode_view *v,
+				uint64_t op)
 {
-	struct repair *r = map_get(&all->by_ino, v->ino);
+	struct map *index = op ? &all->by_op : &all->by_ino;
+	struct repair *r = map_get(index, op ? op : v->ino);
 
 	if (!r) {
 		r = mem_alloc(sizeof(*r));
 		r->all = all;
 		r->ino = v->ino;
+		r->op = op;
 		list_init(&r->link);
-		map_put(&all->by_ino, v->ino, r);
+		map_put(index, op ? op : v->ino, r);
 	}
 	repair_sync_version(r, v);
 	if (r->state != REPAIR_RUNS)
@@ -294,7 +330,10 @@ static void repair_end(struct repair *r)
 	permits_release(r);
 	repair_count(r, NULL);
 	list_remove(&r->link);
-	map_remove(&r->all->by_ino, r->ino);
+	if (r->op)
+		map_remove(&r->all->by_op, r->op);
+	else
+		map_remove(&r->all->by_ino, r->ino);
 	free(r);
 }
 
@@ -366,7 +405,7 @@ static void repair_restage(struct repair *r, const struct inode_view *v,
 	uint32_t workers[DURABLE_MAX], worker;
 	struct journal_record record = {
 		.type = JOURNAL_restage,
-		.restage = { .id = v->id, .workers.at = workers },
+		.restage = { .id = v->id, .workers.at = workers, .op = r->op },
 	};
 	size_t *n = &record.restage.workers.n, i;
 	unsigned standing;
@@ -401,8 +440,8 @@ static void on_copied(struct rpc_pending *p, int code,
 	if (!p->answered)
 		peer_unreached(&workers_get(all->workers, r->target)->peer, p,
 			       code);
-	if (all->stopped || namespace_get(tree(all), r->copied_id, &v) ||
-	    !v.staged.draft) {
+	if (all->stopped || !repair_get_version(r, &v) ||
+	    v.id != r->copied_id) {
 		repair_step_done(r, 0);
 	} else if (code) {
 		r->failed[r->failures % FAILED_MAX] = r->target;
@@ -475,7 +514,8 @@ static bool repair_step(struct repair *r)
 	uint32_t target;
 	unsigned i;
 
-	if (namespace_get_ino(tree(all), r->ino, &v) || !v.staged.draft) {
+	if (!repair_get_version(r, &v)) {
+		schedule_op_scan(all, RETRY_MS); /* Its upload may remain. */
 		repair_end(r);
 		return false;
 	}
@@ -527,6 +567,44 @@ static void run_queued_repairs(struct timer *t)
 		repair_soon(all);
 }
 
+/* ---- removed and replaced versions ---- */
+
+static void on_op_scan(struct timer *t)
+{
+	struct repairs *all = container_of(t, struct repairs, op_scan);
+	struct persist_op_view op;
+	struct inode_view v;
+
+	for (unsigned i = 0; i < SLICE; i++) {
+		if (!persist_ops_next(tree(all), all->op_cursor, &op)) {
+			all->op_cursor = 0;
+			if (all->op_scan_again)
+				schedule_op_scan(all, RETRY_MS);
+			return;
+		}
+		all->op_cursor = op.number;
+		if (get_former_version(all, &op, &v) &&
+		    lacks_replicas(all, &v) && has_source(all, &v))
+			repair_of(all, &v, op.number);
+	}
+	loop_timer_start(loop_of(all), t, 1, on_op_scan);
+}
+
+static void schedule_op_scan(struct repairs *all, uint64_t delay_ms)
+{
+	all->op_scan_again = all->op_cursor != 0;
+	if (!all->stopped && list_empty(&all->op_scan.link) &&
+	    namespace_has_format(tree(all), FORMAT_0_4))
+		loop_timer_start(loop_of(all), &all->op_scan, delay_ms,
+				 on_op_scan);
+}
+
+void repairs_check_ops(struct repairs *all)
+{
+	loop_timer_stop(&all->op_scan);
+	schedule_op_scan(all, 0);
+}
+
 /* ---- reports ---- */
 
 void repairs_check(struct repairs *all, const struct inode_view *v)
@@ -534,13 +612,13 @@ void repairs_check(struct repairs *all, const struct inode_view *v)
 	/* A repair that has become unnecessary ends at its next step. */
 	if (map_get(&all->by_ino, v->ino) ||
 	    (v->staged.draft && lacks_replicas(all, v) && has_source(all, v)))
-		repair_of(all, v);
+		repair_of(all, v, 0);
 }
 
 void repairs_lacking(struct repairs *all, const struct inode_view *v,
 		     uint32_t worker)
 {
-	struct repair *r = repair_of(all, v);
+	struct repair *r = repair_of(all, v, 0);
 
 	if (r->n_lacking < DURABLE_MAX &&
 	    !is_among(worker, r->lacking, r->n_lacking))
@@ -556,7 +634,7 @@ void repairs_reported(struct repairs *all, const struct inode_view *v,
 			repairs_lacking(all, v, worker);
 	} else if (!draft->damaged && draft->mark >= v->staged.mark &&
 		   lacks_replicas(all, v)) {
-		repair_of(all, v)->offered = worker;
+		repair_of(all, v, 0)->offered = worker;
 	}
 }
 
@@ -575,6 +653,7 @@ void repairs_init(struct repairs *all, struct journal *journal,
 	};
 	list_init(&all->next.link);
 	list_init(&all->retry.link);
+	list_init(&all->op_scan.link);
 	list_init(&all->queue);
 	list_init(&all->failed);
 	list_init(&all->retrying);
@@ -585,6 +664,7 @@ void repairs_stop(struct repairs *all)
 	all->stopped = true;
 	loop_timer_stop(&all->next);
 	loop_timer_stop(&all->retry);
+	loop_timer_stop(&all->op_scan);
 }
 
 bool repairs_idle(const struct repairs *all)
@@ -600,6 +680,9 @@ void repairs_close(struct repairs *all)
 	while ((slot = map_next(&all->by_ino, &at)))
 		free(slot->value);
 	map_close(&all->by_ino);
+	for (at = 0; (slot = map_next(&all->by_op, &at));)
+		free(slot->value);
+	map_close(&all->by_op);
 	for (at = 0; (slot = map_next(&all->limits, &at));)
 		free(slot->value);
 	map_close(&all->limits);

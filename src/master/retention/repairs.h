@@ -8,6 +8,9 @@
  * to another worker.  Unreachable and decommissioned workers stay at the end of
  * the list.
  *
+ * That includes removed and replaced versions whose upload is pending, because
+ * a marker that refers to them may be waiting for it (persist/holds.h).
+ *
  * Each worker receives at most REPAIRS_PER_TARGET copies at once, and sends at
  * most REPAIRS_PER_SOURCE.  Runs on the master's loop.
  */
@@ -29,11 +32,15 @@ struct repairs {
 	unsigned copies;
 	bool automatic; /* DURABLE_AUTO: replicas on one host count as one */
 	struct map by_ino;
+	struct map by_op;  /* repairs of removed and replaced versions */
 	struct map limits; /* of struct repair_limit, by role and worker */
 	struct list queue, failed;
 	struct list retrying; /* failed ones that are moving to the queue */
 	unsigned running;
 	struct timer next, retry;
+	struct timer op_scan;
+	uint64_t op_cursor; /* the last persist operation that it has checked */
+	bool op_scan_again;
 	bool stopped;
 	/* Set when a file gets no repair because too few workers are in
 	 * service. The owner clears it, and checks all files again. */
@@ -58,6 +65,8 @@ enum worker_standing repairs_standing(const struct repairs *all,
 
 /* Queues a repair if the file has too few replicas. */
 void repairs_check(struct repairs *all, const struct inode_view *v);
+/* Does the same for all versions that only a persist operation refers to. */
+void repairs_check_ops(struct repairs *all);
 /* The worker does not have the draft that holds `v`. */
 void repairs_lacking(struct repairs *all, const struct inode_view *v,
 		     uint32_t worker);

@@ -154,12 +154,15 @@ static void any_op_may_have_ended(struct retention *k)
 
 /* ---- records ---- */
 
-static void restaged(struct retention *k, uint64_t id)
+static void restaged(struct retention *k, const struct restage_record *r)
 {
+	const struct draft_op *op = r->op ? map_get(&k->ops, r->op) : NULL;
 	struct tracked_draft *d;
 	struct inode_view v;
 
-	if (namespace_get(tree(k), id, &v))
+	if (op)
+		take_workers(map_get(&k->drafts, op->draft), &r->workers);
+	if (namespace_get(tree(k), r->id, &v))
 		return;
 	durable_index(&k->durable, v.ino);
 	d = map_get(&k->drafts, v.staged.draft);
@@ -216,7 +219,7 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 	else if (record->type == JOURNAL_commit)
 		durable_index(&k->durable, record->commit.ino);
 	if (record->type == JOURNAL_restage)
-		restaged(k, record->restage.id);
+		restaged(k, &record->restage);
 	if (record->type == JOURNAL_decommission)
 		durable_decommissioned(&k->durable,
 				       record->decommission.worker);
