@@ -255,7 +255,7 @@ static bool has_too_few_workers(const struct repairs *r)
 
 	for (size_t i = 0; i < r->workers->n && n < r->copies; i++) {
 		k = r->workers->at[i];
-		if (k->retired)
+		if (k->retired || k->forgotten)
 			continue;
 		first = first ? first : k;
 		several_hosts |= k->domain.host != first->domain.host;

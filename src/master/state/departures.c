@@ -63,7 +63,7 @@ static void departure_check(void *term, uint32_t id,
 			    bool decommissioned ATTR_UNUSED)
 {
 	struct term *t = term;
-	const struct known_worker *k = workers_get(&t->workers, id);
+	struct known_worker *k = workers_get(&t->workers, id);
 	struct departure *d = map_get(&t->departures.absent, id);
 
 	if (k && k->live)
@@ -76,6 +76,8 @@ static void departure_check(void *term, uint32_t id,
 		d->absent_ms += CHECK_MS;
 	if (!d->forgotten && departure_is_final(t, id, d)) {
 		d->forgotten = true;
+		if (k)
+			k->forgotten = true;
 		log_info("worker forgotten", "worker=%" PRIu32, id);
 	}
 	if (d->forgotten &&

@@ -224,7 +224,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->capacity = req->capacity;
 	k->used = req->used;
 	k->live = k->reporting = true;
-	k->removed = k->hands_over = false;
+	k->forgotten = k->removed = k->hands_over = false;
 	k->fenced &= k->life == req->life;
 	k->evacuating &= k->life == req->life;
 	if (k->life != req->life) {

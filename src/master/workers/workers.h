@@ -43,6 +43,7 @@ struct known_worker {
 	uint32_t id;
 	bool live;
 	bool retired;   /* decommissioned: it gets no blocks */
+	bool forgotten; /* see state/departures.h */
 	bool removed;   /* by `admin removeWorker`: reports leave it out */
 	bool reporting; /* it has not told all that it has since it registered
 			 */

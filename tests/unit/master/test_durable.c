@@ -396,7 +396,21 @@ static void a_leader_that_hears_no_worker_forgets_none(void **state ATTR_UNUSED)
 	assert_within(FORGET_MS, is_forgotten(2));
 }
 
-TEST_MAIN(TEST_ENDING(a_worker_is_forgotten_once_no_file_needs_it),
+static void one_replica_suffices_on_the_last_host(void **state ATTR_UNUSED)
+{
+	cluster_begin(DURABLE_AUTO, 32 * MIB);
+	f.master.forget_workers_ms = FORGET_MS;
+	restart_master();
+	write_file("/data/a", SIZE, ON(1) | ON(2), WRITE_MUST_CACHE);
+	sim_worker_crash(&f.workers[2]);
+	sim_worker_crash(&f.workers[3]);
+	run(LOST_MS);
+	assert_int_equal(durable_under_replicated(durable()), 1);
+	assert_within(2 * FORGET_MS, !durable_under_replicated(durable()));
+}
+
+TEST_MAIN(TEST_ENDING(one_replica_suffices_on_the_last_host),
+	  TEST_ENDING(a_worker_is_forgotten_once_no_file_needs_it),
 	  TEST_ENDING(a_leader_that_hears_no_worker_forgets_none),
 	  TEST_ENDING(a_loss_visits_only_that_workers_files),
 	  TEST_ENDING(repairs_are_limited_per_worker),
