@@ -28,6 +28,12 @@
 #define RETRY_MS   2000 /* plus 1 ms per file under repair */
 #define FAILED_MAX 4    /* targets that a repair remembers */
 
+/* A worker with a hung disk stays live.  So a copy times out after COPY_MS plus
+ * its length at this rate.  Each timeout adds as much again. */
+#define COPY_MS           60000
+#define COPY_BYTES_PER_MS 2000
+#define HUNG_MS           300000 /* for which its target is then avoided */
+
 /* A waiting repair is in the queue, among the failed ones, or at a limit. */
 enum repair_state { REPAIR_WAITS, REPAIR_RUNS };
 
@@ -55,6 +61,7 @@ struct repair {
 
 	unsigned failures; /* failed copies; selects the next target */
 	uint32_t failed[FAILED_MAX]; /* the last of their targets */
+	unsigned timeouts;
 	/* This file's contribution to repairs.state. */
 	struct {
 		uint64_t files, bytes, failed;
@@ -435,11 +442,15 @@ static void on_copied(struct rpc_pending *p, int code,
 {
 	struct repair *r = container_of(p, struct repair, pending);
 	struct repairs *all = r->all;
+	struct peer *target = &workers_get(all->workers, r->target)->peer;
 	struct inode_view v;
 
-	if (!p->answered)
-		peer_unreached(&workers_get(all->workers, r->target)->peer, p,
-			       code);
+	if (!p->answered && loop_now_ms(loop_of(all)) >= p->deadline_ms) {
+		target->avoided_until_ms = p->deadline_ms + HUNG_MS;
+		r->timeouts++;
+	} else if (!p->answered) {
+		peer_unreached(target, p, code);
+	}
 	if (all->stopped || !repair_get_version(r, &v) ||
 	    v.id != r->copied_id) {
 		repair_step_done(r, 0);
@@ -482,8 +493,12 @@ static bool repair_copy(struct repair *r, const struct inode_view *v,
 	r->offered = 0;
 	r->copied_id = v->id;
 	r->target = target;
-	/* No timeout: the call fails when the worker is declared lost. */
-	r->pending = (struct rpc_pending){ .fd = -1 };
+	r->pending = (struct rpc_pending){
+		.fd = -1,
+		.deadline_ms = loop_now_ms(loop_of(r->all)) +
+			       (COPY_MS + v->length / COPY_BYTES_PER_MS) *
+				       (1 + r->timeouts),
+	};
 	rpc_call(peer_rpc(&workers_get(r->all->workers, target)->peer),
 		 RPC_WORKER_METHOD(draft_copy), &r->pending, &req, on_copied);
 	return true;

@@ -40,7 +40,10 @@ static unsigned target_cost(const void *context,
 		cost += COST_UNHEALTHY;
 	if (t->optional && cost >= COST_SAME_HOST)
 		return COST_EXCLUDED;
-	return cost + (is_among(k->id, t->failed) ? COST_UNHEALTHY : 0);
+	if (is_among(k->id, t->failed) ||
+	    loop_now_ms(s->workers->o.loop) < k->peer.avoided_until_ms)
+		cost += COST_UNHEALTHY;
+	return cost;
 }
 
 uint32_t draft_target_choose(const struct workers *w,

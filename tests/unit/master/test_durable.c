@@ -409,7 +409,43 @@ static void one_replica_suffices_on_the_last_host(void **state ATTR_UNUSED)
 	assert_within(2 * FORGET_MS, !durable_under_replicated(durable()));
 }
 
-TEST_MAIN(TEST_ENDING(one_replica_suffices_on_the_last_host),
+static void on_hung_write(struct rpc_pending *p ATTR_UNUSED,
+			  int code ATTR_UNUSED, const void *reply ATTR_UNUSED)
+{
+}
+
+/* Worker 2 queues the copy behind a write whose base never arrives. */
+static void a_repair_leaves_a_hung_target(void **state ATTR_UNUSED)
+{
+	static struct rpc_pending pending = { .fd = -1 };
+
+	cluster_begin(DURABLE_AUTO, 32 * MIB);
+	sim_worker_stop(&f.workers[3]);
+	const struct written base = put_object("base", SIZE);
+	struct written w = draft_file("/data/a", SIZE, ON(1));
+	const struct draft_write_request hung = {
+		.draft = w.draft,
+		.ino = w.ino,
+		.first = 1,
+		.base = base.id,
+		.base_length = SIZE,
+	};
+
+	run(LOST_MS);
+	fake_ufs_hold(f.bucket, true);
+	rpc_call(f.to[2], RPC_WORKER_METHOD(draft_write), &pending, &hung,
+		 on_hung_write);
+	run(100);
+	commit(&w, WRITE_MUST_CACHE);
+	run(1000);
+	sim_worker_start(&f.workers[3]);
+	run(50000);
+	assert_int_equal(staged_on(&w), ON(1));
+	assert_within(20000, staged_on(&w) == (ON(1) | ON(3)));
+}
+
+TEST_MAIN(TEST_ENDING(a_repair_leaves_a_hung_target),
+	  TEST_ENDING(one_replica_suffices_on_the_last_host),
 	  TEST_ENDING(a_worker_is_forgotten_once_no_file_needs_it),
 	  TEST_ENDING(a_leader_that_hears_no_worker_forgets_none),
 	  TEST_ENDING(a_loss_visits_only_that_workers_files),
