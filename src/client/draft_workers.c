@@ -17,10 +17,11 @@
 enum {
 	WATCH_MS = 250, /* between checks for unreachable workers */
 	/* An optional replica may delay the writer for LAG_MS, plus the time to
-	 * copy or sync the file at this rate. */
-	LAG_MS = 5000,
+	 * copy or sync the file at this rate.  A busy disk is not a hung one,
+	 * so this is as long as the kernel's timeout for a disk request. */
+	LAG_MS = 30000,
 	LAG_BYTES_PER_MS = 20000,
-	LAG_AVOID_MS = 60000,
+	LAG_AVOID_MS = 300000,
 	OPTIONAL_TRIES = 3,     /* workers that may fail between two commits */
 	SET_WAIT_MS = 1000,     /* for a newer worker set */
 	SET_REFRESH_MS = 10000, /* while an optional replica has no worker */
@@ -331,10 +332,11 @@ bool draft_awaits_worker_set(struct draft *d)
 
 /* Whether a dispensable worker has delayed the writer for too long.  If so, it
  * is avoided from now on. */
-static bool note_lag(struct draft *d, uint32_t worker, uint64_t since_ms)
+static bool note_lag(struct draft *d, uint32_t worker, uint64_t since_ms,
+		     uint64_t bytes)
 {
 	if (loop_now_ms(d->client->loop) - since_ms <
-	    timeout_scaled(LAG_MS) + d->s.length / LAG_BYTES_PER_MS)
+	    timeout_scaled(LAG_MS) + bytes / LAG_BYTES_PER_MS)
 		return false;
 	draft_avoid_worker(d, worker, LAG_AVOID_MS);
 	return true;
@@ -344,6 +346,9 @@ static bool note_lag(struct draft *d, uint32_t worker, uint64_t since_ms)
 static bool feed_lags(struct draft *d, unsigned i)
 {
 	struct draft_feed *f = &d->feeds[i];
+	/* The first call reads the base. */
+	const bool whole_file =
+		f->acked == d->s.before_draft || f->sync_sent > f->synced;
 	unsigned idle = 0;
 
 	for (unsigned k = 0; k < d->s.place.n_workers; k++)
@@ -352,13 +357,14 @@ static bool feed_lags(struct draft *d, unsigned i)
 		return false;
 	if (!f->behind_ms)
 		f->behind_ms = loop_now_ms(d->client->loop);
-	return note_lag(d, d->s.place.workers[i], f->behind_ms);
+	return note_lag(d, d->s.place.workers[i], f->behind_ms,
+			whole_file ? d->s.length : 0);
 }
 
 static bool copy_lags(struct draft *d)
 {
 	return !d->moving && d->s.place.n_workers >= d->s.durable &&
-	       note_lag(d, d->copy_target, d->copy_began_ms);
+	       note_lag(d, d->copy_target, d->copy_began_ms, d->s.length);
 }
 
 static void on_watch(struct timer *t)

@@ -146,7 +146,8 @@ static bool is_hungry(void *owner)
 	return s->n_calls < MAX_CALLS && s->bytes < MAX_BYTES;
 }
 
-/* Its pings are not read, so it is told unasked that we are there. */
+/* Sends pongs unasked while the client's pings are not read, or may be queued
+ * behind its data. */
 static void on_alive(struct timer *t)
 {
 	struct rpc_session *s = container_of(t, struct rpc_session, alive);
@@ -154,7 +155,8 @@ static void on_alive(struct timer *t)
 	if (s->gone || !s->n_calls)
 		return;
 	loop_timer_start(s->server->loop, t, ALIVE_MS, on_alive);
-	if (!is_hungry(s))
+	if (!is_hungry(s) ||
+	    loop_now_ms(s->server->loop) - s->conn.heard_ms < 2 * ALIVE_MS)
 		conn_send_bare(&s->conn, FRAME_PONG, 0);
 }
 
@@ -166,10 +168,10 @@ void rpc_call_is_bulk(struct rpc_call *call, size_t bytes)
 		call->bulk = bytes;
 		s->server->bulk += bytes;
 		s->bytes -= bytes;
-	} else if (list_empty(&s->alive.link)) {
+	}
+	if (list_empty(&s->alive.link))
 		loop_timer_start(s->server->loop, &s->alive, ALIVE_MS,
 				 on_alive);
-	}
 }
 
 /* It has been answered. */

@@ -205,6 +205,11 @@ static void serve_draft_write(void *role, struct rpc_call *call,
 
 	p->writes++;
 	if (p->holds_writes) {
+		size_t bytes = 0;
+
+		for (size_t i = 0; i < req->edits.n; i++)
+			bytes += req->edits.at[i].bytes.len;
+		rpc_call_is_bulk(call, bytes); /* so that it answers pings */
 		rpc_call_on_cancel(call, on_write_cancelled, call);
 		return;
 	}

@@ -890,7 +890,37 @@ static void a_replica_on_a_hung_disk_is_given_up(void **state ATTR_UNUSED)
 {
 	open_with_optional_replica();
 	f.worker[1].holds_writes = true;
-	writes_one_replica_within(7000);
+	writes_one_replica_within(32000);
+}
+
+static void on_slow_disk_done(struct timer *t ATTR_UNUSED)
+{
+	f.worker[1].holds_writes = false;
+	sim_net_cut(f.net, a.client->loop, f.worker[1].loop); /* to resend */
+}
+
+static void a_replica_on_a_slow_disk_is_awaited(void **state ATTR_UNUSED)
+{
+	struct timer slow;
+
+	open_with_optional_replica();
+	f.worker[1].holds_writes = true;
+	list_init(&slow.link);
+	loop_timer_start(f.loop, &slow, 25000, on_slow_disk_done);
+	append(&a, MIB);
+	commit_model(&a);
+	loop_timer_stop(&slow);
+	assert_int_equal(f.sealed_on, 2);
+}
+
+static void a_hung_disk_delays_a_large_file_no_longer(void **state ATTR_UNUSED)
+{
+	open_with_optional_replica();
+	const uint64_t begin_ms = loop_now_ms(f.loop);
+
+	f.worker[1].holds_writes = true;
+	append(&a, 8 * MIB);
+	assert_in_range(loop_now_ms(f.loop) - begin_ms, 30000, 30500);
 }
 
 static void a_replica_on_a_full_disk_is_given_up(void **state ATTR_UNUSED)
@@ -961,6 +991,8 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_failed_move_is_tried_again),
 	  TEST_WITH(any_edits_survive_moves_kills_and_cuts),
 	  TEST_WITH(a_replica_on_a_hung_disk_is_given_up),
+	  TEST_WITH(a_replica_on_a_slow_disk_is_awaited),
+	  TEST_WITH(a_hung_disk_delays_a_large_file_no_longer),
 	  TEST_WITH(a_replica_on_a_full_disk_is_given_up),
 	  TEST_WITH(a_writer_reads_past_a_hung_worker),
 	  TEST_WITH(the_only_replica_leaves_a_failing_disk))

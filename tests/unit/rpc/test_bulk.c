@@ -25,7 +25,7 @@
 enum { MIB = 1 << 20, CONTENT = 2 * MIB, CLIENTS = 4 };
 
 /* The id in a read selects the server's behaviour. */
-enum { SENT = 1, DECLINED, MISSING, HELD };
+enum { SENT = 1, DECLINED, MISSING, HELD, SLOW_DISK };
 
 struct served {
 	struct rpc_offer offer;
@@ -43,6 +43,7 @@ static struct fixture {
 	uint64_t sessions, callers; /* a bit for each that was seen */
 	uint64_t last_offset;
 	bool overtaken;
+	struct rpc_call *slow;
 	atomic_int by_senders, held;
 	atomic_bool let_go;
 } f;
@@ -83,6 +84,11 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 	f.callers |= UINT64_C(1) << rpc_call_caller(call);
 	f.overtaken |= req->offset < f.last_offset;
 	f.last_offset = req->offset;
+	if (req->id == SLOW_DISK) {
+		rpc_call_is_bulk(call, 1);
+		f.slow = call;
+		return;
+	}
 	if (req->id == MISSING) {
 		rpc_fail(call, -ENOENT, "not here");
 		return;
@@ -367,6 +373,19 @@ static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
 	assert_int_equal(f.offers, offers_while_held());
 }
 
+/* The client's ping could be far behind its data.  Here it sends none yet. */
+static void bulk_data_counts_as_a_ping(void **state ATTR_UNUSED)
+{
+	start(1);
+	const uint64_t heard_ms = rpc_client_heard_ms(f.pair.client);
+
+	ask(f.pair.client, SLOW_DISK, MIB);
+	sim_run(f.pair.client_loop, 500);
+	assert_true(rpc_client_heard_ms(f.pair.client) > heard_ms);
+	rpc_fail(f.slow, -EIO, "slow disk");
+	wait_for_all();
+}
+
 #define SIMULATED(fn) PAIR_TEST(fn, PAIR_SIM, "(simulated)")
 #define REAL(fn)                                                              \
 	PAIR_TEST(fn, PAIR_TCP, "(tcp)"), PAIR_TEST(fn, PAIR_UNIX, "(unix)"), \
@@ -377,6 +396,7 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  SIMULATED(a_bundle_has_a_limit_and_only_calls),
 	  SIMULATED(only_a_fast_link_gets_more_connections),
 	  SIMULATED(lanes_close_together_and_reopen),
+	  SIMULATED(bulk_data_counts_as_a_ping),
 	  SIMULATED(an_old_server_gets_plain_calls),
 	  REAL(a_lightly_loaded_loop_starts_no_sender),
 	  REAL(senders_send_every_byte_in_its_place),
