@@ -444,7 +444,32 @@ static void a_repair_leaves_a_hung_target(void **state ATTR_UNUSED)
 	assert_within(20000, staged_on(&w) == (ON(1) | ON(3)));
 }
 
-TEST_MAIN(TEST_ENDING(a_repair_leaves_a_hung_target),
+static void a_removed_file_that_a_marker_needs_is_repaired(
+	void **state ATTR_UNUSED)
+{
+	const struct upgrade_request finalize = { .format = FORMAT_0_4 };
+
+	cluster_begin(DURABLE_AUTO, 32 * MIB);
+	assert_int_equal(ask(0, RPC_MASTER_METHOD(upgrade), &finalize, NULL, 0),
+			 0);
+	struct written w = draft_file("/data/shard", 2 * MIB, ON(1) | ON(2));
+	struct written marker = draft_file("/data/done", 1, ALL);
+
+	fake_ufs_hold(f.bucket, true);
+	commit(&w, WRITE_ASYNC_THROUGH);
+	commit(&marker, WRITE_ASYNC_THROUGH);
+	close_draft(&w);
+	run(5000);
+	remove_path(w.path, REMOVE_FILE);
+	sim_worker_crash(&f.workers[1]);
+	assert_within(LOST_MS, drafted_on(&w) & ON(3));
+	assert_within(1000, !durable_under_replicated(durable()));
+	fake_ufs_hold(f.bucket, false);
+	assert_within(60000, bucket_has("done", &marker) && !drafted_on(&w));
+}
+
+TEST_MAIN(TEST_ENDING(a_removed_file_that_a_marker_needs_is_repaired),
+	  TEST_ENDING(a_repair_leaves_a_hung_target),
 	  TEST_ENDING(one_replica_suffices_on_the_last_host),
 	  TEST_ENDING(a_worker_is_forgotten_once_no_file_needs_it),
 	  TEST_ENDING(a_leader_that_hears_no_worker_forgets_none),
