@@ -74,6 +74,10 @@ struct pending_change {
 	struct list link; /* in holds.changes */
 	uint64_t ino, id, length;
 	uint64_t name, shape; /* hashes that include the directory */
+	/* For a file removed in an earlier term, a hash of its directory's
+	 * path. `dir` may then be an ancestor, whose files are no series with
+	 * it. */
+	uint64_t former_dir;
 	/* It waits for the changes before `at`.  Those after `since` wait for
 	 * it, which is earlier if it has taken the place of another version. */
 	uint64_t since, at;

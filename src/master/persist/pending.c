@@ -255,7 +255,8 @@ static uint64_t shape_of(const struct pending_change *c, schema_bytes name)
 	}
 	/* Random extensions must form a series too. */
 	shape[0] = (uint8_t)(extension % 31);
-	return XXH3_64bits_withSeed(shape, sizeof(shape), c->dir->ino);
+	return XXH3_64bits_withSeed(shape, sizeof(shape),
+				    c->dir->ino ^ c->former_dir);
 }
 
 bool pending_is_series(struct holds *h, struct pending_change *c)
@@ -661,6 +662,7 @@ static struct pending_change *change_of_removed(struct holds *h,
 	c->state = CHANGE_REMOVED;
 	c->since = c->at = at;
 	c->gone_at = h->began_at;
+	c->former_dir = XXH3_64bits(v->path.ptr, v->path.len - name.len);
 	change_set_workers(c, &v->staged);
 	change_set_name(h, c, dir, name);
 	return c;
