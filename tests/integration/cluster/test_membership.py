@@ -80,7 +80,8 @@ def test_clones_get_new_ids_and_a_moved_disk_keeps_its_own(cluster):
     assert persisted(cluster, "early") == persisted(cluster, "late") == DATA
 
 
-@pytest.mark.parametrize("new_leader", [False, True])
+@pytest.mark.parametrize("new_leader", [
+    False, pytest.param(True, marks=pytest.mark.long)])
 def test_a_clone_leaves_the_id_to_a_restarting_original(cluster, new_leader):
     master = start_master(cluster)
     original = cluster.worker_node("original", *disk(cluster, "old"))
