@@ -82,6 +82,7 @@ def test_clones_get_new_ids_and_a_moved_disk_keeps_its_own(cluster):
 
 @pytest.mark.parametrize("new_leader", [
     False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.timeout(200)
 def test_a_clone_leaves_the_id_to_a_restarting_original(cluster, new_leader):
     master = start_master(cluster)
     original = cluster.worker_node("original", *disk(cluster, "old"))
