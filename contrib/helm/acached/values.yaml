@@ -197,7 +197,8 @@ worker:
   #   - {path: /mnt/nvme0, capacity: 90%, tier: ssd}
   disks: []
   # How long a terminating worker may take to persist or hand over its
-  # unpersisted files.  The pod's grace period is 30 s longer.
+  # unpersisted files.  Before that, it waits for up to an hour while a file
+  # that is larger than the cache is being written.
   stopTimeoutSeconds: 90
   # How many nodes are upgraded at a time: a number or a percentage.
   maxUnavailable: 10%

@@ -48,6 +48,29 @@ def test_the_only_node_is_drained_and_returns(node, bucket):
     node.pod_of("guard")
 
 
+def test_an_upgrade_waits_for_a_file_larger_than_the_cache(node, bucket):
+    release = node.install(bucket, {"worker.capacity": "64M",
+                                    "worker.stopTimeoutSeconds": 1})
+    job = node.job(release.claim, ["python3", "-c", """if True:
+        import os, time
+        with open("/data/large", "wb", 0) as f:
+            for _ in range(150):
+                f.write(b"x" * (1 << 20))
+            print("spilled", flush=True)
+            while not os.path.exists("/tmp/close"):
+                time.sleep(0.1)
+            f.write(b"end")"""]).wait_ready()
+    node.wait("the file spills", lambda: "spilled" in job.logs())
+    worker = release.pod("worker")
+    release.upgrade({"worker.podLabels.a": "b"}, "--timeout=15s", fails=True)
+    job.sh("touch /tmp/close", fails=None)
+    job.wait_succeeded()
+    release.wait_ready()
+    assert worker.is_gone()
+    assert bucket.s3.get_object(Bucket=bucket.name, Key="large")[
+        "Body"].read() == b"x" * (150 << 20) + b"end"
+
+
 def test_the_node_of_a_master_is_replaced_with_host_network(node, bucket):
     node.delete("StorageClass", "local")
     second, third = node.add_node(), node.add_node()
@@ -96,16 +119,18 @@ def test_an_upgrade_from_the_previous_release(node, bucket, monkeypatch, reuse):
         patch.setattr(kubernetes, "CHART", node.dir + "/contrib/helm/acached")
         release = node.install(bucket, {"image.tag": "old"})
     key = node.get("Secret", "acached-key")["data"]
-    release.acached("fs", "mkdir", "/kept")
-    release.acached("fs", "setWriteType", "/kept", "must_cache")
-    job = node.job(release.claim).wait_ready()
-    job.sh("echo x >/data/kept/x")
 
     with Load(node, release.claim, bucket,
               activities=READERS + WRITERS) as load:
+        release.acached("fs", "mkdir", "/kept")
+        release.acached("fs", "setWriteType", "/kept", "must_cache")
+        job = node.job(release.claim).wait_ready()
+        job.sh("echo x >/data/kept/x")
         release.upgrade({"image.tag": kubernetes.FIRST_TAG}, reuse)
         release.wait_ready()
         guard = node.pod_of("guard")
+        assert release.pod("worker").get()["spec"]["priorityClassName"] == \
+            "system-node-critical"
         secret = node.get("Secret", "acached-key")
         assert secret["data"] == key and "Prune=false" in json.dumps(secret)
         assert release.acached("fs", "cat", "/kept/x") == "x\n"

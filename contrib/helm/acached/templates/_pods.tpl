@@ -196,7 +196,9 @@ chart, so the next three templates repeat their defaults.
 
 {{/* Empty unless a new worker pod starts beside the old one. */}}
 {{- define "acached.surges" -}}
-{{- if and .Values.worker.maxSurge (not .Values.hostNetwork) }}true{{ end }}
+{{- /* `--reuse-values` brings the default of release 0.3.0, which had no maxUnavailable. */}}
+{{- $isOldDefault := and (not .Values.worker.maxUnavailable) (eq (toString .Values.worker.maxSurge) "10%") }}
+{{- if and .Values.worker.maxSurge (not $isOldDefault) (not .Values.hostNetwork) }}true{{ end }}
 {{- end }}
 
 {{/*

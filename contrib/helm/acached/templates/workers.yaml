@@ -22,6 +22,10 @@
 {{- end }}
 {{- /* While a guard holds the node, the worker has to keep running. */}}
 {{- $_ := merge $worker (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" (not (include "acached.guard" . | fromJson).enabled | toString))) }}
+{{- $spillSeconds := 3600 }}
+{{- $stopSeconds := add $worker.stopTimeoutSeconds 30 }}
+{{- $probes := include "acached.probes" . | fromYaml }}
+{{- range list "startupProbe" "livenessProbe" }}{{ $_ := set (get $probes .) "terminationGracePeriodSeconds" $stopSeconds }}{{ end }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -46,7 +50,7 @@ spec:
       {{- include "acached.nonRootPod" . | nindent 6 }}
       {{- include "acached.network" .Values | nindent 6 }}
       serviceAccountName: {{ $name }}-worker
-      terminationGracePeriodSeconds: {{ add $worker.stopTimeoutSeconds 30 }}
+      terminationGracePeriodSeconds: {{ add $spillSeconds $stopSeconds }}
       initContainers:
         {{- list $init | toYaml | nindent 8 }}
       containers:
@@ -61,7 +65,18 @@ spec:
           ports:
             - {name: rpc, containerPort: 7001}
             - {name: metrics, containerPort: {{ include "acached.metricsPort" (list .Values "worker") }}}
-          {{- include "acached.probes" . | nindent 10 }}
+          {{- toYaml $probes | nindent 10 }}
+          lifecycle:
+            # A file that spills to its storage survives neither a restart nor a move.
+            preStop:
+              exec:
+                command:
+                  - timeout
+                  - {{ quote $spillSeconds }}
+                  - sh
+                  - -c
+                  - 'inode=$(stat -c %i "$0") || exit 0; while grep -q "OFDLCK.*:$inode " /proc/locks; do sleep 1; done'
+                  - {{ print $state "/worker/spill-lock" | quote }}
           resources: {{ toJson $worker.resources }}
           volumeMounts:
             {{- toYaml $mounts | nindent 12 }}
