@@ -50,6 +50,7 @@ def test_the_only_node_is_drained_and_returns(node, bucket):
 
 def test_an_upgrade_waits_for_a_file_larger_than_the_cache(node, bucket):
     release = node.install(bucket, {"worker.capacity": "64M",
+                                    "storage.writeType": "through",
                                     "worker.stopTimeoutSeconds": 1})
     job = node.job(release.claim, ["python3", "-c", """if True:
         import os, time

@@ -52,6 +52,8 @@ spec:
       {{- include "acached.network" $pod | nindent 6 }}
       {{- if $isDriver }}
       serviceAccountName: {{ $name }}-csi
+      # Kubernetes fills in this alias, and would keep it in a rollback to 0.3.0.
+      serviceAccount: {{ $name }}-csi
       {{- end }}
       hostPID: true
       # Each of the two waits until the other one holds the mountpoints.
