@@ -362,6 +362,7 @@ static void hold_examine(struct holds *h, struct scheduled_op *s)
 	}
 	waiter_attach(h, &o->waiter, other);
 	stranded_set(s, stranded_stuck_at(h, other));
+	o->waiter.lost_ino = stranded_origin(other);
 	if (other->state == CHANGE_TOMBSTONE)
 		stranded_orphan(s);
 }
@@ -557,6 +558,7 @@ void holds_close(struct persister *p)
 	map_close(&h->by_name);
 	map_close(&h->former);
 	map_close(&h->shapes);
+	free(h->explanation);
 	free(h->claims.at);
 	free(h->orphaned.at);
 	free(h);

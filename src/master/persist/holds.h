@@ -137,6 +137,7 @@ struct holds {
 	struct number_list claims;   /* inos that held operations wait for */
 	struct number_list orphaned; /* operations to be journalled as such */
 	uint64_t n_stranded;
+	char *explanation;
 	uint64_t sweeps, next_sweep_ms, visits;
 };
 
@@ -212,6 +213,8 @@ void stranded_note_workers(struct holds *h);
 uint64_t stranded_lost_at(struct holds *h, struct pending_change *c);
 /* The same, also for a change that waits for such a file. */
 uint64_t stranded_stuck_at(struct holds *h, struct pending_change *c);
+/* Returns the ino of the lost file behind a stuck change. */
+uint64_t stranded_origin(const struct pending_change *c);
 /* Records the loss that a held operation waits for; 0: none. */
 void stranded_set(struct scheduled_op *s, uint64_t lost_at);
 /* Has the journal record that the operation's lost file was removed. */

@@ -233,6 +233,7 @@ static struct cut_survey survey_cut(struct holds *h, struct removal_group *g,
 			const uint64_t stuck_at = stranded_stuck_at(h, c);
 
 			if (stuck_at) {
+				g->waiter.lost_ino = stranded_origin(c);
 				survey_stuck(&s, g->tree, c, stuck_at);
 			} else if ((op = holds_find_cycle(h, &g->waiter, c))) {
 				number_add(&s.in_the_way, op->number);

@@ -89,6 +89,7 @@ struct persist_storage {
 struct waiter {
 	struct list link; /* in the `waiters` of `on`, or woken */
 	struct pending_change *on;
+	uint64_t lost_ino; /* the file that has last stranded it */
 	bool is_group;
 };
 
@@ -236,6 +237,8 @@ bool holds_pin(const struct scheduled_op *s);
  * whether it waits for a lost or refused file. */
 bool holds_is_held(const struct scheduled_op *s);
 bool holds_is_stranded(const struct scheduled_op *s);
+/* Says what a stranded operation waits for.  Valid until the next call. */
+const char *holds_explain(const struct scheduled_op *s);
 uint64_t holds_count_stranded(const struct persister *p);
 /* Returns the operation at the end of the chain that `s` waits for. */
 struct scheduled_op *holds_cause(struct scheduled_op *s);

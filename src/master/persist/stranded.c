@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
 #include "core/namespace/format.h"
+#include "core/namespace/refusals.h"
 #include "master/persist/holds.h"
 
 #define LOG_MODULE "master"
@@ -124,6 +125,38 @@ bool holds_is_stranded(const struct scheduled_op *s)
 	while (s && !s->hold.lost_at)
 		s = hold_blocker(s);
 	return s != NULL;
+}
+
+uint64_t stranded_origin(const struct pending_change *c)
+{
+	return c->op && c->op->hold.lost_at ? c->op->hold.waiter.lost_ino
+					    : c->ino;
+}
+
+const char *holds_explain(const struct scheduled_op *s)
+{
+	const struct namespace *ns = persister_tree(s->p);
+	struct holds *h = s->p->holds;
+	char path[PERSIST_PATH];
+	struct inode_view v;
+	const char *cause;
+	uint64_t ino;
+	bool exists;
+
+	while (!s->hold.lost_at)
+		s = hold_blocker(s);
+	ino = s->hold.group ? s->hold.group->waiter.lost_ino
+			    : s->hold.waiter.lost_ino;
+	exists = !namespace_get_ino(ns, ino, &v) &&
+		 namespace_path(ns, v.id, path, sizeof(path)) > 0;
+	cause = refusals_cause(ns, ino);
+	free(h->explanation);
+	h->explanation =
+		mem_printf("a change is held behind %s (%s): write that file "
+			   "again, or run `acached fs recover`",
+			   exists ? path : "a removed file",
+			   *cause ? cause : "LOST or refused");
+	return h->explanation;
 }
 
 uint64_t holds_count_stranded(const struct persister *p)

@@ -264,11 +264,8 @@ static void report_op(void *owner, struct order_entry *e)
 	if (((struct persist_reply *)owner)->trouble &&
 	    s->state == PERSIST_BLOCKED)
 		return;
-	if (holds_is_stranded(s))
-		report_error(owner, ENODATA,
-			     "a change is held behind an earlier file that is "
-			     "LOST or was refused: write that file again, or "
-			     "run `acached fs recover`");
+	if (s->state == PERSIST_BLOCKED && holds_is_stranded(s))
+		report_error(owner, ENODATA, holds_explain(s));
 	s = holds_cause(s);
 	if (persist_error_is_full(s->error) && s->storage->held_removals)
 		report_error(owner, s->error,

@@ -188,21 +188,24 @@ def test_an_abandoned_upload_is_distinguished_from_an_external_one(
     top = cluster.fuse_node("fuse", "-o", "writable").at("m")
     m = SharedBucket.__new__(SharedBucket)
     m.bucket = bucket
+    for name in "ab":  # small files of one directory would take turns
+        os.mkdir(os.path.join(top, name))
+    cluster.fs("persist", "/m")
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 2})
-    for name in ("landed", "taken"):
+    for name in ("a/landed", "b/taken"):
         put(os.path.join(top, name), b"1", "xb")
     wait_for("both uploads are held", lambda: bucket.proxy.held() == 2, 30)
     first.signal(signal.SIGSTOP)
     bucket.proxy.release()
     wait_for("they have landed", lambda: len(m.stored()) == 2)
-    bucket.put("taken", b"T")  # the same length as ours
+    bucket.put("b/taken", b"T")  # the same length as ours
     first.kill()
     cluster.worker_node("second")
-    for name in ("landed", "taken"):
+    for name in ("a/landed", "b/taken"):
         put(os.path.join(top, name), b"22")
     cluster.fs("persist", "/m")
-    assert m.stored() == {"landed": b"22", "taken": b"T",
-                          "taken.conflict-ID": b"22"}
+    assert m.stored() == {"a/landed": b"22", "b/taken": b"T",
+                          "b/taken.conflict-ID": b"22"}
 
 
 def test_a_rename_or_link_that_waits_gets_eexist(clusters, bucket):
