@@ -199,7 +199,7 @@ bool holds_need(struct holds *h, struct pending_change *c)
 
 bool holds_pin(const struct scheduled_op *s)
 {
-	return s->hold.change && s->hold.change->gone_at;
+	return s->hold.change && s->hold.change->gone_at && !s->hold.abandons;
 }
 
 void holds_claim_before(struct holds *h, struct pending_tree *t, uint64_t at)

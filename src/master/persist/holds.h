@@ -91,7 +91,7 @@ struct pending_change {
 	/* It precedes the changes from `since` up to here, whatever its size.
 	 */
 	uint64_t leads_until;
-	bool refused;
+	bool refused, was_refused;
 	int n_workers; /* that have its draft; -1: it needs none */
 	uint32_t workers[DURABLE_MAX];
 	unsigned n_places;

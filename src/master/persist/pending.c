@@ -503,7 +503,8 @@ static struct pending_change *change_of_entry(struct holds *h,
 	return c;
 }
 
-/* A rename publishes a file, so it counts as a commit if no move follows. */
+/* A rename publishes a file, so it counts as a commit if no move follows.  The
+ * rename of a refused file only repairs its name. */
 static void change_follow_name(struct holds *h, struct pending_change *c,
 			       const struct inode_view *v)
 {
@@ -516,7 +517,7 @@ static void change_follow_name(struct holds *h, struct pending_change *c,
 		pending_tree_put(h, dir);
 		return;
 	}
-	if (c->dir && !entry_exists(h, c))
+	if (c->dir && !c->was_refused && !entry_exists(h, c))
 		c->at = pending_next_position(h);
 	change_set_name(h, c, dir, v->name);
 	map_put(&h->by_name, c->name, c);
@@ -544,6 +545,7 @@ static struct pending_change *entry_update(struct holds *h, uint64_t ino,
 			    ? old
 			    : change_of_entry(h, &b, &v);
 		c->refused = b.hold_reason == HELD_REFUSED;
+		c->was_refused |= c->refused;
 		change_set_workers(c, &v.staged);
 		change_follow_name(h, c, &v);
 		stranded_lost_at(h, c);

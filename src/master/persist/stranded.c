@@ -67,7 +67,9 @@ uint64_t stranded_lost_at(struct holds *h, struct pending_change *c)
 		if (at) {
 			c->lost_at = *at > c->lost_at ? *at : c->lost_at;
 		} else if (workers_get(all, c->workers[i])) {
-			c->lost_at = 0;
+			/* A retry does not change when a refusal was known. */
+			if (!c->was_refused)
+				c->lost_at = 0;
 			return 0;
 		} else if (persister_now_ms(h->p) <
 				   h->began_ms + WORKERS_DEAD_MS ||
@@ -152,10 +154,10 @@ const char *holds_explain(const struct scheduled_op *s)
 	cause = refusals_cause(ns, ino);
 	free(h->explanation);
 	h->explanation =
-		mem_printf("a change is held behind %s (%s): write that file "
+		mem_printf("a change is held behind %s (%s%s): write that file "
 			   "again, or run `acached fs recover`",
 			   exists ? path : "a removed file",
-			   *cause ? cause : "LOST or refused");
+			   *cause ? "refused: " : "LOST or refused", cause);
 	return h->explanation;
 }
 

@@ -47,7 +47,8 @@ static void an_unreachable_storage_is_reported_and_retried_forever(
 	write_file("a", 1, 100, FIRST);
 	set_bucket(0, -ECONNREFUSED);
 	run(600000);
-	assert_in_range(bucket()->failed, 50, 80);
+	/* The worker probes the storage with listings. */
+	assert_in_range(bucket()->failed - bucket()->lists, 50, 80);
 	r = persist_once("a", false, 0);
 	assert_false(r.done);
 	assert_int_equal(r.trouble, ECONNREFUSED);
