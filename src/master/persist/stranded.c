@@ -82,11 +82,25 @@ uint64_t stranded_lost_at(struct holds *h, struct pending_change *c)
 	return c->lost_at;
 }
 
+static uint64_t lost_ino_of(const struct scheduled_op *s)
+{
+	return (s->hold.group ? s->hold.group->waiter : s->hold.waiter)
+		.lost_ino;
+}
+
+/* A file that is back may be blocked by an operation that it has stranded.  The
+ * two must not keep each other stuck. */
 static uint64_t op_lost_at(const struct scheduled_op *s)
 {
-	if (s->hold.lost_at || !s->hold.change || s->hold.change->gone_at)
-		return s->hold.lost_at;
-	return stranded_lost_at(s->p->holds, s->hold.change);
+	struct holds *h = s->p->holds;
+	struct pending_change *c = s->hold.change;
+
+	if (!s->hold.lost_at)
+		return c && !c->gone_at ? stranded_lost_at(h, c) : 0;
+	c = map_get(&h->by_entry, (uint32_t)lost_ino_of(s));
+	return c && c->ino == lost_ino_of(s) && !stranded_lost_at(h, c)
+		       ? 0
+		       : s->hold.lost_at;
 }
 
 uint64_t stranded_stuck_at(struct holds *h, struct pending_change *c)
@@ -131,8 +145,10 @@ bool holds_is_stranded(const struct scheduled_op *s)
 
 uint64_t stranded_origin(const struct pending_change *c)
 {
-	return c->op && c->op->hold.lost_at ? c->op->hold.waiter.lost_ino
-					    : c->ino;
+	for (const struct scheduled_op *s = c->op; s; s = hold_blocker(s))
+		if (op_lost_at(s))
+			return s->hold.lost_at ? lost_ino_of(s) : s->ino;
+	return c->ino;
 }
 
 const char *holds_explain(const struct scheduled_op *s)
@@ -147,8 +163,7 @@ const char *holds_explain(const struct scheduled_op *s)
 
 	while (!s->hold.lost_at)
 		s = hold_blocker(s);
-	ino = s->hold.group ? s->hold.group->waiter.lost_ino
-			    : s->hold.waiter.lost_ino;
+	ino = lost_ino_of(s);
 	exists = !namespace_get_ino(ns, ino, &v) &&
 		 namespace_path(ns, v.id, path, sizeof(path)) > 0;
 	cause = refusals_cause(ns, ino);

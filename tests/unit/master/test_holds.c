@@ -239,6 +239,19 @@ static void a_rename_does_not_overtake_a_failed_upload(void **state ATTR_UNUSED)
 	assert_stored("run/1/a", 2, 1000);
 }
 
+static void a_returned_file_behind_a_held_rename_is_stored(
+	void **state ATTR_UNUSED)
+{
+	store_first_checkpoint();
+	write_file("run/2/a", 2, 1000, FIRST);
+	worker_crash(0);
+	move("run/2", "run/3");
+	run(LONG_MS);
+	worker_up(0);
+	persist("");
+	assert_stored("run/3/a", 2, 1000);
+}
+
 static void changes_are_held_until_a_replacement(void **state ATTR_UNUSED)
 {
 	lose_second_checkpoint();
@@ -326,6 +339,7 @@ TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
 	  FLAT(changes_are_held_until_a_replacement),
 	  FLAT(removing_a_lost_file_releases_nothing),
 	  FLAT(a_rename_does_not_overtake_a_failed_upload),
+	  FLAT(a_returned_file_behind_a_held_rename_is_stored),
 	  DIRS(later_files_wait_for_nothing_held),
 	  FLAT(the_next_rotation_replaces_a_lost_file),
 	  FLAT(removing_the_whole_tree_leaves_nothing))
