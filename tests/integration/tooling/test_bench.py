@@ -193,6 +193,13 @@ def test_writing_is_measured_beside_native(program, tmp_path):
     assert len(result["targets"]) == 2  # The third needs geesefs.
 
 
+def test_two_replicas_are_compared_with_one(program, tmp_path):
+    result = run_tiny("persisting", tmp_path)
+    assert len(rows_of(result, system="acached")) == 6
+    rows = rows_of(result, system="acached (two replicas)")
+    assert len(rows) == 4 and all(r["÷ one replica"] > 0 for r in rows)
+
+
 def test_the_readme_has_the_tables_between_its_markers(results):
     _, readme, _ = results
     assert readme.startswith("before\n<!-- bench") and \
