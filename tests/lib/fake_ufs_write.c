@@ -409,7 +409,7 @@ static void finish(struct write *x)
 		rv = ERR_REFUSED;
 	if (!rv)
 		rv = x->run(f, x);
-	if (!rv && x->run != run_remove)
+	if (!rv && x->run != run_remove && x->run != run_discard)
 		report_change(f, w->to && *w->to ? w->to : w->path);
 	if (!rv && loses_answer(f)) {
 		f->numbers.failed++;

@@ -46,6 +46,8 @@ struct writer *host_open(struct host *h, const char *path,
 void host_append(struct host *h, struct writer *w, void *bytes, size_t len,
 		 bool background);
 void host_save(struct host *h, const char *path, void *bytes, size_t len);
+/* Returns the number of bytes read, or -ENOENT. */
+ssize_t host_load(struct host *h, const char *path, void *bytes, size_t len);
 void host_rename(struct host *h, const char *from, const char *to);
 /* The entry need not exist. */
 void host_remove(struct host *h, const char *path, enum remove_what what);
@@ -83,6 +85,7 @@ struct trainer {
 	/* Steps count from 1. */
 	unsigned step;    /* the last one whose save has begun */
 	unsigned removed; /* the last one whose removal has begun */
+	unsigned cleaned; /* the same, since the job has resumed */
 	unsigned stored;  /* the one that it would resume from the storage */
 };
 
@@ -90,6 +93,8 @@ struct trainer {
 void trainer_init(struct trainer *t, enum layout layout);
 /* Saves the next checkpoint, and removes old ones. */
 void trainer_save(struct trainer *t);
+/* Loads the newest checkpoint through a client, as a restarted job does. */
+void trainer_resume(struct trainer *t);
 /* Checks the storage after a change of `path`, and updates `stored`. */
 void trainer_check(struct trainer *t, const char *path);
 /* Checks every byte of the step `stored`. */

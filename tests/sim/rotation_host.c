@@ -19,6 +19,7 @@
 struct wait {
 	struct cluster_call call;
 	struct writer_op op;
+	struct client_read read;
 	void *reply;
 	size_t size;
 	bool done;
@@ -89,9 +90,14 @@ int host_call(struct host *h, struct client_operation operation, void *reply,
 	      size_t size)
 {
 	struct wait w = { .reply = reply, .size = size };
+	unsigned attempts = 0;
 
-	client_run(h->client, &w.call, operation, on_reply);
-	return (int)host_await(h, &w);
+	/* Unlike a real driver, the fake storage does not retry a lookup. */
+	do {
+		w.done = false;
+		client_run(h->client, &w.call, operation, on_reply);
+	} while (host_await(h, &w) == -EIO && ++attempts < 10);
+	return (int)w.code;
 }
 
 static void host_expect(const struct host *h, const char *call,
@@ -184,6 +190,33 @@ void host_save(struct host *h, const char *path, void *bytes, size_t len)
 	writer_close(w);
 }
 
+static void on_read(struct client_read *read, ssize_t n)
+{
+	struct wait *w = container_of(read, struct wait, read);
+
+	w->done = true;
+	w->code = n;
+}
+
+ssize_t host_load(struct host *h, const char *path, void *bytes, size_t len)
+{
+	struct wait w = { .read = { .buf = bytes, .len = len } };
+	struct stat_reply st = { 0 };
+	const int rv = host_call(h, client_stat(AT(path).path, false), &st,
+				 sizeof(st));
+
+	if (rv == -ENOENT)
+		return rv;
+	host_expect(h, "read", path, rv);
+	w.read.id = st.attr.id;
+	w.read.length = st.attr.length;
+	client_read(h->client, &w.read, on_read);
+	if (host_await(h, &w) < 0)
+		fail("%s cannot read %s: %s", h->worker.host, path,
+		     w.read.err.msg);
+	return w.code;
+}
+
 void host_rename(struct host *h, const char *from, const char *to)
 {
 	const int rv = host_call(
@@ -195,8 +228,11 @@ void host_rename(struct host *h, const char *from, const char *to)
 
 void host_remove(struct host *h, const char *path, enum remove_what what)
 {
-	const int rv = host_call(h, client_remove(AT(path), what), NULL, 0);
+	int rv = host_call(h, client_remove(AT(path), what), NULL, 0);
 
+	/* A recovery may have left files under other names. */
+	if (rv == -ENOTEMPTY)
+		rv = host_call(h, client_remove(AT(path), REMOVE_ALL), NULL, 0);
 	if (rv != -ENOENT)
 		host_expect(h, "remove", path, rv);
 }

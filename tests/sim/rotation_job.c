@@ -159,8 +159,54 @@ void trainer_save(struct trainer *t)
 		host_rename(t->hosts, step_path(t, 0).s, step_path(t, step).s);
 	if (t->pointer != POINTER_NONE)
 		trainer_save_pointer(t);
-	while (t->removed + t->keep < step && t->proceed(t->owner))
-		trainer_remove(t, ++t->removed);
+	while (t->cleaned + t->keep < step && t->proceed(t->owner)) {
+		if (++t->cleaned > t->removed)
+			t->removed = t->cleaned;
+		trainer_remove(t, t->cleaned);
+	}
+}
+
+/* ---- resuming ---- */
+
+static bool trainer_load(const struct trainer *t, unsigned step)
+{
+	bool same = true;
+
+	for (unsigned rank = 0; same && rank < N_WORKERS; rank++) {
+		const size_t len = t->shard_bytes[rank];
+		void *bytes = mem_alloc(len);
+
+		same = host_load(&t->hosts[rank], shard_path(t, step, rank).s,
+				 bytes, len) == (ssize_t)len &&
+		       fake_ufs_compare(shard_content(step, rank), 0, bytes,
+					len) == len;
+		free(bytes);
+	}
+	return same;
+}
+
+static bool looks_complete(const struct trainer *t, unsigned step)
+{
+	if (!t->has_marker)
+		return trainer_load(t, step);
+	return host_load(t->hosts, marker_path(t, step).s, &step,
+			 sizeof(step)) >= 0;
+}
+
+void trainer_resume(struct trainer *t)
+{
+	const unsigned stored = t->stored;
+	unsigned step = 0;
+
+	if (t->pointer != POINTER_NONE)
+		host_load(t->hosts, pointer_path(t).s, &step, sizeof(step));
+	else
+		for (step = t->step; step && !looks_complete(t, step);)
+			step--;
+	if (step < stored || !trainer_load(t, step))
+		fail("cannot resume from step %u; the storage has step %u (%s)",
+		     step, stored, trainer_describe(t).s);
+	t->cleaned = 0; /* Removed steps may have reappeared. */
 }
 
 /* ---- checks ---- */

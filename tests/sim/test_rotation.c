@@ -1,6 +1,6 @@
 /*
  * Runs the checkpoint simulation (rotation.h).  The seed selects a scenario and
- * a layout, so that 30 consecutive seeds cover all combinations.
+ * a layout, so that 35 consecutive seeds cover all combinations.
  */
 
 #include <inttypes.h>
@@ -21,6 +21,9 @@
 #define UPLOAD_MS 8000
 /* After this time, the master knows that a silent worker is gone. */
 #define DETECTION_MS 30000
+/* A restarted master waits so much longer before it gives up files. */
+#define RESTART_GRACE_MS 120000
+#define RECOVER_OPTION   "acached.recover"
 
 struct rotation {
 	struct loop *near;
@@ -31,6 +34,7 @@ struct rotation {
 	struct host hosts[N_WORKERS];
 	struct trainer jobs[N_JOBS];
 	const char *scenario;
+	bool recovers; /* The mount recovers from losses automatically. */
 	unsigned last_host;
 
 	uint64_t min_upload_ms;
@@ -139,8 +143,11 @@ static void replace_host(struct rotation *sim)
 
 	log_info("fault", "vanish=%s", h->worker.host);
 	host_vanish(h);
-	if (random_once_in(3))
+	if (random_once_in(3)) {
 		restart_master(sim);
+		if (sim->recovers)
+			sim_run(sim->near, RESTART_GRACE_MS);
+	}
 	sim_run(sim->near, DETECTION_MS);
 	add_host(sim, h);
 }
@@ -241,7 +248,8 @@ static void run_unrelated(struct rotation *sim)
  * known, and their new checkpoints are stored without any command. */
 static void run_losses(struct rotation *sim)
 {
-	const bool replicated = sim->master.durable > 1;
+	const bool replicated = sim->master.durable != 1;
+	const bool resumes = replicated || sim->recovers;
 
 	for (unsigned losses = 0; losses < 2; losses++) {
 		save_all(sim, random_below(3));
@@ -251,12 +259,14 @@ static void run_losses(struct rotation *sim)
 		sim->kill_in = 0;
 		sim_run(sim->near, random_below(UPLOAD_MS));
 		replace_host(sim);
+		for (unsigned i = 0; resumes && i < N_JOBS; i++)
+			trainer_resume(&sim->jobs[i]);
 		if (replicated)
 			await_stored(sim, &sim->jobs[1], true);
 		save_all(sim, 1 + random_below(2));
 		if (random_once_in(3))
 			restart_master(sim);
-		await_all_stored(sim, replicated);
+		await_all_stored(sim, resumes);
 	}
 }
 
@@ -280,13 +290,15 @@ static const struct scenario {
 	const char *name;
 	void (*run)(struct rotation *sim);
 	unsigned replicas;
+	bool recovers;
 } scenarios[] = {
-	{ "calm", run_calm, 1 },
-	{ "restarts", run_restarts, 1 },
-	{ "outpaced", run_outpaced, 1 },
-	{ "unrelated", run_unrelated, 1 },
-	{ "losses", run_losses, 1 },
-	{ "replicated", run_replicated, DURABLE_AUTO },
+	{ "calm", run_calm, 1, false },
+	{ "restarts", run_restarts, 1, false },
+	{ "outpaced", run_outpaced, 1, false },
+	{ "unrelated", run_unrelated, 1, false },
+	{ "losses", run_losses, 1, false },
+	{ "replicated", run_replicated, DURABLE_AUTO, false },
+	{ "recovered", run_losses, 1, true },
 };
 
 /* ---- a seed ---- */
@@ -294,14 +306,16 @@ static const struct scenario {
 static void rotation_start(struct rotation *sim, uint64_t seed,
 			   unsigned replicas)
 {
-	const struct mount_option writable = {
-		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
-		.value = { "true", 4 },
+	const struct mount_option options[] = {
+		{ .key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		  .value = { "true", 4 } },
+		{ .key = { RECOVER_OPTION, strlen(RECOVER_OPTION) },
+		  .value = { "auto", 4 } },
 	};
 	const struct client_mount mount = {
 		.path = "/data",
 		.uri = URI,
-		.options = { &writable, 1 },
+		.options = { options, sim->recovers ? 2 : 1 },
 	};
 	const struct fake_ufs_faults latency = { .min_ms = 1, .max_ms = 50 };
 	const bool directories = random_once_in(3);
@@ -329,6 +343,10 @@ static void rotation_start(struct rotation *sim, uint64_t seed,
 	sim_master_start(&sim->master);
 	for (unsigned i = 0; i < N_WORKERS; i++)
 		add_host(sim, &sim->hosts[i]);
+	/* Only recovery needs the newest format. */
+	if ((sim->recovers || seed % 4) &&
+	    host_call(sim->hosts, client_upgrade(true), NULL, 0))
+		fail("not finalized");
 	if (host_call(sim->hosts, client_mount(&mount), NULL, 0))
 		fail("not mounted");
 }
@@ -360,6 +378,7 @@ static void rotation_run(uint64_t seed)
 	random_seed(seed);
 	root = roots[random_below(ARRAY_SIZE(roots))];
 	sim->scenario = s->name;
+	sim->recovers = s->recovers;
 	rotation_start(sim, seed, s->replicas);
 	for (unsigned i = 0; i < N_JOBS; i++) {
 		sim->jobs[i] = (struct trainer){
@@ -380,5 +399,5 @@ static void rotation_run(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	return seeds_main(argc, argv, rotation_run, 5);
+	return seeds_main(argc, argv, rotation_run, 4);
 }
