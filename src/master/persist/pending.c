@@ -341,7 +341,8 @@ static void note_vanished(struct holds *h, const struct pending_change *c)
 		if (t->vanished_at < c->gone_at)
 			t->vanished_at = c->gone_at;
 		if (g && c->since < g->cut && g->cut < c->gone_at) {
-			g->cut = c->gone_at;
+			/* Its successor may have vanished already. */
+			g->cut = t->vanished_at;
 			waiter_wake(h, &g->waiter);
 		}
 		for (struct list *l = t->pinning.next; l != &t->pinning;

@@ -321,6 +321,23 @@ static void the_next_rotation_replaces_a_lost_file(void **state ATTR_UNUSED)
 	assert_false(bucket_has("run/1/a"));
 }
 
+static void a_wait_passes_over_skipped_checkpoints(void **state ATTR_UNUSED)
+{
+	write_file("1", 1, 1000, SECOND);
+	persist("");
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_hold(f.bucket, true);
+	for (char old[] = "1", new[] = "2"; *new <= '4'; ++*old, ++*new) {
+		write_file(new, 2, 1000, FIRST);
+		take_away(old, REMOVE_FILE);
+		run(SOON_MS);
+	}
+	worker_crash(0);
+	fake_ufs_hold(f.bucket, false);
+	run(LONG_MS);
+	assert_stored("1", 1, 1000);
+}
+
 static void removing_the_whole_tree_leaves_nothing(void **state ATTR_UNUSED)
 {
 	lose_second_checkpoint();
@@ -342,4 +359,5 @@ TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
 	  FLAT(a_returned_file_behind_a_held_rename_is_stored),
 	  DIRS(later_files_wait_for_nothing_held),
 	  FLAT(the_next_rotation_replaces_a_lost_file),
+	  FLAT(a_wait_passes_over_skipped_checkpoints),
 	  FLAT(removing_the_whole_tree_leaves_nothing))
