@@ -109,7 +109,8 @@ def test_pods_have_only_the_privileges_that_they_need(everything):
                 assert c["securityContext"]["capabilities"] == {"drop": ["ALL"]}
             if any(m["name"] == "kubernetes-api" for m in c["volumeMounts"]):
                 may_use_api.add(c["name"])
-    assert may_use_api == {"setup", "provisioner", "check", "uninstall", "csi"}
+    assert may_use_api == {"setup", "provisioner", "check", "uninstall", "csi",
+                           "guard"}
     key_readers = set()
     for (kind, name), o in everything.items():
         assert kind != "Secret" or not {"data", "stringData"} & set(o)

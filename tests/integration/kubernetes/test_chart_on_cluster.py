@@ -141,5 +141,4 @@ def test_an_upgrade_from_the_previous_release(node, bucket, monkeypatch, reuse):
         load.advance()
     load.verify_storage()
     assert release.acached("fs", "cat", "/kept/x") == "x\n"
-    node.drain(node, "--pod-selector=acached/guard")
-    assert guard.is_gone()
+    node.wait("the guard is removed", guard.is_gone)

@@ -22,10 +22,10 @@ def test_a_job_survives_an_upgrade_and_a_killed_driver(own_node, bucket):
     node = own_node
     release = node.install(bucket)
     old_driver, standby = release.pod("csi"), release.pod("standby")
-    filler = fill_node(node)
     # A mountpoint that is not served for 4 s loses its locks, so none is held.
     with Load(node, release.claim, bucket,
               activities=READERS + WRITERS) as load:
+        filler = fill_node(node)
         release.upgrade(node.add_tag("second"))
         release.wait_ready()
         assert filler.is_ready()

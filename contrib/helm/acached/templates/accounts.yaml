@@ -35,7 +35,7 @@ rules:
   {{- if (include "acached.guard" . | fromJson).enabled }}
   - {apiGroups: [""], resources: [pods], verbs: [get, list, create, delete]}
   - {apiGroups: [""], resources: [podtemplates], verbs: [get], resourceNames: [{{ $name }}-guard]}
-  - {apiGroups: [apps], resources: [daemonsets], verbs: [get], resourceNames: [{{ $name }}-worker]}
+  - {apiGroups: [apps], resources: [daemonsets], verbs: [get], resourceNames: [{{ $name }}-guard]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -101,4 +101,21 @@ template:
       linkerd.io/inject: disabled
   spec:
     {{- $spec | nindent 4 }}
+---
+# This runs on no node.  It is the guards' second owner, since Karpenter takes a
+# node for empty only if a DaemonSet owns each of its pods.
+{{- $none := dict "acached/guard-owner" $name }}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: {{ $name }}-guard
+  namespace: {{ quote .Release.Namespace }}
+spec:
+  selector:
+    matchLabels: {{ toJson $none }}
+  template:
+    metadata:
+      labels: {{ toJson $none }}
+    spec:
+      {{- set (omit (fromYaml $spec) "hostNetwork") "nodeSelector" $none | toYaml | nindent 6 }}
 {{- end }}
