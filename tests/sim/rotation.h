@@ -77,6 +77,7 @@ struct trainer {
 
 	enum layout layout;
 	enum pointer pointer;
+	bool varies; /* It writes some of its saves without a temporary name. */
 	bool has_marker;
 	bool removes_each_file;
 	unsigned keep; /* checkpoints */

@@ -127,7 +127,8 @@ static void trainer_save_shard(struct trainer *t, unsigned under, unsigned rank)
 
 static void trainer_save_pointer(struct trainer *t)
 {
-	const bool renames = t->pointer == POINTER_RENAMED;
+	const bool renames = t->pointer == POINTER_RENAMED &&
+			     !(t->varies && random_once_in(2));
 	const struct text path =
 		text_of("%s%s", pointer_path(t).s, renames ? ".tmp" : "");
 
@@ -139,7 +140,10 @@ static void trainer_save_pointer(struct trainer *t)
 void trainer_save(struct trainer *t)
 {
 	const unsigned step = ++t->step;
-	const unsigned under = t->layout == LAYOUT_RENAMED ? 0 : step;
+	const unsigned under =
+		t->layout == LAYOUT_RENAMED && !(t->varies && random_once_in(2))
+			? 0
+			: step;
 	const unsigned first = (unsigned)random_below(N_WORKERS);
 
 	if (t->layout == LAYOUT_RENAMED)
@@ -155,7 +159,7 @@ void trainer_save(struct trainer *t)
 			  step % 2 ? sizeof(t->step) : 0);
 	if (!t->proceed(t->owner))
 		return;
-	if (t->layout == LAYOUT_RENAMED)
+	if (under != step)
 		host_rename(t->hosts, step_path(t, 0).s, step_path(t, step).s);
 	if (t->pointer != POINTER_NONE)
 		trainer_save_pointer(t);

@@ -387,6 +387,7 @@ static void rotation_run(uint64_t seed)
 			.storage = sim->storage,
 			.proceed = proceed,
 			.owner = sim,
+			.varies = seed % 3 == 0,
 		};
 		trainer_init(&sim->jobs[i], (enum layout)(seed % N_LAYOUTS));
 	}

@@ -60,6 +60,7 @@ class Job:
         self.random = random.Random(SEED)
         self.attempts = itertools.count(1)
         self.latest = self.stored = Checkpoint(0, 0, 0)
+        self.marked = set()  # the checkpoints with a marker in the bucket
         self.acknowledged = {}  # path: content
 
         for i in range(SAMPLES):
@@ -76,10 +77,14 @@ class Job:
         stored = load_latest(self.bucket.get)
         assert stored.attempt >= self.stored.attempt
         self.stored = stored
-        for key in self.bucket.keys("run/step"):
-            marker = re.fullmatch(r"run/step(\d+)/_SUCCESS", key)
-            if marker and int(marker[1]) > stored.step:
-                Checkpoint.parse(self.bucket.get(key)).verify(self.bucket.get)
+        # Only new markers count: rmtree may remove a marker after its data.
+        marked = {Checkpoint.parse(self.bucket.get(key))
+                  for key in self.bucket.keys("run/step")
+                  if key.endswith("/_SUCCESS")}
+        for new in marked - self.marked:
+            if new.attempt > stored.attempt:
+                new.verify(self.bucket.get)
+        self.marked = marked
 
     def wait_stored(self):
         self.spot.wait("the bucket has %s" % (self.latest,),
