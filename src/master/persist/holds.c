@@ -320,6 +320,25 @@ static struct pending_change *find_obstacle(struct holds *h,
 	return found;
 }
 
+/* Returns a lost file that may be the successor of one that `o` waited for. */
+static struct pending_change *find_lost_successor(struct holds *h,
+						  const struct op_hold *o)
+{
+	struct pending_change *c;
+
+	for (unsigned i = 0; i < LISTS; i++) {
+		struct list *head = &o->tree->lists[i].places;
+
+		for (struct list *l = head->next;
+		     l != head &&
+		     (c = change_at(l))->since < o->successors_before;
+		     l = l->next, h->visits++)
+			if (stranded_lost_at(h, c) > o->change->at)
+				return c;
+	}
+	return NULL;
+}
+
 /* Whether this list of the tree has the other files of the change's series. */
 static bool has_series(const struct pending_change *c,
 		       const struct pending_tree *t, unsigned list)
@@ -330,7 +349,7 @@ static bool has_series(const struct pending_change *c,
 static void hold_examine(struct holds *h, struct scheduled_op *s)
 {
 	struct op_hold *o = &s->hold;
-	struct pending_change *c = o->change, *other = NULL;
+	struct pending_change *c = o->change, *other;
 	struct pending_tree *const trees[] = { o->tree, o->source };
 	const bool series = pending_is_series(h, c);
 
@@ -347,6 +366,7 @@ static void hold_examine(struct holds *h, struct scheduled_op *s)
 		return; /* only an earlier leader knew the lost file */
 	if (series && *(uint64_t *)map_get(&h->shapes, c->shape) > PINNING_MAX)
 		list_remove(&o->link);
+	other = find_lost_successor(h, o);
 	for (unsigned i = 0; i < ARRAY_SIZE(trees) && trees[i]; i++) {
 		struct change_list *l = trees[i]->lists;
 

@@ -333,8 +333,10 @@ void pending_free(struct holds *h, struct pending_change *c)
 /* The job has given up the file for something that it wrote in the meantime.
  * So removals wait for that instead, and outdated pointers are not stored.  A
  * pointer that stayed in use after the removal does not refer to the file. */
-static void note_vanished(struct holds *h, const struct pending_change *c)
+static void note_vanished(struct holds *h, struct pending_change *c)
 {
+	const bool lost = stranded_lost_at(h, c);
+
 	for (struct pending_tree *t = c->dir; t; t = t->parent) {
 		struct removal_group *g = t->removals;
 
@@ -349,8 +351,14 @@ static void note_vanished(struct holds *h, const struct pending_change *c)
 		     l = l->next) {
 			struct op_hold *o = list_entry(l, struct op_hold, link);
 
-			if (o->change->gone_at && c->since < o->change->at &&
-			    o->change->at < c->gone_at &&
+			if (c->since < o->successors_before)
+				o->successors_before = t->vanished_at;
+			if (o->change->at <= c->since ||
+			    o->change->at >= c->gone_at)
+				continue;
+			if (lost)
+				o->successors_before = t->vanished_at;
+			if (o->change->gone_at &&
 			    o->change->outlived < c->gone_at) {
 				o->abandons = true;
 				waiter_wake(h, &o->waiter);

@@ -104,6 +104,9 @@ struct op_hold {
 	/* For a put or a move: */
 	struct pending_change *change;
 	struct pending_tree *tree, *source;
+	/* If it waited for a file that was removed and then lost: the position
+	 * before which that file's successor was committed.  Otherwise 0. */
+	uint64_t successors_before;
 	struct waiter waiter;
 	/* For a removal: */
 	struct removal_group *group;

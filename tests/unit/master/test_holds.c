@@ -338,6 +338,23 @@ static void a_wait_passes_over_skipped_checkpoints(void **state ATTR_UNUSED)
 	assert_stored("1", 1, 1000);
 }
 
+static void a_marker_waits_for_a_lost_successor(void **state ATTR_UNUSED)
+{
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_hold(f.bucket, true);
+	write_file("1", 1, 1000, FIRST);
+	write_file("1.done", 1, 1, SECOND);
+	run(SOON_MS);
+	write_file("2", 2, 1000, FIRST);
+	take_away("1", REMOVE_FILE);
+	worker_crash(0);
+	fake_ufs_hold(f.bucket, false);
+	run(LONG_MS);
+	assert_false(bucket_has("1.done"));
+	worker_up(0);
+	persist("");
+}
+
 static void removing_the_whole_tree_leaves_nothing(void **state ATTR_UNUSED)
 {
 	lose_second_checkpoint();
@@ -360,4 +377,5 @@ TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
 	  DIRS(later_files_wait_for_nothing_held),
 	  FLAT(the_next_rotation_replaces_a_lost_file),
 	  FLAT(a_wait_passes_over_skipped_checkpoints),
+	  FLAT(a_marker_waits_for_a_lost_successor),
 	  FLAT(removing_the_whole_tree_leaves_nothing))
