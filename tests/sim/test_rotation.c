@@ -304,7 +304,7 @@ static const struct scenario {
 /* ---- a seed ---- */
 
 static void rotation_start(struct rotation *sim, uint64_t seed,
-			   unsigned replicas)
+			   const struct scenario *s)
 {
 	const struct mount_option options[] = {
 		{ .key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
@@ -336,15 +336,15 @@ static void rotation_start(struct rotation *sim, uint64_t seed,
 		.near = sim->near,
 		.key = sim->key,
 		.block_size = BLOCK,
-		.durable = replicas,
+		.durable = s->replicas,
 		.checkpoint_bytes = random_once_in(2) ? 16384 : 0,
 	};
 	sim_master_init(&sim->master);
 	sim_master_start(&sim->master);
 	for (unsigned i = 0; i < N_WORKERS; i++)
 		add_host(sim, &sim->hosts[i]);
-	/* Only recovery needs the newest format. */
-	if ((sim->recovers || seed % 4) &&
+	/* Only lost files need the newest format. */
+	if ((s->run == run_losses || seed % 4) &&
 	    host_call(sim->hosts, client_upgrade(true), NULL, 0))
 		fail("not finalized");
 	if (host_call(sim->hosts, client_mount(&mount), NULL, 0))
@@ -379,7 +379,7 @@ static void rotation_run(uint64_t seed)
 	root = roots[random_below(ARRAY_SIZE(roots))];
 	sim->scenario = s->name;
 	sim->recovers = s->recovers;
-	rotation_start(sim, seed, s->replicas);
+	rotation_start(sim, seed, s);
 	for (unsigned i = 0; i < N_JOBS; i++) {
 		sim->jobs[i] = (struct trainer){
 			.root = root[i],
