@@ -30,6 +30,8 @@ static uint64_t free_space_limit(const struct store *s, uint64_t disk_size,
 				      : s->min_free;
 	const uint64_t least = room / LEAST_PART;
 
+	if (!keep)
+		return UINT64_MAX;
 	return room - least > keep ? room - keep : least;
 }
 

@@ -470,7 +470,8 @@ def test_explain_names_a_disk_that_failed(cluster, bucket, workdir):
     os.makedirs(disk)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "none", disk],
                    check=True)
-    cluster.start("--set", "worker.dirs=%s=1G" % disk)
+    cluster.start("--set", "worker.dirs=%s=1G" % disk,
+                  "--set", "worker.min-free=0")
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
     acached.read_all(cluster.at("s3"), top)
     # Readers have their bytes before the disk has refused them.
