@@ -450,8 +450,7 @@ bool absence_await(struct loader *l, const struct inode_view *dir,
 
 	if (l->stopped || !is_checkable(l, dir) ||
 	    freshness_interval(l, dir->mount) < l->o.negative_ttl_ms ||
-	    outage_is_active(l, dir->mount) ||
-	    outage_cause(l, dir->mount) ||
+	    outage_is_active(l, dir->mount) || outage_cause(l, dir->mount) ||
 	    map_get(&l->stats, negative_hash(dir->id, name.ptr, name.len)))
 		return false;
 	c = check_find(l, dir);

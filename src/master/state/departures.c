@@ -50,17 +50,21 @@ static void departure_record(struct term *t, uint32_t id)
 	journal_submit(t->o.journal, &record, &r->req, departure_on_recorded);
 }
 
-static bool departure_is_final(struct term *t, uint32_t id, struct departure *d)
+static bool departure_is_final(struct term *t, uint32_t id, bool decommissioned,
+			       struct departure *d)
 {
 	const struct worker_entry *e = worker_table_get(&t->workers.table, id);
 
+	/* It does not count as restarting, but gets the same time to return. */
+	if (decommissioned && e && e->stopped &&
+	    d->absent_ms < e->info.restart_ms)
+		return false;
 	return !workers_is_restarting(&t->workers, id) &&
 	       ((e && e->stopped) || d->absent_ms >= t->o.forget_workers_ms) &&
 	       !durable_depends_on(&t->retention.durable, id, &d->cursor);
 }
 
-static void departure_check(void *term, uint32_t id,
-			    bool decommissioned ATTR_UNUSED)
+static void departure_check(void *term, uint32_t id, bool decommissioned)
 {
 	struct term *t = term;
 	struct known_worker *k = workers_get(&t->workers, id);
@@ -74,7 +78,7 @@ static void departure_check(void *term, uint32_t id,
 	}
 	if (t->workers.n_live)
 		d->absent_ms += CHECK_MS;
-	if (!d->forgotten && departure_is_final(t, id, d)) {
+	if (!d->forgotten && departure_is_final(t, id, decommissioned, d)) {
 		d->forgotten = true;
 		if (k)
 			k->forgotten = true;
