@@ -28,7 +28,9 @@ static int result;
 static void open_store(void)
 {
 	static const uint8_t cluster[16] = { 1 };
-	const struct store_dir dir = { scratch_dir(), 1 << 26, 0, TIER_SSD };
+	const struct store_dir dir = { .path = scratch_dir(),
+				       .capacity = 1 << 26,
+				       .tier = TIER_SSD };
 	const struct store_options o = { .dirs = &dir,
 					 .n_dirs = 1,
 					 .block_size = 1 << 20,

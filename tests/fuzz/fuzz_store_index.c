@@ -46,7 +46,9 @@ static uint64_t capacity(void)
 static bool open_store(void)
 {
 	static const uint8_t cluster[16] = { 1 };
-	const struct store_dir dir = { scratch_dir(), capacity(), 0, TIER_SSD };
+	const struct store_dir dir = { .path = scratch_dir(),
+				       .capacity = capacity(),
+				       .tier = TIER_SSD };
 	const struct store_options o = { .dirs = &dir,
 					 .n_dirs = 1,
 					 .block_size = 1 << 20,
