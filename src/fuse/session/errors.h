@@ -19,6 +19,7 @@
 	E(-EISDIR, EISDIR, "the path is a directory")                          \
 	E(-EACCES, EACCES, "the storage or the cluster denies access")         \
 	E(ERR_NO_TICKET, EACCES, "a worker denies access to the file")         \
+	E(ERR_REFUSED, EPERM, "the storage will never accept the change")      \
 	E(ERR_NOT_FINALIZED, EOPNOTSUPP,                                       \
 	  "the feature needs a finalized upgrade")                             \
 	E(ERR_THROTTLED, EACCES, "too many wrong secrets (only at gateways)")  \
