@@ -385,9 +385,16 @@ static ssize_t run_read(struct call *c)
 	return (ssize_t)n;
 }
 
+/* See worker/common/storage_watch.c. */
+static bool is_probe(const struct call *c)
+{
+	return c->req->len == 1 && c->req->attempts == 1;
+}
+
 static bool overlap(const struct call *a, const struct call *b)
 {
-	return strcmp(a->req->path, b->req->path) == 0 &&
+	return !is_probe(a) && !is_probe(b) &&
+	       strcmp(a->req->path, b->req->path) == 0 &&
 	       a->req->offset < b->req->offset + b->req->len &&
 	       b->req->offset < a->req->offset + a->req->len &&
 	       (!a->req->version || !b->req->version ||
@@ -402,6 +409,7 @@ static void count_read(struct call *c)
 	struct call *other;
 
 	n->reads++;
+	n->probes += is_probe(c);
 	n->background += c->req->background;
 	if (++n->reading > n->most_reading)
 		n->most_reading = n->reading;

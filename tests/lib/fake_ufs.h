@@ -38,6 +38,7 @@ struct fake_ufs_faults {
 
 struct fake_ufs_numbers {
 	uint64_t stats, lists, reads; /* requests */
+	uint64_t probes;              /* reads of one byte to check health */
 	uint64_t background;          /* reads that no client waited for */
 	uint64_t bytes;               /* read */
 	uint64_t failed;              /* requests that were made to fail */

@@ -174,7 +174,7 @@ static void a_peer_that_takes_long_for_a_file_is_not_away(
 		assert_int_equal(here[i].n, 100 * KIB);
 		assert_int_equal(here[i].source, i == 0 ? 2 : 1);
 	}
-	assert_int_equal(numbers()->reads, reads + 3);
+	assert_int_equal(numbers()->reads - numbers()->probes, reads + 3);
 }
 
 /* And does not ask whom it stands in for. */
