@@ -35,6 +35,7 @@ enum {
 	DEAD_MS = 15000,  /* without an answer, before the storage is failing */
 	PAUSE_MS = 2000,  /* between checks; it grows while a fault lasts */
 	PAUSE_MAX_MS = 8000,
+	PAUSE_PER_WORKER_MS = 60,
 	RECENT_MS = 60000,
 	PEERS_MAX = 4,     /* asked in one check */
 	REFUSED_FILES = 3, /* in a row that count as a fault of the storage */
@@ -161,6 +162,15 @@ static bool check_is_certain(const struct storage_watch *w)
 	return w->repeats >= (w->own == PROBE_PENDING ? 2 : 1);
 }
 
+/* All workers check a failing storage, so a large cluster pauses longer. */
+static uint64_t check_max_pause_ms(const struct storage_watch *w)
+{
+	const uint64_t ms =
+		(uint64_t)w->mounts->cluster->set.live.n * PAUSE_PER_WORKER_MS;
+
+	return w->failing && ms > PAUSE_MAX_MS ? ms : PAUSE_MAX_MS;
+}
+
 static void check_end(struct storage_watch *w, uint32_t relay, bool failing)
 {
 	const bool reroutes = relay && relay != w->relay;
@@ -183,10 +193,10 @@ static void check_end(struct storage_watch *w, uint32_t relay, bool failing)
 	w->pause_until_ms = watch_now_ms(w) + PAUSE_MS;
 	loop_timer_stop(&w->timer);
 	if (relay || failing || w->own == PROBE_PENDING)
-		watch_start_timer(
-			w, &w->timer,
-			backoff_ms(w->repeats++, PAUSE_MS, PAUSE_MAX_MS),
-			check_begin);
+		watch_start_timer(w, &w->timer,
+				  backoff_ms(w->repeats++, PAUSE_MS,
+					     check_max_pause_ms(w)),
+				  check_begin);
 	else
 		w->repeats = 0;
 	list_take(&waiting, &w->waiting);
