@@ -107,7 +107,8 @@ static void on_writer_timeout(struct timer *t)
  * the writer returns after the draft is dropped, its next call fails.
  *
  * No commit may refer to a dropped draft.  A removed file takes no commit.  A
- * writer that has sent edits since its last sync must sync again first.
+ * draft that was never synced must be synced first.  After any sync, a commit
+ * may still be on its way, even if the writer has sent further edits.
  */
 static bool draft_is_abandoned(const struct worker_draft *d, uint64_t silent_ms)
 {
@@ -116,7 +117,7 @@ static bool draft_is_abandoned(const struct worker_draft *d, uint64_t silent_ms)
 	struct store_draft_state st;
 
 	if (d->busy || !store_draft_state(d->drafts->store, d->id, &st) ||
-	    (!d->file_removed && st.edit_seq <= st.synced_seq))
+	    (!d->file_removed && (st.synced_seq || !st.edit_seq)))
 		return false;
 	return signs >= 2 || (!d->session && silent_ms >= DISCONNECTED_MS);
 }

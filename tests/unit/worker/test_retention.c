@@ -210,7 +210,7 @@ static void many_drafts_are_swept_less_often(void **state ATTR_UNUSED)
 	assert_in_range(master.calls, 1, master.drafts / KEEP_DRAFTS_MAX + 1);
 }
 
-enum { REMOVED = 1, UNSYNCED, SYNCED };
+enum { REMOVED = 1, UNSYNCED, SYNCED, EDITED_AFTER_SYNC };
 
 static void write_and_fall_silent(bool disconnect)
 {
@@ -218,8 +218,9 @@ static void write_and_fall_silent(bool disconnect)
 
 	master.removed = REMOVED;
 	seal(SYNCED, 1);
-	seal(UNSYNCED, 1);
-	send_edit(UNSYNCED, 2, false);
+	seal(EDITED_AFTER_SYNC, 1);
+	send_edit(EDITED_AFTER_SYNC, 2, false);
+	send_edit(UNSYNCED, 1, false);
 	seal(REMOVED, 1);
 	if (!disconnect)
 		return;
@@ -240,6 +241,7 @@ static void a_dead_writer_keeps_only_what_it_may_commit(void **s ATTR_UNUSED)
 	assert_false(is_here(UNSYNCED));
 	run(DRAFT_SILENT_MS / 2);
 	assert_true(is_here(SYNCED));
+	assert_true(is_here(EDITED_AFTER_SYNC));
 }
 
 static void a_paused_writer_keeps_everything(void **state ATTR_UNUSED)
