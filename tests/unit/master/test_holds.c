@@ -355,6 +355,28 @@ static void a_marker_waits_for_a_lost_successor(void **state ATTR_UNUSED)
 	persist("");
 }
 
+static void markers_wait_for_a_lost_file_of_a_series(void **state ATTR_UNUSED)
+{
+	char path[32];
+
+	write_file("old", 1, 10, SECOND);
+	persist("");
+	write_file("part-0", 1, 10, FIRST);
+	worker_crash(0);
+	for (unsigned i = 0; i < 12; i++) {
+		snprintf(path, sizeof(path), "part-%u", i + 1);
+		write_file(i == 10 ? "latest" : path, 1, 10, SECOND);
+	}
+	write_file("_SUCCESS", 1, 1, SECOND);
+	take_away("old", REMOVE_FILE);
+	run(LONG_MS);
+	assert_true(bucket_has("old"));
+	assert_false(bucket_has("_SUCCESS"));
+	assert_false(bucket_has("latest"));
+	worker_up(0);
+	persist("");
+}
+
 static void removing_the_whole_tree_leaves_nothing(void **state ATTR_UNUSED)
 {
 	lose_second_checkpoint();
@@ -378,4 +400,5 @@ TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
 	  FLAT(the_next_rotation_replaces_a_lost_file),
 	  FLAT(a_wait_passes_over_skipped_checkpoints),
 	  FLAT(a_marker_waits_for_a_lost_successor),
+	  FLAT(markers_wait_for_a_lost_file_of_a_series),
 	  FLAT(removing_the_whole_tree_leaves_nothing))
