@@ -401,12 +401,6 @@ static bool overlap(const struct call *a, const struct call *b)
 		ufs_version_equal(a->req->version, b->req->version));
 }
 
-/* A worker's check of a silent storage repeats one byte of a pending read. */
-static bool is_probe(const struct call *c)
-{
-	return c->req->len == 1 && c->req->attempts == 1;
-}
-
 static void count_read(struct call *c)
 {
 	struct fake_ufs_numbers *n = &c->h->f->numbers;
@@ -422,8 +416,8 @@ static void count_read(struct call *c)
 	for (link = c->h->f->calls.next; link != &c->h->f->calls;
 	     link = link->next) {
 		other = list_entry(link, struct call, link);
-		if (!other->reads || other->code == -ECANCELED || is_probe(c) ||
-		    is_probe(other) || !overlap(c, other))
+		if (!other->reads || other->code == -ECANCELED ||
+		    !overlap(c, other))
 			continue;
 		any = true;
 		own |= other->h->ufs.env.loop == c->h->ufs.env.loop;
