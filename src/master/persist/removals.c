@@ -304,6 +304,11 @@ static void group_give_way(struct holds *h, struct removal_group *g,
 			continue;
 		s = map_get(&h->p->ops, ops->at[i]);
 		removals_each_below(s, give_way);
+		/* The removals of a chain of renames overlap only in pairs. */
+		for (struct scheduled_op *b = s;
+		     b && b->kind == PERSIST_OP_DELETE; b = hold_blocker(b))
+			if (b->hold.group)
+				give_way(b);
 	}
 	g->gives_way = false;
 	if (s && s->storage->held_removals == held)
@@ -384,8 +389,12 @@ void removals_each_below(struct scheduled_op *s,
 	struct removal_visit visit = { s->number, each };
 	struct persist_op_view v;
 
-	if (!persist_ops_get(persister_tree(s->p), s->number, &v))
+	if (!persist_ops_get(persister_tree(s->p), s->number, &v)) {
+		/* The namespace has ended it, since there was nothing to
+		 * remove.  It blocks others until op_start() notices that. */
+		holds_release_removal(s);
 		return;
+	}
 	order_each(&s->p->order, v.mount, v.path, visit_removal, &visit);
 	if (v.to.len)
 		order_each(&s->p->order, v.mount, v.to, visit_removal, &visit);

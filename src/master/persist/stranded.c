@@ -241,8 +241,11 @@ static void clear_removals(struct scheduled_op *user,
 	struct persist_op_view u, r;
 	uint64_t tag;
 
-	if (!persist_ops_get(ns, user->number, &u) ||
-	    !persist_ops_get(ns, removal->number, &r))
+	if (!persist_ops_get(ns, removal->number, &r)) {
+		holds_release_removal(removal); /* It has ended already. */
+		return;
+	}
+	if (!persist_ops_get(ns, user->number, &u))
 		return;
 	if (!is_within(r.path, u.kind == PERSIST_OP_MOVE ? u.to : u.path) &&
 	    !is_within(u.path, r.path) && !is_within(u.to, r.path) &&

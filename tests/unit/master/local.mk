@@ -58,6 +58,10 @@ check_PROGRAMS += %D%/test_persist_stops
 check_PROGRAMS += %D%/test_persist_slots
 %C%_test_persist_slots_SOURCES = %D%/test_persist_slots.c $(PERSIST_FIXTURE)
 %C%_test_persist_slots_LDADD = $(PERSIST_LIBS)
+check_PROGRAMS += %D%/test_hold_cycles
+%C%_test_hold_cycles_SOURCES = %D%/test_hold_cycles.c $(PERSIST_FIXTURE)
+%C%_test_hold_cycles_LDADD = $(PERSIST_LIBS)
+
 check_PROGRAMS += %D%/test_holds
 %C%_test_holds_SOURCES = %D%/test_holds.c $(PERSIST_FIXTURE)
 %C%_test_holds_LDADD = $(PERSIST_LIBS)

@@ -258,6 +258,17 @@ uint64_t create(const char *path, uint32_t mode, bool writing)
 	return attr.ino ? attr.ino : attr.id;
 }
 
+void create_exclusively(const char *path)
+{
+	const struct create_request req = { .origin = origin(),
+					    .at = at(path),
+					    .mode = S_IFREG | 0644,
+					    .writing = true,
+					    .exclusive = true };
+
+	call_ok(f.client, RPC_MASTER_METHOD(create), &req, on_created);
+}
+
 void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	    enum write_type type)
 {

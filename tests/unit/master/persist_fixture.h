@@ -40,6 +40,7 @@ void master_again(void); /* crashes and restarts the master */
 
 /* These functions assert success. create() returns the ino. */
 uint64_t create(const char *path, uint32_t mode, bool writing);
+void create_exclusively(const char *path);
 void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	    enum write_type type);
 /* Creates the file if necessary, and commits it. */
