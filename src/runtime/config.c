@@ -89,6 +89,13 @@ static int assign(struct config *c, int key, const char *text,
 			       "%s: %s: expected the absolute path of a file "
 			       "that contains the token",
 			       where, d->name);
+	if (rv && (key == CONFIG_AT_storage_proxy ||
+		   key == CONFIG_AT_storage_proxy_password_file))
+		return err_set(err, rv,
+			       "%s: %s: expected %s; credentials belong in "
+			       "storage.proxy-user and in the file that "
+			       "storage.proxy-password-file names",
+			       where, d->name, d->accepts);
 	if (rv)
 		return err_set(err, rv, "%s: %s: \"%s\" %s; expected %s", where,
 			       d->name, text, why ? why : "is not valid",
@@ -160,6 +167,9 @@ static bool looks_like_key(const char *name)
 	const char *word;
 	size_t i, n;
 
+	/* Scripts for 0.3.0 may have a variable such as ACACHED_STORAGE_URI. */
+	if (strncasecmp(name, "STORAGE_", 8) == 0)
+		return memmem(name, len, "PROXY", 5) != NULL;
 	for (i = 0; i < CONFIG_N_KEYS; i++) {
 		word = config_docs[i].name;
 		n = strcspn(word, ".");

@@ -41,6 +41,8 @@ struct config_dirs {
 #define CONFIG_TYPE_door             char * /* HOST:PORT, or "" */
 #define CONFIG_TYPE_domain           char *
 #define CONFIG_TYPE_name             char *
+#define CONFIG_TYPE_text             char *
+#define CONFIG_TYPE_proxy            char *
 #define CONFIG_TYPE_endpoints        config_list
 #define CONFIG_TYPE_worker_endpoints config_list
 #define CONFIG_TYPE_advertised       config_list /* HOST, or HOST:PORT */

@@ -318,6 +318,21 @@
 	  "fuse.http, csi.http",                                               \
 	  "A list of the listeners that keep using plain HTTP although "       \
 	  "http.cert-file is set.")                                            \
+	K("storage.proxy", proxy, storage_proxy, "",                           \
+	  "[http[s]://]HOST[:PORT], environment or none",                      \
+	  "HTTP proxy for storages and their token services, unless a "        \
+	  "mount has an option such as s3.proxy. environment uses the "        \
+	  "variables https_proxy, http_proxy and no_proxy. If empty, "         \
+	  "environment for acached run, and otherwise none.")                  \
+	K("storage.no-proxy", text, storage_no_proxy, "",                      \
+	  "a list of hosts, domains and networks",                             \
+	  "Servers that are reached without storage.proxy, written as in "     \
+	  "the variable no_proxy.")                                            \
+	K("storage.proxy-user", text, storage_proxy_user, "", "a user name",   \
+	  "User name for storage.proxy.")                                      \
+	K("storage.proxy-password-file", path, storage_proxy_password_file,    \
+	  "", "an absolute path",                                              \
+	  "File whose first line is the password of storage.proxy-user.")      \
 	K("audit.level", choice, audit_level, "changes", "none, changes, all", \
 	  "Which events the audit logs record. changes records "               \
 	  "administrative operations, deletions, permission changes, and "     \

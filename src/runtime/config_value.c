@@ -35,6 +35,23 @@ static int parse_path(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
+static int parse_text(const char *text, const char *accepts ATTR_UNUSED,
+		      void *field, const char **why ATTR_UNUSED)
+{
+	set_string(field, text);
+	return 0;
+}
+
+static int parse_proxy(const char *text, const char *accepts ATTR_UNUSED,
+		       void *field, const char **why ATTR_UNUSED)
+{
+	if (strpbrk(text, "@ ") ||
+	    (strstr(text, "://") && strncasecmp(text, "http", 4) != 0))
+		return -EINVAL;
+	set_string(field, text);
+	return 0;
+}
+
 static int parse_domain(const char *text, const char *accepts ATTR_UNUSED,
 			void *field, const char **why ATTR_UNUSED)
 {
@@ -597,6 +614,8 @@ static int parse_dirs(const char *text, const char *accepts ATTR_UNUSED,
 }
 
 const struct config_kind config_kind_path = { parse_path, clear_string };
+const struct config_kind config_kind_text = { parse_text, clear_string };
+const struct config_kind config_kind_proxy = { parse_proxy, clear_string };
 const struct config_kind config_kind_choice = { parse_choice, clear_string };
 const struct config_kind config_kind_endpoint = { parse_endpoint,
 						  clear_string };

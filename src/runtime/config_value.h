@@ -18,7 +18,7 @@ struct config_kind {
 extern const struct config_kind config_kind_count, config_kind_price,
 	config_kind_choices, config_kind_name, config_kind_scale;
 extern const struct config_kind config_kind_domain, config_kind_advertised,
-	config_kind_worker_endpoints;
+	config_kind_worker_endpoints, config_kind_text, config_kind_proxy;
 extern const struct config_kind config_kind_path, config_kind_endpoint,
 	config_kind_door, config_kind_endpoints, config_kind_addresses,
 	config_kind_duration, config_kind_size, config_kind_block,
