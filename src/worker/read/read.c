@@ -475,10 +475,18 @@ static bool read_held(struct read_call *r, struct fetch *fetch)
 	return !offered;
 }
 
-/* The caller's next reads do not come here if we only stand in for the home. */
+/*
+ * The caller's next reads do not come here if we only stand in for the home.
+ * With an older set of workers than the caller's, we would fetch blocks that
+ * have another home by now.  Only a miss has waited for the newer set.
+ */
 static void reader_look_ahead(struct read_call *r, bool served)
 {
-	if (r->ahead.advice.run && !r->instead_of)
+	if (!r->ahead.advice.run || r->instead_of)
+		return;
+	if (r->epoch > r->reads->cluster->set.live.epoch && !r->asked_set)
+		env_note_epoch(r->reads->env, r->epoch);
+	else
 		readahead_continue(file_find(r->reads->fetcher, r->id),
 				   &r->ahead, served);
 }

@@ -113,13 +113,15 @@ def test_sums_follow_restarts_and_unmounts(clusters, bucket, workdir):
     c.fs("load", "/a")
     when("cold", miss_bytes=24 * MIB, fetched_bytes=24 * MIB, hits=0, cached=24)
     workers[0].signal(signal.SIGTERM)
-    c.wait_workers(1)
+    # Until its next heartbeat, w2 takes itself for the home of every block.
+    wait_for("w2 knows", lambda: "live=1" in workers[1].started.tail())
     mounts_when(c, "one is lost", lambda m: m["/a"]["cached"] < 24)
     workers[0].kill()
     workers[0].restart()
     when("it is back", cached=24)
     read()
-    when("warm", miss_bytes=24 * MIB, hit_bytes=24 * MIB)
+    when("warm", miss_bytes=24 * MIB, hit_bytes=24 * MIB,
+         fetched_bytes=24 * MIB, cached=24)
     master.kill()
     master.restart()
     when("a new leader", cached=24, hits=0)
