@@ -110,5 +110,6 @@ libcli_a_SOURCES += %D%/node/cmd_status.c
 libcli_a_SOURCES += %D%/node/cmd_stop.c
 libcli_a_SOURCES += %D%/node/node_health.c %D%/node/node_health.h
 libcli_a_SOURCES += %D%/node/nodes.c %D%/node/nodes.h
+libcli_a_SOURCES += %D%/run/summary.c %D%/run/summary.h
 libcli_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS)
 libcli_a_CFLAGS += $(CRYPTO_CFLAGS) $(ISAL_CFLAGS)

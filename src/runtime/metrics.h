@@ -178,6 +178,9 @@
 	M(COUNTER, load_yields, "acached_load_yields_total", "",               \
 	  "Fetches of load jobs that were delayed to give priority to "        \
 	  "readers.")                                                          \
+	M(COUNTER, fetched_bytes, "acached_fetched_bytes_total", "",           \
+	  "Bytes of files that this worker has fetched from storages of any "  \
+	  "kind.")                                                             \
 	M(COUNTER, preloads, "acached_preloads_total", "",                     \
 	  "Trees and large files for which automatic preloading has started.") \
 	M(GAUGE, preloads_active, "acached_preloads_active", "",               \
@@ -581,6 +584,8 @@
 	  "outcome=\"no_privilege\"", "")                                      \
 	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
 	  "outcome=\"file_system\"", "")                                       \
+	M(COUNTER, passthrough_bytes, "acached_fuse_passthrough_bytes_total",  \
+	  "", "Total size of the files that were opened with passthrough.")    \
 	M(COUNTER, prefetch_read, "acached_prefetch_remote_files_total",       \
 	  "outcome=\"read\"",                                                  \
 	  "Files of prefetch lists that other hosts serve. They were copied "  \
@@ -599,6 +604,8 @@
 	  "fuse.loops threads, to use more cores.")                            \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
+	M(HISTOGRAM, fuse_busy_us, "acached_fuse_busy_seconds", "",            \
+	  "Periods in which at least one FUSE request was unanswered.")        \
 	M(GAUGE, deferred_commits, "acached_fuse_deferred_commits", "",        \
 	  "Commits that -o async_close has deferred, and that have not "       \
 	  "ended yet.")                                                        \

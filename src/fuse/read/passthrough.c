@@ -173,8 +173,10 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 	else
 		outcome = back_by(p, o, g, b);
 	metric_add(outcome, 1);
-	if (outcome == METRIC_passthrough_used)
+	if (outcome == METRIC_passthrough_used) {
+		metric_add(METRIC_passthrough_bytes, a->length);
 		g = map_put(&p->held, o->node, g);
+	}
 	if (g)
 		client_grant_put(g);
 	return outcome == METRIC_passthrough_used;

@@ -14,7 +14,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "fuse/fs.h"
@@ -43,14 +42,6 @@ struct reading {
 	struct loops_read remote;
 };
 
-static uint64_t now_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
 static void reading_free(struct reading *rd)
 {
 	if (rd->remote.read.buf)
@@ -68,7 +59,7 @@ static void count_remote(const struct reading *rd, bool cached)
 {
 	if (rd->remote.read.opens)
 		metric_add(cached ? METRIC_opens_remote : METRIC_opens_miss, 1);
-	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
+	metric_observe_us(METRIC_fuse_read_us, session_now_us() - rd->began_us);
 }
 
 /* On any loop. */
@@ -157,7 +148,7 @@ static void on_granted(struct task *t)
 		read_through_client(rd);
 		return;
 	}
-	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
+	metric_observe_us(METRIC_fuse_read_us, session_now_us() - rd->began_us);
 	reading_free(rd);
 }
 
@@ -208,7 +199,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->offset = offset;
 	rd->len = size;
 	rd->exact = length != UINT64_MAX;
-	rd->began_us = now_us();
+	rd->began_us = session_now_us();
 	rd->grant = g;
 	rd->remote.read.opens = opens;
 	if (g)

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -85,6 +86,7 @@ struct session {
 	const struct fuse_in_header *request; /* whose handler runs */
 	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
+	_Atomic uint64_t busy_since_us; /* when `in_flight` last left 0 */
 };
 
 void *session_owner(fuse_req_t req)
@@ -147,6 +149,14 @@ void session_origin(fuse_req_t req, uint64_t unique, struct origin *out)
 	m->changes[out->sequence % CHANGES] = unique;
 	atomic_signal_fence(memory_order_seq_cst);
 	m->last_change = out->sequence;
+}
+
+uint64_t session_now_us(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
 unsigned session_in_flight(const struct session *s)
@@ -303,6 +313,8 @@ static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
 {
 	struct session *s = userdata;
 	const struct fuse_out_header *head = iov[0].iov_base;
+	/* Taken first, because the woken program may preempt this thread. */
+	const uint64_t busy_us = session_now_us() - s->busy_since_us;
 	ssize_t rv;
 
 	if (!s->memory->answer_len || s->replaying)
@@ -316,7 +328,8 @@ static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
 				 head->unique);
 	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
 		metric_add(METRIC_upcall_errors, 1);
-	atomic_fetch_sub(&s->in_flight, 1);
+	if (atomic_fetch_sub(&s->in_flight, 1) == 1)
+		metric_observe_us(METRIC_fuse_busy_us, busy_us);
 	return rv;
 }
 
@@ -447,8 +460,8 @@ static void process(struct session *s, void *request, size_t len)
 	count(head);
 	if (head->opcode == FUSE_INIT)
 		keep_init(s, request, len);
-	else if (is_answered(head))
-		atomic_fetch_add(&s->in_flight, 1);
+	else if (is_answered(head) && atomic_fetch_add(&s->in_flight, 1) == 0)
+		s->busy_since_us = session_now_us();
 	if (head->opcode == FUSE_NOTIFY_REPLY)
 		note_probe(s, head);
 	else if (!s->o.writable && is_write(head))

@@ -69,6 +69,8 @@ void session_refuse(struct session *s, const void *request, int refusal);
 
 /* Requests that were read and not answered.  Any thread. */
 unsigned session_in_flight(const struct session *s);
+/* The monotonic clock for timing requests.  Any thread. */
+uint64_t session_now_us(void);
 
 void *session_owner(fuse_req_t req);
 /* The same for the handler `init`, which is given the session. */

@@ -2,6 +2,7 @@
 
 #include "worker/fetch/accounting.h"
 
+#include "runtime/metrics.h"
 #include "store/drafts.h"
 #include "worker/fetch/fetcher.h"
 
@@ -71,9 +72,11 @@ void accounting_note_arrival(const struct fetch *fetch)
 {
 	struct file *f = fetch->file;
 
-	if (fetch->source == SOURCE_UFS)
+	if (fetch->source == SOURCE_UFS) {
+		metric_add(METRIC_fetched_bytes, fetch->len - fetch->kept);
 		mount_counts_add(&f->fetcher->env->mount_counts, f->mount,
 				 MOUNT_FETCHED_BYTES, fetch->len - fetch->kept);
+	}
 	if (fetch->background || fetch->load)
 		f->hits_due += fetch->len;
 	else if (fetch->needs_storage)

@@ -1,0 +1,32 @@
+/*
+ * The closing lines of `acached run`.
+ *
+ * The roles start with the job, so their counters cover this run only.  Each
+ * node asks its own processes, and the master's node adds up the results.
+ */
+#pragma once
+
+#include <stdint.h>
+
+/* Initialize to zero. */
+struct summary {
+	uint64_t read_bytes, fetched_bytes, persisted_bytes;
+	uint64_t wait_ms; /* summed over the mountpoints */
+	uint64_t mountpoints, workers, masters; /* that have answered */
+};
+
+/* Adds the counters of `role` ("fuse", "worker" or "master") if it runs in
+ * `state_dir` and answers within 3 s.  Call it once, just before the role
+ * stops: a worker fetches for other nodes until all of them are done. */
+void summary_collect(struct summary *s, const char *state_dir,
+		     const char *role);
+
+/* Returns one line without a newline, which the caller frees. */
+char *summary_encode(const struct summary *s);
+/* Adds another node's line.  Ignores a malformed one. */
+void summary_merge(struct summary *s, const char *line);
+
+/* Returns the lines for standard error, which the caller frees.  `start_ms` is
+ * the time before the command began, and `end_ms` the time since it ended. */
+char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
+		   uint64_t end_ms);
