@@ -6,8 +6,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <sys/syscall.h>
 #include <unistd.h>
+
+#include "runtime/syscalls.h"
 
 #define LOG_MODULE "start"
 #include "runtime/log.h"
@@ -21,13 +22,15 @@ enum { MOUNT_API_CLOEXEC = 1, MOUNT_API_CREATE = 6 };
 static int fusectl_mount(void)
 {
 	const int context =
-		(int)syscall(SYS_fsopen, "fusectl", MOUNT_API_CLOEXEC);
+		(int)syscall(SYSCALL_FSOPEN, "fusectl", MOUNT_API_CLOEXEC);
 	int root = -1;
 
 	if (context < 0)
 		return -1;
-	if (!syscall(SYS_fsconfig, context, MOUNT_API_CREATE, NULL, NULL, 0))
-		root = (int)syscall(SYS_fsmount, context, MOUNT_API_CLOEXEC, 0);
+	if (!syscall(SYSCALL_FSCONFIG, context, MOUNT_API_CREATE, NULL, NULL,
+		     0))
+		root = (int)syscall(SYSCALL_FSMOUNT, context, MOUNT_API_CLOEXEC,
+				    0);
 	close(context);
 	return root;
 }

@@ -12,7 +12,6 @@
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -20,6 +19,7 @@
 #include "launch/process.h"
 #include "launch/spawn.h"
 #include "runtime/mountpoint.h"
+#include "runtime/syscalls.h"
 #include "runtime/timeout.h"
 #include "wire/entries.h"
 
@@ -62,8 +62,8 @@ static const struct word {
 	{ .name = "sync", .flag = MS_SYNCHRONOUS },
 	{ .name = "async", .clears = MS_SYNCHRONOUS },
 	{ .name = "dirsync", .flag = MS_DIRSYNC },
-	{ .name = "nosymfollow", .flag = MS_NOSYMFOLLOW },
-	{ .name = "symfollow", .clears = MS_NOSYMFOLLOW },
+	{ .name = "nosymfollow", .flag = SYS_MS_NOSYMFOLLOW },
+	{ .name = "symfollow", .clears = SYS_MS_NOSYMFOLLOW },
 	/* What holds anyway, or is for mount(8) and systemd. */
 	{ .name = "rw" },
 	{ .name = "defaults" },
@@ -293,7 +293,7 @@ static bool is_cut(const char *point)
 {
 	struct statx st;
 
-	close_range(STDERR_FILENO + 1, ~0u, 0); /* locks must not hang on it */
+	sys_close_range(STDERR_FILENO + 1, ~0u); /* locks must not hang on it */
 	return statx(AT_FDCWD, point, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS,
 		     &st) < 0 &&
 	       (errno == ENOTCONN || errno == ECONNABORTED);
@@ -303,19 +303,18 @@ static bool is_cut(const char *point)
  * never answer, whoever asks. */
 static bool is_dead(const char *point)
 {
-	struct pollfd p = { .events = POLLIN };
 	const pid_t pid = fork();
+	struct sys_process child;
 	int status;
 
 	if (pid == 0)
 		_exit(is_cut(point));
 	if (pid < 0)
 		return false;
-	p.fd = (int)syscall(SYS_pidfd_open, pid, 0);
-	if (p.fd < 0 || poll(&p, 1, (int)ANSWER_MS) <= 0)
+	if (sys_process_open(&child, pid) ||
+	    !sys_process_wait(&child, (int)ANSWER_MS))
 		kill(pid, SIGKILL);
-	if (p.fd >= 0)
-		close(p.fd);
+	sys_process_close(&child);
 	/* A killed one may be stuck for ever: it is not waited for. */
 	return waitpid(pid, &status, WNOHANG) == pid && WIFEXITED(status) &&
 	       WEXITSTATUS(status) == 1;
@@ -461,16 +460,16 @@ static char *user_options(const struct fuse_mount *m)
 {
 	char *source = escaped_source(m), *options;
 
-	options = mem_printf("%s,nosuid,nodev,default_permissions,%s"
-			     ",subtype=acached,fsname=%s%s%s%s%s%s%s",
-			     fuse_mount_is_writable(m) ? "rw" : "ro",
-			     fuse_mount_max_read(m), source,
-			     others_allowed() ? ",allow_other" : "",
-			     m->flags & MS_NOEXEC ? ",noexec" : "",
-			     m->flags & MS_NOATIME ? ",noatime" : "",
-			     m->flags & MS_SYNCHRONOUS ? ",sync" : "",
-			     m->flags & MS_DIRSYNC ? ",dirsync" : "",
-			     m->flags & MS_NOSYMFOLLOW ? ",nosymfollow" : "");
+	options = mem_printf(
+		"%s,nosuid,nodev,default_permissions,%s"
+		",subtype=acached,fsname=%s%s%s%s%s%s%s",
+		fuse_mount_is_writable(m) ? "rw" : "ro", fuse_mount_max_read(m),
+		source, others_allowed() ? ",allow_other" : "",
+		m->flags & MS_NOEXEC ? ",noexec" : "",
+		m->flags & MS_NOATIME ? ",noatime" : "",
+		m->flags & MS_SYNCHRONOUS ? ",sync" : "",
+		m->flags & MS_DIRSYNC ? ",dirsync" : "",
+		m->flags & SYS_MS_NOSYMFOLLOW ? ",nosymfollow" : "");
 	free(source);
 	return options;
 }

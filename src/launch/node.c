@@ -8,14 +8,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -24,6 +22,7 @@
 #include "launch/role.h"
 #include "launch/stop_files.h"
 #include "runtime/mountpoint.h"
+#include "runtime/syscalls.h"
 #include "runtime/timeout.h"
 
 /* Longer than all roles take to drain. */
@@ -497,7 +496,8 @@ static bool has_lock(const struct node_role *r)
 /* A command that is being stopped. */
 struct stopping_command {
 	const struct node_role *role; /* any one of its roles */
-	int pid_fd; /* -1 if it has exited; its children will exit soon */
+	/* Not open if it has exited; its children will exit soon. */
+	struct sys_process process;
 	bool signalled;
 };
 
@@ -505,25 +505,30 @@ struct stopping_command {
  * so this is repeated until it has sent the signal. */
 static int signal_once(struct stopping_command *e, struct err *err)
 {
-	if (e->signalled || e->pid_fd < 0 || !has_lock(e->role))
+	int rv;
+
+	if (e->signalled || e->process.fd < 0 || !has_lock(e->role))
 		return 0;
 	e->signalled = true;
-	if (syscall(SYS_pidfd_send_signal, e->pid_fd, SIGTERM, NULL, 0) < 0 &&
-	    errno != ESRCH)
-		return err_set(err, -errno, "process %d: %m",
-			       (int)e->role->pid);
+	rv = sys_process_signal(&e->process, SIGTERM);
+	if (rv && rv != -ESRCH)
+		return err_set(err, rv, "process %d: %s", (int)e->role->pid,
+			       err_text(rv));
 	return 0;
 }
 
 static int send_sigterm(const struct node_role *r, struct stopping_command *e,
 			struct err *err)
 {
+	const int rv = sys_process_open(&e->process, r->pid);
+
 	e->role = r;
-	e->pid_fd = (int)syscall(SYS_pidfd_open, r->pid, 0);
-	if (e->pid_fd < 0)
+	if (rv == -ESRCH)
 		return 0;
-	if (syscall(SYS_pidfd_send_signal, e->pid_fd, 0, NULL, 0) < 0 &&
-	    errno == EPERM)
+	if (rv)
+		return err_set(err, rv, "process %d: %s", (int)r->pid,
+			       err_text(rv));
+	if (sys_process_signal(&e->process, 0) == -EPERM)
 		return err_set(
 			err, -EPERM,
 			"process %d belongs to another user; stop it as that "
@@ -547,7 +552,6 @@ static bool stop_makes_progress(const struct local_node *n)
 static int wait_for_end(const struct local_node *n, struct stopping_command *e,
 			int *left_ms, struct err *err)
 {
-	struct pollfd p = { .fd = e->pid_fd, .events = POLLIN };
 	struct node_role now;
 	int rv;
 
@@ -557,7 +561,8 @@ static int wait_for_end(const struct local_node *n, struct stopping_command *e,
 			return rv;
 		if (stop_makes_progress(n))
 			*left_ms = (int)END_MS;
-		if (e->pid_fd >= 0 && poll(&p, 1, STEP_MS) <= 0)
+		if (e->process.fd >= 0 &&
+		    !sys_process_wait(&e->process, STEP_MS))
 			continue;
 		now = (struct node_role){ .folder = e->role->folder };
 		if (read_lock(&now) || !now.runs || now.pid != e->role->pid)
@@ -600,8 +605,7 @@ static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 	for (i = 0; i < n_ending; i++) {
 		if (rv == 0)
 			rv = wait_for_end(&n, &ending[i], &left_ms, err);
-		if (ending[i].pid_fd >= 0)
-			close(ending[i].pid_fd);
+		sys_process_close(&ending[i].process);
 	}
 	free(ending);
 	node_close(&n);

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +11,6 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -22,6 +20,7 @@
 #include "launch/service.h"
 #include "runtime/log.h"
 #include "runtime/permission.h"
+#include "runtime/syscalls.h"
 #include "runtime/timeout.h"
 
 #define DEAD_HOLDER_WAIT_MS timeout_scaled(5000)
@@ -250,11 +249,11 @@ void process_pid_remove(const char *state_dir)
  * that may start again at once. */
 static void wait_for_end(pid_t pid)
 {
-	struct pollfd end = { .fd = (int)syscall(SYS_pidfd_open, pid, 0),
-			      .events = POLLIN };
+	struct sys_process p;
 
-	if (end.fd >= 0)
-		poll(&end, 1, (int)END_MS);
+	if (sys_process_open(&p, pid) == 0)
+		sys_process_wait(&p, (int)END_MS);
+	sys_process_close(&p);
 }
 
 /* In the process that was started: what the other says, then the end.  A line

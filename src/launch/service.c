@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/syscalls.h"
 
 enum { FIRST_FD = 3, MAX_FDS = 64 };
 
@@ -46,7 +47,7 @@ void service_inherit(void)
 		if (name)
 			name += len + (name[len] == ':');
 	}
-	close_range((unsigned)fd, ~0u, 0);
+	sys_close_range((unsigned)fd, ~0u);
 	unsetenv("LISTEN_PID");
 	unsetenv("LISTEN_FDS");
 	unsetenv("LISTEN_FDNAMES");

@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "runtime/syscalls.h"
+
 /* Above all that a child is given: there they are out of each other's way. */
 #define ASIDE 100
 
@@ -38,7 +40,7 @@ static void place_fds(const struct spawn *s)
 		else
 			dup2(aside[i], SPAWN_FIRST_FD + (int)i);
 	}
-	close_range(SPAWN_FIRST_FD + s->n_fds, ~0u, 0);
+	sys_close_range(SPAWN_FIRST_FD + s->n_fds, ~0u);
 }
 
 static void become(const struct spawn *s, pid_t parent)

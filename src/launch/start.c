@@ -23,6 +23,7 @@
 #include "launch/supervisor.h"
 #include "runtime/core_dump.h"
 #include "runtime/once.h"
+#include "runtime/syscalls.h"
 #include "runtime/timeout.h"
 #include "security/login.h"
 
@@ -790,8 +791,8 @@ static int start_inherited(struct launch *l)
 	int rv;
 
 	if (fd > SPAWN_FIRST_FD)
-		close_range(SPAWN_FIRST_FD, (unsigned)fd - 1, 0);
-	close_range((unsigned)fd + 1, ~0u, 0);
+		sys_close_range(SPAWN_FIRST_FD, (unsigned)fd - 1);
+	sys_close_range((unsigned)fd + 1, ~0u);
 	rv = message_receive(fd, &m, 0);
 	dry_run = message_number(&m, "dry-run");
 	rv = rv ? err_set(&err, rv, "--inherit is for internal use only")

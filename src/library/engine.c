@@ -350,13 +350,12 @@ bool engine_wait(sem_t *s)
 {
 	struct timespec until = { 0 };
 
-	while (until.tv_sec ? sem_clockwait(s, CLOCK_MONOTONIC, &until)
-			    : sem_wait(s)) {
+	while (until.tv_sec ? sem_timedwait(s, &until) : sem_wait(s)) {
 		if (errno == ETIMEDOUT)
 			return false;
 		if (until.tv_sec)
 			continue;
-		clock_gettime(CLOCK_MONOTONIC, &until);
+		clock_gettime(CLOCK_REALTIME, &until);
 		until.tv_sec += SIGNAL_GRACE_S;
 	}
 	return true;

@@ -33,6 +33,7 @@ libruntime_a_SOURCES += %D%/record_cache.c %D%/record_cache.h
 libruntime_a_SOURCES += %D%/region.c %D%/region.h
 libruntime_a_SOURCES += %D%/resolver.c %D%/resolver.h
 libruntime_a_SOURCES += %D%/secret.c %D%/secret.h
+libruntime_a_SOURCES += %D%/syscalls.c %D%/syscalls.h
 libruntime_a_SOURCES += %D%/task.h
 libruntime_a_SOURCES += %D%/textfile.c %D%/textfile.h
 libruntime_a_SOURCES += %D%/this_host.c %D%/this_host.h

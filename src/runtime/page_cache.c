@@ -4,16 +4,10 @@
 #include "runtime/page_cache.h"
 
 #include <sys/mman.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "runtime/kernel.h"
-
-#if !defined(SYS_cachestat) && (defined(__x86_64__) || defined(__aarch64__))
-#define SYS_cachestat 451
-#elif !defined(SYS_cachestat)
-#define SYS_cachestat (-1) /* It fails with ENOSYS. */
-#endif
+#include "runtime/syscalls.h"
 
 /* Returns 1 if the range is cached, 0 if not, and -1 if cachestat(2) fails. */
 static int query_cachestat(int fd, uint64_t offset, uint64_t len)
@@ -25,7 +19,7 @@ static int query_cachestat(int fd, uint64_t offset, uint64_t len)
 	} pages = { 0 };
 
 	if (kernel_is_disabled(KERNEL_CACHESTAT) ||
-	    syscall(SYS_cachestat, fd, range, &pages, 0))
+	    syscall(SYSCALL_CACHESTAT, fd, range, &pages, 0))
 		return -1;
 	return pages.cached == (offset + len - 1) / page - offset / page + 1;
 }

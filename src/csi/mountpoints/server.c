@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -22,6 +21,7 @@
 #include "launch/spawn.h"
 #include "runtime/io.h"
 #include "runtime/memory.h"
+#include "runtime/syscalls.h"
 #include "runtime/watch.h"
 
 #define PID_DIGITS 10
@@ -34,7 +34,8 @@ struct server {
 	void (*ready)(void *owner, struct descriptors d);
 	void (*exited)(void *owner, const char *failure);
 	pid_t pid;
-	int pid_fd, socket;
+	struct sys_process process;
+	int socket;
 	struct watch *exit_watch, *socket_watch;
 	struct descriptors received;
 	char status[sizeof(((struct err *)0)->msg)];
@@ -243,17 +244,14 @@ static int server_fork(struct server *s, int dir,
 	struct server_launch l = { .parent = getpid(),
 				   .dir = dir,
 				   .held = o->held };
-	int rv = 0;
+	int rv;
 
 	server_arguments(&l.argv, o);
 	l.pid_digits = server_environment(&l.envp, o);
 	s->pid = fork();
 	if (s->pid == 0)
 		server_exec(&l);
-	if (s->pid > 0)
-		s->pid_fd = (int)syscall(SYS_pidfd_open, s->pid, 0);
-	if (s->pid_fd < 0)
-		rv = -errno;
+	rv = s->pid < 0 ? -errno : sys_process_open(&s->process, s->pid);
 	if (rv && s->pid > 0) {
 		kill(s->pid, SIGKILL);
 		spawn_wait(s->pid);
@@ -328,8 +326,7 @@ static void server_free(struct server *s)
 		watch_free(s->exit_watch);
 		watch_free(s->socket_watch);
 	}
-	if (s->pid_fd >= 0)
-		close(s->pid_fd);
+	sys_process_close(&s->process);
 	if (s->socket >= 0)
 		close(s->socket);
 	descriptors_close(&s->received);
@@ -342,6 +339,8 @@ static void server_on_exit(void *owner, int fd ATTR_UNUSED,
 	struct server *s = owner;
 	int status = -1;
 
+	if (!sys_process_wait(&s->process, 0))
+		return;
 	while (server_receive(s))
 		;
 	if (waitpid(s->pid, &status, WNOHANG) == 0)
@@ -366,7 +365,7 @@ int server_start(struct server **out, struct loop *loop,
 	*s = (struct server){ .owner = o->owner,
 			      .ready = o->ready,
 			      .exited = o->exited,
-			      .pid_fd = -1,
+			      .process.fd = -1,
 			      .socket = -1,
 			      .received = DESCRIPTORS_NONE };
 	if (!rv)
@@ -381,7 +380,7 @@ int server_start(struct server **out, struct loop *loop,
 			       o->record->dir, err_text(rv));
 	}
 	s->socket_watch = watch_new(loop, s->socket, server_on_notification, s);
-	s->exit_watch = watch_new(loop, s->pid_fd, server_on_exit, s);
+	s->exit_watch = watch_new(loop, s->process.fd, server_on_exit, s);
 	watch_set(s->socket_watch, WATCH_READ);
 	watch_set(s->exit_watch, WATCH_READ);
 	*out = s;
@@ -390,5 +389,5 @@ int server_start(struct server **out, struct loop *loop,
 
 void server_signal(struct server *s, int signal)
 {
-	syscall(SYS_pidfd_send_signal, s->pid_fd, signal, NULL, 0);
+	sys_process_signal(&s->process, signal);
 }

@@ -8,12 +8,12 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/syscalls.h"
 #include "runtime/watch.h"
 
 /* In memory that is shared with the child. */
@@ -26,7 +26,8 @@ struct probe_child {
 	struct list link;
 	dev_t device;
 	pid_t pid;
-	struct watch *exit; /* of its pidfd */
+	struct sys_process process;
+	struct watch *exit;
 	struct probe_result *result;
 	struct list probes;
 };
@@ -48,7 +49,7 @@ static int probe_ask(const struct probe *p, pid_t parent, struct statfs *out)
 	struct statx st;
 	int fd;
 
-	close_range(0, ~0U, 0);
+	sys_close_range(0, ~0U);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
 		return -ECHILD;
@@ -62,15 +63,18 @@ static int probe_ask(const struct probe *p, pid_t parent, struct statfs *out)
 
 static int probe_join_child(struct prober *prober, struct probe *p);
 
-static void probe_on_exit(void *owner, int pidfd, unsigned events ATTR_UNUSED)
+static void probe_on_exit(void *owner, int fd ATTR_UNUSED,
+			  unsigned events ATTR_UNUSED)
 {
 	struct probe_child *c = owner;
 	struct list *link;
 	struct probe *p;
 
+	if (!sys_process_wait(&c->process, 0))
+		return;
 	waitpid(c->pid, NULL, WNOHANG);
 	watch_free(c->exit);
-	close(pidfd);
+	sys_process_close(&c->process);
 	list_remove(&c->link);
 	while ((link = list_pop_front(&c->probes))) {
 		p = list_entry(link, struct probe, link);
@@ -85,11 +89,10 @@ static void probe_on_exit(void *owner, int pidfd, unsigned events ATTR_UNUSED)
 	free(c);
 }
 
-/* Returns the child's pidfd, or -errno. */
 static int probe_fork(const struct probe *p, struct probe_child *c)
 {
 	const pid_t parent = getpid();
-	int pidfd;
+	int rv;
 
 	c->result->code = -EINTR; /* if the child is killed */
 	c->pid = fork();
@@ -99,12 +102,10 @@ static int probe_fork(const struct probe *p, struct probe_child *c)
 		c->result->code = probe_ask(p, parent, &c->result->st);
 		_exit(0);
 	}
-	pidfd = (int)syscall(SYS_pidfd_open, c->pid, 0);
-	if (pidfd >= 0)
-		return pidfd;
-	pidfd = -errno;
-	kill(c->pid, SIGKILL);
-	return pidfd;
+	rv = sys_process_open(&c->process, c->pid);
+	if (rv)
+		kill(c->pid, SIGKILL);
+	return rv;
 }
 
 static int probe_join_new_child(struct prober *prober, struct probe *p)
@@ -113,20 +114,20 @@ static int probe_join_new_child(struct prober *prober, struct probe *p)
 		mmap(NULL, sizeof(struct probe_result), PROT_READ | PROT_WRITE,
 		     MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	struct probe_child *c;
-	int pidfd;
+	int rv;
 
 	if (shared == MAP_FAILED)
 		return -errno;
 	c = mem_alloc(sizeof(*c));
 	c->device = p->device;
 	c->result = shared;
-	pidfd = probe_fork(p, c);
-	if (pidfd < 0) {
+	rv = probe_fork(p, c);
+	if (rv) {
 		munmap(shared, sizeof(*c->result));
 		free(c);
-		return pidfd;
+		return rv;
 	}
-	c->exit = watch_new(prober->loop, pidfd, probe_on_exit, c);
+	c->exit = watch_new(prober->loop, c->process.fd, probe_on_exit, c);
 	watch_set(c->exit, WATCH_READ);
 	p->started_child = true;
 	list_init(&c->probes);

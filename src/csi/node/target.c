@@ -12,11 +12,11 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "csi/node/mountinfo.h"
+#include "runtime/syscalls.h"
 
 #define LOG_MODULE "csi"
 #include "runtime/log.h"
@@ -96,7 +96,8 @@ static int target_set_flags(int tree, bool read_only, struct err *err)
 		.propagation = MS_PRIVATE,
 	};
 
-	if (!syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &a, sizeof(a)))
+	if (!syscall(SYSCALL_MOUNT_SETATTR, tree, "", AT_EMPTY_PATH, &a,
+		     sizeof(a)))
 		return 0;
 	return err_set(err, -errno, "mount_setattr: %m%s",
 		       errno == ENOSYS ? "; the node needs Linux 6.1 or later"
@@ -134,7 +135,7 @@ static int target_attach(int tree, const char *path, struct err *err)
 		return err_set(err, -ENOTDIR,
 			       "the target %s is not a directory: remove it",
 			       path);
-	if (!syscall(SYS_move_mount, tree, "", AT_FDCWD, path,
+	if (!syscall(SYSCALL_MOVE_MOUNT, tree, "", AT_FDCWD, path,
 		     MOUNT_API_FROM_EMPTY_PATH))
 		return 0;
 	rv = err_set(err, -errno, "cannot mount at %s: %m%s", path,
@@ -147,8 +148,9 @@ static int target_attach(int tree, const char *path, struct err *err)
 int target_publish(const char *path, const struct target_source *source,
 		   struct err *err)
 {
-	const int tree = (int)syscall(SYS_open_tree, AT_FDCWD, source->point,
-				      MOUNT_API_CLONE | O_CLOEXEC);
+	const int tree =
+		(int)syscall(SYSCALL_OPEN_TREE, AT_FDCWD, source->point,
+			     MOUNT_API_CLONE | O_CLOEXEC);
 	int rv;
 
 	if (tree < 0)

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "fuse/prefetch/bind_root.h"
 #include "fuse/session/memory_file.h"
+#include "runtime/syscalls.h"
 #include "runtime/watch.h"
 
 #define LOG_MODULE "fuse"
@@ -124,8 +125,8 @@ static void open_all(struct pipe_opener *o, int sock)
 	int fd;
 
 	if (sock > 0)
-		close_range(0, (unsigned)sock - 1, 0);
-	close_range((unsigned)sock + 1, ~0u, 0);
+		sys_close_range(0, (unsigned)sock - 1);
+	sys_close_range((unsigned)sock + 1, ~0u);
 	for (i = o->next; i < o->end; i++) {
 		number[0] = (char)('0' + i / 10);
 		number[1] = (char)('0' + i % 10);

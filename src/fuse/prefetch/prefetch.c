@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "fuse/fs.h"
 #include "fuse/prefetch/lists.h"
+#include "runtime/syscalls.h"
 #include "runtime/watch.h"
 #include "wire/prefetch_list.h"
 
@@ -263,8 +264,8 @@ void prefetch_keep_pipes(struct prefetch *p)
 		return;
 	for (; (fd = prefetch_next_fd(p, least)) >= 0; least = fd + 1)
 		if (fd > least)
-			close_range((unsigned)least, (unsigned)fd - 1, 0);
-	close_range((unsigned)least, ~0u, 0);
+			sys_close_range((unsigned)least, (unsigned)fd - 1);
+	sys_close_range((unsigned)least, ~0u);
 	poll(NULL, 0, KEEP_MS);
 	_exit(0);
 }

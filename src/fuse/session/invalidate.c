@@ -7,6 +7,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "runtime/syscalls.h"
+
 static void invalidate_notify(const struct invalidation *i)
 {
 	session_drop_pages(i->device, i->node, i->from,
@@ -19,8 +21,8 @@ static int invalidate_in_helper(void *arg)
 	const struct invalidation *i = arg;
 
 	if (i->device > 0)
-		close_range(0, (unsigned)i->device - 1, 0);
-	close_range((unsigned)i->device + 1, ~0U, 0);
+		sys_close_range(0, (unsigned)i->device - 1);
+	sys_close_range((unsigned)i->device + 1, ~0U);
 	invalidate_notify(i);
 	return 0;
 }

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
+#include "runtime/syscalls.h"
 
 enum {
 	SHELL_FDS = 10,
@@ -60,7 +61,7 @@ void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid)
 /* No signal is sent. */
 static bool is_thread_of(pid_t process, pid_t thread)
 {
-	return tgkill(process, thread, 0) == 0 || errno != ESRCH;
+	return sys_tgkill(process, thread, 0) == 0 || errno != ESRCH;
 }
 
 /* Whether the process `pid` certainly made none of the edits.  That is unknown
@@ -109,7 +110,7 @@ static ssize_t scan_on_pool(struct task *t)
 	char path[48];
 	int fd;
 
-	atomic_store(&l->thread, gettid());
+	atomic_store(&l->thread, sys_gettid());
 	if (!identify(l->fs->o.mountpoint, &ours))
 		return false;
 	for (fd = 0; fd < SHELL_FDS; fd++) {

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/syscalls.h"
 
 #define CHILD_S 600 /* timeout, in case a corrupt namespace has a cycle */
 
@@ -20,7 +21,7 @@ static void child_main(struct forked_task *c, int fd, pid_t parent)
 	alarm(CHILD_S);
 	if (getppid() != parent || dup2(fd, STDIN_FILENO) != STDIN_FILENO)
 		_exit(1);
-	close_range(STDIN_FILENO + 1, ~0u, 0);
+	sys_close_range(STDIN_FILENO + 1, ~0u);
 	c->run(c);
 	_exit(0);
 }

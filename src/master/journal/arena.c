@@ -8,6 +8,7 @@
 #include "base/defs.h"
 #include "base/mem.h"
 #include "runtime/kernel.h"
+#include "runtime/syscalls.h"
 
 /* The step in which the arena grows; a multiple of every page size. */
 #define HUGE_PAGE ((size_t)2 << 20)
@@ -45,7 +46,7 @@ static ssize_t populate(struct task *t)
 
 	if (kernel_is_disabled(KERNEL_POPULATE))
 		return -1;
-	return madvise(a->next, HUGE_PAGE, MADV_POPULATE_WRITE);
+	return madvise(a->next, HUGE_PAGE, SYS_MADV_POPULATE_WRITE);
 }
 
 static void on_populated(struct task *t);

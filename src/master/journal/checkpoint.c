@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "master/journal/image_file.h"
+#include "runtime/syscalls.h"
 
 /* From this size on, freeing a file's pages and blocks would stall the loop. */
 #define LARGE_BYTES (16 << 20)
@@ -50,7 +51,7 @@ static void child_main(int fd, pid_t parent, uint64_t index, const void *image,
 		_exit(1);
 	if (dup2(fd, 0) != 0)
 		_exit(errno);
-	close_range(1, ~0u, 0);
+	sys_close_range(1, ~0u);
 	_exit(image_file_write(0, index, image, len) ? 0 : errno ? errno : EIO);
 }
 

@@ -2,31 +2,35 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "runtime/kernel.h"
+#include "runtime/syscalls.h"
 
 /* openat2() answers EAGAIN when a rename passes by; it does not stay so. */
 enum { MAX_TRIES = 100 };
 
+/* From linux/openat2.h, which older systems lack. */
+enum { HOW_NO_MAGICLINKS = 2, HOW_NO_SYMLINKS = 4, HOW_BENEATH = 8 };
+
 static int open_kernel(int root_fd, const char *path, int flags, uint64_t links)
 {
-	const struct open_how how = {
+	const struct {
+		uint64_t flags, mode, resolve;
+	} how = {
 		.flags = (uint64_t)(flags | O_CLOEXEC | O_NOFOLLOW),
-		.resolve = RESOLVE_BENEATH | links,
+		.resolve = HOW_BENEATH | links,
 	};
 	long fd;
 	int i;
 
 	for (i = 0; i < MAX_TRIES; i++) {
-		fd = syscall(SYS_openat2, root_fd, path[0] ? path : ".", &how,
-			     sizeof(how));
+		fd = syscall(SYSCALL_OPENAT2, root_fd, path[0] ? path : ".",
+			     &how, sizeof(how));
 		if (fd >= 0)
 			return (int)fd;
 		if (errno != EAGAIN && errno != EINTR)
@@ -68,8 +72,7 @@ int beneath_open_walk(int root_fd, const char *path, int flags)
  * and from one at the end (ELOOP). */
 static int explain_link(int root_fd, const char *path, int flags)
 {
-	const int fd =
-		open_kernel(root_fd, path, O_PATH, RESOLVE_NO_MAGICLINKS);
+	const int fd = open_kernel(root_fd, path, O_PATH, HOW_NO_MAGICLINKS);
 
 	if (fd >= 0)
 		close(fd);
@@ -80,11 +83,9 @@ int beneath_open(int root_fd, const char *path, int flags)
 {
 	int fd = kernel_is_disabled(KERNEL_OPENAT2)
 			 ? -ENOSYS
-			 : open_kernel(root_fd, path, flags,
-				       RESOLVE_NO_SYMLINKS);
+			 : open_kernel(root_fd, path, flags, HOW_NO_SYMLINKS);
 
-	/* Old kernels say ENOSYS, some sandboxes EPERM. */
-	if (fd == -ENOSYS || fd == -EPERM)
+	if (sys_is_missing(fd))
 		return beneath_open_walk(root_fd, path, flags);
 	return fd == -ELOOP ? explain_link(root_fd, path, flags) : fd;
 }
