@@ -31,6 +31,7 @@ mount -t proc proc proc
 mount --bind -o ro /usr usr
 mount --bind /etc/hosts etc/hosts
 mount --bind "$3" opt/bin/acached
+eval "$4"
 pivot_root . mnt
 umount --lazy --no-canonicalize /mnt
 echo up
@@ -41,7 +42,8 @@ while :; do sleep 1000 & wait; done
 class Machine(acached.Cluster):
     """The methods of Cluster that run commands run them on this machine."""
 
-    def __init__(self, host, top, program):
+    def __init__(self, host, top, program, mounts=""):
+        """`mounts` is a script that runs in the future root directory."""
         super().__init__(os.path.join(top, host.name), program)
         self.name = host.name
         self.state = "/var/lib/acached"
@@ -49,7 +51,7 @@ class Machine(acached.Cluster):
         self.unshare = subprocess.Popen(
             tied(["nsenter", "--net=/run/netns/" + host.netns, "unshare",
                   "--uts", "--mount", "--pid", "--fork", "--kill-child", "sh",
-                  "-ec", BOOT, "sh", host.name, self.dir, program]),
+                  "-ec", BOOT, "sh", host.name, self.dir, program, mounts]),
             stdout=subprocess.PIPE)
         assert self.unshare.stdout.readline() == b"up\n"
         self.init = acached.descendants(self.unshare.pid)[0]
