@@ -16,6 +16,7 @@ liblaunch_a_SOURCES += %D%/handover/stay.c
 liblaunch_a_SOURCES += %D%/handover/takeover.c
 liblaunch_a_SOURCES += %D%/handover/version.c %D%/handover/version.h
 liblaunch_a_SOURCES += %D%/launch.h
+liblaunch_a_SOURCES += %D%/local_disk.c %D%/local_disk.h
 liblaunch_a_SOURCES += %D%/logins.c
 liblaunch_a_SOURCES += %D%/managed.c %D%/managed.h
 liblaunch_a_SOURCES += %D%/node.c %D%/node.h

@@ -6,3 +6,5 @@ check_PROGRAMS += %D%/test_text
 %C%_test_text_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_redactor
 %C%_test_redactor_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_meeting
+%C%_test_meeting_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)

@@ -1,0 +1,43 @@
+/* Implements election.h. */
+
+#include "cli/run/election.h"
+
+/* Returns 0 if the cluster of this journal cannot be used. */
+static size_t election_score(const struct election_offer *journal,
+			     const struct election_offer *offers, size_t n,
+			     bool writable)
+{
+	size_t members = 0, of_last_run = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		if (offers[i].cluster != journal->cluster)
+			continue;
+		/* A journal from a snapshot of the disk would give the IDs of
+		 * cached files to other files. */
+		if (offers[i].run > journal->run)
+			return 0;
+		members++;
+		of_last_run += offers[i].run == journal->run;
+	}
+	if (!journal->unpersisted)
+		return members;
+	return writable && of_last_run >= journal->nodes ? n + members : 0;
+}
+
+const struct election_offer *election_choose(
+	const struct election_offer *offers, size_t n, bool writable)
+{
+	const struct election_offer *best = NULL;
+	size_t best_score = 0, score;
+
+	for (size_t i = 0; i < n; i++) {
+		if (!offers[i].has_journal)
+			continue;
+		score = election_score(&offers[i], offers, n, writable);
+		if (score > best_score) {
+			best = &offers[i];
+			best_score = score;
+		}
+	}
+	return best;
+}

@@ -1,0 +1,30 @@
+/*
+ * Chooses which cluster of earlier runs a job continues, and so its master.  A
+ * cache is valid only together with the journal of its cluster.  No I/O.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A state directory that a node could use. */
+struct election_offer {
+	unsigned node;
+	uint64_t cluster;
+	uint64_t run;   /* the number of the cluster's last run that used it */
+	unsigned nodes; /* of that run */
+	bool has_journal;
+	bool unpersisted; /* that run may have left writes behind */
+};
+
+/*
+ * Returns the offer of the master, or NULL to start a new cluster.
+ *
+ * A cluster with unpersisted writes wins if the job can persist them: it must
+ * be `writable`, and have all nodes of that run.  Otherwise that cluster is
+ * left alone.  Among the others, the one with the most nodes wins, and then the
+ * first.
+ */
+const struct election_offer *election_choose(
+	const struct election_offer *offers, size_t n, bool writable);

@@ -1,0 +1,352 @@
+/* Implements meeting.h. */
+
+#include "cli/run/meeting.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/meeting_link.h"
+#include "cli/run/meeting_room.h"
+#include "cli/run/slots.h"
+#include "runtime/io.h"
+#include "runtime/memory.h"
+
+#define OFFER_FORMAT  " %" PRIx64 " %" PRIu64 " %u %d %d"
+#define RESULT_FORMAT "%" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
+
+struct meeting {
+	struct meeting_options o;
+	struct room *room;
+	struct slots slots;
+	struct meeting_plan plan;
+	unsigned n_sets;
+	unsigned master_node;
+	uint64_t cluster, run;
+	int resumes; /* the cluster has unpersisted writes */
+	/* Reserves the master's port, so that it has it again after a crash. */
+	int port_fd;
+	struct address bound;
+	char *master;
+	bool began;
+};
+
+static int meeting_enter(struct meeting *m, unsigned hub, struct err *err)
+{
+	const struct room_options o = {
+		.job = *m->o.launcher,
+		.member = "node",
+		.hub = hub,
+		.owner = m->o.owner,
+		.cancelled = m->o.cancelled,
+	};
+
+	if (m->room)
+		room_close(m->room);
+	return room_open(&m->room, &o, err);
+}
+
+static void meeting_broadcast(void *text, char **texts, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++) {
+		free(texts[i]);
+		texts[i] = mem_str(text);
+	}
+}
+
+static int meeting_malformed(struct err *err)
+{
+	return err_set(err, -EPROTO,
+		       "the nodes run different releases of acached");
+}
+
+/* ---- the election ---- */
+
+static bool meeting_parse_offer(const char **text, struct election_offer *o)
+{
+	int has_journal, unpersisted, len;
+
+	if (sscanf(*text, OFFER_FORMAT "%n", &o->cluster, &o->run, &o->nodes,
+		   &has_journal, &unpersisted, &len) != 5)
+		return false;
+	o->has_journal = has_journal;
+	o->unpersisted = unpersisted;
+	*text += len;
+	return true;
+}
+
+/* A run that resumes an interrupted one keeps its number, so that it can be
+ * interrupted too. */
+static void meeting_decide(void *arg, char **texts, unsigned nodes)
+{
+	const size_t max = (size_t)nodes * SLOTS_OFFERED_MAX;
+	struct election_offer *offers = mem_array(max, sizeof(*offers));
+	struct election_offer fresh = { 0 };
+	const struct election_offer *won;
+	const struct meeting *m = arg;
+	char result[LINK_TEXT_MAX];
+	size_t n = 0;
+
+	for (unsigned node = 0; node < nodes; node++) {
+		const char *text = texts[node];
+
+		while (n < max && meeting_parse_offer(&text, &offers[n]))
+			offers[n++].node = node;
+	}
+	won = election_choose(offers, n, m->o.writable);
+	if (!won) {
+		secret_random(&fresh.cluster, sizeof(fresh.cluster));
+		won = &fresh;
+	}
+	snprintf(result, sizeof(result), RESULT_FORMAT, m->slots.storage,
+		 won->node, won->cluster, won->run + !won->unpersisted,
+		 won->unpersisted);
+	meeting_broadcast(result, texts, nodes);
+	free(offers);
+}
+
+/* Ends with this node's slot taken, on all nodes or on none. */
+static int meeting_elect(struct meeting *m, struct err *err)
+{
+	char text[LINK_TEXT_MAX] = "";
+	struct room_round round = { .text = text,
+				    .decide = meeting_decide,
+				    .arg = m };
+	uint64_t storage;
+	struct err own;
+	int rv;
+
+	if (slots_open(&m->slots, &m->o, &own))
+		round.failure = own.msg;
+	for (unsigned i = 0; i < m->slots.n_offered; i++) {
+		const struct election_offer *o = &m->slots.offered[i].offer;
+		const size_t len = strlen(text);
+
+		snprintf(text + len, sizeof(text) - len, OFFER_FORMAT,
+			 o->cluster, o->run, o->nodes, o->has_journal,
+			 o->unpersisted);
+	}
+	rv = room_round(m->room, &round, err);
+	if (rv)
+		return rv;
+	if (sscanf(round.answer, RESULT_FORMAT, &storage, &m->master_node,
+		   &m->cluster, &m->run, &m->resumes) != 5 ||
+	    m->master_node >= m->o.launcher->nodes)
+		rv = meeting_malformed(&own);
+	else if (storage != m->slots.storage)
+		rv = err_set(&own, -EINVAL,
+			     "its storage is not that of node 0: give all the "
+			     "same --ufs, or run each alone with --size 1");
+	else
+		rv = slots_take(&m->slots, m->cluster, &own);
+	if (!rv)
+		slots_clean(&m->slots);
+	return meeting_sync(m, rv ? own.msg : NULL, err);
+}
+
+/* ---- the plan ---- */
+
+static void meeting_set(struct meeting *m, char *setting)
+{
+	assert(m->n_sets + 1 < ARRAY_SIZE(m->plan.sets));
+	m->plan.sets[m->n_sets++] = setting;
+}
+
+static void meeting_set_listen(struct meeting *m, const char *role, int port)
+{
+	struct address at = m->bound;
+	char *text;
+
+	at.port = port;
+	text = address_format(&at);
+	meeting_set(m, mem_printf("%s.listen=%s", role, text));
+	free(text);
+}
+
+static void meeting_fill_plan(struct meeting *m)
+{
+	struct statvfs disk;
+
+	m->plan.master = m->master;
+	meeting_set(m, mem_printf("cluster.key-file=%s/cluster.key",
+				  m->plan.state_dir));
+	if (!m->plan.is_master)
+		meeting_set(m, mem_printf("master.addresses=%s", m->master));
+	if (m->port_fd >= 0 && m->plan.is_master)
+		meeting_set_listen(m, "master", m->bound.port);
+	if (m->port_fd >= 0)
+		meeting_set_listen(m, "worker", 0);
+	if (m->slots.kind == DISK_MEMORY && statvfs(m->slots.root, &disk) == 0)
+		meeting_set(m, mem_printf("worker.capacity=%" PRIu64,
+					  MIN(disk.f_blocks * disk.f_frsize / 2,
+					      memory_limit("") / 8)));
+}
+
+/* The journal knows better than a worker whether anything is unpersisted. */
+static int meeting_record_run(struct meeting *m, struct err *err)
+{
+	struct election_offer *own = &m->slots.own.offer;
+
+	own->has_journal = m->plan.is_master;
+	if (!m->resumes || m->began) {
+		own->run = m->run;
+		own->nodes = m->o.launcher->nodes;
+		own->unpersisted = m->began && m->o.writable;
+		m->slots.own.interrupted_ms = 0;
+	}
+	return slots_save(&m->slots, err);
+}
+
+static int meeting_prepare_master(struct meeting *m, char text[LINK_TEXT_MAX],
+				  struct err *err)
+{
+	char *file = mem_printf("%s/cluster.key", m->plan.state_dir);
+	uint8_t key[SECRET_KEY_LEN];
+	char key_text[LINK_KEY_TEXT];
+	const int rv = secret_key_load(key, file, true, err);
+
+	free(file);
+	if (rv)
+		return rv;
+	link_key_format(key, key_text);
+	m->master = mem_printf("unix:%s/master/sock", m->plan.state_dir);
+	m->plan.interrupted_ms = m->resumes ? m->slots.own.interrupted_ms : 0;
+	snprintf(text, LINK_TEXT_MAX, "%s %d %" PRIu64, key_text, m->bound.port,
+		 m->plan.interrupted_ms);
+	return meeting_record_run(m, err);
+}
+
+static int meeting_prepare_worker(struct meeting *m, const char *text,
+				  struct err *err)
+{
+	struct address master = { .numeric = true };
+	char key[LINK_KEY_TEXT];
+	int rv;
+
+	if (sscanf(text, "%64s %d %" SCNu64, key, &master.port,
+		   &m->plan.interrupted_ms) != 3)
+		return meeting_malformed(err);
+	snprintf(master.host, sizeof(master.host), "%s", room_hub_ip(m->room));
+	m->master = address_format(&master);
+	rv = io_replace_file(m->plan.state_dir, "cluster.key", key,
+			     strlen(key));
+	if (rv)
+		return err_set(err, rv, "%s/cluster.key: %s", m->plan.state_dir,
+			       err_text(rv));
+	return meeting_record_run(m, err);
+}
+
+/* Passes the master's key and port to the other nodes. */
+static int meeting_introduce_master(struct meeting *m, struct err *err)
+{
+	char text[LINK_TEXT_MAX] = "";
+	struct room_round round = { .decide = meeting_broadcast, .arg = text };
+	struct err own;
+	int rv = 0;
+
+	m->plan.is_master = m->o.launcher->node == m->master_node;
+	m->plan.state_dir = m->slots.own.dir;
+	if (m->o.launcher->nodes > 1)
+		rv = m->port_fd = link_bind(&m->bound, &own);
+	if (rv >= 0 && m->plan.is_master)
+		rv = meeting_prepare_master(m, text, &own);
+	round.failure = rv < 0 ? own.msg : NULL;
+	rv = room_round(m->room, &round, err);
+	if (rv)
+		return rv;
+	if (!m->plan.is_master)
+		rv = meeting_prepare_worker(m, round.answer, &own);
+	return meeting_sync(m, rv ? own.msg : NULL, err);
+}
+
+int meeting_open(struct meeting **out, const struct meeting_options *o,
+		 struct err *err)
+{
+	struct meeting *m = mem_alloc(sizeof(*m));
+	int rv;
+
+	m->o = *o;
+	m->port_fd = -1;
+	rv = meeting_enter(m, 0, err);
+	if (!rv)
+		rv = meeting_elect(m, err);
+	/* The job can then outlive any node but the master's. */
+	if (!rv && m->master_node)
+		rv = meeting_enter(m, m->master_node, err);
+	if (!rv)
+		rv = meeting_introduce_master(m, err);
+	if (rv)
+		meeting_close(m, false);
+	else
+		meeting_fill_plan(m);
+	*out = rv ? NULL : m;
+	return rv;
+}
+
+const struct meeting_plan *meeting_plan(const struct meeting *m)
+{
+	return &m->plan;
+}
+
+/* ---- barriers and the end ---- */
+
+int meeting_sync(struct meeting *m, const char *failure, struct err *err)
+{
+	struct room_round round = { .failure = failure };
+
+	return room_round(m->room, &round, err);
+}
+
+int meeting_drain(struct meeting *m, const char *failure, struct err *err)
+{
+	struct room_round round = { .failure = failure, .patient = true };
+
+	return room_round(m->room, &round, err);
+}
+
+int meeting_gather(struct meeting *m, const char *text,
+		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
+		   struct err *err)
+{
+	struct room_round round = {
+		.text = m->plan.is_master ? NULL : text,
+		.patient = true,
+		.decide = fn,
+		.arg = arg,
+	};
+
+	return room_round(m->room, &round, err);
+}
+
+/* A writer's replicas go to other nodes, so all must be marked before. */
+int meeting_begin_writes(struct meeting *m, struct err *err)
+{
+	struct err own;
+
+	m->began = true;
+	return meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL,
+			    err);
+}
+
+void meeting_close(struct meeting *m, bool persisted)
+{
+	if (!m)
+		return;
+	if (persisted && m->began)
+		m->slots.own.offer.unpersisted = false;
+	slots_close(&m->slots, m->began);
+	room_close(m->room);
+	if (m->port_fd >= 0)
+		close(m->port_fd);
+	while (m->n_sets)
+		free(m->plan.sets[--m->n_sets]);
+	free(m->master);
+	free(m);
+}

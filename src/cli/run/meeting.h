@@ -1,0 +1,67 @@
+/*
+ * Forms one cluster from the nodes of a job, and keeps them in step.
+ *
+ * The nodes meet at node 0, which elects the master (election.h).  Each takes a
+ * state directory (slots.h), and stays connected to the master's node
+ * (meeting_room.h).  A single node uses neither the network nor the meeting
+ * directory.
+ *
+ * All calls block, and need no thread or attention in between.  All nodes must
+ * make the same sequence of calls.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "cli/run/launcher.h"
+
+struct meeting_options {
+	const struct launcher *launcher;
+	const char *cache_dir; /* NULL: choose a local disk */
+	const char *storage;   /* equal for runs that may share a cache */
+	bool writable;
+	void *owner;
+	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */
+	bool (*cancelled)(void *owner);
+	void (*warn)(void *owner, const char *text);
+};
+
+struct meeting_plan {
+	bool is_master;
+	const char *state_dir; /* locked, and has cluster.key */
+	const char *master;    /* the address for commands on this node */
+	/* KEY=VALUE for --set of every role, ahead of the user's.  Ends with
+	 * NULL. */
+	char *sets[12];
+	/* If not 0, the cluster may have unpersisted writes of an earlier run,
+	 * which ended at this time since 1970. */
+	uint64_t interrupted_ms;
+};
+
+struct meeting;
+
+/* A failure on one node fails it on all.  Sets *out to NULL then. */
+int meeting_open(struct meeting **out, const struct meeting_options *o,
+		 struct err *err) MUST_CHECK;
+const struct meeting_plan *meeting_plan(const struct meeting *m);
+
+/* A barrier of the start.  `failure` is this node's, or NULL.  Fails as soon as
+ * any node has failed or died, with its name and message. */
+int meeting_sync(struct meeting *m, const char *failure,
+		 struct err *err) MUST_CHECK;
+/* A barrier of the stop.  Like meeting_sync(), but waits for all live nodes
+ * before it fails.  It may follow a barrier that has failed. */
+int meeting_drain(struct meeting *m, const char *failure,
+		  struct err *err) MUST_CHECK;
+/* Like meeting_drain().  On the master's node, `fn` gets each node's `text`;
+ * its own and those of dead nodes are empty. */
+int meeting_gather(struct meeting *m, const char *text,
+		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
+		   struct err *err) MUST_CHECK;
+
+/* The last barrier before the command starts.  From then on the state directory
+ * of a writable run is kept until a run closes it with `persisted`. */
+int meeting_begin_writes(struct meeting *m, struct err *err) MUST_CHECK;
+/* Call this after the roles have ended.  `persisted`: the whole cluster is
+ * known to have nothing left to persist.  `m` may be NULL. */
+void meeting_close(struct meeting *m, bool persisted);

@@ -1,0 +1,36 @@
+/* The TCP connections of meeting_room.h, which carry encrypted texts. */
+#pragma once
+
+#include "runtime/address.h"
+#include "runtime/secret.h"
+
+#define LINK_TEXT_MAX 1024 /* with the NUL; longer texts are truncated */
+
+struct meeting_link {
+	int fd; /* does not block; -1 once closed */
+	size_t filled;
+	uint8_t frame[LINK_TEXT_MAX + SECRET_OVERHEAD];
+};
+
+/* Returns a socket that is bound to a free port on all interfaces.  As long as
+ * it does not listen, it reserves the port for a role that does. */
+int link_bind(struct address *bound, struct err *err) MUST_CHECK;
+/* Starts to connect.  link_receive() reports a failure. */
+void link_connect(struct meeting_link *l, const char *ip, int port);
+/* Makes the link fail when the peer's kernel has been silent for so long. */
+void link_set_timeout(struct meeting_link *l, uint64_t ms);
+/* `context` must be unique for the key.  link_receive() reports a failure. */
+void link_send(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
+	       const char *context, const char *text);
+/* Returns -EAGAIN if no whole text has arrived.  Other errors close it. */
+int link_receive(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
+		 const char *context, char text[LINK_TEXT_MAX]) MUST_CHECK;
+void link_close(struct meeting_link *l);
+
+/* Writes the IP addresses of this host as a list, those of its name first. */
+void link_own_addresses(char *list, size_t size);
+
+#define LINK_KEY_TEXT (2 * SECRET_KEY_LEN + 1)
+void link_key_format(const uint8_t key[SECRET_KEY_LEN],
+		     char text[LINK_KEY_TEXT]);
+bool link_key_parse(uint8_t key[SECRET_KEY_LEN], const char *text);

@@ -1,0 +1,416 @@
+/* Implements slots.h. */
+
+#include "cli/run/slots.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+#include "launch/node.h"
+#include "runtime/io.h"
+#include "runtime/this_host.h"
+
+#define RECORD "slot"
+#define RECORD_FORMAT \
+	"1 %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
+#define MARKER "unpersisted"
+#define DRAFTS "drafts-" /* begins the names of the worker's draft folders */
+
+enum {
+	HASH_LEN = 16,
+	NAME_LEN = HASH_LEN + 7,
+	IDLE_SECONDS = 14 * 24 * 3600,
+	IDLE_SLOTS_MAX = 32,
+	MEASURED_FILES_MAX = 200000, /* a slot with more counts as large */
+};
+
+/* ---- one slot ---- */
+
+static uint64_t slot_mtime_ms(const struct stat *st)
+{
+	return (uint64_t)st->st_mtim.tv_sec * 1000 +
+	       (uint64_t)st->st_mtim.tv_nsec / 1000000;
+}
+
+static bool slot_has(const struct slot *slot, const char *name)
+{
+	return faccessat(slot->fd, name, F_OK, 0) == 0;
+}
+
+static FTS *slot_walk(const char *dir, const char *below)
+{
+	char *top[] = { mem_printf("%s%s", dir, below), NULL };
+	FTS *tree = fts_open(top, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
+
+	if (!tree) /* out of memory */
+		abort();
+	free(top[0]);
+	return tree;
+}
+
+/* Sums up the names and sizes of the master's files, to notice that a cleaner
+ * of /tmp has removed some.  Also finds the time of the last change. */
+static uint64_t slot_digest(const struct slot *slot, uint64_t *changed_ms)
+{
+	FTS *tree = slot_walk(slot->dir, "/master");
+	uint64_t sum = 0;
+	const FTSENT *e;
+
+	*changed_ms = 0;
+	while ((e = fts_read(tree))) {
+		if (e->fts_info != FTS_F)
+			continue;
+		sum += XXH3_64bits_withSeed(e->fts_name, e->fts_namelen,
+					    (uint64_t)e->fts_statp->st_size);
+		*changed_ms = MAX(*changed_ms, slot_mtime_ms(e->fts_statp));
+	}
+	fts_close(tree);
+	return sum | 1;
+}
+
+/* Returns false if the slot cannot be used. */
+static bool slot_load(struct slot *slot)
+{
+	const int fd = openat(slot->fd, RECORD, O_RDONLY | O_CLOEXEC);
+	struct election_offer *o = &slot->offer;
+	uint64_t digest, changed_ms;
+	char line[160] = "";
+	int has_journal;
+
+	o->unpersisted = slot_has(slot, MARKER);
+	if (fd < 0)
+		return false;
+	io_read_at(fd, line, sizeof(line) - 1, 0);
+	close(fd);
+	if (sscanf(line, RECORD_FORMAT, &o->cluster, &o->run, &o->nodes,
+		   &has_journal, &slot->host, &slot->digest,
+		   &slot->interrupted_ms) != 7)
+		return false;
+	o->has_journal = has_journal;
+	if (!has_journal)
+		return true;
+	digest = slot_digest(slot, &changed_ms);
+	if (!slot->interrupted_ms)
+		slot->interrupted_ms = changed_ms;
+	return (!slot->digest || slot->digest == digest) &&
+	       slot_has(slot, "cluster.key") &&
+	       slot_has(slot, "master/raft/member");
+}
+
+static int slot_store(const struct slot *slot, uint64_t digest)
+{
+	const struct election_offer *o = &slot->offer;
+	char line[160];
+	int rv = 0;
+
+	if (!o->unpersisted)
+		unlinkat(slot->fd, MARKER, 0);
+	else if (!slot_has(slot, MARKER))
+		rv = io_make_file(slot->fd, MARKER, "", 0);
+	snprintf(line, sizeof(line), RECORD_FORMAT, o->cluster, o->run,
+		 o->nodes, o->has_journal, slot->host, digest,
+		 slot->interrupted_ms);
+	return rv ? rv : io_replace_file(slot->dir, RECORD, line, strlen(line));
+}
+
+static void slot_unlock(struct slot *slot)
+{
+	if (slot->dir && slot->fd >= 0)
+		close(slot->fd);
+	free(slot->dir);
+	slot->dir = NULL;
+}
+
+/* The roles of a killed run may outlive its lock. */
+static bool slot_lock(struct slot *slot, const char *dir)
+{
+	struct local_node node;
+	bool idle;
+
+	*slot = (struct slot){
+		.dir = mem_str(dir),
+		.fd = open(dir,
+			   O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
+	};
+	idle = slot->fd >= 0 && flock(slot->fd, LOCK_EX | LOCK_NB) == 0;
+	if (idle) {
+		if (node_read(&node, dir, NULL) == 0)
+			for (size_t i = 0; i < node.n; i++)
+				idle &= !node.roles[i].runs;
+		node_close(&node);
+	}
+	if (!idle)
+		slot_unlock(slot);
+	return idle;
+}
+
+static bool slot_is_drafts(const FTSENT *e)
+{
+	return strncmp(e->fts_name, DRAFTS, strlen(DRAFTS)) == 0;
+}
+
+/* Of a slot with unpersisted writes, removes only the cached blocks. */
+static void slot_remove(const struct slot *slot)
+{
+	const bool keep = slot->offer.unpersisted;
+	FTS *tree = slot_walk(slot->dir, keep ? "/worker/cache" : "");
+	FTSENT *e;
+
+	if (!keep)
+		unlinkat(slot->fd, RECORD, 0);
+	while ((e = fts_read(tree))) {
+		if (keep && (slot_is_drafts(e) || !e->fts_level)) {
+			if (e->fts_level)
+				fts_set(tree, e, FTS_SKIP);
+		} else if (e->fts_info != FTS_D) {
+			remove(e->fts_accpath);
+		}
+	}
+	fts_close(tree);
+}
+
+/* Subtracts the slot's size from *budget, if it fits. */
+static bool slot_fits(const struct slot *slot, uint64_t *budget)
+{
+	FTS *tree = slot_walk(slot->dir, "");
+	uint64_t bytes = 0, files = 0;
+	const FTSENT *e;
+
+	while ((e = fts_read(tree)) && bytes <= *budget &&
+	       files++ < MEASURED_FILES_MAX)
+		if (e->fts_info == FTS_F)
+			bytes += (uint64_t)e->fts_statp->st_blocks * 512;
+	fts_close(tree);
+	if (!e)
+		*budget -= bytes;
+	return !e;
+}
+
+/* ---- all slots ---- */
+
+struct slot_entry {
+	char *dir;
+	uint64_t storage, used_ms;
+};
+
+static int slots_compare(const void *a, const void *b)
+{
+	const struct slot_entry *x = a, *y = b;
+
+	return (x->used_ms < y->used_ms) - (x->used_ms > y->used_ms);
+}
+
+/* Lists the slots, the most recently used first.  Ends with a NULL `dir`. */
+static struct slot_entry *slots_list(const struct slots *s)
+{
+	struct slot_entry *all = mem_alloc(sizeof(*all));
+	DIR *d = opendir(s->root);
+	const struct dirent *e;
+	struct stat st;
+	size_t n = 0;
+
+	while (d && (e = readdir(d))) {
+		if (strlen(e->d_name) != NAME_LEN ||
+		    strspn(e->d_name, "0123456789abcdef") != HASH_LEN ||
+		    fstatat(dirfd(d), e->d_name, &st, 0) < 0)
+			continue;
+		all = mem_resize(all, n + 2, sizeof(*all));
+		all[n++] = (struct slot_entry){
+			.dir = mem_printf("%s/%s", s->root, e->d_name),
+			.storage = strtoull(e->d_name, NULL, 16),
+			.used_ms = slot_mtime_ms(&st),
+		};
+	}
+	if (d)
+		closedir(d);
+	all[n].dir = NULL;
+	qsort(all, n, sizeof(*all), slots_compare);
+	return all;
+}
+
+/* Keeps a run from finding a slot locked only because another one is checking
+ * or creating it.  Returns a descriptor to close. */
+static int slots_lock_root(const struct slots *s)
+{
+	const int fd = open(s->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	while (fd >= 0 && flock(fd, LOCK_EX) < 0 && errno == EINTR)
+		;
+	return fd;
+}
+
+static void slots_warn(const struct slots *s, const char *dir, const char *what)
+{
+	char *text = mem_printf("%s %s", dir, what);
+
+	if (s->o->warn)
+		s->o->warn(s->o->owner, text);
+	free(text);
+}
+
+/* The nodes of a job may be containers that share a disk. */
+static void slots_offer(struct slots *s, const char *dir)
+{
+	struct slot *slot = &s->offered[s->n_offered];
+
+	if (s->n_offered == SLOTS_OFFERED_MAX || !slot_lock(slot, dir))
+		return;
+	if (slot_load(slot) &&
+	    (slot->host == s->host || s->o->launcher->nodes == 1))
+		s->n_offered++;
+	else
+		slot_unlock(slot);
+}
+
+int slots_open(struct slots *s, const struct meeting_options *o,
+	       struct err *err)
+{
+	char host[THIS_HOST_SIZE];
+	struct slot_entry *all;
+	struct err why;
+	int lock;
+
+	this_host_name(NULL, host);
+	*s = (struct slots){
+		.o = o,
+		.storage = XXH3_64bits(o->storage, strlen(o->storage)),
+		.host = XXH3_64bits(host, strlen(host)),
+	};
+	if (o->cache_dir ? local_disk_use(&s->root, o->cache_dir, &why)
+			 : local_disk_choose(&s->root, &why))
+		return err_set(err, why.code,
+			       "%s; give a local disk with --cache-dir",
+			       why.msg);
+	s->kind = disk_kind_of(s->root, NULL);
+	if (s->kind == DISK_NETWORK)
+		slots_warn(s, s->root,
+			   "seems to be on a network file system, where the "
+			   "cache is slow; give a local disk with --cache-dir");
+	if (s->kind == DISK_MEMORY)
+		slots_warn(s, s->root,
+			   "is a tmpfs, so the cache is small and takes "
+			   "memory; give a local disk with --cache-dir");
+	lock = slots_lock_root(s);
+	all = slots_list(s);
+	for (const struct slot_entry *e = all; e->dir; e++) {
+		if (e->storage == s->storage)
+			slots_offer(s, e->dir);
+		free(e->dir);
+	}
+	free(all);
+	close(lock);
+	return 0;
+}
+
+int slots_take(struct slots *s, uint64_t cluster, struct err *err)
+{
+	int lock, rv = 0;
+	char *dir;
+
+	while (s->n_offered) {
+		struct slot *slot = &s->offered[--s->n_offered];
+
+		if (slot->offer.cluster == cluster &&
+		    !s->own.offer.has_journal) {
+			slot_unlock(&s->own);
+			s->own = *slot;
+		} else {
+			slot_unlock(slot);
+		}
+	}
+	if (!s->own.dir) {
+		dir = mem_printf("%s/%016" PRIx64 "-XXXXXX", s->root,
+				 s->storage);
+		lock = slots_lock_root(s);
+		if (!mkdtemp(dir) || !slot_lock(&s->own, dir))
+			rv = err_set(err, -EIO,
+				     "cannot create and lock %s: %m; choose "
+				     "another --cache-dir",
+				     dir);
+		close(lock);
+		free(dir);
+	}
+	s->own.offer.cluster = cluster;
+	s->own.host = s->host;
+	return rv;
+}
+
+int slots_save(struct slots *s, struct err *err)
+{
+	const int rv = slot_store(&s->own, 0);
+
+	return rv ? err_set(err, rv, "%s: %s; choose another --cache-dir",
+			    s->own.dir, err_text(rv))
+		  : 0;
+}
+
+/* While more than half of the disk is used, idle slots may take only half as
+ * much as is free. */
+void slots_clean(const struct slots *s)
+{
+	const uint64_t oldest_ms = (uint64_t)(time(NULL) - IDLE_SECONDS) * 1000;
+	struct slot_entry *all = slots_list(s);
+	struct statvfs disk = { 0 };
+	unsigned kept = 0;
+	struct slot slot;
+	uint64_t budget;
+
+	statvfs(s->root, &disk);
+	budget = disk.f_bavail * disk.f_frsize / 2;
+	for (const struct slot_entry *e = all; e->dir; e++) {
+		const int lock = slots_lock_root(s);
+		const bool idle = slot_lock(&slot, e->dir);
+		const bool keep = idle && slot_load(&slot) &&
+				  e->used_ms >= oldest_ms &&
+				  kept < IDLE_SLOTS_MAX &&
+				  (disk.f_bavail >= disk.f_blocks / 2 ||
+				   slot_fits(&slot, &budget));
+
+		kept += keep;
+		if (keep)
+			slot_unlock(&slot);
+		close(lock);
+		if (idle && slot.offer.unpersisted && e->storage == s->storage)
+			slots_warn(s, e->dir,
+				   "may have unpersisted writes of an "
+				   "interrupted run; a writable run on all "
+				   "nodes of that run persists them, and "
+				   "removing the directory discards them");
+		if (idle && !keep)
+			slot_remove(&slot);
+		slot_unlock(&slot);
+		free(e->dir);
+	}
+	free(all);
+}
+
+/* A journal that is not known to be whole must not fail every later run. */
+void slots_close(struct slots *s, bool worked)
+{
+	struct slot *own = &s->own;
+	uint64_t changed_ms;
+
+	if (own->dir && (worked || own->digest))
+		slot_store(own, slot_digest(own, &changed_ms));
+	else if (own->dir && own->offer.has_journal && !own->offer.unpersisted)
+		slot_remove(own);
+	slot_unlock(own);
+	while (s->n_offered)
+		slot_unlock(&s->offered[--s->n_offered]);
+	free(s->root);
+}

@@ -1,0 +1,49 @@
+/*
+ * Manages the state directories, or slots, of `acached run` on one node.
+ *
+ * A slot belongs to one user, storage and cluster for all its life.  A run
+ * locks the directory itself, which also keeps systemd-tmpfiles out.  The file
+ * `slot` describes it, and the file `unpersisted` protects it from removal.
+ *
+ * All calls block.
+ */
+#pragma once
+
+#include "cli/run/election.h"
+#include "cli/run/meeting.h"
+#include "launch/local_disk.h"
+
+#define SLOTS_OFFERED_MAX 16
+
+struct slot {
+	char *dir;
+	int fd; /* holds the lock */
+	struct election_offer offer;
+	uint64_t host;
+	uint64_t digest; /* of the journal's files; 0 while they may change */
+	uint64_t interrupted_ms; /* when the last command ended; 0 if unknown */
+};
+
+struct slots {
+	const struct meeting_options *o;
+	char *root;
+	enum disk_kind kind;
+	uint64_t storage, host;
+	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
+	unsigned n_offered;
+	struct slot own;
+};
+
+/* Locks the idle slots of the storage.  Call slots_close() even after an error.
+ */
+int slots_open(struct slots *s, const struct meeting_options *o,
+	       struct err *err) MUST_CHECK;
+/* Makes the cluster's slot `own`, or a new one, and unlocks the others. */
+int slots_take(struct slots *s, uint64_t cluster, struct err *err) MUST_CHECK;
+/* Makes the fields of `own` durable. */
+int slots_save(struct slots *s, struct err *err) MUST_CHECK;
+/* Removes idle slots that are old or in the way, and warns of those that have
+ * unpersisted writes. */
+void slots_clean(const struct slots *s);
+/* Saves `own`.  `worked`: the roles have started with it. */
+void slots_close(struct slots *s, bool worked);

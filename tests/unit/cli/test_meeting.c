@@ -1,0 +1,212 @@
+/* Tests how the nodes of `acached run` find their places, master and slots. */
+
+#include "lib/test.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/election.h"
+#include "cli/run/meeting.h"
+#include "launch/process.h"
+#include "lib/tempdir.h"
+
+/* ---- the launcher ---- */
+
+static void assert_place(unsigned node, unsigned nodes, unsigned tasks)
+{
+	const struct launcher_options none = { 0 };
+	struct launcher l;
+
+	assert_int_equal(launcher_detect(&l, &none, NULL), 0);
+	assert_int_equal(l.node, node);
+	assert_int_equal(l.nodes, nodes);
+	assert_int_equal(l.local_tasks, tasks);
+}
+
+static void only_a_slurm_step_has_several_nodes(void **state ATTR_UNUSED)
+{
+	unsetenv("SLURM_STEP_ID");
+	unsetenv("SLURM_PTY_PORT");
+	setenv("SLURM_NNODES", "5", 1);
+	setenv("SLURM_NODEID", "3", 1);
+	assert_place(0, 1, 1);
+	setenv("SLURM_STEP_ID", "0", 1);
+	setenv("SLURM_STEP_NUM_NODES", "5", 1);
+	setenv("SLURM_STEP_TASKS_PER_NODE", "3,8(x3),1", 1);
+	assert_place(3, 5, 8);
+	setenv("SLURM_NODEID", "4", 1);
+	assert_place(4, 5, 1);
+	setenv("SLURM_STEP_ID", "4294967290", 1);
+	assert_place(0, 1, 1);
+}
+
+static void wrong_options_are_refused(void **state ATTR_UNUSED)
+{
+	static const struct launcher_options wrong[] = {
+		{ .rank = "0" },
+		{ .size = "2", .job = "j" },
+		{ .rank = "0", .size = "2" },
+		{ .rank = "0", .size = "0", .job = "j" },
+		{ .rank = "2", .size = "2", .job = "j" },
+		{ .rank = "", .size = "2", .job = "j" },
+		{ .rank = "-1", .size = "2", .job = "j" },
+	};
+	struct launcher l;
+
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++)
+		assert_int_equal(launcher_detect(&l, &wrong[i], NULL), -EINVAL);
+}
+
+static void host_lists_are_expanded(void **state ATTR_UNUSED)
+{
+	static const char *const want[] = {
+		"a", "g09", "g10", "g17", "b-1", ""
+	};
+	char host[16];
+
+	for (unsigned i = 0; i < ARRAY_SIZE(want); i++) {
+		launcher_host("a,g[09-10,17],b-1", i, host, sizeof(host));
+		assert_string_equal(host, want[i]);
+	}
+	launcher_host("g[1-", 9, host, sizeof(host));
+	assert_string_equal(host, "");
+}
+
+/* ---- the election ---- */
+
+static void the_journal_of_most_nodes_wins(void **state ATTR_UNUSED)
+{
+	struct election_offer offers[] = {
+		{ .node = 0, .cluster = 1, .run = 4 },
+		{ .node = 0, .cluster = 2, .run = 9, .has_journal = true },
+		{ .node = 1, .cluster = 1, .run = 5, .has_journal = true },
+	};
+
+	assert_null(election_choose(offers, 1, true));
+	assert_ptr_equal(election_choose(offers, 3, true), &offers[2]);
+	offers[2].run = 3; /* restored from a snapshot */
+	assert_ptr_equal(election_choose(offers, 3, true), &offers[1]);
+}
+
+static void unpersisted_writes_need_all_their_nodes(void **state ATTR_UNUSED)
+{
+	struct election_offer offers[] = {
+		{ .node = 0, .cluster = 1, .has_journal = true },
+		{ .node = 1, .cluster = 1 },
+		{ .node = 2, .cluster = 1 },
+		{ 1, 2, .run = 7, .nodes = 2, .has_journal = true,
+		  .unpersisted = true },
+		{ .node = 2, .cluster = 2, .run = 7 },
+	};
+
+	assert_ptr_equal(election_choose(offers, 5, true), &offers[3]);
+	assert_ptr_equal(election_choose(offers, 5, false), &offers[0]);
+	offers[4].run = 6;
+	assert_ptr_equal(election_choose(offers, 5, true), &offers[0]);
+}
+
+/* ---- slots ---- */
+
+static char *cache;
+static unsigned warnings;
+
+static void on_warning(void *owner ATTR_UNUSED, const char *text)
+{
+	warnings += strstr(text, "unpersisted") != NULL;
+}
+
+static const char *path_of(const char *dir, const char *name)
+{
+	static char path[4096];
+
+	snprintf(path, sizeof(path), "%s/%s", dir, name);
+	return path;
+}
+
+static void make_file(const char *dir, const char *folder, const char *name)
+{
+	assert_int_equal(process_make_dir(path_of(dir, folder), 0700, NULL), 0);
+	tempdir_file(path_of(dir, folder), name, "text");
+}
+
+static bool exists(const char *dir, const char *name)
+{
+	return access(path_of(dir, name), F_OK) == 0;
+}
+
+static struct meeting *begin(const char *storage, bool writable, char dir[512])
+{
+	static const struct launcher alone = { .nodes = 1 };
+	const struct meeting_options o = { &alone, cache, storage, writable,
+					   .warn = on_warning };
+	struct meeting *m;
+	struct err err;
+
+	assert_int_equal(meeting_open(&m, &o, &err), 0);
+	snprintf(dir, 512, "%s", meeting_plan(m)->state_dir);
+	make_file(dir, "master/raft", "member");
+	make_file(dir, "master/raft", "segment");
+	make_file(dir, "worker/cache/00", "block");
+	make_file(dir, "worker/cache/drafts-1-ab", "draft");
+	assert_int_equal(meeting_begin_writes(m, &err), 0);
+	return m;
+}
+
+static void a_slot_is_reused_if_idle_and_whole(void **state ATTR_UNUSED)
+{
+	char first[512], next[512];
+	struct meeting *m;
+
+	cache = tempdir_make();
+	meeting_close(begin("a", true, first), true);
+	meeting_close(begin("b", true, next), true);
+	assert_string_not_equal(next, first);
+	m = begin("a", false, next);
+	assert_string_equal(next, first);
+	assert_int_equal(meeting_plan(m)->interrupted_ms, 0);
+	meeting_close(begin("a", false, next), true);
+	assert_string_not_equal(next, first);
+	meeting_close(m, true);
+
+	unlink(path_of(first, "master/raft/segment"));
+	meeting_close(begin("a", false, next), true);
+	assert_false(exists(first, "."));
+	tempdir_remove(cache);
+}
+
+static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
+{
+	const struct timespec long_ago[2] = { { 1, 0 }, { 1, 0 } };
+	char clean[512], dirty[512], next[512];
+	struct meeting *m;
+
+	cache = tempdir_make();
+	meeting_close(begin("b", false, clean), false);
+	meeting_close(begin("a", true, dirty), false);
+	utimensat(AT_FDCWD, clean, long_ago, 0);
+	utimensat(AT_FDCWD, dirty, long_ago, 0);
+	meeting_close(begin("a", false, next), true);
+	assert_int_equal(warnings, 1);
+	assert_false(exists(clean, "."));
+	assert_false(exists(dirty, "worker/cache/00"));
+	assert_true(exists(dirty, "worker/cache/drafts-1-ab/draft"));
+
+	m = begin("a", true, next);
+	assert_string_equal(next, dirty);
+	assert_int_not_equal(meeting_plan(m)->interrupted_ms, 0);
+	meeting_close(m, true);
+	tempdir_remove(cache);
+}
+
+TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
+	  TEST(wrong_options_are_refused), TEST(host_lists_are_expanded),
+	  TEST(the_journal_of_most_nodes_wins),
+	  TEST(unpersisted_writes_need_all_their_nodes),
+	  TEST(a_slot_is_reused_if_idle_and_whole),
+	  TEST(only_unpersisted_writes_never_expire))
