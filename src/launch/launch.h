@@ -9,6 +9,14 @@
 #include "launch/supervisor.h"
 #include "runtime/config.h"
 
+/* The descriptors of a child after SUPERVISOR_CTL_FD. */
+enum {
+	LOCK_FD = SUPERVISOR_CTL_FD + 1,
+	FUSE_FD,
+	MEMORY_FD,
+	OPTIONS_FD = LOCK_FD /* of the command that mounts */
+};
+
 /* A binary and a copy of the configuration file that it was started with. */
 struct release {
 	char *path;     /* of the binary, with symbolic links unresolved */
@@ -58,6 +66,7 @@ struct launch {
 
 /* The caller frees the path. */
 char *launch_role_dir(const struct launch *l, const char *role);
+char *launch_log_file(const struct launch *l, const char *name);
 /* Locks the directories of the roles, or fails with -EBUSY. */
 int launch_take_state(struct launch *l, struct err *err) MUST_CHECK;
 bool launch_wants_api(const struct launch *l);
@@ -81,6 +90,12 @@ void launch_export_secrets(const struct launch *l);
 /* Opens the login of the role that this process runs. */
 int launch_login(struct launch *l, const char *role, struct login **out,
 		 struct err *err) MUST_CHECK;
+
+/* ---- plan.c ---- */
+
+/* Fills l->children.  `continues`: the roles have run before a handover. */
+void launch_plan(struct launch *l, bool continues);
+void launch_free_plan(struct launch *l);
 
 /* Which binary and configuration a child starts with. */
 enum launch_variant {

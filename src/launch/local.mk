@@ -1,6 +1,7 @@
 noinst_LIBRARIES += liblaunch.a
 liblaunch_a_SOURCES =
 liblaunch_a_SOURCES += %D%/account.c %D%/account.h
+liblaunch_a_SOURCES += %D%/child.c %D%/child.h
 liblaunch_a_SOURCES += %D%/closed_files.c %D%/closed_files.h
 liblaunch_a_SOURCES += %D%/command.c %D%/command.h
 liblaunch_a_SOURCES += %D%/find.c %D%/find.h
@@ -20,6 +21,7 @@ liblaunch_a_SOURCES += %D%/local_disk.c %D%/local_disk.h
 liblaunch_a_SOURCES += %D%/logins.c
 liblaunch_a_SOURCES += %D%/managed.c %D%/managed.h
 liblaunch_a_SOURCES += %D%/node.c %D%/node.h
+liblaunch_a_SOURCES += %D%/plan.c
 liblaunch_a_SOURCES += %D%/process.c %D%/process.h
 liblaunch_a_SOURCES += %D%/role.c %D%/role.h
 liblaunch_a_SOURCES += %D%/service.c %D%/service.h

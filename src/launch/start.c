@@ -32,41 +32,8 @@
 
 enum { EXIT_FAILED = 1, EXIT_MISUSED = 2 };
 
-/* The descriptors of a child after SUPERVISOR_CTL_FD. */
-enum {
-	LOCK_FD = SUPERVISOR_CTL_FD + 1,
-	FUSE_FD,
-	MEMORY_FD,
-	OPTIONS_FD = LOCK_FD /* of the command that mounts */
-};
-
-/* A master reads its journal first, and a worker after a crash looks at all
- * that it has: with many millions of files that takes minutes. */
-#define LOADING_MS 3600000
-
-#define UFS_DRAIN_MS timeout_scaled(1000)
-/* Covers its wait for the audit log. */
-#define API_DRAIN_MS  timeout_scaled(4000)
-#define FUSE_DRAIN_MS timeout_scaled(5000)
-/* In its place, for what is dirty on a mountpoint. */
-#define COMMIT_MS timeout_scaled(15000)
-
-/* Saving the state may be slow, and a container has its own grace period. */
-#define CONTAINER_DRAIN_MS timeout_scaled(120000)
-
 #define CSI_LOCK_MS      30000
 #define CSI_LOCK_STEP_MS 50
-
-/* Limits of a handover; struct supervised explains them.  A master or worker
- * may be idle for 3 s while it waits for a leader.  A mountpoint loses its file
- * locks if no fuse process renews them for 4 s. */
-#define STALL_MS          timeout_scaled(6000)
-#define SERVER_RESTART_MS timeout_scaled(60000)
-#define API_RESTART_MS    timeout_scaled(900)
-#define API_TRIAL_MS      timeout_scaled(30000)
-#define FUSE_STALL_MS     timeout_scaled(2000)
-#define FUSE_TRIAL_MS     timeout_scaled(20000)
-#define FUSE_RESTART_MS   timeout_scaled(1500)
 
 static void init(struct launch *l, const struct command *c)
 {
@@ -108,18 +75,12 @@ static int load(struct launch *l, const char *config_file, struct err *err)
 	return fuse_mount_options(&l->mount, c->mount_options, err);
 }
 
-static void free_argv(char *const *argv)
-{
-	command_free_argv((char **)(uintptr_t)argv);
-}
-
 static void unload(struct launch *l)
 {
 	unsigned i;
 
 	handover_close(l);
-	for (i = 0; i < l->n_children; i++)
-		free_argv(l->children[i].argv);
+	launch_free_plan(l);
 	if (l->abort_fd >= 0)
 		close(l->abort_fd);
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
@@ -146,7 +107,7 @@ char *launch_role_dir(const struct launch *l, const char *role)
 				fuse ? l->mount.point : NULL);
 }
 
-static char *log_file(const struct launch *l, const char *name)
+char *launch_log_file(const struct launch *l, const char *name)
 {
 	return mem_printf("%s/log/%s.log", l->state_dir, name);
 }
@@ -252,41 +213,6 @@ static int write_options(struct launch *l, struct err *err)
 	return rv;
 }
 
-/* The command that mounts --ufs, as cli/ has it. */
-static char **ufs_argv(const struct launch *l)
-{
-	const struct command *c = l->c;
-	char **argv = mem_array(20, sizeof(*argv));
-	unsigned n = 0;
-
-	argv[n++] = mem_str("acached");
-	argv[n++] = mem_str("fs");
-	argv[n++] = mem_str("mount");
-	argv[n++] = mem_str("--keep");
-	/* Ours, whatever ACACHED_MASTER says. */
-	argv[n++] = mem_str("--master");
-	argv[n++] = mem_printf("unix:%s/master/sock", l->state_dir);
-	argv[n++] = mem_str("--state");
-	argv[n++] = mem_str(l->state_dir);
-	if (c->config) {
-		argv[n++] = mem_str("--config");
-		argv[n++] = mem_str(once_path(c->config));
-	}
-	argv[n++] = mem_str("--option-file");
-	argv[n++] = mem_printf("/proc/self/fd/%d", OPTIONS_FD);
-	if (c->option_file) {
-		argv[n++] = mem_str("--option-file");
-		argv[n++] = mem_str(once_path(c->option_file));
-	}
-	if (c->replace)
-		argv[n++] = mem_str("--replace");
-	if (fuse_mount_is_writable(&l->mount))
-		argv[n++] = mem_str("--writable");
-	argv[n++] = mem_str("/");
-	argv[n++] = mem_str(c->ufs);
-	return argv;
-}
-
 static bool mount_is_gone(void *owner)
 {
 	const struct launch *l = owner;
@@ -339,124 +265,7 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 	process_warn(what);
 }
 
-#define UFS_CHILD "mounting --ufs"
-
-void launch_prepare_child(const struct launch *l, struct supervised *child,
-			  enum launch_variant variant)
-{
-	/* By the number of descriptors that the role itself inherits. */
-	static const char *const extra[] = {
-		[1] = "/proc/self/fd/5", [3] = "/proc/self/fd/7"
-	};
-	char *log = l->c->background ? log_file(l, child->name) : NULL;
-	struct command c = *l->c;
-	unsigned i, n = 1;
-
-	if (child->starts) /* A handover does not mount it again. */
-		c.ufs = NULL;
-	child->fds[0] = l->api_lock;
-	for (i = 0; i < c.n_roles; i++)
-		if (strcmp(c.roles[i], child->name) == 0)
-			child->fds[0] = l->locks[i];
-	if (strcmp(child->name, "fuse") == 0) {
-		child->fds[n++] = l->mount.fd;
-		child->fds[n++] = l->memory_fd;
-	}
-	child->program = NULL;
-	if (variant == LAUNCH_CANDIDATE) {
-		child->program = extra[n];
-		child->fds[n++] = l->handover.next.program_fd;
-	} else if (variant == LAUNCH_FALLBACK &&
-		   l->handover.current.config_fd >= 0) {
-		c.config = extra[n];
-		child->fds[n++] = l->handover.current.config_fd;
-	}
-	child->n_fds = n;
-	if (child->argv)
-		free_argv(child->argv);
-	child->argv = command_child_argv(&c, child->name, log, l->mount.point);
-	free(log);
-}
-
-/* `continues`: the role has run before, under another supervisor or none. */
-static struct supervised *plan_child(struct launch *l, const char *name,
-				     bool continues)
-{
-	struct supervised *child = &l->children[l->n_children++];
-
-	*child = (struct supervised){
-		.name = name,
-		.after = continues || name == l->c->roles[0] ? NULL
-							     : l->c->roles[0],
-		.starts = continues,
-		.initial = continues ? CHILD_SUSPENDED : CHILD_WAITING,
-		.ready_ms = LOADING_MS,
-		.drain_ms = process_is_init() ? CONTAINER_DRAIN_MS : 0,
-		.trial_ms = LOADING_MS,
-		.stall_ms = STALL_MS,
-		.restart_signal = ROLE_RESTART_SIGNAL,
-		.restart_ms = SERVER_RESTART_MS,
-	};
-	launch_prepare_child(l, child, LAUNCH_USUAL);
-	return child;
-}
-
-static void plan_fuse(struct launch *l, struct supervised *child)
-{
-	child->ready_ms = 0;
-	child->drain_ms = FUSE_DRAIN_MS;
-	if (fuse_mount_is_writable(&l->mount))
-		child->drain_ms = child->over_ms = COMMIT_MS;
-	child->can_be_over = true;
-	child->starts |= l->taken_over;
-	child->trial_ms = FUSE_TRIAL_MS;
-	child->stall_ms = FUSE_STALL_MS;
-	child->restart_ms = FUSE_RESTART_MS;
-	if (l->detached)
-		child->initial = CHILD_OVER;
-	/* A snapshot would keep the root empty for good. */
-	if (l->c->ufs && !child->starts && strstr(l->mount.words, "dataset"))
-		child->after = UFS_CHILD;
-}
-
-/* The api process always has an entry, because a restart may turn it on. */
-static void plan_api(struct launch *l, struct supervised *child)
-{
-	child->ready_ms = 0;
-	child->trial_ms = API_TRIAL_MS;
-	child->drain_ms = API_DRAIN_MS;
-	child->restart_ms = API_RESTART_MS;
-	child->restart_signal = SIGTERM;
-	if (l->api_lock < 0)
-		child->initial = CHILD_OVER;
-}
-
-/* Fills l->children. */
-static void plan(struct launch *l, bool continues)
-{
-	const struct command *c = l->c;
-	struct supervised *child;
-	unsigned i;
-
-	for (i = 0; i < c->n_roles; i++) {
-		child = plan_child(l, c->roles[i], continues);
-		if (strcmp(c->roles[i], "fuse") == 0)
-			plan_fuse(l, child);
-		if (c->ufs && !continues && strcmp(c->roles[i], "master") == 0)
-			l->children[l->n_children++] = (struct supervised){
-				.name = UFS_CHILD,
-				.argv = ufs_argv(l),
-				.fds = { l->options_fd },
-				.n_fds = 1,
-				.drain_ms = UFS_DRAIN_MS,
-				.after = "master",
-				.command = true,
-			};
-	}
-	plan_api(l, plan_child(l, ROLE_API, continues));
-}
-
-/* Runs the children that plan() has listed. */
+/* Runs the children that launch_plan() has listed. */
 static int supervise(struct launch *l, struct err *err)
 {
 	const struct supervisor_options o = {
@@ -499,7 +308,7 @@ static int prepare_children(struct launch *l, struct err *err)
 		return rv;
 	if (l->c->mountpoint)
 		l->abort_fd = fuse_open_abort_file(&l->mount);
-	plan(l, false);
+	launch_plan(l, false);
 	return 0;
 }
 
@@ -581,7 +390,7 @@ static int go_to_background(const struct launch *l, const char *name,
 			    struct err *err)
 {
 	char *dir = mem_printf("%s/log", l->state_dir);
-	char *log = log_file(l, name);
+	char *log = launch_log_file(l, name);
 	int rv;
 
 	rv = process_make_dir(dir, 0755, err);
@@ -709,7 +518,7 @@ static int start(struct launch *l, start_role_fn run)
 	else if (rv == 0 && l->c->takeover)
 		rv = takeover_request(l, &err);
 	if (l->handover.step == HANDOVER_TAKE) {
-		plan(l, true);
+		launch_plan(l, true);
 		return run_supervisor(l, 0, &err);
 	}
 	if (rv == 0 && !l->c->stay)
@@ -752,7 +561,7 @@ static int inherit(struct launch *l, struct message *m, bool dry_run,
 		rv = launch_check_key(l, err);
 	if (rv)
 		return rv;
-	plan(l, true);
+	launch_plan(l, true);
 	state_load_process(l, m);
 	return 0;
 }
@@ -773,7 +582,7 @@ static int answer_dry_run(const struct launch *l, int rv, const struct err *err)
 static void restore_process(const struct launch *l)
 {
 	const char *slash = strrchr(l->handover.current.path, '/');
-	char *log = log_file(l, "acached");
+	char *log = launch_log_file(l, "acached");
 
 	prctl(PR_SET_NAME, slash ? slash + 1 : "acached");
 	if (l->c->background && log_to_file(log) < 0)

@@ -10,53 +10,25 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "base/backoff.h"
 #include "base/mem.h"
+#include "launch/child.h"
 #include "launch/service.h"
 #include "runtime/timeout.h"
 
 #define LOG_MODULE "supervisor"
 #include "runtime/log.h"
 
-#define READY_MS       timeout_scaled(60000)
-#define SLOW_MS        20000 /* a start that lasts so long is told of */
-#define DRAIN_MS       timeout_scaled(10000)
-#define SETTLED_MS     1000 /* a child that served so long starts afresh */
-#define FIRST_PAUSE_MS 50
-#define LAST_PAUSE_MS  800
-#define MAX_FAILURES   6     /* starts in a row that did not become ready */
-#define MAX_DEATHS     60    /* of a ready child ... */
-#define DEATHS_MS      60000 /* ... in such a time */
+#define SLOW_MS    20000 /* a start that lasts so long is told of */
+#define DRAIN_MS   timeout_scaled(10000)
+#define SETTLED_MS 1000 /* a child that served so long starts afresh */
 /* To notice by itself that it is over. */
 #define UNMOUNT_MS timeout_scaled(2000)
-
-struct child {
-	const struct supervised *spec;
-	enum child_state state;
-	pid_t pid; /* 0: none */
-	int ctl;   /* -1: none */
-	int words; /* standard error of a command; -1 */
-	uint64_t start_ms, started_ms, ready_ms;
-	uint64_t kill_ms; /* when SIGKILL is due; 0: not */
-	bool killed;      /* by that */
-	bool slow;        /* its start, and that was told */
-	bool asked;       /* to end */
-	bool disk_failed; /* It has died of SIGBUS (runtime/region.h). */
-	uint64_t down_ms; /* when it ceased to be ready */
-	unsigned starts, failures, deaths, retries;
-	uint64_t deaths_since_ms;
-	char *addresses; /* NULL: was never ready */
-	char reason[512];
-	bool on_trial;
-	char failure[600]; /* of the trial */
-};
 
 struct supervisor {
 	const struct supervisor_options *o;
@@ -172,80 +144,6 @@ static void on_delay(struct supervisor *s, struct child *c)
 	service_extend_timeout();
 }
 
-/* Inserts it after all other options, so that it overrides them.  There must be
- * room for it. */
-static void add_last_option(char **argv, char *option)
-{
-	size_t at = 0, n = 0;
-
-	while (argv[n])
-		n++;
-	while (at < n && strcmp(argv[at], "--") != 0)
-		at++;
-	memmove(argv + at + 1, argv + at, (n - at) * sizeof(*argv));
-	argv[at] = option;
-}
-
-/* argv with --starts=N, to be freed with its last word. */
-static char **argv_of(const struct child *c, char **starts)
-{
-	static char no_disk[] = "--set=metadata.cache-disk=off";
-	char **argv;
-	size_t n = 0;
-
-	while (c->spec->argv[n])
-		n++;
-	argv = mem_array(n + 3, sizeof(*argv));
-	memcpy(argv, c->spec->argv, n * sizeof(*argv));
-	*starts = mem_printf("--starts=%u", c->spec->starts + c->starts);
-	if (is_command(c))
-		return argv;
-	memmove(argv + 2, argv + 1, (n - 1) * sizeof(*argv));
-	argv[1] = *starts;
-	if (c->disk_failed)
-		add_last_option(argv, no_disk);
-	return argv;
-}
-
-static int start_process(struct supervisor *s, struct child *c)
-{
-	struct spawn how = { .program = c->spec->program ? c->spec->program
-							 : s->o->program,
-			     .n_fds = c->spec->n_fds + 1,
-			     .out_fd = STDERR_FILENO,
-			     .err_fd = -1 };
-	char **argv, *starts;
-	int pair[2];
-
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0)
-		return -errno;
-	if (is_command(c)) {
-		c->words = memfd_create("words", MFD_CLOEXEC);
-		how.err_fd = how.out_fd = c->words;
-	}
-	how.fds[0] = pair[1];
-	memcpy(how.fds + 1, c->spec->fds, sizeof(c->spec->fds));
-	argv = argv_of(c, &starts);
-	how.argv = argv;
-	c->pid = spawn(&how);
-	free(argv);
-	free(starts);
-	close(pair[1]);
-	c->ctl = pair[0];
-	return c->pid < 0 ? c->pid : 0;
-}
-
-/* When a child that is not ready has had its time. */
-static uint64_t ready_by(const struct child *c)
-{
-	const unsigned ms = c->spec->ready_ms;
-
-	if (c->on_trial)
-		return c->started_ms + c->spec->trial_ms;
-	return (c->addresses ? c->down_ms : c->started_ms) +
-	       (ms ? ms : READY_MS);
-}
-
 static void start(struct supervisor *s, struct child *c)
 {
 	int rv;
@@ -254,8 +152,8 @@ static void start(struct supervisor *s, struct child *c)
 	c->killed = c->slow = false;
 	c->state = CHILD_STARTING;
 	c->started_ms = supervisor_now_ms();
-	c->kill_ms = ready_by(c);
-	rv = start_process(s, c);
+	c->kill_ms = child_ready_by(c);
+	rv = child_spawn(c, s->o->program);
 	if (rv && c->on_trial) {
 		c->pid = 0;
 		c->state = CHILD_SUSPENDED;
@@ -387,49 +285,6 @@ static void read_words(struct supervisor *s, struct child *c)
 	}
 }
 
-static void describe(const struct child *c, int status, char *out, size_t size)
-{
-	if (c->killed)
-		snprintf(out, size, "was not ready in time");
-	else if (WIFSIGNALED(status))
-		snprintf(out, size, "was killed by signal %d",
-			 WTERMSIG(status));
-	else
-		snprintf(out, size, "exited with status %d",
-			 WEXITSTATUS(status));
-}
-
-/* How long to wait before the next start; grows while it does not settle. */
-static unsigned next_pause(struct child *c, bool settled)
-{
-	if (settled) {
-		c->retries = 0;
-		return 0;
-	}
-	return (unsigned)backoff_ms(c->retries++, FIRST_PAUSE_MS,
-				    LAST_PAUSE_MS);
-}
-
-static bool too_many_deaths(struct child *c)
-{
-	const uint64_t now = supervisor_now_ms();
-
-	if (now - c->deaths_since_ms > DEATHS_MS) {
-		c->deaths_since_ms = now;
-		c->deaths = 0;
-	}
-	return ++c->deaths > MAX_DEATHS;
-}
-
-/* Whether to give up a child that is not ready. */
-static bool failed_enough(struct child *c, int status)
-{
-	if (!c->addresses && (WIFEXITED(status) || c->killed))
-		return true;
-	return ++c->failures >= MAX_FAILURES ||
-	       supervisor_now_ms() >= ready_by(c);
-}
-
 /* A role that should have lived on. */
 static void on_death(struct supervisor *s, struct child *c, int status)
 {
@@ -438,7 +293,7 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 		was_ready && supervisor_now_ms() - c->ready_ms >= SETTLED_MS;
 	char how[64];
 
-	describe(c, status, how, sizeof(how));
+	child_describe_end(c, status, how, sizeof(how));
 	log_warn("child died", "child=%s how=\"%s\" last_error=\"%s\"",
 		 c->spec->name, how, c->reason);
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGBUS) {
@@ -451,10 +306,10 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 	if (was_ready)
 		c->down_ms = supervisor_now_ms();
 	c->state = CHILD_WAITING;
-	c->start_ms = supervisor_now_ms() + next_pause(c, settled);
-	if (was_ready && too_many_deaths(c))
+	c->start_ms = supervisor_now_ms() + child_next_pause(c, settled);
+	if (was_ready && child_dies_too_often(c))
 		give_up(s, c, "crashes too often");
-	else if (!was_ready && failed_enough(c, status))
+	else if (!was_ready && child_failed_enough(c, status))
 		give_up(s, c, how);
 }
 
@@ -464,7 +319,7 @@ static void on_command_end(struct supervisor *s, struct child *c, int status)
 
 	read_words(s, c);
 	c->state = CHILD_OVER;
-	describe(c, status, how, sizeof(how));
+	child_describe_end(c, status, how, sizeof(how));
 	if (status != 0)
 		give_up(s, c, how);
 }
@@ -473,7 +328,7 @@ static void on_trial_end(struct child *c, int status)
 {
 	char how[64];
 
-	describe(c, status, how, sizeof(how));
+	child_describe_end(c, status, how, sizeof(how));
 	snprintf(c->failure, sizeof(c->failure), "%s%s%s", how,
 		 c->reason[0] ? ": " : "", c->reason);
 	c->state = CHILD_SUSPENDED;
@@ -771,7 +626,7 @@ void supervisor_await_starts(struct supervisor *s)
 	for (c = s->children; c < end_of(s); c++)
 		while (!s->stopping && (c->state == CHILD_WAITING ||
 					c->state == CHILD_STARTING))
-			supervisor_turn(s, -1, LAST_PAUSE_MS);
+			supervisor_turn(s, -1, CHILD_LAST_PAUSE_MS);
 }
 
 void supervisor_leave(struct supervisor *s, const struct err *err)

@@ -91,9 +91,7 @@ void stay_release_role(struct launch *l)
 	l->locks[0] = l->api_lock = h->listen_fd = -1;
 	h->step = HANDOVER_NONE;
 	h->stays = false;
-	while (l->n_children)
-		command_free_argv(
-			(char **)(uintptr_t)l->children[--l->n_children].argv);
+	launch_free_plan(l);
 	sigemptyset(&none); /* A restart leaves signals blocked. */
 	sigprocmask(SIG_SETMASK, &none, NULL);
 }
