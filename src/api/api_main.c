@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "api/files/files.h"
@@ -24,6 +23,7 @@
 #include "base/mem.h"
 #include "codec/text.h"
 #include "http/admin.h"
+#include "launch/signals.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
 #include "runtime/audit.h"
@@ -98,10 +98,10 @@ static void on_stop_timeout(struct timer *t ATTR_UNUSED)
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
 	struct api_process *p = owner;
-	struct signalfd_siginfo info;
+	const int number = role_next_signal(fd);
 	unsigned requests = 0;
 
-	if (read(fd, &info, sizeof(info)) != sizeof(info))
+	if (!number)
 		return;
 	for (unsigned i = 0; i < p->n_loops; i++)
 		requests += p->loops[i]->api.active_requests;
@@ -121,13 +121,8 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 static void watch_signals(struct api_process *p)
 {
 	struct err err = { 0 };
-	sigset_t set;
-	int fd;
+	const int fd = signals_open(0);
 
-	sigemptyset(&set);
-	sigaddset(&set, SIGTERM);
-	sigprocmask(SIG_BLOCK, &set, NULL);
-	fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	if (fd < 0) {
 		err_set(&err, -errno, "signalfd: %m");
 		fail("cannot start the api process", &err);

@@ -13,6 +13,7 @@
 #include "fuse/coherence/tail.h"
 #include "fuse/session/errors.h"
 #include "fuse/session/memory_file.h"
+#include "launch/private_mount.h"
 #include "runtime/buffer.h"
 #include "runtime/secret.h"
 
@@ -96,6 +97,7 @@ static void fill_stat(const struct fs *fs, const struct attr *a,
 		.st_blksize = READ_SIZE,
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
 	};
+	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);
 	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
 	st->st_ctim = timespec_of(a->ctime_ns ? a->ctime_ns : a->mtime_ns);
 	if (S_ISLNK(a->mode))

@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -32,6 +31,7 @@
 #include "launch/closed_files.h"
 #include "launch/fuse_mount.h"
 #include "launch/role.h"
+#include "launch/signals.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
 #include "runtime/buffer.h"
@@ -158,31 +158,19 @@ static void on_drain(struct timer *t)
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
 	struct server *s = owner;
-	struct signalfd_siginfo info;
+	const int number = role_next_signal(fd);
 
-	if (read(fd, &info, sizeof(info)) != sizeof(info))
+	if (!number)
 		return;
 	if (!s->session)
 		_exit(EXIT_SUCCESS);
 	log_info("draining", "in_flight=%u", session_in_flight(s->session));
 	watch_set(s->signals, 0);
 	session_stop(s->session);
-	s->drain_until_ms = loop_now_ms(s->loop) +
-			    (role_note_signal(info.ssi_signo) ? RESTART_DRAIN_MS
-							      : DRAIN_MS);
+	s->drain_until_ms =
+		loop_now_ms(s->loop) +
+		(number == ROLE_RESTART_SIGNAL ? RESTART_DRAIN_MS : DRAIN_MS);
 	on_drain(&s->timer);
-}
-
-/* Before there are threads: they inherit that it is blocked. */
-static int open_signals(void)
-{
-	sigset_t set;
-
-	sigemptyset(&set);
-	sigaddset(&set, SIGTERM);
-	sigaddset(&set, ROLE_RESTART_SIGNAL);
-	sigprocmask(SIG_BLOCK, &set, NULL);
-	return signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
 static void on_mounted(void *owner)
@@ -460,7 +448,7 @@ int fuse_main(const struct role_env *env)
 	const unsigned loops = env->config->fuse_loops;
 	struct server *s = &server;
 	struct err err = { 0 };
-	int fd = open_signals();
+	int fd = signals_open(ROLE_RESTART_SIGNAL);
 
 	s->env = env;
 	list_init(&s->timer.link);

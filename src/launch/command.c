@@ -31,6 +31,7 @@ enum option_id {
 	OPT_TAKEOVER,
 	OPT_STAY,
 	OPT_MANAGED,
+	OPT_OWNED,
 	OPT_INHERIT,
 	OPT_CHILD,
 	OPT_STARTS,
@@ -77,6 +78,7 @@ static const struct {
 	{ "stay", OPT_STAY, NULL,
 	  "stay idle while another process has the worker" },
 	{ "volume", OPT_MANAGED, NULL, NULL },
+	{ "owned", OPT_OWNED, NULL, NULL },
 	{ "inherit", OPT_INHERIT, "FD", NULL },
 	{ "child", OPT_CHILD, "ROLE", NULL },
 	{ "starts", OPT_STARTS, "N", NULL },
@@ -307,6 +309,9 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 	case OPT_MANAGED:
 		c->managed = true;
 		return 0;
+	case OPT_OWNED:
+		c->owned = true;
+		return 0;
 	case OPT_INHERIT:
 		c->inherit_fd = (int)strtol(value, NULL, 10);
 		return 0;
@@ -406,6 +411,9 @@ static int check(const struct command *c, struct err *err)
 		return err_set(err, -EINVAL, "%s does not apply to the %s role",
 			       c->background ? "--background" : "--takeover",
 			       c->roles[0]);
+	if (c->owned && c->background)
+		return err_set(err, -EINVAL,
+			       "give only one of --owned and --background");
 	if (c->stay && (!c->takeover || c->background || c->n_roles > 1 ||
 			!command_has_role(c, "worker")))
 		return err_set(err, -EINVAL,
@@ -542,6 +550,8 @@ char **command_child_argv(const struct command *c, const char *role,
 
 	append(&argv, &n, mem_str("acached"));
 	append(&argv, &n, mem_printf("--child=%s", role));
+	if (c->owned)
+		append(&argv, &n, mem_str("--owned"));
 	if (log)
 		append(&argv, &n, mem_printf("--log=%s", log));
 	if (c->config)
@@ -598,7 +608,8 @@ char **command_take_argv(int argc, char **argv)
 			memset(value, 'x', strlen(value));
 		after_option = strncmp(copy[i], "--o", 3) == 0 &&
 			       !strchr(copy[i], '=') &&
-			       strcmp(copy[i], "--option-file") != 0;
+			       strcmp(copy[i], "--option-file") != 0 &&
+			       strcmp(copy[i], "--owned") != 0;
 	}
 	return copy;
 }

@@ -29,9 +29,10 @@ struct command {
 	bool join;               /* a new master of another one's cluster */
 	bool alone;              /* the other masters are gone for good */
 	bool background;
-	bool takeover;  /* from the process that runs the same roles */
-	bool stay;      /* wait for the role while another process has it */
-	bool managed;   /* --volume: by the CSI driver; see managed.h */
+	bool takeover; /* from the process that runs the same roles */
+	bool stay;     /* wait for the role while another process has it */
+	bool managed;  /* --volume: by the CSI driver; see managed.h */
+	bool owned;    /* by `acached run`; see signals.h and private_mount.h */
 	int inherit_fd; /* has the state of a handover; 0: there is none */
 	const char *mountpoint, *path; /* NULL, "/" */
 

@@ -376,7 +376,7 @@ static const char *fuse_mount_max_read(const struct fuse_mount *m)
 					       : MOUNTPOINT_MAX_READ;
 }
 
-static int attach_as_root(struct fuse_mount *m, struct err *err)
+int fuse_mount_attach_directly(struct fuse_mount *m, struct err *err)
 {
 	const unsigned long flags = MS_NOSUID | MS_NODEV | m->flags |
 				    (fuse_mount_is_writable(m) ? 0 : MS_RDONLY);
@@ -558,7 +558,8 @@ static int attach_as_user(struct fuse_mount *m, struct err *err)
 
 int fuse_mount_attach(struct fuse_mount *m, struct err *err)
 {
-	return geteuid() == 0 ? attach_as_root(m, err) : attach_as_user(m, err);
+	return geteuid() == 0 ? fuse_mount_attach_directly(m, err)
+			      : attach_as_user(m, err);
 }
 
 bool fuse_mount_is_gone(const struct fuse_mount *m)
@@ -600,18 +601,24 @@ static void detach_as_user(const char *point)
 		spawn_wait(pid);
 }
 
-void fuse_mount_detach(struct fuse_mount *m)
+bool fuse_mount_exists(const struct fuse_mount *m)
 {
 	char *type = mounted_type(m->point);
+	const bool exists = type && strcmp(type, MOUNTPOINT_TYPE) == 0;
 
-	/* Somebody else's may have taken its place. */
-	if (type && strcmp(type, MOUNTPOINT_TYPE) == 0) {
-		if (geteuid() == 0)
-			umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW);
-		else
-			detach_as_user(m->point);
-	}
 	free(type);
+	return exists;
+}
+
+void fuse_mount_detach(struct fuse_mount *m)
+{
+	/* Somebody else's may have taken its place. */
+	if (m->is_private || !fuse_mount_exists(m))
+		return;
+	if (geteuid() == 0)
+		umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW);
+	else
+		detach_as_user(m->point);
 }
 
 void fuse_mount_close(struct fuse_mount *m)

@@ -20,6 +20,7 @@ struct fuse_mount {
 	bool nonempty;
 	bool read_only;      /* -o ro was given */
 	bool allow_other;    /* -o allow_other was given */
+	bool is_private;     /* It ends with its namespace (private_mount.h). */
 	unsigned write_type; /* an enum write_type, by -o write_type */
 	int fd;              /* /dev/fuse; -1 while not mounted */
 };
@@ -44,6 +45,12 @@ int fuse_mount_resolve(struct fuse_mount *m, const char *arg,
 int fuse_mount_prepare(struct fuse_mount *m, struct err *err) MUST_CHECK;
 
 int fuse_mount_attach(struct fuse_mount *m, struct err *err) MUST_CHECK;
+/* With mount(2), which needs CAP_SYS_ADMIN. */
+int fuse_mount_attach_directly(struct fuse_mount *m,
+			       struct err *err) MUST_CHECK;
+
+/* Whether any acached, dead or alive, is mounted on m->point. */
+bool fuse_mount_exists(const struct fuse_mount *m);
 
 /* Whether somebody has unmounted it, or cut the connection. */
 bool fuse_mount_is_gone(const struct fuse_mount *m);

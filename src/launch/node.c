@@ -493,6 +493,34 @@ static bool has_lock(const struct node_role *r)
 	return has;
 }
 
+static bool is_owned(pid_t pid)
+{
+	char *file = mem_printf("/proc/%d/cmdline", (int)pid), *word = NULL;
+	FILE *f = fopen(file, "re");
+	bool owned = false;
+	size_t size = 0;
+
+	while (f && !owned && getdelim(&word, &size, '\0', f) > 0)
+		owned = strcmp(word, "--owned") == 0;
+	if (f)
+		fclose(f);
+	free(word);
+	free(file);
+	return owned;
+}
+
+int node_check_stoppable(const struct local_node *n, struct err *err)
+{
+	for (size_t i = 0; i < n->n; i++)
+		if (n->roles[i].runs && is_owned(n->roles[i].pid))
+			return err_set(
+				err, -EBUSY,
+				"%s belongs to a job of acached run, and "
+				"stops with it; end the job's command",
+				n->dir);
+	return 0;
+}
+
 /* A command that is being stopped. */
 struct stopping_command {
 	const struct node_role *role; /* any one of its roles */

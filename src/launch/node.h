@@ -73,6 +73,10 @@ char **node_find(const char *first, bool own);
  * `otherwise` if that process shows none. */
 char **node_find_process(pid_t pid, const char *otherwise);
 
+/* Returns -EBUSY if its commands would ignore the signal of node_end(). */
+int node_check_stoppable(const struct local_node *n,
+			 struct err *err) MUST_CHECK;
+
 /*
  * Sends SIGTERM to the commands in `dir` whose rank is at most `top`,
  * mountpoints first and the master last, and blocks until they exit.  Returns

@@ -403,7 +403,6 @@ void process_init(const char *role)
 	struct rlimit files;
 	char name[16];
 
-	signal(SIGPIPE, SIG_IGN);
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
 		files.rlim_cur = files.rlim_max;
 		setrlimit(RLIMIT_NOFILE, &files);

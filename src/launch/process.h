@@ -71,5 +71,5 @@ bool process_is_init(void);
  * blocked.  Linux drops signals for which process 1 has no handler. */
 void process_exit_on_signals(void);
 
-/* Signals, descriptors and name of every process of ours. */
+/* The descriptor limit and the name of every process of ours. */
 void process_init(const char *role);

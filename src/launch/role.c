@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "launch/process.h"
 #include "launch/service.h"
+#include "launch/signals.h"
 #include "runtime/audit.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
@@ -27,13 +28,17 @@ static _Atomic enum role_phase phase;
 static void (*exit_hook)(void *owner);
 static void *exit_hook_owner;
 
-bool role_note_signal(uint32_t signal)
+int role_next_signal(int fd)
 {
-	if (signal != ROLE_RESTART_SIGNAL)
+	const int number = signals_next(fd);
+
+	if (!number || number == SIGHUP)
+		return 0;
+	if (number != ROLE_RESTART_SIGNAL)
 		phase = ROLE_STOPPING;
 	else if (phase != ROLE_STOPPING)
 		phase = ROLE_RESTARTING;
-	return signal == ROLE_RESTART_SIGNAL;
+	return number;
 }
 
 enum role_phase role_phase(void)

@@ -58,9 +58,9 @@ struct role_env {
  * are also kept in env->dir/address, a line each, for who looks for them. */
 void role_ready(const struct role_env *env, const char *addresses);
 
-/* Call it for each signal that ends the role.  Returns whether that signal asks
- * for a restart.  A stop outweighs a restart, in either order. */
-bool role_note_signal(uint32_t signal);
+/* Reads from signals_open().  Returns a signal that ends the role, or 0.  For
+ * the phase, a stop outweighs a restart, in either order. */
+int role_next_signal(int fd);
 
 enum role_phase { ROLE_STARTING, ROLE_SERVING, ROLE_RESTARTING, ROLE_STOPPING };
 /* Of the role in this process.  Any thread. */

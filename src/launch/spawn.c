@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "launch/signals.h"
 #include "runtime/syscalls.h"
 
 /* Above all that a child is given: there they are out of each other's way. */
@@ -45,10 +46,11 @@ static void place_fds(const struct spawn *s)
 
 static void become(const struct spawn *s, pid_t parent)
 {
-	sigset_t none;
+	sigset_t others;
 
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
+	sigfillset(&others);
+	sigdelset(&others, SIGNAL_STOP);
+	sigprocmask(SIG_UNBLOCK, &others, NULL);
 	setpgid(0, 0);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent) /* it died before that */

@@ -3,7 +3,7 @@
  *
  * It forks, so a process with threads must not set `variable`.  The child has a
  * process group of its own (Ctrl-C is its parent's business), no signal
- * blocked, and dies with the thread that started it.
+ * blocked except SIGNAL_STOP, and dies with the thread that started it.
  */
 #pragma once
 

@@ -18,6 +18,7 @@
 #include "launch/handover/state.h"
 #include "launch/managed.h"
 #include "launch/node.h"
+#include "launch/private_mount.h"
 #include "launch/process.h"
 #include "launch/service.h"
 #include "launch/supervisor.h"
@@ -185,13 +186,14 @@ static int take_mountpoint(struct launch *l, struct err *err)
 	l->taken_over = fuse_fdstore_take(&l->mount, &l->memory_fd);
 	if (l->taken_over)
 		return 0;
-	rv = fuse_mount_prepare(&l->mount, err);
-	if (rv)
-		return rv;
 	l->memory_fd = memfd_create("acached-fuse", MFD_CLOEXEC);
 	if (l->memory_fd < 0)
 		return err_set(err, -errno, "memfd_create: %m");
-	rv = fuse_mount_attach(&l->mount, err);
+	if (l->c->owned)
+		return private_mount_attach(&l->mount, err);
+	rv = fuse_mount_prepare(&l->mount, err);
+	if (rv == 0)
+		rv = fuse_mount_attach(&l->mount, err);
 	if (rv == 0)
 		fuse_fdstore_save(&l->mount, l->memory_fd);
 	return rv;
@@ -265,6 +267,20 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 	process_warn(what);
 }
 
+/* All commands of a dead owner stop at once, but a mountpoint needs the worker
+ * until it has ended, and the worker needs the master. */
+static void on_orphaned(void *owner)
+{
+	const struct launch *l = owner;
+	const bool worker = command_has_role(l->c, "worker");
+	struct err err = { 0 };
+
+	if ((worker || command_has_role(l->c, "master")) &&
+	    node_end(l->state_dir, worker ? NODE_MOUNTPOINT : NODE_WORKER,
+		     &err))
+		log_warn("stopping before the other roles", "why=%s", err.msg);
+}
+
 /* Runs the children that launch_plan() has listed. */
 static int supervise(struct launch *l, struct err *err)
 {
@@ -279,6 +295,7 @@ static int supervise(struct launch *l, struct err *err)
 		.ending = end_mount,
 		/* A service manager restarts only a command that has failed. */
 		.abandon = service_has_manager() ? NULL : abandon_mount,
+		.orphaned = on_orphaned,
 		.announced = l->c->inherit_fd != 0,
 		.begin = handover_continue,
 		.request = handover_serve,
@@ -419,7 +436,7 @@ static const char *only_role(const struct launch *l)
 	const struct command *c = l->c;
 
 	return c->n_roles == 1 && !c->mountpoint && !c->ufs &&
-			       !launch_wants_api(l) && !c->stay &&
+			       !launch_wants_api(l) && !c->stay && !c->owned &&
 			       !process_is_init()
 		       ? c->roles[0]
 		       : NULL;
@@ -645,6 +662,8 @@ int start_roles(const struct command *c, start_role_fn run)
 
 	process_init(NULL);
 	init(&l, c);
+	if (c->owned) /* The service is the job, not this command. */
+		unsetenv("NOTIFY_SOCKET");
 	if (c->stay || process_is_init())
 		process_exit_on_signals();
 	if (c->inherit_fd)
@@ -673,6 +692,7 @@ int start_child(const struct command *c, start_role_fn run)
 	if (c->log && log_to_file(c->log) < 0)
 		log_warn("cannot open the log file", "file=%s", c->log);
 	log_copy_errors(SUPERVISOR_CTL_FD);
+	private_mount_inherit();
 	init(&l, c);
 	if (load(&l, c->config, &err) == 0) {
 		log_configure(l.config.log_level, l.config.log_format,

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -19,6 +18,7 @@
 #include "base/mem.h"
 #include "launch/child.h"
 #include "launch/service.h"
+#include "launch/signals.h"
 #include "runtime/timeout.h"
 
 #define LOG_MODULE "supervisor"
@@ -127,7 +127,7 @@ static void allow_drain(struct child *c)
 
 static void ask_to_end(struct child *c)
 {
-	kill_child(c, is_command(c) ? SIGKILL : SIGTERM);
+	kill_child(c, is_command(c) ? SIGKILL : signals_for_stop());
 	allow_drain(c);
 }
 
@@ -376,14 +376,19 @@ static void reap(struct supervisor *s)
 
 static void on_signals(struct supervisor *s)
 {
-	struct signalfd_siginfo info;
 	struct child *c;
+	int number;
 
-	while (read(s->signals, &info, sizeof(info)) == sizeof(info)) {
-		if (info.ssi_signo == SIGCHLD)
+	while ((number = signals_next(s->signals))) {
+		if (number == SIGHUP)
+			for (c = s->children; c < end_of(s); c++)
+				kill_child(c, SIGHUP);
+		if (number == SIGHUP || number == SIGCHLD)
 			continue;
 		if (!s->stopping && !s->stop_wanted) {
-			log_info("shutting down", "signal=%u", info.ssi_signo);
+			log_info("shutting down", "signal=%d", number);
+			if (s->o->orphaned && signals_parent_has_died())
+				s->o->orphaned(s->o->owner);
 			s->stop_wanted = true;
 			if (!s->in_callback)
 				stop(s);
@@ -686,21 +691,6 @@ static void run(struct supervisor *s)
 		turn(s, -1, INT_MAX);
 }
 
-static int open_signals(sigset_t *before)
-{
-	sigset_t set;
-	int fd;
-
-	sigemptyset(&set);
-	sigaddset(&set, SIGCHLD);
-	sigaddset(&set, SIGTERM);
-	sigaddset(&set, SIGINT);
-	sigaddset(&set, SIGHUP);
-	sigprocmask(SIG_BLOCK, &set, before);
-	fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-	return fd < 0 ? -errno : fd;
-}
-
 int supervisor_run(const struct supervisor_options *o, struct err *err)
 {
 	struct supervisor s = { .o = o, .announced = o->announced, .err = err };
@@ -708,10 +698,10 @@ int supervisor_run(const struct supervisor_options *o, struct err *err)
 	unsigned i;
 
 	assert(o->n <= SUPERVISOR_CHILDREN);
-	s.signals = open_signals(&before);
+	sigprocmask(SIG_BLOCK, NULL, &before);
+	s.signals = signals_open(SIGCHLD);
 	if (s.signals < 0)
-		return err_set(err, s.signals, "signalfd: %s",
-			       err_text(s.signals));
+		return err_set(err, -errno, "signalfd: %m");
 	s.mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
 	for (i = 0; i < o->n; i++)
 		s.children[i] = child_of(&o->children[i]);

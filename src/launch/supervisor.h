@@ -95,6 +95,8 @@ struct supervisor_options {
 	/* Before `ending`, if we give up on such a child and the others go on.
 	 * If it is NULL, they end too. */
 	void (*abandon)(void *owner);
+	/* Optional.  Before a stop that the death of our parent has caused. */
+	void (*orphaned)(void *owner);
 
 	bool announced; /* `ready` was reported before an execve(2). */
 	/* Optional.  `begin` is called first, and `request` whenever
@@ -106,7 +108,7 @@ struct supervisor_options {
 };
 
 /*
- * Runs until SIGTERM, SIGINT or SIGHUP, or until nothing is left to do: 0.  A
+ * Runs until a signal stops it (signals.h), or nothing is left to do: 0.  A
  * negative code and the reason if it gave up.  Then no child is left.  The
  * process has one thread, and its signals are ours meanwhile.
  */

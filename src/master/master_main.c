@@ -6,7 +6,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include "base/mem.h"
 #include "http/admin.h"
 #include "launch/role.h"
+#include "launch/signals.h"
 #include "master/events/events.h"
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
@@ -186,13 +186,13 @@ static void begin_to_restart(struct process *p)
 
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
-	struct signalfd_siginfo info;
+	const int number = role_next_signal(fd);
 	struct process *p = owner;
 
-	if (read(fd, &info, sizeof(info)) != sizeof(info))
+	if (!number)
 		return;
-	log_info("master stopping", "signal=%" PRIu32, info.ssi_signo);
-	if (role_note_signal(info.ssi_signo)) {
+	log_info("master stopping", "signal=%d", number);
+	if (number == ROLE_RESTART_SIGNAL) {
 		begin_to_restart(p);
 		return;
 	}
@@ -373,16 +373,7 @@ static void on_ufs_stop(struct task *t)
 
 static int open_signals(struct process *p, struct err *err)
 {
-	sigset_t set;
-
-	sigemptyset(&set);
-	sigaddset(&set, SIGTERM);
-	sigaddset(&set, SIGINT);
-	sigaddset(&set, ROLE_RESTART_SIGNAL);
-	sigprocmask(SIG_BLOCK, &set, NULL); /* before there are threads */
-	signal(SIGPIPE, SIG_IGN);
-	signal(SIGCHLD, SIG_DFL); /* checkpoints wait for their child */
-	p->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	p->signal_fd = signals_open(ROLE_RESTART_SIGNAL);
 	if (p->signal_fd < 0)
 		return err_set(err, -errno, "signalfd: %m");
 	return 0;

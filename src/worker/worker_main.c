@@ -8,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "http/admin.h"
 #include "launch/role.h"
+#include "launch/signals.h"
 #include "rpc/transport.h"
 #include "runtime/address.h"
 #include "runtime/buffer.h"
@@ -219,12 +219,12 @@ static void begin_to_restart(struct worker_process *p)
  * all processes causes two. */
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
-	struct signalfd_siginfo info;
+	const int number = role_next_signal(fd);
 	struct worker_process *p = owner;
 
-	if (read(fd, &info, sizeof(info)) != sizeof(info))
+	if (!number)
 		return;
-	if (role_note_signal(info.ssi_signo)) {
+	if (number == ROLE_RESTART_SIGNAL) {
 		begin_to_restart(p);
 		return;
 	}
@@ -232,7 +232,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 		flush_cancel(p->flush);
 	if (p->stopping)
 		return;
-	log_info("worker is stopping", "signal=%" PRIu32, info.ssi_signo);
+	log_info("worker is stopping", "signal=%d", number);
 	begin_to_stop(p);
 }
 
@@ -282,15 +282,7 @@ static int start_http(struct worker_process *p, struct err *err)
 
 static int open_signals(struct worker_process *p, struct err *err)
 {
-	sigset_t set;
-
-	sigemptyset(&set);
-	sigaddset(&set, SIGTERM);
-	sigaddset(&set, SIGINT);
-	sigaddset(&set, ROLE_RESTART_SIGNAL);
-	sigprocmask(SIG_BLOCK, &set, NULL); /* before there are threads */
-	signal(SIGPIPE, SIG_IGN);
-	p->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	p->signal_fd = signals_open(ROLE_RESTART_SIGNAL);
 	if (p->signal_fd < 0)
 		return err_set(err, -errno, "signalfd: %m");
 	return 0;

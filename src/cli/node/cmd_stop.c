@@ -314,6 +314,8 @@ static int stop(struct cli *cli, const char *dir, const char *point,
 	int rv = node_read(&n, dir, &cli->err);
 	const bool unused = rv == -ENOENT;
 
+	if (!rv)
+		rv = node_check_stoppable(&n, &cli->err);
 	if (!rv && persist)
 		rv = prepare_persist(cli, &n, point, limit_ms, &u);
 	if (!rv)

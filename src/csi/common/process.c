@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "http/admin.h"
+#include "launch/signals.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
 #include "runtime/loop_uv.h"
@@ -41,26 +41,19 @@ void csi_process_fail(const struct err *err)
 static void csi_process_on_signal(void *owner ATTR_UNUSED, int fd,
 				  unsigned events ATTR_UNUSED)
 {
-	struct signalfd_siginfo info;
+	const int number = role_next_signal(fd);
 
-	if (read(fd, &info, sizeof(info)) != sizeof(info))
+	if (!number)
 		return;
 	watch_set(process.signals, 0);
-	log_info("stopping", "signal=%u", info.ssi_signo);
-	role_note_signal(info.ssi_signo);
+	log_info("stopping", "signal=%d", number);
 	process.hooks->stop();
 }
 
 static int csi_process_watch_signals(struct err *err)
 {
-	sigset_t set;
-	int fd;
+	const int fd = signals_open(0);
 
-	sigemptyset(&set);
-	sigaddset(&set, SIGTERM);
-	sigaddset(&set, SIGINT);
-	sigprocmask(SIG_BLOCK, &set, NULL);
-	fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	if (fd < 0)
 		return err_set(err, -errno, "signalfd: %m");
 	process.signals =

@@ -14,6 +14,7 @@
 #include "fuse/metadata/squash_rules.h"
 #include "fuse/metadata/xattr.h"
 #include "fuse/write/writable.h"
+#include "launch/private_mount.h"
 
 /* Each attempt fails only if another host changes the name meanwhile. */
 enum { ATTEMPTS_MAX = 1000 };
@@ -166,6 +167,8 @@ static void race_decide(struct request *r, const struct attr *a,
 
 	dir.mode = mount_group_shown_mode(&r->fs->o.mount_group, dir.mode);
 	file.mode = mount_group_shown_mode(&r->fs->o.mount_group, file.mode);
+	private_mount_show(&dir.uid, &dir.gid, &dir.mode);
+	private_mount_show(&file.uid, &file.gid, &file.mode);
 	race_identify(r, &caller);
 	verdict = caller_may_reuse(&caller, &file, &dir, level);
 	if (verdict == VERDICT_ALLOWED)

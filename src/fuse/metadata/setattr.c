@@ -23,6 +23,7 @@
 #include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
+#include "launch/private_mount.h"
 
 enum setattr_step {
 	OPEN_WRITE_HANDLE,
@@ -348,6 +349,8 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 	/* cp -a and tar set the group that they were shown. */
 	if (group->is_set && s->set.gid == group->gid)
 		s->set.given &= ~(unsigned)GIVEN_GID;
+	if (private_mount_hides_owners())
+		s->set.given &= ~(unsigned)(GIVEN_UID | GIVEN_GID);
 	s->truncates = to_set & FUSE_SET_ATTR_SIZE;
 	s->by_path = !fi;
 	s->size = (uint64_t)st->st_size;

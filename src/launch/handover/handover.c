@@ -218,8 +218,12 @@ static ssize_t handover_watch(struct task *t ATTR_UNUSED)
 		if (!admitted)
 			poll(NULL, 0, ACCEPT_RETRY_MS);
 	}
-	kill(getpid(), ROLE_RESTART_SIGNAL);
 	mutex_unlock(&alone.mutex);
+	/* A pending signal from another sender would swallow ours. */
+	while (role_phase() == ROLE_SERVING) {
+		kill(getpid(), ROLE_RESTART_SIGNAL);
+		poll(NULL, 0, POLL_MS);
+	}
 	for (;;)
 		pause();
 	return 0;

@@ -14,10 +14,22 @@
 
 #define CHILD_S 600 /* timeout, in case a corrupt namespace has a cycle */
 
+/* A batch system may send SIGALRM to all processes of a job. */
+static void child_on_alarm(int number ATTR_UNUSED, siginfo_t *info,
+			   void *context ATTR_UNUSED)
+{
+	if (info->si_code == SI_KERNEL)
+		raise(SIGKILL);
+}
+
 static void child_main(struct forked_task *c, int fd, pid_t parent)
 {
+	const struct sigaction timeout = { .sa_sigaction = child_on_alarm,
+					   .sa_flags =
+						   SA_SIGINFO | SA_RESTART };
+
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	signal(SIGALRM, SIG_DFL);
+	sigaction(SIGALRM, &timeout, NULL);
 	alarm(CHILD_S);
 	if (getppid() != parent || dup2(fd, STDIN_FILENO) != STDIN_FILENO)
 		_exit(1);

@@ -234,6 +234,14 @@ static void a_long_file_is_begun_anew(void **state ATTR_UNUSED)
 	assert_int_equal(st.st_size, 17 << 20);
 }
 
+static void a_removed_file_is_created_again(void **state ATTR_UNUSED)
+{
+	assert_int_equal(unlink(f.file), 0);
+	log_info("read", "n=%d", 1);
+	read_log();
+	assert_non_null(strstr(f.text, "event=read n=1\n"));
+}
+
 /* So that the file may have as many bytes more, as on a full disk. */
 static void leave_room(rlim_t bytes)
 {
@@ -308,5 +316,6 @@ TEST_MAIN(TEST_WITH(the_last_lines_are_kept_whole_and_bounded),
 	  TEST_WITH(a_module_may_be_quieter_than_the_others),
 	  TEST_WITH(the_longest_line_is_whole),
 	  TEST_WITH(the_last_error_is_known),
+	  TEST_WITH(a_removed_file_is_created_again),
 	  TEST_WITH(a_long_file_is_begun_anew),
 	  TEST_WITH(what_a_full_disk_did_not_take_is_counted_afterwards))
