@@ -164,6 +164,9 @@ static const struct cli_flag token_flags[] = {
 	{ 'p', "path", "PATH",
 	  "limit a client to PATH and its descendants; may be repeated" },
 	{ 'R', "read-only", NULL, "let a client only read" },
+	{ 'P', "read-only-path", "PATH",
+	  "like --path, but only for reading; where paths are nested, the most "
+	  "specific one wins" },
 	{ 't', "ttl", "TIME",
 	  "admit new hosts only for TIME, such as 30m, 12h or 7d (default: no "
 	  "limit); hosts that have joined stay" },
@@ -432,7 +435,8 @@ const struct cli_command cli_admin_commands[] = {
 	  "all state directories are shown.",
 	  "0 on success, 1 if nothing is running, 2 on a usage error, 3 if a "
 	  "mountpoint is dead or a process does not respond, 4 if the "
-	  "processes respond but no master leads, or if there is a mountpoint "
+	  "processes respond but no master leads or the cluster refuses the "
+	  "credential of one, or if there is a mountpoint "
 	  "and the cluster has no usable worker.",
 	  cli_no_flags, 0, 1, cmd_status },
 	{ "admin", "stop", "[DIR|MOUNTPOINT]",

@@ -66,7 +66,7 @@ static void health_ask_without_leader(struct cli *cli, struct health_query *q)
 				health_on_quorum, q);
 	if (!out->health) {
 		out->health = health_json_without_leader(NULL, q->error.msg);
-	} else if (q->has_leader && !cli->has_key) {
+	} else if (q->has_leader && !cli->login) {
 		/* A follower's socket needs no key, but the leader does. */
 		json_decref(out->health);
 		out->health = NULL;

@@ -2,6 +2,7 @@
 
 #include "cli/node_cluster.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include "cli/text.h"
 #include "launch/find.h"
 #include "runtime/timeout.h"
+#include "security/login.h"
 
 #define WAIT_MS timeout_scaled(3000)
 
@@ -76,6 +78,30 @@ char *node_cluster_select(struct cli *cli, const struct local_node *node,
 	return mem_str(c->masters);
 }
 
+/* The tokens of the CSI driver's mountpoints belong to volumes, not to the
+ * node. */
+bool node_cluster_connect_as(struct cli *cli, const struct node_role *role)
+{
+	struct login *login =
+		role->runs && !role->csi ? login_borrow(role->folder) : NULL;
+	const char *named = cli->master;
+	struct node_cluster c = { 0 };
+
+	assert(!cli->login && !cli->client);
+	if (!login)
+		return false;
+	node_cluster_ask(cli, role, &c);
+	cli->login = login;
+	cli->master = c.masters ? c.masters : login->masters;
+	if (!cli->master[0] || cli_connect(cli)) {
+		login_free(login);
+		cli->login = NULL;
+	}
+	cli->master = named;
+	node_cluster_close(&c);
+	return cli->client != NULL;
+}
+
 /* Whether nothing selects a cluster except the state directory `dir`.  The
  * socket of a killed master may still be there. */
 static bool node_cluster_is_only_hint(const struct cli *cli, const char *dir)
@@ -113,6 +139,10 @@ int node_cluster_connect(struct cli *cli)
 	rv = cli_connect(cli);
 	if (masters)
 		cli->master = NULL;
+	if (!cli->login && !cli->master && !cli->token_file)
+		for (size_t i = 0; rv && i < node.n; i++)
+			if (node_cluster_connect_as(cli, &node.roles[i]))
+				rv = 0;
 	free(masters);
 	node_cluster_close(&c);
 	node_close(&node);

@@ -27,8 +27,15 @@ void node_cluster_close(struct node_cluster *c);
 char *node_cluster_select(struct cli *cli, const struct local_node *node,
 			  const struct node_cluster *c);
 
+/* Connects `cli`, which has no login yet, with the certificate of a running
+ * role that has joined by a token or a user's keys.  Returns false for other
+ * roles.
+ */
+bool node_cluster_connect_as(struct cli *cli, const struct node_role *role);
+
 bool node_cluster_has_local_master(const struct local_node *node);
 
 /* Like cli_connect().  But if that would look for a master in a state directory
- * where only other roles run, connects to their cluster. */
+ * where only other roles run, connects to their cluster.  Without a secret, it
+ * acts as one of those roles. */
 int node_cluster_connect(struct cli *cli);

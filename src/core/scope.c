@@ -1,6 +1,7 @@
 /* Compares paths with the paths of a scope (scope.h). */
 #include "core/scope.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/path.h"
@@ -64,6 +65,35 @@ schema_bytes scope_step(schema_bytes dir, schema_bytes path)
 	    !path_component(path.ptr, path.len, &in_path, &len))
 		return (schema_bytes){ "", 0 };
 	return (schema_bytes){ path.ptr, in_path + len };
+}
+
+struct scope_rights scope_rights_at(schema_bytes_array scope, uint32_t writable,
+				    schema_bytes path)
+{
+	size_t read_only_depth = SIZE_MAX, depth;
+	struct scope_rights r = { 0 };
+	enum scope_place place;
+
+	assert(scope.n <= 32);
+	for (size_t i = 0; i < scope.n; i++) {
+		if (writable >> i & 1)
+			continue;
+		place = scope_locate((schema_bytes_array){ &scope.at[i], 1 },
+				     path, &depth);
+		r.has_read_only_below |= place == SCOPE_ABOVE;
+		if (scope_is_inside(place) && depth < read_only_depth)
+			read_only_depth = depth;
+	}
+	for (size_t i = 0; i < scope.n; i++) {
+		if (!(writable >> i & 1))
+			continue;
+		place = scope_locate((schema_bytes_array){ &scope.at[i], 1 },
+				     path, &depth);
+		if (scope_is_inside(place) && depth < read_only_depth &&
+		    depth >= r.writable_levels)
+			r.writable_levels = depth + 1;
+	}
+	return r;
 }
 
 bool scope_equal(schema_bytes_array a, schema_bytes_array b)

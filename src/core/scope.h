@@ -35,4 +35,16 @@ enum scope_place scope_locate(schema_bytes_array scope, schema_bytes path,
  * name longer than `dir`.  Otherwise returns an empty string. */
 schema_bytes scope_step(schema_bytes dir, schema_bytes path);
 
+/* What a scope with read-only and writable paths allows at one path. */
+struct scope_rights {
+	/* How many are writable in a row, of the path and its ancestors.  0 if
+	 * the path is read-only. */
+	size_t writable_levels;
+	bool has_read_only_below;
+};
+
+/* Bit i of `writable` stands for scope.at[i].  The most specific path wins. */
+struct scope_rights scope_rights_at(schema_bytes_array scope, uint32_t writable,
+				    schema_bytes path);
+
 bool scope_equal(schema_bytes_array a, schema_bytes_array b);

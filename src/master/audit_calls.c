@@ -268,14 +268,18 @@ static void describe_create_token(struct audited_call *d, const void *request)
 	const struct subject_info *s = &r->subject;
 
 	add_detail(d, "role=%s", subject_role_name(s));
-	if (s->read_only)
+	if (subject_is_read_only(s))
 		add_detail(d, "read_only");
 	if (r->ttl_ms)
 		add_detail(d, "ttl_ms=%" PRIu64, r->ttl_ms);
 	if (s->name.len)
 		add_detail(d, "name=%.*s", SHOWN(s->name));
 	for (size_t i = 0; i < s->paths.n && i < TOKEN_PATHS_MAX; i++)
-		add_detail(d, "path=%.*s", SHOWN(s->paths.at[i]));
+		add_detail(d, "%spath=%.*s",
+			   s->writable && subject_path_is_read_only(s, i)
+				   ? "read_only_"
+				   : "",
+			   SHOWN(s->paths.at[i]));
 }
 
 static void describe_revoke(struct audited_call *d, const void *request)

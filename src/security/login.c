@@ -497,6 +497,26 @@ int login_open(struct login **out, const struct login_options *o,
 	return rv;
 }
 
+struct login *login_borrow(const char *dir)
+{
+	struct login *l = core_dump_secret_new(sizeof(*l));
+	struct stored stored;
+	struct err ignored;
+	bool found;
+
+	l->name = login_process_name(&(struct login_options){ 0 });
+	l->file = mem_printf("%s/" STORED_NAME, dir);
+	stored_read(&stored, l->file);
+	found = stored.fingerprint && !login_by_stored(l, &stored, &ignored) &&
+		credential_role(l->credential);
+	stored_close(&stored);
+	free(l->file);
+	l->file = NULL;
+	if (!found)
+		login_free(l);
+	return found ? l : NULL;
+}
+
 void login_free(struct login *l)
 {
 	if (!l)

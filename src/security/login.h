@@ -88,6 +88,10 @@ struct login {
  */
 int login_open(struct login **out, const struct login_options *o,
 	       enum login_kind *kind, struct err *err) MUST_CHECK;
+/* For a command that acts as the role in `dir`, with the certificate that the
+ * role has stored.  It never writes there.  Returns NULL if there is none, as
+ * for a role with the cluster key. */
+struct login *login_borrow(const char *dir);
 void login_free(struct login *l); /* accepts NULL */
 
 /* Writes the credential to l->file, durably.  It blocks. */

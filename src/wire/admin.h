@@ -14,7 +14,8 @@
 
 /*
  * Returns the cluster status for `admin report`.  With `brief`, the reply has
- * no workers and no warnings.
+ * no workers and no warnings.  Clients and users must set `brief`, and get only
+ * the verdict.
  *
  * `workers` includes lost workers that have never registered with this leader.
  * Their `last_heartbeat_ms` is 0.  `verdict` is "healthy", "degraded" or

@@ -77,7 +77,6 @@ enum {
 #define CALL_ACCESS_storage_root     BY_WORKER
 #define CALL_ACCESS_spill_place      BY_WORKER
 #define CALL_ACCESS_spill_state      BY_WORKER
-#define CALL_ACCESS_report           BY_WORKER /* for `acached status` */
 
 /* Calls to a master by clients and users.  Each also needs a rule in
  * master/access, which checks the paths and ids. */
@@ -85,6 +84,7 @@ enum {
 #define CALL_ACCESS_set_rule      BY_READER
 #define CALL_ACCESS_file          (BY_WORKER | BY_READER)
 #define CALL_ACCESS_mounts        (BY_WORKER | BY_READER)
+#define CALL_ACCESS_report        (BY_WORKER | BY_READER)
 #define CALL_ACCESS_lookup        BY_READER
 #define CALL_ACCESS_getattr       BY_READER
 #define CALL_ACCESS_stat          BY_READER

@@ -19,6 +19,7 @@ static const char *const features_0_4[] = {
 	"restoring the replicas of removed files that await their upload",
 	"forgetting departed workers permanently",
 	"recovering from lost files",
+	"tokens with both read-only and writable paths",
 	NULL,
 };
 

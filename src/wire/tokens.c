@@ -24,6 +24,16 @@ bool subject_is_scoped(const struct subject_info *s)
 	return s->paths.n || s->read_only;
 }
 
+bool subject_is_read_only(const struct subject_info *s)
+{
+	return s->read_only && !s->writable;
+}
+
+bool subject_path_is_read_only(const struct subject_info *s, size_t i)
+{
+	return s->read_only && !(i < TOKEN_PATHS_MAX && (s->writable >> i & 1));
+}
+
 const char *subject_role_name(const struct subject_info *s)
 {
 	return s->provisioner ? "provisioner" : principal_role_name(s->role);
@@ -46,6 +56,10 @@ const char *subject_validate_token(const struct subject_info *s)
 		return "a name can have at most 128 printable ASCII characters";
 	if (s->paths.n > TOKEN_PATHS_MAX)
 		return "a token can have at most 32 paths";
+	if (s->writable &&
+	    (!s->read_only || (uint64_t)s->writable >> s->paths.n))
+		return "the writable paths must be among those of a read-only "
+		       "token";
 	for (size_t i = 0; i < s->paths.n; i++) {
 		if (!path_ok(s->paths.at[i].ptr, s->paths.at[i].len))
 			return "a token's paths must begin with / and must not "

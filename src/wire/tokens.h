@@ -35,6 +35,8 @@
  * - `identities`: how many have joined by this token.
  * - `worker`: the id of the worker that has registered as this identity, or 0.
  * - `provisioner`: a client that may also set quotas strictly below its paths.
+ * - `writable`: exceptions to `read_only`; bit i stands for paths[i].  The most
+ *   specific path wins.  Release 0.3.0 thus reads such a token as read-only.
  */
 #define SUBJECT_INFO(F)       \
 	F(u64, id)            \
@@ -49,7 +51,8 @@
 	F(u64, revoked_ms)    \
 	F(u32, identities)    \
 	F(u32, worker)        \
-	F(bool, provisioner)
+	F(bool, provisioner)  \
+	F(u32, writable)
 
 /*
  * Creates a token with the role, name and rights of `subject`.  It
@@ -61,6 +64,7 @@
  * - -EPERM: it has paths or is read-only, and TLS is not required.
  * - -EDQUOT: there are already TOKENS_MAX tokens.
  * - -EOPNOTSUPP: a master is too old.
+ * - ERR_NOT_FINALIZED: `writable` needs FORMAT_0_4.
  */
 #define CREATE_TOKEN_REQUEST(F)  \
 	F(origin, origin)        \
@@ -128,3 +132,6 @@ bool subject_name_ok(schema_str name);
 const char *subject_role_name(const struct subject_info *s);
 /* Whether it has paths or is read-only. */
 bool subject_is_scoped(const struct subject_info *s);
+/* Whether it can change nothing at all. */
+bool subject_is_read_only(const struct subject_info *s);
+bool subject_path_is_read_only(const struct subject_info *s, size_t i);

@@ -1,6 +1,7 @@
 /* Implements `admin token`.  `create` prints only the token on standard output,
  * so that it can be redirected to a file. */
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,13 +27,17 @@ struct token_command {
 
 /* ---- options: these return 0, or print an error and return CLI_USAGE ---- */
 
-static int token_take_path(struct token_command *c, const char *word)
+static int token_take_path(struct token_command *c, const struct cli_value *v)
 {
+	const bool writable = v->flag->letter == 'p' && cli_flag(c->cli, 'P') &&
+			      !cli_flag(c->cli, 'R');
 	const size_t n = c->token.paths.n;
+	const char *word = v->value;
 	size_t len;
 
 	if (!*word)
-		return cli_misuse(c->cli, "--path must not be empty");
+		return cli_misuse(c->cli, "--%s must not be empty",
+				  v->flag->name);
 	if (n == TOKEN_PATHS_MAX)
 		return cli_misuse(c->cli, "a token can have at most %d paths",
 				  TOKEN_PATHS_MAX);
@@ -41,6 +46,15 @@ static int token_take_path(struct token_command *c, const char *word)
 	len = path_trimmed(c->paths[n], strlen(c->paths[n]));
 	c->path_views[n] = (schema_bytes){ c->paths[n], len ? len : 1 };
 	c->token.paths = (schema_bytes_array){ c->path_views, n + 1 };
+	c->token.writable |= (uint32_t)writable << n;
+	c->paths[n][c->path_views[n].len] = '\0';
+	for (size_t i = 0; i < n; i++)
+		if ((c->token.writable >> i & 1) != writable &&
+		    strcmp(c->paths[i], c->paths[n]) == 0)
+			return cli_misuse(c->cli,
+					  "%s is given with both --path and "
+					  "--read-only-path",
+					  word);
 	return 0;
 }
 
@@ -103,14 +117,14 @@ static int token_take_options(struct token_command *c)
 	c->token.role =
 		role == TOKEN_WORKER ? PRINCIPAL_WORKER : PRINCIPAL_CLIENT;
 	c->token.provisioner = role == TOKEN_PROVISIONER;
-	c->token.read_only = cli_flag(cli, 'R');
+	c->token.read_only = cli_flag(cli, 'R') || cli_flag(cli, 'P');
 	for (unsigned i = 0; !status && i < cli->n_values; i++) {
 		const struct cli_value *v = &cli->values[i];
 
 		if (v->flag->letter == 'n')
 			c->token.name = text_str(v->value);
-		else if (v->flag->letter == 'p')
-			status = token_take_path(c, v->value);
+		else if (v->flag->letter == 'p' || v->flag->letter == 'P')
+			status = token_take_path(c, v);
 		else if (v->flag->letter == 't')
 			status = token_take_ttl(c, v->value);
 		else if (v->flag->letter == 'a')
@@ -122,10 +136,9 @@ static int token_take_options(struct token_command *c)
 
 /* ---- the command ---- */
 
-static int token_on_created(void *arg, const void *reply)
+static void token_print(const struct token_command *c,
+			const struct create_token_reply *r)
 {
-	const struct create_token_reply *r = reply;
-	const struct token_command *c = arg;
 	char *masters = mem_strn(r->masters.ptr, r->masters.len);
 	const char *list = masters;
 	char *first = address_list_next(&list);
@@ -147,6 +160,20 @@ static int token_on_created(void *arg, const void *reply)
 			 masters);
 	free(first);
 	free(masters);
+}
+
+static int token_on_created(void *arg, const void *reply)
+{
+	const struct create_token_reply *r = reply;
+	const struct token_command *c = arg;
+
+	if (r->subject.writable != c->token.writable)
+		return err_set(&c->cli->err, -EPROTO,
+			       "the leader's release cannot combine read-only "
+			       "and writable paths: upgrade the masters, and "
+			       "revoke the unused read-only token %016" PRIx64,
+			       r->subject.id);
+	token_print(c, r);
 	return 0;
 }
 

@@ -54,16 +54,23 @@ static const char *subject_state(const struct subject_info *s)
 
 json_t *subject_json(const struct subject_info *s)
 {
-	json_t *paths = json_array(), *o;
+	json_t *paths = json_array(), *read_only = json_array(), *o;
 
-	for (size_t i = 0; i < s->paths.n; i++)
+	for (size_t i = 0; i < s->paths.n; i++) {
 		json_array_append_new(paths, TEXT_JSON(s->paths.at[i]));
+		if (s->writable && subject_path_is_read_only(s, i))
+			json_array_append(read_only, json_array_get(paths, i));
+	}
 	o = json_pack("{so so ss so sb ss so so so}", "id", id_json(s->id),
 		      "name", TEXT_JSON(s->name), "role", subject_role_name(s),
-		      "paths", paths, "read_only", s->read_only, "state",
-		      subject_state(s), "created_ms", time_json(s->created_ms),
-		      "used_ms", time_json(s->used_ms), "revoked_ms",
+		      "paths", paths, "read_only", subject_is_read_only(s),
+		      "state", subject_state(s), "created_ms",
+		      time_json(s->created_ms), "used_ms",
+		      time_json(s->used_ms), "revoked_ms",
 		      time_json(s->revoked_ms));
+	if (s->writable)
+		json_object_set(o, "read_only_paths", read_only);
+	json_decref(read_only);
 	if (s->token) {
 		json_object_set_new(o, "token_id", id_json(s->token));
 		json_object_set_new(o, "worker",
@@ -157,13 +164,32 @@ static void list_print_time(FILE *out, json_int_t ms)
 	fprintf(out, "%-16s  ", text);
 }
 
+/* `read_only_paths` is a subsequence of `paths`. */
+static void list_print_access(FILE *out, const json_t *o)
+{
+	const json_t *read_only = json_object_get(o, "read_only_paths");
+	const json_t *paths = json_object_get(o, "paths"), *path;
+	size_t i, skipped = 0;
+
+	fputs(json_is_true(json_object_get(o, "read_only")) ? "read-only"
+							    : "read-write",
+	      out);
+	json_array_foreach (paths, i, path)
+		if (json_equal(path, json_array_get(read_only, skipped)))
+			skipped++;
+		else
+			fprintf(out, " %s", TEXT_PATH(json_string_value(path)));
+	json_array_foreach (read_only, i, path)
+		fprintf(out, "%s %s", i ? "" : ", read-only",
+			TEXT_PATH(json_string_value(path)));
+	fputs(json_array_size(paths) ? "\n" : " /\n", out);
+}
+
 static void list_print_item(const struct subject_list *l, const json_t *o,
 			    int name_width, int role_width)
 {
-	const json_t *paths = json_object_get(o, "paths"), *path;
 	const char *name = field_text(o, "name");
 	FILE *out = l->cli->out;
-	size_t i;
 
 	fprintf(out, "%s  %-*s  %-*s  %-7s  ", field_text(o, "id"), name_width,
 		*name ? TEXT_PATH(name) : "-", role_width,
@@ -178,12 +204,7 @@ static void list_print_item(const struct subject_list *l, const json_t *o,
 	if (field_number(o, "worker"))
 		fprintf(out, "as worker %lld, ",
 			(long long)field_number(o, "worker"));
-	fputs(json_is_true(json_object_get(o, "read_only")) ? "read-only"
-							    : "read-write",
-	      out);
-	json_array_foreach (paths, i, path)
-		fprintf(out, " %s", TEXT_PATH(json_string_value(path)));
-	fputs(json_array_size(paths) ? "\n" : " /\n", out);
+	list_print_access(out, o);
 }
 
 static int list_column_width(const struct subject_list *l, const char *field,

@@ -21,8 +21,9 @@
 #include "launch/role.h"
 #include "runtime/mountpoint.h"
 
-/* The exit status if the local processes respond, but their cluster is down.
- * It differs from CLI_PARTLY, because restarting them would not help. */
+/* The exit status if the local processes respond, but their cluster is down
+ * or refuses them.  It differs from CLI_PARTLY, because restarting them would
+ * not help. */
 enum { STATUS_CLUSTER_DOWN = 4 };
 
 struct status_command {
@@ -209,9 +210,9 @@ static bool show_role(struct status_command *s, const char *dir,
 static bool cluster_fails_node(const json_t *health, const struct local_node *n)
 {
 	for (size_t i = 0; i < n->n; i++)
-		if (n->roles[i].mountpoint)
-			return cli_health_is_down(health);
-	return cli_health_reason(health, "no_leader") != NULL;
+		if (n->roles[i].mountpoint && cli_health_is_down(health))
+			return true;
+	return node_health_is_cut_off(health);
 }
 
 /* In JSON, each role of the node gets the verdict, from `first` on. */
@@ -245,7 +246,7 @@ static void show_node(struct status_command *s, const struct local_node *n)
 		    (r->mountpoint &&
 		     strcmp(r->mountpoint, s->mountpoint) == 0))
 			responsive = show_role(s, n->dir, r) ? r : responsive;
-	health = node_health(s->cli, n, responsive);
+	health = node_health(s->cli, n, responsive, s->mountpoint != NULL);
 	if (health)
 		show_health(s, health, first);
 	s->down |= cluster_fails_node(health, n);

@@ -27,6 +27,19 @@ static void access_add_user(struct access_caller *c, const struct user_info *u)
 	};
 }
 
+static void access_add_token(struct access_caller *c,
+			     const struct namespace *ns, uint64_t id)
+{
+	struct subject_view token;
+
+	if (!namespace_subject(ns, id, &token) || !token.info.writable)
+		return;
+	c->writable = token.info.writable;
+	c->n_token_paths = token.info.paths.n;
+	memcpy(c->token_paths, token.paths,
+	       c->n_token_paths * sizeof(*token.paths));
+}
+
 int access_caller_init(struct access_caller *c, const struct namespace *ns,
 		       const struct principal *p, struct err *err)
 {
@@ -63,7 +76,19 @@ int access_caller_init(struct access_caller *c, const struct namespace *ns,
 	}
 	if (p->read_only)
 		c->rights &= ~(uint32_t)USER_WRITE;
+	else if (p->token && p->paths.n)
+		access_add_token(c, ns, p->token);
 	return 0;
+}
+
+int access_refuse_read_only(const struct access_place *p, struct err *err)
+{
+	return err_set(err, -EROFS,
+		       "%s is read-only for this token: ask an administrator "
+		       "for a token that can write it",
+		       p->is_read_only          ? "the path"
+		       : p->has_read_only_below ? "a path below it"
+						: "the parent directory");
 }
 
 /* ---- modes and ACLs ---- */
@@ -96,11 +121,11 @@ bool access_permits(const struct namespace *ns, const struct access_caller *c,
 }
 
 bool access_may_write(const struct namespace *ns, const struct access_caller *c,
-		      const struct inode_view *v)
+		      const struct access_place *p)
 {
-	return (c->rights & USER_WRITE) &&
-	       (access_owns(c, v->uid) ||
-		access_permits(ns, c, v, ACCESS_WRITE));
+	return (c->rights & USER_WRITE) && !p->is_read_only &&
+	       (access_owns(c, p->entry.uid) ||
+		access_permits(ns, c, &p->entry, ACCESS_WRITE));
 }
 
 /* Whether the caller may search `n` directories: `dir` and those above it. */
@@ -213,6 +238,37 @@ static bool access_is_hidden(const struct namespace *ns,
 	       (scope == SCOPE_ABOVE && !mode_is_dir(v->mode));
 }
 
+static struct scope_rights access_rights_at(const struct namespace *ns,
+					    const struct access_caller *c,
+					    uint64_t base, schema_bytes rest)
+{
+	char path[ACCESS_PATH_BYTES];
+	ssize_t len;
+
+	if (!c->writable)
+		return (struct scope_rights){ .writable_levels = SIZE_MAX };
+	len = access_join(ns, base, rest, path);
+	if (len < 0)
+		return (struct scope_rights){ 0 };
+	return scope_rights_at(
+		(schema_bytes_array){ c->token_paths, c->n_token_paths },
+		c->writable, (schema_bytes){ path, (size_t)len });
+}
+
+/* `up` counts the names from p->dir to the path's end.  A writable path below a
+ * read-only one is a root too. */
+static void access_apply_rights(struct access_place *p, struct scope_rights r,
+				size_t up)
+{
+	p->is_read_only = !r.writable_levels;
+	p->dir_is_read_only = up >= r.writable_levels;
+	p->has_read_only_below = r.has_read_only_below;
+	if (p->missing > r.writable_levels)
+		p->root_is_missing = false;
+	else if (p->missing && p->missing == r.writable_levels)
+		p->root_is_missing |= p->dir_is_inside;
+}
+
 /* Follows `path` from out->entry. */
 static int access_follow_from(const struct namespace *ns,
 			      const struct access_caller *c, schema_bytes path,
@@ -241,6 +297,7 @@ static int access_follow_from(const struct namespace *ns,
 	out->dir_is_inside = up <= depth;
 	out->root_is_missing =
 		scope_is_inside(out->scope) && out->missing == depth + 1;
+	access_apply_rights(out, access_rights_at(ns, c, base.id, path), up);
 	if (out->dir_is_inside &&
 	    (out->missing || last->id != NAMESPACE_ROOT) &&
 	    !access_may_search(ns, c, out->dir, depth - up + 1))
@@ -263,6 +320,8 @@ int access_follow(const struct namespace *ns, const struct access_caller *c,
 int access_reach(const struct namespace *ns, const struct access_caller *c,
 		 uint64_t id, struct access_place *out)
 {
+	const schema_bytes itself = { NULL, 0 };
+	uint64_t read_only_name = 0;
 	int rv, refusal = -ESTALE;
 
 	if (namespace_get_ino(ns, id, &out->entry) ||
@@ -270,12 +329,18 @@ int access_reach(const struct namespace *ns, const struct access_caller *c,
 	     namespace_get(ns, out->entry.file_id, &out->entry)))
 		return -ESTALE;
 	do {
-		rv = access_follow_from(ns, c, (schema_bytes){ NULL, 0 }, out);
+		rv = access_follow_from(ns, c, itself, out);
+		if (!rv && !(out->is_read_only && out->entry.other_names))
+			return 0;
+		if (!rv && !read_only_name)
+			read_only_name = out->entry.id;
 		if (rv == -EACCES)
 			refusal = rv;
-	} while (rv && out->entry.other_names &&
+	} while (out->entry.other_names &&
 		 namespace_next_link(ns, out->entry.id, &out->entry) == 0);
-	return rv ? refusal : 0;
+	if (!read_only_name || namespace_get(ns, read_only_name, &out->entry))
+		return refusal;
+	return access_follow_from(ns, c, itself, out);
 }
 
 int access_follow_file(const struct namespace *ns,

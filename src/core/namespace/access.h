@@ -36,6 +36,12 @@ struct access_caller {
 	 * offer to the accounts on the hosts of masters and workers. */
 	bool drops_set_ids;
 	uint32_t rights; /* enum user_rights */
+	/* Set only if its token has both read-only and writable paths.  They
+	 * are not in the principal, whose encoding workers of every release
+	 * must agree on to check tickets. */
+	schema_bytes token_paths[TOKEN_PATHS_MAX];
+	size_t n_token_paths;
+	uint32_t writable; /* as in subject_info */
 };
 
 /* Takes a user's uid, groups and rights from its account, and fails with
@@ -64,11 +70,6 @@ bool access_permits_attr(const struct namespace *ns,
 			 const struct access_caller *c, const struct attr *a,
 			 unsigned wanted);
 
-/* Whether the caller may replace the file's contents.  As in NFS the owner
- * always may, because open(2) can create a read-only file for writing. */
-bool access_may_write(const struct namespace *ns, const struct access_caller *c,
-		      const struct inode_view *v);
-
 /* What a path or an id leads to.  The views are valid until the next
  * namespace_apply(). */
 struct access_place {
@@ -78,7 +79,24 @@ struct access_place {
 	struct inode_view dir;   /* the last known directory before that */
 	bool dir_is_inside;
 	bool root_is_missing; /* the first missing name is the scope's root */
+	/* What the read-only paths of a token that can also write cover: the
+	 * path itself, `dir` or a name after it, and any path below. */
+	bool is_read_only, dir_is_read_only, has_read_only_below;
 };
+
+/* Whether read-only paths forbid to remove, move or replace the whole tree. */
+static inline bool access_is_fixed(const struct access_place *p)
+{
+	return p->dir_is_read_only || p->has_read_only_below;
+}
+
+/* Explains that a read-only path is in the way, and returns -EROFS. */
+int access_refuse_read_only(const struct access_place *p, struct err *err);
+
+/* Whether the caller may replace the file's contents.  As in NFS the owner
+ * always may, because open(2) can create a read-only file for writing. */
+bool access_may_write(const struct namespace *ns, const struct access_caller *c,
+		      const struct access_place *p);
 
 /*
  * Follows `at` through the known entries.  A missing name is no error, because
@@ -93,7 +111,8 @@ int access_follow(const struct namespace *ns, const struct access_caller *c,
 		  struct access_place *out) MUST_CHECK;
 
 /* The same, but an id with an empty path means the file, not one of its names.
- * Any hard link that the caller reaches will do, and is the result. */
+ * Any hard link that the caller reaches will do, and is the result.  A
+ * writable one is preferred. */
 int access_follow_file(const struct namespace *ns,
 		       const struct access_caller *c, const struct path_at *at,
 		       struct access_place *out) MUST_CHECK;

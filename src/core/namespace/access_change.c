@@ -136,6 +136,8 @@ static int change_may_touch(const struct change_check *k,
 		return change_refuse_missing(p);
 	if (!scope_is_inside(p->scope))
 		return change_refuse_outside(k);
+	if (p->is_read_only)
+		return access_refuse_read_only(p, k->err);
 	return p->entry.flags & ATTR_WRITABLE ? 0 : -EROFS;
 }
 
@@ -144,6 +146,8 @@ static int change_may_add_name(const struct change_check *k,
 {
 	if (!p->dir_is_inside)
 		return change_refuse_outside(k);
+	if (p->dir_is_read_only)
+		return access_refuse_read_only(p, k->err);
 	if (!(p->dir.flags & ATTR_WRITABLE))
 		return -EROFS;
 	return change_permits(k, &p->dir, ACCESS_WRITE | ACCESS_SEARCH)
@@ -157,6 +161,8 @@ static int change_may_remove_name(const struct change_check *k,
 	const int rv = p->missing ? change_refuse_missing(p)
 				  : change_may_add_name(k, p);
 
+	if (!rv && access_is_fixed(p))
+		return access_refuse_read_only(p, k->err);
 	if (rv || !k->caller->checks_modes ||
 	    ownership_may_unlink(k->caller->user.uid, OWNERSHIP_OF(&p->dir),
 				 p->entry.uid))
@@ -192,10 +198,16 @@ static int change_check_create(struct change_check *k, struct create_record *r)
 	int rv;
 
 	k->first_matters = !p->missing;
+	if (p->is_read_only && scope_is_inside(p->scope) &&
+	    !mode_is_dir(r->mode))
+		return access_refuse_read_only(p, k->err);
 	if (!p->missing) /* The record cannot create anything. */
 		return 0;
 	if (p->missing > 1 && !r->parents)
 		return change_refuse_missing(p);
+	/* A symbolic link would decide what the read-only path shows. */
+	if (p->dir_is_inside && p->has_read_only_below && !mode_is_dir(r->mode))
+		return access_refuse_read_only(p, k->err);
 	if (k->caller->drops_set_ids && !mode_is_dir(r->mode))
 		r->mode &= ~MODE_SET_IDS;
 	rv = change_creates_root(k, r) ? 0 : change_may_add_name(k, p);
@@ -231,12 +243,17 @@ static int change_check_rename(struct change_check *k,
 	if (!rv)
 		rv = replaces ? change_may_remove_name(k, to)
 			      : change_may_add_name(k, to);
+	if (!rv && access_is_fixed(to))
+		rv = access_refuse_read_only(to, k->err);
 	if (rv)
 		return rv;
 	k->first_matters = k->caller->checks_modes;
 	/* Many hosts may replace one name at once, without further checks. */
 	k->second_matters = k->caller->checks_modes &&
 			    (r->exchange || ownership_is_sticky(to->dir.mode));
+	/* With `into`, the new path depends on the name that the source has by
+	 * then. */
+	k->second_matters |= r->into && k->caller->writable;
 	if (!change_may_reparent(k, &from->entry) ||
 	    (r->exchange && replaces && !change_may_reparent(k, &to->entry)))
 		return -EACCES;
@@ -253,6 +270,8 @@ static int change_check_link(struct change_check *k)
 	if (!rv)
 		rv = k->second.missing ? change_may_add_name(k, &k->second)
 				       : -EEXIST;
+	if (!rv && access_is_fixed(&k->second))
+		rv = access_refuse_read_only(&k->second, k->err);
 	k->first_matters = k->caller->checks_modes;
 	if (rv || (mode_is_file(file->mode) && !(file->mode & MODE_SET_IDS) &&
 		   change_permits(k, file, ACCESS_READ | ACCESS_WRITE)))
@@ -408,14 +427,13 @@ static bool change_may_keep_set_ids(const struct change_check *k)
 static int change_check_commit(struct change_check *k,
 			       const struct commit_record *r)
 {
-	const struct inode_view *v = &k->first.entry;
 	const int rv = change_may_touch(k, &k->first);
 
 	if (rv)
 		return rv;
 	if (r->staged.draft == DRAFT_OF_BASE)
 		return -EINVAL;
-	if (!access_may_write(k->ns, k->caller, v))
+	if (!access_may_write(k->ns, k->caller, &k->first))
 		return -EACCES;
 	if (change_may_keep_set_ids(k))
 		return 0;

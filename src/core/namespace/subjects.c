@@ -19,6 +19,7 @@
 
 #define BUCKET_BITS     12
 #define SUBJECT_BUCKETS (1U << BUCKET_BITS)
+#define WRITABLE_MARK   '+'
 #define SEALED_MAX      128
 #define PRUNE_MS        (UINT64_C(3600) * 1000)
 #define SUBJECT_SPACE   (32U << 10) /* enough for any subject plus the table */
@@ -32,6 +33,7 @@ struct subject_table {
 };
 
 /* `bytes` has the name, the encrypted secret, and each path followed by a NUL.
+ * WRITABLE_MARK precedes each path that is in subject_info.writable.
  * An identity has only a name; its rights are in its token. */
 struct stored_subject {
 	uint64_t id, token;
@@ -138,15 +140,19 @@ static struct stored_subject *subject_add(struct namespace *ns,
 	char *to;
 
 	for (size_t i = 0; i < info->paths.n; i++)
-		head.paths_len += (uint16_t)(info->paths.at[i].len + 1);
+		head.paths_len += (uint16_t)(info->paths.at[i].len + 1 +
+					     (info->writable >> i & 1));
 	*link = arena_alloc(&ns->arena, subject_size(&head));
 	s = at_ref(ns, *link);
 	*s = head;
 	to = append(s->bytes, info->name.ptr, info->name.len);
 	to = append(to, sealed.ptr, sealed.len);
-	for (size_t i = 0; i < info->paths.n; i++)
+	for (size_t i = 0; i < info->paths.n; i++) {
+		if (info->writable >> i & 1)
+			*to++ = WRITABLE_MARK;
 		to = append(to, info->paths.at[i].ptr, info->paths.at[i].len) +
 		     1;
+	}
 	if (s->token) {
 		subject_find(ns, s->token)->identities++;
 		t->n_identities++;
@@ -396,9 +402,14 @@ static bool subject_get_view(const struct namespace *ns,
 	out->kept_ms = s->kept_ms;
 	path = token->bytes + token->name_len + token->sealed_len;
 	for (end = path + token->paths_len; path < end;
-	     path += strlen(path) + 1)
+	     path += strlen(path) + 1) {
+		if (*path == WRITABLE_MARK) {
+			out->info.writable |= 1U << out->info.paths.n;
+			path++;
+		}
 		out->paths[out->info.paths.n++] =
 			(schema_bytes){ path, strlen(path) };
+	}
 	return true;
 }
 

@@ -225,3 +225,10 @@ void guard_show_attr(struct guarded *g, struct attr *a, enum scope_place scope)
 	    access_permits_attr(g->ns, &g->caller, a, ACCESS_READ))
 		a->ticket = guard_ticket(g, TICKET_READ, a->id);
 }
+
+void guard_show_target(struct guarded *g, struct attr *a)
+{
+	guard_show_attr(g, a, g->place.scope);
+	if (g->place.is_read_only)
+		a->flags &= ~(uint32_t)ATTR_WRITABLE;
+}

@@ -73,7 +73,7 @@ static void change_show_plan(struct guarded *g, struct write_plan *plan)
 
 	if (plan->staged.draft)
 		plan->staged.draft = DRAFT_OF_BASE;
-	if (S_ISREG(v->mode) && access_may_write(g->ns, &g->caller, v))
+	if (S_ISREG(v->mode) && access_may_write(g->ns, &g->caller, &g->place))
 		plan->ticket = guard_ticket(g, TICKET_WRITE, v->file_ino);
 }
 
@@ -236,7 +236,7 @@ static void plan_write_reply(struct guarded *g, const void *reply)
 {
 	struct plan_write_reply r = *(const struct plan_write_reply *)reply;
 
-	guard_show_attr(g, &r.attr, g->place.scope);
+	guard_show_target(g, &r.attr);
 	if (scope_is_inside(g->place.scope))
 		change_show_plan(g, &r.plan);
 	else
@@ -273,8 +273,10 @@ static int persist_check(struct guarded *g, struct err *err)
 	if (!rv)
 		rv = guard_require_inside(g, err);
 	if (rv || !req->all || g->place.missing ||
-	    access_may_write(g->ns, &g->caller, &g->place.entry))
+	    access_may_write(g->ns, &g->caller, &g->place))
 		return rv;
+	if (g->place.is_read_only)
+		return access_refuse_read_only(&g->place, err);
 	return err_set(err, g->caller.rights & USER_WRITE ? -EACCES : -EROFS,
 		       "persisting a path needs the permission to write it");
 }

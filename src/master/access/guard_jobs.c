@@ -39,6 +39,14 @@ static int jobs_require_writer(const struct guarded *g, struct err *err)
 	return err_set(err, -EROFS, "the credential is read-only");
 }
 
+/* For a change that affects g->place and everything below it. */
+static int jobs_require_writable_tree(const struct guarded *g, struct err *err)
+{
+	if (g->place.is_read_only || g->place.has_read_only_below)
+		return access_refuse_read_only(&g->place, err);
+	return jobs_require_writer(g, err);
+}
+
 static int jobs_follow_inside(struct guarded *g, schema_bytes path,
 			      struct err *err)
 {
@@ -88,7 +96,14 @@ static int submit_job_check_copy(struct guarded *g, struct err *err)
 		return err_set(err, -EACCES,
 			       "the credential allows changes only below its "
 			       "paths");
-	return 0;
+	if (!g->caller.writable)
+		return 0;
+	if (jobs_kind_is(req, MOVE_JOB) && access_is_fixed(&g->place))
+		return access_refuse_read_only(&g->place, err);
+	rv = guard_follow_path(g, req->paths.at[COPY_JOB_TO]);
+	if (!rv && access_is_fixed(&g->place))
+		return access_refuse_read_only(&g->place, err);
+	return rv;
 }
 
 /* The walk checks each path of a list, and counts a hidden one as missing. */
@@ -232,8 +247,9 @@ static bool jobs_is_own_entry(const struct guarded *g)
 {
 	const struct inode_view *v = &g->place.entry;
 
-	return S_ISDIR(v->mode) ? access_owns(&g->caller, v->uid)
-				: access_may_write(g->ns, &g->caller, v);
+	return S_ISDIR(v->mode)
+		       ? access_owns(&g->caller, v->uid)
+		       : access_may_write(g->ns, &g->caller, &g->place);
 }
 
 static int free_check(struct guarded *g, struct err *err)
@@ -247,7 +263,7 @@ static int free_check(struct guarded *g, struct err *err)
 		return jobs_require_admin_right(
 			g, req->force ? "free pinned files" : "free files",
 			err);
-	rv = jobs_require_writer(g, err);
+	rv = jobs_require_writable_tree(g, err);
 	if (rv || g->place.missing || jobs_is_own_entry(g))
 		return rv;
 	return err_set(err, -EACCES,
@@ -316,7 +332,7 @@ static int set_rule_check(struct guarded *g, struct err *err)
 		return err_set(err, -EACCES,
 			       "only an administrator may set a TTL, a quota "
 			       "or the number of replicas");
-	rv = jobs_require_writer(g, err);
+	rv = jobs_require_writable_tree(g, err);
 	if (rv || g->place.missing || jobs_is_own_entry(g))
 		return rv;
 	return err_set(err, -EACCES, "only the owner may set the write type");

@@ -110,7 +110,7 @@ static void stat_reply(struct guarded *g, const void *reply)
 {
 	struct stat_reply r = *(const struct stat_reply *)reply;
 
-	guard_show_attr(g, &r.attr, g->place.scope);
+	guard_show_target(g, &r.attr);
 	if (!scope_is_inside(g->place.scope))
 		r = (struct stat_reply){ .attr = r.attr,
 					 .path = r.path,
@@ -368,4 +368,30 @@ const struct guard_rule guard_rule_space = {
 	.rights = GUARD_ANY_RIGHT,
 	.check = space_check,
 	.reply = space_reply,
+};
+
+/* ---- report ---- */
+
+static int report_check(struct guarded *g, struct err *err)
+{
+	if (g->request.report.brief)
+		return 0;
+	return err_set(err, -EACCES,
+		       "the role %s may not ask for the full report: use the "
+		       "cluster key",
+		       principal_role_name(rpc_call_principal(g->call)->role));
+}
+
+/* The reasons may name the hosts and paths of other tenants. */
+static void report_reply(struct guarded *g, const void *reply)
+{
+	const struct report_reply *full = reply;
+
+	rpc_reply(g->call, &(struct report_reply){ .verdict = full->verdict });
+}
+
+const struct guard_rule guard_rule_report = {
+	.rights = GUARD_ANY_RIGHT,
+	.check = report_check,
+	.reply = report_reply,
 };

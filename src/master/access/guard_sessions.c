@@ -35,7 +35,7 @@ static bool locks_are_allowed(const struct guarded *g, uint64_t ino)
 	return access_reach(g->ns, &g->caller, ino, &p) == 0 &&
 	       scope_is_inside(p.scope) &&
 	       (access_permits(g->ns, &g->caller, &p.entry, ACCESS_READ) ||
-		access_may_write(g->ns, &g->caller, &p.entry));
+		access_may_write(g->ns, &g->caller, &p));
 }
 
 static int locks_refuse(struct err *err)

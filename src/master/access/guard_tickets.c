@@ -54,7 +54,7 @@ static int guard_may_write_file(const struct guarded *g, uint64_t ino)
 	rv = guard_reach_file(g, ino, &place);
 	if (rv)
 		return rv;
-	return access_may_write(g->ns, &g->caller, &place.entry) ? 0 : -EACCES;
+	return access_may_write(g->ns, &g->caller, &place) ? 0 : -EACCES;
 }
 
 static int tickets_check(struct guarded *g, struct err *err)

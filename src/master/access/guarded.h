@@ -79,6 +79,10 @@ bool guard_is_gone(const struct guarded *g, uint64_t ino);
 
 /* Edits the attributes of an entry that the caller reaches, for a reply. */
 void guard_show_attr(struct guarded *g, struct attr *a, enum scope_place scope);
+/* Likewise for g->place, in the replies that clients consult before they write.
+ * Only these show whether the token's path is read-only.  Cached attributes
+ * must not, because they stay valid when a directory above them is moved. */
+void guard_show_target(struct guarded *g, struct attr *a);
 
 /* guard_peers.c */
 
@@ -115,6 +119,7 @@ int guard_may_read_version(const struct guarded *g, uint64_t id);
 	G(paths)         \
 	G(check)         \
 	G(mounts)        \
+	G(report)        \
 	G(space)         \
 	G(keep_entries)  \
 	G(tickets)       \

@@ -109,6 +109,7 @@ static bool is_permitted(const struct recovery_plan *plan, const char *path)
 	return !plan->caller ||
 	       (access_follow(ns, plan->caller, &at, &place) == 0 &&
 		scope_is_inside(place.scope) && place.dir_is_inside &&
+		!access_is_fixed(&place) &&
 		access_permits(ns, plan->caller, &place.dir,
 			       ACCESS_READ | ACCESS_WRITE | ACCESS_SEARCH) &&
 		(!(place.dir.mode & S_ISVTX) ||

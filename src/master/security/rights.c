@@ -98,7 +98,7 @@ static int rights_of_subject(struct rights *out, const struct namespace *ns,
 		.identity = caller->identity,
 		.token = caller->token,
 		.paths = s->paths,
-		.read_only = s->read_only,
+		.read_only = subject_is_read_only(s),
 	};
 	return 0;
 }

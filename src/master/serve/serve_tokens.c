@@ -89,6 +89,11 @@ static void create_refuse(struct rpc_call *call, int code)
 			 "a token with --path or --read-only needs TLS to be "
 			 "required, because workers of older releases check no "
 			 "rights: run `acached admin tls require` first");
+	else if (code == ERR_NOT_FINALIZED)
+		rpc_fail(call, code,
+			 "a token with both read-only and writable paths needs "
+			 "the format of release 0.4.0: run `acached admin "
+			 "upgrade finalize` first");
 	else if (code == -EDQUOT)
 		rpc_fail(call, code,
 			 "the cluster has reached the limit of %d tokens: "
@@ -142,6 +147,7 @@ static void create_submit(struct create_op *op,
 		.join_token = { .subject = { .role = req->subject.role,
 					     .name = req->subject.name,
 					     .paths = req->subject.paths,
+					     .writable = req->subject.writable,
 					     .read_only =
 						     req->subject.read_only,
 					     .provisioner =

@@ -176,6 +176,8 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     for command in ("tls require", "token create --role=client", "key add",
                     "key activate"):
         cluster.admin(command)
+    mixed = "token create --role=client --path=/a --read-only-path=/b"
+    assert "upgrade finalize" in cluster.admin(mixed, check=False).stderr
     subprocess.run([old, "admin", "upgrade", "finalize", "--state",
                     cluster.state], env=cluster.env(), check=True, timeout=60)
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
@@ -188,6 +190,10 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     crash_and_start(old)
     assert_files()
     assert len(cluster.admin_json("token list")) == 1
+    p = cluster.admin(mixed, check=False)
+    assert not p.stdout and "upgrade the masters" in p.stderr
+    assert [t["read_only"] for t in cluster.admin_json("token list")
+            if t["paths"]] == [True]
     cluster.admin("fsck")
 
     crash_and_start(cluster.program)
