@@ -11,6 +11,7 @@
 enum kernel_feature {
 	KERNEL_OPENAT2,      /* Linux 5.6 */
 	KERNEL_PROC_SYSCALL, /* 5.7: /proc/PID/syscall is safe to read */
+	KERNEL_KILLPRIV,     /* 5.11: FUSE_HANDLE_KILLPRIV_V2 */
 	KERNEL_FDINFO_INO,   /* 5.14: /proc/PID/fdinfo shows the inode */
 	KERNEL_POPULATE,     /* 5.14: MADV_POPULATE_WRITE */
 	KERNEL_CACHESTAT,    /* 6.5 */

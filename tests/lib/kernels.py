@@ -4,9 +4,10 @@
 import os
 
 # The Linux release that added each feature.
-FEATURES = {"OPENAT2": (5, 6), "PROC_SYSCALL": (5, 7), "FDINFO_INO": (5, 14),
-            "POPULATE": (5, 14), "CACHESTAT": (6, 5), "DIRECT_MMAP": (6, 6),
-            "RESEND": (6, 9), "PASSTHROUGH": (6, 9)}
+FEATURES = {"OPENAT2": (5, 6), "PROC_SYSCALL": (5, 7), "KILLPRIV": (5, 11),
+            "FDINFO_INO": (5, 14), "POPULATE": (5, 14), "CACHESTAT": (6, 5),
+            "DIRECT_MMAP": (6, 6), "RESEND": (6, 9), "PASSTHROUGH": (6, 9)}
+RUNNING = tuple(map(int, os.uname().release.split(".")[:2]))
 
 # Modules of tests/integration.
 SUITES = {
@@ -36,6 +37,5 @@ def switches(release):
 
 def has(feature):
     """Whether this kernel has the feature, and no switch turns it off."""
-    running = tuple(map(int, os.uname().release.split(".")[:2]))
-    return (running >= FEATURES[feature] and
+    return (RUNNING >= FEATURES[feature] and
             "ACACHED_TEST_NO_" + feature not in os.environ)

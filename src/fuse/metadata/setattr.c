@@ -51,7 +51,8 @@ static uint32_t mode_after_change(const struct request *r)
 	uint32_t mode;
 	struct attr a;
 
-	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a))
+	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a) ||
+	    S_ISDIR(a.mode))
 		return 0;
 	/* Membership is read from /proc, so check it only where it matters. */
 	in_group = (a.mode & S_ISGID) && !(a.mode & S_IXGRP) &&

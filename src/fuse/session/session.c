@@ -109,7 +109,14 @@ uint64_t session_unique(fuse_req_t req, bool *resent)
 	return s->request->unique & ~UNIQUE_RESENT;
 }
 
-/* libfuse 3.14 passes none of these on. */
+static const struct fuse_init_out *agreed(const struct session *s)
+{
+	return (const void *)(s->memory->answer +
+			      sizeof(struct fuse_out_header));
+}
+
+/* libfuse 3.14 passes none of these flags on.  Before Linux 5.11 the kernel
+ * does not set them, and clears the bits itself only in some cases. */
 bool session_drops_privileges(fuse_req_t req)
 {
 	const struct session *s = fuse_req_userdata(req);
@@ -118,14 +125,20 @@ bool session_drops_privileges(fuse_req_t req)
 		struct fuse_setattr_in setattr;
 		struct fuse_open_in open;
 	} *in = (const void *)(s->request + 1);
+	const bool unflagged = s->request->uid != 0 &&
+			       !(agreed(s)->flags & FUSE_HANDLE_KILLPRIV_V2);
 
 	switch (s->request->opcode) {
 	case FUSE_WRITE:
-		return in->write.write_flags & FUSE_WRITE_KILL_SUIDGID;
+		return unflagged ||
+		       (in->write.write_flags & FUSE_WRITE_KILL_SUIDGID);
 	case FUSE_SETATTR:
-		return in->setattr.valid & FATTR_KILL_SUIDGID;
+		return in->setattr.valid &
+		       (unflagged ? FATTR_SIZE | FATTR_UID | FATTR_GID
+				  : FATTR_KILL_SUIDGID);
 	case FUSE_OPEN:
-		return in->open.open_flags & FUSE_OPEN_KILL_SUIDGID;
+		return unflagged ? in->open.flags & O_TRUNC
+				 : in->open.open_flags & FUSE_OPEN_KILL_SUIDGID;
 	case FUSE_FALLOCATE:
 		return s->request->uid != 0;
 	default:
@@ -188,12 +201,6 @@ static bool kernel_resends(const struct session *s)
 }
 
 /* The answer to INIT that the kernel got.  It holds until the unmount. */
-static const struct fuse_init_out *agreed(const struct session *s)
-{
-	return (const void *)(s->memory->answer +
-			      sizeof(struct fuse_out_header));
-}
-
 static bool has_passthrough(const struct session *s)
 {
 	return agreed(s)->flags2 & INIT2_PASSTHROUGH;
@@ -260,7 +267,8 @@ static void ask_for_writing(const struct session *s, struct iovec *body)
 	if (body->iov_len != sizeof(*out) || !s->o.writable)
 		return;
 	out->flags &= ~(uint32_t)FUSE_HANDLE_KILLPRIV;
-	out->flags |= in->flags & FUSE_HANDLE_KILLPRIV_V2;
+	if (!kernel_is_disabled(KERNEL_KILLPRIV))
+		out->flags |= in->flags & FUSE_HANDLE_KILLPRIV_V2;
 }
 
 static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
