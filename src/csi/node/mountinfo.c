@@ -4,15 +4,22 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include "base/map.h"
 #include "base/mem.h"
 #include "runtime/mountpoint.h"
+
+static bool mountinfo_has_option(const char *options, const char *option)
+{
+	return memmem(options, strcspn(options, " "), option, strlen(option));
+}
 
 /* "ID PARENT MAJOR:MINOR ROOT POINT OPTIONS ... - TYPE SOURCE OPTIONS" */
 static bool mountinfo_parse(char *line, struct mountinfo_entry *e)
@@ -28,7 +35,11 @@ static bool mountinfo_parse(char *line, struct mountinfo_entry *e)
 	e->device = makedev(major, strtoul(at + 1, &at, 10));
 	for (int i = 0; at && *at && i < 2; i++)
 		at = strchr(at + 1, ' ');
-	e->read_only = at && strncmp(at, " ro", 3) == 0;
+	if (!at || !*at)
+		return false;
+	e->read_only = strncmp(at, " ro", 3) == 0;
+	e->noexec = mountinfo_has_option(at + 1, ",noexec");
+	e->nosymfollow = mountinfo_has_option(at + 1, ",nosymfollow");
 	if (!mountpoint_split_line(line, &point, &type, &source))
 		return false;
 	e->point = mem_str(point);
@@ -74,6 +85,28 @@ const struct mountinfo_entry *mountinfo_find(const struct mountinfo *t,
 		if (t->at[i].id == id)
 			return &t->at[i];
 	return NULL;
+}
+
+/* statx(2) has the ID only from Linux 5.8 on. */
+int mountinfo_id_of(const char *path, int flags)
+{
+	const int fd = open(path, O_PATH | O_CLOEXEC | flags);
+	char file[48], line[256];
+	FILE *f;
+	int id;
+
+	if (fd < 0)
+		return -errno;
+	snprintf(file, sizeof(file), "/proc/self/fdinfo/%d", fd);
+	f = fopen(file, "re");
+	id = f || errno == ENOENT ? -EIO : -errno;
+	while (f && id < 0 && fgets(line, sizeof(line), f))
+		if (!strncmp(line, "mnt_id:", 7))
+			id = (int)strtol(line + 7, NULL, 10);
+	if (f)
+		fclose(f);
+	close(fd);
+	return id;
 }
 
 void mountinfo_visit_all(bool (*visit)(void *arg, const struct mountinfo *t),

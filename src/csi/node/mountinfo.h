@@ -18,7 +18,7 @@ struct mountinfo_entry {
 	dev_t device;
 	char *point;
 	bool is_acached;
-	bool read_only;
+	bool read_only, noexec, nosymfollow;
 };
 
 struct mountinfo {
@@ -33,6 +33,10 @@ void mountinfo_close(struct mountinfo *t);
 /* Returns NULL if there is no mount with that ID. */
 const struct mountinfo_entry *mountinfo_find(const struct mountinfo *t,
 					     uint64_t id);
+
+/* Returns the ID of the mount that has `path`, or -errno.  `flags` is 0 or
+ * O_NOFOLLOW.  It sends no request to a file system mounted at `path`. */
+int mountinfo_id_of(const char *path, int flags);
 
 /* Calls `visit` with the table of each mount namespace that has a process
  * visible in /proc, until it returns false. */

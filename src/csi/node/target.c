@@ -3,23 +3,30 @@
  *
  * mount(2) makes a read-only bind mount in two steps, and the second does not
  * propagate to other namespaces.  So the mount is cloned, gets its flags while
- * it is detached, and is attached last.
+ * it is detached, and is attached last.  That needs Linux 5.12.  On older
+ * kernels it gets its flags in a staging directory beside the target, which no
+ * pod sees, and is then bound again.
  */
 #include "csi/node/target.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "csi/node/mountinfo.h"
 #include "runtime/syscalls.h"
 
 #define LOG_MODULE "csi"
 #include "runtime/log.h"
+
+#define STAGING_SUFFIX ".acached-staging"
 
 /* From linux/mount.h, which conflicts with the headers of some C libraries. */
 enum {
@@ -40,7 +47,7 @@ static int target_stat(int dir, const char *path, struct statx *st)
 	const int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW |
 			  AT_NO_AUTOMOUNT | AT_EMPTY_PATH;
 
-	return statx(dir, path, flags, STATX_MNT_ID, st) ? -errno : 0;
+	return statx(dir, path, flags, 0, st) ? -errno : 0;
 }
 
 static enum target_state target_classify(const struct mountinfo *t,
@@ -57,22 +64,31 @@ static enum target_state target_classify(const struct mountinfo *t,
 	return TARGET_FOREIGN;
 }
 
+static int target_parent_mount(const char *path)
+{
+	char *copy = mem_str(path);
+	const int id = mountinfo_id_of(dirname(copy), 0);
+
+	free(copy);
+	return id;
+}
+
 int target_inspect(const char *path, struct target *out, struct err *err)
 {
+	const int id = mountinfo_id_of(path, O_NOFOLLOW);
 	const struct mountinfo_entry *top;
 	struct mountinfo table;
-	struct statx st;
-	int rv = target_stat(AT_FDCWD, path, &st);
+	int rv = id < 0 ? id : target_parent_mount(path);
 
 	*out = (struct target){ .state = TARGET_UNMOUNTED };
 	if (rv == -ENOENT || rv == -ENOTDIR || rv == -ENAMETOOLONG)
 		return 0;
-	if (rv)
+	if (rv < 0)
 		return err_set(err, rv, "%s: %s", path, err_text(rv));
-	if (!(st.stx_attributes & STATX_ATTR_MOUNT_ROOT))
+	if (rv == id)
 		return 0;
 	rv = mountinfo_read(&table, MOUNTINFO_OWN);
-	top = mountinfo_find(&table, st.stx_mnt_id);
+	top = mountinfo_find(&table, (uint64_t)id);
 	if (rv)
 		err_set(err, rv, MOUNTINFO_OWN ": %s", err_text(rv));
 	else if (!top)
@@ -81,7 +97,8 @@ int target_inspect(const char *path, struct target *out, struct err *err)
 			     path);
 	else
 		*out = (struct target){ target_classify(&table, top),
-					top->device, top->read_only };
+					top->device, top->read_only,
+					top->noexec, top->nosymfollow };
 	mountinfo_close(&table);
 	return rv;
 }
@@ -99,27 +116,22 @@ static int target_set_flags(int tree, bool read_only, struct err *err)
 	if (!syscall(SYSCALL_MOUNT_SETATTR, tree, "", AT_EMPTY_PATH, &a,
 		     sizeof(a)))
 		return 0;
-	return err_set(err, -errno, "mount_setattr: %m%s",
-		       errno == ENOSYS ? "; the node needs Linux 6.1 or later"
-				       : "");
+	return err_set(err, -errno, "mount_setattr: %m");
 }
 
-/* Without this check, a pod could write into the directory below a mountpoint
- * that somebody has unmounted. */
-static int target_check_source(int tree, const struct target_source *source,
-			       struct err *err)
+/* A bound source is checked.  Otherwise a pod could write into the directory
+ * below a mountpoint that somebody has unmounted. */
+static int target_source_is_gone(const struct target_source *source,
+				 struct err *err)
 {
-	struct statx st;
-
-	if (target_stat(tree, "", &st) == 0 &&
-	    makedev(st.stx_dev_major, st.stx_dev_minor) == source->device)
-		return 0;
 	return err_set(err, -ESTALE,
 		       "the mountpoint %s is no longer mounted; try again",
 		       source->point);
 }
 
-static int target_attach(int tree, const char *path, struct err *err)
+/* Binds the directory `from`, or else attaches the detached `tree`. */
+static int target_attach(int tree, const char *from, const char *path,
+			 struct err *err)
 {
 	const bool created = mkdir(path, 0750) == 0;
 	struct statx st;
@@ -135,8 +147,9 @@ static int target_attach(int tree, const char *path, struct err *err)
 		return err_set(err, -ENOTDIR,
 			       "the target %s is not a directory: remove it",
 			       path);
-	if (!syscall(SYSCALL_MOVE_MOUNT, tree, "", AT_FDCWD, path,
-		     MOUNT_API_FROM_EMPTY_PATH))
+	if (from ? !mount(from, path, NULL, MS_BIND, NULL)
+		 : !syscall(SYSCALL_MOVE_MOUNT, tree, "", AT_FDCWD, path,
+			    MOUNT_API_FROM_EMPTY_PATH))
 		return 0;
 	rv = err_set(err, -errno, "cannot mount at %s: %m%s", path,
 		     errno == ENOSPC ? "; raise the sysctl fs.mount-max" : "");
@@ -145,32 +158,98 @@ static int target_attach(int tree, const char *path, struct err *err)
 	return rv;
 }
 
-int target_publish(const char *path, const struct target_source *source,
-		   struct err *err)
+static int target_bind_detached(const char *path,
+				const struct target_source *source,
+				struct err *err)
 {
 	const int tree =
 		(int)syscall(SYSCALL_OPEN_TREE, AT_FDCWD, source->point,
 			     MOUNT_API_CLONE | O_CLOEXEC);
+	struct statx st;
 	int rv;
 
 	if (tree < 0)
 		return err_set(err, errno == ENOENT ? -ESTALE : -errno,
 			       "cannot bind the mountpoint %s: %m",
 			       source->point);
-	rv = target_check_source(tree, source, err);
-	if (!rv)
+	if (target_stat(tree, "", &st) ||
+	    makedev(st.stx_dev_major, st.stx_dev_minor) != source->device)
+		rv = target_source_is_gone(source, err);
+	else
 		rv = target_set_flags(tree, source->read_only, err);
 	if (!rv)
-		rv = target_attach(tree, path, err);
+		rv = target_attach(tree, NULL, path, err);
 	close(tree);
 	return rv;
 }
 
+/* Like target_set_flags().  A remount keeps only the flags about access times.
+ */
+static int target_set_staged_flags(const char *staging,
+				   const struct target_source *source,
+				   struct err *err)
+{
+	unsigned long flags = MS_REMOUNT | MS_BIND | MS_NOSUID | MS_NODEV;
+	struct target t;
+	const int rv = target_inspect(staging, &t, err);
+
+	if (rv)
+		return rv;
+	if (t.state != TARGET_VOLUME || t.device != source->device)
+		return target_source_is_gone(source, err);
+	flags |= t.read_only || source->read_only ? MS_RDONLY : 0;
+	flags |= t.noexec ? MS_NOEXEC : 0;
+	flags |= t.nosymfollow ? SYS_MS_NOSYMFOLLOW : 0;
+	if (mount(NULL, staging, NULL, MS_PRIVATE, NULL) ||
+	    mount(NULL, staging, NULL, flags, NULL))
+		return err_set(err, -errno, "cannot remount %s: %m", staging);
+	return 0;
+}
+
+/* Its mount may be of the directory below a source that was unmounted. */
+static void target_remove_staging(const char *staging)
+{
+	while (umount2(staging, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
+		;
+	rmdir(staging);
+}
+
+static int target_bind_staged(const char *path,
+			      const struct target_source *source,
+			      struct err *err)
+{
+	char *staging = mem_printf("%s" STAGING_SUFFIX, path);
+	int rv;
+
+	target_remove_staging(staging);
+	rv = target_attach(-1, source->point, staging, err);
+	if (rv && mountinfo_id_of(source->point, 0) == -ENOENT)
+		rv = target_source_is_gone(source, err);
+	if (!rv)
+		rv = target_set_staged_flags(staging, source, err);
+	if (!rv)
+		rv = target_attach(-1, staging, path, err);
+	target_remove_staging(staging);
+	free(staging);
+	return rv;
+}
+
+int target_publish(const char *path, const struct target_source *source,
+		   struct err *err)
+{
+	const int rv = target_bind_detached(path, source, err);
+
+	return sys_is_missing(rv) ? target_bind_staged(path, source, err) : rv;
+}
+
 int target_unpublish(const char *path, struct err *err)
 {
+	char *staging = mem_printf("%s" STAGING_SUFFIX, path);
 	struct target t;
 	int rv;
 
+	target_remove_staging(staging);
+	free(staging);
 	/* A lazy unmount does not fail because of an open file or a submount.
 	 */
 	while (!(rv = target_inspect(path, &t, err)) &&

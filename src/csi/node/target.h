@@ -23,9 +23,10 @@ struct target {
 	enum target_state state;
 	/* For TARGET_VOLUME. */
 	dev_t device;
-	bool read_only;
+	bool read_only, noexec, nosymfollow;
 };
 
+/* `path` is absolute, has no "." or "..", and is not the root. */
 int target_inspect(const char *path, struct target *out,
 		   struct err *err) MUST_CHECK;
 
