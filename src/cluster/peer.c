@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "rpc/server.h"
 #include "runtime/address.h"
+#include "runtime/syscalls.h"
 #include "runtime/timeout.h"
 
 /* After falling back to another address, retry the first one after this time if
@@ -88,8 +89,7 @@ bool peer_has_socket(const struct peer *p)
 static bool peer_socket_is_hidden(const struct peer *p)
 {
 	return p->env->probes_sockets && peer_has_socket(p) &&
-	       faccessat(AT_FDCWD, p->addresses[0] + strlen("unix:"), W_OK,
-			 AT_EACCESS) < 0;
+	       sys_access(p->addresses[0] + strlen("unix:"), W_OK) < 0;
 }
 
 void peer_set_addresses(struct peer *p, schema_str host,

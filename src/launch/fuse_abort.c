@@ -5,7 +5,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <stdio.h>
+#include <sys/mount.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "runtime/syscalls.h"
@@ -18,6 +21,30 @@
 /* From linux/mount.h, which conflicts with the headers of some C libraries. */
 enum { MOUNT_API_CLOEXEC = 1, MOUNT_API_CREATE = 6 };
 
+/* In a child with our memory and descriptors.  Its mount namespace ends with
+ * it, so any directory will do. */
+static int fusectl_mount_in_child(void *root)
+{
+	if (!mount(NULL, "/proc", NULL, MS_PRIVATE, NULL) &&
+	    !mount("fusectl", "/proc", "fusectl", 0, NULL))
+		*(int *)root = open("/proc", O_PATH | O_CLOEXEC);
+	return 0;
+}
+
+/* Before Linux 5.2, a mount is detached only when its namespace has ended. */
+static int fusectl_mount_in_namespace(void)
+{
+	_Alignas(16) char stack[32 << 10];
+	int root = -1;
+	const pid_t pid = clone(
+		fusectl_mount_in_child, stack + sizeof(stack),
+		CLONE_VM | CLONE_VFORK | CLONE_FILES | CLONE_NEWNS, &root);
+
+	while (pid > 0 && waitpid(pid, NULL, __WCLONE) < 0 && errno == EINTR)
+		;
+	return root;
+}
+
 /* Containers rarely have fusectl mounted, so create a detached mount of it. */
 static int fusectl_mount(void)
 {
@@ -26,7 +53,8 @@ static int fusectl_mount(void)
 	int root = -1;
 
 	if (context < 0)
-		return -1;
+		return sys_is_missing(-errno) ? fusectl_mount_in_namespace()
+					      : -1;
 	if (!syscall(SYSCALL_FSCONFIG, context, MOUNT_API_CREATE, NULL, NULL,
 		     0))
 		root = (int)syscall(SYSCALL_FSMOUNT, context, MOUNT_API_CLOEXEC,

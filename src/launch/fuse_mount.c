@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "launch/process.h"
 #include "launch/spawn.h"
+#include "runtime/kernel.h"
 #include "runtime/mountpoint.h"
 #include "runtime/syscalls.h"
 #include "runtime/timeout.h"
@@ -188,6 +189,10 @@ static int check_words(const struct fuse_mount *m, struct err *err)
 				       "-o dataset, -o %s: give only one of "
 				       "them",
 				       not_with_dataset[i]);
+	if ((m->flags & SYS_MS_NOSYMFOLLOW) && kernel_is_before(5, 10))
+		return err_set(err, -EINVAL,
+			       "-o nosymfollow: this kernel would ignore it; "
+			       "remove it, or use Linux 5.10 or later");
 	if (strstr(m->words, "acl") && strstr(m->words, "noxattr"))
 		return err_set(err, -EINVAL,
 			       "-o acl, -o noxattr: give only one of them");

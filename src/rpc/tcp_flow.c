@@ -9,6 +9,8 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include "runtime/kernel.h"
+
 struct tcp_flow_state tcp_flow_state(int fd)
 {
 	uint32_t memory[SK_MEMINFO_VARS] = { 0 };
@@ -30,7 +32,10 @@ struct tcp_flow_state tcp_flow_state(int fd)
 
 void tcp_flow_limit(int fd, uint64_t rate)
 {
-	const unsigned long value = rate ? rate : ULONG_MAX;
+	unsigned long value = rate ? rate : ULONG_MAX;
 
+	/* Older kernels would take the low 32 bits for the rate. */
+	if (rate > UINT32_MAX && kernel_is_before(5, 1))
+		value = ULONG_MAX;
 	setsockopt(fd, SOL_SOCKET, SO_MAX_PACING_RATE, &value, sizeof(value));
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/syscalls.h"
 
 enum obstacle {
 	OBSTACLE_NONE,
@@ -19,7 +20,7 @@ enum obstacle {
 /* Returns 0 or an errno. */
 static int permission_test(const char *path, int mode)
 {
-	return faccessat(AT_FDCWD, path, mode, AT_EACCESS) == 0 ? 0 : errno;
+	return sys_access(path, mode) == 0 ? 0 : errno;
 }
 
 /* Shortens `path` to its parent.  Returns false if it has none. */

@@ -42,6 +42,14 @@ ssize_t sys_getdents64(int dir, void *buf, size_t size)
 	return syscall(SYS_getdents64, dir, buf, size);
 }
 
+/* glibc tries faccessat2(2), and has its own fallback only for ENOSYS. */
+int sys_access(const char *path, int mode)
+{
+	if (!faccessat(AT_FDCWD, path, mode, AT_EACCESS))
+		return 0;
+	return errno == EPERM ? access(path, mode) : -1;
+}
+
 /* ---- descriptors ---- */
 
 /* Returns false if /proc cannot list the descriptors. */
@@ -79,7 +87,7 @@ void sys_close_range(unsigned first, unsigned last)
 	close((int)first); /* The listing needs a free descriptor. */
 	if (sys_close_listed(first, last))
 		return;
-	/* The limit may have been lowered, or may be a billion. */
+	/* The soft limit may have been lowered; the hard one may be 2^30. */
 	if (getrlimit(RLIMIT_NOFILE, &limit) ||
 	    limit.rlim_max > DEFAULT_NR_OPEN)
 		limit.rlim_max = DEFAULT_NR_OPEN;

@@ -40,6 +40,9 @@ pid_t sys_gettid(void);
 int sys_tgkill(pid_t process, pid_t thread, int signal);
 ssize_t sys_getdents64(int dir, void *buf, size_t size);
 
+/* Like access(2), but with the effective IDs where the host allows it. */
+int sys_access(const char *path, int mode);
+
 /* Closes the descriptors from `first` to `last`, inclusive.  It cannot fail. */
 void sys_close_range(unsigned first, unsigned last);
 

@@ -1,6 +1,6 @@
 """Virtual machines with other kernels and processors, emulated by qemu.
 
-    Guest(LINUX_6_1, directory, build).pytest(["write/test_posix.py"])
+    Guest(LINUX_5_10, directory, build).pytest(["write/test_posix.py"])
 
 A guest has one CPU, no network card, and an empty ext4 as $TMPDIR.  It sees its
 root, the source tree and the build directory read-only over 9p.  While it
@@ -26,7 +26,7 @@ INSTALLED = pathlib.Path("/opt/acached-servers")
 
 # `unpacked` has the kernel and busybox; `root` has the programs.
 Machine = collections.namedtuple("Machine", "unpacked root qemu console")
-LINUX_6_1 = Machine(INSTALLED / "guest_amd64/root", pathlib.Path("/"),
+LINUX_5_10 = Machine(INSTALLED / "guest_amd64/root", pathlib.Path("/"),
                     ["qemu-system-x86_64", "-cpu", "Westmere"], "ttyS0")
 # The Neoverse N1 is one of the few models that have pages of 16 KiB.
 ARM64_16K = Machine(INSTALLED / "guest_arm64/root",

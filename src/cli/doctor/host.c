@@ -18,16 +18,17 @@
 
 void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
-	static const char fix[] = "upgrade to Linux 6.1 or later";
+	static const char fix[] = "upgrade to Linux 5.10 or later";
 	struct utsname u;
 
 	uname(&u);
-	if (kernel_is_before(5, 9))
-		FOUND(f, BAD, fix,
-		      "Linux %s lacks close_range(2), which acached needs",
+	if (kernel_is_before(4, 18))
+		FOUND(f, BAD, fix, "Linux %s is too old for acached",
 		      u.release);
-	else if (kernel_is_before(6, 1))
-		FOUND(f, WARN, fix, "Linux %s is not supported", u.release);
+	else if (kernel_is_before(5, 10))
+		FOUND(f, WARN, fix,
+		      "Linux %s is expected to work, but is not tested",
+		      u.release);
 	else if (kernel_is_before(6, 9))
 		FOUND(f, GOOD, NULL,
 		      "Linux %s; reads and writes are faster from 6.9 on",

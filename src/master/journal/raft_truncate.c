@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "runtime/io.h"
@@ -87,7 +88,7 @@ static bool must_remove(int at, const char *name, uint64_t index)
 		return true;
 	snprintf(shorter, sizeof(shorter), "%016" PRIu64 "-%016" PRIu64, first,
 		 index - 1);
-	return faccessat(at, shorter, F_OK, 0) == 0;
+	return fstatat(at, shorter, &(struct stat){ 0 }, 0) == 0;
 }
 
 /* Whether an open segment has data.  libraft closes that segment before it

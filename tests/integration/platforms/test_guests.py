@@ -1,4 +1,4 @@
-"""acached on Linux 6.1, and on arm64 with pages of 16 KiB, in qemu."""
+"""acached on Linux 5.10, and on arm64 with pages of 16 KiB, in qemu."""
 
 import os
 import subprocess
@@ -31,10 +31,10 @@ def require(machine):
 
 
 @pytest.mark.parametrize("suite", kernels.SUITES)
-def test_on_linux_6_1(program, workdir, suite):
-    require(guest.LINUX_6_1)
-    vm = guest.Guest(guest.LINUX_6_1, workdir, os.path.dirname(program))
-    assert vm.release.startswith("6.1.")
+def test_on_linux_5_10(program, workdir, suite):
+    require(guest.LINUX_5_10)
+    vm = guest.Guest(guest.LINUX_5_10, workdir, os.path.dirname(program))
+    assert vm.release.startswith("5.10.")
     vm.pytest(kernels.SUITES[suite] + kernels.EXCLUDED, 3 * HOURS)
 
 

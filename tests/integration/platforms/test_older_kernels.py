@@ -1,5 +1,5 @@
 """acached's fallbacks for older kernels, selected by their switches on this
-kernel.  test_guests.py runs the same tests on a real Linux 6.1."""
+kernel.  test_guests.py runs the same tests on a real Linux 5.10."""
 
 import mmap
 import os
@@ -18,6 +18,7 @@ EVERY_FALLBACK = (5, 4)
 SAMPLE = [
     "read/test_read.py::test_a_directory_is_read[one command]",
     "write/test_posix.py::test_random_edits_are_those_of_a_local_file",
+    "write/test_posix.py::test_a_change_by_another_user_clears_set_user_id",
     "write/test_visibility.py::test_appends_of_two_hosts_are_all_kept",
     "write/test_visibility.py::test_hosts_that_write_in_turns_never_see_old_"
     "pages",
@@ -105,4 +106,12 @@ def test_the_doctor_reports_a_kernel_that_is_too_old(cluster, workdir):
     doctor = Doctor(cluster.start(), workdir)
     assert doctor.ask()["kernel"]["level"] == "ok"
     found = doctor.ask(before=["setarch", "--uname-2.6"])["kernel"]
-    assert found["level"] == "problem" and "Linux 6.1 or later" in found["mend"]
+    assert found["level"] == "problem" and "Linux 5.10 or" in found["mend"]
+
+
+def test_a_mount_flag_that_the_kernel_would_ignore_is_refused(cluster):
+    p = subprocess.run(
+        ["setarch", "--uname-2.6", cluster.program, "--role=master,worker,fuse",
+         "--state", cluster.state, "-o", "nosymfollow", cluster.mountpoint],
+        env=cluster.env(), capture_output=True, text=True, timeout=60)
+    assert p.returncode and "use Linux 5.10 or later" in p.stderr

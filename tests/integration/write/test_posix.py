@@ -12,6 +12,7 @@ import subprocess
 import sys
 import time
 
+import kernels
 import pytest
 from acached import wait_for
 from fileio import MIB, errno_of, get, noise, put
@@ -69,8 +70,9 @@ def test_random_edits_are_those_of_a_local_file(two, workdir, opened, access):
 def test_a_range_is_zeroed_and_a_sparse_file_has_zeros(two, opened):
     fd = opened(two.a("f"), os.O_RDWR | os.O_CREAT)
     os.write(fd, b"abcdef")
-    fallocate(fd, ZERO_RANGE, 4, 4)
-    assert get(two.a("f")) == b"abcd\0\0\0\0"
+    if kernels.RUNNING >= (5, 14):  # Older kernels refuse it themselves.
+        fallocate(fd, ZERO_RANGE, 4, 4)
+        assert get(two.a("f")) == b"abcd\0\0\0\0"
     assert errno_of(fallocate, fd, COLLAPSE_RANGE, 0, 4096) == "ENOTSUP"
     os.pwrite(fd, b"end", 20 * MIB)
     os.fsync(fd)

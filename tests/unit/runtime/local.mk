@@ -46,5 +46,7 @@ check_PROGRAMS += %D%/test_workpool
 check_PROGRAMS += %D%/test_page_cache
 %C%_test_page_cache_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 %C%_test_page_cache_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=syscall
+check_PROGRAMS += %D%/test_syscalls
+%C%_test_syscalls_LDADD = $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_validity
 %C%_test_validity_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
