@@ -81,6 +81,7 @@ doc: tests/unit/wire/test_doc$(EXEEXT) \
 		tests/unit/runtime/test_metrics_text$(EXEEXT) >/dev/null
 	./acached __man fs >$(top_srcdir)/doc/man/acached-fs.1
 	./acached __man admin >$(top_srcdir)/doc/man/acached-admin.1
+	./acached __man run >$(top_srcdir)/doc/man/acached-run.1
 
 EXTRA_DIST += .ci/run \
 	examples/acached_sampler.py \

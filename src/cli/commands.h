@@ -72,6 +72,16 @@ const struct cli_command *cli_find(const char *group, const char *name);
  * Commands of `group`, which may be NULL, are preferred. */
 const struct cli_command *cli_nearest(const char *group, const char *word);
 
+/* Appends to the two tables of getopt_long(). */
+struct option;
+void cli_add_flags(const struct cli_flag *flags, char *letters,
+		   struct option *longs);
+
+/* A command without a name, which is `acached run`, is its group's only one and
+ * has no common options. */
+void cli_man_single(FILE *out, const struct cli_command *c);
+void cli_complete_flags(FILE *out, const struct cli_flag *flags,
+			const char *begin);
 void cli_help_command(FILE *out, const struct cli_command *c);
 void cli_help_group(FILE *out, const char *group);
 

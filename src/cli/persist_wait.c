@@ -93,10 +93,11 @@ static int wait_until(struct cli *cli, const char *path, bool all,
 	if (rv || w.done)
 		return rv;
 	return err_set(&cli->err, -ETIMEDOUT,
-		       "%s: timed out with %s left; persisting continues in "
-		       "the background%s%s",
-		       path, w.left, w.failing ? ": " : "",
-		       w.failing ? w.error.msg : "");
+		       "%s: timed out with %s left%s%s%s", path, w.left,
+		       strcmp(cli->group, "run") == 0
+			       ? ""
+			       : "; persisting continues in the background",
+		       w.failing ? ": " : "", w.failing ? w.error.msg : "");
 }
 
 int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)
@@ -167,6 +168,7 @@ static int on_unstored(void *arg, const void *reply)
 			 reason_text(r->reasons.at[i], r->modes.at[i]),
 			 cause.len ? ": " : "",
 			 cause.len ? TEXT_SHOWN(cause) : "");
+		n->out->uncommitted += r->reasons.at[i] == UNSTORED_UNCOMMITTED;
 		n->out->stranded += r->reasons.at[i] == UNSTORED_NO_MOUNT ||
 				    r->reasons.at[i] == UNSTORED_REFUSED;
 	}

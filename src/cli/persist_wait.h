@@ -21,10 +21,11 @@ int persist_wait_unless_stalled(struct cli *cli, const char *path,
 /* Counts the entries at and below a path that are still unpersisted after a
  * wait. */
 struct unstored {
-	uint64_t entries;  /* cannot be persisted, however long one waits */
-	uint64_t stranded; /* of those: files in no mount, or with a refused
-			      name */
-	uint64_t waiting;  /* changed during the wait */
+	uint64_t entries;     /* cannot be persisted, however long one waits */
+	uint64_t stranded;    /* of those: files in no mount, or with a refused
+				 name */
+	uint64_t uncommitted; /* of those: files that were never closed */
+	uint64_t waiting;     /* changed during the wait */
 };
 
 /* Prints a warning for each entry that cannot be persisted, and fills *out.

@@ -139,9 +139,17 @@ static int set_from_file(void *owner, const char *name, const char *value,
 	return rv;
 }
 
+const char *config_default_file(void)
+{
+	const char *file = getenv("ACACHED_CONFIG");
+
+	return file && *file ? file : CONFIG_FILE;
+}
+
 static int load_file(struct config *c, const char *file, struct err *err)
 {
-	struct reader r = { .c = c, .file = file ? file : CONFIG_FILE };
+	struct reader r = { .c = c,
+			    .file = file ? file : config_default_file() };
 	const struct config_yaml_reader yaml = { .is_key = is_key,
 						 .set = set_from_file,
 						 .owner = &r };

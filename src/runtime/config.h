@@ -16,6 +16,9 @@
 
 #define CONFIG_FILE "/etc/acached/acached.conf"
 
+/* $ACACHED_CONFIG, or else CONFIG_FILE. */
+const char *config_default_file(void);
+
 /* Bytes, or a share of the disk if percent is not 0. */
 struct config_size {
 	uint64_t bytes;
@@ -85,7 +88,7 @@ struct config {
 };
 
 /*
- * Defaults, then `file` (NULL: CONFIG_FILE if it exists), then the environment
+ * Defaults, then `file` (NULL: the default if it exists), then the environment
  * (ACACHED_WORKER_CAPACITY=...), then `sets` ("key=value", NULL-terminated, or
  * NULL).  An unknown key, a bad value or an impossible combination is refused
  * with file, line, key and what would be accepted; then `c` is empty, and needs

@@ -18,6 +18,8 @@ BASIC_MODULES = (
     "write/test_contract.py",
     "write/test_fuse_restart.py",
     "persist/test_storage_outage.py",
+    # acached run
+    "jobs/test_run.py",
     # failover and replicas
     "cluster/test_masters_clients.py",
     "cluster/test_replicas.py",

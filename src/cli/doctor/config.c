@@ -27,7 +27,8 @@ static bool load(struct cli *cli, struct config *c)
 
 void doctor_config(struct cli *cli, struct finding *f)
 {
-	const char *file = cli->config_file ? cli->config_file : CONFIG_FILE;
+	const char *file =
+		cli->config_file ? cli->config_file : config_default_file();
 	struct err err = { 0 };
 	struct config c;
 

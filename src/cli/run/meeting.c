@@ -145,7 +145,7 @@ static int meeting_elect(struct meeting *m, struct err *err)
 			     "its storage is not that of node 0: give all the "
 			     "same --ufs, or run each alone with --size 1");
 	else
-		rv = slots_take(&m->slots, m->cluster, &own);
+		rv = slots_acquire(&m->slots, m->cluster, &own);
 	if (!rv)
 		slots_clean(&m->slots);
 	return meeting_sync(m, rv ? own.msg : NULL, err);
@@ -341,7 +341,7 @@ void meeting_close(struct meeting *m, bool persisted)
 		return;
 	if (persisted && m->began)
 		m->slots.own.offer.unpersisted = false;
-	slots_close(&m->slots, m->began);
+	slots_release(&m->slots, m->began);
 	room_close(m->room);
 	if (m->port_fd >= 0)
 		close(m->port_fd);

@@ -317,7 +317,7 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 	return 0;
 }
 
-int slots_take(struct slots *s, uint64_t cluster, struct err *err)
+int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 {
 	int lock, rv = 0;
 	char *dir;
@@ -400,7 +400,7 @@ void slots_clean(const struct slots *s)
 }
 
 /* A journal that is not known to be whole must not fail every later run. */
-void slots_close(struct slots *s, bool worked)
+void slots_release(struct slots *s, bool worked)
 {
 	struct slot *own = &s->own;
 	uint64_t changed_ms;

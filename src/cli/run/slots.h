@@ -34,16 +34,18 @@ struct slots {
 	struct slot own;
 };
 
-/* Locks the idle slots of the storage.  Call slots_close() even after an error.
+/* Locks the idle slots of the storage.  Call slots_release() even after an
+ * error.
  */
 int slots_open(struct slots *s, const struct meeting_options *o,
 	       struct err *err) MUST_CHECK;
 /* Makes the cluster's slot `own`, or a new one, and unlocks the others. */
-int slots_take(struct slots *s, uint64_t cluster, struct err *err) MUST_CHECK;
+int slots_acquire(struct slots *s, uint64_t cluster,
+		  struct err *err) MUST_CHECK;
 /* Makes the fields of `own` durable. */
 int slots_save(struct slots *s, struct err *err) MUST_CHECK;
 /* Removes idle slots that are old or in the way, and warns of those that have
  * unpersisted writes. */
 void slots_clean(const struct slots *s);
 /* Saves `own`.  `worked`: the roles have started with it. */
-void slots_close(struct slots *s, bool worked);
+void slots_release(struct slots *s, bool worked);

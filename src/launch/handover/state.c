@@ -27,7 +27,8 @@
 static int release_copy_config(const struct command *c)
 {
 	const int copy = memfd_create("acached-config", MFD_CLOEXEC);
-	const char *path = c->config ? once_path(c->config) : CONFIG_FILE;
+	const char *path =
+		c->config ? once_path(c->config) : config_default_file();
 	char part[4096];
 	ssize_t n;
 	int fd;

@@ -27,10 +27,7 @@
 #define TURN 1024 /* calls of next() per loop iteration, for all jobs */
 
 static const struct job_kind *const kinds[] = {
-	&job_copy,
-	&job_move,
-	&job_load,
-	&job_load_metadata,
+	&job_copy, &job_move, &job_load, &job_load_metadata, &job_revalidate,
 };
 
 static bool same_text(const schema_str *s, const char *text)

@@ -1,0 +1,123 @@
+/* Brings a job's cluster in line with its storage, before and after the job. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "cli/jobs.h"
+#include "cli/persist_wait.h"
+#include "cli/progress.h"
+#include "cli/run/keeper.h"
+#include "cli/text.h"
+
+#define POLL_MS 20
+
+static int keeper_on_mounts(void *paths, const void *reply)
+{
+	const struct mounts_reply *r = reply;
+
+	for (size_t i = 0; i < r->mounts.n; i++)
+		run_words_add(paths, "%.*s", (int)r->mounts.at[i].path.len,
+			      r->mounts.at[i].path.ptr);
+	return 0;
+}
+
+/* Returns a file with the options, so that no command line shows them. */
+static int keeper_write_options(struct keeper *k)
+{
+	const struct run_words *lines = &k->settings.ufs_options;
+	const int fd = memfd_create("options", MFD_CLOEXEC);
+	/* `fs updateMount --replace` keeps these three. */
+	bool ok = fd >= 0 &&
+		  dprintf(fd, "uid=%u\ngid=%u\numask=0\n", (unsigned)geteuid(),
+			  (unsigned)getegid()) > 0;
+
+	for (unsigned i = 0; ok && i < lines->n; i++)
+		ok = dprintf(fd, "%s\n", lines->at[i]) > 0;
+	return ok ? fd : err_set(&k->cli.err, -errno, "options of --ufs: %m");
+}
+
+int keeper_mount(struct keeper *k)
+{
+	const bool writable = k->o->writable || k->plan->interrupted_ms;
+	struct run_words mounts = { 0 }, argv = { 0 };
+	int rv = cli_call(&k->cli, client_mounts(), keeper_on_mounts, &mounts);
+	const int fd = rv ? rv : keeper_write_options(k);
+
+	for (unsigned i = 0; i < mounts.n; i++)
+		k->is_warm |= strcmp(mounts.at[i], "/") == 0;
+	run_words_close(&mounts);
+	if (fd < 0)
+		return fd;
+	run_words_add(&argv, "acached");
+	run_words_add(&argv, "fs");
+	run_words_add(&argv, k->is_warm ? "updateMount" : "mount");
+	run_words_add(&argv, k->is_warm ? "--replace" : "--keep");
+	run_words_add(&argv, writable ? "--writable" : "--readonly");
+	run_words_add(&argv, "--state=%s", k->plan->state_dir);
+	run_words_add(&argv, "--option-file=/proc/self/fd/3");
+	run_words_add(&argv, "/");
+	if (!k->is_warm)
+		run_words_add(&argv, "%s", k->o->ufs);
+	rv = keeper_run_command(k, &argv, fd);
+	run_words_close(&argv);
+	close(fd);
+	return rv;
+}
+
+static int keeper_revalidate_mount(struct keeper *k, const char *path)
+{
+	struct cli *cli = &k->cli;
+	uint64_t id;
+	struct jobs_seen seen = { .ids = &id, .n = 1 };
+	struct progress progress;
+	int rv = jobs_submit(cli, client_revalidate(path), &id);
+
+	progress_init(&progress, cli);
+	while (!rv && !(rv = jobs_look(cli, &seen)) && seen.running) {
+		progress_print(&progress,
+			       "acached run: %llu cached files compared with "
+			       "the storage",
+			       (unsigned long long)seen.files);
+		cli_wait(cli, POLL_MS);
+		rv = keeper_check_wanted(k);
+	}
+	if (!rv && strcmp(jobs_state(&seen), "done") != 0)
+		return err_set(&cli->err, -EIO,
+			       "cannot compare the cache with the storage: %s",
+			       seen.error);
+	if (!rv && seen.error[0])
+		cli_warn(cli, "some cached files may be out of date: %s",
+			 TEXT_PATH(seen.error));
+	return rv;
+}
+
+/* An earlier command may have added mounts. */
+int keeper_revalidate(struct keeper *k)
+{
+	struct run_words mounts = { 0 };
+	int rv = cli_call(&k->cli, client_mounts(), keeper_on_mounts, &mounts);
+
+	for (unsigned i = 0; !rv && i < mounts.n; i++)
+		rv = keeper_revalidate_mount(k, mounts.at[i]);
+	run_words_close(&mounts);
+	return rv;
+}
+
+int keeper_persist(struct keeper *k)
+{
+	struct cli *cli = &k->cli;
+	struct unstored left = { 0 };
+	const int waited =
+		persist_wait_unless_stalled(cli, "/", 0, k->o->persist_ms);
+	int rv = waited;
+
+	if (!rv || rv == ERR_REFUSED)
+		rv = persist_report_unstored(cli, "/", &left);
+	if (!rv &&
+	    (waited || left.stranded || left.uncommitted || left.waiting))
+		rv = err_set(&cli->err, -EIO, "see the warnings");
+	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
+		  : 0;
+}

@@ -1,0 +1,21 @@
+/* The configuration of a job's cluster, apart from any other on the host. */
+#pragma once
+
+#include "cli/run/options.h"
+
+struct run_settings {
+	struct run_words sets;        /* KEY=VALUE for each role */
+	struct run_words ufs_options; /* lines of an option file */
+	char *storage;                /* as in struct meeting_options */
+	char *host_name;
+};
+
+/* Removes all from the environment that may lead to another cluster. */
+void settings_isolate(void);
+/* Makes commands and libraries find the job's cluster. */
+void settings_export(const char *master, const char *state_dir,
+		     const char *host_name);
+
+/* Reads the files that `o` names, which may be pipes. */
+int settings_load(struct run_settings *s, const struct run_options *o,
+		  struct err *err) MUST_CHECK;

@@ -1,0 +1,230 @@
+/* Implements run.h: one task, from its arguments to its exit status. */
+#include <errno.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "cli/commands.h"
+#include "cli/persist_wait.h"
+#include "cli/run/job_command.h"
+#include "cli/run/keeper.h"
+#include "cli/run/run.h"
+#include "launch/process.h"
+#include "launch/spawn.h"
+#include "launch/supervisor.h"
+#include "runtime/core_dump.h"
+
+/* After a signal, other tasks may be saving a checkpoint through this node. */
+#define SIGNAL_LINGER_MS 300000
+#define LINGER_STEP_MS   100
+
+struct run_task {
+	struct run_options o;
+	struct cli cli;
+	struct job_command command;
+	enum {
+		RUN_STARTING,
+		RUN_RUNNING,
+		RUN_LINGERING, /* The command has failed; others may still run.
+				*/
+		RUN_WAITING,   /* for the keeper to exit */
+		RUN_LEAVING,   /* without waiting for that */
+	} state;
+	int keeper_fd; /* -1 once the keeper has exited */
+	int signal_fd;
+	pid_t keeper; /* if it is our child */
+	bool is_alone;
+	int status, keeper_status; /* -1 until known */
+	uint64_t linger_end_ms;
+	unsigned interrupts; /* from the terminal, while waiting */
+};
+
+static void task_linger(struct run_task *t, uint64_t ms)
+{
+	if (t->linger_end_ms < supervisor_now_ms() + ms)
+		t->linger_end_ms = supervisor_now_ms() + ms;
+}
+
+static void task_end_command(struct run_task *t, int status)
+{
+	t->state = t->state == RUN_RUNNING && status && !t->is_alone
+			   ? RUN_LINGERING
+			   : RUN_WAITING;
+	t->status = status;
+	task_linger(t, t->o.linger_ms);
+	if (t->keeper_fd >= 0)
+		shutdown(t->keeper_fd, SHUT_WR);
+}
+
+static void task_start_command(struct run_task *t, const struct task_message *m)
+{
+	settings_export(m->master, m->text, m->host_name);
+	t->state = RUN_RUNNING;
+	if (job_command_start(&t->command, &t->o, m->fuse_command,
+			      &t->cli.err)) {
+		cli_failed(&t->cli);
+		task_end_command(t, RUN_FAILED);
+	}
+	core_dump_allow(false);
+}
+
+static void task_on_message(struct run_task *t)
+{
+	struct task_message m;
+
+	if (recv(t->keeper_fd, &m, sizeof(m), 0) != sizeof(m)) {
+		close(t->keeper_fd);
+		t->keeper_fd = -1;
+		if (t->keeper)
+			spawn_wait(t->keeper);
+		if (t->keeper_status < 0)
+			cli_fail(&t->cli,
+				 "acached has ended unexpectedly on this node; "
+				 "the next run here persists any writes that "
+				 "it has left");
+	} else if (m.type == TASK_TEXT) {
+		fputs(m.text, stderr);
+	} else if (m.type == TASK_READY && t->state == RUN_STARTING) {
+		task_start_command(t, &m);
+	} else if (m.type == TASK_ENDING && t->state == RUN_LINGERING) {
+		t->state = RUN_WAITING;
+	} else if (m.type == TASK_RESULT) {
+		t->keeper_status = m.status;
+	}
+}
+
+static bool ends_the_start(int number)
+{
+	struct sigaction inherited;
+
+	sigaction(number, NULL, &inherited);
+	return inherited.sa_handler != SIG_IGN &&
+	       (number == SIGTERM || number == SIGINT || number == SIGHUP ||
+		number == SIGQUIT);
+}
+
+static void task_on_signal(struct run_task *t)
+{
+	struct signalfd_siginfo info;
+	int number, status;
+
+	if (read(t->signal_fd, &info, sizeof(info)) != sizeof(info) ||
+	    (pid_t)info.ssi_pid == getpid())
+		return;
+	number = (int)info.ssi_signo;
+	if (number != SIGCHLD && number != SIGWINCH)
+		task_linger(t, SIGNAL_LINGER_MS);
+	if (t->state == RUN_STARTING) {
+		if (ends_the_start(number))
+			task_end_command(t, 128 + number);
+	} else if (t->state == RUN_RUNNING) {
+		if (number != SIGCHLD)
+			job_command_forward(&t->command, number);
+		else if ((status = job_command_reap(&t->command)) >= 0)
+			task_end_command(t, status);
+	} else if (number == SIGINT && info.ssi_code == SI_KERNEL) {
+		if (t->interrupts++)
+			t->state = RUN_LEAVING;
+		else
+			cli_warn(&t->cli,
+				 "still persisting and stopping; press "
+				 "Ctrl-C again to leave that to the "
+				 "background");
+	}
+}
+
+/* The other commands may be waiting for this one, and the launcher ends them
+ * only when it sees the failure.  It may kill the keeper then. */
+static void task_leave_early(struct run_task *t)
+{
+	cli_warn(&t->cli,
+		 "the command has failed with status %d while other tasks are "
+		 "running; they may lose this node's acached (see --linger)",
+		 t->status);
+	if (t->o.writable &&
+	    persist_wait_unless_stalled(&t->cli, "/", 0, t->o.persist_ms))
+		cli_failed(&t->cli);
+	cli_close(&t->cli);
+	t->state = RUN_LEAVING;
+}
+
+static int task_run(struct run_task *t)
+{
+	while (t->state == RUN_RUNNING ||
+	       (t->state != RUN_LEAVING && t->keeper_fd >= 0)) {
+		struct pollfd p[] = { { .fd = t->signal_fd, .events = POLLIN },
+				      { .fd = t->keeper_fd,
+					.events = POLLIN } };
+		const bool lingers = t->state == RUN_LINGERING;
+
+		poll(p, ARRAY_SIZE(p), lingers ? LINGER_STEP_MS : -1);
+		if (p[0].revents)
+			task_on_signal(t);
+		else if (p[1].revents)
+			task_on_message(t);
+		else if (lingers && supervisor_now_ms() >= t->linger_end_ms)
+			task_leave_early(t);
+	}
+	if (t->status > 0)
+		return t->status;
+	if (t->keeper_status > 0)
+		return t->keeper_status;
+	return t->status || t->keeper_status ? RUN_FAILED : 0;
+}
+
+static int task_find_keeper(struct run_task *t, const struct launcher *l,
+			    struct err *err)
+{
+	int listener;
+
+	t->is_alone = l->nodes == 1 && l->local_tasks == 1;
+	t->signal_fd = job_command_take_signals(&t->command);
+	if (t->signal_fd < 0)
+		return err_set(err, -errno, "signalfd: %m");
+	t->keeper_fd = tasks_connect(l, &t->o, &listener, err);
+	if (t->keeper_fd < 0)
+		return t->keeper_fd;
+	if (listener < 0)
+		return 0;
+	t->keeper = fork();
+	if (t->keeper < 0)
+		return err_set(err, -errno, "fork: %m");
+	if (t->keeper == 0) {
+		keeper_main(&t->o, l, listener);
+		_exit(0);
+	}
+	close(listener);
+	return 0;
+}
+
+int run_main(int argc, char **argv)
+{
+	static struct run_task t = { .status = -1, .keeper_status = -1 };
+	struct err *err = &t.cli.err;
+	struct launcher launcher;
+	int rv;
+
+	t.cli = (struct cli){ .errors = stderr,
+			      .group = run_usage.group,
+			      .command = &run_usage };
+	if (run_options_parse(&t.o, argc, argv, err))
+		return cli_misuse(&t.cli, "%s", err->msg);
+	if (t.o.help) {
+		cli_help_command(stdout, &run_usage);
+		return 0;
+	}
+	rv = job_command_check(&t.o);
+	if (rv)
+		return rv;
+	settings_isolate();
+	config_load_timeout_scale(NULL);
+	rv = launcher_detect(&launcher, &t.o.launcher, err);
+	if (rv == -EINVAL)
+		return cli_misuse(&t.cli, "%s", err->msg);
+	if (rv || task_find_keeper(&t, &launcher, err)) {
+		cli_failed(&t.cli);
+		return RUN_FAILED;
+	}
+	return task_run(&t);
+}

@@ -1,0 +1,56 @@
+/*
+ * The connections between a keeper and the tasks of its node.
+ *
+ * They meet at an abstract Unix socket, which only one process can bind and
+ * which leaves nothing behind.  Both sides check the other's uid.  A task sends
+ * nothing: it shuts its side down when its command has ended, which to the
+ * keeper is the same as its death.
+ */
+#pragma once
+
+#include <poll.h>
+#include <stdio.h>
+#include <sys/types.h>
+
+#include "cli/run/options.h"
+
+/* From the keeper. */
+struct task_message {
+	enum {
+		TASK_TEXT,   /* for standard error */
+		TASK_READY,  /* start the command */
+		TASK_ENDING, /* the commands of all nodes have ended */
+		TASK_RESULT, /* the keeper is about to exit */
+	} type;
+	int status; /* of TASK_RESULT */
+	pid_t fuse_command;
+	/* For TASK_READY, the state directory. */
+	char text[4096];
+	char master[4096], host_name[256];
+};
+
+/* Returns a task's connection, or an error.  If the node has no keeper yet,
+ * *listener is the socket for one; otherwise it is -1. */
+int tasks_connect(const struct launcher *l, const struct run_options *o,
+		  int *listener, struct err *err) MUST_CHECK;
+
+/* ---- the keeper's side ---- */
+
+struct tasks {
+	int listener; /* -1 once all have arrived */
+	unsigned expected, arrived, ended;
+	int *fds;
+	struct pollfd *running;   /* the listener, another descriptor, tasks */
+	struct task_message last; /* repeated for late tasks */
+	/* Goes to one task, so the keeper holds none of the job's pipes. */
+	FILE *errors;
+};
+
+void tasks_init(struct tasks *t, int listener, unsigned expected);
+/* Notes arrivals and ends for up to `ms`.  Returns whether `fd`, which may be
+ * -1, is readable. */
+bool tasks_poll(struct tasks *t, int fd, int ms);
+/* Whether any task that has arrived still needs the cluster. */
+bool tasks_remain(struct tasks *t);
+void tasks_announce(struct tasks *t, const struct task_message *m);
+void tasks_stop_listening(struct tasks *t);

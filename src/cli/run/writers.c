@@ -1,0 +1,90 @@
+/* Implements writers.h.  Reads only /proc, and never touches the mountpoint. */
+#include "cli/run/writers.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "launch/supervisor.h"
+
+/* For a process such as tee(1), which ends just after the command. */
+#define GRACE_MS 5000
+#define STEP_US  100000
+
+/* In another namespace, the same path may be another job's mountpoint. */
+static ino_t mount_namespace_of(int pid)
+{
+	char path[64];
+	struct stat st;
+
+	snprintf(path, sizeof(path), "/proc/%d/ns/mnt", pid);
+	return stat(path, &st) == 0 ? st.st_ino : 0;
+}
+
+static int writers_check_process(int pid, const char *point, struct err *err)
+{
+	const size_t n = strlen(point);
+	char path[PATH_MAX];
+	struct dirent *e;
+	struct stat st;
+	int rv = 0;
+	DIR *fds;
+
+	snprintf(path, sizeof(path), "/proc/%d/fd", pid);
+	fds = opendir(path);
+	while (fds && !rv && (e = readdir(fds))) {
+		const ssize_t len = readlinkat(dirfd(fds), e->d_name, path,
+					       sizeof(path) - 1);
+
+		path[len > 0 ? len : 0] = '\0';
+		if (strncmp(path, point, n) == 0 && path[n] == '/' &&
+		    !strstr(path, " (deleted)") &&
+		    !fstatat(dirfd(fds), e->d_name, &st, AT_SYMLINK_NOFOLLOW) &&
+		    (st.st_mode & S_IWUSR))
+			rv = err_set(err, -EBUSY,
+				     "%s is still open for writing in process "
+				     "%d, so only its present content is "
+				     "persisted; make the command wait for its "
+				     "background processes",
+				     path, pid);
+	}
+	if (fds)
+		closedir(fds);
+	return rv;
+}
+
+static int writers_check_all(pid_t fuse_command, const char *point,
+			     struct err *err)
+{
+	const ino_t ours = mount_namespace_of(fuse_command);
+	DIR *all = opendir("/proc");
+	struct dirent *e;
+	int rv = 0;
+
+	while (all && ours && !rv && (e = readdir(all))) {
+		const int pid = (int)strtol(e->d_name, NULL, 10);
+
+		if (pid > 0 && mount_namespace_of(pid) == ours)
+			rv = writers_check_process(pid, point, err);
+	}
+	if (all)
+		closedir(all);
+	return rv;
+}
+
+int writers_await(pid_t fuse_command, const char *point, struct err *err)
+{
+	const uint64_t end_ms = supervisor_now_ms() + GRACE_MS;
+	int rv;
+
+	while ((rv = writers_check_all(fuse_command, point, err)) &&
+	       supervisor_now_ms() < end_ms)
+		usleep(STEP_US);
+	return rv;
+}
