@@ -341,7 +341,7 @@ void meeting_close(struct meeting *m, bool persisted)
 		return;
 	if (persisted && m->began)
 		m->slots.own.offer.unpersisted = false;
-	slots_release(&m->slots, m->began);
+	slots_unlock(&m->slots, m->began);
 	room_close(m->room);
 	if (m->port_fd >= 0)
 		close(m->port_fd);

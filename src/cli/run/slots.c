@@ -400,7 +400,7 @@ void slots_clean(const struct slots *s)
 }
 
 /* A journal that is not known to be whole must not fail every later run. */
-void slots_release(struct slots *s, bool worked)
+void slots_unlock(struct slots *s, bool worked)
 {
 	struct slot *own = &s->own;
 	uint64_t changed_ms;

@@ -34,7 +34,7 @@ struct slots {
 	struct slot own;
 };
 
-/* Locks the idle slots of the storage.  Call slots_release() even after an
+/* Locks the idle slots of the storage.  Call slots_unlock() even after an
  * error.
  */
 int slots_open(struct slots *s, const struct meeting_options *o,
@@ -48,4 +48,4 @@ int slots_save(struct slots *s, struct err *err) MUST_CHECK;
  * unpersisted writes. */
 void slots_clean(const struct slots *s);
 /* Saves `own`.  `worked`: the roles have started with it. */
-void slots_release(struct slots *s, bool worked);
+void slots_unlock(struct slots *s, bool worked);
